@@ -105,7 +105,7 @@ func meshKeywords() []Keyword {
 			Example: "lan_probe off",
 		}},
 		{Section: "mesh", Name: "failover_speed", Args: "auto|quick|vrrp", value: failoverSpeed(func(d *decoder) *string { return &d.mesh.FailoverSpeed }), Doc: &Doc{
-			Meaning: "How soon another node replaces this one when it falls silent, under the policy `quorum`. Instances may have a [failover_speed](keywords.md#failover_speed) of their own.",
+			Meaning: "How soon a holder that falls silent is replaced, under the policy `quorum`: the default for the [failover_speed](keywords.md#failover_speed) of this node's instances. Where nodes differ, the slowest counts.",
 			Values:  "`auto`, `quick` or `vrrp`",
 			Default: "`auto`",
 			Example: "failover_speed quick",

@@ -33,6 +33,7 @@ type Instance struct {
 	VIPs      []string   `json:"-"`           // travels in pieces of its own
 	AH        bool       `json:"h,omitempty"` // auth_type AH: its adverts have another protocol
 	Vain      uint64     `json:"q,omitempty"` // bit n: it hears Owner, and nobody answers it for VIPs[n]
+	Speed     string     `json:"z,omitempty"` // its failover_speed, where it needs a lease
 }
 
 // Wire is what concerns the node as a whole, above all how its peer link is reached.

@@ -65,6 +65,7 @@ type meshNode struct {
 	known    string               // addresses that were written down last
 	starts   atomic.Uint64        // of the vrrp process in this process's life
 	wired    *ipc.Wire            // what the vrrp process has been told; nil: nothing yet
+	speeds   *[]ipc.Speed         // the same
 	since    map[string]time.Time // of the instances, as published last
 	pairKeys map[string][32]byte  // those of the peer link, by a member's UUID and public key
 	voters   voters
@@ -283,7 +284,7 @@ func (m *meshNode) wireBoot() uint64 { return m.id.Boot()<<16 + m.starts.Load() 
 // vrrpRestarted makes the next tellWire say everything again.
 func (m *meshNode) vrrpRestarted() {
 	m.starts.Add(1)
-	m.wired = nil
+	m.wired, m.speeds = nil, nil
 	m.tellWire(m.mesh.View())
 	m.tellVoters()
 	m.pusher.StandAgain()
@@ -295,6 +296,7 @@ func (m *meshNode) tellWire(view mesh.View) {
 	if m.p.mesh.Load() != m {
 		return // its time is over
 	}
+	m.tellSpeeds(&view)
 	w := &ipc.Wire{Boot: m.wireBoot(), SelfName: m.cfg.NodeName, Binds: m.binds()}
 	var ok bool
 	if w.Self, ok = nodeID(m.id.UUID()); !ok {
@@ -412,7 +414,7 @@ func (m *meshNode) publish(s *ipc.Snapshot) {
 		d.Instances = append(d.Instances, mesh.Instance{
 			Name: i.Name, Family: i.Family, VRID: i.VRID, Interface: i.Interface, State: i.State, Priority: i.Priority,
 			Effective: i.Effective, Owner: master, Source: source, Since: m.since[key], Verdict: i.Verdict, Reason: i.Reason, VIPs: i.VIPs,
-			AH: i.Protocol == packet.ProtocolAH, Vain: m.lookout.vain(i),
+			AH: i.Protocol == packet.ProtocolAH, Vain: m.lookout.vain(i), Speed: i.Speed,
 		})
 	}
 	if err := m.mesh.Publish(d); err != nil {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/keepmesh/keepmesh/lab"
 )
@@ -14,7 +15,12 @@ func TestQuickBesideTheFormerReleaseAndKeepalived(t *testing.T) {
 	old := released(t)
 	t.Parallel()
 	lab.Require(t, lab.Root, lab.RealTime, lab.Keepalived)
-	f := newFleet(t, fleetOptions{advert: fast, mesh: underQuorum("")})
+	f := newFleet(t, fleetOptions{advert: fast, mesh: underQuorum(""), conf: func(n int, text string) string {
+		if n == 3 {
+			return withSecond(text, "", "")
+		}
+		return withSecond(text, "", "failover_speed vrrp") // so that the first one is urgent
+	}})
 	k := f.host("k", "eth0", "10.7.0.9/24")
 	slow := f.node(3)
 	p, err := slow.Keepmesh(old, slow.conf, slow.mesh)
@@ -40,6 +46,14 @@ func TestQuickBesideTheFormerReleaseAndKeepalived(t *testing.T) {
 		}, func() string { return last })
 	}
 	why("earlier")
+	f.measured("the holder's only majority has the former release in it", func() {
+		f.stop(f.node(2).proc)
+		f.pass(3 * time.Second)
+		f.still(fleetVIP, "n1")
+		f.still(secondVIP, "n1")
+		f.start(f.node(2))
+		why("earlier")
+	})
 	f.measured("the last member is upgraded", func() {
 		f.stop(slow.proc)
 		f.start(slow)

@@ -1,6 +1,9 @@
 package e2e
 
 import (
+	"fmt"
+	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -71,4 +74,66 @@ func TestQuickHolderIsReplacedWhenItsLeaseEnds(t *testing.T) {
 		}
 	}
 	t.Errorf("n2 has never said %q:\n%s", reason, strings.Join(f.history(f.node(2)), "\n"))
+}
+
+// A second instance beside the fleet's, and its address.
+const secondName, secondVIP = "VI_second", "10.7.0.101"
+
+// withSecond adds that to a configuration, with a line for each of the two.
+func withSecond(text, first, second string) string {
+	instance := text[strings.Index(text, "vrrp_instance"):]
+	other := strings.NewReplacer(fleetName, secondName, fleetVIP, secondVIP, "virtual_router_id ", "virtual_router_id 1").Replace(instance)
+	return strings.Replace(text, "state BACKUP", "state BACKUP\n    "+first, 1) + strings.Replace(other, "state BACKUP", "state BACKUP\n    "+second, 1)
+}
+
+// Each instance of a holder has its own failover_speed, and that of the slowest node.
+func TestInstancesOfAHolderHaveTheirOwnSpeeds(t *testing.T) {
+	t.Parallel()
+	lab.Require(t, lab.Root, lab.RealTime)
+	const quick = "failover_speed quick"
+	f := newFleet(t, fleetOptions{mesh: underQuorum(""), conf: func(_ int, text string) string { return withSecond(text, quick, quick) }})
+	f.startAll()
+	replaced := func(first, second string) {
+		t.Helper()
+		f.cluster(f.node(2), fmt.Sprintf("say %q and %q of how soon n1 is replaced", first, second), func(s *statusOf) bool {
+			for name, want := range map[string]string{fleetName: first, secondName: second} {
+				i := s.Named(name)
+				if len(i) != 1 || i[0].Owner != "n1" || i[0].Replaced == nil {
+					return false
+				}
+				if x := i[0].Replaced; !strings.HasSuffix(x.Text, want) || (x.WithinMS < 500) != (want == "") {
+					return false
+				}
+			}
+			return true
+		})
+	}
+	replaced("", "")
+	last := f.node(3)
+	r := f.measured("n3 gets other speeds", func() {
+		f.reload(last.Host, last.proc, withSecond(f.vrrpConf(3), "", quick))
+		replaced("n3 has auto", "")
+		f.reload(last.Host, last.proc, withSecond(f.vrrpConf(3), quick, "failover_speed vrrp"))
+		replaced("", "failover_speed vrrp on n3")
+	})
+	if r.NoneMS > 0 {
+		t.Errorf("the address moved:\n%s", r)
+	}
+	pid := f.pid(f.node(1), pidVRRP)
+	for range 3 { // on a busy machine the heir may not be sure, and waits for VRRP's timer
+		f.pass(3 * time.Second) // what was promised before has ended
+		var slow []string
+		f.measured("the holder stands still", func() {
+			f.freeze(f.node(1), pid)
+			f.holds(fleetVIP, "n1", "n2")
+			f.thaw(f.node(1), pid)
+			f.holds(fleetVIP, "n2")
+			slow, _ = f.Holders(netip.MustParseAddr(secondVIP))
+		})
+		if slices.Equal(slow, []string{"n1"}) {
+			return
+		}
+		replaced("", "failover_speed vrrp on n3")
+	}
+	t.Errorf("the slow instance has moved with the quick one:\n%s", strings.Join(f.history(f.node(2)), "\n"))
 }

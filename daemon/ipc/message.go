@@ -45,6 +45,7 @@ type Message struct {
 	Wire     *Wire
 	Voters   *Voters
 	Pace     *Pace
+	Speeds   *Speeds
 	Stands   *Stands
 	Ask      *Ask
 	Faults   *Faults
@@ -272,6 +273,19 @@ type Stands struct{ Apart, Behind, Removed bool }
 // time that VRRP's timers take.
 type Pace struct{ Term time.Duration }
 
+// Speeds is a part of the list of those that other members have for instances.
+type Speeds struct {
+	List        []Speed
+	First, Last bool
+}
+
+// Speed is the failover_speed of another node for the instance with that number and address.
+type Speed struct {
+	VRID        uint8
+	Address     netip.Addr
+	Speed, Node string
+}
+
 // Ask asks the vrrp process for a Snapshot with the same Seq. Clear sets the
 // counters of all instances to zero before.
 type Ask struct {
@@ -420,6 +434,8 @@ type InstanceStatus struct {
 	// Brake why that is not the shortest time: a speaker.Brake.
 	TermMS      int64      `json:",omitempty"`
 	Brake       string     `json:",omitempty"`
+	Speed       string     `json:",omitempty"` // its failover_speed on this node, where it needs a lease
+	SlowedBy    string     `json:",omitempty"` // another node, which has a slower one
 	UDP         bool       `json:",omitempty"` // its adverts are datagrams
 	UDPPort     uint16     `json:",omitempty"` // of these, where that is one of its own
 	Verdict     string     `json:",omitempty"`

@@ -31,12 +31,10 @@ func (i *Instance) leased() (out []netip.Addr) {
 	return out
 }
 
-var speeds = map[string]speaker.Speed{config.SpeedQuick: speaker.SpeedQuick, config.SpeedVRRP: speaker.SpeedVRRP}
-
 // Packets is what the speaker needs of the instance with that key, but for the keys of auth_hmac.
 func (i *Instance) Packets(key vrrp.Key) *speaker.Instance {
 	out := &speaker.Instance{
-		PacketSettings: i.PacketSettings, LANProbe: veto.ProbeMode(i.LANProbe), Routed: i.Base == "", Leased: i.leased(), Speed: speeds[i.Speed],
+		PacketSettings: i.PacketSettings, LANProbe: veto.ProbeMode(i.LANProbe), Routed: i.Base == "", Leased: i.leased(), Speed: speaker.Speed(i.Speed),
 	}
 	for _, a := range i.VIPs {
 		out.VIPs = append(out.VIPs, a.Prefix.Addr())

@@ -136,12 +136,45 @@ func (p *process) join() {
 		cfg.Peers = append(cfg.Peers, peer)
 	}
 	p.wire = cfg
+	p.speaker.SetPeerSpeeds(p.peerSpeeds())
 	p.speaker.Vote(p.votes, p.life)
 	p.speaker.Fence(speaker.Policy{Voters: voters, Keep: p.VRRP.KeepUnleased, Pace: p.node.Pace})
 	p.speaker.Able(speaker.Ability{RealTime: true, Gated: !p.cluster.opt.NoGate})
 	if err := p.speaker.SetWire(cfg); err != nil {
 		p.cluster.failed = err
 	}
+}
+
+func (p *process) peerSpeeds() (out []speaker.PeerSpeed) {
+	for _, n := range p.cluster.nodes {
+		if n.Mesh && n != p.node {
+			out = append(out, n.speeds()...)
+		}
+	}
+	return out
+}
+
+// speeds are what gossip says of a node's instances that need a lease.
+func (n *node) speeds() (out []speaker.PeerSpeed) {
+	set, of := &n.VRRP, map[string]speaker.Speed{}
+	for k, s := range set.Instances {
+		of[set.Router.Instances[k].Name] = speaker.SpeedAuto.Beside(speaker.Speed(s.Speed))
+	}
+	for _, g := range set.Router.Groups {
+		all := speaker.SpeedAuto
+		for _, name := range g.Members {
+			all = all.Beside(of[name])
+		}
+		for _, name := range g.Members {
+			of[name] = all
+		}
+	}
+	for k, s := range set.Instances {
+		if cfg := &set.Router.Instances[k]; s.Leases() && len(s.VIPs) > 0 {
+			out = append(out, speaker.PeerSpeed{Router: speaker.Router{VRID: cfg.Key.VRID, Address: s.VIPs[0].Prefix.Addr()}, Speed: of[cfg.Name], Node: n.Name})
+		}
+	}
+	return out
 }
 
 // checksum is what datagrams carry here in place of a MAC: nobody forges any, and a real one

@@ -45,6 +45,16 @@ var mutants = []struct {
 		"quick", "two holders",
 	},
 	{
+		"a holder is not told that urgent addresses were free", "vrrp/lease/urgent.go",
+		"if u.until <= now {", "if u.until <= now && (!BROKEN || u.alias == 0) {",
+		"speeds", "two holders",
+	},
+	{
+		"urgent addresses go by the term of the others", "vrrp/lease/urgent.go",
+		"if e.urgent {\n\t\treturn x.urgent", "if e.urgent && !BROKEN {\nreturn x.urgent",
+		"speeds", "two holders",
+	},
+	{
 		"a holder stays beside a better one", "vrrp/active.go",
 		"	case order > 0:\n", "	case order > 0 && !BROKEN:\n",
 		"plain", "not settled",

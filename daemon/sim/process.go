@@ -197,10 +197,10 @@ func (p *process) Leased(id vrrp.InstanceID, until vrrp.Instant, grown bool) {
 	}
 }
 
-func (p *process) Renewed(until vrrp.Instant) {
+func (p *process) Renewed(until func(vrrp.InstanceID) vrrp.Instant) {
 	for n := range p.holders {
-		if h := &p.holders[n]; h.Holding && h.Leases && h.Leased != 0 {
-			h.Leased = until
+		if h := &p.holders[n]; h.Holding && h.Leases && h.Leased != 0 && until(h.ID) != 0 {
+			h.Leased = until(h.ID)
 			p.keeper.Renewed(h)
 		}
 	}

@@ -32,12 +32,14 @@ type quickRun struct {
 	excused []excuse
 	found   string
 	address netip.Addr
+	various bool // there is a second address, which is slower
 }
 
 // excuse is for a machine that was paused together with its clock: it may answer for the rest of
 // its lease, also of one that it was just claiming.
 type excuse struct {
 	node     string
+	address  netip.Addr
 	from, to time.Duration
 }
 
@@ -50,11 +52,17 @@ func pauseLength(rnd *rand.Rand) time.Duration {
 	return time.Duration(50*math.Exp(0.77*rnd.NormFloat64())) * time.Millisecond
 }
 
-func newQuickRun(t testing.TB, seed uint64, log func(time.Duration, string)) *quickRun {
+func newQuickRun(t testing.TB, s *scenario, seed uint64, log func(time.Duration, string)) *quickRun {
 	t.Helper()
-	r := &quickRun{t: t, rnd: rand.New(rand.NewPCG(seed, 3)), met: map[string]int{}}
+	r := &quickRun{t: t, rnd: rand.New(rand.NewPCG(seed, 3)), met: map[string]int{}, various: s.various}
 	count := []int{3, 3, 3, 5, 2}[r.rnd.IntN(5)]
 	list := nodes(t, count, "quick", one)
+	if r.various {
+		list = nodes(t, count, "quick", atSpeeds("quick", "auto"))
+		for n := range list {
+			list[n].Pace = time.Duration(r.rnd.IntN(2)) * time.Second
+		}
+	}
 	if count == 2 {
 		r.away = time.Duration(20+r.rnd.IntN(180)) * time.Millisecond
 		list = append(list, Node{Name: "w", Mesh: true, Witness: true, Away: r.away})
@@ -104,15 +112,17 @@ func (r *quickRun) stand(n *node, d time.Duration, clock bool) {
 	r.met["stands still"]++
 	if clock {
 		r.met["stands still, and its clock"]++
-		rest := time.Duration(0)
-		if p := n.process; p != nil && len(p.ids) > 0 { // an answer that waits for it is gone by then
-			term, _ := p.speaker.Term(p.ids[0])
-			rest = term * 109 / 100
+		for k, a := range r.Addresses() {
+			rest := time.Duration(0)
+			if p := n.process; p != nil && len(p.ids) > 0 { // an answer that waits for it is gone by then
+				term, _ := p.speaker.Term(p.ids[k])
+				rest = term * 109 / 100
+			}
+			if until := n.answersUntil(a); until != forever {
+				rest = max(rest, until-r.now)
+			}
+			r.excused = append(r.excused, excuse{n.Name, a, r.now + d, r.now + d + rest + 10*time.Millisecond})
 		}
-		if until := n.answersUntil(r.address); until != forever {
-			rest = max(rest, until-r.now)
-		}
-		r.excused = append(r.excused, excuse{n.Name, r.now + d, r.now + d + rest + 10*time.Millisecond})
 	}
 	n.pause(d, clock)
 }
@@ -120,6 +130,10 @@ func (r *quickRun) stand(n *node, d time.Duration, clock bool) {
 // harm does one thing of those that happen to machines and networks.
 func (r *quickRun) harm() {
 	n := r.nodes[r.rnd.IntN(len(r.nodes))]
+	if r.various && !n.Witness && r.rnd.IntN(4) == 0 {
+		speeds := []string{"quick", "auto", "vrrp"}
+		r.reload(n, speeds[r.rnd.IntN(3)], speeds[r.rnd.IntN(3)])
+	}
 	burst := fmt.Sprintf(" for %dms", 50+r.rnd.IntN(1950))
 	switch r.rnd.IntN(9) {
 	case 0, 1, 2:
@@ -146,6 +160,22 @@ func (r *quickRun) harm() {
 	}
 }
 
+// reload gives the instances of a node other speeds.
+func (r *quickRun) reload(n *node, speeds ...string) {
+	r.met["reloads"]++
+	if err := r.Reload(n.Name, nodes(r.t, n.id+1, "quick", atSpeeds(speeds...))[n.id].VRRP); err != nil {
+		r.t.Fatal(err)
+	}
+	r.after(500*time.Millisecond, r.gossip)
+}
+
+// gossip tells all nodes of the speeds that the others have now.
+func (r *quickRun) gossip() {
+	for _, n := range r.nodes {
+		n.do(func(p *process) { p.speaker.SetPeerSpeeds(p.peerSpeeds()) })
+	}
+}
+
 func (r *quickRun) holder() *node {
 	for _, n := range r.nodes {
 		if n.answersUntil(r.address) > r.now {
@@ -162,11 +192,18 @@ func (r *quickRun) cycle() bool {
 		r.harm()
 		r.pass(time.Duration(r.rnd.Int64N(int64(3 * time.Second))))
 	}
+	for _, n := range r.nodes {
+		if r.various && !n.Witness {
+			r.reload(n, "quick", "auto")
+		}
+	}
 	r.pass(31 * time.Second) // the longest pause is over
 	r.do("all heals")
 	r.do("all thaws")
 	r.do("all starts")
-	r.calm = true
+	if r.calm = true; r.various {
+		r.after(time.Second, r.gossip)
+	}
 	r.pass(quickQuiet)
 	for _, x := range r.Forbidden() {
 		if !r.allowed(&x) {
@@ -177,6 +214,10 @@ func (r *quickRun) cycle() bool {
 	h := r.holder()
 	if h == nil {
 		r.found = fmt.Sprintf("nobody holds at %v", r.now)
+		return false
+	}
+	if slow := r.Addresses()[len(r.Addresses())-1]; len(r.Holders(slow)) == 0 {
+		r.found = fmt.Sprintf("nobody holds %s at %v", slow, r.now)
 		return false
 	}
 	if r.away == time.Hour {
@@ -207,7 +248,7 @@ func (r *quickRun) cycle() bool {
 
 func (r *quickRun) allowed(x *Shift) bool {
 	for _, e := range r.excused {
-		if (e.node == x.Nodes[0] || e.node == x.Nodes[1]) && x.From >= e.from-time.Millisecond && x.To <= e.to {
+		if (e.node == x.Nodes[0] || e.node == x.Nodes[1]) && x.Address == e.address && x.From >= e.from-time.Millisecond && x.To <= e.to {
 			return true
 		}
 	}
@@ -218,9 +259,9 @@ func (r *quickRun) allowed(x *Shift) bool {
 const quickCycles = 5
 
 // searchQuick makes one run and says what it has found; empty: nothing.
-func searchQuick(t testing.TB, seed uint64, log func(time.Duration, string)) string {
+func searchQuick(t testing.TB, s *scenario, seed uint64, log func(time.Duration, string)) string {
 	t.Helper()
-	r := newQuickRun(t, seed, log)
+	r := newQuickRun(t, s, seed, log)
 	defer r.Close()
 	r.pass(quickQuiet)
 	for n := 0; n < quickCycles && r.cycle(); n++ {

@@ -36,6 +36,7 @@ type scenario struct {
 	pushes  bool // configurations are pushed meanwhile
 	turns   int  // of a long search; the others have one
 	quick   bool // see quicksearch_test.go
+	various bool // with it: the holder has a slower instance as well
 	runs    int  // of TestSearch; 0: some
 }
 
@@ -62,6 +63,7 @@ var scenarios = []scenario{
 	{name: "standstills", policy: "quorum", nodes: 3, opt: Options{Stalls: 200, Skew: 0.08}, kinds: onMesh, settled: longestStall + 3*time.Second},
 	{name: "five", policy: "quorum", nodes: 5, opt: Options{Stalls: 50, Skew: 0.05, Loss: 5}, kinds: onMesh, settled: longestStall + 6*time.Second},
 	{name: "quick", quick: true, runs: 150},
+	{name: "speeds", quick: true, various: true},
 	{name: "pushes", policy: "availability", pushes: true, turns: 5},
 	{name: "pushes-quorum", policy: "quorum", pushes: true, turns: 5},
 }
@@ -99,7 +101,7 @@ func search(t testing.TB, s *scenario, seed uint64, log func(time.Duration, stri
 		return searchPushes(t, s, seed, log)
 	}
 	if s.quick {
-		return searchQuick(t, seed, log)
+		return searchQuick(t, s, seed, log)
 	}
 	rnd := rand.New(rand.NewPCG(seed, 1))
 	opt := s.opt

@@ -278,8 +278,7 @@ func (x *Replaced) Stays() bool {
 
 // brakes are what keeps a holder from being replaced sooner, where that needs no explanation.
 var brakes = map[speaker.Brake]string{
-	speaker.BrakeSpeed:      "failover_speed vrrp",
-	speaker.BrakeElsewhere:  "failover_speed vrrp on another node",
+	speaker.BrakeShared:     "it shares its lease with a slower instance, beside a quick one",
 	speaker.BrakeUngated:    "its kernel cannot silence a daemon that stands still",
 	speaker.BrakeKept:       "with on_mesh_loss hold it would go on beside its successor",
 	speaker.BrakeEarlier:    "a voter has an earlier release",
@@ -296,8 +295,14 @@ func (r *router) replaced(now time.Time) *Replaced {
 	}
 	out := &Replaced{WithinMS: lease.Promise(time.Duration(f.inst.TermMS) * time.Millisecond).Milliseconds(), Why: f.inst.Brake}
 	switch why := speaker.Brake(out.Why); why {
+	case speaker.BrakeSpeed:
+		if out.Text = "failover_speed vrrp"; f.inst.SlowedBy != "" {
+			out.Why, out.Text = "elsewhere", out.Text+" on "+f.inst.SlowedBy
+		}
 	case speaker.BrakeRecord:
-		out.Text = f.node.pastText(now)
+		if out.Text = f.node.pastText(now) + "; failover_speed quick changes that"; f.inst.SlowedBy != "" {
+			out.Text += " once all nodes have it, and " + f.inst.SlowedBy + " has auto"
+		}
 	case speaker.BrakeUnscheduled:
 		out.Text = "it has no real-time scheduling"
 		if why := f.node.Ordinary; why != "" {
@@ -311,15 +316,14 @@ func (r *router) replaced(now time.Time) *Replaced {
 
 // pastText says what of its past keeps a node from being replaced sooner.
 func (n *Node) pastText(now time.Time) string {
-	const quick = "; failover_speed quick changes that"
 	switch p := n.Pace; {
 	case p == nil:
-		return "its past is not known" + quick
+		return "its past is not known"
 	case p.YoungS > 0:
-		return "it is watched for another " + age(time.Duration(p.YoungS)*time.Second) + " first" + quick
+		return "it is watched for another " + age(time.Duration(p.YoungS)*time.Second) + " first"
 	case p.Cause != nil:
 		x := Standstill{At: n.here(p.Cause.At, now), MS: p.Cause.MS}
-		return "it stood still for " + x.when(now) + quick
+		return "it stood still for " + x.when(now)
 	}
 	return "its past was not read yet"
 }

@@ -20,13 +20,16 @@ func TestHowSoonAHolderIsReplacedAndWhy(t *testing.T) {
 		{2500, "record", &Pace{YoungS: 3 * 24 * 3600}, "", "replaced within 3.0 s: it is watched for another 3 d 0 h first; failover_speed quick changes that"},
 		{2500, "unscheduled", nil, "operation not permitted", "replaced within 3.0 s: it has no real-time scheduling: operation not permitted"},
 		{2500, "keepalived", nil, "", "replaced within 3.0 s: a router of the group is no member of the mesh"},
-		{2500, "elsewhere", nil, "", "replaced within 3.0 s: failover_speed vrrp on another node"},
+		{2500, "vrrp", nil, "", "replaced within 3.0 s: failover_speed vrrp"},
+		{2500, "vrrp by lb3", nil, "", "replaced within 3.0 s: failover_speed vrrp on lb3"},
+		{2500, "record by lb3", nil, "", "replaced within 3.0 s: its past is not known; failover_speed quick changes that once all nodes have it, and lb3 has auto"},
 		{2500, "of a later release", nil, "", "replaced within 3.0 s: of a later release"},
 		{0, "", nil, "", ""},
 	} {
 		in := three()
 		holder := &in.Others[1]
-		holder.Instances[0].Policy, holder.Instances[0].TermMS, holder.Instances[0].Brake = "quorum", c.term, c.why
+		holder.Instances[0].Policy, holder.Instances[0].TermMS = "quorum", c.term
+		holder.Instances[0].Brake, holder.Instances[0].SlowedBy, _ = strings.Cut(c.why, " by ")
 		holder.Pace, holder.Ordinary = c.pace, c.ordinary
 		s := Assemble(in)
 		var short, long strings.Builder

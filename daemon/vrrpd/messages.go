@@ -181,6 +181,8 @@ func (p *process) readEvents() {
 		case m.Pace != nil:
 			p.votes.pace = m.Pace.Term
 			p.votes.fence(&p.cfg)
+		case m.Speeds != nil:
+			p.votes.hearSpeeds(m.Speeds)
 		case m.Stands != nil:
 			p.speaker.Stand(speaker.Standing(*m.Stands))
 		case m.Voters != nil:

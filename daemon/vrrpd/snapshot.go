@@ -119,6 +119,8 @@ func (p *process) status(i *instance, v *vrrp.InstanceView, now vrrp.Instant, wa
 	}
 	term, brake := p.speaker.Term(i.id)
 	s.TermMS, s.Brake = term.Milliseconds(), string(brake)
+	speed, slowedBy := p.speaker.Speed(i.id)
+	s.Speed, s.SlowedBy = string(speed), slowedBy
 	if x, ok := p.speaker.Verified(i.id); ok {
 		s.Verified = &ipc.Verified{By: x.By, Doubt: x.Doubt}
 		if x.At != 0 {

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/settings"
 	"github.com/keepmesh/keepmesh/netif/plan"
 	"github.com/keepmesh/keepmesh/vrrp"
@@ -23,8 +24,22 @@ type votes struct {
 	speaker *speaker.Speaker
 	memory  lease.Memory // nil: this node has no mesh, and no vote
 	voters  lease.Set
-	pace    time.Duration // how soon the node may be replaced by its record; 0: not known
-	slept   time.Duration // how long the machine had slept when leases were last looked at
+	pace    time.Duration       // how soon the node may be replaced by its record; 0: not known
+	slept   time.Duration       // how long the machine had slept when leases were last looked at
+	speeds  []speaker.PeerSpeed // the parts of a list that have come so far
+}
+
+func (v *votes) hearSpeeds(part *ipc.Speeds) {
+	if part.First {
+		v.speeds = nil
+	}
+	for _, x := range part.List {
+		v.speeds = append(v.speeds, speaker.PeerSpeed{Router: speaker.Router{VRID: x.VRID, Address: x.Address}, Speed: speaker.Speed(x.Speed), Node: x.Node})
+	}
+	if part.Last {
+		v.speaker.SetPeerSpeeds(v.speeds)
+		v.speeds = nil
+	}
 }
 
 // follow puts into force what a configuration says of leases, where there is a mesh.
@@ -111,11 +126,14 @@ func (p *process) Leased(id vrrp.InstanceID, until vrrp.Instant, grown bool) {
 }
 
 // Renewed implements speaker.Host.
-func (p *process) Renewed(until vrrp.Instant) {
+func (p *process) Renewed(until func(vrrp.InstanceID) vrrp.Instant) {
 	k := p.gates.deadlines()
 	for _, i := range p.instances {
-		if i != nil && i.holding && i.set.Leases() && i.leased != 0 {
-			i.leased = until
+		if i == nil || !i.holding || !i.set.Leases() || i.leased == 0 {
+			continue
+		}
+		if end := until(i.id); end != 0 {
+			i.leased = end
 			k.Renewed(p.gates.holder(i))
 		}
 	}

@@ -42,27 +42,28 @@ type Holder struct {
 	measures bool         // also while it has nothing to ask for
 	seeks    vrrp.Instant // until then it asks often
 
-	long, short time.Duration // as set
-	prolongs    bool          // the next requests are for MaxTerm
-	term        time.Duration // of the next requests
-	why         Reason        // for the long one
+	long         time.Duration // as set
+	wishes       wishes
+	prolongs     bool   // the next requests are for MaxTerm
+	urgent, rest choice // of the next requests
 
-	steady    uint32       // see steadyMask; 0: the groups have to be looked at
-	told, end vrrp.Instant // the end of steady leases, as told by Won and by Renewed
+	steady uint32       // see steadyMask; 0: the groups have to be looked at
+	told   vrrp.Instant // the end of steady leases, as told by Won
+	end    ends         // and by Renewed
 }
 
 type voter struct {
 	id      NodeID
 	session uint64
 	round   uint64        // the latest one answered
-	until   vrrp.Instant  // its promises stand, by the time of the question
+	until   ends          // its promises stand, by the time of the question
 	asked   vrrp.Instant  // last
 	heard   vrrp.Instant  // last
 	silent  vrrp.Instant  // it does not vote before
 	waits   vrrp.Instant  // the first question since it was heard; 0: all are answered
 	since   vrrp.Instant  // it is heard without a gap
 	roundAt vrrp.Instant  // when round was asked
-	term    time.Duration // that it was for; 0: none was answered
+	term    time.Duration // the shortest that it was for; 0: none was answered
 	consent Consent
 	open    []batch // requests without an answer
 	trip    trip
@@ -72,6 +73,7 @@ type batch struct {
 	round  uint64
 	at     vrrp.Instant
 	term   time.Duration
+	urgent time.Duration // the term of what is that
 	claims []*part
 	freed  []*part
 }
@@ -84,6 +86,7 @@ type part struct {
 	granted uint32       // who has promised it
 	refused uint32       // who has said that it is somebody else's
 	held    bool         // a majority had
+	urgent  bool         // as it is claimed
 	pending uint32       // who has not confirmed the release
 	over    vrrp.Instant // no promise can be left of what was given up
 	soon    vrrp.Instant // until then it is asked for often: its owner has released the address
@@ -96,6 +99,7 @@ type group struct {
 	epoch         uint64
 	rank          uint8
 	preempt       bool
+	urgent        bool
 	handoverAsked bool
 	held          bool         // some of it at least
 	claimed       bool         // again, since it was told last that it may be held
@@ -111,7 +115,8 @@ type group struct {
 
 // NewHolder makes one that holds nothing. No other process of this node ever has the same boot.
 func NewHolder(boot uint64) *Holder {
-	return &Holder{boot: boot, long: MaxTerm, term: MaxTerm, why: Unwanted, parts: map[Address]*part{}}
+	long := choice{MaxTerm, Unwanted}
+	return &Holder{boot: boot, long: MaxTerm, urgent: long, rest: long, parts: map[Address]*part{}}
 }
 
 // Boot and Set are what its requests go by.
@@ -190,7 +195,7 @@ func (h *Holder) Claim(now vrrp.Instant, id ID, addresses []Address, epoch uint6
 		h.groups = slices.Insert(h.groups, at, &group{id: id, begun: now, epoch: epoch, preempt: preempt})
 	}
 	e := h.groups[at]
-	h.steady = 0
+	h.steady, h.wishes.sorted = 0, false
 	e.clash, e.claimed, e.since, e.rank = false, e.held, h.round+1, rank
 	for _, a := range addresses {
 		p := h.parts[a]
@@ -225,7 +230,7 @@ func (h *Holder) Release(now vrrp.Instant, id ID) {
 		for _, p := range h.groups[at].parts {
 			h.free(now, p)
 		}
-		h.groups = slices.Delete(h.groups, at, at+1)
+		h.groups, h.wishes.sorted = slices.Delete(h.groups, at, at+1), false
 	}
 }
 
@@ -260,7 +265,7 @@ func (h *Holder) Yield(now vrrp.Instant, self, from NodeID, claims []Claim) (yie
 func (h *Holder) Invalidate() {
 	h.steady = 0
 	for _, v := range h.voters {
-		v.until, v.open, v.session = 0, nil, 0 // nor does the word of a voter that leaves count
+		v.until, v.open, v.session = ends{}, nil, 0 // nor does the word of a voter that leaves count
 	}
 }
 
@@ -293,9 +298,10 @@ func (h *Holder) Answered(now vrrp.Instant, from NodeID, a *Answer) {
 		for _, p := range h.parts {
 			p.granted &^= bit
 		}
-		v.session, v.until = a.Session, 0
+		v.session, v.until = a.Session, ends{}
 	}
-	v.silent, v.until = 0, max(v.until, b.at.Add(b.term))
+	v.silent = 0
+	v.until.prolong(b.at, b.urgent, b.term)
 	for _, p := range b.freed {
 		if p.of == nil {
 			p.pending &^= bit
@@ -331,7 +337,7 @@ func (v *voter) hear(now vrrp.Instant, b *batch, a *Answer) {
 	if a.Round < v.round {
 		return
 	}
-	v.round, v.roundAt, v.term, v.consent, v.waits = a.Round, b.at, b.term, a.Consent, 0
+	v.round, v.roundAt, v.term, v.consent, v.waits = a.Round, b.at, b.urgent, a.Consent, 0
 	if later := slices.IndexFunc(v.open, func(b batch) bool { return b.round > a.Round }); later >= 0 {
 		v.waits = v.open[later].at
 	}
@@ -349,7 +355,8 @@ func (v *voter) leaves(a *Answer) {
 		at = v.open[n].at
 	}
 	if a.Session == v.session && a.Session != 0 {
-		v.consent, v.until = Leaving, max(v.until, at.Add(MaxTerm))
+		v.consent = Leaving
+		v.until.prolong(at, MaxTerm, MaxTerm)
 	}
 }
 
@@ -438,12 +445,17 @@ func (h *Holder) ask(now vrrp.Instant, n int) {
 	if len(v.open) > 0 {
 		last = max(last, v.open[len(v.open)-1].round)
 	}
-	pace, news := h.term/renewals, v.asked == 0
+	away := v.waits != 0 && now.Sub(v.waits) > h.long
+	urgent := h.urgent.length
+	if v.id != h.self && (away || v.consent == Silent) {
+		urgent = h.rest.length // an earlier release cannot read a request with two terms
+	}
+	pace, news := h.urgent.length/renewals, v.asked == 0
 	switch {
 	case h.seeks > now:
 		pace = min(pace, retryAfter)
-	case v.waits != 0 && now.Sub(v.waits) > h.long:
-		pace = h.long / renewals // it is away
+	case away:
+		pace = h.long / renewals
 	case v.term != 0:
 		pace = min(pace, v.term/renewals) // it has not answered for a longer term yet
 	}
@@ -480,7 +492,7 @@ func (h *Holder) ask(now vrrp.Instant, n int) {
 	}
 	for first := true; first || len(claims)+len(freed) > 0; first = false {
 		h.round++
-		b := batch{round: h.round, at: now, term: h.term}
+		b := batch{round: h.round, at: now, term: h.rest.length, urgent: urgent}
 		b.claims, claims = cut(claims, MaxClaims)
 		b.freed, freed = cut(freed, MaxClaims-len(b.claims))
 		v.open = append(v.open, b)
@@ -496,8 +508,11 @@ func cut(list []*part, n int) (head, tail []*part) {
 
 func (h *Holder) request(b *batch) Request {
 	r := Request{Boot: h.boot, Round: b.round, Term: b.term, Set: h.set}
+	if b.urgent < b.term {
+		r.UrgentTerm = b.urgent
+	}
 	for _, p := range b.claims {
-		r.Claims = append(r.Claims, Claim{Address: p.address, Epoch: p.of.epoch, Held: p.held, Rank: p.of.rank})
+		r.Claims = append(r.Claims, Claim{Address: p.address, Epoch: p.of.epoch, Held: p.held, Urgent: p.urgent, Rank: p.of.rank})
 	}
 	for _, p := range b.freed {
 		r.Releases = append(r.Releases, p.address)

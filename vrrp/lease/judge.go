@@ -22,7 +22,7 @@ func (h *Holder) judge(now vrrp.Instant, e *group) bool {
 	}
 	// What is claimed again is certain, but who guards the addresses has to know of them first.
 	confirmed := !e.claimed || h.most(func(v *voter) bool { return v.round >= e.since })
-	grown := (!whole || e.claimed) && !e.clash && h.until(all) > now && confirmed
+	grown := (!whole || e.claimed) && !e.clash && h.until(all).of(e) > now && confirmed
 	if e.held && !whole && !grown && !e.denied && h.cannotWin(e) {
 		e.denied = true
 		h.deny(now, e)
@@ -33,14 +33,14 @@ func (h *Holder) judge(now vrrp.Instant, e *group) bool {
 		}
 		old, e.denied = all, false
 	}
-	until, stay := h.until(old), h.stay(old)
+	until, stay := h.until(old).of(e), h.stay(old)
 	switch {
-	case e.held && max(until, e.until, h.end) <= now && h.taken(e):
+	case e.held && max(until, e.until, h.end.of(e)) <= now && h.taken(e):
 		h.out = append(h.out, &Lost{ID: e.id, Owner: e.owner})
 		return false
 	case !e.held && !grown:
 		return !h.failed(now, e)
-	case grown || until > now && (until.Sub(e.until) >= h.term/(2*renewals) || stay.Sub(e.stay) >= h.long/(2*renewals)):
+	case grown || until > now && (until.Sub(e.until) >= h.termOf(e.urgent).length/(2*renewals) || stay.Sub(e.stay) >= h.long/(2*renewals)):
 		h.out = append(h.out, &Won{ID: e.id, Epoch: e.epoch, Until: until, Stay: stay, New: grown})
 		e.held, e.until, e.stay, e.claimed = true, until, stay, e.claimed && !grown
 	}
@@ -114,8 +114,12 @@ func (h *Holder) deny(now vrrp.Instant, e *group) {
 func (h *Holder) patience() time.Duration { return min(h.long/4, longestClaim) }
 
 // until is when the first promise ends without which there is no majority in a mask.
-func (h *Holder) until(mask uint32) vrrp.Instant {
-	return h.majorityOf(mask, func(v *voter) vrrp.Instant { return v.until })
+func (h *Holder) until(mask uint32) ends {
+	rest := h.majorityOf(mask, func(v *voter) vrrp.Instant { return v.until.rest })
+	if !slices.ContainsFunc(h.voters, func(v *voter) bool { return v.until.urgent != v.until.rest }) {
+		return ends{rest, rest}
+	}
+	return ends{h.majorityOf(mask, func(v *voter) vrrp.Instant { return v.until.urgent }), rest}
 }
 
 // majorityOf gives the first of the instants without which there is no majority.
@@ -139,7 +143,7 @@ func (h *Holder) majorityOf(mask uint32, of func(*voter) vrrp.Instant) vrrp.Inst
 // since the voters have promised it to this process. Addresses without a group stay where they are,
 // until that is claimed anew or given up.
 func (h *Holder) Regroup(of map[Address]ID) {
-	h.steady = 0
+	h.steady, h.wishes.sorted = 0, false
 	for _, from := range slices.Clone(h.groups) {
 		for _, p := range slices.Clone(from.parts) {
 			id, ok := of[p.address]
@@ -190,7 +194,7 @@ func (h *Holder) Whole(now vrrp.Instant, id ID) (w Won, whole bool) {
 	e := h.groups[at]
 	w = Won{ID: id, Epoch: e.epoch, Until: e.until, Stay: e.stay}
 	if h.steady != 0 {
-		w.Until = max(e.until, h.end)
+		w.Until = max(e.until, h.end.of(e))
 	}
 	return w, e.held && !e.clash && w.Until > now && !slices.ContainsFunc(e.parts, func(p *part) bool { return !p.held })
 }

@@ -8,16 +8,15 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
-// Consent is what a voter's node says to short terms. It is for those that it would follow.
+// Consent is what a voter's node says to short terms.
 type Consent uint8
 
 // The answers. A voter of an earlier release says nothing, and its node follows nobody early.
 const (
-	Silent Consent = iota
-	Refuses
-	Agrees
+	Silent Consent = 0
+	Agrees Consent = 2
 	// Leaving: it is about to stop, and its promises stand for MaxTerm from when it was asked last.
-	Leaving
+	Leaving Consent = 3
 )
 
 // Reason is why a Holder goes by the long term.
@@ -25,44 +24,79 @@ type Reason uint8
 
 const (
 	Short    Reason = iota // it does not
-	Unwanted               // Quick was not given
+	Unwanted               // Quick has given it none
+	Shared                 // another group goes by the same term, and needs the long one
 	Former                 // a voter has an earlier release
-	Refused                // a voter's node refuses
 	TooFew                 // the others that answer are no majority: nobody could take over early
 	Far                    // an answer that is needed takes too long
 )
 
-// Quick has the Holder go by a shorter term whenever somebody could take over early; 0: never.
-func (h *Holder) Quick(term time.Duration, self NodeID) { h.short, h.self = term, self }
+// choice is the term of the next requests, and why it is not the short one.
+type choice struct {
+	length time.Duration
+	why    Reason
+}
 
-// InForce is the term of the next requests, and why it is not the short one.
-func (h *Holder) InForce() (time.Duration, Reason) { return h.term, h.why }
+func (h *Holder) termOf(urgent bool) choice {
+	if urgent {
+		return h.urgent
+	}
+	return h.rest
+}
 
-// choose finds the term for the next requests. Any order of terms is safe: a promise is never
+// InForce is the term that a group goes by from the next requests on, and why it is not its short
+// one.
+func (h *Holder) InForce(id ID) (time.Duration, Reason) {
+	w := &h.wishes
+	t := h.termOf(w.isUrgent(id))
+	switch {
+	case w.of[id] == 0:
+		return max(h.long, h.rest.length), Unwanted
+	case w.rest == 0 && !w.isUrgent(id):
+		return t.length, Shared
+	}
+	return t.length, t.why
+}
+
+// Shortest is the term of what is replaced first.
+func (h *Holder) Shortest() time.Duration { return h.urgent.length }
+
+// choose finds the terms for the next requests. Any order of terms is safe: a promise is never
 // shortened, and each answer counts for as long as was asked for.
 func (h *Holder) choose(now vrrp.Instant) {
-	term, why := h.hasten(now)
-	if h.prolongs {
-		term, why = MaxTerm, Unwanted
+	if !h.wishes.sorted {
+		h.sortGroups()
 	}
-	if h.prolongs || term-h.term >= h.term/renewals {
+	rest := h.hasten(now, h.wishes.rest)
+	if h.prolongs {
+		rest = choice{MaxTerm, Unwanted}
+	}
+	urgent := rest
+	if w := &h.wishes; w.urgent != 0 && w.urgent != w.rest {
+		urgent = h.hasten(now, w.urgent)
+		urgent.length = min(urgent.length, rest.length)
+	}
+	if h.prolongs || rest.exceeds(h.rest) || urgent.exceeds(h.urgent) {
 		// Whoever answers yet has to promise more at once, unless answers only take a little
 		// longer.
 		for _, v := range h.voters {
 			v.asked = 0
 		}
 	}
-	h.term, h.why, h.prolongs = term, why, false
+	h.urgent, h.rest, h.prolongs = urgent, rest, false
 }
+
+func (t choice) exceeds(before choice) bool { return t.length-before.length >= before.length/renewals }
 
 // Prolong asks all voters once for MaxTerm: what must not outlast a lease is about to begin.
 func (h *Holder) Prolong() { h.prolongs = true }
 
 const wayStep = 10 * time.Millisecond
 
-func (h *Holder) hasten(now vrrp.Instant) (time.Duration, Reason) {
-	if h.short <= 0 || h.short >= h.long {
-		return h.long, Unwanted
+// hasten is the term for what is to go by a short one.
+func (h *Holder) hasten(now vrrp.Instant, short time.Duration) choice {
+	if short <= 0 || short >= h.long {
+		return choice{h.long, Unwanted}
 	}
 	var ways [MaxVoters]time.Duration // to those that answer, this node among them
 	answer, others := 0, 0
@@ -71,27 +105,24 @@ func (h *Holder) hasten(now vrrp.Instant) (time.Duration, Reason) {
 		case v.id == h.self:
 			answer++ // it is no way at all
 			continue
-		case v.heard == 0 || v.silent > now || v.consent == Leaving || v.waits != 0 && now.Sub(v.waits) >= h.short/2+v.trip.middle():
+		case v.heard == 0 || v.silent > now || v.consent == Leaving || v.waits != 0 && now.Sub(v.waits) >= short/2+v.trip.middle():
 			continue
 		case v.consent == Silent:
-			return h.long, Former
-		case v.consent == Refuses:
-			return h.long, Refused
+			return choice{h.long, Former}
 		}
 		ways[answer] = v.trip.middle()
 		answer++
 		others++
 	}
 	if others < h.majority() {
-		return h.long, TooFew
+		return choice{h.long, TooFew}
 	}
 	slices.Sort(ways[:answer])
 	// In steps: a request that is like the last one is brief on the wire.
-	term := h.short + ways[h.majority()-1].Round(wayStep)
-	if term >= h.long {
-		return h.long, Far
+	if short += ways[h.majority()-1].Round(wayStep); short >= h.long {
+		return choice{h.long, Far}
 	}
-	return term, Short
+	return choice{short, Short}
 }
 
 // steadyMask gives the voters that have granted everything, where all groups are held, and nothing
@@ -121,7 +152,7 @@ func (h *Holder) steadyMask() uint32 {
 // stay is when a majority has not answered for the long term: until then a node that may not answer
 // for an address any more can still hope to renew it.
 func (h *Holder) stay(mask uint32) vrrp.Instant {
-	return h.majorityOf(mask, func(v *voter) vrrp.Instant { return max(v.until, v.roundAt.Add(h.long)) })
+	return h.majorityOf(mask, func(v *voter) vrrp.Instant { return max(v.until.rest, v.roundAt.Add(h.long)) })
 }
 
 // renewed tells of the end of all leases at once. False: the groups are to be looked at.
@@ -130,12 +161,12 @@ func (h *Holder) renewed() bool {
 		return false
 	}
 	until := h.until(h.steady)
-	if h.stay(h.steady).Sub(h.told) >= h.long/renewals || until.Sub(h.end) >= h.long/renewals {
+	if h.stay(h.steady).Sub(h.told) >= h.long/renewals || until.rest.Sub(h.end.rest) >= h.long/renewals {
 		return false // who holds a group hears of it too
 	}
-	if until.Sub(h.end) >= h.term/(2*renewals) {
+	if until.urgent.Sub(h.end.urgent) >= h.urgent.length/(2*renewals) || until.rest.Sub(h.end.rest) >= h.rest.length/(2*renewals) {
 		h.end = until
-		h.out = append(h.out, &Renewed{Until: until})
+		h.out = append(h.out, &Renewed{Until: until.rest, Urgent: until.urgent})
 	}
 	return true
 }

@@ -20,7 +20,7 @@ func quietly(voters int, trip func(to NodeID) time.Duration) (perTerm, changes i
 		ids[n] = NodeID{byte(n + 1)}
 	}
 	h.Voters(1, ids)
-	h.Quick(300*time.Millisecond, one)
+	h.Quick(one, map[ID]time.Duration{1: 300 * time.Millisecond})
 	h.Claim(begin, 1, []Address{5}, 9, 0, false)
 	type answer struct {
 		at   vrrp.Instant
@@ -47,7 +47,7 @@ func quietly(voters int, trip func(to NodeID) time.Duration) (perTerm, changes i
 				way = append(way, answer{now.Add(trip(ask.To)), ask.To, Answer{Boot: 1, Round: ask.Request.Round, Session: 1, Set: 1, Consent: Agrees}})
 			}
 		}
-		_, cause := h.InForce()
+		_, cause := h.InForce(1)
 		if now < begin.Add(known) {
 			asked = 0
 		} else if cause != why {
@@ -117,7 +117,7 @@ func TestAVoterThatLeftDuringASuspensionPromisesNothing(t *testing.T) {
 		t.Fatal("nothing was promised")
 	}
 	j.Invalidate()
-	if j.Answered(begin, two, &a); j.Holder.voters[1].until != 0 {
-		t.Errorf("the voter's word counts for %v", j.Holder.voters[1].until.Sub(begin))
+	if j.Answered(begin, two, &a); j.Holder.voters[1].until != (ends{}) {
+		t.Errorf("the voter's word counts for %v", j.Holder.voters[1].until.rest.Sub(begin))
 	}
 }

@@ -2,6 +2,7 @@ package lease
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"hash/fnv"
 	"net/netip"
@@ -49,7 +50,13 @@ type Request struct {
 
 	Claims   []Claim
 	Releases []Address
+
+	// UrgentTerm is for what it has claimed as urgent, and less than Term; 0: that counts.
+	UrgentTerm time.Duration
 }
+
+// Shortest is the term of what is replaced first.
+func (r *Request) Shortest() time.Duration { return cmp.Or(r.UrgentTerm, r.Term) }
 
 // Claim asks for an address. The epoch must be higher than that of anybody who had it. Held says
 // that a majority has granted it under this epoch already, and this voter has missed that.
@@ -57,6 +64,7 @@ type Claim struct {
 	Address Address
 	Epoch   uint64
 	Held    bool
+	Urgent  bool
 	Rank    uint8 // the VRRP priority, by which one of two gives way that claim at once
 }
 
@@ -128,8 +136,9 @@ type Won struct {
 	New  bool
 }
 
-// Renewed says the same of everything that is held. It comes more often than Won.
-type Renewed struct{ Until vrrp.Instant }
+// Renewed says the same of everything that is held; Urgent counts for what [Holder.Urgent] names. It
+// comes more often than Won.
+type Renewed struct{ Until, Urgent vrrp.Instant }
 
 // Lost says that what was held, and was not renewed in time, is the Owner's now.
 type Lost struct {

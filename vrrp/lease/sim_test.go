@@ -25,6 +25,7 @@ type faults struct {
 	wipes  bool          // and their memory is lost
 	moves  bool          // the set of voters changes
 	quick  time.Duration // the short term, for which some nodes go by their answers
+	urgent bool          // their groups have different ones, which change
 	// patience is how long a lease that was not renewed may be without its node giving it up.
 	patience time.Duration
 
@@ -146,12 +147,21 @@ func (s *sim) boot(n *simNode) {
 	n.holder = NewHolder(n.boot)
 	n.holder.Term(2500 * time.Millisecond)
 	if s.rnd.IntN(4) > 0 {
-		n.holder.Quick(s.quick, n.id)
+		s.hurry(n)
 	}
 	n.has, n.claims = map[ID]vrrp.Instant{}, map[NodeID]bool{}
 	n.wants = map[ID][]Address{}
 	s.tell(n)
 	s.after(s.upTo(time.Second), func() { s.timer(n, n.boot) })
+}
+
+// hurry gives the groups of a node their short terms.
+func (s *sim) hurry(n *simNode) {
+	terms := map[ID]time.Duration{0: s.quick, 10: s.quick}
+	if s.urgent {
+		terms[0], terms[10] = s.quick*time.Duration(s.rnd.IntN(3)), s.quick*time.Duration(s.rnd.IntN(3))
+	}
+	n.holder.Quick(n.id, terms)
 }
 
 // tell gives a node the set of voters that the cluster has agreed on.
@@ -189,6 +199,9 @@ func (s *sim) timer(n *simNode, boot uint64) {
 	}
 	if len(n.has) > 0 && s.rnd.IntN(4) == 0 {
 		n.holder.Prolong()
+	}
+	if s.urgent && s.rnd.IntN(4) == 0 {
+		s.hurry(n)
 	}
 	s.flush(n)
 	s.after(s.upTo(2*time.Second), func() { s.timer(n, boot) })
@@ -244,8 +257,10 @@ func (s *sim) flush(n *simNode) {
 			s.open(n, a)
 		case *Renewed:
 			for id := range n.has {
-				n.has[id] = a.Until
-				s.open(n, &Won{ID: id, Until: a.Until})
+				if n.has[id] = a.Until; n.holder.Urgent(id) {
+					n.has[id] = a.Urgent
+				}
+				s.open(n, &Won{ID: id, Until: n.has[id]})
 			}
 		case *Lost:
 			s.lost++
@@ -445,12 +460,17 @@ func TestNoAddressHasTwoHolders(t *testing.T) {
 	for name, f := range hostile {
 		f.quick, f.patience = 300*time.Millisecond, 2200*time.Millisecond
 		quick[name+", quick"] = f
+		f.urgent = true
+		quick[name+", urgent"] = f
 	}
 	maps.Copy(quick, hostile)
 	for name, f := range quick {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			won := 0
+			won, seeds := 0, seeds
+			if f.urgent {
+				seeds /= 4 // daemon/sim has a search for them as well
+			}
 			for seed := range seeds {
 				s := newSim(t, seed, f)
 				s.run(2 * time.Minute)

@@ -2,6 +2,7 @@ package lease
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"github.com/keepmesh/keepmesh/vrrp"
 )
@@ -13,6 +14,9 @@ type Voter struct {
 	sessions map[uint64]holderRecord  // by session
 	tenants  map[process]holderRecord // by process
 	free     int                      // the first tenant of the memory that was never used
+
+	urgencies map[uint64]*urgency // by session; see urgent.go
+	urgent    map[Address]urgentGrant
 }
 
 type process struct {
@@ -23,7 +27,10 @@ type process struct {
 // NewVoter goes on with a memory of the same life of the machine. Any other one is
 // wiped, and the voter is silent while promises may stand of which it knows nothing.
 func NewVoter(memory Memory, life uint64, now vrrp.Instant) *Voter {
-	v := &Voter{memory: memory, grants: map[Address]grant{}, sessions: map[uint64]holderRecord{}, tenants: map[process]holderRecord{}}
+	v := &Voter{
+		memory: memory, grants: map[Address]grant{}, sessions: map[uint64]holderRecord{}, tenants: map[process]holderRecord{},
+		urgencies: map[uint64]*urgency{}, urgent: map[Address]urgentGrant{},
+	}
 	if memory[atForm] != form || memory[atLife] != life || memory[atGrants] > maxGrants {
 		clear(memory[:headWords+maxTenants*tenantWords])
 		// Sessions of a voter with another memory must not look like these.
@@ -62,8 +69,8 @@ func (v *Voter) Silent() vrrp.Instant { return vrrp.Instant(v.memory[atSilent]) 
 
 // Owner is who has the address by this voter's word, and until when; false: nobody.
 func (v *Voter) Owner(now vrrp.Instant, a Address) (NodeID, vrrp.Instant, bool) {
-	if t := v.last(a); t != nil && t.until() > now {
-		return t.process().node, t.until(), true
+	if t := v.last(a); t != nil && v.end(a, t) > now {
+		return t.process().node, v.end(a, t), true
 	}
 	return NodeID{}, 0, false
 }
@@ -92,7 +99,8 @@ func (v *Voter) Leave(now vrrp.Instant, node NodeID, boot uint64) (Answer, bool)
 		return Answer{}, false
 	}
 	t[3] = max(t[3], uint64(now.Add(Promise(MaxTerm))))
-	return Answer{Boot: boot, Round: t.round(), Session: t.session(), Set: v.Set(), Consent: Leaving}, true
+	session := v.renewUrgent(now, t, &Request{Term: MaxTerm}, false)
+	return Answer{Boot: boot, Round: t.round(), Session: session, Set: v.Set(), Consent: Leaving}, true
 }
 
 // Epoch is the last one under which the address was granted here; 0: none is known.
@@ -111,7 +119,7 @@ func (v *Voter) Answer(now vrrp.Instant, from NodeID, r *Request) (Answer, bool)
 		a.Wait = max(v.Silent().Sub(now), 0)
 		return a, true
 	}
-	if r.Set < v.Set() || r.Term <= 0 || r.Term > MaxTerm {
+	if r.Set < v.Set() || r.Shortest() <= 0 || r.Shortest() > r.Term || r.Term > MaxTerm {
 		return a, true
 	}
 	v.Heard(r.Set)
@@ -127,29 +135,33 @@ func (v *Voter) Answer(now vrrp.Instant, from NodeID, r *Request) (Answer, bool)
 	if t.until() <= now {
 		v.begin(t)
 	}
+	promised := t.until()
 	t[3] = max(t[3], uint64(now.Add(Promise(r.Term))))
+	a.Session = v.renewUrgent(now, t, r, slices.ContainsFunc(r.Claims, func(c Claim) bool { return c.Urgent }))
 	for _, address := range r.Releases {
 		if g, ok := v.grants[address]; ok && g.session() == t.session() {
 			g[2] = 0
+			delete(v.urgent, address)
 		}
 	}
 	for n := range r.Claims {
-		if refusal, refused := v.claim(now, t, &r.Claims[n]); refused {
+		if refusal, refused := v.claim(now, t, &r.Claims[n], promised); refused {
 			a.Refused = append(a.Refused, refusal)
 		}
 	}
-	a.Session = t.session()
 	return a, true
 }
 
 func (v *Voter) begin(t holderRecord) {
 	delete(v.sessions, t.session())
+	delete(v.urgencies, t.session())
 	v.memory[atSession]++
 	t[5] = v.memory[atSession]
 	v.sessions[t[5]] = t
 }
 
-func (v *Voter) claim(now vrrp.Instant, t holderRecord, c *Claim) (Refusal, bool) {
+// claim is that of a process whose addresses were promised until an instant before it asked.
+func (v *Voter) claim(now vrrp.Instant, t holderRecord, c *Claim, promised vrrp.Instant) (Refusal, bool) {
 	g, known := v.grants[c.Address]
 	if !known {
 		if g = v.record(now, c.Address); g == nil {
@@ -158,16 +170,18 @@ func (v *Voter) claim(now vrrp.Instant, t holderRecord, c *Claim) (Refusal, bool
 	}
 	if g.session() == t.session() {
 		g[1] = max(g[1], c.Epoch)
+		v.mark(t, c, promised)
 		return Refusal{}, false
 	}
-	if owner, ok := v.sessions[g.session()]; ok && owner.until() > now {
-		return Refusal{Address: c.Address, Epoch: g.epoch(), Owner: owner.process().node, Left: owner.until().Sub(now)}, true
+	if owner, until, taken := v.Owner(now, c.Address); taken {
+		return Refusal{Address: c.Address, Epoch: g.epoch(), Owner: owner, Left: until.Sub(now)}, true
 	}
 	if c.Epoch <= g.epoch() && !c.Held {
 		return Refusal{Address: c.Address, Epoch: g.epoch()}, true
 	}
 	g[1] = max(g[1], c.Epoch)
 	g[2] = t.session()
+	v.mark(t, c, 0)
 	return Refusal{}, false
 }
 
@@ -211,6 +225,7 @@ func (v *Voter) record(now vrrp.Instant, a Address) grant {
 			if _, _, taken := v.Owner(now, old); !taken {
 				g = v.grants[old]
 				delete(v.grants, old)
+				delete(v.urgent, old)
 				break
 			}
 		}

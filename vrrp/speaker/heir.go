@@ -33,9 +33,10 @@ const (
 // tenant is a peer as this node's voter knows it.
 type tenant struct {
 	boot    uint64
-	asked   vrrp.Instant // its last request
-	term    time.Duration
-	claimed bool // something by that
+	asked   vrrp.Instant  // its last request
+	term    time.Duration // the shortest
+	various bool          // it has a longer one as well
+	claimed bool          // something by that request
 	missed  bool
 }
 
@@ -47,7 +48,7 @@ type heirs struct {
 
 func (l *leases) renewedBy(now vrrp.Instant, p *wirePeer, r *lease.Request) {
 	back := p.tenant.missed
-	p.tenant = tenant{boot: r.Boot, asked: now, term: r.Term, claimed: len(r.Claims) > 0}
+	p.tenant = tenant{boot: r.Boot, asked: now, term: r.Shortest(), various: r.UrgentTerm != 0, claimed: len(r.Claims) > 0}
 	if !back {
 		return
 	}
@@ -120,8 +121,8 @@ func (l *leases) miss(now vrrp.Instant, p *wirePeer) {
 }
 
 func (e *leaseGroup) ready() bool {
-	return !slices.ContainsFunc(e.members, func(m *member) bool {
-		return m.state != vrrp.Backup || m.inst.Speed == SpeedVRRP || len(m.strangers) > 0
+	return e.speed != SpeedVRRP && !slices.ContainsFunc(e.members, func(m *member) bool {
+		return m.state != vrrp.Backup || len(m.strangers) > 0
 	})
 }
 
@@ -169,11 +170,19 @@ func (l *leases) probeLANs(now vrrp.Instant) {
 		asked = append(asked, dev)
 		var p lanProbe
 		s.addTargets(now, &p, m, l.speaker.links[dev])
-		s.aroundOn(dev).alone = !slices.ContainsFunc(p.targets, func(a netip.Addr) bool { return !slices.Contains(e.after.Sources, a) })
+		s.aroundOn(dev).alone = !slices.ContainsFunc(p.targets, func(a netip.Addr) bool { return !slices.Contains(e.after.Sources, a) && !l.speaker.isVirtual(a) })
 		if err := l.host.Probe(dev, p.targets); err != nil {
 			s.log.Debug("cannot probe the LAN", "instance", m.cfg.Name, "err", err)
 		}
 	}
+}
+
+// isVirtual says that an instance has the address: it is no neighbour, but falls silent with its
+// holder.
+func (s *Speaker) isVirtual(a netip.Addr) bool {
+	return slices.ContainsFunc(s.members, func(m *member) bool {
+		return m != nil && slices.ContainsFunc(m.inst.Own, func(own OwnAddress) bool { return own.Addr == a })
+	})
 }
 
 // asksLAN says whether the LAN of an instance can tell that it carries frames.
@@ -199,7 +208,7 @@ func (s *meshSpeaker) lanAnswers(e *leaseGroup) bool {
 // nobody waits for them.
 func (s *Speaker) Early(id vrrp.InstanceID) time.Duration {
 	m := s.member(id)
-	if m == nil || m.state != vrrp.Active || m.leaseGroup == nil || m.inst.Speed == SpeedQuick {
+	if m == nil || m.state != vrrp.Active || m.leaseGroup == nil || m.inst.Speed == SpeedQuick && m.leaseGroup.speed == SpeedQuick {
 		return 0
 	}
 	return max(m.leaseGroup.timerAt.Sub(s.loop.Now()), 0)

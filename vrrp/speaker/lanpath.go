@@ -167,9 +167,9 @@ func (e *lanEar) misses(now vrrp.Instant, term time.Duration) bool {
 // misses tells the vetoes of backups that the LAN brings nothing of a peer which renews its leases,
 // and those of a holder that it brings nothing of any voter which answers.
 func (s *meshSpeaker) misses(now vrrp.Instant, p *wirePeer, term time.Duration, state vrrp.State) {
-	of := p.Node
+	of := p
 	if state == vrrp.Active {
-		of = veto.NodeID{}
+		of = nil
 		if len(p.lans) > 0 {
 			s.wire.lanHush.spoke(now)
 		}
@@ -192,11 +192,19 @@ func (s *meshSpeaker) hearsSomebodyAt(now vrrp.Instant, at netip.Addr, term time
 	})
 }
 
-func (s *meshSpeaker) lanSilent(now vrrp.Instant, at netip.Addr, state vrrp.State, of veto.NodeID) {
+// lanSilent is about a peer, or about all voters for nil.
+func (s *meshSpeaker) lanSilent(now vrrp.Instant, at netip.Addr, state vrrp.State, of *wirePeer) {
+	var ev veto.LANSilent
+	if of != nil {
+		ev.Of = of.Node
+	}
 	own := func(x netip.Prefix) bool { return x.Addr() == at }
 	for _, m := range s.speaker.members {
-		if m != nil && m.veto != nil && m.leaseGroup != nil && m.state == state && (m.source == at || slices.ContainsFunc(s.speaker.links[m.cfg.Key.Interface].Prefixes, own)) {
-			s.vetoStep(now, m, &veto.LANSilent{Of: of})
+		if m == nil || m.veto == nil || m.leaseGroup == nil || m.state != state || !s.speaker.leases.goesFirst(m.leaseGroup, of) {
+			continue
+		}
+		if m.source == at || slices.ContainsFunc(s.speaker.links[m.cfg.Key.Interface].Prefixes, own) {
+			s.vetoStep(now, m, &ev)
 		}
 	}
 }

@@ -24,6 +24,7 @@ type leases struct {
 	loop    *Loop
 	host    Host
 	router  *vrrp.Router
+	endOf   func(vrrp.InstanceID) vrrp.Instant // leaseEnd, bound once
 
 	self   lease.NodeID
 	voter  *lease.Voter
@@ -34,12 +35,8 @@ type leases struct {
 	pace   time.Duration // Policy.Pace
 
 	long     time.Duration // the term that VRRP's timers allow
-	short    time.Duration // the one that is wanted; 0: none
-	brake    Brake         // why none is
-	choose   bool          // whether one is wanted is to be looked at again
+	choose   bool          // the short ones are to be looked at again
 	able     Ability
-	slowed   bool // an instance here has SpeedVRRP
-	various  bool // not all have the same speed: it matters which are held
 	moved    bool // addresses of this node or of its peers have changed
 	heirs    heirs
 	replaced vrrp.Instant // when another node has last taken what was held here
@@ -59,6 +56,11 @@ type leaseGroup struct {
 	timerAt   vrrp.Instant // when VRRP's timers would have had it take over
 	won       bool         // and the Router has not been told yet
 	unleased  bool         // a reload has found addresses of it held here without a lease
+
+	speed    Speed         // the slowest of all nodes
+	slowedBy string        // the node that has it; empty: this one
+	short    time.Duration // the term that is wanted; 0: none but the long one
+	brake    Brake         // why none is
 }
 
 // Policy is how the cluster fences.
@@ -76,7 +78,7 @@ type Policy struct {
 func (s *Speaker) Vote(memory lease.Memory, life uint64) {
 	now := s.loop.Now()
 	s.leases = &leases{
-		speaker: s, loop: s.loop, host: s.host, router: s.router,
+		speaker: s, loop: s.loop, host: s.host, router: s.router, endOf: s.leaseEnd,
 		voter: lease.NewVoter(memory, life, now), holder: lease.NewHolder(uint64(s.loop.wall().UnixNano())),
 	}
 	if s.mesh.wire != nil {
@@ -141,7 +143,7 @@ func (s *meshSpeaker) permit(now vrrp.Instant, m *member, preempt bool, takeover
 		}
 		e.takeover, e.verdict, e.text = takeover, "", ""
 		l.holder.Claim(now, e.id, e.addresses, l.epoch(e), m.priority, preempt)
-		l.stale, l.choose = true, l.choose || l.various
+		l.stale = true
 	case m.leased:
 		s.speaker.later(&vrrp.Refuse{Instance: m.id, Verdict: noQuorum})
 	case takeover != nil:
@@ -212,7 +214,7 @@ func (l *leases) apply(now vrrp.Instant) bool {
 	}
 	if l.choose {
 		l.choose = false
-		l.chooseSpeed(now)
+		l.chooseTerms(now)
 	}
 	l.stale = false
 	for _, a := range l.holder.Flush(now) {
@@ -222,7 +224,7 @@ func (l *leases) apply(now vrrp.Instant) bool {
 		case *lease.Won:
 			l.won(l.groups[a.ID], a)
 		case *lease.Renewed:
-			l.renewed(now, a.Until)
+			l.renewed(now, a)
 		case *lease.Lost:
 			l.replaced = now
 			reason := "this node stood still, or was not heard: " + l.speaker.mesh.nodeName(a.Owner) + " has replaced it"
@@ -248,7 +250,7 @@ func (l *leases) askVoter(now vrrp.Instant, a *lease.Ask) {
 	if p := w.peer(a.To); p != nil {
 		w.out.Type, w.out.Request = wire.TypeRequest, a.Request
 		_ = w.sendTo(p, 0)
-		if a.Request.Term < l.long {
+		if a.Request.Shortest() < l.long {
 			w.repeatOnLAN(p)
 		}
 		if !l.holder.Idle() { // else it asks now and then, and a lost answer says nothing
@@ -337,7 +339,7 @@ func (l *leases) release(released []vrrp.InstanceID) {
 		}
 		if e.until = 0; l.holder.Has(e.id) {
 			l.holder.Release(now, e.id)
-			l.stale, l.choose = true, l.choose || l.various
+			l.stale = true
 		}
 	}
 	l.apply(now)
@@ -384,13 +386,13 @@ func (l *leases) request(now vrrp.Instant, w *peerLink, p *wirePeer, r *lease.Re
 		l.apply(now) // the own voter has to know
 	}
 	if answer, ok := l.voter.Answer(now, p.Node, r); ok {
-		answer.Consent = l.consent(now, p)
+		answer.Consent = lease.Agrees
 		l.renewedBy(now, p, r)
 		w.out.Type, w.out.Promise = wire.TypePromise, answer
 		_ = w.sendTo(p, 0)
-		if r.Term < l.long {
+		if r.Shortest() < l.long {
 			w.repeatOnLAN(p)
-			l.speaker.mesh.misses(now, p, r.Term, vrrp.Backup)
+			l.speaker.mesh.misses(now, p, r.Shortest(), vrrp.Backup)
 		}
 	}
 	l.stale = l.holder.Freed(now, r.Releases) || l.stale
@@ -402,7 +404,7 @@ func (l *leases) promise(now vrrp.Instant, p *wirePeer, a *lease.Answer) {
 		p.listens = p.listens || a.Consent != lease.Silent
 		l.holder.Answered(now, p.Node, a)
 		l.stale = true
-		if term, _ := l.holder.InForce(); term < l.long {
+		if term := l.holder.Shortest(); term < l.long {
 			l.speaker.mesh.misses(now, p, term, vrrp.Active)
 		}
 	}

@@ -78,11 +78,6 @@ func (l *leases) assignGroups(now vrrp.Instant) {
 	for _, p := range l.speaker.mesh.peers() {
 		p.tenant.missed = false // a holder may have fallen silent a moment ago
 	}
-	speeds := map[Speed]bool{}
-	for m := range of {
-		speeds[m.inst.Speed] = true
-	}
-	l.slowed, l.various = speeds[SpeedVRRP], len(speeds) > 1
 	for _, m := range l.speaker.members {
 		if m == nil {
 			continue

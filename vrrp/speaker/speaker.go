@@ -25,8 +25,8 @@ type Host interface {
 	// Leased says until when an instance may hold its addresses, 0 for as long as it likes: before
 	// it takes them, and with each renewal. With grown it may add what a reload has given to it.
 	Leased(id vrrp.InstanceID, until vrrp.Instant, grown bool)
-	// Renewed moves that for all instances that have a lease.
-	Renewed(until vrrp.Instant)
+	// Renewed moves that for all instances for which until is not 0.
+	Renewed(until func(vrrp.InstanceID) vrrp.Instant)
 	// Boost asks for the processor while many instances change at once; done gives it back.
 	Boost() (done func())
 	// Report is told of everything that only informs.
@@ -177,6 +177,8 @@ type Speaker struct {
 
 	mesh   *meshSpeaker
 	leases *leases // nil before Vote
+
+	peerSpeeds map[Router]PeerSpeed
 
 	unknownRouters []UnknownRouter
 	mayBeOld       bool // see vrrp.Config

@@ -44,7 +44,7 @@ func (r *recorder) Announce(list []vrrp.Announce) {
 	}
 }
 func (r *recorder) Advertised(vrrp.Instant, []*vrrp.SendAdvert) {}
-func (r *recorder) Renewed(vrrp.Instant)                        {}
+func (r *recorder) Renewed(func(vrrp.InstanceID) vrrp.Instant)  {}
 
 func (r *recorder) Leased(id vrrp.InstanceID, _ vrrp.Instant, grown bool) {
 	if grown {

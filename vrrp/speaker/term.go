@@ -10,23 +10,13 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp/wire"
 )
 
-// Speed is how soon a holder that falls silent is replaced (failover_speed).
-type Speed uint8
-
-// The speeds. SpeedAuto is as quick as Policy.Pace allows.
-const (
-	SpeedAuto Speed = iota
-	SpeedQuick
-	SpeedVRRP
-)
-
 // Brake is why a silent holder is not replaced as soon as possible; empty: it is. One that is no
 // single word says for people what it is about.
 type Brake string
 
 const (
 	BrakeSpeed       Brake = "vrrp"        // failover_speed vrrp
-	BrakeElsewhere   Brake = "elsewhere"   // the same on another node
+	BrakeShared      Brake = "shared"      // of three terms on one node the two longer ones are one
 	BrakeRecord      Brake = "record"      // failover_speed auto, and the node has stood still, or is new
 	BrakeUnscheduled Brake = "unscheduled" // the process has no real-time scheduling
 	BrakeUngated     Brake = "ungated"     // the kernel has no gate
@@ -77,44 +67,6 @@ func (l *leases) endWithLeases(now vrrp.Instant) {
 	}
 }
 
-// chooseSpeed finds out which term is wanted for all that this node holds and claims.
-func (l *leases) chooseSpeed(now vrrp.Instant) {
-	speed, outsider := SpeedAuto, false
-	for _, e := range l.groups {
-		if e == nil || l.various && !l.holder.Has(e.id) && !e.holds() {
-			continue
-		}
-		for _, m := range e.members {
-			speed = max(speed, m.inst.Speed)
-			outsider = outsider || l.speaker.mesh.outsider(now, m)
-		}
-	}
-	l.short, l.brake = l.pace, ""
-	if speed == SpeedQuick {
-		l.short = quickTerm
-	}
-	switch {
-	case speed == SpeedVRRP:
-		l.brake = BrakeSpeed
-	case l.short <= 0 || l.short >= l.long:
-		l.brake = BrakeRecord
-	case !l.able.Gated:
-		l.brake = BrakeUngated
-	case !l.able.RealTime:
-		l.brake = BrakeUnscheduled
-	case l.keep:
-		l.brake = BrakeKept
-	case outsider:
-		l.brake = BrakeKeepalived
-	}
-	if l.brake != "" {
-		l.short = 0
-	} else {
-		l.short = max(l.short, quickTerm)
-	}
-	l.holder.Quick(l.short, l.self)
-}
-
 // outsider says that a router which is no member is heard in the group of an instance.
 func (s *meshSpeaker) outsider(now vrrp.Instant, m *member) bool {
 	return s.wire != nil && slices.ContainsFunc(m.heard, func(h Heard) bool {
@@ -132,18 +84,19 @@ func (s *Speaker) Term(id vrrp.InstanceID) (term time.Duration, why Brake) {
 	if l == nil || m == nil || m.leaseGroup == nil {
 		return 0, ""
 	}
-	term, reason := l.holder.InForce()
+	e := m.leaseGroup
+	term, reason := l.holder.InForce(e.id)
 	switch {
 	case reason == lease.Unwanted:
-		return term, l.brake
-	case reason == lease.Short && l.short > quickTerm:
+		return term, e.brake
+	case reason == lease.Short && e.short > quickTerm:
 		return term, BrakeRecord
-	case reason == lease.Short && term >= l.short+farVoter:
+	case reason == lease.Short && term >= e.short+farVoter:
 		return term, BrakeFar
 	case reason == lease.Short && s.mesh.wire != nil && s.mesh.wire.lanHush.closed(s.loop.Now()):
 		return term, Brake(fmt.Sprintf("where only its switch port dies, after three adverts, since UDP %d is closed on its LAN", s.mesh.wire.Binds[0].Port()))
 	}
-	return term, [...]Brake{lease.Former: BrakeEarlier, lease.Refused: BrakeElsewhere, lease.TooFew: BrakeVoters, lease.Far: BrakeFar}[reason]
+	return term, [...]Brake{lease.Shared: BrakeShared, lease.Former: BrakeEarlier, lease.TooFew: BrakeVoters, lease.Far: BrakeFar}[reason]
 }
 
 // lapsed says that the lease of an instance has ended, and has not been renewed yet.
@@ -171,16 +124,28 @@ func (s *Speaker) tooLate(ev vrrp.Event) bool {
 	return true
 }
 
-func (l *leases) renewed(now, until vrrp.Instant) {
+func (l *leases) renewed(now vrrp.Instant, a *lease.Renewed) {
 	if l.keep {
 		return
 	}
 	for _, e := range l.groups {
-		if e != nil && e.until != 0 {
-			l.resume(now, e, until)
+		switch {
+		case e == nil || e.until == 0:
+		case a.Urgent != a.Until && l.holder.Urgent(e.id):
+			l.resume(now, e, a.Urgent)
+		default:
+			l.resume(now, e, a.Until)
 		}
 	}
-	l.host.Renewed(until)
+	l.host.Renewed(l.endOf)
+}
+
+// leaseEnd is that of an instance; 0: it has no lease, or one without an end.
+func (s *Speaker) leaseEnd(id vrrp.InstanceID) vrrp.Instant {
+	if m := s.member(id); m != nil && m.leaseGroup != nil {
+		return m.leaseGroup.until
+	}
+	return 0
 }
 
 // resume gives a group another end of its lease. One that was silent is heard at once.
@@ -214,23 +179,6 @@ func (s *Speaker) silence(actions []vrrp.Action) []vrrp.Action {
 		}
 		return s.member(x.Instance).lapsed(now)
 	})
-}
-
-// consent is what this node says to the short terms of a peer: not for addresses that are not to
-// move sooner than by VRRP's timers here.
-func (l *leases) consent(now vrrp.Instant, p *wirePeer) lease.Consent {
-	if !l.slowed {
-		return lease.Agrees
-	}
-	for _, e := range l.groups {
-		if e == nil || len(e.addresses) == 0 || !slices.ContainsFunc(e.members, func(m *member) bool { return m.inst.Speed == SpeedVRRP }) {
-			continue
-		}
-		if owner, _, ok := l.voter.Owner(now, e.addresses[0]); ok && owner == p.Node {
-			return lease.Refuses
-		}
-	}
-	return lease.Agrees
 }
 
 // recovery is for how long a node that was replaced while it lived takes nothing back: it may stand

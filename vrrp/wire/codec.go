@@ -81,7 +81,7 @@ func (c *codec) tagged(m *Message) {
 		if number(c, 1, &a.Kind); a.Kind > veto.UnfitKind {
 			c.fail("answer kind %d", a.Kind)
 		}
-		c.flag(&a.Candidate)
+		c.flags(&a.Candidate)
 		number(c, 1, &a.Priority)
 		for _, age := range [...]*time.Duration{&a.AdvertAge, &a.LANHeard} {
 			number(c, 8, age)
@@ -137,11 +137,19 @@ func (c *codec) request(r *lease.Request) {
 		x := &r.Claims[i]
 		number(c, 8, &x.Address)
 		c.counter(&x.Epoch)
-		c.flag(&x.Held)
+		c.flags(&x.Held, &x.Urgent)
 		number(c, 1, &x.Rank)
 	}
 	for i := range r.Releases {
 		number(c, 8, &r.Releases[i])
+	}
+	if c.reads {
+		r.UrgentTerm = 0
+	}
+	if r.UrgentTerm != 0 || c.reads && len(c.b) > 0 {
+		if c.duration(&r.UrgentTerm); r.UrgentTerm == 0 {
+			c.fail("an urgent term of no length")
+		}
 	}
 }
 
@@ -218,13 +226,18 @@ func number[T ~uint8 | ~int | ~int64 | ~uint64](c *codec, size int, v *T) {
 	}
 }
 
-func (c *codec) flag(v *bool) {
+// flags are the bits of one byte, the lowest first.
+func (c *codec) flags(all ...*bool) {
 	n := 0
-	if *v {
-		n = 1
+	for bit, v := range all {
+		if *v {
+			n |= 1 << bit
+		}
 	}
 	number(c, 1, &n)
-	*v = n == 1
+	for bit, v := range all {
+		*v = n>>bit&1 == 1
+	}
 }
 
 func (c *codec) duration(v *time.Duration) {

@@ -73,6 +73,9 @@ func messages() []Message {
 			Boot: 3, Round: 4, Session: 1 << 63, Set: 5, Consent: lease.Agrees, Refused: []lease.Refusal{{Address: 6, Epoch: 7, Owner: lb3, Left: time.Second}},
 		}},
 		{Header: Header{Type: TypePromise}, Promise: lease.Answer{Boot: 3, Round: 4, Set: 5, Wait: time.Second}},
+		{Header: Header{Type: TypeRequest}, Request: lease.Request{
+			Boot: 3, Round: 5, Term: time.Second, UrgentTerm: time.Millisecond, Set: 5, Claims: []lease.Claim{{Address: 6, Held: true, Urgent: true}, {Address: 8, Urgent: true}},
+		}},
 	}
 }
 
@@ -97,6 +100,7 @@ func TestLargestMessageFits(t *testing.T) {
 		many = append(many, netip.AddrFrom16([16]byte{0x20, 1, 15: byte(i)}))
 	}
 	request, promise := Message{Header: Header{Type: TypeRequest}}, Message{Header: Header{Type: TypePromise}}
+	request.Request.UrgentTerm = time.Second
 	for range lease.MaxClaims {
 		request.Request.Claims = append(request.Request.Claims, lease.Claim{})
 		promise.Promise.Refused = append(promise.Promise.Refused, lease.Refusal{})

@@ -1,0 +1,136 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// atSpeeds is a configuration with an instance for each failover_speed, and an address for each.
+func atSpeeds(speeds ...string) string {
+	var b strings.Builder
+	for n, speed := range speeds {
+		b.WriteString(strings.NewReplacer("VI_1", fmt.Sprint("VI_", n+1), "51", fmt.Sprint(51+n), ".100", fmt.Sprint(".", 100+n),
+			"advert_int 1", "advert_int 1\n    failover_speed "+speed).Replace(one))
+	}
+	return b.String()
+}
+
+// withSpeeds is a cluster in which lb1 holds, whose nodes have a configuration each, or the last.
+func withSpeeds(t *testing.T, pace time.Duration, confs ...string) *Cluster {
+	t.Helper()
+	var list []Node
+	for n := range 3 {
+		list = append(list, nodes(t, 3, "quorum", confs[min(n, len(confs)-1)])[n])
+		list[n].Pace = pace
+	}
+	s, err := New(list, Options{Seed: 5})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(s.Close)
+	pass(t, s, 20*time.Second)
+	return s
+}
+
+// outages has the holder suffer, and says for each address how soon it was replaced: "quick",
+// "paced" for a record of 700 ms, "vrrp", or "stays" where it was silent for no moment.
+func outages(t *testing.T, s *Cluster, fault string) string {
+	t.Helper()
+	since := s.Now()
+	suffer(t, s, fault)
+	pass(t, s, 5*time.Second)
+	if len(s.Forbidden()) > 0 {
+		t.Errorf("%s: %v", fault, s.Forbidden()[0])
+	}
+	var out []string
+	for _, a := range s.Addresses() {
+		word := "stays"
+		for _, x := range s.Shifts(since) {
+			switch took := x.To - since; {
+			case x.Address != a || word != "stays":
+			case took < 600*time.Millisecond:
+				word = "quick"
+			case took < time.Second:
+				word = "paced"
+			case took > 2*time.Second:
+				word = "vrrp"
+			default:
+				word = took.String()
+			}
+		}
+		out = append(out, word)
+	}
+	return strings.Join(out, " ")
+}
+
+// Each instance is replaced as soon as it says, whatever else its holder has. Where nodes differ the
+// slowest counts, for that instance alone.
+func TestEachInstanceHasItsOwnSpeed(t *testing.T) {
+	const paced = 700 * time.Millisecond
+	quick, mixed := atSpeeds("quick", "quick"), atSpeeds("quick", "vrrp")
+	grouped := "vrrp_sync_group G {\n group {\n VI_1\n VI_2\n }\n}\n"
+	for _, c := range []struct {
+		name        string
+		pace        time.Duration
+		confs       []string
+		fault, want string
+	}{
+		{"beside vrrp", 0, []string{mixed}, "lb1 dies", "quick vrrp"},
+		{"beside a new auto", 0, []string{atSpeeds("quick", "auto")}, "lb1 dies", "quick vrrp"},
+		{"beside an auto with a past", paced, []string{atSpeeds("quick", "auto")}, "lb1 dies", "quick paced"},
+		{"auto beside vrrp", paced, []string{atSpeeds("auto", "vrrp")}, "lb1 dies", "paced vrrp"},
+		{"of three the longer ones are one", paced, []string{atSpeeds("quick", "auto", "vrrp")}, "lb1 dies", "quick vrrp vrrp"},
+		{"the slow one bears a standstill", 0, []string{mixed}, "lb1 freezes for 1500ms", "quick stays"},
+		{"and voters that are restarted", 0, []string{mixed}, "lb2,lb3 stops for 1s", "stays stays"},
+		{"a voter is off", 0, []string{mixed}, "lb3 dies", "stays stays"},
+		{"another node has vrrp", 0, []string{quick, quick, mixed}, "lb1 dies", "quick vrrp"},
+		{"another node has auto", 0, []string{quick, quick, atSpeeds("auto", "quick")}, "lb1 dies", "vrrp quick"},
+		{"and the holder a past", paced, []string{quick, atSpeeds("auto", "quick")}, "lb1 dies", "paced quick"},
+		{"the holder has vrrp", 0, []string{mixed, quick}, "lb1 dies", "quick vrrp"},
+		{"in a group quick wins over auto", 0, []string{grouped + atSpeeds("quick", "auto")}, "lb1 dies", "quick quick"},
+		{"and vrrp over quick", 0, []string{grouped + mixed}, "lb1 dies", "vrrp vrrp"},
+	} {
+		if got := outages(t, withSpeeds(t, c.pace, c.confs...), c.fault); got != c.want {
+			t.Errorf("%s: %s, want %s", c.name, got, c.want)
+		}
+	}
+}
+
+// A reload changes the speed of what is held, and a voter that has forgotten what is urgent is told
+// again. Neither silences an address.
+func TestSpeedsChangeUnderAHolder(t *testing.T) {
+	s := withSpeeds(t, 0, atSpeeds("quick", "quick"))
+	since := s.Now()
+	for _, speeds := range [][]string{{"quick", "vrrp"}, {"vrrp", "vrrp"}, {"quick", "vrrp"}, {"vrrp", "quick"}} {
+		if err := s.Reload("lb1", nodes(t, 1, "quorum", atSpeeds(speeds...))[0].VRRP); err != nil {
+			t.Fatal(err)
+		}
+		pass(t, s, 4*time.Second)
+	}
+	for _, fault := range []string{"lb2 loses its vrrp process", "lb3 loses its vrrp process"} {
+		suffer(t, s, fault)
+		pass(t, s, 8*time.Second)
+	}
+	if shifts := s.Shifts(since); len(shifts) > 0 || !slices.Equal(s.Holders(s.Addresses()[0]), []string{"lb1"}) {
+		t.Errorf("something has moved: %v", shifts)
+	}
+	if got := outages(t, s, "lb1 dies"); got != "vrrp quick" {
+		t.Errorf("%s, want vrrp quick", got)
+	}
+}
+
+// Of two nodes and a witness the heir is alone on the LAN, whatever addresses the holder had there.
+func TestTheHoldersOtherAddressesAreNoNeighbours(t *testing.T) {
+	s, err := New(append(nodes(t, 2, "quorum", atSpeeds("quick", "quick")), Node{Name: "w", Mesh: true, Witness: true}), Options{Seed: 5})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(s.Close)
+	pass(t, s, 20*time.Second)
+	if got := outages(t, s, "lb1 dies"); got != "quick quick" {
+		t.Errorf("%s, want quick quick", got)
+	}
+}
