@@ -122,6 +122,19 @@ func TestSpeedsChangeUnderAHolder(t *testing.T) {
 	}
 }
 
+// The switch port of the holder dies, and the mesh goes another way: only what is quick moves early.
+func TestADeadPortMovesWhatIsQuick(t *testing.T) {
+	s := withSpeeds(t, 0, atSpeeds("quick", "vrrp"))
+	for k := range s.nodes[1:] {
+		s.routes.lan[0][k+1]++
+		s.routes.lan[k+1][0]++
+	}
+	pass(t, s, time.Second)
+	if quick, slow := s.Holders(s.Addresses()[0]), s.Holders(s.Addresses()[1]); fmt.Sprint(quick, slow) != "[lb2] [lb1]" {
+		t.Errorf("after a second they are held by %v and %v", quick, slow)
+	}
+}
+
 // Of two nodes and a witness the heir is alone on the LAN, whatever addresses the holder had there.
 func TestTheHoldersOtherAddressesAreNoNeighbours(t *testing.T) {
 	s, err := New(append(nodes(t, 2, "quorum", atSpeeds("quick", "quick")), Node{Name: "w", Mesh: true, Witness: true}), Options{Seed: 5})

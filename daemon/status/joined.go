@@ -339,9 +339,25 @@ func (x *Replaced) within() string {
 
 func (s *Status) speeds(w io.Writer) {
 	var lines []string
+	names, kinds := map[string][]string{}, map[string]int{} // by line; by node
 	for _, i := range s.Instances {
-		if i.Replaced != nil && !slices.Contains(lines, i.Owner+": "+i.Replaced.within()) {
-			lines = append(lines, i.Owner+": "+i.Replaced.within())
+		if i.Replaced == nil {
+			continue
+		}
+		line := i.Owner + ": " + i.Replaced.within()
+		if names[line] == nil {
+			lines = append(lines, line)
+			kinds[i.Owner]++
+		}
+		names[line] = append(names[line], i.Name)
+	}
+	for n, line := range lines {
+		if node, _, _ := strings.Cut(line, ": "); kinds[node] > 1 {
+			of := names[line]
+			if more := len(of) - 2; more > 1 {
+				of = append(of[:2], fmt.Sprint(more, " more"))
+			}
+			lines[n] += " (" + strings.Join(of, ", ") + ")"
 		}
 	}
 	section(w, lines...)

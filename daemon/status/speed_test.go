@@ -6,6 +6,19 @@ import (
 	"time"
 )
 
+// Where the instances of a holder differ, each line names its own.
+func TestInstancesThatAreReplacedSoonerAreNamed(t *testing.T) {
+	s := Status{Instances: []Instance{{Name: "web", Owner: "lb1", Replaced: &Replaced{WithinMS: 360}}, {Name: "mail", Owner: "lb2", Replaced: &Replaced{WithinMS: 360}}}}
+	for _, name := range strings.Fields("a b c d") {
+		s.Instances = append(s.Instances, Instance{Name: name, Owner: "lb1", Replaced: &Replaced{WithinMS: 3000}})
+	}
+	var b strings.Builder
+	const want = "lb1: replaced within 0.4 s (web)\nlb2: replaced within 0.4 s\nlb1: replaced within 3.0 s (a, b, 2 more)"
+	if s.speeds(&b); strings.TrimSpace(b.String()) != want {
+		t.Errorf("status says\n%s", b.String())
+	}
+}
+
 func TestHowSoonAHolderIsReplacedAndWhy(t *testing.T) {
 	night := time.Date(2026, 1, 1, 2, 13, 0, 0, time.Local)
 	for _, c := range []struct {
