@@ -32,7 +32,7 @@ type Instance struct {
 	Reason    string     `json:"r,omitempty"` // cut at 200 bytes
 	VIPs      []string   `json:"-"`           // travels in pieces of its own
 	AH        bool       `json:"h,omitempty"` // auth_type AH: its adverts have another protocol
-	Vain      uint64     `json:"q,omitempty"` // bit n: it hears Owner, and nobody answers it for VIPs[n]
+	Vain      uint64     `json:"q,omitempty"` // bit n: it hears Owner, and nobody answers it for its n-th address
 	Speed     string     `json:"z,omitempty"` // its failover_speed, where it needs a lease
 }
 
@@ -44,6 +44,7 @@ type Wire struct {
 	Maintenance *Maintenance `json:"a,omitempty"` // that of the node, nil if there is none: it lasts while the node is off
 	SaysAH      bool         `json:"h,omitempty"` // tells a release that says AH of its instances from one that does not
 	MACs        []string     `json:"l,omitempty"` // the hardware addresses on the LANs of its instances, as far as there is room
+	OtherMACs   []string     `json:"o,omitempty"` // the same where they only have addresses; nodes may have the same there
 	Cloud       []CloudEnd   `json:"x,omitempty"` // how providers name the node that move addresses, by interface
 }
 

@@ -19,7 +19,7 @@ const (
 	maxNameLen = 255
 	maxReason  = 200
 	vipsBudget = 700 // bytes of VIPs in one piece
-	endsBudget = 400 // of Wire.Cloud: the first ones share a piece with the rest of Wire
+	endsBudget = 310 // of Wire.Cloud: the first ones share a piece with the rest of Wire
 )
 
 // endKind is for those of Wire.Cloud that find no room there. Former releases pass over them.

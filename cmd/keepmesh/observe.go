@@ -118,7 +118,7 @@ var completeInstances = complete(func(s *status.Status, args []string) (out []st
 	}
 	for _, i := range s.Instances {
 		out = append(out, i.Name)
-		for _, a := range i.VIPs {
+		for _, a := range i.Addresses() {
 			address, _, _ := strings.Cut(a, "/")
 			out = append(out, address)
 		}

@@ -18,8 +18,11 @@ import (
 
 // ground is a LAN with instances, as this node sees it.
 type ground struct {
-	dev         string // that asks
-	vips        []netip.Addr
+	dev  string       // that asks
+	vips []netip.Addr // that the nodes share out
+	// mine are held here, on this interface, by instances whose adverts go by another one. Nobody
+	// else knows whose answer is the holder's.
+	mine        []netip.Addr
 	by          map[netip.Addr]string       // the instance of an address
 	members     map[netip.Addr]string       // nodes by the address of which they send there
 	networks    map[netip.Addr]netip.Prefix // of the virtual addresses
@@ -27,7 +30,7 @@ type ground struct {
 }
 
 func (g *ground) of(names []string) (out []netip.Addr) {
-	for _, a := range g.vips {
+	for _, a := range slices.Concat(g.vips, g.mine) {
 		if slices.Contains(names, g.by[a]) {
 			out = append(out, a)
 		}
@@ -37,7 +40,7 @@ func (g *ground) of(names []string) (out []netip.Addr) {
 
 // nobodys are addresses that most likely nobody has, in each network of those given.
 func (g *ground) nobodys(near []netip.Addr, round uint64) (out []netip.Addr) {
-	known := slices.Concat(g.vips, slices.Collect(maps.Keys(g.members)))
+	known := slices.Concat(g.vips, g.mine, slices.Collect(maps.Keys(g.members)))
 	var done []netip.Prefix
 	for _, a := range near {
 		if p := g.networks[a]; !slices.Contains(done, p.Masked()) {
@@ -50,20 +53,30 @@ func (g *ground) nobodys(near []netip.Addr, round uint64) (out []netip.Addr) {
 
 func groundsOf(snap *ipc.Snapshot, view *mesh.View) map[string]*ground {
 	out := map[string]*ground{}
+	on := func(dev string) *ground {
+		if out[dev] == nil {
+			out[dev] = &ground{dev: dev, by: map[netip.Addr]string{}, members: map[netip.Addr]string{}, networks: map[netip.Addr]netip.Prefix{}}
+		}
+		return out[dev]
+	}
 	for i := range each(snap.Instances) {
 		source, err := netip.ParseAddr(i.Source)
 		if err != nil || i.Unasked {
 			continue
 		}
-		dev := lan.Carrier(snap, i, source)
-		g := out[dev]
-		if g == nil {
-			g = &ground{dev: dev, by: map[netip.Addr]string{}, members: map[netip.Addr]string{}, networks: map[netip.Addr]netip.Prefix{}}
-			out[dev] = g
-		}
-		for _, text := range i.VIPs {
-			if p, err := netip.ParsePrefix(text); err == nil && g.by[p.Addr()] == "" {
-				g.vips, g.by[p.Addr()], g.networks[p.Addr()] = append(g.vips, p.Addr()), i.Name, networkOf(snap, dev, p.Addr())
+		g := on(lan.Carrier(snap, i, source))
+		for text, dev := range i.Addresses {
+			p, err := netip.ParsePrefix(text)
+			if err != nil {
+				continue
+			}
+			// Another interface may be on the same LAN, and Linux answers for IPv4 on each.
+			if dev == "" || dev == g.dev || !p.Addr().IsLinkLocalUnicast() && slices.Contains(i.VIPs, text) {
+				g.add(snap, &g.vips, p.Addr(), i.Name)
+			}
+			if dev != "" && dev != g.dev && dev != "lo" && i.State == "MASTER" {
+				other := on(dev)
+				other.add(snap, &other.mine, p.Addr(), i.Name)
 			}
 		}
 	}
@@ -77,8 +90,17 @@ func groundsOf(snap *ipc.Snapshot, view *mesh.View) map[string]*ground {
 				g.rank += bit(x.UUID < view.Self)
 			}
 		}
+		if len(g.vips) == 0 { // each of them may hold something there
+			g.nodes = len(view.Nodes)
+		}
 	}
 	return out
+}
+
+func (g *ground) add(snap *ipc.Snapshot, list *[]netip.Addr, a netip.Addr, instance string) {
+	if g.by[a] == "" && (a.Is4() || onLAN(snap, g.dev, netip.MustParseAddr("fe80::1"))) { // a solicitation needs a source
+		*list, g.by[a], g.networks[a] = append(*list, a), instance, networkOf(snap, g.dev, a)
+	}
 }
 
 func bit(b bool) int {

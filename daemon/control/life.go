@@ -258,7 +258,7 @@ func (x *membership) newMember() (*newMember, error) {
 	n := &newMember{path: x.path, virtual: map[string]bool{}}
 	snap, _ := x.p.store.last()
 	for i := range each(snap.Instances) {
-		for _, vip := range i.VIPs {
+		for vip := range i.Addresses {
 			ip, _, _ := strings.Cut(vip, "/")
 			n.virtual[ip] = true
 		}

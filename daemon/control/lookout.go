@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"math/rand/v2"
+	"net"
 	"net/netip"
 	"slices"
 	"strings"
@@ -25,7 +26,7 @@ import (
 //	each 20 s, and after a move ──▶ lan.Survey ──▶ Tally.Strangers
 //	                 somebody who should not answer ──▶ once more, with addresses that nobody
 //	                 has: a router with proxy ARP, or a cloud, answers for these as well
-//	each 2 s ──▶ does anybody answer for what a neighbour holds?
+//	each 2 s ──▶ does anybody answer for what a neighbour holds? Has a member let go?
 type lookout struct {
 	m     *meshNode
 	moved chan string // instances that this node has taken or let go
@@ -36,7 +37,8 @@ type lookout struct {
 	seen    map[sighting]*status.Stranger
 	mute    map[sighting]*status.Stranger // addresses for which nobody answers, whose holder is heard
 	macs    []string                      // of this host, on the LANs of its instances
-	made    []string                      // those of macs that are virtual interfaces' own
+	made    []string                      // those of macs that other nodes may have too
+	beside  []string                      // those of made that are on other LANs than the adverts
 	of      map[netif.MAC]string          // members by their hardware addresses
 	// proxies have answered for addresses that nobody has, and when they did last.
 	proxies map[netif.MAC]time.Time
@@ -107,13 +109,14 @@ func (l *lookout) look(ctx context.Context, names []string, round uint64) {
 	snap, _ := l.m.p.store.last()
 	grounds := groundsOf(&snap, &view)
 	l.keepFor(grounds)
+	l.nameByGossip(&view)
 	slots := make(chan struct{}, mostLANs)
 	var all sync.WaitGroup
 	for _, g := range grounds {
 		slots <- struct{}{}
 		all.Go(func() {
 			defer func() { <-slots }()
-			targets := lan.Share(g.vips, g.rank, g.nodes)
+			targets := slices.Concat(lan.Share(g.vips, g.rank, g.nodes), g.mine)
 			if names != nil {
 				targets = g.of(names)
 			}
@@ -131,7 +134,7 @@ func (l *lookout) look(ctx context.Context, names []string, round uint64) {
 func (l *lookout) keepFor(grounds map[string]*ground) {
 	round := lookEvery
 	for _, g := range grounds {
-		round = max(round, time.Duration(len(g.vips))*time.Second/lan.ForRounds)
+		round = max(round, time.Duration(len(g.vips)+len(g.mine)*g.nodes)*time.Second/lan.ForRounds)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -205,7 +208,7 @@ func (l *lookout) strangers(ctx context.Context, g *ground, targets, nobodys []n
 		if len(tally[a]) > 0 {
 			l.heard(g, a)
 		}
-		if former, known := before[g.by[a]]; !known || h != former {
+		if former, known := before[g.by[a]]; !known || h != former || !h.here && slices.Contains(g.mine, a) {
 			continue // it has just moved
 		}
 		if nobodys == nil {
@@ -247,7 +250,7 @@ func (l *lookout) vain(i *ipc.InstanceStatus) (bits uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, x := range l.mute {
-		at := slices.IndexFunc(i.VIPs, func(a string) bool { return strings.HasPrefix(a, x.Address+"/") })
+		at := i.Place(x.Address)
 		if at >= 0 && x.Instance == i.Name && x.Holder.String() == i.Master {
 			bits |= 1 << at
 		}
@@ -265,6 +268,9 @@ func inVain(view *mesh.View, i *ipc.InstanceStatus, address netip.Addr) (names [
 				continue
 			}
 			at := slices.IndexFunc(x.VIPs, func(a string) bool { return strings.HasPrefix(a, address.String()+"/") })
+			if at < 0 && len(x.VIPs) == len(i.VIPs) { // gossip does not name excluded ones
+				at = i.Place(address.String())
+			}
 			if hear++; at >= 0 && x.Vain&(1<<at) != 0 {
 				names = append(names, n.Name)
 			}
@@ -343,6 +349,19 @@ func (l *lookout) name(g *ground, t lan.Tally, proxies []netif.MAC) {
 	}
 }
 
+// nameByGossip is for members that have no instance in common with this node on a LAN.
+func (l *lookout) nameByGossip(view *mesh.View) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for n := range each(view.Nodes) {
+		for _, text := range slices.Concat(n.Digest.Wire.MACs, n.Digest.Wire.OtherMACs) {
+			if mac, err := net.ParseMAC(text); err == nil && len(mac) == len(netif.MAC{}) && n.UUID != view.Self && n.Status == mesh.Alive {
+				l.of[netif.MAC(mac)] = n.Name
+			}
+		}
+	}
+}
+
 func (l *lookout) saw(g *ground, a netip.Addr, who lan.Other, first time.Time) {
 	now := time.Now()
 	l.mu.Lock()
@@ -384,11 +403,11 @@ func (l *lookout) report(n *status.Node, now time.Time) {
 const mostMACs = 4 // are told by gossip
 
 // own are the hardware addresses that others know by gossip.
-func (l *lookout) own() []string {
+func (l *lookout) own() (cards, beside []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	cards := slices.DeleteFunc(slices.Clone(l.macs), func(mac string) bool { return slices.Contains(l.made, mac) })
-	return cards[:min(len(cards), mostMACs)]
+	cards = slices.DeleteFunc(slices.Clone(l.macs), func(mac string) bool { return slices.Contains(l.made, mac) })
+	return cards[:min(len(cards), mostMACs)], l.beside[:min(len(l.beside), mostMACs)]
 }
 
 // ownMACs are those of all interfaces of this host. What others may hear of them is kept.
@@ -404,7 +423,12 @@ func (l *lookout) ownMACs() map[netif.MAC]bool {
 		return out
 	}
 	snap, _ := l.m.p.store.last()
-	index := map[int]bool{}
+	index, beside := map[int]bool{}, map[string]bool{}
+	for i := range each(snap.Instances) {
+		for _, dev := range i.Devs {
+			beside[dev] = true
+		}
+	}
 	for _, x := range links {
 		out[x.HardwareAddr] = true
 		uses := func(i ipc.InstanceStatus) bool {
@@ -422,8 +446,14 @@ func (l *lookout) ownMACs() map[netif.MAC]bool {
 			}
 		}
 	}
+	virtual := len(made)
+	for _, x := range links { // a provider's line often wants the same one of each router
+		if text := x.HardwareAddr.String(); x.HardwareAddr != (netif.MAC{}) && beside[x.Name] && !slices.Contains(macs, text) {
+			macs, made = append(macs, text), append(made, text)
+		}
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.macs, l.made = macs, made
+	l.macs, l.made, l.beside = macs, made, made[virtual:]
 	return out
 }

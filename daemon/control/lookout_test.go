@@ -1,7 +1,10 @@
 package control
 
 import (
+	"fmt"
+	"maps"
 	"net/netip"
+	"slices"
 	"testing"
 	"time"
 
@@ -35,6 +38,30 @@ func TestWhatIsSaidOfAFormerAddressIsForgotten(t *testing.T) {
 	var n status.Node
 	if l.report(&n, now); len(n.Mute) != 1 || n.Mute[0].Address != "10.0.0.100" {
 		t.Errorf("%+v", n.Mute)
+	}
+}
+
+// Excluded addresses are asked for as well; those on another LAN there, by their holder.
+func TestEachAddressIsAskedForOnItsLAN(t *testing.T) {
+	snap := ipc.Snapshot{
+		Links: []ipc.LinkStatus{{Name: "eth0", Addrs: []string{"10.0.0.2/24"}}, {Name: "eth1", Addrs: []string{"10.1.0.2/24", "fe80::2/64"}}},
+		Instances: []ipc.InstanceStatus{{
+			Name: "VI_1", Interface: "eth0", Source: "10.0.0.2", VIPs: []string{"10.0.0.100/24", "10.1.0.100/24"},
+			Excluded: []string{"fe80::1/64", "10.0.0.7/32", "10.0.0.101/24", "2001:db8::1/64"}, Devs: []string{"", "eth1", "eth1", "lo"},
+		}},
+	}
+	for state, want := range map[string]string{
+		"BACKUP": "eth0 [10.0.0.100 10.0.0.101 10.1.0.100] []; ",
+		"MASTER": "eth0 [10.0.0.100 10.0.0.101 10.1.0.100] []; eth1 [] [10.1.0.100 fe80::1]; ",
+	} {
+		snap.Instances[0].State = state
+		grounds, got := groundsOf(&snap, &mesh.View{}), ""
+		for _, dev := range slices.Sorted(maps.Keys(grounds)) {
+			got += fmt.Sprintf("%s %v %v; ", dev, grounds[dev].vips, grounds[dev].mine)
+		}
+		if got != want {
+			t.Errorf("%s: %s, want %s", state, got, want)
+		}
 	}
 }
 

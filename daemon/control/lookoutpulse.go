@@ -6,11 +6,13 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/lan"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/mesh"
 )
 
@@ -18,6 +20,9 @@ const (
 	pulseEvery = 2 * time.Second
 	pulseTime  = 200 * time.Millisecond // is enough for an answer, or else the address is asked for again
 	pulseLANs  = 8                      // have a pulse at a time
+	// goneQuestions get no answer of a host that has let an address go: a LAN may lose half of all
+	// frames.
+	goneQuestions = 24
 )
 
 // pulses ask until ctx ends whether anybody answers for the addresses that neighbours hold: a filter, or a
@@ -29,7 +34,40 @@ func (l *lookout) pulses(ctx context.Context) {
 		for n := range min(len(devs), pulseLANs) {
 			l.pulse(ctx, grounds[devs[(turn*pulseLANs+n)%len(devs)]], turn)
 		}
+		for n := turn; l.hasLetGo(ctx, grounds, n); n++ {
+		}
 	}
+}
+
+// hasLetGo asks for one address that a member has had beside the holder, and forgets what was
+// seen of that one in the instance if it answers no more. A stranger counts for two rounds; of a
+// member status says at once that it has let go.
+func (l *lookout) hasLetGo(ctx context.Context, grounds map[string]*ground, turn int) bool {
+	var doubted []sighting
+	l.mu.Lock()
+	for k, x := range l.seen {
+		if grounds[k.dev] != nil && !x.Twice && x.Node != "" {
+			doubted = append(doubted, k)
+		}
+	}
+	l.mu.Unlock()
+	if len(doubted) == 0 {
+		return false
+	}
+	slices.SortFunc(doubted, func(a, b sighting) int { return strings.Compare(a.address+a.mac, b.address+b.mac) })
+	k := doubted[turn%len(doubted)]
+	g, a, answered := grounds[k.dev], netip.MustParseAddr(k.address), false
+	ask := lan.Asking{Interface: g.dev, Targets: []netip.Addr{a}, Rounds: goneQuestions, Pause: lan.Gap(g.nodes)}
+	err := ask.Do(ctx, func(x lan.Answer) bool { answered = x.MAC.String() == k.mac; return answered })
+	if err != nil || answered || ctx.Err() != nil {
+		return false
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	maps.DeleteFunc(l.seen, func(o sighting, x *status.Stranger) bool {
+		return o == k || o.dev == k.dev && o.mac == k.mac && x.Instance == g.by[a]
+	})
+	return true
 }
 
 // lastGrounds are those of the last round, since it takes a while to find them among many addresses.
@@ -47,7 +85,7 @@ func (l *lookout) lastGrounds() map[string]*ground {
 // held are the addresses on a LAN that a neighbour holds and sends adverts for.
 func (g *ground) held(snap *ipc.Snapshot, holders map[string]holding) (out []netip.Addr) {
 	for i := range each(snap.Instances) {
-		for _, a := range i.VIPs {
+		for a := range i.Addresses {
 			p, err := netip.ParsePrefix(a)
 			if err == nil && g.by[p.Addr()] == i.Name && holders[i.Name].near && onLAN(snap, g.dev, p.Addr()) {
 				out = append(out, p.Addr())

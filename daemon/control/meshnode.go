@@ -403,7 +403,8 @@ func (m *meshNode) publish(s *ipc.Snapshot) {
 	if now, _ := m.p.operator.Now(); now != nil {
 		d.Wire.Maintenance = &mesh.Maintenance{Since: now.Since, Until: now.Until, Reason: now.Reason, Strict: now.Strict}
 	}
-	d.Wire.Cloud, d.Wire.MACs = m.p.clouds.Ends(), m.lookout.own()
+	d.Wire.Cloud = m.p.clouds.Ends()
+	d.Wire.MACs, d.Wire.OtherMACs = m.lookout.own()
 	former := m.since
 	m.since = make(map[string]time.Time, len(s.Instances))
 	for i := range each(s.Instances) {

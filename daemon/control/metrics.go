@@ -176,12 +176,8 @@ func (p *process) answersFor(r *http.Request) (code int, why string) {
 		return http.StatusBadRequest, fmt.Sprintf("%q is not an IP address", r.PathValue("address"))
 	}
 	n := p.nodeStatus(r.Context())
-	at := slices.IndexFunc(n.Instances, func(i ipc.InstanceStatus) bool {
-		return slices.ContainsFunc(i.VIPs, func(vip string) bool {
-			p, err := netip.ParsePrefix(vip)
-			return err == nil && p.Addr() == address
-		})
-	})
+	text := address.String()
+	at := slices.IndexFunc(n.Instances, func(i ipc.InstanceStatus) bool { return i.Place(text) >= 0 })
 	const no = http.StatusServiceUnavailable
 	if at < 0 {
 		return no, fmt.Sprintf("no instance of %s has %s", n.Name, address)

@@ -332,7 +332,7 @@ func askByAny(ctx context.Context, c *http.Client, addrs []netip.AddrPort) (n st
 
 // fromDigest is what gossip has of a node that does not answer: its last words.
 func fromDigest(n *mesh.Node) status.Node {
-	out := status.Node{Name: n.Name, UUID: host.PlainID(n.UUID), AsOf: n.AsOf, MACs: n.Digest.Wire.MACs}
+	out := status.Node{Name: n.Name, UUID: host.PlainID(n.UUID), AsOf: n.AsOf, MACs: slices.Concat(n.Digest.Wire.MACs, n.Digest.Wire.OtherMACs), VirtualMACs: n.Digest.Wire.OtherMACs}
 	ahead := time.Duration(0)
 	if !n.Heard.IsZero() {
 		out.AsOf = n.Heard // its own clock may be wrong

@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"fmt"
 	"os"
 	"regexp"
 	"strings"
@@ -239,17 +238,4 @@ func TestDaemonThatIsOffIsLookedUp(t *testing.T) {
 	f.advises(f.node(1), status.OfDaemon)
 	f.start(f.node(3))
 	f.cluster(f.node(1), "have no more to say", func(s *statusOf) bool { return s.Code() == 0 })
-}
-
-// A machine that is no member answers for the address, and is named.
-func TestStrangerIsNamed(t *testing.T) {
-	t.Parallel()
-	f := newFleet(t, fleetOptions{})
-	f.startAll()
-	f.run(f.hostNamed("client"), "ip", "addr", "add", fleetVIP+"/32", "dev", "eth0")
-	code, text := 0, ""
-	f.eventually("status --check to be critical", func() bool {
-		code, text = f.cli(f.node(3), "status", "--check")
-		return code == 2 && strings.Contains(flat(text), "answers for "+fleetVIP+" of VI_1 beside n1")
-	}, func() string { return fmt.Sprintf("%d:\n%s", code, text) })
 }

@@ -3,6 +3,7 @@ package ipc
 import (
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/keepmesh/keepmesh/netif"
@@ -395,6 +396,40 @@ type BFDStatus struct {
 	Cause string
 }
 
+// MostExcluded bounds the addresses of an instance that are told beside those of its adverts.
+const MostExcluded = 1000
+
+// Addresses gives all of them with their lengths, the advertised ones first, and the interface of
+// each that has one of its own.
+func (i *InstanceStatus) Addresses(yield func(address, dev string) bool) {
+	for n := range len(i.VIPs) + len(i.Excluded) {
+		address, dev := "", ""
+		if n < len(i.VIPs) {
+			address = i.VIPs[n]
+		} else {
+			address = i.Excluded[n-len(i.VIPs)]
+		}
+		if n < len(i.Devs) {
+			dev = i.Devs[n]
+		}
+		if !yield(address, dev) {
+			return
+		}
+	}
+}
+
+// Place is where an address without its length stands among Addresses; -1: it is none of them.
+func (i *InstanceStatus) Place(address string) int {
+	n := 0
+	for a := range i.Addresses {
+		if rest, ok := strings.CutPrefix(a, address); ok && (rest == "" || rest[0] == '/') {
+			return n
+		}
+		n++
+	}
+	return -1
+}
+
 type InstanceStatus struct {
 	Name           string
 	Family         int
@@ -407,6 +442,8 @@ type InstanceStatus struct {
 	Reason         string
 	Terms          []Term `json:",omitempty"`
 	VIPs           []string
+	Excluded       []string `json:",omitempty"` // virtual_ipaddress_excluded, the first MostExcluded
+	Devs           []string `json:",omitempty"` // see Addresses; none: all are on Interface
 	Source         string
 	Master         string `json:",omitempty"` // the source address of the last accepted advert, if not own
 	MasterPriority int    `json:",omitempty"`

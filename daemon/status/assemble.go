@@ -180,7 +180,7 @@ func (r *router) assemble(in *Input) Instance {
 		Reason: plainReason(own), Since: own.Since, AdvertMS: own.AdvertMS, DownMS: own.DownMS, Terms: own.Terms,
 		Fencing: Fencing{Policy: own.Policy, Epoch: own.Epoch, LeaseMS: own.LeaseMS, Verdict: own.Verdict, Text: r.verdict(own)},
 		Stats:   own.Stats, Peers: []Peer{}, Refused: orEmpty(own.Refused), Refuser: own.Refuser, RefusedAt: own.RefusedAt,
-		Held: r.held, Master: r.foreign, Patience: own.Patience,
+		Held: r.held, Master: r.foreign, Patience: own.Patience, ExcludedVIPs: own.Excluded,
 	}
 	if r.self != nil && !(&view{&in.Self, r.self}).stands() {
 		out.State, out.Reason = "UNKNOWN", "the vrrp process does not answer; "+age(in.Now.Sub(in.Self.here(in.Self.AsOf, in.Now)))+" ago it was "+own.State
@@ -197,6 +197,9 @@ func (r *router) assemble(in *Input) Instance {
 		out.Owners = r.names
 	}
 	if f := r.first; f != nil {
+		if f.inst.Excluded != nil { // else it may be of a release that does not tell
+			out.ExcludedVIPs = f.inst.Excluded
+		}
 		out.OwnerSince, out.OwnerReason = r.since, r.named(plainReason(f.inst), f.age())
 		if r.back != nil {
 			out.OwnerReason = r.back.node.Name + " held it meanwhile, and has let go"

@@ -28,7 +28,7 @@ func (s *Status) Meant(name string) []*Instance {
 func (s *Status) Named(name string) []*Instance {
 	var out []*Instance
 	for n := range s.Instances {
-		if i := &s.Instances[n]; i.Name == name || slices.Contains(plainAll(i.VIPs), plain(name)) {
+		if i := &s.Instances[n]; i.Name == name || slices.Contains(plainAll(i.Addresses()), plain(name)) {
 			out = append(out, i)
 		}
 	}
@@ -73,7 +73,7 @@ func (s *Status) Explain(w io.Writer, i *Instance) {
 	default:
 		fmt.Fprintf(w, "nobody holds %s.\n", i.Name)
 	}
-	fmt.Fprintf(w, "  addresses: %s\n", strings.Join(i.VIPs, ", "))
+	fmt.Fprintf(w, "  addresses: %s\n", strings.Join(i.Addresses(), ", "))
 	for _, p := range i.Places(s) {
 		// As in "97 = 100 base - 3 (script:chk_nginx: exit 1)".
 		sum := append([]string{fmt.Sprintf("%d = %d base", p.EffectivePriority, p.Priority)}, termTexts(p.Terms)...)

@@ -86,6 +86,7 @@ func (v *view) networks() []netip.Prefix {
 type place struct {
 	address string
 	lan     int
+	dev     string // where that is not the interface of the adverts
 }
 
 // rival is another holder of an address that an instance has, with the one that the instance has
@@ -113,8 +114,8 @@ func share(routers []*router, now time.Time) {
 	at := map[place][]claim{}
 	for _, r := range routers {
 		for _, v := range r.holding() {
-			for _, a := range plainAll(v.inst.VIPs) {
-				k := place{a, l.of[v.port()]}
+			for a, dev := range v.inst.Addresses {
+				k := place{plain(a), l.of[v.port()], dev}
 				at[k] = append(at[k], claim{r, v})
 			}
 		}
@@ -141,8 +142,8 @@ func overlap(routers []*router) bool {
 	in := map[string]*router{}
 	for _, r := range routers {
 		for _, v := range r.views {
-			for _, a := range plainAll(v.inst.VIPs) {
-				if in[a] != nil && in[a] != r {
+			for a := range v.inst.Addresses {
+				if a = plain(a); in[a] != nil && in[a] != r {
 					return true
 				}
 				in[a] = r
@@ -156,10 +157,10 @@ func overlap(routers []*router) bool {
 func (r *router) rivalsAt(at map[place][]claim, l *lans) []rival {
 	var out []rival
 	for _, v := range r.holding() {
-		for _, a := range plainAll(v.inst.VIPs) {
-			for _, c := range at[place{a, l.of[v.port()]}] {
+		for a, dev := range v.inst.Addresses {
+			for _, c := range at[place{plain(a), l.of[v.port()], dev}] {
 				if c.r != r && c.v.node != v.node {
-					out = append(out, rival{a, c.v, v, min(v.age(), c.v.age())})
+					out = append(out, rival{plain(a), c.v, v, min(v.age(), c.v.age())})
 				}
 			}
 		}
@@ -171,8 +172,8 @@ func (r *router) rivalsAt(at map[place][]claim, l *lans) []rival {
 func (r *router) elsewhere(at map[place][]claim, l *lans, now time.Time) {
 	var by *claim
 	for _, v := range r.views {
-		for _, a := range plainAll(v.inst.VIPs) {
-			found := at[place{a, l.of[v.port()]}]
+		for a, dev := range v.inst.Addresses {
+			found := at[place{plain(a), l.of[v.port()], dev}]
 			if len(found) == 0 || by != nil && by.v.node != found[0].v.node {
 				return
 			}

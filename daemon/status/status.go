@@ -16,6 +16,7 @@ package status
 
 import (
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/ipc"
@@ -161,8 +162,9 @@ type Instance struct {
 	OwnerReason       string    `json:"owner_reason,omitempty"`
 	Priority          int       `json:"priority"`
 	EffectivePriority int       `json:"effective_priority"`
-	VIPs              []string  `json:"vips"`                 // the holder's, or the asked node's where there is none
-	OtherVIPs         []string  `json:"other_vips,omitempty"` // configured on some nodes only, and not there
+	VIPs              []string  `json:"vips"`                    // the holder's, or the asked node's where there is none
+	OtherVIPs         []string  `json:"other_vips,omitempty"`    // configured on some nodes only, and not there
+	ExcludedVIPs      []string  `json:"excluded_vips,omitempty"` // move with them, and are in no advert
 	// Place is where the asked node stands in the order of succession, from 1; 0: it does
 	// not have the instance.
 	Place    int        `json:"place,omitempty"`
@@ -190,6 +192,9 @@ type Instance struct {
 	Refuser   string        `json:"refuser,omitempty"`
 	RefusedAt time.Time     `json:"refused_at,omitzero"`
 }
+
+// Addresses are all that move with the instance.
+func (i *Instance) Addresses() []string { return slices.Concat(i.VIPs, i.ExcludedVIPs) }
 
 // Verified says whether the owner's takeover has arrived on the LAN.
 type Verified struct {

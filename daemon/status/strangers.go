@@ -32,8 +32,12 @@ func (r *router) strangers(in *Input) []Stranger {
 			continue
 		}
 		for _, x := range v.node.Strangers {
-			if !slices.Contains(plainAll(v.inst.VIPs), x.Address) || x.Instance != v.inst.Name || r.answers(&x) {
+			if x.Instance != v.inst.Name || v.inst.Place(x.Address) < 0 || r.answers(&x) {
 				continue
+			}
+			x.Node = cmp.Or(x.Node, r.ownerOf(x.MAC, v.node))
+			if slices.ContainsFunc(r.rivals, func(o rival) bool { return o.node.Name == x.Node && o.address == x.Address }) {
+				continue // a second holder, which is said
 			}
 			x.First, x.Last = v.node.here(x.First, in.Now), v.node.here(x.Last, in.Now)
 			if x.Node != "" && (x.Last.Before(r.since) || r.heldAt(x.Node, x.Last, in.Now)) {
@@ -51,6 +55,16 @@ func (r *router) strangers(in *Input) []Stranger {
 		}
 	}
 	return out
+}
+
+// ownerOf is the node that has a hardware address, beside the one that has heard it; empty: none has.
+func (r *router) ownerOf(mac string, heard *Node) string {
+	for _, v := range r.views {
+		if v.node != heard && slices.Contains(v.node.MACs, mac) {
+			return v.node.Name
+		}
+	}
+	return ""
 }
 
 // heldAt says that a node which has let go held the router at an instant, or a moment before it. Of one that
@@ -81,7 +95,7 @@ type Held struct {
 func (s *Status) Conflicts() map[Held]bool {
 	out := map[Held]bool{}
 	for _, i := range s.Instances {
-		for _, a := range i.VIPs {
+		for _, a := range i.Addresses() {
 			if i.Held == ByTwo || slices.ContainsFunc(i.Strangers, func(x Stranger) bool { return x.Address == plain(a) }) {
 				out[Held{i.Name, either(i.Family == familyName(6), 6, 4), a}] = true
 			}

@@ -12,23 +12,36 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp/speaker"
 )
 
-// partSize is how many instances one Snapshot message carries; with 30
-// addresses each it stays far below ipc.MaxMessage.
-const partSize = 40
+// One Snapshot message carries partSize instances, or as many as have partAddresses together, and
+// one at least: it stays below ipc.MaxMessage.
+const partSize, partAddresses = 40, 600
+
+// nextPart is how many of these the next message carries.
+func (p *process) nextPart(views []vrrp.InstanceView) (count int) {
+	for addresses := 0; count < min(len(views), partSize); count++ {
+		if i := p.lookup(views[count].ID); i != nil {
+			addresses += len(i.vips)
+		}
+		if addresses > partAddresses && count > 0 {
+			break
+		}
+	}
+	return count
+}
 
 // snapshot sends the whole state, in parts where there is much of it.
 func (p *process) snapshot(seq uint64) {
 	now, wall := speaker.Now(), time.Now()
 	views := p.speaker.Views()
-	for part := 0; part == 0 || part*partSize < len(views); part++ {
-		end := min((part+1)*partSize, len(views))
+	for part := 0; part == 0 || len(views) > 0; part++ {
+		end := p.nextPart(views)
 		s := &ipc.Snapshot{Seq: seq, Part: part, More: end < len(views), At: wall, Boot: p.boot, WireError: p.wireError, GateError: p.gates.fault(p.instances), GateRefused: p.gates.refused, LateTimers: p.lateTimers}
-		for n := part * partSize; n < end; n++ {
+		for n := range end {
 			if i := p.lookup(views[n].ID); i != nil {
 				s.Instances = append(s.Instances, p.status(i, &views[n], now, wall))
 			}
 		}
-		if !s.More {
+		if views = views[end:]; !s.More {
 			s.RealTime, s.Ordinary = p.scheduling.punctual()
 			refused, last := p.speaker.Refused()
 			if len(refused) > 0 {
@@ -91,9 +104,7 @@ func (p *process) status(i *instance, v *vrrp.InstanceView, now vrrp.Instant, wa
 	if v.Source.IsValid() {
 		s.Source = v.Source.String()
 	}
-	for _, a := range i.set.VIPs {
-		s.VIPs = append(s.VIPs, a.Prefix.String())
-	}
+	i.listAddresses(&s)
 	for _, c := range v.Contributions {
 		if c.Amount != 0 || c.Fault || c.State != vrrp.Up {
 			s.Terms = append(s.Terms, ipc.Term{Tracker: string(c.ID), State: trackerStates[c.State], Amount: c.Amount, Fault: c.Fault, Cause: c.Cause})
@@ -139,6 +150,22 @@ func (p *process) status(i *instance, v *vrrp.InstanceView, now vrrp.Instant, wa
 	}
 	s.Strangers = p.strangers(i, now)
 	return s
+}
+
+func (i *instance) listAddresses(s *ipc.InstanceStatus) {
+	all := i.set.Addresses()
+	all = all[:min(len(all), len(i.set.VIPs)+ipc.MostExcluded)]
+	for n := range all {
+		a := &all[n]
+		if n < len(i.set.VIPs) {
+			s.VIPs = append(s.VIPs, a.Prefix.String())
+		} else {
+			s.Excluded = append(s.Excluded, a.Prefix.String())
+		}
+		if a.Dev != s.Interface && a.Dev != i.set.Base {
+			s.Devs = append(append(s.Devs, make([]string, n-len(s.Devs))...), a.Dev)
+		}
+	}
 }
 
 func (p *process) strangers(i *instance, now vrrp.Instant) (out []ipc.Stranger) {

@@ -128,7 +128,9 @@ var table = []metric{
 	{"keepmesh_instance_conflict", gauge, "1 while more than one machine answers for the address: two nodes hold it, or a stranger has it.", append(ofInstance, "address"), func(in *Input, emit emitter) {
 		conflicts := in.Cluster.Conflicts()
 		for _, i := range in.Node.Instances {
-			for _, a := range i.VIPs {
+			all := slices.Concat(i.VIPs, i.Excluded) // one may be on several interfaces
+			slices.Sort(all)
+			for _, a := range slices.Compact(all) {
 				emit(yes(conflicts[status.Held{Instance: i.Name, Family: i.Family, Address: a}]), i.Name, family(&i), a)
 			}
 		}

@@ -168,7 +168,7 @@ function successors(i) {
 
 function held(now) {
   const heads = ["Address", "Instance", "Holder", "Since", "Course", "Next"], wanted = $("find").value.trim().toLowerCase();
-  const has = i => !wanted || [i.name, i.interface, i.owner, i.held, i.master_address, ...i.vips, ...i.peers.map(p => p.node)].join(" ").toLowerCase().includes(wanted);
+  const has = i => !wanted || [i.name, i.interface, i.owner, i.held, i.master_address, ...i.vips, ...(i.excluded_vips || []), ...i.peers.map(p => p.node)].join(" ").toLowerCase().includes(wanted);
   const found = last.instances.filter(has).map(i => [trouble(i, now), i]).sort((a, b) => a[0] - b[0]).map(x => x[1]);
   $("shown").textContent = wanted ? found.length + " of " + last.instances.length : "";
   $("instances").classList.toggle("many", found.length > 12);
