@@ -403,7 +403,7 @@ const MostExcluded = 1000
 // each that has one of its own.
 func (i *InstanceStatus) Addresses(yield func(address, dev string) bool) {
 	for n := range len(i.VIPs) + len(i.Excluded) {
-		address, dev := "", ""
+		var address, dev string
 		if n < len(i.VIPs) {
 			address = i.VIPs[n]
 		} else {
