@@ -25,11 +25,12 @@ import (
 
 func (s *server) metrics(mux *http.ServeMux) {
 	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, r *http.Request) {
+		p := s.p
+		node := p.report(r.Context(), patient) // one that is only late must wake nobody
 		ctx, cancel := context.WithTimeout(r.Context(), lvsTime)
 		defer cancel()
-		p := s.p
 		in := &metrics.Input{
-			Version: p.version, Node: p.nodeStatus(ctx), LVS: p.lvsStatus(ctx), Reloads: int(p.reloads.Load()),
+			Version: p.version, Node: node, LVS: p.lvsStatus(ctx), Reloads: int(p.reloads.Load()),
 			Refusals: int(p.refusals.Load()), Started: p.started, Events: p.history.Kinds(), Mails: p.mails.Stats(),
 			Cluster: p.shown(ctx), // last, since another node may keep it waiting
 		}

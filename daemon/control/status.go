@@ -23,8 +23,8 @@ import (
 // nodeStatus is this node's report of itself: fresh, or what the vrrp process said last, stamped with that time.
 func (p *process) nodeStatus(ctx context.Context) status.Node { return p.report(ctx, freshness) }
 
-// patient is how long this node's own vrrp process may take for whoever asks for all nodes: on a
-// busy machine it is late, and nobody else knows more of it.
+// patient is how long this node's own vrrp process may take for whoever asks for all nodes, or for
+// metrics: on a busy machine it is late, and nobody else knows more of it.
 const patient = time.Second
 
 func (p *process) report(ctx context.Context, patience time.Duration) status.Node {

@@ -1,6 +1,10 @@
 package e2e
 
 import (
+	"io"
+	"net/http"
+	"regexp"
+	"strings"
 	"testing"
 	"time"
 )
@@ -40,5 +44,43 @@ func TestLateNodesAreNotGone(t *testing.T) {
 			}
 		}
 		return
+	}
+}
+
+// A vrrp process that answers late fires no alert which says that it stands still.
+func TestLateProcessIsUp(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t, fleetOptions{mesh: func(_ int, text string) string {
+		return strings.Replace(text, "mesh {", "mesh {\n    http_listen 0.0.0.0:9100", 1)
+	}})
+	f.startAll()
+	m, client := f.node(3), http.Client{Timeout: patience, Transport: &http.Transport{DialContext: f.hostNamed("client").DialContext}}
+	scrape := func() string {
+		res, err := client.Get("http://10.7.0.3:9100/metrics")
+		if err != nil {
+			return err.Error()
+		}
+		defer res.Body.Close()
+		text, _ := io.ReadAll(res.Body)
+		return regexp.MustCompile(`(?m)^keepmesh_vrrp_up .*`).FindString(string(text))
+	}
+	pid := f.pid(m, pidVRRP)
+	for tries := 0; ; tries++ {
+		said, began := make(chan string), time.Now()
+		f.freeze(m, pid)
+		go func() { said <- scrape() }()
+		f.pass(300 * time.Millisecond)
+		f.thaw(m, pid)
+		took := time.Since(began)
+		if got := <-said; got == "keepmesh_vrrp_up 1" {
+			break
+		} else if took < 700*time.Millisecond || tries == 8 { // else it did stand still
+			t.Fatalf("after %s: %s", took, got)
+		}
+	}
+	f.freeze(m, pid)
+	defer f.thaw(m, pid)
+	if got := scrape(); got != "keepmesh_vrrp_up 0" {
+		t.Errorf("while it stands still: %s", got)
 	}
 }

@@ -78,7 +78,7 @@ var table = []metric{
 		}
 	}},
 	one("keepmesh_maintenance", gauge, "1 while the node is in maintenance.", func(in *Input) float64 { return yes(in.Node.Maintenance != nil) }),
-	one("keepmesh_vrrp_up", gauge, "1 if the vrrp process answers; if not, instances have no state, and their other metrics are old.", func(in *Input) float64 { return yes(!in.Node.VRRPSilent) }),
+	one("keepmesh_vrrp_up", gauge, "1 if the vrrp process answers within a second; if not, instances have no state, and their other metrics are old.", func(in *Input) float64 { return yes(!in.Node.VRRPSilent) }),
 	one("keepmesh_vrrp_late_timers_total", counter, "Timers of the vrrp process that were served more than 10 ms late, adverts among them.", func(in *Input) float64 { return float64(in.Node.LateTimers) }),
 
 	each("keepmesh_instance_state", gauge, "1 for the state of a vrrp_instance, 0 for the others.", "state", func(in *Input, i *ipc.InstanceStatus, emit emitter) {
