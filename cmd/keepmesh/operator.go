@@ -289,7 +289,7 @@ func printDrilled(w io.Writer, d *client.Drilled) {
 	fmt.Fprintf(w, "%s answered last at %s, %s%s had the address at %s: nobody for %d ms\n",
 		d.From, d.Released.Local().Format(clock), d.To, again, d.Reached.Local().Format(clock), max(d.Reached.Sub(d.Released), 0).Milliseconds())
 	fmt.Fprintf(w, "taken over after %d ms; ", d.Reached.Sub(d.Failed).Milliseconds())
-	if d.Within > 0 && d.Within < d.Earliest {
+	if d.Within > 0 && d.Within < d.Earliest || d.Within > d.Latest+time.Millisecond {
 		fmt.Fprintf(w, "a silent holder is replaced within %d ms\n", d.Within.Milliseconds())
 	} else {
 		fmt.Fprintf(w, "VRRP's own bounds: %d to %d ms\n", d.Earliest.Milliseconds(), d.Latest.Milliseconds())

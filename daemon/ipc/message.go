@@ -471,6 +471,7 @@ type InstanceStatus struct {
 	// Brake why that is not the shortest time: a speaker.Brake.
 	TermMS      int64      `json:",omitempty"`
 	Brake       string     `json:",omitempty"`
+	ByTimer     bool       `json:",omitempty"` // the term is so long that backups wait for their timers too
 	Speed       string     `json:",omitempty"` // its failover_speed on this node, where it needs a lease
 	SlowedBy    string     `json:",omitempty"` // another node, which has a slower one
 	UDP         bool       `json:",omitempty"` // its adverts are datagrams

@@ -145,7 +145,7 @@ func (i *Instance) next(w io.Writer, s *Status) {
 	case len(backups) == 0 && router != "":
 		then = router + " takes over, if that still runs"
 	case len(backups) == 0:
-	case x != nil && x.WithinMS < next.DownMS-i.AdvertMS:
+	case x != nil && x.WithinMS != next.DownMS: // the lease decides
 		then = next.Node + " takes over, " + strings.TrimPrefix(x.within(), "replaced ")
 	default:
 		down := time.Duration(next.DownMS) * time.Millisecond

@@ -294,6 +294,12 @@ func (r *router) replaced(now time.Time) *Replaced {
 		return nil
 	}
 	out := &Replaced{WithinMS: lease.Promise(time.Duration(f.inst.TermMS) * time.Millisecond).Milliseconds(), Why: f.inst.Brake}
+	if f.inst.ByTimer {
+		line := r.succession()
+		if at := slices.IndexFunc(line, func(v *view) bool { state, _ := r.state(v); return state == "BACKUP" }); at >= 0 {
+			out.WithinMS = max(out.WithinMS, line[at].inst.DownMS)
+		}
+	}
 	switch why := speaker.Brake(out.Why); why {
 	case speaker.BrakeSpeed:
 		if out.Text = "failover_speed vrrp"; f.inst.SlowedBy != "" {

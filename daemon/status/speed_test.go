@@ -19,6 +19,30 @@ func TestInstancesThatAreReplacedSoonerAreNamed(t *testing.T) {
 	}
 }
 
+// Where leases are long, a successor waits for them and for its timer, whichever ends later.
+func TestLongLeasesWaitForTheTimerToo(t *testing.T) {
+	for _, c := range []struct {
+		advert, down, term int64
+		status, explain    string
+	}{
+		{1000, 3600, 2500, "within 3.6 s", "takes over after 2.6 to 3.6 s"},
+		{1000, 3600, 1000, "within 3.6 s", "takes over after 2.6 to 3.6 s"}, // another instance has a shorter interval
+		{5000, 15600, 5000, "within 15.6 s", "takes over after 10.6 to 15.6 s"},
+		{100, 360, 1000, "within 1.2 s", "takes over, within 1.2 s"},
+	} {
+		in := three()
+		holder, own := &in.Others[1].Instances[0], &in.Self.Instances[0]
+		holder.Policy, holder.TermMS, holder.ByTimer = "quorum", c.term, true
+		own.AdvertMS, own.DownMS = c.advert, c.down
+		s := Assemble(in)
+		var short, long strings.Builder
+		s.Write(&short)
+		if s.Explain(&long, &s.Instances[0]); !strings.Contains(short.String(), "lb1: replaced "+c.status) || !strings.Contains(long.String(), "lb2 "+c.explain) {
+			t.Errorf("%+v:\n%s%s", c, short.String(), long.String())
+		}
+	}
+}
+
 func TestHowSoonAHolderIsReplacedAndWhy(t *testing.T) {
 	night := time.Date(2026, 1, 1, 2, 13, 0, 0, time.Local)
 	for _, c := range []struct {

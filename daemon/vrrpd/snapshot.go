@@ -129,7 +129,7 @@ func (p *process) status(i *instance, v *vrrp.InstanceView, now vrrp.Instant, wa
 		}
 	}
 	term, brake := p.speaker.Term(i.id)
-	s.TermMS, s.Brake = term.Milliseconds(), string(brake)
+	s.TermMS, s.Brake, s.ByTimer = term.Milliseconds(), string(brake), p.speaker.ByTimer(i.id)
 	speed, slowedBy := p.speaker.Speed(i.id)
 	s.Speed, s.SlowedBy = string(speed), slowedBy
 	if x, ok := p.speaker.Verified(i.id); ok {

@@ -99,6 +99,13 @@ func (s *Speaker) Term(id vrrp.InstanceID) (term time.Duration, why Brake) {
 	return term, [...]Brake{lease.Shared: BrakeShared, lease.Former: BrakeEarlier, lease.TooFew: BrakeVoters, lease.Far: BrakeFar}[reason]
 }
 
+// ByTimer says that the leases of an instance last so long that its heirs do not claim it before
+// their timers of VRRP have ended.
+func (s *Speaker) ByTimer(id vrrp.InstanceID) bool {
+	term, _ := s.Term(id)
+	return term > 0 && lease.Promise(term)+heirAgain >= s.leases.long
+}
+
 // lapsed says that the lease of an instance has ended, and has not been renewed yet.
 func (m *member) lapsed(now vrrp.Instant) bool {
 	return m.leaseGroup != nil && m.leaseGroup.until != 0 && m.leaseGroup.until <= now
