@@ -242,6 +242,8 @@ func running(ctx context.Context, q *whatif.Question, c *client.Client, witnesse
 			q.Nodes = append(q.Nodes, whatif.Node{Name: m.Name, Text: q.Nodes[0].Text, Witness: true, Off: m.Status != "alive"})
 		case witness:
 			q.Nodes[at].Witness = true
+		case at >= 0:
+			q.Nodes[at].Observer = m.Role == string(config.Observer)
 		}
 	}
 	return "", nil

@@ -308,6 +308,7 @@ func (m *meshNode) tellWire(view mesh.View) {
 		}
 	}
 	slices.SortFunc(w.Gone, func(a, b [16]byte) int { return bytes.Compare(a[:], b[:]) })
+	next := followers(&view, m.voters.set.Load())
 	for _, n := range view.Nodes {
 		id, ok := nodeID(n.UUID)
 		if !ok || n.UUID == view.Self {
@@ -327,7 +328,7 @@ func (m *meshNode) tellWire(view mesh.View) {
 		}
 		w.Peers = append(w.Peers, ipc.WirePeer{
 			Node: id, Name: n.Name, Addrs: host.WireAddrs(&n), Key: key[:], Boot: n.Digest.Wire.Boot, Sources: host.AdvertSources(&n),
-			Witness: n.Role == mesh.Witness, AH: host.AHRouters(&n),
+			Witness: n.Role == mesh.Witness, Follows: slices.Contains(next, n.UUID), AH: host.AHRouters(&n),
 		})
 	}
 	news := wireNews(m.wired, w)

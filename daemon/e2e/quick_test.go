@@ -86,12 +86,21 @@ func withSecond(text, first, second string) string {
 	return strings.Replace(text, "state BACKUP", "state BACKUP\n    "+first, 1) + strings.Replace(other, "state BACKUP", "state BACKUP\n    "+second, 1)
 }
 
-// Each instance of a holder has its own failover_speed, and that of the slowest node.
+// Each instance of a holder has its own failover_speed, and that of the slowest node. Its heir
+// needs no vote for that.
 func TestInstancesOfAHolderHaveTheirOwnSpeeds(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Root, lab.RealTime)
 	const quick = "failover_speed quick"
-	f := newFleet(t, fleetOptions{mesh: underQuorum(""), conf: func(_ int, text string) string { return withSecond(text, quick, quick) }})
+	f := newFleet(t, fleetOptions{
+		nodes: 4, expect: 3, conf: func(_ int, text string) string { return withSecond(text, quick, quick) },
+		mesh: func(n int, text string) string {
+			if n == 2 {
+				text = strings.Replace(text, "mesh {\n", "mesh {\n    role observer\n", 1)
+			}
+			return underQuorum("")(n, text)
+		},
+	})
 	f.startAll()
 	replaced := func(first, second string) {
 		t.Helper()
@@ -130,10 +139,10 @@ func TestInstancesOfAHolderHaveTheirOwnSpeeds(t *testing.T) {
 			f.holds(fleetVIP, "n2")
 			slow, _ = f.Holders(netip.MustParseAddr(secondVIP))
 		})
-		if slices.Equal(slow, []string{"n1"}) {
+		if slices.Equal(slow, []string{"n1"}) && contains(f.history(f.node(2)), "n1 has fallen silent") {
 			return
 		}
 		replaced("", "failover_speed vrrp on n3")
 	}
-	t.Errorf("the slow instance has moved with the quick one:\n%s", strings.Join(f.history(f.node(2)), "\n"))
+	t.Errorf("n2 has never taken over early, and the quick instance alone:\n%s", strings.Join(f.history(f.node(2)), "\n"))
 }

@@ -254,6 +254,7 @@ type WirePeer struct {
 	// LAN that a probe can ask.
 	Sources []netip.Addr `json:",omitempty"`
 	Witness bool         `json:",omitempty"` // it has no instances
+	Follows bool         `json:",omitempty"` // it is next in line for something that is held here, and has no vote
 	// AH are the virtual routers (family, number) whose adverts it sends with auth_type AH; null:
 	// it does not say.
 	AH [][2]uint8

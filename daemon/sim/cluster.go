@@ -15,6 +15,7 @@ type Node struct {
 	Name          string
 	VRRP          settings.VRRP
 	Mesh, Witness bool // a member of the mesh; one that votes and holds nothing
+	Observer      bool // a member without a vote
 	// Refuses says which adverts it takes for none; nil: it takes all.
 	Refuses func(v *settings.VRRP, six bool, advert []byte) bool
 	Away    time.Duration // how long a datagram of the mesh takes to the node and back

@@ -107,7 +107,7 @@ func meshAddress(id int) netip.Addr { return netip.AddrFrom4([4]byte{100, 64, 0,
 
 func nodeID(id int) lease.NodeID { return lease.NodeID{byte(id + 1)} }
 
-// join tells the process what it knows of a mesh that stands: the members, and that all of
+// join tells the process what it knows of a mesh that stands: the members, and which of
 // them vote.
 func (p *process) join() {
 	if !p.Mesh {
@@ -121,12 +121,15 @@ func (p *process) join() {
 		if !n.Mesh {
 			continue
 		}
-		voters.Voters = append(voters.Voters, nodeID(n.id))
+		if !n.Observer {
+			voters.Voters = append(voters.Voters, nodeID(n.id))
+		}
 		if n == p.node {
 			continue
 		}
 		peer := speaker.WirePeer{
 			Node: nodeID(n.id), Name: n.Name, Addrs: []netip.AddrPort{netip.AddrPortFrom(meshAddress(n.id), meshPort)}, Key: make([]byte, wire.KeySize), Witness: n.Witness,
+			Follows: n.Observer,
 		}
 		for _, l := range n.links {
 			for _, own := range l.own {

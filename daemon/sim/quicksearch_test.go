@@ -58,10 +58,14 @@ func newQuickRun(t testing.TB, s *scenario, seed uint64, log func(time.Duration,
 	count := []int{3, 3, 3, 5, 2}[r.rnd.IntN(5)]
 	list := nodes(t, count, "quick", one)
 	if r.various {
+		if count == 3 {
+			count += r.rnd.IntN(2)
+		}
 		list = nodes(t, count, "quick", atSpeeds("quick", "auto"))
 		for n := range list {
 			list[n].Pace = time.Duration(r.rnd.IntN(2)) * time.Second
 		}
+		list[r.rnd.IntN(2)].Observer = count == 4
 	}
 	if count == 2 {
 		r.away = time.Duration(20+r.rnd.IntN(180)) * time.Millisecond

@@ -135,6 +135,46 @@ func TestADeadPortMovesWhatIsQuick(t *testing.T) {
 	}
 }
 
+// Of four nodes three vote. The fourth follows as soon as a voter would, and does not claim what a
+// living holder has.
+func TestAnHeirWithoutAVoteIsQuick(t *testing.T) {
+	for fault, want := range map[string]string{"lb1 dies": "quick vrrp", "lb1 cut off": "quick vrrp", "w1 dies": "stays stays", "lb2 cut from the mesh for 2s": "stays stays"} {
+		list := append(nodes(t, 2, "quorum", atSpeeds("quick", "vrrp")), Node{Name: "w1", Mesh: true, Witness: true}, Node{Name: "w2", Mesh: true, Witness: true})
+		list[1].Observer = true
+		s, err := New(list, Options{Seed: 5})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(s.Close)
+		pass(t, s, 20*time.Second)
+		if got := outages(t, s, fault); got != want {
+			t.Errorf("%s: %s, want %s", fault, got, want)
+		}
+	}
+}
+
+// It comes before a voter of lower priority, whenever the holder dies.
+func TestAnHeirWithoutAVoteComesFirst(t *testing.T) {
+	for seed := range uint64(10) {
+		list := nodes(t, 4, "quick", one)
+		list[1].Observer = true
+		var first string
+		s, err := New(list, Options{Seed: seed, Log: func(at time.Duration, text string) {
+			if at > 20*time.Second && first == "" && strings.Contains(text, "-> MASTER") {
+				first = text
+			}
+		}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(s.Close)
+		pass(t, s, 20*time.Second+time.Duration(seed)*7*time.Millisecond)
+		if got := outages(t, s, "lb1 dies"); got != "quick" || !strings.HasPrefix(first, "lb2:") {
+			t.Errorf("seed %d: %s, %s", seed, got, first)
+		}
+	}
+}
+
 // Of two nodes and a witness the heir is alone on the LAN, whatever addresses the holder had there.
 func TestTheHoldersOtherAddressesAreNoNeighbours(t *testing.T) {
 	s, err := New(append(nodes(t, 2, "quorum", atSpeeds("quick", "quick")), Node{Name: "w", Mesh: true, Witness: true}), Options{Seed: 5})

@@ -21,9 +21,10 @@ import (
 
 // Node is a node with its text, in which its own @id lines count.
 type Node struct {
-	Name    string
-	Text    config.Source
-	Witness bool // it votes and holds nothing
+	Name     string
+	Text     config.Source
+	Witness  bool // it votes and holds nothing
+	Observer bool // it never votes
 	// How things are at first, as sim.Node has it.
 	Off    bool
 	Down   map[vrrp.TrackerID]string
@@ -90,7 +91,7 @@ func Ask(q *Question) ([]Step, error) {
 			leases = leases || v.Instances[k].Leases()
 			interval = max(interval, i.AdvertInterval*time.Duration(i.DownTimerAdverts+1)+i.PreemptDelay)
 		}
-		nodes = append(nodes, sim.Node{Name: n.Name, VRRP: v, Mesh: q.Mesh != nil, Witness: n.Witness, Off: n.Off, Down: n.Down, Wishes: n.Wishes, Pace: n.Pace})
+		nodes = append(nodes, sim.Node{Name: n.Name, VRRP: v, Mesh: q.Mesh != nil, Witness: n.Witness, Observer: n.Observer, Off: n.Off, Down: n.Down, Wishes: n.Wishes, Pace: n.Pace})
 	}
 	if interval == 0 {
 		return nil, errNoInstance

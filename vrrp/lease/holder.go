@@ -162,6 +162,9 @@ func (h *Holder) index(id NodeID) int {
 	return slices.IndexFunc(h.voters, func(v *voter) bool { return v.id == id })
 }
 
+// Asks says that a node is one of the voters.
+func (h *Holder) Asks(id NodeID) bool { return h.index(id) >= 0 }
+
 func (h *Holder) majority() int { return len(h.voters)/2 + 1 }
 
 func (h *Holder) most(is func(*voter) bool) bool {
@@ -499,6 +502,12 @@ func (h *Holder) ask(now vrrp.Instant, n int) {
 		h.out = append(h.out, &Ask{To: v.id, Request: h.request(&b)})
 	}
 	h.sooner(now.Add(pace))
+}
+
+// Heartbeat is a request for somebody who is no voter: it claims nothing, and tells the terms.
+func (h *Holder) Heartbeat() Request {
+	h.round++
+	return h.request(&batch{round: h.round, term: h.rest.length, urgent: h.urgent.length})
 }
 
 func cut(list []*part, n int) (head, tail []*part) {

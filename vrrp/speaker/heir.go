@@ -113,7 +113,7 @@ func (l *leases) miss(now vrrp.Instant, p *wirePeer) {
 		if e == nil || len(e.addresses) == 0 || !e.ready() {
 			continue
 		}
-		if owner, ok := l.voter.Last(e.addresses[0]); ok && owner == p.Node {
+		if l.had(p, e) {
 			e.after, e.claimAt = p, now.Add(heirAgain)
 			l.heirs.waiting = append(l.heirs.waiting, e)
 		}
@@ -138,6 +138,12 @@ func (l *leases) tries(now vrrp.Instant, e *leaseGroup) bool {
 			e.claimAt = until.Add(m.rank())
 		}
 		return owner == e.after.Node
+	}
+	if end := e.after.tenant.asked.Add(lease.Promise(e.after.tenant.term)); end > now && !l.holder.Asks(l.self) {
+		if end <= e.claimAt { // the voters' promises end about then
+			e.claimAt = end.Add(m.rank())
+		}
+		return true
 	}
 	if l.holder.Has(e.id) || !l.holder.Hears(now, heardFor) || !l.speaker.mesh.lanAnswers(e) || l.speaker.mesh.outsiderFirst(m) {
 		return true

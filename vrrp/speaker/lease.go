@@ -39,6 +39,7 @@ type leases struct {
 	able     Ability
 	moved    bool // addresses of this node or of its peers have changed
 	heirs    heirs
+	beaten   vrrp.Instant // when heartbeats were sent last; 0: none are
 	replaced vrrp.Instant // when another node has last taken what was held here
 }
 
@@ -217,10 +218,12 @@ func (l *leases) apply(now vrrp.Instant) bool {
 		l.chooseTerms(now)
 	}
 	l.stale = false
+	renews := false
 	for _, a := range l.holder.Flush(now) {
 		switch a := a.(type) {
 		case *lease.Ask:
 			l.askVoter(now, a)
+			renews = renews || a.To != l.self
 		case *lease.Won:
 			l.won(l.groups[a.ID], a)
 		case *lease.Renewed:
@@ -235,6 +238,7 @@ func (l *leases) apply(now vrrp.Instant) bool {
 			l.requestHandover(l.groups[a.ID], a.Owner)
 		}
 	}
+	l.beat(now, renews)
 	return true
 }
 
@@ -400,7 +404,9 @@ func (l *leases) request(now vrrp.Instant, w *peerLink, p *wirePeer, r *lease.Re
 
 func (l *leases) promise(now vrrp.Instant, p *wirePeer, a *lease.Answer) {
 	if l != nil {
-		l.speaker.mesh.absences.answer(now, p.Node, l.holder.Trip(p.Node))
+		if l.holder.Asks(p.Node) {
+			l.speaker.mesh.absences.answer(now, p.Node, l.holder.Trip(p.Node))
+		}
 		p.listens = p.listens || a.Consent != lease.Silent
 		l.holder.Answered(now, p.Node, a)
 		l.stale = true

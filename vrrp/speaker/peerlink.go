@@ -50,6 +50,8 @@ type WirePeer struct {
 	Sources []netip.Addr
 	// Witness says that the member has no instances: it votes.
 	Witness bool
+	// Follows says that it is next in line for something that is held here, and has no vote.
+	Follows bool
 	// AH are the virtual routers (family, number) that it has with auth_type AH; nil: it does not
 	// say.
 	AH [][2]uint8
