@@ -34,25 +34,24 @@ func (l *lookout) pulses(ctx context.Context) {
 		for n := range min(len(devs), pulseLANs) {
 			l.pulse(ctx, grounds[devs[(turn*pulseLANs+n)%len(devs)]], turn)
 		}
-		for n := turn; l.hasLetGo(ctx, grounds, n); n++ {
-		}
+		l.askAgain(ctx, grounds, turn)
 	}
 }
 
-// hasLetGo asks for one address that a member has had beside the holder, and forgets what was
+// askAgain asks for one address that a member has had beside the holder, and forgets what was
 // seen of that one in the instance if it answers no more. A stranger counts for two rounds; of a
-// member status says at once that it has let go.
-func (l *lookout) hasLetGo(ctx context.Context, grounds map[string]*ground, turn int) bool {
+// member status says at once that it has let go. Among many nodes the questions would take as long.
+func (l *lookout) askAgain(ctx context.Context, grounds map[string]*ground, turn int) {
 	var doubted []sighting
 	l.mu.Lock()
 	for k, x := range l.seen {
-		if grounds[k.dev] != nil && !x.Twice && x.Node != "" {
+		if g := grounds[k.dev]; g != nil && g.nodes <= mostCompany && !x.Twice && x.Node != "" {
 			doubted = append(doubted, k)
 		}
 	}
 	l.mu.Unlock()
 	if len(doubted) == 0 {
-		return false
+		return
 	}
 	slices.SortFunc(doubted, func(a, b sighting) int { return strings.Compare(a.address+a.mac, b.address+b.mac) })
 	k := doubted[turn%len(doubted)]
@@ -60,14 +59,13 @@ func (l *lookout) hasLetGo(ctx context.Context, grounds map[string]*ground, turn
 	ask := lan.Asking{Interface: g.dev, Targets: []netip.Addr{a}, Rounds: goneQuestions, Pause: lan.Gap(g.nodes)}
 	err := ask.Do(ctx, func(x lan.Answer) bool { answered = x.MAC.String() == k.mac; return answered })
 	if err != nil || answered || ctx.Err() != nil {
-		return false
+		return
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	maps.DeleteFunc(l.seen, func(o sighting, x *status.Stranger) bool {
 		return o == k || o.dev == k.dev && o.mac == k.mac && x.Instance == g.by[a]
 	})
-	return true
 }
 
 // lastGrounds are those of the last round, since it takes a while to find them among many addresses.
