@@ -133,22 +133,24 @@ func keepalived(t *testing.T, dir string) (lines []string, removed []bool, scrip
 	await(6, Master)
 
 	write(true)
-	inode := func() uint64 { return inodeOf(fifo) }
-	before := inode()
+	before := inodeOf(fifo)
+	var reader2 *os.File
+	remade := func() bool { // for a while there is none
+		if now := inodeOf(fifo); now != 0 && now != before {
+			reader2, _ = os.OpenFile(fifo, os.O_RDWR, 0)
+		}
+		return reader2 != nil
+	}
 	if err := cmd.Process.Signal(unix.SIGHUP); err != nil {
 		t.Fatal(err)
 	}
 	// keepalived makes its FIFOs anew on a reload.
-	for deadline := time.Now().Add(patience); inode() == 0 || inode() == before; time.Sleep(100 * time.Microsecond) {
+	for deadline := time.Now().Add(patience); !remade(); time.Sleep(100 * time.Microsecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("keepalived did not reload")
 		}
 	}
 	reader.Close()
-	reader2, err := os.OpenFile(fifo, os.O_RDWR, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
 	defer reader2.Close()
 	follow(reader2)
 	inReload = true
