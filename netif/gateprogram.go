@@ -130,18 +130,21 @@ func gateProgram(name string, addresses, deadlines, ports *ebpf.Map, at frameSid
 		asm.JLT.Reg(asm.R0, asm.R7, "pass"),
 		asm.Mov.Reg(asm.R8, asm.R0),
 
+		// Without CAP_PERFMON, Linux 7.3 lets no helper write where nothing stood before.
+		asm.StoreImm(asm.RFP, key, 0, asm.Word),
+		asm.StoreImm(asm.RFP, key+4, 0, asm.Word),
+		asm.StoreImm(asm.RFP, key+8, 0, asm.Word),
+		asm.StoreImm(asm.RFP, key+12, 0, asm.Word),
+
 		asm.LoadMem(asm.R0, asm.R6, protocolOf, asm.Word),
 		asm.JEq.Imm(asm.R0, etherType(unix.ETH_P_IPV6), "ipv6"),
 		// ::ffff:0:0, of which the last four bytes are loaded.
-		asm.StoreImm(asm.RFP, key, 0, asm.Word),
-		asm.StoreImm(asm.RFP, key+4, 0, asm.Word),
 		asm.StoreImm(asm.RFP, key+8, int64(int32(binary.NativeEndian.Uint32([]byte{0, 0, 0xff, 0xff}))), asm.Word),
 		asm.Mov.Imm(asm.R9, at.ipv4),
 		asm.JEq.Imm(asm.R0, etherType(unix.ETH_P_IP), "four"),
 		asm.JNE.Imm(asm.R0, etherType(unix.ETH_P_ARP), "pass"),
 
 		asm.Mov.Imm(asm.R9, arpHardwareLength),
-		asm.StoreImm(asm.RFP, key+12, 0, asm.Word),
 	)
 	load(key+12, 1)
 	if at.hardware == 2 { // the sender's address, instead of the first guard
