@@ -37,8 +37,9 @@ const (
 // its address is not ready.
 var errNoLinkLocal = fmt.Errorf("the interface has no link-local address to ask from: %w", unix.EADDRNOTAVAIL)
 
-// linkLocal is the first usable link-local address of an interface, from the
-// namespace of the calling thread.
+// linkLocal is a usable link-local address of an interface, from the namespace of the calling
+// thread. The kernel lists them in no order. One without duplicate detection comes last: it is
+// likely a virtual one, and who hears a question from that takes it for an answer.
 func linkLocal(index int) (netip.Addr, error) {
 	f, err := os.Open("/proc/thread-self/net/if_inet6")
 	if errors.Is(err, os.ErrNotExist) {
@@ -49,6 +50,7 @@ func linkLocal(index int) (netip.Addr, error) {
 	}
 	defer f.Close()
 	const tentativeOrFailed = unix.IFA_F_TENTATIVE | unix.IFA_F_DADFAILED
+	var last netip.Addr
 	for lines := bufio.NewScanner(f); lines.Scan(); {
 		// address, index, prefix length, scope, flags, name; all but the last in hex
 		w := strings.Fields(lines.Text())
@@ -60,8 +62,13 @@ func linkLocal(index int) (netip.Addr, error) {
 		n, _ := strconv.ParseUint(w[1], 16, 32)
 		flags, _ := strconv.ParseUint(w[4], 16, 32)
 		if int(n) == index && flags&tentativeOrFailed == 0 && a.Is6() && a.IsLinkLocalUnicast() {
-			return a, nil
+			if last = a; flags&unix.IFA_F_NODAD == 0 {
+				break
+			}
 		}
 	}
-	return netip.Addr{}, errNoLinkLocal
+	if !last.IsValid() {
+		return last, errNoLinkLocal
+	}
+	return last, nil
 }
