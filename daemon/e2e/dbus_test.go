@@ -147,6 +147,7 @@ func TestDBusEqualsKeepalived(t *testing.T) {
 			{busVRRP, busName + ".Vrrp.PrintStats", ""},
 		} {
 			said := b.gdbus("call", call.path, append([]string{"--method", call.method}, strings.Fields(call.args)...)...)
+			said = stateFirst.ReplaceAllString(said, "{$2, $1}")
 			got = append(got, ofPeer.ReplaceAllString(said, "$1"))
 		}
 		// busctl shows the text of an error alone.
@@ -205,3 +206,6 @@ func TestDBusNamesAndRights(t *testing.T) {
 		t.Errorf("an ordinary user calls: %s", out)
 	}
 }
+
+// stateFirst finds an instance's properties in the other order: a dictionary has none.
+var stateFirst = regexp.MustCompile(`\{('State': <[^>]*>), ('Name': <[^>]*>)\}`)
