@@ -30,6 +30,7 @@ type lanFamily struct {
 	zeroReplied  vrrp.Instant // the last reply to a probe from 0.0.0.0
 	support      ProbeSupport
 	previous     vrrp.Instant    // the reply before the last one
+	recovered    vrrp.Instant    // the last reply of a host that had missed a probe before
 	queried      [2]vrrp.Instant // the last two times that a backup missed the adverts of this node
 	losses       [2]vrrp.Instant // the last two times that single adverts were lost, oldest first
 }
@@ -116,6 +117,9 @@ func (s *Speaker) recordNeighbour(now vrrp.Instant, x *NeighbourPacket) {
 	f := l.of(familyOf(x.Address))
 	if t.fromZero && t.missing(now) {
 		f.zeroReplied = now
+	}
+	if t.unanswered(now, 0) > 1 {
+		f.recovered = now
 	}
 	t.reply(now)
 	s.portOf(x.Dev).neighbours.reply(now)
@@ -262,7 +266,11 @@ func (s *Speaker) probeNeighbour(now vrrp.Instant, dev string, from sender, to n
 	if !s.sendProbe(now, dev, from, to) {
 		return false
 	}
-	s.lanOf(dev).of(familyOf(to)).probed(now)
+	f := s.lanOf(dev).of(familyOf(to))
+	f.probed(now)
+	if f.misses >= maxMisses {
+		f.queried = [2]vrrp.Instant{} // the backups missed adverts because of an outage, and not of loss
+	}
 	s.portOf(dev).neighbours.probed(now)
 	return true
 }

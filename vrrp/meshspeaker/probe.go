@@ -48,6 +48,7 @@ type lanCheck struct {
 	late    bool // it was given time to read replies
 
 	addressProbes int  // sent for the floating addresses
+	hostProbes    int  // sent to hosts
 	controlSent   bool // a live member was probed from 0.0.0.0
 
 	// Of forOther: whom to tell, and who replied for the address.
@@ -172,7 +173,7 @@ func (s *Speaker) checkDue(now vrrp.Instant, in *instance, p *lanCheck) {
 // address, so it takes more misses where packets have lately been lost.
 func (s *Speaker) needsMoreMisses(now vrrp.Instant, in *instance, p *lanCheck) bool {
 	f := s.lanOf(in.dev()).of(in.family())
-	undecided := f.missing(now) && f.misses < maxMisses && f.replied < p.start
+	undecided := f.missing(now) && f.misses+p.hostProbes < maxMisses && f.replied < p.start
 	return p.kind == forTest && in.State == vrrp.Active && undecided && s.flaky(now, in) && now.Sub(p.start) < 3*budgetWindow
 }
 
@@ -263,7 +264,10 @@ func (s *Speaker) stepForTest(now vrrp.Instant, in *instance, p *lanCheck) {
 	hostsTurn := p.left == probeSteps || !needsNeighbour
 	switch {
 	case len(open) > 0 && hostsTurn && s.portOf(dev).open(now, p.replyTimeout()):
-		s.sendProbe(now, dev, fromOwn, slices.MinFunc(open, func(a, b netip.Addr) int { return cmp.Compare(l.peek(a).sent, l.peek(b).sent) }))
+		next := slices.MinFunc(open, func(a, b netip.Addr) int { return cmp.Compare(l.peek(a).sent, l.peek(b).sent) })
+		if s.sendProbe(now, dev, fromOwn, next) {
+			p.hostProbes++
+		}
 	case needsNeighbour:
 		s.probeNeighbour(now, dev, fromOwn, s.bestNeighbour(now, dev, others, s.suspect(in)))
 	}
@@ -372,11 +376,14 @@ func (s *Speaker) resultForTest(now vrrp.Instant, in *instance, p *lanCheck) *ve
 	case len(p.targets)+len(p.hosts) > 0 && s.lanIsSilent(now, in, p.replyTimeout()):
 		t.Outcome = veto.TestFailed
 	}
+	l := s.lanOf(in.dev())
 	for _, a := range p.hosts {
+		// A probe that was lost in an outage of the whole LAN is no sign of a split.
+		probedInOutage := l.peek(a).sent < l.of(in.family()).recovered
 		switch {
 		case s.hostReached(now, in, p, a):
 			t.Reached = append(t.Reached, a)
-		case s.lanOf(in.dev()).peek(a).unanswered(now, p.replyTimeout()) == 0:
+		case l.peek(a).unanswered(now, p.replyTimeout()) == 0 || probedInOutage:
 			t.Unprobed = append(t.Unprobed, a)
 		}
 	}
@@ -390,6 +397,7 @@ func (s *Speaker) HandleNeighbourPacket(x NeighbourPacket) {
 	}
 	now := s.loop.Now()
 	s.recordNeighbour(now, &x)
+	reportsFrame := s.frameReportDue(now, &x)
 	for _, in := range s.instances {
 		if in != nil {
 			s.dupCheckReply(now, in, &x)
@@ -397,7 +405,9 @@ func (s *Speaker) HandleNeighbourPacket(x NeighbourPacket) {
 		if in == nil || in.veto == nil || in.dev() != x.Dev || familyOf(x.Address) != in.family() {
 			continue
 		}
-		s.vetoStep(now, in, &veto.FrameHeard{})
+		if reportsFrame {
+			s.vetoStep(now, in, &veto.FrameHeard{})
+		}
 		if slices.Contains(in.settings.VIPs, x.Address) {
 			s.addressSeen(now, in, &x)
 		}
@@ -406,6 +416,27 @@ func (s *Speaker) HandleNeighbourPacket(x NeighbourPacket) {
 		}
 	}
 	s.Settle(now)
+}
+
+// frameReportGap, times the number of instances, is the least time between two reports to the veto
+// machines that their LAN carries frames. A takeover of many instances would otherwise cost each
+// listener the square of their number.
+const frameReportGap = 100 * time.Microsecond
+
+// frameReportDue reports whether the veto machines have to learn of a packet, and notes that they do.
+func (s *Speaker) frameReportDue(now vrrp.Instant, x *NeighbourPacket) bool {
+	key := frameSource{x.Dev, familyOf(x.Address)}
+	if last, ok := s.framesReported[key]; ok && now.Sub(last) < time.Duration(len(s.instances)-1)*frameReportGap {
+		return false
+	}
+	s.framesReported[key] = now
+	return true
+}
+
+// frameSource is the ARP or the neighbour discovery of one interface.
+type frameSource struct {
+	dev    string
+	family uint8
 }
 
 // addressSeen takes a packet from a floating address of the instance. For the veto any packet will do; only a

@@ -81,6 +81,8 @@ type Speaker struct {
 	lans  map[string]*lan  // by the name of the interface that probes
 	ports map[string]*port // by the name of the physical port
 
+	framesReported map[frameSource]vrrp.Instant // see frameReportDue
+
 	leases     *leases // nil before EnableLeases
 	peerSpeeds map[timing.Router]timing.PeerSpeed
 	node       outdated.Node
@@ -95,7 +97,7 @@ type vridKey struct{ family, vrid uint8 }
 
 // New returns a Speaker without instances, peer link or leases.
 func New(loop *speaker.Loop, host Host, log *slog.Logger) *Speaker {
-	s := &Speaker{loop: loop, host: host, log: log, lans: map[string]*lan{}}
+	s := &Speaker{loop: loop, host: host, log: log, lans: map[string]*lan{}, framesReported: map[frameSource]vrrp.Instant{}}
 	s.Speaker = speaker.New(loop, host, hooks{s}, log)
 	s.links = s.Links()
 	return s
