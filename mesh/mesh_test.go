@@ -232,10 +232,7 @@ func TestMissedPiecesAreLearntBeforeEverythingIsCompared(t *testing.T) {
 	eventually(t, "everything arrives", whole)
 	b.mu.Lock()
 	doc := b.table[uuid]
-	for key := range doc.pieces {
-		delete(doc.pieces, key)
-	}
-	doc.cached = nil
+	*doc = document{boot: doc.boot, pieces: map[string]piece{}}
 	b.mu.Unlock()
 	if n, _ := b.View().Find(uuid); len(n.Digest.Instances) > 0 {
 		t.Fatal("the pieces were not lost: the test shows nothing")

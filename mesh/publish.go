@@ -117,7 +117,7 @@ func (m *Mesh) repeatLocked() {
 	if doc == nil {
 		return
 	}
-	keys := slices.Sorted(maps.Keys(doc.pieces))
+	keys := doc.keys
 	for range min(repeats, len(keys)) {
 		m.repeated = (m.repeated + 1) % len(keys)
 		m.broadcastLocked(doc.pieces[keys[m.repeated]])

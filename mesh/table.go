@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -39,10 +40,14 @@ type piece struct {
 }
 
 type document struct {
-	boot     uint64
-	asOf     int64
-	pieces   map[string]piece
-	cached   *Digest // cached result of digest; nil after a piece has changed
+	boot   uint64
+	asOf   int64
+	pieces map[string]piece
+	keys   []string // of pieces, sorted
+	cached *Digest  // cached result of digest; nil after a piece has changed
+	// decoded caches the pieces that describe instances, by key, so that a change to one of hundreds
+	// does not decode them all again.
+	decoded  map[string]*decodedPiece
 	found    map[uint8][]byte
 	previous *Digest // digest from before the node's restart, until the new one is complete
 }
@@ -78,7 +83,12 @@ func (t table) merge(p piece) bool {
 	if ok && p.Seq <= held.Seq || !ok && len(doc.pieces) >= maxPieces {
 		return false
 	}
+	if !ok {
+		at, _ := slices.BinarySearch(doc.keys, p.Key)
+		doc.keys = slices.Insert(doc.keys, at, p.Key)
+	}
 	doc.pieces[p.Key] = p
+	delete(doc.decoded, p.Key)
 	if at, ok := partOf(p.Key); ok {
 		doc.keep(at, p.Body)
 	} else {
@@ -96,7 +106,7 @@ func (t table) all(first string) []piece {
 	}
 	var out []piece
 	for _, n := range nodes {
-		for _, k := range slices.Sorted(maps.Keys(t[n].pieces)) {
+		for _, k := range t[n].keys {
 			out = append(out, t[n].pieces[k])
 		}
 	}
@@ -126,32 +136,61 @@ func (t table) left(node string, boot uint64) bool {
 	return doc != nil && doc.boot >= boot && len(doc.pieces[leftKey].Body) > 0
 }
 
+// decodedPiece is the content of a piece that describes instances. The piece's kind decides which
+// field is set; none is if the piece does not decode.
+type decodedPiece struct {
+	instance *Instance
+	vips     []string
+	pack     pack
+}
+
+func (doc *document) decode(kind, key string) *decodedPiece {
+	if known := doc.decoded[key]; known != nil {
+		return known
+	}
+	out, p := &decodedPiece{}, doc.pieces[key]
+	switch kind {
+	case "i":
+		if i := new(Instance); json.Unmarshal(p.Body, i) == nil {
+			out.instance = i
+		}
+	case "v":
+		if json.Unmarshal(p.Body, &out.vips) != nil {
+			out.vips = nil
+		}
+	case packKind:
+		out.pack = unpack(p)
+	}
+	if doc.decoded == nil {
+		doc.decoded = map[string]*decodedPiece{}
+	}
+	doc.decoded[key] = out
+	return out
+}
+
 func (doc *document) assemble() Digest {
 	var d Digest
-	vips := make(map[string][]string)
+	vips := make(map[string][]string, len(doc.keys)/2)
+	var instances []*Instance
 	w, parts := wirePiece{Parts: -1}, 0 // -1 until the piece has arrived
 	var packs []pack
-	for _, key := range slices.Sorted(maps.Keys(doc.pieces)) {
+	for _, key := range doc.keys {
 		body := doc.pieces[key].Body
 		if len(body) == 0 {
 			continue
 		}
 		switch kind, rest, _ := strings.Cut(key, "/"); kind {
 		case "i":
-			var i Instance
-			if json.Unmarshal(body, &i) == nil {
-				d.Instances = append(d.Instances, i)
+			if i := doc.decode(kind, key).instance; i != nil {
+				instances = append(instances, i)
 			}
 			parts++
 		case "v":
-			var more []string
-			if json.Unmarshal(body, &more) == nil {
-				_, name, _ := strings.Cut(rest, "/")
-				vips[name] = append(vips[name], more...)
-			}
+			_, name, _ := strings.Cut(rest, "/")
+			vips[name] = append(vips[name], doc.decode(kind, key).vips...)
 			parts++
 		case packKind:
-			packs = append(packs, unpack(doc.pieces[key]))
+			packs = append(packs, doc.decode(kind, key).pack)
 		case "w":
 			w.Parts = 0 // an earlier release, which does not send the count
 			_ = json.Unmarshal(body, &w)
@@ -163,8 +202,10 @@ func (doc *document) assemble() Digest {
 			}
 		}
 	}
-	for n := range d.Instances {
-		d.Instances[n].VIPs = vips[instanceKey(d.Instances[n])]
+	d.Instances = slices.Grow(d.Instances, len(instances))
+	for n, i := range instances {
+		d.Instances = append(d.Instances, *i)
+		d.Instances[n].VIPs = vips[instanceKey(*i)]
 	}
 	d.Instances = doc.withPacks(d.Instances, packs)
 	if w.Parts >= 0 && parts >= w.Parts && len(packs) >= w.Packs {
@@ -186,7 +227,7 @@ type wirePiece struct {
 }
 
 // instanceKey identifies an instance of a node. A name may be used once per address family.
-func instanceKey(i Instance) string { return fmt.Sprintf("%d/%s", i.Family, i.Name) }
+func instanceKey(i Instance) string { return strconv.Itoa(i.Family) + "/" + i.Name }
 
 // split returns the bodies of a digest's pieces by key. It fails if there would be more than room
 // pieces, or if one would not fit a datagram.

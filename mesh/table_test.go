@@ -254,3 +254,28 @@ func TestSameNameInBothFamilies(t *testing.T) {
 		t.Error(diff)
 	}
 }
+
+func TestChangeOfOnePieceDecodesOnlyThatPiece(t *testing.T) {
+	const count = 250
+	tab, seq := make(table), uint64(0)
+	put := func(n int, state string) {
+		i := Instance{Name: fmt.Sprintf("VI_%03d", n), Family: 4, State: state, Interface: "eth0", Reason: "startup"}
+		seq++
+		tab.merge(piece{Node: nodeA, Boot: 1, Seq: seq, Key: "i/" + instanceKey(i), Body: body(i)})
+	}
+	for n := range count {
+		put(n, "BACKUP")
+	}
+	before, _ := tab.digest(nodeA)
+	allocations := testing.AllocsPerRun(10, func() {
+		put(7, "MASTER")
+		tab.digest(nodeA)
+	})
+	if allocations > 2*count {
+		t.Errorf("a change to one of %d instances took %.0f allocations", count, allocations)
+	}
+	after, _ := tab.digest(nodeA)
+	if len(after.Instances) != count || after.Instances[7].State != "MASTER" || before.Instances[7].State != "BACKUP" {
+		t.Errorf("%d instances, and the changed one went from %+v to %+v", len(after.Instances), before.Instances[7], after.Instances[7])
+	}
+}
