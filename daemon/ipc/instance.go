@@ -87,6 +87,9 @@ type InstanceStatus struct {
 	// even if the holder may continue without them. It is negative if there is no such promise, and
 	// 0 from earlier releases.
 	PromisedMS int64 `json:"PromisedMS,omitempty"`
+	// ReservedMS is how long the voters would refuse the addresses to others if the holder died now,
+	// including their margin beyond the lease. It is 0 from earlier releases.
+	ReservedMS int64 `json:"ReservedMS,omitempty"`
 	// TermMS is the lease duration: how long a holder may be silent before others may take over.
 	// Brake is a timing.Brake that says why it is not shorter.
 	TermMS int64  `json:"TermMS,omitempty"`

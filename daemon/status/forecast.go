@@ -70,17 +70,20 @@ func (r *router) takeoverBy(v *view, votes *ballot) *Failover {
 	out := &Failover{Successor: v.node.Name, votes: votes}
 	within := down
 	if h := r.first; h != nil && h.holds() && h.inst.TermMS > 0 {
-		term, left := ms(h.inst.TermMS), ms(h.inst.LeaseMS)
+		term, left, reserved := ms(h.inst.TermMS), ms(h.inst.LeaseMS), ms(h.inst.ReservedMS)
 		within = lease.Promise(term)
 		if h.inst.ByTimer {
 			within = max(within, down)
 		}
 		// A longer lease from before may still be in effect. The voters keep their promise for a
 		// fifth of its term beyond its end, and backups that have waited that long use their timer.
-		if left > term+term/8 {
+		if reserved == 0 && left > term+term/8 { // an earlier release reports only the lease
 			longest := min(max(left, down), lease.MaxDuration)
-			if promised := left + lease.Promise(longest) - longest; promised > within {
-				within, out.delay = promised, delay{"lease", "An earlier, longer lease is still in effect"}
+			reserved = left + lease.Promise(longest) - longest
+		}
+		if reserved > lease.Promise(term)+term/8 {
+			if reserved > within {
+				within, out.delay = reserved, delay{"lease", "An earlier, longer lease is still in effect"}
 			}
 			if within > down*2/3 {
 				within = max(within, down)

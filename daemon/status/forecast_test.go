@@ -53,6 +53,10 @@ func TestForecast(t *testing.T) {
 			want: ": lb2 takes over within 5.3 s. lb3 has just started and does not vote yet.", tolerance: 1, pending: "votes in 5.0 s",
 		},
 		{
+			name: "the first lease has ended, but not the voters' promise", degrade: func(_ *Input, lb1, _, _ *Node) { lb1.Instances[0].ReservedMS = 800 },
+			want: ": lb2 takes over within 0.8 s. An earlier, longer lease is still in effect.", tolerance: 1,
+		},
+		{
 			name: "the first lease is still in effect", degrade: func(_ *Input, lb1, _, _ *Node) { lb1.Instances[0].LeaseMS = 1000 },
 			want: ": lb2 takes over within 1.7 s. An earlier, longer lease is still in effect.", tolerance: 1,
 		},

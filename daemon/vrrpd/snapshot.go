@@ -148,7 +148,7 @@ func (p *process) status(i *instance, v *vrrp.InstanceView, now vrrp.Instant, wa
 	s.Mark = mark
 	if l, ok := p.speaker.Lease(now, i.id); ok {
 		s.Epoch, s.LeaseMS, s.Leased = l.Epoch, l.Left.Milliseconds(), leased
-		s.PromisedMS = l.Promised.Milliseconds()
+		s.PromisedMS, s.ReservedMS = l.Promised.Milliseconds(), l.Reserved.Milliseconds()
 		if s.PromisedMS == 0 {
 			s.PromisedMS = -1
 		}

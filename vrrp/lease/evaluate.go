@@ -220,6 +220,16 @@ func (h *Holder) FullyHeld(now vrrp.Instant, id ID) (w Won, whole bool) {
 	return w, e.held && !e.clash && !missing && w.Until > now
 }
 
+// ReservedUntil returns when a majority of the voters would grant a held group to another node if
+// this one fell silent now. After a change to a shorter duration, the earlier promises still count.
+func (h *Holder) ReservedUntil(id ID) vrrp.Instant {
+	at, ok := h.find(id)
+	if !ok {
+		return 0
+	}
+	return h.majorityOf(^uint32(0), func(v *voter) vrrp.Instant { return v.reserved.of(h.groups[at]) })
+}
+
 // Owner returns the node named by the latest refusal of the group, or zero if there was none.
 func (h *Holder) Owner(id ID) NodeID {
 	at, ok := h.find(id)

@@ -66,9 +66,11 @@ type voter struct {
 	session uint64 // from its latest answer; grants from other sessions are void
 	// until is how long its grants may be relied on. It is measured from when the requests were
 	// sent, so it is earlier than the expiry of the voter's promise.
-	until   expiry
-	votesAt vrrp.Instant // it has said that it does not vote before this; 0 if it votes
-	open    []batch      // unanswered requests, oldest first
+	until expiry
+	// reserved is when its promises expire, which is later than until. It is only reported.
+	reserved expiry
+	votesAt  vrrp.Instant // it has said that it does not vote before this; 0 if it votes
+	open     []batch      // unanswered requests, oldest first
 
 	// These describe the latest request that it has answered, and are zero before that.
 	round    uint64
@@ -77,6 +79,7 @@ type voter struct {
 	consent  Consent
 
 	lastRequest    vrrp.Instant // 0 makes the next Flush send a request
+	lastRepeat     vrrp.Instant // when it was last sent everything that it has not confirmed
 	lastAnswer     vrrp.Instant
 	waitingSince   vrrp.Instant // when the oldest unanswered request after round was sent; 0 if none
 	answeringSince vrrp.Instant // since when its answers have been at most maxAnswerGap apart
@@ -353,6 +356,7 @@ func (h *Holder) Answered(now vrrp.Instant, from NodeID, a *Answer) {
 	}
 	v.votesAt = 0
 	v.until.prolong(b.at, b.urgent, b.duration)
+	v.reserved.prolong(b.at, Promise(b.urgent), Promise(b.duration))
 	for _, p := range b.freed {
 		if p.group == nil {
 			p.pending &^= bit
@@ -500,102 +504,4 @@ func (h *Holder) RepeatReleases() (pending bool) {
 		}
 	}
 	return pending
-}
-
-// ask sends voter n the claims and releases that it has not confirmed, or a renewal if one is due.
-func (h *Holder) ask(now vrrp.Instant, n int) {
-	v := h.voters[n]
-	// Keep requests for at least the long duration. A late answer renews nothing, but shows that
-	// the voter is reachable.
-	v.open = slices.DeleteFunc(v.open, func(b batch) bool { return now.Sub(b.at) >= max(b.duration, h.longDuration) })
-	if v.votesAt > now {
-		h.wakeAt(v.votesAt)
-		return
-	}
-	last := v.round
-	if len(v.open) > 0 {
-		last = max(last, v.open[len(v.open)-1].round)
-	}
-	away := v.waitingSince != 0 && now.Sub(v.waitingSince) > h.longDuration
-	urgent := h.urgent.duration
-	if v.id != h.self && (away || v.consent == Unsupported) {
-		urgent = h.rest.duration // an earlier release cannot parse a request with two durations
-	}
-	interval := h.urgent.duration / renewals
-	changed := v.lastRequest == 0 // there is something that the voter has not been sent yet
-	switch {
-	case h.seekUntil > now:
-		interval = min(interval, retryInterval)
-	case away:
-		interval = h.longDuration / renewals
-	case v.duration != 0:
-		interval = min(interval, v.duration/renewals) // it has not confirmed a longer duration yet
-	}
-	var claims, freed []*part
-	for _, e := range h.groups {
-		if h.steady&(1<<n) != 0 {
-			break // it has granted everything
-		}
-		changed = changed || e.reclaimed && e.since > last
-		for _, p := range e.parts {
-			if p.granted&(1<<n) != 0 {
-				continue
-			}
-			claims = append(claims, p)
-			changed = changed || p.since > last
-			if !e.held || p.retryUntil > now {
-				interval = min(interval, retryInterval)
-			}
-		}
-	}
-	for _, p := range h.freed {
-		if p.pending&(1<<n) != 0 {
-			freed = append(freed, p)
-			changed = changed || p.since > last
-		}
-	}
-	if at := v.lastRequest.Add(interval); !changed && at > now {
-		h.wakeAt(at)
-		return
-	}
-	v.lastRequest = now
-	v.contact.noteRequest(now)
-	if v.waitingSince == 0 {
-		v.waitingSince = now
-	}
-	for first := true; first || len(claims)+len(freed) > 0; first = false {
-		h.round++
-		b := batch{round: h.round, at: now, duration: h.rest.duration, urgent: urgent}
-		b.claims, claims = cut(claims, MaxClaims)
-		b.freed, freed = cut(freed, MaxClaims-len(b.claims))
-		v.open = append(v.open, b)
-		h.out = append(h.out, &Ask{To: v.id, Request: h.request(&b)})
-	}
-	h.wakeAt(now.Add(interval))
-}
-
-// Heartbeat returns a request for a peer that is not a voter. It claims nothing and only announces
-// the lease durations.
-func (h *Holder) Heartbeat() Request {
-	h.round++
-	return h.request(&batch{round: h.round, duration: h.rest.duration, urgent: h.urgent.duration})
-}
-
-func cut(list []*part, n int) (head, tail []*part) {
-	n = min(n, len(list))
-	return list[:n:n], list[n:]
-}
-
-func (h *Holder) request(b *batch) Request {
-	r := Request{Boot: h.boot, Round: b.round, Duration: b.duration, Set: h.set}
-	if b.urgent < b.duration {
-		r.UrgentDuration = b.urgent
-	}
-	for _, p := range b.claims {
-		r.Claims = append(r.Claims, Claim{Address: p.address, Epoch: p.group.epoch, Held: p.held, Urgent: p.urgent, Rank: p.group.rank})
-	}
-	for _, p := range b.freed {
-		r.Releases = append(r.Releases, p.address)
-	}
-	return r
 }

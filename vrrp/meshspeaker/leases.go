@@ -372,6 +372,8 @@ type Lease struct {
 	Left time.Duration
 	// Promised is how long a majority of the voters has promised all its addresses; 0: not at all.
 	Promised time.Duration
+	// Reserved is how long the voters would refuse the addresses to others if this node died now.
+	Reserved time.Duration
 }
 
 // Lease returns the lease of a master, or false if the instance has none.
@@ -383,6 +385,7 @@ func (s *Speaker) Lease(now vrrp.Instant, id vrrp.InstanceID) (Lease, bool) {
 	x := Lease{Epoch: v.Epoch}
 	if g := s.lookup(id).leaseGroup; g != nil {
 		x.Left = max(g.until.Sub(now), 0)
+		x.Reserved = max(s.leases.holder.ReservedUntil(g.id).Sub(now), 0)
 		if w, whole := s.leases.holder.FullyHeld(now, g.id); whole {
 			x.Promised = w.Until.Sub(now)
 		}

@@ -1,0 +1,156 @@
+package lease
+
+import (
+	"slices"
+	"time"
+
+	"github.com/keepmesh/keepmesh/vrrp"
+)
+
+// This file decides what a Holder sends to each voter, and when.
+
+// unconfirmed is what one voter has not confirmed yet.
+type unconfirmed struct {
+	claims, freed []*part
+	unsent        bool // the voter has not been sent all of it
+	awaited       bool // a takeover waits for one of the claims
+}
+
+// datagrams returns how many requests it takes to send everything.
+func (u *unconfirmed) datagrams() int {
+	return max((len(u.claims)+len(u.freed)+MaxClaims-1)/MaxClaims, 1)
+}
+
+// dropSent removes what was sent in round last or before, and reports whether there was any.
+func (u *unconfirmed) dropSent(last uint64) bool {
+	before := len(u.claims) + len(u.freed)
+	wasSent := func(p *part) bool { return p.since <= last }
+	u.claims, u.freed = slices.DeleteFunc(u.claims, wasSent), slices.DeleteFunc(u.freed, wasSent)
+	return len(u.claims)+len(u.freed) < before
+}
+
+// unconfirmedBy lists what voter n has not confirmed. last is the last round that it was sent.
+func (h *Holder) unconfirmedBy(now vrrp.Instant, n int, last uint64) (u unconfirmed) {
+	bit := uint32(1) << n
+	for _, e := range h.groups {
+		if h.steady&bit != 0 {
+			break // it has granted everything
+		}
+		u.unsent = u.unsent || e.reclaimed && e.since > last
+		for _, p := range e.parts {
+			if p.granted&bit == 0 {
+				u.claims = append(u.claims, p)
+				u.unsent = u.unsent || p.since > last
+				u.awaited = u.awaited || !e.held || p.retryUntil > now
+			}
+		}
+	}
+	for _, p := range h.freed {
+		if p.pending&bit != 0 {
+			u.freed = append(u.freed, p)
+			u.unsent = u.unsent || p.since > last
+		}
+	}
+	return u
+}
+
+// isAway reports whether a voter has not answered for a whole long lease.
+func (h *Holder) isAway(now vrrp.Instant, v *voter) bool {
+	return v.waitingSince != 0 && now.Sub(v.waitingSince) > h.longDuration
+}
+
+// renewalInterval returns the longest time between two requests to a voter.
+func (h *Holder) renewalInterval(now vrrp.Instant, v *voter) time.Duration {
+	interval := h.urgent.duration / renewals
+	switch {
+	case h.seekUntil > now:
+		return min(interval, retryInterval)
+	case h.isAway(now, v):
+		return h.longDuration / renewals
+	case v.duration != 0:
+		return min(interval, v.duration/renewals) // it has not confirmed a longer duration yet
+	}
+	return interval
+}
+
+// ask sends voter n the claims and releases that it has not confirmed, or a renewal if one is due.
+//
+// New ones are sent at once. Repeats take one datagram per interval on average, however many there
+// are, so that hundreds of claims do not overload a voter that is already slow to answer.
+func (h *Holder) ask(now vrrp.Instant, n int) {
+	v := h.voters[n]
+	// Keep requests for at least the long duration. A late answer renews nothing, but shows that
+	// the voter is reachable.
+	v.open = slices.DeleteFunc(v.open, func(b batch) bool { return now.Sub(b.at) >= max(b.duration, h.longDuration) })
+	if v.votesAt > now {
+		h.wakeAt(v.votesAt)
+		return
+	}
+	last := v.round
+	if len(v.open) > 0 {
+		last = max(last, v.open[len(v.open)-1].round)
+	}
+	u := h.unconfirmedBy(now, n, last)
+	renewEvery := h.renewalInterval(now, v)
+	repeatEvery := renewEvery
+	if u.awaited {
+		repeatEvery = min(repeatEvery, retryInterval)
+	}
+	repeatEvery *= time.Duration(u.datagrams())
+	next := func() vrrp.Instant { return min(v.lastRequest.Add(renewEvery), v.lastRepeat.Add(repeatEvery)) }
+	if v.lastRequest == 0 || u.unsent || next() <= now {
+		repeatDue := v.lastRequest == 0 || v.lastRepeat.Add(repeatEvery) <= now
+		if repeatDue || !u.dropSent(last) {
+			v.lastRepeat = now
+		}
+		h.send(now, v, u.claims, u.freed)
+	}
+	h.wakeAt(next())
+}
+
+// send asks a voter for claims and releases, in as many requests as they need but at least one.
+func (h *Holder) send(now vrrp.Instant, v *voter, claims, freed []*part) {
+	urgent := h.urgent.duration
+	if v.id != h.self && (h.isAway(now, v) || v.consent == Unsupported) {
+		urgent = h.rest.duration // an earlier release cannot parse a request with two durations
+	}
+	v.lastRequest = now
+	v.contact.noteRequest(now)
+	if v.waitingSince == 0 {
+		v.waitingSince = now
+	}
+	for first := true; first || len(claims)+len(freed) > 0; first = false {
+		h.round++
+		b := batch{round: h.round, at: now, duration: h.rest.duration, urgent: urgent}
+		b.claims, claims = cut(claims, MaxClaims)
+		b.freed, freed = cut(freed, MaxClaims-len(b.claims))
+		v.open = append(v.open, b)
+		h.out = append(h.out, &Ask{To: v.id, Request: h.request(&b)})
+	}
+}
+
+// Heartbeat returns a request for a peer that is not a voter. It claims nothing and only announces
+// the lease durations.
+func (h *Holder) Heartbeat() Request {
+	h.round++
+	return h.request(&batch{round: h.round, duration: h.rest.duration, urgent: h.urgent.duration})
+}
+
+func cut(list []*part, n int) (head, tail []*part) {
+	n = min(n, len(list))
+	return list[:n:n], list[n:]
+}
+
+func (h *Holder) request(b *batch) Request {
+	r := Request{Boot: h.boot, Round: b.round, Duration: b.duration, Set: h.set}
+	if b.urgent < b.duration {
+		r.UrgentDuration = b.urgent
+	}
+	for _, p := range b.claims {
+		r.Claims = append(r.Claims, Claim{Address: p.address, Epoch: p.group.epoch, Held: p.held, Urgent: p.urgent, Rank: p.group.rank})
+	}
+	for _, p := range b.freed {
+		r.Releases = append(r.Releases, p.address)
+	}
+	return r
+}
