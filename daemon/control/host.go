@@ -102,7 +102,7 @@ func (h hostAdapter) NextSnapshot() <-chan struct{} {
 // Republish requests a snapshot, because each one is gossiped.
 func (h hostAdapter) Republish(ctx context.Context) {
 	select {
-	case h.p.jobs <- func() { h.p.requestSnapshot() }:
+	case h.p.jobs <- h.p.requestSnapshotSoon:
 	case <-ctx.Done():
 	}
 }

@@ -31,6 +31,18 @@ func (p *process) requestSnapshot(prolong ...string) uint64 {
 	return seq
 }
 
+// requestSnapshotSoon asks for a snapshot at once, unless there are many instances and it has just
+// done so. Only the loop may call it.
+func (p *process) requestSnapshotSoon() {
+	switch wait, ok := p.snapshotPacer.Schedule(time.Now(), len(p.snapshots.Latest().Instances)); {
+	case !ok:
+	case wait == 0:
+		p.requestSnapshot()
+	default:
+		time.AfterFunc(wait, func() { p.jobs <- func() { p.requestSnapshot() } })
+	}
+}
+
 // recentSnapshot returns a new snapshot or, if the vrrp process is silent for the timeout, the last
 // one.
 func (p *process) recentSnapshot(ctx context.Context, timeout time.Duration) (snap ipc.Snapshot, fresh bool) {

@@ -104,6 +104,7 @@ type process struct {
 	shared          ipc.SharedStates         // whose state table the notifier has; zero if none
 	statesRequested bool                     // see requestStates
 	notified        map[notify.Object]string // the last state passed on
+	snapshotPacer   snapshot.Pacer           // see requestSnapshotSoon
 	orphans         orphans                  // of the previous vrrp process
 	// repeat asks for the states in the snapshot after the next Hello to be written to the FIFOs
 	// again. repeatSeq is the number of that snapshot.
@@ -173,7 +174,7 @@ func newProcess(version string, log *slog.Logger) (*process, error) {
 	})
 	p.overrides.set(host.Cloud, p.clouds.Overrides())
 	p.connections = connections.New(h, connections.Settings{Log: log, Node: p.node, Cloud: p.clouds.Report})
-	p.spreader = spreader.New(h, spreader.Settings{Log: log, Node: p.node, Give: p.clouds.Give})
+	p.spreader = spreader.New(h, spreader.Settings{Log: log, Node: p.node, Republish: h.Republish, Give: p.clouds.Give})
 	p.overrides.set(host.Spread, p.spreader.Override)
 	p.operator = p.newOperator()
 	p.services = p.newServices()

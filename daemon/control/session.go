@@ -116,7 +116,7 @@ func (p *process) memberAlive(n *mesh.Node) {
 func (p *process) viewChanged() {
 	p.spreader.MembersChanged()
 	if _, holds := p.operator.Now(); len(holds) > 0 {
-		p.jobs <- func() { p.requestSnapshot() } // an address that is held here may have a new rival
+		p.jobs <- p.requestSnapshotSoon // an address that is held here may have a new rival
 	}
 }
 

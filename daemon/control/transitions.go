@@ -46,8 +46,10 @@ func (p *process) stateChanged(s *ipc.State) {
 		delete(p.notified, notify.Object{Kind: s.Kind, Name: s.Name})
 	}
 	p.recordState(s)
-	if p.mesh() != nil || p.clouds.Moves(s.Name) {
-		p.requestSnapshot() // so that the other members and the cloud provider learn of it at once
+	if p.clouds.Moves(s.Name) {
+		p.requestSnapshot() // so that the cloud provider learns of it at once
+	} else if p.mesh() != nil {
+		p.requestSnapshotSoon() // for the other members
 	}
 }
 

@@ -30,6 +30,8 @@ import (
 type Settings struct {
 	Log  *slog.Logger
 	Node func() string // this node's name
+	// Republish requests a snapshot, with which the process applies and gossips the decisions.
+	Republish func(ctx context.Context)
 	// Give has the cloud providers move instances to another node. Each instance resigns once its
 	// provider has switched.
 	Give func(ctx context.Context, instances []string, to string) error
@@ -44,9 +46,7 @@ type Service struct {
 	end     context.CancelFunc
 	wake    chan struct{}
 	active  atomic.Bool // the last snapshot had a pool
-	// refresh asks Run for a new snapshot, with which the process also applies and gossips the
-	// decisions.
-	refresh atomic.Bool
+	refresh atomic.Bool // asks Run to call Settings.Republish
 
 	mu      sync.Mutex // never held while blocking
 	planner spread.Planner
@@ -115,12 +115,8 @@ func (s *Service) update(change func()) {
 	clock.Wake(s.wake)
 }
 
-const (
-	// stepGap limits how often gossip is read, because a failover changes hundreds of its pieces.
-	stepGap = 50 * time.Millisecond
-	// snapshotTimeout is how long the vrrp process may take to reply.
-	snapshotTimeout = 5 * time.Second
-)
+// stepGap limits how often gossip is read, because a failover changes hundreds of its pieces.
+const stepGap = 50 * time.Millisecond
 
 // Run follows gossip and the planner's deadlines until Close.
 func (s *Service) Run() {
@@ -141,9 +137,7 @@ func (s *Service) Run() {
 		}
 		s.mu.Unlock()
 		if s.refresh.Swap(false) || changed {
-			ctx, cancel := context.WithTimeout(s.life, snapshotTimeout)
-			_, _ = s.host.Snapshot(ctx) // the next routine snapshot makes up for a failure
-			cancel()
+			s.set.Republish(s.life)
 		}
 		clock.Wait(s.life, stepGap)
 	}
