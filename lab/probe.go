@@ -14,6 +14,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 
@@ -55,7 +56,7 @@ type Prober struct {
 	opts    ProbeOptions
 	lab     *Lab
 	order   []string
-	bit     map[string]uint32
+	bit     map[string]uint64
 	table   *probeTable
 	memory  *os.File // behind table
 	sender  *Proc
@@ -106,7 +107,7 @@ func (l *Lab) Probe(ctx context.Context, opts ProbeOptions) (*Prober, error) {
 }
 
 // maxProbed is the number of bits in the holder sets.
-const maxProbed = 32
+const maxProbed = 64
 
 func newProber(l *Lab, opts ProbeOptions) (*Prober, error) {
 	opts.Interval = cmp.Or(opts.Interval, time.Millisecond)
@@ -131,7 +132,7 @@ func newProber(l *Lab, opts ProbeOptions) (*Prober, error) {
 	}
 	p := &Prober{
 		opts: opts, lab: l, echoFD: -1, quit: make(chan struct{}),
-		mac: opts.Client.MAC(i), id: uint16(probeID.Add(1)), bit: map[string]uint32{},
+		mac: opts.Client.MAC(i), id: uint16(probeID.Add(1)), bit: map[string]uint64{},
 	}
 	p.stop = sync.OnceValues(p.finish)
 	for i, h := range hosts {
@@ -162,7 +163,7 @@ func (p *Prober) openEcho() (int, error) {
 	err = errors.Join(
 		refuse(fd, ^1),
 		unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &timeout),
-		unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF, sniffBuffer),
+		enlargeReceiveBuffer(fd),
 		// A raw socket that never waits for room: a probe that finds none is lost.
 		unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_SNDBUF, sniffBuffer),
 	)
@@ -191,12 +192,25 @@ func (p *Prober) finish() (Report, error) {
 	close(p.quit)
 	p.wg.Wait()
 	lost, err := p.sniffer.Stop()
+	dropped, countErr := socketDrops(p.echoFD)
 	report := p.evaluate()
 	p.release()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	report.Lost, report.Marks = lost, slices.Clone(p.marks)
-	return report, err
+	report.Lost, report.Marks = lost+dropped, slices.Clone(p.marks)
+	return report, errors.Join(err, countErr)
+}
+
+// socketDrops returns how many packets the kernel has dropped because a socket's buffer was full.
+func socketDrops(fd int) (uint32, error) {
+	var info [unix.SK_MEMINFO_VARS]uint32
+	size := uint32(unsafe.Sizeof(info))
+	_, _, errno := unix.Syscall6(unix.SYS_GETSOCKOPT, uintptr(fd), unix.SOL_SOCKET, unix.SO_MEMINFO,
+		uintptr(unsafe.Pointer(&info)), uintptr(unsafe.Pointer(&size)), 0)
+	if errno != 0 {
+		return 0, fmt.Errorf("counting the dropped echo replies: %w", errno)
+	}
+	return info[unix.SK_MEMINFO_DROPS], nil
 }
 
 func (p *Prober) release() {
@@ -268,7 +282,7 @@ func (p *Prober) live() {
 		case <-tick.C:
 		}
 		end := Now() - answerWithin
-		var held, reached uint32
+		var held, reached uint64
 		to := from
 		for ; to < p.table.sent.Load(); to++ {
 			cell := p.table.find(to)
@@ -298,7 +312,7 @@ func (p *Prober) evaluate() Report {
 		}
 		return time.Duration(p.table.find(n).sent.Load())
 	}
-	intervals := func(set func(*probe) uint32) (list []Interval) {
+	intervals := func(set func(*probe) uint64) (list []Interval) {
 		begin, current := uint32(0), set(p.table.find(0))
 		for n := uint32(1); n <= count; n++ {
 			if n < count && set(p.table.find(n)) == current {
@@ -312,7 +326,7 @@ func (p *Prober) evaluate() Report {
 		return list
 	}
 	r.From, r.To = start(0), start(count)
-	r.Intervals = intervals(func(c *probe) uint32 { return c.holders.Load() })
+	r.Intervals = intervals(func(c *probe) uint64 { return c.holders.Load() })
 	r.Reached = intervals((*probe).reached)
 	r.count()
 	return r

@@ -44,7 +44,7 @@ type Report struct {
 	Outages       []Interval    // those of Reached in which it reached nobody
 	LongestOutage time.Duration // of Outages
 	MaxLateness   time.Duration // of the prober's own sending
-	Lost          uint32        // frames the sniffer was too slow for
+	Lost          uint32        // replies that the prober was too slow to read
 	Marks         []Mark
 }
 
@@ -123,10 +123,10 @@ func (r Report) String() string {
 	return b.String()
 }
 
-func names(order []string, set uint32) []string {
+func names(order []string, set uint64) []string {
 	var list []string
 	for ; set != 0; set &= set - 1 {
-		list = append(list, order[bits.TrailingZeros32(set)])
+		list = append(list, order[bits.TrailingZeros64(set)])
 	}
 	return list
 }

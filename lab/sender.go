@@ -146,12 +146,12 @@ func sleepUntil(at time.Duration) {
 type probe struct {
 	sent      atomic.Int64  // instant before sending
 	done      atomic.Int64  // instant after sending; 0 until then
-	holders   atomic.Uint32 // hosts that answered the ARP probe
-	answered  atomic.Uint32 // hosts that answered the echo
+	holders   atomic.Uint64 // hosts that answered the ARP probe
+	answered  atomic.Uint64 // hosts that answered the echo
 	delivered atomic.Uint32 // 1: an answer to the echo reached the client
 }
 
-func (c *probe) reached() uint32 {
+func (c *probe) reached() uint64 {
 	if c.delivered.Load() == 0 {
 		return 0
 	}

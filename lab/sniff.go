@@ -89,6 +89,15 @@ func (s *Sniffer) Stop() (drops uint32, err error) {
 // sniffBuffer has room for half a minute of a prober's answers: on a busy machine the reader waits for its turn.
 const sniffBuffer = 32 << 20
 
+// enlargeReceiveBuffer gives a socket sniffBuffer bytes. In a user namespace, net.core.rmem_max
+// limits that.
+func enlargeReceiveBuffer(fd int) error {
+	if unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, sniffBuffer) == nil {
+		return nil
+	}
+	return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF, sniffBuffer)
+}
+
 // openSniffer opens a packet socket for everything that enters any interface
 // of the current network namespace.
 func openSniffer(filter []bpf.RawInstruction) (int, error) {
@@ -101,11 +110,8 @@ func openSniffer(filter []bpf.RawInstruction) (int, error) {
 		unix.SetsockoptInt(fd, unix.SOL_PACKET, unix.PACKET_IGNORE_OUTGOING, 1),
 		unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_TIMESTAMPNS, 1),
 		attachFilter(fd, filter),
+		enlargeReceiveBuffer(fd),
 	)
-	if unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, sniffBuffer) != nil {
-		// Refused in a user namespace; the ordinary limit applies then.
-		err = errors.Join(err, unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF, sniffBuffer))
-	}
 	if err == nil {
 		err = unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: htons(unix.ETH_P_ALL)})
 	}

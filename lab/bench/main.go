@@ -20,6 +20,7 @@ import (
 type options struct {
 	bin   string
 	out   string
+	logs  string // the directory for the daemons' output; empty: it is discarded
 	only  *regexp.Regexp
 	fault *regexp.Regexp // of those of a measure
 	scale int            // 0: quick, 1: default, 2: full
@@ -89,6 +90,7 @@ func run() {
 	var o options
 	flag.StringVar(&o.bin, "bin", "bin/keepmesh", "the keepmesh binary to measure")
 	flag.StringVar(&o.out, "out", "bench.jsonl", "file for the rows, one JSON object a line")
+	flag.StringVar(&o.logs, "logs", "", "write the output of each daemon to a file in this directory")
 	only := flag.String("only", "", "run only the measures whose name matches this expression")
 	fault := flag.String("fault", "", "of outage-1s and balanced-1s, run only the faults whose name matches this expression")
 	quick := flag.Bool("quick", false, "few samples: a look, not a measurement")

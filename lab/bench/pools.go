@@ -127,8 +127,11 @@ func (y *system) awaitQuick(ctx context.Context, holder *node) {
 	})
 }
 
-// maxPoolProbes limits the addresses that are probed, each a thousand times a second.
-const maxPoolProbes = 4
+// Every node receives every ARP probe, so the probes of a pool are fewer than those of one address.
+const (
+	maxPoolProbes     = 4 // addresses
+	poolProbeInterval = 10 * time.Millisecond
+)
 
 // loseAndReturn takes a node's power, and then starts the node again.
 func (y *system) loseAndReturn(ctx context.Context, client *lab.Host, victim *node) {
@@ -138,10 +141,9 @@ func (y *system) loseAndReturn(ctx context.Context, client *lab.Host, victim *no
 	var probes []*lab.Prober
 	for n := range min(len(held), maxPoolProbes) {
 		at := n * (len(held) - 1) / max(min(len(held), maxPoolProbes)-1, 1) // from the first to the last
-		probes = append(probes, must(y.lab.Probe(ctx, lab.ProbeOptions{Client: client, VIP: held[at]})))
+		probes = append(probes, must(y.lab.Probe(ctx, lab.ProbeOptions{Client: client, VIP: held[at], Interval: poolProbeInterval})))
 	}
 	sleep(ctx, time.Second)
-	end := watch()
 	check(victim.host.Kill())
 	others := slices.DeleteFunc(slices.Clone(y.nodes), func(n *node) bool { return n == victim })
 	var loads []int
@@ -153,10 +155,15 @@ func (y *system) loseAndReturn(ctx context.Context, client *lab.Host, victim *no
 	sleep(ctx, time.Second)
 	var longest time.Duration
 	for _, p := range probes {
-		longest = max(longest, must(p.Stop()).LongestOutage)
+		r := must(p.Stop())
+		if r.Lost > 0 {
+			check(fmt.Errorf("the prober could not measure the outage: %s", r))
+		}
+		longest = max(longest, r.LongestOutage)
 	}
 	y.progress("%s has died, and clients waited for up to %s", victim.host.Name(), longest)
-	y.poolRow("a node dies: longest client outage", "ms").take(end(), ms(longest))
+	// So many daemons always lose some time to the hypervisor, which can only lengthen the outage.
+	y.poolRow("a node dies: longest client outage", "ms").note(ms(longest))
 	y.poolRow("a node dies: fullest less emptiest node", "addresses").note(float64(slices.Max(loads) - slices.Min(loads)))
 
 	check(victim.host.Boot(ctx))

@@ -127,6 +127,7 @@ type node struct {
 	bin      string
 	cloud    string // its cloud_address; empty: it has none
 	proc     *lab.Proc
+	started  []*lab.Proc // every daemon that has run on the host, proc last
 }
 
 // side makes systems side by side, each in a lab with a host for each priority, without starting
@@ -191,7 +192,28 @@ func (y *system) close() error {
 	if y.tape.sniffer != nil {
 		err = y.tape.pause()
 	}
-	return errors.Join(err, y.lab.Close())
+	return errors.Join(err, y.saveLogs(), y.lab.Close())
+}
+
+// saveLogs writes the output of the daemons to the directory given with -logs.
+func (y *system) saveLogs() error {
+	if y.logs == "" {
+		return nil
+	}
+	if err := os.MkdirAll(y.logs, 0o755); err != nil {
+		return err
+	}
+	prefix := time.Now().Format("150405-") + strings.ReplaceAll(y.name, ", ", "-")
+	for _, n := range y.nodes {
+		var output strings.Builder
+		for _, p := range n.started {
+			output.WriteString(p.Output())
+		}
+		if err := os.WriteFile(filepath.Join(y.logs, prefix+"-"+n.host.Name()+".log"), []byte(output.String()), 0o644); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (y *system) row(measure, unit string) *series {
@@ -243,6 +265,7 @@ func (y *system) launch(n *node) {
 		argv = append(argv, "--mesh", lab.MeshConf)
 	}
 	n.proc = must(h.Start(lab.Cmd{Argv: argv, Env: y.env}))
+	n.started = append(n.started, n.proc)
 }
 
 func (y *system) meshed() bool { return y.name != keepalived && y.name != keepmesh }
