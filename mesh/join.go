@@ -82,13 +82,25 @@ func (m *Mesh) joinOnce() bool {
 			missing = true
 		}
 	}
+	return m.rejoinDead() || missing
+}
+
+// maxRejoins is how many dead members are rejoined in one round. Each costs an exchange of the whole
+// state, and any of them spreads the news that makes the others refute their deaths.
+const maxRejoins = 3
+
+// rejoinDead tries the last addresses of dead members, and reports whether any may still be missing.
+func (m *Mesh) rejoinDead() (missing bool) {
+	joined := 0
 	for _, addr := range m.deadAddrs() {
+		if joined == maxRejoins || m.ctx.Err() != nil {
+			return true
+		}
 		if _, err := m.list.Join([]string{addr.String()}); err != nil {
 			m.log.Debug("dead member is still unreachable", "addr", addr, "err", err)
 			missing = true
-		}
-		if m.ctx.Err() != nil {
-			return true
+		} else {
+			joined++
 		}
 	}
 	return missing

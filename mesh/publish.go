@@ -249,13 +249,21 @@ func (m *Mesh) receive(pieces []piece, relay bool) {
 		}
 		changed = changed || !p.Quiet
 		m.heard[p.Node] = time.Now()
-		if relay && !p.Quiet {
+		if relay && !p.Quiet && !m.isBacklogged() {
 			m.broadcastLocked(p)
 		}
 	}
 	if changed {
 		m.watchers.Notify()
 	}
+}
+
+// maxRelayQueue is the number of queued pieces at which a node of a large cluster stops relaying. It
+// takes seconds to send so many, and their owners have also sent them directly.
+const maxRelayQueue = 32
+
+func (m *Mesh) isBacklogged() bool {
+	return m.alive.Load() > manyNodes && m.queue.NumQueued() >= maxRelayQueue
 }
 
 // receiveOwnLocked handles a piece with this node's UUID that this process did not create. A higher

@@ -96,15 +96,17 @@ func (p *Publisher) Run(ctx context.Context) {
 	}
 }
 
-// fingerprint changes with the configuration version and with the gossiped states of all nodes. The
-// nodes are only queried for their groups when it changes.
+// fingerprint changes with the configuration version and with the gossiped states of the instances that
+// may be in a group. The nodes are only queried for their groups when it changes.
 func (p *Publisher) fingerprint(version uint64) uint64 {
 	h := fnv.New64a()
 	fmt.Fprintln(h, version)
 	for _, n := range p.View().Nodes {
-		fmt.Fprintln(h, n.UUID, n.Status)
-		for i := range n.Digest.Instances {
-			fmt.Fprintln(h, n.Digest.Instances[i].Name, n.Digest.Instances[i].State)
+		for i := range xslices.Refs(n.Digest.Instances) {
+			// A pool's instances move often, and gossip says whether they are in a group.
+			if ungrouped := i.Pool.Name != "" && i.Pool.Unit == ""; !ungrouped {
+				fmt.Fprintln(h, n.UUID, n.Status, i.Name, i.State)
+			}
 		}
 	}
 	return h.Sum64()
