@@ -70,9 +70,10 @@ var measures = []measure{
 	{"begin", begin, setup{version: 3, interval: time.Second}},
 	{"nodes-50", together(meshed), setup{version: 3, interval: time.Second}},
 	{"nodes-50-quick", together(speedQuick), setup{version: 3, interval: time.Second}},
-	{"pool-12", pooled(3), setup{version: 3, interval: time.Second, instances: 12}},
-	{"pool-250", pooled(10), setup{version: 3, interval: time.Second, instances: 250}},
-	{"pool-50-nodes", pooled(manyNodes), setup{version: 3, interval: time.Second, instances: 50}},
+	{"pool-12", pooled(speedQuick, 3), setup{version: 3, interval: time.Second, instances: 12}},
+	{"pool-250", pooled(speedQuick, 10), setup{version: 3, interval: time.Second, instances: 250}},
+	// The short leases of 50 holders would need more than two cores.
+	{"pool-50-nodes", pooled(speedVRRP, manyNodes), setup{version: 3, interval: time.Second, instances: 50}},
 	{"checks-1000", checked, setup{interval: time.Second, servers: 1000}},
 	{"checks-5000", checked, setup{interval: time.Second, servers: 5000}},
 	{"checks-40000", checked, setup{interval: 20 * time.Second, servers: 40000}},

@@ -13,9 +13,9 @@ import (
 // poolDelay is the preempt_delay of the measured pools.
 const poolDelay = 5 * time.Second
 
-// pooled measures a pool on so many nodes under quorum and quick, and then the same instances with
+// pooled measures a pool on so many nodes of a system under quorum, and then the same instances with
 // fixed priorities that rotate over the nodes. With -quick the cluster has a fifth of the size.
-func pooled(nodes int) func(context.Context, *bench, setup) {
+func pooled(name string, nodes int) func(context.Context, *bench, setup) {
 	return func(ctx context.Context, b *bench, s setup) {
 		count := nodes
 		if b.scale == 0 && nodes > 3 {
@@ -29,7 +29,7 @@ func pooled(nodes int) func(context.Context, *bench, setup) {
 		for _, spread := range []bool{true, false} {
 			s.spread = spread
 			within(ctx, 15*time.Minute, func(ctx context.Context) {
-				b.with(ctx, speedQuick, s, ranks, func(y *system) { y.measurePool(ctx) })
+				b.with(ctx, name, s, ranks, func(y *system) { y.measurePool(ctx) })
 			})
 		}
 	}
@@ -51,17 +51,16 @@ func (y *system) poolRow(measure, unit string) *series {
 	if y.setup.spread {
 		name = "spread"
 	}
-	return y.bench.row("pool: "+measure, fmt.Sprintf("%d nodes, %s, quick", len(y.nodes), y.setup), name, unit)
+	return y.bench.row("pool: "+measure, fmt.Sprintf("%d nodes, %s, %s", len(y.nodes), y.setup, y.speed()), name, unit)
 }
 
 func (y *system) measurePool(ctx context.Context) {
 	check(y.tape.pause()) // it would be load for the others
 	client := y.client(ctx)
 	must(client.Run(ctx, "ip", "route", "add", "10.100.0.0/16", "dev", "eth0"))
-	from := lab.Now()
-	y.start(y.nodes...)
+	from := y.startPool(ctx)
 	y.awaitEven(ctx, y.nodes)
-	y.poolRow("even after the start in", "s").note((lab.Now() - from).Seconds())
+	y.poolRow("even after the last start in", "s").note((lab.Now() - from).Seconds())
 	y.progress("the addresses are spread evenly")
 
 	y.calm(ctx)
@@ -73,6 +72,27 @@ func (y *system) measurePool(ctx context.Context) {
 	for n := range y.times(1, 3, 6) {
 		y.loseAndReturn(ctx, client, y.nodes[len(y.nodes)-1-n%(len(y.nodes)-1)])
 	}
+}
+
+// A large pool grows by poolGrowth nodes at a time, because one machine cannot run the startups of
+// all at once.
+const poolGrowth = 2
+
+// startPool starts all nodes, and returns when it started the last ones.
+func (y *system) startPool(ctx context.Context) time.Duration {
+	started := min(len(y.nodes), sharedBinary)
+	y.start(y.nodes[:started]...)
+	for next := range slices.Chunk(y.nodes[started:], poolGrowth) {
+		if y.setup.spread {
+			y.awaitEven(ctx, y.nodes[:started])
+		} else {
+			sleep(ctx, calm)
+		}
+		y.progress("%d nodes are running", started)
+		y.start(next...)
+		started += len(next)
+	}
+	return lab.Now()
 }
 
 // heldBy returns the addresses of the setup that are in a node's kernel.
@@ -96,7 +116,7 @@ func (y *system) loads(nodes []*node) (loads []int, sum int) {
 }
 
 func (y *system) awaitEven(ctx context.Context, nodes []*node) {
-	until(ctx, 100*time.Millisecond, func() (bool, string) {
+	until(ctx, time.Duration(len(nodes))*20*time.Millisecond, func() (bool, string) {
 		loads, sum := y.loads(nodes)
 		return sum == y.setup.count() && slices.Max(loads)-slices.Min(loads) <= 1, fmt.Sprint("the loads are ", loads)
 	})
@@ -136,7 +156,9 @@ const (
 // loseAndReturn takes a node's power, and then starts the node again.
 func (y *system) loseAndReturn(ctx context.Context, client *lab.Host, victim *node) {
 	sleep(ctx, calm) // the heirs are named, and earlier leases have ended
-	y.awaitQuick(ctx, victim)
+	if y.name == speedQuick {
+		y.awaitQuick(ctx, victim)
+	}
 	held := y.heldBy(victim)
 	var probes []*lab.Prober
 	for n := range min(len(held), maxPoolProbes) {
