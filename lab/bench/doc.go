@@ -8,8 +8,8 @@
 //
 // What spoils a figure on a shared or virtual machine is taken care of:
 //
-//   - A sample in whose window the hypervisor stole time is thrown away and
-//     taken again; the row says how many were.
+//   - A sample in whose window the hypervisor stole more than 2 % of the time is thrown
+//     away and taken again; the row says how many were.
 //   - Memory that a hypervisor has taken back is asked for before fifty nodes start.
 //   - Instants are the kernel's, of frames where they enter the switch. A
 //     measure in which the sniffer lost frames fails.

@@ -21,14 +21,19 @@ const tick = 10 * time.Millisecond
 
 // verdict says what else the machine did while a sample was taken.
 type verdict struct {
+	span  time.Duration // of the window
 	steal time.Duration
 	load  float64
 }
 
+// spoiled reports whether the hypervisor stole more than a fiftieth of the window. It always steals
+// a little from a busy machine.
+func (w verdict) spoiled() bool { return w.steal > w.span/50 }
+
 // watch begins a window; the function it returns ends it.
 func watch() func() verdict {
-	before := stolen()
-	return func() verdict { return verdict{steal: stolen() - before, load: load()} }
+	from, before := lab.Now(), stolen()
+	return func() verdict { return verdict{span: lab.Now() - from, steal: stolen() - before, load: load()} }
 }
 
 // stolen is the time that the hypervisor gave to others, over all cores. A

@@ -42,7 +42,7 @@ func (s *series) window(w verdict) bool {
 		s.Load[0] = w.load
 	}
 	s.Load[0], s.Load[1] = min(s.Load[0], w.load), max(s.Load[1], w.load)
-	if w.steal > 0 {
+	if w.spoiled() {
 		s.Thrown++
 		s.StealMS += int(w.steal.Milliseconds())
 		return false
