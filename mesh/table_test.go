@@ -14,6 +14,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
+	"github.com/hashicorp/memberlist"
 )
 
 const (
@@ -103,8 +104,10 @@ func TestMergeDoesNotDependOnOrderOrRepeats(t *testing.T) {
 	for boot := uint64(1); boot <= 2; boot++ {
 		for seq := uint64(1); seq <= 6; seq++ {
 			for _, node := range []string{nodeA, nodeB} {
-				pieces = append(pieces, piece{Node: node, Boot: boot, Seq: seq, Key: fmt.Sprintf("i/4/VI_%d", seq%3),
-					AsOf: int64(seq), Body: body(Instance{Name: fmt.Sprintf("VI_%d", seq%3), Family: 4, Priority: int(seq)})})
+				pieces = append(pieces, piece{
+					Node: node, Boot: boot, Seq: seq, Key: fmt.Sprintf("i/4/VI_%d", seq%3),
+					AsOf: int64(seq), Body: body(Instance{Name: fmt.Sprintf("VI_%d", seq%3), Family: 4, Priority: int(seq)}),
+				})
 			}
 		}
 	}
@@ -151,8 +154,10 @@ func sample() Digest {
 	since := time.Date(2026, 1, 2, 3, 4, 5, 6000000, time.UTC)
 	d := Digest{Wire: Wire{Boot: 42, Port: 7947, SaysAH: true, MACs: []string{"02:00:00:00:00:01"}}}
 	for n := range 3 {
-		i := Instance{Name: fmt.Sprintf("VI_%d", n), Family: 4, VRID: n + 1, Interface: "eth0", State: "BACKUP", Priority: 100, Effective: 97,
-			Owner: netip.MustParseAddr("10.0.0.11"), Source: netip.MustParseAddr("10.0.0.12"), Since: since, Verdict: "vetoed", Reason: "chk_nginx: exit 1"}
+		i := Instance{
+			Name: fmt.Sprintf("VI_%d", n), Family: 4, VRID: n + 1, Interface: "eth0", State: "BACKUP", Priority: 100, Effective: 97,
+			Owner: netip.MustParseAddr("10.0.0.11"), Source: netip.MustParseAddr("10.0.0.12"), Since: since, Verdict: "vetoed", Reason: "chk_nginx: exit 1",
+		}
 		for v := range 150 {
 			i.VIPs = append(i.VIPs, fmt.Sprintf("10.%d.0.%d/24", n, v))
 		}
@@ -277,5 +282,20 @@ func TestChangeOfOnePieceDecodesOnlyThatPiece(t *testing.T) {
 	after, _ := tab.digest(nodeA)
 	if len(after.Instances) != count || after.Instances[7].State != "MASTER" || before.Instances[7].State != "BACKUP" {
 		t.Errorf("%d instances, and the changed one went from %+v to %+v", len(after.Instances), before.Instances[7], after.Instances[7])
+	}
+}
+
+func TestOnlyALargeClusterStopsRelaying(t *testing.T) {
+	for nodes, want := range map[int64]int{manyNodes: 2 * maxRelayQueue, manyNodes + 1: maxRelayQueue} {
+		m := &Mesh{queue: &memberlist.TransmitLimitedQueue{NumNodes: func() int { return int(nodes) }}}
+		m.alive.Store(nodes)
+		for n := range 2 * maxRelayQueue {
+			if !m.isBacklogged() {
+				m.broadcastLocked(piece{Node: nodeA, Key: fmt.Sprint("i/4/VI_", n)})
+			}
+		}
+		if got := m.queue.NumQueued(); got != want {
+			t.Errorf("%d nodes queue %d pieces, want %d", nodes, got, want)
+		}
 	}
 }

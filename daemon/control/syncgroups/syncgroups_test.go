@@ -53,3 +53,22 @@ func TestANodeWithPartOfAGroupLeavesItToOthers(t *testing.T) {
 		}
 	})
 }
+
+func TestMoveOfAnUngroupedPoolInstanceQueriesNobody(t *testing.T) {
+	for _, c := range []struct {
+		pool        mesh.Pool
+		wantQueries bool
+	}{
+		{mesh.Pool{}, true}, {mesh.Pool{Name: "web", Unit: "pair"}, true}, {mesh.Pool{Name: "web"}, false},
+	} {
+		instances := []mesh.Instance{{Name: "VI_1", State: "BACKUP", Pool: c.pool}}
+		p := Publisher{View: func() mesh.View {
+			return mesh.View{Nodes: []mesh.Node{{Digest: mesh.Digest{Instances: instances}}}}
+		}}
+		before := p.fingerprint(1)
+		instances[0].State = "MASTER"
+		if changed := p.fingerprint(1) != before; changed != c.wantQueries {
+			t.Errorf("a takeover in pool %+v changes the fingerprint: %v, want %v", c.pool, changed, c.wantQueries)
+		}
+	}
+}
