@@ -69,3 +69,19 @@ func TestEarlierPromiseOutlastsItsLease(t *testing.T) {
 		t.Errorf("reserved for another %s, want %s", got.Sub(now), want.Sub(now))
 	}
 }
+
+func TestPromiseOfALeavingVoterIsReported(t *testing.T) {
+	j := newJury(one, map[NodeID]*Voter{one: voting(), two: voting(), three: voting()})
+	j.Claim(begin, 0, []Address{1}, 1, 100, false)
+	j.flush(begin)
+	for _, id := range []NodeID{two, three} {
+		farewell, ok := j.voters[id].Leave(begin, one, j.Boot())
+		if !ok {
+			t.Fatal("the voter has extended no promise")
+		}
+		j.Answered(begin, id, &farewell)
+	}
+	if got := j.ReservedUntil(0).Sub(begin); got != Promise(MaxDuration) {
+		t.Errorf("reserved for %s, want %s", got, Promise(MaxDuration))
+	}
+}

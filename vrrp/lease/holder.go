@@ -415,6 +415,7 @@ func (v *voter) noteLeaving(a *Answer) {
 	if a.Session == v.session && a.Session != 0 {
 		v.consent = Leaving
 		v.until.prolong(at, MaxDuration, MaxDuration)
+		v.reserved.prolong(at, Promise(MaxDuration), Promise(MaxDuration))
 	}
 }
 
