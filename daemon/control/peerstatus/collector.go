@@ -125,9 +125,15 @@ func (c *Collector) reportOfSilent(ctx context.Context, view *mesh.View, n *mesh
 	} else if report.Via != "" {
 		report.Signs.UDP = <-c.pingUDP(n)
 	}
-	// A host that is silent in every way counts as gone even before gossip notices.
-	report.Late = !report.Live && n.Status == mesh.Alive && !gone
+	// Gossip needs seconds to notice a host that is gone or a daemon that has stalled.
+	report.Late = !report.Live && n.Status == mesh.Alive && !gone && !c.isStalled(n, &signs)
 	return report
+}
+
+// isStalled reports whether only the kernel of a member still responds. A daemon that is too busy to
+// send its report in time still replies to a ping.
+func (c *Collector) isStalled(n *mesh.Node, signs *status.Signs) bool {
+	return signs.Port == status.Answers && <-c.pingUDP(n) == status.Silent
 }
 
 // replyTimeout returns how long a member may take to reply. One that gossip has just heard from is
