@@ -14,6 +14,7 @@ import (
 	"net/http"
 	"net/netip"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/control/host"
@@ -65,8 +66,10 @@ func (c *Collector) report(ctx context.Context, view *mesh.View, n *mesh.Node, r
 	ctx, cancel := context.WithTimeout(ctx, replyTimeout(n))
 	defer cancel()
 	delay := hostprobe.QuickWait + time.Duration(len(view.Nodes))*perMemberDelay
-	if n.Status == mesh.Dead {
-		delay = 0 // gossip has not heard from it for seconds
+	diagnose := sync.OnceValue(func() diagnosis { return c.diagnose(ctx, n) })
+	if n.Status == mesh.Dead { // gossip has not heard from it for seconds
+		delay = 0
+		go diagnose()
 	}
 	hostCheck := time.AfterFunc(delay, func() {
 		if hostprobe.IsSilent(ctx, host.APIAddrs(n), hostprobe.QuickWait+rtt) {
@@ -74,17 +77,19 @@ func (c *Collector) report(ctx context.Context, view *mesh.View, n *mesh.Node, r
 		}
 	})
 	defer hostCheck.Stop()
-	var udp <-chan status.Sign
+	var pings *pingBurst
 	if n.Status != mesh.Alive {
-		udp = c.pingUDP(n)
+		pings = c.ping(n)
 	}
 	report, err := fetchReport(ctx, c.Transport, host.APIAddrs(n))
 	if err != nil {
-		return c.reportOfSilent(ctx, view, n, err, relay)
+		report = c.reportOfSilent(ctx, view, n, diagnose, relay)
+		report.Signs.Untrusted = errors.Is(err, link.ErrOtherKey)
+		return report
 	}
 	report.Signs = status.Signs{Address: n.Addr.String()}
-	if udp != nil {
-		report.Signs.UDP = <-udp
+	if pings != nil {
+		report.Signs.UDP = pings.result()
 		if report.Signs.UDP == status.Silent {
 			_, report.Signs.Lossy = c.HostSign(n)
 		}
@@ -92,15 +97,15 @@ func (c *Collector) report(ctx context.Context, view *mesh.View, n *mesh.Node, r
 	return report
 }
 
-// reportOfSilent describes a member whose report could not be fetched, with the error fetchErr.
-func (c *Collector) reportOfSilent(ctx context.Context, view *mesh.View, n *mesh.Node, fetchErr error, relay bool) status.Node {
+// reportOfSilent describes a member whose report could not be fetched.
+func (c *Collector) reportOfSilent(ctx context.Context, view *mesh.View, n *mesh.Node, diagnose func() diagnosis, relay bool) status.Node {
 	indirect, hostIsUp := make(chan status.Node, 1), make(chan struct{})
 	go func() {
 		report, relayed := status.Node{}, false
-		select {
-		case <-hostIsUp: // it is only busy, and relayed requests would make it busier
-		case <-time.After(2 * hostprobe.MinSilence):
-			if relay {
+		if relay && n.Status != mesh.Dead { // no member reaches a dead node
+			select {
+			case <-hostIsUp: // it is only busy, and relayed requests would make it busier
+			case <-time.After(2 * hostprobe.MinSilence):
 				report, relayed = c.relayedReport(ctx, view, n)
 			}
 		}
@@ -109,8 +114,8 @@ func (c *Collector) reportOfSilent(ctx context.Context, view *mesh.View, n *mesh
 		}
 		indirect <- report
 	}()
-	signs, gone := c.diagnose(ctx, n)
-	signs.Untrusted = errors.Is(fetchErr, link.ErrOtherKey)
+	found := diagnose()
+	signs := found.signs
 	if signs.Port == status.Answers && n.Status == mesh.Alive {
 		signs.LostSize = c.SuspectMTU(n, time.Now())
 	}
@@ -123,17 +128,11 @@ func (c *Collector) reportOfSilent(ctx context.Context, view *mesh.View, n *mesh
 	if up {
 		report.Via = "" // it was only late; the path is not cut
 	} else if report.Via != "" {
-		report.Signs.UDP = <-c.pingUDP(n)
+		report.Signs.UDP = found.pings.result()
 	}
 	// Gossip needs seconds to notice a host that is gone or a daemon that has stalled.
-	report.Late = !report.Live && n.Status == mesh.Alive && !gone && !c.isStalled(n, &signs)
+	report.Late = !report.Live && n.Status == mesh.Alive && !found.gone && !found.isStalled()
 	return report
-}
-
-// isStalled reports whether only the kernel of a member still responds. A daemon that is too busy to
-// send its report in time still replies to a ping.
-func (c *Collector) isStalled(n *mesh.Node, signs *status.Signs) bool {
-	return signs.Port == status.Answers && <-c.pingUDP(n) == status.Silent
 }
 
 // replyTimeout returns how long a member may take to reply. One that gossip has just heard from is

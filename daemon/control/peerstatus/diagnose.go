@@ -5,7 +5,6 @@ import (
 	"context"
 	"net/netip"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/control/host"
@@ -17,39 +16,56 @@ import (
 	"github.com/keepmesh/keepmesh/mesh"
 )
 
-// diagnose finds out which parts of a silent member still respond. It sends no ARP itself, but uses
-// the background probes that start when gossip loses the member. gone reports a host on a common
-// LAN that shows no sign of life at all.
-func (c *Collector) diagnose(ctx context.Context, n *mesh.Node) (out status.Signs, gone bool) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*hostprobe.ReplyTimeout)
+// diagnosis says which parts of a silent member still respond.
+type diagnosis struct {
+	signs status.Signs
+	gone  bool // the host is on a common LAN and shows no sign of life at all
+	pings *pingBurst
+}
+
+// isStalled reports whether only the member's kernel still responds. A daemon that is too busy to
+// send its report in time still replies to a ping.
+func (d *diagnosis) isStalled() bool {
+	return d.signs.Port == status.Answers && d.pings.result() == status.Silent
+}
+
+// diagnose probes a silent member. It sends no ARP itself, but uses the background probes that start
+// when gossip loses the member.
+func (c *Collector) diagnose(ctx context.Context, n *mesh.Node) diagnosis {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), diagnosisTimeout(n))
 	defer cancel()
-	var pongs atomic.Int32
-	for range lanmon.LossSample {
-		go func() {
-			if c.Gossip.Ping(n) == nil {
-				pongs.Add(1)
-			}
-		}()
-	}
-	out = status.Signs{Address: n.Addr.String(), Port: hostprobe.Port(ctx, host.APIAddrs(n))}
+	d := diagnosis{pings: c.ping(n)}
+	signs := &d.signs
+	signs.Address, signs.Port = n.Addr.String(), hostprobe.Port(ctx, host.APIAddrs(n))
 	snap := c.LastSnapshot()
-	out.DownLink = downLink(&snap, n.Addr.Addr())
+	signs.DownLink = downLink(&snap, n.Addr.Addr())
 	dev, source := lanmon.HostLAN(&snap, n)
 	if !source.IsValid() {
-		return out, false
+		return d
 	}
-	if out.Port.Nothing() {
+	if signs.Port.Nothing() {
 		<-ctx.Done() // a connection is rejected before the pings return
 	}
-	if count := int(pongs.Load()); count > 0 {
-		out.LAN, out.Lossy = status.Answers, out.Port.Nothing() && lanmon.IsLossy(count, lanmon.LossSample)
-		return out, false
+	if count := int(d.pings.replies.Load()); count > 0 {
+		signs.LAN, signs.Lossy = status.Answers, signs.Port.Nothing() && lanmon.IsLossy(count, lanmon.LossSample)
+		return d
 	}
-	out.LAN, out.Lossy = c.HostSign(n)
-	if out.LAN == status.Answers && out.Port == status.Silent && lan.OnLink(&snap, dev, n.Addr.Addr()) && !lanmon.IsResolved(c.Log, dev, n.Addr.Addr()) {
-		out.LAN = status.Unresolved
+	signs.LAN, signs.Lossy = c.HostSign(n)
+	onlyRepliesOnLAN := signs.LAN == status.Answers && signs.Port == status.Silent
+	if onlyRepliesOnLAN && lan.OnLink(&snap, dev, n.Addr.Addr()) && !lanmon.IsResolved(c.Log, dev, n.Addr.Addr()) {
+		signs.LAN = status.Unresolved
 	}
-	return out, out.Port.Nothing() && (out.LAN == status.Silent || out.LAN == status.Unasked)
+	d.gone = signs.Port.Nothing() && (signs.LAN == status.Silent || signs.LAN == status.Unasked)
+	return d
+}
+
+// diagnosisTimeout returns how long the probes of a silent member may take. They only have to confirm
+// the silence of a member that gossip has not heard for seconds.
+func diagnosisTimeout(n *mesh.Node) time.Duration {
+	if n.Status == mesh.Dead {
+		return min(hostprobe.ReplyTimeout+n.RTT, 2*hostprobe.ReplyTimeout)
+	}
+	return 2 * hostprobe.ReplyTimeout
 }
 
 // downLink returns this host's interface on the subnet of an address if that interface is down.
@@ -64,26 +80,6 @@ func downLink(snap *ipc.Snapshot, a netip.Addr) (name string) {
 		name = l.Name
 	}
 	return name
-}
-
-// pingUDP sends several gossip pings in the background and delivers whether any got a reply.
-func (c *Collector) pingUDP(n *mesh.Node) <-chan status.Sign {
-	found := make(chan status.Sign, 1)
-	go func() {
-		answers := make(chan error, lanmon.LossSample) // some may be lost
-		for range cap(answers) {
-			go func() { answers <- c.Gossip.Ping(n) }()
-		}
-		out := status.Silent
-		for range cap(answers) {
-			if <-answers == nil {
-				out = status.Answers
-				break
-			}
-		}
-		found <- out
-	}()
-	return found
 }
 
 // AllSilent reports whether no other member's host is reachable. A member that replied to gossip

@@ -35,7 +35,7 @@ func (c *Collector) relayedReport(ctx context.Context, view *mesh.View, n *mesh.
 	})
 	slices.SortFunc(relays, func(a, b mesh.Node) int { return int(a.Contact - b.Contact) })
 	relays = relays[:min(len(relays), maxRelays)]
-	if n.Status == mesh.Dead || len(relays) == 0 {
+	if len(relays) == 0 {
 		return status.Node{}, false
 	}
 	for report, err := range host.AsCompleted(relays, func(x mesh.Node) (status.Node, error) {
@@ -93,7 +93,7 @@ func (c *Collector) ServeRelay(w http.ResponseWriter, r *http.Request) {
 		if !hostprobe.IsSilent(ctx, host.APIAddrs(&n), 2*hostprobe.QuickWait+n.RTT) {
 			signs.Port = status.Answers
 		} else {
-			signs, _ = c.diagnose(ctx, &n)
+			signs = c.diagnose(ctx, &n).signs
 		}
 		host.ReplyCompact(w, http.StatusOK, portCheck{signs.Port == status.Silent && signs.LAN == status.Answers && !signs.Lossy})
 		return
