@@ -7,9 +7,9 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
-// An operator's wish counts like a tracker's weight, takes part in no start, stands
-// over a reload and leaves nothing behind.
-func TestAnOperatorMovesThePriorityUntilTheNextOrder(t *testing.T) {
+// An operator's priority override counts like a tracker's weight. It does not delay a start,
+// survives a reload, and leaves nothing behind when it is cleared.
+func TestPriorityOverrideLastsUntilItIsReplaced(t *testing.T) {
 	r := crowd(t, 1)
 	before, _ := r.Instance(0)
 	effective := func(step string, want int) {
@@ -22,7 +22,7 @@ func TestAnOperatorMovesThePriorityUntilTheNextOrder(t *testing.T) {
 	r.Step(now, &vrrp.Adjusted{Amount: 30, Cause: "failover"})
 	effective("raised", int(before.Effective)+30)
 	if v, _ := r.Instance(0); len(v.Contributions) != 1 || v.Contributions[0].ID != vrrp.OperatorTracker || v.Contributions[0].Amount != 30 {
-		t.Errorf("it is told as %+v", v.Contributions)
+		t.Errorf("it is reported as %+v", v.Contributions)
 	}
 	r.Step(now, &vrrp.Adjusted{Amount: -1000, Cause: "maintenance"})
 	effective("lowered", 1)

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// TestEachBehaviourIsShown keeps docs/behaviour.tsv true in both directions:
-// what it names exists, and each trace is named.
+// TestEachBehaviourIsShown checks docs/behaviour.tsv in both directions: each test and trace that
+// it names exists, and it names each trace.
 func TestEachBehaviourIsShown(t *testing.T) {
 	text, err := os.ReadFile("../docs/behaviour.tsv")
 	if err != nil {
@@ -27,7 +27,7 @@ func TestEachBehaviourIsShown(t *testing.T) {
 	if len(lines) < 40 {
 		t.Fatalf("only %d lines", len(lines))
 	}
-	for n, line := range lines[2:] { // behind the comment and the names of the columns
+	for n, line := range lines[2:] { // skip the comment and the column names
 		f := strings.Split(line, "\t")
 		if len(f) != 3 || f[1] == "" {
 			t.Fatalf("line %d: %q", n+3, line)
@@ -51,7 +51,7 @@ func TestEachBehaviourIsShown(t *testing.T) {
 	}
 	for trace, named := range traces {
 		if !named {
-			t.Errorf("the trace %s stands in no line", trace)
+			t.Errorf("the trace %s is not listed", trace)
 		}
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
-// A shell gives the Router its configuration, feeds it events, ticks it at each
-// deadline, and carries the actions out.
+// The caller gives the Router its configuration, feeds it events, ticks it at each deadline, and
+// executes the returned actions.
 func ExampleRouter() {
 	router := vrrp.New()
 	plan, err := router.Prepare(vrrp.Config{Instances: []vrrp.InstanceConfig{{

@@ -7,9 +7,9 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
-// All routers change to another VRID at one time: who was Active is so again after its
-// Skew_Time, and everybody else waits.
-func TestHeirOfAnActiveInstanceWaitsForItsSkewAlone(t *testing.T) {
+// When all routers change to another VRID at once, the previous master becomes Active again after
+// its Skew_Time, and the others wait for the full timer.
+func TestHeirOfAnActiveInstanceWaitsOnlyForItsSkewTime(t *testing.T) {
 	for _, c := range []struct {
 		name         string
 		heir, active bool
@@ -34,13 +34,14 @@ func TestHeirOfAnActiveInstanceWaitsForItsSkewAlone(t *testing.T) {
 			t.Errorf("%+v: it is %s too soon", c, s.n.view(c.name).State)
 		}
 		if s.run(time.Millisecond); s.n.view(c.name).State != vrrp.Active {
-			t.Errorf("%+v: it is %s when its timer has ended", c, s.n.view(c.name).State)
+			t.Errorf("%+v: it is %s when its timer has expired", c, s.n.view(c.name).State)
 		}
 	}
 }
 
-// What stays on a node is not offered to others: only the end of an instance with an heir says so.
-func TestEndOfAnInstanceNamesItsHeir(t *testing.T) {
+// Addresses that stay on a node are not offered to others. Only an instance with an heir reports
+// them as inherited when it is removed.
+func TestRemovedInstanceReportsItsHeir(t *testing.T) {
 	for _, heir := range []bool{true, false} {
 		s := newSingle(t, nil)
 		s.run(down100)
@@ -61,7 +62,7 @@ func TestEndOfAnInstanceNamesItsHeir(t *testing.T) {
 			}
 		}
 		if !ended {
-			t.Error("the former instance does not end")
+			t.Error("the previous instance does not leave the Active state")
 		}
 	}
 }

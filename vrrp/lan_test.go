@@ -20,20 +20,20 @@ type lan struct {
 	nodes []*node
 	air   air
 	seq   int
-	cut   map[[2]string]bool // from, to: nothing on the LAN
+	cut   map[[2]string]bool // from, to: the LAN drops these adverts
 	trace func(string)
 	// check is called after every event.
 	check func()
 }
 
-// epoch keeps the clock away from zero, which means never.
+// epoch keeps the clock away from zero, which means "never".
 const epoch = vrrp.Instant(time.Hour)
 
 func newLAN() *lan {
 	return &lan{now: epoch, delay: 500 * time.Microsecond, cut: map[[2]string]bool{}, trace: func(string) {}, check: func() {}}
 }
 
-// node is one router and its shell.
+// node is one router and the code that drives it.
 type node struct {
 	lan    *lan
 	name   string
@@ -46,7 +46,7 @@ type node struct {
 	holds  map[vrrp.InstanceID]bool
 	last   map[vrrp.InstanceID]uint8 // priority of the last advert
 	dead   bool
-	// answer is the shell's answer to WantHold: "permit", "refuse", or none.
+	// answer is the driver's reply to WantHold: "permit", "refuse", or none.
 	answer  string
 	pending []vrrp.Event
 }
@@ -66,7 +66,7 @@ func (l *lan) node(name string) *node {
 	return n
 }
 
-// commit puts the node's configuration into force.
+// commit applies the node's configuration.
 func (n *node) commit() error {
 	p, err := n.router.Prepare(n.cfg)
 	if err != nil {
@@ -97,8 +97,8 @@ func (n *node) step(ev vrrp.Event) {
 	n.lan.check()
 }
 
-// act carries the actions out and traces them. An advert that only repeats the
-// one before, sent by its timer, is not worth a line.
+// act executes and traces the actions. A periodic advert that repeats the previous one is not
+// traced.
 func (n *node) act(actions []vrrp.Action, tick bool) {
 	for _, action := range actions {
 		switch a := action.(type) {
@@ -180,7 +180,7 @@ func (n *node) view(name string) vrrp.InstanceView {
 	return v
 }
 
-// flight is one advert in the air.
+// flight is one advert in transit.
 type flight struct {
 	at     vrrp.Instant
 	seq    int

@@ -56,12 +56,12 @@ func (s *single) hear(priority uint8, source netip.Addr) *single {
 	return s
 }
 
-// did checks what one action of the test brings about, in order.
+// did checks the actions that act causes, in order.
 func (s *single) did(act func(), want ...string) {
 	s.t.Helper()
 	var got []string
 	s.lan.trace = func(line string) {
-		// Without the time and the node.
+		// Strip the time and the node.
 		got = append(got, strings.Join(strings.Fields(line)[2:], " "))
 	}
 	defer func() { s.lan.trace = func(string) {} }()
@@ -101,7 +101,7 @@ func TestRFC9568Section6_1SkewTime(t *testing.T) {
 		{3, 255, 10 * time.Millisecond, 39 * time.Microsecond, 30039 * time.Microsecond},
 		{3, 100, 250 * time.Millisecond, 152343 * time.Microsecond, 902343 * time.Microsecond},
 		{3, 90, 40950 * time.Millisecond, 26553515 * time.Microsecond, 149403515 * time.Microsecond},
-		// RFC 3768 section 6.1: of one second, whatever the interval.
+		// RFC 3768 section 6.1: Skew_Time is a fraction of one second, whatever the interval is.
 		{2, 100, time.Second, 609375 * time.Microsecond, 3609375 * time.Microsecond},
 		{2, 100, 5 * time.Second, 609375 * time.Microsecond, 15609375 * time.Microsecond},
 		{2, 255, 5 * time.Second, 3906 * time.Microsecond, 15003906 * time.Microsecond},
@@ -171,7 +171,7 @@ func TestRFC9568Section6_4_2AcceptedAdvertTeachesTheInterval(t *testing.T) {
 	// An interval of zero would make the timer fire for ever.
 	s.n.step(&vrrp.Advert{Source: topAddress, Priority: 200})
 	s.downAt(2 * down100)
-	// RFC 3768 has nothing to learn.
+	// In RFC 3768 the interval is not learnt.
 	s = newSingle(t, func(c *vrrp.InstanceConfig) { c.Version = 2 })
 	s.n.step(&vrrp.Advert{Source: topAddress, Priority: 200, Interval: 2 * time.Second})
 	s.downAt(down100)
@@ -302,7 +302,7 @@ func TestAnAdvertInInitializeOrFaultChangesNothing(t *testing.T) {
 	}
 }
 
-func TestWeightedTrackersDoNotHoldTheStartBack(t *testing.T) {
+func TestWeightedTrackersDoNotDelayTheStart(t *testing.T) {
 	s := newSingle(t, func(c *vrrp.InstanceConfig) { c.Trackers = []vrrp.Track{{ID: "t", Weight: -10}} })
 	s.downAt(down100)
 }

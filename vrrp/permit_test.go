@@ -7,9 +7,8 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
-// A holder that stood still until its lease had ended reads its sockets before it looks
-// at its timers.
-func TestHolderWithoutALeaseAnswersNobodyAsMaster(t *testing.T) {
+// A holder that stalled until its lease expired reads its sockets before it checks its timers.
+func TestHolderWithAnExpiredLeaseDoesNotReplyAsMaster(t *testing.T) {
 	r := crowd(t, 1)
 	now := epoch.Add(4 * time.Second)
 	r.Step(now, &vrrp.Tick{})
@@ -32,7 +31,8 @@ func TestHolderWithoutALeaseAnswersNobodyAsMaster(t *testing.T) {
 	}
 }
 
-// Another router may have held while this one was silent, and be gone: neighbours still send to it.
+// Another router may have held the addresses while this one was silent, and have gone since.
+// Neighbours would still send to it.
 func TestHolderThatWasSilentAnnouncesItsAddresses(t *testing.T) {
 	s := active(t, func(c *vrrp.InstanceConfig) { c.Announce = vrrp.AnnounceConfig{Repeat: 5, Delay: 5 * time.Second} }).run(10 * time.Second)
 	s.did(func() { s.n.step(&vrrp.Resumed{}) }, "VI sends priority 100", "VI announce x5")

@@ -11,8 +11,8 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
-// settleTime is long enough for every router of the properties below to take
-// over, be told of a better one, and yield.
+// settleTime is long enough for every router in these property tests to take over, hear a better
+// router, and yield.
 const settleTime = 20 * time.Second
 
 // drawLAN makes two to five routers with the same instances.
@@ -29,7 +29,7 @@ func drawLAN(t *rapid.T, instances int, grouped bool) *lan {
 	}
 	for k := range rapid.IntRange(2, 5).Draw(t, "routers") {
 		n := l.node(fmt.Sprint("r", k))
-		// A group moves as one only where its members agree on the order.
+		// A group moves as a unit only if all its members rank the routers in the same order.
 		priority := rapid.Uint8Range(1, 254).Draw(t, "priority")
 		for v := range instances {
 			c := instance(fmt.Sprint("VI_", v), uint8(v+1), priority, n.source)
@@ -58,7 +58,7 @@ func drawLAN(t *rapid.T, instances int, grouped bool) *lan {
 	return l
 }
 
-// disturb does something to the network or to one router.
+// disturb injects one fault into the network or a router.
 func disturb(t *rapid.T, l *lan, instances int) {
 	n := rapid.SampledFrom(l.nodes).Draw(t, "node")
 	v := rapid.IntRange(0, instances-1).Draw(t, "instance")
@@ -112,8 +112,8 @@ func checkDeadlines(t *rapid.T, l *lan) {
 	}
 }
 
-// checkWhole fails where a sync group is torn.
-func checkWhole(t *rapid.T, l *lan) {
+// checkGroupsInSync fails if a member of a sync group is in another state than its group.
+func checkGroupsInSync(t *rapid.T, l *lan) {
 	for _, n := range l.nodes {
 		for _, g := range n.router.Groups() {
 			for _, id := range g.Members {
@@ -152,12 +152,12 @@ func TestRoutersConvergeOnExactlyOneActive(t *testing.T) {
 	})
 }
 
-func TestSyncGroupsAreNeverTorn(t *testing.T) {
+func TestSyncGroupsAreNeverSplit(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		instances := rapid.IntRange(2, 3).Draw(t, "instances")
 		l := drawLAN(t, instances, true)
 		l.check = func() {
-			checkWhole(t, l)
+			checkGroupsInSync(t, l)
 			checkDeadlines(t, l)
 		}
 		for _, n := range l.nodes {
@@ -177,9 +177,8 @@ func TestSyncGroupsAreNeverTorn(t *testing.T) {
 	})
 }
 
-// A router takes any event at any time: no panic, no endless loop, no torn
-// state of its own.
-func TestAnyReloadKeepsTheRouterWhole(t *testing.T) {
+// A router accepts any event at any time without a panic, an endless loop or an inconsistent state.
+func TestAnyReloadKeepsTheRouterConsistent(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l := newLAN()
 		n := l.node("r")

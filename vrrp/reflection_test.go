@@ -8,7 +8,7 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
-func TestReflectedAdvertIsNoSecondRouter(t *testing.T) {
+func TestReflectedAdvertIsNotASecondRouter(t *testing.T) {
 	for delay, want := range map[time.Duration]bool{time.Millisecond: false, 400 * time.Millisecond: true} {
 		s := newSingle(t, nil).run(down100).run(delay)
 		own := s.n.view("VI")

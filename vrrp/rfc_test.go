@@ -25,7 +25,7 @@ func requirements(t *testing.T) []requirement {
 	}
 	var list []requirement
 	for n, line := range strings.Split(strings.TrimSuffix(string(text), "\n"), "\n") {
-		if n < 2 { // the comment and the names of the columns
+		if n < 2 { // skip the comment and the column names
 			continue
 		}
 		f := strings.Split(line, "\t")
@@ -41,7 +41,7 @@ func requirements(t *testing.T) []requirement {
 	return list
 }
 
-// sources are the test files of a folder, as one text.
+// sources returns the concatenated test files of a directory.
 func sources(t *testing.T, folder string) string {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join("..", folder, "*_test.go"))
@@ -59,8 +59,8 @@ func sources(t *testing.T, folder string) string {
 	return all.String()
 }
 
-// exists says whether folder.Test/case names a test: a function of the folder,
-// and, as its case, a string in its files or a file of its testdata.
+// exists reports whether dir.Test/case names a test. Test must be a function in the directory, and
+// the case a string in its files or a file in its testdata.
 func exists(t *testing.T, name string) bool {
 	folder, rest, _ := strings.Cut(name, ".")
 	test, row, hasRow := strings.Cut(rest, "/")
@@ -84,7 +84,7 @@ func TestEachRequirementOfRFC9568HasATestOrAReason(t *testing.T) {
 	for _, r := range list {
 		section, _, _ := strings.Cut(r.id, "-")
 		if section != r.section || seen[r.id] || r.text == "" || !slices.Contains([]string{"MUST", "MUST NOT", "SHOULD", "SHOULD NOT"}, r.level) {
-			t.Errorf("%s: the line is not whole, or is there twice", r.id)
+			t.Errorf("%s: the line is incomplete or duplicated", r.id)
 		}
 		seen[r.id] = true
 		if len(r.tests) == 0 && r.divergence == "" {
@@ -98,7 +98,7 @@ func TestEachRequirementOfRFC9568HasATestOrAReason(t *testing.T) {
 	}
 }
 
-// What a test claims about the RFC by its name must be in the table.
+// Every test whose name cites the RFC must be in the table.
 func TestEachTestOfRFC9568IsInTheTable(t *testing.T) {
 	listed := map[string]bool{}
 	for _, r := range requirements(t) {
@@ -123,7 +123,7 @@ func TestEachTestOfRFC9568IsInTheTable(t *testing.T) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(claimed)) {
 		if !listed[name] {
-			t.Errorf("%s is in no line of docs/rfc9568.tsv", name)
+			t.Errorf("%s is not listed in docs/rfc9568.tsv", name)
 		}
 	}
 }

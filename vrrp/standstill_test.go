@@ -7,13 +7,13 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
-// A backup that stood still while its master resigned reads the LAN first, and then the
-// copies of the same adverts on the peer link, the older ones among them.
-func TestBackupThatStoodStillTakesOverAfterTheSkew(t *testing.T) {
+// A backup that was stalled while its master resigned reads the LAN first. It then reads the copies
+// of the same adverts on the peer link, including the older ones.
+func TestStalledBackupTakesOverAfterTheSkewTime(t *testing.T) {
 	for name, copies := range map[string][]uint8{
-		"all copies come":         {150, 150, 0},
-		"that of priority 0 lost": {150, 150},
-		"none came late":          {0},
+		"all copies come":                     {150, 150, 0},
+		"the copy of the resignation is lost": {150, 150},
+		"none came late":                      {0},
 	} {
 		s := newSingle(t, nil)
 		s.run(time.Second).hear(150, topAddress)
@@ -32,7 +32,7 @@ func TestBackupThatStoodStillTakesOverAfterTheSkew(t *testing.T) {
 	}
 }
 
-// Who resigned and is back speaks on the LAN first: its copies count again.
+// A master that resigned and returns is heard on the LAN first. Its copies then count again.
 func TestCopiesCountAgainWhenTheMasterIsBack(t *testing.T) {
 	s := newSingle(t, nil)
 	s.run(time.Second).hear(150, topAddress).hear(0, topAddress).hear(150, topAddress)
@@ -43,20 +43,21 @@ func TestCopiesCountAgainWhenTheMasterIsBack(t *testing.T) {
 	}
 }
 
-// A holder whose adverts leave no more is taken over, and resigns by the mesh. Its successor has
-// answered that on the LAN when a third router reads it: there is nothing to take.
-func TestResignationOfWhoWasReplacedIsNoInvitation(t *testing.T) {
+// A holder whose adverts no longer reach the LAN is replaced, and resigns on the peer link. By the
+// time a third router reads that, the successor has replied on the LAN, so the third must not take
+// over.
+func TestResignationOfAReplacedHolderCausesNoTakeover(t *testing.T) {
 	resigns := &vrrp.Advert{Wire: vrrp.Mesh, Source: topAddress, Priority: 0, Interval: time.Second}
 	s := newSingle(t, nil).hear(250, topAddress)
 	s.run(2*time.Second).hear(200, lowAddress)
 	s.n.step(resigns)
 	s.downAt(down100)
-	// One that is lower than this one is no successor.
+	// A router with a lower priority than this one does not count as a successor.
 	s = newSingle(t, nil).hear(250, topAddress)
 	s.run(2*time.Second).hear(50, lowAddress)
 	s.n.step(resigns)
 	s.downAt(skew100)
-	// Nor is one that has fallen silent.
+	// Nor does one that has fallen silent.
 	s = newSingle(t, nil).hear(200, lowAddress).run(1100 * time.Millisecond)
 	s.n.step(resigns)
 	s.downAt(skew100)

@@ -51,7 +51,7 @@ func TestTickThatSendsDoesNotAllocate(t *testing.T) {
 	now := epoch.Add(5 * time.Second)
 	tick := &vrrp.Tick{}
 	r.Step(now, tick)
-	r.Step(now.Add(time.Second), tick) // the slice has its size now
+	r.Step(now.Add(time.Second), tick) // the action slice now has its full capacity
 	now = now.Add(time.Second)
 	sent := 0
 	if n := testing.AllocsPerRun(100, func() {
@@ -96,7 +96,7 @@ func TestBackupsThatHearAdvertsAreNotWokenForEach(t *testing.T) {
 		r.Step(now, ev)
 		ev.Instance = (ev.Instance + 1) % instances
 	}
-	// Each surfaces about once per Active_Down_Interval, not once per advert.
+	// Each instance causes a tick about once per Active_Down_Interval, not once per advert.
 	if limit := instances * seconds / 2; ticks > limit {
 		t.Errorf("%d ticks for %d adverts, want at most %d", ticks, seconds*instances, limit)
 	}

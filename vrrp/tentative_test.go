@@ -6,9 +6,10 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
-// One member of a sync group does not know whether another node holds: if a second one
-// won there, it would take the whole group.
-func TestTentativeIsTheWholeGroup(t *testing.T) {
+// If one member of a sync group cannot tell whether another node holds, the whole group is
+// tentative. Otherwise a second member that won against that node would take the whole group from
+// it.
+func TestTentativeAppliesToTheWholeGroup(t *testing.T) {
 	s := newSingle(t, nil)
 	second := instance("VI_2", 52, 120, ownAddress)
 	s.n.cfg.Instances = append(s.n.cfg.Instances, second)

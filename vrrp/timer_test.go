@@ -33,7 +33,7 @@ func TestTimersStayInOrder(t *testing.T) {
 			}
 			for n, i := range h {
 				if i.pos != n {
-					t.Fatalf("at %d, believes to be at %d", n, i.pos)
+					t.Fatalf("at index %d, but pos is %d", n, i.pos)
 				}
 				if i.key > i.next() {
 					t.Fatalf("key %d is later than the deadline %d", i.key, i.next())

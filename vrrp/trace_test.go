@@ -19,8 +19,8 @@ import (
 
 var update = flag.Bool("update", false, "rewrite the traces in testdata")
 
-// TestTraces runs the scenarios in testdata. A file is a row of blocks, parted
-// by blank lines: commands, a line "----", and what they brought about.
+// TestTraces runs the scenarios in testdata. A file is a series of blocks separated by blank lines.
+// Each block has commands, a line "----", and the resulting trace.
 func TestTraces(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {
@@ -91,7 +91,7 @@ func (s *script) command(words []string) error {
 		d, err := time.ParseDuration(rest[0])
 		s.lan.run(d)
 		return err
-	case "sleep": // nobody's loop runs
+	case "sleep": // time passes, but no node's loop runs
 		d, err := time.ParseDuration(rest[0])
 		s.lan.now = s.lan.now.Add(d)
 		return err
@@ -189,7 +189,7 @@ func (s *script) track(n *node, words []string) error {
 	return nil
 }
 
-// parseTrack reads ID/WEIGHT, with /reverse, /value and /late behind it.
+// parseTrack parses ID/WEIGHT, optionally followed by /reverse, /value and /late.
 func parseTrack(text string) (vrrp.Track, error) {
 	parts := strings.Split(text, "/")
 	t := vrrp.Track{ID: vrrp.TrackerID(parts[0])}
@@ -303,7 +303,7 @@ func set(c *vrrp.InstanceConfig, key, value string) (err error) {
 	return err
 }
 
-// event sends what a shell would: VERB NODE INSTANCE key=value ...
+// event sends an event as the driver would: VERB NODE INSTANCE key=value ...
 func (s *script) event(n *node, verb, name string, words []string) error {
 	id, ok := n.ids[name]
 	if !ok {

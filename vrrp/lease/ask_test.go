@@ -7,8 +7,8 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
-// Claims arrive one by one while the voters are too busy to answer. Sending all open ones with each
-// new one would take the square of their number.
+// Claims arrive one by one while the voters are too busy to reply. Resending all open claims with
+// each new one would take quadratic traffic.
 func TestManyClaimsTakeLinearTraffic(t *testing.T) {
 	const claims, gap = 240, 100 * time.Microsecond
 	h := NewHolder(1)

@@ -9,8 +9,8 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
-// quietly runs a holder whose voters all agree to short leases, and says how often it asks each of
-// them in a term, and how often its term has another cause, both when it has known them for a while.
+// quietly runs a holder whose voters all agree to short leases. After a warm-up, it counts the
+// requests to each voter per lease duration, and how often the reason for that duration changes.
 func quietly(voters int, trip func(to NodeID) time.Duration) (perTerm, changes int, why Reason) {
 	const known, lasts = 5 * time.Second, 15 * time.Second
 	h, asked := NewHolder(1), 0
@@ -58,8 +58,8 @@ func quietly(voters int, trip func(to NodeID) time.Duration) (perTerm, changes i
 	return asked * 300 / int((lasts-known)/time.Millisecond) / voters, changes, why
 }
 
-// Answers take longer and shorter, as they do on each network: that is no reason to ask.
-func TestAnswersThatTakeLongerAreNoReasonToAskAgain(t *testing.T) {
+// Reply times vary on every network. That must not cause extra requests.
+func TestJitterCausesNoExtraRequests(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 1))
 	perTerm, changes, why := quietly(5, func(to NodeID) time.Duration {
 		if to == one {
@@ -72,8 +72,8 @@ func TestAnswersThatTakeLongerAreNoReasonToAskAgain(t *testing.T) {
 	}
 }
 
-// A voter that is farther away than a short term lasts answers all the same.
-func TestAVoterBeyondTheShortTermIsHeard(t *testing.T) {
+// A voter whose round trip exceeds the short lease duration still counts as replying.
+func TestVoterBeyondTheShortDurationIsHeard(t *testing.T) {
 	for _, far := range []time.Duration{250 * time.Millisecond, 320 * time.Millisecond, 600 * time.Millisecond} {
 		_, changes, why := quietly(3, func(to NodeID) time.Duration {
 			if to == three {
@@ -82,13 +82,13 @@ func TestAVoterBeyondTheShortTermIsHeard(t *testing.T) {
 			return 0
 		})
 		if changes > 0 || why != Short {
-			t.Errorf("%v away: the term has changed %d times, reason %d", far, changes, why)
+			t.Errorf("%v away: the duration has changed %d times, reason %d", far, changes, why)
 		}
 	}
 }
 
-// All answers of a voter that stood still are late. That says nothing of the way to it.
-func TestAVoterThatStoodStillIsNotFarAway(t *testing.T) {
+// All replies of a stalled voter are late. They say nothing about the round-trip time to it.
+func TestStalledVoterIsNotConsideredFarAway(t *testing.T) {
 	h := NewHolder(1)
 	h.SetVoters(1, []NodeID{one, two, three})
 	h.Measure(true)
@@ -106,9 +106,9 @@ func TestAVoterThatStoodStillIsNotFarAway(t *testing.T) {
 	}
 }
 
-// While a machine was suspended a voter has said that it stops for a while. That was meant for the
-// lease of before, and lasts by a clock that has not stood still.
-func TestAVoterThatLeftDuringASuspensionPromisesNothing(t *testing.T) {
+// While the holder's machine was suspended, a voter announced that it stops for a while. That
+// extension was for the earlier lease, and runs on a clock that was not suspended.
+func TestVoterThatLeftDuringASuspendPromisesNothing(t *testing.T) {
 	voters := map[NodeID]*Voter{one: voting(), two: voting(), three: voting()}
 	j := newJury(one, voters)
 	j.hold(begin)
@@ -118,6 +118,6 @@ func TestAVoterThatLeftDuringASuspensionPromisesNothing(t *testing.T) {
 	}
 	j.Invalidate()
 	if j.Answered(begin, two, &a); j.Holder.voters[1].until != (expiry{}) {
-		t.Errorf("the voter's word counts for %v", j.Holder.voters[1].until.rest.Sub(begin))
+		t.Errorf("the voter's extension counts for %v", j.Holder.voters[1].until.rest.Sub(begin))
 	}
 }

@@ -17,7 +17,7 @@ const (
 
 var one, two, three = NodeID{1}, NodeID{2}, NodeID{3}
 
-// voting makes a voter that was started long ago.
+// voting returns a voter that was started long ago.
 func voting() *Voter {
 	memory := make(Memory, MemoryWords)
 	NewVoter(memory, 7, 1)
@@ -26,7 +26,7 @@ func voting() *Voter {
 	return v
 }
 
-// asks makes a request with the next round.
+// asks returns a request for the given round.
 func asks(round uint64, claims ...Claim) *Request {
 	return &Request{Boot: 1, Round: round, Duration: term, Set: 1, Claims: claims}
 }
@@ -42,7 +42,7 @@ func TestVoterPromisesAnAddressToOneNode(t *testing.T) {
 	if want := []Refusal{{Address: 5, Epoch: 1, Owner: one, Left: time.Millisecond}}; !cmp.Equal(b.Refused, want) {
 		t.Errorf("refused %+v", b.Refused)
 	}
-	// A renewal keeps everything, a later one too late keeps nothing.
+	// A renewal in time keeps all promises. One that is too late keeps none.
 	if c, _ := v.Answer(late, one, asks(2)); c.Session != a.Session {
 		t.Errorf("another session after a renewal: %+v", c)
 	}
@@ -54,28 +54,28 @@ func TestVoterPromisesAnAddressToOneNode(t *testing.T) {
 		t.Errorf("when the lease has ended: %+v", c)
 	}
 	if c, _ := v.Answer(after, one, asks(3)); c.Session == a.Session {
-		t.Error("who was late goes on as if nothing had been given away")
+		t.Error("a late holder keeps its session although an address was granted to another node")
 	}
 	if _, ok := v.Answer(after, one, asks(2)); ok {
 		t.Error("a request that was overtaken is answered")
 	}
 }
 
-func TestVoterGoesOnWithItsMemoryAlone(t *testing.T) {
+func TestVoterRestartsOnlyWithItsMemory(t *testing.T) {
 	v := voting()
 	v.Answer(begin, one, asks(1, Claim{Address: 5, Epoch: 1}))
 	next := NewVoter(v.memory, 7, begin)
 	if a, _ := next.Answer(begin, two, asks(1, Claim{Address: 5, Epoch: 2})); len(a.Refused) != 1 || a.Refused[0].Owner != one {
 		t.Errorf("after a restart: %+v", a)
 	}
-	// Another life of the machine has another clock.
+	// After a reboot the machine has another clock.
 	again := NewVoter(v.memory, 8, begin)
 	again.Heard(1)
 	a, _ := again.Answer(begin, two, asks(2, Claim{Address: 5, Epoch: 2}))
 	if a.Session != 0 || a.Wait != Promise(MaxDuration) {
 		t.Errorf("without a memory: %+v", a)
 	}
-	// That holds for the next process as well.
+	// That also applies to the next process.
 	if a, _ := NewVoter(v.memory, 8, begin).Answer(begin, two, asks(3)); a.Session != 0 {
 		t.Errorf("and after another restart: %+v", a)
 	}
@@ -84,7 +84,7 @@ func TestVoterGoesOnWithItsMemoryAlone(t *testing.T) {
 	}
 }
 
-func TestVoterAnswersNobodyWithOlderVoters(t *testing.T) {
+func TestVoterGrantsNothingToAnOlderVoterSet(t *testing.T) {
 	v := voting()
 	v.Heard(2)
 	if a, _ := v.Answer(begin, one, asks(1)); a.Session != 0 || a.Set != 2 {
@@ -92,11 +92,11 @@ func TestVoterAnswersNobodyWithOlderVoters(t *testing.T) {
 	}
 	fresh := NewVoter(make(Memory, MemoryWords), 7, begin)
 	if a, _ := fresh.Answer(begin.Add(time.Hour), one, asks(1)); a.Session != 0 {
-		t.Errorf("before it has heard of any: %+v", a)
+		t.Errorf("before it knows any voter set: %+v", a)
 	}
 }
 
-func TestVoterFindsRoomForWhoeverComes(t *testing.T) {
+func TestVoterFindsRoomForEveryNewProcess(t *testing.T) {
 	v := voting()
 	now := begin
 	for n := range uint64(3 * maxRecords) {
@@ -111,11 +111,11 @@ func TestVoterFindsRoomForWhoeverComes(t *testing.T) {
 		}
 	}
 	if restored := NewVoter(v.memory, 7, now); len(restored.grants) != len(v.grants) || len(restored.records) != len(v.records) {
-		t.Errorf("%d grants and %d tenants come back of %d and %d", len(restored.grants), len(restored.records), len(v.grants), len(v.records))
+		t.Errorf("%d grants and %d records are restored, of %d and %d", len(restored.grants), len(restored.records), len(v.grants), len(v.records))
 	}
 }
 
-func TestSetsThatFollowEachOtherDifferByOne(t *testing.T) {
+func TestConsecutiveVoterSetsDifferByOne(t *testing.T) {
 	s := Set{Version: 4, Voters: []NodeID{one, two}}
 	var got [][]NodeID
 	for ok := true; ok; {
@@ -138,21 +138,21 @@ func TestNumbersOfAddresses(t *testing.T) {
 		t.Error("two addresses have one number")
 	}
 	if number("fe80::1", 1) == number("fe80::1", 2) || number("fe80::1%eth0", 1) != number("fe80::1%eth1", 1) {
-		t.Error("a link-local address is that of its virtual router")
+		t.Error("a link-local address must be numbered by its virtual router")
 	}
 }
 
-// jury lets one holder deal with voters at once.
+// jury connects one holder to voters that reply at once.
 type jury struct {
 	*Holder
-	self   NodeID
-	voters map[NodeID]*Voter
-	sent   int
-	told   []Action
+	self    NodeID
+	voters  map[NodeID]*Voter
+	sent    int
+	actions []Action
 }
 
 func (j *jury) flush(now vrrp.Instant) {
-	j.told = nil
+	j.actions = nil
 	for again := true; again; {
 		again = false
 		var asked []*Ask
@@ -160,7 +160,7 @@ func (j *jury) flush(now vrrp.Instant) {
 			if ask, ok := a.(*Ask); ok {
 				asked = append(asked, ask)
 			} else {
-				j.told = append(j.told, a)
+				j.actions = append(j.actions, a)
 			}
 		}
 		for _, ask := range asked {
@@ -187,10 +187,10 @@ func TestHolderNeedsAMajorityAndNoMore(t *testing.T) {
 	j := newJury(one, voters)
 	j.Claim(begin, 1, []Address{5, 6}, 9, 0, false)
 	j.flush(begin)
-	if want := []Action{&Won{ID: 1, Epoch: 9, Until: begin.Add(term), Stay: begin.Add(term), New: true}}; !cmp.Equal(j.told, want) {
-		t.Fatalf("with two of three: %+v", j.told)
+	if want := []Action{&Won{ID: 1, Epoch: 9, Until: begin.Add(term), Stay: begin.Add(term), New: true}}; !cmp.Equal(j.actions, want) {
+		t.Fatalf("with two of three: %+v", j.actions)
 	}
-	// An idle holder renews eight times in a term.
+	// An idle holder renews eight times per lease duration.
 	j.sent = 0
 	now := begin
 	for now < begin.Add(10*term) {
@@ -204,14 +204,14 @@ func TestHolderNeedsAMajorityAndNoMore(t *testing.T) {
 	other := newJury(two, voters)
 	other.Claim(now, 1, []Address{6}, 10, 0, false)
 	other.flush(now)
-	if d, ok := other.told[0].(*Denied); !ok || d.Owner != one || d.Retry <= 0 || other.Has(1) {
-		t.Fatalf("the other node: %+v", other.told)
+	if d, ok := other.actions[0].(*Denied); !ok || d.Owner != one || d.Retry <= 0 || other.Has(1) {
+		t.Fatalf("the other node: %+v", other.actions)
 	}
 	j.Release(now, 1)
 	j.flush(now)
 	other.Claim(now, 1, []Address{6}, 10, 0, false)
-	if other.flush(now); len(other.told) != 1 || !other.told[0].(*Won).New {
-		t.Errorf("when it was given up: %+v", other.told)
+	if other.flush(now); len(other.actions) != 1 || !other.actions[0].(*Won).New {
+		t.Errorf("after the release: %+v", other.actions)
 	}
 
 	delete(voters, one)
@@ -219,15 +219,15 @@ func TestHolderNeedsAMajorityAndNoMore(t *testing.T) {
 	alone.Claim(now, 1, []Address{7}, 1, 0, false)
 	alone.flush(now)
 	alone.flush(alone.Deadline())
-	for n := 0; len(alone.told) == 0 && n < 100; n++ {
+	for n := 0; len(alone.actions) == 0 && n < 100; n++ {
 		alone.flush(alone.Deadline())
 	}
-	if d, ok := alone.told[0].(*Denied); !ok || d.Answered != 1 || d.Voters != 3 || d.Owner != (NodeID{}) {
-		t.Errorf("with one of three: %+v", alone.told)
+	if d, ok := alone.actions[0].(*Denied); !ok || d.Answered != 1 || d.Voters != 3 || d.Owner != (NodeID{}) {
+		t.Errorf("with one of three: %+v", alone.actions)
 	}
 }
 
-func TestHolderTakesAHigherEpochWhereItsOwnIsTooLow(t *testing.T) {
+func TestHolderRaisesAnEpochThatIsTooLow(t *testing.T) {
 	voters := map[NodeID]*Voter{one: voting(), two: voting(), three: voting()}
 	old := newJury(one, voters)
 	old.Claim(begin, 1, []Address{5}, 40, 0, false)
@@ -236,38 +236,38 @@ func TestHolderTakesAHigherEpochWhereItsOwnIsTooLow(t *testing.T) {
 	old.flush(begin)
 	j := newJury(two, voters)
 	j.Claim(begin, 1, []Address{5}, 3, 0, false)
-	if j.flush(begin); len(j.told) != 1 || j.told[0].(*Won).Epoch != 41 {
-		t.Errorf("%+v", j.told)
+	if j.flush(begin); len(j.actions) != 1 || j.actions[0].(*Won).Epoch != 41 {
+		t.Errorf("%+v", j.actions)
 	}
 }
 
-// What is held is told again after a Claim: addresses may have been taken away and be
+// A repeated Claim reports Won again, because the addresses may have been removed and have to be
 // added again in another form.
-func TestWhatIsClaimedAgainIsWonAgain(t *testing.T) {
+func TestRepeatedClaimIsWonAgain(t *testing.T) {
 	j := newJury(one, map[NodeID]*Voter{one: voting(), two: voting(), three: voting()})
 	for range 2 {
 		j.Claim(begin, 1, []Address{5}, 9, 0, false)
-		if j.flush(begin); len(j.told) != 1 || !j.told[0].(*Won).New {
-			t.Errorf("%+v", j.told)
+		if j.flush(begin); len(j.actions) != 1 || !j.actions[0].(*Won).New {
+			t.Errorf("%+v", j.actions)
 		}
 	}
-	if j.flush(begin); len(j.told) != 0 {
-		t.Errorf("and without one: %+v", j.told)
+	if j.flush(begin); len(j.actions) != 0 {
+		t.Errorf("without a new claim: %+v", j.actions)
 	}
 }
 
-// A holder that one voter alone still hears, besides itself, is named as what stands in the
-// way: the votes would do, if it were not for its own.
+// If only one other voter still hears the holder, a denied claim names that holder as the obstacle:
+// the votes would suffice without its lease.
 func TestOwnerIsNamedByTheOneVoterThatHearsIt(t *testing.T) {
 	between := voting()
 	newJury(one, map[NodeID]*Voter{one: voting(), three: between}).hold(begin)
 	j := newJury(two, map[NodeID]*Voter{two: voting(), three: between})
 	j.Claim(begin, 1, []Address{5}, 10, 0, false)
-	for now := begin; len(j.told) == 0 && now < begin.Add(time.Second); now = j.Deadline() {
+	for now := begin; len(j.actions) == 0 && now < begin.Add(time.Second); now = j.Deadline() {
 		j.flush(now)
 	}
-	if d, ok := j.told[0].(*Denied); !ok || d.Owner != one || d.Answered != 2 {
-		t.Errorf("%+v", j.told[0])
+	if d, ok := j.actions[0].(*Denied); !ok || d.Owner != one || d.Answered != 2 {
+		t.Errorf("%+v", j.actions[0])
 	}
 }
 
@@ -276,7 +276,7 @@ func (j *jury) hold(now vrrp.Instant) {
 	j.flush(now)
 }
 
-// A claim is made again when a majority votes, not when all do.
+// A claim is retried as soon as a majority can vote, without waiting for all voters.
 func TestClaimWaitsForAMajorityToVote(t *testing.T) {
 	started := func(ago time.Duration) *Voter {
 		v := NewVoter(make(Memory, MemoryWords), 1, begin.Add(-ago))
@@ -289,23 +289,23 @@ func TestClaimWaitsForAMajorityToVote(t *testing.T) {
 		least, most time.Duration
 	}{
 		{map[NodeID]*Voter{one: voting(), two: soon, three: started(0)}, 800 * time.Millisecond, time.Second},
-		// The third one votes, and may be reached again at any time.
+		// The third voter can vote, and may become reachable at any time.
 		{map[NodeID]*Voter{one: voting(), two: soon}, 0, 600 * time.Millisecond},
 	} {
 		j := newJury(one, c.voters)
 		j.Claim(begin, 1, []Address{5}, 9, 0, false)
-		for now := begin; len(j.told) == 0 && now < begin.Add(time.Second); now = j.Deadline() {
+		for now := begin; len(j.actions) == 0 && now < begin.Add(time.Second); now = j.Deadline() {
 			j.flush(now)
 		}
-		if d, ok := j.told[0].(*Denied); !ok || d.Retry > c.most || d.Retry < c.least {
-			t.Errorf("%+v", j.told[0])
+		if d, ok := j.actions[0].(*Denied); !ok || d.Retry > c.most || d.Retry < c.least {
+			t.Errorf("%+v", j.actions[0])
 		}
 	}
 }
 
-// Of two that claim an address at once the one with the lower priority gives way, and
-// whoever holds does not.
-func TestOneOfTwoClaimsGivesWay(t *testing.T) {
+// If two nodes claim an address at once, the one with the lower priority yields. A holder never
+// yields.
+func TestLowerOfTwoClaimsYields(t *testing.T) {
 	claims := func(rank uint8) []Claim { return []Claim{{Address: 5, Rank: rank}} }
 	j := newJury(two, map[NodeID]*Voter{two: voting()})
 	j.Claim(begin, 1, []Address{5, 6}, 9, 100, false)
@@ -315,41 +315,41 @@ func TestOneOfTwoClaimsGivesWay(t *testing.T) {
 		rank uint8
 	}{{one, 100}, {three, 99}} {
 		if y := j.Yield(begin, two, c.from, claims(c.rank)); len(y) > 0 || !j.Has(1) {
-			t.Errorf("it gives way to %d with priority %d", c.from[0], c.rank)
+			t.Errorf("it yields to %d with priority %d", c.from[0], c.rank)
 		}
 	}
 	if y := j.Yield(begin, two, three, claims(100)); len(y) != 1 || y[0].Owner != three || j.Has(1) {
-		t.Errorf("it does not give way: %+v", y)
+		t.Errorf("it does not yield: %+v", y)
 	}
 	j.voters[three] = voting()
 	j.Claim(begin, 1, []Address{5}, 9, 100, false)
 	j.flush(begin)
 	if y := j.Yield(begin, two, one, claims(200)); len(y) > 0 || !j.Has(1) {
-		t.Error("a holder gives way")
+		t.Error("a holder yields")
 	}
 }
 
-// A reload joins what is held to one group, and parts it again: the voters have promised
-// the addresses to the process, and nothing is let go or waited for.
-func TestWhatIsHeldStaysInAnotherGroup(t *testing.T) {
+// A reload merges held addresses into one group and splits it again. The voters promised the
+// addresses to the process, so nothing is released or waited for.
+func TestHeldAddressesSurviveRegrouping(t *testing.T) {
 	voters := map[NodeID]*Voter{one: voting(), two: voting(), three: voting()}
 	j := newJury(one, voters)
 	j.Claim(begin, 1, []Address{5}, 9, 0, false)
 	j.Claim(begin, 2, []Address{6}, 12, 0, false)
 	j.flush(begin)
-	clear(voters) // nobody is there to grant anything
+	clear(voters) // no voter is left to grant anything
 	now, held := begin.Add(time.Second), map[ID]vrrp.Instant{}
 	for _, to := range []map[Address]ID{{5: 1, 6: 1}, {5: 2, 6: 1}, {5: 3, 6: 3}} {
 		j.Regroup(to)
 		j.flush(now)
-		for _, a := range j.told {
+		for _, a := range j.actions {
 			if w, ok := a.(*Won); ok {
 				held[w.ID] = w.Until
 			}
 		}
 		for address, id := range to {
 			if held[id] != begin.Add(term) || !j.Has(id) {
-				t.Errorf("%v: address %d is not held by group %d: %+v", to, address, id, j.told)
+				t.Errorf("%v: address %d is not held by group %d: %+v", to, address, id, j.actions)
 			}
 		}
 	}
@@ -358,8 +358,8 @@ func TestWhatIsHeldStaysInAnotherGroup(t *testing.T) {
 	}
 }
 
-// A reload adds an address that another node still has: what was held stays, and the new
-// one comes as soon as the other lets go.
+// A reload adds an address that another node still has. The held addresses stay, and the new one is
+// granted as soon as the other node releases it.
 func TestAddedAddressIsWaitedFor(t *testing.T) {
 	voters := map[NodeID]*Voter{one: voting(), two: voting(), three: voting()}
 	other := newJury(two, voters)
@@ -370,31 +370,31 @@ func TestAddedAddressIsWaitedFor(t *testing.T) {
 	j.flush(begin)
 	j.Claim(begin, 1, []Address{5, 6}, 1, 0, false)
 	j.flush(begin)
-	if d, ok := j.told[0].(*Denied); !ok || !d.Kept || d.Owner != two || len(j.told) != 1 {
-		t.Fatalf("told %+v", j.told)
+	if d, ok := j.actions[0].(*Denied); !ok || !d.Kept || d.Owner != two || len(j.actions) != 1 {
+		t.Fatalf("reported %+v", j.actions)
 	}
 	now := begin
 	for now < begin.Add(3*term) {
 		now = min(j.Deadline(), other.Deadline())
 		other.flush(now)
 		j.flush(now)
-		for _, a := range j.told {
+		for _, a := range j.actions {
 			if w, ok := a.(*Won); !ok || w.New || w.Until.Sub(now) < term/2 {
-				t.Fatalf("told %+v", a)
+				t.Fatalf("reported %+v", a)
 			}
 		}
 	}
 	other.Release(now, 1)
 	other.flush(now)
 	if !j.Freed(now, []Address{6}) || j.Freed(now, []Address{5, 7}) {
-		t.Error("it does not know what it waits for")
+		t.Error("Freed does not recognise the awaited address")
 	}
-	if j.flush(now); len(j.told) != 1 || !j.told[0].(*Won).New {
-		t.Errorf("when the other node has let go: %+v", j.told)
+	if j.flush(now); len(j.actions) != 1 || !j.actions[0].(*Won).New {
+		t.Errorf("after the other node's release: %+v", j.actions)
 	}
 }
 
-// A voter that stops for a while prolongs what it has promised, and nothing that it has refused.
+// A voter that stops for a while extends its promises, but no claim that it has refused.
 func TestAVoterThatLeavesKeepsItsPromises(t *testing.T) {
 	voters := map[NodeID]*Voter{one: voting(), two: voting(), three: voting()}
 	j := newJury(one, voters)
@@ -420,7 +420,7 @@ func TestAVoterThatLeavesKeepsItsPromises(t *testing.T) {
 		t.Errorf("%+v %v", w, whole)
 	}
 
-	// The request that is answered once more had a claim, and the refusal was lost.
+	// The request that the voter answers again had a claim, and the refusal was lost.
 	other := newJury(two, map[NodeID]*Voter{})
 	other.hold(now)
 	for n := range other.Holder.voters {
@@ -428,7 +428,7 @@ func TestAVoterThatLeavesKeepsItsPromises(t *testing.T) {
 		v.session = 7
 		other.Answered(now, v.id, &Answer{Boot: other.Boot(), Round: v.open[0].round, Session: 7, Consent: Leaving})
 	}
-	if other.flush(now); len(other.told) > 0 {
-		t.Errorf("it has won by answers that grant nothing: %+v", other.told[0])
+	if other.flush(now); len(other.actions) > 0 {
+		t.Errorf("it won with replies that grant nothing: %+v", other.actions[0])
 	}
 }

@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// An address that a reload has added is another node's. A lease that lapses for a moment meanwhile
-// costs nothing of what was held.
-func TestAHiccupKeepsWhatIsHeldBesideAnAddedAddress(t *testing.T) {
+// A reload has added an address that another node holds. If the lease lapses briefly meanwhile, the
+// addresses already held are not lost.
+func TestBriefLapseKeepsHeldAddressesWhileAnAddedOneIsPending(t *testing.T) {
 	voters := map[NodeID]*Voter{one: voting(), two: voting(), three: voting()}
 	other := newJury(two, voters)
 	other.Claim(begin, 1, []Address{6}, 1, 0, false)
@@ -24,9 +24,9 @@ func TestAHiccupKeepsWhatIsHeldBesideAnAddedAddress(t *testing.T) {
 	}
 	for range 3 {
 		j.flush(lapsed)
-		for _, a := range j.told {
+		for _, a := range j.actions {
 			if x, lost := a.(*Lost); lost {
-				t.Fatalf("what nobody else has is lost: %+v", x)
+				t.Fatalf("an uncontested address is lost: %+v", x)
 			}
 		}
 	}

@@ -13,40 +13,40 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
-// faults is what a simulation does to the nodes, and which rule it breaks.
+// faults lists what a simulation does to the nodes, and which rule it breaks.
 type faults struct {
 	nodes  int
 	loss   int           // per cent
 	delay  time.Duration // at most
-	far    time.Duration // to the last node and back
+	far    time.Duration // the round trip to the last node
 	skew   float64       // clocks run at 1±skew
-	stalls time.Duration // a node does nothing for so long at most
-	kills  bool          // processes die, what they held stays for its time
+	stalls time.Duration // the longest stall of a node
+	kills  bool          // processes die; their addresses stay until the lease expires
 	wipes  bool          // and their memory is lost
 	moves  bool          // the set of voters changes
-	quick  time.Duration // the short term, for which some nodes go by their answers
-	urgent bool          // their groups have different ones, which change
-	// patience is how long a lease that was not renewed may be without its node giving it up.
-	patience time.Duration
+	quick  time.Duration // the short lease duration, which some nodes use
+	urgent bool          // the groups have different short durations, which change
+	// grace is how long a node keeps claiming a lease that has expired.
+	grace time.Duration
 
 	amnesia   bool // a voter without memory votes at once
-	early     bool // addresses are given up before they are let go
+	early     bool // the lease is released before the addresses are removed
 	hastySets bool // sets follow each other without waiting
-	forgetful bool // a voter that stops for a while prolongs nothing
+	forgetful bool // a voter that stops for a while extends no promise
 }
 
-// sim runs nodes in real time, each with a clock of its own.
+// sim runs nodes on a simulated global time, each with its own clock.
 type sim struct {
 	faults
 	t                    testing.TB
 	rnd                  *rand.Rand
-	now                  time.Duration // real
+	now                  time.Duration // global time
 	queue                events
 	serial               int
 	nodes                []*simNode
 	held                 []exposure
 	trace                []string
-	wrong                string
+	violation            string
 	won, denied, yielded int
 	lost                 int
 
@@ -63,13 +63,13 @@ type simNode struct {
 	memory Memory
 	voter  *Voter
 	holder *Holder
-	busy   time.Duration // until when it does nothing
+	busy   time.Duration // stalled until this time
 	wants  map[ID][]Address
 	has    map[ID]vrrp.Instant
 	claims map[NodeID]bool // whether the last request of a node had any
 }
 
-// exposure is an address that answers at a node until an instant in real time.
+// exposure is an interval of global time in which a node replies for an address.
 type exposure struct {
 	node        *simNode
 	boot        uint64
@@ -109,12 +109,12 @@ func (s *sim) note(format string, a ...any) {
 	s.trace = append(s.trace, fmt.Sprintf("%8.3f ", s.now.Seconds())+fmt.Sprintf(format, a...))
 }
 
-// clock is the node's own, which does not begin at zero.
+// clock returns the node's own time, which does not start at zero.
 func (s *sim) clock(n *simNode) vrrp.Instant {
 	return vrrp.Instant(float64(s.now)*n.rate) + vrrp.Instant(time.Hour)
 }
 
-// real is when the node's clock says so.
+// real converts a time on the node's clock to global time.
 func (s *sim) real(n *simNode, at vrrp.Instant) time.Duration {
 	return time.Duration(float64(at-vrrp.Instant(time.Hour)) / n.rate)
 }
@@ -125,7 +125,7 @@ func newSim(t testing.TB, seed uint64, f faults) *sim {
 	for n := range f.nodes {
 		node := &simNode{id: NodeID{byte(n + 1)}, rate: 1 + f.skew*(2*s.rnd.Float64()-1), memory: make(Memory, MemoryWords)}
 		if f.skew > 0 && s.rnd.IntN(2) == 0 {
-			node.rate = 1 + f.skew*float64(1-2*(n%2)) // the worst there is
+			node.rate = 1 + f.skew*float64(1-2*(n%2)) // the worst case
 		}
 		s.nodes = append(s.nodes, node)
 		if n < 3 || !f.moves {
@@ -151,11 +151,11 @@ func (s *sim) boot(n *simNode) {
 	}
 	n.has, n.claims = map[ID]vrrp.Instant{}, map[NodeID]bool{}
 	n.wants = map[ID][]Address{}
-	s.tell(n)
+	s.sendVoters(n)
 	s.after(s.upTo(time.Second), func() { s.timer(n, n.boot) })
 }
 
-// hurry gives the groups of a node their short terms.
+// hurry gives a node's groups their short lease durations.
 func (s *sim) hurry(n *simNode) {
 	terms := map[ID]time.Duration{0: s.quick, 10: s.quick}
 	if s.urgent {
@@ -164,14 +164,15 @@ func (s *sim) hurry(n *simNode) {
 	n.holder.SetShortDurations(n.id, terms)
 }
 
-// tell gives a node the set of voters that the cluster has agreed on.
-func (s *sim) tell(n *simNode) {
+// sendVoters gives a node the set of voters that the cluster has agreed on.
+func (s *sim) sendVoters(n *simNode) {
 	n.voter.Heard(s.set.Version)
 	n.holder.SetVoters(s.set.Version, s.set.Voters)
 	s.known[n.id] = s.set.Version
 }
 
-// addresses of a group differ from node to node: a configuration is being changed.
+// addressesOf returns a group's addresses. They differ between nodes, as during a configuration
+// change.
 func addressesOf(n *simNode, id ID) []Address {
 	if n.id[0]%2 == 0 {
 		return []Address{Address(id), Address(id + 1)}
@@ -179,7 +180,7 @@ func addressesOf(n *simNode, id ID) []Address {
 	return []Address{Address(id + 1), Address(id + 2)}
 }
 
-// timer makes a node claim, or give up, something.
+// timer makes a node claim or release a group.
 func (s *sim) timer(n *simNode, boot uint64) {
 	if n.boot != boot {
 		return
@@ -189,7 +190,7 @@ func (s *sim) timer(n *simNode, boot uint64) {
 	}
 	id := ID(10 * s.rnd.IntN(2))
 	if _, ok := n.has[id]; ok && s.rnd.IntN(4) == 0 {
-		s.give(n, id)
+		s.release(n, id)
 	} else if !n.holder.Has(id) {
 		var epoch uint64
 		for _, a := range addressesOf(n, id) {
@@ -207,7 +208,7 @@ func (s *sim) timer(n *simNode, boot uint64) {
 	s.after(s.upTo(2*time.Second), func() { s.timer(n, boot) })
 }
 
-// busy puts off what a node does that stands still, which it may begin to do now.
+// busy postpones an action while the node is stalled, and may start a stall.
 func (s *sim) busy(n *simNode, again func()) bool {
 	if s.now >= n.busy && s.stalls > 0 && s.rnd.IntN(200) == 0 {
 		n.busy = s.now + s.upTo(s.stalls)
@@ -219,8 +220,8 @@ func (s *sim) busy(n *simNode, again func()) bool {
 	return false
 }
 
-// give lets the addresses go and says so, in this order.
-func (s *sim) give(n *simNode, id ID) {
+// release removes the addresses and then releases the lease.
+func (s *sim) release(n *simNode, id ID) {
 	if !s.early {
 		s.close(n, id)
 	}
@@ -240,8 +241,8 @@ func (s *sim) close(n *simNode, id ID) {
 func (s *sim) flush(n *simNode) {
 	now := s.clock(n)
 	for id, until := range n.has {
-		if until.Add(s.patience) <= now {
-			s.give(n, id)
+		if until.Add(s.grace) <= now {
+			s.release(n, id)
 		}
 	}
 	for _, a := range slices.Clone(n.holder.Flush(now)) {
@@ -290,8 +291,8 @@ func (s *sim) open(n *simNode, a *Won) {
 		x := exposure{n, n.boot, a.ID, address, s.now, s.real(n, a.Until)}
 		for _, y := range s.held {
 			if y.node != n && y.address == address && y.from < x.until && x.from < y.until && y.until > s.now {
-				s.wrong = fmt.Sprintf("%d and %d have address %d", n.id[0], y.node.id[0], address)
-				s.note("!! %s", s.wrong)
+				s.violation = fmt.Sprintf("%d and %d have address %d", n.id[0], y.node.id[0], address)
+				s.note("!! %s", s.violation)
 			}
 		}
 		s.held = append(s.held, x)
@@ -321,7 +322,7 @@ func (s *sim) send(n *simNode, a *Ask) {
 	}
 }
 
-// late is mostly short.
+// late returns a random network delay, which is usually short.
 func (s *sim) late() time.Duration {
 	if s.rnd.IntN(4) > 0 {
 		return s.upTo(time.Millisecond)
@@ -359,7 +360,7 @@ func (s *sim) answer(n *simNode, boot uint64, from *simNode, a *Answer, way time
 	s.after(way, arrive)
 }
 
-// leave has a voter say that it stops for a while.
+// leave has a voter announce that it stops for a while.
 func (s *sim) leave(n *simNode) {
 	for _, to := range s.nodes {
 		if to == n || n.claims[to.id] {
@@ -396,12 +397,11 @@ func (s *sim) harm() {
 	s.after(s.upTo(4*time.Second), s.harm)
 }
 
-// move brings the set of voters one step on, where that is allowed, and tells some
-// nodes of it.
+// move advances the set of voters by one step if that is allowed, and notifies some nodes.
 func (s *sim) move() {
 	for _, n := range s.nodes {
 		if s.rnd.IntN(2) == 0 {
-			s.tell(n)
+			s.sendVoters(n)
 		}
 	}
 	heard := 0
@@ -432,7 +432,7 @@ func (s *sim) move() {
 
 func (s *sim) run(length time.Duration) {
 	s.after(s.upTo(8*time.Second), s.harm)
-	for len(s.queue) > 0 && s.now < length && s.wrong == "" {
+	for len(s.queue) > 0 && s.now < length && s.violation == "" {
 		e := heap.Pop(&s.queue).(event)
 		s.now = e.at
 		e.do()
@@ -450,7 +450,7 @@ var hostile = map[string]faults{
 	"other voters": {nodes: 5, loss: 10, delay: 2 * time.Second, skew: 0.083, kills: true, stalls: 3 * time.Second, moves: true},
 }
 
-// No two nodes ever have one address, whatever happens.
+// No two nodes ever have the same address, whatever happens.
 func TestNoAddressHasTwoHolders(t *testing.T) {
 	seeds := uint64(40)
 	if testing.Short() {
@@ -458,7 +458,7 @@ func TestNoAddressHasTwoHolders(t *testing.T) {
 	}
 	quick := map[string]faults{}
 	for name, f := range hostile {
-		f.quick, f.patience = 300*time.Millisecond, 2200*time.Millisecond
+		f.quick, f.grace = 300*time.Millisecond, 2200*time.Millisecond
 		quick[name+", quick"] = f
 		f.urgent = true
 		quick[name+", urgent"] = f
@@ -469,43 +469,43 @@ func TestNoAddressHasTwoHolders(t *testing.T) {
 			t.Parallel()
 			won, seeds := 0, seeds
 			if f.urgent {
-				seeds /= 4 // daemon/sim has a search for them as well
+				seeds /= 4 // daemon/sim also searches these
 			}
 			for seed := range seeds {
 				s := newSim(t, seed, f)
 				s.run(2 * time.Minute)
 				won += s.won
-				if s.wrong != "" {
-					t.Fatalf("seed %d: %s\n%s", seed, s.wrong, strings.Join(s.trace, "\n"))
+				if s.violation != "" {
+					t.Fatalf("seed %d: %s\n%s", seed, s.violation, strings.Join(s.trace, "\n"))
 				}
 			}
 			if won < int(seeds)*10 {
-				t.Errorf("only %d rights in %d runs: nothing was tested", won, seeds)
+				t.Errorf("only %d leases were won in %d runs, so nothing was tested", won, seeds)
 			}
 		})
 	}
 }
 
-// Where one of three voters is away a claim waits for the other one, however far that is.
+// If one of three voters is down, a claim waits for the other one, however far away it is.
 func TestFarVoterIsWaitedFor(t *testing.T) {
 	for _, far := range []time.Duration{0, 100 * time.Millisecond, 150 * time.Millisecond, 250 * time.Millisecond} {
 		s := newSim(t, 1, faults{nodes: 3, far: far, delay: time.Millisecond})
 		s.nodes[1].busy = time.Hour
 		s.run(time.Minute)
-		if s.wrong != "" || s.won < 10 || s.denied > s.won {
-			t.Errorf("%v away: %d claims had success and %d had none %s", far, s.won, s.denied, s.wrong)
+		if s.violation != "" || s.won < 10 || s.denied > s.won {
+			t.Errorf("%v away: %d claims were won and %d denied %s", far, s.won, s.denied, s.violation)
 		}
 	}
 }
 
-// The simulation finds two holders where a rule is broken.
+// The simulation finds two holders if any rule is broken.
 func TestBrokenRulesMakeTwoHolders(t *testing.T) {
 	for name, change := range map[string]func(*faults){
-		"clocks too far apart":         func(f *faults) { f.skew = 0.2 },
-		"voting without memory":        func(f *faults) { f.amnesia = true },
-		"given up before it is let go": func(f *faults) { f.early = true },
-		"leaving without a word": func(f *faults) {
-			f.forgetful, f.wipes, f.stalls, f.quick, f.patience = true, false, 0, 300*time.Millisecond, 2200*time.Millisecond
+		"clocks too far apart":                func(f *faults) { f.skew = 0.2 },
+		"voting without memory":               func(f *faults) { f.amnesia = true },
+		"lease released before the addresses": func(f *faults) { f.early = true },
+		"leaving without storing the extension": func(f *faults) {
+			f.forgetful, f.wipes, f.stalls, f.quick, f.grace = true, false, 0, 300*time.Millisecond, 2200*time.Millisecond
 		},
 		"sets without a pause": func(f *faults) { f.hastySets, f.wipes = true, false },
 	} {
@@ -518,7 +518,7 @@ func TestBrokenRulesMakeTwoHolders(t *testing.T) {
 			change(&f)
 			for seed := range uint64(3000) {
 				s := newSim(t, seed, f)
-				if s.run(2 * time.Minute); s.wrong != "" {
+				if s.run(2 * time.Minute); s.violation != "" {
 					return
 				}
 			}

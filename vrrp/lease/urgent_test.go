@@ -7,8 +7,8 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
-// A voter gives an urgent address away before the others of its holder, and no sooner than it has
-// ever promised. Whoever goes on with its memory keeps all for the longer time.
+// A voter frees an urgent address before its holder's other addresses, but never earlier than it
+// has promised. A voter that restarts with its memory keeps all addresses for the longer time.
 func TestAnUrgentAddressIsFreeFirst(t *testing.T) {
 	const short = 300 * time.Millisecond
 	v, round := voting(), uint64(0)
@@ -47,7 +47,7 @@ func TestAnUrgentAddressIsFreeFirst(t *testing.T) {
 	v = NewVoter(v.memory, v.memory[atBootID], now)
 	promised("after a restart", 5, now.Add(Promise(term)))
 	if again := ask(now); again == first || again == second {
-		t.Error("a voter that knows of nothing urgent has the same session")
+		t.Error("a restarted voter that forgot the urgent addresses has the same session")
 	}
 	ask(now, Claim{Address: 5, Epoch: 1, Urgent: true})
 	promised("when it is urgent again", 5, now.Add(Promise(term)))

@@ -10,11 +10,11 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp/wire"
 )
 
-// listener is a node with peers whose adverts come each second, some of them late.
+// listener is a node whose peers' adverts arrive every second, some of them late.
 type listener struct {
 	absences
-	real   time.Duration // what a clock on the wall shows
-	paused time.Duration // for how long the own clock has stood still
+	real   time.Duration // wall-clock time
+	paused time.Duration // how long this node's clock was paused
 	ahead  map[byte]time.Duration
 	boot   uint64
 }
@@ -28,7 +28,7 @@ func (h *listener) seconds(n int, peers ...byte) {
 	for i := range n {
 		h.real += time.Second
 		for _, p := range peers {
-			// By the mesh it takes up to 80 ms, and now and then a datagram is later.
+			// The peer link adds up to 80 ms, and an occasional datagram is later still.
 			h.hear(p, time.Duration((i*37+int(p)*11)%80)*time.Millisecond)
 			if i%20 == int(p) {
 				h.hear(p, 400*time.Millisecond)
@@ -37,7 +37,7 @@ func (h *listener) seconds(n int, peers ...byte) {
 	}
 }
 
-func TestAMachineThatWasPausedWithItsClockLearnsOfItFromOthers(t *testing.T) {
+func TestPausedMachineDetectsThePauseFromItsPeersClocks(t *testing.T) {
 	const pause = 700 * time.Millisecond
 	for _, c := range []struct {
 		name  string
@@ -48,7 +48,7 @@ func TestAMachineThatWasPausedWithItsClockLearnsOfItFromOthers(t *testing.T) {
 		{"nothing", []byte{1, 2}, func(*listener) {}, 0},
 		{"a pause", []byte{1, 2}, func(h *listener) { h.real += pause; h.paused += pause }, pause},
 		{"a pause, and one peer", []byte{1}, func(h *listener) { h.real += pause; h.paused += pause }, pause},
-		{"datagrams of that time have waited", []byte{1, 2}, func(h *listener) {
+		{"datagrams were queued during the pause", []byte{1, 2}, func(h *listener) {
 			h.real += pause
 			h.paused += pause
 			for wait := pause; wait > 0; wait -= pause / 20 {
@@ -56,10 +56,10 @@ func TestAMachineThatWasPausedWithItsClockLearnsOfItFromOthers(t *testing.T) {
 				h.hear(2, wait)
 			}
 		}, pause},
-		{"the clock of one peer is set right", []byte{1, 2}, func(h *listener) { h.ahead[1] += pause }, 0},
+		{"the clock of one peer is corrected", []byte{1, 2}, func(h *listener) { h.ahead[1] += pause }, 0},
 		{"a peer was paused", []byte{1}, func(h *listener) { h.ahead[1] -= pause }, 0},
-		{"a peer is started again", []byte{1}, func(h *listener) { h.boot, h.ahead[1] = 2, time.Hour }, 0},
-		{"a pause that is none", []byte{1, 2}, func(h *listener) { h.real += 60 * time.Millisecond; h.paused += 60 * time.Millisecond }, 0},
+		{"a peer is restarted", []byte{1}, func(h *listener) { h.boot, h.ahead[1] = 2, time.Hour }, 0},
+		{"a pause too short to count", []byte{1, 2}, func(h *listener) { h.real += 60 * time.Millisecond; h.paused += 60 * time.Millisecond }, 0},
 	} {
 		h := &listener{ahead: map[byte]time.Duration{1: time.Hour, 2: 0}, real: time.Minute}
 		h.seconds(200, c.peers...)
@@ -75,8 +75,8 @@ func TestAMachineThatWasPausedWithItsClockLearnsOfItFromOthers(t *testing.T) {
 	}
 }
 
-// Clocks drift apart by half a second in 1,000, at most.
-func TestClocksThatDriftAreNoPause(t *testing.T) {
+// Clocks drift apart by at most half a second in 1,000 seconds.
+func TestClockDriftIsNotAPause(t *testing.T) {
 	for _, drift := range []time.Duration{500 * time.Microsecond, -500 * time.Microsecond} {
 		h := &listener{ahead: map[byte]time.Duration{}, real: time.Minute}
 		for range 5000 {
@@ -93,7 +93,7 @@ func TestClocksThatDriftAreNoPause(t *testing.T) {
 	}
 }
 
-func TestWhoeverAsksAndHasNoMajorityIsAway(t *testing.T) {
+func TestRequestsWithoutAMajorityOfRepliesCountAsAnAbsence(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		lost func(ms int, voter byte) bool
@@ -106,7 +106,7 @@ func TestWhoeverAsksAndHasNoMajorityIsAway(t *testing.T) {
 		{"both, in turn", func(ms int, v byte) bool {
 			return ms >= 1000 && ms < 1600 && v == 1 || ms >= 1600 && ms < 2200 && v == 2
 		}, nil, 0},
-		{"both were started again", func(ms int, _ byte) bool { return ms >= 1000 && ms < 1600 }, func(ms int, _ byte) uint64 {
+		{"both were restarted", func(ms int, _ byte) bool { return ms >= 1000 && ms < 1600 }, func(ms int, _ byte) uint64 {
 			return uint64(ms / 1300)
 		}, 0},
 	} {

@@ -19,7 +19,7 @@ func onLAN(s *Speaker, mac [6]byte, prefix netip.Addr) {
 	s.links["lo"] = speaker.Link{Name: "lo", Up: true, MAC: mac, Prefixes: []netip.Prefix{netip.PrefixFrom(prefix, 24)}}
 }
 
-// takenOver makes a holder that has just taken over and a backup beside it.
+// takenOver returns a holder that has just taken over, and a backup.
 func takenOver(t *testing.T) (holder, backup *Speaker, atHolder, atBackup *recorder) {
 	t.Helper()
 	a, b := freePorts(t)
@@ -36,10 +36,10 @@ func takenOver(t *testing.T) (holder, backup *Speaker, atHolder, atBackup *recor
 	return holder, backup, atHolder, atBackup
 }
 
-// asked lets the holder ask until the backup looks at its LAN.
+// asked has the holder request verification until the backup probes its LAN.
 func asked(t *testing.T, holder, backup *Speaker, k *recorder) {
 	t.Helper()
-	exchange(t, "the backup asks its LAN", func() bool {
+	exchange(t, "the backup probes its LAN", func() bool {
 		if !slices.Contains(k.probes, vip) {
 			holder.arrivalDue(holder.lookup(0).arrival.Deadline(), holder.lookup(0))
 		}
@@ -47,7 +47,7 @@ func asked(t *testing.T, holder, backup *Speaker, k *recorder) {
 	}, backup)
 }
 
-// ended serves the end of the backup's look.
+// ended runs the backup's check to its end.
 func ended(s *Speaker) {
 	in := s.lookup(0)
 	for l := &in.checks[forOther]; l.next != 0; {
@@ -55,25 +55,25 @@ func ended(s *Speaker) {
 	}
 }
 
-func TestTakeoverIsSeenByTheMembersOwnExchange(t *testing.T) {
+func TestTakeoverIsVerifiedByAMembersOwnProbe(t *testing.T) {
 	holder, backup, atHolder, atBackup := takenOver(t)
 	asked(t, holder, backup, atBackup)
-	// Overheard, or from the canary, nothing is proved.
+	// A frame that was only overheard proves nothing.
 	backup.HandleNeighbourPacket(NeighbourPacket{Dev: "lo", Address: vip, MAC: [6]byte{9}})
 	backup.HandleNeighbourPacket(NeighbourPacket{Dev: "lo", Address: vip, MAC: holderMAC, ToMe: true})
 	ended(backup)
 	exchange(t, "the confirmation", func() bool { v, _ := holder.Verified(0); return v.By == "c" && v.At != 0 }, holder)
 	if !slices.Contains(atHolder.log, "verified") {
-		t.Errorf("told %v", atHolder.log)
+		t.Errorf("reported %v", atHolder.log)
 	}
 	holder.peerLink.peers = nil
 	if v, _ := holder.Verified(0); v.By != "c" {
 		t.Errorf("once the backup has left, it is called %q", v.By)
 	}
 	if holder.lookup(0).arrival.Deadline() != 0 {
-		t.Error("the holder goes on asking")
+		t.Error("the holder keeps requesting verification")
 	}
-	// It ends with the hold.
+	// The verification ends when the address is released.
 	holder.Inject(&vrrp.Revoke{Instance: 0, Reason: "test"})
 	if v, ok := holder.Verified(0); ok {
 		t.Errorf("a backup says %+v", v)
@@ -107,13 +107,13 @@ func TestAddressFoundAtAnotherHostIsDoubted(t *testing.T) {
 		holder.arrivalDue(in.arrival.Deadline(), in)
 	}
 	if more := atHolder.log[announced:]; !slices.Contains(more, "ALARM") || !slices.Contains(more, "announce A") {
-		t.Errorf("after its patience: %v", more)
+		t.Errorf("after the timeout: %v", more)
 	}
 }
 
-// A holder that was cut off for a while never hears that another one had its address,
-// but from that one itself.
-func TestHolderAnnouncesAgainWhenAnotherOneLetsGo(t *testing.T) {
+// A holder that was cut off for a while can learn only from the other node that it also had the
+// address.
+func TestHolderAnnouncesAgainWhenAnotherHolderReleases(t *testing.T) {
 	holder, other, atHolder, atOther := takenOver(t)
 	other.Inject(&vrrp.Takeover{Instance: 0, Reason: "test"})
 	announced := len(atHolder.log)
@@ -122,27 +122,27 @@ func TestHolderAnnouncesAgainWhenAnotherOneLetsGo(t *testing.T) {
 		t.Fatalf("the other one did %v", atOther.log)
 	}
 	exchange(t, "the announcement", func() bool { return slices.Contains(atHolder.log[announced:], "announce A") }, holder)
-	// Who does not hold has nothing to announce.
+	// A node that does not hold has nothing to announce.
 	before := len(atOther.log)
 	holder.sendReleased(holder.lookup(0))
 	holder.sendVetoMessage(holder.lookup(0), &veto.SendDecline{To: holder.peerLink.peers[0].Node})
-	exchange(t, "what came after it", func() bool { return other.peerLink.msg.Type == wire.TypeDecline }, other)
+	exchange(t, "the next message", func() bool { return other.peerLink.msg.Type == wire.TypeDecline }, other)
 	if slices.Contains(atOther.log[before:], "announce A") {
 		t.Errorf("a backup did %v", atOther.log[before:])
 	}
 }
 
-func TestMemberOnAnotherLANCannotSay(t *testing.T) {
+func TestMemberOnAnotherLANCannotVerify(t *testing.T) {
 	holder, backup, _, atBackup := takenOver(t)
 	backup.peerLink.peers[0].Sources = []netip.Addr{netip.MustParseAddr("10.9.0.1")}
 	holder.arrivalDue(holder.lookup(0).arrival.Deadline(), holder.lookup(0))
-	exchange(t, "the question", func() bool { return backup.lookup(0).checks[forOther].round != 0 }, backup)
+	exchange(t, "the request", func() bool { return backup.lookup(0).checks[forOther].round != 0 }, backup)
 	if len(atBackup.probes) > 0 {
-		t.Errorf("it asked its own LAN for %v", atBackup.probes)
+		t.Errorf("it probed its own LAN for %v", atBackup.probes)
 	}
 }
 
-func TestProbeOfIPv6AsksItsOwnFamily(t *testing.T) {
+func TestIPv6ProbeUsesItsOwnFamily(t *testing.T) {
 	a, b := freePorts(t)
 	k := &recorder{}
 	vip6, source := netip.MustParseAddr("fd00::100"), netip.MustParseAddr("fe80::1")
@@ -168,9 +168,9 @@ func TestProbeOfIPv6AsksItsOwnFamily(t *testing.T) {
 		t.Error("the address's own advertisement does not count")
 	}
 	if !p.canary.Is6() || p.canary == netip.MustParseAddr("fd00::") || !slices.Contains(k.probes, vip6) || !slices.Contains(k.probes, p.canary) {
-		t.Errorf("asked for %v, canary %v", k.probes, p.canary)
+		t.Errorf("probed %v, canary %v", k.probes, p.canary)
 	}
 	if slices.ContainsFunc(k.probes, netip.Addr.Is4) {
-		t.Errorf("asked for %v", k.probes)
+		t.Errorf("probed %v", k.probes)
 	}
 }

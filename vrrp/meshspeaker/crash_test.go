@@ -10,9 +10,9 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp/wire"
 )
 
-// What is said for a dead process comes after all that it has said itself, and what of that is
-// still on its way comes too late. Its next life is heard again.
-func TestLastWordsAreTheLast(t *testing.T) {
+// The resignations sent for a dead process are ordered after all of its own messages, so any of
+// those still in flight is rejected. The next process is accepted again.
+func TestCrashResignationsSupersedeEarlierMessages(t *testing.T) {
 	key, self, peer := make([]byte, wire.KeySize), [16]byte{1}, [16]byte{2}
 	to := netip.MustParseAddrPort("10.0.0.2:7947")
 	vip := netip.MustParseAddr("10.0.0.100")
@@ -54,14 +54,14 @@ func TestLastWordsAreTheLast(t *testing.T) {
 		}
 		types = append(types, in.Type)
 		if in.Type == wire.TypeRequest && (in.Request.Boot != 5 || in.Request.Set != 3 || len(in.Request.Releases) != 1 || in.Request.Releases[0] != lease.Number(vip, 51, "")) {
-			t.Errorf("the voters are told %+v", in.Request)
+			t.Errorf("the voters are sent %+v", in.Request)
 		}
 		if in.Type == wire.TypeAdvert && in.Advert.Priority != 0 {
 			t.Errorf("it does not resign: %+v", in.Advert)
 		}
 	}
 	if len(types) != 3 || types[0] != wire.TypeRequest || types[1] != wire.TypeAdvert || types[2] != wire.TypeReleased {
-		t.Errorf("said %v", types)
+		t.Errorf("sent %v", types)
 	}
 	if _, err := hear(late); !errors.Is(err, wire.ErrReplay) {
 		t.Errorf("an advert that was late: %v", err)

@@ -51,7 +51,7 @@ func TestOutageIsNotTakenForLoss(t *testing.T) {
 	}
 }
 
-func TestPortThatReturnsDuringATestIsNoSplit(t *testing.T) {
+func TestPortThatReturnsDuringATestIsNotASplit(t *testing.T) {
 	for gatewayProbes, wantSplit := range map[int]bool{1: true, 2: false} {
 		s, in := holderOnLAN(t)
 		began := speaker.Now().Add(-time.Second)

@@ -13,12 +13,12 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp/timing"
 )
 
-// court is some nodes on loopback that all vote; the last one has no instance. What
-// the others send on the LAN reaches nobody.
+// court is a set of nodes on loopback that all vote. The last one has no instance. The others'
+// adverts on the LAN reach no node.
 type court struct {
-	t     *testing.T
-	nodes []*Speaker
-	told  []*recorder
+	t         *testing.T
+	nodes     []*Speaker
+	recorders []*recorder
 }
 
 func newCourt(t *testing.T, instances int, vips ...netip.Addr) *court {
@@ -31,7 +31,7 @@ func newCourt(t *testing.T, instances int, vips ...netip.Addr) *court {
 	set := lease.Set{Version: 1}
 	for n := range ports {
 		k := &recorder{}
-		c.told = append(c.told, k)
+		c.recorders = append(c.recorders, k)
 		count := instances
 		if n == len(ports)-1 {
 			count = 0
@@ -67,12 +67,12 @@ func newCourt(t *testing.T, instances int, vips ...netip.Addr) *court {
 	return c
 }
 
-// until lets those nodes run for which it is given that they do.
+// until runs the given nodes until ok returns true.
 func (c *court) until(kind string, ok func() bool, running ...int) {
 	c.t.Helper()
 	for limit := time.Now().Add(10 * time.Second); !ok(); {
 		if time.Now().After(limit) {
-			c.t.Fatalf("in vain: %s; %v", kind, c.states())
+			c.t.Fatalf("timed out waiting for %s; %v", kind, c.states())
 		}
 		for _, n := range running {
 			s := c.nodes[n]
@@ -97,13 +97,13 @@ func (c *court) is(n int, state vrrp.State) func() bool {
 	return func() bool { return stateOf(c.nodes[n]) == state }
 }
 
-// lasts says that ok holds for a while.
+// lasts checks that ok stays true for a while.
 func (c *court) lasts(kind string, ok func() bool, running ...int) {
 	c.t.Helper()
 	end := time.Now().Add(300 * time.Millisecond)
 	c.until(kind, func() bool {
 		if !ok() {
-			c.t.Fatalf("not any more: %s; %v", kind, c.states())
+			c.t.Fatalf("no longer true: %s; %v", kind, c.states())
 		}
 		return time.Now().After(end)
 	}, running...)
@@ -126,21 +126,21 @@ func TestOnlyOneNodeHasTheLease(t *testing.T) {
 		t.Errorf("the lease is %+v", l)
 	}
 
-	// One that stands still loses it without having been asked.
+	// A stalled holder loses the lease without being involved.
 	c.until("a successor", c.is(backup, vrrp.Active), backup, 2)
 	next, _ := c.nodes[backup].Lease(speaker.Now(), 0)
 	if next.Epoch <= l.Epoch {
 		t.Errorf("epoch %d after %d", next.Epoch, l.Epoch)
 	}
 	c.until("the old holder to see it", c.is(holder, vrrp.Backup), holder, backup, 2)
-	if told := c.told[holder].log; !slices.Contains(told, "release A") {
-		t.Errorf("it did %v", told)
+	if log := c.recorders[holder].log; !slices.Contains(log, "release A") {
+		t.Errorf("it did %v", log)
 	}
 }
 
-// Who calls the provider of a cloud under a lease needs more time than a short one has, also where
-// the holder would go on without a majority.
-func TestALeaseIsProlongedWhereThatIsAskedFor(t *testing.T) {
+// A call to a cloud provider under a lease needs more time than a short lease gives, even if the
+// holder would continue without a majority.
+func TestLeaseIsProlongedOnRequest(t *testing.T) {
 	for _, keep := range []bool{false, true} {
 		c := newCourt(t, 1, vip)
 		c.until("a holder", func() bool { return c.is(0, vrrp.Active)() || c.is(1, vrrp.Active)() }, 0, 1, 2)
@@ -161,7 +161,7 @@ func TestALeaseIsProlongedWhereThatIsAskedFor(t *testing.T) {
 	}
 }
 
-func TestNodeWhoseMeshIsOffSaysThatItHasNoQuorum(t *testing.T) {
+func TestNodeWithoutAMeshReportsNoQuorum(t *testing.T) {
 	s := start(t, &recorder{}, 100, 1, func(cfg *vrrp.InstanceConfig, i *Settings) {
 		cfg.AskPermit, cfg.Version, cfg.AdvertInterval = true, 3, 20*time.Millisecond
 		i.VIPs = []netip.Addr{vip}
@@ -175,10 +175,10 @@ func TestNodeWhoseMeshIsOffSaysThatItHasNoQuorum(t *testing.T) {
 	}
 }
 
-func TestHolderWithoutAMajorityLetsGo(t *testing.T) {
+func TestHolderWithoutAMajorityReleases(t *testing.T) {
 	c := newCourt(t, 1, vip)
 	c.until("a holder", c.is(0, vrrp.Active), 0, 2)
-	c.until("its end", c.is(0, vrrp.Backup), 0)
+	c.until("the release", c.is(0, vrrp.Backup), 0)
 	v, _ := c.nodes[0].Instance(0)
 	if !strings.Contains(v.Reason, "no majority") {
 		t.Errorf("the reason is %q", v.Reason)
@@ -187,12 +187,12 @@ func TestHolderWithoutAMajorityLetsGo(t *testing.T) {
 	c.until("its return", c.is(0, vrrp.Active), 0, 2)
 }
 
-func TestSuspendedHolderLetsGoAtOnce(t *testing.T) {
+func TestSuspendedHolderReleasesAtOnce(t *testing.T) {
 	c := newCourt(t, 1, vip)
 	c.until("a holder", c.is(0, vrrp.Active), 0, 2)
 	c.nodes[0].HandleSuspend()
 	if !c.is(0, vrrp.Backup)() {
-		t.Error("it holds on")
+		t.Error("it still holds")
 	}
 }
 
@@ -203,25 +203,25 @@ func TestAddedAddressIsHeldWhenItIsLeased(t *testing.T) {
 	reload := func(leased ...netip.Addr) {
 		c.reload(func(_ *vrrp.Config, all []*Settings) { all[0].VIPs, all[0].Leased = leased, leased })
 	}
-	before := len(c.told[0].log)
-	grown := func() bool { return slices.Contains(c.told[0].log[before:], "leased A") }
+	before := len(c.recorders[0].log)
+	grown := func() bool { return slices.Contains(c.recorders[0].log[before:], "leased A") }
 	reload(vip, second)
 	if grown() {
-		t.Fatal("nobody has been asked")
+		t.Fatal("the lease grew before any voter was asked")
 	}
 	c.until("the second address", grown, 0, 2)
-	if !c.is(0, vrrp.Active)() || slices.Contains(c.told[0].log[before:], "release A") {
-		t.Errorf("it did %v", c.told[0].log[before:])
+	if !c.is(0, vrrp.Active)() || slices.Contains(c.recorders[0].log[before:], "release A") {
+		t.Errorf("it did %v", c.recorders[0].log[before:])
 	}
-	// Without a policy nobody has to agree.
+	// Without the policy, no voter has to agree.
 	reload()
 	c.lasts("the holder", c.is(0, vrrp.Active), 0)
 	if _, ok := c.nodes[0].Lease(speaker.Now(), 0); ok {
 		t.Error("it has a lease still")
 	}
-	// And with one again somebody has.
+	// With the policy again, a majority has to agree.
 	reload(vip)
-	c.until("its end", c.is(0, vrrp.Backup), 0)
+	c.until("the release", c.is(0, vrrp.Backup), 0)
 }
 
 func TestNodeWithoutThePolicyRespectsALease(t *testing.T) {
@@ -236,7 +236,7 @@ func TestNodeWithoutThePolicyRespectsALease(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.Commit(plan)
-	c.until("an alarm", func() bool { return slices.Contains(c.told[1].log, "ALARM") }, 0, 1, 2)
+	c.until("an alarm", func() bool { return slices.Contains(c.recorders[1].log, "ALARM") }, 0, 1, 2)
 	c.lasts("one holder", func() bool { return c.is(0, vrrp.Active)() && c.is(1, vrrp.Backup)() }, 0, 1, 2)
 }
 
@@ -258,8 +258,8 @@ func (c *court) reload(change func(*vrrp.Config, []*Settings)) {
 	s.Commit(plan)
 }
 
-// The members of a sync group hold together: one without addresses does not bring the
-// others those that they have no lease for.
+// The members of a sync group hold together. A member without leased addresses must not let the
+// others hold addresses that they have no lease for.
 func TestSyncGroupNeedsALeaseForOneMember(t *testing.T) {
 	c := newCourt(t, 2, vip, netip.MustParseAddr("10.0.0.101"))
 	c.reload(func(cfg *vrrp.Config, all []*Settings) {
@@ -278,18 +278,18 @@ func TestAddressMovesBetweenHeldInstances(t *testing.T) {
 		return c.is(0, vrrp.Active)() && v.State == vrrp.Active
 	}
 	c.until("a holder", both, 0, 2)
-	before := len(c.told[0].log)
+	before := len(c.recorders[0].log)
 	c.reload(func(_ *vrrp.Config, all []*Settings) {
 		all[0].Leased = []netip.Addr{vip, second}
 		all[1].Leased = []netip.Addr{netip.MustParseAddr("10.0.0.102")}
 	})
-	c.until("the address", func() bool { return slices.Contains(c.told[0].log[before:], "leased A") }, 0, 2)
-	if said := c.told[0].log[before:]; slices.Contains(said, "release A") || slices.Contains(said, "release B") {
-		t.Errorf("it did %v", said)
+	c.until("the address", func() bool { return slices.Contains(c.recorders[0].log[before:], "leased A") }, 0, 2)
+	if logged := c.recorders[0].log[before:]; slices.Contains(logged, "release A") || slices.Contains(logged, "release B") {
+		t.Errorf("it did %v", logged)
 	}
 }
 
-// A reload puts what is held into a sync group, and takes it out again.
+// A reload puts held instances into a sync group, and takes them out again.
 func TestHeldInstancesStayInANewGroup(t *testing.T) {
 	c := newCourt(t, 2, vip, netip.MustParseAddr("10.0.0.101"))
 	both := func() bool {
@@ -297,21 +297,21 @@ func TestHeldInstancesStayInANewGroup(t *testing.T) {
 		return c.is(0, vrrp.Active)() && v.State == vrrp.Active
 	}
 	c.until("a holder", both, 0, 2)
-	before := len(c.told[0].log)
+	before := len(c.recorders[0].log)
 	for _, groups := range [][]vrrp.GroupConfig{{{Name: "G", Members: []string{"A", "B"}}}, nil} {
 		c.reload(func(cfg *vrrp.Config, _ []*Settings) { cfg.Groups = groups })
 		for end := time.Now().Add(2 * timing.MinLongDuration); time.Now().Before(end); {
 			c.lasts("the holder", both, 0, 2)
 		}
 	}
-	if said := c.told[0].log[before:]; slices.Contains(said, "release A") || slices.Contains(said, "release B") {
-		t.Errorf("it did %v", said)
+	if logged := c.recorders[0].log[before:]; slices.Contains(logged, "release A") || slices.Contains(logged, "release B") {
+		t.Errorf("it did %v", logged)
 	}
 }
 
-// A reload gives a holder an address that another node still has: it waits for that one,
+// A reload gives a holder an address that another node still has. The holder waits for that address
 // and keeps the rest.
-func TestHolderKeepsWhatItHasWhileItWaitsForMore(t *testing.T) {
+func TestHolderKeepsItsAddressesWhileItWaitsForMore(t *testing.T) {
 	second := netip.MustParseAddr("10.0.0.101")
 	c := newCourt(t, 2, vip, second)
 	of := func(n int, id vrrp.InstanceID) vrrp.State {
@@ -321,18 +321,18 @@ func TestHolderKeepsWhatItHasWhileItWaitsForMore(t *testing.T) {
 	c.until("both on the lower node", func() bool { return of(1, 0) == vrrp.Active && of(1, 1) == vrrp.Active }, 1, 2)
 	c.nodes[1].Inject(&vrrp.Revoke{Instance: 0, Reason: "the first one moves"})
 	c.until("one on each", func() bool { return of(0, 0) == vrrp.Active && of(1, 1) == vrrp.Active }, 0, 2)
-	before := len(c.told[0].log)
+	before := len(c.recorders[0].log)
 	c.reload(func(cfg *vrrp.Config, all []*Settings) {
 		all[0].VIPs, all[0].Leased = []netip.Addr{vip, second}, []netip.Addr{vip, second}
 		all[1].VIPs, all[1].Leased = []netip.Addr{netip.MustParseAddr("10.0.0.102")}, nil
 	})
-	added := func() bool { return slices.Contains(c.told[0].log[before:], "leased A") }
+	added := func() bool { return slices.Contains(c.recorders[0].log[before:], "leased A") }
 	for end := time.Now().Add(2 * timing.MinLongDuration); time.Now().Before(end); {
-		c.lasts("what it had", func() bool { return of(0, 0) == vrrp.Active && of(1, 1) == vrrp.Active && !added() }, 0, 1, 2)
+		c.lasts("its previous addresses", func() bool { return of(0, 0) == vrrp.Active && of(1, 1) == vrrp.Active && !added() }, 0, 1, 2)
 	}
 	c.nodes[1].Inject(&vrrp.Revoke{Instance: 1, Reason: "the second one moves"})
 	c.until("the added address", added, 0, 1, 2)
-	if said := c.told[0].log[before:]; slices.Contains(said, "release A") {
-		t.Errorf("it did %v", said)
+	if logged := c.recorders[0].log[before:]; slices.Contains(logged, "release A") {
+		t.Errorf("it did %v", logged)
 	}
 }

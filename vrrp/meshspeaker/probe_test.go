@@ -11,7 +11,7 @@ import (
 
 // The address is probed from 0.0.0.0. A neighbour is probed only if the address is silent, and the
 // canary only if it replies, both from this node's own address.
-func TestProbeAsksForAddressNeighbourAndNobody(t *testing.T) {
+func TestProbeTargetsAddressNeighbourAndCanary(t *testing.T) {
 	gateway, canary := netip.MustParseAddr("10.0.0.254"), netip.MustParseAddr("10.0.0.0")
 	a, b := freePorts(t)
 	k := &recorder{}

@@ -26,7 +26,7 @@ func TestHolderAnnouncesWhenItHearsItsPeersAgain(t *testing.T) {
 		exchange(t, "a datagram", func() bool { return holder.peerLink.heardAt != 0 }, holder)
 		holder.reannounceDue(speaker.Now().Add(reannounceGap), in)
 		if got := announcements(atHolder.log) - before; got != want {
-			t.Errorf("after %d requests for a sign of life: %d announcements, want %d", unanswered, got, want)
+			t.Errorf("after %d unanswered pings: %d announcements, want %d", unanswered, got, want)
 		}
 	}
 }

@@ -85,8 +85,7 @@ func testInstance(name string, vrid uint8, priority uint8) (vrrp.InstanceConfig,
 		}
 }
 
-// start makes a speaker with instances A, B, ... of the priority, started, on
-// no interface.
+// start returns a started speaker with instances A, B, ... of the given priority, on no interface.
 func start(t *testing.T, k Host, priority uint8, count int, edit func(*vrrp.InstanceConfig, *Settings)) *Speaker {
 	t.Helper()
 	loop, err := speaker.NewLoop()
@@ -166,7 +165,7 @@ func TestAdvertOnThePeerLinkRestartsTheTimer(t *testing.T) {
 	}
 }
 
-func TestAdvertThatDidNotLeaveIsNotVouchedFor(t *testing.T) {
+func TestUnsentAdvertIsNotCopiedToThePeerLink(t *testing.T) {
 	a, b := freePorts(t)
 	s := wired(t, &recorder{}, 1, 2, 150, ownIP, a, b)
 	s.vetoStep(speaker.Now(), s.lookup(0), &veto.Self{State: vrrp.Active, Priority: 150, Source: ownIP})
@@ -180,7 +179,7 @@ func TestAdvertThatDidNotLeaveIsNotVouchedFor(t *testing.T) {
 	}
 }
 
-func TestPeerLinkOnATakenPortSaysWhich(t *testing.T) {
+func TestPeerLinkFailsOnAPortInUse(t *testing.T) {
 	c, err := net.ListenPacket("udp4", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -15,8 +15,8 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp/veto"
 )
 
-// clouded makes a speaker whose one instance has the peer link alone, on
-// loopback; node and peer name the two ends.
+// clouded returns a speaker whose one instance uses only the peer link, on loopback. node and peer
+// name the two ends.
 func clouded(t *testing.T, k Host, node, peer byte, priority uint8, source netip.Addr, port, peerPort uint16) *Speaker {
 	t.Helper()
 	s := start(t, k, priority, 1, func(c *vrrp.InstanceConfig, i *Settings) {
@@ -45,12 +45,12 @@ func stateOf(s *Speaker) vrrp.State {
 	return v.State
 }
 
-// exchange lets two speakers read until ok.
+// exchange has the speakers receive datagrams until ok returns true.
 func exchange(t *testing.T, kind string, ok func() bool, all ...*Speaker) {
 	t.Helper()
 	for limit := time.Now().Add(5 * time.Second); !ok(); {
 		if time.Now().After(limit) {
-			t.Fatalf("in vain: %s", kind)
+			t.Fatalf("timed out waiting for: %s", kind)
 		}
 		for _, s := range all {
 			s.receiveDatagrams()
@@ -68,16 +68,16 @@ func TestUDPInstanceWaitsUntilTheMembersHaveAnswered(t *testing.T) {
 		t.Fatalf("%s before anybody has answered", got)
 	}
 	second := clouded(t, &recorder{}, 2, 1, 100, other, b, a)
-	first.Due(first.lookup(0).join.next) // what it asked before met nobody
+	first.Due(first.lookup(0).join.next) // its earlier query reached no peer
 	exchange(t, "an answer", func() bool { return stateOf(first) == vrrp.Backup }, first, second)
 }
 
-func TestUDPInstanceThatNobodyAnswersServesAlone(t *testing.T) {
+func TestUDPInstanceWithoutRepliesStartsAlone(t *testing.T) {
 	a, b := freePorts(t)
 	s := clouded(t, &recorder{}, 1, 2, 150, ownIP, a, b)
 	s.Due(s.lookup(0).join.until)
 	if got := stateOf(s); got != vrrp.Backup {
-		t.Errorf("%s when its patience was over", got)
+		t.Errorf("%s after its timeout", got)
 	}
 	// A reload or a change of the peers does not make it wait again.
 	open(t, s, 1, 2, a, b)
@@ -86,7 +86,7 @@ func TestUDPInstanceThatNobodyAnswersServesAlone(t *testing.T) {
 	}
 }
 
-func TestUDPInstanceWithoutTheWireIsInFault(t *testing.T) {
+func TestUDPInstanceWithoutAPeerLinkIsInFault(t *testing.T) {
 	a, b := freePorts(t)
 	taken := wired(t, &recorder{}, 1, 2, 150, ownIP, a, b)
 	defer taken.Close()
@@ -151,7 +151,7 @@ func TestUDPAdvertOfManyAddressesGoesInItsShortForm(t *testing.T) {
 	}
 }
 
-// Two paths carry each datagram twice; it counts once, on either alone too.
+// Two paths carry each datagram twice. It counts once, as it does when only one path works.
 func TestTwoPathsCarryOneAdvert(t *testing.T) {
 	a, b := freePorts(t)
 	one, two := netip.MustParseAddr("127.0.0.1"), netip.MustParseAddr("127.0.0.2")
@@ -188,7 +188,7 @@ func TestTwoPathsCarryOneAdvert(t *testing.T) {
 			t.Errorf("paths %+v", paths)
 		}
 	}
-	// The second path is lost at the sender; the silence of it is told once.
+	// The sender loses the second path, and the receiver reports its silence once.
 	holder.peerLink.paths = holder.closePaths(holder.peerLink.paths, func(p *udpPath) bool { return p.bind == 0 })
 	holder.peerLink.peers[0].Addrs = holder.peerLink.peers[0].Addrs[:1]
 	backup.peerLink.peers[0].paths[1].at -= vrrp.Instant(pathSilence)
@@ -217,7 +217,7 @@ func TestFloodOnThePeerLinkEnds(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.closePaths(flood.paths, func(*udpPath) bool { return false })
-	// Each datagram that is read makes another: what waits never ends.
+	// Each datagram that is read triggers another, so the queue never empties.
 	garbage := make([]byte, 100)
 	copy(garbage, "KMW2\x01")
 	garbage[8] = 2 // in the name of the peer
@@ -236,7 +236,7 @@ func TestFloodOnThePeerLinkEnds(t *testing.T) {
 	}
 }
 
-// refill is a log that does something with each line.
+// refill is a log handler that calls do for each record.
 type refill struct {
 	slog.Handler
 	do func()

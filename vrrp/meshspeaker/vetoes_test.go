@@ -10,8 +10,8 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp/veto"
 )
 
-// A reload takes nopreempt away from an instance that holds with the lowest priority, since
-// it did not know whether another node does.
+// A reload removes nopreempt from an instance that holds with the lowest priority because it could
+// not tell whether another node holds.
 func TestReloadEndsATentativeTakeover(t *testing.T) {
 	s := start(t, &recorder{}, 100, 1, func(c *vrrp.InstanceConfig, _ *Settings) { c.AskPermit, c.NoPreempt = true, true })
 	s.Inject(&vrrp.Tentative{On: true})
@@ -23,12 +23,12 @@ func TestReloadEndsATentativeTakeover(t *testing.T) {
 	}
 	s.Commit(plan)
 	if v, _ := s.Instance(0); v.Effective != 100 {
-		t.Errorf("the priority is %d for good", v.Effective)
+		t.Errorf("the priority stays %d", v.Effective)
 	}
 }
 
 // Refused adverts are not lost: the alarm names the reason, unless they are another router's.
-func TestAlarmTellsRefusedAdvertsFromLostOnes(t *testing.T) {
+func TestAlarmDistinguishesRefusedAdvertsFromLostOnes(t *testing.T) {
 	a, b := freePorts(t)
 	for from, want := range map[byte]string{0: "one-way VRRP loss", 1: "b refuses the adverts of c: " + packet.LengthWrong.String(), 2: "one-way VRRP loss"} {
 		s := wired(t, &recorder{}, 1, 2, 100, ownIP, a, b)

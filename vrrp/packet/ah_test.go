@@ -21,7 +21,7 @@ func encoderOf(t testing.TB, s Spec) *Encoder {
 	return e
 }
 
-// expectAH is a receiver with the password.
+// expectAH returns a receiver with the password.
 func expectAH(password string) *Expect {
 	s := specV2()
 	return &Expect{
@@ -57,15 +57,15 @@ func TestAHNumbersOnlyGrow(t *testing.T) {
 	if v := judge(t, rx, second); v != AHReplayed {
 		t.Errorf("a number overtaken: %s", v)
 	}
-	// Whoever takes over goes on above what it has heard: one mark counts for
-	// all senders of the virtual router.
+	// A successor continues above the highest number that it has received, because one high-water
+	// mark applies to all senders of the virtual router.
 	next := encoderOf(t, specAH(rx.AH)).Encode(90)
 	if n := binary.BigEndian.Uint32(next[28:]); n != 11 {
-		t.Errorf("the successor goes on with %d, want 11", n)
+		t.Errorf("the successor continues with %d, want 11", n)
 	}
 	own.sent = lastSequence
 	if n := binary.BigEndian.Uint32(enc.Encode(100)[28:]); n != lastSequence {
-		t.Errorf("the number ran over to %d", n)
+		t.Errorf("the number wrapped around to %d", n)
 	}
 }
 
@@ -100,7 +100,7 @@ func TestAHRefusesWhatWasChangedOnTheWay(t *testing.T) {
 	}
 }
 
-// The SPI is the sender's address, also where the check value would fit.
+// The SPI must be the sender's address, even if the check value is valid.
 func TestAHSPIIsTheSource(t *testing.T) {
 	h := NewAH(Password("secret"), 0)
 	frame := append([]byte(nil), encoderOf(t, specAH(h)).Encode(100)...)

@@ -22,7 +22,7 @@ func refit(frame []byte) {
 	binary.BigEndian.PutUint16(pdu[6:], fold(acc))
 }
 
-// The order of the rows is that of the checks.
+// The rows are in the order of the checks.
 func TestCheck(t *testing.T) {
 	type edit struct {
 		frame  func([]byte) []byte
@@ -84,10 +84,10 @@ func TestCheck(t *testing.T) {
 			f[3] += 2
 			return f
 		}}, TotalLengthWrong, "packet_len_err", 0},
-		{"more behind the IP length than Ethernet pads to", specV2(), edit{frame: func(f []byte) []byte {
+		{"more trailing bytes than Ethernet padding", specV2(), edit{frame: func(f []byte) []byte {
 			return append(f, make([]byte, 58-len(f))...)
 		}}, TotalLengthWrong, "packet_len_err", 0},
-		{"behind the IP length what no VLAN tag explains", specV3(), edit{frame: func(f []byte) []byte {
+		{"trailing bytes that no VLAN tag explains", specV3(), edit{frame: func(f []byte) []byte {
 			return append(f, make([]byte, 40-len(f))...)
 		}}, TotalLengthWrong, "packet_len_err", 0},
 		{"v3 with another interval is learnt from", specV3(), edit{expect: func(e *Expect) { e.Interval = time.Second }}, Accepted, "advert_rcvd", IntervalDiffers},
@@ -119,7 +119,7 @@ func TestCheck(t *testing.T) {
 			f[8] = 250
 			return toUnicast(f)
 		}, expect: peers(Peer{Addr: source, MinTTL: 254})}, TTLOutsideWindow, "ip_ttl_err", 0},
-		{"unicast does not look at the TTL", specV3(), edit{frame: func(f []byte) []byte {
+		{"unicast ignores the TTL", specV3(), edit{frame: func(f []byte) []byte {
 			f[8] = 3
 			return toUnicast(f)
 		}, expect: func(e *Expect) { e.Unicast = true }}, Accepted, "advert_rcvd", 0},
@@ -207,7 +207,7 @@ func TestOldUnicastChecksumIsAdoptedAndCanBeRefused(t *testing.T) {
 	}
 }
 
-func TestDecodeRefusesWhatHasNoHeader(t *testing.T) {
+func TestDecodeRejectsATruncatedHeader(t *testing.T) {
 	for n := range headerLen {
 		if _, err := Decode(make([]byte, n), FamilyIPv4); !errors.Is(err, ErrShort) {
 			t.Errorf("%d bytes: %v", n, err)
@@ -320,7 +320,7 @@ func FuzzDecode(f *testing.F) {
 			return
 		}
 		if len(a.PDU)+len(a.Trailer) != len(pdu) {
-			t.Fatalf("%d bytes fell out", len(pdu)-len(a.PDU)-len(a.Trailer))
+			t.Fatalf("%d bytes are unaccounted for", len(pdu)-len(a.PDU)-len(a.Trailer))
 		}
 		auth.Family = family
 		if v, _ := auth.Check(&a, &rx); v == Accepted {
@@ -336,7 +336,7 @@ func FuzzDecode(f *testing.F) {
 			if v != Accepted || family != FamilyIPv4 {
 				continue
 			}
-			// What is accepted is what an encoder makes.
+			// Every accepted advert can also be encoded.
 			s := Spec{
 				Family: family, Version: a.Version, VRID: a.VRID, Interval: a.Interval, Addresses: addresses(a),
 				AuthType: a.AuthType, Source: rx.Source, Destination: rx.Destination,

@@ -40,7 +40,7 @@ func recordedAdverts(t testing.TB) []recorded {
 	return out
 }
 
-// decodeFrame takes a recorded frame of either family apart.
+// decodeFrame decodes a recorded frame of either family.
 func decodeFrame(t testing.TB, frame []byte) (Advert, Received) {
 	t.Helper()
 	if frame[0]>>4 == 4 {
@@ -65,7 +65,7 @@ func decodeFrame(t testing.TB, frame []byte) (Advert, Received) {
 	}
 }
 
-// addresses reads the list of an advert.
+// addresses returns the addresses in an advert.
 func addresses(a Advert) []netip.Addr {
 	var out []netip.Addr
 	n := addressLen(a.Family)
@@ -154,7 +154,7 @@ func TestSteadyStateDoesNotAllocate(t *testing.T) {
 		a, rx := decodeFrame(t, r.frame)
 		x := expecting(a, rx)
 		sink := 0
-		var h IPv4 // reused, as FromIPv4 asks for
+		var h IPv4 // reused, as FromIPv4 requires
 		if n := testing.AllocsPerRun(100, func() {
 			var pdu []byte
 			in := rx

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// The adverts of the appendix of the auth_hmac draft, which keepalived tests
-// itself by: key 00..1f, VRID 51, priority 200, sequence 0x6800000080000000.
+// These adverts are the test vectors from the appendix of the auth_hmac draft, which keepalived's
+// tests also use: key 00..1f, VRID 51, priority 200, sequence 0x6800000080000000.
 const (
 	draftIPv4 = "3133c80100644402c0000264" + "010100006800000080000000" + "1b84bc4e8e43892dc6d98448f8ee2265"
 	draftIPv6 = "3133c8010064a2e9fe800000000000000000000000000100" + "010100006800000080000000" + "c8c56146ebfd66ee10ec4d8186461b78"
@@ -44,7 +44,7 @@ func unhex(t testing.TB, text string) []byte {
 	return b
 }
 
-// hmacAt makes the state of a node whose clock shows the time.
+// hmacAt returns the HMAC state of a node whose clock shows the given time.
 func hmacAt(t testing.TB, clock time.Duration, edit func(*HMACConfig)) *HMAC {
 	t.Helper()
 	cfg := HMACConfig{Keys: []HMACKey{draftKey}, Active: 1, Window: 5 * time.Second}
@@ -59,7 +59,7 @@ func hmacAt(t testing.TB, clock time.Duration, edit func(*HMACConfig)) *HMAC {
 	return h
 }
 
-// received judges an IPv6 advert of a node by its trailer and all the rest.
+// received checks an IPv6 advert, including its trailer.
 func received(t testing.TB, h *HMAC, pdu []byte, source netip.Addr) (Verdict, Warning) {
 	t.Helper()
 	a, err := Decode(pdu, FamilyIPv6)
@@ -167,14 +167,14 @@ func TestHMACWindowAndReplay(t *testing.T) {
 			t.Errorf("%s, want %s", v, want)
 		}
 	}
-	// A mark beyond the window has no meaning any more where time counts.
+	// With a time window, a high-water mark beyond the window is discarded.
 	h.sender(ipv6Node).heard = uint64(0x68000000+3600) << 32
 	if v, _ := received(t, h, pdu, ipv6Node); v != Accepted {
-		t.Errorf("after the sender's clock was set right: %s", v)
+		t.Errorf("after the sender's clock was corrected: %s", v)
 	}
 	m := hmacAt(t, draftClock+time.Hour, func(c *HMACConfig) { c.Window = 0 })
 	if v, _ := received(t, m, pdu, ipv6Node); v != Accepted {
-		t.Errorf("monotonic looks at the clock: %s", v)
+		t.Errorf("monotonic mode depends on the clock: %s", v)
 	}
 	m.sender(ipv6Node).heard = uint64(0x68000000+7200) << 32
 	if v, _ := received(t, m, pdu, ipv6Node); v != HMACReplayed {
@@ -189,7 +189,7 @@ func TestHMACSequence(t *testing.T) {
 		t.Errorf("number %x at the clock %x", n, at)
 	}
 	if n := h.next(); n != at+1 {
-		t.Errorf("the clock stands: %x", n)
+		t.Errorf("with an unchanged clock: %x", n)
 	}
 	h.sent |= 0xffff
 	if n := h.next(); n != (at|0xffff)+1 {
@@ -232,7 +232,7 @@ func TestHMACKeysRotate(t *testing.T) {
 	if v, _ := received(t, alone, unhex(t, draftIPv6), ipv6Node); v != HMACUnknownKey {
 		t.Errorf("the key is gone: %s", v)
 	}
-	// A reload does not open the door to a recording.
+	// A reload must not allow a replay.
 	again, err := NewHMAC(HMACConfig{Keys: []HMACKey{draftKey, second}, Active: 2, Window: 5 * time.Second}, rx)
 	if err != nil {
 		t.Fatal(err)

@@ -14,8 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// requireTool skips where the machine lacks a program, and fails where every
-// ability is required.
+// requireTool skips the test if a program is missing, or fails it if HA_REQUIRE is "all".
 func requireTool(t *testing.T, name string) string {
 	t.Helper()
 	path, err := exec.LookPath(name)

@@ -56,7 +56,7 @@ func TestOutsiders(t *testing.T) {
 		"silent for a day": {Table{with(func(a *Advert) { a.At = now.Add(-outsiderMemory) })}, false, true},
 		"a member":         {Table{with(func(a *Advert) { a.Source = member })}, false, false},
 		"another cluster":  {Table{with(func(a *Advert) { a.Foreign = true })}, false, false},
-		"a former member":  {Table{lan, with(func(a *Advert) { a.Wire = vrrp.Mesh })}, false, false},
+		"a past member":    {Table{lan, with(func(a *Advert) { a.Wire = vrrp.Mesh })}, false, false},
 	} {
 		if got := c.table.HasOutsider(now, isMember); got != c.present {
 			t.Errorf("%s: HasOutsider is %t", name, got)

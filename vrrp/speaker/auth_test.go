@@ -11,7 +11,7 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp/packet"
 )
 
-// peerAdvert is what the other router sends of an instance configured like A.
+// peerAdvert returns the other router's advert for an instance configured like A.
 func peerAdvert(t *testing.T, priority uint8, edit func(*packet.Spec)) *rxPacket {
 	t.Helper()
 	spec := packet.Spec{
@@ -63,9 +63,9 @@ func TestAHHasASocketOfItsOwnAndItsNumbersSurviveAReload(t *testing.T) {
 	s.Commit(plan)
 	s.take(onLoAH, first)
 	if got := s.Stats(0); got.AuthFailure != 1 || got.AdvertsReceived != 1 {
-		t.Errorf("a recording after the reload: %+v", got)
+		t.Errorf("a replay after the reload: %+v", got)
 	}
-	// What is sent is above what was heard, whatever the clock says.
+	// The sent number is above the received one, whatever the clock says.
 	sent := s.lookup(0).encoder.Encode(120)
 	if !bytes.Equal(sent[28:32], []byte{0xee, 0x6b, 0x28, 0x02}) {
 		t.Errorf("number %x", sent[28:32])
@@ -130,7 +130,7 @@ func TestOldUnicastChecksumIsAdopted(t *testing.T) {
 	if got := s.Stats(0); got.AdvertsReceived != 1 || got.ChecksumErrors != 0 {
 		t.Fatalf("stats %+v", got)
 	}
-	// The same in both forms: the sum of source, destination and group differs.
+	// The two forms have different checksums, because the destination and the group differ.
 	sum := func(b []byte) uint16 { return uint16(b[26])<<8 | uint16(b[27]) }
 	if sum(before) == sum(in.encoder.Encode(100)) {
 		t.Error("the old form is not sent")
@@ -142,7 +142,7 @@ func TestOldUnicastChecksumIsAdopted(t *testing.T) {
 	in.Settings.OldUnicast = packet.OldUnicastNever
 	s.encode(in)
 	if sum(before) != sum(in.encoder.Encode(100)) {
-		t.Error("never is not obeyed")
+		t.Error("OldUnicastNever is ignored")
 	}
 }
 
@@ -177,7 +177,7 @@ func TestSkipCheckAdvAddrLooksAtTheCountAndAtNewSenders(t *testing.T) {
 	}
 }
 
-// An instance that stays in FAULT shares its VRID with another: adverts are for the other.
+// An instance that stays in FAULT shares its VRID with another. Adverts go to the other one.
 func TestInstanceThatStaysInFaultHearsNothing(t *testing.T) {
 	s := start(t, &recorder{}, 100, 2, func(c *vrrp.InstanceConfig, _ *Settings) {
 		c.Key.VRID = 1
@@ -199,8 +199,8 @@ func TestInstanceThatStaysInFaultHearsNothing(t *testing.T) {
 	}
 }
 
-// Every single bit of an authentic advert, changed on the way: none is accepted,
-// except where routers and kernels may write, and none moves the Router.
+// Each bit of an authentic advert is flipped in turn, except in the fields that routers and kernels
+// may rewrite. No such advert is accepted or reaches the Router.
 func TestForgedAdvertsMoveNothing(t *testing.T) {
 	tests := map[string]struct {
 		key     socketKey
@@ -224,8 +224,8 @@ func TestForgedAdvertsMoveNothing(t *testing.T) {
 				}
 				p.HMAC = h
 			},
-			// Of the IPv4 header only the source is covered: by protocol and
-			// destination the kernel has chosen the socket.
+			// The HMAC covers only the source of the IPv4 header. The kernel has already chosen the
+			// socket by protocol and destination.
 			[]int{1, 4, 5, 6, 7, 9, 10, 11, 16, 17, 18, 19},
 		},
 	}
@@ -249,7 +249,7 @@ func TestForgedAdvertsMoveNothing(t *testing.T) {
 			s.take(tt.key, good)
 			s.take(tt.key, good)
 			if got := s.Stats(0); got.AdvertsReceived != 1 {
-				t.Errorf("the authentic one and its recording: %+v", got)
+				t.Errorf("the authentic advert and its replay: %+v", got)
 			}
 		})
 	}

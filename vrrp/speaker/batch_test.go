@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Also on 32-bit machines, where a word has four bytes.
+// The layout must also be right on 32-bit machines.
 func TestMessagesAreLaidOutAsTheKernelReadsThem(t *testing.T) {
 	if got, want := unsafe.Sizeof(mmsghdr{}), unsafe.Sizeof(unix.Msghdr{})+unsafe.Sizeof(uintptr(0)); got != want {
 		t.Errorf("struct mmsghdr has %d bytes, want %d", got, want)

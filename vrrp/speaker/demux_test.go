@@ -11,8 +11,8 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp/packet"
 )
 
-// Two unicast instances share a VRID: an advert is for the one whose peer sent
-// it, and of one peer to two sources for the one it was sent to.
+// Unicast instances share a VRID. An advert goes to the instance whose peer sent it. If several
+// have that peer, the destination address decides.
 func TestUnicastAdvertIsForTheInstanceOfItsPeer(t *testing.T) {
 	at := func(n int) netip.Addr { return netip.AddrFrom4([4]byte{10, 0, 0, byte(n)}) }
 	n := 0
@@ -50,7 +50,7 @@ func TestUnknownRoutersAreToldOnceAndBounded(t *testing.T) {
 	k := &recorder{}
 	s := start(t, k, 100, 1, nil)
 	s.rxSocket, s.rxNow = hearing(s, socketKey{dev: "lo", family: 4}), Now()
-	told := func() int {
+	reports := func() int {
 		n := 0
 		for _, line := range k.log {
 			if strings.HasPrefix(line, "unknown") {
@@ -62,23 +62,23 @@ func TestUnknownRoutersAreToldOnceAndBounded(t *testing.T) {
 	for range 3 {
 		s.receivedPacket(unknownFrom(t, 77, other))
 	}
-	if got := s.unknownRouters; told() != 1 || len(got) != 1 || got[0].VRID != 77 || got[0].Source != other || got[0].Priority != 7 {
-		t.Fatalf("told %d times: %+v", told(), got)
+	if got := s.unknownRouters; reports() != 1 || len(got) != 1 || got[0].VRID != 77 || got[0].Source != other || got[0].Priority != 7 {
+		t.Fatalf("reported %d times: %+v", reports(), got)
 	}
 	s.receivedPacket(&rxPacket{bytes: heardAdvert(t, 150)}) // one of ours
-	if told() != 1 {
-		t.Errorf("our own number is unknown: %v", k.log)
+	if reports() != 1 {
+		t.Errorf("our own VRID is reported as unknown: %v", k.log)
 	}
 	for n := range 1000 {
 		s.receivedPacket(unknownFrom(t, 78, netip.AddrFrom4([4]byte{10, 1, byte(n >> 8), byte(n)})))
 	}
-	if told() != maxUnknownRouters || len(s.unknownRouters) != maxUnknownRouters {
-		t.Errorf("a flood: told %d times, %d kept", told(), len(s.unknownRouters))
+	if reports() != maxUnknownRouters || len(s.unknownRouters) != maxUnknownRouters {
+		t.Errorf("a flood: reported %d times, %d kept", reports(), len(s.unknownRouters))
 	}
-	// Long silent, the first is news again.
+	// After a long silence, the first router is reported again.
 	s.rxNow = s.rxNow.Add(unknownRouterAge + 1)
 	s.receivedPacket(unknownFrom(t, 77, other))
-	if want := fmt.Sprintf("unknown 77 of %s", other); told() != maxUnknownRouters+1 || k.log[len(k.log)-1] != want {
-		t.Errorf("told %d times, last %q", told(), k.log[len(k.log)-1])
+	if want := fmt.Sprintf("unknown 77 of %s", other); reports() != maxUnknownRouters+1 || k.log[len(k.log)-1] != want {
+		t.Errorf("reported %d times, last %q", reports(), k.log[len(k.log)-1])
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
-// countdown has so many deadlines, one after the other.
+// countdown has a fixed number of consecutive deadlines.
 type countdown struct {
 	loop    *Loop
 	at      vrrp.Instant
@@ -51,7 +51,7 @@ func TestTimersAreServedOncePerDeadlineAndNeverEarly(t *testing.T) {
 	}
 }
 
-func TestWaitThatMustEndOnTimeEndsEarlyFirst(t *testing.T) {
+func TestPreciseWaitWakesUpEarlyFirst(t *testing.T) {
 	now := vrrp.Instant(time.Hour)
 	for wait, want := range map[time.Duration]time.Duration{
 		0: 0, spinTime: 0, time.Millisecond: time.Millisecond - spinTime,
@@ -74,9 +74,9 @@ func (f *funcTimers) Precise() bool                  { return false }
 func (f *funcTimers) Spare()                         {}
 func (f *funcTimers) Due(now vrrp.Instant)           { f.due(now) }
 
-// A descriptor that is always readable wakes the loop once a rest and not more
-// often, and the deadlines are served all the same.
-func TestFloodIsReadInBunches(t *testing.T) {
+// A descriptor that is always readable wakes the loop at most once per rest, and the deadlines are
+// still served.
+func TestFloodIsReadInBatches(t *testing.T) {
 	loop, err := NewLoop()
 	if err != nil {
 		t.Fatal(err)
@@ -97,14 +97,14 @@ func TestFloodIsReadInBunches(t *testing.T) {
 		}
 		at = now.Add(3 * time.Millisecond)
 	}})
-	// Rests that a deadline or the runtime's signals cut short come on top.
+	// Allow for rests that a deadline or the runtime's signals cut short.
 	most := burstLength + 3*ticks + 2*int(Now().Sub(began)/loop.restTime)
 	if err != nil || ticks < 20 || early > 0 || wakes < ticks || wakes > most {
 		t.Errorf("%d wake-ups, want at most %d; %d deadlines served, %d early, err %v", wakes, most, ticks, early, err)
 	}
 }
 
-func TestWakeUpsFarApartAreNoFlood(t *testing.T) {
+func TestSparseWakeUpsAreNotAFlood(t *testing.T) {
 	l := &Loop{restTime: time.Millisecond}
 	wake := func(at vrrp.Instant) {
 		l.countWakeUp(at)
@@ -124,7 +124,7 @@ func TestWakeUpsFarApartAreNoFlood(t *testing.T) {
 	}
 }
 
-func TestARestIsAPartOfTheShortestInterval(t *testing.T) {
+func TestRestIsAFractionOfTheShortestInterval(t *testing.T) {
 	l := &Loop{}
 	for shortest, want := range map[time.Duration]time.Duration{
 		0: time.Millisecond, time.Second: time.Millisecond, 10 * time.Millisecond: 500 * time.Microsecond,
@@ -135,8 +135,7 @@ func TestARestIsAPartOfTheShortestInterval(t *testing.T) {
 	}
 }
 
-// After the last packet of a burst the loop sleeps until its deadline, and does
-// not rest on.
+// After the last packet of a burst, the loop stops its short rests and sleeps until its deadline.
 func TestABurstEnds(t *testing.T) {
 	loop, err := NewLoop()
 	if err != nil {
@@ -154,14 +153,13 @@ func TestABurstEnds(t *testing.T) {
 	_, _ = unix.Write(loop.wake, one[:])
 	at = Now().Add(time.Minute)
 	err = loop.Run(&funcTimers{func() (vrrp.Instant, bool) { turns++; return at, true }, func(vrrp.Instant) { loop.Stop() }})
-	// Three questions a wake-up, and some for the runtime's signals.
+	// Allow three Deadline calls per wake-up, and some more for the runtime's signals.
 	if most := 3*3*burstLength + 60; err != nil || left != 0 || turns > most {
 		t.Errorf("%d turns after a burst, want at most %d; %d left, err %v", turns, most, left, err)
 	}
 }
 
-// What becomes readable after the loop has asked for the last time before a long
-// wait ends that wait.
+// A descriptor that becomes readable after the loop's last poll before a long wait ends that wait.
 func TestADescriptorEndsALongWaitThatHasNotBegunYet(t *testing.T) {
 	loop, err := NewLoop()
 	if err != nil {
@@ -177,7 +175,7 @@ func TestADescriptorEndsALongWaitThatHasNotBegunYet(t *testing.T) {
 	one, at, given := [8]byte{7: 1}, Now().Add(2*shortWait), 0
 	err = loop.Run(&funcTimers{func() (vrrp.Instant, bool) { return at, true }, func(now vrrp.Instant) {
 		if heard < given && given < 5 {
-			at = now.Add(2 * shortWait) // a busy machine: two would be read as one
+			at = now.Add(2 * shortWait) // on a busy machine, two writes would be read as one
 			return
 		}
 		_, _ = unix.Write(loop.wake, one[:])
@@ -192,8 +190,8 @@ func TestADescriptorEndsALongWaitThatHasNotBegunYet(t *testing.T) {
 	}
 }
 
-// An interface may go with its socket when a timer is served, while the socket has news.
-func TestATimerMayCloseWhatIsReady(t *testing.T) {
+// A timer may remove an interface and close its socket while the socket is readable.
+func TestTimerMayCloseAReadyDescriptor(t *testing.T) {
 	loop, err := NewLoop()
 	if err != nil {
 		t.Fatal(err)

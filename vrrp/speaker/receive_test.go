@@ -7,12 +7,12 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
-// A backup's timer begins when the advert came, not when the process has woken up for it.
-func TestAdvertCountsFromWhenItCame(t *testing.T) {
+// A backup's timer starts when the advert arrived, not when the process woke up for it.
+func TestAdvertCountsFromItsArrival(t *testing.T) {
 	s := start(t, &recorder{}, 100, 1, nil)
 	for name, c := range map[string]struct {
-		ago   time.Duration // by its time stamp; 0: it has none
-		empty time.Duration // ago, when the socket was empty last
+		ago   time.Duration // according to its timestamp; 0: it has none
+		empty time.Duration // how long ago the socket was last empty
 		want  time.Duration
 	}{
 		"it waited":            {30 * time.Millisecond, time.Second, 30 * time.Millisecond},
@@ -31,7 +31,7 @@ func TestAdvertCountsFromWhenItCame(t *testing.T) {
 			t.Errorf("%s: counted from %v ago, want %v", name, now.Sub(at), c.want)
 		}
 		if v, _ := s.Instance(0); v.Heard[vrrp.LAN].At != s.Senders(0)[0].At {
-			t.Errorf("%s: the Router was told another instant", name)
+			t.Errorf("%s: the Router got another instant", name)
 		}
 	}
 }

@@ -8,9 +8,9 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp/packet"
 )
 
-// A neighbour whose adverts are refused is news once, and again after it was silent; good adverts
-// of others between them change nothing, and a flood of senders fills no memory.
-func TestRefusalIsToldOnceForEachOccurrence(t *testing.T) {
+// A neighbour whose adverts are rejected is reported once, and again after a silence. Good adverts
+// from others in between change nothing, and a flood of senders uses bounded memory.
+func TestRejectionIsReportedOncePerOccurrence(t *testing.T) {
 	k := &recorder{}
 	s := start(t, k, 100, 1, nil)
 	in := s.lookup(0)
@@ -28,7 +28,7 @@ func TestRefusalIsToldOnceForEachOccurrence(t *testing.T) {
 		in.rejectedInARow = 0 // another router's advert was good
 	}
 	if events() != 1 {
-		t.Errorf("told %v", k.log)
+		t.Errorf("reported %v", k.log)
 	}
 	refuse(packet.IntervalWrong)
 	in.rejections[rejectionKey{other, packet.PasswordWrong}].last -= vrrp.Instant(rejectionTimeout + time.Second)
@@ -46,7 +46,7 @@ func TestRefusalIsToldOnceForEachOccurrence(t *testing.T) {
 	}
 }
 
-func TestRefusalsHaveKeepalivedsWords(t *testing.T) {
+func TestRejectionsUseKeepalivedsWording(t *testing.T) {
 	e := packet.Expect{Version: 2, AuthType: packet.AuthPass, Interval: time.Second}
 	a := packet.Advert{Version: 3, AuthType: packet.AuthAH, Interval: 2 * time.Second}
 	want := map[packet.Verdict]string{

@@ -13,7 +13,7 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp/packet"
 )
 
-func TestOnlyWhatIsRepeatedIsPutAside(t *testing.T) {
+func TestOnlyRepeatedAdvertsAreDeferred(t *testing.T) {
 	spec := packet.Spec{
 		Family: 4, Version: 2, VRID: 7, Interval: time.Second, Addresses: []netip.Addr{vip}, Source: other, Destination: group,
 	}
@@ -36,7 +36,7 @@ func TestOnlyWhatIsRepeatedIsPutAside(t *testing.T) {
 		s.receivedPacket(&s.rxPacket)
 	}
 	if in.repeatCount != repeatsBeforeFilter || !s.rxSocket.repeats.outdated {
-		t.Fatalf("heard %d times alike, outdated %t", in.repeatCount, s.rxSocket.repeats.outdated)
+		t.Fatalf("%d identical adverts, outdated %t", in.repeatCount, s.rxSocket.repeats.outdated)
 	}
 
 	known := []repeatedAdvert{{1, 2, 3}, in.repeated, {4, 5, 6}}
@@ -58,7 +58,7 @@ func TestOnlyWhatIsRepeatedIsPutAside(t *testing.T) {
 		{"no advert", append(advert(150, nil)[:20], 0xff, 0, 0, 0, 0, 0, 0, 0), false, false},
 	} {
 		if got := passes(t, aside, c.bytes); got != c.repeated {
-			t.Errorf("%s: put aside %t", c.name, got)
+			t.Errorf("%s: deferred %t", c.name, got)
 		}
 		if got := passes(t, watched, c.bytes); got != (c.advert && !c.repeated) {
 			t.Errorf("%s: wakes the loop %t", c.name, got)
@@ -80,9 +80,8 @@ func passes(t *testing.T, program []bpf.RawInstruction, b []byte) bool {
 	return n > 0
 }
 
-// The timer of a backup starts with the instant at which an advert came, not
-// with that at which it was read.
-func TestWhatWasPutAsideCountsFromItsArrival(t *testing.T) {
+// A backup's timer starts when an advert arrived, not when it was read.
+func TestDeferredAdvertCountsFromItsArrival(t *testing.T) {
 	s := start(t, &recorder{}, 100, 1, nil)
 	s.rxSocket = hearing(s, socketKey{dev: "lo", family: 4})
 	now := Now()
@@ -110,8 +109,8 @@ func TestWhatWasPutAsideCountsFromItsArrival(t *testing.T) {
 	}
 }
 
-// asideAndNew gives a socket with a filter whose quiet half holds some adverts of
-// priority 150, and whose watched half holds one that came after them.
+// asideAndNew returns a filtered socket. Its quiet half holds some adverts of priority 150, and its
+// watched half holds a later advert.
 func asideAndNew(t *testing.T, s *Speaker, after []byte) *socket {
 	t.Helper()
 	half := func(packets ...[]byte) *socket {
@@ -133,9 +132,8 @@ func asideAndNew(t *testing.T, s *Speaker, after []byte) *socket {
 	return k
 }
 
-// What was put aside is older than what wakes the loop: a resignation must not
-// be undone by the adverts before it.
-func TestResignationIsTheLastWord(t *testing.T) {
+// Deferred adverts are older than the one that wakes the loop. They must not undo a resignation.
+func TestDeferredAdvertsDoNotUndoAResignation(t *testing.T) {
 	s := start(t, &recorder{}, 100, 1, nil)
 	k := asideAndNew(t, s, heardAdvert(t, 0))
 	s.sockets[k.socketKey], s.filtered = k, 1

@@ -71,8 +71,7 @@ func testInstance(name string, vrid uint8, priority uint8) (vrrp.InstanceConfig,
 		}
 }
 
-// start makes a speaker with instances A, B, ... of the priority, started, on
-// no interface.
+// start returns a started speaker with instances A, B, ... of the given priority, on no interface.
 func start(t *testing.T, k Host, priority uint8, count int, edit func(*vrrp.InstanceConfig, *Settings)) *Speaker {
 	t.Helper()
 	loop, err := NewLoop()
@@ -100,7 +99,7 @@ func start(t *testing.T, k Host, priority uint8, count int, edit func(*vrrp.Inst
 	return s
 }
 
-// hearing is a socket of the speaker that nothing stands behind.
+// hearing returns a socket for the speaker's instances, without a file descriptor.
 func hearing(s *Speaker, key socketKey) *socket {
 	k := &socket{socketKey: key}
 	k.indexByVRID(s.instances)
@@ -135,7 +134,7 @@ func TestAdvertIsCountedHeardAndDelivered(t *testing.T) {
 	}
 }
 
-// An advert is one, however many peers get it, as keepalived counts.
+// As in keepalived, an advert counts once, however many peers it is sent to.
 func TestUnicastAdvertIsCountedOnce(t *testing.T) {
 	s := start(t, &recorder{}, 100, 1, func(c *vrrp.InstanceConfig, i *Settings) {
 		c.Key.Unicast, i.Group = true, netip.Addr{}
@@ -159,7 +158,7 @@ func TestBadPacketChangesNothingButItsCounter(t *testing.T) {
 	s.rxSocket, s.rxNow = hearing(s, socketKey{dev: "lo", family: 4}), Now()
 	bytes := heardAdvert(t, 150)
 	b := &rxPacket{bytes: bytes}
-	bytes[len(bytes)-1] ^= 0xff // the checksum no longer fits
+	bytes[len(bytes)-1] ^= 0xff // the checksum no longer matches
 	for range 3 {
 		s.receivedPacket(b)
 	}
@@ -170,7 +169,7 @@ func TestBadPacketChangesNothingButItsCounter(t *testing.T) {
 		t.Error("a bad packet counts as heard")
 	}
 	if n := slices.Index(k.log, "VRRP"); n < 0 || slices.Contains(k.log[n+1:], "VRRP") {
-		t.Errorf("told %v, want one event for the row of refusals", k.log)
+		t.Errorf("reported %v, want one event for the series of rejections", k.log)
 	}
 }
 
@@ -183,22 +182,22 @@ func TestOtherInterfaceIsAnotherLAN(t *testing.T) {
 	}
 }
 
-// An owner becomes MASTER in the first step: its adverts, then the addresses of
-// a window of instances in one exchange, then each one's announcement.
-func TestHoldsAreDrawnTogetherAndOrderIsKept(t *testing.T) {
+// An owner becomes MASTER in the first step: first its adverts, then the addresses of a batch of
+// instances in one exchange, then each instance's announcement.
+func TestHoldsAreBatchedInOrder(t *testing.T) {
 	k := &recorder{}
 	start(t, k, vrrp.Owner, 3, nil)
 	for n, id := range []string{"A", "B", "C"} {
-		hold, announce, told := slices.Index(k.log, "hold "+id), slices.Index(k.log, "announce "+id), slices.Index(k.log, "MASTER "+id)
-		if hold < 0 || !(hold < announce && announce < told) {
-			t.Errorf("instance %d: hold %d, announce %d, told %d in %v", n, hold, announce, told, k.log)
+		hold, announce, reports := slices.Index(k.log, "hold "+id), slices.Index(k.log, "announce "+id), slices.Index(k.log, "MASTER "+id)
+		if hold < 0 || !(hold < announce && announce < reports) {
+			t.Errorf("instance %d: hold %d, announce %d, reported %d in %v", n, hold, announce, reports, k.log)
 		}
 	}
 }
 
-// Many instances that change at once are served without a pause; one, or a round of
-// adverts, is not worth it.
-func TestManyTakeoversAskForTheProcessor(t *testing.T) {
+// When many instances change at once, the process boosts its scheduling so that it is not
+// interrupted. One change, or a round of adverts, is not worth a boost.
+func TestManyTakeoversBoostScheduling(t *testing.T) {
 	for n, want := range map[int]bool{1: false, 10: true} {
 		k := &recorder{}
 		s := start(t, k, vrrp.Owner, n, nil)
@@ -209,14 +208,14 @@ func TestManyTakeoversAskForTheProcessor(t *testing.T) {
 		k.log = nil
 		s.Due(Now().Add(2 * time.Second))
 		if slices.Contains(k.log, "boost") {
-			t.Errorf("%d instances ask for the processor: %v", n, k.log)
+			t.Errorf("a round of adverts of %d instances boosts scheduling: %v", n, k.log)
 		}
 	}
 }
 
-// After a standstill the adverts of a successor wait by the hundred: one answer is
-// for all of them, and the next one that comes gets its own.
-func TestAdvertsThatWaitedTogetherAreAnsweredOnce(t *testing.T) {
+// After a stall, hundreds of a successor's adverts are queued. They get one reply together, and the
+// next advert to arrive gets its own.
+func TestQueuedAdvertsAreAnsweredOnce(t *testing.T) {
 	k := &recorder{}
 	s := start(t, k, 200, 1, func(c *vrrp.InstanceConfig, _ *Settings) { c.Announce.LowerPrioRepeat = 1 })
 	s.Inject(&vrrp.Takeover{Instance: 0, Reason: "test"})
@@ -244,11 +243,11 @@ func TestRefusedAddressesFaultTheInstance(t *testing.T) {
 		t.Errorf("state %s after every address was refused", v.State)
 	}
 	if !slices.Contains(k.log, "release A") {
-		t.Errorf("what was added is not taken back: %v", k.log)
+		t.Errorf("the added addresses are not released: %v", k.log)
 	}
 }
 
-func TestReceivingMakesNoGarbage(t *testing.T) {
+func TestReceivingDoesNotAllocate(t *testing.T) {
 	s := start(t, &recorder{}, 100, 1, nil)
 	s.rxSocket = hearing(s, socketKey{dev: "lo", family: 4})
 	b := &rxPacket{bytes: heardAdvert(t, 150)}

@@ -9,20 +9,20 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
-// A holder that hears the mesh lets go there: so who preempts it has to be carried by the
-// LAN as well. It has found that out when its timer ends.
-func TestPreemptionNeedsALANThatAnswers(t *testing.T) {
+// A holder yields to a higher priority that it hears on the peer link, so a preempting node must
+// also work on the LAN. It has tested that by the time its timer expires.
+func TestPreemptionNeedsAWorkingLAN(t *testing.T) {
 	for name, c := range map[string]struct {
 		lan, send TestOutcome
 		mesh      bool
 		block     PreemptBlock
 		verdict   Verdict
 	}{
-		"all is well":                     {TestPassed, TestPassed, true, NotBlocked, Unneeded},
-		"nobody is there to ask":          {TestImpossible, TestImpossible, true, NotBlocked, Unneeded},
-		"nothing answers":                 {TestFailed, TestPassed, true, Unanswered, Isolated},
-		"its kernel refuses":              {TestPassed, TestFailed, true, CannotSend, Waiting},
-		"nothing answers, and no mesh is": {TestFailed, TestFailed, false, NotBlocked, Unneeded},
+		"all is well":                           {TestPassed, TestPassed, true, NotBlocked, Unneeded},
+		"there is no host to probe":             {TestImpossible, TestImpossible, true, NotBlocked, Unneeded},
+		"nothing answers":                       {TestFailed, TestPassed, true, Unanswered, Isolated},
+		"its kernel refuses":                    {TestPassed, TestFailed, true, CannotSend, Waiting},
+		"nothing answers, and there is no mesh": {TestFailed, TestFailed, false, NotBlocked, Unneeded},
 	} {
 		r := newRig(t)
 		r.preempt, r.lan, r.send = true, c.lan, c.send
@@ -63,8 +63,8 @@ func TestPreemptionNeedsALANThatAnswers(t *testing.T) {
 	}
 }
 
-// Its priority has just risen: nothing could be found out before.
-func TestPreemptionGoesOnWithTheFirstAnswer(t *testing.T) {
+// The node's priority has just risen, so it could not test its LAN earlier.
+func TestPreemptionProceedsOnTheFirstResult(t *testing.T) {
 	r := newRig(t)
 	r.slow = true
 	r.now = start.Add(interv)
@@ -77,7 +77,7 @@ func TestPreemptionGoesOnWithTheFirstAnswer(t *testing.T) {
 	if a := wantOnly[*Takeover](t, r.step(&LANTested{Round: look.Round, Outcome: TestPassed})); !a.Preempt || a.Reason != "" {
 		t.Errorf("%+v", a)
 	}
-	// A higher priority in between ends it.
+	// An advert of a higher priority in between cancels the preemption.
 	r = newRig(t)
 	r.slow = true
 	r.now = start.Add(interv)
@@ -85,7 +85,7 @@ func TestPreemptionGoesOnWithTheFirstAnswer(t *testing.T) {
 	r.step(&WantHold{Preempt: true})
 	r.advert(vrrp.Mesh, lb2, 150)
 	for _, a := range r.step(&LANTested{Round: all[*TestLAN](r)[0].Round, Outcome: TestPassed}) {
-		t.Errorf("%T although somebody else is to hold", a)
+		t.Errorf("%T although another node should hold", a)
 	}
 }
 
@@ -122,8 +122,8 @@ func TestPreemptionOverTheMeshIsPermittedUnlessIsolated(t *testing.T) {
 			if c.taken == 0 {
 				r.lan = TestFailed
 			}
-			// Adverts of a lower priority come over the mesh and do not restart
-			// the Router's timer.
+			// Adverts of a lower priority arrive on the peer link and do not restart the Router's
+			// timer.
 			for n := 1; n <= 8 && r.taken == 0; n++ {
 				r.run(start.Add(time.Duration(n) * interv))
 				r.advert(vrrp.Mesh, lb1, 50)
@@ -140,10 +140,10 @@ func TestPreemptionOverTheMeshIsPermittedUnlessIsolated(t *testing.T) {
 	}
 }
 
-func TestResignedHolderNeedsNoQuestion(t *testing.T) {
+func TestResignedHolderNeedsNoQuery(t *testing.T) {
 	for _, w := range []vrrp.Wire{vrrp.LAN, vrrp.Mesh} {
 		r := newRig(t)
-		r.holds(lb1) // its last answer is void with its resignation
+		r.holds(lb1) // its resignation voids its last reply
 		r.meshFrom = []NodeID{lb1}
 		r.probe = &ProbeResult{Usable: true, VIP: true}
 		r.run(start.Add(5*sec + sec/2))
@@ -158,15 +158,15 @@ func TestResignedHolderNeedsNoQuestion(t *testing.T) {
 
 func TestAMemberThatIsNotListedIsIgnored(t *testing.T) {
 	r := newRig(t)
-	stranger := NodeID{9}
+	nonMember := NodeID{9}
 	r.run(start.Add(3*interv + interv/2))
 	r.log = nil
 	for _, ev := range []Event{
-		&Advert{Wire: vrrp.Mesh, From: stranger, Source: addr2, Priority: 200},
-		&Query{From: stranger, Nonce: 4},
-		&Unheard{From: stranger, Nonce: 4},
-		&Yield{From: stranger, Nonce: 4},
-		&Decline{From: stranger},
+		&Advert{Wire: vrrp.Mesh, From: nonMember, Source: addr2, Priority: 200},
+		&Query{From: nonMember, Nonce: 4},
+		&Unheard{From: nonMember, Nonce: 4},
+		&Yield{From: nonMember, Nonce: 4},
+		&Decline{From: nonMember},
 	} {
 		if out := r.step(ev); len(out) != 0 {
 			t.Errorf("%T: %v", ev, out)
@@ -176,7 +176,7 @@ func TestAMemberThatIsNotListedIsIgnored(t *testing.T) {
 	r.wantTaken(timeM)
 }
 
-func TestWithoutMembersEveryQuestionIsPermitted(t *testing.T) {
+func TestWithoutMembersEveryTakeoverIsPermitted(t *testing.T) {
 	m := New(Config{Self: lb1, Members: []NodeID{lb1}, Interval: interv})
 	m.Step(start, &Self{State: vrrp.Backup, Priority: 100, Source: addr1})
 	wantOnly[*Permit](t, m.Step(start.Add(down100), &WantHold{}))
@@ -218,16 +218,16 @@ func TestStartDuringABlockIsVetoed(t *testing.T) {
 	}
 }
 
-func TestStartWithNobodyThereIsPlain(t *testing.T) {
+func TestStartWithoutOtherNodesIsPlainVRRP(t *testing.T) {
 	m := New(Config{Self: lb3, Members: []NodeID{lb1, lb2}, Interval: interv})
 	m.Step(start, &Timers{Interval: interv, Skew: skew100})
 	m.Step(start, &Self{State: vrrp.Backup, Priority: 100, Source: addr3})
 	wantOnly[*Permit](t, m.Step(timeM, &WantHold{}))
 }
 
-// The path that carries the questions is broken and the adverts come through:
-// they are the holder's word, so nobody takes the address from it.
-func TestHolderThatOnlySendsStaysAndIsNamed(t *testing.T) {
+// The path that carries the queries is broken, but the holder's adverts arrive. They show that it
+// still holds, so no node takes the address from it.
+func TestHolderThatOnlySendsStaysAndIsReported(t *testing.T) {
 	r := newRig(t)
 	r.meshFrom = []NodeID{lb1}
 	r.probe = &ProbeResult{Usable: true, VIP: true}
@@ -256,7 +256,7 @@ func TestHolderThatDiesWhileVetoedIsReplacedAtMOfItsLastAdvert(t *testing.T) {
 	}
 }
 
-func TestLostAnswersDoNotDecide(t *testing.T) {
+func TestLostRepliesDoNotCauseATakeover(t *testing.T) {
 	r := newRig(t)
 	r.meshFrom = []NodeID{lb1}
 	r.probe = &ProbeResult{Usable: true, VIP: true}
@@ -274,7 +274,7 @@ func TestLostAnswersDoNotDecide(t *testing.T) {
 	}
 }
 
-func TestSleepOfThisNodeDecidesNothingByItself(t *testing.T) {
+func TestLocalStallAloneCausesNoTakeover(t *testing.T) {
 	r := newRig(t)
 	r.holds(lb1)
 	r.meshFrom = []NodeID{lb1}
@@ -339,7 +339,7 @@ func TestQueryIsAnsweredInEveryState(t *testing.T) {
 	check("FAULT")
 }
 
-func TestForeignRouterIsNamedOnce(t *testing.T) {
+func TestForeignRouterIsReportedOnce(t *testing.T) {
 	r := newRig(t)
 	foreign := netip.MustParseAddr("10.0.0.77")
 	hear := func() {
@@ -356,7 +356,7 @@ func TestForeignRouterIsNamedOnce(t *testing.T) {
 	r.wantAlarm("advert from a non-member: 10.0.0.77")
 }
 
-func TestHolderNamesAnotherHolder(t *testing.T) {
+func TestHolderReportsAnotherHolder(t *testing.T) {
 	r := newRig(t)
 	r.run(start.Add(4 * sec))
 	r.wantTaken(timeM)
@@ -372,17 +372,17 @@ func TestHolderNamesAnotherHolder(t *testing.T) {
 	r.wantAlarm("two holders: lb3 and lb2")
 }
 
-// One that goes on after a standstill finds adverts of its successor; only what is sent after its
-// own next one says that both hold.
-func TestStandstillIsToldApartFromTwoHolders(t *testing.T) {
+// A holder that resumes after a stall finds its successor's adverts queued. Only adverts sent after
+// its own next one show that both hold.
+func TestStallIsDistinguishedFromTwoHolders(t *testing.T) {
 	r := newHolder(t)
 	r.step(&AdvertSent{})
 	r.now = r.now.Add(20 * interv)
 	r.rival()
 	r.step(&AdvertSent{})
 	r.rival()
-	if told := r.alarmTexts(); len(told) != 0 {
-		t.Errorf("alarms %q", told)
+	if alarms := r.alarmTexts(); len(alarms) != 0 {
+		t.Errorf("alarms %q", alarms)
 	}
 	for range 5 {
 		r.now = r.now.Add(interv)
@@ -446,11 +446,11 @@ func TestOneDownAdvertOfAHighPriorityLosesNoTime(t *testing.T) {
 func TestFreshLANLeavesTheDecisionToVRRP(t *testing.T) {
 	r := newRig(t)
 	r.holds(lb1)
-	r.run(start.Add(2*interv + skew100)) // asked, and answered: it holds
+	r.run(start.Add(2*interv + skew100)) // the holder was queried and replied that it holds
 	wantOnly[*Permit](t, r.step(&WantHold{}))
 }
 
-func TestAwokenNodeAsksBeforeItTakesOver(t *testing.T) {
+func TestResumedNodeQueriesBeforeItTakesOver(t *testing.T) {
 	r := newRig(t)
 	r.meshFrom = []NodeID{lb1}
 	r.run(start.Add(2*interv + skew100 + interv/10))

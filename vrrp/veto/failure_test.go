@@ -9,8 +9,8 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
-// The rows of the table of failure modes that concern this package, as policy
-// availability has them.
+// These tests cover the rows of the table of failure modes that concern this package, under the
+// policy availability.
 
 func TestOwnerSendsButHearsNothingMovesNothing(t *testing.T) {
 	s := settled(t, true)
@@ -90,8 +90,8 @@ func TestLongerStallIsTakenOverAtMAndHealsToOne(t *testing.T) {
 		last := s.nodes[0].sentMesh
 		s.nodes[0].pause(host)
 		s.run(8 * sec)
-		// The address still answers from the stopped node's kernel: that is no
-		// holder's word.
+		// The stopped node's kernel still replies for the address, which does not show that its
+		// daemon holds.
 		if got, want := s.nodes[1].tookAt, last.Add(meshDelay+downOf(120)); got != want {
 			t.Errorf("taken over %v late", got.Sub(want))
 		}
@@ -126,7 +126,7 @@ func TestTwoBackupsRestartedTogetherMoveNothing(t *testing.T) {
 	}
 }
 
-func TestQuorumLostTakesNothingAway(t *testing.T) {
+func TestQuorumLossReleasesNothing(t *testing.T) {
 	s := settled(t, true)
 	s.nodes[1].kill()
 	s.nodes[2].kill()

@@ -19,27 +19,28 @@ func newHolder(t *testing.T, change ...func(*Config)) *rig {
 	return r
 }
 
-func TestToldHolderTestsItsLANAndDeclines(t *testing.T) {
+func TestHolderTestsItsLANOnAComplaintAndDeclines(t *testing.T) {
 	r := newHolder(t)
 	test := wantOnly[*TestLAN](t, r.step(&Unheard{From: lb1, Nonce: 5}))
 	r.now = r.now.Add(10 * time.Millisecond)
 	got := wantOnly[*SendDecline](t, r.step(&LANTested{Round: test.Round, Outcome: TestPassed}))
 	if got.To != lb1 || got.Nonce != 5 {
-		t.Errorf("insists to %v", got)
+		t.Errorf("got the decline %v", got)
 	}
-	// A repetition is answered from the test that has just passed.
+	// A repeated complaint is answered from the test that has just passed.
 	r.now = r.now.Add(10 * time.Millisecond)
 	wantOnly[*SendDecline](t, r.step(&Unheard{From: lb1, Nonce: 5}))
 }
 
-// In a cloud the others may find an address silent for as long as the provider takes to move it,
-// and a neighbour well. An older member says so to a holder that does not look itself.
+// In a cloud, the other nodes may find the address silent while a neighbour replies, for as long as
+// the provider takes to move it. An older member sends that complaint even to a holder that does
+// not probe.
 func TestComplaintsDoNotCountWithoutALANProbe(t *testing.T) {
 	r := newHolder(t, func(c *Config) { c.Probe = ProbeOff })
 	for nonce := uint64(5); nonce < 70; nonce += 2 {
 		for n, from := range []NodeID{lb1, lb2} {
 			if got := wantOnly[*SendDecline](t, r.step(&Unheard{From: from, Nonce: nonce + uint64(n)})); got.To != from {
-				t.Fatalf("it insists to %v", got)
+				t.Fatalf("got the decline %v", got)
 			}
 		}
 		r.now = r.now.Add(interv)
@@ -47,7 +48,7 @@ func TestComplaintsDoNotCountWithoutALANProbe(t *testing.T) {
 	}
 }
 
-func TestToldHolderWhoseLANTestFailsShutsAndYields(t *testing.T) {
+func TestHolderWhoseLANTestFailsShutsAndYields(t *testing.T) {
 	r := newHolder(t)
 	test := wantOnly[*TestLAN](t, r.step(&Unheard{From: lb1, Nonce: 5}))
 	out := r.step(&LANTested{Round: test.Round, Outcome: TestFailed})
@@ -60,7 +61,7 @@ func TestToldHolderWhoseLANTestFailsShutsAndYields(t *testing.T) {
 	wantOnly[*SendYield](t, r.step(&Unheard{From: lb2, Nonce: 6}))
 }
 
-func TestToldHolderShutsWhenAMajorityOfFitMembersRepeatsIt(t *testing.T) {
+func TestHolderShutsWhenAMajorityOfFitMembersRepeatsAComplaint(t *testing.T) {
 	r := newHolder(t)
 	r.complain(lb1, 5, TestPassed)
 	r.complain(lb2, 6, TestPassed)
@@ -79,14 +80,15 @@ func TestToldHolderShutsWhenAMajorityOfFitMembersRepeatsIt(t *testing.T) {
 	}
 }
 
-// complain is told once and answers the test, if one is asked for.
+// complain delivers one complaint, answers the LAN test if one is requested, and expects one
+// decline.
 func (r *rig) complain(from NodeID, nonce uint64, o TestOutcome) {
 	r.t.Helper()
-	insists := 0
+	declines := 0
 	count := func(out []Action) {
 		for _, a := range out {
 			if _, ok := a.(*SendDecline); ok {
-				insists++
+				declines++
 			}
 		}
 	}
@@ -97,13 +99,12 @@ func (r *rig) complain(from NodeID, nonce uint64, o TestOutcome) {
 			count(r.step(&LANTested{Round: test.Round, Outcome: o}))
 		}
 	}
-	if insists != 1 {
-		r.t.Fatalf("insisted %d times to %s", insists, nodeName(from))
+	if declines != 1 {
+		r.t.Fatalf("declined %d times to %s", declines, nodeName(from))
 	}
 }
 
-// What a whole cluster saw while the holder was paused comes in at once when
-// it goes on.
+// When a paused holder resumes, all the complaints from its pause arrive at once.
 func TestComplaintsOfAPauseAreNotCounted(t *testing.T) {
 	r := newHolder(t)
 	test := wantOnly[*TestLAN](t, r.step(&Unheard{From: lb1, Nonce: 5}))
@@ -113,9 +114,9 @@ func TestComplaintsOfAPauseAreNotCounted(t *testing.T) {
 	}
 	r.step(&LANTested{Round: test.Round, Outcome: TestPassed})
 	if n, s := len(all[*SendDecline](r)), len(all[*Shut](r)); n != 2 || s != 0 {
-		t.Errorf("insisted %d times, shut %d times, want to insist to both", n, s)
+		t.Errorf("declined %d times, shut %d times, want to decline to both", n, s)
 	}
-	// Repetitions of what was refuted count as little.
+	// Repetitions of the refuted complaints do not count either.
 	r.step(&Unheard{From: lb1, Nonce: 8})
 	r.step(&Unheard{From: lb2, Nonce: 18})
 	if s := len(all[*Shut](r)); s != 0 {
@@ -123,18 +124,18 @@ func TestComplaintsOfAPauseAreNotCounted(t *testing.T) {
 	}
 }
 
-// Two of four complain: the fourth node outvotes them only where it could take over itself.
+// Two of four nodes complain. The fourth counts against them only if it could take over itself.
 func TestOnlyFitMembersAreCounted(t *testing.T) {
 	lb4 := NodeID{4}
 	for name, c := range map[string]struct {
 		says *Answer // nil: it is dead
 		stay bool
 	}{
-		"a backup":         {&Answer{Kind: NotHolding, Candidate: true}, true},
-		"one that is deaf": {&Answer{Kind: NotHolding}, false},
-		"in FAULT":         {&Answer{Kind: UnfitKind}, false},
-		"no such instance": {&Answer{Kind: UnknownKind}, false},
-		"dead":             {nil, false},
+		"a backup":           {&Answer{Kind: NotHolding, Candidate: true}, true},
+		"an isolated backup": {&Answer{Kind: NotHolding}, false},
+		"in FAULT":           {&Answer{Kind: UnfitKind}, false},
+		"no such instance":   {&Answer{Kind: UnknownKind}, false},
+		"dead":               {nil, false},
 	} {
 		r := newHolder(t, func(c *Config) { c.Members = append(c.Members, lb4) })
 		if c.says != nil {
@@ -173,7 +174,7 @@ func TestTestWithoutAResultDeclines(t *testing.T) {
 	r.step(&Unheard{From: lb1, Nonce: 5})
 	r.run(r.now.Add(interv + resultTimeout))
 	if n := len(all[*SendDecline](r)); n != 1 {
-		t.Errorf("insisted %d times, want once", n)
+		t.Errorf("declined %d times, want once", n)
 	}
 }
 
@@ -182,12 +183,12 @@ func TestANodeThatDoesNotHoldYields(t *testing.T) {
 	wantOnly[*SendYield](t, r.step(&Unheard{From: lb1, Nonce: 5}))
 }
 
-// A holder whose port was dead is a backup again with the first answer, and takes its
-// address back from a member of lower rank at once, as VRRP has it.
+// A holder whose port was dead becomes a backup with the first reply on its LAN. As in VRRP, it
+// takes its address back from a member of lower priority at once.
 func TestDeadHolderReturnsWithTheFirstAnswer(t *testing.T) {
 	for name, c := range map[string]struct {
 		change   func(*Config)
-		priority uint8 // of who holds now; 0: nobody
+		priority uint8 // of the current holder; 0: there is none
 		after    time.Duration
 	}{
 		"a lower priority holds":  {nil, 90, 0},
@@ -225,9 +226,9 @@ func TestDeadHolderReturnsWithTheFirstAnswer(t *testing.T) {
 	}
 }
 
-// One whose LAN works and whom members do not hear all the same is a backup after an
-// Active_Down_Interval, and preempts nobody before the hold-off has gone by.
-func TestHoldOffForbidsPreemptionAlone(t *testing.T) {
+// A holder whose LAN works, but which the members still do not hear, becomes a backup after an
+// Active_Down_Interval. It does not preempt before the hold-off has expired.
+func TestHoldOffForbidsOnlyPreemption(t *testing.T) {
 	r := newHolder(t, func(c *Config) { c.HoldOff = 20 * sec })
 	outvoted := func() vrrp.Instant {
 		for nonce := range uint64(2) {
@@ -246,7 +247,7 @@ func TestHoldOffForbidsPreemptionAlone(t *testing.T) {
 		r.step(&Self{State: vrrp.Backup, Priority: 100, Source: addr3})
 		return at
 	}
-	for _, off := range []time.Duration{20 * sec, 40 * sec} { // soon again: it doubles
+	for _, off := range []time.Duration{20 * sec, 40 * sec} { // a quick repeat doubles the hold-off
 		at := outvoted()
 		r.now = at.Add(off - 1)
 		r.advert(vrrp.LAN, lb1, 50)
@@ -256,7 +257,7 @@ func TestHoldOffForbidsPreemptionAlone(t *testing.T) {
 		if _, d := r.m.Verdict(); d.Blocked != HoldOffRuns {
 			t.Errorf("blocked as %q", d.Blocked)
 		}
-		// Where nobody holds it serves.
+		// If no node holds, it takes over.
 		r.now = at.Add(off - 1)
 		r.advert(vrrp.LAN, lb1, 0)
 		wantOnly[*Permit](t, r.step(&WantHold{}))
@@ -294,7 +295,7 @@ func (r *rig) untilReopen(heal vrrp.Instant) vrrp.Instant {
 }
 
 // The mesh forms while the node is Active: its last advert is not known yet.
-func TestMachineMadeOfAnActiveRouterIsNotStalled(t *testing.T) {
+func TestMachineCreatedForAnActiveRouterIsNotStalled(t *testing.T) {
 	m := New(Config{Self: lb3, Members: []NodeID{lb1}, Interval: interv})
 	m.Step(start, &Self{State: vrrp.Active, Priority: 100, Source: addr3})
 	a := wantOnly[*SendAnswer](t, m.Step(start.Add(interv), &Query{From: lb1, Nonce: 1}))
@@ -313,7 +314,7 @@ func TestAgesAreNeverNegative(t *testing.T) {
 	}
 }
 
-func TestStalledHolderSaysSo(t *testing.T) {
+func TestStalledHolderReportsItsAdvertAge(t *testing.T) {
 	m := New(Config{Self: lb3, Members: []NodeID{lb1}, Interval: interv})
 	m.Step(start, &AdvertSent{})
 	m.Step(start, &Self{State: vrrp.Active, Priority: 100, Source: addr3})
@@ -343,7 +344,7 @@ func (r *rig) rival() []Action {
 	return r.step(&Advert{Wire: vrrp.Mesh, From: lb2, Source: addr2, Priority: 90})
 }
 
-func TestHolderWhoseAdvertsAreRefusedLetsGoToAMemberThatHolds(t *testing.T) {
+func TestHolderWhoseAdvertsAreRefusedYieldsToAMemberThatHolds(t *testing.T) {
 	r := newHolder(t)
 	r.wedge(4)
 	if out := r.step(&Advert{Wire: vrrp.LAN, Source: addr2, Priority: 90}); len(all[*Shut](r)) > 0 {
@@ -354,7 +355,7 @@ func TestHolderWhoseAdvertsAreRefusedLetsGoToAMemberThatHolds(t *testing.T) {
 		t.Fatalf("it stays: %+v", out)
 	}
 	r.wantAlarm("lb3 releases the addresses: its kernel refuses its adverts, and lb2 is MASTER. Check the output firewall and the interface's transmit queue.")
-	// It is a backup again soon, and preempts nobody while its kernel refuses.
+	// It soon becomes a backup again, and does not preempt while its kernel refuses its adverts.
 	r.step(&Self{State: vrrp.Fault, Priority: 100, Source: addr3})
 	if at := r.now; r.untilReopen(at) != at.Add(down100) {
 		t.Errorf("a backup again after %v", r.now.Sub(at))
@@ -394,7 +395,7 @@ func TestHolderWithARivalStaysWhileItsAdvertsLeaveOrNobodyElseHolds(t *testing.T
 		r := newHolder(t)
 		run(r)
 		if len(all[*Shut](r)) > 0 {
-			t.Errorf("%s: it lets go", name)
+			t.Errorf("%s: it releases the addresses", name)
 		}
 	}
 }

@@ -7,9 +7,9 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
-// The LAN brings nothing of a holder that the mesh brings: a backup looks long before its timer
-// ends, and complains where the address alone is silent.
-func TestBackupLooksSoonWhereTheLANIsSilent(t *testing.T) {
+// If a holder's adverts arrive on the peer link but not on the LAN, a backup probes long before its
+// timer expires. It complains if only the address is silent.
+func TestBackupProbesEarlyIfTheLANIsSilent(t *testing.T) {
 	for _, c := range []struct {
 		name     string
 		probe    ProbeResult
@@ -31,14 +31,14 @@ func TestBackupLooksSoonWhereTheLANIsSilent(t *testing.T) {
 		r.step(&LANSilent{Of: lb1})
 		r.run(start.Add(interv))
 		if got := len(all[*SendUnheard](r)); got != c.complain || r.probes != 1 {
-			t.Errorf("%s: %d complaints, %d looks at the LAN", c.name, got, r.probes)
+			t.Errorf("%s: %d complaints, %d LAN probes", c.name, got, r.probes)
 		}
 		r.wantVerdict(Unneeded)
 		r.wantBackup()
 	}
 }
 
-// An advert ends the complaint: the holder has no time left to reply to.
+// An advert ends the complaint, so the holder no longer has a deadline to reply.
 func TestAdvertEndsAnEarlyComplaint(t *testing.T) {
 	r := newRig(t)
 	r.holds(lb1)
@@ -58,9 +58,9 @@ func TestAdvertEndsAnEarlyComplaint(t *testing.T) {
 	}
 }
 
-// A holder that hears nobody on its LAN looks at once, and needs no second look when a backup
+// A holder that hears nothing on its LAN tests it at once, and needs no second test when a backup
 // complains.
-func TestHolderLooksSoonWhereTheLANIsSilent(t *testing.T) {
+func TestHolderTestsEarlyIfTheLANIsSilent(t *testing.T) {
 	r := newHolder(t)
 	r.now = r.now.Add(300 * time.Millisecond)
 	test := wantOnly[*TestLAN](t, r.step(&LANSilent{}))
@@ -76,9 +76,9 @@ func TestHolderLooksSoonWhereTheLANIsSilent(t *testing.T) {
 	}
 }
 
-// A holder whose LAN works lets go when a majority has found its address silent twice. Looks that
-// come early do not make that sooner.
-func TestEarlyComplaintIsNoneOfTheTwo(t *testing.T) {
+// A holder whose LAN works releases the address when a majority has found it silent twice. Early
+// probes must not make that happen sooner.
+func TestEarlyComplaintDoesNotCountAsOneOfTheTwo(t *testing.T) {
 	shut := func(early bool) vrrp.Instant {
 		r := newRig(t)
 		r.holds(lb1)
@@ -105,6 +105,6 @@ func TestEarlyComplaintIsNoneOfTheTwo(t *testing.T) {
 		return 0
 	}
 	if late, soon := shut(false), shut(true); late == 0 || soon != late {
-		t.Errorf("it lets go after %v, and after %v where they look early", late.Sub(start), soon.Sub(start))
+		t.Errorf("it releases after %v, and after %v with early probes", late.Sub(start), soon.Sub(start))
 	}
 }

@@ -11,15 +11,15 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
-// quicker is three nodes of which the holder lb1 has lost its port and is reached by no
-// question, while its adverts come by the mesh. The better backup lb2 has a trouble of its own
-// when lb3 takes over.
-func quicker(t *testing.T, after time.Duration, trouble func(lb2 *simNode)) *sim {
+// quicker returns three nodes whose holder lb1 has lost its port. No query reaches lb1, but its
+// adverts arrive on the peer link. The better backup lb2 has a fault of its own when lb3 takes
+// over.
+func quicker(t *testing.T, after time.Duration, inject func(lb2 *simNode)) *sim {
 	s := settled(t, true)
 	s.runToAdvert(after)
 	s.dead(0)
 	s.meshOK = func(_, to int) bool { return to != 0 }
-	trouble(s.nodes[1])
+	inject(s.nodes[1])
 	return s
 }
 
@@ -31,7 +31,7 @@ func startsLater(change func(*vrrp.InstanceConfig)) func(*simNode) {
 	}
 }
 
-// lasts checks who holds, and that nothing moves any more.
+// lasts checks the holder, and that the address does not move again.
 func (s *sim) lasts(want string) {
 	s.t.Helper()
 	s.wantHolder(want)
@@ -48,12 +48,12 @@ func (s *sim) lasts(want string) {
 	}
 }
 
-// Whoever is quicker, the better backup gets the address of a holder that the LAN does not
-// carry, and that one has it back with its port.
+// Whichever backup is quicker, the better one ends up with the address of a holder whose port is
+// dead. That holder gets it back when its port recovers.
 func TestBetterBackupReplacesAnUnheardHolderEvenIfAnotherWasQuicker(t *testing.T) {
-	for name, trouble := range map[string]func(lb2 *simNode){
+	for name, inject := range map[string]func(lb2 *simNode){
 		"none": func(*simNode) {},
-		"stands still": func(n *simNode) {
+		"stalls": func(n *simNode) {
 			n.s.run(2 * sec)
 			n.pause(false)
 			n.s.run(4 * sec)
@@ -68,9 +68,9 @@ func TestBetterBackupReplacesAnUnheardHolderEvenIfAnotherWasQuicker(t *testing.T
 	} {
 		t.Run(name, func(t *testing.T) {
 			for n := range 20 {
-				s := quicker(t, time.Duration(n)*sec/20, trouble)
+				s := quicker(t, time.Duration(n)*sec/20, inject)
 				s.run(12 * sec)
-				s.lasts("lb1+lb2") // lb1 cannot know it
+				s.lasts("lb1+lb2") // lb1 cannot know that it was replaced
 				s.lanOK, s.meshOK = yes, yes
 				s.run(5 * sec)
 				s.lasts("lb1")
@@ -82,7 +82,7 @@ func TestBetterBackupReplacesAnUnheardHolderEvenIfAnotherWasQuicker(t *testing.T
 	}
 }
 
-// The same on a part of a split LAN, whose holder goes on on the other one.
+// The same applies to one part of a split LAN, while the holder continues on the other part.
 func TestBetterBackupServesItsPartOfASplitLANEvenIfAnotherWasQuicker(t *testing.T) {
 	s := settled(t, true)
 	s.split(0)
@@ -91,7 +91,7 @@ func TestBetterBackupServesItsPartOfASplitLANEvenIfAnotherWasQuicker(t *testing.
 	s.lasts("lb1+lb2")
 }
 
-// VRRP's settings say whether and when the lesser one is preempted.
+// VRRP's settings decide whether and when the lower-priority holder is preempted.
 func TestLesserHolderIsPreemptedAsConfigured(t *testing.T) {
 	s := quicker(t, 0, startsLater(func(c *vrrp.InstanceConfig) { c.NoPreempt = true }))
 	s.run(12 * sec)
@@ -104,9 +104,10 @@ func TestLesserHolderIsPreemptedAsConfigured(t *testing.T) {
 	s.lasts("lb1+lb2")
 }
 
-// The holder's adverts are filtered and its address answers; lb3 does not hear it on the mesh
-// either, and takes over. A third holder would help nobody, and with lb3's mesh all is as before.
-func TestHolderWhoseLANWorksKeepsItsWordBesideALesserOne(t *testing.T) {
+// The holder's adverts are filtered, but its address replies. lb3 does not hear it on the peer link
+// either, and takes over. A third holder would not help, and once lb3's peer link is back, all is
+// as before.
+func TestHolderWhoseLANWorksStillVetoesBesideALesserHolder(t *testing.T) {
 	s := settled(t, true)
 	s.vrrpOK = func(from, _ int) bool { return from != 0 }
 	s.meshOK = func(from, to int) bool { return from != 2 && to != 2 }
@@ -130,13 +131,14 @@ func TestHolderWhoseLANWorksKeepsItsWordBesideALesserOne(t *testing.T) {
 	}
 }
 
-// Only what this node would preempt is asked about: not a router outside the mesh, which may
-// know nothing of the holder on the mesh, and not a node that an operator has raised above it.
+// A node complains only if it would preempt the holder that it hears on the LAN. That excludes a
+// router outside the mesh, which may not know of the holder on the mesh, and a node that an
+// operator has raised above it.
 func TestOtherHoldersOnTheLANAreLeftAlone(t *testing.T) {
 	for name, c := range map[string]struct {
-		source   netip.Addr
-		priority uint8
-		told     bool
+		source    netip.Addr
+		priority  uint8
+		complains bool
 	}{
 		"a lesser member":                     {addr2, 50, true},
 		"a lesser foreign router":             {netip.MustParseAddr("10.0.0.77"), 50, false},
@@ -155,8 +157,8 @@ func TestOtherHoldersOnTheLANAreLeftAlone(t *testing.T) {
 		if r.taken != 0 {
 			t.Errorf("%s: taken over", name)
 		}
-		if n := len(all[*SendUnheard](r)); n > 0 != c.told {
-			t.Errorf("%s: lb1 was told %d times that it is not heard", name, n)
+		if n := len(all[*SendUnheard](r)); n > 0 != c.complains {
+			t.Errorf("%s: lb1 got %d complaints", name, n)
 		}
 	}
 }

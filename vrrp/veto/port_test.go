@@ -8,10 +8,10 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
-// Faults of one node's port or kernel, beside the same with VRRP alone: the mesh must
-// make none of them worse. Each test has the mesh on a path of its own.
+// These tests compare faults of one node's port or kernel with the same faults under plain VRRP.
+// The mesh must not make any of them worse. In each test the mesh has a separate path.
 
-// pair is two nodes whose LAN has a third host or not.
+// pair returns two nodes whose LAN may have a third host.
 func pair(t *testing.T, veto, neighbour bool) *sim {
 	s := newSim(t, veto, 150, 100)
 	if !neighbour {
@@ -23,14 +23,15 @@ func pair(t *testing.T, veto, neighbour bool) *sim {
 	return s
 }
 
-// dead is a port that carries nothing in either direction.
+// dead makes a port carry nothing in either direction.
 func (s *sim) dead(port int) (undo func()) {
 	was := s.lanOK
 	s.lanOK = func(from, to int) bool { return from != port && to != port && was(from, to) }
 	return func() { s.lanOK = was }
 }
 
-// unserved is for how long clients reach nobody: a holder with a dead port is none.
+// unserved runs for d and returns how long clients reached no holder. A holder with a dead port
+// does not count.
 func (s *sim) unserved(d time.Duration) (none time.Duration) {
 	const step = 10 * time.Millisecond
 	for ; d > 0; d -= step {
@@ -46,11 +47,11 @@ func (s *sim) unserved(d time.Duration) (none time.Duration) {
 	return none
 }
 
-// client is a host that only asks for the address.
+// client is a host that only uses the address.
 const client = -2
 
-// The backup knows no neighbour but the holder, so that nothing on the LAN answers it: it
-// could be deaf. The holder finds out whose port it is.
+// The backup knows no neighbour but the holder, so nothing on the LAN replies to it, and its own
+// port could be the dead one. The holder finds out whose port it is.
 func TestDeadPortOfTheHolderCostsNoMoreThanWithVRRP(t *testing.T) {
 	for _, neighbour := range []bool{true, false} {
 		for n := range 10 {
@@ -68,15 +69,15 @@ func TestDeadPortOfTheHolderCostsNoMoreThanWithVRRP(t *testing.T) {
 				return none
 			}
 			if plain, with := outage(false), outage(true); with > plain+20*time.Millisecond {
-				t.Errorf("neighbour %t, %d/10 after an advert: nobody for %v, with VRRP alone %v", neighbour, n, with, plain)
+				t.Errorf("neighbour %t, %d/10 after an advert: unserved for %v, with plain VRRP %v", neighbour, n, with, plain)
 			}
 		}
 	}
 }
 
-// The same, and the mesh carries only what the holder says: no question reaches it. Nobody
-// else is on the LAN, so that the backup could be the deaf one.
-func TestHolderThatNothingReachesKeepsNobodyBack(t *testing.T) {
+// As above, but the mesh carries only the holder's messages, so no query reaches it. No other host
+// is on the LAN, so the backup could be the isolated one.
+func TestUnreachableHolderDoesNotBlockTheBackup(t *testing.T) {
 	s := pair(t, true, false)
 	heal := s.dead(0)
 	s.meshOK = func(_, to int) bool { return to != 0 }
@@ -93,8 +94,9 @@ func TestHolderThatNothingReachesKeepsNobodyBack(t *testing.T) {
 	s.wantHolder("lb1")
 }
 
-// Only the mesh is deaf, and the LAN loses adverts: whoever hears anything there goes on speaking.
-func TestHolderThatTheLANReachesKeepsItsWord(t *testing.T) {
+// The holder receives nothing on the mesh, and the LAN loses adverts. As long as it hears anything
+// on the LAN, it keeps sending on the mesh.
+func TestHolderThatTheLANReachesStillVetoes(t *testing.T) {
 	for name, lan := range map[string]func(from, to int) bool{
 		"adverts are filtered":    yes,
 		"the backup hears nobody": func(from, to int) bool { return to != 1 && from != gateway && to != gateway },
@@ -120,7 +122,7 @@ func TestDeadPortOfTheBackupMovesNothing(t *testing.T) {
 	s.wantAtMost(0, 0)
 }
 
-// Two of three ports are dead: what deaf nodes say never makes a majority.
+// Two of three ports are dead. Complaints from isolated nodes never form a majority.
 func TestIsolatedNodesDoNotOutvoteTheHolder(t *testing.T) {
 	s := settled(t, true)
 	s.dead(1)
@@ -130,7 +132,7 @@ func TestIsolatedNodesDoNotOutvoteTheHolder(t *testing.T) {
 	s.wantAtMost(0, 0)
 }
 
-// The port was dead for a while, twice, and is well again when the other node dies.
+// The port was dead twice before, and recovers again after the other node has died.
 func TestNodeWithAnOldFaultIsAsGoodAsAnyOther(t *testing.T) {
 	s := pair(t, true, true)
 	for range 2 {
@@ -148,13 +150,13 @@ func TestNodeWithAnOldFaultIsAsGoodAsAnyOther(t *testing.T) {
 	s.run(10 * sec)
 	heal()
 	if none := s.unserved(20 * sec); none > sec {
-		t.Errorf("nobody for %v after the port was well again", none)
+		t.Errorf("unserved for %v after the port recovered", none)
 	}
 }
 
-// A node whose frames the LAN does not carry would preempt: the holder hears it on the
-// mesh alone.
-func TestNodeThatTheLANDoesNotCarryPreemptsNobody(t *testing.T) {
+// A node whose frames the LAN does not carry wants to preempt. The holder would hear it only on the
+// mesh.
+func TestNodeThatTheLANDoesNotCarryDoesNotPreempt(t *testing.T) {
 	s := pair(t, true, true)
 	s.nodes[0].kill()
 	s.run(10 * sec)
@@ -177,13 +179,13 @@ func TestNodeThatTheLANDoesNotCarryPreemptsNobody(t *testing.T) {
 	s.wantAtMost(meshDelay, 0)
 }
 
-// The better of two backups hears of the holder's end by the mesh alone.
+// The better of two backups learns only through the mesh that the holder is gone.
 func TestIsolatedNodeLetsOthersGoFirst(t *testing.T) {
 	for name, end := range map[string]func(*simNode){
 		"resigned": func(n *simNode) { n.toRouter(&vrrp.Stop{}); n.kill() },
 		"died":     (*simNode).kill,
 		"lost its port": func(n *simNode) {
-			n.s.meshOK = func(from, to int) bool { return from != 2 || to != 0 } // only lb2 tells it
+			n.s.meshOK = func(from, to int) bool { return from != 2 || to != 0 } // only lb2 can complain to it
 			n.s.dead(0)
 		},
 	} {
@@ -196,13 +198,13 @@ func TestIsolatedNodeLetsOthersGoFirst(t *testing.T) {
 				end(s.nodes[0])
 				return s.unserved(15 * sec)
 			}
-			// Where the port has just died nobody knows it before the address is silent.
+			// A port that has just died is not detected until the address is silent.
 			limit := outage(false) + 20*time.Millisecond
 			if name == "died" && before < 3*sec {
 				limit += 2 * sec
 			}
 			if with := outage(true); with > limit {
-				t.Errorf("%s %v after the port: nobody for %v, want %v at most", name, before, with, limit)
+				t.Errorf("%s %v after the port: unserved for %v, want %v at most", name, before, with, limit)
 			}
 		}
 	}
@@ -225,7 +227,7 @@ func TestOneHolderWhereAllKernelsRefuseAdverts(t *testing.T) {
 			late := time.Duration(0)
 			if boot {
 				filter(true)
-				s.meshOK = no // it forms when they hold already
+				s.meshOK = no // the mesh forms only after they hold
 				s.run(6 * sec)
 				s.meshOK = yes
 				late = 5 * sec
@@ -237,7 +239,8 @@ func TestOneHolderWhereAllKernelsRefuseAdverts(t *testing.T) {
 			s.reset()
 			s.run(60 * sec)
 			s.account()
-			// Who could send takes over, and the former holder lets go as soon as it hears it.
+			// A node that can send takes over, and the previous holder releases as soon as it hears
+			// that node.
 			if h := s.holder(); len(h) != 3 || s.dual > 2*interv || s.none > interv {
 				t.Errorf("%v refuse, boot %t, unsure %t: %q hold; several for %v, none for %v\n%s", refusing, boot, unsure, h, s.dual, s.none, strings.Join(s.trace, "\n"))
 			}
@@ -247,7 +250,7 @@ func TestOneHolderWhereAllKernelsRefuseAdverts(t *testing.T) {
 			changes := len(s.trace)
 			s.run(60 * sec)
 			if len(s.trace) > changes+1 {
-				t.Errorf("%v refuse, boot %t: it goes on changing: %q", refusing, boot, s.trace[changes:])
+				t.Errorf("%v refuse, boot %t: the state keeps changing: %q", refusing, boot, s.trace[changes:])
 			}
 			filter(false)
 			s.run(30 * sec)
@@ -256,8 +259,8 @@ func TestOneHolderWhereAllKernelsRefuseAdverts(t *testing.T) {
 	}
 }
 
-// A node with nopreempt starts, or loses sight of the holder, while its port carries
-// nothing, the mesh neither. It takes over, and is no holder any more when the port opens.
+// A node with nopreempt starts, or loses sight of the holder, while neither its port nor the mesh
+// carries anything. It takes over, but gives the address up when the port recovers.
 func TestNoPreemptHoldsAgainstANodeWithADeadPort(t *testing.T) {
 	stays := func(c *vrrp.InstanceConfig) { c.NoPreempt = true }
 	for _, boots := range []bool{true, false} {
@@ -297,7 +300,7 @@ func TestNoPreemptHoldsAgainstANodeWithADeadPort(t *testing.T) {
 	}
 }
 
-// Where nobody else holds, its priority is its own again when the LAN is heard.
+// If no other node holds, the node gets its own priority back once it hears the LAN.
 func TestNoPreemptOnAnEmptyLANHoldsWithTheLowestPriority(t *testing.T) {
 	s := newSim(t, true, 150, 120)
 	s.lanOK, s.meshOK = no, no

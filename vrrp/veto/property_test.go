@@ -8,8 +8,8 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
-// Whatever comes in, in whatever order: WantHold is answered once and at once,
-// the decision stands first, Shut stands before Yield, Deadline moves on.
+// For any sequence of events: WantHold is answered once and immediately, the decision is the first
+// action, Shut comes before Yield, and Deadline advances.
 func TestContractHoldsForAnyEvents(t *testing.T) {
 	for seed := range uint64(60) {
 		rng := rand.New(rand.NewPCG(seed, 11))
@@ -47,7 +47,7 @@ func TestContractHoldsForAnyEvents(t *testing.T) {
 				t.Fatalf("seed %d, event %d, %T %+v", seed, n, ev, ev)
 			}
 		}
-		// Left alone, the machine lets the time pass.
+		// Without further events, the machine must not spin.
 		from := now
 		for range 2000 {
 			d, ok := m.Deadline()

@@ -49,10 +49,10 @@ type rig struct {
 	answers  map[NodeID]Answer
 	probe    *ProbeResult
 	probes   int
-	lan      TestOutcome // of tests of the own LAN
-	send     TestOutcome // and of the own adverts
-	slow     bool        // the test answers them itself
-	declines bool        // a holder that is told of its silence declines to release
+	lan      TestOutcome // the outcome of LAN tests
+	send     TestOutcome // the outcome of send tests
+	slow     bool        // the Go test answers those tests itself
+	declines bool        // a holder that gets a complaint declines to release
 	asks     int
 	first    bool     // the machine is served before the Router
 	meshFrom []NodeID // adverts on the mesh, once per interval from one interval after start
@@ -95,7 +95,7 @@ func (r *rig) advert(w vrrp.Wire, from NodeID, priority uint8) {
 	r.step(e)
 }
 
-// step feeds one event and serves what it asks for, at once.
+// step feeds one event and serves the resulting actions at once.
 func (r *rig) step(ev Event) []Action {
 	out := r.m.Step(r.now, ev)
 	for _, a := range out {
@@ -147,12 +147,12 @@ func (r *rig) serve(a Action) {
 	}
 }
 
-// run lets the time pass, the Router before the machine.
+// run advances time, and serves the Router before the machine.
 func (r *rig) run(until vrrp.Instant) {
 	ticked := vrrp.Instant(0)
 	for n := 0; ; n++ {
 		if n > 100000 {
-			r.t.Fatalf("the machine does not let the time pass at %v", r.now.Sub(start))
+			r.t.Fatalf("time does not advance at %v", r.now.Sub(start))
 		}
 		next := until
 		d, ok := r.m.Deadline()

@@ -14,7 +14,7 @@ import (
 
 func no(int, int) bool { return false }
 
-// settled is three nodes with lb1 Active and time on the clock.
+// settled returns three nodes that have run for a while, with lb1 Active.
 func settled(t *testing.T, veto bool) *sim {
 	s := newSim(t, veto, 150, 120, 100)
 	s.run(10 * sec)
@@ -28,7 +28,7 @@ func settled(t *testing.T, veto bool) *sim {
 	return s
 }
 
-// downOf is M of a priority.
+// downOf returns M, the Active_Down_Interval, for a priority.
 func downOf(prio int) time.Duration { return 3*interv + interv*time.Duration(256-prio)/256 }
 
 func TestProtocolBlockedHasOneHolder(t *testing.T) {
@@ -52,8 +52,9 @@ func TestProtocolBlockedHasOneHolder(t *testing.T) {
 	}
 }
 
-// The same fault convicts plain VRRP: the simulator can see two holders.
-func TestProtocolBlockedConvictsPlainVRRP(t *testing.T) {
+// Under plain VRRP the same fault causes two holders, which shows that the simulator can detect
+// them.
+func TestProtocolBlockedGivesPlainVRRPTwoHolders(t *testing.T) {
 	s := settled(t, false)
 	s.vrrpOK = no
 	s.run(20 * sec)
@@ -133,13 +134,13 @@ func TestMeshDiesDuringTheBlockIsPlain(t *testing.T) {
 			t.Errorf("lb%d: taken over %v late", n+1, got.Sub(want))
 		}
 	}
-	// Healed, VRRP's rule leaves one.
+	// After healing, VRRP's own rule leaves one holder.
 	s.meshOK = yes
 	s.run(5 * sec)
 	s.wantHolder("lb1")
 }
 
-func TestBothWiresBlockedIsPlainToTheInstant(t *testing.T) {
+func TestBothPathsBlockedMatchesPlainVRRPExactly(t *testing.T) {
 	got := tookAfter(t, true, func(s *sim) { s.vrrpOK, s.meshOK = no, no })
 	want := tookAfter(t, false, func(s *sim) { s.vrrpOK, s.meshOK = no, no })
 	if d := cmp.Diff(want, got); d != "" {
@@ -147,7 +148,7 @@ func TestBothWiresBlockedIsPlainToTheInstant(t *testing.T) {
 	}
 }
 
-func TestMeshNeverFormedIsPlainToTheInstant(t *testing.T) {
+func TestMeshNeverFormedMatchesPlainVRRPExactly(t *testing.T) {
 	run := func(veto bool) []vrrp.Instant {
 		s := newSim(t, veto, 150, 120, 100)
 		s.meshOK = no
@@ -166,7 +167,7 @@ func TestMeshNeverFormedIsPlainToTheInstant(t *testing.T) {
 	}
 }
 
-func TestHealthyFailoverIsPlainToTheInstant(t *testing.T) {
+func TestHealthyFailoverMatchesPlainVRRPExactly(t *testing.T) {
 	for _, after := range []time.Duration{0, 1, lanDelay, meshDelay, meshDelay + 1, sec / 2, sec - 1} {
 		kill := func(s *sim) { s.run(after); s.nodes[0].kill() }
 		got, want := tookAfter(t, true, kill), tookAfter(t, false, kill)
@@ -188,8 +189,8 @@ func TestStoppedHolderIsReplacedAfterTheSkewAsInPlain(t *testing.T) {
 	}
 }
 
-// tookAfter applies the fault right after an advert of lb1 and says how long
-// after it the others first held.
+// tookAfter applies the fault right after an advert of lb1, and returns how long after it each
+// other node took over.
 func tookAfter(t *testing.T, veto bool, fault func(*sim)) []string {
 	s := settled(t, veto)
 	s.runToAdvert(0)
@@ -214,7 +215,7 @@ func TestPreemptionOverTheMeshWhileBlocked(t *testing.T) {
 	s.nodes[2].boot(nil)
 	s.run(20 * sec)
 	s.wantHolder("lb3")
-	// Until the old holder hears the new one, over the mesh.
+	// Two holders are allowed only until the old one hears the new one on the mesh.
 	s.wantAtMost(meshDelay, 0)
 	wantOneHolderSeen(t, s.nodes[1])
 }
@@ -235,7 +236,7 @@ func TestHolderStoppedDuringTheBlockIsReplacedAfterTheSkew(t *testing.T) {
 	wantOneHolderSeen(t, s.nodes[2])
 }
 
-// wantOneHolderSeen: a change of holder is not taken for two of them.
+// wantOneHolderSeen checks that a change of holder is not mistaken for two holders.
 func wantOneHolderSeen(t *testing.T, n *simNode) {
 	t.Helper()
 	if d := cmp.Diff([]Verdict{Vetoed}, n.verdicts); d != "" {
@@ -272,7 +273,7 @@ func TestIsolatedBackupStaysAndComesBack(t *testing.T) {
 	s.run(20 * sec)
 	s.wantHolder("lb1")
 	if v, _ := s.nodes[2].machine.Verdict(); v != Isolated {
-		t.Errorf("lb3's verdict %q, want deaf", v)
+		t.Errorf("lb3's verdict %q, want isolated", v)
 	}
 	s.lanOK = yes
 	s.run(20 * sec)
@@ -320,7 +321,7 @@ func TestOneWayMeshDuringTheBlockMovesNothing(t *testing.T) {
 	}
 }
 
-func TestSilentAddressIsGivenUpWhenAllOthersSaySo(t *testing.T) {
+func TestSilentAddressIsReleasedWhenAllOthersComplain(t *testing.T) {
 	s := settled(t, true)
 	s.runToAdvert(0)
 	from := s.now
@@ -334,11 +335,11 @@ func TestSilentAddressIsGivenUpWhenAllOthersSaySo(t *testing.T) {
 	s.wantAtMost(0, sec)
 }
 
-// One backup of two does not find the address: its word alone moves nothing.
+// One of two backups gets no reply from the address. Its complaint alone moves nothing.
 func TestOneBackupThatDoesNotFindTheAddressMovesNothing(t *testing.T) {
 	s := settled(t, true)
 	cut := func(from, to int) bool { return from+to != 2 || from == to }
-	s.lanOK = cut // lb1 and lb3 have lost each other, and each has the others
+	s.lanOK = cut // lb1 and lb3 cannot reach each other, but both reach the others
 	s.run(30 * sec)
 	s.wantHolder("lb1")
 	s.wantAtMost(0, 0)
@@ -386,8 +387,8 @@ func TestFlappingVRRPMovesNothing(t *testing.T) {
 	}
 }
 
-// Whatever happened, soon after healing there is one holder, the same seed
-// gives the same trace, and no node is left shut for ever.
+// After any faults, there is one holder soon after healing, and no node stays shut forever. The
+// same seed gives the same trace.
 func TestAnyFaultsHealToOneHolder(t *testing.T) {
 	run := func(seed uint64) *sim {
 		s := settled(t, true)

@@ -55,11 +55,11 @@ type simNode struct {
 	holds   bool
 	state   vrrp.State
 
-	gen      int // of this run of the daemon
+	gen      int // counts the starts of the daemon
 	paused   bool
 	silent   bool // its kernel does not answer for the address
 	mute     bool // its kernel refuses its adverts
-	unsure   bool // whether it does cannot be found out
+	unsure   bool // it cannot test whether its kernel refuses them
 	host     bool // the whole host is paused: its kernel does not answer either
 	backlog  []func()
 	tookAt   vrrp.Instant
@@ -83,9 +83,9 @@ type sim struct {
 	lanOK  func(from, to int) bool // everything on the LAN but adverts, which need both
 	meshOK func(from, to int) bool
 	probe  ProbeMode
-	part   func(n int) int // of the LAN, with a client that answers there; nil: there are none
+	part   func(n int) int // the part of a split LAN that a node is on, each with a client that replies; nil: not split
 
-	// What was seen: the time with several holders and with none.
+	// The observed time with several holders and with none.
 	checked vrrp.Instant
 	dual    time.Duration
 	none    time.Duration
@@ -111,7 +111,7 @@ func newSim(t *testing.T, veto bool, prios ...uint8) *sim {
 	return s
 }
 
-// boot starts the node's daemon with what change makes of its configuration.
+// boot starts the node's daemon. change may edit its configuration first.
 func (n *simNode) boot(change func(*vrrp.InstanceConfig)) {
 	s := n.s
 	n.gen++
@@ -148,7 +148,7 @@ func (n *simNode) boot(change func(*vrrp.InstanceConfig)) {
 // pause stops the daemon, and with host its kernel too.
 func (n *simNode) pause(host bool) { n.paused, n.host = true, host }
 
-// resume lets it go on: its sockets are read before any timer is served.
+// resume continues the daemon, which reads its sockets before it serves any timer.
 func (n *simNode) resume() {
 	n.paused, n.host = false, false
 	backlog := n.backlog
@@ -218,7 +218,7 @@ func (s *sim) run(d time.Duration) {
 	until := s.now.Add(d)
 	for steps := 0; ; steps++ {
 		if steps > 1_000_000 {
-			s.t.Fatalf("the time does not pass at %v", s.now.Sub(start))
+			s.t.Fatalf("time does not advance at %v", s.now.Sub(start))
 		}
 		next, who := until, (*simNode)(nil)
 		if len(s.queue) > 0 && s.queue[0].at <= next {
@@ -283,7 +283,7 @@ func (n *simNode) tickMachine() {
 
 func (n *simNode) toRouter(ev vrrp.Event) { n.route(n.router.Step(n.s.now, ev)) }
 
-// route carries out the Router's actions; what answers them comes after all.
+// route executes the Router's actions. The events that they trigger are delivered afterwards.
 func (n *simNode) route(out []vrrp.Action) {
 	var after []func()
 	for _, a := range out {
@@ -427,12 +427,12 @@ func (n *simNode) obey(a Action) {
 	case *SendDecline:
 		n.mesh(a.To, &Decline{From: n.id, Nonce: a.Nonce})
 	case *Probe:
-		vip, neighbour := n.lookAround()
+		vip, neighbour := n.probeLAN()
 		res := ProbeResult{Round: a.Round, Done: true, Usable: true, VIP: vip, Neighbour: neighbour, Hosts: n.hosts()}
 		n.s.to(n, a.Within/2, func() { n.toMachine(&res) })
 	case *TestLAN:
 		res := LANTested{Round: a.Round, Outcome: TestFailed}
-		if _, ok := n.lookAround(); ok {
+		if _, ok := n.probeLAN(); ok {
 			res.Outcome = TestPassed
 		}
 		for _, host := range a.Hosts {
@@ -454,8 +454,8 @@ func (n *simNode) obey(a Action) {
 	}
 }
 
-// lookAround sends ARP requests: who answers for the address, and does anybody.
-func (n *simNode) lookAround() (vip, neighbour bool) {
+// probeLAN sends ARP requests, and reports whether the address and any neighbour reply.
+func (n *simNode) probeLAN() (vip, neighbour bool) {
 	for _, o := range n.s.nodes {
 		n.frame(o)
 		if o == n || !o.alive || o.host || !n.s.lanOK(n.n, o.n) || !n.s.lanOK(o.n, n.n) {
@@ -467,7 +467,7 @@ func (n *simNode) lookAround() (vip, neighbour bool) {
 	return vip, neighbour || n.s.part != nil || n.s.lanOK(n.n, gateway) && n.s.lanOK(gateway, n.n)
 }
 
-// hosts are those that answer: nodes, the gateway, and a client of each part of the LAN.
+// hosts returns the hosts that reply: nodes, the gateway, and the client on this part of the LAN.
 func (n *simNode) hosts() (out []netip.Addr) {
 	if n.s.lanOK(n.n, gateway) && n.s.lanOK(gateway, n.n) {
 		out = append(out, netip.AddrFrom4([4]byte{10, 0, 0, 254}))
@@ -490,7 +490,7 @@ func (s *sim) wantHolder(want string) {
 	}
 }
 
-// wantAtMost checks the time with several holders and with none since then.
+// wantAtMost checks the time with several holders and with none since the last reset.
 func (s *sim) wantAtMost(dual, none time.Duration) {
 	s.t.Helper()
 	s.account()

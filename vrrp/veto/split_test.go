@@ -21,8 +21,7 @@ func (s *sim) split(away ...int) {
 
 func (s *sim) unsplit() { s.part, s.lanOK = nil, yes }
 
-// Each part of a LAN is served as soon as with VRRP alone, and one node holds when it is
-// whole again.
+// Each part of a split LAN is served as soon as with plain VRRP, and one node holds after it heals.
 func TestEachPartOfASplitLANIsServed(t *testing.T) {
 	for _, c := range []struct {
 		name  string
@@ -76,7 +75,8 @@ func TestEachPartOfASplitLANIsServed(t *testing.T) {
 	}
 }
 
-// A node of higher rank that starts on its part of a split LAN takes nothing from the other.
+// A node of higher priority that starts on its part of a split LAN takes nothing from the other
+// part.
 func TestBetterNodeStartsOnItsPartOfASplitLAN(t *testing.T) {
 	s := settled(t, true)
 	s.nodes[0].kill()
@@ -93,7 +93,7 @@ func TestBetterNodeStartsOnItsPartOfASplitLAN(t *testing.T) {
 	s.wantHolder("lb1+lb3")
 }
 
-// Nodes that a switch keeps apart, but not from the gateway, are on one LAN.
+// Nodes that a switch isolates from each other, but not from the gateway, are on one LAN.
 func TestIsolatedPortsHaveOneHolder(t *testing.T) {
 	s := settled(t, true)
 	s.lanOK = func(from, to int) bool { return from == gateway || to == gateway }

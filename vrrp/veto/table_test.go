@@ -76,29 +76,29 @@ func TestUnheardHolderThatYieldsIsReplacedAfterTheSkew(t *testing.T) {
 	r.wantVerdict(NotHeard)
 	r.declines = false
 	r.run(timeM.Add(3*interv + interv/10))
-	told := all[*SendUnheard](r)
-	if len(told) == 0 || told[0].To != lb1 {
-		t.Fatalf("told %v", told)
+	complaints := all[*SendUnheard](r)
+	if len(complaints) == 0 || complaints[0].To != lb1 {
+		t.Fatalf("complaints %v", complaints)
 	}
 	yielded := r.now
-	r.step(&Yield{From: lb1, Nonce: told[len(told)-1].Nonce})
+	r.step(&Yield{From: lb1, Nonce: complaints[len(complaints)-1].Nonce})
 	r.meshFrom = nil
 	r.answers[lb1] = Answer{Kind: UnfitKind, Source: addr1}
 	r.run(start.Add(10 * sec))
 	r.wantTaken(yielded.Add(skew100))
 }
 
-// It is told as soon as the look at the LAN is over, so that a takeover is no later than
-// with VRRP alone.
+// The holder gets the complaint as soon as the LAN probe ends, so that the takeover is no later
+// than with plain VRRP.
 func TestUnheardHolderThatYieldsInTimeIsReplacedAtM(t *testing.T) {
 	r := newRig(t)
 	muteHolder(r)
 	r.run(timeM.Add(-interv / 10))
-	told := all[*SendUnheard](r)
-	if len(told) == 0 {
-		t.Fatal("it is not told before the timer ends")
+	complaints := all[*SendUnheard](r)
+	if len(complaints) == 0 {
+		t.Fatal("no complaint before the timer expires")
 	}
-	r.step(&Yield{From: lb1, Nonce: told[0].Nonce})
+	r.step(&Yield{From: lb1, Nonce: complaints[0].Nonce})
 	r.meshFrom = nil
 	r.answers[lb1] = Answer{Kind: UnfitKind, Source: addr1}
 	r.run(start.Add(10 * sec))
@@ -111,7 +111,7 @@ func TestUnheardHolderThatDeclinesStays(t *testing.T) {
 	r.declines = true
 	r.run(timeM.Add(10 * interv))
 	if n := len(all[*SendUnheard](r)); n < 10 {
-		t.Errorf("told %d times", n)
+		t.Errorf("%d complaints", n)
 	}
 	r.wantBackup()
 	if d := r.wantVerdict(NotHeard); !d.Declined {
@@ -125,17 +125,17 @@ func TestUnheardHolderThatDoesNotReplyWithinAIsReplaced(t *testing.T) {
 	muteHolder(r)
 	r.run(start.Add(10 * sec))
 	r.wantTaken(timeM)
-	// Repeated within the interval: one lost datagram decides nothing.
+	// The complaint is repeated within the interval, so one lost datagram decides nothing.
 	if n := len(all[*SendUnheard](r)); n != repeats+1 {
-		t.Errorf("told %d times, want %d", n, repeats+1)
+		t.Errorf("%d complaints, want %d", n, repeats+1)
 	}
 	if _, d := r.m.Verdict(); d.Last != NoReply {
 		t.Errorf("taken over for %q", d.Last)
 	}
 }
 
-// A node of lower rank was quicker: its adverts reach the LAN, and the silent holder's go on
-// by the mesh, above this node's priority.
+// A node of lower priority was quicker, and its adverts reach the LAN. The unheard holder's adverts
+// continue on the mesh, above this node's priority.
 func TestUnheardHolderIsReplacedByTheBestEvenIfAnotherWasQuicker(t *testing.T) {
 	for _, wire := range []vrrp.Wire{vrrp.LAN, vrrp.Mesh} {
 		r := newRig(t)
@@ -148,8 +148,8 @@ func TestUnheardHolderIsReplacedByTheBestEvenIfAnotherWasQuicker(t *testing.T) {
 	}
 }
 
-// It spoke while its address was silent, then not at all: no reply is no reply.
-func TestUnheardHolderThatDiesAfterItWasToldIsReplacedWithinA(t *testing.T) {
+// The holder was alive while its address was silent, and then died. That counts as no reply.
+func TestUnheardHolderThatDiesAfterAComplaintIsReplacedWithinA(t *testing.T) {
 	r := newRig(t)
 	muteHolder(r)
 	r.run(timeM.Add(-interv / 2))
@@ -159,9 +159,9 @@ func TestUnheardHolderThatDiesAfterItWasToldIsReplacedWithinA(t *testing.T) {
 	r.wantTaken(timeM)
 }
 
-// A holder that has not spoken since the look at the LAN began may be paused,
-// with its kernel: its silent address says nothing.
-func TestUnheardIsNotSaidOfAHolderThatIsSilentOnTheMeshToo(t *testing.T) {
+// A holder that has sent nothing since the LAN probe began may be paused together with its kernel,
+// so its silent address proves nothing.
+func TestHolderThatIsSilentOnTheMeshTooIsNotUnheard(t *testing.T) {
 	r := newRig(t)
 	r.holds(lb1)
 	r.meshFrom = []NodeID{lb1}
@@ -182,8 +182,8 @@ func TestUnheardEndsWhenTheAddressAnswersAgain(t *testing.T) {
 	r := newRig(t)
 	muteHolder(r)
 	r.run(timeM.Add(-interv / 2))
-	told := all[*SendUnheard](r)
-	r.step(&Decline{From: lb1, Nonce: told[0].Nonce})
+	complaints := all[*SendUnheard](r)
+	r.step(&Decline{From: lb1, Nonce: complaints[0].Nonce})
 	r.probe.VIP = true
 	r.run(timeM.Add(5 * sec))
 	r.wantBackup()
@@ -214,12 +214,12 @@ func TestIsolatedUntilTheFirstFrame(t *testing.T) {
 	r.step(&FrameHeard{})
 	r.wantVerdict(Vetoed)
 	if r.probes != before+1 {
-		t.Errorf("the LAN is not looked at again at once")
+		t.Errorf("the LAN is not probed again at once")
 	}
 	r.answersAsIsolated(true)
 }
 
-// answersAsIsolated asks the node whether it is a candidate: a deaf one is not.
+// answersAsIsolated checks whether the node replies as a candidate. An isolated node does not.
 func (r *rig) answersAsIsolated(candidate bool) {
 	r.t.Helper()
 	for _, a := range r.step(&Query{From: lb2, Nonce: 1, About: lb1}) {
@@ -229,7 +229,7 @@ func (r *rig) answersAsIsolated(candidate bool) {
 	}
 }
 
-func TestIsolatedIsNotSaidWhileFramesComeIn(t *testing.T) {
+func TestNodeIsNotIsolatedWhileFramesArrive(t *testing.T) {
 	r := newRig(t)
 	r.holds(lb1)
 	r.meshFrom = []NodeID{lb1}
@@ -256,11 +256,11 @@ func TestStalledHolderIsReplacedAtM(t *testing.T) {
 		t.Errorf("taken over for %q", d.Last)
 	}
 	if r.probes != 0 {
-		t.Error("the LAN was probed without a holder's word")
+		t.Error("the LAN was probed although no node claims to hold")
 	}
 }
 
-// Its adverts reach the mesh, and its kernel does not take the LAN's copies.
+// Its adverts reach the mesh, but its kernel refuses the copies for the LAN.
 func TestStalledHolderWhoseMeshAdvertsArriveIsReplacedAtM(t *testing.T) {
 	r := newRig(t)
 	r.answers[lb1] = Answer{Kind: Holding, AdvertAge: 2*interv + 1, Priority: 150, Source: addr1, LANHeard: Never}
@@ -331,7 +331,7 @@ func TestNoAnswerTakesOverAtM(t *testing.T) {
 	r.run(start.Add(10 * sec))
 	r.wantTaken(timeM)
 	if r.probes != 0 {
-		t.Error("the LAN was probed: plain VRRP sends no such thing")
+		t.Error("the LAN was probed, which plain VRRP does not do")
 	}
 	asks := all[*Ask](r)
 	if len(asks) < 2 || asks[0].About != lb1 || len(asks[0].To) != 2 {
@@ -364,7 +364,7 @@ func TestNoAnswerTakesOverAtMOfTheLANWhenTheCopyWasLate(t *testing.T) {
 	}
 }
 
-func TestNoAnswerFromTheHolderIsNotMadeUpByOtherBackups(t *testing.T) {
+func TestOtherBackupsDoNotAnswerForTheHolder(t *testing.T) {
 	r := newRig(t)
 	r.backs(lb2, down100)
 	r.run(start.Add(10 * sec))
@@ -394,7 +394,7 @@ func TestTwoHoldersKeepABackup(t *testing.T) {
 	r.wantAlarm("two holders: lb1 and lb2")
 }
 
-func TestNoLANEvidenceHolderWordCounts(t *testing.T) {
+func TestWithoutLANEvidenceTheHoldersReplyCounts(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		mode  ProbeMode
@@ -402,7 +402,7 @@ func TestNoLANEvidenceHolderWordCounts(t *testing.T) {
 	}{
 		{"off", ProbeOff, nil},
 		{"peers in other subnets", ProbeAuto, &ProbeResult{Usable: false}},
-		{"the network answers for nobody", ProbeAuto, &ProbeResult{Usable: true, Neighbour: true, Nobody: true}},
+		{"the network answers for the canary", ProbeAuto, &ProbeResult{Usable: true, Neighbour: true, Nobody: true}},
 		{"the network answers for everything", ProbeAuto, &ProbeResult{Usable: true, VIP: true, Neighbour: true, Nobody: true}},
 		{"no result", ProbeOn, nil},
 	} {
@@ -420,7 +420,7 @@ func TestNoLANEvidenceHolderWordCounts(t *testing.T) {
 	}
 }
 
-func TestProbeOnBelievesANetworkThatAnswersForNobody(t *testing.T) {
+func TestProbeOnTrustsANetworkThatAnswersForTheCanary(t *testing.T) {
 	r := newRig(t, func(cfg *Config) { cfg.Probe = ProbeOn })
 	muteHolder(r)
 	r.probe.Nobody = true
@@ -441,7 +441,7 @@ func TestNoAnswerTakesOverAtMOfTheLANAfterLaterMeshAdverts(t *testing.T) {
 	r.wantTaken(timeM)
 }
 
-// Where the machine is stepped before the Router after all.
+// This covers the case in which the machine is stepped before the Router.
 func TestNoAnswerLeavesAnUndelayedRouterToItsOwnTimer(t *testing.T) {
 	r := newRig(t)
 	r.run(timeM - 1)
@@ -469,7 +469,7 @@ func TestALateAnswerDoesNotReplaceANewerOne(t *testing.T) {
 	r.wantVerdict(Vetoed)
 }
 
-func TestTheQuestionIsRepeatedToTheSilentAlone(t *testing.T) {
+func TestQueryIsRepeatedOnlyToSilentMembers(t *testing.T) {
 	r := newRig(t)
 	r.holds(lb1)
 	r.run(timeM - 1)
@@ -479,10 +479,10 @@ func TestTheQuestionIsRepeatedToTheSilentAlone(t *testing.T) {
 	}
 	for i, a := range asks {
 		if a.Nonce != asks[0].Nonce {
-			t.Errorf("question %d has another nonce", i)
+			t.Errorf("query %d has another nonce", i)
 		}
 		if i > 0 && (len(a.To) != 1 || a.To[0] != lb2) {
-			t.Errorf("question %d goes to %v, want lb2 alone", i, a.To)
+			t.Errorf("query %d goes to %v, want only lb2", i, a.To)
 		}
 	}
 }

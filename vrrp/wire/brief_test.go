@@ -10,16 +10,16 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp/lease"
 )
 
-// renewals are a holder and a voter, and what they say to each other.
+// renewals is a holder and a voter that exchange lease renewals.
 type renewals struct {
 	t             *testing.T
 	holder, voter *Sealer
 	clock, round  uint64
 	term          time.Duration
-	former        bool // the voter has an earlier release
+	olderVoter    bool // the voter has an earlier release
 }
 
-// ask sends a request and has it answered, unless one of the two is lost. It gives their sizes.
+// ask sends a request and its reply, unless one of them is lost. It returns their sizes.
 func (r *renewals) ask(lost, unanswered bool) (request, promise int, err error) {
 	r.t.Helper()
 	r.clock += 37_500_000
@@ -37,7 +37,7 @@ func (r *renewals) ask(lost, unanswered bool) (request, promise int, err error) 
 		r.t.Fatalf("sent %d: %s", got.Sent, diff)
 	}
 	m = Message{Header: Header{Type: TypePromise, Sent: r.clock + 7}, Promise: lease.Answer{Boot: 1 << 60, Round: r.round, Session: 9, Set: 5, Consent: lease.Agrees}}
-	if r.former {
+	if r.olderVoter {
 		m.Promise.Consent = lease.Unsupported
 	}
 	d = seal(r.t, r.voter, &m)
@@ -71,11 +71,11 @@ func TestRenewalsAreBrief(t *testing.T) {
 			t.Fatal(err)
 		}
 		if q != briefSize || p != briefSize {
-			whole++ // a higher byte has grown
+			whole++ // a higher byte has changed
 		}
 	}
 	if whole > 3 {
-		t.Errorf("%d were whole", whole)
+		t.Errorf("%d were full-size", whole)
 	}
 	r.term = time.Second
 	expect("changed", false, false, request, promise)
@@ -89,7 +89,7 @@ func TestRenewalsAreBrief(t *testing.T) {
 
 	_, r.voter = pair(t)
 	if q, _, err := r.ask(false, false); q != briefSize || !errors.Is(err, ErrBrief) {
-		t.Errorf("a voter that was started again: %d bytes, %v", q, err)
+		t.Errorf("a restarted voter: %d bytes, %v", q, err)
 	}
 	r.voter.boot++
 	expect("after that", false, false, request, promise)
@@ -97,17 +97,17 @@ func TestRenewalsAreBrief(t *testing.T) {
 
 	r.holder, _ = pair(t)
 	r.holder.boot++
-	expect("a holder that was started again", false, false, request, promise)
+	expect("a restarted holder", false, false, request, promise)
 	expect("repeated", false, false, briefSize, briefSize)
 
 	r.holder, r.voter = pair(t)
-	r.former = true
+	r.olderVoter = true
 	for range 3 {
 		expect("a voter of an earlier release", false, false, request, promise)
 	}
 }
 
-// A brief datagram is authenticated as the whole one is, and counts once.
+// A brief datagram is authenticated like a full one, and is accepted only once.
 func TestBriefDatagramsAreSealed(t *testing.T) {
 	holder, voter := pair(t)
 	r := &renewals{t: t, holder: holder, voter: voter, term: time.Second}

@@ -79,7 +79,7 @@ func messages() []Message {
 	}
 }
 
-func TestEveryMessageComesBack(t *testing.T) {
+func TestEveryMessageRoundTrips(t *testing.T) {
 	a, b := pair(t)
 	for i, m := range messages() {
 		var got Message
@@ -129,7 +129,7 @@ func TestLargestMessageFits(t *testing.T) {
 	}
 }
 
-func TestAppendKeepsWhatIsBefore(t *testing.T) {
+func TestAppendKeepsThePrefix(t *testing.T) {
 	a, b := pair(t)
 	m := messages()[2]
 	d, err := a.Append([]byte("before"), &m)
@@ -157,7 +157,7 @@ func TestWrongValuesAreNotSealed(t *testing.T) {
 		}
 	}
 	if _, err := NewSealer(key[:31], lb1, lb2, 1); err == nil {
-		t.Error("a short key is taken")
+		t.Error("a short key is accepted")
 	}
 	if _, err := NewSealer(key, lb1, lb1, 1); err == nil {
 		t.Error("a node seals to itself")
@@ -173,7 +173,7 @@ func TestEveryFlippedBitIsRefused(t *testing.T) {
 			_, b := pair(t)
 			d[i] ^= 1 << bit
 			if err := b.Open(d, new(Message)); err == nil {
-				t.Fatalf("byte %d bit %d flipped: taken", i, bit)
+				t.Fatalf("byte %d bit %d flipped: accepted", i, bit)
 			}
 			d[i] ^= 1 << bit
 		}
@@ -181,7 +181,7 @@ func TestEveryFlippedBitIsRefused(t *testing.T) {
 	for n := range len(d) {
 		_, b := pair(t)
 		if err := b.Open(d[:n], new(Message)); err == nil {
-			t.Fatalf("cut to %d bytes: taken", n)
+			t.Fatalf("cut to %d bytes: accepted", n)
 		}
 	}
 }
@@ -271,7 +271,7 @@ func TestBootNeverGoesBack(t *testing.T) {
 	_, restarted := pair(t)
 	restarted.RequireBoot(101)
 	if err := restarted.Open(old, new(Message)); !errors.Is(err, ErrOldBoot) {
-		t.Errorf("a recording, after RequireBoot: %v", err)
+		t.Errorf("a replay, after RequireBoot: %v", err)
 	}
 	restarted.RequireBoot(3)
 	if err := restarted.Open(seal(t, next, &m), new(Message)); err != nil {
@@ -318,8 +318,8 @@ func TestSteadyStateDoesNotAllocate(t *testing.T) {
 	}
 }
 
-// FuzzDecode feeds bodies that carry a right header, as a peer gone wrong
-// could: whatever decodes is encoded again to the same bytes.
+// FuzzDecode feeds bodies with a valid header, as a faulty peer could send. Whatever decodes must
+// encode and decode again to the same message.
 func FuzzDecode(f *testing.F) {
 	a, _ := pair(f)
 	for _, m := range messages() {
@@ -346,7 +346,7 @@ func FuzzDecode(f *testing.F) {
 	})
 }
 
-// FuzzOpen feeds anything at all: nothing without the key is taken.
+// FuzzOpen feeds arbitrary input. Nothing made without the key may be accepted.
 func FuzzOpen(f *testing.F) {
 	a, _ := pair(f)
 	m := messages()[0]
@@ -355,7 +355,7 @@ func FuzzOpen(f *testing.F) {
 	f.Fuzz(func(t *testing.T, d []byte) {
 		_, b := pair(t)
 		if err := b.Open(d, new(Message)); err == nil && !bytes.Equal(d, good) {
-			t.Fatalf("taken: %x", d)
+			t.Fatalf("accepted: %x", d)
 		}
 	})
 }
