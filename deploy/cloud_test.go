@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// fakeCurl stands in the place of curl: it notes its arguments and its input, and answers with
-// what the test has written. Nothing is asked for over a network.
+// fakeCurl replaces curl. It records its arguments and input, and prints the response that the test
+// has written. It never uses the network.
 const fakeCurl = `#!/bin/sh
 echo "$*" >>DIR/asked
 case "$*" in *auth/time*) echo 1700000000; exit ;; esac
@@ -19,8 +19,9 @@ case "$*" in *--config\ -*) cat >>DIR/asked ;; esac
 cat DIR/answer
 `
 
-// The examples of programs that move addresses, with answers as the providers document them.
-func TestExamplesOfProgramsForClouds(t *testing.T) {
+// The example programs that move addresses are run against the responses that the providers
+// document.
+func TestCloudExamplePrograms(t *testing.T) {
 	dir := t.TempDir()
 	write := func(name, text string) {
 		t.Helper()
@@ -76,7 +77,7 @@ func TestExamplesOfProgramsForClouds(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := strings.TrimSpace(string(out)); code != c.code || !strings.Contains(got, c.prints) || c.prints == "" && got != "" || !strings.Contains(string(asked), c.asks) {
-			t.Errorf("%s %s: %d, %q, having asked %q; want %d, %q, %q", c.script, c.args, code, got, asked, c.code, c.prints, c.asks)
+			t.Errorf("%s %s: %d, %q, with the requests %q; want %d, %q, %q", c.script, c.args, code, got, asked, c.code, c.prints, c.asks)
 		}
 	}
 }

@@ -54,7 +54,7 @@ func TestExamplesLoadOnBothNodes(t *testing.T) {
 				priorities = append(priorities, i.Priority)
 			}
 		}
-		// A line for one node that is read on both, or on none, would not be a problem of the text.
+		// The parser would not report an @id line that applies to both nodes, or to neither.
 		text, err := os.ReadFile(name)
 		if err != nil {
 			t.Fatal(err)
@@ -78,7 +78,7 @@ func TestExampleOfAMeshLoadsOnEachNode(t *testing.T) {
 			t.Error(p)
 		}
 		if m == nil {
-			t.Fatalf("%s gives nothing", name)
+			t.Fatalf("%s does not load", name)
 		}
 		if want := strings.TrimSuffix(filepath.Base(name), ".conf"); m.NodeName != want || seen[m.Bind[0].String()] {
 			t.Errorf("%s is of node %s at %s", name, m.NodeName, m.Bind[0])
@@ -105,7 +105,7 @@ func unit(t *testing.T, name string) map[string][]string {
 		case line[0] == '[' && strings.HasSuffix(line, "]"):
 			section = line[1 : len(line)-1]
 		case !ok || section == "" || strings.TrimSpace(key) != key || strings.HasSuffix(line, "\\"):
-			t.Errorf("%s:%d: %q is no setting", name, n+1, line)
+			t.Errorf("%s:%d: %q is not a setting", name, n+1, line)
 		default:
 			settings[section+"."+key] = append(settings[section+"."+key], value)
 		}
@@ -139,9 +139,9 @@ func TestUnitsStartReloadAndPurge(t *testing.T) {
 	}
 }
 
-// Scripts are children of the service, and may do what those of keepalived's may: so a unit has
-// no setting but these, none of which reaches a script.
-func TestUnitsTakeNothingFromScripts(t *testing.T) {
+// Scripts are children of the service and must be able to do what they can under keepalived. A unit
+// may therefore have only these settings, none of which restricts a script.
+func TestUnitsDoNotRestrictScripts(t *testing.T) {
 	for _, name := range []string{"systemd/keepmesh.service", "systemd/keepalived.service.d/keepmesh.conf"} {
 		for key := range unit(t, name) {
 			setting, ofService := strings.CutPrefix(key, "Service.")
@@ -150,7 +150,7 @@ func TestUnitsTakeNothingFromScripts(t *testing.T) {
 				"OOMPolicy", "OOMScoreAdjust", "RuntimeDirectory", "RuntimeDirectoryPreserve", "StateDirectory", "StateDirectoryMode", "LimitMEMLOCK":
 			default:
 				if ofService {
-					t.Errorf("%s: %s may take something from scripts", name, key)
+					t.Errorf("%s: %s may restrict scripts", name, key)
 				}
 			}
 		}

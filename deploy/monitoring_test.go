@@ -10,8 +10,7 @@ import (
 	"testing"
 )
 
-// promtool finds Prometheus' own checker, which Debian has in the package
-// prometheus.
+// promtool runs Prometheus's own checker, which is in Debian's package prometheus.
 func promtool(t *testing.T, args ...string) {
 	t.Helper()
 	path, err := exec.LookPath("promtool")
@@ -33,7 +32,7 @@ func TestAlertRulesFireWhenTheyShould(t *testing.T) {
 	promtool(t, "test", "rules", "keepmesh.test.yml")
 }
 
-// board is what of a Grafana dashboard asks Prometheus.
+// board is the part of a Grafana dashboard that queries Prometheus.
 type board struct {
 	Panels []struct {
 		Title   string
@@ -41,9 +40,9 @@ type board struct {
 	}
 }
 
-// Each query of the board is one that Prometheus can read, and all names in it and in
-// the rules are metrics that there are.
-func TestMonitoringAsksForWhatThereIs(t *testing.T) {
+// Each dashboard query is valid PromQL, and the dashboard and the rules use only metrics that
+// exist.
+func TestMonitoringUsesOnlyExistingMetrics(t *testing.T) {
 	text, err := os.ReadFile("prometheus/grafana.json")
 	if err != nil {
 		t.Fatal(err)

@@ -12,8 +12,7 @@ import (
 	"github.com/keepmesh/keepmesh/lvs"
 )
 
-// tables draws tables out of few services and destinations, so that two of them
-// overlap.
+// tables draws tables from a small set of services and destinations, so that two tables overlap.
 func tables() *rapid.Generator[*lvs.Table] {
 	return rapid.Custom(func(t *rapid.T) *lvs.Table {
 		table := &lvs.Table{}
@@ -43,7 +42,7 @@ func tables() *rapid.Generator[*lvs.Table] {
 	})
 }
 
-// kernel is a table by key, which refuses what the kernel would.
+// kernel models the IPVS table by key. It rejects the operations that the kernel would reject.
 type kernel map[lvs.Key]*lvs.Entry
 
 func (k kernel) apply(t *rapid.T, ops []lvs.Op) {
@@ -73,7 +72,7 @@ func (k kernel) apply(t *rapid.T, ops []lvs.Op) {
 			e.Dests[at] = op.Dest
 		case lvs.OpDelDest:
 			e.Dests = slices.Delete(e.Dests, at, at+1)
-		case lvs.OpFlush, lvs.OpSetTimeouts: // have no service
+		case lvs.OpFlush, lvs.OpSetTimeouts: // these have no service
 		}
 	}
 }
@@ -88,7 +87,7 @@ func load(table *lvs.Table) kernel {
 	return k
 }
 
-// shown is the table without its order.
+// shown returns the table in a form that does not depend on order.
 func (k kernel) shown() map[string][]string {
 	out := map[string][]string{}
 	for _, e := range k {
@@ -102,7 +101,7 @@ func (k kernel) shown() map[string][]string {
 	return out
 }
 
-func TestDiffMakesOneTableOfAnother(t *testing.T) {
+func TestDiffTransformsOneTableIntoAnother(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		have, want := tables().Draw(t, "have"), tables().Draw(t, "want")
 		k := load(have)
@@ -136,7 +135,7 @@ func TestDiffOfEqualTablesIsEmpty(t *testing.T) {
 		again := &lvs.Table{}
 		for _, e := range table.Entries {
 			e.Dests = rapid.Permutation(e.Dests).Draw(t, "order")
-			e.Flags |= 2 // the kernel's own
+			e.Flags |= 2 // a flag that the kernel sets
 			again.Entries = append(again.Entries, e)
 		}
 		if ops := lvs.Diff(again, table, func(lvs.Key) bool { return true }); len(ops) != 0 {
@@ -145,7 +144,7 @@ func TestDiffOfEqualTablesIsEmpty(t *testing.T) {
 	})
 }
 
-func TestDiffTakesWhatTheKernelMakesOfALocalServer(t *testing.T) {
+func TestDiffAcceptsTheKernelsMethodForALocalServer(t *testing.T) {
 	s := lvs.Service{Key: lvs.MarkKey(1, lvs.IPv4), Scheduler: "rr"}
 	d := lvs.Dest{Addr: addr("192.0.2.1"), Forward: lvs.Forward{Method: lvs.DR}}
 	want := &lvs.Table{Entries: []lvs.Entry{{Service: s, Dests: []lvs.Dest{d}}}}
@@ -157,7 +156,7 @@ func TestDiffTakesWhatTheKernelMakesOfALocalServer(t *testing.T) {
 }
 
 // A table that changed while it was read may have a destination twice.
-func TestDiffNeverRemovesWhatIsWanted(t *testing.T) {
+func TestDiffNeverRemovesAWantedDestination(t *testing.T) {
 	s := lvs.Service{Key: lvs.MarkKey(1, lvs.IPv4), Scheduler: "rr"}
 	d := func(n byte) lvs.Dest { return lvs.Dest{Addr: netip.AddrFrom4([4]byte{192, 0, 2, n}), Port: 80} }
 	want := &lvs.Table{Entries: []lvs.Entry{{Service: s, Dests: []lvs.Dest{d(1), d(2)}}}}

@@ -42,8 +42,8 @@ func drawConfig(t *rapid.T) lvs.Config {
 	return cfg
 }
 
-// table is the model's content as the kernel would give it: in another order,
-// with its own flags.
+// table returns the model's content as the kernel would: in another order and with the kernel's own
+// flags.
 func (k kernel) table(t *rapid.T) *lvs.Table {
 	out := &lvs.Table{}
 	for _, e := range k {
@@ -56,9 +56,9 @@ func (k kernel) table(t *rapid.T) *lvs.Table {
 	return out
 }
 
-// Whatever happens, each operation fits the table that the ones before it made,
-// and afterwards there is nothing left to do.
-func TestTheKernelNeverDiffersFromWhatIsWanted(t *testing.T) {
+// After any sequence of events, each operation is valid for the table that the earlier ones
+// produced, and a comparison with the kernel finds nothing to do.
+func TestKernelAlwaysMatchesTheDesiredTable(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := &watched{p: lvs.New(), k: kernel{}, now: time.Unix(1000, 0)}
 		var cfg lvs.Config
@@ -75,7 +75,7 @@ func TestTheKernelNeverDiffersFromWhatIsWanted(t *testing.T) {
 		settled := func(after string) {
 			t.Helper()
 			for _, a := range w.p.Step(w.now, lvs.KernelTable{Table: w.k.table(t), Drift: true}) {
-				t.Fatalf("after %s there is left: %v", after, a)
+				t.Fatalf("after %s an action remains: %v", after, a)
 			}
 			for _, v := range w.p.Status() {
 				var sum, open int64
@@ -129,13 +129,13 @@ func TestTheKernelNeverDiffersFromWhatIsWanted(t *testing.T) {
 		}
 		w.step(t, lvs.Stop{})
 		if len(w.k) != 0 {
-			t.Fatalf("left after the end: %v", w.k.shown())
+			t.Fatalf("left after the stop: %v", w.k.shown())
 		}
 	})
 }
 
-// Real servers of one address and different ports are different ones.
-func TestRealServersAreToldApartByTheirPorts(t *testing.T) {
+// Real servers with the same address and different ports are distinct.
+func TestRealServersDifferByPort(t *testing.T) {
 	b := newBench(t)
 	cfg := web()
 	cfg.VirtualServers[0].Reals[1].Addr = cfg.VirtualServers[0].Reals[0].Addr

@@ -7,7 +7,7 @@ import (
 	"github.com/keepmesh/keepmesh/lvs"
 )
 
-func TestMarksAreKeptAndNeverGivenTwice(t *testing.T) {
+func TestMarksAreStableAndUnique(t *testing.T) {
 	m := lvs.NewMarks(0)
 	m.Reserve(1001)
 	for _, w := range []struct {

@@ -13,18 +13,17 @@ import (
 	"github.com/keepmesh/keepmesh/lvs"
 )
 
-// model is one virtual server as keepalived 2.2.7 runs it: a script of commands
-// to the kernel, with the flags that it keeps between them (observed in its
-// behaviour and its source, check/ipwrapper.c). It is the opposite of the
-// Planner, which derives the table, and must come to the same one.
+// model is one virtual server as keepalived 2.2.7 runs it: a sequence of commands to the kernel,
+// with flags kept between them (from its behaviour and its source, check/ipwrapper.c). The Planner
+// instead derives the table from its state, and must arrive at the same table.
 type model struct {
-	cfg     *lvs.VirtualServer
-	table   map[string]int32 // weight by destination
-	reals   []modelReal
-	sorry   modelReal
-	up      bool
-	said    []string
-	checker map[string]*modelChecker
+	cfg      *lvs.VirtualServer
+	table    map[string]int32 // weight by destination
+	reals    []modelReal
+	sorry    modelReal
+	up       bool
+	notified []string
+	checker  map[string]*modelChecker
 }
 
 type modelReal struct {
@@ -121,7 +120,7 @@ func (m *model) quorum(init bool) {
 			m.sorry.alive = false
 			m.all(m.add)
 		}
-		m.said = append(m.said, "VS UP")
+		m.notified = append(m.notified, "VS UP")
 	case m.up && (sum == 0 || sum < int64(m.cfg.Quorum)-hysteresis), init && !m.up && hasSorry && !m.sorry.alive:
 		m.up = false
 		if hasSorry && !m.sorry.alive {
@@ -129,15 +128,15 @@ func (m *model) quorum(init bool) {
 			m.add(&m.sorry)
 			m.sorry.alive = true
 		}
-		m.said = append(m.said, "VS DOWN")
+		m.notified = append(m.notified, "VS DOWN")
 	}
 }
 
 func (m *model) tell(r *modelReal) {
-	m.said = append(m.said, fmt.Sprintf("RS %s %v", r.id, r.alive))
+	m.notified = append(m.notified, fmt.Sprintf("RS %s %v", r.id, r.alive))
 }
 
-// direct reports whether the real servers are what stands in the table.
+// direct reports whether the table has the real servers rather than the sorry server.
 func (m *model) direct() bool { return m.up || m.cfg.Sorry == nil || !m.sorry.alive }
 
 func (m *model) state(r *modelReal, alive bool) {
@@ -195,8 +194,8 @@ func (m *model) weigh(id string, extra int64) {
 	m.quorum(false)
 }
 
-// drawServer draws a virtual server with few real servers and every option that
-// has a say in the decisions.
+// drawServer draws a virtual server with a few real servers and every option that affects the
+// decisions.
 func drawServer(t *rapid.T) lvs.VirtualServer {
 	vs := lvs.VirtualServer{
 		ID: "vs", Protocol: lvs.TCP, Scheduler: "rr", Targets: []lvs.Target{{First: addr("10.0.0.1"), Port: 80}},
@@ -221,12 +220,12 @@ func drawServer(t *rapid.T) lvs.VirtualServer {
 	return vs
 }
 
-// watched is a Planner whose operations go to a table of its own.
+// watched is a Planner whose operations are applied to a model of the kernel.
 type watched struct {
-	p    *lvs.Planner
-	now  time.Time
-	k    kernel
-	said []string
+	p        *lvs.Planner
+	now      time.Time
+	k        kernel
+	notified []string
 }
 
 func (w *watched) step(t *rapid.T, ev lvs.Event) {
@@ -240,9 +239,9 @@ func (w *watched) take(t *rapid.T, actions []lvs.Action) {
 		case lvs.Kernel:
 			w.k.apply(t, a.Ops)
 		case lvs.RealChanged:
-			w.said = append(w.said, fmt.Sprintf("RS %s %v", a.Real, a.Up))
+			w.notified = append(w.notified, fmt.Sprintf("RS %s %v", a.Real, a.Up))
 		case lvs.QuorumChanged:
-			w.said = append(w.said, map[bool]string{true: "VS UP", false: "VS DOWN"}[a.Up])
+			w.notified = append(w.notified, map[bool]string{true: "VS UP", false: "VS DOWN"}[a.Up])
 		}
 	}
 }
@@ -261,7 +260,7 @@ func (w *watched) table() map[string]int32 {
 	return out
 }
 
-func TestPlannerComesToTheSameTableAsKeepalived(t *testing.T) {
+func TestPlannerBuildsTheSameTableAsKeepalived(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		cfg := lvs.Config{VirtualServers: []lvs.VirtualServer{drawServer(t)}}
 		w := &watched{p: lvs.New(), k: kernel{}, now: time.Unix(1000, 0)}
@@ -277,7 +276,7 @@ func TestPlannerComesToTheSameTableAsKeepalived(t *testing.T) {
 			if diff := cmp.Diff(m.table, w.table()); diff != "" {
 				t.Fatalf("after %s, table (-keepalived +ours):\n%s", after, diff)
 			}
-			if diff := cmp.Diff(m.said, w.said); diff != "" {
+			if diff := cmp.Diff(m.notified, w.notified); diff != "" {
 				t.Fatalf("after %s, notifications (-keepalived +ours):\n%s", after, diff)
 			}
 		}

@@ -15,7 +15,7 @@ import (
 
 func addr(s string) netip.Addr { return netip.MustParseAddr(s) }
 
-// bench drives a Planner and renders what it says.
+// bench drives a Planner and renders its actions.
 type bench struct {
 	t   *testing.T
 	p   *lvs.Planner
@@ -41,7 +41,7 @@ func (b *bench) step(ev lvs.Event) []lvs.Action {
 	return b.p.Step(b.now, ev)
 }
 
-// start commits and starts beside an empty kernel.
+// start commits cfg and starts with an empty kernel table.
 func (b *bench) start(cfg lvs.Config) []lvs.Action {
 	b.t.Helper()
 	if a := b.commit(cfg); a != nil {
@@ -135,7 +135,7 @@ func TestRealServersAreUpFromTheStart(t *testing.T) {
 	b.expect(b.up("a"))
 }
 
-func TestInitNotifiesTellsOfTheFirstState(t *testing.T) {
+func TestInitNotifiesReportsTheInitialState(t *testing.T) {
 	b := newBench(t)
 	cfg := web()
 	cfg.InitNotifies = true
@@ -143,7 +143,7 @@ func TestInitNotifiesTellsOfTheFirstState(t *testing.T) {
 		"RS 192.0.2.1:8080 UP (start)", "RS 192.0.2.2:8080 UP (start)", "VS web UP 1+0=1 <= 2 (start)")
 }
 
-func TestADeathAndARecovery(t *testing.T) {
+func TestFailureAndRecovery(t *testing.T) {
 	b := newBench(t)
 	b.start(web())
 	b.expect(b.down("a"), delA, downA)
@@ -171,7 +171,7 @@ func TestAlphaCheckersStartAsFailed(t *testing.T) {
 		cfg.VirtualServers[0].Reals[i].Checkers[0].Alpha = true
 	}
 	b.expect(b.start(cfg), newWeb)
-	// A first failure changes nothing and is told all the same.
+	// A first failure changes nothing but is still reported.
 	b.expect(b.down("a"), "RS 192.0.2.1:8080 DOWN (first result)")
 	b.expect(b.down("a"))
 	b.expect(b.up("b"), newB, upB, "VS web UP 1+0=1 <= 1 (checker)")
@@ -195,7 +195,7 @@ func TestTheSorryServerTakesOverAndStepsBack(t *testing.T) {
 	vs.Quorum = 2
 	vs.Sorry = &lvs.Sorry{Addr: addr("192.0.2.9"), Port: 80}
 	b.start(cfg)
-	// The living one leaves the table with the quorum.
+	// The remaining live server leaves the table when the quorum is lost.
 	b.expect(b.down("a"), newS, delA, delB, downA, "VS web DOWN 2-0=2 > 1 (checker)")
 	b.expect(b.down("b"), downB)
 	b.expect(b.up("b"), upB)
@@ -212,7 +212,7 @@ func TestAnInhibitedSorryServerWaitsWithWeightZero(t *testing.T) {
 	b.expect(b.up("a"), "-e -t 10.0.0.1:80 -r 192.0.2.9:80 -m -w 0", newA, upA, "VS web UP 1+0=1 <= 1 (checker)")
 }
 
-func TestASorryServerIsInFromTheStartIfNothingLives(t *testing.T) {
+func TestSorryServerIsActiveAtStartupIfNoServerIsUp(t *testing.T) {
 	b := newBench(t)
 	cfg := web()
 	vs := &cfg.VirtualServers[0]
@@ -291,7 +291,7 @@ func TestHysteresisIsADeadBand(t *testing.T) {
 	}
 }
 
-func TestQuorumIsReducedToTheWeightThatThereIs(t *testing.T) {
+func TestQuorumIsCappedAtTheTotalWeight(t *testing.T) {
 	b := newBench(t)
 	cfg := web()
 	cfg.VirtualServers[0].Quorum, cfg.VirtualServers[0].Hysteresis = 10, 5
@@ -325,7 +325,7 @@ func TestDynamicWeights(t *testing.T) {
 	b.expect(weigh(lvs.WeightAdd, -100, true), setA+"0")
 	b.expect(weigh(lvs.WeightAdd, 1<<40, true), setA+"2147483647")
 	b.expect(weigh(lvs.WeightReset, 0, true), setA+"1")
-	// A dead server's weight counts when it is back.
+	// A weight set for a dead server applies when it recovers.
 	b.expect(weigh(lvs.WeightReset, 0, false), delA, downA)
 	b.expect(weigh(lvs.WeightSet, 3, true), "-a -t 10.0.0.1:80 -r 192.0.2.1:8080 -m -w 3", upA)
 }
@@ -358,8 +358,8 @@ func TestADrainingServerCountsForTheQuorum(t *testing.T) {
 	b.expect(b.step(lvs.Drain{VS: "another", Real: drain.Real, On: true}))
 }
 
-// New clients are served by somebody, and the drained server's connections go on.
-func TestTheSorryServerServesWhereOnlyDrainingOnesAreLeft(t *testing.T) {
+// New clients are still served, and the drained server keeps its connections.
+func TestSorryServerServesIfOnlyDrainingServersAreLeft(t *testing.T) {
 	b := newBench(t)
 	cfg := web()
 	cfg.VirtualServers[0].Sorry = &lvs.Sorry{Addr: addr("192.0.2.9"), Port: 80}
@@ -408,7 +408,7 @@ func TestGroupsHaveAllTheirServices(t *testing.T) {
 		"VS group web UP 1+0=1 <= 2 (start)")
 }
 
-func TestGranularityCountsForItsFamily(t *testing.T) {
+func TestGranularityAppliesToItsFamily(t *testing.T) {
 	for granularity, want := range map[uint32][2]string{
 		0xffffff00: {"-A -f 5 -s rr -p 60 -M 255.255.255.0", "-A -f 5 -6 -s rr -p 60"},
 		64:         {"-A -f 5 -s rr -p 60", "-A -f 5 -6 -s rr -p 60 -M 64"},
@@ -435,24 +435,24 @@ func TestVirtualServersMayShareAService(t *testing.T) {
 	newC := strings.ReplaceAll(newB, "192.0.2.2", "192.0.2.3")
 	b.expect(b.start(cfg), newWeb, newA, newB, newC,
 		"VS web UP 1+0=1 <= 2 (start)", "VS web 2 UP 1+0=1 <= 10 (start)")
-	// The second one's server with the same address shows when the first's goes.
+	// The second virtual server's real server takes over the entry when the first one's goes down.
 	b.expect(b.down("b"), strings.ReplaceAll(strings.Replace(newB, "-a", "-e", 1), "-w 1", "-w 9"), downB)
 	b.expect(b.down("b2"), delB, downB)
-	// The service lives as long as one of them.
+	// The service exists as long as one of the virtual servers does.
 	cfg.VirtualServers = cfg.VirtualServers[1:]
 	b.expect(b.commit(cfg), delA, "RS 192.0.2.1:8080 DOWN (removed)", "VS web DOWN 1-0=1 > 0 (removed)")
 }
 
-func TestStopRemovesWhatIsOurs(t *testing.T) {
+func TestStopRemovesOnlyOwnServices(t *testing.T) {
 	const delWeb = "-D -t 10.0.0.1:80"
 	for name, c := range map[string]struct {
 		edit func(*lvs.Config)
 		stop lvs.Stop
 		want []string
 	}{
-		"quietly":  {func(*lvs.Config) {}, lvs.Stop{}, []string{delWeb}},
-		"not":      {func(c *lvs.Config) { c.VirtualServers[0].Omega = true }, lvs.Stop{Keep: true}, nil},
-		"flushing": {func(c *lvs.Config) { c.FlushOnStop = lvs.FlushAll }, lvs.Stop{}, []string{"-C"}},
+		"quietly":           {func(*lvs.Config) {}, lvs.Stop{}, []string{delWeb}},
+		"keeping the table": {func(c *lvs.Config) { c.VirtualServers[0].Omega = true }, lvs.Stop{Keep: true}, nil},
+		"flushing":          {func(c *lvs.Config) { c.FlushOnStop = lvs.FlushAll }, lvs.Stop{}, []string{"-C"}},
 		"with omega": {func(c *lvs.Config) { c.VirtualServers[0].Omega = true }, lvs.Stop{}, []string{
 			delWeb, "RS 192.0.2.1:8080 DOWN (stopping)", "RS 192.0.2.2:8080 DOWN (stopping)", "VS web DOWN 0-0=0 > 0 (stopping)"}},
 		"with omega, services only": {func(c *lvs.Config) {
@@ -485,7 +485,7 @@ func TestTimeoutsAreRestored(t *testing.T) {
 	b.expect(b.step(lvs.Stop{Keep: true}), "--set 0 120 0")
 }
 
-func TestAFlushAtTheStartOnly(t *testing.T) {
+func TestFlushOnlyAtStartup(t *testing.T) {
 	b := newBench(t)
 	cfg := web()
 	cfg.Flush = true
@@ -496,7 +496,7 @@ func TestAFlushAtTheStartOnly(t *testing.T) {
 	b.expect(b.commit(cfg))
 }
 
-func TestStartTakesOverWhatAPredecessorLeft(t *testing.T) {
+func TestStartAdoptsAPredecessorsTable(t *testing.T) {
 	b := newBench(t)
 	cfg := web()
 	cfg.VirtualServers[0].Reals[0].Checkers[0].Alpha = true
@@ -508,7 +508,7 @@ func TestStartTakesOverWhatAPredecessorLeft(t *testing.T) {
 	b.expect(b.step(lvs.Start{Have: have}), delA, "VS web UP 1+0=1 <= 1 (start)")
 }
 
-func TestDriftIsPutRightAndCounted(t *testing.T) {
+func TestDriftIsCorrectedAndCounted(t *testing.T) {
 	b := newBench(t)
 	b.start(web())
 	foreign := lvs.Service{Key: lvs.MarkKey(9, lvs.IPv4), Scheduler: "rr"}
@@ -517,7 +517,7 @@ func TestDriftIsPutRightAndCounted(t *testing.T) {
 	b.expect(b.step(lvs.KernelTable{Table: have}), newWeb, newA, newB)
 }
 
-func TestARefusalIsShownAndIsNoDrift(t *testing.T) {
+func TestKernelErrorIsReportedAndNotCountedAsDrift(t *testing.T) {
 	b := newBench(t)
 	kernel := b.start(web())[0].(lvs.Kernel)
 	b.expect(b.step(lvs.KernelErrors{Errors: []lvs.OpError{{Op: kernel.Ops[2], Err: errors.New("no")}}}))
@@ -533,7 +533,7 @@ func TestARefusalIsShownAndIsNoDrift(t *testing.T) {
 	}
 }
 
-func TestStatusSaysWhy(t *testing.T) {
+func TestStatusDetails(t *testing.T) {
 	b := newBench(t)
 	cfg := web()
 	cfg.VirtualServers[0].Reals[0].Checkers = []lvs.Checker{{ID: "a"}, {ID: "a2"}}

@@ -9,7 +9,7 @@ import (
 	"github.com/keepmesh/keepmesh/lvs"
 )
 
-func TestReloadKeepsTheStateOfWhatStays(t *testing.T) {
+func TestReloadKeepsTheStateOfUnchangedServers(t *testing.T) {
 	b := newBench(t)
 	b.start(web())
 	b.up("a")
@@ -68,7 +68,7 @@ func TestReloadReplacesVirtualServers(t *testing.T) {
 	b.expect(b.commit(cfg), "-D -t 10.0.0.1:80", "-A -t 10.0.0.1:81 -s rr",
 		"-a -t 10.0.0.1:81 -r 192.0.2.1:8080 -m -w 1", "-a -t 10.0.0.1:81 -r 192.0.2.2:8080 -m -w 1",
 		"RS 192.0.2.2:8080 DOWN (removed)", "VS web DOWN 1-0=1 > 0 (removed)", "VS other UP 1+0=1 <= 2 (reload)")
-	// The kernel refused to remove the old service: it is tried again, until it is gone.
+	// The kernel refused to remove the old service, so the removal is retried until it is gone.
 	old := lvs.Service{Key: lvs.AddrKey(lvs.TCP, addr("10.0.0.1"), 80), Scheduler: "rr", Netmask: 0xffffffff}
 	got := b.step(lvs.KernelTable{Table: &lvs.Table{Entries: []lvs.Entry{{Service: old}}}})
 	if op := got[0].(lvs.Kernel).Ops[0]; op.String() != "-D -t 10.0.0.1:80" {
@@ -78,7 +78,7 @@ func TestReloadReplacesVirtualServers(t *testing.T) {
 	got = b.step(lvs.KernelTable{Table: &lvs.Table{Entries: []lvs.Entry{{Service: old}}}})
 	for _, op := range got[0].(lvs.Kernel).Ops {
 		if op.Kind == lvs.OpDelService {
-			t.Errorf("a service that somebody else made later is removed: %s", op)
+			t.Errorf("a service that another program created later is removed: %s", op)
 		}
 	}
 }
@@ -119,7 +119,7 @@ func TestReloadOfCheckers(t *testing.T) {
 		b.start(with(lvs.Checker{ID: "a"}))
 		b.up("a")
 		b.expect(b.commit(with(lvs.Checker{ID: "a"}, lvs.Checker{ID: "b", Alpha: true})))
-		// Its first success is told, as keepalived does.
+		// Its first success is reported, as in keepalived.
 		b.expect(b.up("b"), "RS 192.0.2.1:8080 UP (first result)")
 	})
 	t.Run("a new one that is known to be down", func(t *testing.T) {
@@ -131,7 +131,7 @@ func TestReloadOfCheckers(t *testing.T) {
 		b := newBench(t)
 		b.start(with(lvs.Checker{ID: "a"}))
 		b.expect(b.commit(with(lvs.Checker{ID: "a"}, lvs.Checker{ID: "f", Known: true, Weight: 4})), setA+"5")
-		// Afterwards what is known counts no longer.
+		// Later reloads ignore the known state.
 		b.expect(b.commit(with(lvs.Checker{ID: "a"}, lvs.Checker{ID: "f", Known: true, Weight: 9})))
 	})
 	t.Run("a dynamic weight stays when the configured one changes", func(t *testing.T) {
@@ -201,8 +201,8 @@ func TestReloadOfOneAmongFortyThousandIsOneWrite(t *testing.T) {
 	b.expect(b.commit(cfg), "-e -t 10.0.0.1:1017 -r 10.1.68.92:80 -m -w 3")
 }
 
-// What the engine itself keeps of a real server, beside the configuration, must
-// stay small: the whole daemon has 1.5 KB for each.
+// The engine's own state per real server, excluding the configuration, must stay small. The whole
+// daemon has a budget of 1.5 KB for each.
 func TestStateOfARealServerIsSmall(t *testing.T) {
 	const n = 40000
 	cfg := pools(n)
@@ -241,7 +241,7 @@ func BenchmarkReloadOfOneAmongFortyThousand(b *testing.B) {
 	}
 }
 
-func BenchmarkADeathInAPoolOfTenThousand(b *testing.B) {
+func BenchmarkFailureInAPoolOfTenThousand(b *testing.B) {
 	cfg := pools(1000)
 	for i := 1; i < 10; i++ {
 		cfg.VirtualServers[0].Reals = append(cfg.VirtualServers[0].Reals, pools(1000 * (i + 1)).VirtualServers[i].Reals...)

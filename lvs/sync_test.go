@@ -13,7 +13,7 @@ func withSync(instance string, id uint8) lvs.Config {
 	return cfg
 }
 
-// sync leaves out what is not about the daemons.
+// sync returns only the actions about the sync daemons.
 func sync(actions []lvs.Action) []lvs.Action {
 	return slices.DeleteFunc(actions, func(a lvs.Action) bool { _, is := a.(lvs.SyncDaemons); return !is })
 }

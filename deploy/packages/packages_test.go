@@ -18,7 +18,7 @@ import (
 	"time"
 )
 
-func TestVersionsAreOrderedAsTheCommitsAre(t *testing.T) {
+func TestVersionsSortInCommitOrder(t *testing.T) {
 	at := time.Date(2026, 12, 20, 19, 38, 0, 0, time.UTC)
 	order := []struct{ described, want string }{
 		{"08ae01c", "0~20261220193800.08ae01c"},
@@ -45,7 +45,7 @@ func TestVersionsAreOrderedAsTheCommitsAre(t *testing.T) {
 	}
 }
 
-// built packs the repository's files with a small text in place of each binary.
+// built builds the packages from the repository's files, with a short text instead of each binary.
 func built(t *testing.T) map[string][]byte {
 	t.Helper()
 	return builtAs(t, "1.2.3", formats...)
@@ -76,7 +76,7 @@ func builtAs(t *testing.T, version string, formats ...string) map[string][]byte 
 	return all
 }
 
-func TestPackagesAreTheSameEachTime(t *testing.T) {
+func TestPackagesAreReproducible(t *testing.T) {
 	first := built(t)
 	t.Setenv("TZ", "Asia/Tokyo")
 	t.Setenv("HOSTNAME", "another")
@@ -96,7 +96,7 @@ func TestPackagesAreTheSameEachTime(t *testing.T) {
 	}
 }
 
-// untar gives the names, modes and contents of an archive.
+// untar returns the modes and contents of an archive's files, by name.
 func untar(t *testing.T, r io.Reader) (map[string]int64, map[string][]byte) {
 	t.Helper()
 	modes, data := map[string]int64{}, map[string][]byte{}
@@ -119,8 +119,8 @@ func untar(t *testing.T, r io.Reader) (map[string]int64, map[string][]byte) {
 	}
 }
 
-// installed are files that both packages have, with their modes, and the completion for
-// zsh, which they have at different places.
+// installed returns the files that both packages have, with their modes. zsh is the path of the zsh
+// completion, which differs between them.
 func installed(zsh string) map[string]int64 {
 	return map[string]int64{
 		"/usr/bin/keepmesh":                                                  0o755,
@@ -142,7 +142,7 @@ func installed(zsh string) map[string]int64 {
 	}
 }
 
-func TestDebHoldsWhatIsInstalled(t *testing.T) {
+func TestDebContents(t *testing.T) {
 	if _, err := exec.LookPath("dpkg-deb"); err != nil {
 		if os.Getenv("HA_REQUIRE") == "all" {
 			t.Fatal(err)
@@ -160,7 +160,7 @@ func TestDebHoldsWhatIsInstalled(t *testing.T) {
 	modes, data := untar(t, bytes.NewReader(out))
 	for path, mode := range installed("/usr/share/zsh/vendor-completions/_keepmesh") {
 		if got, ok := modes[path]; !ok || got&0o7777 != mode {
-			t.Errorf("%s: there %t, mode %o, want %o", path, ok, got, mode)
+			t.Errorf("%s: present %t, mode %o, want %o", path, ok, got, mode)
 		}
 	}
 	if got := string(data["/usr/bin/keepmesh"]); got != "for arm64" {
@@ -168,7 +168,7 @@ func TestDebHoldsWhatIsInstalled(t *testing.T) {
 	}
 	for path := range modes {
 		if strings.HasPrefix(path, "/etc/keepalived/") || strings.Contains(path, "site-functions") {
-			t.Errorf("%s is not this package's", path)
+			t.Errorf("%s does not belong in this package", path)
 		}
 	}
 	tree := filepath.Join(t.TempDir(), "tree")
@@ -190,7 +190,7 @@ func TestImageRunsTheBinaryOfItsArchitecture(t *testing.T) {
 		t.Helper()
 		data := blobs["/blobs/"+strings.Replace(digest, ":", "/", 1)]
 		if sum := sha256.Sum256(data); !strings.HasSuffix(digest, hex.EncodeToString(sum[:])) {
-			t.Fatalf("%s is not what its name says", digest)
+			t.Fatalf("%s does not match its digest", digest)
 		}
 		if v != nil {
 			if err := json.Unmarshal(data, v); err != nil {

@@ -49,7 +49,7 @@ func newSystem(t *testing.T) *system {
 	return s
 }
 
-// lacks ends a test for which this machine has not what it needs.
+// lacks skips a test whose prerequisite is missing, or fails it if HA_REQUIRE is "all".
 func (s *system) lacks(err error) {
 	s.t.Helper()
 	if os.Getenv("HA_REQUIRE") == "all" {
@@ -75,7 +75,7 @@ func (s *system) write(path, text string, mode fs.FileMode) {
 	}
 }
 
-// rpm runs rpm in the system, and gives what it and the package's scripts say.
+// rpm runs rpm in the system, and returns its output and that of the package's scripts.
 func (s *system) rpm(args ...string) string {
 	s.t.Helper()
 	argv := append([]string{"rpm", "--root", s.root, "--dbpath", "/var/lib/rpm"}, args...)
@@ -89,12 +89,12 @@ func (s *system) rpm(args ...string) string {
 	return string(out)
 }
 
-// has checks which of some paths are there.
+// has checks which of the paths exist.
 func (s *system) has(want map[string]bool) {
 	s.t.Helper()
 	for path, there := range want {
 		if _, err := os.Lstat(filepath.Join(s.root, path)); (err == nil) != there {
-			s.t.Errorf("%s is there: %t, want %t", path, err == nil, there)
+			s.t.Errorf("%s exists: %t, want %t", path, err == nil, there)
 		}
 	}
 }
@@ -106,8 +106,8 @@ const (
 	lbConf, meshConf = "/etc/keepalived/keepalived.conf", "/etc/keepmesh/mesh.conf"
 )
 
-// The life of the rpm in a root of its own: what it installs and says, an upgrade that
-// leaves the service as it is, a removal that leaves the configuration.
+// The lifecycle of the rpm in a separate root: the installed files and messages, an upgrade that
+// leaves the service as it is, and a removal that keeps the configuration.
 func TestRPMIsInstalledUpgradedAndRemoved(t *testing.T) {
 	if _, err := exec.LookPath("rpm"); err != nil {
 		(&system{t: t}).lacks(err)
@@ -124,7 +124,7 @@ func TestRPMIsInstalledUpgradedAndRemoved(t *testing.T) {
 	if said := s.rpm("-i", "--ignorearch", packages["1.2.3"]); !strings.Contains(said, "write /etc/keepalived/keepalived.conf") || !strings.Contains(said, "systemctl enable --now keepmesh") {
 		t.Errorf("it does not say what to do: %s", said)
 	}
-	s.rpm("-V", "keepmesh") // owners, modes and contents are as the package has them
+	s.rpm("-V", "keepmesh") // owners, modes and contents match the package
 	for path, mode := range installed("/usr/share/zsh/site-functions/_keepmesh") {
 		st, err := os.Stat(filepath.Join(s.root, path))
 		if err != nil {
@@ -152,7 +152,7 @@ func TestRPMIsInstalledUpgradedAndRemoved(t *testing.T) {
 
 	s.write("/usr/lib/systemd/system/keepalived.service", "[Service]\nExecStart=/usr/sbin/keepalived\n", 0o644)
 	if said := s.rpm("-i", "--ignorearch", packages["1.10.0"]); !strings.Contains(said, "keepmesh takeover") {
-		t.Errorf("beside keepalived it does not say how to change over: %s", said)
+		t.Errorf("next to keepalived it does not say how to migrate: %s", said)
 	}
 	s.has(map[string]bool{nextBoot: false, service: true})
 	s.rpm("-e", "keepmesh")

@@ -20,7 +20,8 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 )
 
-// inImage names what a copy of the test binary calls from within the image.
+// inImage is the variable with the URL that a copy of the test binary fetches from inside the
+// image.
 const inImage = "KEEPMESH_CALL"
 
 func TestMain(m *testing.M) {
@@ -37,7 +38,7 @@ func TestMain(m *testing.M) {
 	_ = a.Body.Close()
 }
 
-// unpacked is an image as a container has it.
+// unpacked extracts an image into a directory, as a container runtime would.
 func unpacked(t *testing.T, binary []byte) string {
 	t.Helper()
 	r := release{version: "1.2.3", at: time.Unix(1_700_000_000, 0)}
@@ -70,9 +71,9 @@ func unpacked(t *testing.T, binary []byte) string {
 	}
 }
 
-// A program in the image finds out by itself whom it speaks to: the clouds' servers by the
-// certificates that the image has, one of the user's own by a file that is put beside them.
-func TestImageTrustsWhomItShould(t *testing.T) {
+// A program in the image can verify TLS servers: the clouds' servers with the CA certificates in
+// the image, and a user's own server with a certificate file added next to them.
+func TestImageTrustsTheRightCAs(t *testing.T) {
 	self, err := os.ReadFile("/proc/self/exe")
 	if err != nil {
 		t.Fatal(err)
@@ -100,7 +101,7 @@ func TestImageTrustsWhomItShould(t *testing.T) {
 		return strings.TrimSpace(string(out))
 	}
 	if got := call(); !strings.Contains(got, "certificate signed by unknown authority") {
-		t.Errorf("a stranger's server: %s", got)
+		t.Errorf("a server with an unknown CA: %s", got)
 	}
 	ours := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: fake.Certificate().Raw})
 	if err := os.WriteFile(filepath.Join(dir, "etc/ssl/certs/ours.pem"), ours, 0o644); err != nil {

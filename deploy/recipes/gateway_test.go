@@ -43,7 +43,8 @@ func TestNATGateway(t *testing.T) {
 		t.Cleanup(func() { near.Close(); far.Close() })
 		pairs = append(pairs, [2]net.Conn{near, far})
 	}
-	// The server speaks first: without the entry, a gateway cannot know where that belongs.
+	// The server sends first, because a gateway without the conntrack entry cannot forward that
+	// packet.
 	exchange := func() {
 		t.Helper()
 		for _, pair := range pairs {

@@ -13,7 +13,7 @@ type step struct {
 	section string // the heading above it
 	host    string // its prompt
 	command string
-	output  []string // lines that it prints, among others
+	output  []string // lines that its output must contain
 }
 
 // page runs the commands of a document on a site.

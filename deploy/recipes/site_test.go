@@ -119,7 +119,7 @@ func (s *site) add(name string, opts lab.HostOptions) {
 		_ = cmd.Process.Kill() // it may have lost power already
 		_ = cmd.Wait()
 	})
-	// No command may enter the host before its root is its own.
+	// Do not run a command on the host before it has switched to its own root.
 	s.eventually(name+" to boot", func() (bool, string) {
 		comm, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", cmd.Process.Pid))
 		return string(comm) == "systemd\n", string(comm)
@@ -216,7 +216,7 @@ func (s *site) eventually(what string, done func() (bool, string)) {
 	}
 }
 
-// holds waits until one host alone has an address.
+// holds waits until the named host is the only holder of an address.
 func (s *site) holds(address, name string) {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(s.t.Context(), timeout)

@@ -10,11 +10,11 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// The host's own address is a virtual one that needs a lease. From the death of the whole
-// daemon until the unit has started it again it is silent, and it answers after a stop,
-// also where the unit is stopped before it has started another one. From the second start on,
-// the unit has the hardening drop-in, which saves booting another system.
-func TestKilledDaemonAnswersForNothingThatNeedsALease(t *testing.T) {
+// The host's own address is also a virtual address that needs a lease. It must be silent from the
+// moment the whole daemon is killed until the unit restarts it. It must reply after a stop, even if
+// the unit is stopped before the restart. From the second start on, the unit has the hardening
+// drop-in, which saves booting another system.
+func TestKilledDaemonSilencesLeasedAddresses(t *testing.T) {
 	l, err := lab.New(t.Context(), lab.Options{Name: "crash", Switches: []string{lab.LAN, "mesh", "vmac"}})
 	if err != nil {
 		t.Fatal(err)
@@ -88,11 +88,11 @@ func TestKilledDaemonAnswersForNothingThatNeedsALease(t *testing.T) {
 	h.checkHardened(t, ping)
 	killed()
 	h.run("systemctl", "stop", "keepmesh")
-	h.eventually("an answer where no daemon follows", answers)
+	h.eventually("an answer after the unit is stopped", answers)
 	h.run("systemctl", "start", "keepmesh")
-	h.eventually("the lease at last", holds(3))
+	h.eventually("the lease after the last start", holds(3))
 	h.run("systemctl", "stop", "keepmesh")
 	if ok, out := answers(); !ok {
-		t.Errorf("after the end the host is cut off from its address:\n%s", out)
+		t.Errorf("after the stop, the host's own address does not reply:\n%s", out)
 	}
 }

@@ -35,14 +35,14 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// Where the administrator's units are, and those of packages.
+// The directories of the administrator's units and of packaged units.
 const (
 	unitDir    = "/etc/systemd/system"
 	packageDir = "/usr/lib/systemd/system"
 )
 
-// Units that a system has and these tests need. The real ones want devices, disks and
-// logins, which a guest has not.
+// skeleton has minimal versions of the standard units that these tests need. The real ones need
+// devices, disks and logins, which the guest lacks.
 var skeleton = map[string]string{
 	"sysinit.target":        "[Unit]\nDefaultDependencies=no\nWants=systemd-journald.socket systemd-journald.service\nAfter=systemd-journald.socket\n",
 	"basic.target":          "[Unit]\nRequires=sysinit.target\nAfter=sysinit.target\n",
@@ -53,7 +53,7 @@ var skeleton = map[string]string{
 
 // becomeSystemd runs as the first process of new namespaces.
 func becomeSystemd() error {
-	// The same file system is not mounted twice at one place.
+	// The same file system cannot be mounted twice at one mount point.
 	if err := unix.Unmount("/sys", unix.MNT_DETACH); err != nil {
 		return fmt.Errorf("unmounting the guest's /sys: %w", err)
 	}
@@ -77,13 +77,13 @@ type host struct {
 	group string // its control group, as the guest sees it
 }
 
-// exited says that systemd is a zombie or gone.
+// exited reports whether systemd is a zombie or gone.
 func (h *host) exited() bool {
 	stat, err := os.ReadFile("/proc/" + h.pid + "/stat")
 	return err != nil || strings.Contains(string(stat), ") Z ")
 }
 
-// write makes a file; one that begins with #! can be run.
+// write creates a file, which is executable if it starts with #!.
 func write(t *testing.T, path, text string) {
 	t.Helper()
 	mode := os.FileMode(0o644)
@@ -95,7 +95,7 @@ func write(t *testing.T, path, text string) {
 	}
 }
 
-// copyTo copies a file of the machine into the system.
+// copyTo copies a file into a directory of the system.
 func copyTo(t *testing.T, dir, file string) {
 	t.Helper()
 	text, err := os.ReadFile(file)
@@ -105,7 +105,7 @@ func copyTo(t *testing.T, dir, file string) {
 	write(t, filepath.Join(dir, filepath.Base(file)), string(text))
 }
 
-// boot starts systemd, in the network of a host of a lab or else of the guest.
+// boot starts systemd in the network namespace of a lab host, or of the guest if network is nil.
 func boot(t *testing.T, network *lab.Host) *host {
 	t.Helper()
 	for name, text := range skeleton {
@@ -173,14 +173,14 @@ func (h *host) run(argv ...string) string {
 	return out
 }
 
-const patience = 2 * time.Minute // the guest is emulated
+const waitTimeout = 2 * time.Minute // the guest is emulated
 
 func (h *host) eventually(what string, ok func() (bool, string)) {
 	h.t.Helper()
 	last := ""
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
 		if h.exited() {
-			h.t.Fatalf("systemd has ended before: %s", what)
+			h.t.Fatalf("systemd exited while waiting for: %s", what)
 		}
 		var done bool
 		if done, last = ok(); done {
@@ -188,10 +188,10 @@ func (h *host) eventually(what string, ok func() (bool, string)) {
 		}
 	}
 	journal, _ := h.try("journalctl", "--no-pager", "-n", "60", "-o", "cat")
-	h.t.Fatalf("waited in vain: %s; last seen: %s\n%s", what, last, journal)
+	h.t.Fatalf("timed out waiting for: %s; last seen: %s\n%s", what, last, journal)
 }
 
-// property reads one of a unit's.
+// property returns a property of a unit.
 func (h *host) property(unit, name string) string {
 	h.t.Helper()
 	return h.run("systemctl", "show", "-P", name, unit)

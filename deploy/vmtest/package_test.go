@@ -17,18 +17,17 @@ import (
 
 var vip = netip.MustParseAddr("10.9.0.100")
 
-// packaged is a host on which packages are installed, and a client that asks for its
-// address.
+// packaged is a host on which packages are installed, and a client that probes its address.
 type packaged struct {
 	*host
 	lab             *lab.Lab
 	network, client *lab.Host // the host's network namespace, and the client
-	debs            string    // what .ci/debs has made
+	debs            string    // the directory that .ci/debs has built
 
-	restart time.Duration // for how long a restart of keepmesh takes the address away
+	restart time.Duration // how long the address is down during a restart of keepmesh
 }
 
-// The life of the package on one host, in the order of an administrator's day.
+// The lifecycle of the package on one host, in the order in which an administrator meets it.
 func TestPackage(t *testing.T) {
 	l, err := lab.New(t.Context(), lab.Options{Name: "package"})
 	if err != nil {
@@ -71,20 +70,20 @@ func TestPackage(t *testing.T) {
 		run  func(*packaged)
 	}{
 		{"waits for a configuration", installedBare},
-		{"is upgraded as fast as it is started again", upgraded},
+		{"upgrades as fast as it restarts", upgraded},
 		{"is upgraded in place under a TCP stream", upgradedInPlace},
 		{"stays stopped in an upgrade", upgradedStopped},
-		{"leaves the configuration", removed},
-		{"runs again when it is back", installedAgain},
-		{"takes its own files when purged", purged},
-		{"begins a cluster with nothing but the package", founded},
+		{"removal keeps the configuration", removed},
+		{"runs again when reinstalled", installedAgain},
+		{"purge removes its own files", purged},
+		{"starts a cluster with nothing but the package", founded},
 		{"leaves a keepalived alone", func(p *packaged) {
 			if err := os.Rename(away, unit); err != nil {
 				p.t.Fatal(err)
 			}
 			besideKeepalived(p)
 		}},
-		{"takes over, and gives back", takenOver},
+		{"takes over from keepalived and switches back", takenOver},
 	} {
 		if !t.Run(step.name, func(t *testing.T) { p.t = t; step.run(p) }) {
 			return // each step begins where the one before it ended
@@ -105,13 +104,13 @@ func (p *packaged) dpkg(argv ...string) string {
 	return p.run(append([]string{"dpkg", "--force-unsafe-io"}, argv...)...)
 }
 
-// install installs the package around the former or the present program.
+// install installs the package of the named build: "former", "present" or "next".
 func (p *packaged) install(which string) string {
 	p.t.Helper()
 	return p.dpkg("-i", filepath.Join(p.debs, which+".deb"))
 }
 
-// is checks whether a service runs, and whether it does after the next boot.
+// is checks a unit's active state and whether it is enabled.
 func (p *packaged) is(unit, active, enabled string) {
 	p.t.Helper()
 	now := p.property(unit, "ActiveState")
@@ -123,14 +122,14 @@ func (p *packaged) is(unit, active, enabled string) {
 
 func (p *packaged) held(want ...string) {
 	p.t.Helper()
-	ctx, cancel := context.WithTimeout(p.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(p.t.Context(), waitTimeout)
 	defer cancel()
 	if err := p.lab.WaitHolders(ctx, vip, want...); err != nil {
 		p.t.Fatal(err)
 	}
 }
 
-// gap is for how long nobody answers for the address while something is done.
+// gap returns how long the address does not reply while do runs.
 func (p *packaged) gap(do func()) time.Duration {
 	p.t.Helper()
 	probe, err := p.lab.Probe(p.t.Context(), lab.ProbeOptions{Client: p.client, VIP: vip, Interval: 10 * time.Millisecond})
@@ -148,13 +147,13 @@ func (p *packaged) gap(do func()) time.Duration {
 	return time.Duration(report.NoneMS) * time.Millisecond
 }
 
-// noLonger compares a gap with that of a restart in the same system. The guest is
-// emulated, and the same thing takes half as long again at another time.
+// noLonger compares a gap with that of a restart in the same system. The guest is emulated, and the
+// same operation can take 50% longer from one run to the next.
 func (p *packaged) noLonger(what string, gap, restart time.Duration) {
 	p.t.Helper()
 	p.t.Logf("%s: %s without the address, %.2f of a restart's %s", what, gap, float64(gap)/float64(restart), restart)
 	if gap > restart*3/2 {
-		p.t.Errorf("%s: the address is away for %s, with a restart for %s", what, gap, restart)
+		p.t.Errorf("%s: the address is down for %s, and for %s in a restart", what, gap, restart)
 	}
 }
 
@@ -175,7 +174,7 @@ func upgraded(p *packaged) {
 	before := p.property("keepmesh", "MainPID")
 	upgrade := p.gap(func() { p.install("present") })
 	if p.property("keepmesh", "MainPID") == before {
-		p.t.Error("the former program goes on")
+		p.t.Error("the previous binary is still running")
 	}
 	p.is("keepmesh", "active", "enabled")
 	p.noLonger("an upgrade", upgrade, p.restart)
@@ -203,7 +202,7 @@ func upgradedInPlace(p *packaged) {
 		table, err := p.network.Run(p.t.Context(), "cat", "/proc/net/ip_vs")
 		return err == nil && strings.Contains(table.Stdout, "0A0900C8:0050")
 	}
-	for end := time.Now().Add(patience); !balances(); time.Sleep(100 * time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); !balances(); time.Sleep(100 * time.Millisecond) {
 		if time.Now().After(end) {
 			p.t.Fatal("the real server does not enter the table")
 		}
@@ -219,7 +218,7 @@ func upgradedInPlace(p *packaged) {
 		}
 	})
 	if err := stream(); err != nil || gap > 0 {
-		p.t.Errorf("the address was away for %s, and the stream ended with %v", gap, err)
+		p.t.Errorf("the address was down for %s, and the stream ended with %v", gap, err)
 	}
 	if now, restarts := p.property("keepmesh", "MainPID"), p.property("keepmesh", "NRestarts"); now != before || restarts != "0" {
 		p.t.Errorf("the main pid has changed from %s to %s, with %s restarts", before, now, restarts)
@@ -228,7 +227,7 @@ func upgradedInPlace(p *packaged) {
 	write(p.t, confFile, simple)
 }
 
-// serveEcho returns what it receives, until the step ends.
+// serveEcho runs a TCP echo server until the step ends.
 func (p *packaged) serveEcho(h *lab.Host, address string) {
 	l, err := h.Listen("tcp", address)
 	if err != nil {
@@ -265,7 +264,7 @@ func (p *packaged) stream(address string) (end func() error) {
 	}()
 	return func() error {
 		stop.Store(true)
-		_ = c.SetDeadline(time.Now().Add(patience))
+		_ = c.SetDeadline(time.Now().Add(waitTimeout))
 		return <-result
 	}
 }
@@ -302,7 +301,7 @@ func purged(p *packaged) {
 	p.held()
 	for file, want := range map[string]bool{confFile: true, "/etc/keepmesh": false, "/var/lib/keepmesh": false, unitDir + "/multi-user.target.wants/keepmesh.service": false} {
 		if _, err := os.Lstat(file); (err == nil) != want {
-			p.t.Errorf("%s is there: %t, want %t", file, err == nil, want)
+			p.t.Errorf("%s exists: %t, want %t", file, err == nil, want)
 		}
 	}
 }
@@ -315,7 +314,7 @@ func founded(p *packaged) {
 	p.install("present")
 	p.is("keepmesh", "inactive", "enabled")
 	if said := p.run("keepmesh", "cluster", "invite"); !strings.Contains(said, "keepmesh cluster join km1.") {
-		p.t.Errorf("it invites nobody: %s", said)
+		p.t.Errorf("it prints no invitation: %s", said)
 	}
 	p.is("keepmesh", "active", "enabled")
 	p.run("systemctl", "stop", "keepmesh")
@@ -332,10 +331,10 @@ func besideKeepalived(p *packaged) {
 	p.held("n1")
 	before := p.property("keepalived", "MainPID")
 	if said := p.install("present"); !strings.Contains(said, "keepmesh takeover") {
-		p.t.Errorf("it does not say how to change over: %s", said)
+		p.t.Errorf("it does not say how to migrate: %s", said)
 	}
 	if now := p.property("keepalived", "MainPID"); now != before {
-		p.t.Error("keepalived was started again")
+		p.t.Error("keepalived was restarted")
 	}
 	p.is("keepalived", "active", "enabled")
 	p.is("keepmesh", "inactive", "disabled")
@@ -362,8 +361,8 @@ func takenOver(p *packaged) {
 	back := p.gap(func() { p.run("keepmesh", "takeover", "--back") })
 	p.is("keepalived", "active", "enabled")
 	p.is("keepmesh", "inactive", "disabled")
-	// Programs start slowly in an emulated guest, and ours is the larger one: what is
-	// looked for is anything that is done while nobody has the address.
+	// Programs start slowly in an emulated guest, and keepmesh is the larger one. The test only
+	// looks for extra work that is done while no daemon has the address.
 	restart = max(restart, p.restart)
 	p.noLonger("takeover from keepalived", over, restart)
 	p.noLonger("takeover --back", back, restart)

@@ -39,9 +39,9 @@ vrrp_instance VI {
 }
 `
 
-// may writes down what a process may do: its capabilities, filters of system calls, the names
-// that it shares with the host, devices that no service has by default.
-const may = `#!/bin/sh
+// privilegesScript records a process's privileges: its capabilities, its seccomp filters, the
+// namespaces that it shares with the host, and its access to a device.
+const privilegesScript = `#!/bin/sh
 {
     grep -E '^(CapBnd|NoNewPrivs|Seccomp):' /proc/self/status
     for n in uts mnt net ipc user; do readlink /proc/self/ns/$n; done
@@ -50,7 +50,7 @@ const may = `#!/bin/sh
 [ "$1" ] || setsid sh -c 'trap "echo told >/test/told; exit" TERM; while :; do sleep 1; done' >/dev/null 2>&1 &
 `
 
-// slow takes longer than the TimeoutStopSec of these tests.
+// slow returns a script that takes longer than the TimeoutStopSec of these tests.
 func slow(mark string) string { return "#!/bin/sh\nsleep 4\necho done >/test/" + mark + "\n" }
 
 func (h *host) holds() (bool, string) {
@@ -58,7 +58,7 @@ func (h *host) holds() (bool, string) {
 	return strings.Contains(string(out), " 10.9.0.100/24 "), string(out)
 }
 
-// The life of the unit, in one system: booting one takes longest.
+// The lifecycle of the unit. All steps share one system, because booting takes the most time.
 func TestUnit(t *testing.T) {
 	for _, argv := range [][]string{
 		{"ip", "link", "add", "d0", "type", "dummy"}, {"ip", "link", "set", "d0", "up", "multicast", "on"}, {"ip", "addr", "add", "10.9.0.1/24", "dev", "d0"},
@@ -69,7 +69,7 @@ func TestUnit(t *testing.T) {
 	}
 	write(t, "/test/shutdown.sh", slow("shutdown"))
 	write(t, "/test/stop.sh", slow("stop"))
-	write(t, "/test/may.sh", may)
+	write(t, "/test/may.sh", privilegesScript)
 	write(t, "/test/greedy.sh", "#!/bin/sh\n[ -e /test/hungry ] || exit 0\nrm /test/hungry\nexec sed p /dev/zero\n")
 	write(t, unitDir+"/keepmesh.service.d/quick.conf", "[Service]\nRestartSec=100ms\nTimeoutStopSec=2\nMemoryMax=300M\n")
 	binary := os.Getenv("KEEPMESH_BIN")
@@ -85,16 +85,16 @@ func TestUnit(t *testing.T) {
 	}{
 		{"waits for a configuration", waitsForConfiguration},
 		{"starts when a cause of failures is gone", startsAtLast},
-		{"a script may do all that a service may", scriptsMayAll},
+		{"scripts have the privileges of a plain service", scriptsAreUnrestricted},
 		{"warnings have their priority", warningsAreFound},
 		{"a reload that is refused fails", refusedReloadFails},
-		{"a second start takes no address away", secondStartHarmsNobody},
-		{"a script without memory ends alone", greedyScriptEndsAlone},
-		{"scripts of the end have their time", scriptsEnd},
+		{"a second start takes no address away", secondStartIsHarmless},
+		{"an OOM kill hits only the script", oomKillsOnlyTheScript},
+		{"shutdown scripts get time to finish", scriptsEnd},
 		{"keepalived.service joins the mesh", dropInJoins},
 	} {
 		if ok := t.Run(step.name, func(t *testing.T) { run := *h; run.t = t; step.run(&run) }); !ok && n < 2 {
-			return // the next ones want a daemon that runs
+			return // the remaining steps need a running daemon
 		}
 	}
 }
@@ -113,7 +113,7 @@ func startsAtLast(h *host) {
 	write(h.t, broken, "[Service]\nExecStart=\nExecStart=/usr/bin/false\nExecStopPost=\n")
 	h.run("systemctl", "daemon-reload")
 	if out, err := h.try("systemctl", "start", "keepmesh"); err == nil {
-		h.t.Fatalf("what fails was started: %s", out)
+		h.t.Fatalf("a failing command counts as started: %s", out)
 	}
 	h.eventually("more than ten starts", func() (bool, string) {
 		n := h.property("keepmesh", "NRestarts")
@@ -127,8 +127,8 @@ func startsAtLast(h *host) {
 	h.eventually("the address", h.holds)
 }
 
-// A service without any setting takes nothing away; Debian's keepalived.service is one.
-func scriptsMayAll(h *host) {
+// A service without settings has no restrictions, like Debian's keepalived.service.
+func scriptsAreUnrestricted(h *host) {
 	write(h.t, unitDir+"/plain.service", "[Service]\nType=oneshot\nExecStart=/test/may.sh plain\n")
 	h.run("systemctl", "daemon-reload")
 	h.run("systemctl", "start", "plain")
@@ -136,7 +136,7 @@ func scriptsMayAll(h *host) {
 	if !strings.HasSuffix(want, "devices") {
 		h.t.Fatalf("a plain service does not reach the device:\n%s", want)
 	}
-	h.eventually("as much for a notify script", func() (bool, string) {
+	h.eventually("the same privileges for a notify script", func() (bool, string) {
 		out, _ := h.try("cat", "/test/may-notify")
 		return out == want, "it may:\n" + out + "\nand in a plain service:\n" + want
 	})
@@ -146,7 +146,7 @@ func warningsAreFound(h *host) {
 	h.eventually("the warning", func() (bool, string) {
 		out := h.run("journalctl", "--no-pager", "-u", "keepmesh", "-p", "warning", "-o", "cat")
 		if strings.Contains(out, " INFO ") {
-			h.t.Fatalf("among the warnings is more:\n%s", out)
+			h.t.Fatalf("the warnings include INFO lines:\n%s", out)
 		}
 		return strings.Contains(out, "vrrp_no_such_keyword"), out
 	})
@@ -155,7 +155,7 @@ func warningsAreFound(h *host) {
 func refusedReloadFails(h *host) {
 	write(h.t, confFile, strings.Replace(conf, "10.9.0.100", "10.9.0.1OO", 1))
 	if out, err := h.try("systemctl", "reload", "keepmesh"); err == nil {
-		h.t.Errorf("a misspelt address is taken: %s", out)
+		h.t.Errorf("a misspelt address is accepted: %s", out)
 	}
 	write(h.t, confFile, conf)
 	h.run("systemctl", "reload", "keepmesh")
@@ -164,12 +164,12 @@ func refusedReloadFails(h *host) {
 	}
 }
 
-func secondStartHarmsNobody(h *host) {
+func secondStartIsHarmless(h *host) {
 	text, err := os.ReadFile("../systemd/keepmesh.service")
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	// As a unit of its own, since systemd starts no unit twice.
+	// Use a separate unit, because systemd does not start a unit twice.
 	write(h.t, unitDir+"/second.service", strings.ReplaceAll(string(text), "Restart=on-failure\n", ""))
 	h.run("systemctl", "daemon-reload")
 	if out, err := h.try("systemctl", "start", "second"); err == nil {
@@ -184,7 +184,7 @@ func secondStartHarmsNobody(h *host) {
 	}
 }
 
-func greedyScriptEndsAlone(h *host) {
+func oomKillsOnlyTheScript(h *host) {
 	before := h.property("keepmesh", "MainPID")
 	write(h.t, "/test/hungry", "")
 	h.eventually("the end of the script", func() (bool, string) {
@@ -213,7 +213,7 @@ func scriptsEnd(h *host) {
 			h.t.Errorf("a script of the shutdown did not finish: %v\n%s", err, h.run("journalctl", "--no-pager", "-u", "keepmesh", "-n", "40"))
 		}
 	}
-	// This is what status advises where a host is there without its daemon.
+	// status advises this command for a host that is reachable but runs no daemon.
 	if out, _ := h.try("sh", "-c", status.Try(status.OfDaemon)); !strings.Contains(out, "Active: inactive (dead)") {
 		h.t.Errorf("%s says\n%s", status.Try(status.OfDaemon), out)
 	}

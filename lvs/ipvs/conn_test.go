@@ -41,7 +41,7 @@ func TestManyEntriesGoInFewSends(t *testing.T) {
 	if got := len(k.requests); got != 1000 {
 		t.Errorf("%d messages, want 1000", got)
 	}
-	if got := len(k.sends); got != 11 { // one asks for the family
+	if got := len(k.sends); got != 11 { // one resolves the family
 		t.Errorf("%d sends, want 11", got)
 	}
 	acks := 0
@@ -54,11 +54,11 @@ func TestManyEntriesGoInFewSends(t *testing.T) {
 		}
 	}
 	if acks != 10 {
-		t.Errorf("%d acknowledgements were asked for, want 10", acks)
+		t.Errorf("%d acknowledgements were requested, want 10", acks)
 	}
 }
 
-func TestARefusalConcernsItsOwnOperationOnly(t *testing.T) {
+func TestErrorAffectsOnlyItsOwnOperation(t *testing.T) {
 	bad := map[byte]bool{3: true, 99: true, 100: true, 249: true} // within, last of a batch, first, last of all
 	k := &fakeKernel{family: 28, refuse: func(r fakeRequest) (unix.Errno, string) {
 		if bad[r.attrs[attrDest][dstAddr][3]] {
@@ -88,8 +88,8 @@ func TestARefusalConcernsItsOwnOperationOnly(t *testing.T) {
 	}
 }
 
-// The second round: each errno once, with what is sent instead.
-func TestOperationsThatDoNotFitAreMadeToFit(t *testing.T) {
+// Each errno that shows a mismatch with the kernel's table triggers the matching fallback command.
+func TestMismatchedOperationsFallBack(t *testing.T) {
 	s := web()
 	d := lvs.Dest{Addr: addr("192.0.2.1"), Port: 80}
 	for _, c := range []struct {
@@ -124,8 +124,8 @@ func TestOperationsThatDoNotFitAreMadeToFit(t *testing.T) {
 	}
 }
 
-// A service that is missing takes its destinations with it.
-func TestDestinationsOfAServiceThatWasMissingComeAgain(t *testing.T) {
+// If a service is missing, its destinations fail too, and are added after it is created.
+func TestDestinationsOfAMissingServiceAreRetried(t *testing.T) {
 	there := false
 	k := &fakeKernel{family: 28}
 	k.refuse = func(r fakeRequest) (unix.Errno, string) {
@@ -168,7 +168,7 @@ func TestARefusedServiceIsReportedOnce(t *testing.T) {
 	}
 }
 
-func TestWithoutIPVSEveryCallSaysSo(t *testing.T) {
+func TestEveryCallReportsMissingIPVS(t *testing.T) {
 	k := &fakeKernel{}
 	loads := 0
 	c, ctx := connect(t, k, Options{LoadModule: true, load: func(context.Context) error {
@@ -182,7 +182,7 @@ func TestWithoutIPVSEveryCallSaysSo(t *testing.T) {
 		}
 	}
 	if loads != 1 {
-		t.Errorf("modprobe ran %d times in a moment", loads)
+		t.Errorf("modprobe ran %d times in quick succession", loads)
 	}
 	if _, err := c.Apply(ctx, dests(1)); !IsUnavailable(err) {
 		t.Errorf("error %v", err)
@@ -232,7 +232,7 @@ func TestTheFamilyIsResolvedAgain(t *testing.T) {
 	}
 }
 
-func TestASilentKernelHoldsNobodyUp(t *testing.T) {
+func TestSilentKernelTimesOut(t *testing.T) {
 	k := &fakeKernel{family: 28, silent: true}
 	c, ctx := connect(t, k, Options{Timeout: 50 * time.Millisecond})
 	if _, err := c.Read(ctx); !errors.Is(err, unix.ETIMEDOUT) {
@@ -241,7 +241,7 @@ func TestASilentKernelHoldsNobodyUp(t *testing.T) {
 	k.mu.Lock()
 	k.silent = false
 	k.mu.Unlock()
-	// The socket with the answer that may still come is not used again.
+	// The socket on which a late reply may still arrive is not reused.
 	if _, err := c.Read(ctx); err != nil {
 		t.Errorf("afterwards: %v", err)
 	}
@@ -250,14 +250,14 @@ func TestASilentKernelHoldsNobodyUp(t *testing.T) {
 	}
 }
 
-// stuck is a kernel that does not come back from a send.
+// stuck is a kernel whose send never returns.
 type stuck struct{ release chan struct{} }
 
 func (s stuck) send([]byte) error                      { <-s.release; return unix.EIO }
 func (s stuck) receive([]byte, time.Time) (int, error) { return 0, unix.EIO }
 func (s stuck) close()                                 {}
 
-func TestAKernelThatHoldsTheCallHoldsNobodyUp(t *testing.T) {
+func TestBlockedSendTimesOut(t *testing.T) {
 	s := stuck{make(chan struct{})}
 	defer close(s.release)
 	c := start(Options{Timeout: 20 * time.Millisecond}, func() (socket, error) { return s, nil })
@@ -270,14 +270,14 @@ func TestAKernelThatHoldsTheCallHoldsNobodyUp(t *testing.T) {
 	if _, err := c.Read(ctx); !errors.Is(err, context.Canceled) {
 		t.Errorf("error %v", err)
 	}
-	// The sync daemons have their own way to the kernel, and their own limit.
+	// After Close, calls fail at once.
 	c.Close()
 	if _, err := c.Read(context.Background()); !errors.Is(err, ErrClosed) {
 		t.Errorf("after Close: %v", err)
 	}
 }
 
-func TestCountersAreWide(t *testing.T) {
+func TestCountersAre64Bit(t *testing.T) {
 	var m buffer
 	at := m.nest(attrService)
 	(&attrs{to: &m}).service(web(), false)
@@ -359,12 +359,12 @@ func TestReadingNeedsFewExchanges(t *testing.T) {
 	if got.String() != want || got.Timeouts != (lvs.Timeouts{TCP: 900, TCPFin: 120, UDP: 300}) {
 		t.Errorf("%s%+v", got, got.Timeouts)
 	}
-	if n := len(k.sends); n != 4 { // one asks for the family
+	if n := len(k.sends); n != 4 { // one resolves the family
 		t.Errorf("%d sends, want 4", n)
 	}
 }
 
-// What is cut short or nonsense is an error, never a panic.
+// FuzzReplies checks that truncated or malformed replies never cause a panic.
 func FuzzReplies(f *testing.F) {
 	var m buffer
 	m.service(web(), true)
@@ -392,7 +392,7 @@ func FuzzReplies(f *testing.F) {
 	})
 }
 
-func TestRecorderWritesDownWhatItDid(t *testing.T) {
+func TestRecorderLogsItsOperations(t *testing.T) {
 	r := NewRecorder()
 	var log strings.Builder
 	r.Record(&log)

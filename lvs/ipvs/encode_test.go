@@ -32,8 +32,8 @@ func golden(t *testing.T, write func(*buffer), want string) {
 	}
 }
 
-// The bytes are those of <linux/ip_vs.h> on a little-endian machine: length and
-// type of an attribute, then its value, filled up to 4.
+// The bytes follow <linux/ip_vs.h> on a little-endian machine: an attribute's length and type, then
+// its value, padded to 4 bytes.
 func TestServiceBytes(t *testing.T) {
 	s := lvs.Service{
 		Key: lvs.AddrKey(lvs.TCP, addr("10.0.0.1"), 80), Scheduler: "wlc", Engine: "sip",
@@ -101,7 +101,7 @@ func TestDestBytes(t *testing.T) {
 	`)
 }
 
-// An IPv6 destination says so, whatever its service is.
+// An IPv6 destination carries its own family, whatever the family of its service is.
 func TestDestBytesOfTunnels(t *testing.T) {
 	for name, c := range map[string]struct {
 		f    lvs.Forward

@@ -11,19 +11,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// fakeKernel answers generic netlink as the kernel does: in the order of the
-// messages, errors always, acknowledgements where they are asked for. Its
-// decoder is its own, so that it does not share the mistakes of the encoder.
+// fakeKernel replies to generic netlink as the kernel does: in message order, always with errors,
+// and with acknowledgements on request. It has its own decoder, so that it does not share the
+// encoder's bugs.
 type fakeKernel struct {
 	mu       sync.Mutex
 	family   uint16 // 0: the module is not loaded
 	sends    [][]byte
 	requests []fakeRequest
-	// refuse gives an errno, and words of the kernel.
+	// refuse returns an errno and the kernel's extended error message.
 	refuse func(fakeRequest) (unix.Errno, string)
-	// reply gives the payloads of a dump or of a GET.
+	// reply returns the payloads of a dump or of a GET.
 	reply func(fakeRequest) [][]byte
-	// silent takes requests and does not answer.
+	// silent makes the kernel accept requests without replying.
 	silent bool
 	opened int
 	closed int
@@ -168,7 +168,7 @@ func (s *fakeSocket) close() {
 	s.k.closed++
 }
 
-// cmds are the commands that came in.
+// cmds returns the commands received.
 func (k *fakeKernel) cmds() (out []uint8) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -10,8 +10,8 @@ import (
 	"github.com/keepmesh/keepmesh/lvs/ipvs"
 )
 
-// BenchmarkTable puts ten thousand real servers into the kernel, in batches of
-// different sizes, beside ipvsadm -R. Run it once: -benchtime 1x.
+// BenchmarkTable loads ten thousand real servers into the kernel in batches of different sizes, and
+// compares that with ipvsadm -R. Run it once: -benchtime 1x.
 func BenchmarkTable(b *testing.B) {
 	const n = 10000
 	want := &lvs.Table{Entries: []lvs.Entry{{Service: service(tcp("10.0.0.1", 80), "wlc")}}}

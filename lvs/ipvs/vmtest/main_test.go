@@ -19,8 +19,7 @@ import (
 	"github.com/keepmesh/keepmesh/lvs/ipvs"
 )
 
-// TestMain begins with the kernel as it was booted, without the module: that is
-// seen once only.
+// TestMain first tests the freshly booted kernel without the module, which is possible only once.
 func TestMain(m *testing.M) {
 	if os.Getenv("KEEPMESH_VM") != "1" {
 		fmt.Println("these tests run in the VM lane: see docs/testing.md")
@@ -32,7 +31,7 @@ func TestMain(m *testing.M) {
 
 var firstOpen error
 
-// moduleFromNothing opens the connection before the module is there.
+// moduleFromNothing opens a connection before the module is loaded.
 func moduleFromNothing() error {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
@@ -75,7 +74,7 @@ func TestModuleIsLoadedAndFoundLater(t *testing.T) {
 	}
 }
 
-// open gives a connection to an empty table.
+// open returns a connection to an empty table.
 func open(t *testing.T) (*ipvs.Conn, context.Context) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
@@ -107,7 +106,7 @@ func read(t *testing.T, ctx context.Context, c *ipvs.Conn) *lvs.Table {
 	return table
 }
 
-// run runs a program and gives its output.
+// run runs a program and returns its output.
 func run(t *testing.T, name string, args ...string) string {
 	t.Helper()
 	out, err := exec.Command(name, args...).CombinedOutput()
@@ -142,7 +141,7 @@ func sameTable(t *testing.T, want, got *lvs.Table) {
 	}
 }
 
-// restore lets ipvsadm make a table from its own saved form.
+// restore has ipvsadm load a table in its saved format, and returns the time taken.
 func restore(saved string) (time.Duration, error) {
 	cmd := exec.Command("ipvsadm", "-R")
 	cmd.Stdin = strings.NewReader(saved)

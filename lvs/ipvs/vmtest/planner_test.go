@@ -19,7 +19,7 @@ type director struct {
 	planner *lvs.Planner
 }
 
-// act carries out the kernel's part of the actions, and gives its operations.
+// act applies the kernel operations among the actions, and returns them.
 func (d *director) act(actions []lvs.Action) []lvs.Op {
 	d.t.Helper()
 	for _, a := range actions {
@@ -64,7 +64,7 @@ func pool(n int) lvs.Config {
 func TestTheKernelFollowsThePlanner(t *testing.T) {
 	c, ctx := open(t)
 	d := &director{t: t, ctx: ctx, conn: c, planner: lvs.New()}
-	// A foreign service, and what a dead predecessor left in ours.
+	// Add a foreign service, and leftovers of a dead predecessor in our service.
 	run(t, "ipvsadm", "-A", "-t", "10.9.9.9:80", "-s", "rr")
 	run(t, "ipvsadm", "-A", "-t", "10.0.0.1:80", "-s", "rr")
 	run(t, "ipvsadm", "-a", "-t", "10.0.0.1:80", "-r", "192.0.2.77:80", "-g")
@@ -85,7 +85,7 @@ func TestTheKernelFollowsThePlanner(t *testing.T) {
 	expect("after the start", real(0, 1), real(1, 1), real(2, 1))
 
 	d.step(lvs.CheckerChanged{ID: "check 1"})
-	expect("after a death", real(0, 1), real(2, 1))
+	expect("after a failure", real(0, 1), real(2, 1))
 	d.step(lvs.CheckerChanged{ID: "check 0"})
 	d.step(lvs.CheckerChanged{ID: "check 2"})
 	expect("with the quorum lost", sorry)
@@ -103,19 +103,18 @@ func TestTheKernelFollowsThePlanner(t *testing.T) {
 	}
 	expect("after changes by hand", real(2, 1))
 	if ops := d.step(lvs.KernelTable{Table: read(t, ctx, c), Drift: true}); ops != nil {
-		t.Errorf("the right table is changed: %v", ops)
+		t.Errorf("a correct table is changed: %v", ops)
 	}
 
 	d.step(lvs.Drain{Real: pool(3).VirtualServers[0].Reals[2].ID(), On: true})
 	expect("draining: it keeps its connections, new clients go elsewhere", real(2, 0), sorry)
 	d.step(lvs.Stop{})
 	if got := strings.TrimSpace(run(t, "ipvsadm", "-Sn")); got != "-A -t 10.9.9.9:80 -s rr" {
-		t.Errorf("after the end: %s", got)
+		t.Errorf("after the stop: %s", got)
 	}
 }
 
-// Ten thousand real servers, beside ipvsadm -R for the same table. The times
-// are printed.
+// This test loads ten thousand real servers, and logs its time and that of ipvsadm -R.
 func TestTenThousandRealServers(t *testing.T) {
 	const n = 10000
 	c, ctx := open(t)
@@ -140,7 +139,7 @@ func TestTenThousandRealServers(t *testing.T) {
 	}
 	began = time.Now()
 	if ops := planner.Step(time.Now(), lvs.KernelTable{Table: table, Drift: true}); ops != nil {
-		t.Errorf("the table is right, and yet: %v", ops)
+		t.Errorf("the table is correct, but there are actions: %v", ops)
 	}
 	comparing := time.Since(began)
 	run(t, "ipvsadm", "-C")

@@ -31,7 +31,7 @@ func TestSyncDaemonsWithAllTheirSettings(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	full := backup // what the kernel makes of the values that were left out
+	full := backup // with the kernel's defaults for the omitted values
 	full.Sync.MaxLen, full.Sync.Port, full.Sync.TTL, full.Sync.Group = 1472, 8848, 1, addr("224.0.0.81")
 	sorted := cmpopts.SortSlices(func(a, b lvs.SyncDaemon) bool { return a.Role < b.Role })
 	if diff := cmp.Diff([]lvs.SyncDaemon{master, full}, got, sorted, addrs); diff != "" {
@@ -41,7 +41,7 @@ func TestSyncDaemonsWithAllTheirSettings(t *testing.T) {
 		t.Errorf("a second master daemon: %v, want EEXIST", err)
 	}
 
-	// The daemons and real servers of another family exclude each other.
+	// The kernel does not allow sync daemons together with real servers of another family.
 	s := service(tcp("10.0.0.1", 80), "rr")
 	six := lvs.Dest{Addr: addr("2001:db8::1"), Port: 80, Weight: 1, Forward: lvs.Forward{Method: lvs.TUN}}
 	failed, err := c.Apply(ctx, []lvs.Op{{Kind: lvs.OpNewService, Service: &s}, {Kind: lvs.OpNewDest, Service: &s, Dest: six}})

@@ -79,7 +79,7 @@ func TestEveryAttributeIsReadBackAndShownByIpvsadm(t *testing.T) {
 	got := read(t, ctx, c)
 	sameTable(t, want, got)
 	if ops := lvs.Diff(got, want, nil); len(ops) != 0 {
-		t.Errorf("what was just written is to be written again: %v", ops)
+		t.Errorf("the table that was just written still differs: %v", ops)
 	}
 	mobyAgrees(t, want)
 	ipvsadmAgrees(t, want)
@@ -94,8 +94,8 @@ func ipvsadmAgrees(t *testing.T, want *lvs.Table) {
 	}
 }
 
-// Debian's kernel has them all but twos.
-func TestEverySchedulerIsThere(t *testing.T) {
+// Debian's kernel has every scheduler except twos.
+func TestEverySchedulerIsAvailable(t *testing.T) {
 	c, ctx := open(t)
 	for i, name := range strings.Fields("rr wrr lc wlc lblc lblcr sh mh dh fo ovf sed nq") {
 		s := service(tcp("10.0.0.1", uint16(100+i)), name)
@@ -125,8 +125,8 @@ func TestChangesReachTheKernel(t *testing.T) {
 	ipvsadmAgrees(t, want)
 }
 
-// What the Planner believes may be wrong; the operations then do what was meant.
-func TestOperationsFitTheTableThatThereIs(t *testing.T) {
+// The Planner's view of the table may be wrong. Its operations must still have the intended effect.
+func TestOperationsAdaptToTheActualTable(t *testing.T) {
 	c, ctx := open(t)
 	s := service(tcp("10.0.0.1", 80), "rr")
 	changed := service(tcp("10.0.0.1", 80), "wlc")
@@ -149,7 +149,7 @@ func TestOperationsFitTheTableThatThereIs(t *testing.T) {
 	sameTable(t, &lvs.Table{}, read(t, ctx, c))
 }
 
-func TestRefusalsSayWhatWasMeant(t *testing.T) {
+func TestKernelErrorsAreExplained(t *testing.T) {
 	c, ctx := open(t)
 	good := service(tcp("10.0.0.1", 80), "rr")
 	unknown := service(tcp("10.0.0.2", 80), "nosuch")
@@ -231,7 +231,7 @@ func TestAnotherNetworkNamespace(t *testing.T) {
 	}
 }
 
-// Connections are counted where they went.
+// Connections are counted for the real server that received them.
 func TestCountersOfRealConnections(t *testing.T) {
 	c, ctx := open(t)
 	run(t, "ip", "link", "set", "lo", "up")
@@ -267,7 +267,7 @@ func TestCountersOfRealConnections(t *testing.T) {
 		}
 		conn.Close()
 	}
-	// The kernel sums its counters up every two seconds.
+	// The kernel updates its totals every two seconds.
 	var got ipvs.Counters
 	for deadline := time.Now().Add(20 * time.Second); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
 		all, err := c.AllCounters(ctx)
