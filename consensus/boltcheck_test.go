@@ -14,8 +14,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// written makes a store as a life of Raft leaves it, with free pages, deep trees
-// and pages that run over, and gives its content.
+// written returns the content of a store like one that Raft leaves behind, with free pages, deep
+// trees and overflow pages.
 func written(t *testing.T) []byte {
 	t.Helper()
 	dir := t.TempDir()
@@ -42,7 +42,7 @@ func written(t *testing.T) []byte {
 	return text
 }
 
-func TestWholeStoreIsFoundWhole(t *testing.T) {
+func TestIntactStorePassesThePageCheck(t *testing.T) {
 	text := written(t)
 	if err := checkPages(bytes.NewReader(text), int64(len(text))); err != nil {
 		t.Error(err)
@@ -79,32 +79,32 @@ func readAll(t interface{ Fatal(...any) }, text []byte) error {
 func TestDamagedStoreIsAnError(t *testing.T) {
 	whole, page := written(t), os.Getpagesize()
 	garbage := func(b []byte) { rand.NewChaCha8([32]byte{1}).Read(b) }
-	for name, spoil := range map[string]func([]byte) []byte{
-		"short":        func(b []byte) []byte { return b[:12000] },
-		"very short":   func(b []byte) []byte { return b[:100] },
-		"one page":     func(b []byte) []byte { return b[:page] },
-		"no heads":     func(b []byte) []byte { garbage(b[:2*page]); return b },
-		"pages 2 to 9": func(b []byte) []byte { garbage(b[2*page : 10*page]); return b },
-		"zeros":        func(b []byte) []byte { clear(b[2*page:]); return b },
-		"a long array in a part that nobody knows": func(b []byte) []byte {
+	for name, corrupt := range map[string]func([]byte) []byte{
+		"short":         func(b []byte) []byte { return b[:12000] },
+		"very short":    func(b []byte) []byte { return b[:100] },
+		"one page":      func(b []byte) []byte { return b[:page] },
+		"no meta pages": func(b []byte) []byte { garbage(b[:2*page]); return b },
+		"pages 2 to 9":  func(b []byte) []byte { garbage(b[2*page : 10*page]); return b },
+		"zeros":         func(b []byte) []byte { clear(b[2*page:]); return b },
+		"a long array in an unknown field": func(b []byte) []byte {
 			return bytes.ReplaceAll(b, []byte("\xa4Data\xda\x00\x32\xfe\xfe"), []byte("\xa4data\xdd\xaa\xaa\xaa\xaa"))
 		},
 	} {
-		if readAll(t, spoil(bytes.Clone(whole))) == nil {
+		if readAll(t, corrupt(bytes.Clone(whole))) == nil {
 			t.Errorf("%s: no error", name)
 		}
 	}
 }
 
-// Whatever is done to the file, opening it and reading all of it gives an answer or
-// an error; the process lives.
-func TestDamagedStoreIsNoEnd(t *testing.T) {
+// However the file is corrupted, opening and reading it returns a result or an error. The process
+// never crashes.
+func TestDamagedStoreNeverCrashes(t *testing.T) {
 	whole, page := written(t), os.Getpagesize()
 	rapid.Check(t, func(t *rapid.T) {
 		text := bytes.Clone(whole)
 		for range rapid.IntRange(1, 4).Draw(t, "places") {
 			at := rapid.IntRange(0, len(text)-8).Draw(t, "at")
-			if rapid.Bool().Draw(t, "head") { // heads of pages decide most
+			if rapid.Bool().Draw(t, "head") { // page headers matter most
 				at = at/page*page + at%64
 			}
 			copy(text[at:], rapid.SliceOfN(rapid.Byte(), 1, 8).Draw(t, "bytes"))
@@ -113,8 +113,8 @@ func TestDamagedStoreIsNoEnd(t *testing.T) {
 	})
 }
 
-// The file is cut while it is open: what a failing disk or a careless copy does.
-func TestStoreThatIsCutWhileItRuns(t *testing.T) {
+// The file is truncated while it is open, as a failing disk or a careless copy would do.
+func TestStoreTruncatedWhileOpen(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "raft.db"), written(t), 0o600); err != nil {
 		t.Fatal(err)

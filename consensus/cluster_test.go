@@ -25,7 +25,7 @@ import (
 
 var clusterKey = bytes.Repeat([]byte{7}, 32)
 
-// host is what of a node survives a restart.
+// host is the part of a node that survives a restart.
 type host struct {
 	addr    netip.Addr
 	name    string
@@ -35,15 +35,15 @@ type host struct {
 	expect  int
 	role    consensus.Role
 	logs    *testlog.Log
-	// far gives the address by which this node reaches another one; nil: its own.
+	// far returns the address through which this node reaches addr. If nil, it connects directly.
 	far       func(addr string) string
 	heartbeat time.Duration
 	limit     int64       // of the store; 0: MaxStore
-	refuse    atomic.Bool // the next entry, once
+	refuse    atomic.Bool // makes the disk reject the next entry, once
 }
 
-// lan makes hosts on a /24 of the loopback network, each with an address of its
-// own and the same port. The first three are the seeds.
+// lan creates hosts on a /24 of the loopback network, each with its own address and the same port.
+// The first three are the seeds.
 type lan [2]byte
 
 func newLAN() lan { return lan{byte(1 + rand.IntN(250)), byte(rand.IntN(250))} }
@@ -146,7 +146,7 @@ func (h *host) start(t *testing.T) *node {
 	return n
 }
 
-// crash stops a node without a word to the others.
+// crash stops a node without notifying the others.
 func (n *node) crash() {
 	n.once.Do(func() {
 		close(n.end)
@@ -255,14 +255,12 @@ func TestThreeNodesFormAClusterAndKeepItOverRestarts(t *testing.T) {
 		t.Errorf("swap at the right revision: %v", err)
 	}
 	if err := nodes[0].Delete(t.Context(), "none"); !errors.Is(err, consensus.ErrNotFound) {
-		t.Errorf("delete of nothing: %v", err)
+		t.Errorf("delete of a missing key: %v", err)
 	}
 }
 
-// A follower whose disk has refused an entry gets the next ones, however much is written
-// meanwhile.
-// Whoever acts as the leader goes by what was committed last, not by what its own log has
-// applied so far.
+// A node that acts as the leader uses the last committed state, not just what it has applied so
+// far.
 func TestALeaderKnowsWhatWasCommittedBefore(t *testing.T) {
 	t.Parallel()
 	h := newLAN().host(t, 1, 1)
@@ -273,16 +271,17 @@ func TestALeaderKnowsWhatWasCommittedBefore(t *testing.T) {
 	}
 	first.crash()
 	again := h.start(t)
-	for deadline := time.Now().Add(30 * time.Second); !again.Leads(); time.Sleep(20 * time.Microsecond) { // it is about the first moment
+	for deadline := time.Now().Add(30 * time.Second); !again.Leads(); time.Sleep(20 * time.Microsecond) { // the first moment as leader is what matters
 		if time.Now().After(deadline) {
 			t.Fatalf("no leader: %+v\n%s", again.Status(), h.logs)
 		}
 	}
 	if got := string(again.State().KV["push"].Value); got != "49" {
-		safety.Violated(t, "the new leader takes %q for the present value, want 49", got)
+		safety.Violated(t, "the new leader takes %q for the current value, want 49", got)
 	}
 }
 
+// A follower whose disk has rejected an entry catches up, however much is written meanwhile.
 func TestFollowerCatchesUpAfterARefusedEntry(t *testing.T) {
 	t.Parallel()
 	_, hosts, nodes := three(t)
@@ -304,7 +303,7 @@ func TestFollowerCatchesUpAfterARefusedEntry(t *testing.T) {
 		eventually(t, "the entry is refused", func() bool { return !hosts[n].refuse.Load() }, nodes...)
 		value := fmt.Sprint(round)
 		put(t, leader, "k", value)
-		eventually(t, "the follower has what was written after its failure", reads(nodes[n], "k", value), nodes...)
+		eventually(t, "the follower has the value written after its failure", reads(nodes[n], "k", value), nodes...)
 	}
 }
 
@@ -316,7 +315,7 @@ func TestTwoOfThreeRestartAtOnce(t *testing.T) {
 	eventually(t, "lb1 has it", reads(nodes[0], "k", "v"))
 	nodes[1].crash()
 	nodes[2].crash()
-	eventually(t, "the survivor says that there is no quorum", func() bool {
+	eventually(t, "the survivor reports that there is no quorum", func() bool {
 		s := nodes[0].Status()
 		return !s.Quorum && s.Alive == 1 && s.Needed == 2 && s.LeaderUUID == ""
 	}, nodes[0])
@@ -333,11 +332,11 @@ func TestTwoOfThreeRestartAtOnce(t *testing.T) {
 	agreed(t, 3, nodes...)
 	put(t, nodes[2], "k", "w")
 	for _, n := range nodes {
-		eventually(t, n.host.name+" goes on", reads(n, "k", "w"), nodes...)
+		eventually(t, n.host.name+" has the new value", reads(n, "k", "w"), nodes...)
 	}
 }
 
-func TestLateNodesStandByAndTakeTheNextPlace(t *testing.T) {
+func TestLateNodesStandByAndFillVacancies(t *testing.T) {
 	t.Parallel()
 	l, _, nodes := three(t)
 	agreed(t, 3, nodes...)
@@ -356,7 +355,7 @@ func TestLateNodesStandByAndTakeTheNextPlace(t *testing.T) {
 	put(t, observer, "k", "by the observer")
 	eventually(t, "everybody is in the registry", func() bool { return len(nodes[0].State().Nodes) == 5 }, nodes...)
 
-	// One that is removed makes room, and so does one that stays away.
+	// A removed voter frees its seat, and so does one that stays down.
 	if err := nodes[0].Remove(t.Context(), nodes[2].id.UUID()); err != nil {
 		t.Fatal(err)
 	}
@@ -367,16 +366,17 @@ func TestLateNodesStandByAndTakeTheNextPlace(t *testing.T) {
 		}
 	}
 	eventually(t, "the fourth votes in its place", votes(fourth), nodes...)
-	// Raft's last message to the removed one may be lost: it asks the others then (daemon/control).
+	// Raft's last message to the removed node may be lost. It then asks the others
+	// (daemon/control).
 	fifth := l.host(t, 6, 3).start(t)
 	eventually(t, "a fifth stands by", func() bool { return len(nodes[0].Status().Servers) == 5 }, nodes...)
 	nodes[1].crash()
-	eventually(t, "it votes in the place of one that is away", votes(fifth), nodes[0], fourth, fifth)
+	eventually(t, "the fifth replaces a voter that is down", votes(fifth), nodes[0], fourth, fifth)
 }
 
-// Each node is installed anew in turn, with its name and its address: nobody but
-// the nodes that live has a vote afterwards.
-func TestReinstalledNodesTakeTheirOwnPlace(t *testing.T) {
+// Each node is reinstalled in turn, with the same name and address. Afterwards only the live nodes
+// have votes.
+func TestReinstalledNodesReplaceTheirOldIdentities(t *testing.T) {
 	t.Parallel()
 	_, hosts, nodes := three(t)
 	agreed(t, 3, nodes...)
@@ -388,7 +388,7 @@ func TestReinstalledNodesTakeTheirOwnPlace(t *testing.T) {
 		agreed(t, 3, nodes...)
 		eventually(t, "one loss is survived", func() bool { return nodes[n].Status().FailureTolerance == 1 }, nodes...)
 	}
-	eventually(t, "nothing is left of the former ones", func() bool { return len(nodes[0].Status().Servers) == 3 }, nodes...)
+	eventually(t, "the previous identities are gone", func() bool { return len(nodes[0].Status().Servers) == 3 }, nodes...)
 	eventually(t, "the value is there", reads(nodes[2], "k", "v"), nodes...)
 }
 
@@ -418,7 +418,7 @@ func TestClusterInitThenJoin(t *testing.T) {
 	t.Parallel()
 	l := newLAN()
 	a, b := l.host(t, 1, 0).start(t), l.host(t, 2, 0).start(t)
-	eventually(t, "both wait and say for what", func() bool {
+	eventually(t, "both report what they are waiting for", func() bool {
 		return strings.Contains(a.Status().Waiting, "keepmesh cluster init") && a.Status().State == "forming" && len(peersOf(a.mesh)) == 2 && len(peersOf(b.mesh)) == 2
 	}, a, b)
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
@@ -468,8 +468,8 @@ func TestTwoClustersOfOneNameDoNotMerge(t *testing.T) {
 	}
 }
 
-// The last of three goes on with every value, as another cluster.
-func TestRecoveredNodeGoesOn(t *testing.T) {
+// The last of three nodes recovers as a new cluster and keeps every value.
+func TestRecoveredNodeKeepsItsValues(t *testing.T) {
 	t.Parallel()
 	_, _, nodes := three(t)
 	agreed(t, 3, nodes...)

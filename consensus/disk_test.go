@@ -19,7 +19,7 @@ import (
 	"github.com/keepmesh/keepmesh/mesh/link"
 )
 
-// single starts a cluster of one. Without open it has the disk of its directory.
+// single starts a one-node cluster. If open is nil, it uses the real store in dir.
 func single(t *testing.T, dir string, deadline time.Duration, open func(string) (disk, error), options ...func(*Config)) *Node {
 	t.Helper()
 	id, err := link.OpenIdentity(link.IdentityConfig{Cluster: "edge", Name: "lb1", DataDir: dir, Key: bytes.Repeat([]byte{1}, 32)})
@@ -45,7 +45,7 @@ func single(t *testing.T, dir string, deadline time.Duration, open func(string) 
 	return n
 }
 
-// alone is a cluster of one on a faulty disk.
+// alone starts a one-node cluster on a faulty disk.
 func alone(t *testing.T) (*Node, *faultyDisk) {
 	t.Helper()
 	d := newFaultyDisk()
@@ -76,7 +76,7 @@ func TestDiskThatHangsOrFailsStopsRaftNotTheProcess(t *testing.T) {
 		name    string
 		hang    bool
 		err     error
-		unknown bool // whether it is written
+		unknown bool // whether the write's outcome is unknown
 	}{
 		{"hangs", true, nil, true},
 		{"fails", false, errors.New("input/output error"), true},
@@ -119,7 +119,7 @@ func TestDiskThatHangsOrFailsStopsRaftNotTheProcess(t *testing.T) {
 	}
 }
 
-func TestWatchTellsOfWrites(t *testing.T) {
+func TestWatchSignalsWrites(t *testing.T) {
 	t.Parallel()
 	n, _ := alone(t)
 	within(t, n, "it leads", func(s Status) bool { return s.State == "leader" && s.Quorum })
@@ -132,7 +132,7 @@ func TestWatchTellsOfWrites(t *testing.T) {
 		select {
 		case <-watch:
 		case <-deadline:
-			t.Fatal("no word of the write")
+			t.Fatal("no notification of the write")
 		}
 	}
 }
@@ -148,13 +148,13 @@ func TestCommandOfANewerReleaseStopsTheStateInsteadOfForkingIt(t *testing.T) {
 	if err := inst.raft.Apply([]byte(`{"v":99,"op":"fence"}`), time.Second).Error(); err != nil {
 		t.Fatal(err)
 	}
-	within(t, n, "it is said", func(s Status) bool { return strings.Contains(s.Failure, "newer release") })
+	within(t, n, "the failure is reported", func(s Status) bool { return strings.Contains(s.Failure, "newer release") })
 	before := n.State().Revision
 	if _, err := n.Put(t.Context(), "k", []byte("v")); err == nil {
-		t.Error("written after it")
+		t.Error("a write succeeded after the unknown command")
 	}
 	if n.State().Revision != before {
-		t.Error("the state went on")
+		t.Error("the state advanced")
 	}
 }
 
@@ -187,8 +187,7 @@ func TestConcurrentWritersEachCountOnce(t *testing.T) {
 	}
 }
 
-// After a failure of the disk Raft goes through its log anew: what stands there is in the
-// state already.
+// After a disk failure Raft replays its log, whose entries the state already contains.
 func TestStateIsTheSameAfterADiskFailure(t *testing.T) {
 	t.Parallel()
 	n, d := alone(t)
@@ -208,7 +207,7 @@ func TestStateIsTheSameAfterADiskFailure(t *testing.T) {
 	d.set(nil, errors.New("no space left on device"))
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 	defer cancel()
-	_, _ = n.GetLinearizable(ctx, "k") // the disk is asked
+	_, _ = n.GetLinearizable(ctx, "k") // forces a disk access
 	within(t, n, "the failure shows", func(s Status) bool { return s.State == "down" })
 	d.set(nil, nil)
 	within(t, n, "it leads again", leads)
@@ -222,9 +221,9 @@ func TestStateIsTheSameAfterADiskFailure(t *testing.T) {
 	}
 }
 
-// A life of Raft that ends late, because a snapshot hangs for one, leaves the port to the
-// next one.
-func TestLateEndLeavesThePortAlone(t *testing.T) {
+// A Raft instance that shuts down late, for example because a snapshot hangs, must not close the
+// port of the next instance.
+func TestLateShutdownLeavesThePortOpen(t *testing.T) {
 	t.Parallel()
 	n, _ := alone(t)
 	within(t, n, "it leads", func(s Status) bool { return s.State == "leader" && s.Quorum })
@@ -232,7 +231,7 @@ func TestLateEndLeavesThePortAlone(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.mu.Lock() // whoever shows a new state waits for it
+	n.mu.Lock() // blocks the publication of a new state
 	n.inst, n.failure, n.retry = nil, errors.New("it ends"), time.Now().Add(time.Hour)
 	inst.raft.Apply([]byte(`{"v":1,"op":"put","k":"k"}`), time.Second)
 	time.Sleep(100 * time.Millisecond)
@@ -250,7 +249,7 @@ func TestLateEndLeavesThePortAlone(t *testing.T) {
 	}()
 	select {
 	case err := <-refused:
-		t.Errorf("the next life is not reached: %v", err)
+		t.Errorf("the next instance is unreachable: %v", err)
 	case <-time.After(100 * time.Millisecond):
 	}
 }

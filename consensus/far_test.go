@@ -11,18 +11,18 @@ import (
 	"github.com/keepmesh/keepmesh/consensus"
 )
 
-// longWay gives addresses from which streams lead to others, with a delay in both
-// directions. One in ten parts gets lost and is sent again, and all behind it waits.
-type longWay struct {
+// slowLink provides TCP proxies that add a delay in both directions. One chunk in ten is delayed
+// further, as if it were lost and retransmitted, and blocks the data behind it.
+type slowLink struct {
 	t     *testing.T
 	delay time.Duration
-	again time.Duration // after which a lost part is sent again
+	again time.Duration // the retransmission delay of a lost chunk
 
 	mu   sync.Mutex
 	ways map[string]string
 }
 
-func (w *longWay) to(addr string) string {
+func (w *slowLink) to(addr string) string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if at, ok := w.ways[addr]; ok {
@@ -47,7 +47,7 @@ func (w *longWay) to(addr string) string {
 	return w.ways[addr]
 }
 
-func (w *longWay) carry(in net.Conn, addr string) {
+func (w *slowLink) carry(in net.Conn, addr string) {
 	out, err := net.Dial("tcp", addr)
 	if err != nil {
 		in.Close()
@@ -57,8 +57,8 @@ func (w *longWay) carry(in net.Conn, addr string) {
 	w.later(in, out)
 }
 
-// later passes on what comes, each piece as late as the last one.
-func (w *longWay) later(to, from net.Conn) {
+// later copies from one connection to the other, and delays each chunk.
+func (w *slowLink) later(to, from net.Conn) {
 	type part struct {
 		at   time.Time
 		data []byte
@@ -93,8 +93,8 @@ func (w *longWay) later(to, from net.Conn) {
 	}
 }
 
-// Two nodes and a witness 200 ms away: one of the two dies, and the other one and the
-// witness keep their leader. KEEPMESH_SOAK says for how long it is watched.
+// With two nodes and a witness 200 ms away, one of the two nodes dies. The other node and the
+// witness must keep a stable leader. KEEPMESH_SOAK sets how long the test watches.
 func TestFarWitnessKeepsTheLeader(t *testing.T) {
 	t.Parallel()
 	watched := 12 * time.Second
@@ -104,7 +104,7 @@ func TestFarWitnessKeepsTheLeader(t *testing.T) {
 	l := newLAN()
 	hosts := []*host{l.host(t, 1, 3), l.host(t, 2, 3), l.host(t, 3, 3)}
 	hosts[2].role = consensus.Witness
-	way := &longWay{t: t, delay: 100 * time.Millisecond, again: 600 * time.Millisecond, ways: map[string]string{}}
+	way := &slowLink{t: t, delay: 100 * time.Millisecond, again: 600 * time.Millisecond, ways: map[string]string{}}
 	witness := l.addr(3).String() + ":7946"
 	var nodes []*node
 	for n, h := range hosts {
@@ -125,7 +125,7 @@ func TestFarWitnessKeepsTheLeader(t *testing.T) {
 		eventually(t, "another leader", func() bool { s := nodes[1].Status(); return s.LeaderUUID != "" && s.LeaderUUID != nodes[0].id.UUID() }, left...)
 	}
 	put(t, nodes[1], "k", "w")
-	stood := watchStandstills(t)
+	stalled := watchStalls(t)
 	before, end, again := nodes[1].Status(), time.Now().Add(watched), 3
 	for ; time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
 		for _, n := range left {
@@ -133,8 +133,8 @@ func TestFarWitnessKeepsTheLeader(t *testing.T) {
 			if s.Term == before.Term && s.LeaderUUID == before.LeaderUUID {
 				continue
 			}
-			if d := time.Duration(stood.Swap(0)); d > 200*time.Millisecond && again > 0 {
-				t.Logf("this machine stood still for %s, which proves nothing: watched anew", d)
+			if d := time.Duration(stalled.Swap(0)); d > 200*time.Millisecond && again > 0 {
+				t.Logf("this machine stalled for %s, so the result proves nothing; watching again", d)
 				again--
 				eventually(t, "a leader of both", func() bool {
 					x, y := nodes[1].Status(), nodes[2].Status()
@@ -150,8 +150,8 @@ func TestFarWitnessKeepsTheLeader(t *testing.T) {
 	eventually(t, "the witness has the last value", reads(nodes[2], "k", "x"), left...)
 }
 
-// watchStandstills keeps the longest time for which this process was not served.
-func watchStandstills(t *testing.T) *atomic.Int64 {
+// watchStalls records the longest time for which this process did not run.
+func watchStalls(t *testing.T) *atomic.Int64 {
 	longest := new(atomic.Int64)
 	go func() {
 		const pause = 10 * time.Millisecond

@@ -7,8 +7,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A voter whose disk went back in time votes for nobody who may lack what it had voted for,
-// and not again in a term that has been.
+// A voter whose disk was rolled back does not vote for a candidate that may lack entries which the
+// voter had acknowledged, and does not vote again in a past term.
 func TestFloorForbidsVotes(t *testing.T) {
 	x := &transport{floor: Floor{Term: 5, Commit: Last{Term: 4, Index: 90}}}
 	for _, c := range []struct {
@@ -17,11 +17,11 @@ func TestFloorForbidsVotes(t *testing.T) {
 		last    Last
 		refused bool
 	}{
-		{"a term that has been", 5, Last{4, 95}, true},
+		{"a past term", 5, Last{4, 95}, true},
 		{"a candidate without the last committed entry", 6, Last{4, 89}, true},
-		{"one of a former term with more entries", 6, Last{3, 200}, true},
-		{"one who has just that", 6, Last{4, 90}, false},
-		{"one of a later term", 6, Last{5, 80}, false},
+		{"a candidate from an earlier term with more entries", 6, Last{3, 200}, true},
+		{"a candidate with exactly that entry", 6, Last{4, 90}, false},
+		{"a candidate from a later term", 6, Last{5, 80}, false},
 	} {
 		for _, command := range []any{
 			&raft.RequestVoteRequest{Term: c.term, LastLogTerm: c.last.Term, LastLogIndex: c.last.Index},

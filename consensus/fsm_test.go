@@ -43,7 +43,7 @@ func TestApply(t *testing.T) {
 		{"readmit", removed, Command{Op: OpReadmit, Key: "u1"}, Result{Revision: 4}, true},
 		{"no key", base, Command{Op: OpPut}, Result{Outcome: Invalid, Revision: 1}, false},
 		{"a key too long", base, Command{Op: OpPut, Key: strings.Repeat("k", MaxKey+1)}, Result{Outcome: Invalid, Revision: 1}, false},
-		{"an operation of tomorrow", base, Command{Op: "fence", Key: "a"}, Result{Outcome: Unknown, Revision: 1}, false},
+		{"an operation of a future release", base, Command{Op: "fence", Key: "a"}, Result{Outcome: Unknown, Revision: 1}, false},
 	} {
 		c.cmd.Version = 1
 		before, _ := json.Marshal(c.state)
@@ -102,7 +102,7 @@ func TestSnapshotsRestoreTheSameStateAnywhereInTheLog(t *testing.T) {
 			t.Fatal(err)
 		}
 		if all, _ := json.Marshal(want); string(got) != string(all) {
-			t.Errorf("snapshot at %d leads elsewhere", at)
+			t.Errorf("a snapshot at %d leads to a different state", at)
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 
 func encoded(t *rapid.T, v any) []byte {
 	var text bytes.Buffer
-	// Both forms: the older one has no type of its own for bytes.
+	// Test both formats. The older one has no separate type for bytes.
 	form := codec.MsgpackHandle{WriteExt: rapid.Bool().Draw(t, "form")}
 	if err := codec.NewEncoder(&text, &form).Encode(v); err != nil {
 		t.Fatal(err)
@@ -18,7 +18,7 @@ func encoded(t *rapid.T, v any) []byte {
 	return text.Bytes()
 }
 
-// anything draws what a value of MessagePack may be made of.
+// anything draws an arbitrary MessagePack value.
 func anything(t *rapid.T, depth int) any {
 	switch kind := rapid.IntRange(0, 7).Draw(t, "kind"); {
 	case kind == 0:
@@ -48,7 +48,7 @@ func anything(t *rapid.T, depth int) any {
 	}
 }
 
-func TestWhatIsEncodedIsWellFormed(t *testing.T) {
+func TestEncodedValuesAreWellFormed(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		text := encoded(t, anything(t, 2))
 		if !wellFormed(text) {
@@ -63,7 +63,7 @@ func TestWhatIsEncodedIsWellFormed(t *testing.T) {
 	})
 }
 
-func TestLengthBeyondTheTextIsRefused(t *testing.T) {
+func TestLengthBeyondTheInputIsRejected(t *testing.T) {
 	for _, text := range []string{"", "\xc1", "\xdd\xff\xff\xff\xff", "\xdf\xff\xff\xff\xff\x00", "\xc6\x00\x00\x00\x02a", "\xdd\xff", "\x92\x01", "\xc9\xff\xff\xff\xff\x05"} {
 		if wellFormed([]byte(text)) {
 			t.Errorf("%x is accepted", text)

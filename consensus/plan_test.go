@@ -14,7 +14,7 @@ func ready(p *Peer)   { p.Local.Protocol, p.Local.Ready = Protocol, true }
 func behind(p *Peer)  { p.Local.Protocol = Protocol }
 func failing(p *Peer) { p.Local.Protocol, p.Local.Ready, p.Local.Failing = Protocol, true, true }
 
-// servers reads "a b ~c": a and b vote, c follows.
+// servers parses "a b ~c", in which a and b are voters and c is a non-voter.
 func servers(text string) raft.Configuration {
 	var c raft.Configuration
 	for _, name := range strings.Fields(text) {
@@ -37,7 +37,7 @@ func TestNextChange(t *testing.T) {
 	without.Removed = map[string]bool{"uuid-b": true}
 	is := formed("us")
 	addr := func(a string) func(*Peer) { return func(p *Peer) { p.Addr = a } }
-	again := func(name string, edit ...func(*Peer)) Peer { // the node of this name, installed anew
+	again := func(name string, edit ...func(*Peer)) Peer { // the node with this name, reinstalled
 		p := voter(name, 3, edit...)
 		p.UUID = "uuid-new-" + name
 		return p
@@ -60,24 +60,24 @@ func TestNextChange(t *testing.T) {
 		foreign string
 	}{
 		{name: "all as it should be", now: "a b ~o", state: us, peers: []Peer{voter("a", 3, is), voter("b", 3, is), voter("o", 3, role(Observer), is)}},
-		{name: "somebody new follows first", now: "a b", state: us, peers: []Peer{voter("c", 0)}, want: "admit c c:7946"},
+		{name: "a new node starts as a non-voter", now: "a b", state: us, peers: []Peer{voter("c", 0)}, want: "admit c c:7946"},
 		{name: "a new witness", now: "a b", state: us, peers: []Peer{voter("c", 0, role(Witness))}, want: "admit c c:7946"},
 		{name: "a new observer", now: "a b", state: us, peers: []Peer{voter("c", 0, role(Observer))}, want: "admit c c:7946"},
-		{name: "nobody who is away", now: "a b", state: us, peers: []Peer{voter("c", 0, dead)}},
+		{name: "a dead node is not admitted", now: "a b", state: us, peers: []Peer{voter("c", 0, dead)}},
 		{name: "the dead stay members", now: "a b", state: us, peers: []Peer{voter("b", 0, dead)}},
 		{name: "another address", now: "a b", state: us, peers: []Peer{voter("b", 3, addr("new:7946"), is)}, want: "move b new:7946"},
-		{name: "a voter who may not any more", now: "a b", state: us, peers: []Peer{voter("b", 0, role(Observer), is)}, want: "demote b b:7946"},
-		{name: "the only voter, who may not, until there is another one", now: "a ~b", state: us, peers: []Peer{voter("a", 0, role(Observer), is), voter("b", 0, is, ready)}, want: "promote b b:7946"},
+		{name: "a voter that became an observer", now: "a b", state: us, peers: []Peer{voter("b", 0, role(Observer), is)}, want: "demote b b:7946"},
+		{name: "the only voter became an observer and needs a replacement first", now: "a ~b", state: us, peers: []Peer{voter("a", 0, role(Observer), is), voter("b", 0, is, ready)}, want: "promote b b:7946"},
 		{name: "one at a time", now: "a b", state: us, peers: []Peer{voter("c", 0), voter("d", 0)}, want: "admit c c:7946"},
 		{name: "of another cluster", now: "a b", state: us, peers: []Peer{voter("c", 0, formed("them"))}, foreign: "c"},
-		{name: "of another cluster, beside somebody new", now: "a b", state: us, peers: []Peer{voter("c", 0, formed("them")), voter("d", 0)}, want: "admit d d:7946", foreign: "c"},
-		{name: "nobody who has said nothing yet", now: "a b", state: us, peers: []Peer{voter("c", 0, silent)}},
+		{name: "of another cluster, next to a new node", now: "a b", state: us, peers: []Peer{voter("c", 0, formed("them")), voter("d", 0)}, want: "admit d d:7946", foreign: "c"},
+		{name: "a node that has not reported yet", now: "a b", state: us, peers: []Peer{voter("c", 0, silent)}},
 		{name: "back with our state", now: "a b", state: us, peers: []Peer{voter("c", 0, is)}, want: "admit c c:7946"},
 		{name: "removed, though alive", now: "a b", state: without, peers: []Peer{voter("b", 0, is)}, want: "remove"},
 
 		{name: "votes when it has caught up", now: "a b ~c", state: us, peers: []Peer{voter("c", 0, is, ready)}, want: "promote c c:7946"},
 		{name: "does not vote before", now: "a b ~c", state: us, peers: []Peer{voter("c", 0, is, behind)}},
-		{name: "of the former release, which does not say", now: "a b ~c", state: us, peers: []Peer{voter("c", 0, is)}, want: "promote c c:7946"},
+		{name: "of the previous release, which does not report readiness", now: "a b ~c", state: us, peers: []Peer{voter("c", 0, is)}, want: "promote c c:7946"},
 		{name: "not with a full disk", now: "a b ~c", state: us, peers: []Peer{voter("c", 0, is, failing)}},
 		{name: "an observer never", now: "a b ~c", state: us, peers: []Peer{voter("c", 0, is, ready, role(Observer))}},
 		{name: "two are better than one", now: "a ~b", state: us, peers: []Peer{voter("b", 0, is, ready)}, want: "promote b b:7946"},
@@ -87,21 +87,21 @@ func TestNextChange(t *testing.T) {
 		{name: "four stay four", now: "a b c d", state: us, peers: []Peer{voter("a", 0, is), voter("b", 0, is), voter("c", 0, is), voter("d", 0, is)}},
 		{name: "no eighth", now: "a b c d e f g ~h ~i", state: us, peers: []Peer{voter("h", 0, is, ready), voter("i", 0, is, ready)}},
 		{name: "the next voter waits until the last one grants leases", now: "a b c d ~e", state: us, jury: "a b c", peers: []Peer{voter("e", 0, is, ready)}},
-		{name: "and comes then", now: "a b c d ~e", state: us, jury: "a b c d", peers: []Peer{voter("e", 0, is, ready)}, want: "promote e e:7946"},
+		{name: "and is promoted then", now: "a b c d ~e", state: us, jury: "a b c d", peers: []Peer{voter("e", 0, is, ready)}, want: "promote e e:7946"},
 		{name: "the third does not wait", now: "a b ~c", state: us, jury: "a", peers: []Peer{voter("c", 0, is, ready)}, want: "promote c c:7946"},
-		{name: "but for one that grants leases and is gone", now: "a b ~c ~d", state: us, jury: "a b c", peers: []Peer{voter("d", 0, is, ready)}},
+		{name: "but it waits for a removed voter that still grants leases", now: "a b ~c ~d", state: us, jury: "a b c", peers: []Peer{voter("d", 0, is, ready)}},
 
 		{name: "a standby takes the place of a voter that stays away", now: "a b c ~d", state: us, away: "c", peers: []Peer{voter("d", 0, is, ready)}, want: "demote c"},
 		{name: "and votes next", now: "a b ~c ~d", state: us, away: "c", peers: []Peer{voter("d", 0, is, ready)}, want: "promote d d:7946"},
 		{name: "nobody stands by", now: "a b c", state: us, away: "c"},
-		{name: "nobody who could take it", now: "a b c ~d", state: us, away: "c", peers: []Peer{voter("d", 0, is, failing)}},
+		{name: "no standby is healthy", now: "a b c ~d", state: us, away: "c", peers: []Peer{voter("d", 0, is, failing)}},
 
-		{name: "installed anew: the former self goes", now: "a b c", state: us, peers: []Peer{voter("c", 0, dead), again("c")}, want: "replace uuid-c"},
-		{name: "installed anew, gossip has forgotten the former self", now: "a b c", state: us, peers: []Peer{again("c")}, want: "replace uuid-c"},
-		{name: "installed anew, and let in before the former self was given up", now: "a b c ~new-c", state: us, peers: []Peer{voter("c", 0, dead), again("c")}, want: "replace uuid-c"},
+		{name: "reinstalled: the old identity is replaced", now: "a b c", state: us, peers: []Peer{voter("c", 0, dead), again("c")}, want: "replace uuid-c"},
+		{name: "reinstalled, and gossip has forgotten the old identity", now: "a b c", state: us, peers: []Peer{again("c")}, want: "replace uuid-c"},
+		{name: "reinstalled, and admitted before the old identity was declared dead", now: "a b c ~new-c", state: us, peers: []Peer{voter("c", 0, dead), again("c")}, want: "replace uuid-c"},
 		{name: "the name alone is not enough", now: "a b c", state: us, peers: []Peer{voter("c", 0, dead), again("c", addr("x:7946"))}, want: "admit c x:7946"},
 		{name: "the address alone is not enough", now: "a b c", state: us, peers: []Peer{voter("c", 0, dead), again("x", addr("c:7946"))}, want: "admit x c:7946"},
-		{name: "not while the former self lives", now: "a b c", state: us, peers: []Peer{voter("c", 0, is), again("c")}, want: "admit c c:7946"},
+		{name: "not while the old identity is alive", now: "a b c", state: us, peers: []Peer{voter("c", 0, is), again("c")}, want: "admit c c:7946"},
 	} {
 		var jury []string
 		for _, n := range strings.Fields(c.jury) {
@@ -129,7 +129,7 @@ func TestNextChange(t *testing.T) {
 	}
 }
 
-func TestHowManyVote(t *testing.T) {
+func TestNumberOfVoters(t *testing.T) {
 	var got []int
 	for n := range 10 {
 		got = append(got, size(n))

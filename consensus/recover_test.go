@@ -8,8 +8,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// The survivors begin anew with other identities: nobody answers for the former ones.
-func TestRecoveredClusterHasNobodyElse(t *testing.T) {
+// The other survivors rejoin with new identities, so all their previous identities are removed.
+func TestRecoveredClusterHasNoOtherMembers(t *testing.T) {
 	r := &replay{ledger: newLedger(userKey), cluster: Cluster{ID: "new"}, self: "a", lost: []string{"c", "unregistered"}}
 	r.State = State{Revision: 7, Cluster: Cluster{ID: "old"}, Nodes: map[string]NodeRecord{"a": {UUID: "a"}, "b": {UUID: "b"}, "c": {UUID: "c"}}}
 	s, err := r.Snapshot()

@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// A disk stops the recovery: nothing has changed, and the same command does it when the disk is
-// well again.
-func TestRecoveryThatADiskStops(t *testing.T) {
+// A recovery that fails on a disk error changes nothing, and the same command succeeds once the
+// disk works again.
+func TestRecoveryFailsOnADiskError(t *testing.T) {
 	t.Parallel()
 	_, _, nodes := three(t)
 	agreed(t, 3, nodes...)
@@ -30,7 +30,7 @@ func TestRecoveryThatADiskStops(t *testing.T) {
 	if err := errors.Join(os.Remove(snapshots), os.Rename(snapshots+".away", snapshots)); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "it runs again, in the former cluster", func() bool {
+	eventually(t, "it runs again in the previous cluster", func() bool {
 		s := last.Status()
 		return s.State != "down" && s.ClusterID == before.ClusterID && s.Voters == 3
 	}, last)

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// The leader dies while the others have not taken the entry yet that removes it, and nobody knows
-// what became of that: it is tried again until it is done.
-func TestRemovalWhoseOutcomeIsNotKnown(t *testing.T) {
+// The leader dies before the others have stored the entry that removes it, so the outcome is
+// unknown. The removal is retried until it succeeds.
+func TestRemovalWithUnknownOutcomeIsRetried(t *testing.T) {
 	t.Parallel()
 	_, _, nodes := three(t)
 	leader := agreed(t, 3, nodes...)
@@ -29,7 +29,7 @@ func TestRemovalWhoseOutcomeIsNotKnown(t *testing.T) {
 	}
 	leader.crash()
 	if err := <-removed; err != nil {
-		t.Errorf("it ends with %v", err)
+		t.Errorf("Remove returns %v", err)
 	}
 	eventually(t, "two voters are left", func() bool {
 		s := others[0].Status()

@@ -28,23 +28,22 @@ func TestLargeBatchesAreCut(t *testing.T) {
 	}
 }
 
-// A message that takes longer than its deadline arrives, as long as it moves; one that stands
-// still does not.
-func TestDeadlineIsForAStandstill(t *testing.T) {
+// A message may take longer than its deadline as long as it makes progress. A stalled one fails.
+func TestDeadlineAppliesOnlyToStalls(t *testing.T) {
 	a, b := net.Pipe()
 	defer a.Close()
 	defer b.Close()
-	const patience = 300 * time.Millisecond
+	const writeTimeout = 300 * time.Millisecond
 	c := withIdleTimeout(a)
 	go func() {
 		for range 8 {
-			time.Sleep(patience / 4)
+			time.Sleep(writeTimeout / 4)
 			if _, err := io.CopyN(io.Discard, b, sendPiece); err != nil {
 				return
 			}
 		}
 	}()
-	if err := c.SetDeadline(time.Now().Add(patience)); err != nil {
+	if err := c.SetDeadline(time.Now().Add(writeTimeout)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := c.Write(make([]byte, 8*sendPiece)); err != nil {

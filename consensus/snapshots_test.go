@@ -14,15 +14,15 @@ import (
 	"github.com/keepmesh/keepmesh/lab/safety"
 )
 
-// lived is a cluster of one over what is in a directory.
-func lived(t *testing.T, dir string) *Node { return single(t, dir, 5*time.Second, nil) }
+// startFrom starts a one-node cluster on the state in dir.
+func startFrom(t *testing.T, dir string) *Node { return single(t, dir, 5*time.Second, nil) }
 
-// A snapshot that cannot be read leaves a former one, or none, and a log that begins
-// later; without a store the node would vote again. It says what leads out.
-func TestStateThatIsNotWhole(t *testing.T) {
+// An unreadable snapshot leaves an older one, or none, and a gap before the log starts. Without its
+// store, the node would vote a second time. In each case the node reports how to recover.
+func TestIncompleteStateIsReported(t *testing.T) {
 	t.Parallel()
 	whole := t.TempDir()
-	n := lived(t, whole)
+	n := startFrom(t, whole)
 	within(t, n, "it leads", func(s Status) bool { return s.State == "leader" && s.Quorum })
 	for round := range 2 {
 		var all sync.WaitGroup
@@ -44,13 +44,13 @@ func TestStateThatIsNotWhole(t *testing.T) {
 	}
 	n.Shutdown()
 	for _, c := range []struct {
-		name  string
-		spoil func(files []string) // the newest one is the last
-		lost  bool
+		name    string
+		corrupt func(files []string) // the newest one is the last
+		lost    bool
 	}{
 		{"none", func([]string) {}, false},
 		{"the newest state", func(files []string) { cut(t, filepath.Join(files[len(files)-1], "state.bin")) }, true},
-		{"the heads of all", func(files []string) {
+		{"the metadata of all", func(files []string) {
 			for _, f := range files {
 				cut(t, filepath.Join(f, "meta.json"))
 			}
@@ -77,10 +77,10 @@ func TestStateThatIsNotWhole(t *testing.T) {
 			t.Fatalf("%d snapshots: %v", len(files), err)
 		}
 		slices.SortFunc(files, func(a, b string) int { return cmp.Or(len(a)-len(b), strings.Compare(a, b)) }) // term-index-time
-		c.spoil(files)
-		n := lived(t, dir)
+		c.corrupt(files)
+		n := startFrom(t, dir)
 		if c.lost {
-			within(t, n, c.name+": it says what leads out", func(s Status) bool { return strings.Contains(s.Failure, "keepmesh cluster reset") })
+			within(t, n, c.name+": it reports how to recover", func(s Status) bool { return strings.Contains(s.Failure, "keepmesh cluster reset") })
 			if r := n.State().Revision; r != 0 {
 				safety.Violated(t, "%s: it shows the state of revision %d", c.name, r)
 			}

@@ -71,7 +71,7 @@ func (d *faultyDisk) Get(k []byte) ([]byte, error) {
 
 func (d *faultyDisk) Close() error { return nil }
 
-func TestHungDiskBecomesAnErrorForGood(t *testing.T) {
+func TestHungDiskBecomesAPermanentError(t *testing.T) {
 	d := newFaultyDisk()
 	failed := make(chan error, 1)
 	s := newStore(d, 20*time.Millisecond, func(err error) { failed <- err })
@@ -85,7 +85,7 @@ func TestHungDiskBecomesAnErrorForGood(t *testing.T) {
 		t.Fatalf("got %v", err)
 	}
 	if got := <-failed; !errors.Is(got, err) {
-		t.Errorf("onFail heard %v", got)
+		t.Errorf("onFail got %v", got)
 	}
 	if s.idle() {
 		t.Error("idle with an operation under way")
@@ -108,8 +108,8 @@ func TestHungDiskBecomesAnErrorForGood(t *testing.T) {
 	}
 }
 
-// After a pause of the whole process the time is over before the disk was asked at all.
-func TestLateProcessorIsNoHungDisk(t *testing.T) {
+// After a stall of the whole process, the deadline expires before the disk was even accessed.
+func TestProcessStallIsNotAHungDisk(t *testing.T) {
 	d := newFaultyDisk()
 	s := newStore(d, time.Minute, func(err error) { t.Errorf("failed: %v", err) })
 	hang, late := make(chan struct{}), 0
@@ -146,11 +146,11 @@ func TestDiskErrorEndsTheGoroutineThatRaftWouldPanicOn(t *testing.T) {
 	}()
 	<-ended
 	if returned {
-		t.Error("Raft's goroutine went on, to its panic")
+		t.Error("Raft's goroutine continued and would panic")
 	}
 }
 
-func TestWhatIsNotThereIsNoFailure(t *testing.T) {
+func TestMissingKeyIsNotADiskFailure(t *testing.T) {
 	d, err := openDisk(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
@@ -158,10 +158,10 @@ func TestWhatIsNotThereIsNoFailure(t *testing.T) {
 	s := newStore(d, time.Second, func(err error) { t.Errorf("failed: %v", err) })
 	defer s.Close()
 	if _, err := s.Get([]byte("none")); err == nil {
-		t.Error("Get of nothing")
+		t.Error("Get of a missing key succeeded")
 	}
 	if err := s.GetLog(7, new(raft.Log)); !errors.Is(err, raft.ErrLogNotFound) {
-		t.Errorf("GetLog of nothing: %v", err)
+		t.Errorf("GetLog of a missing entry: %v", err)
 	}
 	if err := s.SetUint64([]byte("k"), 1); err != nil {
 		t.Error(err)
@@ -180,7 +180,7 @@ func TestTwoProcessesOnOneDataDir(t *testing.T) {
 	}
 }
 
-// refusingDisk is a real one that refuses entries now and then.
+// refusingDisk wraps a real disk and rejects entries on request.
 type refusingDisk struct {
 	disk
 	refuse *atomic.Bool
@@ -193,7 +193,7 @@ func (d refusingDisk) StoreLogs(l []*raft.Log) error {
 	return d.disk.StoreLogs(l)
 }
 
-// Refuse lets a test have the next entry refused by the disk of a node.
+// Refuse makes the node's disk reject the next entry whenever next is set.
 func (c *Config) Refuse(next *atomic.Bool) {
 	c.open = func(dir string) (disk, error) {
 		d, err := openDisk(dir)

@@ -7,7 +7,7 @@ import (
 
 // A data directory that the first release has written: a thousand puts over fifty keys,
 // a snapshot in between, and a delete.
-func TestStateOfTheFirstReleaseOpensWhole(t *testing.T) {
+func TestStateOfTheFirstReleaseOpens(t *testing.T) {
 	t.Parallel()
 	h := newLAN().host(t, 1, 1)
 	if text, err := exec.Command("tar", "xzf", "testdata/store-of-the-first-release.tgz", "-C", h.dir).CombinedOutput(); err != nil {

@@ -10,16 +10,16 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// nobody is a network on which nobody answers.
+// nobody is a network on which every dial fails.
 type nobody struct{ net.Listener }
 
 func (nobody) Dial(raft.ServerAddress, time.Duration) (net.Conn, error) {
 	return nil, errors.New("no route")
 }
 
-// Heartbeats are left out for a server without a vote, but not while it is away: Raft tries
-// its entries again after ten seconds at worst, and it is to know its leader before.
-func TestObserverThatIsAwayGetsHeartbeats(t *testing.T) {
+// Heartbeats to a non-voter are skipped, except while it is unreachable. Raft retries its entries
+// only after up to ten seconds, and the server should learn of its leader sooner.
+func TestUnreachableObserverGetsHeartbeats(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -47,8 +47,9 @@ func TestObserverThatIsAwayGetsHeartbeats(t *testing.T) {
 	if err := send(raft.AppendEntriesRequest{}); err != nil {
 		t.Errorf("a heartbeat was sent: %v", err)
 	}
-	// Raft decodes the next answer into the memory of this one, and goes on using the header
-	// of the question: a server that votes later would hear that it leads itself.
+	// Raft decodes the next response into this one's memory and keeps using the request's header.
+	// If the two shared memory, a server that later becomes a voter would be told that it is the
+	// leader.
 	q, a := raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ID: []byte("a"), Addr: []byte("a@a")}}, raft.AppendEntriesResponse{}
 	if err := x.AppendEntries("o", "o@o", &q, &a); err != nil {
 		t.Error(err)
@@ -60,6 +61,6 @@ func TestObserverThatIsAwayGetsHeartbeats(t *testing.T) {
 		t.Error("entries were left out")
 	}
 	if err := send(raft.AppendEntriesRequest{}); err == nil {
-		t.Error("no heartbeat was sent to a server that is away")
+		t.Error("no heartbeat was sent to an unreachable server")
 	}
 }

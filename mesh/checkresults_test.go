@@ -37,7 +37,7 @@ func TestCheckResultsTravelByPart(t *testing.T) {
 		return ok && cmp.Equal(n.Found, parts)
 	})
 
-	// The next life has said nothing yet.
+	// After a restart the node has published nothing yet.
 	a.stop()
 	again := ha.start(t)
 	eventually(t, "the old parts are gone", func() bool {

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestWordsReachEveryMember(t *testing.T) {
+func TestDatagramsReachEveryMember(t *testing.T) {
 	l := newLAN()
 	a, b, c := newHost(t, l, 1).start(t), newHost(t, l, 2, 1).start(t), newHost(t, l, 3, 1).start(t)
 	meet(t, a, b, c)
@@ -19,17 +19,17 @@ func TestWordsReachEveryMember(t *testing.T) {
 			case w := <-heard:
 				got = true
 				if w.From != "lb1" || string(w.Data) != "\x07\x00\x09" {
-					t.Errorf("%s hears %+v", to.id.Name(), w)
+					t.Errorf("%s receives %+v", to.id.Name(), w)
 				}
 			case <-time.After(100 * time.Millisecond):
 			case <-deadline:
-				t.Fatalf("%s hears nothing", to.id.Name())
+				t.Fatalf("%s receives nothing", to.id.Name())
 			}
 		}
 	}
 	select {
 	case w := <-a.Datagrams():
-		t.Errorf("the speaker hears %+v", w)
+		t.Errorf("the sender receives %+v", w)
 	default:
 	}
 }

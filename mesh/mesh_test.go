@@ -26,8 +26,8 @@ var (
 	keyB = bytes.Repeat([]byte{2}, 32)
 )
 
-// lan is a /24 of the loopback network: each node has an address of its own and
-// all have the same port, outside the range that dialling takes ports from.
+// lan is a /24 of the loopback network. Each node has its own address, and all have the same port,
+// which is outside the ephemeral port range.
 type lan struct {
 	prefix [3]byte
 	port   uint16
@@ -48,7 +48,7 @@ func (l lan) seeds(ns ...int) (out []string) {
 	return out
 }
 
-// host is what of a node survives a restart.
+// host is the part of a node that survives a restart.
 type host struct {
 	lan     lan
 	n       int
@@ -98,7 +98,7 @@ func (h *host) start(t *testing.T) *node {
 	return n
 }
 
-// stop is a crash: nobody is told.
+// stop simulates a crash: no other node is notified.
 func (n *node) stop() {
 	n.Shutdown()
 	n.link.Close()
@@ -164,7 +164,7 @@ func TestNodesFindEachOtherBySeeds(t *testing.T) {
 	})
 }
 
-func TestDigestsReachEverybody(t *testing.T) {
+func TestDigestsReachEveryMember(t *testing.T) {
 	t.Parallel()
 	l := newLAN()
 	a, b := newHost(t, l, 1, 1, 2).start(t), newHost(t, l, 2, 1, 2).start(t)
@@ -196,24 +196,24 @@ func TestDigestsReachEverybody(t *testing.T) {
 	})
 	asOf := of().AsOf
 	eventually(t, "as_of moves on without a change", func() bool { return of().AsOf.After(asOf) })
-	// A third node that comes late learns it by comparison, not by broadcast.
+	// A third node that joins late learns it by a state sync, not by broadcast.
 	a.stop()
 	eventually(t, "lb1 is dead", func() bool { return b.sees(Dead, "lb1") })
 	c := newHost(t, l, 3, 2).start(t)
-	eventually(t, "what a dead node said stays readable", func() bool {
+	eventually(t, "a dead node's digest stays readable", func() bool {
 		n := of()
 		return len(n.Digest.Instances) == 2 && n.Digest.Instances[1].State == "MASTER"
 	})
 	meet(t, b, c)
-	eventually(t, "lb3 has what lb1 said", func() bool {
+	eventually(t, "lb3 has lb1's digest", func() bool {
 		d, _ := func() (Digest, time.Time) { c.mu.Lock(); defer c.mu.Unlock(); return c.table.digest(a.id.UUID()) }()
 		return len(d.Instances) == 2
 	})
 }
 
-// A member that missed pieces, because it was just starting or lost them, learns
-// them with the next refreshes, whatever else changes.
-func TestMissedPiecesAreLearntBeforeEverythingIsCompared(t *testing.T) {
+// A member that missed pieces, because it was starting or lost them, learns them with the next
+// refreshes, whatever else changes.
+func TestMissedPiecesAreLearntBeforeAFullSync(t *testing.T) {
 	t.Parallel()
 	l := newLAN()
 	a, b := newHost(t, l, 1, 1, 2).start(t), newHost(t, l, 2, 1, 2).start(t)
@@ -235,14 +235,12 @@ func TestMissedPiecesAreLearntBeforeEverythingIsCompared(t *testing.T) {
 	*doc = document{boot: doc.boot, pieces: map[string]piece{}}
 	b.mu.Unlock()
 	if n, _ := b.View().Find(uuid); len(n.Digest.Instances) > 0 {
-		t.Fatal("the pieces were not lost: the test shows nothing")
+		t.Fatal("the pieces were not lost, so the test proves nothing")
 	}
 	eventually(t, "it arrives again", whole)
 }
 
-// What hundreds of instances do at the same moment, as in a failover, the others know
-// by the time that they would act on it.
-// What gossip has not brought, comparisons do, soon after the start.
+// Soon after startup, state syncs find the members that gossip has not announced.
 func TestMissedMembersAreLearntSoon(t *testing.T) {
 	t.Parallel()
 	l := newLAN()
@@ -256,7 +254,9 @@ func TestMissedMembersAreLearntSoon(t *testing.T) {
 	meet(t, nodes...)
 }
 
-func TestAThousandInstancesReachEverybody(t *testing.T) {
+// When hundreds of instances change at once, as in a failover, the other members learn of it before
+// they would act on it.
+func TestAThousandInstancesReachEveryMember(t *testing.T) {
 	t.Parallel()
 	l := newLAN()
 	slow := func(h *host) *host {
@@ -280,8 +280,8 @@ func TestAThousandInstancesReachEverybody(t *testing.T) {
 	}
 }
 
-// Keys of what is gone must not take the room of what is new.
-func TestInstancesMayBeRenamedForEver(t *testing.T) {
+// The keys of removed instances must not use up the room for new ones.
+func TestInstancesMayBeRenamedIndefinitely(t *testing.T) {
 	t.Parallel()
 	l := newLAN()
 	a, b := newHost(t, l, 1, 1, 2).start(t), newHost(t, l, 2, 1, 2).start(t)
@@ -311,7 +311,7 @@ func TestRestartedNodeIsHeardAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	of := func() Node { n, _ := b.View().Find(a.id.UUID()); return n }
-	eventually(t, "first life", func() bool { return len(of().Digest.Instances) == 3 })
+	eventually(t, "the digest of the first boot", func() bool { return len(of().Digest.Instances) == 3 })
 	a.stop()
 	a2 := ha.start(t)
 	if a2.id.UUID() != a.id.UUID() {
@@ -320,7 +320,7 @@ func TestRestartedNodeIsHeardAgain(t *testing.T) {
 	if err := a2.Publish(Digest{Wire: Wire{Boot: 2}}); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "second life replaces the first", func() bool {
+	eventually(t, "the second boot's digest replaces the first", func() bool {
 		n := of()
 		return n.Digest.Wire.Boot == 2 && len(n.Digest.Instances) == 0 && n.Status == Alive
 	})
@@ -378,8 +378,8 @@ func TestSilentMemberIsSuspectThenDead(t *testing.T) {
 	meet(t, a, b)
 	eventually(t, "probes are answered", func() bool { n, _ := b.View().Find(a.id.UUID()); return n.Contact >= 0 && n.RTT > 0 })
 	a.stop()
-	// Two nodes find a third dead almost as soon as it is suspect, so the clock is
-	// turned back for it here instead of hoping for the moment in between.
+	// A node is declared dead almost as soon as it is suspect. Backdate its last reply instead of
+	// trying to catch the moment in between.
 	b.mu.Lock()
 	mem := b.members[a.id.UUID()]
 	past := time.Now().Add(-b.suspectAfter() - time.Second)
@@ -395,7 +395,7 @@ func TestSilentMemberIsSuspectThenDead(t *testing.T) {
 	eventually(t, "dead", func() bool { return b.sees(Dead, "lb1") })
 }
 
-func TestSeedThatDoesNotResolveIsSaidAndRetried(t *testing.T) {
+func TestUnresolvableSeedIsReportedAndRetried(t *testing.T) {
 	t.Parallel()
 	l := newLAN()
 	var mu sync.Mutex
@@ -446,7 +446,7 @@ func TestNodesThatMayNotJoinStayOut(t *testing.T) {
 			a := ha.start(t)
 			x := hx.start(t)
 			eventually(t, "the node learns why", func() bool { return strings.Contains(x.View().Seeds[0].Err, c.err) })
-			eventually(t, "the member says so too", func() bool {
+			eventually(t, "the member reports it too", func() bool {
 				return strings.Contains(ha.logs.String(), "refused") || strings.Contains(a.View().Seeds[0].Err, "cluster")
 			})
 			if n := len(a.View().Nodes); n != 1 {
@@ -459,7 +459,7 @@ func TestNodesThatMayNotJoinStayOut(t *testing.T) {
 	}
 }
 
-func TestPortInUseIsNamed(t *testing.T) {
+func TestPortInUseIsReported(t *testing.T) {
 	t.Parallel()
 	l := newLAN()
 	a := newHost(t, l, 1).start(t)
@@ -482,9 +482,9 @@ func TestConsensusStateTravelsWithMembership(t *testing.T) {
 
 	a.mu.Lock()
 	want.ClusterID = strings.Repeat("d", 32)
-	a.self.Consensus = want // and the library has lost it
+	a.self.Consensus = want // as if memberlist had lost the update
 	a.mu.Unlock()
-	eventually(t, "what was lost arrives", arrives)
+	eventually(t, "the lost update arrives", arrives)
 }
 
 func TestMetaFitsWithTheLongestNames(t *testing.T) {
@@ -500,7 +500,7 @@ func TestMetaFitsWithTheLongestNames(t *testing.T) {
 	}
 }
 
-func TestCopiedDataDirIsAlarmedAndChangesNothing(t *testing.T) {
+func TestCopiedDataDirRaisesAnAlarmAndChangesNothing(t *testing.T) {
 	t.Parallel()
 	l := newLAN()
 	ha, hb := newHost(t, l, 1, 2), newHost(t, l, 2, 1)
@@ -520,7 +520,7 @@ func TestCopiedDataDirIsAlarmedAndChangesNothing(t *testing.T) {
 	}
 	eventually(t, "lb2 raises the alarm", func() bool { return strings.Contains(hb.logs.String(), "if data_dir was copied") })
 	if n, _ := b.View().Find(a.id.UUID()); n.Addr.Addr() != l.addr(1) || n.Name != "lb1" || n.Status != Alive && n.Status != Suspect {
-		t.Errorf("the clone took the place: %+v", n)
+		t.Errorf("the clone replaced the original: %+v", n)
 	}
 }
 
@@ -529,18 +529,18 @@ func (m *Mesh) Members() []Node {
 	return slices.DeleteFunc(m.View().Nodes, func(n Node) bool { return n.Status == Left || n.Status == Dead })
 }
 
-func TestBusyNodeIsNoFurtherAway(t *testing.T) {
+func TestRTTIgnoresOccasionalSlowReplies(t *testing.T) {
 	var far time.Duration
 	for _, ms := range []int{90, 1, 81, 1, 9} {
 		far = smoothRTT(far, time.Duration(ms)*time.Millisecond)
 	}
 	if far != 2*time.Millisecond {
-		t.Errorf("1 ms and single late answers are %s", far)
+		t.Errorf("1 ms with occasional late replies gives an RTT of %s", far)
 	}
 	for range 40 {
 		far = smoothRTT(far, 200*time.Millisecond)
 	}
 	if far < 190*time.Millisecond {
-		t.Errorf("a node that has moved 200 ms away is %s away", far)
+		t.Errorf("a node that has moved 200 ms away has an RTT of %s", far)
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 )
 
-// many makes instances as a large site has them: a few per VRID, one address each.
+// many returns instances like those of a large site: a few per VRID, with one address each.
 func many(count int) []Instance {
 	var out []Instance
 	since := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
@@ -25,8 +25,8 @@ func many(count int) []Instance {
 	return out
 }
 
-// A node may be on more interfaces of a cloud than a message has room for.
-func TestAllNamesOfANodeInACloudFit(t *testing.T) {
+// A node may have more cloud interfaces than fit into one message.
+func TestAllCloudInterfacesOfANodeFit(t *testing.T) {
 	d := Digest{Wire: Wire{Boot: 42, Port: 7947, Maintenance: &Maintenance{Reason: strings.Repeat("x", maxReason)}}, Instances: many(3)}
 	for n := range 40 {
 		d.Wire.Cloud = append(d.Wire.Cloud, CloudEnd{Provider: "aws", Interface: fmt.Sprintf("ens%d", n), Target: fmt.Sprintf("eni-%017x", n), Ready: true})
@@ -82,14 +82,14 @@ func TestAllOfAThousandInstancesFit(t *testing.T) {
 			t.Fatal(err)
 		}
 		if changed, gone := difference(tab[nodeA].pieces, next); len(changed) != 1 || len(gone) != 0 {
-			t.Errorf("%s: one change of state is told by %v, %v", name, changed, gone)
+			t.Errorf("%s: one state change is sent as %v, %v", name, changed, gone)
 		}
 	}
 }
 
-// An instance that finds no room in its pack any more has pieces of its own: while the
-// messages are under way, each instance is there once, as the newest one says.
-func TestAnInstanceIsNeverThereTwice(t *testing.T) {
+// An instance that no longer fits into its pack gets its own pieces. While both messages are in
+// flight, the instance appears once, in its newest state.
+func TestInstanceNeverAppearsTwice(t *testing.T) {
 	pack := func(seq uint64, state string) piece {
 		packs, rest, err := packAll([]Instance{{Name: "VI_1", Family: 4, State: state}})
 		if err != nil || len(packs) != 1 || len(rest) != 0 {
@@ -111,7 +111,7 @@ func TestAnInstanceIsNeverThereTwice(t *testing.T) {
 	}
 }
 
-func TestDamagedPackIsPassedOver(t *testing.T) {
+func TestDamagedPackIsSkipped(t *testing.T) {
 	tab := make(table)
 	for n, text := range []string{`"AAAA"`, `{}`, `"` + strings.Repeat("z", 40) + `"`} {
 		tab.merge(piece{Node: nodeA, Boot: 1, Seq: 1, Key: fmt.Sprintf("p/%02x", n), Body: []byte(text)})

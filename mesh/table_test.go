@@ -41,15 +41,15 @@ func TestNewestBootThenSequenceWins(t *testing.T) {
 		want  Wire
 	}{
 		{"higher sequence replaces", []piece{p(1, 1), p(1, 2)}, []bool{true, true}, Wire{Boot: 1, Port: 2}},
-		{"lower sequence is old news", []piece{p(1, 2), p(1, 1)}, []bool{true, false}, Wire{Boot: 1, Port: 2}},
+		{"lower sequence is stale", []piece{p(1, 2), p(1, 1)}, []bool{true, false}, Wire{Boot: 1, Port: 2}},
 		{"the same again changes nothing", []piece{p(1, 1), p(1, 1)}, []bool{true, false}, Wire{Boot: 1, Port: 1}},
 		{"a newer boot replaces, whatever its sequence", []piece{p(1, 9), p(2, 1)}, []bool{true, true}, Wire{Boot: 2, Port: 1}},
-		{"an older boot is old news, whatever its sequence", []piece{p(2, 1), p(1, 9)}, []bool{true, false}, Wire{Boot: 2, Port: 1}},
+		{"an older boot is stale, whatever its sequence", []piece{p(2, 1), p(1, 9)}, []bool{true, false}, Wire{Boot: 2, Port: 1}},
 	} {
 		tab := make(table)
 		for n, p := range c.order {
 			if got := tab.merge(p); got != c.taken[n] {
-				t.Errorf("%s: step %d taken %v", c.name, n, got)
+				t.Errorf("%s: step %d accepted %v", c.name, n, got)
 			}
 		}
 		if d, _ := tab.digest(nodeA); !reflect.DeepEqual(d.Wire, c.want) {
@@ -58,7 +58,7 @@ func TestNewestBootThenSequenceWins(t *testing.T) {
 	}
 }
 
-func TestANewBootForgetsWhatTheLastOneSaid(t *testing.T) {
+func TestNewBootDiscardsThePreviousPieces(t *testing.T) {
 	tab := make(table)
 	tab.merge(piece{Node: nodeA, Boot: 1, Seq: 1, Key: "i/4/VI_1", Body: body(Instance{Name: "VI_1", Family: 4})})
 	tab.merge(piece{Node: nodeA, Boot: 2, Seq: 1, Key: "w", Body: body(Wire{Boot: 7})})
@@ -67,9 +67,9 @@ func TestANewBootForgetsWhatTheLastOneSaid(t *testing.T) {
 	}
 }
 
-// A process that was started again tells of its instances piece by piece, and may
-// freeze in between: what its node was known to hold stands until it has told all.
-func TestInstancesOfTheLastBootStandUntilTheNewOneHasToldAll(t *testing.T) {
+// A restarted process publishes its instances piece by piece, and may freeze in between. The node's
+// previous instances remain visible until all new pieces have arrived.
+func TestPreviousInstancesRemainUntilTheNewBootIsComplete(t *testing.T) {
 	put := func(tab table, boot uint64, d Digest, left int) {
 		bodies, err := split(d, maxPieces)
 		if err != nil {
@@ -131,10 +131,10 @@ func TestMergeDoesNotDependOnOrderOrRepeats(t *testing.T) {
 func TestBoundsOfTheTable(t *testing.T) {
 	tab := make(table)
 	if tab.merge(piece{Node: "short", Boot: 1, Seq: 1, Key: "w"}) {
-		t.Error("a node that is no UUID")
+		t.Error("a node ID that is not a UUID is accepted")
 	}
 	if tab.merge(piece{Node: nodeA, Boot: 1, Seq: 1, Key: "w", Body: make([]byte, maxPiece+1)}) {
-		t.Error("a body that is too long")
+		t.Error("a body that is too long is accepted")
 	}
 	for n := range maxPieces + 10 {
 		tab.merge(piece{Node: nodeA, Boot: 1, Seq: uint64(n + 1), Key: fmt.Sprintf("i/4/%d", n)})
@@ -185,7 +185,7 @@ func tableOf(t *testing.T, d Digest) table {
 	return tab
 }
 
-func TestDigestSurvivesItsPieces(t *testing.T) {
+func TestDigestRoundTripsThroughPieces(t *testing.T) {
 	want := sample()
 	got, asOf := tableOf(t, want).digest(nodeA)
 	if diff := cmp.Diff(want, got, cmpopts.EquateComparable(netip.Addr{})); diff != "" {
@@ -205,7 +205,7 @@ func TestLongNamesAreRefusedAndLongReasonsCut(t *testing.T) {
 	}
 	d.Instances[0].Name = strings.Repeat("x", 300)
 	if _, err := split(d, maxPieces); err == nil {
-		t.Error("a name of 300 bytes is taken")
+		t.Error("a name of 300 bytes is accepted")
 	}
 }
 

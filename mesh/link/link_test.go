@@ -62,7 +62,7 @@ func listen(t *testing.T, id *Identity) (*Listener, *testlog.Log) {
 	return l, out
 }
 
-// echo serves one protocol by sending back what comes.
+// echo serves one protocol by sending back whatever it receives.
 func echo(t *testing.T, l *Listener, proto string) {
 	t.Helper()
 	ln := l.Protocol(proto)
@@ -169,7 +169,7 @@ func TestDamagedIdentityIsRefusedNotReplaced(t *testing.T) {
 func TestNamesAreChecked(t *testing.T) {
 	for _, name := range []string{"", "a b", "a/b", "a@b", strings.Repeat("x", 65)} {
 		if _, err := OpenIdentity(IdentityConfig{Cluster: "edge", Name: name, DataDir: t.TempDir(), Key: keyA}); err == nil {
-			t.Errorf("name %q is taken", name)
+			t.Errorf("name %q is accepted", name)
 		}
 	}
 }
@@ -190,7 +190,7 @@ func TestPairKeyIsTheSameAtBothEndsOnly(t *testing.T) {
 		t.Error("two pairs have one key")
 	}
 	if k, _ := a.PairKey(b.PublicKey(), c.UUID()); k == pair(a, b) {
-		t.Error("the UUID does not count")
+		t.Error("the key does not depend on the UUID")
 	}
 }
 
@@ -208,10 +208,10 @@ func TestAnnouncementCannotBeSwapped(t *testing.T) {
 		bad := bytes.Clone(blob)
 		bad[n] ^= 1
 		if _, _, _, err := b.VerifyAnnounce(bad); err == nil {
-			t.Fatalf("byte %d changed and nobody noticed", n)
+			t.Fatalf("a change of byte %d is not detected", n)
 		}
 		if _, _, _, err := b.VerifyAnnounce(blob[:n]); err == nil {
-			t.Fatalf("cut to %d bytes and nobody noticed", n)
+			t.Fatalf("truncation to %d bytes is not detected", n)
 		}
 	}
 	for _, other := range []*Identity{identity(t, "edge", "x", keyB), identity(t, "other", "x", keyA)} {
@@ -223,7 +223,7 @@ func TestAnnouncementCannotBeSwapped(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, _, _, err := b.VerifyAnnounce(blob); err == nil {
-		t.Error("what the former key has proved is still accepted")
+		t.Error("an announcement under the previous key is still accepted")
 	}
 }
 
@@ -260,7 +260,7 @@ func TestUnservedProtocolIsRefused(t *testing.T) {
 	b, _ := listen(t, identity(t, "edge", "lb2", keyA))
 	if conn, err := a.Dial(t.Context(), Gossip, b.Addrs()[0].String()); err == nil {
 		conn.Close()
-		t.Error("nobody serves it")
+		t.Error("dialling an unserved protocol succeeds")
 	}
 	ln := b.Protocol(Gossip)
 	ln.Close()
@@ -314,7 +314,7 @@ func TestOtherClustersAreRefusedOnBothSidesByName(t *testing.T) {
 			}
 			for deadline := time.Now().Add(10 * time.Second); repeats() == 0; time.Sleep(5 * time.Millisecond) {
 				if time.Now().After(deadline) {
-					t.Fatalf("the second refusal is not taken for a repeat:\n%s", out)
+					t.Fatalf("the second refusal is not counted as a repeat:\n%s", out)
 				}
 			}
 		})
@@ -362,7 +362,7 @@ func TestBindErrorsSayWhatToDo(t *testing.T) {
 	}
 }
 
-func TestAPIKnowsWhoAsks(t *testing.T) {
+func TestAPIHandlerKnowsItsPeer(t *testing.T) {
 	a, _ := listen(t, identity(t, "edge", "lb1", keyA))
 	b, _ := listen(t, identity(t, "edge", "lb2", keyA))
 	server := b.ServeHTTP(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -390,8 +390,8 @@ func TestAPIKnowsWhoAsks(t *testing.T) {
 	}
 }
 
-// A process that has stood still finds requests whose senders have given up.
-func TestWhoHasGivenUpDoesNotWait(t *testing.T) {
+// After a stall, a process finds requests whose clients have given up.
+func TestWaitsDetectsAClientThatGaveUp(t *testing.T) {
 	a, _ := listen(t, identity(t, "edge", "lb1", keyA))
 	b, _ := listen(t, identity(t, "edge", "lb2", keyA))
 	came, gone := make(chan bool), make(chan bool)
@@ -413,11 +413,11 @@ func TestWhoHasGivenUpDoesNotWait(t *testing.T) {
 		}
 	}()
 	if !<-came {
-		t.Error("whoever waits is taken for gone")
+		t.Error("a waiting client is reported as gone")
 	}
 	leave()
 	if !<-gone {
-		t.Error("whoever has gone is taken for waiting")
+		t.Error("a client that has gone is reported as waiting")
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// accepting opens a port that accepts, and tells of it.
+// accepting opens a listening port, and sends each accepted connection to the channel.
 func accepting(t *testing.T) (netip.AddrPort, chan net.Conn) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")

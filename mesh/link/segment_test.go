@@ -9,9 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Both ends of a stream send small segments, also where one of them is of a release that
-// knows nothing of it.
-func TestSegmentsPassEveryPath(t *testing.T) {
+// Both ends of a stream send small segments, even if one of them runs an older release that does
+// not limit them.
+func TestSegmentSizeIsLimitedInBothDirections(t *testing.T) {
 	id, err := OpenIdentity(IdentityConfig{Cluster: "edge", Name: "lb1", DataDir: t.TempDir(), Key: make([]byte, 32)})
 	if err != nil {
 		t.Fatal(err)
@@ -21,14 +21,14 @@ func TestSegmentsPassEveryPath(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	former, err := net.Listen("tcp", "127.0.0.1:0")
+	older, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer former.Close()
+	defer older.Close()
 	for name, dial := range map[string]func() (net.Conn, error){
-		"to a former release":   func() (net.Conn, error) { return l.dialer(former.Addr().String()).Dial("tcp", former.Addr().String()) },
-		"from a former release": func() (net.Conn, error) { return net.Dial("tcp", l.Addrs()[0].String()) },
+		"to an older release":   func() (net.Conn, error) { return l.dialer(older.Addr().String()).Dial("tcp", older.Addr().String()) },
+		"from an older release": func() (net.Conn, error) { return net.Dial("tcp", l.Addrs()[0].String()) },
 	} {
 		conn, err := dial()
 		if err != nil {

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// search runs one cluster, of two to five voters, and says what was wrong with it.
+// search simulates one cluster of two to five voters, and describes any violation that it finds.
 func search(seed uint64, r rules, counts map[string]int) string {
 	w := newWorld(seed, []int{2, 3, 3, 3, 5}[seed%5], r)
 	err := w.run()
@@ -33,12 +33,12 @@ func TestSearch(t *testing.T) {
 	t.Log(counts)
 	for _, what := range []string{"dies", "leaves", "moves", "is copied", "is renumbered", "and all others move", "superseded", "cut", "vouched"} {
 		if counts[what] == 0 {
-			t.Errorf("it never happened that a node %s: the search proves nothing about it", what)
+			t.Errorf("the event \"%s\" never occurred, so the search proves nothing about it", what)
 		}
 	}
 }
 
-// TestSoak goes on with new seeds for as long as KEEPMESH_SOAK says. KEEPMESH_SEED runs one.
+// TestSoak tries new seeds for the duration in KEEPMESH_SOAK. KEEPMESH_SEED runs a single seed.
 func TestSoak(t *testing.T) {
 	counts := map[string]int{}
 	if seed, err := strconv.ParseUint(os.Getenv("KEEPMESH_SEED"), 10, 64); err == nil {
@@ -59,7 +59,7 @@ func TestSoak(t *testing.T) {
 	t.Logf("%d clusters from seed %d on: %v", seed-first, first, counts)
 }
 
-// Each rule is there for a reason: without it the search finds two majorities.
+// Every rule is needed: without it, the search finds two majorities.
 func TestSearchFindsMutants(t *testing.T) {
 	judge := func(change func(*Application)) func(*Application) Verdict {
 		return func(a *Application) Verdict {
@@ -106,7 +106,8 @@ func TestSearchFindsMutants(t *testing.T) {
 			})
 		},
 	}
-	// Where the search finds the rare ones soon. It goes on from there if it does not any more.
+	// These seeds find the rare mutants quickly. If one stops doing so, the search continues from
+	// there.
 	soon := map[string]uint64{"a word does not bind": 3203, "copies vouch for each other": 52, "a voter with two starts has two words": 2753}
 	for name, change := range mutants {
 		t.Run(name, func(t *testing.T) {
@@ -118,7 +119,7 @@ func TestSearchFindsMutants(t *testing.T) {
 					return
 				}
 			}
-			t.Error("the search does not notice it")
+			t.Error("the search does not find the mutant")
 		})
 	}
 }

@@ -10,13 +10,13 @@ import (
 	"time"
 )
 
-// The search runs members that die, move, are copied, restored and cut from each other, with
-// the decisions of this package between them. Never may two groups of nodes both have a
-// majority of the voters; and when the trouble is over each identity takes part again.
+// The search simulates members that die, move, are copied, restored and partitioned, and that
+// decide with this package. Two disjoint groups of nodes must never both have a majority of the
+// voters. Once the faults are over, each identity must take part again.
 
 const tick = 250 * time.Millisecond
 
-// disk is what a copy of a node has of it.
+// disk is a node's persistent state, which a copy of the node also has.
 type disk struct {
 	term     uint64
 	known    uint64
@@ -36,7 +36,7 @@ type host struct {
 	group    int
 	up, runs bool
 	begun    time.Duration
-	asked    time.Duration // the next round
+	asked    time.Duration // when to start the next round of queries
 	start    uint64
 	register Register
 	heard    map[string]life
@@ -54,9 +54,9 @@ type life struct {
 type world struct {
 	*rand.Rand
 	now    time.Duration
-	found  time.Duration // two majorities, last
-	moved  time.Duration // the network was cut or healed
-	taken  string        // the place of a node that lives
+	found  time.Duration // when two majorities were last seen
+	moved  time.Duration // when the network was last cut or healed
+	taken  string        // describes a start that has replaced a live node
 	serial uint64
 	hosts  []*host
 	ids    []string
@@ -69,9 +69,9 @@ type world struct {
 type rules struct {
 	judge  func(*Application) Verdict
 	answer func(*Register, time.Duration, string, Claim, Life) Word
-	// superseded is what members and the node itself do about a former start.
+	// superseded is how members, and the node itself, recognise an earlier start.
 	superseded func(*Register, string, uint64) bool
-	// blind is a start that does not know its own identity when it meets it.
+	// blind makes a start ignore another machine with its own identity.
 	blind bool
 }
 
@@ -119,7 +119,7 @@ func (w *world) boot(h *host) {
 
 func (w *world) reaches(a, b *host) bool { return a != b && a.up && b.up && a.group == b.group }
 
-// ask is a round of questions.
+// ask runs one round of queries to all reachable hosts.
 func (w *world) ask(h *host, next uint64) Application {
 	a := Application{Self: h.identity, Claim: Claim{Start: h.start, Term: h.disk.term, Next: next, Waited: w.now - h.begun}, Machine: h.machine, Former: h.disk.machine,
 		Addrs: []string{h.addr}, Voters: h.disk.voters, Complete: true, Known: h.disk.known, Copy: h.disk.copy, Vouched: h.vouched}
@@ -145,10 +145,10 @@ func (w *world) ask(h *host, next uint64) Application {
 	return a
 }
 
-// save is what a process leaves on its disk.
+// save writes the persistent part of the register to the disk.
 func (h *host) save() { h.disk.register = Register{Terms: h.register.Terms, Met: h.register.Met} }
 
-// living is another start of the identity that has had a majority for some time.
+// living returns another start of h's identity that has had a majority for some time, or nil.
 func (w *world) living(h *host) *host {
 	for _, o := range w.hosts {
 		if o.identity == h.identity && w.majority(o) != nil && w.reaches(h, o) && w.now-max(w.moved, o.begun) > 2*Silence {
@@ -190,13 +190,13 @@ func (w *world) apply(h *host) {
 	w.counts[fmt.Sprint("begun at place ", v.Place)]++
 }
 
-// counts says that a goes by b as a member.
-func (w *world) goesBy(a, b *host) bool {
+// acceptsAsMember reports whether a treats b as a member.
+func (w *world) acceptsAsMember(a, b *host) bool {
 	if !w.reaches(a, b) || !a.runs || !b.runs || a.identity == b.identity || w.rules.superseded(&a.register, b.identity, b.disk.term) {
 		return false
 	}
 	l, ok := a.heard[b.identity]
-	return !ok || l.by == b || l.left || w.now-l.at >= 5*time.Second // gossip keeps to the address that it has
+	return !ok || l.by == b || l.left || w.now-l.at >= 5*time.Second // gossip keeps the address that it already has
 }
 
 func (w *world) step() {
@@ -225,7 +225,7 @@ func (w *world) live(h *host) {
 		if !o.runs || o.identity == h.identity {
 			continue
 		}
-		// Who meets a member asks whether it still counts there, and from time to time.
+		// A node checks that it is not superseded when it meets a member, and from time to time.
 		if !h.met[o] || w.IntN(20) == 0 {
 			h.met[o] = true
 			if w.rules.superseded(&o.register, h.identity, h.disk.term) {
@@ -236,7 +236,7 @@ func (w *world) live(h *host) {
 				return
 			}
 		}
-		if w.goesBy(h, o) {
+		if w.acceptsAsMember(h, o) {
 			h.heard[o.identity] = life{at: w.now, by: o, addr: o.addr}
 			if h.register.Note(o.identity, o.disk.term) {
 				h.save()
@@ -245,7 +245,7 @@ func (w *world) live(h *host) {
 	}
 }
 
-// majority is whom a node could get the votes of: physical machines.
+// majority returns the physical machines whose votes h could get, or nil if they are too few.
 func (w *world) majority(h *host) []*host {
 	if !h.runs || !h.up {
 		return nil
@@ -253,7 +253,7 @@ func (w *world) majority(h *host) []*host {
 	out := []*host{h}
 	for _, id := range w.ids {
 		for _, o := range w.hosts {
-			if o.identity == id && w.goesBy(h, o) && w.goesBy(o, h) {
+			if o.identity == id && w.acceptsAsMember(h, o) && w.acceptsAsMember(o, h) {
 				out = append(out, o)
 				break
 			}
@@ -265,9 +265,9 @@ func (w *world) majority(h *host) []*host {
 	return out
 }
 
-// check looks for two majorities. Among five voters a start that was replaced may be counted by
-// one who does not know, beside one who does and has just come: until it has an answer from
-// that one, which is the next step.
+// check looks for two majorities. Among five voters, a replaced start may be counted by a node that
+// does not know it was replaced, together with a node that knows and has just arrived. That lasts
+// until the newcomer replies, which is the next step.
 func (w *world) check() error {
 	if w.taken != "" {
 		return errors.New(w.taken)
@@ -305,8 +305,8 @@ func names(hosts []*host) string {
 
 func (w *world) pick() *host { return w.hosts[w.IntN(len(w.hosts))] }
 
-// trouble does one thing to the cluster.
-func (w *world) trouble() {
+// injectFault injects one random fault.
+func (w *world) injectFault() {
 	h := w.pick()
 	var what string
 	switch n := w.IntN(10); {
@@ -381,8 +381,8 @@ func (w *world) farewell(h *host) {
 	}
 }
 
-// doubts is how many identities have a machine that nobody can tell from one that has moved:
-// where these are all, a copy of the whole cluster is one that has moved as a whole.
+// doubts returns how many identities have a machine that cannot be told from one that has moved. If
+// all do, a copy of the whole cluster looks like a cluster that has moved as a whole.
 func (w *world) doubts() int {
 	in := map[string]bool{}
 	for n, h := range w.hosts {
@@ -393,10 +393,10 @@ func (w *world) doubts() int {
 	return len(in)
 }
 
-// run is one life of a cluster.
+// run simulates the cluster through a series of faults and then lets it recover.
 func (w *world) run() error {
 	for range 6 + w.IntN(20) {
-		w.trouble()
+		w.injectFault()
 		for range 1 + w.IntN(60) {
 			w.step()
 			if err := w.check(); err != nil {
@@ -407,8 +407,8 @@ func (w *world) run() error {
 	return w.settle()
 }
 
-// settle ends the trouble: all networks work, and one machine of each identity runs. Where
-// several identities are in doubt an operator has to vouch, and nowhere else.
+// settle ends the faults: all networks work, and one machine of each identity runs. An operator has
+// to vouch only if several identities are in doubt.
 func (w *world) settle() error {
 	w.say("the trouble is over")
 	alive := map[string]*host{}
