@@ -9,24 +9,24 @@ import (
 
 const module = "github.com/keepmesh/keepmesh/"
 
-// rule says what a folder may import of this repository, and why not more.
+// rule lists what a directory may import from this repository, and the reason for the limit.
 type rule struct {
-	may []string // prefixes below the module; "stdlib" forbids other modules too
+	may []string // prefixes below the module; "stdlib" also forbids other modules
 	why string
 }
 
-// rules is the import table of the architecture. The longest prefix of a
-// package's path counts; an empty list means nothing of ours.
+// rules is the architecture's import table. The longest matching prefix of a package's path
+// applies. An empty list allows no package of this module.
 var rules = map[string]rule{
 	"cmd/keepmesh":                      {[]string{"daemon", "config", "lab"}, "the command line is thin: engines are reached through daemon"},
 	"config":                            {[]string{"netif/nlattr", "internal"}, "the file's structures must not leak into the engines, nor theirs into it"},
 	"vrrp":                              {[]string{"stdlib"}, "the protocol is pure: it runs in the simulator, in tests and in the daemon alike"},
-	"reasoncode":                        {[]string{"stdlib"}, "the codes of events stand below everything that produces or reads one"},
+	"reasoncode":                        {[]string{"stdlib"}, "reason codes are a layer below everything that produces or reads them"},
 	"vrrp/packet":                       {[]string{"stdlib"}, "the codec is pure and fuzzed"},
 	"vrrp/vrrptest":                     {[]string{"stdlib", "vrrp"}, "tests of other packages get real reports of the state machine from it"},
 	"vrrp/wire":                         {[]string{"stdlib", "vrrp"}, "the datagrams of the peer link are a pure codec"},
 	"vrrp/veto":                         {[]string{"stdlib", "vrrp"}, "the veto is a pure machine beside the Router"},
-	"vrrp/lease":                        {[]string{"stdlib", "vrrp"}, "the leases are a pure machine, simulated with all that can go wrong"},
+	"vrrp/lease":                        {[]string{"stdlib", "vrrp"}, "leases are a pure state machine, simulated with every kind of fault"},
 	"vrrp/senders":                      {[]string{"stdlib", "vrrp"}, "the table of received adverts is pure"},
 	"vrrp/timing":                       {[]string{"stdlib", "vrrp"}, "the choice of a lease's duration is pure"},
 	"vrrp/heir":                         {[]string{"stdlib", "vrrp"}, "the decision to claim a silent holder's lease is pure"},
@@ -36,24 +36,24 @@ var rules = map[string]rule{
 	"vrrp/meshspeaker":                  {[]string{"vrrp"}, "the mesh's part of the vrrp process learns of gossip and Raft only through its setters"},
 	"consensus":                         {[]string{"mesh/link"}, "an engine imports no other engine; the shared port is all they have in common"},
 	"mesh":                              {[]string{"mesh/link"}, "an engine imports no other engine"},
-	"mesh/tenure":                       {[]string{"stdlib"}, "which start of a node counts is pure, and searched"},
+	"mesh/tenure":                       {[]string{"stdlib"}, "the logic that picks a node's valid start is pure, and tested by random search"},
 	"mesh/link":                         {nil, "the shared port is below everything that uses it"},
 	"lvs":                               {[]string{"stdlib"}, "the planning is pure: the kernel and the checkers are given to it as events"},
-	"lvs/ipvs":                          {[]string{"lvs", "netif/nlattr"}, "the kernel's side knows the tables that it reads and writes, and how its messages are made"},
+	"lvs/ipvs":                          {[]string{"lvs", "netif/nlattr"}, "the kernel layer needs only the table types and the netlink encoding"},
 	"checks":                            {nil, "an engine imports nothing of ours"},
-	"netif/nlattr":                      {nil, "how netlink writes attributes is known once, below all that speak it"},
+	"netif/nlattr":                      {nil, "netlink attribute encoding is implemented once, below all its users"},
 	"netif":                             {nil, "the only code that changes the kernel's network state must stand alone"},
 	"daemon":                            {[]string{"config", "vrrp", "consensus", "mesh", "lvs", "checks", "netif", "daemon", "internal"}, "composition knows everything below it, and not the lab"},
 	"daemon/control/push":               {[]string{"config", "consensus", "mesh", "netif", "daemon/client", "daemon/clock", "daemon/control/host", "daemon/control/lan", "daemon/effects", "daemon/inforce", "daemon/ipc", "daemon/rollout", "daemon/status", "daemon/versions"}, "a service knows the process by its Host alone, and no other service"},
 	"daemon/control/cloud":              {[]string{"config", "mesh", "daemon/control/host", "daemon/clock", "daemon/ipc", "daemon/script", "daemon/settings", "daemon/status"}, "a service knows the process by its Host alone, and no other service"},
-	"daemon/control/cloud/aws":          {[]string{"internal", "daemon/clock", "daemon/control/cloud/outbound", "daemon/control/cloud/provider"}, "who talks to a cloud decides nothing, and knows nothing of who calls it"},
-	"daemon/control/cloud/hetzner":      {[]string{"internal", "daemon/clock", "daemon/control/cloud/outbound", "daemon/control/cloud/provider"}, "who talks to a cloud decides nothing, and knows nothing of who calls it"},
-	"daemon/control/cloud/outbound":     {[]string{"internal", "daemon/clock", "daemon/control/cloud/provider"}, "requests to a cloud are the same whoever makes them"},
-	"daemon/control/cloud/mover":        {[]string{"stdlib", "daemon/control/cloud/provider"}, "who is asked to move an address, and when, is pure: it is searched beside a provider with all faults"},
-	"daemon/control/cloud/provider":     {[]string{"stdlib"}, "the contract of those who talk to a cloud knows nothing of who calls them"},
+	"daemon/control/cloud/aws":          {[]string{"internal", "daemon/clock", "daemon/control/cloud/outbound", "daemon/control/cloud/provider"}, "a cloud client makes no decisions and does not know its callers"},
+	"daemon/control/cloud/hetzner":      {[]string{"internal", "daemon/clock", "daemon/control/cloud/outbound", "daemon/control/cloud/provider"}, "a cloud client makes no decisions and does not know its callers"},
+	"daemon/control/cloud/outbound":     {[]string{"internal", "daemon/clock", "daemon/control/cloud/provider"}, "outbound requests are the same for every provider"},
+	"daemon/control/cloud/mover":        {[]string{"stdlib", "daemon/control/cloud/provider"}, "the decision to move an address is pure, and tested by random search against a faulty provider"},
+	"daemon/control/cloud/provider":     {[]string{"stdlib"}, "the provider interface does not know its callers"},
 	"daemon/control/connections":        {[]string{"mesh", "netif", "internal", "daemon/clock", "daemon/control/host", "daemon/ipc", "daemon/settings", "daemon/status"}, "a service knows the process by its Host alone, and no other service"},
-	"daemon/control/connections/ledger": {[]string{"stdlib"}, "which connections are listed, shared, closed and notified is pure, and searched"},
-	"daemon/control/host":               {[]string{"config", "consensus", "mesh", "daemon/client", "daemon/inforce", "daemon/ipc", "daemon/status"}, "what services see of the process must not be the process"},
+	"daemon/control/connections/ledger": {[]string{"stdlib"}, "the tracking of connections is pure, and tested by random search"},
+	"daemon/control/host":               {[]string{"config", "consensus", "mesh", "daemon/client", "daemon/inforce", "daemon/ipc", "daemon/status"}, "the interface that services use must not depend on the process itself"},
 	"daemon/control/alarms":             {[]string{"mesh", "internal", "daemon/status"}, "alarms know no service"},
 	"daemon/control/api":                {[]string{"config", "consensus", "mesh", "internal", "daemon/client", "daemon/clock", "daemon/events", "daemon/ipc", "daemon/status", "daemon/versions", "daemon/control/host", "daemon/control/web"}, "the API knows the process through its Node, and no service"},
 	"daemon/control/cluster":            {[]string{"config", "consensus", "mesh", "vrrp", "internal", "daemon/client", "daemon/clock", "daemon/events", "daemon/inforce", "daemon/ipc", "daemon/status", "daemon/versions", "daemon/control/alarms", "daemon/control/api", "daemon/control/host", "daemon/control/lan", "daemon/control/push"}, "membership knows the process through its Process and Hooks; api and push are for commands that run without a daemon"},
@@ -67,16 +67,16 @@ var rules = map[string]rule{
 	"daemon/control/stall":              {[]string{"mesh/link", "daemon/clock", "daemon/ipc", "daemon/status"}, "a service knows the process through a narrow interface, and no other service"},
 	"daemon/control/stall/history":      {[]string{"stdlib", "mesh/tenure"}, "the rules of the stall history are pure"},
 	"daemon/control/syncgroups":         {[]string{"mesh", "internal", "daemon/ipc", "daemon/status", "daemon/versions", "daemon/control/host"}, "a service knows the process through a narrow interface, and no other service"},
-	"daemon/sim":                        {[]string{"vrrp", "netif", "daemon/settings", "daemon/spread", "daemon/standstill"}, "the simulator runs what the daemon decides by, and has a world of its own in place of the rest"},
-	"daemon/standstill":                 {[]string{"stdlib", "vrrp"}, "until when holders may answer is pure: the vrrp process and the simulator go by it"},
-	"daemon/script":                     {[]string{"internal"}, "the one executor of scripts serves everybody"},
-	"internal":                          {nil, "helpers that the public packages share stand below all of them"},
+	"daemon/sim":                        {[]string{"vrrp", "netif", "daemon/settings", "daemon/spread", "daemon/standstill"}, "the simulator runs the daemon's decision logic and simulates everything else"},
+	"daemon/standstill":                 {[]string{"stdlib", "vrrp"}, "the deadline for holders to reply is pure logic, used by the vrrp process and the simulator"},
+	"daemon/script":                     {[]string{"internal"}, "all callers share one script executor"},
+	"internal":                          {nil, "helpers that the public packages share are a layer below all of them"},
 	"daemon/e2e":                        {[]string{"lab"}, "end-to-end tests run the built binary as a user would"},
-	"lab":                               {[]string{"lab"}, "the lab judges every daemon alike: it must not share the code that it judges"},
+	"lab":                               {[]string{"lab"}, "the lab measures every daemon alike, so it must not share code with the daemon under test"},
 	"deploy":                            {[]string{"config"}, "the examples are loaded by a test"},
 }
 
-// foundations are the modules that the project stands on. Each does real work in the product.
+// foundations are the modules that the project is built on. The product must use each of them.
 var foundations = []string{
 	"github.com/hashicorp/memberlist", "github.com/hashicorp/raft", "github.com/vishvananda/netlink",
 	"golang.org/x/net/ipv4", "github.com/moby/ipvs", "github.com/mdlayher/arp",
@@ -100,7 +100,7 @@ func TestImportDirections(t *testing.T) {
 		}
 		name, r, ok := ruleFor(pkg)
 		if !ok {
-			t.Errorf("%s stands in no rule: say in this table what it may import", pkg)
+			t.Errorf("%s matches no rule; add its allowed imports to this table", pkg)
 			continue
 		}
 		seen[name] = true
@@ -111,11 +111,11 @@ func TestImportDirections(t *testing.T) {
 	}
 	for _, m := range foundations {
 		if !used[m] {
-			t.Errorf("nothing imports %s, which the project stands on", m)
+			t.Errorf("nothing imports %s, which the project is built on", m)
 		}
 	}
 	if len(seen) < 10 {
-		t.Errorf("only %d rules met a package: the table or the listing is wrong", len(seen))
+		t.Errorf("only %d rules matched a package: the table or the listing is wrong", len(seen))
 	}
 }
 
@@ -156,7 +156,8 @@ func check(t *testing.T, pkg, imp, name string, r rule) {
 	t.Errorf("%s imports %s: not allowed for %s, because %s", pkg, dep, name, r.why)
 }
 
-// forbidsItself: a pure engine must not reach down into its own shell.
+// forbidsItself reports whether name is a pure engine, which must not import its own I/O
+// subpackages.
 func forbidsItself(name string) bool { return name == "vrrp" || name == "lvs" }
 
 func within(pkg, prefix string) bool { return pkg == prefix || strings.HasPrefix(pkg, prefix+"/") }
@@ -188,8 +189,8 @@ func TestEnginesImportNoOtherEngine(t *testing.T) {
 	}
 }
 
-// The folder of a package says which process runs it: what one of the three alone uses lies
-// in that one's folder.
+// A package's directory shows which process runs it. A package that only one of the three processes
+// uses belongs in that process's directory.
 func TestTheLayoutShowsTheProcesses(t *testing.T) {
 	out, err := exec.Command("go", "list", "-f", `{{.ImportPath}} {{join .Imports ","}}`, "./...").Output()
 	if err != nil {

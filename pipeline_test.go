@@ -112,8 +112,8 @@ func TestRacedTestsExist(t *testing.T) {
 	}
 }
 
-// A lane ends well where all its tests do, and only there.
-func TestLaneEndsAsItsTestsDo(t *testing.T) {
+// A CI lane succeeds if and only if all its tests pass.
+func TestLaneFailsOnlyIfItsTestsFail(t *testing.T) {
 	for name, script := range map[string]string{"pass": "exit 0", "fail": "exit 1"} {
 		program := filepath.Join(t.TempDir(), "go")
 		if err := os.WriteFile(program, []byte("#!/bin/sh\n[ \"$1\" = list ] && echo example.org/p && exit\n"+script+"\n"), 0o755); err != nil {

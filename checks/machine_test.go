@@ -14,8 +14,8 @@ const second = Instant(time.Second)
 
 func machine() *Machine { return New(rand.New(rand.NewPCG(1, 2))) }
 
-// bench drives a machine with one checker through a list of results, each of
-// which takes 100 ms, and writes down what happens.
+// bench drives a machine with one checker through a list of results and records a trace. Each check
+// takes 100 ms.
 type bench struct {
 	t     *testing.T
 	m     *Machine
@@ -74,8 +74,8 @@ func (b *bench) print(a Action) {
 	}
 }
 
-// play makes the next checks end with these results: "+" is a success, "-" a
-// failure, "?" a check that could not be made.
+// play finishes the next checks with these results: "+" is a success, "-" a failure and "?" a
+// skipped check.
 func (b *bench) play(results string) {
 	b.t.Helper()
 	for _, r := range results {
@@ -135,7 +135,7 @@ func TestFirstFailureIsEnough(t *testing.T) {
 		21.3 down->up after 0`)
 }
 
-func TestFirstSuccessIsTold(t *testing.T) {
+func TestFirstSuccessIsReported(t *testing.T) {
 	b := newBench(t, tcp())
 	b.play("++")
 	b.want(`
@@ -159,7 +159,7 @@ func TestRetriesAreSpacedByDelayBeforeRetry(t *testing.T) {
 		15.4 up->down after 3`)
 }
 
-func TestSuccessEndsTheSeries(t *testing.T) {
+func TestSuccessResetsTheRetryCount(t *testing.T) {
 	b := newBench(t, tcp())
 	b.play("+-+-+")
 	if s, _ := b.m.State(0); !s.Up || s.Attempt != 0 {
@@ -242,7 +242,7 @@ func TestTimeOfAShortScriptIsNotTakenOffTheDelay(t *testing.T) {
 	}
 }
 
-func TestLongScriptIsFollowedAtOnce(t *testing.T) {
+func TestNextCheckStartsAtOnceAfterALongScript(t *testing.T) {
 	c := tcp()
 	c.Kind = Misc
 	b := newBench(t, c)
@@ -303,7 +303,7 @@ func TestWeightFollowsTheScript(t *testing.T) {
 		51.0 up->up after 0`)
 }
 
-func TestSkippedCheckSaysNothingOfTheTarget(t *testing.T) {
+func TestSkippedCheckDoesNotCountForTheTarget(t *testing.T) {
 	b := newBench(t, tcp())
 	b.play("+-??-")
 	b.want(`
@@ -343,7 +343,7 @@ func TestSuspendedCheckerKeepsItsState(t *testing.T) {
 		41.1 start 0`)
 }
 
-func TestAnswerToAnotherRunIsIgnored(t *testing.T) {
+func TestResultOfAnotherRunIsIgnored(t *testing.T) {
 	b := newBench(t, tcp())
 	b.play("+")
 	b.trace.Reset()
@@ -355,7 +355,7 @@ func TestAnswerToAnotherRunIsIgnored(t *testing.T) {
 	b.step(&External{0, Result{Reason: "not mine"}})
 	b.want("")
 	if s, _ := b.m.State(0); s.Reason != "" {
-		t.Errorf("a stray answer left its reason: %+v", s)
+		t.Errorf("a stray result changed the reason: %+v", s)
 	}
 }
 
@@ -364,7 +364,7 @@ func TestFileAndBFDAreFedFromOutside(t *testing.T) {
 		Config{ID: "file", Kind: File, Alpha: true},
 		Config{ID: "bfd", Kind: BFD, Alpha: true})
 	if _, any := b.m.Deadline(); any {
-		t.Error("a checker that is fed has a deadline")
+		t.Error("an externally fed checker has a deadline")
 	}
 	weighs := func(n int32) Result { return Result{OK: true, Weight: Weight{Mode: WeightAdd, Value: n}} }
 	b.step(&External{0, weighs(-6)})
@@ -381,17 +381,17 @@ func TestFileAndBFDAreFedFromOutside(t *testing.T) {
 		0.0 down->up after 0`)
 }
 
-// After a pause of the process, or a start without warm-up, thousands of checks
-// are due at one instant. Whoever makes them is busy for a while; the next round
-// must come a delay_loop after each of them, not after all.
-func TestACrowdIsNotKeptTogether(t *testing.T) {
+// After a process stall, or a start without warm-up, thousands of checks are due at once, and
+// starting them takes a while. Each check must be due again one delay_loop after its own start, not
+// after the end of the burst.
+func TestBurstOfChecksSpreadsOut(t *testing.T) {
 	cfgs := make([]Config, 3000)
 	for i := range cfgs {
 		cfgs[i] = tcp()
 		cfgs[i].ID, cfgs[i].DelayLoop = fmt.Sprint(i), time.Second
 	}
 	b := newBench(t, cfgs...)
-	const effort = 50 * time.Microsecond // of making one check
+	const effort = 50 * time.Microsecond // the time to start one check
 	last := map[Number]Instant{}
 	var latest time.Duration
 	for b.now < 5*second {
@@ -410,6 +410,6 @@ func TestACrowdIsNotKeptTogether(t *testing.T) {
 		}
 	}
 	if all := time.Duration(len(cfgs)) * effort; len(last) != len(cfgs) || latest > all/10 {
-		t.Errorf("%d checks ran, the latest %s after its time; all of them take %s", len(last), latest, all)
+		t.Errorf("%d checks ran, and the worst was %s late; the whole burst takes %s", len(last), latest, all)
 	}
 }

@@ -11,7 +11,7 @@ func http(urls int) Config {
 	}
 }
 
-func TestURLsAreWalkedThroughOneInADelayLoop(t *testing.T) {
+func TestOneURLIsCheckedPerDelayLoop(t *testing.T) {
 	b := newBench(t, http(3))
 	b.play("++++")
 	b.want(`
@@ -22,7 +22,7 @@ func TestURLsAreWalkedThroughOneInADelayLoop(t *testing.T) {
 		31.3 start 0`)
 }
 
-func TestFailingURLIsRetriedAndThenStayedWith(t *testing.T) {
+func TestFailingURLIsRetriedAndNotSkipped(t *testing.T) {
 	b := newBench(t, http(2))
 	b.play("+++---")
 	b.want(`
@@ -38,7 +38,7 @@ func TestFailingURLIsRetriedAndThenStayedWith(t *testing.T) {
 		44.5 start 1`)
 }
 
-func TestRecoveryWalksThroughAllURLs(t *testing.T) {
+func TestRecoveryChecksAllURLs(t *testing.T) {
 	b := newBench(t, http(2))
 	b.play("-+++")
 	b.want(`
@@ -67,7 +67,7 @@ func TestOneURLMustPassTwiceToRecover(t *testing.T) {
 		34.5 down->up after 0`)
 }
 
-func TestFailureOnTheWayUpDelaysByRetry(t *testing.T) {
+func TestFailureDuringRecoveryWaitsForTheRetryDelay(t *testing.T) {
 	b := newBench(t, http(2))
 	b.play("-+-++")
 	b.want(`
@@ -81,7 +81,7 @@ func TestFailureOnTheWayUpDelaysByRetry(t *testing.T) {
 		34.5 down->up after 0`)
 }
 
-// Who keeps the state of servers has to know of it all the same.
+// The change is quiet, but the code that tracks server state must still be notified.
 func TestAlphaFailureOfHTTPIsQuiet(t *testing.T) {
 	c := http(1)
 	c.Alpha = true
@@ -96,7 +96,7 @@ func TestAlphaFailureOfHTTPIsQuiet(t *testing.T) {
 		21.3 down->up after 0`)
 }
 
-func TestFastRecoveryAsksTheNextURLAtOnce(t *testing.T) {
+func TestFastRecoveryChecksTheNextURLAtOnce(t *testing.T) {
 	c := http(2)
 	c.FastRecovery = true
 	b := newBench(t, c)
@@ -116,7 +116,7 @@ func TestFastRecoveryAsksTheNextURLAtOnce(t *testing.T) {
 		24.7 down->up after 0`)
 }
 
-// keepalived asks again without any delay here, for as long as it fails.
+// Here keepalived retries without any delay for as long as the check fails.
 func TestFastRecoveryDoesNotSpin(t *testing.T) {
 	c := http(2)
 	c.FastRecovery = true

@@ -35,11 +35,11 @@ func TestReloadKeepsTheRunningCheck(t *testing.T) {
 	b.commit(tcp())
 	b.step(&Finished{s.Checker, s.Run, Result{OK: true}})
 	if st, _ := b.m.State(0); !st.HasRun || st.Running {
-		t.Errorf("the answer to a check begun before the reload was lost: %+v", st)
+		t.Errorf("the result of a check started before the reload was lost: %+v", st)
 	}
 }
 
-func TestAnotherPrintStartsAnew(t *testing.T) {
+func TestChangedFingerprintResetsTheChecker(t *testing.T) {
 	b := newBench(t, tcp())
 	b.play("-")
 	c := tcp()
@@ -53,11 +53,11 @@ func TestAnotherPrintStartsAnew(t *testing.T) {
 	}
 }
 
-func TestNumbersAreUsedAgainButOldAnswersAreNot(t *testing.T) {
+func TestReusedNumberIgnoresOldResults(t *testing.T) {
 	b := newBench(t, tcp())
 	b.now = second
 	s := b.step(&Tick{})[0]
-	b.commit() // all gone, with a check running
+	b.commit() // remove all checkers while a check is running
 	if _, any := b.m.Deadline(); any {
 		t.Error("a deadline without checkers")
 	}
@@ -68,16 +68,16 @@ func TestNumbersAreUsedAgainButOldAnswersAreNot(t *testing.T) {
 	}
 	b.step(&Finished{s.Checker, s.Run, Result{Reason: "of the old one"}})
 	if st, _ := b.m.State(0); st.HasRun {
-		t.Errorf("an answer to a gone checker counted for its successor: %+v", st)
+		t.Errorf("the result of a removed checker counted for its successor: %+v", st)
 	}
 	b.now = 2 * second
 	next := b.step(&Tick{})
 	if len(next) != 1 || next[0].Run == s.Run {
-		t.Errorf("started %+v, want one with another run than %d", next, s.Run)
+		t.Errorf("started %+v, want one check with a run other than %d", next, s.Run)
 	}
 }
 
-func TestShorterDelayLoopCountsAtOnce(t *testing.T) {
+func TestShorterDelayLoopAppliesAtOnce(t *testing.T) {
 	c := tcp()
 	c.DelayLoop = time.Hour
 	b := newBench(t, c)
@@ -133,7 +133,7 @@ func TestCheckersAreNeverLost(t *testing.T) {
 			case 0:
 				cfgs = randomConfigs(r)
 				b.commit(cfgs...)
-				clear(up) // some are new ones of the same name
+				clear(up) // some checkers are new but reuse a name
 			case 1:
 				b.step(&Suspend{Number(r.IntN(12)), r.IntN(2) == 0})
 			case 2, 3, 4:
@@ -158,7 +158,7 @@ func TestCheckersAreNeverLost(t *testing.T) {
 							if c, ok := a.(*Changed); ok {
 								id := b.m.checkers[n].id
 								if was, known := up[id]; known && !c.First && was != c.Was {
-									t.Fatalf("seed %d: %s was told to be %v, now says it was %v", seed, id, was, c.Was)
+									t.Fatalf("seed %d: %s was reported as %v, but the change says it was %v", seed, id, was, c.Was)
 								}
 								up[id] = c.Up
 							}
@@ -206,7 +206,7 @@ func (b *bench) verify(seed uint64, cfgs []Config) {
 		}
 		count++
 		if c.has(running) == b.m.due.Has(Number(n)) {
-			b.t.Errorf("seed %d: %s running %v, and the same has a deadline", seed, c.id, c.has(running))
+			b.t.Errorf("seed %d: %s has running=%v, want it either running or scheduled", seed, c.id, c.has(running))
 		}
 	}
 	if count != len(cfgs) {
@@ -230,15 +230,15 @@ func TestFortyThousandCheckersAreSmall(t *testing.T) {
 	}
 	used := heapInUse() - before
 	if each := used / int64(len(cfgs)); each > 160 {
-		t.Errorf("%d bytes a checker, want at most 160", each)
+		t.Errorf("%d bytes per checker, want at most 160", each)
 	}
 	runtime.KeepAlive(m)
 	runtime.KeepAlive(cfgs)
 }
 
-// Many checks are served some at a time: late by milliseconds, never early, and
-// without falling behind.
-func TestManyChecksAreServedTogether(t *testing.T) {
+// With many checkers, checks start in batches: milliseconds late, never early, and without falling
+// behind.
+func TestManyChecksAreBatched(t *testing.T) {
 	cfgs := make([]Config, 2000)
 	for i := range cfgs {
 		cfgs[i] = tcp()
@@ -275,7 +275,7 @@ func TestManyChecksAreServedTogether(t *testing.T) {
 		}
 	}
 	if starts < 57000 || ticks > starts/5 {
-		t.Errorf("%d checks by %d ticks", starts, ticks)
+		t.Errorf("%d checks in %d ticks", starts, ticks)
 	}
 }
 

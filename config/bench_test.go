@@ -39,9 +39,8 @@ func BenchmarkLoad50000RealServers(b *testing.B)      { benchmarkLoad(b, 50000, 
 func BenchmarkLoad10000RealServersInOne(b *testing.B) { benchmarkLoad(b, 10000, 10000) }
 func BenchmarkLoad50000RealServersInOne(b *testing.B) { benchmarkLoad(b, 50000, 50000) }
 
-// TestManyRealServersAreReadInLinearMemory compares allocations, which do not
-// depend on the machine's speed: four times the text may take five times as
-// many.
+// TestManyRealServersAreReadInLinearMemory compares allocation counts, which do not depend on the
+// machine's speed. Four times the input may take at most five times the allocations.
 func TestManyRealServersAreReadInLinearMemory(t *testing.T) {
 	small, large := bigText(500, 500), bigText(2000, 2000)
 	count := func(text string) float64 {
@@ -53,7 +52,7 @@ func TestManyRealServersAreReadInLinearMemory(t *testing.T) {
 	}
 }
 
-// BenchmarkLoad1000Instances is what a reload waits for.
+// BenchmarkLoad1000Instances measures the parsing time that a reload waits for.
 func BenchmarkLoad1000Instances(b *testing.B) {
 	var text strings.Builder
 	for i := range 1000 {

@@ -19,8 +19,8 @@ func (o opened) Open(name string) (fs.File, error) {
 	return o.FS.Open(name)
 }
 
-// Thousands of scripts may be one program with other arguments.
-func TestAProgramOfManyScriptsIsReadOnce(t *testing.T) {
+// Thousands of scripts may run the same program with different arguments.
+func TestProgramSharedByManyScriptsIsReadOnce(t *testing.T) {
 	files := opened{fstest.MapFS{"bin/look": {Mode: 0o755, Data: []byte("[[ -f /x ]]\n")}}, map[string]int{}}
 	var text strings.Builder
 	for n := range 100 {
@@ -35,9 +35,9 @@ func TestAProgramOfManyScriptsIsReadOnce(t *testing.T) {
 		}
 	}
 	if said != 100 {
-		t.Errorf("%d of 100 scripts are said to need bash", said)
+		t.Errorf("%d of 100 scripts are reported to need bash", said)
 	}
-	// A look at its properties opens it, too.
+	// A stat also opens the file.
 	if n := files.times["bin/look"]; n > 3 {
 		t.Errorf("it was opened %d times", n)
 	}

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// manyAddresses is an instance with so many addresses, and one excluded.
+// manyAddresses returns an instance with count addresses and one excluded address.
 func manyAddresses(count int, six bool, more string) string {
 	a, excluded := netip.MustParseAddr("10.9.0.1"), "10.8.0.1"
 	if six {
@@ -23,8 +23,8 @@ func manyAddresses(count int, six bool, more string) string {
 	return b.String() + "}\n}\n"
 }
 
-// The numbers are what `keepalived -t` says with interfaces of these MTUs, 2.2.7 of
-// all but auth_hmac.
+// The numbers come from `keepalived -t` on interfaces with these MTUs. All but the auth_hmac cases
+// are from 2.2.7.
 func TestAddressesWithoutRoomInAnAdvertAreExcluded(t *testing.T) {
 	const (
 		ah   = "authentication {\nauth_type AH\nauth_pass secret12\n}"
@@ -55,7 +55,7 @@ func TestAddressesWithoutRoomInAnAdvertAreExcluded(t *testing.T) {
 			i := cfg.Instances[0]
 			told := slices.ContainsFunc(problems, func(p Problem) bool { return strings.Contains(p.Message, fmt.Sprintf("room for %d;", c.room)) })
 			if len(i.VIPs) != c.room || len(i.VIPsExcluded) != 1+count-c.room || told != (count > c.room) {
-				t.Errorf("MTU %d, IPv6 %t, %q: of %d addresses %d are advertised and %d excluded, told %t; want %d advertised",
+				t.Errorf("MTU %d, IPv6 %t, %q: of %d addresses %d are advertised and %d excluded, reported %t; want %d advertised",
 					c.mtu, c.six, c.more, count, len(i.VIPs), len(i.VIPsExcluded), told, c.room)
 			}
 			if c.room > 0 && count > c.room && i.VIPsExcluded[1].Prefix.Addr() != i.VIPs[c.room-1].Prefix.Addr().Next() {

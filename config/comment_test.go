@@ -67,7 +67,7 @@ func TestKeepmeshCommentsFollowTheirLine(t *testing.T) {
 	}
 }
 
-func TestKeepmeshCommentThatRefersToItselfEnds(t *testing.T) {
+func TestSelfReferentialKeepmeshCommentTerminates(t *testing.T) {
 	for _, text := range []string{"$A=#keepmesh: $A\n$A\n", "$A=#keepmesh: $A $A \\\nx\n$A\n", "$A=x { $A #keepmesh: y\n$A\n"} {
 		if _, problems := Load(bundleOf(text), Options{}); KeepalivedCode(problems) != 4 {
 			t.Errorf("%q: no fatal error among %d problems", text, len(problems))

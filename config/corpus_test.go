@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// verdict is what keepalived 2.2.7 said about a file of the corpus.
+// verdict holds keepalived 2.2.7's exit codes for a file of the corpus.
 type verdict struct {
 	file                      string
 	interfaces                []string
@@ -52,7 +52,7 @@ func verdicts(t *testing.T) []verdict {
 	return out
 }
 
-// everyScript is a file system on which every path is a program of root's.
+// everyScript is a file system on which every path is an executable owned by root.
 type everyScript struct{}
 
 type scriptInfo struct{ name string }

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// A damage changes a text as a slip of the hand does.
+// A damage simulates a typing error in a configuration.
 type damage struct {
 	name string
 	do   func(r *rand.Rand, text string) string
@@ -108,10 +108,9 @@ var damages = []damage{
 	{"cut off", func(r *rand.Rand, text string) string { return text[:r.IntN(len(text)+1)] }},
 }
 
-// TestDamagedFilesAgreeWithKeepalived damages the corpus, the tutorials and
-// the samples in small ways and compares verdicts and lines. The numbers are
-// fixed, so that the same files are made each time; KEEPMESH_DAMAGE=N makes N
-// of them, from KEEPMESH_SEED on.
+// TestDamagedFilesAgreeWithKeepalived makes small errors in the corpus and the tutorials, and
+// compares verdicts and reported lines with keepalived's. The seeds are fixed, so each run
+// generates the same files. KEEPMESH_DAMAGE=N generates N files, starting at KEEPMESH_SEED.
 func TestDamagedFilesAgreeWithKeepalived(t *testing.T) {
 	count, seed := 400, 0
 	if n, err := strconv.Atoi(os.Getenv("KEEPMESH_DAMAGE")); err == nil {
@@ -150,8 +149,8 @@ func TestDamagedFilesAgreeWithKeepalived(t *testing.T) {
 	compare(t, dir, knownDamage)
 }
 
-// knownDamage names the damaged files that are judged differently, with why.
+// knownDamage lists the damaged files on which the verdicts differ, with the reason.
 var knownDamage = map[string]string{
-	"00217-line-elsewhere.conf":       "the script line is outside of its block for 2.2.7, which had another brace for its end",
-	"00231-open-brace-for-close.conf": "two url blocks are one for 2.2.7",
+	"00217-line-elsewhere.conf":       "for 2.2.7, another brace closes the block, so the script line is outside it",
+	"00231-open-brace-for-close.conf": "2.2.7 reads two url blocks as one",
 }

@@ -17,7 +17,7 @@ import (
 
 var update = flag.Bool("update", false, "write the expected problems from what was found")
 
-// bundleOf makes a source of one file.
+// bundleOf returns a source with one file.
 func bundleOf(text string) Bundle {
 	return Bundle{Name: "keepalived.conf", Files: []BundleFile{{Path: "keepalived.conf", Text: text}}}
 }
@@ -27,7 +27,7 @@ func program(text string) *fstest.MapFile {
 	return &fstest.MapFile{Data: []byte(text), Mode: 0o755, Sys: &syscall.Stat_t{}}
 }
 
-// bench is a small machine: two interfaces, a few programs, one user.
+// bench returns the options of a small fake machine: two interfaces, a few programs and one user.
 func bench() Options {
 	return Options{
 		NodeID:     "lb1",
@@ -75,8 +75,8 @@ const (
 	problemsMark = "-- problems --\n"
 )
 
-// TestDiagnostics holds one file per diagnostic: the text, the exit code of
-// `keepalived -t` 2.2.7 for it, and the problems that are expected.
+// TestDiagnostics runs one golden file per diagnostic. Each has a configuration, its exit code from
+// `keepalived -t` 2.2.7, and the expected problems.
 func TestDiagnostics(t *testing.T) {
 	files, err := filepath.Glob("testdata/diag/*.txt")
 	if err != nil || len(files) < 100 {
@@ -91,7 +91,7 @@ func TestDiagnostics(t *testing.T) {
 			text, rest, ok1 := strings.Cut(string(raw), rcMark)
 			code, want, ok2 := strings.Cut(rest, " --\n"+problemsMark)
 			if !ok1 || !ok2 {
-				t.Fatalf("%s lacks its marks", file)
+				t.Fatalf("%s lacks its section markers", file)
 			}
 			_, problems := Load(bundleOf(text), bench())
 			got := problemLines(problems)

@@ -43,7 +43,7 @@ func diffLines(t *testing.T, before, after string) string {
 	return out.String()
 }
 
-func TestDiffTellsBlocksAndKeywords(t *testing.T) {
+func TestDiffReportsBlocksAndKeywords(t *testing.T) {
 	after := strings.NewReplacer(
 		"priority 100", "priority 90", "10.0.0.2/24", "10.0.0.3/24", "interval 1", "interval 2",
 		"vrrp_instance B", "vrrp_instance C", "connect_timeout 3", "connect_timeout 4", "protocol TCP", "protocol TCP\n sorry_server 10.1.0.9 80",
@@ -80,7 +80,7 @@ func TestDiffIgnoresLayoutDefaultsAndTheOrderOfBlocks(t *testing.T) {
 	}
 }
 
-func TestDiffNamesAnotherOrderOfAddresses(t *testing.T) {
+func TestDiffReportsReorderedAddresses(t *testing.T) {
 	after := strings.Replace(diffBefore, "10.0.0.1/24\n        10.0.0.2/24", "10.0.0.2/24\n        10.0.0.1/24", 1)
 	want := "~ vrrp_instance A: virtual_ipaddress (10.0.0.1/24, 10.0.0.2/24) -> (10.0.0.2/24, 10.0.0.1/24)\n"
 	if diff := cmp.Diff(want, diffLines(t, diffBefore, after)); diff != "" {

@@ -9,8 +9,8 @@ import (
 	"testing/fstest"
 )
 
-// Whoever changes over reads what concerns this configuration, and nothing else.
-func TestDivergencesThatAConfigurationMeets(t *testing.T) {
+// An operator who migrates sees only the divergences that affect this configuration.
+func TestOnlyRelevantDivergencesAreReported(t *testing.T) {
 	const web = "vrrp_instance A {\n    interface eth0\n    virtual_router_id 5\n    virtual_ipaddress {\n        10.0.0.1/24\n    }\n"
 	const server = "virtual_server 10.0.0.1 80 {\n    real_server 10.0.0.2 80 {\n        SSL_GET {\n            url {\n                path /\n            }\n        }\n    }\n}\n"
 	all := "global_defs {\n    vrrp_strict off\n    vrrp_skip_check_adv_addr off\n    notify_fifo_script /bin/true\n    reload_check_config\n}\nvrrp_script s {\n    script /srv/plain\n    init_fail\n}\n" + web + "    priority 255\n    no_accept\n}\n" + server

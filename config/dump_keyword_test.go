@@ -28,12 +28,12 @@ func TestEachValueIsWritten(t *testing.T) {
 	root, count := theTable().section["root"], 0
 	for i := range theTable().rows {
 		k := &theTable().rows[i]
-		if k.value.read == nil || strings.HasSuffix(k.Section, "/host") { // a host is written as a checker of its own
+		if k.value.read == nil || strings.HasSuffix(k.Section, "/host") { // a host is written as a separate checker
 			continue
 		}
 		count++
 		text := around[k.Section]
-		if k.Name == "vrf" { // which takes the place of the interface
+		if k.Name == "vrf" { // vrf replaces the interface
 			text = strings.Replace(text, "interface eth0\n", "", 1)
 		}
 		words := strings.FieldsFunc(k.Args, func(r rune) bool { return strings.ContainsRune("| []", r) })
@@ -55,7 +55,7 @@ func TestEachValueIsWritten(t *testing.T) {
 	}
 }
 
-// needs is what stands before a keyword that counts only with it.
+// needs maps a keyword to the statements that it depends on.
 var needs = map[string]string{
 	"unicast_ttl": "unicast_peer {\n10.0.0.9\n}\n", "old_unicast_checksum": "unicast_peer {\n10.0.0.9\n}\n", "vrf": "unicast_peer {\n10.0.0.9\n}\nunicast_src_ip 10.0.0.8\n", "check_unicast_src": "unicast_peer {\n10.0.0.9\n}\n", "vmac_xmit_base": "use_vmac\n", "ops": "protocol UDP\n",
 	"sorry_server_inhibit": "sorry_server 10.1.0.9 80\n", "sorry_server_lvs_method": "sorry_server 10.1.0.9 80\n",

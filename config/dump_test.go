@@ -10,7 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 )
 
-// sameModel compares models up to where things were written.
+// sameModel compares models and ignores source positions.
 func sameModel() cmp.Option {
 	return cmp.Options{
 		cmpopts.IgnoreTypes(Pos{}, Block{}, Site{}),

@@ -15,8 +15,7 @@ import (
 
 var testFunction = regexp.MustCompile(`(?m)^func (Test[A-Z]\w*)\(\w+ \*testing\.T\)`)
 
-// testsOutside gives the names of all tests of the repository outside of this
-// package.
+// testsOutside returns the names of all tests in the repository outside this package.
 func testsOutside(t *testing.T) map[string]bool {
 	t.Helper()
 	names := map[string]bool{}
@@ -53,7 +52,7 @@ func TestEachWorkingKeywordIsObservedOutside(t *testing.T) {
 			k := &x.table.rows[n]
 			switch test := by[k]; {
 			case k.Support == Works && !tests[test]:
-				t.Errorf("%s %s works by %q, which does not exist", k.Section, k.Name, test)
+				t.Errorf("%s %s is attributed to the test %q, which does not exist", k.Section, k.Name, test)
 			case k.Support != Works && test != "":
 				t.Errorf("%s %s is %s and names a test", k.Section, k.Name, k.Support)
 			}
@@ -61,11 +60,11 @@ func TestEachWorkingKeywordIsObservedOutside(t *testing.T) {
 	}
 }
 
-func TestEachKeywordSaysWhatItDoes(t *testing.T) {
+func TestEachKeywordHasADescription(t *testing.T) {
 	does := meaningOf()
 	for _, k := range append(Keywords(), MeshKeywords()...) {
 		if k.Instead == "" && does(&k) == "" {
-			t.Errorf("nothing says what %s/%s does", k.Section, k.Name)
+			t.Errorf("%s/%s has no description", k.Section, k.Name)
 		}
 	}
 }
@@ -98,7 +97,8 @@ func TestGeneratedDocumentsAreUpToDate(t *testing.T) {
 var effectSections = map[string]string{"": "root", "i": "vrrp_instance", "g": "vrrp_sync_group", "d": "global_defs", "s": "vrrp_script",
 	"v": "virtual_server", "r": "virtual_server/real_server"}
 
-// listed gives the section and the name of SECTION/KEYWORD in such a list.
+// listed splits a SECTION/KEYWORD entry of the effects list, and expands the section's
+// abbreviation.
 func listed(keyword string) (section, name string) {
 	section, name, _ = strings.Cut(keyword, "/")
 	if whole, short := effectSections[section]; short {
@@ -107,7 +107,7 @@ func listed(keyword string) (section, name string) {
 	return section, name
 }
 
-// eachOf calls f for every keyword of a list of lines WORDS: SECTION/KEYWORD ...
+// eachOf calls f for every keyword in a list whose lines have the form WORDS: SECTION/KEYWORD ...
 func (t *keywordTable) eachOf(list string, f func(row *Keyword, words string)) {
 	for line := range strings.Lines(list) {
 		words, keywords, ok := strings.Cut(strings.TrimSpace(line), ": ")

@@ -9,7 +9,7 @@ import (
 	"unicode/utf16"
 )
 
-// in16 is a text as Notepad and PowerShell save it.
+// in16 encodes text in UTF-16, as Notepad and PowerShell save it.
 func in16(order binary.ByteOrder, text string) string {
 	b := []byte{}
 	for _, unit := range utf16.Encode([]rune(text)) {
@@ -21,7 +21,7 @@ func in16(order binary.ByteOrder, text string) string {
 
 const meshText = "# the mesh\nmesh {\n    cluster_name edge\n    node_name lb1\n    bind 127.0.0.1\n    join { 127.0.0.1 127.0.0.2 }\n    bootstrap_expect 3\n    encrypt_key_file /etc/keepmesh/key\n}\n"
 
-// A mesh.conf is what its author sees: no keepalived reads it.
+// keepalived never reads mesh.conf, so the file can be read as it looks in its author's editor.
 func TestMeshConfAsWindowsProgramsSaveIt(t *testing.T) {
 	for name, text := range map[string]string{
 		"a byte-order mark":       "\ufeff" + meshText,
@@ -65,7 +65,7 @@ func TestKeepalivedConfWithNULBytes(t *testing.T) {
 			t.Errorf("%s: read as %+v", name, cfg.Instances)
 		}
 		if _, again := Load(cfg.Bundle, Options{}); (len(again) > 0) != (problems[0].Severity == Error) {
-			t.Errorf("%s: who is sent the text sees %v", name, again)
+			t.Errorf("%s: a node that receives the bundle sees %v", name, again)
 		}
 	}
 }

@@ -7,8 +7,7 @@ import (
 	"testing"
 )
 
-// FuzzFormat lays out any text: what it says stays, twice is once, and the
-// effective form of what it loads to loads again.
+// FuzzFormat checks that formatting any input is idempotent and preserves its meaning.
 func FuzzFormat(f *testing.F) {
 	names, _ := filepath.Glob("testdata/*/*.conf")
 	for _, name := range names {

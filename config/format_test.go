@@ -10,8 +10,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// everyText gives all texts of the test data: the corpus, the tutorials, and
-// the texts of the diagnostics, by a name.
+// everyText returns all configurations in testdata by name: the corpus, the tutorials and the
+// diagnostics.
 func everyText(t *testing.T) map[string]string {
 	t.Helper()
 	texts := map[string]string{}
@@ -68,7 +68,7 @@ func comments(text string) string {
 	return strings.Join(strings.Fields(b.String()), " ")
 }
 
-func TestTextWithChanceInItIsLaidOut(t *testing.T) {
+func TestFormatKeepsRandomReferences(t *testing.T) {
 	for range 10 {
 		if out, err := Format("a  ${_RANDOM 1 1000000}\n"); err != nil || out != "a  ${_RANDOM 1 1000000}\n" {
 			t.Fatalf("%q, %v", out, err)
@@ -122,12 +122,12 @@ func TestABackslashBeforeBlanksJoinsNoLines(t *testing.T) {
 		t.Errorf("%q became %q", text, once)
 	}
 	if strings.Contains(once, "\\\n") {
-		t.Errorf("%q has a line that goes on", once)
+		t.Errorf("%q has a continuation line", once)
 	}
 }
 
-// TestFormatNeverChangesWhatAnyTextSays makes texts of what is hard to lay out.
-func TestFormatNeverChangesWhatAnyTextSays(t *testing.T) {
+// TestFormatPreservesMeaning generates inputs from fragments that are hard to format.
+func TestFormatPreservesMeaning(t *testing.T) {
 	parts := rapid.SampledFrom([]string{
 		"{", "}", " ", "\n", "\t", "\r\n", "a", "state", `"q {"`, `"`, "#c", "!c", `\#`, `\`, "@id ", "@^id ", "$X", "$X=1", "${X}", "~SEQ(1,2)", "include x", "\n\n", "#keepmesh: lan_probe on",
 	})

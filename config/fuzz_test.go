@@ -58,7 +58,8 @@ func FuzzLexer(f *testing.F) {
 	})
 }
 
-// piecesOf reads a text, at most so many bytes of pieces, with the problems in between.
+// piecesOf returns the pieces of a text, interleaved with its problems. It fails the test if the
+// expansion exceeds its budget.
 func piecesOf(t *testing.T, text string, detach bool) (out []string) {
 	t.Helper()
 	opt := bench()
@@ -74,7 +75,7 @@ func piecesOf(t *testing.T, text string, detach bool) (out []string) {
 			return append(out, r.last.String())
 		}
 		if size += len(p.raw); size > len(text)+2*maxExpanded {
-			t.Fatalf("%d bytes came of %d", size, len(text))
+			t.Fatalf("the input expanded to %d bytes from %d", size, len(text))
 		}
 		if len(out) < 10_000 {
 			out = append(out, fmt.Sprint(p.kind, p.toks, p.raw, p.pos, p.ours, p.cut))
@@ -82,8 +83,9 @@ func piecesOf(t *testing.T, text string, detach bool) (out []string) {
 	}
 }
 
-// FuzzExpander asserts that expansion ends and stays within its budget, and that ordinary lines are
-// read in one pass as they are in several: a text that is to be detached has no ordinary ones.
+// FuzzExpander asserts that expansion terminates within its budget, and that the single-pass path
+// for ordinary lines agrees with the multi-pass path. Options.Detach turns the single-pass path
+// off.
 func FuzzExpander(f *testing.F) {
 	addSeeds(f)
 	for _, s := range []string{"$A=$A\n$A\n", "~SEQ(a,9) ~SEQ(b,9) $a$b\n", "~LST({a,b},{1,2}) ${a}\n", "$A=x \\\n $A\n$A\n", "include keepalived.conf\n", "$A=#keepmesh: $B \\\n@x a #keepmesh: b\n~SEQ(i,2) c { $A #keepmesh: $i\n", "${_RANDOM 1 2} ${_PWD}\n", "@x y\n@^x z\n", "a { include x }\n b  {c\td }\n\r\n", "a b\x00c\nd\x7f e\n}{\n"} {
@@ -97,8 +99,8 @@ func FuzzExpander(f *testing.F) {
 	})
 }
 
-// FuzzDecoder asserts that any text is judged in bounded time, that problems
-// have a place in it, and that its bundle loads to the same verdict.
+// FuzzDecoder asserts that any input is checked in bounded time, that each problem has a position
+// in it, and that its bundle loads to the same verdict.
 func FuzzDecoder(f *testing.F) {
 	addSeeds(f)
 	f.Fuzz(func(t *testing.T, text string) {
@@ -116,7 +118,8 @@ func FuzzDecoder(f *testing.F) {
 				t.Fatalf("problem %+v in a text of %d lines", p, lines)
 			}
 		}
-		// A bundle is in UTF-8, without what a power cut leaves at a file's end.
+		// A bundle is in UTF-8, without the NUL bytes that a power failure leaves at the end of a
+		// file.
 		for cfg != nil && cfg.Bundle.Files[0].Text != text {
 			text = cfg.Bundle.Files[0].Text
 			cfg, problems = Load(cfg.Bundle, bench())

@@ -109,7 +109,7 @@ func TestUnreadIncludesDegradeTheConfiguration(t *testing.T) {
 }
 
 // Files that all include each other could be read in factorially many orders.
-func TestIncludesOfEachOtherEnd(t *testing.T) {
+func TestMutualIncludesTerminate(t *testing.T) {
 	files := numbered(12, "d/%d.conf", func(int) string { return "include *.conf\n" })
 	if _, problems := loadTree(t, "include d/*.conf\n", files); len(problems) == 0 {
 		t.Error("no problem is reported")

@@ -15,9 +15,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// dumpScript makes the interfaces, then lets keepalived load each file and
-// write its .data dump, which goes to FILE.data. Signals come until there is a
-// dump: the daemon takes none before it is ready.
+// dumpScript creates the interfaces, then has keepalived load each file and write its dump to
+// FILE.data. It repeats the signal until the dump exists, because the daemon ignores signals until
+// it is ready.
 const dumpScript = `cd "$1"; shift; ip link set lo up; n=0
 for i in "$@"; do n=$((n+1)); ip link add "$i" type veth peer name "p$n" && ip link set "$i" up && ip link set "p$n" up || exit 99; done
 for f in *.conf; do
@@ -33,16 +33,16 @@ done`
 // changing are the fields of a dump that differ from one run to the next.
 var changing = regexp.MustCompile(`(?m)^.*(MAC = |fe80::|[Tt]ime|Last|Config(uration)? file|[Ss]eed|pid|PID|Master router|Next |Sands|[Tt]ransition|ifindex|index =|Current time|Wantstate|VRRP Instance state|has |Original |promote_sec|Reset ARP|Interface flags|linkbeat|state|Stat(us|e) = |Using src_ip|Number of).*\n`)
 
-// moments is how often two dumps may differ before their texts do.
-const moments = 8
+// maxDumpAttempts is how often two dumps may differ before the configurations count as different.
+const maxDumpAttempts = 8
 
-// hostInterfaces is the dump's section about the host: what addresses and
-// sysctls the interfaces have at the moment is none of the text's doing.
+// hostInterfaces matches the dump's section about the host. The interfaces' current addresses and
+// sysctls do not depend on the configuration.
 var hostInterfaces = regexp.MustCompile(`(?s)------< Interfaces >------\n.*?(\n------<|$)`)
 
 var relayName = regexp.MustCompile(`smtp_server\s+\S+`)
 
-// dumps gives the dump of each text, by name; empty where there is none.
+// dumps returns the dump of each configuration by name. A missing dump is empty.
 func dumps(t *testing.T, interfaces []string, texts map[string]string) map[string]string {
 	t.Helper()
 	const side = 4 // namespaces at once
@@ -78,10 +78,9 @@ func dumps(t *testing.T, interfaces []string, texts map[string]string) map[strin
 	return got
 }
 
-// TestKeepalivedDumpsTheEffectiveTextAsTheOriginal lets the real daemon load
-// each configuration and what WriteEffective makes of it, and compares its own
-// dumps of the two. The checker process needs IPVS and is left out. What is recorded
-// of a pair is how many fields were equal.
+// TestKeepalivedDumpsTheEffectiveTextAsTheOriginal has the real keepalived load each configuration
+// and its WriteEffective output, and compares the two dumps. The checker process needs IPVS and is
+// left out. The number of equal fields is recorded for each pair.
 func TestKeepalivedDumpsTheEffectiveTextAsTheOriginal(t *testing.T) {
 	texts := map[string]string{}
 	for _, pattern := range []string{"testdata/corpus/*.conf", "testdata/tutorials/*.conf", "testdata/effective/*.conf"} {
@@ -92,7 +91,7 @@ func TestKeepalivedDumpsTheEffectiveTextAsTheOriginal(t *testing.T) {
 		for _, file := range files {
 			cfg, _ := Load(File(file), Options{NodeID: "lb1"})
 			if len(cfg.Instances) == 0 || cfg.Global.LVSSync != nil || slices.ContainsFunc(cfg.Instances, func(i *Instance) bool { return i.LVSSyncInterface != "" }) {
-				continue // the synchronisation daemon is the kernel's IPVS
+				continue // the sync daemon needs the kernel's IPVS
 			}
 			var effective strings.Builder
 			if err := cfg.WriteEffective(&effective); err != nil {
@@ -109,8 +108,8 @@ func TestKeepalivedDumpsTheEffectiveTextAsTheOriginal(t *testing.T) {
 			}
 		}
 	}
-	// A dump is of one moment: scripts may have run or not, timers differ. What
-	// differs is asked for again; the text differs if all moments do.
+	// A dump is a snapshot: scripts may or may not have run, and timers differ. A pair that differs
+	// is dumped again, and fails only if it differs every time.
 	interfaces, fields := allInterfaces(t), 0
 	r, keys := openRecord(t), map[string]string{}
 	for name, original := range texts {
@@ -136,7 +135,7 @@ func TestKeepalivedDumpsTheEffectiveTextAsTheOriginal(t *testing.T) {
 				continue
 			}
 			diff := cmp.Diff(strings.Split(original, "\n"), strings.Split(got[name+".effective"], "\n"))
-			if diff != "" && round < moments {
+			if diff != "" && round < maxDumpAttempts {
 				continue
 			}
 			equal := strings.Count(original, " = ")
@@ -156,8 +155,7 @@ func TestKeepalivedDumpsTheEffectiveTextAsTheOriginal(t *testing.T) {
 	}
 }
 
-// allInterfaces are those that any configuration of the corpus or the
-// tutorials names.
+// allInterfaces returns the interfaces that the corpus and the tutorials use.
 func allInterfaces(t *testing.T) []string {
 	t.Helper()
 	all := []string{"eth0", "eth1", "ens33", "ens34", "ens192"}

@@ -11,8 +11,7 @@ import (
 	"testing"
 )
 
-// needKeepalived skips where the real daemon cannot judge: it needs the
-// program and a network namespace of its own.
+// needKeepalived skips the test unless keepalived 2.2.7 can run in a new network namespace.
 func needKeepalived(t *testing.T) {
 	t.Helper()
 	out, err := exec.Command("unshare", "-rn", "keepalived", "--version").CombinedOutput()
@@ -26,7 +25,7 @@ func needKeepalived(t *testing.T) {
 	t.Skip(reason)
 }
 
-// divergences are the diagnostics on which 2.2.7 is not followed, with why.
+// divergences lists the diagnostics on which keepmesh differs from 2.2.7, with the reason.
 var divergences = map[string]string{
 	"vs_nourl":            "2.2.7 crashes",
 	"unclosed_quote":      "2.2.7 crashes",
@@ -37,8 +36,8 @@ var divergences = map[string]string{
 	"bash_in_script_file": "needs files that only the test has",
 }
 
-// TestDiagnosticsAgreeWithKeepalivedItself asks the real daemon for the codes
-// that the diagnostics' files record.
+// TestDiagnosticsAgreeWithKeepalivedItself verifies the exit codes in the diagnostics' files
+// against the real keepalived.
 func TestDiagnosticsAgreeWithKeepalivedItself(t *testing.T) {
 	dir := t.TempDir()
 	names, err := filepath.Glob("testdata/diag/*.txt")

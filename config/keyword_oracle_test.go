@@ -53,9 +53,9 @@ var surroundings = func() map[string]string {
 // two statements of the keyword.
 var probes = []string{"", "abc", "-1", "0", "1", "2", "255", "256", "65535", "65536", "70000000000", "0.5", "1.5", "0x10", "+5", "on", "off", "yes", "false", `""`, `"a b"`, "a b c", "1 2", "eth0", "eth9", "10.0.0.7", "10.0.0.0/24", "::1", "1\n2", "abc\ndef", "on\noff", "10.0.0.7\n10.0.0.8", "10.0.0.300", "/bin/true", "/nonexistent", "MASTER\nBACKUP", "rr", "TCP", "NAT", "{", "{\n}", "x {\n}"}
 
-// TestKeywordsAgreeWithKeepalived gives each keyword of 2.2.7 values of all
-// kinds and compares verdicts and lines. Each run takes some of the values;
-// KEEPMESH_KEYWORDS=all takes all.
+// TestKeywordsAgreeWithKeepalived gives each keyword of 2.2.7 values of all kinds, and compares
+// verdicts and reported lines. By default it uses a sample of the values; KEEPMESH_KEYWORDS=all
+// uses all.
 func TestKeywordsAgreeWithKeepalived(t *testing.T) {
 	dir := os.Getenv("KEEPMESH_KEEP")
 	if dir == "" {
@@ -96,39 +96,38 @@ func TestKeywordsAgreeWithKeepalived(t *testing.T) {
 	compare(t, dir, knownKeywords)
 }
 
-// knownKeywords names the keywords of which some values are judged
-// differently, with why.
+// knownKeywords lists the keywords for which some values get different verdicts, with the reason.
 var knownKeywords = map[string]string{
 	"root-net_namespace":                  "2.2.7 gives up without an exit code when it cannot enter the namespace",
-	"root-virtual_server_group":           "2.2.7 ends at a second name, which it reads as the first of nothing",
-	"root-track_file":                     "an empty name is one here",
-	"root-vrrp_track_file":                "an empty name is one here",
-	"root-vrrp_script":                    "an empty name is one here",
-	"root-vrrp_track_process":             "an empty name is one here",
-	"root-bfd_instance":                   "an empty name is one here",
+	"root-virtual_server_group":           "2.2.7 exits at a second name, which it misreads",
+	"root-track_file":                     "keepmesh takes an empty string as a name",
+	"root-vrrp_track_file":                "keepmesh takes an empty string as a name",
+	"root-vrrp_script":                    "keepmesh takes an empty string as a name",
+	"root-vrrp_track_process":             "keepmesh takes an empty string as a name",
+	"root-bfd_instance":                   "keepmesh takes an empty string as a name",
 	"garp_group-interface":                "one interface in two places",
 	"garp_group-interfaces":               "without a brace the block is empty for 2.2.7, and what follows is its first line here",
 	"global_defs-notification_email":      "without a brace the block is empty for 2.2.7, and what follows is its first line here",
-	"global_defs-config_save_dir":         "made when it is needed, not when it is read",
+	"global_defs-config_save_dir":         "created when it is needed, not when it is read",
 	"global_defs-vmac_prefix":             "a slash is refused, because no interface can be named so",
 	"global_defs-vmac_addr_prefix":        "a slash is refused, because no interface can be named so",
 	"global_defs-umask":                   "an empty mask is 0 here",
 	"global_defs-reload_time_file":        "everything after the first word is ignored",
 	"global_defs-vrrp_rx_bufs_multiplier": "everything after the first word is ignored",
-	"global_defs-startup_script":          "an empty command is none here",
-	"global_defs-shutdown_script":         "an empty command is none here",
+	"global_defs-startup_script":          "keepmesh treats an empty command as missing",
+	"global_defs-shutdown_script":         "keepmesh treats an empty command as missing",
 	"vrrp_instance-use_ipvlan":            "an address of the other family",
 	"vrrp_script-script":                  "a relative path is judged where it is run",
 	"vrrp_instance-mcast_dst_ip":          "the refused address sets the family of the instance in 2.2.7",
-	"bfd_instance-source_ip":              "reported for the text once",
+	"bfd_instance-source_ip":              "reported only once per configuration",
 	"track_file-init_file":                "an empty value is 0 here",
 	"vrrp_track_file-init_file":           "an empty value is 0 here",
 	"rs-UDP_CHECK-payload":                "blanks between the digits, or none at all",
 	"rs-UDP_CHECK-require_reply":          "blanks between the digits, or none at all",
-	"rs-HTTP_GET-url-path":                "an empty path is none here",
-	"rs-SSL_GET-url-path":                 "an empty path is none here",
+	"rs-HTTP_GET-url-path":                "keepmesh treats an empty path as missing",
+	"rs-SSL_GET-url-path":                 "keepmesh treats an empty path as missing",
 	"rs-BFD_CHECK":                        "two blocks without braces",
-	"rs-BFD_CHECK-name":                   "an empty name is none here",
+	"rs-BFD_CHECK-name":                   "keepmesh treats an empty name as missing",
 	"rs-BFD_CHECK-alpha":                  "a brace too many: the block ends later here",
 	"rs-FILE_CHECK":                       "two blocks without braces",
 	"rs-FILE_CHECK-track_file":            "several of them, or an empty name",
@@ -142,6 +141,6 @@ var knownKeywords = map[string]string{
 	"track_group-group":                   "a second list with a brace too many",
 }
 
-// inTheRoot is a path for which 2.2.7 reports a SECURITY VIOLATION though
-// there is no such file, because it has no directory but the root.
+// inTheRoot is a path for which 2.2.7 reports a SECURITY VIOLATION although the file does not
+// exist, because its directory is the root.
 const inTheRoot = "/nonexistent"

@@ -9,9 +9,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// Of an included folder those files count that glob(3) finds and that can be read:
-// no editor's hidden copies, no links that lead nowhere, no folders.
-func TestIncludedFolderIsReadAsByKeepalived(t *testing.T) {
+// An include reads the files that glob(3) finds and that are readable. It skips editors' hidden
+// copies, dangling symlinks and directories.
+func TestIncludedDirectoryIsReadAsByKeepalived(t *testing.T) {
 	dir := t.TempDir()
 	for _, name := range []string{"a.conf", ".old.conf", "b.conf~", "10.conf", "9.conf", "B.conf"} {
 		text := strings.Replace(followTwo, "vrrp_instance B", "vrrp_instance "+name, 1)
@@ -39,7 +39,7 @@ func TestIncludedFolderIsReadAsByKeepalived(t *testing.T) {
 			got = append(got, i.Name)
 		}
 		if pattern == `[\!a-zA-Z]*.conf` {
-			want = "" // the mark begins a comment, also behind a backslash
+			want = "" // the ! starts a comment, even after a backslash
 		}
 		if diff := cmp.Diff(want, strings.Join(got, " ")); diff != "" {
 			t.Errorf("%s (-want +got):\n%s\n%v", pattern, diff, problems)
@@ -67,8 +67,8 @@ func TestNamesMatchAsByGlob(t *testing.T) {
 	}
 }
 
-// What an editor does not show is named, with its place.
-func TestInvisibleCharactersAreNamed(t *testing.T) {
+// Characters that an editor does not show are reported with their position.
+func TestInvisibleCharactersAreReported(t *testing.T) {
 	for text, want := range map[string]string{
 		"\ufeff# lb1\n":                        "1:1 a byte-order mark (U+FEFF)",
 		"global_defs {\n  router_id\u00a0x\n}": "2:12 a no-break space (U+00A0)",
@@ -89,7 +89,7 @@ func TestInvisibleCharactersAreNamed(t *testing.T) {
 	}
 }
 
-// A name that is a word of the language too is written so that it stays a name.
+// A name that is also a keyword is written so that it is read back as a name.
 func TestInterfaceNamedLikeAKeywordIsWrittenAsAName(t *testing.T) {
 	text := strings.Replace(followTwo, "    virtual_router_id", "    use_vmac name group group 4\n    virtual_router_id", 1)
 	c, _ := Load(bundleOf(text), Options{})

@@ -26,7 +26,7 @@ func TestTableHoldsTheWholeInventory(t *testing.T) {
 	for _, k := range Keywords() {
 		id := k.Section + " " + k.Name
 		if got[id] {
-			t.Errorf("%s stands twice in the table", id)
+			t.Errorf("%s is in the table twice", id)
 		}
 		if !k.word && k.set == nil && k.lines == nil && k.sub == "" {
 			t.Errorf("%s is neither decoded nor a block", id)
@@ -40,7 +40,7 @@ func TestTableHoldsTheWholeInventory(t *testing.T) {
 	}
 }
 
-func TestProblemsNameTheirPlace(t *testing.T) {
+func TestProblemsIncludeTheirPosition(t *testing.T) {
 	p := Problem{Pos: Pos{"a.conf", 3, 5}, Path: "vrrp_instance VI_1", Keyword: "priority", Message: "300 is out of range", Hint: "must be 1 to 255", Chain: []Pos{{"k.conf", 1, 1}}}
 	want := "a.conf:3:5: vrrp_instance VI_1: priority: 300 is out of range (must be 1 to 255), from k.conf:1:1"
 	if got := p.String(); got != want {

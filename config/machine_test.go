@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// What a MASTER has put on an interface is not the machine's own, wherever the kernel lists it.
+// An address that a MASTER has added is not the machine's own, wherever the kernel lists it.
 func TestFirstAddresses(t *testing.T) {
 	message := func(index uint32, flags, proto byte, address string) syscall.NetlinkMessage {
 		a := netip.MustParseAddr(address)

@@ -10,7 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 )
 
-// around is what a statement of each section stands in; %s is its place.
+// around maps each section to a configuration in which %s is replaced by a statement.
 var around = map[string]string{
 	"root":            "%s",
 	"mesh":            "mesh {\n%s\n}\n",
@@ -24,8 +24,8 @@ var around = map[string]string{
 	"virtual_server":  "virtual_server 10.0.0.5 80 {\nprotocol TCP\n%s\nreal_server 10.0.1.5 80 {\n}\n}\n",
 }
 
-// complaints are the errors and warnings about a statement. What keepalived reads
-// too has it as a comment.
+// complaints returns the errors and warnings about a statement. In keepalived.conf, the statement
+// is written as a "#keepmesh:" comment.
 func complaints(k *Keyword, statement string) string {
 	var problems []Problem
 	if strings.HasPrefix(around[k.Section], "mesh") || k.Section == "root" {
@@ -49,7 +49,7 @@ func complaints(k *Keyword, statement string) string {
 	return b.String()
 }
 
-func TestEachKeywordOfOursIsExplained(t *testing.T) {
+func TestEachKeepmeshKeywordIsDocumented(t *testing.T) {
 	explained := 0
 	for _, k := range append(Keywords(), MeshKeywords()...) {
 		if !k.Ours {
@@ -89,9 +89,9 @@ func defaultValue(k *Keyword) (string, bool) {
 	return "", false
 }
 
-// What the manual calls the default of mesh.conf is what a file without the
-// statement means, and the example means something else.
-func TestDefaultsOfTheMeshAreThoseOfTheManual(t *testing.T) {
+// Each documented default of mesh.conf is equivalent to omitting the statement, and each example
+// differs from the default.
+func TestMeshDefaultsMatchTheManual(t *testing.T) {
 	mesh := func(k *Keyword, statement string) *Mesh {
 		m, _ := loadMesh(files("mesh.conf", strings.Replace(around[k.Section], "%s", statement, 1)), Options{})
 		return m

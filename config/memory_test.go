@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// liveBytes gives what a loaded text keeps alive, its own text included.
+// liveBytes returns the heap that a loaded configuration retains, including its source text.
 func liveBytes(text string) (cfg *Config, bytes uint64) {
 	var before, after runtime.MemStats
 	runtime.GC()
@@ -25,7 +25,7 @@ func liveBytes(text string) (cfg *Config, bytes uint64) {
 	return cfg, after.HeapAlloc - min(before.HeapAlloc, after.HeapAlloc)
 }
 
-// load reads the file as `keepmesh check` does and fails where it is not clean.
+// load reads the file as `keepmesh check` does, and fails the test if it has problems.
 func load(t *testing.T, file string) time.Duration {
 	t.Helper()
 	begin := time.Now()
@@ -36,10 +36,10 @@ func load(t *testing.T, file string) time.Duration {
 	return time.Since(begin)
 }
 
-// TestWhatIsKeptOfATextIsSmall compares the memory that a loaded text keeps,
-// its own included, with its size.
-func TestWhatIsKeptOfATextIsSmall(t *testing.T) {
-	Load(bundleOf("global_defs {\n}\n"), Options{NodeID: "x"}) // the keyword table is made once
+// TestLoadedConfigurationRetainsLittleMemory compares the memory that a loaded configuration
+// retains, including its source text, with the size of that text.
+func TestLoadedConfigurationRetainsLittleMemory(t *testing.T) {
+	Load(bundleOf("global_defs {\n}\n"), Options{NodeID: "x"}) // build the keyword table first
 	for _, perService := range []int{1000, 20000} {
 		text := bigText(20000, perService)
 		cfg, bytes := liveBytes(text)
@@ -52,8 +52,8 @@ func TestWhatIsKeptOfATextIsSmall(t *testing.T) {
 	}
 }
 
-// peak runs a program and gives the time it took and the most memory it held,
-// in kB, as last seen before its end.
+// peak runs a program and returns its run time and its peak memory in kB, as last sampled before it
+// exits.
 func peak(t *testing.T, name string, args ...string) (time.Duration, int) {
 	t.Helper()
 	var out bytes.Buffer
@@ -83,10 +83,9 @@ func peak(t *testing.T, name string, args ...string) (time.Duration, int) {
 	}
 }
 
-// TestAgainstKeepalived prints, when KEEPMESH_BENCH is set, what many real
-// servers cost beside `keepalived -t` in the same run: the time of reading and
-// checking them, as the least of several runs; with KEEPMESH_BIN also the time
-// and the memory of the whole of `keepmesh check`.
+// TestAgainstKeepalived compares the time to load and check many real servers with `keepalived -t`,
+// taking the best of several runs. It runs only if KEEPMESH_BENCH is set. With KEEPMESH_BIN it also
+// prints the time and memory of a complete `keepmesh check`.
 func TestAgainstKeepalived(t *testing.T) {
 	if os.Getenv("KEEPMESH_BENCH") == "" {
 		t.Log("KEEPMESH_BENCH=1 compares with keepalived -t")

@@ -41,7 +41,7 @@ func meshOf(text string) (*Mesh, string) {
 	return m, problemLines(problems)
 }
 
-func TestMeshFileIsReadWhole(t *testing.T) {
+func TestMeshFileIsReadCompletely(t *testing.T) {
 	m, problems := meshOf(wholeMesh)
 	for line := range strings.Lines(problems) {
 		if !strings.HasPrefix(line, "note ") {
@@ -49,7 +49,7 @@ func TestMeshFileIsReadWhole(t *testing.T) {
 		}
 	}
 	if !strings.Contains(problems, "quick applies only to instances under fencing_policy quorum") {
-		t.Errorf("nothing says that quick has no effect: %s", problems)
+		t.Errorf("no note that quick has no effect: %s", problems)
 	}
 	m.Block = Block{}
 	want := &Mesh{
@@ -94,7 +94,7 @@ func TestMeshDefaults(t *testing.T) {
 	}
 }
 
-func TestMeshMistakes(t *testing.T) {
+func TestMeshErrors(t *testing.T) {
 	good := "cluster_name edge\nbind 10.0.0.1\nencrypt_key_file /k\n"
 	for _, c := range []struct{ name, text, want string }{
 		{"unknown policy", "mesh {\n" + good + "fencing {\npolicy some\n}\n}\n", `policy "some" is unknown`},
@@ -116,7 +116,7 @@ func TestMeshMistakes(t *testing.T) {
 		{"bad listen", "mesh {\n" + good + "http_listen 7980\n}\n", "is not an address with a port"},
 		{"probe port alone", "mesh {\n" + good + "probe_listen 61000\n}\n", `"61000" is not an address with a port`},
 		{"probe port 0", "mesh {\n" + good + "probe_listen 0.0.0.0:0\n}\n", "port 0 is not possible"},
-		{"probe port nobody reaches", "mesh {\n" + good + "probe_listen 127.0.0.1:61000\n}\n", "127.0.0.1 is not an address that a load balancer can reach"},
+		{"unreachable probe port", "mesh {\n" + good + "probe_listen 127.0.0.1:61000\n}\n", "127.0.0.1 is not an address that a load balancer can reach"},
 		{"probe port twice", "mesh {\n" + good + "probe_listen 0.0.0.0:61000 10.0.0.100\nprobe_listen [::]:61000 10.0.0.101\n}\n", "port 61000 is given twice"},
 		{"probe port of the mesh", "mesh {\n" + good + "probe_listen 0.0.0.0:7946\n}\n", "port 7946 is already used by the mesh"},
 		{"probe port of the page", "mesh {\n" + good + "probe_listen 0.0.0.0:7980\n}\n", "port 7980 is already used by http_listen"},
@@ -137,7 +137,7 @@ func TestMeshMistakes(t *testing.T) {
 	}
 }
 
-func TestMeshFileThatIsNotThere(t *testing.T) {
+func TestMissingMeshFile(t *testing.T) {
 	m, problems := LoadMesh("/nonexistent/mesh.conf")
 	if m != nil || len(problems) != 1 || problems[0].Severity != Error {
 		t.Errorf("%v %v", m, problems)

@@ -12,8 +12,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// emails loads a notification_email block and gives its words, which is where
-// the meta-language can be seen at work.
+// emails loads a notification_email block and returns its words, which show the effect of the
+// meta-language.
 func emails(t *testing.T, before, lines string) []string {
 	t.Helper()
 	cfg, problems := Load(bundleOf(before+"\nglobal_defs {\nnotification_email {\n"+lines+"\n}\n}\n"), bench())
@@ -171,7 +171,7 @@ func TestRunawayTextsEndInAnError(t *testing.T) {
 	}
 }
 
-func TestWhatIsNoTextIsRefused(t *testing.T) {
+func TestNonRegularFilesAreRejected(t *testing.T) {
 	pipe := filepath.Join(t.TempDir(), "pipe")
 	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
 		t.Fatal(err)
@@ -257,8 +257,7 @@ func TestInstancesThatCannotRunAreMarkedOrDropped(t *testing.T) {
 	}
 }
 
-// Files that include the next one twice would be read two to the power of
-// their number times.
+// With n files that each include the next one twice, the last would be read 2^n times.
 func TestIncludesThatMultiplyEndInAnError(t *testing.T) {
 	b := Bundle{Name: "0"}
 	for i := range 30 {

@@ -98,7 +98,7 @@ TestKernelStateOfTheWholeLanguageEqualsKeepaliveds: /static_rules address/mngtmp
 TestKernelStateOfTheWholeLanguageEqualsKeepaliveds: route/mtu route/hoplimit route/advmss route/rtt route/rttvar route/reordering route/window route/cwnd route/ssthresh route/rto_min route/initcwnd route/initrwnd route/features route/quickack route/congctl route/fastopen_no_cookie
 TestKernelStateOfTheWholeLanguageEqualsKeepaliveds: nexthop/dev nexthop/weight nexthop/onlink nexthop/realms encap/ip encap/ip6 rule/lookup rule/preference rule/order rule/dsfield rule/realms rule/suppress_prefixlength rule/sup_pl rule/suppress_ifgroup rule/sup_group
 TestKernelStateOfTheWholeLanguageEqualsKeepaliveds: rule/dev rule/oif rule/tunnel-id rule/protocol rule/nop rule/blackhole rule/unreachable rule/prohibit
-TestPathsThatKeepalivedCannotSay: nexthop/encap
+TestRoutesThatKeepalivedCannotExpress: nexthop/encap
 TestRouteThatTheKernelLacksIsAFault: encap/mpls
 TestVirtualInterfacesOfTheWholeDaemonEqualKeepaliveds: i/use_vmac_addr d/nftables d/nftables_priority d/nftables_counters d/vmac_prefix d/vmac_addr_prefix address/use_vmac
 TestNetworkNamespaceOfTheConfiguration: /net_namespace
@@ -134,7 +134,7 @@ TestBFDOverIPv6AndMultihop: bfd_instance/multihop bfd_instance/max_hops
 TestUDPCarriesAdvertsWhereProtocol112IsDropped: i/advert_transport
 TestUnknownVRIDsAreLoggedWhereAskedFor: d/log_unknown_vrids
 TestScriptsOfTheDaemonsLife: d/startup_script d/shutdown_script
-TestIncludeCheckAsksForAMatch: d/include_check
+TestIncludeCheckRequiresAMatch: d/include_check
 TestTableFollowsDeathsQuorumLossRecoveryAndReload: /virtual_server v/lb_algo v/lb_kind v/protocol v/delay_loop v/sorry_server v/real_server r/weight
 TestHTTPFlows: v/lvs_method lvs_method/NAT lvs_method/DR lvs_method/TUN
 TestInhibitedServersStayWithWeightZero: v/sorry_server_inhibit r/inhibit_on_failure
@@ -165,14 +165,14 @@ TestMarkIsSet: r/TCP_CHECK/fwmark r/HTTP_GET/fwmark r/SSL_GET/fwmark r/SMTP_CHEC
 TestRetriesAreSpacedByDelayBeforeRetry: r/TCP_CHECK/delay_before_retry r/HTTP_GET/delay_before_retry r/SSL_GET/delay_before_retry r/SMTP_CHECK/delay_before_retry r/DNS_CHECK/delay_before_retry r/UDP_CHECK/delay_before_retry r/PING_CHECK/delay_before_retry r/MISC_CHECK/delay_before_retry
 TestAlphaIsDownUntilTheFirstSuccess: r/TCP_CHECK/alpha r/HTTP_GET/alpha r/SSL_GET/alpha r/SMTP_CHECK/alpha r/DNS_CHECK/alpha r/UDP_CHECK/alpha r/PING_CHECK/alpha r/MISC_CHECK/alpha
 TestFailedAttemptsAreLoggedWhenAsked: r/TCP_CHECK/log_all_failures r/HTTP_GET/log_all_failures r/SSL_GET/log_all_failures r/SMTP_CHECK/log_all_failures r/DNS_CHECK/log_all_failures r/UDP_CHECK/log_all_failures r/PING_CHECK/log_all_failures r/MISC_CHECK/log_all_failures
-TestServerNameIsSentWhenAskedFor: r/SSL_GET/sni_name
+TestServerNameIsSentWhenConfigured: r/SSL_GET/sni_name
 TestTimesAndNamesAreInherited: r/HTTP_GET/nb_get_retry r/SSL_GET/nb_get_retry r/BFD_CHECK/alpha
 TestTLSCompliantClosesWithAnAlert: r/SSL_GET/tls_compliant r/SSL_GET/url/tls_compliant
 TestCheckerProcessIsScheduledAsAsked: d/checker_priority d/checker_cpu_affinity d/checker_no_swap
 TestEveryCheckerAsksItsServer: /SSL SSL/password SSL/certificate SSL/key
-TestFastRecoveryAsksTheNextURLAtOnce: r/HTTP_GET/fast_recovery r/SSL_GET/fast_recovery
-TestExpressionsMeanWhatPCRE2Means: r/HTTP_GET/url/regex_options r/SSL_GET/url/regex_options
-TestOffsetsBoundTheBeginning: r/HTTP_GET/url/regex_min_offset r/HTTP_GET/url/regex_max_offset r/SSL_GET/url/regex_min_offset r/SSL_GET/url/regex_max_offset
+TestFastRecoveryChecksTheNextURLAtOnce: r/HTTP_GET/fast_recovery r/SSL_GET/fast_recovery
+TestExpressionsMatchAsInPCRE2: r/HTTP_GET/url/regex_options r/SSL_GET/url/regex_options
+TestOffsetsBoundTheStartOfAMatch: r/HTTP_GET/url/regex_min_offset r/HTTP_GET/url/regex_max_offset r/SSL_GET/url/regex_min_offset r/SSL_GET/url/regex_max_offset
 TestServicesOfMarksAndGroups: r/SMTP_CHECK/host r/SMTP_CHECK/host/connect_ip r/SMTP_CHECK/host/connect_port
 TestTimesAndNamesAreInherited: r/SMTP_CHECK/host/connect_timeout r/SMTP_CHECK/host/bindto r/SMTP_CHECK/host/bind_port r/SMTP_CHECK/host/bind_if r/SMTP_CHECK/host/fwmark r/SMTP_CHECK/host/retry r/SMTP_CHECK/host/delay_before_retry r/SMTP_CHECK/host/warmup r/SMTP_CHECK/host/delay_loop r/SMTP_CHECK/host/alpha r/SMTP_CHECK/host/log_all_failures
 TestGapsBetweenAnnouncements: d/vrrp_garp_interval /garp_group garp_group/garp_interval garp_group/interface garp_group/interfaces

@@ -17,8 +17,7 @@ import (
 	"unicode/utf8"
 )
 
-// ruling is what `keepalived -t` said of a file: its exit code, and by line
-// what it reported there.
+// ruling is the result of `keepalived -t` for a file: its exit code and its messages by line.
 type ruling struct {
 	code  int
 	lines map[int]string
@@ -26,8 +25,8 @@ type ruling struct {
 
 var reported = regexp.MustCompile(`^\((?:([^()]*): )?Line (\d+)\) (.*)$`)
 
-// rulings gives what keepalived says of all *.conf of a directory where there are
-// such interfaces. What is not recorded is asked.
+// rulings returns keepalived's results for all *.conf files in dir, on a host with these
+// interfaces. It runs keepalived only for the files without a recorded result.
 func rulings(t *testing.T, dir string, interfaces []string) map[string]ruling {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(dir, "*.conf"))
@@ -78,7 +77,7 @@ while read -r f; do timeout -s KILL 5 keepalived -t -f "$f" >"$f.said" 2>&1 </de
 	for _, name := range names {
 		code, err := os.ReadFile(filepath.Join(dir, name+".code"))
 		if err != nil {
-			t.Fatalf("keepalived judged nothing: %v: %s", err, out)
+			t.Fatalf("keepalived produced no result: %v: %s", err, out)
 		}
 		said, err := os.ReadFile(filepath.Join(dir, name+".said"))
 		if err != nil {
@@ -102,7 +101,7 @@ while read -r f; do timeout -s KILL 5 keepalived -t -f "$f" >"$f.said" 2>&1 </de
 	return all
 }
 
-// String is the ruling as it is recorded: its code, then line number and message.
+// String returns the recorded form: the exit code, then each line number and message.
 func (r ruling) String() string {
 	fields := []string{strconv.Itoa(r.code)}
 	for _, n := range slices.Sorted(maps.Keys(r.lines)) {
@@ -135,7 +134,7 @@ func parseRuling(t *testing.T, text string) ruling {
 	return r
 }
 
-// class is what an exit code of -t means: clean, with problems, refused.
+// class maps an exit code of -t to "clean", "problems" or "refused".
 func class(code int) string {
 	switch code {
 	case 0:
@@ -148,8 +147,8 @@ func class(code int) string {
 	return fmt.Sprintf("crash (%d)", code)
 }
 
-// differences compares a ruling with ours: the class of the verdict, and each
-// line that keepalived named. It is empty when both agree.
+// differences compares a ruling with keepmesh's problems: the class of the verdict, and each line
+// that keepalived reported. The result is empty if both agree.
 func (r ruling) differences(problems []Problem) string {
 	var b strings.Builder
 	if strings.HasPrefix(class(r.code), "crash") {
@@ -172,8 +171,8 @@ func (r ruling) differences(problems []Problem) string {
 	return b.String()
 }
 
-// TestDirectoryAgreesWithKeepalived compares the files of KEEPMESH_COMPARE,
-// a directory, with what keepalived says of them.
+// TestDirectoryAgreesWithKeepalived compares keepmesh's and keepalived's verdicts on the files in
+// the directory KEEPMESH_COMPARE.
 func TestDirectoryAgreesWithKeepalived(t *testing.T) {
 	dir := os.Getenv("KEEPMESH_COMPARE")
 	if dir == "" {
@@ -187,9 +186,8 @@ var benchInterfaces = []string{"eth0", "eth1", "eth2", "ens33", "ens34", "ens192
 
 var fileNumber = regexp.MustCompile(`-\d+\.conf$`)
 
-// compare reports each file of a directory of which the two say different
-// things, unless its name, with or without the number at its end, is among
-// those that are known to differ.
+// compare reports each file in dir on which keepmesh and keepalived disagree, unless known has its
+// name, with or without the trailing number.
 func compare(t *testing.T, dir string, known map[string]string) {
 	t.Helper()
 	opt := Machine()
@@ -206,8 +204,8 @@ func compare(t *testing.T, dir string, known map[string]string) {
 		_, problems := Load(File(filepath.Join(dir, name)), opt)
 		r := all[name]
 		if raw, err := os.ReadFile(filepath.Join(dir, name)); err == nil && !bytes.HasSuffix(raw, []byte("\n")) {
-			// keepalived counts a last line without an end as the one before
-			// it, or as the first one of its next pass.
+			// keepalived counts a last line without a newline as the previous line, or as the first
+			// line of its next pass.
 			last := bytes.Count(raw, []byte("\n"))
 			delete(r.lines, last)
 			delete(r.lines, 1)
@@ -218,7 +216,7 @@ func compare(t *testing.T, dir string, known map[string]string) {
 		}
 		if reason := known[name]; reason != "" {
 			if text == "" {
-				t.Errorf("%s agrees by now, but is listed: %s", name, reason)
+				t.Errorf("%s now agrees, but is still listed as different: %s", name, reason)
 			}
 			continue
 		}

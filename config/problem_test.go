@@ -2,8 +2,8 @@ package config
 
 import "testing"
 
-// Rules for keepalived's log look for these words.
-func TestProblemsInKeepalivedsWords(t *testing.T) {
+// Log monitoring rules written for keepalived match this wording.
+func TestProblemsInKeepalivedsWording(t *testing.T) {
 	_, problems := Load(Bundle{Name: "k.conf", Files: []BundleFile{{Path: "k.conf", Text: "vrrp_instance VI {\n    prioritty 100\n    interface eth0\n    virtual_router_id 300\n    virtual_ipaddress { 10.0.0.1 }\n}\n"}}}, Options{})
 	want := []string{
 		"(k.conf: Line 2) Unknown keyword 'prioritty' in vrrp_instance VI, ignored (did you mean priority?)",

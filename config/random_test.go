@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// A grammar gives, for each name, alternatives of which one is taken at random.
-// <NAME> stands for one of its alternatives, <NAME*3> for up to three of them.
+// grammar maps each name to alternatives, of which one is picked at random. <NAME> expands to one
+// alternative, and <NAME*3> to up to three.
 var grammar = map[string][]string{
 	"file":   {"<global*1><script*3><tracker*2><group*2><inst*4><static*1><vs*2><vsg*1>"},
 	"global": {"global_defs {\n<gline*6>}\n"},
@@ -89,7 +89,7 @@ func grow(r *rand.Rand, name string) string {
 		}
 		word, after, _ := strings.Cut(rest, ">")
 		word, most, many := strings.Cut(word, "*")
-		if grammar[word] == nil { // a < of the text itself
+		if grammar[word] == nil { // a literal <
 			b.WriteByte('<')
 			text = rest
 			continue
@@ -105,9 +105,9 @@ func grow(r *rand.Rand, name string) string {
 	}
 }
 
-// TestRandomConfigurationsAgreeWithKeepalived puts statements of all kinds
-// together at random and compares verdicts and lines. KEEPMESH_RANDOM=N makes N
-// texts, from KEEPMESH_SEED on.
+// TestRandomConfigurationsAgreeWithKeepalived combines statements of all kinds at random, and
+// compares verdicts and reported lines. KEEPMESH_RANDOM=N generates N configurations, starting at
+// KEEPMESH_SEED.
 func TestRandomConfigurationsAgreeWithKeepalived(t *testing.T) {
 	count, seed := 80, 0
 	if n, err := strconv.Atoi(os.Getenv("KEEPMESH_RANDOM")); err == nil {

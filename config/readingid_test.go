@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// A node that was renamed goes by its former name as long as a text has only that.
+// A renamed node uses its previous name as long as the configuration mentions only that name.
 func TestReadingID(t *testing.T) {
 	for _, c := range []struct{ text, name, former, want string }{
 		{"@web3 priority 1\n", "web3.example.com", "", "web3"},
@@ -31,12 +31,12 @@ func TestReadingID(t *testing.T) {
 	}
 }
 
-// An id that could mean two members counts for neither, and both are named.
+// An id that could mean two members applies to neither, and the problem names both.
 func TestSharedID(t *testing.T) {
 	src := Bundle{Name: "c", Files: []BundleFile{{Path: "c", Text: "vrrp_instance V {\n  interface eth0\n  virtual_router_id 5\n@web3 priority 7\n}\n"}}}
 	c, problems := Load(src, Options{NodeID: "web3.a.example", Others: []string{"lb1", "web3.b.example"}})
 	if got := c.Instances[0].Priority; got == 7 {
-		t.Error("the line counts")
+		t.Error("the line was applied")
 	}
 	if at := slices.IndexFunc(problems, func(p Problem) bool { return strings.Contains(p.Message, "web3.a.example or web3.b.example") }); at < 0 || problems[at].Pos.Line != 4 {
 		t.Errorf("problems: %v", problems)
@@ -46,8 +46,8 @@ func TestSharedID(t *testing.T) {
 	}
 }
 
-// Lines for three nodes on a host with a fourth name are missing without a word otherwise.
-func TestLinesForOthersAlone(t *testing.T) {
+// If all @id lines are for other nodes, a note says so. Otherwise they would be skipped silently.
+func TestLinesOnlyForOtherNodes(t *testing.T) {
 	for text, want := range map[string]string{
 		"@lb1 vrrp_instance A {\n@lb1 }\n@lb2 global_defs {\n@lb2 }\n": "[lb1 lb2]",
 		"@^lb1 global_defs {\n@^lb1 }\n":                               "[]",

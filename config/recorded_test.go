@@ -16,9 +16,9 @@ import (
 	"testing"
 )
 
-// record is what keepalived 2.2.7 answered to the texts of one test, by the key of
-// each question. KEEPMESH_RECORD=1 asks everything again and writes it anew; else
-// what is missing is asked and not kept.
+// record caches keepalived 2.2.7's results for the inputs of one test, by recordKey.
+// KEEPMESH_RECORD=1 runs keepalived on all inputs and rewrites the file. Otherwise missing results
+// are computed but not saved.
 type record struct {
 	path    string
 	answers map[string]string
@@ -69,8 +69,8 @@ var (
 	commandInText = regexp.MustCompile(`(?m)^\s*\S+\s+["']?([a-z][\w.-]*)`)
 )
 
-// recordKey names a question. Besides the texts an answer depends on the files,
-// programs and users of this machine that they name.
+// recordKey returns the cache key of an input. A result depends not only on the configurations, but
+// also on the files, programs and users of this machine that they name.
 func recordKey(interfaces []string, texts ...string) string {
 	h := sha256.New()
 	fmt.Fprintln(h, interfaces, os.Getuid() == 0, lookupUser("keepalived_script", "") == nil)

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// A value that is refused leaves what the running keepalived 2.2.7 has then.
-func TestRefusedValuesLeaveWhatKeepalivedHas(t *testing.T) {
+// After an invalid value, a setting has the same value as in a running keepalived 2.2.7.
+func TestInvalidValuesFallBackAsInKeepalived(t *testing.T) {
 	instance := func(lines string) string {
 		return "vrrp_instance A {\n interface eth0\n virtual_router_id 3\n" + lines + "\n virtual_ipaddress {\n 10.0.0.1\n }\n}\n"
 	}
@@ -79,7 +79,7 @@ func TestRefusedValuesLeaveWhatKeepalivedHas(t *testing.T) {
 	}
 }
 
-// A block with an empty name can be named by nothing: whoever wrote it is told.
+// Nothing can refer to a block with an empty name, so it is reported.
 func TestEmptyNamesAreReported(t *testing.T) {
 	for _, k := range []string{"vrrp_script", "vrrp_track_process", "track_file", "bfd_instance", "virtual_server_group"} {
 		_, problems := Load(bundleOf(k+" \"\" {\n}\n"), Options{})

@@ -7,9 +7,8 @@ import (
 	"time"
 )
 
-// What a virtual server is when its text is wrong or says only half: as in
-// keepalived's own dump of it.
-func TestServersAreWhatKeepalivedMakesOfThem(t *testing.T) {
+// A virtual server with invalid or incomplete settings ends up as in keepalived's dump of it.
+func TestInvalidServersAreReadAsByKeepalived(t *testing.T) {
 	group := func(lines string) string { return "virtual_server_group G {\n" + lines + "\n}\n" }
 	for _, c := range []struct {
 		name, before, head, lines string
@@ -37,8 +36,8 @@ func TestServersAreWhatKeepalivedMakesOfThem(t *testing.T) {
 	}
 }
 
-// Each host of an SMTP_CHECK is a checker of its own, and so is what stands
-// outside the host blocks, if anything does.
+// Each host block of an SMTP_CHECK is a separate checker. Settings outside the host blocks, if
+// there are any, form another one.
 func TestHostsOfAnSMTPCheckAreCheckers(t *testing.T) {
 	const a, b = "host {\nconnect_port 1001\n}\n", "host {\nconnect_port 1002\nconnect_timeout 2\nretry 3\n}\n"
 	for text, want := range map[string]string{

@@ -10,7 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// loadTutorial loads one file against a machine that has what it names.
+// loadTutorial loads one file on a fake machine that has its interfaces and scripts.
 func loadTutorial(t *testing.T, name string) (*Config, []Problem) {
 	t.Helper()
 	opt := bench()
@@ -64,7 +64,7 @@ func TestTutorialSyncGroupWithRoutes(t *testing.T) {
 		t.Errorf("route %+v", r)
 	}
 	if !strings.Contains(problemLines(problems), "/dev/tcp redirection is bash syntax") {
-		t.Errorf("the bash redirection is not named:\n%s", problemLines(problems))
+		t.Errorf("the bash redirection is not reported:\n%s", problemLines(problems))
 	}
 }
 

@@ -10,9 +10,9 @@ import (
 
 var wildMark = regexp.MustCompile(`(?m)^== (\S+)\n`)
 
-// wildTexts gives the configurations of testdata/wild.txt by name: what people
-// write, with the mistakes that they make. The first word of a name asks for
-// what the file cannot hold: other line ends, no last one, a byte order mark.
+// wildTexts returns the configurations in testdata/wild.txt by name. They are what people write,
+// errors included. A name's prefix selects what the file itself cannot hold: CRLF line endings, no
+// final newline, or a byte order mark.
 func wildTexts(t *testing.T) map[string]string {
 	t.Helper()
 	raw, err := os.ReadFile("testdata/wild.txt")
@@ -52,15 +52,15 @@ func TestWildConfigurationsAgreeWithKeepalived(t *testing.T) {
 		}
 	}
 	compare(t, dir, map[string]string{
-		"fifo.conf":          "2.2.7 passes over a second FIFO without a word when the first one's user does not exist",
+		"fifo.conf":          "2.2.7 silently skips a second FIFO when the first one's user does not exist",
 		"newer-24.conf":      "keywords of 2.4.0",
 		"process-names.conf": "2.2.7 gives up without an exit code when it cannot enter the namespace",
 		"strict-off.conf":    "2.2.7 treats any value of vrrp_strict as on",
 	})
 }
 
-// Each problem that keepalived names with a line is named by us on that line,
-// with the interfaces there and without them.
+// keepmesh reports a problem on every line on which keepalived reports one, both with and without
+// the interfaces.
 func TestCorpusAgreesWithKeepalivedLineByLine(t *testing.T) {
 	needKeepalived(t)
 	dir := t.TempDir()
@@ -74,7 +74,7 @@ func TestCorpusAgreesWithKeepalivedLineByLine(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			// What no machine has must be told as missing by both.
+			// Both must report an interface that no machine has as missing.
 			for prefix, is := range map[string]string{"with": "", "without": "xq"} {
 				text := strings.NewReplacer("interface eth", "interface "+is+"eth", "interface ens", "interface "+is+"ens").Replace(string(text))
 				if err := os.WriteFile(filepath.Join(dir, prefix+"-"+filepath.Base(name)), []byte(text), 0o644); err != nil {

@@ -33,7 +33,7 @@ func inetLines(t *testing.T, dev string) []string {
 	return out
 }
 
-func TestAddressesHaveTheAttributesAskedFor(t *testing.T) {
+func TestAddressesHaveTheRequestedAttributes(t *testing.T) {
 	newLAN(t)
 	k := newKernel(t)
 	lasting := " | valid_lft forever preferred_lft forever"
@@ -72,7 +72,7 @@ func TestAddressesHaveTheAttributesAskedFor(t *testing.T) {
 	}
 }
 
-func TestAnErrorConcernsItsAddressOnly(t *testing.T) {
+func TestErrorAffectsOnlyItsAddress(t *testing.T) {
 	newLAN(t)
 	k := newKernel(t)
 	addrs := []Address{
@@ -118,17 +118,17 @@ func TestAnExistingAddressIsNeverDeletedToBeAdopted(t *testing.T) {
 	k := newKernel(t)
 	m := newMonitor(t)
 	ip(t, "addr add 10.1.0.1/24 label eth0:old dev eth0") // primary
-	ip(t, "addr add 10.1.0.2/24 dev eth0")                // goes with it if it goes
+	ip(t, "addr add 10.1.0.2/24 dev eth0")                // would be removed with the primary
 	ip(t, "addr add fd00::1/64 dev eth0")
 	eventually(t, "the end of duplicate address detection", func() bool { return !strings.Contains(ip(t, "addr show dev eth0 to fd00::1"), "tentative") })
 	noErrors(t, k.AddAddresses([]Address{VIP(prefix("10.1.0.1/24"), "eth0"), VIP(prefix("fd00::1/64"), "eth0")}))
 	events := m.events()
 	if len(events) == 0 {
-		t.Error("no event at all: the test would see no removal")
+		t.Error("no event at all, so the test could not see a removal")
 	}
 	for _, e := range events {
 		if gone, ok := e.(AddrRemoved); ok {
-			t.Errorf("removed on the way: %v", gone)
+			t.Errorf("removed in between: %v", gone)
 		}
 	}
 	want := []string{
@@ -200,7 +200,7 @@ func TestAnInterfaceIsFoundAgainAfterItWasRecreated(t *testing.T) {
 	noErrors(t, k.DelAddresses(vip))
 	l.cable("eth0", "peer0")
 	if after, _ := k.names.index("eth0"); after == before {
-		t.Fatalf("the interface came back under the same index %d: the test shows nothing", after)
+		t.Fatalf("the interface came back under the same index %d, so the test proves nothing", after)
 	}
 	noErrors(t, k.AddAddresses(vip))
 	if got := inetLines(t, "eth0"); len(got) != 1 {
@@ -224,10 +224,9 @@ func TestBroadcastOf(t *testing.T) {
 	}
 }
 
-// BenchmarkAddAThousandAddresses counts the calls that add them; removing them
-// is outside the clock.
+// BenchmarkAddAThousandAddresses times only the calls that add the addresses, not their removal.
 func BenchmarkAddAThousandAddresses(b *testing.B) {
-	runtime.LockOSThread() // for good: the thread ends in a namespace of its own
+	runtime.LockOSThread() // never unlocked: the thread exits in its own namespace
 	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 		b.Fatal(err)
 	}

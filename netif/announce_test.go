@@ -18,12 +18,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// tap is a packet socket at the far end of the cable that hears everything.
+// tap is a packet socket at the far end of the cable that captures everything.
 type tap struct {
 	t  *testing.T
 	fd int
-	// roomy is whether it can hold thousands of frames: a user namespace has
-	// to do with the system's limit.
+	// roomy is whether the socket can buffer thousands of frames. In a user namespace it cannot
+	// exceed the system's limit.
 	roomy bool
 }
 
@@ -85,15 +85,14 @@ func newAnnouncer(t *testing.T) *Announcer {
 	return a
 }
 
-// frameOf is the announcement of one address.
+// frameOf returns the announcement of one address.
 func frameOf(t *announceTarget, vip netip.Addr) ([]byte, error) {
 	var f frames
 	err := t.append(&f, vip)
 	return f.buf, err
 }
 
-// TestFramesAreThoseOfKeepalived has frames that keepalived 2.2.7 sent, byte
-// for byte.
+// TestFramesAreThoseOfKeepalived compares byte for byte with frames that keepalived 2.2.7 sent.
 func TestFramesAreThoseOfKeepalived(t *testing.T) {
 	target := &announceTarget{mac: MAC{0xfe, 0x9c, 0xff, 0xd3, 0x7b, 0xae}, router: new(bool)}
 	for vip, want := range map[string]string{
@@ -162,7 +161,7 @@ func TestAThousandAnnouncements(t *testing.T) {
 	}
 }
 
-func TestAnnouncingWhereNobodyListens(t *testing.T) {
+func TestAnnouncingOnUnusableInterfaces(t *testing.T) {
 	l := newLAN(t)
 	a := newAnnouncer(t)
 	tp := l.tap("peer0")
@@ -179,7 +178,7 @@ func TestAnnouncingWhereNobodyListens(t *testing.T) {
 	l.awaitCarrier("eth0")
 	errs := a.GratuitousARP("eth0", []netip.Addr{{}, addr("10.9.0.101")})
 	if !errors.Is(errs[0], unix.EINVAL) || errs[1] != nil {
-		t.Errorf("a bad address beside a good one: %v", errs)
+		t.Errorf("a bad address next to a good one: %v", errs)
 	}
 	if got := tp.announcements(1)[0][31]; got != 101 {
 		t.Errorf("heard .%d, want .101", got)
@@ -198,8 +197,7 @@ func TestAnnouncingOnARecreatedInterface(t *testing.T) {
 	tp.announcements(2)
 }
 
-// TestTsharkFindsNothingWrong lets the judge of the interop lane read the
-// frames.
+// TestTsharkFindsNothingWrong has tshark decode the frames, as the interop lane does.
 func TestTsharkFindsNothingWrong(t *testing.T) {
 	requireProgram(t, "tshark")
 	l := newLAN(t)

@@ -15,13 +15,13 @@ func TestCarrierByEachMethod(t *testing.T) {
 		{"", CarrierEthtool}, {CarrierMII, CarrierEthtool}, {CarrierEthtool, CarrierEthtool}, {CarrierIoctl, CarrierIoctl},
 	} {
 		if up, used, err := k.Carrier("eth1", x.asked); !up || used != x.used || err != nil {
-			t.Errorf("asked by %q: up %t by %q, %v", x.asked, up, used, err)
+			t.Errorf("method %q: up %t using %q, %v", x.asked, up, used, err)
 		}
 	}
 	ip(t, "link set eth2 down")
 	for _, m := range []CarrierMethod{"", CarrierEthtool, CarrierIoctl} {
 		if up, _, err := k.Carrier("eth1", m); up || err != nil {
-			t.Errorf("without a carrier, asked by %q: up %t, %v", m, up, err)
+			t.Errorf("without a carrier, method %q: up %t, %v", m, up, err)
 		}
 	}
 	if _, _, err := k.Carrier("nothing", ""); !errors.Is(err, unix.ENODEV) {

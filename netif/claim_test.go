@@ -8,8 +8,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestOnlyForeignClaimsOfHeldAddressesAreHeard lets an unknown host, another one
-// and this one speak, the claims of interest last.
+// TestOnlyForeignClaimsOfHeldAddressesAreHeard sends announcements from this host, then from the
+// peer for other addresses, and last the peer's claims of the watched addresses.
 func TestOnlyForeignClaimsOfHeldAddressesAreHeard(t *testing.T) {
 	l := newLAN(t)
 	vip4, vip6 := addr("10.9.0.100"), addr("fd00::100")

@@ -17,8 +17,8 @@ func message(typ uint16, body []byte) []byte {
 	return append(append(b, make([]byte, 10)...), body...)
 }
 
-// FuzzDecode looks for messages that make the decoders panic: the process that
-// reads them holds the addresses.
+// FuzzDecode looks for messages that make the decoders panic, which would crash the process that
+// holds the addresses.
 func FuzzDecode(f *testing.F) {
 	rule := append(make([]byte, unix.SizeofRtMsg), 4, 0, unix.FRA_PROTOCOL, 0)
 	route := append(make([]byte, unix.SizeofRtMsg), 6, 0, unix.RTA_VIA, 0, 1, 0, 0, 0)
@@ -48,7 +48,7 @@ func FuzzDecode(f *testing.F) {
 	})
 }
 
-// Also on 32-bit machines.
+// The layout must also be right on 32-bit machines.
 func TestMessagesAreLaidOutAsTheKernelReadsThem(t *testing.T) {
 	if got, want := unsafe.Sizeof(mmsghdr{}), unsafe.Sizeof(unix.Msghdr{})+unsafe.Sizeof(uintptr(0)); got != want {
 		t.Errorf("struct mmsghdr has %d bytes, want %d", got, want)

@@ -12,7 +12,7 @@ import (
 
 // keepalived 2.2.7 leaves the encapsulation of a path out, and refuses a
 // gateway of the other family.
-func TestPathsThatKeepalivedCannotSay(t *testing.T) {
+func TestRoutesThatKeepalivedCannotExpress(t *testing.T) {
 	twoInterfaces(t)
 	ip(t, "addr add fd00::5/64 dev eth0 nodad")
 	k := newKernel(t)
@@ -41,8 +41,8 @@ func TestPathsThatKeepalivedCannotSay(t *testing.T) {
 	}
 }
 
-// What is sent for a kernel that may lack the module.
-func TestLabelsAndLocatorAsTheKernelWantsThem(t *testing.T) {
+// This test checks only the encoding, because the kernel may lack the module.
+func TestLabelAndLocatorEncoding(t *testing.T) {
 	if d := cmp.Diff([]byte{0, 6, 64, 0, 0, 12, 129, 0}, labelStack([]uint32{100, 200})); d != "" {
 		t.Errorf("labels (-want +got):\n%s", d)
 	}
@@ -56,13 +56,13 @@ func TestLabelsAndLocatorAsTheKernelWantsThem(t *testing.T) {
 	}
 }
 
-// What a kernel lacks can be told from a gateway that is out of reach.
-func TestAGatewayOutOfReachIsNothingThatTheKernelLacks(t *testing.T) {
+// A missing kernel feature can be distinguished from an unreachable gateway.
+func TestUnreachableGatewayIsNotAMissingKernelFeature(t *testing.T) {
 	twoInterfaces(t)
 	if err := newKernel(t).AddRoutes([]Route{{Dst: prefix("192.168.31.0/24"), Via: addr("10.99.0.1")}})[0]; err == nil || Lacking(err) {
-		t.Errorf("of a gateway out of reach: %v", err)
+		t.Errorf("an unreachable gateway: %v", err)
 	}
 	if err := fmt.Errorf("adding route x: %w", unix.EOPNOTSUPP); !Lacking(err) {
-		t.Errorf("%v is what a kernel without the module says", err)
+		t.Errorf("%v is not recognised as a missing module", err)
 	}
 }

@@ -60,7 +60,7 @@ func tc(t *testing.T, args string) string {
 	return string(out)
 }
 
-// gates counts the programs of a daemon on eth0, in both places.
+// gates counts a daemon's tc filters and tcx programs on eth0.
 func gates(t *testing.T, id uint16) (filters, programs int) {
 	t.Helper()
 	for side, name := range []string{"ingress", "egress"} {
@@ -83,8 +83,8 @@ func gates(t *testing.T, id uint16) (filters, programs int) {
 	return filters, programs
 }
 
-// answers asks from the other side: one who has to find the neighbour first, and
-// one who knows it.
+// answers pings an address from the peer twice: with neighbour resolution (asks), and with a static
+// neighbour entry (knows).
 func (l *lan) answers(address string) (asks, knows bool) {
 	l.t.Helper()
 	l.atPeer(func() {
@@ -98,9 +98,9 @@ func (l *lan) answers(address string) (asks, knows bool) {
 	return asks, knows
 }
 
-// Of three addresses on the interface one is shut: it is silent in both
-// directions and also to ARP and neighbour discovery, the others are not touched.
-func TestGateShutsAddressesWhoseTimeIsOver(t *testing.T) { onEachSite(t, shutsAddresses) }
+// Of three addresses on the interface, one is shut. It is silent in both directions, including ARP
+// and neighbour discovery. The others are unaffected.
+func TestGateShutsAddressesAfterTheirDeadline(t *testing.T) { onEachSite(t, shutsAddresses) }
 
 func shutsAddresses(t *testing.T, tcx bool) {
 	requireProgram(t, "ping")
@@ -118,7 +118,7 @@ func shutsAddresses(t *testing.T, tcx bool) {
 		t.Helper()
 		for _, a := range list {
 			if asks, knows := l.answers(a); knows != want || asks != want {
-				t.Errorf("%s: %s answers who knows it %t, who asks for it %t; want %t", when, a, knows, asks, want)
+				t.Errorf("%s: %s replies with a static neighbour entry %t, with resolution %t; want %t", when, a, knows, asks, want)
 			}
 		}
 	}
@@ -126,29 +126,29 @@ func shutsAddresses(t *testing.T, tcx bool) {
 	g.Set(1, bootTime(t)+uint64(time.Hour))
 	g.Set(2, bootTime(t)+uint64(time.Hour))
 	g.Settle()
-	all("before its end", append(shut, open...), true)
+	all("before the deadline expires", append(shut, open...), true)
 	g.Set(1, bootTime(t))
 	g.Settle()
-	all("after the end", shut, false)
-	all("beside it", open, true)
+	all("after the deadline", shut, false)
+	all("the other addresses", open, true)
 
-	// Another gate takes its place with its deadlines, for other addresses.
+	// A new gate, for other addresses, replaces it and inherits its deadlines.
 	next := openGate(t, tcx, 1, map[netip.Addr]int{addr("10.1.0.100"): 1})
 	before := changesOf(t, tcx)
 	if err := next.Succeed(g, map[int]int{1: 1}); err != nil {
 		t.Fatal(err)
 	}
 	if n := changesOf(t, tcx) - before; tcx && n != 1 {
-		t.Errorf("the list of programs has changed %d times: each one more, or one less, waits for all processors", n)
+		t.Errorf("the list of programs has changed %d times; each attach or detach waits for all CPUs", n)
 	}
 	all("under its successor", shut[:1], false)
 	all("no longer guarded", append(shut[1:], open...), true)
 
-	// What a killed process leaves goes on, until somebody removes it.
+	// The gate of a killed process stays active until it is removed.
 	next.release()
 	all("without the process", shut[:1], false)
 	if n, err := RemoveGates(8, false); n != 0 || err != nil {
-		t.Errorf("of another daemon %d were removed, %v", n, err)
+		t.Errorf("%d programs of another daemon were removed, %v", n, err)
 	}
 	filters, programs := placesOf(tcx)
 	if n, err := RemoveGates(7, false); n != filters+programs || err != nil {
@@ -173,7 +173,8 @@ func changesOf(t *testing.T, there bool) uint64 {
 	return r.Revision
 }
 
-// placesOf is how often a gate stands on an interface where nobody else has a place for filters.
+// placesOf returns how many filters and programs a gate has on an interface without a foreign
+// qdisc.
 func placesOf(tcx bool) (filters, programs int) {
 	if tcx {
 		return 0, 2
@@ -181,7 +182,7 @@ func placesOf(tcx bool) (filters, programs int) {
 	return 2, 0
 }
 
-// The gate stands where this kernel lets it: the lane in virtual machines has an older one.
+// The gate attaches in whichever way this kernel supports. The VM lane has an older kernel.
 func TestGateAsThisKernelHasIt(t *testing.T) {
 	l := newLAN(t)
 	ip(t, "addr add 10.1.0.100/24 dev eth0")
@@ -209,7 +210,7 @@ func TestGateAsThisKernelHasIt(t *testing.T) {
 	}
 }
 
-// Programs of others stay, and the place for them: here that of a second daemon.
+// Other programs, here a second daemon's gate, stay in place, and so does their qdisc.
 func TestGateLeavesOtherProgramsAlone(t *testing.T) {
 	onEachSite(t, func(t *testing.T, tcx bool) {
 		newLAN(t)
@@ -225,11 +226,11 @@ func TestGateLeavesOtherProgramsAlone(t *testing.T) {
 			for _, id := range []uint16{x.id, other.id} {
 				f, p := placesOf(tcx)
 				if filters, programs := gates(t, id); filters != f || programs != p {
-					t.Errorf("of gate %d there are %d filters and %d programs", id, filters, programs)
+					t.Errorf("gate %d has %d filters and %d programs", id, filters, programs)
 				}
 			}
 			if faults, err := w.Look(x.Places()); len(faults) > 0 || err != nil {
-				t.Errorf("two gates hide nothing from each other: %v, %v", faults, err)
+				t.Errorf("two gates must not shadow each other: %v, %v", faults, err)
 			}
 			if err := x.Close(); err != nil {
 				t.Error(err)
@@ -241,7 +242,7 @@ func TestGateLeavesOtherProgramsAlone(t *testing.T) {
 	})
 }
 
-// In a time namespace the process and the kernel do not speak of the same time.
+// In a time namespace, the process and the kernel have different clocks.
 func TestNoGateWithShiftedClocks(t *testing.T) {
 	for text, want := range map[string]bool{
 		"": false, "monotonic           0         0\nboottime            0         0\n": false,
@@ -253,7 +254,7 @@ func TestNoGateWithShiftedClocks(t *testing.T) {
 	}
 }
 
-// An operator's ingress qdisc stays, and the gate shuts there for what comes in.
+// An operator's ingress qdisc stays, and the gate filters incoming packets there.
 func TestGateOnAnIngressQdisc(t *testing.T) {
 	requireProgram(t, "ping")
 	l := newLAN(t)
@@ -270,7 +271,7 @@ func TestGateOnAnIngressQdisc(t *testing.T) {
 			g.Settle()
 		}
 		if asks, knows := l.answers("10.1.0.100"); asks != open || knows != open {
-			t.Errorf("open %t: it answers who knows it %t, who asks for it %t", open, knows, asks)
+			t.Errorf("open %t: it replies with a static neighbour entry %t, with resolution %t", open, knows, asks)
 		}
 	}
 	var w GateWatch
@@ -288,9 +289,9 @@ func TestGateOnAnIngressQdisc(t *testing.T) {
 	}
 }
 
-// Other programs remove the gate, or let pass what it would drop. Whoever looks finds
-// that, and the next Put mends it.
-func TestGateComesBack(t *testing.T) {
+// Other programs remove the gate, or accept packets before it can drop them. GateWatch detects
+// that, and the next Put repairs it.
+func TestGateIsRestored(t *testing.T) {
 	pass, err := ebpf.NewProgram(&ebpf.ProgramSpec{
 		Name: "greedy", Type: ebpf.SchedCLS, License: "Apache-2.0", Instructions: asm.Instructions{asm.Mov.Imm(asm.R0, 0), asm.Return()},
 	})
@@ -310,10 +311,10 @@ func TestGateComesBack(t *testing.T) {
 		name   string
 		tcx    bool
 		harm   func(t *testing.T, g *Gate, eth0 int)
-		before string // what is said to stand before it
-		stays  bool   // there is no place before that
+		before string // the program that is reported to precede the gate
+		stays  bool   // the gate cannot be placed before it
 	}{
-		{"the place for filters is removed", false, func(t *testing.T, _ *Gate, _ int) { tc(t, "qdisc del dev eth0 clsact") }, "", false},
+		{"the qdisc is removed", false, func(t *testing.T, _ *Gate, _ int) { tc(t, "qdisc del dev eth0 clsact") }, "", false},
 		{"all filters are removed", false, func(t *testing.T, _ *Gate, _ int) { tc(t, "filter del dev eth0 ingress") }, "", false},
 		{"a filter takes the first place", false, func(t *testing.T, _ *Gate, _ int) {
 			tc(t, "filter del dev eth0 ingress")
@@ -352,7 +353,7 @@ func TestGateComesBack(t *testing.T) {
 			silent := func(when string, want bool) {
 				t.Helper()
 				if asks, knows := l.answers(address); asks == want || knows == want {
-					t.Errorf("%s: it answers who asks %t, who knows it %t; want %t", when, asks, knows, !want)
+					t.Errorf("%s: it replies with neighbour resolution %t, with a static entry %t; want %t", when, asks, knows, !want)
 				}
 			}
 			silent("at first", true)
@@ -360,7 +361,7 @@ func TestGateComesBack(t *testing.T) {
 			var w GateWatch
 			faults, err := w.Look(g.Places())
 			if c.before == "-" {
-				silent("whatever filters say", true)
+				silent("despite the filters", true)
 				if len(faults) > 0 || err != nil {
 					t.Errorf("nothing is wrong, but %v, %v", faults, err)
 				}
@@ -376,7 +377,7 @@ func TestGateComesBack(t *testing.T) {
 			faults, err = w.Look(g.Places())
 			if c.stays {
 				if len(faults) != 1 || err != nil || !strings.Contains(faults[0].Before, "kind bpf with pref 1") {
-					t.Errorf("what stands before it is %+v, %v", faults, err)
+					t.Errorf("want a fault about the preceding filter, got %+v, %v", faults, err)
 				}
 				return
 			}
@@ -394,9 +395,9 @@ func TestGateComesBack(t *testing.T) {
 	}
 }
 
-// The gate of a killed process is replaced by that of the next, on every interface. In
-// between it can be left silent for some addresses, and open for the others.
-func TestGateInheritsWhatADeadProcessHasLeft(t *testing.T) { onEachSite(t, inherits) }
+// The next process replaces the gate of a killed one on every interface. In between, the gate can
+// be left shut for some addresses and open for the others.
+func TestGateReplacesThatOfAKilledProcess(t *testing.T) { onEachSite(t, inherits) }
 
 func inherits(t *testing.T, tcx bool) {
 	requireProgram(t, "ping")
@@ -412,7 +413,7 @@ func inherits(t *testing.T, tcx bool) {
 		t.Helper()
 		for address, want := range map[string]bool{leased: leasedAnswers, own: ownAnswers} {
 			if asks, knows := l.answers(address); asks != want || knows != want {
-				t.Errorf("%s: %s answers who asks %t, who knows it %t; want %t", when, address, asks, knows, want)
+				t.Errorf("%s: %s replies with neighbour resolution %t, with a static entry %t; want %t", when, address, asks, knows, want)
 			}
 		}
 	}
@@ -463,8 +464,8 @@ func inherits(t *testing.T, tcx bool) {
 	}
 }
 
-// A host with many interfaces gets its gate one after the other, since each takes time. One that has
-// gone, or that refuses, does not keep the others from theirs.
+// The gate is placed on one interface at a time, because each takes a while. An interface that is
+// gone or rejects it does not block the others.
 func TestGateIsPlacedOnOneInterfaceAfterTheOther(t *testing.T) {
 	newLAN(t)
 	on := []int{1 << 20}
@@ -475,7 +476,7 @@ func TestGateIsPlacedOnOneInterfaceAfterTheOther(t *testing.T) {
 	}
 	stands := func() (n int) {
 		for _, index := range on {
-			list, _ := tcxPrograms(index, 0) // of one that is not there
+			list, _ := tcxPrograms(index, 0) // fails for an interface that does not exist
 			n += len(list)
 		}
 		return n
@@ -493,7 +494,7 @@ func TestGateIsPlacedOnOneInterfaceAfterTheOther(t *testing.T) {
 		t.Errorf("it was on %v interfaces, want %v", counts, want)
 	}
 	if more, err := g.PutNext(on[:2]); more || err != nil {
-		t.Errorf("where it stands: %t, %v", more, err)
+		t.Errorf("on interfaces that already have it: %t, %v", more, err)
 	}
 	if n := stands(); n != 1 {
 		t.Errorf("it is on %d interfaces after two were taken out", n)
@@ -509,8 +510,7 @@ func TestGateIsPlacedOnOneInterfaceAfterTheOther(t *testing.T) {
 	}
 }
 
-// What a release without tcx has left goes when the gate is placed: its filters are
-// replaced.
+// Placing the gate replaces the filters that a release without tcx has left.
 func TestGateReplacesFiltersOfAnOlderRelease(t *testing.T) {
 	newLAN(t)
 	on := []int{indexOf(t, "eth0")}

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// What a host sends while a gate comes or goes arrives: while a daemon starts again, and with tcx
-// always. Among it is the word that others may take over.
+// Packets that a host sends while a gate is placed or removed must arrive: during a daemon restart,
+// and always with tcx. They include the message that lets other nodes take over.
 func TestGatesDropNothingThatIsSent(t *testing.T) {
 	onEachSite(t, func(t *testing.T, tcx bool) {
 		l := newLAN(t)
@@ -72,9 +72,9 @@ func TestGatesDropNothingThatIsSent(t *testing.T) {
 	})
 }
 
-// The last gate to go takes the place for filters away that gates have made, whatever has died
-// before, and leaves that of others.
-func TestGatesLeaveThePlacesOfOthers(t *testing.T) {
+// The last gate to be removed also removes a clsact qdisc that gates created, even if an earlier
+// process has died. It keeps a qdisc that another program created.
+func TestGatesKeepForeignQdiscs(t *testing.T) {
 	for _, theirs := range []bool{false, true} {
 		newLAN(t)
 		if theirs {
@@ -95,13 +95,13 @@ func TestGatesLeaveThePlacesOfOthers(t *testing.T) {
 			t.Error(err)
 		}
 		if out := tc(t, "qdisc show dev eth0"); !strings.Contains(out, "clsact") {
-			t.Errorf("there is no place for the next one:\n%s", out)
+			t.Errorf("there is no qdisc for the next gate:\n%s", out)
 		}
 		if n, err := RemoveGates(7, false); n != 2 || err != nil {
 			t.Errorf("%d filters were removed, %v", n, err)
 		}
 		if out := tc(t, "qdisc show dev eth0"); strings.Contains(out, "clsact") != theirs {
-			t.Errorf("made by somebody else: %t; left is\n%s", theirs, out)
+			t.Errorf("created by another program: %t; remaining:\n%s", theirs, out)
 		}
 	}
 }

@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// reaches says what becomes of a connection from the other side: "" for one that is
-// established, "refused", or "silent". Options stand in its IPv4 headers.
+// reaches returns the outcome of a connection from the peer: "" if it is established, "refused" or
+// "silent". The options are added to its IPv4 headers.
 func (l *lan) reaches(at string, options ...byte) (what string) {
 	l.t.Helper()
 	d := net.Dialer{Timeout: 200 * time.Millisecond, Control: func(_, _ string, c syscall.RawConn) (err error) {
@@ -94,7 +94,7 @@ func TestGateShutsPorts(t *testing.T) {
 	})
 }
 
-// A host whose gate is shut for an address hears where that has gone.
+// A host whose gate is shut for an address still learns the new holder's MAC.
 func TestAnnouncementsPassAShutGate(t *testing.T) {
 	l := newLAN(t)
 	ip(t, "addr add 10.1.0.1/24 dev eth0")

@@ -28,7 +28,7 @@ func TestCauseOfAGateThatIsRefused(t *testing.T) {
 			t.Errorf("%+v: %v", c.rights, err)
 		}
 		if r != nil && !strings.Contains(r.Cure, c.cure) {
-			t.Errorf("%+v is to be mended by: %s", c.rights, r.Cure)
+			t.Errorf("%+v has the remedy: %s", c.rights, r.Cure)
 		}
 	}
 }

@@ -10,9 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestInfiniBandFramesAreThoseOfKeepalived has a frame that keepalived 2.2.7 sent
-// and one of 2.4.3, byte for byte, but for the group that the second goes to:
-// keepalived's is no group that hosts are in. The link is as the kernel tells it.
+// TestInfiniBandFramesAreThoseOfKeepalived compares byte for byte with a frame from keepalived
+// 2.2.7 and one from 2.4.3. Only the second frame's destination differs, because keepalived sends
+// it to a group that hosts do not join. The link is described as the kernel reports it.
 func TestInfiniBandFramesAreThoseOfKeepalived(t *testing.T) {
 	const (
 		own       = "80000208fe800000000000000002c903000e9c21"
@@ -31,7 +31,7 @@ func TestInfiniBandFramesAreThoseOfKeepalived(t *testing.T) {
 	link := append(append(msg.Serialize(), attr(unix.IFLA_ADDRESS, own)...), attr(unix.IFLA_BROADCAST, broadcast)...)
 	target := &announceTarget{ib: readInfiniband(link), router: new(bool)}
 	if target.ib == nil {
-		t.Fatal("the link is not taken for InfiniBand")
+		t.Fatal("the link is not recognised as InfiniBand")
 	}
 	for _, x := range []struct {
 		vip      netip.Addr

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// reference is one line of a keepalived configuration and what we make of it.
+// reference is one line of a keepalived configuration and its equivalent in this package.
 type reference[T any] struct {
 	line string
 	ours T
@@ -120,7 +120,7 @@ func twoInterfaces(t *testing.T) *lan {
 	return l
 }
 
-// kernelState is what a person sees of our objects.
+// kernelState returns our addresses, routes and rules as `ip` shows them.
 func kernelState(t *testing.T) map[string][]string {
 	t.Helper()
 	return map[string][]string{
@@ -187,12 +187,12 @@ func TestTheKernelLooksAsUnderKeepalived(t *testing.T) {
 	}
 	m.reportsGone(routes, rules)
 	if got := inetLines(t, "eth0"); len(got) != 1 {
-		t.Errorf("left behind beside the host's address: %v", got)
+		t.Errorf("left behind besides the host's address: %v", got)
 	}
 }
 
-// reportsGone checks that the events about routes and rules match one of these
-// each, and that none of these goes unreported.
+// reportsGone checks that each event about a route or rule matches exactly one of the given ones,
+// and that each of those is reported.
 func (w *watcher) reportsGone(routes []Route, rules []Rule) {
 	w.t.Helper()
 	events := map[string]int{}
@@ -256,8 +256,8 @@ func TestAnnouncementsAreThoseOfKeepalivedOnTheWire(t *testing.T) {
 	}
 }
 
-// keepalived starts the real one in the namespace of the calling thread, with a
-// /run of its own, and returns what ends it.
+// keepalived starts the real keepalived in the calling thread's namespace, with a private /run, and
+// returns a function that stops it.
 func (l *lan) keepalived(conf string) (stop func(syscall.Signal)) {
 	l.t.Helper()
 	file := filepath.Join(l.t.TempDir(), "keepalived.conf")
@@ -283,7 +283,7 @@ func (l *lan) keepalived(conf string) (stop func(syscall.Signal)) {
 		}
 		<-ended
 		if l.t.Failed() {
-			l.t.Logf("keepalived said:\n%s", out.String())
+			l.t.Logf("keepalived's output:\n%s", out.String())
 		}
 	}
 	l.t.Cleanup(func() { stop(syscall.SIGKILL) })

@@ -28,7 +28,7 @@ func newMonitor(t *testing.T) *watcher {
 	return &watcher{Monitor: m, t: t}
 }
 
-// events returns all that waits now.
+// events returns all pending events.
 func (w *watcher) events() []Event {
 	w.t.Helper()
 	for readable(w.t, w.FD(), 0) {
@@ -41,7 +41,7 @@ func (w *watcher) events() []Event {
 	return got
 }
 
-// await returns the first event that fits and drops those before it.
+// await returns the first matching event and drops those before it.
 func (w *watcher) await(what string, fits func(Event) bool) Event {
 	w.t.Helper()
 	var seen []Event
@@ -96,10 +96,10 @@ func TestMonitorSeesAddressesComeAndGo(t *testing.T) {
 	m.await("added with peer", func(e Event) bool { a, ok := e.(AddrAdded); return ok && a.Prefix == prefix("10.1.0.1/32") })
 }
 
-func TestMonitorSaysWhenAnAddressIsNotReady(t *testing.T) {
+func TestMonitorReportsATentativeAddress(t *testing.T) {
 	l := newLAN(t)
 	m := newMonitor(t)
-	// Nobody answers, and detection waits for the carrier.
+	// Without a carrier, duplicate address detection cannot finish.
 	l.atPeer(func() { ip(t, "link set peer0 down") })
 	m.await("carrier lost", link("eth0", func(l Link) bool { return !l.Up }))
 	ip(t, "addr add fd00::1/64 dev eth0")
@@ -170,7 +170,7 @@ func TestMonitorSeesOurRoutesGoAndNoOthers(t *testing.T) {
 	}
 }
 
-func TestMonitorReportsAnOverrunAndGoesOn(t *testing.T) {
+func TestMonitorReportsAnOverrunAndContinues(t *testing.T) {
 	newLAN(t)
 	m := newMonitor(t)
 	k := newKernel(t)
@@ -190,7 +190,7 @@ func TestMonitorReportsAnOverrunAndGoesOn(t *testing.T) {
 	m.await("an event after it", func(e Event) bool { _, ok := e.(AddrRemoved); return ok })
 }
 
-func TestDrainOfNothingAllocatesNothing(t *testing.T) {
+func TestEmptyDrainDoesNotAllocate(t *testing.T) {
 	newLAN(t)
 	m := newMonitor(t)
 	p, err := NewProber("eth0", false)

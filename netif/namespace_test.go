@@ -20,8 +20,8 @@ import (
 // namespace of its own.
 const reexecuted = "KEEPMESH_NETIF_USERNS"
 
-// TestMain runs the tests in a user namespace where this user cannot make a
-// network namespace otherwise.
+// TestMain runs the tests in a user namespace if this user cannot create a network namespace
+// otherwise.
 func TestMain(m *testing.M) {
 	if canMakeNamespace() == nil || os.Getenv(reexecuted) != "" {
 		os.Exit(m.Run())
@@ -37,13 +37,13 @@ func TestMain(m *testing.M) {
 	}
 	err := cmd.Start()
 	if err != nil {
-		os.Exit(m.Run()) // each test then says what it lacks
+		os.Exit(m.Run()) // each test then reports what it lacks
 	}
 	cmd.Wait()
 	os.Exit(cmd.ProcessState.ExitCode())
 }
 
-// canMakeNamespace tries it on a thread that is thrown away.
+// canMakeNamespace tries to create a network namespace on a throwaway thread.
 func canMakeNamespace() error {
 	result := make(chan error)
 	go func() {
@@ -53,8 +53,7 @@ func canMakeNamespace() error {
 	return <-result
 }
 
-// require skips a test whose ability this machine lacks, or fails it where
-// everything has to run.
+// require skips the test if this machine lacks a prerequisite, or fails it if HA_REQUIRE is "all".
 func require(t *testing.T, what string, err error) {
 	t.Helper()
 	if err == nil {
@@ -72,15 +71,15 @@ func requireProgram(t *testing.T, name string) {
 	require(t, "needs the program "+name, err)
 }
 
-// lan is two network namespaces joined by a veth pair eth0-peer0. The test's
-// thread stands in the first one.
+// lan is two network namespaces joined by the veth pair eth0-peer0. The test's thread is in the
+// first one.
 type lan struct {
 	t        *testing.T
 	us, peer netns.NsHandle
 }
 
-// newLAN locks the test to its thread for good: the thread dies with the test
-// instead of returning to the pool in a foreign namespace.
+// newLAN locks the test to its thread permanently, so that the thread exits with the test instead
+// of returning to the pool in a foreign namespace.
 func newLAN(t *testing.T) *lan {
 	t.Helper()
 	require(t, "needs network namespaces", canMakeNamespace())
@@ -104,7 +103,7 @@ func quietIPv6(t *testing.T) {
 	t.Helper()
 	for _, conf := range []string{"all", "default"} {
 		for key, value := range map[string]string{"accept_dad": "0", "router_solicitations": "0"} {
-			// /proc/sys/net shows the namespace of the thread that looks.
+			// /proc/sys/net shows the namespace of the calling thread.
 			if err := os.WriteFile("/proc/sys/net/ipv6/conf/"+conf+"/"+key, []byte(value), 0); err != nil {
 				t.Fatal(err)
 			}
@@ -184,7 +183,7 @@ func eventually(t *testing.T, what string, ok func() bool) {
 	}
 }
 
-// readable waits until a descriptor has something, at most d.
+// readable waits at most d for a descriptor to become readable.
 func readable(t *testing.T, fd int, d time.Duration) bool {
 	t.Helper()
 	deadline := time.Now().Add(d)

@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The kernel tells of a replaced route in its own way: RTM_NEWROUTE with NLM_F_REPLACE.
-// What is not ours to hold comes in no more than before.
+// The kernel reports a replaced route as RTM_NEWROUTE with NLM_F_REPLACE. Replacements of other
+// programs' routes must still be filtered out.
 func TestMonitorSeesOurRoutesReplaced(t *testing.T) {
 	newLAN(t)
 	m, k := newMonitor(t), newKernel(t)
@@ -30,21 +30,21 @@ func TestMonitorSeesOurRoutesReplaced(t *testing.T) {
 	}
 	for n, replace := range []string{"172.16.0.0/12 via 10.1.0.253", "default via 10.1.0.253 metric 5", "fd16::/64 via fd00::253 metric 1024"} {
 		ip(t, "route add 172.32.0.0/16 via 10.1.0.254")
-		ip(t, "route replace 172.32.0.0/16 via 10.1.0.253") // somebody else's
+		ip(t, "route replace 172.32.0.0/16 via 10.1.0.253") // another program's route
 		ip(t, "route del 172.32.0.0/16")
 		ip(t, "route replace "+replace)
 		m.await("replaced by "+replace, func(e Event) bool {
 			r, ok := e.(RouteRemoved)
 			if ok && !r.Matches(ours[n]) {
-				t.Errorf("told of %+v", r)
+				t.Errorf("unexpected event %+v", r)
 			}
 			return ok && r.Replaced
 		})
 	}
 }
 
-// What is added bears the mark by which `ip addr show proto keepalived` finds it.
-func TestAddressesBearTheMark(t *testing.T) {
+// Added addresses carry the mark by which `ip addr show proto keepalived` finds them.
+func TestAddressesAreMarked(t *testing.T) {
 	newLAN(t)
 	k, m := newKernel(t), newMonitor(t)
 	ip(t, "addr add 10.1.0.1/24 dev eth0")
@@ -63,9 +63,9 @@ func TestAddressesBearTheMark(t *testing.T) {
 	}
 }
 
-// An answer to this host alone, such as a router with proxy ARP gives to each
-// announcement, is no claim; the same to everybody is one.
-func TestAnswersAreNoClaims(t *testing.T) {
+// An ARP reply to this host alone, as a router with proxy ARP sends for each announcement, is not a
+// claim. The same reply as a broadcast is one.
+func TestUnicastRepliesAreNotClaims(t *testing.T) {
 	l := newLAN(t)
 	vip := addr("10.9.0.100")
 	w, err := NewClaimWatch("eth0", false)
@@ -93,7 +93,7 @@ func TestAnswersAreNoClaims(t *testing.T) {
 		}
 	})
 	heard := 0
-	eventually(t, "the claim to everybody", func() bool {
+	eventually(t, "the broadcast claim", func() bool {
 		if err := w.Drain(func(Claim) { heard++ }); err != nil {
 			t.Fatal(err)
 		}
@@ -104,8 +104,8 @@ func TestAnswersAreNoClaims(t *testing.T) {
 	}
 }
 
-// Before Linux 6.8 a socket has little memory for its filters, and the old and the new one
-// have to fit. Claims are heard all the same.
+// Before Linux 6.8 a socket has little memory for its filters, and the old and the new filter must
+// both fit. Claims must still be received.
 func TestClaimsAreHeardWithLittleMemoryForFilters(t *testing.T) {
 	l := newLAN(t)
 	require(t, "needs optmem_max in a network namespace", os.WriteFile("/proc/sys/net/core/optmem_max", []byte("14000"), 0))
@@ -119,10 +119,10 @@ func TestClaimsAreHeardWithLittleMemoryForFilters(t *testing.T) {
 		all = append(all, netip.AddrFrom4([4]byte{10, 8, byte(n >> 8), byte(n)}))
 	}
 	if AttachFilter(w.fd, claimFilter(w.protocol, all)) != nil {
-		t.Fatal("not even one list fits: the test shows nothing")
+		t.Fatal("not even one list fits, so the test proves nothing")
 	}
 	if AttachFilter(w.fd, claimFilter(w.protocol, all)) == nil {
-		t.Fatal("two lists fit: the test shows nothing")
+		t.Fatal("two lists fit, so the test proves nothing")
 	}
 	for _, list := range [][]netip.Addr{all[:380], all, all[1:]} {
 		if err := w.Watch(list); err != nil {
@@ -143,8 +143,8 @@ func TestClaimsAreHeardWithLittleMemoryForFilters(t *testing.T) {
 	}
 }
 
-// A virtual interface stands on the interface that has the name now.
-func TestVirtualInterfaceOnAnotherParentIsMadeAgain(t *testing.T) {
+// A virtual interface follows the interface that currently has its parent's name.
+func TestVirtualInterfaceOnAnotherParentIsRecreated(t *testing.T) {
 	l := newLAN(t)
 	requireKind(t, MACVLAN)
 	k, s := newKernel(t), NewSysctls(testLog(t))
@@ -158,17 +158,17 @@ func TestVirtualInterfaceOnAnotherParentIsMadeAgain(t *testing.T) {
 		}
 	}
 	make51()
-	// The card gets another name, and another one this one.
+	// The NIC is renamed, and another NIC takes its name.
 	ip(t, "link set eth0 down")
 	ip(t, "link set eth0 name old0")
 	l.cable("eth0", "peer1")
 	make51()
-	// The card goes to another namespace; the next one has its index.
+	// The NIC moves to another namespace, and the next one gets its index.
 	index := indexOf(t, "eth0")
 	ip(t, fmt.Sprintf("link set eth0 netns /proc/%d/fd/%d", os.Getpid(), int(l.peer)))
 	l.cableAt(index, "eth0", "peer2")
 	make51()
-	// What is somebody else's stays.
+	// Another program's interface with the same name is left alone.
 	ip(t, "link del vrrp.51")
 	ip(t, "link add vrrp.51 type veth peer name other0")
 	if err := k.AddVirtual(vmac4, s); err == nil || !strings.Contains(err.Error(), "another interface has this name") {

@@ -13,7 +13,7 @@ func TestASolicitationIsAnsweredByTheHolder(t *testing.T) {
 	l := newLAN(t)
 	l.atPeer(func() { ip(t, "addr add fd00::2/64 dev peer0 nodad") })
 	p := listenBy(t, "eth0", true)
-	eventually(t, "a link-local address on eth0", func() bool { return p.Probe(addr("fd00::9")) == nil }) // nobody's
+	eventually(t, "a link-local address on eth0", func() bool { return p.Probe(addr("fd00::9")) == nil }) // an unused address
 	p.probe("fd00::2")
 	got := p.await("an answer", func(s Seen) bool { return s.IsReply })
 	want := Seen{Sender: addr("fd00::2"), Target: addr("fd00::2"), MAC: MAC{2, 0, 0, 0, 0, 2}, IsReply: true, ToMe: true}
@@ -22,7 +22,7 @@ func TestASolicitationIsAnsweredByTheHolder(t *testing.T) {
 	}
 }
 
-func TestANeighbourProberHearsQuestionsAndClaims(t *testing.T) {
+func TestNeighbourProberHearsSolicitationsAndClaims(t *testing.T) {
 	l := newLAN(t)
 	p := listenBy(t, "eth0", true)
 	l.atPeer(func() { noErrors(t, newAnnouncer(t).GratuitousARP("peer0", []netip.Addr{addr("fd00::7")})) })
@@ -35,7 +35,7 @@ func TestANeighbourProberHearsQuestionsAndClaims(t *testing.T) {
 		peer := listenBy(t, "peer0", true)
 		eventually(t, "a link-local address on peer0", func() bool { return peer.Probe(addr("fd00::9")) == nil })
 	})
-	asked := p.await("the question", func(s Seen) bool { return s.Target == addr("fd00::9") })
+	asked := p.await("the solicitation", func(s Seen) bool { return s.Target == addr("fd00::9") })
 	if !asked.Sender.IsLinkLocalUnicast() || asked.IsReply || asked.ToMe {
 		t.Errorf("%+v", asked)
 	}

@@ -30,7 +30,7 @@ func listenBy(t *testing.T, dev string, six bool) *listener {
 	return &listener{p, t}
 }
 
-// await returns the first packet that fits.
+// await returns the first matching packet.
 func (l *listener) await(what string, fits func(Seen) bool) Seen {
 	l.t.Helper()
 	var found *Seen
@@ -63,7 +63,7 @@ func TestAProbeIsAnsweredByTheHolder(t *testing.T) {
 	l.atPeer(func() { ip(t, "addr add 10.1.0.2/24 dev peer0") })
 	p := listen(t, "eth0") // without any address of its own
 	tp := l.tap("peer0")
-	p.probe("10.1.0.9") // nobody's
+	p.probe("10.1.0.9") // an unused address
 	p.probe("10.1.0.2")
 	got := p.await("an answer", func(s Seen) bool { return s.IsReply })
 	want := Seen{Sender: addr("10.1.0.2"), Target: addr("0.0.0.0"), MAC: MAC{2, 0, 0, 0, 0, 2}, IsReply: true, ToMe: true}
@@ -107,7 +107,7 @@ func TestAProberHearsWhoClaimsAnAddress(t *testing.T) {
 func TestAProberKnowsItsOwnMACOnTheWire(t *testing.T) {
 	l := newLAN(t)
 	p := listen(t, "eth0")
-	// A twin with our MAC, as a virtual MAC is on both nodes.
+	// The peer has our MAC, as both nodes do with a virtual MAC.
 	l.atPeer(func() {
 		ip(t, "link set peer0 address 02:00:00:00:00:01")
 		noErrors(t, newAnnouncer(t).GratuitousARP("peer0", []netip.Addr{addr("10.1.0.7")}))
@@ -117,7 +117,7 @@ func TestAProberKnowsItsOwnMACOnTheWire(t *testing.T) {
 	}
 }
 
-func TestAProberHearsNothingOfItself(t *testing.T) {
+func TestProberIgnoresItsOwnPackets(t *testing.T) {
 	l := newLAN(t)
 	l.atPeer(func() { ip(t, "addr add 10.1.0.2/24 dev peer0") })
 	p := listen(t, "eth0")
@@ -134,7 +134,7 @@ func TestAProberHearsNothingOfItself(t *testing.T) {
 func TestAProberFollowsItsInterface(t *testing.T) {
 	l := newLAN(t)
 	ip(t, "link del eth0")
-	p := listen(t, "eth0") // absent yet
+	p := listen(t, "eth0") // does not exist yet
 	fd := p.FD()
 	if err := p.Probe(addr("10.1.0.2")); !errors.Is(err, unix.ENODEV) {
 		t.Errorf("probing on no interface: %v, want ENODEV", err)
@@ -157,7 +157,7 @@ func TestAProberFollowsItsInterface(t *testing.T) {
 	ip(t, "link del eth0")
 	l.cableAt(index, "eth0", "peer0")
 	if indexOf(t, "eth0") != index {
-		t.Fatal("the interface did not come back under its index: the test shows nothing")
+		t.Fatal("the interface did not come back under its index, so the test proves nothing")
 	}
 	answered("when it was recreated under the same index")
 	ip(t, "link set eth0 down")

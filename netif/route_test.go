@@ -70,7 +70,7 @@ func TestRoutesFollowAddresses(t *testing.T) {
 	}
 }
 
-func TestOurDefaultRouteStandsInFrontAndLeavesTheHostsOwn(t *testing.T) {
+func TestOurDefaultRouteTakesPrecedenceAndKeepsTheHostsOwn(t *testing.T) {
 	newLAN(t)
 	k := newKernel(t)
 	ip(t, "addr add 10.1.0.5/24 dev eth0")

@@ -104,7 +104,7 @@ func TestServiceMarksLookAsUnderKeepalived(t *testing.T) {
 			t.Errorf("tables after nft %s (-want +got):\n%s", foreign, diff)
 		}
 	}
-	// What is refused changes nothing.
+	// A rejected update changes nothing.
 	if err := s.Set(append(tcp4, mark(unix.IPPROTO_TCP, "10.0.0.6", "10.0.0.9", 7))); err == nil || !strings.Contains(err.Error(), "overlap") {
 		t.Errorf("ranges with different marks overlap: %v", err)
 	}
@@ -125,7 +125,7 @@ func TestServiceMarksLookAsUnderKeepalived(t *testing.T) {
 	}
 }
 
-// A message holds 1365 of IPv4 and 910 of IPv6.
+// One netlink message holds 1365 IPv4 or 910 IPv6 elements.
 func TestServiceMarksOfManyServices(t *testing.T) {
 	newLAN(t)
 	s, err := NewServiceMarks(Tables{"keepalived_ipvs", -5, false})

@@ -26,8 +26,8 @@ func openTunnel(t *testing.T, name string) tunnel {
 	return tunnel(fd)
 }
 
-// ping says whether an address answers what comes out of the tunnel. The first packet
-// may be lost: IPv6 takes a moment on a new interface.
+// ping reports whether an address replies to an echo request from the tunnel. The first packet may
+// be lost, because IPv6 takes a moment on a new interface.
 func (u tunnel) ping(t *testing.T, from, to netip.Addr) bool {
 	t.Helper()
 	echo := []byte{8, 0, 0, 0, 0, 7, 0, 1}

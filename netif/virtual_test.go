@@ -41,8 +41,7 @@ func strictLAN(t *testing.T) *lan {
 	return l
 }
 
-// sysctls are the settings of all interfaces, except of IPv6 those that a
-// kernel derives from the time.
+// sysctls returns the settings of all interfaces, except the IPv6 stable_secret.
 func sysctls(t *testing.T) map[string]string {
 	t.Helper()
 	out := map[string]string{}
@@ -60,7 +59,7 @@ func sysctls(t *testing.T) map[string]string {
 	return out
 }
 
-// virtualState is what a person sees of virtual interfaces and their tables.
+// virtualState returns the virtual interfaces and their tables as an operator sees them.
 func virtualState(t *testing.T) map[string]any {
 	t.Helper()
 	noise := regexp.MustCompile(`(?m)( state [A-Z]+)|(link-netns\S* \S+)|(^\d+: eth2.*\n.*\n.*)|\n\s*\n`)
@@ -110,8 +109,8 @@ func newFirewall(t *testing.T) *Firewall {
 	return f
 }
 
-// TestVirtualInterfacesLookAsUnderKeepalived compares interfaces, addresses,
-// settings and nftables of two virtual routers that hold, with keepalived's.
+// TestVirtualInterfacesLookAsUnderKeepalived compares the interfaces, addresses, sysctls and
+// nftables of two virtual routers in the master state with keepalived's.
 func TestVirtualInterfacesLookAsUnderKeepalived(t *testing.T) {
 	requireProgram(t, "keepalived")
 	vips := []Address{VIP(prefix("10.9.0.100/32"), "vrrp.51"), VIP(prefix("fe80::100/128"), "vrrp6.51"), VIP(prefix("fd00::100/64"), "vrrp6.51")}
@@ -184,9 +183,9 @@ vrrp_instance V6 {
 	}
 }
 
-// asSince23 adds to the state under keepalived 2.2.7 what keeps a virtual
-// interface from answering for its parent: keepalived has it since 2.3, all but
-// the echo replies and the end of an MLDv1 membership.
+// asSince23 extends the state under keepalived 2.2.7 with the rules that keep a virtual interface
+// from answering for its parent. keepalived has them since 2.3, except those for echo replies and
+// MLDv1 Done messages.
 func asSince23(state map[string]any) map[string]any {
 	state["sysctls"].(map[string]string)["ipv4/conf/vrrp6.51/arp_ignore"] = "1"
 	const table = "table ip6 keepalived {"
@@ -207,7 +206,7 @@ func asSince23(state map[string]any) map[string]any {
 	return state
 }
 
-// sources are the MACs of all frames that have come since the last call.
+// sources returns the source MACs of all frames received since the last call.
 func (tp *tap) sources() map[MAC]bool {
 	tp.t.Helper()
 	seen := map[MAC]bool{}
@@ -221,10 +220,10 @@ func (tp *tap) sources() map[MAC]bool {
 	return seen
 }
 
-// TestAVirtualMACIsSeenForVirtualAddressesAlone asks a host with two virtual
-// interfaces for its own addresses and for virtual ones. Nothing but the latter
-// may show a switch the virtual MACs, which are another host's while it is backup.
-func TestAVirtualMACIsSeenForVirtualAddressesAlone(t *testing.T) {
+// TestVirtualMACIsUsedOnlyForVirtualAddresses pings a host with two virtual interfaces at its own
+// addresses and at virtual ones. Only the latter may reveal the virtual MACs to a switch, because
+// they belong to another host while this one is a backup.
+func TestVirtualMACIsUsedOnlyForVirtualAddresses(t *testing.T) {
 	l := newLAN(t)
 	requireKind(t, MACVLAN)
 	tp := l.tap("peer0")
@@ -246,7 +245,7 @@ func TestAVirtualMACIsSeenForVirtualAddressesAlone(t *testing.T) {
 	vips := []Address{VIP(prefix("10.9.0.100/32"), "vrrp.51"), VIP(prefix("fd00::100/64"), "vrrp6.51")}
 	noErrors(t, k.AddAddresses(append([]Address{lent}, vips...)))
 	eventually(t, "the group of the address", func() bool { return strings.Contains(ip(t, "maddr show dev vrrp6.51"), "ff02::1:ff00:100") })
-	noErrors(t, k.DelAddresses(vips)) // which leaves it
+	noErrors(t, k.DelAddresses(vips)) // this leaves the group
 	asks := func(who string) map[MAC]bool {
 		l.atPeer(func() {
 			ip(t, "neigh flush all")
@@ -260,7 +259,7 @@ func TestAVirtualMACIsSeenForVirtualAddressesAlone(t *testing.T) {
 		seen := asks(who)
 		for _, v := range virtuals {
 			if seen[v.MAC] {
-				t.Errorf("%s has sent something when %s was asked", v, who)
+				t.Errorf("%s has sent a frame when %s was pinged", v, who)
 			}
 		}
 	}
@@ -289,7 +288,7 @@ func TestAVirtualInterfaceOfADeadRunIsAdoptedAndPurged(t *testing.T) {
 	}
 }
 
-// New interfaces have no IPv6 on hosts that allow it on chosen ones.
+// On hosts that enable IPv6 only on selected interfaces, new interfaces start without it.
 func TestAVirtualInterfaceHasIPv6WhereItIsOffByDefault(t *testing.T) {
 	newLAN(t)
 	requireKind(t, MACVLAN)
@@ -334,7 +333,7 @@ func TestAForeignInterfaceOfTheNameIsNeitherTakenNorRemoved(t *testing.T) {
 	}
 }
 
-func TestAKernelWithoutTheKindSaysSo(t *testing.T) {
+func TestUnsupportedInterfaceKindIsReported(t *testing.T) {
 	newLAN(t)
 	v := Virtual{Name: "vrrp.51", Parent: "eth0", Kind: IPVLAN}
 	k := newKernel(t)
@@ -353,7 +352,7 @@ func TestAKernelWithoutTheKindSaysSo(t *testing.T) {
 	}
 }
 
-// TestABlockedAddressAnswersNothing sends to it from the other side.
+// TestABlockedAddressAnswersNothing pings the address from the peer.
 func TestABlockedAddressAnswersNothing(t *testing.T) {
 	l := newLAN(t)
 	ruleset(t)

@@ -9,7 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// recorded is a packet of keepalived 2.2.7 that asks for an answer (Poll).
+// recorded is a packet from keepalived 2.2.7 with the Poll bit set.
 const recorded = "20e00318a51f3d0da51f3d0e00030d40000186a000000000"
 
 var decoded = Packet{
@@ -63,7 +63,7 @@ func TestSection6_8_6PacketsThatAreDiscarded(t *testing.T) {
 		}
 	}
 	if _, err := Parse(append(unhex(t, recorded), 1, 2, 3)); err != nil {
-		t.Errorf("a payload with a tail: %v", err)
+		t.Errorf("a payload with trailing bytes: %v", err)
 	}
 }
 
@@ -74,7 +74,7 @@ func FuzzParse(f *testing.F) {
 		p, err := Parse(b)
 		if err != nil {
 			if !errors.Is(err, ErrDiscarded) {
-				t.Errorf("another error: %v", err)
+				t.Errorf("unexpected error: %v", err)
 			}
 			return
 		}

@@ -11,13 +11,13 @@ import (
 
 const ms = time.Millisecond
 
-// rig drives one session; the neighbour is the test.
+// rig drives one session. The test plays the neighbour.
 type rig struct {
 	t    *testing.T
 	s    *Session
 	now  Instant
 	sent []Packet
-	seen []string // changes
+	seen []string // state changes
 }
 
 func newRig(t *testing.T, change func(*Config)) *rig {
@@ -41,7 +41,7 @@ func (r *rig) step(ev Event) {
 	}
 }
 
-// hear gives a packet of the neighbour.
+// hear delivers a packet from the neighbour.
 func (r *rig) hear(state State, change func(*Packet)) {
 	p := Packet{State: state, Multiplier: 4, Mine: 9, Yours: 7, DesiredMinTx: 200 * ms, RequiredMinRx: 80 * ms}
 	if change != nil {
@@ -50,7 +50,7 @@ func (r *rig) hear(state State, change func(*Packet)) {
 	r.step(&Received{Packet: p})
 }
 
-// pass serves all deadlines within d.
+// pass advances time by d and handles every deadline on the way.
 func (r *rig) pass(d time.Duration) {
 	end := r.now.Add(d)
 	for {
@@ -71,7 +71,7 @@ func (r *rig) state(want State) {
 	}
 }
 
-// did runs something and gives what was sent meanwhile.
+// did runs f and returns the packets sent meanwhile.
 func (r *rig) did(f func()) []Packet {
 	from := len(r.sent)
 	f()
@@ -131,7 +131,7 @@ func TestSection6_8_6StateTable(t *testing.T) {
 func TestSection6_8_1InitialValues(t *testing.T) {
 	r := newRig(t, nil)
 	if len(r.sent) == 0 {
-		t.Fatal("nothing is sent at the start")
+		t.Fatal("nothing is sent at startup")
 	}
 	want := Packet{State: Down, Multiplier: 3, Mine: 7, DesiredMinTx: time.Second, RequiredMinRx: 50 * ms}
 	if d := cmp.Diff(want, r.sent[0]); d != "" {
@@ -168,12 +168,12 @@ func TestSection6_8_2IntervalIsTheGreaterOfBoth(t *testing.T) {
 	}
 }
 
-func TestSection6_8_3NotUpMeansASecondAtLeast(t *testing.T) {
+func TestSection6_8_3IntervalIsAtLeastASecondWhileNotUp(t *testing.T) {
 	r := newRig(t, nil).up()
 	r.hear(Down, nil)
 	last := r.sent[len(r.sent)-1]
 	if last.DesiredMinTx != time.Second || last.State != Down {
-		t.Errorf("after the end it names %+v", last)
+		t.Errorf("after going down it advertises %+v", last)
 	}
 	if got := r.did(func() { r.hear(AdminDown, nil); r.pass(700 * ms) }); len(got) != 0 {
 		t.Errorf("within 0.7 s it sends %d packets", len(got))
@@ -185,7 +185,7 @@ func TestSection6_8_3NewIntervalsArePolled(t *testing.T) {
 	cfg := r.s.cfg
 	cfg.MinTx, cfg.MinRx = 400*ms, 20*ms
 	r.step(&Configure{Config: cfg})
-	// Neither the longer pause nor the shorter detection time is in use yet.
+	// Neither the longer interval nor the shorter detection time is in use yet.
 	if i, d := r.s.interval(), r.s.detection(); i != 100*ms || d != 4*200*ms {
 		t.Errorf("interval %s, detection time %s before the end of the Poll Sequence", i, d)
 	}
@@ -221,7 +221,7 @@ func TestSection6_8_4DetectionTime(t *testing.T) {
 		t.Errorf("diagnostic %d, want 1", diag)
 	}
 	if last := r.sent[len(r.sent)-1]; last.State != Down || last.Diag != TimeExpired {
-		t.Errorf("the neighbour is told %+v", last)
+		t.Errorf("the neighbour is sent %+v", last)
 	}
 	r = newRig(t, nil)
 	r.hear(Down, nil)
@@ -252,11 +252,11 @@ func TestSection6_8_6AdminDownIgnoresAll(t *testing.T) {
 	}
 }
 
-func TestDisableTellsTheNeighbourOnce(t *testing.T) {
+func TestDisableNotifiesTheNeighbourOnce(t *testing.T) {
 	r := newRig(t, nil).up()
 	got := r.did(func() { r.step(&Disable{}); r.step(&Disable{}); r.pass(time.Minute) })
 	if len(got) != 1 || got[0].State != Down || got[0].Diag != AdminDownDiag {
-		t.Errorf("it says %+v", got)
+		t.Errorf("it sends %+v", got)
 	}
 }
 
@@ -303,7 +303,7 @@ func TestSection6_1PassiveRoleWaitsForTheNeighbour(t *testing.T) {
 	}
 	r.pass(time.Minute)
 	if got := r.did(func() { r.pass(time.Minute) }); len(got) != 0 {
-		t.Errorf("long after the neighbour it sends %d packets", len(got))
+		t.Errorf("it sends %d packets long after the neighbour went silent", len(got))
 	}
 }
 
@@ -320,7 +320,7 @@ func TestSection6_8_7Jitter(t *testing.T) {
 			seen[j] = true
 		}
 		if len(seen) < 100 {
-			t.Errorf("multiplier %d: only %d different pauses", mult, len(seen))
+			t.Errorf("multiplier %d: only %d different intervals", mult, len(seen))
 		}
 	}
 }
@@ -356,8 +356,9 @@ func TestConfigureKeepsTheSession(t *testing.T) {
 	}
 }
 
-// Whatever comes in whatever order: no panic, no Poll with Final, nothing that
-// a peer would discard, a deadline that Tick moves on, and changes that join.
+// FuzzSession checks that no sequence of events causes a panic, a packet with both Poll and Final,
+// or a packet that a peer would discard. Tick must advance the deadline, and each state change must
+// start from the previous state.
 func FuzzSession(f *testing.F) {
 	f.Add([]byte{0, 1, 2, 3, 4, 5, 6, 7, 200, 100})
 	f.Add([]byte{1, 64, 1, 128, 1, 192, 2, 255, 1, 224, 3, 9})
@@ -379,7 +380,7 @@ func FuzzSession(f *testing.F) {
 				}
 			}
 			if got, _ := s.State(); got != state {
-				t.Fatalf("state %s, told %s", got, state)
+				t.Fatalf("state %s, last reported %s", got, state)
 			}
 		}
 		step(&Start{})
@@ -407,7 +408,7 @@ func FuzzSession(f *testing.F) {
 					break
 				}
 				if turns > 3 {
-					t.Fatalf("the deadline does not move on at %d", now)
+					t.Fatalf("the deadline does not advance at %d", now)
 				}
 				step(&Tick{})
 			}

@@ -25,7 +25,7 @@ func peer(name string, neighbor netip.Addr, discr uint32) Peer {
 	}
 }
 
-// wire joins two sets; drop decides over each packet.
+// wire connects two sets. drop decides which packets are lost.
 type wire struct {
 	t    *testing.T
 	now  Instant
@@ -104,7 +104,7 @@ func (w *wire) start() *wire {
 	return w
 }
 
-func TestTwoNodesComeUpAndSeeEachOthersEnd(t *testing.T) {
+func TestTwoNodesComeUpAndDetectACut(t *testing.T) {
 	w := newWire(t).start()
 	w.log = nil
 	w.run(time.Minute)
@@ -130,7 +130,7 @@ func TestTwoNodesComeUpAndSeeEachOthersEnd(t *testing.T) {
 	}
 }
 
-func TestLossBelowTheMultiplierIsNoEnd(t *testing.T) {
+func TestLossBelowTheMultiplierKeepsTheSessionUp(t *testing.T) {
 	w := newWire(t).start()
 	rng := rand.New(rand.NewPCG(1, 2))
 	run := map[netip.Addr]int{}
@@ -191,7 +191,7 @@ func TestPacketsOfUnknownPeersAreDiscarded(t *testing.T) {
 func TestReloadKeepsSessionsAndEndsTheOthers(t *testing.T) {
 	w := newWire(t).start()
 	w.log = nil
-	p := peer("B", right, 55) // a new number is not taken over
+	p := peer("B", right, 55) // the new discriminator is ignored
 	p.Session.MinTx = 40 * ms
 	w.take(left, w.sets[left].Configure(w.now, []Peer{peer("C", netip.MustParseAddr("10.0.0.9"), 3), p}))
 	w.run(0)

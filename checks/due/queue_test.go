@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// A map that is sorted anew each time says the same as the Queue.
+// The Queue must agree with a model: a map that is sorted after every step.
 func TestQueueIsInOrder(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var q Queue[int32, int64]

@@ -17,8 +17,8 @@ import (
 	"github.com/keepmesh/keepmesh/checks"
 )
 
-// serving marks the process that accepts what a benchmark connects, so that its
-// processor time is not counted.
+// serving marks the child process that accepts a benchmark's connections, so that its CPU time is
+// not counted.
 const serving = "KEEPMESH_PROBE_TEST_SERVE"
 
 func acceptForEver() error {
@@ -64,9 +64,9 @@ func processorTime() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// BenchmarkTCPChecks is machine, shell and prober together at a steady rate, each
-// target once a second. The time per operation is the rate's; what counts is the
-// processor time.
+// BenchmarkTCPChecks runs the machine, its driver loop and the prober together at a steady rate,
+// with each target checked once a second. The rate fixes the time per operation, so the figure of
+// interest is the CPU time.
 func BenchmarkTCPChecks(b *testing.B) {
 	for _, rate := range []int{1000, 5000} {
 		b.Run(fmt.Sprintf("%d per second", rate), func(b *testing.B) { benchmarkRate(b, rate) })
@@ -113,7 +113,7 @@ func benchmarkRate(b *testing.B, rate int) {
 			done += len(evs)
 		case <-timer.C:
 			if cpu == 0 {
-				cpu = processorTime() // the waiting for the first check is over
+				cpu = processorTime() // the wait for the first check is over
 				b.ResetTimer()
 			}
 			late = max(late, time.Duration(now()-due))

@@ -17,7 +17,7 @@ import (
 	"github.com/keepmesh/keepmesh/checks"
 )
 
-// datagrams answers what comes by fn, which returns the answers.
+// datagrams starts a UDP server that replies with the datagrams that fn returns.
 func datagrams(t *testing.T, addr string, fn func(b []byte) [][]byte) Conn {
 	t.Helper()
 	pc, err := net.ListenPacket("udp", addr)
@@ -44,7 +44,7 @@ func echoes(b []byte) [][]byte { return [][]byte{b} }
 func silent([]byte) [][]byte { return nil }
 
 func TestUDP(t *testing.T) {
-	d := newDesk(t)
+	d := newHarness(t)
 	for _, addr := range []string{"127.0.0.1:0", "[::1]:0"} {
 		d.want(&UDP{Conn: datagrams(t, addr, silent)}, "up: no ICMP error was returned")
 		d.want(&UDP{Conn: datagrams(t, addr, echoes)}, "up: reply received")
@@ -59,7 +59,7 @@ func TestUDP(t *testing.T) {
 }
 
 func TestUDPPayload(t *testing.T) {
-	d := newDesk(t)
+	d := newHarness(t)
 	got := make(chan string, 1)
 	c := datagrams(t, "127.0.0.1:0", func(b []byte) [][]byte {
 		got <- string(b)
@@ -76,7 +76,7 @@ func TestUDPPayload(t *testing.T) {
 }
 
 func TestUDPReply(t *testing.T) {
-	d := newDesk(t)
+	d := newHarness(t)
 	for _, row := range []struct {
 		reply string
 		udp   UDP
@@ -84,7 +84,7 @@ func TestUDPReply(t *testing.T) {
 	}{
 		{"abc", UDP{Reply: []byte("abc")}, "up: the reply is as expected"},
 		{"abcdef", UDP{Reply: []byte("abc")}, "up: the reply is as expected"},
-		{"ab", UDP{Reply: []byte("abc")}, "up: the reply is as expected"}, // compared as far as it goes
+		{"ab", UDP{Reply: []byte("abc")}, "up: the reply is as expected"}, // only the received bytes are compared
 		{"abx", UDP{Reply: []byte("abc")}, "down: reply differs at byte 3: 0x78, 0x63 expected"},
 		{"abx", UDP{Reply: []byte("abc"), Mask: []byte{0, 0, 0xff}}, "up: the reply is as expected"},
 		{"abx", UDP{Reply: []byte("abc"), Mask: []byte{0, 0, 0xf0}}, "down: reply differs at byte 3: 0x78, 0x63 expected"},
@@ -105,7 +105,7 @@ func TestUDPReply(t *testing.T) {
 	}
 }
 
-// nameServer is a real one with a zone of a few records.
+// nameServer starts a real DNS server with a zone of a few records.
 func nameServer(t *testing.T, addr string) Conn {
 	t.Helper()
 	pc, err := net.ListenPacket("udp", addr)
@@ -138,7 +138,7 @@ func nameServer(t *testing.T, addr string) Conn {
 }
 
 func TestDNS(t *testing.T) {
-	d := newDesk(t)
+	d := newHarness(t)
 	for _, addr := range []string{"127.0.0.1:0", "[::1]:0"} {
 		c := nameServer(t, addr)
 		d.want(&DNS{Conn: c, Type: dns.TypeSOA}, "up: answered")
@@ -152,19 +152,19 @@ func TestDNS(t *testing.T) {
 	d.want(&DNS{Conn: to("127.0.0.1:1", time.Second)}, "down: refused")
 }
 
-func TestDNSQuestionThatCannotBeAsked(t *testing.T) {
+func TestInvalidDNSNameIsRejected(t *testing.T) {
 	for _, name := range []string{"a..b", strings.Repeat("x", 64) + ".org", strings.Repeat("abcdefg.", 40)} {
 		if q, err := dnsQuestion(1, name, 1); err == nil {
 			t.Errorf("%q became %q", name, q)
 		}
-		if got := newDesk(t).ask(&DNS{Conn: nameServer(t, "127.0.0.1:0"), Type: 1, Name: name}); !strings.HasPrefix(got, "down: DNS name") {
-			t.Errorf("a server is asked for %q: %s", name, got)
+		if got := newHarness(t).ask(&DNS{Conn: nameServer(t, "127.0.0.1:0"), Type: 1, Name: name}); !strings.HasPrefix(got, "down: DNS name") {
+			t.Errorf("query for %q: %s", name, got)
 		}
 	}
 }
 
 func TestDNSServersThatMisbehave(t *testing.T) {
-	d := newDesk(t)
+	d := newHarness(t)
 	answer := func(change func(b []byte) []byte) func([]byte) [][]byte {
 		return func(b []byte) [][]byte {
 			b = append([]byte(nil), b...)
@@ -186,7 +186,7 @@ func TestDNSServersThatMisbehave(t *testing.T) {
 		}
 	}
 	d.want(&DNS{Conn: datagrams(t, "127.0.0.1:0", silent)}, "down: timed out after 0.3 s")
-	// The right answer among others is found.
+	// The right reply is found among unrelated datagrams.
 	c := datagrams(t, "127.0.0.1:0", func(b []byte) [][]byte {
 		good := append([]byte(nil), b...)
 		good[2] |= 0x80
@@ -196,8 +196,8 @@ func TestDNSServersThatMisbehave(t *testing.T) {
 }
 
 func TestPing(t *testing.T) {
-	d := newDesk(t)
-	for _, ranges := range []string{"1 0", "0 0"} { // by a raw socket, and by one that is allowed
+	d := newHarness(t)
+	for _, ranges := range []string{"1 0", "0 0"} { // a raw socket, then an unprivileged ping socket
 		if err := os.WriteFile("/proc/sys/net/ipv4/ping_group_range", []byte(ranges), 0); err != nil {
 			t.Fatal(err)
 		}
@@ -211,8 +211,8 @@ func TestPing(t *testing.T) {
 	d.want(&Ping{via}, "up: echoed")
 }
 
-// A host that answers pings with anything but their echo is not up.
-func TestPingAnsweredWrongly(t *testing.T) {
+// A host that replies to a ping with anything but the matching echo is not up.
+func TestPingWithAWrongReply(t *testing.T) {
 	const ignore, ranges = "/proc/sys/net/ipv4/icmp_echo_ignore_all", "/proc/sys/net/ipv4/ping_group_range"
 	for file, value := range map[string]string{ignore: "1", ranges: "1 0"} {
 		if err := os.WriteFile(file, []byte(value), 0); err != nil {
@@ -237,12 +237,12 @@ func TestPingAnsweredWrongly(t *testing.T) {
 				return
 			}
 			if b[0] != byte(ipv4.ICMPTypeEcho) {
-				continue // its own answer
+				continue // the host's own reply
 			}
 			_, _ = host.WriteTo((<-answers)(append([]byte{0}, b[1:n]...)), from)
 		}
 	}()
-	d := newDesk(t)
+	d := newHarness(t)
 	for name, change := range map[string]func([]byte) []byte{
 		"another number": func(b []byte) []byte { b[7]++; return b },
 		"another id":     func(b []byte) []byte { b[5]++; return b },
@@ -260,7 +260,7 @@ func TestPingAnsweredWrongly(t *testing.T) {
 }
 
 func TestManyPingsAtOnce(t *testing.T) {
-	d := newDesk(t)
+	d := newHarness(t)
 	const n = 200
 	var rs []Request
 	for i := range n {
@@ -288,7 +288,7 @@ func (f *fakeScript) Start(limit time.Duration, done func(Exit)) {
 }
 
 func TestMisc(t *testing.T) {
-	d := newDesk(t)
+	d := newHarness(t)
 	for _, row := range []struct {
 		exit    Exit
 		dynamic bool

@@ -135,7 +135,7 @@ func TestEndpointTLS(t *testing.T) {
 	wantCheck(t, named("example.com:443"), true, "status 200")
 }
 
-func TestEndpointSurvivesItsNameServer(t *testing.T) {
+func TestEndpointSurvivesANameServerOutage(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	defer server.Close()
 	e := endpoint(t, EndpointConfig{URL: strings.Replace(server.URL, "127.0.0.1", "db.test", 1)})

@@ -8,19 +8,19 @@ import (
 	"time"
 )
 
-// hangUp resets the connection once what was written has left.
+// hangUp resets the connection once the written data has been sent.
 func hangUp(c net.Conn) {
 	time.Sleep(20 * time.Millisecond)
 	c.(*net.TCPConn).SetLinger(0)
 }
 
-// busy is a time limit as a busy machine keeps it.
+// busy matches a timeout that fired late on a busy machine.
 var busy = regexp.MustCompile(`after 0\.[4-9] s`)
 
-// How a connection ends says nothing where the answer was whole, and much where it was
-// not.
-func TestTheEndOfAnAnswer(t *testing.T) {
-	d := newDesk(t)
+// How a connection ends is irrelevant after a complete response, but decides the result after an
+// incomplete one.
+func TestEndOfAResponse(t *testing.T) {
+	d := newHarness(t)
 	const ok, chunked = "HTTP/1.1 200 OK\r\n", "HTTP/1.1 200 OK\r\ntransfer-encoding: gzip, Chunked\r\n\r\n"
 	for _, row := range []struct{ answer, reset, silent string }{
 		{ok + "Content-Length: 5\r\n\r\nhello", "up: status 200", "up: status 200"},
@@ -46,9 +46,9 @@ func TestTheEndOfAnAnswer(t *testing.T) {
 	}
 }
 
-// Small servers answer whoever connects, and are gone before the request arrives.
+// Minimal servers respond as soon as a client connects, and close before the request arrives.
 func TestServersThatDoNotRead(t *testing.T) {
-	d := newDesk(t)
+	d := newHarness(t)
 	l := listen(t, "127.0.0.1:0")
 	go func() {
 		for {
@@ -68,8 +68,8 @@ func TestServersThatDoNotRead(t *testing.T) {
 	}
 }
 
-func TestInterimAnswersArePassedOver(t *testing.T) {
-	d := newDesk(t)
+func TestInterimResponsesAreSkipped(t *testing.T) {
+	d := newHarness(t)
 	const early = "HTTP/1.1 103 Early Hints\r\nLink: </a>\r\n\r\n"
 	c := says(t, "HTTP/1.1 100 Continue\r\n\r\n"+early+"HTTP/1.1 200 OK\r\n\r\nhello")
 	d.want(get(c, URL{Digest: sum("hello")}), "up: status 200")
@@ -78,10 +78,9 @@ func TestInterimAnswersArePassedOver(t *testing.T) {
 	d.want(get(says(t, "HTTP/1.1 101 Switching\r\n\r\n"), URL{}), "down: status 101")
 }
 
-// A connection that was made and is reset at once is the same for the checker as one
-// that is reset a moment later.
-func TestConnectionResetAtOnceWasMade(t *testing.T) {
-	d := newDesk(t)
+// The checker treats a connection that is reset immediately like one that is reset a moment later.
+func TestConnectionResetAtOnceCountsAsConnected(t *testing.T) {
+	d := newHarness(t)
 	l := listen(t, "127.0.0.1:0")
 	go func() {
 		for {

@@ -23,7 +23,7 @@ import (
 	"time"
 )
 
-// serve answers each connection by fn, which gets the request's header.
+// serve starts a server that calls fn with each connection and its request header.
 func serve(t *testing.T, fn func(c net.Conn, header string)) Conn {
 	t.Helper()
 	return serveOn(t, listen(t, "127.0.0.1:0"), fn)
@@ -53,7 +53,7 @@ func serveOn(t *testing.T, l net.Listener, fn func(c net.Conn, header string)) C
 	return at(l, 2*time.Second)
 }
 
-// says answers each request with the same bytes.
+// says starts a server that responds to each request with the same bytes.
 func says(t *testing.T, answer string) Conn {
 	return serve(t, func(c net.Conn, _ string) { io.WriteString(c, answer) })
 }
@@ -70,7 +70,7 @@ func sum(s string) []byte {
 	return h[:]
 }
 
-func TestRequestIsKeepalivedsByteForByte(t *testing.T) {
+func TestRequestMatchesKeepalivedByteForByte(t *testing.T) {
 	for _, row := range []struct {
 		to, host string
 		protocol Protocol
@@ -90,7 +90,7 @@ func TestRequestIsKeepalivedsByteForByte(t *testing.T) {
 }
 
 func TestRequestArrives(t *testing.T) {
-	d := newDesk(t)
+	d := newHarness(t)
 	got := make(chan string, 1)
 	c := serve(t, func(c net.Conn, header string) {
 		got <- header
@@ -98,15 +98,15 @@ func TestRequestArrives(t *testing.T) {
 	})
 	h := &HTTP{Conn: c, URLs: []URL{{Path: "/first"}, {Path: "/second", Host: "www.example.org"}}}
 	if s := d.askPart(h, 1); s != "up: status 200" {
-		t.Errorf("said %q", s)
+		t.Errorf("got %q", s)
 	}
 	if header := <-got; !strings.HasPrefix(header, "GET /second HTTP/1.0\r\n") || !strings.Contains(header, "\r\nHost: www.example.org\r\n") {
-		t.Errorf("asked %q", header)
+		t.Errorf("request %q", header)
 	}
 }
 
 func TestStatus(t *testing.T) {
-	d := newDesk(t)
+	d := newHarness(t)
 	for answer, want := range map[string]string{
 		"HTTP/1.1 200 OK\r\n\r\n":                        "up: status 200",
 		"HTTP/1.1 204 No Content\r\n\r\n":                "up: status 204",
@@ -135,7 +135,7 @@ func TestStatus(t *testing.T) {
 }
 
 func TestDigestIsOfTheRawBody(t *testing.T) {
-	d := newDesk(t)
+	d := newHarness(t)
 	for _, row := range []struct{ header, body, digested string }{
 		{"", "hello\r\n\r\nworld", "hello\r\n\r\nworld"},
 		{"", "", ""},
@@ -154,7 +154,7 @@ func TestDigestIsOfTheRawBody(t *testing.T) {
 }
 
 func TestRegexOfTheReturnedData(t *testing.T) {
-	d := newDesk(t)
+	d := newHarness(t)
 	c := says(t, "HTTP/1.1 200 OK\r\nServer: x\r\n\r\nall is well")
 	p, err := Compile("is w.ll", nil)
 	if err != nil {
@@ -173,8 +173,8 @@ func TestRegexOfTheReturnedData(t *testing.T) {
 	d.want(get(says(t, "HTTP/1.1 200 OK\r\n\r\n"), URL{Regex: header}), "down: regex does not match")
 }
 
-func TestAnswerInPieces(t *testing.T) {
-	d := newDesk(t)
+func TestFragmentedResponse(t *testing.T) {
+	d := newHarness(t)
 	const answer = "HTTP/1.1 200 OK\r\nContent-Length: 10\r\n\r\n0123456789"
 	c := serve(t, func(c net.Conn, _ string) {
 		for i := range len(answer) {
@@ -192,7 +192,7 @@ func TestAnswerInPieces(t *testing.T) {
 func hang(c net.Conn) { io.Copy(io.Discard, c) }
 
 func TestServersThatNeverEnd(t *testing.T) {
-	d := newDesk(t)
+	d := newHarness(t)
 	limited := func(fn func(c net.Conn)) *HTTP {
 		c := serve(t, func(c net.Conn, _ string) { fn(c) })
 		c.Timeout = 200 * time.Millisecond
@@ -219,13 +219,13 @@ func TestServersThatNeverEnd(t *testing.T) {
 		}
 	}
 	if got := d.ask(limited(flood)); !strings.HasPrefix(got, "down: timed out after 0.8 s: the response did not end within ") {
-		t.Errorf("without an end: %q", got)
+		t.Errorf("endless response: %q", got)
 	}
 }
 
-// A long answer may take longer than the limit, as long as it goes on.
-func TestLongAnswerMayTakeItsTime(t *testing.T) {
-	d := newDesk(t)
+// A long response may exceed the timeout as long as it makes progress.
+func TestLongResponseMayExceedTheTimeout(t *testing.T) {
+	d := newHarness(t)
 	c := serve(t, func(c net.Conn, _ string) {
 		io.WriteString(c, "HTTP/1.1 200 OK\r\n\r\n")
 		junk := make([]byte, 2*progress)
@@ -239,7 +239,7 @@ func TestLongAnswerMayTakeItsTime(t *testing.T) {
 }
 
 func TestGigabyteIsDigestedInAStream(t *testing.T) {
-	d := newDesk(t)
+	d := newHarness(t)
 	const size = 1 << 30
 	piece := make([]byte, 1<<20)
 	want := md5.New()
@@ -268,7 +268,7 @@ func TestGigabyteIsDigestedInAStream(t *testing.T) {
 }
 
 func TestRedirectIsNotFollowed(t *testing.T) {
-	d := newDesk(t)
+	d := newHarness(t)
 	asked := 0
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		asked++
@@ -277,12 +277,12 @@ func TestRedirectIsNotFollowed(t *testing.T) {
 	defer s.Close()
 	d.want(get(at(s.Listener, time.Second), URL{Path: "/circle"}), "down: status 302")
 	if asked != 1 {
-		t.Errorf("asked %d times", asked)
+		t.Errorf("got %d requests", asked)
 	}
 }
 
 func TestHTTPConnectionFailures(t *testing.T) {
-	d := newDesk(t)
+	d := newHarness(t)
 	d.want(get(to("127.0.0.1:1", time.Second), URL{}), "down: refused")
 	d.want(get(to("192.0.2.1:80", time.Second), URL{}), "down: no route")
 	d.want(get(full(t), URL{}), "down: timed out after 0.3 s")
@@ -295,7 +295,7 @@ func certificate(t *testing.T) tls.Certificate {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Long expired, and for nobody.
+	// The certificate expired long ago and matches no host.
 	template := &x509.Certificate{
 		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "nobody"},
 		NotBefore: time.Unix(0, 0), NotAfter: time.Unix(1, 0),
@@ -313,7 +313,7 @@ func serveTLS(t *testing.T, cfg *tls.Config, fn func(c net.Conn, header string))
 }
 
 func TestTLSVersionsAndNoVerification(t *testing.T) {
-	d := newDesk(t)
+	d := newHarness(t)
 	for _, version := range []uint16{tls.VersionTLS10, tls.VersionTLS11, tls.VersionTLS12, tls.VersionTLS13} {
 		cfg := &tls.Config{MinVersion: version, MaxVersion: version}
 		c := serveTLS(t, cfg, func(c net.Conn, _ string) { io.WriteString(c, "HTTP/1.0 200 OK\r\n\r\nhi") })
@@ -323,9 +323,9 @@ func TestTLSVersionsAndNoVerification(t *testing.T) {
 	}
 }
 
-// What a device of long ago shows is not what is checked.
-func TestCertificatesThatNobodyWouldTrust(t *testing.T) {
-	d := newDesk(t)
+// The check does not validate certificates, so those of very old devices must pass.
+func TestUntrustworthyCertificatesAreAccepted(t *testing.T) {
+	d := newHarness(t)
 	short, err := rsa.GenerateKey(rand.Reader, 768)
 	if err != nil {
 		t.Fatal(err)
@@ -353,8 +353,8 @@ func TestCertificatesThatNobodyWouldTrust(t *testing.T) {
 	}
 }
 
-func TestServerNameIsSentWhenAskedFor(t *testing.T) {
-	d := newDesk(t)
+func TestServerNameIsSentWhenConfigured(t *testing.T) {
+	d := newHarness(t)
 	name := make(chan string, 1)
 	cfg := &tls.Config{GetConfigForClient: func(h *tls.ClientHelloInfo) (*tls.Config, error) {
 		name <- h.ServerName
@@ -371,7 +371,7 @@ func TestServerNameIsSentWhenAskedFor(t *testing.T) {
 	}
 }
 
-// recorder keeps what a client sends.
+// recorder records the bytes that a client sends.
 type recorder struct {
 	net.Conn
 	bytes []byte
@@ -383,7 +383,7 @@ func (r *recorder) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// lastRecord is the type of the last TLS record in what was sent.
+// lastRecord returns the type of the last TLS record sent.
 func (r *recorder) lastRecord() (kind byte) {
 	for b := r.bytes; len(b) >= 5; {
 		kind = b[0]
@@ -392,9 +392,9 @@ func (r *recorder) lastRecord() (kind byte) {
 	return kind
 }
 
-// How the client ends is what tls_compliant is about.
+// tls_compliant controls how the client closes the connection.
 func TestTLSCompliantClosesWithAnAlert(t *testing.T) {
-	d := newDesk(t)
+	d := newHarness(t)
 	const applicationData, alert = 23, 21
 	for want, compliant := range map[byte]bool{alert: true, applicationData: false} {
 		l := listen(t, "127.0.0.1:0")
@@ -424,7 +424,7 @@ func TestTLSCompliantClosesWithAnAlert(t *testing.T) {
 }
 
 func TestBrokenTLS(t *testing.T) {
-	d := newDesk(t)
+	d := newHarness(t)
 	secure := func(c Conn) *HTTP {
 		h := get(c, URL{})
 		h.TLS = &TLS{}
@@ -459,7 +459,7 @@ func TestBrokenTLS(t *testing.T) {
 			time.Sleep(3 * time.Millisecond)
 		}
 	}), "down: TLS handshake: local error: tls: unexpected message")
-	// An encrypted answer that is cut off counts as what came, as for keepalived.
+	// As in keepalived, a truncated TLS response is judged by the part that arrived.
 	cut := serveTLS(t, &tls.Config{}, func(c net.Conn, _ string) {
 		io.WriteString(c, "HTTP/1.0 200 OK\r\nContent-Length: 100\r\n\r\nhalf")
 		c.(*tls.Conn).NetConn().Close()
@@ -467,7 +467,7 @@ func TestBrokenTLS(t *testing.T) {
 	d.want(secure(cut), "up: status 200")
 }
 
-// What an answer means does not depend on the pieces in which it comes.
+// FuzzAnswer checks that the result does not depend on how a response is fragmented.
 func FuzzAnswer(f *testing.F) {
 	f.Add([]byte("HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello, world"), 3)
 	f.Add([]byte("HTTP/1.1 200\r\n\r\n\r\n\r\n"), 1)

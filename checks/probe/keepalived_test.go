@@ -42,8 +42,7 @@ int setsockopt(int fd, int level, int opt, const void *value, socklen_t len) {
 }
 `
 
-// require skips a test whose ability this machine lacks, or fails it where
-// everything has to run.
+// require skips the test if this machine lacks a prerequisite, or fails it if HA_REQUIRE is "all".
 func require(t *testing.T, what string, err error) {
 	t.Helper()
 	if err == nil {
@@ -61,18 +60,18 @@ type sideCase struct {
 	block  string // keepalived's checker
 	to     Conn
 	target Target
-	// differs is why the verdicts are not meant to be the same.
+	// differs is the reason why the verdicts are expected to differ, or empty.
 	differs string
 }
 
-func TestVerdictsAreKeepalived(t *testing.T) {
+func TestVerdictsMatchKeepalived(t *testing.T) {
 	_, err := exec.LookPath("keepalived")
 	require(t, "needs the program keepalived", err)
 	_, err = exec.LookPath("cc")
 	require(t, "needs a C compiler", err)
 	cases := sideCases(t)
 	theirs := keepalivedVerdicts(t, cases)
-	d := newDesk(t)
+	d := newHarness(t)
 	for _, c := range cases {
 		got := d.ask(c.target)
 		if same := strings.HasPrefix(got, "up: ") == theirs[c.to.To]; same != (c.differs == "") {
@@ -127,7 +126,7 @@ func sideCases(t *testing.T) []sideCase {
 	answer("digest of too little", "200 OK\r\nContent-Length: 500", "hello", u, words, "")
 	answer("digest and status", "500 Oops", "hello", u, words, "")
 
-	const at = 31 // of "world" in what follows: the header counts
+	const at = 31 // the offset of "world" in the responses below, including the header
 	u, words = expression("w.rld", 0, 0, "")
 	answer("regex", "200 OK\r\nA: b", "hello, world", u, words, "")
 	answer("regex without a match", "200 OK\r\nA: b", "hello", u, words, "")
@@ -179,8 +178,8 @@ func mailCases(t *testing.T) (cases []sideCase) {
 	return cases
 }
 
-// datagramCases have an address of their own: a UDP port may have the number of a TCP
-// port of another case.
+// datagramCases use a separate address, because a UDP port may have the same number as another
+// case's TCP port.
 func datagramCases(t *testing.T) (cases []sideCase) {
 	for _, m := range []struct {
 		name, words, reply string
@@ -227,9 +226,9 @@ var (
 	serverUp   = regexp.MustCompile(`\[(127\.0\.0\.\d)\]:tcp:(\d+) (?:success|succeed)`)
 )
 
-// keepalivedVerdicts runs keepalived's checkers once and gives, by address and port, whether
-// the server is up. That a DNS_CHECK succeeds is not logged: it is up unless it
-// is down when all others have been told.
+// keepalivedVerdicts runs keepalived's checkers once and returns whether each server is up, by
+// address and port. keepalived does not log a successful DNS_CHECK, so it counts as up unless it is
+// down by the time all other servers have been reported.
 func keepalivedVerdicts(t *testing.T, cases []sideCase) map[netip.AddrPort]bool {
 	t.Helper()
 	dir := t.TempDir()
@@ -296,7 +295,7 @@ func waitForVerdicts(t *testing.T, log string, cases []sideCase) map[netip.AddrP
 			return verdicts
 		}
 	}
-	t.Fatalf("keepalived has not told the state of all servers; its log ends:\n%s", tail(text))
+	t.Fatalf("keepalived did not report the state of all servers; its log ends:\n%s", tail(text))
 	return nil
 }
 

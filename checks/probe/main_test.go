@@ -18,10 +18,10 @@ import (
 // inside marks the process that runs in a network namespace of its own.
 const inside = "KEEPMESH_PROBE_TEST_INSIDE"
 
-// The tests talk to servers on addresses that they make up themselves, so the
-// whole test binary runs once more in a network namespace of its own.
+// TestMain re-executes the test binary in a new network namespace, because the tests talk to
+// servers on made-up addresses.
 //
-// The fuzzer talks to its workers over descriptors of its own; what is fuzzed
+// Fuzzing is exempt: the fuzzer talks to its workers over its own descriptors, and the fuzzed code
 // needs no network.
 func TestMain(m *testing.M) {
 	for _, arg := range os.Args[1:] {
@@ -63,8 +63,8 @@ func TestMain(m *testing.M) {
 	}
 }
 
-// prepareNamespace makes 127.0.0.0/8, ::1 and an interface "d0" with 10.9.0.1/24
-// at whose other end nobody answers.
+// prepareNamespace sets up 127.0.0.0/8, ::1 and an interface "d0" with 10.9.0.1/24, on which no
+// other host replies.
 func prepareNamespace() error {
 	lo, err := netlink.LinkByName("lo")
 	if err != nil {
@@ -97,8 +97,8 @@ func prepareNamespace() error {
 	return netlink.LinkSetUp(d0)
 }
 
-// desk has a prober and collects its answers.
-type desk struct {
+// harness wraps a prober and collects its results.
+type harness struct {
 	t *testing.T
 	*Prober
 	events chan checks.Event
@@ -106,9 +106,9 @@ type desk struct {
 	runs   uint32
 }
 
-func newDesk(t *testing.T) *desk {
+func newHarness(t *testing.T) *harness {
 	t.Helper()
-	d := &desk{t: t, events: make(chan checks.Event, 20000), alarms: make(chan error, 100)}
+	d := &harness{t: t, events: make(chan checks.Event, 20000), alarms: make(chan error, 100)}
 	p, err := New(Options{
 		Done: func(evs []checks.Event) {
 			for _, ev := range evs {
@@ -125,32 +125,31 @@ func newDesk(t *testing.T) *desk {
 	return d
 }
 
-func (d *desk) next() checks.Event {
+func (d *harness) next() checks.Event {
 	d.t.Helper()
 	select {
 	case ev := <-d.events:
 		return ev
 	case <-time.After(2 * time.Minute):
-		d.t.Fatal("no answer to a check in two minutes")
+		d.t.Fatal("no check result within two minutes")
 		return nil
 	}
 }
 
-// ask makes one check and says how it ended: "up: reason", "down: reason" or
-// "skipped: reason".
-func (d *desk) ask(target Target) string {
+// ask runs one check and returns its result: "up: reason", "down: reason" or "skipped: reason".
+func (d *harness) ask(target Target) string {
 	d.t.Helper()
 	return d.askPart(target, 0)
 }
 
-func (d *desk) askPart(target Target, part int) string {
+func (d *harness) askPart(target Target, part int) string {
 	d.t.Helper()
 	d.runs++
 	d.Start([]Request{{Checker: 7, Run: d.runs, Part: part, Target: target}})
 	switch ev := d.next().(type) {
 	case *checks.Finished:
 		if ev.Checker != 7 || ev.Run != d.runs {
-			d.t.Errorf("answer %+v to run %d of checker 7", ev, d.runs)
+			d.t.Errorf("got %+v, want a result for run %d of checker 7", ev, d.runs)
 		}
 		if ev.Result.OK {
 			return "up: " + ev.Result.Reason
@@ -163,9 +162,9 @@ func (d *desk) askPart(target Target, part int) string {
 	}
 }
 
-func (d *desk) want(target Target, want string) {
+func (d *harness) want(target Target, want string) {
 	d.t.Helper()
 	if got := d.ask(target); got != want {
-		d.t.Errorf("%T says %q, want %q", target, got, want)
+		d.t.Errorf("%T returned %q, want %q", target, got, want)
 	}
 }

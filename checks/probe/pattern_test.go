@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// matchRows are what PCRE2 says; from is where the match begins, -1 for none.
-// linear says that Go's engine must be the one that is used.
+// matchRows are PCRE2's results. from is the offset of the match, or -1 for none. linear means that
+// Go's regexp engine must be used.
 var matchRows = []struct {
 	expr, options, data string
 	from                int
@@ -47,7 +47,7 @@ var matchRows = []struct {
 	{`\v`, "", "\t\f", 1, true},
 	{`\R`, "", "a\r\nb", 1, false},
 	{`a\R$`, "", "a\r\n", 0, false},
-	{`\w`, "", "\xe4\xf6", -1, true},   // bytes above ASCII are no letters
+	{`\w`, "", "\xe4\xf6", -1, true},   // bytes above ASCII are not letters
 	{"^..$", "", "\xc3\xa4", 0, false}, // a character is a byte
 	{"^.$", "utf", "\xc3\xa4", 0, false},
 	{"ä", "", "xä", 1, true},
@@ -74,7 +74,7 @@ var matchRows = []struct {
 	{`\Bo`, "", "o foo", 3, true},
 	{`a{2}`, "", "aba aa", 4, true},
 	{`a{2,}b`, "", "ab aaab", 3, true},
-	{`a{,2}`, "", "a{,2}", 0, true}, // no repetition: it means itself
+	{`a{,2}`, "", "a{,2}", 0, true}, // not a repetition, so it matches literally
 	{`a{x}`, "", "a{x}", 0, true},
 	{`x{0}y`, "", "xy", 1, true},
 	{`a+?b`, "", "aab", 0, true},
@@ -116,7 +116,7 @@ func find(t *testing.T, p *Pattern, data string) int {
 	return from
 }
 
-func TestExpressionsMeanWhatPCRE2Means(t *testing.T) {
+func TestExpressionsMatchAsInPCRE2(t *testing.T) {
 	for _, row := range matchRows {
 		p, err := Compile(row.expr, strings.Fields(row.options))
 		if err != nil {
@@ -136,8 +136,8 @@ func TestExpressionsMeanWhatPCRE2Means(t *testing.T) {
 	}
 }
 
-// PCRE2 matches these only with a larger stack than it has by itself, which
-// keepalived gives it where regex_stack says so.
+// PCRE2 matches these only with a larger stack than its default, which keepalived provides with
+// regex_stack.
 func TestAnExpressionHasTheMemoryThatItNeeds(t *testing.T) {
 	for _, expr := range []string{"^(a|b)*c$", `(?:(a)|b)*c(?=\n)`} {
 		p, err := Compile(expr, nil)
@@ -150,7 +150,7 @@ func TestAnExpressionHasTheMemoryThatItNeeds(t *testing.T) {
 	}
 }
 
-func TestWhatCannotBeHadIsRefused(t *testing.T) {
+func TestInvalidAndUnsupportedExpressionsAreRejected(t *testing.T) {
 	for _, row := range [][2]string{
 		{"(", ""},
 		{")", ""},
@@ -184,7 +184,7 @@ func TestWhatCannotBeHadIsRefused(t *testing.T) {
 	}
 }
 
-// scan gives data to a pattern in pieces of a size.
+// scan feeds data to a pattern in chunks of the given size.
 func scan(t *testing.T, p *Pattern, data string, size int) bool {
 	t.Helper()
 	s := p.scanner()
@@ -200,7 +200,7 @@ func scan(t *testing.T, p *Pattern, data string, size int) bool {
 	return found
 }
 
-func TestOffsetsBoundTheBeginning(t *testing.T) {
+func TestOffsetsBoundTheStartOfAMatch(t *testing.T) {
 	for _, row := range []struct {
 		expr     string
 		min, max int
@@ -214,7 +214,7 @@ func TestOffsetsBoundTheBeginning(t *testing.T) {
 		{"b", 3, 3, true},
 		{"b", 900, 0, false},
 		{"^a", 1, 0, false},     // the offset is not the beginning of the data
-		{"(?<=a)b", 3, 3, true}, // what stands before it may be looked at
+		{"(?<=a)b", 3, 3, true}, // a lookbehind may read data before the offset
 		{`\bb`, 3, 4, false},
 	} {
 		p, err := Compile(row.expr, nil)
@@ -264,7 +264,7 @@ func TestLongDataIsSearchedInPieces(t *testing.T) {
 	}
 }
 
-func TestCostlyExpressionIsGivenUp(t *testing.T) {
+func TestCostlyExpressionIsAborted(t *testing.T) {
 	p, err := Compile(`^(a+)+\1$`, nil)
 	if err != nil {
 		t.Fatal(err)

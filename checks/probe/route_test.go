@@ -11,9 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A target to which this host has no way is down, whatever kind of route says so.
+// A target that this host cannot route to is down, whichever route type rejects it.
 func TestRoutesThatRefuseTakeTheTargetDown(t *testing.T) {
-	d := newDesk(t)
+	d := newHarness(t)
 	for _, c := range []struct {
 		kind   int
 		to     [2]string
@@ -41,9 +41,9 @@ func TestRoutesThatRefuseTakeTheTargetDown(t *testing.T) {
 	}
 }
 
-// The same errors come where it is this host that lacks something.
-func TestALostSourceSaysNothingOfTheTarget(t *testing.T) {
-	d := newDesk(t)
+// The same errors occur when the problem is on this host. The check is then skipped.
+func TestMissingSourceAddressSkipsTheCheck(t *testing.T) {
+	d := newHarness(t)
 	const knob = "/proc/sys/net/ipv4/ip_nonlocal_bind"
 	if err := os.WriteFile(knob, []byte("1"), 0o600); err != nil {
 		t.Fatal(err)

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// mailServer speaks SMTP (RFC 5321) as far as a check goes. What it says is
-// given by the greeting and by the answers to commands.
+// mailServer speaks as much SMTP (RFC 5321) as a check needs. It sends the greeting and the given
+// replies to commands.
 func mailServer(t *testing.T, greeting string, answers map[string]string, heard chan<- string) Conn {
 	t.Helper()
 	l := listen(t, "127.0.0.1:0")
@@ -47,23 +47,23 @@ func mailServer(t *testing.T, greeting string, answers map[string]string, heard 
 var polite = map[string]string{"HELO": "250 pleased\r\n", "QUIT": "221 bye\r\n"}
 
 func TestSMTP(t *testing.T) {
-	d := newDesk(t)
+	d := newHarness(t)
 	heard := make(chan string, 10)
 	c := mailServer(t, "220 mail.example ready\r\n", polite, heard)
 	d.want(&SMTP{Conn: c}, "up: greeted")
 	if got := <-heard + <-heard; got != "HELO smtpchecker.keepalived.org\r\nQUIT\r\n" {
-		t.Errorf("said %q", got)
+		t.Errorf("sent %q", got)
 	}
 	d.want(&SMTP{Conn: c, Helo: "lb.example"}, "up: greeted")
 	if got := <-heard; got != "HELO lb.example\r\n" {
-		t.Errorf("said %q", got)
+		t.Errorf("sent %q", got)
 	}
 	d.want(&SMTP{Conn: mailServer(t, "554 go away\r\n", nil, nil)}, `down: greeting is "554 go away", 220 expected`)
 	d.want(&SMTP{Conn: to("127.0.0.1:1", time.Second)}, "down: refused")
 }
 
 func TestSMTPServersThatMisbehave(t *testing.T) {
-	d := newDesk(t)
+	d := newHarness(t)
 	for _, row := range []struct {
 		greeting string
 		answers  map[string]string
@@ -92,9 +92,10 @@ func TestSMTPServersThatMisbehave(t *testing.T) {
 	}
 }
 
-// Postfix's postscreen waits between the lines of its greeting to see who speaks first.
-func TestSMTPLinesHaveTheirTime(t *testing.T) {
-	d := newDesk(t)
+// Postfix's postscreen pauses between the lines of its greeting to catch clients that speak too
+// early.
+func TestSMTPWaitsForEachGreetingLine(t *testing.T) {
+	d := newHarness(t)
 	heard := make(chan string, 10)
 	l := listen(t, "127.0.0.1:0")
 	go func() {
@@ -122,7 +123,7 @@ func TestSMTPLinesHaveTheirTime(t *testing.T) {
 }
 
 func TestSMTPByteByByte(t *testing.T) {
-	d := newDesk(t)
+	d := newHarness(t)
 	l := listen(t, "127.0.0.1:0")
 	go func() {
 		c, err := l.Accept()
@@ -142,7 +143,7 @@ func TestSMTPByteByByte(t *testing.T) {
 }
 
 func TestSMTPServerThatHangsUp(t *testing.T) {
-	d := newDesk(t)
+	d := newHarness(t)
 	l := listen(t, "127.0.0.1:0")
 	go func() {
 		for {

@@ -34,8 +34,7 @@ func to(addr string, timeout time.Duration) Conn {
 	return Conn{To: netip.MustParseAddrPort(addr), Timeout: timeout}
 }
 
-// full is a listener whose queue takes no more connections: a SYN to it is not
-// answered.
+// full returns a listener with a full accept queue, which does not reply to a SYN.
 func full(t *testing.T) Conn {
 	t.Helper()
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
@@ -61,12 +60,12 @@ func full(t *testing.T) Conn {
 		}
 		t.Cleanup(func() { conn.Close() })
 	}
-	t.Fatal("the listener takes any number of connections")
+	t.Fatal("the listener's queue never fills")
 	return c
 }
 
 func TestTCP(t *testing.T) {
-	d := newDesk(t)
+	d := newHarness(t)
 	v4, v6 := listen(t, "127.0.0.1:0"), listen(t, "[::1]:0")
 	d.want(&TCP{at(v4, time.Second)}, "up: ")
 	d.want(&TCP{at(v6, time.Second)}, "up: ")
@@ -78,12 +77,12 @@ func TestTCP(t *testing.T) {
 }
 
 func TestTCPHostUnreachable(t *testing.T) {
-	d := newDesk(t)
-	// Nobody on d0 answers: the neighbour fails after three solicitations.
+	d := newHarness(t)
+	// No host on d0 replies, so neighbour resolution fails after three solicitations.
 	d.want(&TCP{to("10.9.0.78:80", 15*time.Second)}, "down: host unreachable")
 }
 
-// seen tells from where the next connection to a listener comes.
+// seen returns the source address of the next connection to l.
 func seen(t *testing.T, l net.Listener) netip.AddrPort {
 	t.Helper()
 	l.(*net.TCPListener).SetDeadline(time.Now().Add(10 * time.Second))
@@ -96,7 +95,7 @@ func seen(t *testing.T, l net.Listener) netip.AddrPort {
 }
 
 func TestViaIsUsed(t *testing.T) {
-	d := newDesk(t)
+	d := newHarness(t)
 	l := listen(t, "127.0.0.1:0")
 	c := at(l, time.Second)
 	c.Via = &Via{Source: netip.MustParseAddrPort("127.0.0.5:0")}
@@ -125,7 +124,7 @@ func TestViaIsUsed(t *testing.T) {
 }
 
 func everyKindUsesVia(t *testing.T) {
-	d := newDesk(t)
+	d := newHarness(t)
 	via := &Via{Source: netip.MustParseAddrPort("127.0.0.7:4444"), Interface: "lo", Mark: 9}
 	sources := make(chan string, 10)
 	stream := func(answer string) Conn {
@@ -182,7 +181,7 @@ func everyKindUsesVia(t *testing.T) {
 				t.Errorf("%T came from %s, want %s", target, from, via.Source)
 			}
 		case <-time.After(10 * time.Second):
-			t.Errorf("%T never came", target)
+			t.Errorf("%T never connected", target)
 		}
 	}
 }
@@ -202,8 +201,8 @@ func TestMarkIsSet(t *testing.T) {
 	}
 }
 
-func TestCheckThatCannotBeMadeIsSkipped(t *testing.T) {
-	d := newDesk(t)
+func TestCheckThatCannotRunIsSkipped(t *testing.T) {
+	d := newHarness(t)
 	l := listen(t, "127.0.0.1:0")
 	for name, via := range map[string]*Via{
 		"source":    {Source: netip.MustParseAddrPort("192.0.2.9:0")},
@@ -222,7 +221,7 @@ func TestCheckThatCannotBeMadeIsSkipped(t *testing.T) {
 }
 
 func TestTCPAnswersEveryRequestOnce(t *testing.T) {
-	d := newDesk(t)
+	d := newHarness(t)
 	l := listen(t, "127.0.0.1:0")
 	go func() {
 		for {
@@ -256,8 +255,8 @@ func TestTCPAnswersEveryRequestOnce(t *testing.T) {
 	}
 }
 
-func TestCloseAnswersWhatRuns(t *testing.T) {
-	d := newDesk(t)
+func TestCloseSkipsRunningChecks(t *testing.T) {
+	d := newHarness(t)
 	slow := to("10.9.0.80:80", time.Hour)
 	d.Start([]Request{
 		{Checker: 1, Run: 1, Target: &TCP{slow}},
@@ -278,9 +277,9 @@ func TestCloseAnswersWhatRuns(t *testing.T) {
 	}
 }
 
-// Without descriptors nothing can be checked, and nothing is said about targets.
-func TestDescriptorExhaustionIsAlarmedAndOver(t *testing.T) {
-	d := newDesk(t)
+// Without file descriptors, checks are skipped and no target is marked up or down.
+func TestDescriptorExhaustionRaisesAndClearsAnAlarm(t *testing.T) {
+	d := newHarness(t)
 	l := listen(t, "127.0.0.1:0")
 	d.want(&TCP{at(l, time.Second)}, "up: ")
 	var old syscall.Rlimit
@@ -310,7 +309,7 @@ func TestDescriptorExhaustionIsAlarmedAndOver(t *testing.T) {
 		t.Error("no alarm")
 	}
 	if len(d.alarms) != 0 {
-		t.Errorf("%d more alarms for the same want", len(d.alarms))
+		t.Errorf("%d more alarms for the same shortage", len(d.alarms))
 	}
 	d.want(&TCP{c}, "up: ")
 	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); {
@@ -318,16 +317,16 @@ func TestDescriptorExhaustionIsAlarmedAndOver(t *testing.T) {
 		select {
 		case err := <-d.alarms:
 			if err != nil {
-				t.Errorf("alarm %v, want its end", err)
+				t.Errorf("alarm %v, want it cleared", err)
 			}
 			return
 		case <-time.After(50 * time.Millisecond):
 		}
 	}
-	t.Error("the alarm does not end")
+	t.Error("the alarm is not cleared")
 }
 
-// However many targets hang, others in the process find descriptors.
+// However many targets hang, the rest of the process can still open descriptors.
 func TestChecksLeaveDescriptorsToOthers(t *testing.T) {
 	var old syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &old); err != nil {
@@ -343,7 +342,7 @@ func TestChecksLeaveDescriptorsToOthers(t *testing.T) {
 			unix.Close(fd)
 		}
 	}()
-	// The limit was another one before: what is known of it is learnt again.
+	// The limit has changed, so let the prober learn it again first.
 	for learnt := false; ; {
 		fd, err := newSocket(unix.AF_INET, unix.SOCK_STREAM, 0)
 		if err == nil {
@@ -365,13 +364,13 @@ func TestChecksLeaveDescriptorsToOthers(t *testing.T) {
 	for range reserve - 1 {
 		fd, err := unix.Open("/dev/null", unix.O_RDONLY|unix.O_CLOEXEC, 0)
 		if err != nil {
-			t.Fatalf("beside %d sockets of checks: %v", len(taken), err)
+			t.Fatalf("with %d check sockets open: %v", len(taken), err)
 		}
 		defer unix.Close(fd)
 	}
 }
 
-// Who starts checks may be the one that the alarm is for.
+// The caller of Start may also be the goroutine that receives the alarm.
 func TestAlarmMayWaitForTheCallerOfStart(t *testing.T) {
 	c := at(listen(t, "127.0.0.1:0"), time.Second)
 	returned, told := make(chan struct{}), make(chan error, 1)

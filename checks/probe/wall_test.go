@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// A firewall's refusal is an ICMP error that comes when the connection has been
-// begun, and not always one of those that connect itself gives. firewalld's
-// answer to IPv6 is the first.
+// A firewall rejects with an ICMP error that arrives after the connection attempt has started, and
+// that is not always an error that connect itself returns. The first case is firewalld's reply to
+// IPv6.
 func TestServerBehindAFirewallIsDown(t *testing.T) {
 	_, err := exec.LookPath("nft")
 	require(t, "needs the program nft", err)
@@ -23,7 +23,7 @@ func TestServerBehindAFirewallIsDown(t *testing.T) {
 		if out, err := exec.Command("nft", rules).CombinedOutput(); err != nil {
 			t.Fatalf("nft: %v: %s", err, out)
 		}
-		d := newDesk(t)
+		d := newHarness(t)
 		conn := to(c.address, 10*time.Second)
 		d.want(&TCP{conn}, "down: "+c.reason)
 		d.want(get(conn, URL{}), "down: "+c.reason)

@@ -13,10 +13,10 @@ import (
 
 const second = Instant(time.Second)
 
-// told is what the balancing was told last, by check.
-type told map[ID]bool
+// upByCheck is the last state reported to the balancer for each check.
+type upByCheck map[ID]bool
 
-func apply(t told, actions []Action) (assigned map[ID]bool, proposal *Propose) {
+func apply(t upByCheck, actions []Action) (assigned map[ID]bool, proposal *Propose) {
 	assigned = map[ID]bool{}
 	for _, a := range actions {
 		switch a := a.(type) {
@@ -31,8 +31,8 @@ func apply(t told, actions []Action) (assigned map[ID]bool, proposal *Propose) {
 	return assigned, proposal
 }
 
-// seen is what a node says that runs these checks, bucket by bucket; it is
-// configured with the same checks.
+// seen returns the buckets that another node publishes when it has the same checks as b and these
+// results.
 func seen(b *Board, name string, results map[ID]Result) []Event {
 	other := New(name)
 	var configs []Check
@@ -58,13 +58,13 @@ func seen(b *Board, name string, results map[ID]Result) []Event {
 	return out
 }
 
-// without leaves out what is said to other nodes.
+// without removes the Publish actions.
 func without(actions []Action) []Action {
 	return slices.DeleteFunc(actions, func(a Action) bool { _, is := a.(*Publish); return is })
 }
 
-// hear lets the board see what a node says.
-func hear(b *Board, out told, name string, results map[ID]Result) {
+// hear delivers another node's results to the board.
+func hear(b *Board, out upByCheck, name string, results map[ID]Result) {
 	for _, ev := range seen(b, name, results) {
 		apply(out, b.Step(0, ev))
 	}
@@ -72,11 +72,11 @@ func hear(b *Board, out told, name string, results map[ID]Result) {
 
 func result(up bool) Result { return Result{Ran: true, Up: up} }
 
-func TestWithoutSharingTheOwnResultCounts(t *testing.T) {
+func TestLocalResultAppliesWithoutSharing(t *testing.T) {
 	b := New("lb1")
 	b.Configure(0, []Check{{ID: 1}})
 	b.Step(0, &Members{Alive: []string{"lb2"}, Quorum: true, Leader: true})
-	hear(b, told{}, "lb2", map[ID]Result{1: result(true)})
+	hear(b, upByCheck{}, "lb2", map[ID]Result{1: result(true)})
 	got := without(b.Step(second, &Local{ID: 1, Result: result(false)}))
 	want := []Action{&Tell{ID: 1, Up: false, Why: OwnResult}, &Outvoted{Checks: 1}}
 	if d := cmp.Diff(want, got); d != "" {
@@ -84,8 +84,8 @@ func TestWithoutSharingTheOwnResultCounts(t *testing.T) {
 	}
 }
 
-func TestOneNodeAloneTakesNoServer(t *testing.T) {
-	b, out := New("lb1"), told{}
+func TestOneNodeAloneCannotTakeAServerDown(t *testing.T) {
+	b, out := New("lb1"), upByCheck{}
 	apply(out, b.Configure(0, []Check{{ID: 1, K: 2}, {ID: 2, K: 2, Real: 1}}))
 	apply(out, b.Step(0, &Members{Alive: []string{"lb2", "lb3"}, Quorum: true, Leader: true}))
 	both := map[ID]Result{1: result(true), 2: result(true)}
@@ -97,7 +97,7 @@ func TestOneNodeAloneTakesNoServer(t *testing.T) {
 		}
 	}
 	if !out[1] || !out[2] {
-		t.Errorf("told %v", out)
+		t.Errorf("reported %v", out)
 	}
 	if st, _ := b.State(1); st.Why != Verdict || !st.Up || st.Fresh != 3 || st.Downs != 1 {
 		t.Errorf("the state says %+v", st)
@@ -105,7 +105,7 @@ func TestOneNodeAloneTakesNoServer(t *testing.T) {
 }
 
 func TestAgreementCountsOnceItIsInTheLog(t *testing.T) {
-	b, out := New("lb1"), told{}
+	b, out := New("lb1"), upByCheck{}
 	apply(out, b.Configure(0, []Check{{ID: 1, K: 2}, {ID: 2, K: 2, Real: 1}}))
 	apply(out, b.Step(0, &Members{Alive: []string{"lb2"}, Quorum: true, Leader: true}))
 	apply(out, b.Step(0, &Local{ID: 1, Result: result(true)}))
@@ -116,11 +116,11 @@ func TestAgreementCountsOnceItIsInTheLog(t *testing.T) {
 		t.Fatal(d)
 	}
 	if !out[1] {
-		t.Error("told down before the log said so")
+		t.Error("reported down before the log had the verdict")
 	}
 	apply(out, b.Step(second, &Verdicts{Down: p.Down}))
 	if out[1] || !out[2] {
-		t.Errorf("told %v", out)
+		t.Errorf("reported %v", out)
 	}
 	// Back up: one of the two is enough, since fewer than K find it down.
 	apply(out, b.Step(second, &Proposed{OK: true}))
@@ -135,17 +135,17 @@ func TestProposalsAreMergedAndPaced(t *testing.T) {
 	checks := make([]Check, 50)
 	found := map[ID]Result{}
 	for n := range checks {
-		// A service each with a second server, so that none is the last.
+		// Each service has a second server, so that none is the last.
 		checks[n] = Check{ID: ID(n + 1), K: 2, Real: int32(n)}
 		found[ID(n+1)] = result(false)
 	}
 	b.Configure(0, checks)
 	b.Step(0, &Members{Alive: []string{"lb2"}, Quorum: true, Leader: true})
-	hear(b, told{}, "lb2", found)
+	hear(b, upByCheck{}, "lb2", found)
 	var proposals []int
 	for n := range checks {
 		now := Instant(n) * Instant(time.Millisecond)
-		_, p := apply(told{}, b.Step(now, &Local{ID: ID(n + 1), Result: result(false)}))
+		_, p := apply(upByCheck{}, b.Step(now, &Local{ID: ID(n + 1), Result: result(false)}))
 		if p != nil {
 			proposals = append(proposals, p.Changed)
 			b.Step(now, &Verdicts{Down: p.Down})
@@ -156,7 +156,7 @@ func TestProposalsAreMergedAndPaced(t *testing.T) {
 	if !ok || at != Instant(ProposeEvery) {
 		t.Fatalf("deadline %v %v", at, ok)
 	}
-	_, p := apply(told{}, b.Step(at, &Tick{}))
+	_, p := apply(upByCheck{}, b.Step(at, &Tick{}))
 	if p == nil || len(p.Down) != 50 || p.Changed != 49 || !slices.Equal(proposals, []int{1}) {
 		t.Errorf("first %v, then %+v", proposals, p)
 	}
@@ -165,17 +165,17 @@ func TestProposalsAreMergedAndPaced(t *testing.T) {
 	}
 }
 
-func TestWithoutQuorumOrViewsTheOwnResultCounts(t *testing.T) {
-	b, out := New("lb1"), told{}
+func TestLocalResultAppliesWithoutQuorumOrViews(t *testing.T) {
+	b, out := New("lb1"), upByCheck{}
 	apply(out, b.Configure(0, []Check{{ID: 1, K: 2}, {ID: 2, K: 2, Real: 1}}))
 	apply(out, b.Step(0, &Local{ID: 2, Result: result(true)}))
 	apply(out, b.Step(0, &Local{ID: 1, Result: result(false)}))
 	if out[1] {
-		t.Error("no quorum: the own result is not told")
+		t.Error("no quorum: the local result is not reported")
 	}
 	apply(out, b.Step(0, &Members{Alive: []string{"lb2"}, Quorum: true}))
 	if out[1] {
-		t.Error("one view of two: the own result is not told")
+		t.Error("one view of two: the local result is not reported")
 	}
 	hear(b, out, "lb2", map[ID]Result{1: result(true)})
 	if !out[1] {
@@ -183,12 +183,12 @@ func TestWithoutQuorumOrViewsTheOwnResultCounts(t *testing.T) {
 	}
 	apply(out, b.Step(0, &Members{Quorum: false}))
 	if out[1] {
-		t.Error("the quorum is lost: the own result is not told")
+		t.Error("the quorum is lost: the local result is not reported")
 	}
 }
 
 func TestTheLastHealthyServerStays(t *testing.T) {
-	b, out := New("lb1"), told{}
+	b, out := New("lb1"), upByCheck{}
 	apply(out, b.Configure(0, []Check{{ID: 1, K: 2}, {ID: 2, K: 2, Real: 1}}))
 	apply(out, b.Step(0, &Members{Alive: []string{"lb2", "lb3"}, Quorum: true}))
 	down := map[ID]Result{1: result(false), 2: result(false)}
@@ -198,12 +198,12 @@ func TestTheLastHealthyServerStays(t *testing.T) {
 	hear(b, out, "lb3", down)
 	apply(out, b.Step(0, &Verdicts{Down: []ID{1, 2}}))
 	if !out[1] || out[2] {
-		t.Fatalf("told %v", out)
+		t.Fatalf("reported %v", out)
 	}
-	// The other one is healthy for everybody: the protection ends.
+	// The other server is now healthy for all nodes, so the protection ends.
 	apply(out, b.Step(0, &Verdicts{Down: []ID{1}}))
 	if out[1] || !out[2] {
-		t.Errorf("told %v", out)
+		t.Errorf("reported %v", out)
 	}
 }
 
@@ -240,9 +240,9 @@ func TestShardsAreRunByAsManyNodesAsNeeded(t *testing.T) {
 }
 
 // board makes node self of a cluster of nodes that all have the same checks.
-func board(self, nodes, checks int, k uint8) (*Board, told) {
+func board(self, nodes, checks int, k uint8) (*Board, upByCheck) {
 	name := func(n int) string { return fmt.Sprintf("lb%d", n+1) }
-	b, out := New(name(self)), told{}
+	b, out := New(name(self)), upByCheck{}
 	configs, empty := make([]Check, checks), map[ID]Result{}
 	for n := range configs {
 		id := IDOf(fmt.Sprint("check", n))
@@ -294,7 +294,7 @@ func TestANodeThatDiesLeavesItsChecksToOthers(t *testing.T) {
 	}
 }
 
-func TestAShardNotRunHereFollowsTheVerdict(t *testing.T) {
+func TestShardOfAnotherNodeFollowsTheVerdict(t *testing.T) {
 	b, out := board(0, 3, 50, 1)
 	var foreign ID
 	for n := range b.checks {
@@ -303,26 +303,26 @@ func TestAShardNotRunHereFollowsTheVerdict(t *testing.T) {
 		}
 	}
 	if _, ok := out[foreign]; ok {
-		t.Fatal("told before anybody ran it")
+		t.Fatal("reported before any node ran it")
 	}
 	hear(b, out, "lb2", map[ID]Result{foreign: result(false)})
 	if _, ok := out[foreign]; ok {
-		t.Fatal("told up or down before the log has it")
+		t.Fatal("reported up or down before the log has it")
 	}
 	apply(out, b.Step(0, &Verdicts{Down: []ID{foreign}}))
 	if up, ok := out[foreign]; !ok || up {
-		t.Errorf("told %v %v", up, ok)
+		t.Errorf("reported %v %v", up, ok)
 	}
 }
 
-func TestReloadKeepsWhatIsKnown(t *testing.T) {
-	b, out := New("lb1"), told{}
+func TestReloadKeepsResults(t *testing.T) {
+	b, out := New("lb1"), upByCheck{}
 	apply(out, b.Configure(0, []Check{{ID: 1, K: 1}, {ID: 2, K: 1, Real: 1}}))
 	apply(out, b.Step(0, &Local{ID: 1, Result: result(false)}))
 	apply(out, b.Step(0, &Local{ID: 2, Result: result(true)}))
 	got := without(b.Configure(0, []Check{{ID: 3, K: 1}, {ID: 2, K: 1, Real: 1}, {ID: 1, K: 1, Real: 2}}))
 	if len(got) != 0 {
-		t.Errorf("a reload tells %v", got)
+		t.Errorf("a reload reports %v", got)
 	}
 	got = without(b.Step(0, &Local{ID: 1, Result: result(true)}))
 	if d := cmp.Diff([]Action{&Tell{ID: 1, Up: true}}, got); d != "" {
@@ -330,9 +330,8 @@ func TestReloadKeepsWhatIsKnown(t *testing.T) {
 	}
 }
 
-// Whatever happens, with a quorum and K results at hand nobody is told a check
-// is down that fewer than K nodes have found down since the log said so, the
-// tallies are those of a count from scratch.
+// With a quorum and K results available, a check is never reported down without a verdict in the
+// log. The tallies always match a recount from scratch.
 
 func TestInvariants(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
@@ -344,7 +343,7 @@ func TestInvariants(t *testing.T) {
 			configs = append(configs, Check{ID: ID(n), K: k, Sharded: sharded, Service: int32(n / 4), Real: int32(n / 2)})
 		}
 		b.Configure(0, configs)
-		log, out := []ID{}, told{}
+		log, out := []ID{}, upByCheck{}
 		now := Instant(0)
 		for range rapid.IntRange(1, 60).Draw(t, "steps") {
 			now += Instant(rapid.IntRange(0, 200).Draw(t, "ms")) * Instant(time.Millisecond)
@@ -361,7 +360,7 @@ func TestInvariants(t *testing.T) {
 			for id, up := range out {
 				if c := &b.checks[b.index[id]]; c.shared() && b.quorum && !up {
 					if fresh, _ := b.poll(b.index[id]); fresh >= c.need() && !b.down[id] {
-						t.Fatalf("check %d is told down, and no verdict says so", id)
+						t.Fatalf("check %d is reported down without a verdict", id)
 					}
 				}
 			}

@@ -6,8 +6,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestAChangedConfigurationIsNotUnderstoodInItsPartsOnly(t *testing.T) {
-	b, out := New("lb1"), told{}
+func TestConfigurationMismatchAffectsOnlyItsBuckets(t *testing.T) {
+	b, out := New("lb1"), upByCheck{}
 	// 0x01 and 0x101 share a bucket's low byte, 0x02 has another one.
 	apply(out, b.Configure(0, []Check{{ID: 0x01, K: 1}, {ID: 0x101, K: 1, Real: 1}, {ID: 0x02, K: 1, Real: 2}}))
 	apply(out, b.Step(0, &Members{Alive: []string{"lb2"}, Quorum: true, Leader: true}))
@@ -28,8 +28,8 @@ func TestAChangedConfigurationIsNotUnderstoodInItsPartsOnly(t *testing.T) {
 	}
 }
 
-func TestTheLogForgetsWhatNobodyHas(t *testing.T) {
-	b, out := New("lb1"), told{}
+func TestLogDropsChecksThatNoNodeHas(t *testing.T) {
+	b, out := New("lb1"), upByCheck{}
 	apply(out, b.Configure(0, []Check{{ID: 1, K: 1}}))
 	apply(out, b.Step(0, &Members{Alive: []string{"lb2"}, Quorum: true, Leader: true}))
 	// The other node has a check in bucket 3 that this one does not know.
@@ -46,7 +46,7 @@ func TestTheLogForgetsWhatNobodyHas(t *testing.T) {
 	}
 }
 
-// FuzzSeen: whatever another node says, at most its own word changes.
+// FuzzSeen checks that data from another node changes only that node's results.
 func FuzzSeen(f *testing.F) {
 	f.Add(uint8(1), []byte{})
 	f.Add(uint8(1), []byte{1, 2, 3, 4, 5, 6, 7, 8, 255})

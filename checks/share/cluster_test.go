@@ -10,36 +10,36 @@ import (
 	"github.com/keepmesh/keepmesh/checks"
 )
 
-// cluster is several nodes with a Board and a checks.Machine each, in logical
-// time: what they say to each other arrives late, and every probe is noted.
+// cluster simulates several nodes, each with a Board and a checks.Machine, in logical time.
+// Messages between them are delayed, and every probe is recorded.
 type cluster struct {
-	t       *testing.T
-	now     Instant
-	nodes   []*simulated
-	mail    []letter // not in order
-	probes  []probed
-	log     []ID
-	apart   *simulated                            // cut off from the others
-	forms   Instant                               // when there can be a quorum
-	reaches func(node *simulated, check int) bool // nil: everybody reaches everything
-	hears   func(to, from *simulated) bool        // signs of life; nil: everybody hears everybody
-	able    func(node *simulated, check int) bool // who can run a check; nil: everybody
-	local   bool                                  // every node runs every check
+	t        *testing.T
+	now      Instant
+	nodes    []*simulated
+	mail     []message // not in order
+	probes   []probed
+	log      []ID
+	isolated *simulated                            // cut off from the others
+	forms    Instant                               // the earliest time at which there can be a quorum
+	reaches  func(node *simulated, check int) bool // nil: everybody reaches everything
+	hears    func(to, from *simulated) bool        // heartbeats; nil: every node hears every other
+	able     func(node *simulated, check int) bool // whether a node can run a check; nil: all can
+	local    bool                                  // every node runs every check
 }
 
 type simulated struct {
-	name    string
-	board   *Board
-	machine *checks.Machine
-	numbers []checks.Number
-	index   map[ID]int
-	dead    bool
-	told    told
-	said    map[uint8][]byte
-	alone   int // checks that it alone finds down
+	name     string
+	board    *Board
+	machine  *checks.Machine
+	numbers  []checks.Number
+	index    map[ID]int
+	dead     bool
+	reported upByCheck
+	said     map[uint8][]byte
+	alone    int // the number of checks that only this node finds down
 }
 
-type letter struct {
+type message struct {
 	at  Instant
 	run func()
 }
@@ -50,13 +50,13 @@ type probed struct {
 	by    *simulated
 }
 
-// Times of the simulation: a datagram, gossip, the log, and how long gossip
-// takes to give up a node among three.
+// Simulated delays: of a datagram, of gossip, of the log, and the time that gossip takes to declare
+// one of three nodes dead.
 const (
-	datagram = time.Millisecond
-	gossip   = 200 * time.Millisecond
-	logged   = 10 * time.Millisecond
-	givenUp  = 5 * time.Second
+	datagram  = time.Millisecond
+	gossip    = 200 * time.Millisecond
+	logged    = 10 * time.Millisecond
+	deadAfter = 5 * time.Second
 )
 
 // newCluster starts nodes that share checks with that delay_loop. The first one
@@ -71,7 +71,7 @@ func newCluster(t *testing.T, nodes, count int, loop time.Duration, k uint8) *cl
 
 func (c *cluster) join(count int, loop time.Duration, k uint8) *simulated {
 	n := &simulated{
-		name: fmt.Sprintf("lb%d", len(c.nodes)+1), index: map[ID]int{}, told: told{}, said: map[uint8][]byte{},
+		name: fmt.Sprintf("lb%d", len(c.nodes)+1), index: map[ID]int{}, reported: upByCheck{}, said: map[uint8][]byte{},
 		machine: checks.New(rand.New(rand.NewPCG(1, uint64(len(c.nodes))))),
 	}
 	n.board = New(n.name)
@@ -95,8 +95,8 @@ func (c *cluster) join(count int, loop time.Duration, k uint8) *simulated {
 	return n
 }
 
-// membership tells every node after a time who is alive. The first one of a
-// majority leads.
+// membership notifies every node of the live members after a delay. The first node of a majority is
+// the leader.
 func (c *cluster) membership(after time.Duration) {
 	c.later(after, func() {
 		for _, n := range c.living() {
@@ -124,9 +124,9 @@ func sorted(said map[uint8][]byte) []uint8 {
 	return out
 }
 
-// near are the nodes that a node reaches, itself among them.
+// near returns the nodes that n reaches, including n.
 func (c *cluster) near(n *simulated) []*simulated {
-	return slices.DeleteFunc(c.living(), func(o *simulated) bool { return o != n && (o == c.apart || n == c.apart) })
+	return slices.DeleteFunc(c.living(), func(o *simulated) bool { return o != n && (o == c.isolated || n == c.isolated) })
 }
 
 func (c *cluster) majority(n *simulated) bool {
@@ -137,17 +137,17 @@ func (c *cluster) living() []*simulated {
 	return slices.DeleteFunc(slices.Clone(c.nodes), func(n *simulated) bool { return n.dead })
 }
 
-// kill takes a node's power. Gossip notices in its own time.
+// kill powers a node off. Gossip notices after its usual delay.
 func (c *cluster) kill(n *simulated) {
 	n.dead = true
-	c.membership(givenUp)
+	c.membership(deadAfter)
 }
 
 func (c *cluster) later(after time.Duration, run func()) {
-	c.mail = append(c.mail, letter{c.now + Instant(after), run})
+	c.mail = append(c.mail, message{c.now + Instant(after), run})
 }
 
-// others sends something to every other node.
+// others sends an event to every other node.
 func (c *cluster) others(from *simulated, after time.Duration, ev Event) {
 	c.later(after, func() {
 		for _, n := range c.near(from) {
@@ -158,14 +158,14 @@ func (c *cluster) others(from *simulated, after time.Duration, ev Event) {
 	})
 }
 
-// do is what package daemon/control/balance does with the board's actions.
+// do handles the board's actions as package daemon/control/balance does.
 func (c *cluster) do(n *simulated, actions []Action) {
 	for _, a := range actions {
 		switch a := a.(type) {
 		case *Assign:
 			n.machine.Step(checks.Instant(c.now), &checks.Suspend{Checker: n.numbers[n.index[a.ID]], On: !a.On})
 		case *Tell:
-			n.told[a.ID] = a.Up
+			n.reported[a.ID] = a.Up
 		case *Publish:
 			n.said[a.Bucket] = a.Data
 			c.others(n, gossip, &Seen{Node: n.name, Bucket: a.Bucket, Data: a.Data})
@@ -245,8 +245,8 @@ func (c *cluster) probe(n *simulated) {
 	}
 }
 
-// The checks of a node that dies are run by others within two rounds, however
-// short those are, although gossip takes five seconds to give the node up.
+// Other nodes run the checks of a dead node within two rounds, however short the rounds are,
+// although gossip takes five seconds to declare the node dead.
 func TestTheChecksOfADeadNodeAreRunWithinTwoRounds(t *testing.T) {
 	const count = 60
 	for _, loop := range []time.Duration{250 * time.Millisecond, time.Second, 3 * time.Second, 8 * time.Second, time.Minute} {
@@ -286,9 +286,9 @@ func TestTheChecksOfADeadNodeAreRunWithinTwoRounds(t *testing.T) {
 	}
 }
 
-// Five nodes ask no more than one would, also while one of them joins, leaves or
-// dies: in no two rounds more than 1.2 times as often.
-func TestFiveNodesAskHardlyMoreThanOne(t *testing.T) {
+// Five nodes send about as many probes as one, even while a node joins, leaves or dies: at most 1.2
+// times as many in any two rounds.
+func TestFiveNodesProbeHardlyMoreThanOne(t *testing.T) {
 	const (
 		count = 200
 		loop  = time.Second
@@ -309,14 +309,14 @@ func TestFiveNodesAskHardlyMoreThanOne(t *testing.T) {
 	c.join(count, loop, 1)
 	watch("one joins", 10*time.Second)
 	c.nodes[1].dead = true
-	c.membership(gossip) // it has said so
+	c.membership(gossip) // a graceful leave is announced
 	watch("one has left", 10*time.Second)
 	c.kill(c.nodes[2])
 	watch("one has died", 10*time.Second)
 }
 
-// Nodes that start together do not all run everything until they have a quorum, and
-// know of a dead server nevertheless. Where none comes, each node is on its own.
+// Nodes that start together share the checks even before they have a quorum, and still detect a
+// dead server. If no quorum forms, each node runs all checks itself.
 func TestNodesThatStartTogetherShareBeforeThereIsAQuorum(t *testing.T) {
 	const (
 		count = 200
@@ -334,7 +334,7 @@ func TestNodesThatStartTogetherShareBeforeThereIsAQuorum(t *testing.T) {
 	}
 	c.run(loop)
 	for _, n := range c.nodes {
-		if up, known := n.told[IDOf("check7")]; up || !known {
+		if up, known := n.reported[IDOf("check7")]; up || !known {
 			t.Errorf("%s: the dead server is up %t, known %t", n.name, up, known)
 		}
 	}
@@ -346,9 +346,9 @@ func TestNodesThatStartTogetherShareBeforeThereIsAQuorum(t *testing.T) {
 	}
 }
 
-// A node that nobody hears for a moment costs a few probes, and never a verdict:
-// also not where the node that stands in for it reaches no server.
-func TestAWrongDoubtCostsAFewProbesAndNoVerdict(t *testing.T) {
+// Briefly missing a node's heartbeats costs a few probes but never causes a verdict, even if the
+// node that stands in for it reaches no server.
+func TestFalseSuspicionCostsAFewProbesAndNoVerdict(t *testing.T) {
 	const (
 		count = 120
 		loop  = time.Second
@@ -379,15 +379,15 @@ func TestAWrongDoubtCostsAFewProbesAndNoVerdict(t *testing.T) {
 			t.Errorf("K %d: %d probes more than %d", k, extra, usual)
 		}
 		if len(c.log) > 0 {
-			t.Errorf("K %d: a doubt has taken %d servers", k, len(c.log))
+			t.Errorf("K %d: a false suspicion took %d servers down", k, len(c.log))
 		}
 	}
 }
 
-// A node that reaches no server takes none from the others, neither while they
-// hear it, if two have to agree, nor when it is cut off from them, were it the
-// leader. Cut off it goes by its own results, and the others go on.
-func TestAPartitionedObserverTakesNoServer(t *testing.T) {
+// A node that reaches no server does not take any server down for the other nodes. That holds while
+// it is connected, if two nodes must agree, and when it is cut off, even as the leader. A node that
+// is cut off uses its own results, and the others carry on.
+func TestPartitionedObserverTakesNoServerDown(t *testing.T) {
 	const count = 40
 	for _, c := range []struct {
 		name   string
@@ -400,13 +400,13 @@ func TestAPartitionedObserverTakesNoServer(t *testing.T) {
 			s.run(10 * time.Second)
 			s.reaches = func(n *simulated, _ int) bool { return n != alone }
 			if c.cut > 0 {
-				s.apart = alone
-				s.membership(givenUp)
+				s.isolated = alone
+				s.membership(deadAfter)
 			}
 			s.run(20 * time.Second)
 			for _, n := range s.nodes {
 				downs := 0
-				for _, up := range n.told {
+				for _, up := range n.reported {
 					if !up {
 						downs++
 					}
@@ -415,17 +415,16 @@ func TestAPartitionedObserverTakesNoServer(t *testing.T) {
 				if n == alone && c.cut > 0 {
 					want = count
 				}
-				if len(n.told) != count || downs != want {
-					t.Errorf("%s was told of %d checks, %d of them down; want %d and %d", n.name, len(n.told), downs, count, want)
+				if len(n.reported) != count || downs != want {
+					t.Errorf("%s reported %d checks, %d of them down; want %d and %d", n.name, len(n.reported), downs, count, want)
 				}
 			}
 		})
 	}
 }
 
-// Checks that only the holder of an address can make are made by the holder, whoever
-// it is.
-func TestWhoCannotRunACheckLeavesItToOthers(t *testing.T) {
+// Checks that only the holder of an address can run are run by the current holder.
+func TestNodeThatCannotRunACheckLeavesItToOthers(t *testing.T) {
 	const count = 40
 	dead := -1
 	c := newCluster(t, 3, count, time.Second, 1)
@@ -441,17 +440,17 @@ func TestWhoCannotRunACheckLeavesItToOthers(t *testing.T) {
 		}
 		for _, n := range c.nodes {
 			for id, i := range n.index {
-				if n.told[id] != (i != dead) {
-					t.Errorf("%s holds: %s takes check %d for up: %t", holder.name, n.name, i, n.told[id])
+				if n.reported[id] != (i != dead) {
+					t.Errorf("holder %s: %s reports check %d as up: %t", holder.name, n.name, i, n.reported[id])
 				}
 			}
 		}
 	}
 }
 
-// Nodes notice a death one after the other, and a recovery too. None of them is
-// alone with that; one that reaches nobody is.
-func TestAnOrdinaryDeathLeavesNobodyAlone(t *testing.T) {
+// Nodes notice a server's failure or recovery one after another. That does not count as being
+// outvoted. A node that reaches no server is outvoted.
+func TestOrdinaryServerFailureOutvotesNoNode(t *testing.T) {
 	const (
 		count = 20
 		loop  = 10 * time.Second
@@ -471,9 +470,9 @@ func TestAnOrdinaryDeathLeavesNobodyAlone(t *testing.T) {
 			downs := 0
 			for _, n := range c.nodes {
 				if n.alone > 0 {
-					t.Fatalf("%s: %s is alone with %d", what, n.name, n.alone)
+					t.Fatalf("%s: %s is outvoted on %d checks", what, n.name, n.alone)
 				}
-				if up := n.told[IDOf("check3")]; !up {
+				if up := n.reported[IDOf("check3")]; !up {
 					downs++
 				}
 			}
@@ -491,7 +490,7 @@ func TestAnOrdinaryDeathLeavesNobodyAlone(t *testing.T) {
 	c.run(4 * loop)
 	for _, n := range c.nodes {
 		if want := map[bool]int{true: count}[n == blind]; n.alone != want {
-			t.Errorf("%s is alone with %d, not %d", n.name, n.alone, want)
+			t.Errorf("%s is outvoted on %d checks, want %d", n.name, n.alone, want)
 		}
 	}
 }

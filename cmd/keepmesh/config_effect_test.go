@@ -16,14 +16,14 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
-// played is the router that a configuration makes, and the time.
+// played is the router built from a configuration, with a simulated clock.
 type played struct {
 	t      *testing.T
 	router *vrrp.Router
 	now    vrrp.Instant
 	ids    map[string]vrrp.InstanceID
 	out    strings.Builder
-	at     vrrp.Instant // what is written counts from here
+	at     vrrp.Instant // times in out are relative to this
 }
 
 const settled = vrrp.Instant(1e9)
@@ -38,7 +38,7 @@ func play(t *testing.T, text string) *played {
 	cfg, problems := config.Load(config.File(file), config.Options{NodeID: "n"})
 	for _, p := range problems {
 		if p.Severity == config.Error {
-			t.Fatalf("the test's own text: %s", p)
+			t.Fatalf("invalid test configuration: %s", p)
 		}
 	}
 	settings, notes := translate.VRRP(cfg, nil)
@@ -99,10 +99,10 @@ func (p *played) run(d time.Duration) {
 		p.now = max(at, p.now)
 		p.step(&vrrp.Tick{})
 	}
-	p.t.Fatal("time stands still")
+	p.t.Fatal("time does not advance")
 }
 
-// heard lets an instance hear an advert.
+// heard delivers an advert to an instance.
 func (p *played) heard(instance string, priority uint8) {
 	p.step(&vrrp.Advert{Instance: p.ids[instance], Source: netip.MustParseAddr("10.0.0.2"), Priority: priority, Interval: time.Second})
 }
@@ -111,13 +111,13 @@ func (p *played) changed(id string, state vrrp.TrackerState) {
 	p.step(&vrrp.TrackerChanged{ID: vrrp.TrackerID(id), State: state})
 }
 
-// mark forgets what was written and counts time from here.
+// mark clears the output and restarts its clock.
 func (p *played) mark() {
 	p.out.Reset()
 	p.at = p.now
 }
 
-// said gives the lines about what is asked for.
+// said returns the output lines that contain any of the words.
 func (p *played) said(words ...string) string {
 	var b strings.Builder
 	for line := range strings.Lines(p.out.String()) {
@@ -164,7 +164,7 @@ vrrp_instance B {
 }
 `
 
-// effect puts settings into the globals and into the lone instance A.
+// effect starts a router with these global settings and only instance A.
 func effect(t *testing.T, globals, instance string) *played {
 	text := fmt.Sprintf(effectText, globals, "", instance)
 	head, rest, _ := strings.Cut(text, "vrrp_sync_group")
@@ -260,9 +260,9 @@ func TestWeightsOfTrackersFollowTheirKeywords(t *testing.T) {
 	}
 }
 
-// include_check makes a plain include of nothing an error of -t, and the last
-// one counts.
-func TestIncludeCheckAsksForAMatch(t *testing.T) {
+// With include_check, a plain include that matches nothing is an error for -t. The last
+// include_check applies.
+func TestIncludeCheckRequiresAMatch(t *testing.T) {
 	for text, want := range map[string]int{
 		"include nothere.conf\n": 0,
 		"global_defs {\n include_check match\n}\ninclude nothere.conf\n":                        6,

@@ -14,8 +14,7 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 )
 
-// configRun runs `keepmesh config ARGS` and gives its exit code and what it
-// prints.
+// configRun runs `keepmesh config ARGS` and returns its exit code and output.
 func configRun(t *testing.T, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
 	var out, errOut bytes.Buffer
@@ -64,7 +63,7 @@ func TestConfigFmtPrintsOrWritesBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	if code, out, _ = configRun(t, "fmt", "-w", link); code != 0 || out != "" {
-		t.Errorf("-w ends with %d and prints %q", code, out)
+		t.Errorf("-w exits with %d and prints %q", code, out)
 	}
 	text, _ := os.ReadFile(name)
 	if diff := cmp.Diff(tidyConf, string(text)); diff != "" {
@@ -77,11 +76,11 @@ func TestConfigFmtPrintsOrWritesBack(t *testing.T) {
 		t.Errorf("the mode is %v, %v", st.Mode(), err)
 	}
 	if left, _ := filepath.Glob(filepath.Join(filepath.Dir(name), ".*")); len(left) > 0 {
-		t.Errorf("%v is left", left)
+		t.Errorf("%v was left behind", left)
 	}
 }
 
-func TestConfigDiffTellsByItsCode(t *testing.T) {
+func TestConfigDiffExitCodes(t *testing.T) {
 	t.Parallel()
 	a, b := configFile(t, untidyConf), configFile(t, tidyConf)
 	if code, out, _ := configRun(t, "diff", a, b); code != 0 || out != "" {
@@ -115,7 +114,7 @@ func TestConfigShowEffectiveSpellsDefaultsOut(t *testing.T) {
 	}
 }
 
-// A file that was copied here after the last push is news, whatever its time says.
+// A file copied here after the last push counts as new, whatever its modification time is.
 func TestACopyWithAnOldTimeIsNew(t *testing.T) {
 	dir, began := t.TempDir(), time.Now().Add(-time.Minute)
 	name := filepath.Join(dir, "keepalived.conf")
@@ -124,6 +123,6 @@ func TestACopyWithAnOldTimeIsNew(t *testing.T) {
 	}
 	b := &config.Bundle{Dir: dir, Files: []config.BundleFile{{Path: "keepalived.conf"}}}
 	if !writtenSince(b, began) || writtenSince(b, time.Now().Add(time.Minute)) {
-		t.Error("a copy goes by the time of its original")
+		t.Error("a copy is judged by the modification time of its original")
 	}
 }

@@ -35,11 +35,11 @@ func TestDemoCountsBrokenPromises(t *testing.T) {
 		d.promise(onlyHolder(c.r, "lb1"), c.r, "one holder")
 	}
 	if d.broken != 4 || strings.Count(out.String(), "! one holder\n") != 4 {
-		t.Errorf("%d broken promises, told as\n%s", d.broken, out.String())
+		t.Errorf("%d broken promises, printed as\n%s", d.broken, out.String())
 	}
 }
 
-func TestDemoStripSaysWhatLasts(t *testing.T) {
+func TestDemoStripPrintsOnlyLastingStates(t *testing.T) {
 	var out bytes.Buffer
 	s := newScreen(&out, false).strip()
 	for i, holders := range [][]string{{"lb1"}, {"lb1"}, {"lb1"}, {"lb1", "lb2"}, {"lb2"}, {"lb2"}, {}, {}, {}, {"lb2", "lb3"}, {"lb2", "lb3"}} {

@@ -16,8 +16,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/status"
 )
 
-// Whoever asks for the events of an address gets those of its instance, and an answer where
-// there are none.
+// Filtering by an address shows the events of its instance, or a message if there are none.
 func TestEventsOfOneAddress(t *testing.T) {
 	dir := t.TempDir()
 	l, err := net.Listen("unix", filepath.Join(dir, client.SocketName))
@@ -50,7 +49,7 @@ func TestEventsOfOneAddress(t *testing.T) {
 	for _, c := range []struct{ what, want, without string }{
 		{"", "VI_web|VI_db|in maintenance|lb3 is suspect", "no events for"},
 		{"10.0.0.100", "VI_web: BACKUP -> MASTER", "VI_db|in maintenance|suspect|no events for"},
-		{"VI_db", "VI_db: BACKUP -> MASTER", "VI_web|no event"}, // it is gone since
+		{"VI_db", "VI_db: BACKUP -> MASTER", "VI_web|no event"}, // the instance has since been removed
 		{"VI_calm", "no events for VI_calm in that period; lb3 has held it since ", "VI_web"},
 		{"lb1", "VI_web: BACKUP -> MASTER", "VI_db|lb3 is suspect"},
 		{"VI_wbe", `there are no events for "VI_wbe", and no instance has that name or address; did you mean VI_web?`, "MASTER"},

@@ -14,7 +14,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/status"
 )
 
-// An address that an instance holds is mostly that of virtual servers too.
+// An instance's address is usually also the address of virtual servers.
 func TestExplainAsJSONGivesTheVirtualServersOfAnAddress(t *testing.T) {
 	dir := t.TempDir()
 	l, err := net.Listen("unix", filepath.Join(dir, client.SocketName))

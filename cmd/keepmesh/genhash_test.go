@@ -29,7 +29,7 @@ func TestGenhashFlags(t *testing.T) {
 		t.Errorf("exit %d, output %q, problems %q", code, &out, &problems)
 	}
 	if asked.RequestURI != "/a?b" || asked.Host != "www.example.org" || asked.ProtoMinor != 1 {
-		t.Errorf("asked %s of %s by HTTP/1.%d", asked.RequestURI, asked.Host, asked.ProtoMinor)
+		t.Errorf("requested %s from %s with HTTP/1.%d", asked.RequestURI, asked.Host, asked.ProtoMinor)
 	}
 
 	for want, args := range map[string][]string{

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestValuesOfOptionsJoinedAndApart(t *testing.T) {
+func TestAttachedAndSeparateOptionValues(t *testing.T) {
 	for line, want := range map[string]string{
 		"-t/tmp/p -f/etc/k -D":                   "/tmp/p|/etc/k",
 		"-t -f /etc/k":                           "-|/etc/k",
@@ -28,8 +28,9 @@ func TestValuesOfOptionsJoinedAndApart(t *testing.T) {
 	}
 }
 
-// Each line ends with -v, at which keepalived goes no further: what it complains of before that
-// is refused here too. No option may stand last that would take -v for its value.
+// Each line ends with -v, which makes keepalived exit. Options that keepalived complains about
+// before then must be rejected here too. A line must not end with an option that would take -v as
+// its value.
 func TestOptionsAsKeepalivedReadsThem(t *testing.T) {
 	program, err := exec.LookPath("keepalived")
 	if err != nil {

@@ -10,9 +10,8 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/logsink"
 )
 
-// What keepalived complains of and goes on after must not keep a service from
-// starting.
-func TestOptionsThatKeepalivedGoesOnAfter(t *testing.T) {
+// Options that keepalived only warns about must not keep the service from starting.
+func TestOptionsThatKeepalivedOnlyWarnsAbout(t *testing.T) {
 	f, _, err := parseKeepalived(strings.Fields("--dont-f -M -l -S nonsense --log-facility=local3 -u 022 stray --use=/etc/k.conf"))
 	if err != nil {
 		t.Fatal(err)
@@ -30,25 +29,25 @@ func TestOptionsThatKeepalivedGoesOnAfter(t *testing.T) {
 	said := strings.Join(f.ignored, "\n")
 	for _, what := range []string{"stray", "nonsense", "999"} {
 		if !strings.Contains(said, what) {
-			t.Errorf("nothing is said of %s:\n%s", what, said)
+			t.Errorf("no warning about %s:\n%s", what, said)
 		}
 	}
 	for _, bad := range []string{"--nonsense", "--log", "-Z", "-f"} {
 		if _, _, err := parseKeepalived([]string{bad}); err == nil {
-			t.Errorf("%s is taken", bad)
+			t.Errorf("%s is accepted", bad)
 		}
 	}
 }
 
-// Exporters take the second word of the first line for the version, and look for
-// what keepalived was built with before they ask for JSON.
+// Exporters read the version from the second word of the first line, and check keepalived's build
+// options before they request JSON.
 func TestVersionAsMonitorsReadIt(t *testing.T) {
 	first, rest, _ := strings.Cut(keepalivedVersion(), "\n")
 	if words := strings.Fields(first); len(words) != 3 || words[0] != "Keepalived" || words[1] != "v2.2.7" {
 		t.Errorf("the first line is %q", first)
 	}
 	if !strings.Contains(rest, "--enable-json") {
-		t.Errorf("nothing says that there is JSON:\n%s", rest)
+		t.Errorf("the build options do not mention JSON:\n%s", rest)
 	}
 }
 
@@ -68,6 +67,6 @@ func TestRunDirectoryWhereTheUsualOneCannotBeWritten(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := runDirFor(none, pid); got != none {
-		t.Errorf("%s is a link that somebody else can have made", got)
+		t.Errorf("%s is a symlink that another user could have created", got)
 	}
 }

@@ -43,14 +43,14 @@ func TestManualNamesEachCommandAndFlag(t *testing.T) {
 	}
 }
 
-// A page says where to read on, and lays out columns by itself.
+// A man page has a SEE ALSO section, and leaves the layout of columns to troff.
 func TestManualsHaveNeitherColumnsNorDocuments(t *testing.T) {
 	if text := manual(t, "keepmesh"); !strings.Contains(text, "\n.IP \\(bu 2\n\\fBfreezes | thaws\\fP: the daemon is suspended or resumed\n") {
 		t.Error("the faults of simulate are not a list")
 	}
 	for _, p := range manPages() {
 		if text := manual(t, p.name); strings.Contains(text, "mesh\\-conf.md") || !strings.Contains(text, "\n.SH SEE ALSO\n") {
-			t.Errorf("%s does not lead to the other pages", p.name)
+			t.Errorf("%s does not refer to the other pages", p.name)
 		}
 	}
 }
@@ -73,7 +73,7 @@ func TestManualsAreTroff(t *testing.T) {
 		code := false
 		for n, line := range strings.Split(manual(t, p.name), "\n") {
 			if strings.HasPrefix(line, "'") || strings.HasPrefix(line, ".") && !request.MatchString(line) {
-				t.Errorf("%s:%d: troff would take a text as a request: %s", p.name, n+1, line)
+				t.Errorf("%s:%d: troff would read this text as a request: %s", p.name, n+1, line)
 			}
 			code = (code || line == ".nf") && line != ".fi"
 			if !code && markdown.MatchString(line) {
@@ -81,7 +81,7 @@ func TestManualsAreTroff(t *testing.T) {
 			}
 		}
 		if code {
-			t.Errorf("%s: a block has no end", p.name)
+			t.Errorf("%s: a block is not closed", p.name)
 		}
 	}
 	if got := plainTroff(`.TH \n 'a' -x`); got != `\&.TH \en 'a' \-x` {

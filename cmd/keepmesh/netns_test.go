@@ -2,7 +2,7 @@ package main
 
 import "testing"
 
-func TestWordsThatCountBeforeAnythingElse(t *testing.T) {
+func TestEarlyKeywordsAreDetected(t *testing.T) {
 	for text, want := range map[string]bool{
 		"":                                  false,
 		"vrrp_instance VI_1 {\n}":           false,

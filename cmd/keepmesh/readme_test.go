@@ -15,12 +15,12 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/status"
 )
 
-// repository is the way from this package to the root.
+// repository is the path from this package to the repository root.
 const repository = "../.."
 
-// document is one text for people, cut into prose and fenced blocks.
+// document is a Markdown file, split into prose and fenced blocks.
 type document struct {
-	name   string // below the root
+	name   string // relative to the root
 	prose  string
 	blocks []block
 }
@@ -60,7 +60,7 @@ func documents(t *testing.T) []document {
 				}
 			}
 			if inside {
-				t.Errorf("%s: the last fenced block has no end", d.name)
+				t.Errorf("%s: the last fenced block is not closed", d.name)
 			}
 			all = append(all, d)
 		}
@@ -68,8 +68,8 @@ func documents(t *testing.T) []document {
 	return all
 }
 
-// checkLine reports what is wrong with a command line that begins with
-// keepmesh, make, or another program, which is not looked at.
+// checkLine validates a command line that starts with keepmesh or make. It ignores other programs
+// and returns false for them.
 func checkLine(t *testing.T, where, line string) bool {
 	t.Helper()
 	line, _, _ = strings.Cut(line, " #")
@@ -108,7 +108,7 @@ func checkKeepmesh(t *testing.T, where, line string, args []string) {
 	t.Helper()
 	cmd, rest, err := rootCommand().Find(args)
 	if err != nil || !cmd.Runnable() && len(rest) > 0 {
-		t.Errorf("%s: `%s` is no command: %v", where, line, err)
+		t.Errorf("%s: `%s` is not a command: %v", where, line, err)
 		return
 	}
 	if cmd.DisableFlagParsing { // the command line of keepalived or genhash
@@ -130,7 +130,7 @@ func checkKeepmesh(t *testing.T, where, line string, args []string) {
 		return
 	}
 	if !cmd.Runnable() {
-		return // a group of commands is named
+		return // the line names a command group
 	}
 	if err := cmd.ParseFlags(rest); err != nil {
 		t.Errorf("%s: `%s`: %v", where, line, err)
@@ -198,7 +198,7 @@ func TestEveryCommandLineOfTheUnitsExists(t *testing.T) {
 			}
 			for line := range strings.Lines(string(text)) {
 				key, value, _ := strings.Cut(strings.TrimSpace(line), "=")
-				// The word behind @PROGRAM is its name: this one chooses the command.
+				// The word after @PROGRAM is argv[0], which selects the command here.
 				value = strings.Replace(value, "@/usr/bin/keepmesh /usr/sbin/keepalived", "/usr/bin/keepmesh keepalived", 1)
 				if strings.HasPrefix(key, "Exec") && checkLine(t, name, value) {
 					found++
@@ -254,7 +254,7 @@ var (
 	noSlug  = regexp.MustCompile(`[^\pL\pN _-]`)
 )
 
-// anchors are the headings of a text as links name them.
+// anchors returns the link anchors of a text's headings.
 func anchors(prose string) map[string]bool {
 	all := map[string]bool{"": true}
 	for _, m := range heading.FindAllStringSubmatch(prose, -1) {
@@ -263,7 +263,7 @@ func anchors(prose string) map[string]bool {
 	return all
 }
 
-func TestEveryLinkInTheDocumentsLeadsSomewhere(t *testing.T) {
+func TestEveryLinkInTheDocumentsResolves(t *testing.T) {
 	all := documents(t)
 	headings := map[string]map[string]bool{}
 	for _, d := range all {
@@ -288,9 +288,9 @@ func TestEveryLinkInTheDocumentsLeadsSomewhere(t *testing.T) {
 	}
 }
 
-// The tables of architecture.md that lead through the code name files that have what
-// they say, and are short.
-func TestWaysThroughTheCodeAreAsTheDocumentSays(t *testing.T) {
+// The code path tables in architecture.md are short, and the files that they list declare the names
+// that they mention.
+func TestDocumentedCodePathsMatchTheCode(t *testing.T) {
 	text, err := os.ReadFile(filepath.Join(repository, "docs/architecture.md"))
 	if err != nil {
 		t.Fatal(err)
@@ -322,7 +322,7 @@ func TestWaysThroughTheCodeAreAsTheDocumentSays(t *testing.T) {
 	}
 	others := regexp.MustCompile("(?m)^\\| `.*` \\| (.* → .*) \\|$").FindAllStringSubmatch(keyword, -1)
 	if len(others) == 0 {
-		t.Error("no other keywords are followed")
+		t.Error("the table of other keywords is empty")
 	}
 	for _, o := range others {
 		steps := strings.Split(o[1], " → ")
@@ -340,8 +340,8 @@ func TestWaysThroughTheCodeAreAsTheDocumentSays(t *testing.T) {
 	}
 }
 
-// What the README calls without effect are exactly the keywords that have none.
-func TestReadmeDeniesNothingThatWorks(t *testing.T) {
+// The README lists exactly the keywords that have no effect.
+func TestReadmeListsTheKeywordsWithoutEffect(t *testing.T) {
 	idle := map[string]bool{}
 	for _, k := range config.Keywords() {
 		if k.Support == config.Accepted && k.Instead == "" {
@@ -388,7 +388,7 @@ func TestEveryCommandHasAnExample(t *testing.T) {
 	visit(rootCommand())
 }
 
-// The tutorial pushes this example, and measures what the README says of it.
+// The tutorial pushes this example and measures the README's claims about it.
 func TestReadmeStartsWithTheRecommendedConfiguration(t *testing.T) {
 	example, err := os.ReadFile(filepath.Join(repository, "deploy/examples/three-nodes.conf"))
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/client"
 )
 
-// A daemon holds its run directory from its first moment, and opens the socket later.
+// A daemon locks its run directory as soon as it starts, and opens the socket later.
 func TestReloadWaitsForADaemonThatStarts(t *testing.T) {
 	dir := t.TempDir()
 	if _, err := reloadThere(t.Context(), dir); !errors.Is(err, client.ErrNoDaemon) {

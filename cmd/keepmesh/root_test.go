@@ -2,8 +2,9 @@ package main
 
 import "testing"
 
-// What is on the command line alone is made: it has to be what the name says.
-func TestCommandsAreMadeByTheirNames(t *testing.T) {
+// Only the command named on the command line is constructed, so each name must map to the right
+// one.
+func TestCommandsAreConstructedByName(t *testing.T) {
 	all := rootCommand()
 	for name := range commands {
 		one := rootFor([]string{name})

@@ -36,7 +36,7 @@ func TestSecurityModelNamesItsTests(t *testing.T) {
 	if !found {
 		t.Fatal("the page has other sections than this test knows")
 	}
-	statements = regexp.MustCompile("(?s)```.*?```|(?m:^\\|[^\n]*\n\\|---[^\n]*)").ReplaceAllString(statements, "") // examples, and the heads of tables
+	statements = regexp.MustCompile("(?s)```.*?```|(?m:^\\|[^\n]*\n\\|---[^\n]*)").ReplaceAllString(statements, "") // examples and table headers
 	comment := regexp.MustCompile(`<!-- (Test[\w ]+) -->`)
 	for line := range strings.Lines("## " + statements) {
 		m := comment.FindStringSubmatch(line)

@@ -28,7 +28,7 @@ func simulateRun(t *testing.T, args ...string) (code int, stdout, stderr string)
 	return code, out.String(), errOut.String()
 }
 
-func TestSimulateTellsWhoTakesOver(t *testing.T) {
+func TestSimulateShowsWhichNodeTakesOver(t *testing.T) {
 	text := "vrrp_instance VI_web {\n    state BACKUP\n    interface eth0\n    virtual_router_id 51\n    @lb1 priority 200\n    @lb2 priority 150\n    @^lb3 advert_int 1\n    virtual_ipaddress {\n        10.0.0.100/24\n    }\n}\n"
 	both := filepath.Join(t.TempDir(), "k.conf")
 	if err := os.WriteFile(both, []byte(text), 0o600); err != nil {
@@ -37,7 +37,7 @@ func TestSimulateTellsWhoTakesOver(t *testing.T) {
 	for _, c := range []struct {
 		args []string
 		code int
-		want string // parts of what is printed, in their order
+		want string // substrings of the output, in order
 	}{
 		{[]string{"-f", both, "--policy", "none", "--node", "lb1,lb2", "lb1 dies", "lb1 starts"}, 0, "initially|VI_web  lb1|lb1 dies|VI_web  lb2  without a holder for|lb1 starts|VI_web  lb1"},
 		{[]string{"-f", both, "--policy", "availability", "--node", "lb1=" + both, "--node", "lb2", "lb1 cut from lb2"}, 1, "VI_web  lb1 AND lb2"},
@@ -59,7 +59,7 @@ func TestSimulateTellsWhoTakesOver(t *testing.T) {
 			rest = after
 		}
 		if code != c.code {
-			t.Errorf("%q ends with %d, want %d\n%s%s", c.args, code, c.code, stdout, stderr)
+			t.Errorf("%q exits with %d, want %d\n%s%s", c.args, code, c.code, stdout, stderr)
 		}
 	}
 }

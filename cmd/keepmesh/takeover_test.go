@@ -13,15 +13,15 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/guardian/node"
 )
 
-// host is a systemd with two units that exclude each other.
+// host is a fake systemd with two conflicting units.
 type host struct {
 	running string
 	enabled map[string]bool
 	refuses string // the unit that does not start
 	skips   string // the unit whose conditions do not hold
-	ends    string // the unit that ends when it begins to serve
-	waits   bool   // keepmesh, for the end of keepalived
-	stopped int    // how often a service was stopped in the place of which another was to run
+	ends    string // the unit that exits when it begins to serve
+	waits   bool   // keepmesh is waiting for keepalived to exit
+	stopped int    // how often a running service was stopped to start another
 }
 
 func (h *host) systemctl(args ...string) (string, error) {
@@ -97,7 +97,7 @@ func TestTakeoverLeavesOneServiceRunning(t *testing.T) {
 			t.Errorf("%s: %q runs, and at the next boot %v", name, h.running, h.enabled)
 		}
 		if h.running == keepalivedUnit && c.stopped == 0 && after != "" {
-			t.Errorf("%s: whoever starts keepmesh later waits for the end of %s", name, after)
+			t.Errorf("%s: a later start of keepmesh would wait for process %s to exit", name, after)
 		}
 		if h.stopped != c.stopped || h.waits || h.running == keepmeshUnit && c.stopped > 0 && !c.back && after != "42" {
 			t.Errorf("%s: a service was stopped %d times, want %d; keepmesh waited for %q, and waits: %t", name, h.stopped, c.stopped, after, h.waits)
@@ -129,7 +129,7 @@ func TestTakeoverListsWhatWouldChange(t *testing.T) {
 	}
 }
 
-func TestBackLooksForTheFileOfKeepalived(t *testing.T) {
+func TestTakeoverBackFindsKeepalivedsFile(t *testing.T) {
 	for options, want := range map[string]string{
 		`DAEMON_ARGS=""`: config.DefaultFile,
 		"# --use-file -f /etc/x  another file\nKEEPALIVED_OPTIONS=\"-D\"": config.DefaultFile,

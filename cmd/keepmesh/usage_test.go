@@ -25,8 +25,8 @@ func TestTimesMayBeGivenInDays(t *testing.T) {
 	}
 }
 
-// A negative time would count as none at all, which mostly means for ever.
-func TestWhatIsNoTimeIsRefused(t *testing.T) {
+// A negative duration would count as unset, which usually means forever.
+func TestInvalidDurationsAreRejected(t *testing.T) {
 	for _, args := range [][]string{
 		{"maintenance", "on", "--for", "-5m"}, {"events", "--since", "12"}, {"events", "--since", "-1d"}, {"vrids", "--for", "1.5d"},
 		{"lvs", "drain", "10.0.0.1:80", "--for=-1s"}, {"lvs", "drain", "10.0.0.1:80", "--for=200000d"}, {"config", "detach", "--for", "1d-25h"},
@@ -34,12 +34,12 @@ func TestWhatIsNoTimeIsRefused(t *testing.T) {
 		root := rootCommand()
 		root.SetArgs(args)
 		if err := root.Execute(); err == nil || !strings.Contains(err.Error(), "such as 90s, 30m, 12h or 2d; usage: keepmesh "+args[0]) {
-			t.Errorf("%q ends with %v", args, err)
+			t.Errorf("%q returns %v", args, err)
 		}
 	}
 }
 
-func TestWrongWordsEndWithLinesThatWork(t *testing.T) {
+func TestUsageErrorsShowWorkingExamples(t *testing.T) {
 	for args, want := range map[string]string{
 		"explain":                  "an argument is missing; usage: keepmesh explain NAME|ADDRESS, see --help. For example:\n  keepmesh explain VI_1\n",
 		"failover VI_web lb2":      `unexpected argument "lb2"; usage: keepmesh failover `,
@@ -51,12 +51,12 @@ func TestWrongWordsEndWithLinesThatWork(t *testing.T) {
 		root := rootCommand()
 		root.SetArgs(strings.Fields(args))
 		if err := root.Execute(); err == nil || !strings.HasPrefix(err.Error(), want) {
-			t.Errorf("%s ends with %v, want %s", args, err, want)
+			t.Errorf("%s returns %v, want %s", args, err, want)
 		}
 	}
 }
 
-// A drop-in has keepalived.service run keepmesh: the other unit would stop it.
+// If a drop-in makes keepalived.service run keepmesh, starting the other unit would stop it.
 func TestAdviceNamesTheUnitThatRunsKeepmesh(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
@@ -71,7 +71,7 @@ func TestAdviceNamesTheUnitThatRunsKeepmesh(t *testing.T) {
 	}
 }
 
-func TestAnUnknownCommandNamesTheCure(t *testing.T) {
+func TestUnknownCommandGetsASuggestion(t *testing.T) {
 	for args, want := range map[string]string{
 		"statsu":       "keepmesh has no command statsu; did you mean status? Or see keepmesh --help",
 		"start":        "keepmesh has no command start; did you mean systemctl start keepmesh? Or see keepmesh --help",
@@ -84,7 +84,7 @@ func TestAnUnknownCommandNamesTheCure(t *testing.T) {
 		root := rootCommand()
 		root.SetArgs(strings.Fields(args))
 		if err := root.Execute(); err == nil || err.Error() != want {
-			t.Errorf("%s ends with %v, want %s", args, err, want)
+			t.Errorf("%s returns %v, want %s", args, err, want)
 		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestVersionIsTheLinkersOrWhatGoKnows(t *testing.T) {
+func TestVersionComesFromTheLinkerOrBuildInfo(t *testing.T) {
 	for _, c := range []struct{ linked, module, want string }{
 		{"v1.2.0-3-gabc1234", "v1.0.0", "v1.2.0-3-gabc1234"},
 		{"", "v1.2.3", "v1.2.3"},

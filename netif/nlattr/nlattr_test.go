@@ -33,12 +33,13 @@ func TestAttributes(t *testing.T) {
 		}
 	}
 	for range All(padded) {
-		break // whoever has what he looks for goes
+		break // the iterator must support an early exit
 	}
 }
 
-// The kernel's words stand behind the request, of which it gives the header back, or all.
-func TestRefusalsHaveTheKernelsWords(t *testing.T) {
+// The kernel's error message follows the echoed request, which is either the header alone or
+// complete.
+func TestRefusalsHaveTheKernelsMessage(t *testing.T) {
 	ne := binary.NativeEndian
 	errno, words := unix.EINVAL, append([]byte{7, 0, unix.NLMSGERR_ATTR_MSG, 0}, "no\x00\x00"...)
 	request := append(AppendHeader(nil, 16, 0, 5), "rest"...)
@@ -48,7 +49,7 @@ func TestRefusalsHaveTheKernelsWords(t *testing.T) {
 		b := append(AppendHeader(nil, unix.NLMSG_ERROR, flags|unix.NLM_F_ACK_TLVS, 5), body...)
 		ne.PutUint32(b, uint32(len(b)))
 		found := 0
-		for m := range Messages(append(b, request[:9]...)) { // what is cut short is none
+		for m := range Messages(append(b, request[:9]...)) { // a truncated message is skipped
 			if said, err := m.Refusal(); said != "no" || !errors.Is(err, errno) || m.Seq != 5 {
 				t.Errorf("flags %#x: %q, %v of %d", flags, said, err, m.Seq)
 			}

@@ -8,8 +8,8 @@ import (
 	"github.com/keepmesh/keepmesh/netif/plan"
 )
 
-// BenchmarkThousandTakeovers holds and releases a thousand instances at once, in the
-// pieces in which the speaker does it.
+// BenchmarkThousandTakeovers holds and releases a thousand instances at once, in the batches that
+// the speaker uses.
 func BenchmarkThousandTakeovers(b *testing.B) {
 	const instances, piece = 1000, 32
 	p := on("10.0.0.1/16")

@@ -12,7 +12,7 @@ import (
 	"github.com/keepmesh/keepmesh/netif/plan"
 )
 
-// daemon is what the vrrp process makes of a Planner, in small.
+// daemon is a small model of how the vrrp process uses a Planner.
 type daemon struct {
 	*plan.Planner
 	k     *kernel
@@ -25,10 +25,10 @@ type daemon struct {
 
 func (d *daemon) do(what string, c *plan.Change) {
 	d.trace("%s:\n%s", what, c)
-	d.k.carryOut(c)
+	d.k.apply(c)
 }
 
-// turn handles some of the notices that wait.
+// turn handles some of the pending notifications.
 func (d *daemon) turn(some int) {
 	var came []string
 	for _, ev := range d.k.queue[:some] {
@@ -38,7 +38,7 @@ func (d *daemon) turn(some int) {
 				came = append(came, l.Link.Name)
 			}
 		}
-		d.trace("told: %#v", ev)
+		d.trace("notified: %#v", ev)
 		d.See(ev)
 	}
 	d.k.queue = d.k.queue[some:]
@@ -58,7 +58,7 @@ func (d *daemon) turn(some int) {
 func (d *daemon) settle(t *rapid.T) {
 	for turns := 0; len(d.k.queue) > 0 || d.Doubtful(); turns++ {
 		if turns > 50 {
-			t.Fatalf("it does not come to rest: %v", d.k.queue)
+			t.Fatalf("the state does not settle: %v", d.k.queue)
 		}
 		d.turn(len(d.k.queue))
 	}
@@ -135,7 +135,7 @@ func (d *daemon) configure(t *rapid.T) {
 	}
 }
 
-// may says that a holder may have an address.
+// may reports whether an instance is allowed to have an address.
 func (d *daemon) may(id plan.ID, a netip.Addr) bool {
 	return d.holds[id] && (len(d.wants[id].Leased) == 0 || d.granted[id][a])
 }
@@ -147,7 +147,7 @@ func (d *daemon) hold(id plan.ID) {
 	}
 }
 
-// check compares the model of the kernel with what each instance is to have.
+// check compares the kernel model with what each instance should have.
 func (d *daemon) check(t *rapid.T) {
 	if len(d.k.wrong) > 0 {
 		t.Fatal(d.k.wrong)
@@ -230,10 +230,10 @@ func (d *daemon) checkSurplus(t *rapid.T, isVirtual map[netip.Addr]bool) {
 	}
 }
 
-// Whatever the configuration, the states of the instances, other programs and the
-// interfaces do, in whatever order, and however late the kernel tells of it: when
-// there is peace, the kernel has what is wanted, and nothing of the host's is lost.
-func TestTheKernelEndsAsWanted(t *testing.T) {
+// Configuration changes, state changes, other programs and interface events occur in any order, and
+// the kernel's notifications may be late. Once everything settles, the kernel has the desired
+// state, and the host has lost nothing of its own.
+func TestKernelConvergesToTheDesiredState(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		d := &daemon{Planner: plan.New(), k: newKernel(), wants: map[plan.ID]plan.Want{}, holds: map[plan.ID]bool{}, granted: map[plan.ID]map[netip.Addr]bool{}, trace: t.Logf}
 		d.k.addLink("eth0")

@@ -18,7 +18,7 @@ func prefixes(texts ...string) (out []netip.Prefix) {
 	return out
 }
 
-// on is a Planner on a host with one interface.
+// on returns a Planner on a host with one interface.
 func on(addrs ...string) *plan.Planner {
 	p := plan.New()
 	p.Read([]netif.Link{{Index: 2, Name: "eth0", Up: true, AdminUp: true, Addrs: prefixes(addrs...)}})
@@ -44,7 +44,7 @@ func expect(t *testing.T, what string, c *plan.Change, lines ...string) {
 	}
 }
 
-func TestAnotherPrefixLengthGivesWay(t *testing.T) {
+func TestAddressWithAnotherPrefixLengthIsReplaced(t *testing.T) {
 	p := on("10.0.0.1/24", "fd00::1/64", "10.0.0.100/32", "fd00::100/128")
 	w := want("10.0.0.100/24", "fd00::100/64")
 	expect(t, "a backup", p.Configure(plan.Owner{ID: 1, Want: w}), "ip addr del fd00::100/128 dev eth0", "ip addr del 10.0.0.100/32 dev eth0")
@@ -54,12 +54,12 @@ func TestAnotherPrefixLengthGivesWay(t *testing.T) {
 	expect(t, "a holder gets other lengths", p.Configure(plan.Owner{ID: 1, Want: want("10.0.0.100/32", "fd00::100/128")}),
 		"ip addr del fd00::100/64 dev eth0", // IPv6 cannot have both
 		"ip addr add fd00::100/128 dev eth0", "ip addr add 10.0.0.100/32 dev eth0",
-		"ip addr del 10.0.0.100/24 dev eth0") // IPv4 is never without
+		"ip addr del 10.0.0.100/24 dev eth0") // IPv4 always has the address
 }
 
-// A reload gives a holder an address that another node may have until the lease covers
-// it: nothing adds it before, not the repair of another one either.
-func TestNothingComesBeforeItsLease(t *testing.T) {
+// A reload gives a holder an address that another node may have until the lease covers it. Nothing
+// adds the address earlier, not even the repair of another address.
+func TestAddressIsNotAddedBeforeItsLease(t *testing.T) {
 	p := on("10.0.0.1/24")
 	leased := func(addrs ...string) plan.Owner {
 		w := want(addrs...)
@@ -88,14 +88,14 @@ func TestTheHostsOnlyAddressStays(t *testing.T) {
 	p := on("10.0.0.100/24")
 	expect(t, "the start", p.Configure(plan.Owner{ID: 1, Want: want("10.0.0.100/24", "10.0.0.101/24")}))
 	expect(t, "holding", p.Hold(1), "ip addr add 10.0.0.101/24 dev eth0")
-	expect(t, "the end", p.Release(1), "ip addr del 10.0.0.101/24 dev eth0")
-	// It gets an address of its own after all.
+	expect(t, "the release", p.Release(1), "ip addr del 10.0.0.101/24 dev eth0")
+	// The host then gets an address of its own.
 	p.See(netif.AddrAdded{Index: 2, Prefix: prefixes("10.0.0.1/24")[0], Ready: true})
 	c, _ := p.Drift()
 	expect(t, "another address", c, "promote_secondaries eth0", "ip addr del 10.0.0.100/24 dev eth0")
 }
 
-// Somebody writes the host's own address into a file whose virtual one is held.
+// A reload replaces the virtual address with the host's own address.
 func TestAReloadLeavesTheHostItsOnlyAddress(t *testing.T) {
 	for own, added := range map[string][]string{"10.0.0.1/24": nil, "10.0.0.1/32": {"ip addr add 10.0.0.1/32 dev eth0"}} {
 		for _, holds := range []bool{true, false} {
@@ -116,8 +116,8 @@ func TestAReloadLeavesTheHostItsOnlyAddress(t *testing.T) {
 	}
 }
 
-// The host's address that came after a virtual one depends on that in the kernel.
-func TestNothingOfTheHostsGoesAlong(t *testing.T) {
+// In the kernel, a host address added after a virtual one is a secondary of it.
+func TestReleaseKeepsTheHostsSecondaryAddress(t *testing.T) {
 	p := on()
 	p.Configure(plan.Owner{ID: 1, Want: want("10.0.0.100/24")})
 	p.Hold(1)
@@ -125,8 +125,8 @@ func TestNothingOfTheHostsGoesAlong(t *testing.T) {
 	expect(t, "the release", p.Release(1), "promote_secondaries eth0", "ip addr del 10.0.0.100/24 dev eth0")
 }
 
-// What a dead run had goes, and nothing that it has not put there.
-func TestInheritedAddressesGo(t *testing.T) {
+// The addresses of a dead process are removed, but none that it did not add.
+func TestInheritedAddressesAreRemoved(t *testing.T) {
 	p := on("10.0.0.100/24", "10.0.0.101/32")
 	w := want("10.0.0.100/24", "10.0.0.101/24")
 	w.Untouched = true

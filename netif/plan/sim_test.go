@@ -9,15 +9,15 @@ import (
 	"github.com/keepmesh/keepmesh/netif/plan"
 )
 
-// kernel is a model of Linux as far as addresses, routes and rules go, with the habits
-// that matter: see each method.
+// kernel models Linux's addresses, routes and rules, including the quirks that the methods
+// describe.
 type kernel struct {
 	links  map[int]*device
 	next   int
 	routes []entry // of protocol keepalived
 	rules  []netif.Rule
-	queue  []netif.Event // notices on their way
-	wrong  []string      // what the host has lost by our hand
+	queue  []netif.Event // pending notifications
+	wrong  []string      // the host's addresses that our changes have removed
 	asked  []netip.Prefix
 }
 
@@ -40,7 +40,7 @@ type entry struct {
 
 func newKernel() *kernel { return &kernel{links: map[int]*device{}, next: 1} }
 
-func (k *kernel) tell(ev netif.Event) { k.queue = append(k.queue, ev) }
+func (k *kernel) notify(ev netif.Event) { k.queue = append(k.queue, ev) }
 
 func (k *kernel) named(name string) *device {
 	for _, d := range k.links {
@@ -55,30 +55,31 @@ func (k *kernel) addLink(name string) {
 	k.next++
 	d := &device{Link: netif.Link{Index: k.next, Name: name, Up: true, AdminUp: true}}
 	k.links[k.next] = d
-	k.tell(netif.LinkChanged{Link: d.Link})
+	k.notify(netif.LinkChanged{Link: d.Link})
 }
 
 func (k *kernel) delLink(d *device) {
 	for _, a := range d.addrs {
-		k.tell(netif.AddrRemoved{Index: d.Index, Prefix: a.prefix})
+		k.notify(netif.AddrRemoved{Index: d.Index, Prefix: a.prefix})
 	}
 	k.routes = slices.DeleteFunc(k.routes, func(r entry) bool { return r.index == d.Index })
 	delete(k.links, d.Index)
-	k.tell(netif.LinkGone{Index: d.Index, Name: d.Name})
+	k.notify(netif.LinkGone{Index: d.Index, Name: d.Name})
 }
 
 func (k *kernel) rename(d *device, to string) {
 	d.Name = to
-	k.tell(netif.LinkChanged{Link: d.Link})
+	k.notify(netif.LinkChanged{Link: d.Link})
 }
 
-// switchTo: without a word the routes go with the link; IPv6 addresses go with one.
+// switchTo sets a link up or down. A link that goes down loses its routes silently, and its IPv6
+// addresses with a notification.
 func (k *kernel) switchTo(d *device, up bool) {
 	if d.Up == up {
 		return
 	}
 	d.Up, d.AdminUp = up, up
-	k.tell(netif.LinkChanged{Link: d.Link})
+	k.notify(netif.LinkChanged{Link: d.Link})
 	if up {
 		return
 	}
@@ -90,7 +91,7 @@ func (k *kernel) switchTo(d *device, up bool) {
 	}
 }
 
-// addAddr: IPv4 may have an address with several prefix lengths, IPv6 not.
+// addAddr adds an address. IPv4 may have one address with several prefix lengths; IPv6 may not.
 func (k *kernel) addAddr(d *device, p netip.Prefix, host bool) bool {
 	for _, a := range d.addrs {
 		if a.prefix == p || p.Addr().Is6() && a.prefix.Addr() == p.Addr() {
@@ -98,12 +99,12 @@ func (k *kernel) addAddr(d *device, p netip.Prefix, host bool) bool {
 		}
 	}
 	d.addrs = append(d.addrs, address{p, host})
-	k.tell(netif.AddrAdded{Index: d.Index, Prefix: p, Ready: true})
+	k.notify(netif.AddrAdded{Index: d.Index, Prefix: p, Ready: true})
 	return true
 }
 
-// delAddr: the first address of an IPv4 network takes the others along, unless they
-// are promoted. Routes that send from it go silently.
+// delAddr removes an address. Removing the primary address of an IPv4 network also removes the
+// secondaries, unless they are promoted. Routes with it as their source vanish silently.
 func (k *kernel) delAddr(d *device, p netip.Prefix, host bool) {
 	at := slices.IndexFunc(d.addrs, func(a address) bool { return a.prefix == p })
 	if at < 0 {
@@ -118,7 +119,8 @@ func (k *kernel) delAddr(d *device, p netip.Prefix, host bool) {
 		if !gone(a) {
 			continue
 		}
-		// Nobody can know of what, or of which name, has come a moment ago.
+		// The Planner cannot know of an address or a link change whose notification is still
+		// pending.
 		fresh := slices.ContainsFunc(k.queue, func(ev netif.Event) bool {
 			l, ok := ev.(netif.LinkChanged)
 			return ok && l.Link.Index == d.Index || ev == netif.AddrAdded{Index: d.Index, Prefix: a.prefix, Ready: true}
@@ -126,7 +128,7 @@ func (k *kernel) delAddr(d *device, p netip.Prefix, host bool) {
 		if !slices.Contains(k.asked, a.prefix) && a.host && !host && !fresh {
 			k.wrong = append(k.wrong, fmt.Sprintf("%s of the host went with %s", a.prefix, p))
 		}
-		k.tell(netif.AddrRemoved{Index: d.Index, Prefix: a.prefix})
+		k.notify(netif.AddrRemoved{Index: d.Index, Prefix: a.prefix})
 	}
 	d.addrs = slices.DeleteFunc(d.addrs, gone)
 	k.routes = slices.DeleteFunc(k.routes, func(r entry) bool {
@@ -134,7 +136,7 @@ func (k *kernel) delAddr(d *device, p netip.Prefix, host bool) {
 	})
 }
 
-// list is the answer to a question for everything.
+// list returns a full dump of the links.
 func (k *kernel) list() []netif.Link {
 	var out []netif.Link
 	for _, d := range k.links {
@@ -154,8 +156,8 @@ func (k *kernel) at(a netif.Address) *device {
 	return k.named(a.Dev)
 }
 
-// carryOut does what package netif does with a change.
-func (k *kernel) carryOut(c *plan.Change) {
+// apply does what package netif does with a change.
+func (k *kernel) apply(c *plan.Change) {
 	for _, r := range c.DelRules {
 		k.rules = slices.DeleteFunc(k.rules, func(x netif.Rule) bool { return x == r })
 	}
@@ -209,11 +211,11 @@ func (k *kernel) hasAddr(d *device, a netip.Addr) bool {
 func (k *kernel) delRoute(n int) {
 	r := k.routes[n]
 	k.routes = slices.Delete(k.routes, n, n+1)
-	k.tell(netif.RouteRemoved{Dst: r.dst, Table: 254})
+	k.notify(netif.RouteRemoved{Dst: r.dst, Table: 254})
 }
 
 func (k *kernel) delRule(n int) {
 	r := k.rules[n]
 	k.rules = slices.Delete(k.rules, n, n+1)
-	k.tell(netif.RuleRemoved{Rule: r})
+	k.notify(netif.RuleRemoved{Rule: r})
 }

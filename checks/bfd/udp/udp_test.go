@@ -12,8 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// namespace runs a test in a network namespace of its own, with lo up. The
-// thread ends with it.
+// namespace runs fn in a new network namespace with lo up. The thread exits afterwards.
 func namespace(t *testing.T, fn func(t *testing.T)) {
 	t.Helper()
 	done := make(chan error, 1)
@@ -32,9 +31,9 @@ func namespace(t *testing.T, fn func(t *testing.T)) {
 	}()
 	if err := <-done; err != nil {
 		if os.Getenv("HA_REQUIRE") == "all" {
-			t.Fatal("no network namespace can be made:", err)
+			t.Fatal("cannot create a network namespace:", err)
 		}
-		t.Skip("no network namespace can be made:", err)
+		t.Skip("cannot create a network namespace:", err)
 	}
 }
 
@@ -104,7 +103,7 @@ func TestPacketsArriveWithSourceAndTTL(t *testing.T) {
 	})
 }
 
-func TestSourceThatIsNotThereYet(t *testing.T) {
+func TestDialFromAMissingSourceAddress(t *testing.T) {
 	namespace(t, func(t *testing.T) {
 		s, err := Dial(netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2"), false, 255)
 		if !errors.Is(err, unix.EADDRNOTAVAIL) {
