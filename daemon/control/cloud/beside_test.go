@@ -16,8 +16,9 @@ import (
 	"github.com/keepmesh/keepmesh/mesh"
 )
 
-// The successor is the one that VRRP chooses. Who is said to hold has let go, and may be a backup.
-func TestTheHeirIsWhoTakesOver(t *testing.T) {
+// The successor is the node that VRRP would choose. A member that gossip still shows as the holder
+// has released the address, and may be a backup.
+func TestHeirIsTheNodeThatVRRPChooses(t *testing.T) {
 	u := &unit{members: map[string]*member{}}
 	if name, sure := u.heir(nil); name != "" || !sure {
 		t.Errorf("alone, the heir is %q, %t", name, sure)
@@ -28,11 +29,11 @@ func TestTheHeirIsWhoTakesOver(t *testing.T) {
 		want   string
 		sure   bool
 	}{
-		{mover.Member{Name: "lb0", Rank: 250}, "10.0.0.10", "", false},             // it has not said yet whether it reaches the provider
-		{mover.Member{Name: "lb0", Rank: 1}, "10.0.0.10", "", false},               // it does not
+		{mover.Member{Name: "lb0", Rank: 250}, "10.0.0.10", "", false},             // has not reported yet whether it reaches the provider
+		{mover.Member{Name: "lb0", Rank: 1}, "10.0.0.10", "", false},               // does not reach it
 		{mover.Member{Name: "lb1", Rank: 1, Ready: true}, "10.0.0.1", "lb1", true}, // in maintenance
 		{mover.Member{Name: "lb2", Rank: 200, Holds: true, Ready: true}, "10.0.0.2", "lb2", false},
-		{mover.Member{Name: "lb3", Rank: 100, Ready: true, Able: true}, "10.0.0.3", "lb3", false}, // lb2 may come
+		{mover.Member{Name: "lb3", Rank: 100, Ready: true, Able: true}, "10.0.0.3", "lb3", false}, // lb2 may become a backup
 		{mover.Member{Name: "lb2", Rank: 200, Ready: true, Able: true}, "10.0.0.2", "lb2", true},
 		{mover.Member{Name: "lb2", Rank: 1}, "10.0.0.2", "lb3", true},
 		{mover.Member{Name: "lb4", Rank: 100, Ready: true, Able: true}, "10.0.0.14", "lb4", true},
@@ -58,8 +59,8 @@ func TestSuccessorInAPoolIsUnsureWithoutAnHeir(t *testing.T) {
 	}
 }
 
-// A holder that is stopped soon after its start waits for the news of what the others have.
-func TestANodeThatHasSaidNothingIsWaitedFor(t *testing.T) {
+// A holder that is stopped soon after startup waits for the other nodes' gossip.
+func TestGiveWaitsForFirstGossip(t *testing.T) {
 	n, s := begin(t)
 	all := n.members
 	n.change(func() { n.members = []mesh.Node{{Name: "lb2", Status: mesh.Alive}} })
@@ -71,7 +72,8 @@ func TestANodeThatHasSaidNothingIsWaitedFor(t *testing.T) {
 	}
 }
 
-// A holder that is stopped soon after its takeover waits for the news that another node is a backup.
+// A holder that is stopped soon after its takeover waits until gossip shows another node as a
+// backup.
 func TestAnHeirIsWaitedFor(t *testing.T) {
 	n, s := begin(t)
 	state := func(state string, rank int) {
@@ -94,7 +96,7 @@ func TestAnHeirIsWaitedFor(t *testing.T) {
 	n.eventually(t, "the successor has both", n.both("eni-2"))
 }
 
-// A member that does not answer takes nothing over, whatever gossip says.
+// An unreachable member cannot take over, whatever gossip says.
 func TestADeadMemberIsNoHeir(t *testing.T) {
 	t.Parallel()
 	n, s := begin(t)
@@ -102,12 +104,12 @@ func TestADeadMemberIsNoHeir(t *testing.T) {
 	n.eventually(t, "the new holder has both", n.both("eni-1"))
 	n.change(func() { n.dead = []string{"lb2"} })
 	if err := s.Give(t.Context(), []string{"in"}, ""); err == nil || !strings.Contains(err.Error(), "the provider cannot move G to any other node") {
-		t.Errorf("with a dead successor it ends with %v", err)
+		t.Errorf("with a dead successor: %v", err)
 	}
 }
 
-// Nor does it get anything that would go to it by itself, or by its name. The same is true of one
-// whose vrrp process stands still.
+// An unreachable member does not get addresses by preemption or as a named target either. The same
+// applies to a member whose vrrp process is stalled.
 func TestNothingIsGivenToADeadMember(t *testing.T) {
 	for _, silent := range []bool{false, true} {
 		t.Run(fmt.Sprint("silent ", silent), func(t *testing.T) {
@@ -125,20 +127,20 @@ func TestNothingIsGivenToADeadMember(t *testing.T) {
 				}
 			})
 			if err := s.Give(t.Context(), []string{"in"}, "lb2"); err == nil || !strings.Contains(err.Error(), "lb2 is unreachable") {
-				t.Errorf("it ends with %v", err)
+				t.Errorf("Give returned %v", err)
 			}
 			time.Sleep(steady + 2*lateTime)
 			n.mu.Lock()
 			defer n.mu.Unlock()
 			if !n.both("eni-1")() || len(n.resigns) > 0 {
-				t.Errorf("the provider has %v, and it has resigned %v", n.at, n.resigns)
+				t.Errorf("the provider has %v, and the node has resigned %v", n.at, n.resigns)
 			}
 		})
 	}
 }
 
-// One that is busy for a moment does.
-func TestALateAnswerCostsNoPlannedMove(t *testing.T) {
+// A member that is only busy for a moment does get the addresses.
+func TestLateReplyDoesNotFailPlannedMove(t *testing.T) {
 	n, s := begin(t)
 	n.hold("MASTER", 0)
 	n.eventually(t, "the new holder has both", n.both("eni-1"))
@@ -149,8 +151,8 @@ func TestALateAnswerCostsNoPlannedMove(t *testing.T) {
 	}
 }
 
-// A member that has died does not keep this node from asking another one.
-func TestADeadMemberHoldsUpNoQuestion(t *testing.T) {
+// A dead member does not keep this node from querying another one.
+func TestDeadMemberDoesNotBlockQueries(t *testing.T) {
 	t.Parallel()
 	n, s := begin(t)
 	_, other := begin(t)
@@ -163,12 +165,12 @@ func TestADeadMemberHoldsUpNoQuestion(t *testing.T) {
 	})
 	s.turn()
 	if places, err := s.readElsewhere(s.units[0]); err != nil || len(places) != 2 {
-		t.Errorf("it finds %v, %v", places, err)
+		t.Errorf("got %v, %v", places, err)
 	}
 }
 
-// A node that does not know its own name does not take itself for a stranger.
-func TestWhatMayBeHereIsUnknown(t *testing.T) {
+// A node that does not know its own provider ID must not mistake itself for a foreign host.
+func TestLocationIsUnknownWithoutOwnID(t *testing.T) {
 	n, _ := begin(t)
 	s := New(n, Settings{Last: n.last, Open: func(*Instance) (provider.Provider, error) { return &called{n, ""}, nil }})
 	t.Cleanup(s.Close)
@@ -178,27 +180,27 @@ func TestWhatMayBeHereIsUnknown(t *testing.T) {
 		places, err = s.readHere(s.units[0])
 	}
 	if err != nil || len(places) != 1 || places[0].Known {
-		t.Errorf("it finds %+v, %v", places, err)
+		t.Errorf("got %+v, %v", places, err)
 	}
 }
 
-// While nobody knows whether this node reaches the provider, one that does takes over first.
+// Until this node is known to reach the provider, a node that does reach it takes over first.
 func TestANodeThatWaitsForTheProviderTakesOverLast(t *testing.T) {
 	n, _ := begin(t)
 	s := New(n, Settings{Last: n.last, Open: func(*Instance) (provider.Provider, error) { return late{n}, nil }})
 	t.Cleanup(s.Close)
 	s.Apply("lb1", []Instance{{Cloud: settings.Cloud{Instance: "out", Provider: "aws", Interface: "eth0", Addresses: []netip.Addr{addr("10.0.1.100")}}}})
-	var wish host.Override
-	for end := time.Now().Add(20 * time.Second); !wish.Leaves() && time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
-		wish = s.Overrides()(&ipc.InstanceStatus{Name: "out", State: "BACKUP"})
+	var gotOverride host.Override
+	for end := time.Now().Add(20 * time.Second); !gotOverride.Leaves() && time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
+		gotOverride = s.Overrides()(&ipc.InstanceStatus{Name: "out", State: "BACKUP"})
 	}
-	if wish.Cause != "provider: no response yet" {
-		t.Errorf("it wishes %+v", wish)
+	if gotOverride.Cause != "provider: no response yet" {
+		t.Errorf("the override is %+v", gotOverride)
 	}
 }
 
-// That a move has failed after the provider had taken it is told to this node alone.
-func TestAMoveThatComesToNothingIsHeardOf(t *testing.T) {
+// Only this node learns that a move failed after the provider had accepted it.
+func TestLateMoveFailureIsReported(t *testing.T) {
 	n, s := begin(t)
 	_, other := begin(t)
 	n.hold("MASTER", 0)
@@ -208,13 +210,13 @@ func TestAMoveThatComesToNothingIsHeardOf(t *testing.T) {
 	})
 	for end := time.Now().Add(20 * time.Second); s.Report("out").Trouble != "it is being rebuilt"; time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("it says %+v", s.Report("out"))
+			t.Fatalf("the report is %+v", s.Report("out"))
 		}
 	}
 }
 
-// A login that works again is noticed. That somebody has given a right a reload has to say.
-func TestWhatIsMendedCounts(t *testing.T) {
+// A login that works again is detected automatically. A granted permission needs a reload.
+func TestFixedProviderErrorsAreCleared(t *testing.T) {
 	_, s := begin(t)
 	named(t, s, 1)
 	for kind, noticed := range map[provider.Kind]bool{provider.Expired: true, provider.Denied: false} {
@@ -223,7 +225,7 @@ func TestWhatIsMendedCounts(t *testing.T) {
 		u.denied, u.deniedUntil = &provider.Error{Kind: kind}, time.Now().Add(time.Hour)
 		s.reached(u.parts[0].backend)
 		if now := u.unable() == nil; now != noticed {
-			t.Errorf("%s, and it is mended: %t", kind, now)
+			t.Errorf("%s: cleared is %t", kind, now)
 		}
 		s.mu.Unlock()
 		s.Apply("lb1", []Instance{u.parts[0].Instance, u.parts[1].Instance})
@@ -235,8 +237,8 @@ func TestWhatIsMendedCounts(t *testing.T) {
 	}
 }
 
-// A request that was cut off when this node stopped holding says nothing of its rights.
-func TestAMoveThatIsCutOffIsNoFault(t *testing.T) {
+// A request that was cancelled because this node stopped holding says nothing about its permissions.
+func TestCancelledMoveIsNotAFault(t *testing.T) {
 	n, s := begin(t)
 	named(t, s, 1)
 	stuck := make(chan struct{})
@@ -248,14 +250,14 @@ func TestAMoveThatIsCutOffIsNoFault(t *testing.T) {
 	close(stuck)
 	for end := time.Now().Add(20 * time.Second); s.Report("in").Failures == 0 && time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
 	}
-	if wish := s.Overrides()(&ipc.InstanceStatus{Name: "in", State: "BACKUP"}); wish.Leaves() || s.Report("in").Failures != 1 {
-		t.Errorf("it wishes %+v", wish)
+	if gotOverride := s.Overrides()(&ipc.InstanceStatus{Name: "in", State: "BACKUP"}); gotOverride.Leaves() || s.Report("in").Failures != 1 {
+		t.Errorf("the override is %+v", gotOverride)
 	}
 }
 
-// A new holder whose provider refuses to move the addresses to it lets another node hold: that one
-// says that they are not here. The others know that this node takes over last.
-func TestAHolderThatIsRefusedGivesWay(t *testing.T) {
+// A new holder resigns if the provider refuses to move the addresses to it and another node confirms
+// that they are elsewhere. The other nodes learn that this node takes over last.
+func TestRefusedHolderResigns(t *testing.T) {
 	n, s := begin(t)
 	_, other := begin(t)
 	named(t, s, 1)
@@ -267,9 +269,9 @@ func TestAHolderThatIsRefusedGivesWay(t *testing.T) {
 	n.eventually(t, "it resigns", func() bool { return len(n.resigns) > 0 })
 	node := mesh.Node{Digest: mesh.Digest{Wire: mesh.Wire{Cloud: s.Ends()}}}
 	if end := endOf(&node, "aws", &mesh.Instance{Name: "in", Interface: "eth0"}); end == nil || end.Ready {
-		t.Errorf("the others are told %+v", end)
+		t.Errorf("gossip has %+v", end)
 	}
-	if wish := s.Overrides()(&ipc.InstanceStatus{Name: "in", State: "BACKUP"}); !wish.Leaves() {
-		t.Errorf("it wishes %+v", wish)
+	if gotOverride := s.Overrides()(&ipc.InstanceStatus{Name: "in", State: "BACKUP"}); !gotOverride.Leaves() {
+		t.Errorf("the override is %+v", gotOverride)
 	}
 }

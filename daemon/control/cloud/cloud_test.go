@@ -29,9 +29,9 @@ import (
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
-// node is a Host with a vrrp process that does as it is told, and a provider in memory.
+// node is a Host with a fake vrrp process and an in-memory provider.
 type node struct {
-	host.Host // what is not needed here panics
+	host.Host // other methods panic
 
 	mu      sync.Mutex
 	snap    ipc.Snapshot
@@ -41,22 +41,22 @@ type node struct {
 	alarms  map[string]string
 	resigns []string
 	apart   bool     // the instances are in no sync group
-	dead    []string // members that gossip has yet
-	hangs   bool     // whoever asks them waits
-	silent  bool     // their vrrp processes stand still
-	other   *Service // answers what a member is asked; nil: nothing is needed of it
+	dead    []string // dead members that gossip still shows as alive
+	hangs   bool     // calls to them block
+	silent  bool     // the members' vrrp processes are stalled
+	other   *Service // serves the requests to members; nil: they succeed without effect
 
 	at     map[netip.Addr]provider.Target
 	refuse error
-	blind  error // why nothing can be read
+	blind  error // the error that Read returns
 	calls  int
-	mute   bool          // the vrrp process does not answer
-	slow   time.Duration // or takes so long
-	stuck  chan struct{} // a Move waits for it; nil: none does
-	slowly netip.Addr    // only that of this one, if it is valid
-	stays  netip.Addr    // which the provider does not move
-	until  time.Time     // the last Move has to end
-	asked  time.Time     // when the vrrp process was last asked
+	mute   bool          // the vrrp process does not reply
+	slow   time.Duration // the delay of its reply
+	stuck  chan struct{} // Move blocks on it, unless it is nil
+	slowly netip.Addr    // if valid, only moves of this address block
+	stays  netip.Addr    // an address that the provider refuses to move
+	until  time.Time     // the deadline of the last Move
+	asked  time.Time     // the time of the last Snapshot call
 }
 
 func (n *node) change(f func()) {
@@ -71,7 +71,7 @@ func (n *node) last() (ipc.Snapshot, <-chan struct{}) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	snap := n.snap
-	snap.Instances = slices.Clone(snap.Instances) // change writes into them
+	snap.Instances = slices.Clone(snap.Instances) // change modifies them
 	return snap, n.news
 }
 
@@ -191,7 +191,7 @@ func (n *node) Move(ctx context.Context, addresses []netip.Addr, to provider.Tar
 
 func addr(text string) netip.Addr { return netip.MustParseAddr(text) }
 
-// begin has a pair of instances in one sync group, and a member that is their backup.
+// begin starts a Service with two instances in one sync group, and a member that is their backup.
 func begin(t *testing.T) (*node, *Service) {
 	t.Helper()
 	n := &node{news: make(chan struct{}), alarms: map[string]string{}, at: map[netip.Addr]provider.Target{addr("10.0.1.100"): "eni-9", addr("10.0.2.100"): "eni-9"}}
@@ -209,7 +209,7 @@ func begin(t *testing.T) (*node, *Service) {
 	return n, s
 }
 
-// hold has the vrrp process say a state, and when the lease ends.
+// hold sets the state and the remaining lease, in ms, that the vrrp process reports.
 func (n *node) hold(state string, lease int64) {
 	n.change(func() {
 		now := time.Now()
@@ -230,17 +230,17 @@ func (n *node) eventually(t *testing.T, what string, ok func() bool) {
 			return
 		}
 		if time.Now().After(end) {
-			t.Fatalf("%s: never; %+v %q %q", what, n.at, n.events, n.alarms)
+			t.Fatalf("timed out: %s; %+v %q %q", what, n.at, n.events, n.alarms)
 		}
 	}
 }
 
-// named waits until it is known how the provider calls this node.
+// named waits until this node's provider IDs are known.
 func named(t *testing.T, s *Service, ends int) {
 	t.Helper()
 	for end := time.Now().Add(20 * time.Second); len(s.Ends()) != ends; time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("the others are told %+v", s.Ends())
+			t.Fatalf("gossip has %+v", s.Ends())
 		}
 	}
 }
@@ -258,7 +258,7 @@ func TestAGroupMovesInOneCallAndIsGivenAsAWhole(t *testing.T) {
 	}
 	n.change(func() { n.refuse = &provider.Error{Kind: provider.Denied, Right: "ec2:Assign", Words: "no"} })
 	if err := s.Give(t.Context(), []string{"in"}, ""); err == nil || !strings.Contains(err.Error(), "the permission ec2:Assign is missing") {
-		t.Errorf("a move that is refused ends with %v", err)
+		t.Errorf("a refused move returned %v", err)
 	}
 	n.eventually(t, "this node keeps both", n.both("eni-1"))
 	n.change(func() { n.refuse = nil })
@@ -267,12 +267,12 @@ func TestAGroupMovesInOneCallAndIsGivenAsAWhole(t *testing.T) {
 	}
 	n.eventually(t, "the successor has both", n.both("eni-2"))
 	if len(n.resigns) != 1 {
-		t.Errorf("it resigns %q", n.resigns)
+		t.Errorf("resigned %q", n.resigns)
 	}
 }
 
-// Whoever has ordered a move may be gone when the provider has switched.
-func TestAnOrderThatNobodyWaitsForIsCarriedOut(t *testing.T) {
+// The client that requested a move may be gone by the time the provider has switched.
+func TestMoveCompletesAfterCallerTimesOut(t *testing.T) {
 	n, s := begin(t)
 	n.hold("MASTER", 0)
 	n.eventually(t, "the new holder has both", n.both("eni-1"))
@@ -281,14 +281,14 @@ func TestAnOrderThatNobodyWaitsForIsCarriedOut(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	if err := s.Give(ctx, []string{"out"}, "lb2"); err == nil || !strings.Contains(err.Error(), "in time") {
-		t.Errorf("a move that takes too long ends with %v", err)
+		t.Errorf("a move that takes too long returned %v", err)
 	}
 	close(stuck)
 	n.eventually(t, "this node resigns", func() bool { return len(n.resigns) > 0 })
 	n.eventually(t, "the successor has both", n.both("eni-2"))
 }
 
-// Whoever changes an instance while it is given away has it here again.
+// If a reload changes an instance during its handover, the address is moved back to this node.
 func TestAReloadEndsAPlannedMove(t *testing.T) {
 	n, s := begin(t)
 	n.hold("MASTER", 0)
@@ -303,7 +303,7 @@ func TestAReloadEndsAPlannedMove(t *testing.T) {
 	})
 	ended := make(chan error, 1)
 	go func() { ended <- s.Give(t.Context(), []string{"out"}, "lb2") }()
-	n.eventually(t, "the provider is told", func() bool { return !n.until.IsZero() })
+	n.eventually(t, "the provider is called", func() bool { return !n.until.IsZero() })
 	before := 0
 	n.change(func() { before, n.stuck = n.calls, nil })
 	s.mu.Lock()
@@ -311,17 +311,17 @@ func TestAReloadEndsAPlannedMove(t *testing.T) {
 	s.mu.Unlock()
 	s.Apply("lb1", []Instance{{Cloud: settings.Cloud{Instance: "out", Group: "G", Provider: "aws", Interface: "eth0", Addresses: []netip.Addr{addr("10.0.1.100")}}}})
 	if err := <-ended; err == nil || !strings.Contains(err.Error(), "its configuration has changed") {
-		t.Errorf("the order ends with %v", err)
+		t.Errorf("Give returned %v", err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
 	if err := s.give(ctx, previous, "lb2"); !errors.Is(err, errReplaced) {
-		t.Errorf("an order that has waited for news until then ends with %v", err)
+		t.Errorf("a request that was still waiting for gossip returned %v", err)
 	}
-	n.eventually(t, "the provider is asked to have it here", func() bool { return n.calls > before })
+	n.eventually(t, "the address is moved back", func() bool { return n.calls > before })
 }
 
-// A holder for which no provider can be asked says so.
+// A holder raises an alarm if its provider cannot be opened.
 func TestAHolderWithoutAProviderRaisesAnAlarm(t *testing.T) {
 	n := &node{news: make(chan struct{}), alarms: map[string]string{}}
 	n.hold("MASTER", 0)
@@ -331,8 +331,8 @@ func TestAHolderWithoutAProviderRaisesAnAlarm(t *testing.T) {
 	n.eventually(t, "status says so", func() bool { return strings.Contains(n.alarms[`cloud "out"`], "no metadata") })
 }
 
-// Of several instances each goes when its own provider has switched.
-func TestWhatCannotGoHoldsUpNothingElse(t *testing.T) {
+// Each instance is handed over as soon as its own address has moved.
+func TestStuckMoveDoesNotBlockOtherInstances(t *testing.T) {
 	n, s := begin(t)
 	s.Apply("lb1", []Instance{
 		{Cloud: settings.Cloud{Instance: "out", Provider: "aws", Interface: "eth0", Addresses: []netip.Addr{addr("10.0.1.100")}}},
@@ -345,17 +345,18 @@ func TestWhatCannotGoHoldsUpNothingElse(t *testing.T) {
 	n.change(func() { n.slowly, n.stuck = addr("10.0.2.100"), hang })
 	ended := make(chan error, 1)
 	go func() { ended <- s.Give(t.Context(), []string{"in", "out"}, "lb2") }()
-	n.eventually(t, "one has gone", func() bool { return slices.Equal(n.resigns, []string{"out"}) })
+	n.eventually(t, "one instance is handed over", func() bool { return slices.Equal(n.resigns, []string{"out"}) })
 	n.change(func() { n.stays = addr("10.0.2.100") })
 	close(hang)
 	if err := <-ended; err == nil || !strings.HasPrefix(err.Error(), "in stays here") {
-		t.Errorf("the order ends with %v", err)
+		t.Errorf("Give returned %v", err)
 	}
 	n.eventually(t, "the other one stays", func() bool { return n.at[addr("10.0.1.100")] == "eni-2" && n.at[addr("10.0.2.100")] == "eni-1" })
 }
 
-// What is taken back later than at the takeover needs a vrrp process that holds it still.
-func TestANodeThatStandsStillTakesNothingBack(t *testing.T) {
+// Reclaiming an address after the takeover requires the vrrp process to confirm that it still holds
+// it.
+func TestStalledNodeReclaimsNothing(t *testing.T) {
 	n, s := begin(t)
 	named(t, s, 1)
 	s.mu.Lock()
@@ -366,14 +367,14 @@ func TestANodeThatStandsStillTakesNothingBack(t *testing.T) {
 		t.Helper()
 		err := s.write(t.Context(), u, &mover.Move{Addresses: all, To: here, Sure: sure})
 		if err == nil && want != "" || err != nil && (want == "" || !strings.Contains(err.Error(), want)) {
-			t.Errorf("it ends with %v, want %q", err, want)
+			t.Errorf("got %v, want %q", err, want)
 		}
 	}
 	try(false, "no longer holds it")
 	n.change(func() { n.mute = true })
 	try(false, "does not confirm that")
 	try(true, "")
-	// The time that the second answer takes is of the first one's lease too.
+	// The time that the second reply takes counts against the lease of the first.
 	n.change(func() {
 		n.mute, n.slow = false, 300*time.Millisecond
 		for k := range n.snap.Instances {
@@ -388,17 +389,17 @@ func TestANodeThatStandsStillTakesNothingBack(t *testing.T) {
 	try(true, "the lease expires too soon")
 }
 
-// What the vrrp process has just told counts before its next snapshot.
-func TestAChangeOfStateCountsAtOnce(t *testing.T) {
+// A state change from the vrrp process takes effect before the next snapshot.
+func TestStateChangeAppliesImmediately(t *testing.T) {
 	n, s := begin(t)
 	named(t, s, 1)
 	s.Changed(&ipc.State{Kind: ipc.Instance, Name: "out", From: "BACKUP", To: "MASTER", At: time.Now()})
 	n.eventually(t, "the new holder has both", n.both("eni-1"))
 }
 
-// A better node gets the addresses from their holder, which then resigns. Where the provider
-// refuses, people are told why they stay.
-func TestAHolderGivesWayToABetterNode(t *testing.T) {
+// The holder moves the addresses to a better node and then resigns. If the provider refuses, an
+// alarm says why they stay.
+func TestHolderYieldsToBetterNode(t *testing.T) {
 	for _, refuses := range []bool{false, true} {
 		t.Run(fmt.Sprint(refuses), func(t *testing.T) { t.Parallel(); givesWay(t, refuses) })
 	}
@@ -412,12 +413,12 @@ func givesWay(t *testing.T, refuses bool) {
 		if refuses {
 			n.refuse = &provider.Error{Kind: provider.Denied, Right: "ec2:Assign", Words: "no"}
 		}
-		better := slices.Clone(n.members) // the service reads the former ones yet
+		better := slices.Clone(n.members) // the service still reads the previous slice
 		better[0].Digest.Instances = slices.Clone(better[0].Digest.Instances)
 		for k := range better[0].Digest.Instances {
 			better[0].Digest.Instances[k].Effective = 250
 		}
-		equal := better[0] // but for its lower address
+		equal := better[0] // except for its lower address
 		equal.Name, equal.Digest.Instances = "lb0", slices.Clone(equal.Digest.Instances)
 		equal.Digest.Wire.Cloud = []mesh.CloudEnd{{Provider: "aws", Interface: "ens5", Target: "eni-0", Ready: true}}
 		for k := range equal.Digest.Instances {
@@ -431,7 +432,7 @@ func givesWay(t *testing.T, refuses bool) {
 		})
 		wrong, open := s.Probe(t.Context())
 		for end := time.Now().Add(20 * time.Second); len(wrong) > 0 && time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
-			wrong, open = s.Probe(t.Context()) // the provider has to be read once more
+			wrong, open = s.Probe(t.Context()) // needs one more read from the provider
 		}
 		if len(wrong) > 0 || !strings.Contains(fmt.Sprint(open), "G could not be moved the last time: the permission ec2:Assign is missing") {
 			t.Errorf("preflight finds %q, %q", wrong, open)
@@ -453,7 +454,7 @@ func TestUnderQuorumNothingIsWrittenWithoutALease(t *testing.T) {
 	time.Sleep(50 * time.Millisecond)
 	n.mu.Lock()
 	if n.calls != 0 {
-		t.Error("it has written under a lease that is about to end")
+		t.Error("it called the provider under a lease that is about to expire")
 	}
 	n.mu.Unlock()
 	n.hold("MASTER", 2500)
@@ -463,7 +464,7 @@ func TestUnderQuorumNothingIsWrittenWithoutALease(t *testing.T) {
 	}
 }
 
-// What a program has started ends with it, and both when its time is up.
+// A program is killed at its deadline, and its child processes end with it.
 func TestAProgramEndsAtItsDeadline(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "move")
@@ -487,13 +488,13 @@ func TestAProgramEndsAtItsDeadline(t *testing.T) {
 	defer cancel()
 	e := s.runner(&cmd)(ctx, "move", "4711", "10.0.1.100")
 	if !e.Late || !strings.Contains(e.Text, "waiting") {
-		t.Errorf("it ended with %+v", e)
+		t.Errorf("result: %+v", e)
 	}
 	if err := os.WriteFile(path, []byte("#!/bin/sh\n(sleep 1; touch "+dir+"/left) &\necho vm-1\n"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	if e := s.runner(&cmd)(t.Context(), "self"); e.Late || e.Text != "vm-1\n" {
-		t.Errorf("it ended with %+v", e)
+		t.Errorf("result: %+v", e)
 	}
 	failing := cmd
 	failing.Path, failing.Args = "/bin/sh", []string{"sh", "-c", `echo "$0"; echo "$0" >&2; exit 1`, "hunter2"}
@@ -502,11 +503,11 @@ func TestAProgramEndsAtItsDeadline(t *testing.T) {
 	}
 	time.Sleep(2 * time.Second)
 	if left, err := filepath.Glob(filepath.Join(dir, "l*")); err != nil || len(left) > 0 {
-		t.Errorf("what it has started goes on: %v, %v", left, err)
+		t.Errorf("child processes kept running: %v, %v", left, err)
 	}
 }
 
-// called is a provider that calls this node as its instance's program does.
+// called is a provider that reports name as this node's ID, as an instance's program would.
 type called struct {
 	*node
 	name provider.Target
@@ -514,9 +515,9 @@ type called struct {
 
 func (n *called) Self(context.Context) (provider.Target, error) { return n.name, nil }
 
-// Two programs on one interface may have different names for a node, and the others know which is
-// whose. There may be more of them than a few.
-func TestEachProgramHasItsNameForANode(t *testing.T) {
+// Programs on one interface may use different IDs for a node, and the other nodes know which ID
+// belongs to which instance, even with many programs.
+func TestEachProgramHasItsOwnNodeID(t *testing.T) {
 	n := &node{news: make(chan struct{}), alarms: map[string]string{}, at: map[netip.Addr]provider.Target{}}
 	n.hold("BACKUP", 0)
 	s := New(n, Settings{Last: n.last, Open: func(i *Instance) (provider.Provider, error) {
@@ -535,13 +536,13 @@ func TestEachProgramHasItsNameForANode(t *testing.T) {
 	for k := range all {
 		end := endOf(&other, "exec", &mesh.Instance{Name: all[k].Instance, Interface: "eth0"})
 		if want := fmt.Sprint("vm-", k); end == nil || end.Target != want {
-			t.Errorf("of %s the others know %+v, want %s", all[k].Instance, end, want)
+			t.Errorf("for %s, gossip has %+v, want %s", all[k].Instance, end, want)
 		}
 	}
 }
 
-// Two nodes of one name cannot be told apart: an address would be taken for here that is there.
-func TestTwoNodesOfOneNameRaiseAnAlarm(t *testing.T) {
+// Two nodes with the same ID are indistinguishable: an address on the other node would look local.
+func TestDuplicateNodeIDRaisesAnAlarm(t *testing.T) {
 	n, s := begin(t)
 	named(t, s, 1)
 	n.change(func() {
@@ -552,7 +553,7 @@ func TestTwoNodesOfOneNameRaiseAnAlarm(t *testing.T) {
 	n.eventually(t, "status says so", func() bool { return strings.Contains(n.alarms[`cloud "G"`], "lb2 and this node both have") })
 }
 
-// late is a provider that does not answer.
+// late is a provider that never replies.
 type late struct{ *node }
 
 func (late) Self(ctx context.Context) (provider.Target, error) {
@@ -560,7 +561,7 @@ func (late) Self(ctx context.Context) (provider.Target, error) {
 	return "", ctx.Err()
 }
 
-// What a former process knew of the provider has to be asked for again, and is no fault until then.
+// After a restart, the provider has to be queried again. Missing data is not a fault until then.
 func TestAHolderHasTimeToAskTheProviderAfterARestart(t *testing.T) {
 	n := &node{news: make(chan struct{}), alarms: map[string]string{}}
 	n.hold("MASTER", 0)
@@ -572,9 +573,9 @@ func TestAHolderHasTimeToAskTheProviderAfterARestart(t *testing.T) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if text := s.units[0].alarmed; text != "" {
-		t.Errorf("it complains at once: %s", text)
+		t.Errorf("immediate alarm: %s", text)
 	}
 	if s.updateAlarm(s.units[0], s.now()+time.Minute); !strings.Contains(s.units[0].alarmed, "does not confirm that it is assigned here") {
-		t.Errorf("after a minute it says %q", s.units[0].alarmed)
+		t.Errorf("after a minute the alarm is %q", s.units[0].alarmed)
 	}
 }

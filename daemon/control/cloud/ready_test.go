@@ -16,28 +16,28 @@ import (
 	"github.com/keepmesh/keepmesh/mesh"
 )
 
-// picky is a provider with faults that the in-memory one lacks.
-type picky struct {
+// faultyProvider is a provider with faults that the in-memory one lacks.
+type faultyProvider struct {
 	*node
 	unfit, down atomic.Bool
 	rejects     provider.Target
 }
 
-func (p *picky) Check(context.Context, []netip.Addr) error {
+func (p *faultyProvider) Check(context.Context, []netip.Addr) error {
 	if p.unfit.Load() {
 		return &provider.Error{Kind: provider.Refused, Words: "wrong subnet"}
 	}
 	return nil
 }
 
-func (p *picky) Ready(context.Context) error {
+func (p *faultyProvider) Ready(context.Context) error {
 	if p.down.Load() {
 		return &provider.Error{Kind: provider.Unreached, Words: "no route"}
 	}
 	return nil
 }
 
-func (p *picky) Move(ctx context.Context, addresses []netip.Addr, to provider.Target) error {
+func (p *faultyProvider) Move(ctx context.Context, addresses []netip.Addr, to provider.Target) error {
 	if to == p.rejects {
 		return &provider.Error{Kind: provider.Refused, Words: "not there"}
 	}
@@ -47,7 +47,7 @@ func (p *picky) Move(ctx context.Context, addresses []netip.Addr, to provider.Ta
 var outVIP = addr("10.0.1.100")
 
 // single runs one instance with the backups lb2 and lb3.
-func single(t *testing.T, p *picky, change func(*Instance)) (*node, *Service) {
+func single(t *testing.T, p *faultyProvider, change func(*Instance)) (*node, *Service) {
 	n := &node{news: make(chan struct{}), alarms: map[string]string{}, at: map[netip.Addr]provider.Target{}}
 	n.hold("BACKUP", 0)
 	for k, id := range []string{"2", "3"} {
@@ -72,7 +72,7 @@ func (n *node) alarmHas(text string) func() bool {
 }
 
 func TestAnUnfitNodeHasAnAlarmAsLongAsTheCause(t *testing.T) {
-	p := &picky{}
+	p := &faultyProvider{}
 	p.unfit.Store(true)
 	n, s := single(t, p, pollOften)
 	n.eventually(t, "the alarm", n.alarmHas("wrong subnet"))
@@ -87,7 +87,7 @@ func TestAnUnfitNodeHasAnAlarmAsLongAsTheCause(t *testing.T) {
 
 func TestADeniedHolderHasAnAlarmUntilACallSucceeds(t *testing.T) {
 	t.Parallel()
-	n, s := single(t, &picky{}, pollOften)
+	n, s := single(t, &faultyProvider{}, pollOften)
 	n.change(func() { n.at[outVIP], n.refuse = "eni-1", &provider.Error{Kind: provider.Denied, Right: "ec2:Assign"} })
 	n.hold("MASTER", 0)
 	n.eventually(t, "the alarm", n.alarmHas("ec2:Assign is missing"))
@@ -101,7 +101,7 @@ func TestADeniedHolderHasAnAlarmUntilACallSucceeds(t *testing.T) {
 }
 
 func TestARefusedPlannedMoveTriesTheNextNode(t *testing.T) {
-	p := &picky{rejects: "eni-2"}
+	p := &faultyProvider{rejects: "eni-2"}
 	n, s := single(t, p, func(*Instance) {})
 	n.hold("MASTER", 0)
 	n.eventually(t, "the takeover", func() bool { return n.at[outVIP] == "eni-1" })
@@ -120,7 +120,7 @@ func TestARefusedPlannedMoveTriesTheNextNode(t *testing.T) {
 }
 
 func TestConfiguredTimingApplies(t *testing.T) {
-	n, s := single(t, &picky{}, func(i *Instance) {
+	n, s := single(t, &faultyProvider{}, func(i *Instance) {
 		i.PollInterval, i.ReadTimeout, i.MoveTimeout = time.Hour, time.Minute, 10*time.Minute
 	})
 	n.hold("MASTER", 0)
@@ -134,17 +134,17 @@ func TestConfiguredTimingApplies(t *testing.T) {
 
 func TestAProgramRunsAsLongAsTheLeaseIsRenewed(t *testing.T) {
 	t.Parallel()
-	n, s := single(t, &picky{}, func(i *Instance) { i.Quorum, i.Command = true, &script.Command{} })
+	n, s := single(t, &faultyProvider{}, func(i *Instance) { i.Quorum, i.Command = true, &script.Command{} })
 	n.hold("MASTER", 4500)
 	ctx, cancel := s.whileLeased(t.Context(), s.units[0], time.Now().Add(3*time.Second))
 	defer cancel()
 	select {
 	case <-ctx.Done():
-		t.Fatal("it ended although the lease was renewed")
+		t.Fatal("the context ended although the lease was renewed")
 	case <-time.After(4 * time.Second):
 	}
 	n.change(func() { n.mute = true })
-	n.eventually(t, "its end", func() bool { return ctx.Err() != nil })
+	n.eventually(t, "the context ends", func() bool { return ctx.Err() != nil })
 }
 
 func TestEachInterfaceHasItsOwnID(t *testing.T) {

@@ -31,7 +31,7 @@ func region() *cloud.EC2 {
 	return cloud.NewEC2(node(1), node(2))
 }
 
-// node is the Provider of one of them.
+// node returns the Provider of node n.
 func node(t testing.TB, e *cloud.EC2, n int, secure bool, options ...string) *Provider {
 	t.Helper()
 	start := httptest.NewServer
@@ -109,7 +109,7 @@ func TestAddressesMove(t *testing.T) {
 	}
 }
 
-// One call moves what is in IPv4, and IPv6 takes two where EC2 has been asked before.
+// IPv4 addresses move in one call. IPv6 addresses take two, if their location was read before.
 func TestAMoveTakesFewCalls(t *testing.T) {
 	e := region()
 	p := node(t, e, 2, false)
@@ -129,7 +129,7 @@ func TestAMoveTakesFewCalls(t *testing.T) {
 	}
 }
 
-// What is read soon after a move is not known before EC2 and the instance agree.
+// Soon after a move, the location is unknown until EC2 and the instance metadata agree.
 func TestAStaleReadIsUnknown(t *testing.T) {
 	e := region()
 	vip := addresses("10.0.1.100")
@@ -164,7 +164,7 @@ func TestAStaleReadIsUnknown(t *testing.T) {
 	if took := time.Since(begun); took < slow {
 		t.Errorf("known %v after the move, before the instance has it", took)
 	}
-	// From now on elsewhere is elsewhere.
+	// From now on, a read that shows another interface is trusted.
 	e.Slow(0)
 	e.Put(vip[0], "eni-01")
 	if got := at(); !got.Known || got.At != "eni-01" {
@@ -172,8 +172,8 @@ func TestAStaleReadIsUnknown(t *testing.T) {
 	}
 }
 
-// Whoever gives an address away knows by the instance when it has gone, however old the answers of
-// EC2 are.
+// A node that hands an address over learns from the instance metadata that it has left, however
+// stale EC2's responses are.
 func TestAnAddressThatHasLeftIsElsewhere(t *testing.T) {
 	e := region()
 	vip := addresses("10.0.1.100")
@@ -188,7 +188,7 @@ func TestAnAddressThatHasLeftIsElsewhere(t *testing.T) {
 		must(t, err)
 		if places[0].Known {
 			if early || places[0].At != "eni-02" {
-				t.Errorf("it is %+v", places[0])
+				t.Errorf("got %+v", places[0])
 			}
 			return
 		}
@@ -196,8 +196,8 @@ func TestAnAddressThatHasLeftIsElsewhere(t *testing.T) {
 	}
 }
 
-// Where it has gone on from there since, only EC2 knows.
-func TestAnAddressThatHasGoneOnIsWhereEC2HasIt(t *testing.T) {
+// If the address has moved again since, only EC2 knows where it is.
+func TestEC2LocatesAnAddressThatMovedAgain(t *testing.T) {
 	e := region()
 	vip := addresses("10.0.1.100")
 	e.Put(vip[0], "eni-01")
@@ -210,11 +210,11 @@ func TestAnAddressThatHasGoneOnIsWhereEC2HasIt(t *testing.T) {
 	p.moved[vip[0]] = m
 	p.mu.Unlock()
 	if places, err := p.Read(soon(t), vip); err != nil || !m.left || !places[0].Known || places[0].At != "" {
-		t.Errorf("it is %+v, %v", places, err)
+		t.Errorf("got %+v, %v", places, err)
 	}
 }
 
-// For how long an answer may be one of before the move.
+// This defines how long a response may still predate a move.
 func TestWhenAMoveIsShown(t *testing.T) {
 	a := netip.MustParseAddr("10.0.1.100")
 	has, not := map[netip.Addr]bool{a: true}, map[netip.Addr]bool{}
@@ -225,7 +225,7 @@ func TestWhenAMoveIsShown(t *testing.T) {
 		want   bool
 	}{
 		{"eni-01", "eni-01", has, 0, true},
-		{"eni-01", "eni-01", not, time.Minute, false}, // it is slow
+		{"eni-01", "eni-01", not, time.Minute, false}, // the move is slow
 		{"eni-01", "eni-01", not, time.Hour, true},
 		{"eni-01", "eni-02", has, 0, false},
 		{"eni-01", "eni-02", not, time.Minute, true}, // somebody else has taken it
@@ -240,7 +240,7 @@ func TestWhenAMoveIsShown(t *testing.T) {
 	}
 }
 
-func TestWhatEC2RefusesIsSaid(t *testing.T) {
+func TestEC2ErrorsAreClassified(t *testing.T) {
 	vip := addresses("10.0.1.100")
 	for _, c := range []struct {
 		name  string
@@ -250,20 +250,20 @@ func TestWhatEC2RefusesIsSaid(t *testing.T) {
 		kind  provider.Kind
 		says  []string
 	}{
-		{"a right is missing", func(e *cloud.EC2) { e.Deny("AssignPrivateIpAddresses") }, vip, "eni-02", provider.Denied,
+		{"a permission is missing", func(e *cloud.EC2) { e.Deny("AssignPrivateIpAddresses") }, vip, "eni-02", provider.Denied,
 			[]string{"the permission ec2:AssignPrivateIpAddresses is missing", "no identity-based policy allows"}},
 		{"throttled", func(e *cloud.EC2) {
 			e.Break(cloud.Fault{Call: "AssignPrivateIpAddresses", Status: 503, Code: "RequestLimitExceeded", Message: "Request limit exceeded."})
 		}, vip, "eni-02", provider.Throttled, []string{"Request limit exceeded."}},
-		{"a server's failure after the change", func(e *cloud.EC2) {
+		{"server error after the change", func(e *cloud.EC2) {
 			e.Break(cloud.Fault{Call: "AssignPrivateIpAddresses", Made: true, Status: 500, Code: "InternalError", Message: "An internal error has occurred"})
 		}, vip, "eni-02", provider.Uncertain, []string{"An internal error has occurred"}},
-		{"something on the way", func(e *cloud.EC2) {
+		{"response lost", func(e *cloud.EC2) {
 			e.Break(cloud.Fault{Call: "AssignPrivateIpAddresses", Mute: true, Made: true})
 		}, vip, "eni-02", provider.Uncertain, []string{"no response from 127.0.0.1 in time"}},
 		{"another region", func(*cloud.EC2) {}, vip, "eni-09", provider.Misplaced, []string{"'eni-09' does not exist"}},
 		{"another subnet", func(*cloud.EC2) {}, addresses("10.0.2.100"), "eni-02", provider.Refused, []string{"not fall within the subnet"}},
-		{"a first address", func(*cloud.EC2) {}, addresses("10.0.1.11"), "eni-02", provider.Refused, []string{"10.0.1.11"}},
+		{"a primary address", func(*cloud.EC2) {}, addresses("10.0.1.11"), "eni-02", provider.Refused, []string{"10.0.1.11"}},
 		{"the role has new credentials", func(e *cloud.EC2) { e.Renew(time.Hour) }, vip, "eni-02", provider.Expired, []string{"validate the provided access credentials"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -282,13 +282,13 @@ func TestWhatEC2RefusesIsSaid(t *testing.T) {
 			}
 			for _, words := range c.says {
 				if !strings.Contains(err.Error(), words) {
-					t.Errorf("%v does not say %q", err, words)
+					t.Errorf("%v does not contain %q", err, words)
 				}
 			}
 			if strings.Contains(err.Error(), "Encoded") || len(err.Error()) > 600 {
-				t.Errorf("too much of it: %v", err)
+				t.Errorf("the error is too long: %v", err)
 			}
-			// After the pause that each of them costs, the login is good again.
+			// The login works again after the backoff that each error causes.
 			e.Mend()
 			e.Deny()
 			must(t, p.Ready(soon(t)))
@@ -296,7 +296,7 @@ func TestWhatEC2RefusesIsSaid(t *testing.T) {
 	}
 }
 
-// AWS answers a wrong signature with all that it expected to be signed.
+// AWS responds to a wrong signature with everything that it expected to be signed.
 func TestNoSecretInAnError(t *testing.T) {
 	e := region()
 	p := node(t, e, 2, false)
@@ -314,21 +314,21 @@ func TestNoSecretInAnError(t *testing.T) {
 	}
 }
 
-// Whoever gets an address in a planned move asks for it once more.
-func TestWhatIsThereAlreadyNeedsNoMove(t *testing.T) {
+// The recipient of a planned move requests the address once more.
+func TestMoveToCurrentLocationSucceeds(t *testing.T) {
 	e := region()
 	vip := addresses("10.0.1.100")
 	p := node(t, e, 2, false)
 	must(t, p.Ready(soon(t)))
 	e.Break(cloud.Fault{Call: "AssignPrivateIpAddresses", Status: 400, Code: "InvalidParameterValue", Message: "[10.0.1.100] is already assigned"})
 	if err := p.Move(soon(t), vip, "eni-02"); err == nil {
-		t.Error("a move that is refused has success")
+		t.Error("a refused move succeeded")
 	}
 	e.Put(vip[0], "eni-02")
 	must(t, p.Move(soon(t), vip, "eni-02"))
 }
 
-// An IPv6 address has to be taken away first. Where its new place is refused it goes back.
+// An IPv6 address has to be unassigned first. If the new assignment is refused, it is restored.
 func TestAnIPv6AddressIsNotLost(t *testing.T) {
 	e := region()
 	vip := addresses("2001:db8:1::100")
@@ -340,7 +340,7 @@ func TestAnIPv6AddressIsNotLost(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "will exceed limit") || !strings.Contains(err.Error(), "given back to eni-01") || e.Holder(vip[0]) != "eni-01" {
 		t.Errorf("%v; %s has it", err, e.Holder(vip[0]))
 	}
-	// Nothing is known of who has it now, and what was known is wrong.
+	// The cached location is wrong.
 	if _, err := p.Read(soon(t), vip); err != nil {
 		t.Fatal(err)
 	}
@@ -349,12 +349,12 @@ func TestAnIPv6AddressIsNotLost(t *testing.T) {
 	if e.Holder(vip[0]) != "eni-02" {
 		t.Errorf("%s has it", e.Holder(vip[0]))
 	}
-	// An error in between leaves it to nobody, and says so.
+	// An error between the two calls leaves the address unassigned, and the error says so.
 	e.Break(cloud.Fault{Call: "AssignIpv6Addresses", Status: 503, Code: "RequestLimitExceeded", Message: "Request limit exceeded."})
 	if err := p.Move(soon(t), vip, "eni-01"); err == nil || !strings.Contains(err.Error(), "2001:db8:1::100 is now unassigned") || !provider.As(err, true).Partly {
 		t.Error(err)
 	}
-	// The next one finishes it.
+	// The next move completes it.
 	e.Mend()
 	must(t, p.Move(soon(t), vip, "eni-01"))
 	if e.Holder(vip[0]) != "eni-01" {
@@ -363,7 +363,7 @@ func TestAnIPv6AddressIsNotLost(t *testing.T) {
 }
 
 // The clock of a node may be wrong by hours just when it has to take over.
-func TestAWrongClockIsLearned(t *testing.T) {
+func TestClockSkewIsLearned(t *testing.T) {
 	e := region()
 	p := node(t, e, 2, false)
 	p.skew = -3 * time.Hour
@@ -374,7 +374,7 @@ func TestAWrongClockIsLearned(t *testing.T) {
 	}
 }
 
-// A new holder does not wait until its login is looked at again.
+// A new holder does not wait for the next periodic check of its login.
 func TestRefusedCredentialsAreReplacedByTheNextCall(t *testing.T) {
 	e := region()
 	p := node(t, e, 2, false)
@@ -382,7 +382,7 @@ func TestRefusedCredentialsAreReplacedByTheNextCall(t *testing.T) {
 	e.Renew(time.Hour)
 	vip := addresses("10.0.1.100")
 	if err := p.Move(soon(t), vip, "eni-02"); err == nil {
-		t.Fatal("void credentials are taken")
+		t.Fatal("invalid credentials were accepted")
 	}
 	must(t, p.Move(soon(t), vip, "eni-02"))
 }
@@ -390,7 +390,7 @@ func TestRefusedCredentialsAreReplacedByTheNextCall(t *testing.T) {
 func TestCredentialsAreRenewed(t *testing.T) {
 	e := region()
 	p := node(t, e, 2, false)
-	e.Renew(renewal - time.Second) // so that the next ones are there already
+	e.Renew(renewal - time.Second) // so that the next credentials are already available
 	must(t, p.Ready(soon(t)))
 	first := p.keys.id
 	e.Renew(time.Hour)
@@ -403,7 +403,7 @@ func TestCredentialsAreRenewed(t *testing.T) {
 	if p.keys.id != second {
 		t.Error("valid credentials were renewed")
 	}
-	// Those that are valid still count where no others can be had.
+	// Credentials that are still valid stay in use if new ones cannot be fetched.
 	p.keys.until = time.Now().Add(time.Minute)
 	e.Break(cloud.Fault{Call: "metadata", Status: 500})
 	must(t, p.Ready(soon(t)))
@@ -422,7 +422,7 @@ func TestWithoutARole(t *testing.T) {
 	}
 }
 
-// A session of the metadata service ends, or belongs to the machine that this one is a copy of.
+// A metadata session may expire, or belong to the machine that this one was cloned from.
 func TestAnOldSessionIsRenewed(t *testing.T) {
 	e := region()
 	p := node(t, e, 2, false)

@@ -8,8 +8,8 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/cloud/provider"
 )
 
-// Whatever EC2, its metadata or something on the way answers, what becomes of it is short,
-// printable and without a secret.
+// Whatever EC2, the metadata service or a proxy responds, the resulting error is short, printable
+// and free of secrets.
 func FuzzAnswers(f *testing.F) {
 	const secret = "s3cret/s3cret"
 	f.Add([]byte(`<DescribeNetworkInterfacesResponse><networkInterfaceSet><item><networkInterfaceId>eni-01</networkInterfaceId><privateIpAddressesSet><item><privateIpAddress>10.0.1.11</privateIpAddress><primary>true</primary></item></privateIpAddressesSet><ipv6AddressesSet><item><ipv6Address>2001:db8::1</ipv6Address></item></ipv6AddressesSet></item></networkInterfaceSet></DescribeNetworkInterfacesResponse>`), 200)
@@ -28,7 +28,7 @@ func FuzzAnswers(f *testing.F) {
 				t.Errorf("%q", e.Words)
 			}
 			if !changes && e.Kind == provider.Uncertain {
-				t.Error("a question has changed something")
+				t.Error("a read-only call is classified as uncertain")
 			}
 		}
 		if k, err := parseRole(string(body)); err == nil && (k.id == "" || k.secret == "") {
@@ -57,7 +57,7 @@ func TestCredentialsInAFile(t *testing.T) {
 			t.Errorf("%q: %v", text, err)
 		}
 	}
-	// They serve in place of a role.
+	// The credentials replace a role.
 	e := region()
 	p := node(t, e, 2, false)
 	must(t, p.login(soon(t)))

@@ -38,7 +38,7 @@ func TestSignatureOfAWSsOwnSuite(t *testing.T) {
 	}
 }
 
-// botocore's model of EC2 makes the same requests, and its signer signs them alike.
+// botocore's model of EC2 builds the same requests, and its signer produces the same signatures.
 func TestBotocoreMakesTheSameRequests(t *testing.T) {
 	if !testnet.Alone(t) {
 		return
@@ -74,7 +74,7 @@ func TestBotocoreMakesTheSameRequests(t *testing.T) {
 	_, _, err = p.holders(soon(t), self, vips)
 	for _, err := range []error{err, p.Move(soon(t), vips, "eni-02"), p.Move(soon(t), v6, "eni-02"), p.assign6(soon(t), self, v6, "eni-02")} {
 		if err == nil {
-			t.Error("a teapot has moved an address")
+			t.Error("a call succeeded despite status 418")
 		}
 	}
 	filter := func(name string, values ...string) map[string]any {
@@ -86,7 +86,7 @@ func TestBotocoreMakesTheSameRequests(t *testing.T) {
 		{"NetworkInterfaceId": "eni-01", "Ipv6Addresses": []string{"2001:db8:1::100"}},
 		{"NetworkInterfaceId": "eni-02", "Ipv6Addresses": []string{"2001:db8:1::100"}},
 	}
-	// Answers that were not understood had it ask once more where the addresses are.
+	// The unparsable responses made the provider look up the addresses again. Drop those requests.
 	for n := len(seen) - 1; n > 0; n-- {
 		if seen[n].Call == seen[0].Call {
 			seen, authorizations = slices.Delete(seen, n, n+1), slices.Delete(authorizations, n, n+1)

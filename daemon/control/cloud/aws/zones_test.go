@@ -82,7 +82,7 @@ func (v *vpc) node(t *testing.T, options ...string) *Provider {
 	api, metadata := httptest.NewServer(v), httptest.NewServer(mux)
 	t.Cleanup(api.Close)
 	t.Cleanup(metadata.Close)
-	// An interface that EC2 does not know stands for the instance's.
+	// The instance's interface substitutes for one that EC2 does not know.
 	p, err := New(provider.Settings{
 		Options:  append(options, "endpoint", api.URL, "metadata", metadata.URL),
 		Hardware: net.HardwareAddr{2, 0, 0, 0, 9, 9}, Substitute: net.HardwareAddr{2, 0, 0, 0, 0, 1},
@@ -117,7 +117,7 @@ func TestRoutesAndAnElasticIPMove(t *testing.T) {
 		v.denied = "AssociateAddress"
 	})
 	if e := provider.As(p.Move(soon(t), all, "eni-01"), true); e == nil || e.Kind != provider.Denied || !e.Partly {
-		t.Errorf("half a move ends with %+v", e)
+		t.Errorf("a partial move returned %+v", e)
 	}
 }
 

@@ -72,7 +72,7 @@ func TestAliasIPsMove(t *testing.T) {
 	}
 }
 
-func TestAnUnknownAddressHoldsUpNoOther(t *testing.T) {
+func TestUnknownAddressBlocksNoOther(t *testing.T) {
 	h := project()
 	p, ctx, all := server(t, h, 42, false, h.Token), within(t, time.Minute), addresses("192.0.2.1", "203.0.113.100")
 	if p.Move(ctx, all, "42") == nil || p.Check(ctx, all) == nil || h.Holder(all[1]) != "42" {

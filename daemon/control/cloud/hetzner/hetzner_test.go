@@ -20,7 +20,7 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(cloud.Trusting(m.Run)) }
 
-// project has two servers, 60 floating IPs of IPv4, and one of IPv6.
+// project returns a project with two servers, 60 IPv4 floating IPs and one IPv6 floating IP.
 func project() *cloud.Hetzner {
 	var ips []cloud.FloatingIP
 	for n := range 60 {
@@ -29,7 +29,7 @@ func project() *cloud.Hetzner {
 	return cloud.NewHetzner([]int{42, 43}, append(ips, cloud.FloatingIP{ID: 7, IP: netip.MustParsePrefix("2001:db8:1::/64")})...)
 }
 
-// server is the Provider of one of them.
+// server returns the Provider of one of the project's servers.
 func server(t testing.TB, h *cloud.Hetzner, number int, secure bool, token string) *Provider {
 	t.Helper()
 	start := httptest.NewServer
@@ -86,7 +86,7 @@ func TestAddressesMove(t *testing.T) {
 		}
 		must(t, p.Ready(within(t, 10*time.Second)))
 		lists := count(h, "GET floating_ips")
-		// The last one of IPv4 is on the second page, and both of IPv6 are in one network.
+		// The last IPv4 address is on the second page, and both IPv6 addresses are in one network.
 		all := addresses("203.0.113.100", "203.0.113.159", "2001:db8:1::1", "2001:db8:1::2")
 		for n, to := range []provider.Target{"42", "43", "42"} {
 			must(t, p.Move(within(t, 10*time.Second), all, to))
@@ -104,13 +104,13 @@ func TestAddressesMove(t *testing.T) {
 			}
 			lists = count(h, "GET floating_ips")
 		}
-		// The API refuses to assign what is there already.
+		// The API refuses to assign an address to the server that already has it.
 		must(t, p.Move(within(t, 10*time.Second), all, "42"))
 	}
 }
 
-// The end of an action says more than a list that may be older, until the list says the same.
-func TestAnActionThatHasEnded(t *testing.T) {
+// A completed action overrides a possibly stale list, until the list agrees with it.
+func TestCompletedActionOverridesStaleList(t *testing.T) {
 	h := project()
 	p := server(t, h, 42, false, h.Token)
 	vip := addresses("203.0.113.100")
@@ -124,7 +124,7 @@ func TestAnActionThatHasEnded(t *testing.T) {
 			t.Errorf("where the list says %s: %+v, %v", c.listed, places, err)
 		}
 	}
-	// What has come here somebody may have taken since.
+	// An address that was moved here may have been taken by another server since.
 	_, err := p.Self(within(t, 10*time.Second))
 	must(t, err)
 	h.Put(vip[0], "43")
@@ -135,7 +135,7 @@ func TestAnActionThatHasEnded(t *testing.T) {
 	}
 }
 
-// An action may last longer than anybody waits for it, and fail after that.
+// An action may outlast the caller's timeout, and fail after that.
 func TestASlowMove(t *testing.T) {
 	h := project()
 	p := server(t, h, 42, false, h.Token)
@@ -159,9 +159,9 @@ func TestASlowMove(t *testing.T) {
 		t.Errorf("in the end: %+v", places)
 	}
 
-	for _, patience := range []time.Duration{10 * time.Second, 50 * time.Millisecond} {
+	for _, moveTimeout := range []time.Duration{10 * time.Second, 50 * time.Millisecond} {
 		h.Break(cloud.Fault{Call: "action", Times: 1, Code: "action_failed", Message: "Server is being rebuilt"})
-		err := p.Move(within(t, patience), vip, "43")
+		err := p.Move(within(t, moveTimeout), vip, "43")
 		for deadline := time.Now().Add(20 * time.Second); err == nil && time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
 			_, err = p.Read(within(t, 10*time.Second), vip)
 		}
@@ -174,7 +174,7 @@ func TestASlowMove(t *testing.T) {
 	}
 }
 
-func TestWhatTheAPIRefusesIsSaid(t *testing.T) {
+func TestAPIErrorsAreClassified(t *testing.T) {
 	vip := addresses("203.0.113.100")
 	for _, c := range []struct {
 		name  string
@@ -192,10 +192,10 @@ func TestWhatTheAPIRefusesIsSaid(t *testing.T) {
 		{"another project", nil, nil, addresses("198.51.100.1"), "42", provider.Misplaced, "198.51.100.1 is not a floating IP of the token's project"},
 		{"no server", nil, nil, vip, "99", provider.Refused, "invalid input in field 'server'"},
 		{"no number", nil, nil, vip, "lb1", provider.Misplaced, "a server ID is a number, not lb1"},
-		{"made, and a bad gateway", func(h *cloud.Hetzner) {
+		{"applied, then a bad gateway", func(h *cloud.Hetzner) {
 			h.Break(cloud.Fault{Call: "POST assign", Made: true, Status: 502})
 		}, nil, vip, "42", provider.Uncertain, "Bad Gateway"},
-		{"made, and no answer", func(h *cloud.Hetzner) { h.Break(cloud.Fault{Call: "POST assign", Made: true, Mute: true}) }, nil, vip, "42", provider.Uncertain, "no response"},
+		{"applied, then no response", func(h *cloud.Hetzner) { h.Break(cloud.Fault{Call: "POST assign", Made: true, Mute: true}) }, nil, vip, "42", provider.Uncertain, "no response"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			h := project()
@@ -221,7 +221,7 @@ func TestWhatTheAPIRefusesIsSaid(t *testing.T) {
 	}
 }
 
-// A token that others can read is none.
+// A token file that other users can read is rejected.
 func TestATokenThatOthersCanRead(t *testing.T) {
 	h := project()
 	p := server(t, h, 42, false, h.Token)
@@ -231,7 +231,7 @@ func TestATokenThatOthersCanRead(t *testing.T) {
 	}
 }
 
-// The pause is what one more request takes.
+// The backoff is the time until the rate limit allows one more request.
 func TestRest(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	for _, c := range []struct {
@@ -269,8 +269,8 @@ func TestProbe(t *testing.T) {
 	}
 }
 
-// Whatever the API or something on the way answers, what becomes of it is short, printable and
-// without the token.
+// Whatever the API or a proxy responds, the resulting error is short, printable and free of the
+// token.
 func FuzzAnswers(f *testing.F) {
 	const token = "s3cret"
 	f.Add([]byte(`{"floating_ips": [{"id": 1, "ip": "203.0.113.7", "server": 42}, {"id": 2, "ip": "2001:db8::/64", "server": null}], "meta": {"pagination": {"next_page": null}}}`), 200)
@@ -284,7 +284,7 @@ func FuzzAnswers(f *testing.F) {
 				t.Errorf("%q", e.Words)
 			}
 			if !changes && e.Kind == provider.Uncertain {
-				t.Error("a question has changed something")
+				t.Error("a read-only call is classified as uncertain")
 			}
 		}
 		var ip floating

@@ -18,25 +18,25 @@ import (
 
 var (
 	seeds = flag.Uint64("seeds", 200, "how many worlds to search")
-	seed  = flag.Uint64("seed", 0, "search this one alone, and tell what happens")
+	seed  = flag.Uint64("seed", 0, "run only this seed and print its trace")
 )
 
-// tick is how finely time passes.
+// tick is the resolution of simulated time.
 const tick = 200 * time.Millisecond
 
 // world has nodes that elect the holder of each instance as VRRP does, and a provider.
 type world struct {
-	*instance // the first one, which most rules look at
+	*instance // the first instance, which most rules check
 
-	rand    *rand.Rand
-	now     time.Duration
-	nodes   []*simNode
-	all     []*instance
-	cloud   cloud
-	cut     map[[2]int]bool // nodes that do not hear each other
-	trace   []string
-	later   []job
-	mistake func(*Machine) // in each Machine, before it decides
+	rand      *rand.Rand
+	now       time.Duration
+	nodes     []*simNode
+	all       []*instance
+	cloud     cloud
+	cut       map[[2]int]bool // pairs of nodes that cannot reach each other
+	trace     []string
+	later     []job
+	injectBug func(*Machine) // injects a bug into each Machine before it decides
 }
 
 type job struct {
@@ -52,22 +52,22 @@ type simNode struct {
 	life     int
 }
 
-// instance is one address, with what the provider does to it alone.
+// instance is one address, with the provider faults that affect only this address.
 type instance struct {
 	address netip.Addr
 	on      []*side // by node
 
-	at     provider.Target
-	past   []past        // for stale answers
-	busy   time.Duration // until it has switched
-	hangs  time.Duration // until then it does not answer to a move
-	stays  bool          // it refuses to move this one
-	breaks int           // how many of the next moves fail after it has taken them
-	broken map[int]bool  // nodes that are to hear of it
-	told   map[int]past  // moves that have ended, by the nodes that asked for them
+	at        provider.Target
+	past      []past        // earlier locations, for stale reads
+	busy      time.Duration // when the running switch ends
+	hangs     time.Duration // until then, moves get no response
+	stays     bool          // the provider refuses to move this address
+	breaks    int           // how many of the next moves fail after being accepted
+	broken    map[int]bool  // nodes whose next read reports such a failure
+	completed map[int]past  // completed moves, by requesting node
 
-	dark    time.Duration // the address was with nobody who answers for it
-	changes int           // of who has the address
+	dark    time.Duration // total time that the address was not assigned to a holder
+	changes int           // how often the address was reassigned
 	writes  int
 }
 
@@ -75,25 +75,25 @@ type instance struct {
 type side struct {
 	machine *Machine
 	holds   bool
-	heard   time.Duration // an advert
-	wait    time.Duration // until it takes over after the last one
+	heard   time.Duration // when the last advert arrived
+	wait    time.Duration // the time from the last advert to a takeover
 }
 
 func target(id int) provider.Target { return [...]provider.Target{"eni-1", "eni-2", "eni-3"}[id] }
 
-const stranger provider.Target = "eni-stranger"
+const foreignHost provider.Target = "eni-stranger"
 
-// cloud is a provider with all that can be wrong with one.
+// cloud is a provider with injectable faults.
 type cloud struct {
-	switches time.Duration // how long a change takes
-	stale    time.Duration
-	down     bool
-	deaf     map[int]bool // nodes that do not reach it
-	barred   map[int]bool // nodes that may only read
-	mute     map[int]bool // nodes whose moves it neither makes nor answers
-	errors   int          // per cent of calls that fail
-	halves   bool         // it takes an address away before it assigns it
-	tells    bool         // a move is answered when it has ended, and whoever gave the address away goes by that for a while
+	switches          time.Duration // how long a change takes
+	stale             time.Duration
+	down              bool
+	deaf              map[int]bool // nodes that do not reach it
+	barred            map[int]bool // nodes that may only read
+	mute              map[int]bool // nodes whose moves get neither effect nor response
+	errors            int          // per cent of calls that fail
+	halves            bool         // it unassigns an address before it assigns it
+	reportsCompletion bool         // a move returns on completion, and the previous holder trusts that result for a while
 }
 
 type past struct {
@@ -105,7 +105,7 @@ func newWorld(s uint64, nodes, instances int) *world {
 	w := &world{rand: rand.New(rand.NewPCG(s, 24)), cut: map[[2]int]bool{}}
 	w.cloud = cloud{switches: time.Second, deaf: map[int]bool{}, barred: map[int]bool{}, mute: map[int]bool{}}
 	for k := range instances {
-		i := &instance{address: netip.AddrFrom4([4]byte{10, 0, 1, byte(100 + k)}), broken: map[int]bool{}, told: map[int]past{}}
+		i := &instance{address: netip.AddrFrom4([4]byte{10, 0, 1, byte(100 + k)}), broken: map[int]bool{}, completed: map[int]past{}}
 		for range nodes {
 			i.on = append(i.on, &side{})
 		}
@@ -135,7 +135,7 @@ func (w *world) die(x *simNode) {
 	}
 }
 
-// start begins the control process.
+// start starts the control process.
 func (w *world) start(x *simNode) {
 	x.life++
 	x.control = true
@@ -164,7 +164,7 @@ func (w *world) hears(a, b *simNode) bool {
 // elect is VRRP without preemption.
 func (w *world) elect(i *instance) {
 	due := func(x *simNode) time.Duration { return i.on[x.id].heard + i.on[x.id].wait }
-	// Less than a tick may lie between two of them.
+	// Two nodes' timers may be less than a tick apart.
 	for _, x := range slices.SortedStableFunc(slices.Values(w.nodes), func(a, b *simNode) int { return cmp.Compare(due(a), due(b)) }) {
 		if !x.up {
 			continue
@@ -196,7 +196,7 @@ func (w *world) hold(i *instance, x *simNode, on bool) {
 	}
 }
 
-// resign has the others take over after their skew time.
+// resign makes the other nodes take over after their skew time.
 func (w *world) resign(i *instance, x *simNode) {
 	w.hold(i, x, false)
 	for _, o := range w.nodes {
@@ -247,8 +247,8 @@ func (w *world) run(i *instance, x *simNode) {
 	}
 	m := i.on[x.id].machine
 	m.Members(x.priority, members)
-	if w.mistake != nil {
-		w.mistake(m)
+	if w.injectBug != nil {
+		w.injectBug(m)
 	}
 	for _, a := range m.Flush(w.now) {
 		switch a := a.(type) {
@@ -267,7 +267,7 @@ func (w *world) run(i *instance, x *simNode) {
 	}
 }
 
-// order has a node give all that it holds to another one, which is better from then on.
+// order makes x hand over all its addresses to another node, which gets the highest priority.
 func (w *world) order(x, to *simNode) {
 	for _, o := range w.nodes {
 		to.priority = max(to.priority, o.priority+1)
@@ -316,10 +316,10 @@ func (w *world) move(i *instance, x *simNode, a *Move) {
 		err = &provider.Error{Kind: provider.Uncertain, Words: "no answer"}
 	case i.stays && a.To != i.at:
 		err = &provider.Error{Kind: provider.Refused, Words: "not this one"}
-	case w.now < i.hangs: // until whoever asks gives up
+	case w.now < i.hangs: // until the caller times out
 		late = min(i.hangs-w.now, time.Minute)
 	}
-	delete(i.told, x.id)
+	delete(i.completed, x.id)
 	w.say("node %d moves %s to %s (%s): %v", x.id+1, i.address, a.To, a.Why, err)
 	if err == nil && w.cloud.halves && a.To != i.at {
 		w.assign(i, "")
@@ -336,20 +336,20 @@ func (w *world) move(i *instance, x *simNode, a *Move) {
 		case i.breaks > 0:
 			i.breaks--
 			w.after(w.cloud.switches, func() { i.broken[x.id] = true })
-		case late > 0 && w.rand.IntN(2) == 0: // it was never made
+		case late > 0 && w.rand.IntN(2) == 0: // the move never happens
 		case a.To != i.at:
 			i.busy = w.now + late + w.cloud.switches
 			w.after(late+w.cloud.switches, func() { w.assign(i, a.To) })
-			if w.cloud.tells && late == 0 {
+			if w.cloud.reportsCompletion && late == 0 {
 				late = w.cloud.switches
 				w.after(late, func() {
 					if a.To != target(x.id) {
-						i.told[x.id] = past{w.now, a.To}
+						i.completed[x.id] = past{w.now, a.To}
 					}
 				})
 			}
 		}
-		if late > 0 && !w.cloud.tells || w.rand.IntN(100) < w.cloud.errors {
+		if late > 0 && !w.cloud.reportsCompletion || w.rand.IntN(100) < w.cloud.errors {
 			err = &provider.Error{Kind: provider.Uncertain, Words: "the answer was lost"}
 		}
 	}
@@ -367,7 +367,7 @@ func (w *world) assign(i *instance, to provider.Target) {
 func (w *world) read(i *instance, x *simNode, a *Read) {
 	err := w.fails(x)
 	if !w.reaches(x) && slices.ContainsFunc(w.nodes, func(o *simNode) bool { return w.hears(x, o) && w.reaches(o) }) {
-		err = nil // another node asks for it
+		err = nil // another node reads on its behalf
 	}
 	if err == nil && i.broken[x.id] {
 		delete(i.broken, x.id)
@@ -383,10 +383,10 @@ func (w *world) read(i *instance, x *simNode, a *Read) {
 			}
 		}
 	}
-	if done, said := i.told[x.id]; said && w.now-done.at < 20*time.Second && p.At != done.to {
+	if done, said := i.completed[x.id]; said && w.now-done.at < 20*time.Second && p.At != done.to {
 		p.At = done.to
 	} else {
-		delete(i.told, x.id)
+		delete(i.completed, x.id)
 	}
 	m := i.on[x.id].machine
 	w.answer(x, 0, func() { m.Found(w.now, a.ID, []provider.Place{p}, err) })
@@ -398,7 +398,7 @@ func (w *world) until(t time.Duration) {
 	}
 }
 
-// settled says whether each address is where its one holder is.
+// settled checks that each address has exactly one holder and is assigned to it.
 func (w *world) settled() error {
 	for _, i := range w.all {
 		var holders []int
@@ -417,7 +417,7 @@ func (w *world) settled() error {
 	return nil
 }
 
-// faults does something to the world now and then.
+// faults injects random faults at random intervals.
 func (w *world) faults(until time.Duration) {
 	x, o := w.nodes[w.rand.IntN(len(w.nodes))], w.nodes[w.rand.IntN(len(w.nodes))]
 	i := w.all[w.rand.IntN(len(w.all))]
@@ -461,7 +461,7 @@ func (w *world) faults(until time.Duration) {
 		w.cloud.errors = w.rand.IntN(60)
 	case 8:
 		w.say("somebody moves it by the console")
-		w.assign(i, []provider.Target{target(x.id), "", stranger}[w.rand.IntN(3)])
+		w.assign(i, []provider.Target{target(x.id), "", foreignHost}[w.rand.IntN(3)])
 	case 9:
 		w.cloud.halves = !w.cloud.halves
 	case 10:
@@ -483,25 +483,25 @@ func (w *world) faults(until time.Duration) {
 		w.cloud.mute[x.id] = true
 		undo(fmt.Sprintf("moves of node %d get no answer", x.id+1), func() { delete(w.cloud.mute, x.id) })
 	case 16:
-		w.cloud.tells = !w.cloud.tells
+		w.cloud.reportsCompletion = !w.cloud.reportsCompletion
 	}
 	if next := time.Duration(1+w.rand.IntN(60)) * time.Second; w.now+next < until {
 		w.after(next, func() { w.faults(until) })
 	}
 }
 
-// search lets a world go wrong for ten minutes, and gives it ten to come right.
-func search(s uint64, mistake func(*Machine)) (*world, error) {
+// search injects faults for ten minutes, and gives the world ten more to recover.
+func search(s uint64, injectBug func(*Machine)) (*world, error) {
 	w := newWorld(s, 2+int(s%2), 1+int(s/2%3))
-	w.mistake = mistake
+	w.injectBug = injectBug
 	w.until(10 * time.Second)
 	const bad = 10 * time.Minute
 	w.faults(bad)
 	w.until(bad + 2*time.Minute)
 	w.cloud.errors, w.cloud.stale, w.cloud.switches = 0, 0, time.Second
 	for _, i := range w.all {
-		if i.breaks = 0; i.at == stranger {
-			w.assign(i, "") // else it may stay there
+		if i.breaks = 0; i.at == foreignHost {
+			w.assign(i, "") // otherwise it may stay there
 		}
 	}
 	w.until(bad + 12*time.Minute)
@@ -514,17 +514,17 @@ func search(s uint64, mistake func(*Machine)) (*world, error) {
 		}
 		return n
 	}
-	// A planned move that has failed again and again is tried once more after an hour at most.
+	// A planned move that keeps failing is retried after at most an hour.
 	for w.now < bad+2*time.Hour {
 		before := past()
 		if w.until(w.now + 8*time.Minute); past() == before {
 			return w, nil
 		}
 	}
-	return w, errors.New("it does not come to rest")
+	return w, errors.New("the addresses do not stabilize")
 }
 
-func TestTheAddressEndsWhereItsHolderIs(t *testing.T) {
+func TestAddressConvergesOnItsHolder(t *testing.T) {
 	first, last := uint64(1), *seeds
 	if *seed != 0 {
 		first, last = *seed, *seed

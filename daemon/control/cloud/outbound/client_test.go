@@ -25,7 +25,7 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(cloud.Trusting(m.Run)) }
 
-// server counts the connections that its requests came by.
+// server counts the connections on which its requests arrive.
 type server struct {
 	*httptest.Server
 	mu    sync.Mutex
@@ -72,12 +72,12 @@ func kind(t *testing.T, err error) provider.Kind {
 	t.Helper()
 	failed := new(provider.Error)
 	if !errors.As(err, &failed) {
-		t.Fatalf("%v is no *provider.Error", err)
+		t.Fatalf("%v is not a *provider.Error", err)
 	}
 	return failed.Kind
 }
 
-func TestAChangeTakesTheLineThatIsReady(t *testing.T) {
+func TestChangeUsesIdleConnection(t *testing.T) {
 	for _, secure := range []bool{false, true} {
 		s := serve(t, secure, func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, "yes") })
 		c := New(nil)
@@ -105,8 +105,8 @@ func TestAChangeTakesTheLineThatIsReady(t *testing.T) {
 	}
 }
 
-// A server may close a connection that waits; the next request must not find it out.
-func TestALineThatWasClosedIsNotUsed(t *testing.T) {
+// A server may close an idle connection, which must not fail the next request.
+func TestClosedConnectionIsNotReused(t *testing.T) {
 	s := serve(t, true, func(http.ResponseWriter, *http.Request) {})
 	c := New(nil)
 	for i := range 3 {
@@ -120,7 +120,7 @@ func TestALineThatWasClosedIsNotUsed(t *testing.T) {
 	}
 }
 
-func TestWhatAFailureMeans(t *testing.T) {
+func TestFailuresAreClassified(t *testing.T) {
 	gone := httptest.NewServer(http.NotFoundHandler())
 	gone.Close()
 	hang := serve(t, false, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
@@ -131,15 +131,15 @@ func TestWhatAFailureMeans(t *testing.T) {
 		fmt.Fprint(w, "half")
 	})
 	page := serve(t, false, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "<!DOCTYPE html><title>Sign in</title>") })
-	stranger := httptest.NewUnstartedServer(http.NotFoundHandler())
-	stranger.Listener.Close()
+	untrusted := httptest.NewUnstartedServer(http.NotFoundHandler())
+	untrusted.Listener.Close()
 	var err error
-	if stranger.Listener, err = net.Listen("tcp", "127.0.0.2:0"); err != nil {
+	if untrusted.Listener, err = net.Listen("tcp", "127.0.0.2:0"); err != nil {
 		t.Fatal(err)
 	}
-	stranger.Config.ErrorLog = log.New(io.Discard, "", 0) // of the client that hangs up
-	stranger.StartTLS()
-	defer stranger.Close()
+	untrusted.Config.ErrorLog = log.New(io.Discard, "", 0) // silences the error when the client hangs up
+	untrusted.StartTLS()
+	defer untrusted.Close()
 	for _, c := range []struct {
 		url     string
 		changes bool
@@ -154,7 +154,7 @@ func TestWhatAFailureMeans(t *testing.T) {
 		{long.URL, false, provider.Unreached, "unexpectedly large"},
 		{half.URL, true, provider.Uncertain, "before the response was complete"},
 		{page.URL, false, provider.Unreached, "a web page, probably from"},
-		{stranger.URL, true, provider.Unreached, "cannot verify the certificate of 127.0.0.2"},
+		{untrusted.URL, true, provider.Unreached, "cannot verify the certificate of 127.0.0.2"},
 	} {
 		_, err := New(nil).Do(within(t, 300*time.Millisecond), Request{Method: "POST", URL: c.url, Changes: c.changes, Limit: 100})
 		if got := kind(t, err); got != c.kind || !strings.Contains(err.Error(), c.words) {
@@ -163,8 +163,8 @@ func TestWhatAFailureMeans(t *testing.T) {
 	}
 }
 
-// A switch that cannot be read permits nothing, not even this test's own server.
-func TestWhatTheSwitchRefusesWasNeverSent(t *testing.T) {
+// An invalid value of the guard variable permits nothing, not even this test's own server.
+func TestRequestRefusedByGuardIsNeverSent(t *testing.T) {
 	s := serve(t, false, func(http.ResponseWriter, *http.Request) {})
 	t.Setenv(GuardVariable, "typo")
 	_, err := New(nil).Do(within(t, 10*time.Second), Request{Method: "POST", URL: s.URL, Changes: true, Limit: 100})
@@ -176,7 +176,7 @@ func TestWhatTheSwitchRefusesWasNeverSent(t *testing.T) {
 	}
 }
 
-func TestARedirectIsAnAnswer(t *testing.T) {
+func TestRedirectIsNotFollowed(t *testing.T) {
 	s := serve(t, false, func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, "/other", http.StatusFound) })
 	answer, err := New(nil).Do(within(t, 10*time.Second), Request{Method: "GET", URL: s.URL, Limit: 1000})
 	if err != nil || answer.Status != http.StatusFound {
@@ -187,7 +187,7 @@ func TestARedirectIsAnAnswer(t *testing.T) {
 	}
 }
 
-// A process that was stopped between two instructions goes on with a request whose time is over.
+// A process that stalled may resume with a request whose deadline has passed.
 func TestALateRequestIsNotSent(t *testing.T) {
 	s := serve(t, false, func(http.ResponseWriter, *http.Request) {})
 	ctx := within(t, 10*time.Second)
@@ -204,8 +204,8 @@ func TestALateRequestIsNotSent(t *testing.T) {
 	}
 }
 
-// An API goes on to be reached while no name server answers.
-func TestWithoutNamesTheLastAddressServes(t *testing.T) {
+// An API stays reachable while DNS is down.
+func TestLastAddressIsUsedWithoutDNS(t *testing.T) {
 	s := serve(t, false, func(http.ResponseWriter, *http.Request) {})
 	c := New(nil)
 	down, asked := false, 0
@@ -227,7 +227,7 @@ func TestWithoutNamesTheLastAddressServes(t *testing.T) {
 		down = true
 	}
 	if asked != 2 {
-		t.Errorf("the name was asked for %d times", asked)
+		t.Errorf("the name was resolved %d times", asked)
 	}
 }
 
@@ -240,7 +240,7 @@ func TestWordsAreShortAndWithoutSecrets(t *testing.T) {
 	}
 }
 
-func TestASecretIsItsOwners(t *testing.T) {
+func TestSecretFileMustBePrivate(t *testing.T) {
 	dir := t.TempDir()
 	name := filepath.Join(dir, "token")
 	for _, c := range []struct {
@@ -270,7 +270,7 @@ func TestASecretIsItsOwners(t *testing.T) {
 		}
 	}
 	if _, err := Secret(dir); err == nil {
-		t.Error("a folder is no credential")
+		t.Error("a directory was accepted as a credential")
 	}
 }
 
@@ -300,9 +300,9 @@ func TestOptions(t *testing.T) {
 	}
 }
 
-// The kernel may take an address for its own requests that is about to come, and to which nobody
-// answers yet.
-func TestNoRequestComesFromAnAddressThatMoves(t *testing.T) {
+// The kernel may pick a virtual address as the source before the provider routes it to this node, so
+// that no reply would arrive.
+func TestVirtualAddressIsNeverTheSource(t *testing.T) {
 	from := make(chan string, 1)
 	s := serve(t, false, func(_ http.ResponseWriter, r *http.Request) { from <- r.RemoteAddr })
 	moving, stays := netip.MustParseAddr("127.0.0.1"), netip.MustParseAddr("127.0.0.2")
@@ -318,9 +318,9 @@ func TestNoRequestComesFromAnAddressThatMoves(t *testing.T) {
 		t.Fatal(err)
 	}
 	if a := netip.MustParseAddrPort(<-from); a.Addr() != stays {
-		t.Errorf("it comes from %s", a)
+		t.Errorf("the source address is %s", a)
 	}
 	if source, others := routeTo(moving); source != moving || !slices.Contains(others, moving) {
-		t.Errorf("the way to %s begins at %s of %s", moving, source, others)
+		t.Errorf("the route to %s has the source %s, out of %s", moving, source, others)
 	}
 }

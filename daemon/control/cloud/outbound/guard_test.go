@@ -11,7 +11,7 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// record is a dialer that connects to nobody.
+// record is a dialer that only records addresses and never connects.
 type record []string
 
 var errRecorded = errors.New("recorded")
@@ -34,7 +34,7 @@ func TestTheGuardRefusesBeforeItDials(t *testing.T) {
 		{"", "203.0.113.1:443", false},
 		{"", "0.0.0.0:443", false},
 		{"", "api.example:443", false},
-		{"", "localhost:443", false}, // a name server may be asked for this as well
+		{"", "localhost:443", false}, // even this name may cause a DNS query
 		{"", "127.0.0.1", false},
 		{"10.0.0.0/8, fd00::1", "10.1.2.3:443", true},
 		{"10.0.0.0/8, fd00::1", "[fd00::1]:443", true},
@@ -59,7 +59,7 @@ func TestTheGuardRefusesBeforeItDials(t *testing.T) {
 
 // A test is guarded even where nobody has set the variable.
 func TestATestIsAlwaysGuarded(t *testing.T) {
-	t.Setenv(GuardVariable, "") // has the test put the old value back
+	t.Setenv(GuardVariable, "") // restores the old value after the test
 	if err := os.Unsetenv(GuardVariable); err != nil {
 		t.Fatal(err)
 	}
@@ -69,7 +69,7 @@ func TestATestIsAlwaysGuarded(t *testing.T) {
 	}
 }
 
-// The lab switches the guard on in each of its hosts.
+// The lab enables the guard on each of its hosts.
 func TestTheLabKnowsTheGuard(t *testing.T) {
 	if lab.CloudVariable != GuardVariable {
 		t.Errorf("the lab sets %s, and clients read %s", lab.CloudVariable, GuardVariable)

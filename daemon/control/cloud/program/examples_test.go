@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// The examples say what has become of a move: what was never sent is not unknown. No curl but the
-// test's own is in their path.
+// The exit codes of the examples report the outcome of a move: a request that was never sent is not
+// uncertain. The only curl in their PATH is the test's fake.
 func TestExamples(t *testing.T) {
 	for _, c := range []struct {
 		name, login, curl string
@@ -58,7 +58,7 @@ func TestExamples(t *testing.T) {
 			t.Fatal(err)
 		}
 		if code := cmd.ProcessState.ExitCode(); code != c.code {
-			t.Errorf("%s with %q ends with %d, not %d: %s", c.name, c.curl, code, c.code, out)
+			t.Errorf("%s with %q exits with %d, not %d: %s", c.name, c.curl, code, c.code, out)
 		}
 	}
 }

@@ -17,7 +17,7 @@ var (
 	two = netip.MustParseAddr("2001:db8::7")
 )
 
-// says is a program that always ends so, and notes how it was called.
+// says returns a Runner that always has the result e and records its arguments.
 func says(e Ended, called *[]string) Runner {
 	return func(_ context.Context, args ...string) Ended {
 		*called = append(*called, strings.Join(args, " "))
@@ -38,8 +38,8 @@ func TestRead(t *testing.T) {
 	}
 }
 
-// A move that says where an address is now has waited for that. What is read after it may be older.
-func TestAMoveThatHasArrived(t *testing.T) {
+// A move that prints an address's new location has waited for it. A later read may still be stale.
+func TestCompletedMoveOverridesStaleRead(t *testing.T) {
 	at := "4711"
 	p := New(func(_ context.Context, args ...string) Ended {
 		if args[0] == "move" {
@@ -54,12 +54,12 @@ func TestAMoveThatHasArrived(t *testing.T) {
 		at = string(c.read)
 		got, err := p.Read(t.Context(), []netip.Addr{one, two})
 		if err != nil || len(got) != 2 || got[0].At != c.one || got[1].At != c.two {
-			t.Errorf("where %s is read they are at %+v, %v", at, got, err)
+			t.Errorf("when the read gives %s, the places are %+v, %v", at, got, err)
 		}
 	}
 }
 
-// What is not known must never look like "not here", nor like "not moved".
+// An unknown outcome must never look like "not here" or "not moved".
 func TestFailures(t *testing.T) {
 	for _, c := range []struct {
 		ended Ended
@@ -80,7 +80,7 @@ func TestFailures(t *testing.T) {
 	}
 	p := New(says(Ended{Code: 1, Text: "203.0.113.7 4711"}, new([]string)))
 	if got, err := p.Read(t.Context(), []netip.Addr{one}); got != nil || err == nil {
-		t.Errorf("a read that has failed says %v, %v", got, err)
+		t.Errorf("a failed read returned %v, %v", got, err)
 	}
 }
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// What a provider does not classify may have been made after a Move, and never after a Read.
+// An unclassified error is uncertain after a Move, but never after a Read.
 func TestAs(t *testing.T) {
 	denied := &Error{Kind: Denied, Call: "AssignPrivateIpAddresses", Right: "ec2:AssignPrivateIpAddresses", Words: "not authorized"}
 	for _, c := range []struct {
@@ -27,12 +27,13 @@ func TestAs(t *testing.T) {
 	}
 }
 
-// After a clear no to a part the rest is to be taken back; without one it is to be looked for.
+// If one part is definitely refused, the rest must be rolled back. Otherwise the outcome must be
+// read.
 func TestJoin(t *testing.T) {
 	no, lost := &Error{Kind: Denied, Words: "no"}, &Error{Kind: Uncertain, Words: "lost"}
 	for _, c := range []struct {
 		failed []error
-		want   *Error // nil: it was made
+		want   *Error // nil: success
 	}{
 		{nil, nil},
 		{[]error{nil, nil}, nil},
