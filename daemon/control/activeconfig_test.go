@@ -12,6 +12,6 @@ func TestConfigHashCoversIncludes(t *testing.T) {
 	before := inforce.Hash(&b)
 	b.Files[1].Text = "c"
 	if inforce.Hash(&b) == before {
-		t.Error("an included file changed and the name of the configuration did not")
+		t.Error("an included file changed, but the configuration hash did not")
 	}
 }

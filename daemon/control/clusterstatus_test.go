@@ -11,7 +11,7 @@ import (
 )
 
 // Gossip and Raft still count a voter for some seconds after its death.
-func TestQuorumIsThatOfTheVotersThatAnswer(t *testing.T) {
+func TestQuorumCountsOnlyRespondingVoters(t *testing.T) {
 	servers := []consensus.Server{{UUID: "a", Voter: true, Alive: true}, {UUID: "b", Voter: true, Alive: true, Leader: true}, {UUID: "c", Voter: true, Alive: true}}
 	for dead, want := range []status.Quorum{
 		{Have: true, Leader: "b", Voters: 3, Alive: 3, FailureTolerance: 1},
@@ -29,12 +29,12 @@ func TestQuorumIsThatOfTheVotersThatAnswer(t *testing.T) {
 }
 
 // The set of lease voters lags behind Raft's. That only matters if some instance needs a lease.
-func TestLossesOfLeasesCountWhereThereAreSome(t *testing.T) {
+func TestLeaseVotersCountOnlyWithLeasedInstances(t *testing.T) {
 	voting := consensus.Status{Quorum: true, Voters: 3, Alive: 3, Able: 3, Needed: 2}
 	for policy, want := range map[string]int{config.PolicyAvailability: 1, config.PolicyQuorum: 0} {
 		in := status.Input{Others: []status.Node{{Instances: []ipc.InstanceStatus{{Policy: policy}}}}}
 		if q := quorumOf(&voting, anyLeased(&in)); q.FailureTolerance != want {
-			t.Errorf("%s: it survives the loss of %d", policy, q.FailureTolerance)
+			t.Errorf("%s: failure tolerance is %d", policy, q.FailureTolerance)
 		}
 	}
 }

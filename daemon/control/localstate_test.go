@@ -14,8 +14,8 @@ import (
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
-// A node that becomes a member while it runs looks in data_dir at its next start.
-func TestEventsOutliveTheRestartAfterAJoin(t *testing.T) {
+// A node that joins while it runs reads its events from data_dir at the next startup.
+func TestEventsSurviveRestartAfterJoin(t *testing.T) {
 	data := filepath.Join(t.TempDir(), "data")
 	p := &process{log: slog.New(slog.DiscardHandler), eventLog: events.NewLog(), overrides: newOverrides()}
 	p.nodeName.Store(new("n1"))
@@ -32,5 +32,5 @@ func TestEventsOutliveTheRestartAfterAJoin(t *testing.T) {
 			return
 		}
 	}
-	t.Error("the next start knows of no events")
+	t.Error("the events were not written to data_dir")
 }

@@ -49,12 +49,12 @@ func TestSilentRelayIsLeftAfterItsTime(t *testing.T) {
 		select {
 		case <-calls:
 		case <-time.After(20 * time.Second): // the default timeout would be 30 s
-			t.Fatalf("after call %d nothing follows", n)
+			t.Fatalf("no further connection after %d", n)
 		}
 	}
 }
 
-func TestAStateThatWasMailedLastIsNotMailedAgain(t *testing.T) {
+func TestRepeatedStateIsNotMailedAgain(t *testing.T) {
 	t.Parallel()
 	p := &process{mails: mail.New(mail.Options{})}
 	cfg, tell := p.newMailer(settings.Mail{Server: "127.0.0.1:1", Timeout: time.Second, To: []string{"ops@example.org"}, NoFaults: true})

@@ -7,7 +7,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/status"
 )
 
-// All nodes report a slow voter in the same words, and only as advice.
+// All nodes report a slow voter with the same text, and only as advice.
 func TestSlowVotersAreNamed(t *testing.T) {
 	said := map[string]bool{}
 	for _, ms := range []int64{181, 199, 220} {
@@ -20,6 +20,6 @@ func TestSlowVotersAreNamed(t *testing.T) {
 		}
 	}
 	if want := "w takes 200ms to reply; under fencing_policy quorum, a failover that needs its vote takes that much longer"; len(said) != 1 || !said[want] {
-		t.Errorf("said %v", said)
+		t.Errorf("alarms: %v", said)
 	}
 }

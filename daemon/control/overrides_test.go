@@ -25,7 +25,7 @@ func only(name string, w host.Override) host.OverrideFunc {
 	}
 }
 
-// The vrrp process is sent what it lacks, and the end of an override once.
+// The vrrp process is sent the overrides that it lacks, and the end of an override only once.
 func TestTheOverrideOfTheFirstSourceWins(t *testing.T) {
 	w := newOverrides()
 	snap := ipc.Snapshot{Instances: []ipc.InstanceStatus{{Name: "VI_1", Priority: 100}, {Name: "VI_2", Priority: 255}}}
@@ -36,23 +36,23 @@ func TestTheOverrideOfTheFirstSourceWins(t *testing.T) {
 			t.Errorf("%s: %+v", step, got)
 		}
 	}
-	check("nothing is wanted", true)
+	check("no override", true)
 	w.set(host.Trial, leave)
 	check("an address owner stays", false, ipc.Adjustment{Instance: "VI_1", Amount: -254, Cause: "on trial"})
 	w.set(host.Operator, only("VI_1", host.Override{Amount: 7, Cause: "kept here"}))
-	check("somebody moves it here", false, ipc.Adjustment{Instance: "VI_1", Amount: 7, Cause: "kept here"})
+	check("the operator moves it here", false, ipc.Adjustment{Instance: "VI_1", Amount: 7, Cause: "kept here"})
 	snap.Instances[0].Terms = []ipc.Term{{Tracker: "operator", Amount: 7, Cause: "kept here"}}
-	check("it is known", false)
-	check("an order says it anyway", true, ipc.Adjustment{Instance: "VI_1", Amount: 7, Cause: "kept here"})
-	snap.Instances[0].Terms = nil // a snapshot from before
+	check("already applied", false)
+	check("forced resend", true, ipc.Adjustment{Instance: "VI_1", Amount: 7, Cause: "kept here"})
+	snap.Instances[0].Terms = nil // a stale snapshot
 	w.set(host.Operator, nil)
 	w.set(host.Trial, nil)
 	over := ipc.Adjustment{Instance: "VI_1", Cause: "the priority override has ended"}
-	check("all is over", true, over)
-	check("and was told", true)
+	check("all overrides ended", true, over)
+	check("the end was already sent", true)
 	w.set(host.Operator, only("VI_2", host.Override{Barred: "maintenance", Cause: "maintenance"}))
 	snap.Instances[1].Terms = []ipc.Term{{Tracker: "operator", Fault: true, Cause: "maintenance"}}
-	check("a bar is known", false)
+	check("a bar is already applied", false)
 }
 
 func TestAdjustIsRepeatedForANewVRRPProcess(t *testing.T) {
@@ -100,9 +100,9 @@ func TestAdjustIsRepeatedForANewVRRPProcess(t *testing.T) {
 		}
 	}()
 	if err := (hostAdapter{p}).Adjust(t.Context(), host.Operator, nil, host.Resignation{}); err != nil || orders != 2 {
-		t.Errorf("after %d orders: %v", orders, err)
+		t.Errorf("after %d requests: %v", orders, err)
 	}
-	for _, f := range []*os.File{ours, its} { // the readers end
+	for _, f := range []*os.File{ours, its} { // stops the readers
 		_ = unix.Shutdown(int(f.Fd()), unix.SHUT_RDWR)
 	}
 }

@@ -13,19 +13,19 @@ import (
 	"github.com/keepmesh/keepmesh/mesh"
 )
 
-// "The disk is full" must be gone from status when there is room again.
-func TestErrorsWithAnEndAreNotRemembered(t *testing.T) {
+// "The disk is full" must disappear from status when space is available again.
+func TestTrackedErrorsAreNotRemembered(t *testing.T) {
 	a := NewSet()
 	log := slog.New(logHandler{slog.DiscardHandler, a})
 	log.Error("this node cannot write votes", logalarm.Tracked(), "err", "the disk is full")
 	log.Warn("a warning that is not marked")
 	log.Error("something else")
 	if got := a.List(time.Now()); len(got) != 1 || got[0].Text != "something else" {
-		t.Errorf("status goes on showing %+v", got)
+		t.Errorf("status still shows %+v", got)
 	}
 }
 
-func TestRefusalEndsWithItsCause(t *testing.T) {
+func TestRejectionAlarmEndsWithItsCause(t *testing.T) {
 	const was, now, uuid = "10.7.0.3:7946", "10.7.0.147:7946", "ffc17a4a-1afb-4fc5-8c26-5b043ffdde87"
 	at := func(addr, uuid string, s mesh.Status) mesh.View {
 		return mesh.View{Nodes: []mesh.Node{{UUID: uuid, Addr: netip.MustParseAddrPort(addr), Status: s}}}

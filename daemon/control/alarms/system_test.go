@@ -6,14 +6,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func TestFullTableOfNeighbours(t *testing.T) {
+func TestFullNeighbourTable(t *testing.T) {
 	const head = "entries  allocs   destroys unresolved_discards table_fulls\n"
 	for name, c := range map[string]struct {
 		table, limit string
 		want         bool
 	}{
 		"full":                      {head + "00000400 0000000f 00000009 00000000 00000000\n00000400 00000000 00000000 00000000 00000045\n", "1024\n", true},
-		"it was":                    {head + "00000010 0000000f 00000009 00000000 00000045\n", "1024\n", false},
+		"no longer full":            {head + "00000010 0000000f 00000009 00000000 00000045\n", "1024\n", false},
 		"many permanent entries":    {head + "00000400 0000000f 00000009 00000000 00000000\n", "1024\n", false},
 		"a kernel without counters": {"entries allocs\n00000400 0000000f\n", "1024\n", false},
 		"nothing":                   {"", "", false},
@@ -24,7 +24,7 @@ func TestFullTableOfNeighbours(t *testing.T) {
 	}
 }
 
-func TestRunDirectoryThatTakesNoWrites(t *testing.T) {
+func TestUnwritableRunDirectory(t *testing.T) {
 	for reason, fs := range map[string]unix.Statfs_t{
 		"":          {Blocks: 9, Bfree: 1, Files: 9, Ffree: 1},
 		"read-only": {Blocks: 9, Bfree: 1, Flags: unix.ST_RDONLY},

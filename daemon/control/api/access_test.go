@@ -72,7 +72,7 @@ func codeOf(h http.Handler, request, token string, header ...string) int {
 	return w.Code
 }
 
-// Each right opens exactly the routes that docs/security.md names, of all that openapi.json has.
+// Of all routes in openapi.json, each right allows exactly those that docs/security.md lists.
 func TestRightsOfEveryRoute(t *testing.T) {
 	var doc struct{ Paths map[string]map[string]any }
 	if err := json.Unmarshal(web.OpenAPI, &doc); err != nil {

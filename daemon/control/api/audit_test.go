@@ -32,7 +32,7 @@ func TestEveryWriteRouteIsAudited(t *testing.T) {
 		}
 	}
 	if found != len(auditTexts) {
-		t.Errorf("%d writes are described, and %d are noted", found, len(auditTexts))
+		t.Errorf("%d write routes are documented, but %d are audited", found, len(auditTexts))
 	}
 }
 

@@ -41,7 +41,7 @@ func TestTokensAndCertificatesInAFile(t *testing.T) {
 	}
 }
 
-// RFC 9110, section 11.1: the name of a scheme has no case.
+// RFC 9110, section 11.1: the scheme name is case-insensitive.
 func TestAuthenticate(t *testing.T) {
 	list := []apiToken{{mayRead, "0123456789abcdef", "wall"}, {mayWrite, "fedcba9876543210", "script"}, {mayWrite, byCertificate, "ada"}, {mayOperate, byCertificate, "eve"}}
 	certificate := func(name string) *tls.ConnectionState {

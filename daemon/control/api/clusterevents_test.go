@@ -23,38 +23,38 @@ func TestAFinishedResponseIsNotWrittenTo(t *testing.T) {
 		writes.Store(false)
 	})
 	if writes.Load() {
-		t.Error("the answer is over, and somebody still writes")
+		t.Error("a goroutine still writes after the response has finished")
 	}
 }
 
-// A slow client does not count as a silent node, and a silent node blocks nobody.
+// A slow client does not count as a silent node, and a silent node does not block the response.
 func TestPrefetchTimesOutOnlyOnASilentNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const patience = 300 * time.Millisecond
+		const silenceTimeout = 300 * time.Millisecond
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		var told atomic.Uint64
-		untold := false
-		list := prefetch(ctx, patience, func(each func(events.Event) error) error {
+		var produced atomic.Uint64
+		truncated := false
+		list := prefetch(ctx, silenceTimeout, func(each func(events.Event) error) error {
 			for each(events.Event{}) == nil {
-				if told.Add(1) == 100 {
-					<-ctx.Done() // it freezes
+				if produced.Add(1) == 100 {
+					<-ctx.Done() // the node stalls
 				}
 			}
 			return ctx.Err()
-		}, func() { untold = true })
-		time.Sleep(2 * patience)
-		if n := told.Load(); n > 20 {
-			t.Errorf("%d events are in memory before anybody takes one", n)
+		}, func() { truncated = true })
+		time.Sleep(2 * silenceTimeout)
+		if n := produced.Load(); n > 20 {
+			t.Errorf("%d events are buffered before the first is read", n)
 		}
 		got, from := 0, time.Now()
 		for range list {
 			if got++; got < 5 {
-				time.Sleep(2 * patience)
+				time.Sleep(2 * silenceTimeout)
 			}
 		}
-		if took := time.Since(from); got != 100 || took != 4*2*patience+patience || !untold {
-			t.Errorf("%d of 100 events in %s; some are missing: %v", got, took, untold)
+		if took := time.Since(from); got != 100 || took != 4*2*silenceTimeout+silenceTimeout || !truncated {
+			t.Errorf("%d of 100 events in %s; some are missing: %v", got, took, truncated)
 		}
 	})
 }

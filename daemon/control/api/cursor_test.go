@@ -21,7 +21,7 @@ func TestCursorRoundTrip(t *testing.T) {
 	}
 	for _, text := range []string{"x", "-1", "n1=x", "%zz"} {
 		if _, err := parseCursor(text); err == nil {
-			t.Errorf("%q was read", text)
+			t.Errorf("%q was accepted", text)
 		}
 	}
 }

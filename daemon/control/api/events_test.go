@@ -19,7 +19,7 @@ import (
 
 // The server's write timeout does not end a stream, and a client that reconnects with its last
 // event ID gets the events that it missed.
-func TestFollowedEventsLiveAsLongAsTheirReader(t *testing.T) {
+func TestEventStreamSurvivesWriteTimeoutAndResumes(t *testing.T) {
 	s := newServer(new(fakeNode))
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /v1/events", s.serveEvents)
@@ -54,7 +54,7 @@ func TestFollowedEventsLiveAsLongAsTheirReader(t *testing.T) {
 				}
 				var e client.EventLine
 				if !lines.Scan() || json.Unmarshal(lines.Bytes(), &e) != nil || e.Text != text {
-					t.Fatalf("%s after %q: %q in place of %q, %v", path, last, lines.Text(), text, lines.Err())
+					t.Fatalf("%s after %q: got %q, want %q, %v", path, last, lines.Text(), text, lines.Err())
 				}
 				last = e.ID
 			}
@@ -69,7 +69,7 @@ func TestFollowedEventsLiveAsLongAsTheirReader(t *testing.T) {
 }
 
 // A client that was away for long also gets the events that are no longer in memory.
-func TestReaderGetsWhatIsOnTheDiskAlone(t *testing.T) {
+func TestOldEventsAreReadFromDisk(t *testing.T) {
 	const last = 5000
 	var text strings.Builder
 	for n := range last {
@@ -94,10 +94,10 @@ func TestReaderGetsWhatIsOnTheDiskAlone(t *testing.T) {
 }
 
 // The kind ALARM is upper case, but people type it in lower case.
-func TestKindsOfEventsHaveNoCase(t *testing.T) {
+func TestEventKindIsCaseInsensitive(t *testing.T) {
 	q := eventQuery{kind: "alarm"}
 	if !q.matches(&events.Event{Kind: "ALARM"}) || q.matches(&events.Event{Kind: "state"}) {
-		t.Error("alarm does not find those of the kind ALARM alone")
+		t.Error("the filter alarm does not match exactly the kind ALARM")
 	}
 }
 

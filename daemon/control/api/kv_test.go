@@ -13,7 +13,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/host/hosttest"
 )
 
-// kvServer serves values as the daemon does, conditions included.
+// kvServer serves the KV API as the daemon does, including preconditions.
 func kvServer() func(method, path, body string, header ...string) *httptest.ResponseRecorder {
 	return serveKV(hosttest.NewStore())
 }
@@ -36,7 +36,7 @@ func serveKV(kv host.Store) func(method, path, body string, header ...string) *h
 }
 
 // RFC 9110, sections 13.1.1 and 13.1.2.
-func TestConditionsOnAValue(t *testing.T) {
+func TestKVPreconditions(t *testing.T) {
 	ask := kvServer()
 	for n, x := range []struct {
 		method, header, value string
@@ -71,7 +71,7 @@ func TestConditionsOnAValue(t *testing.T) {
 		if w := ask(x.method, "/v1/kv?key=lock", "me", x.header, x.value); w.Code != x.want {
 			t.Errorf("%d: %s with %s: %s gives %d, not %d: %s", n, x.method, x.header, x.value, w.Code, x.want, w.Body)
 		} else if etag := w.Header().Get("ETag"); w.Code == http.StatusPreconditionFailed && !strings.Contains(w.Body.String(), fmt.Sprintf(`"etag":%q`, etag)) {
-			t.Errorf("%d: the answer has another ETag than %q: %s", n, etag, w.Body)
+			t.Errorf("%d: the response body lacks the ETag %q: %s", n, etag, w.Body)
 		}
 	}
 }
@@ -95,20 +95,20 @@ func TestOneOfManyGetsTheLock(t *testing.T) {
 	}
 }
 
-func TestValueThatIsNoTextIsNotDamaged(t *testing.T) {
+func TestBinaryValueRoundTrip(t *testing.T) {
 	ask := kvServer()
 	ask("PUT", "/v1/kv?key=k", "a\xff\x00")
 	if w := ask("GET", "/v1/kv?key=k", ""); !strings.Contains(w.Body.String(), `"base64": "Yf8A"`) {
 		t.Errorf("got %s", w.Body)
 	}
 	if w := ask("GET", "/v1/kv?key=k&linearizable=maybe", ""); w.Code != http.StatusBadRequest {
-		t.Errorf("a flag that cannot be read gives %d", w.Code)
+		t.Errorf("an invalid flag gives %d", w.Code)
 	}
 	if w := ask("PUT", "/v1/kv?key=k", strings.Repeat("a", consensus.MaxValue+1)); w.Code != http.StatusRequestEntityTooLarge || !strings.Contains(w.Body.String(), "at most") {
 		t.Errorf("a value that is too large gives %d, %s", w.Code, w.Body)
 	}
 	if w := ask("PUT", "/v1/kv?key=%ff", ""); w.Code != http.StatusBadRequest {
-		t.Errorf("a key that is no text gives %d", w.Code)
+		t.Errorf("a key that is not UTF-8 gives %d", w.Code)
 	}
 }
 

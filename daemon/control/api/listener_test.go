@@ -43,7 +43,7 @@ func TestTokensComeFromTheConfiguredDataDir(t *testing.T) {
 	l := newServer(new(fakeNode)).Listen(cfg)
 	defer l.Close()
 	if l.http.IdleTimeout == 0 {
-		t.Error("whoever has asked once keeps his connection for ever")
+		t.Error("idle connections never time out")
 	}
 	for token, want := range map[string]int{"": http.StatusUnauthorized, "0123456789abcdef": http.StatusOK} {
 		w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "http://localhost/v1/vrids", nil)

@@ -19,7 +19,7 @@ func (s stuck) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-func TestASlowReaderOfTheStatusHoldsNobodyUp(t *testing.T) {
+func TestSlowStatusClientBlocksNoOther(t *testing.T) {
 	s := newServer(new(fakeNode))
 	s.cache.last = &cachedStatus{at: time.Now().Add(time.Hour), json: func() ([]byte, error) { return []byte("{}"), nil }}
 	slow := stuck{httptest.NewRecorder(), make(chan struct{}), make(chan struct{})}

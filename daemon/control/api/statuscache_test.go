@@ -30,7 +30,7 @@ func TestSummaryForAnotherNode(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 	if members[1].Status != "alive" || room[:2][1] != "" {
-		t.Errorf("a look has changed what others read: %+v, %q", members, room[:2])
+		t.Errorf("Assemble modified its shared input: %+v, %q", members, room[:2])
 	}
 	a, c = node("a", "MASTER"), node("c", "BACKUP")
 	x := &cachedStatus{input: status.Input{Self: a, Others: []status.Node{b, c}, Deaf: []string{"eth0"}, Now: now}}
@@ -43,9 +43,9 @@ func TestSummaryForAnotherNode(t *testing.T) {
 		t.Errorf("conflicts: %v, want %v", got.Conflicts(), want.Conflicts())
 	}
 	if x.input.Self.Name != "a" || x.input.Others[0].Name != "b" {
-		t.Error("the look itself has changed")
+		t.Error("summaryFor modified the cached input")
 	}
 	if got := x.summaryFor("d"); got.Node != "a" {
-		t.Errorf("d has not answered, and is told what %s shows", got.Node)
+		t.Errorf("d has not replied, and got the summary of %s", got.Node)
 	}
 }

@@ -9,8 +9,7 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 )
 
-// twice is a real server with two checkers, of a server that lives and of one
-// that does not.
+// twice returns a real server with two checkers, one for each of the given servers.
 func twice(alive, dead *server) string {
 	check := func(s *server) string {
 		host, port, _ := strings.Cut(s.addr, ":")
@@ -19,8 +18,8 @@ func twice(alive, dead *server) string {
 	return "real_server " + alive.words() + " {\n" + check(alive) + check(dead) + "}\n"
 }
 
-// A mail tells of each change of a checker, also one that leaves its real
-// server as it is, unless no_checker_emails is set.
+// Every state change of a checker is mailed. With no_checker_emails, only those that also change the
+// state of the real server are.
 func TestAlertsOfCheckersFollowTheirKeywords(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -71,7 +70,7 @@ func TestFailedAttemptsAreLoggedWhenAsked(t *testing.T) {
 			text = strings.ReplaceAll(text, "log_all_failures\n", "")
 		}
 		r.load(text)
-		r.eventually("an answer", func() bool {
+		r.eventually("a passing check", func() bool {
 			return r.status().RealServers[0].Checks[1].State == "up"
 		}, func() any { return r.status() })
 		b.end()
@@ -86,7 +85,7 @@ func TestFailedAttemptsAreLoggedWhenAsked(t *testing.T) {
 	}
 }
 
-func TestLostServersInKeepalivedsWords(t *testing.T) {
+func TestFailureTextMatchesKeepalived(t *testing.T) {
 	const real = "[10.0.0.1]:tcp:80"
 	for kind, want := range map[config.CheckerKind]string{
 		config.CheckTCP: "TCP_CHECK on service [10.0.0.1]:tcp:80 failed: ", config.CheckSSL: "HTTP_CHECK on service [10.0.0.1]:tcp:80 failed: ",
@@ -96,6 +95,6 @@ func TestLostServersInKeepalivedsWords(t *testing.T) {
 		}
 	}
 	if got := changeText(config.CheckTCP, real, &checks.Changed{Up: true}); got != "" {
-		t.Errorf("of a server that is back: %q", got)
+		t.Errorf("for a recovered server: %q", got)
 	}
 }

@@ -36,7 +36,7 @@ func TestADeathIsToldWhenTheKernelKnowsIt(t *testing.T) {
 	name := func(s *server) string { return "[127.0.0.1]:tcp:" + strings.TrimPrefix(s.addr, "127.0.0.1:") }
 	vs := "[10.0.0.1]:tcp:80"
 	r.says(&r.reported, "VS "+vs+" UP /bin/echo qup")
-	wantTold := []string{
+	wantReported := []string{
 		"VS " + vs + " UP /bin/echo qup",
 		"RS " + name(b) + " " + vs + " DOWN",
 		"RS " + name(a) + " " + vs + " DOWN /bin/echo down a",
@@ -44,9 +44,9 @@ func TestADeathIsToldWhenTheKernelKnowsIt(t *testing.T) {
 		"RS " + name(b) + " " + vs + " UP",
 		"VS " + vs + " UP /bin/echo qup",
 	}
-	r.eventually("all lines", func() bool { return len(r.heard(&r.reported)) == len(wantTold) }, func() any { return r.heard(&r.reported) })
-	if d := cmp.Diff(wantTold, r.heard(&r.reported)); d != "" {
-		t.Errorf("told (-want +got):\n%s", d)
+	r.eventually("all lines", func() bool { return len(r.heard(&r.reported)) == len(wantReported) }, func() any { return r.heard(&r.reported) })
+	if d := cmp.Diff(wantReported, r.heard(&r.reported)); d != "" {
+		t.Errorf("notifications (-want +got):\n%s", d)
 	}
 	wantMails := []string{
 		"[LB] Virtualserver " + vs + " - UP => Starting with quorum up 1+0=1 <= 4 <=",
@@ -76,8 +76,8 @@ func TestADeathIsToldWhenTheKernelKnowsIt(t *testing.T) {
 	}
 }
 
-// Of several checkers of one kind it is said which one failed, and why.
-func TestHostsOfAnSMTPCheckAreToldApart(t *testing.T) {
+// With several checkers of one kind, the event says which one failed and why.
+func TestSMTPCheckHostsAreDistinguished(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	silent, closed := newServer(t), newServer(t)
@@ -101,7 +101,7 @@ func TestAReloadWritesOnlyWhatChanged(t *testing.T) {
 	r.load(service(a.checked("weight 4"), b.checked()))
 	r.table(a.addr + " 4")
 	if log := r.kernel.log()[before:]; len(log) != 1 || !strings.HasPrefix(log[0], "-e ") {
-		t.Errorf("the kernel was asked %q", log)
+		t.Errorf("kernel operations: %q", log)
 	}
 	if c := r.status().RealServers[1].Checks[0]; c.State != "down" || c.Reason != "refused" {
 		t.Errorf("the failed check is %+v after the reload", c)
@@ -114,9 +114,9 @@ func TestAReloadWritesOnlyWhatChanged(t *testing.T) {
 	r.says(&r.mails, "=> Lost quorum 1+0=1 <= 0 <=")
 }
 
-// A push changes something else while the kernel is still taking thousands of servers:
-// each of them is written once, and never again.
-func TestServersAreWrittenOnceWhateverIsPushedMeanwhile(t *testing.T) {
+// A push changes an unrelated setting while thousands of servers are still being written to the
+// kernel. Each server is written exactly once.
+func TestServersAreWrittenOnceDespiteConcurrentPushes(t *testing.T) {
 	t.Parallel()
 	const services, servers = 20, 100
 	var b strings.Builder
@@ -143,7 +143,7 @@ func TestServersAreWrittenOnceWhateverIsPushedMeanwhile(t *testing.T) {
 	r.eventually("all servers", func() bool { return len(r.dests()) == services*servers }, func() any { return len(r.dests()) })
 	r.load(pushed("three"))
 
-	// What is taken away comes back: the table was compared after all that.
+	// Remove an entry. Once it is restored, the table has been compared after the last push.
 	table, err := r.kernel.Read(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -152,16 +152,16 @@ func TestServersAreWrittenOnceWhateverIsPushedMeanwhile(t *testing.T) {
 	if refused, err := r.kernel.Apply(t.Context(), []lvs.Op{{Kind: lvs.OpDelDest, Service: &e.Service, Dest: e.Dests[3]}}); err != nil || len(refused) > 0 {
 		t.Fatal(refused, err)
 	}
-	r.eventually("what was taken away", func() bool { return len(r.dests()) == services*servers }, func() any { return len(r.dests()) })
-	const formerGone, takenAway, backAgain = 1, 1, 1
-	if got, want := len(r.kernel.log())-before, services*(1+servers)+formerGone+takenAway+backAgain; got != want {
+	r.eventually("the removed entry to be restored", func() bool { return len(r.dests()) == services*servers }, func() any { return len(r.dests()) })
+	const previousRemoved, takenAway, backAgain = 1, 1, 1
+	if got, want := len(r.kernel.log())-before, services*(1+servers)+previousRemoved+takenAway+backAgain; got != want {
 		log := r.kernel.log()
 		t.Errorf("the kernel was asked for %d changes, want %d; the last ones:\n%s", got, want, strings.Join(log[max(0, len(log)-20):], "\n"))
 	}
 }
 
-// The first failure of an HTTP_GET in alpha mode is told to nobody. That does not
-// bring its server in with the next reload.
+// The first failure of an HTTP_GET in alpha mode is not reported. The next reload must still not add
+// its server.
 func TestAFailedAlphaCheckCountsAfterAReload(t *testing.T) {
 	for _, mesh := range []string{"alone", "in a mesh"} {
 		t.Run(mesh, func(t *testing.T) {
@@ -176,7 +176,7 @@ func failedAlpha(t *testing.T, mesh bool) {
 	if mesh {
 		r.Mesh(&Cluster{Self: "lb1", Quorum: true, Others: []ClusterNode{{Name: "lb2"}}})
 	}
-	a := newServer(t) // says nothing: TCP_CHECK succeeds, HTTP_GET fails
+	a := newServer(t) // sends nothing: TCP_CHECK succeeds, HTTP_GET fails
 	const page = `HTTP_GET {
     url {
         path /
@@ -201,19 +201,19 @@ func failedAlpha(t *testing.T, mesh bool) {
 		}
 	}
 	if reported := r.heard(&r.reported); len(reported) > 0 {
-		t.Errorf("told: %q", reported)
+		t.Errorf("notifications: %q", reported)
 	}
 
-	// A server that is in goes out when the HTTP_GET that a reload brings fails.
+	// A server in the table is removed when an HTTP_GET that a reload added fails.
 	r.load(checked("alpha", "weight 4", ""))
 	r.table(a.addr + " 4")
 	r.load(checked("alpha", "weight 4", page))
 	r.table()
 }
 
-// The time limit of a script is the delay_loop, if it has none of its own: another
-// one is no other check, and brings no dead server in.
-func TestAnotherDelayLoopBringsNoDeadServerIn(t *testing.T) {
+// A script's timeout defaults to delay_loop. Changing delay_loop must not make it a new check, which
+// would add a dead server to the table.
+func TestChangedDelayLoopDoesNotAddDeadServer(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	conf := func(loop string) string {
@@ -227,7 +227,7 @@ func TestAnotherDelayLoopBringsNoDeadServerIn(t *testing.T) {
 	}
 }
 
-func TestWhatOthersRemoveComesBack(t *testing.T) {
+func TestExternallyRemovedEntriesAreRestored(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	a := newServer(t)
@@ -268,16 +268,16 @@ func TestWithoutIPVSEverythingElseRuns(t *testing.T) {
 			publish++
 		}
 		if strings.Contains(e, "another program") {
-			t.Errorf("what never was there counts as drift: %s", e)
+			t.Errorf("entries that never existed count as drift: %s", e)
 		}
 	}
 	if publish != 1 {
-		t.Errorf("the want of IPVS was said %d times", publish)
+		t.Errorf("the missing IPVS was reported %d times", publish)
 	}
 }
 
-// Nobody watches such a server: that must not look like a check that succeeds.
-func TestACheckThatCannotBeMadeIsTold(t *testing.T) {
+// Such a server is unmonitored, which must not look like a passing check.
+func TestCheckThatCannotRunIsReported(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	a := newServer(t)
@@ -290,7 +290,7 @@ func TestACheckThatCannotBeMadeIsTold(t *testing.T) {
 	}
 }
 
-func TestARefusalIsShownAndTriedAgain(t *testing.T) {
+func TestKernelRejectionIsShownAndRetried(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	refused := errors.New("no such scheduler")
@@ -302,16 +302,16 @@ func TestARefusalIsShownAndTriedAgain(t *testing.T) {
 	})
 	a := newServer(t)
 	r.load(service(a.checked()))
-	r.eventually("the refusal in the status", func() bool { return strings.Contains(r.status().Kernel, "no such scheduler") }, func() any { return r.status().Kernel })
+	r.eventually("the rejection in the status", func() bool { return strings.Contains(r.status().Kernel, "no such scheduler") }, func() any { return r.status().Kernel })
 	alarmed := func() bool { return strings.Contains(strings.Join(r.heard(&r.wrong), "\n"), "no such scheduler") }
 	r.eventually("an alarm", alarmed, func() any { return r.heard(&r.wrong) })
 	r.kernel.refusing(nil)
 	r.table(a.addr + " 1")
 	r.eventually("the end of the alarm", func() bool { return !alarmed() }, func() any { return r.heard(&r.wrong) })
-	r.eventually("a status without it", func() bool { return r.status().Kernel == "ok" }, func() any { return r.status().Kernel })
+	r.eventually("a status without the rejection", func() bool { return r.status().Kernel == "ok" }, func() any { return r.status().Kernel })
 }
 
-func TestOmegaTellsAtTheEndAndTheTableIsRemoved(t *testing.T) {
+func TestOmegaNotifiesAtShutdownAndTableIsRemoved(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	a := newServer(t)
@@ -321,7 +321,7 @@ func TestOmegaTellsAtTheEndAndTheTableIsRemoved(t *testing.T) {
 	r.table()
 	want := []string{"RS [127.0.0.1]:tcp:" + strings.TrimPrefix(a.addr, "127.0.0.1:") + " [10.0.0.1]:tcp:80 DOWN", "VS [10.0.0.1]:tcp:80 DOWN"}
 	if d := cmp.Diff(want, r.heard(&r.reported)[1:]); d != "" {
-		t.Errorf("told (-want +got):\n%s", d)
+		t.Errorf("notifications (-want +got):\n%s", d)
 	}
 	mails := strings.Join(r.heard(&r.mails), "\n")
 	if strings.Count(mails, "=> Shutting down <=") != 2 {
@@ -329,7 +329,7 @@ func TestOmegaTellsAtTheEndAndTheTableIsRemoved(t *testing.T) {
 	}
 }
 
-func TestTheEndMayLeaveTheTable(t *testing.T) {
+func TestCloseCanKeepTheTable(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	a := newServer(t)
@@ -375,7 +375,7 @@ func TestAScriptSetsTheWeight(t *testing.T) {
 	r.says(&r.mails, "=> MISC CHECK failed on service <=")
 }
 
-func TestFilesAndSessionsDecide(t *testing.T) {
+func TestFileAndBFDChecks(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.load(`track_file load {

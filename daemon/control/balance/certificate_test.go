@@ -18,13 +18,13 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 )
 
-// authority signs certificates; its own is cert.
+// authority is a certificate with its key, which can sign other certificates.
 type authority struct {
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
 }
 
-// issue makes a certificate, signed by itself without an issuer.
+// issue creates a certificate, which is self-signed if by is nil.
 func issue(t *testing.T, name string, by *authority, ca bool) *authority {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -51,7 +51,7 @@ func issue(t *testing.T, name string, by *authority, ca bool) *authority {
 	return &authority{cert, key}
 }
 
-// A server that knows only the root accepts the client by what `ca` adds.
+// A server that knows only the root accepts the client because `ca` supplies the intermediate.
 func TestAuthoritiesCompleteTheClientsChain(t *testing.T) {
 	root := issue(t, "root", nil, true)
 	middle := issue(t, "between", root, true)
@@ -104,6 +104,6 @@ func TestAuthoritiesCompleteTheClientsChain(t *testing.T) {
 	}
 	s.CA = filepath.Join(dir, "nothere.pem")
 	if _, err := clientCertificate(s); err == nil {
-		t.Error("a file that is not there is passed over")
+		t.Error("a missing CA file was ignored")
 	}
 }

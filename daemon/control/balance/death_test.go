@@ -19,9 +19,9 @@ import (
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
-// A dead server waits for the one write to the kernel that is under way and for
-// no other: all that die meanwhile leave the table together with the next.
-func TestTheDeadWaitForOneWriteAtMost(t *testing.T) {
+// Removing a dead server waits only for the kernel write in progress. All servers that die meanwhile
+// are removed together by the next write.
+func TestDeadServersWaitForAtMostOneWrite(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	const count = 12
@@ -36,7 +36,7 @@ func TestTheDeadWaitForOneWriteAtMost(t *testing.T) {
 		<-goOn
 	}
 	r.load(service(lines...))
-	<-writes // the table at the start
+	<-writes // the initial table
 	goOn <- struct{}{}
 	r.eventually("the checks to begin", func() bool { return strings.Count(r.log.String(), "up=true first=true") == count }, func() any { return r.log.String() })
 
@@ -47,7 +47,7 @@ func TestTheDeadWaitForOneWriteAtMost(t *testing.T) {
 	for _, s := range servers[1:] {
 		s.end()
 	}
-	r.eventually("all deaths to be found", func() bool { return strings.Count(r.log.String(), "up=false") == count }, func() any { return r.log.String() })
+	r.eventually("all failures to be detected", func() bool { return strings.Count(r.log.String(), "up=false") == count }, func() any { return r.log.String() })
 	goOn <- struct{}{}
 	if n := <-writes; n != count-1 {
 		t.Errorf("%d deaths are written with %d operations", count-1, n)
@@ -56,9 +56,9 @@ func TestTheDeadWaitForOneWriteAtMost(t *testing.T) {
 	r.table()
 }
 
-// BenchmarkDeaths lets a hundred real servers die in each second and reports how
-// long after its last failed attempt a server has left the kernel's table. It
-// needs IPVS; docs/performance.md says how to run it in the virtual machine.
+// BenchmarkDeaths stops a hundred real servers per second and reports the time from a server's last
+// failed attempt until it has left the kernel's table. It needs IPVS; docs/performance.md says how
+// to run it in the virtual machine.
 func BenchmarkDeaths(b *testing.B) {
 	var mu sync.Mutex
 	found, took := map[string]time.Time{}, []time.Duration{}

@@ -12,13 +12,13 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/clock"
 )
 
-// at is a node's clocks some time after the beginning, with its wall clock ahead.
+// at returns a node's clocks at since after the start, with the wall clock offset by ahead.
 func at(boot string, since, ahead time.Duration) clock.Time {
 	return clock.Time{Boot: boot, Since: time.Hour + since, Wall: time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC).Add(since + ahead)}
 }
 
-// Ten minutes are ten minutes on each node, whatever its clock says.
-func TestADrainEndsAfterItsTimeOnEachNode(t *testing.T) {
+// A drain of ten minutes lasts ten minutes on each node, regardless of its wall clock.
+func TestDrainDurationIgnoresClockSkew(t *testing.T) {
 	first := newDrain("10.0.0.2:80", "", 10*time.Minute, at("a", 0, 0))
 	text := forOthers([]drain{first}, 1, at("a", 0, 0))
 	for _, ahead := range []time.Duration{-24 * time.Hour, -time.Minute, 0, 20 * time.Minute, 24 * time.Hour} {
@@ -27,7 +27,7 @@ func TestADrainEndsAfterItsTimeOnEachNode(t *testing.T) {
 			t.Fatal(err)
 		}
 		d := drains{list: all.here(nil, at("b", 0, ahead))}
-		// Somebody writes the list anew meanwhile, by a third clock.
+		// Meanwhile the list is rewritten, using a third clock.
 		if err := json.Unmarshal(forOthers(d.list, 2, at("b", time.Minute, ahead)), &all); err != nil {
 			t.Fatal(err)
 		}
@@ -36,14 +36,14 @@ func TestADrainEndsAfterItsTimeOnEachNode(t *testing.T) {
 		for _, d := range []*drains{&d, &late} {
 			boot := map[bool]string{true: "c", false: "b"}[d == &late]
 			if d.expire(at(boot, 9*time.Minute, -ahead)) || !d.expire(at(boot, 10*time.Minute, ahead)) {
-				t.Errorf("with a clock that is %s ahead it does not end after ten minutes", ahead)
+				t.Errorf("with a clock %s ahead, the drain does not end after ten minutes", ahead)
 			}
 		}
 	}
 }
 
-// Nodes of the last release send an instant, and go by it.
-func TestDrainsOfAFormerReleaseEndAfterTheirTime(t *testing.T) {
+// Nodes of the previous release send and use an absolute end time.
+func TestDrainsOfPreviousReleaseExpire(t *testing.T) {
 	began := at("a", 0, 0).Wall
 	type previous struct {
 		Real         string
@@ -59,18 +59,18 @@ func TestDrainsOfAFormerReleaseEndAfterTheirTime(t *testing.T) {
 	}
 	d := drains{list: all.here(nil, at("b", 0, time.Hour))}
 	if d.expire(at("b", 9*time.Minute, time.Hour)) || !d.expire(at("b", 10*time.Minute, time.Hour)) {
-		t.Error("it does not end after ten minutes")
+		t.Error("the drain does not end after ten minutes")
 	}
 
 	own := newDrain("10.0.0.2:80", "", 10*time.Minute, at("a", 0, 0))
 	var back struct{ List []previous }
 	if err := json.Unmarshal(forOthers([]drain{own}, 1, at("a", time.Minute, 0)), &back); err != nil || !back.List[0].Until.Equal(began.Add(10*time.Minute)) {
-		t.Errorf("a former release reads %+v, %v", back, err)
+		t.Errorf("the previous release reads %+v, %v", back, err)
 	}
 }
 
-// What is said on a node that is cut off counts there, and is told the others later.
-func TestWhatTheClusterDoesNotKnowYetIsNotForgotten(t *testing.T) {
+// A drain on an isolated node applies there and is shared with the other nodes later.
+func TestUnsharedDrainsAreKept(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	a, b := newServer(t), newServer(t)
@@ -96,8 +96,8 @@ func TestWhatTheClusterDoesNotKnowYetIsNotForgotten(t *testing.T) {
 	}
 }
 
-// A disk that takes no file keeps a drain from beginning, and from ending.
-func TestADrainThatCannotBeWrittenDownChangesNothing(t *testing.T) {
+// If the state file cannot be written, a drain can neither start nor end.
+func TestDrainThatCannotBePersistedChangesNothing(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	a := newServer(t)

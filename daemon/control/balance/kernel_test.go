@@ -10,12 +10,12 @@ import (
 	"github.com/keepmesh/keepmesh/lvs/ipvs"
 )
 
-// fakeKernel is a table in memory that can be missing and refuse. It outlives the
-// Balancers of its rig.
+// fakeKernel is an in-memory IPVS table that can be unavailable or reject operations. It outlives
+// the Balancers of its rig.
 type fakeKernel struct {
 	*ipvs.Recorder
 	written *testlog.Log
-	before  func([]lvs.Op) // what it is asked; nil: nobody looks
+	before  func([]lvs.Op) // optional hook, called before each Apply
 
 	mu     sync.Mutex
 	refuse func(lvs.Op) error
@@ -28,19 +28,19 @@ func newFakeKernel() *fakeKernel {
 	return k
 }
 
-// log gives the operations that were carried out, as command lines of ipvsadm.
+// log returns the applied operations as ipvsadm command lines.
 func (k *fakeKernel) log() []string {
 	return strings.FieldsFunc(k.written.String(), func(r rune) bool { return r == '\n' })
 }
 
-// refusing sets what is refused from now on.
+// refusing sets the function that decides which operations are rejected.
 func (k *fakeKernel) refusing(f func(lvs.Op) error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.refuse = f
 }
 
-// without makes the host one that has no IPVS, or with nil has it again.
+// without makes IPVS unavailable for the given reason, or available again if it is nil.
 func (k *fakeKernel) without(reason error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -119,5 +119,5 @@ func (k *fakeKernel) Daemons(ctx context.Context) ([]lvs.SyncDaemon, error) {
 	return k.Recorder.Daemons(ctx)
 }
 
-// Close ends one life of the Balancer, and not the table.
+// Close keeps the table for the next Balancer.
 func (k *fakeKernel) Close() error { return nil }

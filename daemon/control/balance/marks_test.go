@@ -22,6 +22,6 @@ func TestMarksFollowTheirKeywords(t *testing.T) {
 	}
 	c.Global = config.Global{}
 	if new(marks).allocator(c) != nil {
-		t.Error("marks are given without nftables_ipvs")
+		t.Error("marks are allocated without nftables_ipvs")
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/keepmesh/keepmesh/lvs"
 )
 
-// What a killed daemon balanced can be removed; what others balance stays.
+// Purge removes the services of a killed daemon and keeps those of other programs.
 func TestPurgeRemovesItsOwnServices(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

@@ -11,7 +11,7 @@ import (
 	"github.com/keepmesh/keepmesh/lvs/ipvs"
 )
 
-// A real server of a group may have no port of its own: the kernel has it with each service's.
+// A real server of a group may have no port. The kernel then uses each service's port.
 func TestConnectionsOfAllServicesAreAddedUp(t *testing.T) {
 	http, https := lvs.AddrKey(lvs.TCP, netip.MustParseAddr("10.0.0.1"), 80), lvs.AddrKey(lvs.TCP, netip.MustParseAddr("10.0.0.1"), 443)
 	counted := func(k lvs.Key, real string, active uint32) ipvs.Counters {

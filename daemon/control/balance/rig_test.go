@@ -24,9 +24,9 @@ import (
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
-const patience = 20 * time.Second
+const waitTimeout = 20 * time.Second
 
-// rig is a Balancer with a table in memory and ears for everything it says.
+// rig is a Balancer with an in-memory table. It records all of the Balancer's output.
 type rig struct {
 	*Balancer
 	t      *testing.T
@@ -37,9 +37,9 @@ type rig struct {
 	reported []string
 	mails    []string
 	events   []string
-	found    map[uint8][]byte // published last
-	beat     func([]byte)     // nil: signs of life are lost
-	wrong    []string         // troubles, as told last
+	found    map[uint8][]byte // the last published check results
+	beat     func([]byte)     // nil: heartbeats are lost
+	wrong    []string         // the last reported troubles
 
 	log     *testlog.Log
 	noMails bool
@@ -52,7 +52,7 @@ func newRig(t *testing.T) *rig {
 	return r
 }
 
-// start begins a life, with the table of the one before.
+// start starts a new Balancer, which inherits the table of the previous one.
 func (r *rig) start() {
 	r.t.Helper()
 	exec, err := script.New(nil)
@@ -101,7 +101,7 @@ func (r *rig) start() {
 	}
 	b := r.Balancer
 	r.t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 		defer cancel()
 		b.Close(ctx, true)
 		exec.Close(ctx)
@@ -120,7 +120,7 @@ func (r *rig) heard(list *[]string) []string {
 	return slices.Clone(*list)
 }
 
-// load puts a configuration into force.
+// load applies a configuration.
 func (r *rig) load(text string) {
 	r.t.Helper()
 	plan, err := r.Prepare(Setup{Model: r.read(text), RouterID: "LB", NoMails: r.noMails})
@@ -139,20 +139,20 @@ func (r *rig) read(text string) *config.Config {
 	c, problems := config.Load(config.File(path), config.Options{})
 	for _, p := range problems {
 		if p.Severity == config.Error {
-			r.t.Fatalf("the test's own text: %s", p)
+			r.t.Fatalf("invalid test configuration: %s", p)
 		}
 	}
 	return c
 }
 
-// logs wants lines of keepalived's log, in this order.
+// logs checks that the log has these keepalived-style lines, in this order.
 func (r *rig) logs(want ...string) {
 	r.t.Helper()
 	rest := r.log.String()
 	for _, line := range want {
 		_, after, found := strings.Cut(rest, `msg="`+line+`"`)
 		if !found {
-			r.t.Errorf("the log has no line %q, or not at its place", line)
+			r.t.Errorf("the log line %q is missing or out of order", line)
 			continue
 		}
 		rest = after
@@ -161,14 +161,14 @@ func (r *rig) logs(want ...string) {
 
 func (r *rig) eventually(what string, ok func() bool, last func() any) {
 	r.t.Helper()
-	for end := time.Now().Add(patience); !ok(); time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); !ok(); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {
-			r.t.Fatalf("waited in vain for %s; last seen: %v", what, last())
+			r.t.Fatalf("timed out waiting for %s; last seen: %v", what, last())
 		}
 	}
 }
 
-// table waits until the kernel's destinations are these, "REAL WEIGHT".
+// table waits until the kernel's destinations equal want, each in the form "REAL WEIGHT".
 func (r *rig) table(want ...string) {
 	r.t.Helper()
 	var got []string
@@ -193,7 +193,7 @@ func (r *rig) dests() []string {
 	return got
 }
 
-// says waits until a list holds a text.
+// says waits until an entry of list contains want.
 func (r *rig) says(list *[]string, want string) {
 	r.t.Helper()
 	r.eventually(want, func() bool {
@@ -237,10 +237,10 @@ func (s *server) begin() {
 
 func (s *server) end() { s.l.Close() }
 
-// words is ADDRESS PORT, as the configuration has it.
+// words returns "ADDRESS PORT", as in the configuration.
 func (s *server) words() string { return strings.Replace(s.addr, ":", " ", 1) }
 
-// checked is a real server with a quick TCP_CHECK, and with more lines.
+// checked returns a real_server block with a fast TCP_CHECK and the given extra lines.
 func (s *server) checked(more ...string) string {
 	return "real_server " + s.words() + " {\n" + strings.Join(more, "\n") + `
     TCP_CHECK {
@@ -254,7 +254,7 @@ func (s *server) checked(more ...string) string {
 `
 }
 
-// service is a virtual server of these.
+// service returns a virtual_server block with the given lines.
 func service(more ...string) string {
 	return "virtual_server 10.0.0.1 80 {\n lvs_sched rr\n lvs_method NAT\n protocol TCP\n" + strings.Join(more, "\n") + "\n}\n"
 }

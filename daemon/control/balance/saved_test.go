@@ -26,12 +26,12 @@ func TestDrainsSurviveReloadAndRestart(t *testing.T) {
 	if rs := r.status().RealServers[0]; rs.Drain == nil || !rs.Alive || rs.Weight != 3 || rs.EffectiveWeight != 0 {
 		t.Errorf("the drained server is %+v", rs)
 	}
-	// A second virtual server that a reload brings has it drained from the start.
+	// The server is drained from the start in a second virtual server that a reload adds.
 	r.load(conf + strings.Replace(service(a.checked("weight 3")), "10.0.0.1 80", "10.0.0.1 81", 1))
 	r.table(sorted(a.addr+" 0", a.addr+" 0", b.addr+" 2")...)
 	for _, line := range r.kernel.log() {
 		if strings.HasPrefix(line, "-a") && strings.Contains(line, "10.0.0.1:81") && !strings.Contains(line, "-w 0") {
-			t.Errorf("it had its weight for a moment: %s", line)
+			t.Errorf("the drained server briefly had its weight: %s", line)
 		}
 	}
 	r.load(conf)
@@ -40,7 +40,7 @@ func TestDrainsSurviveReloadAndRestart(t *testing.T) {
 	r.load(conf)
 	r.table(sorted(a.addr+" 0", b.addr+" 2")...)
 	if _, err := r.Undrain(b.addr, ""); err == nil || !strings.Contains(err.Error(), a.addr) {
-		t.Errorf("undraining what was not drained: %v", err)
+		t.Errorf("undraining a server that was not drained: %v", err)
 	}
 	if _, err := r.Undrain(a.addr, ""); err != nil {
 		t.Error(err)
@@ -57,8 +57,8 @@ func TestDrainsSurviveReloadAndRestart(t *testing.T) {
 	r.table(sorted(a.addr+" 3", b.addr+" 2")...)
 }
 
-// Undraining says the truth: who is named has its weight, or is still named.
-func TestUndrainTakesBackWhatItNames(t *testing.T) {
+// Undrain lists exactly the servers that get their weight back.
+func TestUndrainListsRestoredServers(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	a := newServer(t)
@@ -90,10 +90,10 @@ func TestUndrainTakesBackWhatItNames(t *testing.T) {
 	r.table(a.addr+" 3", a.addr+" 3")
 	drain(a.addr, second)
 	drain("127.0.0.1", "")
-	undrain(a.addr, "10.0.0.1:81") // the other drain holds on
+	undrain(a.addr, "10.0.0.1:81") // the other drain still applies
 	r.table(a.addr+" 0", a.addr+" 0")
 	if _, err := r.Undrain(a.addr, ""); err == nil || !strings.Contains(err.Error(), "was drained as 127.0.0.1; use `keepmesh lvs undrain 127.0.0.1`") {
-		t.Errorf("a port of what is drained with all ports: %v", err)
+		t.Errorf("undraining one port of a server drained on all ports: %v", err)
 	}
 	undrain("127.0.0.1", "", first, second)
 }
@@ -111,7 +111,7 @@ func TestAfterACrashFailedServersStayOut(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// What a crash leaves: the file and the table.
+	// A crash leaves the state file and the table behind.
 	r.Close(t.Context(), true)
 	if err := os.WriteFile(r.state, kept, 0o600); err != nil {
 		t.Fatal(err)
@@ -130,7 +130,7 @@ func TestAfterACrashFailedServersStayOut(t *testing.T) {
 	r.table(want...)
 }
 
-func TestWordsForDrainedServers(t *testing.T) {
+func TestParseReal(t *testing.T) {
 	for text, want := range map[string]string{
 		"10.0.0.2": "10.0.0.2", "10.0.0.2:80": "10.0.0.2:80", "[10.0.0.2]:tcp:80": "10.0.0.2:80",
 		"2001:db8::2": "2001:db8::2", "[2001:db8::2]:80": "[2001:db8::2]:80", "[2001:db8::2]:tcp:80": "[2001:db8::2]:80", "web": "", "10.0.0.2:x": "",

@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// A node that gives no sign of life any more has its checks run by the others
-// although gossip takes it for alive.
-func TestTheChecksOfASilentNodeAreRunHere(t *testing.T) {
+// When a node's heartbeats stop, the other nodes run its checks, even though gossip still reports it
+// as alive.
+func TestChecksOfSilentNodeAreTakenOver(t *testing.T) {
 	t.Parallel()
 	a, b := newRig(t), newRig(t)
 	var heard atomic.Bool
@@ -17,7 +17,7 @@ func TestTheChecksOfASilentNodeAreRunHere(t *testing.T) {
 		a.Heard("lb2", data)
 		heard.Store(true)
 	}
-	const count = 24 // who runs which check depends on their ports
+	const count = 24 // the assignment of checks to nodes depends on the ports
 	lines := make([]string, count)
 	for n := range lines {
 		lines[n] = newServer(t).checked()
@@ -43,7 +43,7 @@ func TestTheChecksOfASilentNodeAreRunHere(t *testing.T) {
 		return n
 	}
 	gossip()
-	heard.Store(false) // what came before the first word of the mesh was lost
+	heard.Store(false) // heartbeats before the first Mesh call were dropped
 	var ofA, ofB int
 	a.eventually("two nodes to share the checks", func() bool {
 		gossip()

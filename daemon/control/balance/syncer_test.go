@@ -61,5 +61,5 @@ func TestTheSyncDaemonFollowsItsInstance(t *testing.T) {
 	}
 	r.says(&r.events, "another program stopped the connection sync daemon (master on eth9)")
 	load(" id 7")
-	r.eventually("a daemon with its new number", func() bool { return daemons() == "backup eth9 7" }, func() any { return daemons() })
+	r.eventually("a daemon with the new ID", func() bool { return daemons() == "backup eth9 7" }, func() any { return daemons() })
 }

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// troubled waits until that many troubles are told, the last of which says this.
+// troubled waits until count troubles are reported and the last one contains says.
 func (r *rig) troubled(count int, says string) {
 	r.t.Helper()
 	r.eventually(says, func() bool {
@@ -15,7 +15,7 @@ func (r *rig) troubled(count int, says string) {
 	}, func() any { return r.heard(&r.wrong) })
 }
 
-// What keeps clients away is told for exactly as long as it lasts.
+// A problem that affects clients is reported for exactly as long as it lasts.
 func TestTroublesLastAsLongAsTheirCause(t *testing.T) {
 	r, one := newRig(t), newServer(t)
 	r.load(service(one.checked()))
@@ -29,11 +29,11 @@ func TestTroublesLastAsLongAsTheirCause(t *testing.T) {
 	r.troubled(0, "")
 	one.end()
 	r.troubled(1, "is down")
-	r.load("") // nobody looks at it any more
+	r.load("") // the server is no longer configured
 	r.troubled(0, "")
 	r.kernel.without(errors.New("no such family"))
 	r.load(service(one.checked()))
 	r.troubled(2, "is down")
-	r.load("") // and nobody misses IPVS
+	r.load("") // and IPVS is no longer needed
 	r.troubled(0, "")
 }

@@ -118,12 +118,12 @@ func TestRemovedNodeOnlyLearnsOfItsRemoval(t *testing.T) {
 	}
 
 	gone.start()
-	w.eventually("it knows", func() bool { return WasRemoved(cfg.DataDir) })
+	w.eventually("lb2 knows that it was removed", func() bool { return WasRemoved(cfg.DataDir) })
 	// It still has the key, which admits it under a new identity.
 	if err := gone.Reset(ctx, false); err != nil {
 		t.Fatal(err)
 	}
-	w.eventually("it is a new member", func() bool { return w.agree(1, 2) })
+	w.eventually("lb2 is a new member", func() bool { return w.agree(1, 2) })
 }
 
 func TestInvitationsAreListedAndRevoked(t *testing.T) {

@@ -46,24 +46,24 @@ func TestNodesThatMovedTogetherVouchForEachOther(t *testing.T) {
 	}
 	waits := new(notAdmittedError)
 	if err := nodes[0].try(); !errors.As(err, &waits) || !strings.Contains(waits.text, "bring back 1 more of the other voters") {
-		t.Fatalf("while nobody answers: %v", err)
+		t.Fatalf("while no voter replies: %v", err)
 	}
 	if err := nodes[1].try(); !errors.As(err, &waits) || !strings.Contains(waits.text, "have only just started listening") {
-		t.Fatalf("while the other one has just begun: %v", err)
+		t.Fatalf("while the other node has just started: %v", err)
 	}
 	for _, e := range nodes {
 		e.began = time.Now().Add(-2 * tenure.Silence)
 	}
 	if err := nodes[0].try(); err != nil {
-		t.Fatalf("when nothing was heard of the former machine: %v", err)
+		t.Fatalf("after the previous machine was silent: %v", err)
 	}
 	if term := nodes[0].id.Term(); term != 2 {
-		t.Errorf("it begins with term %d", term)
+		t.Errorf("the node starts with term %d", term)
 	}
 	if uuid := nodes[0].id.UUID(); !nodes[1].tenure.superseded(uuid, 1) || nodes[1].tenure.superseded(uuid, 2) {
-		t.Error("the other one does not go by the new machine")
+		t.Error("the other node does not accept only the new machine")
 	}
 	if r := openTenureFile(nodes[0].cfg.DataDir, nodes[0].id.UUID()).read(); r.Term != 2 || r.Machine == nil || r.Machine.Boot == "another" {
-		t.Errorf("its disk says %+v", r)
+		t.Errorf("the tenure file has %+v", r)
 	}
 }

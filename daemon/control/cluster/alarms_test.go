@@ -18,7 +18,7 @@ func TestRaftWarningsAreMeshAlarms(t *testing.T) {
 }
 
 // An unreachable seed is only a warning on a node that has found no other member.
-func TestARemovedSeedIsANoteAmongOthers(t *testing.T) {
+func TestUnreachableSeedIsOnlyAdviceWithOtherMembers(t *testing.T) {
 	now := time.Now()
 	view := mesh.View{
 		Self:  "aa",
@@ -34,11 +34,11 @@ func TestARemovedSeedIsANoteAmongOthers(t *testing.T) {
 	}
 	view.Seeds[0].Err, view.Seeds[0].Unreachable = "it has another key", false
 	if a := SeedAlarms(view, now); len(a) != 1 || a[0].Severity != status.Warning {
-		t.Errorf("a node that answers and refuses: %+v", a)
+		t.Errorf("a seed that rejects this node: %+v", a)
 	}
 }
 
-func TestOneNodeNamesThoseOfAnOlderRelease(t *testing.T) {
+func TestOnlyOneNodeReportsOlderReleases(t *testing.T) {
 	peer := func(uuid string, protocol int, alive bool) consensus.Peer {
 		return consensus.Peer{UUID: uuid, Name: "lb" + uuid, Alive: alive, Local: consensus.Local{Bootstrapped: true, Protocol: protocol}}
 	}

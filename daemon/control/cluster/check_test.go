@@ -21,7 +21,7 @@ import (
 	"github.com/keepmesh/keepmesh/mesh/link"
 )
 
-func TestCheckFindsWhatKeepsTheMeshOffHere(t *testing.T) {
+func TestCheckHereFindsLocalProblems(t *testing.T) {
 	dir := t.TempDir()
 	put := func(name, text string) string {
 		path := filepath.Join(dir, name)
@@ -46,25 +46,25 @@ func TestCheckFindsWhatKeepsTheMeshOffHere(t *testing.T) {
 	}
 	const day = 24 * time.Hour
 	for name, c := range map[string]struct{ name, bind, key, data, more, want string }{
-		"nothing":                    {},
-		"two keys":                   {key: put("two.key", key+key)},
-		"no key file":                {key: filepath.Join(dir, "none"), want: "error 5: encrypt_key_file: none does not exist"},
-		"an empty key file":          {key: file, want: "error 5: encrypt_key_file: file is empty"},
-		"a short key":                {key: put("short.key", "AAAA\n"), want: "error 5: encrypt_key_file: short.key, line 1, is base64 of 3 bytes"},
-		"a wrong second key":         {key: put("second.key", key+"xx!\n"), want: "error 5: encrypt_key_file: second.key, line 2, is not base64"},
-		"a data_dir to make":         {data: filepath.Join(dir, "a/b")},
-		"a file for a data_dir":      {data: file, want: "error 6: data_dir: file cannot be written: not a directory"},
-		"a data_dir of the kernel's": {data: "/proc/keepmesh", want: ofTheKernel},
-		"an empty part":              {name: "a..b", want: `error 2: cluster_name: "a..b" has an empty part`},
-		"a dot at the end":           {name: "a.", want: `error 2: cluster_name: "a." has an empty part`},
-		"an address elsewhere":       {bind: "192.0.2.77", want: "warning 4: bind: no interface has 192.0.2.77"},
-		"a port elsewhere":           {more: "probe_listen 192.0.2.77:61000 192.0.2.100", want: "warning 7: probe_listen: no interface has 192.0.2.77"},
-		"a port at its own address":  {more: "probe_listen 192.0.2.100:61000 192.0.2.100"},
-		"certificates":               {more: tls("ok", -day, 365*day)},
-		"one that ends soon":         {more: tls("soon", -100*day, 3*day), want: "warning 9: cert: expires on "},
-		"one that has ended":         {more: tls("old", -3*day, -day), want: `error 7: tls: cert old.pem has expired, the certificate of "lb1" ended on `},
-		"one that begins later":      {more: tls("new", day, 3*day), want: `error 7: tls: cert new.pem is not valid yet, the certificate of "lb1" starts on `},
-		"no certificate":             {more: "tls {\nca " + caFile + "\ncert /none.pem\nkey " + good + "\n}", want: "error 9: cert: /none.pem does not exist"},
+		"nothing":                   {},
+		"two keys":                  {key: put("two.key", key+key)},
+		"no key file":               {key: filepath.Join(dir, "none"), want: "error 5: encrypt_key_file: none does not exist"},
+		"an empty key file":         {key: file, want: "error 5: encrypt_key_file: file is empty"},
+		"a short key":               {key: put("short.key", "AAAA\n"), want: "error 5: encrypt_key_file: short.key, line 1, is base64 of 3 bytes"},
+		"a wrong second key":        {key: put("second.key", key+"xx!\n"), want: "error 5: encrypt_key_file: second.key, line 2, is not base64"},
+		"a data_dir to make":        {data: filepath.Join(dir, "a/b")},
+		"a file for a data_dir":     {data: file, want: "error 6: data_dir: file cannot be written: not a directory"},
+		"a data_dir in /proc":       {data: "/proc/keepmesh", want: ofTheKernel},
+		"an empty part":             {name: "a..b", want: `error 2: cluster_name: "a..b" has an empty part`},
+		"a dot at the end":          {name: "a.", want: `error 2: cluster_name: "a." has an empty part`},
+		"an address elsewhere":      {bind: "192.0.2.77", want: "warning 4: bind: no interface has 192.0.2.77"},
+		"a port elsewhere":          {more: "probe_listen 192.0.2.77:61000 192.0.2.100", want: "warning 7: probe_listen: no interface has 192.0.2.77"},
+		"a port at its own address": {more: "probe_listen 192.0.2.100:61000 192.0.2.100"},
+		"certificates":              {more: tls("ok", -day, 365*day)},
+		"an expiring certificate":   {more: tls("soon", -100*day, 3*day), want: "warning 9: cert: expires on "},
+		"an expired certificate":    {more: tls("old", -3*day, -day), want: `error 7: tls: cert old.pem has expired, the certificate of "lb1" ended on `},
+		"a future certificate":      {more: tls("new", day, 3*day), want: `error 7: tls: cert new.pem is not valid yet, the certificate of "lb1" starts on `},
+		"no certificate":            {more: "tls {\nca " + caFile + "\ncert /none.pem\nkey " + good + "\n}", want: "error 9: cert: /none.pem does not exist"},
 	} {
 		or := func(s, usual string) string {
 			if s == "" {
@@ -76,13 +76,13 @@ func TestCheckFindsWhatKeepsTheMeshOffHere(t *testing.T) {
 			or(c.name, "edge"), or(c.bind, "127.0.0.1"), or(c.key, good), or(c.data, dir), c.more))
 		m, problems := config.LoadMesh(conf)
 		if len(problems) > 0 {
-			t.Fatalf("%s: the test's own text: %v", name, problems)
+			t.Fatalf("%s: invalid test configuration: %v", name, problems)
 		}
 		before, _ := os.ReadDir(dir)
 		var got []string
 		for _, p := range CheckHere(m) {
 			if p.Hint == "" || p.Path != "mesh" {
-				t.Errorf("%s: no remedy or place: %s", name, p)
+				t.Errorf("%s: no hint or path: %s", name, p)
 			}
 			got = append(got, strings.ReplaceAll(fmt.Sprintf("%s %d: %s: %s", p.Severity, p.Pos.Line, p.Keyword, p.Message), dir+"/", ""))
 		}
@@ -95,8 +95,8 @@ func TestCheckFindsWhatKeepsTheMeshOffHere(t *testing.T) {
 	}
 }
 
-// A load balancer's address must not be the one by which the host is reached.
-func TestCheckSparesTheHostsFirstAddress(t *testing.T) {
+// A load balancer's address must not be the host's primary address.
+func TestCheckRejectsHostsFirstAddress(t *testing.T) {
 	localhost, six := netip.MustParseAddr("127.0.0.1"), netip.IPv6Loopback()
 	if first := firstAddresses([]netip.Addr{localhost}); len(first) == 0 || first[0] != localhost {
 		t.Fatalf("the first addresses of lo are %v", first)
@@ -112,27 +112,27 @@ func TestCheckSparesTheHostsFirstAddress(t *testing.T) {
 	}
 }
 
-func TestCertificatesAreNoKey(t *testing.T) {
+func TestCertificatesDoNotReplaceTheKey(t *testing.T) {
 	m := &config.Mesh{DataDir: t.TempDir(), TLS: config.TLSFiles{CA: "/ca.pem"}}
 	if got := CheckHere(m); len(got) != 1 || got[0].Keyword != "encrypt_key_file" || got[0].Severity != config.Error {
 		t.Errorf("got %v", got)
 	}
 }
 
-func TestCheckLooksAtTheIdentityThatIsThere(t *testing.T) {
+func TestCheckValidatesExistingIdentity(t *testing.T) {
 	dir := t.TempDir()
 	if _, err := link.OpenIdentity(link.IdentityConfig{Cluster: "edge", Name: "lb1", DataDir: dir, Key: make([]byte, 32)}); err != nil {
 		t.Fatal(err)
 	}
 	m := &config.Mesh{ClusterName: "edge", DataDir: dir}
 	if got := CheckHere(m); len(got) > 0 {
-		t.Errorf("a good one: %v", got)
+		t.Errorf("a valid identity: %v", got)
 	}
 	if err := os.WriteFile(filepath.Join(dir, "node.pem"), []byte("lost"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if got := CheckHere(m); len(got) != 1 || !strings.Contains(got[0].Message, "is damaged") {
-		t.Errorf("a damaged one: %v", got)
+		t.Errorf("a damaged identity: %v", got)
 	}
 }
 

@@ -21,7 +21,7 @@ func TestTwoOfThreeMovedAtOnce(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, "voter", "voter", "voter")
 	stayed, moved := w.nodes[0], w.nodes[1:]
-	w.eventually("all know who votes", func() bool {
+	w.eventually("all nodes know the voters", func() bool {
 		for _, x := range w.nodes {
 			if len(x.mgr.Member().tenure.read().Voters) != 3 {
 				return false
@@ -39,7 +39,7 @@ func TestTwoOfThreeMovedAtOnce(t *testing.T) {
 		x.start()
 	}
 	const command = "`keepmesh cluster vouch`"
-	w.eventually("the moved ones say what to do", func() bool {
+	w.eventually("the moved nodes name the command", func() bool {
 		for n, reason := range []string{"moved as well", "bring back 1 more"} {
 			if _, s := moved[n].mgr.Off(); !strings.Contains(s, reason) || !strings.Contains(s, "run "+command+" here") {
 				return false
@@ -47,7 +47,7 @@ func TestTwoOfThreeMovedAtOnce(t *testing.T) {
 		}
 		return true
 	})
-	w.eventually("the other one says where to do it", func() bool {
+	w.eventually("the remaining node says where to run it", func() bool {
 		text := fmt.Sprint(stayed.mgr.Member().Alarms())
 		return strings.Contains(text, "lb2 was moved to the host "+moved[0].addr) && strings.Contains(text, command)
 	})
@@ -60,10 +60,10 @@ func TestTwoOfThreeMovedAtOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err == nil || !strings.Contains(err.Error(), "run "+command+" again") {
-		t.Errorf("with a broken disk it ends with %v", err)
+		t.Errorf("with a broken disk: %v", err)
 	}
 	if err := moved[0].Vouch(t.Context()); err != nil && !strings.Contains(err.Error(), "joins automatically") {
-		t.Errorf("the second time it ends with %v", err)
+		t.Errorf("second attempt: %v", err)
 	}
 	w.eventually("all three vote again", func() bool { return w.agree(3, 3) })
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // A mesh.conf with such a name would be unusable, and would block the next attempt.
-func TestANameThatMeshConfDoesNotTakeIsRefusedFirst(t *testing.T) {
+func TestInvalidNameIsRejectedFirst(t *testing.T) {
 	const nowhere = "" // nothing is written or sent
 	founding := Found(nowhere, client.Invite{Cluster: "my cluster", For: MaxInviteLifetime, Uses: 1, Role: "voter"})
 	invited := token{Addrs: []string{"nobody"}, Secret: []byte("x")}
@@ -26,7 +26,7 @@ func TestANameThatMeshConfDoesNotTakeIsRefusedFirst(t *testing.T) {
 
 // The daemon may write a mesh.conf that does not exist yet, but never overwrites one, even if it
 // has errors.
-func TestWhoMayBecomeAMember(t *testing.T) {
+func TestEnrolmentNeverOverwritesMeshConf(t *testing.T) {
 	there := filepath.Join(t.TempDir(), "mesh.conf")
 	if err := os.WriteFile(there, []byte("mesh {\n"), 0o644); err != nil {
 		t.Fatal(err)
@@ -67,6 +67,6 @@ func TestNewMemberBeginsWithItsOwnFile(t *testing.T) {
 		}
 	}
 	if j, err := disk.Journal(); err != nil || j.Version != 0 || j.Policy != "" {
-		t.Errorf("it has %+v, %v", j, err)
+		t.Errorf("the journal is %+v, %v", j, err)
 	}
 }

@@ -21,13 +21,13 @@ func TestHeartbeatsGoToAnHeirWithoutAVote(t *testing.T) {
 		change func(n []mesh.Node)
 		want   int
 	}{
-		"the next one has no vote": {func([]mesh.Node) {}, 4},
-		"it is in FAULT":           {func(n []mesh.Node) { n[2] = node(4, "FAULT", 150, "quick") }, 0},
-		"it is dead":               {func(n []mesh.Node) { n[2].Status = mesh.Dead }, 0},
-		"a voter is better":        {func(n []mesh.Node) { n[1] = node(2, "BACKUP", 151, "quick") }, 0},
-		"this node does not hold":  {func(n []mesh.Node) { n[0] = node(1, "BACKUP", 200, "quick") }, 0},
-		"it goes by VRRP's timers": {func(n []mesh.Node) { n[0] = node(1, "MASTER", 200, "vrrp") }, 0},
-		"it needs no lease":        {func(n []mesh.Node) { n[0] = node(1, "MASTER", 200, "") }, 0},
+		"the heir has no vote":    {func([]mesh.Node) {}, 4},
+		"it is in FAULT":          {func(n []mesh.Node) { n[2] = node(4, "FAULT", 150, "quick") }, 0},
+		"it is dead":              {func(n []mesh.Node) { n[2].Status = mesh.Dead }, 0},
+		"a voter is better":       {func(n []mesh.Node) { n[1] = node(2, "BACKUP", 151, "quick") }, 0},
+		"this node does not hold": {func(n []mesh.Node) { n[0] = node(1, "BACKUP", 200, "quick") }, 0},
+		"it uses VRRP's timers":   {func(n []mesh.Node) { n[0] = node(1, "MASTER", 200, "vrrp") }, 0},
+		"it needs no lease":       {func(n []mesh.Node) { n[0] = node(1, "MASTER", 200, "") }, 0},
 	} {
 		view := mesh.View{Self: uuid(1), Nodes: []mesh.Node{
 			node(1, "MASTER", 200, "quick"), node(2, "BACKUP", 100, "quick"), node(4, "BACKUP", 150, "quick"), node(5, "BACKUP", 50, "quick"),
@@ -38,7 +38,7 @@ func TestHeartbeatsGoToAnHeirWithoutAVote(t *testing.T) {
 			want = uuid(c.want)
 		}
 		if got := strings.Join(followers(&view, voters), " "); got != want {
-			t.Errorf("%s: they go to %q, want %q", name, got, want)
+			t.Errorf("%s: heartbeats go to %q, want %q", name, got, want)
 		}
 	}
 }

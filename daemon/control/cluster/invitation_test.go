@@ -18,20 +18,20 @@ func TestANewMemberGetsTheCurrentPolicy(t *testing.T) {
 	m := &Member{manager: mgr, cfg: of(config.PolicyAvailability)}
 	mgr.cfg = of(config.PolicyQuorum)
 	if got := m.fencing().Policy; got != config.PolicyQuorum {
-		t.Errorf("it gets %q", got)
+		t.Errorf("the policy is %q", got)
 	}
 }
 
 // The leader is lost while an invitation is written. The invitation must exist afterwards either
 // way.
-func TestInvitationIsWrittenWhollyOrSaysSo(t *testing.T) {
+func TestInvitationSurvivesLostLeader(t *testing.T) {
 	for _, written := range []bool{true, false} {
 		kv := &hosttest.LossyStore{Store: hosttest.NewStore(), Lose: true, Commit: written}
 		if err := createKey(t.Context(), kv, "k", []byte("v")); err != nil {
 			t.Errorf("written %v: %v", written, err)
 		}
 		if v, _ := kv.Get("k"); string(v.Data) != "v" {
-			t.Errorf("written %v: it has %q", written, v.Data)
+			t.Errorf("written %v: the store has %q", written, v.Data)
 		}
 		if err := createKey(t.Context(), kv, "k", []byte("w")); !errors.Is(err, consensus.ErrConflict) {
 			t.Errorf("somebody else's key: %v", err)
@@ -49,9 +49,9 @@ func TestInvitationsCountElapsedTime(t *testing.T) {
 		seen time.Duration
 		want time.Duration
 	}{
-		{"its maker, whose clock was set back a day", clock.Time{Boot: "a", Since: time.Hour + 50*time.Second, Wall: made.Wall.AddDate(0, 0, -1)}, time.Hour, 10 * time.Second},
+		{"the issuer, whose clock was set back a day", clock.Time{Boot: "a", Since: time.Hour + 50*time.Second, Wall: made.Wall.AddDate(0, 0, -1)}, time.Hour, 10 * time.Second},
 		{"another node with a clock that is a year behind", clock.Time{Boot: "b", Since: 70 * time.Second, Wall: made.Wall.AddDate(-1, 0, 0)}, 0, -10 * time.Second},
-		{"one that was started later", clock.Time{Boot: "c", Since: time.Second, Wall: made.Wall.Add(20 * time.Second)}, -1, 40 * time.Second},
+		{"a node that was started later", clock.Time{Boot: "c", Since: time.Second, Wall: made.Wall.Add(20 * time.Second)}, -1, 40 * time.Second},
 	} {
 		if got := x.remaining(c.now, c.seen); got != c.want {
 			t.Errorf("%s: %s are left, not %s", c.name, got, c.want)
@@ -59,7 +59,7 @@ func TestInvitationsCountElapsedTime(t *testing.T) {
 	}
 	previous := invitation{Until: made.Wall.Add(time.Minute)}
 	if got := previous.remaining(made, 0); got != time.Minute {
-		t.Errorf("one of a former release: %s", got)
+		t.Errorf("an invitation of a previous release: %s", got)
 	}
 }
 
@@ -70,20 +70,20 @@ func TestInvitationIsUsedByAHostNotByAnAttempt(t *testing.T) {
 	host := &joinRequest{Name: "lb3", Replaces: "lb2", HostProof: []byte("a")}
 	for range 3 {
 		if !x.use(host) || x.Uses != 0 {
-			t.Fatalf("it is refused with %d uses left", x.Uses)
+			t.Fatalf("the host is rejected with %d uses left", x.Uses)
 		}
 	}
 	if g := x.guest(host); g == nil || g.Replaces != "lb2" {
-		t.Errorf("it has replaced nobody: %+v", g)
+		t.Errorf("the replaced node is not recorded: %+v", g)
 	}
 	for name, other := range map[string]*joinRequest{
 		"another host":                  {Name: "lb4", HostProof: []byte("b")},
 		"another host of the same name": {Name: "lb3", HostProof: []byte("b")},
 		"the same host by another name": {Name: "lb4", HostProof: []byte("a")},
-		"one of a former release":       {Name: "lb3"},
+		"a host of a previous release":  {Name: "lb3"},
 	} {
 		if x.use(other) {
-			t.Errorf("%s is let in as well", name)
+			t.Errorf("%s is admitted as well", name)
 		}
 	}
 }

@@ -11,7 +11,7 @@ import (
 
 // Two nodes rotate the key at once, with their steps interleaved at random. Afterwards every node
 // accepts the primary key of every other.
-func TestTwoChangesOfTheKeyAtOnceSplitNobody(t *testing.T) {
+func TestConcurrentKeyRotationsCauseNoSplit(t *testing.T) {
 	type node struct {
 		change keyChange
 		keys   [][]byte // the primary one first
@@ -55,7 +55,7 @@ func TestTwoChangesOfTheKeyAtOnceSplitNobody(t *testing.T) {
 		for _, a := range nodes {
 			for n, b := range nodes {
 				if !slices.ContainsFunc(b.keys, func(k []byte) bool { return bytes.Equal(k, a.keys[0]) }) {
-					t.Fatalf("seed %d: node %d accepts %s, another one shows %s", seed, n, b.keys, a.keys[0])
+					t.Fatalf("seed %d: node %d accepts %s, but another node uses %s", seed, n, b.keys, a.keys[0])
 				}
 			}
 		}
@@ -70,7 +70,7 @@ func TestTwoChangesOfTheKeyAtOnceSplitNobody(t *testing.T) {
 	}
 }
 
-func TestAChangeOfTheKeyThatWasGivenUpBarsNobodyForLong(t *testing.T) {
+func TestAbandonedKeyRotationExpires(t *testing.T) {
 	var c keyChange
 	now := time.Now()
 	step := func(name, from, key string, at time.Duration, want string) {

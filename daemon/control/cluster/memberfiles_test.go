@@ -22,7 +22,7 @@ func TestVotersAreNamedAfterARestart(t *testing.T) {
 
 // After a reset, the new session reads the file while the previous one may still be writing it. An
 // empty file would leave it without members.
-func TestAddressesOfMembersAreThereWhileTheyAreWritten(t *testing.T) {
+func TestMemberAddressesAreReplacedAtomically(t *testing.T) {
 	m := &Member{cfg: &config.Mesh{DataDir: t.TempDir()}, log: slog.New(slog.DiscardHandler)}
 	write := func(addr string) {
 		m.saveAddresses(&mesh.View{Nodes: []mesh.Node{{UUID: "b", Status: mesh.Alive, Addr: netip.MustParseAddrPort(addr)}}})
@@ -35,9 +35,9 @@ func TestAddressesOfMembersAreThereWhileTheyAreWritten(t *testing.T) {
 	defer f.Close()
 	write("10.0.0.2:7946")
 	if text, err := io.ReadAll(f); err != nil || string(text) != "10.0.0.1:7946\n" {
-		t.Errorf("who has begun to read gets %q, %v", text, err)
+		t.Errorf("an open reader gets %q, %v", text, err)
 	}
 	if now := readAddresses(m.cfg.DataDir); len(now) != 1 || now[0].String() != "10.0.0.2:7946" {
-		t.Errorf("then there is %v", now)
+		t.Errorf("a new reader gets %v", now)
 	}
 }

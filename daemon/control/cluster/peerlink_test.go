@@ -14,7 +14,7 @@ func TestNodeID(t *testing.T) {
 	}
 	for _, bad := range []string{"", "lb1", "01234567-89ab-cdef-0123-456789abcd"} {
 		if _, ok := nodeID(bad); ok {
-			t.Errorf("%q was taken", bad)
+			t.Errorf("%q was accepted", bad)
 		}
 	}
 }
@@ -35,10 +35,10 @@ func TestPeerLinkUpdateListsOnlyChangedPeers(t *testing.T) {
 		now  *ipc.Wire
 		want string
 	}{
-		{"the first word has all", nil, had, "[a1 b1]"},
+		{"the first message lists all", nil, had, "[a1 b1]"},
 		{"nothing is new", had, wire(1, 0, "a1", "b1"), "nothing"},
 		{"one has changed", had, wire(1, 0, "a1", "b2"), "[b2]"},
-		{"one has come", had, wire(1, 0, "a1", "b1", "c1"), "[c1]"},
+		{"one was added", had, wire(1, 0, "a1", "b1", "c1"), "[c1]"},
 		{"one is not known for now", had, wire(1, 0, "a1"), "nothing"},
 		{"one has left", had, wire(1, 1, "a1"), "[]"},
 		{"the node has been started again", had, wire(2, 0, "a1", "b1"), "[]"},
@@ -52,7 +52,7 @@ func TestPeerLinkUpdateListsOnlyChangedPeers(t *testing.T) {
 			got = fmt.Sprint(names)
 		}
 		if got != x.want {
-			t.Errorf("%s: told of %s, want %s", x.what, got, x.want)
+			t.Errorf("%s: sent %s, want %s", x.what, got, x.want)
 		}
 	}
 }

@@ -28,31 +28,31 @@ func TestRecoveryThatFailsHalfWay(t *testing.T) {
 	const here, anew = "/v1/cluster/recover/here", "/v1/cluster/recover/anew"
 	broken := errors.New("the connection broke")
 	for name, fault := range map[string]func(x *peer, do func() error, path string) error{
-		"the order to go on is lost": func(_ *peer, do func() error, path string) error {
+		"the request to continue is lost": func(_ *peer, do func() error, path string) error {
 			if path == here {
 				return broken
 			}
 			return do()
 		},
-		"the answer to it is lost": func(_ *peer, do func() error, path string) error {
+		"the reply to the request to continue is lost": func(_ *peer, do func() error, path string) error {
 			if err := do(); path != here {
 				return err
 			}
 			return broken
 		},
-		"the order to begin anew is lost": func(_ *peer, do func() error, path string) error {
+		"the request to restart is lost": func(_ *peer, do func() error, path string) error {
 			if path == anew {
 				return broken
 			}
 			return do()
 		},
-		"the answer to that is lost": func(_ *peer, do func() error, path string) error {
+		"the reply to the request to restart is lost": func(_ *peer, do func() error, path string) error {
 			if err := do(); path != anew {
 				return err
 			}
 			return broken
 		},
-		"the asked node dies": func(x *peer, do func() error, path string) error {
+		"the coordinator dies": func(x *peer, do func() error, path string) error {
 			if path == here {
 				return do()
 			}
@@ -94,9 +94,9 @@ func TestRecoveryThatFailsHalfWay(t *testing.T) {
 			case <-asked.gone:
 				asked.start()
 			}
-			t.Logf("the first time: %v", err)
-			if ordered.Load() && (err == nil) != (name == "the asked node dies") {
-				t.Errorf("it ends with %v", err)
+			t.Logf("first attempt: %v", err)
+			if ordered.Load() && (err == nil) != (name == "the coordinator dies") {
+				t.Errorf("the recovery returned %v", err)
 			}
 			for tries := 0; err != nil; tries++ {
 				where := asked
@@ -107,7 +107,7 @@ func TestRecoveryThatFailsHalfWay(t *testing.T) {
 				}
 				// On a busy machine, the node may have learned meanwhile that it was removed.
 				if err = where.runs(err.Error()); err != nil && tries == 2 {
-					t.Fatalf("what it names, on %s, ends with %v", where.name, err)
+					t.Fatalf("the suggested command fails on %s: %v", where.name, err)
 				}
 			}
 			w.eventually("they are one cluster", func() bool {
@@ -158,11 +158,11 @@ func TestRecoveryBesideAnotherClusterAtALostNodesAddress(t *testing.T) {
 	}
 	anew.conf = strings.Replace(anew.conf, "bootstrap_expect 3", "bootstrap_expect 1", 1)
 	anew.start()
-	w.eventually("the new one has a cluster", func() bool { return anew.mgr.Member() != nil && anew.mgr.Member().raft.Status().Quorum })
+	w.eventually("the reinstalled node has a cluster", func() bool { return anew.mgr.Member() != nil && anew.mgr.Member().raft.Status().Quorum })
 	m := survivor.mgr.Member()
 	w.eventually("the survivor knows of the loss", func() bool { return !m.raft.Status().Quorum })
 	if x, err := m.recover(t.Context()); err != nil || x.Best != m.id.UUID() {
-		t.Errorf("%v goes on, %v", x.Find(x.Best), err)
+		t.Errorf("the recovery continues from %v, %v", x.Find(x.Best), err)
 	}
 	if _, ok := survivor.mgr.Member().raft.Get("k"); !ok {
 		t.Error("the value is lost")

@@ -13,33 +13,33 @@ import (
 
 // A node can remove itself and still gets the result. A removal that fails before it starts changes
 // nothing.
-func TestRemoveIsDoneWhollyOrNotAtAll(t *testing.T) {
+func TestRemoveIsAtomic(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, "voter", "voter", "voter")
 	first, second := w.nodes[0], w.nodes[1]
 	broken := errors.New("the disk of the leader is full")
 	if _, err := first.mgr.Member().remove(t.Context(), "lb3", true, func(context.Context, string) error { return broken }); !errors.Is(err, broken) {
-		t.Errorf("it ends with %v", err)
+		t.Errorf("remove returned %v", err)
 	}
 	if !w.agree(3, 3) {
-		t.Error("it has changed something")
+		t.Error("the failed removal changed the cluster")
 	}
 	r, err := first.Remove(t.Context(), "lb1", true) // force, since the others may reply late
 	if err != nil || r.Voters != 2 {
-		t.Errorf("it removes itself: %+v, %v", r, err)
+		t.Errorf("removing itself: %+v, %v", r, err)
 	}
-	w.eventually("the others go on", func() bool { return second.knows(2, 2) })
-	w.eventually("it knows", func() bool { return first.removalText() != "" })
+	w.eventually("the other nodes continue", func() bool { return second.knows(2, 2) })
+	w.eventually("lb1 knows that it was removed", func() bool { return first.removalText() != "" })
 	if err := first.runs(first.removalText()); err != nil {
 		t.Error(err)
 	}
-	w.eventually("it is a new member", func() bool { return w.agree(3, 3) })
+	w.eventually("lb1 is a new member", func() bool { return w.agree(3, 3) })
 
 	// A member that should join another cluster is told how to leave first.
 	last, conf := w.nodes[2], filepath.Join(w.nodes[2].dir, "mesh.conf")
 	err = last.Join(t.Context(), client.Join{Token: "km1.other"})
 	if want := "run `keepmesh cluster remove lb3` on another member, then move " + conf + " away here and run `keepmesh reload`"; err == nil || !strings.Contains(err.Error(), want) {
-		t.Errorf("joining twice ends with %v", err)
+		t.Errorf("joining twice: %v", err)
 	}
 	if _, err := first.Remove(t.Context(), "lb3", true); err != nil {
 		t.Error(err)
@@ -48,8 +48,8 @@ func TestRemoveIsDoneWhollyOrNotAtAll(t *testing.T) {
 		t.Fatal(err)
 	}
 	last.RequestReload()
-	w.eventually("it has no cluster", func() bool { name, _ := last.mgr.Off(); return name == "" })
-	w.eventually("the others have forgotten it", func() bool { return second.knows(2, 2) })
+	w.eventually("lb3 has no cluster", func() bool { name, _ := last.mgr.Off(); return name == "" })
+	w.eventually("the other nodes have forgotten lb3", func() bool { return second.knows(2, 2) })
 }
 
 // Two of three voters die while one of them is being removed. The removal completes automatically,
@@ -65,19 +65,19 @@ func TestRemovalWhileTheMajorityDies(t *testing.T) {
 		return nil
 	})
 	if err == nil {
-		t.Fatal("it says that lb3 is removed")
+		t.Fatal("the removal of lb3 reported success")
 	}
-	t.Logf("the first time: %v", err)
+	t.Logf("first attempt: %v", err)
 	others[0].start()
 	w.nodes = w.nodes[:2]
 	w.eventually("there is a quorum again", func() bool { return first.mgr.Member().raft.Status().Quorum })
 	if !strings.Contains(err.Error(), "automatically") {
 		// On a busy machine the quorum may be gone before anything is written.
 		if !strings.Contains(err.Error(), "same command again") && !strings.Contains(err.Error(), "bring back lb2 or lb3") {
-			t.Errorf("it does not say what to do: %v", err)
+			t.Errorf("the error does not say what to do: %v", err)
 		}
 		if _, err := first.Remove(t.Context(), "lb3", true); err != nil && !strings.Contains(err.Error(), `no node "lb3" is in the cluster`) {
-			t.Errorf("the second time it ends with %v", err)
+			t.Errorf("second attempt: %v", err)
 		}
 	}
 	w.eventually("two are left", func() bool { return w.agree(2, 2) })

@@ -11,7 +11,7 @@ import (
 
 // A disk error interrupts a reset at each step. The node comes back, as before or as a new one, and
 // repeating the command completes the reset.
-func TestResetThatADiskStops(t *testing.T) {
+func TestResetInterruptedByDiskError(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, "voter", "voter", "voter")
 	x := w.nodes[2]
@@ -24,17 +24,17 @@ func TestResetThatADiskStops(t *testing.T) {
 		}
 		err := x.Reset(t.Context(), true)
 		if err == nil || !strings.Contains(err.Error(), "run `keepmesh cluster reset` again") {
-			t.Errorf("%s: the first time it ends with %v", name, err)
+			t.Errorf("%s: first attempt: %v", name, err)
 		}
 		if err := os.RemoveAll(path); err != nil {
 			t.Fatal(err)
 		}
 		_ = os.Rename(path+".away", path)
-		w.eventually("it is back", func() bool { return w.agree(3, 3) })
+		w.eventually("the node is back", func() bool { return w.agree(3, 3) })
 		if err := x.Reset(t.Context(), true); err != nil {
-			t.Errorf("%s: the second time it ends with %v", name, err)
+			t.Errorf("%s: second attempt: %v", name, err)
 		}
-		w.eventually("it is a new member", func() bool {
+		w.eventually("the node is a new member", func() bool {
 			m := x.mgr.Member()
 			return m != nil && m.id.UUID() != previous && w.agree(3, 3)
 		})
@@ -65,17 +65,17 @@ func TestResetThatLeavesPartOfRaft(t *testing.T) {
 	defer func() { _ = free() }()
 	err = x.Reset(t.Context(), true)
 	if err == nil {
-		t.Fatal("it does not say that a part is left")
+		t.Fatal("the partial reset reported success")
 	}
 	w.eventually("the others have not lost their quorum", func() bool { return w.nodes[0].mgr.Member().raft.Status().Quorum })
 	if m := x.mgr.Member(); m != nil && m.id.UUID() == previous {
-		t.Error("it is the former node")
+		t.Error("the node still has its previous identity")
 	}
 	if err := free(); err != nil {
 		t.Fatal(err)
 	}
 	if err := x.runs(err.Error()); err != nil {
-		t.Errorf("the command that it names ends with %v", err)
+		t.Errorf("the suggested command fails: %v", err)
 	}
-	w.eventually("it is a new member", func() bool { return w.agree(3, 3) })
+	w.eventually("the node is a new member", func() bool { return w.agree(3, 3) })
 }

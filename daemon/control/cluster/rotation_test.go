@@ -18,7 +18,7 @@ import (
 )
 
 // One node admits a host, and another rotates the key before that host has joined.
-func TestJoinInTheSecondOfAChangeOfTheKey(t *testing.T) {
+func TestJoinDuringKeyRotation(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, "voter", "voter")
 	first, second := w.nodes[0], w.nodes[1]
@@ -41,7 +41,7 @@ func TestJoinInTheSecondOfAChangeOfTheKey(t *testing.T) {
 	changed := make(chan error, 1)
 	go func() { _, err := second.Rotate(t.Context(), false); changed <- err }()
 	previous := answer.(joinResponse).Keys
-	w.eventually("the change has begun", func() bool {
+	w.eventually("the rotation has started", func() bool {
 		_, others, err := link.ReadKeyFile(filepath.Join(first.dir, "key"))
 		return err == nil && len(others) > 0
 	})
@@ -52,13 +52,13 @@ func TestJoinInTheSecondOfAChangeOfTheKey(t *testing.T) {
 	}
 	x.start()
 	err = <-changed
-	w.eventually("it is a member", func() bool { return w.agree(3, 3) })
+	w.eventually("the host is a member", func() bool { return w.agree(3, 3) })
 	if err != nil { // it missed the first step, but is not locked out
 		if !strings.Contains(err.Error(), "run `keepmesh cluster keys rotate` again") {
-			t.Errorf("the change ends with %v", err)
+			t.Errorf("the rotation returned %v", err)
 		}
 		if _, err = second.Rotate(t.Context(), false); err != nil {
-			t.Errorf("the second change ends with %v", err)
+			t.Errorf("the second rotation returned %v", err)
 		}
 	}
 	for _, x := range w.nodes {
@@ -85,12 +85,12 @@ func (n *keyed) take(q keyStep) error {
 
 // A disk, node or connection fails at each step on each node. All nodes must still accept each
 // other's keys, and the command in the error completes the rotation.
-func TestAChangeOfTheKeyThatFailsHalfWay(t *testing.T) {
+func TestKeyRotationThatFailsHalfWay(t *testing.T) {
 	const count = 3
 	faults := map[string]func(n *keyed, q keyStep) error{
 		"its disk is full": func(*keyed, keyStep) error { return errors.New("no space left on device") },
 		"it dies":          func(n *keyed, _ keyStep) error { n.off = true; return errors.New("connection refused") },
-		"its answer is lost": func(n *keyed, q keyStep) error {
+		"its reply is lost": func(n *keyed, q keyStep) error {
 			return errors.Join(n.take(q), context.DeadlineExceeded)
 		},
 		"it died since the last step": nil,
@@ -130,19 +130,19 @@ func TestAChangeOfTheKeyThatFailsHalfWay(t *testing.T) {
 					}
 					_, err := r.run(t.Context())
 					if err == nil || !strings.Contains(err.Error(), "run `keepmesh cluster keys rotate` again") {
-						t.Fatalf("the first run ends with %v", err)
+						t.Fatalf("the first run returned %v", err)
 					}
 					for a := range nodes {
 						for b := range nodes {
 							if !slices.ContainsFunc(nodes[b].keys, func(k []byte) bool { return bytes.Equal(k, nodes[a].keys[0]) }) {
-								t.Fatalf("after %v lb%d accepts %q, and lb%d shows %q", err, b, nodes[b].keys, a, nodes[a].keys[0])
+								t.Fatalf("after %v lb%d accepts %q, but lb%d uses %q", err, b, nodes[b].keys, a, nodes[a].keys[0])
 							}
 						}
 						nodes[a].off = false
 					}
 					failed = true
 					if _, err := r.run(t.Context()); err != nil {
-						t.Fatalf("the second run ends with %v", err)
+						t.Fatalf("the second run returned %v", err)
 					}
 					for n := range nodes {
 						if len(nodes[n].keys) != 1 || !bytes.Equal(nodes[n].keys[0], nodes[0].keys[0]) {

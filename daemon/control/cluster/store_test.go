@@ -19,7 +19,7 @@ func TestFullStoreIsInsufficientStorage(t *testing.T) {
 
 // A failed write is explained for operators, but still unwraps to the store's error, which decides
 // the status code.
-func TestWhoIsMissingIsNamed(t *testing.T) {
+func TestStoreErrorNamesMissingVoters(t *testing.T) {
 	voters := func(alive ...bool) consensus.Status {
 		s := consensus.Status{Voters: len(alive), Needed: len(alive)/2 + 1}
 		for n, on := range alive {
@@ -46,7 +46,7 @@ func TestWhoIsMissingIsNamed(t *testing.T) {
 		}
 	}
 	if err := explainStoreError(voters(true), consensus.ErrConflict, "x cannot be done", ""); !errors.Is(err, consensus.ErrConflict) || err.Error() != consensus.ErrConflict.Error() {
-		t.Errorf("a conflict is told as %v", err)
+		t.Errorf("a conflict is reported as %v", err)
 	}
 	if err := explainStoreError(voters(true), nil, "x cannot be done", ""); err != nil {
 		t.Error(err)

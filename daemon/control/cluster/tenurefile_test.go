@@ -19,16 +19,16 @@ func TestAttestationIsSavedBeforeItIsGiven(t *testing.T) {
 	claim, silent := tenure.Claim{Start: 5, Term: 1, Next: 2}, tenure.Life{Ago: tenure.Silence, Answered: -1}
 	for range 2 {
 		if w, err := s.attest("b", claim, silent); err == nil {
-			t.Errorf("without a disk it says %+v", w)
+			t.Errorf("with an unwritable disk, attest returned %+v", w)
 		}
 		if s.superseded("b", 1) {
-			t.Error("it goes by what it has not written")
+			t.Error("an attestation that was not saved is in effect")
 		}
 	}
 	if err := os.RemoveAll(filepath.Dir(inTheWay)); err != nil {
 		t.Fatal(err)
 	}
 	if w, err := s.attest("b", claim, silent); err != nil || !w.Bound || !openTenureFile(dir, "a").superseded("b", 1) {
-		t.Errorf("with one it says %+v, %v", w, err)
+		t.Errorf("with a writable disk, attest returned %+v, %v", w, err)
 	}
 }

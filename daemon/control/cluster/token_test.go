@@ -29,7 +29,7 @@ func TestJoinWhoseConnectionBreaks(t *testing.T) {
 		answer, _, err := k.redeem(t.Context(), "lb2", "")
 		if err == nil {
 			if pieces < 4 || len(answer.Keys) != 1 {
-				t.Errorf("after %d pieces it has %+v", pieces, answer)
+				t.Errorf("after %d chunks the response is %+v", pieces, answer)
 			}
 			k.Addrs = []string{member}
 			if _, _, err := k.redeem(t.Context(), "lb3", ""); err == nil {
@@ -38,10 +38,10 @@ func TestJoinWhoseConnectionBreaks(t *testing.T) {
 			return
 		}
 		if !strings.Contains(err.Error(), "run the same command again") {
-			t.Fatalf("after %d pieces: %v", pieces, err)
+			t.Fatalf("after %d chunks: %v", pieces, err)
 		}
 	}
-	t.Error("it has never joined")
+	t.Error("the join never succeeded")
 }
 
 // breaking returns the address of a proxy that breaks the connection after the given number of

@@ -44,7 +44,7 @@ func holder(members ...mesh.Node) *Service {
 	return s
 }
 
-func TestWhoGetsTheLists(t *testing.T) {
+func TestListRecipients(t *testing.T) {
 	suspect, renamed, unrelated := member("suspect", "BACKUP", 200, time.Time{}), member("renamed", "BACKUP", 90, time.Time{}), member("unrelated", "BACKUP", 250, time.Time{})
 	suspect.Status = mesh.Suspect
 	renamed.Digest.Instances[0].Name, renamed.Digest.Instances[0].VIPs = "other", []string{"10.0.0.1/24"}
@@ -56,7 +56,7 @@ func TestWhoGetsTheLists(t *testing.T) {
 	}
 }
 
-func TestWhatProvesASuccessor(t *testing.T) {
+func TestSuccessorDetection(t *testing.T) {
 	heard := func(h ipc.Heard) []ipc.Heard { return []ipc.Heard{h} }
 	for name, c := range map[string]struct {
 		heard  []ipc.Heard

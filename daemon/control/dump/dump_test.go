@@ -19,7 +19,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 )
 
-var update = flag.Bool("update", false, "write the golden files anew")
+var update = flag.Bool("update", false, "rewrite the golden files")
 
 func load(t *testing.T, name string) *config.Config {
 	t.Helper()
@@ -103,7 +103,7 @@ func goldenSnapshot(c *config.Config) *ipc.Snapshot {
 	return s
 }
 
-func TestDumpsAreAsBefore(t *testing.T) {
+func TestDumpsMatchGoldenFiles(t *testing.T) {
 	for _, name := range []string{"group", "backup", "fault", "options"} {
 		c := load(t, name+".conf")
 		s, env := goldenSnapshot(c), goldenEnv()
@@ -187,7 +187,7 @@ func TestAFailingWriterIsReported(t *testing.T) {
 	}
 }
 
-func TestAScriptThatCannotRunIsForgotten(t *testing.T) {
+func TestScriptThatCannotRunIsOmitted(t *testing.T) {
 	c := load(t, "group.conf")
 	env := goldenEnv()
 	env.Executable = func(path string) string {
@@ -213,9 +213,8 @@ func TestAScriptThatCannotRunIsForgotten(t *testing.T) {
 	}
 }
 
-// What keepalived makes of the text by itself is in its dump, and not what it
-// leaves out.
-func TestWhatKeepalivedAddsAndLeavesOut(t *testing.T) {
+// The dump has the settings that keepalived derives implicitly, and omits those that it drops.
+func TestImplicitAndDroppedSettings(t *testing.T) {
 	const instance = "vrrp_instance V {\n interface v0\n virtual_router_id 1\n notify /bin/true nobody-here\n unicast_src_ip 10.0.0.7\n lvs_sync_daemon_interface v1\n virtual_ipaddress { 10.0.0.1 }\n}\n"
 	const server = "virtual_server 10.1.0.1 443 {\n lvs_sched rr\n lvs_method NAT\n protocol TCP\n real_server 10.1.0.2 443 {\n" +
 		"SSL_GET {\n url {\n path /\n}\n}\n MISC_CHECK {\n misc_path /not/there\n}\n}\n}\n"
@@ -244,7 +243,7 @@ func TestWhatKeepalivedAddsAndLeavesOut(t *testing.T) {
 	}
 }
 
-func TestTheDefaultScriptUserIsOneThatExistsAndTheRelayIsNamed(t *testing.T) {
+func TestDefaultScriptUserAndMailRelay(t *testing.T) {
 	nobody := func(string, string) (uid, gid uint32, ok bool) { return 0, 0, false }
 	for text, want := range map[string]map[string]bool{
 		"router_id a\n notification_email { a@example.com }":   {" Default script uid:gid 0:0\n": true, " Smtp server": false, " Smtp HELO name": false},
@@ -266,7 +265,7 @@ func TestTheDefaultScriptUserIsOneThatExistsAndTheRelayIsNamed(t *testing.T) {
 
 // An instance with auth_hmac has the lines and fields of keepalived 2.4, one
 // without has none of them.
-func TestAuthHMACIsDumpedAsByKeepalived24(t *testing.T) {
+func TestAuthHMACDumpMatchesKeepalived24(t *testing.T) {
 	key := strings.Repeat("k", 32)
 	c := loadText(t, "vrrp_instance V {\n interface v0\n virtual_router_id 1\n version 3\n auth_hmac {\n key 1 "+key+"\n key 2 "+key+
 		"\n active_key 2\n time_window 9\n}\n virtual_ipaddress { 10.0.0.1 }\n}\n"+
@@ -289,7 +288,7 @@ func TestAuthHMACIsDumpedAsByKeepalived24(t *testing.T) {
 	}
 }
 
-// What is masked is so in every kind of dump, and the configuration keeps it.
+// Masking applies to every kind of dump and does not modify the configuration.
 func TestMaskedDumpsShowNoPassword(t *testing.T) {
 	c := loadText(t, "vrrp_instance V {\n interface v0\n virtual_router_id 1\n authentication {\n auth_type PASS\n auth_pass geheim\n }\n virtual_ipaddress { 10.0.0.1 }\n}\n")
 	for _, masked := range []bool{false, true} {
@@ -309,8 +308,8 @@ func TestMaskedDumpsShowNoPassword(t *testing.T) {
 	}
 }
 
-// Whoever reads how often a script runs must not find 0.
-func TestPartsOfASecond(t *testing.T) {
+// A script interval below one second must not be printed as 0.
+func TestFractionalSeconds(t *testing.T) {
 	for text, want := range map[string]string{"200ms": "0.200", "1500ms": "1.500", "2s": "2", "0s": "0"} {
 		d, err := time.ParseDuration(text)
 		if err != nil {

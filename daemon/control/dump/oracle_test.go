@@ -26,26 +26,26 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 )
 
-// patience bounds every wait for keepalived.
-const patience = 60 * time.Second
+// waitTimeout bounds every wait for keepalived.
+const waitTimeout = 60 * time.Second
 
-// signalJSON is SIGRTMIN+2 as glibc counts: it keeps two signals for itself.
+// signalJSON is SIGRTMIN+2 in glibc's numbering, which reserves two signals.
 const signalJSON = syscall.Signal(36)
 
-// oracleCase is one configuration in one state. What keepalived knows and no
-// configuration says (which tracker is down, whom a backup hears) is Terms and
-// Masters; everything else comes from keepalived's own JSON.
+// oracleCase is one configuration in one state. terms and masters supply the runtime state that is
+// not in the configuration (which tracker is down, which master a backup sees). Everything else
+// comes from keepalived's own JSON.
 type oracleCase struct {
 	name   string
 	setup  string // shell, in the namespace, before keepalived starts
 	states map[string]string
 	terms  map[string][]ipc.Term
-	// effective priorities to wait for, where terms move them.
+	// effective priorities to wait for, if terms change them.
 	effective map[string]int
 	masters   map[string]string
 	groups    map[string]string
 	ready     string // a pattern that the data dump must match
-	ours      string // an interface that keepalived makes
+	ours      string // an interface that keepalived creates
 	peer      bool
 }
 
@@ -108,19 +108,19 @@ func normal(s string) string {
 	return s
 }
 
-// moments is how often a case may be played: the dumps are of three moments,
-// and a busy machine lets a timer end between two of them.
-const moments = 4
+// maxAttempts is the maximum number of attempts per case. The three dumps are taken at different times,
+// and on a busy machine a timer may expire between two of them.
+const maxAttempts = 4
 
-// askAgain is how long an order for a dump may stay without an answer.
-const askAgain = 3 * time.Second
+// retryInterval is how long to wait for a dump before requesting it again.
+const retryInterval = 3 * time.Second
 
-func TestDumpsAreKeepalivedsLineByLine(t *testing.T) {
+func TestDumpsMatchKeepalivedLineByLine(t *testing.T) {
 	needKeepalived(t)
 	for _, c := range oracleCases {
 		t.Run(c.name, func(t *testing.T) {
 			var diffs []string
-			for range moments {
+			for range maxAttempts {
 				if diffs = differences(t, &c); len(diffs) == 0 {
 					return
 				}
@@ -130,7 +130,7 @@ func TestDumpsAreKeepalivedsLineByLine(t *testing.T) {
 	}
 }
 
-// differences plays a case and compares the three dumps.
+// differences runs a case and compares the three dumps.
 func differences(t *testing.T, c *oracleCase) (diffs []string) {
 	t.Helper()
 	o := runOracle(t, c)
@@ -158,7 +158,7 @@ func differences(t *testing.T, c *oracleCase) (diffs []string) {
 	return diffs
 }
 
-// needKeepalived skips where keepalived 2.2.7 or a namespace is missing.
+// needKeepalived skips the test unless keepalived 2.2.7 and network namespaces are available.
 func needKeepalived(t *testing.T) {
 	t.Helper()
 	missing := func(why string, err error) {
@@ -186,9 +186,8 @@ type oracle struct {
 	files map[string]string
 }
 
-// runOracle starts keepalived in namespaces of its own, waits for the states
-// of the case, and has it write all dumps. TMPDIR keeps them apart from those
-// of other keepaliveds.
+// runOracle starts keepalived in its own namespaces, waits for the states of the case, and makes it
+// write all dumps. TMPDIR separates them from those of other keepalived processes.
 func runOracle(t *testing.T, c *oracleCase) *oracle {
 	t.Helper()
 	dir := t.TempDir()
@@ -246,8 +245,8 @@ exec keepalived -n -l -D -f k.conf -p ` + dir + `/p -r ` + dir + `/r -c ` + dir 
 	return o
 }
 
-// startPeer gives the shell lines that start a second keepalived behind p0.
-// It ends with the first one's namespace: its link goes, and stop kills it.
+// startPeer returns the shell lines that start a second keepalived behind p0. Its link disappears
+// with the first one's namespace, and stop kills it.
 func startPeer(t *testing.T, dir, name string) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("testdata", name+".peer.conf"))
@@ -296,19 +295,18 @@ func stop(t *testing.T, cmd *exec.Cmd, dir string) {
 	go func() { cmd.Wait(); close(ended) }()
 	select {
 	case <-ended:
-	case <-time.After(patience):
-		t.Errorf("keepalived does not end on SIGTERM")
+	case <-time.After(waitTimeout):
+		t.Errorf("keepalived does not exit on SIGTERM")
 		cmd.Process.Kill()
 		<-ended
 	}
 }
 
-// await asks for JSON until the states are those of the case, and then for the
-// other dumps. keepalived serves one signal after the other, so that a dump is
-// complete once the next one is there.
+// await requests JSON until the states are those of the case, and then the other dumps. keepalived
+// handles signals in order, so a dump is complete once the next one exists.
 func (o *oracle) await(t *testing.T, p *os.Process, dir string, c *oracleCase) {
 	t.Helper()
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(waitTimeout)
 	vrrpRuns := func() bool { _, err := os.Stat(filepath.Join(dir, "r")); return err == nil }
 	until(t, deadline, "keepalived's VRRP process", vrrpRuns)
 	until(t, deadline, "the states "+fmt.Sprint(c.states), func() bool {
@@ -333,15 +331,14 @@ func until(t *testing.T, deadline time.Time, what string, done func() bool) {
 	t.Helper()
 	for !done() {
 		if time.Now().After(deadline) {
-			t.Fatalf("waited in vain for %s", what)
+			t.Fatalf("timed out waiting for %s", what)
 		}
 		time.Sleep(20 * time.Millisecond)
 	}
 }
 
-// ask has a dump written anew and reads it. keepalived loses a signal that
-// reaches it while it still starts its VRRP process: after a while without an
-// answer it is asked again.
+// ask requests a new dump and reads it. keepalived loses signals while it is still starting its VRRP
+// process, so the request is repeated after a while.
 func (o *oracle) ask(t *testing.T, p *os.Process, dir, kind string, sig syscall.Signal, deadline time.Time) string {
 	t.Helper()
 	path := filepath.Join(dir, "keepalived."+kind)
@@ -351,7 +348,7 @@ func (o *oracle) ask(t *testing.T, p *os.Process, dir, kind string, sig syscall.
 	var b []byte
 	var asked time.Time
 	until(t, deadline, path, func() bool {
-		if time.Since(asked) > askAgain {
+		if time.Since(asked) > retryInterval {
 			asked = time.Now()
 			if err := p.Signal(sig); err != nil {
 				t.Fatal(err)
@@ -364,8 +361,7 @@ func (o *oracle) ask(t *testing.T, p *os.Process, dir, kind string, sig syscall.
 	return string(b)
 }
 
-// complete asks for a dump, and reads it once the JSON that was asked for
-// after it is there.
+// complete requests a dump, and reads it once a JSON dump requested after it exists.
 func (o *oracle) complete(t *testing.T, p *os.Process, dir, kind string, sig syscall.Signal, deadline time.Time) string {
 	t.Helper()
 	o.ask(t, p, dir, kind, sig, deadline)
@@ -427,13 +423,13 @@ func settled(text string, c *oracleCase) bool {
 var downTimer = regexp.MustCompile(`(?s) VRRP Instance = (\S+)\n.*?Using src_ip = (\S+)`)
 var downValue = regexp.MustCompile(`Master down timer = (\d+) usecs`)
 
-// inputs turns what keepalived said of itself into our arguments.
+// inputs converts keepalived's dumps into the arguments of our dump functions.
 func (o *oracle) inputs(t *testing.T, c *oracleCase) (*config.Config, *ipc.Snapshot, Env) {
 	t.Helper()
 	cfg, problems := config.Load(config.File(o.conf), config.Options{})
 	for _, p := range problems {
 		if p.Severity == config.Error {
-			t.Errorf("our reader says: %v", p)
+			t.Errorf("loading the configuration: %v", p)
 		}
 	}
 	s := &ipc.Snapshot{}

@@ -16,7 +16,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 )
 
-func TestWriteMakesAFileOfItsOwnerAlone(t *testing.T) {
+func TestWriteCreatesPrivateFile(t *testing.T) {
 	c, dir := load(t, "group.conf"), t.TempDir()
 	for _, kind := range []ipc.DumpKind{ipc.DumpData, ipc.DumpStats, ipc.DumpJSON} {
 		if err := Write(kind, dir, "", c, goldenSnapshot(c), goldenEnv()); err != nil {
@@ -120,8 +120,7 @@ func TestDataUseInstanceNamesTheDataFile(t *testing.T) {
 	}
 }
 
-// The three keywords give each dump its place, and the parts of the data dump
-// stay apart there.
+// The three keywords set the path of each dump. The parts of the data dump remain separate files.
 func TestDumpsGoWhereTheirKeywordsSay(t *testing.T) {
 	dir := t.TempDir()
 	for _, sub := range []string{"a", "b"} {

@@ -28,8 +28,8 @@ func TestPathsToANode(t *testing.T) {
 		wire      mesh.Wire
 		want, api []string
 	}{
-		"nothing said yet": {mesh.Wire{}, []string{"10.7.0.2:7947"}, []string{"10.7.0.2:7946"}},
-		"another port":     {mesh.Wire{Port: 9000}, []string{"10.7.0.2:9000"}, []string{"10.7.0.2:7946"}},
+		"no gossip yet": {mesh.Wire{}, []string{"10.7.0.2:7947"}, []string{"10.7.0.2:7946"}},
+		"another port":  {mesh.Wire{Port: 9000}, []string{"10.7.0.2:9000"}, []string{"10.7.0.2:7946"}},
 		"two paths": {mesh.Wire{Port: 7947, More: []netip.Addr{second}},
 			[]string{"10.7.0.2:7947", "10.8.0.2:7947"}, []string{"10.7.0.2:7946", "10.8.0.2:7946"}},
 		"the same twice": {mesh.Wire{Port: 7947, More: []netip.Addr{first}}, []string{"10.7.0.2:7947"}, []string{"10.7.0.2:7946"}},

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestParameterThatCannotBeReadIsRefused(t *testing.T) {
+func TestInvalidParameterIsRejected(t *testing.T) {
 	for query, wrong := range map[string]string{
 		"": "", "?flag=1&number=7&span=10m&at=2026-01-02T03:04:05Z": "", "?flag=0&unknown=x": "", "?flag=yes": "",
 		"?flag=maybe": "flag=maybe", "?number=-1": "number=-1", "?number=7x": "number=7x", "?span=30": "30s", "?span=-1s": "span",

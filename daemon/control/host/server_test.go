@@ -24,15 +24,15 @@ func TestBodyErrorsNameTheProblem(t *testing.T) {
 	} {
 		w := httptest.NewRecorder()
 		if ReadStrict(w, httptest.NewRequest(http.MethodPost, "/", strings.NewReader(body)), new(order)) || w.Code != http.StatusBadRequest {
-			t.Errorf("%s is taken, with code %d", body, w.Code)
+			t.Errorf("%s is accepted, with code %d", body, w.Code)
 		}
 		if text := w.Body.String(); !strings.Contains(text, want) || !strings.Contains(text, "/openapi.json") {
-			t.Errorf("of %s it says %s", body, text)
+			t.Errorf("for %s the response is %s", body, text)
 		}
 	}
 }
 
-func TestTheCodeIsThatOfWhatWentWrong(t *testing.T) {
+func TestStatusCodeComesFromTheError(t *testing.T) {
 	for want, err := range map[int]error{
 		http.StatusBadGateway:     errors.New("the disk is full"),
 		http.StatusGatewayTimeout: fmt.Errorf("nothing was done: %w", Errorf(http.StatusGatewayTimeout, "lb2 does not answer")),

@@ -15,7 +15,7 @@ import (
 )
 
 // A firewall's rejection arrives at once, but says nothing about the host behind it.
-func TestRefusalsOfConnections(t *testing.T) {
+func TestConnectErrorsAreClassified(t *testing.T) {
 	for err, want := range map[error]status.Sign{
 		syscall.ECONNREFUSED: status.Refuses, syscall.ENETUNREACH: status.Unrouted, syscall.EHOSTUNREACH: status.Silent, syscall.EACCES: status.Silent,
 		syscall.EADDRNOTAVAIL: status.Unasked, context.DeadlineExceeded: status.Unasked,
@@ -27,7 +27,7 @@ func TestRefusalsOfConnections(t *testing.T) {
 }
 
 // The kernel of a host replies while its daemon is busy. A host without power does not.
-func TestHostIsThereWhileItsDaemonIsBusy(t *testing.T) {
+func TestHostIsUpWhileItsDaemonIsBusy(t *testing.T) {
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -44,7 +44,7 @@ func TestHostIsThereWhileItsDaemonIsBusy(t *testing.T) {
 	}
 	host := []netip.AddrPort{netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), uint16(at.(*unix.SockaddrInet4).Port))}
 	if !isUp(t.Context(), host, 10*time.Second) {
-		t.Error("nobody accepts, and the host counts as gone")
+		t.Error("the host counts as down because nothing accepts the connection")
 	}
 	// With a full backlog the kernel drops new connections, which looks like a dead host.
 	for {
@@ -55,10 +55,10 @@ func TestHostIsThereWhileItsDaemonIsBusy(t *testing.T) {
 		defer c.Close()
 	}
 	if isUp(t.Context(), host, 50*time.Millisecond) {
-		t.Error("nothing answers, and the host counts as there")
+		t.Error("the host counts as up although nothing replies")
 	}
 	unix.Close(fd)
 	if !isUp(t.Context(), host, 10*time.Second) {
-		t.Error("the host refuses, and counts as gone")
+		t.Error("the host counts as down although it refuses the connection")
 	}
 }

@@ -127,13 +127,13 @@ func TestControlProbesTellDroppedProbesFromADeadPort(t *testing.T) {
 		meshOnLAN bool
 		want      Support
 	}{
-		"a plain LAN":                       {Untested, all, false, Works},
-		"a switch that drops 0.0.0.0":       {Untested, ordinary, false, ZeroDropped},
-		"one that has started to":           {Works, ordinary, false, ZeroDropped},
-		"one that has stopped":              {ZeroDropped, all, false, Works},
-		"a dead port":                       {Untested, nil, false, Untested},
-		"static neighbours":                 {Untested, nil, true, AllDropped},
-		"an ARP filter on the other member": {Works, nil, true, Works},
+		"a plain LAN":                        {Untested, all, false, Works},
+		"a switch that drops 0.0.0.0":        {Untested, ordinary, false, ZeroDropped},
+		"a switch that has started dropping": {Works, ordinary, false, ZeroDropped},
+		"a switch that has stopped dropping": {ZeroDropped, all, false, Works},
+		"a dead port":                        {Untested, nil, false, Untested},
+		"static neighbours":                  {Untested, nil, true, AllDropped},
+		"an ARP filter on the other member":  {Works, nil, true, Works},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			client, on := (&network{replies: c.replies}).client(), LAN{Dev: "eth0"}

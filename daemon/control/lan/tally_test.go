@@ -35,16 +35,16 @@ func answered(list ...reply) Tally {
 func TestDuplicatesAreRepliesBesideTheHolder(t *testing.T) {
 	own := func(m netif.MAC) bool { return m == mac(9) }
 	for name, c := range map[string]struct {
-		holder netip.Addr // invalid: this node, or nobody
+		holder netip.Addr // invalid: this node holds, or no node does
 		said   Tally
 		want   []Duplicate
 	}{
 		"the holder alone":                        {holder, answered(reply{vip, mac(1)}, reply{holder, mac(1)}), nil},
 		"the holder with use_vmac":                {holder, answered(reply{vip, virtual}, reply{holder, mac(1)}), nil},
 		"the holder with two cards on the LAN":    {holder, answered(reply{vip, mac(1)}, reply{vip, mac(2)}, reply{holder, mac(1)}, reply{holder, mac(2)}), nil},
-		"another one too":                         {holder, answered(reply{vip, mac(1)}, reply{vip, mac(4)}, reply{holder, mac(1)}), []Duplicate{{MAC: mac(4)}}},
-		"another one alone":                       {holder, answered(reply{vip, mac(4)}, reply{holder, mac(1)}), []Duplicate{{MAC: mac(4)}}},
-		"one with the holder's hardware address":  {holder, answered(reply{vip, mac(1)}, reply{vip, mac(1)}, reply{holder, mac(1)}), []Duplicate{{mac(1), true}}},
+		"another host too":                        {holder, answered(reply{vip, mac(1)}, reply{vip, mac(4)}, reply{holder, mac(1)}), []Duplicate{{MAC: mac(4)}}},
+		"only another host":                       {holder, answered(reply{vip, mac(4)}, reply{holder, mac(1)}), []Duplicate{{MAC: mac(4)}}},
+		"a host with the holder's MAC address":    {holder, answered(reply{vip, mac(1)}, reply{vip, mac(1)}, reply{holder, mac(1)}), []Duplicate{{mac(1), true}}},
 		"a LAN that doubles everything":           {holder, answered(reply{vip, mac(1)}, reply{vip, mac(1)}, reply{holder, mac(1)}, reply{holder, mac(1)}), nil},
 		"a holder whose own address is silent":    {holder, answered(reply{vip, mac(1)}), nil},
 		"any, where this node holds":              {nobody, answered(reply{vip, mac(3)}), []Duplicate{{MAC: mac(3)}}},
@@ -58,7 +58,7 @@ func TestDuplicatesAreRepliesBesideTheHolder(t *testing.T) {
 }
 
 // A MAC address that replies for several unused addresses is a proxy.
-func TestProxiesAnswerForAddressesThatNobodyHas(t *testing.T) {
+func TestProxiesReplyForUnusedAddresses(t *testing.T) {
 	for _, network := range []string{"10.0.0.100/24", "10.0.0.100/29", "10.0.0.100/16", "2001:db8::100/64", "fe80::1/64"} {
 		near := netip.MustParsePrefix(network)
 		seen := map[netip.Addr]bool{}
@@ -70,7 +70,7 @@ func TestProxiesAnswerForAddressesThatNobodyHas(t *testing.T) {
 			for _, a := range list {
 				seen[a] = true
 				if !near.Contains(a) || a == vip || a == holder || a == near.Addr() || a == near.Masked().Addr() || a.Is4() && a == last(near) {
-					t.Errorf("%s: %s is somebody's", near, a)
+					t.Errorf("%s: %s is not an unused address", near, a)
 				}
 			}
 		}

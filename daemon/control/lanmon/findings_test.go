@@ -30,7 +30,7 @@ func TestDuplicatesExpire(t *testing.T) {
 		l.duplicates = map[findingKey]*status.Stranger{{address: "10.0.0.100"}: {Last: now.Add(-ago)}}
 		var n status.Node
 		if l.Report(&n, now); len(n.Strangers) != want {
-			t.Errorf("%s after its last answer there are %d", ago, len(n.Strangers))
+			t.Errorf("%s after the last reply there are %d duplicates", ago, len(n.Strangers))
 		}
 	}
 }
@@ -82,18 +82,18 @@ func TestHolderLearnsThatItsAddressIsUnreachable(t *testing.T) {
 		asked netip.Addr
 		want  int
 	}{
-		"both":            {[]mesh.Node{backup(holder, true), backup(holder, true)}, vip, 2},
-		"one of two":      {[]mesh.Node{backup(holder, true), backup(holder, false)}, vip, 0},
-		"the only one":    {[]mesh.Node{backup(holder, true)}, vip, 1},
-		"another address": {[]mesh.Node{backup(holder, true)}, netip.MustParseAddr("10.0.0.100"), 0},
-		"a former holder": {[]mesh.Node{backup(other, true)}, vip, 0},
+		"both":              {[]mesh.Node{backup(holder, true), backup(holder, true)}, vip, 2},
+		"one of two":        {[]mesh.Node{backup(holder, true), backup(holder, false)}, vip, 0},
+		"the only one":      {[]mesh.Node{backup(holder, true)}, vip, 1},
+		"another address":   {[]mesh.Node{backup(holder, true)}, netip.MustParseAddr("10.0.0.100"), 0},
+		"a previous holder": {[]mesh.Node{backup(other, true)}, vip, 0},
 	} {
 		if got := UnreachableFrom(&mesh.View{Self: "a", Nodes: c.nodes}, own, c.asked); len(got) != c.want {
-			t.Errorf("%s: %d complain, want %d", name, len(got), c.want)
+			t.Errorf("%s: %d nodes report it, want %d", name, len(got), c.want)
 		}
 	}
 	l.markReachable(&segment{dev: "eth0"}, vip)
 	if i := backup(holder, true).Digest.Instances[0]; i.Vain != 0 {
-		t.Errorf("somebody answers, and it still complains: %b", i.Vain)
+		t.Errorf("the address replies but is still reported as unreachable: %b", i.Vain)
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 )
 
-// A LAN that cannot be probed cuts nobody off: the last holder stays in service.
-func TestOnlySilenceIsACut(t *testing.T) {
+// A LAN that cannot be probed isolates no node: the last holder stays in service.
+func TestUnprobeableLANIsNotIsolation(t *testing.T) {
 	for _, link := range []ipc.LinkStatus{{Name: "ppp0", NoARP: true, Addrs: []string{"10.0.0.2/24"}}, {Name: "absent0", Addrs: []string{"10.0.0.2/24"}}} {
 		snap := ipc.Snapshot{Links: []ipc.LinkStatus{link}, Instances: []ipc.InstanceStatus{{
 			State: "MASTER", Interface: link.Name, Source: "10.0.0.2", Heard: []ipc.Heard{{Wire: "lan", Source: "10.0.0.3"}},

@@ -68,7 +68,7 @@ func TestSegmentsAreLANsWithInstances(t *testing.T) {
 func TestTwoBackupsWatchAHolder(t *testing.T) {
 	source := func(n int) netip.Addr { return netip.AddrFrom4([4]byte{10, 0, 0, byte(n + 1)}) }
 	for _, nodes := range []int{2, 3, 5, 50} {
-		for _, holder := range []int{0, nodes - 1, 200} { // the last one is no member
+		for _, holder := range []int{0, nodes - 1, 200} { // the last one is not a member
 			watching := 0
 			for self := range nodes {
 				g := &segment{routers: map[string][]netip.Addr{}}

@@ -18,7 +18,7 @@ func TestNameOfTheHost(t *testing.T) {
 	}
 }
 
-func TestTheHostsNameStandsWhereNoneIsGiven(t *testing.T) {
+func TestHostNameIsTheDefault(t *testing.T) {
 	c, m := (&Config{From: "root@"}).named(&Message{Subject: "[] x"}, "lb1.example.org")
 	if c.Helo != "lb1.example.org" || c.From != "root@lb1.example.org" || m.Subject != "[lb1.example.org] x" {
 		t.Errorf("%+v, %+v", c, m)
@@ -29,9 +29,8 @@ func TestTheHostsNameStandsWhereNoneIsGiven(t *testing.T) {
 	}
 }
 
-// Each question may take seconds while there is no DNS, and all mails are sent one after
-// the other.
-func TestAnUnknownNameIsNotAskedForWithEachMail(t *testing.T) {
+// Each lookup may take seconds while DNS is down, and mails are sent sequentially.
+func TestFailedHostNameLookupIsCached(t *testing.T) {
 	asked, err := 0, errors.New("no DNS")
 	q := &Queue{opt: Options{Log: slog.New(slog.DiscardHandler)}, fullName: func(context.Context) (string, error) { asked++; return "lb1", err }}
 	for range 3 {
@@ -40,13 +39,13 @@ func TestAnUnknownNameIsNotAskedForWithEachMail(t *testing.T) {
 		}
 	}
 	if asked != 1 {
-		t.Errorf("asked %d times for three mails", asked)
+		t.Errorf("%d lookups for three mails", asked)
 	}
 	q.nextLookup, err = time.Now(), nil
 	for range 3 {
 		q.hostName(t.Context())
 	}
 	if asked != 2 {
-		t.Errorf("asked %d times in all", asked)
+		t.Errorf("%d lookups in total", asked)
 	}
 }

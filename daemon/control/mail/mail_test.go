@@ -13,15 +13,14 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-const patience = 20 * time.Second
+const waitTimeout = 20 * time.Second
 
-// relay is an SMTP server. reply may answer a command in its own way; "drop"
-// closes the connection.
+// relay is an SMTP server. reply may override the reply to a command; "drop" closes the connection.
 type relay struct {
 	net.Listener
 	mu    sync.Mutex
 	reply func(command string) string
-	got   chan []string // the lines of each connection that said DATA
+	got   chan []string // the lines of each connection that sent DATA
 }
 
 func newRelay(t *testing.T) *relay {
@@ -110,8 +109,8 @@ func (r *relay) next(t *testing.T) []string {
 	select {
 	case l := <-r.got:
 		return l
-	case <-time.After(patience):
-		t.Fatal("no mail came")
+	case <-time.After(waitTimeout):
+		t.Fatal("no mail arrived")
 	}
 	return nil
 }
@@ -148,14 +147,14 @@ func subject(lines []string) string {
 
 func eventually(t *testing.T, q *Queue, ok func(Stats) bool) {
 	t.Helper()
-	for end := time.Now().Add(patience); !ok(q.Stats()); time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); !ok(q.Stats()); time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("waited in vain; %+v", q.Stats())
+			t.Fatalf("timed out; %+v", q.Stats())
 		}
 	}
 }
 
-func TestDialogueIsKeepaliveds(t *testing.T) {
+func TestSMTPDialogueMatchesKeepalived(t *testing.T) {
 	r := newRelay(t)
 	q := newQueue(t, r.config(), Options{})
 	m, _ := VRRP("LVS_ONE", false, "VI_1", "MASTER")
@@ -230,7 +229,7 @@ func TestNamesCannotForgeHeadersOrEndTheText(t *testing.T) {
 	}
 }
 
-func TestRelayThatIsAwayGetsEverythingInOrderLater(t *testing.T) {
+func TestMailIsDeliveredInOrderAfterRelayOutage(t *testing.T) {
 	for _, how := range []string{"drop", "554 go away", "421 not now"} {
 		r := newRelay(t)
 		tried := make(chan struct{}, 100)
@@ -251,14 +250,14 @@ func TestRelayThatIsAwayGetsEverythingInOrderLater(t *testing.T) {
 		r.answers(nil)
 		for _, s := range []string{"one", "two", "three"} {
 			if got := subject(r.next(t)); got != s {
-				t.Errorf("%s: %q came, want %q", how, got, s)
+				t.Errorf("%s: got %q, want %q", how, got, s)
 			}
 		}
 		eventually(t, q, func(s Stats) bool { return s == Stats{Sent: 3} })
 	}
 }
 
-func TestMailWantedLaterDoesNotHoldUpTheOthers(t *testing.T) {
+func TestDeferredMailDoesNotBlockOthers(t *testing.T) {
 	r := newRelay(t)
 	var once sync.Once
 	r.answers(func(c string) (s string) {
@@ -271,7 +270,7 @@ func TestMailWantedLaterDoesNotHoldUpTheOthers(t *testing.T) {
 	q.Send(Message{Subject: "one"})
 	q.Send(Message{Subject: "two"})
 	if got := []string{subject(r.next(t)), subject(r.next(t))}; got[0] != "two" || got[1] != "one" {
-		t.Errorf("came as %q", got)
+		t.Errorf("arrived in the order %q", got)
 	}
 }
 
@@ -288,12 +287,12 @@ func TestRefusedMailIsDroppedAndTheNextIsSent(t *testing.T) {
 	q.Send(Message{Subject: "one"})
 	q.Send(Message{Subject: "two"})
 	if got := subject(r.next(t)); got != "two" {
-		t.Errorf("%q came", got)
+		t.Errorf("got %q", got)
 	}
 	eventually(t, q, func(s Stats) bool { return s == Stats{Sent: 1, Dropped: 1} })
 }
 
-func TestOtherRecipientsGetWhatOneIsRefused(t *testing.T) {
+func TestRejectedRecipientDoesNotAffectOthers(t *testing.T) {
 	r := newRelay(t)
 	r.answers(func(c string) string {
 		if strings.HasPrefix(c, "RCPT TO:<ops") {
@@ -304,7 +303,7 @@ func TestOtherRecipientsGetWhatOneIsRefused(t *testing.T) {
 	q := newQueue(t, r.config(), Options{})
 	q.Send(Message{Subject: "one"})
 	if got := subject(r.next(t)); got != "one" {
-		t.Errorf("%q came", got)
+		t.Errorf("got %q", got)
 	}
 	r.answers(func(c string) string {
 		if strings.HasPrefix(c, "RCPT") {
@@ -333,21 +332,21 @@ func TestSendNeverWaitsAndAFullQueueLosesTheOldest(t *testing.T) {
 	for n := 1; n <= 5; n++ {
 		q.Send(Message{Subject: fmt.Sprint(n)})
 	}
-	if s := q.Stats(); s != (Stats{Waiting: 3, Dropped: 2}) { // 0 is with the relay
+	if s := q.Stats(); s != (Stats{Waiting: 3, Dropped: 2}) { // mail 0 is being sent
 		t.Errorf("%+v", s)
 	}
 	close(free)
 	for _, want := range []string{"0", "3", "4", "5"} {
 		if got := subject(r.next(t)); got != want {
-			t.Errorf("%q came, want %q", got, want)
+			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 	eventually(t, q, func(s Stats) bool { return s == Stats{Sent: 4, Dropped: 2} })
 }
 
-// Neither the limit nor a configuration without a relay counts a mail that the relay
-// may still take: the counters only grow.
-func TestAMailThatIsLostWhileItIsTriedCountsAtTheEnd(t *testing.T) {
+// Neither the queue limit nor a configuration without a relay counts a mail as dropped while the
+// relay may still accept it, because the counters only grow.
+func TestMailInFlightIsCountedWhenItsAttemptEnds(t *testing.T) {
 	for _, answer := range []string{"", "drop", "550 no"} {
 		r := newRelay(t)
 		connected, free := make(chan struct{}, 1), make(chan struct{})
@@ -364,7 +363,7 @@ func TestAMailThatIsLostWhileItIsTriedCountsAtTheEnd(t *testing.T) {
 		<-connected
 		q.Apply(Config{})
 		if s := q.Stats(); s != (Stats{}) {
-			t.Errorf("while it is tried: %+v", s)
+			t.Errorf("during the attempt: %+v", s)
 		}
 		close(free)
 		want := Stats{Dropped: 1}
@@ -393,7 +392,7 @@ func TestACorrectedRelayIsUsedAtOnce(t *testing.T) {
 	eventually(t, q, func(Stats) bool { q.mu.Lock(); defer q.mu.Unlock(); return q.pause > 0 })
 	q.Apply(r.config())
 	if got := subject(r.next(t)); got != "one" {
-		t.Errorf("%q came", got)
+		t.Errorf("got %q", got)
 	}
 }
 
@@ -407,14 +406,14 @@ func TestWithoutRelayOrRecipientsNothingWaits(t *testing.T) {
 	}
 }
 
-func TestCloseSendsWhatWaitsAndGivesUpWhereTheRelayIsAway(t *testing.T) {
+func TestCloseFlushesQueueOrGivesUp(t *testing.T) {
 	r := newRelay(t)
 	q := New(Options{})
 	q.Apply(r.config())
 	for _, s := range []string{"one", "two"} {
 		q.Send(Message{Subject: s})
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	q.Close(ctx)
 	if s := q.Stats(); s != (Stats{Sent: 2}) {

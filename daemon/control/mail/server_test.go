@@ -6,7 +6,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestAlertsOfServersAreKeepaliveds(t *testing.T) {
+func TestServerAlertsMatchKeepalived(t *testing.T) {
 	got := []Message{
 		RealServer("LVS_ONE", "[10.0.0.2]:tcp:80", "[10.0.0.1]:tcp:80", false, "TCP CHECK failed on service"),
 		RealServer("LVS_ONE", "[10.0.0.2]:tcp:80", "[10.0.0.1]:tcp:80", true, "TCP CHECK succeed on service"),

@@ -14,7 +14,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/status"
 )
 
-var update = flag.Bool("update", false, "write docs/metrics.md anew")
+var update = flag.Bool("update", false, "regenerate docs/metrics.md")
 
 func sample() *Input {
 	return &Input{
@@ -30,7 +30,8 @@ func sample() *Input {
 		},
 		LVS: status.LVS{Kernel: "ok", VirtualServers: []status.VirtualServer{{
 			Name: "[10.0.0.1]:tcp:80", State: "up", LiveWeight: 2, Quorum: 1, Sorry: &status.SorryServer{},
-			// keepalived takes a real server twice; one series would spoil the scrape.
+			// keepalived accepts a duplicate real server, but a duplicate series would break the
+			// scrape.
 			RealServers: []status.RealServer{
 				{Address: "10.0.0.2:80", Alive: true, EffectiveWeight: 1, Connections: &status.Connections{Active: 5}},
 				{Address: "10.0.0.2:80", Alive: true, EffectiveWeight: 1},
@@ -55,7 +56,7 @@ func text(t *testing.T, in *Input) string {
 	return b.String()
 }
 
-func TestValuesAreThoseOfTheStatus(t *testing.T) {
+func TestValuesMatchStatus(t *testing.T) {
 	got := text(t, sample())
 	for _, want := range []string{
 		`keepmesh_build_info{version="v1"} 1`,
@@ -85,11 +86,11 @@ func TestValuesAreThoseOfTheStatus(t *testing.T) {
 		}
 	}
 	if alone := text(t, &Input{}); strings.Contains(alone, "keepmesh_mesh_") || strings.Contains(alone, "keepmesh_ipvs_") {
-		t.Errorf("a node without a mesh and without servers says:\n%s", alone)
+		t.Errorf("a node without a mesh and without servers exports:\n%s", alone)
 	}
 }
 
-// What another node has reached before is not verified once nobody answers the holder.
+// An earlier verification by another node no longer counts once the holder is isolated.
 func TestHolderThatIsCutOffIsNotVerified(t *testing.T) {
 	in := sample()
 	i := &in.Node.Instances[0]
@@ -106,7 +107,7 @@ func TestHolderThatIsCutOffIsNotVerified(t *testing.T) {
 	}
 }
 
-// The rules of the text format, and of names for it.
+// The output follows the Prometheus text format and naming conventions.
 func TestTextCanBeScraped(t *testing.T) {
 	series := regexp.MustCompile(`^(keepmesh_[a-z_]+)(\{[a-z_]+="([^"\\\n]|\\.)*"(,[a-z_]+="([^"\\\n]|\\.)*")*\})? [0-9.e+-]+$`)
 	family, seen := "", map[string]bool{}
@@ -117,7 +118,7 @@ func TestTextCanBeScraped(t *testing.T) {
 				t.Errorf("%s is a %s", words[2], words[3])
 			}
 			if words[1] == "HELP" && seen[words[2]] {
-				t.Errorf("%s comes twice", words[2])
+				t.Errorf("%s appears twice", words[2])
 			}
 			family, seen[words[2]] = words[2], true
 			continue
@@ -129,7 +130,7 @@ func TestTextCanBeScraped(t *testing.T) {
 		}
 		name, _, _ := strings.Cut(line, " ")
 		if seen[name] && name != family {
-			t.Errorf("%s comes twice", name)
+			t.Errorf("%s appears twice", name)
 		}
 		seen[name] = true
 	}
@@ -146,7 +147,7 @@ func TestReferenceIsUpToDate(t *testing.T) {
 		}
 	}
 	if b, err := os.ReadFile(path); err != nil || string(b) != markdown() {
-		t.Errorf("%s is not what the table says (%v): go test ./daemon/control/metrics -update", path, err)
+		t.Errorf("%s is out of date (%v); run go test ./daemon/control/metrics -update", path, err)
 	}
 }
 

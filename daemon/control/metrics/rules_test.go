@@ -17,7 +17,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/status"
 )
 
-// healthy is a cluster of three nodes, and what else the metrics of each are made of.
+// healthy returns a cluster of three nodes, and the other inputs of each node's metrics.
 func healthy(now time.Time) (nodes []status.Node, in []Input) {
 	var members []status.Member
 	for n, state := range []string{"MASTER", "BACKUP", "BACKUP"} {
@@ -44,7 +44,7 @@ func healthy(now time.Time) (nodes []status.Node, in []Input) {
 	return nodes, in
 }
 
-// scraped is what Prometheus has of a cluster with a fault, or without one.
+// scraped returns the series that Prometheus scrapes from a cluster with an optional fault.
 func scraped(t *testing.T, fault func(nodes []status.Node, in []Input)) map[string]float64 {
 	t.Helper()
 	now := time.Now()
@@ -82,8 +82,8 @@ func scraped(t *testing.T, fault func(nodes []status.Node, in []Input)) map[stri
 	return out
 }
 
-// Each rule is fired by its fault and by no other, and none by a healthy cluster, with what the
-// daemon really gives.
+// With the daemon's real metrics, each rule fires for its own faults only, and none fires for a
+// healthy cluster.
 func TestRulesFireForTheirFaults(t *testing.T) {
 	promtool, err := exec.LookPath("promtool")
 	if err != nil {
@@ -137,7 +137,8 @@ func history(well, ill map[string]float64) (out string) {
 	return out
 }
 
-// values are those of one series. What a fault counts goes on each minute.
+// values returns the samples of one series. A counter that the fault raises keeps rising every
+// minute.
 func values(series string, well, ill map[string]float64) string {
 	before, was := well[series]
 	after, is := ill[series]
@@ -154,36 +155,36 @@ func values(series string, well, ill map[string]float64) string {
 	return text + fmt.Sprintf(" %gx35", after)
 }
 
-// silence has nobody hear the holder.
+// silence removes the holder's adverts from the backups.
 func silence(nodes []status.Node) {
 	nodes[1].Instances[0].Heard, nodes[2].Instances[0].Heard = nil, nil
 }
 
-func standsStill(nodes []status.Node) {
+func stallHolder(nodes []status.Node) {
 	n := &nodes[0]
 	n.VRRPSilent, n.Clock, n.AsOf = true, n.AsOf, n.AsOf.Add(-time.Minute)
 	silence(nodes)
 }
 
-// faults are told to the nodes, or to what else the metrics are made of.
+// faults modify the nodes' status or the other inputs of the metrics.
 var faults = []struct {
 	name  string
 	make  func(nodes []status.Node, in []Input)
 	fires []string
 }{
 	{"nothing is wrong", nil, nil},
-	{"the holder is gone and nobody follows", func(nodes []status.Node, _ []Input) {
+	{"the holder is gone and no node takes over", func(nodes []status.Node, _ []Input) {
 		nodes[0].Live, nodes[0].Instances[0].State = false, "BACKUP"
 		silence(nodes)
 	}, []string{"KeepmeshAlarm", "KeepmeshNobodyHolds", "KeepmeshNodeSilent"}},
-	{"two hold", func(nodes []status.Node, _ []Input) { nodes[1].Instances[0].State = "MASTER" }, []string{"KeepmeshAddressConflict", "KeepmeshAlarm", "KeepmeshTwoHolders"}},
-	{"a stranger answers", func(nodes []status.Node, _ []Input) {
+	{"two holders", func(nodes []status.Node, _ []Input) { nodes[1].Instances[0].State = "MASTER" }, []string{"KeepmeshAddressConflict", "KeepmeshAlarm", "KeepmeshTwoHolders"}},
+	{"duplicate IP", func(nodes []status.Node, _ []Input) {
 		nodes[1].Strangers = []status.Stranger{{Address: "10.0.0.100", MAC: "02:00:00:00:00:77", Instance: "VI_1", First: nodes[1].AsOf, Last: nodes[1].AsOf}}
 	}, []string{"KeepmeshAddressConflict", "KeepmeshAlarm"}},
 	{"the address is silent", func(nodes []status.Node, _ []Input) {
 		nodes[0].Instances[0].Verified.Doubt = "lb2 gets no answer from 10.0.0.100"
 	}, []string{"KeepmeshAddressNotReached", "KeepmeshAlarm"}},
-	{"nobody is there who could look for the address", func(nodes []status.Node, _ []Input) {
+	{"no node is left to verify the address", func(nodes []status.Node, _ []Input) {
 		nodes[0].Instances[0].Verified, nodes[1].Live, nodes[2].Live = &ipc.Verified{}, false, false
 	}, []string{"KeepmeshAlarm", "KeepmeshNodeSilent"}},
 	{"a keepalived of the group holds", func(nodes []status.Node, _ []Input) {
@@ -193,16 +194,16 @@ var faults = []struct {
 		}
 	}, nil},
 	{"a backup is in FAULT", func(nodes []status.Node, _ []Input) { nodes[2].Instances[0].State = "FAULT" }, []string{"KeepmeshAlarm", "KeepmeshFault"}},
-	{"the address goes back and forth", func(nodes []status.Node, _ []Input) { nodes[0].Instances[0].Stats.BecameMaster = 1 }, []string{"KeepmeshFlapping"}},
-	{"a process stands still", func(nodes []status.Node, _ []Input) { nodes[2].VRRPSilent = true }, []string{"KeepmeshAlarm", "KeepmeshProcessDoesNotAnswer"}},
-	{"the holder's process stands still", func(nodes []status.Node, _ []Input) {
-		standsStill(nodes)
+	{"the address flaps", func(nodes []status.Node, _ []Input) { nodes[0].Instances[0].Stats.BecameMaster = 1 }, []string{"KeepmeshFlapping"}},
+	{"a process stalls", func(nodes []status.Node, _ []Input) { nodes[2].VRRPSilent = true }, []string{"KeepmeshAlarm", "KeepmeshProcessDoesNotAnswer"}},
+	{"the holder's process stalls", func(nodes []status.Node, _ []Input) {
+		stallHolder(nodes)
 		nodes[1].Instances[0].State = "MASTER"
 	}, []string{"KeepmeshAlarm", "KeepmeshProcessDoesNotAnswer"}},
-	{"it stands still, and nobody follows", func(nodes []status.Node, _ []Input) {
-		standsStill(nodes)
+	{"the holder stalls and no node takes over", func(nodes []status.Node, _ []Input) {
+		stallHolder(nodes)
 	}, []string{"KeepmeshAlarm", "KeepmeshNobodyHolds", "KeepmeshProcessDoesNotAnswer"}},
-	{"the holder is not reached by Prometheus alone", func(_ []status.Node, in []Input) { in[0].Version = "" }, []string{"KeepmeshNodeSilent"}},
+	{"only Prometheus cannot reach the holder", func(_ []status.Node, in []Input) { in[0].Version = "" }, []string{"KeepmeshNodeSilent"}},
 	{"a machine is overloaded", func(nodes []status.Node, _ []Input) { nodes[0].LateTimers = 5 }, []string{"KeepmeshLateTimers"}},
 	{"a file is refused", func(_ []status.Node, in []Input) { in[0].Refusals = 1 }, []string{"KeepmeshReloadRefused"}},
 	{"something was wrong for a moment", func(_ []status.Node, in []Input) { in[0].Events["ALARM"]++ }, []string{"KeepmeshAlarm"}},

@@ -64,7 +64,7 @@ func TestProbeScheduleAndAlarms(t *testing.T) {
 	w := newMonitor("lb1", map[string][]byte{})
 	now := time.Now()
 	if !w.due("2", now) || w.due("2", now.Add(probeInterval-1)) || !w.due("2", now.Add(probeInterval)) {
-		t.Error("a member is not asked at once and then each five minutes")
+		t.Error("a member is not probed at once and then every five minutes")
 	}
 	w.setLost("lb3", 1500)
 	w.setLost("lb2", 1500)
@@ -72,7 +72,7 @@ func TestProbeScheduleAndAlarms(t *testing.T) {
 	w.setLost("lb4", 0) // fixed
 	all := w.Alarms()
 	if len(all) != 1 || !strings.Contains(all[0].Text, "between lb1 and lb2, lb3: packets of 1500 bytes") {
-		t.Errorf("it says %v", all)
+		t.Errorf("alarms: %v", all)
 	}
 	w.forget([]mesh.Node{{UUID: "2", Name: "lb2", Status: mesh.Dead}})
 	if all := w.Alarms(); len(all) != 0 || !w.due("2", now) {

@@ -54,9 +54,8 @@ func oracleConfig(rec, fifo string, reduced bool) string {
 	return text + "vrrp_sync_group G {\n  group { VI_1 VI_2 }\n" + hooks("g") + "}\n"
 }
 
-// keepalived runs the real daemon through every kind of transition and returns
-// the bytes on its FIFO, whether each line came from a removal, and the runs
-// of its scripts in the order of their start.
+// keepalived runs the real daemon through every kind of transition. It returns the lines on its
+// FIFO, whether each line came from a removal, and the script runs in start order.
 func keepalived(t *testing.T, dir string) (lines []string, removed []bool, scripts []string) {
 	t.Helper()
 	netns := testnet.ForKeepalived(t)
@@ -89,14 +88,14 @@ func keepalived(t *testing.T, dir string) (lines []string, removed []bool, scrip
 
 	got := make(chan string, 1000)
 	var reader *os.File
-	for deadline := time.Now().Add(patience); reader == nil; time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); reader == nil; time.Sleep(time.Millisecond) {
 		// Opened for writing too, so that a new FIFO at the path is noticed by
 		// its lines and not by an end of file.
 		if info, err := os.Lstat(fifo); err == nil && info.Mode()&os.ModeNamedPipe != 0 {
 			reader, _ = os.OpenFile(fifo, os.O_RDWR, 0)
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("keepalived made no FIFO:\n%s", out.String())
+			t.Fatalf("keepalived created no FIFO:\n%s", out.String())
 		}
 	}
 	follow := func(f *os.File) {
@@ -121,8 +120,8 @@ func keepalived(t *testing.T, dir string) (lines []string, removed []bool, scrip
 				if strings.Contains(l, " "+state+" ") {
 					n--
 				}
-			case <-time.After(patience):
-				t.Fatalf("keepalived does not come to %s; so far:\n%s", state, strings.Join(lines, ""))
+			case <-time.After(waitTimeout):
+				t.Fatalf("keepalived does not reach %s; so far:\n%s", state, strings.Join(lines, ""))
 			}
 		}
 	}
@@ -135,7 +134,7 @@ func keepalived(t *testing.T, dir string) (lines []string, removed []bool, scrip
 	write(true)
 	before := inodeOf(fifo)
 	var reader2 *os.File
-	remade := func() bool { // for a while there is none
+	remade := func() bool { // the FIFO is briefly missing
 		if now := inodeOf(fifo); now != 0 && now != before {
 			reader2, _ = os.OpenFile(fifo, os.O_RDWR, 0)
 		}
@@ -144,8 +143,8 @@ func keepalived(t *testing.T, dir string) (lines []string, removed []bool, scrip
 	if err := cmd.Process.Signal(unix.SIGHUP); err != nil {
 		t.Fatal(err)
 	}
-	// keepalived makes its FIFOs anew on a reload.
-	for deadline := time.Now().Add(patience); !remade(); time.Sleep(100 * time.Microsecond) {
+	// keepalived recreates its FIFOs on a reload.
+	for deadline := time.Now().Add(waitTimeout); !remade(); time.Sleep(100 * time.Microsecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("keepalived did not reload")
 		}
@@ -205,7 +204,7 @@ func TestScriptsAndLinesEqualKeepaliveds(t *testing.T) {
 		if removed[i] {
 			c.State = Deleted
 		}
-		tell(t, n, c)
+		deliver(t, n, c)
 		flush(t, n)
 	}
 	flush(t, n)

@@ -28,9 +28,9 @@ func TestMailIsForObjectsThatAskForIt(t *testing.T) {
 		{ipc.Instance, "A", Master, 100}, {ipc.Instance, "B", Master, 100}, {ipc.Instance, "C", Master, 100}, {ipc.Group, "A", Backup, 0},
 		{ipc.Instance, "A", MasterPriority, 90}, {ipc.Instance, "A", Deleted, 90}, {ipc.Instance, "D", Deleted, 90},
 	} {
-		tell(t, n, c)
+		deliver(t, n, c)
 	}
-	// What is removed without notify_deleted is mailed as FAULT, as it is told.
+	// An instance removed without notify_deleted is mailed as FAULT, like its other notifications.
 	want := []Change{{ipc.Instance, "A", Master, 100}, {ipc.Group, "A", Backup, 0}, {ipc.Instance, "A", Fault, 90}, {ipc.Instance, "D", Deleted, 90}}
 	if d := cmp.Diff(want, got); d != "" {
 		t.Error(d)
@@ -38,13 +38,13 @@ func TestMailIsForObjectsThatAskForIt(t *testing.T) {
 	if err := n.Apply(Config{Hooks: map[Object]Hooks{{ipc.Instance, "A"}: {Mail: true}}}); err != nil {
 		t.Fatal(err)
 	}
-	tell(t, n, Change{ipc.Instance, "A", Backup, 1})
+	deliver(t, n, Change{ipc.Instance, "A", Backup, 1})
 	if len(got) != len(want) {
 		t.Errorf("mailed without a relay: %v", got[len(want):])
 	}
 }
 
-func TestRepeatWritesToTheFIFOAlone(t *testing.T) {
+func TestRepeatWritesOnlyToTheFIFO(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "fifo")
 	if err := unix.Mkfifo(path, 0o600); err != nil {
 		t.Fatal(err)

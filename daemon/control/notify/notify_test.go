@@ -24,7 +24,7 @@ import (
 	"github.com/keepmesh/keepmesh/lab/testlog"
 )
 
-const patience = 20 * time.Second
+const waitTimeout = 20 * time.Second
 
 func newNotifier(t *testing.T) (*Notifier, *testlog.Log) {
 	t.Helper()
@@ -35,7 +35,7 @@ func newNotifier(t *testing.T) (*Notifier, *testlog.Log) {
 	log := new(testlog.Log)
 	n := New(exec, slog.New(slog.NewTextHandler(log, nil)), &observed{})
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 		defer cancel()
 		now, stop := context.WithCancel(ctx)
 		stop()
@@ -55,7 +55,7 @@ func resolve(t *testing.T, line string) *script.Command {
 	return &c
 }
 
-// recorder is a script that adds its process id and arguments to a file.
+// recorder writes a script that appends its process ID and arguments to a file.
 func recorder(t *testing.T, dir string) (path, log string) {
 	t.Helper()
 	path, log = filepath.Join(dir, "rec.sh"), filepath.Join(dir, "rec.log")
@@ -102,7 +102,7 @@ func recorded(t *testing.T, log string) []string {
 
 func flush(t *testing.T, n *Notifier) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	if err := n.Flush(ctx); err != nil {
 		t.Fatal(err)
@@ -141,7 +141,7 @@ func TestScriptOfTheStateComesBeforeNotify(t *testing.T) {
 		{ipc.Instance, "VI_1", Deleted, 100},
 		{ipc.Instance, "VI_3", Deleted, 50},
 	} {
-		tell(t, n, c)
+		deliver(t, n, c)
 		flush(t, n)
 	}
 	want := []string{
@@ -159,8 +159,7 @@ func TestScriptOfTheStateComesBeforeNotify(t *testing.T) {
 	}
 }
 
-// readAll opens a FIFO for reading and returns what it holds until every
-// writer has closed it.
+// readAll opens a FIFO and returns a function that reads it until every writer has closed it.
 func readAll(t *testing.T, path string) func() string {
 	t.Helper()
 	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_NONBLOCK, 0)
@@ -169,7 +168,7 @@ func readAll(t *testing.T, path string) func() string {
 	}
 	t.Cleanup(func() { f.Close() })
 	return func() string {
-		f.SetReadDeadline(time.Now().Add(patience))
+		f.SetReadDeadline(time.Now().Add(waitTimeout))
 		b, err := io.ReadAll(f)
 		if err != nil {
 			t.Errorf("reading %s: %v", path, err)
@@ -178,27 +177,27 @@ func readAll(t *testing.T, path string) func() string {
 	}
 }
 
-func TestLinesOnEveryFIFOAndRemovalAtTheEnd(t *testing.T) {
+func TestFIFOsGetLinesAndOnlyCreatedOnesAreRemoved(t *testing.T) {
 	n, _ := newNotifier(t)
 	dir := t.TempDir()
 	made, existing := filepath.Join(dir, "made"), filepath.Join(dir, "existing")
 	if err := unix.Mkfifo(existing, 0o640); err != nil {
 		t.Fatal(err)
 	}
-	told := map[Object]Hooks{{ipc.Instance, "VI_2"}: {TellPriority: true}}
-	if err := n.Apply(Config{Hooks: told, FIFOs: []FIFOConfig{{Path: made, Umask: 0o133}, {Path: existing}}}); err != nil {
+	withPriority := map[Object]Hooks{{ipc.Instance, "VI_2"}: {TellPriority: true}}
+	if err := n.Apply(Config{Hooks: withPriority, FIFOs: []FIFOConfig{{Path: made, Umask: 0o133}, {Path: existing}}}); err != nil {
 		t.Fatal(err)
 	}
 	info, err := os.Stat(made)
 	if err != nil || info.Mode() != os.ModeNamedPipe|0o644 {
-		t.Errorf("made FIFO: %v %v, want prw-r--r--", info.Mode(), err)
+		t.Errorf("created FIFO: %v %v, want prw-r--r--", info.Mode(), err)
 	}
 	a, b := readAll(t, made), readAll(t, existing)
-	tell(t, n, Change{ipc.Instance, "VI_1", Master, 100})
-	tell(t, n, Change{ipc.Instance, "VI_1", MasterPriority, 90})
-	tell(t, n, Change{ipc.Instance, "VI_2", MasterPriority, 90})
-	tell(t, n, Change{ipc.Instance, "VI_1", MasterRxLowerPri, 100})
-	tell(t, n, Change{ipc.Group, "G 1", Deleted, 0})
+	deliver(t, n, Change{ipc.Instance, "VI_1", Master, 100})
+	deliver(t, n, Change{ipc.Instance, "VI_1", MasterPriority, 90})
+	deliver(t, n, Change{ipc.Instance, "VI_2", MasterPriority, 90})
+	deliver(t, n, Change{ipc.Instance, "VI_1", MasterRxLowerPri, 100})
+	deliver(t, n, Change{ipc.Group, "G 1", Deleted, 0})
 	n.Close(context.Background())
 	want := "INSTANCE \"VI_1\" MASTER 100\nINSTANCE \"VI_2\" MASTER_PRIORITY 90\nINSTANCE \"VI_1\" MASTER_RX_LOWER_PRI 100\nGROUP \"G 1\" FAULT 0\n"
 	for name, got := range map[string]string{made: a(), existing: b()} {
@@ -207,14 +206,14 @@ func TestLinesOnEveryFIFOAndRemovalAtTheEnd(t *testing.T) {
 		}
 	}
 	if _, err := os.Lstat(made); !os.IsNotExist(err) {
-		t.Errorf("the made FIFO is still there: %v", err)
+		t.Errorf("the created FIFO still exists: %v", err)
 	}
 	if _, err := os.Lstat(existing); err != nil {
 		t.Errorf("the FIFO that was there before is gone: %v", err)
 	}
 }
 
-func TestMadeFIFOBelongsToItsUser(t *testing.T) {
+func TestCreatedFIFOBelongsToItsUser(t *testing.T) {
 	needOtherUsers(t)
 	n, _ := newNotifier(t)
 	id := uint32(65534)
@@ -237,7 +236,7 @@ func TestWithoutAReaderNothingBlocksAndDropsAreCounted(t *testing.T) {
 	c := Change{ipc.Instance, "VI_1", Master, 100}
 	const lines = 10000 // a FIFO holds 64 KiB
 	for range lines {
-		tell(t, n, c)
+		deliver(t, n, c)
 	}
 	dropped := n.Dropped()
 	held := lines - int(dropped)
@@ -251,17 +250,17 @@ func TestWithoutAReaderNothingBlocksAndDropsAreCounted(t *testing.T) {
 	read := readAll(t, path)
 	got := make(chan string)
 	go func() { got <- read() }()
-	for deadline := time.Now().Add(patience); ; time.Sleep(time.Millisecond) {
-		tell(t, n, Change{ipc.Instance, "VI_1", Backup, 1})
+	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(time.Millisecond) {
+		deliver(t, n, Change{ipc.Instance, "VI_1", Backup, 1})
 		if strings.Contains(log.String(), "accepts lines again") {
 			break
 		}
 		if time.Now().After(deadline) {
-			t.Fatal("a reader did not make the FIFO take lines again")
+			t.Fatal("the FIFO does not accept lines again after a reader opened it")
 		}
 	}
 	if !strings.Contains(log.String(), fmt.Sprintf("dropped=%d", n.Dropped())) {
-		t.Errorf("the log does not tell the %d lost lines:\n%s", n.Dropped(), log.String())
+		t.Errorf("the log does not report the %d lost lines:\n%s", n.Dropped(), log.String())
 	}
 	n.Close(context.Background())
 	text := <-got
@@ -285,14 +284,14 @@ func TestFIFOScriptReadsTheLastLineAndEnds(t *testing.T) {
 	if err := n.Apply(cfg); err != nil {
 		t.Fatal(err)
 	}
-	tell(t, n, Change{ipc.Instance, "VI_1", Backup, 100})
+	deliver(t, n, Change{ipc.Instance, "VI_1", Backup, 100})
 	cfg.FIFOs[0].Script = resolve(t, reader+" conf") // an equal configuration on reload
 	if err := n.Apply(cfg); err != nil {
 		t.Fatal(err)
 	}
 	awaitText(t, out, "BACKUP")
-	tell(t, n, Change{ipc.Instance, "VI_1", Stop, 100})
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	deliver(t, n, Change{ipc.Instance, "VI_1", Stop, 100})
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	n.Close(ctx)
 	if ctx.Err() != nil {
@@ -306,25 +305,25 @@ func TestFIFOScriptReadsTheLastLineAndEnds(t *testing.T) {
 	if d := gocmp.Diff(want, string(got)); d != "" {
 		t.Errorf("what the script got (-want +got):\n%s", d)
 	}
-	for deadline := time.Now().Add(patience); !strings.Contains(log.String(), "notify FIFO script terminated"); time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); !strings.Contains(log.String(), "notify FIFO script terminated"); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("its end was not logged:\n%s", log.String())
+			t.Fatalf("the script's exit was not logged:\n%s", log.String())
 		}
 	}
 }
 
 func awaitText(t *testing.T, path, text string) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
 		if b, _ := os.ReadFile(path); strings.Contains(string(b), text) {
 			return
 		}
 	}
 	b, _ := os.ReadFile(path)
-	t.Fatalf("%s does not come to hold %q:\n%s", path, text, b)
+	t.Fatalf("timed out waiting for %s to contain %q:\n%s", path, text, b)
 }
 
-func TestAnEndedFIFOScriptIsRevivedByAReloadOnly(t *testing.T) {
+func TestExitedFIFOScriptRestartsOnlyOnReload(t *testing.T) {
 	n, _ := newNotifier(t)
 	dir := t.TempDir()
 	rec, log := recorder(t, dir)
@@ -333,7 +332,7 @@ func TestAnEndedFIFOScriptIsRevivedByAReloadOnly(t *testing.T) {
 		t.Fatal(err)
 	}
 	<-n.fifos[0].run.Ended()
-	tell(t, n, Change{ipc.Instance, "VI_1", Backup, 100})
+	deliver(t, n, Change{ipc.Instance, "VI_1", Backup, 100})
 	if got := recorded(t, log); len(got) != 1 {
 		t.Errorf("script ran %d times before the reload, want 1", len(got))
 	}
@@ -365,13 +364,13 @@ func TestUnusableFIFOsAreNamedAndTheRestWorks(t *testing.T) {
 	}
 	read := readAll(t, good)
 	c := Change{ipc.Instance, "VI_1", Master, 100}
-	tell(t, n, c)
+	deliver(t, n, c)
 	n.Close(context.Background())
 	if got := read(); got != c.Line() {
 		t.Errorf("good FIFO got %q", got)
 	}
 	if b, err := os.ReadFile(plain); err != nil || len(b) > 0 {
-		t.Errorf("the plain file in the place of a FIFO has %q, %v", b, err)
+		t.Errorf("the regular file at the FIFO's path has %q, %v", b, err)
 	}
 }
 
@@ -384,12 +383,12 @@ func TestFlushWaitsForScriptsAndObeysItsContext(t *testing.T) {
 	}}); err != nil {
 		t.Fatal(err)
 	}
-	tell(t, n, Change{ipc.Instance, "slow", Stop, 1})
+	deliver(t, n, Change{ipc.Instance, "slow", Stop, 1})
 	flush(t, n)
 	if b, err := os.ReadFile(out); err != nil || string(b) != "done\n" {
 		t.Errorf("Flush returned before the script had ended: %q %v", b, err)
 	}
-	tell(t, n, Change{ipc.Instance, "stuck", Stop, 1})
+	deliver(t, n, Change{ipc.Instance, "stuck", Stop, 1})
 	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
 	defer cancel()
 	if err := n.Flush(ctx); !errors.Is(err, context.DeadlineExceeded) {
@@ -397,9 +396,9 @@ func TestFlushWaitsForScriptsAndObeysItsContext(t *testing.T) {
 	}
 }
 
-// A script that has hung since an earlier change does not keep the daemon from ending, and one
-// of the end has its time.
-func TestEndWaitsForItsOwnScripts(t *testing.T) {
+// Shutdown does not wait for a script that has hung since an earlier transition, but it does wait
+// for the stop scripts.
+func TestShutdownWaitsOnlyForStopScripts(t *testing.T) {
 	n, _ := newNotifier(t)
 	out := filepath.Join(t.TempDir(), "out")
 	if err := n.Apply(Config{Hooks: map[Object]Hooks{
@@ -408,20 +407,20 @@ func TestEndWaitsForItsOwnScripts(t *testing.T) {
 	}}); err != nil {
 		t.Fatal(err)
 	}
-	tell(t, n, Change{ipc.Instance, "hangs", Master, 1})
-	tell(t, n, Change{ipc.Instance, "slow", Stop, 1})
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	deliver(t, n, Change{ipc.Instance, "hangs", Master, 1})
+	deliver(t, n, Change{ipc.Instance, "slow", Stop, 1})
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	if err := n.FlushLast(ctx); !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
-		t.Errorf("the end waited for the script that hangs: %v, %v", err, ctx.Err())
+		t.Errorf("shutdown waited for the hung script: %v, %v", err, ctx.Err())
 	}
 	if b, err := os.ReadFile(out); err != nil || string(b) != "done\n" {
-		t.Errorf("the end did not wait for its own script: %q %v", b, err)
+		t.Errorf("shutdown did not wait for the stop script: %q %v", b, err)
 	}
 }
 
-// needOtherUsers skips where files cannot be given to other users nor
-// processes run as them: without root, and in a user namespace.
+// needOtherUsers skips the test if it cannot chown files to other users or run processes as them, as
+// without root or in a user namespace.
 func needOtherUsers(t *testing.T) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "probe")
@@ -435,7 +434,7 @@ func needOtherUsers(t *testing.T) {
 	if os.Getenv("HA_REQUIRE") == "all" {
 		t.Fatal(err)
 	}
-	t.Skipf("no other users can be had: %v", err)
+	t.Skipf("cannot use other users: %v", err)
 }
 
 // Dropped is the number of lines that full FIFOs have lost since they were

@@ -9,7 +9,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 )
 
-func TestServersAreToldToTheirFIFOsOnly(t *testing.T) {
+func TestServerEventsGoOnlyToTheirFIFOs(t *testing.T) {
 	n, _ := newNotifier(t)
 	dir := t.TempDir()
 	all, vrrp, lvs := filepath.Join(dir, "all"), filepath.Join(dir, "vrrp"), filepath.Join(dir, "lvs")
@@ -19,7 +19,7 @@ func TestServersAreToldToTheirFIFOsOnly(t *testing.T) {
 	}
 	toAll, toVRRP, toLVS := readAll(t, all), readAll(t, vrrp), readAll(t, lvs)
 	rec, log := recorder(t, dir)
-	tell(t, n, Change{ipc.Instance, "VI_1", Master, 100})
+	deliver(t, n, Change{ipc.Instance, "VI_1", Master, 100})
 	n.NotifyServer(Server{Virtual: "[10.0.0.1]:tcp:80", Up: true})
 	n.NotifyServer(Server{Real: "[10.0.0.2]:tcp:80", Virtual: "[10.0.0.1]:tcp:80", Script: resolve(t, rec+" down 'two words'")})
 	n.NotifyServer(Server{Real: "[2001:db8::2]:none:0", Virtual: "FWM 7", Up: true})

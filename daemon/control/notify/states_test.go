@@ -33,8 +33,8 @@ func (o *observed) current() string {
 	return o.problem
 }
 
-// tell passes a change on as the control process does when nothing is late.
-func tell(t *testing.T, n *Notifier, c Change) {
+// deliver passes a change on as the control process does when nothing is late.
+func deliver(t *testing.T, n *Notifier, c Change) {
 	t.Helper()
 	if n.table == nil {
 		table, file, err := ipc.NewStateTable()
@@ -135,7 +135,7 @@ func (d *database) logs(lines ...string) {
 	d.set("log", true)
 }
 
-// ran is logs for scripts that have ended, with nothing to follow.
+// ran is like logs, but first waits until all scripts have exited.
 func (d *database) ran(lines ...string) {
 	d.t.Helper()
 	awaitText(d.t, filepath.Join(d.dir, "log"), strings.Join(lines, "\n"))

@@ -26,8 +26,8 @@ func TestAFailoverWithoutATargetTriesTheNextNode(t *testing.T) {
 			lb1 := w.node("lb1")
 			plan, _ := lb1.failover(client.Failover{To: to, DryRun: true})
 			out, err := lb1.failover(client.Failover{To: "lb2", Plan: plan.ID})
-			if w.calm(); (err == nil) != (to == "") || !strings.Contains(w.picture(), want) {
-				t.Errorf("to %q: %+v, %v; %s", to, out, err, w.picture())
+			if w.calm(); (err == nil) != (to == "") || !strings.Contains(w.summary(), want) {
+				t.Errorf("to %q: %+v, %v; %s", to, out, err, w.summary())
 			}
 		})
 	}

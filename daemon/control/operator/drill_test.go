@@ -27,8 +27,8 @@ func TestADrillMeasuresTheTakeoverAndTheReturn(t *testing.T) {
 				return none
 			}
 		})
-		if _, err := drill(client.Frozen); err == nil || w.picture() != "lb1 MASTER 200, lb2 BACKUP 150, lb3 BACKUP 100" {
-			t.Errorf("%v: %s", err, w.picture())
+		if _, err := drill(client.Frozen); err == nil || w.summary() != "lb1 MASTER 200, lb2 BACKUP 150, lb3 BACKUP 100" {
+			t.Errorf("%v: %s", err, w.summary())
 		}
 		w.change(func() { w.fault = nil })
 		out, err := drill(client.Frozen)
@@ -38,8 +38,8 @@ func TestADrillMeasuresTheTakeoverAndTheReturn(t *testing.T) {
 	})
 }
 
-// A name that is misspelt is no fault of a node, and a node that is off none of the command.
-func TestTheCodeSaysWhoseFaultItIs(t *testing.T) {
+// The status code separates client errors, such as a misspelt name, from unreachable nodes.
+func TestRouteStatusCodes(t *testing.T) {
 	play(t, []int{200, 150, 100}, func(w *world) {
 		w.change(func() { w.node("lb3").off = true })
 		mux := http.NewServeMux()
@@ -72,8 +72,8 @@ func TestTheCodeSaysWhoseFaultItIs(t *testing.T) {
 	})
 }
 
-// A node that was away does not know that its address was moved on meanwhile.
-func TestANodeThatIsBackIsToldThatItsFailoverWasTheEarlierOne(t *testing.T) {
+// A node that was down does not know that its address has been moved again meanwhile.
+func TestReturningNodeDropsSupersededOverride(t *testing.T) {
 	play(t, []int{200, 150, 100}, func(w *world) {
 		lb2 := w.node("lb2")
 		if _, err := w.node("lb1").failover(client.Failover{To: "lb2"}); err != nil {
@@ -93,7 +93,7 @@ func TestANodeThatIsBackIsToldThatItsFailoverWasTheEarlierOne(t *testing.T) {
 		w.mu.Unlock()
 		w.node("lb3").op.Returned("lb2")
 		w.calm()
-		if got := w.picture(); got != "lb1 BACKUP 200, lb2 BACKUP 150, lb3 MASTER 201 held" {
+		if got := w.summary(); got != "lb1 BACKUP 200, lb2 BACKUP 150, lb3 MASTER 201 held" {
 			t.Error(got)
 		}
 	})

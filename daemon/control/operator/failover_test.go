@@ -19,7 +19,7 @@ func (n *node) failover(want client.Failover) (client.Moved, error) {
 	return n.op.failover(context.Background(), &want)
 }
 
-func TestATimeThatIsOverIsRefused(t *testing.T) {
+func TestNegativeDurationIsRejected(t *testing.T) {
 	play(t, []int{200, 150}, func(w *world) {
 		n := w.node("lb1")
 		_, moved := n.failover(client.Failover{To: "lb2", Hold: -time.Minute})
@@ -29,42 +29,42 @@ func TestATimeThatIsOverIsRefused(t *testing.T) {
 				t.Errorf("%v", err)
 			}
 		}
-		if got := w.picture(); got != "lb1 MASTER 200, lb2 BACKUP 150" {
+		if got := w.summary(); got != "lb1 MASTER 200, lb2 BACKUP 150" {
 			t.Error(got)
 		}
 	})
 }
 
-func TestAnAddressStaysWhereItWasMovedToForAWhile(t *testing.T) {
+func TestFailoverOverrideKeepsAddressUntilItExpires(t *testing.T) {
 	play(t, []int{200, 150, 100}, func(w *world) {
 		out, err := w.node("lb2").failover(client.Failover{To: "lb3"})
 		if err != nil || len(out.Done) != 1 || out.Done[0].To != "lb3" || out.Done[0].Problem != "" || out.Done[0].Reached.Before(out.Done[0].Released) {
 			t.Fatalf("%+v, %v", out, err)
 		}
 		w.calm()
-		if got := w.picture(); got != "lb1 BACKUP 200, lb2 BACKUP 150, lb3 MASTER 201 held" {
+		if got := w.summary(); got != "lb1 BACKUP 200, lb2 BACKUP 150, lb3 MASTER 201 held" {
 			t.Error(got)
 		}
 		if got := fmt.Sprint(w.node("lb3").events); got != "[operator VI_1 root on lb2 moves it here for 1h0m0s]" {
 			t.Error(got)
 		}
-		// The next one makes this one void.
+		// The next failover cancels this one's override.
 		if _, err := w.node("lb3").failover(client.Failover{To: "lb2", Hold: time.Minute}); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(40 * time.Second)
-		if got := w.picture(); got != "lb1 BACKUP 200, lb2 MASTER 201 held, lb3 BACKUP 100" {
+		if got := w.summary(); got != "lb1 BACKUP 200, lb2 MASTER 201 held, lb3 BACKUP 100" {
 			t.Error(got)
 		}
 		w.calm()
-		if got := w.picture(); got != "lb1 MASTER 200, lb2 BACKUP 150, lb3 BACKUP 100" {
+		if got := w.summary(); got != "lb1 MASTER 200, lb2 BACKUP 150, lb3 BACKUP 100" {
 			t.Errorf("afterwards %s", got)
 		}
 	})
 }
 
-// A node that needs longer than the others to notice that nobody holds gets it all the same.
-func TestTheOthersStayOut(t *testing.T) {
+// The target gets the address even if it is slower than the other nodes to notice the resignation.
+func TestOtherBackupsStandAside(t *testing.T) {
 	play(t, []int{250, 240, 230, 220}, func(w *world) {
 		for _, n := range w.nodes {
 			w.change(func() { n.nopreempt = true })
@@ -73,14 +73,14 @@ func TestTheOthersStayOut(t *testing.T) {
 		if out, err := w.node("lb1").failover(client.Failover{To: "lb4"}); err != nil {
 			t.Fatalf("%+v, %v", out, err)
 		}
-		if got := w.picture(); got != "lb1 BACKUP 250, lb2 BACKUP 240, lb3 BACKUP 230, lb4 MASTER 251 held" {
+		if got := w.summary(); got != "lb1 BACKUP 250, lb2 BACKUP 240, lb3 BACKUP 230, lb4 MASTER 251 held" {
 			t.Error(got)
 		}
 	})
 }
 
-// A backup of a former release cannot stand aside.
-func TestAQuickerNodeOfAFormerReleasePassesItOn(t *testing.T) {
+// A backup of a previous release cannot stand aside.
+func TestFasterNodeOfPreviousReleasePassesAddressOn(t *testing.T) {
 	play(t, []int{250, 240, 100}, func(w *world) {
 		for _, n := range w.nodes {
 			w.change(func() { n.nopreempt, n.old = true, true })
@@ -95,22 +95,22 @@ func TestAQuickerNodeOfAFormerReleasePassesItOn(t *testing.T) {
 			}
 		})
 		out, err := w.node("lb1").failover(client.Failover{To: "lb3"})
-		if got := w.picture(); err != nil || got != "lb1 BACKUP 250, lb2 BACKUP 240, lb3 MASTER 251 held" {
+		if got := w.summary(); err != nil || got != "lb1 BACKUP 250, lb2 BACKUP 240, lb3 MASTER 251 held" {
 			t.Errorf("%+v, %v: %s", out, err, got)
 		}
 	})
 }
 
-// Whatever fails at whichever step: the address is moved, or all is as before, without
-// anybody's help.
-func TestAFailoverIsDoneWhollyOrNotAtAll(t *testing.T) {
+// For every fault at every step, the address either moves or everything reverts, without operator
+// action.
+func TestFailoverIsAtomic(t *testing.T) {
 	const before, after = "lb1 BACKUP 250, lb2 MASTER 251 held, lb3 BACKUP 150, lb4 BACKUP 100", "lb1 BACKUP 250, lb2 BACKUP 200, lb3 MASTER 251 held, lb4 BACKUP 100"
 	begin := func(w *world) {
 		if _, err := w.node("lb4").failover(client.Failover{To: "lb2"}); err != nil {
 			t.Fatal(err)
 		}
 		w.calm()
-		if got := w.picture(); got != before {
+		if got := w.summary(); got != before {
 			t.Fatal(got)
 		}
 		w.change(func() { w.calls = nil })
@@ -149,7 +149,7 @@ func TestAFailoverIsDoneWhollyOrNotAtAll(t *testing.T) {
 					w.mu.Unlock()
 				}
 				w.calm()
-				got := w.picture()
+				got := w.summary()
 				switch {
 				case err == nil && got == after:
 					done++
@@ -192,11 +192,11 @@ func TestAPlanIsCarriedOutOrRefused(t *testing.T) {
 	})
 }
 
-// An order that comes when its failover was given up, since a process stood still for one,
+// A request that arrives after its failover was abandoned, for example because a process stalled,
 // moves nothing.
-func TestLateOrdersMoveNothing(t *testing.T) {
+func TestLateRequestsMoveNothing(t *testing.T) {
 	play(t, []int{200, 150, 100}, func(w *world) {
-		before := w.picture()
+		before := w.summary()
 		if _, err := w.node("lb1").op.resign(context.Background(), &resignOrder{Instances: []string{"VI_1"}, To: "lb3"}); err == nil {
 			t.Error("lb1 resigned")
 		}
@@ -205,14 +205,14 @@ func TestLateOrdersMoveNothing(t *testing.T) {
 			t.Error("lb3 keeps it")
 		}
 		w.calm()
-		if got := w.picture(); got != before {
+		if got := w.summary(); got != before {
 			t.Error(got)
 		}
 	})
 }
 
-// Two orders at the same moment are told in any order, and both count.
-func TestTheLastWishesAreThoseOfNow(t *testing.T) {
+// Overrides of two concurrent requests may be applied in any order, and both requests take effect.
+func TestOverridesApplyInAnyOrder(t *testing.T) {
 	play(t, []int{200, 150}, func(w *world) {
 		o := w.node("lb2").op
 		i := ipc.InstanceStatus{Name: "VI_1", Priority: 150}
@@ -227,18 +227,19 @@ func TestTheLastWishesAreThoseOfNow(t *testing.T) {
 		}
 		second := o.Overrides()
 		if got := before(&i); got != (host.Override{}) {
-			t.Errorf("before it is told: %+v", got)
+			t.Errorf("before the override is applied: %+v", got)
 		}
-		for _, wishes := range []host.OverrideFunc{second, first, before} {
-			if got := wishes(&i); got.Amount != 51 {
+		for _, overrideOf := range []host.OverrideFunc{second, first, before} {
+			if got := overrideOf(&i); got.Amount != 51 {
 				t.Errorf("%+v", got)
 			}
 		}
 	})
 }
 
-// A node that the mesh has lost may be on the LAN: it does not get back what is kept elsewhere.
-func TestALostNodeStaysOutbid(t *testing.T) {
+// A node that the mesh has lost may still be on the LAN, so the override must keep exceeding its
+// priority.
+func TestOverrideStillOutranksLostNode(t *testing.T) {
 	play(t, []int{250, 200}, func(w *world) {
 		o := w.node("lb2").op
 		i := ipc.InstanceStatus{Name: "VI_1", Priority: 200}

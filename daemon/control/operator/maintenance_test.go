@@ -22,7 +22,7 @@ func (n *node) maintenance(want client.Maintenance) (client.Maintained, error) {
 	return n.op.maintain(context.Background(), &want)
 }
 
-func TestANodeInMaintenanceGivesItsAddressesAway(t *testing.T) {
+func TestMaintenanceHandsAddressesOver(t *testing.T) {
 	play(t, []int{200, 100}, func(w *world) {
 		lb1 := w.node("lb1")
 		lb1.reals.has = []string{"10.0.0.1"}
@@ -31,18 +31,18 @@ func TestANodeInMaintenanceGivesItsAddressesAway(t *testing.T) {
 			t.Fatalf("%+v, %v", out, err)
 		}
 		const during = "lb1 BACKUP 1 maintained drained [10.0.0.1], lb2 MASTER 100"
-		if got := w.picture(); got != during {
+		if got := w.summary(); got != during {
 			t.Error(got)
 		}
-		// Another reason changes neither the drains nor the end of them.
+		// Changing the reason keeps the drains, and they still end with the maintenance.
 		if _, err := lb1.maintenance(client.Maintenance{On: true, Reason: "another disk"}); err != nil {
 			t.Fatal(err)
 		}
-		// It outlives the process.
+		// The maintenance survives a restart.
 		lb1.op.Close()
 		lb1.start()
 		w.calm()
-		if got := w.picture(); got != during {
+		if got := w.summary(); got != during {
 			t.Error(got)
 		}
 		for _, idle := range []bool{false, true} {
@@ -51,15 +51,15 @@ func TestANodeInMaintenanceGivesItsAddressesAway(t *testing.T) {
 			}
 		}
 		w.calm()
-		if got := w.picture(); got != "lb1 MASTER 200, lb2 BACKUP 100" {
+		if got := w.summary(); got != "lb1 MASTER 200, lb2 BACKUP 100" {
 			t.Error(got)
 		}
 	})
 }
 
-// What the provider of a cloud does not move stays, unless it is to go all the same. The
-// maintenance and its time begin when the provider has answered.
-func TestAMaintenanceGoesByTheProvider(t *testing.T) {
+// An address that the cloud provider does not move stays, unless forced. The maintenance and its
+// duration start when the provider has responded.
+func TestMaintenanceWaitsForTheProvider(t *testing.T) {
 	for _, c := range []struct {
 		refused, force bool
 		want           string
@@ -75,7 +75,7 @@ func TestAMaintenanceGoesByTheProvider(t *testing.T) {
 				w.cloud = func() error {
 					time.Sleep(time.Minute)
 					if m, _ := lb1.op.Now(); m != nil || len(lb1.reals.drained) > 0 {
-						t.Errorf("%+v: while the provider moves it there is %+v, and %q are drained", c, m, lb1.reals.drained)
+						t.Errorf("%+v: during the move the maintenance is %+v, and %q are drained", c, m, lb1.reals.drained)
 					}
 					if c.refused {
 						return errors.New("no right to move it")
@@ -85,13 +85,13 @@ func TestAMaintenanceGoesByTheProvider(t *testing.T) {
 			})
 			out, err := lb1.maintenance(client.Maintenance{On: true, Force: c.force, Drain: true, For: time.Minute})
 			if stays := c.refused && !c.force; stays != (err != nil) || stays && !strings.Contains(err.Error(), "no right to move it; --force enters") || len(out.Done) == 1 == stays {
-				t.Errorf("%+v ends with %+v, %v", c, out, err)
+				t.Errorf("%+v: got %+v, %v", c, out, err)
 			}
 			if len(out.Done) == 1 && (!out.Done[0].Reached.IsZero() || strings.Contains(out.Done[0].Problem, "not moved it yet") != c.refused) {
-				t.Errorf("%+v: of what the provider has done it says %+v", c, out.Done[0])
+				t.Errorf("%+v: the move is reported as %+v", c, out.Done[0])
 			}
 			w.calm()
-			if got := w.picture(); got != c.want {
+			if got := w.summary(); got != c.want {
 				t.Errorf("%+v: %s", c, got)
 			}
 		})
@@ -99,7 +99,7 @@ func TestAMaintenanceGoesByTheProvider(t *testing.T) {
 }
 
 // A reload may remove an instance while its provider moves it.
-func TestAnInstanceMayGoWhileItsProviderMovesIt(t *testing.T) {
+func TestInstanceRemovedDuringProviderMove(t *testing.T) {
 	play(t, []int{200, 100}, func(w *world) {
 		lb1 := w.node("lb1")
 		w.change(func() {
@@ -127,21 +127,21 @@ func TestTheLastNodeNeedsForceAndHoldsNothingIfStrict(t *testing.T) {
 		if _, err := lb1.maintenance(client.Maintenance{On: true, Force: true, Strict: true, For: time.Minute}); err != nil {
 			t.Error(err)
 		}
-		if got := w.picture(); got != "lb1 FAULT 255 maintained" {
+		if got := w.summary(); got != "lb1 FAULT 255 maintained" {
 			t.Error(got)
 		}
 		w.calm()
 		w.calm()
-		if got := fmt.Sprint(w.picture(), lb1.events); !strings.HasPrefix(got, "lb1 MASTER 255[") || !strings.Contains(got, "maintenance expired") {
+		if got := fmt.Sprint(w.summary(), lb1.events); !strings.HasPrefix(got, "lb1 MASTER 255[") || !strings.Contains(got, "maintenance expired") {
 			t.Error(got)
 		}
 	})
 }
 
-// Whatever fails: the node is in maintenance or it is not, with all that belongs to it.
-func TestAMaintenanceIsBegunWhollyOrNotAtAll(t *testing.T) {
+// After any fault, the node is either fully in maintenance or not at all.
+func TestMaintenanceIsAtomic(t *testing.T) {
 	const before, during = "lb1 MASTER 200, lb2 BACKUP 100", "lb1 BACKUP 1 maintained drained [10.0.0.1], lb2 MASTER 100"
-	for name, fail := range map[string]func(*node) (mend func()){
+	for name, fail := range map[string]func(*node) (undoFault func()){
 		"the disk":           func(n *node) func() { n.fill(); return n.room },
 		"load balancing":     func(n *node) func() { n.reals.err = errors.New("no room"); return func() { n.reals.err = nil } },
 		"the vrrp process":   func(n *node) func() { n.w.change(func() { n.hung = true }); return func() { n.hung = false } },
@@ -150,14 +150,14 @@ func TestAMaintenanceIsBegunWhollyOrNotAtAll(t *testing.T) {
 		play(t, []int{200, 100}, func(w *world) {
 			lb1 := w.node("lb1")
 			lb1.reals.has = []string{"10.0.0.1"}
-			mend := fail(lb1)
+			undoFault := fail(lb1)
 			_, err := lb1.maintenance(client.Maintenance{On: true, Drain: true})
 			if err == nil {
 				t.Errorf("%s: no error", name)
 				return
 			}
 			w.mu.Lock()
-			mend()
+			undoFault()
 			w.mu.Unlock()
 			lb1.reals.err, lb1.reals.full = nil, nil
 			if _, command, ok := strings.Cut(err.Error(), "`keepmesh maintenance off "); ok {
@@ -165,17 +165,17 @@ func TestAMaintenanceIsBegunWhollyOrNotAtAll(t *testing.T) {
 					t.Errorf("%s: %v", name, err)
 				}
 				if _, err := lb1.maintenance(client.Maintenance{}); err != nil {
-					t.Errorf("%s: what the error says: %v", name, err)
+					t.Errorf("%s: the suggested command fails: %v", name, err)
 				}
 			} else if name == "the disk afterward" {
 				t.Errorf("%s: %v", name, err)
 			}
 			w.calm()
-			if got := w.picture(); got != before {
+			if got := w.summary(); got != before {
 				t.Errorf("%s: %v\n%s", name, err, got)
 			}
 		})
-		// Its end.
+		// Ending the maintenance is atomic too.
 		play(t, []int{200, 100}, func(w *world) {
 			lb1 := w.node("lb1")
 			lb1.reals.has = []string{"10.0.0.1"}
@@ -185,26 +185,25 @@ func TestAMaintenanceIsBegunWhollyOrNotAtAll(t *testing.T) {
 			if name == "the disk afterward" {
 				return
 			}
-			mend := fail(lb1)
+			undoFault := fail(lb1)
 			_, err := lb1.maintenance(client.Maintenance{})
 			w.mu.Lock()
-			mend()
+			undoFault()
 			w.mu.Unlock()
 			w.calm()
 			want := before
 			if name == "the disk" {
 				want = during
 			}
-			if got := w.picture(); got != want || want == during && err == nil {
-				t.Errorf("the end, %s: %v\n%s", name, err, got)
+			if got := w.summary(); got != want || want == during && err == nil {
+				t.Errorf("ending, %s: %v\n%s", name, err, got)
 			}
 		})
 	}
 }
 
-// An hour is an hour, whatever is done to the wall clock, and whether or not the process
-// is started again meanwhile.
-func TestAnHourIsAnHourWhateverTheClocksDo(t *testing.T) {
+// Durations are unaffected by wall clock steps and by restarts of the process.
+func TestDurationsIgnoreClockSteps(t *testing.T) {
 	for _, step := range []time.Duration{-24 * time.Hour, 20 * time.Minute} {
 		for _, again := range []bool{false, true} {
 			play(t, []int{200, 150, 100}, func(w *world) {
@@ -225,24 +224,23 @@ func TestAnHourIsAnHourWhateverTheClocksDo(t *testing.T) {
 					}
 				}
 				time.Sleep(55 * time.Minute)
-				if got := w.picture(); got != "lb1 BACKUP 1 maintained, lb2 BACKUP 150, lb3 MASTER 201 held" {
-					t.Errorf("%s, again %v: after 55 minutes %s", step, again, got)
+				if got := w.summary(); got != "lb1 BACKUP 1 maintained, lb2 BACKUP 150, lb3 MASTER 201 held" {
+					t.Errorf("%s, restart %v: after 55 minutes %s", step, again, got)
 				}
 				m, holds := w.node("lb1").op.Now()
 				if left := m.Until.Sub(w.clock().Wall); len(holds) > 0 || left < 4*time.Minute || left > 6*time.Minute {
-					t.Errorf("%s, again %v: %s left", step, again, left)
+					t.Errorf("%s, restart %v: %s left", step, again, left)
 				}
 				time.Sleep(6 * time.Minute)
-				if got := w.picture(); got != "lb1 MASTER 200, lb2 BACKUP 150, lb3 BACKUP 100" {
-					t.Errorf("%s, again %v: after 61 minutes %s", step, again, got)
+				if got := w.summary(); got != "lb1 MASTER 200, lb2 BACKUP 150, lb3 BACKUP 100" {
+					t.Errorf("%s, restart %v: after 61 minutes %s", step, again, got)
 				}
 			})
 		}
 	}
 }
 
-// A reboot may leave a machine with a clock that knows no time: what was to last an hour does
-// not end at once.
+// After a reboot the wall clock may be unset. A maintenance of an hour must not end at once.
 func TestAMaintenanceOutlivesARebootWithoutAClock(t *testing.T) {
 	play(t, []int{200, 100}, func(w *world) {
 		if _, err := w.node("lb1").maintenance(client.Maintenance{On: true, For: time.Hour}); err != nil {
@@ -254,14 +252,14 @@ func TestAMaintenanceOutlivesARebootWithoutAClock(t *testing.T) {
 		w.mu.Unlock()
 		w.node("lb1").start()
 		w.calm()
-		if got := w.picture(); got != "lb1 BACKUP 1 maintained, lb2 MASTER 100" {
+		if got := w.summary(); got != "lb1 BACKUP 1 maintained, lb2 MASTER 100" {
 			t.Error(got)
 		}
 	})
 }
 
-// What a former release has written counts, and it reads what this one writes.
-func TestTheFileOfAFormerReleaseCounts(t *testing.T) {
+// The state file of a previous release is loaded.
+func TestStateFileOfPreviousReleaseIsLoaded(t *testing.T) {
 	play(t, []int{200, 100}, func(w *world) {
 		lb1 := w.node("lb1")
 		lb1.op.Close()
@@ -279,14 +277,14 @@ func TestTheFileOfAFormerReleaseCounts(t *testing.T) {
 		}
 		time.Sleep(2 * time.Hour)
 		w.calm()
-		if got := w.picture(); got != "lb1 MASTER 200, lb2 BACKUP 100" {
+		if got := w.summary(); got != "lb1 MASTER 200, lb2 BACKUP 100" {
 			t.Error(got)
 		}
 	})
 }
 
-// A node that becomes a member of a mesh while it runs looks in data_dir at its next start.
-// What an earlier life has left there counts where this one wants nothing.
+// A node that joins a mesh while it runs uses data_dir at its next startup. State from an earlier
+// run in that directory applies if the current run has none.
 func TestTheStateMovesWithTheNode(t *testing.T) {
 	play(t, []int{200, 100}, func(w *world) {
 		lb1, data := w.node("lb1"), filepath.Join(t.TempDir(), "data")
@@ -302,16 +300,16 @@ func TestTheStateMovesWithTheNode(t *testing.T) {
 		}
 		move(data)
 		if _, err := os.Stat(filepath.Join(previous, fileName)); err == nil {
-			t.Error("the former file is still there")
+			t.Error("the previous file still exists")
 		}
 		lb1.op.Close()
 		lb1.dir = previous
 		lb1.start()
 		if m, _ := lb1.op.Now(); m != nil {
-			t.Errorf("it begins with %+v", m)
+			t.Errorf("the node starts with %+v", m)
 		}
 		move(data)
-		if got := w.picture(); got != "lb1 BACKUP 1 maintained, lb2 MASTER 100" {
+		if got := w.summary(); got != "lb1 BACKUP 1 maintained, lb2 MASTER 100" {
 			t.Error(got)
 		}
 		lb1.op.Close()
@@ -326,15 +324,16 @@ func TestTheStateMovesWithTheNode(t *testing.T) {
 	})
 }
 
-// What a late vrrp process holds counts: nobody else may be there to take it.
-func TestInstanceOfALateProcessIsGivenAway(t *testing.T) {
+// An instance whose vrrp process has not replied counts as held, because there may be no other node
+// to take it.
+func TestInstanceInUnknownStateCountsAsHeld(t *testing.T) {
 	s := &status.Status{Instances: []status.Instance{{Name: "a", State: "MASTER"}, {Name: "b", State: "UNKNOWN"}, {Name: "c", State: "BACKUP"}}}
 	if got, err := heldHere(s, true); err != nil || !slices.Equal(got, []string{"a", "b"}) {
 		t.Errorf("%v, %v", got, err)
 	}
 }
 
-// Who asks for the maintenance of a node that has just died hears soon that it does not answer.
+// A maintenance request for a node that has just died fails quickly.
 func TestMaintenanceOfADeadNodeIsRefused(t *testing.T) {
 	play(t, []int{200, 100}, func(w *world) {
 		w.node("lb2").gone = true

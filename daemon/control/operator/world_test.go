@@ -30,22 +30,22 @@ import (
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
-// world is a cluster whose nodes have the service, one address, and no process or network
-// besides. It stands in a bubble of synctest: seconds take no time.
+// world is a cluster whose nodes have the service and one address, but no processes or network. It
+// runs in a synctest bubble, so time is simulated.
 type world struct {
 	t     *testing.T
 	mu    sync.Mutex
 	nodes []*node
-	ahead time.Duration // of the wall clocks
+	ahead time.Duration // offset of the wall clocks
 	boot  string
 	calls []call
 	fault func(n int, c call) fault // n counts the calls
 	ended bool
 	news  chan struct{} // closed when a state changes
-	cloud func() error  // moves the address, or says why not; nil: ARP does
+	cloud func() error  // moves the address at the provider; nil: no cloud
 }
 
-// call is an order from one node to another.
+// call is a request from one node to another.
 type call struct{ to, path string }
 
 // fault is what happens to a call.
@@ -53,10 +53,10 @@ type fault int
 
 const (
 	none fault = iota
-	lost       // it does not arrive
-	mute       // it is carried out, and its answer is lost
-	full       // the disk there takes no file any more
-	hung       // the vrrp process there does not answer
+	lost       // the request is lost
+	mute       // the request is executed, but the reply is lost
+	full       // the target's disk is full
+	hung       // the target's vrrp process hangs
 )
 
 type node struct {
@@ -66,25 +66,25 @@ type node struct {
 	name      string
 	own       int // priority
 	nopreempt bool
-	slow      time.Duration // until it notices that nobody holds
-	old       bool          // knows no order that is new
+	slow      time.Duration // extra delay before it takes over
+	old       bool          // runs a previous release, without the newer requests
 	off, hung bool
-	gone      bool // a moment ago: its connections are open yet
-	removed   bool // its instance, by a reload
+	gone      bool // has just died, so calls to it hang
+	removed   bool // a reload has removed its instance
 
 	op     *Operator
 	orders *http.ServeMux
 	dir    string
 
-	state  string
-	since  time.Time
-	want   host.OverrideFunc
-	wish   host.Override // as the vrrp process has it
-	lower  int           // for how many seconds the holder has had a lower priority
-	events []string
-	alarms map[string]status.Alarm
-	failed *ipc.Fail
-	reals  servers
+	state   string
+	since   time.Time
+	want    host.OverrideFunc
+	applied host.Override // the override that the vrrp process applies
+	lower   int           // for how many seconds the holder has had a lower priority
+	events  []string
+	alarms  map[string]status.Alarm
+	failed  *ipc.Fail
+	reals   servers
 }
 
 const (
@@ -92,8 +92,8 @@ const (
 	advert = time.Second
 )
 
-// play runs a test among nodes with these priorities, lb1, lb2 and so on. The first one
-// holds.
+// play runs a test with nodes lb1, lb2 and so on, which have these priorities. The first node is the
+// holder.
 func play(t *testing.T, priorities []int, test func(w *world)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -129,7 +129,7 @@ func play(t *testing.T, priorities []int, test func(w *world)) {
 	})
 }
 
-// start begins a life of the node's control process.
+// start starts the node's control process.
 func (n *node) start() {
 	n.op = New(n, Settings{Servers: &n.reals, Give: n.give, Last: n.last, Open: n.open, Now: n.w.clock, Fail: n.fail,
 		Refused: func(err error) bool { return errors.Is(err, errTargetRefused) }})
@@ -143,7 +143,7 @@ func (n *node) start() {
 	n.want = n.op.Overrides()
 }
 
-// change is for what a test does to the world.
+// change runs f with the world locked.
 func (w *world) change(f func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -165,7 +165,7 @@ func (w *world) node(name string) *node {
 	return w.nodes[at]
 }
 
-// instance is the node's as its vrrp process has it; mu is held.
+// instance returns the instance as the vrrp process reports it; mu is held.
 func (n *node) instance() ipc.InstanceStatus {
 	i := ipc.InstanceStatus{
 		Name: "VI_1", Family: 4, VRID: 51, Interface: "eth0", State: n.state, Since: n.since, Priority: n.own, Effective: n.effective(),
@@ -175,8 +175,8 @@ func (n *node) instance() ipc.InstanceStatus {
 	if n.nopreempt {
 		i.Patience = "nopreempt"
 	}
-	if n.wish != (host.Override{}) {
-		i.Terms = []ipc.Term{{Tracker: "operator", Amount: n.wish.Amount, Fault: n.wish.Barred != "", Cause: n.wish.Cause}}
+	if n.applied != (host.Override{}) {
+		i.Terms = []ipc.Term{{Tracker: "operator", Amount: n.applied.Amount, Fault: n.applied.Barred != "", Cause: n.applied.Cause}}
 	}
 	if h := n.w.holder(); h != nil && h != n {
 		i.Master = h.source()
@@ -190,10 +190,10 @@ func (n *node) effective() int {
 	if n.own == 255 {
 		return 255
 	}
-	return min(max(n.own+n.wish.Amount, 1), 254)
+	return min(max(n.own+n.applied.Amount, 1), 254)
 }
 
-// holder is who has the address; mu is held.
+// holder returns the node that has the address; mu is held.
 func (w *world) holder() *node {
 	for _, n := range w.nodes {
 		if n.state == "MASTER" && !n.off {
@@ -211,27 +211,27 @@ func (n *node) become(state string) {
 	}
 }
 
-// agree makes the vrrp process go by what is wanted now.
+// agree applies the current override in the fake vrrp process.
 func (n *node) agree() {
 	n.w.mu.Lock()
 	want, i := n.want, n.instance()
 	n.w.mu.Unlock()
-	var wish host.Override
+	var applied host.Override
 	if want != nil {
-		wish = want(&i)
+		applied = want(&i)
 	}
 	n.w.mu.Lock()
 	defer n.w.mu.Unlock()
-	n.wish = wish
+	n.applied = applied
 	switch {
-	case wish.Barred != "":
+	case applied.Barred != "":
 		n.become("FAULT")
 	case n.state == "FAULT":
 		n.become("BACKUP")
 	}
 }
 
-// tick is a second of VRRP.
+// tick simulates one second of VRRP.
 func (w *world) tick() (ended bool) {
 	for _, n := range w.nodes {
 		if !n.isAway() {
@@ -259,7 +259,7 @@ func (w *world) tick() (ended bool) {
 	return w.ended
 }
 
-// vacant has the quickest take what nobody holds; mu is held.
+// vacant lets the fastest backup take over an address without a holder; mu is held.
 func (w *world) vacant() {
 	for _, n := range w.nodes {
 		if n.off || n.state != "BACKUP" {
@@ -281,7 +281,7 @@ func (w *world) vacant() {
 
 var errHung = errors.New("the vrrp process does not answer")
 
-// last is what the vrrp process has said last.
+// last returns the latest snapshot of the vrrp process.
 func (n *node) last() (ipc.Snapshot, <-chan struct{}) {
 	n.w.mu.Lock()
 	defer n.w.mu.Unlock()
@@ -317,7 +317,7 @@ func (n *node) isAway() bool {
 // Adjust implements host.Host.
 func (n *node) Adjust(ctx context.Context, from host.Source, want host.OverrideFunc, resign host.Resignation) error {
 	if from != host.Operator {
-		n.w.t.Errorf("wishes of source %d", from)
+		n.w.t.Errorf("overrides from source %d", from)
 	}
 	hung := n.isHung()
 	if hung {
@@ -339,7 +339,7 @@ func (n *node) Adjust(ctx context.Context, from host.Source, want host.OverrideF
 	return nil
 }
 
-// give is what the service of clouds does.
+// give fakes the cloud service's Give.
 func (n *node) give(context.Context, []string, string) error {
 	err := n.w.cloud()
 	n.w.mu.Lock()
@@ -351,7 +351,7 @@ func (n *node) give(context.Context, []string, string) error {
 	return err
 }
 
-// report is the node's own.
+// report returns the node's own status.
 func (n *node) report() status.Node {
 	snap, _ := n.last()
 	out := status.Node{Name: n.name, UUID: n.name, AsOf: time.Now(), Live: true, Instances: snap.Instances, Clock: n.w.clock().Wall}
@@ -367,7 +367,7 @@ func (n *node) Status(context.Context) status.Status {
 		r := status.Node{Name: x.name, UUID: x.name}
 		if x.isAway() {
 			n.w.mu.Lock()
-			m.Status, r.Instances = "dead", []ipc.InstanceStatus{x.instance()} // its last words
+			m.Status, r.Instances = "dead", []ipc.InstanceStatus{x.instance()} // its last gossip
 			n.w.mu.Unlock()
 		} else {
 			r = x.report()
@@ -418,7 +418,7 @@ func (n *node) Call(ctx context.Context, to, path string, order, answer any) err
 	}
 	w.calls = append(w.calls, c)
 	off := x.off
-	// At once: nothing befalls the node after the test has ended the fault.
+	// Inject the fault under the lock, so that it cannot take effect after the test has cleared it.
 	switch {
 	case off:
 	case f == full:
@@ -454,7 +454,7 @@ func (n *node) Call(ctx context.Context, to, path string, order, answer any) err
 	return json.Unmarshal(rec.Body.Bytes(), answer)
 }
 
-// fill has the node's disk refuse every change of the state.
+// fill makes every write of the node's state file fail.
 func (n *node) fill() {
 	name := filepath.Join(n.dir, fileName)
 	if info, err := os.Stat(name); err == nil && info.IsDir() {
@@ -471,13 +471,13 @@ func (n *node) fill() {
 	n.w.t.Error(err)
 }
 
-// room ends that.
+// room undoes fill.
 func (n *node) room() {
 	name := filepath.Join(n.dir, fileName)
 	if err := os.RemoveAll(name); err != nil {
 		n.w.t.Error(err)
 	}
-	// What the node has saved since then counts.
+	// Keep a state file that the node has saved since then.
 	_ = os.Link(name+".kept", name)
 	_ = os.Remove(name + ".kept")
 }
@@ -498,10 +498,10 @@ func (n *node) Reload(context.Context) (host.Reloaded, error) {
 	return host.Reloaded{}, errors.New("no reload is expected")
 }
 
-// Runs implements host.Host.
+// ActiveConfig implements host.Host.
 func (n *node) ActiveConfig() inforce.Mark { return inforce.Mark{} }
 
-// fail is a drill: the vrrp process stands still.
+// fail fakes a drill, in which the vrrp process stalls.
 func (n *node) fail(f *ipc.Fail) {
 	n.w.mu.Lock()
 	defer n.w.mu.Unlock()
@@ -512,7 +512,7 @@ func (n *node) fail(f *ipc.Fail) {
 	}
 }
 
-// open gives the node's sight of the LAN: the holder answers, unless it is the node itself.
+// open returns the node's view of the LAN: the holder replies, unless it is the node itself.
 func (n *node) open(*ipc.InstanceStatus) (lan.Prober, netip.Addr, error) {
 	return sight{n}, netip.MustParseAddr(vip), nil
 }
@@ -537,8 +537,8 @@ type servers struct {
 	mu      sync.Mutex
 	has     []string
 	drained []string
-	err     error  // of whatever is asked for
-	full    func() // is called first
+	err     error  // returned by every call
+	full    func() // called at the start of Drain
 }
 
 func (s *servers) Has(a string) bool { return slices.Contains(s.has, a) }
@@ -564,8 +564,8 @@ func (s *servers) Undrain(_ context.Context, list []string) error {
 	return s.err
 }
 
-// picture is who holds, and what operators want, in one line.
-func (w *world) picture() string {
+// summary summarizes each node's state, priority, maintenance, overrides and drains in one line.
+func (w *world) summary() string {
 	var out []string
 	for _, n := range w.nodes {
 		m, holds := n.op.Now()
@@ -588,7 +588,7 @@ func (w *world) picture() string {
 	return strings.Join(out, ", ")
 }
 
-// calm waits until whatever stands for a while is over.
+// calm waits until temporary overrides have expired and the cluster has settled.
 func (w *world) calm() {
 	time.Sleep(trialTime + 10*advert)
 	synctest.Wait()

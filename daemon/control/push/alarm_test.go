@@ -10,8 +10,8 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/versions"
 )
 
-// A node that cannot run what the cluster has agreed on says so after a restart too,
-// when it has long followed the log up to there.
+// A node that cannot run the cluster's version raises the alarm again after a restart, although it
+// has long since processed that log entry.
 func TestARefusedVersionIsAnAlarmAfterARestart(t *testing.T) {
 	disk := inforce.In(t.TempDir())
 	started := func(runs uint64) (*Pusher, *node) {

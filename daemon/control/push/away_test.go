@@ -12,9 +12,8 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/versions"
 )
 
-// A node that joins or comes back reads one version after the other in the log, and runs the
-// last one alone.
-func TestReturningNodeRunsThePresentVersionAlone(t *testing.T) {
+// A node that joins or returns reads the versions in the log one by one, but runs only the last.
+func TestReturningNodeRunsOnlyTheLatestVersion(t *testing.T) {
 	play(t, 3, func(t *testing.T, w *world) {
 		w.inForce(withMore())
 		n := w.nodes[2]
@@ -33,12 +32,12 @@ func TestReturningNodeRunsThePresentVersionAlone(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		w.run(4)
 		if !slices.Equal(n.reloads, []uint64{1, 4}) {
-			t.Errorf("it has run the versions %v", n.reloads)
+			t.Errorf("the node ran the versions %v", n.reloads)
 		}
 	})
 }
 
-// Before it starts a node asks for what is in force.
+// Before it starts, a node queries the members for the active version.
 func TestNodeCatchesUpBeforeItStarts(t *testing.T) {
 	play(t, 3, func(t *testing.T, w *world) {
 		w.inForce(withMore())
@@ -50,20 +49,20 @@ func TestNodeCatchesUpBeforeItStarts(t *testing.T) {
 			t.Errorf("without a network: %v", err)
 		}
 		if err := CatchUp(t.Context(), n.disk(), w.nodes[0], nil, n.push.log); err != nil {
-			t.Errorf("with nobody to ask: %v", err)
+			t.Errorf("with no members to query: %v", err)
 		}
 		if err := CatchUp(t.Context(), n.disk(), w.nodes[0], all, n.push.log); err != nil {
 			t.Fatal(err)
 		}
 		if text, err := n.disk().Choose(""); err != nil || text.Mark.Version != 2 {
-			t.Errorf("it would start with %+v, %v", text.Mark, err)
+			t.Errorf("the node would start with %+v, %v", text.Mark, err)
 		}
 	})
 }
 
-// On a full disk, or behind a slow path, a node cannot follow the log: it asks before it goes
-// back from what all others keep.
-func TestNodeThatCannotFollowAsksWhatWasKept(t *testing.T) {
+// A node with a full disk or a slow path cannot follow the log. It queries the other nodes before it
+// rolls back a version that they keep.
+func TestLaggingNodeQueriesBeforeRollingBack(t *testing.T) {
 	play(t, 3, func(t *testing.T, w *world) {
 		w.inForce(withMore())
 		a, err := w.nodes[0].pushes(withMore("10.0.0.101/24"), versions.Options{Watch: 10 * time.Second})
@@ -75,7 +74,7 @@ func TestNodeThatCannotFollowAsksWhatWasKept(t *testing.T) {
 		w.nodes[2].behind = true
 		w.mu.Unlock()
 		if e := w.nodes[0].end(a.Version); e.Outcome != versions.Kept {
-			t.Fatalf("it was undone: %s", e.Why)
+			t.Fatalf("the push was rolled back: %s", e.Why)
 		}
 		time.Sleep(time.Minute)
 		w.run(2)
@@ -85,8 +84,8 @@ func TestNodeThatCannotFollowAsksWhatWasKept(t *testing.T) {
 	})
 }
 
-// A disk that takes nothing leaves no node on a version that was undone.
-func TestFullDiskKeepsNoNodeOnAnUndoneVersion(t *testing.T) {
+// An unwritable disk does not leave a node on a version that was rolled back.
+func TestNodeWithFullDiskStillRollsBack(t *testing.T) {
 	play(t, 3, func(t *testing.T, w *world) {
 		w.inForce(withMore())
 		a, err := w.nodes[0].pushes(withMore("10.0.0.101/24"), versions.Options{Now: true, Confirm: time.Hour})
@@ -97,13 +96,13 @@ func TestFullDiskKeepsNoNodeOnAnUndoneVersion(t *testing.T) {
 		w.nodes[1].block()
 		time.Sleep(30 * time.Second)
 		if got := w.nodes[1].ActiveConfig(); got.Version != 2 {
-			t.Errorf("lb2 went back alone: it runs %+v", got)
+			t.Errorf("lb2 rolled back alone and runs %+v", got)
 		}
 		if err := w.nodes[0].ask("POST", "/v1/config/abort", struct{}{}, nil); err != nil {
 			t.Fatal(err, w.nodes[0].end(a.Version).Why)
 		}
 		if e := w.nodes[0].end(a.Version); e.Outcome != versions.Undone {
-			t.Errorf("it is %s", e.Outcome)
+			t.Errorf("the outcome is %s", e.Outcome)
 		}
 		w.run(1)
 		w.nodes[1].power(false)
@@ -113,8 +112,8 @@ func TestFullDiskKeepsNoNodeOnAnUndoneVersion(t *testing.T) {
 	})
 }
 
-// A version that is kept while a disk is full stays in force there when it takes writes again.
-func TestRoomOnAFullDiskBringsNoFormerVersionBack(t *testing.T) {
+// A version that is kept while a disk is full stays active on that node when the disk recovers.
+func TestRecoveredDiskDoesNotRestorePreviousVersion(t *testing.T) {
 	play(t, 3, func(t *testing.T, w *world) {
 		w.inForce(withMore())
 		n := w.nodes[1]
@@ -128,7 +127,7 @@ func TestRoomOnAFullDiskBringsNoFormerVersionBack(t *testing.T) {
 			t.Fatal(err)
 		}
 		if e := w.nodes[0].end(a.Version); e.Outcome != versions.Kept {
-			t.Errorf("it is %s: %s", e.Outcome, e.Why)
+			t.Errorf("the outcome is %s: %s", e.Outcome, e.Why)
 		}
 		time.Sleep(time.Minute)
 		w.run(2)
@@ -145,7 +144,7 @@ func TestRoomOnAFullDiskBringsNoFormerVersionBack(t *testing.T) {
 	})
 }
 
-func TestSomebodyDiesDuringAPushOfTheService(t *testing.T) {
+func TestNodeDiesDuringPush(t *testing.T) {
 	for at, name := range []string{"lb1", "lb2", "lb3"} {
 		t.Run(name, func(t *testing.T) {
 			play(t, 3, func(t *testing.T, w *world) {
@@ -157,7 +156,7 @@ func TestSomebodyDiesDuringAPushOfTheService(t *testing.T) {
 				time.Sleep(10 * time.Second)
 				w.nodes[at].power(false)
 				if e := w.nodes[(at+1)%3].end(a.Version); e.Outcome != versions.Undone || !strings.HasPrefix(e.Why, name+" has become unreachable") && e.Why != name+" is unreachable" {
-					t.Errorf("it is %s: %s", e.Outcome, e.Why)
+					t.Errorf("the outcome is %s: %s", e.Outcome, e.Why)
 				}
 				w.run(1)
 				w.nodes[at].power(true)
@@ -168,30 +167,30 @@ func TestSomebodyDiesDuringAPushOfTheService(t *testing.T) {
 	}
 }
 
-func TestNodeLeavesWhatItHoldsBeforeATrial(t *testing.T) {
+func TestNodeHandsOverBeforeATrial(t *testing.T) {
 	play(t, 2, func(t *testing.T, w *world) {
 		n := w.nodes[0]
 		began := time.Now()
 		n.push.handOver(t.Context(), "has version 2 on trial", time.Minute)
 		if time.Since(began) != handOverTime {
-			t.Errorf("it waited %s for others to take what it holds", time.Since(began))
+			t.Errorf("the node waited %s for the handover", time.Since(began))
 		}
 		x := n.snapshot().Instances[0]
-		if wish := n.wishes(&x); !wish.Leaves() {
-			t.Errorf("it wishes %+v", wish)
+		if gotOverride := n.wantOverride(&x); !gotOverride.Leaves() {
+			t.Errorf("the override is %+v", gotOverride)
 		}
 		time.Sleep(2 * time.Minute)
-		if wish := n.wishes(&x); wish.Leaves() {
-			t.Error("it leaves it for ever")
+		if gotOverride := n.wantOverride(&x); gotOverride.Leaves() {
+			t.Error("the override never expires")
 		}
-		if n.push.takeBack(t.Context()); n.wishes != nil {
-			t.Error("it does not take it back")
+		if n.push.takeBack(t.Context()); n.wantOverride != nil {
+			t.Error("takeBack does not remove the override")
 		}
 	})
 }
 
-// A disk that is full refuses a push; one that fills a moment later is named as the cause. Such
-// a node does not follow the log either.
+// A full disk rejects a push, and a disk that fills just afterwards is named as the cause. Such a
+// node does not follow the log either.
 func TestPushToAFullDisk(t *testing.T) {
 	play(t, 3, func(t *testing.T, w *world) {
 		w.inForce(withMore())
@@ -203,7 +202,7 @@ func TestPushToAFullDisk(t *testing.T) {
 		full(true)
 		a, err := w.nodes[0].pushes(withMore("10.0.0.101/24"), versions.Options{})
 		if err != nil || a.ID != "" || !strings.Contains(a.Checks[2].Error, "no space left") {
-			t.Errorf("it is taken: %+v, %v", a, err)
+			t.Errorf("the push was accepted: %+v, %v", a, err)
 		}
 		full(false)
 		if a, err = w.nodes[0].pushes(withMore("10.0.0.101/24"), versions.Options{Watch: 10 * time.Second}); err != nil || a.ID == "" {
@@ -212,14 +211,14 @@ func TestPushToAFullDisk(t *testing.T) {
 		full(true)
 		began := time.Now()
 		if e := w.nodes[0].end(a.Version); !strings.HasPrefix(e.Why, "lb3: no space left") || time.Since(began) > time.Minute {
-			t.Errorf("after %s it is %s: %s", time.Since(began), e.Outcome, e.Why)
+			t.Errorf("after %s the outcome is %s: %s", time.Since(began), e.Outcome, e.Why)
 		}
 	})
 }
 
-// A node loses its power while it is asked what it makes of a text: the others get it. One that the
-// mesh still hears, and whose port is filtered, is named with the cure.
-func TestNodeThatDoesNotAnswerTheQuestion(t *testing.T) {
+// If a node loses power while it validates a configuration, the push continues without it. If the
+// mesh still sees a node but its port is filtered, the error names the node and the fix.
+func TestNodeUnreachableDuringValidation(t *testing.T) {
 	play(t, 3, func(t *testing.T, w *world) {
 		dies := func(at time.Time) {
 			w.mu.Lock()
@@ -240,7 +239,7 @@ func TestNodeThatDoesNotAnswerTheQuestion(t *testing.T) {
 	})
 }
 
-// The leader dies when somebody begins to push: the next one takes the push.
+// The leader dies as a push starts, and the next leader accepts the push.
 func TestPushOutlivesTheLeader(t *testing.T) {
 	play(t, 3, func(t *testing.T, w *world) {
 		w.mu.Lock()

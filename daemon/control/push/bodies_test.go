@@ -10,7 +10,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 )
 
-func TestWhoWritesABodyIsToldWhatIsWrongWithIt(t *testing.T) {
+func TestInvalidBodyIsExplained(t *testing.T) {
 	mux := http.NewServeMux()
 	Routes(mux, func() (*Pusher, error) { return new(Pusher), nil }, nil)
 	for body, want := range map[string]string{"": "the body is empty", `{"text":7}`: "cannot be a number", "{": "unexpected EOF"} {
@@ -24,7 +24,7 @@ func TestWhoWritesABodyIsToldWhatIsWrongWithIt(t *testing.T) {
 	}
 }
 
-func TestAConfigurationOfAnySizeIsNotReadWhole(t *testing.T) {
+func TestBodySizeIsLimited(t *testing.T) {
 	mux := http.NewServeMux()
 	Find(func() (*Pusher, error) { return new(Pusher), nil }).handle(mux, "POST /", func(_ *Pusher, r *http.Request) (any, error) {
 		if _, err := io.Copy(io.Discard, r.Body); err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/versions"
 )
 
-// What cannot be done is refused with the reason, and where there is one with the cure.
+// An impossible command is rejected with the reason and, if there is one, the fix.
 func TestRefusals(t *testing.T) {
 	push := func(o versions.Options) func(*node) error {
 		return func(n *node) error {
@@ -52,34 +52,34 @@ func TestRefusals(t *testing.T) {
 		all   []refusal
 	}{
 		"a push is running": {trying, []refusal{
-			{"a push beside another one", push(versions.Options{}), "follow it with `keepmesh config pending`"},
-			{"to leave during a push", say("POST", "/v1/config/detach?for=0s"), "end that first with `keepmesh config abort`"},
-			{"to release during a push", say("POST", "/v1/config/release"), "end it first with `keepmesh config abort`"},
+			{"a concurrent push", push(versions.Options{}), "follow it with `keepmesh config pending`"},
+			{"detach during a push", say("POST", "/v1/config/detach?for=0s"), "end that first with `keepmesh config abort`"},
+			{"release during a push", say("POST", "/v1/config/release"), "end it first with `keepmesh config abort`"},
 		}},
 		"the others are off": {alone, []refusal{
 			{"a push without a quorum", push(versions.Options{}), "`keepmesh config detach` lets this node run its own file"},
-			{"to end it alone", say("POST", "/v1/config/abort"), "the push cannot be aborted"},
-			{"to confirm it alone", say("POST", "/v1/config/confirm"), "the push cannot be confirmed"},
-			{"to release alone", say("POST", "/v1/config/release"), "the version of the cluster cannot be released"},
+			{"abort without a quorum", say("POST", "/v1/config/abort"), "the push cannot be aborted"},
+			{"confirm without a quorum", say("POST", "/v1/config/confirm"), "the push cannot be confirmed"},
+			{"release without a quorum", say("POST", "/v1/config/release"), "the version of the cluster cannot be released"},
 		}},
 		"the others were never there": {func(w *world) { w.nodes[1].power(false); w.nodes[2].power(false) }, []refusal{
-			{"a first one without a quorum", push(versions.Options{}), "each node keeps running its own file"},
+			{"a first push without a quorum", push(versions.Options{}), "each node keeps running its own file"},
 		}},
 		"nothing was pushed": {none, []refusal{
-			{"a node that nobody knows", push(versions.Options{Skip: []string{"lb9"}}), "`keepmesh cluster members` lists them"},
-			{"nobody is left", push(versions.Options{Skip: []string{"lb1", "lb2", "lb3"}}), "no node is left"},
+			{"an unknown node", push(versions.Options{Skip: []string{"lb9"}}), "`keepmesh cluster members` lists them"},
+			{"all nodes skipped", push(versions.Options{Skip: []string{"lb1", "lb2", "lb3"}}), "no node is left"},
 			{"no configuration", func(n *node) error {
 				return n.ask("POST", "/v1/config/push", &client.ConfigPush{Packed: []byte("x")}, nil)
 			}, "unpacking"},
 			{"no JSON", func(n *node) error { return n.ask("POST", "/v1/config/push", 7, nil) }, "expected an object, got a number"},
-			{"a plan that is no JSON", func(n *node) error { return n.ask("POST", "/v1/config/plan", 7, nil) }, "expected an object, got a number"},
+			{"a plan that is not a JSON object", func(n *node) error { return n.ask("POST", "/v1/config/plan", 7, nil) }, "expected an object, got a number"},
 			{"a host's own address for all", func(n *node) error {
 				_, err := n.pushes(withMore("10.0.0.2/24"), versions.Options{})
 				return err
 			}, "virtual address 10.0.0.2 of VI_1 is the host address of lb2"},
-			{"to leave nothing", say("POST", "/v1/config/detach?for=0s"), "already runs its own file"},
-			{"to leave for no time", say("POST", "/v1/config/detach?for=x"), "for=x is invalid"},
-			{"to release nothing", say("POST", "/v1/config/release"), "every node already runs its own file"},
+			{"detach without a version", say("POST", "/v1/config/detach?for=0s"), "already runs its own file"},
+			{"detach with an invalid duration", say("POST", "/v1/config/detach?for=x"), "for=x is invalid"},
+			{"release without a version", say("POST", "/v1/config/release"), "every node already runs its own file"},
 		}},
 		"the leader is of an old release": {outdated, []refusal{
 			{"the leader is of an old release", func(n *node) error {
@@ -88,14 +88,14 @@ func TestRefusals(t *testing.T) {
 			}, "lb1 is the leader, but its release cannot run a push"},
 		}},
 		"a version is active": {inForce, []refusal{
-			{"over a version that was not seen", func(n *node) error {
+			{"a stale base version", func(n *node) error {
 				base := uint64(7)
 				return n.ask("POST", "/v1/config/push", &client.ConfigPush{Packed: packed(n.w.t, withMore("10.0.0.9/24")), Base: &base}, nil)
 			}, "`keepmesh config diff 7 1`"},
 			{"nothing to confirm", say("POST", "/v1/config/confirm"), "no push is running"},
-			{"to end nothing", say("POST", "/v1/config/abort"), "no push is running"},
-			{"a version that never was", say("GET", "/v1/config/text?version=9"), "`keepmesh config history` lists them"},
-			{"what is no version", say("GET", "/v1/config/text?version=x"), "version=x is invalid"},
+			{"nothing to abort", say("POST", "/v1/config/abort"), "no push is running"},
+			{"an unknown version", say("GET", "/v1/config/text?version=9"), "`keepmesh config history` lists them"},
+			{"an invalid version", say("GET", "/v1/config/text?version=x"), "version=x is invalid"},
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -103,7 +103,7 @@ func TestRefusals(t *testing.T) {
 				c.given(w)
 				for _, x := range c.all {
 					if err := x.do(w.nodes[0]); err == nil || !strings.Contains(err.Error(), x.want) {
-						t.Errorf("%s: it says %v", x.name, err)
+						t.Errorf("%s: got %v", x.name, err)
 					}
 				}
 			})
@@ -111,13 +111,13 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-func TestPushThatWaitsForAPerson(t *testing.T) {
+func TestPushThatWaitsForConfirmation(t *testing.T) {
 	for name, c := range map[string]struct {
 		word   string
 		kept   bool
 		reason string
 	}{
-		"confirmed": {"confirm", true, ""}, "ended": {"abort", false, "aborted by bob"}, "nobody says anything": {"", false, "it was not confirmed within 1m0s"},
+		"confirmed": {"confirm", true, ""}, "aborted": {"abort", false, "aborted by bob"}, "timed out": {"", false, "it was not confirmed within 1m0s"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			play(t, 3, func(t *testing.T, w *world) {
@@ -135,7 +135,7 @@ func TestPushThatWaitsForAPerson(t *testing.T) {
 					t.Errorf("%s are left", left)
 				}
 				if text := w.nodes[2].alarmed("config confirm"); !strings.Contains(text, "unless it is confirmed") {
-					t.Errorf("lb3 says %q", text)
+					t.Errorf("the alarm on lb3 is %q", text)
 				}
 				if c.word != "" {
 					if err := w.nodes[1].ask("POST", "/v1/config/"+c.word+"?who=bob", struct{}{}, nil); err != nil {
@@ -143,7 +143,7 @@ func TestPushThatWaitsForAPerson(t *testing.T) {
 					}
 				}
 				if e := w.nodes[1].end(a.Version); (e.Outcome == versions.Kept) != c.kept || e.Why != c.reason {
-					t.Errorf("it is %s: %s", e.Outcome, e.Why)
+					t.Errorf("the outcome is %s: %s", e.Outcome, e.Why)
 				}
 				if c.kept {
 					w.run(2)
@@ -163,23 +163,23 @@ func TestDetachedNodeRunsItsOwnFile(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := n.ActiveConfig().Version; got != 0 {
-			t.Errorf("it runs version %d", got)
+			t.Errorf("the node runs version %d", got)
 		}
 		if text := n.alarmed("config detached"); !strings.Contains(text, "runs its own file until") {
-			t.Errorf("it says %q", text)
+			t.Errorf("the alarm is %q", text)
 		}
 		a, err := w.nodes[0].pushes(withMore("10.0.0.101/24", "10.0.0.102/24"), versions.Options{Now: true, Force: true})
 		if err != nil || !slices.Contains(a.Away, "lb3 (detached)") {
 			t.Fatalf("%v, %v", a.Away, err)
 		}
 		if e := w.nodes[0].end(a.Version); e.Outcome != versions.Kept || n.ActiveConfig().Version != 0 {
-			t.Errorf("it is %s, lb3 runs %+v", e.Outcome, n.ActiveConfig())
+			t.Errorf("the outcome is %s, lb3 runs %+v", e.Outcome, n.ActiveConfig())
 		}
 		if err := n.ask("POST", "/v1/config/release", struct{}{}, nil); err != nil {
 			t.Fatal(err)
 		}
 		w.run(2)
-		// Where none is detached, all are released.
+		// If no node is detached, the command releases all nodes.
 		if err := n.ask("POST", "/v1/config/release", struct{}{}, nil); err != nil {
 			t.Fatal(err)
 		}
@@ -188,7 +188,7 @@ func TestDetachedNodeRunsItsOwnFile(t *testing.T) {
 	})
 }
 
-// A node whose own file has a mistake stays with the cluster's version, from that moment on.
+// A node whose own file has an error goes straight back to the cluster's version.
 func TestNodeWithABadFileIsNotDetached(t *testing.T) {
 	play(t, 3, func(t *testing.T, w *world) {
 		w.inForce(withMore())
@@ -197,26 +197,27 @@ func TestNodeWithABadFileIsNotDetached(t *testing.T) {
 		n.mistakes = []string{"VI_2 stays"}
 		w.mu.Unlock()
 		if err := n.ask("POST", "/v1/config/detach?for=1h", struct{}{}, nil); err == nil || !strings.Contains(err.Error(), "VI_2 stays") {
-			t.Errorf("it says %v", err)
+			t.Errorf("got %v", err)
 		}
 		if got := n.ActiveConfig().Version; got != 1 {
-			t.Errorf("it runs version %d", got)
+			t.Errorf("the node runs version %d", got)
 		}
 	})
 }
 
-// A push may end before a person's word arrives, and not as that wanted.
-func TestWordThatComesTooLate(t *testing.T) {
+// A push may end before the operator's confirm or abort arrives, with the opposite outcome.
+func TestLateConfirmOrAbort(t *testing.T) {
 	for _, outcome := range []versions.Outcome{versions.Kept, versions.Undone} {
 		h := versions.Head{History: []versions.Entry{{Version: 2, Outcome: outcome}}}
 		confirmed, ended := versions.Push{ID: "a", Version: 2, State: versions.Confirming, Confirmed: "ann"}, versions.Push{ID: "a", Version: 2, State: versions.Undoing}
 		if hasDecision(&h, &confirmed) != (outcome == versions.Kept) || hasDecision(&h, &ended) != (outcome == versions.Undone) {
-			t.Errorf("of a push that was %s it says the wrong thing", outcome)
+			t.Errorf("wrong result for a push that was %s", outcome)
 		}
 	}
 }
 
-// Nodes that ran a pushed version make a new cluster and start at once: no version can be newer.
+// Nodes that ran a pushed version form a new cluster and start at once, since no version can be
+// newer.
 func TestNodesOfANewClusterTrustWhatTheyRun(t *testing.T) {
 	play(t, 3, func(t *testing.T, w *world) {
 		w.inForce(withMore())
@@ -245,7 +246,7 @@ func TestNodesOfANewClusterTrustWhatTheyRun(t *testing.T) {
 	})
 }
 
-// What the nodes run by themselves can be compared, also with one that is off since.
+// The nodes' own files can be compared, including that of a node that has since gone down.
 func TestFilesOfTheNodes(t *testing.T) {
 	play(t, 3, func(t *testing.T, w *world) {
 		if err := os.WriteFile(w.nodes[2].ownFile(), []byte(withMore("10.0.0.103/24")), 0o600); err != nil {
@@ -256,7 +257,7 @@ func TestFilesOfTheNodes(t *testing.T) {
 		}
 		time.Sleep(time.Minute) // they learn of each other
 		var differ client.ConfigDifferences
-		for range 2 { // the second answer is kept from the first
+		for range 2 { // the second reply is cached
 			if err := w.nodes[0].ask("GET", "/v1/config/differences", nil, &differ); err != nil {
 				t.Fatal(err)
 			}
@@ -277,15 +278,15 @@ func TestFilesOfTheNodes(t *testing.T) {
 			t.Errorf("the files are %+v", files)
 		}
 		if err := w.nodes[0].ask("GET", "/v1/config/files", nil, &files); err != nil || len(files) != 2 {
-			t.Errorf("%d files of those that are here, %v", len(files), err)
+			t.Errorf("%d files of reachable nodes, %v", len(files), err)
 		}
 		w.nodes[2].power(true)
 		w.inForce(withMore())
 		if err := w.nodes[2].ask("POST", "/v1/config/detach?for=1h&force=1", struct{}{}, nil); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(time.Minute)                                  // the last answer is old then
-		for n, want := range []string{"lb3", "lb3", "lb1 lb2"} { // lb3 runs its own file, of another address
+		time.Sleep(time.Minute)                                  // the cached reply has expired by then
+		for n, want := range []string{"lb3", "lb3", "lb1 lb2"} { // lb3 runs its own file, with another address
 			if err := w.nodes[n].ask("GET", "/v1/config/differences", nil, &differ); err != nil {
 				t.Fatal(err)
 			}
@@ -302,9 +303,9 @@ func TestFilesOfTheNodes(t *testing.T) {
 	})
 }
 
-// The leader goes away before it has answered. What it has done is done once, and else the command
-// names the one that tells.
-func TestAnswerOfTheLeaderIsLost(t *testing.T) {
+// The leader is lost before it replies. The operation happens only once. If its outcome stays
+// unknown, the error names the command that shows it.
+func TestLeaderReplyIsLost(t *testing.T) {
 	play(t, 3, func(t *testing.T, w *world) {
 		loses := func(n *node, count int) {
 			w.mu.Lock()
@@ -324,18 +325,18 @@ func TestAnswerOfTheLeaderIsLost(t *testing.T) {
 			t.Error(err)
 		}
 		if e := n.end(2); e.Outcome != versions.Kept {
-			t.Errorf("it is %s: %s", e.Outcome, e.Why)
+			t.Errorf("the outcome is %s: %s", e.Outcome, e.Why)
 		}
 		w.run(2)
 		loses(n, 2)
 		if _, err := n.pushes(withMore(), versions.Options{Now: true}); err == nil || !strings.Contains(err.Error(), "`keepmesh config history` shows") {
-			t.Errorf("without a leader it says %v", err)
+			t.Errorf("without a leader: %v", err)
 		}
 	})
 }
 
-// A node that is released while it is cut off does not know what has replaced its version.
-func TestReleasedWhereNobodyTells(t *testing.T) {
+// A node that is released while it is partitioned does not know which version has replaced its own.
+func TestReleaseWhilePartitioned(t *testing.T) {
 	play(t, 3, func(t *testing.T, w *world) {
 		w.inForce(withMore())
 		n := w.nodes[2]
@@ -353,18 +354,18 @@ func TestReleasedWhereNobodyTells(t *testing.T) {
 			t.Fatal(err)
 		}
 		if e := w.nodes[0].end(a.Version); e.Outcome != versions.Kept {
-			t.Fatalf("it was undone: %s", e.Why)
+			t.Fatalf("the push was rolled back: %s", e.Why)
 		}
 		if err := n.ask("POST", "/v1/config/release", struct{}{}, nil); err != nil {
 			t.Fatal(err)
 		}
 		if got := n.ActiveConfig(); got.Version != 1 || got.Alone == "" {
-			t.Errorf("cut off it runs %+v", got)
+			t.Errorf("while partitioned, the node runs %+v", got)
 		}
 		cut(false)
 		time.Sleep(10 * time.Second)
 		if got := n.ActiveConfig(); got.Version != 2 || got.Alone != "" {
-			t.Errorf("then it runs %+v", got)
+			t.Errorf("after the partition, the node runs %+v", got)
 		}
 	})
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/keepmesh/keepmesh/netif"
 )
 
-// A neighbour asks for an address where the answer can be heard.
-func TestWhereAnAddressIsAskedFor(t *testing.T) {
+// A node probes an address on the interface where the reply can arrive.
+func TestProbeInterfaceOfAnAddress(t *testing.T) {
 	snap := ipc.Snapshot{Links: []ipc.LinkStatus{
 		{Name: "eth0", Addrs: []string{"10.0.0.2/24", "fd00::2/64", "fe80::2/64"}},
 		{Name: "eth1", Addrs: []string{"10.0.1.2/24", "fd01::2/64", "fe80::12/64"}},
@@ -32,8 +32,8 @@ func TestWhereAnAddressIsAskedFor(t *testing.T) {
 		{"the same by IPv6", virtual, "fd00::100", "eth0"},
 		{"link-local", virtual, "fe80::100", "eth0"},
 		{"on another interface", plain, "fd01::100", "eth1"},
-		{"in no network: the holder answers ARP all the same", plain, "192.0.2.1", "eth0"},
-		{"in no network: nobody answers neighbour discovery", plain, "2001:db8::1", ""},
+		{"outside all subnets: the holder still replies to ARP", plain, "192.0.2.1", "eth0"},
+		{"outside all subnets: no reply to neighbour discovery", plain, "2001:db8::1", ""},
 	} {
 		if got := lanOf(&snap, &c.of, netip.MustParseAddr(c.address)); got != c.want {
 			t.Errorf("%s: %q, want %q", c.name, got, c.want)
@@ -42,7 +42,7 @@ func TestWhereAnAddressIsAskedFor(t *testing.T) {
 }
 
 // A node without power is silent for each of its instances, which have one source address.
-func TestSilenceIsThatOfAnAddress(t *testing.T) {
+func TestSilenceIsPerAddress(t *testing.T) {
 	var asked configReach
 	asked.add("VI_1", "10.0.0.3")
 	asked.add("VI_2", "10.0.0.3")
@@ -161,8 +161,8 @@ func TestEarlierReleaseIsNotTrustedOnVirtualInterfaces(t *testing.T) {
 	}
 }
 
-// A holder finds who else has its addresses. A host's own address is never probed from 0.0.0.0.
-func TestWhoElseHasAnAddress(t *testing.T) {
+// A holder detects duplicates of its addresses. A host's own address is never probed from 0.0.0.0.
+func TestHolderDetectsDuplicateIPs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, wire, q := sampling(2)
 		q.Own, q.Addresses = q.Addresses, nil

@@ -8,9 +8,9 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/versions"
 )
 
-// A node that goes on running while the others agree without it says so to its vrrp process, until
-// it runs what they have agreed on.
-func TestVRRPProcessHearsThatTheOthersMayHaveAgreed(t *testing.T) {
+// A running node that the others may have left out of a push tells its vrrp process so, until it
+// runs their version.
+func TestVRRPProcessLearnsThatNodeMayBeOutdated(t *testing.T) {
 	play(t, 3, func(t *testing.T, w *world) {
 		w.inForce(withMore())
 		lost := w.nodes[2]
@@ -27,7 +27,7 @@ func TestVRRPProcessHearsThatTheOthersMayHaveAgreed(t *testing.T) {
 		reaches(false)
 		time.Sleep(10 * time.Second)
 		if got := stands(); got != inforce.Apart {
-			t.Fatalf("it has no leader, and stands %d", got)
+			t.Fatalf("without a leader, the standing is %d", got)
 		}
 		if _, err := w.nodes[0].pushes(withMore("10.0.0.101/24"), versions.Options{Now: true, Force: true}); err != nil {
 			t.Fatal(err)
@@ -36,7 +36,7 @@ func TestVRRPProcessHearsThatTheOthersMayHaveAgreed(t *testing.T) {
 		reaches(true)
 		time.Sleep(20 * time.Second)
 		if stands() != inforce.Present || lost.ActiveConfig().Version != 2 {
-			t.Errorf("it runs version %d, and stands %d", lost.ActiveConfig().Version, stands())
+			t.Errorf("the node runs version %d, with standing %d", lost.ActiveConfig().Version, stands())
 		}
 		w.run(2)
 	})

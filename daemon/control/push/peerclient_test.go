@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// A host that has lost its power resets the connections that others have kept.
-func TestNodeIsAskedAgainWhereItsConnectionIsStale(t *testing.T) {
+// A host that has lost power resets the connections that other nodes have kept open.
+func TestRequestIsRetriedOnStaleConnection(t *testing.T) {
 	seen := map[string]bool{}
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !seen[r.RemoteAddr] {

@@ -8,7 +8,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/status"
 )
 
-func TestPolicyIsThatOfAllFiles(t *testing.T) {
+func TestPolicyChangesWhenAllFilesAgree(t *testing.T) {
 	const a, q = "availability", "quorum"
 	for _, c := range []struct {
 		agreed string
@@ -18,8 +18,8 @@ func TestPolicyIsThatOfAllFiles(t *testing.T) {
 		{"", []string{a, a, q}, a},
 		{"", []string{a, q, q}, q},
 		{"", []string{a, q}, q},
-		{"", []string{q, ""}, ""}, // one of an older release
-		{a, []string{q, q, a}, a}, // one file after the other is changed
+		{"", []string{q, ""}, ""}, // a node of an older release
+		{a, []string{q, q, a}, a}, // the files are changed one at a time
 		{a, []string{q, q, q}, q},
 		{q, []string{a, q, q}, q},
 		{q, []string{a, a, a}, a},
@@ -31,7 +31,7 @@ func TestPolicyIsThatOfAllFiles(t *testing.T) {
 	}
 }
 
-// Metrics count alarms by these kinds alone.
+// Metrics only count alarms of these kinds.
 func TestAlarmsOfThePolicyAreOfAKnownKind(t *testing.T) {
 	n := &node{w: new(world), alarms: map[string]status.Alarm{}}
 	(&oldReleaseAlarm{since: time.Now().Add(-time.Hour)}).update(n, []string{"lb2"})

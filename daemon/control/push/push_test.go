@@ -11,8 +11,8 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/versions"
 )
 
-// A node that was left out gets the version by a push of the same text.
-func TestTextIsOldNewsOnlyWhereAllRunIt(t *testing.T) {
+// Pushing the same configuration again delivers the version to a node that was skipped.
+func TestRepeatedPushIsNoOpOnlyIfAllNodesRunIt(t *testing.T) {
 	runs := func(n uint64) client.ConfigReport { return client.ConfigReport{Runs: inforce.Mark{Version: n}} }
 	detached, silent := runs(0), runs(0)
 	detached.Detached, silent.Silent = true, true
@@ -20,10 +20,10 @@ func TestTextIsOldNewsOnlyWhereAllRunIt(t *testing.T) {
 		reports []client.ConfigReport
 		want    bool
 	}{
-		"all run it":               {[]client.ConfigReport{runs(4), runs(4)}, false},
-		"one was left out":         {[]client.ConfigReport{runs(4), runs(3)}, true},
-		"one has its own file yet": {[]client.ConfigReport{runs(4), runs(0)}, true},
-		"detached, or away":        {[]client.ConfigReport{runs(4), detached, silent}, false},
+		"all run it":                  {[]client.ConfigReport{runs(4), runs(4)}, false},
+		"one was left out":            {[]client.ConfigReport{runs(4), runs(3)}, true},
+		"one still runs its own file": {[]client.ConfigReport{runs(4), runs(0)}, true},
+		"detached, or away":           {[]client.ConfigReport{runs(4), detached, silent}, false},
 	} {
 		if got := lacks(c.reports, 4); got != c.want {
 			t.Errorf("%s: %v", name, got)
@@ -31,10 +31,10 @@ func TestTextIsOldNewsOnlyWhereAllRunIt(t *testing.T) {
 	}
 }
 
-// People were told until when they can confirm: another leader does not begin anew.
+// Operators were told the confirmation deadline, so a new leader must not restart it.
 func TestTimeToConfirmOutlivesALeader(t *testing.T) {
 	for name, c := range map[string]struct {
-		left   time.Duration // by the clock of the former leader
+		left   time.Duration // by the previous leader's clock
 		undone bool          // half a minute later
 	}{
 		"nearly over": {20 * time.Second, true}, "over": {-time.Minute, true}, "just begun": {10 * time.Minute, false}, "another clock": {time.Hour, false},
@@ -49,7 +49,7 @@ func TestTimeToConfirmOutlivesALeader(t *testing.T) {
 	}
 }
 
-// What the leader said last counts more than the clock of whoever asks.
+// The leader's last report takes precedence over the local wall clock.
 func TestTimeToConfirmIsElapsedTime(t *testing.T) {
 	push := versions.Push{ID: "p", Deadline: time.Now().Add(-time.Hour), Options: versions.Options{Confirm: 10 * time.Minute}}
 	c := Pusher{set: Settings{Now: clock.Now}}

@@ -7,9 +7,9 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 )
 
-// A node goes on by the short name that it has read its text by, until a new text comes: that
-// one has to say which of two members it means.
-func TestNewTextsSayWhomTheyMean(t *testing.T) {
+// A node keeps the short name with which it read its configuration until a new one arrives. The new
+// configuration must say which of two members it means.
+func TestNewConfigurationsDisambiguateShortNames(t *testing.T) {
 	text := config.Bundle{Name: "c", Files: []config.BundleFile{{Path: "c", Text: "vrrp_instance V {\n@web3 priority 7\n}\n"}}}
 	x := Text{Name: "web3.a.example", NodeID: "web3", DataDir: t.TempDir()}
 	if got := x.Reads(text); got != "web3" {
@@ -24,6 +24,6 @@ func TestNewTextsSayWhomTheyMean(t *testing.T) {
 	x.NodeID = "old" // it was renamed
 	text.Files[0].Text = "vrrp_instance V {\n@old priority 7\n}\n"
 	if got := x.Reads(text); got != "old" {
-		t.Errorf("with a former name it reads as %q", got)
+		t.Errorf("with a previous name it reads as %q", got)
 	}
 }

@@ -6,9 +6,9 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 )
 
-// A node that has followed the versions of one cluster may be in another one now, which has
-// none: there is nothing to wait for.
-func TestNodeWaitsForItsOwnPastAlone(t *testing.T) {
+// A node that followed the versions of one cluster may now be in another cluster without versions.
+// It then has nothing to wait for.
+func TestNodeWaitsOnlyForItsOwnClustersLog(t *testing.T) {
 	j := inforce.Journal{Version: 7, Cluster: "old", Revision: 100}
 	for _, c := range []struct {
 		name, cluster string
@@ -17,7 +17,7 @@ func TestNodeWaitsForItsOwnPastAlone(t *testing.T) {
 	}{
 		{"just started", "", 0, true},
 		{"has read a part", "old", 40, true},
-		{"has read the cluster's name alone", "old", 0, true},
+		{"has read only the cluster's name", "old", 0, true},
 		{"has read all", "old", 100, false},
 		{"another cluster without versions", "new", 0, false},
 		{"another cluster with some", "new", 9, false},

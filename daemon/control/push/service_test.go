@@ -15,7 +15,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/versions"
 )
 
-// packed is a text as the command sends it.
+// packed returns a configuration in the form that the CLI sends.
 func packed(t *testing.T, text string) []byte {
 	t.Helper()
 	b, err := versions.Pack(&config.Bundle{Name: "keepalived.conf", Files: []config.BundleFile{{Path: "keepalived.conf", Text: text}}})
@@ -25,14 +25,14 @@ func packed(t *testing.T, text string) []byte {
 	return b
 }
 
-// push sends a text from a node and gives its number, or fails.
+// pushes starts a push of text from the node.
 func (n *node) pushes(text string, o versions.Options) (client.ConfigAnswer, error) {
 	var out client.ConfigAnswer
 	err := n.ask("POST", "/v1/config/push", &client.ConfigPush{Packed: packed(n.w.t, text), Who: "ann", Options: o}, &out)
 	return out, err
 }
 
-// block has the disk of the node take no journal any more.
+// block makes every write of the node's journal fail.
 func (n *node) block() {
 	previous := filepath.Join(n.dir, "config/journal.former.json")
 	done := errors.New("nothing is to be written")
@@ -44,7 +44,7 @@ func (n *node) block() {
 	}
 }
 
-// end waits for the end of the push under way, and says what became of a version.
+// end waits until the running push has ended, and returns the version's history entry.
 func (n *node) end(version uint64) versions.Entry {
 	n.w.t.Helper()
 	for range 600 {
@@ -53,16 +53,16 @@ func (n *node) end(version uint64) versions.Entry {
 			n.w.t.Fatal(err)
 		}
 		if e, ok := h.Entry(version); ok && h.Push == nil {
-			time.Sleep(6 * time.Second) // all follow
+			time.Sleep(6 * time.Second) // lets all nodes catch up
 			return e
 		}
 		time.Sleep(time.Second)
 	}
-	n.w.t.Fatalf("version %d is pushed for ever", version)
+	n.w.t.Fatalf("the push of version %d never ends", version)
 	return versions.Entry{}
 }
 
-// run fails unless all nodes that have power run a version.
+// run checks that all nodes that are up run the given version.
 func (w *world) run(version uint64) {
 	w.t.Helper()
 	for _, n := range w.nodes {
@@ -72,7 +72,7 @@ func (w *world) run(version uint64) {
 	}
 }
 
-// inForce has a first version in force.
+// inForce pushes text, waits until it is active on all nodes, and returns its version.
 func (w *world) inForce(text string) uint64 {
 	w.t.Helper()
 	a, err := w.nodes[0].pushes(text, versions.Options{Now: true})
@@ -80,7 +80,7 @@ func (w *world) inForce(text string) uint64 {
 		w.t.Fatalf("%+v, %v", a, err)
 	}
 	if e := w.nodes[0].end(a.Version); e.Outcome != versions.Kept {
-		w.t.Fatalf("it was undone: %s", e.Why)
+		w.t.Fatalf("the push was rolled back: %s", e.Why)
 	}
 	w.run(a.Version)
 	return a.Version
@@ -94,25 +94,25 @@ func TestPushReachesAllNodes(t *testing.T) {
 			t.Fatal(err)
 		}
 		if len(a.Steps) != 3 || a.Steps[2][0] != "lb1" {
-			t.Errorf("the holder is not the last one: %v", a.Steps)
+			t.Errorf("the holder is not the last step: %v", a.Steps)
 		}
 		if e := w.nodes[2].end(a.Version); e.Outcome != versions.Kept {
-			t.Errorf("it was undone: %s", e.Why)
+			t.Errorf("the push was rolled back: %s", e.Why)
 		}
 		w.run(2)
 	})
 }
 
-func TestPushThatHarmsANodeIsUndone(t *testing.T) {
+func TestHarmfulPushIsRolledBack(t *testing.T) {
 	for name, c := range map[string]struct {
 		harm func(*node)
 		text string
 		want string
 	}{
-		"an instance in FAULT":       {func(*node) {}, withMore() + "# bad on lb2\n", "VI_1 is in FAULT on lb2"},
-		"the reload is refused":      {func(n *node) { n.refuses = "eth7 is not there" }, withMore(), "lb2: eth7 is not there"},
-		"a part of it is refused":    {func(n *node) { n.mistakes = []string{"VI_2 stays"} }, withMore(), "lb2: VI_2 stays"},
-		"the disk takes no journals": {func(n *node) { n.block() }, withMore(), "there is no space"},
+		"an instance in FAULT":        {func(*node) {}, withMore() + "# bad on lb2\n", "VI_1 is in FAULT on lb2"},
+		"the reload is refused":       {func(n *node) { n.refuses = "eth7 is not there" }, withMore(), "lb2: eth7 is not there"},
+		"a part of it is refused":     {func(n *node) { n.mistakes = []string{"VI_2 stays"} }, withMore(), "lb2: VI_2 stays"},
+		"the journal is not writable": {func(n *node) { n.block() }, withMore(), "there is no space"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			play(t, 3, func(t *testing.T, w *world) {
@@ -125,7 +125,7 @@ func TestPushThatHarmsANodeIsUndone(t *testing.T) {
 					t.Fatal(err)
 				}
 				if e := w.nodes[0].end(a.Version); e.Outcome != versions.Undone || !strings.Contains(e.Why, c.want) {
-					t.Errorf("it is %s: %s", e.Outcome, e.Why)
+					t.Errorf("the outcome is %s: %s", e.Outcome, e.Why)
 				}
 				w.run(1)
 			})

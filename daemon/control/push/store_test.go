@@ -14,12 +14,12 @@ type entry struct {
 	data []byte
 }
 
-// store is the log as a node sees it. The first node that has power leads.
+// store is the log as a node sees it. The first node that is up is the leader.
 type store struct{ n *node }
 
 var errNoQuorum = errors.New("no leader")
 
-// read takes up what is new in the log, unless the node is behind; mu is held.
+// readLocked catches up with the log, unless the node lags or is partitioned; mu is held.
 func (s store) readLocked() {
 	if !s.n.behind && !s.n.cut {
 		s.n.at = len(s.n.w.log)

@@ -32,8 +32,8 @@ import (
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
-// world is a cluster whose nodes have the service, a disk and one instance, and no process or
-// network besides. It stands in a bubble of synctest: seconds take no time.
+// world is a cluster whose nodes have the service, a disk and one instance, but no processes or
+// network. It runs in a synctest bubble, so time is simulated.
 type world struct {
 	t     *testing.T
 	mu    sync.Mutex
@@ -58,26 +58,26 @@ type node struct {
 	// The rest is under the world's lock.
 	off    bool             // it has no power
 	cut    bool             // the mesh does not reach it; the LAN does
-	died   time.Time        // its machine is gone, which nobody knows for some seconds
-	full   bool             // its disk takes no writes
-	stands inforce.Standing // what its vrrp process was told of the others
-	old    bool             // its release knows no push
+	died   time.Time        // when its machine died; gossip notices seconds later
+	full   bool             // its disk is full
+	stands inforce.Standing // the standing last sent to its vrrp process
+	old    bool             // its release does not support pushes
 	at     int              // how much of the log it has read
-	behind bool             // it reads no more of it
-	elects bool             // the leader dies with the next question to it
-	// Of the next change the leader's answer is lost, with 2 the leader too.
-	lost      int
-	changed   []chan struct{}
-	text      Text
-	instances []*config.Instance
-	reloads   []uint64
-	refuses   string // a reload
-	mistakes  []string
-	fault     bool // its instance
-	events    []string
-	alarms    map[string]status.Alarm
-	failing   []string
-	wishes    host.OverrideFunc
+	behind bool             // it has stopped reading the log
+	elects bool             // the leader dies on the next linearizable read
+	// lost is 1 to drop the leader's reply to the next change, or 2 to lose the leader too.
+	lost         int
+	changed      []chan struct{}
+	text         Text
+	instances    []*config.Instance
+	reloads      []uint64
+	refuses      string // the error with which a reload fails
+	mistakes     []string
+	fault        bool // its instance is in FAULT
+	events       []string
+	alarms       map[string]status.Alarm
+	failing      []string
+	wantOverride host.OverrideFunc
 }
 
 const (
@@ -85,7 +85,7 @@ const (
 	vip     = "10.0.0.100/24"
 )
 
-// withMore is the text with more addresses.
+// withMore returns the configuration with additional addresses.
 func withMore(addresses ...string) string {
 	more := ""
 	for _, a := range addresses {
@@ -94,8 +94,8 @@ func withMore(addresses ...string) string {
 	return fmt.Sprintf(oneText, more)
 }
 
-// play runs a test among so many nodes, lb1, lb2 and so on. The first that has power holds the
-// address and leads the cluster.
+// play runs a test with nodes lb1, lb2 and so on. The first node that is up holds the address and
+// leads the cluster.
 func play(t *testing.T, nodes int, test func(t *testing.T, w *world)) {
 	t.Helper()
 	t.Parallel()
@@ -129,7 +129,7 @@ func play(t *testing.T, nodes int, test func(t *testing.T, w *world)) {
 	})
 }
 
-// guard does what the guardians do: they go back when a deadline passes.
+// guard fakes the guardians, which roll back when a deadline passes.
 func (w *world) guard(done chan struct{}) {
 	defer close(done)
 	for {
@@ -165,7 +165,7 @@ func (n *node) isOff() bool {
 	return n.off
 }
 
-// start begins a life of the node.
+// start starts the node's service.
 func (n *node) start() {
 	n.text = Text{Name: n.name, NodeID: n.name, OwnFile: n.ownFile(), Policy: config.PolicyAvailability, OwnPolicy: config.PolicyAvailability}
 	if err := os.MkdirAll(filepath.Join(n.dir, "run"), 0o700); err != nil {
@@ -246,7 +246,7 @@ func (n *node) power(on bool) {
 	n.start()
 }
 
-// holder is who has the address; mu is held.
+// holder returns the node that has the address; mu is held.
 func (w *world) holder() *node {
 	for _, n := range w.nodes {
 		if !n.off && !n.fault {
@@ -256,7 +256,7 @@ func (w *world) holder() *node {
 	return nil
 }
 
-// ask is a request of somebody on the node.
+// ask sends an operator's request to the node.
 func (n *node) ask(method, path string, body, answer any) error {
 	text, err := json.Marshal(body)
 	if err != nil {
@@ -275,7 +275,7 @@ func (n *node) ask(method, path string, body, answer any) error {
 	return json.NewDecoder(w.Body).Decode(answer)
 }
 
-// RoundTrip carries a question to another node.
+// RoundTrip delivers a request to another node.
 func (n *node) RoundTrip(r *http.Request) (*http.Response, error) {
 	to := n.w.nodes[netip.MustParseAddrPort(r.URL.Host).Addr().As4()[3]-1]
 	n.w.mu.Lock()
@@ -298,7 +298,7 @@ func (n *node) RoundTrip(r *http.Request) (*http.Response, error) {
 	return w.Result(), nil
 }
 
-// prober asks the LAN of a node.
+// prober probes the LAN of a node.
 type prober struct {
 	n     *node
 	asked []netip.Addr
@@ -337,7 +337,7 @@ func (n *node) view() mesh.View {
 	return out
 }
 
-// state is that of the node's instance; mu is held.
+// state returns the state of the node's instance; mu is held.
 func (n *node) state() string {
 	switch {
 	case n.fault:
@@ -362,13 +362,13 @@ func (n *node) snapshot() ipc.Snapshot {
 	return snap
 }
 
-// Snapshot implements host.Host, as all that follows.
+// Snapshot and the following methods implement host.Host.
 func (n *node) Snapshot(context.Context) (ipc.Snapshot, error) { return n.snapshot(), nil }
 
 func (n *node) Adjust(_ context.Context, _ host.Source, want host.OverrideFunc, _ host.Resignation) error {
 	n.w.mu.Lock()
 	defer n.w.mu.Unlock()
-	n.wishes = want
+	n.wantOverride = want
 	return nil
 }
 
@@ -378,7 +378,7 @@ func (n *node) Members() []mesh.Node {
 	return slices.DeleteFunc(n.view().Nodes, func(m mesh.Node) bool { return m.Name == n.name || m.Status != mesh.Alive })
 }
 
-// Call is asked for a node's status alone.
+// Call only supports requests for a node's status.
 func (n *node) Call(_ context.Context, to, path string, _, answer any) error {
 	i := slices.IndexFunc(n.w.nodes, func(x *node) bool { return x.name == to })
 	if i < 0 || path != "/v1/node" {
@@ -435,7 +435,7 @@ func (n *node) ActiveConfig() inforce.Mark {
 	return n.text.Mark
 }
 
-// alarmed gives the text of an alarm.
+// alarmed returns the text of an alarm.
 func (n *node) alarmed(name string) string {
 	n.w.mu.Lock()
 	defer n.w.mu.Unlock()

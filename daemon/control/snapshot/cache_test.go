@@ -26,7 +26,7 @@ func names(s ipc.Snapshot) []string {
 	return out
 }
 
-func TestSnapshotIsSeenWholeOrNotAtAll(t *testing.T) {
+func TestPartialSnapshotIsNotVisible(t *testing.T) {
 	s := NewCache()
 	s.Add(part(0, false, "old"))
 	_, arrived := s.Last()
@@ -49,7 +49,7 @@ func TestSnapshotIsSeenWholeOrNotAtAll(t *testing.T) {
 }
 
 // A snapshot that breaks off, because the vrrp process died, leaves no trace.
-func TestBrokenOffSnapshotIsForgotten(t *testing.T) {
+func TestTruncatedSnapshotIsDiscarded(t *testing.T) {
 	s := NewCache()
 	s.Add(part(0, true, "A"))
 	s.Add(part(0, false, "B"))
@@ -60,7 +60,7 @@ func TestBrokenOffSnapshotIsForgotten(t *testing.T) {
 
 // On a busy machine, a snapshot of many instances takes long. Refresh waits while parts keep
 // arriving.
-func TestLateReportIsNoSilence(t *testing.T) {
+func TestRefreshWaitsWhilePartsArrive(t *testing.T) {
 	for parts, want := range map[int]bool{0: false, 1: true, 5: true} {
 		synctest.Test(t, func(t *testing.T) {
 			c, requested := NewCache(), make(chan struct{})

@@ -13,8 +13,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 )
 
-// sample is a tree of a few columns, some cells of which are absent, and all its
-// objects in order.
+// sample returns a tree of a few columns with some absent cells, and all its objects in order.
 func sample(r *rapid.T) (*tree, []agentx.VarBind) {
 	t := &tree{}
 	var all []agentx.VarBind
@@ -33,8 +32,8 @@ func sample(r *rapid.T) (*tree, []agentx.VarBind) {
 	return t, all
 }
 
-// Next finds what a search through the list of all objects finds.
-func TestNextEqualsASearchThroughAll(t *testing.T) {
+// Next agrees with a linear search through all objects.
+func TestNextMatchesLinearSearch(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		tree, all := sample(t)
 		name := func(what string) oid {
@@ -76,7 +75,7 @@ func TestGetTellsAnUnknownObjectFromAMissingRow(t *testing.T) {
 	}
 }
 
-// As keepalived 2.2.7 answers with and without a smtp_server.
+// The values are those of keepalived 2.2.7, with and without an smtp_server.
 func TestMailRelay(t *testing.T) {
 	for name, c := range map[string]struct {
 		server  *config.SMTPServer
@@ -98,7 +97,7 @@ func TestMailRelay(t *testing.T) {
 	}
 }
 
-func TestFormerMasterIsRemembered(t *testing.T) {
+func TestPreviousMasterIsRemembered(t *testing.T) {
 	heard := []ipc.Heard{{Wire: "lan", Source: "10.0.0.2", AgeMS: 9000}, {Wire: "lan", Source: "10.0.0.3", AgeMS: 4000}, {Wire: "mesh", Source: "10.0.0.4", AgeMS: 10}}
 	for _, c := range []struct {
 		now  ipc.InstanceStatus

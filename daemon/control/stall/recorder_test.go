@@ -67,7 +67,7 @@ func TestADamagedFileIsReplacedAndLogged(t *testing.T) {
 	s, log := start(dir, "aa", 700)
 	s.Close()
 	if !strings.Contains(log.String(), "starting a new one") || !strings.Contains(log.String(), fileName) {
-		t.Errorf("it says\n%s", log)
+		t.Errorf("the log is\n%s", log)
 	}
 	if s, log = start(dir, "aa", 0); s.ms() != 700 || log.Len() > 0 {
 		t.Errorf("%d after a restart\n%s", s.ms(), log)
@@ -92,15 +92,15 @@ func TestTheHistorySetsTheFailoverTime(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(dir, fileName), text, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		told := 0
-		s := NewRecorder(slog.New(slog.DiscardHandler), func() { told++ })
+		notified := 0
+		s := NewRecorder(slog.New(slog.DiscardHandler), func() { notified++ })
 		s.Open(dir, owner)
-		if got := s.FailoverTime(); got != c.want || (told > 0) != (c.want > 0) {
-			t.Errorf("after %d days: %s, told %d times", c.days, got, told)
+		if got := s.FailoverTime(); got != c.want || (notified > 0) != (c.want > 0) {
+			t.Errorf("after %d days: %s, notified %d times", c.days, got, notified)
 		}
 		s.Add(&ipc.Stall{At: time.Now(), For: 800 * time.Millisecond})
-		if got := s.FailoverTime(); c.want > 0 && (got != 1600*time.Millisecond || told != 2) || c.want == 0 && got != 0 {
-			t.Errorf("after %d days and a standstill of 0.8 s: %s, told %d times", c.days, got, told)
+		if got := s.FailoverTime(); c.want > 0 && (got != 1600*time.Millisecond || notified != 2) || c.want == 0 && got != 0 {
+			t.Errorf("after %d days and a stall of 0.8 s: %s, notified %d times", c.days, got, notified)
 		}
 		s.Close()
 	}

@@ -52,11 +52,11 @@ func TestEventsOfProcessesAreDecodedAndThoseOfThreadsLeftOut(t *testing.T) {
 	got = nil
 	parseEvents(message(procFork, 1, 1), collect)
 	if len(got) != 0 {
-		t.Errorf("a cut fork is %+v", got)
+		t.Errorf("a truncated fork event is decoded as %+v", got)
 	}
 }
 
-// tree is a /proc with the processes given by pid.
+// tree creates a fake /proc with the given processes, keyed by pid.
 func tree(t *testing.T, procs map[string]string) string {
 	t.Helper()
 	root := t.TempDir()
@@ -73,7 +73,7 @@ func tree(t *testing.T, procs map[string]string) string {
 	return root
 }
 
-func TestAProcessThatToldOfItsEndDoesNotCountAnyMore(t *testing.T) {
+func TestExitedProcessIsNoLongerCounted(t *testing.T) {
 	tracked := map[string]*process{"a": newProcess(settings.Process{ID: "a", Args: []string{"a"}})}
 	all := []*process{tracked["a"]}
 	c := newCensus(tree(t, map[string]string{"10": "a", "11": "a", "12": "b"}))
@@ -87,7 +87,7 @@ func TestAProcessThatToldOfItsEndDoesNotCountAnyMore(t *testing.T) {
 	}{
 		{procEvent{procExit, 12, 0}, false, 2},
 		{procEvent{procExit, 10, 0}, true, 1},
-		{procEvent{procFork, 10, 11}, true, 2}, // the number is used again
+		{procEvent{procFork, 10, 11}, true, 2}, // the pid is reused
 		{procEvent{procFork, 13, 12}, false, 2},
 		{procEvent{procExec, 12, 0}, false, 2},
 		{procEvent{procExec, 11, 0}, true, 2},
@@ -102,9 +102,9 @@ func TestAProcessThatToldOfItsEndDoesNotCountAnyMore(t *testing.T) {
 	}
 }
 
-// The connector tells of a process that begins and ends, with the polling
-// interval far too long to see either.
-func TestConnectorTellsOfProcesses(t *testing.T) {
+// The connector reports a process's start and exit. The polling interval is far too long to see
+// either.
+func TestConnectorReportsProcesses(t *testing.T) {
 	c, err := dialConnector()
 	if err != nil {
 		if os.Getenv("HA_REQUIRE") == "all" {
@@ -141,7 +141,7 @@ func TestConnectorTellsOfProcesses(t *testing.T) {
 				t.Fatalf("up is %v, want %v", got, want)
 			}
 		case <-time.After(20 * time.Second):
-			t.Fatalf("nothing is told, want %v", want)
+			t.Fatalf("no event, want %v", want)
 		}
 	}
 	expect(false)

@@ -44,10 +44,10 @@ func TestScriptFollowsKeepalivedsCounter(t *testing.T) {
 	}
 }
 
-func TestScriptUnderOtherCountsKeepsItsState(t *testing.T) {
+func TestScriptKeepsStateWhenRiseAndFallChange(t *testing.T) {
 	for _, tc := range []struct {
 		before       string
-		rise, fall   int // from 3 and 3
+		rise, fall   int // changed from 3 and 3
 		after, wants string
 	}{
 		{"s", 3, 3, "fff", "..d"},
@@ -118,8 +118,8 @@ func TestScriptAgreesWithTheRule(t *testing.T) {
 	})
 }
 
-// Progress tells how many results in a row have spoken against the present
-// state and how many change it.
+// Progress returns how many consecutive results contradict the current state, and how many are
+// needed to change it.
 func (s *Script) Progress() (have, need int) {
 	if s.r >= s.rise {
 		return s.rise + s.fall - 1 - s.r, s.fall

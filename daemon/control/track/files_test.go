@@ -52,7 +52,7 @@ func (f filesFixture) want(t *testing.T, want string) {
 		if got != want {
 			t.Fatalf("got event %q, want %q", got, want)
 		}
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Fatalf("no event, want %q", want)
 	}
 }
@@ -87,7 +87,7 @@ func TestAFileIsFollowedThroughAllItsChanges(t *testing.T) {
 	f.want(t, "a=0 no such file or directory")
 }
 
-func TestAFolderMayComeLaterAndBeReplaced(t *testing.T) {
+func TestDirectoryMayAppearLaterAndBeReplaced(t *testing.T) {
 	f := newFilesFixture(t)
 	dir := filepath.Join(t.TempDir(), "later")
 	path := filepath.Join(dir, "value")
@@ -156,7 +156,7 @@ func TestAFileThatIsBeingWrittenKeepsItsValue(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer writer.Close()
-	put(t, a.Path, "9") // what happens beside it is no reason to read it
+	put(t, a.Path, "9") // a change to another file must not trigger a read
 	f.want(t, "a=9 holds 9")
 	if _, err := writer.WriteString("3"); err != nil {
 		t.Fatal(err)

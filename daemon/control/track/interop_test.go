@@ -17,10 +17,10 @@ import (
 	"github.com/keepmesh/keepmesh/lab/testnet"
 )
 
-// Seven scripts with different rise and fall and weights of 1, 2, 4 to 64 play
-// random results to keepalived, once a second because it runs none more often,
-// and it tells each change of the priority on its FIFO. The bits of the priority must flip as often, and in the same order, as
-// the machine says for the same results.
+// Seven scripts with different rise and fall and weights of 1, 2, 4 up to 64 feed random results to
+// keepalived, once a second because that is its shortest interval. keepalived reports each priority
+// change on its FIFO. The bits of the priority must flip as often, and in the same order, as our
+// state machine predicts for the same results.
 func TestMachineAgreesWithKeepalived(t *testing.T) {
 	t.Parallel()
 	netns := testnet.ForKeepalived(t)
@@ -123,7 +123,7 @@ exit $1
 		}
 	}
 	got, mask := make([]string, len(scripts)), 0
-	timeout := time.After(3 * patience)
+	timeout := time.After(3 * waitTimeout)
 	for complete := false; !complete; {
 		select {
 		case p := <-priorities:

@@ -9,9 +9,9 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/settings"
 )
 
-// A value of the kernel changes without a word by inotify; here one that the test can
-// move without touching the file.
-func TestAFileOfTheKernelIsReadAgain(t *testing.T) {
+// Kernel files change without an inotify event. The test uses one whose value it can change without
+// touching the file.
+func TestKernelFileIsPolled(t *testing.T) {
 	f := newFilesFixture(t)
 	before, err := os.ReadFile("/proc/self/oom_score_adj")
 	if err != nil {
@@ -35,7 +35,7 @@ func TestAFileOfTheKernelIsReadAgain(t *testing.T) {
 	}
 }
 
-func TestFilesThatAreToldAreNotPolled(t *testing.T) {
+func TestFilesWithInotifySupportAreNotPolled(t *testing.T) {
 	for path, want := range map[string]bool{
 		t.TempDir(): false, filepath.Join(t.TempDir(), "later"): false, "/proc/uptime": true, "/proc/none": true, "/sys/kernel": true, "/no/such/folder": false,
 	} {

@@ -43,7 +43,7 @@ func TestDelaysHoldBackAChangeButNotTheFirstState(t *testing.T) {
 	var got []string
 	for _, s := range []struct{ at, count int }{
 		{0, 1}, {1, 0}, {5, 0}, {6, 0}, // down 5 s after 1
-		{7, 1}, {8, 0}, {9, 1}, {10, 1}, {11, 1}, // the gap at 8 begins the 2 s anew
+		{7, 1}, {8, 0}, {9, 1}, {10, 1}, {11, 1}, // the gap at 8 restarts the 2 s
 		{12, 0}, {16, 1}, {17, 0}, {21, 0}, {22, 0},
 	} {
 		if p.step(start.Add(time.Duration(s.at)*time.Second), s.count) {
@@ -113,7 +113,7 @@ func TestARealProcessComesAndGoes(t *testing.T) {
 			if got != want {
 				t.Fatalf("got event %q, want %q", got, want)
 			}
-		case <-time.After(patience):
+		case <-time.After(waitTimeout):
 			t.Fatalf("no event, want %q", want)
 		}
 	}

@@ -19,7 +19,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/script"
 )
 
-const patience = 20 * time.Second
+const waitTimeout = 20 * time.Second
 
 type fixture struct {
 	*Tracker
@@ -38,7 +38,7 @@ func newFixture(t *testing.T) fixture {
 	})
 	t.Cleanup(func() {
 		tr.Close()
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 		defer cancel()
 		exec.Close(ctx)
 	})
@@ -52,7 +52,7 @@ func (f fixture) want(t *testing.T, want string) {
 		if got != want {
 			t.Fatalf("got event %q, want %q", got, want)
 		}
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Fatalf("no event, want %q", want)
 	}
 }
@@ -85,7 +85,7 @@ func lines(t *testing.T, file string) []string {
 
 func awaitLines(t *testing.T, file string, n int) []string {
 	t.Helper()
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
 		if l := lines(t, file); len(l) >= n {
 			return l
 		}
@@ -99,7 +99,7 @@ func TestTransitionsNameTheirCause(t *testing.T) {
 	flag := filepath.Join(t.TempDir(), "down")
 	f.Apply([]ScriptConfig{{
 		ID: "chk", Command: command(t, "/bin/sh -c 'test ! -e "+flag+"'"),
-		Interval: 20 * time.Millisecond, Timeout: patience, Rise: 3, Fall: 2,
+		Interval: 20 * time.Millisecond, Timeout: waitTimeout, Rise: 3, Fall: 2,
 	}})
 	f.want(t, "chk up=true exit 0, first run")
 	if err := os.WriteFile(flag, nil, 0o644); err != nil {
@@ -132,7 +132,7 @@ func TestARunIsNotStartedTwice(t *testing.T) {
 	f := newFixture(t)
 	line, file := counting(t, "exec sleep 1000")
 	f.Apply([]ScriptConfig{{ID: "long", Command: command(t, line), Interval: 5 * time.Millisecond, Timeout: time.Hour}})
-	for deadline := time.Now().Add(patience); ; time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(time.Millisecond) {
 		if st := f.States(); st[0].Skipped >= 10 && len(lines(t, file)) > 0 {
 			break
 		}
@@ -177,7 +177,7 @@ func TestReloadKeepsEqualDefinitions(t *testing.T) {
 	}
 }
 
-func TestRemovalAndCloseKillWhatRuns(t *testing.T) {
+func TestRemovalAndCloseKillRunningScripts(t *testing.T) {
 	f := newFixture(t)
 	line1, file1 := counting(t, "exec sleep 1000")
 	line2, file2 := counting(t, "exec sleep 1000")
@@ -202,12 +202,12 @@ func awaitGone(t *testing.T, pid string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
 		if syscall.Kill(n, 0) == syscall.ESRCH {
 			return
 		}
 	}
-	t.Errorf("pid %s still lives", pid)
+	t.Errorf("pid %s is still running", pid)
 }
 
 func TestASlowReceiverBlocksNobodyAndSeesTheLastState(t *testing.T) {
@@ -223,16 +223,16 @@ func TestASlowReceiverBlocksNobodyAndSeesTheLastState(t *testing.T) {
 	})
 	defer exec.Close(context.Background())
 	defer tr.Close()
-	cfg := ScriptConfig{ID: "x", Command: command(t, "/bin/sh -c 'test ! -e "+flag+"'"), Interval: 5 * time.Millisecond, Timeout: patience}
+	cfg := ScriptConfig{ID: "x", Command: command(t, "/bin/sh -c 'test ! -e "+flag+"'"), Interval: 5 * time.Millisecond, Timeout: waitTimeout}
 	tr.Apply([]ScriptConfig{cfg})
 	state := func(up bool) {
 		t.Helper()
-		for deadline := time.Now().Add(patience); ; time.Sleep(time.Millisecond) {
+		for deadline := time.Now().Add(waitTimeout); ; time.Sleep(time.Millisecond) {
 			if st := tr.States()[0]; st.Known && st.Up == up {
 				return
 			}
 			if time.Now().After(deadline) {
-				t.Fatalf("script never came to up=%v", up)
+				t.Fatalf("script never reached up=%v", up)
 			}
 		}
 	}
@@ -252,7 +252,7 @@ func TestASlowReceiverBlocksNobodyAndSeesTheLastState(t *testing.T) {
 	state(false)
 	tr.Apply([]ScriptConfig{cfg}) // must return although the receiver hangs
 	close(hold)
-	for deadline := time.After(patience); ; {
+	for deadline := time.After(waitTimeout); ; {
 		select {
 		case up := <-got:
 			if !up {
@@ -282,12 +282,12 @@ func (t *Tracker) States() []ScriptState {
 // ScriptState is a script as a test sees it.
 type ScriptState struct {
 	ID string
-	// Known says that a run has ended; Up means nothing before.
+	// Known is true once a run has ended; Up is meaningless before that.
 	Up, Known bool
-	// Have of Need results in a row speak against the state.
+	// Have consecutive results contradict the state, and Need would change it.
 	Have, Need int
 	// Last is the result of the last run, such as "exit 0".
 	Last string
-	// Skipped is the number of starts left out because the run before had not ended.
+	// Skipped is the number of runs skipped because the previous run had not ended.
 	Skipped int
 }

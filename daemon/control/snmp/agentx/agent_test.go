@@ -88,7 +88,7 @@ func (m *master) ask(p *PDU) *PDU {
 	return m.expect(Response)
 }
 
-func TestAgentServesAndComesBack(t *testing.T) {
+func TestAgentServesAndReconnects(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "master")
 	l, err := net.Listen("unix", path)
 	if err != nil {
@@ -112,7 +112,7 @@ func TestAgentServesAndComesBack(t *testing.T) {
 	m := &master{t: t, l: l}
 	m.accept()
 	m.s.conn.Close()
-	m.accept() // it has come back
+	m.accept() // the agent has reconnected
 
 	bulk := m.ask(&PDU{Kind: GetBulk, MaxRepeat: 10, Ranges: []SearchRange{{Start: root}}})
 	if len(bulk.Vars) != 4 || bulk.Vars[2].Int() != 3 || bulk.Vars[3].Type != EndOfMIBView {
@@ -132,7 +132,7 @@ func TestAgentServesAndComesBack(t *testing.T) {
 	}
 
 	a.Notify([]VarBind{{root, Value{Type: Integer, Number: 1}}})
-	end() // what was said before the end arrives
+	end() // notifications queued before the shutdown still arrive
 	if n := m.expect(Notify); len(n.Vars) != 2 || n.Vars[0].Name.Compare(sysUpTime) != 0 {
 		t.Errorf("notification: %+v", n.Vars)
 	}
@@ -143,8 +143,8 @@ func TestAgentServesAndComesBack(t *testing.T) {
 	}
 }
 
-// A master agent that comes late, or does not answer at first, hears what was said before,
-// but for what is old by then.
+// A master agent that starts late, or does not respond at first, gets the queued notifications,
+// except those that have expired.
 func TestNotificationsWaitForTheMaster(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "master")
 	a, err := New(Options{Address: path, ID: root, Subtrees: []OID{root}, Capabilities: []Capability{{root, "test"}}, Handler: &fixed{}, Log: slog.New(slog.DiscardHandler), Retry: time.Millisecond})
@@ -154,7 +154,7 @@ func TestNotificationsWaitForTheMaster(t *testing.T) {
 	said := func(n int) []VarBind { return []VarBind{{root, Value{Type: Integer, Number: uint64(n)}}} }
 	a.notices <- notice{time.Now().Add(-2 * maxNoticeAge), said(1)}
 	for n := range backlog + 1 {
-		a.Notify(said(n + 2)) // the oldest one makes room
+		a.Notify(said(n + 2)) // the oldest is dropped
 	}
 	a.begun = a.begun.Add(-time.Hour)
 	go a.Run(t.Context())
@@ -176,7 +176,7 @@ func TestNotificationsWaitForTheMaster(t *testing.T) {
 	}
 }
 
-func TestAddressesAreReadAsNetSNMPsAre(t *testing.T) {
+func TestAddressesAreParsedLikeNetSNMP(t *testing.T) {
 	for text, want := range map[string][2]string{
 		"": {"unix", DefaultAddress}, "/run/agentx": {"unix", "/run/agentx"}, "unix:/run/agentx": {"unix", "/run/agentx"},
 		"tcp:localhost:705": {"tcp", "localhost:705"}, "tcp:[::1]:7050": {"tcp", "[::1]:7050"}, "master.example": {"tcp", "master.example:705"},

@@ -8,7 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// messages has each kind of PDU with all that it can carry.
+// messages returns each kind of PDU with all its fields set.
 func messages() []*PDU {
 	column := OID{1, 3, 6, 1, 4, 1, 9586, 100, 5, 2, 3, 1, 2}
 	return []*PDU{
@@ -30,7 +30,7 @@ func messages() []*PDU {
 	}
 }
 
-func TestMessagesSurviveTheWire(t *testing.T) {
+func TestMessagesRoundTrip(t *testing.T) {
 	for _, want := range messages() {
 		got, err := Decode(want.Encode())
 		if err != nil {
@@ -70,13 +70,13 @@ func TestDamagedMessagesAreRefused(t *testing.T) {
 	whole := messages()[5].Encode()
 	for n := range whole {
 		if _, err := Decode(whole[:n]); err == nil {
-			t.Errorf("%d of %d bytes were taken for a message", n, len(whole))
+			t.Errorf("%d of %d bytes were accepted as a message", n, len(whole))
 		}
 	}
 	large := append([]byte(nil), whole...)
 	binary.BigEndian.PutUint32(large[16:], MaxPayload+4)
 	if _, err := payloadSize(large); err == nil {
-		t.Error("a payload above the limit is read")
+		t.Error("a payload above the limit is accepted")
 	}
 	if _, err := Decode(append(whole, 0, 0, 0, 0)); !errors.Is(err, errShort) {
 		t.Errorf("four bytes too many: %v", err)
@@ -94,7 +94,7 @@ func FuzzDecode(f *testing.F) {
 		}
 		again, err := Decode(p.Encode())
 		if err != nil {
-			t.Fatalf("what was read cannot be written and read again: %v\n%+v", err, p)
+			t.Fatalf("a decoded PDU does not survive a round trip: %v\n%+v", err, p)
 		}
 		if d := cmp.Diff(p, again); d != "" {
 			t.Fatal(d)

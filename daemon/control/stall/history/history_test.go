@@ -71,17 +71,17 @@ func TestTheLongestOfAHundredDaysIsKnown(t *testing.T) {
 				r.Add(Stall{At: sunday.Add(now), For: lasted, Over: rnd.IntN(3) == 0})
 				all = append(all, seen{now, lasted})
 			}
-			var least, most time.Duration
+			var lower, upper time.Duration
 			for _, s := range all {
 				if now-s.at <= Days*day {
-					least = max(least, s.lasted)
+					lower = max(lower, s.lasted)
 				}
 				if now-s.at <= (Days+1)*day {
-					most = max(most, s.lasted)
+					upper = max(upper, s.lasted)
 				}
 			}
-			if got := longestOf(&r); got < least || got > most {
-				t.Fatalf("seed %d: %s after %s, want %s to %s", seed, got, now, least, most)
+			if got := longestOf(&r); got < lower || got > upper {
+				t.Fatalf("seed %d: %s after %s, want %s to %s", seed, got, now, lower, upper)
 			}
 		}
 	}
@@ -92,7 +92,7 @@ func TestAStallKeepsItsTime(t *testing.T) {
 	r.Add(Stall{At: sunday, For: 1200 * time.Millisecond})
 	r.Elapse(3 * day)
 	if r.Add(Stall{At: sunday.Add(3 * day), For: 300 * time.Millisecond}); r.Add(Stall{At: sunday.Add(3 * day), For: 200 * time.Millisecond}) {
-		t.Error("a shorter one of the same day counts as news")
+		t.Error("a shorter stall on the same day counts as a change")
 	}
 	r = restart(t, &r)
 	if s := r.Longest(); s == nil || !s.At.Equal(sunday) || s.For != 1200*time.Millisecond {
@@ -119,13 +119,13 @@ func TestAForeignOrDamagedFileIsRefused(t *testing.T) {
 		{name: "its own", text: string(good), owner: own},
 		{name: "its own after a reboot", text: string(good), owner: rebooted},
 		{name: "of another machine", text: string(good), owner: moved, foreign: true},
-		{name: "of a former identity", text: string(good), owner: Owner{Node: "bb", Machine: own.Machine}, foreign: true},
+		{name: "of a previous identity", text: string(good), owner: Owner{Node: "bb", Machine: own.Machine}, foreign: true},
 		{name: "empty", owner: own, damaged: true},
 		{name: "cut off", text: string(good[:len(good)-5]), owner: own, damaged: true},
-		{name: "a time of no length", text: strings.Replace(string(good), `"ms":1000`, `"ms":0`, 1), owner: own, damaged: true},
-		{name: "later than the record", text: strings.Replace(string(good), `"after_s":0`, `"after_s":9`, 1), owner: own, damaged: true},
-		{name: "before its beginning", text: strings.Replace(string(good), `"after_s":0`, `"after_s":-9`, 1), owner: own, damaged: true},
-		{name: "kept for ages", text: strings.Replace(string(good), `"kept_s":0`, `"kept_s":9223372036854775807`, 1), owner: own, damaged: true},
+		{name: "a stall of zero length", text: strings.Replace(string(good), `"ms":1000`, `"ms":0`, 1), owner: own, damaged: true},
+		{name: "a stall after the end of the history", text: strings.Replace(string(good), `"after_s":0`, `"after_s":9`, 1), owner: own, damaged: true},
+		{name: "a stall before the start of the history", text: strings.Replace(string(good), `"after_s":0`, `"after_s":-9`, 1), owner: own, damaged: true},
+		{name: "an implausibly long history", text: strings.Replace(string(good), `"kept_s":0`, `"kept_s":9223372036854775807`, 1), owner: own, damaged: true},
 	} {
 		got, err := Decode([]byte(c.text), c.owner)
 		switch {

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// bears is when VRRP's timers replace a silent holder, with adverts every second.
-const bears = 3 * time.Second
+// vrrpTimeout is when VRRP's timers replace a silent holder, with adverts every second.
+const vrrpTimeout = 3 * time.Second
 
 // habit is a recurring cause of stalls. Their median length is usual, and one in a hundred takes
 // twice as long.
@@ -37,10 +37,10 @@ func year(rnd *rand.Rand, habits []habit, days, from int, pace func(*History) ti
 			for range times {
 				r.Elapse(day / 40)
 				lasted := h.pause(rnd)
-				if after := pace(&r); today >= from && after != 0 && lasted > after && lasted < bears {
+				if after := pace(&r); today >= from && after != 0 && lasted > after && lasted < vrrpTimeout {
 					unwanted++
 				}
-				r.Add(Stall{For: lasted, Over: lasted >= bears})
+				r.Add(Stall{For: lasted, Over: lasted >= vrrpTimeout})
 			}
 		}
 		r.Elapse(time.Duration(today+1)*day - r.kept)
@@ -75,7 +75,7 @@ func TestAYearOfSnapshotsBackupsAndPatches(t *testing.T) {
 	}
 	t.Logf("in %d years: %d in the first month, %d later; %d with the memory of one day", years, first, later, forgetful)
 	if first > years/5 || later > years/15 {
-		t.Errorf("a living holder was replaced %d times in the first month and %d times later, in %d years", first, later, years)
+		t.Errorf("a live holder was replaced %d times in the first month and %d times later, in %d years", first, later, years)
 	}
 	if forgetful < 10*years {
 		t.Errorf("with the memory of one day it was only %d times: the year is too calm to prove anything", forgetful)
@@ -89,11 +89,11 @@ func TestFailoverTime(t *testing.T) {
 	r.Add(Stall{At: sunday, For: time.Minute, Over: true})
 	r.Elapse(7 * day)
 	if after, _ := r.FailoverTime(); after != 0 || r.LearningLeft() != day {
-		t.Errorf("after seven days: %s, young for %s", after, r.LearningLeft())
+		t.Errorf("after seven days: %s, still learning for %s", after, r.LearningLeft())
 	}
 	r.Elapse(day)
 	if after, cause := r.FailoverTime(); after != Shortest || cause != nil || r.LearningLeft() != 0 {
-		t.Errorf("a punctual one: %s, because of %+v", after, cause)
+		t.Errorf("without stalls: %s, because of %+v", after, cause)
 	}
 	r.Add(Stall{At: sunday, For: 1200 * time.Millisecond})
 	r.Add(Stall{At: sunday, For: time.Minute, Over: true})
