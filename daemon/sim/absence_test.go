@@ -5,20 +5,20 @@ import (
 	"time"
 )
 
-// A backup asks the voters now and then. That answers get lost is no standstill of its own: how
-// soon it is replaced one day depends on that.
-func TestLostAnswersAreNoStandstill(t *testing.T) {
+// A backup queries the voters periodically. Lost replies must not count as its own stalls, because
+// those determine its failover time once it holds.
+func TestLostRepliesAreNotStalls(t *testing.T) {
 	s := started(t, "quick", Options{Seed: 5, Loss: 20})
 	pass(t, s, 5*time.Second)
 	backup := s.nodes[2].process.speaker
 	pass(t, s, 10*time.Minute)
 	if got := backup.TakeAbsences(); len(got) > 0 {
-		t.Errorf("it says that it was away for %v", got)
+		t.Errorf("the backup reports stalls of %v", got)
 	}
 }
 
-// Nodes that are started one after the other have not stood still until the last one was there.
-func TestStartIsNoStandstill(t *testing.T) {
+// When nodes start one after another, the wait for the last one does not count as a stall.
+func TestStaggeredStartIsNotAStall(t *testing.T) {
 	list := nodes(t, 3, "quick", one)
 	list[1].Off, list[2].Off = true, true
 	s, err := New(list, Options{Seed: 5})
@@ -33,7 +33,7 @@ func TestStartIsNoStandstill(t *testing.T) {
 	pass(t, s, 20*time.Second)
 	for _, n := range s.nodes {
 		if got := n.process.speaker.TakeAbsences(); len(got) > 0 {
-			t.Errorf("%s says that it was away for %v", n.Name, got)
+			t.Errorf("%s reports stalls of %v", n.Name, got)
 		}
 	}
 }

@@ -8,9 +8,9 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/versions"
 )
 
-// A push that a silent keepalived in the group does not obey is undone, also where the neighbour
-// that looks who answers is cut off from the LAN: the holder looks as well.
-func TestPushIsUndoneWhereTheNeighbourHearsNothing(t *testing.T) {
+// A push is rolled back if a silent keepalived in the group ignores the new adverts. That works even
+// if the node that probes the address is cut off from the LAN, because the holder probes too.
+func TestPushIsRolledBackWhenTheProbingNodeIsCutOff(t *testing.T) {
 	text := strings.Replace(one, "    priority PRIORITY\n", "@lb1 priority 200\n@lb2 priority 150\n@lb3 priority 100\n@old priority 20\n", 1)
 	w := newPushed(t, 3, "availability", text, text, Options{Seed: 1})
 	defer w.Close()
@@ -19,7 +19,7 @@ func TestPushIsUndoneWhereTheNeighbourHearsNothing(t *testing.T) {
 	w.live(5 * time.Second)
 	next := strings.Replace(text, "virtual_router_id 51\n", "virtual_router_id 51\n    authentication {\n        auth_type PASS\n        auth_pass secret\n    }\n", 1)
 	if next == text {
-		t.Fatal("the text does not change")
+		t.Fatal("the configuration did not change")
 	}
 	if why := w.push(w.members[0], next, versions.Options{Watch: 5 * time.Second}); why != "" {
 		t.Fatal(why)
@@ -27,13 +27,13 @@ func TestPushIsUndoneWhereTheNeighbourHearsNothing(t *testing.T) {
 	w.live(30 * time.Second)
 	last := w.head.History[len(w.head.History)-1]
 	if last.Outcome != versions.Undone || !strings.Contains(last.Why, "beside lb1") {
-		t.Errorf("it is %s: %s", last.Outcome, last.Why)
+		t.Errorf("the outcome is %s: %s", last.Outcome, last.Why)
 	}
 }
 
-// Another cluster on the LAN has the virtual_router_id. The push of another number goes through
-// while it is there, and each address has one holder all the time.
-func TestPushAwayFromTheNumberOfAnotherCluster(t *testing.T) {
+// Another cluster on the LAN uses the same virtual_router_id. A push that changes the ID succeeds,
+// and each address has one holder throughout.
+func TestPushAwayFromTheVRIDOfAnotherCluster(t *testing.T) {
 	theirs := strings.NewReplacer("10.0.0.100", "10.0.0.200", "PRIORITY", "250").Replace(one)
 	ours := strings.Replace(one, "    priority PRIORITY\n", "@lb1 priority 200\n@lb2 priority 150\n@lb3 priority 100\n", 1)
 	w := newPushed(t, 3, "availability", ours, theirs, Options{Seed: 1})
@@ -45,7 +45,7 @@ func TestPushAwayFromTheNumberOfAnotherCluster(t *testing.T) {
 	}
 	w.live(time.Minute)
 	if last := w.head.History[len(w.head.History)-1]; last.Outcome != versions.Kept {
-		t.Errorf("it is %s: %s", last.Outcome, last.Why)
+		t.Errorf("the outcome is %s: %s", last.Outcome, last.Why)
 	}
 	for _, x := range w.Shifts(since) {
 		if x.To-x.From > 1500*time.Millisecond {

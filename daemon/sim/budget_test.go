@@ -46,15 +46,15 @@ func metered(t *testing.T, count, instances int, policy, interval string, dropsZ
 }
 
 // peak returns the most packets that any node sent within one second, and that node.
-func (m *arpMeter) peak() (most int, node string) {
+func (m *arpMeter) peak() (packets int, node string) {
 	for name, times := range m.sent {
 		for first, at := range times {
-			if end, _ := slices.BinarySearch(times, at+time.Second); end-first > most {
-				most, node = end-first, name
+			if end, _ := slices.BinarySearch(times, at+time.Second); end-first > packets {
+				packets, node = end-first, name
 			}
 		}
 	}
-	return most, node
+	return packets, node
 }
 
 // killPort drops all frames to and from lb1 on the LAN.
@@ -101,8 +101,8 @@ func TestProbesAndRepliesStayWithinTheBudget(t *testing.T) {
 				t.Errorf("%+v, %s: %s does not hold everything within VRRP's time", size, fault, holder)
 			}
 			pass(t, c, 8*time.Second)
-			if most, node := meter.peak(); most > budget || !heldOnlyBy(c, holder) {
-				t.Errorf("%+v, %s: %s sent %d packets in a second; held by %v", size, fault, node, most, c.Holders(c.Addresses()[0]))
+			if packets, node := meter.peak(); packets > budget || !heldOnlyBy(c, holder) {
+				t.Errorf("%+v, %s: %s sent %d packets in a second; held by %v", size, fault, node, packets, c.Holders(c.Addresses()[0]))
 			}
 			if own := c.nodes[0].links["eth0"].own[0].Addr(); fault == "lb1 dies" && slices.Contains(meter.fromZero, own) {
 				t.Errorf("%+v: a dead member was probed from 0.0.0.0", size)

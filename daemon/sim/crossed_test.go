@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// Two nodes hold an instance each when a reload joins the two in a sync group, and each prefers the
-// one that the other holds. Under quorum neither gets the lease of the whole group before the other
-// one lets go.
-func TestGroupOfWhichTwoNodesHoldAPartEach(t *testing.T) {
+// Two nodes hold one instance each when a reload puts both into a sync group, and each node prefers
+// the instance that the other holds. Under quorum, neither gets the lease for the whole group until
+// the other releases its part.
+func TestSyncGroupFormedFromInstancesOnTwoNodes(t *testing.T) {
 	text := func(first, second string) string {
 		one := strings.Replace(one, "    priority PRIORITY\n", first, 1)
 		return one + strings.NewReplacer("VI_1", "VI_2", "_id 51", "_id 52", "10.0.0.100", "10.0.0.101", first, second).Replace(one)

@@ -9,9 +9,9 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/versions"
 )
 
-// An address goes to another instance on a node that is left out, while a detached one holds it by
-// its own file. When a new machine takes the place of the first, both would hold it.
-func TestPushBesideADetachedNodeAndOneThatIsLeftOut(t *testing.T) {
+// An address moves to another instance on a skipped node, while a detached node holds it under its
+// own file. If a new machine then replaced the skipped node, both would hold the address.
+func TestPushWithDetachedAndSkippedNodes(t *testing.T) {
 	text := strings.Replace(one, "    priority PRIORITY\n", "@lb1 priority 200\n@lb2 priority 150\n@lb3 priority 100\n", 1)
 	text += strings.NewReplacer("VI_1", "VI_2", "_id 51", "_id 52", "10.0.0.100/24", "10.0.0.101/24\n        10.0.0.102/24").Replace(text)
 	next := strings.Replace(text, "        10.0.0.102/24\n", "", 1)
@@ -26,7 +26,7 @@ func TestPushBesideADetachedNodeAndOneThatIsLeftOut(t *testing.T) {
 	w.live(5 * time.Second)
 	o := versions.Options{Now: true, Skip: []string{"lb1"}}
 	if why := w.push(lb2, next, o); !strings.Contains(why, "lb3 is detached") || !strings.Contains(why, "10.0.0.102") {
-		t.Errorf("it is refused for %q", why)
+		t.Errorf("the refusal is %q", why)
 	}
 	lb3.journal.Detached = nil
 	w.live(5 * time.Second)

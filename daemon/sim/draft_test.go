@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// sheet is a configuration that people change.
+// sheet is a model of a configuration that operators edit.
 type sheet struct {
 	rnd       *rand.Rand
 	nodes     int
@@ -26,15 +26,15 @@ type entry struct {
 	vips          []listed
 }
 
-// listed is an address, as it is written.
+// listed is an address as written in the configuration.
 type listed struct {
-	last int    // byte
-	bare bool   // without its length
-	on   string // the one node that has it; empty: all
+	last int    // the last byte
+	bare bool   // without a prefix length
+	on   string // the only node that has it; empty: all nodes
 	mute bool   // adverts do not list it
 }
 
-// newSheet is a configuration at random, with two instances or three.
+// newSheet returns a random configuration with two or three instances.
 func newSheet(rnd *rand.Rand, nodes int) *sheet {
 	s := &sheet{rnd: rnd, nodes: nodes}
 	for k := range 2 + rnd.IntN(2) {
@@ -47,10 +47,10 @@ func newSheet(rnd *rand.Rand, nodes int) *sheet {
 
 func (s *sheet) any() *entry { return s.instances[s.rnd.IntN(len(s.instances))] }
 
-// changes are what people do to a configuration, as far as it concerns who holds what.
+// changes are the edits that affect which node holds which address.
 var changes = []struct {
 	name string
-	do   func(*sheet) bool // false: it cannot be done here
+	do   func(*sheet) bool // false: not applicable to this configuration
 }{
 	{"another virtual_router_id", func(s *sheet) bool {
 		s.any().vrid = s.free()
@@ -130,7 +130,7 @@ var changes = []struct {
 	}},
 }
 
-// change makes one of them, and names it.
+// change applies a random change and returns its name.
 func (s *sheet) change() string {
 	for {
 		if c := &changes[s.rnd.IntN(len(changes))]; c.do(s) {
@@ -157,7 +157,7 @@ func (s *sheet) where(last int) *entry {
 	return nil
 }
 
-// clone is a copy to change.
+// clone returns a deep copy.
 func (s *sheet) clone() *sheet {
 	out := *s
 	out.instances = nil
@@ -204,7 +204,7 @@ func (e *entry) text(number, nodes int) string {
 		fmt.Fprintf(&b, "    %s {\n", block)
 		for k, v := range e.vips {
 			id, length := "        ", "/24"
-			if (v.mute && k > 0) != (block != "virtual_ipaddress") { // one has to be listed
+			if (v.mute && k > 0) != (block != "virtual_ipaddress") { // at least one address has to be advertised
 				continue
 			}
 			if v.on != "" {

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// A witness may be far away: its vote is waited for, and the address moves as soon as it can.
+// The successor waits for the vote of a distant witness, and the address moves as soon as it can.
 func TestFarWitness(t *testing.T) {
 	for _, away := range []time.Duration{0, 100 * time.Millisecond, 150 * time.Millisecond, 250 * time.Millisecond} {
 		for seed := range uint64(10) {
@@ -20,7 +20,8 @@ func TestFarWitness(t *testing.T) {
 			for _, fault := range []string{"lb1 dies", "lb1 stops", "lb1 freezes", "lb1 cut off"} {
 				since := s.Now()
 				suffer(t, s, fault)
-				// Three intervals and the skew, or the rest of the lease, and the way to the witness.
+				// Three intervals and the skew, or the rest of the lease, plus the latency to the
+				// witness.
 				pass(t, s, 4*time.Second+2*away)
 				if got := s.Holders(s.Addresses()[0]); !slices.Equal(got, []string{"lb2"}) {
 					t.Errorf("a witness %v away, seed %d, %s: held by %v", away, seed, fault, got)
@@ -30,7 +31,7 @@ func TestFarWitness(t *testing.T) {
 				}
 				pass(t, s, since+20*time.Second-s.Now())
 				if got := s.Holders(s.Addresses()[0]); !slices.Equal(got, []string{"lb1"}) {
-					t.Errorf("a witness %v away, seed %d, after %s all is well: held by %v", away, seed, fault, got)
+					t.Errorf("a witness %v away, seed %d, after recovery from %s: held by %v", away, seed, fault, got)
 				}
 			}
 			if len(s.Forbidden()) > 0 {

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// others are nodes of another cluster on the same LAN: they have the numbers of the first one,
-// and other addresses.
+// others returns the nodes of another cluster on the same LAN, with the same VRIDs as the first
+// cluster but other addresses.
 func others(t testing.TB, count int, conf string) []Node {
 	t.Helper()
 	list := nodes(t, count, "", strings.NewReplacer("10.0.0.1", "10.0.0.2", "PRIORITYR", "PRIORITY", "PRIORITY", "PRIORITYR").Replace(conf))
@@ -20,18 +20,18 @@ func others(t testing.TB, count int, conf string) []Node {
 	return list
 }
 
-// beside says whether there is another cluster on the LAN with the numbers of the first one.
+// beside says whether another cluster on the LAN uses the same VRIDs.
 type beside int
 
 const (
 	alone          beside = iota
-	apart                 // it has nothing in common with the first one
-	hiddenInCommon        // but an address that adverts do not list
+	apart                 // the clusters share no address
+	hiddenInCommon        // they share an address that adverts do not list
 )
 
 var hidden = netip.MustParseAddr("10.0.0.50")
 
-// own gives the instances of a configuration the hidden address, where there is one.
+// own adds the hidden address to a configuration, if the clusters share it.
 func (b beside) own(text string) string {
 	if b != hiddenInCommon {
 		return text
@@ -47,8 +47,8 @@ func (b beside) join(t testing.TB, list []Node, text string) []Node {
 	return append(list, others(t, 2, b.own(text))...)
 }
 
-// wrong are the shifts that must not be. Of two clusters that have an address in common one
-// is silent, with all that it has.
+// wrong returns the shifts that are failures. If two clusters share an address, one of them is
+// silent for all its addresses, so only the shared address counts.
 func (b beside) wrong(late []Shift) []Shift {
 	if b != hiddenInCommon {
 		return late
@@ -56,9 +56,9 @@ func (b beside) wrong(late []Shift) []Shift {
 	return slices.DeleteFunc(late, func(x Shift) bool { return x.Address != hidden })
 }
 
-// Two clusters have one virtual_router_id: both serve, whoever has the higher priority, and
-// after the loss of a holder too.
-func TestAnotherClusterHasTheNumber(t *testing.T) {
+// Two clusters use the same virtual_router_id. Both serve their addresses, whichever has the higher
+// priority, and also after losing a holder.
+func TestAnotherClusterUsesTheSameVRID(t *testing.T) {
 	for _, policy := range []string{"", "availability", "quorum"} {
 		t.Run("policy "+policy, func(t *testing.T) {
 			s, err := New(append(nodes(t, 3, policy, one), others(t, 3, one)...), Options{Seed: 3})
@@ -77,7 +77,7 @@ func TestAnotherClusterHasTheNumber(t *testing.T) {
 					}
 				}
 				if s.Changes() != before {
-					t.Error("addresses go on moving")
+					t.Error("the addresses keep moving")
 				}
 			}
 			serve("lb1", "x3")
@@ -90,12 +90,12 @@ func TestAnotherClusterHasTheNumber(t *testing.T) {
 	}
 }
 
-// The advertised address is another one on some nodes, and another address is common: a
-// configuration is changed from node to node. Who has the common address is obeyed.
+// The advertised address differs between nodes but an excluded address is shared, as when a
+// configuration is changed node by node. The adverts of the shared address's holder are obeyed.
 func TestHiddenAddressInCommonIsHeldOnce(t *testing.T) {
 	text := hiddenInCommon.own(one)
 	for seed := range uint64(20) {
-		// x2 has the highest priority, x1 the lowest: lb1 stands between them.
+		// x2 has the highest priority and x1 the lowest, with lb1 in between.
 		s, err := New(append(nodes(t, 1, "", strings.Replace(text, "PRIORITY", "100", 1)), others(t, 2, text)...), Options{Seed: seed})
 		if err != nil {
 			t.Fatal(err)

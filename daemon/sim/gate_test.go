@@ -8,10 +8,10 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp/timing"
 )
 
-// A holder with a short lease is cut off, and the kernel loses the gate that silences it: another
-// program has removed it, or a reload could not replace it. The addresses go with the lease. Who is
-// not cut off keeps them.
-func TestAHolderWithoutItsGateGoesWithItsLease(t *testing.T) {
+// A holder with a short lease loses the gate that would silence it, because another program removed
+// it or a reload could not replace it. If the holder is cut off, it drops the addresses when its
+// lease ends. Otherwise it keeps them.
+func TestHolderWithoutGateDropsAddressesWithItsLease(t *testing.T) {
 	const ms = time.Millisecond
 	for _, c := range []struct {
 		fault  string
@@ -34,10 +34,10 @@ func TestAHolderWithoutItsGateGoesWithItsLease(t *testing.T) {
 		})
 		pass(t, s, 5*time.Second)
 		if f := s.Forbidden(); len(f) > 0 {
-			t.Errorf("gone %v after %s: %v", c.after, c.fault, f[0])
+			t.Errorf("gate lost %v after %s: %v", c.after, c.fault, f[0])
 		}
 		if got := s.Holders(s.Addresses()[0]); !slices.Equal(got, []string{c.holder}) || c.holder == "lb1" && len(s.Shifts(since)) > 0 {
-			t.Errorf("gone %v after %s: held by %v, %v", c.after, c.fault, got, s.Shifts(since))
+			t.Errorf("gate lost %v after %s: held by %v, %v", c.after, c.fault, got, s.Shifts(since))
 		}
 	}
 }

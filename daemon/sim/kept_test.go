@@ -9,9 +9,9 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp/meshspeaker"
 )
 
-// A reload ends on_mesh_loss hold: a holder that is cut off lets the addresses go, and one that is
-// not keeps them.
-func TestWhoHeldWithoutALeaseLetsGoWhenThatIsOver(t *testing.T) {
+// A reload removes on_mesh_loss hold. A holder that is cut off then releases the addresses, and any
+// other holder keeps them.
+func TestUnleasedHolderReleasesWhenHoldEnds(t *testing.T) {
 	for _, c := range []struct {
 		fault string
 		want  []string

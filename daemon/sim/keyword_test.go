@@ -74,18 +74,19 @@ vrrp_instance VI_3 {
 // peers are the nodes as unicast peers of each other.
 const peers = "unicast_peer { ; @lb1 10.0.0.2 ; @lb1 10.0.0.3 ; @lb2 10.0.0.1 ; @lb2 10.0.0.3 ; @lb3 10.0.0.1 ; @lb3 10.0.0.2 ; }"
 
-// own are statements in place of samples that name hosts which are not here.
+// own replaces the samples that name hosts outside the simulation.
 var own = map[string]string{
 	"unicast_peer":   peers,
 	"unicast_src_ip": "@lb1 unicast_src_ip 10.0.0.1 ; @lb2 unicast_src_ip 10.0.0.2 ; @lb3 unicast_src_ip 10.0.0.3",
 	"mcast_src_ip":   "@lb1 mcast_src_ip 10.0.0.1 ; @lb2 mcast_src_ip 10.0.0.2 ; @lb3 mcast_src_ip 10.0.0.3",
 }
 
-// statement is one that changes what the daemon does, and what has to stand elsewhere first.
+// statement is a statement that changes the daemon's behaviour, with any statement that it needs
+// elsewhere.
 type statement struct{ section, keyword, place, text, otherPlace, otherText string }
 
-// statements reads those of the sections in which VRRP is configured. The file says how it
-// is written.
+// statements reads the samples of the sections that configure VRRP. The function samples in
+// daemon/guardian/node describes the format.
 func statements(t *testing.T) (out []statement) {
 	t.Helper()
 	text, err := os.ReadFile("../guardian/node/testdata/keywords.txt")
@@ -120,15 +121,15 @@ func with(text, place, statement string) (string, bool) {
 	return before + strings.ReplaceAll(statement, " ; ", "\n") + "\n#<" + place + ">" + after, found
 }
 
-// doubted are keywords whose change the judge undoes, and why that is right.
+// doubted lists the keywords whose push is rolled back, and why that is correct.
 var doubted = map[string]string{
 	"global_defs vrrp_owner_ignore_adverts": "with it all nodes own the address",
 	"vrrp_instance owner_ignore_adverts":    "with it all nodes own the address",
 	"vrrp_instance unicast_fault_no_peer":   "the adverts go to nobody",
 }
 
-// One push for each keyword of VRRP that changes what the vrrp process does: it comes into
-// force, and each address has one holder.
+// Each VRRP keyword that changes the vrrp process's settings is pushed once. The version becomes
+// active, and each address has one holder.
 func TestEachKeywordCanBePushed(t *testing.T) {
 	pushed := 0
 	for _, s := range statements(t) {
@@ -144,7 +145,7 @@ func TestEachKeywordCanBePushed(t *testing.T) {
 		}
 		text, found := with(base, s.place, s.text)
 		if !found {
-			continue // it is about something else than VRRP
+			continue // the sample is not about VRRP
 		}
 		w := newPushed(t, 3, "availability", base, "", Options{Seed: 1})
 		if reflect.DeepEqual(w.settings("lb1", base), w.settings("lb1", text)) {
@@ -160,10 +161,10 @@ func TestEachKeywordCanBePushed(t *testing.T) {
 			why = string(last.Outcome) + ": " + last.Why
 		}
 		if late := w.Shifts(w.now - 10*time.Second); why == "" && len(late) > 0 {
-			why = "it is in force, and " + late[0].String()
+			why = "the version is active, but " + late[0].String()
 		}
 		if _, is := doubted[s.section+" "+s.keyword]; is != (why != "") {
-			t.Errorf("%s %s: %q: %s", s.section, s.keyword, s.text, cmp.Or(why, "it comes into force now"))
+			t.Errorf("%s %s: %q: %s", s.section, s.keyword, s.text, cmp.Or(why, "the version is now kept"))
 		}
 		w.Close()
 	}

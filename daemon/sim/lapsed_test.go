@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// A holder whose lease has lapsed is silent, also after a reload: another node may have one.
-func TestAReloadDoesNotMakeALapsedHolderSpeak(t *testing.T) {
+// A holder whose lease has expired stays silent after a reload, because another node may have the
+// lease.
+func TestReloadKeepsHolderWithExpiredLeaseSilent(t *testing.T) {
 	s, err := New(nodes(t, 3, "quick", one), Options{Seed: 1})
 	if err != nil {
 		t.Fatal(err)
@@ -23,11 +24,11 @@ func TestAReloadDoesNotMakeALapsedHolderSpeak(t *testing.T) {
 	}
 	pass(t, s, 1500*time.Millisecond)
 	if now := p.speaker.Stats(p.ids[0]).AdvertsSent; now != sent {
-		t.Errorf("it has sent %d adverts without a lease", now-sent)
+		t.Errorf("the holder sent %d adverts without a lease", now-sent)
 	}
 }
 
-// A backup reads its configuration again when the holder has just died.
+// A backup reloads just after the holder has died.
 func TestAReloadDoesNotForgetASilentHolder(t *testing.T) {
 	for _, after := range []time.Duration{50, 150, 250, 350} {
 		list := append(nodes(t, 2, "quick", one), Node{Name: "w", Mesh: true, Witness: true})

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// A voter that is restarted after a holder has died does not prolong what the dead one had.
-func TestAVoterThatStopsPromisesNothingToTheDead(t *testing.T) {
+// Restarting a voter after the holder has died does not extend the dead holder's lease.
+func TestStoppingVoterDoesNotExtendDeadHoldersLease(t *testing.T) {
 	s := started(t, "quorum", Options{Seed: 1})
 	suffer(t, s, "lb1 dies")
 	pass(t, s, 800*time.Millisecond)

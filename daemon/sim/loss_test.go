@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Of five packets two are lost or late, on each of two paths, and the address stays where it is,
-// however soon a dead holder is replaced. It may be silent for a moment.
+// Two in five packets are lost or late on each of two paths. The address does not move, even with
+// the shortest failover time, although it may be silent for a moment.
 func TestLossMovesNothing(t *testing.T) {
 	for seed := range uint64(5) {
 		s := started(t, "quick", Options{Seed: seed, Loss: 20})

@@ -9,16 +9,16 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/versions"
 )
 
-// A node loses the mesh while a version is on trial, or at the moment in which it is kept, and goes
-// back alone. Nobody takes then what another one holds by the other text, also after a restart, and
-// the node serves when the others are gone.
+// A node loses the mesh while a version is on trial, or just as it is kept, and rolls back alone. No
+// node then takes an address that another holds under the other version, even after a restart. The
+// node serves once the others are gone.
 func TestNodeLosesTheMeshDuringAPush(t *testing.T) {
 	for k := range changes {
 		if changes[k].name == "an address that goes to one node" {
-			continue // where another one holds the instance, nobody has it
+			continue // nobody has the address while another node holds the instance
 		}
 		for n := range 4 {
-			name, misses := []string{"lb1", "lb3"}[n%2], n < 2 // one of them holds
+			name, misses := []string{"lb1", "lb3"}[n%2], n < 2 // one of the two is a holder
 			first := newSheet(rand.New(rand.NewPCG(uint64(k), 7)), 3)
 			next := first.clone()
 			if !changes[k].do(next) {
@@ -65,14 +65,15 @@ func TestNodeLosesTheMeshDuringAPush(t *testing.T) {
 	}
 }
 
-// A node is cut off while the others take another version, and comes back to the LAN before the mesh
-// reaches it. It leaves to them what it has held alone, or takes as soon as its LAN answers.
+// A node is cut off while the others switch to another version, and returns to the LAN before the
+// mesh reaches it. It yields the addresses that it held in isolation, or that it takes as soon as
+// its LAN works again.
 func TestNodeComesBackToTheLANAlone(t *testing.T) {
 	for name, faults := range map[string][]string{
 		"from everybody at once": {"lb1 cut from the mesh for 60s", "lb1 cut from the lan for 20s"},
 		"from the LAN first":     {"lb1 cut from the lan for 30s", "lb1 cut from the mesh for 70s"},
-		// Adverts by the former text have waited for it.
-		"when it stood still": {"lb3 freezes for 32s", "lb3 cut from the mesh for 70s", "lb3 cut from the lan for 8s"},
+		// Adverts sent under the previous version are queued for it.
+		"after a stall": {"lb3 freezes for 32s", "lb3 cut from the mesh for 70s", "lb3 cut from the lan for 8s"},
 	} {
 		t.Run(name, func(t *testing.T) { comesBackToTheLAN(t, faults) })
 	}
@@ -81,13 +82,13 @@ func TestNodeComesBackToTheLANAlone(t *testing.T) {
 func comesBackToTheLAN(t *testing.T, faults []string) {
 	name, longest, found, stood := faults[0][:3], 2*time.Second, 0, strings.Contains(faults[0], "freezes")
 	if stood {
-		longest = 3 * time.Second // its control process notices first that it stood still
+		longest = 3 * time.Second // its control process first has to notice the stall
 	}
 	for k := range changes {
 		first := newSheet(rand.New(rand.NewPCG(uint64(k), 7)), 3)
 		next := first.clone()
 		if changes[k].name == "an address that goes to one node" || !changes[k].do(next) {
-			continue // where another one holds the instance, nobody has it
+			continue // nobody has the address while another node holds the instance
 		}
 		w := newPushed(t, 3, "availability", first.text(), "", Options{Seed: 1})
 		w.live(20 * time.Second)
@@ -124,12 +125,12 @@ func comesBackToTheLAN(t *testing.T, faults []string) {
 		w.Close()
 	}
 	if found == 0 {
-		t.Error("nobody has held an address beside another one: nothing was tested")
+		t.Error("there were never two holders, so nothing was tested")
 	}
 }
 
-// The daemons of the others die, and their kernels go on answering for the address. That is no newer
-// configuration: the last node takes the address, and keeps it.
+// The other nodes' daemons die, and their kernels keep replying for the address. That does not
+// indicate a newer configuration: the last node takes the address and keeps it.
 func TestLastNodeServesBesideDeadDaemons(t *testing.T) {
 	first := newSheet(rand.New(rand.NewPCG(1, 7)), 3)
 	w := newPushed(t, 3, "availability", first.text(), "", Options{Seed: 1, NoGate: true})
@@ -150,8 +151,8 @@ func TestLastNodeServesBesideDeadDaemons(t *testing.T) {
 	}
 }
 
-// All nodes lose each other on every path, and each takes the addresses. When the LAN carries frames
-// again, the mesh does not yet: priorities decide, and nobody takes the others for newer.
+// All nodes lose each other on every path, and each takes the addresses. The LAN recovers before the
+// mesh does. Priorities then decide, and no node considers itself outdated.
 func TestAfterAnOutageOfTheLANPrioritiesDecide(t *testing.T) {
 	for seed := uint64(1); seed <= 20; seed++ {
 		first := newSheet(rand.New(rand.NewPCG(1, 7)), 3)
@@ -168,7 +169,7 @@ func TestAfterAnOutageOfTheLANPrioritiesDecide(t *testing.T) {
 		}
 		w.live(29 * time.Second)
 		if n := len(w.Holders(addressesOf(w.members[0].VRRP.Instances[0])[0])); n != 3 {
-			t.Fatalf("seed %d: %d nodes hold apart from each other", seed, n)
+			t.Fatalf("seed %d: %d nodes hold during the partition", seed, n)
 		}
 		w.live(20 * time.Second)
 		if len(gaveUp) > 0 {

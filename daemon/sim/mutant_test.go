@@ -13,19 +13,19 @@ import (
 	"time"
 )
 
-// mutants are rules of the daemon, each broken in one place. The text has to be there
-// once: where a rule has changed, its mutant follows. BROKEN is true while that mutant runs.
+// mutants each break one rule of the daemon in one place. The old text must occur exactly once, so
+// update a mutant when its rule changes. BROKEN is true while that mutant runs.
 var mutants = []struct {
 	name, file, old, new string
 	scenario, finds      string
 }{
 	{
-		"a promise lasts no longer than the right", "vrrp/lease/request.go",
+		"a promise lasts no longer than the lease", "vrrp/lease/request.go",
 		"return d + d/5", "if BROKEN {\nreturn d\n}\nreturn d + d/5",
 		"standstills", "two holders",
 	},
 	{
-		"the gate goes by adverts alone", "daemon/standstill/standstill.go",
+		"the gate ignores the lease", "daemon/standstill/standstill.go",
 		"if h.Leases && h.LeaseEnd != 0 {", "if !BROKEN && h.Leases && h.LeaseEnd != 0 {",
 		"quorum", "two holders",
 	},
@@ -45,12 +45,12 @@ var mutants = []struct {
 		"quick", "two holders",
 	},
 	{
-		"a holder is not told that urgent addresses were free", "vrrp/lease/urgent.go",
+		"a holder is not notified that urgent addresses were free", "vrrp/lease/urgent.go",
 		"if u.until <= now {", "if u.until <= now && (!BROKEN || u.alias == 0) {",
 		"speeds", "two holders",
 	},
 	{
-		"urgent addresses go by the term of the others", "vrrp/lease/urgent.go",
+		"urgent addresses use the lease duration of the others", "vrrp/lease/urgent.go",
 		"if e.urgent {\n\t\treturn x.urgent", "if e.urgent && !BROKEN {\nreturn x.urgent",
 		"speeds", "two holders",
 	},
@@ -65,7 +65,7 @@ var mutants = []struct {
 		"scripts", "two primaries",
 	},
 	{
-		"a holder stays beside a better one", "vrrp/active.go",
+		"a holder does not yield to a better one", "vrrp/active.go",
 		"	case order > 0:\n", "	case order > 0 && !BROKEN:\n",
 		"plain", "not settled",
 	},
@@ -75,12 +75,12 @@ var mutants = []struct {
 		"strangers", "nobody",
 	},
 	{
-		"nobody looks who has an address in common", "vrrp/meshspeaker/dupcheck.go",
+		"shared addresses are not probed", "vrrp/meshspeaker/dupcheck.go",
 		"c.taken = slices.ContainsFunc(", "c.taken = !BROKEN && slices.ContainsFunc(",
 		"hidden", "not settled",
 	},
 	{
-		"a push looks at no node that it does not reach", "daemon/effects/clashes.go",
+		"a push ignores the nodes that it does not reach", "daemon/effects/clashes.go",
 		"v := Verdict{Refusal: Refusal(routers, clashes)}", "v := Verdict{}\nif !BROKEN {\nv.Refusal = Refusal(routers, clashes)\n}",
 		"pushes", "two holders",
 	},
@@ -91,10 +91,10 @@ var mutants = []struct {
 	},
 }
 
-// mutantVariable says which of them runs.
+// mutantVariable selects the mutant that runs.
 const mutantVariable = "KEEPMESH_MUTANT"
 
-// buildMutants makes one program of all of them.
+// buildMutants builds one test binary that contains all mutants.
 func buildMutants(t *testing.T) (program string) {
 	t.Helper()
 	root, err := filepath.Abs("../..")
@@ -111,7 +111,7 @@ func buildMutants(t *testing.T) (program string) {
 			texts[m.file] = string(text)
 		}
 		if n := strings.Count(texts[m.file], m.old); n != 1 {
-			t.Fatalf("%s has %q %d times: if the rule is another one now, break that here", m.file, m.old, n)
+			t.Fatalf("%s has %q %d times; if the rule has changed, update its mutant", m.file, m.old, n)
 		}
 		broken := strings.ReplaceAll(m.new, "BROKEN", fmt.Sprintf("(mutant == %q)", fmt.Sprint(n)))
 		texts[m.file] = strings.Replace(texts[m.file], m.old, broken, 1)
@@ -141,7 +141,7 @@ func buildMutants(t *testing.T) (program string) {
 	return program
 }
 
-// The search has to find what breaks the promises.
+// The search must find each mutant's violation.
 func TestSearchFindsMutants(t *testing.T) {
 	program := buildMutants(t)
 	for n, m := range mutants {
@@ -152,7 +152,7 @@ func TestSearchFindsMutants(t *testing.T) {
 			run.Env = append(os.Environ(), "KEEPMESH_SOAK=4m", "KEEPMESH_SEED=", "KEEPMESH_SCENARIO="+m.scenario, wantedVariable+"="+m.finds, fmt.Sprintf("%s=%d", mutantVariable, n))
 			out, err := run.CombinedOutput()
 			if err == nil || !strings.Contains(string(out), m.finds) {
-				t.Errorf("it is not found: %v\n%s", err, out)
+				t.Errorf("the mutant was not found: %v\n%s", err, out)
 			}
 			t.Logf("%s", out)
 		})

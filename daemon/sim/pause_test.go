@@ -6,9 +6,9 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp/lease"
 )
 
-// pause lets a machine as a whole stand still, as a hypervisor does that moves it, or gives it
-// no processor. What arrives meanwhile waits. With clock its clocks stand still too: it does not
-// know of the pause when it goes on.
+// pause stalls a whole machine, as a hypervisor does when it migrates it or gives it no CPU.
+// Incoming packets are queued. If clock is true, the machine's clocks stop too, so it does not
+// notice the pause.
 func (n *node) pause(d time.Duration, clock bool) {
 	c := n.cluster
 	if !n.up || n.paused > c.now {
@@ -17,14 +17,14 @@ func (n *node) pause(d time.Duration, clock bool) {
 	c.log("%s stands still for %v", n.Name, d)
 	n.paused = c.now + d
 	n.stalled, n.lateUntil = max(n.stalled, n.paused), max(n.lateUntil, n.paused+expiryDelay)
-	if clock { // it believes in the rest of its lease
+	if clock { // it still trusts the rest of its lease
 		n.lateUntil += lease.Promise(lease.MaxDuration)
 	}
 	c.held.changed(n)
 	life := n.life
 	c.at(n.paused, func() {
 		if n.life != life {
-			return // it was started again meanwhile
+			return // it was restarted meanwhile
 		}
 		if clock {
 			n.base -= time.Duration(float64(d) * n.rate)

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// onPort is three nodes, or two with a witness and a host that only answers, whose mesh has a
-// network of its own.
+// onPort starts three nodes, or two nodes with a witness and a host that only replies to probes. The
+// mesh has its own network.
 func onPort(t *testing.T, count int, seed uint64, opt Options) (s *Cluster, states *int) {
 	t.Helper()
 	list := nodes(t, count, "quick", one)
@@ -32,7 +32,7 @@ func onPort(t *testing.T, count int, seed uint64, opt Options) (s *Cluster, stat
 	return s, states
 }
 
-// The switch port of the holder dies. Its link stays up, and the mesh goes another way.
+// The holder's switch port dies. Its link stays up, and the mesh uses another path.
 func TestHolderWithADeadPortIsReplacedSoon(t *testing.T) {
 	for _, count := range []int{2, 3} {
 		for _, receives := range []bool{false, true} {
@@ -50,7 +50,7 @@ func TestHolderWithADeadPortIsReplacedSoon(t *testing.T) {
 				}
 				took := s.Now() - since
 				t.Logf("%d nodes, receives %t: %v", count, receives, took)
-				if most := 700 * time.Millisecond; took > most && !receives || took > most+400*time.Millisecond {
+				if maxTime := 700 * time.Millisecond; took > maxTime && !receives || took > maxTime+400*time.Millisecond {
 					t.Errorf("%d nodes, receives %t, seed %d: replaced after %v", count, receives, seed, took)
 				}
 				pass(t, s, 5*time.Second)
@@ -64,15 +64,16 @@ func TestHolderWithADeadPortIsReplacedSoon(t *testing.T) {
 	}
 }
 
-// A firewall on the LAN that lets no datagrams pass: such a holder is replaced later, and says so.
-func TestHolderSaysThatTheLANIsClosed(t *testing.T) {
+// If a firewall on the LAN blocks the datagrams, the holder has a longer failover time and reports
+// why.
+func TestHolderReportsBlockedLAN(t *testing.T) {
 	s, _ := onPort(t, 3, 1, Options{})
 	p := s.nodes[0].process
 	for _, closed := range []bool{false, true, false} {
 		s.closed = closed
 		pass(t, s, 15*time.Second)
 		if _, why := p.speaker.LeaseDuration(p.ids[0]); strings.Contains(string(why), "is blocked on its LAN") != closed {
-			t.Errorf("closed: %t; it says %q", closed, why)
+			t.Errorf("blocked: %t; the reason is %q", closed, why)
 		}
 	}
 }
@@ -80,10 +81,10 @@ func TestHolderSaysThatTheLANIsClosed(t *testing.T) {
 // Faults of the LAN that are no reason to replace the holder.
 func TestHolderOnATroubledLANStays(t *testing.T) {
 	for name, trouble := range map[string]func(*Cluster){
-		"a backup has a dead port":     func(s *Cluster) { blockBoth(s.nodes[1:2], []*node{s.nodes[0], s.nodes[2]}, 1, s.routes.lan) },
-		"a backup does not hear it":    func(s *Cluster) { s.routes.lan[0][1]++ },
-		"it does not hear a backup":    func(s *Cluster) { s.routes.lan[1][0]++ },
-		"the LAN carries nothing more": func(s *Cluster) { blockBoth(s.nodes, s.nodes, 1, s.routes.lan) },
+		"a backup has a dead port":  func(s *Cluster) { blockBoth(s.nodes[1:2], []*node{s.nodes[0], s.nodes[2]}, 1, s.routes.lan) },
+		"a backup does not hear it": func(s *Cluster) { s.routes.lan[0][1]++ },
+		"it does not hear a backup": func(s *Cluster) { s.routes.lan[1][0]++ },
+		"the whole LAN is dead":     func(s *Cluster) { blockBoth(s.nodes, s.nodes, 1, s.routes.lan) },
 		"the port is dead for 150 ms": func(s *Cluster) {
 			blockBoth(s.nodes[:1], s.nodes[1:], 1, s.routes.lan)
 			s.after(150*time.Millisecond, func() { blockBoth(s.nodes[:1], s.nodes[1:], -1, s.routes.lan) })
@@ -101,9 +102,9 @@ func TestHolderOnATroubledLANStays(t *testing.T) {
 	}
 }
 
-// The LAN is in two parts for a moment, and each has a host that answers. Later the better node has
-// the address, though it can say so to the holder by the mesh alone.
-func TestHolderGivesWayAfterAShortSplit(t *testing.T) {
+// The LAN is briefly split, with a replying host in each part. Later the better node gets the
+// address, although it can only notify the holder over the mesh.
+func TestHolderYieldsAfterAShortSplit(t *testing.T) {
 	text := "vrrp_script service {\n    script /bin/true\n    weight -60\n}\n" + strings.Replace(one, "    virtual_ipaddress", "    track_script {\n        service\n    }\n    virtual_ipaddress", 1)
 	for _, lasts := range []time.Duration{time.Second, 5 * time.Second} {
 		host := nodes(t, 1, "", strings.NewReplacer("id 51", "id 99", "0.100", "0.200").Replace(one))[0]

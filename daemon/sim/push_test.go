@@ -21,43 +21,42 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp/packet"
 )
 
-// pushed is a cluster whose nodes take their configuration from it. What a push does to
-// holders, who goes first, whether it is good and what a node runs is decided by the daemon's
-// own code; this has what lies between: the log, which a majority writes, and the answers of
-// nodes that can be reached.
+// pushed is a cluster whose nodes run pushed configurations. The daemon's own code decides a push's
+// effect on holders, the order of the nodes, the verdict and what each node runs. This type models
+// the rest: the log, which a majority writes, and the replies of reachable nodes.
 type pushed struct {
 	*Cluster
 	t        testing.TB
 	mesh     *config.Mesh
 	members  []*member
-	stranger *node // a keepalived in the groups; nil: none
+	outsider *node // a keepalived in the groups; nil: none
 	texts    map[uint64]string
 	models   map[reading]*config.Config
 	head     versions.Head
 	revision uint64
 	leader   *leader
-	led      int            // how often somebody has begun to lead the push
-	met      map[string]int // what has happened, by name
-	watch    func()         // looks several times a second
-	kept     func()         // is told when a version is kept, and no node knows it yet
+	led      int            // how many leaders the current push has had
+	met      map[string]int // counts of what has happened, by name
+	watch    func()         // called several times a second
+	kept     func()         // called when a version is kept, before any node knows
 }
 
-// member is what lies on the disk of a node, and what its process was told to run.
+// member is a node's disk state, and the configuration that its process was told to run.
 type member struct {
 	*node
 	journal inforce.Journal
 	own     string // its own file
 	runs    string
-	alone   bool          // the others may run something newer
-	busy    time.Duration // until then it reloads
-	heard   time.Duration // when it had a majority last
+	alone   bool          // it is outdated: the others may run a newer version
+	busy    time.Duration // when its reload ends
+	heard   time.Duration // when it last had a majority
 	away    inforce.Away
 	seen    uint64 // the last version that was pushed while it was present
-	started uint64 // how often its daemon was
+	started uint64 // how often its daemon was started
 	saved   *image // a backup
 }
 
-// image is what a copy of a node's disk has of its configuration.
+// image is the configuration state in a copy of a node's disk.
 type image struct {
 	journal inforce.Journal
 	own     string
@@ -70,8 +69,8 @@ type leader struct {
 	machine *rollout.Machine
 	judge   rollout.Judge
 	seen    map[string]rollout.Seen
-	// applying are nodes that were told to apply the version. The order is given again until
-	// they say that they run it.
+	// applying has the nodes that were told to apply the version. The request is repeated until they
+	// report that they run it.
 	applying map[string]bool
 }
 
@@ -100,7 +99,7 @@ func newPushed(t testing.TB, count int, policy, text string, keepalived string, 
 	w.Cluster = c
 	for _, n := range c.nodes {
 		if n.Refuses != nil {
-			w.stranger = n
+			w.outsider = n
 			continue
 		}
 		w.members = append(w.members, &member{node: n, journal: inforce.Journal{Version: firstVersion, Cluster: "c", Revision: 1}, own: text, runs: text})
@@ -108,7 +107,7 @@ func newPushed(t testing.TB, count int, policy, text string, keepalived string, 
 	return w
 }
 
-// reading is a text as a node reads it.
+// reading is a configuration as one node reads it.
 type reading struct{ node, text string }
 
 func (w *pushed) model(name, text string) *config.Config {
@@ -132,22 +131,22 @@ func (w *pushed) time() clock.Time {
 	return clock.Time{Boot: "b", Since: w.now, Wall: time.Unix(1e9, 0).Add(w.now)}
 }
 
-// alive says that a daemon runs and does what it should.
+// alive reports whether the node's daemon is running and not frozen.
 func (n *node) alive() bool { return n.up && n.process != nil && n.process.frozen <= n.cluster.now }
 
-// reaches says that two members can talk by the mesh.
+// reaches reports whether two members can talk over the mesh.
 func (w *pushed) reaches(a, b *node) bool {
 	m := w.routes.mesh
 	return a.alive() && b.alive() && (a == b || m[a.id][b.id]+m[b.id][a.id] == 0)
 }
 
-// near says that two nodes hear each other on the LAN, adverts among all else.
+// near reports whether all traffic, including adverts, passes between two nodes on the LAN.
 func (w *pushed) near(a, b *node) bool {
 	l, x := w.routes.lan, w.routes.adverts
 	return a == b || l[a.id][b.id]+l[b.id][a.id]+x[a.id][b.id]+x[b.id][a.id] == 0
 }
 
-// writes says that a member has a majority, by which alone the log is written and read.
+// writes reports whether a member reaches a majority, which it needs to write or read the log.
 func (w *pushed) writes(m *member) bool {
 	n := 0
 	for _, o := range w.members {
@@ -162,7 +161,7 @@ func (w *pushed) member(name string) *member {
 	return w.members[slices.IndexFunc(w.members, func(m *member) bool { return m.Name == name })]
 }
 
-// seen is a member's word, as the daemon reports it.
+// seen returns a member's report, as the daemon builds it.
 func (w *pushed) seen(m *member) rollout.Seen {
 	s := rollout.Seen{Node: m.Name, At: w.now, Runs: m.onTrial(w.head.Push)}
 	for _, v := range m.process.speaker.Views() {
@@ -188,7 +187,7 @@ func (m *member) onTrial(p *versions.Push) bool {
 	return p != nil && m.journal.Trial != nil && m.journal.Trial.Push == p.ID && m.busy <= m.cluster.now
 }
 
-// answered is what nodes find that ask the LAN for held addresses.
+// answered returns the results of probing the LAN for the held addresses.
 func (w *pushed) answered(seen []rollout.Seen) rollout.Answered {
 	out := rollout.Answered{At: w.now}
 	for _, q := range rollout.Questions(seen) {
@@ -206,7 +205,7 @@ func (w *pushed) answered(seen []rollout.Seen) rollout.Answered {
 	return out
 }
 
-// hosts counts those that answer a node for an address.
+// hosts counts the hosts that reply to a node's probe for an address.
 func (w *pushed) hosts(by *node, a netip.Addr) (count int) {
 	l := w.routes.lan
 	for _, n := range w.nodes {
@@ -217,7 +216,7 @@ func (w *pushed) hosts(by *node, a netip.Addr) (count int) {
 	return count
 }
 
-// known is what a member knows of all.
+// known returns a member's view of all members.
 func (w *pushed) known(by *member) []effects.Member {
 	var out []effects.Member
 	for _, m := range w.members {
@@ -229,11 +228,11 @@ func (w *pushed) known(by *member) []effects.Member {
 	return out
 }
 
-// givenUp is for how long gossip counts on a member that has fallen silent: it takes longer here. A
-// push asks it until then, and fails.
+// givenUp is how long gossip still counts on a silent member, which takes longer here. Until then, a
+// push queries that member and fails.
 const givenUp = 5 * time.Second
 
-// routers are those that share addresses, as a member sees them who is asked to push.
+// routers returns the routers that share addresses, as seen by the member that starts a push.
 func (w *pushed) routers(by *member, text string, skip []string) (routers []effects.Router, takes []*member) {
 	for _, m := range w.members {
 		if !w.reaches(by.node, m.node) && w.now-m.heard < givenUp {
@@ -264,21 +263,21 @@ func (w *pushed) routers(by *member, text string, skip []string) (routers []effe
 		case effects.Reached, effects.Stranger:
 		}
 	}
-	// Whoever is silent in a group is not known.
-	if s := w.stranger; s != nil && s.alive() && len(s.holds()) > 0 && slices.ContainsFunc(w.members, func(m *member) bool { return m.alive() && w.near(m.node, s) }) {
+	// A router that sends no adverts is unknown.
+	if s := w.outsider; s != nil && s.alive() && len(s.holds()) > 0 && slices.ContainsFunc(w.members, func(m *member) bool { return m.alive() && w.near(m.node, s) }) {
 		w.met["keepalived is heard"]++
 		routers = append(routers, effects.Router{Name: s.Name, Now: w.model(s.Name, w.texts[0]), Keeps: effects.Stranger, Lists: true})
 	}
 	return routers, takes
 }
 
-// onLAN says that somebody gets an answer from a node there, as a push asks by ARP.
+// onLAN reports whether some node gets a reply from n on the LAN, as a push checks by ARP.
 func (w *pushed) onLAN(n *node) bool {
 	l := w.routes.lan
 	return slices.ContainsFunc(w.nodes, func(o *node) bool { return o != n && o.alive() && l[o.id][n.id]+l[n.id][o.id] == 0 })
 }
 
-// holds are the instances for which a node is MASTER.
+// holds returns the instances for which a node is MASTER.
 func (n *node) holds() (names []string) {
 	if n.process == nil {
 		return nil
@@ -291,7 +290,7 @@ func (n *node) holds() (names []string) {
 	return names
 }
 
-// push is what the command does on a member; the answer is why it is refused.
+// push runs the push command on a member. It returns the reason for a refusal, or "".
 func (w *pushed) push(by *member, text string, o versions.Options) string {
 	if w.head.Push != nil || !w.writes(by) {
 		return "busy, or no quorum"
@@ -324,8 +323,7 @@ func (w *pushed) push(by *member, text string, o versions.Options) string {
 	return ""
 }
 
-// live lets the time pass, in which the nodes and the leader do what they do several times a
-// second.
+// live advances time, and runs the periodic work of the nodes and the leader several times a second.
 func (w *pushed) live(d time.Duration) {
 	const pace = 250 * time.Millisecond
 	for end := w.now + d; w.now < end; {
@@ -340,10 +338,10 @@ func (w *pushed) live(d time.Duration) {
 	}
 }
 
-// follow is what a node does by itself: its deadline, and the log where it reaches it.
+// follow runs a node's own logic: it checks its deadline, and follows the log if it can reach it.
 func (w *pushed) follow(m *member) {
 	if !m.alive() {
-		return // it looks again when it starts, or goes on
+		return // it checks again when it starts or resumes
 	}
 	if n := m.starts - m.respawns; m.started != n {
 		m.started, m.away, m.seen = n, inforce.Away{}, 0
@@ -364,7 +362,7 @@ func (w *pushed) follow(m *member) {
 	w.compares(m)
 }
 
-// agreed is what the log says to a member.
+// agreed returns the log's state as a member sees it.
 func (w *pushed) agreed(m *member) inforce.Agreed {
 	a := w.head.Agreed(m.Name, "c", w.revision)
 	if inforce.Attends(m.away.Since(), w.now) {
@@ -374,7 +372,8 @@ func (w *pushed) agreed(m *member) inforce.Agreed {
 	return a
 }
 
-// compares is what a control process tells of the others, who may have agreed without its node.
+// compares tells the vrrp process whether the others may have agreed on a version without this node,
+// as the control process does.
 func (w *pushed) compares(m *member) {
 	tell := m.away.Look(w.now, w.writes(m), func() bool {
 		return m.busy <= w.now && m.journal.IsCurrent(w.agreed(m), m.journal.Version)
@@ -386,7 +385,7 @@ func (w *pushed) compares(m *member) {
 	}
 }
 
-// inForce is what a node's journal has it run, and whether the others may run something newer.
+// inForce returns the configuration that a node's journal selects, and whether it is outdated.
 func (w *pushed) inForce(m *member) (text string, alone bool) {
 	mark, _ := m.journal.Runs(nil, nil)
 	if mark.Version == 0 {
@@ -395,7 +394,7 @@ func (w *pushed) inForce(m *member) (text string, alone bool) {
 	return w.texts[mark.Version], mark.Alone != ""
 }
 
-// reload has a node run what its journal says, a moment later.
+// reload makes a node run its journal's configuration after a short delay.
 func (w *pushed) reload(m *member) {
 	want, alone := w.inForce(m)
 	if m.runs == want && m.alone == alone {
@@ -427,7 +426,7 @@ func (w *pushed) reinstall(m *member, j inforce.Journal, own string) {
 	m.boot()
 }
 
-// lead has the leader of the log go on with the push.
+// lead lets the leader advance the push.
 func (w *pushed) lead() {
 	p := w.head.Push
 	if w.leader != nil && (p == nil || w.leader.push != p.ID || !w.writes(w.leader.of)) {
@@ -464,7 +463,7 @@ func (w *pushed) lead() {
 	w.look()
 }
 
-// ask brings the leader a node's word, and moves that node's deadline.
+// ask delivers a node's report to the leader, and extends that node's deadline.
 func (w *pushed) ask(m *member) {
 	l, p := w.leader, w.head.Push
 	if l == nil || p == nil || !w.reaches(l.of.node, m.node) {
@@ -485,7 +484,7 @@ func (w *pushed) ask(m *member) {
 	w.step(r)
 }
 
-// look has the judge compare what the nodes said last.
+// look lets the judge evaluate the nodes' latest reports.
 func (w *pushed) look() {
 	l, p := w.leader, w.head.Push
 	if l == nil || p == nil || p.Options.Now || !l.machine.Holds() || len(l.seen) < len(p.Nodes) {
@@ -556,8 +555,8 @@ func (w *pushed) ended(p *versions.Push, phase rollout.Phase, why string) {
 	}
 }
 
-// otherList is what a keepalived before 2.3.3 refuses, which takes no advert with another
-// number of addresses than its own. keepalived 2.2.7 compares them in vrrp_in_chk.
+// otherList reports whether keepalived before 2.3.3 would reject an advert because its number of
+// addresses differs. keepalived 2.2.7 compares them in vrrp_in_chk.
 func otherList(v *settings.VRRP, six bool, b []byte) bool {
 	family := uint8(6)
 	if !six {

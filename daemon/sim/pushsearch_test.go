@@ -16,13 +16,13 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/versions"
 )
 
-// trial is a search in which people push configurations while all kinds of trouble happen.
+// trial is a search in which operators push configurations during random faults.
 type trial struct {
 	*pushed
 	rnd    *rand.Rand
 	policy string
 	sheets map[uint64]*sheet // by version
-	// beside is since when two nodes that hear each other have held an address together.
+	// beside tracks the addresses that two nodes hold although they can hear each other.
 	beside map[couple]*together
 	found  string
 }
@@ -32,11 +32,11 @@ type couple struct {
 	a, b    string
 }
 
-// together is a time in which a couple has held an address.
+// together is a period in which both nodes of a couple hold an address.
 type together struct{ since, allowed time.Duration }
 
-// longestBeside is for how long two nodes that hear each other may hold an address: until the
-// next advert of the slower one, or until a push that a silent router does not obey is undone.
+// longestBeside is how long two nodes that hear each other may both hold an address: until the
+// slower one's next advert, or until the rollback of a push that a silent router does not obey.
 const longestBeside = 3500 * time.Millisecond
 
 func newTrial(t testing.TB, policy string, seed uint64, log func(time.Duration, string)) *trial {
@@ -56,7 +56,7 @@ func newTrial(t testing.TB, policy string, seed uint64, log func(time.Duration, 
 	return x
 }
 
-// misses cuts a node off at the moment in which a version is kept: it goes back alone.
+// misses sometimes cuts a node off just as a version is kept, so that it rolls back alone.
 func (x *trial) misses() {
 	if x.rnd.IntN(3) == 0 {
 		x.met["a node misses that it is kept"]++
@@ -64,7 +64,7 @@ func (x *trial) misses() {
 	}
 }
 
-// notice notes who holds addresses beside others.
+// notice records the addresses that have more than one holder.
 func (x *trial) notice() {
 	now := map[couple]bool{}
 	for a, list := range x.held.open {
@@ -83,7 +83,7 @@ func (x *trial) notice() {
 				if !x.near(who[i], o) || !who[i].alive() || !o.alive() {
 					continue
 				}
-				strange := o == x.stranger // the last node of all
+				strange := o == x.outsider // the keepalived is always the last node
 				if strange {
 					c.a = "a member"
 				}
@@ -99,14 +99,14 @@ func (x *trial) notice() {
 	}
 }
 
-// judge says whether two have an address together for too long.
+// judge records a finding if two nodes have both held an address for too long.
 func (x *trial) judge(c *couple, excused bool) {
 	t := x.beside[*c]
 	if t == nil {
 		t = &together{since: x.now, allowed: longestBeside}
 		x.beside[*c] = t
 	}
-	if excused { // the push that has watched it may have ended since
+	if excused { // the push that watched it may have ended since
 		t.allowed = forever
 	}
 	t.allowed = max(t.allowed, longestBeside+x.allowance(c))
@@ -116,23 +116,24 @@ func (x *trial) judge(c *couple, excused bool) {
 	}
 }
 
-// unwatched says that nothing can tell that a keepalived does not obey a node: no push watches
-// it, or what is in force is such a text already, since a node that was released or has come
-// back has brought it there.
+// unwatched reports whether nothing can detect that a keepalived ignores a node's adverts. Either no
+// push watches the node, or the active version already clashes, because a released or returning node
+// has brought it there.
 func (x *trial) unwatched(n *node, a netip.Addr) bool {
 	p := x.head.Push
 	if p == nil || !slices.Contains(p.Names(), n.Name) || slices.Contains(p.Before.Wrong, "beside "+a.String()) {
 		return true
 	}
-	old, kept := x.model(x.stranger.Name, x.texts[0]), x.model(n.Name, x.texts[x.head.Kept])
+	old, kept := x.model(x.outsider.Name, x.texts[0]), x.model(n.Name, x.texts[x.head.Kept])
 	return len(effects.Clashes([]effects.Router{{Name: "old", Now: old, Keeps: effects.Stranger, Lists: true}, {Name: n.Name, Next: kept}})) > 0
 }
 
-// allowance is how much longer it may take beside a keepalived, which looks for nobody: until the
-// leader gives up a node that is silent, which takes longest where that was told of the version and has
-// not answered. The next leader waits anew, and without one the nodes go back alone.
+// allowance is the extra time allowed next to a keepalived, which sends no probes. It lasts until
+// the leader gives up on a silent node, which takes longest if that node was told to apply the
+// version and has not replied. A new leader restarts the wait, and without a leader the nodes roll
+// back alone.
 func (x *trial) allowance(c *couple) time.Duration {
-	if x.stranger == nil || c.b != x.stranger.Name {
+	if x.outsider == nil || c.b != x.outsider.Name {
 		return 0
 	}
 	silence := time.Duration(max(x.led, 1)) * rollout.Silence
@@ -140,7 +141,7 @@ func (x *trial) allowance(c *couple) time.Duration {
 		silence += rollout.Hold - rollout.Silence
 	}
 	if x.head.Push != nil {
-		silence += x.head.Push.Options.Watch // one that comes later is not missed before
+		silence += x.head.Push.Options.Watch // a node in a later step is not missed any earlier
 	}
 	for _, m := range x.members {
 		if m.journal.Trial != nil && (!x.writes(m) || x.head.Push == nil || x.head.Push.State == versions.Undoing) {
@@ -162,7 +163,7 @@ func (x *trial) suffer(text string) {
 
 func (x *trial) someone() *member { return x.members[x.rnd.IntN(len(x.members))] }
 
-// operate does one thing that people do.
+// operate performs one random operator action.
 func (x *trial) operate() {
 	by := x.someone()
 	switch x.rnd.IntN(12) {
@@ -180,7 +181,7 @@ func (x *trial) operate() {
 		for range 1 + x.rnd.IntN(2) {
 			next.change()
 		}
-		o := versions.Options{Watch: time.Duration(2+x.rnd.IntN(12)) * time.Second, Now: x.stranger == nil && x.rnd.IntN(6) == 0}
+		o := versions.Options{Watch: time.Duration(2+x.rnd.IntN(12)) * time.Second, Now: x.outsider == nil && x.rnd.IntN(6) == 0}
 		if x.rnd.IntN(5) == 0 {
 			o.Skip = []string{x.someone().Name}
 		}
@@ -188,7 +189,7 @@ func (x *trial) operate() {
 	}
 }
 
-// detaches has a member run its own file, which may be what it runs already, or as old as the
+// detaches makes a member run its own file, which is either what it already runs or as old as the
 // cluster.
 func (x *trial) detaches(m *member) {
 	if m.journal.Detached != nil || m.journal.Trial != nil || m.journal.Version == 0 || !m.alive() {
@@ -212,8 +213,7 @@ func (x *trial) detaches(m *member) {
 	x.log("-- %s is detached", m.Name)
 }
 
-// joins has a new machine take the place of a member. It comes with a file of its own, which may
-// be as old as the cluster.
+// joins replaces a member with a new machine, whose own file may be as old as the cluster.
 func (x *trial) joins(m *member) {
 	x.met["joins"]++
 	own := x.texts[x.head.Kept]
@@ -224,7 +224,7 @@ func (x *trial) joins(m *member) {
 	x.log("-- a new %s joins", m.Name)
 }
 
-// isRestored sets the disk of a node back to what it was some time ago, or is a copy of it.
+// isRestored resets a node's disk to an earlier state, as a restored backup or a clone would.
 func (x *trial) isRestored(m *member) {
 	if m.saved != nil {
 		x.met["copies"]++
@@ -249,7 +249,7 @@ func (x *trial) pushes(by *member, next *sheet, o versions.Options) {
 	}
 }
 
-// run is one search; empty: nothing is found.
+// run performs one search and returns its finding, or "".
 func (x *trial) run() string {
 	x.live(beginning)
 	for end := x.now + 4*time.Minute; x.now < end && x.found == ""; {
@@ -265,12 +265,12 @@ func (x *trial) run() string {
 	x.kept = func() {} // that was the last fault
 	for _, end := range []string{"all heals", "all thaws", "all starts"} {
 		x.suffer(end)
-		x.live(100 * time.Millisecond) // who stood still may have been told to stop
+		x.live(100 * time.Millisecond) // a stalled node may have been told to stop
 	}
 	for _, m := range x.members {
 		m.journal.Detached = nil
 	}
-	x.live(90 * time.Second) // the ends of the last faults come yet, and the last push ends
+	x.live(90 * time.Second) // the last faults expire, and the last push ends
 	if len(x.head.Without) > 0 {
 		x.pushes(x.members[0], x.sheets[x.head.Kept].clone(), versions.Options{Now: true, Force: true})
 		x.live(time.Minute)
@@ -278,7 +278,7 @@ func (x *trial) run() string {
 	return x.settled()
 }
 
-// settled says what is not as it has to be when all is well again.
+// settled returns what is still wrong after all faults have ended, or "".
 func (x *trial) settled() string {
 	switch {
 	case x.found != "":
@@ -293,12 +293,12 @@ func (x *trial) settled() string {
 			return fmt.Sprintf("%s runs version %d, and the cluster has agreed on %d", m.Name, m.journal.Version, x.head.Kept)
 		}
 	}
-	// A sync group is held nowhere while a keepalived that has a part of it holds that.
-	if x.stranger != nil && len(x.stranger.holds()) > 0 {
+	// A sync group has no holder while a keepalived holds one of its instances.
+	if x.outsider != nil && len(x.outsider.holds()) > 0 {
 		return ""
 	}
 	for _, late := range x.Shifts(x.now - 10*time.Second) {
-		// One that a single node has is held while that node holds the instance.
+		// An address that only one node has is held only while that node holds the instance.
 		if !slices.ContainsFunc(x.members, func(m *member) bool { return !m.has(late.Address) }) {
 			return "not settled: " + late.String()
 		}
@@ -310,7 +310,7 @@ func (n *node) has(a netip.Addr) bool {
 	return slices.ContainsFunc(n.VRRP.Instances, func(s *settings.Instance) bool { return slices.Contains(addressesOf(s), a) })
 }
 
-// searchPushes makes one run and says what it has found; empty: nothing.
+// searchPushes performs one run and returns its finding, or "".
 func searchPushes(t testing.TB, s *scenario, seed uint64, log func(time.Duration, string)) string {
 	x := newTrial(t, s.policy, seed, log)
 	defer x.Close()
@@ -319,18 +319,17 @@ func searchPushes(t testing.TB, s *scenario, seed uint64, log func(time.Duration
 	return found
 }
 
-// Where nothing else happens each change comes into force, and costs no address more than a
-// takeover.
-func TestEachChangeComesIntoForce(t *testing.T) {
+// Without faults, each change becomes active and causes no more downtime than a takeover.
+func TestEachChangeBecomesActive(t *testing.T) {
 	for k := range changes {
 		if changes[k].name == "an address that goes to one node" {
-			continue // where another one holds the instance, nobody has it
+			continue // nobody has the address while another node holds the instance
 		}
 		for seed := uint64(1); seed <= 4; seed++ {
 			s := newSheet(rand.New(rand.NewPCG(seed, 3)), 3)
 			w := newPushed(t, 3, "availability", s.text(), "", Options{Seed: seed})
 			w.live(20 * time.Second)
-			// What was made is also taken back.
+			// Each change is also reverted.
 			for _, next := range []*sheet{s.clone(), s} {
 				if next != s && !changes[k].do(next) {
 					break
@@ -341,9 +340,9 @@ func TestEachChangeComesIntoForce(t *testing.T) {
 				}
 				w.live(time.Minute)
 				if last := w.head.History[len(w.head.History)-1]; last.Outcome != versions.Kept {
-					t.Errorf("%s, seed %d: it is %s: %s", changes[k].name, seed, last.Outcome, last.Why)
+					t.Errorf("%s, seed %d: the outcome is %s: %s", changes[k].name, seed, last.Outcome, last.Why)
 				}
-				for _, x := range w.Shifts(since) { // of addresses that there are
+				for _, x := range w.Shifts(since) { // only addresses that existed before count
 					if slices.Contains(before, x.Address) && x.To-x.From > 1500*time.Millisecond {
 						t.Errorf("%s, seed %d: %s", changes[k].name, seed, x)
 					}

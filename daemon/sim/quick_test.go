@@ -16,7 +16,7 @@ func TestQuickTakeovers(t *testing.T) {
 	for _, c := range []struct {
 		fault   string
 		holders []string
-		most    time.Duration // without a holder
+		maxTime time.Duration // the longest time without a holder
 	}{
 		{"lb1 dies", []string{"lb2"}, 400 * ms},
 		{"lb1 crashes", []string{"lb2"}, 400 * ms},
@@ -45,7 +45,7 @@ func TestQuickTakeovers(t *testing.T) {
 			}
 			for _, x := range s.Shifts(since) {
 				t.Logf("%s: %v %v", c.fault, x, x.To-x.From)
-				if x.To-x.From > c.most || len(x.Nodes) > 0 {
+				if x.To-x.From > c.maxTime || len(x.Nodes) > 0 {
 					t.Errorf("%s, seed %d: %v", c.fault, seed, x)
 				}
 			}
@@ -57,9 +57,9 @@ func TestQuickTakeovers(t *testing.T) {
 	}
 }
 
-// A holder that stood still for longer than its lease was replaced: when it goes on it is silent,
-// and no second holder. It takes the address back when it has been punctual for some seconds.
-func TestReplacedHolderIsNoSecondOne(t *testing.T) {
+// A holder that stalls for longer than its lease is replaced. When it resumes it is silent, and not
+// a second holder. It takes the address back after running without stalls for some seconds.
+func TestReplacedHolderIsNotASecondHolder(t *testing.T) {
 	for _, pause := range []time.Duration{700 * time.Millisecond, 5 * time.Second} {
 		var said []string
 		s, err := New(nodes(t, 3, "quick", one), Options{Seed: 1, Log: func(_ time.Duration, text string) {
@@ -80,8 +80,8 @@ func TestReplacedHolderIsNoSecondOne(t *testing.T) {
 	}
 }
 
-// Short leases go by the LANs as well, and that costs no more where a holder has hundreds of VLANs.
-func TestShortLeasesGoByFewLANs(t *testing.T) {
+// Short leases are also renewed over the LANs, at no extra cost for a holder with hundreds of VLANs.
+func TestShortLeasesUseFewLANs(t *testing.T) {
 	var many strings.Builder
 	for n := range 20 {
 		many.WriteString(strings.NewReplacer("VI_1", fmt.Sprintf("VI_%d", n), "eth0", fmt.Sprintf("eth%d", n), "10.0.0", fmt.Sprintf("10.0.%d", n)).Replace(one))
@@ -104,16 +104,16 @@ func TestShortLeasesGoByFewLANs(t *testing.T) {
 	}
 	a, b := used[1][:len(used[1])/2], used[1][len(used[1])/2:]
 	if len(used[0]) != 2 || len(a) != 4 || !slices.Equal(a, b) {
-		t.Errorf("with one LAN they go by %v, with twenty by %v", used[0], used[1])
+		t.Errorf("with one LAN they use %v, with twenty %v", used[0], used[1])
 	}
 }
 
-// With failover_speed auto a node is replaced as soon as its past allows. A MASTER script on any
-// node means VRRP's timing.
-func TestThePastDecidesHowSoon(t *testing.T) {
+// With failover_speed auto, a node is replaced as soon as its stall history allows. A MASTER script
+// on any node means VRRP's timing.
+func TestStallHistorySetsFailoverTime(t *testing.T) {
 	for _, c := range []struct {
-		pace, least, most time.Duration
-		script            string // on the successor alone
+		pace, minTime, maxTime time.Duration
+		script                 string // only on the successor
 	}{
 		{0, 2 * time.Second, 3700 * time.Millisecond, ""},
 		{100 * time.Millisecond, 280 * time.Millisecond, 400 * time.Millisecond, ""},
@@ -142,8 +142,8 @@ func TestThePastDecidesHowSoon(t *testing.T) {
 		for len(s.Holders(s.Addresses()[0])) == 0 && s.Now() < since+10*time.Second {
 			pass(t, s, time.Millisecond)
 		}
-		if took := s.Now() - since; took < c.least || took > c.most {
-			t.Errorf("pace %v, script %q: replaced after %v", c.pace, c.script, took)
+		if took := s.Now() - since; took < c.minTime || took > c.maxTime {
+			t.Errorf("lease %v, script %q: replaced after %v", c.pace, c.script, took)
 		}
 	}
 }

@@ -12,9 +12,9 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 )
 
-// A search for what short leases may do wrong: machines that stand still as those of
-// hypervisors do, and networks that lose much for a moment. Each cycle has a time of trouble, a
-// quiet one, a pause that must change nothing, and the death of the holder.
+// This search looks for failures of short leases, with paused virtual machines and bursts of packet
+// loss. Each cycle has a period of faults, a quiet period, a pause that must change nothing, and the
+// death of the holder.
 
 const (
 	quickTroubled = 30 * time.Second
@@ -27,7 +27,7 @@ type quickRun struct {
 	t       testing.TB
 	rnd     *rand.Rand
 	away    time.Duration
-	states  int // that have changed
+	states  int // the number of state changes
 	met     map[string]int
 	excused []excuse
 	found   string
@@ -36,16 +36,16 @@ type quickRun struct {
 	various bool // there is a second address, which is slower
 }
 
-// excuse is for a machine that was paused together with its clock: it may answer for the rest of
-// its lease, also of one that it was just claiming.
+// excuse covers a machine that was paused together with its clock. It may reply for the rest of its
+// lease, including a lease that it was just claiming.
 type excuse struct {
 	node     string
 	address  netip.Addr
 	from, to time.Duration
 }
 
-// pauseLength is log-normal: 50 ms in the median, 300 ms at the 99th percentile. One in a hundred
-// lasts from 1 to 30 s.
+// pauseLength is log-normal, with a median of 50 ms and a 99th percentile of 300 ms. One pause in a
+// hundred lasts from 1 to 30 s.
 func pauseLength(rnd *rand.Rand) time.Duration {
 	if rnd.IntN(100) == 0 {
 		return time.Second + time.Duration(rnd.Int64N(int64(29*time.Second)))
@@ -72,7 +72,7 @@ func newQuickRun(t testing.TB, s *scenario, seed uint64, log func(time.Duration,
 		r.away = time.Duration(20+r.rnd.IntN(180)) * time.Millisecond
 		list = append(list, Node{Name: "w", Mesh: true, Witness: true, Away: r.away})
 	}
-	if r.rnd.IntN(6) == 0 { // as earlier releases have it
+	if r.rnd.IntN(6) == 0 { // as in earlier releases
 		for _, i := range list[r.rnd.IntN(count)].VRRP.Instances {
 			i.Speed = config.SpeedVRRP
 		}
@@ -112,14 +112,14 @@ func (r *quickRun) do(text string) {
 	}
 }
 
-// stand pauses a machine, and keeps in mind what it may do then.
+// stand pauses a machine, and records the overlap that is excused afterwards.
 func (r *quickRun) stand(n *node, d time.Duration, clock bool) {
 	r.met["stands still"]++
 	if clock {
 		r.met["stands still, and its clock"]++
 		for k, a := range r.Addresses() {
 			rest := time.Duration(0)
-			if p := n.process; p != nil && len(p.ids) > 0 { // an answer that waits for it is gone by then
+			if p := n.process; p != nil && len(p.ids) > 0 { // a reply that is queued for it has expired by then
 				term, _ := p.speaker.LeaseDuration(p.ids[k])
 				rest = term * 109 / 100
 			}
@@ -132,7 +132,7 @@ func (r *quickRun) stand(n *node, d time.Duration, clock bool) {
 	n.pause(d, clock)
 }
 
-// harm does one thing of those that happen to machines and networks.
+// harm injects one random machine or network fault.
 func (r *quickRun) harm() {
 	n := r.nodes[r.rnd.IntN(len(r.nodes))]
 	if r.various && !n.Witness && r.rnd.IntN(4) == 0 {
@@ -143,7 +143,7 @@ func (r *quickRun) harm() {
 	switch r.rnd.IntN(9) {
 	case 0, 1, 2:
 		r.stand(n, pauseLength(r.rnd), r.rnd.IntN(2) == 0)
-	case 3: // a quota: up to 95 ms of each 100
+	case 3: // a CPU quota: stalls of up to 95 ms in every 100 ms
 		for k := range 10 {
 			stall := time.Duration(r.rnd.IntN(95)) * time.Millisecond
 			r.after(time.Duration(k)*100*time.Millisecond, func() { r.stand(n, stall, false) })
@@ -190,7 +190,7 @@ func (r *quickRun) holder() *node {
 	return nil
 }
 
-// cycle makes one, and says whether all is well.
+// cycle runs one cycle and reports whether it found nothing.
 func (r *quickRun) cycle() bool {
 	r.calm = false
 	for end := r.now + quickTroubled; r.now < end; {
@@ -245,13 +245,13 @@ func (r *quickRun) cycle() bool {
 	}
 	began := r.now
 	r.do(h.Name + " dies")
-	// The clocks run at rates that differ by 8 %, and a witness is heard later.
-	most := time.Duration(1.2*1.09*float64(300*time.Millisecond+r.away)) + 2*r.away + 50*time.Millisecond
+	// The clock rates differ by 8 %, and a witness adds latency.
+	maxTime := time.Duration(1.2*1.09*float64(300*time.Millisecond+r.away)) + 2*r.away + 50*time.Millisecond
 	for r.holder() == nil && r.now < began+10*time.Second {
 		r.pass(time.Millisecond)
 	}
-	if r.now-began > most {
-		r.found = fmt.Sprintf("dead at %v, replaced after %v, not %v", began, r.now-began, most)
+	if r.now-began > maxTime {
+		r.found = fmt.Sprintf("dead at %v, replaced after %v, not %v", began, r.now-began, maxTime)
 		return false
 	}
 	r.pass(time.Second)
@@ -268,10 +268,10 @@ func (r *quickRun) allowed(x *Shift) bool {
 	return false
 }
 
-// quickCycles are those of a run, of some seven simulated minutes.
+// quickCycles is the number of cycles in a run, which lasts about seven simulated minutes.
 const quickCycles = 5
 
-// searchQuick makes one run and says what it has found; empty: nothing.
+// searchQuick performs one run and returns its finding, or "".
 func searchQuick(t testing.TB, s *scenario, seed uint64, log func(time.Duration, string)) string {
 	t.Helper()
 	r := newQuickRun(t, s, seed, log)

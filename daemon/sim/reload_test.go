@@ -9,8 +9,8 @@ import (
 	"github.com/keepmesh/keepmesh/netif/plan"
 )
 
-// Reload gives a node another configuration. Its process takes it as soon as it runs; one
-// that starts later starts with it.
+// Reload gives a node another configuration. A running process applies it as soon as it is
+// scheduled, and a later process starts with it.
 func (c *Cluster) Reload(name string, next settings.VRRP) error {
 	nodes, err := c.named([]string{name})
 	if err != nil {
@@ -26,8 +26,8 @@ func (c *Cluster) Reload(name string, next settings.VRRP) error {
 	return nil
 }
 
-// reload puts the latest configuration into force, as the vrrp process does: what instances
-// lose goes first, then the Router changes, then holders get what they have gained.
+// reload applies the latest configuration in the same order as the vrrp process: it removes what
+// instances lose, changes the Router, and then adds what holders have gained.
 func (p *process) reload() {
 	if p.latest == nil {
 		return

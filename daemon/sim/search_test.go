@@ -14,32 +14,32 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp/lease"
 )
 
-// TestMain lets garbage lie for longer: runs make much, and keep little.
+// TestMain makes the garbage collector run less often: runs allocate much and keep little.
 func TestMain(m *testing.M) {
 	debug.SetGCPercent(400)
 	os.Exit(m.Run())
 }
 
-// scenario is a kind of trouble that a search looks at.
+// scenario is a cluster and a set of faults for a search.
 type scenario struct {
 	name   string
 	policy string // empty: no mesh
 	nodes  int
 	opt    Options
-	kinds  []string      // of faults
-	pairs  bool          // that two nodes suffer together: the LAN falls into parts
-	away   time.Duration // there is a witness as well, to which it takes so long and back
+	kinds  []string      // the kinds of faults
+	pairs  bool          // faults hit two nodes together, which splits the LAN
+	away   time.Duration // the round-trip time to an additional witness; 0: no witness
 	beside beside
 	// settled is how long after the last fault an address may be without a holder, or
 	// with two, in addition to four advert intervals.
 	settled time.Duration
 	pushes  bool // configurations are pushed meanwhile
-	turns   int  // of a long search; the others have one
+	turns   int  // its weight in a long search; the default is 1
 	quick   bool // see quicksearch_test.go
-	various bool // with it: the holder has a slower instance as well
+	various bool // with quick: the holder also has a slower instance
 	scripts bool // a FIFO is notified of every transition
 	pools   bool // see pools_test.go
-	runs    int  // of TestSearch; 0: some
+	runs    int  // the number of runs in TestSearch; 0: the default
 }
 
 var (
@@ -49,12 +49,12 @@ var (
 	withRestarts = append(slices.Repeat([]string{"restarts"}, len(onMesh)/2), onMesh...)
 )
 
-// newVoters is how long there may be no quorum after two machines have been started together:
-// they have forgotten what they had promised.
+// newVoters is how long there may be no quorum after two machines have restarted together, because
+// they have forgotten their promises.
 var newVoters = lease.Promise(lease.MaxDuration) + time.Second
 
-// Without a mesh nothing forbids a takeover where adverts are filtered: there is only
-// what VRRP itself promises, once all is well again.
+// Without a mesh, nothing prevents a takeover while adverts are filtered. Only VRRP's own guarantees
+// apply, once the faults have ended.
 var scenarios = []scenario{
 	{name: "plain", nodes: 3, kinds: onLAN, settled: time.Second},
 	{name: "availability", policy: "availability", nodes: 3, kinds: onMesh, settled: 2 * time.Second},
@@ -89,7 +89,7 @@ func (s *scenario) withScripts(conf string) string {
 	return "global_defs {\n    notify_fifo /run/notify\n}\n" + conf
 }
 
-// draft is a configuration at random: intervals, addresses, groups, who is preferred.
+// draft returns a configuration with random intervals, addresses, groups and priorities.
 func draft(rnd *rand.Rand) (text string, interval time.Duration) {
 	var b strings.Builder
 	b.WriteString("global_defs {\n    vrrp_version 3\n}\n")
@@ -115,7 +115,7 @@ const (
 	troubled  = 90 * time.Second
 )
 
-// search makes one run and says what it has found; empty: nothing.
+// search performs one run and returns its finding, or "".
 func search(t testing.TB, s *scenario, seed uint64, log func(time.Duration, string)) string {
 	t.Helper()
 	if s.pushes {
@@ -180,10 +180,10 @@ func search(t testing.TB, s *scenario, seed uint64, log func(time.Duration, stri
 		if err != nil {
 			t.Fatal(err)
 		}
-		run(c.Now() + 100*time.Millisecond) // who stood still may have been told to stop
+		run(c.Now() + 100*time.Millisecond) // a stalled node may have been told to stop
 	}
 	c.Calm()
-	since := c.Now() + 20*time.Second // the ends of the last faults come yet, and change nothing
+	since := c.Now() + 20*time.Second // the last faults still expire, which changes nothing
 	run(since + 30*time.Second)
 	bound := c.Now() - 50*time.Second + 4*interval + s.settled
 	if (s.policy == "quorum" || s.policy == "quick") && len(c.Forbidden()) > 0 {
@@ -198,8 +198,8 @@ func search(t testing.TB, s *scenario, seed uint64, log func(time.Duration, stri
 	return ""
 }
 
-// withoutReturns leaves out what is no longer than a resignation and comes once for an address: who
-// was not heard when it was MASTER last takes nothing from others for a while, and then does.
+// withoutReturns drops gaps that are no longer than a resignation and occur once per address. A node
+// that was unheard when it last was MASTER does not preempt for a while, and then does.
 func withoutReturns(late []Shift) (out []Shift) {
 	const resignation = 5 * time.Millisecond
 	for _, x := range late {
@@ -211,8 +211,8 @@ func withoutReturns(late []Shift) (out []Shift) {
 	return out
 }
 
-// Faults come at random: under the policy quorum there are never two holders, and when
-// all is well again each address has one.
+// Under random faults, the quorum policy never has two holders, and each address has one holder
+// after the faults have ended.
 func TestSearch(t *testing.T) {
 	const some = 15
 	for k := range scenarios {
@@ -228,17 +228,17 @@ func TestSearch(t *testing.T) {
 	}
 }
 
-// Runs in which a long search has found something.
-func TestFormerFindings(t *testing.T) {
+// These are seeds with which a long search has found a bug.
+func TestRegressionSeeds(t *testing.T) {
 	for _, x := range []struct {
 		name string
 		seed uint64
 	}{
-		{"hidden", 333716815},        // two clusters take their common address within half a second
+		{"hidden", 333716815},        // two clusters take their shared address within half a second
 		{"hidden", 6156},             // all probes before a takeover go to an address that a peer had
-		{"pushes-quorum", 334567673}, // a push removes an instance that waits for a look at the LAN
+		{"pushes-quorum", 334567673}, // a push removes an instance that waits for a LAN probe
 		{"standstills", 598630728},   // a node takes its address back half a minute after the last fault
-		{"standstills", 403900174},   // a node wins a lease and stands still until it has ended
+		{"standstills", 403900174},   // a node wins a lease and stalls until it has expired
 		{"standstills", 403904563},
 	} {
 		for k := range scenarios {
@@ -251,9 +251,8 @@ func TestFormerFindings(t *testing.T) {
 	}
 }
 
-// Calm ends what Options have made of the network and the machines at random.
+// Calm ends the random network and machine faults that Options enable.
 func (c *Cluster) Calm() { c.calm = true }
 
-// Forbidden are the times in which two nodes answered for an address of which the policy
-// quorum promises that it has one holder.
+// Forbidden returns the periods in which two nodes answered for an address under the quorum policy.
 func (c *Cluster) Forbidden() []Shift { return c.held.twice }

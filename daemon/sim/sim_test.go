@@ -12,8 +12,8 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/translate"
 )
 
-// nodes are count nodes with one configuration, in which PRIORITY is each node's own: less from node
-// to node, or more as PRIORITYR.
+// nodes returns count nodes with one configuration. PRIORITY is replaced by a priority that falls
+// from node to node, and PRIORITYR by one that rises.
 func nodes(t testing.TB, count int, policy, conf string) (out []Node) {
 	t.Helper()
 	for n := range count {
@@ -51,7 +51,7 @@ const one = `vrrp_instance VI_1 {
 }
 `
 
-// started is a cluster with a holder.
+// started returns a cluster that has a holder.
 func started(t testing.TB, policy string, opt Options) *Cluster {
 	t.Helper()
 	c, err := New(nodes(t, 3, policy, one), opt)
@@ -81,13 +81,13 @@ func suffer(t testing.TB, c *Cluster, text string) {
 	}
 }
 
-// What is known of the daemon from outside holds here: who takes over, and when.
+// The simulator matches the daemon's observable behaviour: which node takes over, and when.
 func TestTakeovers(t *testing.T) {
 	const a, skew2 = time.Second, 336 * time.Millisecond // of priority 170
 	for _, c := range []struct {
-		policy, fault string
-		holders       []string
-		least, most   time.Duration // without a holder
+		policy, fault    string
+		holders          []string
+		minTime, maxTime time.Duration // bounds for the time without a holder
 	}{
 		{"", "lb1 dies", []string{"lb2"}, 2*a + skew2, 3*a + skew2},
 		{"availability", "lb1 dies", []string{"lb2"}, 2*a + skew2, 3*a + skew2},
@@ -129,15 +129,15 @@ func TestTakeovers(t *testing.T) {
 					gone += x.To - x.From
 				}
 			}
-			if gone < c.least || gone > c.most {
-				t.Errorf("nobody held it for %v, want %v to %v", gone, c.least, c.most)
+			if gone < c.minTime || gone > c.maxTime {
+				t.Errorf("nobody held it for %v, want %v to %v", gone, c.minTime, c.maxTime)
 			}
 		})
 	}
 }
 
-// A lease ends between the timers of the two backups, or after both. The address moves once,
-// to the better one, but for the few cases in which the other one asks at that very instant.
+// A lease ends between the timers of the two backups, or after both. The address moves once, to the
+// better backup, except in the few cases in which the other one claims at that very instant.
 func TestTheBetterBackupGetsTheNextLease(t *testing.T) {
 	const runs = 60
 	other := 0
@@ -161,8 +161,7 @@ func TestTheBetterBackupGetsTheNextLease(t *testing.T) {
 	}
 }
 
-// The port of one of two nodes dies, and no question reaches it by the mesh either, which
-// carries what it says.
+// The LAN port of one of two nodes dies. On the mesh it can still send, but it receives no queries.
 func TestHolderThatNothingReachesIsReplaced(t *testing.T) {
 	for _, policy := range []string{"availability", "quorum"} {
 		list := nodes(t, 2, policy, one)
@@ -182,14 +181,14 @@ func TestHolderThatNothingReachesIsReplaced(t *testing.T) {
 		suffer(t, s, "lb1 heals")
 		pass(t, s, 10*time.Second)
 		if got := s.Holders(s.Addresses()[0]); !slices.Equal(got, []string{"lb1"}) {
-			t.Errorf("policy %s: when all is well it is held by %v", policy, got)
+			t.Errorf("policy %s: after recovery it is held by %v", policy, got)
 		}
 	}
 }
 
-// The port of the holder dies, and then that of its successor in its place. A host that only
-// answers is left on the LAN, and the kernels have given it up.
-func TestPortThatDiesInPlaceOfAnother(t *testing.T) {
+// The holder's port dies. Then it recovers, and the successor's port dies instead. The only other
+// host on the LAN just replies to probes, and has expired from the kernels' neighbour tables.
+func TestSuccessorsPortDiesAsTheFirstRecovers(t *testing.T) {
 	list := nodes(t, 2, "availability", one)
 	host := nodes(t, 1, "", strings.NewReplacer("id 51", "id 99", "0.100", "0.200").Replace(one))[0]
 	host.Name = "host"
@@ -216,7 +215,8 @@ func TestPortThatDiesInPlaceOfAnother(t *testing.T) {
 	holds("lb1")
 }
 
-// A daemon without the gate answers beside its successor, which the check has to see.
+// Without the gate, a frozen daemon's kernel answers alongside its successor. The check must detect
+// that.
 func TestTwoHoldersAreSeen(t *testing.T) {
 	for _, off := range []bool{false, true} {
 		s := started(t, "quorum", Options{NoGate: off})
@@ -228,22 +228,22 @@ func TestTwoHoldersAreSeen(t *testing.T) {
 	}
 }
 
-// A holder that goes on after a standstill finds its successor's adverts waiting. Its kernel has been
-// silent meanwhile, so that nobody is told of two holders.
-func TestSuccessorOfAStandstillIsNoSecondHolder(t *testing.T) {
+// A holder that resumes after a stall finds its successor's adverts queued. Its kernel has been
+// silent meanwhile, so two holders must not be reported.
+func TestStalledHolderDoesNotReportTwoHolders(t *testing.T) {
 	for _, policy := range []string{"availability", "quorum"} {
-		var told []string
-		s := started(t, policy, Options{Log: func(_ time.Duration, text string) { told = append(told, text) }})
+		var logged []string
+		s := started(t, policy, Options{Log: func(_ time.Duration, text string) { logged = append(logged, text) }})
 		suffer(t, s, "lb1 freezes for 20s")
 		pass(t, s, 40*time.Second)
-		log := strings.Join(told, "\n")
+		log := strings.Join(logged, "\n")
 		if !strings.Contains(log, "lb2: VI_1 BACKUP -> MASTER") || strings.Contains(log, "two holders") || len(s.Forbidden()) > 0 {
 			t.Errorf("policy %s:\n%s", policy, log)
 		}
 	}
 }
 
-func TestFaultsAreRead(t *testing.T) {
+func TestParseFault(t *testing.T) {
 	for text, want := range map[string]string{
 		"lb1 dies": "", "lb1,lb2 die for 5s": "", "all freeze": "", "lb1 cut from lb2,lb3 for 1m": "", "lb1 cut from the mesh": "", "lb1 deaf on the mesh for 3s": "",
 		"lb1 loses link:eth0": "", "lb1 cut from": "unknown event", "lb1": "expected a node", "lb1 melts": "unknown event", "lb1 dies for ever": "not a duration",
@@ -265,20 +265,20 @@ func TestFaultsAreRead(t *testing.T) {
 	}
 }
 
-// The same seed gives the same run, to the word: a finding can be looked at.
-func TestRunsRepeat(t *testing.T) {
+// The same seed gives exactly the same run, so that a finding can be reproduced.
+func TestRunsAreDeterministic(t *testing.T) {
 	for k := range scenarios {
 		s := &scenarios[k]
 		if s.pushes {
 			continue
 		}
-		var told [2][]string
-		for n := range told {
-			search(t, s, 2, func(at time.Duration, text string) { told[n] = append(told[n], fmt.Sprint(at, text)) })
+		var logged [2][]string
+		for n := range logged {
+			search(t, s, 2, func(at time.Duration, text string) { logged[n] = append(logged[n], fmt.Sprint(at, text)) })
 		}
-		for n := range told[0] {
-			if n >= len(told[1]) || told[0][n] != told[1][n] {
-				t.Errorf("%s: line %d of %d and %d is another one the second time: %s", s.name, n+1, len(told[0]), len(told[1]), told[0][n])
+		for n := range logged[0] {
+			if n >= len(logged[1]) || logged[0][n] != logged[1][n] {
+				t.Errorf("%s: line %d of %d and %d differs in the second run: %s", s.name, n+1, len(logged[0]), len(logged[1]), logged[0][n])
 				break
 			}
 		}

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// tally counts what all searches have met, by name.
+// tally counts the events that all searches have covered, by name.
 type tally struct {
 	sync.Mutex
 	counts map[string]int
@@ -42,24 +42,24 @@ func (m *tally) String() string {
 	return strings.Join(lines, "\n")
 }
 
-// wantedVariable has TestSoak look for this finding alone, from the first seed on: the
-// same search each time, and no more of it than in TestSearch where that has its own number.
+// wantedVariable makes TestSoak look only for this finding, starting at seed 1 so that the search is
+// repeatable. It makes no more runs than TestSearch if the scenario sets their number.
 const wantedVariable = "KEEPMESH_WANTED"
 
-// soak is a search that goes on until a time, with one scenario after the other.
+// soak is a search that cycles through the scenarios until a deadline.
 type soak struct {
-	scenarios []*scenario
-	until     time.Time
-	wanted    string
-	most      int    // findings of a scenario, after which it is left alone
-	runs      uint64 // in all; 0: until the time is over
+	scenarios   []*scenario
+	until       time.Time
+	wanted      string
+	maxFindings int    // findings per scenario, after which the scenario is skipped
+	runs        uint64 // the total number of runs; 0: until the deadline
 
 	sync.Mutex
 	first, next uint64
 	found       map[*scenario]int
 }
 
-// turn is whose turn it is, and the seed; nil: the search is over.
+// turn returns the next scenario and seed, or nil when the search is over.
 func (s *soak) turn() (*scenario, uint64) {
 	s.Lock()
 	defer s.Unlock()
@@ -69,7 +69,7 @@ func (s *soak) turn() (*scenario, uint64) {
 	for range s.scenarios {
 		x, seed := s.scenarios[s.next%uint64(len(s.scenarios))], s.first+s.next
 		s.next++
-		if s.found[x] < s.most && time.Now().Before(s.until) {
+		if s.found[x] < s.maxFindings && time.Now().Before(s.until) {
 			return x, seed
 		}
 	}
@@ -91,16 +91,16 @@ func (s *soak) run(t *testing.T) {
 	}
 }
 
-// TestSoak searches for as long as KEEPMESH_SOAK says, with new seeds, and says what it has met.
-// KEEPMESH_SCENARIO names one scenario, in which the first finding ends it; KEEPMESH_SEED makes
-// one run of that, and tells what happens.
+// TestSoak searches with new seeds for the duration in KEEPMESH_SOAK, and logs what it has covered.
+// KEEPMESH_SCENARIO selects one scenario and stops at the first finding. KEEPMESH_SEED runs a single
+// seed and prints its trace.
 func TestSoak(t *testing.T) {
 	limit, err := time.ParseDuration(os.Getenv("KEEPMESH_SOAK"))
 	only, one := os.Getenv("KEEPMESH_SCENARIO"), os.Getenv("KEEPMESH_SEED")
 	if err != nil && one == "" {
 		t.Skip("make soak runs this")
 	}
-	s := &soak{until: time.Now().Add(limit), wanted: os.Getenv(wantedVariable), most: 5, first: uint64(time.Now().UnixNano()) % 1_000_000_000, found: map[*scenario]int{}}
+	s := &soak{until: time.Now().Add(limit), wanted: os.Getenv(wantedVariable), maxFindings: 5, first: uint64(time.Now().UnixNano()) % 1_000_000_000, found: map[*scenario]int{}}
 	if s.wanted != "" {
 		s.first = 1
 	}
@@ -108,7 +108,7 @@ func TestSoak(t *testing.T) {
 		x := &scenarios[k]
 		switch only {
 		case x.name:
-			s.scenarios, s.most = []*scenario{x}, 1
+			s.scenarios, s.maxFindings = []*scenario{x}, 1
 			if s.wanted != "" {
 				s.runs = uint64(x.runs)
 			}
@@ -134,5 +134,5 @@ func TestSoak(t *testing.T) {
 			})
 		}
 	})
-	t.Logf("%d runs from seed %d on have met:\n%s", s.next, s.first, met.String())
+	t.Logf("%d runs from seed %d on have covered:\n%s", s.next, s.first, met.String())
 }

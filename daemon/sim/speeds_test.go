@@ -18,7 +18,8 @@ func atSpeeds(speeds ...string) string {
 	return b.String()
 }
 
-// withSpeeds is a cluster in which lb1 holds, whose nodes have a configuration each, or the last.
+// withSpeeds returns a cluster in which lb1 holds. Each node has its entry of confs, or the last
+// one.
 func withSpeeds(t *testing.T, pace time.Duration, confs ...string) *Cluster {
 	t.Helper()
 	var list []Node
@@ -35,8 +36,8 @@ func withSpeeds(t *testing.T, pace time.Duration, confs ...string) *Cluster {
 	return s
 }
 
-// outages has the holder suffer, and says for each address how soon it was replaced: "quick",
-// "paced" for a record of 700 ms, "vrrp", or "stays" where it was silent for no moment.
+// outages injects a fault and returns, for each address, how soon the holder was replaced: "quick",
+// "paced" for a stall history of 700 ms, "vrrp", or "stays" if the address was never silent.
 func outages(t *testing.T, s *Cluster, fault string) string {
 	t.Helper()
 	since := s.Now()
@@ -66,8 +67,8 @@ func outages(t *testing.T, s *Cluster, fault string) string {
 	return strings.Join(out, " ")
 }
 
-// Each instance is replaced as soon as it says, whatever else its holder has. Where nodes differ the
-// slowest counts, for that instance alone.
+// Each instance fails over at its own speed, whatever other instances its holder has. If nodes
+// differ, the slowest setting applies, to that instance only.
 func TestEachInstanceHasItsOwnSpeed(t *testing.T) {
 	const paced = 700 * time.Millisecond
 	quick, mixed := atSpeeds("quick", "quick"), atSpeeds("quick", "vrrp")
@@ -80,18 +81,18 @@ func TestEachInstanceHasItsOwnSpeed(t *testing.T) {
 	}{
 		{"beside vrrp", 0, []string{mixed}, "lb1 dies", "quick vrrp"},
 		{"beside a new auto", 0, []string{atSpeeds("quick", "auto")}, "lb1 dies", "quick vrrp"},
-		{"beside an auto with a past", paced, []string{atSpeeds("quick", "auto")}, "lb1 dies", "quick paced"},
+		{"beside an auto with a stall history", paced, []string{atSpeeds("quick", "auto")}, "lb1 dies", "quick paced"},
 		{"auto beside vrrp", paced, []string{atSpeeds("auto", "vrrp")}, "lb1 dies", "paced vrrp"},
-		{"of three the longer ones are one", paced, []string{atSpeeds("quick", "auto", "vrrp")}, "lb1 dies", "quick vrrp vrrp"},
-		{"the slow one bears a standstill", 0, []string{mixed}, "lb1 freezes for 1500ms", "quick stays"},
-		{"and voters that are restarted", 0, []string{mixed}, "lb2,lb3 stops for 1s", "stays stays"},
+		{"of three speeds the two slower ones are merged", paced, []string{atSpeeds("quick", "auto", "vrrp")}, "lb1 dies", "quick vrrp vrrp"},
+		{"the slow one survives a stall", 0, []string{mixed}, "lb1 freezes for 1500ms", "quick stays"},
+		{"both survive a restart of the voters", 0, []string{mixed}, "lb2,lb3 stops for 1s", "stays stays"},
 		{"a voter is off", 0, []string{mixed}, "lb3 dies", "stays stays"},
 		{"another node has vrrp", 0, []string{quick, quick, mixed}, "lb1 dies", "quick vrrp"},
 		{"another node has auto", 0, []string{quick, quick, atSpeeds("auto", "quick")}, "lb1 dies", "vrrp quick"},
-		{"and the holder a past", paced, []string{quick, atSpeeds("auto", "quick")}, "lb1 dies", "paced quick"},
+		{"another node has auto, and the holder a stall history", paced, []string{quick, atSpeeds("auto", "quick")}, "lb1 dies", "paced quick"},
 		{"the holder has vrrp", 0, []string{mixed, quick}, "lb1 dies", "quick vrrp"},
 		{"in a group quick wins over auto", 0, []string{grouped + atSpeeds("quick", "auto")}, "lb1 dies", "quick quick"},
-		{"and vrrp over quick", 0, []string{grouped + mixed}, "lb1 dies", "vrrp vrrp"},
+		{"in a group vrrp wins over quick", 0, []string{grouped + mixed}, "lb1 dies", "vrrp vrrp"},
 	} {
 		if got := outages(t, withSpeeds(t, c.pace, c.confs...), c.fault); got != c.want {
 			t.Errorf("%s: %s, want %s", c.name, got, c.want)
@@ -99,8 +100,8 @@ func TestEachInstanceHasItsOwnSpeed(t *testing.T) {
 	}
 }
 
-// A reload changes the speed of what is held, and a voter that has forgotten what is urgent is told
-// again. Neither silences an address.
+// A reload changes the speed of held instances, and a voter that has forgotten which addresses are
+// urgent is told again. Neither silences an address.
 func TestSpeedsChangeUnderAHolder(t *testing.T) {
 	s := withSpeeds(t, 0, atSpeeds("quick", "quick"))
 	since := s.Now()
@@ -122,8 +123,8 @@ func TestSpeedsChangeUnderAHolder(t *testing.T) {
 	}
 }
 
-// The switch port of the holder dies, and the mesh goes another way: only what is quick moves early.
-func TestADeadPortMovesWhatIsQuick(t *testing.T) {
+// The holder's switch port dies, and the mesh uses another path. Only quick instances move early.
+func TestDeadPortMovesOnlyQuickInstancesEarly(t *testing.T) {
 	s := withSpeeds(t, 0, atSpeeds("quick", "vrrp"))
 	for k := range s.nodes[1:] {
 		s.routes.lan[0][k+1]++
@@ -135,8 +136,8 @@ func TestADeadPortMovesWhatIsQuick(t *testing.T) {
 	}
 }
 
-// Of four nodes three vote. The fourth follows as soon as a voter would, and does not claim what a
-// living holder has.
+// Three of four nodes vote. The fourth takes over as soon as a voter would, and does not claim a
+// live holder's addresses.
 func TestAnHeirWithoutAVoteIsQuick(t *testing.T) {
 	for fault, want := range map[string]string{"lb1 dies": "quick vrrp", "lb1 cut off": "quick vrrp", "w1 dies": "stays stays", "lb2 cut from the mesh for 2s": "stays stays"} {
 		list := append(nodes(t, 2, "quorum", atSpeeds("quick", "vrrp")), Node{Name: "w1", Mesh: true, Witness: true}, Node{Name: "w2", Mesh: true, Witness: true})
@@ -153,7 +154,7 @@ func TestAnHeirWithoutAVoteIsQuick(t *testing.T) {
 	}
 }
 
-// It comes before a voter of lower priority, whenever the holder dies.
+// An heir without a vote comes before a voter of lower priority, whenever the holder dies.
 func TestAnHeirWithoutAVoteComesFirst(t *testing.T) {
 	for seed := range uint64(10) {
 		list := nodes(t, 4, "quick", one)
@@ -175,7 +176,8 @@ func TestAnHeirWithoutAVoteComesFirst(t *testing.T) {
 	}
 }
 
-// Of two nodes and a witness the heir is alone on the LAN, whatever addresses the holder had there.
+// With two nodes and a witness, the heir is alone on the LAN, however many addresses the holder had
+// there.
 func TestTheHoldersOtherAddressesAreNoNeighbours(t *testing.T) {
 	s, err := New(append(nodes(t, 2, "quorum", atSpeeds("quick", "quick")), Node{Name: "w", Mesh: true, Witness: true}), Options{Seed: 5})
 	if err != nil {

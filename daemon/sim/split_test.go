@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// The LAN falls into two parts, and the mesh stays whole. As with VRRP alone each part has a
-// holder; under the policy quorum there is one.
+// The LAN is split in two while the mesh stays connected. As with plain VRRP, each part has a
+// holder; under the quorum policy there is only one.
 func TestSplitLAN(t *testing.T) {
 	for _, policy := range []string{"", "availability", "quorum"} {
 		t.Run("policy "+policy, func(t *testing.T) {
@@ -40,7 +40,7 @@ func split(t *testing.T, policy string, seed uint64, log func(time.Duration, str
 	whole := []string{"lb1", "lb2", "lb3", "lb4", "lb5"}
 	away := slices.Clone(whole)
 	rnd.Shuffle(len(away), func(i, j int) { away[i], away[j] = away[j], away[i] })
-	away = away[:2] // nobody answers a single one, and it cannot know that clients are there
+	away = away[:2] // a single node would get no replies, and cannot know that clients are there
 	suffer(t, c, strings.Join(away, ",")+" cut from the lan")
 	settle := 5*interval + 10*time.Second
 	pass(t, c, settle)

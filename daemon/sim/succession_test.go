@@ -9,8 +9,8 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp/meshspeaker"
 )
 
-// A router that is no member has held before, with a higher priority than the best member. It
-// takes over by its Skew_Time, and no member comes before it for a moment.
+// An outsider has been the holder before, and has a higher priority than the best member. It takes
+// over after its Skew_Time, and no member holds the address in between.
 func TestOutsiderIsNotOvertaken(t *testing.T) {
 	list := nodes(t, 3, "availability", one) // priorities 200, 170, 140
 	list[1] = nodes(t, 2, "", one)[1]
@@ -40,9 +40,9 @@ func TestOutsiderIsNotOvertaken(t *testing.T) {
 	}
 }
 
-// A holder stops and leaves the mesh, and then its successor does: the last node waits for
-// nobody.
-func TestWhoHasLeftIsNotWaitedFor(t *testing.T) {
+// A holder stops and leaves the mesh, and then its successor does. The last node takes over without
+// waiting for either.
+func TestSuccessionDoesNotWaitForDepartedNodes(t *testing.T) {
 	s := started(t, "availability", Options{Seed: 3})
 	suffer(t, s, "lb1 stops")
 	pass(t, s, 5*time.Second)
@@ -63,7 +63,7 @@ func TestWhoHasLeftIsNotWaitedFor(t *testing.T) {
 	}
 	for _, x := range s.Shifts(since) {
 		if x.To-x.From > 10*time.Millisecond {
-			t.Errorf("it has waited: %v", x)
+			t.Errorf("the takeover was delayed: %v", x)
 		}
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
-// fe80::1 is the gateway on each of two LANs, with one virtual_router_id, and each node prefers to
-// hold it on another LAN. What a node says by the mesh is about one of the two.
+// One link-local address is the gateway on two LANs, with the same virtual_router_id and a different
+// preferred holder on each. A node's messages over the mesh apply to only one of the two.
 func TestOneGatewayAddressOnTwoLANs(t *testing.T) {
 	const text = `vrrp_instance VI_1 {
     interface eth1
