@@ -11,7 +11,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 )
 
-// shifted moves every instant in what a node says, as a wrong clock does.
+// shifted shifts every timestamp in a node's report, as a wrong clock does.
 func shifted(v reflect.Value, by time.Duration) {
 	switch {
 	case v.Type() == reflect.TypeFor[time.Time]():
@@ -31,7 +31,7 @@ func shifted(v reflect.Value, by time.Duration) {
 	}
 }
 
-// Whatever a node tells with a time, its clock changes nothing of what is said of it.
+// A node's clock offset changes nothing in the status output, for any timestamp that it reports.
 func TestWrongClockChangesNothing(t *testing.T) {
 	reportedAlready := func(by time.Duration) string {
 		in := three()

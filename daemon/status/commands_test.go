@@ -12,7 +12,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 )
 
-// scenarios make an alarm of each kind that has a command.
+// scenarios raise an alarm of each kind that suggests a command.
 var scenarios = map[string]func() Input{
 	OfHolder: func() Input {
 		in := three()
@@ -56,11 +56,11 @@ var scenarios = map[string]func() Input{
 	OfDaemon: func() Input { return silent(false, Signs{Port: Refuses, LAN: Answers}) },
 }
 
-// What the asked node finds leads to its command. Package e2e runs each.
+// Each finding of the queried node suggests its command. Package e2e runs the commands.
 func TestEachAdviceIsGiven(t *testing.T) {
 	for _, way := range Ways {
 		if strings.Contains(way.About, " ") {
-			continue // a node's own complaint
+			continue // an alarm that a node raises itself
 		}
 		scenario := scenarios[way.About]
 		if scenario == nil {
@@ -86,7 +86,7 @@ func TestEachAdviceIsGiven(t *testing.T) {
 	}
 }
 
-// No alarm has a command of its own beside the table.
+// Every suggested command comes from the table.
 func TestAdviceComesFromOneTable(t *testing.T) {
 	own := regexp.MustCompile(`status\.Alarm\{[^}]*Try: *(fmt\.|")|\.Try = (fmt\.|")`)
 	err := filepath.WalkDir("../control", func(name string, _ fs.DirEntry, err error) error {
@@ -104,8 +104,8 @@ func TestAdviceComesFromOneTable(t *testing.T) {
 	}
 }
 
-// What a push changes is no difference that somebody should mend.
-func TestPushUnderWayIsTold(t *testing.T) {
+// Differences caused by a running push are not reported as something to fix.
+func TestRunningPushIsReported(t *testing.T) {
 	in := scenarios[OfPush]()
 	in.Others[0].Live = true
 	in.Others[1].Instances[0].VIPs = []string{"10.0.0.100/24", "10.0.0.102/24"}
@@ -116,19 +116,19 @@ func TestPushUnderWayIsTold(t *testing.T) {
 	}
 }
 
-// A member that answered while it held is no stranger once another one holds.
-func TestFormerHolderIsNoStranger(t *testing.T) {
+// A member that replied while it held is not a duplicate IP once another node holds.
+func TestPreviousHolderIsNoDuplicateIP(t *testing.T) {
 	for name, c := range map[string]struct {
 		x    Stranger
 		want int
 	}{
-		"a member that held then":     {Stranger{Node: "lb3", Last: now.Add(-2 * time.Minute)}, 0},
-		"a member that answers still": {Stranger{Node: "lb3", Last: now.Add(-time.Second)}, 1},
-		"another machine":             {Stranger{Last: now.Add(-2 * time.Minute)}, 1},
-		"the holder":                  {Stranger{Node: "lb1", Last: now}, 0},
-		"a copy of the holder":        {Stranger{Node: "lb1", Twice: true, Last: now}, 1},
-		"the holder by another card":  {Stranger{MAC: "02:00:00:00:00:09", Last: now}, 0},
-		"an address of another one":   {Stranger{Address: "10.0.0.7", Last: now}, 0},
+		"a member that held then":        {Stranger{Node: "lb3", Last: now.Add(-2 * time.Minute)}, 0},
+		"a member that answers still":    {Stranger{Node: "lb3", Last: now.Add(-time.Second)}, 1},
+		"another machine":                {Stranger{Last: now.Add(-2 * time.Minute)}, 1},
+		"the holder":                     {Stranger{Node: "lb1", Last: now}, 0},
+		"a copy of the holder":           {Stranger{Node: "lb1", Twice: true, Last: now}, 1},
+		"the holder's second interface":  {Stranger{MAC: "02:00:00:00:00:09", Last: now}, 0},
+		"an address of another instance": {Stranger{Address: "10.0.0.7", Last: now}, 0},
 	} {
 		in := three()
 		in.Others[1].MACs = []string{"02:00:00:00:00:01", "02:00:00:00:00:09"}

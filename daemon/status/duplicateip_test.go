@@ -8,8 +8,8 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 )
 
-// A router of another cluster with the same number never counts as the holder. The alarm names
-// it, and a number that nobody has.
+// A router of another cluster with the same VRID never counts as the holder. The alarm names it, and
+// suggests a free VRID.
 func TestAnotherClusterIsNoHolder(t *testing.T) {
 	own := inst("BACKUP", 100, "10.0.0.2")
 	own.Heard = []ipc.Heard{{Source: "10.0.0.9", Wire: "lan", Priority: 200, AgeMS: 300, Foreign: true}}
@@ -25,12 +25,13 @@ func TestAnotherClusterIsNoHolder(t *testing.T) {
 		}
 	}
 	if s.Code() != 2 {
-		t.Errorf("the check ends with %d", s.Code())
+		t.Errorf("the check exits with %d", s.Code())
 	}
 }
 
-// A holder that is heard and answers nobody is no longer verified, unless it has just taken over.
-func TestHolderThatAnswersNobody(t *testing.T) {
+// A holder whose adverts arrive but whose address does not reply is no longer verified, unless it
+// has just taken over.
+func TestHolderThatDoesNotReplyIsNotVerified(t *testing.T) {
 	for ago, want := range map[time.Duration]bool{10 * time.Second: true, 2 * time.Minute: false} {
 		in := three()
 		in.Others[1].Instances[0].Verified = &ipc.Verified{By: "lb2", At: now.Add(-time.Minute)}
@@ -43,8 +44,9 @@ func TestHolderThatAnswersNobody(t *testing.T) {
 	}
 }
 
-// An address for which nobody answers most of those who hear its holder is a broken one, once it has lasted.
-func TestAddressThatNobodyAnswersForIsCritical(t *testing.T) {
+// The alarm is critical once a majority of the nodes that hear the holder have had no reply from the
+// address for a while.
+func TestUnreachableAddressIsCritical(t *testing.T) {
 	for _, c := range []struct {
 		both bool
 		ago  time.Duration
@@ -57,16 +59,16 @@ func TestAddressThatNobodyAnswersForIsCritical(t *testing.T) {
 		if c.both {
 			in.Others[0].Mute = mute
 		}
-		in.Others = append(in.Others, node("lb4", "dd", false, inst("BACKUP", 80, "10.0.0.4"))) // is late, and may well get answers
+		in.Others = append(in.Others, node("lb4", "dd", false, inst("BACKUP", 80, "10.0.0.4"))) // has not reported, and may well get replies
 		if s := Assemble(in); s.Code() != c.code {
-			t.Errorf("%+v: the check ends with %d: %v", c, s.Code(), s.Warnings)
+			t.Errorf("%+v: the check exits with %d: %v", c, s.Code(), s.Warnings)
 		}
 	}
 }
 
-// A member that held the address beside the holder, and has let go, is no stranger for that, whether the
-// holder can be asked or not.
-func TestMemberThatHasLetGoIsNoStranger(t *testing.T) {
+// A member that was a second holder and has released the address is not a duplicate IP, whether or
+// not the holder is reachable.
+func TestMemberThatHasReleasedIsNoDuplicateIP(t *testing.T) {
 	for _, live := range []bool{true, false} {
 		in := three()
 		in.Others[1].Live, in.Others[1].Instances[0].Since = live, now.Add(-time.Hour)

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Where the instances of a holder differ, each line names its own.
+// If a holder's instances have different failover times, each line names its instances.
 func TestInstancesThatAreReplacedSoonerAreNamed(t *testing.T) {
 	s := Status{Instances: []Instance{{Name: "web", Owner: "lb1", Replaced: &Replaced{WithinMS: 360}}, {Name: "mail", Owner: "lb2", Replaced: &Replaced{WithinMS: 360}}}}
 	for _, name := range strings.Fields("a b c d") {
@@ -19,7 +19,7 @@ func TestInstancesThatAreReplacedSoonerAreNamed(t *testing.T) {
 	}
 }
 
-// Where leases are long, a successor waits for them and for its timer, whichever ends later.
+// With long leases, a successor waits for the lease or its own timer, whichever ends later.
 func TestLongLeasesWaitForTheTimerToo(t *testing.T) {
 	for _, c := range []struct {
 		advert, down, term int64
@@ -43,7 +43,7 @@ func TestLongLeasesWaitForTheTimerToo(t *testing.T) {
 	}
 }
 
-func TestHowSoonAHolderIsReplacedAndWhy(t *testing.T) {
+func TestFailoverTimeAndItsReason(t *testing.T) {
 	night := time.Date(2026, 1, 1, 2, 13, 0, 0, time.Local)
 	for _, c := range []struct {
 		term     int64

@@ -21,7 +21,7 @@ func TestSyncGroupsAreOneForAllNodes(t *testing.T) {
 	shared := ShareGroups([]Node{a, b, c}, 3)
 	want := []SharedGroup{{Name: "G", Instances: []string{"in", "out"}, Nodes: []string{"a", "b"}, Policy: "availability", Holder: "a", Version: 3}}
 	if diff := cmp.Diff(want, shared); diff != "" {
-		t.Errorf("what is agreed on (-want +got):\n%s", diff)
+		t.Errorf("shared groups (-want +got):\n%s", diff)
 	}
 	witness := Node{Name: "w", Live: true}
 	got := Assemble(Input{Self: witness, Others: []Node{a, b, c}, Groups: shared}).Groups
@@ -32,9 +32,9 @@ func TestSyncGroupsAreOneForAllNodes(t *testing.T) {
 		t.Errorf("c yields %q", got)
 	}
 	if got := Yields(&c, shared, []string{"w"}); len(got) != 0 {
-		t.Errorf("nobody is there who has the whole group, and c yields %q", got)
+		t.Errorf("no reachable node has the whole group, but c yields %q", got)
 	}
-	// The version leaves the instance out there, or is on trial, or it could not be made.
+	// The version may omit the instance on that node, be on trial, or have failed to create it.
 	for _, own := range []struct {
 		config Config
 		yields int
@@ -46,19 +46,19 @@ func TestSyncGroupsAreOneForAllNodes(t *testing.T) {
 	}
 }
 
-// What the log says of the holder is as old as the last quorum.
-func TestHolderOfAGroupIsWhoHoldsItNow(t *testing.T) {
+// The holder recorded in the log is as old as the last quorum.
+func TestGroupHolderComesFromCurrentReports(t *testing.T) {
 	shared := []SharedGroup{{Name: "G", Instances: []string{"in", "out"}, Nodes: []string{"a", "b"}, Holder: "b"}}
 	for name, c := range map[string]struct {
-		state  string // of a
+		state  string // the state on node a
 		change func(b *Node)
 		want   string
 	}{
-		"it holds all":       {"BACKUP", func(*Node) {}, "b"},
-		"a part went":        {"BACKUP", func(b *Node) { b.Instances[0].State = "FAULT" }, ""},
-		"it is dead":         {"FAULT", func(b *Node) { b.Live = false }, ""},
-		"it stands still":    {"FAULT", func(b *Node) { b.VRRPSilent = true }, ""},
-		"another one has it": {"MASTER", func(b *Node) { b.VRRPSilent = true }, "a"},
+		"it holds all":             {"BACKUP", func(*Node) {}, "b"},
+		"one instance is in FAULT": {"BACKUP", func(b *Node) { b.Instances[0].State = "FAULT" }, ""},
+		"it is dead":               {"FAULT", func(b *Node) { b.Live = false }, ""},
+		"it is stalled":            {"FAULT", func(b *Node) { b.VRRPSilent = true }, ""},
+		"another one has it":       {"MASTER", func(b *Node) { b.VRRPSilent = true }, "a"},
 	} {
 		b := grouping("b", "MASTER", 0, "in", "out")
 		c.change(&b)

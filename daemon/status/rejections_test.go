@@ -9,10 +9,10 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp/packet"
 )
 
-// Every node says of refused adverts that they are, and what has to be the same; nobody is
-// sent to a firewall.
-func TestRefusedAdvertsAreNotLostAdverts(t *testing.T) {
-	for cause, cure := range map[string]string{
+// Every node reports rejected adverts as such, and names the setting that must match. No node blames
+// a firewall.
+func TestRejectedAdvertsAreNotLostAdverts(t *testing.T) {
+	for cause, advice := range map[string]string{
 		"another authentication type":    "Use the same authentication on all nodes",
 		"wrong password":                 "Use the same authentication on all nodes",
 		"wrong VRRP version":             "Use the same vrrp_version",
@@ -27,13 +27,13 @@ func TestRefusedAdvertsAreNotLostAdverts(t *testing.T) {
 		in.Self, in.Others = in.Others[1], []Node{in.Others[0], deaf}
 		for _, asked := range []Input{in, {Self: deaf, Others: []Node{in.Self}, Now: now}} {
 			text := strings.Join(Assemble(asked).Warnings, "\n")
-			if want := "VI_1 on lb2 rejected 14 adverts (" + cause; !strings.Contains(strings.ReplaceAll(text, noBreak, " "), want) || !strings.Contains(text, cure) || strings.Contains(text, "no advert on the LAN") {
-				t.Errorf("%s says of %s:\n%s", asked.Self.Name, cause, text)
+			if want := "VI_1 on lb2 rejected 14 adverts (" + cause; !strings.Contains(strings.ReplaceAll(text, noBreak, " "), want) || !strings.Contains(text, advice) || strings.Contains(text, "no advert on the LAN") {
+				t.Errorf("%s reports for %s:\n%s", asked.Self.Name, cause, text)
 			}
 		}
-		i.Refused = append(i.Refused, ipc.Refusal{Cause: "wrong length", Count: 3, AgeMS: 20_000}) // mended
-		if text := strings.Join(Assemble(in).Warnings, "\n"); !strings.Contains(text, cure) || strings.Contains(text, "length") {
-			t.Errorf("after another cause was mended:\n%s", text)
+		i.Refused = append(i.Refused, ipc.Refusal{Cause: "wrong length", Count: 3, AgeMS: 20_000}) // fixed since
+		if text := strings.Join(Assemble(in).Warnings, "\n"); !strings.Contains(text, advice) || strings.Contains(text, "length") {
+			t.Errorf("after another cause was fixed:\n%s", text)
 		}
 		i.RefusedAt = now.Add(-time.Minute)
 		if text := strings.Join(Assemble(in).Warnings, "\n"); strings.Contains(text, "refused") || !strings.Contains(text, "no advert on the LAN") {
@@ -42,9 +42,9 @@ func TestRefusedAdvertsAreNotLostAdverts(t *testing.T) {
 	}
 }
 
-// A node without auth_type AH does not even see the adverts of one that has it, which no firewall
-// keeps away.
-func TestOtherProtocolIsNoLoss(t *testing.T) {
+// A node without auth_type AH does not even see the adverts of a node that has it. That must not be
+// blamed on a firewall.
+func TestProtocolMismatchIsNotPacketLoss(t *testing.T) {
 	for _, c := range []struct {
 		own, holders int
 		want         string
@@ -63,7 +63,7 @@ func TestOtherProtocolIsNoLoss(t *testing.T) {
 			s := Assemble(asked)
 			text := strings.Join(s.Warnings, "\n")
 			if !strings.Contains(text, c.want) || strings.Contains(text, unheard) != (c.want == unheard) || strings.Contains(text, "preflight") != (c.want == unheard) {
-				t.Errorf("%s says of protocols %d and %d:\n%s", asked.Self.Name, c.own, c.holders, text)
+				t.Errorf("%s reports for protocols %d and %d:\n%s", asked.Self.Name, c.own, c.holders, text)
 			}
 		}
 		if text := Assemble(in).Instances[0].Fencing.Text; strings.Contains(text, unheard) != (c.want == unheard) {
@@ -71,13 +71,13 @@ func TestOtherProtocolIsNoLoss(t *testing.T) {
 		}
 		own.State = "MASTER"
 		if text := strings.Join(Assemble(in).Warnings, "\n"); strings.Contains(text, "at once: lb2 hears") != (c.want == unheard) {
-			t.Errorf("of two holders with protocols %d and %d:\n%s", c.own, c.holders, text)
+			t.Errorf("for two holders with protocols %d and %d:\n%s", c.own, c.holders, text)
 		}
 	}
 }
 
-// What gossip has of a holder that does not answer grows old, and does not move.
-func TestSinceOfASilentHolderStays(t *testing.T) {
+// The start time of an unreachable holder comes from gossip, and does not move as the report ages.
+func TestSinceOfUnreachableHolderIsStable(t *testing.T) {
 	in := three()
 	in.Others[1].Live, in.Others[1].AsOf = false, now.Add(-30*time.Second)
 	in.Others[1].Instances[0].Since = now.Add(-time.Minute)

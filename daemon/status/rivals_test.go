@@ -8,7 +8,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 )
 
-// at is an instance as a node has it, on an interface with a network.
+// at is an instance on one node, with its interface and network.
 type at struct {
 	node, name, state, dev, network, vip string
 	vrid                                 int
@@ -40,37 +40,37 @@ func cluster(parts ...at) Input {
 	return in
 }
 
-// An address has as many holders as there are nodes that answer for it on its LAN, whatever
-// the numbers and names of their instances are.
+// The holders of an address are all nodes that answer for it on its LAN, regardless of the VRIDs and
+// names of their instances.
 func TestHoldersAreCountedByAddressAndLAN(t *testing.T) {
 	const lan, other, vip, local = "10.0.0.1/24", "10.0.1.1/24", "10.0.0.100/24", "fe80::1/64"
 	for name, c := range map[string]struct {
 		parts []at
 		code  int
-		says  string // empty: nobody is said to hold together with another one
+		says  string // empty: no conflict is reported
 		held  []string
 	}{
-		"two numbers": {[]at{
+		"two VRIDs": {[]at{
 			{"lb1", "VI_1", "MASTER", "eth0", lan, vip, 51, time.Minute}, {"lb2", "VI_1", "BACKUP", "eth0", lan, vip, 51, time.Minute},
 			{"lb3", "VI_1", "MASTER", "eth0", lan, vip, 52, 5 * time.Second},
 		}, 2, "VI_1 (10.0.0.100) is held by lb1 and lb3 at once: their virtual_router_id is 51 on lb1 and 52 on lb3", []string{ByTwo}},
-		"two numbers, at first": {[]at{
+		"two VRIDs, at first": {[]at{
 			{"lb1", "VI_1", "MASTER", "eth0", lan, vip, 51, time.Minute}, {"lb3", "VI_1", "MASTER", "eth0", lan, vip, 52, 3 * time.Second},
 		}, 1, "held by lb1 and lb3 at once", []string{ByTwo}},
-		"two numbers, and one waits": {[]at{
+		"two VRIDs, one node is backup": {[]at{
 			{"lb1", "VI_1", "MASTER", "eth0", lan, vip, 51, time.Minute}, {"lb3", "VI_1", "BACKUP", "eth0", lan, vip, 52, time.Minute},
 		}, 1, "", []string{ByOne}},
 		"two names": {[]at{
 			{"lb1", "VI_1", "MASTER", "eth0", lan, vip, 51, time.Minute}, {"lb3", "VI_9", "MASTER", "bond0", lan, "10.0.0.100/32", 52, time.Minute},
 		}, 2, "10.0.0.100 is held by lb1 and lb3 at once, as part of VI_1 with virtual_router_id 51, and VI_9 with 52", []string{ByTwo, ByTwo}},
-		"two names, and one waits": {[]at{
+		"two names, one node is backup": {[]at{
 			{"lb3", "VI_9", "BACKUP", "bond0", lan, vip, 52, time.Minute}, {"lb1", "VI_1", "MASTER", "eth0", lan, vip, 51, time.Minute},
 		}, 1, "", []string{ByOne, ByOne}},
 		"one address on two VLANs": {[]at{
 			{"lb1", "VI_1", "MASTER", "eth0.1", lan, local, 1, time.Minute}, {"lb1", "VI_2", "BACKUP", "eth0.2", other, local, 2, time.Minute},
 			{"lb2", "VI_1", "BACKUP", "eth0.1", lan, local, 1, time.Minute}, {"lb2", "VI_2", "MASTER", "eth0.2", other, local, 2, time.Minute},
 		}, 0, "", []string{ByOne, ByOne}},
-		"one number too": {[]at{
+		"one address and one VRID on two VLANs": {[]at{
 			{"lb1", "VI_1", "MASTER", "eth0.1", lan, local, 1, time.Minute}, {"lb2", "VI_2", "MASTER", "eth0.2", other, local, 1, time.Minute},
 		}, 1, "", []string{ByOne, ByOne}},
 		"tenants with one network": {[]at{
@@ -87,7 +87,7 @@ func TestHoldersAreCountedByAddressAndLAN(t *testing.T) {
 			t.Errorf("%s: code %d\n%s", name, s.Code(), text)
 		}
 		if strings.Count(text, "at once") > 1 {
-			t.Errorf("%s: it is said twice\n%s", name, text)
+			t.Errorf("%s: the conflict is reported twice\n%s", name, text)
 		}
 		var held []string
 		for _, i := range s.Instances {
@@ -99,8 +99,8 @@ func TestHoldersAreCountedByAddressAndLAN(t *testing.T) {
 	}
 }
 
-// Clones have the hardware address of their original; that of a virtual router is shared by design.
-func TestNodesWithOneHardwareAddress(t *testing.T) {
+// Clones have the MAC address of their original. A virtual router's MAC address is shared by design.
+func TestDuplicateMACAddressIsReported(t *testing.T) {
 	for mac, want := range map[string]bool{"02:00:00:00:00:01": true, "00:00:5e:00:01:33": false, "00:00:00:00:00:00": false} {
 		in := three()
 		in.Self.MACs, in.Others[1].MACs = []string{"02:00:00:00:00:02", mac}, []string{mac}
@@ -111,8 +111,9 @@ func TestNodesWithOneHardwareAddress(t *testing.T) {
 	}
 }
 
-// use_vmac may give all nodes one address, and a host that was installed anew has that of its former self.
-func TestHardwareAddressesThatAreNoTwins(t *testing.T) {
+// use_vmac may give all nodes one MAC address, and a reinstalled host has that of its previous
+// identity.
+func TestSharedMACAddressesThatAreNoDuplicates(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(in *Input, x *Node)
 		twins  bool
@@ -131,12 +132,13 @@ func TestHardwareAddressesThatAreNoTwins(t *testing.T) {
 	}
 }
 
-// Whom a switch mixes up answers now and then, and never by all ways: that is no closed port.
-func TestNodesWithOneHardwareAddressHaveNoOtherCause(t *testing.T) {
+// Nodes that a switch confuses reply intermittently, and never on all paths. That is not a closed
+// port.
+func TestDuplicateMACAddressHidesOtherCauses(t *testing.T) {
 	for name, mixed := range map[string]func(*Node){
-		"one is silent":         func(n *Node) { n.Live, n.Signs = false, Signs{Address: "10.0.0.1:7946", Port: Silent, LAN: Answers} },
-		"one loses datagrams":   func(n *Node) { n.Signs = Signs{Address: "10.0.0.1:7946", UDP: Silent} },
-		"one answers the third": func(n *Node) { n.Via, n.Signs = "lb3", Signs{Address: "10.0.0.1:7946", Port: Silent, LAN: Answers} },
+		"one is silent":               func(n *Node) { n.Live, n.Signs = false, Signs{Address: "10.0.0.1:7946", Port: Silent, LAN: Answers} },
+		"one loses datagrams":         func(n *Node) { n.Signs = Signs{Address: "10.0.0.1:7946", UDP: Silent} },
+		"one replies only to a relay": func(n *Node) { n.Via, n.Signs = "lb3", Signs{Address: "10.0.0.1:7946", Port: Silent, LAN: Answers} },
 	} {
 		in := three()
 		in.Self.MACs, in.Others[1].MACs = []string{"02:00:00:00:00:01"}, []string{"02:00:00:00:00:01"}

@@ -8,19 +8,19 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 )
 
-func TestExplainNamesLongStandstills(t *testing.T) {
+func TestExplainNamesLongStalls(t *testing.T) {
 	sunday := time.Date(2026, 3, 1, 2, 13, 0, 0, time.Local)
 	for _, c := range []struct {
 		name  string
 		now   time.Time
 		ms    int64
-		ahead time.Duration // of the node's clock
+		ahead time.Duration // the offset of the node's clock
 		want  string
 	}{
 		{"in this week", sunday.AddDate(0, 0, 3), 1200, 0, "\nlb1 stalled for at least 1.2 s on Sunday 02:13.\n"},
-		{"by a clock that is wrong", sunday.AddDate(0, 0, 3), 1200, time.Hour, "\nlb1 stalled for at least 1.2 s on Sunday 02:13.\n"},
+		{"with a wrong clock", sunday.AddDate(0, 0, 3), 1200, time.Hour, "\nlb1 stalled for at least 1.2 s on Sunday 02:13.\n"},
 		{"weeks ago", sunday.AddDate(0, 0, 20), 1200, 0, "\nlb1 stalled for at least 1.2 s on 1 March 02:13.\n"},
-		{"nothing to speak of", sunday.AddDate(0, 0, 3), 150, 0, ""},
+		{"a negligible stall", sunday.AddDate(0, 0, 3), 150, 0, ""},
 	} {
 		in := three()
 		in.Now = c.now
@@ -38,8 +38,8 @@ func TestExplainNamesLongStandstills(t *testing.T) {
 	}
 }
 
-// After a standstill the adverts of a node that is silenced by its kernel are heard beside those of
-// the one that a majority has promised the address to: that one alone holds.
+// After a stall, the adverts of a node that its kernel has silenced arrive alongside those of the
+// lease holder. Only the lease holder counts as holding.
 func TestPromisedHolderIsTheOnlyOne(t *testing.T) {
 	for _, policy := range []string{"quorum", "availability"} {
 		in := three()

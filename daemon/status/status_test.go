@@ -69,7 +69,7 @@ func TestTwoHoldersAreAConflict(t *testing.T) {
 	}
 }
 
-// Why two nodes hold follows from the paths by which they hear each other.
+// The cause of two holders follows from the paths on which they hear each other.
 func TestWhyTwoNodesHold(t *testing.T) {
 	in := three()
 	own := &in.Self.Instances[0]
@@ -94,7 +94,8 @@ func TestWhyTwoNodesHold(t *testing.T) {
 	}
 }
 
-// A keepalived of the group that does not hear the holder goes on beside it: one cause, told once.
+// A keepalived in the group that does not hear the holder holds too. That one cause is reported
+// once.
 func TestKeepalivedThatHoldsToo(t *testing.T) {
 	in := three()
 	in.Others[1].Instances[0].Heard = []ipc.Heard{{Source: "10.0.0.77", Wire: "lan", Priority: 120, AgeMS: 400}}
@@ -106,8 +107,9 @@ func TestKeepalivedThatHoldsToo(t *testing.T) {
 	}
 }
 
-// Of two that have just met one lets go. Where one still does not hear the other after an interval it will not.
-func TestOneThatDoesNotHearTheOtherKeepsTheAddress(t *testing.T) {
+// Of two holders that have just met, one resigns. If one still does not hear the other after an
+// interval, it will not.
+func TestHolderThatDoesNotHearTheOtherKeepsTheAddress(t *testing.T) {
 	for _, c := range []struct {
 		held  time.Duration
 		hears bool
@@ -129,7 +131,7 @@ func TestOneThatDoesNotHearTheOtherKeepsTheAddress(t *testing.T) {
 	}
 }
 
-func TestNodeThatDoesNotAnswerIsToldWithItsAge(t *testing.T) {
+func TestUnreachableNodeIsReportedWithItsAge(t *testing.T) {
 	s := Assemble(three())
 	if !strings.Contains(strings.Join(s.Warnings, "\n"), "lb3 is unreachable (last report 1.0 s ago)") {
 		t.Errorf("warnings %q", s.Warnings)
@@ -164,7 +166,7 @@ func TestForeignHolderIsNamedByAddress(t *testing.T) {
 	if !strings.Contains(b.String(), "10.0.0.77") {
 		t.Errorf("not in\n%s", b.String())
 	}
-	// Whoever has been silent for more than an interval is not known to hold.
+	// A router that has been silent for more than an interval is not known to hold.
 	for age, code := range map[int64]int{1700: 1, 3999: 1, 4000: 2} {
 		in.Self.Instances[0].Heard[0].AgeMS = age
 		if s := Assemble(in); s.Instances[0].Master != "" || s.Code() != code {
@@ -187,9 +189,9 @@ func TestExplainWithoutAMesh(t *testing.T) {
 	}
 }
 
-// What any node has heard of a router that is no member is known, also after that one
-// has resigned. A member that has left is no stranger.
-func TestStrangersAreRemembered(t *testing.T) {
+// An outsider that any node has heard stays known, even after it has resigned. A member that has
+// left is not an outsider.
+func TestOutsidersAreRemembered(t *testing.T) {
 	in := three()
 	in.Others[1].Instances[0].Heard = []ipc.Heard{
 		{Source: "10.0.0.9", Wire: "lan", Usual: 220, AgeMS: 120000},
@@ -207,9 +209,9 @@ func TestStrangersAreRemembered(t *testing.T) {
 	}
 }
 
-// The reason for which a node has resigned is told with the takeover, until it is started
-// again: what it says then is of another matter.
-func TestTheReasonOfAResignationIsItsOwn(t *testing.T) {
+// A takeover is shown with the reason why the previous holder resigned. After that node restarts,
+// its reason is unrelated and no longer shown.
+func TestTakeoverShowsReasonOfResignation(t *testing.T) {
 	in := three()
 	in.Self.Instances[0].Reason = "maintenance: new kernel"
 	in.Others[1].Instances[0].Reason = "10.0.0.2 resigned"
@@ -219,7 +221,7 @@ func TestTheReasonOfAResignationIsItsOwn(t *testing.T) {
 	}
 	in.Self.Instances[0].Reason, in.Self.Instances[0].Since = "startup", now.Add(-10*time.Second)
 	if got := Assemble(in).Instances[0].OwnerReason; got != "lb2 (10.0.0.2) resigned" {
-		t.Errorf("after a start: %q", got)
+		t.Errorf("after a restart: %q", got)
 	}
 }
 
@@ -250,9 +252,8 @@ func TestExplainSaysWhatWouldHappen(t *testing.T) {
 	}
 }
 
-// The control process of the holder stands still, gossip takes the node for
-// dead, and its adverts go on.
-func TestHolderIsKnownByItsAdvertsWhereItDoesNotAnswer(t *testing.T) {
+// The holder's control process stalls and gossip reports the node as dead, but its adverts continue.
+func TestUnreachableHolderIsKnownByItsAdverts(t *testing.T) {
 	in := three()
 	for n := range in.Self.Instances[0].Heard {
 		in.Self.Instances[0].Heard[n].Priority = 150
@@ -262,7 +263,7 @@ func TestHolderIsKnownByItsAdvertsWhereItDoesNotAnswer(t *testing.T) {
 	if i.Owner != "lb1" || i.Owners != nil || i.Peers[0].State != "MASTER" {
 		t.Errorf("owner %q (%v), shown as %q", i.Owner, i.Owners, i.Peers[0].State)
 	}
-	// Adverts older than the timer, or of one that resigned, say nothing.
+	// Adverts older than the timer, and resignations, do not show a holder.
 	for n := range in.Self.Instances[0].Heard {
 		in.Self.Instances[0].Heard[n].AgeMS = 3600
 	}
@@ -271,12 +272,12 @@ func TestHolderIsKnownByItsAdvertsWhereItDoesNotAnswer(t *testing.T) {
 	}
 	in.Self.Instances[0].Heard = []ipc.Heard{{Source: "10.0.0.1", Wire: "lan", AgeMS: 10}}
 	if i := Assemble(in).Instances[0]; i.Owner != "" {
-		t.Errorf("after a farewell: owner %q", i.Owner)
+		t.Errorf("after a resignation: owner %q", i.Owner)
 	}
 }
 
-// What a node said before its successor took over is no conflict.
-func TestFormerHolderThatDoesNotAnswerIsNoConflict(t *testing.T) {
+// A node's report from before its successor took over is not a conflict.
+func TestUnreachablePreviousHolderIsNoConflict(t *testing.T) {
 	in := three()
 	in.Self.Instances[0].State, in.Self.Instances[0].Since = "MASTER", now.Add(-500*time.Millisecond)
 	in.Others[1] = node("lb1", "aa", false, inst("MASTER", 150, "10.0.0.1"))
@@ -285,8 +286,8 @@ func TestFormerHolderThatDoesNotAnswerIsNoConflict(t *testing.T) {
 	}
 }
 
-// Under quorum the kernel silences one that wakes up after its successor has the lease.
-func TestFormerHolderThatAdvertisesWithoutALeaseIsNoConflict(t *testing.T) {
+// Under quorum, the kernel silences a holder that resumes after its successor has the lease.
+func TestPreviousHolderThatAdvertisesWithoutALeaseIsNoConflict(t *testing.T) {
 	in := three()
 	own := &in.Self.Instances[0]
 	own.State, own.Since = "MASTER", now.Add(-5*time.Second)
@@ -303,7 +304,7 @@ func TestFormerHolderThatAdvertisesWithoutALeaseIsNoConflict(t *testing.T) {
 	}
 }
 
-// Gossip has lost a node before its addresses came.
+// Gossip lost a node before its addresses arrived.
 func TestInstanceKnownWithoutItsAddressesIsTheSame(t *testing.T) {
 	in := three()
 	in.Others[0].Instances[0].VIPs = nil
@@ -360,7 +361,7 @@ func TestPoliciesThatDifferAreNamed(t *testing.T) {
 		t.Errorf("with one policy: %s", text)
 	}
 	in.Others[1].Instances[0].Policy = "quorum"
-	in.Others[0].Instances[0].Policy = "" // what gossip knows
+	in.Others[0].Instances[0].Policy = "" // as known from gossip only
 	want := "The fencing_policy of VI_1 is quorum on lb1 but availability on lb2."
 	if text := strings.Join(Assemble(in).Warnings, "\n"); !strings.Contains(text, want) {
 		t.Errorf("got %s", text)
@@ -380,7 +381,7 @@ func TestMulticastBesideUnicastIsNamed(t *testing.T) {
 	}
 }
 
-// A node that does not answer is never shown as holding, whatever it said last.
+// An unreachable node is never shown as holding, whatever it reported last.
 func TestUnreachableNodeIsUnknown(t *testing.T) {
 	in := three()
 	in.Self.Instances[0].Heard = []ipc.Heard{{Source: "10.0.0.1", Wire: "lan", Priority: 150, AgeMS: 4500}}
@@ -390,10 +391,10 @@ func TestUnreachableNodeIsUnknown(t *testing.T) {
 	if i.Owner != "" || i.Held != ByUnknown || i.Peers[len(i.Peers)-1].State != "UNKNOWN" || s.Code() != 2 {
 		t.Errorf("held by %q (%s), peers %+v, code %d", i.Owner, i.Held, i.Peers, s.Code())
 	}
-	// The same of a node whose vrrp process stands still.
+	// The same applies to a node whose vrrp process is stalled.
 	in.Others[1].Live, in.Others[1].VRRPSilent = true, true
 	if i := Assemble(in).Instances[0]; i.Owner != "" || i.Held != ByUnknown {
-		t.Errorf("with a vrrp process that stands still: held by %q (%s)", i.Owner, i.Held)
+		t.Errorf("with a stalled vrrp process: held by %q (%s)", i.Owner, i.Held)
 	}
 }
 
@@ -406,19 +407,19 @@ func TestAddressOnOneNodeIsNamed(t *testing.T) {
 	if text := strings.Join(s.Warnings, "\n"); !strings.Contains(text, want) || s.Code() != 1 {
 		t.Errorf("code %d, got %s", s.Code(), text)
 	}
-	// All addresses were changed on the holder: it is one router still.
+	// All addresses were changed on the holder, but it is still one virtual router.
 	in.Others[1].Instances[0].VIPs = []string{"10.0.0.103/24"}
 	s = Assemble(in)
 	if text := strings.Join(s.Warnings, "\n"); !strings.Contains(text, "10.0.0.100 of VI_1 is configured on lb2 and lb3 but not on lb1, so it is unreachable while lb1 holds VI_1") {
-		t.Errorf("of the former address it says %s", text)
+		t.Errorf("for the previous address: %s", text)
 	}
 	if found := s.Meant("10.0.0.100"); len(found) != 1 || len(s.Named("10.0.0.100")) != 0 {
-		t.Errorf("the former address stands for %d instances", len(found))
+		t.Errorf("the previous address matches %d instances", len(found))
 	}
 	if len(s.Instances) != 1 || !cmp.Equal(s.Instances[0].VIPs, []string{"10.0.0.103/24"}) {
 		t.Errorf("%d instances, held are %v", len(s.Instances), s.Instances[0].VIPs)
 	}
-	// One that no other node has.
+	// An instance that no other node has.
 	alone := inst("MASTER", 100, "10.0.0.1")
 	alone.Name, alone.VRID, alone.VIPs = "VI_9", 9, []string{"10.0.0.9/24"}
 	in.Others[1].Instances = append(in.Others[1].Instances, alone)
@@ -428,7 +429,7 @@ func TestAddressOnOneNodeIsNamed(t *testing.T) {
 	}
 }
 
-func TestSinceIsTheHoldersByThisClock(t *testing.T) {
+func TestSinceIsConvertedToTheLocalClock(t *testing.T) {
 	in := three()
 	in.Others[1].AsOf = now.Add(time.Hour) // its clock is wrong
 	in.Others[1].Instances[0].Since = in.Others[1].AsOf.Add(-5 * time.Second)
@@ -437,7 +438,7 @@ func TestSinceIsTheHoldersByThisClock(t *testing.T) {
 	}
 }
 
-func TestBackupsStandInTheOrderOfSuccession(t *testing.T) {
+func TestBackupsAreListedInOrderOfSuccession(t *testing.T) {
 	in := three()
 	in.Others[0].Live = true
 	in.Others[0].Instances[0].Effective = 120
@@ -456,8 +457,9 @@ func TestBackupsStandInTheOrderOfSuccession(t *testing.T) {
 	}
 }
 
-// A holder that nobody hears has let go: that is said once, in words.
-func TestReasonOfItsOwnHasNoTracker(t *testing.T) {
+// An unheard holder has released the address. That is reported once, without the internal tracker's
+// name.
+func TestInternalTrackerIsNotShown(t *testing.T) {
 	in := three()
 	i := &in.Self.Instances[0]
 	i.State, i.Reason, i.Verdict, i.VerdictText = "FAULT", "mute:VI_1 is down: members do not hear it", "mute", "shut: nobody hears it"
@@ -471,9 +473,9 @@ func TestReasonOfItsOwnHasNoTracker(t *testing.T) {
 	}
 }
 
-// An instance that is taken along by another one of its sync group names that, and so does its
-// successor, which has heard the other one's address.
-func TestFateOfASyncGroup(t *testing.T) {
+// An instance that follows another member of its sync group into FAULT names that member. So does
+// its successor, which heard the resignation from that member's source address.
+func TestSyncGroupFaultNamesTheMember(t *testing.T) {
 	in := three()
 	own, holder := &in.Self.Instances[0], &in.Others[1].Instances[0]
 	other := inst("FAULT", 100, "10.9.0.2")
@@ -488,7 +490,7 @@ func TestFateOfASyncGroup(t *testing.T) {
 	}
 }
 
-// Between equal priorities the higher address decides, whichever node is asked.
+// With equal priorities the higher address wins, whichever node is queried.
 func TestEveryNodeGivesTheSameOrder(t *testing.T) {
 	all := []Node{
 		node("lb1", "aa", true, inst("MASTER", 150, "10.0.0.1")), node("lb2", "bb", true, inst("BACKUP", 100, "10.0.0.2")),
@@ -504,8 +506,8 @@ func TestEveryNodeGivesTheSameOrder(t *testing.T) {
 	}
 }
 
-// What is said of the quorum fits its numbers.
-func TestTheQuorumIsToldAsItIs(t *testing.T) {
+// The quorum's description matches its numbers.
+func TestQuorumTextMatchesItsNumbers(t *testing.T) {
 	for want, q := range map[string]Quorum{
 		"No quorum. Configuration pushes and joins are blocked until 2 of 3 voters run":     {Voters: 3, Alive: 1},
 		"lb2 knows of no leader, although 3 of 3 voters are up":                             {Voters: 3, Alive: 3},
@@ -521,7 +523,7 @@ func TestTheQuorumIsToldAsItIs(t *testing.T) {
 	}
 }
 
-// Whatever is wrong, a terminal of 80 columns shows it.
+// The output fits 80 columns, whatever is wrong.
 func TestTextFitsEightyColumns(t *testing.T) {
 	in := three()
 	in.Cluster = "production-frankfurt"
@@ -564,7 +566,7 @@ func TestAddressNamesItsInstance(t *testing.T) {
 	}
 }
 
-// One cause may concern every instance on every node: people read it three times at most.
+// One cause may affect every instance on every node. It is printed at most three times.
 func TestAlarmsThatAreAlikeAreFolded(t *testing.T) {
 	s := Status{Alarms: []Alarm{{Kind: OfNode, Severity: Warning, Text: "lb9 is unreachable"}}}
 	for _, name := range []string{"VI_1", "VI_2", "VI_3", "VI_4", "VI_5", "VI_5"} {

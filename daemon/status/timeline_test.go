@@ -12,41 +12,41 @@ import (
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
-// A course knows three states: held by a node, by nobody, and not known, which is a gap.
+// A timeline has three states: held by a node, held by nobody, and unknown, which is a gap.
 // The events are written as release 4c10602d stored them.
-func TestCourseOfHolders(t *testing.T) {
-	begin := now.Add(-time.Minute) // the events are told in seconds since then
+func TestTimelineOfHolders(t *testing.T) {
+	begin := now.Add(-time.Minute) // event times are in seconds since then
 	for name, c := range map[string]struct {
-		told   string // "SECOND NODE TEXT"
-		owner  string // now; empty: nobody, "?": not known
-		since  float64
-		quorum bool
-		want   string
+		history string // "SECOND NODE TEXT"
+		owner   string // now; empty: nobody, "?": not known
+		since   float64
+		quorum  bool
+		want    string
 	}{
 		"a young cluster": {"30 lb2 INIT -> BACKUP: startup\n30 lb1 INIT -> BACKUP: startup\n33 lb1 BACKUP -> MASTER: no advert heard for 3.2s", "lb1", 33, false,
 			"lb1 33-60"},
-		"nothing was told": {"", "lb1", 12, false, "lb1 12-60"},
+		"no events": {"", "lb1", 12, false, "lb1 12-60"},
 		"a holder from before": {"20 lb1 MASTER -> BACKUP: 10.0.0.2 has priority 200, ours is 100\n20.1 lb2 BACKUP -> MASTER: priority 200 is above 100 (after lb1)", "lb2", 20.1, false,
 			"lb1 0-20, lb2 20.1-60"},
 		"a holder that died": {"5 lb1 BACKUP -> MASTER: no answer\n30 lb2 BACKUP -> MASTER: no advert heard for 3.5s (after lb1)", "lb2", 30, false,
 			"lb1 5-26.5, nobody 26.5-30, lb2 30-60"},
 		"a holder whose last advert is named": {"5 lb1 BACKUP -> MASTER: x\n30 lb2 BACKUP -> MASTER: no advert from 10.0.0.1 for 3.5s (after lb1)", "lb2", 30, false,
 			"lb1 5-26.5, nobody 26.5-30, lb2 30-60"},
-		"a holder that was asked in vain": {"5 lb1 BACKUP -> MASTER: x\n30 lb2 BACKUP -> MASTER: no answer from the holder (after lb1)", "lb2", 30, false,
+		"a holder that did not reply": {"5 lb1 BACKUP -> MASTER: x\n30 lb2 BACKUP -> MASTER: no answer from the holder (after lb1)", "lb2", 30, false,
 			"lb1 5-26, lb2 30-60"},
-		"one that was asked in vain and tells nothing": {"2 lb2 INIT -> BACKUP: startup\n30 lb2 BACKUP -> MASTER: no answer from the holder (after lb1)", "lb2", 30, false,
+		"a holder that did not reply and has no events": {"2 lb2 INIT -> BACKUP: startup\n30 lb2 BACKUP -> MASTER: no answer from the holder (after lb1)", "lb2", 30, false,
 			"lb1 2-26, lb2 30-60"},
-		"one that was cut off, and held by its own word meanwhile": {"5 lb1 BACKUP -> MASTER: x\n30 lb2 BACKUP -> MASTER: no advert from 10.0.0.1 for 3.5s (after lb1)\n40 lb2 MASTER -> BACKUP: x", "lb1", 5, false,
+		"a holder that was cut off and kept holding": {"5 lb1 BACKUP -> MASTER: x\n30 lb2 BACKUP -> MASTER: no advert from 10.0.0.1 for 3.5s (after lb1)\n40 lb2 MASTER -> BACKUP: x", "lb1", 5, false,
 			"lb1 5-26.5, nobody 26.5-30, lb2 30-40, lb1 40-60"},
-		"one that was alone, and tells nothing of others": {"5 lb1 BACKUP -> MASTER: x\n!33 lb1 lb1 is alone on eth0 and in the mesh: nobody heard for 3s", "lb1", 5, false, "lb1 5-30"},
-		"one that has company again": {"5 lb1 BACKUP -> MASTER: x\n!33 lb1 lb1 is alone on eth0 and in the mesh: nobody heard for 3s\n!40 lb1 lb1 is not alone any more", "lb1", 5, false,
+		"an isolated holder, without events of other nodes": {"5 lb1 BACKUP -> MASTER: x\n!33 lb1 lb1 is alone on eth0 and in the mesh: nobody heard for 3s", "lb1", 5, false, "lb1 5-30"},
+		"an isolated holder that reconnects": {"5 lb1 BACKUP -> MASTER: x\n!33 lb1 lb1 is alone on eth0 and in the mesh: nobody heard for 3s\n!40 lb1 lb1 is not alone any more", "lb1", 5, false,
 			"lb1 5-30, lb1 40-60"},
 		"another one held meanwhile": {"5 lb1 BACKUP -> MASTER: x\n30 lb2 BACKUP -> MASTER: no advert heard for 3s (after lb1)\n!33 lb1 lb1 is alone on eth0 and in the mesh: nobody heard for 3s" +
 			"\n40 lb2 MASTER -> BACKUP: x\n!41 lb1 lb1 is not alone any more", "lb1", 5, false, "lb1 5-27, nobody 27-30, lb2 30-40, lb1 40-60"},
 		"this node is cut off": {"5 lb1 BACKUP -> MASTER: x", "lb1?", 5, false, "lb1 5-50"},
-		"one that died and tells nothing": {"2 lb2 INIT -> BACKUP: startup\n30 lb2 BACKUP -> MASTER: no advert heard for 3.5s (after lb1)", "lb2", 30, false,
+		"a dead holder without events": {"2 lb2 INIT -> BACKUP: startup\n30 lb2 BACKUP -> MASTER: no advert heard for 3.5s (after lb1)", "lb2", 30, false,
 			"lb1 2-26.5, nobody 26.5-30, lb2 30-60"},
-		"one that died and tells nothing, under quorum": {"2 lb2 INIT -> BACKUP: startup\n30 lb2 BACKUP -> MASTER: no advert heard for 3.5s (after lb1)", "lb2", 30, true,
+		"a dead holder without events, under quorum": {"2 lb2 INIT -> BACKUP: startup\n30 lb2 BACKUP -> MASTER: no advert heard for 3.5s (after lb1)", "lb2", 30, true,
 			"lb1 25.5-26.5, nobody 26.5-30, lb2 30-60"},
 		"an outage": {"5 lb2 BACKUP -> MASTER: x (after lb1)\n10 lb2 MASTER -> BACKUP: x\n10.1 lb1 BACKUP -> MASTER: x (after lb2)\n20 lb1 MASTER -> BACKUP: no majority\n41 lb1 BACKUP -> MASTER: a majority (nobody heard for 21s)", "lb1", 41, true,
 			"lb1 4-5, lb2 5-10, lb1 10.1-20, nobody 20-41, lb1 41-60"},
@@ -61,8 +61,8 @@ func TestCourseOfHolders(t *testing.T) {
 			"lb1 5-20, 10.0.0.9 20-36.5, nobody 36.5-40, lb1 40-60"},
 		"before the window": {"-20 lb1 BACKUP -> MASTER: x\n30 lb1 MASTER -> BACKUP: x\n30 lb2 BACKUP -> MASTER: x (after lb1)", "lb2", 30, false, "lb1 0-30, lb2 30-60"},
 	} {
-		var told []events.Event
-		for line := range strings.Lines(c.told) {
+		var history []events.Event
+		for line := range strings.Lines(c.history) {
 			var at float64
 			var node string
 			kind, instance := "state", "VI_1"
@@ -75,7 +75,7 @@ func TestCourseOfHolders(t *testing.T) {
 			_, text, _ := strings.Cut(strings.TrimSpace(line), node+" ")
 			e := events.Event{At: begin.Add(time.Duration(at * float64(time.Second))), Node: node, Kind: kind, Instance: instance, Text: text}
 			e.FillLegacy()
-			told = append(told, e)
+			history = append(history, e)
 		}
 		i := Instance{Name: "VI_1", DownMS: 3000, Held: ByOne, Owner: c.owner, OwnerSince: begin.Add(time.Duration(c.since * float64(time.Second)))}
 		switch c.owner {
@@ -92,7 +92,7 @@ func TestCourseOfHolders(t *testing.T) {
 			i.Fencing.Policy = "quorum"
 		}
 		var got []string
-		for _, x := range Courses(&Status{AsOf: now, Instances: []Instance{i}}, begin, told, nil)[0].Stretches {
+		for _, x := range Courses(&Status{AsOf: now, Instances: []Instance{i}}, begin, history, nil)[0].Stretches {
 			who := x.Node
 			if who == "" {
 				who = "nobody"
@@ -105,21 +105,21 @@ func TestCourseOfHolders(t *testing.T) {
 	}
 }
 
-// A node that is there and has not told what it did may have held.
-func TestCourseOfANodeThatHasNotToldIsNotKnown(t *testing.T) {
+// A live node whose events are missing may have been the holder.
+func TestTimelineIsUnknownWithoutALiveNodesEvents(t *testing.T) {
 	i := Instance{Name: "VI_1", Held: ByOne, Owner: "lb1", OwnerSince: now.Add(-time.Minute), Peers: []Peer{{Node: "lb2", Live: true}}}
 	s := Status{AsOf: now, Instances: []Instance{i}}
 	for _, untold := range [][]string{nil, {"lb2"}, {"lb3"}} {
 		if got := Courses(&s, now.Add(-time.Hour), nil, untold)[0].Stretches; (len(got) == 0) != slices.Contains(untold, "lb2") {
-			t.Errorf("%v have not told: %+v", untold, got)
+			t.Errorf("without the events of %v: %+v", untold, got)
 		}
 	}
 	if !s.Answers("lb2") || s.Answers("lb3") {
-		t.Error("who answers is not known")
+		t.Error("Answers does not match the live nodes")
 	}
 }
 
-// The timeline reads what the producers of events write, and needs none of their words.
+// The timeline reads the fields of events and does not depend on their text.
 func TestTimelineReadsFieldsNotText(t *testing.T) {
 	begin := now.Add(-time.Minute)
 	at := func(second int, node string, e events.Event) events.Event {

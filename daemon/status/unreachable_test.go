@@ -8,7 +8,8 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 )
 
-// silent is three nodes, of which the asked one reaches nobody; each gave these signs.
+// silent returns three nodes. The queried node reaches neither of the others, which show these
+// signs.
 func silent(late bool, signs Signs) Input {
 	in := three()
 	signs.Address = "10.0.0.9:7946"
@@ -21,7 +22,7 @@ func silent(late bool, signs Signs) Input {
 	return in
 }
 
-// Why a node does not answer is told by its host, which does.
+// Probes of its host reveal why a node is unreachable.
 func TestSilenceNamesItsCause(t *testing.T) {
 	for name, c := range map[string]struct {
 		late  bool
@@ -29,26 +30,26 @@ func TestSilenceNamesItsCause(t *testing.T) {
 		says  string
 		never string
 		code  int  // with the holder known by its adverts
-		died  bool // gossip has given it up
+		died  bool // gossip reports it as dead
 	}{
-		"a filtered port":             {false, Signs{Port: Silent, LAN: Answers}, "Its host is up. Allow TCP 7946 and UDP 7946 and 7947 between lb2 and lb1", "until 2 of 3 voters run", 1, false},
-		"a filtered port of TCP":      {true, Signs{Port: Silent, LAN: Answers}, "Allow TCP 7946 between lb2 and lb1", "late", 1, false},
-		"no daemon":                   {false, Signs{Port: Refuses, LAN: Answers}, "nothing listens on port 7946", "Allow", 1, false},
-		"a daemon that stands still":  {false, Signs{Port: Answers, LAN: Answers}, "accepts connections, but the daemon does not respond", "still arrive", 1, false},
-		"a control process that does": {false, Signs{Port: Answers, LAN: Answers}, "Its adverts still arrive, but its control process is stalled", "Allow", 1, true},
-		"a filter, and no question":   {false, Signs{Port: Silent}, "Allow TCP 7946 and UDP 7946 and 7947 between lb2 and lb1", "late", 1, true},
-		"a death a moment ago":        {true, Signs{Port: Silent}, "lb1 is unreachable (last report 16 s ago)", "Allow", 1, false},
-		"no power":                    {false, Signs{Port: Silent, LAN: Silent}, "silent on the LAN too. Check whether", "Allow", 1, false},
-		"no route":                    {false, Signs{Port: Unrouted, LAN: Answers}, "lb2 has no route to 10.0.0.9:7946. Check the addresses, netmasks and routes of lb2", "Allow", 1, false},
-		"a filter for ARP there":      {false, Signs{Port: Silent, LAN: Silent}, "does not reply to ARP or neighbour discovery. Check the filters for those on lb1", "Allow", 1, true},
-		"no daemon, and an ARP question that was ended":            {false, Signs{Port: Refuses, LAN: Silent}, "nothing listens on port 7946", "filters", 1, true},
-		"a control process that stands still, and such a question": {false, Signs{Port: Answers, LAN: Silent}, "its control process is stalled", "filters", 1, true},
-		"a LAN that loses packets":                                 {false, Signs{Port: Silent, LAN: Answers, Lossy: true}, "many packets between lb2 and lb1 are lost", "voters run", 1, false},
-		"such a LAN, and a connection that came about":             {true, Signs{Port: Answers, LAN: Answers, Lossy: true}, "many packets between lb2 and lb1 are lost", "busy", 1, false},
-		"a filter for ARP here":                                    {false, Signs{Port: Silent, LAN: Unresolved}, "Check the ARP and neighbour discovery filters on lb2", "Allow", 1, false},
-		"another site":                                             {false, Signs{Port: Silent}, "lb1 is unreachable (last report 16 s ago)", "Allow", 1, false},
-		"a daemon that was killed before gossip noticed":           {true, Signs{Port: Refuses, LAN: Answers}, "refuses connections to port 7946", "busy", 1, false},
-		"a busy host": {true, Signs{Port: Answers, LAN: Answers}, "It seems busy, since the mesh still hears it", "does not respond", 0, false},
+		"a filtered port":                      {false, Signs{Port: Silent, LAN: Answers}, "Its host is up. Allow TCP 7946 and UDP 7946 and 7947 between lb2 and lb1", "until 2 of 3 voters run", 1, false},
+		"a filtered port of TCP":               {true, Signs{Port: Silent, LAN: Answers}, "Allow TCP 7946 between lb2 and lb1", "late", 1, false},
+		"no daemon":                            {false, Signs{Port: Refuses, LAN: Answers}, "nothing listens on port 7946", "Allow", 1, false},
+		"a stalled daemon":                     {false, Signs{Port: Answers, LAN: Answers}, "accepts connections, but the daemon does not respond", "still arrive", 1, false},
+		"a stalled control process":            {false, Signs{Port: Answers, LAN: Answers}, "Its adverts still arrive, but its control process is stalled", "Allow", 1, true},
+		"a filter, without a LAN probe":        {false, Signs{Port: Silent}, "Allow TCP 7946 and UDP 7946 and 7947 between lb2 and lb1", "late", 1, true},
+		"a death a moment ago":                 {true, Signs{Port: Silent}, "lb1 is unreachable (last report 16 s ago)", "Allow", 1, false},
+		"no power":                             {false, Signs{Port: Silent, LAN: Silent}, "silent on the LAN too. Check whether", "Allow", 1, false},
+		"no route":                             {false, Signs{Port: Unrouted, LAN: Answers}, "lb2 has no route to 10.0.0.9:7946. Check the addresses, netmasks and routes of lb2", "Allow", 1, false},
+		"a filter for ARP there":               {false, Signs{Port: Silent, LAN: Silent}, "does not reply to ARP or neighbour discovery. Check the filters for those on lb1", "Allow", 1, true},
+		"no daemon, and a cancelled ARP probe": {false, Signs{Port: Refuses, LAN: Silent}, "nothing listens on port 7946", "filters", 1, true},
+		"a stalled control process, and a cancelled ARP probe": {false, Signs{Port: Answers, LAN: Silent}, "its control process is stalled", "filters", 1, true},
+		"a LAN that loses packets":                             {false, Signs{Port: Silent, LAN: Answers, Lossy: true}, "many packets between lb2 and lb1 are lost", "voters run", 1, false},
+		"a lossy LAN, and a connection that succeeded":         {true, Signs{Port: Answers, LAN: Answers, Lossy: true}, "many packets between lb2 and lb1 are lost", "busy", 1, false},
+		"a filter for ARP here":                                {false, Signs{Port: Silent, LAN: Unresolved}, "Check the ARP and neighbour discovery filters on lb2", "Allow", 1, false},
+		"another site":                                         {false, Signs{Port: Silent}, "lb1 is unreachable (last report 16 s ago)", "Allow", 1, false},
+		"a daemon that was killed before gossip noticed":       {true, Signs{Port: Refuses, LAN: Answers}, "refuses connections to port 7946", "busy", 1, false},
+		"a busy host":                                          {true, Signs{Port: Answers, LAN: Answers}, "It seems busy, since the mesh still hears it", "does not respond", 0, false},
 	} {
 		in := silent(c.late, c.signs)
 		if c.code == 0 {
@@ -74,7 +75,8 @@ func TestSilenceNamesItsCause(t *testing.T) {
 	}
 }
 
-// Under the policy quorum nobody holds without a majority: that is the cause, and not the node.
+// Under the quorum policy no node holds without a majority. The policy is named as the cause, not
+// the node.
 func TestPolicyIsNamedAsTheCause(t *testing.T) {
 	in := silent(false, Signs{Port: Silent, LAN: Silent})
 	for _, held := range []string{ByUnknown, ByNobody} {
@@ -88,13 +90,13 @@ func TestPolicyIsNamedAsTheCause(t *testing.T) {
 	}
 }
 
-// Where no node with the instance answers, the time without a known holder begins when that was
-// lost: a witness knows no other one, nor does a node whose own vrrp process stands still.
+// If no node with the instance replies, the time without a known holder starts when the holder was
+// lost. A witness knows no better time, nor does a node whose own vrrp process is stalled.
 func TestTimeWithoutAHolderIsKnownToAWitness(t *testing.T) {
 	for lost, code := range map[time.Duration]int{2 * time.Second: 1, 5 * time.Second: 2} {
 		for name, change := range map[string]func(*Input){
 			"a witness": func(in *Input) { in.Self.Instances = nil },
-			"a vrrp process that stands still": func(in *Input) {
+			"a stalled vrrp process": func(in *Input) {
 				in.Self.Instances[0].State, in.Self.VRRPSilent, in.Self.AsOf, in.Self.Clock = "MASTER", true, now.Add(-lost), now
 				in.Others[1].Instances[0].State = "BACKUP"
 			},
@@ -112,7 +114,7 @@ func TestTimeWithoutAHolderIsKnownToAWitness(t *testing.T) {
 	}
 }
 
-// A node may have become the holder, and died, before gossip told of it: its adverts did.
+// A node may become the holder and die before gossip reports that. Its adverts still show it.
 func TestTheLastStateOfADeadNode(t *testing.T) {
 	for priority, want := range map[int]string{100: "9.0 s ago it was MASTER", 0: "16 s ago it was BACKUP"} {
 		in := silent(false, Signs{Port: Silent, LAN: Silent})
@@ -127,7 +129,7 @@ func TestTheLastStateOfADeadNode(t *testing.T) {
 	}
 }
 
-// Without a mesh the LAN alone can tell.
+// Without a mesh, only the LAN can show that the holder is cut off.
 func TestPlainHolderMayBeCutOff(t *testing.T) {
 	for _, deaf := range [][]string{nil, {"eth0"}} {
 		in := Input{Self: node("lb1", "", true, inst("MASTER", 100, "10.0.0.1")), Deaf: deaf, Now: now}
@@ -137,8 +139,8 @@ func TestPlainHolderMayBeCutOff(t *testing.T) {
 	}
 }
 
-// A holder that reaches nobody does not know whether it still is the one.
-func TestHolderThatIsCutOffHasADoubt(t *testing.T) {
+// A holder that reaches no other node does not know whether it is still the holder.
+func TestIsolatedHolderIsUncertain(t *testing.T) {
 	in := silent(false, Signs{Port: Silent, LAN: Silent})
 	i := &in.Self.Instances[0]
 	i.State, i.Verified = "MASTER", &ipc.Verified{By: "lb1", At: now.Add(-time.Minute)}
@@ -149,7 +151,7 @@ func TestHolderThatIsCutOffHasADoubt(t *testing.T) {
 		return s, b.String()
 	}
 	if s, text := explained(); s.Instances[0].Owner != "lb2" || !strings.HasPrefix(text, "lb2 holds VI_1.") || s.Instances[0].Verified.By != "" || !strings.Contains(text, "Not verified now: another node reached it 59 s ago") {
-		t.Errorf("its LAN answers, and it says\n%s", text)
+		t.Errorf("with a working LAN, explain says\n%s", text)
 	}
 	in.Deaf = []string{"eth0"}
 	s, text := explained()
@@ -158,42 +160,43 @@ func TestHolderThatIsCutOffHasADoubt(t *testing.T) {
 	}
 	in.Others[0].Late = true
 	if s, _ := explained(); s.Instances[0].Doubt == "" {
-		t.Error("gossip alone still has another node, and that is company")
+		t.Error("a node that only gossip still shows counts as contact")
 	}
 	in.Others[0].Signs.Port = Answers
 	if s, _ := explained(); s.Instances[0].Doubt != "" {
-		t.Error("the host of another node answers, and it counts as cut off")
+		t.Error("the holder counts as cut off although another node's host replies")
 	}
 }
 
-// A vrrp process that is late, as on a busy machine, stands as it said a moment ago.
-func TestLateProcessIsNoStandstill(t *testing.T) {
+// If a vrrp process replies late, as on a busy machine, its latest report still applies.
+func TestLateProcessIsNotAStall(t *testing.T) {
 	for late, want := range map[time.Duration]string{400 * time.Millisecond: "lb1", 3 * time.Second: ""} {
 		in := three()
 		x := &in.Others[1]
 		x.VRRPSilent, x.AsOf, x.Clock = true, now.Add(-late), now
 		s := Assemble(in)
-		if got, told := s.Instances[0].Owner, strings.Contains(strings.Join(s.Warnings, "\n"), "vrrp process on lb1"); got != want || told != (want == "") {
+		if got, history := s.Instances[0].Owner, strings.Contains(strings.Join(s.Warnings, "\n"), "vrrp process on lb1"); got != want || history != (want == "") {
 			t.Errorf("%s late: held by %q, %q", late, got, s.Warnings)
 		}
 	}
 }
 
-// A holder that stood still believes that it held all the time. Its successor has let go since.
-func TestHolderIsBackSinceItsSuccessorLetGo(t *testing.T) {
+// A holder that stalled believes that it held throughout. It is shown as holding only since its
+// successor released the address.
+func TestStalledHolderHoldsSinceItsSuccessorReleased(t *testing.T) {
 	for ago, since := range map[time.Duration]time.Duration{8 * time.Second: 8 * time.Second, 59 * time.Second: time.Minute, 2 * time.Minute: time.Minute} {
 		in := three()
 		in.Self.AsOf, in.Others[1].AsOf = now, now
 		in.Self.Instances[0].Left = now.Add(-ago)
 		i := Assemble(in).Instances[0]
 		if !i.OwnerSince.Equal(now.Add(-since)) || (i.OwnerReason == "lb2 held it in the meantime and has released it") != (ago == since) {
-			t.Errorf("let go %s ago: held since %s, %q", ago, i.OwnerSince, i.OwnerReason)
+			t.Errorf("released %s ago: held since %s, %q", ago, i.OwnerSince, i.OwnerReason)
 		}
 	}
 }
 
-// A node that answers a third one alone is asked by way of that, and its word counts.
-func TestNodeBeyondACutIsKnown(t *testing.T) {
+// A node that only a third node reaches is queried through that relay, and its report counts.
+func TestNodeBehindARelayIsKnown(t *testing.T) {
 	for signs, says := range map[Signs]string{
 		{LAN: Silent}:                "no traffic passes between them",
 		{LAN: Answers, UDP: Silent}:  "allow TCP 7946 and UDP 7946 and 7947 between them",
@@ -214,7 +217,7 @@ func TestNodeBeyondACutIsKnown(t *testing.T) {
 	}
 }
 
-// What is heard by one path and not by the other names the port.
+// If a node is heard on one path but not on the other, the alarm names the port.
 func TestClosedPortsAreNamed(t *testing.T) {
 	in := three()
 	in.Others[1].Signs = Signs{Address: "10.0.0.1:7946", UDP: Silent}
@@ -232,7 +235,7 @@ func TestClosedPortsAreNamed(t *testing.T) {
 	holder.Stats.MeshSent = 100
 	want = "lb2 hears the adverts of lb1 on the LAN but not on the peer link. Allow UDP 7947 from lb1 to lb2"
 	if text := strings.Join(Assemble(in).Warnings, "\n"); strings.Contains(text, "peer link") {
-		t.Errorf("both paths carry:\n%s", text)
+		t.Errorf("with both paths working:\n%s", text)
 	}
 	backup.Heard = backup.Heard[:1]
 	if text := strings.Join(Assemble(in).Warnings, "\n"); !strings.Contains(text, want) {
@@ -244,7 +247,7 @@ func TestClosedPortsAreNamed(t *testing.T) {
 	}
 }
 
-// A node that has come in the place of another one runs without that one's lines.
+// A node that has replaced another one runs without the other's @id lines.
 func TestLinesOfANodeThatIsGone(t *testing.T) {
 	const want = "The configuration has lines for @lb9, which is not a member, and none for lb2"
 	for ids, says := range map[string]bool{"lb1 lb9": true, "lb1 lb3": false, "": false} {
@@ -257,7 +260,7 @@ func TestLinesOfANodeThatIsGone(t *testing.T) {
 	}
 }
 
-// Where packets are lost, an advert that has not come says little: its sender still holds.
+// On a lossy LAN, a missing advert means little: its sender still counts as the holder.
 func TestLostAdvertsAreNoVacancy(t *testing.T) {
 	for _, lossy := range []bool{false, true} {
 		in := silent(false, Signs{Port: Silent, LAN: Answers, Lossy: lossy})
@@ -268,7 +271,8 @@ func TestLostAdvertsAreNoVacancy(t *testing.T) {
 	}
 }
 
-// Whether a host whose last advert has just come is off or filters ARP shows when the next is due.
+// If a host's last advert has just arrived, it only shows at the next one whether the host is down
+// or filters ARP.
 func TestHostThatWasHeardAMomentAgo(t *testing.T) {
 	for age, want := range map[int64]string{400: "it has just failed or a filter blocks ARP", 4000: "silent on the LAN too. Check whether"} {
 		in := silent(false, Signs{Port: Silent, LAN: Silent})
@@ -281,8 +285,8 @@ func TestHostThatWasHeardAMomentAgo(t *testing.T) {
 	}
 }
 
-// A node whose own port is closed reaches the others, and hears from them that it is.
-func TestNodeHearsThatItsPortIsClosed(t *testing.T) {
+// A node whose own port is closed can reach the others, and learns from them that it is closed.
+func TestNodeLearnsThatItsPortIsClosed(t *testing.T) {
 	in := three()
 	in.Members[1].Addr, in.ClosedFor = "10.0.0.2:7946", []string{"lb3", "lb1"}
 	want := "lb2 replies to lb1 and lb3 on the LAN but not on the mesh port. Allow TCP 7946 to lb2"
@@ -291,7 +295,7 @@ func TestNodeHearsThatItsPortIsClosed(t *testing.T) {
 	}
 }
 
-// A holder whose neighbours' hosts answer on the LAN is not cut off, whatever the mesh has lost.
+// A holder is not cut off while its peers' hosts reply on the LAN, whatever the mesh has lost.
 func TestOnlyAHolderThatHearsNoHostMayBeCutOff(t *testing.T) {
 	for sign, want := range map[Sign]bool{Silent: true, Answers: false} {
 		in := silent(false, Signs{Port: Silent, LAN: sign})
