@@ -31,7 +31,7 @@ vrrp_instance VI_web {
 `, state, priority, source, priority, strings.Join(vips, "\n        "))
 }
 
-func TestOneTextMeansOnEachNodeWhatItsFileDoes(t *testing.T) {
+func TestMergePreservesEachNodesConfiguration(t *testing.T) {
 	files := []File{
 		file("lb1", conf("MASTER", 150, "10.0.0.11", "10.0.0.100/24")),
 		file("lb2", conf("BACKUP", 100, "10.0.0.12", "10.0.0.100/24", "10.0.0.101/24")),
@@ -50,26 +50,26 @@ func TestOneTextMeansOnEachNodeWhatItsFileDoes(t *testing.T) {
 	if t.Failed() {
 		t.Log(text)
 	}
-	// Once more, from what came out of it: nothing changes.
+	// Merging the result again changes nothing.
 	again, err := Merge([]File{{"lb1", b}, {"lb2", b}, {"lb3", b}})
 	if err != nil || again.Files[0].Text != text {
-		t.Errorf("merged again it is %v\n%s", err, again.Files[0].Text)
+		t.Errorf("second merge: %v\n%s", err, again.Files[0].Text)
 	}
 }
 
-func TestTextsWithIncludes(t *testing.T) {
+func TestMergeWithIncludes(t *testing.T) {
 	with := func(node, site string) File {
 		return File{node, &config.Bundle{Name: "k.conf", Files: []config.BundleFile{
 			{Path: "k.conf", Text: "include conf.d/*.conf\n"}, {Path: "conf.d/" + site + ".conf", Text: strings.ReplaceAll(conf("BACKUP", 100, "10.0.0.1", "10.0.0.100/24"), "VI_web", "VI_"+site)},
 		}}}
 	}
-	// Each has what it had, although the pattern finds both files on both nodes.
+	// Each node keeps its own instance, although the pattern matches both files on both nodes.
 	if _, err := Merge([]File{with("lb1", "a"), with("lb2", "b")}); err != nil {
 		t.Error(err)
 	}
 }
 
-func TestAFileForAllLeavesTheNodesTheirOwn(t *testing.T) {
+func TestAdaptKeepsPerNodeSettings(t *testing.T) {
 	mine := file("lb1", conf("MASTER", 150, "10.0.0.11", "10.0.0.100/24", "10.0.0.102/24"))
 	files := []File{mine, file("lb2", conf("BACKUP", 100, "10.0.0.12", "10.0.0.100/24")), file("lb3", "")}
 	b, err := Adapt(mine.Bundle, "lb1", files)
@@ -92,8 +92,8 @@ func TestAFileForAllLeavesTheNodesTheirOwn(t *testing.T) {
 	}
 }
 
-// What one of two files leaves out has its default there, as before.
-func TestAFileForAllSetsNothingThatANodeLeavesOut(t *testing.T) {
+// A keyword that one of the two files omits keeps its default on that node.
+func TestAdaptSetsNothingThatANodeOmits(t *testing.T) {
 	text := func(more string) string {
 		return "vrrp_instance VI_1 {\n    interface eth0\n    virtual_router_id 51\n" + more + "    virtual_ipaddress {\n        10.0.0.100/24\n    }\n}\n"
 	}
@@ -111,7 +111,7 @@ func TestAFileForAllSetsNothingThatANodeLeavesOut(t *testing.T) {
 				t.Fatal(problems, b.Files[0].Text)
 			}
 			if changes := config.Diff(own, c); len(changes) > 0 {
-				t.Errorf("%s leaves it out: %s has another %s:\n%s", name, node, changes[0].Keyword, b.Files[0].Text)
+				t.Errorf("omitted in %s: %s has a different %s:\n%s", name, node, changes[0].Keyword, b.Files[0].Text)
 			}
 		}
 	}
@@ -133,9 +133,9 @@ vrrp_instance VI_web {
 }
 `
 
-// What comes out is what a person would have written: all that the nodes share stands once,
-// without marks, however each of them has laid it out.
-func TestOneTextReadsAsWrittenByAPerson(t *testing.T) {
+// The result reads like a hand-written file: shared lines appear once, without @id prefixes,
+// regardless of each node's layout.
+func TestMergeOutputIsReadable(t *testing.T) {
 	const want = `global_defs {
 @lb1 router_id lb1
 @lb2 router_id lb2
@@ -167,11 +167,11 @@ vrrp_instance VI_web {
 		t.Fatal(err)
 	}
 	if got := b.Files[0].Text; got != want {
-		t.Errorf("it is\n%s", got)
+		t.Errorf("got:\n%s", got)
 	}
 }
 
-// A node without the instance is offered it, behind those that have it.
+// A node that lacks the instance gets it as a guest, with a priority below the nodes that have it.
 func TestANodeWithoutTheInstanceIsAGuest(t *testing.T) {
 	other := "vrrp_instance VI_db {\n    interface eth1\n    virtual_router_id 52\n    virtual_ipaddress {\n        10.1.0.1/24\n    }\n}\n"
 	for name, c := range map[string]struct {
@@ -212,8 +212,8 @@ func TestANodeWithoutTheInstanceIsAGuest(t *testing.T) {
 	}
 }
 
-// What one node had before is given to the bare ones as to guests.
-func TestAFileForAllMakesGuestsOfBareNodes(t *testing.T) {
+// Nodes with an empty file get an existing instance as guests.
+func TestAdaptMakesGuestsOfEmptyNodes(t *testing.T) {
 	b, err := Adapt(file("lb1", web).Bundle, "lb1", []File{file("lb1", web), file("lb2", "")})
 	if err != nil {
 		t.Fatal(err)
@@ -223,12 +223,12 @@ func TestAFileForAllMakesGuestsOfBareNodes(t *testing.T) {
 	}
 	fresh := file("lb1", web)
 	if b, err := Adapt(fresh.Bundle, "lb1", []File{file("lb1", ""), file("lb2", "")}); err != nil || b.Files[0].Text != web {
-		t.Errorf("what is new to all is not as typed: %v\n%s", err, b.Files[0].Text)
+		t.Errorf("a configuration that is new to all nodes was changed: %v\n%s", err, b.Files[0].Text)
 	}
 }
 
-// Blanks behind a mark may be tabs, and a statement may lack what belongs to it.
-func TestTextsOfAllKindsAreRead(t *testing.T) {
+// An @id prefix may be followed by a tab, and a statement may lack its arguments.
+func TestMergeAcceptsTabsAndIncompleteStatements(t *testing.T) {
 	marked := file("lb1", strings.Replace(conf("BACKUP", 150, "10.0.0.11", "10.0.0.100/24"), "    priority", "@lb1\tpriority", 1))
 	b, err := Merge([]File{marked, file("lb2", conf("BACKUP", 100, "10.0.0.12", "10.0.0.100/24"))})
 	if err != nil {
@@ -247,8 +247,8 @@ func TestTextsOfAllKindsAreRead(t *testing.T) {
 	}
 }
 
-// Whoever pushes one node's own file gives its priority to all.
-func TestAPriorityForAllIsNoticed(t *testing.T) {
+// Pushing one node's own file gives its priority to all nodes.
+func TestLevelledPrioritiesAreDetected(t *testing.T) {
 	const head = " {\n    interface eth0\n    virtual_router_id "
 	apart := "vrrp_instance A" + head + "1\n@lb1 priority 150\n@lb2 priority 90\n}\nvrrp_instance B" + head + "2\n    priority 80\n}\n"
 	alike := "vrrp_instance A" + head + "1\n    priority 150\n}\nvrrp_instance B" + head + "2\n    priority 70\n}\n"

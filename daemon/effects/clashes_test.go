@@ -17,7 +17,7 @@ func readAs(t *testing.T, node, text string) *config.Config {
 	return c
 }
 
-// two instances, of which the first has two addresses.
+// two has two instances, the first of which has two addresses.
 const two = `vrrp_instance VI_1 {
     interface eth0
     virtual_router_id 51
@@ -37,20 +37,21 @@ vrrp_instance VI_2 {
 }
 `
 
-// Each change either lets routers of both texts obey each other, or they clash. A router
-// that stays and one that has not switched yet go by the same rule.
-func TestWhoWouldHoldBeside(t *testing.T) {
+// After each change, routers with the old and the new configuration either accept each other's
+// adverts or clash. The same rule applies to a router that keeps the old one and to a router that
+// has not switched yet.
+func TestChangesThatCauseTwoHolders(t *testing.T) {
 	const secret = "hex:000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f"
 	const other = "hex:ff0102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f"
 	hmac := func(lines string) string { return "virtual_router_id 51\n    auth_hmac {\n" + lines + "    }\n" }
 	both := "key 1 " + secret + "\nkey 2 " + other + "\n"
 	for _, c := range []struct {
-		name, was, old, new string // was replaces old in the text that is in force
-		want                string // of the reason; empty: they obey each other
+		name, was, old, new string // was replaces old in the active configuration
+		want                string // the reason; empty: no clash
 	}{
 		{"nothing", "", "", "", ""},
 		{"priority", "", "priority 150", "priority 90", ""},
-		{"another number", "", "virtual_router_id 51", "virtual_router_id 61", "virtual_router_id 51 -> 61"},
+		{"another VRID", "", "virtual_router_id 51", "virtual_router_id 61", "virtual_router_id 51 -> 61"},
 		{"another name", "", "VI_1", "VI_web", ""},
 		{"version", "", "virtual_router_id 51", "virtual_router_id 51\n    version 3", "version 2 -> 3"},
 		{"authentication", "", "virtual_router_id 51", "virtual_router_id 51\n    authentication {\n        auth_type PASS\n        auth_pass rosebud\n    }", "authentication"},
@@ -60,12 +61,12 @@ func TestWhoWouldHoldBeside(t *testing.T) {
 		{"unicast", "", "virtual_router_id 51", "virtual_router_id 51\n    unicast_peer {\n        10.0.0.12\n    }", "multicast and unicast"},
 		{"auth_hmac", "", "virtual_router_id 51", hmac("key 1 " + secret + "\nactive_key 1\n"), "auth_hmac"},
 		{"auth_hmac, permissive on both", hmac("key 1 " + secret + "\nactive_key 1\nmode receive-only\n"), "virtual_router_id 51", hmac("key 1 " + secret + "\nactive_key 1\nmode permissive\n"), ""},
-		{"a key more", hmac("key 1 " + secret + "\nactive_key 1\n"), "virtual_router_id 51", hmac(both + "active_key 1\n"), ""},
+		{"an additional key", hmac("key 1 " + secret + "\nactive_key 1\n"), "virtual_router_id 51", hmac(both + "active_key 1\n"), ""},
 		{"the next key, which all have", hmac(both + "active_key 1\n"), "virtual_router_id 51", hmac(both + "active_key 2\n"), ""},
 		{"the next key, which only some have", hmac("key 1 " + secret + "\nactive_key 1\n"), "virtual_router_id 51", hmac(both + "active_key 2\n"), "auth_hmac"},
 		{"another interface", "", "interface eth0", "interface eth1", "interface eth0 -> eth1"},
-		{"without its length", "", "10.0.0.2/24", "10.0.0.2", ""},
-		{"an address more", "", "10.0.0.2/24", "10.0.0.2/24\n10.0.0.9/24", ""},
+		{"without the prefix length", "", "10.0.0.2/24", "10.0.0.2", ""},
+		{"an additional address", "", "10.0.0.2/24", "10.0.0.2/24\n10.0.0.9/24", ""},
 		{"an address that moves", "", "        10.0.0.2/24\n    }\n}\nvrrp_instance VI_2 {\n    interface eth0\n    virtual_router_id 52\n    virtual_ipaddress {\n",
 			"    }\n}\nvrrp_instance VI_2 {\n    interface eth0\n    virtual_router_id 52\n    virtual_ipaddress {\n        10.0.0.2\n", "it moves from VI_1 to VI_2"},
 	} {
@@ -75,7 +76,7 @@ func TestWhoWouldHoldBeside(t *testing.T) {
 				now = strings.Replace(two, c.old, c.was, 1)
 			}
 			if c.old != "" && next == two {
-				t.Fatal("the text does not change")
+				t.Fatal("the configuration did not change")
 			}
 			for _, stays := range []bool{true, false} {
 				one := Router{Name: "lb1", Now: readAs(t, "lb1", now), Next: readAs(t, "lb1", next)}
@@ -107,8 +108,8 @@ func TestAddressThatMovesBetweenNodes(t *testing.T) {
 	}
 }
 
-// A node without power gets the new text when it is back: it must not take then what another
-// one goes on holding.
+// A node that is down gets the new configuration when it returns. It must not then take an address
+// that another node still holds.
 func TestNodeThatComesBackBesideOneThatStays(t *testing.T) {
 	next := strings.Replace(two, "        10.0.0.2/24\n", "", 1)
 	next = strings.Replace(next, "        10.0.0.3/24", "        10.0.0.3/24\n@lb3 10.0.0.2/24", 1)
@@ -122,12 +123,12 @@ func TestNodeThatComesBackBesideOneThatStays(t *testing.T) {
 	}
 	all[0].Keeps = Reached
 	if got := Judge(all); got.Refusal != "" || got.Together {
-		t.Errorf("where nobody stays: %+v", got)
+		t.Errorf("when no node keeps the old configuration: %+v", got)
 	}
 }
 
-// What is two virtual routers already is not made worse.
-func TestFormerClashIsNoReason(t *testing.T) {
+// A push is not blamed for two virtual routers that already clash.
+func TestExistingClashIsIgnored(t *testing.T) {
 	own := strings.Replace(two, "virtual_router_id 51", "virtual_router_id 61", 1)
 	next := strings.Replace(two, "10.0.0.3/24", "10.0.0.3/24\n10.0.0.4/24", 1)
 	all := []Router{{Name: "lb1", Now: readAs(t, "lb1", own), Keeps: Detached}, {Name: "lb2", Now: readAs(t, "lb2", two), Next: readAs(t, "lb2", next)}}
@@ -136,15 +137,15 @@ func TestFormerClashIsNoReason(t *testing.T) {
 	}
 }
 
-// Two nodes with texts that clash already get one at the same moment: the first to change would
-// take what the other holds by the former text.
+// Two nodes whose configurations already clash must switch at the same time. Otherwise the first
+// would take an address that the other holds under its previous configuration.
 func TestNodesThatClashedSwitchTogether(t *testing.T) {
 	old, next := readAs(t, "lb1", two), readAs(t, "lb1", strings.ReplaceAll(two, "virtual_router_id 5", "virtual_router_id 6"))
 	v := Judge([]Router{{Name: "lb1", Now: old, Next: next}, {Name: "lb2", Now: next, Next: next}})
 	if !v.Together || v.Refusal != "" {
 		t.Errorf("%+v", v)
 	}
-	// What goes on so is no reason: each push would lose its trial on one node.
+	// A clash that the push leaves unchanged does not count, or every push would lose its canary.
 	if v := Judge([]Router{{Name: "lb1", Now: old, Next: old}, {Name: "lb2", Now: next, Next: next}}); v.Together {
 		t.Errorf("nothing changes between the two: %+v", v)
 	}
@@ -175,7 +176,7 @@ func TestKeepalivedBesideAChangeOfAddresses(t *testing.T) {
 	}
 }
 
-// A unicast router hears those alone who have it for a peer.
+// A unicast router only receives adverts from routers that list it as a peer.
 func TestPeerThatIsLeftOut(t *testing.T) {
 	text := func(peers string) string {
 		return strings.ReplaceAll(two, "interface eth0", "interface eth0\n    unicast_peer {\n"+peers+"\n    }")
@@ -190,8 +191,8 @@ func TestPeerThatIsLeftOut(t *testing.T) {
 	}
 }
 
-// A group that falls apart does so on all nodes at once, and one that is made node by node.
-func TestGroupThatFallsApart(t *testing.T) {
+// A sync group is split on all nodes at once, but created node by node.
+func TestSplittingASyncGroupSwitchesAllNodesTogether(t *testing.T) {
 	group := func(names ...string) string {
 		return two + "vrrp_sync_group G {\n    group {\n" + strings.Join(names, "\n") + "\n    }\n}\n"
 	}

@@ -46,7 +46,7 @@ vrrp_instance VI_b {
 }
 `
 
-func TestWhatATextChangesOnANode(t *testing.T) {
+func TestEffectsOfAChange(t *testing.T) {
 	for _, c := range []struct {
 		name     string
 		old, new string // what is replaced
@@ -54,7 +54,7 @@ func TestWhatATextChangesOnANode(t *testing.T) {
 	}{
 		{"nothing", "", "", Effects{}},
 		{"layout", "    interval 2\n", "    interval  2 # seconds\n", Effects{}},
-		{"an address more", "        10.0.0.3/24\n", "        10.0.0.3/24\n        10.0.0.4/24\n", Effects{
+		{"an additional address", "        10.0.0.3/24\n", "        10.0.0.3/24\n        10.0.0.4/24\n", Effects{
 			Changes: []string{"+ vrrp_instance VI_b: virtual_ipaddress 10.0.0.4/24"}, Appear: []string{"10.0.0.4/24 (VI_b)"}}},
 		{"an address changes its instance", "        10.0.0.2/24\n    }\n}\nvrrp_instance VI_b {\n    interface eth0\n    virtual_router_id 11\n    priority 100\n    virtual_ipaddress {\n",
 			"    }\n}\nvrrp_instance VI_b {\n    interface eth0\n    virtual_router_id 11\n    priority 100\n    virtual_ipaddress {\n        10.0.0.2/24\n", Effects{
@@ -63,7 +63,7 @@ func TestWhatATextChangesOnANode(t *testing.T) {
 		{"another password", "rosebud1", "xanadu77", Effects{
 			Changes: []string{"~ vrrp_instance VI_a > authentication: auth_pass ******** -> ********"},
 			Strange: []string{"VI_a (authentication)"}, Peers: []string{"4/10"}}},
-		{"another number", "virtual_router_id 11", "virtual_router_id 12", Effects{
+		{"another VRID", "virtual_router_id 11", "virtual_router_id 12", Effects{
 			Changes: []string{"~ vrrp_instance VI_b: virtual_router_id 11 -> 12"},
 			Restart: []string{"VI_b (virtual_router_id 11 -> 12)"}, Strange: []string{"VI_b (virtual_router_id 11 -> 12)"}, Peers: []string{"4/11"}}},
 		{"a check", "interval 2", "interval 3", Effects{
@@ -72,7 +72,7 @@ func TestWhatATextChangesOnANode(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			next := strings.Replace(base, c.old, c.new, 1)
 			if c.old != "" && next == base {
-				t.Fatal("the text does not change")
+				t.Fatal("the configuration did not change")
 			}
 			if diff := cmp.Diff(c.want, Between(read(t, base), read(t, next), false)); diff != "" {
 				t.Errorf("(-want +got):\n%s", diff)
@@ -81,7 +81,7 @@ func TestWhatATextChangesOnANode(t *testing.T) {
 	}
 }
 
-func TestSecretsAreSaidToWhoAsks(t *testing.T) {
+func TestSecretsAreShownOnRequest(t *testing.T) {
 	got := Between(read(t, base), read(t, strings.Replace(base, "rosebud1", "xanadu77", 1)), true)
 	if want := []string{"~ vrrp_instance VI_a > authentication: auth_pass rosebud1 -> xanadu77"}; !slices.Equal(got.Changes, want) {
 		t.Errorf("the changes are %q", got.Changes)
@@ -125,11 +125,11 @@ SSL {
 	}
 }
 
-// What was shown without its secrets is known again; asterisks in comments are none.
-func TestTextWithoutItsSecretsIsKnown(t *testing.T) {
+// A configuration with masked secrets is recognized. Asterisks in comments do not count.
+func TestMaskedConfigurationIsRecognized(t *testing.T) {
 	text := "#********\nvrrp_instance VI_a {\n    authentication {\n        auth_pass rosebud\n    }\n}\n"
 	if n := HiddenLine(text); n != 0 {
-		t.Errorf("line %d of the whole text is taken for hidden", n)
+		t.Errorf("line %d of the unmasked configuration counts as masked", n)
 	}
 	if n := HiddenLine(Hide(text)); n != 4 {
 		t.Errorf("the hidden secret is found in line %d, want 4", n)

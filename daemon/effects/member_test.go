@@ -8,9 +8,9 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 )
 
-// An address goes to a node that is left out. It gets the text later, when another one may hold
-// the address yet by a text of its own.
-func TestNodeThatIsLeftOutGetsTheTextLater(t *testing.T) {
+// An address moves to a node that is skipped. That node gets the configuration later, when another
+// node may still hold the address under its own configuration.
+func TestSkippedNodeGetsTheConfigurationLater(t *testing.T) {
 	next := strings.Replace(two, "        10.0.0.2/24\n", "", 1)
 	next = strings.Replace(next, "        10.0.0.3/24", "        10.0.0.3/24\n@lb1 10.0.0.2/24", 1)
 	members := func(detached ...string) []Member {
@@ -27,18 +27,19 @@ func TestNodeThatIsLeftOutGetsTheTextLater(t *testing.T) {
 		t.Errorf("lb3 is detached: %q", got)
 	}
 	if got := judge(members()); got != "" {
-		t.Errorf("both are left out, and get the next text together: %q", got)
+		t.Errorf("both are skipped, and get the next configuration together: %q", got)
 	}
 }
 
-// Who runs another text beside a member that is silent would hold beside it when it is back.
+// A node that switches to a clashing file would be a second holder when an unreachable member
+// returns.
 func TestOwnFileBesideSilentMembers(t *testing.T) {
 	own := strings.Replace(two, "virtual_router_id 51", "virtual_router_id 61", 1)
 	for name, c := range map[string]struct {
 		of   Member
 		want bool
 	}{
-		"it answers":                         {Member{Answers: true}, true},
+		"it is reachable":                    {Member{Answers: true}, true},
 		"it is detached":                     {Member{Answers: true, Detached: true}, true},
 		"it is on the LAN":                   {Member{OnLAN: true}, true},
 		"it is off":                          {Member{}, true},
@@ -54,29 +55,29 @@ func TestOwnFileBesideSilentMembers(t *testing.T) {
 	}
 }
 
-// A detached node without an address is cut off, or left out, while that moves. It must not be
-// released, or started anew, with the text that gives it the address where it was.
-func TestDetachedNodeHasTheVersionYet(t *testing.T) {
+// A detached node that lacks an address is partitioned or skipped while the address moves. It must
+// not later be released or restarted with the version that has the address in its old instance.
+func TestDetachedNodeStillHasTheOldVersion(t *testing.T) {
 	next := strings.Replace(two, "        10.0.0.2/24\n", "", 1)
 	next = strings.Replace(next, "        10.0.0.3/24", "        10.0.0.3/24\n        10.0.0.2/24", 1)
 	own := strings.Replace(two, "        10.0.0.2/24\n", "", 1)
 	for want, lb1 := range map[string]Member{
 		"lb1 is on the LAN": {OnLAN: true},
 		"lb1 is detached":   {Answers: true, Detached: true, Skipped: true},
-		"":                  {Answers: true, Detached: true}, // it is released to the new text
+		"":                  {Answers: true, Detached: true}, // it is released to the new configuration
 	} {
 		lb1.Name, lb1.Runs, lb1.Due = "lb1", readAs(t, "lb1", own), readAs(t, "lb1", two)
 		members := []Member{lb1, {Name: "lb2", Runs: readAs(t, "lb2", two), Answers: true}}
 		got := Judge(ByPush(members, func(name string) bool { return name == "lb2" }, func(name string) *config.Config { return readAs(t, name, next) })).Refusal
 		if !strings.Contains(got, want) || want == "" && got != "" || want != "" && !strings.Contains(got, "10.0.0.2 alongside") {
-			t.Errorf("in place of %q: %q", want, got)
+			t.Errorf("want %q, got %q", want, got)
 		}
 	}
 }
 
-// A member that has just joined runs another text for some seconds. What would clash with the version
-// in force is not excused by that.
-func TestMemberThatRunsAnotherTextYetExcusesNothing(t *testing.T) {
+// A member that has just joined runs another configuration for some seconds. That does not excuse a
+// clash with the active version.
+func TestNewMembersConfigurationExcusesNoClash(t *testing.T) {
 	next := strings.Replace(two, "        10.0.0.2/24\n", "", 1)
 	next = strings.Replace(next, "        10.0.0.3/24", "        10.0.0.3/24\n        10.0.0.2/24", 1)
 	old := strings.Replace(two, "virtual_router_id 51", "virtual_router_id 61", 1)
@@ -86,11 +87,11 @@ func TestMemberThatRunsAnotherTextYetExcusesNothing(t *testing.T) {
 	}
 	got := Judge(ByPush(members, func(name string) bool { return name == "lb2" }, func(name string) *config.Config { return readAs(t, name, next) })).Refusal
 	if !strings.Contains(got, "lb1 is detached") || !strings.Contains(got, "10.0.0.2 alongside") {
-		t.Errorf("it is refused for %q", got)
+		t.Errorf("the refusal is %q", got)
 	}
 }
 
-// A push may be undone: who runs its own file beside the others then has to obey what they go back to.
+// A push may be rolled back, so a node's own file must also be compatible with the rollback version.
 func TestOwnFileWhileAPushIsUnderWay(t *testing.T) {
 	trial := strings.Replace(two, "virtual_router_id 51", "virtual_router_id 61", 1)
 	own := strings.Replace(two, "virtual_router_id 51", "virtual_router_id 71", 1)
@@ -99,7 +100,7 @@ func TestOwnFileWhileAPushIsUnderWay(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 	if got := ByItself(all, "lb2", readAs(t, "lb2", two)); len(got) > 0 {
-		t.Errorf("it goes on with the same: %+v", got)
+		t.Errorf("with an unchanged configuration: %+v", got)
 	}
 	all[0].Detached, all[0].Runs = true, readAs(t, "lb1", own)
 	if got := ByItself(all, "lb2", readAs(t, "lb2", own)); len(got) == 0 || got[0].One != "lb1" {

@@ -22,7 +22,7 @@ func kept(t *testing.T, dir string) *Log {
 	return l
 }
 
-// closed waits for the disk, for which Close itself has little time.
+// closed closes the log and waits for the disk writer, for which Close itself waits only briefly.
 func closed(l *Log) {
 	d := l.disk
 	l.Close()
@@ -64,16 +64,16 @@ func TestEventsOutliveTheProcess(t *testing.T) {
 	}
 }
 
-// A loss of power takes the last events, and a reader has seen them. He comes back with their number
-// and gets what has come since then, once.
-func TestNumbersAreNotGivenTwice(t *testing.T) {
+// A power loss drops the last events after a client has seen them. The client resumes with their
+// sequence number and gets each newer event exactly once.
+func TestSequenceNumbersAreNotReused(t *testing.T) {
 	now := time.Now()
 	for _, c := range []struct {
 		name    string
-		durable int // events of the last life that are on the disk
+		durable int // how many events of the last run reached the disk
 		wall    time.Time
 	}{
-		{"the whole life is lost", 0, now.Add(2 * time.Second)},
+		{"the whole run is lost", 0, now.Add(2 * time.Second)},
 		{"its end is lost, and the clock is behind", 1, time.Unix(100, 0)},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -110,7 +110,7 @@ func TestNumbersAreNotGivenTwice(t *testing.T) {
 	}
 }
 
-// The disk has more than memory, and not more than two files.
+// The disk keeps more events than memory does, in at most two files.
 func TestDiskIsBoundedAndReadBehindMemory(t *testing.T) {
 	dir := t.TempDir()
 	l := NewLog()
@@ -152,7 +152,7 @@ func TestDiskIsBoundedAndReadBehindMemory(t *testing.T) {
 	}
 }
 
-func TestUnwritableFolderIsSaidOnce(t *testing.T) {
+func TestUnwritableDirectoryIsReportedOnce(t *testing.T) {
 	failed := make(chan error, 10)
 	l := NewLog()
 	if err := l.Keep(filepath.Join(t.TempDir(), "missing"), func(err error) { failed <- err }); err != nil {
@@ -162,15 +162,15 @@ func TestUnwritableFolderIsSaidOnce(t *testing.T) {
 	l.Add(Event{Text: "b"})
 	l.Close()
 	if len(failed) != 1 {
-		t.Errorf("told %d times", len(failed))
+		t.Errorf("reported %d times", len(failed))
 	}
 	if got := since(l, 0, time.Time{}); len(got) != 2 {
 		t.Errorf("%d events in memory", len(got))
 	}
 }
 
-// One line that cannot be read would hide all that follow it.
-func TestATextOfAnySizeHidesNoOtherEvent(t *testing.T) {
+// One unreadable line would hide all that follow it.
+func TestHugeTextHidesNoOtherEvent(t *testing.T) {
 	dir := t.TempDir()
 	l := kept(t, dir)
 	l.Add(Event{Text: strings.Repeat("<", 1<<20)})
@@ -207,8 +207,7 @@ func TestEventsMoveToAnotherFolder(t *testing.T) {
 	}
 }
 
-// A reader who takes his time gets every event, also while the files take each other's
-// place.
+// A slow reader gets every event, even while the files are rotated.
 func TestSlowReaderMissesNothing(t *testing.T) {
 	l := kept(t, t.TempDir())
 	defer l.Close()

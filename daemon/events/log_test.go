@@ -55,9 +55,9 @@ func since(l *Log, seq uint64, from time.Time) []Event {
 	return slices.Collect(list)
 }
 
-// A machine boots in 1970, and its clock is set later: its events are told by the right one, from
-// memory and from the disk, and one of a former run of the machine as it was written down.
-func TestEventsOfBeforeTheClockWasSet(t *testing.T) {
+// A machine boots in 1970 and its clock is set later. Its events, from memory and from disk, are
+// reported with corrected times. An event of a previous boot keeps its recorded time.
+func TestEventTimesAreCorrectedWhenTheClockIsSet(t *testing.T) {
 	real := time.Now().Round(0)
 	now := clock.Time{Boot: "a", Since: time.Minute, Wall: time.Unix(60, 0)}
 	dir := t.TempDir()
@@ -69,7 +69,7 @@ func TestEventsOfBeforeTheClockWasSet(t *testing.T) {
 		}
 		return l
 	}
-	told := func(l *Log, from time.Time) (out []time.Time) {
+	timesOf := func(l *Log, from time.Time) (out []time.Time) {
 		list, _ := l.Since(0, from)
 		for e := range list {
 			out = append(out, e.At)
@@ -81,14 +81,14 @@ func TestEventsOfBeforeTheClockWasSet(t *testing.T) {
 	now = clock.Time{Boot: "a", Since: 2 * time.Minute, Wall: real}
 	want := real.Add(-61 * time.Second)
 	for range 2 {
-		if got := told(l, real.Add(-5*time.Minute)); len(got) != 1 || got[0].Sub(want).Abs() > 100*time.Millisecond {
+		if got := timesOf(l, real.Add(-5*time.Minute)); len(got) != 1 || got[0].Sub(want).Abs() > 100*time.Millisecond {
 			t.Errorf("%s, want %s", got, want)
 		}
 		l.Close()
 		l = open()
 	}
 	now.Boot = "b"
-	if got := told(l, time.Time{}); len(got) != 1 || got[0].Year() != 1970 {
+	if got := timesOf(l, time.Time{}); len(got) != 1 || got[0].Year() != 1970 {
 		t.Errorf("after a restart of the machine: %s", got)
 	}
 	l.Close()

@@ -12,7 +12,7 @@ func peer(name, state string, priority int) status.Peer {
 	return status.Peer{Node: name, State: state, Priority: priority, EffectivePriority: priority, Live: true}
 }
 
-// three nodes as lb3 sees them: lb1 holds, lb2 follows.
+// three returns the status of three nodes as lb3 sees it: lb1 holds, and lb2 is next.
 func three() *status.Status {
 	vip := func(name, address string) status.Instance {
 		return status.Instance{
@@ -33,36 +33,36 @@ func TestThePriorityRisesAboveAllOthers(t *testing.T) {
 	if err != nil || len(p.Moves) != 1 || p.Moves[0] != (Move{Instance: "VI_3", From: "lb1", To: "lb2", Amount: 101}) {
 		t.Errorf("%+v, %v", p, err)
 	}
-	// What an earlier failover has added does not add up.
+	// The override of an earlier failover does not accumulate.
 	s.Instances[2].Peers[1].EffectivePriority = 201
 	s.Instances[2].Peers[1].Terms = []ipc.Term{{Tracker: "operator", Amount: 101}}
 	if p, err = New(s, "VI_3", "lb2", false); err != nil || p.Moves[0].Amount != 101 {
 		t.Errorf("again: %+v, %v", p, err)
 	}
-	// So is a node that does not answer: it may be on the LAN all the same.
+	// An unreachable node is outranked too, because it may still be on the LAN.
 	late := peer("lb4", "UNKNOWN", 210)
 	late.Live = false
 	s.Instances[2].Peers = append(s.Instances[2].Peers, late)
 	if p, err = New(s, "VI_3", "lb2", false); err != nil || p.Moves[0].Amount != 111 {
 		t.Errorf("beside a silent one: %+v, %v", p, err)
 	}
-	// A keepalived that would take it back is outbid, and named.
+	// A keepalived that would preempt is outranked, and named in a note.
 	s.Instances[2].Routers = []status.Router{{Address: "10.0.0.9", Priority: 220}}
 	if p, err = New(s, "VI_3", "lb3", false); err != nil || p.Moves[0].Amount != 171 || len(p.Notes) != 1 || !strings.Contains(p.Notes[0], "10.0.0.9") {
 		t.Errorf("beside a keepalived: %+v, %v", p, err)
 	}
 }
 
-// heldBy has a keepalived hold VI_3.
+// heldBy makes a keepalived the holder of VI_3.
 func heldBy(s *status.Status, priority int) {
 	i := &s.Instances[2]
 	i.Owner, i.Master, i.Peers[0].State = "", "10.0.0.9", "BACKUP"
 	i.Routers = []status.Router{{Address: "10.0.0.9", Priority: priority, HeardMS: 300}}
 }
 
-// Who is no member of the mesh may take the address back: it is named, and outbid as long
-// as the address is kept.
-func TestStrangersAreNamedAndOutbid(t *testing.T) {
+// A router outside the mesh may take the address back. It is named in a note, and outranked for as
+// long as the override lasts.
+func TestOutsidersAreNamedAndOutranked(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(*status.Instance)
 		amount int
@@ -78,9 +78,9 @@ func TestStrangersAreNamedAndOutbid(t *testing.T) {
 		"an address owner at fault": {func(i *status.Instance) {
 			i.Peers = append(i.Peers, peer("lb4", "FAULT", 255))
 		}, 101, "lb4 owns the address (priority 255) and will take VI_3 back as soon as it can"},
-		"a peer that says nothing": {func(i *status.Instance) { i.SilentPeers = []string{"10.0.0.9"} }, 101, "10.0.0.9 is a unicast_peer outside the mesh"},
-		// A silent keepalived has no more than the holder, whatever that one owes it to.
-		"a holder that is kept there": {func(i *status.Instance) {
+		"a silent unicast peer": {func(i *status.Instance) { i.SilentPeers = []string{"10.0.0.9"} }, 101, "10.0.0.9 is a unicast_peer outside the mesh"},
+		// A silent keepalived's priority is at most the holder's, including any override.
+		"a holder with an override": {func(i *status.Instance) {
 			i.Peers[0].EffectivePriority, i.Peers[0].Terms = 240, []ipc.Term{{Tracker: "operator", Amount: 40}}
 		}, 140, ""},
 	} {
@@ -100,7 +100,7 @@ func TestAGroupMovesAsOne(t *testing.T) {
 			t.Errorf("%s: %+v, %v", what, p, err)
 		}
 	}
-	// The first that would follow cannot have all of it.
+	// The next node in line cannot take the whole group.
 	s := three()
 	s.Instances[1].Peers[1].State = "FAULT"
 	if p, err := New(s, "G", "", false); err != nil || p.Moves[0].To != "lb3" || p.Moves[1].To != "lb3" {
@@ -108,7 +108,7 @@ func TestAGroupMovesAsOne(t *testing.T) {
 	}
 }
 
-func TestRefusalsSayWhyAndWhatWouldDo(t *testing.T) {
+func TestRefusalsGiveReasonAndAlternative(t *testing.T) {
 	for name, c := range map[string]struct {
 		change   func(*status.Status)
 		what, to string
@@ -121,12 +121,12 @@ func TestRefusalsSayWhyAndWhatWouldDo(t *testing.T) {
 		"a failing check": {func(s *status.Status) {
 			s.Instances[2].Peers[1].Terms = []ipc.Term{{Tracker: "script:chk", Amount: -60, Cause: "exit 1"}}
 		}, "VI_3", "lb2", "refused: lb2 cannot take VI_3 (priority lowered to 100 by script:chk: exit 1); --to lb3 would work; --force moves it to lb2 anyway"},
-		"in maintenance":                    {func(s *status.Status) { s.Maintenance = []status.Maintenance{{Node: "lb2"}} }, "VI_3", "lb2", "refused: lb2 cannot take VI_3 (in maintenance); --to lb3 would work"},
-		"does not answer":                   {func(s *status.Status) { s.Instances[2].Peers[1].Live = false }, "VI_3", "lb2", "refused: lb2 cannot take VI_3 (unreachable); --to lb3 would work"},
-		"unknown holder":                    {func(s *status.Status) { s.Instances[2].Held = status.ByUnknown }, "VI_3", "", "refused: the holder of VI_3 is unknown; see `keepmesh explain VI_3`"},
-		"an address owner":                  {func(s *status.Status) { s.Instances[2].Peers[0] = peer("lb1", "MASTER", 255) }, "VI_3", "", "refused: lb1 owns the address (priority 255) and would take VI_3 back immediately; `keepmesh maintenance on lb1` moves it until the maintenance ends"},
-		"a keepalived that owns it":         {func(s *status.Status) { heldBy(s, 255) }, "VI_3", "", "refused: 10.0.0.9 owns the address (priority 255) and would take VI_3 back immediately; lower its priority or stop it"},
-		"a keepalived that nobody is above": {func(s *status.Status) { heldBy(s, 254) }, "VI_3", "", "refused: 10.0.0.9 is outside the mesh, so only a higher priority can move VI_3, but it already has the highest (254); lower its priority or stop it"},
+		"in maintenance":                         {func(s *status.Status) { s.Maintenance = []status.Maintenance{{Node: "lb2"}} }, "VI_3", "lb2", "refused: lb2 cannot take VI_3 (in maintenance); --to lb3 would work"},
+		"does not answer":                        {func(s *status.Status) { s.Instances[2].Peers[1].Live = false }, "VI_3", "lb2", "refused: lb2 cannot take VI_3 (unreachable); --to lb3 would work"},
+		"unknown holder":                         {func(s *status.Status) { s.Instances[2].Held = status.ByUnknown }, "VI_3", "", "refused: the holder of VI_3 is unknown; see `keepmesh explain VI_3`"},
+		"an address owner":                       {func(s *status.Status) { s.Instances[2].Peers[0] = peer("lb1", "MASTER", 255) }, "VI_3", "", "refused: lb1 owns the address (priority 255) and would take VI_3 back immediately; `keepmesh maintenance on lb1` moves it until the maintenance ends"},
+		"a keepalived that owns it":              {func(s *status.Status) { heldBy(s, 255) }, "VI_3", "", "refused: 10.0.0.9 owns the address (priority 255) and would take VI_3 back immediately; lower its priority or stop it"},
+		"a keepalived with the highest priority": {func(s *status.Status) { heldBy(s, 254) }, "VI_3", "", "refused: 10.0.0.9 is outside the mesh, so only a higher priority can move VI_3, but it already has the highest (254); lower its priority or stop it"},
 		"a node that does not preempt a keepalived": {func(s *status.Status) {
 			heldBy(s, 220)
 			s.Instances[2].Peers[1].Patience = "nopreempt"

@@ -8,7 +8,7 @@ import (
 )
 
 // A control process that has just restarted does not know yet which nodes have an instance.
-func TestUnknownPeersAreNotSaidToLackTheInstance(t *testing.T) {
+func TestUnknownPeersAreNotReportedAsLackingTheInstance(t *testing.T) {
 	for want, members := range map[string][]status.Member{
 		"not in contact with the other members": {{Name: "lb1", Status: "alive"}},
 		"lb2 (unreachable)":                     {{Name: "lb1", Status: "alive"}, {Name: "lb2", Status: "suspect"}},

@@ -16,7 +16,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// page answers every request on a listener of its own with the same bytes.
+// page starts a listener that responds to every request with the same bytes.
 func page(t *testing.T, answer string) netip.AddrPort {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -51,7 +51,7 @@ func TestDigestAlone(t *testing.T) {
 	}
 }
 
-// What keepalived 2.2.7 prints for the same answer.
+// verbose is what keepalived 2.2.7 prints for the same response.
 const verbose = `-----------------------[    HTTP Header Buffer    ]-----------------------
 0000  48 54 54 50 2f 31 2e 31 - 20 32 30 30 20 4f 4b 0d   HTTP/1.1 200 OK.
 0016  0a 53 65 72 76 65 72 3a - 20 78 0d 0a 43 6f 6e 74   .Server: x..Cont

@@ -26,13 +26,13 @@ func TestRespawnBacksOffAsKeepalived(t *testing.T) {
 		}
 	}
 	if d := c.nextDelay(time.Minute); d != 0 {
-		t.Errorf("after a life of a minute: %s, want 0", d)
+		t.Errorf("after a run of a minute: %s, want 0", d)
 	}
 }
 
 func TestPIDFileIsHeldByItsLock(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "d.pid")
-	// A stale file with a living pid, as private pid namespaces leave it.
+	// A stale file with the pid of a running process, as private pid namespaces leave behind.
 	if err := os.WriteFile(path, []byte("1\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
@@ -56,9 +56,9 @@ func TestPIDFileIsHeldByItsLock(t *testing.T) {
 	}
 }
 
-// A child that hears nothing is killed when its time is over, and not before
-// the other one was told to stop.
-func TestChildThatDoesNotEndIsKilled(t *testing.T) {
+// A child that ignores the stop request is killed after its timeout, and not before the other child
+// was told to stop.
+func TestChildThatDoesNotExitIsKilled(t *testing.T) {
 	program := filepath.Join(t.TempDir(), "deaf")
 	if err := os.WriteFile(program, []byte("#!/bin/sh\nexec sleep 1000\n"), 0o755); err != nil {
 		t.Fatal(err)
@@ -88,7 +88,7 @@ func TestChildThatDoesNotEndIsKilled(t *testing.T) {
 	}
 }
 
-// Whoever asks for reloads all the time does not keep the daemon from stopping.
+// A stream of reload requests does not keep the daemon from stopping.
 func TestStopComesBeforeReloads(t *testing.T) {
 	g := &Guardian{log: slog.New(slog.DiscardHandler), messages: make(chan fromChild, 16), version: &Version{}}
 	g.opt.Load = func(*Version) (*Version, error) {
@@ -107,8 +107,8 @@ func TestStopComesBeforeReloads(t *testing.T) {
 	}
 }
 
-// A guardian of an older release starts the program that lies at its path, with the role as its
-// first argument.
+// A guardian of an older release starts the binary at its own path, with the role as the first
+// argument.
 func TestRoleOfAProcess(t *testing.T) {
 	for _, tc := range []struct{ env, args, want string }{
 		{"vrrp", "/usr/sbin/keepalived -D -f /etc/cluster", "vrrp"},

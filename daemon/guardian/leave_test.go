@@ -17,7 +17,7 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
-// with is a version of some instances whose addresses a provider moves; VI_1 and VI_2 are in a group.
+// with returns a version with the named cloud instances; VI_1 and VI_2 form a sync group.
 func with(names ...string) *Version {
 	v := &Version{}
 	group := vrrp.GroupConfig{Name: "G"}
@@ -32,7 +32,7 @@ func with(names ...string) *Version {
 	return v
 }
 
-// talking is a guardian whose processes are answered for by the test.
+// talking returns a guardian whose child processes are faked by answer.
 func talking(t *testing.T, answer func(role string, m *ipc.Message) []ipc.Message) *Guardian {
 	t.Helper()
 	g := &Guardian{log: slog.New(slog.DiscardHandler), messages: make(chan fromChild, 16), version: with("VI_1", "VI_3"), gen: 1, lastGen: 1}
@@ -41,7 +41,7 @@ func talking(t *testing.T, answer func(role string, m *ipc.Message) []ipc.Messag
 		if err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(func() { // the readers end
+		t.Cleanup(func() { // stops the readers
 			for _, f := range []*os.File{ours, its} {
 				_ = unix.Shutdown(int(f.Fd()), unix.SHUT_RDWR)
 			}
@@ -76,8 +76,9 @@ func talking(t *testing.T, answer func(role string, m *ipc.Message) []ipc.Messag
 	return g
 }
 
-// What a reload takes from this node is given away once nothing but the vrrp process can refuse it.
-func TestARefusedReloadGivesNothingAway(t *testing.T) {
+// Instances that a reload removes are handed over only once nothing but the vrrp process can reject
+// it.
+func TestRejectedReloadHandsNothingOver(t *testing.T) {
 	for refusal, want := range map[string][]string{"": {"cluster prepares", "it leaves [VI_3]", "vrrp prepares"}, "no": {"cluster prepares"}} {
 		said := make(chan string, 16)
 		g := talking(t, func(role string, m *ipc.Message) []ipc.Message {
@@ -93,7 +94,7 @@ func TestARefusedReloadGivesNothingAway(t *testing.T) {
 		})
 		g.opt.Load = func(*Version) (*Version, error) { return with("VI_1"), nil }
 		if err := g.follow(); (err == nil) != (refusal == "") {
-			t.Errorf("refused with %q it ends with %v", refusal, err)
+			t.Errorf("with the rejection %q, follow returned %v", refusal, err)
 		}
 		g.planned.close()
 		var got []string
@@ -106,24 +107,24 @@ func TestARefusedReloadGivesNothingAway(t *testing.T) {
 	}
 }
 
-// A stop waits for its own answer, not for that to a reload before it.
-func TestAStopWaitsForItsOwnAnswer(t *testing.T) {
+// A stop waits for its own reply, not for the reply to an earlier reload.
+func TestStopWaitsForItsOwnReply(t *testing.T) {
 	var gone atomic.Bool
 	g := talking(t, func(_ string, m *ipc.Message) []ipc.Message {
 		if m.Leave == nil {
 			return nil
 		}
-		time.Sleep(50 * time.Millisecond) // the provider
+		time.Sleep(50 * time.Millisecond) // the provider's move
 		gone.Store(true)
 		return []ipc.Message{{Left: &ipc.Left{Gen: m.Leave.Gen}}}
 	})
 	g.messages <- fromChild{child: g.control, msg: &ipc.Message{Left: &ipc.Left{Gen: 2}}}
 	if g.handOver(); !gone.Load() {
-		t.Error("it does not wait until the addresses have gone")
+		t.Error("the stop does not wait for the handover")
 	}
 }
 
-func TestWhatAReloadGivesAway(t *testing.T) {
+func TestInstancesThatAReloadHandsOver(t *testing.T) {
 	before := with("VI_1", "VI_2", "VI_3")
 	for _, c := range []struct{ stay, want []string }{
 		{[]string{"VI_1", "VI_2", "VI_3"}, nil},

@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// The test's own program plays the guardian, which is replaced while it runs, and the child.
-func TestChildIsOfTheGuardiansProgram(t *testing.T) {
+// The test binary acts as both the guardian, whose file is replaced while it runs, and the child.
+func TestChildRunsTheGuardiansBinary(t *testing.T) {
 	const role = "PROGRAM_TEST"
 	run := func(name, as string) string {
 		cmd := exec.Command(name, "-test.run=^"+t.Name()+"$")
@@ -45,7 +45,7 @@ func TestChildIsOfTheGuardiansProgram(t *testing.T) {
 		name := filepath.Join(t.TempDir(), "program")
 		install(name)
 		if out := run(name, "guardian"); !strings.Contains(out, "runs "+name+" (deleted)\n") {
-			t.Errorf("the child is of the new program:\n%s", out)
+			t.Errorf("the child runs the new binary:\n%s", out)
 		}
 	}
 }

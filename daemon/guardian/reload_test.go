@@ -11,7 +11,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/settings"
 )
 
-// Whoever writes the configuration sees by reload_file that it is being read.
+// reload_file tells a program that writes the configuration that it is being read.
 func TestReloadFileIsThereWhileFilesAreRead(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "busy")
 	if err := os.WriteFile(file, []byte("written, reload!"), 0o644); err != nil {
@@ -33,7 +33,7 @@ func TestReloadFileIsThereWhileFilesAreRead(t *testing.T) {
 	g.planned.close()
 }
 
-func TestTimesOfAReload(t *testing.T) {
+func TestParseReloadTime(t *testing.T) {
 	now := time.Date(2026, 12, 17, 12, 0, 0, 0, time.UTC)
 	for text, want := range map[string]string{
 		"12:00:01Z":            "2026-12-17 12:00:01",
@@ -49,8 +49,8 @@ func TestTimesOfAReload(t *testing.T) {
 	}
 }
 
-// The file may come, change and go; a reload by it removes it, or with
-// reload_repeat leaves it for tomorrow.
+// The file may appear, change and disappear. The reload that it schedules removes it, or with
+// reload_repeat keeps it for the next day.
 func TestFileAnnouncesAReload(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "at")
@@ -69,24 +69,24 @@ func TestFileAnnouncesAReload(t *testing.T) {
 				case <-a.changed:
 					a.read()
 				case <-limit:
-					t.Fatalf("repeat %v: waited in vain for %s", repeat, what)
+					t.Fatalf("repeat %v: timed out waiting for %s", repeat, what)
 				}
 			}
 		}
 		write(time.Now().Add(time.Hour))
-		next("the plan", func() bool { return !a.at.IsZero() })
+		next("the schedule", func() bool { return !a.at.IsZero() })
 		if err := os.Remove(file); err != nil {
 			t.Fatal(err)
 		}
-		next("its end", func() bool { return a.at.IsZero() })
+		next("its cancellation", func() bool { return a.at.IsZero() })
 		write(time.Now().Add(2 * time.Second))
-		next("the new plan", func() bool { return !a.at.IsZero() })
+		next("the new schedule", func() bool { return !a.at.IsZero() })
 		for rung := false; !rung; {
 			select {
 			case <-a.timer.C:
 				rung = a.due()
 			case <-limit:
-				t.Fatalf("repeat %v: it never rings", repeat)
+				t.Fatalf("repeat %v: the timer never fires", repeat)
 			}
 		}
 		if _, err := os.Stat(file); (err == nil) != repeat {
@@ -96,9 +96,9 @@ func TestFileAnnouncesAReload(t *testing.T) {
 	}
 }
 
-// Nobody looks after the addresses of a vrrp process that is away: those of the configuration
-// in force are silent, and no others.
-func TestReloadWithoutAVRRPProcessSaysWhatIsSilent(t *testing.T) {
+// Without a vrrp process nothing manages the addresses, so exactly those of the active configuration
+// are silenced.
+func TestReloadWithoutVRRPProcessSilencesNewAddresses(t *testing.T) {
 	next := &Version{Summary: "next"}
 	var silent *settings.VRRP
 	g := &Guardian{log: slog.New(slog.DiscardHandler), vrrp: &child{role: "vrrp"}, control: &child{role: "cluster"}, version: &Version{}}
@@ -108,13 +108,13 @@ func TestReloadWithoutAVRRPProcessSaysWhatIsSilent(t *testing.T) {
 	g.reload()
 	g.planned.close()
 	if g.version != next || silent != &next.VRRP {
-		t.Errorf("in force is %q, silent is %p, want %p", g.version.Summary, silent, &next.VRRP)
+		t.Errorf("the active version is %q, silenced is %p, want %p", g.version.Summary, silent, &next.VRRP)
 	}
 }
 
-// Others take over what a dead process had as soon as they hear that it is gone: never while an
-// address may still be there.
-func TestAddressesAreReleasedWhenNothingAnswers(t *testing.T) {
+// Other nodes take over as soon as they learn that a process has died, so they must not be notified
+// while an address may still be configured.
+func TestReleaseIsAnnouncedOnlyAfterPurge(t *testing.T) {
 	for _, purged := range []error{nil, errors.New("the kernel refuses")} {
 		g := &Guardian{log: slog.New(slog.DiscardHandler), version: &Version{}}
 		cleaned, released := false, 0
@@ -122,11 +122,11 @@ func TestAddressesAreReleasedWhenNothingAnswers(t *testing.T) {
 		g.opt.Silence = func(_ *settings.VRRP, silent func()) error { silent(); return nil }
 		g.purge("in a test", true, func() {
 			if released++; !cleaned {
-				t.Error("it is told too soon")
+				t.Error("released before the purge")
 			}
 		})
 		if (released == 1) != (purged == nil) {
-			t.Errorf("with error %v it is told %d times", purged, released)
+			t.Errorf("with error %v, released %d times", purged, released)
 		}
 	}
 }

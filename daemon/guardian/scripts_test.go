@@ -13,7 +13,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/settings"
 )
 
-// lone is a guardian without children, with a script of this text.
+// lone returns a guardian without children, and a script with the given text.
 func lone(t *testing.T, text string, limit time.Duration) (g *Guardian, once *settings.Once, out string) {
 	t.Helper()
 	dir := t.TempDir()
@@ -46,7 +46,7 @@ func TestScriptsThatHangAreKilledAtTheirTimeout(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat("/proc/" + strings.TrimSpace(string(b))); err == nil {
-		t.Error("the script lives on")
+		t.Error("the script is still running")
 	}
 }
 
@@ -66,15 +66,15 @@ func TestSIGTERMDuringTheStartupScriptEndsBoth(t *testing.T) {
 		}
 	}()
 	if g.startupScript(told) || limit.Err() != nil {
-		t.Error("SIGTERM did not end the start")
+		t.Error("SIGTERM did not abort the startup")
 	}
 	b, _ := os.ReadFile(out)
 	if _, err := os.Stat("/proc/" + strings.TrimSpace(string(b))); err == nil {
-		t.Error("the script lives on")
+		t.Error("the script is still running")
 	}
 }
 
-func TestAScriptThatIsMissingIsPassedOver(t *testing.T) {
+func TestMissingScriptIsSkipped(t *testing.T) {
 	g, _, _ := lone(t, "", time.Second)
 	g.version.Startup = &settings.Once{Command: settings.Command{Line: "/no/such", Args: []string{"/no/such"}}, Timeout: time.Second}
 	if !g.startupScript(t.Context()) {
@@ -82,7 +82,7 @@ func TestAScriptThatIsMissingIsPassedOver(t *testing.T) {
 	}
 }
 
-func TestScriptSecurityDisablesWhatOthersCanChange(t *testing.T) {
+func TestScriptSecurityDisablesWritableScripts(t *testing.T) {
 	g, once, out := lone(t, `echo ran >OUT`, time.Minute)
 	if err := os.Chmod(once.Command.Args[0], 0o777); err != nil {
 		t.Fatal(err)

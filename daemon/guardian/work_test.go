@@ -28,12 +28,12 @@ func TestAStoppedProcessDoesNoWork(t *testing.T) {
 	before := work(cmd.Process.Pid)
 	time.Sleep(50 * time.Millisecond)
 	if after := work(cmd.Process.Pid); after != before || before == 0 {
-		t.Errorf("it has worked for %d ns, and then for %d", before, after)
+		t.Errorf("the stopped process's CPU time went from %d ns to %d", before, after)
 	}
 }
 
-// The service manager gives the daemon some seconds to end: a reload must not take them.
-func TestNobodyIsWaitedForAtTheEnd(t *testing.T) {
+// The service manager gives the daemon only seconds to exit, which a reload must not use up.
+func TestShutdownDoesNotWaitForReplies(t *testing.T) {
 	cmd := exec.Command("sh", "-c", "while :; do :; done")
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -50,9 +50,9 @@ func TestNobodyIsWaitedForAtTheEnd(t *testing.T) {
 	select {
 	case err := <-done:
 		if err == nil {
-			t.Error("the answer of a process that gave none")
+			t.Error("await succeeded although the process never replied")
 		}
 	case <-time.After(prepareTime / 2):
-		t.Error("the process is waited for")
+		t.Error("await still waits for the process")
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestNodeIsAwayUntilItRunsWhatIsInForce(t *testing.T) {
+func TestNodeIsAwayUntilItRunsTheActiveVersion(t *testing.T) {
 	var a Away
 	current := true
 	for n, step := range []struct {
@@ -15,7 +15,7 @@ func TestNodeIsAwayUntilItRunsWhatIsInForce(t *testing.T) {
 	}{
 		{time.Second, false, false, false, Apart}, // it has just started
 		{2 * time.Second, true, true, true, Present},
-		{3 * time.Second, true, false, false, Present}, // it is not asked again
+		{3 * time.Second, true, false, false, Present}, // the check is not repeated
 		{4 * time.Second, false, false, false, Apart},
 		{4500 * time.Millisecond, false, false, false, Apart}, // it may be an election
 		{7 * time.Second, false, false, true, Apart},
@@ -26,31 +26,31 @@ func TestNodeIsAwayUntilItRunsWhatIsInForce(t *testing.T) {
 		current = step.current
 		tell := a.Look(step.at, step.led, func() bool { return current }, func() bool { return false })
 		if tell != step.tell || a.Standing != step.want {
-			t.Errorf("step %d: told %v, %v, want %+v", n, tell, a.Standing, step)
+			t.Errorf("step %d: notify %v, %v, want %+v", n, tell, a.Standing, step)
 		}
 	}
 }
 
-// Others may go back from a version without this node, and nobody tells it.
+// The other nodes may roll the version back without this node learning of it.
 func TestNodeThatLosesTheOthersWithAVersionOnTrialIsBehind(t *testing.T) {
 	a := Away{Standing: Present}
 	yes := func() bool { return true }
 	if a.Look(time.Second, false, yes, yes); a.Standing != Behind {
-		t.Errorf("it stands %d", a.Standing)
+		t.Errorf("the standing is %d", a.Standing)
 	}
 }
 
-// The others give up a node that stands still.
-func TestNodeThatStoodStillIsBehind(t *testing.T) {
+// The other nodes continue without a node that stalls.
+func TestStalledNodeIsBehind(t *testing.T) {
 	no, yes := func() bool { return false }, func() bool { return true }
 	var a Away
 	a.Look(time.Second, true, yes, no)
 	a.Look(10*time.Second, false, no, no)
 	if a.Standing != Behind {
-		t.Errorf("it stands %d", a.Standing)
+		t.Errorf("the standing is %d", a.Standing)
 	}
 	if a.Look(20*time.Second, true, no, no); a.Standing != Behind {
-		t.Errorf("it takes itself for present, by a leader of before: %d", a.Standing)
+		t.Errorf("a leader from before the stall makes the node count as present: %d", a.Standing)
 	}
 }
 
@@ -60,13 +60,13 @@ func TestMajorityCanBeElsewhere(t *testing.T) {
 		votes, want bool
 	}{{1, true, false}, {2, true, false}, {3, true, true}, {5, true, true}, {1, false, true}, {0, false, false}} {
 		if got := Elsewhere(test.voters, test.votes); got != test.want {
-			t.Errorf("of %d voters, this one of them %v: %v", test.voters, test.votes, got)
+			t.Errorf("%d voters, this node votes %v: %v", test.voters, test.votes, got)
 		}
 	}
 }
 
-// What a node goes on with that is detached or left out was compared with what was in force then.
-func TestDetachedNodeThatWasAwayDoubts(t *testing.T) {
+// The configuration of a detached or skipped node was only compared with the version active then.
+func TestDetachedNodeThatMissedAPushIsOutdated(t *testing.T) {
 	for _, missed := range []bool{false, true} {
 		j := Journal{Version: 1, Cluster: "c", Revision: 1, Detached: &Detached{}}
 		a := Agreed{Cluster: "c", Revision: 2, Kept: 2, Whole: true, Missed: missed}
@@ -77,8 +77,9 @@ func TestDetachedNodeThatWasAwayDoubts(t *testing.T) {
 	}
 }
 
-// A version on trial is compared with the others; the former one is as doubtful afterwards as before.
-func TestGoingBackDoubtsAsBefore(t *testing.T) {
+// A version on trial is compared with the other nodes. After a rollback, the previous version is as
+// outdated as it was before.
+func TestRollbackRestoresOutdatedMark(t *testing.T) {
 	j := Journal{Version: 1, Alone: "it was started alone"}
 	if err := j.Try("p", 2, at(time.Minute).In(0)); err != nil || j.Alone != "" {
 		t.Fatalf("%v, alone %q", err, j.Alone)

@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// A disk may become full while a version is on trial: going back must not need a new block.
-func TestChangesOfTheJournalNeedNoRoom(t *testing.T) {
+// A disk may fill up while a version is on trial, so a rollback must not need a new block.
+func TestJournalUpdatesNeedNoNewBlocks(t *testing.T) {
 	d := In(t.TempDir())
 	inForce(t, d, 1)
 	if err := d.Reserve(); err != nil {
@@ -50,8 +50,8 @@ func TestChangesOfTheJournalNeedNoRoom(t *testing.T) {
 	}
 }
 
-// A disk that takes nothing at all, such as one that became read-only.
-func TestGoingBackWaitsForNoDisk(t *testing.T) {
+// The disk accepts no writes at all, for example because it became read-only.
+func TestRollbackWorksOnUnwritableDisk(t *testing.T) {
 	data, run := t.TempDir(), t.TempDir()
 	d := In(data).Beside(run)
 	inForce(t, d, 1)
@@ -61,13 +61,13 @@ func TestGoingBackWaitsForNoDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := d.Reserve(); err == nil {
-		t.Error("another trial may begin")
+		t.Error("Reserve succeeds on an unwritable disk")
 	}
 	if err := In(block).Room(); err != nil {
 		t.Error(err)
 	}
 	if err := In(d.journal()).Room(); err == nil || !strings.Contains(err.Error(), "free some space in") {
-		t.Errorf("below a file there is room: %v", err)
+		t.Errorf("Room below a regular file: %v", err)
 	}
 	if err := d.Update(func(*Journal) error { return nil }); err == nil {
 		t.Fatal("the disk takes writes")
@@ -96,7 +96,7 @@ func TestGoingBackWaitsForNoDisk(t *testing.T) {
 	}
 }
 
-// With no disk at all the deadline counts, each time it is asked for.
+// Even if nothing can be written, the deadline applies on every call.
 func TestTheDeadlineNeedsNoDisk(t *testing.T) {
 	d := In(t.TempDir()) // and no run directory
 	inForce(t, d, 1)
@@ -115,11 +115,11 @@ func TestTheDeadlineNeedsNoDisk(t *testing.T) {
 	}
 }
 
-// An undone version runs on nobody, whatever is damaged.
-func TestOnlyVersionsThatWereInForceStandIn(t *testing.T) {
+// A version that was rolled back never runs, whatever is damaged.
+func TestFallbackUsesOnlyVersionsThatWereActive(t *testing.T) {
 	for name, damage := range map[string]func(Disk) error{
-		"the version in force": func(Disk) error { return nil },
-		"and its journal":      func(d Disk) error { return os.WriteFile(d.journal(), nil, 0o600) },
+		"the active version": func(Disk) error { return nil },
+		"and its journal":    func(d Disk) error { return os.WriteFile(d.journal(), nil, 0o600) },
 		"and both journals": func(d Disk) error {
 			return errors.Join(os.WriteFile(d.journal(), nil, 0o600), os.WriteFile(d.previous(), nil, 0o600))
 		},
@@ -159,7 +159,7 @@ func TestOnlyVersionsThatWereInForceStandIn(t *testing.T) {
 	}
 }
 
-func TestStartedAloneItGoesBackFromATrial(t *testing.T) {
+func TestStartingAloneRollsBackATrial(t *testing.T) {
 	j := Journal{Version: 2, Trial: &Trial{Push: "p", Former: 1, Until: at(0).In(time.Minute)}}
 	if back := j.StartAlone("it is alone", at(0).Wall); back == nil || back.Version != 2 || j.Version != 1 {
 		t.Errorf("it runs version %d, %+v", j.Version, back)
@@ -169,7 +169,7 @@ func TestStartedAloneItGoesBackFromATrial(t *testing.T) {
 	}
 }
 
-func TestNoClockMovesTheEndOfADetachment(t *testing.T) {
+func TestDetachmentIgnoresClockSteps(t *testing.T) {
 	j := Journal{Version: 3}
 	if err := j.Detach(at(0), time.Hour); err != nil {
 		t.Fatal(err)
@@ -185,7 +185,7 @@ func TestNoClockMovesTheEndOfADetachment(t *testing.T) {
 	}
 }
 
-// A copy mends what it stands for, and is there as long as that.
+// A copy repairs its version, and is kept for as long as the version is.
 func TestCopiesOfVersions(t *testing.T) {
 	d := In(t.TempDir())
 	for n := uint64(1); n <= 9; n++ {
@@ -204,7 +204,7 @@ func TestCopiesOfVersions(t *testing.T) {
 	d.Tidy()
 	for n, want := range map[uint64]bool{1: false, 5: false, 6: true, 8: true, 9: true} {
 		if _, err := os.Stat(d.copyOf(n)); (err == nil) != want {
-			t.Errorf("the copy of version %d is there: %v", n, err == nil)
+			t.Errorf("the copy of version %d exists: %v", n, err == nil)
 		}
 	}
 	b, err := d.Bundle(9)
@@ -215,6 +215,6 @@ func TestCopiesOfVersions(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := d.plain(9); err != nil {
-		t.Errorf("it was not mended: %v", err)
+		t.Errorf("the version was not repaired: %v", err)
 	}
 }

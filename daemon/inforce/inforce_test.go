@@ -36,7 +36,7 @@ func try(t *testing.T, d Disk, version uint64, until clock.Deadline) {
 	}
 }
 
-// inForce has one version after the other in force.
+// inForce activates the given versions in order.
 func inForce(t *testing.T, d Disk, versions ...uint64) {
 	t.Helper()
 	for _, n := range versions {
@@ -46,7 +46,7 @@ func inForce(t *testing.T, d Disk, versions ...uint64) {
 	}
 }
 
-func TestVersionsLieThereAsPlainFilesForRootAlone(t *testing.T) {
+func TestVersionsAreStoredAsPrivatePlainFiles(t *testing.T) {
 	d := In(t.TempDir())
 	want := bundle("global_defs {\n}\n")
 	if err := d.Save(3, want); err != nil {
@@ -82,11 +82,11 @@ func TestANameCannotLeadOutOfTheDirectory(t *testing.T) {
 	b := bundle("")
 	b.Files[1].Path = "../../../root/.profile"
 	if err := In(t.TempDir()).Save(1, b); err == nil || !strings.Contains(err.Error(), "is outside") {
-		t.Errorf("the answer is %v", err)
+		t.Errorf("got %v", err)
 	}
 }
 
-func TestTheDeadlinePutsTheFormerVersionBack(t *testing.T) {
+func TestDeadlineRestoresPreviousVersion(t *testing.T) {
 	d := In(t.TempDir())
 	for n, text := range map[uint64]string{1: "one\n", 2: "two\n"} {
 		if err := d.Save(n, bundle(text)); err != nil {
@@ -101,12 +101,12 @@ func TestTheDeadlinePutsTheFormerVersionBack(t *testing.T) {
 		}
 		if c.Mark.Version == 0 {
 			if want != "own" {
-				t.Errorf("the own file is in force, not %q", want)
+				t.Errorf("the own file is active, not %q", want)
 			}
 			return
 		}
 		if text, _ := c.Source.Read(c.Source.Main()); text != want {
-			t.Errorf("%q is in force, not %q", text, want)
+			t.Errorf("%q is active, not %q", text, want)
 		}
 	}
 	runs("own")
@@ -159,8 +159,8 @@ func TestADamagedVersionIsNotRunAndNeitherIsTheOwnFile(t *testing.T) {
 	}
 }
 
-// A journal that cannot be read is begun anew; nobody is without a configuration for it.
-func TestDamagedJournalIsBegunAnew(t *testing.T) {
+// An unreadable journal is recreated, and the node still has a configuration.
+func TestDamagedJournalIsRecreated(t *testing.T) {
 	for _, versions := range []uint64{0, 7} {
 		for name, damage := range map[string]func(string) error{
 			"empty":    func(path string) error { return os.WriteFile(path, nil, 0o600) },
@@ -183,26 +183,26 @@ func TestDamagedJournalIsBegunAnew(t *testing.T) {
 			}
 			inForce(t, d, versions)
 			if wrong, err := d.Repair(); wrong != nil || err != nil {
-				t.Errorf("%s: a good journal was mended: %v, %v", name, wrong, err)
+				t.Errorf("%s: a valid journal was repaired: %v, %v", name, wrong, err)
 			}
 			if err := damage(d.journal()); err != nil {
 				t.Fatal(err)
 			}
 			if wrong, err := d.Repair(); wrong == nil || err != nil {
-				t.Errorf("%s: mending gives %v, %v", name, wrong, err)
+				t.Errorf("%s: Repair returned %v, %v", name, wrong, err)
 			}
-			want := max(versions, 1) - 1 // the newest one is not whole
+			want := max(versions, 1) - 1 // the newest version is incomplete
 			if got, err := d.Choose("/etc/own.conf"); err != nil || got.Mark.Version != want {
 				t.Errorf("%s: version %d is chosen, want %d: %v", name, got.Mark.Version, want, err)
 			}
 			if _, err := os.Lstat(d.journal() + ".damaged"); err != nil {
-				t.Errorf("%s: it is not there any more: %v", name, err)
+				t.Errorf("%s: the damaged journal was not kept: %v", name, err)
 			}
 		}
 	}
 }
 
-// What is in force and what it goes back to stay, however many came after them.
+// The active version and its rollback version are kept, however many newer ones exist.
 func TestTidyLeavesWhatIsNeeded(t *testing.T) {
 	d := In(t.TempDir())
 	for n := uint64(1); n <= 9; n++ {
@@ -217,19 +217,19 @@ func TestTidyLeavesWhatIsNeeded(t *testing.T) {
 	d.Tidy()
 	for n, want := range map[uint64]bool{1: true, 2: false, 3: true, 4: false, 7: true, 9: true} {
 		if _, err := d.Bundle(n); (err == nil) != want {
-			t.Errorf("version %d is there: %v", n, err == nil)
+			t.Errorf("version %d exists: %v", n, err == nil)
 		}
 	}
 }
 
-// The first push in a cluster that was formed anew does not bring the own files back, which
-// are older than what its nodes run.
-func TestNewClusterLeavesWhatIsInForce(t *testing.T) {
+// The first push in a newly formed cluster does not bring back the nodes' own files, which are older
+// than the version that they run.
+func TestNewClusterKeepsTheActiveVersion(t *testing.T) {
 	for _, end := range []Agreed{{Push: "p"}, {Push: "p", Undoing: true}, {}} {
 		end.Cluster, end.Revision, end.Never = "new", 9, true
 		for name, j := range map[string]Journal{
-			"not told yet": {Version: 7, Cluster: "old", Revision: 100},
-			"on trial":     {Version: 8, Cluster: "old", Revision: 100, Trial: &Trial{Push: "p", Former: 7}},
+			"before the trial": {Version: 7, Cluster: "old", Revision: 100},
+			"on trial":         {Version: 8, Cluster: "old", Revision: 100, Trial: &Trial{Push: "p", Former: 7}},
 		} {
 			want := uint64(7)
 			if j.Trial != nil && end.Push != "" && !end.Undoing {
@@ -246,7 +246,7 @@ func TestNewClusterLeavesWhatIsInForce(t *testing.T) {
 	}
 }
 
-// What a node does about the log, by what it runs and has read.
+// A node's reaction to the log depends on what it runs and how much it has read.
 func TestCourse(t *testing.T) {
 	j := Journal{Version: 2, Cluster: "c", Revision: 5}
 	trial := Journal{Version: 3, Cluster: "c", Revision: 5, Trial: &Trial{Push: "p", Former: 2}}
@@ -258,14 +258,14 @@ func TestCourse(t *testing.T) {
 		whole bool
 		want  Course
 	}{
-		"nothing is new":                       {j, Agreed{Revision: 5, Kept: 2}, 2, true, Stay},
-		"another version, with more to read":   {j, Agreed{Revision: 6, Kept: 3}, 2, false, ReadOn},
-		"another version, and that is all":     {j, Agreed{Revision: 6, Kept: 3}, 2, true, Change},
-		"a push goes on":                       {trial, Agreed{Revision: 6, Kept: 2, Push: "p"}, 3, false, Change},
-		"it is undone, with more to read":      {trial, Agreed{Revision: 6, Kept: 2}, 3, false, Change},
-		"it is kept":                           {trial, Agreed{Revision: 6, Kept: 3}, 3, false, Change},
-		"another one stands in for a damaged":  {j, Agreed{Revision: 5, Kept: 2}, 1, false, Change},
-		"it is detached and runs its own file": {detached, Agreed{Revision: 5, Kept: 2}, 0, true, Stay},
+		"nothing is new":                        {j, Agreed{Revision: 5, Kept: 2}, 2, true, Stay},
+		"another version, with more to read":    {j, Agreed{Revision: 6, Kept: 3}, 2, false, ReadOn},
+		"another version, and that is all":      {j, Agreed{Revision: 6, Kept: 3}, 2, true, Change},
+		"a push goes on":                        {trial, Agreed{Revision: 6, Kept: 2, Push: "p"}, 3, false, Change},
+		"it is rolled back, with more to read":  {trial, Agreed{Revision: 6, Kept: 2}, 3, false, Change},
+		"it is kept":                            {trial, Agreed{Revision: 6, Kept: 3}, 3, false, Change},
+		"a fallback replaces a damaged version": {j, Agreed{Revision: 5, Kept: 2}, 1, false, Change},
+		"it is detached and runs its own file":  {detached, Agreed{Revision: 5, Kept: 2}, 0, true, Stay},
 	} {
 		c.a.Cluster, c.a.Whole = "c", c.whole
 		if got := c.j.Course(c.a, c.runs); got != c.want {
@@ -274,9 +274,9 @@ func TestCourse(t *testing.T) {
 	}
 }
 
-// A node that goes back by itself, or starts alone, does not know what the others run, until a
-// majority has told it and no push is under way.
-func TestWhoIsAloneMayBeOld(t *testing.T) {
+// A node that rolls back by itself, or starts alone, is outdated until a majority has confirmed the
+// active version and no push is running.
+func TestNodeThatActsAloneIsOutdated(t *testing.T) {
 	trial := func() *Journal {
 		return &Journal{Version: 3, Cluster: "c", Revision: 5, Trial: &Trial{Push: "p", Former: 2, Until: at(0).In(time.Minute)}}
 	}
@@ -288,8 +288,8 @@ func TestWhoIsAloneMayBeOld(t *testing.T) {
 		name  string
 		j     *Journal
 		alone bool
-		kept  uint64 // what it runs once it hears that version 3 is kept, without it
-		stays bool   // nobody has compared that with version 3
+		kept  uint64 // the version that it runs after learning that version 3 was kept without it
+		stays bool   // still outdated, because that was not compared with version 3
 	}{{"already rolled back", back, true, 3, false}, {"told to go back", told, false, 2, false}, {"started", started, true, 2, true}} {
 		if mark, _ := c.j.Runs(nil, nil); mark.Version != 2 || (mark.Alone != "") != c.alone {
 			t.Errorf("%s: it runs %+v", c.name, mark)
@@ -301,7 +301,7 @@ func TestWhoIsAloneMayBeOld(t *testing.T) {
 			}
 		}
 		if news := (Agreed{Cluster: "c", Kept: 2, Revision: 5}); c.alone && c.j.Course(news, 2) != ReadOn {
-			t.Errorf("%s: it does not ask what is in force", c.name)
+			t.Errorf("%s: it does not query the active version", c.name)
 		}
 		changed := c.j.Agree(Agreed{Cluster: "c", Kept: 3, Revision: 6, Without: true, Whole: true}, time.Time{})
 		if (c.j.Alone != "") != c.stays || c.j.Version != c.kept || changed != (c.kept == 3) {
@@ -310,8 +310,8 @@ func TestWhoIsAloneMayBeOld(t *testing.T) {
 	}
 }
 
-// That counts for its own file too, also while it is detached.
-func TestOwnFileMayBeOld(t *testing.T) {
+// The same applies to the node's own file, even while it is detached.
+func TestOwnFileMayBeOutdated(t *testing.T) {
 	d := In(t.TempDir())
 	for _, j := range []Journal{{Alone: "x"}, {Alone: "x", Version: 1, Detached: &Detached{}}} {
 		if err := d.Update(func(now *Journal) error { *now = j; return nil }); err != nil {

@@ -49,7 +49,7 @@ func TestMessageArrivesWhole(t *testing.T) {
 	}
 }
 
-func TestMemoryFileRidesAlong(t *testing.T) {
+func TestMemoryFileIsPassedWithMessage(t *testing.T) {
 	a, b := pair(t, false)
 	f, err := Memfile("test", map[string]string{"text": strings.Repeat("x", 5<<20)})
 	if err != nil {
@@ -64,7 +64,7 @@ func TestMemoryFileRidesAlong(t *testing.T) {
 		t.Fatalf("got %+v, file %v, err %v", m, got, err)
 	}
 	defer got.Close()
-	for range 2 { // by position: a second reader sees the same
+	for range 2 { // reads by offset, so a second reader sees the same
 		var v map[string]string
 		if err := ReadMemfile(got, &v); err != nil {
 			t.Fatal(err)
@@ -86,7 +86,7 @@ func TestSendNeverWaitsForAReaderThatDoesNotRead(t *testing.T) {
 			return
 		}
 	}
-	t.Fatal("1000 messages of 60 kB were taken without a reader")
+	t.Fatal("1000 messages of 60 kB were accepted without a reader")
 }
 
 func TestReceiveTellsEmptyFromGone(t *testing.T) {
@@ -100,7 +100,7 @@ func TestReceiveTellsEmptyFromGone(t *testing.T) {
 	}
 }
 
-// The guardian keeps its copies open: a process's death is then no end of file.
+// The guardian keeps its copies of the descriptors open, so a process's death causes no EOF.
 func TestWhatADeadProcessWroteIsReadByItsPeer(t *testing.T) {
 	fa, fb, err := Pair()
 	if err != nil {
@@ -132,39 +132,39 @@ func TestWhatADeadProcessWroteIsReadByItsPeer(t *testing.T) {
 	}
 }
 
-func TestTooLargeIsRefusedNotCut(t *testing.T) {
+func TestOversizedMessageIsRejected(t *testing.T) {
 	a, _ := pair(t, false)
 	if err := a.Send(&Message{Event: &Event{Text: strings.Repeat("x", MaxMessage)}}, nil); err == nil {
 		t.Error("a message above MaxMessage was sent")
 	}
 }
 
-// The next process's socket may get the number of a closed one: whoever still reads that takes
-// nothing of it.
-func TestAReaderOfAClosedSocketTakesNoMessageOfTheNext(t *testing.T) {
+// The next process's socket may reuse the descriptor number of a closed one. A goroutine that still
+// reads the closed socket must not receive its messages.
+func TestClosedReaderDoesNotReadReusedDescriptor(t *testing.T) {
 	for range 200 {
 		a, b, err := Pair()
 		if err != nil {
 			t.Fatal(err)
 		}
 		fd, _ := unix.Dup(int(a.Fd()))
-		former, err := New(fd, false)
+		closedConn, err := New(fd, false)
 		if err != nil {
 			t.Fatal(err)
 		}
 		took := make(chan *Message, 1)
-		go func() { m, _, _ := former.Receive(); took <- m }()
+		go func() { m, _, _ := closedConn.Receive(); took <- m }()
 		next, err := New(int(b.Fd()), false)
 		if err != nil {
 			t.Fatal(err)
 		}
-		former.Close()
-		again, _ := unix.Dup(int(a.Fd())) // has the number
+		closedConn.Close()
+		again, _ := unix.Dup(int(a.Fd())) // reuses the number
 		if err := next.Send(&Message{Stop: &Stop{}}, nil); err != nil {
 			t.Fatal(err)
 		}
 		if m := <-took; m != nil {
-			t.Fatalf("descriptor %d, which was %d: it took %+v", again, fd, m)
+			t.Fatalf("descriptor %d, which was %d: the closed reader got %+v", again, fd, m)
 		}
 		unix.Close(again)
 		a.Close()

@@ -18,7 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-const patience = 20 * time.Second
+const waitTimeout = 20 * time.Second
 
 type console struct {
 	mu   sync.Mutex
@@ -67,7 +67,7 @@ func newFakeSyslog(t *testing.T, path string) fakeSyslog {
 func (f fakeSyslog) next(t *testing.T) string {
 	t.Helper()
 	b := make([]byte, 2*syslogMax)
-	f.SetReadDeadline(time.Now().Add(patience))
+	f.SetReadDeadline(time.Now().Add(waitTimeout))
 	n, err := f.Read(b)
 	if err != nil {
 		t.Fatal(err)
@@ -155,7 +155,7 @@ func TestSyslogDaemonMayBeAbsentAndRestart(t *testing.T) {
 	s := open(t, Options{Ident: "k", Syslog: true, SyslogPath: path, Stderr: &out})
 	log := s.Logger()
 	log.Info("nobody there")
-	for deadline := time.Now().Add(patience); !strings.Contains(out.String(), "nobody there"); time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); !strings.Contains(out.String(), "nobody there"); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("without a syslog daemon the line did not go to stderr")
 		}
@@ -168,7 +168,7 @@ func TestSyslogDaemonMayBeAbsentAndRestart(t *testing.T) {
 			for !strings.Contains(daemon.next(t), text) {
 			}
 		}()
-		for i, deadline := 0, time.After(patience); ; i++ {
+		for i, deadline := 0, time.After(waitTimeout); ; i++ {
 			log.Info(text, "i", i)
 			select {
 			case <-got:
@@ -216,7 +216,7 @@ func TestTheCountIsWrittenWhenTheWindowEnds(t *testing.T) {
 	var out console
 	s := open(t, Options{Console: true, Stderr: &out, Window: 20 * time.Millisecond})
 	log := s.Logger()
-	for deadline := time.Now().Add(patience); ; {
+	for deadline := time.Now().Add(waitTimeout); ; {
 		log.Info("again")
 		if strings.Contains(out.String(), "(repeats within 20ms: ") {
 			break
@@ -257,7 +257,7 @@ func TestABlockedConsoleBlocksNobody(t *testing.T) {
 	close(out.hold)
 	s.Close()
 	if want := fmt.Sprintf("log lines dropped, outputs are too slow count=%d", dropped); !strings.Contains(out.String(), want) {
-		t.Errorf("the loss is not told: want %q", want)
+		t.Errorf("the loss is not reported: want %q", want)
 	}
 	if got, want := strings.Count(out.String(), " line i="), n-int(dropped); got != want {
 		t.Errorf("%d lines written, want %d", got, want)
@@ -275,7 +275,7 @@ func TestFileIsAppendedToAndFollowedWhenRotated(t *testing.T) {
 	if err := os.Rename(path, path+".1"); err != nil {
 		t.Fatal(err)
 	}
-	awaitContent(t, path, "") // also where nothing is logged
+	awaitContent(t, path, "") // recreated even if nothing is logged
 	s.Logger().Info("two")
 	awaitContent(t, path, "T INFO two")
 	if err := os.Remove(path); err != nil {
@@ -292,7 +292,7 @@ func TestFileIsAppendedToAndFollowedWhenRotated(t *testing.T) {
 	if d := cmp.Diff([]string{"before\nT INFO one\n", "T INFO three\n"}, got); d != "" {
 		t.Errorf("files (-want +got):\n%s", d)
 	}
-	impossible := filepath.Join(path, "x.log") // a file is no folder
+	impossible := filepath.Join(path, "x.log") // the parent is a regular file
 	if _, err := Open(Options{File: impossible}); err == nil || !strings.Contains(err.Error(), impossible) {
 		t.Errorf("an impossible file: %v", err)
 	}
@@ -300,16 +300,16 @@ func TestFileIsAppendedToAndFollowedWhenRotated(t *testing.T) {
 
 func awaitContent(t *testing.T, path, want string) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
 		if b, err := os.ReadFile(path); err == nil && strings.Contains(withoutTimes(string(b)), want) {
 			return
 		}
 	}
-	t.Fatalf("%s does not come to hold %q", path, want)
+	t.Fatalf("timed out waiting for %s to contain %q", path, want)
 }
 
-// journalctl -p warning finds what begins so (sd-daemon(3)).
-func TestLinesToTheJournalBearTheirPriority(t *testing.T) {
+// journalctl -p warning relies on these prefixes (sd-daemon(3)).
+func TestJournalLinesHavePriorityPrefix(t *testing.T) {
 	out, err := os.Create(filepath.Join(t.TempDir(), "stderr"))
 	if err != nil {
 		t.Fatal(err)
@@ -319,7 +319,7 @@ func TestLinesToTheJournalBearTheirPriority(t *testing.T) {
 	if err := unix.Fstat(int(out.Fd()), &st); err != nil {
 		t.Fatal(err)
 	}
-	for _, stream := range []string{fmt.Sprintf("%d:%d", st.Dev, st.Ino), "1:2"} { // 1:2 is that of whoever started us
+	for _, stream := range []string{fmt.Sprintf("%d:%d", st.Dev, st.Ino), "1:2"} { // 1:2 is inherited from a parent process
 		t.Setenv("JOURNAL_STREAM", stream)
 		s := open(t, Options{Console: true, Stderr: out, Level: slog.LevelDebug})
 		for _, l := range []slog.Level{slog.LevelError, slog.LevelWarn, slog.LevelInfo, slog.LevelDebug} {

@@ -10,14 +10,14 @@ import (
 	"testing"
 )
 
-// faults is how often this process has been given a page.
+// faults returns the number of minor page faults of this process.
 func faults(t *testing.T) int {
 	t.Helper()
 	b, err := os.ReadFile("/proc/self/stat")
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Behind the name come the fields from the third on; the tenth is minflt.
+	// The fields from the third on follow the process name; the tenth is minflt.
 	n, err := strconv.Atoi(strings.Fields(string(b[strings.LastIndexByte(string(b), ')')+2:]))[7])
 	if err != nil {
 		t.Fatal(err)
@@ -25,8 +25,8 @@ func faults(t *testing.T) int {
 	return n
 }
 
-// build allocates many small things, as a process does that sets up instances, and
-// returns the faults.
+// build makes many small allocations, like a process that sets up instances, and returns the number
+// of page faults.
 func build(t *testing.T, size int) int {
 	t.Helper()
 	before := faults(t)
@@ -41,8 +41,8 @@ func build(t *testing.T, size int) int {
 
 const size = 16 << 20
 
-// TestMain is also the process that each case measures: the heap of another test
-// would be in place already.
+// TestMain also runs each measurement in a new process, because the heap of an earlier test would
+// already be mapped.
 func TestMain(m *testing.M) {
 	how := os.Getenv("MEMORY_TEST")
 	if how == "" {
@@ -62,7 +62,7 @@ func TestMain(m *testing.M) {
 	os.Exit(0)
 }
 
-func TestPagesAreInPlaceBeforeTheyAreNeeded(t *testing.T) {
+func TestPagesArePrefaulted(t *testing.T) {
 	measure := func(how string) int {
 		cmd := exec.Command(os.Args[0])
 		cmd.Env = append(os.Environ(), "MEMORY_TEST="+how)
@@ -77,13 +77,13 @@ func TestPagesAreInPlaceBeforeTheyAreNeeded(t *testing.T) {
 		return n
 	}
 	bare, ready, enough := measure("bare"), measure("ready"), measure("enough")
-	t.Logf("faults: %d without, %d with memory made ready, %d when there was no time", bare, ready, enough)
+	t.Logf("faults: %d without prefaulting, %d with it, %d when it was stopped at once", bare, ready, enough)
 	if ready > bare/4 || enough < bare/2 {
-		t.Error("memory is not ready when it should be, or is when it should not")
+		t.Error("prefaulting has no effect, or continues after it was stopped")
 	}
 }
 
-func TestChildIsToldOnce(t *testing.T) {
+func TestExpectedSizeIsReadOnce(t *testing.T) {
 	name, value, _ := strings.Cut(Environ(4711)[0], "=")
 	t.Setenv(name, value)
 	if first, second := Expected(), Expected(); first != 4711 || second != 0 {

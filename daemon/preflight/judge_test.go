@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// A port that lets its own address pass and not the floating one is named once, with those
-// who miss it. Where nothing passes the filter is another one.
+// A switch port that passes a node's own address but not the virtual address is reported once, with
+// the nodes that miss the packets. If nothing passes, a different filter is reported.
 func TestFloatingAddressThatIsFiltered(t *testing.T) {
 	now, vip := time.Now(), From(netip.MustParseAddr("10.0.0.100"))
 	node := func(name, source string) Report {
@@ -38,14 +38,14 @@ func TestFloatingAddressThatIsFiltered(t *testing.T) {
 	}
 	a.Reached = []Reached{{Node: "d", TCP: "no", ARP: "no", Gossip: "no"}}
 	if v := Judge([]Report{a}, map[string]string{"d": "it does not answer"}, now); len(v.Findings) != 0 || v.Silent["d"] != gone {
-		t.Errorf("of a node that is off it says %+v and %+v", v.Silent, v.Findings)
+		t.Errorf("for a node that is down: %+v and %+v", v.Silent, v.Findings)
 	}
 	if v := Judge([]Report{{Node: "a"}}, map[string]string{"b": "nothing came from it"}, now); len(v.Findings) != 0 {
-		t.Errorf("of a node that has not told its time it says %+v", v.Findings)
+		t.Errorf("for a node that has not reported its time: %+v", v.Findings)
 	}
 	b.Reached = []Reached{{Node: "d", TCP: "no", Gossip: "no"}}
 	if v := Judge([]Report{a, b}, map[string]string{"d": "it does not answer"}, now); len(v.Findings) < 4 || v.Silent["d"] == gone {
-		t.Errorf("of a node that ARP reaches it says %+v and %+v", v.Silent, v.Findings)
+		t.Errorf("for a node that replies to ARP: %+v and %+v", v.Silent, v.Findings)
 	}
 	if text := strings.Join(got, ", "); text != "source a>b c, vrrp unicast b>c" {
 		t.Errorf("found %s", text)

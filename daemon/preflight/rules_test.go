@@ -44,17 +44,17 @@ func TestTheRuleThatBlocksIsNamed(t *testing.T) {
 	}
 	quiet := Rules{before: parseNFT(ruleset), now: parseNFT(ruleset)}
 	if text := quiet.Blocks(7946)["input vrrp"]; text != "" {
-		t.Errorf("no counter rose, and it names %s", text)
+		t.Errorf("no counter rose, but %s is reported", text)
 	}
 	old := "*filter\n:INPUT DROP [4:100]\n:OUTPUT ACCEPT [0:0]\n[1:60] -A INPUT -p tcp -m tcp --dport 22 -j ACCEPT\n[2:80] -A INPUT -p vrrp -j DROP\nCOMMIT\n"
 	legacy := Rules{before: nil, now: parseIPTables(old, "iptables")}
 	if got := legacy.Blocks(7946); got["input vrrp"] != "`-A INPUT -p vrrp -j DROP` (iptables)" || got["input mesh"] != "`policy DROP` (iptables, chain INPUT)" {
-		t.Errorf("of iptables it names %v", got)
+		t.Errorf("for iptables: %v", got)
 	}
 }
 
-// Rules about ARP count for ARP alone. One that names an address silences that one, whether
-// it names it or all others.
+// ARP rules only affect ARP. A rule with an address match silences the matching addresses, whether
+// the match is positive or negated.
 func TestRulesThatSilenceAnAddress(t *testing.T) {
 	r := Rules{now: append(parseNFT(`table arp f {
 	chain o {
@@ -68,7 +68,7 @@ func TestRulesThatSilenceAnAddress(t *testing.T) {
 }
 `), parseIPTables("*filter\n:INPUT ACCEPT\n-A INPUT -j DROP -d 10.0.0.200\n", "arp")...)}
 	if got := r.Blocks(7946); len(got) != 0 {
-		t.Errorf("in the way of all is %v", got)
+		t.Errorf("ARP rules are reported as blocking other traffic: %v", got)
 	}
 	for vip, want := range map[string]int{"10.0.0.2": 0, "10.0.0.50": 1, "10.0.0.100": 2, "10.0.0.200": 2} {
 		if got := r.silenced([]netip.Addr{netip.MustParseAddr(vip)}); len(got) != want {

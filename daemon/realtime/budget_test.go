@@ -26,8 +26,8 @@ func policies(t *testing.T) map[uint32]int {
 	return out
 }
 
-// The test changes its whole process, so that it is one of its own.
-func TestWhoNeedsTooMuchIsOrdinaryForAWhile(t *testing.T) {
+// The test changes the scheduling of its whole process, so it runs in a child process.
+func TestExceedingTheBudgetSuspendsRealTime(t *testing.T) {
 	const inner = "KEEPMESH_TEST_BUDGET"
 	if os.Getenv(inner) == "" {
 		cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v")
@@ -39,9 +39,9 @@ func TestWhoNeedsTooMuchIsOrdinaryForAWhile(t *testing.T) {
 		t.Logf("%s", out)
 		return
 	}
-	runtime.GOMAXPROCS(1) // as the vrrp process has it
-	told := make(chan bool, 4)
-	b := Budget{OnChange: func(on bool) { told <- on }}
+	runtime.GOMAXPROCS(1) // as in the vrrp process
+	changes := make(chan bool, 4)
+	b := Budget{OnChange: func(on bool) { changes <- on }}
 	if err := b.Begin(0); err != nil {
 		if os.Getenv("HA_REQUIRE") == "all" {
 			t.Fatal(err)
@@ -51,21 +51,21 @@ func TestWhoNeedsTooMuchIsOrdinaryForAWhile(t *testing.T) {
 	if p := policies(t); !b.Now() || p[unix.SCHED_NORMAL] > 0 {
 		t.Fatalf("threads by policy: %v", p)
 	}
-	// A loop gone mad lets nobody have the only turn of the runtime.
+	// A runaway loop keeps the runtime's only P busy.
 	began := time.Now()
 	for n := 0; b.Now(); n++ {
 		if time.Since(began) > 4*time.Second {
-			t.Fatal("it still is a real-time one after 4 s of computing")
+			t.Fatal("the process is still real-time after 4 s of computing")
 		}
 	}
-	if on := <-told; on || policies(t)[unix.SCHED_RR] > 0 {
-		t.Errorf("told %v; threads by policy: %v", on, policies(t))
+	if on := <-changes; on || policies(t)[unix.SCHED_RR] > 0 {
+		t.Errorf("OnChange got %v; threads by policy: %v", on, policies(t))
 	}
-	t.Logf("an ordinary process after %s", time.Since(began))
+	t.Logf("normal scheduling after %s", time.Since(began))
 	if err := b.End(); err != nil || b.Begun() {
 		t.Errorf("%v", err)
 	}
-	// It may begin again, and what it starts then is as real-time as it is.
+	// The budget can be started again, and its new threads are real-time too.
 	if err := b.Begin(0); err != nil || !b.Now() {
 		t.Fatal(err)
 	}

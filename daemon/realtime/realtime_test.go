@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func TestRequestTravelsByEnvironment(t *testing.T) {
+func TestRequestRoundTripsThroughEnvironment(t *testing.T) {
 	for _, want := range []Request{
 		{Priority: 50, TimeMicros: 10000, NoSwap: true, Nice: -5}, {NoSwap: true}, {Nice: 3}, {Priority: 1},
 	} {
@@ -23,7 +23,7 @@ func TestRequestTravelsByEnvironment(t *testing.T) {
 	}
 }
 
-// A run-time limit alone asks for nothing: it only bounds a priority.
+// A run-time limit alone requests nothing: it only bounds a real-time priority.
 func TestOrdinarySchedulingNeedsNoEnvironment(t *testing.T) {
 	for _, r := range []Request{{}, {TimeMicros: 10000}} {
 		if env := r.Environ(); env != nil {
@@ -32,7 +32,7 @@ func TestOrdinarySchedulingNeedsNoEnvironment(t *testing.T) {
 	}
 }
 
-func TestGarbageAsksForNothing(t *testing.T) {
+func TestInvalidRequestIsRejected(t *testing.T) {
 	for _, text := range []string{"", "50", "50:1:true", "x:1:true:0", "50:-1:true:0", "50:1:maybe:0"} {
 		if r, ok := parse(text); ok {
 			t.Errorf("%q is read as %+v", text, r)
@@ -40,8 +40,8 @@ func TestGarbageAsksForNothing(t *testing.T) {
 	}
 }
 
-// The runtime has threads before the program begins.
-func TestEveryThreadIsAsNiceAsAsked(t *testing.T) {
+// The runtime starts threads before main runs.
+func TestNiceAppliesToEveryThread(t *testing.T) {
 	end := make(chan struct{})
 	defer close(end)
 	for range 3 {
@@ -67,8 +67,8 @@ func TestEveryThreadIsAsNiceAsAsked(t *testing.T) {
 	}
 }
 
-// While it rushes the thread stands above others, and afterwards where it stood.
-func TestBoostGivesBackWhatItTook(t *testing.T) {
+// The thread has real-time priority during the boost, and its previous policy afterwards.
+func TestBoostRestoresPreviousPolicy(t *testing.T) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	now := func() uint32 {
@@ -83,7 +83,7 @@ func TestBoostGivesBackWhatItTook(t *testing.T) {
 	during := now()
 	done()
 	if during != unix.SCHED_FIFO && schedule(0, unix.SCHED_FIFO, 1) == nil {
-		t.Errorf("while it rushed the policy was %d", during)
+		t.Errorf("during the boost the policy was %d", during)
 		_ = schedule(0, int(before), 0)
 	}
 	if after := now(); after != before {

@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// What goes wrong just before the end of the watch is looked at until it is known whether it lasts;
-// what comes and goes does not hold the push up for ever.
-func TestWatchDoesNotEndInDoubt(t *testing.T) {
+// A problem that appears just before the end of the watch extends it until it is known whether the
+// problem lasts. An intermittent problem does not delay the push forever.
+func TestPendingProblemExtendsTheWatch(t *testing.T) {
 	for name, c := range map[string]struct {
-		until time.Duration // there are doubts
-		kept  time.Duration // about then
+		until time.Duration // doubts are reported until then
+		kept  time.Duration // when the version should be kept, approximately
 	}{
 		"nothing is wrong":  {0, 5 * time.Second},
 		"it is over soon":   {6 * time.Second, 7 * time.Second},

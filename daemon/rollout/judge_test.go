@@ -25,25 +25,25 @@ func TestWhatCountsAgainstAVersion(t *testing.T) {
 		after       []Seen
 		unreachable string
 		beside      string
-		want        string // of the reason; empty: nothing
+		want        string // part of the reason; empty: no rollback
 		within      time.Duration
 	}{
 		{name: "all is well", after: []Seen{said("a", false, "MASTER"), said("b", true, "BACKUP"), said("c", true, "BACKUP")}},
 		{name: "an instance in FAULT", after: []Seen{said("a", false, "MASTER"), said("b", true, "FAULT")}, want: "VI_1 is in FAULT on b", within: 2 * time.Second},
-		{name: "it was before", before: []Seen{said("a", false, "MASTER"), said("b", false, "FAULT")}, after: []Seen{said("a", false, "MASTER"), said("b", true, "FAULT")}},
-		{name: "a node that has not changed has it too", after: []Seen{said("a", false, "MASTER"), said("b", true, "FAULT"), said("c", false, "FAULT")}},
-		{name: "it has not changed itself", after: []Seen{said("a", true, "MASTER"), said("b", false, "FAULT")}},
+		{name: "it was in FAULT before", before: []Seen{said("a", false, "MASTER"), said("b", false, "FAULT")}, after: []Seen{said("a", false, "MASTER"), said("b", true, "FAULT")}},
+		{name: "an unchanged node is in FAULT too", after: []Seen{said("a", false, "MASTER"), said("b", true, "FAULT"), said("c", false, "FAULT")}},
+		{name: "only an unchanged node is in FAULT", after: []Seen{said("a", true, "MASTER"), said("b", false, "FAULT")}},
 		{name: "no holder", after: []Seen{said("a", true, "BACKUP"), said("b", true, "BACKUP")}, want: "no node holds 10.0.0.1/24 any more", within: 1500 * time.Millisecond},
 		{name: "nobody held it before", before: []Seen{said("a", false, "BACKUP")}, after: []Seen{said("a", true, "BACKUP")}},
 		{name: "two holders", after: []Seen{said("a", false, "MASTER"), said("b", true, "MASTER")}, want: "a and b both hold", within: 5 * time.Second},
-		{name: "two holders, which write it in two ways", after: []Seen{said("a", false, "MASTER"), written(said("b", true, "MASTER"), "10.0.0.1/32")}, want: "a and b both hold", within: 5 * time.Second},
-		{name: "it is written in another way", after: []Seen{written(said("a", true, "BACKUP"), "10.0.0.1/32"), written(said("b", true, "BACKUP"), "10.0.0.1/32")}, want: "no node holds 10.0.0.1/32 any more", within: 1500 * time.Millisecond},
+		{name: "two holders with different prefix lengths", after: []Seen{said("a", false, "MASTER"), written(said("b", true, "MASTER"), "10.0.0.1/32")}, want: "a and b both hold", within: 5 * time.Second},
+		{name: "no holder after a change of the prefix length", after: []Seen{written(said("a", true, "BACKUP"), "10.0.0.1/32"), written(said("b", true, "BACKUP"), "10.0.0.1/32")}, want: "no node holds 10.0.0.1/32 any more", within: 1500 * time.Millisecond},
 		{name: "nobody reaches it", after: []Seen{said("a", true, "MASTER"), said("b", true, "BACKUP")}, unreachable: "10.0.0.1/24", want: "no neighbour reaches 10.0.0.1/24, which a holds", within: time.Second},
-		{name: "a stranger answers too", after: []Seen{said("a", true, "MASTER"), said("b", true, "BACKUP")}, beside: "10.0.0.1/24", want: "a host, which is not a member, answers for 10.0.0.1/24 beside a", within: 1200 * time.Millisecond},
-		{name: "a stranger answers for a new address", after: []Seen{said("a", true, "MASTER"), written(said("b", true, "MASTER"), "10.0.0.9/24")}, beside: "10.0.0.9/24"},
+		{name: "a duplicate IP", after: []Seen{said("a", true, "MASTER"), said("b", true, "BACKUP")}, beside: "10.0.0.1/24", want: "a host, which is not a member, answers for 10.0.0.1/24 beside a", within: 1200 * time.Millisecond},
+		{name: "a duplicate IP for a new address", after: []Seen{said("a", true, "MASTER"), written(said("b", true, "MASTER"), "10.0.0.9/24")}, beside: "10.0.0.9/24"},
 		{name: "a check fails", after: []Seen{said("a", false, "MASTER"), said("b", true, "BACKUP", "web:80")}, want: "web:80 fails on b", within: 2 * time.Second},
 		{name: "it fails everywhere", after: []Seen{said("a", false, "MASTER", "web:80"), said("b", true, "BACKUP", "web:80")}},
-		{name: "the version has it no more, and the others have yet to change", after: []Seen{written(said("a", true, "MASTER"), "10.0.0.9/24"), said("b", false, "BACKUP")}},
+		{name: "the version removes the address, and other nodes have yet to switch", after: []Seen{written(said("a", true, "MASTER"), "10.0.0.9/24"), said("b", false, "BACKUP")}},
 		{name: "the instance is gone from all", after: []Seen{{Node: "a", Runs: true}, {Node: "b", Runs: true}}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -68,7 +68,7 @@ func TestWhatCountsAgainstAVersion(t *testing.T) {
 					continue
 				}
 				if now == 0 {
-					t.Errorf("it counts at once: between two holders there is a moment without one")
+					t.Errorf("it counts at once, although every handover has a moment without a holder")
 				}
 				if c.want == "" || !strings.Contains(bad.Why, c.want) || now > c.within {
 					t.Errorf("after %s: %s", now, bad.Why)
@@ -76,13 +76,13 @@ func TestWhatCountsAgainstAVersion(t *testing.T) {
 				return
 			}
 			if c.want != "" {
-				t.Errorf("%q is not said", c.want)
+				t.Errorf("%q is not reported", c.want)
 			}
 		})
 	}
 }
 
-// A holder that died is the cause, and not the version that its neighbours try.
+// If the holder dies, that is reported as the cause, not the version that other nodes have on trial.
 func TestDeadHolderIsNamed(t *testing.T) {
 	nodes := []Seen{said("a", false, "MASTER"), said("b", true, "BACKUP")}
 	j := Judge{Baseline: Before(nodes, Answered{})}
@@ -101,12 +101,12 @@ func TestDeadHolderIsNamed(t *testing.T) {
 			return
 		}
 	}
-	t.Error("nothing is said")
+	t.Error("nothing is reported")
 }
 
-// A holder that is busy says nothing for a while, and its successor is not heard of at
-// once: that is no address without a holder.
-func TestWhoIsLateIsNotJudged(t *testing.T) {
+// A busy holder reports nothing for a while, and its successor's report takes time. That does not
+// mean that the address has no holder.
+func TestStaleReportsAreNotJudged(t *testing.T) {
 	nodes := []Seen{said("a", true, "MASTER"), said("b", true, "BACKUP"), said("c", false, "BACKUP")}
 	j := Judge{Baseline: Before(nodes, Answered{})}
 	look := func(from, to time.Duration) (Bad, bool) {
@@ -123,20 +123,20 @@ func TestWhoIsLateIsNotJudged(t *testing.T) {
 		return Bad{}, false
 	}
 	if bad, any := look(0, 8*time.Second); any {
-		t.Errorf("a is late, and it counts: %s", bad.Why)
+		t.Errorf("a's stale report counts: %s", bad.Why)
 	}
-	// Its last word was that it lets go.
+	// Its last report was that it released the address.
 	nodes[0].Instances[0].State, nodes[0].At = "BACKUP", 8*time.Second
 	if bad, any := look(8*time.Second, 16*time.Second); any {
-		t.Errorf("a has not been heard since, and it counts: %s", bad.Why)
+		t.Errorf("a has not reported since, but it counts: %s", bad.Why)
 	}
 	nodes[0].At = 16 * time.Second
 	if _, any := look(16*time.Second, 17*time.Second); !any {
-		t.Error("no node holds the address, as all say, and it does not count")
+		t.Error("all nodes report that there is no holder, but it does not count")
 	}
 }
 
-// With long intervals others take longer to take over what was resigned.
+// With long advert intervals, the takeover after a resignation takes longer.
 func TestSlowTakeoverIsNoLoss(t *testing.T) {
 	for down, want := range map[time.Duration]time.Duration{0: graceNone, 3609 * time.Millisecond: 1403 * time.Millisecond, 15 * time.Second: 5200 * time.Millisecond} {
 		nodes := []Seen{said("a", true, "MASTER"), said("b", true, "BACKUP")}
@@ -152,7 +152,7 @@ func TestSlowTakeoverIsNoLoss(t *testing.T) {
 				break
 			}
 			if now > time.Minute {
-				t.Fatal("nobody misses the address")
+				t.Fatal("the missing holder is never reported")
 			}
 		}
 	}
@@ -165,8 +165,8 @@ func TestHoldersAreLastAndOneAtATime(t *testing.T) {
 	}
 }
 
-// A node reads that the version is kept before the leader looks again: nobody is told to
-// go back before the log says so.
+// A node reads that the version is kept before the leader's next poll. No node is told to roll back
+// before the log says so.
 func TestKeptVersionIsNotUndoneOnOneNode(t *testing.T) {
 	m := New(Plan{Steps: [][]string{{"a", "b"}}}, Trying, "", 0)
 	at := time.Duration(0)
@@ -191,7 +191,7 @@ func TestKeptVersionIsNotUndoneOnOneNode(t *testing.T) {
 	}
 }
 
-// Another leader takes a confirmed push up, and one node is late.
+// Another leader resumes a confirmed push, and one node is late.
 func TestSuccessorWaitsForALateNode(t *testing.T) {
 	m := New(Plan{Steps: [][]string{{"a"}, {"b"}}, Confirm: time.Minute}, Confirming, "", 0)
 	m.Step(time.Second, Report{Node: "a", Asked: time.Second, Runs: true})
@@ -204,8 +204,8 @@ func TestSuccessorWaitsForALateNode(t *testing.T) {
 	}
 }
 
-// Where all have to switch at the same moment, none does before the last one can be reached.
-func TestNobodySwitchesAloneWhereAllHaveTo(t *testing.T) {
+// If all nodes must switch at once, none switches before all are reachable.
+func TestAtOnceWaitsForAllNodes(t *testing.T) {
 	for _, atOnce := range []bool{false, true} {
 		m := New(Plan{Steps: [][]string{{"a", "b"}}, AtOnce: atOnce}, Trying, "", 0)
 		m.node("a").state, m.node("b").state = previous, previous
@@ -220,11 +220,11 @@ func TestNobodySwitchesAloneWhereAllHaveTo(t *testing.T) {
 	}
 }
 
-// A successor may find another order, since a node that was silent counts as a holder: the watch
-// at the end begins when the last node has switched, whichever that was.
-func TestWatchAtTheEndIsWholeInAnyOrder(t *testing.T) {
+// A new leader may compute another order, since a silent node counts as a holder. The final watch
+// starts when the last node has switched, whichever that was.
+func TestFinalWatchHasFullLengthInAnyOrder(t *testing.T) {
 	m := New(Plan{Steps: [][]string{{"a"}, {"b"}, {"c"}}, Watch: 2 * time.Second, AtEnd: 8 * time.Second}, Trying, "", 0)
-	const switched = 10 * time.Second // of b; the others did so before
+	const switched = 10 * time.Second // when b switches; the other nodes did so before
 	for now := time.Duration(0); now < time.Minute; now += 100 * time.Millisecond {
 		for _, name := range []string{"a", "b", "c"} {
 			m.Step(now, Report{Node: name, Asked: now, Runs: name != "b" || now >= switched})

@@ -14,10 +14,10 @@ import (
 )
 
 var seeds = flag.Uint64("seeds", 1500, "how many orders of events to search")
-var seed = flag.Uint64("seed", 0, "search this one alone, and tell what happens")
+var seed = flag.Uint64("seed", 0, "run only this seed and print its trace")
 
-// sim is a cluster in memory: nodes with the journal that they have on disk, a log,
-// leaders that come and go, and messages that are late or lost.
+// sim is an in-memory cluster: nodes with their journals, a log, changing leaders, and delayed or
+// lost messages.
 type sim struct {
 	t       *testing.T
 	rand    *rand.Rand
@@ -28,7 +28,7 @@ type sim struct {
 	flight  []flying
 	trace   []string
 	loss    float64
-	healing time.Duration // from then on nothing is lost, and nobody dies
+	healing time.Duration // from then on there are no faults
 }
 
 type simLog struct {
@@ -37,7 +37,7 @@ type simLog struct {
 	push     string
 	phase    Phase
 	why      string
-	word     bool // somebody confirms
+	word     bool // an operator has confirmed the push
 }
 
 type simNode struct {
@@ -46,7 +46,7 @@ type simNode struct {
 	up      bool
 	cut     bool
 	broken  bool          // cannot apply the version
-	back    time.Duration // it ran the version last
+	back    time.Duration // when it last ran the new version
 }
 
 func (n *simNode) runs() uint64 {
@@ -78,7 +78,7 @@ func (s *sim) say(format string, args ...any) {
 	s.trace = append(s.trace, fmt.Sprintf("%8.3f ", s.now.Seconds())+fmt.Sprintf(format, args...))
 }
 
-// send delivers after a while, or never.
+// send delivers a message after a delay, or loses it.
 func (s *sim) send(n *simNode, do func()) {
 	if s.now < s.healing && s.rand.Float64() < s.loss {
 		return
@@ -102,8 +102,8 @@ func (s *sim) plan(confirm time.Duration) Plan {
 	return Plan{Steps: Steps(nodes), Watch: 5 * time.Second, Confirm: confirm}
 }
 
-// elect makes another leader, which knows the log alone. The former one may go on for
-// a moment: what it still sends arrives.
+// elect creates a new leader, which knows only the log. Messages that the previous leader has sent
+// may still arrive.
 func (s *sim) elect(confirm time.Duration) {
 	id := 1
 	if s.leader != nil {
@@ -142,7 +142,7 @@ func (s *sim) step(l *simLeader, e Event) {
 	}
 }
 
-// order reaches a node, which answers with a report.
+// order sends a request to a node, which replies with a report.
 func (s *sim) order(l *simLeader, name string, do func(*simNode)) {
 	for _, n := range s.nodes {
 		if n.name == name {
@@ -171,7 +171,7 @@ func (s *sim) answer(l *simLeader, n *simNode, e Event) {
 	})
 }
 
-// write is a compare-and-set by the leader, who is not the only one to write.
+// write is a compare-and-set by the leader, which is not the only writer.
 func (s *sim) write(l *simLeader, p Phase) {
 	revision := s.log.revision
 	do := func() {
@@ -196,7 +196,7 @@ func (s *sim) write(l *simLeader, p Phase) {
 	s.flight = append(s.flight, flying{s.now + time.Duration(s.rand.IntN(300))*time.Millisecond, do})
 }
 
-// watch notes when a node leaves the version, for whatever reason.
+// watch records when each node last ran the new version.
 func (s *sim) watch() {
 	for _, n := range s.nodes {
 		if n.runs() == newVersion {
@@ -205,8 +205,8 @@ func (s *sim) watch() {
 	}
 }
 
-// kept checks the invariant of that moment: nobody may have left the version for
-// longer than a silence that the leader could not have noticed.
+// kept checks the invariant for keeping a version: no node may have left it longer ago than the
+// leader could fail to notice.
 func (s *sim) kept() {
 	for _, n := range s.nodes {
 		if n.runs() != newVersion && s.now-n.back > 2*Fresh {
@@ -220,7 +220,7 @@ func (s *sim) fail(format string, args ...any) {
 	s.t.Fatalf("%s\n%s", fmt.Sprintf(format, args...), strings.Join(s.trace, "\n"))
 }
 
-// live is what a node does by itself: its deadline, and the log where it reaches it.
+// live runs a node's own logic: it checks its deadline, and follows the log if it can reach it.
 func (s *sim) live(n *simNode) {
 	if !n.up {
 		return
@@ -239,7 +239,7 @@ func (s *sim) live(n *simNode) {
 	}
 }
 
-// disturb does one of the things that happen at night.
+// disturb injects one random fault or event.
 func (s *sim) disturb(confirm time.Duration) {
 	n := s.nodes[s.rand.IntN(len(s.nodes))]
 	switch s.rand.IntN(7) {
@@ -346,15 +346,15 @@ func run(t *testing.T, number uint64) []string {
 			broken = broken || n.broken
 		}
 		if !broken && s.log.kept != newVersion {
-			s.fail("undone although nothing has gone wrong")
+			s.fail("rolled back although nothing has gone wrong")
 		}
 	}
 	s.say("the end: version %d on all", s.log.kept)
 	return s.trace
 }
 
-// Every push ends, and all nodes end on the version that the log has, whatever the
-// order of events. Both ends have to be met.
+// In any order of events, every push ends and all nodes end on the log's version. The search must
+// cover both outcomes.
 func TestAnyOrderOfEvents(t *testing.T) {
 	if *seed > 0 {
 		t.Log(strings.Join(run(t, *seed), "\n"))
@@ -369,11 +369,11 @@ func TestAnyOrderOfEvents(t *testing.T) {
 			}
 		})
 		if t.Failed() {
-			t.Fatalf("seed %d breaks it; -seed %d tells the story alone", n, n)
+			t.Fatalf("seed %d fails; -seed %d prints its trace", n, n)
 		}
 	}
 	t.Logf("%d of %d pushes were kept", kept, *seeds)
 	if kept < int(*seeds)/20 || kept > int(*seeds)*19/20 {
-		t.Errorf("%d of %d pushes were kept: the search does not meet both ends", kept, *seeds)
+		t.Errorf("%d of %d pushes were kept: the search does not cover both outcomes", kept, *seeds)
 	}
 }

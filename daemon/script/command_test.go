@@ -16,7 +16,7 @@ func mustLink(t *testing.T, target, link string) {
 }
 
 // The wanted paths are what keepalived 2.2.7 executes.
-func TestResolveFollowsLinksIntoOtherFoldersOnly(t *testing.T) {
+func TestResolveFollowsOnlyLinksIntoOtherDirectories(t *testing.T) {
 	dir, err := filepath.EvalSymlinks(t.TempDir())
 	if err != nil {
 		t.Fatal(err)

@@ -22,7 +22,7 @@ import (
 	"github.com/keepmesh/keepmesh/lab/testlog"
 )
 
-const patience = 20 * time.Second
+const waitTimeout = 20 * time.Second
 
 func newExecutor(t *testing.T, log *slog.Logger) *Executor {
 	t.Helper()
@@ -31,7 +31,7 @@ func newExecutor(t *testing.T, log *slog.Logger) *Executor {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 		defer cancel()
 		e.Close(ctx)
 	})
@@ -53,7 +53,7 @@ func await(t *testing.T, r *Run) Result {
 	select {
 	case <-r.Ended():
 		return r.Result()
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Fatalf("script %s has not ended", r.cmd.Line)
 		panic("unreachable")
 	}
@@ -64,8 +64,7 @@ func run(t *testing.T, e *Executor, line string, extra ...string) Result {
 	return await(t, e.Start(resolved(t, line), extra, 0, nil))
 }
 
-// writeScript makes an executable file that anybody may read, in a folder that
-// anybody may enter.
+// writeScript creates a world-readable executable in a world-accessible directory.
 func writeScript(t *testing.T, text string) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("/tmp", "scripttest")
@@ -92,7 +91,7 @@ func read(t *testing.T, path string) string {
 // awaitFile waits until the file has content and returns it.
 func awaitFile(t *testing.T, path string) string {
 	t.Helper()
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(2 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); time.Now().Before(deadline); time.Sleep(2 * time.Millisecond) {
 		if b, err := os.ReadFile(path); err == nil && bytes.HasSuffix(b, []byte("\n")) {
 			return strings.TrimSpace(string(b))
 		}
@@ -101,7 +100,7 @@ func awaitFile(t *testing.T, path string) string {
 	panic("unreachable")
 }
 
-func TestResultTellsHowAScriptEnded(t *testing.T) {
+func TestResultDescribesHowAScriptEnded(t *testing.T) {
 	e := newExecutor(t, nil)
 	for _, tc := range []struct {
 		line, want string
@@ -118,7 +117,7 @@ func TestResultTellsHowAScriptEnded(t *testing.T) {
 	}
 }
 
-func TestExtraWordsFollowTheConfigured(t *testing.T) {
+func TestExtraArgumentsFollowConfiguredOnes(t *testing.T) {
 	e := newExecutor(t, nil)
 	path := writeScript(t, "#!/bin/sh\nfor a; do echo \"<$a>\"; done > $0.out\n")
 	run(t, e, path+` "x y" '' z`, "INSTANCE", "VI 1", "MASTER", "100")
@@ -131,7 +130,7 @@ func TestExtraWordsFollowTheConfigured(t *testing.T) {
 func TestTimeoutKillsTheGroupWithGrandchildren(t *testing.T) {
 	e := newExecutor(t, nil)
 	e.killAfter = 50 * time.Millisecond
-	for name, trap := range map[string]string{"willing": "", "deaf": "trap '' TERM\n"} {
+	for name, trap := range map[string]string{"exits on SIGTERM": "", "ignores SIGTERM": "trap '' TERM\n"} {
 		t.Run(name, func(t *testing.T) {
 			path := writeScript(t, "#!/bin/sh\n"+trap+"sleep 1000 &\necho $! > $0.pid\nwait\nwait\n")
 			r := e.Start(resolved(t, path), nil, time.Second, nil)
@@ -148,17 +147,16 @@ func TestTimeoutKillsTheGroupWithGrandchildren(t *testing.T) {
 	}
 }
 
-// awaitGone waits until a process is no more, or only a zombie that its new
-// parent has not reaped yet.
+// awaitGone waits until a process is gone, or is a zombie that its new parent has not reaped yet.
 func awaitGone(t *testing.T, pid int) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(2 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); time.Now().Before(deadline); time.Sleep(2 * time.Millisecond) {
 		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 		if err != nil || bytes.Contains(stat, []byte(") Z ")) {
 			return
 		}
 	}
-	t.Errorf("process %d still lives", pid)
+	t.Errorf("process %d is still running", pid)
 }
 
 func TestASuccessfulScriptLeavesItsDaemonAlive(t *testing.T) {
@@ -169,7 +167,7 @@ func TestASuccessfulScriptLeavesItsDaemonAlive(t *testing.T) {
 	}
 	pid, _ := strconv.Atoi(strings.TrimSpace(read(t, path+".pid")))
 	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
-		t.Errorf("what the script started is gone: %v", err)
+		t.Errorf("the script's background process is gone: %v", err)
 	}
 }
 
@@ -192,7 +190,7 @@ func TestScriptsStartInOrder(t *testing.T) {
 
 func awaitPid(t *testing.T, r *Run) int {
 	t.Helper()
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
 		r.mu.Lock()
 		pid := r.pid
 		r.mu.Unlock()
@@ -208,7 +206,7 @@ func awaitPid(t *testing.T, r *Run) int {
 func TestScriptsRunInAUserNamespace(t *testing.T) {
 	if os.Getenv("SCRIPT_TEST_USERNS") != "" {
 		if mayCallSetgroups() {
-			t.Fatal("setgroups is allowed here: the test tests nothing")
+			t.Fatal("setgroups is allowed here, so the test would prove nothing")
 		}
 		if r := run(t, newExecutor(t, nil), "/bin/sh -c 'exit 5'"); r.Code != 5 {
 			t.Fatalf("got %v", r)
@@ -228,16 +226,15 @@ func TestScriptsRunInAUserNamespace(t *testing.T) {
 		if os.Getenv("HA_REQUIRE") == "all" {
 			t.Fatal(err)
 		}
-		t.Skipf("no user namespace can be made: %v", err)
+		t.Skipf("cannot create a user namespace: %v", err)
 	}
 	if err != nil {
 		t.Errorf("%v:\n%s", err, out)
 	}
 }
 
-// ordinarySignals takes the C library's own two, 32 and 33, out of a mask: its
-// posix_spawn leaves them ignored, whoever starts the tests by it (make does),
-// and no Go program can change that.
+// ordinarySignals removes the C library's two signals, 32 and 33, from a mask. They stay ignored in
+// a process started by its posix_spawn, as make does, and a Go program cannot change that.
 func ordinarySignals(t *testing.T, hex string) string {
 	t.Helper()
 	mask, err := strconv.ParseUint(hex, 16, 64)
@@ -302,7 +299,7 @@ func TestAnotherUserRunsTheScript(t *testing.T) {
 	}
 	want := fmt.Sprintf("text=%d\ntext=%d\ntext=%d\n", c.UID, c.GID, c.GID)
 	got := ""
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline) && got != want; time.Sleep(2 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); time.Now().Before(deadline) && got != want; time.Sleep(2 * time.Millisecond) {
 		got = ""
 		for _, l := range strings.Split(log.String(), "\n") {
 			if i := strings.LastIndex(l, "text="); i >= 0 {
@@ -325,12 +322,12 @@ func TestFailureToStartIsAResult(t *testing.T) {
 		if r.OK() || !errors.Is(r.Err, syscall.ENOENT) || !strings.HasPrefix(r.String(), "cannot run: ") {
 			t.Errorf("got %v", r)
 		}
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Fatal("done was not called")
 	}
 }
 
-func TestCloseEndsWhatRunsAndRefusesMore(t *testing.T) {
+func TestCloseStopsScriptsAndRejectsNewOnes(t *testing.T) {
 	e := newExecutor(t, nil)
 	deaf := writeScript(t, "#!/bin/sh\ntrap '' TERM\necho $$ > $0.pid\nwhile :; do sleep 1000; done\n")
 	r := e.Start(resolved(t, deaf), nil, 0, nil)
@@ -378,8 +375,8 @@ func TestScriptDiesWithTheDaemon(t *testing.T) {
 	awaitGone(t, pid)
 }
 
-// needOtherUsers skips where files cannot be given to other users nor
-// processes run as them: without root, and in a user namespace.
+// needOtherUsers skips the test if it cannot chown files to other users or run processes as them, as
+// without root or in a user namespace.
 func needOtherUsers(t *testing.T) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "probe")
@@ -393,12 +390,12 @@ func needOtherUsers(t *testing.T) {
 	if os.Getenv("HA_REQUIRE") == "all" {
 		t.Fatal(err)
 	}
-	t.Skipf("no other users can be had: %v", err)
+	t.Skipf("cannot use other users: %v", err)
 }
 
-// When memory runs out the kernel shall end a check rather than the daemon, and what a
-// notify script has begun no sooner than anything else.
-func TestScriptsAreEndedBeforeTheDaemonWhenMemoryIsShort(t *testing.T) {
+// The OOM killer should pick a check before the daemon, but must not prefer a notify script or its
+// children to other processes.
+func TestOOMScoreOfScripts(t *testing.T) {
 	var log bytes.Buffer
 	var mu sync.Mutex
 	e := newExecutor(t, slog.New(slog.NewTextHandler(writerFunc(func(p []byte) (int, error) {
@@ -419,9 +416,9 @@ func TestScriptsAreEndedBeforeTheDaemonWhenMemoryIsShort(t *testing.T) {
 			return log.String()
 		}
 		line := fmt.Sprintf("text=%d\n", want)
-		for end := time.Now().Add(patience); !strings.Contains(said(), line); time.Sleep(time.Millisecond) {
+		for end := time.Now().Add(waitTimeout); !strings.Contains(said(), line); time.Sleep(time.Millisecond) {
 			if time.Now().After(end) {
-				t.Fatalf("with timeout %v it said %s, want %d", timeout, said(), want)
+				t.Fatalf("with timeout %v the output is %s, want %d", timeout, said(), want)
 			}
 		}
 	}
@@ -431,7 +428,7 @@ type writerFunc func([]byte) (int, error)
 
 func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
-// Running is the number of scripts that run or wait for their start.
+// Running is the number of scripts that are running or waiting to start.
 func (e *Executor) Running() int {
 	e.mu.Lock()
 	defer e.mu.Unlock()

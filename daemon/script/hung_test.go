@@ -15,8 +15,8 @@ import (
 	"github.com/keepmesh/keepmesh/internal/fsguard"
 )
 
-// hang blocks every open of a file, that of execve included, with a lease. The daemon's control
-// process has one processor, and so has the test.
+// hang uses a file lease to block every open of a file, including that of execve. It sets GOMAXPROCS
+// to 1, as in the daemon's control process.
 func hang(t *testing.T, path string) (resume func()) {
 	t.Helper()
 	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
@@ -77,7 +77,7 @@ func TestAHungProgramTimesOutAndBlocksNothingElse(t *testing.T) {
 			default:
 			}
 			resume()
-			r := e.Start(c, nil, patience, nil)
+			r := e.Start(c, nil, waitTimeout, nil)
 			if res := await(t, r); !res.OK() {
 				t.Errorf("after the hang: %v", res)
 			}
@@ -142,12 +142,13 @@ func TestADeferredCommandIsCheckedBeforeItRuns(t *testing.T) {
 	if err := os.Chmod(filepath.Dir(path), 0o777); err != nil {
 		t.Fatal(err)
 	}
-	if res := await(t, e.Start(c, nil, patience, nil)); os.Geteuid() == 0 && !strings.Contains(res.String(), "unsafe permissions") {
+	if res := await(t, e.Start(c, nil, waitTimeout, nil)); os.Geteuid() == 0 && !strings.Contains(res.String(), "unsafe permissions") {
 		t.Errorf("in a directory that anybody may write to: %+v", res)
 	}
 }
 
-// On a busy host scripts wait for those before them. That is no timeout as long as forks come through.
+// On a busy host, scripts queue behind earlier ones. That is not a timeout as long as forks make
+// progress.
 func TestWaitingForOtherScriptsIsNoTimeout(t *testing.T) {
 	e := newExecutor(t, nil)
 	c := resolved(t, "/bin/true")

@@ -18,9 +18,8 @@ import (
 	"github.com/keepmesh/keepmesh/lab/testnet"
 )
 
-// The same lines must reach a script with the same words and the same $0 as
-// with keepalived.
-func TestWordsAndPathsEqualKeepaliveds(t *testing.T) {
+// A script must get the same arguments and the same $0 from a line as with keepalived.
+func TestArgumentsAndPathsMatchKeepalived(t *testing.T) {
 	netns := testnet.ForKeepalived(t)
 	dir := t.TempDir()
 	rec := filepath.Join(dir, "rec.sh")
@@ -63,7 +62,7 @@ func TestWordsAndPathsEqualKeepaliveds(t *testing.T) {
 	}
 	conf, tracked := scripts("theirs")
 	conf = "global_defs {\n  script_user root\n}\n" + conf
-	// The daemon's words are those that the configuration is split into.
+	// The daemon gets its arguments from the configuration parser.
 	text, _ = scripts("ours")
 	own, _ := config.Load(config.Bundle{Name: "k.conf", Files: []config.BundleFile{{Path: "k.conf", Text: text}}}, config.Options{})
 	conf += "vrrp_instance VI_1 {\n  interface eth0\n  virtual_router_id 5\n  virtual_ipaddress { 10.77.0.100/24 }\n  track_script {\n" + tracked + "  }\n}\n"
@@ -97,7 +96,7 @@ func TestWordsAndPathsEqualKeepaliveds(t *testing.T) {
 			t.Errorf("%s: %v", text, r)
 		}
 		_, theirs := full("theirs", i)
-		for deadline := time.Now().Add(patience); ; time.Sleep(time.Millisecond) {
+		for deadline := time.Now().Add(waitTimeout); ; time.Sleep(time.Millisecond) {
 			if _, err := os.Stat(theirs); err == nil {
 				break
 			}

@@ -48,6 +48,6 @@ func TestKeyFilesOpenToOthersAreNamed(t *testing.T) {
 		}
 	}
 	if got := openTo(path+".none") + openTo("/dev/null"); got != "" {
-		t.Errorf("of no regular file: %q", got)
+		t.Errorf("for a missing or special file: %q", got)
 	}
 }

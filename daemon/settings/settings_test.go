@@ -35,7 +35,7 @@ func TestNothingIsLostInTheMemoryFile(t *testing.T) {
 		case reflect.Slice, reflect.Array, reflect.Map:
 			walk(path+"[]", of.Elem())
 		case reflect.Interface, reflect.Func, reflect.Chan:
-			t.Errorf("%s is a %s, which does not travel", path, of)
+			t.Errorf("%s is a %s, which gob cannot encode", path, of)
 		case reflect.Struct:
 			for n := range of.NumField() {
 				f := of.Field(n)
@@ -44,7 +44,7 @@ func TestNothingIsLostInTheMemoryFile(t *testing.T) {
 				}
 				walk(path+"."+f.Name, f.Type)
 			}
-		default: // it travels as it is
+		default: // encoded as it is
 		}
 	}
 	walk("VRRP", reflect.TypeFor[VRRP]())
@@ -54,7 +54,7 @@ func TestNothingIsLostInTheMemoryFile(t *testing.T) {
 	}
 }
 
-func TestSettingsArriveAsTheyWere(t *testing.T) {
+func TestSettingsRoundTrip(t *testing.T) {
 	want := VRRP{
 		Gen: 3,
 		Router: vrrp.Config{Instances: []vrrp.InstanceConfig{{

@@ -22,7 +22,7 @@ func generation(gen int, names ...string) *VRRP {
 	return v
 }
 
-func TestOnlyWhatChangedTravels(t *testing.T) {
+func TestOnlyChangedInstancesAreSent(t *testing.T) {
 	old := generation(4, "a", "b", "c", "d")
 	for _, c := range []struct {
 		name string
@@ -32,7 +32,7 @@ func TestOnlyWhatChangedTravels(t *testing.T) {
 	}{
 		{"nothing changed", generation(5, "a", "b", "c", "d"), nil, nil},
 		{"one is new, and moves the others", generation(5, "new", "a", "b", "c", "d"), nil, []string{"new"}},
-		{"some are gone, the order is another", generation(5, "d", "a"), nil, nil},
+		{"some are removed and the rest reordered", generation(5, "d", "a"), nil, nil},
 		{"another priority", generation(5, "a", "b"), func(v *VRRP) { v.Router.Instances[1].Priority = 50 }, []string{"b"}},
 		{"another address", generation(5, "a", "b"), func(v *VRRP) { v.Instances[0].VIPs[0].Prefix = netip.MustParsePrefix("10.0.0.101/32") }, []string{"a"}},
 		{"none is left", generation(5), nil, nil},
@@ -46,7 +46,7 @@ func TestOnlyWhatChangedTravels(t *testing.T) {
 			sent = append(sent, i.Name)
 		}
 		if !slices.Equal(sent, c.sent) || len(short.Instances) != len(sent) {
-			t.Errorf("%s: %v travel, want %v", c.name, sent, c.sent)
+			t.Errorf("%s: %v are sent, want %v", c.name, sent, c.sent)
 		}
 		f, err := ipc.Memfile("test", short)
 		if err != nil {
@@ -58,7 +58,7 @@ func TestOnlyWhatChangedTravels(t *testing.T) {
 		}
 		f.Close()
 		if err := got.Complete(generation(3, "a")); err == nil && len(c.next.Instances) > 0 {
-			t.Errorf("%s: another generation was taken for the base", c.name)
+			t.Errorf("%s: the wrong generation was accepted as the base", c.name)
 		}
 		if err := got.Complete(old); err != nil {
 			t.Fatal(err)
@@ -75,7 +75,7 @@ func TestOnlyWhatChangedTravels(t *testing.T) {
 }
 
 // A field that equal forgets would keep its old value over a reload.
-func TestEveryFieldCounts(t *testing.T) {
+func TestEqualComparesEveryField(t *testing.T) {
 	everyFieldCounts(t, (*Instance).equal)
 	everyFieldCounts(t, (*vrrp.InstanceConfig).Equal)
 	everyFieldCounts(t, (*Places).equal)
@@ -91,7 +91,7 @@ func everyFieldCounts[T any](t *testing.T, equal func(a, b *T) bool) {
 		var a, b T
 		set(reflect.ValueOf(&a).Elem().Field(n))
 		if equal(&a, &b) {
-			t.Errorf("%T.%s does not count", a, reflect.TypeFor[T]().Field(n).Name)
+			t.Errorf("%T.%s is not compared", a, reflect.TypeFor[T]().Field(n).Name)
 		}
 		set(reflect.ValueOf(&b).Elem().Field(n))
 		if !equal(&a, &b) {
@@ -100,7 +100,7 @@ func everyFieldCounts[T any](t *testing.T, equal func(a, b *T) bool) {
 	}
 }
 
-// set gives a value that is not zero.
+// set assigns a non-zero value.
 func set(v reflect.Value) {
 	switch v.Kind() {
 	case reflect.Bool:

@@ -7,7 +7,7 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
-// deadlines are by guard, from 1.
+// deadlines is indexed by guard, starting at 1.
 type deadlines []uint64
 
 func (d deadlines) Guards() int                 { return len(d) - 1 }
@@ -15,8 +15,8 @@ func (d deadlines) Until(guard int) uint64      { return d[guard] }
 func (d deadlines) Set(guard int, until uint64) { d[guard] = until }
 func (d deadlines) Settle()                     {}
 
-// What is not held answers only where it is not there: the host's own address is silent
-// until its instance holds again.
+// A released address normally needs no deadline, because it is removed. A host's own address stays
+// configured, so it is silenced until its instance holds again.
 func TestAddressThatStaysIsSilentWhileItIsNotHeld(t *testing.T) {
 	const now = vrrp.Instant(time.Hour)
 	for _, c := range []struct {
@@ -45,7 +45,7 @@ func TestAddressThatStaysIsSilentWhileItIsNotHeld(t *testing.T) {
 	}
 }
 
-// A process wins a lease, stands still until another node has the next one, and goes on with its
+// A process wins a lease, stalls until another node has the next lease, and then continues with its
 // takeover.
 func TestLateTakeoverIsSilent(t *testing.T) {
 	const now = vrrp.Instant(time.Hour)

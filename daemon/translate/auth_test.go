@@ -87,10 +87,10 @@ func TestInstancesThatStayInFault(t *testing.T) {
 		text string
 		want []string
 	}{
-		"VRID clash":  {plain("A", "51") + plain("B", "51") + plain("C", "52"), []string{"", "virtual_router_id 51 is already used on eth0 by A", ""}},
-		"other cast":  {plain("A", "51") + plain("B", "51", "unicast_peer {\n10.0.0.2\n}"), []string{"", ""}},
-		"same peers":  {plain("A", "51", "unicast_peer {\n10.0.0.2\n}") + plain("B", "51", "unicast_peer {\n10.0.0.3\n10.0.0.2\n}"), []string{"", "virtual_router_id 51 is already used on eth0 by A"}},
-		"other peers": {plain("A", "51", "unicast_peer {\n10.0.0.2\n}") + plain("B", "51", "unicast_peer {\n10.0.0.3\n}"), []string{"", ""}},
+		"VRID clash":            {plain("A", "51") + plain("B", "51") + plain("C", "52"), []string{"", "virtual_router_id 51 is already used on eth0 by A", ""}},
+		"multicast and unicast": {plain("A", "51") + plain("B", "51", "unicast_peer {\n10.0.0.2\n}"), []string{"", ""}},
+		"same peers":            {plain("A", "51", "unicast_peer {\n10.0.0.2\n}") + plain("B", "51", "unicast_peer {\n10.0.0.3\n10.0.0.2\n}"), []string{"", "virtual_router_id 51 is already used on eth0 by A"}},
+		"other peers":           {plain("A", "51", "unicast_peer {\n10.0.0.2\n}") + plain("B", "51", "unicast_peer {\n10.0.0.3\n}"), []string{"", ""}},
 		"other sources": {plain("A", "51", "unicast_src_ip 10.0.0.1", "unicast_peer {\n10.0.0.2\n}") +
 			plain("B", "51", "unicast_src_ip 10.0.0.9", "unicast_peer {\n10.0.0.2\n}"), []string{"", ""}},
 		"clash, no such dev": {strings.ReplaceAll(plain("A", "51")+plain("B", "51"), "eth0", "eth7"), []string{"", "virtual_router_id 51 is already used on eth7 by A"}},

@@ -115,7 +115,7 @@ func TestBFDInstances(t *testing.T) {
 	}
 }
 
-func TestAlertsAndScriptsOfTheDaemon(t *testing.T) {
+func TestMailAndStartupScriptSettings(t *testing.T) {
 	c := load(t, bfdText)
 	out := Control(c, nil, "")
 	want := settings.Mail{

@@ -15,9 +15,9 @@ import (
 	"github.com/keepmesh/keepmesh/netif"
 )
 
-// nftables_ipvs: a group is one service by a mark for each protocol and family.
-// Groups with marks of their own stay as they are.
-func TestGroupsByTheMarkThatNftablesGives(t *testing.T) {
+// With nftables_ipvs, a group becomes one fwmark service per protocol and family. Groups with their
+// own marks are unchanged.
+func TestGroupsUseNftablesMarks(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "keepalived.conf")
 	text := `
 virtual_server_group web {

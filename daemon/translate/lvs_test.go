@@ -153,7 +153,7 @@ func TestVirtualServersInTheEnginesWords(t *testing.T) {
 	}
 }
 
-func TestCheckersInTheEnginesWords(t *testing.T) {
+func TestCheckersAreTranslated(t *testing.T) {
 	b := balancing(t, servers, Host{})
 	second := time.Second
 	base := checks.Config{DelayLoop: 7 * second, DelayBeforeRetry: second, Warmup: 7 * second, Retry: 4, LogAll: true}
@@ -204,8 +204,8 @@ func TestCheckersInTheEnginesWords(t *testing.T) {
 	}
 }
 
-// A checker is the same one as long as its parameters are, wherever it stands
-// and however often it is tried.
+// A checker keeps its ID as long as its parameters stay the same, regardless of its position and its
+// timing.
 func TestCheckersKeepTheirIDs(t *testing.T) {
 	ids := func(text string) map[checks.Kind]string {
 		out := map[checks.Kind]string{}
@@ -217,7 +217,7 @@ func TestCheckersKeepTheirIDs(t *testing.T) {
 	before := ids(servers)
 	if d := cmp.Diff(before, ids(strings.NewReplacer("retry 4", "retry 5", "delay_loop 7", "delay_loop 8\n    warmup 1", "weight 5", "weight 6",
 		"enable_sni", "", "http_protocol 1.1", "http_protocol 1.0", "virtualhost vs.example", "", "virtualhost rs.example", "").Replace(servers))); d != "" {
-		t.Errorf("after other times, weights and ways to ask: %s", d)
+		t.Errorf("after changing times, weights and request options: %s", d)
 	}
 	after := ids(strings.NewReplacer("connect_timeout 2", "connect_timeout 3", "/bin/check x", "/bin/check y", "path /b", "path /c").Replace(servers))
 	for kind, id := range before {
@@ -481,8 +481,7 @@ func TestFileResultWeighsOrFails(t *testing.T) {
 	}
 }
 
-// A checker takes from its real server what it does not say itself, and that
-// from its virtual server.
+// A checker inherits unset values from its real server, and the real server from its virtual server.
 func TestTimesAndNamesAreInherited(t *testing.T) {
 	const times = "delay_loop %[1]d\n retry %[1]d\n delay_before_retry %[1]d\n warmup %[1]d\n connect_timeout %[1]d\n"
 	at := func(n int) string { return fmt.Sprintf(times, n) }
@@ -543,9 +542,9 @@ func TestTimesAndNamesAreInherited(t *testing.T) {
 	}
 }
 
-// Two lines that would be one entry in the kernel are one real server; the
-// checks of the other one keep their place.
-func TestRealServersThatAreOneEntryAreOne(t *testing.T) {
+// Two real_server blocks that map to one kernel entry become one real server. The checks of the next
+// server still belong to it.
+func TestDuplicateRealServersAreMerged(t *testing.T) {
 	b := balancing(t, "virtual_server fwmark 3 {\n lvs_sched rr\n lvs_method DR\n real_server 10.0.0.2 80 {\n }\n real_server 10.0.0.2 443 {\n }\n"+
 		" real_server 10.0.0.3 80 {\n weight 5\n TCP_CHECK {\n }\n }\n}\n", Host{})
 	v := b.Config.VirtualServers[0]
@@ -557,9 +556,8 @@ func TestRealServersThatAreOneEntryAreOne(t *testing.T) {
 	}
 }
 
-// Direct routing cannot change the port of the traffic, but a check goes where
-// its server was written.
-func TestAFixedPortIsThatOfTheTrafficAlone(t *testing.T) {
+// Direct routing cannot change the port of the traffic, but a check uses the configured port.
+func TestDirectRoutingKeepsTheCheckPort(t *testing.T) {
 	b := balancing(t, "virtual_server 10.0.0.1 443 {\n lvs_sched rr\n lvs_method DR\n protocol TCP\n real_server 10.0.0.3 80 {\n TCP_CHECK {\n }\n }\n}\n", Host{})
 	if port := b.Config.VirtualServers[0].Reals[0].Port; port != 443 {
 		t.Errorf("the traffic goes to port %d", port)
@@ -569,8 +567,7 @@ func TestAFixedPortIsThatOfTheTrafficAlone(t *testing.T) {
 	}
 }
 
-// A range that is too large for the kernel's table takes its own virtual server away, and no
-// other part of the configuration.
+// A range that is too large for the kernel's table disables only its own virtual server.
 func TestAVirtualServerOfTooManyAddressesIsLeftOutAndNamed(t *testing.T) {
 	const text = "virtual_server_group wide {\n  10.0.0.0/8 80\n}\n" +
 		"virtual_server group wide {\n  protocol TCP\n  real_server 192.0.2.1 80 {\n  }\n}\n" +

@@ -8,9 +8,9 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 )
 
-// What the manual calls the default of a keyword of ours is what the daemon does
-// without it, and the example is something else.
-func TestDefaultsAreThoseOfTheManual(t *testing.T) {
+// For each keepmesh keyword, the manual's default matches the daemon's behaviour without the
+// keyword, and the manual's example differs from it.
+func TestDefaultsMatchTheManual(t *testing.T) {
 	const file = `global_defs {
     #keepmesh: GLOBAL
 }
@@ -48,7 +48,7 @@ virtual_server 10.0.0.100 80 {
 	}
 	compared := 0
 	for _, k := range config.Keywords() {
-		// The guardian goes by gate_on_stall itself.
+		// Only the guardian reads gate_on_stall.
 		if !k.Ours || places[k.Section] == "" || k.Name == "gate_on_stall" || !strings.HasPrefix(k.Doc.Default, "`") {
 			continue
 		}

@@ -25,7 +25,7 @@ vrrp_instance VI_2 {
 }
 `
 
-func TestPolicyIsTheInstancesTheGroupsOrTheMeshs(t *testing.T) {
+func TestPolicyInheritance(t *testing.T) {
 	available, quorum := &config.Mesh{Port: 7946}, &config.Mesh{Port: 7946}
 	available.Fencing.Policy, quorum.Fencing.Policy = config.PolicyAvailability, config.PolicyQuorum
 	group := func(line string) string {
@@ -35,21 +35,21 @@ func TestPolicyIsTheInstancesTheGroupsOrTheMeshs(t *testing.T) {
 		group, line, want string
 		mesh              *config.Mesh
 	}{
-		"nobody says any":      {"", "", "availability availability", available},
-		"the mesh":             {"", "", "quorum quorum", quorum},
-		"one instance":         {"", "fencing_policy quorum", "quorum availability", available},
-		"not one instance":     {"", "fencing_policy availability", "availability quorum", quorum},
-		"a group":              {group("fencing_policy quorum"), "", "quorum quorum", available},
-		"a member of a group":  {group(""), "fencing_policy quorum", "quorum quorum", available},
-		"an address owner":     {"", "priority 255", "availability quorum", quorum},
-		"adverts by LAN alone": {"", "advert_transport lan\n fencing_policy quorum", "quorum availability", available},
+		"the default":             {"", "", "availability availability", available},
+		"the mesh":                {"", "", "quorum quorum", quorum},
+		"one instance":            {"", "fencing_policy quorum", "quorum availability", available},
+		"one instance opts out":   {"", "fencing_policy availability", "availability quorum", quorum},
+		"a group":                 {group("fencing_policy quorum"), "", "quorum quorum", available},
+		"a member of a group":     {group(""), "fencing_policy quorum", "quorum quorum", available},
+		"an address owner":        {"", "priority 255", "availability quorum", quorum},
+		"adverts on the LAN only": {"", "advert_transport lan\n fencing_policy quorum", "quorum availability", available},
 	} {
 		v, _ := VRRP(load(t, strings.Replace(strings.Replace(twoInstances, "%s", c.group, 1), "%s", c.line, 1)), c.mesh)
 		if got := v.Instances[0].Policy + " " + v.Instances[1].Policy; got != c.want {
 			t.Errorf("%s: %s, want %s", name, got, c.want)
 		}
 		if v.Instances[0].Policy == config.PolicyQuorum && !v.Router.Instances[0].AskPermit {
-			t.Errorf("%s: it asks nobody", name)
+			t.Errorf("%s: AskPermit is not set", name)
 		}
 	}
 	v, notes := VRRP(load(t, strings.Replace(strings.Replace(twoInstances, "%s", "", 1), "%s", "fencing_policy quorum", 1)), nil)
@@ -65,7 +65,7 @@ func TestSpeedIsTheInstancesOrTheMeshs(t *testing.T) {
 		want [3]string
 	}{
 		{nil, [3]string{"auto", "vrrp", "quick"}},
-		{&config.Mesh{FailoverSpeed: config.SpeedQuick}, [3]string{"quick", "vrrp", "vrrp"}}, // no call is as quick
+		{&config.Mesh{FailoverSpeed: config.SpeedQuick}, [3]string{"quick", "vrrp", "vrrp"}}, // no provider call is that fast
 	} {
 		v, _ := VRRP(c, x.mesh)
 		if got := [3]string{v.Instances[0].Speed, v.Instances[1].Speed, v.Instances[2].Speed}; got != x.want {
@@ -83,9 +83,9 @@ func TestQuickWithoutAQuorumIsNamed(t *testing.T) {
 	}
 }
 
-// A member of a sync group that preempted would take the others along, whose provider has not
+// If one instance of a sync group preempted, it would move the others before their provider has
 // switched.
-func TestNobodyPreemptsAGroupThatACloudMoves(t *testing.T) {
+func TestSyncGroupWithCloudAddressDoesNotPreempt(t *testing.T) {
 	c := load(t, "vrrp_sync_group G {\n group {\n VI_1\n VI_2\n }\n}\n"+plain("VI_1", "51")+plain("VI_2", "52", "cloud_address aws")+plain("VI_3", "53"))
 	for _, x := range []struct {
 		mesh *config.Mesh

@@ -45,7 +45,7 @@ vrrp_instance VI_quick {
 }
 `
 
-func TestPortsForBalancersFindTheirInstances(t *testing.T) {
+func TestProbePortsFindTheirInstances(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "keepalived.conf")
 	if err := os.WriteFile(file, []byte(probed), 0o600); err != nil {
 		t.Fatal(err)

@@ -10,7 +10,7 @@ import (
 
 const session = "bfd_instance b {\n    neighbor_ip 10.0.0.2\n}\n"
 
-// The process that runs BFD gets what is asked for BFD, where that is more.
+// The process that runs BFD gets the BFD scheduling settings where they are stronger.
 func TestBFDIsScheduledWithItsProcess(t *testing.T) {
 	const asked = `global_defs {
     vrrp_priority -3

@@ -83,18 +83,18 @@ vrrp_instance B {
 	}
 	a := map[vrrp.TrackerID]int{"source:A": 0, "link:eth2": 0, "link:eth4": 0, "link:eth5": 0, "kernel:A": 0, "static:G": 0}
 	if d := cmp.Diff(a, weights(got.Router.Instances[0].Trackers)); d != "" {
-		t.Errorf("conditions of A (-want +got):\n%s", d)
+		t.Errorf("trackers of A (-want +got):\n%s", d)
 	}
 	if d := cmp.Diff(settings.Places{Addresses: []int{0, 2}, Routes: []int{1}}, got.Instances[0].Loose); d != "" {
 		t.Errorf("A does not track (-want +got):\n%s", d)
 	}
 	if d := cmp.Diff(map[vrrp.TrackerID]int{"link:eth0": 0, "source:B": 0}, weights(got.Router.Instances[1].Trackers)); d != "" {
-		t.Errorf("conditions of B (-want +got):\n%s", d)
+		t.Errorf("trackers of B (-want +got):\n%s", d)
 	}
 }
 
-// keepalived 2.2.7 cuts what its backups would not wait for.
-func TestDelaysEndBeforeTheBackupsPatience(t *testing.T) {
+// Like keepalived 2.2.7, the daemon shortens delays that the backups would not wait for.
+func TestLinkDelaysEndBeforeTheBackupsTimeOut(t *testing.T) {
 	const text = `
 interface_up_down_delays {
   eth0 5 5
@@ -115,18 +115,18 @@ vrrp_instance B {
 }
 `
 	got, notes := VRRP(load(t, text), nil)
-	most := 2*time.Second - time.Second/256
+	maxDelay := 2*time.Second - time.Second/256
 	want := []settings.LinkDelay{
-		{Dev: "eth0", Down: most, Up: most}, {Dev: "eth1", Down: 1500 * time.Millisecond, Up: 7 * time.Second}, {Dev: "eth2", Up: 3 * time.Second},
+		{Dev: "eth0", Down: maxDelay, Up: maxDelay}, {Dev: "eth1", Down: 1500 * time.Millisecond, Up: 7 * time.Second}, {Dev: "eth2", Up: 3 * time.Second},
 	}
 	if d := cmp.Diff(want, got.Delays); d != "" || len(notes) != 1 {
 		t.Errorf("notes %q, delays (-want +got):\n%s", notes, d)
 	}
 }
 
-// Names count wherever iproute2 has them; the administrator's files take the
-// place of the system's.
-func TestNamesOfIproute2HaveTheirNumbers(t *testing.T) {
+// Names are resolved in all of iproute2's directories. The administrator's files override the
+// system's.
+func TestIproute2NamesAreResolved(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "keepalived.conf")
 	const text = `
 vrrp_instance A {
@@ -222,8 +222,8 @@ func TestFoldersOfIproute2(t *testing.T) {
 	}
 }
 
-// With a seed every reading makes the same of ${_RANDOM}: that of the process
-// which balances as well as the first.
+// With a seed, ${_RANDOM} expands to the same values on every load, including that of the process
+// that does load balancing.
 func TestSeedMakesReadingsEqual(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "keepalived.conf")
 	drawn := func(globals string) string {
@@ -242,12 +242,12 @@ func TestSeedMakesReadingsEqual(t *testing.T) {
 		return fmt.Sprint(got.Static.Addresses)
 	}
 	if one, two := drawn("random_seed 7"), drawn("random_seed 7"); one != two {
-		t.Errorf("two readings differ:\n%s\n%s", one, two)
+		t.Errorf("two loads differ:\n%s\n%s", one, two)
 	}
 	if one, two := drawn("random_seed 7"), drawn("random_seed 8"); one == two {
-		t.Errorf("two seeds make the same: %s", one)
+		t.Errorf("two seeds give the same result: %s", one)
 	}
 	if one, two := drawn(""), drawn(""); one == two {
-		t.Errorf("without a seed two readings are the same: %s", one)
+		t.Errorf("without a seed two loads are the same: %s", one)
 	}
 }

@@ -26,7 +26,7 @@ func load(t *testing.T, text string) *config.Config {
 	c, problems := config.Load(config.File(path), config.Options{})
 	for _, p := range problems {
 		if p.Severity == config.Error {
-			t.Fatalf("the test's own text: %s", p)
+			t.Fatalf("invalid test configuration: %s", p)
 		}
 	}
 	return c
@@ -104,7 +104,7 @@ func TestDontTrackPrimaryLeavesItsInterfaceOut(t *testing.T) {
 	v, _ := VRRP(load(t, strings.Replace(basic, "%s", "dont_track_primary", 1)), nil)
 	for _, k := range v.Router.Instances[0].Trackers {
 		if k.ID == "link:eth0" {
-			t.Error("the own interface is tracked")
+			t.Error("the instance's own interface is tracked")
 		}
 	}
 }
@@ -116,7 +116,7 @@ func TestMeshAsksForPermission(t *testing.T) {
 		t.Errorf("AskPermit %v, Mesh %v", r.AskPermit, v.Mesh)
 	}
 	if r.Trackers[len(r.Trackers)-2].ID != "mute:VI_1" && r.Trackers[2].ID != "mute:VI_1" {
-		t.Errorf("no tracker by which the veto can shut: %v", r.Trackers)
+		t.Errorf("the veto's mute tracker is missing: %v", r.Trackers)
 	}
 }
 
@@ -144,7 +144,7 @@ func TestMembersOfAGroupKeepTheirInterfaceWeights(t *testing.T) {
 	}
 }
 
-func TestRouterTakesWhatIsTranslated(t *testing.T) {
+func TestRouterAcceptsTranslatedTutorials(t *testing.T) {
 	files, err := filepath.Glob("../../config/testdata/tutorials/*.conf")
 	if err != nil || len(files) < 5 {
 		t.Fatalf("%d tutorials found, err %v", len(files), err)
@@ -165,7 +165,7 @@ func TestRouterTakesWhatIsTranslated(t *testing.T) {
 	}
 }
 
-func TestRouteThatCannotBeSaidIsLeftOutAndNamed(t *testing.T) {
+func TestUntranslatableRouteIsLeftOutAndNamed(t *testing.T) {
 	v, notes := VRRP(load(t, strings.NewReplacer("default via 10.0.0.254", "10.7.0.0/16 via 10.0.0.254 table nowhere", "%s", "").Replace(basic)), nil)
 	if len(notes) != 1 || !strings.Contains(notes[0], "10.7.0.0/16") {
 		t.Errorf("notes %q", notes)
@@ -215,7 +215,7 @@ func TestScriptsNobodyTracksAreNotRun(t *testing.T) {
 	v, _ := VRRP(c, nil)
 	for _, k := range v.Router.Instances[0].Trackers {
 		if k.ID == "script:used" && k.Weight != -9 {
-			t.Errorf("weight %d: the line's own counts", k.Weight)
+			t.Errorf("weight %d, want that of the track_script line", k.Weight)
 		}
 	}
 	want := settings.Hooks{
@@ -262,7 +262,7 @@ func TestGroupProbeAndFilesAreTheInstancesOwn(t *testing.T) {
 	}
 }
 
-func TestReverseOfADefinitionHoldsUntilTheLineSaysOtherwise(t *testing.T) {
+func TestTrackLineOverridesReverse(t *testing.T) {
 	c := load(t, `
 vrrp_script down {
     script /bin/true
@@ -302,8 +302,8 @@ vrrp_instance A {
 	}
 }
 
-// What keepalived takes in place of the usual words, and reads in the decimal system.
-func TestOtherWordsOfRoutesAndRulesCount(t *testing.T) {
+// keepalived accepts alternative spellings, and reads numbers with leading zeros as decimal.
+func TestAlternativeSpellingsInRoutesAndRules(t *testing.T) {
 	c := load(t, plain("VI_1", "51", "virtual_routes {", "2001:db8::/32 dev eth0 pref 1 mtu 01400", "default dev eth0 pref 3", "}",
 		"virtual_rules {", "from 10.0.0.7 table 5 dport 080-090 preference 0x10", "}"))
 	v, notes := VRRP(c, nil)

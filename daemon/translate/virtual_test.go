@@ -13,8 +13,7 @@ import (
 
 func cmpAddr(a, b netip.Addr) bool { return a == b }
 
-// TestVirtualInterfacesAreNamedAndUsedAsByKeepalived holds what keepalived
-// 2.2.7 made of the same instances.
+// The expected values are what keepalived 2.2.7 created for the same instances.
 func TestVirtualInterfacesAreNamedAndUsedAsByKeepalived(t *testing.T) {
 	got, _ := VRRP(load(t, `
 vrrp_instance A {
@@ -63,7 +62,7 @@ vrrp_instance D {
 		}
 		shapes = append(shapes, s)
 		if i.Base != "eth0" {
-			t.Errorf("instance %d stands on %q", n, i.Base)
+			t.Errorf("instance %d has the base interface %q", n, i.Base)
 		}
 		for _, v := range i.Virtuals {
 			if !hasTracker(&got.Router.Instances[n], "vmac:"+v.Name) {
@@ -87,7 +86,7 @@ vrrp_instance D {
 	}
 }
 
-// The default group can be asked for: without a word it is the parent's.
+// Group 0 can be requested explicitly. Without the option, the parent's group applies.
 func TestGroupOfAVirtualInterface(t *testing.T) {
 	for words, want := range map[string]netif.Virtual{"": {}, "group 0": {HasGroup: true}, "group 7": {Group: 7, HasGroup: true}} {
 		got, _ := VRRP(load(t, "vrrp_instance A {\n  interface eth0\n  virtual_router_id 51\n  use_vmac "+words+"\n  virtual_ipaddress {\n    10.9.0.100\n  }\n}\n"), nil)
@@ -97,7 +96,7 @@ func TestGroupOfAVirtualInterface(t *testing.T) {
 	}
 }
 
-// keepalived reads a byte of one digit, and a colon at the end.
+// keepalived accepts single-digit bytes and a trailing colon.
 func TestMACOfAVirtualInterfaceMayBeWrittenShort(t *testing.T) {
 	for word, want := range map[string]netif.MAC{"2:0:0:A:1:33": {2, 0, 0, 10, 1, 0x33}, "02:00:00:0a:01:": {2, 0, 0, 10, 1, 51}, "2:0:0:a:1": {2, 0, 0, 10, 1, 51}} {
 		got, notes := VRRP(load(t, "vrrp_instance A {\n  interface eth0\n  virtual_router_id 51\n  use_vmac "+word+"\n  virtual_ipaddress {\n    10.9.0.100\n  }\n}\n"), nil)
@@ -107,8 +106,8 @@ func TestMACOfAVirtualInterfaceMayBeWrittenShort(t *testing.T) {
 	}
 }
 
-// What keepalived 2.2.7 does with addresses that are not of the instance's own
-// family and interface.
+// This is how keepalived 2.2.7 places addresses that are not of the instance's own family and
+// interface.
 func TestAddressesThatAVirtualInterfaceDoesNotTake(t *testing.T) {
 	got, _ := VRRP(load(t, `
 vrrp_instance A {
@@ -172,7 +171,7 @@ func hasTracker(i *vrrp.InstanceConfig, id string) bool {
 	return false
 }
 
-func TestRulesAndRoutesKeepEveryWord(t *testing.T) {
+func TestRulesAndRoutesKeepEveryOption(t *testing.T) {
 	got, notes := VRRP(load(t, `
 vrrp_instance A {
   interface eth0
@@ -221,8 +220,8 @@ vrrp_instance A {
 	}
 }
 
-// keepalived 2.2.7 leaves the names of others alone, and goes on with an interface of its own.
-func TestNamesOfVirtualInterfacesAreFree(t *testing.T) {
+// keepalived 2.2.7 avoids the names of other interfaces, and reuses an interface of its own.
+func TestVirtualInterfaceNamesAvoidCollisions(t *testing.T) {
 	vmac := func(name string, parent int, v6 bool) netif.Link {
 		return netif.Link{Name: name, Kind: netif.MACVLAN, HardwareAddr: netif.VirtualMAC(51, v6), Parent: parent}
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 )
 
-func TestAdvertTransportChoosesTheWires(t *testing.T) {
+func TestAdvertTransportChoosesThePaths(t *testing.T) {
 	mesh := &config.Mesh{Port: 7946}
 	for _, c := range []struct {
 		line      string

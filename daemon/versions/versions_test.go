@@ -63,7 +63,7 @@ func (m *memory) Delete(_ context.Context, key string) error {
 	return err
 }
 
-// noise is a text that does not compress to less than a few pieces.
+// noise returns text that still needs several pieces after compression.
 func noise(size int) string {
 	r := rand.New(rand.NewPCG(1, 2))
 	b := make([]byte, size)
@@ -73,7 +73,7 @@ func noise(size int) string {
 	return string(b)
 }
 
-func TestATextGoesThroughTheLogInPieces(t *testing.T) {
+func TestLargeConfigurationIsStoredInPieces(t *testing.T) {
 	m := &memory{}
 	want := &config.Bundle{Name: "k.conf", Files: []config.BundleFile{{Path: "k.conf", Text: noise(2 << 20)}}}
 	packed, err := Pack(want)
@@ -84,7 +84,7 @@ func TestATextGoesThroughTheLogInPieces(t *testing.T) {
 	if e.Pieces, err = Store(t.Context(), m, e.Text, packed); err != nil {
 		t.Fatal(err)
 	}
-	// Raft suggests no more than 512 KiB an entry; JSON has bytes as base64.
+	// Raft suggests at most 512 KiB per entry, and JSON encodes bytes as base64.
 	if e.Pieces < 3 || m.largest*4/3 > 400<<10 {
 		t.Errorf("%d pieces of at most %d bytes", e.Pieces, m.largest)
 	}
@@ -101,14 +101,14 @@ func TestATextGoesThroughTheLogInPieces(t *testing.T) {
 	}
 }
 
-func TestATextBeyondTheLimitIsRefused(t *testing.T) {
+func TestConfigurationBeyondTheLimitIsRejected(t *testing.T) {
 	b := &config.Bundle{Files: []config.BundleFile{{Text: noise(2*MaxText + MaxText/2)}}}
 	if _, err := Pack(b); err == nil || !strings.Contains(err.Error(), "the limit is 8 MiB") {
-		t.Errorf("the answer is %v", err)
+		t.Errorf("got %v", err)
 	}
 }
 
-func TestTheHeadIsChangedOnlyByWhoHasSeenIt(t *testing.T) {
+func TestHeadWriteNeedsTheCurrentRevision(t *testing.T) {
 	m := &memory{}
 	h := &Head{}
 	revision, err := Write(t.Context(), m, h, 0)
@@ -120,11 +120,11 @@ func TestTheHeadIsChangedOnlyByWhoHasSeenIt(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := Write(t.Context(), m, &Head{}, revision); !errors.Is(err, consensus.ErrConflict) {
-		t.Errorf("a second push is answered by %v", err)
+		t.Errorf("a concurrent push returned %v", err)
 	}
 }
 
-// The history keeps what is in force however old it is, and 50 versions at least.
+// The history keeps the active version however old it is, and at least 50 versions.
 func TestHistoryAndTexts(t *testing.T) {
 	m := &memory{}
 	h := &Head{}
@@ -147,7 +147,7 @@ func TestHistoryAndTexts(t *testing.T) {
 	}
 	Tidy(t.Context(), m, h, time.Now())
 	if h.Kept != 2 || len(h.History) < 50 || len(h.History) > 101 {
-		t.Errorf("version %d is in force, the history has %d", h.Kept, len(h.History))
+		t.Errorf("version %d is active, the history has %d", h.Kept, len(h.History))
 	}
 	for _, e := range h.History {
 		if _, err := Packed(m, &e); err != nil {
@@ -155,14 +155,14 @@ func TestHistoryAndTexts(t *testing.T) {
 		}
 	}
 	if _, ok := m.Get(key(fresh, 0)); !ok {
-		t.Errorf("what somebody is writing was removed")
+		t.Errorf("a configuration that is still being written was removed")
 	}
 	if len(m.state.KV) != len(h.History)+1 {
 		t.Errorf("%d texts for %d versions", len(m.state.KV)-1, len(h.History))
 	}
 }
 
-// Snapshots of the log stay readable, however large the texts are.
+// Snapshots of the log stay readable, however large the configurations are.
 func TestHistoryOfLargeTextsIsShorter(t *testing.T) {
 	const largest = MaxText / pieceSize
 	var h Head
@@ -173,6 +173,6 @@ func TestHistoryOfLargeTextsIsShorter(t *testing.T) {
 		}
 	}
 	if _, there := h.Entry(1); !there || h.History[len(h.History)-1].Version != 40 || len(h.History) != 8 {
-		t.Errorf("%d versions are left, the one in force among them: %v", len(h.History), there)
+		t.Errorf("%d versions are left, including the active one: %v", len(h.History), there)
 	}
 }

@@ -45,7 +45,7 @@ func v6(t *testing.T) []byte {
 	})
 }
 
-func TestAdvertsAreReadFromTheirHeadersOn(t *testing.T) {
+func TestAdvertsAreDecodedWithTheirIPHeader(t *testing.T) {
 	want4 := Row{Family: 4, VRID: 51, Sender: addr("10.0.0.1"), Priority: 120, Version: 2, IntervalMS: 1000, Adverts: 1,
 		Addresses: []netip.Addr{addr("10.0.0.100"), addr("10.0.0.101")}}
 	want6 := Row{Family: 6, VRID: 52, Sender: addr("fe80::1"), Priority: 120, Version: 3, IntervalMS: 300, Adverts: 1,
@@ -59,12 +59,12 @@ func TestAdvertsAreReadFromTheirHeadersOn(t *testing.T) {
 			t.Errorf("%s: %v (-want +got):\n%s", name, ok, diff)
 		}
 		for n := range c.in {
-			decode(c.in[:n]) // cut short anywhere it must not fall over
+			decode(c.in[:n]) // must not panic, wherever it is truncated
 		}
 	}
 }
 
-func TestFilterPassesAdvertsAlone(t *testing.T) {
+func TestFilterPassesOnlyAdverts(t *testing.T) {
 	vm, err := bpf.NewVM(adverts)
 	if err != nil {
 		t.Fatal(err)

@@ -20,9 +20,8 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp/speaker"
 )
 
-// A machine that was suspended for as long as backups wait announces what it
-// holds again, once, and nothing that it does not hold. Its timers know nothing
-// of that time.
+// A machine that was suspended for as long as the backups' timeout announces its addresses again,
+// once, and only those that it holds. Its timers do not count that time.
 func TestAnnouncedAgainAfterASuspension(t *testing.T) {
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -40,7 +39,7 @@ func TestAnnouncedAgainAfterASuspension(t *testing.T) {
 	}
 	log := slog.New(slog.DiscardHandler)
 	now := speaker.Now()
-	// Announcements wait in the queue of a gap that does not end.
+	// The limiter's gap never ends, so announcements stay in its queue.
 	queue := &garpLimiter{next: now.Add(time.Hour)}
 	p := &process{
 		log: log, events: events, virtuals: newVirtuals(nil), debounce: newDebounce(log), linkbeat: newLinkbeat(nil),
@@ -74,8 +73,8 @@ func TestAnnouncedAgainAfterASuspension(t *testing.T) {
 	}
 }
 
-// After a suspension the gate is shut. Whoever still holds then does not wait for
-// the next advert, which may be far away.
+// After a suspension the gate is shut. A node that still holds opens it without waiting for the next
+// advert, which may be a long time away.
 func TestGateOpensSoonAfterASuspension(t *testing.T) {
 	address := netip.AddrFrom4([4]byte{10, 0, 0, 1})
 	gate, err := netif.OpenGate(7, 1, map[netip.Addr]int{address: 1}, nil)
@@ -83,7 +82,7 @@ func TestGateOpensSoonAfterASuspension(t *testing.T) {
 		if os.Getenv("HA_REQUIRE") == "all" {
 			t.Fatal(err)
 		}
-		t.Skipf("needs programs in the kernel: %v", err)
+		t.Skipf("needs BPF programs: %v", err)
 	}
 	defer gate.Close()
 	loop, err := speaker.NewLoop()
@@ -104,11 +103,11 @@ func TestGateOpensSoonAfterASuspension(t *testing.T) {
 	slept = time.Minute
 	now = now.Add(time.Second)
 	if open(now) {
-		t.Error("the gate is open before anybody has looked around")
+		t.Error("the gate is open before the timers have run")
 	}
 	p.timers.Due(now)
 	if now = now.Add(30 * time.Millisecond); open(now) {
-		t.Error("the gate is open before a successor can have let go")
+		t.Error("the gate is open before a successor can have released the address")
 	}
 	p.timers.Due(now)
 	if !open(now) {
@@ -116,8 +115,8 @@ func TestGateOpensSoonAfterASuspension(t *testing.T) {
 	}
 }
 
-// A reload has given addresses to a holder, and the gate does not know them yet. It has to
-// before the lease that covers them is of use.
+// A reload has added addresses to a holder, and the gate does not know them yet. It must know them
+// before their lease is used.
 func TestGateKnowsAddressesBeforeTheirLease(t *testing.T) {
 	address := netip.AddrFrom4([4]byte{10, 0, 0, 1})
 	i := &instance{settings: &settings.Instance{Policy: config.PolicyQuorum}, holding: true, vips: []netip.Addr{address}}
@@ -138,7 +137,7 @@ func TestGateKnowsAddressesBeforeTheirLease(t *testing.T) {
 		if os.Getenv("HA_REQUIRE") == "all" || p.gates.failed == "" {
 			t.Fatalf("there is no gate: %s", p.gates.failed)
 		}
-		t.Skipf("needs programs in the kernel: %s", p.gates.failed)
+		t.Skipf("needs BPF programs: %s", p.gates.failed)
 	}
 	if guard := p.gates.addresses[address]; guard == 0 || p.gates.gate.Until(guard) > uint64(until) {
 		t.Errorf("the guard of the address is %d, of %v", guard, p.gates.addresses)

@@ -15,7 +15,7 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp/speaker"
 )
 
-// Only the key that would be used keeps the instance from running.
+// Only an unusable active key keeps the instance from running.
 func TestUnusableKeys(t *testing.T) {
 	good, bad := settings.HMACKey{ID: 1, Spec: strings.Repeat("k", 32)}, settings.HMACKey{ID: 2, Spec: "short"}
 	var log bytes.Buffer
@@ -36,8 +36,8 @@ func TestUnusableKeys(t *testing.T) {
 	}
 }
 
-// Keys are taken again at each reload, also where its text is as it was: that is how
-// one is repaired, or changed.
+// Each reload reads the keys again, even if the configuration is unchanged. That is how a key is
+// repaired or changed.
 func TestReloadReadsKeysAgain(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "key")
 	inst := &settings.Instance{HMAC: &settings.HMAC{Keys: []settings.HMACKey{{ID: 1, Spec: "file:" + file}}, Active: 1}}
@@ -74,6 +74,6 @@ func TestStartupDelayIsTheLongerOfBoth(t *testing.T) {
 		}
 	}
 	if sinceBoot() <= 0 {
-		t.Error("the machine was never started")
+		t.Error("the time since boot is not positive")
 	}
 }

@@ -12,9 +12,9 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp/speaker"
 )
 
-// Many questions that have come together have one answer: else a process with many
-// instances would do nothing but answer, and never hear the guardian.
-func TestQuestionsTogetherHaveOneAnswer(t *testing.T) {
+// Queued snapshot requests get one reply. Otherwise a process with many instances would do nothing
+// but reply, and never read the guardian's messages.
+func TestQueuedSnapshotRequestsGetOneReply(t *testing.T) {
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -57,6 +57,6 @@ func TestQuestionsTogetherHaveOneAnswer(t *testing.T) {
 		}
 	}
 	if len(answers) != 1 || answers[0] != 5 {
-		t.Errorf("the answers are to %d", answers)
+		t.Errorf("the replies are to the requests %d", answers)
 	}
 }

@@ -11,9 +11,9 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp/speaker"
 )
 
-// A process that stood still finds the neighbour's packets in its socket: the session is
-// as alive as they say.
-func TestSessionOutlastsAStandstill(t *testing.T) {
+// After a stall, the process finds the neighbour's packets in its socket, and they keep the session
+// up.
+func TestSessionSurvivesAStall(t *testing.T) {
 	loop, err := speaker.NewLoop()
 	if err != nil {
 		t.Fatal(err)
@@ -30,7 +30,7 @@ func TestSessionOutlastsAStandstill(t *testing.T) {
 	b.names = []string{"peer"}
 	b.listeners = map[port]*listener{{}: {read: func() { hear(bfd.Up) }}}
 	b.set.Configure(bfd.Instant(speaker.Now()), []bfd.Peer{{
-		Name: "peer", Neighbor: neighbour, Source: netip.MustParseAddr("192.0.2.2"), // which this host has not: nothing is sent
+		Name: "peer", Neighbor: neighbour, Source: netip.MustParseAddr("192.0.2.2"), // not a local address, so nothing is sent
 		Session: bfd.Config{Discriminator: 9, MinTx: time.Millisecond, MinRx: time.Millisecond, IdleTx: time.Millisecond, Multiplier: 1},
 	}})
 	hear(bfd.Init)

@@ -8,8 +8,8 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
-// A host that claims an address again after a quiet time is told of again.
-func TestSecondConflictWithOneHostIsNews(t *testing.T) {
+// A host that claims an address again after a quiet period is reported again.
+func TestRepeatedConflictIsReportedAgain(t *testing.T) {
 	i := &instance{}
 	now := vrrp.Instant(time.Hour)
 	for pause, news := range map[time.Duration]bool{claimQuietTime / 2: false, 2 * claimQuietTime: true} {
@@ -17,13 +17,14 @@ func TestSecondConflictWithOneHostIsNews(t *testing.T) {
 		i.claimedBy = netif.MAC{2}
 		now = now.Add(pause)
 		if i.noteConflict(now); (i.claimedBy == netif.MAC{}) != news {
-			t.Errorf("after %s it counts as told: %v", pause, !news)
+			t.Errorf("after %s it counts as already reported: %v", pause, !news)
 		}
 	}
 }
 
-// Who goes on claiming is answered at once at first, then less and less often.
-func TestAnswersToClaimsSlowDown(t *testing.T) {
+// A host that keeps claiming an address is answered immediately at first, then with a growing
+// backoff.
+func TestAnswersToClaimsBackOff(t *testing.T) {
 	i := &instance{}
 	var all time.Duration
 	for i.answered = 0; all < time.Hour; i.answered++ {

@@ -32,7 +32,7 @@ func leasedHolder(t *testing.T) *process {
 		if os.Getenv("HA_REQUIRE") == "all" {
 			t.Fatalf("there is no gate: %s", p.gates.failed)
 		}
-		t.Skipf("needs programs in the kernel: %s", p.gates.failed)
+		t.Skipf("needs BPF programs: %s", p.gates.failed)
 	}
 	return p
 }

@@ -14,9 +14,8 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp/speaker"
 )
 
-// A driver's word is asked for each second by the method that worked, and only
-// what is new is told.
-func TestLinkbeatTellsWhatIsNew(t *testing.T) {
+// The driver is polled every second with the method that worked, and only changes are reported.
+func TestLinkbeatReportsOnlyChanges(t *testing.T) {
 	up, absent := true, false
 	var asked []netif.CarrierMethod
 	b := newLinkbeat(func(_ string, m netif.CarrierMethod) (bool, netif.CarrierMethod, error) {
@@ -27,17 +26,17 @@ func TestLinkbeatTellsWhatIsNew(t *testing.T) {
 		return up, netif.CarrierEthtool, nil
 	})
 	if b.configure(nil); b.next != 0 {
-		t.Error("without interfaces something is asked")
+		t.Error("a poll is scheduled without interfaces")
 	}
 	b.configure(map[string]string{"eth1": ""})
 	at := vrrp.Instant(1)
 	poll := func(want ...string) {
 		t.Helper()
 		if got := b.poll(at); !slices.Equal(got, want) {
-			t.Errorf("new are %q, want %q", got, want)
+			t.Errorf("changed are %q, want %q", got, want)
 		}
 		if b.next != at.Add(beatInterval) {
-			t.Errorf("the next question is at %d", b.next)
+			t.Errorf("the next poll is at %d", b.next)
 		}
 		at = b.next
 	}
@@ -48,18 +47,18 @@ func TestLinkbeatTellsWhatIsNew(t *testing.T) {
 	if !b.silent["eth1"] {
 		t.Error("the loss is forgotten")
 	}
-	absent = true // which the kernel tells
+	absent = true // the kernel reports that itself
 	poll("eth1")
 	absent, up = false, true
 	poll()
 	if want := []netif.CarrierMethod{"", "ETHTOOL", "ETHTOOL", "ETHTOOL", "ETHTOOL"}; !slices.Equal(asked, want) {
-		t.Errorf("asked by %q, want %q", asked, want)
+		t.Errorf("polled with %q, want %q", asked, want)
 	}
 }
 
-// The state of an interface that counts: a change has to last, its return
-// within the delay is none, and the first time up counts at once.
-func TestDebounceHoldsBackWhatDoesNotLast(t *testing.T) {
+// A change of link state only counts once it has lasted for its delay, and is dropped if the link
+// reverts before that. The first time that a link comes up counts at once.
+func TestDebounceIgnoresShortChanges(t *testing.T) {
 	p := &process{
 		log: slog.New(slog.DiscardHandler), debounce: newDebounce(slog.New(slog.DiscardHandler)), virtuals: newVirtuals(nil),
 		cfg: settings.VRRP{Delays: []settings.LinkDelay{{Dev: "eth0", Down: time.Hour, Up: time.Minute}}},
@@ -89,12 +88,12 @@ func TestDebounceHoldsBackWhatDoesNotLast(t *testing.T) {
 	if first < before.Add(time.Hour) {
 		t.Errorf("the loss counts after %s", first.Sub(before))
 	}
-	report(false) // told once more
+	report(false) // reported again
 	if p.debounce.deadline() != first {
-		t.Error("the delay began anew")
+		t.Error("the delay was restarted")
 	}
 	link.Up = false
-	delete(p.debounce.pending, 7) // it has lasted
+	delete(p.debounce.pending, 7) // the delay has passed
 	report(true)
 	is("the return", false, true)
 	if at := p.debounce.deadline(); at < before.Add(time.Minute) || at >= first {
@@ -102,6 +101,6 @@ func TestDebounceHoldsBackWhatDoesNotLast(t *testing.T) {
 	}
 	p.debounce.forget(7)
 	if p.debounce.deadline() != 0 {
-		t.Error("an interface that is gone is waited for")
+		t.Error("a removed interface still has a deadline")
 	}
 }

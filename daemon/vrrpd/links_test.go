@@ -13,8 +13,8 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
-// A virtual address that is the host's own stays on it, and has to be silent there while
-// another node holds it. Over IPv6 adverts come from the link-local address beside it.
+// A virtual address that is also the host's own stays configured, and must be silent while another
+// node holds it. With IPv6, adverts come from the link-local address instead.
 func TestHostsOwnAddressIsSilentWhereItIsNotHeld(t *testing.T) {
 	for _, c := range []struct {
 		family   uint8
@@ -49,9 +49,9 @@ func TestHostsOwnAddressIsSilentWhereItIsNotHeld(t *testing.T) {
 	}
 }
 
-// Who told that a link is up again may have been lost, and a reload that makes a virtual
-// interface looks at all of them in the middle of a delay.
-func TestWaitingChangeOutlastsALookAtAllInterfaces(t *testing.T) {
+// A link-up notification may be lost, and a reload that creates a virtual interface reads all links
+// again in the middle of a delay.
+func TestPendingChangeSurvivesALinkDump(t *testing.T) {
 	p := &process{log: slog.New(slog.DiscardHandler), planner: plan.New(), virtuals: newVirtuals(nil), debounce: newDebounce(slog.New(slog.DiscardHandler))}
 	p.links = p.planner.Links
 	p.cfg.Delays = []settings.LinkDelay{{Dev: "eth0", Down: time.Minute}}
@@ -64,6 +64,6 @@ func TestWaitingChangeOutlastsALookAtAllInterfaces(t *testing.T) {
 	}
 	p.applyLinks([]netif.Link{link(true)})
 	if len(p.debounce.pending) != 0 {
-		t.Error("the interface will be taken for down although it is up")
+		t.Error("the interface will count as down although it is up")
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestLinesWaitWhileTimersAreServed has them written afterwards, in their order.
+// Lines that are logged while timers are served are written afterwards, in order.
 func TestLinesWaitWhileTimersAreServed(t *testing.T) {
 	var out bytes.Buffer
 	p := &process{}
@@ -29,14 +29,14 @@ func TestLinesWaitWhileTimersAreServed(t *testing.T) {
 	log.Info("three")
 	written("msg=one\n")
 	if !p.logBuffer.setBuffering(false) {
-		t.Error("no line waits")
+		t.Error("no line is buffered")
 	}
 	log.Info("four") // not before the others
 	p.logBuffer.write(2)
 	written("msg=one\nmsg=two of=VI_1\nmsg=three\n")
 	p.logBuffer.write(2)
 	if p.logBuffer.setBuffering(false) {
-		t.Error("a line waits yet")
+		t.Error("a line is still buffered")
 	}
 	log.Info("five")
 	written("msg=one\nmsg=two of=VI_1\nmsg=three\nmsg=four\nmsg=five\n")

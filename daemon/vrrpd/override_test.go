@@ -11,7 +11,7 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp/speaker"
 )
 
-// A priority is set by SNMP between the two steps of a start.
+// SNMP sets a priority between Prepare and Commit at startup.
 func TestOverrideLeavesTheNextConfigurationAlone(t *testing.T) {
 	loop, err := speaker.NewLoop()
 	if err != nil {
@@ -28,5 +28,5 @@ func TestOverrideLeavesTheNextConfigurationAlone(t *testing.T) {
 	}
 	p.prepared = &preparedConfig{plan: plan}
 	p.override(&ipc.Override{Instance: "VI", Priority: 90})
-	p.speaker.Commit(plan) // panics where another one was put into force
+	p.speaker.Commit(plan) // panics if another configuration was committed meanwhile
 }

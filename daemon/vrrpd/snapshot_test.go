@@ -11,8 +11,7 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
-// However many addresses instances have, and however long, each part of a snapshot fits into a
-// message.
+// Each part of a snapshot fits into a message, however many and however long the addresses are.
 func TestPartsOfASnapshotFit(t *testing.T) {
 	p := &process{}
 	var views []vrrp.InstanceView

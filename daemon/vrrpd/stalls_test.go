@@ -10,9 +10,9 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
-func TestAStandstillIsSeenBetweenTwoAdverts(t *testing.T) {
-	var told []ipc.Stall
-	w := stallWatch{send: func(m *ipc.Message) { told = append(told, *m.Stall) }}
+func TestStallIsDetectedBetweenTwoAdverts(t *testing.T) {
+	var reportedStalls []ipc.Stall
+	w := stallWatch{send: func(m *ipc.Message) { reportedStalls = append(reportedStalls, *m.Stall) }}
 	cfg := settings.VRRP{Mesh: true, Instances: []*settings.Instance{{Policy: config.PolicyQuorum}}}
 	cfg.Router.Instances = []vrrp.InstanceConfig{{AdvertInterval: time.Second, DownTimerAdverts: 3}}
 	now := vrrp.Instant(time.Hour)
@@ -27,13 +27,13 @@ func TestAStandstillIsSeenBetweenTwoAdverts(t *testing.T) {
 	after(stallCheckInterval + 700*time.Millisecond)
 	after(stallCheckInterval + 5*time.Second)
 	w.excuse(now)
-	after(stallCheckInterval + 600*time.Millisecond) // a drill's
-	if len(told) != 2 || told[0].For != 700*time.Millisecond || told[0].Over || told[1].For != 5*time.Second || !told[1].Over {
-		t.Errorf("told %+v", told)
+	after(stallCheckInterval + 600*time.Millisecond) // caused by a drill
+	if len(reportedStalls) != 2 || reportedStalls[0].For != 700*time.Millisecond || reportedStalls[0].Over || reportedStalls[1].For != 5*time.Second || !reportedStalls[1].Over {
+		t.Errorf("reported %+v", reportedStalls)
 	}
-	// Nobody needs to know where VRRP's timers decide.
+	// Stalls need no monitoring where VRRP's timers decide.
 	cfg.Instances[0] = &settings.Instance{Policy: config.PolicyAvailability}
 	if w.update(now, &cfg); w.next != 0 {
-		t.Error("it goes on looking")
+		t.Error("stalls are still monitored")
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
-// question is about three nodes with count instances, each preferred by the next node.
+// question describes three nodes with count instances, each of which prefers the next node.
 func question(policy string, count int, faults ...string) *Question {
 	var b strings.Builder
 	for n := range count {
@@ -61,9 +61,9 @@ func TestWhoHoldsWhatAfterEachFault(t *testing.T) {
 	}
 }
 
-// A run begins with how things are: with a node that is off, a check that fails and one
-// that an operator keeps away.
-func TestItBeginsAsThingsAre(t *testing.T) {
+// A run starts from the current state: here, a node that is off, a failing check, and a node with a
+// priority override.
+func TestRunStartsFromTheCurrentState(t *testing.T) {
 	q := question("availability", 1, "lb1 starts", "lb2 regains link:eth0")
 	q.Nodes[0].Off = true
 	q.Nodes[1].Down = map[vrrp.TrackerID]string{"link:eth0": "no carrier"}
@@ -73,7 +73,7 @@ func TestItBeginsAsThingsAre(t *testing.T) {
 		t.Fatal(err)
 	}
 	if want := []string{"lb1 is off", "on lb2, link:eth0 is down: no carrier", "VI_1 on lb3: maintenance"}; !slices.Equal(steps[0].Given, want) {
-		t.Errorf("it says %q, want %q", steps[0].Given, want)
+		t.Errorf("given %q, want %q", steps[0].Given, want)
 	}
 	for n, want := range []string{"lb3", "lb1", "lb1"} {
 		if got := steps[n].Instances[0].Holders; !slices.Equal(got, []string{want}) {
@@ -82,7 +82,7 @@ func TestItBeginsAsThingsAre(t *testing.T) {
 	}
 }
 
-func TestQuestionsThatHaveNoAnswer(t *testing.T) {
+func TestInvalidQuestions(t *testing.T) {
 	broken := question("", 1)
 	broken.Nodes[1].Text = config.Bundle{Name: "k.conf", Files: []config.BundleFile{{Path: "k.conf", Text: "vrrp_instance VI_1 {\n    virtual_router_id 300\n}\n"}}}
 	for want, q := range map[string]*Question{

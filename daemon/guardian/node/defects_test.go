@@ -32,7 +32,7 @@ func TestInstanceWithOnlyAddressesOfTheOtherFamilyIsInFault(t *testing.T) {
 	}
 }
 
-func TestErrorsOfAHalfThatDoesNotRunAreNoDefects(t *testing.T) {
+func TestErrorsInADisabledSubsystemAreNoDefects(t *testing.T) {
 	text := fmt.Sprintf(instance, "prioritty 150") + fmt.Sprintf(service, " real_server 10.9.0.1 80 {\n wieght 1\n }\n")
 	for _, noVRRP := range []bool{false, true} {
 		l := loaderFor(t, text, "")

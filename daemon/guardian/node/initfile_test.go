@@ -48,6 +48,6 @@ func TestTrackedFilesAreMadeAndAtTheStartOverwritten(t *testing.T) {
 	initFiles(files, false, log)
 	want["overwritten"] = "2\n"
 	if d := cmp.Diff(want, read()); d != "" {
-		t.Errorf("the start (-want +got):\n%s", d)
+		t.Errorf("startup (-want +got):\n%s", d)
 	}
 }

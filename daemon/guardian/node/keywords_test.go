@@ -20,14 +20,14 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/translate"
 )
 
-// sample is a statement that changes what the daemon does, and what has to stand
-// elsewhere for that.
+// sample is a statement that changes the daemon's behaviour, with any statement that it needs
+// elsewhere.
 type sample struct{ place, text, otherPlace, otherText string }
 
-// samples reads testdata/keywords.txt, by "SECTION KEYWORD". A line is a statement for
-// the place of its section in testdata/keywords.conf. " ; " begins a new line; "KEYWORD =
-// PLACE: TEXT" is for what does not begin with the keyword, or stands elsewhere; "with
-// PLACE: TEXT" ends the line where the keyword alone means nothing.
+// samples reads testdata/keywords.txt, keyed by "SECTION KEYWORD". Each line is a statement for its
+// section's place in testdata/keywords.conf. " ; " starts a new line. "KEYWORD = PLACE: TEXT" is for
+// a statement that does not start with the keyword or belongs elsewhere. "with PLACE: TEXT" ends the
+// line if the keyword has no effect by itself.
 func samples(t *testing.T) map[string]sample {
 	t.Helper()
 	text, err := os.ReadFile("testdata/keywords.txt")
@@ -70,22 +70,22 @@ func put(t *testing.T, text, place, statement string) string {
 	if !found {
 		t.Fatalf("testdata/keywords.conf has no place %s", place)
 	}
-	between := " " // the place is in a line
+	between := " " // the place is within a line
 	if strings.TrimSpace(before[strings.LastIndexByte(before, '\n')+1:]) == "" {
 		between = "\n"
 	}
 	return before + strings.ReplaceAll(statement, " ; ", "\n") + between + "#<" + place + ">" + after
 }
 
-// sameSettings compares what the daemon is handed, but for the text itself.
+// sameSettings compares the daemon's settings, ignoring the configuration text itself.
 var sameSettings = gocmp.Options{
 	cmpopts.IgnoreTypes(config.Pos{}, config.Block{}, config.Bundle{}),
 	cmpopts.EquateComparable(netip.Addr{}, netip.AddrPort{}, netip.Prefix{}),
 	gocmp.Exporter(func(reflect.Type) bool { return true }),
 }
 
-// handed is what the processes of the daemon get of two texts: the guardian and the
-// vrrp process settings, the control process a plan for load balancing too.
+// handed returns what the daemon's processes get from a configuration: the settings, and the control
+// process's plan for load balancing.
 func (l *loader) handed(t *testing.T, text string) []any {
 	t.Helper()
 	if err := os.WriteFile(l.opt.ConfigFile, []byte(text), 0o644); err != nil {
@@ -102,8 +102,8 @@ func (l *loader) handed(t *testing.T, text string) []any {
 	return []any{v, balancing}
 }
 
-// The text of each keyword that works reaches the daemon's settings. Where the control
-// process reads it from the text, it is in the file of the test that sees its effect.
+// Each supported keyword changes the daemon's settings. If the control process reads it straight
+// from the configuration, it must appear in the file of the test that observes its effect.
 func TestEachKeywordReachesItsEffect(t *testing.T) {
 	text, err := os.ReadFile("testdata/keywords.conf")
 	if err != nil {
@@ -113,7 +113,7 @@ func TestEachKeywordReachesItsEffect(t *testing.T) {
 	base := string(text)
 	was := l.handed(t, base)
 	if diff := gocmp.Diff(was, l.handed(t, put(t, base, "root", "# a remark")), sameSettings); diff != "" {
-		t.Fatalf("a remark changes the settings:\n%s", diff)
+		t.Fatalf("a comment changes the settings:\n%s", diff)
 	}
 	have, observers := samples(t), observers(t)
 	sampled := len(have)
@@ -143,7 +143,7 @@ func TestEachKeywordReachesItsEffect(t *testing.T) {
 		}
 	}
 	if len(have) > 0 || sampled < 600 {
-		t.Errorf("%d samples, of these for no keyword: %q", sampled, slices.Sorted(maps.Keys(have)))
+		t.Errorf("%d samples, of which these match no keyword: %q", sampled, slices.Sorted(maps.Keys(have)))
 	}
 }
 
@@ -166,7 +166,7 @@ func observers(t *testing.T) map[string][]string {
 	return out
 }
 
-// testFiles gives the text of the file of each test in the repository.
+// testFiles maps each test in the repository to the text of its file.
 func testFiles(t *testing.T) map[string]string {
 	t.Helper()
 	function := regexp.MustCompile(`(?m)^func (Test[A-Z]\w*)\(`)

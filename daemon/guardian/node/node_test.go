@@ -15,7 +15,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 )
 
-func TestExitCodesAreKeepaliveds(t *testing.T) {
+func TestExitCodesMatchKeepalived(t *testing.T) {
 	for err, want := range map[error]int{
 		nil: 0, errors.New("x"): 1, fmt.Errorf("a: %w", ErrConfig): 2, fmt.Errorf("b: %w", ErrPermission): 4, fmt.Errorf("c: %w", ErrNoConfig): 6,
 	} {
@@ -52,9 +52,9 @@ vrrp_instance VI_1 {
 }
 `
 
-// What a daemon starts with it also reloads: mistakes that the running text has are
-// known to take nothing away.
-func TestWhatStartsAlsoReloads(t *testing.T) {
+// A configuration with which the daemon starts also reloads: errors that the running configuration
+// already has remove nothing.
+func TestConfigurationThatStartsAlsoReloads(t *testing.T) {
 	files, err := filepath.Glob("../../../config/testdata/corpus/*.conf")
 	if err != nil || len(files) < 50 {
 		t.Fatalf("%d files, %v", len(files), err)
@@ -65,13 +65,13 @@ func TestWhatStartsAlsoReloads(t *testing.T) {
 		l.opt.ConfigFile = file
 		running, err := l.load(nil)
 		if err != nil {
-			continue // nor does keepalived start with it
+			continue // keepalived does not start with it either
 		}
 		loaded++
 		complaints += len(running.Known)
 		next, err := l.load(running)
 		if err != nil || len(next.Mistakes) != len(running.Mistakes) || len(next.VRRP.Instances) != len(running.VRRP.Instances) {
-			t.Errorf("%s: %v, %d instances after %d, mistakes %q", file, err, len(next.VRRP.Instances), len(running.VRRP.Instances), next.Mistakes)
+			t.Errorf("%s: %v, %d instances after %d, errors %q", file, err, len(next.VRRP.Instances), len(running.VRRP.Instances), next.Mistakes)
 		}
 	}
 	if loaded < 50 || complaints < 50 {
@@ -81,9 +81,9 @@ func TestWhatStartsAlsoReloads(t *testing.T) {
 
 const service = "virtual_server 10.0.0.1 80 {\n protocol TCP\n lvs_method NAT\n%s}\n"
 
-// A mistake of a reload that would take a server away is told until it is mended, and
-// what is in force is handed on as a text.
-func TestReloadKeepsWhatAMistakeWouldTake(t *testing.T) {
+// A reload error that would remove a server is reported until it is fixed, and the effective
+// configuration is passed on as text.
+func TestReloadKeepsWhatAnErrorWouldRemove(t *testing.T) {
 	l := loaderFor(t, fmt.Sprintf(service, " real_server 10.9.0.1 80 {\n }\n real_server 10.9.0.2 80 {\n }\n"), "")
 	again := func(running *guardian.Version, inside string) *guardian.Version {
 		t.Helper()
@@ -104,12 +104,12 @@ func TestReloadKeepsWhatAMistakeWouldTake(t *testing.T) {
 	for range 2 {
 		v = again(v, misspelt)
 		if len(v.Mistakes) != 1 || !strings.Contains(v.Mistakes[0].Text, "k.conf:6:") || !strings.Contains(v.Control.Effective().Files[0].Text, "real_server 10.9.0.2 80") {
-			t.Errorf("mistakes %q, in force:\n%s", v.Mistakes, v.Control.Effective().Files[0].Text)
+			t.Errorf("errors %q, effective configuration:\n%s", v.Mistakes, v.Control.Effective().Files[0].Text)
 		}
 	}
 	v = again(v, " real_server 10.9.0.1 80 {\n }\n")
 	if len(v.Mistakes) != 0 || strings.Contains(v.Control.Effective().Files[0].Text, "10.9.0.2") {
-		t.Errorf("once mended: %q, in force:\n%s", v.Mistakes, v.Control.Effective().Files[0].Text)
+		t.Errorf("once fixed: %q, effective configuration:\n%s", v.Mistakes, v.Control.Effective().Files[0].Text)
 	}
 	if err := os.WriteFile(l.opt.ConfigFile, nil, 0o644); err != nil {
 		t.Fatal(err)
@@ -119,8 +119,8 @@ func TestReloadKeepsWhatAMistakeWouldTake(t *testing.T) {
 	}
 }
 
-// Who reloads a file that was wrong at the start already is told so, until it is mended.
-func TestReloadTellsOfAMistakeOfTheStart(t *testing.T) {
+// An error that the file already had at startup is reported on every reload until it is fixed.
+func TestReloadReportsAnErrorFromStartup(t *testing.T) {
 	right := strings.Replace(instance, "%s", "", 1)
 	for word, c := range map[string]struct{ wrong, told, line string }{
 		"virtual_ipaddress": {"virtual_ipadress", "VI_1 stays in FAULT", "k.conf:6:"},
@@ -130,7 +130,7 @@ func TestReloadTellsOfAMistakeOfTheStart(t *testing.T) {
 		v, err := l.load(nil)
 		for range 2 {
 			if err != nil || len(v.Mistakes) != 1 || !strings.Contains(v.Mistakes[0].Text, c.told) || !strings.Contains(v.Mistakes[0].Text, c.line) {
-				t.Fatalf("%s: %v, mistakes %q", c.wrong, err, v.Mistakes)
+				t.Fatalf("%s: %v, errors %q", c.wrong, err, v.Mistakes)
 			}
 			v, err = l.load(v)
 		}
@@ -138,7 +138,7 @@ func TestReloadTellsOfAMistakeOfTheStart(t *testing.T) {
 			t.Fatal(err)
 		}
 		if v, err = l.load(v); err != nil || len(v.Mistakes) != 0 {
-			t.Errorf("once mended: %v, %q", err, v.Mistakes)
+			t.Errorf("once fixed: %v, %q", err, v.Mistakes)
 		}
 	}
 }
@@ -174,9 +174,9 @@ func TestWitnessRunsNoInstance(t *testing.T) {
 	}
 }
 
-// At the start a mistake in mesh.conf keeps the mesh off and nothing else; later the mesh
-// that runs stays. Once the file is mended a reload is asked for.
-func TestMistakeInMeshFile(t *testing.T) {
+// At startup, an error in mesh.conf disables only the mesh. On a reload, the running mesh stays.
+// Once the file is fixed, a reload is requested.
+func TestErrorInMeshFile(t *testing.T) {
 	l := loaderFor(t, strings.Replace(instance, "%s", "", 1), strings.Replace(meshText, "%s", "fencing { policy most }", 1))
 	l.again = make(chan struct{}, 1)
 	v, err := l.load(nil)
@@ -195,12 +195,12 @@ func TestMistakeInMeshFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := l.load(v); !errors.Is(err, ErrConfig) {
-		t.Errorf("a reload with a mistake: %v", err)
+		t.Errorf("a reload with an error: %v", err)
 	}
 }
 
-// A node that runs a version of the cluster's has another file of its own in the end. That
-// is in the way of nothing that mesh.conf says.
+// On a node that runs a pushed version, the node's own file differs from it. That must not block a
+// reload for a change in mesh.conf.
 func TestMeshFileIsReadAgainUnderAPushedVersion(t *testing.T) {
 	own := strings.Replace(instance, "%s", "", 1)
 	l := loaderFor(t, own, "")
@@ -225,10 +225,10 @@ func TestMeshFileIsReadAgainUnderAPushedVersion(t *testing.T) {
 	}
 	mesh("")
 	if v, err = l.load(v); err != nil || v.Control.Mesh.Fault != "" {
-		t.Fatalf("mended: %v", err)
+		t.Fatalf("once fixed: %v", err)
 	}
 	if _, err := l.load(v); !errors.Is(err, ErrConfig) {
-		t.Errorf("a reload for nothing but the own file: %v", err)
+		t.Errorf("a reload in which only the own file differs: %v", err)
 	}
 	mesh("fencing { policy quorum }")
 	if _, err = l.load(v); err != nil {

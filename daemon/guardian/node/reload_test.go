@@ -11,14 +11,14 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/guardian"
 )
 
-// With reload_check_config a complaint of `keepalived -t` is enough to refuse a
-// configuration, and stands in the file.
+// With reload_check_config, any complaint of `keepalived -t` rejects the configuration and is
+// written to the file.
 func TestReloadIsCheckedBefore(t *testing.T) {
 	log := filepath.Join(t.TempDir(), "check.log")
 	l := loaderFor(t, "global_defs {\n    reload_check_config "+log+"\n    nonsense 5\n}\n", "")
 	running, err := l.load(nil)
 	if err != nil {
-		t.Fatalf("at the start: %v", err)
+		t.Fatalf("at startup: %v", err)
 	}
 	if _, err := l.load(running); err == nil || !strings.Contains(err.Error(), "see "+log) {
 		t.Errorf("on a reload: %v", err)
@@ -41,7 +41,7 @@ func TestReloadIsCheckedBefore(t *testing.T) {
 	}
 }
 
-func TestWhatAConfigurationSaysOfItsSuccessor(t *testing.T) {
+func TestReloadSettings(t *testing.T) {
 	for text, want := range map[string]guardian.Reload{
 		"": {},
 		"global_defs {\n reload_file\n reload_time_file /run/at\n reload_repeat\n}\n": {File: "/run/x/keepalived.reload", TimeFile: "/run/at", Repeat: true},

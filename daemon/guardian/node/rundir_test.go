@@ -10,7 +10,7 @@ import (
 
 const printRunDir = "KEEPMESH_TEST_RUN_DIR"
 
-// The test binary says its run directory from elsewhere.
+// TestMain lets a child in another network namespace print its run directory.
 func TestMain(m *testing.M) {
 	if os.Getenv(printRunDir) != "" {
 		_, _ = os.Stdout.WriteString(DefaultRunDir())
@@ -19,7 +19,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// Daemons on one /run must not meet, also where nobody may look at process 1.
+// Daemons that share /run must not collide, even if they cannot inspect process 1.
 func TestEachNetworkNamespaceHasItsRunDirectory(t *testing.T) {
 	cmd := exec.Command("/proc/self/exe")
 	cmd.Env = append(os.Environ(), printRunDir+"=1")

@@ -8,12 +8,11 @@ import (
 	"time"
 )
 
-// A daemon that comes after another one waits for its end, and for nobody who has the
-// same number later.
-func TestTurnComesWhenTheProcessBeforeHasEnded(t *testing.T) {
+// A daemon waits for its predecessor to exit, but not for a later process with the same pid.
+func TestDaemonWaitsForItsPredecessorToExit(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "after")
 	silent := func(string) {}
-	if !turn(file, nil, func(pid string) { t.Errorf("waits for %s, and there is nobody", pid) }) {
+	if !turn(file, nil, func(pid string) { t.Errorf("waits for %s although there is no predecessor", pid) }) {
 		t.Fatal("no turn without another daemon")
 	}
 
@@ -32,7 +31,7 @@ func TestTurnComesWhenTheProcessBeforeHasEnded(t *testing.T) {
 		t.Fatal("it does not wait")
 	}
 
-	if err := startAfter(file, ""); err != nil || !turn(file, nil, func(pid string) { t.Errorf("waits for %s, which was taken back", pid) }) {
+	if err := startAfter(file, ""); err != nil || !turn(file, nil, func(pid string) { t.Errorf("waits for %s, which was cancelled", pid) }) {
 		t.Fatal(err)
 	}
 	if err := startAfter(file, pid); err != nil {
@@ -47,16 +46,16 @@ func TestTurnComesWhenTheProcessBeforeHasEnded(t *testing.T) {
 	if err := before.Process.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	select { // nobody has taken note of the end: it is a zombie
+	select { // the process has not been reaped, so it is a zombie
 	case ok := <-done:
 		if !ok || precursor(file) != "" {
-			t.Errorf("turn %t, and it is still the turn of %q", ok, precursor(file))
+			t.Errorf("turn %t, and the predecessor is still %q", ok, precursor(file))
 		}
 	case <-time.After(time.Minute):
-		t.Fatal("it waits for a process that has ended")
+		t.Fatal("it waits for a process that has exited")
 	}
 	if err := startAfter(file, pid); err == nil {
-		t.Error("a daemon may wait for a process that has ended")
+		t.Error("a daemon may wait for a process that has exited")
 	}
 	_ = before.Wait()
 }

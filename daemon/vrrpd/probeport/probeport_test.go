@@ -113,7 +113,7 @@ func TestProbesAreAnswered(t *testing.T) {
 	}
 }
 
-// Those who stay lose their place to those who come, and nobody is turned away.
+// New connections evict idle ones, so that no probe is refused.
 func TestIdleConnectionsMakeRoom(t *testing.T) {
 	p, l, at := open(t, "127.0.0.1")
 	defer p.Close()
@@ -165,8 +165,8 @@ func TestPortsOfBothFamilies(t *testing.T) {
 	}
 }
 
-// The loop's process has no collector while all is quiet.
-func TestProbesLeaveNoGarbage(t *testing.T) {
+// The loop's process does not run the garbage collector while it is idle.
+func TestProbesDoNotAllocate(t *testing.T) {
 	p, l, at := open(t, "127.0.0.1")
 	defer p.Close()
 	address := unix.SockaddrInet4{Port: int(netip.MustParseAddrPort(at).Port()), Addr: [4]byte{127, 0, 0, 1}}
@@ -190,12 +190,12 @@ func TestProbesLeaveNoGarbage(t *testing.T) {
 		}
 	}
 	if with, without := testing.AllocsPerRun(200, probe(true)), testing.AllocsPerRun(20, probe(false)); with > without {
-		t.Errorf("a probe makes %g objects, its client alone %g", with, without)
+		t.Errorf("a probe makes %g allocations, its client alone %g", with, without)
 	}
 }
 
 // A process without descriptors neither spins nor stops for good.
-func TestAPortWithoutDescriptorsRests(t *testing.T) {
+func TestPortBacksOffWithoutDescriptors(t *testing.T) {
 	p, l, at := open(t, "127.0.0.1")
 	defer p.Close()
 	c, err := net.Dial("tcp", at)
@@ -218,7 +218,7 @@ func TestAPortWithoutDescriptorsRests(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	// What works in a loop without a pause for the time of two rests.
+	// Run the loop without pausing for two backoff periods.
 	served := 0
 	limit(uint64(next))
 	for end := time.Now().Add(2 * rest); time.Now().Before(end); {
@@ -240,7 +240,7 @@ func TestAPortWithoutDescriptorsRests(t *testing.T) {
 	}
 }
 
-func TestAPortIsFreeOrSomebodyHasIt(t *testing.T) {
+func TestFreeDetectsAPortInUse(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -251,6 +251,6 @@ func TestAPortIsFreeOrSomebodyHasIt(t *testing.T) {
 	}
 	l.Close()
 	if err := Free(at); err != nil {
-		t.Errorf("one that is free: %v", err)
+		t.Errorf("a free port: %v", err)
 	}
 }
