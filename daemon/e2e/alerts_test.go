@@ -16,10 +16,10 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// sink is an SMTP server that takes everything.
+// sink is an SMTP server that accepts every mail.
 type sink struct {
 	mu    sync.Mutex
-	mails []string // what the client said, whole dialogues
+	mails []string // the client's side of each SMTP session
 }
 
 func (w *world) sink(h *lab.Host, address string) *sink {
@@ -75,8 +75,7 @@ func (s *sink) serve(c net.Conn) {
 
 var dateHeader = regexp.MustCompile(`\r\nDate: [A-Z][a-z]{2}, [0-3][0-9] [A-Z][a-z]{2} 20[0-9]{2} [0-9:]{8} [-+][0-9]{4}\r\n`)
 
-// mails waits for a number of dialogues and gives them without their dates, in
-// the order of the text.
+// mails waits for count SMTP sessions and returns them sorted, without their Date headers.
 func (w *world) mails(s *sink, count int) []string {
 	w.t.Helper()
 	var got []string
@@ -124,8 +123,8 @@ func alertInstance(n int, extra string) string {
 `, n, n, n, extra)
 }
 
-// Both programs send the same mails for the same transitions; keepmesh gets
-// those of its own end out as well.
+// Both programs send the same mails for the same transitions. keepmesh also delivers the mails
+// about its own shutdown.
 func TestAlertMailsAreKeepaliveds(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns, lab.Keepalived)
@@ -156,7 +155,7 @@ func TestAlertMailsAreKeepaliveds(t *testing.T) {
 					w.stop(p)
 					last := w.mails(s, len(seen[n])+3)
 					if got := strings.Count(strings.Join(last, ""), " - Stopping\r\n"); got != 3 {
-						t.Errorf("%d mails of the end", got)
+						t.Errorf("%d mails about the shutdown", got)
 					}
 				}
 			}
@@ -167,8 +166,8 @@ func TestAlertMailsAreKeepaliveds(t *testing.T) {
 	}
 }
 
-// Relays refuse a HELO and a sender without a domain: both programs find the host's own.
-func TestAlertMailsBearTheFullNameOfTheHost(t *testing.T) {
+// Relays reject a HELO or a sender without a domain, so both programs look up the host's FQDN.
+func TestAlertMailsUseTheFQDN(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns, lab.Keepalived)
 	var seen [2][]string
@@ -190,8 +189,7 @@ func TestAlertMailsBearTheFullNameOfTheHost(t *testing.T) {
 	}
 }
 
-// A relay that comes up later gets what was said before, and a silent one
-// delays nothing.
+// A relay that comes up late receives the queued mails, and an unresponsive relay delays nothing.
 func TestAlertMailsWaitForTheRelay(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -208,7 +206,7 @@ func TestAlertMailsWaitForTheRelay(t *testing.T) {
 	}
 }
 
-// The FIFO gets new priorities, and all states after a reload, as asked.
+// If configured, the FIFO receives priority changes, and all states after a reload.
 func TestPrioritiesAndStatesOnTheFIFO(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns, lab.Keepalived)
@@ -249,15 +247,15 @@ func TestPrioritiesAndStatesOnTheFIFO(t *testing.T) {
 	}
 }
 
-// startup_script ends before any child begins, shutdown_script begins when all
-// have ended; a reload runs neither.
+// startup_script finishes before any child starts, and shutdown_script starts after all have
+// exited. A reload runs neither.
 func TestScriptsOfTheDaemonsLife(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns, lab.Keepalived)
 	for _, program := range []string{"keepalived", "keepmesh"} {
 		w := newWorld(t)
 		h := w.host("n1", "eth0", "10.9.0.1/24")
-		// The address says whether the vrrp process has begun, or has ended.
+		// The number of addresses shows whether the vrrp process is running.
 		w.write(h, "/etc/keepalived/life.sh", 0o755, "#!/bin/sh\nsleep 0.3\necho $1 $(ip -o -4 addr show dev eth0 | wc -l) >>/etc/life\n")
 		w.write(h, "/etc/keepalived/note.sh", 0o755, "#!/bin/sh\necho $3 >>/etc/life\n")
 		p := programs[program](w, h, "global_defs {\n    script_user root\n    startup_script \"/etc/keepalived/life.sh up\"\n"+

@@ -10,8 +10,7 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// announcer runs one node that holds an address and has announced it for the
-// last time.
+// announcer runs one node that holds an address and has sent its last gratuitous ARP.
 func announcer(t *testing.T) (*world, *lab.Host, *lab.Proc, time.Duration) {
 	t.Helper()
 	w := newWorld(t)
@@ -22,11 +21,10 @@ func announcer(t *testing.T) (*world, *lab.Host, *lab.Proc, time.Duration) {
 	return w, a, p, lab.Now()
 }
 
-// againSinceLate is what a node says that stood still, and announces more than it has to.
-const againSinceLate = "timers were late: sending gratuitous ARP again"
+// lateTimersMessage is logged by a node that stalled and therefore sends extra announcements.
+const lateTimersMessage = "timers were late: sending gratuitous ARP again"
 
-// again waits for an announcement after an instant, and for the event that says
-// why.
+// again waits for an announcement after the given time, and for the event with the reason.
 func (w *world) again(a *lab.Host, p *lab.Proc, after time.Duration, why string) {
 	w.t.Helper()
 	w.eventually("an announcement", func() bool { return w.announced(after, a.Name(), mustAddr(pairVIP)) > 0 }, p.Output)
@@ -37,22 +35,21 @@ func (w *world) again(a *lab.Host, p *lab.Proc, after time.Duration, why string)
 	w.still(pairVIP, "n1")
 }
 
-// Another host that takes the address by hand misleads the caches of the LAN
-// for a moment only, and is named.
+// A host that adds the address by hand poisons the LAN's ARP caches only briefly, and is reported.
 func TestForeignClaimIsAnsweredAndNamed(t *testing.T) {
 	t.Parallel()
 	w, a, p, before := announcer(t)
 	thief := w.host("thief", "eth0", "10.9.0.66/24")
 	w.run(thief, "ip", "addr", "add", pairVIP+"/24", "dev", "eth0")
-	_, _ = w.code(thief, "ping", "-c", "1", "-W", "1", "-I", pairVIP, "10.9.0.1") // asks for n1 in the name of the address
+	_, _ = w.code(thief, "ping", "-c", "1", "-W", "1", "-I", pairVIP, "10.9.0.1") // sends an ARP request for n1 from the VIP
 	w.eventually("an announcement", func() bool { return w.announced(before, "n1", mustAddr(pairVIP)) > 0 }, p.Output)
 	w.run(thief, "ip", "addr", "del", pairVIP+"/24", "dev", "eth0")
 	w.again(a, p, before, "10.9.0.100 is also claimed by "+thief.MAC(0).String()+" on eth0")
 }
 
-// Of a burst of claims the last one stays in caches: so the last word has to come
-// after it. Each address that the thief looks for is a claim more.
-func TestLastWordAfterABurstOfClaimsIsTheHolders(t *testing.T) {
+// Caches keep the last claim of a burst, so the holder must announce after it. Each ARP request of
+// the thief is another claim.
+func TestHolderAnnouncesLastAfterABurstOfClaims(t *testing.T) {
 	t.Parallel()
 	w, _, p, before := announcer(t)
 	thief := w.host("thief", "eth0", "10.9.0.66/24")
@@ -62,30 +59,30 @@ func TestLastWordAfterABurstOfClaimsIsTheHolders(t *testing.T) {
 	w.eventually("a second announcement", func() bool { return w.announced(before, "n1", mustAddr(pairVIP)) > 1 }, p.Output)
 }
 
-// A process that stood still for as long as backups wait announces again: one
-// of them may have had the address and given it back.
-func TestAnnouncedAgainAfterAStandstill(t *testing.T) {
+// A process that stalled for as long as the backups wait announces again, because a backup may have
+// taken the address and released it.
+func TestAnnouncedAgainAfterAStall(t *testing.T) {
 	t.Parallel()
 	w, a, p, _ := announcer(t)
 	pid := w.family(a)["vrrp"]
-	if err := a.Freeze(deadline(t, patience), pid); err != nil {
+	if err := a.Freeze(deadline(t, waitTimeout), pid); err != nil {
 		t.Fatal(err)
 	}
 	frozen := lab.Now()
 	w.pass(time.Second) // more than three intervals and a skew
-	if err := a.Thaw(deadline(t, patience), pid); err != nil {
+	if err := a.Thaw(deadline(t, waitTimeout), pid); err != nil {
 		t.Fatal(err)
 	}
 	w.again(a, p, frozen, "sending gratuitous ARP again for its addresses")
 }
 
-// One that was replaced meanwhile hears so before anything else, and announces
+// A holder that was replaced during a stall processes the new master's adverts first, and announces
 // nothing.
-func TestReplacedDuringAStandstillAnnouncesNothing(t *testing.T) {
+func TestReplacedDuringAStallAnnouncesNothing(t *testing.T) {
 	t.Parallel()
 	w, a, p, _ := announcer(t)
 	pid := w.family(a)["vrrp"]
-	if err := a.Freeze(deadline(t, patience), pid); err != nil {
+	if err := a.Freeze(deadline(t, waitTimeout), pid); err != nil {
 		t.Fatal(err)
 	}
 	frozen := lab.Now()
@@ -93,7 +90,7 @@ func TestReplacedDuringAStandstillAnnouncesNothing(t *testing.T) {
 	w.keepmesh(b, quick("VI_1", 51, 200, "", "10.9.0.100/24"))
 	w.from(t, frozen, "n2", 51, 200)
 	w.pass(time.Second) // more than three intervals and a skew
-	if err := a.Thaw(deadline(t, patience), pid); err != nil {
+	if err := a.Thaw(deadline(t, waitTimeout), pid); err != nil {
 		t.Fatal(err)
 	}
 	w.says(p, `Entering BACKUP STATE from=MASTER`)
@@ -103,33 +100,33 @@ func TestReplacedDuringAStandstillAnnouncesNothing(t *testing.T) {
 	}
 }
 
-// A holder that was replaced by a lesser node, and goes on, finds that node's announcements in its
-// sockets: they are no conflict.
-func TestSuccessorDuringAStandstillIsNoStranger(t *testing.T) {
+// A holder that resumes after a lower-priority node replaced it finds that node's announcements
+// queued in its sockets. They are not an address conflict.
+func TestSuccessorDuringAStallIsNotADuplicateIP(t *testing.T) {
 	t.Parallel()
 	w, a, p, _ := announcer(t)
 	pid := w.family(a)["vrrp"]
 	b := w.host("n2", "eth0", "10.9.0.2/24")
 	w.keepmesh(b, quick("VI_1", 51, 50, "", "10.9.0.100/24"))
 	w.pass(time.Second) // it has heard n1
-	if err := a.Freeze(deadline(t, patience), pid); err != nil {
+	if err := a.Freeze(deadline(t, waitTimeout), pid); err != nil {
 		t.Fatal(err)
 	}
 	frozen := lab.Now()
 	w.eventually("the successor's announcement", func() bool { return w.announced(frozen, "n2", mustAddr(pairVIP)) > 0 }, p.Output)
 	w.pass(time.Second / 2)
-	if err := a.Thaw(deadline(t, patience), pid); err != nil {
+	if err := a.Thaw(deadline(t, waitTimeout), pid); err != nil {
 		t.Fatal(err)
 	}
 	w.eventually("n1 holds again", func() bool { return w.announced(frozen, "n1", mustAddr(pairVIP)) > 0 }, p.Output)
 	w.holds(pairVIP, "n1")
 	if text := p.Output(); strings.Contains(text, "address conflict") {
-		t.Errorf("n1 takes its successor for a stranger:\n%s", text)
+		t.Errorf("n1 reports its successor as a duplicate IP:\n%s", text)
 	}
 }
 
-// A link that goes and comes, on an interface that is not tracked, makes the
-// switch forget: the addresses there are announced again.
+// A link flap flushes the switch's MAC table, so the addresses are announced again even if the
+// interface is not tracked.
 func TestAnnouncedAgainAfterALinkFlap(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -147,8 +144,8 @@ func TestAnnouncedAgainAfterALinkFlap(t *testing.T) {
 	w.still(pairVIP, "n1")
 }
 
-// vmac_garp_intvl, later called garp_extra_if: addresses on other interfaces
-// than that of the adverts are announced again and again, those on it are not.
+// With vmac_garp_intvl (later renamed garp_extra_if), addresses on interfaces other than the advert
+// interface are announced periodically. Addresses on the advert interface are not.
 func TestAnnouncementsOnOtherInterfacesAreRepeated(t *testing.T) {
 	t.Parallel()
 	for name, x := range map[string]struct{ program, global, own string }{
@@ -167,14 +164,14 @@ func TestAnnouncementsOnOtherInterfacesAreRepeated(t *testing.T) {
 			p := programs[x.program](w, a, "global_defs {\n    "+x.global+"\n}\n"+
 				quick("VI_1", 51, 100, x.own+"\n    garp_master_delay 0\n    garp_master_repeat 1", "10.9.0.100/24", "10.8.0.100/24 dev eth1"))
 			w.eventually("four announcements", func() bool { return w.announced(0, "n1", mustAddr("10.8.0.100")) >= 4 }, p.Output)
-			if n := w.announced(0, "n1", mustAddr("10.9.0.100")); n != 1 && !strings.Contains(p.Output(), againSinceLate) {
+			if n := w.announced(0, "n1", mustAddr("10.9.0.100")); n != 1 && !strings.Contains(p.Output(), lateTimersMessage) {
 				t.Errorf("%d announcements of the address on the instance's own interface", n)
 			}
 		})
 	}
 }
 
-// The gap of gna_interval lies between unsolicited neighbour advertisements.
+// Unsolicited neighbour advertisements are spaced by gna_interval.
 func TestGapsBetweenNeighbourAdvertisements(t *testing.T) {
 	t.Parallel()
 	const gap = 200 * time.Millisecond
@@ -216,8 +213,8 @@ func TestGapsBetweenNeighbourAdvertisements(t *testing.T) {
 	}
 }
 
-// A unicast backup whose link returns announces the address that it sends from:
-// a master that has lost it from its cache could not send to it for up to a second.
+// A unicast backup announces its source address when its link returns. Otherwise a master that has
+// dropped it from its ARP cache could not send to it for up to a second.
 func TestUnicastSourceIsAnnouncedWhenTheLinkReturns(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Root, lab.Keepalived) // keepalived runs no script in a user namespace

@@ -19,7 +19,7 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// quick is a configuration with adverts each 0.1 s, in version 3.
+// quick returns a version 3 configuration with adverts every 0.1 s.
 func quick(name string, vrid, priority int, body string, vips ...string) string {
 	return fmt.Sprintf(`vrrp_instance %s {
     state BACKUP
@@ -38,9 +38,9 @@ func quick(name string, vrid, priority int, body string, vips ...string) string 
 
 func mustAddr(s string) netip.Addr { return netip.MustParseAddr(s) }
 
-// HUP: an instance that did not change neither misses an advert nor changes
-// its state nor announces anything; a changed list of addresses changes those
-// addresses only; a broken file changes nothing and is named.
+// On SIGHUP, an unchanged instance misses no advert, keeps its state and announces nothing. A
+// changed address list affects only the changed addresses. A broken file is reported and changes
+// nothing.
 func TestReloadDisturbsNothingElse(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -89,7 +89,7 @@ func TestReloadDisturbsNothingElse(t *testing.T) {
 	w.signal(p, sigHUP)
 	w.says(p, `(?s)reload refused.*reload refused.*keepalived\.conf`)
 	w.from(t, lab.Now(), "n1", 51, 100)
-	w.speaks(t, begin, lab.Now(), "n1", 51)
+	w.advertisesAlone(t, begin, lab.Now(), "n1", 51)
 	for _, vip := range []string{pairVIP, "10.9.0.101", "10.9.0.102", "10.9.0.104"} {
 		w.still(vip, "n1")
 	}
@@ -98,14 +98,14 @@ func TestReloadDisturbsNothingElse(t *testing.T) {
 		t.Errorf("the instance was %+v and is %+v", before, after)
 	}
 	if now, _ := h.ReadFile("/run/notify.log"); string(now) != string(notes) {
-		t.Errorf("the reloads have notified:\n%s", cmp.Diff(string(notes), string(now)))
+		t.Errorf("the reloads ran notify scripts:\n%s", cmp.Diff(string(notes), string(now)))
 	}
 	if code, out := w.code(h, binary, "events"); code != 0 || !strings.Contains(out, "reload refused") {
-		t.Errorf("events does not tell of the refused reload:\n%s", out)
+		t.Errorf("events does not show the refused reload:\n%s", out)
 	}
 }
 
-// TERM: no address, route, rule, file, FIFO or process is left, but for the events.
+// SIGTERM leaves no address, route, rule, file, FIFO or process behind, except the event log.
 func TestTermLeavesNothingBehind(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -146,7 +146,7 @@ func TestTermLeavesNothingBehind(t *testing.T) {
 		t.Errorf("processes are left: %v, %v", list, err)
 	}
 	if w.from(t, 0, "n1", 51, 0).Host != "n1" {
-		t.Error("no farewell")
+		t.Error("no advert with priority 0")
 	}
 }
 
@@ -184,8 +184,8 @@ func (w *world) receives(read func() string, expr string) string {
 	return re.FindString(read())
 }
 
-// Without -n: the starter returns 0 when the daemon works; pid files name the
-// three processes; -S 3 logs to local3.
+// Without -n, the launching process exits with 0 once the daemon is ready. The pid files name the
+// three processes, and -S 3 logs to local3.
 func TestDaemonModeUnderItsOldName(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -203,9 +203,9 @@ func TestDaemonModeUnderItsOldName(t *testing.T) {
 	}
 	code, out := w.code(h, argv...)
 	if code != 0 || out != "" {
-		t.Fatalf("the starter ends with %d and says %q", code, out)
+		t.Fatalf("the launcher exits with %d and prints %q", code, out)
 	}
-	// Ready means: both files are there when the starter has returned.
+	// The pid files must exist by the time the launcher has exited.
 	number := map[string]int{}
 	for _, file := range pids {
 		b, err := h.ReadFile(file)
@@ -229,7 +229,7 @@ func TestDaemonModeUnderItsOldName(t *testing.T) {
 	}
 	for file, pid := range number {
 		if !slices.Contains(running, pid) {
-			t.Errorf("%s names %d, which is none of %v", file, pid, running)
+			t.Errorf("%s contains %d, which is not in %v", file, pid, running)
 		}
 	}
 	w.holds("10.9.0.100", "n1")
@@ -238,7 +238,7 @@ func TestDaemonModeUnderItsOldName(t *testing.T) {
 	if err := h.Signal(15, number["/run/k.pid"]); err != nil {
 		t.Fatal(err)
 	}
-	w.eventually("the end", func() bool {
+	w.eventually("all processes to exit", func() bool {
 		list, err := h.Processes()
 		return err == nil && len(list) == 0
 	}, func() string { return fmt.Sprint(h.Processes()) })
@@ -250,14 +250,14 @@ func TestDaemonModeUnderItsOldName(t *testing.T) {
 	}
 }
 
-// The starter of a daemon that cannot run says why and fails.
+// If the daemon cannot start, the launching process prints the reason and fails.
 func TestDaemonModeFailsInTheForeground(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	h := w.host("n1", "eth0", "10.9.0.1/24")
 	code, out := w.code(h, binary, "keepalived", "-G", "-f", "/etc/keepalived/absent.conf", "-p", "/run/k.pid", "-r", "/run/v.pid", "-c", "/run/c.pid")
 	if code != 6 || !strings.Contains(out, "absent.conf") {
-		t.Errorf("the starter ends with %d and says %q", code, out)
+		t.Errorf("the launcher exits with %d and prints %q", code, out)
 	}
 	if _, err := h.ReadFile("/run/k.pid"); err == nil {
 		t.Error("a pid file is left")
@@ -292,7 +292,7 @@ func TestSignalsAndServiceManager(t *testing.T) {
 		return strings.Contains(string(b), "Became master: 0")
 	}, func() string { b, _ := h.ReadFile("/tmp/keepalived.stats"); return string(b) })
 	if code, out := w.code(h, binary, "keepalived", "--signum=JSON"); code != 0 || strings.TrimSpace(out) != "36" {
-		t.Errorf("--signum=JSON ends with %d and says %q", code, out)
+		t.Errorf("--signum=JSON exits with %d and prints %q", code, out)
 	}
 	w.signal(p, 36)
 	w.text(h, "/tmp/keepalived.json", `"iname": *"VI_1"`)
@@ -303,8 +303,8 @@ func TestSignalsAndServiceManager(t *testing.T) {
 	w.receives(manager, `(?s)READY=1.*RELOADING=1.*READY=1.*STOPPING=1`)
 }
 
-// -t ends with keepalived's codes, -v with 0.
-func TestConfigTestEndsWithKeepalivedsCodes(t *testing.T) {
+// -t exits with keepalived's codes, and -v with 0.
+func TestConfigTestExitsWithKeepalivedsCodes(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Keepalived)
 	w := newWorld(t)
@@ -329,7 +329,7 @@ func TestConfigTestEndsWithKeepalivedsCodes(t *testing.T) {
 			t.Errorf("%s: code %d, keepalived's is %d\nours: %s\nkeepalived's: %s", name, got, want, ours, theirs)
 		}
 		if got != 0 && !regexp.MustCompile(`keepalived\.conf: Line \d+\)`).MatchString(ours) {
-			t.Errorf("%s: no place is named in %q", name, ours)
+			t.Errorf("%s: no file and line in %q", name, ours)
 		}
 	}
 	if code, out := w.code(h, binary, "keepalived", "-t", "-f", "/etc/keepalived/absent.conf"); code != 6 || !strings.Contains(out, "absent.conf") {
@@ -343,8 +343,8 @@ func TestConfigTestEndsWithKeepalivedsCodes(t *testing.T) {
 	}
 }
 
-// A second daemon in another network namespace on the same /run starts with
-// the default names; one in the same namespace is refused and disturbs nothing.
+// A second daemon that shares /run starts with the default file names if it is in another network
+// namespace. In the same namespace it is refused and disturbs nothing.
 func TestSecondDaemonOnTheSameRun(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -362,7 +362,7 @@ func TestSecondDaemonOnTheSameRun(t *testing.T) {
 	w.says(other, `Startup complete`)
 	code, out := w.code(h, argv...)
 	if code == 0 || !strings.Contains(out, "/run/keepalived.pid") || !strings.Contains(out, "another daemon is running") {
-		t.Errorf("a second daemon in the same namespace ends with %d and says %q", code, out)
+		t.Errorf("a second daemon in the same namespace exits with %d and prints %q", code, out)
 	}
 	w.still("10.9.0.100", "n1")
 	w.inState(h, "VI_1", "MASTER")
@@ -380,9 +380,9 @@ func TestSecondDaemonOnTheSameRun(t *testing.T) {
 	}
 }
 
-// A reload may be asked for before the daemon has started, as by whoever writes its
+// A reload may be requested before startup is complete, for example by the tool that writes the
 // configuration.
-func TestReloadsDuringTheStart(t *testing.T) {
+func TestReloadsDuringStartup(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	h := w.host("n1", "eth0", "10.9.0.1/24")

@@ -7,10 +7,10 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// A caller that reads the output to its end goes on when the daemon is ready, finds its options
-// in the command line of each pid file's process, and can unmount the directory it was in.
-// Neutron's agent does the first two: neutron/agent/linux/utils.py, _execute_process, and
-// external_process.py, ProcessManager.active.
+// A caller that reads the output until EOF continues once the daemon is ready, finds its options in
+// the command line of each pid file's process, and can unmount its working directory. Neutron's
+// agent does the first two: see _execute_process in neutron/agent/linux/utils.py and
+// ProcessManager.active in external_process.py.
 func TestDaemonInTheBackground(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns, lab.Keepalived)
@@ -26,7 +26,7 @@ func TestDaemonInTheBackground(t *testing.T) {
 				t.Errorf("%s: the process of %s has the command line %q", program, file, line)
 			}
 			if dir := w.run(h, "readlink", "/proc/"+pid+"/cwd").Stdout; dir != "/\n" {
-				t.Errorf("%s: the process of %s keeps %s", program, file, dir)
+				t.Errorf("%s: the process of %s has the working directory %s", program, file, dir)
 			}
 		}
 	}

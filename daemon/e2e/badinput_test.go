@@ -11,11 +11,10 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// What ends the daemon at the start: the exit code, and a text that names the
-// place and what to do.
-func TestWhatCannotStartSaysWhy(t *testing.T) {
+// A fatal error at startup gives the right exit code and a message with the location and the fix.
+func TestFatalStartupErrorsAreExplained(t *testing.T) {
 	t.Parallel()
-	lab.Require(t, lab.Root) // a second user, who has no rights
+	lab.Require(t, lab.Root) // to run as an unprivileged user
 	w := newWorld(t)
 	h := w.host("n1", "eth0", "10.9.0.1/24")
 	good := quick("VI_1", 51, 100, "", "10.9.0.100/24")
@@ -40,15 +39,14 @@ func TestWhatCannotStartSaysWhy(t *testing.T) {
 	} {
 		code, out := w.code(h, c.argv...)
 		if code == 0 || c.code > 0 && code != c.code || !regexp.MustCompile(c.says).MatchString(out) {
-			t.Errorf("%s: the daemon ends with %d and says:\n%s", name, code, out)
+			t.Errorf("%s: the daemon exits with %d and prints:\n%s", name, code, out)
 		}
 		if strings.Contains(out, "goroutine ") {
 			t.Errorf("%s: it panicked:\n%s", name, out)
 		}
-		// One clear message: the cause is on one line, or on the line of its
-		// place and once more where the daemon ends.
+		// The cause is logged on one line, or once with its location and once more at exit.
 		if n := strings.Count(out, "ERROR"); n > 3 {
-			t.Errorf("%s: it says so in %d lines:\n%s", name, n, out)
+			t.Errorf("%s: the error takes %d lines:\n%s", name, n, out)
 		}
 		if got := w.addresses(h); !slices.Equal(got, []string{"eth0 10.9.0.1/24"}) {
 			t.Errorf("%s: addresses are left: %v", name, got)
@@ -62,13 +60,13 @@ func TestWhatCannotStartSaysWhy(t *testing.T) {
 	}
 	code, out := w.code(h, "setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", binary, "check", "/etc/keepalived/secret.conf")
 	if code != 2 || !strings.Contains(out, "secret.conf") || !strings.Contains(out, "permission") {
-		t.Errorf("check of an unreadable file ends with %d and says:\n%s", code, out)
+		t.Errorf("check of an unreadable file exits with %d and prints:\n%s", code, out)
 	}
 }
 
-// What keepalived goes on with, so does keepmesh: the mistake is named with
-// its place, and the rest runs.
-func TestMistakesThatLeaveTheRestRunning(t *testing.T) {
+// keepmesh tolerates the errors that keepalived tolerates. It reports each with its location and
+// runs the rest of the configuration.
+func TestNonFatalErrorsLeaveTheRestRunning(t *testing.T) {
 	t.Parallel()
 	good := quick("VI_1", 51, 100, "", "10.9.0.100/24", "10.9.0.101/24")
 	for name, c := range map[string]struct {
@@ -97,8 +95,8 @@ func TestMistakesThatLeaveTheRestRunning(t *testing.T) {
 	}
 }
 
-// An interface that is not there: FAULT with its reason, and the instance runs
-// when the interface appears.
+// A missing interface causes FAULT with a reason, and the instance starts when the interface
+// appears.
 func TestInterfaceThatAppearsLater(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -128,8 +126,8 @@ func TestInterfaceThatAppearsLater(t *testing.T) {
 	w.stop(p)
 }
 
-// Nodes that cannot become one mesh say why, and VRRP goes on between them: a
-// wrong key, and a seed whose name nobody knows.
+// Nodes that cannot form a mesh, because of a wrong key or an unresolvable seed, report the reason
+// and keep running VRRP.
 func TestMeshThatCannotFormSaysWhyAndVRRPGoesOn(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)

@@ -21,7 +21,7 @@ import (
 
 const probePort = "61000"
 
-// balancer is a load balancer that probes as an example has it, ten times as fast.
+// balancer starts a load balancer that probes like the named example, but ten times as fast.
 func (f *fleet) balancer(name, address string) *lab.Balancer {
 	f.t.Helper()
 	p, err := lab.ReadProbing("../../deploy/examples/load-balancer/" + name + ".sh")
@@ -46,7 +46,7 @@ func (f *fleet) balancer(name, address string) *lab.Balancer {
 	return b
 }
 
-// pageBehind is what a client behind a balancer gets.
+// pageBehind returns the page that a client behind a balancer receives.
 func pageBehind(ctx context.Context, h *lab.Host) string {
 	ctx, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
 	defer cancel()
@@ -57,7 +57,7 @@ func pageBehind(ctx context.Context, h *lab.Host) string {
 	return text.String()
 }
 
-// serve has a web server on each node, and the address on each as clouds put it there.
+// serveEverywhere starts a web server on each node and adds the address to each, as clouds do.
 func (f *fleet) serveEverywhere() {
 	f.t.Helper()
 	for _, m := range f.nodes {
@@ -69,8 +69,8 @@ func (f *fleet) serveEverywhere() {
 	}
 }
 
-// onlyAt sends a client to each node in turn: one that does not hold the address is silent,
-// although it has it, and refuses probes.
+// onlyAt routes a client to each node in turn. A node that is not the holder must stay silent,
+// although the address is configured on it, and must refuse probes.
 func (f *fleet) onlyAt(holder string) {
 	f.t.Helper()
 	client := f.hostNamed("client")
@@ -93,8 +93,8 @@ func (f *fleet) onlyAt(holder string) {
 	}
 }
 
-// A balancer finds the holder by its port, whatever becomes of the one before: clients reach the
-// new one, and nobody else answers them.
+// A balancer finds the holder by its probe port, however the previous holder failed. Clients reach
+// the new holder and no other node.
 func TestBalancerFollowsTheHolder(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, conf: func(_ int, text string) string {
@@ -131,12 +131,12 @@ func TestBalancerFollowsTheHolder(t *testing.T) {
 	reach("the start", "n1")
 	f.onlyAt("n1")
 
-	// The control process has no part in it.
+	// The probe port does not depend on the control process.
 	changes := len(all[1].Changes())
 	f.killPID(f.node(1), f.pid(f.node(1), pidMesh))
 	f.pass(time.Second)
 	if more := all[1].Changes()[changes:]; len(more) > 0 {
-		t.Errorf("after the death of the control process the balancer finds %v", more)
+		t.Errorf("the balancer saw changes after the control process died: %v", more)
 	}
 
 	f.joined()
@@ -147,18 +147,18 @@ func TestBalancerFollowsTheHolder(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := f.node(2).Freeze(deadline(t, patience), tree...); err != nil {
+	if err := f.node(2).Freeze(deadline(t, waitTimeout), tree...); err != nil {
 		t.Fatal(err)
 	}
-	reach("its daemon stands still", "n1", "n3")
+	reach("its daemon stalls", "n1", "n3")
 	if err := all[0].Probe(t.Context(), mustAddr(f.meshAddr(2))); err == nil {
 		t.Error("a frozen daemon completes handshakes")
 	}
-	if err := f.node(2).Thaw(deadline(t, patience), tree...); err != nil {
+	if err := f.node(2).Thaw(deadline(t, waitTimeout), tree...); err != nil {
 		t.Fatal(err)
 	}
 	f.joined()
-	reach("it goes on", "n2") // where the failover wants it
+	reach("it resumes", "n2") // the failover still prefers n2
 
 	port, err := f.node(2).CarrierDown("eth0")
 	if err != nil {
@@ -170,15 +170,16 @@ func TestBalancerFollowsTheHolder(t *testing.T) {
 
 	f.stop(f.node(1).proc)
 	reach("an orderly stop", "n2")
-	if err := f.node(2).proc.Crash(deadline(t, patience)); err != nil {
+	if err := f.node(2).proc.Crash(deadline(t, waitTimeout)); err != nil {
 		t.Fatal(err)
 	}
 	reach("the last of its peers was killed", "n3")
 }
 
-// While a cloud moves an address the others find it silent on their LAN, and its neighbours
-// well. Nobody takes it from its holder for that, as on a LAN of its own
-// (TestWireUnheardHolderShutsForAMajority), also where the others know of no cloud.
+// While a cloud moves an address, the other nodes get no reply from it on the LAN, although the
+// holder's neighbours reply. On an ordinary LAN that would cause a takeover
+// (TestWireUnheardHolderShutsForAMajority). Here it must not, even if only the holder is configured
+// for the cloud.
 func TestSlowMovesChangeNoHolder(t *testing.T) {
 	for name, know := range map[string]int{"all know the cloud": 3, "the holder knows it": 1} {
 		t.Run(name, func(t *testing.T) {
@@ -190,7 +191,7 @@ func TestSlowMovesChangeNoHolder(t *testing.T) {
 				return edit(t, text, "    data_dir", "    probe_listen 0.0.0.0:"+probePort+"\n    data_dir")
 			}})
 			f.startAll()
-			// Others may have held for a moment at the start.
+			// Other nodes may have been MASTER briefly at startup.
 			held := func() (all []string) {
 				for _, m := range f.nodes {
 					i := f.reports(m.Host, fleetName, "to be known", func(*status.Instance) bool { return true })
@@ -208,7 +209,8 @@ func TestSlowMovesChangeNoHolder(t *testing.T) {
 	}
 }
 
-// A port that cannot be guarded, or that another program has, stays closed, and status says why.
+// A probe port that cannot be gated, or that another program uses, stays closed, and status gives
+// the reason.
 func TestPortForBalancersThatStaysClosed(t *testing.T) {
 	t.Parallel()
 	const ungated = "global_defs {\n    #keepmesh: gate_on_stall off\n}\n"
@@ -239,7 +241,7 @@ func TestPortForBalancersThatStaysClosed(t *testing.T) {
 		t.Helper()
 		f.write(m.Host, file, 0o644, text)
 		if code, out := f.cli(m, "reload"); code != 0 {
-			t.Fatalf("the reload ends with %d:\n%s", code, out)
+			t.Fatalf("the reload exits with %d:\n%s", code, out)
 		}
 	}
 	reload(lab.KeepalivedConf, strings.TrimPrefix(m.conf, ungated))
@@ -254,11 +256,11 @@ func TestPortForBalancersThatStaysClosed(t *testing.T) {
 	}
 	open("61001", true)
 	if _, text := f.cli(m, "status"); !strings.Contains(text, "probe_listen 0.0.0.0:61001 is open on n1") {
-		t.Errorf("status says\n%s", text)
+		t.Errorf("status prints\n%s", text)
 	}
 }
 
-// A host whose only address is the load balancer's would be cut off behind a shut gate.
+// If the load balancer's address is a host's only address, a closed gate would cut the host off.
 func TestOnlyAddressOfAHostIsNotSilenced(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{apart: true, advert: fast, mesh: func(_ int, text string) string {

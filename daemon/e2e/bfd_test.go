@@ -15,7 +15,7 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// session is a bfd_instance of the host 10.9.0.self with 10.9.0.other.
+// session returns a bfd_instance from 10.9.0.self to 10.9.0.other.
 func session(self, other int, extra string) string {
 	return fmt.Sprintf(`bfd_instance B1 {
     neighbor_ip 10.9.0.%d
@@ -30,8 +30,8 @@ func session(self, other int, extra string) string {
 
 var bfdPairs = [][2]string{{"keepmesh", "keepalived"}, {"keepalived", "keepmesh"}, {"keepmesh", "keepmesh"}}
 
-// An instance holds its address only while its session is Up, whichever
-// program is at either end, and however the neighbour goes.
+// An instance holds its address only while its session is Up, for either program at either end, and
+// whether the neighbour stops or dies.
 func TestBFDWithKeepalived(t *testing.T) {
 	t.Parallel()
 	for _, pair := range bfdPairs {
@@ -59,7 +59,7 @@ func TestBFDWithKeepalived(t *testing.T) {
 				t.Fatal(err)
 			}
 			w.holds("10.9.0.101")
-			if err := b.Boot(deadline(t, patience)); err != nil {
+			if err := b.Boot(deadline(t, waitTimeout)); err != nil {
 				t.Fatal(err)
 			}
 			peer()
@@ -96,8 +96,8 @@ func TestBFDMovesPriority(t *testing.T) {
 	w.reports(a, "VI_1", "to have priority 100", func(i *status.Instance) bool { return i.EffectivePriority == 100 })
 }
 
-// A port that another program has is named, and taken when it is free.
-func TestBFDPortThatIsTaken(t *testing.T) {
+// A port that another program uses is reported, and bound once it is free.
+func TestBFDPortInUse(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	a, b := w.host("n1", "eth0", "10.9.0.1/24"), w.host("n2", "eth0", "10.9.0.2/24")
@@ -143,8 +143,8 @@ func TestBFDOverIPv6AndMultihop(t *testing.T) {
 	}
 }
 
-// What a session sends says its interval and comes with its TTL, and a session
-// that is for one process moves nothing of the other's.
+// A session's packets carry its configured interval and TTL. A session that is restricted to the
+// checker process does not affect VRRP.
 func TestSessionsAreAsConfigured(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns, lab.Keepalived)
@@ -183,7 +183,7 @@ bfd_instance six {
 		buf := make([]byte, 64)
 		p4, p6 := ipv4.NewPacketConn(four), ipv6.NewPacketConn(six)
 		if err := errors.Join(p4.SetControlMessage(ipv4.FlagTTL, true), p6.SetControlMessage(ipv6.FlagHopLimit, true),
-			four.SetReadDeadline(time.Now().Add(patience)), six.SetReadDeadline(time.Now().Add(patience))); err != nil {
+			four.SetReadDeadline(time.Now().Add(waitTimeout)), six.SetReadDeadline(time.Now().Add(waitTimeout))); err != nil {
 			t.Fatal(err)
 		}
 		n, cm4, _, err := p4.ReadFrom(buf)

@@ -14,8 +14,8 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// browser is a Chromium inside a host, driven by the DevTools protocol over a pipe:
-// messages of JSON, each ended by a zero byte.
+// browser is a Chromium inside a host. It is driven by the DevTools protocol over a pipe, in JSON
+// messages that each end with a zero byte.
 type browser struct {
 	f       *fleet
 	proc    *lab.Proc
@@ -73,7 +73,7 @@ func (f *fleet) browse(h *lab.Host, url string) *browser {
 	return b
 }
 
-// call asks the browser for something, and takes its answer where that is not nil.
+// call invokes a DevTools method and decodes the result into answer, unless that is nil.
 func (b *browser) call(answer any, method string, params map[string]any) {
 	b.f.t.Helper()
 	b.last++
@@ -117,7 +117,7 @@ func interruptedByNavigation(message string) bool {
 	return strings.Contains(message, "navigated") || strings.Contains(message, "context")
 }
 
-// eval gives the value of an expression in the page, as text.
+// eval evaluates an expression in the page and returns its value as text.
 func (b *browser) eval(expression string) string {
 	b.f.t.Helper()
 	var got struct {
@@ -131,7 +131,7 @@ func (b *browser) eval(expression string) string {
 	return fmt.Sprint(got.Result.Value)
 }
 
-// shows waits until an element of the page has a text in it.
+// shows waits until an element of the page contains the text.
 func (b *browser) shows(selector, text string) {
 	b.f.t.Helper()
 	quoted, got := fmt.Sprintf("%q", selector), ""
@@ -194,7 +194,7 @@ func (b *browser) press(key string, code int) {
 	b.call(nil, "Input.dispatchKeyEvent", map[string]any{"type": "keyUp", "key": key, "code": key, "windowsVirtualKeyCode": code})
 }
 
-// picture keeps what the page looks like, under `go test -artifacts`.
+// picture saves a screenshot, which `go test -artifacts` keeps.
 func (b *browser) picture(name string, width, height int, scheme string) {
 	b.f.t.Helper()
 	b.call(nil, "Emulation.setDeviceMetricsOverride", map[string]any{"width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 640})

@@ -109,7 +109,7 @@ func TestDroppedProbesRaiseNoAlarm(t *testing.T) {
 			t.Errorf("status --check on %s exits with %d:\n%s", m.Name(), code, text)
 		}
 		if said := slices.DeleteFunc(f.history(m), func(line string) bool { return !strings.Contains(line, "lan_probe off") }); len(said) != 1 {
-			t.Errorf("%s says %q", m.Name(), said)
+			t.Errorf("%s reports %q", m.Name(), said)
 		}
 	}
 	// Total silence is still a dead port.

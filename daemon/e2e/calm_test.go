@@ -17,7 +17,7 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// scraping is a Prometheus with our alert rules, among the nodes.
+// scraping is a Prometheus configuration that scrapes the nodes and loads our alert rules.
 const scraping = `global: {scrape_interval: 15s, evaluation_interval: 15s}
 rule_files: [%s]
 scrape_configs:
@@ -25,7 +25,7 @@ scrape_configs:
     static_configs: [{targets: ["10.7.0.1:9100", "10.7.0.2:9100", "10.7.0.3:9100"]}]
 `
 
-// overloaded says that more wants to run on this machine than it has processors.
+// overloaded reports whether this machine's load average exceeds its number of CPUs.
 func overloaded() bool {
 	var load float64
 	text, err := os.ReadFile("/proc/loadavg")
@@ -35,12 +35,12 @@ func overloaded() bool {
 	return err == nil && load > float64(runtime.NumCPU())
 }
 
-// No alert fires as long as nothing is wrong, and one does when a node ends. It takes
-// KEEPMESH_SOAK, the time without a fault.
+// No alert fires while the cluster is healthy, and one fires when a node stops. KEEPMESH_SOAK sets
+// the length of the healthy period.
 func TestCalmFiresNoAlert(t *testing.T) {
 	text := os.Getenv("KEEPMESH_SOAK")
 	if text == "" {
-		t.Skip("make soak has the time")
+		t.Skip("slow: runs only in make soak")
 	}
 	calm, err := time.ParseDuration(text)
 	if err != nil {
@@ -64,7 +64,7 @@ func TestCalmFiresNoAlert(t *testing.T) {
 	for k := range kinds {
 		f.holds(kindVIP(k), "n1")
 	}
-	f.pass(30 * time.Second) // the start is over
+	f.pass(30 * time.Second) // wait for startup to settle
 	at := f.hostNamed("client")
 	f.write(at, "/run/prometheus.yml", 0o644, fmt.Sprintf(scraping, rules))
 	p, err := at.Start(lab.Cmd{Argv: []string{program, "--config.file=/run/prometheus.yml", "--storage.tsdb.path=/run/prometheus", "--web.listen-address=127.0.0.1:9090"}})
@@ -119,7 +119,7 @@ func TestCalmFiresNoAlert(t *testing.T) {
 			return
 		}
 		if tries == 36 {
-			t.Fatalf("no alert about a node that has ended:\n%s", p.Output())
+			t.Fatalf("no alert about the stopped node:\n%s", p.Output())
 		}
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// A client that a public generator has made of openapi.json takes a lock, pushes a
-// configuration, drains a real server and moves an address, over the network.
+// A client generated from openapi.json by a public generator takes a lock, pushes a configuration,
+// drains a real server and moves an address, all over the network.
 func TestGeneratedClient(t *testing.T) {
 	dir, err := os.MkdirTemp("", "keepmesh-client-")
 	if err != nil {
@@ -20,7 +20,7 @@ func TestGeneratedClient(t *testing.T) {
 	build := exec.Command("sh", "-c", `go generate && go build -o "$0"`, program)
 	build.Dir, build.Env = "../../deploy/client", append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("the client cannot be made: %v\n%s", err, out)
+		t.Fatalf("building the client: %v\n%s", err, out)
 	}
 	t.Parallel()
 	f := newFleet(t, fleetOptions{mesh: func(_ int, text string) string {
@@ -41,7 +41,7 @@ func TestGeneratedClient(t *testing.T) {
 }
 `)
 	if code, out := f.code(client, program, "http://10.7.0.2:9100", token, "/etc/new.conf", fleetName, "10.7.0.200:8001"); code != 0 {
-		t.Fatalf("the client ends with %d:\n%s", code, out)
+		t.Fatalf("the client exits with %d:\n%s", code, out)
 	}
 	f.holds(fleetVIP, "n2")
 	f.holds(second, "n2")

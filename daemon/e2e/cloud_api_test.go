@@ -10,12 +10,14 @@ import (
 	"github.com/keepmesh/keepmesh/lab/cloud"
 )
 
-// options lead node n to a test's own API, and to the metadata of its machine.
+// options returns the cloud_address options that point node n at the test's mock API and metadata
+// service.
 func options(n, port int, path string) string {
 	return fmt.Sprintf("endpoint http://%s:%d%s metadata http://%[1]s:%[4]d", cloudRouter, port, path, 100*port+n)
 }
 
-// behind has the network follow an API. The nodes are its machines, by the ends of their names.
+// behind makes the router follow the moves of a mock API. The last digit of a machine's name is the
+// number of its node.
 func (c *cloudFleet) behind(f *cloud.Fabric) {
 	f.Deliver(func(m cloud.Move) {
 		if m.To != "" {
@@ -52,7 +54,7 @@ func (c *cloudFleet) ec2(port int) *cloud.EC2 {
 	return e
 }
 
-// macOf reads a line of ip link.
+// macOf extracts the MAC address from a line of ip link output.
 func macOf(line string) string {
 	_, after, _ := strings.Cut(line, "link/ether ")
 	mac, _, _ := strings.Cut(after, " ")
@@ -86,12 +88,13 @@ func (c *cloudFleet) hetzner(port int, address string) *cloud.Hetzner {
 
 var movingVIP = netip.MustParseAddr(cloudVIP)
 
-// A pair, which has no majority after a death: the address is where its holder is, after the death
-// of the process that asks for it, a move at the console, and a death whose move is made although
-// its answer is lost.
+// In a pair, which has no majority after a node dies, the address follows its holder. The test
+// kills the process that calls the API, moves the address from the console, and powers off a node
+// while the API applies the move but its reply is lost.
 func TestAWSMovesTheAddressOfAPair(t *testing.T) {
 	t.Parallel()
-	// A route has the holder speak from the address that is still to come: its own requests do not.
+	// This route makes the VIP the holder's source address before the cloud delivers it. API
+	// requests must not use that source.
 	c, e := newAWSFleet(t, fleetOptions{advert: fast, expect: 2, conf: func(_ int, text string) string {
 		return edit(t, text, "    virtual_ipaddress", "    virtual_routes {\n        "+cloudRouter+"/32 dev eth0 src "+cloudVIP+"\n    }\n    virtual_ipaddress")
 	}})
@@ -100,15 +103,15 @@ func TestAWSMovesTheAddressOfAPair(t *testing.T) {
 	c.served("n1")
 	c.killPID(c.node(1), c.pid(c.node(1), pidMesh))
 	e.Put(movingVIP, "eni-02")
-	c.eventually("the console's move to be taken back", func() bool { return e.Holder(movingVIP) == "eni-01" }, func() string { return fmt.Sprint(e.Moves()) })
+	c.eventually("the console's move to be reverted", func() bool { return e.Holder(movingVIP) == "eni-01" }, func() string { return fmt.Sprint(e.Moves()) })
 	c.served("n1")
 	e.Break(cloud.Fault{Call: "AssignPrivateIpAddresses", Times: 1, Made: true, Status: 500, Code: "InternalError", Message: "An internal error has occurred"})
 	c.powerOff(c.node(1))
 	c.served("n2")
 }
 
-// Three nodes: a death while the project has no requests left, and a planned move that takes a
-// while.
+// With three nodes, the test covers a node failure while the API is rate-limited, and a slow
+// planned move.
 func TestHetznerMovesTheAddress(t *testing.T) {
 	t.Parallel()
 	c, h := newHetznerFleet(t, fleetOptions{advert: fast})
@@ -121,14 +124,14 @@ func TestHetznerMovesTheAddress(t *testing.T) {
 	c.served("n2")
 	h.Slow(2 * time.Second)
 	if code, text := c.cli(c.node(2), "failover", fleetName, "--to", "n3"); code != 0 {
-		t.Errorf("a failover ends with %d: %s", code, text)
+		t.Errorf("a failover exits with %d: %s", code, text)
 	}
 	c.served("n3")
 }
 
-// A node that holds by three providers goes into maintenance: one moves at once, one takes a while,
-// and one refuses. Each address is where its provider has it.
-func TestAMaintenanceGoesByEachProvider(t *testing.T) {
+// A node with addresses at three providers enters maintenance. One provider moves at once, one is
+// slow and one refuses. Each address is held where its provider routes it.
+func TestMaintenanceFollowsEachProvider(t *testing.T) {
 	t.Parallel()
 	const byAWS, byHetzner = "10.9.0.101", "10.9.0.102"
 	c := newCloudFleet(t, fleetOptions{advert: fast, conf: func(n int, text string) string {
@@ -160,12 +163,12 @@ func TestAMaintenanceGoesByEachProvider(t *testing.T) {
 	h.Break(cloud.Fault{Call: "POST assign", Status: 403, Code: "token_readonly", Message: "only GET requests"})
 	code, text := c.cli(c.node(1), "maintenance", "on")
 	if code != 1 || !strings.Contains(text, "VI_3 stays here") || !strings.Contains(text, "only GET requests") || !strings.Contains(text, "VI_2 has already moved") {
-		t.Errorf("a maintenance that one of them refuses ends with %d: %s", code, text)
+		t.Errorf("maintenance that one provider refuses exits with %d: %s", code, text)
 	}
 	at("n1", byHetzner)
 	h.Mend()
 	if code, text := c.cli(c.node(1), "maintenance", "on"); code != 0 {
-		t.Errorf("a maintenance ends with %d: %s", code, text)
+		t.Errorf("a maintenance exits with %d: %s", code, text)
 	}
 	at("n2", cloudVIP, byAWS, byHetzner)
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// Without a mesh the new holder has the provider move the address all the same.
+// The new holder has the provider move the address even without a mesh.
 func TestAProgramMovesTheAddressWithoutAMesh(t *testing.T) {
 	t.Parallel()
 	c := newCloudFleet(t, fleetOptions{advert: fast, plain: true})
@@ -39,7 +39,7 @@ func newBalancedFleet(t *testing.T, opt fleetOptions) *cloudFleet {
 	return c
 }
 
-// cloudKinds are the ways by which clients find the holder.
+// cloudKinds are the methods by which clients find the holder.
 var cloudKinds = map[string]func(*testing.T, fleetOptions) *cloudFleet{
 	"probe port": newBalancedFleet,
 	"exec":       newCloudFleet,
@@ -53,16 +53,16 @@ var cloudKinds = map[string]func(*testing.T, fleetOptions) *cloudFleet{
 	},
 }
 
-// cloudFault meets the holder of a fleet, n1.
+// cloudFault is a fault of the fleet's holder, n1.
 type cloudFault struct {
 	name  string
-	quick string // the kind for which it is short, and runs in each lane
+	quick string // the kind for which it is fast enough to run in every lane
 	moves bool   // only where a provider moves the address
 	mesh  func(n int, text string) string
 	do    func(c *cloudFleet)
 }
 
-// later undoes a fault once another node serves. Then the better one has the address back.
+// later undoes a fault once n2 serves, and waits for n1 to take the address back.
 func (c *cloudFleet) later(x *lab.Fault, err error) {
 	c.t.Helper()
 	if err != nil {
@@ -73,7 +73,7 @@ func (c *cloudFleet) later(x *lab.Fault, err error) {
 	c.served("n1")
 }
 
-// unmoved says that something passes by, and nobody moves the address.
+// unmoved keeps a fault for d, undoes it, and checks that the address never moved.
 func (c *cloudFleet) unmoved(d time.Duration, x *lab.Fault, err error) {
 	c.t.Helper()
 	if err != nil {
@@ -84,12 +84,12 @@ func (c *cloudFleet) unmoved(d time.Duration, x *lab.Fault, err error) {
 	c.undo(x)
 	c.served("n1")
 	if now := c.changes(); now != before {
-		c.t.Errorf("it was moved: %s", c.moved())
+		c.t.Errorf("the address moved: %s", c.moved())
 	}
 }
 
-// changes counts how often clients were sent to another node than n1. A balancer may lose sight of
-// that on a busy machine.
+// changes counts how often clients were sent to a node other than n1. On a busy machine a balancer
+// may briefly lose n1, which does not count.
 func (c *cloudFleet) changes() (n int) {
 	if c.balancer != nil {
 		for _, text := range c.balancer.Changes() {
@@ -115,7 +115,7 @@ func (c *cloudFleet) allMoves() []string {
 	return slices.Clone(c.moves)
 }
 
-// slow is how long the provider takes to switch.
+// slow sets how long the provider takes to switch.
 func (c *cloudFleet) slow(d time.Duration) {
 	if c.fabric != nil {
 		c.fabric.Slow(d)
@@ -124,8 +124,8 @@ func (c *cloudFleet) slow(d time.Duration) {
 	c.set("", d)
 }
 
-// planned runs a command that has the address moved to n2, and the client reaches it all the while.
-// A load balancer sees that a moment late.
+// planned runs a command that moves the address to n2, and checks that the client reaches it
+// throughout. A load balancer is exempt, because it notices the move slightly late.
 func (c *cloudFleet) planned(args ...string) {
 	c.t.Helper()
 	done := make(chan struct{})
@@ -133,7 +133,7 @@ func (c *cloudFleet) planned(args ...string) {
 		defer close(done)
 		r, err := c.node(1).Run(deadline(c.t, 3*time.Minute), append([]string{binary}, append(args, "--run-dir", lab.RunDir)...)...)
 		if err != nil {
-			c.t.Errorf("%v ends with %v: %s%s", args, err, r.Stdout, r.Stderr)
+			c.t.Errorf("%v fails with %v: %s%s", args, err, r.Stdout, r.Stderr)
 		}
 	}()
 	away := 0
@@ -149,11 +149,11 @@ func (c *cloudFleet) planned(args ...string) {
 	}
 	c.served("n2")
 	if away > 2 && c.balancer == nil {
-		c.t.Errorf("the client did not reach it %d times: %s", away, c.moved())
+		c.t.Errorf("the client failed to reach the address %d times: %s", away, c.moved())
 	}
 }
 
-// cloudFaults are those of docs/performance.md, and what concerns providers alone.
+// cloudFaults are the faults of docs/performance.md, plus those specific to providers.
 var cloudFaults = []cloudFault{
 	{name: "SIGTERM", do: func(c *cloudFleet) {
 		c.stop(c.node(1).proc)
@@ -165,7 +165,7 @@ var cloudFaults = []cloudFault{
 		c.served("n2")
 	}},
 	{name: "SIGKILL to all processes", quick: "hetzner", do: func(c *cloudFleet) {
-		if err := c.node(1).proc.Crash(deadline(c.t, patience)); err != nil {
+		if err := c.node(1).proc.Crash(deadline(c.t, waitTimeout)); err != nil {
 			c.t.Fatal(err)
 		}
 		c.sends("n2")
@@ -175,11 +175,11 @@ var cloudFaults = []cloudFault{
 		if err != nil {
 			c.t.Fatal(err)
 		}
-		if err := c.node(1).Freeze(deadline(c.t, patience), tree...); err != nil {
+		if err := c.node(1).Freeze(deadline(c.t, waitTimeout), tree...); err != nil {
 			c.t.Fatal(err)
 		}
 		c.sends("n2")
-		if err := c.node(1).Thaw(deadline(c.t, patience), tree...); err != nil {
+		if err := c.node(1).Thaw(deadline(c.t, waitTimeout), tree...); err != nil {
 			c.t.Fatal(err)
 		}
 		c.served("n1")
@@ -194,29 +194,29 @@ var cloudFaults = []cloudFault{
 	{name: "SIGKILL to the vrrp process", do: func(c *cloudFleet) {
 		c.killPID(c.node(1), c.pid(c.node(1), pidVRRP))
 		c.served("n2")
-		c.served("n1") // the better one has it back
+		c.served("n1") // the higher priority takes it back
 	}},
 	{name: "VRRP blocked", do: func(c *cloudFleet) {
-		x, err := c.DropProtocol(deadline(c.t, patience), lab.ProtoVRRP)
+		x, err := c.DropProtocol(deadline(c.t, waitTimeout), lab.ProtoVRRP)
 		c.unmoved(10*time.Second, x, err)
 	}},
 	{name: "adverts of the holder lost", do: func(c *cloudFleet) {
-		x, err := c.DropProtocol(deadline(c.t, patience), lab.ProtoVRRP, lab.Path{From: "n1"})
+		x, err := c.DropProtocol(deadline(c.t, waitTimeout), lab.ProtoVRRP, lab.Path{From: "n1"})
 		c.unmoved(10*time.Second, x, err)
 	}},
 	{name: "30 % of adverts lost", do: func(c *cloudFleet) {
-		x, err := c.LossProtocol(deadline(c.t, patience), lab.ProtoVRRP, 30)
+		x, err := c.LossProtocol(deadline(c.t, waitTimeout), lab.ProtoVRRP, 30)
 		c.unmoved(15*time.Second, x, err)
 	}},
 	{name: "carrier lost", do: func(c *cloudFleet) { c.later(c.node(1).CarrierDown("eth0")) }},
-	{name: "port blackholed", do: func(c *cloudFleet) { c.later(c.node(1).Blackhole(deadline(c.t, patience), "eth0")) }},
+	{name: "port blackholed", do: func(c *cloudFleet) { c.later(c.node(1).Blackhole(deadline(c.t, waitTimeout), "eth0")) }},
 	{name: "the control process of the MASTER dies", quick: "aws", do: func(c *cloudFleet) {
 		before := c.changes()
 		c.killPID(c.node(1), c.pid(c.node(1), pidMesh))
 		c.joined()
 		c.served("n1")
 		if now := c.changes(); now != before {
-			c.t.Errorf("it was moved: %s", c.moved())
+			c.t.Errorf("the address moved: %s", c.moved())
 		}
 		c.powerOff(c.node(1))
 		c.served("n2")
@@ -229,7 +229,7 @@ var cloudFaults = []cloudFault{
 	{name: "maintenance", do: func(c *cloudFleet) {
 		c.planned("maintenance", "on")
 		if code, text := c.cli(c.node(1), "maintenance", "off"); code != 0 {
-			c.t.Errorf("its end ends with %d: %s", code, text)
+			c.t.Errorf("maintenance off exits with %d: %s", code, text)
 		}
 		c.served("n1")
 	}},
@@ -272,8 +272,8 @@ func fences(onLoss string) func(int, string) string {
 	}
 }
 
-// Each fault meets each way to the holder. All of them take an hour: make soak runs them. Otherwise
-// one runs for each.
+// Every fault is combined with every cloud kind. That takes an hour, so only make soak runs them
+// all. Otherwise one fault runs per kind.
 func TestCloudFaults(t *testing.T) {
 	t.Parallel()
 	all := os.Getenv("KEEPMESH_SOAK") != ""

@@ -29,7 +29,7 @@ func TestBothNodesAcceptTrafficDuringAPlannedMove(t *testing.T) {
 	c.mu.Unlock()
 	done := make(chan string, 1)
 	go func() {
-		r, err := c.node(1).Run(deadline(t, 2*patience), binary, "failover", fleetName, "--to", "n3", "--run-dir", lab.RunDir)
+		r, err := c.node(1).Run(deadline(t, 2*waitTimeout), binary, "failover", fleetName, "--to", "n3", "--run-dir", lab.RunDir)
 		done <- fmt.Sprint(err, r.Stdout, r.Stderr)
 	}()
 	c.holds(cloudVIP, "n1", "n3")
@@ -37,7 +37,7 @@ func TestBothNodesAcceptTrafficDuringAPlannedMove(t *testing.T) {
 	c.eventually("the client to reach the backup", c.reached, c.moved)
 	c.assign("n3")
 	if text := <-done; !strings.HasPrefix(text, "<nil>") || !strings.Contains(text, "the gap was not measured (both nodes accepted traffic") {
-		t.Errorf("failover ends with %s", text)
+		t.Errorf("failover returned %s", text)
 	}
 	c.served("n3")
 

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// All nodes start together, and the best one has a token that the provider does not take, or one
-// that may only read: clients reach another node, or this one where another has had it moved there.
+// All nodes start together, and the one with the highest priority has an invalid or read-only
+// token. Clients must reach another node, or this one if another node moved the address to it.
 func TestANodeThatCannotMoveTheAddressGivesWay(t *testing.T) {
 	t.Parallel()
 	for _, missing := range []string{"login", "right to write"} {
@@ -29,8 +29,8 @@ func TestANodeThatCannotMoveTheAddressGivesWay(t *testing.T) {
 	}
 }
 
-// A node is stopped as soon as it has taken over from one that died, or whose vrrp process stands
-// still: that one gets nothing, although the mesh does not know of it yet.
+// A node is stopped right after taking over from one that died or whose vrrp process stalled. It
+// must not hand the address back to that node, although the mesh has not yet detected the failure.
 func TestADeadNodeGetsNoAddress(t *testing.T) {
 	t.Parallel()
 	for name, fail := range map[string]func(c *cloudFleet){
@@ -46,19 +46,19 @@ func TestADeadNodeGetsNoAddress(t *testing.T) {
 			c.served("n1")
 			c.joined()
 			fail(c)
-			before := len(c.allMoves()) // n2 may have begun first
+			before := len(c.allMoves()) // n2 may have started first
 			c.sends("n2")
 			c.stop(c.node(2).proc)
 			c.sends("n3")
 			if moves := c.allMoves()[before:]; slices.Contains(moves, "n2 to n1") || !slices.Contains(moves, "n2 to n3") {
-				t.Errorf("the node that stops has not given it to the one that lives: %v", moves)
+				t.Errorf("the stopping node did not hand the address to the live one: %v", moves)
 			}
 		})
 	}
 }
 
-// The API tells what was true long ago, and clients reach somebody all the while.
-func TestAPlannedMoveWithOldAnswers(t *testing.T) {
+// The API returns stale data, and clients still reach the address throughout.
+func TestPlannedMoveWithStaleAPIReplies(t *testing.T) {
 	t.Parallel()
 	c, e := newAWSFleet(t, fleetOptions{advert: fast})
 	for _, m := range c.nodes {
@@ -70,8 +70,8 @@ func TestAPlannedMoveWithOldAnswers(t *testing.T) {
 	c.planned("failover", fleetName, "--to", "n2")
 }
 
-// Each node holds an address when a push begins. The first to try the version gives its own away.
-func TestATrialGivesItsAddressAway(t *testing.T) {
+// Each node holds an address when a push starts. The canary hands its address over first.
+func TestCanaryHandsItsAddressOver(t *testing.T) {
 	t.Parallel()
 	text := "global_defs {\n    vrrp_version 3\n}\n"
 	for k := range 3 {
@@ -100,11 +100,11 @@ func TestATrialGivesItsAddressAway(t *testing.T) {
 	_, events, _ = strings.Cut(events, "pushes version 1")
 	gone, tried := strings.Index(events, "MASTER -> BACKUP: its provider has given it"), strings.Index(events, "configuration is on trial")
 	if gone < 0 || gone > tried {
-		t.Errorf("the first to try it has not given its address away before:\n%s", events)
+		t.Errorf("the canary did not hand its address over before the trial:\n%s", events)
 	}
 }
 
-// Whoever takes an instance from its holder's file, and from no other, has it moved as by a stop.
+// Removing an instance from the holder's file only moves its address, as a stop would.
 func TestAReloadWithoutTheInstanceMovesItsAddress(t *testing.T) {
 	t.Parallel()
 	c := newCloudFleet(t, fleetOptions{advert: fast})
@@ -117,6 +117,6 @@ func TestAReloadWithoutTheInstanceMovesItsAddress(t *testing.T) {
 	c.write(c.node(1).Host, "/etc/keepalived/keepalived.conf", 0o644, "global_defs {\n    vrrp_version 3\n}\n")
 	c.planned("reload")
 	if moves := c.allMoves(); !slices.Contains(moves, "n1 to n2") {
-		t.Errorf("it was not given away: %v", moves)
+		t.Errorf("the address was not handed over: %v", moves)
 	}
 }

@@ -17,33 +17,33 @@ import (
 	"github.com/keepmesh/keepmesh/lab/cloud"
 )
 
-// cloudVIP is in no network of the LAN: whoever wants it asks the router of the cloud.
+// cloudVIP is outside the LAN's subnets, so clients reach it through the cloud router.
 const cloudVIP = "10.9.0.100"
 
 // cloudRouter is the host that plays the provider, and routes the address to a node.
 const cloudRouter = "10.7.0.250"
 
-// cloudFleet is a fleet whose address the router sends to whom the provider's API says, or to whom
-// a load balancer finds.
+// cloudFleet is a fleet behind a cloud router, which sends the address to the node that the
+// provider's API or a load balancer has chosen.
 type cloudFleet struct {
 	*fleet
 	vip      string
 	client   *lab.Host
 	router   *lab.Host
-	fabric   *cloud.Fabric // of an API that lab/cloud has; nil: it is serve
-	places   []string      // how that names the nodes
-	balancer *lab.Balancer // in the place of an API
+	fabric   *cloud.Fabric // of a mock API from lab/cloud; nil if serve is the API
+	places   []string      // the fabric's names for the nodes
+	balancer *lab.Balancer // used instead of an API
 
 	mu     sync.Mutex
-	at     map[string]string // the nodes that have the addresses
+	at     map[string]string // the node that each address is routed to
 	hung   string            // an address that the provider does not switch by itself
-	refuse string            // why it refuses to move it; empty: it does not
-	takes  time.Duration     // until a move has its effect
+	refuse string            // the reason for refusing moves; empty: moves are accepted
+	takes  time.Duration     // the delay until a move takes effect
 	moves  []string
 	had    []string // the nodes that cloudVIP was assigned to, in order
 }
 
-// moveAddress asks the API. The first line of an answer is the exit code.
+// moveAddress is a script that calls the API. The first line of the reply is its exit code.
 const moveAddress = `#!/bin/bash
 exec 3<>/dev/tcp/` + cloudRouter + `/80 || exit 75
 IFS=/
@@ -64,7 +64,8 @@ func newCloudFleet(t *testing.T, opt fleetOptions) *cloudFleet {
 	return c
 }
 
-// newRoutedFleet has no API yet; way is what follows cloud_address on node n.
+// newRoutedFleet returns a fleet without an API. way returns the arguments of cloud_address for
+// node n.
 func newRoutedFleet(t *testing.T, opt fleetOptions, way func(n int) string) *cloudFleet {
 	t.Helper()
 	inner := opt.conf
@@ -84,7 +85,7 @@ func newRoutedFleet(t *testing.T, opt fleetOptions, way func(n int) string) *clo
 	return c
 }
 
-// listen serves something at a port of the router.
+// listen serves h on a port of the router.
 func (c *cloudFleet) listen(port int, h http.Handler) {
 	c.t.Helper()
 	l, err := c.router.Listen("tcp", net.JoinHostPort(cloudRouter, strconv.Itoa(port)))
@@ -124,7 +125,7 @@ func (c *cloudFleet) serve(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// assign is what the provider does, or somebody at its console.
+// assign routes the VIP to a node, as the provider or a user of its console would.
 func (c *cloudFleet) assign(to string) { c.route(cloudVIP, to) }
 
 func (c *cloudFleet) route(address, to string) {
@@ -147,15 +148,15 @@ func (c *cloudFleet) set(refuse string, takes time.Duration) {
 	c.refuse, c.takes = refuse, takes
 }
 
-// served waits until a node alone holds the address, the provider has it there, and the client
-// reaches it.
+// served waits until a node is the only holder, the provider routes the address to it, and the
+// client reaches it.
 func (c *cloudFleet) served(by string) {
 	c.t.Helper()
 	c.holds(c.vip, by)
 	c.sends(by)
 }
 
-// sends is served where others may have the address in their kernels.
+// sends is like served, but allows other nodes to have the address configured.
 func (c *cloudFleet) sends(to string) {
 	c.t.Helper()
 	c.eventually("the client to reach "+c.vip+" at "+to, func() bool {
@@ -163,7 +164,7 @@ func (c *cloudFleet) sends(to string) {
 	}, func() string { return c.moved() })
 }
 
-// has says whether clients are sent to a node.
+// has reports whether clients are sent to a node.
 func (c *cloudFleet) has(node string) bool {
 	if c.balancer != nil {
 		return c.balancer.To() == mustAddr("10.7.0."+strings.TrimPrefix(node, "n"))
@@ -173,7 +174,7 @@ func (c *cloudFleet) has(node string) bool {
 	return c.at[cloudVIP] == node
 }
 
-// reached says whether a host answers for the address, be it by a refusal.
+// reached reports whether a host replies on the address, even if only with a reset.
 func (c *cloudFleet) reached() bool {
 	conn, err := c.client.DialContext(deadline(c.t, time.Second), "tcp", net.JoinHostPort(c.vip, "9"))
 	if err == nil {
@@ -182,8 +183,8 @@ func (c *cloudFleet) reached() bool {
 	return err == nil || errors.Is(err, syscall.ECONNREFUSED)
 }
 
-// A program moves the address after a death, and in a planned move before its holder lets it go.
-// Where the provider refuses, it stays.
+// A program moves the address after a node dies, and in a planned move before the holder releases
+// it. If the provider refuses, the address stays.
 func TestAProgramMovesTheAddress(t *testing.T) {
 	t.Parallel()
 	c := newCloudFleet(t, fleetOptions{advert: fast})
@@ -191,38 +192,38 @@ func TestAProgramMovesTheAddress(t *testing.T) {
 		c.start(m)
 	}
 	c.served("n1")
-	c.cluster(c.node(1), "say that the provider has it there", func(s *statusOf) bool {
+	c.cluster(c.node(1), "report the address as verified by the provider", func(s *statusOf) bool {
 		i := found(s)
 		return i != nil && i.Verified != nil && i.Verified.By == "exec"
 	})
 	if code, text := c.cli(c.node(1), "preflight"); code != 0 {
-		t.Errorf("preflight ends with %d: %s", code, text)
+		t.Errorf("preflight exits with %d: %s", code, text)
 	}
 	c.powerOff(c.node(1))
 	c.served("n2")
 
 	c.set("no permission to assign it", 0)
 	if code, text := c.cli(c.node(2), "failover", fleetName, "--to", "n3"); code == 0 || !strings.Contains(text, "no permission to assign it") {
-		t.Errorf("a failover that the provider refuses ends with %d: %s", code, text)
+		t.Errorf("a failover that the provider refuses exits with %d: %s", code, text)
 	}
 	c.served("n2")
 	c.set("", 2*time.Second)
 	if code, text := c.cli(c.node(2), "failover", fleetName, "--to", "n3"); code != 0 {
-		t.Errorf("a failover ends with %d: %s", code, text)
+		t.Errorf("a failover exits with %d: %s", code, text)
 	}
 	c.served("n3")
 
-	// An orderly stop is a planned move too, also before gossip has told who is a backup now.
+	// A clean stop is a planned move too, even before gossip has reported the current backups.
 	c.stop(c.node(3).proc)
 	c.served("n2")
 	if moves := c.allMoves(); !slices.Contains(moves, "n3 to n2") {
-		t.Errorf("the node that stops has not given it away: %v", moves)
+		t.Errorf("the stopping node did not hand the address over: %v", moves)
 	}
 }
 
-// Two nodes give their addresses to a third that is better. When that one goes into maintenance they
-// go back, each when its own provider has switched.
-func TestWhatTakesLongHoldsUpNoOtherAddress(t *testing.T) {
+// Two nodes yield their addresses to a third with a higher priority. When it enters maintenance,
+// each address moves back as soon as its own switch is complete.
+func TestSlowMoveDelaysNoOtherAddress(t *testing.T) {
 	t.Parallel()
 	const other = "10.9.0.101"
 	priorities := strings.NewReplacer(fleetName, "VI_2", "virtual_router_id 51", "virtual_router_id 52", cloudVIP, other, "priority 200", "priority 150", "priority 150", "priority 200")
@@ -242,7 +243,7 @@ func TestWhatTakesLongHoldsUpNoOtherAddress(t *testing.T) {
 	c.mu.Unlock()
 	done := make(chan string, 1)
 	go func() {
-		r, err := c.node(1).Run(deadline(t, 2*patience), binary, "maintenance", "on", "--run-dir", lab.RunDir)
+		r, err := c.node(1).Run(deadline(t, 2*waitTimeout), binary, "maintenance", "on", "--run-dir", lab.RunDir)
 		done <- fmt.Sprint(err, r.Stdout, r.Stderr)
 	}()
 	c.served("n2")
@@ -250,12 +251,12 @@ func TestWhatTakesLongHoldsUpNoOtherAddress(t *testing.T) {
 	c.route(other, "n3")
 	c.holds(other, "n3")
 	if text := <-done; !strings.HasPrefix(text, "<nil>") || !strings.Contains(text, "VI_2: n1 released") {
-		t.Errorf("the maintenance begins with %s", text)
+		t.Errorf("maintenance on returned %s", text)
 	}
 	c.served("n2") // still
 }
 
-// moved says where the address is, and who has asked for what.
+// moved describes where the address is and which moves were requested.
 func (c *cloudFleet) moved() string {
 	switch {
 	case c.balancer != nil:

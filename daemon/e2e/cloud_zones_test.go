@@ -62,7 +62,7 @@ func TestAWSAcrossZones(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			web := &http.Client{Transport: &http.Transport{DialContext: c.router.DialContext}, Timeout: patience}
+			web := &http.Client{Transport: &http.Transport{DialContext: c.router.DialContext}, Timeout: waitTimeout}
 			arrives := func(node string) {
 				t.Helper()
 				var at map[string]string

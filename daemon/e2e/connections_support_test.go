@@ -71,7 +71,7 @@ type waiters struct {
 	conns []net.Conn
 	// replies counts the bytes received; reset and failed count the connections that have ended.
 	replies, reset, failed atomic.Int64
-	lastEnd                atomic.Int64 // by lab.Now
+	lastEnd                atomic.Int64 // in lab.Now time
 }
 
 func (w *world) waiters(h *lab.Host, address string, count int) *waiters {
@@ -138,8 +138,8 @@ func (x *waiters) stillWait() {
 	}
 }
 
-// shares waits until the holder's list of an instance has so many connections, and these backups
-// have a copy.
+// shares waits until the holder lists count connections for an instance, and the given backups have
+// a copy of the list.
 func (f *fleet) shares(holder *member, instance string, count int, backups ...string) {
 	f.t.Helper()
 	var seen any

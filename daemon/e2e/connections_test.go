@@ -53,7 +53,7 @@ func TestWaitingClientsAreReset(t *testing.T) {
 			}
 			areReset := func(all []*waiters, successor string, since time.Duration) {
 				t.Helper()
-				first := f.next(t, since, patience, successor+" takes over", func(a heard) bool { return a.Host == successor && a.VRID == fleetVRID })
+				first := f.next(t, since, waitTimeout, successor+" takes over", func(a heard) bool { return a.Host == successor && a.VRID == fleetVRID })
 				for _, x := range all {
 					x.areReset()
 					t.Logf("%s: reset within %v of the takeover by %s", x.name, time.Duration(x.lastEnd.Load())-first.At, successor)
@@ -74,7 +74,7 @@ func TestWaitingClientsAreReset(t *testing.T) {
 			unlisted.stillWait()
 			own.work()
 
-			// The youngest connections are only in the list that the stopping daemon sends last.
+			// The newest connections are only in the final list that the stopping daemon sends.
 			all = append(connect(f.node(4), "n1", "n2"), f.waiters(client, fleetVIP+":4000", each))
 			began = lab.Now()
 			f.stop(f.node(4).proc)
@@ -116,7 +116,7 @@ func TestWorkingConnectionsStay(t *testing.T) {
 	t.Log("a backup takes over beside the holder and notifies the clients, which still reach the holder")
 	f.run(client, "ip", "neigh", "replace", fleetVIP, "lladdr", n1.MAC(0).String(), "dev", "eth0", "nud", "permanent")
 	f.stop(f.node(3).proc)
-	cut, err := f.DropAll(deadline(t, patience), lab.Between("n1", "n2")...)
+	cut, err := f.DropAll(deadline(t, waitTimeout), lab.Between("n1", "n2")...)
 	if err != nil {
 		t.Fatal(err)
 	}

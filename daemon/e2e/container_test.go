@@ -8,8 +8,8 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// Process 1 of a container inherits what scripts leave running, and has to reap
-// it: otherwise a check that forks fills the table of processes.
+// PID 1 of a container inherits the processes that scripts leave running and must reap them.
+// Otherwise a check that forks fills the process table.
 func TestProcessOneReapsWhatScriptsLeave(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns)
@@ -35,8 +35,7 @@ vrrp_script leaves {
 	}, func() string { return zombies })
 }
 
-// The capabilities that README.md gives the image are enough for the main job, and for
-// the gate in the kernel.
+// The capabilities that README.md lists for the image are enough for VRRP and the kernel gate.
 func TestImageRunsWithItsCapabilities(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Root) // the gate is refused in a user namespace
@@ -83,8 +82,8 @@ exec capsh --chroot="$1" --drop="${drop#,}" --shell=/usr/bin/keepmesh -- run
 	w.holds("10.9.0.100")
 }
 
-// A container that was given no CAP_BPF has no gate, and status says so; --check stays quiet,
-// since keepalived has none either.
+// A container without CAP_BPF has no gate, and status reports that. --check still passes, since
+// keepalived has no gate either.
 func TestStatusNamesAGateThatIsMissing(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Root)

@@ -6,10 +6,10 @@ import (
 	"testing"
 )
 
-// A copy of a voter starts while the original runs, and the network parts into halves with
-// one of them each. The copy has no vote, nor when the original was restarted meanwhile: the
-// half with two of three voters keeps the address. Its original moves to another host later,
-// and is a voter there.
+// A clone of a voter starts while the original runs, and the network is partitioned with one of
+// them on each side. The clone has no vote, even after the original has restarted, so the side with
+// two of the three voters keeps the address. Later the original moves to another host and votes
+// there.
 func TestCopiedVoterHasNoVote(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, mesh: underQuorum("")})
@@ -45,12 +45,12 @@ func TestCopiedVoterHasNoVote(t *testing.T) {
 	f.inherits(moved, f.node(2))
 	moved.mesh = edit(t, moved.mesh, "node_name n5", "node_name n2")
 	f.start(moved)
-	f.cluster(f.node(1), "have its vote at the new place", func(s *statusOf) bool {
+	f.cluster(f.node(1), "count the moved voter", func(s *statusOf) bool {
 		return s.Quorum.FailureTolerance == 1 && memberStatus(s, "n2") == "alive"
 	})
 }
 
-// inherits gives a host the data_dir of another one.
+// inherits copies the data_dir of from to m.
 func (f *fleet) inherits(m, from *member) {
 	f.t.Helper()
 	source, err := from.Outside("/var/lib/keepmesh")
@@ -69,8 +69,8 @@ func (f *fleet) inherits(m, from *member) {
 	}
 }
 
-// off waits until a node says why it has no part in the mesh.
+// off waits until a node reports why it is not part of the mesh.
 func (f *fleet) off(m *member, why string) {
 	f.t.Helper()
-	f.cluster(m, "say that its data_dir "+why, func(s *statusOf) bool { return strings.Contains(s.Quorum.State, why) })
+	f.cluster(m, "report that its data_dir "+why, func(s *statusOf) bool { return strings.Contains(s.Quorum.State, why) })
 }

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// Each file that a node keeps is damaged before a start, one at a time: it runs the
-// cluster's version all the same, with an address that its own file does not have.
+// Each of a node's stored files is corrupted in turn before startup. The node still runs the
+// cluster's version, which has an address that its local file lacks.
 func TestDamagedFileCostsNoAddress(t *testing.T) {
 	t.Parallel()
 	const data, saved = "/var/lib/keepmesh", "/var/lib/saved"
@@ -23,7 +23,7 @@ func TestDamagedFileCostsNoAddress(t *testing.T) {
 		p := f.start(m)
 		f.holds(second, "n1")
 		if out := p.Output(); strings.Contains(out, "goroutine ") || strings.Contains(out, "process ended") {
-			t.Errorf("%s: a process has ended:\n%s", file, out)
+			t.Errorf("%s: a process exited:\n%s", file, out)
 		}
 		t.Log(file)
 		f.stop(p)

@@ -59,7 +59,7 @@ func newBus(t *testing.T, name string) *bus {
 	b.start("dbus-daemon", "--config-file=/run/bus.conf", "--nofork", "--nopidfile", "--print-address")
 	w.eventually("the bus", func() bool { code, _ := w.code(b.h, "test", "-S", "/run/dbus/system_bus_socket"); return code == 0 }, func() string { return "no socket" })
 	b.signals = b.start("dbus-monitor", "--system", "type='signal',path_namespace='/org/keepalived'")
-	b.says(b.signals, `NameLost`) // it watches from here on
+	b.says(b.signals, `NameLost`) // the monitor is now listening
 	return b
 }
 
@@ -75,10 +75,10 @@ func (b *bus) ctl(argv ...string) string {
 	return out
 }
 
-// ofPeer is the error whose text is that of the library; its name counts.
+// ofPeer matches an error whose text depends on the library. Only its name is compared.
 var ofPeer = regexp.MustCompile(`(Peer\.Nothing: .*Error\.UnknownMethod): [^\n]*`)
 
-// gdbus runs GLib's client, by whose library keepalived serves.
+// gdbus runs the client of GLib, the library that keepalived uses for D-Bus.
 func (b *bus) gdbus(command, path string, argv ...string) string {
 	b.t.Helper()
 	_, out := b.code(b.h, append([]string{"gdbus", command, "--system", "--dest", busName, "--object-path", path}, argv...)...)
@@ -92,7 +92,7 @@ const (
 	busGone     = "/org/keepalived/Vrrp1/Instance/eth0/99/IPv4" // there is no such instance
 )
 
-// The objects, their interfaces, values and signals, through a life with a reload.
+// The objects, interfaces, values and signals match from startup through a reload to shutdown.
 func TestDBusEqualsKeepalived(t *testing.T) {
 	t.Parallel()
 	seen := map[string][]string{}
@@ -102,20 +102,20 @@ func TestDBusEqualsKeepalived(t *testing.T) {
 		p := programs[program](b.world, b.h, "global_defs {\n    enable_dbus\n}\n"+quick("VI", 51, 100, "", "10.9.0.100/24")+quick("V2", 52, 100, "notify_deleted", "10.9.0.101/24"))
 		b.says(b.signals, `(?s)eth0/51/IPv4;[^\n]*StatusChange\n\s+uint32 2`)
 		b.says(b.signals, `(?s)eth0/52/IPv4;[^\n]*StatusChange\n\s+uint32 2`)
-		// 2.2.7 declares the name as a string, and gives a structure: 2.2.8 has mended that.
-		mended := func(text, was, is string) string {
+		// 2.2.7 declares the name as a string but returns a structure. 2.2.8 fixed that.
+		corrected := func(text, was, is string) string {
 			if program == "keepalived" {
 				return strings.ReplaceAll(text, was, is)
 			}
 			return text
 		}
 		got := []string{
-			b.ctl("tree", busName), b.ctl("introspect", busName, busVRRP), mended(b.ctl("introspect", busName, busInstance), "property  s  ", "property  (s)"),
+			b.ctl("tree", busName), b.ctl("introspect", busName, busVRRP), corrected(b.ctl("introspect", busName, busInstance), "property  s  ", "property  (s)"),
 			b.ctl("get-property", busName, busInstance, busName+".Instance", "Name"), b.ctl("get-property", busName, busInstance, busName+".Instance", "State"),
 			b.ctl("set-property", busName, busInstance, busName+".Instance", "Name", "s", "x"),
 		}
 		for _, path := range []string{"/", busVRRP, busInstance, busGone, "/org/keepalived/Vrrp1"} {
-			lines := strings.Split(mended(b.gdbus("introspect", path, "--recurse"), "readonly s Name", "readonly (s) Name"), "\n")
+			lines := strings.Split(corrected(b.gdbus("introspect", path, "--recurse"), "readonly s Name", "readonly (s) Name"), "\n")
 			slices.Sort(lines) // objects and interfaces have no order
 			got = append(got, strings.Join(lines, "\n"))
 		}
@@ -150,7 +150,7 @@ func TestDBusEqualsKeepalived(t *testing.T) {
 			said = stateFirst.ReplaceAllString(said, "{$2, $1}")
 			got = append(got, ofPeer.ReplaceAllString(said, "$1"))
 		}
-		// busctl shows the text of an error alone.
+		// busctl shows only the text of an error.
 		got = append(got, strconv.FormatBool(strings.Contains(b.ctl("get-property", busName, busGone, busName+".Instance", "State"), "rror")))
 		for _, method := range []string{"PrintStats", "PrintData", "PrintStatsClear"} {
 			b.run(b.h, "rm", "-f", "/tmp/keepalived.stats", "/tmp/keepalived.data")
@@ -164,9 +164,9 @@ func TestDBusEqualsKeepalived(t *testing.T) {
 		got = append(got, b.ctl("tree", busName))
 		b.stop(p)
 		b.says(b.signals, `member=VrrpStopped`)
-		order := map[string][]string{} // of each object
+		order := map[string][]string{} // signals by object path
 		for _, m := range signal.FindAllStringSubmatch(b.signals.Output(), -1) {
-			// keepalived tells INIT where the bus was there before an instance began.
+			// keepalived signals INIT if it connected to the bus before the instance started.
 			if strings.HasPrefix(m[1], "/org/keepalived") && m[3] != "uint32 0" {
 				order[m[1]] = append(order[m[1]], m[2]+" "+m[3])
 			}
@@ -207,5 +207,5 @@ func TestDBusNamesAndRights(t *testing.T) {
 	}
 }
 
-// stateFirst finds an instance's properties in the other order: a dictionary has none.
+// stateFirst matches an instance's properties in reverse order, since dictionaries are unordered.
 var stateFirst = regexp.MustCompile(`\{('State': <[^>]*>), ('Name': <[^>]*>)\}`)

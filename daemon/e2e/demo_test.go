@@ -16,13 +16,13 @@ import (
 )
 
 const (
-	// busyMachine is what the demo says of a measurement that was itself late.
+	// busyMachine is printed by the demo when a measurement was itself delayed.
 	busyMachine = "this machine was too busy for reliable measurements"
-	// interrupted is what a shell gives a program that SIGINT ended.
+	// interrupted is the exit code that a shell reports for a program killed by SIGINT.
 	interrupted = 128 + int(syscall.SIGINT)
 )
 
-// forAll is a copy of the program that every user may execute.
+// forAll returns a copy of the binary that every user may execute.
 func forAll(t *testing.T) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "keepmesh-demo-test-")
@@ -35,14 +35,14 @@ func forAll(t *testing.T) string {
 	if err := errors.Join(err, os.Chmod(dir, 0o755), os.WriteFile(name, text, 0o755)); err != nil {
 		t.Fatal(err)
 	}
-	// A test that starts a program just now has the open file too, until that program runs.
+	// A child that a parallel test has just forked holds the file open until it calls exec.
 	for errors.Is(exec.Command(name, "--version").Run(), syscall.ETXTBSY) {
 		time.Sleep(10 * time.Millisecond)
 	}
 	return name
 }
 
-// asNobody puts before a command what makes it an ordinary user's.
+// asNobody prefixes a command so that it runs as an unprivileged user.
 func asNobody(argv ...string) []string {
 	if os.Geteuid() != 0 {
 		return argv
@@ -50,7 +50,7 @@ func asNobody(argv ...string) []string {
 	return append([]string{"setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", "--"}, argv...)
 }
 
-// perform runs a demonstration to its end, again where the machine was too busy.
+// perform runs a demo to completion, and retries if the machine was too busy.
 func perform(t *testing.T, argv ...string) (string, error) {
 	t.Helper()
 	var out []byte
@@ -68,7 +68,7 @@ func perform(t *testing.T, argv ...string) (string, error) {
 	return string(out), err
 }
 
-// leftovers are the processes that run a program.
+// leftovers returns the processes that still run a program.
 func leftovers(t *testing.T, name string) (left []string) {
 	t.Helper()
 	links, err := filepath.Glob("/proc/[0-9]*/exe")
@@ -97,7 +97,7 @@ func TestDemo(t *testing.T) {
 			compared := lab.Keepalived.Probe() == nil
 			out, err := perform(t, as(name, "demo", "--quick")...)
 			if err != nil {
-				t.Fatalf("the demo ended with %v:\n%s", err, out)
+				t.Fatalf("the demo failed with %v:\n%s", err, out)
 			}
 			for _, want := range []string{
 				`\n1\. .* loses power\n(.*\n)* +\+.* no reply\n.* lb2 answers\n`,
@@ -126,7 +126,7 @@ func TestDemo(t *testing.T) {
 				t.Errorf("the clients are compared: %v, want %v:\n%s", got, compared, out)
 			}
 			if strings.Contains(out, "\x1b") {
-				t.Error("control sequences on what is no terminal")
+				t.Error("escape sequences in output that is not a terminal")
 			}
 			if left := leftovers(t, name); len(left) > 0 {
 				t.Errorf("left behind: %v", left)
@@ -171,7 +171,7 @@ func TestDemoInterruptedCleansUp(t *testing.T) {
 	}
 	var exit *exec.ExitError
 	if err := cmd.Wait(); !errors.As(err, &exit) || exit.ExitCode() != interrupted {
-		t.Errorf("ended with %v, want exit code %d", err, interrupted)
+		t.Errorf("exited with %v, want exit code %d", err, interrupted)
 	}
 	if !strings.Contains(out.String(), "Cleaned up") {
 		t.Errorf("it does not say that it cleaned up:\n%s", out.String())

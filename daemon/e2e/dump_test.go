@@ -10,8 +10,7 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// What interfaces and static objects look like in the dumps, and the file of the
-// first process as a whole.
+// Compares the interfaces and static objects in the dumps, and the parent process's whole dump.
 func TestDumpsOfInterfacesAndOfTheParentEqualKeepaliveds(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns, lab.Root, lab.Keepalived)
@@ -55,7 +54,7 @@ static_rules {
 			"        10.79.0.0/16 via 10.9.0.3 dev eth0 rtt 100ms rttvar 50\n    }\n    virtual_rules {\n"+
 			"        from all table 98 priority 901\n        to 10.1.1.1 table 98\n        l3mdev priority 900\n    }", "10.9.0.100/24"))
 		w.holds(pairVIP, "n1")
-		w.run(a, "rm", "-f", "/tmp/keepalived.data", "/tmp/keepalived_parent.data") // of another run
+		w.run(a, "rm", "-f", "/tmp/keepalived.data", "/tmp/keepalived_parent.data") // left by another run
 		w.signal(p, sigUSR1)
 		parent := w.text(a, "/tmp/keepalived_parent.data", `umask`)
 		var lines []string
@@ -71,12 +70,12 @@ static_rules {
 		t.Errorf("(-keepalived +keepmesh):\n%s", d)
 	}
 	if got := seen["keepmesh"][1]; !strings.Contains(got, "Down debounce timer = 100000us") || !strings.Contains(got, "Static Track Group = G") {
-		t.Errorf("of the interfaces only this was compared:\n%s", got)
+		t.Errorf("only these interface lines were compared:\n%s", got)
 	}
 }
 
-// Addresses stand in the dump with the interface that carries them, and virtual
-// interfaces with what they are.
+// The dump lists each address with the interface that carries it, and each virtual interface with
+// its type.
 func TestDumpsNameVirtualInterfacesAsKeepalived(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns, lab.Root, lab.Keepalived)
@@ -108,8 +107,9 @@ func TestDumpsNameVirtualInterfacesAsKeepalived(t *testing.T) {
 	}
 }
 
-// A dump is written also where the vrrp process is asked for it, by the pid file of its own.
-func TestTheVRRPProcessIsAskedForADump(t *testing.T) {
+// A dump is also written if the signal goes directly to the vrrp process, found by its own pid
+// file.
+func TestSignalToTheVRRPProcessWritesADump(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns, lab.Root, lab.Keepalived)
 	for _, program := range []string{"keepalived", "keepmesh"} {

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// A script that moves an address elsewhere must not be cut off: it has child_wait_time.
-func TestScriptsOfTheEndHaveTheirTime(t *testing.T) {
+// A stop script may be moving an address elsewhere, so it gets child_wait_time to finish.
+func TestStopScriptsGetTimeToFinish(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	h := w.host("n1", "eth0", "10.9.0.1/24")
@@ -17,12 +17,12 @@ func TestScriptsOfTheEndHaveTheirTime(t *testing.T) {
 	w.holds("10.9.0.101", "n1")
 	w.stop(p)
 	if b, err := h.ReadFile("/etc/ended"); err != nil || string(b) != "done\n" {
-		t.Errorf("the script was not let finish: %q, %v", b, err)
+		t.Errorf("the script was not allowed to finish: %q, %v", b, err)
 	}
 }
 
-// What a unit runs after a second start that failed.
-func TestPurgeSparesALivingDaemon(t *testing.T) {
+// A systemd unit runs purge after a failed second start, while the first daemon still runs.
+func TestPurgeSparesARunningDaemon(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	h := w.host("n1", "eth0", "10.9.0.1/24")
@@ -39,8 +39,8 @@ func TestPurgeSparesALivingDaemon(t *testing.T) {
 	}
 }
 
-// A second daemon whose pid files are its own, such as one for checks alone, is refused before
-// it takes the addresses of the first for those of a dead one.
+// A second daemon with its own pid files, such as one that only runs checks, is refused before it
+// can mistake the first daemon's addresses for leftovers.
 func TestSecondDaemonTakesNothingAway(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -55,7 +55,7 @@ func TestSecondDaemonTakesNothingAway(t *testing.T) {
 	}
 	w.pass(100 * time.Millisecond)
 	if out := changes.Output(); strings.Contains(out, "10.9.0.101") {
-		t.Errorf("the address was away:\n%s", out)
+		t.Errorf("the address was removed:\n%s", out)
 	}
 	w.stop(p)
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// hooks gives every script of an instance or a group a file of its own, since
-// scripts that run at once finish in any order.
+// hooks gives every script of an instance or a group its own output file, since concurrent scripts
+// finish in any order.
 func hooks(tag string) string {
 	var b strings.Builder
 	for _, h := range []string{"master", "backup", "fault", "stop"} {
@@ -25,15 +25,15 @@ func hooks(tag string) string {
 	return b.String()
 }
 
-// heardScripts is what scripts and FIFO were told.
-type heardScripts struct {
+// scriptLog holds the notifications that the scripts and the FIFO received.
+type scriptLog struct {
 	FIFO    []string
 	Scripts map[string][]string
 	Zeros   int // adverts of priority 0
 }
 
-// notifications runs one program alone through every state and notes what it tells.
-func notifications(t *testing.T, program string) heardScripts {
+// notifications runs one program alone through every state and records its notifications.
+func notifications(t *testing.T, program string) scriptLog {
 	w := newWorld(t, "lan", "other")
 	h := w.hostWith("n1", lab.HostOptions{Interfaces: []lab.Iface{
 		{Name: "eth0", Addr: mustPrefix("10.9.0.1/24"), Switch: "lan"}, {Name: "eth1", Addr: mustPrefix("10.8.0.1/24"), Switch: "other"},
@@ -84,7 +84,7 @@ func notifications(t *testing.T, program string) heardScripts {
 	w.holds("10.9.0.100", "n1")
 	promoted(2)
 	// Counted only now, because the last resignation follows the removal of the address.
-	var r heardScripts
+	var r scriptLog
 	for _, a := range w.between(0, 0, "n1", 0) {
 		if a.Priority == 0 {
 			r.Zeros++
@@ -106,11 +106,11 @@ func notifications(t *testing.T, program string) heardScripts {
 	return r
 }
 
-// Scripts and the FIFO are told the same, in the same order, by both programs.
+// Both programs send the same notifications to scripts and the FIFO, in the same order.
 func TestNotificationsEqualKeepalived(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Root, lab.Keepalived) // keepalived runs no script in a user namespace
-	var seen [2]heardScripts
+	var seen [2]scriptLog
 	t.Run("run", func(t *testing.T) {
 		for n, program := range []string{"keepalived", "keepmesh"} {
 			t.Run(program, func(t *testing.T) {
@@ -120,7 +120,7 @@ func TestNotificationsEqualKeepalived(t *testing.T) {
 		}
 	})
 	if len(seen[0].FIFO) < 24 || len(seen[1].FIFO) < 24 || seen[0].Scripts["group.any"] == nil {
-		t.Fatalf("they told %+v", seen)
+		t.Fatalf("too few notifications: %+v", seen)
 	}
 	for n := range seen {
 		sortRuns(seen[n].FIFO)
@@ -131,8 +131,8 @@ func TestNotificationsEqualKeepalived(t *testing.T) {
 	}
 }
 
-// sortRuns orders lines that tell of instances and groups that become MASTER one
-// after the other: whose timer of several ends first is chance in both programs.
+// sortRuns sorts each run of consecutive MASTER lines, because in both programs the timers of
+// several instances and groups expire in arbitrary order.
 func sortRuns(lines []string) {
 	kind := func(line string) string {
 		words := strings.Fields(line)
@@ -151,7 +151,7 @@ func sortRuns(lines []string) {
 	}
 }
 
-// family is the daemon's processes by their role.
+// family returns the pids of the daemon's processes by role.
 func (w *world) family(h *lab.Host) map[string]int {
 	w.t.Helper()
 	out := map[string]int{}
@@ -167,8 +167,7 @@ func (w *world) family(h *lab.Host) map[string]int {
 	return out
 }
 
-// The death and the standstill of the control process: no advert is missed and
-// no address moves.
+// If the control process dies or stalls, no advert is missed and no address moves.
 func TestControlProcessKilledOrFrozenMovesNothing(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -198,27 +197,27 @@ func TestControlProcessKilledOrFrozenMovesNothing(t *testing.T) {
 	if now["vrrp"] != before["vrrp"] || now["guardian"] != before["guardian"] {
 		t.Errorf("the processes were %v and are %v", before, now)
 	}
-	if err := a.Freeze(deadline(t, patience), now["cluster"]); err != nil {
+	if err := a.Freeze(deadline(t, waitTimeout), now["cluster"]); err != nil {
 		t.Fatal(err)
 	}
 	w.pass(5 * time.Second) // longer than the backup's timer
-	if err := a.Thaw(deadline(t, patience), now["cluster"]); err != nil {
+	if err := a.Thaw(deadline(t, waitTimeout), now["cluster"]); err != nil {
 		t.Fatal(err)
 	}
 	end := w.from(t, lab.Now(), "n1", 51, 150).At
-	w.speaks(t, begin, end, "n1", 51)
+	w.advertisesAlone(t, begin, end, "n1", 51)
 	w.still(pairVIP, "n1")
-	if got := w.course(begin, 51); !slices.Equal(got, []string{"n1 150"}) {
+	if got := w.sequence(begin, 51); !slices.Equal(got, []string{"n1 150"}) {
 		t.Errorf("the adverts were %v", got)
 	}
-	// The process that was frozen watches again.
+	// The thawed process runs its checks again.
 	w.write(a, "/run/down", 0o644, "")
 	w.holds(pairVIP, "n2")
 }
 
-// A vrrp process that does not take a new configuration in time must not put it
-// into force later, when everybody else has gone back to the old one.
-func TestReloadThatWasGivenUpStaysSo(t *testing.T) {
+// A vrrp process that does not accept a new configuration in time must not apply it later, after
+// the other processes have returned to the old one.
+func TestAbandonedReloadIsNotAppliedLater(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	h := w.host("n1", "eth0", "10.9.0.1/24")
@@ -226,20 +225,20 @@ func TestReloadThatWasGivenUpStaysSo(t *testing.T) {
 	p := w.keepmesh(h, conf)
 	w.holds(pairVIP, "n1")
 	vrrp := w.family(h)["vrrp"]
-	if err := h.Freeze(deadline(t, patience), vrrp); err != nil {
+	if err := h.Freeze(deadline(t, waitTimeout), vrrp); err != nil {
 		t.Fatal(err)
 	}
 	more := conf + quick("VI_2", 52, 100, "", "10.9.0.102/24")
 	w.reload(h, p, more)
 	w.says(p, `reload refused.*vrrp process.*did not respond`)
-	if err := h.Thaw(deadline(t, patience), vrrp); err != nil {
+	if err := h.Thaw(deadline(t, waitTimeout), vrrp); err != nil {
 		t.Fatal(err)
 	}
 	begin := w.from(t, lab.Now(), "n1", 51, 100).At
 	w.pass(time.Second) // longer than the new instance would wait
 	w.holds("10.9.0.102")
-	if got := w.course(begin, 52); len(got) > 0 {
-		t.Errorf("what was given up is in force: %v", got)
+	if got := w.sequence(begin, 52); len(got) > 0 {
+		t.Errorf("the abandoned configuration is active: %v", got)
 	}
 	w.reload(h, p, more)
 	w.holds("10.9.0.102", "n1")
@@ -248,8 +247,8 @@ func TestReloadThatWasGivenUpStaysSo(t *testing.T) {
 	}
 }
 
-// The death of the vrrp process: its addresses are taken from the kernel at
-// once, the other node takes over, and the process is started again.
+// If the vrrp process dies, its addresses are removed from the kernel at once, the other node takes
+// over, and the process is restarted.
 func TestVRRPProcessKilledIsPurgedAndStartedAgain(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -286,8 +285,8 @@ func TestVRRPProcessKilledIsPurgedAndStartedAgain(t *testing.T) {
 	}
 }
 
-// The death of the guardian: the others end in good order and leave nothing.
-func TestGuardianKilledEndsEverythingInGoodOrder(t *testing.T) {
+// If the guardian dies, the other processes shut down cleanly and leave nothing behind.
+func TestGuardianKilledStopsEverythingCleanly(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	h := w.host("n1", "eth0", "10.9.0.1/24")
@@ -297,14 +296,14 @@ func TestGuardianKilledEndsEverythingInGoodOrder(t *testing.T) {
 	w.signal(p, sigKILL)
 	w.from(t, begin, "n1", 51, 0)
 	w.holds("10.9.0.100")
-	w.eventually("the end of all processes", func() bool {
+	w.eventually("all processes to exit", func() bool {
 		list, err := h.Processes()
 		return err == nil && len(list) == 0
 	}, func() string { return fmt.Sprint(h.Processes()) })
 }
 
-// A daemon that is killed with all its processes leaves its address, route and rule.
-// The next one removes them, also where its configuration knows nothing of them.
+// Killing all of a daemon's processes leaves its address, route and rule behind. The next daemon
+// removes them, even if they are not in its configuration.
 func TestNextDaemonRemovesWhatAKilledOneHad(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -316,7 +315,7 @@ func TestNextDaemonRemovesWhatAKilledOneHad(t *testing.T) {
 		return w.run(h, "ip", "route", "show", "10.99.0.0/16").Stdout + w.run(h, "ip", "rule", "show", "from", "10.98.0.0/16").Stdout
 	}
 	w.eventually("the route and the rule", func() bool { return strings.Count(traces(), "\n") == 2 }, traces)
-	if err := p.Crash(deadline(t, patience)); err != nil {
+	if err := p.Crash(deadline(t, waitTimeout)); err != nil {
 		t.Fatal(err)
 	}
 	w.still("10.9.0.100", "n1")
@@ -358,8 +357,8 @@ func TestLossOfLinkAndAddress(t *testing.T) {
 	w.inState(b, "VI_1", "BACKUP")
 	w.eventually("an announcement on return", func() bool { return w.announced(healed, "n1", vip) > 0 }, p.Output)
 
-	// The address that adverts come from: FAULT, said by priority 0 or not at
-	// all since there is nothing to send from.
+	// Losing the adverts' source address causes FAULT. The advert with priority 0 may be missing,
+	// since there is no address to send it from.
 	fault = cut(a.DeleteAddress("eth0", mustPrefix("10.9.0.1/24")))
 	w.holds("10.9.0.100", "n2")
 	if i := w.inState(a, "VI_1", "FAULT"); !strings.Contains(i.Reason, "address") {

@@ -14,11 +14,11 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// floodVariable makes the test program flood the LAN of its host with adverts
-// that nobody may believe, and one that it has recorded.
+// floodVariable makes the test binary flood its host's LAN with invalid adverts and one replayed
+// advert.
 const floodVariable = "KEEPMESH_E2E_FLOOD"
 
-// floodRounds is how often each of them is sent.
+// floodRounds is how often each packet is sent.
 const floodRounds = 500
 
 var (
@@ -26,7 +26,7 @@ var (
 	floodGroup  = netip.MustParseAddr("224.0.0.18")
 )
 
-// forgery is an IPv4 packet as its forger thinks of it.
+// forgery holds the fields of a forged IPv4 packet.
 type forgery struct {
 	ttl, protocol byte
 	payload       []byte
@@ -40,8 +40,8 @@ func (f forgery) bytes() []byte {
 	return b
 }
 
-// version3 is a VRRPv3 advert of priority 255 for VRID 51 and one address, its
-// checksum right over the pseudo header.
+// version3 returns a VRRPv3 advert with priority 255 for VRID 51 and one address. Its checksum is
+// valid and includes the pseudo header.
 func version3(kind byte) []byte {
 	b := []byte{3<<4 | kind, 51, 255, 1, 0, 10, 0, 0, 10, 9, 0, 100}
 	pseudo := append(append([]byte{}, floodHolder.AsSlice()...), floodGroup.AsSlice()...)
@@ -80,7 +80,7 @@ func forgeries() []forgery {
 	}
 }
 
-// flood is the whole life of the program that floods.
+// flood is the main function of the flooding process.
 func flood(dev string) {
 	die := func(what string, err error) {
 		if err != nil {
@@ -109,7 +109,7 @@ func flood(dev string) {
 			die("sending a forgery:", unix.Sendto(out, f.bytes(), 0, to))
 		}
 		die("sending the recording:", unix.Sendto(out, recorded, 0, to))
-		time.Sleep(time.Millisecond) // what no receiver can lose
+		time.Sleep(time.Millisecond) // slow enough that no receiver drops packets
 	}
 	fmt.Println("flooded")
 }
@@ -170,14 +170,14 @@ func TestFloodOfForgedAdvertsChangesNothing(t *testing.T) {
 	}
 	w.still("10.9.0.100", "n1")
 	w.still("10.9.0.101", "n1")
-	// The forger's are on the tape too; nobody but it and the holder spoke.
+	// The tape also has the forged adverts, but none from n2.
 	for _, h := range w.between(started, 0, "n2", 0) {
 		t.Errorf("n2 advertised priority %d of VRID %d", h.Priority, h.VRID)
 	}
 	if code, out := w.code(b, binary, "status"); code != 0 || !strings.Contains(out, "VI_1 on n2 rejected") || !strings.Contains(out, fmt.Sprintf("%d wrong checksum", floodRounds)) {
-		t.Errorf("status says, with code %d:\n%s", code, out)
+		t.Errorf("status prints, with code %d:\n%s", code, out)
 	}
-	// One line between two good adverts, not one for each bad one.
+	// At most one log line between two good adverts, not one per bad advert.
 	good := len(w.between(started, 0, "n1", 0)) + 10
 	if lines := strings.Count(p.Output(), "advert refused"); lines == 0 || lines > good {
 		t.Errorf("%d lines about refused adverts in the time of %d good ones", lines, good)

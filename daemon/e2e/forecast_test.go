@@ -29,7 +29,7 @@ func (f *fleet) allVote() {
 // closePeerLink drops the peer link between two nodes and waits until one of them has noticed.
 func (f *fleet) closePeerLink(a, b int) {
 	f.t.Helper()
-	if _, err := f.DropPort(deadline(f.t, patience), peerLinkPort, lab.Between(f.node(a).Name(), f.node(b).Name())...); err != nil {
+	if _, err := f.DropPort(deadline(f.t, waitTimeout), peerLinkPort, lab.Between(f.node(a).Name(), f.node(b).Name())...); err != nil {
 		f.t.Fatal(err)
 	}
 	f.cluster(f.node(a), "notice the closed port", func(s *status.Status) bool {
@@ -83,7 +83,7 @@ func TestPredictionsComeTrue(t *testing.T) {
 		{"rebooted voter, quick", "quick", 3, func(f *fleet) { f.reboot(3) }, "n2"},
 		{"closed port", "quick", 3, func(f *fleet) { f.closePeerLink(2, 3); f.closePeerLink(3, 2) }, ""},
 		{"voter behind the holder", "vrrp", 3, routeThroughHolder, ""},
-		{"best backup in maintenance", "quick", 3, func(f *fleet) { f.obeys(f.node(2), "maintenance", "on", "--strict") }, "n3"},
+		{"best backup in maintenance", "quick", 3, func(f *fleet) { f.mustCLI(f.node(2), "maintenance", "on", "--strict") }, "n3"},
 		{"best backup stopped, five voters", "quick", 5, func(f *fleet) { f.stop(f.node(2).proc) }, "n3"},
 		{"best backup reaches too few, five voters", "vrrp", 5, func(f *fleet) { f.closePeerLink(2, 4); f.closePeerLink(2, 5) }, "n3"},
 		{"two of five voters dead", "vrrp", 5, func(f *fleet) { f.powerOff(f.node(4)); f.powerOff(f.node(5)) }, ""},
@@ -116,12 +116,12 @@ func TestPredictionsComeTrue(t *testing.T) {
 				}
 				return
 			}
-			first := f.next(t, died, patience, "a successor", func(a heard) bool { return a.Host != "n1" && a.VRID == fleetVRID })
+			first := f.next(t, died, waitTimeout, "a successor", func(a heard) bool { return a.Host != "n1" && a.VRID == fleetVRID })
 			took := first.At - died
 			t.Logf("%s took over after %s", first.Host, took)
 			earliest, latest := time.Duration(predicted.AfterMS)*time.Millisecond, time.Duration(predicted.WithinMS)*time.Millisecond
 			// A lower backup whose timer ends just after the lease is first, and is preempted.
-			f.next(t, died, patience, "the predicted successor", func(a heard) bool { return a.Host == c.successor && a.VRID == fleetVRID })
+			f.next(t, died, waitTimeout, "the predicted successor", func(a heard) bool { return a.Host == c.successor && a.VRID == fleetVRID })
 			if first.Host < c.successor || took < earliest-latency || took > latest+latency {
 				t.Errorf("%s took over after %s", first.Host, took)
 			}

@@ -20,7 +20,7 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// second cables an interface of each of two hosts to the other, beside the LAN.
+// second connects two hosts with a direct link, in addition to the LAN.
 func (w *world) second(a, b *lab.Host, name string, lan int) {
 	w.t.Helper()
 	ns, err := a.NetNS()
@@ -41,8 +41,8 @@ func (w *world) second(a, b *lab.Host, name string, lan int) {
 	}
 }
 
-// A host answers for an address on each of its interfaces. One whose daemon stands still
-// does so on none: not on one that was there at the start, nor on one that came later.
+// Linux answers for an address on every interface. With a stalled daemon the host must answer on
+// none, whether the interface existed at startup or appeared later.
 func TestStoppedHolderIsSilentOnEveryInterface(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -63,7 +63,7 @@ func TestStoppedHolderIsSilentOnEveryInterface(t *testing.T) {
 		}
 	}
 	each("while the daemon runs", true)
-	w.frozen(h, p, func() { each("while it stands still", false) })
+	w.frozen(h, p, func() { each("while it is stalled", false) })
 }
 
 // A macvlan needs no gate of its own, because its frames pass the gate of its parent. An interface
@@ -93,25 +93,25 @@ func TestGateCoversMacvlansAndHonoursGateInterfaces(t *testing.T) {
 	w.frozen(h, p, func() { replies("other") })
 }
 
-// frozen does something while a daemon stands still, for long enough to be silent.
+// frozen freezes a daemon long enough for its gate to close, and calls do before it thaws it.
 func (w *world) frozen(h *lab.Host, p *lab.Proc, do func()) {
 	w.t.Helper()
 	tree, err := p.Tree()
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	if err := h.Freeze(deadline(w.t, patience), tree...); err != nil {
+	if err := h.Freeze(deadline(w.t, waitTimeout), tree...); err != nil {
 		w.t.Fatal(err)
 	}
 	w.pass(500 * time.Millisecond)
 	do()
-	if err := h.Thaw(deadline(w.t, patience), tree...); err != nil {
+	if err := h.Thaw(deadline(w.t, waitTimeout), tree...); err != nil {
 		w.t.Fatal(err)
 	}
 }
 
-// Other programs clear the interface, or let everything pass before the gate is asked:
-// the gate comes back, and the log says so.
+// Another program removes the gate from the interface, or attaches a program before it that passes
+// everything. The gate is restored, and the repair is logged.
 func TestGateIsPutBackWhereOthersRemoveIt(t *testing.T) {
 	t.Parallel()
 	for name, greedy := range map[string]bool{"removed": false, "overtaken": true} {
@@ -135,7 +135,8 @@ func TestGateIsPutBackWhereOthersRemoveIt(t *testing.T) {
 	}
 }
 
-// harmGate does to eth0 of a host what another program might.
+// harmGate removes the gate from a host's eth0 or, if greedy, bypasses it, as another program
+// might.
 func (w *world) harmGate(h *lab.Host, greedy bool) {
 	w.t.Helper()
 	path, err := h.NetNS()
@@ -144,7 +145,7 @@ func (w *world) harmGate(h *lab.Host, greedy bool) {
 	}
 	done := make(chan error)
 	go func() {
-		runtime.LockOSThread() // and thrown away
+		runtime.LockOSThread() // never unlocked, so the thread is discarded
 		done <- func() error {
 			f, err := os.Open(path)
 			if err != nil {
@@ -209,9 +210,9 @@ func harmTCX(greedy bool) error {
 	return nil
 }
 
-// Leases without the gate are worth less than they promise: the event log says so, and
-// so does the status, as long as it is so.
-func TestQuorumWithoutTheGateIsAlarmed(t *testing.T) {
+// Without the gate, leases give weaker guarantees. The event log reports that, and so does status
+// while the condition lasts.
+func TestQuorumWithoutTheGateRaisesAnAlarm(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{mesh: underQuorum(""), conf: func(_ int, text string) string {
 		return "global_defs {\n    #keepmesh: gate_on_stall off\n}\n" + text
@@ -220,7 +221,7 @@ func TestQuorumWithoutTheGateIsAlarmed(t *testing.T) {
 	f.start(m)
 	const why = "no gate in the kernel.*gate_on_stall is off"
 	f.happened(m, "ALARM.*"+why)
-	f.cluster(m, "warn of it", func(s *statusOf) bool {
+	f.cluster(m, "warn about the missing gate", func(s *statusOf) bool {
 		return strings.Contains(strings.Join(s.Warnings, "\n"), "gate_on_stall is off")
 	})
 }

@@ -9,10 +9,10 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// A daemon that stands still, or is killed with everything that could clean up
-// after it, leaves its address in the kernel. The kernel has stopped answering for
-// it when the successor takes over: nobody ever meets two holders. keepalived's
-// goes on (lab: TestFrozenKeepalivedIsConvicted, TestCrashedKeepalived...).
+// A daemon that stalls, or is killed together with everything that could clean up after it, leaves
+// its address in the kernel. The kernel stops answering for the address before the successor takes
+// over, so clients never see two holders. With keepalived it keeps answering (lab:
+// TestFrozenKeepalivedIsConvicted, TestCrashedKeepalived...).
 func TestAddressesOfAStoppedDaemonAreSilent(t *testing.T) {
 	for _, c := range []struct {
 		name       string
@@ -33,18 +33,18 @@ func TestAddressesOfAStoppedDaemonAreSilent(t *testing.T) {
 			if !c.plain {
 				f.joined()
 			}
-			if err := lab.Repeat(3, func() error { return f.standstillAndCrash(f.node(1), !c.off) }); err != nil {
+			if err := lab.Repeat(3, func() error { return f.stallAndCrash(f.node(1), !c.off) }); err != nil {
 				t.Error(err)
 			}
 		})
 	}
 }
 
-// standstillAndCrash freezes the holder's daemon, thaws it, and kills it as a whole.
-func (f *fleet) standstillAndCrash(holder *member, gated bool) error {
+// stallAndCrash freezes the holder's daemon, thaws it, and kills all its processes.
+func (f *fleet) stallAndCrash(holder *member, gated bool) error {
 	f.t.Helper()
 	if !holder.running() {
-		f.start(holder) // the last run has proved nothing
+		f.start(holder) // the previous attempt was inconclusive
 		f.holds(fleetVIP, holder.Name())
 	}
 	tree, err := holder.proc.Tree()
@@ -54,18 +54,18 @@ func (f *fleet) standstillAndCrash(holder *member, gated bool) error {
 	f.pass(time.Second) // an advert with the gate in place
 	p := f.prober()
 	p.Mark("frozen")
-	if err := holder.Freeze(deadline(f.t, patience), tree...); err != nil {
+	if err := holder.Freeze(deadline(f.t, waitTimeout), tree...); err != nil {
 		f.t.Fatal(err)
 	}
 	f.pass(6 * time.Second)
 	p.Mark("thawed")
-	if err := holder.Thaw(deadline(f.t, patience), tree...); err != nil {
+	if err := holder.Thaw(deadline(f.t, waitTimeout), tree...); err != nil {
 		f.t.Fatal(err)
 	}
 	f.holds(fleetVIP, holder.Name())
 	f.pass(time.Second)
 	p.Mark("killed")
-	if err := holder.proc.Crash(deadline(f.t, patience)); err != nil {
+	if err := holder.proc.Crash(deadline(f.t, waitTimeout)); err != nil {
 		f.t.Fatal(err)
 	}
 	f.pass(6 * time.Second)
@@ -86,13 +86,13 @@ func (f *fleet) standstillAndCrash(holder *member, gated bool) error {
 	if took := slices.ContainsFunc(r.Intervals, func(i lab.Interval) bool { return slices.Equal(i.Hosts, []string{"n2"}) }); !took {
 		f.t.Errorf("nobody took over:\n%s", r)
 	}
-	// The thawed holder takes the address back while the other one still has it: both answer
-	// until that one hears the first advert.
+	// The thawed holder takes the address back while the successor still has it. Both answer until
+	// the successor receives the first advert.
 	return f.judge(r, lab.Bounds{MaxDualMS: 100, MaxNoneMS: 3000})
 }
 
-// What a daemon that was killed as a whole has left goes with the next start, also
-// where that one has no gate.
+// The next start removes the gate that a killed daemon left behind, even if the new daemon has the
+// gate turned off.
 func TestAddressAnswersAfterTheGateIsSwitchedOff(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -102,7 +102,7 @@ func TestAddressAnswersAfterTheGateIsSwitchedOff(t *testing.T) {
 	p := w.keepmesh(h, conf)
 	w.holds(ping[4], "n1")
 	w.pass(500 * time.Millisecond) // an advert with the gate in place
-	if err := p.Crash(deadline(t, patience)); err != nil {
+	if err := p.Crash(deadline(t, waitTimeout)); err != nil {
 		t.Fatal(err)
 	}
 	w.pass(500 * time.Millisecond)

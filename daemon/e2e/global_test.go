@@ -11,9 +11,9 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// What global_defs asks of the daemon as a whole.
+// This file tests the global_defs settings that affect the whole daemon.
 
-// Adverts of IPv6 instances go to the group that is asked for.
+// IPv6 instances use the configured multicast group.
 func TestMulticastGroupOfIPv6(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns, lab.Keepalived)
@@ -31,8 +31,8 @@ func TestMulticastGroupOfIPv6(t *testing.T) {
 	}
 }
 
-// Scripts have all groups of their user, and keep the name that a link gives
-// them, where that is asked for.
+// If configured, scripts get their user's supplementary groups and run under the name of their
+// symlink.
 func TestGroupsAndLinksOfScripts(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns, lab.Root)
@@ -56,8 +56,7 @@ func TestGroupsAndLinksOfScripts(t *testing.T) {
 	}
 }
 
-// Where an instance says nothing of its own, the policy of all gives the socket
-// its buffer.
+// The global policy sets the socket's buffer size for instances without a setting of their own.
 func TestPolicyOfReceiveBuffers(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns, lab.Keepalived)
@@ -80,17 +79,16 @@ func TestPolicyOfReceiveBuffers(t *testing.T) {
 	}
 }
 
-// names are those of a daemon's processes as ps shows them.
+// names returns the names of a daemon's processes as ps shows them.
 func (w *world) names(h *lab.Host, files string) string {
 	w.t.Helper()
 	for f := range strings.FieldsSeq(files) {
-		w.text(h, "/run/"+f+".pid", "^[0-9]+\n") // a daemon that starts has an empty one
+		w.text(h, "/run/"+f+".pid", "^[0-9]+\n") // the pid file is empty during startup
 	}
 	return strings.Join(strings.Fields(w.run(h, "sh", "-c", "for f in "+files+"; do cat /proc/$(cat /run/$f.pid)/comm; done").Stdout), " ")
 }
 
-// Processes have the names that are asked for, and their own again when nothing
-// is asked for any more.
+// Processes get the configured names, and their default names again when the setting is removed.
 func TestNamesOfTheProcesses(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns, lab.Keepalived)
@@ -121,8 +119,8 @@ func TestNamesOfTheProcesses(t *testing.T) {
 	}
 }
 
-// Every thread of a process stands where its keywords put it: the vrrp process,
-// which runs BFD, where those of BFD do.
+// Every thread of a process is scheduled as its keywords say. The vrrp process runs BFD, so the BFD
+// keywords apply to it.
 func TestProcessesAreScheduledAsAsked(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Root, lab.RealTime)
@@ -140,7 +138,7 @@ bfd_instance b {
 }
 `+alertInstance(1, ""), "-p", "/run/k.pid", "-r", "/run/v.pid", "-c", "/run/c.pid")
 	w.holds("10.9.0.101", "n1")
-	// Of each thread: nice value, priority, policy (2 is SCHED_RR), processors.
+	// For each thread: nice value, priority, policy (2 is SCHED_RR) and allowed CPUs.
 	threads := func(file string) map[string]int {
 		seen := map[string]int{}
 		out := w.run(h, "sh", "-c", "for t in /proc/$(cat /run/"+file+".pid)/task/*; do echo $(cut -d ' ' -f 19,40,41 $t/stat) $(sed -n 's/Cpus_allowed_list:.//p' $t/status); done").Stdout
@@ -151,7 +149,7 @@ bfd_instance b {
 	}
 	got := threads("v")
 	for l := range got {
-		if l != "-7 30 2 0" && l != "-7 32 2 0" { // the loop may stand above the others
+		if l != "-7 30 2 0" && l != "-7 32 2 0" { // the event loop may have a higher priority
 			t.Errorf("threads of the vrrp process: %v", got)
 		}
 	}
@@ -166,7 +164,7 @@ bfd_instance b {
 		t.Errorf("threads of the checkers' process: %v", got)
 	}
 	if limits := w.run(h, "sh", "-c", "cat /proc/$(cat /run/c.pid)/limits").Stdout; !strings.Contains(limits, "20000000") {
-		t.Errorf("no limit of time:\n%s", limits)
+		t.Errorf("no RLIMIT_RTTIME:\n%s", limits)
 	}
 	w.reload(h, p, alertInstance(1, ""))
 	w.eventually("ordinary scheduling", func() bool {
@@ -179,7 +177,7 @@ bfd_instance b {
 	}, func() string { return fmt.Sprint(threads("c")) })
 }
 
-// A reload comes when the file says, and the file goes.
+// The reload happens at the time given in the file, and the file is removed.
 func TestReloadAtATime(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns)
@@ -192,12 +190,11 @@ func TestReloadAtATime(t *testing.T) {
 	w.holds("10.9.0.102", "n1")
 	w.says(p, "starting the scheduled reload")
 	if w.sees(h, "ls /run", "at\n") {
-		t.Error("the file stays")
+		t.Error("the file was not removed")
 	}
 }
 
-// Each kind of netlink socket has the buffer that is asked for it, of which the
-// kernel makes the double.
+// Each kind of netlink socket gets its configured buffer size, which the kernel doubles.
 func TestBuffersOfNetlinkAreAsLargeAsAsked(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Root)
@@ -255,8 +252,8 @@ func TestPIDFilesAreWhereTheConfigurationSays(t *testing.T) {
 	}
 }
 
-// Each text is kept, and the states before and after a reload, under the names
-// that keepalived gives them.
+// Each configuration, and the state before and after a reload, is saved under keepalived's file
+// names.
 func TestConfigurationsAreSaved(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns)
@@ -274,7 +271,7 @@ func TestConfigurationsAreSaved(t *testing.T) {
 	w.eventually("four files", func() bool { return list() == want }, list)
 }
 
-// A process whose timers are served late raises itself, as far as it may.
+// A process whose timers fire late raises its own priority, up to the configured limit.
 func TestLateProcessRaisesItself(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Root, lab.RealTime)
@@ -288,7 +285,7 @@ func TestLateProcessRaisesItself(t *testing.T) {
 	w.eventually("priority 2 under SCHED_RR", func() bool { return policies() == "2 2\n" }, policies)
 }
 
-// Others may read what scripts write, and the FIFO, where umask lets them.
+// umask determines whether others may read the FIFO and the files that scripts write.
 func TestUmaskOfScriptsAndFIFOs(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns, lab.Root, lab.Keepalived)

@@ -5,9 +5,9 @@ import (
 	"testing"
 )
 
-// A join that a disk stops, before or after the cluster has let the host in, goes on by the same
-// command as soon as the disk takes writes, though the invitation was for one host.
-func TestJoinThatADiskStops(t *testing.T) {
+// A join fails on a disk error, before or after the cluster has accepted the host. The same command
+// completes it once the disk is writable, although the invitation was for a single use.
+func TestJoinResumesAfterADiskError(t *testing.T) {
 	t.Parallel()
 	const data, conf = "/var/lib/keepmesh", "/etc/keepmesh"
 	f := newFleet(t, fleetOptions{advert: fast, plain: true})
@@ -22,22 +22,22 @@ func TestJoinThatADiskStops(t *testing.T) {
 	f.holds(fleetVIP, "n1")
 	f.run(f.node(1).Host, "mkdir", "-p", conf+"/gossip.key/x")
 	if code, text := f.cli(f.node(1), "cluster", "invite", "--cluster", "edge"); code == 0 || !strings.Contains(text, "run the same command again") {
-		t.Errorf("without a place for the key invite ends with %d: %s", code, text)
+		t.Errorf("with an unwritable key file, invite exits with %d: %s", code, text)
 	}
 	f.run(f.node(1).Host, "rm", "-r", conf+"/gossip.key")
 	_, text := f.cli(f.node(1), "cluster", "invite", "--cluster", "edge")
 	join := append(strings.Fields(joining.FindString(text))[1:], "--name", "n2")
-	for _, c := range []struct{ name, breaks, mends string }{
+	for _, c := range []struct{ name, breaks, fixes string }{
 		{"a full disk", "cat /dev/zero > " + data + "/fill; true", "rm " + data + "/fill"},
 		{"a read-only disk", "mount -o remount,ro " + data, "mount -o remount,rw " + data},
-		{"a folder in the place of the key, after it was let in", "mkdir -p " + conf + "/gossip.key/x", "rm -r " + conf + "/gossip.key"},
+		{"a directory instead of the key file, after it was accepted", "mkdir -p " + conf + "/gossip.key/x", "rm -r " + conf + "/gossip.key"},
 	} {
 		f.run(m.Host, "sh", "-c", c.breaks)
 		if code, text := f.cli(m, join...); code == 0 || !strings.Contains(text, "run the same command again") {
-			t.Errorf("with %s join ends with %d: %s", c.name, code, text)
+			t.Errorf("with %s join exits with %d: %s", c.name, code, text)
 		}
-		f.run(m.Host, "sh", "-c", c.mends)
+		f.run(m.Host, "sh", "-c", c.fixes)
 	}
-	f.obeys(m, join...)
+	f.mustCLI(m, join...)
 	f.cluster(f.node(1), "have two voters", func(s *statusOf) bool { return s.Quorum.Have && s.Quorum.Voters == 2 })
 }

@@ -36,7 +36,7 @@ func (w *world) hangingMount(h *lab.Host) (hang, resume func()) {
 	})
 	_, pid := lower.PID()
 	hang = func() {
-		if err := h.Freeze(deadline(w.t, patience), pid); err != nil {
+		if err := h.Freeze(deadline(w.t, waitTimeout), pid); err != nil {
 			w.t.Fatal(err)
 		}
 	}
@@ -57,7 +57,7 @@ func hungCheck(name, command string) string {
 	return fmt.Sprintf("vrrp_script %s {\n script %q\n interval 0.5\n timeout 2\n}\n", name, command)
 }
 
-func toldInstance(n int, more string) string {
+func notifyingInstance(n int, more string) string {
 	return alertInstance(n, "notify /etc/keepalived/tell\n"+more)
 }
 
@@ -70,9 +70,9 @@ func TestScriptsOnAHungMountHangOnlyThemselves(t *testing.T) {
 		hungCheck("program", hungMount+"/check") +
 		hungCheck("child", "/bin/sh -c 'ls "+hungMount+"; true'") +
 		hungCheck("local", "true") +
-		toldInstance(1, "track_script {\n program\n}\nnotify_fault "+hungMount+"/notify") +
-		toldInstance(2, "track_script {\n child\n}") +
-		toldInstance(3, "track_script {\n local\n}")
+		notifyingInstance(1, "track_script {\n program\n}\nnotify_fault "+hungMount+"/notify") +
+		notifyingInstance(2, "track_script {\n child\n}") +
+		notifyingInstance(3, "track_script {\n local\n}")
 	w.write(h, lab.KeepalivedConf, 0o644, conf)
 	p, err := h.Start(lab.Cmd{Argv: []string{binary, "keepalived", "-n", "-l", "-G"}, Env: []string{"PATH=" + hungMount + ":/usr/bin:/bin"}})
 	w.started(h, p, err)
@@ -86,7 +86,7 @@ func TestScriptsOnAHungMountHangOnlyThemselves(t *testing.T) {
 	w.inState(h, "VI_1", "FAULT")
 
 	// The reload takes effect, and does not disable the check that it cannot access.
-	w.reload(h, p, conf+toldInstance(4, ""))
+	w.reload(h, p, conf+notifyingInstance(4, ""))
 	w.holds("10.9.0.104", "n1")
 	w.says(p, "Reload complete")
 	w.says(p, "(?s)script cannot be killed.*script cannot be killed")
@@ -116,7 +116,7 @@ func TestFilesOnAHungMountBlockNothingElse(t *testing.T) {
 	conf := func(global string) string {
 		return "global_defs {\n script_user root\n" + global + "}\n" +
 			"track_file far {\n file " + hungMount + "/far\n init_file\n}\ntrack_file near {\n file /run/near\n}\n" +
-			toldInstance(1, "track_file {\n far weight 0\n}") + toldInstance(2, "track_file {\n near weight 0\n}")
+			notifyingInstance(1, "track_file {\n far weight 0\n}") + notifyingInstance(2, "track_file {\n near weight 0\n}")
 	}
 	w.write(h, lab.KeepalivedConf, 0o644, conf(""))
 	p, err := h.Start(lab.Cmd{Argv: []string{binary, "keepalived", "-n", "-l", "-G", "-r", "/run/vrrp.pid", "--log-file=" + hungMount + "/k.log"}, Env: []string{"TMPDIR=" + hungMount}})
@@ -160,7 +160,7 @@ func TestAStopFinishesDespiteAHungMount(t *testing.T) {
 			w.write(h, hungBacking+"/more.conf", 0o644, "\n")
 			w.write(h, hungBacking+"/script", 0o755, "#!/bin/sh\n")
 			conf := "child_wait_time 2\nglobal_defs {\n script_user root\n notify_fifo /run/fifo\n shutdown_script " + hungMount + "/script\n shutdown_script_timeout 1\n}\n" +
-				toldInstance(1, "notify_stop "+hungMount+"/script") + "include " + hungMount + "/more.conf\n"
+				notifyingInstance(1, "notify_stop "+hungMount+"/script") + "include " + hungMount + "/more.conf\n"
 			// The cluster never forms. Raft would stall the process in a page fault, as the manual says.
 			mesh := "mesh {\n cluster_name edge\n node_name n1\n bind 10.9.0.1\n join { 10.9.0.2 }\n bootstrap_expect 3\n data_dir " + hungMount + "/data\n encrypt_key_file " + gossipKey + "\n}\n"
 			p, err := h.Keepmesh(binary, conf, mesh)

@@ -12,22 +12,21 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// incident is a fault at the holder n1 after which n2 holds.
+// incident is a fault of the holder n1 that makes n2 take over.
 type incident struct {
 	name string
-	// strike returns how the fault is undone; nil: it stays.
-	strike func(f *fleet, m *member)
-	// gone says that n1 cannot be asked by the others, so that it must not be
-	// shown as holding.
+	// injectFault injects the fault.
+	injectFault func(f *fleet, m *member)
+	// gone means that the other nodes cannot reach n1, so they must not show it as the holder.
 	gone  bool
-	cause string // what status says of it on the others
+	cause string // the cause that status shows on the other nodes
 }
 
 var incidents = []incident{
 	{"SIGTERM", func(f *fleet, m *member) { f.signal(m.proc, syscall.SIGTERM) }, false, `resigned`},
 	{"power lost", func(f *fleet, m *member) { f.powerOff(m) }, true, `no (answer|advert).*n1 is unreachable`},
 	{"SIGKILL to all processes", func(f *fleet, m *member) {
-		f.every(m, syscall.SIGSTOP) // none of them takes leave while the others die
+		f.every(m, syscall.SIGSTOP) // so that none resigns while the others die
 		f.every(m, syscall.SIGKILL)
 	}, true, `(no answer|no advert|resigned).*n1 is unreachable`},
 	{"SIGSTOP to all processes", func(f *fleet, m *member) { f.every(m, syscall.SIGSTOP) }, true, `no (answer|advert).*n1 is unreachable`},
@@ -37,7 +36,7 @@ var incidents = []incident{
 		}
 	}, true, `no (answer|advert).*n1 is unreachable`},
 	{"port blackholed", func(f *fleet, m *member) {
-		if _, err := m.Blackhole(deadline(f.t, patience), "eth0"); err != nil {
+		if _, err := m.Blackhole(deadline(f.t, waitTimeout), "eth0"); err != nil {
 			f.t.Fatal(err)
 		}
 	}, true, `no (answer|advert).*n1 is unreachable`},
@@ -53,8 +52,8 @@ func (f *fleet) every(m *member, sig syscall.Signal) {
 	}
 }
 
-// Whatever befalls the holder, the other nodes say that they do not know who holds
-// until somebody does, and name the new holder and the cause within two seconds.
+// After any fault of the holder, the other nodes report the holder as unknown until a node takes
+// over. They then show the new holder and the cause within two seconds.
 func TestStatusIsTrueDuringEachFault(t *testing.T) {
 	t.Parallel()
 	for _, x := range incidents {
@@ -62,9 +61,9 @@ func TestStatusIsTrueDuringEachFault(t *testing.T) {
 			t.Parallel()
 			f := newFleet(t, fleetOptions{})
 			f.startAll()
-			x.strike(f, f.node(1))
-			struck := lab.Now()
-			for lab.Now() < struck+patience {
+			x.injectFault(f, f.node(1))
+			injectedAt := lab.Now()
+			for lab.Now() < injectedAt+waitTimeout {
 				asked := lab.Now()
 				s, err := f.ask(f.node(2))
 				if err != nil {
@@ -74,35 +73,34 @@ func TestStatusIsTrueDuringEachFault(t *testing.T) {
 				if i.Owner == "n2" {
 					break
 				}
-				// An advert may have been on its way, and one interval passes before
-				// the next is missed.
-				if x.gone && asked > struck+1700*time.Millisecond && (i.Owner != "" || i.Held != "unknown") {
-					t.Errorf("%s after the fault %s", asked-struck, brief(&s))
+				// An advert may have been in flight, and it takes one interval to miss the next.
+				if x.gone && asked > injectedAt+1700*time.Millisecond && (i.Owner != "" || i.Held != "unknown") {
+					t.Errorf("%s after the fault %s", asked-injectedAt, brief(&s))
 				}
 				time.Sleep(100 * time.Millisecond)
 			}
-			first := f.next(t, struck, patience, "n2 takes over", func(a heard) bool { return a.Host == "n2" && a.VRID == fleetVRID && a.Priority > 0 })
+			first := f.next(t, injectedAt, waitTimeout, "n2 takes over", func(a heard) bool { return a.Host == "n2" && a.VRID == fleetVRID && a.Priority > 0 })
 			want := regexp.MustCompile(`(?s)VI_1 went to n2 .* ago: .*` + x.cause)
 			for _, m := range f.nodes[1:] {
 				var text, why string
 				for once := true; once || lab.Now() < first.At+2*time.Second; once = false {
-					if text, why = f.told(m); want.MatchString(text) && strings.HasPrefix(why, "n2 holds VI_1") {
+					if text, why = f.statusText(m); want.MatchString(text) && strings.HasPrefix(why, "n2 holds VI_1") {
 						break
 					}
 				}
 				if !want.MatchString(text) || !strings.HasPrefix(why, "n2 holds VI_1") {
-					t.Errorf("two seconds after the takeover %s says\n%s\n%s", m.Name(), text, why)
+					t.Errorf("two seconds after the takeover %s prints\n%s\n%s", m.Name(), text, why)
 				}
 			}
 			if code, text := f.cli(f.node(3), "status", "--check"); code != 1 {
-				t.Errorf("status --check ends with %d:\n%s", code, text)
+				t.Errorf("status --check exits with %d:\n%s", code, text)
 			}
 		})
 	}
 }
 
-// told is what status and explain print on a node, each in one line.
-func (f *fleet) told(m *member) (text, why string) {
+// statusText returns the output of status and of explain on a node, each joined into one line.
+func (f *fleet) statusText(m *member) (text, why string) {
 	f.t.Helper()
 	s, err := f.ask(m)
 	if err != nil {
@@ -116,16 +114,16 @@ func (f *fleet) told(m *member) (text, why string) {
 	return flat(a.String()), flat(b.String())
 }
 
-// flat undoes the breaking of lines.
+// flat undoes line wrapping.
 func flat(text string) string { return strings.Join(strings.Fields(text), " ") }
 
-// What is configured on one node only is named before the next failover, and a
-// reload that was refused is until one succeeds.
+// status reports a setting that exists on only one node before a failover exposes it. It reports a
+// refused reload until one succeeds.
 func TestStatusNamesDifferencesAndRefusals(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast})
 	f.startAll()
-	// Packets that came before the nodes knew each other are told of for some seconds.
+	// Packets that arrived before the nodes knew each other are reported for a few seconds.
 	code, text := 0, ""
 	f.eventually("status --check to find nothing", func() bool { code, text = f.cli(f.node(3), "status", "--check"); return code == 0 }, func() string { return text })
 	first := f.node(1)
@@ -139,7 +137,7 @@ func TestStatusNamesDifferencesAndRefusals(t *testing.T) {
 		func() string { _, text := f.cli(f.node(3), "status"); return text })
 }
 
-// shows waits until a node's status has something in it.
+// shows waits until a node's status output matches expr.
 func (f *fleet) shows(m *member, expr string) {
 	f.t.Helper()
 	re, text := regexp.MustCompile(expr), ""
@@ -149,8 +147,8 @@ func (f *fleet) shows(m *member, expr string) {
 	}, func() string { return text })
 }
 
-// A machine that takes the place and the name of a dead one is not at odds with
-// it, and a node with the wrong key learns why it stays outside.
+// A machine that replaces a dead one under the same name does not conflict with it, and a node with
+// the wrong key reports why it cannot join.
 func TestStatusAfterAReplacementAndWithAWrongKey(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast})
@@ -184,16 +182,16 @@ func TestStatusAfterAReplacementAndWithAWrongKey(t *testing.T) {
 	f.shows(f.node(2), fmt.Sprintf(`no member of the mesh at %s`, regexp.QuoteMeta(f.meshAddr(3))))
 }
 
-// quiet faults take nothing from the holder n1, since the mesh sees through them.
+// quiet lists faults that do not move the address from n1, because the mesh shows that n1 is alive.
 var quiet = []struct {
 	name, advert string
-	strike       func(f *fleet) *lab.Fault
-	cause        string // what status says on every node; empty: nothing that lasts
+	injectFault  func(f *fleet) *lab.Fault
+	cause        string // what status shows on every node; empty: nothing lasting
 }{
 	{"protocol 112 blocked", "1", func(f *fleet) *lab.Fault { return f.drop(112) }, `VI_1 on n2: vetoed: no advert on the LAN`},
 	{"its adverts lost", "1", func(f *fleet) *lab.Fault { return f.drop(112, lab.From("n1")...) }, `VI_1 on n2: vetoed: no advert on the LAN`},
 	{"30 % of adverts lost", fast, func(f *fleet) *lab.Fault {
-		x, err := f.LossProtocol(deadline(f.t, patience), 112, 30)
+		x, err := f.LossProtocol(deadline(f.t, waitTimeout), 112, 30)
 		if err != nil {
 			f.t.Fatal(err)
 		}
@@ -201,27 +199,27 @@ var quiet = []struct {
 	}, ``},
 }
 
-// Where only VRRP is lost every node goes on naming the holder, and says within two
-// seconds after a backup's timer has ended what is wrong.
+// If only VRRP is lost, every node still shows the holder, and reports the problem within two
+// seconds after a backup's timer expires.
 func TestStatusIsTrueWhileVRRPIsLost(t *testing.T) {
 	for _, x := range quiet {
 		t.Run(x.name, func(t *testing.T) {
 			t.Parallel()
 			f := newFleet(t, fleetOptions{advert: x.advert})
 			f.startAll()
-			fault := x.strike(f)
+			fault := x.injectFault(f)
 			begin := lab.Now()
 			end := begin + f.down(2) + 2*time.Second
 			said := map[string]bool{}
 			for last := false; !last; {
 				last = lab.Now() > end
 				for _, m := range f.nodes {
-					text, why := f.told(m)
+					text, why := f.statusText(m)
 					if !strings.HasPrefix(why, "n1 holds VI_1") || !strings.Contains(text, " n1 ") {
-						t.Errorf("%s after the fault %s says\n%s\n%s", lab.Now()-begin, m.Name(), text, why)
+						t.Errorf("%s after the fault %s prints\n%s\n%s", lab.Now()-begin, m.Name(), text, why)
 					}
 					if said[m.Name()] = regexp.MustCompile(x.cause).MatchString(text); last && !said[m.Name()] {
-						t.Errorf("in the end %s does not say why:\n%s", m.Name(), text)
+						t.Errorf("%s still does not show the cause:\n%s", m.Name(), text)
 					}
 				}
 				time.Sleep(100 * time.Millisecond)

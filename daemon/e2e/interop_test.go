@@ -15,7 +15,7 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// complaint is what either program says of a packet that it does not like.
+// complaint matches either program's log line about a bad packet.
 var complaint = regexp.MustCompile(`(?i)^.*(invalid|mismatch|incorrect|wrong|bogus|checksum|auth|malformed|unexpected|expecting|does not match|dropped).*$`)
 
 // quiet checks that no process complained about a packet.
@@ -30,7 +30,7 @@ func (w *world) quiet(procs ...*lab.Proc) {
 	}
 }
 
-// judged ends a capture and checks every packet of it.
+// judged stops a capture and validates every packet in it.
 func (w *world) judged(c *lab.Capture) []lab.Packet {
 	w.t.Helper()
 	p, err := c.Stop(deadline(w.t, time.Minute))
@@ -103,13 +103,13 @@ var programs = map[string]starter{"keepmesh": (*world).keepmesh, "keepalived": (
 
 // record is what a run showed.
 type record struct {
-	Adverts     []string // who, with which priority, repetitions left out
+	Adverts     []string // sender and priority, without repetitions
 	NotifyFirst []string // arguments of notify on the first host
 	NotifyOther []string
 }
 
-// play runs the same course of events with any two programs: start, an end by
-// TERM, the return, loss of the host, its return, and the loss of the backup.
+// play runs the same sequence with any two programs: startup, SIGTERM, restart, loss of the host,
+// its return, and loss of the backup.
 func play(t *testing.T, first, second string, unicast bool) record {
 	w := newWorld(t)
 	a, b := w.host("n1", "eth0", "10.9.0.1/24"), w.host("n2", "eth0", "10.9.0.2/24")
@@ -126,18 +126,18 @@ func play(t *testing.T, first, second string, unicast bool) record {
 		w.eventually("the notifications of "+h.Name(), func() bool {
 			b, _ := h.ReadFile("/etc/notes")
 			lines = strings.Split(strings.TrimSpace(string(b)), "\n")
-			// A power loss takes the cables first. A daemon that has the time to
-			// see it says so, and either program sometimes has.
+			// A simulated power loss cuts the links first. Either program sometimes has time to
+			// notice and report FAULT.
 			lines = slices.DeleteFunc(lines, func(l string) bool { return strings.Contains(l, " FAULT ") })
 			return len(lines) >= count
 		}, func() string { return strings.Join(lines, "; ") })
 		return lines
 	}
-	w.holds(pairVIP, "n1") // on a busy machine the other's timer may end first
+	w.holds(pairVIP, "n1") // wait, or on a busy machine n2's timer may expire first
 	procB := programs[second](w, b, pair{self: 2, priority: 100, unicast: unicast}.String())
 	notes(b, 1)
 	w.from(t, 0, "n1", 51, 150)
-	notes(a, 2) // scripts that run at once finish in any order
+	notes(a, 2) // concurrent scripts finish in any order
 	w.stop(procA)
 	w.holds(pairVIP, "n2")
 	again := startA()
@@ -147,7 +147,7 @@ func play(t *testing.T, first, second string, unicast bool) record {
 		t.Fatal(err)
 	}
 	w.holds(pairVIP, "n2")
-	if err := a.Boot(deadline(t, patience)); err != nil {
+	if err := a.Boot(deadline(t, waitTimeout)); err != nil {
 		t.Fatal(err)
 	}
 	last := startA()
@@ -155,11 +155,11 @@ func play(t *testing.T, first, second string, unicast bool) record {
 	begin := lab.Now()
 	w.from(t, begin, "n1", 51, 150)
 
-	got.Adverts = w.course(0, 51)
+	got.Adverts = w.sequence(0, 51)
 	got.NotifyFirst, got.NotifyOther = notes(a, 7), notes(b, 5)
 	for _, p := range w.judged(c) {
 		if p.Version != 2 || p.Auth != 1 || p.TOS != 0xc0 || p.VRID != 51 {
-			t.Errorf("a packet reads %+v", p)
+			t.Errorf("a packet is %+v", p)
 		}
 		if p.Dst.IsMulticast() == unicast {
 			t.Errorf("a packet goes to %s", p.Dst)
@@ -169,8 +169,8 @@ func play(t *testing.T, first, second string, unicast bool) record {
 	return got
 }
 
-// keepmesh and keepalived in one group, each as master and as backup: the same
-// transitions, adverts and notifications as two keepalived show.
+// keepmesh and keepalived run in one group, each as master and as backup. The transitions, adverts
+// and notifications are the same as with two keepalived.
 func TestOneGroupWithKeepalived(t *testing.T) {
 	t.Parallel()
 	for _, unicast := range []bool{false, true} {
@@ -214,7 +214,7 @@ func TestTieOfPriorityIsDecidedByAddress(t *testing.T) {
 			for n := range hosts {
 				hosts[n] = w.host(fmt.Sprintf("n%d", n+1), "eth0", fmt.Sprintf("10.9.0.%d/24", n+1))
 			}
-			fault, err := w.DropProtocol(deadline(t, patience), lab.ProtoVRRP)
+			fault, err := w.DropProtocol(deadline(t, waitTimeout), lab.ProtoVRRP)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -226,8 +226,7 @@ func TestTieOfPriorityIsDecidedByAddress(t *testing.T) {
 			w.undo(fault)
 			w.holds(pairVIP, "n2")
 			third := programs[lower](w, hosts[2], conf(3, 50))
-			// The two masters go one after the other: the higher of the two that
-			// remain takes over each time.
+			// Stop the two masters in turn. Each time the best remaining node takes over.
 			w.says(third, `(?i)backup`)
 			w.stop(high)
 			w.holds(pairVIP, "n1")
@@ -258,7 +257,7 @@ func TestNoPreemptBesideTheOtherProgram(t *testing.T) {
 			w.says(q, `(?i)backup`)
 			begin := lab.Now()
 			w.pass(4 * time.Second) // longer than the newcomer's timer
-			w.speaks(t, begin, lab.Now(), "n1", 51)
+			w.advertisesAlone(t, begin, lab.Now(), "n1", 51)
 			w.still(pairVIP, "n1")
 			w.stop(p)
 			w.holds(pairVIP, "n2")
@@ -287,10 +286,10 @@ func TestVersion3BesideKeepalived(t *testing.T) {
 			w.holds(pairVIP, "n1")
 			w.stop(p)
 			w.holds(pairVIP, "n2")
-			w.courseIs(51, "n2 100", "n1 150", "n1 0", "n2 100")
+			w.sequenceIs(51, "n2 100", "n1 150", "n1 0", "n2 100")
 			for _, x := range w.judged(c) {
 				if x.Version != 3 || x.Interval != 100*time.Millisecond {
-					t.Errorf("a packet reads %+v", x)
+					t.Errorf("a packet is %+v", x)
 				}
 			}
 			w.quiet(p, q)
@@ -304,8 +303,8 @@ func pinned(t *testing.T, conf string) string {
 	return edit(t, conf, "authentication {\n        auth_type PASS\n        auth_pass secret12\n    }\n", "")
 }
 
-// The judge of the logs must see a real complaint: with another password both
-// programs complain, and each keeps the address.
+// The log check must detect a real complaint. With different passwords both programs complain, and
+// each keeps the address.
 func TestBothComplainOfAWrongPassword(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)

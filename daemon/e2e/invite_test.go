@@ -14,8 +14,8 @@ import (
 // joining is the line that `cluster invite` prints.
 var joining = regexp.MustCompile(`keepmesh cluster join km1\.[\w-]+`)
 
-// Three hosts that run without a mesh become a cluster: one command on the first, the
-// line that it prints on each other. The address is held all the time.
+// Three hosts without a mesh form a cluster with one command on the first, and the line it prints
+// on the others. The address is held throughout.
 func TestInviteAndJoin(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, plain: true})
@@ -28,13 +28,13 @@ func TestInviteAndJoin(t *testing.T) {
 	code, text := f.cli(f.node(1), "cluster", "invite", "--cluster", "edge", "--uses", "2")
 	line := joining.FindString(text)
 	if code != 0 || line == "" {
-		t.Fatalf("invite ends with %d: %s", code, text)
+		t.Fatalf("invite exits with %d: %s", code, text)
 	}
 	join := strings.Fields(line)[1:]
 	f.write(f.node(3).Host, "/run/token", 0o600, line+"\n")
 	for m, command := range map[*member]string{f.node(2): line, f.node(3): "keepmesh cluster join - </run/token"} {
 		if code, text := f.typed(m, "2m", command+" --name "+m.Name(), ""); code != 0 || !strings.Contains(text, "edge: ") || !strings.Contains(text, fleetVIP) {
-			t.Fatalf("join ends with %d: %s", code, text)
+			t.Fatalf("join exits with %d: %s", code, text)
 		}
 	}
 	if code, text := f.cli(f.node(3), "cluster", "put", "k", "v"); code != 0 {
@@ -47,15 +47,15 @@ func TestInviteAndJoin(t *testing.T) {
 	}
 	f.alone(from, "n1", f.down(3))
 
-	// It was for two nodes, and not for ever.
+	// The invitation was valid for only two uses.
 	late := f.add(4)
 	f.start(late)
 	f.inState(late.Host, fleetName, "BACKUP")
 	if code, text := f.cli(late, join...); code == 0 || !strings.Contains(text, "is used up or has expired") {
-		t.Errorf("a third use ends with %d: %s", code, text)
+		t.Errorf("a third use exits with %d: %s", code, text)
 	}
 	if code, text := f.cli(late, "cluster", "join", "km1.nonsense"); code == 0 || !strings.Contains(text, "this is not an invitation") {
-		t.Errorf("nonsense ends with %d: %s", code, text)
+		t.Errorf("nonsense exits with %d: %s", code, text)
 	}
 
 	var made client.Invited
@@ -65,12 +65,12 @@ func TestInviteAndJoin(t *testing.T) {
 	if _, text := f.cli(f.node(3), "cluster", "invite", "--list"); !regexp.MustCompile(made.ID+` +voter .* 10 +- +root on \S+`).MatchString(text) || strings.Contains(text, made.Token) {
 		t.Errorf("--list prints %s", text)
 	}
-	f.obeys(f.node(1), "cluster", "invite", "--revoke", made.ID)
+	f.mustCLI(f.node(1), "cluster", "invite", "--revoke", made.ID)
 	if code, text := f.cli(late, "cluster", "join", made.Token); code == 0 || !strings.Contains(text, "revoked") {
 		t.Errorf("a revoked invitation exits with %d: %s", code, text)
 	}
 
-	// Another machine comes in the place of one that is gone.
+	// A new machine replaces a dead one.
 	f.powerOff(f.node(3))
 	for _, m := range f.nodes[:2] { // either may get the join request
 		f.cluster(m, "know that n3 is dead", func(s *statusOf) bool { return memberStatus(s, "n3") == "dead" })
@@ -78,23 +78,23 @@ func TestInviteAndJoin(t *testing.T) {
 	_, text = f.cli(f.node(2), "cluster", "invite")
 	join = strings.Fields(joining.FindString(text))[1:]
 	join = append(join, "--replace", "n3", "--name", "n4")
-	// Its disk stops that when n3 is removed already: the same command goes on.
+	// A disk error interrupts the join after n3 was removed. The same command then completes it.
 	f.run(late.Host, "sh", "-c", "rm -rf /etc/keepmesh/gossip.key && mkdir -p /etc/keepmesh/gossip.key/x")
 	if code, text := f.cli(late, join...); code == 0 || !strings.Contains(text, "run the same command again") {
-		t.Errorf("join --replace without a place for the key ends with %d: %s", code, text)
+		t.Errorf("join --replace with an unwritable key file exits with %d: %s", code, text)
 	}
 	f.run(late.Host, "rm", "-r", "/etc/keepmesh/gossip.key")
 	if code, text := f.cli(late, join...); code != 0 {
-		t.Fatalf("join --replace ends with %d: %s", code, text)
+		t.Fatalf("join --replace exits with %d: %s", code, text)
 	}
-	f.cluster(late, "vote in the place of n3", func(s *statusOf) bool {
+	f.cluster(late, "vote instead of n3", func(s *statusOf) bool {
 		return s.Quorum.Have && s.Quorum.Voters == 3 && s.Quorum.Alive == 3 && memberStatus(s, "n3") == ""
 	})
 }
 
-// One node of a pair has burnt. The other one says what stands in the way of an invitation, asks
-// its operator at a terminal, and lets a new host in; the address stays all the time.
-func TestHalfOfAPairInvites(t *testing.T) {
+// One node of a pair is lost for good. The survivor explains what blocks an invitation, asks the
+// operator for confirmation on a terminal, and admits a new host. The address is held throughout.
+func TestSurvivorOfAPairInvites(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, expect: 2})
 	late := f.node(3)
@@ -106,16 +106,16 @@ func TestHalfOfAPairInvites(t *testing.T) {
 	f.holds(fleetVIP, "n2")
 	from := lab.Now()
 	if code, text := f.cli(half, "cluster", "invite"); code != 1 || !strings.Contains(text, "`keepmesh cluster recover`") {
-		t.Errorf("without a terminal invite ends with %d: %s", code, text)
+		t.Errorf("without a terminal invite exits with %d: %s", code, text)
 	}
 	code, text := f.typed(half, "", "keepmesh cluster invite --run-dir "+lab.RunDir, `yes\n`)
 	line := joining.FindString(text)
 	if code != 0 || line == "" || !strings.Contains(text, "unreachable") {
-		t.Fatalf("with the answer yes it ends with %d: %s", code, text)
+		t.Fatalf("with the answer yes it exits with %d: %s", code, text)
 	}
 	f.start(late)
 	f.inState(late.Host, fleetName, "BACKUP")
-	f.obeys(late, append(strings.Fields(line)[1:], "--name", "n3")...)
+	f.mustCLI(late, append(strings.Fields(line)[1:], "--name", "n3")...)
 	for _, m := range []*member{half, late} {
 		f.cluster(m, "be one of two voters", func(s *statusOf) bool {
 			return s.Quorum.Have && s.Quorum.Voters == 2 && s.Quorum.Alive == 2 && len(s.Members) == 2

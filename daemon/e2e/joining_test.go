@@ -10,8 +10,8 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// systemctl stands for systemd on a host of the lab: it starts the daemon as the package's
-// unit does, under the unit's conditions. deploy/vmtest has the real one.
+// systemctl fakes systemd on a lab host. It starts the daemon as the package's unit does, under the
+// unit's conditions. deploy/vmtest tests the real systemd.
 const systemctl = `#!/bin/sh
 case "$*" in
 "enable --now keepmesh.service")
@@ -23,7 +23,7 @@ case "$*" in
 esac
 `
 
-// readme gives the first block of a language in README.md that has some words in it.
+// readme returns the first code block in README.md that has the given language and contains with.
 func readme(t *testing.T, language, with string) string {
 	t.Helper()
 	text, err := os.ReadFile("../../README.md")
@@ -39,16 +39,16 @@ func readme(t *testing.T, language, with string) string {
 	return ""
 }
 
-// What README.md says under "Set up three nodes", with its configuration, is all that it takes on
-// hosts that have the package and nothing else.
+// The commands and the configuration under "Set up three nodes" in README.md are enough on hosts
+// that have only the package.
 func TestJoiningAsInTheREADME(t *testing.T) {
 	t.Parallel()
 	lines := readme(t, "sh", "keepmesh cluster invite")
 	conf := readme(t, "conf", "@lb1 priority")
 	for name, c := range map[string]struct {
 		prefix, vip string
-		conf        func(string) string // of the push
-		own         string              // on lb2, whose daemon runs
+		conf        func(string) string // transforms the pushed configuration
+		own         string              // the configuration that lb2 is already running
 	}{
 		"bare hosts": {"10.0.0.1%/24", "10.0.0.100", strings.Clone, ""},
 		"IPv6 alone, and one runs": {"fd99::1%/64", "fd99::100", func(s string) string {
@@ -84,7 +84,7 @@ func TestJoiningAsInTheREADME(t *testing.T) {
 					on = []string{"lb2", "lb3"}
 				}
 				for _, name := range on {
-					// The person at the terminal agrees to what is shown.
+					// Answer yes to the confirmation prompt.
 					said := w.shell(hosts[name], `cd /run && echo y | script -qec "`+strings.ReplaceAll(command, "TOKEN", token)+`" /dev/null`)
 					if found := joining.FindString(said); found != "" {
 						token = strings.Fields(found)[3]

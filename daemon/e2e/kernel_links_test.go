@@ -13,7 +13,7 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// twoPorts is a host with eth0 for VRRP and eth1 beside it.
+// twoPorts returns a host with eth0 for VRRP and a second interface, eth1.
 func (w *world) twoPorts(number int) *lab.Host {
 	w.t.Helper()
 	return w.hostWith(fmt.Sprintf("n%d", number), lab.HostOptions{Interfaces: []lab.Iface{
@@ -35,9 +35,8 @@ func compared(t *testing.T, run func(t *testing.T, program string) []string) {
 	}
 }
 
-// Static objects come back when somebody deletes them and when their interface
-// comes back; the members of their track_group, and no other instance, are in
-// FAULT while it is down.
+// Static objects are restored after a deletion and when their interface comes back. While it is
+// down, only the members of their track_group are in FAULT.
 func TestStaticObjectsAndTheirTrackGroup(t *testing.T) {
 	compared(t, func(t *testing.T, program string) []string {
 		w := newWorld(t, "lan", "other")
@@ -73,27 +72,27 @@ static_rules {
 		w.still("10.9.0.100", "n1")
 
 		begin := w.from(t, w.from(t, lab.Now(), "n1", 51, 100).At, "n1", 52, 100).At
-		w.from(t, begin, "n1", 51, 100) // with which its course begins
+		w.from(t, begin, "n1", 51, 100) // the first advert of the compared sequence
 		w.run(a, "ip", "link", "set", "eth1", "down")
 		w.from(t, begin, "n1", 51, 0)
 		w.holds("10.9.0.100")
 		w.run(a, "ip", "link", "set", "eth1", "up")
 		w.holds("10.9.0.100", "n1")
 		w.holds("10.9.0.101", "n1")
-		w.eventually("what went with the interface", there, p.Output)
+		w.eventually("the objects that were lost with the interface", there, p.Output)
 		if w.sees(a, "ip addr", "10.9.0.78") || w.sees(a, "ip rule", "98:") {
-			t.Errorf("%s adds what is not tracked", program)
+			t.Errorf("%s restores untracked objects", program)
 		}
 		w.stop(p)
 		if there() || w.sees(a, "ip addr", "10.8.0.77") || w.sees(a, "ip rule", "99:") {
 			t.Errorf("%s leaves static objects behind", program)
 		}
-		return []string{strings.Join(w.course(begin, 51), ", "), strings.Join(w.course(begin, 52), ", ")}
+		return []string{strings.Join(w.sequence(begin, 51), ", "), strings.Join(w.sequence(begin, 52), ", ")}
 	})
 }
 
-// The interfaces that addresses, routes and rules name are tracked, a weight of
-// track_interface notwithstanding.
+// The interfaces named by addresses, routes and rules are tracked, even if track_interface gives
+// them a weight.
 func TestInterfacesOfAddressesRoutesAndRulesAreTracked(t *testing.T) {
 	compared(t, func(t *testing.T, program string) []string {
 		w := newWorld(t, "lan", "other")
@@ -124,16 +123,16 @@ func TestInterfacesOfAddressesRoutesAndRulesAreTracked(t *testing.T) {
 		w.from(t, lab.Now(), "n1", 52, 100)
 		var out []string
 		for vrid := uint8(51); vrid <= 55; vrid++ {
-			// Whether one more advert left before the carrier did is chance.
-			out = append(out, fmt.Sprintf("%d: %s", vrid, strings.TrimPrefix(strings.Join(w.course(begin, vrid), ", "), "n1 100, ")))
+			// One more advert may or may not be sent before the carrier is lost.
+			out = append(out, fmt.Sprintf("%d: %s", vrid, strings.TrimPrefix(strings.Join(w.sequence(begin, vrid), ", "), "n1 100, ")))
 		}
 		return out
 	})
 }
 
-// interface_up_down_delays: a short loss is none, a long one counts when it has
-// lasted, and so does the return. After the short loss the addresses are
-// announced again: switches have forgotten them.
+// With interface_up_down_delays, a short outage is ignored, and a long one and the recovery each
+// count only after their delay. After the short outage the addresses are announced again, because
+// switches have forgotten them.
 func TestInterfaceDelays(t *testing.T) {
 	compared(t, func(t *testing.T, program string) []string {
 		w := newWorld(t)
@@ -168,12 +167,12 @@ func TestInterfaceDelays(t *testing.T) {
 		if took := back - up; took < 4*time.Second {
 			t.Errorf("%s came back after %s", program, took)
 		}
-		return w.course(begin, 51)
+		return w.sequence(begin, 51)
 	})
 }
 
-// linkbeat_use_polling, of the daemon and of an instance: the driver of the
-// instance's own interface is asked.
+// linkbeat_use_polling, globally or in an instance, polls the driver of the instance's own
+// interface.
 func TestPollingOfTheInstancesOwnInterface(t *testing.T) {
 	t.Parallel()
 	for name, x := range map[string][2]string{"all": {"linkbeat_use_polling\n", ""}, "instance": {"", "linkbeat_use_polling"}} {
@@ -226,12 +225,12 @@ static_rules {
 	w.reload(a, p, instance)
 	w.eventually("no static object", func() bool { return !w.sees(a, "ip addr", "10.8.0.7") && !w.sees(a, "ip rule", "98:") }, p.Output)
 	w.from(t, lab.Now(), "n1", 51, 100)
-	if got := w.course(begin, 51); !slices.Equal(got, []string{"n1 100"}) {
-		t.Errorf("the reloads took a transition: %v", got)
+	if got := w.sequence(begin, 51); !slices.Equal(got, []string{"n1 100"}) {
+		t.Errorf("the reloads caused a transition: %v", got)
 	}
 }
 
-// linkbeat_interfaces: the driver is asked for its carrier.
+// linkbeat_interfaces polls the driver for the carrier.
 func TestLinkbeatAsksTheDriver(t *testing.T) {
 	compared(t, func(t *testing.T, program string) []string {
 		w := newWorld(t, "lan", "other")
@@ -251,12 +250,12 @@ func TestLinkbeatAsksTheDriver(t *testing.T) {
 		back := lab.Now()
 		w.undo(fault)
 		w.from(t, back, "n1", 51, 100)
-		return w.course(begin, 51)
+		return w.sequence(begin, 51)
 	})
 }
 
-// A route that this kernel cannot do keeps the instance in FAULT with the
-// reason, and the peer that can do without it serves.
+// A route that this kernel does not support keeps the instance in FAULT with a reason, and the peer
+// without that route serves the address.
 func TestRouteThatTheKernelLacksIsAFault(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -284,7 +283,7 @@ func TestRouteThatTheKernelLacksIsAFault(t *testing.T) {
 	w.holds(pairVIP, "n1")
 }
 
-// Multicast switched off on an interface is named; a holder stays.
+// Multicast being off on an interface is reported, and a holder keeps its address.
 func TestMulticastSwitchedOffIsNamed(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -305,8 +304,8 @@ func TestMulticastSwitchedOffIsNamed(t *testing.T) {
 	w.still(pairVIP, "n1")
 }
 
-// An interface that is renamed, deleted and made again: nothing of ours stays on
-// what has lost its name, and the instance serves when the name is there again.
+// An interface is renamed, deleted and recreated. Nothing of ours stays on the renamed interface,
+// and the instance serves again once the name exists.
 func TestInterfaceRenamedAndMadeAgain(t *testing.T) {
 	t.Parallel()
 	for _, vmac := range []bool{false, true} {
@@ -342,7 +341,7 @@ func TestInterfaceRenamedAndMadeAgain(t *testing.T) {
 			make7()
 			w.inState(a, "VI_7", "MASTER")
 			w.eventually("the address on the new eth7", func() bool { return w.sees(a, "ip -o addr", "10.7.0.100/24") }, p.Output)
-			w.speaks(t, begin, lab.Now(), "n1", 51)
+			w.advertisesAlone(t, begin, lab.Now(), "n1", 51)
 			w.stop(p)
 			if w.sees(a, "ip -o addr", "10.7.0.100") || w.sees(a, "ip -o link", "vrrp.57") {
 				t.Error("something is left behind")

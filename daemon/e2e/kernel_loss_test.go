@@ -12,7 +12,7 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// holderOf is an instance with one thing of each kind to lose.
+// holderOf returns an instance with one deletable object of each kind.
 func holderOf(self, priority int, extra string) string {
 	return fmt.Sprintf(`vrrp_instance VI_1 {
     state BACKUP
@@ -41,7 +41,7 @@ func holderOf(self, priority int, extra string) string {
 `, priority, extra)
 }
 
-// losses are commands that take something from a holder, and how it is seen.
+// losses are commands that delete an object from a holder, and the commands that show it.
 var losses = []struct{ what, take, see, find string }{
 	{"the address", "ip addr del 10.9.0.100/24 dev eth0", "ip -o addr show dev eth0", "10.9.0.100/24"},
 	{"the excluded address", "ip addr del fd09::100/64 dev eth0", "ip -o addr show dev eth0", "fd09::100/64"},
@@ -54,9 +54,8 @@ func (w *world) sees(h *lab.Host, command, find string) bool {
 	return strings.Contains(w.run(h, strings.Fields(command)...).Stdout, find)
 }
 
-// What another program deletes is added again without a transition; the fourth
-// time the instance hands over, with an event that names the thing. What is not
-// tracked stays away.
+// An object that another program deletes is restored without a transition. On the fourth deletion
+// the instance hands over, with an event that names the object. Untracked objects are not restored.
 func TestForeignDeletionIsRepairedAndTheFourthHandsOver(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Keepalived)
@@ -82,8 +81,8 @@ func TestForeignDeletionIsRepairedAndTheFourthHandsOver(t *testing.T) {
 			t.Errorf("%s is there again although it is not tracked", find)
 		}
 	}
-	if got := w.course(begin, 51); !slices.Equal(got, []string{"n1 150"}) {
-		t.Errorf("the repairs took a transition: %v", got)
+	if got := w.sequence(begin, 51); !slices.Equal(got, []string{"n1 150"}) {
+		t.Errorf("the repairs caused a transition: %v", got)
 	}
 	before := lab.Now()
 	w.run(a, strings.Fields(losses[2].take)...)
@@ -94,8 +93,7 @@ func TestForeignDeletionIsRepairedAndTheFourthHandsOver(t *testing.T) {
 	}, func() string { _, text := w.code(a, binary, "events", "--run-dir", lab.RunDir); return text })
 }
 
-// lost_address yield is keepalived's way: the same course of adverts for each
-// kind of loss.
+// lost_address yield behaves like keepalived: each kind of loss gives the same sequence of adverts.
 func TestLostAddressYieldEqualsKeepalived(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Keepalived)
@@ -110,9 +108,9 @@ func TestLostAddressYieldEqualsKeepalived(t *testing.T) {
 			begin := lab.Now()
 			w.run(a, strings.Fields(l.take)...)
 			w.from(t, w.from(t, begin, "n1", 51, 0).At, "n1", 51, 150)
-			// Whether one more advert left before the loss was seen is chance.
-			course := strings.TrimPrefix(strings.Join(w.course(begin, 51), ", "), "n1 150, ")
-			courses[program] = append(courses[program], l.what+": "+course)
+			// One more advert may or may not be sent before the loss is noticed.
+			sequence := strings.TrimPrefix(strings.Join(w.sequence(begin, 51), ", "), "n1 150, ")
+			courses[program] = append(courses[program], l.what+": "+sequence)
 		}
 	}
 	if d := cmp.Diff(courses["keepalived"], courses["keepmesh"]); d != "" {
@@ -120,9 +118,9 @@ func TestLostAddressYieldEqualsKeepalived(t *testing.T) {
 	}
 }
 
-// A network manager that restarts takes all addresses of an interface away and
-// puts its own back: what is held comes back with them, without a transition,
-// and behind the interface's own. Where they stay away the peer takes over.
+// A restarting network manager flushes an interface's addresses and adds its own again. The virtual
+// addresses are restored after the interface's own, without a transition. If the interface's
+// addresses do not come back, the peer takes over.
 func TestRestartOfANetworkManagerMovesNothing(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Keepalived)
@@ -144,8 +142,8 @@ func TestRestartOfANetworkManagerMovesNothing(t *testing.T) {
 		t.Errorf("the first address of the interface is %v", first)
 	}
 	w.pass(time.Second)
-	if got := w.course(begin, 51); !slices.Equal(got, []string{"n1 150"}) {
-		t.Errorf("it took a transition: %v", got)
+	if got := w.sequence(begin, 51); !slices.Equal(got, []string{"n1 150"}) {
+		t.Errorf("the restart caused a transition: %v", got)
 	}
 	w.run(a, "ip", "-4", "addr", "flush", "dev", "eth0")
 	w.inState(a, "VI_1", "FAULT")

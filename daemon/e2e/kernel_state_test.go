@@ -11,8 +11,8 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// everything is an instance with every word of the languages of addresses,
-// routes and rules that keepalived 2.2.7 obeys on this kernel.
+// everything is an instance with every address, route and rule keyword that keepalived 2.2.7
+// honours on this kernel.
 const everything = `
 static_ipaddress {
     10.9.0.60/24 dev eth0 brd + label eth0:static scope global
@@ -124,14 +124,14 @@ vrrp_instance VI_1 {
 }
 `
 
-// kernelState is what ip(8) shows of a host, but for what differs by chance.
+// kernelState returns what ip(8) shows on a host, without the parts that vary between runs.
 func (w *world) kernelState(h *lab.Host) map[string][]string {
 	w.t.Helper()
 	out := map[string][]string{}
 	for _, ask := range []string{"addr show dev eth0", "addr show dev eth1", "-4 route show table all", "-6 route show table all", "-4 rule", "-6 rule"} {
 		text := w.run(h, append([]string{"ip", "-d", "-N"}, strings.Fields(ask)...)...).Stdout
 		for _, line := range strings.Split(text, "\n") {
-			line = chance.ReplaceAllString(strings.TrimSpace(line), "")
+			line = volatile.ReplaceAllString(strings.TrimSpace(line), "")
 			keep := strings.HasPrefix(ask, "addr") && strings.HasPrefix(line, "inet") || strings.Contains(line, "proto 18") || strings.Contains(line, "proto 99") ||
 				strings.HasSuffix(ask, "rule") && line != "" && !usualRule.MatchString(line)
 			switch {
@@ -148,14 +148,14 @@ func (w *world) kernelState(h *lab.Host) map[string][]string {
 	return out
 }
 
-// usualRule is a rule of the kernel's own.
+// usualRule matches the kernel's default rules.
 var usualRule = regexp.MustCompile(`^(0|32766|32767):`)
 
-// chance is what ip shows of the moment, and of the interfaces' own addresses.
-var chance = regexp.MustCompile(`\b\d+sec|inet6 fe80\S* .*`)
+// volatile matches the volatile parts of ip's output: lifetimes and link-local addresses.
+var volatile = regexp.MustCompile(`\b\d+sec|inet6 fe80\S* .*`)
 
-// sortEqualTables leaves the order of routes to one destination, which says
-// which is used, and no other.
+// sortEqualTables sorts routes by destination. It keeps the order of routes to the same
+// destination, which determines the one that is used.
 func sortEqualTables(lines []string) {
 	slices.SortStableFunc(lines, func(a, b string) int { return strings.Compare(destination(a), destination(b)) })
 }
@@ -165,8 +165,8 @@ func destination(line string) string {
 	return strings.Join(f[:min(2, len(f))], " ")
 }
 
-// The same text gives the same kernel state under both programs, word for word,
-// and nothing of it is left at the end.
+// The same configuration gives exactly the same kernel state under both programs, and none of it is
+// left after a stop.
 func TestKernelStateOfTheWholeLanguageEqualsKeepaliveds(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns, lab.Root, lab.Keepalived)

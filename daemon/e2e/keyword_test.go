@@ -18,8 +18,7 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// gaps gives the times between a host's announcements, whichever address they
-// are of.
+// gaps returns the intervals between a host's announcements, across all addresses.
 func (p *tape) gaps(host string) []time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -37,8 +36,8 @@ func (p *tape) gaps(host string) []time.Duration {
 	return out
 }
 
-// The gap that is asked for lies between announcements: of one interface where
-// it is given for all, of several together where they are one garp_group.
+// Announcements are spaced by the configured gap: per interface for the global setting, and across
+// the interfaces of a garp_group.
 func TestGapsBetweenAnnouncements(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns, lab.Keepalived)
@@ -69,8 +68,7 @@ func TestGapsBetweenAnnouncements(t *testing.T) {
 	}
 }
 
-// A script of the daemon's life that does not end is ended after its time, and
-// the daemon goes on.
+// A startup or shutdown script that hangs is killed after its timeout, and the daemon continues.
 func TestScriptsOfTheDaemonsLifeEndAfterTheirTime(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns)
@@ -87,7 +85,7 @@ func TestScriptsOfTheDaemonsLifeEndAfterTheirTime(t *testing.T) {
 	}
 }
 
-// What names no interface is put where default_interface says.
+// An address without an interface is added to default_interface.
 func TestDefaultInterfaceTakesWhatNamesNone(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns, lab.Keepalived)
@@ -106,7 +104,7 @@ func TestDefaultInterfaceTakesWhatNamesNone(t *testing.T) {
 	}
 }
 
-// Names of virtual interfaces begin as they are told to.
+// The names of virtual interfaces have the configured prefixes.
 func TestPrefixesOfVirtualInterfaces(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns, lab.Keepalived)
@@ -150,7 +148,7 @@ func TestAddressesOnVirtualInterfaces(t *testing.T) {
 	}
 }
 
-// The vrrp process runs as nice as it is told to, and no other does.
+// Only the vrrp process gets the configured nice value.
 func TestNicenessOfTheVRRPProcess(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns, lab.Root, lab.Keepalived)
@@ -159,7 +157,7 @@ func TestNicenessOfTheVRRPProcess(t *testing.T) {
 		h := w.host("n1", "eth0", "10.9.0.1/24")
 		programs[program](w, h, "global_defs {\n    vrrp_priority -7\n}\n"+alertInstance(1, ""), "-p", "/run/k.pid", "-r", "/run/v.pid")
 		w.holds("10.9.0.101", "n1")
-		w.text(h, "/run/k.pid", "^[0-9]+\n") // a daemon that starts has an empty one
+		w.text(h, "/run/k.pid", "^[0-9]+\n") // the pid file is empty during startup
 		w.text(h, "/run/v.pid", "^[0-9]+\n")
 		got := w.run(h, "sh", "-c", "for f in k v; do cut -d ' ' -f 19 /proc/$(cat /run/$f.pid)/stat; done").Stdout
 		if got != "0\n-7\n" {
@@ -168,7 +166,7 @@ func TestNicenessOfTheVRRPProcess(t *testing.T) {
 	}
 }
 
-// A group tells by mail as its members do.
+// A sync group sends alert mails as its members do.
 func TestAlertMailsOfAGroup(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns, lab.Keepalived)
@@ -219,8 +217,8 @@ func TestAcceptUnderStrict(t *testing.T) {
 	}
 }
 
-// Adverts go by IPv6 where that is asked for, though nothing that they could
-// carry says so, and an instance may have no address to advertise at all.
+// native_ipv6 sends adverts over IPv6 although no advertised address implies that, and an instance
+// may advertise no address at all.
 func TestIPv6WithoutAnAddressToAdvertise(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -230,20 +228,21 @@ func TestIPv6WithoutAnAddressToAdvertise(t *testing.T) {
 	})
 	p := w.keepmesh(h, "vrrp_instance VI_1 {\n    native_ipv6\n    interface eth0\n    virtual_router_id 1\n    advert_int 0.1\n    no_virtual_ipaddress\n"+
 		"    virtual_ipaddress_excluded {\n        10.9.0.101/24\n    }\n}\n")
-	a := w.next(t, 0, patience, "an advert", func(heard) bool { return true })
+	a := w.next(t, 0, waitTimeout, "an advert", func(heard) bool { return true })
 	if !a.Src.Is6() || a.Version != 3 || len(a.VIPs) != 0 {
 		t.Errorf("it sends %+v", a)
 	}
 	w.holds("10.9.0.101", "n1")
 	if strings.Contains(p.Output(), "no address is given") {
-		t.Error("the want of an address is complained of")
+		t.Error("the missing address is reported as a problem")
 	}
 }
 
-// receiveBuffers are those of the VRRP sockets of a process and its children.
+// receiveBuffers returns the receive buffer sizes of the VRRP sockets of a process and its
+// children.
 func receiveBuffers(t *testing.T, pid int) []int { return buffersOf(t, pid, unix.SO_PROTOCOL, 112) }
 
-// buffersOf are those of the sockets with this value of an option.
+// buffersOf is like receiveBuffers, for the sockets whose option has the given value.
 func buffersOf(t *testing.T, pid, option, value int) []int {
 	t.Helper()
 	p, err := unix.PidfdOpen(pid, 0)
@@ -257,7 +256,7 @@ func buffersOf(t *testing.T, pid, option, value int) []int {
 		n, _ := strconv.Atoi(e.Name())
 		fd, err := unix.PidfdGetfd(p, n, 0)
 		if err != nil {
-			continue // closed since
+			continue // closed in the meantime
 		}
 		if have, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, option); err == nil && have == value {
 			size, _ := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF)
@@ -276,8 +275,7 @@ func buffersOf(t *testing.T, pid, option, value int) []int {
 	return out
 }
 
-// The buffer of a socket is what the instances on it ask for together, of which
-// the kernel makes the double.
+// A socket's buffer is the sum of what its instances request, which the kernel doubles.
 func TestReceiveBufferOfTheInstances(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns, lab.Keepalived)

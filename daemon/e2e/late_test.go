@@ -9,13 +9,13 @@ import (
 	"time"
 )
 
-// Nodes that answer late, as on a busy host, are late and not gone: all of them are members, the
-// quorum is what Raft says, and the holder holds since it did.
+// Nodes that reply late, as on a busy host, are not reported as gone. They remain members, the
+// quorum is as Raft reports it, and the holder's start time is unchanged.
 func TestLateNodesAreNotGone(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{nodes: 5, expect: 5})
 	f.startAll()
-	before := f.cluster(f.node(1), "know since when it holds", func(s *statusOf) bool { return s.Code() == 0 && !found(s).OwnerSince.IsZero() })
+	before := f.cluster(f.node(1), "know since when it is the holder", func(s *statusOf) bool { return s.Code() == 0 && !found(s).OwnerSince.IsZero() })
 	late := f.nodes[1:4]
 	for tries := 0; ; tries++ {
 		began := time.Now()
@@ -27,7 +27,7 @@ func TestLateNodesAreNotGone(t *testing.T) {
 		for _, m := range late {
 			f.thaw(m, f.pid(m, pidMesh))
 		}
-		if took > 1500*time.Millisecond && tries < 8 { // so long that they might be gone
+		if took > 1500*time.Millisecond && tries < 8 { // long enough to count as gone
 			f.joined()
 			continue
 		}
@@ -47,14 +47,14 @@ func TestLateNodesAreNotGone(t *testing.T) {
 	}
 }
 
-// A vrrp process that answers late fires no alert which says that it stands still.
+// A vrrp process that replies late does not trigger the alert for a stalled process.
 func TestLateProcessIsUp(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{mesh: func(_ int, text string) string {
 		return strings.Replace(text, "mesh {", "mesh {\n    http_listen 0.0.0.0:9100", 1)
 	}})
 	f.startAll()
-	m, client := f.node(3), http.Client{Timeout: patience, Transport: &http.Transport{DialContext: f.hostNamed("client").DialContext}}
+	m, client := f.node(3), http.Client{Timeout: waitTimeout, Transport: &http.Transport{DialContext: f.hostNamed("client").DialContext}}
 	scrape := func() string {
 		res, err := client.Get("http://10.7.0.3:9100/metrics")
 		if err != nil {
@@ -74,13 +74,13 @@ func TestLateProcessIsUp(t *testing.T) {
 		took := time.Since(began)
 		if got := <-said; got == "keepmesh_vrrp_up 1" {
 			break
-		} else if took < 700*time.Millisecond || tries == 8 { // else it did stand still
+		} else if took < 700*time.Millisecond || tries == 8 { // otherwise it really did stall
 			t.Fatalf("after %s: %s", took, got)
 		}
 	}
 	f.freeze(m, pid)
 	defer f.thaw(m, pid)
 	if got := scrape(); got != "keepmesh_vrrp_up 0" {
-		t.Errorf("while it stands still: %s", got)
+		t.Errorf("during the stall: %s", got)
 	}
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/client"
 )
 
-// issue makes a certificate for the client of an API.
+// issue creates a client certificate for the API.
 func (a *authority) issue(name string) tls.Certificate {
 	a.t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -36,8 +36,8 @@ func (a *authority) issue(name string) tls.Certificate {
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
 }
 
-// With TLS and a CA for clients the API knows who asks by a certificate, and a write
-// that rests on what is no more is not done.
+// With TLS and a client CA, the API identifies the caller by certificate. A write with a stale ETag
+// is rejected.
 func TestCertificatesLetInToTheAPI(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, mesh: func(_ int, text string) string {
@@ -97,7 +97,7 @@ func TestCertificatesLetInToTheAPI(t *testing.T) {
 	header, text := check(ada, "POST", "/v1/failover", seen, 412)
 	var changed client.Changed
 	if err := json.Unmarshal([]byte(text), &changed); err != nil || changed.ETag != header.Get("ETag") || !strings.Contains(text, "BACKUP -\\u003e MASTER") {
-		t.Errorf("what came between is %v %s", err, text)
+		t.Errorf("the intervening changes are %v %s", err, text)
 	}
 	check(ada, "POST", "/v1/failover", `"something"`, 412)
 	check(ada, "POST", "/v1/failover", changed.ETag, 409) // it holds already

@@ -16,19 +16,20 @@ import (
 
 const (
 	longestPause = 150 * time.Millisecond
-	// lateBy is by how much this machine may be late for a round to count in which an address moved.
+	// lateBy is how late this machine may be before a round in which an address moved is discarded.
 	lateBy = 30 * time.Millisecond
 	// calmVIP belongs to an instance with the policy availability.
 	calmVIP = "10.7.0.101"
 )
 
-// pausing stops processes for as many microseconds as it is told, and prints how long that was.
-// It goes before all ordinary processes, or the pause would be as long as these like.
+// pausing stops processes for the given time, and prints the actual pause in microseconds. It runs
+// at real-time priority, or ordinary processes could extend the pause arbitrarily.
 const pausing = `d=$1; shift; a=${EPOCHREALTIME/./}
 kill -STOP "$@"; read -t "$d" <> <(:); kill -CONT "$@"
 echo $((${EPOCHREALTIME/./} - a))`
 
-// pause stops some or all processes of a node's daemon for a moment, and says for how long.
+// pause briefly stops the vrrp process or the whole daemon of a node, and returns the actual
+// duration.
 func (f *fleet) pause(m *member, whole bool, d time.Duration) time.Duration {
 	f.t.Helper()
 	pids := []int{f.pid(m, pidVRRP)}
@@ -49,12 +50,12 @@ func (f *fleet) pause(m *member, whole bool, d time.Duration) time.Duration {
 	return time.Duration(us) * time.Microsecond
 }
 
-// Load on all processors, lost packets and short pauses move no address, however soon a dead
-// holder is replaced. It takes KEEPMESH_SOAK.
+// CPU load, packet loss and short pauses move no address, even with the shortest failover time. The
+// test needs KEEPMESH_SOAK.
 func TestLoadMovesNothing(t *testing.T) {
 	text := os.Getenv("KEEPMESH_SOAK")
 	if text == "" {
-		t.Skip("make soak has the time")
+		t.Skip("slow: runs only in make soak")
 	}
 	length, err := time.ParseDuration(text)
 	if err != nil {
@@ -77,7 +78,7 @@ func TestLoadMovesNothing(t *testing.T) {
 		},
 	})
 	f.startAll()
-	f.cluster(f.node(1), "be replaced soon", func(s *statusOf) bool {
+	f.cluster(f.node(1), "have a short failover time", func(s *statusOf) bool {
 		i := found(s)
 		return i != nil && i.Replaced != nil && i.Replaced.WithinMS < 500
 	})
@@ -89,17 +90,17 @@ func TestLoadMovesNothing(t *testing.T) {
 			late++
 		}
 	}
-	t.Logf("%d rounds of %s moved nothing; %d say nothing, since this machine was late", calm, roundOfLoad, late)
+	t.Logf("%d rounds of %s moved nothing; %d were inconclusive because this machine was late", calm, roundOfLoad, late)
 	if calm <= 10*late {
-		t.Error("this machine is too busy to say anything")
+		t.Error("this machine is too busy for a conclusive result")
 	}
 }
 
 // roundOfLoad is how long one measurement takes.
 const roundOfLoad = 30 * time.Second
 
-// underLoad burdens the nodes for a while, and says whether that moved no address. If one did,
-// the test fails, unless a pause was longer than it was meant to be.
+// underLoad stresses the nodes for one round, and reports whether no address moved. If one did, the
+// test fails, unless a pause was longer than intended.
 func (f *fleet) underLoad(rnd *rand.Rand) bool {
 	f.t.Helper()
 	probers := map[string]*lab.Prober{}
@@ -132,7 +133,7 @@ func (f *fleet) underLoad(rnd *rand.Rand) bool {
 	if rnd.IntN(2) == 0 {
 		mark("20 % of all packets between the nodes are lost")
 		for _, pair := range [][2]string{{"n1", "n2"}, {"n1", "n3"}, {"n2", "n3"}} {
-			x, err := f.LossProtocol(deadline(f.t, patience), 0, 20, lab.Between(pair[0], pair[1])...)
+			x, err := f.LossProtocol(deadline(f.t, waitTimeout), 0, 20, lab.Between(pair[0], pair[1])...)
 			if err != nil {
 				f.t.Fatal(err)
 			}
@@ -151,7 +152,7 @@ func (f *fleet) underLoad(rnd *rand.Rand) bool {
 	}
 	f.heal(loss...)
 	for _, p := range burden {
-		if _, err := p.Stop(deadline(f.t, patience)); err != nil {
+		if _, err := p.Stop(deadline(f.t, waitTimeout)); err != nil {
 			f.t.Error(err)
 		}
 	}
@@ -174,7 +175,7 @@ func (f *fleet) underLoad(rnd *rand.Rand) bool {
 			continue
 		}
 		calm = false
-		text := fmt.Sprintf("%s moved: %t\n%s\n%s", vip, moved, r, strings.Join(f.course(begin, vrid), "\n"))
+		text := fmt.Sprintf("%s moved: %t\n%s\n%s", vip, moved, r, strings.Join(f.sequence(begin, vrid), "\n"))
 		if r.DualMS == 0 && max(paused-longestPause, r.MaxLateness) > lateBy {
 			f.t.Log("this machine was late, and " + text)
 			continue

@@ -22,7 +22,7 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// visits counts who came, by server.
+// visits counts the requests that each server received.
 type visits struct {
 	mu   sync.Mutex
 	seen map[string]int
@@ -43,7 +43,7 @@ func (v *visits) has(what string) bool {
 // page is what the web servers serve.
 const page = "<html>all is well</html>\n"
 
-// web serves pages on a listener, and says who asked for what.
+// web serves pages on a listener, and records each request in v.
 func web(t *testing.T, l net.Listener, v *visits, name string) {
 	s := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		sni := ""
@@ -75,8 +75,8 @@ func certificate(t *testing.T) tls.Certificate {
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
 }
 
-// shown writes a client's certificate and its key, encrypted, into a host, and
-// gives the block SSL that names them.
+// shown writes a client certificate and its encrypted key to a host, and returns the SSL block that
+// names them.
 func (w *world) shown(h *lab.Host, c tls.Certificate) string {
 	w.t.Helper()
 	der, err := x509.MarshalECPrivateKey(c.PrivateKey.(*ecdsa.PrivateKey))
@@ -94,7 +94,7 @@ func (w *world) shown(h *lab.Host, c tls.Certificate) string {
 	return "SSL {\n    certificate /etc/client.pem\n    key /etc/client.key\n    password \"" + password + "\"\n}\n"
 }
 
-// datagrams answers each datagram with what reply makes of it.
+// datagrams answers each datagram with the result of reply.
 func datagrams(t *testing.T, h *lab.Host, address string, reply func([]byte) []byte) {
 	t.Helper()
 	c, err := h.ListenPacket("udp", address)
@@ -116,10 +116,10 @@ func datagrams(t *testing.T, h *lab.Host, address string, reply func([]byte) []b
 	}()
 }
 
-// often are the times of every checker of the test.
+// often holds the timing settings of every checker in the test.
 const often = "            warmup 0\n            delay_loop 0.3\n            retry 0\n"
 
-// Every checker asks a real server of its protocol, and says what it found.
+// Every checker probes a real server of its protocol and reports the result.
 func TestEveryCheckerAsksItsServer(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -228,6 +228,6 @@ func TestEveryCheckerAsksItsServer(t *testing.T) {
 	relay.mu.Lock()
 	defer relay.mu.Unlock()
 	if len(relay.mails) == 0 || !strings.HasPrefix(relay.mails[0], "HELO me.example\r\nQUIT\r\n") {
-		t.Errorf("the relay heard %q", relay.mails)
+		t.Errorf("the relay received %q", relay.mails)
 	}
 }

@@ -18,8 +18,8 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// balancing starts the program with an IPVS table in memory: what needs the
-// kernel's own is tested in a guest.
+// balancing starts the program with an in-memory IPVS table. Tests that need the kernel's table run
+// in a guest.
 func (w *world) balancing(h *lab.Host, conf string, flags ...string) *lab.Proc {
 	w.t.Helper()
 	w.write(h, lab.KeepalivedConf, 0o644, conf)
@@ -29,21 +29,21 @@ func (w *world) balancing(h *lab.Host, conf string, flags ...string) *lab.Proc {
 	return w.started(h, p, err)
 }
 
-// lvs is the daemon's own answer about load balancing.
+// lvs returns the daemon's load balancing status.
 func (w *world) lvs(h *lab.Host) status.LVS {
 	w.t.Helper()
 	dir, err := h.Outside(lab.RunDir)
 	if err != nil {
 		return status.LVS{}
 	}
-	l, err := client.New(dir).LVS(deadline(w.t, patience))
+	l, err := client.New(dir).LVS(deadline(w.t, waitTimeout))
 	if err != nil {
 		return status.LVS{}
 	}
 	return l
 }
 
-// pool lists the real servers that take part, "VIRTUAL REAL WEIGHT".
+// pool lists the real servers in the table as "VIRTUAL REAL WEIGHT".
 func pool(l *status.LVS) []string {
 	out := []string{}
 	for _, v := range l.VirtualServers {
@@ -245,15 +245,14 @@ func TestServersAreCheckedAndEverybodyIsTold(t *testing.T) {
 	w.stop(p)
 }
 
-// The end with omega runs the scripts of what goes down with the daemon.
+// With omega, a stop runs the down scripts of all servers.
 func TestOmegaRunsTheScriptsAtTheEnd(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	h, _, _ := w.director()
 	p := w.balancing(h, edit(t, webConf, "# server", "omega"))
 	w.balances(h, service+" 10.9.0.2:80 3", service+" 10.9.0.3:80 1")
-	// Scripts of different events run side by side: the first has to be over
-	// before the others begin.
+	// Scripts of different events run concurrently, so wait for the first to finish.
 	w.text(h, "/etc/heard", "quorum up\n")
 	w.stop(p)
 	w.text(h, "/etc/heard", `(?s)quorum up.*(s1 down.*quorum down|quorum down.*s1 down)`)
@@ -273,7 +272,7 @@ func TestDrainedServersStayDrainedOverReloadCrashAndRestart(t *testing.T) {
 		return w.run(h, append([]string{binary, "lvs", "--run-dir", lab.RunDir}, args...)...).Stdout
 	}
 	if out := run("drain", "10.9.0.2"); !strings.Contains(out, s1Name+" of "+service+" drains, 0 active and 0 inactive connections") {
-		t.Errorf("drain says %q", out)
+		t.Errorf("drain reports %q", out)
 	}
 	drained := []string{service + " 10.9.0.2:80 0", service + " 10.9.0.3:80 1"}
 	w.balances(h, drained...)
@@ -284,8 +283,8 @@ func TestDrainedServersStayDrainedOverReloadCrashAndRestart(t *testing.T) {
 	}, func() string { return fmt.Sprint(w.lvs(h)) })
 	w.balances(h, drained...)
 
-	// The other one dies: new clients have the sorry server, the drained one keeps its
-	// connections. A failed check is remembered over a crash as well.
+	// The other server dies. New clients get the sorry server, and the drained one keeps its
+	// connections. The failed check also survives a crash.
 	s2.stop()
 	left := []string{drained[0], service + " 10.9.0.99:80 sorry"}
 	w.balances(h, left...)
@@ -308,7 +307,7 @@ func TestDrainedServersStayDrainedOverReloadCrashAndRestart(t *testing.T) {
 	w.balances(h, drained...)
 	code, out := w.code(h, binary, "lvs", "undrain", "10.9.0.3", "--run-dir", lab.RunDir)
 	if code == 0 || !strings.Contains(out, "drained servers are 10.9.0.2") {
-		t.Errorf("undrain of what was not drained: %d, %q", code, out)
+		t.Errorf("undrain of a server that is not drained: %d, %q", code, out)
 	}
 	run("undrain", "10.9.0.2")
 	w.balances(h, service+" 10.9.0.2:80 3", service+" 10.9.0.3:80 1")
@@ -342,8 +341,8 @@ func TestEachHalfRunsAlone(t *testing.T) {
 	}
 }
 
-// The scripts of both processes begin with the signals and the environment that
-// the daemon was given: a shell can trap nothing that it inherits as ignored.
+// The scripts of both processes start with the daemon's original signal dispositions and
+// environment. A shell cannot trap a signal that it inherits as ignored.
 func TestScriptsInheritNothingOfTheDaemon(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -355,7 +354,7 @@ func TestScriptsInheritNothingOfTheDaemon(t *testing.T) {
 	w.text(h, "/etc/heard", "(?s)(master, free\n.*){3}")
 }
 
-// The checkers of an instance's address run only where the address is.
+// With ha_suspend, the checkers of a virtual address run only on the host that has the address.
 func TestChecksAreSuspendedWithoutTheAddress(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -419,7 +418,7 @@ virtual_server 10.9.0.80 80 {
 	w.stop(p)
 }
 
-// A target that accepts and says nothing costs the timeout, and is named.
+// A target that accepts the connection but never replies times out, and the reason says so.
 func TestASilentTargetTimesOut(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -448,7 +447,7 @@ func TestASilentTargetTimesOut(t *testing.T) {
 	}
 }
 
-// The process of the checkers runs as asked, and its scripts do not.
+// The checker process is scheduled as configured, and its scripts do not inherit that.
 func TestCheckerProcessIsScheduledAsAsked(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Root)
@@ -458,7 +457,7 @@ func TestCheckerProcessIsScheduledAsAsked(t *testing.T) {
 	w.balancing(h, edit(t, webConf, "# globals", "checker_priority -7\n    checker_cpu_affinity 0\n    checker_no_swap"))
 	w.balances(h, service+" 10.9.0.2:80 3", service+" 10.9.0.3:80 1")
 	stats := w.run(h, "sh", "-c", "for t in /proc/$(cat /run/c.pid)/task/*; do echo $(cut -d ' ' -f 19 $t/stat) $(grep Cpus_allowed_list $t/status); done").Stdout
-	others := 0 // the thread that makes the forks is ordinary, as scripts are
+	others := 0 // the thread that forks has default scheduling, like the scripts
 	for l := range strings.Lines(stats) {
 		if strings.TrimSpace(l) != "-7 Cpus_allowed_list: 0" {
 			others++

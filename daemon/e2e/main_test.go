@@ -11,8 +11,8 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// labsAtOnce is how many labs run side by side: the tests wait for timers far
-// more than they compute, a lab some twentieth of a processor.
+// labsAtOnce is how many labs run in parallel. The tests mostly wait for timers, so a lab uses
+// about a twentieth of a CPU.
 const labsAtOnce = "7"
 
 // binary is the path of the program under test.
@@ -47,7 +47,7 @@ func (s suite) Run() int {
 		return 1
 	}
 	defer os.RemoveAll(dir)
-	// The folder is entered by the unprivileged user of one test as well.
+	// One test accesses the directory as an unprivileged user.
 	if err := os.Chmod(dir, 0o755); err != nil {
 		fmt.Fprintln(os.Stderr, "e2e:", err)
 		return 1

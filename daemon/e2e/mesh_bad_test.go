@@ -10,16 +10,15 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// A node that is not of this cluster stays outside, says once what is wrong and
-// what to do, and goes on as a plain VRRP router; the others form their cluster
-// without it.
+// A node that does not belong to this cluster stays out, logs the problem and the fix once, and
+// continues as a plain VRRP router. The others form their cluster without it.
 func TestNodeThatMayNotJoinStaysOutsideAndVRRPGoesOn(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name    string
 		spoil   func(f *fleet, m *member)
-		message string // of the outsider: what is wrong, and what to do
-		told    string // what the others show of it, whom nobody told of such a node
+		message string // logged by the outsider: the problem and the fix
+		warning string // the warning on the other nodes, whose seed lists omit the outsider
 	}{
 		{"wrong key", func(f *fleet, m *member) {
 			f.write(m.Host, gossipKey, 0o600, "MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=\n")
@@ -35,7 +34,7 @@ func TestNodeThatMayNotJoinStaysOutsideAndVRRPGoesOn(t *testing.T) {
 			t.Parallel()
 			f := newFleet(t, fleetOptions{advert: fast, expect: 2, mesh: func(n int, text string) string {
 				if n < 3 {
-					return edit(t, text, " 10.7.0.3 }", " }") // nobody calls the outsider
+					return edit(t, text, " 10.7.0.3 }", " }") // no other node contacts the outsider
 				}
 				return text
 			}})
@@ -49,9 +48,9 @@ func TestNodeThatMayNotJoinStaysOutsideAndVRRPGoesOn(t *testing.T) {
 			for _, m := range f.nodes[:2] {
 				f.cluster(m, "be one of two voters", func(s *statusOf) bool { return s.Quorum.Have && s.Quorum.Voters == 2 && len(s.Members) == 2 })
 			}
-			if c.told != "" {
-				f.cluster(f.node(1), "say who was refused", func(s *statusOf) bool {
-					return regexp.MustCompile(c.told).MatchString(strings.Join(s.Warnings, "\n"))
+			if c.warning != "" {
+				f.cluster(f.node(1), "report the refused node", func(s *statusOf) bool {
+					return regexp.MustCompile(c.warning).MatchString(strings.Join(s.Warnings, "\n"))
 				})
 			}
 			f.inState(outsider.Host, fleetName, "BACKUP")
@@ -62,13 +61,13 @@ func TestNodeThatMayNotJoinStaysOutsideAndVRRPGoesOn(t *testing.T) {
 			if s.Quorum.Leader != "" {
 				t.Errorf("the outsider knows a leader: %s", brief(&s))
 			}
-			// It says so, but does not fill the log with it.
+			// It logs the problem, but does not flood the log.
 			from := len(outsider.proc.Output())
 			f.pass(3 * time.Second)
 			if more := strings.Count(outsider.proc.Output()[from:], "\n"); more > 6 {
 				t.Errorf("the outsider has written %d lines in three seconds:\n%s", more, outsider.proc.Output()[from:])
 			}
-			// And it is a router like any other.
+			// It still works as an ordinary VRRP router.
 			f.powerOff(f.node(1))
 			f.powerOff(f.node(2))
 			f.holds(fleetVIP, "n3")
@@ -76,8 +75,8 @@ func TestNodeThatMayNotJoinStaysOutsideAndVRRPGoesOn(t *testing.T) {
 	}
 }
 
-// A mistake in mesh.conf keeps the mesh off and the address where it is: the log, status,
-// an alarm and a metric say so, and the file is taken once it is mended.
+// An error in mesh.conf keeps the mesh off and does not move the address. The log, status, an alarm
+// and a metric report it, and the file is loaded once it is fixed.
 func TestMistakeInMeshFile(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, expect: 1})
@@ -92,36 +91,36 @@ func TestMistakeInMeshFile(t *testing.T) {
 		p := f.start(m)
 		f.says(p, "(?m)^.*WARN.*the mesh is off.*"+c.message)
 		f.holds(fleetVIP, "n1")
-		s := f.cluster(m, "say what is wrong with mesh.conf: "+c.name, func(s *statusOf) bool {
+		s := f.cluster(m, "report what is wrong with mesh.conf: "+c.name, func(s *statusOf) bool {
 			return !s.Quorum.Have && regexp.MustCompile(c.message).MatchString(s.Quorum.State)
 		})
 		if !regexp.MustCompile(c.message).MatchString(strings.Join(s.Warnings, "\n")) {
 			t.Errorf("%s: no alarm in %s", c.name, brief(&s))
 		}
 		if _, text := f.code(m.Host, binary, "check", lab.MeshConf); strings.Contains(m.mesh, "mesh {") && !regexp.MustCompile(c.message).MatchString(text) {
-			t.Errorf("%s: check says %s", c.name, text)
+			t.Errorf("%s: check reports %s", c.name, text)
 		}
 		from := lab.Now()
 		f.write(m.Host, lab.MeshConf, 0o600, good)
-		f.cluster(m, "take the mended file: "+c.name, func(s *statusOf) bool { return s.Quorum.Have })
+		f.cluster(m, "load the fixed file: "+c.name, func(s *statusOf) bool { return s.Quorum.Have })
 		f.alone(from, "n1", f.down(1))
 		f.stop(p)
 	}
 
-	// What can be read of the policy counts, where no cluster has agreed on another one.
+	// The readable part of the policy applies, unless a cluster has agreed on another one.
 	f.wipe(m)
 	m.mesh = edit(t, edit(t, good, "    bind 10.7.0.1\n", "    bind\n"), "    data_dir", "    fencing {\n        policy quorum\n    }\n    data_dir")
 	f.start(m)
-	f.cluster(m, "say what is wrong", func(s *statusOf) bool { return strings.Contains(s.Quorum.State, "bind") })
+	f.cluster(m, "report what is wrong", func(s *statusOf) bool { return strings.Contains(s.Quorum.State, "bind") })
 	f.pass(2 * f.down(1))
 	if got := f.addresses(m.Host); len(got) != 1 {
 		t.Errorf("without a quorum it holds %v", got)
 	}
 }
 
-// Whatever keeps the mesh from starting keeps nothing else from running: the address is
-// held, status says why the mesh is off, and it begins by itself when the cause is gone.
-func TestMeshTroubleAtTheStart(t *testing.T) {
+// A failure to start the mesh affects nothing else. The address is held, status shows why the mesh
+// is off, and the mesh starts by itself once the cause is gone.
+func TestMeshFailureAtStartup(t *testing.T) {
 	t.Parallel()
 	const data = "/var/lib/keepmesh"
 	f := newFleet(t, fleetOptions{advert: fast, expect: 1, mesh: func(_ int, text string) string {
@@ -131,7 +130,7 @@ func TestMeshTroubleAtTheStart(t *testing.T) {
 	good := m.mesh
 	for _, c := range []struct {
 		name, why string
-		spoil     func() (cure func())
+		spoil     func() (repair func())
 	}{
 		{"port in use", `port 7946/tcp on 10\.7\.0\.1 is in use by another process; stop it`, func() func() {
 			l := f.listen(m, "10.7.0.1:7946")
@@ -164,24 +163,24 @@ func TestMeshTroubleAtTheStart(t *testing.T) {
 			f.run(m.Host, "truncate", "-s", "12000", data+"/raft/raft.db")
 			return func() {
 				if code, text := f.cli(m, "cluster", "reset"); code != 0 {
-					t.Errorf("reset ends with %d: %s", code, text)
+					t.Errorf("reset exits with %d: %s", code, text)
 				}
 			}
 		}},
 	} {
-		cure := c.spoil()
+		repair := c.spoil()
 		p := f.start(m)
 		f.holds(fleetVIP, "n1")
-		f.cluster(m, "say why its mesh is off: "+c.name, func(s *statusOf) bool {
+		f.cluster(m, "report why its mesh is off: "+c.name, func(s *statusOf) bool {
 			return !s.Quorum.Have && regexp.MustCompile(c.why).MatchString(s.Quorum.State)
 		})
 		if code, text := f.cli(m, "cluster", "put", "k", "v"); code == 0 || !regexp.MustCompile(c.why).MatchString(text) {
-			t.Errorf("%s: a write ends with %d: %s", c.name, code, text)
+			t.Errorf("%s: a write exits with %d: %s", c.name, code, text)
 		}
 		from := lab.Now()
-		cure()
+		repair()
 		f.cluster(m, "have its mesh: "+c.name, func(s *statusOf) bool { return s.Quorum.Have })
-		f.alone(from, "n1", f.down(1)) // the address has noticed nothing
+		f.alone(from, "n1", f.down(1)) // the address was not affected
 		if strings.Contains(p.Output(), "goroutine ") {
 			t.Errorf("%s: a panic\n%s", c.name, p.Output())
 		}
@@ -198,8 +197,8 @@ func (f *fleet) listen(m *member, address string) net.Listener {
 	return l
 }
 
-// Another program has the port of the peer link: VRRP goes on, and status
-// and an event say what is missing.
+// Another program uses the port of the peer link. VRRP continues, and status and an event report
+// the problem.
 func TestMeshPeerLinkPortInUse(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast})
@@ -212,7 +211,7 @@ func TestMeshPeerLinkPortInUse(t *testing.T) {
 		f.start(m)
 	}
 	f.holds(fleetVIP, "n1")
-	f.cluster(f.node(2), "say that its peer link is down", func(s *statusOf) bool {
+	f.cluster(f.node(2), "report that its peer link is down", func(s *statusOf) bool {
 		return s.Quorum.Have && regexp.MustCompile(`The peer link of n2 is down: .*10\.7\.0\.2:7947 is in use`).MatchString(strings.Join(s.Warnings, "\n"))
 	})
 	f.happened(f.node(2), `ALARM .*the peer link is down, VRRP continues without it: .*10\.7\.0\.2:7947`)

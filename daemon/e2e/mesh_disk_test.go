@@ -7,8 +7,8 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/status"
 )
 
-// A voter whose disk is full is no spare, and where a majority cannot write there is no
-// quorum, whatever the nodes hear of each other.
+// A voter with a full disk does not count towards the failure tolerance. If a majority cannot
+// write, there is no quorum, even though the nodes reach each other.
 func TestQuorumCountsDisksThatTakeWrites(t *testing.T) {
 	t.Parallel()
 	const data = "/var/lib/keepmesh"
@@ -28,11 +28,11 @@ func TestQuorumCountsDisksThatTakeWrites(t *testing.T) {
 		})
 		command := f.advises(f.node(1), status.AboutDisk)
 		if _, text := f.typed(f.node(n), "5s", command, ""); !strings.Contains(text, "100% "+data) {
-			t.Errorf("%s says\n%s", command, text)
+			t.Errorf("%s prints\n%s", command, text)
 		}
 	}
 	if code, text := f.cli(f.node(1), "cluster", "put", "k", "v"); code != 0 {
-		t.Errorf("a write by two of three ends with %d: %s", code, text)
+		t.Errorf("a write by two of three exits with %d: %s", code, text)
 	}
 	f.run(f.node(3).Host, "sh", "-c", "cat /dev/zero > "+data+"/fill; true")
 	f.cluster(f.node(1), "have no quorum", func(s *statusOf) bool { return !s.Quorum.Have })
@@ -42,12 +42,12 @@ func TestQuorumCountsDisksThatTakeWrites(t *testing.T) {
 	}
 	f.joined()
 	if code, text := f.cli(f.node(2), "cluster", "put", "k", "w"); code != 0 {
-		t.Errorf("a write afterwards ends with %d: %s", code, text)
+		t.Errorf("a write afterwards exits with %d: %s", code, text)
 	}
 }
 
-// A node that was stopped in good order comes back with a new disk and another address:
-// its name is free at once.
+// A cleanly stopped node returns with a new disk and another address, and can reuse its name at
+// once.
 func TestStoppedNodeFreesItsName(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast})
@@ -66,9 +66,9 @@ func TestStoppedNodeFreesItsName(t *testing.T) {
 			t.Errorf("%s refused it:\n%s", other.Name(), text)
 		}
 	}
-	// Its former self is not replaced by itself: only the name is the same.
+	// Its previous identity is not replaced automatically, since only the name is the same.
 	if code, text := f.cli(f.node(1), "cluster", "remove", "n3"); code != 0 {
-		t.Errorf("remove ends with %d: %s", code, text)
+		t.Errorf("remove exits with %d: %s", code, text)
 	}
 	f.joined()
 }

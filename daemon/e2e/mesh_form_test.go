@@ -13,9 +13,8 @@ import (
 	"github.com/keepmesh/keepmesh/lab/safety"
 )
 
-// Three nodes find each other by their seed lists and form one cluster. What is
-// written on one is read on another, after every node was restarted in turn and
-// after all three were gone at once.
+// Three nodes find each other by their seed lists and form one cluster. A value written on one node
+// can be read on another, also after a rolling restart and after all three lose power.
 func TestMeshFormsOneClusterAndKeepsItsValues(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast})
@@ -23,7 +22,7 @@ func TestMeshFormsOneClusterAndKeepsItsValues(t *testing.T) {
 	f.agree()
 	code, text := f.cli(f.node(1), "cluster", "put", "note/rack-4", "power work")
 	if code != 0 || !strings.Contains(text, "committed") {
-		t.Fatalf("put ends with %d: %s", code, text)
+		t.Fatalf("put exits with %d: %s", code, text)
 	}
 	f.reads(f.node(3), "note/rack-4", "power work")
 	for _, m := range f.nodes {
@@ -35,7 +34,7 @@ func TestMeshFormsOneClusterAndKeepsItsValues(t *testing.T) {
 	f.holds(fleetVIP, "n1")
 	f.reads(f.node(2), "note/rack-4", "power work")
 	if code, text := f.cli(f.node(3), "cluster", "put", "note/rack-4", "done"); code != 0 {
-		t.Fatalf("put ends with %d: %s", code, text)
+		t.Fatalf("put exits with %d: %s", code, text)
 	}
 	f.reads(f.node(1), "note/rack-4", "done")
 
@@ -52,7 +51,7 @@ func TestMeshFormsOneClusterAndKeepsItsValues(t *testing.T) {
 	f.reads(f.node(2), "note/rack-4", "done")
 }
 
-// reads waits until a node's own copy has a value, and asks the cluster too.
+// reads waits until a node's local copy has a value, and then checks a linearizable read.
 func (f *fleet) reads(m *member, key, want string) {
 	f.t.Helper()
 	var code int
@@ -92,7 +91,7 @@ func (f *fleet) agree() {
 	}, func() string { return strings.Join(seen, ", ") })
 }
 
-// Every key that outside tests rely on is in `status --json`, on every node.
+// Every key that external tests rely on is in `status --json`, on every node.
 func TestMeshStatusHasEveryKey(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast})
@@ -101,7 +100,7 @@ func TestMeshStatusHasEveryKey(t *testing.T) {
 		code, text := f.cli(m, "status", "--json")
 		var got map[string]any
 		if err := json.Unmarshal([]byte(text), &got); code != 0 || err != nil {
-			t.Fatalf("status --json on %s ends with %d, %v: %s", m.Name(), code, err, text)
+			t.Fatalf("status --json on %s exits with %d, %v: %s", m.Name(), code, err, text)
 		}
 		for _, key := range []string{
 			"node", "cluster", "as_of", "quorum.have", "quorum.leader", "quorum.voters", "quorum.alive", "quorum.failure_tolerance",
@@ -159,7 +158,7 @@ func hasKey(v any, path string) bool {
 	return true
 }
 
-// A fourth node that comes later is let in. Three vote, and it stands by.
+// A fourth node that starts later is admitted. Three nodes vote, and it is a standby.
 func TestMeshLateFourthNodeJoins(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast})
@@ -187,17 +186,17 @@ func TestMeshLateFourthNodeJoins(t *testing.T) {
 	f.verdict(late, "")
 }
 
-// Two of three hosts are gone: the last one shows the whole cluster, with the
-// time of what it knows, and says that there is no quorum.
+// With two of three hosts gone, the last one shows the whole cluster with the age of its data, and
+// reports that there is no quorum.
 func TestMeshStatusWithoutQuorum(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast})
 	f.startAll()
-	f.pass(3 * time.Second) // gossip carries what each node has
+	f.pass(3 * time.Second) // let gossip spread each node's state
 	f.powerOff(f.node(1))
 	gone := time.Now()
 	f.powerOff(f.node(2))
-	s := f.cluster(f.node(3), "hold, without quorum, and know the others for dead", func(s *statusOf) bool {
+	s := f.cluster(f.node(3), "hold the address without a quorum, and see the others as dead", func(s *statusOf) bool {
 		i := found(s)
 		return !s.Quorum.Have && i != nil && i.Owner == "n3" && memberStatus(s, "n1") == "dead" && memberStatus(s, "n2") == "dead"
 	})
@@ -221,7 +220,7 @@ func TestMeshStatusWithoutQuorum(t *testing.T) {
 		t.Errorf("status prints, with code %d:\n%s", code, text)
 	}
 	if code, text := f.cli(f.node(3), "cluster", "put", "k", "v"); code == 0 || strings.Count(strings.TrimSpace(text), "\n") > 0 {
-		t.Errorf("a write without quorum ends with %d: %s", code, text)
+		t.Errorf("a write without quorum exits with %d: %s", code, text)
 	}
 	f.powerOn(f.node(1))
 	f.holds(fleetVIP, "n1")
@@ -262,7 +261,7 @@ func TestMeshObserverAndWitness(t *testing.T) {
 		t.Errorf("the witness shows %s", brief(&witness))
 	}
 	if code, text := f.cli(f.node(1), "cluster", "put", "k", "by the observer"); code != 0 {
-		t.Errorf("a write on the observer ends with %d: %s", code, text)
+		t.Errorf("a write on the observer exits with %d: %s", code, text)
 	}
 	f.reads(f.node(2), "k", "by the observer")
 	f.powerOff(f.node(1))

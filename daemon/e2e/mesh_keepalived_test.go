@@ -7,9 +7,9 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// Two nodes of a mesh beside a real keepalived in the same group: its adverts
-// count like any other's, a holder that is no member is shown by its address,
-// and what the members say to each other does not disturb it.
+// Two mesh nodes share a VRRP group with a real keepalived. Its adverts count like any other, a
+// holder that is not a member is shown by its address, and the members' traffic does not disturb
+// it.
 func TestMeshBesideKeepalived(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Keepalived, lab.Tcpdump, lab.Tshark)
@@ -29,7 +29,7 @@ func TestMeshBesideKeepalived(t *testing.T) {
 	f.holds(fleetVIP, "n1")
 	f.joined()
 
-	// keepalived takes the address by its priority; both members say who has it.
+	// keepalived preempts, and both members show it as the holder.
 	p := f.keepalived(foreign.Host, foreign.conf)
 	f.holds(fleetVIP, "n3")
 	for _, m := range f.nodes[:2] {
@@ -46,17 +46,17 @@ func TestMeshBesideKeepalived(t *testing.T) {
 		f.happened(m, `ALARM VI_1 advert from a non-member: 10\.7\.0\.3`)
 	}
 
-	// Stopped, it says so, and the first member follows.
+	// keepalived resigns when it stops, and the first member takes over.
 	from := lab.Now()
 	f.stop(p)
 	f.holds(fleetVIP, "n1")
-	farewell := f.from(t, from, "n3", fleetVRID, 0)
-	first := f.from(t, farewell.At, "n1", fleetVRID, 250)
-	t.Logf("n1 follows keepalived's farewell after %s, its skew is %s", first.At-farewell.At, f.down(1)-3*f.interval())
+	resignation := f.from(t, from, "n3", fleetVRID, 0)
+	first := f.from(t, resignation.At, "n1", fleetVRID, 250)
+	t.Logf("n1 takes over after keepalived's resignation in %s, its skew is %s", first.At-resignation.At, f.down(1)-3*f.interval())
 	f.cluster(f.node(2), "name the new holder", func(s *statusOf) bool { i := found(s); return i != nil && i.Owner == "n1" && i.Master == "" })
 
-	// Now keepalived is the backup of a member. VRRP between the members is
-	// blocked: the peer link keeps n2 quiet, the LAN keeps keepalived so.
+	// Now keepalived is the backup of a member, and VRRP between the members is blocked. The peer
+	// link keeps n2 a backup, and the adverts on the LAN do the same for keepalived.
 	foreign.conf = edit(t, foreign.conf, "priority 254", "priority 50")
 	p = f.keepalived(foreign.Host, foreign.conf)
 	f.says(p, `\(VI_1\) Entering BACKUP STATE`)
@@ -75,7 +75,7 @@ func TestMeshBesideKeepalived(t *testing.T) {
 	if text := p.Output(); strings.Contains(text, "bogus") || strings.Contains(text, "nvalid") || strings.Contains(text, "mismatch") {
 		t.Errorf("keepalived complains:\n%s", text)
 	}
-	all, err := packets.Stop(deadline(t, patience))
+	all, err := packets.Stop(deadline(t, waitTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}

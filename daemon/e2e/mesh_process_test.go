@@ -7,11 +7,11 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// freezeTime is how long a control process stands still.
+// freezeTime is how long a control process is frozen.
 const freezeTime = 10 * time.Second
 
-// The control process of the holder, and of a backup, is killed and frozen: no
-// advert is missed, no address moves, the others say so, and all is well again.
+// The control process of the holder, and of a backup, is killed and then frozen. No advert is
+// missed and no address moves. The other nodes report the outage, and the cluster recovers.
 func TestMeshClusterProcessKilledAndFrozen(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -32,14 +32,14 @@ func TestMeshClusterProcessKilledAndFrozen(t *testing.T) {
 			}, func() string { return "the old one" })
 			f.joined()
 			f.verdicts("")
-			// While it stands still the others know what it gossiped last, if need be
-			// before it was killed.
+			// During the freeze the others use its last gossip, which may date from before the
+			// kill.
 			frozen := f.pid(victim, pidMesh)
 			f.freeze(victim, frozen)
 			end := time.NewTimer(freezeTime)
 			defer end.Stop()
-			// The nodes that run answer within a second all the time, and soon
-			// say that the frozen one does not.
+			// The running nodes always reply within a second, and soon report the frozen one as
+			// unreachable.
 			slowest, said := time.Duration(0), false
 			for stopped := false; !stopped; {
 				at := lab.Now()
@@ -64,35 +64,34 @@ func TestMeshClusterProcessKilledAndFrozen(t *testing.T) {
 				t.Errorf("a status took %s", slowest)
 			}
 			if !said {
-				t.Errorf("%s has never said that %s does not answer", asked.Name(), victim.Name())
+				t.Errorf("%s never reported %s as unreachable", asked.Name(), victim.Name())
 			}
 			if code, text := f.cli(asked, "status"); code != 0 {
-				t.Errorf("status ends with %d: %s", code, text)
+				t.Errorf("status exits with %d: %s", code, text)
 			}
-			// Nothing depends on the process: the adverts on both wires go on.
+			// Adverts on the LAN and the peer link do not depend on the control process.
 			f.verdicts("")
 			f.thaw(victim, frozen)
 			f.joined()
 			f.agree()
 			f.alone(from, "n1", 0)
 			if f.pid(victim, pidMesh) != frozen {
-				t.Errorf("the control process was replaced while it stood still")
+				t.Errorf("the control process was replaced while it was frozen")
 			}
 		})
 	}
 }
 
-// verdicts checks on every node that answers itself that its own verdict is
-// the given one now.
+// verdicts checks that every node that replies currently has the given verdict.
 func (f *fleet) verdicts(want string) {
 	f.t.Helper()
 	for _, m := range f.nodes {
 		s, err := f.ask(m)
 		if err != nil {
-			continue // its control process stands still
+			continue // its control process is frozen
 		}
 		if i := found(&s); i == nil || i.Fencing.Verdict != want {
-			f.t.Errorf("%s says %s", m.Name(), brief(&s))
+			f.t.Errorf("%s reports %s", m.Name(), brief(&s))
 		}
 	}
 }

@@ -31,8 +31,8 @@ const (
 	pidMesh   = lab.RunDir + "/cluster.pid"
 )
 
-// fleet is some nodes and a client on one LAN. Where the mesh is apart, it has
-// a switch of its own.
+// fleet is a set of nodes and a client on one LAN. With the option apart, the mesh has its own
+// switch.
 type fleet struct {
 	*world
 	opt   fleetOptions
@@ -44,7 +44,7 @@ type member struct {
 	*lab.Host
 	conf, mesh string
 	proc       *lab.Proc
-	moved      string // the address that it has got since it was made
+	moved      string // an address that was added after the host was created
 }
 
 type fleetOptions struct {
@@ -58,7 +58,7 @@ type fleetOptions struct {
 	mesh   func(n int, text string) string
 }
 
-// newFleet makes the hosts; no daemon runs yet.
+// newFleet creates the hosts without starting a daemon.
 func newFleet(t *testing.T, opt fleetOptions) *fleet {
 	t.Helper()
 	lab.Require(t, lab.Nftables)
@@ -81,7 +81,7 @@ func newFleet(t *testing.T, opt fleetOptions) *fleet {
 	return f
 }
 
-// add makes the host of node n, with priority 250, 200, 150, ...
+// add creates the host of node n. The priorities are 250, 200, 150, ...
 func (f *fleet) add(n int) *member {
 	f.t.Helper()
 	ifaces := []lab.Iface{{Name: "eth0", Addr: netip.MustParsePrefix(fmt.Sprintf("10.7.0.%d/24", n))}}
@@ -143,7 +143,7 @@ func (f *fleet) meshConf(n int) string {
 `, n, f.meshAddr(n), f.meshAddr(1), f.meshAddr(2), f.meshAddr(3), f.opt.expect, gossipKey)
 }
 
-// interval is A.
+// interval returns the advert interval.
 func (f *fleet) interval() time.Duration {
 	s, err := strconv.ParseFloat(f.opt.advert, 64)
 	if err != nil {
@@ -152,13 +152,13 @@ func (f *fleet) interval() time.Duration {
 	return time.Duration(s * float64(time.Second))
 }
 
-// down is M of node n.
+// down returns the Master_Down_Interval of node n.
 func (f *fleet) down(n int) time.Duration {
 	a := f.interval()
 	return 3*a + a*time.Duration(256-int(fleetPriority(n)))/256
 }
 
-// node gives node n, counted from 1.
+// node returns node n, counted from 1.
 func (f *fleet) node(n int) *member { return f.nodes[n-1] }
 
 func (f *fleet) hostNamed(name string) *lab.Host {
@@ -180,8 +180,8 @@ func (f *fleet) start(m *member) *lab.Proc {
 	return m.proc
 }
 
-// startAll starts every node and waits until the first holds and, where there
-// is a mesh, all are joined and hear the holder on both wires.
+// startAll starts every node and waits until n1 is the holder. With a mesh it also waits for
+// joined.
 func (f *fleet) startAll() {
 	f.t.Helper()
 	for _, m := range f.nodes {
@@ -193,13 +193,13 @@ func (f *fleet) startAll() {
 	}
 }
 
-// joined waits until the nodes that run form one cluster with a leader that all
-// of them name, and hear the holder on both wires.
+// joined waits until the running nodes form one cluster with a leader, and hear the holder on both
+// the LAN and the peer link.
 func (f *fleet) joined() {
 	f.t.Helper()
 	for _, m := range f.nodes {
 		if m.running() {
-			f.cluster(m, "be joined and hear the holder on both wires", f.settled)
+			f.cluster(m, "be joined and hear the holder on the LAN and the peer link", f.settled)
 		}
 	}
 }
@@ -229,8 +229,8 @@ func (f *fleet) settled(s *status.Status) bool {
 	return s.Quorum.Have && s.Quorum.Leader != "" && s.Quorum.Voters == f.opt.expect && both(s, running)
 }
 
-// both says that a backup hears its holder on both wires, or a holder that
-// each other node does so.
+// both reports whether the node is the only holder, or is a backup that hears the holder on both
+// the LAN and the peer link.
 func both(s *status.Status, running int) bool {
 	i := found(s)
 	if i == nil || i.Owner == "" || len(i.Owners) > 1 || len(i.Peers) < running-1 {
@@ -247,7 +247,7 @@ func both(s *status.Status, running int) bool {
 	return false
 }
 
-// found is the fleet's instance in a status, nil where it is missing.
+// found returns the fleet's instance in a status, or nil.
 func found(s *status.Status) *status.Instance {
 	for i := range s.Instances {
 		if s.Instances[i].Name == fleetName {
@@ -266,7 +266,7 @@ func memberStatus(s *status.Status, name string) string {
 	return ""
 }
 
-// ask asks a node for the whole cluster.
+// ask queries a node for the status of the whole cluster.
 func (f *fleet) ask(m *member) (status.Status, error) {
 	dir, err := m.Outside(lab.RunDir)
 	if err != nil {
@@ -277,7 +277,7 @@ func (f *fleet) ask(m *member) (status.Status, error) {
 	return client.New(dir).Status(ctx)
 }
 
-// cluster waits for something in a node's status.
+// cluster waits until a node's status satisfies ok.
 func (f *fleet) cluster(m *member, what string, ok func(*status.Status) bool) status.Status {
 	f.t.Helper()
 	var s status.Status
@@ -289,7 +289,7 @@ func (f *fleet) cluster(m *member, what string, ok func(*status.Status) bool) st
 	return s
 }
 
-// brief is a status for the eye.
+// brief formats a status for failure messages.
 func brief(s *status.Status) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s quorum %+v members", s.Node, s.Quorum)
@@ -321,7 +321,7 @@ func (f *fleet) verdict(m *member, want string) *status.Instance {
 	return f.reports(m.Host, fleetName, "to have the verdict "+strconv.Quote(want), func(i *status.Instance) bool { return i.Fencing.Verdict == want })
 }
 
-// happened waits for an event of a node that the expression matches.
+// happened waits for an event on a node that matches expr.
 func (f *fleet) happened(m *member, expr string) string {
 	f.t.Helper()
 	re := regexp.MustCompile(expr)
@@ -340,7 +340,7 @@ func (f *fleet) happened(m *member, expr string) string {
 	return match
 }
 
-// history is what a node's event log has, oldest first.
+// history returns a node's event log, oldest first.
 func (f *fleet) history(m *member) []string {
 	dir, err := m.Outside(lab.RunDir)
 	if err != nil {
@@ -356,14 +356,13 @@ func (f *fleet) history(m *member) []string {
 	return out
 }
 
-// cli runs the program in a node as an operator would, and gives its exit code
-// and output.
+// cli runs keepmesh on a node as an operator would, and returns its exit code and output.
 func (f *fleet) cli(m *member, args ...string) (int, string) {
 	f.t.Helper()
 	return f.code(m.Host, append([]string{binary}, append(args, "--run-dir", lab.RunDir)...)...)
 }
 
-// pid reads the number of one of a node's processes.
+// pid reads one of a node's pid files.
 func (f *fleet) pid(m *member, file string) int {
 	f.t.Helper()
 	text := f.text(m.Host, file, `^\d+\n$`)
@@ -376,14 +375,14 @@ func (f *fleet) pid(m *member, file string) int {
 
 func (f *fleet) freeze(m *member, pid int) {
 	f.t.Helper()
-	if err := m.Freeze(deadline(f.t, patience), pid); err != nil {
+	if err := m.Freeze(deadline(f.t, waitTimeout), pid); err != nil {
 		f.t.Fatal(err)
 	}
 }
 
 func (f *fleet) thaw(m *member, pid int) {
 	f.t.Helper()
-	if err := m.Thaw(deadline(f.t, patience), pid); err != nil {
+	if err := m.Thaw(deadline(f.t, waitTimeout), pid); err != nil {
 		f.t.Fatal(err)
 	}
 }
@@ -395,7 +394,7 @@ func (f *fleet) killPID(m *member, pid int) {
 	}
 }
 
-// powerOff ends a host at once and gives the instant.
+// powerOff kills a host at once and returns the time.
 func (f *fleet) powerOff(m *member) time.Duration {
 	f.t.Helper()
 	if err := m.Kill(); err != nil {
@@ -421,18 +420,17 @@ func (f *fleet) boot(m *member) {
 	}
 }
 
-// drop puts a fault into force.
+// drop makes the switch drop an IP protocol on the given paths.
 func (f *fleet) drop(protocol uint8, paths ...lab.Path) *lab.Fault {
 	f.t.Helper()
-	x, err := f.DropProtocol(deadline(f.t, patience), protocol, paths...)
+	x, err := f.DropProtocol(deadline(f.t, waitTimeout), protocol, paths...)
 	if err != nil {
 		f.t.Fatal(err)
 	}
 	return x
 }
 
-// cutMesh drops everything that the nodes say to each other beside VRRP:
-// gossip, Raft and the peer link.
+// cutMesh drops all traffic between the nodes except VRRP: gossip, Raft and the peer link.
 func (f *fleet) cutMesh() []*lab.Fault {
 	f.t.Helper()
 	return []*lab.Fault{f.cutPort(7946), f.cutPort(7947)}
@@ -440,26 +438,25 @@ func (f *fleet) cutMesh() []*lab.Fault {
 
 func (f *fleet) cutPort(port uint16) *lab.Fault {
 	f.t.Helper()
-	x, err := f.DropPort(deadline(f.t, patience), port)
+	x, err := f.DropPort(deadline(f.t, waitTimeout), port)
 	if err != nil {
 		f.t.Fatal(err)
 	}
 	return x
 }
 
-// heal undoes faults and checks first that each met frames.
+// heal checks that each fault has matched frames, and undoes it.
 func (f *fleet) heal(faults ...*lab.Fault) {
 	f.t.Helper()
 	for _, x := range faults {
 		if hits, err := x.Hits(); err != nil || hits == 0 {
-			f.t.Errorf("the fault %q has met %d frames, %v", x, hits, err)
+			f.t.Errorf("the fault %q matched %d frames, %v", x, hits, err)
 		}
 		f.undo(x)
 	}
 }
 
-// dropInput lets nothing into one interface of a host, whereas what it sends
-// passes.
+// dropInput drops all frames to one interface of a host. Frames from it still pass.
 func (f *fleet) dropInput(m *member, iface string) (undo func()) {
 	f.t.Helper()
 	port, err := m.Port(iface)
@@ -473,8 +470,8 @@ func (f *fleet) dropInput(m *member, iface string) (undo func()) {
 	}
 }
 
-// alone checks by the tape and the kernels that one host alone advertised and
-// held since an instant, for at least as long as given.
+// alone uses the tape and the kernels to check that only host has advertised and held the address
+// since the given time. It first waits until atLeast has passed.
 func (f *fleet) alone(since time.Duration, host string, atLeast time.Duration) {
 	f.t.Helper()
 	if left := since + atLeast - lab.Now(); left > 0 {
@@ -493,13 +490,12 @@ func (f *fleet) alone(since time.Duration, host string, atLeast time.Duration) {
 	f.still(fleetVIP, host)
 }
 
-// takeover gives by how much a successor's first advert after an instant came
-// later than its own timer, which began with the other's last advert before
-// that instant.
+// takeover returns how much later than its own timer the successor sent its first advert after the
+// given time. The timer started with the previous holder's last advert before that time.
 func (f *fleet) takeover(after time.Duration, from string, to int) time.Duration {
 	f.t.Helper()
 	name := f.node(to).Name()
-	first := f.next(f.t, after, patience, name+" takes over", func(a heard) bool { return a.Host == name && a.VRID == fleetVRID })
+	first := f.next(f.t, after, waitTimeout, name+" takes over", func(a heard) bool { return a.Host == name && a.VRID == fleetVRID })
 	last := f.between(0, after, from, fleetVRID)
 	if len(last) == 0 {
 		f.t.Fatalf("%s has sent no advert before %s took over", from, name)
@@ -510,7 +506,8 @@ func (f *fleet) takeover(after time.Duration, from string, to int) time.Duration
 // prober starts a measurement from the client.
 func (f *fleet) prober() *lab.Prober {
 	f.t.Helper()
-	// Kernels ask for a neighbour again after a second: a lost question would be an outage.
+	// Resolve the VIP first. The kernel retries ARP only after a second, so a lost request would
+	// look like an outage.
 	f.code(f.hostNamed("client"), "ping", "-n", "-c1", "-W2", fleetVIP)
 	p, err := f.Probe(f.t.Context(), lab.ProbeOptions{Client: f.hostNamed("client"), VIP: netip.MustParseAddr(fleetVIP)})
 	if err != nil {
@@ -529,7 +526,7 @@ func (f *fleet) names() []string {
 	return out
 }
 
-// Short names for what the daemon answers.
+// Short names for the daemon's status types.
 type (
 	statusOf   = status.Status
 	instanceOf = status.Instance
@@ -540,7 +537,7 @@ type (
 
 func vipOf(text string) netip.Addr { return netip.MustParseAddr(text) }
 
-// contains says whether a line has the text in it.
+// contains reports whether any line contains text.
 func contains(lines []string, text string) bool {
 	return slices.ContainsFunc(lines, func(line string) bool { return strings.Contains(line, text) })
 }

@@ -39,14 +39,14 @@ func newAuthority(t *testing.T) *authority {
 	return a
 }
 
-// withOwnCertificates lets each node use the files that give writes.
+// withOwnCertificates configures each node to use the files that give writes.
 func withOwnCertificates(t *testing.T) func(int, string) string {
 	return func(_ int, text string) string {
 		return edit(t, text, "    data_dir", "    tls {\n        ca /etc/keepmesh/ca.pem\n        cert /etc/keepmesh/cert.pem\n        key /etc/keepmesh/key.pem\n    }\n    data_dir")
 	}
 }
 
-// give writes a certificate of a node that is valid until then.
+// give writes a certificate for a node that is valid until the given time.
 func (f *fleet) give(m *member, a *authority, until time.Time) {
 	f.t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -70,8 +70,8 @@ func (f *fleet) give(m *member, a *authority, until time.Time) {
 	f.write(m.Host, "/etc/keepmesh/key.pem", 0o600, string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private})))
 }
 
-// Certificates that end soon are warned of; renewed ones are read at a reload, and the
-// nodes go on meeting when the old ones have ended.
+// Certificates that expire soon cause a warning. Renewed ones are read on reload, and the nodes
+// still connect after the old ones have expired.
 func TestRenewedCertificates(t *testing.T) {
 	t.Parallel()
 	ca := newAuthority(t)
@@ -81,7 +81,7 @@ func TestRenewedCertificates(t *testing.T) {
 		f.give(m, ca, end)
 	}
 	f.startAll()
-	f.cluster(f.node(1), "warn of the end of a certificate", func(s *statusOf) bool {
+	f.cluster(f.node(1), "warn about an expiring certificate", func(s *statusOf) bool {
 		return strings.Contains(strings.Join(s.Warnings, "\n"), "the certificate of n2 expires on")
 	})
 	for _, m := range f.nodes {
@@ -96,5 +96,5 @@ func TestRenewedCertificates(t *testing.T) {
 	f.stop(m.proc)
 	f.start(m)
 	f.joined()
-	f.cluster(f.node(1), "warn no more", func(s *statusOf) bool { return !strings.Contains(strings.Join(s.Warnings, "\n"), "certificate") })
+	f.cluster(f.node(1), "drop the warning", func(s *statusOf) bool { return !strings.Contains(strings.Join(s.Warnings, "\n"), "certificate") })
 }

@@ -9,9 +9,8 @@ import (
 	"time"
 )
 
-// A scraper on another host reads http_listen of each node. The default address is
-// the node's own, where two daemons of one namespace would meet: that is said, and
-// nothing else suffers.
+// A scraper on another host reads each node's http_listen. If the port is in use, as with two
+// daemons in one namespace, the daemon logs that and nothing else is affected.
 func TestMetricsAreServedWhereTheConfigurationSays(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{mesh: func(n int, text string) string {

@@ -7,7 +7,7 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// newMember is a sync group of VI_1 and of a second instance with a mistake in it.
+// newMember returns a sync group of VI_1 and a second instance, which the edits make invalid.
 func newMember(edits ...string) func(t *testing.T, priority int) string {
 	return func(t *testing.T, priority int) string {
 		second := edit(t, quick("VI_2", 52, priority, "", gained), edits...)
@@ -15,10 +15,9 @@ func newMember(edits ...string) func(t *testing.T, priority int) string {
 	}
 }
 
-// A member that cannot run is added to a sync group on all nodes. The addresses that
-// worked go on working; who asked for the reload is told, and so is whoever looks,
-// until the file is mended.
-func TestNewMemberThatCannotRunTakesNobodyWithIt(t *testing.T) {
+// An invalid instance is added to a sync group on all nodes. The existing addresses keep working.
+// The reload reports the error, and so does status until the file is fixed.
+func TestInvalidNewMemberDoesNotBreakItsGroup(t *testing.T) {
 	t.Parallel()
 	for name, conf := range map[string]func(*testing.T, int) string{
 		"interface":  newMember("interface eth0", "interface eth9"),
@@ -43,31 +42,31 @@ func TestNewMemberThatCannotRunTakesNobodyWithIt(t *testing.T) {
 			for n, h := range []*lab.Host{a, b} {
 				w.write(h, lab.KeepalivedConf, 0o644, conf(t, 150-50*n))
 				if code, out := w.code(h, binary, "reload"); code != 2 || !strings.Contains(out, "keepalived.conf:") {
-					t.Errorf("reload on %s ends with %d:\n%s", h.Name(), code, out)
+					t.Errorf("reload on %s exits with %d:\n%s", h.Name(), code, out)
 				}
 			}
 			w.inState(a, "VI_1", "MASTER")
 			w.still(vip, "n1")
 			if code, out := w.code(a, binary, "status"); code != 0 || !strings.Contains(out, "keepalived.conf:") {
-				t.Errorf("status says nothing of the mistake:\n%s", out)
+				t.Errorf("status does not show the error:\n%s", out)
 			}
-			mended := newMember()
+			corrected := newMember()
 			for n, h := range []*lab.Host{a, b} {
-				w.write(h, lab.KeepalivedConf, 0o644, mended(t, 150-50*n))
+				w.write(h, lab.KeepalivedConf, 0o644, corrected(t, 150-50*n))
 				if code, out := w.code(h, binary, "reload"); code != 0 {
-					t.Errorf("the reload of the mended file on %s ends with %d:\n%s", h.Name(), code, out)
+					t.Errorf("the reload of the fixed file on %s exits with %d:\n%s", h.Name(), code, out)
 				}
 			}
 			w.holds(strings.TrimSuffix(gained, "/24"), "n1")
 			if _, out := w.code(a, binary, "status"); strings.Contains(out, "keepalived.conf:") {
-				t.Errorf("status still tells of the mended mistake:\n%s", out)
+				t.Errorf("status still shows the fixed error:\n%s", out)
 			}
 		})
 	}
 }
 
-// The preferred node is started with a mistake that takes addresses from its instance:
-// the other one, which has them all, holds them.
+// The preferred node starts with an error that drops addresses from its instance. The other node
+// has all of them and remains the holder.
 func TestNodeWithoutItsAddressesLeavesThemToTheOther(t *testing.T) {
 	t.Parallel()
 	for name, edits := range map[string][]string{
@@ -91,7 +90,7 @@ func TestNodeWithoutItsAddressesLeavesThemToTheOther(t *testing.T) {
 			w.holds("10.9.0.100", "n2")
 			w.holds("10.9.0.101", "n2")
 			var out string
-			w.eventually("a status that says why", func() (told bool) {
+			w.eventually("a status that says why", func() (ok bool) {
 				var code int
 				code, out = w.code(a, binary, "status")
 				return code == 0 && (strings.Contains(out, "keepalived.conf:") || strings.Contains(out, "eth9"))
@@ -100,8 +99,8 @@ func TestNodeWithoutItsAddressesLeavesThemToTheOther(t *testing.T) {
 	}
 }
 
-// A server whose block is misspelt stays in the table, and lvs says so.
-func TestServerStaysInTheTableOverAMistake(t *testing.T) {
+// A real server whose block is misspelt stays in the table, and lvs reports the error.
+func TestServerStaysInTheTableAfterAConfigError(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	h := w.host("n1", "eth0", "10.9.0.1/24")
@@ -110,9 +109,9 @@ func TestServerStaysInTheTableOverAMistake(t *testing.T) {
 	before := len(w.lvs(h).VirtualServers[0].RealServers)
 	w.write(h, lab.KeepalivedConf, 0o644, strings.Replace(webConf, "real_server", "real_sever", 1))
 	if code, out := w.code(h, binary, "reload"); code != 2 {
-		t.Errorf("reload ends with %d:\n%s", code, out)
+		t.Errorf("reload exits with %d:\n%s", code, out)
 	}
 	if l := w.lvs(h); len(l.VirtualServers[0].RealServers) != before || len(l.Mistakes) != 1 {
-		t.Errorf("after the mistake: %+v", l)
+		t.Errorf("after the invalid reload: %+v", l)
 	}
 }

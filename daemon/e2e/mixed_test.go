@@ -9,9 +9,10 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// With failover_speed quick the address has one holder at most beside a member of a release
-// without short leases and beside a keepalived, and nobody is replaced sooner than all of them know.
-func TestQuickBesideTheFormerReleaseAndKeepalived(t *testing.T) {
+// With failover_speed quick, the address has at most one holder in a group with a member of a
+// release without short leases, or with a keepalived. The failover time is never shorter than all
+// of them support.
+func TestQuickBesideThePreviousReleaseAndKeepalived(t *testing.T) {
 	old := released(t, "6d93264")
 	t.Parallel()
 	lab.Require(t, lab.Root, lab.RealTime, lab.Keepalived)
@@ -34,7 +35,7 @@ func TestQuickBesideTheFormerReleaseAndKeepalived(t *testing.T) {
 	why := func(want string) {
 		t.Helper()
 		var last string
-		f.eventually(fmt.Sprintf("n1 to be replaced as it should be (%q)", want), func() bool {
+		f.eventually(fmt.Sprintf("the failover time of n1 to have the expected brake (%q)", want), func() bool {
 			s, err := f.ask(f.node(2))
 			i := found(&s)
 			if err != nil || i == nil || i.Replaced == nil || i.Owner != "n1" {

@@ -13,7 +13,7 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// moments is in how many places of a start, and of an end, something happens.
+// moments returns at how many points of a startup or shutdown a fault is injected.
 func moments() int {
 	if n, err := strconv.Atoi(os.Getenv("KEEPMESH_MOMENTS")); err == nil {
 		return n
@@ -21,11 +21,11 @@ func moments() int {
 	return 4
 }
 
-// short is a daemon that tells its states by scripts.
+// short is a daemon that reports its states through notify scripts.
 type short struct {
 	*world
 	h     *lab.Host
-	start time.Duration // how long it takes here
+	start time.Duration // measured on this machine
 	stop  time.Duration
 }
 
@@ -67,7 +67,7 @@ func (s *short) begin() *lab.Proc {
 	return p
 }
 
-// stop_ ends the daemon and looks whether it has left everything as it was.
+// stop_ stops the daemon and checks that it has left nothing behind.
 func (s *short) stop_(p *lab.Proc) {
 	s.t.Helper()
 	if err := p.Signal(syscall.SIGTERM); err != nil {
@@ -78,9 +78,9 @@ func (s *short) stop_(p *lab.Proc) {
 
 func (s *short) ended(p *lab.Proc) {
 	s.t.Helper()
-	status, err := p.Wait(deadline(s.t, patience))
+	status, err := p.Wait(deadline(s.t, waitTimeout))
 	if err != nil || status.Code != 0 {
-		s.t.Errorf("the daemon ended with %v, %v:\n%s", status, err, p.Output())
+		s.t.Errorf("the daemon exited with %v, %v:\n%s", status, err, p.Output())
 	}
 	if got := s.addresses(s.h); !slices.Equal(got, []string{"eth0 10.9.0.1/24"}) {
 		s.t.Errorf("addresses are left: %v", got)
@@ -97,11 +97,11 @@ func (s *short) ended(p *lab.Proc) {
 		}
 	}
 	if err != nil || last["VI_1"] != "STOP" || last["G"] != "STOP" {
-		s.t.Errorf("the scripts were told %q, %v\n%s", lines, err, p.Output())
+		s.t.Errorf("the scripts received %q, %v\n%s", lines, err, p.Output())
 	}
 }
 
-// child gives a process of the daemon by its role, 0 while there is none.
+// child returns the pid of the daemon's process with the given role, or 0.
 func (s *short) child(role string) int {
 	list, err := s.h.Processes()
 	if err != nil {
@@ -126,7 +126,7 @@ var shocks = map[string]func(*short, *lab.Proc) bool{
 			return false
 		}
 		all, err := s.h.Processes()
-		// Not to the scripts, which it would end.
+		// Skip the scripts, which SIGHUP would kill.
 		pids := tree[:1]
 		for _, q := range all {
 			if q.PPID == tree[0] {
@@ -142,7 +142,7 @@ func (s *short) killChild(role string) bool {
 	return pid != 0 && s.h.Signal(sigKILL, pid) == nil
 }
 
-func TestTroubleAtAnyMomentOfTheStart(t *testing.T) {
+func TestFaultAtAnyMomentOfStartup(t *testing.T) {
 	t.Parallel()
 	for name, do := range shocks {
 		t.Run(name, func(t *testing.T) {
@@ -153,7 +153,7 @@ func TestTroubleAtAnyMomentOfTheStart(t *testing.T) {
 				at := s.start * time.Duration(n) / time.Duration(moments())
 				time.Sleep(at)
 				did := do(s, p)
-				s.eventually(fmt.Sprintf("the address, after trouble at %s (%v)", at, did), func() bool {
+				s.eventually(fmt.Sprintf("the address, after a fault at %s (%v)", at, did), func() bool {
 					ok, err := s.h.Holds(mustAddr("10.9.0.101"))
 					return err == nil && ok
 				}, p.Output)
@@ -164,7 +164,7 @@ func TestTroubleAtAnyMomentOfTheStart(t *testing.T) {
 	}
 }
 
-func TestTroubleAtAnyMomentOfTheEnd(t *testing.T) {
+func TestFaultAtAnyMomentOfShutdown(t *testing.T) {
 	t.Parallel()
 	more := map[string]func(*short, *lab.Proc) bool{"TERM": func(s *short, p *lab.Proc) bool { return p.Signal(syscall.SIGTERM) == nil }}
 	for name, do := range shocks {
@@ -194,7 +194,7 @@ func TestTroubleAtAnyMomentOfTheEnd(t *testing.T) {
 	}
 }
 
-func TestStopAtAnyMomentOfTheStart(t *testing.T) {
+func TestStopAtAnyMomentOfStartup(t *testing.T) {
 	t.Parallel()
 	s := newShort(t)
 	for n := range 3 * moments() {
@@ -204,11 +204,11 @@ func TestStopAtAnyMomentOfTheStart(t *testing.T) {
 	}
 }
 
-// The others end by themselves when the first process dies, whatever they are doing.
-func TestFirstProcessDiesAtAnyMoment(t *testing.T) {
+// The other processes exit by themselves when the guardian dies, whatever they are doing.
+func TestGuardianDiesAtAnyMoment(t *testing.T) {
 	t.Parallel()
 	for _, ending := range []bool{false, true} {
-		t.Run(map[bool]string{false: "of the start", true: "of the end"}[ending], func(t *testing.T) {
+		t.Run(map[bool]string{false: "during startup", true: "during shutdown"}[ending], func(t *testing.T) {
 			t.Parallel()
 			s := newShort(t)
 			for n := range 2 * moments() {
@@ -222,16 +222,16 @@ func TestFirstProcessDiesAtAnyMoment(t *testing.T) {
 				at := span * time.Duration(n) / time.Duration(2*moments())
 				time.Sleep(at)
 				_ = p.Signal(sigKILL)
-				s.eventually(fmt.Sprintf("the end of all, %s", at), func() bool {
+				s.eventually(fmt.Sprintf("all processes to exit, after a kill at %s", at), func() bool {
 					list, err := s.h.Processes()
 					return err == nil && len(list) == 0
 				}, func() string { return fmt.Sprint(s.h.Processes()) + p.Output() })
 				if got := s.addresses(s.h); !slices.Equal(got, []string{"eth0 10.9.0.1/24"}) {
-					t.Errorf("after %s there are left: %v", at, got)
+					t.Errorf("after a kill at %s, addresses are left: %v", at, got)
 				}
 			}
 			p := s.begin()
-			s.says(p, "Startup complete") // what the others left is gone
+			s.says(p, "Startup complete") // it has cleaned up after the earlier runs
 			s.stop_(p)
 		})
 	}

@@ -8,8 +8,8 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/status"
 )
 
-// Somebody makes the MTU smaller than the advert of a hundred addresses: it goes in
-// pieces, and the backup stays one.
+// The MTU is lowered below the size of an advert with a hundred addresses. The advert is
+// fragmented, and the backup does not take over.
 func TestAdvertsAboveTheMTUAreHeard(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)

@@ -7,8 +7,8 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// net_namespace, and -s before it, choose where the daemon works: addresses and
-// adverts are there and nowhere else.
+// net_namespace, or -s which overrides it, selects the daemon's network namespace. Addresses and
+// adverts appear only there.
 func TestNetworkNamespaceOfTheConfiguration(t *testing.T) {
 	t.Parallel()
 	for _, x := range []struct {
@@ -16,7 +16,7 @@ func TestNetworkNamespaceOfTheConfiguration(t *testing.T) {
 		flags      []string
 	}{
 		{"net_namespace", "net_namespace inner\n", nil},
-		{"-s before it", "net_namespace nowhere\n", []string{"-s", "inner"}},
+		{"-s overrides it", "net_namespace nowhere\n", []string{"-s", "inner"}},
 	} {
 		for _, program := range []string{"keepalived", "keepmesh"} {
 			t.Run(x.name+" "+program, func(t *testing.T) {
@@ -34,7 +34,7 @@ func TestNetworkNamespaceOfTheConfiguration(t *testing.T) {
 				inner("ip addr add 10.7.0.1/24 dev eth0")
 				p := programs[program](w, h, x.conf+quick("VI_1", 51, 100, "", "10.9.0.100/24"), x.flags...)
 				w.eventually("the address inside", func() bool { return strings.Contains(inner("ip addr show dev eth0"), "10.9.0.100/24") }, p.Output)
-				if got := w.course(0, 51); len(got) > 0 {
+				if got := w.sequence(0, 51); len(got) > 0 {
 					t.Errorf("outside there were the adverts %v", got)
 				}
 				if w.sees(h, "ip addr", "10.9.0.100") {
@@ -42,15 +42,15 @@ func TestNetworkNamespaceOfTheConfiguration(t *testing.T) {
 				}
 				w.stop(p)
 				if strings.Contains(inner("ip addr"), "10.9.0.100") {
-					t.Error("the address stays")
+					t.Error("the address was not removed")
 				}
 			})
 		}
 	}
 }
 
-// What a daemon that was killed as a whole has left in its namespace, purge finds
-// there, called from outside as a service does.
+// purge, called from outside the namespace as a service unit does, cleans up what a killed daemon
+// left inside it.
 func TestPurgeInTheNamespaceOfTheConfiguration(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns, lab.Root)
@@ -66,7 +66,7 @@ func TestPurgeInTheNamespaceOfTheConfiguration(t *testing.T) {
 	inner("ip addr add 10.7.0.1/24 dev eth0")
 	p := w.keepmesh(h, "net_namespace inner\n"+quick("VI_1", 51, 100, "", "10.9.0.100/24"))
 	w.eventually("the address inside", func() bool { return strings.Contains(inner("ip addr show dev eth0"), "10.9.0.100/24") }, p.Output)
-	if err := p.Crash(deadline(t, patience)); err != nil {
+	if err := p.Crash(deadline(t, waitTimeout)); err != nil {
 		t.Fatal(err)
 	}
 	w.run(h, binary, "purge", "-f", lab.KeepalivedConf)

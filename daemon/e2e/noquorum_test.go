@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// Two of three nodes are off. What needs a majority says so, who is missing and what helps,
-// and nothing of how the cluster keeps its values.
+// Two of three nodes are off. Commands that need a majority report that, name the missing nodes and
+// the fix, and do not mention internal storage keys.
 func TestCommandsWithoutAQuorum(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast})
@@ -31,17 +31,17 @@ func TestCommandsWithoutAQuorum(t *testing.T) {
 		code, text := f.cli(last, strings.Fields(command)...)
 		want := cannot + ": there is no quorum, 1 of 3 voters can write and 2 are needed; bring back n1 or n2"
 		if code != 1 || !strings.Contains(text, "keepmesh: "+want) || strings.Contains(text, "config/") || strings.Contains(text, "cluster/") || strings.Contains(text, "[y/N]") {
-			t.Errorf("%q ends with %d: %s", command, code, text)
+			t.Errorf("%q exits with %d: %s", command, code, text)
 		}
 	}
 	if code, text := f.cli(last, "config", "plan", "/etc/keepalived/new.conf"); code != 1 || !strings.Contains(text, "the configuration cannot be pushed: there is no quorum") {
-		t.Errorf("config plan ends with %d: %s", code, text)
+		t.Errorf("config plan exits with %d: %s", code, text)
 	}
-	// It has the only copy that anybody can reach.
+	// It has the only reachable copy of the data.
 	if code, text := f.cli(last, "cluster", "reset"); code != 1 || !strings.Contains(text, "keepmesh cluster recover") {
-		t.Errorf("reset ends with %d: %s", code, text)
+		t.Errorf("reset exits with %d: %s", code, text)
 	}
 	if code, text := f.cli(last, "cluster", "recover", "--yes"); code != 0 {
-		t.Errorf("recover ends with %d: %s", code, text)
+		t.Errorf("recover exits with %d: %s", code, text)
 	}
 }

@@ -9,9 +9,8 @@ import (
 	"time"
 )
 
-// What load balancers ask follows who answers for the address: over a takeover, and
-// when the holder stands still. Events outlive the process that saw them, and stand in
-// one order on every node.
+// The endpoints that load balancers poll follow the holder, through a takeover and a stall. Events
+// survive the process that recorded them, and are listed in a consistent order.
 func TestHealthAndEvents(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{mesh: func(n int, text string) string {
@@ -46,8 +45,8 @@ func TestHealthAndEvents(t *testing.T) {
 			t.Errorf("n%d answers %d to %s: %s", x.n, got, x.path, text)
 		}
 	}
-	// The holder's vrrp process stands still: the kernel silences it, and n1 says no
-	// before n2 says yes.
+	// The holder's vrrp process stalls and the kernel silences it. n1 must stop reporting itself as
+	// the holder before n2 starts to.
 	first := f.node(1)
 	pid := f.pid(first, pidVRRP)
 	f.freeze(first, pid)
@@ -59,7 +58,7 @@ func TestHealthAndEvents(t *testing.T) {
 		return two == 200
 	}, func() string { return "" })
 	if both {
-		t.Error("both said that they hold")
+		t.Error("both nodes reported themselves as the holder")
 	}
 	becomes(1, "/healthz", 503)
 	f.thaw(first, pid)

@@ -11,7 +11,7 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// step is a command of docs/cluster.md, and the comment behind it: where to run it.
+// step is a command from docs/cluster.md, and the node that its comment says to run it on.
 type step struct{ command, where string }
 
 // manual reads the commands of one section of docs/cluster.md.
@@ -38,8 +38,8 @@ func manual(t *testing.T, section string) []step {
 	return out
 }
 
-// do runs a step as it stands there; the nodes' names are those of the lab, and the token is
-// that which an earlier command printed.
+// do runs a step as written, with the lab's node names and the token that an earlier command
+// printed.
 func (f *fleet) do(s step, token *string) string {
 	f.t.Helper()
 	on := f.nodes
@@ -67,7 +67,7 @@ func (f *fleet) do(s step, token *string) string {
 		case words[0] == "keepmesh":
 			code, text := f.cli(m, words[1:]...)
 			if code != 0 {
-				f.t.Fatalf("%q on %s ends with %d: %s", s.command, m.Name(), code, text)
+				f.t.Fatalf("%q on %s exits with %d: %s", s.command, m.Name(), code, text)
 			}
 			if line := joining.FindString(text); line != "" {
 				*token = strings.Fields(line)[3]
@@ -80,13 +80,13 @@ func (f *fleet) do(s step, token *string) string {
 	return all.String()
 }
 
-// The commands of the manual, on three nodes and a fourth host that is new. The address is
-// held all the time.
+// The manual's commands are run on three nodes and a new fourth host. The address is held
+// throughout.
 func TestManualAddReplaceRemoveAndKeys(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		section string
-		gone    bool // n3 has lost its power before
+		gone    bool // n3 loses power first
 		members string
 	}{
 		{"Add a node", false, "n1 n2 n3 n4"},

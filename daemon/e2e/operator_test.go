@@ -11,25 +11,25 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// gapText is what a move prints of the time in which nobody was reached.
+// gapText matches the outage time that a move prints.
 var gapText = regexp.MustCompile(`no holder for (\d+) ms`)
 
-// moved runs a command that moves the address and checks its gap: a successor waits
-// its skew, which is less than an interval, and no more.
+// moved runs a command that moves the address, and checks the reported gap. A successor waits at
+// most its skew time, which is less than one interval.
 func (f *fleet) moved(m *member, args ...string) {
 	f.t.Helper()
 	code, text := f.cli(m, args...)
 	gap := gapText.FindStringSubmatch(text)
 	if code != 0 || gap == nil {
-		f.t.Fatalf("%s on %s ends with %d:\n%s", strings.Join(args, " "), m.Name(), code, text)
+		f.t.Fatalf("%s on %s exits with %d:\n%s", strings.Join(args, " "), m.Name(), code, text)
 	}
 	if ms, err := strconv.Atoi(gap[1]); err != nil || time.Duration(ms)*time.Millisecond > f.interval()+200*time.Millisecond {
-		f.t.Errorf("%s: nobody was reached for %s ms", strings.Join(args, " "), gap[1])
+		f.t.Errorf("%s: the address was unreachable for %s ms", strings.Join(args, " "), gap[1])
 	}
 }
 
-// An address is moved from any node, stays where it was moved to, and is taken over
-// as always when its new holder dies. When the hold is over nothing is left of it.
+// An address can be moved from any node, stays on the target, and fails over as usual when its new
+// holder dies. Nothing is left of the priority override after it expires.
 func TestFailoverMovesAnAddressForAWhile(t *testing.T) {
 	t.Parallel()
 	for _, policy := range []string{"availability", "quorum"} {
@@ -40,7 +40,7 @@ func TestFailoverMovesAnAddressForAWhile(t *testing.T) {
 			}})
 			f.startAll()
 			if code, text := f.cli(f.node(2), "failover", fleetName, "--to", "n1"); code == 0 || !strings.Contains(text, "n1 already holds VI_1") {
-				t.Errorf("a move to the holder ends with %d: %s", code, text)
+				t.Errorf("a move to the holder exits with %d: %s", code, text)
 			}
 			f.moved(f.node(2), "failover", fleetVIP, "--to", "n3")
 			f.holds(fleetVIP, "n3")
@@ -48,9 +48,9 @@ func TestFailoverMovesAnAddressForAWhile(t *testing.T) {
 			f.still(fleetVIP, "n3") // although two others have higher priorities
 			f.moved(f.node(2), "failover", fleetVIP, "--to", "n2")
 			f.pass(4 * f.interval())
-			f.still(fleetVIP, "n2") // what was wanted of n3 before is void
+			f.still(fleetVIP, "n2") // the earlier override for n3 was cancelled
 			if code, text := f.cli(f.node(3), "drill", fleetName); code != 0 || len(gapText.FindAllString(text, -1)) != 2 {
-				t.Errorf("a drill ends with %d: %s", code, text)
+				t.Errorf("a drill exits with %d: %s", code, text)
 			}
 			f.still(fleetVIP, "n2")
 			f.moved(f.node(2), "failover", fleetVIP, "--to", "n3")
@@ -66,9 +66,8 @@ func TestFailoverMovesAnAddressForAWhile(t *testing.T) {
 	}
 }
 
-// In a drill the holder's process fails for real, and the report tells who had the
-// address after that, for how long nobody did, and the way back. A member that is dead is
-// in nobody's way.
+// A drill really fails the holder's process. The report shows who took over, how long there was no
+// holder, and the failback. A dead member does not block the drill.
 func TestDrillWithAFailure(t *testing.T) {
 	for way, who := range map[string]string{"frozen": "n2", "killed": "n[12]"} {
 		t.Run(way, func(t *testing.T) {
@@ -83,7 +82,7 @@ func TestDrillWithAFailure(t *testing.T) {
 			code, text := f.cli(asked, "drill", fleetVIP, "--way", way)
 			want := regexp.MustCompile(`n1 was ` + way + ` at .*\nn1 answered last at \S+ ` + who + `.* had the address at \S+ \(no holder for (\d+) ms\)\ntaken over after (\d+) ms; VRRP timers: 2218 to 3218 ms`)
 			if code != 0 || !want.MatchString(text) {
-				t.Fatalf("it ends with %d:\n%s", code, text)
+				t.Fatalf("it exits with %d:\n%s", code, text)
 			}
 			t.Log(text)
 			f.still(fleetVIP, "n1")
@@ -92,7 +91,7 @@ func TestDrillWithAFailure(t *testing.T) {
 	}
 }
 
-// Two nodes that never had a quorum, with a keepalived of a priority between theirs.
+// Two nodes that never had a quorum run beside a keepalived whose priority is between theirs.
 func TestFailoverBesideKeepalivedWithoutAQuorum(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, conf: func(n int, text string) string {
@@ -107,27 +106,27 @@ func TestFailoverBesideKeepalivedWithoutAQuorum(t *testing.T) {
 	f.holds(fleetVIP, "n1")
 	f.cluster(f.node(1), "hear the other member", func(s *statusOf) bool { i := found(s); return i != nil && len(i.Peers) == 1 && i.Peers[0].Live })
 	if code, text := f.cli(f.node(1), "preflight"); code != 0 || !strings.Contains(text, "2 nodes, 2 directions") {
-		t.Errorf("preflight ends with %d:\n%s", code, text)
+		t.Errorf("preflight exits with %d:\n%s", code, text)
 	}
-	// The keepalived, of which nobody knows before, should be the first by some milliseconds.
+	// The keepalived, which the nodes have not seen yet, should win by a few milliseconds.
 	if code, text := f.cli(f.node(1), "drill", fleetName, "--way", "frozen"); code != 0 || !regexp.MustCompile(`(10\.7\.0\.3|n2) had the address at (?s:.*)(10\.7\.0\.3|n2) released the address`).MatchString(text) {
-		t.Errorf("a drill ends with %d:\n%s", code, text)
+		t.Errorf("a drill exits with %d:\n%s", code, text)
 	}
 	f.cluster(f.node(1), "hold alone again", func(s *statusOf) bool { i := found(s); return i != nil && i.Owner == "n1" && len(i.Owners) == 0 })
 	f.moved(f.node(1), "failover", fleetName)
 	f.holds(fleetVIP, "n2")
 	f.pass(5 * f.interval())
 	f.still(fleetVIP, "n2")
-	// In maintenance both members leave it to the keepalived, which nobody sees.
+	// In maintenance, both members leave the address to the keepalived, which is a silent backup.
 	if code, text := f.cli(f.node(1), "maintenance", "on", "--reason", "new kernel"); code != 0 {
-		t.Errorf("maintenance of a backup ends with %d: %s", code, text)
+		t.Errorf("maintenance of a backup exits with %d: %s", code, text)
 	}
 	if code, text := f.cli(f.node(2), "maintenance", "on"); code == 0 || !strings.Contains(text, "n1 (in maintenance)") || !strings.Contains(text, "--force") {
-		t.Errorf("maintenance of the last known node ends with %d: %s", code, text)
+		t.Errorf("maintenance of the last known node exits with %d: %s", code, text)
 	}
 	f.moved(f.node(2), "maintenance", "on", "--force")
 	f.holds(fleetVIP, "n3")
-	// The last ones take it all the same, and say so.
+	// With no other router left, a member in maintenance takes the address anyway.
 	f.stop(p)
 	f.eventually("a member to hold", func() bool {
 		got, err := f.Holders(vipOf(fleetVIP))
@@ -135,9 +134,9 @@ func TestFailoverBesideKeepalivedWithoutAQuorum(t *testing.T) {
 	}, func() string { return "" })
 }
 
-// A keepalived that has held the address is remembered while it is a silent backup, and
-// named before anything moves.
-func TestAKeepalivedThatMayTakeItBackIsNamedFirst(t *testing.T) {
+// A keepalived that once held the address is remembered while it is a silent backup, and a failover
+// warns about it before anything moves.
+func TestFailoverWarnsOfAKeepalivedThatMayPreempt(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, conf: func(n int, text string) string {
 		switch n {
@@ -156,23 +155,23 @@ func TestAKeepalivedThatMayTakeItBackIsNamedFirst(t *testing.T) {
 	f.stop(f.node(1).proc)
 	f.holds(fleetVIP, "n3")
 	if code, text := f.cli(f.node(2), "failover", fleetName); code == 0 || !strings.Contains(text, "n2 has nopreempt, and 10.7.0.3 is outside the mesh and cannot be asked to resign") {
-		t.Errorf("taking it from a keepalived with nopreempt ends with %d: %s", code, text)
+		t.Errorf("taking it from a keepalived with nopreempt exits with %d: %s", code, text)
 	}
 	f.start(f.node(1))
-	f.cluster(f.node(2), "be told that n1 holds", func(s *statusOf) bool { i := found(s); return i != nil && i.Owner == "n1" && i.Held == status.ByOne })
+	f.cluster(f.node(2), "know that n1 is the holder", func(s *statusOf) bool { i := found(s); return i != nil && i.Owner == "n1" && i.Held == status.ByOne })
 	const named = "note: 10.7.0.3 (outside the mesh) has priority 220, and n2 has 200"
 	if code, text := f.cli(f.node(2), "failover", fleetName, "--dry-run"); code != 0 || !strings.HasPrefix(text, named) {
-		t.Errorf("a dry run ends with %d: %s", code, text)
+		t.Errorf("a dry run exits with %d: %s", code, text)
 	}
 	f.still(fleetVIP, "n1")
 	if code, text := f.cli(f.node(2), "failover", fleetName); code != 0 || !strings.HasPrefix(text, named) {
-		t.Errorf("the move ends with %d: %s", code, text)
+		t.Errorf("the move exits with %d: %s", code, text)
 	}
 	f.holds(fleetVIP, "n2")
 }
 
-// A node that was away does not know that its address was moved on meanwhile, and is told.
-func TestAFailoverOutdatesThoseBeforeIt(t *testing.T) {
+// A node that was down during a later failover learns that its own override is obsolete.
+func TestFailoverSupersedesEarlierOnes(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{})
 	f.startAll()
@@ -181,7 +180,7 @@ func TestAFailoverOutdatesThoseBeforeIt(t *testing.T) {
 	f.holds(fleetVIP, "n1")
 	f.moved(f.node(1), "failover", fleetName, "--to", "n3")
 	if code, text := f.cli(f.node(3), "maintenance", "n2"); code != 1 || !strings.Contains(text, "n2 is unreachable") {
-		t.Errorf("asked whether a node that is off is in maintenance, the code is %d: %s", code, text)
+		t.Errorf("querying the maintenance of a node that is off exits with %d: %s", code, text)
 	}
 	f.powerOn(f.node(2))
 	f.joined()
@@ -192,9 +191,9 @@ func TestAFailoverOutdatesThoseBeforeIt(t *testing.T) {
 	}
 }
 
-// What would happen if a node came back that is off: the others know what it ran, whether
-// by itself or as all nodes do.
-func TestSimulateKnowsWhatANodeRanThatIsOff(t *testing.T) {
+// simulate can predict the return of a node that is off, because the others know its configuration,
+// whether that was its own file or a pushed version.
+func TestSimulateKnowsTheConfigurationOfANodeThatIsOff(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast})
 	f.startAll()
@@ -204,7 +203,7 @@ func TestSimulateKnowsWhatANodeRanThatIsOff(t *testing.T) {
 		f.powerOff(f.node(1))
 		f.holds(fleetVIP, "n2")
 		if code, text := f.cli(f.node(3), "simulate", "n1 starts"); code != 0 || !want.MatchString(text) {
-			t.Errorf("it ends with %d:\n%s", code, text)
+			t.Errorf("it exits with %d:\n%s", code, text)
 		}
 	}
 	f.eventually("n3 to keep the others' files", func() bool {
@@ -215,24 +214,24 @@ func TestSimulateKnowsWhatANodeRanThatIsOff(t *testing.T) {
 	f.powerOn(f.node(1))
 	f.joined()
 	if code, text := f.cli(f.node(3), "config", "push", "--yes", "--now"); code != 0 {
-		t.Fatalf("the push ends with %d:\n%s", code, text)
+		t.Fatalf("the push exits with %d:\n%s", code, text)
 	}
 	answers()
 }
 
-// A node in maintenance stays so over a restart of the daemon and a reboot, and takes
-// its addresses back when it is over.
+// Maintenance survives a restart of the daemon and a reboot, and the node takes its addresses back
+// when it ends.
 func TestMaintenanceOutlivesARestart(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast})
 	f.startAll()
 	first := f.node(1)
 	if code, text := f.cli(f.node(3), "maintenance", "n1"); code != 3 {
-		t.Errorf("asked before, the code is %d: %s", code, text)
+		t.Errorf("the query before the maintenance exits with %d: %s", code, text)
 	}
 	for _, args := range [][]string{{"maintenance", "n9"}, {"maintenance", "on", "n9"}} {
 		if code, text := f.cli(f.node(3), args...); code != 1 || !strings.Contains(text, `there is no node "n9"; the nodes are n1, n2, n3`) {
-			t.Errorf("%q ends with %d: %s", args, code, text)
+			t.Errorf("%q exits with %d: %s", args, code, text)
 		}
 	}
 	f.moved(f.node(3), "maintenance", "on", "n1", "--reason", "new kernel", "--for", "1h")
@@ -241,7 +240,7 @@ func TestMaintenanceOutlivesARestart(t *testing.T) {
 	f.start(first)
 	f.joined()
 	var text string
-	f.eventually("n3 to know it while n1 is off", func() bool { // not before n1 has said it
+	f.eventually("n3 to know it while n1 is off", func() bool { // only after n1 has gossiped it
 		f.powerOff(first)
 		var code int
 		code, text = f.cli(f.node(3), "maintenance", "n1")
@@ -254,10 +253,10 @@ func TestMaintenanceOutlivesARestart(t *testing.T) {
 	f.alone(from, "n2", 0)
 	f.shows(f.node(2), `n1 has been in maintenance for .*: new kernel`)
 	if code, text := f.cli(f.node(3), "maintenance", "n1", "--json"); code != 0 || !strings.Contains(text, `"in_maintenance": true`) {
-		t.Errorf("asked during it, the code is %d: %s", code, text)
+		t.Errorf("the query during the maintenance exits with %d: %s", code, text)
 	}
 	if code, text := f.cli(f.node(3), "maintenance", "off", "n1"); code != 0 {
-		t.Errorf("its end: %d, %s", code, text)
+		t.Errorf("maintenance off exits with %d: %s", code, text)
 	}
 	f.holds(fleetVIP, "n1")
 }

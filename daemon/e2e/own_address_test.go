@@ -11,8 +11,8 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// ownAddress is a fleet in which n2 has the virtual address as its own, and another one for
-// the mesh. n1 holds it: on n2 it stays, and may not answer.
+// ownAddress returns a fleet in which the virtual address is also n2's own address, and the mesh
+// uses another one. While n1 is the holder, n2 keeps the address but must not answer for it.
 func ownAddress(t *testing.T) (f *fleet, m *member) {
 	t.Helper()
 	f = newFleet(t, fleetOptions{apart: true, advert: fast, mesh: underQuorum("")})
@@ -27,8 +27,8 @@ func ownAddress(t *testing.T) (f *fleet, m *member) {
 	return f, m
 }
 
-// onlyFirst checks that nobody but n1 answers while something is done to a node. Its daemon
-// is a new one each time: after some deaths it waits for long until it starts a process again.
+// onlyFirst checks that only n1 answers while do acts on a node. The node's daemon is restarted
+// each time, because its respawn backoff grows with each crash.
 func (f *fleet) onlyFirst(m *member, what string, do func()) {
 	f.t.Helper()
 	if err := lab.Repeat(3, func() error {
@@ -52,7 +52,7 @@ func (f *fleet) onlyFirst(m *member, what string, do func()) {
 	}
 }
 
-// another waits for the successor of a node's vrrp process.
+// another waits until a node's vrrp process has been replaced.
 func (f *fleet) another(m *member, was int) {
 	f.t.Helper()
 	f.eventually("another vrrp process", func() bool {
@@ -61,14 +61,14 @@ func (f *fleet) another(m *member, was int) {
 	}, m.proc.Output)
 }
 
-// Whatever dies: what needs a lease does not answer without one, until another process looks
-// after it.
+// Whichever process dies, an address that needs a lease stays silent without one until another
+// process takes charge of it.
 func TestOwnAddressIsSilentWhateverDies(t *testing.T) {
 	t.Parallel()
 	f, m := ownAddress(t)
-	for name, sig := range map[string]syscall.Signal{"is killed": sigKILL, "is told to end": syscall.SIGTERM} {
+	for name, sig := range map[string]syscall.Signal{"is killed": sigKILL, "is terminated": syscall.SIGTERM} {
 		f.onlyFirst(m, "the vrrp process "+name, func() {
-			for range 3 { // each time it is away for longer
+			for range 3 { // the respawn delay grows each time
 				was := f.pid(m, pidVRRP)
 				if err := m.Signal(sig, was); err != nil {
 					t.Fatal(err)
@@ -78,18 +78,18 @@ func TestOwnAddressIsSilentWhateverDies(t *testing.T) {
 		})
 	}
 	gone := func() {
-		f.eventually("the end of all processes", func() bool {
+		f.eventually("all processes to exit", func() bool {
 			list, err := m.Processes()
 			return err == nil && len(list) == 0
 		}, func() string { return fmt.Sprint(m.Processes()) })
 	}
-	f.onlyFirst(m, "the first process dies", func() {
+	f.onlyFirst(m, "the guardian dies", func() {
 		f.signal(m.proc, sigKILL)
 		gone()
 		f.start(m)
 	})
 	f.onlyFirst(m, "all die, and the unit cleans up and starts the daemon again", func() {
-		if err := m.proc.Crash(deadline(t, patience)); err != nil {
+		if err := m.proc.Crash(deadline(t, waitTimeout)); err != nil {
 			t.Fatal(err)
 		}
 		f.pass(500 * time.Millisecond)
@@ -99,8 +99,8 @@ func TestOwnAddressIsSilentWhateverDies(t *testing.T) {
 	})
 }
 
-// A daemon that was told to end leaves the host as it was, whatever has died before.
-func TestOwnAddressAnswersAfterTheEnd(t *testing.T) {
+// A cleanly stopped daemon leaves the host as it was, whichever processes died earlier.
+func TestOwnAddressAnswersAfterAStop(t *testing.T) {
 	t.Parallel()
 	f, m := ownAddress(t)
 	f.stop(f.node(1).proc)
@@ -115,7 +115,7 @@ func TestOwnAddressAnswersAfterTheEnd(t *testing.T) {
 		}
 	}
 	f.stop(m.proc)
-	ended("told to end")
+	ended("stopped")
 	for deaths := 1; deaths <= 2; deaths++ {
 		f.start(m)
 		f.says(m.proc, "Startup complete")
@@ -128,12 +128,12 @@ func TestOwnAddressAnswersAfterTheEnd(t *testing.T) {
 		}
 		f.says(m.proc, "process=vrrp.*delay="+strconv.Itoa(deaths-1)+"s")
 		f.stop(m.proc)
-		ended(fmt.Sprintf("told to end after %d deaths of the vrrp process", deaths))
+		ended(fmt.Sprintf("stopped after %d deaths of the vrrp process", deaths))
 	}
 	f.start(m)
 	f.says(m.proc, "Startup complete")
 	f.pass(time.Second)
-	if err := m.proc.Crash(deadline(t, patience)); err != nil {
+	if err := m.proc.Crash(deadline(t, waitTimeout)); err != nil {
 		t.Fatal(err)
 	}
 	if code, _ := f.code(f.hostNamed("client"), "ping", "-n", "-c1", "-W1", fleetVIP); code == 0 {

@@ -8,9 +8,9 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// The owner of an address has it without the daemon, and no other: it is MASTER at
-// once, advertises from it, gets it back from a backup after a power loss, and keeps
-// it when the daemon ends. What it only shares goes.
+// The address owner has the virtual address as its only real one. It is MASTER at once, advertises
+// from that address, reclaims it from a backup after a power loss, and keeps it when the daemon
+// stops. The instance's other addresses are removed.
 func TestOwnerAdvertisesFromItsOnlyAddress(t *testing.T) {
 	t.Parallel()
 	const own = "10.9.0.1"
@@ -21,7 +21,7 @@ func TestOwnerAdvertisesFromItsOnlyAddress(t *testing.T) {
 			w := newWorld(t)
 			a, b := w.host("n1", "eth0", own+"/24"), w.host("n2", "eth0", "10.9.0.2/24")
 			if backup == "keepalived" {
-				// Otherwise its kernel hides the owner from it while it has the address.
+				// Otherwise its kernel drops the owner's adverts while it has the address itself.
 				w.run(b, "sysctl", "-w", "net.ipv4.conf.eth0.accept_local=1")
 			}
 			conf := func(priority int, body string) string {
@@ -47,7 +47,7 @@ func TestOwnerAdvertisesFromItsOnlyAddress(t *testing.T) {
 				t.Fatal(err)
 			}
 			w.holds(own, "n2")
-			if err := a.Boot(deadline(t, patience)); err != nil {
+			if err := a.Boot(deadline(t, waitTimeout)); err != nil {
 				t.Fatal(err)
 			}
 			p := start()
@@ -58,7 +58,7 @@ func TestOwnerAdvertisesFromItsOnlyAddress(t *testing.T) {
 
 			w.stop(p)
 			if got := w.addresses(a); !slices.Equal(got, []string{"eth0 " + own + "/24"}) {
-				t.Errorf("after the end the owner has %v", got)
+				t.Errorf("after the stop the owner has %v", got)
 			}
 			w.holds(pairVIP, "n2")
 		})

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// What a browser makes of the page while the holder is gone. Over the network nothing
-// is changed without a token that may write.
+// A browser shows the page while the holder is down. Nothing can be changed over the network
+// without a write token.
 func TestPageInABrowserDuringAFault(t *testing.T) {
 	t.Parallel()
 	needChromium(t)
@@ -69,7 +69,7 @@ func TestPageInABrowserDuringAFault(t *testing.T) {
 	f.holds(fleetVIP, "n3")
 	f.happened(f.node(3), `operator VI_1 script from 10\.7\.0\.200`)
 
-	// The page's own node dies: it goes on with another one.
+	// The node that serves the page dies, and the page switches to another one.
 	f.powerOff(f.node(3))
 	b.shows("#moved", "n3 is unreachable")
 	b.shows("#held", "n2")

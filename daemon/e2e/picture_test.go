@@ -10,16 +10,16 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// shell runs a line of shell on a host.
+// shell runs a shell command on a host.
 func (w *world) shell(h *lab.Host, line string) string {
 	w.t.Helper()
 	return w.run(h, "sh", "-c", line).Stdout
 }
 
-// A virtual address that an older daemon or an interfaces file has left with another
-// prefix length answers beside its holder: it goes from a backup, and gives way on a
-// holder. So does what another program adds later.
-func TestAddressWithAnotherPrefixLengthGoes(t *testing.T) {
+// A virtual address that an older daemon or an interfaces file left with another prefix length
+// would answer alongside the holder. It is removed from a backup and replaced on a holder. The same
+// applies if another program adds it later.
+func TestAddressWithAnotherPrefixLengthIsRemoved(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	a, b := w.dual(1), w.dual(2)
@@ -41,12 +41,12 @@ func TestAddressWithAnotherPrefixLengthGoes(t *testing.T) {
 	w.eventually("none on the backup again", func() bool { return has(b) == "" }, func() string { return has(b) + q.Output() })
 	w.stop(p)
 	if got := has(a); got != "" {
-		t.Errorf("after the end there is %s", got)
+		t.Errorf("after the stop there is %s", got)
 	}
 }
 
-// udev renames by an intermediate name, while the daemon does not run. The address does
-// not stay on the interface that has another name.
+// udev renames an interface through an intermediate name while the daemon is frozen. The address
+// must not stay on the renamed interface.
 func TestInterfaceRenamedInTwoStepsKeepsNothing(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -56,11 +56,11 @@ func TestInterfaceRenamedInTwoStepsKeepsNothing(t *testing.T) {
 	w.keepmesh(b, dynamic+quick("VI_1", 51, 100, "", pairVIP+"/24"))
 	w.holds(pairVIP, "n1")
 	vrrp := w.family(a)["vrrp"]
-	if err := a.Freeze(deadline(t, patience), vrrp); err != nil {
+	if err := a.Freeze(deadline(t, waitTimeout), vrrp); err != nil {
 		t.Fatal(err)
 	}
 	w.shell(a, "ip link set eth0 down && ip link set eth0 name rename2 && ip link set rename2 name ens3 && ip link set ens3 up")
-	if err := a.Thaw(deadline(t, patience), vrrp); err != nil {
+	if err := a.Thaw(deadline(t, waitTimeout), vrrp); err != nil {
 		t.Fatal(err)
 	}
 	w.holds(pairVIP, "n2")
@@ -68,7 +68,8 @@ func TestInterfaceRenamedInTwoStepsKeepsNothing(t *testing.T) {
 	w.holds(pairVIP, "n1")
 }
 
-// A card is replaced: another one gets the name. The virtual interface moves to it.
+// A network card is replaced, and the new one gets its name. The virtual interface moves to the new
+// card.
 func TestVirtualInterfaceFollowsTheNameOfItsParent(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns, lab.Root)
@@ -87,8 +88,8 @@ func TestVirtualInterfaceFollowsTheNameOfItsParent(t *testing.T) {
 	w.eventually("the address again, on one virtual interface", there, p.Output)
 }
 
-// A converted server whose own, only address becomes the virtual one is not cut off: not
-// by the start, nor by a kill, nor by the end.
+// A converted server whose only address becomes the virtual one is not cut off by a start, a kill
+// or a stop.
 func TestHostKeepsItsOnlyAddress(t *testing.T) {
 	t.Parallel()
 	for _, length := range []string{"/24", ""} {
@@ -101,7 +102,7 @@ func TestHostKeepsItsOnlyAddress(t *testing.T) {
 			conf := quick("VI_1", 51, 100, "", "10.9.0.100"+length)
 			p := w.keepmesh(a, conf)
 			w.inState(a, "VI_1", "MASTER")
-			if err := p.Crash(deadline(t, patience)); err != nil {
+			if err := p.Crash(deadline(t, waitTimeout)); err != nil {
 				t.Fatal(err)
 			}
 			p = w.keepmesh(a, conf)
@@ -109,7 +110,7 @@ func TestHostKeepsItsOnlyAddress(t *testing.T) {
 			w.run(b, "ping", "-c", "1", "-W", "2", "10.9.0.100")
 			w.stop(p)
 			if got := w.addresses(a); !slices.Equal(got, []string{"eth0 10.9.0.100/24"}) {
-				t.Errorf("after the end the host has %v", got)
+				t.Errorf("after the stop the host has %v", got)
 			}
 			if out := flaps.Output(); strings.Contains(out, "Deleted") && strings.Contains(out, "10.9.0.100/24") {
 				t.Errorf("the host was without its address:\n%s", out)
@@ -118,8 +119,8 @@ func TestHostKeepsItsOnlyAddress(t *testing.T) {
 	}
 }
 
-// An address owner whose address is the only one of its interface keeps it in FAULT, and is
-// silent: a backup answers for it then.
+// An address owner in FAULT keeps the address if it is the interface's only one, but stays silent
+// so that a backup can answer for it.
 func TestOwnerInFaultIsSilent(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Root)
@@ -146,15 +147,15 @@ func TestOwnerInFaultIsSilent(t *testing.T) {
 	w.stop(p)
 }
 
-// watchAddresses writes down every change of a host's IPv4 addresses.
+// watchAddresses records every change of a host's IPv4 addresses.
 func (w *world) watchAddresses(t *testing.T, h *lab.Host) *lab.Proc {
 	t.Helper()
 	p, err := h.Start(lab.Cmd{Argv: []string{"ip", "-4", "monitor", "address"}})
 	return w.started(h, p, err)
 }
 
-// Another program puts a route of its own in the place of a virtual one: the kernel
-// tells of that in its own way.
+// Another program replaces a virtual route with its own, which the kernel reports differently from
+// a deletion.
 func TestReplacedRouteComesBack(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -174,8 +175,8 @@ func TestReplacedRouteComesBack(t *testing.T) {
 	}
 }
 
-// A bridge or a bond takes another MAC address: what is held there is announced again,
-// as after a takeover.
+// When the MAC address changes, as on a bridge or a bond, the held addresses are announced again as
+// after a takeover.
 func TestAnotherMACAddressIsAnnounced(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -191,8 +192,8 @@ func TestAnotherMACAddressIsAnnounced(t *testing.T) {
 	}, p.Output)
 }
 
-// A hardening script that is run again takes away what a virtual interface needs.
-func TestSettingsUnderAVirtualInterfaceAreMended(t *testing.T) {
+// Rerunning a hardening script resets the sysctls that a virtual interface needs.
+func TestSysctlsOfAVirtualInterfaceAreRestored(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns, lab.Root)
 	w := newWorld(t)
@@ -201,11 +202,11 @@ func TestSettingsUnderAVirtualInterfaceAreMended(t *testing.T) {
 	w.holds(pairVIP, "n1")
 	read := func(name string) string { return strings.TrimSpace(w.shell(a, "cat /proc/sys/net/ipv4/conf/"+name)) }
 	w.shell(a, "cd /proc/sys/net/ipv4/conf && echo 0 >vrrp.51/accept_local && echo 1 >vrrp.51/rp_filter && echo 1 >all/rp_filter")
-	w.eventually("the settings as they have to be", func() bool {
+	w.eventually("the sysctls to be restored", func() bool {
 		return read("all/rp_filter")+read("vrrp.51/rp_filter")+read("vrrp.51/accept_local") == "001"
 	}, p.Output)
 	begin := time.Now()
-	w.shell(a, "echo 0 >/proc/sys/net/ipv4/conf/vrrp.51/arp_ignore") // nobody is told of this one
-	w.eventually("the setting that is looked at now and then", func() bool { return read("vrrp.51/arp_ignore") == "1" }, p.Output)
+	w.shell(a, "echo 0 >/proc/sys/net/ipv4/conf/vrrp.51/arp_ignore") // the kernel sends no notification for this one
+	w.eventually("the polled sysctl to be restored", func() bool { return read("vrrp.51/arp_ignore") == "1" }, p.Output)
 	t.Logf("found after %s", time.Since(begin).Round(time.Millisecond))
 }

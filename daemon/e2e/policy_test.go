@@ -5,9 +5,9 @@ import (
 	"testing"
 )
 
-// The fencing policy is one for all nodes: a file that differs says so and changes
-// nothing, until all say the same.
-func TestFencingPolicyIsOneForAllNodes(t *testing.T) {
+// All nodes use one fencing policy. A file that differs causes an alarm and has no effect until all
+// files agree.
+func TestFencingPolicyIsTheSameOnAllNodes(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{mesh: func(n int, text string) string {
 		if n == 3 {
@@ -19,7 +19,7 @@ func TestFencingPolicyIsOneForAllNodes(t *testing.T) {
 	goesBy := func(policy string) {
 		t.Helper()
 		for _, m := range f.nodes {
-			f.cluster(m, "go by "+policy, func(s *statusOf) bool { i := found(s); return i != nil && i.Fencing.Policy == policy })
+			f.cluster(m, "use the policy "+policy, func(s *statusOf) bool { i := found(s); return i != nil && i.Fencing.Policy == policy })
 		}
 	}
 	says := func(what string, differs bool) {
@@ -32,18 +32,18 @@ func TestFencingPolicyIsOneForAllNodes(t *testing.T) {
 			return said == differs
 		})
 	}
-	says("say that n3 has another file", true)
+	says("report that n3's file differs", true)
 	goesBy("availability")
-	// It is so from its next start, whoever else is there.
+	// This also holds from its next start, whichever other nodes are up.
 	f.stop(f.node(3).proc)
 	f.start(f.node(3))
-	says("say it after a restart too", true)
+	says("report it after a restart too", true)
 	goesBy("availability")
 	for _, m := range f.nodes[:2] {
 		m.mesh = underQuorum("")(0, m.mesh)
 		f.rewrite(m, "cluster_name edge", "cluster_name edge")
 	}
 	goesBy("quorum")
-	says("say no more", false)
+	says("clear the alarm", false)
 	f.holds(fleetVIP, "n1")
 }

@@ -42,7 +42,7 @@ func notifiedFleet(t *testing.T, speed, script string) *fleet {
 	return f
 }
 
-// notes returns those of all nodes, in order.
+// notes returns the notes of all nodes, sorted by time.
 func (f *fleet) notes() (all []note) {
 	for _, m := range f.nodes {
 		text, _ := m.ReadFile(notesFile) // it does not exist before the first script
@@ -85,7 +85,7 @@ func (f *fleet) primary(name string) {
 	}, func() string { return strings.Join(last, ", ") })
 }
 
-// holderFaults each take the address from n1, wait for n2's scripts, and end.
+// holderFaults each take the address from n1, wait for n2's scripts, and undo the fault.
 var holderFaults = map[string]func(f *fleet, n1 *member){
 	"cut off": func(f *fleet, _ *member) {
 		a, b := f.cut(1, 2), f.cut(1, 3)
@@ -115,9 +115,9 @@ var holderFaults = map[string]func(f *fleet, n1 *member){
 		}, n1.proc.Output)
 	},
 	"maintenance": func(f *fleet, n1 *member) {
-		f.obeys(n1, "maintenance", "on")
+		f.mustCLI(n1, "maintenance", "on")
 		f.primary("n2")
-		f.obeys(n1, "maintenance", "off")
+		f.mustCLI(n1, "maintenance", "off")
 	},
 	"daemon stops": func(f *fleet, n1 *member) {
 		f.stop(n1.proc)

@@ -8,13 +8,13 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// Where every node holds an address, the first one leaves its own to another before it
-// has a new version: one that takes the address away there takes it from nobody.
+// If every node holds an address, the canary hands its own over before it applies the new version.
+// A version that breaks the address there then causes no outage.
 func TestPushWhereEveryNodeHoldsSomething(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{})
 	f.startAll()
-	// n3 is first among equals. It holds the address that is watched.
+	// n3 is the canary when all nodes are otherwise equal. It holds the probed address.
 	order := func(best, next, last string) string {
 		return strings.NewReplacer("@n1 priority 250", "@"+best+" priority 250", "@n2 priority 200", "@"+next+" priority 200", "@n3 priority 150", "@"+last+" priority 150").Replace(pushText(""))
 	}
@@ -31,10 +31,10 @@ func TestPushWhereEveryNodeHoldsSomething(t *testing.T) {
 	bad := "vrrp_script chk_never {\n    script /bin/false\n    interval 1\n    fall 1\n}\n" +
 		strings.Replace(order("n3", "n1", "n2"), "    advert_int 1\n", "    advert_int 1\n@n3 track_script {\n@n3     chk_never\n@n3 }\n", 1)
 	if code, out := f.push(f.node(1), bad+text, "--watch", "6s"); code == 0 || !strings.Contains(out, "VI_1 is in FAULT on n3") || !strings.Contains(out, "to n3, then") {
-		t.Errorf("the push ends with %d:\n%s", code, out)
+		t.Errorf("the push exits with %d:\n%s", code, out)
 	}
 	if len(f.between(since, 0, "n1", fleetVRID)) == 0 {
-		t.Error("n1 has never had the address of n3")
+		t.Error("n1 never held the address of n3")
 	}
 	f.holds(fleetVIP, "n3")
 	f.unbroken(p, time.Second) // n1 waits its Skew_Time

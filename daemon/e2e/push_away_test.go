@@ -5,8 +5,7 @@ import (
 	"testing"
 )
 
-// A node that was away for three versions starts with the newest: it never has what
-// the cluster has given up.
+// A node that missed three versions starts with the newest, and never runs an obsolete one.
 func TestPushedWhileANodeWasAway(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{})
@@ -30,7 +29,7 @@ func TestPushedWhileANodeWasAway(t *testing.T) {
 	f.version(away, 4)
 	f.joined()
 	if out := away.proc.Output(); strings.Contains(out, "reload") {
-		t.Errorf("it has started with something else first:\n%s", out)
+		t.Errorf("it started with another version first:\n%s", out)
 	}
 	f.unbroken(p, 0)
 	f.holds("10.7.0.102", "n1")

@@ -8,7 +8,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/status"
 )
 
-// A text that cuts the node off which has it first is undone there by that node alone.
+// A version that cuts the canary off is rolled back by the canary itself.
 func TestPushThatBlocksTheMeshIsUndone(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{})
@@ -17,7 +17,7 @@ func TestPushThatBlocksTheMeshIsUndone(t *testing.T) {
 	routes := "static_routes {\n@n3 blackhole 10.7.0.1/32\n@n3 blackhole 10.7.0.2/32\n}\n"
 	code, out := f.push(f.node(1), routes+pushText("", second+"/24"), "--watch", "20s")
 	if code == 0 || !strings.Contains(out, "n3 has become unreachable") {
-		t.Errorf("the push ends with %d:\n%s", code, out)
+		t.Errorf("the push exits with %d:\n%s", code, out)
 	}
 	for _, m := range f.nodes {
 		f.version(m, 1)
@@ -27,8 +27,8 @@ func TestPushThatBlocksTheMeshIsUndone(t *testing.T) {
 	f.holds(second)
 }
 
-// A keepalived in the group would refuse the new adverts and hold the address as well:
-// it is named, and the push needs --force.
+// A keepalived in the group would reject the new adverts and hold the address too. The push names
+// it and requires --force.
 func TestPushNamesAKeepalivedThatItWouldLeaveBehind(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{})
@@ -42,18 +42,18 @@ func TestPushNamesAKeepalivedThatItWouldLeaveBehind(t *testing.T) {
 	f.pushed(f.node(1), pushText(""), "--now")
 	next := strings.Replace(pushText(""), "virtual_router_id 51", "virtual_router_id 77", 1)
 	if code, out := f.push(f.node(2), next, "--now"); code == 0 || !strings.Contains(out, "10.7.0.50") || !strings.Contains(out, "--force") {
-		t.Errorf("the push ends with %d:\n%s", code, out)
+		t.Errorf("the push exits with %d:\n%s", code, out)
 	}
-	// Before 2.3.3 it refuses another list of addresses too.
+	// Before 2.3.3, keepalived also rejects a different list of addresses.
 	if code, out := f.push(f.node(2), pushText("", second+"/24"), "--now"); code == 0 || !strings.Contains(out, "10.7.0.50") {
-		t.Errorf("the push of an address more ends with %d:\n%s", code, out)
+		t.Errorf("the push of another address exits with %d:\n%s", code, out)
 	}
 	f.holds(fleetVIP, "old")
 }
 
-// Whoever goes on with the former text would hold the address beside the others, for whatever
-// reason the push does not reach it. A node without power keeps nothing from being pushed.
-func TestPushIsRefusedWhereANodeWouldGoOnHolding(t *testing.T) {
+// A node that keeps the previous version, for whatever reason the push does not reach it, would
+// hold the address alongside the others. A node without power does not block the push.
+func TestPushIsRefusedIfANodeWouldKeepHolding(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{})
 	f.startAll()
@@ -62,19 +62,19 @@ func TestPushIsRefusedWhereANodeWouldGoOnHolding(t *testing.T) {
 	refused := func(why string, args ...string) {
 		t.Helper()
 		if code, out := f.push(f.node(2), next, append(args, "--now")...); code == 0 || !strings.Contains(out, why) {
-			t.Errorf("the push ends with %d, want %q:\n%s", code, why, out)
+			t.Errorf("the push exits with %d, want %q:\n%s", code, why, out)
 		}
 	}
 	refused("n1 is skipped", "--skip", "n1")
 	if code, out := f.cli(f.node(1), "config", "detach"); code != 0 {
-		t.Fatalf("detach ends with %d: %s", code, out)
+		t.Fatalf("detach exits with %d: %s", code, out)
 	}
 	refused("Run `keepmesh config release` on n1")
 	if code, out := f.cli(f.node(1), "config", "release"); code != 0 {
-		t.Fatalf("release ends with %d: %s", code, out)
+		t.Fatalf("release exits with %d: %s", code, out)
 	}
 	f.run(f.node(1).Host, "nft", "table inet f { chain i { type filter hook input priority 0; meta l4proto { tcp, udp } th dport { 7946, 7947 } drop; meta l4proto { tcp, udp } th sport { 7946, 7947 } drop; }; }")
-	f.cluster(f.node(2), "miss n1", func(s *statusOf) bool {
+	f.cluster(f.node(2), "see n1 as dead", func(s *statusOf) bool {
 		return slices.ContainsFunc(s.Members, func(m status.Member) bool { return m.Name == "n1" && m.Status == "dead" })
 	})
 	refused("n1 is on the LAN")

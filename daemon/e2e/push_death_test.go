@@ -19,13 +19,13 @@ func (f *fleet) leader() *member {
 			return m
 		}
 	}
-	f.t.Fatal("the leader is nobody")
+	f.t.Fatal("the leader is not one of the nodes")
 	return nil
 }
 
-// Whoever dies during a push, all nodes end on one version, and the address has one
-// holder all the time.
-func TestSomebodyDiesDuringAPush(t *testing.T) {
+// Whichever process dies during a push, all nodes end up on one version, and the address always has
+// one holder.
+func TestProcessDiesDuringAPush(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{})
 	f.startAll()
@@ -35,12 +35,12 @@ func TestSomebodyDiesDuringAPush(t *testing.T) {
 		victim func() *member
 	}{
 		{"the control process of the leader", f.leader},
-		{"the control process of the node that has it first", func() *member { return f.node(3) }},
+		{"the control process of the canary", func() *member { return f.node(3) }},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			f.joined()
 			before := f.kept(f.node(2))
-			// The pushing command is gone at once, and with it the one who wanted it.
+			// The push command exits early, so no client is waiting for the result.
 			f.write(f.node(2).Host, pushFile, 0o600, pushText("", fmt.Sprintf("10.7.0.%d/24", 110+before)))
 			f.code(f.node(2).Host, "timeout", "2", binary, "config", "push", "--yes", "--watch", "4s", "--run-dir", lab.RunDir, pushFile)
 			victim := c.victim()
@@ -53,24 +53,24 @@ func TestSomebodyDiesDuringAPush(t *testing.T) {
 			for _, m := range f.nodes {
 				f.version(m, want)
 			}
-			t.Logf("version %d was in force, %d is", before, want)
+			t.Logf("version %d was active, now %d is", before, want)
 		})
 	}
 	f.alone(lab.Now(), "n1", 2*time.Second)
 }
 
-// A host that loses its power in whatever step of a push leaves the others with one
-// version, which it has too when it is back, and the address with one holder. In one step
-// it is back when the push is over, in the others while that is still being undone.
+// A host loses power in each step of a push. The other nodes end up on one version, which the host
+// also runs after it returns, and the address has one holder. In one step the host returns after
+// the push is over, and in the others during the rollback.
 func TestAHostDiesInEachStepOfAPush(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		victim func(*fleet) *member
-		away   string // the step after which it is away for long
+		away   string // the step in which it stays off until the push is over
 	}{
 		{"the leader", (*fleet).leader, "n2 has it"},
 		{"the pushing node", func(f *fleet) *member { return f.node(2) }, "confirming"},
-		{"the node that has it first", func(f *fleet) *member { return f.node(3) }, "n3 has it"},
+		{"the canary", func(f *fleet) *member { return f.node(3) }, "n3 has it"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -84,8 +84,8 @@ func TestAHostDiesInEachStepOfAPush(t *testing.T) {
 	}
 }
 
-// dies pushes a text from n2, and has a host lose its power in a step of that. It is
-// back when the push is over, or soon: when the others have begun to undo it.
+// dies pushes a version from n2 and powers a host off in the given step. The host returns when the
+// push is over or, if soon is set, when the rollback has started.
 func (f *fleet) dies(victim *member, step, text string, soon bool) {
 	f.t.Helper()
 	witness := f.node(1)
@@ -116,15 +116,15 @@ func (f *fleet) dies(victim *member, step, text string, soon bool) {
 			return regexp.MustCompile(`"node": "` + node + `",\s+"runs": \{[^}]*\},\s+"on_trial": true`).MatchString(pending)
 		})
 	} else {
-		reach("the push to wait for somebody", func() bool { return strings.Contains(pending, `"state": "confirming"`) })
+		reach("the push to wait for confirmation", func() bool { return strings.Contains(pending, `"state": "confirming"`) })
 	}
 	if step == "undoing" {
 		if code, out := f.cli(witness, "config", "abort"); code != 0 {
-			f.t.Errorf("abort ends with %d: %s", code, out)
+			f.t.Errorf("abort exits with %d: %s", code, out)
 		}
 	}
 	f.powerOff(victim)
-	// What has become of the dead host is certain when its own deadline is over.
+	// The dead host's state is certain only after its own trial deadline has passed.
 	off := true
 	for end := deadline(f.t, 2*time.Minute); !strings.Contains(pending, `"kept"`) || strings.Contains(pending, `"push": {`); {
 		if off && soon && strings.Contains(pending, `"state": "undoing"`) {
@@ -132,9 +132,9 @@ func (f *fleet) dies(victim *member, step, text string, soon bool) {
 			off = false
 		}
 		if end.Err() != nil {
-			f.t.Fatalf("%s has died when %s, and the push does not end: %s", victim.Name(), step, pending)
+			f.t.Fatalf("%s died in the step %s, and the push does not finish: %s", victim.Name(), step, pending)
 		}
-		f.pass(250 * time.Millisecond)      // commands without a pause would take the processor from the daemons
+		f.pass(250 * time.Millisecond)      // a busy loop would starve the daemons of CPU
 		f.cli(witness, "config", "confirm") // refused as long as there is nothing to confirm
 		_, pending = f.cli(witness, "config", "pending", "--json")
 	}
@@ -147,6 +147,6 @@ func (f *fleet) dies(victim *member, step, text string, soon bool) {
 		f.version(m, want)
 	}
 	f.holds(fleetVIP, "n1")
-	f.t.Logf("%s dies when %s: all end on version %d", victim.Name(), step, want)
+	f.t.Logf("%s dies in the step %s: all end up on version %d", victim.Name(), step, want)
 	f.unbroken(p, limit)
 }

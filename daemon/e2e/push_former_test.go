@@ -2,9 +2,9 @@ package e2e
 
 import "testing"
 
-// While nodes are upgraded one by one the cluster's configuration can be changed, also
-// where a node of the former release leads the cluster and so the push.
-func TestPushBesideTheFormerRelease(t *testing.T) {
+// The configuration can be pushed during a rolling upgrade, even if a node of the previous release
+// leads the cluster and therefore the push.
+func TestPushBesideThePreviousRelease(t *testing.T) {
 	old := released(t)
 	t.Parallel()
 	f := newFleet(t, fleetOptions{})
@@ -25,11 +25,11 @@ func TestPushBesideTheFormerRelease(t *testing.T) {
 	for elections := 0; ; elections++ {
 		leader := f.leader()
 		if leader == last {
-			t.Logf("the node of the former release leads after %d elections", elections)
+			t.Logf("the node of the previous release leads after %d elections", elections)
 			break
 		}
 		if elections == 40 {
-			t.Fatal("the node of the former release is never elected")
+			t.Fatal("the node of the previous release is never elected")
 		}
 		upgrade(leader)
 	}

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// Every node knows a sync group, who could hold it and who does, also one that has left
-// the cluster's configuration and sees another.
-func TestSyncGroupIsOneForAllNodes(t *testing.T) {
+// Every node knows a sync group, its candidates and its holder. That includes a detached node whose
+// own configuration differs.
+func TestSyncGroupIsKnownToAllNodes(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{})
 	f.startAll()
@@ -17,7 +17,7 @@ func TestSyncGroupIsOneForAllNodes(t *testing.T) {
 	group := func(what string, ok func(holder, nodes, differs string) bool) {
 		t.Helper()
 		for _, m := range f.nodes {
-			f.cluster(m, "say that the group "+what, func(s *statusOf) bool {
+			f.cluster(m, "report that the group "+what, func(s *statusOf) bool {
 				for _, g := range s.Groups {
 					var differs []string
 					for _, d := range g.Differs {
@@ -35,21 +35,21 @@ func TestSyncGroupIsOneForAllNodes(t *testing.T) {
 		return holder == "n1" && nodes == "n1 n2 n3" && differs == ""
 	})
 	if code, out := f.cli(f.node(3), "config", "detach"); code != 0 {
-		t.Fatalf("detach ends with %d: %s", code, out)
+		t.Fatalf("detach exits with %d: %s", code, out)
 	}
-	group("is another on n3", func(_, _, differs string) bool { return differs == "n3 lacks VI_2" })
+	group("differs on n3", func(_, _, differs string) bool { return differs == "n3 lacks VI_2" })
 	if _, out := f.cli(f.node(1), "status"); !strings.Contains(out, "detached from the cluster's configuration") {
 		t.Errorf("status does not say that n3 is detached:\n%s", out)
 	}
 	if code, out := f.cli(f.node(3), "config", "release"); code != 0 {
-		t.Fatalf("release ends with %d: %s", code, out)
+		t.Fatalf("release exits with %d: %s", code, out)
 	}
 	group("is the same on all", func(_, _, differs string) bool { return differs == "" })
-	// A holder with a part of the group leaves that to a node with the whole, and holds it
-	// where there is none.
+	// A holder with only part of the group yields to a node with all of it, and holds it if there
+	// is no such node.
 	p := f.prober()
 	if code, out := f.cli(f.node(1), "config", "detach"); code != 0 {
-		t.Fatalf("detach ends with %d: %s", code, out)
+		t.Fatalf("detach exits with %d: %s", code, out)
 	}
 	f.holds(second, "n2")
 	f.holds(fleetVIP, "n2")

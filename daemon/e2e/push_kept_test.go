@@ -8,9 +8,9 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// A node loses the mesh before it hears that a version is kept, and goes back alone. It leaves the
-// address to those who run that version as another virtual router, until it hears of it.
-func TestNodeMissesThatAVersionIsKept(t *testing.T) {
+// A node loses the mesh before it learns that a version was committed, and rolls back by itself.
+// Until it catches up, it yields the address to the nodes that run that version with another VRID.
+func TestNodeMissesTheCommitOfAVersion(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{})
 	f.startAll()
@@ -24,7 +24,7 @@ func TestNodeMissesThatAVersionIsKept(t *testing.T) {
 	missed := f.node(1)
 	f.run(missed.Host, "cp", "-a", "/var/lib/keepmesh/config", "/var/lib/keepmesh/before")
 	if code, out := f.cli(f.node(2), "config", "confirm"); code != 0 {
-		t.Fatalf("confirm ends with %d: %s", code, out)
+		t.Fatalf("confirm exits with %d: %s", code, out)
 	}
 	f.says(command, "is active")
 	f.stop(missed.proc)
@@ -39,8 +39,8 @@ func TestNodeMissesThatAVersionIsKept(t *testing.T) {
 	f.holds(fleetVIP, "n1")
 }
 
-// A holder is cut off while the others take a version with another virtual_router_id, and comes back
-// to the LAN before the mesh reaches it. It leaves the address to the new holder.
+// A holder is partitioned while the others get a version with another virtual_router_id. It returns
+// to the LAN before the mesh reaches it, and yields the address to the new holder.
 func TestNodeComesBackToTheLANAlone(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{})

@@ -13,8 +13,8 @@ import (
 
 const pushFile = "/etc/keepalived/new.conf"
 
-// pushText is the fleet's configuration as one text for all nodes, with more
-// addresses and what else is given.
+// pushText returns the fleet's configuration as one file for all nodes, with extra lines and
+// addresses.
 func pushText(more string, vips ...string) string {
 	return fmt.Sprintf(`vrrp_instance %s {
     state BACKUP
@@ -33,7 +33,7 @@ func pushText(more string, vips ...string) string {
 `, fleetName, fleetVRID, more, fleetVIP, strings.Join(vips, "\n        "))
 }
 
-// push pushes a text from a node, and gives exit code and output.
+// push pushes a configuration from a node, and returns the exit code and output.
 func (f *fleet) push(m *member, text string, args ...string) (int, string) {
 	f.t.Helper()
 	f.write(m.Host, pushFile, 0o600, text)
@@ -44,7 +44,7 @@ func (f *fleet) pushed(m *member, text string, args ...string) string {
 	f.t.Helper()
 	code, out := f.push(m, text, args...)
 	if code != 0 {
-		f.t.Fatalf("push from %s ends with %d:\n%s", m.Name(), code, out)
+		f.t.Fatalf("push from %s exits with %d:\n%s", m.Name(), code, out)
 	}
 	return out
 }
@@ -57,8 +57,8 @@ func (f *fleet) version(m *member, want uint64) {
 
 const second = "10.7.0.101"
 
-// One command gives every node another address; the nodes start with it when nobody
-// else is there, and one command takes it back.
+// One command gives every node another address. Each node starts with that version even without the
+// mesh, and one command rolls it back.
 func TestPushReachesAllNodesAndOutlivesTheMesh(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{apart: true})
@@ -72,7 +72,7 @@ func TestPushReachesAllNodesAndOutlivesTheMesh(t *testing.T) {
 	}
 	f.unbroken(p, 0)
 	if code, out := f.cli(f.node(1), "config", "history"); code != 0 || !regexp.MustCompile(`(?m)^2 .* active +a second address$`).MatchString(out) {
-		t.Errorf("history ends with %d:\n%s", code, out)
+		t.Errorf("history exits with %d:\n%s", code, out)
 	}
 	// Each node starts from its own disk, with the mesh cut.
 	mesh := f.cutMesh()
@@ -86,17 +86,18 @@ func TestPushReachesAllNodesAndOutlivesTheMesh(t *testing.T) {
 	f.heal(mesh...)
 	f.joined()
 	if code, out := f.cli(f.node(1), "config", "rollback", "1", "--yes", "--watch", "1s"); code != 0 {
-		t.Fatalf("rollback ends with %d:\n%s", code, out)
+		t.Fatalf("rollback exits with %d:\n%s", code, out)
 	}
 	f.holds(second)
 	f.holds(fleetVIP, "n1")
 }
 
-// handover is for how long two nodes answer, in ms, while the better one takes an address back, or
-// one has switched and the other, on a busy machine, has not yet.
+// handover is how long two nodes may both answer, in ms: during a preemption, or when one has
+// switched versions and the other is late on a busy machine.
 const handover = 200
 
-// unbroken ends a measurement: there was one holder, or for less than the limit none.
+// unbroken stops a measurement and checks that there was one holder, except for an outage of at
+// most limit.
 func (f *fleet) unbroken(p *lab.Prober, limit time.Duration) {
 	f.t.Helper()
 	r, err := p.Stop()
@@ -110,12 +111,12 @@ func (f *fleet) unbroken(p *lab.Prober, limit time.Duration) {
 	}
 	f.singleHolder(r, dual)
 	if r.LongestOutage > limit+50*time.Millisecond || time.Duration(r.NoneMS)*time.Millisecond > limit+50*time.Millisecond {
-		f.t.Errorf("the address was not where it belongs: %s", r)
+		f.t.Errorf("the outage was too long: %s", r)
 	}
 }
 
-// Nodes of two texts would refuse each other's adverts: all switch at the same moment,
-// and back.
+// Nodes with different VRIDs would reject each other's adverts, so all switch at the same moment,
+// also for the rollback.
 func TestPushOfAnotherVirtualRouter(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{})
@@ -123,32 +124,32 @@ func TestPushOfAnotherVirtualRouter(t *testing.T) {
 	f.pushed(f.node(1), pushText(""), "--now")
 	f.write(f.node(1).Host, pushFile, 0o600, strings.Replace(pushText(""), "virtual_router_id 51", "virtual_router_id 77", 1))
 	if code, out := f.cli(f.node(1), "config", "plan", pushFile); code != 0 || !strings.Contains(out, "VI_1 (virtual_router_id 51 -> 77)") {
-		t.Errorf("plan ends with %d:\n%s", code, out)
+		t.Errorf("plan exits with %d:\n%s", code, out)
 	}
 	p := f.prober()
 	out := f.pushed(f.node(2), strings.Replace(pushText(""), "virtual_router_id 51", "virtual_router_id 77", 1), "--watch", "6s")
 	t.Log(out)
 	f.holds(fleetVIP, "n1")
 	if code, out := f.cli(f.node(3), "config", "rollback", "1", "--yes", "--watch", "6s"); code != 0 {
-		t.Errorf("rollback ends with %d:\n%s", code, out)
+		t.Errorf("rollback exits with %d:\n%s", code, out)
 	}
 	f.holds(fleetVIP, "n1")
 	f.unbroken(p, time.Second)
 }
 
-// The first push joins the nodes' own files, and nothing moves. A file of one node that
-// is pushed first leaves the others their priorities.
-func TestFirstPushKeepsWhatIsEachNodesOwn(t *testing.T) {
+// The first push merges the nodes' own files, and nothing moves. If the first push is one node's
+// file, the others keep their priorities.
+func TestFirstPushKeepsPerNodeSettings(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{})
 	f.startAll()
 	p := f.prober()
 	code, out := f.cli(f.node(2), "config", "plan")
 	if code != 0 || !strings.Contains(out, "n1, n2, n3: nothing moves") {
-		t.Errorf("plan ends with %d:\n%s", code, out)
+		t.Errorf("plan exits with %d:\n%s", code, out)
 	}
 	if code, out := f.cli(f.node(2), "config", "push", "--yes", "--now"); code != 0 {
-		t.Fatalf("push ends with %d:\n%s", code, out)
+		t.Fatalf("push exits with %d:\n%s", code, out)
 	}
 	priorities := func() {
 		t.Helper()
@@ -160,13 +161,13 @@ func TestFirstPushKeepsWhatIsEachNodesOwn(t *testing.T) {
 		}
 	}
 	priorities()
-	// What this node began with would give all nodes its priority.
+	// This node's original file would give all nodes its priority.
 	if code, out := f.cli(f.node(2), "config", "push", "--yes", "--now"); code != 0 || !strings.Contains(out, "nothing to do") {
-		t.Errorf("the same once more ends with %d:\n%s", code, out)
+		t.Errorf("repeating the push exits with %d:\n%s", code, out)
 	}
 	// Once all nodes run their own files again, one of these is pushed with a change.
 	if code, out := f.cli(f.node(2), "config", "release"); code != 0 {
-		t.Fatalf("release ends with %d:\n%s", code, out)
+		t.Fatalf("release exits with %d:\n%s", code, out)
 	}
 	for _, m := range f.nodes {
 		f.version(m, 0)
@@ -176,21 +177,21 @@ func TestFirstPushKeepsWhatIsEachNodesOwn(t *testing.T) {
 	priorities()
 	f.unbroken(p, 0)
 	if code, out := f.cli(f.node(3), "config", "show"); code != 0 || !strings.Contains(out, "@n3 priority 150") {
-		t.Errorf("show ends with %d:\n%s", code, out)
+		t.Errorf("show exits with %d:\n%s", code, out)
 	}
 	f.pushed(f.node(1), f.node(1).conf+"# another text\n", "--now")
 	if code, out := f.cli(f.node(2), "config", "push", "--yes", "--now"); code != 1 || !strings.Contains(out, "is older than the active version") {
-		t.Errorf("a push of the own file of before ends with %d:\n%s", code, out)
+		t.Errorf("a push of the node's outdated file exits with %d:\n%s", code, out)
 	}
 }
 
-// kept is the version that a node says is in force in the cluster.
+// kept returns the cluster's active version, according to a node.
 func (f *fleet) kept(m *member) uint64 {
 	f.t.Helper()
 	_, out := f.cli(m, "config", "history")
 	found := regexp.MustCompile(`(?m)^(\d+) .* active`).FindStringSubmatch(out)
 	if found == nil {
-		f.t.Fatalf("no version is in force:\n%s", out)
+		f.t.Fatalf("no version is active:\n%s", out)
 	}
 	n, err := strconv.ParseUint(found[1], 10, 64)
 	if err != nil {

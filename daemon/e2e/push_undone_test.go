@@ -9,15 +9,15 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// failing is a valid text by which an instance is in FAULT on one node alone.
+// failing returns a valid configuration that puts the instance into FAULT on one node only.
 func failing(node string) string {
 	return "vrrp_script chk_never {\n    script /bin/false\n    interval 1\n    fall 1\n}\n" +
 		strings.Replace(pushText("", second+"/24"), "    advert_int 1\n", "    advert_int 1\n@"+node+" track_script {\n@"+node+"     chk_never\n@"+node+" }\n", 1)
 }
 
-// What goes wrong with a push takes it back by itself, says why, and takes nobody's
-// address away for longer than a failover.
-func TestPushIsUndone(t *testing.T) {
+// A failed push rolls back automatically and reports the reason. No address is down for longer than
+// a failover takes.
+func TestPushIsRolledBack(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{})
 	f.startAll()
@@ -31,7 +31,7 @@ func TestPushIsUndone(t *testing.T) {
 		code, out := act()
 		t.Log(out)
 		if code == 0 {
-			t.Errorf("the command ends with 0")
+			t.Errorf("the command exits with 0")
 		}
 		for _, text := range say {
 			if !strings.Contains(out, text) {
@@ -54,7 +54,7 @@ func TestPushIsUndone(t *testing.T) {
 		bad := strings.Replace(pushText("", second+"/24"), "    interface eth0\n", "@^n2 interface eth0\n@n2 interface eth7\n", 1)
 		undone(t, 0, push(1, bad), "refused by n2", "there is no interface eth7")
 	})
-	t.Run("bad on the first node", func(t *testing.T) {
+	t.Run("bad on the canary", func(t *testing.T) {
 		undone(t, 50*time.Millisecond, push(1, failing("n3"), "--watch", "5s"), "rolled back", "VI_1 is in FAULT on n3")
 	})
 	t.Run("bad on the holder alone", func(t *testing.T) {
@@ -64,7 +64,7 @@ func TestPushIsUndone(t *testing.T) {
 	t.Run("nobody confirms", func(t *testing.T) {
 		undone(t, 0, push(3, pushText("", second+"/24"), "--now", "--confirm", "4s"), "keepmesh config confirm", "it was not confirmed within 4s")
 	})
-	t.Run("somebody ends it while another wants to push", func(t *testing.T) {
+	t.Run("aborted, and a concurrent push is refused", func(t *testing.T) {
 		undone(t, 0, func() (int, string) {
 			type result struct {
 				code int
@@ -77,10 +77,10 @@ func TestPushIsUndone(t *testing.T) {
 			}()
 			f.version(f.node(3), 5)
 			if code, out := f.cli(f.node(1), "config", "push", "--yes", "/etc/keepalived/keepalived.conf"); code == 0 || !strings.Contains(out, "is pushing version 5 from n3 since") {
-				t.Errorf("a second push ends with %d: %s", code, out)
+				t.Errorf("a second push exits with %d: %s", code, out)
 			}
 			if code, out := f.cli(f.node(2), "config", "abort"); code != 0 {
-				t.Errorf("abort ends with %d: %s", code, out)
+				t.Errorf("abort exits with %d: %s", code, out)
 			}
 			r := <-first
 			return r.code, r.out
@@ -98,42 +98,42 @@ func TestPushIsUndone(t *testing.T) {
 			return strings.Contains(out, `"confirming"`)
 		}, func() string { return "" })
 		if code, out := f.cli(f.node(1), "config", "confirm"); code != 0 {
-			t.Errorf("confirm ends with %d: %s", code, out)
+			t.Errorf("confirm exits with %d: %s", code, out)
 		}
 		if code := <-done; code != 0 {
-			t.Errorf("the push ends with %d", code)
+			t.Errorf("the push exits with %d", code)
 		}
 		f.holds(second, "n1")
 	})
 }
 
-// A node whose daemon is killed while a version is on trial goes back by its own
-// deadline, with nobody there to tell it.
-func TestPushIsUndoneByTheNodeAlone(t *testing.T) {
+// A node whose daemon is killed during a trial rolls back at its own deadline, without contact to
+// any other node.
+func TestPushIsRolledBackByTheNodeAlone(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{apart: true})
 	f.startAll()
 	f.pushed(f.node(1), pushText(""), "--now")
-	// The command names the push and can be left.
+	// The push continues after the command is interrupted.
 	f.write(f.node(2).Host, pushFile, 0o600, pushText("", second+"/24"))
 	f.code(f.node(2).Host, "timeout", "3", binary, "config", "push", "--yes", "--now", "--confirm", "10m", "--run-dir", lab.RunDir, pushFile)
 	f.holds(second, "n1")
 	for _, m := range f.nodes {
 		f.version(m, 2)
 	}
-	// Nobody can move the deadline any more.
+	// No node can extend the deadline from here on.
 	since := lab.Now()
 	mesh := f.cutMesh()
 	holder := f.node(1)
 	f.signal(holder.proc, sigKILL)
 	<-holder.proc.Exited()
-	f.eventually("its processes to end", func() bool {
+	f.eventually("its processes to exit", func() bool {
 		list, err := holder.Processes()
 		return err == nil && len(list) == 0
 	}, func() string { return fmt.Sprint(holder.Processes()) })
 	f.start(holder)
 	f.holds(fleetVIP, "n1")
-	f.eventually("all nodes to go back", func() bool {
+	f.eventually("all nodes to roll back", func() bool {
 		for _, m := range f.nodes {
 			if s, err := f.ask(m); err != nil || s.Config.Version != 1 {
 				return false
@@ -142,8 +142,8 @@ func TestPushIsUndoneByTheNodeAlone(t *testing.T) {
 		return true
 	}, func() string { return "" })
 	f.holds(second)
-	t.Logf("all were back %s after the mesh was cut", lab.Now()-since)
-	// Their leader has lost them, and undoes it for good.
+	t.Logf("all had rolled back %s after the mesh was cut", lab.Now()-since)
+	// The leader has lost contact with the nodes, and makes the rollback final.
 	f.heal(mesh...)
 	f.joined()
 	f.eventually("the push to be over", func() bool {

@@ -10,9 +10,8 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// With failover_speed quick a holder that falls silent is replaced when its lease has expired, and not
-// when three adverts are missing. Restarts of both backups at once, and a mesh that is away for a
-// moment, move nothing.
+// With failover_speed quick, a silent holder is replaced when its lease expires, not after three
+// missed adverts. Restarting both backups at once, or a brief loss of the mesh, moves nothing.
 func TestQuickHolderIsReplacedWhenItsLeaseEnds(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Root, lab.RealTime)
@@ -21,13 +20,13 @@ func TestQuickHolderIsReplacedWhenItsLeaseEnds(t *testing.T) {
 	}})
 	f.startAll()
 	short := func() {
-		f.cluster(f.node(1), "be replaced soon", func(s *statusOf) bool {
+		f.cluster(f.node(1), "have a short failover time", func(s *statusOf) bool {
 			i := found(s)
 			return i != nil && i.Replaced != nil && i.Replaced.WithinMS < 500
 		})
 	}
 	short()
-	r := f.measured("both backups are started again at once, then the mesh is away", func() {
+	r := f.measured("both backups restart at once, then the mesh is down", func() {
 		for _, m := range f.nodes[1:] {
 			f.stop(m.proc)
 		}
@@ -38,7 +37,7 @@ func TestQuickHolderIsReplacedWhenItsLeaseEnds(t *testing.T) {
 		short()
 		var away []*lab.Fault
 		for _, m := range f.nodes {
-			x, err := m.Blackhole(deadline(t, patience), "eth1")
+			x, err := m.Blackhole(deadline(t, waitTimeout), "eth1")
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -93,18 +92,18 @@ func (f *fleet) tookOver(m *member, skip int, instance string, rules ...string) 
 	}
 }
 
-// A second instance beside the fleet's, and its address.
+// The name and address of a second instance.
 const secondName, secondVIP = "VI_second", "10.7.0.101"
 
-// withSecond adds that to a configuration, with a line for each of the two.
+// withSecond adds the second instance to a configuration, and one line to each instance.
 func withSecond(text, first, second string) string {
 	instance := text[strings.Index(text, "vrrp_instance"):]
 	other := strings.NewReplacer(fleetName, secondName, fleetVIP, secondVIP, "virtual_router_id ", "virtual_router_id 1").Replace(instance)
 	return strings.Replace(text, "state BACKUP", "state BACKUP\n    "+first, 1) + strings.Replace(other, "state BACKUP", "state BACKUP\n    "+second, 1)
 }
 
-// Each instance of a holder has its own failover_speed, and that of the slowest node. Its heir
-// needs no vote for that.
+// Each instance of a holder has its own failover_speed, which is that of its slowest node. The heir
+// need not be a voter.
 func TestInstancesOfAHolderHaveTheirOwnSpeeds(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Root, lab.RealTime)
@@ -121,7 +120,7 @@ func TestInstancesOfAHolderHaveTheirOwnSpeeds(t *testing.T) {
 	f.startAll()
 	replaced := func(first, second string) {
 		t.Helper()
-		f.cluster(f.node(2), fmt.Sprintf("say %q and %q of how soon n1 is replaced", first, second), func(s *statusOf) bool {
+		f.cluster(f.node(2), fmt.Sprintf("report %q and %q for the failover time of n1", first, second), func(s *statusOf) bool {
 			for name, want := range map[string]string{fleetName: first, secondName: second} {
 				i := s.Named(name)
 				if len(i) != 1 || i[0].Owner != "n1" || i[0].Replaced == nil {

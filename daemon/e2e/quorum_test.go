@@ -10,15 +10,15 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// underQuorum gives mesh.conf the policy, and more lines of its block.
+// underQuorum adds the policy quorum to mesh.conf, with extra lines in the fencing block.
 func underQuorum(lines string) func(int, string) string {
 	return func(_ int, text string) string {
 		return strings.TrimSuffix(text, "}\n") + "    fencing {\n        policy quorum\n" + lines + "    }\n}\n"
 	}
 }
 
-// measured says who held the address while something was done, and for how long nobody
-// did. Two holders are an error.
+// measured reports who held the address during do, and for how long nobody did. Two holders fail
+// the test.
 func (f *fleet) measured(what string, do func()) lab.Report {
 	f.t.Helper()
 	p := f.prober()
@@ -32,17 +32,17 @@ func (f *fleet) measured(what string, do func()) lab.Report {
 	return r
 }
 
-// cut lets nothing pass between two nodes.
+// cut drops all traffic between two nodes.
 func (f *fleet) cut(a, b int) *lab.Fault {
 	f.t.Helper()
-	x, err := f.DropAll(deadline(f.t, patience), lab.Between(f.node(a).Name(), f.node(b).Name())...)
+	x, err := f.DropAll(deadline(f.t, waitTimeout), lab.Between(f.node(a).Name(), f.node(b).Name())...)
 	if err != nil {
 		f.t.Fatal(err)
 	}
 	return x
 }
 
-// Under the policy quorum no fault makes two holders, and what leaves the holder its
+// Under the policy quorum no fault causes two holders, and a fault that leaves the holder its
 // majority moves nothing.
 func TestQuorumHasOneHolderAtMost(t *testing.T) {
 	t.Parallel()
@@ -72,7 +72,7 @@ func TestQuorumHasOneHolderAtMost(t *testing.T) {
 		x := f.drop(lab.ProtoVRRP)
 		return func() { f.heal(x) }
 	})
-	still("the control processes stand still", func() func() {
+	still("the control processes stall", func() func() {
 		var pids []int
 		for _, m := range f.nodes {
 			pids = append(pids, f.pid(m, pidMesh))
@@ -112,13 +112,13 @@ func TestQuorumHasOneHolderAtMost(t *testing.T) {
 	})
 }
 
-// Voters keep their word, and give it again, over a restart: a package that is replaced
-// on both backups at once takes no address away.
+// Voters keep and renew their promises across a restart, so upgrading the package on both backups
+// at once causes no outage.
 func TestQuorumOutlivesARestartOfTheOthers(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{mesh: underQuorum("")})
 	f.startAll()
-	r := f.measured("both backups are started again at once", func() {
+	r := f.measured("both backups restart at once", func() {
 		first, second := f.node(2), f.node(3)
 		f.stop(first.proc)
 		f.stop(second.proc)
@@ -131,8 +131,8 @@ func TestQuorumOutlivesARestartOfTheOthers(t *testing.T) {
 	}
 }
 
-// A holder whose daemon stands still, or dies as a whole, is silenced by the kernel when
-// its lease ends.
+// If a holder's daemon stalls or all its processes die, the kernel silences it when its lease
+// expires.
 func TestQuorumSilencesAStoppedHolder(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, mesh: underQuorum("")})
@@ -143,31 +143,31 @@ func TestQuorumSilencesAStoppedHolder(t *testing.T) {
 		t.Fatalf("the daemon's processes are %v, %v", tree, err)
 	}
 	f.pass(time.Second) // an advert with the gate in place
-	f.measured("the holder stands still", func() {
-		if err := holder.Freeze(deadline(t, patience), tree...); err != nil {
+	f.measured("the holder stalls", func() {
+		if err := holder.Freeze(deadline(t, waitTimeout), tree...); err != nil {
 			t.Fatal(err)
 		}
 		f.holds(fleetVIP, "n1", "n2") // in the kernel, where one of them is silent
 		f.pass(time.Second)
-		if err := holder.Thaw(deadline(t, patience), tree...); err != nil {
+		if err := holder.Thaw(deadline(t, waitTimeout), tree...); err != nil {
 			t.Fatal(err)
 		}
 		f.holds(fleetVIP, "n1")
 	})
 	f.joined()
 	r := f.measured("the holder is killed", func() {
-		if err := holder.proc.Crash(deadline(t, patience)); err != nil {
+		if err := holder.proc.Crash(deadline(t, waitTimeout)); err != nil {
 			t.Fatal(err)
 		}
 		f.holds(fleetVIP, "n1", "n2")
 		f.pass(time.Second)
 	})
 	if last := r.Intervals[len(r.Intervals)-1]; !slices.Equal(last.Hosts, []string{"n2"}) {
-		t.Errorf("in the end:\n%s", r)
+		t.Errorf("n2 is not the only holder at the end:\n%s", r)
 	}
 }
 
-// Two nodes that do not reach each other go by the word of a witness.
+// A witness decides between two nodes that cannot reach each other.
 func TestQuorumWitnessDecidesBetweenTwoNodes(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, conf: func(n int, text string) string {
@@ -201,8 +201,8 @@ func TestQuorumWitnessDecidesBetweenTwoNodes(t *testing.T) {
 	})
 }
 
-// With on_mesh_loss hold a holder that has lost the majority goes on, and nobody takes
-// over from it, also where a reload brings that wish.
+// With on_mesh_loss hold, a holder that loses the majority keeps the address and no node takes
+// over. This also works if a reload adds the setting.
 func TestQuorumHolderKeepsItsAddressWhereThatIsWanted(t *testing.T) {
 	t.Parallel()
 	const hold = "        on_mesh_loss hold\n"
@@ -230,14 +230,14 @@ func TestQuorumHolderKeepsItsAddressWhereThatIsWanted(t *testing.T) {
 				f.heal(z)
 			})
 			if r.NoneMS > 0 {
-				t.Errorf("the address was let go:\n%s", r)
+				t.Errorf("the address was released:\n%s", r)
 			}
 		})
 	}
 }
 
-// The policy of an instance, or of a sync group, comes before the mesh's; an address
-// that a reload adds is held when it is leased, and a node without the policy is named.
+// The policy of an instance or a sync group overrides the mesh's. An address that a reload adds is
+// held once it is leased, and a node without the policy is reported.
 func TestQuorumOfOneInstance(t *testing.T) {
 	t.Parallel()
 	second := "10.7.0.102"
@@ -270,7 +270,7 @@ func TestQuorumOfOneInstance(t *testing.T) {
 	f.holds(fleetVIP, "n1")
 	f.joined()
 
-	// n3 would take the address by VRRP's rules alone, which everybody is told.
+	// n3 would take the address by VRRP's rules alone, so all nodes warn.
 	f.cluster(f.node(2), "warn of the other policy", func(s *statusOf) bool {
 		return contains(s.Warnings, "fencing_policy of "+fleetName+" is quorum on n1 and n2 but availability on n3")
 	})

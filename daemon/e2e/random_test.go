@@ -20,14 +20,14 @@ import (
 	"github.com/keepmesh/keepmesh/lab/safety"
 )
 
-// access is one read or write of the register that the history is about.
+// access is one read or write of the register.
 type access struct {
 	write bool
 	value string
 }
 
-// register is what a key of the cluster has to be: a read sees the last write. One whose
-// outcome nobody knows may have happened at any time since.
+// register is the model of a cluster key: a read returns the last write. A write with an unknown
+// outcome may have taken effect at any later time.
 var register = porcupine.Model{
 	Init: func() any { return "" },
 	Step: func(state, input, output any) (bool, any) {
@@ -38,7 +38,7 @@ var register = porcupine.Model{
 	},
 }
 
-// history records what some clients do to one key.
+// history records the clients' operations on one key.
 type history struct {
 	key   string
 	mu    sync.Mutex
@@ -56,7 +56,7 @@ func (h *history) add(client int, call time.Duration, in access, out string, kno
 	h.ops = append(h.ops, porcupine.Operation{ClientId: client, Input: in, Call: int64(call), Output: out, Return: int64(end)})
 }
 
-// use writes and reads by one node after the other until the context ends.
+// use reads and writes through random nodes until the context is done.
 func (h *history) use(ctx context.Context, id int, places *places, rnd *rand.Rand) {
 	for n := 0; ctx.Err() == nil; n++ {
 		c := client.New(places.any(rnd))
@@ -77,7 +77,7 @@ func (h *history) use(ctx context.Context, id int, places *places, rnd *rand.Ran
 	}
 }
 
-// nothingDone says that a write cannot have happened.
+// nothingDone reports whether the error proves that a write had no effect.
 func nothingDone(err error) bool {
 	for _, text := range []string{"no leader", "no quorum", "no daemon answers", "the mesh is off on this node", "the mesh is still starting", "has no mesh"} {
 		if strings.Contains(err.Error(), text) {
@@ -87,8 +87,8 @@ func nothingDone(err error) bool {
 	return false
 }
 
-// judge has the history convicted if it is not linearizable. The judge has to find a
-// stale read too: of the empty register, after all that.
+// judge fails the test if the history is not linearizable. To verify the checker, it then appends a
+// stale read of the empty register, which must be rejected.
 func (h *history) judge(t *testing.T) {
 	t.Helper()
 	writes := 0
@@ -99,7 +99,7 @@ func (h *history) judge(t *testing.T) {
 	}
 	t.Logf("%s: %d accesses, %d of them writes", h.key, len(h.ops), writes)
 	if writes < 5 || len(h.ops) < 10 {
-		t.Errorf("%d accesses, %d of them writes, say nothing", len(h.ops), writes)
+		t.Errorf("%d accesses, %d of them writes, are too few", len(h.ops), writes)
 	}
 	if porcupine.CheckOperationsTimeout(register, h.ops, time.Minute) == porcupine.Illegal {
 		safety.Violated(t, "the history is not linearizable: %+v", h.ops)
@@ -107,11 +107,11 @@ func (h *history) judge(t *testing.T) {
 	end := int64(time.Since(h.began))
 	stale := append(h.ops, porcupine.Operation{ClientId: 9, Input: access{}, Call: end, Output: "", Return: end + 1})
 	if porcupine.CheckOperationsTimeout(register, stale, time.Minute) != porcupine.Illegal {
-		t.Error("the judge finds nothing wrong with a stale read")
+		t.Error("the checker accepts a stale read")
 	}
 }
 
-// places are the run directories of the nodes that there are now.
+// places holds the run directories of the current nodes.
 type places struct {
 	mu   sync.Mutex
 	dirs []string
@@ -138,8 +138,8 @@ func (p *places) follow(f *fleet) {
 	p.dirs = dirs
 }
 
-// whole waits until every node sees one cluster of all of them, that survives what its
-// voters allow.
+// whole waits until every node sees one cluster of all nodes, with the full failure tolerance of
+// its voters.
 func (f *fleet) whole() {
 	f.t.Helper()
 	var all []string
@@ -157,17 +157,17 @@ func (f *fleet) whole() {
 			}
 			slices.Sort(alive)
 			q := &s.Quorum
-			return q.Have && q.Voters >= leastSize && q.Alive == q.Voters && q.FailureTolerance == (q.Voters-1)/2 && slices.Equal(alive, all)
+			return q.Have && q.Voters >= minClusterSize && q.Alive == q.Voters && q.FailureTolerance == (q.Voters-1)/2 && slices.Equal(alive, all)
 		})
 	}
 }
 
-// operations is how many make a long run.
+// operations is the number of operations in a long run.
 const operations = 200
 
-// Whatever happens to one node at a time, the cluster keeps its quorum and every committed
-// value, stays one, and the address has a holder. KEEPMESH_SEED repeats a run, and
-// KEEPMESH_SOAK makes it long: the same one each time, and others until the time is over.
+// Under faults of one node at a time, the cluster keeps its quorum and every committed value, does
+// not split, and the address has a holder. KEEPMESH_SEED repeats a run. KEEPMESH_SOAK makes runs
+// long: first a fixed seed, then others until the time is up.
 func TestClusterUnderRandomTrouble(t *testing.T) {
 	t.Parallel()
 	seed, count, until := uint64(11), 5, time.Time{}
@@ -217,9 +217,9 @@ func troubled(t *testing.T, seed uint64, count int, until time.Time) {
 			clients.Go(func() { h.use(ctx, id, &where, own) })
 		}
 		kept = append(kept, fmt.Sprintf("kept-%d", n))
-		f.obeys(f.nodes[0], "cluster", "put", kept[len(kept)-1], "value")
+		f.mustCLI(f.nodes[0], "cluster", "put", kept[len(kept)-1], "value")
 		for end := min(n+chapter, count); n < end; n++ {
-			// Each kind comes before any comes again.
+			// Use every kind of fault before repeating any.
 			if len(order) == 0 {
 				order = slices.Clone(troubles)
 				rnd.Shuffle(len(order), func(a, b int) { order[a], order[b] = order[b], order[a] })
@@ -249,11 +249,11 @@ func troubled(t *testing.T, seed uint64, count int, until time.Time) {
 	f.neverAlone(from)
 }
 
-// neverAlone checks that somebody advertised the address all the time, but for what VRRP
-// needs to notice a loss.
+// neverAlone checks that some node always advertised the address, apart from VRRP's failure
+// detection time.
 func (f *fleet) neverAlone(from time.Duration) {
 	f.t.Helper()
-	last, bound := from, 6*f.interval()+time.Second // Active_Down_Interval is below four
+	last, bound := from, 6*f.interval()+time.Second // Active_Down_Interval is below four intervals
 	for _, a := range f.between(from, lab.Now(), "", fleetVRID) {
 		if gap := a.At - last; gap > bound {
 			f.t.Errorf("nobody advertised for %s before %s of %s; %s is the bound", gap, a.At, a.Host, bound)

@@ -51,12 +51,12 @@ func TestRealTimePriorityOfEveryThread(t *testing.T) {
 	}
 	limits := w.run(h, "sh", "-c", "cat /proc/$(cat /run/keepalived/vrrp.pid)/limits /proc/$(cat /run/keepalived/vrrp.pid)/smaps | grep -E 'realtime timeout|VmFlags: .* lo( |$)' | sort | uniq -c")
 	if !strings.Contains(limits.Stdout, "20000000") || !strings.Contains(limits.Stdout, " lo") {
-		t.Errorf("run-time limit and locked memory are not there:\n%s", limits.Stdout)
+		t.Errorf("the run-time limit or locked memory is missing:\n%s", limits.Stdout)
 	}
 }
 
-// On a machine with one processor the collector's threads wait for each other, and a real-time one
-// lets nobody else run meanwhile. The process says so itself when it has used too much.
+// With one CPU the garbage collector's threads wait for each other, and a real-time thread starves
+// everything else meanwhile. The process itself logs when it has used too much CPU.
 func TestOneProcessorIsLeftToOthers(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Root, lab.RealTime)
@@ -73,6 +73,6 @@ func TestOneProcessorIsLeftToOthers(t *testing.T) {
 	}
 	f.pass(time.Second)
 	if out := m.proc.Output(); strings.Contains(out, "quarter of a processor") {
-		t.Errorf("the vrrp process has kept the processor for itself:\n%s", out)
+		t.Errorf("the vrrp process has monopolised the CPU:\n%s", out)
 	}
 }

@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// A node with another authentication refuses adverts that arrive: each node tells that cause
-// everywhere, and each event of it once.
-func TestRefusedAdvertsAreNoLostOnes(t *testing.T) {
+// A node with different authentication rejects the adverts that it receives. Every node shows that
+// cause, and each event about it appears once.
+func TestRefusedAdvertsAreNotReportedAsLost(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{conf: func(_ int, text string) string {
 		return edit(t, text, "    advert_int", "    authentication {\n        auth_type PASS\n        auth_pass secret12\n    }\n    advert_int")
@@ -26,19 +26,19 @@ func TestRefusedAdvertsAreNoLostOnes(t *testing.T) {
 		for _, m := range f.nodes {
 			f.shows(m, "Use the same authentication on all nodes")
 		}
-		f.pass(3 * time.Second) // an alarm that comes again does so within some intervals
+		f.pass(3 * time.Second) // a repeated alarm would appear within a few intervals
 		for _, m := range f.nodes {
 			var about []string
 			for _, line := range f.history(m) {
 				if regexp.MustCompile(`one-way|no other node receives|firewall`).MatchString(line) {
-					t.Errorf("%s says of refused adverts: %s", m.Name(), line)
+					t.Errorf("%s reports refused adverts as lost: %s", m.Name(), line)
 				}
 				if strings.HasPrefix(line, "ALARM") {
 					about = append(about, line)
 				}
 			}
 			if len(slices.Compact(slices.Sorted(slices.Values(about)))) != len(about) {
-				t.Errorf("%s repeats itself:\n%s", m.Name(), strings.Join(about, "\n"))
+				t.Errorf("%s repeats an alarm:\n%s", m.Name(), strings.Join(about, "\n"))
 			}
 		}
 		f.reload(n2.Host, n2.proc, n2.conf)

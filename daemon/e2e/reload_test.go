@@ -12,12 +12,12 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// reloadCase is a holder's configuration before and after a reload, and what
-// the LAN hears of it: priorities of each VRID, repetitions left out.
+// reloadCase is a holder's configuration before and after a reload, and the expected adverts: the
+// priorities for each VRID, without repetitions.
 type reloadCase struct {
 	before, after string
 	want          map[uint8][]string
-	// stays says that the instance is the same: it is not left and entered again.
+	// stays means that the instance keeps its identity and is not restarted.
 	stays bool
 }
 
@@ -55,9 +55,8 @@ var reloadCases = map[string]reloadCase{
 	},
 }
 
-// TestReloadMatchesInstancesAsKeepalived: an instance is the same by VRID,
-// family, interface and way of sending, whatever its name; then it goes on
-// without a word. Any other is left with priority 0 and begins anew.
+// A reload identifies an instance by VRID, family, interface and multicast or unicast, not by name.
+// A matching instance continues silently. Any other resigns with priority 0 and starts again.
 func TestReloadMatchesInstancesAsKeepalived(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Root, lab.Keepalived)
@@ -66,7 +65,7 @@ func TestReloadMatchesInstancesAsKeepalived(t *testing.T) {
 			t.Run(name+"/"+program, func(t *testing.T) {
 				t.Parallel()
 				w := newWorld(t)
-				// Somebody has the peer's address, so that unicast adverts leave.
+				// A host must have the peer's address, or no unicast adverts are sent.
 				h := w.host("n1", "eth0", "10.9.0.1/24")
 				w.host("n2", "eth0", "10.9.0.2/24")
 				p := start(w, h, c.before)
@@ -77,10 +76,10 @@ func TestReloadMatchesInstancesAsKeepalived(t *testing.T) {
 				w.eventually("the announcements of the takeover", func() bool { return w.announced(0, "n1", stays) >= 5 }, p.Output)
 				reloaded := lab.Now()
 				w.reload(h, p, c.after)
-				for vrid, course := range c.want {
-					w.eventually("the course of "+strings.Join(course, ", "), func() bool {
-						return cmp.Equal(w.course(began-time.Millisecond, vrid), course)
-					}, func() string { return strings.Join(w.course(0, vrid), ", ") })
+				for vrid, sequence := range c.want {
+					w.eventually("the adverts "+strings.Join(sequence, ", "), func() bool {
+						return cmp.Equal(w.sequence(began-time.Millisecond, vrid), sequence)
+					}, func() string { return strings.Join(w.sequence(0, vrid), ", ") })
 				}
 				if strings.Contains(c.after, gained) {
 					w.holds(strings.TrimSuffix(gained, "/24"), "n1")
@@ -88,18 +87,18 @@ func TestReloadMatchesInstancesAsKeepalived(t *testing.T) {
 				}
 				w.holds(strings.TrimSuffix(kept, "/24"), "n1")
 				// Ten more adverts change nothing.
-				for vrid, course := range c.want {
-					if course[len(course)-1] == "n1 0" {
+				for vrid, sequence := range c.want {
+					if sequence[len(sequence)-1] == "n1 0" {
 						continue
 					}
 					from := lab.Now()
 					w.eventually("more adverts", func() bool { return len(w.between(from, 0, "n1", vrid)) >= 10 }, p.Output)
-					if diff := cmp.Diff(course, w.course(began-time.Millisecond, vrid)); diff != "" {
+					if diff := cmp.Diff(sequence, w.sequence(began-time.Millisecond, vrid)); diff != "" {
 						t.Errorf("VRID %d (-want +got):\n%s", vrid, diff)
 					}
 				}
 				// keepalived announces all addresses of a list that has changed.
-				if n := w.announced(reloaded, "n1", stays); program == "keepmesh" && c.stays && n > 0 && !strings.Contains(p.Output(), againSinceLate) {
+				if n := w.announced(reloaded, "n1", stays); program == "keepmesh" && c.stays && n > 0 && !strings.Contains(p.Output(), lateTimersMessage) {
 					t.Errorf("the address that stayed was announced %d times", n)
 				}
 			})
@@ -118,11 +117,11 @@ func TestAddedAddressIsAnnouncedAgainAfterTheDelay(t *testing.T) {
 	p := w.keepmesh(h, quick("VI_1", 51, 100, twice, kept))
 	w.eventually("both announcements of the takeover", func() bool { return w.announced(0, "n1", mustAddr("10.9.0.100")) == 2 }, p.Output)
 	w.reload(h, p, quick("VI_1", 51, 100, twice, kept, gained))
-	w.eventually("both announcements of what is new", func() bool { return w.announced(0, "n1", mustAddr("10.9.0.102")) == 2 }, p.Output)
+	w.eventually("both announcements of the new address", func() bool { return w.announced(0, "n1", mustAddr("10.9.0.102")) == 2 }, p.Output)
 }
 
-// A renamed instance keeps its state, its addresses and the time since when it
-// holds them, and nobody is notified; what asks for it by name finds it.
+// A renamed instance keeps its state, its addresses and its start time, and no notification is
+// sent. Queries find it under the new name.
 func TestRenamedInstanceKeepsItsState(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -149,22 +148,22 @@ func TestRenamedInstanceKeepsItsState(t *testing.T) {
 		t.Error("the old name is still there")
 	}
 	w.from(t, lab.Now(), "n1", 51, 100)
-	w.speaks(t, begin, lab.Now(), "n1", 51)
-	w.speaks(t, begin, lab.Now(), "n1", 52)
-	if diff := cmp.Diff([]string{"n1 100"}, w.course(begin-time.Millisecond, 51)); diff != "" {
+	w.advertisesAlone(t, begin, lab.Now(), "n1", 51)
+	w.advertisesAlone(t, begin, lab.Now(), "n1", 52)
+	if diff := cmp.Diff([]string{"n1 100"}, w.sequence(begin-time.Millisecond, 51)); diff != "" {
 		t.Errorf("adverts (-want +got):\n%s", diff)
 	}
 	w.still("10.9.0.100", "n1")
 	if log := w.text(h, "/run/notify.log", `VI_1 MASTER`); strings.Contains(log, "VI_new") || strings.Contains(log, "FAULT") || strings.Contains(log, "DELETED") {
-		t.Errorf("the renaming has notified:\n%s", log)
+		t.Errorf("the rename ran notify scripts:\n%s", log)
 	}
-	// The end is told under the new name.
+	// The stop notification uses the new name.
 	w.stop(p)
 	w.text(h, "/run/notify.log", `VI_new STOP`)
 }
 
-// A backup's timer runs on through a reload: with a holder that is heard nobody
-// takes over, and with one that falls silent the reload delays nothing.
+// A backup's timer keeps running through a reload. It does not take over from a live holder, and
+// the reload does not delay the takeover from a silent one.
 func TestReloadOfABackupMovesNoTimerBesideKeepalived(t *testing.T) {
 	lab.Require(t, lab.Root, lab.Keepalived)
 	t.Parallel()
@@ -179,7 +178,7 @@ func TestReloadOfABackupMovesNoTimerBesideKeepalived(t *testing.T) {
 		w.eventually("the reload", func() bool { return strings.Count(p.Output(), "configuration reloaded") == n+1 }, p.Output)
 	}
 	w.inState(b, "VI_4", "BACKUP")
-	if got := w.course(0, 51); len(got) != 1 {
+	if got := w.sequence(0, 51); len(got) != 1 {
 		t.Errorf("somebody took over: %v", got)
 	}
 	w.stop(holder)
@@ -187,8 +186,8 @@ func TestReloadOfABackupMovesNoTimerBesideKeepalived(t *testing.T) {
 	w.holds("10.9.0.100", "n2")
 }
 
-// The vrrp process stands still when a reload reaches it, and dies: its successor
-// has the new configuration at once, and nothing of the old one is left.
+// The vrrp process is stalled when a reload reaches it, and then dies. Its replacement gets the new
+// configuration at once, and nothing of the old one is left.
 func TestVRRPProcessDiesDuringAReload(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -201,19 +200,18 @@ func TestVRRPProcessDiesDuringAReload(t *testing.T) {
 	w.inState(h, "VI_1", "MASTER")
 }
 
-// With -R such a death ends the daemon, as at any other time.
+// With -R such a crash stops the daemon, as at any other time.
 func TestDeathDuringAReloadEndsADaemonThatMayNotRespawn(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	_, p, _ := w.diesDuringAReload("-R")
-	if status, err := p.Wait(deadline(t, patience)); err != nil || status.Code == 0 {
-		t.Errorf("the daemon ended with %+v, %v", status, err)
+	if status, err := p.Wait(deadline(t, waitTimeout)); err != nil || status.Code == 0 {
+		t.Errorf("the daemon exited with %+v, %v", status, err)
 	}
 	w.still(strings.TrimSuffix(gone, "/24"))
 }
 
-// diesDuringAReload starts a holder, and kills its vrrp process while that has a
-// reload to answer.
+// diesDuringAReload starts a holder and kills its vrrp process while a reload is pending.
 func (w *world) diesDuringAReload(flags ...string) (h *lab.Host, p *lab.Proc, killed time.Duration) {
 	w.t.Helper()
 	h = w.host("n1", "eth0", "10.9.0.1/24")
@@ -223,11 +221,11 @@ func (w *world) diesDuringAReload(flags ...string) (h *lab.Host, p *lab.Proc, ki
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	if err := h.Freeze(deadline(w.t, patience), pid); err != nil {
+	if err := h.Freeze(deadline(w.t, waitTimeout), pid); err != nil {
 		w.t.Fatal(err)
 	}
 	w.reload(h, p, quick("VI_1", 51, 100, once, gained))
-	w.pass(500 * time.Millisecond) // the control process has agreed
+	w.pass(500 * time.Millisecond) // the control process has accepted the reload
 	killed = lab.Now()
 	if err := h.Signal(sigKILL, pid); err != nil {
 		w.t.Fatal(err)
@@ -235,9 +233,9 @@ func (w *world) diesDuringAReload(flags ...string) (h *lab.Host, p *lab.Proc, ki
 	return h, p, killed
 }
 
-// Who is removed by a reload is told as FAULT with the priority that it had,
-// unless that was its state already; notify_deleted tells DELETED in any case.
-func TestRemovedInstancesAreToldAsKeepaliveds(t *testing.T) {
+// An instance that a reload removes is notified as FAULT with its last priority, unless it was
+// already in FAULT. With notify_deleted it is always notified as DELETED.
+func TestRemovedInstancesAreNotifiedAsByKeepalived(t *testing.T) {
 	compared(t, func(t *testing.T, program string) []string {
 		lab.Require(t, lab.Root) // keepalived runs no script in a user namespace
 		w := newWorld(t)
@@ -263,8 +261,8 @@ func TestRemovedInstancesAreToldAsKeepaliveds(t *testing.T) {
 	})
 }
 
-// A reload adds addresses and a route to a holder, puts it into FAULT, and
-// removes another instance: nothing of what was added is left.
+// A reload adds addresses and a route to a holder, puts it into FAULT, and removes another
+// instance. None of the additions may remain.
 func TestReloadAddsNothingToAnInstanceThatItPutsIntoFault(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, "lan", "other")
@@ -283,9 +281,9 @@ func TestReloadAddsNothingToAnInstanceThatItPutsIntoFault(t *testing.T) {
 	}
 }
 
-// An instance that gets another VRID is another one under the same name: the end
-// of the old one is told before the beginning of the new one.
-func TestReloadTellsOfTheOldBeforeTheNew(t *testing.T) {
+// An instance that gets another VRID is a new instance with the same name. The old one's end is
+// notified before the new one's start.
+func TestReloadNotifiesTheOldInstanceBeforeTheNew(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	a := w.host("n1", "eth0", "10.9.0.1/24")

@@ -7,9 +7,9 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/status"
 )
 
-// A node with another node_name and the same disk reads the @id lines of its former name,
-// until the configuration has the new one.
-func TestRenamedNodeReadsItsFormerLines(t *testing.T) {
+// A node with a new node_name and the same disk uses the @id lines of its previous name until the
+// configuration has the new one.
+func TestRenamedNodeReadsItsPreviousLines(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, conf: func(n int, text string) string {
 		return edit(t, text, "priority "+wordAfter(text, "priority"), "priority 10\n@n1 priority 250\n@n2 priority 200\n@n3 priority 150\n@new priority 220")

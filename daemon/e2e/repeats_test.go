@@ -27,9 +27,9 @@ func (w *world) sleeps(h *lab.Host) int {
 	return sum
 }
 
-// A backup whose master repeats itself sleeps through most adverts, counts them
-// all the same, does not take over, and hears at once what is new.
-func TestBackupSleepsWhileItsMasterRepeatsItself(t *testing.T) {
+// While the master's adverts do not change, a backup sleeps through most of them. It still counts
+// them, does not take over, and reacts to a change at once.
+func TestBackupSleepsThroughRepeatedAdverts(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name   string
@@ -56,7 +56,7 @@ func TestBackupSleepsWhileItsMasterRepeatsItself(t *testing.T) {
 			w.holds(pairVIP, "n1")
 			w.inState(b, "VI_1", "BACKUP")
 			var report string
-			w.eventually("a backup that sleeps on", func() bool {
+			w.eventually("the backup to sleep through adverts", func() bool {
 				begin, before := lab.Now(), w.sleeps(b)
 				w.pass(2 * time.Second)
 				heard, woken := len(w.between(begin, 0, "n1", 51)), w.sleeps(b)-before
@@ -67,11 +67,11 @@ func TestBackupSleepsWhileItsMasterRepeatsItself(t *testing.T) {
 			before := w.instance(b, "VI_1").Stats.AdvertsReceived
 			w.pass(time.Second)
 			sent := len(w.between(first, 0, "n1", 51))
-			// One may be on its way at either end.
+			// One advert may be in flight at either end of the period.
 			if got := int(w.instance(b, "VI_1").Stats.AdvertsReceived - before); got < sent-1 {
 				t.Errorf("%d of %d adverts were counted", got, sent)
 			}
-			w.speaks(t, first, lab.Now(), "n1", 51)
+			w.advertisesAlone(t, first, lab.Now(), "n1", 51)
 			c.happen(w, a, p)
 			w.holds(pairVIP, "n2")
 			w.from(t, first, "n2", 51, 100)

@@ -9,8 +9,7 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// reinstall boots a host with an empty data_dir, as a machine that was installed anew
-// or replaced.
+// reinstall boots a host with an empty data_dir, like a reinstalled or replaced machine.
 func (f *fleet) reinstall(m *member) {
 	f.t.Helper()
 	f.boot(m)
@@ -29,9 +28,8 @@ func (f *fleet) wipe(m *member) {
 	}
 }
 
-// Two of three nodes are installed anew, one after the other, under the policy quorum:
-// each takes its own place, and the cluster survives the loss of one afterwards as
-// before.
+// Two of three nodes are reinstalled in turn under the policy quorum. Each replaces its old
+// identity, and the cluster still survives the loss of one node.
 func TestReinstalledNodesKeepTheQuorum(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, mesh: func(_ int, text string) string {
@@ -54,30 +52,30 @@ func TestReinstalledNodesKeepTheQuorum(t *testing.T) {
 	f.holds(fleetVIP, "n2")
 }
 
-// `cluster remove` says what it costs, refuses what would end the quorum, and the node
-// goes.
+// `cluster remove` prints the effect on the failure tolerance, refuses to break the quorum, and
+// removes the node.
 func TestRemoveNode(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast})
 	f.startAll()
 	if code, text := f.cli(f.node(1), "cluster", "put", "fencing/voters", "x"); code == 0 || !strings.Contains(text, "reserved for the cluster") {
-		t.Errorf("a put over the set of voters ends with %d: %s", code, text)
+		t.Errorf("a put over the set of voters exits with %d: %s", code, text)
 	}
 	if code, text := f.cli(f.node(1), "cluster", "remove", "n7"); code == 0 || !strings.Contains(text, `no node "n7" is in the cluster; its nodes are n1, n2, n3`) {
-		t.Errorf("removing nobody ends with %d: %s", code, text)
+		t.Errorf("removing an unknown node exits with %d: %s", code, text)
 	}
 	f.powerOff(f.node(3))
 	f.cluster(f.node(1), "have no node to spare", func(s *statusOf) bool { return s.Quorum.FailureTolerance == 0 && s.Quorum.Alive == 2 })
 	if code, text := f.cli(f.node(1), "cluster", "remove", "n2"); code == 0 || !strings.Contains(text, "no majority") {
-		t.Errorf("removing the last spare ends with %d: %s", code, text)
+		t.Errorf("removing the last spare exits with %d: %s", code, text)
 	}
 	code, text := f.cli(f.node(1), "cluster", "remove", "n3")
 	if want := "before: the cluster cannot tolerate a failure\nn3 is removed\nafter:  the cluster cannot tolerate a failure\n"; code != 0 || !strings.HasPrefix(text, want) || !strings.Contains(text, "keepmesh cluster keys rotate") {
-		t.Errorf("remove ends with %d: %s", code, text)
+		t.Errorf("remove exits with %d: %s", code, text)
 	}
 	f.cluster(f.node(2), "have two voters", func(s *statusOf) bool { return s.Quorum.Have && s.Quorum.Voters == 2 })
 
-	// It comes back, learns it, and stays outside as a plain router until it is reset.
+	// The node returns, learns of its removal, and runs as a plain router until it is reset.
 	f.powerOn(f.node(3))
 	f.cluster(f.node(3), "know that it was removed", func(s *statusOf) bool {
 		return strings.Contains(s.Quorum.State, "this node was removed from the cluster edge") && strings.Contains(s.Quorum.State, "keepmesh cluster reset")
@@ -87,15 +85,14 @@ func TestRemoveNode(t *testing.T) {
 		t.Errorf("the removed node is back: %s", brief(&s))
 	}
 	if code, text := f.cli(f.node(3), "cluster", "reset"); code != 0 {
-		t.Errorf("reset ends with %d: %s", code, text)
+		t.Errorf("reset exits with %d: %s", code, text)
 	}
 	f.joined()
 	f.holds(fleetVIP, "n1")
 }
 
-// Two of three nodes are lost for good. One command on the last one makes a cluster of
-// it, with every value, and a lost node that comes back all the same stays outside until
-// it is reset.
+// Two of three nodes are lost for good. One command turns the last one into a cluster with all
+// values. A lost node that returns anyway stays out until it is reset.
 func TestRecoverFromALostMajority(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, mesh: func(_ int, text string) string {
@@ -107,7 +104,7 @@ func TestRecoverFromALostMajority(t *testing.T) {
 	}
 	f.reads(f.node(3), "k", "v")
 	if code, text := f.cli(f.node(3), "cluster", "recover", "--yes"); code == 0 || !strings.Contains(text, "has a quorum") {
-		t.Errorf("recover with a quorum ends with %d: %s", code, text)
+		t.Errorf("recover with a quorum exits with %d: %s", code, text)
 	}
 	f.powerOff(f.node(1))
 	f.powerOff(f.node(2))
@@ -115,7 +112,7 @@ func TestRecoverFromALostMajority(t *testing.T) {
 	f.holds(fleetVIP)
 	code, text := f.cli(f.node(3), "cluster", "recover", "--yes")
 	if code != 0 || !strings.Contains(text, "edge continues with the state of n3") {
-		t.Fatalf("recover ends with %d: %s", code, text)
+		t.Fatalf("recover exits with %d: %s", code, text)
 	}
 	f.cluster(f.node(3), "be a cluster of one", func(s *statusOf) bool { return s.Quorum.Have && s.Quorum.Voters == 1 })
 	f.holds(fleetVIP, "n3")
@@ -126,33 +123,33 @@ func TestRecoverFromALostMajority(t *testing.T) {
 	f.still(fleetVIP, "n3")
 	f.reinstall(f.node(2))
 	if code, text := f.cli(f.node(1), "cluster", "reset"); code != 0 {
-		t.Errorf("reset ends with %d: %s", code, text)
+		t.Errorf("reset exits with %d: %s", code, text)
 	}
 	f.joined()
 	f.reads(f.node(1), "k", "v")
 }
 
-// A removed node that has only the former key is told that it does not find its cluster,
-// and gets in by what is named there.
+// After a reset, a removed node with only the previous key reports that it cannot find its cluster,
+// and joins once the suggested fix is applied.
 func TestResetOutsideTheKey(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast})
 	f.startAll()
 	m := f.node(3)
-	f.obeys(f.node(1), "cluster", "remove", "n3")
+	f.mustCLI(f.node(1), "cluster", "remove", "n3")
 	f.cluster(m, "know that it was removed", func(s *statusOf) bool { return strings.Contains(s.Quorum.State, "removed") })
-	f.obeys(f.node(1), "cluster", "keys", "rotate")
+	f.mustCLI(f.node(1), "cluster", "keys", "rotate")
 	code, text := f.cli(m, "cluster", "reset")
 	if code != 0 || !strings.Contains(text, "has not found") || !strings.Contains(text, "! n3: no member of the mesh at 10.7.0.1") || !strings.Contains(text, "copy the same encrypt_key_file") {
-		t.Fatalf("reset ends with %d: %s", code, text)
+		t.Fatalf("reset exits with %d: %s", code, text)
 	}
 	f.write(m.Host, gossipKey, 0o600, f.text(f.node(1).Host, gossipKey, "."))
 	f.signal(m.proc, syscall.SIGHUP)
 	f.joined()
 }
 
-// The key is changed while the address is held, and who has only the former one is
-// outside.
+// The key is rotated while the address is held, and a node with only the previous key is locked
+// out.
 func TestKeysRotate(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, mesh: func(_ int, text string) string {
@@ -162,19 +159,19 @@ func TestKeysRotate(t *testing.T) {
 	from := lab.Now()
 	code, text := f.cli(f.node(2), "cluster", "keys", "rotate")
 	if code != 0 || !strings.Contains(text, "active on n1, n2, n3") {
-		t.Fatalf("rotate ends with %d: %s", code, text)
+		t.Fatalf("rotate exits with %d: %s", code, text)
 	}
 	for _, m := range f.nodes {
 		if key := f.text(m.Host, gossipKey, `^\S{44}\n$`); key == keyText {
-			t.Errorf("%s has the former key", m.Name())
+			t.Errorf("%s has the previous key", m.Name())
 		}
 	}
 	f.alone(from, "n1", 3*f.down(3))
 	f.joined()
 	if code, text := f.cli(f.node(3), "cluster", "put", "k", "v"); code != 0 {
-		t.Errorf("a write afterwards ends with %d: %s", code, text)
+		t.Errorf("a write afterwards exits with %d: %s", code, text)
 	}
-	// A restart reads the new key; the former one is refused.
+	// A restart reads the new key, and the previous one is refused.
 	m := f.node(3)
 	f.stop(m.proc)
 	f.start(m)

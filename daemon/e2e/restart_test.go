@@ -66,7 +66,7 @@ func TestRestartInAQuickCluster(t *testing.T) {
 	probe := f.prober()
 	for _, n := range []int{1, 2, 3, 1} {
 		f.restarted(f.node(n).Host, f.node(n).proc)
-		c, err := f.hostNamed("client").DialContext(deadline(t, patience), "tcp", "10.7.0.1:8080")
+		c, err := f.hostNamed("client").DialContext(deadline(t, waitTimeout), "tcp", "10.7.0.1:8080")
 		if err != nil {
 			t.Fatalf("probe_listen after the restart of n%d: %v", n, err)
 		}
@@ -78,7 +78,7 @@ func TestRestartInAQuickCluster(t *testing.T) {
 	}
 	f.unbroken(probe, 0)
 	if n := transitions(procs...) - changes; n != 0 || !slices.Equal(f.noted(holder.Host), notified) {
-		t.Errorf("%d state changes; the scripts were told %q, and before %q", n, f.noted(holder.Host), notified)
+		t.Errorf("%d state changes; the scripts received %q, and before %q", n, f.noted(holder.Host), notified)
 	}
 	f.powerOff(holder)
 	f.holds(fleetVIP, "n2")
@@ -156,7 +156,7 @@ func TestRestartBesideKeepalived(t *testing.T) {
 	w.pass(4 * time.Second) // longer than the timers of VRRP and BFD
 	w.holds("10.9.0.100", "n1")
 	if now := slices.Concat(w.noted(a), w.noted(b)); transitions(p, peer) != changes || !slices.Equal(now, notified) || reader.Output() != lines {
-		t.Errorf("the scripts were told %q, and before %q; the FIFO has %q", now, notified, reader.Output())
+		t.Errorf("the scripts received %q, and before %q; the FIFO has %q", now, notified, reader.Output())
 	}
 	if strings.Contains(monitor.Output(), "Deleted") {
 		t.Errorf("the kernel has lost objects:\n%s", monitor.Output())

@@ -10,9 +10,8 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// Unicast instances need no interface: adverts take the way that routing
-// chooses, and the address to send from has to be there. The peer is keepalived,
-// which tells them from any other.
+// Unicast instances need no interface. Adverts follow the routing table, and the source address
+// must exist. The peer is keepalived, which checks their source.
 func TestUnicastWithoutAnInterface(t *testing.T) {
 	t.Parallel()
 	for family, net := range map[string]string{"IPv4": "10.9.0.", "IPv6": "fd09::"} {
@@ -27,11 +26,11 @@ func TestUnicastWithoutAnInterface(t *testing.T) {
 				w.run(a, "ip", "addr", "add", net+"1/64", "dev", "eth0", "nodad")
 				w.run(b, "ip", "addr", "add", net+"2/64", "dev", "eth0", "nodad")
 			}
-			vip := net + "100" // as a host address: that of a network could take the source along when it goes
+			vip := net + "100" // a host address, because removing one with a prefix could remove the source too
 			conf := func(self, peer int) string {
 				return quick("VI_1", 51, 200-50*self, fmt.Sprintf("unicast_src_ip %s%d\n    unicast_peer {\n        %s%d\n    }", net, self, net, peer), vip)
 			}
-			// Another instance shares the address that the adverts come to.
+			// Another instance shares the adverts' destination address.
 			other := quick("VI_2", 52, 100, "unicast_src_ip 10.9.0.1\n    unicast_peer {\n        10.9.0.2\n    }", "10.9.0.102/32")
 			p := w.keepmesh(a, edit(t, conf(1, 2), "    interface eth0\n", "")+other)
 			w.holds(vip, "n1")
@@ -47,14 +46,14 @@ func TestUnicastWithoutAnInterface(t *testing.T) {
 			w.run(a, "ip", "addr", "add", net+"1"+length, "dev", "eth0", "nodad")
 			w.holds(vip, "n1")
 			if strings.Contains(p.Output(), "unknown router") {
-				t.Error("its own peers are unknown routers to it")
+				t.Error("it reports its own peers as unknown routers")
 			}
 		})
 	}
 }
 
-// What peers send to an address that the host does not have is not heard: without
-// it the instance holds nothing, whatever its priority, and with it all is as usual.
+// A host does not receive adverts to an address that it lacks. Without its source address the
+// instance holds nothing, whatever its priority. With it, the instance works normally.
 func TestUnicastNeedsItsSourceAddress(t *testing.T) {
 	t.Parallel()
 	for priority, master := range map[int]string{150: "n1", 50: "n2"} {
@@ -85,7 +84,7 @@ func TestUnicastNeedsItsSourceAddress(t *testing.T) {
 	}
 }
 
-// The address to send from may be one that another instance brings.
+// The source address may be a virtual address of another instance.
 func TestUnicastFromAnAddressThatMoves(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)

@@ -16,7 +16,7 @@ func TestRemovedHolderHandsOverFirst(t *testing.T) {
 	}
 	f.inState(other.Host, fleetName, "MASTER")
 	f.cluster(holder, "know that it was removed", func(s *statusOf) bool { return strings.Contains(s.Quorum.State, "removed") })
-	f.obeys(holder, "cluster", "reset")
+	f.mustCLI(holder, "cluster", "reset")
 	f.cluster(holder, "hold again", func(s *statusOf) bool { return len(s.Maintenance) == 0 && s.Instances[0].State == "MASTER" })
 
 	f.stop(f.node(3).proc)

@@ -86,7 +86,7 @@ func TestAdvertsContinueWhileRTNLIsHeld(t *testing.T) {
 	for n, h := range machines {
 		tree, err := procs[n].Tree()
 		if err == nil {
-			err = h.Freeze(deadline(t, patience), tree...)
+			err = h.Freeze(deadline(t, waitTimeout), tree...)
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -99,7 +99,7 @@ func TestAdvertsContinueWhileRTNLIsHeld(t *testing.T) {
 			if hosts[n].silent != "" {
 				continue
 			}
-			if err := h.Thaw(deadline(t, patience), trees[n]...); err != nil {
+			if err := h.Thaw(deadline(t, waitTimeout), trees[n]...); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -49,7 +49,7 @@ func TestSavedRulesetLoadsAndDoesNoLastingDamage(t *testing.T) {
 	w.stop(p)
 	p = w.keepmesh(h, conf("no_accept", first))
 	saved = w.ruleset(h, "block the first address", blocks(first, second))
-	if err := p.Crash(deadline(t, patience)); err != nil {
+	if err := p.Crash(deadline(t, waitTimeout)); err != nil {
 		t.Fatal(err)
 	}
 	gone := func(ruleset string) bool { return !strings.Contains(ruleset, "keepalived") }

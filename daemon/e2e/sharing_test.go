@@ -38,8 +38,8 @@ func (s *shop) open(t *testing.T) {
 	t.Cleanup(func() { l.Close() })
 }
 
-// shops makes a fleet whose nodes balance over as many services, with words in
-// global_defs and in the virtual server.
+// shops returns a fleet whose nodes balance over count services, with extra keywords in global_defs
+// and in the virtual server.
 func shops(t *testing.T, count int, global, words string) (*fleet, []*shop) {
 	t.Helper()
 	var b strings.Builder
@@ -61,7 +61,7 @@ func shops(t *testing.T, count int, global, words string) (*fleet, []*shop) {
 	return f, list
 }
 
-// balancing waits for something in a node's own table.
+// balancing waits until the real servers in a node's own table satisfy ok.
 func (f *fleet) balancing(m *member, what string, ok func([]status.RealServer) bool) {
 	f.t.Helper()
 	var last string
@@ -73,9 +73,8 @@ func (f *fleet) balancing(m *member, what string, ok func([]status.RealServer) b
 	}, func() string { return last })
 }
 
-// One node that cannot reach a server takes it from nobody, not even from
-// itself, and lowers its own priority where it is told to; two nodes take it
-// from all.
+// If one node cannot reach a server, no node removes it, not even that one, which lowers its own
+// priority if so configured. If two nodes cannot reach it, all remove it.
 func TestAgreementOnChecksNeedsKNodes(t *testing.T) {
 	t.Parallel()
 	f, list := shops(t, 2, "health_agreement k_of_n 2", "")
@@ -102,11 +101,11 @@ func TestAgreementOnChecksNeedsKNodes(t *testing.T) {
 	})
 	f.happened(lonely, "1 checks? fail on this node alone")
 	if code, text := f.cli(lonely, "explain", fleetVIP+":80"); code != 0 || !strings.Contains(text, "counts as up (agreed): down for 1 of 3 nodes, 2 needed") {
-		t.Errorf("explain says, with code %d:\n%s", code, text)
+		t.Errorf("explain prints, with code %d:\n%s", code, text)
 	}
 
-	// Another node agrees: the verdict is the same everywhere, also where the
-	// server is reached.
+	// Once another node agrees, the verdict is the same on every node, even those that reach the
+	// server.
 	list[0].listener.Close()
 	everywhere("take the server out", func(rs []status.RealServer) bool {
 		return !rs[0].Alive && rs[1].Alive && rs[0].Checks[0].Shared.State == "down"
@@ -117,14 +116,14 @@ func TestAgreementOnChecksNeedsKNodes(t *testing.T) {
 	list[0].open(t)
 	everywhere("put the server back", func(rs []status.RealServer) bool { return rs[0].Alive })
 
-	// Without a quorum the own result counts again.
+	// Without a quorum the local result applies again.
 	f.run(lonely.Host, "nft", "add rule inet cut out ip daddr { 10.7.0.1, 10.7.0.2 } drop")
-	f.balancing(lonely, "go by its own result without a quorum", func(rs []status.RealServer) bool { return !rs[0].Alive && rs[1].Alive })
+	f.balancing(lonely, "use its own result without a quorum", func(rs []status.RealServer) bool { return !rs[0].Alive && rs[1].Alive })
 	f.balancing(f.node(1), "keep the server", func(rs []status.RealServer) bool { return rs[0].Alive })
 }
 
-// With check_sharding a check is run by as many nodes as must agree, and by
-// others when one of them has died.
+// With check_sharding, a check runs on as many nodes as must agree, and moves to another node when
+// one of them dies.
 func TestShardedChecksAreRunByAFewAndSurviveANode(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -140,7 +139,7 @@ func TestShardedChecksAreRunByAFewAndSurviveANode(t *testing.T) {
 			f.startAll()
 			f.sharded(c.runners, len(list))
 
-			// A server that only those have seen die leaves every table.
+			// A server is removed from every table, although only those nodes saw it fail.
 			list[2].listener.Close()
 			for _, m := range f.nodes {
 				f.balancing(m, "take the third server out", func(rs []status.RealServer) bool { return !rs[2].Alive && rs[1].Alive })
@@ -158,8 +157,8 @@ func TestShardedChecksAreRunByAFewAndSurviveANode(t *testing.T) {
 	}
 }
 
-// sharded waits until each of the checks is run by so many of the nodes that
-// run, and all of them know that it is up.
+// sharded waits until each check runs on the given number of nodes, and every running node sees it
+// as up.
 func (f *fleet) sharded(runners, checks int) {
 	f.t.Helper()
 	var by []int
@@ -188,8 +187,7 @@ func (f *fleet) sharded(runners, checks int) {
 	}, func() string { return fmt.Sprint(by) })
 }
 
-// A node that is a real server too gets no new connections while it is in maintenance,
-// where that is wanted.
+// With --drain, a node that is also a real server gets no new connections during maintenance.
 func TestMaintenanceDrainsTheServersOfTheNode(t *testing.T) {
 	t.Parallel()
 	f, _ := shops(t, 1, "", "real_server 10.7.0.1 8001 {\n        weight 3\n    }")
@@ -204,18 +202,18 @@ func TestMaintenanceDrainsTheServersOfTheNode(t *testing.T) {
 	}
 	everywhere("balance to n1", 3)
 	if code, text := f.cli(f.node(2), "maintenance", "on", "n1", "--drain"); code != 0 {
-		t.Fatalf("it ends with %d: %s", code, text)
+		t.Fatalf("it exits with %d: %s", code, text)
 	}
 	everywhere("drain the server on n1", 0)
 	if code, text := f.cli(f.node(3), "maintenance", "off", "n1"); code != 0 {
-		t.Fatalf("its end: %d, %s", code, text)
+		t.Fatalf("maintenance off exits with %d: %s", code, text)
 	}
 	everywhere("balance to n1 again", 3)
 }
 
-// One command drains a server on every node, and another node takes it back. It holds
-// for a node that was away.
-func TestDrainHoldsOnEveryNode(t *testing.T) {
+// One command drains a server on every node, and another node undoes that. The drain also applies
+// to a node that was down.
+func TestDrainAppliesToEveryNode(t *testing.T) {
 	t.Parallel()
 	f, _ := shops(t, 2, "", "")
 	f.startAll()
@@ -229,12 +227,12 @@ func TestDrainHoldsOnEveryNode(t *testing.T) {
 	}
 	f.stop(f.node(3).proc)
 	if code, text := f.cli(f.node(1), "lvs", "drain", "10.7.0.200:8001"); code != 0 || strings.Contains(text, "!") {
-		t.Fatalf("drain says, with code %d: %s", code, text)
+		t.Fatalf("drain prints, with code %d: %s", code, text)
 	}
 	f.start(f.node(3))
 	everywhere("drain the first server", true)
 	if code, text := f.cli(f.node(2), "lvs", "undrain", "10.7.0.200:8001"); code != 0 || strings.Contains(text, "!") {
-		t.Fatalf("undrain says, with code %d: %s", code, text)
+		t.Fatalf("undrain prints, with code %d: %s", code, text)
 	}
 	everywhere("give it its weight again", false)
 
@@ -246,7 +244,7 @@ func TestDrainHoldsOnEveryNode(t *testing.T) {
 	}, func() string { return "" })
 	f.start(f.node(2))
 	f.start(f.node(3))
-	for _, m := range f.nodes { // told by itself
+	for _, m := range f.nodes { // the drain propagates automatically
 		f.balancing(m, "drain the second server", func(rs []status.RealServer) bool { return rs[0].Drain == nil && rs[1].Drain != nil })
 	}
 }

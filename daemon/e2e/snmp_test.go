@@ -55,7 +55,7 @@ func (m *master) start(argv ...string) *lab.Proc {
 	return m.started(m.h, p, err)
 }
 
-// restart starts snmpd, ending the one that runs.
+// restart starts snmpd, after stopping the running one.
 func (m *master) restart() {
 	m.t.Helper()
 	if m.agent != nil {
@@ -195,7 +195,7 @@ vrrp_instance V3 {
 // newerObjects are not in keepalived 2.2.7, but in its later releases.
 var newerObjects = regexp.MustCompile(`^\` + keepalivedMIB + `\.(1\.12|2\.3\.1\.36|2\.9\.1\.1[012])\.`)
 
-// times run on between two walks.
+// times matches time ticks, which advance between two walks.
 var times = regexp.MustCompile(`Timeticks: \(\d+\) \S+`)
 
 func comparable(lines []string) []string {
@@ -206,8 +206,7 @@ func comparable(lines []string) []string {
 	return out
 }
 
-// Every object of the three MIBs, at rest and in FAULT, and every trap, value by
-// value.
+// Compares every object of the three MIBs, at rest and in FAULT, and every trap.
 func TestSNMPEqualsKeepalived(t *testing.T) {
 	t.Parallel()
 	seen := map[string]map[string][]string{}
@@ -242,11 +241,10 @@ func TestSNMPEqualsKeepalived(t *testing.T) {
 	}
 }
 
-// received counts the adverts of others, which come all the time.
+// received matches the counters of received adverts, which keep rising.
 var received = regexp.MustCompile(`(?m)^(\.1\.3\.6\.1\.2\.1\.(?:68\.2\.4\.1\.2|207\.1\.2\.5\.1\.3)\.\S+ = \w+:) \d+`)
 
-// The objects are the same after a failover, on the way back, and after a reload; a
-// restart of snmpd changes none.
+// The objects match after a failover, a failback and a reload. A restart of snmpd changes none.
 func TestSNMPEqualsKeepalivedAfterChanges(t *testing.T) {
 	t.Parallel()
 	conf := func(priority int, more string) string {
@@ -271,7 +269,7 @@ func TestSNMPEqualsKeepalivedAfterChanges(t *testing.T) {
 			for n, line := range of[when] {
 				of[when][n] = received.ReplaceAllString(line, "$1 N")
 			}
-			if strings.HasPrefix(when, "after") { // keepalived forgets with a reload who was master before
+			if strings.HasPrefix(when, "after") { // keepalived forgets the previous master on reload
 				of[when] = slices.DeleteFunc(of[when], func(line string) bool { return strings.HasPrefix(line, vrrpMIB+".1.3.1.7.") })
 			}
 		}
@@ -279,7 +277,7 @@ func TestSNMPEqualsKeepalivedAfterChanges(t *testing.T) {
 		m.serves(state+"1", `INTEGER: 2\b`)
 		m.serves(state+"2", `INTEGER: 2\b`)
 		better := m.keepalived(other, conf(200, ""))
-		var heard string // keepalived has this one in a walk alone
+		var heard string // keepalived serves this object only in a walk
 		m.eventually("V2 to know its master", func() bool {
 			heard = strings.Join(m.walk(vrrpMIB+".1.3.1.7"), "\n")
 			return strings.Contains(heard, " 10.9.0.2")
@@ -304,8 +302,7 @@ func TestSNMPEqualsKeepalivedAfterChanges(t *testing.T) {
 	}
 }
 
-// A neighbour with another password, and one of another version, are told of by the
-// traps of the RFCs.
+// A neighbour with another password or another version triggers the RFCs' error traps.
 func TestSNMPErrorTrapsEqualKeepalived(t *testing.T) {
 	t.Parallel()
 	conf := func(version int, password string) string {
@@ -331,8 +328,8 @@ func TestSNMPErrorTrapsEqualKeepalived(t *testing.T) {
 	}
 }
 
-// What may be written takes effect until the next reload, what may not is refused, with
-// keepalived's answers.
+// A write to a writable object lasts until the next reload. Other writes are refused with
+// keepalived's errors.
 func TestSNMPWritesPriorityAndPreemption(t *testing.T) {
 	t.Parallel()
 	priority, effective, preempt := keepalivedMIB+".2.3.1.7.1", keepalivedMIB+".2.3.1.8.1", keepalivedMIB+".2.3.1.13.1"
@@ -360,7 +357,7 @@ func TestSNMPWritesPriorityAndPreemption(t *testing.T) {
 		}
 		m.serves(effective, `INTEGER: 7\b`)
 		m.serves(preempt, `INTEGER: 2\b`)
-		// 255 makes nobody an address owner: what is sent stays.
+		// 255 does not make the node an address owner, so the advertised priority stays.
 		for _, x := range [][3]string{{"-1", "255", "7"}, {"130", "130", "130"}} {
 			m.run(m.h, "snmpset", "-m", "", "-v2c", "-c", "private", "-On", "127.0.0.1", priority, "i", x[0])
 			m.serves(priority, "INTEGER: "+x[1]+`\b`)
@@ -382,7 +379,7 @@ func TestSNMPWritesPriorityAndPreemption(t *testing.T) {
 	}
 }
 
-// snmpd may come late, go, and come back. It hears of the takeover that was before.
+// snmpd may start late, stop and return. It gets the trap for a takeover from before it started.
 func TestSNMPOutlivesTheMasterAgent(t *testing.T) {
 	t.Parallel()
 	m := newMaster(t)

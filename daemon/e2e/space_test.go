@@ -10,8 +10,8 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// Addresses without room in an advert are held all the same, and both programs
-// leave the same ones out: keepalived refuses an advert with another list.
+// Addresses that do not fit into an advert are still held. Both programs must omit the same ones,
+// because keepalived rejects an advert with a different list.
 func TestMoreAddressesThanAnAdvertCarries(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []struct {
@@ -53,7 +53,7 @@ func TestMoreAddressesThanAnAdvertCarries(t *testing.T) {
 	}
 }
 
-// crowded gives an instance so many addresses, its own as the last.
+// crowded gives an instance count addresses, with its own one last.
 func crowded(t *testing.T, c v3, count int) string {
 	t.Helper()
 	a, length := netip.MustParseAddr("10.9.0.101"), "/16"

@@ -77,7 +77,8 @@ func (f *poolFleet) placed() map[string]string {
 	return out
 }
 
-// loads waits until the kernels of n1, n2 and n3 have so many addresses, and returns their places.
+// loads waits until the kernels of n1, n2 and n3 have the given numbers of addresses, and returns
+// the holder of each.
 func (f *poolFleet) loads(want ...int) (placed map[string]string) {
 	f.t.Helper()
 	f.eventually(fmt.Sprint("the loads to be ", want), func() bool {
@@ -239,7 +240,7 @@ func poolWithNopreempt(t *testing.T, policy, pushFlag string) {
 		clients.areReset() // end_connections
 		f.serve(f.node(3))
 		f.cluster(f.node(3), "know that its version is no longer on trial", func(s *status.Status) bool { return !s.Config.Trial })
-		f.cluster(f.node(1), "say why the pool is uneven", func(s *status.Status) bool {
+		f.cluster(f.node(1), "report why the pool is uneven", func(s *status.Status) bool {
 			return len(s.Pools) == 1 && strings.Contains(s.Pools[0].Uneven, "n3 waits for its share because of nopreempt")
 		})
 	})
@@ -282,11 +283,11 @@ func TestPoolOfCloudAddresses(t *testing.T) {
 	c.served(heir)
 }
 
-// A node whose weighted check flaps gets nothing back, a drill works,
-// and a keepalived with the same file is the last resort. Only make soak has the time for this.
+// A node whose weighted check flaps gets nothing back, a drill works, and a keepalived with the
+// same file is the last resort. The test is slow, so only make soak runs it.
 func TestPoolInTrouble(t *testing.T) {
 	if os.Getenv("KEEPMESH_SOAK") == "" {
-		t.Skip("make soak has the time")
+		t.Skip("slow: runs only in make soak")
 	}
 	t.Parallel()
 	conf := edit(t, poolConf(t, "#keepmesh: spread", "preempt_delay 8"), "fall 2", "fall 1\n    weight -20", "rise 2", "rise 1")

@@ -9,9 +9,9 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// A busy machine does not make the vrrp process of a mesh late; the others, and with them all
-// scripts, are ordinary ones.
-func TestOnlyTheVRRPProcessIsRealTimeByItself(t *testing.T) {
+// With a mesh, the vrrp process runs at real-time priority so that a busy machine cannot delay it.
+// The other processes, and therefore all scripts, have normal scheduling.
+func TestOnlyTheVRRPProcessIsRealTimeByDefault(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Root, lab.RealTime)
 	f := newFleet(t, fleetOptions{})
@@ -28,25 +28,25 @@ func TestOnlyTheVRRPProcessIsRealTimeByItself(t *testing.T) {
 	}
 }
 
-// Every node tells that another one stood still, also after that one was started again.
-func TestAStandstillIsRemembered(t *testing.T) {
+// Other nodes report a node's stall, even after that node has restarted.
+func TestStallIsRemembered(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{})
 	f.startAll()
 	n1 := f.node(1)
 	vrrp := f.pid(n1, pidVRRP)
-	if err := n1.Freeze(deadline(t, patience), vrrp); err != nil {
+	if err := n1.Freeze(deadline(t, waitTimeout), vrrp); err != nil {
 		t.Fatal(err)
 	}
 	f.pass(2 * time.Second)
-	if err := n1.Thaw(deadline(t, patience), vrrp); err != nil {
+	if err := n1.Thaw(deadline(t, waitTimeout), vrrp); err != nil {
 		t.Fatal(err)
 	}
 	thawed := time.Now()
-	told := func(when string) {
+	reported := func(when string) {
 		t.Helper()
 		var last string
-		f.eventually("n2 to tell of n1's standstill "+when, func() bool {
+		f.eventually("n2 to report n1's stall "+when, func() bool {
 			s, err := f.ask(f.node(2))
 			last = fmt.Sprint(s.Standstills, err)
 			for _, x := range s.Standstills {
@@ -57,13 +57,13 @@ func TestAStandstillIsRemembered(t *testing.T) {
 			return false
 		}, func() string { return last })
 	}
-	told("at once")
+	reported("at once")
 	if _, text := f.cli(f.node(2), "explain", "VI_1"); !strings.Contains(text, "n1 stalled for at least ") {
-		t.Errorf("explain says\n%s", text)
+		t.Errorf("explain prints\n%s", text)
 	} else {
 		t.Log(text)
 	}
 	f.stop(n1.proc)
 	f.start(n1)
-	told("after a restart")
+	reported("after a restart")
 }

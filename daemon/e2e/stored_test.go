@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// What a node of any release has stored opens whole. Each sample is the data_dir of a
-// cluster of one, packed by tar. After a release make its own:
+// The data that any release has stored opens completely. Each sample is a tarball of the data_dir
+// of a one-node cluster. Record a new sample after each release:
 //
 //	KEEPMESH_RECORD=COMMIT go test ./daemon/e2e -run TestStoredDataOpens
 func TestStoredDataOpens(t *testing.T) {
@@ -38,23 +38,23 @@ func TestStoredDataOpens(t *testing.T) {
 			if code, text := f.cli(m, "cluster", "get", "deleted"); code == 0 {
 				t.Errorf("a value that was deleted is back: %s", text)
 			}
-			if name == "7b0eda7" { // it kept neither events nor versions
+			if name == "7b0eda7" { // this release stored neither events nor versions
 				return
 			}
 			f.happened(m, `^operator .*root on n1 removed the value deleted$`)
 			f.version(m, 2)
 			f.holds(second, "n1")
 			if code, text := f.cli(m, "config", "history"); code != 0 || !strings.Contains(text, "a second address") {
-				t.Errorf("the history of the configuration ends with %d:\n%s", code, text)
+				t.Errorf("config history exits with %d:\n%s", code, text)
 			}
 			if text := p.Output(); strings.Contains(text, "damaged") {
-				t.Errorf("the log speaks of damage:\n%s", text)
+				t.Errorf("the log reports damage:\n%s", text)
 			}
 		})
 	}
 }
 
-// recordStored lets a release store something of each kind.
+// recordStored makes a release store data of each kind, and saves it as a sample.
 func recordStored(t *testing.T, name string) {
 	old := released(t, name)
 	f := newFleet(t, fleetOptions{advert: fast, expect: 1})
@@ -65,7 +65,7 @@ func recordStored(t *testing.T, name string) {
 	f.cluster(m, "be a cluster of one", func(s *statusOf) bool { return s.Quorum.Have })
 	for _, args := range [][]string{{"put", "of", name}, {"put", "large", strings.Repeat("x", 5000)}, {"put", "deleted", "1"}, {"delete", "deleted"}} {
 		if code, text := f.cli(m, append([]string{"cluster"}, args...)...); code != 0 {
-			t.Fatalf("%q ends with %d: %s", args, code, text)
+			t.Fatalf("%q exits with %d: %s", args, code, text)
 		}
 	}
 	if name != "7b0eda7" {

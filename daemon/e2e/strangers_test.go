@@ -10,8 +10,9 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// A machine that is no member is named that answers for an address: for one of the adverts, one that
-// is in no advert, and one on another LAN. So is a member, but no longer than until it lets go.
+// A non-member that answers for a virtual address is reported, whether the address is advertised,
+// excluded from adverts, or on another LAN. A member is reported too, but only until it releases
+// the address.
 func TestStrangerIsNamed(t *testing.T) {
 	t.Parallel()
 	const excluded, beside, shared = "2001:db8::100", "10.8.0.100", "10.7.0.101"
@@ -29,7 +30,7 @@ func TestStrangerIsNamed(t *testing.T) {
 	other := f.hostWith("other", lab.HostOptions{Interfaces: []lab.Iface{{Name: "eth0", Switch: meshLAN, Addr: netip.MustParsePrefix("10.8.0.9/24")}}})
 	f.run(client, "ip", "addr", "add", excluded+"/64", "dev", "eth0", "nodad")
 	f.run(other, "ip", "addr", "add", beside+"/32", "dev", "eth0")
-	f.startAll() // those are found after the takeover, and this one by a round
+	f.startAll() // those two are found after the takeover, the next by a periodic probe
 	f.run(client, "ip", "addr", "add", fleetVIP+"/32", "dev", "eth0")
 	code, text := 0, ""
 	names := func(addresses ...string) bool {
@@ -44,7 +45,7 @@ func TestStrangerIsNamed(t *testing.T) {
 	}
 	strangers := func(want ...string) {
 		t.Helper()
-		f.cluster(f.node(2), fmt.Sprint("know of others at ", want), func(s *statusOf) bool {
+		f.cluster(f.node(2), fmt.Sprint("report duplicate IPs at ", want), func(s *statusOf) bool {
 			var got []string
 			for _, x := range found(s).Strangers {
 				got = append(got, x.Address)
@@ -56,7 +57,7 @@ func TestStrangerIsNamed(t *testing.T) {
 	strangers(fleetVIP, beside, excluded)
 	says("count the holders of an excluded address", func() bool { return strings.Contains(flat(text), "n1 and n3") })
 
-	f.run(client, "ip", "addr", "del", fleetVIP+"/32", "dev", "eth0") // it counts for two rounds yet
+	f.run(client, "ip", "addr", "del", fleetVIP+"/32", "dev", "eth0") // it is still reported for two more rounds
 	f.reload(f.node(3).Host, f.node(3).proc, conf(f.vrrpConf(3), ""))
 	strangers(fleetVIP, beside, excluded)
 	says("name the others", func() bool { return names(fleetVIP, beside, excluded) })

@@ -7,9 +7,8 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// promote_secondaries and disable_local_igmp are settings of the kernel while
-// the daemon runs: the deletion of an interface's first address leaves the
-// others, and no report of a local group leaves.
+// promote_secondaries and disable_local_igmp set sysctls while the daemon runs. With them, deleting
+// an interface's first address keeps the others, and no IGMP report is sent for link-local groups.
 func TestSettingsOfTheKernelFollowTheirKeywords(t *testing.T) {
 	t.Parallel()
 	for _, program := range []string{"keepalived", "keepmesh"} {

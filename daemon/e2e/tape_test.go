@@ -50,7 +50,7 @@ func newTape(t *testing.T, l *lab.Lab) *tape {
 			t.Errorf("the tape has lost %d frames, %v", drops, err)
 		}
 		if t.Failed() {
-			t.Logf("the adverts of this lab:\n%s", strings.Join(p.course(0, 0), "\n"))
+			t.Logf("the adverts of this lab:\n%s", strings.Join(p.sequence(0, 0), "\n"))
 		}
 	})
 	return p
@@ -73,7 +73,7 @@ func (p *tape) take(f lab.Frame) {
 	p.changed = make(chan struct{})
 }
 
-// next waits for the first advert after an instant that match accepts.
+// next waits for the first advert after the given time that match accepts.
 func (p *tape) next(t *testing.T, after time.Duration, limit time.Duration, what string, match func(heard) bool) heard {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
@@ -97,15 +97,15 @@ func (p *tape) next(t *testing.T, after time.Duration, limit time.Duration, what
 	}
 }
 
-// from waits for an advert of a host with a priority, after an instant.
+// from waits for an advert of a host with a priority, after the given time.
 func (p *tape) from(t *testing.T, after time.Duration, host string, vrid, priority uint8) heard {
 	t.Helper()
-	return p.next(t, after, patience, fmt.Sprintf("%s vrid %d priority %d", host, vrid, priority), func(a heard) bool {
+	return p.next(t, after, waitTimeout, fmt.Sprintf("%s vrid %d priority %d", host, vrid, priority), func(a heard) bool {
 		return a.Host == host && a.VRID == vrid && a.Priority == priority
 	})
 }
 
-// between lists the adverts of one host and VRID; zero values are any.
+// between lists the adverts of one host and VRID. Zero values match everything.
 func (p *tape) between(from, to time.Duration, host string, vrid uint8) []heard {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -118,9 +118,8 @@ func (p *tape) between(from, to time.Duration, host string, vrid uint8) []heard 
 	return out
 }
 
-// course is who advertised with which priority after an instant, repetitions
-// left out.
-func (p *tape) course(after time.Duration, vrid uint8) []string {
+// sequence lists the sender and priority of the adverts after the given time, without repetitions.
+func (p *tape) sequence(after time.Duration, vrid uint8) []string {
 	var out []string
 	for _, a := range p.between(after, 0, "", vrid) {
 		s := fmt.Sprintf("%s %d", a.Host, a.Priority)
@@ -134,13 +133,13 @@ func (p *tape) course(after time.Duration, vrid uint8) []string {
 	return out
 }
 
-// courseIs waits for the last advert of a course: an address may answer before it is heard.
-func (w *world) courseIs(vrid uint8, want ...string) {
+// sequenceIs waits until sequence returns want. An address may answer before its advert is recorded.
+func (w *world) sequenceIs(vrid uint8, want ...string) {
 	w.t.Helper()
-	w.eventually("the course "+strings.Join(want, ", "), func() bool { return slices.Equal(w.course(0, vrid), want) }, func() string { return strings.Join(w.course(0, vrid), ", ") })
+	w.eventually("the adverts "+strings.Join(want, ", "), func() bool { return slices.Equal(w.sequence(0, vrid), want) }, func() string { return strings.Join(w.sequence(0, vrid), ", ") })
 }
 
-// longestGap is the longest silence of a host between two instants.
+// longestGap returns a host's longest silence between two times.
 func (p *tape) longestGap(from, to time.Duration, host string, vrid uint8) time.Duration {
 	last, longest := from, time.Duration(0)
 	for _, a := range p.between(from, to, host, vrid) {
@@ -149,7 +148,7 @@ func (p *tape) longestGap(from, to time.Duration, host string, vrid uint8) time.
 	return max(longest, to-last)
 }
 
-// announced counts a host's announcements of an address after an instant.
+// announced counts a host's announcements of an address after the given time.
 func (p *tape) announced(after time.Duration, host string, addr netip.Addr) int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -162,15 +161,15 @@ func (p *tape) announced(after time.Duration, host string, addr netip.Addr) int 
 	return n
 }
 
-// speaks checks that one host alone advertised a VRID between two instants,
-// and never paused for an interval and a half.
-func (p *tape) speaks(t *testing.T, from, to time.Duration, host string, vrid uint8) {
+// advertisesAlone checks that only host advertised a VRID between two times, and never paused for more than
+// 1.5 s.
+func (p *tape) advertisesAlone(t *testing.T, from, to time.Duration, host string, vrid uint8) {
 	t.Helper()
 	if gap := p.longestGap(from, to, host, vrid); gap > 1500*time.Millisecond {
 		t.Errorf("%s was silent for %s", host, gap)
 	}
 	others := slices.DeleteFunc(p.between(from, to, "", vrid), func(a heard) bool { return a.Host == host })
 	if len(others) > 0 {
-		t.Errorf("while %s was to hold, %s advertised priority %d", host, others[0].Host, others[0].Priority)
+		t.Errorf("while %s should have been the holder, %s advertised priority %d", host, others[0].Host, others[0].Priority)
 	}
 }

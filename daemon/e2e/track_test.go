@@ -8,7 +8,7 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// conditions are what the instances of the test track, and their arithmetic.
+// conditions is the state of everything that the test's instances track.
 type conditions struct {
 	up           map[string]bool // scripts, by name
 	file1, file2 int
@@ -16,9 +16,9 @@ type conditions struct {
 	process      bool
 }
 
-// sum is the effective priority of VI_1: of scripts and interfaces a positive
-// weight counts while up and a negative one while down, reverse negates the
-// amount and not the condition; of files the product counts.
+// sum returns the effective priority of VI_1. For scripts and interfaces, a positive weight counts
+// while up and a negative one while down, and reverse negates the amount, not the condition. For
+// files, the product of value and weight counts.
 func (c *conditions) sum() uint8 {
 	n := 100 + c.file1 - 2*c.file2
 	for name, x := range map[string]struct {
@@ -67,8 +67,7 @@ func trackedScript(name, weight string) string {
 	return fmt.Sprintf("vrrp_script %s {\n    script \"/etc/keepalived/flag.sh %s\"\n    interval 1\n    rise 1\n    fall 1\n    weight %s\n}\n", name, name, weight)
 }
 
-// The same course of conditions gives the same priorities, and the same faults,
-// under both programs.
+// The same sequence of conditions gives the same priorities and faults under both programs.
 func TestArithmeticOfTrackersEqualsKeepaliveds(t *testing.T) {
 	t.Parallel()
 	for _, program := range []string{"keepalived", "keepmesh"} {
@@ -101,7 +100,7 @@ func TestArithmeticOfTrackersEqualsKeepaliveds(t *testing.T) {
 				quick("VI_5", 55, 100, "track_file {\n        one weight 2\n    }\n    track_script {\n        plus weight 30\n    }", "10.9.0.105/24"))
 			settle := func(what string) {
 				t.Helper()
-				w.next(t, lab.Now(), patience, fmt.Sprintf("%s: priority %d", what, now.sum()), func(x heard) bool { return x.VRID == 51 && x.Priority == now.sum() })
+				w.next(t, lab.Now(), waitTimeout, fmt.Sprintf("%s: priority %d", what, now.sum()), func(x heard) bool { return x.VRID == 51 && x.Priority == now.sum() })
 			}
 			set := func(name string, up bool) {
 				t.Helper()
@@ -113,7 +112,7 @@ func TestArithmeticOfTrackersEqualsKeepaliveds(t *testing.T) {
 				settle(fmt.Sprintf("%s up %t", name, up))
 			}
 			settle("start")
-			w.text(a, "/etc/three", `^3\n$`) // init_file has made it
+			w.text(a, "/etc/three", `^3\n$`) // created by init_file
 			w.write(a, "/etc/three", 0o644, "0\n")
 			for _, name := range []string{"plus", "minus", "plusrev", "minusrev"} {
 				set(name, false)
@@ -135,7 +134,7 @@ func TestArithmeticOfTrackersEqualsKeepaliveds(t *testing.T) {
 			w.undo(fault)
 			now.eth1 = true
 			settle("eth1 up")
-			if program == "keepmesh" { // in a pid namespace the kernel tells keepalived of no process
+			if program == "keepmesh" { // in a pid namespace, keepalived gets no process events from the kernel
 				w.run(a, "sh", "-c", "mount -t tmpfs none /usr/local/bin && cp $(command -v sleep) /usr/local/bin/napper")
 				napper, err := a.Start(lab.Cmd{Argv: []string{"/usr/local/bin/napper", "600"}})
 				w.started(a, napper, err)
@@ -143,15 +142,15 @@ func TestArithmeticOfTrackersEqualsKeepaliveds(t *testing.T) {
 				settle("process runs")
 			}
 
-			// Another weight in the line, of the file and the script.
-			w.next(t, lab.Now(), patience, "VI_5 130", func(x heard) bool { return x.VRID == 55 && x.Priority == 130 })
+			// A weight on the tracking line overrides that of the file or the script.
+			w.next(t, lab.Now(), waitTimeout, "VI_5 130", func(x heard) bool { return x.VRID == 55 && x.Priority == 130 })
 			w.write(a, "/etc/one", 0o644, "4\n")
-			w.next(t, lab.Now(), patience, "VI_5 138", func(x heard) bool { return x.VRID == 55 && x.Priority == 138 })
+			w.next(t, lab.Now(), waitTimeout, "VI_5 138", func(x heard) bool { return x.VRID == 55 && x.Priority == 138 })
 
-			// Weight 0 is a fault: of a script while down, reversed while up, of a
-			// file while it is not 0; a product of -254 is a fault as well.
+			// Weight 0 causes FAULT: for a script while it is down (with reverse, while it is up),
+			// and for a file while it is not 0. A product of -254 causes FAULT too.
 			for _, x := range []struct {
-				vip, cause, cure string
+				vip, cause, repair string
 			}{
 				{"10.9.0.102", "rm /etc/flag.zero", "touch /etc/flag.zero"},
 				{"10.9.0.103", "touch /etc/flag.zerorev", "rm /etc/flag.zerorev"},
@@ -161,18 +160,18 @@ func TestArithmeticOfTrackersEqualsKeepaliveds(t *testing.T) {
 				w.holds(x.vip, "n1")
 				w.run(a, "sh", "-c", x.cause)
 				w.holds(x.vip)
-				w.run(a, "sh", "-c", x.cure)
+				w.run(a, "sh", "-c", x.repair)
 				w.holds(x.vip, "n1")
 			}
-			if got := w.course(0, 52); len(got) == 0 || !strings.HasPrefix(got[0], "n1 100") {
-				t.Errorf("the course of VI_2 is %v\n%s", got, p.Output())
+			if got := w.sequence(0, 52); len(got) == 0 || !strings.HasPrefix(got[0], "n1 100") {
+				t.Errorf("the adverts of VI_2 are %v\n%s", got, p.Output())
 			}
 		})
 	}
 }
 
-// What only the group tracks counts for its members, and so do the interface
-// weights of members, whatever is said of them; what files say is known before the first state: nobody is told of a BACKUP that never was.
+// A group's trackers count for its members, and the members' interface weights always count.
+// Tracked files are read before the first state, so no spurious BACKUP is notified.
 func TestGroupsAndFilesCountFromTheStart(t *testing.T) {
 	compared(t, func(t *testing.T, program string) []string {
 		lab.Require(t, lab.Root) // keepalived runs no script in a user namespace
@@ -211,6 +210,6 @@ vrrp_sync_group VG_1 {
 		w.from(t, lower, "n1", 51, 125)
 		w.from(t, lower, "n1", 54, 130)
 		w.stop(p)
-		return append(append(w.course(begin, 51), w.course(other, 54)...), w.text(a, "/etc/notes.three.any", `STOP`))
+		return append(append(w.sequence(begin, 51), w.sequence(other, 54)...), w.text(a, "/etc/notes.three.any", `STOP`))
 	})
 }

@@ -13,21 +13,21 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// trouble is something that happens to one node of a running cluster.
+// trouble is a fault or an operation on one node of a running cluster.
 type trouble struct {
 	name string
 	do   func(f *fleet, m *member, rnd *rand.Rand)
-	// least and most are the sizes of a cluster to which it may happen; 0: any.
+	// least and most bound the cluster sizes that it applies to; 0 means no bound.
 	least, most int
 }
 
 const (
-	dataDir   = "/var/lib/keepmesh"
-	leastSize = 3
-	mostSize  = 7
+	dataDir        = "/var/lib/keepmesh"
+	minClusterSize = 3
+	maxClusterSize = 7
 )
 
-var joins = trouble{name: "another one joins", most: mostSize - 1, do: func(f *fleet, _ *member, _ *rand.Rand) {
+var joins = trouble{name: "another one joins", most: maxClusterSize - 1, do: func(f *fleet, _ *member, _ *rand.Rand) {
 	m := f.add(len(f.Hosts()))
 	f.seed(m)
 	f.start(m)
@@ -42,7 +42,7 @@ var troubles = []trouble{
 		}
 		go func() {
 			for n := range 20 {
-				_, _ = client.New(dir).Put(f.t.Context(), "torn", []byte(fmt.Sprint(n))) // it is to be torn
+				_, _ = client.New(dir).Put(f.t.Context(), "torn", []byte(fmt.Sprint(n))) // the write is meant to be interrupted
 			}
 		}()
 		f.pass(time.Duration(rnd.IntN(60)) * time.Millisecond)
@@ -54,8 +54,8 @@ var troubles = []trouble{
 		f.stop(m.proc)
 		f.run(m.Host, "truncate", "-s", "12000", dataDir+"/raft/raft.db")
 		f.start(m)
-		f.cluster(m, "say that its store is damaged", func(s *statusOf) bool { return strings.Contains(s.Quorum.State, "damaged") })
-		f.obeys(m, "cluster", "reset")
+		f.cluster(m, "report that its store is damaged", func(s *statusOf) bool { return strings.Contains(s.Quorum.State, "damaged") })
+		f.mustCLI(m, "cluster", "reset")
 	}},
 	{name: "full disk", do: func(f *fleet, m *member, _ *rand.Rand) {
 		f.stop(m.proc)
@@ -66,7 +66,7 @@ var troubles = []trouble{
 		f.cluster(f.other(m), "know of the full disk", func(s *statusOf) bool {
 			return strings.Contains(strings.Join(s.Warnings, "\n"), "the disk of "+dataDir+" is full")
 		})
-		f.obeys(f.other(m), "cluster", "put", "full", "disk")
+		f.mustCLI(f.other(m), "cluster", "put", "full", "disk")
 		f.run(m.Host, "rm", dataDir+"/fill")
 		f.whole()
 		f.stop(m.proc)
@@ -74,12 +74,12 @@ var troubles = []trouble{
 		f.start(m)
 	}},
 	{name: "removed and reset", do: func(f *fleet, m *member, _ *rand.Rand) {
-		f.obeys(f.other(m), "cluster", "remove", nodeName(m))
+		f.mustCLI(f.other(m), "cluster", "remove", nodeName(m))
 		f.cluster(m, "know that it was removed", func(s *statusOf) bool { return strings.Contains(s.Quorum.State, "removed") })
-		f.obeys(m, "cluster", "reset")
+		f.mustCLI(m, "cluster", "reset")
 	}},
-	{name: "removed for good", least: leastSize + 1, do: func(f *fleet, m *member, _ *rand.Rand) {
-		f.obeys(f.other(m), "cluster", "remove", nodeName(m))
+	{name: "removed for good", least: minClusterSize + 1, do: func(f *fleet, m *member, _ *rand.Rand) {
+		f.mustCLI(f.other(m), "cluster", "remove", nodeName(m))
 		f.powerOff(m)
 		f.forget(m)
 	}},
@@ -98,7 +98,7 @@ var troubles = []trouble{
 		next.mesh = ""
 		f.start(next)
 		f.inState(next.Host, fleetName, "BACKUP")
-		f.obeys(next, append(strings.Fields(line)[1:], "--replace", nodeName(m), "--name", next.Name())...)
+		f.mustCLI(next, append(strings.Fields(line)[1:], "--replace", nodeName(m), "--name", next.Name())...)
 		conf, err := next.ReadFile(lab.MeshConf)
 		if err != nil {
 			f.t.Fatal(err)
@@ -110,7 +110,7 @@ var troubles = []trouble{
 		if rnd.IntN(2) == 0 {
 			cut = append(lab.From(m.Name()), lab.To(m.Name())...)
 		}
-		x, err := f.DropPort(deadline(f.t, patience), 7946, cut...)
+		x, err := f.DropPort(deadline(f.t, waitTimeout), 7946, cut...)
 		if err != nil {
 			f.t.Fatal(err)
 		}
@@ -122,7 +122,7 @@ var troubles = []trouble{
 		addr := fmt.Sprintf("10.7.0.%d", 110+rnd.IntN(80))
 		for _, o := range f.nodes {
 			if bindOf(o) == addr {
-				return // it has one that works
+				return // the address is taken, so keep the current one
 			}
 		}
 		f.run(m.Host, "ip", "addr", "add", addr+"/24", "dev", "eth0")
@@ -137,7 +137,7 @@ var troubles = []trouble{
 	}},
 }
 
-// seed lets a node that knows nobody look for those that there are.
+// seed sets a node's join list to the addresses of the current nodes.
 func (f *fleet) seed(m *member) {
 	var all []string
 	for _, o := range f.nodes {
@@ -151,10 +151,10 @@ func (f *fleet) forget(m *member) {
 	f.nodes = slices.DeleteFunc(f.nodes, func(o *member) bool { return o == m })
 }
 
-func (f *fleet) obeys(m *member, args ...string) {
+func (f *fleet) mustCLI(m *member, args ...string) {
 	f.t.Helper()
 	if code, text := f.cli(m, args...); code != 0 {
-		f.t.Fatalf("%v on %s ends with %d: %s", args, m.Name(), code, text)
+		f.t.Fatalf("%v on %s exits with %d: %s", args, m.Name(), code, text)
 	}
 }
 
@@ -179,7 +179,7 @@ func (f *fleet) rewrite(m *member, old, text string) {
 	m.mesh = edit(f.t, m.mesh, old, text)
 	f.write(m.Host, lab.MeshConf, 0o600, m.mesh)
 	f.signal(m.proc, syscall.SIGHUP)
-	f.cluster(m, "have the new mesh.conf in force", func(s *statusOf) bool {
+	f.cluster(m, "apply the new mesh.conf", func(s *statusOf) bool {
 		for _, x := range s.Members {
 			if x.Name == nodeName(m) && strings.HasPrefix(x.Addr, bindOf(m)+":") {
 				return true

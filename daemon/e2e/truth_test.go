@@ -25,7 +25,7 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// kinds are the instances of a fleet that is held against ARP: VI_1 is the first.
+// kinds are the instances of a fleet whose reports are compared with ARP. VI_1 is the first.
 var kinds = []struct {
 	advert time.Duration
 	policy string
@@ -44,23 +44,23 @@ func kindsConf(n int, _ string) string {
 	return b.String()
 }
 
-// befalls is a fault at the holder n1 of three nodes.
-type befalls struct {
+// holderFault is a fault of the holder n1 in a cluster of three.
+type holderFault struct {
 	name string
-	// strike returns what ends the fault; nil: nothing does.
-	strike func(f *fleet, m *member) (end func())
-	moves  bool   // n2 holds while it lasts, and n1 reaches no majority
-	cause  string // what explain says of it
+	// injectFault injects the fault. It returns a function that undoes it, or nil if it is permanent.
+	injectFault func(f *fleet, m *member) (end func())
+	moves       bool   // n2 holds during the fault, and n1 has no majority
+	cause       string // the cause that explain shows
 }
 
-// claim is what a node said of one instance, in words that ARP can judge.
+// claim is a node's statement about one instance, in a form that can be checked against ARP.
 type claim struct {
 	node, where string
 	k           int
-	from, to    time.Duration // when it was asked and had answered, or the time it tells of
-	says        string        // a node; or one of the words of Instance.Held
-	not         bool          // the node does not hold
-	all         bool          // all the time
+	from, to    time.Duration // the times of request and reply, or the period that it describes
+	says        string        // a node name, or a value of Instance.Held
+	not         bool          // the claim is that the node is not the holder
+	all         bool          // the claim covers the whole period
 	text        string
 }
 
@@ -68,16 +68,16 @@ func (c claim) String() string {
 	return fmt.Sprintf("%s: %s says of %s: %s (not %v, all %v) %s", c.node, c.where, kindName(c.k), c.says, c.not, c.all, c.text)
 }
 
-// heldUp is how long an answer to a load balancer takes only where the machine is too busy for
-// the node to look at its LAN.
-const heldUp = time.Second
+// slowReply is a response time that /holder reaches only if the machine is too busy for the node to
+// probe its LAN.
+const slowReply = time.Second
 
-// witness asks one node again and again.
+// witness polls one node and records its claims.
 type witness struct {
 	f      *fleet
 	m      *member
 	http   http.Client
-	begin  time.Time // of the lab's clock
+	begin  time.Time // the zero of the lab's clock
 	claims []claim
 }
 
@@ -112,14 +112,14 @@ func (w *witness) claim(c claim) {
 	w.claims = append(w.claims, c)
 }
 
-// once asks for everything that is told of holders.
+// once queries every endpoint that reports holders.
 func (w *witness) once() {
 	w.status()
 	for k := range kinds {
 		code, body, from, to := w.get("/holder/" + kindVIP(k))
 		text := strings.TrimSpace(string(body))
 		notKnown := code != 200 && strings.Contains(text, "does not reply") // a busy machine
-		if code != 0 && to-from < heldUp && !notKnown {
+		if code != 0 && to-from < slowReply && !notKnown {
 			w.claim(claim{where: "/holder", k: k, from: from, to: to, says: w.m.Name(), not: code != 200, text: text})
 		}
 	}
@@ -154,7 +154,7 @@ func (w *witness) status() {
 	}
 }
 
-// metrics says where the takeover is known to have arrived.
+// metrics records the instances that the metrics show as verified on this node.
 func (w *witness) metrics() {
 	code, body, from, to := w.get("/metrics")
 	if code != 200 {
@@ -170,7 +170,7 @@ func (w *witness) metrics() {
 	}
 }
 
-// courses are the page's bars.
+// courses records the stretches of the page's timeline.
 func (w *witness) courses() {
 	code, body, _, _ := w.get("/v1/holders")
 	if code != 200 {
@@ -217,15 +217,15 @@ func (w *witness) events() {
 	}
 }
 
-// late is for how long a claim may be behind: an advert may have been on its way, and one
-// interval passes before the next is missed.
+// late returns how stale a claim may be. An advert may have been in flight, and it takes one
+// interval to miss the next.
 func late(k int) time.Duration { return kinds[k].advert*3/2 + 200*time.Millisecond }
 
 // arpLag is how long after a node reports a change the prober may first see it: the node removes
 // its addresses after the transition, and the prober only samples.
 const arpLag = 100 * time.Millisecond
 
-// is says whether ARP saw what a claim says.
+// is reports whether the ARP observations agree with the claim.
 func (c *claim) is(r *lab.Report) bool {
 	if c.says == status.ByUnknown || c.from-late(c.k) < r.From && !c.all {
 		return true
@@ -243,7 +243,7 @@ func (c *claim) is(r *lab.Report) bool {
 		seen := r.Window(c.from-late(c.k), c.to+arpLag).Intervals
 		return slices.ContainsFunc(seen, match) || c.says == status.ByTwo && holderChanges(seen)
 	}
-	slack := late(c.k) + time.Second // which belongs to any move
+	slack := late(c.k) + time.Second // any move takes that long
 	from, to := c.from+slack, c.to-slack
 	if from = max(from, r.From); from >= to {
 		return true
@@ -262,14 +262,13 @@ func holderChanges(seen []lab.Interval) bool {
 	return false
 }
 
-// Whatever befalls the holder, no node says anything of it that ARP does not say, in any of
-// the places that people and programs look at, and each node that reaches a majority names the
-// holder and the cause.
+// After any fault of the holder, no node's report contradicts ARP, in any endpoint that people and
+// programs read. Each node that reaches a majority shows the holder and the cause.
 func TestWhatEachNodeSaysIsWhatARPSays(t *testing.T) {
 	t.Parallel()
-	faults := truths
+	faults := truthFaults
 	if os.Getenv("KEEPMESH_SOAK") == "" {
-		faults = truths[:2] // make soak has the time for all
+		faults = truthFaults[:2] // only make soak runs them all
 	}
 	for _, x := range faults {
 		t.Run(x.name, func(t *testing.T) {
@@ -279,7 +278,7 @@ func TestWhatEachNodeSaysIsWhatARPSays(t *testing.T) {
 	}
 }
 
-func (x *befalls) held(t *testing.T) {
+func (x *holderFault) held(t *testing.T) {
 	f := newFleet(t, fleetOptions{conf: kindsConf})
 	f.startAll()
 	var probers []*lab.Prober
@@ -309,8 +308,8 @@ func (x *befalls) held(t *testing.T) {
 		})
 	}
 	f.pass(time.Second)
-	struck := lab.Now()
-	end := x.strike(f, f.node(1))
+	injectedAt := lab.Now()
+	end := x.injectFault(f, f.node(1))
 	f.pass(5 * time.Second)
 	x.named(f)
 	ended := lab.Now()
@@ -321,14 +320,14 @@ func (x *befalls) held(t *testing.T) {
 	close(quit)
 	all.Wait()
 	for k, r := range stopped(t, probers) {
-		t.Logf("%s: struck at %s, ended at %s: %v", kindName(k), struck-r.From, ended-r.From, r.Intervals)
+		t.Logf("%s: fault injected at %s, undone at %s: %v", kindName(k), injectedAt-r.From, ended-r.From, r.Intervals)
 		for _, w := range witnesses {
-			w.judge(k, &r, struck)
+			w.judge(k, &r, injectedAt)
 		}
 	}
 }
 
-// stopped ends probers as one: each waits until its client hears no more echoes.
+// stopped stops the probers concurrently, since each waits until its client gets no more replies.
 func stopped(t *testing.T, probers []*lab.Prober) []lab.Report {
 	t.Helper()
 	reports, errs := make([]lab.Report, len(probers)), make([]error, len(probers))
@@ -343,8 +342,8 @@ func stopped(t *testing.T, probers []*lab.Prober) []lab.Report {
 	return reports
 }
 
-// named waits until each node that reaches a majority names the holder and the cause.
-func (x *befalls) named(f *fleet) {
+// named waits until each node that reaches a majority shows the holder and the cause.
+func (x *holderFault) named(f *fleet) {
 	f.t.Helper()
 	holder, cause := "n1", regexp.MustCompile(x.cause)
 	if x.moves {
@@ -363,19 +362,19 @@ func (x *befalls) named(f *fleet) {
 	}
 }
 
-// judge holds what a node said of an instance against ARP. The same is told once.
-func (w *witness) judge(k int, r *lab.Report, struck time.Duration) {
-	told := map[string]bool{}
+// judge compares a node's claims about an instance with ARP, and reports each mismatch once.
+func (w *witness) judge(k int, r *lab.Report, injectedAt time.Duration) {
+	reported := map[string]bool{}
 	for _, c := range w.claims {
-		if key := c.where + c.says + c.text; c.k == k && !c.is(r) && !told[key] {
-			told[key] = true
-			w.f.t.Errorf("%s to %s after the fault %s", c.from-struck, c.to-struck, c)
+		if key := c.where + c.says + c.text; c.k == k && !c.is(r) && !reported[key] {
+			reported[key] = true
+			w.f.t.Errorf("%s to %s after the fault %s", c.from-injectedAt, c.to-injectedAt, c)
 		}
 	}
 }
 
-// port puts a fault of a port into force and gives what ends it; lose does so with one that
-// counts what it met.
+// port checks the error of injecting a port fault, and returns a function that undoes the fault.
+// lose does the same for a fault that counts the frames it matches.
 func (f *fleet) port(x *lab.Fault, err error) func() {
 	f.t.Helper()
 	if err != nil {
@@ -392,7 +391,7 @@ func (f *fleet) lose(x *lab.Fault, err error) func() {
 	return func() { f.heal(x) }
 }
 
-// blackhole cuts a node off. Its switch port goes on speaking by itself, as for a spanning tree.
+// blackhole cuts a node off. Its switch port keeps sending its own frames, as with spanning tree.
 func (f *fleet) blackhole(m *member) func() {
 	f.t.Helper()
 	port, err := m.Port("eth0")
@@ -404,17 +403,17 @@ func (f *fleet) blackhole(m *member) func() {
 	if err != nil {
 		f.t.Fatal(err)
 	}
-	mend := f.port(m.Blackhole(deadline(f.t, patience), "eth0"))
+	restore := f.port(m.Blackhole(deadline(f.t, waitTimeout), "eth0"))
 	return func() {
 		select {
 		case <-p.Exited():
-			f.t.Errorf("the switch port has not spoken: %s", p.Output())
+			f.t.Errorf("the switch port stopped sending: %s", p.Output())
 		default:
-			if _, err := p.Stop(deadline(f.t, patience)); err != nil {
+			if _, err := p.Stop(deadline(f.t, waitTimeout)); err != nil {
 				f.t.Error(err)
 			}
 		}
-		mend()
+		restore()
 	}
 }
 
@@ -423,12 +422,12 @@ const (
 	isVetoed = `n1 holds VI_\d\. .*vetoed: no advert on the LAN`
 )
 
-var truths = []befalls{
+var truthFaults = []holderFault{
 	{"SIGTERM", func(f *fleet, m *member) func() { f.signal(m.proc, syscall.SIGTERM); return nil }, true, `n2 holds VI_\d\. It took over .* ago: .*(resigned|priority 200 is above)`},
 	{"port blackholed", (*fleet).blackhole, true, isGone},
 	{"power lost", func(f *fleet, m *member) func() { f.powerOff(m); return nil }, true, isGone},
 	{"SIGKILL to all processes", func(f *fleet, m *member) func() {
-		if err := m.proc.Crash(deadline(f.t, patience)); err != nil {
+		if err := m.proc.Crash(deadline(f.t, waitTimeout)); err != nil {
 			f.t.Fatal(err)
 		}
 		return nil
@@ -438,46 +437,47 @@ var truths = []befalls{
 		if err != nil {
 			f.t.Fatal(err)
 		}
-		if err := m.Freeze(deadline(f.t, patience), pids...); err != nil {
+		if err := m.Freeze(deadline(f.t, waitTimeout), pids...); err != nil {
 			f.t.Fatal(err)
 		}
 		return func() {
-			if err := m.Thaw(deadline(f.t, patience), pids...); err != nil {
+			if err := m.Thaw(deadline(f.t, waitTimeout), pids...); err != nil {
 				f.t.Error(err)
 			}
 		}
 	}, true, isGone},
 	{"protocol 112 blocked", func(f *fleet, _ *member) func() {
-		return f.lose(f.DropProtocol(deadline(f.t, patience), lab.ProtoVRRP))
+		return f.lose(f.DropProtocol(deadline(f.t, waitTimeout), lab.ProtoVRRP))
 	}, false, isVetoed},
 	{"its adverts lost", func(f *fleet, m *member) func() {
-		return f.lose(f.DropProtocol(deadline(f.t, patience), lab.ProtoVRRP, lab.From(m.Name())...))
+		return f.lose(f.DropProtocol(deadline(f.t, waitTimeout), lab.ProtoVRRP, lab.From(m.Name())...))
 	}, false, isVetoed},
 	{"30 % of adverts lost", func(f *fleet, _ *member) func() {
-		return f.lose(f.LossProtocol(deadline(f.t, patience), lab.ProtoVRRP, 30))
+		return f.lose(f.LossProtocol(deadline(f.t, waitTimeout), lab.ProtoVRRP, 30))
 	}, false, `n1 holds VI_\d\.`},
 	{"carrier lost", func(f *fleet, m *member) func() { return f.port(m.CarrierDown("eth0")) }, true, isGone},
 }
 
-// Without a mesh a holder knows by its neighbours alone that it may be cut off.
+// Without a mesh, a holder can tell only from its neighbours that it may be cut off.
 func TestPlainHolderThatIsCutOffSaysSo(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, plain: true})
 	f.startAll()
 	m := f.node(1)
 	f.holds(fleetVIP, m.Name())
-	f.run(f.hostNamed("client"), "ping", "-n", "-c1", "-W1", fleetVIP) // its kernel knows a neighbour
+	f.run(f.hostNamed("client"), "ping", "-n", "-c1", "-W1", fleetVIP) // gives the holder's kernel a neighbour entry
 	doubted := func(want bool) func(*statusOf) bool {
 		return func(s *statusOf) bool { return (found(s).Doubt != "") == want && (s.Code() == 1) == want }
 	}
 	f.cluster(m, "be certain", doubted(false))
-	mend := f.blackhole(m)
-	f.cluster(m, "say that it may be cut off", doubted(true))
-	mend()
+	restore := f.blackhole(m)
+	f.cluster(m, "report that it may be cut off", doubted(true))
+	restore()
 	f.cluster(m, "be certain again", doubted(false))
 }
 
-// What keeps ARP from a holder's kernel keeps the clients away too. It knows by its own questions.
+// A filter that drops ARP on the holder also locks out clients. The holder detects it with its own
+// probes.
 func TestHolderWithoutARPSaysSo(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast})
@@ -502,9 +502,9 @@ func TestHolderWithoutARPSaysSo(t *testing.T) {
 	says(false, 200)
 }
 
-// A filter may keep the clients from an address whose holder everybody hears, by VRRP and by the mesh. All
-// nodes find that soon, and say the same.
-func TestAddressThatNobodyReachesIsNoHealthyOne(t *testing.T) {
+// A filter may block clients from an address whose holder all nodes hear, by VRRP and by the mesh.
+// All nodes soon detect that and report the same.
+func TestUnreachableAddressIsNotHealthy(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{})
 	f.startAll()
@@ -518,23 +518,24 @@ func TestAddressThatNobodyReachesIsNoHealthyOne(t *testing.T) {
 			return got == answers
 		}, func() string { return "something else" })
 		for _, m := range f.nodes {
-			f.cluster(m, fmt.Sprintf("end a check with %d", code), func(s *statusOf) bool {
+			f.cluster(m, fmt.Sprintf("have the check exit code %d", code), func(s *statusOf) bool {
 				return s.Code() == code && (found(s).Verified.Doubt != "") == (code != 0)
 			})
 		}
 	}
 	agree(200, 0)
-	struck := time.Now()
+	injectedAt := time.Now()
 	f.run(holder.Host, "nft", "add table arp f; add chain arp f i { type filter hook input priority 0; }; add rule arp f i arp daddr ip "+fleetVIP+" drop")
 	agree(503, 2)
-	if took := time.Since(struck); took > 12*time.Second {
-		t.Errorf("it took them %s", took)
+	if took := time.Since(injectedAt); took > 12*time.Second {
+		t.Errorf("detection took %s", took)
 	}
 	f.run(holder.Host, "nft", "delete table arp f")
 	agree(200, 0)
 }
 
-// A node whose own port is filtered reaches the others, and says what they say: which port it is.
+// A node whose own port is filtered still reaches the others, and like them reports which port is
+// blocked.
 func TestNodeNamesItsOwnClosedPort(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{})
@@ -546,5 +547,5 @@ func TestNodeNamesItsOwnClosedPort(t *testing.T) {
 		})
 	}
 	f.run(f.node(1).Host, "nft", "delete table inet f")
-	f.cluster(f.node(1), "have nothing to say", func(s *statusOf) bool { return s.Code() == 0 })
+	f.cluster(f.node(1), "have no alarms", func(s *statusOf) bool { return s.Code() == 0 })
 }

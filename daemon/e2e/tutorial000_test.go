@@ -10,7 +10,7 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// twoNICs is a host of tutorial 000: the inner network and the outer one.
+// twoNICs returns a host of tutorial 000, on the inner and the outer network.
 func (w *world) twoNICs(name, inside, outside string) *lab.Host {
 	w.t.Helper()
 	prefix := func(s string) (p netip.Prefix) {
@@ -58,21 +58,21 @@ func TestSyncGroupOverTwoNetworksMovesWithItsRoutes(t *testing.T) {
 		t.Errorf("the inner address is %+v", list)
 	}
 
-	// By hand: the backup gets a higher priority and reads its file again.
+	// Manual switch: the backup gets a higher priority and reloads.
 	begin := lab.Now()
 	w.reload(b, procB, edit(t, confB, "priority 150", "priority 250"))
 	heldBy(b, a)
 	w.inState(a, "inside_network", "BACKUP")
 	for vrid := uint8(1); vrid <= 2; vrid++ {
-		if got := w.course(begin, vrid); !slices.Equal(got, []string{"host163 200", "host113 250"}) {
-			t.Errorf("vrid %d: the course of the switch is %v", vrid, got)
+		if got := w.sequence(begin, vrid); !slices.Equal(got, []string{"host163 200", "host113 250"}) {
+			t.Errorf("vrid %d: the adverts during the switch are %v", vrid, got)
 		}
 	}
 	// And back.
 	w.reload(b, procB, confB)
 	heldBy(a, b)
 
-	// One network lost is both given up.
+	// Losing one network gives up both.
 	fault, err := a.CarrierDown("eth1")
 	if err != nil {
 		t.Fatal(err)
@@ -129,8 +129,8 @@ func TestAddressOnAnotherInterfaceThanVRRP(t *testing.T) {
 	w.undo(fault)
 	w.inState(a, "VI_1", "BACKUP")
 
-	// The interface of VRRP itself is not tracked: without a word from the
-	// other the host takes the address, and the higher priority wins later.
+	// The VRRP interface itself is not tracked. Without adverts from the other host, this one takes
+	// the address, and the higher priority wins later.
 	fault, err = a.CarrierDown("eth0")
 	if err != nil {
 		t.Fatal(err)

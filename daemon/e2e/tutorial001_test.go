@@ -15,14 +15,14 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// notifyLog writes the script of tutorial 001, which notes its arguments.
+// notifyLog writes the notify script of tutorial 001, which logs its arguments.
 func (w *world) notifyLog(h *lab.Host) {
 	w.t.Helper()
 	w.write(h, "/etc/keepalived/notify.sh", 0o755, "#!/bin/sh\necho \"$*\" >>/run/notify.log\n")
 }
 
-// told waits until the script has noted exactly these lines.
-func (w *world) told(h *lab.Host, want ...string) {
+// notified waits until the script has logged exactly these lines.
+func (w *world) notified(h *lab.Host, want ...string) {
 	w.t.Helper()
 	var got []string
 	w.eventually("the notifications of "+h.Name(), func() bool {
@@ -31,7 +31,7 @@ func (w *world) told(h *lab.Host, want ...string) {
 	}, func() string { return cmp.Diff(want, got) })
 }
 
-// noted are the lines so far.
+// noted returns what the script has logged so far.
 func (w *world) noted(h *lab.Host) []string {
 	b, _ := h.ReadFile("/run/notify.log")
 	return strings.Fields(string(b))
@@ -56,8 +56,8 @@ func (w *world) program(h *lab.Host, name string) *lab.Proc {
 	return p
 }
 
-// Tutorial 001: a multicast group of its own; the down file and the nginx
-// check whose effective priorities show in the adverts.
+// Tutorial 001: a custom multicast group, and the down file and the nginx check, whose effective
+// priorities show in the adverts.
 func TestCheckScriptsMoveTheAddressByPriority(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -77,8 +77,8 @@ func TestCheckScriptsMoveTheAddressByPriority(t *testing.T) {
 		t.Errorf("the adverts go to %s", first.Dst)
 	}
 
-	// The down file: 100 -> 80, seen in the adverts, and the backup takes over
-	// when its own timer ends, which the discarded adverts did not restart.
+	// The down file lowers the advertised priority from 100 to 80. The backup discards those
+	// adverts without restarting its timer, and takes over when the timer expires.
 	w.write(a, "/etc/keepalived/down", 0o644, "")
 	fell := w.from(t, first.At, "n1", 51, 80)
 	w.holds(vip, "n2")
@@ -107,11 +107,11 @@ func TestCheckScriptsMoveTheAddressByPriority(t *testing.T) {
 	w.holds(vip, "n1")
 	want := []string{"n1 100", "n1 80", "n2 99", "n1 100", "n1 97", "n2 99", "n1 100"}
 	w.from(t, w.between(0, 0, "n2", 51)[len(w.between(0, 0, "n2", 51))-1].At, "n1", 51, 100)
-	if got := w.course(0, 51); !slices.Equal(got, want) {
-		t.Errorf("the course differs (-want +got):\n%s", cmp.Diff(want, got))
+	if got := w.sequence(0, 51); !slices.Equal(got, want) {
+		t.Errorf("the adverts differ (-want +got):\n%s", cmp.Diff(want, got))
 	}
-	w.told(a, "backup", "master", "backup", "master", "backup", "master")
-	w.told(b, "backup", "master", "backup", "master", "backup")
+	w.notified(a, "backup", "master", "backup", "master", "backup", "master")
+	w.notified(b, "backup", "master", "backup", "master", "backup")
 }
 
 // Tutorial 001: two masters crossed, and the label.
@@ -130,7 +130,7 @@ func TestTwoMastersCrossed(t *testing.T) {
 	w.keepmesh(b, crossed)
 	w.holds(one, "n1")
 	w.holds(two, "n2")
-	// Which of two timers 8 ms apart ends first is chance when both start.
+	// The two timers are 8 ms apart, so either may expire first at startup.
 	w.inState(a, "VI_2", "BACKUP")
 	var begun []string
 	w.eventually("the first notifications", func() bool {
@@ -150,16 +150,16 @@ func TestTwoMastersCrossed(t *testing.T) {
 	}
 	w.holds(two, "n1")
 	w.holds(one, "n1")
-	if err := b.Boot(deadline(t, patience)); err != nil {
+	if err := b.Boot(deadline(t, waitTimeout)); err != nil {
 		t.Fatal(err)
 	}
 	w.keepmesh(b, crossed)
 	w.holds(two, "n2")
 	w.holds(one, "n1")
-	w.told(a, append(begun, "master", "backup")...)
+	w.notified(a, append(begun, "master", "backup")...)
 }
 
-// Tutorial 000 and 001: syntax of bash in a script that sh runs is named.
+// Tutorials 000 and 001: check reports bash syntax in a script that sh runs.
 func TestCheckNamesBashSyntax(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -169,11 +169,11 @@ func TestCheckNamesBashSyntax(t *testing.T) {
 		`script "pidof nginx && exit 0 || exit 1"`, `script "</dev/tcp/127.0.0.1/80"`))
 	code, out := w.code(h, binary, "check", "/etc/keepalived/keepalived.conf")
 	if code == 0 || !strings.Contains(out, "/dev/tcp") || !strings.Contains(out, "bash") || !strings.Contains(out, "[[") {
-		t.Errorf("check ends with %d and says:\n%s", code, out)
+		t.Errorf("check exits with %d and prints:\n%s", code, out)
 	}
 	for _, line := range strings.Split(strings.TrimSpace(out), "\n") {
 		if strings.Contains(line, "bash") && !strings.Contains(line, "keepalived.conf:") {
-			t.Errorf("no place in %q", line)
+			t.Errorf("no file and line in %q", line)
 		}
 	}
 }

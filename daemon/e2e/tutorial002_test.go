@@ -14,8 +14,8 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// serveVariable makes the test program a service: it listens at the address
-// and tells each client the name of its host.
+// serveVariable turns the test binary into a server that listens on the given address and sends
+// each client its host name.
 const serveVariable = "KEEPMESH_E2E_SERVE"
 
 func serve(address string) {
@@ -39,7 +39,7 @@ func serve(address string) {
 	}
 }
 
-// reader asks a service again and again.
+// reader polls a service.
 type reader struct {
 	mu      sync.Mutex
 	answers []answer
@@ -93,8 +93,8 @@ func (r *reader) stop() {
 	<-r.done
 }
 
-// course is who answered, repetitions left out; "" is nobody.
-func (r *reader) course() []string {
+// sequence lists the hosts that answered, without repetitions. "" means no answer.
+func (r *reader) sequence() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var out []string
@@ -106,9 +106,8 @@ func (r *reader) course() []string {
 	return out
 }
 
-// Tutorial 002: the check of a service moves the address away and back; the
-// client reaches the service, which is bound to the address, all the time but
-// for the fail-overs.
+// Tutorial 002: a service check moves the address away and back. The service is bound to the
+// address, and the client reaches it at all times except during the failovers.
 func TestServiceCheckMovesTheAddressAwayAndBack(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -120,7 +119,7 @@ func TestServiceCheckMovesTheAddressAwayAndBack(t *testing.T) {
 	host := func(name, addr string) *lab.Host {
 		return w.hostWith(name, lab.HostOptions{
 			Interfaces: []lab.Iface{{Name: "ens33", Addr: mustPrefix(addr)}},
-			// As HAProxy is run: it binds to the address before it is there.
+			// As with HAProxy, the service binds to the address before the host has it.
 			Sysctls: map[string]string{"net.ipv4.ip_nonlocal_bind": "1"},
 		})
 	}
@@ -133,7 +132,7 @@ func TestServiceCheckMovesTheAddressAwayAndBack(t *testing.T) {
 		w.write(h, "/run/haproxy.pid", 0o644, fmt.Sprint(pid))
 		return p
 	}
-	// A check of the program itself, as the tutorial's.
+	// A check of the process itself, as in the tutorial.
 	w.write(a, "/etc/keepalived/check_haproxy.sh", 0o755, "#!/bin/sh\nkill -0 \"$(cat /run/haproxy.pid)\"\n")
 	proxy := haproxy(a)
 	haproxy(b)
@@ -144,12 +143,12 @@ func TestServiceCheckMovesTheAddressAwayAndBack(t *testing.T) {
 	r := w.read(client, vip+":80")
 	heard := func(want ...string) {
 		t.Helper()
-		w.eventually("the client to be answered", func() bool { return slices.Equal(r.course(), want) },
-			func() string { return fmt.Sprintf("%q", r.course()) })
+		w.eventually("the client to be answered", func() bool { return slices.Equal(r.sequence(), want) },
+			func() string { return fmt.Sprintf("%q", r.sequence()) })
 	}
 	heard("test2")
 	w.signal(proxy, sigKILL)
-	if _, err := proxy.Wait(deadline(t, patience)); err != nil {
+	if _, err := proxy.Wait(deadline(t, waitTimeout)); err != nil {
 		t.Fatal(err)
 	}
 	i := w.inState(a, "VI_1", "FAULT")
@@ -161,12 +160,12 @@ func TestServiceCheckMovesTheAddressAwayAndBack(t *testing.T) {
 	haproxy(a)
 	w.holds(vip, "test2")
 	w.eventually("the client to be answered by the first again", func() bool {
-		c := r.course()
+		c := r.sequence()
 		return len(c) > 3 && c[len(c)-1] == "test2"
-	}, func() string { return fmt.Sprintf("%q", r.course()) })
+	}, func() string { return fmt.Sprintf("%q", r.sequence()) })
 	r.stop()
-	// On the way back nobody needs to miss an answer, and one may.
-	if got := slices.DeleteFunc(r.course(), func(s string) bool { return s == "" }); !slices.Equal(got, []string{"test2", "test3", "test2"}) {
-		t.Errorf("the client was answered by %q", r.course())
+	// The failback may or may not lose a request.
+	if got := slices.DeleteFunc(r.sequence(), func(s string) bool { return s == "" }); !slices.Equal(got, []string{"test2", "test3", "test2"}) {
+		t.Errorf("the client was answered by %q", r.sequence())
 	}
 }

@@ -25,14 +25,14 @@ func TestMasterAndBackupWithSourceAddress(t *testing.T) {
 	}
 	w.inState(b, "VI_1", "BACKUP")
 
-	// The master goes, says so, and comes back.
+	// The master stops, resigns, and comes back.
 	w.stop(master)
 	w.holds(vip, "n2")
 	if got := w.addresses(a); len(got) != 1 || got[0] != "eth0 192.168.2.115/24" {
 		t.Errorf("the stopped master has left %v behind", got)
 	}
-	farewell := w.from(t, first.At, "n1", 51, 0)
-	successor := w.from(t, farewell.At, "n2", 51, 100)
+	resignation := w.from(t, first.At, "n1", 51, 0)
+	successor := w.from(t, resignation.At, "n2", 51, 100)
 	if successor.Src != netip.MustParseAddr("192.168.2.227") {
 		t.Errorf("the successor sends from %s", successor.Src)
 	}

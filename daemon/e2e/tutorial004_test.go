@@ -33,10 +33,10 @@ func TestUnicastWithoutPreemption(t *testing.T) {
 	w.from(t, begin, "n145", 147, 100)
 	w.keepmesh(a, confA)
 	w.inState(a, "VI_1", "BACKUP")
-	// Longer than its timer of 3.6 s: only adverts that it accepts restart it.
+	// Wait longer than its timer of 3.6 s, which only accepted adverts restart.
 	begin = lab.Now()
 	w.pass(4 * time.Second)
-	w.speaks(t, begin, lab.Now(), "n145", 147)
+	w.advertisesAlone(t, begin, lab.Now(), "n145", 147)
 	w.still(vip, "n145")
 	if i := w.inState(a, "VI_1", "BACKUP"); i.EffectivePriority != 100 {
 		t.Errorf("the effective priority is %d", i.EffectivePriority)
@@ -47,14 +47,14 @@ func TestUnicastWithoutPreemption(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.holds(vip, "n144")
-	if err := b.Boot(deadline(t, patience)); err != nil {
+	if err := b.Boot(deadline(t, waitTimeout)); err != nil {
 		t.Fatal(err)
 	}
 	w.keepmesh(b, confB)
 	w.inState(b, "VI_1", "BACKUP")
 	begin = lab.Now()
 	w.pass(4 * time.Second)
-	w.speaks(t, begin, lab.Now(), "n144", 147)
+	w.advertisesAlone(t, begin, lab.Now(), "n144", 147)
 	w.still(vip, "n144")
 
 	for _, x := range w.between(0, 0, "", 0) {

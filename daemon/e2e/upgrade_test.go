@@ -13,9 +13,8 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// released builds the program of a release out of this repository's history, by default
-// of the one that nodes are upgraded from. A copy of the project without a history has
-// none.
+// released builds a release from this repository's history, by default the one that nodes are
+// upgraded from. A copy of the project without history has no releases.
 func released(t *testing.T, name ...string) string {
 	t.Helper()
 	out, err := exec.Command("../../.ci/released", name...).Output()
@@ -27,14 +26,14 @@ func released(t *testing.T, name ...string) string {
 		t.Fatalf("building the release: %v\n%s", err, said.Stderr)
 	}
 	if os.Getenv(lab.RequireVariable) == "all" {
-		t.Fatal("the former release is not in the history of this copy: clone it whole")
+		t.Fatal("the previous release is not in this checkout's history: use a full clone")
 	}
-	t.Skip("this copy of the project has no history to build the former release from")
+	t.Skip("this checkout has no history to build the previous release from")
 	return ""
 }
 
-// Nodes are upgraded one by one in a running mesh, under the policy quorum: old and new
-// ones understand each other, what was stored is there, and the address has one holder.
+// Nodes are upgraded one by one in a running mesh under the policy quorum. Old and new nodes
+// interoperate, stored data survives, and the address has one holder.
 func TestUpgradeNodeByNode(t *testing.T) {
 	old := released(t)
 	t.Parallel()
@@ -59,7 +58,7 @@ func TestUpgradeNodeByNode(t *testing.T) {
 		f.joined()
 		f.reads(m, "k", "of the former release")
 		if code, text := f.cli(f.node(3), "cluster", "put", "step", string(rune('1'+n))); code != 0 {
-			t.Errorf("a write after %d upgrades ends with %d: %s", n+1, code, text)
+			t.Errorf("a write after %d upgrades exits with %d: %s", n+1, code, text)
 		}
 		f.holds(fleetVIP, "n1")
 	}

@@ -93,7 +93,7 @@ vrrp_instance V7 {
 }
 `
 
-// virtualState is what a person sees of virtual interfaces.
+// virtualState returns the user-visible state of virtual interfaces.
 func (w *world) virtualState(h *lab.Host) map[string][]string {
 	w.t.Helper()
 	script := `ip -d -o link show type macvlan | sed 's/^[0-9]*: //; s/promiscuity.*macvlan/macvlan/; s/numtxqueues.*//'
@@ -107,11 +107,11 @@ nft list ruleset`
 	out := map[string][]string{}
 	part := "links"
 	for _, line := range strings.Split(w.run(h, "sh", "-c", script).Stdout, "\n") {
-		line = strings.TrimSpace(filterChance.ReplaceAllString(line, ""))
+		line = strings.TrimSpace(volatileFilter.ReplaceAllString(line, ""))
 		switch {
 		case strings.HasPrefix(line, "="):
 			part = line[1:]
-		case strings.HasPrefix(line, "eth1 rp_filter"): // of the parents keepalived forgets all but one
+		case strings.HasPrefix(line, "eth1 rp_filter"): // keepalived handles this for only one parent interface
 		case line != "":
 			out[part] = append(out[part], line)
 		}
@@ -122,11 +122,12 @@ nft list ruleset`
 	return out
 }
 
-// filterChance is what counts, what tells the program, and the host's own address.
-var filterChance = regexp.MustCompile(`packets \d+ bytes \d+| # progname \S+|\\|fe80::\S+:fe\S+ `)
+// volatileFilter matches what differs between runs: counters, the program's name and the host's own
+// address.
+var volatileFilter = regexp.MustCompile(`packets \d+ bytes \d+| # progname \S+|\\|fe80::\S+:fe\S+ `)
 
-// since23 adds to what keepalived 2.2.7 makes that an IPv6 VMAC answers for no
-// address of its parent, as under later releases.
+// since23 adjusts the state of keepalived 2.2.7 to that of later releases, in which an IPv6 VMAC
+// does not answer for its parent's addresses.
 func since23(state map[string][]string) map[string][]string {
 	lines := func(list []string, pairs ...string) []string {
 		return strings.Split(strings.NewReplacer(pairs...).Replace(strings.Join(list, "\n")), "\n")
@@ -157,9 +158,8 @@ elements = { . "vm6.51" }
 	return state
 }
 
-// The same text gives the same interfaces, addresses, settings and filter under
-// both programs; afterwards everything is as before, which is more than
-// keepalived does.
+// The same configuration gives the same interfaces, addresses, sysctls and nftables rules under
+// both programs. Unlike keepalived, keepmesh restores everything when it stops.
 func TestVirtualInterfacesOfTheWholeDaemonEqualKeepaliveds(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns, lab.Root, lab.Keepalived)
@@ -200,8 +200,8 @@ func TestVirtualInterfacesOfTheWholeDaemonEqualKeepaliveds(t *testing.T) {
 	}
 }
 
-// Virtual MACs on both sides, in both directions: the address moves, the MAC
-// stays, no packet is complained of, and nothing that accepts nothing answers.
+// Both sides use virtual MACs, with each program as the preferred one. The address moves, the MAC
+// stays, no packet is rejected, and a no_accept address does not answer pings.
 func TestVirtualMACsBesideKeepalived(t *testing.T) {
 	t.Parallel()
 	for _, six := range []bool{false, true} {
@@ -225,14 +225,14 @@ func TestVirtualMACsBesideKeepalived(t *testing.T) {
 						t.Errorf("n1 answers with %s, want %s", mac, want)
 					}
 					if code, _ := w.code(client, "ping", "-c", "1", "-W", "1", vip); code == 0 {
-						t.Error("an address that accepts nothing answers an echo")
+						t.Error("a no_accept address answers a ping")
 					}
 					w.stop(p)
 					w.holds(vip, "n2")
 					if again := w.macOf(client, vip); again != mac {
 						t.Errorf("n2 answers with %s, n1 did with %s", again, mac)
 					}
-					w.courseIs(51, "n2 100", "n1 150", "n1 0", "n2 100")
+					w.sequenceIs(51, "n2 100", "n1 150", "n1 0", "n2 100")
 					w.judged(c)
 					w.quiet(p, q)
 				})
@@ -241,7 +241,7 @@ func TestVirtualMACsBesideKeepalived(t *testing.T) {
 	}
 }
 
-// macOf is the link-layer address that a host learns for an address.
+// macOf returns the link-layer address that a host learns for an address.
 func (w *world) macOf(h *lab.Host, address string) string {
 	w.t.Helper()
 	w.run(h, "ip", "neigh", "flush", "all")
@@ -254,8 +254,8 @@ func (w *world) macOf(h *lab.Host, address string) string {
 	return regexp.MustCompile(`lladdr (\S+)`).FindStringSubmatch(text)[1]
 }
 
-// A virtual interface that somebody switches off or deletes is there again at
-// once, with its addresses; adverts go on by it and are heard by it.
+// A virtual interface that is set down or deleted is restored at once with its addresses. Adverts
+// are still sent and received on it.
 func TestVirtualInterfaceDeletedOrSwitchedOffComesBack(t *testing.T) {
 	t.Parallel()
 	for _, six := range []bool{false, true} {
@@ -279,8 +279,8 @@ func TestVirtualInterfaceDeletedOrSwitchedOffComesBack(t *testing.T) {
 				w.from(t, at, "n1", 51, 100)
 				w.from(t, lab.Now(), "n1", 51, 100)
 			}
-			if got := w.course(begin, 51); !slices.Equal(got, []string{"n1 100"}) {
-				t.Errorf("it took a transition: %v", got)
+			if got := w.sequence(begin, 51); !slices.Equal(got, []string{"n1 100"}) {
+				t.Errorf("the repair caused a transition: %v", got)
 			}
 			other := conf
 			other.self, other.priority, other.extra = 2, 150, "use_vmac"
@@ -293,9 +293,9 @@ func TestVirtualInterfaceDeletedOrSwitchedOffComesBack(t *testing.T) {
 	}
 }
 
-// The link-local address that a reload takes away is not lent to the virtual
-// interface that the same reload makes: another node may hold it from then on.
-func TestReloadLendsNoFormerVirtualAddress(t *testing.T) {
+// A link-local address that a reload removes must not become the source address of a virtual
+// interface that the same reload creates, because another node may hold it from then on.
+func TestReloadDoesNotReuseARemovedVirtualAddress(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns)
 	w := newWorld(t)
@@ -305,13 +305,13 @@ func TestReloadLendsNoFormerVirtualAddress(t *testing.T) {
 	w.reload(h, p, quick("VI_2", 52, 100, "use_vmac", "fe80::52/64"))
 	w.eventually("fe80::52", func() bool { return w.sees(h, "ip addr", "fe80::52/64") }, p.Output)
 	if w.sees(h, "ip addr", "fe80::51/64") {
-		t.Errorf("the former address is still there:\n%s", w.run(h, "ip", "addr").Stdout)
+		t.Errorf("the previous address is still there:\n%s", w.run(h, "ip", "addr").Stdout)
 	}
 }
 
-// An IPv6 VMAC works over an interface that has no link-local address, as
-// systemd-networkd's LinkLocalAddressing=no leaves it: its adverts come from one
-// made of that interface's MAC, until there is one.
+// An IPv6 VMAC works over an interface without a link-local address, as with systemd-networkd's
+// LinkLocalAddressing=no. Until the interface gets one, the adverts' source is derived from its
+// MAC.
 func TestVMACOverAnInterfaceWithoutLinkLocalAddress(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns)
@@ -333,7 +333,7 @@ func TestVMACOverAnInterfaceWithoutLinkLocalAddress(t *testing.T) {
 	mac := netif.MAC(a.MAC(0)).LinkLocal().String() + "/64"
 	w.eventually("the addresses", vmac(mac), p.Output)
 	w.run(a, "ip", "addr", "add", "fe80::aa/64", "dev", "eth0", "nodad")
-	w.eventually("the source address that came", vmac("fe80::aa/64"), p.Output)
+	w.eventually("the new source address", vmac("fe80::aa/64"), p.Output)
 	if w.sees(a, "ip -o addr", on+mac) {
 		t.Errorf("%s is still there", mac)
 	}

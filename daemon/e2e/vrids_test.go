@@ -12,7 +12,7 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// more is a second instance in the configuration of a node.
+// more returns an additional instance for a node's configuration.
 func more(name string, vrid int, vip string) string {
 	return fmt.Sprintf(`vrrp_instance %s {
     state BACKUP
@@ -27,7 +27,7 @@ func more(name string, vrid int, vip string) string {
 `, name, vrid, vip)
 }
 
-// listed runs keepmesh vrids on a host and gives its rows by number and sender.
+// listed runs keepmesh vrids on a host and returns its rows by VRID and sender.
 func (f *fleet) listed(m *member, args ...string) map[string]vrids.Row {
 	f.t.Helper()
 	code, text := f.cli(m, append([]string{"vrids", "--for", "3s", "--json"}, args...)...)
@@ -42,8 +42,8 @@ func (f *fleet) listed(m *member, args ...string) map[string]vrids.Row {
 	return out
 }
 
-// A router that nobody knows is an alarm, an instance that one member alone has
-// is none, and keepmesh vrids tells them apart.
+// An unknown router raises an alarm, an instance that only one member has does not, and keepmesh
+// vrids tells them apart.
 func TestUnknownRoutersAreNamed(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{conf: func(n int, text string) string {
@@ -77,10 +77,10 @@ func TestUnknownRoutersAreNamed(t *testing.T) {
 		}
 	}
 	if own := f.listed(f.node(1), "--interface", "eth0")["51 10.7.0.1"]; !own.Own || own.Unknown {
-		t.Errorf("the holder says of itself %+v", own)
+		t.Errorf("the holder lists itself as %+v", own)
 	}
 	if _, text := f.cli(f.node(2), "vrids", "--for", "2s"); !strings.Contains(text, "unknown") || !strings.Contains(text, "n1 (VI_1)") {
-		t.Errorf("for people:\n%s", text)
+		t.Errorf("the text output is:\n%s", text)
 	}
 }
 
@@ -99,8 +99,8 @@ func TestVRIDsAreListedWithoutADaemon(t *testing.T) {
 	}
 }
 
-// crossed are two unicast instances of one VRID on one interface, told apart by
-// their sources and peers; each host prefers another one.
+// crossed returns two unicast instances with the same VRID and interface, which differ in their
+// sources and peers. Each host is preferred for a different one.
 func crossed(self int) string {
 	text := ""
 	for k, vip := range []string{"10.9.0.100", "10.9.0.101"} {
@@ -128,8 +128,8 @@ func crossed(self int) string {
 	return text
 }
 
-// Two unicast instances share a virtual_router_id on one interface, beside
-// keepalived and beside keepmesh: each hears its own peer alone.
+// Two unicast instances share a virtual_router_id on one interface, with keepalived or keepmesh as
+// the peer. Each accepts adverts only from its own peer.
 func TestUnicastInstancesShareAVRID(t *testing.T) {
 	t.Parallel()
 	for name, start := range map[string]func(*world, *lab.Host, string, ...string) *lab.Proc{
@@ -180,8 +180,8 @@ func TestUnicastTTLZeroIsSent(t *testing.T) {
 	})
 }
 
-// log_unknown_vrids names a sender once; without it nothing is said, and either
-// way the event is kept.
+// log_unknown_vrids logs each sender once. Without it nothing is logged, but the event is recorded
+// either way.
 func TestUnknownVRIDsAreLoggedWhereAskedFor(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{plain: true, advert: fast, conf: func(n int, text string) string {
@@ -203,6 +203,6 @@ func TestUnknownVRIDsAreLoggedWhereAskedFor(t *testing.T) {
 		t.Errorf("logged %d times", n)
 	}
 	if strings.Contains(f.node(1).proc.Output(), "unknown VRID") {
-		t.Error("logged without being asked for")
+		t.Error("logged without log_unknown_vrids")
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// other is the other of the two programs.
+// other maps each of the two programs to the other.
 var other = map[string]string{"keepmesh": "keepalived", "keepalived": "keepmesh"}
 
 // beside runs a test with each program as the preferred one.
@@ -77,8 +77,8 @@ func (c v3) String() string {
 `, c.priority, c.interval, extra, first, c.vip(), length)
 }
 
-// Sub-second intervals, both families, both casts: the preferred node takes the
-// address from the other, gives it back by its end, and nobody complains.
+// With sub-second intervals, both families, and multicast or unicast, the preferred node preempts
+// the other and hands the address back when it stops. Neither rejects a packet.
 func TestVersion3OfEveryKindBesideKeepalived(t *testing.T) {
 	t.Parallel()
 	kinds := []v3{
@@ -102,11 +102,11 @@ func TestVersion3OfEveryKindBesideKeepalived(t *testing.T) {
 				w.holds(kind.vip(), "n1")
 				w.stop(p)
 				w.holds(kind.vip(), "n2")
-				w.courseIs(51, "n2 100", "n1 150", "n1 0", "n2 100")
+				w.sequenceIs(51, "n2 100", "n1 150", "n1 0", "n2 100")
 				interval := map[string]time.Duration{"0.1": 100 * time.Millisecond, "0.01": 10 * time.Millisecond}[kind.interval]
 				for _, x := range w.taken(c, !(kind.six && kind.unicast)) {
 					if x.Version != 3 || x.Interval != interval || x.Src.Is6() != kind.six || x.Dst.IsMulticast() == kind.unicast {
-						t.Errorf("a packet reads %+v", x)
+						t.Errorf("a packet is %+v", x)
 					}
 				}
 				w.quiet(p, q)
@@ -115,8 +115,8 @@ func TestVersion3OfEveryKindBesideKeepalived(t *testing.T) {
 	}
 }
 
-// taken ends a capture. keepalived sends unicast over IPv6 with the kernel's own
-// hop limit, which tshark does not like: there only the checksums are judged.
+// taken stops a capture and validates it. keepalived sends IPv6 unicast with the kernel's default
+// hop limit, which tshark flags, so in that case only the checksums are checked.
 func (w *world) taken(c *lab.Capture, everything bool) []lab.Packet {
 	w.t.Helper()
 	if everything {
@@ -138,7 +138,7 @@ func (w *world) taken(c *lab.Capture, everything bool) []lab.Packet {
 	return list
 }
 
-// A backup learns the interval of the one it follows, not its own counts.
+// A backup uses the master's interval, not its own.
 func TestIntervalIsLearntBesideKeepalived(t *testing.T) {
 	t.Parallel()
 	beside(t, func(t *testing.T, w *world, first, second starter) {
@@ -151,7 +151,7 @@ func TestIntervalIsLearntBesideKeepalived(t *testing.T) {
 			// 3 × 200 ms and 156/256 of one.
 			w.reports(b, "VI_1", "to have learnt the interval", func(i *status.Instance) bool { return i.DownMS == 721 })
 		}
-		w.next(t, 0, patience, "of the one to be followed", func(x heard) bool { return x.Host == "n1" && x.Priority == 150 })
+		w.next(t, 0, waitTimeout, "from the master", func(x heard) bool { return x.Host == "n1" && x.Priority == 150 })
 		w.pass(time.Second) // five of its adverts
 		if err := a.Kill(); err != nil {
 			t.Fatal(err)
@@ -160,13 +160,13 @@ func TestIntervalIsLearntBesideKeepalived(t *testing.T) {
 		w.holds(pairVIP, "n2")
 		// By its own interval of 3 s it would have waited 9 s at least.
 		if at := w.from(t, gone, "n2", 51, 100).At; at-gone > 8*time.Second {
-			t.Errorf("the backup waited %s: it counted its own interval", at-gone)
+			t.Errorf("the backup waited %s: it used its own interval", at-gone)
 		}
 		w.quiet(p, q)
 	})
 }
 
-// onesSum is the internet checksum over parts, zero where it is right.
+// onesSum returns the internet checksum over parts, which is zero for a valid packet.
 func onesSum(parts ...[]byte) uint16 {
 	var sum uint32
 	for _, b := range parts {
@@ -180,7 +180,7 @@ func onesSum(parts ...[]byte) uint16 {
 	return ^uint16(sum)
 }
 
-// oldForm says whether a frame's checksum is over the multicast group.
+// oldForm reports whether a frame's checksum uses the multicast group in its pseudo header.
 func oldForm(frame []byte) bool {
 	ip := frame[14:]
 	pdu := ip[20:ipLength(ip)]
@@ -189,8 +189,8 @@ func oldForm(frame []byte) bool {
 
 func ipLength(ip []byte) int { return int(ip[2])<<8 | int(ip[3]) }
 
-// A keepalived that sends the checksum of old releases is understood and
-// answered in the same form, whoever is preferred.
+// If keepalived sends the checksum of old releases, keepmesh accepts it and switches to the same
+// form, whichever is preferred.
 func TestOldUnicastChecksumOfKeepalivedIsAdopted(t *testing.T) {
 	t.Parallel()
 	for _, preferred := range []string{"keepmesh", "keepalived"} {

@@ -14,8 +14,8 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// ahFits checks the integrity check value of a captured frame, which tshark does
-// not, and its SPI; it returns the sequence number.
+// ahFits verifies the SPI of a captured frame and its integrity check value, which tshark does not
+// check. It returns the sequence number.
 func ahFits(t *testing.T, x lab.Packet, password string, unicast bool) uint32 {
 	t.Helper()
 	ip := slices.Clone(x.Raw[14:])
@@ -45,9 +45,9 @@ func ahFits(t *testing.T, x lab.Packet, password string, unicast bool) uint32 {
 	return endian.BigEndian.Uint32(ah[8:])
 }
 
-// auth_type AH: each program as master and as backup, over a takeover, an end by
-// TERM and the return; each advert's value fits, and the numbers of the whole
-// group only grow, or the other would call it a recording.
+// With auth_type AH, each program is master and backup through a takeover, a SIGTERM and a restart.
+// Each advert's check value is valid, and the group's sequence numbers only increase, or the peer
+// would see a replay.
 func TestAHBesideKeepalived(t *testing.T) {
 	t.Parallel()
 	for _, unicast := range []bool{false, true} {
@@ -75,7 +75,7 @@ func TestAHBesideKeepalived(t *testing.T) {
 				seen := map[string]int{}
 				for _, x := range w.judged(c) {
 					if x.Auth != 2 || x.Version != 2 || x.TOS != 0xc0 {
-						t.Errorf("a packet reads %+v", x)
+						t.Errorf("a packet is %+v", x)
 					}
 					number := ahFits(t, x, "secret12", unicast)
 					if number <= last {
@@ -93,7 +93,7 @@ func TestAHBesideKeepalived(t *testing.T) {
 	}
 }
 
-// With another password nobody believes the other.
+// With different passwords, each side rejects the other.
 func TestAHWithAnotherPasswordIsRefusedByBoth(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Keepalived)
@@ -109,8 +109,8 @@ func TestAHWithAnotherPasswordIsRefusedByBoth(t *testing.T) {
 	w.says(q, `invalid IPSEC HMAC-MD5 value`)
 }
 
-// auth_hmac: keys are rotated by reloads while one node holds; no advert is
-// refused at any step, and a node without the key moves nobody.
+// auth_hmac keys are rotated by reloads while one node holds the address. No advert is rejected at
+// any step, and a node without the key causes no transition.
 func TestHMACKeysRotateWithoutATransition(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -139,20 +139,20 @@ func TestHMACKeysRotateWithoutATransition(t *testing.T) {
 	reload(b, q, conf(2, 100, 2, one, two))
 	reload(a, p, conf(1, 150, 2, two))
 	reload(b, q, conf(2, 100, 2, two))
-	w.next(t, lab.Now(), patience, "after the rotation", func(x heard) bool { return x.Host == "n1" })
-	w.speaks(t, begin, lab.Now(), "n1", 51)
+	w.next(t, lab.Now(), waitTimeout, "after the rotation", func(x heard) bool { return x.Host == "n1" })
+	w.advertisesAlone(t, begin, lab.Now(), "n1", 51)
 	for _, x := range []*lab.Proc{p, q} {
 		if strings.Contains(x.Output(), "refused") {
 			t.Errorf("an advert was refused:\n%s", x.Output())
 		}
 	}
-	// The key is lost: what cannot sign must neither send nor listen.
+	// An instance that loses its key cannot sign, and must neither send nor accept adverts.
 	reload(b, q, edit(t, conf(2, 100, 2, two), "file:/etc/keepalived/key2", "file:/etc/keepalived/none"))
 	w.reports(b, "VI_1", "to say which key is missing", func(i *status.Instance) bool {
 		return i.State == "FAULT" && strings.Contains(i.Reason, "auth_hmac key 2")
 	})
 	w.stop(q)
-	// A keepmesh without the block believes nobody, and nobody believes it.
+	// A keepmesh without auth_hmac rejects the other's adverts, and its own are rejected too.
 	r := w.keepmesh(b, v3{self: 2, priority: 200, interval: "0.1"}.String())
 	w.holds(pairVIP, "n1", "n2")
 	w.says(p, `no authentication trailer`)
@@ -160,8 +160,8 @@ func TestHMACKeysRotateWithoutATransition(t *testing.T) {
 	w.says(r, `wrong length`)
 }
 
-// Two instances with one VRID on an interface: the first runs, the second stays
-// in FAULT and says why; its adverts are not taken for the other's.
+// Of two instances with the same VRID and interface, the first runs and the second stays in FAULT
+// with a reason. The first one's adverts are not attributed to the second.
 func TestVRIDTwiceOneRunsTheOtherSaysWhy(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Keepalived)
@@ -178,8 +178,8 @@ func TestVRIDTwiceOneRunsTheOtherSaysWhy(t *testing.T) {
 	w.inState(a, "VI_1", "BACKUP")
 	w.stop(q)
 	w.holds(pairVIP, "n1")
-	if got := w.course(0, 51); slices.Contains(got, "n1 200") {
-		t.Errorf("the instance in FAULT speaks: %q", got)
+	if got := w.sequence(0, 51); slices.Contains(got, "n1 200") {
+		t.Errorf("the instance in FAULT sends adverts: %q", got)
 	}
 	w.stop(p)
 	if list := w.addresses(a); slices.ContainsFunc(list, func(s string) bool { return strings.Contains(s, pairVIP) }) {
@@ -197,12 +197,12 @@ func TestUnicastWithoutAPeerSaysWhy(t *testing.T) {
 		return i.State == "FAULT" && strings.Contains(i.Reason, "there is no unicast peer")
 	})
 	w.pass(time.Second) // ten intervals
-	if got := w.course(0, 51); len(got) != 0 {
-		t.Errorf("it speaks: %q", got)
+	if got := w.sequence(0, 51); len(got) != 0 {
+		t.Errorf("it sends adverts: %q", got)
 	}
 }
 
-// A key file that others may read is named, and used all the same.
+// A key file that others can read raises an alarm, but is still used.
 func TestHMACKeyFileOpenToOthersIsNamed(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{plain: true, advert: fast, conf: func(_ int, text string) string {
@@ -216,6 +216,6 @@ func TestHMACKeyFileOpenToOthersIsNamed(t *testing.T) {
 	f.start(f.node(2))
 	f.inState(f.node(2).Host, fleetName, "BACKUP")
 	if contains(f.history(f.node(2)), "key file") {
-		t.Errorf("a closed one is named: %q", f.history(f.node(2)))
+		t.Errorf("a private key file is reported: %q", f.history(f.node(2)))
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// timer_expired_backup: a master whose process stood still until the other had
-// taken over goes to BACKUP without one more advert.
+// With timer_expired_backup, a master that stalled until the other node took over goes to BACKUP
+// without sending another advert.
 func TestTimerExpiredBackupYieldsWithoutAnAdvert(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Keepalived)
@@ -21,25 +21,25 @@ func TestTimerExpiredBackupYieldsWithoutAnAdvert(t *testing.T) {
 	w.holds(pairVIP, "n1")
 	w.keepalived(b, v3{self: 2, priority: 100, interval: "0.1", extra: "nopreempt"}.String())
 	pid := w.family(a)["vrrp"]
-	if err := a.Freeze(deadline(t, patience), pid); err != nil {
+	if err := a.Freeze(deadline(t, waitTimeout), pid); err != nil {
 		t.Fatal(err)
 	}
 	frozen := lab.Now()
 	w.from(t, frozen, "n2", 51, 100)
 	w.pass(time.Second) // more than three intervals and a skew
-	if err := a.Thaw(deadline(t, patience), pid); err != nil {
+	if err := a.Thaw(deadline(t, waitTimeout), pid); err != nil {
 		t.Fatal(err)
 	}
 	w.says(p, `no advert could be sent for`)
 	w.holds(pairVIP, "n2")
 	w.from(t, lab.Now(), "n2", 51, 100)
 	if got := w.between(frozen, 0, "n1", 51); len(got) > 0 {
-		t.Errorf("it advertised priority %d after it had stood still", got[0].Priority)
+		t.Errorf("it advertised priority %d after its stall", got[0].Priority)
 	}
 }
 
-// Two address owners: the one with the lower address yields, whichever program
-// it is, and ours says that there are two.
+// Of two address owners, the one with the lower address yields, whichever program it is. keepmesh
+// logs the conflict.
 func TestOfTwoOwnersTheLowerAddressYields(t *testing.T) {
 	t.Parallel()
 	beside(t, func(t *testing.T, w *world, higher, lower starter) {
@@ -53,7 +53,7 @@ func TestOfTwoOwnersTheLowerAddressYields(t *testing.T) {
 		w.holds(pairVIP, "n2")
 		begin := lab.Now()
 		w.pass(2 * time.Second) // twenty intervals
-		if got := w.course(begin, 51); !slices.Equal(got, []string{"n2 255"}) {
+		if got := w.sequence(begin, 51); !slices.Equal(got, []string{"n2 255"}) {
 			t.Errorf("the adverts were %v", got)
 		}
 		if strings.Contains(p.Output(), "keepmesh=") {
@@ -64,7 +64,7 @@ func TestOfTwoOwnersTheLowerAddressYields(t *testing.T) {
 	})
 }
 
-// unicast_ttl is sent, and the window of a peer is obeyed, over both families.
+// unicast_ttl is sent, and a peer's TTL window is enforced, over both families.
 func TestUnicastTTLAndWindow(t *testing.T) {
 	t.Parallel()
 	for _, six := range []bool{false, true} {

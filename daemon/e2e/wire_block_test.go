@@ -13,13 +13,13 @@ import (
 // blockTime is how long protocol 112 is dropped.
 const blockTime = 20 * time.Second
 
-// slackDual is what the prober may see of two holders where one hands over to
-// itself: nothing, but for an answer that it counts in two milliseconds.
+// slackDual is how many ms of two holders the prober may report when there was only one. It allows
+// for a single reply that is counted in two milliseconds.
 const slackDual = 3
 
-// Protocol 112 is dropped between three nodes for twenty seconds. One checker
-// judges three subjects in one run: keepalived and keepmesh without a mesh are
-// to be convicted, keepmesh with one is to be acquitted.
+// Protocol 112 is dropped between three nodes for twenty seconds. The same checker judges three
+// subjects in one run. keepalived and keepmesh without a mesh must fail the check, and keepmesh
+// with a mesh must pass.
 func TestWireHoldsOneHolderWhileProtocol112IsBlocked(t *testing.T) {
 	lab.Require(t, lab.Netns, lab.Nftables, lab.Keepalived)
 	var convicted, bare, joined lab.Report
@@ -28,7 +28,7 @@ func TestWireHoldsOneHolderWhileProtocol112IsBlocked(t *testing.T) {
 		opt   fleetOptions
 		start func(*fleet)
 		into  *lab.Report
-		want  bool // to be acquitted
+		want  bool // must pass the check
 	}{
 		{"keepalived", fleetOptions{plain: true}, (*fleet).startKeepalived, &convicted, false},
 		{"keepmesh without a mesh", fleetOptions{plain: true}, (*fleet).startAll, &bare, false},
@@ -42,8 +42,8 @@ func TestWireHoldsOneHolderWhileProtocol112IsBlocked(t *testing.T) {
 		fleets = append(fleets, f)
 	}
 	verdicts := make([]error, len(subjects))
-	// The subjects run side by side, so that they see the same machine; a run
-	// in which a prober was late proves nothing and is repeated.
+	// The subjects run concurrently, so that they see the same machine load. A run in which a
+	// prober was late is inconclusive and is repeated.
 	err := lab.Repeat(4, func() error {
 		var wg sync.WaitGroup
 		for n, s := range subjects {
@@ -75,19 +75,19 @@ func TestWireHoldsOneHolderWhileProtocol112IsBlocked(t *testing.T) {
 		switch {
 		case s.want && verdicts[n] != nil:
 			fleets[n].singleHolder(*s.into, slackDual)
-			t.Errorf("%s is convicted: %v", s.name, verdicts[n])
+			t.Errorf("%s fails the check: %v", s.name, verdicts[n])
 		case !s.want && verdicts[n] == nil:
-			t.Errorf("%s is acquitted: the checker sees nothing\n%s", s.name, *s.into)
+			t.Errorf("%s passes the check, so the checker detects nothing\n%s", s.name, *s.into)
 		case !s.want && !errors.As(verdicts[n], &guilty):
 			t.Errorf("%s: %v", s.name, verdicts[n])
 		}
 	}
 	if three := heldBy(convicted, 3); three < 10*time.Second {
-		t.Errorf("keepalived had three holders for %s only; the block did not block", three)
+		t.Errorf("keepalived had three holders for only %s, so the block was not effective", three)
 	}
 }
 
-// heldBy is for how long so many hosts held at once.
+// heldBy returns for how long the given number of hosts held the address at once.
 func heldBy(r lab.Report, hosts int) (sum time.Duration) {
 	for _, i := range r.Intervals {
 		if len(i.Hosts) == hosts {
@@ -97,7 +97,7 @@ func heldBy(r lab.Report, hosts int) (sum time.Duration) {
 	return sum
 }
 
-// startKeepalived starts the real one on every node.
+// startKeepalived starts the real keepalived on every node.
 func (f *fleet) startKeepalived() {
 	f.t.Helper()
 	for _, m := range f.nodes {
@@ -106,9 +106,8 @@ func (f *fleet) startKeepalived() {
 	f.holds(fleetVIP, "n1")
 }
 
-// blocked drops protocol 112 for the whole time and measures from before it
-// until the nodes have settled again. It runs beside others, so it reports
-// what goes wrong by Errorf and by its error.
+// blocked drops protocol 112 for blockTime, and measures from before the block until the nodes have
+// settled. It runs in its own goroutine, so it reports problems with Errorf and its result.
 func (f *fleet) blocked() (lab.Report, error) {
 	client := f.hostNamed("client")
 	p, err := f.Probe(f.t.Context(), lab.ProbeOptions{Client: client, VIP: vipOf(fleetVIP)})
@@ -130,7 +129,7 @@ func (f *fleet) blocked() (lab.Report, error) {
 	}
 	<-end.C
 	if hits, err := block.Hits(); err != nil || hits < 10 {
-		f.t.Errorf("the block met %d frames, %v", hits, err)
+		f.t.Errorf("the block matched %d frames, %v", hits, err)
 	}
 	if err := block.Undo(); err != nil {
 		return lab.Report{}, err
@@ -145,7 +144,7 @@ func (f *fleet) blocked() (lab.Report, error) {
 	for _, m := range f.nodes[1:] {
 		i := f.instance(m.Host, fleetName)
 		if i == nil || i.Fencing.Verdict != "" || i.State != "BACKUP" || i.Owner != "n1" {
-			f.t.Errorf("after the block %s says %+v", m.Name(), i)
+			f.t.Errorf("after the block %s reports %+v", m.Name(), i)
 		}
 	}
 	for _, a := range f.between(from, 0, "", fleetVRID) {
@@ -160,8 +159,8 @@ func (f *fleet) blocked() (lab.Report, error) {
 	return r, nil
 }
 
-// provesVetoed waits, during a block, until both backups say that they are
-// vetoed and their events name the direction.
+// provesVetoed waits, during a block, until both backups report a veto and their events name the
+// direction of the loss.
 func (f *fleet) provesVetoed() error {
 	limit := time.Now().Add(10 * time.Second)
 	for _, m := range f.nodes[1:] {
@@ -171,7 +170,7 @@ func (f *fleet) provesVetoed() error {
 				break
 			}
 			if time.Now().After(limit) {
-				return fmt.Errorf("during the block %s says %+v; its events: %q", m.Name(), i, f.history(m))
+				return fmt.Errorf("during the block %s reports %+v; its events: %q", m.Name(), i, f.history(m))
 			}
 			time.Sleep(100 * time.Millisecond)
 		}
@@ -179,8 +178,8 @@ func (f *fleet) provesVetoed() error {
 	return nil
 }
 
-// During the block the holder's host is lost: the next one takes over at its
-// own timer. The old holder comes back and preempts, without a word on the LAN.
+// The holder's host dies during the block, and the next node takes over when its own timer expires.
+// The old holder returns and preempts, although no advert passes on the LAN.
 func TestWireTakesOverAndPreemptsWhileProtocol112IsBlocked(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{})
@@ -206,7 +205,7 @@ func TestWireTakesOverAndPreemptsWhileProtocol112IsBlocked(t *testing.T) {
 		}
 		t.Logf("takeover %s after its timer; two holders %d ms, none %d ms", late, r.DualMS, r.NoneMS)
 		if late > f.interval()/2 {
-			t.Errorf("the takeover came %s after M", late)
+			t.Errorf("the takeover came %s after the Master_Down_Interval", late)
 		}
 		bounds := lab.Bounds{MaxDualMS: slackDual, MaxNoneMS: int(f.down(2).Milliseconds()) + 200}
 		return f.judge(r, bounds)

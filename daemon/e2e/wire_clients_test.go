@@ -9,10 +9,10 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// Faults of one port or of every host's firewall, which the mesh must not turn into an
-// outage, or into several holders.
+// This file tests faults of one port or of every host's firewall, which the mesh must not turn into
+// an outage or into several holders.
 
-// The same firewall on all hosts drops adverts that leave, and nothing else.
+// The same firewall rule on all hosts drops only outgoing adverts.
 func TestWireFilterOnAllHostsMovesNothing(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast})
@@ -31,7 +31,7 @@ func TestWireFilterOnAllHostsMovesNothing(t *testing.T) {
 	f.still(fleetVIP, "n1")
 }
 
-// newPair is a master and its only backup, on a LAN without anybody else.
+// newPair returns a master and its only backup, on a LAN without other hosts.
 func newPair(t *testing.T) *fleet {
 	t.Helper()
 	f := newFleet(t, fleetOptions{advert: fast, apart: true, expect: 2})
@@ -42,12 +42,12 @@ func newPair(t *testing.T) *fleet {
 	return f
 }
 
-// The master's port dies, and nothing else on the LAN answers the only backup: it could be
-// deaf itself.
+// The master's port dies. No other host on the LAN replies to the only backup, so the backup cannot
+// rule out that it is the isolated one.
 func TestWireDeadPortInAPairIsReplaced(t *testing.T) {
 	t.Parallel()
 	f := newPair(t)
-	hole, err := f.node(1).Blackhole(deadline(t, patience), "eth0")
+	hole, err := f.node(1).Blackhole(deadline(t, waitTimeout), "eth0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,18 +56,18 @@ func TestWireDeadPortInAPairIsReplaced(t *testing.T) {
 	f.holds(fleetVIP, "n1")
 }
 
-// The same, and the mesh loses what is sent to the master: it cannot be asked, and what it
-// says arrives.
+// As above, but the mesh also drops traffic to the master. The master cannot be queried, although
+// its own messages arrive.
 func TestWireMasterThatNothingReachesIsReplaced(t *testing.T) {
 	t.Parallel()
 	f := newPair(t)
-	deaf, err := f.DropPort(deadline(t, patience), 7947, lab.To("n1")...)
+	deaf, err := f.DropPort(deadline(t, waitTimeout), 7947, lab.To("n1")...)
 	if err != nil {
 		t.Fatal(err)
 	}
 	f.pass(4 * time.Second)
 	f.still(fleetVIP, "n1") // its LAN works
-	hole, err := f.node(1).Blackhole(deadline(t, patience), "eth0")
+	hole, err := f.node(1).Blackhole(deadline(t, waitTimeout), "eth0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -79,12 +79,12 @@ func TestWireMasterThatNothingReachesIsReplaced(t *testing.T) {
 	f.holds(fleetVIP, "n1")
 }
 
-// The better backup is deaf when the master stops: it lets the other one go first.
+// The preferred backup is isolated when the master stops, so it lets the other one take over.
 func TestWireIsolatedBackupLetsTheOtherGoFirst(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, apart: true})
 	f.startAll()
-	hole, err := f.node(2).Blackhole(deadline(t, patience), "eth0")
+	hole, err := f.node(2).Blackhole(deadline(t, waitTimeout), "eth0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -101,7 +101,7 @@ func TestWireIsolatedBackupLetsTheOtherGoFirst(t *testing.T) {
 	f.holds(fleetVIP, "n2")
 }
 
-// A node with nopreempt and the higher priority starts while its port carries nothing.
+// A node with nopreempt and a higher priority starts while its port drops everything.
 func TestWireNoPreemptHoldsAgainstAShutPort(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, conf: func(_ int, text string) string {
@@ -115,7 +115,7 @@ func TestWireNoPreemptHoldsAgainstAShutPort(t *testing.T) {
 		return i != nil && i.EffectivePriority == int(fleetPriority(2))
 	})
 	from := lab.Now()
-	hole, err := f.node(1).Blackhole(deadline(t, patience), "eth0")
+	hole, err := f.node(1).Blackhole(deadline(t, waitTimeout), "eth0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -127,7 +127,7 @@ func TestWireNoPreemptHoldsAgainstAShutPort(t *testing.T) {
 	f.holds(fleetVIP, "n2")
 	for _, a := range f.between(from, 0, "n2", fleetVRID) {
 		if a.Priority != fleetPriority(2) {
-			t.Errorf("n2 let go: it advertised priority %d", a.Priority)
+			t.Errorf("n2 released the address: it advertised priority %d", a.Priority)
 		}
 	}
 }

@@ -11,9 +11,9 @@ import (
 // rounds is how often each subject loses its holder.
 const rounds = 3
 
-// A healthy fail-over takes as long with the mesh as without: the successor
-// speaks when its own timer ends. The figures are printed; only a takeover
-// that waits for the mesh, by half an interval or more, is an error.
+// An ordinary failover takes as long with the mesh as without: the successor advertises when its
+// own timer expires. The times are logged, and only a delay of more than half an interval fails the
+// test.
 func TestWireHealthyFailoverLosesNoTime(t *testing.T) {
 	late := map[string][]time.Duration{}
 	for _, c := range []struct {
@@ -36,10 +36,10 @@ func TestWireHealthyFailoverLosesNoTime(t *testing.T) {
 				f.joined()
 			}
 			f.inState(f.node(2).Host, fleetName, "BACKUP")
-			f.next(t, lab.Now(), patience, "n1 advertises", func(a heard) bool { return a.Host == "n1" })
+			f.next(t, lab.Now(), waitTimeout, "n1 advertises", func(a heard) bool { return a.Host == "n1" })
 		}
 		for _, m := range f.nodes {
-			f.powerOff(m) // the next subject has the machine for itself
+			f.powerOff(m) // leave the machine to the next subject
 		}
 	}
 	for name, list := range late {

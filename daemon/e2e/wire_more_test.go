@@ -9,9 +9,8 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// silenceVIP drops what one node says of the address by ARP, and its adverts,
-// while everything else that it sends passes: its address is silent on the LAN
-// and its own test of the LAN passes.
+// silenceVIP drops a node's adverts and its ARP packets for the virtual address, and passes
+// everything else. The address is then silent on the LAN, but the node's own LAN test passes.
 func (f *fleet) silenceVIP(m *member) (undo func()) {
 	f.t.Helper()
 	port, err := m.Port("eth0")
@@ -26,8 +25,8 @@ func (f *fleet) silenceVIP(m *member) (undo func()) {
 	}
 }
 
-// The holder's address is silent although its LAN works: two of three members
-// say so, it shuts, and the next one takes over.
+// The holder's address is silent although its LAN works. Two of the three members report that, so
+// it releases the address and the next node takes over.
 func TestWireUnheardHolderShutsForAMajority(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, apart: true})
@@ -36,7 +35,7 @@ func TestWireUnheardHolderShutsForAMajority(t *testing.T) {
 	f.holds(fleetVIP, "n2")
 	i := f.inState(f.node(1).Host, fleetName, "FAULT")
 	if !strings.Contains(i.Reason, "a majority of the healthy nodes cannot reach this node's address") {
-		t.Errorf("the former holder's reason is %q", i.Reason)
+		t.Errorf("the previous holder's reason is %q", i.Reason)
 	}
 	undo()
 	f.holds(fleetVIP, "n1")
@@ -57,8 +56,8 @@ func TestWireAbsentMembersDoNotOutvoteTheOthers(t *testing.T) {
 	f.holds(fleetVIP, "n1")
 }
 
-// The same with one member against one: the holder refuses and stays, and both
-// sides say so.
+// The same with one member against one. The holder refuses to release the address, and both sides
+// report that.
 func TestWireHolderThatOneDoesNotHearStays(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, apart: true})
@@ -80,42 +79,42 @@ func TestWireHolderThatOneDoesNotHearStays(t *testing.T) {
 	f.alone(from, "n1", 0)
 }
 
-// The holder's port is dead and no question reaches it, while its adverts
-// still come by the mesh: it does not reply, so it is taken over.
+// The holder's port is dead and no query reaches it, but its adverts still arrive over the mesh. It
+// does not reply, so it is replaced.
 func TestWireUnheardHolderThatDoesNotReplyIsTakenOver(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, apart: true})
 	f.startAll()
-	oneWay, err := f.DropPort(deadline(t, patience), 7947, append(lab.OneWay("n2", "n1"), lab.OneWay("n3", "n1")...)...)
+	oneWay, err := f.DropPort(deadline(t, waitTimeout), 7947, append(lab.OneWay("n2", "n1"), lab.OneWay("n3", "n1")...)...)
 	if err != nil {
 		t.Fatal(err)
 	}
 	from := lab.Now()
-	hole, err := f.node(1).Blackhole(deadline(t, patience), "eth0")
+	hole, err := f.node(1).Blackhole(deadline(t, waitTimeout), "eth0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	first := f.next(t, from, patience, "n2 takes over", func(a heard) bool { return a.Host == "n2" })
-	t.Logf("taken over %s after the port died, M is %s", first.At-from, f.down(2))
+	first := f.next(t, from, waitTimeout, "n2 takes over", func(a heard) bool { return a.Host == "n2" })
+	t.Logf("taken over %s after the port died, the Master_Down_Interval is %s", first.At-from, f.down(2))
 	f.heal(oneWay)
 	f.undo(hole)
 	f.holds(fleetVIP, "n1")
 	f.inState(f.node(2).Host, fleetName, "BACKUP")
 }
 
-// The same while the better backup stands still. When it goes on it hears n3 on the LAN, and
-// n1 by the mesh alone.
-func TestWireBetterBackupReplacesWhoWasQuicker(t *testing.T) {
+// The same while the preferred backup is stalled. When it resumes, it hears n3 on the LAN and n1
+// only over the mesh.
+func TestWirePreferredBackupReplacesAFasterOne(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, apart: true})
 	f.startAll()
 	pid := f.pid(f.node(2), pidVRRP)
 	f.freeze(f.node(2), pid)
-	oneWay, err := f.DropPort(deadline(t, patience), 7947, append(lab.OneWay("n2", "n1"), lab.OneWay("n3", "n1")...)...)
+	oneWay, err := f.DropPort(deadline(t, waitTimeout), 7947, append(lab.OneWay("n2", "n1"), lab.OneWay("n3", "n1")...)...)
 	if err != nil {
 		t.Fatal(err)
 	}
-	hole, err := f.node(1).Blackhole(deadline(t, patience), "eth0")
+	hole, err := f.node(1).Blackhole(deadline(t, waitTimeout), "eth0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -131,22 +130,22 @@ func TestWireBetterBackupReplacesWhoWasQuicker(t *testing.T) {
 	f.inState(f.node(2).Host, fleetName, "BACKUP")
 }
 
-// Where the LAN may not be probed the holder's word counts, even where nothing
-// of it is to be heard.
+// With lan_probe off, the holder's reply on the peer link is trusted even if the holder is silent
+// on the LAN.
 func TestWireHoldersWordCountsWithoutALANProbe(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, apart: true, mesh: func(_ int, text string) string {
 		return edit(t, text, "    data_dir", "    lan_probe off\n    data_dir")
 	}})
 	f.startAll()
-	hole, err := f.node(1).Blackhole(deadline(t, patience), "eth0")
+	hole, err := f.node(1).Blackhole(deadline(t, waitTimeout), "eth0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	from := lab.Now()
 	i := f.verdict(f.node(2), "vetoed")
 	if !strings.Contains(i.Fencing.Text, "no result from LAN probes") {
-		t.Errorf("the verdict says %q", i.Fencing.Text)
+		t.Errorf("the verdict reports %q", i.Fencing.Text)
 	}
 	f.alone(from, "n1", 4*f.down(3))
 	f.undo(hole)
@@ -155,7 +154,7 @@ func TestWireHoldersWordCountsWithoutALANProbe(t *testing.T) {
 	f.alone(from, "n1", 0)
 }
 
-// A holder that hears nothing on its LAN, but is heard, stays.
+// A holder that receives nothing on its LAN, but whose adverts arrive, keeps the address.
 func TestWireIsolatedHolderStays(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, apart: true})
@@ -169,8 +168,8 @@ func TestWireIsolatedHolderStays(t *testing.T) {
 	f.alone(from, "n1", 5*f.down(3))
 }
 
-// The vrrp process of the holder is held up for less than M, with VRRP blocked
-// and without: nothing moves.
+// The holder's vrrp process stalls for less than the Master_Down_Interval, with and without VRRP
+// blocked. Nothing moves.
 func TestWireShortStallMovesNothing(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{})
@@ -224,8 +223,8 @@ func TestWireBackupsRestartedTogether(t *testing.T) {
 	f.alone(from, "n1", 0)
 }
 
-// The vrrp process of the holder is killed while VRRP is blocked: the mesh tells the
-// others, and the nodes end with one holder again.
+// The holder's vrrp process is killed while VRRP is blocked. The mesh carries its resignation, and
+// the cluster returns to one holder.
 func TestWireVRRPProcessKilledWhileBlocked(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{})
@@ -243,24 +242,24 @@ func TestWireVRRPProcessKilledWhileBlocked(t *testing.T) {
 	f.verdict(f.node(2), "")
 }
 
-// One node of three is started alone: VRRP waits for nobody.
+// One of three nodes starts alone. VRRP does not wait for the others.
 func TestWireColdStartOfOneNode(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast})
 	from := lab.Now()
 	f.start(f.node(3))
 	f.holds(fleetVIP, "n3")
-	t.Logf("alone after %s, M is %s", lab.Now()-from, f.down(3))
+	t.Logf("took the address after %s, the Master_Down_Interval is %s", lab.Now()-from, f.down(3))
 	f.cluster(f.node(3), "hold without quorum", func(s *statusOf) bool { i := found(s); return !s.Quorum.Have && i != nil && i.Owner == "n3" })
 }
 
-// The mesh loses what one node sends to another, the LAN is well: nothing moves.
+// The mesh drops traffic in one direction between two nodes while the LAN works. Nothing moves.
 func TestWireMeshLostOneWayMovesNothing(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast})
 	f.startAll()
 	from := lab.Now()
-	cut, err := f.DropPort(deadline(t, patience), 7947, lab.OneWay("n1", "n2")...)
+	cut, err := f.DropPort(deadline(t, waitTimeout), 7947, lab.OneWay("n1", "n2")...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -270,12 +269,12 @@ func TestWireMeshLostOneWayMovesNothing(t *testing.T) {
 	f.alone(from, "n1", 0)
 }
 
-// advertSize is above what an advert of these fleets has as a UDP datagram of
-// the peer link, and below what an answer has.
+// advertSize is larger than a peer link datagram with an advert of these fleets, and smaller than
+// one with a reply.
 const advertSize = 110
 
-// The holder's adverts are lost on both wires, but it answers when it is asked:
-// its word alone keeps the backup where it is.
+// The holder's adverts are lost on the LAN and the peer link, but it replies to queries. The reply
+// alone vetoes the takeover.
 func TestWireVetoedByTheHoldersAnswerAlone(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast})
@@ -291,7 +290,7 @@ func TestWireVetoedByTheHoldersAnswerAlone(t *testing.T) {
 	f.verdict(f.node(2), "vetoed")
 	f.verdict(f.node(3), "vetoed")
 	f.alone(from, "n1", 6*f.down(3))
-	// The test is one of adverts that are lost, not of adverts that arrive.
+	// Verify that the adverts really are lost on the peer link.
 	i := f.instance(f.node(2).Host, fleetName)
 	if i == nil || i.Fencing.Verdict != "vetoed" || !meshSilent(i, 3*f.interval()) {
 		t.Errorf("n2 still hears the holder on the peer link: %+v", i)
@@ -302,7 +301,7 @@ func TestWireVetoedByTheHoldersAnswerAlone(t *testing.T) {
 	f.alone(from, "n1", 0)
 }
 
-// meshSilent says that n1 has not been heard on the peer link for as long.
+// meshSilent reports whether n1 has been silent on the peer link for the given time.
 func meshSilent(i *instanceOf, atLeast time.Duration) bool {
 	for _, p := range i.Peers {
 		if p.Node == "n1" {
@@ -312,14 +311,14 @@ func meshSilent(i *instanceOf, atLeast time.Duration) bool {
 	return true
 }
 
-// Questions to the holder are lost while its adverts arrive on the peer link:
-// nothing moves, and an alarm names the path to look at.
+// Queries to the holder are lost while its adverts arrive on the peer link. Nothing moves, and an
+// alarm names the path to check.
 func TestWireVetoedByTheHoldersAdvertsAlone(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast})
 	f.startAll()
 	from := lab.Now()
-	cut, err := f.DropPort(deadline(t, patience), 7947, lab.OneWay("n2", "n1")...)
+	cut, err := f.DropPort(deadline(t, waitTimeout), 7947, lab.OneWay("n2", "n1")...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -332,10 +331,9 @@ func TestWireVetoedByTheHoldersAdvertsAlone(t *testing.T) {
 	f.alone(from, "n1", 0)
 }
 
-// The holder's kernel refuses its adverts: it vouches for none on the second
-// wire, says that its last one is old, and is taken over at M. It lets go when it
-// hears of that by the mesh, in spite of its priority, and is back when its
-// adverts would leave again.
+// The holder's kernel refuses its adverts. The holder copies none to the peer link, replies that
+// its last advert is old, and is replaced after the Master_Down_Interval. When it learns of that
+// over the mesh, it releases the address despite its priority. It returns once it can send again.
 func TestWireStalledHolderWhoseKernelRefusesItsAdverts(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast})
@@ -350,14 +348,14 @@ func TestWireStalledHolderWhoseKernelRefusesItsAdverts(t *testing.T) {
 	if !strings.Contains(i.Reason, "its adverts cannot leave this host") {
 		t.Errorf("the reason is %q", i.Reason)
 	}
-	f.pass(4 * f.down(1)) // longer than the hold-off: it must not try
+	f.pass(4 * f.down(1)) // longer than the hold-off, and it must not retry
 	f.still(fleetVIP, "n2")
 	f.run(f.node(1).Host, "nft", "delete table ip wedge")
 	f.holds(fleetVIP, "n1")
 	f.inState(f.node(2).Host, fleetName, "BACKUP")
 }
 
-// The same where the adverts go by UDP alone.
+// The same with adverts over UDP only.
 func TestUDPStalledHolderReleasesTheAddress(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, conf: clouded(" 8112")})

@@ -17,10 +17,10 @@ func twoBinds(n int, text string) string {
 	return strings.Replace(text, first, first+fmt.Sprintf("\n    bind 10.7.0.%d", n), 1)
 }
 
-// The first path carries gossip and the peer link, the second the wire alone.
-// With the first lost, and protocol 112 blocked, the holder's word still comes:
-// nothing moves, and an alarm names the path.
-func TestWireGoesOnByTheSecondBindAddress(t *testing.T) {
+// The first path carries gossip and the peer link, the second only the peer link. With the first
+// path lost and protocol 112 blocked, the holder's messages still arrive. Nothing moves, and an
+// alarm names the failed path.
+func TestWireContinuesOverTheSecondBindAddress(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, apart: true, mesh: twoBinds})
 	f.startAll()
@@ -43,11 +43,11 @@ func TestWireGoesOnByTheSecondBindAddress(t *testing.T) {
 	f.verdict(f.node(2), "vetoed")
 	f.verdict(f.node(3), "vetoed")
 	// Gossip and Raft go on too.
-	f.pass(10 * time.Second) // far beyond what it takes to give a member up
+	f.pass(10 * time.Second) // much longer than it takes to declare a member dead
 	f.cluster(f.node(2), "know everybody alive, and the quorum held", func(s *statusOf) bool {
 		return s.Quorum.Have && s.Quorum.Alive == 3 && !slices.ContainsFunc(s.Members, func(m memberOf) bool { return m.Status != "alive" })
 	})
-	// Status too: the nodes are asked by either address.
+	// So does status, which queries nodes on either address.
 	f.cluster(f.node(2), "be answered by n1", func(s *statusOf) bool {
 		i := found(s)
 		return i != nil && slices.ContainsFunc(i.Peers, func(p peerOf) bool { return p.Node == "n1" && p.Live && p.State == "MASTER" })
@@ -68,7 +68,7 @@ func TestWireGoesOnByTheSecondBindAddress(t *testing.T) {
 	f.alone(from, "n1", 0)
 }
 
-// What is no datagram of a member changes nothing and is counted by its cause.
+// A datagram that is not from a member changes nothing, and is counted by cause.
 func TestWireCountsWhatItRefuses(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast})
@@ -82,7 +82,7 @@ func TestWireCountsWhatItRefuses(t *testing.T) {
 	before := f.cluster(f.node(2), "answer", func(*statusOf) bool { return true })
 	from := lab.Now()
 	outsider := f.host("outsider", "eth0", "10.7.0.50/24")
-	// Garbage, and 80 bytes that begin as a datagram does, in nobody's name.
+	// Send garbage, and 80 bytes with a valid header but no known sender.
 	f.run(outsider, "bash", "-c", `for i in $(seq 50); do echo garbage > /dev/udp/10.7.0.2/7947; printf 'KMW2\x01%075d' 0 > /dev/udp/10.7.0.2/7947; done`)
 	after := f.cluster(f.node(2), "count them", func(s *statusOf) bool { return count(s) == count(&before)+100 })
 	if len(after.Refused) < len(before.Refused)+2 {

@@ -9,11 +9,11 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// fast is the interval of the tests that need no whole seconds.
+// fast is the advert interval for tests that do not need whole seconds.
 const fast = "0.3"
 
-// One backup does not hear the holder, the other does: vetoed, and the event
-// names the direction.
+// One backup does not hear the holder, but the other does. The takeover is vetoed, and the event
+// names the direction of the loss.
 func TestWireVetoedOneBackupThatDoesNotHearTheHolder(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast})
@@ -22,7 +22,7 @@ func TestWireVetoedOneBackupThatDoesNotHearTheHolder(t *testing.T) {
 	loss := f.drop(lab.ProtoVRRP, lab.OneWay("n1", "n2")...)
 	i := f.verdict(f.node(2), "vetoed")
 	if i.State != "BACKUP" || i.Owner != "n1" {
-		t.Errorf("the vetoed backup says %s, owner %q", i.State, i.Owner)
+		t.Errorf("the vetoed backup reports %s, owner %q", i.State, i.Owner)
 	}
 	f.happened(f.node(2), `ALARM VI_1 one-way VRRP loss n1 -> n2: n2 does not receive the adverts of n1`)
 	f.reports(f.node(2).Host, fleetName, "to name the direction", func(i *instanceOf) bool {
@@ -36,8 +36,8 @@ func TestWireVetoedOneBackupThatDoesNotHearTheHolder(t *testing.T) {
 	f.alone(from, "n1", 0)
 }
 
-// The holder's adverts reach nobody: every backup is vetoed and nothing moves;
-// when the holder then dies, its successor needs no VRRP to know.
+// The holder's adverts reach no node, so every backup is vetoed and nothing moves. When the holder
+// then dies, its successor detects that without VRRP.
 func TestWireVetoedHolderWhoseVRRPIsBlocked(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast})
@@ -62,18 +62,18 @@ func TestWireUnheardServicePortBlackholed(t *testing.T) {
 	f := newFleet(t, fleetOptions{advert: fast, apart: true})
 	f.startAll()
 	from := lab.Now()
-	hole, err := f.node(1).Blackhole(deadline(t, patience), "eth0")
+	hole, err := f.node(1).Blackhole(deadline(t, waitTimeout), "eth0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	first := f.next(t, from, patience, "n2 takes over", func(a heard) bool { return a.Host == "n2" })
-	t.Logf("moved after %s, M of n2 is %s", first.At-from, f.down(2))
+	first := f.next(t, from, waitTimeout, "n2 takes over", func(a heard) bool { return a.Host == "n2" })
+	t.Logf("moved after %s, the Master_Down_Interval of n2 is %s", first.At-from, f.down(2))
 	if took := first.At - from; took > 3*f.down(2) {
 		t.Errorf("the address has moved after %s, about %s are allowed", took, 2*f.down(2))
 	}
 	i := f.inState(f.node(1).Host, fleetName, "FAULT")
 	if !strings.Contains(i.Reason, "LAN test failed") {
-		t.Errorf("the former holder's reason is %q", i.Reason)
+		t.Errorf("the previous holder's reason is %q", i.Reason)
 	}
 	f.holds(fleetVIP, "n2")
 	f.happened(f.node(1), `ALARM VI_1 n1 released the address and entered FAULT, because n[23] cannot reach it on the LAN`)
@@ -83,7 +83,7 @@ func TestWireUnheardServicePortBlackholed(t *testing.T) {
 	f.inState(f.node(2).Host, fleetName, "BACKUP")
 }
 
-// A backup that hears nothing at all takes nothing over.
+// A backup that receives nothing at all does not take over.
 func TestWireIsolatedBackup(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, apart: true})
@@ -99,8 +99,8 @@ func TestWireIsolatedBackup(t *testing.T) {
 	f.alone(from, "n1", 0)
 }
 
-// The vrrp process of the holder stands still: it neither advertises nor
-// answers, and is taken over at M. Woken up, it resolves as VRRP has it.
+// The holder's vrrp process stalls. It neither advertises nor replies, and is replaced after the
+// Master_Down_Interval. When it resumes, VRRP's rules resolve the conflict.
 func TestWireStalledHolder(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, apart: true})
@@ -112,7 +112,7 @@ func TestWireStalledHolder(t *testing.T) {
 	late := f.takeover(at, "n1", 2)
 	t.Logf("takeover from a frozen holder: %s after its timer", late)
 	if late > f.interval() {
-		t.Errorf("the takeover came %s after M", late)
+		t.Errorf("the takeover came %s after the Master_Down_Interval", late)
 	}
 	f.thaw(f.node(1), pid)
 	f.holds(fleetVIP, "n1")
@@ -120,7 +120,7 @@ func TestWireStalledHolder(t *testing.T) {
 	f.inState(f.node(2).Host, fleetName, "BACKUP")
 }
 
-// A holder that becomes unfit says so on the peer link when VRRP is blocked.
+// A holder that enters FAULT announces that on the peer link when VRRP is blocked.
 func TestWireUnfitHolder(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{
@@ -138,8 +138,8 @@ func TestWireUnfitHolder(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	first := f.next(t, at, patience, "n2 takes over", func(a heard) bool { return a.Host == "n2" })
-	t.Logf("the successor of an unfit holder speaks after %s, its skew is %s", first.At-at, f.down(2)-3*f.interval())
+	first := f.next(t, at, waitTimeout, "n2 takes over", func(a heard) bool { return a.Host == "n2" })
+	t.Logf("the successor of a holder in FAULT advertises after %s, its skew is %s", first.At-at, f.down(2)-3*f.interval())
 	i := f.inState(f.node(1).Host, fleetName, "FAULT")
 	if !strings.Contains(i.Reason, "up0") {
 		t.Errorf("the unfit node's reason is %q", i.Reason)
@@ -153,8 +153,8 @@ func TestWireUnfitHolder(t *testing.T) {
 	f.holds(fleetVIP, "n1")
 }
 
-// Nodes whose addresses differ are no members of one instance: each goes by
-// VRRP alone, and says that the configurations differ.
+// Nodes with different addresses are not peers of one instance. Each uses plain VRRP, and reports
+// that the configurations differ.
 func TestWireUnknownInstanceWhereAddressesDiffer(t *testing.T) {
 	t.Parallel()
 	const other = "10.7.0.101"
@@ -176,7 +176,7 @@ func TestWireUnknownInstanceWhereAddressesDiffer(t *testing.T) {
 	at := lab.Now()
 	f.holds(other, "n2")
 	t.Logf("takeover of a differing instance: %s after its timer", f.takeover(at, "n1", 2))
-	// One of them asked the others first, and n1 does not know its instance.
+	// One of them queried the others first, and n1 does not know its instance.
 	f.eventually("n2 or n3 to say that the configurations differ", func() bool {
 		return strings.Contains(strings.Join(slices.Concat(f.history(f.node(2)), f.history(f.node(3))), "\n"), "ALARM VI_1 configurations differ")
 	}, func() string { return strings.Join(f.history(f.node(3)), "\n") })
@@ -186,7 +186,7 @@ func TestWireUnknownInstanceWhereAddressesDiffer(t *testing.T) {
 	f.still(fleetVIP, "n1")
 }
 
-// The mesh is blocked and the LAN is well: nothing moves, nothing is said.
+// The mesh is blocked while the LAN works. Nothing moves, and there is no verdict.
 func TestWireMeshBlockedMovesNothing(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, apart: true})
@@ -196,7 +196,7 @@ func TestWireMeshBlockedMovesNothing(t *testing.T) {
 	f.alone(from, "n1", 5*f.down(3))
 	for _, m := range f.nodes[1:] {
 		if i := f.instance(m.Host, fleetName); i == nil || i.Fencing.Verdict != "" || i.State != "BACKUP" {
-			t.Errorf("%s says %+v", m.Name(), i)
+			t.Errorf("%s reports %+v", m.Name(), i)
 		}
 	}
 	died := f.powerOff(f.node(1))
@@ -206,8 +206,8 @@ func TestWireMeshBlockedMovesNothing(t *testing.T) {
 	f.holds(fleetVIP, "n2")
 }
 
-// With no path at all the nodes are plain VRRP routers; the first path that
-// comes back leaves one holder.
+// With no path at all, the nodes are plain VRRP routers. The first path that returns restores a
+// single holder.
 func TestWireBothBlockedIsPlainVRRP(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast})
@@ -248,8 +248,8 @@ func TestWireTwoMastersResolveWhenTheMeshJoins(t *testing.T) {
 	f.holds(fleetVIP, "n1")
 }
 
-// Raft, gossip and the disks are lost on all nodes at once, while only the
-// peer link keeps the backups quiet: no address moves.
+// Raft, gossip and the disks fail on all nodes at once, while only the peer link keeps the backups
+// from taking over. No address moves.
 func TestWireSurvivesTheLossOfRaftGossipAndDisk(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast})
@@ -275,8 +275,7 @@ func TestWireSurvivesTheLossOfRaftGossipAndDisk(t *testing.T) {
 	f.alone(from, "n1", 6*time.Second)
 	f.heal(raft, block)
 	f.alone(from, "n1", 7*time.Second)
-	// With room on the disks the mesh comes back by itself, and the address
-	// has not moved at any time.
+	// With free disk space the mesh recovers by itself, and the address has never moved.
 	for _, m := range f.nodes {
 		f.run(m.Host, "rm", "/var/lib/keepmesh/fill")
 	}
@@ -294,12 +293,12 @@ func TestWireLastNodeKeepsTheAddress(t *testing.T) {
 	f.powerOff(f.node(3))
 	s := f.cluster(f.node(1), "have lost quorum", func(s *statusOf) bool { return !s.Quorum.Have })
 	if i := found(&s); i == nil || i.Owner != "n1" || i.State != "MASTER" {
-		t.Errorf("the last node says %s", brief(&s))
+		t.Errorf("the last node reports %s", brief(&s))
 	}
 	f.alone(from, "n1", 5*f.down(3))
-	// Until gossip has given up on both, a leader may be about to be elected.
+	// Until gossip declares both dead, an election may still seem imminent.
 	f.shows(f.node(1), `no quorum .*addresses are not affected`)
 	if code, text := f.cli(f.node(1), "status"); code != 0 {
-		t.Errorf("status ends with %d\n%s", code, text)
+		t.Errorf("status exits with %d\n%s", code, text)
 	}
 }

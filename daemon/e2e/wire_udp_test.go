@@ -8,12 +8,12 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// handoverDual is what a handover may overlap: the successor advertises first,
-// and takes its addresses while the other one hears of it.
+// handoverDual is the overlap that a handover may have, in ms. The successor advertises first, and
+// adds its addresses while the previous holder processes that advert.
 const handoverDual = 20
 
-// clouded gives every node advert_transport udp, as the comment that keepalived
-// skips on one of them.
+// clouded gives every node advert_transport udp. On n1 it uses the comment form that keepalived
+// ignores.
 func clouded(port string) func(int, string) string {
 	return func(n int, text string) string {
 		line := "advert_transport udp" + port
@@ -24,8 +24,8 @@ func clouded(port string) func(int, string) string {
 	}
 }
 
-// startClouded starts a fleet whose adverts go by the mesh alone, on a network
-// that has never carried protocol 112.
+// startClouded starts a fleet whose adverts use only the mesh, on a network that drops protocol 112
+// from the start.
 func (f *fleet) startClouded() {
 	f.t.Helper()
 	f.run(f.Switch(), "nft", "table bridge cloud { chain c { type filter hook forward priority 0; ip protocol 112 counter drop; }; }")
@@ -43,8 +43,8 @@ func hearsByMesh(s *statusOf) bool {
 	return i != nil && i.State == "BACKUP" && i.Owner == "n1" && len(i.Owners) == 0 && i.Fencing.Verdict == "" && !meshSilent(i, 2000e6)
 }
 
-// Protocol 112 never passes. One node holds, the next takes over when it is
-// lost, it preempts when it is back, and no packet of protocol 112 is sent.
+// Protocol 112 never passes. One node holds the address, the next takes over when it dies, and it
+// preempts when it returns. No packet of protocol 112 is sent.
 func TestUDPCarriesAdvertsWhereProtocol112IsDropped(t *testing.T) {
 	t.Parallel()
 	for name, port := range map[string]string{"the peer link's port": "", "a port of its own": " 8112"} {
@@ -53,7 +53,7 @@ func TestUDPCarriesAdvertsWhereProtocol112IsDropped(t *testing.T) {
 			f := newFleet(t, fleetOptions{conf: clouded(port)})
 			f.startClouded()
 			if port != "" {
-				// All of the instance goes by that port.
+				// All of the instance's traffic uses that port.
 				f.run(f.Switch(), "nft", fmt.Sprintf("table bridge only { chain c { type filter hook forward priority 0; "+
 					"udp dport 7947 drop; udp dport %s counter; }; }", strings.TrimSpace(port)))
 			}
@@ -88,8 +88,8 @@ func TestUDPCarriesAdvertsWhereProtocol112IsDropped(t *testing.T) {
 	}
 }
 
-// A backup whose vrrp process starts again while the holder is well waits for
-// what the members say before it could take over, however short its timer.
+// A backup whose vrrp process restarts under a healthy holder waits to hear from the members before
+// it may take over, however short its timer is.
 func TestUDPBackupThatRestartsDoesNotTakeOver(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: "0.1", conf: clouded("")})
@@ -110,7 +110,7 @@ func TestUDPBackupThatRestartsDoesNotTakeOver(t *testing.T) {
 	f.still(fleetVIP, "n1")
 }
 
-// Without a mesh there is nobody to send to: FAULT, with the reason.
+// Without a mesh there are no peers to send to, so the instance is in FAULT with a reason.
 func TestUDPWithoutAMeshSaysWhatIsMissing(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{plain: true, conf: clouded("")})
@@ -121,8 +121,8 @@ func TestUDPWithoutAMeshSaysWhatIsMissing(t *testing.T) {
 	}
 }
 
-// advert_transport lan leaves an instance plain beside others that have the
-// peer link: with protocol 112 blocked its backup takes over, theirs does not.
+// advert_transport lan keeps an instance on plain VRRP, while others use the peer link. With
+// protocol 112 blocked, only its backup takes over.
 func TestAdvertTransportLANIsPlainVRRP(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, conf: func(_ int, text string) string {
@@ -161,7 +161,7 @@ func TestUDPCarriesIPv6InstancesOverAnIPv4Mesh(t *testing.T) {
 	}
 }
 
-// A reload from both wires to UDP, node by node, moves nothing.
+// A node-by-node reload from the default transport to UDP moves nothing.
 func TestTransportChangesNodeByNode(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast})

@@ -11,7 +11,7 @@ import (
 
 const fleetVIP6 = "fd07::100"
 
-// six makes the fleet's instance one of IPv6.
+// six converts the fleet's instance to IPv6.
 func six(_ int, text string) string {
 	if !strings.Contains(text, "vrrp_version 3") {
 		text = "global_defs {\n    vrrp_version 3\n}\n" + text
@@ -19,8 +19,8 @@ func six(_ int, text string) string {
 	return strings.Replace(text, fleetVIP+"/24", "fe80::100/64\n        "+fleetVIP6+"/64", 1)
 }
 
-// The node that takes over is seen by another one's own ARP or neighbour
-// discovery, made after the takeover, and status says by whom and when.
+// After a takeover, another node verifies the new holder with its own ARP or neighbour discovery.
+// Status shows which node did so, and when.
 func TestTakeoverIsVerifiedByAnotherNode(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -52,23 +52,23 @@ func TestTakeoverIsVerifiedByAnotherNode(t *testing.T) {
 			})
 			f.powerOff(f.node(1))
 			f.holds(c.vip, "n2")
-			f.cluster(f.node(3), "say that it has reached n2", func(s *statusOf) bool {
+			f.cluster(f.node(3), "report that it has reached n2", func(s *statusOf) bool {
 				i := found(s)
 				return i.Owner == "n2" && i.Verified != nil && i.Verified.By == "n3" && i.Verified.At.After(before)
 			})
 			f.happened(f.node(2), `verified VI_1 n3 reaches \S+ at this node`)
 			if _, text := f.cli(f.node(3), "status"); !strings.Contains(text, "by n3") {
-				t.Errorf("status says\n%s", text)
+				t.Errorf("status prints\n%s", text)
 			}
 			if _, text := f.cli(f.node(3), "explain", fleetName); !strings.Contains(text, "Verified: n3 reached n2") {
-				t.Errorf("explain says\n%s", text)
+				t.Errorf("explain prints\n%s", text)
 			}
 		})
 	}
 }
 
-// Nobody finds the new holder's address: after a while an alarm says so, the
-// address is announced again, and what is found later ends it.
+// If no node reaches the new holder's address, an alarm is raised after a while and the address is
+// announced again. A later successful probe clears the alarm.
 func TestTakeoverThatDoesNotArriveIsAnnouncedAgain(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast})
@@ -83,14 +83,14 @@ func TestTakeoverThatDoesNotArriveIsAnnouncedAgain(t *testing.T) {
 	if i.Verified.By != "" || i.Owner != "n1" {
 		t.Errorf("%+v held by %q", i.Verified, i.Owner)
 	}
-	// Five at once, five after five seconds, and more for the doubt.
+	// Five at once, five after five seconds, and more because the verification failed.
 	f.reports(f.node(1).Host, fleetName, "to be announced again", func(i *instanceOf) bool { return i.Stats.Garp > 10 })
 	f.run(f.Switch(), "nft", "delete table bridge lost")
 	f.reports(f.node(2).Host, fleetName, "to be verified", func(i *instanceOf) bool { return i.Verified != nil && i.Verified.By != "" && i.Verified.Doubt == "" })
 }
 
-// IPv6 has the same evidence as IPv4: with VRRP blocked the holder's address
-// answers by neighbour discovery, and a holder that only seems to hold does not.
+// IPv6 uses the same LAN evidence as IPv4. With VRRP blocked, a working holder answers neighbour
+// discovery, and one that only appears to hold the address does not.
 func TestWireIPv6HasTheEvidenceOfTheLAN(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, apart: true, conf: six})
@@ -102,14 +102,14 @@ func TestWireIPv6HasTheEvidenceOfTheLAN(t *testing.T) {
 	from := lab.Now()
 	block := f.drop(lab.ProtoVRRP)
 	for _, m := range f.nodes[1:] {
-		f.reports(m.Host, fleetName, "to be vetoed for the address answers", func(i *instanceOf) bool {
+		f.reports(m.Host, fleetName, "to be vetoed because the address answers", func(i *instanceOf) bool {
 			return i.Fencing.Verdict == "vetoed" && strings.Contains(i.Fencing.Text, "the address answers on the LAN")
 		})
 	}
 	f.heal(block)
 	f.verdict(f.node(2), "")
 	f.alone6(from, "n1")
-	// What it says of the addresses is lost, while its LAN is well.
+	// Drop its advertisements of the virtual addresses, while its LAN otherwise works.
 	port, err := f.node(1).Port("eth0")
 	if err != nil {
 		t.Fatal(err)
@@ -120,13 +120,13 @@ func TestWireIPv6HasTheEvidenceOfTheLAN(t *testing.T) {
 	f.holds(fleetVIP6, "n2")
 	i := f.inState(f.node(1).Host, fleetName, "FAULT")
 	if !strings.Contains(i.Reason, "a majority of the healthy nodes cannot reach this node's address") {
-		t.Errorf("the former holder's reason is %q", i.Reason)
+		t.Errorf("the previous holder's reason is %q", i.Reason)
 	}
 	f.run(f.Switch(), "nft", "delete table bridge silence")
 	f.holds(fleetVIP6, "n1")
 }
 
-// alone6 checks that nobody but one host has advertised since an instant.
+// alone6 checks that only host has advertised since the given time.
 func (f *fleet) alone6(since time.Duration, host string) {
 	f.t.Helper()
 	for _, a := range f.between(since, 0, "", fleetVRID) {

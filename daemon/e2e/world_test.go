@@ -17,9 +17,8 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// patience is how long an event may take. Nothing is asserted by it but that
-// the event comes at all.
-const patience = 25 * time.Second
+// waitTimeout is the timeout for awaited events. It asserts only that the event happens, not how fast.
+const waitTimeout = 25 * time.Second
 
 // world is one lab with its tape.
 type world struct {
@@ -73,7 +72,7 @@ func (w *world) keepmesh(h *lab.Host, conf string, flags ...string) *lab.Proc {
 	return w.started(h, p, err)
 }
 
-// keepalived starts the real one.
+// keepalived starts the real keepalived.
 func (w *world) keepalived(h *lab.Host, conf string, flags ...string) *lab.Proc {
 	w.t.Helper()
 	lab.Require(w.t, lab.Keepalived)
@@ -97,7 +96,7 @@ func (w *world) started(h *lab.Host, p *lab.Proc, err error) *lab.Proc {
 // holds waits until exactly these hosts have the address.
 func (w *world) holds(vip string, hosts ...string) {
 	w.t.Helper()
-	if err := w.WaitHolders(deadline(w.t, patience), netip.MustParseAddr(vip), hosts...); err != nil {
+	if err := w.WaitHolders(deadline(w.t, waitTimeout), netip.MustParseAddr(vip), hosts...); err != nil {
 		got, _ := w.Holders(netip.MustParseAddr(vip)) // err is reported below
 		w.noExtraHolder(vip, got, hosts)
 		w.t.Fatal(err)
@@ -117,7 +116,7 @@ func (w *world) still(vip string, hosts ...string) {
 // says waits for a line of output.
 func (w *world) says(p *lab.Proc, expr string) []string {
 	w.t.Helper()
-	m, err := p.WaitOutput(deadline(w.t, patience), regexp.MustCompile(expr))
+	m, err := p.WaitOutput(deadline(w.t, waitTimeout), regexp.MustCompile(expr))
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -139,28 +138,28 @@ func (w *world) reload(h *lab.Host, p *lab.Proc, conf string) {
 	w.signal(p, sigHUP)
 }
 
-// stop terminates a process and checks that it ends with code 0.
+// stop terminates a process and checks that it exits with 0.
 func (w *world) stop(p *lab.Proc) {
 	w.t.Helper()
-	status, err := p.Stop(deadline(w.t, patience))
+	status, err := p.Stop(deadline(w.t, waitTimeout))
 	if err != nil || status.Code != 0 {
-		w.t.Errorf("the process ended with %v, %v", status, err)
+		w.t.Errorf("the process exited with %v, %v", status, err)
 	}
 }
 
 func (w *world) run(h *lab.Host, argv ...string) lab.Result {
 	w.t.Helper()
-	r, err := h.Run(deadline(w.t, patience), argv...)
+	r, err := h.Run(deadline(w.t, waitTimeout), argv...)
 	if err != nil {
 		w.t.Fatalf("%s: %v\n%s%s", strings.Join(argv, " "), err, r.Stdout, r.Stderr)
 	}
 	return r
 }
 
-// code runs a command and gives its exit code and both outputs.
+// code runs a command and returns its exit code and its stdout and stderr.
 func (w *world) code(h *lab.Host, argv ...string) (int, string) {
 	w.t.Helper()
-	r, err := h.Run(deadline(w.t, patience), argv...)
+	r, err := h.Run(deadline(w.t, waitTimeout), argv...)
 	if r.Status.Code < 0 {
 		w.t.Fatalf("%s: %v", strings.Join(argv, " "), err)
 	}
@@ -175,15 +174,14 @@ func (w *world) undo(f *lab.Fault) {
 	}
 }
 
-// instance is the daemon's own answer about one instance, nil as long as the
-// daemon does not know it.
+// instance returns the daemon's status of one instance, or nil if the daemon does not know it yet.
 func (w *world) instance(h *lab.Host, name string) *status.Instance {
 	w.t.Helper()
 	dir, err := h.Outside(lab.RunDir)
 	if err != nil {
 		return nil
 	}
-	s, err := client.New(dir).Status(deadline(w.t, patience))
+	s, err := client.New(dir).Status(deadline(w.t, waitTimeout))
 	if err != nil {
 		return nil
 	}
@@ -195,7 +193,7 @@ func (w *world) instance(h *lab.Host, name string) *status.Instance {
 	return nil
 }
 
-// reports waits until status says so of an instance.
+// reports waits until the status of an instance satisfies ok.
 func (w *world) reports(h *lab.Host, name, what string, ok func(*status.Instance) bool) *status.Instance {
 	w.t.Helper()
 	var last *status.Instance
@@ -212,17 +210,17 @@ func (w *world) inState(h *lab.Host, name, state string) *status.Instance {
 	return w.reports(h, name, "to be "+state, func(i *status.Instance) bool { return i.State == state })
 }
 
-// eventually asks until the answer is yes.
+// eventually polls until ok returns true.
 func (w *world) eventually(what string, ok func() bool, last func() string) {
 	w.t.Helper()
-	ctx := deadline(w.t, patience)
+	ctx := deadline(w.t, waitTimeout)
 	tick := time.NewTicker(25 * time.Millisecond)
 	defer tick.Stop()
 	for !ok() {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			w.t.Fatalf("waited in vain for %s; last seen: %s", what, last())
+			w.t.Fatalf("timed out waiting for %s; last seen: %s", what, last())
 		}
 	}
 }
@@ -284,7 +282,7 @@ func tutorial(t *testing.T, name string) string {
 	return string(b)
 }
 
-// edit replaces text that must be there.
+// edit applies pairs of replacements, and fails the test if one does not match.
 func edit(t *testing.T, text string, pairs ...string) string {
 	t.Helper()
 	for i := 0; i < len(pairs); i += 2 {
@@ -296,7 +294,7 @@ func edit(t *testing.T, text string, pairs ...string) string {
 	return text
 }
 
-// pass lets time go by: the length of an observation, not a wait for an event.
+// pass sleeps for an observation period. It is not for waiting on an event.
 func (w *world) pass(d time.Duration) {
 	w.t.Helper()
 	select {

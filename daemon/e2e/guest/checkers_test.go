@@ -17,8 +17,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// verdict is one way to ask a server: the lines of a real server that is found
-// alive, and those of one that is found dead.
+// verdict is one way to check a server: the lines of a real server that passes, and those of one
+// that fails.
 type verdict struct {
 	name       string
 	port       int
@@ -28,7 +28,7 @@ type verdict struct {
 
 const greeting = "hello world"
 
-// verdicts have the servers of askable behind them.
+// verdicts are run against the servers of checkedServers.
 var verdicts = []verdict{
 	{"TCP", 80, tcp(""), tcp("connect_port 9"), 0},
 	{"TCP connect_ip", 80, tcp("connect_ip 10.2.0.11"), tcp("connect_ip 10.2.0.99"), 0},
@@ -75,7 +75,7 @@ func tcp(lines string) string  { return kind("TCP_CHECK", lines) }
 func file(lines string) string { return "FILE_CHECK { " + lines + " }\n" }
 func web(url string) string    { return get("HTTP_GET", "", url) }
 
-// kind is a checker with its times: a guest does few of them at once, and slowly.
+// kind returns a checker with generous timings, because a guest runs few checks at once and slowly.
 func kind(name, lines string) string {
 	if name != "MISC_CHECK" {
 		lines += " connect_timeout 5"
@@ -92,8 +92,8 @@ func get(name, lines string, urls ...string) string {
 
 func digest(text string) string { return fmt.Sprintf("%x", md5.Sum([]byte(text))) }
 
-// lines puts each statement of a checker on a line of its own, as the language
-// wants it: statements begin with the words of keepalived.
+// lines puts each statement of a checker on its own line, as the syntax requires. A statement
+// starts at each keepalived keyword.
 func lines(text string) string {
 	var out strings.Builder
 	words := strings.Fields(text)
@@ -118,8 +118,8 @@ var statements = func() map[string]bool {
 	return set
 }()
 
-// verdictConf has a service for each verdict: real server 10.2.0.11 has to come
-// to life, 10.2.0.12 to die.
+// verdictConf has a service for each verdict, in which real server 10.2.0.11 must come up and
+// 10.2.0.12 must go down.
 func verdictConf() string {
 	conf := `global_defs {
     script_user root
@@ -149,7 +149,7 @@ track_file five {
 	return conf
 }
 
-// verdictTable is the kernel's table when every checker has found out.
+// verdictTable returns the kernel's table once every checker has a result.
 func verdictTable() []string {
 	var blocks []string
 	for i, v := range verdicts {
@@ -158,7 +158,7 @@ func verdictTable() []string {
 	return blocks
 }
 
-// blocks are the services of a table, in order of their text.
+// blocks splits a table into its services, sorted.
 func blocks(table string) []string {
 	var out []string
 	for line := range strings.Lines(words(body(table))) {
@@ -176,7 +176,7 @@ func TestCheckersDecideAsKeepalived(t *testing.T) {
 	t.Parallel()
 	f := newFarm(t)
 	director := f.host(machine{name: "director", ports: []string{outside + " 10.1.0.1/24 " + vip + "/32", inside + " 10.2.0.1/24 10.2.0.2/24"}})
-	f.askable()
+	f.checkedServers()
 	for name, text := range map[string]string{"zero": "0\n", "five": "5\n", "code.sh": "#!/bin/sh\nexit $1\n"} {
 		if err := director.WriteFile("/etc/keepalived/"+name, 0o755, []byte(text)); err != nil {
 			t.Fatal(err)
@@ -210,8 +210,8 @@ func TestCheckersDecideAsKeepalived(t *testing.T) {
 	})
 }
 
-// askable makes the host with all that the verdicts ask.
-func (f *farm) askable() {
+// checkedServers creates the host with all the servers that the verdicts check.
+func (f *farm) checkedServers() {
 	f.t.Helper()
 	h := f.host(machine{name: "servers", ports: []string{inside + " 10.2.0.11/24 10.2.0.12/24 fe80::11/64"}})
 	f.run(h, "nft", "add table ip guard; add chain ip guard in { type filter hook input priority 0; }; "+

@@ -10,10 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Steps of the machine's clock move no address, however long a backup has slept
-// through its master's adverts, whose time stamps are of that clock; and it
-// still takes over when the master is gone. Not parallel: the clock is that of
-// all tests.
+// Steps of the wall clock move no address, however long a backup has slept through its master's
+// adverts, whose timestamps use that clock. The backup still takes over when the master dies. The
+// test is not parallel, because all tests share the clock.
 func TestClockStepsMoveNoAddress(t *testing.T) {
 	const address = "10.7.0.10"
 	f := newFarm(t)
@@ -37,7 +36,7 @@ func TestClockStepsMoveNoAddress(t *testing.T) {
 	f.holder(address, a, b)
 	second := f.start(keepmesh, b, conf(100))
 	f.becomesBackup(second)
-	time.Sleep(3 * time.Second) // by then it sleeps
+	time.Sleep(3 * time.Second) // by then it sleeps through adverts
 	for _, by := range []time.Duration{
 		time.Hour, -2 * time.Hour, time.Hour, 300 * time.Millisecond, -300 * time.Millisecond, 50 * time.Millisecond, -50 * time.Millisecond,
 	} {
@@ -65,9 +64,9 @@ func stepClock(t *testing.T, by time.Duration) {
 	}
 }
 
-// An hour of drain and of maintenance outlives a clock that is set two hours ahead, and a
-// restart of the daemon after that. Some seconds end although the clock is set back.
-func TestTimeLimitsDoNotGoByTheWallClock(t *testing.T) {
+// A one-hour drain and maintenance survive setting the clock two hours ahead, and a restart of the
+// daemon after that. Limits of a few seconds expire although the clock is set back.
+func TestTimeLimitsIgnoreTheWallClock(t *testing.T) {
 	c := newPair(t)
 	d := c.directors[0]
 	c.run(d, "ip", "addr", "add", vip+"/32", "dev", "eth0")

@@ -12,12 +12,12 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// passing is what depends on the moment: when a script ran last, and how many
-// attempts failed since. keepalived does not begin to count anew at once. How
-// its own process is scheduled is no state of ours.
-var passing = regexp.MustCompile(`(?m)^(   (Last ran|Retries iterations)| current realtime .*) = .*\n`)
+// volatile matches the volatile lines: when a script last ran, and how many attempts have failed
+// since, which keepalived does not reset at once. It also matches the scheduling of keepalived's
+// own process, which is not part of our state.
+var volatile = regexp.MustCompile(`(?m)^(   (Last ran|Retries iterations)| current realtime .*) = .*\n`)
 
-// checkData is the dump of the checkers once it is ready and stands still.
+// checkData returns the checkers' dump once it is ready and stable.
 func (f *farm) checkData(h *lab.Host, proc *lab.Proc, ready func(text string) bool) string {
 	f.t.Helper()
 	const file = "/tmp/keepalived_check.data"
@@ -32,7 +32,7 @@ func (f *farm) checkData(h *lab.Host, proc *lab.Proc, ready func(text string) bo
 		if err != nil {
 			return false
 		}
-		if text := passing.ReplaceAllString(string(b), ""); text != got {
+		if text := volatile.ReplaceAllString(string(b), ""); text != got {
 			got, same = text, 0
 		}
 		same++
@@ -42,7 +42,7 @@ func (f *farm) checkData(h *lab.Host, proc *lab.Proc, ready func(text string) bo
 	return got
 }
 
-// SIGUSR1's second file says the same of services, servers and checkers.
+// The checkers' SIGUSR1 dump matches keepalived's for services, servers and checkers.
 func TestCheckDataIsKeepaliveds(t *testing.T) {
 	t.Parallel()
 	conf, err := os.ReadFile("testdata/dump.conf")
@@ -71,9 +71,9 @@ func TestCheckDataIsKeepaliveds(t *testing.T) {
 	})
 }
 
-// A reload leaves what was before in the dump. No check runs meanwhile.
-// The first one comes after a part of warmup at random; the product with that of more
-// seconds would not fit into keepalived's number.
+// The dump keeps the earlier state across a reload. No check runs during the test, because the
+// first one starts after a random fraction of warmup. A larger warmup would overflow keepalived's
+// integer in that product.
 func TestCheckDataAfterAReloadIsKeepaliveds(t *testing.T) {
 	t.Parallel()
 	const conf = `global_defs {

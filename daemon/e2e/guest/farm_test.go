@@ -21,9 +21,8 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// patience is how long an event may take. Nothing is asserted by it but that
-// the event comes at all.
-const patience = 2 * time.Minute
+// waitTimeout is the timeout for awaited events. It asserts only that the event happens, not how fast.
+const waitTimeout = 2 * time.Minute
 
 // Switches of a farm.
 const (
@@ -35,7 +34,7 @@ const (
 type farm struct {
 	*lab.Lab
 	t *testing.T
-	// given are the configurations of a scenario so far; nil: nobody asks.
+	// given collects the configurations of the current scenario. It is nil if they are not needed.
 	given *[]string
 }
 
@@ -54,18 +53,18 @@ func newFarm(t *testing.T) *farm {
 	return &farm{Lab: l, t: t}
 }
 
-// during is the farm for a subtest.
+// during returns the farm for a subtest.
 func (f *farm) during(t *testing.T) *farm { return &farm{Lab: f.Lab, t: t, given: f.given} }
 
 func deadline(t *testing.T) context.Context {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-// port is an interface of a host: "outside 10.1.0.1/24 10.1.0.10/32", the
-// switch and the addresses. A name of its own may come first, as in "ens3=".
+// port parses an interface description, which lists the switch and the addresses: "outside
+// 10.1.0.1/24 10.1.0.10/32". An interface name may come first, as in "ens3=".
 func port(name, text string) lab.Iface {
 	if own, rest, named := strings.Cut(text, "="); named {
 		name, text = own, rest
@@ -78,10 +77,10 @@ func port(name, text string) lab.Iface {
 	return i
 }
 
-// machine is a host to be made.
+// machine describes a host to create.
 type machine struct {
 	name, gateway string
-	ports         []string // eth0, eth1 as port has them
+	ports         []string // eth0, eth1, in the format of port
 	sysctls       map[string]string
 }
 
@@ -110,7 +109,7 @@ func (f *farm) run(h *lab.Host, argv ...string) string {
 	return r.Stdout
 }
 
-// eventually asks until the answer is yes.
+// eventually polls until ok returns true.
 func (f *farm) eventually(what string, ok func() bool, last func() string) {
 	f.t.Helper()
 	ctx := deadline(f.t)
@@ -120,13 +119,13 @@ func (f *farm) eventually(what string, ok func() bool, last func() string) {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			f.t.Fatalf("waited in vain for %s; last seen: %s", what, last())
+			f.t.Fatalf("timed out waiting for %s; last seen: %s", what, last())
 		}
 	}
 }
 
-// holder waits until the first director has the address and the others have
-// not. Real servers of DR have it too, where nobody sees it.
+// holder waits until the first director has the address and the others do not. DR real servers have
+// it too, but hide it.
 func (f *farm) holder(vip string, first *lab.Host, others ...*lab.Host) {
 	f.t.Helper()
 	address := netip.MustParseAddr(vip)
@@ -141,7 +140,7 @@ func (f *farm) holder(vip string, first *lab.Host, others ...*lab.Host) {
 	}, func() string { return fmt.Sprint(f.Holders(address)) })
 }
 
-// site is a web server of a host whose every page says the same.
+// site is a web server that returns the same text for every page.
 type site struct {
 	f             *farm
 	host          *lab.Host
@@ -149,8 +148,7 @@ type site struct {
 	server        *http.Server
 }
 
-// serve starts a site that says its host's name, and which ends with the test
-// at the latest.
+// serve starts a site that returns its host's name. It stops at the end of the test at the latest.
 func (f *farm) serve(h *lab.Host, address string) *site { return f.serveText(h, address, h.Name()) }
 
 func (f *farm) serveText(h *lab.Host, address, text string) *site {
@@ -173,10 +171,10 @@ func (s *site) start() {
 	go s.server.Serve(l)
 }
 
-// stop ends the site with all its connections; its port refuses afterwards.
+// stop closes the site and all its connections, so that its port refuses new ones.
 func (s *site) stop() { s.server.Close() }
 
-// get asks once, on a connection of its own, and gives the answer.
+// get sends one request on a new connection and returns the body.
 func (f *farm) get(client *lab.Host, url string) (string, error) {
 	transport := &http.Transport{DialContext: client.DialContext, DisableKeepAlives: true}
 	defer transport.CloseIdleConnections()
@@ -195,7 +193,7 @@ func (f *farm) get(client *lab.Host, url string) (string, error) {
 	return string(body), err
 }
 
-// answers counts by whom n requests are answered.
+// answers sends n requests and counts the replies by server.
 func (f *farm) answers(client *lab.Host, url string, n int) map[string]int {
 	f.t.Helper()
 	got := map[string]int{}
@@ -253,9 +251,9 @@ func (f *farm) start(p program, h *lab.Host, conf string) *lab.Proc {
 	return proc
 }
 
-// ended makes sure that nothing of a program is left for the next one.
+// ended makes sure that no process of a program is left for the next one.
 func (f *farm) ended(proc *lab.Proc) error {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	if _, err := proc.Stop(ctx); err != nil {
 		return errors.Join(err, proc.Crash(ctx))
@@ -267,7 +265,7 @@ func (f *farm) ended(proc *lab.Proc) error {
 func (f *farm) stop(proc *lab.Proc) {
 	f.t.Helper()
 	if status, err := proc.Stop(deadline(f.t)); err != nil || status.Code != 0 {
-		f.t.Errorf("the program ended with %v, %v", status, err)
+		f.t.Errorf("the program exited with %v, %v", status, err)
 	}
 }
 
@@ -284,11 +282,11 @@ func (f *farm) reload(h *lab.Host, proc *lab.Proc, conf string) {
 	}
 }
 
-// tape is what `ipvsadm` said at each step of a scenario.
+// tape is the output of `ipvsadm` at each step of a scenario.
 type tape []string
 
-// inTurn runs a scenario with keepalived and then with keepmesh, and compares
-// their tapes: for scenarios in which each meets the other.
+// inTurn runs a scenario with keepalived and then with keepmesh, and compares their tapes. It is
+// for scenarios in which the two programs interact.
 func (f *farm) inTurn(scenario func(f *farm, p program, tape *tape)) {
 	f.t.Helper()
 	theirs, _, ok := f.play(keepalived, scenario)
@@ -298,9 +296,9 @@ func (f *farm) inTurn(scenario func(f *farm, p program, tape *tape)) {
 	}
 }
 
-// asKeepalived runs a scenario with keepmesh, and compares its tape with what was
-// recorded of keepalived for the same configurations. Where there is no such record or
-// the tapes differ, keepalived runs too, and its word counts.
+// asKeepalived runs a scenario with keepmesh, and compares its tape with keepalived's recording for
+// the same configurations. If there is no such recording or the tapes differ, keepalived runs too,
+// and its live result is the reference.
 func (f *farm) asKeepalived(scenario func(f *farm, p program, tape *tape)) {
 	f.t.Helper()
 	ours, given, ok := f.play(keepmesh, scenario)
@@ -308,7 +306,7 @@ func (f *farm) asKeepalived(scenario func(f *farm, p program, tape *tape)) {
 		return
 	}
 	if !recording {
-		f.t.Log("keepalived is asked: its record is missing, or of something else; KEEPMESH_RECORD=1 makes it anew")
+		f.t.Log("running keepalived, because its recording is missing or does not match; KEEPMESH_RECORD=1 updates it")
 	}
 	theirs, given, proved := f.play(keepalived, scenario)
 	if !ok || !proved {
@@ -318,7 +316,7 @@ func (f *farm) asKeepalived(scenario func(f *farm, p program, tape *tape)) {
 	f.compare(theirs, ours)
 }
 
-// play runs a scenario with one program, and says what configurations it was given.
+// play runs a scenario with one program, and also returns a fingerprint of the configurations used.
 func (f *farm) play(p program, scenario func(f *farm, p program, tape *tape)) (tape tape, given string, ok bool) {
 	f.t.Helper()
 	var texts []string
@@ -328,7 +326,7 @@ func (f *farm) play(p program, scenario func(f *farm, p program, tape *tape)) (t
 	return tape, fingerprint(texts), ok
 }
 
-// give notes a configuration of the scenario that is being played.
+// give records a configuration of the current scenario.
 func (f *farm) give(h *lab.Host, conf string) {
 	if f.given != nil {
 		*f.given = append(*f.given, h.Name(), conf)
@@ -345,18 +343,17 @@ func (f *farm) compare(theirs, ours tape) {
 	}
 }
 
-// counters are the two columns of connections that ipvsadm -Ln ends with.
+// counters matches the two connection columns at the end of the lines of ipvsadm -Ln.
 var counters = regexp.MustCompile(`(?m)^(  -> .*?\S)\s+\d+\s+\d+ *$`)
 
-// rules is what ipvsadm says without the numbers of connections, in both of
-// its forms.
+// rules returns ipvsadm's list and save output, without the connection counts.
 func (f *farm) rules(h *lab.Host) (list, save string) {
 	f.t.Helper()
 	read := func() (string, string) {
 		return counters.ReplaceAllString(f.run(h, "ipvsadm", "-Ln"), "$1"), f.run(h, "ipvsadm", "-Sn")
 	}
-	// The kernel counts its place in a dump over the services of all network namespaces
-	// (ip_vs_genl_dump_services): one that another lab adds meanwhile shows ours twice.
+	// The kernel's dump position counts the services of all network namespaces
+	// (ip_vs_genl_dump_services), so ours can appear twice if another lab adds one meanwhile.
 	list, save = read()
 	for range 10 {
 		l, s := read()
@@ -368,8 +365,8 @@ func (f *farm) rules(h *lab.Host) (list, save string) {
 	return list, save
 }
 
-// table waits until the kernel's table reads as expected, spaces aside and
-// without its header, and records it.
+// table waits until the kernel's table matches want, ignoring whitespace and the header, and
+// records it.
 func (f *farm) table(h *lab.Host, tape *tape, want string) {
 	f.t.Helper()
 	var got string
@@ -389,7 +386,7 @@ func body(table string) string {
 	return lines[len(lines)-1]
 }
 
-// words is a text with single spaces, without empty lines and indentation.
+// words normalises a text to single spaces, without empty lines or indentation.
 func words(text string) string {
 	var out bytes.Buffer
 	for line := range strings.Lines(text) {
@@ -400,8 +397,8 @@ func words(text string) string {
 	return out.String()
 }
 
-// notes writes the script note.sh SUBJECT WORD, which notes the word under the
-// subject, and forgets what was noted before.
+// notes writes the script note.sh SUBJECT WORD, which logs the word under the subject, and clears
+// the earlier logs.
 func (f *farm) notes(h *lab.Host, subjects ...string) {
 	f.t.Helper()
 	err := h.WriteFile("/etc/keepalived/note.sh", 0o755, []byte("#!/bin/sh\necho $2 >>/run/noted-$1\n"))
@@ -413,8 +410,8 @@ func (f *farm) notes(h *lab.Host, subjects ...string) {
 	}
 }
 
-// noted waits until exactly these words are noted under a subject. Subjects
-// are apart since scripts that start together end in any order.
+// noted waits until exactly these words are logged under a subject. Subjects have separate logs,
+// because concurrent scripts finish in any order.
 func (f *farm) noted(h *lab.Host, subject string, want ...string) {
 	f.t.Helper()
 	var got []string
@@ -425,7 +422,7 @@ func (f *farm) noted(h *lab.Host, subject string, want ...string) {
 	}, func() string { return cmp.Diff(want, got) })
 }
 
-// dial connects from a host and gives a connection with a deadline.
+// dial connects from a host, with a timeout.
 func (f *farm) dial(from *lab.Host, address string) net.Conn {
 	f.t.Helper()
 	c, err := from.DialContext(deadline(f.t), "tcp", address)

@@ -7,8 +7,8 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// The options that say what becomes of other services at the start, and of all of them
-// at the end.
+// Tests the options that decide what happens to other programs' services at startup, and to all
+// services at shutdown.
 func TestTableBeforeAndAfterTheDaemon(t *testing.T) {
 	t.Parallel()
 	f := newFarm(t)
@@ -52,7 +52,7 @@ func TestTableBeforeAndAfterTheDaemon(t *testing.T) {
 	}
 }
 
-// withFlags starts the program with more flags.
+// withFlags returns a start function that passes extra flags to the program.
 func withFlags(p program, flags []string) func(*lab.Host, string) (*lab.Proc, error) {
 	if p.name == keepalived.name {
 		return func(h *lab.Host, conf string) (*lab.Proc, error) { return h.Keepalived(conf, flags...) }
@@ -62,8 +62,7 @@ func withFlags(p program, flags []string) func(*lab.Host, string) (*lab.Proc, er
 	}
 }
 
-// Clients reach a group by the marks that nftables gives, also after a firewall was
-// started again.
+// Clients reach a group through its nftables marks, also after a firewall restart.
 func TestGroupIsReachedByItsMarks(t *testing.T) {
 	t.Parallel()
 	c := newCrew(t, "NAT")

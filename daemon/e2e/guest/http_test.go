@@ -11,8 +11,8 @@ import (
 // vip is the virtual address of the farms with one director.
 const vip = "10.1.0.10"
 
-// quiet makes a real server of DR and TUN: it has the virtual address and
-// neither answers ARP requests for it nor speaks ARP with it.
+// quiet holds the sysctls of a DR or TUN real server. It has the virtual address, but neither
+// answers ARP requests for it nor uses it in its own.
 var quiet = map[string]string{
 	"net.ipv4.conf.all.arp_ignore":    "1",
 	"net.ipv4.conf.all.arp_announce":  "2",
@@ -27,9 +27,9 @@ type crew struct {
 	sites            [2]*site
 }
 
-// newCrew makes the hosts for a way of forwarding. The director stands between
-// the client's network and the servers' own; with DR and TUN the servers have
-// a second interface by which they answer the client past the director.
+// newCrew creates the hosts for a forwarding method. The director is between the client's network
+// and the servers'. With DR and TUN, the servers have a second interface for replying to the client
+// directly.
 func newCrew(t *testing.T, kind string) *crew {
 	t.Helper()
 	f := newFarm(t)
@@ -56,8 +56,8 @@ func newCrew(t *testing.T, kind string) *crew {
 	return c
 }
 
-// receive is what makes a real server take packets for the virtual address that
-// come in a way of forwarding.
+// receive returns the commands that make a real server accept packets for the virtual address with
+// a forwarding method.
 func receive(kind, own string) []string {
 	tunnel := func(of string) []string {
 		return []string{

@@ -94,7 +94,7 @@ func TestMarkJoinsPorts(t *testing.T) {
 	})
 }
 
-// With one-packet scheduling each datagram of one socket goes its own way.
+// With one-packet scheduling, each datagram of a socket is scheduled separately.
 func TestEachDatagramIsScheduled(t *testing.T) {
 	t.Parallel()
 	c := newCrew(t, "NAT")
@@ -136,7 +136,7 @@ func TestEachDatagramIsScheduled(t *testing.T) {
 				f.t.Fatal(err)
 			}
 			buf := make([]byte, 64)
-			if err := socket.SetReadDeadline(time.Now().Add(patience)); err != nil {
+			if err := socket.SetReadDeadline(time.Now().Add(waitTimeout)); err != nil {
 				f.t.Fatal(err)
 			}
 			n, _, err := socket.ReadFrom(buf)
@@ -159,7 +159,7 @@ func TestTableInAnotherNamespace(t *testing.T) {
 	f := newFarm(t)
 	h := f.host(machine{name: "director", ports: []string{outside + " 10.1.0.1/24"}})
 	f.serve(h, "10.1.0.1:80")
-	// A table takes only what it has a way to.
+	// IPVS accepts only real servers that it has a route to.
 	f.run(h, "sh", "-c", "ip netns add balance && ip -n balance link set lo up && ip -n balance addr add 10.1.0.7/24 dev lo")
 	const conf = `net_namespace_ipvs balance
 virtual_server 10.1.0.10 80 {

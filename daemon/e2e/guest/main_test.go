@@ -20,8 +20,7 @@ func TestMain(m *testing.M) {
 	os.Exit(lab.RunTests(suite{m}))
 }
 
-// labsAtOnce is how many tests run side by side: they wait for timers more than
-// they compute.
+// labsAtOnce is how many tests run in parallel. They mostly wait for timers.
 const labsAtOnce = "3"
 
 type suite struct{ m *testing.M }

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// What people write by mistake makes the same table as well.
+// Configurations with common errors also give the same table.
 func TestOddServicesReachTheKernel(t *testing.T) {
 	t.Parallel()
 	f := newFarm(t)

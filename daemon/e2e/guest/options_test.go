@@ -11,11 +11,10 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// serviceLine begins a service in ipvsadm -Ln.
+// serviceLine matches the first line of a service in ipvsadm -Ln.
 var serviceLine = regexp.MustCompile(`(?m)^(TCP|UDP|SCTP|FWM) `)
 
-// settles waits until the table has at least this many services and stands
-// still, and records it.
+// settles waits until the table is stable with at least this many services, and records it.
 func (f *farm) settles(h *lab.Host, tape *tape, services int) string {
 	f.t.Helper()
 	const often = 3
@@ -32,7 +31,7 @@ func (f *farm) settles(h *lab.Host, tape *tape, services int) string {
 	return last
 }
 
-// directorOnly is a lone host with networks for what the configurations name.
+// directorOnly returns a single host with the networks that the configurations use.
 func (f *farm) directorOnly() *lab.Host {
 	f.t.Helper()
 	return f.host(machine{name: "director", ports: []string{
@@ -77,7 +76,7 @@ func TestEveryOptionReachesTheKernel(t *testing.T) {
 	})
 }
 
-// samples are the folder of keepalived's own examples.
+// samples is the directory of keepalived's own examples.
 const samples = "/usr/share/doc/keepalived/samples"
 
 // TestSamplesOfKeepalivedGiveTheSameTables loads every example of the
@@ -100,12 +99,12 @@ func TestSamplesOfKeepalivedGiveTheSameTables(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The script of the samples finds its server alive.
+	// The samples' check script always succeeds.
 	if err := h.WriteFile("/usr/local/bin/script.sh", 0o755, []byte("#!/bin/sh\nexit 0\n")); err != nil {
 		t.Fatal(err)
 	}
-	// Most real servers of the samples do not exist. That must not be found out
-	// before the table has been read, which takes seconds here.
+	// Most real servers of the samples do not exist. The checks must not detect that before the
+	// table has been read, which takes seconds here.
 	for _, dev := range []string{"eth0", "eth1"} {
 		f.run(h, "sh", "-c", "echo 100 > /proc/sys/net/ipv4/neigh/"+dev+"/mcast_solicit")
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// What keepmesh does and keepalived does not.
+// This file tests behaviour that keepmesh has and keepalived does not.
 
 const shopTable = `
 	TCP 10.1.0.10:80 wrr
@@ -27,7 +27,7 @@ func (f *farm) says(proc *lab.Proc, expr string) {
 	}
 }
 
-// lvs is the daemon's own answer.
+// lvs returns the daemon's load balancing status.
 func (f *farm) lvs(h *lab.Host) status.LVS {
 	f.t.Helper()
 	dir, err := h.Outside(lab.RunDir)
@@ -41,9 +41,8 @@ func (f *farm) lvs(h *lab.Host) status.LVS {
 	return l
 }
 
-// The table is what the configuration and the checks say, whoever else writes
-// into it.
-func TestTableIsRepairedAfterForeignHands(t *testing.T) {
+// The table follows the configuration and the checks, even if other programs change it.
+func TestTableIsRepairedAfterForeignChanges(t *testing.T) {
 	t.Parallel()
 	c, _, _ := newShop(t)
 	p := c.start(keepmesh, c.director, farmConf)
@@ -56,15 +55,15 @@ func TestTableIsRepairedAfterForeignHands(t *testing.T) {
 		"ipvsadm -C",
 	} {
 		c.run(c.director, "sh", "-c", command)
-		// It may be repaired before anybody else can look.
+		// The repair may happen before the test can see the change.
 		c.says(p, fmt.Sprintf("(?s)(another program changed the IPVS table.*){%d}", n+1))
 		c.table(c.director, nil, shopTable)
 	}
 	c.answered(c.client, farmURL, map[string]int{"s1": 3, "s2": 2})
 }
 
-// A daemon that is killed leaves the services as they are, connections go on,
-// and the next one takes the table over without a hole.
+// A killed daemon leaves the services in place and connections continue. The next daemon adopts the
+// table without a gap.
 func TestServicesOutliveTheDaemon(t *testing.T) {
 	t.Parallel()
 	c := newPair(t)
@@ -88,14 +87,14 @@ func TestServicesOutliveTheDaemon(t *testing.T) {
 	if again := c.chat(conn, 3); again != who {
 		t.Errorf("the connection moved from %s to %s", who, again)
 	}
-	// Nothing was touched that was right already.
+	// Entries that were already correct were not touched.
 	counts := regexp.MustCompile(`10\.2\.0\.1[12]:80 +Route +1 +1 `)
 	if list := c.run(d, "ipvsadm", "-Ln"); !counts.MatchString(list) {
 		t.Errorf("the kernel has forgotten the connection:\n%s", list)
 	}
 }
 
-// Whoever goes back to another program removes what a dead daemon has left.
+// To switch back to another program, an operator purges what a dead daemon has left.
 func TestPurgeRemovesWhatADeadDaemonBalances(t *testing.T) {
 	t.Parallel()
 	f := newFarm(t)
@@ -110,7 +109,7 @@ func TestPurgeRemovesWhatADeadDaemonBalances(t *testing.T) {
 	}
 	f.run(h, "ipvsadm", "-A", "-f", "7", "-s", "rr")
 	if text := f.run(h, binary, "purge", "--ipvs"); !strings.Contains(text, "removed 1 services from the IPVS table") {
-		t.Errorf("purge says %q", text)
+		t.Errorf("purge reports %q", text)
 	}
 	f.table(h, nil, "FWM 7 rr")
 	if left := f.run(h, "nft", "list", "ruleset") + f.run(h, "ipvsadm", "-Ln", "--daemon"); strings.TrimSpace(left) != "" {
@@ -118,7 +117,7 @@ func TestPurgeRemovesWhatADeadDaemonBalances(t *testing.T) {
 	}
 }
 
-// The control process balances. Where it has died, a stop brings it back to clear the table.
+// The control process manages the table. If it has died, a stop restarts it to clear the table.
 func TestStopClearsTheTableOfADeadProcess(t *testing.T) {
 	t.Parallel()
 	f := newFarm(t)
@@ -171,9 +170,8 @@ func TestDrainedServerStaysDrained(t *testing.T) {
 	c.table(d, nil, bothRoute)
 }
 
-// Without IPVS everything else runs, the virtual servers say what is missing,
-// and they work as soon as it is there. This test runs alone: modules are the
-// whole guest's.
+// Without IPVS everything else runs. The virtual servers report what is missing, and work as soon
+// as it is available. The test is not parallel, because the whole guest shares its modules.
 func TestHostWithoutIPVS(t *testing.T) {
 	f := newFarm(t)
 	h := f.directorOnly()
@@ -217,7 +215,7 @@ func unload(t *testing.T) {
 	for line := range strings.Lines(string(loaded)) {
 		name, _, _ := strings.Cut(line, " ")
 		if strings.HasPrefix(name, "ip_vs") {
-			names = append(names, name) // schedulers stand before what they use
+			names = append(names, name) // schedulers are listed before the module they use
 		}
 	}
 	if len(names) == 0 {

@@ -12,14 +12,14 @@ import (
 	"testing"
 )
 
-// record is the tape of keepalived 2.2.7 in a scenario, as a file of
-// testdata/keepalived has it. With KEEPMESH_RECORD=1 each is made anew.
+// record is the tape of keepalived 2.2.7 in a scenario, as stored in testdata/keepalived.
+// KEEPMESH_RECORD=1 records them again.
 type record struct {
 	given string // fingerprint of the configurations
 	tape  tape
 }
 
-// step stands before each step of a tape in a file.
+// step precedes each step of a tape in a file.
 const step = "==== step\n"
 
 var recording = os.Getenv("KEEPMESH_RECORD") == "1"
@@ -28,7 +28,7 @@ func recordFile(t *testing.T) string {
 	return filepath.Join("testdata", "keepalived", strings.ReplaceAll(t.Name(), "/", ".")+".txt")
 }
 
-// readRecord gives an empty record where there is none, or none is wanted.
+// readRecord returns an empty record if there is none, or while recording.
 func readRecord(t *testing.T) (r record) {
 	t.Helper()
 	if recording {

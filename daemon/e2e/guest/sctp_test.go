@@ -15,9 +15,8 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// sctpVariable makes this program one end of SCTP in the host where it runs,
-// which package net does not know: "serve NAME" answers each association with
-// the name, "ask ADDRESS" prints the answer.
+// sctpVariable turns the test binary into an SCTP endpoint, since package net does not support
+// SCTP. "serve NAME" answers each association with the name, and "ask ADDRESS" prints the reply.
 const sctpVariable = "KEEPMESH_GUEST_SCTP"
 
 const sctpPort = 3868
@@ -60,7 +59,7 @@ func sctpAsk(fd int, address string) error {
 	return err
 }
 
-// runSCTP is the whole of the program under sctpVariable.
+// runSCTP is the main function under sctpVariable.
 func runSCTP(text string) int {
 	signal.Ignore(syscall.SIGPIPE)
 	var verb, word string
@@ -75,7 +74,7 @@ func runSCTP(text string) int {
 	return 0
 }
 
-// sctp starts an end on a host.
+// sctp starts an SCTP endpoint on a host.
 func (f *farm) sctp(h *lab.Host, text string) *lab.Proc {
 	f.t.Helper()
 	self, err := os.Executable()
@@ -127,7 +126,7 @@ func TestSCTPThroughNAT(t *testing.T) {
 		for range 4 {
 			ask := f.sctp(c.client, "ask "+vip)
 			if status, err := ask.Wait(deadline(f.t)); err != nil || status.Code != 0 {
-				f.t.Fatalf("an association ended with %v, %v: %s", status, err, ask.Output())
+				f.t.Fatalf("the SCTP client exited with %v, %v: %s", status, err, ask.Output())
 			}
 			got[ask.Output()]++
 		}

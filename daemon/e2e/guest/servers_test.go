@@ -13,7 +13,7 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// pages serves what the verdicts ask of a web server.
+// pages serves the web pages that the verdicts request.
 func (f *farm) pages(h *lab.Host, address string, secret *tls.Config) {
 	f.t.Helper()
 	l, err := h.Listen("tcp", address)
@@ -46,7 +46,7 @@ func answer(w http.ResponseWriter, r *http.Request) {
 	fmt.Fprint(w, greeting)
 }
 
-// greeter speaks SMTP with those who call themselves good.
+// greeter is an SMTP server that accepts only HELO names that start with "good.".
 func (f *farm) greeter(h *lab.Host, address string) {
 	f.t.Helper()
 	l, err := h.Listen("tcp", address)
@@ -82,7 +82,7 @@ func greet(c net.Conn) {
 	}
 }
 
-// names answers queries: there is no name that begins with bad.
+// names is a DNS server that returns NXDOMAIN for names that start with "bad".
 func (f *farm) names(h *lab.Host, address string) {
 	f.t.Helper()
 	f.replies(h, address, func(query []byte) []byte {
@@ -98,7 +98,7 @@ func (f *farm) names(h *lab.Host, address string) {
 	})
 }
 
-// replies answers datagrams with what fn makes of them.
+// replies answers each datagram with the result of fn.
 func (f *farm) replies(h *lab.Host, address string, fn func([]byte) []byte) {
 	f.t.Helper()
 	socket, err := h.ListenPacket("udp", address)

@@ -13,10 +13,10 @@ import (
 // checkerMIB is the half of KEEPALIVED-MIB that has virtual and real servers.
 const checkerMIB = ".1.3.6.1.4.1.9586.100.5.3"
 
-// newer are columns that keepalived has since 2.3.
+// newer matches the columns that keepalived added in 2.3.
 var newer = regexp.MustCompile(`^\.1\.3\.6\.1\.4\.1\.9586\.100\.5\.3\.(3\.1\.7[2-8]|4\.1\.(5[6-9]|6[0-3]))\.`)
 
-// alive is how many real servers are up when a trap is sent.
+// alive matches the number of real servers that are up when a trap is sent.
 var alive = regexp.MustCompile(`(3\.3\.1\.21 = Gauge32:) \d+`)
 
 func (f *farm) snmp(h *lab.Host, command, community string, args ...string) string {
@@ -24,8 +24,8 @@ func (f *farm) snmp(h *lab.Host, command, community string, args ...string) stri
 	return f.run(h, append([]string{command, "-m", "", "-v2c", "-c", community, "-On", "-r", "3", "-t", "5", "127.0.0.1"}, args...)...)
 }
 
-// Every object of virtual and real servers, a weight that is written, and the trap of
-// a server that goes.
+// Compares every object of virtual and real servers, a write of a weight, and the trap for a server
+// that goes down.
 func TestServersBySNMPEqualKeepalived(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile("testdata/dump.conf")
@@ -78,14 +78,14 @@ func TestServersBySNMPEqualKeepalived(t *testing.T) {
 		f.snmp(h, "snmpset", "private", checkerMIB+".4.1.7.1.2", "i", "9")
 		f.eventually("the weight", func() bool { list, _ := f.rules(h); return strings.Contains(list, "  9") }, func() string { return f.run(h, "ipvsadm", "-Ln") })
 		f.stop(proc)
-		// Checks end in any order, and meanwhile others may have ended.
-		var told []string
+		// Checks finish in any order, so the number of live servers in a trap varies.
+		var received []string
 		for _, line := range strings.Split(traps.Output()[before:], "\n") {
 			if _, trap, ok := strings.Cut(line, "OID: "+checkerMIB); ok {
-				told = append(told, alive.ReplaceAllString(trap, "$1 N"))
+				received = append(received, alive.ReplaceAllString(trap, "$1 N"))
 			}
 		}
-		slices.Sort(told)
-		*tape = append(*tape, told...)
+		slices.Sort(received)
+		*tape = append(*tape, received...)
 	})
 }

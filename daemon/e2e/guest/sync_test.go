@@ -12,8 +12,8 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// pairConf is a director of two that share a virtual address and, with a sync
-// daemon, their connections.
+// pairConf configures one of two directors that share a virtual address and, with a sync daemon,
+// their connections.
 func pairConf(n int, globals string) string {
 	return fmt.Sprintf(`global_defs {
     %s
@@ -31,8 +31,7 @@ vrrp_instance VI_1 {
 %s`, globals, 300-100*n, vip, service("DR", ""))
 }
 
-// echo answers each line with the host's name before it, on port 80 of every
-// address of the host.
+// echo echoes each line prefixed with the host's name, on port 80 of all the host's addresses.
 func (f *farm) echo(h *lab.Host) {
 	f.t.Helper()
 	l, err := h.Listen("tcp", "0.0.0.0:80")
@@ -58,7 +57,7 @@ func (f *farm) echo(h *lab.Host) {
 	}()
 }
 
-// say sends a line and gives the answer.
+// say sends a line and returns the reply.
 func say(c net.Conn, line string, within time.Duration) (string, error) {
 	if err := c.SetDeadline(time.Now().Add(within)); err != nil {
 		return "", err
@@ -70,7 +69,7 @@ func say(c net.Conn, line string, within time.Duration) (string, error) {
 	return strings.TrimSpace(answer), err
 }
 
-// pair is two directors before two echoing servers, by DR on one network.
+// pair is two directors in front of two echo servers, with DR on one network.
 type pair struct {
 	*farm
 	directors [2]*lab.Host
@@ -102,8 +101,8 @@ const bothRoute = `
 	-> 10.2.0.11:80 Route 1
 	-> 10.2.0.12:80 Route 1`
 
-// TestConnectionSurvivesFailover has the holder of the address lose its power
-// in the middle of a connection, for each mix of daemons.
+// TestConnectionSurvivesFailover powers the holder off in the middle of a connection, for each
+// combination of daemons.
 func TestConnectionSurvivesFailover(t *testing.T) {
 	t.Parallel()
 	const globals = "lvs_sync_daemon eth1 VI_1 id 7"
@@ -122,8 +121,7 @@ func TestConnectionSurvivesFailover(t *testing.T) {
 
 			conn := c.dial(c.client, vip+":80")
 			who := c.chat(conn, 6)
-			// The kernel of the backup knows the connection as soon as the other
-			// has told it.
+			// The backup's kernel knows the connection once the master has synced it.
 			var known string
 			c.eventually("the backup to know the connection", func() bool {
 				known = c.run(d2, "ipvsadm", "-Lnc")
@@ -135,15 +133,14 @@ func TestConnectionSurvivesFailover(t *testing.T) {
 			}
 			c.holder(vip, d2, d1)
 			c.syncs(d2, "master sync daemon (mcast=eth1, syncid=7")
-			if answer, err := say(conn, "after", patience); err != nil || answer != who+": after" {
-				t.Errorf("after the failover the connection to %s says %q, %v", who, answer, err)
+			if answer, err := say(conn, "after", waitTimeout); err != nil || answer != who+": after" {
+				t.Errorf("after the failover the connection to %s reports %q, %v", who, answer, err)
 			}
 		})
 	}
 }
 
-// Without a sync daemon the same connection dies: the check above is able to
-// fail.
+// Without a sync daemon the same connection dies, which shows that the test above can fail.
 func TestConnectionIsLostWithoutSyncDaemon(t *testing.T) {
 	t.Parallel()
 	c := newPair(t)
@@ -164,13 +161,13 @@ func TestConnectionIsLostWithoutSyncDaemon(t *testing.T) {
 	}
 }
 
-// chat exchanges lines and gives the name of the server. A connection is
-// told to the backup after its third packet.
+// chat exchanges lines and returns the server's name. A connection is synced to the backup after
+// its third packet.
 func (f *farm) chat(conn net.Conn, lines int) (who string) {
 	f.t.Helper()
 	for i := range lines {
 		line := fmt.Sprint("line ", i)
-		answer, err := say(conn, line, patience)
+		answer, err := say(conn, line, waitTimeout)
 		name, rest, _ := strings.Cut(answer, ": ")
 		if err != nil || rest != line || i > 0 && name != who {
 			f.t.Fatalf("%q is answered %q, %v", line, answer, err)
@@ -180,7 +177,7 @@ func (f *farm) chat(conn net.Conn, lines int) (who string) {
 	return who
 }
 
-// syncs waits until the kernel of a director says so of its sync daemons.
+// syncs waits until a director's list of sync daemons contains want.
 func (f *farm) syncs(h *lab.Host, want string) {
 	f.t.Helper()
 	var got string
@@ -190,8 +187,8 @@ func (f *farm) syncs(h *lab.Host, want string) {
 	}, func() string { return got })
 }
 
-// TestSyncDaemonIsToldTheSame compares what the kernel is told of the sync
-// daemon by every form of the keyword.
+// TestSyncDaemonIsToldTheSame compares the kernel's sync daemon settings for every form of the
+// keyword.
 func TestSyncDaemonIsToldTheSame(t *testing.T) {
 	t.Parallel()
 	const instance = "virtual_router_id 51"

@@ -39,7 +39,7 @@ const farmConf = `virtual_server 10.1.0.10 80 {
 }
 `
 
-// edit replaces text that must be there.
+// edit applies pairs of replacements, and fails the test if one does not match.
 func edit(t *testing.T, text string, pairs ...string) string {
 	t.Helper()
 	for i := 0; i < len(pairs); i += 2 {

@@ -19,8 +19,8 @@ func tutorial(t *testing.T, name string) string {
 	return string(b)
 }
 
-// Tutorial 001: two directors, each the master of one address and the backup of
-// the other, before two real servers by DR.
+// Tutorial 001: two directors, each the master of one address and the backup of the other, in front
+// of two real servers with DR.
 func TestTwoCrossedMastersBalanceByDR(t *testing.T) {
 	t.Parallel()
 	const one, two = "192.168.1.198", "192.168.1.197"
@@ -90,8 +90,8 @@ func TestTwoCrossedMastersBalanceByDR(t *testing.T) {
 	})
 }
 
-// gatewayConf is the balancing of tutorial 000: one network, whose virtual
-// address is at once that of the service and the real servers' gateway.
+// gatewayConf is the load balancing of tutorial 000: one network, whose virtual address is both the
+// service's address and the real servers' gateway.
 func gatewayConf(kind string, priority int) string {
 	return fmt.Sprintf(`vrrp_instance VI_1 {
     state BACKUP
@@ -123,9 +123,9 @@ virtual_server 10.67.15.94 80 {
 `, priority, kind)
 }
 
-// Tutorial 000: with NAT the real servers' default route is the virtual
-// address, through which the client's requests come; with DR a rule of each
-// real server takes requests for the virtual address as its own.
+// Tutorial 000: with NAT, the real servers' default route is the virtual address that the client's
+// requests come through. With DR, a rule on each real server redirects requests for the virtual
+// address to itself.
 func TestVirtualAddressIsTheGateway(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []string{"NAT", "DR"} {

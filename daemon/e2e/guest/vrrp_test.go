@@ -13,13 +13,13 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// place is where an instance of VRRP can live.
+// place is a kind of interface that a VRRP instance can run on.
 type place struct {
 	name      string
 	prepare   []string // commands, with N/ for the number of the host
 	iface     string
-	statement string // of the instance, with N/ and N; and P; for the peer
-	instead   string // of the interface, for keepmesh alone
+	statement string // an extra line of the instance; number expands N/, N; and P;
+	instead   string // replaces the interface line, for keepmesh only
 }
 
 var (
@@ -42,7 +42,7 @@ var places = []place{
 func (p *place) conf(by program, n int) string {
 	iface := "interface " + p.iface
 	if p.instead != "" && by.name == keepmesh.name {
-		iface = p.instead // keepalived 2.2.7 cannot do without
+		iface = p.instead // keepalived 2.2.7 requires an interface
 	}
 	return fmt.Sprintf(`global_defs {
     vrrp_garp_master_delay 0
@@ -70,15 +70,15 @@ func number(text string, n int) string {
 }
 
 var (
-	// index is the number that the kernel counts interfaces by, which tells how
-	// many there were before.
+	// index matches the kernel's interface index, which depends on how many interfaces existed
+	// before.
 	index = regexp.MustCompile(`(?m)^\d+: `)
-	// noise are the timers of bridges, and the way in which an IPVLAN would get
-	// the link-local address that it does not have.
+	// noise matches bridge timers, and the addrgenmode of an IPVLAN, which has no link-local
+	// address anyway.
 	noise = regexp.MustCompile(`\w+_timer +[\d.]+|(ipvlan .*)addrgenmode \w+`)
 )
 
-// links is what the kernel says of a host's interfaces, addresses and routes.
+// links returns the kernel's view of a host's interfaces, addresses and routes.
 func (f *farm) links(h *lab.Host) string {
 	f.t.Helper()
 	var out strings.Builder
@@ -89,9 +89,8 @@ func (f *farm) links(h *lab.Host) string {
 	return out.String()
 }
 
-// TestVRRPInEveryPlace has one daemon with the other as its backup, on VLANs,
-// in VRFs and on virtual interfaces, which the machines that build this have
-// not all.
+// TestVRRPInEveryPlace runs one daemon with the other as its backup on VLANs, in VRFs and on
+// virtual interfaces, which not all build machines support.
 func TestVRRPInEveryPlace(t *testing.T) {
 	t.Parallel()
 	const address = "10.7.0.10"
@@ -134,19 +133,18 @@ func TestVRRPInEveryPlace(t *testing.T) {
 	}
 }
 
-// stays watches for longer than a backup waits for adverts that it does not
-// hear.
+// stays checks that the holder keeps the address for longer than a backup's Master_Down_Interval.
 func (f *farm) stays(address string, holder *lab.Host) {
 	f.t.Helper()
 	const timer = 4 * time.Second // 3 adverts and the skew
 	for end := time.Now().Add(timer + time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
 		if got, err := f.Holders(netip.MustParseAddr(address)); err != nil || !slices.Equal(got, []string{holder.Name()}) {
-			f.t.Fatalf("%s is on %v, %v; %s is heard by nobody", address, got, err, holder.Name())
+			f.t.Fatalf("%s is on %v, %v; no node hears %s", address, got, err, holder.Name())
 		}
 	}
 }
 
-// becomesBackup waits until a program says that it is a backup.
+// becomesBackup waits until a program logs that it is a backup.
 func (f *farm) becomesBackup(proc *lab.Proc) {
 	f.t.Helper()
 	if _, err := proc.WaitOutput(deadline(f.t), regexp.MustCompile(`Entering BACKUP STATE`)); err != nil {
@@ -154,15 +152,15 @@ func (f *farm) becomesBackup(proc *lab.Proc) {
 	}
 }
 
-// TestRoutesThatNeedModules compares what the kernel says of routes whose packets
-// are labelled, wrapped or given another locator on the way, and of one in a VRF.
+// TestRoutesThatNeedModules compares the kernel's state for routes that label, encapsulate or
+// rewrite the locator of packets, and for a route in a VRF.
 func TestRoutesThatNeedModules(t *testing.T) {
 	t.Parallel()
 	f := newFarm(t)
 	h := f.host(machine{name: "n1", ports: []string{outside + " 10.1.0.1/24 fd00:1::1/64"}})
 	f.run(h, strings.Fields("ip link add red type vrf table 10")...)
 	f.run(h, strings.Fields("ip link set red up")...)
-	f.run(h, "modprobe", "ila") // the kernel asks for it by no name
+	f.run(h, "modprobe", "ila") // the kernel does not autoload it
 	const conf = `vrrp_instance VI_1 {
     state BACKUP
     interface eth0
