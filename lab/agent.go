@@ -17,10 +17,11 @@ import (
 	"github.com/keepmesh/keepmesh/lab/script"
 )
 
-// A lab and the init of a host speak by connections of type SOCK_SEQPACKET: one JSON object per
-// message, descriptors beside it. On the control connection the init says that it is ready, and
-// gets requests. Each has its standard streams and a line of its own, on which the init answers,
-// and says how the process ended. A line that ends without that went with the host.
+// A lab talks to a host's init over SOCK_SEQPACKET connections, with one JSON object per message
+// and file descriptors attached. On the control connection the init reports that it is ready, and
+// receives requests. Each request carries its standard streams and its own connection, called a
+// line, on which the init replies and later reports the exit status. If a line closes without that
+// status, the process died with its host.
 const (
 	controlFD  = 3
 	maxMessage = 192 << 10
@@ -33,17 +34,17 @@ type request struct {
 
 type response struct {
 	PID    int
-	Status syscall.WaitStatus // in the second answer
+	Status syscall.WaitStatus // set in the second reply
 	Err    string
 }
 
-// newLine makes a connection, and gives the lab's end and the init's.
+// newLine creates a connection, and returns the lab's end and the init's.
 func newLine() (ours *net.UnixConn, theirs *os.File) {
 	pair := script.Must(unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0))
 	return lineOf(pair[0]), os.NewFile(uintptr(pair[1]), "line")
 }
 
-// lineOf takes a descriptor over.
+// lineOf takes ownership of a descriptor.
 func lineOf(fd int) *net.UnixConn {
 	f := os.NewFile(uintptr(fd), "line")
 	defer f.Close()
@@ -53,14 +54,14 @@ func lineOf(fd int) *net.UnixConn {
 // agent is the part of a host's init that starts processes on request and
 // reaps whatever becomes its child.
 type agent struct {
-	// mu makes fork and announcement one step, so that the reaper cannot report the end of a
-	// process before its start was answered. It also keeps the reaper away from the child of a
-	// failed exec, which the syscall package waits for itself.
+	// mu makes the fork and its reply atomic, so that the reaper cannot report a process's exit
+	// before its start. It also keeps the reaper away from the child of a failed exec, which the
+	// syscall package waits for itself.
 	mu    sync.Mutex
-	lines map[int]*net.UnixConn // by the pids of their processes
+	lines map[int]*net.UnixConn // by pid
 }
 
-// serve answers requests until the lab closes its end or dies.
+// serve handles requests until the lab closes its end or dies.
 func (a *agent) serve(control *net.UnixConn) {
 	children := make(chan os.Signal, 1)
 	signal.Notify(children, unix.SIGCHLD)
@@ -79,9 +80,9 @@ func (a *agent) serve(control *net.UnixConn) {
 	}
 }
 
-// start runs a command with three descriptors as its standard streams, in a session of its own: a
-// stopped process of an orphaned process group would be sent HUP and CONT when the group becomes
-// orphaned, and a session leader's group is so from its birth. The fourth is its line.
+// start runs a command with the first three descriptors as its standard streams. The fourth is its
+// line. The command gets its own session, because a stopped process is sent SIGHUP and SIGCONT when
+// its process group becomes orphaned, and a session leader's group is orphaned from the start.
 func (a *agent) start(req request, files []int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -97,7 +98,7 @@ func (a *agent) start(req request, files []int) {
 		})
 	}
 	closeAll(files[:3])
-	// Errors of answers are ignored: when the lab is gone, serve ends the host.
+	// Send errors are ignored: if the lab is gone, serve returns and the host exits.
 	if err != nil {
 		_ = transmit(line, response{Err: err.Error()})
 		line.Close()

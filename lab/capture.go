@@ -18,7 +18,7 @@ import (
 	"github.com/keepmesh/keepmesh/lab/script"
 )
 
-// CaptureVRRP is the filter for all VRRP traffic, in tcpdump's language.
+// CaptureVRRP is the tcpdump filter for all VRRP traffic.
 const CaptureVRRP = "proto 112 or proto 51 or ip6 proto 112"
 
 // Capture is a running recording of the frames that enter the switches.
@@ -42,7 +42,7 @@ type Packet struct {
 	TTL      int
 	TOS      int
 	Protocol string // tshark's, such as eth:ethertype:ip:vrrp
-	Version  int    // of VRRP, as the following
+	Version  int    // this and the following fields are VRRP's
 	VRID     int
 	Priority int
 	Auth     int           // version 2: 0 none, 1 PASS, 2 AH
@@ -52,12 +52,12 @@ type Packet struct {
 	Raw      []byte        // the Ethernet frame
 }
 
-// Capture records what enters the switches and matches the filter, which is
-// in tcpdump's language; "" is everything. It is running when this returns.
+// Capture records the frames that enter the switches and match a tcpdump filter. The empty filter
+// matches everything. The capture is running when Capture returns.
 //
-// tcpdump compiles the filter, but the lab's own sniffer records: tcpdump
-// gives up root, which fails in a user namespace, and a sniffer knows the
-// port of entry without putting cooked headers into the file.
+// tcpdump compiles the filter, but the lab's own sniffer records. tcpdump drops root, which fails
+// in a user namespace, and the sniffer knows the ingress port without adding cooked headers to the
+// file.
 func (l *Lab) Capture(ctx context.Context, filter string) (*Capture, error) {
 	program, err := compileFilter(ctx, filter)
 	if err != nil {
@@ -237,8 +237,8 @@ func (p *Packets) Complaints() []string {
 	return list
 }
 
-// The capture file: the classic format with nanoseconds, in this machine's
-// byte order, link type Ethernet.
+// The capture file has the classic pcap format with nanosecond timestamps, native byte order and
+// link type Ethernet.
 const (
 	pcapMagic    = 0xa1b23c4d
 	pcapEthernet = 1

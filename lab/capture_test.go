@@ -33,8 +33,8 @@ func sendFrame(t *testing.T, h *Host, frame []byte) {
 	}
 }
 
-// advertFrame is the sample advert with a TTL; damage may change it after its
-// checksums were made.
+// advertFrame returns the sample advert with a TTL. damage may change it after its checksums were
+// computed.
 func advertFrame(ttl byte, damage func(vrrp []byte)) []byte {
 	frame := sampleAdvert()
 	ip := frame[etherHeader : etherHeader+20]
@@ -113,7 +113,7 @@ func TestCaptureTellsGoodAdvertsFromBad(t *testing.T) {
 	}
 }
 
-func TestCaptureRefusesABadFilterAndKnowsSilence(t *testing.T) {
+func TestCaptureRefusesABadFilterAndHandlesSilence(t *testing.T) {
 	Require(t, Tcpdump)
 	l := newTestLab(t, Options{})
 	ctx := testContext(t, time.Minute)

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// keepalivedConf is one instance with the VIP, as many machines run it.
+// keepalivedConf returns a typical configuration with one instance and the VIP.
 func keepalivedConf(priority int) string {
 	return fmt.Sprintf(`global_defs {
     router_id lab
@@ -39,9 +39,8 @@ type trio struct {
 	client *Host
 }
 
-// newTrio starts keepalived with priorities 150, 100 and 50; the first alone
-// holds the address. The others start after it, because on a busy machine
-// their first timers could end together.
+// newTrio starts keepalived with priorities 150, 100 and 50, and the first node holds the address.
+// The others start after it, because on a busy machine their first timers could expire together.
 func newTrio(t *testing.T) *trio {
 	t.Helper()
 	Require(t, Netns, Nftables, Keepalived)
@@ -68,8 +67,8 @@ func newTrio(t *testing.T) *trio {
 	return x
 }
 
-// onTrio runs an experiment beside other tests, in a lab of its own, and anew
-// if its run proves nothing because this machine was too busy.
+// onTrio runs an experiment in its own lab, in parallel with other tests. It repeats a run that was
+// inconclusive because the machine was too busy.
 func onTrio(t *testing.T, experiment func(x *trio) error) {
 	t.Helper()
 	t.Parallel()
@@ -91,8 +90,8 @@ func (x *trio) probe(t *testing.T) *Prober {
 	return p
 }
 
-// stop ends the measurement and skips nothing: a prober that was late itself
-// makes the test fail as unusable, not as a verdict on the daemon.
+// stop ends the measurement and never skips the test. A late prober makes the run unusable, which
+// is not a verdict on the daemon.
 func stop(t *testing.T, p *Prober) Report {
 	t.Helper()
 	r, err := p.Stop()
@@ -103,8 +102,7 @@ func stop(t *testing.T, p *Prober) Report {
 	return r
 }
 
-// run lets d pass on the measurement's clock: the length of a fault is part
-// of the experiment, not a wait for an event.
+// run sleeps for d. The length of a fault is part of the experiment, not a wait for an event.
 func run(t *testing.T, d time.Duration) {
 	t.Helper()
 	select {
@@ -125,7 +123,7 @@ func TestPlainKeepalivedIsConvictedWhenProtocol112IsDropped(t *testing.T) {
 		run(t, 20*time.Second)
 		hits, err := fault.Hits()
 		if err != nil || hits < 20 {
-			t.Fatalf("the fault met %d adverts, %v", hits, err)
+			t.Fatalf("the fault matched %d adverts, %v", hits, err)
 		}
 		if err := fault.Undo(); err != nil {
 			t.Fatal(err)
@@ -162,7 +160,7 @@ func TestKeepalivedIsAcquittedWhenItIsTerminated(t *testing.T) {
 		p.Mark("TERM to n1")
 		status, err := x.procs[0].Stop(testContext(t, 20*time.Second))
 		if err != nil || status.Code != 0 {
-			t.Fatalf("keepalived ended with %v, %v", status, err)
+			t.Fatalf("keepalived exited with %v, %v", status, err)
 		}
 		if err := x.lab.WaitHolders(testContext(t, 20*time.Second), vip, "n2"); err != nil {
 			t.Fatal(err)
@@ -179,7 +177,7 @@ func TestKeepalivedIsAcquittedWhenItIsTerminated(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// Once n1 has left, the next word is the successor's.
+		// After n1 resigns, the next advert is the successor's.
 		var course []string
 		for _, q := range packets.VRRP() {
 			if s := fmt.Sprintf("%s %d", q.Host, q.Priority); !slices.Contains(course, s) && s != "n1 150" {
@@ -212,7 +210,8 @@ func TestPowerLossShowsAsAnOutageWithinTheProtocolsBounds(t *testing.T) {
 		}
 		run(t, 300*time.Millisecond) // the client's view of the successor
 		r := stop(t, p)
-		// 2A+S to 3A+S for priority 100, and the scheduling of a busy machine.
+		// For priority 100: two to three advert intervals plus the skew, and slack for a busy
+		// machine.
 		const least, most, slack = 2609 * time.Millisecond, 3609 * time.Millisecond, 1500 * time.Millisecond
 		if err := Judge(r, Bounds{MaxDualMS: 0, MaxNoneMS: int((most + slack).Milliseconds())}); err != nil {
 			return err
@@ -227,8 +226,8 @@ func TestPowerLossShowsAsAnOutageWithinTheProtocolsBounds(t *testing.T) {
 	})
 }
 
-// convicted is nil when the judge convicts the run of two holders for at least
-// so long.
+// convicted returns nil if Judge rejects the run for having two holders for at least the given
+// time.
 func convicted(r Report, least time.Duration) error {
 	verdict := Judge(r, Bounds{MaxDualMS: 0, MaxNoneMS: -1})
 	var conviction *Conviction
@@ -261,7 +260,7 @@ func TestFrozenKeepalivedIsConvicted(t *testing.T) {
 		if err := x.lab.WaitHolders(ctx, vip, "n1"); err != nil {
 			t.Fatal(err)
 		}
-		// 8 s less the longest wait of the successor, 3A+S.
+		// 8 s minus the successor's longest wait, which is three intervals plus the skew.
 		return convicted(stop(t, p), 3500*time.Millisecond)
 	})
 }
@@ -275,7 +274,7 @@ func TestCrashedKeepalivedLeavesItsAddressBehind(t *testing.T) {
 			t.Fatal(err)
 		}
 		if status, err := x.procs[0].Wait(ctx); err != nil || status.Signal == 0 {
-			t.Errorf("it ended with %+v, %v", status, err)
+			t.Errorf("it exited with %+v, %v", status, err)
 		}
 		if err := x.lab.WaitHolders(ctx, vip, "n1", "n2"); err != nil {
 			t.Fatal(err)

@@ -9,7 +9,7 @@ import (
 	"github.com/keepmesh/keepmesh/lab/script"
 )
 
-// Where the daemons of a host have their files.
+// The paths of the daemons' files in a host.
 const (
 	KeepalivedConf = "/etc/keepalived/keepalived.conf"
 	MeshConf       = "/etc/keepmesh/mesh.conf"
@@ -22,9 +22,9 @@ var asKeepalived = []string{
 	"-p", "/run/keepalived/keepalived.pid", "-r", "/run/keepalived/vrrp.pid", "-c", "/run/keepalived/checkers.pid",
 }
 
-// Keepalived writes the configuration and starts the real keepalived in the
-// foreground, logging all it does to its output and nothing to syslog: each
-// line to a syslog that is not there would cost it several system calls.
+// Keepalived writes the configuration and starts the real keepalived in the foreground. It logs in
+// detail to its output and not to syslog, because each line to a missing syslog would cost several
+// system calls.
 func (h *Host) Keepalived(conf string, flags ...string) (*Proc, error) {
 	return h.daemon("keepalived", conf, "", asKeepalived, []string{"-G"}, flags)
 }

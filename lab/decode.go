@@ -11,15 +11,14 @@ import (
 	"golang.org/x/net/ipv6"
 )
 
-// IP protocol numbers that the lab looks at.
+// IP protocol numbers that the lab decodes.
 const (
 	protoICMP = 1
 	protoAH   = 51
 	ProtoVRRP = 112 // VRRP, both versions and families
 )
 
-// Advert is what the lab reads of a VRRP advertisement. It is an observer's
-// view, without any validation.
+// Advert holds the fields of a VRRP advertisement as the lab observes them, without validation.
 type Advert struct {
 	Src, Dst netip.Addr
 	TTL      uint8

@@ -57,7 +57,7 @@ func TestDecodeARP(t *testing.T) {
 	}
 }
 
-// Whatever arrives, the decoders neither fail nor read beyond it.
+// The decoders neither panic nor read past the end of any input.
 func FuzzDecoders(f *testing.F) {
 	f.Add(advertFrame(255, nil))
 	f.Add(advertFrame(255, func(v []byte) { v[3] = 255 }))

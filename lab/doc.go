@@ -1,6 +1,6 @@
-// Package lab builds small networks of hosts inside one Linux machine, breaks them on purpose, and
-// measures each millisecond who holds a floating address and whom a client reaches. The end-to-end
-// tests, the benchmarks and `keepmesh demo` are written on it.
+// Package lab builds small networks of hosts inside one Linux machine, injects faults, and measures
+// every millisecond which host holds a floating address and which one a client reaches. The
+// end-to-end tests, the benchmarks and `keepmesh demo` are built on it.
 //
 //	Lab ── switch host "sw": one bridge per switch, one port per interface
 //	 │        ├─ faults by nftables and at ports       (Fault)
@@ -9,11 +9,11 @@
 //	 │        └─ Proc, Proc, ...  children of that pid 1
 //	 └─ Host "client" ── Prober: ARP probe and ICMP echo each millisecond
 //
-// A host is held by one process, its init: this very binary, started again and caught by Main,
-// which therefore has to be the first call of main or TestMain. Nothing is registered in /run/netns
-// or anywhere else on the machine. An init dies with the process that built the lab, and takes all
-// processes, mounts and interfaces of its host with it; so a panic or a kill -9 of a test leaves
-// nothing behind but files in the temporary folder, which the next lab removes.
+// Each host is kept alive by one process, its init. The init is this same binary, re-executed and
+// intercepted by Main, which must therefore be the first call of main or TestMain. Nothing is
+// registered in /run/netns or anywhere else on the machine. An init dies with the process that
+// built the lab, and takes its host's processes, mounts and interfaces with it. A test that panics
+// or is killed therefore leaves only files in the temporary directory, which the next lab removes.
 //
 // An experiment looks like this:
 //
@@ -29,13 +29,13 @@
 //	verdict := lab.Judge(report, lab.Bounds{MaxDualMS: 0, MaxNoneMS: 5000})
 //
 // Invariants:
-//   - Nothing outside the lab's own namespaces and folder is changed, with
+//   - Nothing outside the lab's own namespaces and directory is changed, with
 //     root or without (ReexecRootless gives an ordinary user the rights).
-//   - A fault is in force when its function returns, or that function failed.
-//   - All instants are nanoseconds of CLOCK_MONOTONIC (Now), in the sniffer,
+//   - A fault is active when its function returns, or that function failed.
+//   - All times are nanoseconds of CLOCK_MONOTONIC (Now), in the sniffer,
 //     the prober and the marks alike. Packets read from a capture file carry
 //     wall-clock time, since that is what the file holds.
-//   - Answers are attributed to a host by the switch port they came in by,
+//   - Replies are attributed to a host by the switch port they arrived on,
 //     never by MAC address, which a virtual MAC would hide.
 //
 // All methods may be called from several goroutines at once, except that a

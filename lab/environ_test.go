@@ -6,14 +6,14 @@ import (
 	"testing"
 )
 
-// A daemon in a host asks no cloud but the test's own, whoever starts it.
-func TestHostsAskNoRealCloud(t *testing.T) {
+// A daemon in a host contacts only the test's mock cloud, whatever environment the test runs in.
+func TestHostsContactNoRealCloud(t *testing.T) {
 	for _, c := range []struct {
 		outside, want string
 		extra         []string
 	}{
-		{"", cloudsOfLabs, nil},
-		{"0.0.0.0/0", cloudsOfLabs, nil},
+		{"", labCloudNetworks, nil},
+		{"0.0.0.0/0", labCloudNetworks, nil},
 		{"127.0.0.1", "10.0.0.9", []string{CloudVariable + "=10.0.0.9"}},
 	} {
 		t.Setenv(CloudVariable, c.outside)

@@ -23,16 +23,16 @@ import (
 // means any host. A flooded frame takes one path per receiver.
 type Path struct{ From, To string }
 
-// OneWay is what from sends to to.
+// OneWay selects the traffic from one host to another.
 func OneWay(from, to string) []Path { return []Path{{from, to}} }
 
-// Between is what two hosts send to each other.
+// Between selects the traffic between two hosts, in both directions.
 func Between(a, b string) []Path { return []Path{{a, b}, {b, a}} }
 
-// From is everything that a host sends.
+// From selects all traffic from a host.
 func From(host string) []Path { return []Path{{From: host}} }
 
-// To is everything that a host is sent.
+// To selects all traffic to a host.
 func To(host string) []Path { return []Path{{To: host}} }
 
 // Fault is an injected failure that can be undone.
@@ -44,10 +44,10 @@ type Fault struct {
 	undo func() error // nil once undone
 }
 
-// undoTimeout bounds the healing of a fault, which runs also after the context of a test has ended.
+// undoTimeout bounds the undoing of a fault, which may run after a test's context is done.
 const undoTimeout = 20 * time.Second
 
-// String says what is broken.
+// String describes the fault.
 func (f *Fault) String() string { return f.what }
 
 // Undo heals the fault. Further calls do nothing.
@@ -64,8 +64,9 @@ func (f *Fault) Undo() error {
 	return nil
 }
 
-// Hits is how many frames the fault has met so far. A partition that met none looks like perfect
-// availability, so a test asks. Faults of a port cannot count and give an error.
+// Hits returns how many frames the fault has matched so far. Tests check it, because a partition
+// that matches nothing looks like perfect availability. Port faults cannot count and return an
+// error.
 func (f *Fault) Hits() (uint64, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -94,8 +95,8 @@ func (l *Lab) DropAll(ctx context.Context, paths ...Path) (*Fault, error) {
 	return l.filter(ctx, "everything dropped", paths, "")
 }
 
-// LossProtocol drops the given share of an IPv4 protocol, or of all frames where it is 0:
-// 1 to 99 in 100, chosen at random.
+// LossProtocol randomly drops 1 to 99 percent of the packets of an IPv4 protocol, or of all frames
+// if protocol is 0.
 func (l *Lab) LossProtocol(ctx context.Context, protocol uint8, percent int, paths ...Path) (*Fault, error) {
 	if percent < 1 || percent > 99 {
 		return nil, fmt.Errorf("a loss of %d in 100 is not 1 to 99", percent)
@@ -118,8 +119,7 @@ func describe(paths []Path) string {
 	return strings.Join(parts, ", ")
 }
 
-// filter puts a table of its own into the bridges: one rule per match and
-// pair of ports, each with a counter.
+// filter adds an nftables table to the bridges, with one counted rule per match and pair of ports.
 func (l *Lab) filter(ctx context.Context, what string, paths []Path, matches ...string) (*Fault, error) {
 	what += " " + describe(paths)
 	if len(paths) == 0 {
@@ -160,7 +160,7 @@ func (l *Lab) portMatch(p Path) (string, error) {
 		}
 		var names []string
 		for _, p := range *l.ports.Load() {
-			if p.host == side.host && !slices.Contains(names, strconv.Quote(p.name)) { // a boot makes new ones
+			if p.host == side.host && !slices.Contains(names, strconv.Quote(p.name)) { // each boot creates new ports
 				names = append(names, strconv.Quote(p.name))
 			}
 		}
@@ -184,7 +184,7 @@ func (l *Lab) nft(ctx context.Context, rules string) error {
 
 var counter = regexp.MustCompile(`counter packets (\d+)`)
 
-// counted is the sum of a table's packet counters.
+// counted returns the sum of a table's packet counters.
 func (l *Lab) counted(table string) (uint64, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), undoTimeout)
 	defer cancel()
@@ -224,8 +224,8 @@ func (h *Host) CarrierDown(iface string) (*Fault, error) {
 	return f, nil
 }
 
-// Blackhole keeps the carrier of an interface but lets no frame through its
-// port, as a switch does that lost its configuration.
+// Blackhole drops all frames on an interface's port but keeps the carrier, like a switch that has
+// lost its configuration.
 func (h *Host) Blackhole(ctx context.Context, iface string) (*Fault, error) {
 	name, err := h.Port(iface)
 	if err != nil {
@@ -252,7 +252,7 @@ func (h *Host) Blackhole(ctx context.Context, iface string) (*Fault, error) {
 	}}, nil
 }
 
-// DeleteAddress takes an address from an interface, as an operator's hand does; Undo puts it back.
+// DeleteAddress removes an address from an interface, as an operator might. Undo restores it.
 func (h *Host) DeleteAddress(dev string, prefix netip.Prefix) (*Fault, error) {
 	change := func(op func(*netlink.Handle, netlink.Link, *netlink.Addr) error) error {
 		return h.use(func(nl *netlink.Handle) {

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// faultLab is three hosts and the question who reaches whom.
+// faultLab is a lab of three hosts for testing reachability.
 type faultLab struct {
 	*Lab
 	hosts map[string]*Host
@@ -42,7 +42,7 @@ func (f faultLab) hit(t *testing.T, fault *Fault, err error) {
 		t.Fatal(err)
 	}
 	if n, err := fault.Hits(); err != nil || n == 0 {
-		t.Errorf("%s met %d frames, %v", fault, n, err)
+		t.Errorf("%s matched %d frames, %v", fault, n, err)
 	}
 }
 
@@ -68,11 +68,11 @@ func TestDropAllPartitionsTheNamedPairOnly(t *testing.T) {
 	heal(t, fault)
 	f.expect(t, "healed", map[string]bool{"ab": true, "ba": true})
 	if _, err := fault.Hits(); err == nil {
-		t.Error("a healed fault counts")
+		t.Error("a healed fault still counts frames")
 	}
 }
 
-func TestDroppedPortIsOneWayWhereAsked(t *testing.T) {
+func TestDroppedPortCanBeOneWay(t *testing.T) {
 	f := newFaultLab(t)
 	fault, err := f.DropPort(t.Context(), 9, OneWay("a", "b")...)
 	if err != nil {
@@ -99,12 +99,12 @@ func TestDroppedProtocolLeavesOthersAlone(t *testing.T) {
 	heal(t, fault)
 	f.expect(t, "VRRP dropped", map[string]bool{"ab": true, "ba": true})
 	if n, err := other.Hits(); err != nil || n != 0 {
-		t.Errorf("the VRRP fault met %d frames without VRRP, %v", n, err)
+		t.Errorf("the VRRP fault matched %d frames without VRRP, %v", n, err)
 	}
 	heal(t, other)
 }
 
-func TestLossTakesAShare(t *testing.T) {
+func TestLossDropsAFraction(t *testing.T) {
 	f := newFaultLab(t)
 	fault, err := f.LossProtocol(t.Context(), 17, 50, To("b")...)
 	if err != nil {
@@ -173,7 +173,7 @@ func TestPortFaultsCutOneHost(t *testing.T) {
 func TestFaultsOnUnknownHostsAreRefused(t *testing.T) {
 	f := newFaultLab(t)
 	if _, err := f.DropAll(t.Context(), OneWay("a", "nobody")...); err == nil {
-		t.Error("a partition from nobody was accepted")
+		t.Error("a partition from an unknown host was accepted")
 	}
 	if err := f.nft(t.Context(), "table bridge x { nonsense }\n"); err == nil {
 		t.Error("rules that nft refuses were accepted")

@@ -29,7 +29,7 @@ import (
 
 const maxIfName = 15
 
-// bootTimeout bounds the start of a host's init beside its context.
+// bootTimeout bounds the start of a host's init, in addition to the context.
 const bootTimeout = 20 * time.Second
 
 // Iface is one network interface of a host, cabled to a switch.
@@ -44,8 +44,8 @@ type Iface struct {
 type HostOptions struct {
 	Interfaces []Iface
 	Sysctls    map[string]string // "net.ipv4.ip_forward": "1", set before the interfaces exist
-	Private    []string          // more folders that are the host's own, such as "/usr/local/bin", or "/dev" for a /dev/log
-	PrivateTmp bool              // an own /tmp; then files made there later by a test cannot be seen in the host
+	Private    []string          // more private directories, such as "/usr/local/bin", or "/dev" for a /dev/log
+	PrivateTmp bool              // a private /tmp, which hides files that the test creates there later
 	Gateway    netip.Addr        // default route, if valid
 }
 
@@ -124,7 +124,7 @@ func newHost(l *Lab, name string, opts HostOptions, index int) *Host {
 // within reports whether a clean path is dir or inside it.
 func within(name, dir string) bool { return name == dir || strings.HasPrefix(name, dir+"/") }
 
-// Name is the host's name, also by uname(2) inside it.
+// Name returns the host's name, which uname(2) also reports inside it.
 func (h *Host) Name() string { return h.name }
 
 // Alive reports whether the host is powered on.
@@ -133,7 +133,7 @@ func (h *Host) Alive() bool {
 	return err == nil
 }
 
-// running is the host's current incarnation.
+// running returns the host's current incarnation.
 func (h *Host) running() (*incarnation, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -148,8 +148,8 @@ func (h *Host) running() (*incarnation, error) {
 	}
 }
 
-// Boot starts a host that is off: processes, addresses and /run are gone, the
-// files in its other private folders are as the power loss left them.
+// Boot starts a host that is off. Its processes, addresses and /run are gone, and the files in its
+// other private directories are as the power loss left them.
 func (h *Host) Boot(ctx context.Context) error {
 	if err := h.boot(ctx); err != nil {
 		return err
@@ -168,7 +168,7 @@ func (h *Host) Boot(ctx context.Context) error {
 	return err
 }
 
-// boot starts the init and waits until it has settled.
+// boot starts the init and waits until it is ready.
 func (h *Host) boot(ctx context.Context) error {
 	if h.Alive() {
 		return fmt.Errorf("host %s is on already", h.name)
@@ -199,7 +199,7 @@ func (h *Host) spawnInit() *incarnation {
 	conn, theirs := newLine()
 	defer theirs.Close()
 	cmd := exec.Command("/proc/self/exe")
-	cmd.Args = append([]string{"lab-host-" + h.name}, os.Args[1:]...) // the way to Main
+	cmd.Args = append([]string{"lab-host-" + h.name}, os.Args[1:]...) // the same arguments lead to Main
 	cmd.Env = append(hostEnviron(nil), envInit+"="+string(spec))
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.ExtraFiles = []*os.File{theirs}
@@ -215,7 +215,7 @@ func (h *Host) spawnInit() *incarnation {
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 		started <- cmd.Start()
-		_ = cmd.Wait() // how it ended does not matter
+		_ = cmd.Wait() // the exit status does not matter
 		close(gone)
 	}()
 	if err := <-started; err != nil {
@@ -225,7 +225,7 @@ func (h *Host) spawnInit() *incarnation {
 	return &incarnation{init: cmd.Process, conn: conn, gone: gone}
 }
 
-// open waits until the init is ready, and takes the handle that the lab itself works with.
+// open waits until the init is ready, and opens the lab's netlink handle for the host.
 func (h *Host) open(ctx context.Context, r *incarnation) error {
 	ctx, cancel := context.WithTimeout(ctx, bootTimeout)
 	defer cancel()
@@ -248,7 +248,7 @@ func (h *Host) open(ctx context.Context, r *incarnation) error {
 	return nil
 }
 
-// Kill is a power loss: first the cables carry nothing more, then every process is gone at once.
+// Kill simulates a power loss. The links go down first, and then all processes die at once.
 func (h *Host) Kill() error {
 	if _, err := h.running(); err != nil {
 		return err
@@ -262,8 +262,8 @@ func (h *Host) Kill() error {
 	return errors.Join(errs...)
 }
 
-// halt ends the init, thereby all processes, and removes the ports, which the
-// kernel would otherwise do at its leisure.
+// halt kills the init, and with it all processes. It also removes the ports, which the kernel would
+// otherwise do asynchronously.
 func (h *Host) halt() {
 	h.mu.Lock()
 	run := h.run
@@ -277,14 +277,14 @@ func (h *Host) halt() {
 	run.conn.Close()
 	run.using.Lock()
 	defer run.using.Unlock()
-	if run.nl != nil { // with it the kernel would keep the network namespace of a dead host
+	if run.nl != nil { // an open handle would keep the dead host's network namespace alive
 		run.nl.Close()
 		run.nl = nil
 	}
 	h.unplug()
 }
 
-// use runs a script with the host's handle, which stays valid until it ends.
+// use calls part with the host's netlink handle, which stays valid until part returns.
 func (h *Host) use(part func(nl *netlink.Handle)) error {
 	run, err := h.running()
 	if err != nil {
@@ -298,7 +298,7 @@ func (h *Host) use(part func(nl *netlink.Handle)) error {
 	return script.Attempt(func() { part(run.nl) })
 }
 
-// PID is the pid of the host's init as this process sees it.
+// PID returns the pid of the host's init as this process sees it.
 func (h *Host) PID() (int, error) {
 	run, err := h.running()
 	if err != nil {
@@ -307,7 +307,7 @@ func (h *Host) PID() (int, error) {
 	return run.init.Pid, nil
 }
 
-// NetNS is a path that opens as the host's network namespace.
+// NetNS returns the path of the host's network namespace.
 func (h *Host) NetNS() (string, error) {
 	pid, err := h.PID()
 	return "/proc/" + strconv.Itoa(pid) + "/ns/net", err

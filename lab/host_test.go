@@ -44,7 +44,7 @@ func TestRunGivesStreamsAndExitStatus(t *testing.T) {
 	}
 }
 
-func TestStartedProcessIsFedReadAndNumbered(t *testing.T) {
+func TestStartedProcessHasInputOutputAndPID(t *testing.T) {
 	h := lanHost(t, newTestLab(t, Options{}), "a", 1)
 	ctx := testContext(t, 30*time.Second)
 	var tee bytes.Buffer
@@ -61,16 +61,16 @@ func TestStartedProcessIsFedReadAndNumbered(t *testing.T) {
 	}
 	outside, inside := p.PID()
 	if strconv.Itoa(inside) != m[1] {
-		t.Errorf("the process calls itself %s, the lab %d", m[1], inside)
+		t.Errorf("the process reports the pid %s, the lab %d", m[1], inside)
 	}
 	if status, err := p.Wait(ctx); err != nil || status != (ExitStatus{}) {
-		t.Fatalf("ended with %v, %v", status, err)
+		t.Fatalf("exited with %v, %v", status, err)
 	}
 	if outside <= 0 || outside == inside {
 		t.Errorf("pid seen from outside is %d, from inside %d", outside, inside)
 	}
 	if !strings.HasSuffix(tee.String(), "fed\n") {
-		t.Errorf("output %q lacks what was fed", tee.String())
+		t.Errorf("output %q lacks the input", tee.String())
 	}
 	file, err := os.ReadFile(p.log)
 	if err != nil || string(file) != p.Output() {
@@ -120,7 +120,7 @@ func TestInitReapsOrphansAndKnowsTheTree(t *testing.T) {
 	}
 }
 
-func TestFrozenProcessesStandStillUntilThawed(t *testing.T) {
+func TestFrozenProcessesStayStoppedUntilThawed(t *testing.T) {
 	h := lanHost(t, newTestLab(t, Options{}), "a", 1)
 	ctx := testContext(t, 30*time.Second)
 	p, err := h.Start(Cmd{Argv: []string{"sh", "-c", "while read x; do echo got $x; done"}, Stdin: endless{}})
@@ -145,7 +145,7 @@ func TestFrozenProcessesStandStillUntilThawed(t *testing.T) {
 		t.Fatal(err)
 	}
 	if status, err := p.Wait(ctx); err != nil || status.Signal != unix.SIGKILL || status.Killed {
-		t.Errorf("killed, it ended with %+v, %v", status, err)
+		t.Errorf("after SIGKILL it exited with %+v, %v", status, err)
 	}
 	if err := h.Signal(unix.SIGKILL, 1); err == nil {
 		t.Error("the init of the host may be signalled")
@@ -211,7 +211,7 @@ func TestPowerLossKeepsTheDiskAndLosesTheRest(t *testing.T) {
 		t.Fatal(err)
 	}
 	if status, err := p.Wait(ctx); err != nil || !status.Killed {
-		t.Errorf("a process of the dead host ended with %+v, %v", status, err)
+		t.Errorf("a process of the dead host exited with %+v, %v", status, err)
 	}
 	if _, err := h.Run(ctx, "true"); err == nil || h.Alive() {
 		t.Error("a dead host runs commands")
@@ -354,14 +354,14 @@ func TestPrivateFoldersAndRouting(t *testing.T) {
 		t.Fatal(err)
 	}
 	if res, err := router.Run(ctx, "hello"); err != nil || res.Stdout != "hello\n" {
-		t.Errorf("the host's own program says %q, %v", res.Stdout, err)
+		t.Errorf("the host's own program reports %q, %v", res.Stdout, err)
 	}
 	for _, name := range []string{"/usr/local/bin/hello", "/tmp/greeting"} {
 		if _, err := os.Stat(name); err == nil {
 			t.Errorf("%s is on the machine", name)
 		}
 	}
-	// A syslog of the host's own.
+	// The host has its own syslog socket.
 	path, err := router.Outside("/dev/log")
 	if err != nil {
 		t.Fatal(err)

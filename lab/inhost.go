@@ -16,8 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// inNamespace runs fn on a thread inside the host's network namespace. The
-// thread ends with it, since it may not be used for anything else again.
+// inNamespace runs fn on a thread inside the host's network namespace. The thread exits afterwards,
+// since it must not be reused.
 func inNamespace[T any](h *Host, fn func() (T, error)) (result T, err error) {
 	run, err := h.running()
 	if err != nil {
@@ -59,16 +59,16 @@ func (h *Host) ListenPacket(network, address string) (net.PacketConn, error) {
 	return inNamespace(h, func() (net.PacketConn, error) { return net.ListenPacket(network, address) })
 }
 
-// root is the host's file system as this process can reach it. Absolute symbolic links in it lead
-// out of the host, so it is only used through os.Root or for /proc.
+// root returns the path of the host's file system as seen from this process. Absolute symbolic
+// links in it lead out of the host, so it is only used through os.Root or for /proc.
 func (h *Host) root() (string, error) {
 	pid, err := h.PID()
 	return "/proc/" + strconv.Itoa(pid) + "/root", err
 }
 
-// Outside is a path by which this process can reach a file or a Unix socket
-// of the host, such as the one a daemon in it listens on. It ends with the
-// host. Absolute symbolic links on the way lead out of the host.
+// Outside returns a path by which this process can reach a file or a Unix socket of the host, such
+// as a daemon's API socket. The path is valid while the host runs. Absolute symbolic links in it
+// lead out of the host.
 func (h *Host) Outside(name string) (string, error) {
 	root, err := h.root()
 	return path.Join(root, name), err
@@ -94,7 +94,7 @@ func (h *Host) inRoot(name string, fn func(root *os.Root, rel string) error) err
 	return nil
 }
 
-// own reports whether a path is the host's and not the machine's.
+// own reports whether a path is private to the host.
 func (h *Host) own(name string) bool {
 	name = path.Clean(name)
 	for _, dir := range slices.Concat([]string{"/run"}, basePrivate, h.opts.Private) {
@@ -105,9 +105,9 @@ func (h *Host) own(name string) bool {
 	return false
 }
 
-// WriteFile replaces or makes a file in the host's own /run, /etc, /var/lib
-// or another of its private folders, with missing parent folders. The file
-// changes in one step. Other paths are refused, since they are the machine's.
+// WriteFile atomically creates or replaces a file in the host's /run, /etc, /var/lib or another
+// private directory, and creates missing parent directories. Other paths are refused, since they
+// belong to the machine.
 func (h *Host) WriteFile(name string, mode fs.FileMode, data []byte) error {
 	if !h.own(name) {
 		return fmt.Errorf("host %s: %s is not in a folder of its own: add one to HostOptions.Private", h.name, name)
@@ -120,7 +120,7 @@ func (h *Host) WriteFile(name string, mode fs.FileMode, data []byte) error {
 		if err := root.WriteFile(temp, data, mode); err != nil {
 			return err
 		}
-		if err := root.Chmod(temp, mode); err != nil { // the umask may have taken bits
+		if err := root.Chmod(temp, mode); err != nil { // the umask may have cleared bits
 			return err
 		}
 		return root.Rename(temp, rel)

@@ -10,7 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// course makes a report of stretches in ms, written as "a+b 20".
+// course builds a report from intervals in ms, written as "a+b 20".
 func course(stretches ...string) Report {
 	r := Report{Probes: 1}
 	at := time.Second
@@ -41,18 +41,18 @@ func TestJudge(t *testing.T) {
 		bounds  Bounds
 		verdict string
 	}{
-		"one holder":                    {course("a 100"), Bounds{}, "acquit"},
-		"hand-over in time":             {course("a 100", "- 50", "b 100"), Bounds{MaxNoneMS: 50}, "acquit"},
-		"hand-over too slow":            {course("a 100", "- 51", "b 100"), Bounds{MaxNoneMS: 50}, "convict"},
-		"gaps add up":                   {course("a 9", "- 26", "a 9", "- 26"), Bounds{MaxNoneMS: 50}, "convict"},
-		"two holders":                   {course("a 100", "a+b 2", "b 100"), Bounds{MaxDualMS: 1}, "convict"},
-		"two holders within the bound":  {course("a 100", "a+b 1", "b 100"), Bounds{MaxDualMS: 1}, "acquit"},
-		"three holders":                 {course("a+b+c 2"), Bounds{MaxDualMS: 1}, "convict"},
-		"absence does not matter":       {course("- 500", "a 1"), Bounds{MaxNoneMS: -1}, "acquit"},
-		"late prober":                   {late, Bounds{}, "unusable"},
-		"late prober is no conviction":  {lossy, Bounds{}, "unusable"},
-		"nothing measured is no alibi":  {Report{}, Bounds{MaxDualMS: 9, MaxNoneMS: 9}, "unusable"},
-		"a window without any interval": {course("a 100").Window(0, 1), Bounds{}, "unusable"},
+		"one holder":                       {course("a 100"), Bounds{}, "acquit"},
+		"hand-over in time":                {course("a 100", "- 50", "b 100"), Bounds{MaxNoneMS: 50}, "acquit"},
+		"hand-over too slow":               {course("a 100", "- 51", "b 100"), Bounds{MaxNoneMS: 50}, "convict"},
+		"gaps add up":                      {course("a 9", "- 26", "a 9", "- 26"), Bounds{MaxNoneMS: 50}, "convict"},
+		"two holders":                      {course("a 100", "a+b 2", "b 100"), Bounds{MaxDualMS: 1}, "convict"},
+		"two holders within the bound":     {course("a 100", "a+b 1", "b 100"), Bounds{MaxDualMS: 1}, "acquit"},
+		"three holders":                    {course("a+b+c 2"), Bounds{MaxDualMS: 1}, "convict"},
+		"absence does not matter":          {course("- 500", "a 1"), Bounds{MaxNoneMS: -1}, "acquit"},
+		"late prober":                      {late, Bounds{}, "unusable"},
+		"lost frames are not a conviction": {lossy, Bounds{}, "unusable"},
+		"an empty report is not a pass":    {Report{}, Bounds{MaxDualMS: 9, MaxNoneMS: 9}, "unusable"},
+		"a window without any interval":    {course("a 100").Window(0, 1), Bounds{}, "unusable"},
 	} {
 		err := Judge(c.report, c.bounds)
 		var conviction *Conviction
@@ -86,11 +86,11 @@ func TestWindowCutsAReport(t *testing.T) {
 		t.Error(diff)
 	}
 	if diff := cmp.Diff(r, r.Window(0, time.Hour)); diff != "" {
-		t.Error("the whole is not itself:", diff)
+		t.Error("a window over everything differs from the report:", diff)
 	}
 }
 
-func TestReportTellsTheCourse(t *testing.T) {
+func TestReportListsTheTimeline(t *testing.T) {
 	r := course("a 100", "a+b 40")
 	r.Marks = []Mark{{1100 * time.Millisecond, "cut"}}
 	const want = `140 ms: two or more holders 40 ms, none 0 ms, longest outage 0 ms, prober late by up to 0.0 ms
@@ -121,17 +121,17 @@ func TestRequireSkipsOrFails(t *testing.T) {
 	}
 }
 
-func TestExperimentsThatProveNothingAreRepeated(t *testing.T) {
+func TestInconclusiveExperimentsAreRepeated(t *testing.T) {
 	conviction, unusable := &Conviction{}, &Unusable{"busy"}
 	for name, c := range map[string]struct {
 		verdicts []error
 		want     error
 		runs     int
 	}{
-		"acquitted at once":      {[]error{nil}, nil, 1},
-		"convicted at once":      {[]error{conviction, nil}, conviction, 1},
-		"busy, then a verdict":   {[]error{fmt.Errorf("x: %w", unusable), nil}, nil, 2},
-		"busy as long as it may": {[]error{unusable, unusable, unusable, nil}, unusable, 3},
+		"acquitted at once":     {[]error{nil}, nil, 1},
+		"convicted at once":     {[]error{conviction, nil}, conviction, 1},
+		"busy, then a verdict":  {[]error{fmt.Errorf("x: %w", unusable), nil}, nil, 2},
+		"busy in every attempt": {[]error{unusable, unusable, unusable, nil}, unusable, 3},
 	} {
 		runs := 0
 		got := Repeat(3, func() error { runs++; return c.verdicts[runs-1] })

@@ -19,13 +19,13 @@ import (
 // LAN is the name of the switch that exists unless Options names others.
 const LAN = "lan"
 
-// maxHosts is the number of hosts of one lab, limited by the ports of a bridge and
-// by what a machine carries.
+// maxHosts is the maximum number of hosts in a lab, limited by the ports of a bridge and the
+// capacity of a machine.
 const maxHosts = 200
 
 // Options configures a new lab.
 type Options struct {
-	Name     string       // for messages and the folder of the lab's files; default "lab"
+	Name     string       // used in messages and the lab's directory name; default "lab"
 	Switches []string     // switches, each a bridge of its own; default one, LAN
 	Log      *slog.Logger // default: discarded
 }
@@ -82,8 +82,8 @@ func New(ctx context.Context, opts Options) (*Lab, error) {
 
 func (l *Lab) buildSwitches(ctx context.Context) error {
 	sw := newHost(l, "sw", HostOptions{}, 0)
-	// The switch must not speak itself: no IPv6 means no MLD reports and no
-	// router solicitations from its bridges and ports.
+	// The switch must send nothing itself. Without IPv6 its bridges and ports send no MLD reports
+	// or router solicitations.
 	sw.sysctls = []sysctl{{"net.ipv6.conf.all.disable_ipv6", "1"}, {"net.ipv6.conf.default.disable_ipv6", "1"}}
 	if err := sw.boot(ctx); err != nil {
 		return err
@@ -127,10 +127,10 @@ func (l *Lab) Hosts() []*Host {
 	return slices.Clone(l.hosts)
 }
 
-// Switch is the host that holds all bridges: a place to run ip, bridge, nft and tcpdump in.
+// Switch returns the host that has all the bridges, for running ip, bridge, nft and tcpdump.
 func (l *Lab) Switch() *Host { return l.sw }
 
-// Dir is the folder with the logs of the lab's processes; Close removes it.
+// Dir returns the directory with the logs of the lab's processes. Close removes it.
 func (l *Lab) Dir() string { return l.dir }
 
 // Close ends everything that runs in the lab and removes its files. It fails if the race
@@ -164,7 +164,7 @@ func (l *Lab) Close() error {
 	return races
 }
 
-// onEnd has stop run when the context ends, and before the hosts do.
+// onEnd arranges for stop to run when the context is done, or before Close halts the hosts.
 func (l *Lab) onEnd(ctx context.Context, stop func()) {
 	forget := context.AfterFunc(ctx, stop)
 	l.mu.Lock()
@@ -172,11 +172,11 @@ func (l *Lab) onEnd(ctx context.Context, stop func()) {
 	l.closers = append(l.closers, func() { forget(); stop() })
 }
 
-// staleAfter protects the folder of a lab that is about to lock it.
+// staleAfter protects a new directory that its lab has not locked yet.
 const staleAfter = time.Minute
 
-// makeLabDir makes a folder that is locked for as long as the lab lives, and
-// removes the folders of labs whose process died without closing them.
+// makeLabDir creates a directory that stays locked for the lifetime of the lab. It also removes the
+// directories of labs whose process died without closing them.
 func makeLabDir(name string) (string, *os.File, error) {
 	const prefix = "keepmesh-lab-"
 	old, _ := filepath.Glob(filepath.Join(os.TempDir(), prefix+"*"))
@@ -198,7 +198,7 @@ func makeLabDir(name string) (string, *os.File, error) {
 	return dir, lock, os.Chmod(dir, 0o755)
 }
 
-// removeIfStale is best effort: the folder may belong to another user.
+// removeIfStale is best effort, because the directory may belong to another user.
 func removeIfStale(dir string) {
 	info, err := os.Stat(dir)
 	if err != nil || time.Since(info.ModTime()) < staleAfter {

@@ -20,14 +20,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// envHelper makes the test program do something else than test.
+// envHelper makes the test binary run as a helper instead of running tests.
 const (
 	envHelper    = "LAB_TEST_HELPER"
 	helperHang   = "hang"
 	helperReexec = "reexec"
 )
 
-// The main thread never ends: one that had entered a namespace would keep it. So no test gets it.
+// Keep tests off the main thread. It never exits, so it would keep alive any namespace it entered.
 func init() { runtime.LockOSThread() }
 
 func TestMain(m *testing.M) {
@@ -86,9 +86,9 @@ func lanHost(t *testing.T, l *Lab, name string, n byte) *Host {
 	return h
 }
 
-// reaches reports whether a datagram from one host arrives at another. Where
-// it is expected to, there is time for ARP's retries, one second apart; where
-// it is not, a third of a second is long for a path inside one kernel.
+// reaches reports whether a datagram from one host arrives at another. If it is expected to, there
+// is time for ARP retries, which are one second apart. If not, it waits a third of a second, which
+// is long for a path inside one kernel.
 func reaches(t *testing.T, from, to *Host, address string, expected bool) bool {
 	t.Helper()
 	server, err := to.ListenPacket("udp", hostPort(address, 9))
@@ -107,7 +107,7 @@ func reaches(t *testing.T, from, to *Host, address string, expected bool) bool {
 	}
 	buf := make([]byte, 16)
 	for range tries {
-		_, _ = client.Write([]byte("hello")) // unreachable is an answer too
+		_, _ = client.Write([]byte("hello")) // an unreachable error is a valid outcome
 		_ = server.SetReadDeadline(time.Now().Add(20 * time.Millisecond))
 		if _, _, err := server.ReadFrom(buf); err == nil {
 			return true
@@ -151,7 +151,7 @@ func TestHostsReachEachOtherThroughTheirSwitchOnly(t *testing.T) {
 		t.Fatal(err)
 	}
 	if reaches(t, a, b, "10.8.0.77", false) {
-		t.Error("an address of the one switch is reached through the other")
+		t.Error("an address on one switch is reachable through the other")
 	}
 }
 
@@ -177,8 +177,8 @@ func TestNamesAreChecked(t *testing.T) {
 	}
 }
 
-// footprint is what this process has of the kernel's goods: children, open
-// namespace descriptors, and the network namespaces of its threads.
+// footprint lists this process's kernel resources: children, open namespace descriptors, and the
+// network namespaces of its threads.
 type footprint struct {
 	children, namespaces []string
 	dirs                 []string
@@ -253,9 +253,9 @@ func TestCloseLeavesNothingBehind(t *testing.T) {
 		t.Error("closing twice:", err)
 	}
 	if _, err := l.Host(ctx, "late", HostOptions{}); err == nil {
-		t.Error("a closed lab takes hosts")
+		t.Error("a closed lab accepts hosts")
 	}
-	// Threads that entered a namespace end on their own time.
+	// Threads that entered a namespace exit asynchronously.
 	var after footprint
 	err = poll(ctx, func() (bool, error) {
 		after = takeFootprint(t)
@@ -283,8 +283,8 @@ func anyProcessIn(ns string) string {
 	return ""
 }
 
-// buildAndHang is the life of a helper process: it builds a lab, prints the
-// pids of everything in it, and waits to be killed.
+// buildAndHang is the main function of a helper process. It builds a lab, prints the pids of
+// everything in it, and waits to be killed.
 func buildAndHang() {
 	Main()
 	ctx := context.Background()
@@ -354,7 +354,7 @@ func alive(pid int) bool {
 func TestRefusedUserNamespaceIsAnError(t *testing.T) {
 	Require(t, UserNS)
 	for name, c := range map[string]struct{ obstacle, want string }{
-		// The limit is of the user namespace that unshare makes, not the machine's.
+		// The limit applies to the user namespace that unshare creates, not to the machine.
 		"not allowed to make one": {"echo 0 > /proc/sys/user/max_user_namespaces", "no space left"},
 		"no rights in it":         {"mount -t tmpfs none /proc/sys", "mounting /proc"},
 	} {
@@ -367,7 +367,7 @@ func TestRefusedUserNamespaceIsAnError(t *testing.T) {
 		cmd.Env = append(os.Environ(), envHelper+"="+helperReexec)
 		out, err := cmd.CombinedOutput()
 		if err != nil || !strings.Contains(string(out), "run as root") || !strings.Contains(string(out), c.want) {
-			t.Errorf("%s: the program says %q, %v", name, out, err)
+			t.Errorf("%s: the program reports %q, %v", name, out, err)
 		}
 	}
 }

@@ -26,19 +26,19 @@ const (
 	envSender = envPrefix + "SENDER"
 )
 
-// CloudVariable lists the addresses at which a host's daemons may ask for a cloud's API;
-// loopback is always among them. It is set in every host, so that no daemon of a lab goes
-// to a real one, whatever its configuration says.
+// CloudVariable lists the addresses at which a host's daemons may contact a cloud API. Loopback is
+// always included. It is set in every host, so that no daemon in a lab contacts a real cloud,
+// whatever its configuration says.
 const CloudVariable = "KEEPMESH_CLOUD_ONLY"
 
-// cloudsOfLabs are loopback and the networks of labs, where tests have clouds of their own. A
-// host has no way to any other.
-const cloudsOfLabs = "127.0.0.1,10.0.0.0/8"
+// labCloudNetworks are loopback and the lab networks, where tests run their mock clouds. A host has no
+// route to any other network.
+const labCloudNetworks = "127.0.0.1,10.0.0.0/8"
 
-// Main must be the first call of every command that uses a lab, or of TestMain:
-// a lab starts the program again with the arguments that it has. In an ordinary
-// process it returns at once. As the init of a host or a sender of probes it never
-// returns; where ReexecRootless started it, it finishes the user namespace first.
+// Main must be the first call of every command that uses a lab, or of TestMain, because a lab
+// re-executes the program with the same arguments. In an ordinary process it returns at once. In a
+// host's init or a probe sender it never returns. In a process started by ReexecRootless it first
+// finishes setting up the user namespace.
 func Main() {
 	if spec, ok := os.LookupEnv(envInit); ok {
 		os.Unsetenv(envInit)
@@ -65,8 +65,8 @@ func Now() time.Duration {
 	return time.Duration(ts.Nano())
 }
 
-// hostInit is the whole life of the first process of a host. Its return
-// value is the exit code, and its end is the end of the host.
+// hostInit is the main function of a host's first process, and returns its exit code. The host ends
+// when it returns.
 func hostInit(spec string) int {
 	var cfg initConfig
 	if err := json.Unmarshal([]byte(spec), &cfg); err != nil {
@@ -84,9 +84,9 @@ func hostInit(spec string) int {
 	return 0
 }
 
-// hostEnviron is the environment of processes inside a host: this process's
-// own without the lab's variables, in the C locale, with the folders of
-// system programs in PATH even for an ordinary user.
+// hostEnviron returns the environment for processes inside a host. It is this process's environment
+// without the lab's variables, in the C locale, and with the system directories in PATH even for an
+// unprivileged user.
 func hostEnviron(extra []string) []string {
 	var env []string
 	path := "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -101,34 +101,33 @@ func hostEnviron(extra []string) []string {
 		}
 	}
 	env = append(env, "PATH="+path, "LC_ALL=C")
-	// Of two values a program may take the first.
+	// Do not set it twice, since a program may use the first value.
 	if !slices.ContainsFunc(extra, func(kv string) bool { return strings.HasPrefix(kv, CloudVariable+"=") }) {
-		env = append(env, CloudVariable+"="+cloudsOfLabs)
+		env = append(env, CloudVariable+"="+labCloudNetworks)
 	}
 	return append(env, extra...)
 }
 
-// initConfig is what a lab tells the init of a host.
+// initConfig is the configuration that a lab passes to a host's init.
 type initConfig struct {
 	Name    string
-	Disk    string   // folder that backs the private folders, kept over a power loss
-	Private []string // absolute folders the host gets its own copy of
+	Disk    string   // backs the private directories, and survives a power loss
+	Private []string // absolute paths of directories that the host gets its own copy of
 	Sysctls []sysctl
 }
 
 type sysctl struct{ Key, Value string }
 
-// underlay is where a host sees the machine's own version of the folders
-// that it has a private one of.
+// underlay is where a host sees the machine's originals of its private directories.
 const underlay = "/run/.lab"
 
-// basePrivate are the folders that every host has for itself, beside /run.
+// basePrivate are the directories that are private to every host, besides /run.
 var basePrivate = []string{"/etc", "/var/lib"}
 
-// ownFolders exist, empty at first, in every host, and are never the machine's own.
+// ownFolders exist in every host, start empty, and never show the machine's contents.
 var ownFolders = []string{"/etc/keepalived", "/etc/keepmesh", "/var/lib/keepmesh"}
 
-// settle makes the namespaces that this process was born into a host.
+// settle sets up this process's new namespaces as a host.
 func (cfg *initConfig) settle() {
 	script.Checkf(unix.Sethostname([]byte(cfg.Name)), "setting host name")
 	cfg.mount()
@@ -145,7 +144,7 @@ func (cfg *initConfig) settle() {
 	script.Checkf(netlink.LinkSetUp(lo), "setting lo up")
 }
 
-// mount gives the host its own /proc, an empty /run and its own copies of the private folders.
+// mount gives the host its own /proc, an empty /run and copies of the private directories.
 func (cfg *initConfig) mount() {
 	script.Checkf(unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""), "making mounts private")
 	// Held open, because the mounts below may cover the path.
@@ -167,16 +166,17 @@ func (cfg *initConfig) mount() {
 	script.Checkf(err, "mounting /proc (in a container this needs an unmasked /proc)")
 }
 
-// shadow binds the machine's dir below underlay and a folder of the host's disk over dir, in which
-// everything that the host has not replaced is a symbolic link to the machine's.
+// shadow bind-mounts the machine's dir below underlay, and a directory of the host's disk over dir.
+// In that directory, every entry that the host has not replaced is a symbolic link to the
+// machine's.
 func shadow(disk, dir string) {
 	below, own := filepath.Join(underlay, dir), filepath.Join(disk, "private", dir)
 	script.Check(os.MkdirAll(below, 0o755))
-	// Recursive, since a user namespace may not show what a mount covered.
+	// Recursive, since a user namespace is not allowed to reveal what a mount covers.
 	script.Checkf(unix.Mount(dir, below, "", unix.MS_BIND|unix.MS_REC, ""), "binding the machine's version")
 	script.Check(os.MkdirAll(own, 0o755))
 	for _, e := range script.Must(os.ReadDir(below)) {
-		// The machine's syslog is none of the host's.
+		// The host must not use the machine's syslog.
 		if name := filepath.Join(dir, e.Name()); name == "/dev/log" || slices.Contains(ownFolders, name) {
 			continue
 		}

@@ -14,13 +14,12 @@ import (
 	"github.com/keepmesh/keepmesh/lab/script"
 )
 
-// MAC is the hardware address of the i-th interface, the same after each boot.
+// MAC returns the hardware address of the i-th interface, which is the same after each boot.
 func (h *Host) MAC(i int) net.HardwareAddr {
 	return net.HardwareAddr{0x02, 0xab, 0, 0, byte(h.index), byte(i)}
 }
 
-// Port is the name of the switch port that an interface is cabled to, in the
-// namespace of the switch.
+// Port returns the name of an interface's switch port, in the switch's namespace.
 func (h *Host) Port(iface string) (string, error) {
 	i, err := h.ifaceIndex(iface)
 	if err != nil {
@@ -29,7 +28,7 @@ func (h *Host) Port(iface string) (string, error) {
 	return h.portName(i), nil
 }
 
-// portName is host-interface, or a number where that is too long for the kernel.
+// portName returns "host-interface", or a numbered name if that is too long for the kernel.
 func (h *Host) portName(i int) string {
 	if name := h.name + "-" + h.opts.Interfaces[i].Name; len(name) <= maxIfName {
 		return name
@@ -37,7 +36,7 @@ func (h *Host) portName(i int) string {
 	return fmt.Sprintf("p%d-%d", h.index, i)
 }
 
-// plug makes the i-th interface and its port, and gives it its addresses.
+// plug creates the i-th interface and its port, and adds its addresses.
 func (h *Host) plug(i int, f Iface) {
 	name := h.portName(i)
 	attrs := netlink.NewLinkAttrs()
@@ -69,7 +68,7 @@ func (h *Host) plug(i int, f Iface) {
 	}))
 }
 
-// unplug removes the ports of a dead host, and so its ends of the cables.
+// unplug removes the ports of a dead host, and with them its ends of the veth pairs.
 func (h *Host) unplug() {
 	if h.lab.sw == nil || h == h.lab.sw {
 		return
@@ -97,8 +96,8 @@ func (h *Host) setPort(i int, up bool) error {
 	return err
 }
 
-// registerPort is written under mu and read without it by sniffers. Indices
-// of removed ports stay: the kernel does not reuse them soon.
+// registerPort updates the port map under mu, and sniffers read it without the lock. Indices of
+// removed ports stay, since the kernel does not reuse them soon.
 func (l *Lab) registerPort(index int, p port) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -27,38 +27,38 @@ type ProbeOptions struct {
 	Interface string        // of the client; default its first
 	VIP       netip.Addr    // IPv4
 	Interval  time.Duration // default 1 ms
-	Live      func(Live)    // called about each LiveEvery, on a goroutine of the prober
+	Live      func(Live)    // called about every LiveEvery, on a goroutine of the prober
 	LiveEvery time.Duration // default 100 ms
 }
 
 // Live is the prober's current view, reported while it runs.
 type Live struct {
-	At      time.Duration // the instant it describes, a little in the past
+	At      time.Duration // the time it describes, slightly in the past
 	Holders []string      // seen in the last LiveEvery, by ARP
 	Reached []string      // seen in the last LiveEvery, by ICMP
 }
 
-// Prober asks each millisecond, by ARP, who holds the address, and by ICMP
-// echo, whom the client reaches.
+// Prober finds out every millisecond which hosts hold the address, by ARP, and which host the
+// client reaches, by ICMP echo.
 //
-// The ARP probe has the sender address 0.0.0.0, so that it changes nobody's cache (RFC 5227 section
-// 1.1), and its number in the sender hardware address, so that the answer says which probe it is
-// for. The echo takes the client's own neighbour cache, as the packets of a service would.
+// The ARP probe has the sender address 0.0.0.0, so that it changes no cache (RFC 5227 section 1.1).
+// Its sequence number is in the sender hardware address, so that a reply identifies its probe. The
+// echo uses the client's own neighbour cache, as a service's packets would.
 //
 //	sender (process in the client, SCHED_FIFO where allowed) ── probes ──> its interface
-//	sniffer  <── answers where they enter the switch: which host
+//	sniffer  <── replies where they enter the switch: which host
 //	receiver <── echo replies where they reach the client
 //
-// The three share a table of probes in memory, whose cells are atomic. The sender is a process of
-// its own, with nothing beside it in its Go runtime: a real-time thread among ordinary ones waits
-// for locks that those hold while they wait for a core, and then its priority is worth nothing.
+// The three share an in-memory table of probes with atomic cells. The sender is a separate process
+// with nothing else in its Go runtime. A real-time thread among ordinary ones would wait for locks
+// that they hold while waiting for a CPU, which would defeat its priority.
 type Prober struct {
 	opts    ProbeOptions
 	lab     *Lab
 	order   []string
 	bit     map[string]uint64
 	table   *probeTable
-	memory  *os.File // behind table
+	memory  *os.File // backs table
 	sender  *Proc
 	sniffer *Sniffer
 	echoFD  int
@@ -66,20 +66,19 @@ type Prober struct {
 	id      uint16
 
 	quit chan struct{}
-	stop func() (Report, error) // finish, once
+	stop func() (Report, error) // calls finish once
 	wg   sync.WaitGroup
 
 	mu    sync.Mutex
 	marks []Mark
 }
 
-// answerWithin is the longest time after which an answer still counts for
-// its probe. Echoes that waited in the client's neighbour queue until a new
-// holder appeared were not answered when they were sent.
+// answerWithin is how late a reply may be and still count for its probe. Echoes that waited in the
+// client's neighbour queue for a new holder must count as unanswered.
 const answerWithin = 50 * time.Millisecond
 
-// proberPriority, of SCHED_FIFO, is above all ordinary threads, whatever their niceness,
-// which sched_autogroup makes meaningless between sessions.
+// proberPriority is a SCHED_FIFO priority, and so above all ordinary threads. Niceness would not
+// do, because sched_autogroup makes it meaningless between sessions.
 const proberPriority = 5
 
 var probeID atomic.Uint32
@@ -158,13 +157,13 @@ func (p *Prober) openEcho() (int, error) {
 	if err != nil {
 		return -1, err
 	}
-	// The receiver looks up this often whether it should end.
+	// The receiver checks this often whether it should stop.
 	timeout := unix.NsecToTimeval(int64(answerWithin))
 	err = errors.Join(
 		refuse(fd, ^1),
 		unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &timeout),
 		enlargeReceiveBuffer(fd),
-		// A raw socket that never waits for room: a probe that finds none is lost.
+		// The socket never blocks on a full send buffer, so such a probe would be lost.
 		unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_SNDBUF, sniffBuffer),
 	)
 	if err != nil {
@@ -174,7 +173,7 @@ func (p *Prober) openEcho() (int, error) {
 	return fd, nil
 }
 
-// Mark puts something that happens now into the report.
+// Mark adds an annotation at the current time to the report.
 func (p *Prober) Mark(what string) time.Duration {
 	now := Now()
 	p.mu.Lock()
@@ -183,12 +182,12 @@ func (p *Prober) Mark(what string) time.Duration {
 	return now
 }
 
-// Stop ends the measurement and gives its report. Further calls give the same.
+// Stop ends the measurement and returns its report. Further calls return the same report.
 func (p *Prober) Stop() (Report, error) { return p.stop() }
 
 func (p *Prober) finish() (Report, error) {
 	p.table.quit.Store(1)
-	<-p.sender.Exited() // after the last answer's time, or with its host
+	<-p.sender.Exited() // after the last reply is due, or with its host
 	close(p.quit)
 	p.wg.Wait()
 	lost, err := p.sniffer.Stop()
@@ -223,7 +222,7 @@ func (p *Prober) release() {
 	}
 }
 
-// answer notes which host an answer came from. It runs on the sniffer's goroutine.
+// answer records which host a reply came from. It runs on the sniffer's goroutine.
 func (p *Prober) answer(f Frame) {
 	bit := p.bit[f.Host]
 	if bit == 0 {
@@ -231,7 +230,7 @@ func (p *Prober) answer(f Frame) {
 	}
 	if a, ok := DecodeARP(f.Bytes); ok {
 		if [2]byte(a.TargetMAC) != numberedMAC {
-			return // an answer to somebody's ordinary request
+			return // a reply to an ordinary ARP request
 		}
 		if cell := p.table.find(binary.BigEndian.Uint32(a.TargetMAC[2:6])); cell.inTime(f.At) {
 			cell.holders.Or(bit)
@@ -247,14 +246,14 @@ func (p *Prober) answer(f Frame) {
 	}
 }
 
-// receive notes which echo replies reached the client.
+// receive records which echo replies reached the client.
 func (p *Prober) receive() {
 	buf := make([]byte, 2048)
 	for end := time.Duration(math.MaxInt64); Now() < end; {
 		n, err := unix.Read(p.echoFD, buf)
 		select {
 		case <-p.quit:
-			end = min(end, Now()+answerWithin) // and drain what is under way
+			end = min(end, Now()+answerWithin) // drain the replies in flight
 		default:
 		}
 		if err != nil || n < 20 {
@@ -270,7 +269,7 @@ func (p *Prober) receive() {
 	}
 }
 
-// live reports what the probes of the last period met, once their time for answers is over.
+// live reports the results of the last period's probes, once their replies are no longer due.
 func (p *Prober) live() {
 	tick := time.NewTicker(p.opts.LiveEvery)
 	defer tick.Stop()
@@ -299,7 +298,7 @@ func (p *Prober) live() {
 	}
 }
 
-// evaluate makes intervals of the probes. A probe stands for the time until the next one.
+// evaluate merges the probes into intervals. A probe stands for the time until the next one.
 func (p *Prober) evaluate() Report {
 	count := p.table.sent.Load()
 	r := Report{Probes: int(count), MaxLateness: time.Duration(p.table.lateness.Load())}

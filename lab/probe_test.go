@@ -42,7 +42,7 @@ func TestProberSeesWhoHoldsAndWhoIsReached(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// awaits an instant at which the live view shows these sets.
+	// await waits until the live view shows these sets.
 	await := func(what string, holders, reached []string) time.Duration {
 		t.Helper()
 		p.Mark(what)
@@ -75,7 +75,7 @@ func TestProberSeesWhoHoldsAndWhoIsReached(t *testing.T) {
 		t.Fatal(err)
 	}
 	await("b holds, reached", []string{"b"}, []string{"b"})
-	// What b sends to the client is lost: b holds and answers, in vain.
+	// b holds and replies, but its traffic to the client is dropped.
 	drop, err := l.DropAll(t.Context(), OneWay("b", "client")...)
 	if err != nil {
 		t.Fatal(err)
@@ -87,7 +87,7 @@ func TestProberSeesWhoHoldsAndWhoIsReached(t *testing.T) {
 		t.Fatal(err)
 	}
 	await("nobody", []string{}, []string{})
-	_ = fault // a's address stays away
+	_ = fault // a's address is not restored
 	r, err := p.Stop()
 	if err != nil {
 		t.Fatal(err)
@@ -110,7 +110,7 @@ func TestProberSeesWhoHoldsAndWhoIsReached(t *testing.T) {
 	}
 }
 
-func TestProbingUnderConstraintsIsRefused(t *testing.T) {
+func TestInvalidProbeOptionsAreRefused(t *testing.T) {
 	l := newTestLab(t, Options{})
 	client := lanHost(t, l, "client", 200)
 	for name, opts := range map[string]ProbeOptions{

@@ -20,16 +20,16 @@ import (
 	"github.com/keepmesh/keepmesh/lab/script"
 )
 
-// answerTimeout is how long the init of a host may take to answer. It only
-// forks and signals, so a longer silence means that the host hangs.
+// answerTimeout is how long a host's init may take to reply. It only forks and signals, so a longer
+// silence means that the host hangs.
 const answerTimeout = 20 * time.Second
 
-// drainTime is how long the end of a process waits for output that a
-// surviving child may still hold the pipe for.
+// drainTime is how long to wait for more output after a process exits, since a surviving child may
+// still hold the pipe open.
 const drainTime = 200 * time.Millisecond
 
-// quietLooks is how many looks in a row have to find nothing.
-const quietLooks = 5
+// quietChecks is how many consecutive checks must find the pipes empty.
+const quietChecks = 5
 
 // Cmd describes a command to run on a host.
 type Cmd struct {
@@ -49,10 +49,10 @@ type Proc struct {
 	inside  int
 	outside int
 	log     string   // the file that both output streams are written to
-	out     *capture // both streams, as they came
+	out     *capture // both streams, interleaved
 	err     *capture // standard error alone
 	copies  sync.WaitGroup
-	pipes   []*os.File // that these read
+	pipes   []*os.File // read by the copies goroutines
 
 	exited chan struct{} // closed when status is set
 	status ExitStatus
@@ -62,7 +62,7 @@ type Proc struct {
 type ExitStatus struct {
 	Code   int            // exit code, or -1
 	Signal syscall.Signal // that killed it, or 0
-	Killed bool           // it went with its host
+	Killed bool           // it died with its host
 }
 
 // String describes the status in a few words.
@@ -83,9 +83,9 @@ type Result struct {
 	Status         ExitStatus
 }
 
-// Run runs a command inside the host and waits for its end. An exit code
-// other than 0 is an error that quotes standard error; the result is valid
-// then too. When the context ends first, the command is killed.
+// Run runs a command inside the host and waits for it to exit. A non-zero exit code is an error
+// that quotes standard error, and the result is valid then too. If the context is done first, the
+// command is killed.
 func (h *Host) Run(ctx context.Context, argv ...string) (Result, error) {
 	var stdout strings.Builder
 	p, err := h.Start(Cmd{Argv: argv, Stdout: &stdout})
@@ -144,7 +144,7 @@ func (p *Proc) start(cmd Cmd) {
 	req := request{Argv: cmd.Argv, Env: hostEnviron(append([]string{p.host.raceOptions()}, cmd.Env...)), Dir: cmp.Or(cmd.Dir, "/")}
 	err := transmit(p.run.conn, req, int(stdin.Fd()), int(stdout.Fd()), int(stderr.Fd()), int(end.Fd()))
 	script.Checkf(err, "asking the host's init")
-	end.Close() // so that the line ends with the host
+	end.Close() // so that the line closes if the host dies
 	_ = line.SetReadDeadline(time.Now().Add(answerTimeout))
 	var res response
 	files, err := receive(line, &res)
@@ -168,7 +168,7 @@ func (p *Proc) start(cmd Cmd) {
 	}()
 }
 
-// inputEnd is the descriptor that becomes the standard input.
+// inputEnd returns the descriptor for the child's standard input.
 func (p *Proc) inputEnd(from io.Reader, theirs *[]*os.File) *os.File {
 	if f, ok := from.(*os.File); ok {
 		return f
@@ -188,8 +188,8 @@ func (p *Proc) inputEnd(from io.Reader, theirs *[]*os.File) *os.File {
 	return r
 }
 
-// outputEnd is the descriptor that becomes an output stream. What comes out of it goes to the
-// capture of both streams, to extra and to the caller's writer.
+// outputEnd returns the descriptor for one of the child's output streams. The output goes to the
+// combined capture, to extra and to the caller's writer.
 func (p *Proc) outputEnd(to io.Writer, extra *capture, theirs *[]*os.File) *os.File {
 	if f, ok := to.(*os.File); ok {
 		return f
@@ -215,11 +215,11 @@ func (p *Proc) outputEnd(to io.Writer, extra *capture, theirs *[]*os.File) *os.F
 	return w
 }
 
-// PID gives the process's number as this process sees it, and as processes
-// inside the host and their pid files do.
+// PID returns the process's pid as seen by this process, and as seen inside the host and in its pid
+// files.
 func (p *Proc) PID() (outside, inside int) { return p.outside, p.inside }
 
-// Output is everything the process wrote so far, both streams as they came.
+// Output returns everything that the process has written so far, with both streams interleaved.
 func (p *Proc) Output() string { return p.out.String() }
 
 // Signal sends sig to the process. The error wraps os.ErrProcessDone if the process has exited.
@@ -235,7 +235,7 @@ func (p *Proc) Signal(sig syscall.Signal) error {
 // Exited returns a channel that is closed when the process has exited.
 func (p *Proc) Exited() <-chan struct{} { return p.exited }
 
-// Wait waits for the end of the process and of its output.
+// Wait waits until the process has exited and its output is complete.
 func (p *Proc) Wait(ctx context.Context) (ExitStatus, error) {
 	select {
 	case <-p.exited:
@@ -253,11 +253,11 @@ func (p *Proc) Stop(ctx context.Context) (ExitStatus, error) {
 	return p.Wait(ctx)
 }
 
-// WaitOutput waits until the output matches and gives the first match and its groups. It fails when
-// the process ends or the context does, quoting the end of the output.
+// WaitOutput waits until the output matches, and returns the first match and its groups. If the
+// process exits or the context is done first, the error quotes the end of the output.
 func (p *Proc) WaitOutput(ctx context.Context, expr *regexp.Regexp) ([]string, error) {
 	for {
-		// Taken before looking, so that no output in between is missed.
+		// Get the channel before matching, so that no output in between is missed.
 		changed, text := p.out.snapshot()
 		if m := expr.FindStringSubmatch(text); m != nil {
 			return m, nil
@@ -283,7 +283,7 @@ func tail(text string) string {
 	return text
 }
 
-// end waits for what the process has written.
+// end drains the process's output, and then publishes its exit status.
 func (p *Proc) end(status ExitStatus) {
 	drained := make(chan struct{})
 	go func() {
@@ -291,12 +291,12 @@ func (p *Proc) end(status ExitStatus) {
 		p.out.file.Close()
 		close(drained)
 	}()
-	// What has been read is in nobody's sight until it is kept, which takes a busy
-	// machine its time: one look at the pipes proves nothing.
-	for quiet := 0; quiet < quietLooks; {
+	// Data that was read but not yet stored is invisible, and on a busy machine that can last a
+	// while. One check of the pipes therefore proves nothing.
+	for quiet := 0; quiet < quietChecks; {
 		select {
 		case <-drained:
-			quiet = quietLooks
+			quiet = quietChecks
 		case <-time.After(drainTime):
 			if quiet++; p.unread() {
 				quiet = 0
@@ -307,12 +307,13 @@ func (p *Proc) end(status ExitStatus) {
 	close(p.exited)
 }
 
-// unread says that output still waits in a pipe: this process is slower than drainTime.
+// unread reports whether output is still waiting in a pipe, because this process is slower than
+// drainTime.
 func (p *Proc) unread() bool {
 	waiting := 0
 	for _, r := range p.pipes {
 		if conn, err := r.SyscallConn(); err == nil {
-			_ = conn.Control(func(fd uintptr) { // an error: it was read to the end
+			_ = conn.Control(func(fd uintptr) { // an error means that it was read to the end
 				n, _ := unix.IoctlGetInt(int(fd), unix.TIOCINQ)
 				waiting += n
 			})
@@ -321,7 +322,7 @@ func (p *Proc) unread() bool {
 	return waiting > 0
 }
 
-// pidOf is the pid behind a pidfd as seen through this process's /proc, or 0.
+// pidOf returns the pid of a pidfd as seen through this process's /proc, or 0.
 func pidOf(pidfd int) int {
 	data, err := os.ReadFile("/proc/self/fdinfo/" + strconv.Itoa(pidfd))
 	if err != nil {
@@ -336,7 +337,7 @@ func pidOf(pidfd int) int {
 	return 0
 }
 
-// capture keeps output in memory and in a file, and wakes those who wait.
+// capture stores output in memory and in a file, and wakes up waiters.
 type capture struct {
 	mu      sync.Mutex
 	text    []byte

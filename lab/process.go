@@ -17,7 +17,7 @@ import (
 
 // Process is an entry of a host's process table.
 type Process struct {
-	PID, PPID int // inside
+	PID, PPID int // as seen inside the host
 	Comm      string
 	State     byte // R, S, D, T, Z as in proc(5)
 }
@@ -38,7 +38,7 @@ func (h *Host) Processes() ([]Process, error) {
 		if err != nil || pid == 1 {
 			continue
 		}
-		if p, err := readProcess(root, pid); err == nil { // else it ended meanwhile
+		if p, err := readProcess(root, pid); err == nil { // otherwise it has exited in the meantime
 			list = append(list, p)
 		}
 	}
@@ -81,9 +81,9 @@ func (p *Proc) Tree() ([]int, error) {
 	return tree, nil
 }
 
-// Crash kills the process and all its descendants as one: they are stopped
-// first, since the survivor of a daemon would otherwise notice, say goodbye to
-// the network or start its sibling again. The addresses stay where they are.
+// Crash kills the process and all its descendants at once. They are stopped first, because a
+// surviving daemon process would notice, and resign or respawn its sibling. The addresses stay in
+// place.
 func (p *Proc) Crash(ctx context.Context) error {
 	return script.Attempt(func() {
 		var frozen []int
@@ -91,8 +91,8 @@ func (p *Proc) Crash(ctx context.Context) error {
 			script.Checkf(p.host.Freeze(ctx, tree...), "before the crash")
 			frozen = tree
 		}
-		// Leaves first: children of a dead parent would be woken by the kernel, and
-		// could say goodbye after all.
+		// Kill the leaves first. The kernel would wake the children of a dead parent, and they
+		// could still resign.
 		slices.Reverse(frozen)
 		script.Check(p.host.Signal(unix.SIGKILL, frozen...))
 		script.Check(poll(ctx, func() (bool, error) {
@@ -102,8 +102,8 @@ func (p *Proc) Crash(ctx context.Context) error {
 	})
 }
 
-// signal sends a signal to a process by its pid inside the host. Its folder there stands for it as
-// a pidfd does.
+// signal sends a signal to a process by its pid inside the host. The process's /proc directory
+// serves as a pidfd.
 func (r *incarnation) signal(pid int, sig syscall.Signal) error {
 	if pid <= 1 {
 		return fmt.Errorf("pid %d is not a process of the host", pid)
@@ -133,12 +133,12 @@ func (h *Host) Signal(sig syscall.Signal, pids ...int) error {
 	return nil
 }
 
-// Freeze stops processes, by their pids inside the host, and returns when all of them stand still.
+// Freeze stops processes by their pids inside the host, and returns when all are stopped.
 func (h *Host) Freeze(ctx context.Context, pids ...int) error {
 	return h.stopped(ctx, unix.SIGSTOP, true, pids)
 }
 
-// Thaw lets frozen processes go on and returns when all of them do.
+// Thaw resumes frozen processes, and returns when all are running.
 func (h *Host) Thaw(ctx context.Context, pids ...int) error {
 	return h.stopped(ctx, unix.SIGCONT, false, pids)
 }

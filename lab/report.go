@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Interval is a time in which the same hosts answered.
+// Interval is a period in which the same hosts answered.
 type Interval struct {
 	Hosts    []string // in order of creation; empty: nobody
 	From, To time.Duration
@@ -27,7 +27,7 @@ func (i Interval) String() string {
 	return fmt.Sprintf("%s %d ms", who, i.Length().Milliseconds())
 }
 
-// Mark is something that was done during a measurement.
+// Mark is an annotation of something that was done during a measurement.
 type Mark struct {
 	At   time.Duration
 	What string
@@ -48,8 +48,8 @@ type Report struct {
 	Marks         []Mark
 }
 
-// Window is the part of the report from one instant to another. Probes,
-// MaxLateness and Lost stay those of the whole.
+// Window returns the part of the report between two times. Probes, MaxLateness and Lost keep the
+// values of the whole report.
 func (r Report) Window(from, to time.Duration) Report {
 	from, to = max(from, r.From), min(to, r.To)
 	w := Report{From: from, To: to, Probes: r.Probes, MaxLateness: r.MaxLateness, Lost: r.Lost}
@@ -92,7 +92,7 @@ func (r *Report) count() {
 	}
 }
 
-// String shows the sums and the course of events, in ms from the start.
+// String shows the totals and the timeline, in ms from the start.
 func (r Report) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%d ms: two or more holders %d ms, none %d ms, longest outage %d ms, prober late by up to %.1f ms",
@@ -131,16 +131,16 @@ func names(order []string, set uint64) []string {
 	return list
 }
 
-// Bounds are what a run may show at most.
+// Bounds are the limits that a run must stay within.
 type Bounds struct {
 	MaxDualMS int // milliseconds with two or more holders
 	MaxNoneMS int // milliseconds without a holder; negative: any
 }
 
-// MaxProberLateness is what a prober's own scheduling may be late by for its run to count.
+// MaxProberLateness is how late the prober itself may be for its run to count.
 const MaxProberLateness = 100 * time.Millisecond
 
-// Conviction is the verdict on a run that broke a bound, with the evidence.
+// Conviction is the error for a run that exceeded a bound. It includes the report.
 type Conviction struct {
 	Report Report
 	Bounds Bounds
@@ -152,14 +152,14 @@ func (c *Conviction) Error() string {
 		c.Report.DualMS, c.Bounds.MaxDualMS, c.Report.NoneMS, c.Bounds.MaxNoneMS, c.Report)
 }
 
-// Unusable is the verdict on a run that proves nothing, in either direction.
+// Unusable is the error for an inconclusive run.
 type Unusable struct{ Reason string }
 
 // Error says why the run is unusable.
 func (u *Unusable) Error() string { return "the run proves nothing: " + u.Reason }
 
-// Judge acquits a run by nil, convicts it by *Conviction, or rejects it by
-// *Unusable: a prober that was late itself saw gaps that were its own.
+// Judge returns nil if a run is within the bounds, and *Conviction if it is not. It returns
+// *Unusable for an inconclusive run, since a late prober sees gaps that it caused itself.
 func Judge(r Report, b Bounds) error {
 	switch {
 	case r.Probes == 0 || len(r.Intervals) == 0:
@@ -175,8 +175,8 @@ func Judge(r Report, b Bounds) error {
 	return nil
 }
 
-// Repeat runs an experiment, and again as long as its verdict is *Unusable, at
-// most so many times. The last verdict stands.
+// Repeat runs an experiment up to tries times, as long as it returns *Unusable. It returns the last
+// result.
 func Repeat(tries int, experiment func() error) error {
 	for {
 		err := experiment()

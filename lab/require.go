@@ -56,8 +56,8 @@ type T interface {
 	Fatalf(format string, args ...any)
 }
 
-// Require skips the test when the machine lacks an ability, saying which and
-// why, or fails it when HA_REQUIRE=all demands them.
+// Require skips the test if the machine lacks an ability, and gives the reason. With HA_REQUIRE=all
+// it fails the test instead.
 func Require(t T, needed ...Ability) {
 	t.Helper()
 	for _, a := range needed {
@@ -110,7 +110,7 @@ func once(probe func(context.Context) error) func() error {
 	})
 }
 
-// output runs a program of the machine, with the folders of system programs in its PATH.
+// output runs a program on the machine, with the system directories in its PATH.
 func output(ctx context.Context, argv ...string) (string, error) {
 	path, err := lookPath(argv[0], hostEnviron(nil))
 	if err != nil {
@@ -123,7 +123,7 @@ func output(ctx context.Context, argv ...string) (string, error) {
 	return string(out), nil
 }
 
-// runs probes programs by commands that do nothing, and names the packages that have them.
+// runs returns a probe that runs harmless commands. Its error names the packages to install.
 func runs(packages string, commands ...string) func(context.Context) error {
 	return func(ctx context.Context) error {
 		for _, c := range commands {
@@ -203,7 +203,7 @@ func probeKeepalived(ctx context.Context) error {
 	return err
 }
 
-// probeTshark has tshark judge one good advert.
+// probeTshark has tshark decode one valid advert.
 func probeTshark(ctx context.Context) error {
 	return script.Attempt(func() {
 		advert := append(pcapHeader(), pcapRecord(time.Now(), sampleAdvert())...)

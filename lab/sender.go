@@ -22,7 +22,7 @@ import (
 	"github.com/keepmesh/keepmesh/lab/script"
 )
 
-// senderConfig is what the sender of a prober is told.
+// senderConfig is the configuration of a prober's sender.
 type senderConfig struct {
 	Interface string
 	MAC       net.HardwareAddr
@@ -51,14 +51,15 @@ func (p *Prober) startSender(ctx context.Context) {
 	}, func() string { return "the sender sends nothing" }))
 }
 
-// senderMain is the whole life of a sender. It starts itself again once its thread has the policy
-// it wants, so that all threads of the runtime inherit it and none waits for an ordinary one.
+// senderMain is the main function of a sender. It sets its thread's scheduling policy and
+// re-executes itself, so that all runtime threads inherit the policy and none waits for an ordinary
+// one.
 func senderMain(spec string) int {
 	runtime.LockOSThread()
 	var c senderConfig
 	err := json.Unmarshal([]byte(spec), &c)
 	if err == nil && !c.Settled {
-		beforeOthers()
+		raisePriority()
 		c.Settled = true
 		var next []byte
 		if next, err = json.Marshal(c); err == nil {
@@ -77,7 +78,7 @@ func senderMain(spec string) int {
 	return 0
 }
 
-// run sends until it is told to quit, and returns when the last probe has had its time.
+// run sends probes until it is told to quit, and returns when the last reply is no longer due.
 func (c senderConfig) run() {
 	table, err := mapProbeTable(0)
 	script.Checkf(err, "mapping the table")
@@ -86,7 +87,7 @@ func (c senderConfig) run() {
 	script.Checkf(err, "opening the ARP socket")
 	echoFD, err := unix.Socket(unix.AF_INET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.IPPROTO_ICMP)
 	script.Checkf(err, "opening the ICMP socket")
-	// The answers are for others to read.
+	// Other sockets read the replies.
 	script.Check(refuse(echoFD, ^0))
 	request, echo := c.probeFrames()
 	link := &unix.SockaddrLinklayer{
@@ -105,7 +106,7 @@ func (c senderConfig) run() {
 		cell := &table.cells[n]
 		cell.sent.Store(int64(now))
 		table.sent.Store(n + 1)
-		// A probe that cannot be sent, as on a downed interface, is one that nobody answers.
+		// A probe that cannot be sent, as on a downed interface, counts as unanswered.
 		_ = unix.Sendto(arpFD, request, unix.MSG_DONTWAIT, link)
 		if err := unix.Sendto(echoFD, echo, unix.MSG_DONTWAIT, vip); err != nil {
 			// Most likely the neighbour's earlier failure, reported only now.
@@ -116,16 +117,16 @@ func (c senderConfig) run() {
 		if late := int64(done - next); late > table.lateness.Load() {
 			table.lateness.Store(late)
 		}
-		// After a hole it goes on from now instead of catching up in a burst.
+		// After a delay, continue from now instead of catching up in a burst.
 		next = max(next+c.Interval, now)
 	}
 	sleepUntil(Now() + answerWithin)
 }
 
-// beforeOthers asks the kernel to run this thread as soon as it is due. A user namespace is refused
-// real time; there a thread that wants the shortest time slice is at least picked first among its
-// equals (kernel 6.12 and later), and MaxLateness says what the rest cost.
-func beforeOthers() {
+// raisePriority asks the kernel to run this thread as soon as it is due. Real-time scheduling is
+// refused in a user namespace. There, a thread that requests the shortest time slice is at least
+// picked first among its peers (Linux 6.12 and later), and MaxLateness shows the remaining delay.
+func raisePriority() {
 	attr := unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_FIFO, Priority: proberPriority}
 	if unix.SchedSetAttr(0, &attr, 0) == nil {
 		return
@@ -134,7 +135,7 @@ func beforeOthers() {
 	_ = unix.SchedSetAttr(0, &attr, 0)
 }
 
-// shortestSlice is the least that the kernel accepts.
+// shortestSlice is the minimum that the kernel accepts.
 const shortestSlice = 100 * time.Microsecond
 
 func sleepUntil(at time.Duration) {
@@ -144,11 +145,11 @@ func sleepUntil(at time.Duration) {
 }
 
 type probe struct {
-	sent      atomic.Int64  // instant before sending
-	done      atomic.Int64  // instant after sending; 0 until then
+	sent      atomic.Int64  // time before sending
+	done      atomic.Int64  // time after sending; 0 until then
 	holders   atomic.Uint64 // hosts that answered the ARP probe
 	answered  atomic.Uint64 // hosts that answered the echo
-	delivered atomic.Uint32 // 1: an answer to the echo reached the client
+	delivered atomic.Uint32 // 1: an echo reply reached the client
 }
 
 func (c *probe) reached() uint64 {
@@ -158,8 +159,8 @@ func (c *probe) reached() uint64 {
 	return c.answered.Load()
 }
 
-// inTime reports whether an answer at that instant still counts. A sender that was interrupted
-// between the clock and the socket is not the answerer's fault.
+// inTime reports whether a reply at the given time still counts. A delay of the sender between
+// reading the clock and sending does not count against the replying host.
 func (c *probe) inTime(at time.Duration) bool {
 	if c == nil {
 		return false
@@ -168,20 +169,20 @@ func (c *probe) inTime(at time.Duration) bool {
 	return done == 0 || at-time.Duration(done) <= answerWithin
 }
 
-// maxProbes is an hour of probes at one each millisecond, and some more.
+// maxProbes is a little more than an hour of probes at one per millisecond.
 const maxProbes = 1 << 22
 
-// probeTable is shared memory of the prober and its sender. Only the pages that are touched exist.
+// probeTable is memory shared by the prober and its sender. Only touched pages are allocated.
 type probeTable struct {
 	sent     atomic.Uint32 // probes sent so far
-	quit     atomic.Uint32 // 1: the sender shall end
-	lateness atomic.Int64  // of the sender, the longest
+	quit     atomic.Uint32 // 1: the sender must exit
+	lateness atomic.Int64  // the sender's maximum
 	cells    [maxProbes]probe
 }
 
 const tableSize = int(unsafe.Sizeof(probeTable{}))
 
-// newProbeTable makes a table and the file that it is the memory of.
+// newProbeTable creates a table and the file that backs it.
 func newProbeTable() (table *probeTable, file *os.File, err error) {
 	err = script.Attempt(func() {
 		fd := script.Must(unix.MemfdCreate("probes", unix.MFD_CLOEXEC))
@@ -201,7 +202,7 @@ func (t *probeTable) unmap() {
 	_ = unix.MunmapPtr(unsafe.Pointer(t), uintptr(tableSize)) // it is a mapping of that size
 }
 
-// find gives the cell of a probe that was sent, or nil.
+// find returns the cell of a probe that was sent, or nil.
 func (t *probeTable) find(n uint32) *probe {
 	if n >= t.sent.Load() {
 		return nil
@@ -209,8 +210,8 @@ func (t *probeTable) find(n uint32) *probe {
 	return &t.cells[n]
 }
 
-// refuse has a raw ICMP socket drop what comes in of some types (ICMP_FILTER of linux/icmp.h), a bit
-// for each; that of echo replies is the lowest.
+// refuse makes a raw ICMP socket drop incoming packets of the types in a bit mask (ICMP_FILTER in
+// linux/icmp.h). The lowest bit is for echo replies.
 func refuse(fd, types int) error { return unix.SetsockoptInt(fd, unix.SOL_RAW, 1, types) }
 
 // answersFrom passes ARP replies and ICMP echo replies whose sender has the address.
@@ -237,7 +238,8 @@ func answersFrom(vip netip.Addr) []bpf.RawInstruction {
 	)
 }
 
-// numberedMAC begins the sender hardware address of all probes; the probe's number is the rest.
+// numberedMAC is the prefix of each probe's sender hardware address. The rest is the probe's
+// number.
 var numberedMAC = [2]byte{0x02, 0x6b}
 
 // probeFrames returns the templates of an ARP probe and an echo request, without their numbers.

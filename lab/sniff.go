@@ -17,8 +17,8 @@ import (
 
 // Frame is an Ethernet frame that entered a switch.
 type Frame struct {
-	At    time.Duration // when the kernel took it in, on the clock of Now
-	Host  string        // that sent it
+	At    time.Duration // when the kernel received it, in Now time
+	Host  string        // the sender
 	Iface string        // of that host
 	Bytes []byte        // valid during the callback only
 }
@@ -43,8 +43,8 @@ func (l *Lab) Sniff(ctx context.Context, handler func(Frame)) (*Sniffer, error) 
 	return l.sniff(ctx, sniffARPandVRRP, handler)
 }
 
-// SniffConnects is Sniff for the first segment of each TCP connection over IPv4:
-// what a health check begins with.
+// SniffConnects is like Sniff for the first segment of each IPv4 TCP connection, which starts a
+// health check.
 func (l *Lab) SniffConnects(ctx context.Context, handler func(Frame)) (*Sniffer, error) {
 	return l.sniff(ctx, sniffSYN, handler)
 }
@@ -75,8 +75,8 @@ func (l *Lab) sniff(ctx context.Context, filter []bpf.RawInstruction, handler fu
 	return s, nil
 }
 
-// Stop ends the sniffer, after the handler's last call, and gives the number
-// of frames the kernel dropped because the handler was too slow.
+// Stop stops the sniffer and waits for the handler's last call. It returns the number of frames
+// that the kernel dropped because the handler was too slow.
 func (s *Sniffer) Stop() (drops uint32, err error) {
 	s.stop.Do(func() {
 		// An expired deadline ends the wait for more.
@@ -86,7 +86,8 @@ func (s *Sniffer) Stop() (drops uint32, err error) {
 	return s.drops, s.err
 }
 
-// sniffBuffer has room for half a minute of a prober's answers: on a busy machine the reader waits for its turn.
+// sniffBuffer holds half a minute of a prober's replies, because the reader may be delayed on a
+// busy machine.
 const sniffBuffer = 32 << 20
 
 // enlargeReceiveBuffer gives a socket sniffBuffer bytes. In a user namespace, net.core.rmem_max
@@ -149,8 +150,8 @@ func htons(v uint16) uint16 {
 // maxFrame is room for a frame that the kernel has not segmented yet.
 const maxFrame = 1<<16 + 64
 
-// sniffARPandVRRP passes gratuitous ARP, and IPv4 and IPv6 with protocol 112 or 51. A
-// prober's questions, thousands a second, stay in the kernel.
+// sniffARPandVRRP passes gratuitous ARP, and IPv4 and IPv6 with protocol 112 or 51. A prober's
+// thousands of requests a second stay in the kernel.
 var sniffARPandVRRP = assemble(
 	bpf.LoadAbsolute{Off: 12, Size: 2},
 	bpf.JumpIf{Cond: bpf.JumpEqual, Val: typeARP, SkipTrue: 8},
@@ -182,7 +183,7 @@ var sniffSYN = assemble(
 	bpf.RetConstant{Val: 0},
 )
 
-// loop reads until the deadline that Stop sets, and then what came before it.
+// loop reads until the deadline that Stop sets, and then drains the frames that arrived before it.
 func (s *Sniffer) loop() {
 	defer close(s.done)
 	defer s.file.Close()
@@ -196,12 +197,12 @@ func (s *Sniffer) loop() {
 		n, oobn, errno := recvmsg(fd, buf, oob, &from)
 		switch errno {
 		case 0:
-			// A bridge's own copy of a frame is of no known port.
+			// A bridge's own copy of a frame has no known port.
 			if p, ok := (*s.lab.ports.Load())[int(from.Ifindex)]; ok {
 				s.handler(Frame{At: stamp(oob[:oobn]), Host: p.host, Iface: p.iface, Bytes: buf[:n]})
 			}
 			return true
-		case unix.EINTR, unix.ENETDOWN: // a port went down, while others go on
+		case unix.EINTR, unix.ENETDOWN: // one port went down, but the others still work
 			return true
 		case unix.EAGAIN:
 		default:
@@ -214,7 +215,7 @@ func (s *Sniffer) loop() {
 		}
 		return s.err != nil // false: wait for more
 	}
-	_ = s.raw.Read(drain) // ends by an error of its own or the deadline
+	_ = s.raw.Read(drain) // returns on a read error or at the deadline
 	_ = s.raw.Control(func(fd uintptr) {
 		drain(fd)
 		if stats, err := unix.GetsockoptTpacketStats(int(fd), unix.SOL_PACKET, unix.PACKET_STATISTICS); err == nil {
@@ -240,9 +241,9 @@ func recvmsg(fd uintptr, buf, oob []byte, from *unix.RawSockaddrLinklayer) (n, o
 	return int(r), int(msg.Controllen), 0
 }
 
-// stamp is the kernel's time stamp moved to the monotonic clock. The stamp is
-// wall-clock time; the distance of the clocks is taken anew for each frame,
-// so that a step of the wall clock spoils only the frames around it.
+// stamp converts the kernel's wall-clock timestamp to the monotonic clock. The offset between the
+// clocks is measured for each frame, so that a step of the wall clock affects only the frames
+// around it.
 func stamp(oob []byte) time.Duration {
 	mono := Now()
 	if len(oob) < unix.CmsgSpace(int(unsafe.Sizeof(unix.Timespec{}))) {

@@ -96,10 +96,10 @@ func (l *Lab) WaitHolders(ctx context.Context, vip netip.Addr, want ...string) e
 	})
 }
 
-// pollEvery is how often a state of the kernel without notification is read.
+// pollEvery is the polling interval for kernel state that has no notification.
 const pollEvery = 10 * time.Millisecond
 
-// poll waits until done reports true or fails; why describes the state that it gave up on.
+// poll waits until done returns true or an error. why describes the state on a timeout.
 func poll(ctx context.Context, done func() (bool, error), why func() string) error {
 	tick := time.NewTicker(pollEvery)
 	defer tick.Stop()
@@ -143,7 +143,7 @@ func (h *Host) Routes() ([]Route, error) {
 	return routes, nil
 }
 
-// listed is what the kernel of a host lists, with the names of its interfaces by their indices.
+// listed returns a netlink dump of a host, and its interface names by index.
 func listed[T any](h *Host, what string, dump func(*netlink.Handle) ([]T, error)) (links map[int]string, list []T, err error) {
 	links = map[int]string{}
 	err = h.use(func(nl *netlink.Handle) {

@@ -27,16 +27,16 @@ func Privileged() bool {
 	return data[0].Effective&need == need
 }
 
-// Rootless reports whether this process was started by [ReexecRootless]: the kernel
-// refuses it programs of its own (BPF), however privileged it looks.
+// Rootless reports whether this process was started by [ReexecRootless]. The kernel then refuses
+// its BPF programs, however privileged it appears.
 func Rootless() bool { return rootless }
 
 var rootless bool // set by Main
 
 // ReexecRootless runs this program again, with the same arguments and standard streams, as root of
-// new user, mount, pid and network namespaces, waits for its end and gives its exit code. TERM, HUP
-// and QUIT are passed on. An error means that it could not be started, in most cases because the
-// machine does not allow user namespaces.
+// new user, mount, pid and network namespaces. It waits for the program and returns its exit code.
+// TERM, HUP and QUIT are forwarded. An error means that the program could not be started, usually
+// because the machine does not allow user namespaces.
 func ReexecRootless() (exitCode int, err error) {
 	// The child dies with the thread that starts it.
 	runtime.LockOSThread()
@@ -67,8 +67,8 @@ func ReexecRootless() (exitCode int, err error) {
 	if err != nil {
 		return 0, refused(err)
 	}
-	// Nothing, at the end of the child's set-up, or what went wrong: some
-	// machines let the namespace be made and then refuse every right in it.
+	// The child closes the pipe after its setup, or writes an error. Some machines allow creating
+	// the namespace and then refuse every privilege in it.
 	if trouble, _ := io.ReadAll(report); len(trouble) > 0 {
 		_ = cmd.Wait()
 		return 0, refused(errors.New(string(trouble)))
@@ -94,7 +94,7 @@ func refused(err error) error {
 	return fmt.Errorf("starting again in a user namespace: %w; run as root, or allow user namespaces (sysctl kernel.unprivileged_userns_clone, kernel.apparmor_restrict_unprivileged_userns, user.max_user_namespaces)", err)
 }
 
-// settleUserNamespace finishes in the child what ReexecRootless began, and tells it of an error.
+// settleUserNamespace finishes the setup in the child, and reports an error to ReexecRootless.
 func settleUserNamespace() error {
 	report := os.NewFile(controlFD, "report")
 	defer report.Close()
@@ -110,9 +110,8 @@ func settleUserNamespace() error {
 	return err
 }
 
-// RunTests is the body of a package's TestMain: it calls Main, and where an
-// ordinary user runs the tests it runs them in a user namespace instead, if
-// the machine allows that. Its result is the exit code.
+// RunTests is the body of a package's TestMain, and returns the exit code. It calls Main. For an
+// unprivileged user it runs the tests in a user namespace, if the machine allows that.
 //
 //	func TestMain(m *testing.M) { os.Exit(lab.RunTests(m)) }
 func RunTests(m interface{ Run() int }) int {

@@ -9,9 +9,8 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// changeover measures for how long nobody has the address of a lone node while its
-// daemon is stopped and started again, or the other one in its place: what systemd does
-// in a restart, and for `keepmesh takeover`.
+// changeover measures how long a single node's address has no holder while its daemon is restarted
+// or replaced by the other one, as in a systemd restart or `keepmesh takeover`.
 func changeover(ctx context.Context, b *bench, s setup) {
 	row := func(system string) *series { return b.row("stop and start: nobody holds", s, system, "ms") }
 	b.with(ctx, keepmesh, s, []int{100}, func(y *system) {
@@ -34,9 +33,9 @@ const precede = "pid=$(cat /run/keepalived.pid) && echo $pid $(cut -d' ' -f22 /p
 
 var waits = regexp.MustCompile("waiting for the previous daemon to exit")
 
-// change ends the daemon of the first node and has another one there.
+// change stops the first node's daemon and starts another one there.
 func (y *system) change(ctx context.Context, to string, gap *series) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	n := y.nodes[0]
 	from, old := y.name, n.proc
@@ -59,25 +58,24 @@ func (y *system) change(ctx context.Context, to string, gap *series) {
 	})
 }
 
-// unheld is for how long nobody holds: from the farewell of a node to the next advert, which is
-// another one's, or where it is alone that of its next daemon.
+// unheld returns how long there was no holder: from a node's resignation to the next advert of
+// another node or, on a single node, of its next daemon.
 func (y *system) unheld(ctx context.Context, from *node) time.Duration {
 	name := from.host.Name()
-	var farewell, after advert
+	var resignation, after advert
 	err := y.tape.await(ctx, func(all []advert) bool {
-		farewell = find(all, func(a advert) bool { return a.host == name && a.priority == 0 })
+		resignation = find(all, func(a advert) bool { return a.host == name && a.priority == 0 })
 		after = find(all, func(a advert) bool {
-			return farewell.host != "" && a.at >= farewell.at && a.priority != 0 && (a.host != name || len(y.nodes) == 1)
+			return resignation.host != "" && a.at >= resignation.at && a.priority != 0 && (a.host != name || len(y.nodes) == 1)
 		})
 		return after.host != ""
 	})
 	checkf(err, "waiting for the successor of %s; its output ends with %q", name, tail(from.proc.Output()))
-	return after.at - farewell.at
+	return after.at - resignation.at
 }
 
-// moves measures for how long nobody holds an address that `keepmesh failover` moves,
-// beside one whose holder ends in good order: from the farewell of the holder to the first
-// advert of its successor.
+// moves measures how long an address has no holder during `keepmesh failover`, and for comparison
+// during a clean stop. The time runs from the holder's resignation to its successor's first advert.
 func moves(ctx context.Context, b *bench, s setup) {
 	b.with(ctx, meshed, s, []int{150, 100, 50}, func(y *system) {
 		y.settled(ctx)
@@ -99,9 +97,9 @@ func moves(ctx context.Context, b *bench, s setup) {
 
 func (y *system) gap(way string) *series { return y.row(way+": nobody holds", "ms") }
 
-// handed takes a sample of what a holder's farewell begins.
+// handed samples the gap that starts with a holder's resignation.
 func (y *system) handed(ctx context.Context, from *node, gap *series, how func()) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	y.tape.keepFrom(lab.Now())
 	end := watch()

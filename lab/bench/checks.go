@@ -18,7 +18,7 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// farm is a number of real servers, each checked by TCP once in a loop.
+// farm is a number of real servers, each checked by TCP once per loop.
 type farm struct {
 	servers int
 	loop    time.Duration
@@ -50,8 +50,8 @@ func (f farm) conf() string {
 	return b.String()
 }
 
-// checked measures the health checks alone: neither system has a kernel's table to write. Late is
-// what lies between two connections to one server beyond delay_loop, by the kernel's clock.
+// checked measures only the health checks, so neither system writes an IPVS table. Lateness is the
+// time between two connections to one server beyond delay_loop, by the kernel's clock.
 func checked(ctx context.Context, b *bench, s setup) {
 	dir := must(os.MkdirTemp("", "bench-noipvs-"))
 	defer os.RemoveAll(dir)
@@ -119,7 +119,7 @@ func (b *bench) inFarm(ctx context.Context, l *lab.Lab, name, stub string, f far
 	must(n.proc.Stop(ctx))
 }
 
-// accept is every real server.
+// accept stands in for all real servers.
 func accept(l net.Listener) {
 	for {
 		c, err := l.Accept()
@@ -142,7 +142,7 @@ func (b *bench) checksOf(h *lab.Host, name, stub string, f farm) *node {
 
 // checkPanes measures windows of at least one loop.
 func (b *bench) checkPanes(ctx context.Context, n *node, hits *connects, f farm, row func(what, unit string) *series) {
-	sleep(ctx, 3*time.Second) // what the start left is cleared away
+	sleep(ctx, 3*time.Second) // let the startup work finish
 	for range b.times(2, 3, 5) {
 		end := watch()
 		from := lab.Now()
@@ -160,7 +160,7 @@ func (b *bench) checkPanes(ctx context.Context, n *node, hits *connects, f farm,
 	}
 }
 
-// connects are the connections to each server, in order.
+// connects holds the times of the connections to each server, in order.
 type connects struct {
 	mu   sync.Mutex
 	all  [][]time.Duration
@@ -180,7 +180,7 @@ func (c *connects) frame(f lab.Frame) {
 	}
 }
 
-// late gives, sorted, how late the checks since an instant were, and their number.
+// late returns the sorted lateness of the checks since from, and their number.
 func (c *connects) late(from, loop time.Duration) (late []time.Duration, count int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -12,19 +12,19 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// trouble is a fault at a holder.
+// trouble is a fault of a holder.
 type trouble struct {
 	name  string
 	lasts time.Duration
-	after time.Duration // how long it is watched then
+	after time.Duration // how long it is observed afterwards
 	apart bool          // the mesh has a network of its own
-	// begin returns what ends it, and brings the system back; nil: nothing does.
+	// begin injects the fault. It returns a function that undoes it, or nil if there is none.
 	begin func(ctx context.Context, y *system, holder *node) healing
 }
 
 type healing func(context.Context)
 
-// troubles are those of the first of three nodes.
+// troubles are faults of the first of three nodes.
 var troubles = []trouble{
 	{name: "SIGTERM", after: 5 * time.Second, begin: func(_ context.Context, _ *system, n *node) healing {
 		check(n.proc.Signal(syscall.SIGTERM))
@@ -71,9 +71,8 @@ func undone(f *lab.Fault, err error) healing {
 	return func(context.Context) { check(f.Undo()) }
 }
 
-// faults counts, for each trouble, the milliseconds with two or more holders and
-// those in which a client reached nobody. The systems are troubled at the same
-// time: nothing here depends on the processor.
+// faults measures, for each fault, the milliseconds with two or more holders and those in which a
+// client reached nobody. The systems run at the same time, since nothing here is CPU-bound.
 func faults(ctx context.Context, b *bench, s setup) {
 	for _, t := range troubles {
 		b.part(t.name, func() {
@@ -88,7 +87,7 @@ func faults(ctx context.Context, b *bench, s setup) {
 	}
 }
 
-// unreached is for how many milliseconds a client reached nobody.
+// unreached returns for how many milliseconds a client reached nobody.
 func unreached(r lab.Report) float64 {
 	sum := time.Duration(0)
 	for _, i := range r.Outages {
@@ -97,18 +96,18 @@ func unreached(r lab.Report) float64 {
 	return ms(sum)
 }
 
-// anyHolders judges nothing but the prober.
+// anyHolders accepts any result, so that Judge checks only the prober.
 var anyHolders = lab.Bounds{MaxDualMS: 1 << 30, MaxNoneMS: -1}
 
-// between has a part in how a client reaches the address, until its end.
+// between sets up something on the client's path to the address, which lasts until end is called.
 type between func(ctx context.Context, y *system, client *lab.Host) (end func())
 
-// troubled lets a new system suffer, and again as long as the prober was late itself.
+// troubled injects a fault into a new system, and retries if the prober itself was late.
 func (b *bench) troubled(ctx context.Context, name string, s setup, t trouble, way between) (r lab.Report) {
 	check(lab.Repeat(3, func() error {
 		return attempt(func() {
 			within(ctx, 2*time.Minute, func(ctx context.Context) {
-				b.with(ctx, name, s, []int{150, 100, 50}, func(y *system) { r = y.suffer(ctx, t, way) })
+				b.with(ctx, name, s, []int{150, 100, 50}, func(y *system) { r = y.observeFault(ctx, t, way) })
 			})
 			check(lab.Judge(r, anyHolders))
 		})
@@ -116,8 +115,8 @@ func (b *bench) troubled(ctx context.Context, name string, s setup, t trouble, w
 	return r
 }
 
-// suffer watches a trouble from a client, which asks the LAN where there is no other way.
-func (y *system) suffer(ctx context.Context, t trouble, way between) lab.Report {
+// observeFault observes a fault from a client. If way is nil, the client uses the LAN directly.
+func (y *system) observeFault(ctx context.Context, t trouble, way between) lab.Report {
 	client := y.client(ctx)
 	y.settled(ctx)
 	sleep(ctx, 2*time.Second)
@@ -134,14 +133,14 @@ func (y *system) suffer(ctx context.Context, t trouble, way between) lab.Report 
 	return must(p.Stop())
 }
 
-// balancers are the examples whose probes are made, in the words of the table.
+// balancers maps the names in the table to the example scripts with the probe settings.
 var balancers = map[string]string{
 	"Azure":  "deploy/examples/load-balancer/azure.sh",
 	"Google": "deploy/examples/load-balancer/google.sh",
 }
 
-// balanced counts, for each trouble, for how long a client behind a load balancer reaches
-// nobody. It goes where the balancer's probes have found the holder last.
+// balanced measures, for each fault, how long a client behind a load balancer reaches nobody. The
+// client is routed to where the balancer's probes last found the holder.
 func balanced(ctx context.Context, b *bench, s setup) {
 	for _, t := range troubles {
 		if !b.fault.MatchString(t.name) {
@@ -161,7 +160,7 @@ func balanced(ctx context.Context, b *bench, s setup) {
 
 func (b *bench) troubledBehind(ctx context.Context, s setup, t trouble, p lab.Probing) lab.Report {
 	s.probed = p.Port
-	t.after += time.Duration(2*p.Counts+1) * p.Interval // until the balancer has seen it all
+	t.after += time.Duration(2*p.Counts+1) * p.Interval // until the balancer has noticed every change
 	return b.troubled(ctx, meshed, s, t, func(ctx context.Context, y *system, client *lab.Host) (end func()) {
 		var nodes []netip.Addr
 		for _, n := range y.nodes {

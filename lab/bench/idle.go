@@ -7,12 +7,12 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// pane is the length of one window of the processor's use: short, so that
-// stolen time costs one window and not the measurement.
+// pane is the length of one CPU measurement window. It is short, so that stolen time spoils one
+// window and not the whole measurement.
 const pane = 5 * time.Second
 
-// idle measures what nodes cost that have nothing to do: processor, wake-ups, memory, all processes
-// of the node together. The systems stand side by side in the same windows.
+// idle measures the CPU, wake-ups and memory of idle nodes, summed over each node's processes. The
+// systems run side by side in the same windows.
 func idle(ctx context.Context, b *bench, s setup) {
 	b.trio(ctx, s, func(all []*system) {
 		var list []*subject
@@ -51,7 +51,7 @@ func (u *subject) row(what, unit string) *series { return u.system.row("idle "+u
 
 func (u *subject) cpu() *series { return u.row("CPU", "% of a core") }
 
-// panes measures all subjects in the same windows until there are so many more samples.
+// panes measures all subjects in the same windows until each has the given number of new samples.
 func panes(ctx context.Context, list []*subject, more int) {
 	want := len(list[0].cpu().Samples) + more
 	for n := 0; n < 2*want && len(list[0].cpu().Samples) < want; n++ {
@@ -72,13 +72,13 @@ func panes(ctx context.Context, list []*subject, more int) {
 	}
 }
 
-// calm is when what a start and a takeover leave is cleared away.
+// calm is how long it takes to settle after a start or a takeover.
 const calm = 10 * time.Second
 
-// held measures the memory of a lone holder, all processes together. It takes half a
-// minute for each system, and other load hardly matters to it.
+// held measures the memory of a single holder, summed over its processes. It takes half a minute
+// per system, and other load hardly affects it.
 func held(ctx context.Context, b *bench, s setup) {
-	b.lives(ctx, s, b.times(1, 3, 5), []int{150}, func(ctx context.Context, y *system) {
+	b.inTurn(ctx, s, b.times(1, 3, 5), []int{150}, func(ctx context.Context, y *system) {
 		n := y.nodes[0]
 		y.allMaster(ctx, n)
 		sleep(ctx, calm)
@@ -88,8 +88,8 @@ func held(ctx context.Context, b *bench, s setup) {
 	})
 }
 
-// renewing measures what short leases cost nodes that have nothing else to do. Two clusters of
-// three nodes stand side by side in the same windows, with failover_speed vrrp and quick.
+// renewing measures the cost of short leases on otherwise idle nodes. Two clusters of three nodes,
+// with failover_speed vrrp and quick, run side by side in the same windows.
 func renewing(ctx context.Context, b *bench, s setup) {
 	b.side(ctx, []string{speedVRRP, speedQuick}, s, []int{150, 100, 50}, func(all []*system) {
 		var list []*subject
@@ -103,11 +103,11 @@ func renewing(ctx context.Context, b *bench, s setup) {
 	})
 }
 
-// renews waits until the first node holds everything, by leases as short as they become.
+// renews waits until the first node holds all instances, with the shortest leases it will get.
 func (y *system) renews(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, 4*patience)
+	ctx, cancel := context.WithTimeout(ctx, 4*waitTimeout)
 	defer cancel()
 	y.holds(ctx, y.nodes...)
-	check(y.tape.pause()) // it would be load for the others
+	check(y.tape.pause()) // the sniffer would add load
 	y.whole(ctx, y.nodes[0])
 }

@@ -14,11 +14,10 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// looked measures what people see of a cluster of many nodes of which one is dead: how
-// long the command status takes on another one.
-func looked(ctx context.Context, b *bench, s setup) {
+// statusLatency measures how long `keepmesh status` takes in a large cluster with one dead node.
+func statusLatency(ctx context.Context, b *bench, s setup) {
 	b.joined(ctx, s, manyNodes, func(y *system) {
-		y.calm(ctx) // they share a machine that forming keeps busy
+		y.calm(ctx) // forming the cluster keeps the shared machine busy
 		check(y.nodes[manyNodes-1].host.Kill())
 		sleep(ctx, 5*time.Second)
 		for range b.times(5, 20, 60) {
@@ -30,7 +29,7 @@ func looked(ctx context.Context, b *bench, s setup) {
 	})
 }
 
-// joined has a cluster of nodes that all know each other.
+// joined runs part on a cluster whose nodes all know each other.
 func (b *bench) joined(ctx context.Context, s setup, nodes int, part func(*system)) {
 	b.with(ctx, meshed, s, priorities(nodes, 4), func(y *system) {
 		y.start(y.nodes...)
@@ -39,13 +38,13 @@ func (b *bench) joined(ctx context.Context, s setup, nodes int, part func(*syste
 	})
 }
 
-// openPages is how many there are, each of which asks every three seconds.
+// openPages is the number of open status pages. Each polls every three seconds.
 const (
-	openPages = 100
-	pageAsks  = 3 * time.Second
+	openPages    = 100
+	pageInterval = 3 * time.Second
 )
 
-// pages measures what open pages cost their node beside what it costs anyway.
+// pages measures a node's CPU use with and without open pages.
 func pages(ctx context.Context, b *bench, s setup) {
 	b.joined(ctx, s, 3, func(y *system) {
 		n := y.nodes[1]
@@ -56,9 +55,9 @@ func pages(ctx context.Context, b *bench, s setup) {
 		defer all.Wait()
 		defer stop()
 		for k := range openPages {
-			all.Go(func() { n.look(reading, time.Duration(k)*pageAsks/openPages) })
+			all.Go(func() { n.look(reading, time.Duration(k)*pageInterval/openPages) })
 		}
-		sleep(ctx, pageAsks)
+		sleep(ctx, pageInterval)
 		b.cost(ctx, n, fmt.Sprintf("%d open pages: CPU", openPages))
 	})
 }
@@ -67,34 +66,34 @@ func (b *bench) cost(ctx context.Context, n *node, measure string) {
 	for range b.times(2, 6, 12) {
 		end, from := watch(), lab.Now()
 		before := cpu(n.pids())
-		sleep(ctx, 2*pageAsks) // as many questions in each window
+		sleep(ctx, 2*pageInterval) // the same number of requests in each window
 		used := float64(cpu(n.pids())-before) / float64(lab.Now()-from)
 		b.row(measure, "3 nodes", meshed, "% of a core").take(end(), 100*used)
 	}
 }
 
-// look is one open page, which asks when the node's clock has a multiple of its pause.
+// look simulates one open page, which polls at multiples of its interval on the node's clock.
 func (n *node) look(ctx context.Context, after time.Duration) {
 	c := http.Client{Transport: &http.Transport{DialContext: n.host.DialContext}}
 	defer c.CloseIdleConnections()
 	pause := after
 	for attempt(func() { sleep(ctx, pause) }) == nil {
-		pause = pageAsks
-		req, wrong := http.NewRequestWithContext(ctx, http.MethodGet, "http://127.0.0.1:7980/v1/status", nil)
-		if wrong != nil {
+		pause = pageInterval
+		req, failure := http.NewRequestWithContext(ctx, http.MethodGet, "http://127.0.0.1:7980/v1/status", nil)
+		if failure != nil {
 			return
 		}
-		if res, wrong := c.Do(req); wrong == nil {
+		if res, failure := c.Do(req); failure == nil {
 			_, _ = io.Copy(io.Discard, res.Body)
 			res.Body.Close()
-			if clock, wrong := time.Parse(time.RFC3339Nano, res.Header.Get("Keepmesh-Clock")); wrong == nil {
-				pause = clock.Truncate(pageAsks).Add(pageAsks).Sub(clock)
+			if clock, failure := time.Parse(time.RFC3339Nano, res.Header.Get("Keepmesh-Clock")); failure == nil {
+				pause = clock.Truncate(pageInterval).Add(pageInterval).Sub(clock)
 			}
 		}
 	}
 }
 
-// simulated measures `simulate` of five faults at three nodes.
+// simulated measures `simulate` with five faults on three nodes.
 func simulated(ctx context.Context, b *bench, s setup) {
 	dir := must(os.MkdirTemp("", "keepmesh-bench-"))
 	defer os.RemoveAll(dir)

@@ -19,7 +19,7 @@ import (
 // tick is the unit of /proc/stat, USER_HZ, which is 100 on all architectures that Go supports.
 const tick = 10 * time.Millisecond
 
-// verdict says what else the machine did while a sample was taken.
+// verdict describes the machine's other activity while a sample was taken.
 type verdict struct {
 	span  time.Duration // of the window
 	steal time.Duration
@@ -30,14 +30,14 @@ type verdict struct {
 // a little from a busy machine.
 func (w verdict) spoiled() bool { return w.steal > w.span/50 }
 
-// watch begins a window; the function it returns ends it.
+// watch starts a window, and returns a function that ends it.
 func watch() func() verdict {
 	from, before := lab.Now(), stolen()
 	return func() verdict { return verdict{span: lab.Now() - from, steal: stolen() - before, load: load()} }
 }
 
-// stolen is the time that the hypervisor gave to others, over all cores. A
-// machine that does not say has none.
+// stolen returns the time that the hypervisor gave to other guests, over all cores. It is 0 on a
+// machine that does not report it.
 func stolen() time.Duration { return time.Duration(field("/proc/stat", "cpu ", 7)) * tick }
 
 func load() float64 {
@@ -50,9 +50,9 @@ func load() float64 {
 	return v
 }
 
-// warm takes memory and gives it back. A hypervisor takes away what was free for a while, and pages
-// that it has to give again cost ten times as much as others: many processes that start at once may
-// take twice the time.
+// warm touches memory and frees it again. A hypervisor reclaims memory that was free for a while,
+// and faulting those pages back in costs ten times as much as others. That can double the time that
+// many processes take to start at once.
 func warm() {
 	size := min(4<<30, field("/proc/meminfo", "MemAvailable:", 0)<<10/2)
 	b := must(unix.Mmap(-1, 0, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS))
@@ -80,8 +80,8 @@ func tree(pid int) []int {
 	return all
 }
 
-// cpu is the processor time that processes have used so far, by the kernel's
-// clock of each: exact, and threads that ended are in it.
+// cpu returns the CPU time that processes have used so far. It reads the kernel's per-process
+// clocks, which are exact and include threads that have exited.
 func cpu(pids []int) (sum time.Duration) {
 	for _, pid := range pids {
 		var ts unix.Timespec
@@ -92,7 +92,7 @@ func cpu(pids []int) (sum time.Duration) {
 	return sum
 }
 
-// wakes is how often the threads of processes went to sleep so far.
+// wakes returns how often the threads of processes have gone to sleep so far.
 func wakes(pids []int) int {
 	sum := 0
 	for _, pid := range pids {
@@ -104,7 +104,7 @@ func wakes(pids []int) int {
 	return sum
 }
 
-// memory is the proportional set size and the private memory of processes, in KiB.
+// memory returns the proportional set size and the private memory of processes, in KiB.
 func memory(pids []int) (pss, private int) {
 	for _, pid := range pids {
 		name := fmt.Sprintf("/proc/%d/smaps_rollup", pid)
@@ -114,7 +114,7 @@ func memory(pids []int) (pss, private int) {
 	return pss, private
 }
 
-// field reads the n-th number behind a name that begins a line of a file.
+// field returns the n-th number on the line of a file that starts with key.
 func field(name, key string, n int) int {
 	data, err := os.ReadFile(name)
 	if err != nil {
@@ -131,8 +131,8 @@ func field(name, key string, n int) int {
 	return 0
 }
 
-// terminate sends SIGTERM to a daemon, and says when, and when its last process had ended. That is
-// seen by descriptors: a pid may be used again.
+// terminate sends SIGTERM to a daemon, and returns when it did so and when the last process exited.
+// It watches pidfds, because a pid may be reused.
 func (n *node) terminate(ctx context.Context) (asked, ended time.Duration) {
 	var fds []int
 	defer func() {

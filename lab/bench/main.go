@@ -22,7 +22,7 @@ type options struct {
 	out   string
 	logs  string // the directory for the daemons' output; empty: it is discarded
 	only  *regexp.Regexp
-	fault *regexp.Regexp // of those of a measure
+	fault *regexp.Regexp // selects among a measure's faults
 	scale int            // 0: quick, 1: default, 2: full
 }
 
@@ -64,7 +64,7 @@ var measures = []measure{
 	{"push", pushNow, setup{version: 3, interval: time.Second}},
 	{"push-1000", pushNow, setup{version: 3, interval: time.Second, instances: 1000}},
 	{"push-servers", pushNow, setup{version: 3, interval: time.Second, servers: 40000}},
-	{"status-50", looked, setup{version: 3, interval: time.Second}},
+	{"status-50", statusLatency, setup{version: 3, interval: time.Second}},
 	{"pages-100", pages, setup{version: 3, interval: time.Second}},
 	{"simulate", simulated, setup{version: 3, interval: time.Second, instances: 100}},
 	{"begin", begin, setup{version: 3, interval: time.Second}},
@@ -94,7 +94,7 @@ func run() {
 	flag.StringVar(&o.logs, "logs", "", "write the output of each daemon to a file in this directory")
 	only := flag.String("only", "", "run only the measures whose name matches this expression")
 	fault := flag.String("fault", "", "of outage-1s and balanced-1s, run only the faults whose name matches this expression")
-	quick := flag.Bool("quick", false, "few samples: a look, not a measurement")
+	quick := flag.Bool("quick", false, "take few samples: a rough check, not a measurement")
 	full := flag.Bool("full", false, "60 takeovers each instead of 20")
 	flag.Parse()
 	var err error
@@ -128,7 +128,7 @@ func run() {
 	check(errors.Join(append(b.failed, b.file.Close())...))
 }
 
-// A measure is a script, see package script. These are said in most of its lines.
+// A measure is a script (see package script). These shorthands appear in most of its lines.
 func check(err error)                             { script.Check(err) }
 func checkf(err error, doing string, args ...any) { script.Checkf(err, doing, args...) }
 func must[T any](v T, err error) T                { return script.Must(v, err) }
@@ -145,7 +145,7 @@ func atOnce(names []string, part func(name string)) {
 	check(errors.Join(errs...))
 }
 
-// within gives a part so much time.
+// within runs a part with a timeout.
 func within(ctx context.Context, limit time.Duration, part func(context.Context)) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -160,7 +160,7 @@ func sleep(ctx context.Context, d time.Duration) {
 	}
 }
 
-// until looks again and again whether something is so; else it was as last seen.
+// until polls until look returns true. On a timeout, the error includes what look saw last.
 func until(ctx context.Context, every time.Duration, look func() (yes bool, seen string)) {
 	for {
 		yes, seen := look()

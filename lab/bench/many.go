@@ -12,13 +12,13 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// many measures a pair of nodes with many instances: start, the processor's use of master and
-// backup, the takeover of all, the end. The systems run one after the other, since thousands of
-// adverts a second of one are load for the others, and do so in turn.
+// many measures a pair of nodes with many instances: startup, the CPU use of master and backup, the
+// takeover of all instances, and shutdown. The systems take turns, since one's thousands of adverts
+// a second would be load for the others.
 func many(ctx context.Context, b *bench, s setup) {
-	b.lives(ctx, s, b.times(1, 3, 5), []int{150, 100}, func(ctx context.Context, y *system) {
-		y.crowded(ctx, 8*time.Second, func() { // what a start leaves is cleared away by then
-			check(y.tape.pause()) // without a sniffer beside them
+	b.inTurn(ctx, s, b.times(1, 3, 5), []int{150, 100}, func(ctx context.Context, y *system) {
+		y.crowded(ctx, 8*time.Second, func() { // the startup work is done by then
+			check(y.tape.pause()) // measure without the sniffer's load
 			master := &subject{system: y, role: "master", pids: y.nodes[0].pids()}
 			panes(ctx, []*subject{master, {system: y, role: "backup", pids: y.nodes[1].pids()}}, b.times(1, 3, 4))
 			pss, _ := memory(master.pids)
@@ -28,14 +28,14 @@ func many(ctx context.Context, b *bench, s setup) {
 	})
 }
 
-// mass measures the takeover of many instances alone, more often than many.
+// mass measures only the takeover of many instances, with more samples than many.
 func mass(ctx context.Context, b *bench, s setup) {
-	b.lives(ctx, s, b.times(3, 8, 20), []int{150, 100}, func(ctx context.Context, y *system) { y.crowded(ctx, 2*time.Second, func() {}) })
+	b.inTurn(ctx, s, b.times(3, 8, 20), []int{150, 100}, func(ctx context.Context, y *system) { y.crowded(ctx, 2*time.Second, func() {}) })
 }
 
-// lives has keepalived and keepmesh take turns, each in a lab that is made anew, for what
-// cannot be measured side by side.
-func (b *bench) lives(ctx context.Context, s setup, times int, priorities []int, one func(context.Context, *system)) {
+// inTurn runs keepalived and keepmesh in turn, each in a new lab, for measures that cannot run side
+// by side.
+func (b *bench) inTurn(ctx context.Context, s setup, times int, priorities []int, one func(context.Context, *system)) {
 	names := []string{keepalived, keepmesh}
 	for n := range times * len(names) {
 		within(ctx, 3*time.Minute, func(ctx context.Context) {
@@ -60,8 +60,8 @@ func (y *system) crowded(ctx context.Context, settling time.Duration, meanwhile 
 	y.row("TERM to exit", "ms").take(end(), ms(ended-asked))
 }
 
-// allMaster starts a node, waits until all its instances are master, and says by how much the last
-// one was later than its timer.
+// allMaster starts a node, waits until all its instances are master, and returns how much later
+// than its timer the last one was.
 func (y *system) allMaster(ctx context.Context, n *node) (late time.Duration) {
 	began := y.holds(ctx, n)
 	heard := map[router]time.Duration{}
@@ -73,8 +73,8 @@ func (y *system) allMaster(ctx context.Context, n *node) (late time.Duration) {
 	return slices.Max(slices.Collect(maps.Values(heard))) - began - y.setup.down(n.priority)
 }
 
-// loseAll takes the master's power and measures when each address is
-// announced, against that instance's own timer.
+// loseAll powers the master off, and measures when each address is announced relative to its
+// instance's timer.
 func (y *system) loseAll(ctx context.Context, master, backup *node) {
 	end := watch()
 	check(master.host.Kill())
@@ -98,12 +98,11 @@ func (y *system) loseAll(ctx context.Context, master, backup *node) {
 	y.row("takeover: last VIP announced late by", "ms").take(v, late[len(late)-1])
 }
 
-// change measures SIGHUP with a file in which one instance of many has got one
-// more address: until that address is announced, and the longest gap between
-// adverts of any instance around it. The systems run one after the other, for
-// the same reason as in many, and each life of one takes all its samples.
+// change measures a SIGHUP that adds one address to one of many instances: the time until that
+// address is announced, and the longest gap between any instance's adverts around it. The systems
+// take turns for the same reason as in many, and each run takes all its samples.
 func change(ctx context.Context, b *bench, s setup) {
-	b.lives(ctx, s, b.times(1, 2, 4), []int{150}, func(ctx context.Context, y *system) {
+	b.inTurn(ctx, s, b.times(1, 2, 4), []int{150}, func(ctx context.Context, y *system) {
 		y.allMaster(ctx, y.nodes[0])
 		took := y.row("reload of 1 of many: new VIP announced after", "ms")
 		want := len(took.Samples) + b.times(3, 5, 5)
@@ -117,7 +116,7 @@ func change(ctx context.Context, b *bench, s setup) {
 func added(k int) netip.Addr { return netip.AddrFrom4([4]byte{10, 101, 0, byte(k + 1)}) }
 
 func (y *system) changeOne(ctx context.Context, n *node, k int, took *series) {
-	// The second announcement of the takeover is over, and every host has slept.
+	// Wait until the takeover's second announcement is over and every host has been idle.
 	sleep(ctx, 6*time.Second/time.Duration(1+2*min(k, 1)))
 	y.setup.extra = map[int]netip.Addr{k * 31 % y.setup.count(): added(k)}
 	check(n.host.WriteFile(lab.KeepalivedConf, 0o644, []byte(y.setup.conf(n.priority))))

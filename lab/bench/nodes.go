@@ -22,7 +22,7 @@ import (
 // manyNodes is how many nodes share one address and one mesh.
 const manyNodes = 50
 
-// priorities are those of so many nodes, each so much below the one before.
+// priorities returns descending priorities for the given number of nodes, step apart.
 func priorities(nodes, step int) (out []int) {
 	for n := range nodes {
 		out = append(out, 250-step*n)
@@ -30,8 +30,8 @@ func priorities(nodes, step int) (out []int) {
 	return out
 }
 
-// together measures 50 nodes of a system that are started at once: until all know all and have a
-// leader, what each costs when nothing happens, and until all know that one has left.
+// together measures 50 nodes that start at once: the time until all know each other and have a
+// leader, the idle cost of each, and the time until all know that one has left.
 func together(name string) func(context.Context, *bench, setup) {
 	return func(ctx context.Context, b *bench, s setup) {
 		within(ctx, 10*time.Minute, func(ctx context.Context) {
@@ -42,49 +42,49 @@ func together(name string) func(context.Context, *bench, setup) {
 	}
 }
 
-// newTime is for how long after the start nodes are new.
+// newTime is how long nodes count as new after their start.
 const newTime = 75 * time.Second
 
-// shared is a row of a quantity of many nodes.
+// shared returns the row for a quantity measured on many nodes.
 func (y *system) shared(measure, unit string) *series {
 	return y.bench.row(measure, fmt.Sprintf("%d nodes, %s", manyNodes, y.setup), y.name, unit)
 }
 
 func (y *system) gathered(ctx context.Context) {
-	check(y.tape.pause()) // it would be load for the others
+	check(y.tape.pause()) // the sniffer would add load
 	warm()
 	from := lab.Now()
 	y.start(y.nodes...)
 	for _, n := range y.nodes {
-		n.tells(ctx, len(y.nodes))
+		n.awaitMembers(ctx, len(y.nodes))
 	}
 	y.shared("all know all and have a leader after", "s").note((lab.Now() - from).Seconds())
 	y.nodes[0].knows(ctx, len(y.nodes))
 	y.progress("%d nodes have formed a cluster", len(y.nodes))
 
 	y.calm(ctx)
-	// For a minute a new node compares what it knows with others.
+	// During its first minute, a new node compares its state with the others.
 	sleep(ctx, max(0, from+newTime-lab.Now()))
 	y.progress("they are idle")
 	told := y.shared("all know that one has left after", "ms")
 	for range y.times(1, 2, 4) {
 		y.quietly(ctx)
 	}
-	told.note(ms(y.farewell(ctx)))
+	told.note(ms(y.leave(ctx)))
 }
 
-// calm waits until Raft has let all nodes in, and the voters are appointed.
+// calm waits until Raft has admitted all nodes and the voters are appointed.
 func (y *system) calm(ctx context.Context) {
 	last := uint64(0)
 	until(ctx, 20*time.Second, func() (bool, string) {
 		before := last
 		last = y.nodes[0].committed(ctx)
-		return last == before, "Raft's log goes on"
+		return last == before, "the Raft log is still growing"
 	})
 }
 
-// quietly measures what a node costs, as the mean of all, in a window of a minute: what
-// the nodes say to each other comes in waves.
+// quietly measures the mean idle cost of a node. The window is a minute, because the traffic
+// between the nodes comes in waves.
 func (y *system) quietly(ctx context.Context) {
 	var pids []int
 	for _, n := range y.nodes {
@@ -100,8 +100,8 @@ func (y *system) quietly(ctx context.Context) {
 	y.shared("idle: Raft writes", "1/min").note(float64(y.nodes[0].committed(ctx)-index) / span * 60)
 }
 
-// farewell ends the last node and finds out when the last of the others knew.
-func (y *system) farewell(ctx context.Context) (last time.Duration) {
+// leave stops the last node, and returns how long it took until all others knew.
+func (y *system) leave(ctx context.Context) (last time.Duration) {
 	gone := y.nodes[len(y.nodes)-1]
 	at := time.Now()
 	check(gone.proc.Signal(syscall.SIGTERM))
@@ -116,7 +116,7 @@ func (y *system) farewell(ctx context.Context) (last time.Duration) {
 	return last
 }
 
-// noticed finds in lines of events when a node saw that another one changed its status.
+// noticed returns the time of the event in which a node saw another one change its status.
 func noticed(lines, of string) time.Time {
 	for line := range strings.Lines(lines) {
 		var e struct {
@@ -130,7 +130,7 @@ func noticed(lines, of string) time.Time {
 	return time.Time{}
 }
 
-// status is what a node says of itself and its cluster, as far as a measure needs it.
+// status is the part of a node's status that the measures need.
 type status struct {
 	Instances []struct {
 		Owner    string
@@ -159,7 +159,7 @@ func (n *node) status(ctx context.Context) (s status, err error) {
 
 func (n *node) committed(ctx context.Context) uint64 { return must(n.status(ctx)).Quorum.CommitIndex }
 
-// traffic is what all nodes have sent and received so far, in bytes.
+// traffic returns the bytes that all nodes have sent and received so far.
 func (y *system) traffic() int {
 	sum := 0
 	for _, n := range y.nodes {
@@ -172,9 +172,9 @@ func (y *system) traffic() int {
 
 var memberJoined = regexp.MustCompile(`member joined node=(\S+)`)
 
-// tells waits until a node has logged that it has found so many members, and a leader. One that is
-// asked asks all others, and they have enough to do.
-func (n *node) tells(ctx context.Context, members int) {
+// awaitMembers waits until a node has logged the given number of members, and a leader. It reads the log
+// because a status query would fan out to all the other nodes, which are busy enough.
+func (n *node) awaitMembers(ctx context.Context, members int) {
 	until(ctx, 50*time.Millisecond, func() (bool, string) {
 		text, found := n.proc.Output(), map[string]bool{n.host.Name(): true}
 		for _, m := range memberJoined.FindAllStringSubmatch(text, -1) {
@@ -203,7 +203,7 @@ func (n *node) knows(ctx context.Context, members int) {
 	})
 }
 
-// api asks a daemon by its socket, which takes less than a command.
+// api queries a daemon over its socket, which is faster than a command.
 func (n *node) api(ctx context.Context, path string) (text string, err error) {
 	err = attempt(func() {
 		socket := filepath.Join(must(n.host.Outside(lab.RunDir)), "api.sock")
@@ -238,12 +238,12 @@ func onWire(name string) int {
 // joining is the line that `cluster invite` prints for the other hosts.
 var joining = regexp.MustCompile(`keepmesh (cluster join km1\.[\w-]+)`)
 
-// begin measures how three hosts without a mesh become a cluster: from the first command
-// until a value that was written on the last one is read on the first. The commands are
-// those that a person types, one on each host.
+// begin measures how long three hosts without a mesh take to become a cluster: from the first
+// command until a value written on the last host is read on the first. It uses the commands that an
+// operator would type, one on each host.
 func begin(ctx context.Context, b *bench, s setup) {
 	for range b.times(1, 3, 10) {
-		within(ctx, 2*patience, func(ctx context.Context) {
+		within(ctx, 2*waitTimeout, func(ctx context.Context) {
 			b.with(ctx, keepmesh, s, []int{250, 200, 150}, func(y *system) {
 				y.settled(ctx)
 				end, from := watch(), lab.Now()

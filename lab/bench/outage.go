@@ -18,7 +18,7 @@ const (
 	speedQuick = "keepmesh, quick"
 )
 
-// losses are troubles that cost the holder's clients time.
+// losses are faults that cause an outage for the holder's clients.
 var losses = []trouble{
 	{name: "host dies", begin: func(_ context.Context, y *system, n *node) healing {
 		check(n.host.Kill())
@@ -60,33 +60,33 @@ var losses = []trouble{
 // lossTime is how long the client is watched: longer than VRRP needs to replace a holder.
 const lossTime = 4500 * time.Millisecond
 
-// outages measures for how long a client reaches nobody, for each loss of a holder. The
-// systems suffer at the same time: what decides are timers, and hardly the processor.
+// outages measures how long a client reaches nobody, for each loss of a holder. The systems run at
+// the same time, since timers and not the CPU determine the result.
 func outages(ctx context.Context, b *bench, s setup) {
 	for _, l := range losses {
 		if b.fault.MatchString(l.name) {
 			s.apart = l.apart
 			b.part(l.name, func() {
-				atOnce([]string{keepalived, speedVRRP, speedQuick}, func(name string) { b.suffers(ctx, name, s, l) })
+				atOnce([]string{keepalived, speedVRRP, speedQuick}, func(name string) { b.failHolders(ctx, name, s, l) })
 			})
 			b.progress("%s", l.name)
 		}
 	}
 }
 
-// suffers lets the holders of one system fail in turn.
-func (b *bench) suffers(ctx context.Context, name string, s setup, l trouble) {
+// failHolders makes the holders of one system fail in turn.
+func (b *bench) failHolders(ctx context.Context, name string, s setup, l trouble) {
 	b.with(ctx, name, s, []int{100, 100, 50}, func(y *system) {
 		client := y.client(ctx)
 		y.settled(ctx)
 		row, want := y.row(l.name+": client reaches nobody", "ms"), b.times(4, 20, 40)
 		for n := 0; len(row.Samples) < want && n < 2*want; n++ {
-			within(ctx, 2*patience, func(ctx context.Context) { y.loses(ctx, l, client, row) })
+			within(ctx, 2*waitTimeout, func(ctx context.Context) { y.loses(ctx, l, client, row) })
 		}
 	})
 }
 
-// loses takes one sample. One whose prober was late itself does not count.
+// loses takes one sample. It does not count if the prober itself was late.
 func (y *system) loses(ctx context.Context, l trouble, client *lab.Host, row *series) {
 	holder := y.steady(ctx)
 	y.whole(ctx, holder)
@@ -108,11 +108,11 @@ func (y *system) loses(ctx context.Context, l trouble, client *lab.Host, row *se
 	}
 }
 
-// formerPromise is for how many intervals voters keep what they have promised before leases
+// previousPromise is for how many intervals voters keep the promises they made before the leases
 // became short.
-const formerPromise = 3
+const previousPromise = 3
 
-// client is a host that asks for the address.
+// client adds a host with a route to the address.
 func (y *system) client(ctx context.Context) *lab.Host {
 	client := y.beside(ctx, "client", "10.77.0.200")
 	must(client.Run(ctx, "ip", "route", "add", vip(0).String()+"/32", "dev", "eth0"))
@@ -124,7 +124,7 @@ func (y *system) beside(ctx context.Context, name, addr string) *lab.Host {
 	return must(y.lab.Host(ctx, name, lab.HostOptions{Interfaces: []lab.Iface{{Name: "eth0", Switch: "lan0", Addr: netip.MustParsePrefix(addr + "/24")}}}))
 }
 
-// whole waits until every node votes again and the holder is replaced as soon as it can be.
+// whole waits until every node votes again and the holder has its shortest failover time.
 func (y *system) whole(ctx context.Context, holder *node) {
 	if y.speed() == "" {
 		return
@@ -138,10 +138,10 @@ func (y *system) whole(ctx context.Context, holder *node) {
 				short = 0
 			case short == 0:
 				short = lab.Now()
-			case lab.Now()-short > formerPromise*y.setup.interval:
+			case lab.Now()-short > previousPromise*y.setup.interval:
 				return true, ""
 			}
 		}
-		return false, fmt.Sprintf("%s is not replaced as soon as it should be: %+v", holder.host.Name(), s.Instances)
+		return false, fmt.Sprintf("the failover time of %s is too long: %+v", holder.host.Name(), s.Instances)
 	})
 }

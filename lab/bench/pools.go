@@ -13,8 +13,8 @@ import (
 // poolDelay is the preempt_delay of the measured pools.
 const poolDelay = 5 * time.Second
 
-// pooled measures a pool on so many nodes of a system under quorum, and then the same instances with
-// fixed priorities that rotate over the nodes. With -quick the cluster has a fifth of the size.
+// pooled measures a pool on the given number of nodes under quorum, and then the same instances
+// with fixed priorities that rotate over the nodes. With -quick the cluster is a fifth of the size.
 func pooled(name string, nodes int) func(context.Context, *bench, setup) {
 	return func(ctx context.Context, b *bench, s setup) {
 		count := nodes
@@ -55,7 +55,7 @@ func (y *system) poolRow(measure, unit string) *series {
 }
 
 func (y *system) measurePool(ctx context.Context) {
-	check(y.tape.pause()) // it would be load for the others
+	check(y.tape.pause()) // the sniffer would add load
 	client := y.client(ctx)
 	must(client.Run(ctx, "ip", "route", "add", "10.100.0.0/16", "dev", "eth0"))
 	from := y.startPool(ctx)
@@ -153,7 +153,7 @@ const (
 	poolProbeInterval = 10 * time.Millisecond
 )
 
-// loseAndReturn takes a node's power, and then starts the node again.
+// loseAndReturn powers a node off, and then starts it again.
 func (y *system) loseAndReturn(ctx context.Context, client *lab.Host, victim *node) {
 	sleep(ctx, calm) // the heirs are named, and earlier leases have ended
 	if y.name == speedQuick {

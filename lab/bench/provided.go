@@ -17,12 +17,11 @@ import (
 
 const (
 	providerAddress = "10.77.0.250"
-	// providerTime is what each answer of a provider takes. It is not keepmesh's own.
+	// providerTime is the provider's latency for each reply. It is not counted against keepmesh.
 	providerTime = 50 * time.Millisecond
 )
 
-// provided measures for each kind of cloud_address how soon the provider has been told of a new
-// holder.
+// provided measures, for each kind of cloud_address, how soon the provider learns of a new holder.
 func provided(ctx context.Context, b *bench, s setup) {
 	for _, kind := range []struct {
 		name      string
@@ -40,18 +39,18 @@ func provided(ctx context.Context, b *bench, s setup) {
 				y.settled(ctx)
 				want := b.times(3, 10, 20)
 				for n := 0; len(row.Samples) < want && n < 2*want; n++ {
-					within(ctx, 2*patience, func(ctx context.Context) { y.tellsOnce(ctx, f, row) })
+					within(ctx, 2*waitTimeout, func(ctx context.Context) { y.sampleProvider(ctx, f, row) })
 				}
 			})
 		})
 	}
 }
 
-// tellsOnce has the holder die, takes one sample, and brings the host back as a backup.
-func (y *system) tellsOnce(ctx context.Context, f *cloud.Fabric, row *series) {
+// sampleProvider kills the holder, takes one sample, and brings the host back as a backup.
+func (y *system) sampleProvider(ctx context.Context, f *cloud.Fabric, row *series) {
 	old := y.steady(ctx)
 	y.hasAll(ctx, f, old)
-	// The others have asked the provider since they began: their connections wait.
+	// The other nodes have queried the provider since their start, so they have idle connections.
 	sleep(ctx, 3*time.Second)
 	end := watch()
 	killed := lab.Now()
@@ -65,7 +64,8 @@ func (y *system) tellsOnce(ctx context.Context, f *cloud.Fabric, row *series) {
 	y.ready(ctx, old)
 }
 
-// hasAll waits until the provider has all addresses at a node. Its name ends as the provider's does.
+// hasAll waits until the provider routes all addresses to a node. The provider's name for the node
+// ends with the node's number.
 func (y *system) hasAll(ctx context.Context, f *cloud.Fabric, n *node) {
 	number := strings.TrimPrefix(n.host.Name(), "n")
 	for k := range max(y.setup.addresses, 1) {
@@ -82,7 +82,7 @@ func serveHTTP(h *lab.Host, port int, handler http.Handler) {
 	go func() { _ = s.Serve(l) }() // until the process ends
 }
 
-// toProvider are the options that lead a node to the bench's own provider.
+// toProvider returns the options that point a node at the benchmark's mock provider.
 func toProvider(n int, path string) string {
 	return fmt.Sprintf("endpoint http://%s%s metadata http://%[1]s:%[3]d", providerAddress, path, 8001+n)
 }
@@ -119,7 +119,7 @@ func (y *system) serveHetzner(provider *lab.Host) *cloud.Fabric {
 	return &h.Fabric
 }
 
-// program asks a provider that takes a line and answers by some.
+// program is a script that sends one line to the mock provider and prints the reply.
 const program = `#!/bin/bash
 exec 3<>/dev/tcp/` + providerAddress + `/81 || exit 75
 echo "NODE $*" >&3

@@ -16,13 +16,13 @@ import (
 // pushPriorities are those of the five nodes.
 var pushPriorities = []int{250, 200, 150, 100, 50}
 
-// pushNow measures `config push --now` of a text in which one instance has got one more
-// address, on five nodes: until the command says that all of them run it, and what else
-// changes meanwhile, which is to be nothing.
+// pushNow measures `config push --now` on five nodes, with one address added to one instance. It
+// records the time until the command reports that all nodes run it, and any other change in the
+// meantime, of which there should be none.
 func pushNow(ctx context.Context, b *bench, s setup) {
 	within(ctx, 10*time.Minute, func(ctx context.Context) {
 		b.with(ctx, meshed, s, pushPriorities, func(y *system) {
-			y.env = []string{"KEEPMESH_IPVS=memory:" + ipvsChanges} // the host's own table is not to be filled
+			y.env = []string{"KEEPMESH_IPVS=memory:" + ipvsChanges} // do not fill the machine's real table
 			y.start(y.nodes...)
 			y.joined(ctx)
 			sleep(ctx, 20*time.Second) // all instances have taken their addresses by then
@@ -31,10 +31,10 @@ func pushNow(ctx context.Context, b *bench, s setup) {
 	})
 }
 
-// ipvsChanges is where the daemon of a host writes what it does to its table.
+// ipvsChanges is the file in which a host's daemon logs its table operations.
 const ipvsChanges = "/run/keepmesh/ipvs.log"
 
-// others counts the changes in the kernels of all hosts that do not concern some addresses.
+// others counts the changes in all hosts' kernels that do not concern the named addresses.
 func (y *system) others(kernels []*lab.Proc, named []string) (n int) {
 	for i, host := range y.nodes {
 		n += host.balanced()
@@ -47,7 +47,7 @@ func (y *system) others(kernels []*lab.Proc, named []string) (n int) {
 	return n
 }
 
-// balanced counts what the daemon has done to its IPVS table.
+// balanced counts the daemon's operations on its IPVS table.
 func (n *node) balanced() int {
 	ops, err := n.host.ReadFile(ipvsChanges)
 	if !errors.Is(err, fs.ErrNotExist) {
@@ -95,7 +95,7 @@ func (y *system) pushes(ctx context.Context, times int) {
 		took := lab.Now() - from
 		sleep(ctx, 3*y.setup.interval)
 		if k == 0 {
-			y.brought(ctx, kernels, named)
+			y.awaitFirstPush(ctx, kernels, named)
 			continue
 		}
 		after := y.others(kernels, named)
@@ -107,9 +107,9 @@ func (y *system) pushes(ctx context.Context, times int) {
 	}
 }
 
-// brought waits until the first push has brought all that it brings. The daemons add real servers
-// when it has long ended, and on a busy machine not all at the same time.
-func (y *system) brought(ctx context.Context, kernels []*lab.Proc, named []string) {
+// awaitFirstPush waits until the first push has taken full effect. The daemons add real servers long after
+// it has finished, and on a busy machine at different times.
+func (y *system) awaitFirstPush(ctx context.Context, kernels []*lab.Proc, named []string) {
 	for _, n := range y.nodes {
 		until(ctx, time.Second, func() (bool, string) {
 			ops := n.balanced()
@@ -140,7 +140,7 @@ func (y *system) joined(ctx context.Context) {
 
 const pushed = "/etc/keepmesh/push.conf"
 
-// text is one for all nodes.
+// text returns one configuration for all nodes.
 func (y *system) text() string {
 	var mine strings.Builder
 	for _, n := range y.nodes {

@@ -24,11 +24,11 @@ type series struct {
 	Median  float64 `json:"median"`
 	P90     float64 `json:"p90"`
 	Max     float64 `json:"max"`
-	// Ratio is this median through keepalived's of the same run.
+	// Ratio is this median divided by keepalived's in the same run.
 	Ratio     *float64   `json:"ratio,omitempty"`
 	Thrown    int        `json:"thrown_away"` // samples with stolen time
 	StealMS   int        `json:"steal_ms"`    // in the windows thrown away
-	Load      [2]float64 `json:"load"`        // 1-minute average, least and most
+	Load      [2]float64 `json:"load"`        // minimum and maximum of the 1-minute average
 	SnifferMS float64    `json:"sniffer_late_ms"`
 	At        time.Time  `json:"at"`
 	Samples   []float64  `json:"samples"`
@@ -50,7 +50,7 @@ func (s *series) window(w verdict) bool {
 	return true
 }
 
-// take adds a sample whose time was watched, if it counts.
+// take adds a sample, unless its window was spoiled.
 func (s *series) take(w verdict, v float64) {
 	if s.window(w) {
 		s.add(v)
@@ -90,7 +90,7 @@ func (b *bench) progress(format string, args ...any) {
 	fmt.Fprintf(os.Stderr, "%7.1f s  %s\n", time.Since(b.began).Seconds(), fmt.Sprintf(format, args...))
 }
 
-// row is that of a quantity of a system, which begins when it is asked for.
+// row returns the row for a quantity of a system, and creates it on first use.
 func (b *bench) row(measure string, setup any, system, unit string) *series {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -103,11 +103,11 @@ func (b *bench) row(measure string, setup any, system, unit string) *series {
 	return row
 }
 
-// compares says that two rows are of the same quantity.
+// compares reports whether two rows measure the same quantity.
 func (s *series) compares(o *series) bool { return s.Measure == o.Measure && s.Setup == o.Setup }
 
-// part runs a measure, or a part of one whose failure does not end the others, and reports its
-// rows.
+// part runs a measure or a part of one, and reports its rows. A failure does not stop the other
+// parts.
 func (b *bench) part(name string, run func()) {
 	before := len(b.failed)
 	if err := attempt(run); err != nil {

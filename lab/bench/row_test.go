@@ -40,8 +40,8 @@ func TestStolenTimeVoidsASample(t *testing.T) {
 	}
 }
 
-// The timers of RFC 3768 and RFC 9568 for priority 100, of which the lateness
-// of a takeover is counted.
+// The lateness of a takeover is relative to the timers of RFC 3768 and RFC 9568, checked here for
+// priority 100.
 func TestTimersAreTheStandards(t *testing.T) {
 	for _, test := range []struct {
 		setup setup

@@ -44,7 +44,7 @@ func (y *system) losesService(ctx context.Context) {
 
 	row, want := y.row("service dies on the holder: client is served again after", "ms"), y.times(3, 20, 40)
 	for n := 0; len(row.Samples) < want && n < 2*want; n++ {
-		within(ctx, 2*patience, func(ctx context.Context) {
+		within(ctx, 2*waitTimeout, func(ctx context.Context) {
 			until(ctx, 0, func() (bool, string) { return y.steady(ctx) == holder, "the first node does not hold" })
 			y.whole(ctx, holder)
 			awaitService(ctx, client)

@@ -21,8 +21,8 @@ const (
 	meshed     = "keepmesh+mesh"
 )
 
-// patience bounds every wait; nothing is measured by it.
-const patience = 30 * time.Second
+// waitTimeout is the timeout for every wait. It is not part of any measurement.
+const waitTimeout = 30 * time.Second
 
 // perInterface is how many virtual routers share an interface where there are more than fit on one.
 const perInterface = 250
@@ -36,7 +36,7 @@ type setup struct {
 	apart     bool               // the mesh has a network of its own
 	probed    uint16             // the port of probe_listen; 0: there is none
 	addresses int                // of the first instance; 0 is one
-	servers   int                // real servers of a text that is pushed, without checkers
+	servers   int                // real servers in a pushed configuration, without checkers
 	check     string             // a vrrp_script named chk, which every instance tracks; empty: none
 
 	endConnections bool
@@ -61,7 +61,7 @@ func (s setup) interfaces() int {
 	return (s.count() + perInterface - 1) / perInterface
 }
 
-// on places the n-th instance.
+// on returns the interface and VRID of the n-th instance.
 func (s setup) on(n int) router {
 	if s.interfaces() == 1 {
 		return router{"eth0", uint8(n + 1)}
@@ -81,7 +81,7 @@ func (s setup) skew(priority int) time.Duration {
 	return time.Duration(256-priority) * base / 256
 }
 
-// down is the wait of a backup without adverts.
+// down returns the Master_Down_Interval.
 func (s setup) down(priority int) time.Duration { return 3*s.interval + s.skew(priority) }
 
 func (s setup) conf(priority int) string {
@@ -130,8 +130,8 @@ type node struct {
 	started  []*lab.Proc // every daemon that has run on the host, proc last
 }
 
-// side makes systems side by side, each in a lab with a host for each priority, without starting
-// anything. They end with their part of the measure.
+// side creates systems side by side, each in a lab with one host per priority, without starting any
+// daemon. They are closed when part returns.
 func (b *bench) side(ctx context.Context, names []string, s setup, priorities []int, part func([]*system)) {
 	var all []*system
 	err := attempt(func() {
@@ -149,7 +149,7 @@ func (b *bench) side(ctx context.Context, names []string, s setup, priorities []
 	checkf(err, "%s", strings.Join(names, ", "))
 }
 
-// with is side for a system alone.
+// with is side for a single system.
 func (b *bench) with(ctx context.Context, name string, s setup, priorities []int, part func(*system)) {
 	b.side(ctx, []string{name}, s, priorities, func(all []*system) { part(all[0]) })
 }
@@ -183,10 +183,10 @@ func (y *system) build(ctx context.Context, priorities []int) {
 	y.tape.record(ctx, y.lab)
 }
 
-// sharedBinary is up to how many nodes have a copy of the binary each.
+// sharedBinary is the largest cluster in which each node gets its own copy of the binary.
 const sharedBinary = 10
 
-// close ends the lab, and says so when the figures taken in it are void.
+// close closes the lab, and returns an error if its figures are invalid.
 func (y *system) close() error {
 	var err error
 	if y.tape.sniffer != nil {
@@ -220,7 +220,7 @@ func (y *system) row(measure, unit string) *series {
 	return y.bench.row(measure, y.setup, y.name, unit)
 }
 
-// key is the cluster's, of 32 bytes in base64. It guards nothing.
+// key is the cluster key, 32 bytes in base64. It protects nothing.
 const key = "a2VlcG1lc2gtYmVuY2gta2V5LW9mLTMyLWJ5dGVzISE=\n"
 
 func (y *system) start(nodes ...*node) {
@@ -243,7 +243,7 @@ func (y *system) launch(n *node) {
 	}
 	if y.meshed() {
 		check(h.WriteFile("/etc/keepmesh/gossip.key", 0o600, []byte(key)))
-		// Where there are many, three begin and the others join them.
+		// In a large cluster, three nodes bootstrap and the others join them.
 		first := y.nodes
 		if len(first) > sharedBinary {
 			first = first[:3]
@@ -270,7 +270,7 @@ func (y *system) launch(n *node) {
 
 func (y *system) meshed() bool { return y.name != keepalived && y.name != keepmesh }
 
-// speed is the failover_speed of a mesh under the policy quorum; empty: it has none.
+// speed returns the failover_speed of a mesh under the policy quorum, or "".
 func (y *system) speed() string {
 	return map[string]string{speedVRRP: "vrrp", speedQuick: "quick"}[y.name]
 }
@@ -283,7 +283,7 @@ func (y *system) bind(n *node) string {
 	return strings.Replace(n.addr, "10.77.0.", fmt.Sprintf("10.77.%d.", y.setup.interfaces()), 1)
 }
 
-// isBackup is what each daemon logs when it has begun.
+// isBackup matches what each daemon logs once it has started.
 var isBackup = regexp.MustCompile(`(?i)entering backup|to=backup|VI_1.*BACKUP`)
 
 // ready starts nodes beside a holder and waits until they are backups; in a mesh
@@ -310,10 +310,10 @@ func (y *system) hearsMesh(ctx context.Context, n *node) {
 	})
 }
 
-// settled starts all nodes, the first alone until it holds; under the policy quorum one alone
-// never does.
+// settled starts all nodes. The first runs alone until it holds the address, except under the
+// policy quorum, where a single node never does.
 func (y *system) settled(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, 2*patience)
+	ctx, cancel := context.WithTimeout(ctx, 2*waitTimeout)
 	defer cancel()
 	if y.speed() != "" {
 		y.start(y.nodes...)
@@ -324,7 +324,7 @@ func (y *system) settled(ctx context.Context) {
 	y.ready(ctx, y.nodes[1:]...)
 }
 
-// holds starts nodes, waits until the first of them advertises every instance, and says when it
+// holds starts nodes, waits until the first of them advertises every instance, and returns when it
 // was started.
 func (y *system) holds(ctx context.Context, nodes ...*node) (from time.Duration) {
 	n := nodes[0]

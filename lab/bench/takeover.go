@@ -10,8 +10,8 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// trio has all three systems side by side, each with two nodes of equal priority, which
-// take turns in holding, and a third below them.
+// trio runs all three systems side by side. Each has two nodes of equal priority, which take turns
+// as the holder, and a third with a lower one.
 func (b *bench) trio(ctx context.Context, s setup, part func([]*system)) {
 	b.side(ctx, []string{keepalived, keepmesh, meshed}, s, []int{100, 100, 50}, func(all []*system) {
 		for _, y := range all {
@@ -32,21 +32,21 @@ func takeover(ctx context.Context, b *bench, s setup) {
 	b.trio(ctx, s, func(all []*system) { rounds(ctx, all, b.times(6, 20, 60), lateAdvert, (*system).loseHolder) })
 }
 
-// rounds lets the systems take turns until each has its samples, or half as
-// many again were thrown away.
+// rounds lets the systems take turns until each has its samples, or has used one and a half times
+// as many attempts.
 func rounds(ctx context.Context, all []*system, want int, measure string, one func(*system, context.Context)) {
 	done := func(y *system) bool { return len(y.row(measure, "ms").Samples) >= want }
 	for n := 0; n < want+want/2+2; n++ {
 		for i := range all {
 			if y := all[(i+n)%len(all)]; !done(y) {
-				err := attempt(func() { within(ctx, patience, func(ctx context.Context) { one(y, ctx) }) })
+				err := attempt(func() { within(ctx, waitTimeout, func(ctx context.Context) { one(y, ctx) }) })
 				checkf(err, "%s, round %d", y.name, n+1)
 			}
 		}
 	}
 }
 
-// holder is the node whose adverts were the last.
+// holder returns the node that advertised last.
 func (y *system) holder() *node {
 	heard := y.tape.heard()
 	slices.Reverse(heard)
@@ -89,7 +89,7 @@ func (y *system) anyPhase(ctx context.Context) *node {
 	return holder
 }
 
-// successor waits for the first advert of another node since an instant.
+// successor waits for the first advert of another node since the given time.
 func (y *system) successor(ctx context.Context, of *node, since time.Duration) (after advert) {
 	err := y.tape.await(ctx, func(all []advert) bool {
 		after = find(all, func(a advert) bool { return a.at >= since && a.host != of.host.Name() && a.priority != 0 })
@@ -99,8 +99,8 @@ func (y *system) successor(ctx context.Context, of *node, since time.Duration) (
 	return after
 }
 
-// loseHolder takes the power of the holder's host, measures the takeover, and
-// brings the host back as a backup.
+// loseHolder powers the holder's host off, measures the takeover, and brings the host back as a
+// backup.
 func (y *system) loseHolder(ctx context.Context) {
 	old := y.anyPhase(ctx)
 	end := watch()
@@ -124,8 +124,8 @@ func (y *system) loseHolder(ctx context.Context) {
 	y.ready(ctx, old)
 }
 
-// term measures SIGTERM: until every process is gone, until the farewell is on
-// the wire, and how late the successor is against Skew_Time.
+// term measures SIGTERM: the time until every process has exited, the time until the resignation is
+// on the wire, and the successor's lateness relative to Skew_Time.
 func term(ctx context.Context, b *bench, s setup) {
 	b.trio(ctx, s, func(all []*system) { rounds(ctx, all, b.times(4, 10, 20), termToExit, (*system).terminate) })
 }
@@ -136,13 +136,13 @@ func (y *system) terminate(ctx context.Context) {
 	asked, ended := old.terminate(ctx)
 	after := y.successor(ctx, old, asked)
 	v := end()
-	farewell := find(y.tape.heard(), func(a advert) bool { return a.at >= asked && a.host == old.host.Name() && a.priority == 0 })
+	resignation := find(y.tape.heard(), func(a advert) bool { return a.at >= asked && a.host == old.host.Name() && a.priority == 0 })
 	y.row(termToExit, "ms").take(v, ms(ended-asked))
-	y.row("TERM to priority 0", "ms").take(v, ms(farewell.at-asked))
+	y.row("TERM to priority 0", "ms").take(v, ms(resignation.at-asked))
 	y.row("TERM to successor's advert", "ms").take(v, ms(after.at-asked))
-	if y.name != meshed { // there it does not wait for that
+	if y.name != meshed { // with a mesh, the successor does not wait for Skew_Time
 		skew := y.setup.skew(y.node(after.host).priority)
-		y.row("priority 0: successor late by", "ms").take(v, ms(after.at-farewell.at-skew))
+		y.row("priority 0: successor late by", "ms").take(v, ms(after.at-resignation.at-skew))
 	}
 	must(old.proc.Wait(ctx))
 	y.ready(ctx, old)

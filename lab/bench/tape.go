@@ -19,7 +19,7 @@ type router struct {
 	vrid  uint8
 }
 
-// advert is one that entered the switch.
+// advert is an advertisement that entered the switch.
 type advert struct {
 	at       time.Duration
 	host     string
@@ -27,7 +27,7 @@ type advert struct {
 	priority uint8
 }
 
-// tape records what the routers of a lab say.
+// tape records the adverts and announcements in a lab.
 type tape struct {
 	sniffer *lab.Sniffer
 
@@ -59,7 +59,7 @@ func (t *tape) frame(f lab.Frame) {
 	}
 }
 
-// keepFrom forgets adverts before an instant, and all announcements.
+// keepFrom discards the adverts before from, and all announcements.
 func (t *tape) keepFrom(from time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -67,22 +67,22 @@ func (t *tape) keepFrom(from time.Duration) {
 	t.garps, t.late = map[netip.Addr]time.Duration{}, 0
 }
 
-// heard gives the adverts so far, in order.
+// heard returns the adverts so far, in order.
 func (t *tape) heard() []advert {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return slices.Clone(t.adverts)
 }
 
-// announced is when each address was announced first.
+// announced returns when each address was first announced.
 func (t *tape) announced() map[netip.Addr]time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return maps.Clone(t.garps)
 }
 
-// await looks every few milliseconds until fn is satisfied, which must not keep the adverts.
-// Instants come from the frames, so how often it looks is of no matter to them.
+// await polls every few milliseconds until fn returns true. fn must not retain the adverts. Times
+// come from the frames, so the polling interval does not affect them.
 func (t *tape) await(ctx context.Context, fn func([]advert) bool) error {
 	return attempt(func() {
 		until(ctx, 5*time.Millisecond, func() (bool, string) {
@@ -93,7 +93,7 @@ func (t *tape) await(ctx context.Context, fn func([]advert) bool) error {
 	})
 }
 
-// find gives the first advert that is meant; one without a host: there is none.
+// find returns the first matching advert, or the zero advert if there is none.
 func find(all []advert, is func(advert) bool) advert {
 	if at := slices.IndexFunc(all, is); at >= 0 {
 		return all[at]
@@ -101,20 +101,19 @@ func find(all []advert, is func(advert) bool) advert {
 	return advert{}
 }
 
-// lateness is by how much the sniffer's reading lagged behind the kernel at
-// most; the instants are the kernel's all the same.
+// lateness returns the sniffer's maximum lag behind the kernel. It does not affect the recorded
+// times, which are the kernel's.
 func (t *tape) lateness() time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.late
 }
 
-// pause stops the sniffer. Frames that it was too slow for spoil what was
-// measured by it: that is an error.
+// pause stops the sniffer. Dropped frames invalidate its measurements, so they are an error.
 func (t *tape) pause() error {
 	drops, err := t.sniffer.Stop()
 	if drops > 0 {
-		err = errors.Join(err, fmt.Errorf("the sniffer lost %d frames: these figures are worth nothing", drops))
+		err = errors.Join(err, fmt.Errorf("the sniffer lost %d frames: these figures are invalid", drops))
 	}
 	return err
 }

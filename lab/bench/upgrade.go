@@ -16,7 +16,7 @@ func upgrade(ctx context.Context, b *bench, s setup) {
 			client := y.client(ctx)
 			y.settled(ctx)
 			for range y.times(3, 20, 40) {
-				within(ctx, 2*patience, func(ctx context.Context) { y.upgradeHolder(ctx, client) })
+				within(ctx, 2*waitTimeout, func(ctx context.Context) { y.upgradeHolder(ctx, client) })
 			}
 		})
 	})

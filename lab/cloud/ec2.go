@@ -21,10 +21,10 @@ type Interface struct {
 	Subnet string
 	V4, V6 netip.Prefix // the subnet's networks
 	First  netip.Addr   // the primary private address
-	Slots  int          // how many IPv4 addresses it takes, the first included; 0 is 60
+	Slots  int          // maximum number of IPv4 addresses, including the first; 0 means 60
 }
 
-// EC2 answers the calls that move private addresses. Its roles' credentials are temporary.
+// EC2 is a mock of the API calls that move private addresses. Its role credentials are temporary.
 type EC2 struct {
 	Fabric
 	Region string
@@ -40,15 +40,15 @@ func NewEC2(interfaces ...Interface) *EC2 {
 	e := &EC2{Region: "eu-central-1", Role: "keepmesh", interfaces: interfaces}
 	e.keys.renew(time.Hour)
 	for _, i := range interfaces {
-		e.moves = append(e.moves, Move{Address: i.First, To: i.ID}) // since ever
+		e.moves = append(e.moves, Move{Address: i.First, To: i.ID}) // assigned from the start
 	}
 	return e
 }
 
-// Deny takes the right to make a call away.
+// Deny revokes the permission for the given calls.
 func (e *EC2) Deny(calls ...string) { e.mu.Lock(); e.denied = calls; e.mu.Unlock() }
 
-// Renew gives the role new credentials for a while. The former ones are void.
+// Renew gives the role new credentials that are valid for lasts, and invalidates the previous ones.
 func (e *EC2) Renew(lasts time.Duration) { e.mu.Lock(); e.keys.renew(lasts); e.mu.Unlock() }
 
 type ec2Error struct {
@@ -68,7 +68,7 @@ func (e *ec2Error) answer() (int, string) {
 
 func escaped(s string) string {
 	var b strings.Builder
-	_ = xml.EscapeText(&b, []byte(s)) // a Builder takes all
+	_ = xml.EscapeText(&b, []byte(s)) // writing to a Builder cannot fail
 	return b.String()
 }
 
@@ -96,7 +96,7 @@ func (e *EC2) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	})
 }
 
-// call carries a call out, with e.mu held.
+// call executes a call, with e.mu held.
 func (e *EC2) call(r *http.Request, body, action string, form url.Values) (string, error) {
 	if err := e.keys.verify(r, body, e.Region, "ec2"); err != nil {
 		return "", err
@@ -118,7 +118,7 @@ func (e *EC2) call(r *http.Request, body, action string, form url.Values) (strin
 	return e.change(do, form)
 }
 
-// list reads the parameters NAME.1, NAME.2 and so on. Others are an error: EC2 ignores none.
+// list reads the parameters NAME.1, NAME.2 and so on. Other parameters are an error, as in EC2.
 func list(form url.Values, name string) (values []string) {
 	for i := 1; form.Has(fmt.Sprintf("%s.%d", name, i)); i++ {
 		values = append(values, form.Get(fmt.Sprintf("%s.%d", name, i)))
@@ -136,7 +136,8 @@ func only(form url.Values, names ...string) error {
 	return nil
 }
 
-// named finds an interface and the addresses that a call is about, which may have options.
+// named returns the interface and the addresses that a call refers to. options are its other
+// allowed parameters.
 func (e *EC2) named(form url.Values, parameter string, options ...string) (*Interface, []netip.Addr, error) {
 	if err := only(form, append(options, "NetworkInterfaceId", parameter)...); err != nil {
 		return nil, nil, err
@@ -167,7 +168,7 @@ func (e *EC2) primary(a netip.Addr) bool {
 // take assigns addresses of one family to an interface, all or none.
 func (e *EC2) take(to *Interface, addresses []netip.Addr, subnet netip.Prefix, reassign bool) error {
 	count := 0
-	for _, a := range e.addresses(to.ID, e.told) {
+	for _, a := range e.addresses(to.ID, e.assigned) {
 		if a.Is4() == subnet.Addr().Is4() && !slices.Contains(addresses, a) {
 			count++
 		}
@@ -176,7 +177,7 @@ func (e *EC2) take(to *Interface, addresses []netip.Addr, subnet netip.Prefix, r
 		return refuse("PrivateIpAddressLimitExceeded", "Number of private addresses will exceed limit.")
 	}
 	for _, a := range addresses {
-		at := e.told(a)
+		at := e.assigned(a)
 		switch {
 		case !subnet.Contains(a):
 			return refuse("InvalidParameterValue", "Address does not fall within the subnet's address range")
@@ -193,7 +194,7 @@ func (e *EC2) take(to *Interface, addresses []netip.Addr, subnet netip.Prefix, r
 // release takes addresses away from an interface that has them, all or none.
 func (e *EC2) release(from *Interface, addresses []netip.Addr) error {
 	for _, a := range addresses {
-		if e.told(a) != from.ID || e.primary(a) {
+		if e.assigned(a) != from.ID || e.primary(a) {
 			return refuse("InvalidParameterValue", "Some of the specified addresses are not assigned to interface %s", from.ID)
 		}
 	}
@@ -203,8 +204,8 @@ func (e *EC2) release(from *Interface, addresses []netip.Addr) error {
 	return nil
 }
 
-// change is a call that assigns addresses to an interface, or takes them away. In its answer ID
-// stands for the interface, and ITEMS for the addresses.
+// change describes a call that assigns or unassigns an interface's addresses. In its reply
+// template, ID stands for the interface and ITEMS for the addresses.
 type change struct {
 	assigns      bool
 	parameter    string
@@ -268,7 +269,7 @@ func (e *EC2) describe(form url.Values) (string, error) {
 	return "<networkInterfaceSet>" + b.String() + "</networkInterfaceSet>", nil
 }
 
-// attribute gives what a filter compares with.
+// attribute returns the values that a filter is compared with.
 func (e *EC2) attribute(i Interface, name string) (values []string, err error) {
 	switch name {
 	case "subnet-id":

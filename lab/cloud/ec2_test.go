@@ -25,9 +25,9 @@ func region() *EC2 {
 
 type call []any
 
-// The service model in botocore judges the fake: what it sends is taken, and what it gets is
-// what it expects.
-func TestBotocoreKnowsThisEC2(t *testing.T) {
+// botocore's service model validates the mock: the mock accepts its requests, and it parses the
+// mock's replies as expected.
+func TestBotocoreAcceptsTheEC2Mock(t *testing.T) {
 	if !testnet.Alone(t) {
 		return
 	}
@@ -89,8 +89,8 @@ func TestBotocoreKnowsThisEC2(t *testing.T) {
 	commandLine(t, e, api.URL, metadata.URL)
 }
 
-// commandLine has Amazon's own client move an address, as keepalived's users do. It has another
-// botocore inside, and is ten times as large as the one above, so CI goes without it.
+// commandLine moves an address with Amazon's own CLI, as keepalived's users do. The CLI bundles
+// another botocore and is ten times as large as the one above, so CI does not install it.
 func commandLine(t *testing.T, e *EC2, api, metadata string) {
 	t.Helper()
 	const program = "/usr/bin/aws"

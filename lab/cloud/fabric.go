@@ -1,9 +1,9 @@
-// Package cloud has servers that answer like the APIs of clouds, for tests of whatever moves
-// addresses there: EC2 with its metadata service, and Hetzner Cloud. They are judged by the
-// providers' own clients. Serve their handlers in a host of a lab, or on loopback.
+// Package cloud has mock cloud APIs for testing code that moves addresses: EC2 with its metadata
+// service, and Hetzner Cloud. They are validated against the providers' own clients. Serve their
+// handlers in a lab host or on loopback.
 //
-// What they do not know is how the clouds behave: how long a change takes, and which reads are
-// stale when. A test says so with Slow, Stale and Break.
+// The mocks do not model how long a change takes in a real cloud, or when reads are stale. A test
+// sets that with Slow, Stale and Break.
 package cloud
 
 import (
@@ -22,22 +22,22 @@ import (
 	"github.com/keepmesh/keepmesh/lab/script"
 )
 
-// Move is one change of an address's place. An empty name is nobody's.
+// Move is one change of an address's assignment. An empty name means unassigned.
 type Move struct {
 	Address  netip.Addr
 	From, To string
-	At       time.Time // when the API was told
+	At       time.Time // when the API received the change
 	Arrives  time.Time // when the network follows
 }
 
-// Fabric knows where each address is: as the API was told last, as it says when it is asked,
-// and as the network delivers packets.
+// Fabric tracks three views of each address: its last assignment through the API, what API reads
+// return, and where the network delivers its packets.
 type Fabric struct {
 	mu      sync.Mutex
 	moves   []Move
 	slow    time.Duration
 	stale   time.Duration
-	frozen  time.Time // reads show what was true then; zero: they go on
+	frozen  time.Time // reads return the state at this time; zero: not frozen
 	deliver func(Move)
 	faults  []Fault
 	calls   []Call
@@ -49,28 +49,28 @@ type Call struct {
 	At   time.Time
 }
 
-// Fault is what goes wrong with calls, beside their answer.
+// Fault describes how calls fail.
 type Fault struct {
-	Call    string        // whose: AssignPrivateIpAddresses, "POST assign" and the like; "" is every call's
-	Times   int           // for how many of them; 0 is until Mend
-	Delay   time.Duration // before the call is carried out
-	Made    bool          // it is carried out all the same
-	Mute    bool          // no answer
-	Status  int           // answer with this status, and what follows; 0 is the usual answer
+	Call    string        // the affected call, such as AssignPrivateIpAddresses or "POST assign"; "" means all
+	Times   int           // how many calls are affected; 0 means until Mend
+	Delay   time.Duration // before the call is executed
+	Made    bool          // the call takes effect despite the fault
+	Mute    bool          // no reply
+	Status  int           // reply with this status, Code and Message; 0 means the normal reply
 	Code    string
 	Message string
 }
 
-// Slow has the network follow a change of the API after a while.
+// Slow makes the network follow API changes after a delay.
 func (f *Fabric) Slow(d time.Duration) { f.mu.Lock(); f.slow = d; f.mu.Unlock() }
 
-// Stale has reads show what was true a while ago.
+// Stale makes reads return the state of d ago.
 func (f *Fabric) Stale(d time.Duration) { f.mu.Lock(); f.stale = d; f.mu.Unlock() }
 
-// Freeze has reads show for good what is true now.
+// Freeze makes all later reads return the current state.
 func (f *Fabric) Freeze() { f.mu.Lock(); f.frozen = time.Now(); f.mu.Unlock() }
 
-// Break adds a fault. The first that fits a call counts.
+// Break adds a fault. The first fault that matches a call applies.
 func (f *Fabric) Break(fault Fault) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -81,7 +81,8 @@ func (f *Fabric) Break(fault Fault) {
 // Mend removes all injected faults.
 func (f *Fabric) Mend() { f.mu.Lock(); f.faults = nil; f.mu.Unlock() }
 
-// Deliver has fn called whenever the network has followed a change, in a goroutine of its own.
+// Deliver registers fn to be called, in its own goroutine, whenever the network has followed a
+// change.
 func (f *Fabric) Deliver(fn func(Move)) { f.mu.Lock(); f.deliver = fn; f.mu.Unlock() }
 
 // Put moves an address as the provider's console does, without a call.
@@ -96,7 +97,7 @@ func (f *Fabric) Put(address netip.Addr, to string) {
 func (f *Fabric) Holder(address netip.Addr) string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.told(address)
+	return f.assigned(address)
 }
 
 // Moves returns all moves so far, oldest first.
@@ -116,7 +117,7 @@ func (f *Fabric) Calls() []Call {
 // put is Put with f.mu held.
 func (f *Fabric) put(address netip.Addr, to string) {
 	now := time.Now()
-	move := Move{Address: address, From: f.told(address), To: to, At: now, Arrives: now.Add(f.slow)}
+	move := Move{Address: address, From: f.assigned(address), To: to, At: now, Arrives: now.Add(f.slow)}
 	if move.From == to {
 		return
 	}
@@ -126,13 +127,13 @@ func (f *Fabric) put(address netip.Addr, to string) {
 	}
 }
 
-// before is where an address was some time ago, by what the API was told.
+// before returns where the API had an address assigned some time ago.
 func (f *Fabric) before(address netip.Addr, ago time.Duration) string {
 	until := time.Now().Add(-ago)
 	return f.last(address, func(m Move) bool { return !m.At.After(until) })
 }
 
-// delivered is where the network has an address.
+// delivered returns where the network delivers an address.
 func (f *Fabric) delivered(address netip.Addr) string {
 	now := time.Now()
 	return f.last(address, func(m Move) bool { return !m.Arrives.After(now) })
@@ -147,7 +148,7 @@ func (f *Fabric) last(address netip.Addr, counts func(Move) bool) string {
 	return ""
 }
 
-// addresses are those that are at a place by one of the two above, in order.
+// addresses returns the sorted addresses that are at a place according to the view where.
 func (f *Fabric) addresses(at string, where func(netip.Addr) string) (found []netip.Addr) {
 	for _, m := range f.moves {
 		if !slices.Contains(found, m.Address) && where(m.Address) == at {
@@ -158,7 +159,7 @@ func (f *Fabric) addresses(at string, where func(netip.Addr) string) (found []ne
 	return found
 }
 
-// shown is where reads of the API say that an address is.
+// shown returns where API reads show an address.
 func (f *Fabric) shown(address netip.Addr) string {
 	if !f.frozen.IsZero() {
 		return f.before(address, time.Since(f.frozen))
@@ -166,10 +167,10 @@ func (f *Fabric) shown(address netip.Addr) string {
 	return f.before(address, f.stale)
 }
 
-// told is where the API was told last to have it.
-func (f *Fabric) told(address netip.Addr) string { return f.before(address, 0) }
+// assigned returns the address's last assignment through the API.
+func (f *Fabric) assigned(address netip.Addr) string { return f.before(address, 0) }
 
-// arrived notes a call, and returns the fault that it meets.
+// arrived records a call, and returns the fault that applies to it.
 func (f *Fabric) arrived(name string) Fault {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -184,11 +185,11 @@ func (f *Fabric) arrived(name string) Fault {
 	return Fault{}
 }
 
-// serve carries out a call, unless a fault prevents it, and answers. The answers of fail and do
-// are a status and a text.
+// serve executes a call, unless a fault prevents it, and writes the reply. fail and do return a
+// status and a body.
 func (f *Fabric) serve(w http.ResponseWriter, r *http.Request, name string, fail func(Fault) (int, string), do func() (int, string)) {
 	fault := f.arrived(name)
-	time.Sleep(fault.Delay) // also where the client has left: the provider has the request
+	time.Sleep(fault.Delay) // even if the client has left, since the provider has the request
 	var status int
 	var text string
 	if fault.Made || fault.Status == 0 && !fault.Mute {
@@ -204,11 +205,11 @@ func (f *Fabric) serve(w http.ResponseWriter, r *http.Request, name string, fail
 		status, text = fail(fault)
 	}
 	w.WriteHeader(status)
-	_, _ = io.WriteString(w, text) // whoever has left needs no answer
+	_, _ = io.WriteString(w, text) // the client may have left
 }
 
-// Trusting runs the tests of a package, for whose process the certificate of httptest's
-// servers is one of the system's.
+// Trusting runs a package's tests with the certificate of httptest's servers among the process's
+// system roots.
 func Trusting(run func() int) int {
 	dir := script.Must(os.MkdirTemp("", "trust-"))
 	defer os.RemoveAll(dir)

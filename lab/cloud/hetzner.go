@@ -12,14 +12,13 @@ import (
 	"time"
 )
 
-// FloatingIP is an address of a project, or a network of IPv6.
+// FloatingIP is a project's IPv4 address or IPv6 network.
 type FloatingIP struct {
 	ID int
 	IP netip.Prefix
 }
 
-// Hetzner answers the calls of the Cloud API that move floating IPs. Places are the numbers of
-// servers.
+// Hetzner is a mock of the Cloud API calls that move floating IPs. Its places are server IDs.
 type Hetzner struct {
 	Fabric
 	Token    string // may write
@@ -59,15 +58,15 @@ type hetznerProblem struct {
 
 const rateLimit = 3600
 
-// NewHetzner makes a project with these servers and floating IPs, which nobody has.
+// NewHetzner creates a project with these servers and unassigned floating IPs.
 func NewHetzner(servers []int, ips ...FloatingIP) *Hetzner {
 	return &Hetzner{Token: "rw-" + strings.Repeat("t0ken", 12), ReadOnly: "ro-" + strings.Repeat("t0ken", 12), servers: servers, ips: ips, left: rateLimit}
 }
 
-// Limit leaves the project so many requests for now.
+// Limit sets the number of requests that remain in the project's rate limit.
 func (h *Hetzner) Limit(left int) { h.mu.Lock(); h.left = left; h.mu.Unlock() }
 
-// Metadata is the service of a server.
+// Metadata returns a server's metadata service.
 func (h *Hetzner) Metadata(server int) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h.serve(w, r, "metadata", func(f Fault) (int, string) { return f.Status, f.Message }, func() (int, string) {
@@ -119,7 +118,7 @@ func problem(code, message string) *hetznerProblem {
 	return &hetznerProblem{Code: code, Message: message, Details: struct{}{}}
 }
 
-// call carries a call out, with h.mu held.
+// call executes a call, with h.mu held.
 func (h *Hetzner) call(r *http.Request, path []string, body []byte) (int, any) {
 	token, _ := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 	switch {
@@ -213,7 +212,7 @@ func (h *Hetzner) list(r *http.Request) (int, any) {
 	}}}
 }
 
-// act begins an action. One that is running locks its floating IP.
+// act starts an action. A running action locks its floating IP.
 func (h *Hetzner) act(ip FloatingIP, command string, body []byte) (int, any) {
 	if slices.ContainsFunc(h.actions, func(a *action) bool { return a.ip == ip.ID && a.now().Status == "running" }) {
 		return refused(http.StatusLocked, "locked", "The resource you are trying to access is locked by another action")
@@ -227,7 +226,7 @@ func (h *Hetzner) act(ip FloatingIP, command string, body []byte) (int, any) {
 		if err := json.Unmarshal(body, &ask); err != nil || !slices.Contains(h.servers, ask.Server) {
 			return refused(http.StatusUnprocessableEntity, "invalid_input", "invalid input in field 'server'")
 		}
-		if to = strconv.Itoa(ask.Server); to == h.told(ip.IP.Addr()) {
+		if to = strconv.Itoa(ask.Server); to == h.assigned(ip.IP.Addr()) {
 			return refused(http.StatusUnprocessableEntity, "floating_ip_assigned", "The floating IP is already assigned")
 		}
 	case "unassign":

@@ -12,8 +12,8 @@ import (
 	"github.com/keepmesh/keepmesh/lab/testnet"
 )
 
-// Hetzner's own clients judge the fake.
-func TestHetznersClientsKnowThisAPI(t *testing.T) {
+// Hetzner's own clients validate the mock.
+func TestHetznersClientsAcceptTheMock(t *testing.T) {
 	if !testnet.Alone(t) {
 		return
 	}

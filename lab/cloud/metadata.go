@@ -16,12 +16,12 @@ import (
 	"time"
 )
 
-// Metadata is the service of the instance that has an interface. It speaks version 2 alone:
-// each question needs a session, which somebody got by PUT.
+// Metadata returns the metadata service of the instance with the given interface. It supports only
+// IMDSv2, in which each request needs a session token from a PUT.
 func (e *EC2) Metadata(id string) http.Handler {
 	at := slices.IndexFunc(e.interfaces, func(i Interface) bool { return i.ID == id })
 	if at < 0 {
-		panic("no interface " + id) // a mistake of the test
+		panic("no interface " + id) // a bug in the test
 	}
 	var mu sync.Mutex
 	sessions := map[string]time.Time{}
@@ -51,7 +51,7 @@ func (e *EC2) Metadata(id string) http.Handler {
 	})
 }
 
-// metadata is all that the service knows, with e.mu held.
+// metadata returns all of the service's entries, with e.mu held.
 func (e *EC2) metadata(i Interface) map[string]string {
 	var v4, v6 []string
 	for _, a := range e.addresses(i.ID, e.delivered) {
@@ -99,13 +99,13 @@ type keys struct {
 }
 
 func (k *keys) renew(lasts time.Duration) {
-	// The characters of base64 that a URL has to escape are among those of the real ones.
+	// Like real credentials, these contain the base64 characters that a URL must escape.
 	*k = keys{"ASIA" + rand.Text()[:16], rand.Text() + "/+" + rand.Text(), "IQoJ" + rand.Text() + "/+=" + strings.Repeat(rand.Text(), 30), time.Now().Add(lasts)}
 }
 
 const skew = 5 * time.Minute // by how much the clocks of client and server may differ
 
-// verify judges Signature Version 4 by what the request says of itself.
+// verify checks a request's Signature Version 4, using the scope and headers that it declares.
 func (k *keys) verify(r *http.Request, body, region, service string) error {
 	const scheme = "AWS4-HMAC-SHA256"
 	said, ok := strings.CutPrefix(r.Header.Get("Authorization"), scheme+" ")
@@ -150,7 +150,7 @@ func (k *keys) verify(r *http.Request, body, region, service string) error {
 	}
 	want := hex.EncodeToString(mac(key, strings.Join([]string{scheme, date, scope, hex.EncodeToString(hash[:])}, "\n")))
 	if part["Signature"] != want {
-		// AWS shows what it expected to be signed, and so the session token.
+		// AWS returns the canonical request, which includes the session token.
 		return &ec2Error{http.StatusForbidden, "SignatureDoesNotMatch", "The request signature we calculated does not match the signature you provided. The Canonical String for this request should have been '" + strings.Join(canonical, "\n") + "'"}
 	}
 	return nil

@@ -1,4 +1,4 @@
-// Package testlog is what a test reads while somebody still writes it.
+// Package testlog provides a log that a test can read while it is still being written.
 package testlog
 
 import (
@@ -7,8 +7,8 @@ import (
 	"sync"
 )
 
-// Log keeps all that is written to it, and shows it at once where KEEPMESH_TEST_LOG is
-// set. The zero Log is empty and ready for use.
+// Log stores everything that is written to it, and also prints it if KEEPMESH_TEST_LOG is set. The
+// zero Log is empty and ready for use.
 type Log struct {
 	mu   sync.Mutex
 	text strings.Builder

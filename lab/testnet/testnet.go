@@ -1,5 +1,5 @@
-// Package testnet gives the tests of a package a network namespace in which keepalived
-// runs, to ask it what the package has to do. Whole hosts are those of package lab.
+// Package testnet gives a package's tests a network namespace in which to run keepalived as the
+// reference for the expected behaviour. For whole hosts, use package lab.
 package testnet
 
 import (
@@ -18,9 +18,9 @@ import (
 // made counts the namespaces of this process.
 var made atomic.Int32
 
-// ForKeepalived makes a network namespace that ends with the test, and returns its name
-// for `ip netns`. It has lo, and eth0 with the address 10.77.0.1/24. The test is skipped
-// where keepalived or such a namespace cannot be had; with HA_REQUIRE=all it fails.
+// ForKeepalived creates a network namespace that is removed at the end of the test, and returns its
+// name for `ip netns`. It has lo, and eth0 with the address 10.77.0.1/24. The test is skipped if
+// keepalived or such a namespace is not available. With HA_REQUIRE=all it fails instead.
 func ForKeepalived(t *testing.T) (netns string) {
 	t.Helper()
 	if _, err := exec.LookPath("keepalived"); err != nil {
@@ -63,12 +63,12 @@ func ip(command string) error {
 	return nil
 }
 
-// aloneVariable tells a test that it is the one that Alone has started.
+// aloneVariable tells a test that Alone has started it.
 const aloneVariable = "KEEPMESH_TEST_ALONE"
 
-// Alone runs a test once more in a network namespace that has loopback and no way out, and
-// there returns true. The caller returns where it is false. Programs of others run so: whatever
-// they do by default, they reach nobody. The test has to be one of the top level.
+// Alone reruns a top-level test in a network namespace that has only loopback, and returns true
+// there. The caller must return if the result is false. Tests run third-party programs this way, so
+// that these cannot reach any other host, whatever their defaults are.
 func Alone(t *testing.T) bool {
 	t.Helper()
 	if os.Getenv(aloneVariable) == t.Name() {
@@ -104,7 +104,7 @@ func Alone(t *testing.T) bool {
 	return false
 }
 
-// Missing skips a test for what the machine lacks, or fails it with HA_REQUIRE=all.
+// Missing skips a test because the machine lacks something, or fails it with HA_REQUIRE=all.
 func Missing(t *testing.T, what string, err error) {
 	t.Helper()
 	if os.Getenv("HA_REQUIRE") == "all" {
@@ -113,8 +113,8 @@ func Missing(t *testing.T, what string, err error) {
 	t.Skipf("%s: %v", what, err)
 }
 
-// Python runs a script by Debian's own interpreter, which alone knows Debian's modules, and
-// returns what it prints. It needs a module, which a package has.
+// Python runs a script with Debian's interpreter, the only one that sees Debian's modules, and
+// returns its output. The script requires the given module, which a Debian package provides.
 func Python(t *testing.T, module, script string, env []string, args ...string) []byte {
 	t.Helper()
 	const interpreter = "/usr/bin/python3"
@@ -122,7 +122,7 @@ func Python(t *testing.T, module, script string, env []string, args ...string) [
 		Missing(t, "install python3-"+module+" "+string(out), err)
 	}
 	cmd := exec.Command(interpreter, append([]string{script}, args...)...)
-	// Nothing of this machine's own settings counts.
+	// Ignore this machine's own settings.
 	cmd.Env = append([]string{"PATH=/usr/bin:/bin", "HOME=" + t.TempDir(), "LC_ALL=C.UTF-8", "PYTHONDONTWRITEBYTECODE=1"}, env...)
 	var said strings.Builder
 	cmd.Stderr = &said

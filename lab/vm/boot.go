@@ -22,47 +22,47 @@ import (
 // DefaultMemory is the guest's memory in MiB. Its root file system is a part of it.
 const DefaultMemory = 768
 
-// bootAllowance is what a guest may take for its start beside its timeout.
+// bootAllowance is the boot time that a guest gets in addition to its timeout.
 const bootAllowance = 2 * time.Minute
 
 // Options describes the program that a guest runs.
 type Options struct {
 	Argv    []string      // the program to run, by absolute path; it is copied
-	Dir     string        // its working folder, made if missing
+	Dir     string        // its working directory, created if missing
 	Env     []string      // its environment, to which PATH, HOME and InsideVariable are added
-	Copy    []string      // files and folders that the guest has at the same absolute path
+	Copy    []string      // files and directories to copy to the same absolute path in the guest
 	Tools   []string      // more programs of the machine, by name
-	Keep    string        // a folder whose files come back from the guest; default none
+	Keep    string        // a directory whose files are copied back from the guest; default none
 	Memory  int           // MiB; default DefaultMemory
 	Timeout time.Duration // from the start of the program; default none
 	Output  io.Writer     // of the program and of the kernel
 }
 
-// Check says why this machine cannot run guests, if so.
+// Check returns the reason why this machine cannot run guests, or nil.
 func Check(ctx context.Context) error {
 	return script.Attempt(func() {
-		means(ctx)
+		prerequisites(ctx)
 		requiredPrograms(nil)
 	})
 }
 
-// means are qemu and a kernel for it, and the folder that has the kernel.
-func means(ctx context.Context) (qemu string, k Kernel, cache string) {
+// prerequisites finds qemu and a kernel for it, and the kernel's cache directory.
+func prerequisites(ctx context.Context) (qemu string, k Kernel, cache string) {
 	qemu, err := exec.LookPath("qemu-system-x86_64")
 	script.Checkf(err, "no qemu on this machine, install qemu-system-x86")
 	cache = script.Must(CacheDir())
 	return qemu, script.Must(FindKernel(ctx, cache)), cache
 }
 
-// Boot runs a program in a guest of its own and returns its exit code, 128 and
-// more after a signal. An error means that the program's end is not known.
+// Boot runs a program in its own guest and returns its exit code, or 128 plus the signal number. An
+// error means that the program's result is unknown.
 func Boot(ctx context.Context, opts Options) (code int, err error) {
 	err = script.Attempt(func() { code = boot(ctx, opts) })
 	return code, err
 }
 
 func boot(ctx context.Context, opts Options) int {
-	qemu, kernel, cache := means(ctx)
+	qemu, kernel, cache := prerequisites(ctx)
 	defer takeSlot(ctx, cache).Close()
 	dir := script.Must(os.MkdirTemp("", "keepmesh-vm-"))
 	defer os.RemoveAll(dir)
@@ -79,8 +79,8 @@ func boot(ctx context.Context, opts Options) int {
 	return readResult(result, opts.Keep)
 }
 
-// runQemu returns when the guest has ended. It ends with this process: the parent-death signal
-// hangs on the thread that started it, which therefore stays.
+// runQemu returns when the guest has exited. qemu dies with this process. The parent-death signal
+// is tied to the thread that started qemu, so that thread stays locked.
 func runQemu(ctx context.Context, qemu string, k Kernel, initrd, result string, opts Options) error {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -99,13 +99,13 @@ func runQemu(ctx context.Context, qemu string, k Kernel, initrd, result string, 
 	}
 	cmd := exec.CommandContext(ctx, qemu, args...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
-	// For the case that the guest never came to speak.
+	// Keep the output, in case the guest never reports a result.
 	var guest, own bytes.Buffer
 	cmd.Stdout, cmd.Stderr = io.MultiWriter(opts.Output, &guest), &own
 	err := cmd.Run()
 	last := guest.String()[max(0, guest.Len()-2000):] + own.String()
 	if cause := context.Cause(ctx); cause != nil {
-		return fmt.Errorf("%w; it said last:\n%s", cause, last)
+		return fmt.Errorf("%w; its last output was:\n%s", cause, last)
 	}
 	if err != nil {
 		return fmt.Errorf("qemu: %w:\n%s", err, last)
@@ -113,12 +113,11 @@ func runQemu(ctx context.Context, qemu string, k Kernel, initrd, result string, 
 	return nil
 }
 
-// AccelVariable chooses qemu's accelerator. A machine that is virtual itself may have a /dev/kvm on
-// which no guest ever starts, so that emulation is the default.
+// AccelVariable selects qemu's accelerator. Emulation is the default, because a machine that is
+// itself virtual may have a /dev/kvm on which no guest ever starts.
 const AccelVariable = "KEEPMESH_VM_ACCEL"
 
-// readResult reads what the guest's init wrote at its end, and writes the files that
-// are to be kept.
+// readResult reads the result that the guest's init wrote, and writes the files to be kept.
 func readResult(file, keep string) int {
 	var r result
 	if json.Unmarshal(script.Must(os.ReadFile(file)), &r) != nil {
@@ -135,8 +134,7 @@ func readResult(file, keep string) int {
 // guestsAtOnce is how many guests a machine runs side by side.
 const guestsAtOnce = 2
 
-// takeSlot waits for one of the places that guests have on this machine. Closing the file gives
-// it back.
+// takeSlot waits for one of this machine's guest slots. Closing the file releases it.
 func takeSlot(ctx context.Context, cache string) *os.File {
 	script.Check(os.MkdirAll(cache, 0o755))
 	tick := time.NewTicker(200 * time.Millisecond)
@@ -152,7 +150,7 @@ func takeSlot(ctx context.Context, cache string) *os.File {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			script.Checkf(context.Cause(ctx), "waiting for one of %d places for guests", guestsAtOnce)
+			script.Checkf(context.Cause(ctx), "waiting for one of %d guest slots", guestsAtOnce)
 		}
 	}
 }

@@ -19,9 +19,9 @@ const (
 	typeSymlink = 0o120000
 )
 
-// archive writes a newc cpio archive, the form the kernel unpacks as its
-// first root. Parents are made as needed, and a name is written once: the
-// first wins. What cannot be read ends the script that writes it.
+// archive writes a newc cpio archive, which the kernel unpacks as its initial root. Parent
+// directories are created as needed, and only the first write of a name counts. A read error aborts
+// the calling script.
 type archive struct {
 	w       *bufio.Writer
 	written int64
@@ -98,7 +98,7 @@ func (a *archive) pad() {
 	}
 }
 
-// close writes the trailer, and reports the first error of writing.
+// close writes the trailer, and returns the first write error.
 func (a *archive) close() error {
 	a.header("TRAILER!!!", 0, 0, 0, 0)
 	return a.w.Flush()

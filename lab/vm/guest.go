@@ -15,13 +15,13 @@ import (
 	"github.com/keepmesh/keepmesh/lab/script"
 )
 
-// The guest's serial ports. To the second one its init writes a result.
+// The guest's serial ports. Its init writes the result to the second one.
 const (
 	outputPort = "/dev/ttyS0"
 	resultPort = "/dev/ttyS1"
 )
 
-// result is how the program has ended, and the files that are to be kept.
+// result holds the program's exit code and the files to be kept.
 type result struct {
 	Code  int
 	Files map[string][]byte
@@ -36,7 +36,7 @@ func Main() {
 	code, keep := 125, ""
 	complain(script.Attempt(func() { guestInit(&code, &keep) }))
 	complain(script.Attempt(func() { report(code, keep) }))
-	// qemu ends instead of rebooting (-no-reboot).
+	// qemu exits instead of rebooting (-no-reboot).
 	unix.Sync()
 	_ = unix.Reboot(unix.LINUX_REBOOT_CMD_RESTART)
 	select {}
@@ -61,7 +61,8 @@ var mounts = []mountPoint{
 	{"bpf", "/sys/fs/bpf", "bpf", ""},
 }
 
-// guestInit prepares the guest, runs the job and sets its exit code, and what is to be kept.
+// guestInit prepares the guest and runs the job. It sets the job's exit code and the directory to
+// keep.
 func guestInit(code *int, keep *string) {
 	for _, m := range mounts {
 		script.Check(os.MkdirAll(m.target, 0o755))
@@ -88,7 +89,7 @@ func guestInit(code *int, keep *string) {
 	*code = runJob(j, out)
 }
 
-// openPort opens a serial port that passes bytes as they are.
+// openPort opens a serial port in raw mode.
 func openPort(name string) *os.File {
 	fd, err := unix.Open(name, unix.O_RDWR|unix.O_NOCTTY|unix.O_CLOEXEC, 0)
 	script.Checkf(err, "opening %s", name)
@@ -102,7 +103,7 @@ func openPort(name string) *os.File {
 	return os.NewFile(uintptr(fd), name)
 }
 
-// runJob runs the job and, meanwhile, buries every orphan of the guest.
+// runJob runs the job, and reaps the guest's orphans in the meantime.
 func runJob(j job, out *os.File) int {
 	null := script.Must(os.OpenFile(os.DevNull, os.O_RDWR, 0))
 	pid, err := syscall.ForkExec(j.Argv[0], j.Argv, &syscall.ProcAttr{
@@ -125,7 +126,7 @@ func runJob(j job, out *os.File) int {
 	}
 }
 
-// report tells the machine the result. A guest that cannot is taken for one that died.
+// report sends the result to the machine. A guest that fails to do so counts as dead.
 func report(code int, keep string) {
 	r := result{code, map[string][]byte{}}
 	if keep != "" {

@@ -17,8 +17,7 @@ import (
 	"github.com/keepmesh/keepmesh/lab/script"
 )
 
-// required are the programs without which a guest is not worth booting, each
-// with the Debian package that has it.
+// required maps the programs that every guest needs to their Debian packages.
 var required = map[string]string{
 	"dash":       "dash",
 	"ip":         "iproute2",
@@ -27,13 +26,13 @@ var required = map[string]string{
 	"keepalived": "keepalived",
 }
 
-// welcome are programs and files that a guest has if the machine has them.
+// optional lists optional programs and files, which a guest gets if the machine has them.
 var (
-	welcome = []string{
+	optional = []string{
 		"bridge", "ss", "tc", "tcpdump", "ping", "genhash", "conntrack", "kill", "ps",
 		"cat", "sleep", "true", "false", "ls", "env", "date", "touch", "rm", "mkdir", "echo", "id", "logger", "sed", "grep",
 	}
-	welcomeFiles = []string{
+	optionalFiles = []string{
 		"/etc/protocols", "/etc/services", "/etc/ssl/openssl.cnf", "/etc/iproute2", "/usr/share/iproute2",
 		"/usr/share/doc/keepalived/samples",
 	}
@@ -46,10 +45,10 @@ const (
 	hosts = "127.0.0.1 localhost\n::1 localhost\n"
 )
 
-// systemPath is the PATH in the guest, and where its programs are sought.
+// systemPath is the PATH in the guest, and where its programs are looked up on the machine.
 const systemPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
-// job is what the init of the guest is told to do.
+// job is the work for the guest's init.
 type job struct {
 	Argv []string
 	Dir  string
@@ -57,7 +56,7 @@ type job struct {
 	Keep string
 }
 
-// jobFile is where it reads so.
+// jobFile is where the init reads its job.
 const jobFile = "/etc/keepmesh-vm.json"
 
 func writeImage(ctx context.Context, name string, k Kernel, opts Options) {
@@ -67,16 +66,16 @@ func writeImage(ctx context.Context, name string, k Kernel, opts Options) {
 	skeleton(a)
 	self := script.Must(os.Executable())
 	a.file("/init", self)
-	a.file("/usr/sbin/modprobe", k.Kmod) // it goes by the name
+	a.file("/usr/sbin/modprobe", k.Kmod) // kmod acts on the name that it is called by
 	a.symlink("/usr/bin/sh", "dash")
 	programs := requiredPrograms(opts.Tools)
-	for _, name := range welcome {
+	for _, name := range optional {
 		if file := find(name); file != "" {
 			programs = append(programs, file)
 		}
 	}
 	files := slices.Concat(programs, opts.Argv[:1], opts.Copy)
-	for _, name := range welcomeFiles {
+	for _, name := range optionalFiles {
 		if _, err := os.Stat(name); err == nil {
 			files = append(files, name)
 		}
@@ -94,8 +93,8 @@ func writeImage(ctx context.Context, name string, k Kernel, opts Options) {
 	script.Check(a.close())
 }
 
-// skeleton writes the folders and the files of /etc that every guest has.
-// Where the machine has /bin as a link to /usr/bin, so has the guest.
+// skeleton writes the directories and the files of /etc that every guest has. If the machine's /bin
+// is a link to /usr/bin, so is the guest's.
 func skeleton(a *archive) {
 	for _, dir := range []string{"/bin", "/sbin", "/lib", "/lib64"} {
 		if target, err := os.Readlink(dir); err == nil {
@@ -116,7 +115,7 @@ func skeleton(a *archive) {
 	a.text("/etc/hostname", "vm\n")
 }
 
-// requiredPrograms finds the programs of required and more by these names.
+// requiredPrograms finds the programs in required, and those named in more.
 func requiredPrograms(more []string) (files []string) {
 	var missing []string
 	names := append(slices.Sorted(maps.Keys(required)), more...)
@@ -137,7 +136,7 @@ func requiredPrograms(more []string) (files []string) {
 	return files
 }
 
-// find gives the file of a program, which may be named by its absolute path.
+// find returns the file of a program, which may be given by its absolute path.
 func find(name string) string {
 	if path.IsAbs(name) {
 		if _, err := os.Stat(name); err != nil {
@@ -154,8 +153,8 @@ func find(name string) string {
 	return ""
 }
 
-// add copies a file, or a folder with all in it. A symbolic link stays one,
-// and what it leads to is copied too.
+// add copies a file, or a directory recursively. A symbolic link stays a link, and its target is
+// copied too.
 func (a *archive) add(name string) {
 	err := filepath.WalkDir(name, func(file string, d fs.DirEntry, err error) error {
 		return script.Attempt(func() {
@@ -175,7 +174,7 @@ func (a *archive) add(name string) {
 	script.Checkf(err, "copying %s into the guest", name)
 }
 
-// libraries adds what the dynamic loader says that a program needs.
+// libraries adds the libraries that the dynamic loader lists for a program.
 func (a *archive) libraries(ctx context.Context, file string) {
 	out, err := exec.CommandContext(ctx, "ldd", file).Output()
 	if _, ok := errors.AsType[*exec.ExitError](err); ok {
@@ -189,9 +188,8 @@ func (a *archive) libraries(ctx context.Context, file string) {
 	}
 }
 
-// moduleFolders are the parts of the kernel's modules that a guest has, with
-// whatever these depend on. It has no disk and no card, so this is the network
-// and the algorithms that the network asks for.
+// moduleFolders are the kernel module directories that a guest gets, with their dependencies. It
+// has no disk or network card, so these are only the network stack and the algorithms that it uses.
 var moduleFolders = []string{
 	"kernel/net/", "kernel/drivers/net/", "kernel/crypto/", "kernel/lib/", "kernel/arch/x86/crypto/",
 }
@@ -200,7 +198,7 @@ var moduleFolders = []string{
 func writeModules(a *archive, k Kernel) {
 	files := script.Must(filepath.Glob(filepath.Join(k.Modules, "modules.*")))
 	deps := script.Must(os.ReadFile(filepath.Join(k.Modules, "modules.dep")))
-	for line := range strings.Lines(string(deps)) { // FILE: those that it depends on
+	for line := range strings.Lines(string(deps)) { // FILE: DEPENDENCIES
 		if slices.ContainsFunc(moduleFolders, func(dir string) bool { return strings.HasPrefix(line, dir) }) {
 			for _, file := range strings.Fields(strings.Replace(line, ":", "", 1)) {
 				files = append(files, filepath.Join(k.Modules, file))

@@ -15,18 +15,18 @@ import (
 // kernelPackage depends on the newest kernel of its kind.
 const kernelPackage = "linux-image-cloud-amd64"
 
-// CacheVariable names the folder for kernels, in place of .cache/vm of the repository.
+// CacheVariable names the directory for kernels, instead of the repository's .cache/vm.
 const CacheVariable = "KEEPMESH_VM_CACHE"
 
 // Kernel is a kernel with its modules, unpacked.
 type Kernel struct {
 	Version string // as uname -r says
 	Image   string // path of the bootable file
-	Modules string // path of the folder lib/modules/VERSION
+	Modules string // path of the directory lib/modules/VERSION
 	Kmod    string // path of the program that is modprobe and depmod
 }
 
-// CacheDir is the folder in which kernels are kept, and the locks of running guests.
+// CacheDir returns the directory with the kernels and the locks of running guests.
 func CacheDir() (string, error) {
 	if dir := os.Getenv(CacheVariable); dir != "" {
 		return filepath.Abs(dir)
@@ -47,8 +47,8 @@ func CacheDir() (string, error) {
 	return filepath.Join(base, "keepmesh-vm"), err
 }
 
-// FindKernel is the newest cloud kernel that apt offers, from the cache or by
-// download. Without apt's answer a kernel that is in the cache will do.
+// FindKernel returns the newest cloud kernel that apt offers, from the cache or by download. If apt
+// fails, it falls back to any cached kernel.
 func FindKernel(ctx context.Context, cache string) (Kernel, error) {
 	var dir string
 	err := script.Attempt(func() {
@@ -83,13 +83,12 @@ func newestKernel(ctx context.Context) string {
 	return kernel[1] + "=" + version[1]
 }
 
-// download fetches and unpacks PACKAGE=VERSION, and what loads modules; dir appears when
-// it is whole.
+// download fetches and unpacks PACKAGE=VERSION and kmod. dir appears only when it is complete.
 func download(ctx context.Context, pkg, dir string) {
 	script.Check(os.MkdirAll(filepath.Dir(dir), 0o755))
 	temp := script.Must(os.MkdirTemp(filepath.Dir(dir), "download-"))
 	defer os.RemoveAll(temp)
-	// apt's sandbox user can rarely write here, about which apt would warn.
+	// apt would warn that its sandbox user cannot write here.
 	tool(ctx, temp, "apt-get", "-qq", "-o", "APT::Sandbox::User=root", "download", pkg, "kmod")
 	debs, err := filepath.Glob(filepath.Join(temp, "*.deb"))
 	if err != nil || len(debs) != 2 {
@@ -125,7 +124,7 @@ func openKernel(dir string) (Kernel, error) {
 	return k, nil
 }
 
-// tool runs a program of the machine in a folder and gives its output.
+// tool runs a program on the machine in a directory, and returns its output.
 func tool(ctx context.Context, dir string, argv ...string) string {
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	cmd.Dir = dir

@@ -35,10 +35,10 @@ func TestMain(m *testing.M) {
 	}
 }
 
-// kept are files that come back from a guest.
+// kept are the files that are copied back from a guest.
 var kept = map[string]string{"a": "\x00\r\n\xff", "deep/b": strings.Repeat("end\n", 10000), "empty": ""}
 
-// look prints what a test of the machine would see, and exits with 3.
+// look prints what a test would see in the guest, and exits with 3.
 func look() int {
 	dir, _ := os.Getwd()
 	data, err := os.ReadFile("testdata/given")
@@ -98,7 +98,7 @@ func TestProgramSeesTheGuest(t *testing.T) {
 	}
 	code, out, err := inGuest(t, "look", dir)
 	if err != nil || code != 3 {
-		t.Errorf("the program ended with %d, %v; want its own code 3", code, err)
+		t.Errorf("the program exited with %d, %v; want its own code 3", code, err)
 	}
 	for _, want := range []string{
 		"in " + dir + " inside 1 given file <nil>\n",
@@ -137,7 +137,7 @@ func TestDeadGuestIsAnError(t *testing.T) {
 	}
 }
 
-func TestArchiveIsWhatCpioSays(t *testing.T) {
+func TestArchiveFollowsTheCpioFormat(t *testing.T) {
 	var buf bytes.Buffer
 	a := newArchive(&buf)
 	a.text("/etc/deep/hosts", "localhost\n")

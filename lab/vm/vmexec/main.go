@@ -2,18 +2,18 @@
 //
 //	CGO_ENABLED=0 go test -exec "$PWD/bin/vmexec" ./pkg
 //
-// The guest has the binary, the folder testdata beside it, the program that KEEPMESH_BIN names, and
-// the programs of package vm. More is asked for by a file testdata/vm, one wish in a line:
+// The guest gets the binary, the testdata directory beside it, the program that KEEPMESH_BIN names,
+// and the programs of package vm. A file testdata/vm can request more, with one directive per line:
 //
-//	copy ../../config/testdata   # a file or folder, from the package's folder
+//	copy ../../config/testdata   # a file or directory, relative to the package
 //	program snmpd                # a program of the machine, with its libraries
 //	memory 1024                  # MiB
 //	run Kernel                   # only these tests, unless -run says otherwise
 //
-// Of the environment it sees the variables that begin with KEEPMESH_, HA_ and GO. Files that the
-// test writes are gone with the guest, so that profiles and coverage are refused; with
-// KEEPMESH_RECORD=1 those below testdata/keepalived are kept. `vmexec -check` says whether this
-// machine can run guests, by its exit code and a sentence.
+// The guest sees the environment variables that begin with KEEPMESH_, HA_ and GO. Files that the
+// test writes are lost with the guest, so profiles and coverage are refused. With
+// KEEPMESH_RECORD=1, the files below testdata/keepalived are kept. `vmexec -check` reports whether
+// this machine can run guests, with its exit code and a message.
 package main
 
 import (
@@ -68,8 +68,8 @@ func run(args []string) (code int) {
 	return script.Must(vm.Boot(ctx, opts))
 }
 
-// arguments makes the program's path absolute and drops what the guest cannot
-// give back. The timeout is the test's own.
+// arguments makes the program's path absolute, and drops or refuses flags whose output the guest
+// cannot return. The timeout is the test's own.
 func arguments(args []string) (argv []string, timeout time.Duration, err error) {
 	bin, err := filepath.Abs(args[0])
 	if err != nil {
@@ -125,14 +125,14 @@ func packageOptions(dir string, opts *vm.Options) error {
 		if len(words) == 0 {
 			continue
 		}
-		if err := wish(dir, words, opts); err != nil {
+		if err := directive(dir, words, opts); err != nil {
 			return fmt.Errorf("%s: %q: %w", file, strings.TrimSpace(line), err)
 		}
 	}
 	return nil
 }
 
-func wish(dir string, words []string, opts *vm.Options) (err error) {
+func directive(dir string, words []string, opts *vm.Options) (err error) {
 	if len(words) != 2 {
 		return errors.New("want a word and its value")
 	}

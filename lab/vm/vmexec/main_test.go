@@ -56,10 +56,10 @@ func TestOptionsOfAPackage(t *testing.T) {
 	}
 	write("memory lots\n")
 	if err := packageOptions(dir, &opts); err == nil || !strings.Contains(err.Error(), "lots") {
-		t.Errorf("a wish that cannot be read gives %v", err)
+		t.Errorf("an invalid directive gives %v", err)
 	}
 	write("disk 10\n")
 	if err := packageOptions(dir, &opts); err == nil || !strings.Contains(err.Error(), "want copy") {
-		t.Errorf("an unknown wish gives %v", err)
+		t.Errorf("an unknown directive gives %v", err)
 	}
 }
