@@ -109,7 +109,7 @@ type record struct {
 }
 
 // play runs the same sequence with any two programs: startup, SIGTERM, restart, loss of the host,
-// its return, and loss of the backup.
+// and its return.
 func play(t *testing.T, first, second string, unicast bool) record {
 	w := newWorld(t)
 	a, b := w.host("n1", "eth0", "10.9.0.1/24"), w.host("n2", "eth0", "10.9.0.2/24")
