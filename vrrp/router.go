@@ -119,9 +119,22 @@ func (r *Router) stepInstance(now Instant, i *instance, event Event) {
 			r.holdFailed(now, i, ev)
 		}
 	case *Adjusted:
-		i.override = *ev
-		r.applyPriority(i, ev.Cause)
-		r.settle(now, i.group, i)
+		r.adjust(now, i, ev)
+	}
+}
+
+// adjust applies a priority override.
+func (r *Router) adjust(now Instant, i *instance, ev *Adjusted) {
+	before := i.priority
+	i.override = *ev
+	r.applyPriority(i, ev.Cause)
+	r.settle(now, i.group, i)
+	// In a pool, a new holder rises above all backups. Until they have heard that, one of them may
+	// preempt it, only to step down at its next advert. The Adver_Timer keeps running.
+	if ev.Tracker == SpreadTracker && i.state == Active && i.priority > before {
+		due := i.due
+		r.sendAdvert(now, i)
+		i.due = due
 	}
 }
 

@@ -18,6 +18,7 @@ type Heard struct {
 const OperatorTracker TrackerID = "operator"
 
 // SpreadTracker is the Adjusted.Tracker of the override that raises the holder and the heir in a pool.
+// An Active instance that it raises sends an advert at once.
 const SpreadTracker TrackerID = "spread"
 
 // Contribution is what one tracker does to an instance's priority.
