@@ -150,17 +150,25 @@ func (s *Status) writeFailoverTimes(w io.Writer) {
 		section(w, "Failover time: "+entries[0].text)
 		return
 	}
+	// Holders with one and the same forecast for all their instances share a line.
+	alike := map[entry][]string{}
+	for _, e := range entries {
+		if perHolder[e.holder] == 1 {
+			forecast := entry{text: e.text, blocked: e.blocked}
+			alike[forecast] = append(alike[forecast], e.holder)
+		}
+	}
 	var lines []string
 	for _, e := range entries {
-		subject := "if " + e.holder + " fails"
-		if perHolder[e.holder] > 1 {
-			subject = "for " + abridged(instances[e]) + " " + subject
+		subject := "for " + abridged(instances[e]) + " if " + e.holder + " fails"
+		if perHolder[e.holder] == 1 {
+			holders := alike[entry{text: e.text, blocked: e.blocked}]
+			if e.holder != holders[0] {
+				continue
+			}
+			subject = "if " + joined(holders, "or") + " fails"
 		}
-		if e.blocked {
-			lines = append(lines, "No failover possible "+subject+": "+e.text)
-		} else {
-			lines = append(lines, "Failover time "+subject+": "+e.text)
-		}
+		lines = append(lines, either(e.blocked, "No failover possible ", "Failover time ")+subject+": "+e.text)
 	}
 	section(w, lines...)
 }

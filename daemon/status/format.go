@@ -19,12 +19,15 @@ func valuesByNode(by map[string][]string) string {
 }
 
 // listed sorts names and formats them as "lb1, lb2 and lb3".
-func listed(names []string) string {
+func listed(names []string) string { return joined(names, "and") }
+
+// joined is like listed, with another conjunction.
+func joined(names []string, conjunction string) string {
 	names = slices.Sorted(slices.Values(names))
 	if len(names) < 2 {
 		return strings.Join(names, "")
 	}
-	return strings.Join(names[:len(names)-1], ", ") + " and " + names[len(names)-1]
+	return strings.Join(names[:len(names)-1], ", ") + " " + conjunction + " " + names[len(names)-1]
 }
 
 func bareAddress(vip string) string {
@@ -83,9 +86,12 @@ func age(d time.Duration) string {
 }
 
 // abridged is "A, B" or "A, B, 3 more".
-func abridged(names []string) string {
-	if more := len(names) - 2; more > 1 {
-		names = append(slices.Clone(names[:2]), fmt.Sprint(more, " more"))
+func abridged(names []string) string { return firstOf(names, 2) }
+
+// firstOf joins the first count names, and counts the rest if there are several.
+func firstOf(names []string, count int) string {
+	if more := len(names) - count; more > 1 {
+		names = append(slices.Clone(names[:count]), fmt.Sprint(more, " more"))
 	}
 	return strings.Join(names, ", ")
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/spread"
+	"github.com/keepmesh/keepmesh/internal/xslices"
 )
 
 // Pool is a set of units, each an instance or a sync group, that the nodes share evenly.
@@ -32,6 +33,8 @@ type PoolNode struct {
 	Weight int    `json:"weight"`
 	Held   int    `json:"held"`  // the units that it holds
 	Share  int    `json:"share"` // the units that it holds once the pool is even
+	// Trouble is a problem that the node has with every unit, such as "FAULT" or a failed check's name.
+	Trouble string `json:"trouble,omitempty"`
 }
 
 // PoolUnit is an instance's place in a pool.
@@ -39,6 +42,8 @@ type PoolUnit struct {
 	Name string `json:"name"`           // of the pool
 	Unit string `json:"unit"`           // the name of the sync group, or of the instance
 	Heir string `json:"heir,omitempty"` // the node that the holder has named to follow it
+	// Summarised means that the instance has no problem that the line of its pool does not show.
+	Summarised bool `json:"summarised"`
 }
 
 // Held returns the number of units that a node holds.
@@ -109,6 +114,7 @@ func (s *Status) collectPools(in *Input) {
 			}
 		}
 		p.Units, p.MaxAfterLoss = len(units[p.Name]), p.maxAfterLoss(units[p.Name])
+		s.summarise(p)
 	}
 }
 
@@ -149,19 +155,6 @@ func (p *Pool) maxAfterLoss(units map[string]*Instance) (most int) {
 	return most
 }
 
-// summarised reports whether the line of its pool says enough about an instance.
-func (s *Status) summarised(i *Instance) bool {
-	if i.Pool == nil || i.Held != ByOne || i.Owner == "" || i.Doubt != "" || i.Verified != nil && i.Verified.Doubt != "" {
-		return false
-	}
-	return !slices.ContainsFunc(i.Places(s), func(p Peer) bool {
-		if !p.Live || s.Maintained(p.Node) != nil { // the node has a line of its own
-			return false
-		}
-		return p.Verdict != "" || !p.IsMaster() && !p.IsBackup() || slices.ContainsFunc(p.Terms, func(t ipc.Term) bool { return !t.IsLevel() && t.Amount != 0 })
-	})
-}
-
 func (s *Status) writePools(w io.Writer) {
 	if len(s.Pools) == 0 {
 		return
@@ -169,14 +162,18 @@ func (s *Status) writePools(w io.Writer) {
 	t := table{head: []string{"POOL", "UNITS", "IF ONE DIES", "HOLDERS"}}
 	for n := range s.Pools {
 		p := &s.Pools[n]
-		holders := p.Loads()
-		holders = strings.ReplaceAll(strings.ReplaceAll(holders, " ", noBreak), ","+noBreak, ", ")
+		holders := strings.Join(xslices.Map(p.Nodes, PoolNode.cell), ", ")
 		if p.Uneven != "" {
 			holders += "\n" + p.Uneven
 		}
 		t.rows = append(t.rows, []string{p.Name, fmt.Sprint(p.Units), either(p.MaxAfterLoss == 0, "no successor", fmt.Sprint(p.MaxAfterLoss, " at most")), holders})
 	}
 	t.write(w)
+}
+
+// cell formats a node for the column HOLDERS: "lb3 0 (FAULT)".
+func (n PoolNode) cell() string {
+	return fmt.Sprint(n.Node, noBreak, n.Held) + either(n.Trouble == "", "", noBreak+"("+n.Trouble+")")
 }
 
 func (i *Instance) writePool(w io.Writer, s *Status) {

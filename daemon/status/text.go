@@ -29,7 +29,7 @@ func (s *Status) Write(w io.Writer) {
 	default:
 		t := table{head: []string{"VIP", "INSTANCE", "HOLDER", "VERIFIED", "SINCE", "BACKUPS (effective priority)"}}
 		for i := range s.Instances {
-			if !s.summarised(&s.Instances[i]) {
+			if !s.Instances[i].isSummarised() {
 				t.rows = append(t.rows, s.Instances[i].row(s))
 			}
 		}
@@ -65,6 +65,9 @@ func (s *Status) Write(w io.Writer) {
 // instance on every node.
 const maxSimilarAlarms = 3
 
+// maxFoldedNames limits the instances that the summary of the other alarms names.
+const maxFoldedNames = 12
+
 // foldedAlarms returns the alarms, with those beyond maxSimilarAlarms replaced by a summary.
 func (s *Status) foldedAlarms() (out []Alarm) {
 	type fold struct {
@@ -91,7 +94,7 @@ func (s *Status) foldedAlarms() (out []Alarm) {
 			f.about = append(f.about, a.Instance)
 		}
 		if f.more > 1 {
-			out[f.at] = Alarm{Text: fmt.Sprintf("%d more alarms of this kind, for %s", f.more, strings.Join(f.about, ", "))}
+			out[f.at] = Alarm{Text: fmt.Sprintf("%d more alarms of this kind, for %s", f.more, firstOf(f.about, maxFoldedNames))}
 		}
 	}
 	return out
@@ -110,7 +113,7 @@ func (s *Status) writeTakeovers(w io.Writer) {
 		if i.OwnerSince.IsZero() || i.OwnerReason == "" || len(i.Owners) > 1 || s.AsOf.Sub(i.OwnerSince) > recent {
 			continue
 		}
-		if s.summarised(i) { // its pool has a line, and `keepmesh events` has the moves
+		if i.isSummarised() { // its pool has a line, and `keepmesh events` has the moves
 			continue
 		}
 		group := s.groupOf(i.Name)

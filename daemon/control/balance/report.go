@@ -252,7 +252,7 @@ func (b *Balancer) trouble() {
 	b.moved = false
 	var list []string
 	if b.table.absent != nil && len(b.plan.made.Virtual) > 0 {
-		list = append(list, "IPVS is not available, so nothing is balanced: "+b.table.absent.Error())
+		list = append(list, "nothing is balanced: "+b.table.absent.Error())
 	}
 	list = append(list, b.refusals()...)
 	for k, id := range b.planner.Down() {

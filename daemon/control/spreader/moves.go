@@ -142,5 +142,5 @@ func (s *Service) give(call context.Context, r *spread.Request) error {
 }
 
 func reason(r *spread.Request) string {
-	return fmt.Sprintf("rebalancing pool %s to %s, which held %d against %d", r.Pool, r.To, r.Load, r.HolderLoad)
+	return fmt.Sprintf("rebalancing pool %s to %s, whose load was %d while the holder's was %d", r.Pool, r.To, r.Load, r.HolderLoad)
 }

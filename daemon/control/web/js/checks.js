@@ -33,17 +33,22 @@ function realServerCells(r) {
   ];
 }
 
+// virtualServerState is only green if the kernel really balances the service.
+function virtualServerState(v) {
+  if (v.kernel != "ok") return span("bad", "not balanced");
+  return v.suspended ? span("dim", "not checked here") : span(v.state == "up" ? "good" : "bad", v.state);
+}
+
 function renderVirtualServers() {
   const headings = ["Real server", "State", "Weight", "Connections", "Checks"];
   $("balancing").hidden = !cluster.virtual_servers.length;
   update($("services"), cluster.virtual_servers.map(v => {
-    const state = v.suspended ? span("dim", "not checked here") : span(v.state == "up" ? "good" : "bad", v.state);
     const notes = [
       `scheduler ${v.scheduler}`, `live weight ${v.live_weight}`, `quorum ${v.quorum}`,
       v.sorry_server?.in_use && `sorry server ${v.sorry_server.address} in use`, v.kernel != "ok" && v.kernel,
     ];
     return [
-      el("h3", "", v.name, " ", state, " ", span("dim", notes.filter(Boolean).join(", "))),
+      el("h3", "", v.name, " ", virtualServerState(v), " ", span("dim", notes.filter(Boolean).join(", "))),
       table(headings, v.real_servers.map(r => row(headings, realServerCells(r)))),
     ];
   }));

@@ -73,16 +73,23 @@ function instanceDetail(i) {
   ];
 }
 
+function poolLine(p) {
+  const name = disclosure("pool " + p.name, "Pool " + p.name, selected.pool == p.name, () => toggle("pool", p.name));
+  const loads = p.nodes.map(n => `${n.node} ${n.held}` + (n.trouble ? ` (${n.trouble})` : "")).join(", ");
+  return el("li", p.uneven ? "warn" : "", name, ": ", loads, p.uneven && ". " + p.uneven);
+}
+
 function renderInstances() {
   const headings = ["Address", "Instance", "Holder", "Since", "Timeline", "Backups"], query = $("find").value.trim().toLowerCase();
   const words = i => [i.name, i.interface, i.held, ...holdersOf(i), ...i.vips, ...(i.excluded_vips || []), ...routersOf(i).map(r => r.node)];
-  const found = cluster.instances.filter(i => words(i).join(" ").toLowerCase().includes(query));
+  const isFolded = i => i.pool?.summarised && selected.pool != i.pool.name && selected.instance != i.name;
+  const found = cluster.instances.filter(i => query ? words(i).join(" ").toLowerCase().includes(query) : !isFolded(i));
   const ranked = found.map(i => [urgency(i), i]).sort((a, b) => a[0] - b[0]).map(x => x[1]);
   update($("shown"), query && `${found.length} of ${cluster.instances.length}`);
   const nodes = allNodes();
   update($("legend"), nodes.length <= nodeColors.length && nodes.map(m => span("", swatch(m.name), m.name)));
-  update($("pools"), (cluster.pools || []).map(p =>
-    el("li", p.uneven ? "warn" : "", `Pool ${p.name}: `, p.nodes.map(n => `${n.node} ${n.held}`).join(", "), p.uneven && ". " + p.uneven)));
+  update($("pools"), (cluster.pools || []).map(poolLine));
+  $("instances").hidden = $("keys").hidden = !found.length;
   $("instances").classList.toggle("many", found.length > 12);
   update($("held"), ranked.map(i => {
     const open = selected.instance == i.name, address = (i.vips[0] || "-") + (i.vips.length > 1 ? ` +${i.vips.length - 1}` : "");

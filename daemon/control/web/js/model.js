@@ -4,7 +4,7 @@
 let cluster = null;
 
 // selected is what the user has opened.
-const selected = {instance: "", stretch: "", node: "", hearing: ""};
+const selected = {pool: "", instance: "", stretch: "", node: "", hearing: ""};
 
 function toggle(kind, name) {
   selected[kind] = selected[kind] == name ? "" : name;
