@@ -53,6 +53,10 @@ var (
 // they have forgotten their promises.
 var newVoters = lease.Promise(lease.MaxDuration) + time.Second
 
+// sharedAddressFound is how long two clusters with the same VRID may both hold an address that their
+// adverts do not list. Only probes find it, and the instances on a port share a budget for them.
+const sharedAddressFound = 5 * time.Second
+
 // Without a mesh, nothing prevents a takeover while adverts are filtered. Only VRRP's own guarantees
 // apply, once the faults have ended.
 var scenarios = []scenario{
@@ -62,7 +66,7 @@ var scenarios = []scenario{
 	{name: "quorum", policy: "quorum", nodes: 3, kinds: onMesh, settled: newVoters},
 	{name: "far", policy: "quorum", nodes: 2, away: 250 * time.Millisecond, opt: Options{Loss: 2}, kinds: onMesh, settled: newVoters},
 	{name: "strangers", policy: "availability", nodes: 2, beside: apart, kinds: onMesh, settled: 2 * time.Second},
-	{name: "hidden", nodes: 2, beside: hiddenInCommon, kinds: onLAN, settled: 2 * time.Second},
+	{name: "hidden", nodes: 2, beside: hiddenInCommon, kinds: onLAN, settled: sharedAddressFound},
 	{name: "lossy", policy: "quorum", nodes: 3, opt: Options{Loss: 15, Skew: 0.08}, kinds: onMesh, settled: 6 * time.Second},
 	{name: "standstills", policy: "quorum", nodes: 3, opt: Options{Stalls: 200, Skew: 0.08}, kinds: onMesh, settled: maxStall + 3*time.Second},
 	{name: "five", policy: "quorum", nodes: 5, opt: Options{Stalls: 50, Skew: 0.05, Loss: 5}, kinds: onMesh, settled: maxStall + 6*time.Second},
@@ -236,6 +240,8 @@ func TestRegressionSeeds(t *testing.T) {
 	}{
 		{"hidden", 333716815},        // two clusters take their shared address within half a second
 		{"hidden", 6156},             // all probes before a takeover go to an address that a peer had
+		{"hidden", 758946599},        // a peer's replies end all fast checks before the shared address
+		{"hidden", 607353404},        // a peer's announcement distracts the check from the shared address
 		{"pushes-quorum", 334567673}, // a push removes an instance that waits for a LAN probe
 		{"standstills", 598630728},   // a node takes its address back half a minute after the last fault
 		{"standstills", 403900174},   // a node wins a lease and stalls until it has expired

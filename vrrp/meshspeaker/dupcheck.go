@@ -36,7 +36,7 @@ type dupCheck struct {
 
 	// The result of the last check.
 	ended   vrrp.Instant // 0: there was none since the last invalidate
-	count   int          // checks since the last invalidate or takeover
+	probed  int          // own addresses that were probed since the last invalidate or takeover
 	taken   bool         // another host has an address, and this node must yield to it
 	partial bool         // it probed too few addresses to allow a takeover
 
@@ -50,7 +50,7 @@ type dupCheck struct {
 func (c *dupCheck) running() bool { return c.next != 0 }
 
 // invalidate discards the last result, and makes the next checks follow each other quickly.
-func (c *dupCheck) invalidate() { c.ended, c.count = 0, 0 }
+func (c *dupCheck) invalidate() { c.ended, c.probed = 0, 0 }
 
 // allowsTakeover reports whether a recent and complete check has found the addresses free.
 func (c *dupCheck) allowsTakeover(now vrrp.Instant) bool {
@@ -75,8 +75,9 @@ const (
 	dupTurnPeriod = budgetWindow / maxAnswered
 	// occupiedFor is how long instances wait for probes of their own after a foreign reply on the port.
 	occupiedFor = 5 * time.Second
-	// dupSlowInterval is how often a master checks while a foreign router advertises. The first
-	// dupFastChecks checks use dupFastInterval, because replies may be lost.
+	// dupSlowInterval is how often a master checks while a foreign router advertises. At first
+	// it uses dupFastInterval, because replies may be lost, until it has sent the probes of
+	// dupFastChecks complete checks. The budget or a peer's reply can cut a check short.
 	dupSlowInterval, dupFastInterval = 10 * time.Second, time.Second
 	dupFastChecks                    = 3
 	// dupResultLifetime is how old a result may be to allow a takeover.
@@ -156,14 +157,18 @@ func (s *Speaker) dupCheckDue(now vrrp.Instant, in *instance) {
 		return
 	}
 	c.next, c.ended = 0, now
-	c.count++
 	c.partial = len(in.foreign) > 0 && len(c.waiters) == 0 && c.probes < in.probesBeforeTakeover()
 	s.collectHosts(now, in)
 	if len(c.found) == 0 && c.probes > 0 {
 		c.focus = OwnAddress{}
 	}
 	c.taken = slices.ContainsFunc(c.found, func(x NeighbourPacket) bool { return in.isForeignReply(&x) })
-	if !c.taken && len(in.foreign) > 0 && !s.node.Suspect() {
+	c.probed += c.probes
+	switch {
+	case c.taken:
+		c.probed += max(0, in.probesBeforeTakeover()-c.probes) // the other addresses no longer matter
+		c.focus = in.firstTakenAddress()                       // a peer may have announced another one since
+	case len(in.foreign) > 0 && !s.node.Suspect():
 		c.focus = OwnAddress{} // a peer has it, and the next check must get to the other addresses
 	}
 	s.applyDupCheck(now, in)
@@ -378,10 +383,21 @@ func (in *instance) isForeignReply(x *NeighbourPacket) bool {
 	return true
 }
 
-// isDue reports whether the advert of a foreign router should trigger another check.
-func (c *dupCheck) isDue(now vrrp.Instant) bool {
-	pause := dupSlowInterval
-	if c.count < dupFastChecks {
+// firstTakenAddress returns the own address for which the check has found a foreign router first.
+func (in *instance) firstTakenAddress() OwnAddress {
+	for _, x := range in.dup.found {
+		at := slices.IndexFunc(in.settings.Own, func(o OwnAddress) bool { return o.Addr == x.Address })
+		if at >= 0 && in.isForeignReply(&x) {
+			return in.settings.Own[at]
+		}
+	}
+	return OwnAddress{}
+}
+
+// isDupCheckDue reports whether the advert of a foreign router should trigger another check.
+func (in *instance) isDupCheckDue(now vrrp.Instant) bool {
+	c, pause := &in.dup, dupSlowInterval
+	if c.probed < dupFastChecks*in.probesBeforeTakeover() {
 		pause = dupFastInterval
 	}
 	return c.ended == 0 || now.Sub(c.ended) >= pause

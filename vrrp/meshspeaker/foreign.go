@@ -113,7 +113,7 @@ func (s *Speaker) handleForeignAdvert(now vrrp.Instant, in *instance, a *packet.
 	}
 	// A foreign master that shares an address has added it by now, or will right after this advert.
 	mayConflict := x.Obey == DuplicateIP || x.Obey == Ignored && in.State == vrrp.Active
-	if mayConflict && in.dup.isDue(now) {
+	if mayConflict && in.isDupCheckDue(now) {
 		s.startUrgentDupCheck(now, in)
 	}
 	return x.Obey != Ignored

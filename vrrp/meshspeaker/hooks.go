@@ -131,7 +131,7 @@ func (h hooks) Observe(now vrrp.Instant, action vrrp.Action) {
 	case *vrrp.StateChanged:
 		in := s.lookup(a.Instance)
 		if a.To == vrrp.Active {
-			in.dup.count = 0 // check often at first: a foreign router may have taken over at the same time
+			in.dup.probed = 0 // check often at first: a foreign router may have taken over at the same time
 		}
 		s.vetoSelf(now, in)
 		if a.From == vrrp.Active && !a.Inherited {
