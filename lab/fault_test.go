@@ -121,7 +121,8 @@ func TestLossDropsAFraction(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	const sent = 200
+	// A fair coin leaves these bounds less than once in 10^10 runs.
+	const sent, atLeast, atMost = 200, 55, 145
 	for range sent {
 		if _, err := client.Write([]byte("x")); err != nil {
 			t.Fatal(err)
@@ -129,14 +130,18 @@ func TestLossDropsAFraction(t *testing.T) {
 	}
 	arrived := 0
 	for buf := make([]byte, 1); ; arrived++ {
-		_ = server.SetReadDeadline(time.Now().Add(100 * time.Millisecond))
+		// An early timeout on a busy machine lowers the count, which is harmless only above the lower bound.
+		timeout := 100 * time.Millisecond
+		if arrived < atLeast {
+			timeout = 10 * time.Second
+		}
+		_ = server.SetReadDeadline(time.Now().Add(timeout))
 		if _, _, err := server.ReadFrom(buf); err != nil {
 			break
 		}
 	}
-	// 14 standard deviations around the mean of 100.
-	if arrived < 1 || arrived > sent-1 {
-		t.Errorf("%d of %d datagrams arrived at a loss of one half", arrived, sent)
+	if arrived < atLeast || arrived > atMost {
+		t.Errorf("%d of %d datagrams arrived at 50%% loss, want %d to %d", arrived, sent, atLeast, atMost)
 	}
 	f.hit(t, fault, err)
 	heal(t, fault)

@@ -163,8 +163,6 @@ func (p *Prober) openEcho() (int, error) {
 		refuse(fd, ^1),
 		unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &timeout),
 		enlargeReceiveBuffer(fd),
-		// The socket never blocks on a full send buffer, so such a probe would be lost.
-		unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_SNDBUF, sniffBuffer),
 	)
 	if err != nil {
 		unix.Close(fd)

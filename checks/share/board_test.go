@@ -132,18 +132,22 @@ func TestAgreementCountsOnceItIsInTheLog(t *testing.T) {
 
 func TestProposalsAreMergedAndPaced(t *testing.T) {
 	b := New("lb1")
-	checks := make([]Check, 50)
+	const services = 50
+	var checks []Check
 	found := map[ID]Result{}
-	for n := range checks {
-		// Each service has a second server, so that none is the last.
-		checks[n] = Check{ID: ID(n + 1), K: 2, Real: int32(n)}
-		found[ID(n+1)] = result(false)
+	// The first server of each service fails. The second stays up, so that none is the last.
+	for n := range 2 * services {
+		checks = append(checks, Check{ID: ID(n + 1), K: 2, Service: int32(n % services), Real: int32(n)})
+		found[ID(n+1)] = result(n >= services)
 	}
 	b.Configure(0, checks)
 	b.Step(0, &Members{Alive: []string{"lb2"}, Quorum: true, Leader: true})
 	hear(b, upByCheck{}, "lb2", found)
+	for _, c := range checks[services:] {
+		b.Step(0, &Local{ID: c.ID, Result: result(true)})
+	}
 	var proposals []int
-	for n := range checks {
+	for n := range services {
 		now := Instant(n) * Instant(time.Millisecond)
 		_, p := apply(upByCheck{}, b.Step(now, &Local{ID: ID(n + 1), Result: result(false)}))
 		if p != nil {
@@ -157,7 +161,7 @@ func TestProposalsAreMergedAndPaced(t *testing.T) {
 		t.Fatalf("deadline %v %v", at, ok)
 	}
 	_, p := apply(upByCheck{}, b.Step(at, &Tick{}))
-	if p == nil || len(p.Down) != 50 || p.Changed != 49 || !slices.Equal(proposals, []int{1}) {
+	if p == nil || len(p.Down) != services || p.Changed != services-1 || !slices.Equal(proposals, []int{1}) {
 		t.Errorf("first %v, then %+v", proposals, p)
 	}
 	if _, ok := b.Deadline(); ok {

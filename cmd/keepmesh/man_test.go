@@ -43,13 +43,26 @@ func TestManualNamesEachCommandAndFlag(t *testing.T) {
 	}
 }
 
-// A man page has a SEE ALSO section, and leaves the layout of columns to troff.
-func TestManualsHaveNeitherColumnsNorDocuments(t *testing.T) {
+// A man page has no hand-aligned columns, which troff would fill. It refers to other man pages and
+// to installed files, not to the Markdown files of the source tree.
+func TestManualsHaveNoAlignedColumnsOrSourceTreeLinks(t *testing.T) {
 	if text := manual(t, "keepmesh"); !strings.Contains(text, "\n.IP \\(bu 2\n\\fBfreezes | thaws\\fP: the daemon is suspended or resumed\n") {
 		t.Error("the faults of simulate are not a list")
 	}
+	examples := regexp.MustCompile(`(?ms)^\.nf$.*?^\.fi$`)
+	aligned := regexp.MustCompile(`.*(  |\t).*`)
+	document := regexp.MustCompile(`\S*\.md\b`)
 	for _, p := range manPages() {
-		if text := manual(t, p.name); strings.Contains(text, "mesh\\-conf.md") || !strings.Contains(text, "\n.SH SEE ALSO\n") {
+		text := manual(t, p.name)
+		for _, line := range aligned.FindAllString(examples.ReplaceAllString(text, ""), -1) {
+			t.Errorf("%s has columns outside an example: %s", p.name, line)
+		}
+		for _, path := range document.FindAllString(text, -1) {
+			if !strings.Contains(path, "/usr/share/doc/keepmesh/") {
+				t.Errorf("%s refers to %s, which is not an installed file", p.name, path)
+			}
+		}
+		if !strings.Contains(text, "\n.SH SEE ALSO\n") {
 			t.Errorf("%s does not refer to the other pages", p.name)
 		}
 	}

@@ -189,13 +189,27 @@ func TestAlertMailsUseTheFQDN(t *testing.T) {
 	}
 }
 
-// A relay that comes up late receives the queued mails, and an unresponsive relay delays nothing.
+// A relay that never sends its greeting does not block the takeover. Once the relay works, it
+// receives the queued mails.
 func TestAlertMailsWaitForTheRelay(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	h := w.host("n1", "eth0", "10.9.0.1/24")
-	p := w.keepmesh(h, fmt.Sprintf(alertGlobals, "smtp_alert_vrrp")+alertInstance(1, ""))
+	silent, err := h.Listen("tcp", "127.0.0.1:2525")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer silent.Close()
+	p := w.keepmesh(h, fmt.Sprintf(alertGlobals, "smtp_alert_vrrp\n    smtp_connect_timeout 1000")+alertInstance(1, ""))
+	defer time.AfterFunc(waitTimeout, func() { silent.Close() }).Stop()
+	session, err := silent.Accept()
+	if err != nil {
+		t.Fatalf("the daemon does not connect to the relay: %v", err)
+	}
+	defer session.Close()
 	w.holds("10.9.0.101", "n1")
+	silent.Close()
+	session.Close()
 	w.says(p, "alert mails are queued")
 	s := w.sink(h, "127.0.0.1:2525")
 	got := w.mails(s, 2)

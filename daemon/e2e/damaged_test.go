@@ -22,7 +22,7 @@ func TestDamagedFileCostsNoAddress(t *testing.T) {
 		f.run(m.Host, "sh", "-c", "rm -r "+data+"/* && cp -a "+saved+"/. "+data+" && head -c 100 /dev/urandom >"+data+"/"+file)
 		p := f.start(m)
 		f.holds(second, "n1")
-		if out := p.Output(); strings.Contains(out, "goroutine ") || strings.Contains(out, "process ended") {
+		if out := p.Output(); strings.Contains(out, "goroutine ") || strings.Contains(out, "died: Respawning") {
 			t.Errorf("%s: a process exited:\n%s", file, out)
 		}
 		t.Log(file)

@@ -167,7 +167,7 @@ func TestStatusAfterAReplacementAndWithAWrongKey(t *testing.T) {
 			i := found(s)
 			return len(s.Members) == 3 && i != nil && i.Owner == "n1" && len(i.Owners) == 0 && len(i.Peers) == 2
 		})
-		if text := strings.Join(s.Warnings, "\n"); strings.Contains(text, "at once") || strings.Contains(text, "share a key") {
+		if text := strings.Join(s.Warnings, "\n"); strings.Contains(text, "at once") || strings.Contains(text, "different cluster keys") {
 			t.Errorf("%s warns of %s", m.Name(), text)
 		}
 		if v := found(&s).Verified; v != nil && v.By != "" && !slices.Contains(f.names(), v.By) {

@@ -82,6 +82,16 @@ func TestMistakeInMeshFile(t *testing.T) {
 	f := newFleet(t, fleetOptions{advert: fast, expect: 1})
 	m := f.node(1)
 	good := m.mesh
+	meshUp := func(value string) {
+		t.Helper()
+		api := f.witness(m)
+		defer api.http.CloseIdleConnections()
+		var metrics []byte
+		f.eventually("keepmesh_mesh_up to be "+value, func() bool {
+			_, metrics, _, _ = api.get("/metrics")
+			return strings.Contains(string(metrics), "\nkeepmesh_mesh_up "+value+"\n")
+		}, func() string { return string(metrics) })
+	}
 	for _, c := range []struct{ name, message, old, text string }{
 		{"no bind", `mesh\.conf:\d+.*bind`, "    bind 10.7.0.1\n", "    bind\n"},
 		{"policy most", `mesh\.conf:\d+.*policy.*most`, "    data_dir", "    fencing {\n        policy most\n    }\n    data_dir"},
@@ -97,6 +107,7 @@ func TestMistakeInMeshFile(t *testing.T) {
 		if !regexp.MustCompile(c.message).MatchString(strings.Join(s.Warnings, "\n")) {
 			t.Errorf("%s: no alarm in %s", c.name, brief(&s))
 		}
+		meshUp("0")
 		if _, text := f.code(m.Host, binary, "check", lab.MeshConf); strings.Contains(m.mesh, "mesh {") && !regexp.MustCompile(c.message).MatchString(text) {
 			t.Errorf("%s: check reports %s", c.name, text)
 		}
@@ -104,6 +115,7 @@ func TestMistakeInMeshFile(t *testing.T) {
 		f.write(m.Host, lab.MeshConf, 0o600, good)
 		f.cluster(m, "load the fixed file: "+c.name, func(s *statusOf) bool { return s.Quorum.Have })
 		f.alone(from, "n1", f.down(1))
+		meshUp("1")
 		f.stop(p)
 	}
 

@@ -39,6 +39,19 @@ type fleet struct {
 	nodes []*member
 }
 
+// step runs a subtest with a view of the fleet whose helpers fail that subtest. Steps share the
+// nodes and build on each other, so a failed step ends the test.
+func (f *fleet) step(name string, run func(t *testing.T, f *fleet)) {
+	f.t.Helper()
+	if !f.t.Run(name, func(t *testing.T) {
+		w, view := *f.world, *f
+		w.t, view.world = t, &w
+		run(t, &view)
+	}) {
+		f.t.FailNow()
+	}
+}
+
 // member is one node of a fleet, whether it runs or not.
 type member struct {
 	*lab.Host

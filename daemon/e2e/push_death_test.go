@@ -32,18 +32,18 @@ func TestProcessDiesDuringAPush(t *testing.T) {
 	f.pushed(f.node(1), pushText(""), "--now")
 	for _, c := range []struct {
 		name   string
-		victim func() *member
+		victim func(*fleet) *member
 	}{
-		{"the control process of the leader", f.leader},
-		{"the control process of the canary", func() *member { return f.node(3) }},
+		{"the control process of the leader", (*fleet).leader},
+		{"the control process of the canary", func(f *fleet) *member { return f.node(3) }},
 	} {
-		t.Run(c.name, func(t *testing.T) {
+		f.step(c.name, func(t *testing.T, f *fleet) {
 			f.joined()
 			before := f.kept(f.node(2))
 			// The push command exits early, so no client is waiting for the result.
 			f.write(f.node(2).Host, pushFile, 0o600, pushText("", fmt.Sprintf("10.7.0.%d/24", 110+before)))
 			f.code(f.node(2).Host, "timeout", "2", binary, "config", "push", "--yes", "--watch", "4s", "--run-dir", lab.RunDir, pushFile)
-			victim := c.victim()
+			victim := c.victim(f)
 			f.killPID(victim, f.pid(victim, pidMesh))
 			f.eventually("the push to be over", func() bool {
 				_, out := f.cli(f.node(1), "config", "pending", "--json")

@@ -22,7 +22,8 @@ func TestPushIsRolledBack(t *testing.T) {
 	f := newFleet(t, fleetOptions{})
 	f.startAll()
 	f.pushed(f.node(1), pushText(""), "--now")
-	undone := func(t *testing.T, limit time.Duration, act func() (int, string), say ...string) {
+	undone := func(f *fleet, limit time.Duration, act func() (int, string), say ...string) {
+		t := f.t
 		t.Helper()
 		var p *lab.Prober
 		if limit > 0 {
@@ -47,25 +48,25 @@ func TestPushIsRolledBack(t *testing.T) {
 			f.unbroken(p, limit)
 		}
 	}
-	push := func(from int, text string, args ...string) func() (int, string) {
+	push := func(f *fleet, from int, text string, args ...string) func() (int, string) {
 		return func() (int, string) { return f.push(f.node(from), text, args...) }
 	}
-	t.Run("refused by one node", func(t *testing.T) {
+	f.step("refused by one node", func(t *testing.T, f *fleet) {
 		bad := strings.Replace(pushText("", second+"/24"), "    interface eth0\n", "@^n2 interface eth0\n@n2 interface eth7\n", 1)
-		undone(t, 0, push(1, bad), "refused by n2", "there is no interface eth7")
+		undone(f, 0, push(f, 1, bad), "refused by n2", "there is no interface eth7")
 	})
-	t.Run("bad on the canary", func(t *testing.T) {
-		undone(t, 50*time.Millisecond, push(1, failing("n3"), "--watch", "5s"), "rolled back", "VI_1 is in FAULT on n3")
+	f.step("bad on the canary", func(t *testing.T, f *fleet) {
+		undone(f, 50*time.Millisecond, push(f, 1, failing("n3"), "--watch", "5s"), "rolled back", "VI_1 is in FAULT on n3")
 	})
-	t.Run("bad on the holder alone", func(t *testing.T) {
-		undone(t, 3*time.Second, push(2, failing("n1"), "--watch", "5s"), "rolled back", "VI_1 is in FAULT on n1")
+	f.step("bad on the holder alone", func(t *testing.T, f *fleet) {
+		undone(f, 3*time.Second, push(f, 2, failing("n1"), "--watch", "5s"), "rolled back", "VI_1 is in FAULT on n1")
 		f.happened(f.node(1), "ALARM .*rolled back to version 1.*VI_1 is in FAULT on n1")
 	})
-	t.Run("nobody confirms", func(t *testing.T) {
-		undone(t, 0, push(3, pushText("", second+"/24"), "--now", "--confirm", "4s"), "keepmesh config confirm", "it was not confirmed within 4s")
+	f.step("nobody confirms", func(t *testing.T, f *fleet) {
+		undone(f, 0, push(f, 3, pushText("", second+"/24"), "--now", "--confirm", "4s"), "keepmesh config confirm", "it was not confirmed within 4s")
 	})
-	t.Run("aborted, and a concurrent push is refused", func(t *testing.T) {
-		undone(t, 0, func() (int, string) {
+	f.step("aborted, and a concurrent push is refused", func(t *testing.T, f *fleet) {
+		undone(f, 0, func() (int, string) {
 			type result struct {
 				code int
 				out  string
@@ -86,7 +87,7 @@ func TestPushIsRolledBack(t *testing.T) {
 			return r.code, r.out
 		}, "rolled back: aborted by")
 	})
-	t.Run("somebody confirms", func(t *testing.T) {
+	f.step("somebody confirms", func(t *testing.T, f *fleet) {
 		done := make(chan int, 1)
 		go func() {
 			code, out := f.push(f.node(3), pushText("", second+"/24"), "--now", "--confirm", "1m")

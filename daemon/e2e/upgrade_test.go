@@ -63,7 +63,7 @@ func TestUpgradeNodeByNode(t *testing.T) {
 		f.holds(fleetVIP, "n1")
 	}
 	for _, m := range f.nodes {
-		if text := m.proc.Output(); strings.Contains(text, "cannot read") {
+		if text := m.proc.Output(); strings.Contains(text, "cannot read") || strings.Contains(text, "run the same release") {
 			t.Errorf("%s does not understand another release:\n%s", m.Name(), text)
 		}
 	}

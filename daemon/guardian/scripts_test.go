@@ -82,6 +82,8 @@ func TestMissingScriptIsSkipped(t *testing.T) {
 	}
 }
 
+// As in keepalived, only scripts that run as root are checked. The script runs as the test's user, so
+// an ordinary user sees it run.
 func TestScriptSecurityDisablesWritableScripts(t *testing.T) {
 	g, once, out := lone(t, `echo ran >OUT`, time.Minute)
 	if err := os.Chmod(once.Command.Args[0], 0o777); err != nil {
@@ -89,8 +91,8 @@ func TestScriptSecurityDisablesWritableScripts(t *testing.T) {
 	}
 	g.version.Startup, g.version.Control.ScriptSecurity = once, true
 	g.startupScript(t.Context())
-	if _, err := os.Stat(out); err == nil && os.Geteuid() == 0 {
-		t.Error("it ran")
+	if ran, want := os.Remove(out) == nil, os.Geteuid() != 0; ran != want {
+		t.Errorf("as user %d the script ran: %t, want %t", os.Geteuid(), ran, want)
 	}
 	g.version.Control.ScriptSecurity = false
 	g.startupScript(t.Context())

@@ -36,7 +36,7 @@ func TestRejectedAdvertsAreNotLostAdverts(t *testing.T) {
 			t.Errorf("after another cause was fixed:\n%s", text)
 		}
 		i.RefusedAt = now.Add(-time.Minute)
-		if text := strings.Join(Assemble(in).Warnings, "\n"); strings.Contains(text, "refused") || !strings.Contains(text, "no advert on the LAN") {
+		if text := strings.Join(Assemble(in).Warnings, "\n"); strings.Contains(text, "rejected") || strings.Contains(text, advice) || !strings.Contains(text, "no advert on the LAN") {
 			t.Errorf("a minute later:\n%s", text)
 		}
 	}

@@ -102,7 +102,7 @@ func TestKeepalivedThatHoldsToo(t *testing.T) {
 	in.Self.Instances[0].Heard = []ipc.Heard{{Source: "10.0.0.77", Wire: "lan", Priority: 120, AgeMS: 400}}
 	in.Self.Strangers = []Stranger{{Address: "10.0.0.100", MAC: "02:00:00:00:00:77", Instance: "VI_1", First: now, Last: now}}
 	text := strings.Join(Assemble(in).Warnings, "\n")
-	if !strings.Contains(text, "lb1 hears the adverts of 10.0.0.77, which does not receive or accept those of lb1") || strings.Contains(text, "answers for") {
+	if !strings.Contains(text, "lb1 hears the adverts of 10.0.0.77, which does not receive or accept those of lb1") || strings.Contains(text, "Duplicate IP") {
 		t.Error(text)
 	}
 }

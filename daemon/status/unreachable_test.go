@@ -33,11 +33,11 @@ func TestSilenceNamesItsCause(t *testing.T) {
 		died  bool // gossip reports it as dead
 	}{
 		"a filtered port":                      {false, Signs{Port: Silent, LAN: Answers}, "Its host is up. Allow TCP 7946 and UDP 7946 and 7947 between lb2 and lb1", "until 2 of 3 voters run", 1, false},
-		"a filtered port of TCP":               {true, Signs{Port: Silent, LAN: Answers}, "Allow TCP 7946 between lb2 and lb1", "late", 1, false},
+		"a filtered port of TCP":               {true, Signs{Port: Silent, LAN: Answers}, "Allow TCP 7946 between lb2 and lb1", "busy", 1, false},
 		"no daemon":                            {false, Signs{Port: Refuses, LAN: Answers}, "nothing listens on port 7946", "Allow", 1, false},
 		"a stalled daemon":                     {false, Signs{Port: Answers, LAN: Answers}, "accepts connections, but the daemon does not respond", "still arrive", 1, false},
 		"a stalled control process":            {false, Signs{Port: Answers, LAN: Answers}, "Its adverts still arrive, but its control process is stalled", "Allow", 1, true},
-		"a filter, without a LAN probe":        {false, Signs{Port: Silent}, "Allow TCP 7946 and UDP 7946 and 7947 between lb2 and lb1", "late", 1, true},
+		"a filter, without a LAN probe":        {false, Signs{Port: Silent}, "Allow TCP 7946 and UDP 7946 and 7947 between lb2 and lb1", "busy", 1, true},
 		"a death a moment ago":                 {true, Signs{Port: Silent}, "lb1 is unreachable (last report 16 s ago)", "Allow", 1, false},
 		"no power":                             {false, Signs{Port: Silent, LAN: Silent}, "silent on the LAN too. Check whether", "Allow", 1, false},
 		"no route":                             {false, Signs{Port: Unrouted, LAN: Answers}, "lb2 has no route to 10.0.0.9:7946. Check the addresses, netmasks and routes of lb2", "Allow", 1, false},

@@ -80,18 +80,26 @@ func TestTakeoverIsVerifiedByAMembersOwnProbe(t *testing.T) {
 	}
 }
 
+// A reply from a proxy neither confirms a takeover nor casts doubt on it, whatever its MAC address.
 func TestNetworkThatAnswersForEverythingVerifiesNothing(t *testing.T) {
-	holder, backup, _, atBackup := takenOver(t)
-	asked(t, holder, backup, atBackup)
-	backup.HandleNeighbourPacket(NeighbourPacket{Dev: "lo", Address: vip, MAC: [6]byte{9}, ToMe: true})
-	backup.HandleNeighbourPacket(NeighbourPacket{Dev: "lo", Address: netip.MustParseAddr("10.0.0.0"), MAC: [6]byte{9}, ToMe: true})
-	ended(backup)
-	before := holder.Stats(0)
-	exchange(t, "an answer", func() bool {
-		return holder.lookup(0).arrival.Doubted(speaker.Now().Add(time.Hour)).Kind == 0 && holder.Stats(0) == before
-	}, holder)
-	if v, _ := holder.Verified(0); v.At != 0 || v.Doubt != "" {
-		t.Errorf("%+v", v)
+	for _, proxy := range [][6]byte{{9}, holderMAC} {
+		holder, backup, _, atBackup := takenOver(t)
+		asked(t, holder, backup, atBackup)
+		// An inconclusive reply only withdraws its sender's earlier doubt. Plant one, so that the
+		// test can see when the holder has read the reply.
+		arrival := &holder.lookup(0).arrival
+		doubted := func() bool { return arrival.Doubted(speaker.Now().Add(time.Hour)).Kind != veto.NoFinding }
+		arrival.Seen(speaker.Now(), backup.peerLink.Self, backup.lookup(0).checks[forOther].round, veto.Silent, [6]byte{}, holderMAC)
+		if !doubted() {
+			t.Fatal("the holder has ignored the planted doubt")
+		}
+		backup.HandleNeighbourPacket(NeighbourPacket{Dev: "lo", Address: vip, MAC: proxy, ToMe: true})
+		backup.HandleNeighbourPacket(NeighbourPacket{Dev: "lo", Address: netip.MustParseAddr("10.0.0.0"), MAC: proxy, ToMe: true})
+		ended(backup)
+		exchange(t, "a reply that withdraws the doubt", func() bool { return !doubted() }, holder)
+		if v, ok := holder.Verified(0); !ok || v != (Verified{}) {
+			t.Errorf("proxy %x: %+v, %v", proxy, v, ok)
+		}
 	}
 }
 

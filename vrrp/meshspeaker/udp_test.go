@@ -225,13 +225,32 @@ func TestFloodOnThePeerLinkEnds(t *testing.T) {
 		size := flood.sockaddr(pl.Binds[0])
 		_, _, _ = unix.RawSyscall6(unix.SYS_SENDTO, uintptr(flood.paths[0].fd), uintptr(unsafe.Pointer(&garbage[0])), uintptr(len(garbage)),
 			0, uintptr(unsafe.Pointer(&flood.to)), size)
+		// Wait until the datagram is queued.
+		for {
+			if _, err := unix.Poll([]unix.PollFd{{Fd: int32(pl.paths[0].fd), Events: unix.POLLIN}}, 5000); err != unix.EINTR {
+				return
+			}
+		}
 	}
 	send()
-	s.log = slog.New(refill{slog.DiscardHandler, func() { pl.rejected = 0; send() }})
+	read := 0
+	s.log = slog.New(refill{slog.DiscardHandler, func() {
+		// Only the first rejection is logged. Step the counter back, so that the next one is too.
+		pl.rejected--
+		if read++; read <= 2*maxBurst {
+			send()
+		}
+	}})
 	pl.rejected = 0
 	before := s.Stats(0)
 	s.receiveDatagrams()
-	if s.receiveOne(pl, pl.paths[0]); s.Stats(0) != before {
+	if read != maxBurst {
+		t.Errorf("one turn has read %d datagrams, want %d", read, maxBurst)
+	}
+	if !s.receiveOne(pl, pl.paths[0]) {
+		t.Error("the turn has emptied the queue")
+	}
+	if s.Stats(0) != before {
 		t.Errorf("garbage counts: %+v", s.Stats(0))
 	}
 }

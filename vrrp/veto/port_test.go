@@ -241,7 +241,7 @@ func TestOneHolderWhereAllKernelsRefuseAdverts(t *testing.T) {
 			s.account()
 			// A node that can send takes over, and the previous holder releases as soon as it hears
 			// that node.
-			if h := s.holder(); len(h) != 3 || s.dual > 2*interv || s.none > interv {
+			if h := s.holderNames(); len(h) != 1 || s.dual > 2*interv || s.none > interv {
 				t.Errorf("%v refuse, boot %t, unsure %t: %q hold; several for %v, none for %v\n%s", refusing, boot, unsure, h, s.dual, s.none, strings.Join(s.trace, "\n"))
 			}
 			if refusing[0] == 0 && len(refusing) < 3 && !unsure && s.nodes[0].holds {

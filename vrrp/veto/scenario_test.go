@@ -417,7 +417,7 @@ func TestAnyFaultsHealToOneHolder(t *testing.T) {
 		}
 		s.vrrpOK, s.lanOK, s.meshOK = yes, yes, yes
 		s.run(downOf(100) + 2*interv)
-		if h := s.holder(); len(h) != 3 {
+		if h := s.holderNames(); len(h) != 1 {
 			t.Fatalf("seed %d: %q hold after healing\n%s", seed, h, strings.Join(s.trace, "\n"))
 		}
 		s.run(32 * 3 * downOf(100))

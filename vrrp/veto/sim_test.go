@@ -196,14 +196,17 @@ func (s *sim) account() {
 	s.checked = s.now
 }
 
-func (s *sim) holder() string {
+func (s *sim) holder() string { return strings.Join(s.holderNames(), "+") }
+
+// holderNames returns the nodes that hold the address.
+func (s *sim) holderNames() []string {
 	var out []string
 	for _, n := range s.nodes {
 		if n.holds {
 			out = append(out, n.name())
 		}
 	}
-	return strings.Join(out, "+")
+	return out
 }
 
 func (n *simNode) name() string { return fmt.Sprintf("lb%d", n.n+1) }

@@ -209,23 +209,27 @@ func TestIsolatedUntilTheFirstFrame(t *testing.T) {
 	if r.probes < 16 {
 		t.Errorf("%d probes in 20 s, want one per interval", r.probes)
 	}
-	r.answersAsIsolated(false)
+	r.wantCandidate(false)
 	before := r.probes
 	r.step(&FrameHeard{})
 	r.wantVerdict(Vetoed)
 	if r.probes != before+1 {
 		t.Errorf("the LAN is not probed again at once")
 	}
-	r.answersAsIsolated(true)
+	r.wantCandidate(true)
 }
 
-// answersAsIsolated checks whether the node replies as a candidate. An isolated node does not.
-func (r *rig) answersAsIsolated(candidate bool) {
+// wantCandidate checks that the node replies to a query, and whether it does so as a candidate.
+func (r *rig) wantCandidate(candidate bool) {
 	r.t.Helper()
+	var got []bool
 	for _, a := range r.step(&Query{From: lb2, Nonce: 1, About: lb1}) {
-		if s, ok := a.(*SendAnswer); ok && s.Candidate != candidate {
-			r.t.Errorf("candidate %v, want %v", s.Candidate, candidate)
+		if s, ok := a.(*SendAnswer); ok {
+			got = append(got, s.Candidate)
 		}
+	}
+	if len(got) != 1 || got[0] != candidate {
+		r.t.Errorf("the replies have Candidate %v, want one reply with %v", got, candidate)
 	}
 }
 

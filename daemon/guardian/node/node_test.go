@@ -236,10 +236,18 @@ func TestMeshFileIsReadAgainUnderAPushedVersion(t *testing.T) {
 	}
 }
 
-func TestFirstNamesTheError(t *testing.T) {
-	got := first([]config.Problem{{Severity: config.Note, Message: "n"}, {Severity: config.Error, Message: "e"}})
-	if !strings.Contains(got.String(), "e") || strings.Contains(got.String(), "n") {
-		t.Errorf("%q", got)
+func TestFirstPrefersAnErrorToANote(t *testing.T) {
+	note := config.Problem{Severity: config.Note, Message: "a note"}
+	early := config.Problem{Severity: config.Error, Message: "the first error"}
+	late := config.Problem{Severity: config.Error, Message: "the second error"}
+	for want, problems := range map[string][]config.Problem{
+		early.Message:     {note, early, late},
+		note.Message:      {note, {Severity: config.Note, Message: "another note"}},
+		"no reason known": nil,
+	} {
+		if got := first(problems).Message; got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
 	}
 }
 

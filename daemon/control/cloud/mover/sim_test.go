@@ -530,11 +530,12 @@ func TestAddressConvergesOnItsHolder(t *testing.T) {
 		first, last = *seed, *seed
 	}
 	for s := first; s <= last; s++ {
-		if w, err := search(s, nil); err != nil || *seed != 0 {
-			t.Errorf("seed %d: %v\n%s", s, err, strings.Join(w.trace, "\n"))
-			if err != nil {
-				return
-			}
+		w, err := search(s, nil)
+		if err != nil {
+			t.Fatalf("seed %d: %v\n%s", s, err, strings.Join(w.trace, "\n"))
+		}
+		if *seed != 0 {
+			t.Logf("seed %d:\n%s", s, strings.Join(w.trace, "\n"))
 		}
 	}
 }
