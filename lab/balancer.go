@@ -41,7 +41,7 @@ func ReadProbing(file string) (p Probing, err error) {
 		Counts: setting(`--(?:unhealthy|probe)-threshold (\d+)`, 1),
 	}
 	if p.Port == 0 || p.Interval == 0 {
-		err = fmt.Errorf("%s sets no port, or no interval, of a probe", file)
+		err = fmt.Errorf("%s does not set the health check's port and interval", file)
 	}
 	return p, err
 }

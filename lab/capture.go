@@ -84,7 +84,7 @@ func compileFilter(ctx context.Context, filter string) ([]bpf.RawInstruction, er
 	for _, line := range lines[1:] { // the first line is the instruction count
 		var i bpf.RawInstruction
 		if _, err := fmt.Sscan(line, &i.Op, &i.Jt, &i.Jf, &i.K); err != nil {
-			return nil, fmt.Errorf("compiling the filter %q: tcpdump said %q", filter, out)
+			return nil, fmt.Errorf("compiling the filter %q: tcpdump printed %q", filter, out)
 		}
 		program = append(program, i)
 	}
@@ -140,7 +140,7 @@ func (p *Packets) judge(ctx context.Context) {
 	}
 	lines := script.Must(tshark(ctx, file))
 	if len(lines) != len(p.List) {
-		script.Check(fmt.Errorf("tshark described %d of %d frames", len(lines), len(p.List)))
+		script.Check(fmt.Errorf("tshark decoded %d of %d frames", len(lines), len(p.List)))
 	}
 	for i, line := range lines {
 		q, err := parsePacket(line)
@@ -156,7 +156,7 @@ const expertWarning = 0x00600000
 func parsePacket(line string) (Packet, error) {
 	values := strings.Split(line, "\t")
 	if len(values) != len(tsharkFields) {
-		return Packet{}, fmt.Errorf("tshark gave %d of %d fields", len(values), len(tsharkFields))
+		return Packet{}, fmt.Errorf("tshark printed %d of %d fields", len(values), len(tsharkFields))
 	}
 	field := make(map[string]string, len(values))
 	for i, v := range values {

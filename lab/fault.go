@@ -71,7 +71,7 @@ func (f *Fault) Hits() (uint64, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.hits == nil || f.undo == nil {
-		return 0, fmt.Errorf("%q counts no frames, or was healed", f.what)
+		return 0, fmt.Errorf("fault %q has no frame counter or is already healed", f.what)
 	}
 	return f.hits()
 }
@@ -99,7 +99,7 @@ func (l *Lab) DropAll(ctx context.Context, paths ...Path) (*Fault, error) {
 // if protocol is 0.
 func (l *Lab) LossProtocol(ctx context.Context, protocol uint8, percent int, paths ...Path) (*Fault, error) {
 	if percent < 1 || percent > 99 {
-		return nil, fmt.Errorf("a loss of %d in 100 is not 1 to 99", percent)
+		return nil, fmt.Errorf("invalid loss of %d%%; use 1 to 99", percent)
 	}
 	match := fmt.Sprintf("numgen random mod 100 < %d", percent)
 	if protocol > 0 {

@@ -71,11 +71,11 @@ func (o *HostOptions) validate(l *Lab, name string) error {
 	}
 	for _, dir := range o.Private {
 		if filepath.Clean(dir) != dir || !filepath.IsAbs(dir) || dir == "/" {
-			return fmt.Errorf("%q cannot be a private folder", dir)
+			return fmt.Errorf("%q cannot be a private directory", dir)
 		}
 		for _, other := range taken {
 			if within(dir, other) || within(other, dir) {
-				return fmt.Errorf("the private folder %s overlaps with %s, which the host has for itself anyway", dir, other)
+				return fmt.Errorf("the private directory %s overlaps with %s, which is always private", dir, other)
 			}
 		}
 		taken = append(taken, dir)
@@ -171,7 +171,7 @@ func (h *Host) Boot(ctx context.Context) error {
 // boot starts the init and waits until it is ready.
 func (h *Host) boot(ctx context.Context) error {
 	if h.Alive() {
-		return fmt.Errorf("host %s is on already", h.name)
+		return fmt.Errorf("host %s is already on", h.name)
 	}
 	if err := os.MkdirAll(h.disk, 0o755); err != nil {
 		return fmt.Errorf("host %s: %w", h.name, err)
@@ -234,9 +234,9 @@ func (h *Host) open(ctx context.Context, r *incarnation) error {
 	_, err := receive(r.conn, &ready)
 	switch {
 	case ctx.Err() != nil:
-		return fmt.Errorf("its init did not report: does the program call lab.Main first? %w", ctx.Err())
+		return fmt.Errorf("its init did not respond; does the program call lab.Main first? %w", ctx.Err())
 	case err != nil:
-		return errors.New("its init ended at once: does the program call lab.Main first?")
+		return errors.New("its init exited immediately; does the program call lab.Main first?")
 	case ready.Err != "":
 		return errors.New(ready.Err)
 	}

@@ -317,7 +317,7 @@ func TestConnectionsIntoAHost(t *testing.T) {
 	}
 }
 
-func TestPrivateFoldersAndRouting(t *testing.T) {
+func TestPrivateDirectoriesAndRouting(t *testing.T) {
 	l := newTestLab(t, Options{Switches: []string{"lan", "far"}})
 	ctx := testContext(t, 30*time.Second)
 	prefix := netip.MustParsePrefix

@@ -110,7 +110,7 @@ func (h *Host) own(name string) bool {
 // belong to the machine.
 func (h *Host) WriteFile(name string, mode fs.FileMode, data []byte) error {
 	if !h.own(name) {
-		return fmt.Errorf("host %s: %s is not in a folder of its own: add one to HostOptions.Private", h.name, name)
+		return fmt.Errorf("host %s: %s is not in a private directory; add one to HostOptions.Private", h.name, name)
 	}
 	return h.inRoot(name, func(root *os.Root, rel string) error {
 		if err := root.MkdirAll(path.Dir(rel), 0o755); err != nil {
@@ -139,7 +139,7 @@ func (h *Host) ReadFile(name string) (data []byte, err error) {
 // Remove deletes a file in one of the host's private directories.
 func (h *Host) Remove(name string) error {
 	if !h.own(name) {
-		return fmt.Errorf("host %s: %s is not in a folder of its own", h.name, name)
+		return fmt.Errorf("host %s: %s is not in a private directory", h.name, name)
 	}
 	return h.inRoot(name, func(root *os.Root, rel string) error { return root.Remove(rel) })
 }

@@ -62,11 +62,11 @@ func New(ctx context.Context, opts Options) (*Lab, error) {
 	opts.Log = cmp.Or(opts.Log, slog.New(slog.DiscardHandler))
 	for _, s := range opts.Switches {
 		if s == "" || len(bridgeName(s)) > maxIfName || strings.ContainsAny(s, "/ ") {
-			return nil, fmt.Errorf("lab %s: %q cannot name a switch: use up to %d letters or digits", opts.Name, s, maxIfName-len(bridgeName("")))
+			return nil, fmt.Errorf("lab %s: %q is not a valid switch name; use up to %d letters or digits", opts.Name, s, maxIfName-len(bridgeName("")))
 		}
 	}
 	if !Privileged() {
-		return nil, fmt.Errorf("lab %s: no right to create network namespaces: run as root, or under `unshare -Urmpn --mount-proc --fork`", opts.Name)
+		return nil, fmt.Errorf("lab %s: no permission to create network namespaces; run as root, or under `unshare -Urmpn --mount-proc --fork`", opts.Name)
 	}
 	l := &Lab{name: opts.Name, switches: opts.Switches, log: opts.Log.With("lab", opts.Name)}
 	l.ports.Store(&map[int]port{})
@@ -159,7 +159,7 @@ func (l *Lab) Close() error {
 	err := os.RemoveAll(l.dir)
 	l.dirLock.Close()
 	if err != nil {
-		return errors.Join(races, fmt.Errorf("lab %s: removing its folder: %w", l.name, err))
+		return errors.Join(races, fmt.Errorf("lab %s: removing its directory: %w", l.name, err))
 	}
 	return races
 }
@@ -185,14 +185,14 @@ func makeLabDir(name string) (string, *os.File, error) {
 	}
 	dir, err := os.MkdirTemp("", prefix+name+"-")
 	if err != nil {
-		return "", nil, fmt.Errorf("making a folder for the lab's files: %w", err)
+		return "", nil, fmt.Errorf("creating a directory for the lab's files: %w", err)
 	}
 	lock, err := os.Open(dir)
 	if err == nil {
 		err = syscall.Flock(int(lock.Fd()), syscall.LOCK_EX)
 	}
 	if err != nil {
-		return "", nil, fmt.Errorf("locking the lab's folder: %w", err)
+		return "", nil, fmt.Errorf("locking the lab's directory: %w", err)
 	}
 	// Daemons in the hosts may drop root before they read their files.
 	return dir, lock, os.Chmod(dir, 0o755)

@@ -402,7 +402,7 @@ func TestOrdinaryUserRunsALab(t *testing.T) {
 	if err := os.Chown(home, 65534, 65534); err != nil {
 		t.Fatal(err)
 	}
-	const selected = "^(TestHostsReach.*|TestHostHasItsOwn.*|TestPowerLossKeeps.*|TestPrivate.*|TestDroppedProtocol.*|TestProber.*|TestCapture.*|TestKeepalivedIsAcquitted.*)$"
+	const selected = "^(TestHostsReach.*|TestHostHasItsOwn.*|TestPowerLossKeeps.*|TestPrivate.*|TestDroppedProtocol.*|TestProber.*|TestCapture.*|TestCheckerPassesKeepalived.*)$"
 	for name, argv := range map[string][]string{
 		"by itself":  {program},
 		"by unshare": {"unshare", "-Urmpn", "--mount-proc", "--fork", program},

@@ -124,8 +124,8 @@ const underlay = "/run/.lab"
 // basePrivate are the directories that are private to every host, besides /run.
 var basePrivate = []string{"/etc", "/var/lib"}
 
-// ownFolders exist in every host, start empty, and never show the machine's contents.
-var ownFolders = []string{"/etc/keepalived", "/etc/keepmesh", "/var/lib/keepmesh"}
+// privateDirs exist in every host, start empty, and never show the machine's contents.
+var privateDirs = []string{"/etc/keepalived", "/etc/keepmesh", "/var/lib/keepmesh"}
 
 // settle sets up this process's new namespaces as a host.
 func (cfg *initConfig) settle() {
@@ -149,7 +149,7 @@ func (cfg *initConfig) mount() {
 	script.Checkf(unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""), "making mounts private")
 	// Held open, because the mounts below may cover the path.
 	disk, err := os.Open(cfg.Disk)
-	script.Checkf(err, "opening the host's disk folder")
+	script.Checkf(err, "opening the host's disk directory")
 	defer disk.Close()
 	diskPath := fmt.Sprintf("/proc/self/fd/%d", disk.Fd())
 
@@ -157,7 +157,7 @@ func (cfg *initConfig) mount() {
 	for _, dir := range slices.Concat(basePrivate, cfg.Private) {
 		script.Checkf(script.Attempt(func() { shadow(diskPath, dir) }), "giving the host its own %s", dir)
 	}
-	for _, dir := range ownFolders {
+	for _, dir := range privateDirs {
 		script.Checkf(os.MkdirAll(dir, 0o755), "making %s", dir)
 	}
 	script.Check(os.WriteFile("/etc/hostname.lab", []byte(cfg.Name+"\n"), 0o644))
@@ -177,7 +177,7 @@ func shadow(disk, dir string) {
 	script.Check(os.MkdirAll(own, 0o755))
 	for _, e := range script.Must(os.ReadDir(below)) {
 		// The host must not use the machine's syslog.
-		if name := filepath.Join(dir, e.Name()); name == "/dev/log" || slices.Contains(ownFolders, name) {
+		if name := filepath.Join(dir, e.Name()); name == "/dev/log" || slices.Contains(privateDirs, name) {
 			continue
 		}
 		if err := os.Symlink(filepath.Join(below, e.Name()), filepath.Join(own, e.Name())); !errors.Is(err, os.ErrExist) {

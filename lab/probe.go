@@ -118,7 +118,7 @@ func newProber(l *Lab, opts ProbeOptions) (*Prober, error) {
 	case !opts.VIP.Is4():
 		return nil, fmt.Errorf("%s is not an IPv4 address", opts.VIP)
 	case len(hosts) > maxProbed:
-		return nil, fmt.Errorf("a lab of %d hosts: at most %d can be told apart", len(hosts), maxProbed)
+		return nil, fmt.Errorf("the lab has %d hosts, but the prober supports at most %d", len(hosts), maxProbed)
 	case opts.Interval < 100*time.Microsecond:
 		return nil, fmt.Errorf("an interval of %s is below 100 µs", opts.Interval)
 	}
@@ -147,7 +147,7 @@ func (p *Prober) open(ctx context.Context) {
 	p.echoFD, err = inNamespace(p.opts.Client, p.openEcho)
 	script.Checkf(err, "opening the ICMP socket")
 	p.table, p.memory, err = newProbeTable()
-	script.Checkf(err, "making the table of probes")
+	script.Checkf(err, "creating the probe table")
 	p.sniffer = script.Must(p.lab.sniff(ctx, answersFrom(p.opts.VIP), p.answer))
 	p.startSender(ctx)
 }

@@ -143,7 +143,7 @@ func (p *Proc) start(cmd Cmd) {
 	stdout, stderr := p.outputEnd(cmd.Stdout, nil, &theirs), p.outputEnd(cmd.Stderr, p.err, &theirs)
 	req := request{Argv: cmd.Argv, Env: hostEnviron(append([]string{p.host.raceOptions()}, cmd.Env...)), Dir: cmp.Or(cmd.Dir, "/")}
 	err := transmit(p.run.conn, req, int(stdin.Fd()), int(stdout.Fd()), int(stderr.Fd()), int(end.Fd()))
-	script.Checkf(err, "asking the host's init")
+	script.Checkf(err, "sending a request to the host's init")
 	end.Close() // so that the line closes if the host dies
 	_ = line.SetReadDeadline(time.Now().Add(answerTimeout))
 	var res response
@@ -241,7 +241,7 @@ func (p *Proc) Wait(ctx context.Context) (ExitStatus, error) {
 	case <-p.exited:
 		return p.status, nil
 	case <-ctx.Done():
-		return ExitStatus{}, fmt.Errorf("waiting for its end: %w", ctx.Err())
+		return ExitStatus{}, fmt.Errorf("waiting for it to exit: %w", ctx.Err())
 	}
 }
 
@@ -268,7 +268,7 @@ func (p *Proc) WaitOutput(ctx context.Context, expr *regexp.Regexp) ([]string, e
 			if m := expr.FindStringSubmatch(p.out.String()); m != nil {
 				return m, nil
 			}
-			return nil, fmt.Errorf("host %s: %s ended (%s) without output matching %q: %s", p.host.name, p.argv[0], p.status, expr, tail(p.Output()))
+			return nil, fmt.Errorf("host %s: %s exited (%s) without output matching %q: %s", p.host.name, p.argv[0], p.status, expr, tail(p.Output()))
 		case <-ctx.Done():
 			return nil, fmt.Errorf("host %s: waiting for %s to print %q: %w; it printed: %s", p.host.name, p.argv[0], expr, ctx.Err(), tail(p.Output()))
 		}

@@ -98,7 +98,9 @@ func (p *Proc) Crash(ctx context.Context) error {
 		script.Check(poll(ctx, func() (bool, error) {
 			all, err := p.host.Processes()
 			return !slices.ContainsFunc(all, func(q Process) bool { return slices.Contains(frozen, q.PID) }), err
-		}, func() string { return fmt.Sprintf("host %s: of %v some still run", p.host.name, frozen) }))
+		}, func() string {
+			return fmt.Sprintf("host %s: some of the processes %v are still running", p.host.name, frozen)
+		}))
 	})
 }
 

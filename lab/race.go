@@ -10,7 +10,7 @@ import (
 const raceSuffix = ".race"
 
 // raceOptions makes a program that was built with the race detector write its reports into the
-// lab's folder, because a daemon may have no standard error and is rarely asked for its exit code.
+// lab's directory, because a daemon may have no standard error and is rarely asked for its exit code.
 // The program also skips the detector's one-second pause at exit.
 func (h *Host) raceOptions() string {
 	return "GORACE=atexit_sleep_ms=0 log_path=" + filepath.Join(h.lab.dir, h.name+raceSuffix)

@@ -98,7 +98,7 @@ func (r Report) String() string {
 	fmt.Fprintf(&b, "%d ms: two or more holders %d ms, none %d ms, longest outage %d ms, prober late by up to %.1f ms",
 		(r.To - r.From).Milliseconds(), r.DualMS, r.NoneMS, r.LongestOutage.Milliseconds(), float64(r.MaxLateness.Microseconds())/1000)
 	if r.Lost > 0 {
-		fmt.Fprintf(&b, "; it lost %d answers, which look like outages", r.Lost)
+		fmt.Fprintf(&b, "; it lost %d replies, which look like outages", r.Lost)
 	}
 	type line struct {
 		at   time.Duration
@@ -148,7 +148,7 @@ type Conviction struct {
 
 // Error names the measured times and their bounds, followed by the report.
 func (c *Conviction) Error() string {
-	return fmt.Sprintf("convicted: two or more holders for %d ms (at most %d), none for %d ms (at most %d)\n%s",
+	return fmt.Sprintf("check failed: two or more holders for %d ms (at most %d), none for %d ms (at most %d)\n%s",
 		c.Report.DualMS, c.Bounds.MaxDualMS, c.Report.NoneMS, c.Bounds.MaxNoneMS, c.Report)
 }
 
@@ -156,7 +156,7 @@ func (c *Conviction) Error() string {
 type Unusable struct{ Reason string }
 
 // Error says why the run is unusable.
-func (u *Unusable) Error() string { return "the run proves nothing: " + u.Reason }
+func (u *Unusable) Error() string { return "the run is inconclusive: " + u.Reason }
 
 // Judge returns nil if a run is within the bounds, and *Conviction if it is not. It returns
 // *Unusable for an inconclusive run, since a late prober sees gaps that it caused itself.

@@ -209,7 +209,7 @@ func probeTshark(ctx context.Context) error {
 		advert := append(pcapHeader(), pcapRecord(time.Now(), sampleAdvert())...)
 		p := script.Must(parsePacket(script.Must(tshark(ctx, advert))[0]))
 		if p.VRID != 7 || p.Checksum != 1 {
-			script.Check(fmt.Errorf("it reads a good advert of VRID 7 as VRID %d, checksum status %d", p.VRID, p.Checksum))
+			script.Check(fmt.Errorf("it decodes a valid advert of VRID 7 as VRID %d, checksum status %d", p.VRID, p.Checksum))
 		}
 	})
 }

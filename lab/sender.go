@@ -44,11 +44,11 @@ func (p *Prober) startSender(ctx context.Context) {
 	script.Check(poll(ctx, func() (bool, error) {
 		select {
 		case <-p.sender.Exited():
-			return false, fmt.Errorf("the sender ended at once: %s", tail(p.sender.Output()))
+			return false, fmt.Errorf("the sender exited immediately: %s", tail(p.sender.Output()))
 		default:
 			return p.table.sent.Load() > 0, nil
 		}
-	}, func() string { return "the sender sends nothing" }))
+	}, func() string { return "the sender has not sent a probe" }))
 }
 
 // senderMain is the main function of a sender. It sets its thread's scheduling policy and
@@ -72,7 +72,7 @@ func senderMain(spec string) int {
 		err = script.Attempt(c.run)
 	}
 	if err != nil {
-		fmt.Fprintln(os.Stderr, "sender of probes:", err)
+		fmt.Fprintln(os.Stderr, "probe sender:", err)
 		return 1
 	}
 	return 0

@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// TestEachBehaviourIsShown checks docs/behaviour.tsv in both directions: each test and trace that
+// TestBehaviourListMatchesTestsAndTraces checks docs/behaviour.tsv in both directions: each test and trace that
 // it names exists, and it names each trace.
-func TestEachBehaviourIsShown(t *testing.T) {
+func TestBehaviourListMatchesTestsAndTraces(t *testing.T) {
 	text, err := os.ReadFile("../docs/behaviour.tsv")
 	if err != nil {
 		t.Fatal(err)

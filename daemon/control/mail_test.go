@@ -17,7 +17,7 @@ import (
 
 // A relay that accepts the connection and stays silent times out after smtp_connect_timeout, and is
 // retried.
-func TestSilentRelayIsLeftAfterItsTime(t *testing.T) {
+func TestSilentRelayTimesOutAndIsRetried(t *testing.T) {
 	t.Parallel()
 	relay, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -46,7 +46,7 @@ func (f *fleet) track(value string, nodes ...int) {
 var advisedElsewhere = map[string]string{
 	status.OfCheck:   "TestAddressFollowsThePrimary",
 	status.AboutDisk: "TestQuorumCountsDisksThatTakeWrites",
-	status.OfDaemon:  "TestDaemonThatIsOffIsLookedUp; TestUnit in deploy/vmtest runs it, since it needs systemd",
+	status.OfDaemon:  "TestStoppedDaemonGetsInspectionAdvice; TestUnit in deploy/vmtest runs it, since it needs systemd",
 	status.AboutSeed: "the same",
 }
 
@@ -227,7 +227,7 @@ func TestAdvisedCommandsHelp(t *testing.T) {
 
 // If a host is up but its daemon is not, the other nodes advise how to inspect it. The advice
 // disappears once the daemon runs.
-func TestDaemonThatIsOffIsLookedUp(t *testing.T) {
+func TestStoppedDaemonGetsInspectionAdvice(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{})
 	f.start(f.node(1))

@@ -125,7 +125,7 @@ func alertInstance(n int, extra string) string {
 
 // Both programs send the same mails for the same transitions. keepmesh also delivers the mails
 // about its own shutdown.
-func TestAlertMailsAreKeepaliveds(t *testing.T) {
+func TestAlertMailsMatchKeepalived(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns, lab.Keepalived)
 	for _, defaults := range []string{"smtp_alert", "smtp_alert\n    no_email_faults"} {
@@ -263,7 +263,7 @@ func TestPrioritiesAndStatesOnTheFIFO(t *testing.T) {
 
 // startup_script finishes before any child starts, and shutdown_script starts after all have
 // exited. A reload runs neither.
-func TestScriptsOfTheDaemonsLife(t *testing.T) {
+func TestStartupAndShutdownScripts(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns, lab.Keepalived)
 	for _, program := range []string{"keepalived", "keepmesh"} {

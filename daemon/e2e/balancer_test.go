@@ -178,7 +178,7 @@ func TestBalancerFollowsTheHolder(t *testing.T) {
 
 // While a cloud moves an address, the other nodes get no reply from it on the LAN, although the
 // holder's neighbours reply. On an ordinary LAN that would cause a takeover
-// (TestWireUnheardHolderShutsForAMajority). Here it must not, even if only the holder is configured
+// (TestPeerLinkUnheardHolderYieldsToAMajority). Here it must not, even if only the holder is configured
 // for the cloud.
 func TestSlowMovesChangeNoHolder(t *testing.T) {
 	for name, know := range map[string]int{"all know the cloud": 3, "the holder knows it": 1} {

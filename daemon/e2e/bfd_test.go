@@ -145,7 +145,7 @@ func TestBFDOverIPv6AndMultihop(t *testing.T) {
 
 // A session's packets carry its configured interval and TTL. A session that is restricted to the
 // checker process does not affect VRRP.
-func TestSessionsAreAsConfigured(t *testing.T) {
+func TestBFDSessionsFollowTheirSettings(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns, lab.Keepalived)
 	const conf = `bfd_instance four {

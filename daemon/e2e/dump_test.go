@@ -11,7 +11,7 @@ import (
 )
 
 // Compares the interfaces and static objects in the dumps, and the parent process's whole dump.
-func TestDumpsOfInterfacesAndOfTheParentEqualKeepaliveds(t *testing.T) {
+func TestInterfaceAndParentDumpsMatchKeepalived(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns, lab.Root, lab.Keepalived)
 	shown := regexp.MustCompile(`debounce|NIC |promote|rp_filter|Static|track_group|Tracking|encap|proto 18|lookup|no_track|VRRP member`)

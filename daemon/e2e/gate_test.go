@@ -12,7 +12,7 @@ import (
 // A daemon that stalls, or is killed together with everything that could clean up after it, leaves
 // its address in the kernel. The kernel stops answering for the address before the successor takes
 // over, so clients never see two holders. With keepalived it keeps answering (lab:
-// TestFrozenKeepalivedIsConvicted, TestCrashedKeepalived...).
+// TestCheckerFailsAFrozenKeepalived, TestCrashedKeepalived...).
 func TestAddressesOfAStoppedDaemonAreSilent(t *testing.T) {
 	for _, c := range []struct {
 		name       string

@@ -14,7 +14,7 @@ import (
 // This file tests the global_defs settings that affect the whole daemon.
 
 // IPv6 instances use the configured multicast group.
-func TestMulticastGroupOfIPv6(t *testing.T) {
+func TestIPv6MulticastGroup(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns, lab.Keepalived)
 	for _, program := range []string{"keepalived", "keepmesh"} {
@@ -33,7 +33,7 @@ func TestMulticastGroupOfIPv6(t *testing.T) {
 
 // If configured, scripts get their user's supplementary groups and run under the name of their
 // symlink.
-func TestGroupsAndLinksOfScripts(t *testing.T) {
+func TestScriptGroupsAndSymlinks(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns, lab.Root)
 	w := newWorld(t)
@@ -57,7 +57,7 @@ func TestGroupsAndLinksOfScripts(t *testing.T) {
 }
 
 // The global policy sets the socket's buffer size for instances without a setting of their own.
-func TestPolicyOfReceiveBuffers(t *testing.T) {
+func TestReceiveBufferPolicy(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns, lab.Keepalived)
 	w := newWorld(t)
@@ -89,7 +89,7 @@ func (w *world) names(h *lab.Host, files string) string {
 }
 
 // Processes get the configured names, and their default names again when the setting is removed.
-func TestNamesOfTheProcesses(t *testing.T) {
+func TestProcessNames(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns, lab.Keepalived)
 	w := newWorld(t)
@@ -121,7 +121,7 @@ func TestNamesOfTheProcesses(t *testing.T) {
 
 // Every thread of a process is scheduled as its keywords say. The vrrp process runs BFD, so the BFD
 // keywords apply to it.
-func TestProcessesAreScheduledAsAsked(t *testing.T) {
+func TestProcessesAreScheduledAsConfigured(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Root, lab.RealTime)
 	w := newWorld(t)
@@ -178,7 +178,7 @@ bfd_instance b {
 }
 
 // The reload happens at the time given in the file, and the file is removed.
-func TestReloadAtATime(t *testing.T) {
+func TestScheduledReload(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns)
 	w := newWorld(t)
@@ -195,7 +195,7 @@ func TestReloadAtATime(t *testing.T) {
 }
 
 // Each kind of netlink socket gets its configured buffer size, which the kernel doubles.
-func TestBuffersOfNetlinkAreAsLargeAsAsked(t *testing.T) {
+func TestNetlinkBuffersHaveTheConfiguredSize(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Root)
 	w := newWorld(t)
@@ -231,7 +231,7 @@ func TestBuffersOfNetlinkAreAsLargeAsAsked(t *testing.T) {
 }
 
 // Without flags the pid files are where use_pid_dir and instance put them.
-func TestPIDFilesAreWhereTheConfigurationSays(t *testing.T) {
+func TestPIDFilesUseTheConfiguredPaths(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns, lab.Keepalived)
 	w := newWorld(t)
@@ -254,7 +254,7 @@ func TestPIDFilesAreWhereTheConfigurationSays(t *testing.T) {
 
 // Each configuration, and the state before and after a reload, is saved under keepalived's file
 // names.
-func TestConfigurationsAreSaved(t *testing.T) {
+func TestConfigurationsAreSavedAcrossReloads(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns)
 	w := newWorld(t)
@@ -272,7 +272,7 @@ func TestConfigurationsAreSaved(t *testing.T) {
 }
 
 // A process whose timers fire late raises its own priority, up to the configured limit.
-func TestLateProcessRaisesItself(t *testing.T) {
+func TestLateTimersRaiseTheProcessPriority(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Root, lab.RealTime)
 	w := newWorld(t)

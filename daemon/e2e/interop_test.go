@@ -305,7 +305,7 @@ func pinned(t *testing.T, conf string) string {
 
 // The log check must detect a real complaint. With different passwords both programs complain, and
 // each keeps the address.
-func TestBothComplainOfAWrongPassword(t *testing.T) {
+func TestBothProgramsLogAWrongPassword(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	a, b := w.host("n1", "eth0", "10.9.0.1/24"), w.host("n2", "eth0", "10.9.0.2/24")

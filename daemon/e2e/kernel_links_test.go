@@ -231,7 +231,7 @@ static_rules {
 }
 
 // linkbeat_interfaces polls the driver for the carrier.
-func TestLinkbeatAsksTheDriver(t *testing.T) {
+func TestLinkbeatQueriesTheDriver(t *testing.T) {
 	compared(t, func(t *testing.T, program string) []string {
 		w := newWorld(t, "lan", "other")
 		a := w.twoPorts(1)
@@ -306,7 +306,7 @@ func TestMulticastSwitchedOffIsNamed(t *testing.T) {
 
 // An interface is renamed, deleted and recreated. Nothing of ours stays on the renamed interface,
 // and the instance serves again once the name exists.
-func TestInterfaceRenamedAndMadeAgain(t *testing.T) {
+func TestInterfaceRenamedAndRecreated(t *testing.T) {
 	t.Parallel()
 	for _, vmac := range []bool{false, true} {
 		t.Run(map[bool]string{false: "plain", true: "use_vmac"}[vmac], func(t *testing.T) {

@@ -56,7 +56,7 @@ func (w *world) sees(h *lab.Host, command, find string) bool {
 
 // An object that another program deletes is restored without a transition. On the fourth deletion
 // the instance hands over, with an event that names the object. Untracked objects are not restored.
-func TestForeignDeletionIsRepairedAndTheFourthHandsOver(t *testing.T) {
+func TestExternalDeletionsAreRepairedUntilTheFourth(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Keepalived)
 	w := newWorld(t)

@@ -167,7 +167,7 @@ func destination(line string) string {
 
 // The same configuration gives exactly the same kernel state under both programs, and none of it is
 // left after a stop.
-func TestKernelStateOfTheWholeLanguageEqualsKeepaliveds(t *testing.T) {
+func TestKernelStateOfAllKeywordsMatchesKeepalived(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns, lab.Root, lab.Keepalived)
 	seen := map[string]map[string][]string{}

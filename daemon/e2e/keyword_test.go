@@ -69,7 +69,7 @@ func TestGapsBetweenAnnouncements(t *testing.T) {
 }
 
 // A startup or shutdown script that hangs is killed after its timeout, and the daemon continues.
-func TestScriptsOfTheDaemonsLifeEndAfterTheirTime(t *testing.T) {
+func TestStartupAndShutdownScriptsTimeOut(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns)
 	w := newWorld(t)
@@ -86,7 +86,7 @@ func TestScriptsOfTheDaemonsLifeEndAfterTheirTime(t *testing.T) {
 }
 
 // An address without an interface is added to default_interface.
-func TestDefaultInterfaceTakesWhatNamesNone(t *testing.T) {
+func TestAddressWithoutADeviceUsesDefaultInterface(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns, lab.Keepalived)
 	var seen [2]string

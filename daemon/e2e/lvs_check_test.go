@@ -120,7 +120,7 @@ func datagrams(t *testing.T, h *lab.Host, address string, reply func([]byte) []b
 const often = "            warmup 0\n            delay_loop 0.3\n            retry 0\n"
 
 // Every checker probes a real server of its protocol and reports the result.
-func TestEveryCheckerAsksItsServer(t *testing.T) {
+func TestEveryCheckerProbesItsServer(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	h := w.host("n1", "eth0", "10.9.0.1/24")

@@ -174,7 +174,7 @@ func (w *world) director() (h *lab.Host, s1, s2 *site) {
 
 const service, s1Name, s2Name = "[10.9.0.80]:tcp:80", "[10.9.0.2]:tcp:80", "[10.9.0.3]:tcp:80"
 
-func TestServersAreCheckedAndEverybodyIsTold(t *testing.T) {
+func TestServerChecksTriggerAllNotifications(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	h, s1, s2 := w.director()
@@ -246,7 +246,7 @@ func TestServersAreCheckedAndEverybodyIsTold(t *testing.T) {
 }
 
 // With omega, a stop runs the down scripts of all servers.
-func TestOmegaRunsTheScriptsAtTheEnd(t *testing.T) {
+func TestOmegaRunsScriptsAtShutdown(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	h, _, _ := w.director()
@@ -317,7 +317,7 @@ func TestDrainedServersStayDrainedOverReloadCrashAndRestart(t *testing.T) {
 }
 
 // -P runs VRRP alone, -C the health checkers alone.
-func TestEachHalfRunsAlone(t *testing.T) {
+func TestVRRPAndCheckersRunSeparately(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	h, _, _ := w.director()
@@ -375,7 +375,7 @@ func TestChecksAreSuspendedWithoutTheAddress(t *testing.T) {
 }
 
 // A BFD_CHECK follows a session of the vrrp process, a FILE_CHECK a file.
-func TestSessionsAndFilesDecide(t *testing.T) {
+func TestBFDAndFileChecksControlServers(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	h, _, _ := w.director()
@@ -448,7 +448,7 @@ func TestASilentTargetTimesOut(t *testing.T) {
 }
 
 // The checker process is scheduled as configured, and its scripts do not inherit that.
-func TestCheckerProcessIsScheduledAsAsked(t *testing.T) {
+func TestCheckerProcessIsScheduledAsConfigured(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Root)
 	w := newWorld(t)

@@ -77,7 +77,7 @@ func TestNodeThatMayNotJoinStaysOutsideAndVRRPGoesOn(t *testing.T) {
 
 // An error in mesh.conf keeps the mesh off and does not move the address. The log, status, an alarm
 // and a metric report it, and the file is loaded once it is fixed.
-func TestMistakeInMeshFile(t *testing.T) {
+func TestMeshFileErrorKeepsTheMeshOff(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, expect: 1})
 	m := f.node(1)

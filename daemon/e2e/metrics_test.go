@@ -11,7 +11,7 @@ import (
 
 // A scraper on another host reads each node's http_listen. If the port is in use, as with two
 // daemons in one namespace, the daemon logs that and nothing else is affected.
-func TestMetricsAreServedWhereTheConfigurationSays(t *testing.T) {
+func TestMetricsAreServedOnHTTPListen(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{mesh: func(n int, text string) string {
 		return strings.Replace(text, "mesh {", fmt.Sprintf("mesh {\n    http_listen 10.7.0.%d:9100", n), 1)

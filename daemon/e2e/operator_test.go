@@ -30,7 +30,7 @@ func (f *fleet) moved(m *member, args ...string) {
 
 // An address can be moved from any node, stays on the target, and fails over as usual when its new
 // holder dies. Nothing is left of the priority override after it expires.
-func TestFailoverMovesAnAddressForAWhile(t *testing.T) {
+func TestFailoverMovesAnAddressTemporarily(t *testing.T) {
 	t.Parallel()
 	for _, policy := range []string{"availability", "quorum"} {
 		t.Run(policy, func(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 )
 
 // A version that cuts the canary off is rolled back by the canary itself.
-func TestPushThatBlocksTheMeshIsUndone(t *testing.T) {
+func TestPushThatBlocksTheMeshIsRolledBack(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{})
 	f.startAll()

@@ -203,7 +203,7 @@ func TestQuorumWitnessDecidesBetweenTwoNodes(t *testing.T) {
 
 // With on_mesh_loss hold, a holder that loses the majority keeps the address and no node takes
 // over. This also works if a reload adds the setting.
-func TestQuorumHolderKeepsItsAddressWhereThatIsWanted(t *testing.T) {
+func TestQuorumHolderKeepsItsAddressWithOnMeshLossHold(t *testing.T) {
 	t.Parallel()
 	const hold = "        on_mesh_loss hold\n"
 	for name, atStart := range map[string]string{"from the start": hold, "since a reload": ""} {

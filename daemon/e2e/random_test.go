@@ -168,7 +168,7 @@ const operations = 200
 // Under faults of one node at a time, the cluster keeps its quorum and every committed value, does
 // not split, and the address has a holder. KEEPMESH_SEED repeats a run. KEEPMESH_SOAK makes runs
 // long: first a fixed seed, then others until the time is up.
-func TestClusterUnderRandomTrouble(t *testing.T) {
+func TestClusterUnderRandomFaults(t *testing.T) {
 	t.Parallel()
 	seed, count, until := uint64(11), 5, time.Time{}
 	if text := os.Getenv("KEEPMESH_SOAK"); text != "" {

@@ -131,7 +131,7 @@ func TestRecoverFromALostMajority(t *testing.T) {
 
 // After a reset, a removed node with only the previous key reports that it cannot find its cluster,
 // and joins once the suggested fix is applied.
-func TestResetOutsideTheKey(t *testing.T) {
+func TestResetNodeWithAnOutdatedKeyRejoins(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast})
 	f.startAll()

@@ -119,7 +119,7 @@ virtual_server 10.7.0.100 80 {
 
 // Every route is requested with each right below write, while each node runs its own file and again
 // after a push. The same cluster then shows what its witness and its local users can do.
-func TestSecretsReachOnlyThoseWhoMaySeeThem(t *testing.T) {
+func TestSecretsReachOnlyAuthorizedClients(t *testing.T) {
 	t.Parallel()
 	const read, operate, write = "r" + marker + "-0123456789", "o" + marker + "-0123456789", "w" + marker + "-0123456789"
 	f := newFleet(t, fleetOptions{advert: fast, mesh: func(n int, text string) string {

@@ -9,7 +9,7 @@ import (
 
 // promote_secondaries and disable_local_igmp set sysctls while the daemon runs. With them, deleting
 // an interface's first address keeps the others, and no IGMP report is sent for link-local groups.
-func TestSettingsOfTheKernelFollowTheirKeywords(t *testing.T) {
+func TestSysctlsFollowTheirKeywords(t *testing.T) {
 	t.Parallel()
 	for _, program := range []string{"keepalived", "keepmesh"} {
 		t.Run(program, func(t *testing.T) {

@@ -68,7 +68,7 @@ func trackedScript(name, weight string) string {
 }
 
 // The same sequence of conditions gives the same priorities and faults under both programs.
-func TestArithmeticOfTrackersEqualsKeepaliveds(t *testing.T) {
+func TestTrackerWeightsMatchKeepalived(t *testing.T) {
 	t.Parallel()
 	for _, program := range []string{"keepalived", "keepmesh"} {
 		t.Run(program, func(t *testing.T) {

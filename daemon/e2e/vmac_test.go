@@ -160,7 +160,7 @@ elements = { . "vm6.51" }
 
 // The same configuration gives the same interfaces, addresses, sysctls and nftables rules under
 // both programs. Unlike keepalived, keepmesh restores everything when it stops.
-func TestVirtualInterfacesOfTheWholeDaemonEqualKeepaliveds(t *testing.T) {
+func TestVirtualInterfacesMatchKeepalived(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Netns, lab.Root, lab.Keepalived)
 	w := newWorld(t, "a", "b")

@@ -182,7 +182,7 @@ func TestUnicastTTLZeroIsSent(t *testing.T) {
 
 // log_unknown_vrids logs each sender once. Without it nothing is logged, but the event is recorded
 // either way.
-func TestUnknownVRIDsAreLoggedWhereAskedFor(t *testing.T) {
+func TestUnknownVRIDsAreLoggedIfConfigured(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{plain: true, advert: fast, conf: func(n int, text string) string {
 		if n == 2 {

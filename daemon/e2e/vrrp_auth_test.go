@@ -162,7 +162,7 @@ func TestHMACKeysRotateWithoutATransition(t *testing.T) {
 
 // Of two instances with the same VRID and interface, the first runs and the second stays in FAULT
 // with a reason. The first one's adverts are not attributed to the second.
-func TestVRIDTwiceOneRunsTheOtherSaysWhy(t *testing.T) {
+func TestDuplicateVRIDRunsOneInstanceAndReportsTheOther(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Keepalived)
 	w := newWorld(t)

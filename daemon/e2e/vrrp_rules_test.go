@@ -40,7 +40,7 @@ func TestTimerExpiredBackupYieldsWithoutAnAdvert(t *testing.T) {
 
 // Of two address owners, the one with the lower address yields, whichever program it is. keepmesh
 // logs the conflict.
-func TestOfTwoOwnersTheLowerAddressYields(t *testing.T) {
+func TestOwnerWithTheLowerAddressYields(t *testing.T) {
 	t.Parallel()
 	beside(t, func(t *testing.T, w *world, higher, lower starter) {
 		a, b := w.host("n1", "eth0", "10.9.0.1/24"), w.host("n2", "eth0", "10.9.0.2/24")

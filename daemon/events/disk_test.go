@@ -183,7 +183,7 @@ func TestHugeTextHidesNoOtherEvent(t *testing.T) {
 	}
 }
 
-func TestEventsMoveToAnotherFolder(t *testing.T) {
+func TestEventsMoveToAnotherDirectory(t *testing.T) {
 	run, data := t.TempDir(), t.TempDir()
 	l := kept(t, run)
 	taken := t.TempDir()

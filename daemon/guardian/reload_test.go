@@ -12,7 +12,7 @@ import (
 )
 
 // reload_file tells a program that writes the configuration that it is being read.
-func TestReloadFileIsThereWhileFilesAreRead(t *testing.T) {
+func TestReloadFileExistsWhileFilesAreRead(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "busy")
 	if err := os.WriteFile(file, []byte("written, reload!"), 0o644); err != nil {
 		t.Fatal(err)
@@ -51,7 +51,7 @@ func TestParseReloadTime(t *testing.T) {
 
 // The file may appear, change and disappear. The reload that it schedules removes it, or with
 // reload_repeat keeps it for the next day.
-func TestFileAnnouncesAReload(t *testing.T) {
+func TestReloadTimeFileSchedulesAReload(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "at")
 	write := func(at time.Time) {

@@ -247,7 +247,7 @@ func TestNewClusterKeepsTheActiveVersion(t *testing.T) {
 }
 
 // A node's reaction to the log depends on what it runs and how much it has read.
-func TestCourse(t *testing.T) {
+func TestNodeReactionToTheLog(t *testing.T) {
 	j := Journal{Version: 2, Cluster: "c", Revision: 5}
 	trial := Journal{Version: 3, Cluster: "c", Revision: 5, Trial: &Trial{Push: "p", Former: 2}}
 	detached := Journal{Version: 2, Cluster: "c", Revision: 5, Detached: &Detached{}}

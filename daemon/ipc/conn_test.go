@@ -89,7 +89,7 @@ func TestSendNeverWaitsForAReaderThatDoesNotRead(t *testing.T) {
 	t.Fatal("1000 messages of 60 kB were accepted without a reader")
 }
 
-func TestReceiveTellsEmptyFromGone(t *testing.T) {
+func TestReceiveDistinguishesEmptyFromClosed(t *testing.T) {
 	a, b := pair(t, true)
 	if _, _, err := b.Receive(); !errors.Is(err, unix.EAGAIN) {
 		t.Errorf("empty: %v", err)

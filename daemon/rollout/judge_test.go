@@ -205,7 +205,7 @@ func TestSuccessorWaitsForALateNode(t *testing.T) {
 }
 
 // If all nodes must switch at once, none switches before all are reachable.
-func TestAtOnceWaitsForAllNodes(t *testing.T) {
+func TestSimultaneousSwitchWaitsForAllNodes(t *testing.T) {
 	for _, atOnce := range []bool{false, true} {
 		m := New(Plan{Steps: [][]string{{"a", "b"}}, AtOnce: atOnce}, Trying, "", 0)
 		m.node("a").state, m.node("b").state = previous, previous

@@ -107,7 +107,7 @@ func TestResolveSaysWhyAScriptCannotRun(t *testing.T) {
 	}
 }
 
-func TestSecurityNamesThePartAndTheFix(t *testing.T) {
+func TestSecurityErrorNamesThePathAndTheFix(t *testing.T) {
 	needOtherUsers(t)
 	script := writeScript(t, "#!/bin/sh\n")
 	dir := filepath.Dir(script)

@@ -244,7 +244,7 @@ func ordinarySignals(t *testing.T, hex string) string {
 	return fmt.Sprintf("%016x", mask&^(3<<31))
 }
 
-func TestChildHasACleanSurrounding(t *testing.T) {
+func TestChildHasACleanEnvironment(t *testing.T) {
 	e := newExecutor(t, nil)
 	e.env = cleanEnv([]string{"PATH=/usr/bin:/bin", "IFS=x", "LD_PRELOAD=/none.so", "KEEP=1"})
 	leak, err := syscall.Open("/dev/zero", syscall.O_RDONLY, 0) // no O_CLOEXEC

@@ -178,7 +178,7 @@ func TestWaitingForOtherScriptsIsNoTimeout(t *testing.T) {
 func TestScriptsStartWithACopyOfTheAddressSpace(t *testing.T) {
 	cloneFast = func(*step, uintptr, *uintptr) (uintptr, uintptr) { return 0, uintptr(unix.EINVAL) }
 	defer func() { cloneFast = cloneShared }()
-	t.Run("surroundings", TestChildHasACleanSurrounding)
+	t.Run("surroundings", TestChildHasACleanEnvironment)
 	t.Run("user", TestAnotherUserRunsTheScript)
 	t.Run("failure", TestFailureToStartIsAResult)
 	t.Run("hang", TestAHungProgramTimesOutAndBlocksNothingElse)

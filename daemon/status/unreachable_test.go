@@ -248,7 +248,7 @@ func TestClosedPortsAreNamed(t *testing.T) {
 }
 
 // A node that has replaced another one runs without the other's @id lines.
-func TestLinesOfANodeThatIsGone(t *testing.T) {
+func TestIDLinesOfAReplacedNode(t *testing.T) {
 	const want = "The configuration has lines for @lb9, which is not a member, and none for lb2"
 	for ids, says := range map[string]bool{"lb1 lb9": true, "lb1 lb3": false, "": false} {
 		in := three()
@@ -273,7 +273,7 @@ func TestLostAdvertsAreNoVacancy(t *testing.T) {
 
 // If a host's last advert has just arrived, it only shows at the next one whether the host is down
 // or filters ARP.
-func TestHostThatWasHeardAMomentAgo(t *testing.T) {
+func TestRecentAdvertLeavesTheCauseOpen(t *testing.T) {
 	for age, want := range map[int64]string{400: "it has just failed or a filter blocks ARP", 4000: "silent on the LAN too. Check whether"} {
 		in := silent(false, Signs{Port: Silent, LAN: Silent})
 		in.Self.Instances[0].Heard = []ipc.Heard{{Source: "10.0.0.1", Wire: "lan", Priority: 150, AgeMS: age}}

@@ -152,7 +152,7 @@ func TestStrictAndOwnerAndChecksums(t *testing.T) {
 	}
 }
 
-func TestDelayAfterBootIsKeptApart(t *testing.T) {
+func TestBootDelayIsSeparateFromStartupDelay(t *testing.T) {
 	v, _ := VRRP(load(t, "global_defs {\n    vrrp_startup_delay 2.5\n    vrrp_delay_after_boot 40\n}\n"+plain("A", "51")), nil)
 	if v.Router.StartupDelay != 2500*time.Millisecond || v.DelayAfterBoot != 40*time.Second {
 		t.Errorf("delays %s, %s", v.Router.StartupDelay, v.DelayAfterBoot)

@@ -8,7 +8,7 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 )
 
-func TestWhatACloudMoves(t *testing.T) {
+func TestWhichAddressesAreCloudAddresses(t *testing.T) {
 	const addresses = "virtual_ipaddress {\n10.0.1.100\n169.254.7.7\n10.0.2.100 dev eth1\n10.0.1.101 dev lo\n}\n" +
 		"virtual_ipaddress_excluded {\nfe80::100/64\n2001:db8::100\n10.7.7.7 scope host\n}\n"
 	for lines, want := range map[string]string{

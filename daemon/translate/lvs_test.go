@@ -110,7 +110,7 @@ func balancing(t *testing.T, text string, host Host) *Balancing {
 	return LVS(load(t, text), host)
 }
 
-func TestVirtualServersInTheEnginesWords(t *testing.T) {
+func TestVirtualServersAreTranslated(t *testing.T) {
 	b := balancing(t, servers, Host{FileValue: func(path string) int {
 		if path != "/run/load" {
 			t.Errorf("the value of %s was asked for", path)
@@ -460,7 +460,7 @@ func TestAnAlphaMiscCheckThatCannotRunKeepsItsServerOut(t *testing.T) {
 	}
 }
 
-func TestFileResultWeighsOrFails(t *testing.T) {
+func TestFileResultSetsWeightOrFailure(t *testing.T) {
 	add := func(n int32) checks.Weight { return checks.Weight{Mode: checks.WeightAdd, Value: n} }
 	for _, c := range []struct {
 		weight  int
@@ -482,7 +482,7 @@ func TestFileResultWeighsOrFails(t *testing.T) {
 }
 
 // A checker inherits unset values from its real server, and the real server from its virtual server.
-func TestTimesAndNamesAreInherited(t *testing.T) {
+func TestCheckerSettingsAreInherited(t *testing.T) {
 	const times = "delay_loop %[1]d\n retry %[1]d\n delay_before_retry %[1]d\n warmup %[1]d\n connect_timeout %[1]d\n"
 	at := func(n int) string { return fmt.Sprintf(times, n) }
 	checker := func(name, body string) string { return name + " {\n" + body + "}\n" }

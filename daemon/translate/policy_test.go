@@ -58,7 +58,7 @@ func TestPolicyInheritance(t *testing.T) {
 	}
 }
 
-func TestSpeedIsTheInstancesOrTheMeshs(t *testing.T) {
+func TestFailoverSpeedIsInheritedFromTheMesh(t *testing.T) {
 	c := load(t, plain("VI_1", "51")+plain("VI_2", "52", "failover_speed vrrp")+plain("VI_3", "53", "failover_speed quick", "cloud_address aws"))
 	for _, x := range []struct {
 		mesh *config.Mesh

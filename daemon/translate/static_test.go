@@ -199,7 +199,7 @@ vrrp_instance B {
 	}
 }
 
-func TestFoldersOfIproute2(t *testing.T) {
+func TestIproute2Directories(t *testing.T) {
 	const text = "vrrp_instance A {\n interface eth0\n virtual_router_id 5\n virtual_ipaddress {\n  10.0.0.1\n }\n virtual_routes {\n  10.7.0.0/16 via 10.0.0.9 table blue\n }\n}\n"
 	files := fstest.MapFS{
 		"etc/iproute2/rt_tables":       {Data: []byte("200 blue\n")},
@@ -224,7 +224,7 @@ func TestFoldersOfIproute2(t *testing.T) {
 
 // With a seed, ${_RANDOM} expands to the same values on every load, including that of the process
 // that does load balancing.
-func TestSeedMakesReadingsEqual(t *testing.T) {
+func TestSeedMakesRandomValuesRepeatable(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "keepalived.conf")
 	drawn := func(globals string) string {
 		text := "global_defs {\n " + globals + "\n}\n"

@@ -61,7 +61,7 @@ vrrp_instance VI_1 {
 }
 `
 
-func TestInstanceOfTheTutorials(t *testing.T) {
+func TestTutorialInstanceIsTranslated(t *testing.T) {
 	v, notes := VRRP(load(t, strings.Replace(basic, "%s", "", 1)), nil)
 	if len(notes) > 0 {
 		t.Errorf("notes %q", notes)
@@ -109,7 +109,7 @@ func TestDontTrackPrimaryLeavesItsInterfaceOut(t *testing.T) {
 	}
 }
 
-func TestMeshAsksForPermission(t *testing.T) {
+func TestTakeoverInAMeshNeedsPermission(t *testing.T) {
 	v, _ := VRRP(load(t, strings.Replace(basic, "%s", "", 1)), &config.Mesh{})
 	r := v.Router.Instances[0]
 	if !r.AskPermit || !v.Mesh {
@@ -202,7 +202,7 @@ vrrp_instance VI_1 {
 }
 `
 
-func TestScriptsNobodyTracksAreNotRun(t *testing.T) {
+func TestUntrackedScriptsAreNotRun(t *testing.T) {
 	c := load(t, scripts)
 	out := Control(c, nil, "lb1")
 	if len(out.Scripts) != 1 {
@@ -228,7 +228,7 @@ func TestScriptsNobodyTracksAreNotRun(t *testing.T) {
 	}
 }
 
-func TestDefaultRouteIsOne(t *testing.T) {
+func TestDefaultRouteIsTranslated(t *testing.T) {
 	v, _ := VRRP(load(t, strings.Replace(basic, "%s", "", 1)), nil)
 	if got := v.Instances[0].Routes[0].String(); got != "default via 10.0.0.254" {
 		t.Errorf("route %q", got)
@@ -236,7 +236,7 @@ func TestDefaultRouteIsOne(t *testing.T) {
 }
 
 // A route without an address has the family that is named.
-func TestFamilyOfARouteIsTheOneNamed(t *testing.T) {
+func TestRouteWithoutAnAddressUsesTheGivenFamily(t *testing.T) {
 	c := load(t, plain("VI_1", "51", "virtual_routes {", "inet6 default dev eth0", "inet default dev eth0", "default inet6 dev eth1", "}"))
 	var got []bool
 	v, notes := VRRP(c, nil)
@@ -248,7 +248,7 @@ func TestFamilyOfARouteIsTheOneNamed(t *testing.T) {
 	}
 }
 
-func TestGroupProbeAndFilesAreTheInstancesOwn(t *testing.T) {
+func TestPerInstanceMulticastProbeAndFileSettings(t *testing.T) {
 	text := "track_file f {\n file /run/f\n weight 3\n}\n" + strings.Replace(basic, "%s",
 		"mcast_dst_ip 224.0.1.9\n    lan_probe off\n    track_src_ip\n    mcast_src_ip 10.0.0.1\n    track_file {\n        f\n    }", 1)
 	v, _ := VRRP(load(t, text), &config.Mesh{})

@@ -42,7 +42,7 @@ func TestStolenTimeVoidsASample(t *testing.T) {
 
 // The lateness of a takeover is relative to the timers of RFC 3768 and RFC 9568, checked here for
 // priority 100.
-func TestTimersAreTheStandards(t *testing.T) {
+func TestTimersMatchTheRFCs(t *testing.T) {
 	for _, test := range []struct {
 		setup setup
 		want  time.Duration

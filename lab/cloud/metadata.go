@@ -61,21 +61,21 @@ func (e *EC2) metadata(i Interface) map[string]string {
 			v6 = append(v6, a.String())
 		}
 	}
-	folder := "network/interfaces/macs/" + i.MAC + "/"
+	dir := "network/interfaces/macs/" + i.MAC + "/"
 	known := map[string]string{
-		"placement/region":                e.Region,
-		"services/domain":                 "amazonaws.com",
-		"network/interfaces/macs/":        i.MAC + "/",
-		folder + "interface-id":           i.ID,
-		folder + "subnet-id":              i.Subnet,
-		folder + "local-ipv4s":            strings.Join(v4, "\n"),
-		folder + "subnet-ipv4-cidr-block": i.V4.String(),
+		"placement/region":             e.Region,
+		"services/domain":              "amazonaws.com",
+		"network/interfaces/macs/":     i.MAC + "/",
+		dir + "interface-id":           i.ID,
+		dir + "subnet-id":              i.Subnet,
+		dir + "local-ipv4s":            strings.Join(v4, "\n"),
+		dir + "subnet-ipv4-cidr-block": i.V4.String(),
 	}
 	if len(v6) > 0 {
-		known[folder+"ipv6s"] = strings.Join(v6, "\n")
+		known[dir+"ipv6s"] = strings.Join(v6, "\n")
 	}
 	if i.V6 != (netip.Prefix{}) {
-		known[folder+"subnet-ipv6-cidr-blocks"] = i.V6.String()
+		known[dir+"subnet-ipv6-cidr-blocks"] = i.V6.String()
 	}
 	if e.Role == "" {
 		return known

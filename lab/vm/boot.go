@@ -68,11 +68,11 @@ func boot(ctx context.Context, opts Options) int {
 	defer os.RemoveAll(dir)
 	initrd, result := filepath.Join(dir, "initrd"), filepath.Join(dir, "result")
 	err := script.Attempt(func() { writeImage(ctx, initrd, kernel, opts) })
-	script.Checkf(err, "making the guest's root file system")
+	script.Checkf(err, "creating the guest's root file system")
 	if opts.Timeout > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeoutCause(ctx, opts.Timeout+bootAllowance,
-			fmt.Errorf("the guest did not end within %v", opts.Timeout+bootAllowance))
+			fmt.Errorf("the guest did not exit within %v", opts.Timeout+bootAllowance))
 		defer cancel()
 	}
 	script.Check(runQemu(ctx, qemu, kernel, initrd, result, opts))
@@ -121,7 +121,7 @@ const AccelVariable = "KEEPMESH_VM_ACCEL"
 func readResult(file, keep string) int {
 	var r result
 	if json.Unmarshal(script.Must(os.ReadFile(file)), &r) != nil {
-		script.Check(errors.New("the guest died before the program ended: its last output says why"))
+		script.Check(errors.New("the guest died before the program exited; see its last output"))
 	}
 	for name, data := range r.Files {
 		name = filepath.Join(keep, name)

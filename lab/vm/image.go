@@ -180,7 +180,7 @@ func (a *archive) libraries(ctx context.Context, file string) {
 	if _, ok := errors.AsType[*exec.ExitError](err); ok {
 		return // a static program or a script
 	}
-	script.Checkf(err, "asking ldd for the libraries of %s", file)
+	script.Checkf(err, "listing the libraries of %s with ldd", file)
 	for word := range strings.FieldsSeq(string(out)) {
 		if path.IsAbs(word) && !a.has(word) {
 			a.add(word)
@@ -188,9 +188,9 @@ func (a *archive) libraries(ctx context.Context, file string) {
 	}
 }
 
-// moduleFolders are the kernel module directories that a guest gets, with their dependencies. It
+// moduleDirs are the kernel module directories that a guest gets, with their dependencies. It
 // has no disk or network card, so these are only the network stack and the algorithms that it uses.
-var moduleFolders = []string{
+var moduleDirs = []string{
 	"kernel/net/", "kernel/drivers/net/", "kernel/crypto/", "kernel/lib/", "kernel/arch/x86/crypto/",
 }
 
@@ -199,7 +199,7 @@ func writeModules(a *archive, k Kernel) {
 	files := script.Must(filepath.Glob(filepath.Join(k.Modules, "modules.*")))
 	deps := script.Must(os.ReadFile(filepath.Join(k.Modules, "modules.dep")))
 	for line := range strings.Lines(string(deps)) { // FILE: DEPENDENCIES
-		if slices.ContainsFunc(moduleFolders, func(dir string) bool { return strings.HasPrefix(line, dir) }) {
+		if slices.ContainsFunc(moduleDirs, func(dir string) bool { return strings.HasPrefix(line, dir) }) {
 			for _, file := range strings.Fields(strings.Replace(line, ":", "", 1)) {
 				files = append(files, filepath.Join(k.Modules, file))
 			}

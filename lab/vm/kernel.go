@@ -111,7 +111,7 @@ func download(ctx context.Context, pkg, dir string) {
 func openKernel(dir string) (Kernel, error) {
 	images, err := filepath.Glob(filepath.Join(dir, "boot", "vmlinuz-*"))
 	if err != nil || len(images) != 1 {
-		return Kernel{}, fmt.Errorf("%s has %d kernels: remove the folder", dir, len(images))
+		return Kernel{}, fmt.Errorf("%s has %d kernels; remove the directory", dir, len(images))
 	}
 	version := strings.TrimPrefix(filepath.Base(images[0]), "vmlinuz-")
 	k := Kernel{
@@ -119,7 +119,7 @@ func openKernel(dir string) (Kernel, error) {
 		Modules: filepath.Join(dir, "lib", "modules", version), Kmod: filepath.Join(dir, "bin", "kmod"),
 	}
 	if _, err := os.Stat(k.Modules); err != nil {
-		return Kernel{}, fmt.Errorf("the kernel has no modules: remove the folder %s: %w", dir, err)
+		return Kernel{}, fmt.Errorf("the kernel has no modules; remove the directory %s: %w", dir, err)
 	}
 	return k, nil
 }

@@ -129,7 +129,7 @@ func TestDeadGuestIsAnError(t *testing.T) {
 		t.Fatal(err)
 	}
 	code, out, err := inGuest(t, "panic", dir)
-	if err == nil || !strings.Contains(err.Error(), "died before the program ended") {
+	if err == nil || !strings.Contains(err.Error(), "died before the program exited") {
 		t.Errorf("a panic of the guest gives %d, %v", code, err)
 	}
 	if !strings.Contains(out, "about to panic") || !strings.Contains(out, "sysrq") {

@@ -8,7 +8,7 @@ import (
 	"github.com/keepmesh/keepmesh/netif"
 )
 
-func TestInletsAreWhereOtherHostsArrive(t *testing.T) {
+func TestInletsAreTheIngressInterfaces(t *testing.T) {
 	links := []netif.Link{
 		{Index: 1, Name: "lo", Loopback: true},
 		{Index: 2, Name: "eth0", Kind: "device"}, // down, but may come up during a stall

@@ -129,7 +129,7 @@ func TestConsecutiveVoterSetsDifferByOne(t *testing.T) {
 	}
 }
 
-func TestNumbersOfAddresses(t *testing.T) {
+func TestAddressNumbering(t *testing.T) {
 	number := func(text string, vrid uint8) Address { return Number(netip.MustParseAddr(text), vrid, "") }
 	if number("10.0.0.1", 1) != number("::ffff:10.0.0.1", 2) {
 		t.Error("one address has two numbers")

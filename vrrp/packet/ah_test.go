@@ -69,7 +69,7 @@ func TestAHNumbersOnlyGrow(t *testing.T) {
 	}
 }
 
-func TestAHRefusesWhatWasChangedOnTheWay(t *testing.T) {
+func TestAHRejectsTamperedPackets(t *testing.T) {
 	for name, tt := range map[string]struct {
 		at   int
 		want Verdict

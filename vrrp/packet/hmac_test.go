@@ -108,7 +108,7 @@ func TestHMACEncodesTheDraftsAdverts(t *testing.T) {
 	}
 }
 
-func TestHMACRefusesWhatWasChanged(t *testing.T) {
+func TestHMACRejectsTamperedPackets(t *testing.T) {
 	for name, tt := range map[string]struct {
 		at   int
 		want Verdict

@@ -51,7 +51,7 @@ func capture(t *testing.T, datagrams [][]byte) string {
 	return name
 }
 
-func TestTsharkCallsEveryChecksumGood(t *testing.T) {
+func TestTsharkAcceptsEveryChecksum(t *testing.T) {
 	tshark := requireTool(t, "tshark")
 	six := Spec{
 		Family: FamilyIPv6, Version: 3, VRID: 9, Interval: time.Second,

@@ -146,7 +146,7 @@ func TestOldUnicastChecksumIsAdopted(t *testing.T) {
 	}
 }
 
-func TestOwnerThatIgnoresAdvertsIsMovedByNone(t *testing.T) {
+func TestOwnerThatIgnoresAdvertsStaysMaster(t *testing.T) {
 	s := start(t, &recorder{}, vrrp.Owner, 1, func(_ *vrrp.InstanceConfig, i *Settings) { i.OwnerIgnore = true })
 	s.take(onLo, peerAdvert(t, vrrp.Owner, func(*packet.Spec) {}))
 
@@ -158,7 +158,7 @@ func TestOwnerThatIgnoresAdvertsIsMovedByNone(t *testing.T) {
 	}
 }
 
-func TestSkipCheckAdvAddrLooksAtTheCountAndAtNewSenders(t *testing.T) {
+func TestSkipCheckAdvAddrStillChecksCountAndNewSenders(t *testing.T) {
 	k := &recorder{}
 	s := start(t, k, 100, 1, func(_ *vrrp.InstanceConfig, i *Settings) { i.SkipCheckAdvAddr = true })
 	another := func(count int) *rxPacket {

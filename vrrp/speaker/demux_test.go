@@ -46,7 +46,7 @@ func unknownFrom(t *testing.T, vrid uint8, source netip.Addr) *rxPacket {
 	return &rxPacket{bytes: slices.Clone(e.Encode(7))}
 }
 
-func TestUnknownRoutersAreToldOnceAndBounded(t *testing.T) {
+func TestUnknownRoutersAreReportedOnceAndBounded(t *testing.T) {
 	k := &recorder{}
 	s := start(t, k, 100, 1, nil)
 	s.rxSocket, s.rxNow = hearing(s, socketKey{dev: "lo", family: 4}), Now()

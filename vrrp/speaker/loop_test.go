@@ -136,7 +136,7 @@ func TestRestIsAFractionOfTheShortestInterval(t *testing.T) {
 }
 
 // After the last packet of a burst, the loop stops its short rests and sleeps until its deadline.
-func TestABurstEnds(t *testing.T) {
+func TestLoopSleepsAfterABurst(t *testing.T) {
 	loop, err := NewLoop()
 	if err != nil {
 		t.Fatal(err)

@@ -223,7 +223,7 @@ func TestAdvertsAreStrictlyNewer(t *testing.T) {
 	}
 }
 
-func TestOthersMayBeReorderedWithin64(t *testing.T) {
+func TestNonAdvertsMayBeReorderedWithin64(t *testing.T) {
 	a, b := pair(t)
 	m := messages()[2]
 	var d [][]byte

@@ -60,7 +60,7 @@ func TestAlertsOfCheckersFollowTheirKeywords(t *testing.T) {
 	}
 }
 
-func TestFailedAttemptsAreLoggedWhenAsked(t *testing.T) {
+func TestFailedAttemptsAreLoggedIfConfigured(t *testing.T) {
 	t.Parallel()
 	for _, logAll := range []bool{true, false} {
 		r := newRig(t)

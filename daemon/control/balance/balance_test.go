@@ -15,7 +15,7 @@ import (
 	"github.com/keepmesh/keepmesh/lvs"
 )
 
-func TestADeathIsToldWhenTheKernelKnowsIt(t *testing.T) {
+func TestServerStateChangesAreAppliedAndNotified(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	a, b := newServer(t), newServer(t)

@@ -52,7 +52,7 @@ func issue(t *testing.T, name string, by *authority, ca bool) *authority {
 }
 
 // A server that knows only the root accepts the client because `ca` supplies the intermediate.
-func TestAuthoritiesCompleteTheClientsChain(t *testing.T) {
+func TestCAFileCompletesTheClientCertificateChain(t *testing.T) {
 	root := issue(t, "root", nil, true)
 	middle := issue(t, "between", root, true)
 	leaf := issue(t, "checker", middle, false)

@@ -6,7 +6,7 @@ import (
 )
 
 // A start time that was recomputed from an age must not be gossiped again.
-func TestWithoutJitter(t *testing.T) {
+func TestRecomputedStartTimeIsNotGossipedAgain(t *testing.T) {
 	was := time.Now()
 	for late, want := range map[time.Duration]time.Time{
 		3 * time.Microsecond: was, -20 * time.Millisecond: was, time.Second: was.Add(time.Second), -time.Hour: was.Add(-time.Hour),

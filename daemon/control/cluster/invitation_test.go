@@ -65,7 +65,7 @@ func TestInvitationsCountElapsedTime(t *testing.T) {
 
 // A host that lost the reply, or could not save it, may use the same invitation again. No other
 // host may.
-func TestInvitationIsUsedByAHostNotByAnAttempt(t *testing.T) {
+func TestInvitationCanBeRetriedOnlyByTheSameHost(t *testing.T) {
 	x := invitation{Uses: 1}
 	host := &joinRequest{Name: "lb3", Replaces: "lb2", HostProof: []byte("a")}
 	for range 3 {

@@ -159,7 +159,7 @@ func TestJSONSurvivesEveryByteOfANameAndAPassword(t *testing.T) {
 	}
 }
 
-func TestGeneralIsPercentG(t *testing.T) {
+func TestFloatsAreFormattedLikePercentG(t *testing.T) {
 	for v, want := range map[float64]string{
 		0: "0", 1: "1", 0.5: "0.5", 0.25: "0.25", 1.5: "1.5", 10: "10", 0.01: "0.01", 40.95: "40.95", 123456: "123456",
 		1234567: "1.23457e+06", 0.0001: "0.0001", 0.00001: "1e-05", 0.123456789: "0.123457", 99999.95: "99999.9", -2.5: "-2.5", 999999.6: "1e+06",

@@ -121,7 +121,7 @@ func TestDataUseInstanceNamesTheDataFile(t *testing.T) {
 }
 
 // The three keywords set the path of each dump. The parts of the data dump remain separate files.
-func TestDumpsGoWhereTheirKeywordsSay(t *testing.T) {
+func TestDumpsUseTheConfiguredPaths(t *testing.T) {
 	dir := t.TempDir()
 	for _, sub := range []string{"a", "b"} {
 		if err := os.Mkdir(filepath.Join(dir, sub), 0o755); err != nil {
@@ -158,7 +158,7 @@ vrrp_instance VI_1 {
 	}
 }
 
-func TestSecondVersionOfTheJSONHasProcesses(t *testing.T) {
+func TestJSONVersion2HasProcesses(t *testing.T) {
 	const text = `global_defs {
     json_version %d
 }

@@ -166,7 +166,7 @@ func keepalived(t *testing.T, dir string) (lines []string, removed []bool, scrip
 
 // The same transitions must start the same scripts with the same arguments in
 // the same order, and put the same bytes on the FIFO, as keepalived.
-func TestScriptsAndLinesEqualKeepaliveds(t *testing.T) {
+func TestScriptsAndFIFOLinesMatchKeepalived(t *testing.T) {
 	theirs := t.TempDir()
 	lines, removed, scripts := keepalived(t, theirs)
 

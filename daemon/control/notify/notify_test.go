@@ -118,7 +118,7 @@ func hooksFor(t *testing.T, rec, tag string) Hooks {
 	}
 }
 
-func TestScriptOfTheStateComesBeforeNotify(t *testing.T) {
+func TestStateScriptRunsBeforeNotify(t *testing.T) {
 	n, _ := newNotifier(t)
 	rec, log := recorder(t, t.TempDir())
 	bare := Hooks{Any: resolve(t, rec+" v3 any"), Fault: resolve(t, rec+" v3 fault")}

@@ -63,7 +63,7 @@ func TestNextMatchesLinearSearch(t *testing.T) {
 	})
 }
 
-func TestGetTellsAnUnknownObjectFromAMissingRow(t *testing.T) {
+func TestGetDistinguishesAnUnknownObjectFromAMissingRow(t *testing.T) {
 	tree := &tree{columns: []column{{root: oid{1, 2}, index: numbered(2), get: func(row int) value { return when(row == 0, integer(5)) }}}}
 	for _, x := range []struct {
 		name oid

@@ -159,7 +159,7 @@ func TestConnectorReportsProcesses(t *testing.T) {
 	}
 }
 
-func TestConnectorsBufferIsAsLargeAsAsked(t *testing.T) {
+func TestConnectorBufferHasTheConfiguredSize(t *testing.T) {
 	c, err := dialConnector()
 	if err != nil {
 		if os.Getenv("HA_REQUIRE") == "all" {

@@ -167,7 +167,7 @@ func TestAFileThatIsBeingWrittenKeepsItsValue(t *testing.T) {
 	f.want(t, "b=3 holds 3")
 }
 
-func TestWhatIsNoPlainFileCountsAsZero(t *testing.T) {
+func TestNonRegularFileCountsAsZero(t *testing.T) {
 	dir := t.TempDir()
 	if v, cause := ReadValue(dir); v != 0 || cause != "not a regular file" {
 		t.Errorf("a folder: %d %s", v, cause)

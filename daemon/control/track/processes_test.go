@@ -16,7 +16,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/settings"
 )
 
-func TestQuorumDecidesFromTheNumber(t *testing.T) {
+func TestQuorumDependsOnTheProcessCount(t *testing.T) {
 	for _, tc := range []struct {
 		quorum, highest int
 		want            string // up for 0, 1, 2, 3 processes
@@ -37,7 +37,7 @@ func TestQuorumDecidesFromTheNumber(t *testing.T) {
 	}
 }
 
-func TestDelaysHoldBackAChangeButNotTheFirstState(t *testing.T) {
+func TestDelaysApplyToChangesButNotToTheInitialState(t *testing.T) {
 	p := process{Process: settings.Process{Max: math.MaxInt, ForkDelay: 2 * time.Second, TerminateDelay: 5 * time.Second}}
 	start := time.Unix(1000, 0)
 	var got []string
@@ -56,7 +56,7 @@ func TestDelaysHoldBackAChangeButNotTheFirstState(t *testing.T) {
 	}
 }
 
-func TestCommandLinesAreComparedAsParamMatchSays(t *testing.T) {
+func TestCommandLinesAreComparedByParamMatch(t *testing.T) {
 	root := t.TempDir()
 	for pid, f := range map[string][2]string{
 		"1":    {"1 (haproxy) S 0", "/usr/sbin/haproxy\x00-f\x00/etc/a.cfg\x00"},
@@ -100,7 +100,7 @@ func TestCommandLinesAreComparedAsParamMatchSays(t *testing.T) {
 	}
 }
 
-func TestARealProcessComesAndGoes(t *testing.T) {
+func TestRealProcessStartAndExitAreTracked(t *testing.T) {
 	events := make(chan string, 100)
 	p := NewProcesses(5*time.Millisecond, nil, func(id string, up bool, cause string) {
 		events <- fmt.Sprintf("%s up=%v %s", id, up, cause)

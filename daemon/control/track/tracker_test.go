@@ -128,7 +128,7 @@ func TestTimeoutAndMissingProgramAreFailures(t *testing.T) {
 	f.want(t, "gone up=false cannot run: "+gone+": no such file or directory, first run")
 }
 
-func TestARunIsNotStartedTwice(t *testing.T) {
+func TestRunningScriptIsNotStartedAgain(t *testing.T) {
 	f := newFixture(t)
 	line, file := counting(t, "exec sleep 1000")
 	f.Apply([]ScriptConfig{{ID: "long", Command: command(t, line), Interval: 5 * time.Millisecond, Timeout: time.Hour}})
@@ -145,7 +145,7 @@ func TestARunIsNotStartedTwice(t *testing.T) {
 	}
 }
 
-func TestReloadKeepsEqualDefinitions(t *testing.T) {
+func TestReloadKeepsUnchangedScripts(t *testing.T) {
 	f := newFixture(t)
 	line, file := counting(t, "true")
 	same := ScriptConfig{ID: "same", Command: command(t, line), Interval: time.Hour, Rise: 2, Fall: 2}

@@ -184,8 +184,8 @@ func (s *schemas) structure(t *testing.T, x reflect.Type) object {
 // this writes it anew out of the code, and keeps what people have written into it. To take
 // over what has changed:
 //
-//	KEEPMESH_RECORD=1 go test ./daemon/control/web -run TestOpenAPISaysWhatTheCodeDoes
-func TestOpenAPISaysWhatTheCodeDoes(t *testing.T) {
+//	KEEPMESH_RECORD=1 go test ./daemon/control/web -run TestOpenAPIMatchesTheCode
+func TestOpenAPIMatchesTheCode(t *testing.T) {
 	const file = "openapi.json"
 	text, err := os.ReadFile(file)
 	if err != nil {

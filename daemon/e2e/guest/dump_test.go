@@ -43,7 +43,7 @@ func (f *farm) checkData(h *lab.Host, proc *lab.Proc, ready func(text string) bo
 }
 
 // The checkers' SIGUSR1 dump matches keepalived's for services, servers and checkers.
-func TestCheckDataIsKeepaliveds(t *testing.T) {
+func TestCheckDataMatchesKeepalived(t *testing.T) {
 	t.Parallel()
 	conf, err := os.ReadFile("testdata/dump.conf")
 	if err != nil {
@@ -74,7 +74,7 @@ func TestCheckDataIsKeepaliveds(t *testing.T) {
 // The dump keeps the earlier state across a reload. No check runs during the test, because the
 // first one starts after a random fraction of warmup. A larger warmup would overflow keepalived's
 // integer in that product.
-func TestCheckDataAfterAReloadIsKeepaliveds(t *testing.T) {
+func TestCheckDataAfterAReloadMatchesKeepalived(t *testing.T) {
 	t.Parallel()
 	const conf = `global_defs {
     router_id LB

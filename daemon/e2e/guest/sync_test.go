@@ -187,9 +187,9 @@ func (f *farm) syncs(h *lab.Host, want string) {
 	}, func() string { return got })
 }
 
-// TestSyncDaemonIsToldTheSame compares the kernel's sync daemon settings for every form of the
+// TestSyncDaemonSettingsMatchKeepalived compares the kernel's sync daemon settings for every form of the
 // keyword.
-func TestSyncDaemonIsToldTheSame(t *testing.T) {
+func TestSyncDaemonSettingsMatchKeepalived(t *testing.T) {
 	t.Parallel()
 	const instance = "virtual_router_id 51"
 	f := newFarm(t)

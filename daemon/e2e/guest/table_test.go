@@ -61,7 +61,7 @@ func newShop(t *testing.T) (c *crew, s1, s2 *site) {
 
 const farmURL = "http://" + vip + "/"
 
-func TestTableFollowsDeathsQuorumLossRecoveryAndReload(t *testing.T) {
+func TestTableFollowsFailuresQuorumLossRecoveryAndReload(t *testing.T) {
 	t.Parallel()
 	c, s1, s2 := newShop(t)
 	c.asKeepalived(func(f *farm, p program, tape *tape) {

@@ -89,9 +89,9 @@ func (f *farm) links(h *lab.Host) string {
 	return out.String()
 }
 
-// TestVRRPInEveryPlace runs one daemon with the other as its backup on VLANs, in VRFs and on
+// TestVRRPOnVLANsVRFsAndVirtualInterfaces runs one daemon with the other as its backup on VLANs, in VRFs and on
 // virtual interfaces, which not all build machines support.
-func TestVRRPInEveryPlace(t *testing.T) {
+func TestVRRPOnVLANsVRFsAndVirtualInterfaces(t *testing.T) {
 	t.Parallel()
 	const address = "10.7.0.10"
 	for _, at := range places {

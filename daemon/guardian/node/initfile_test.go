@@ -11,7 +11,7 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 )
 
-func TestTrackedFilesAreMadeAndAtTheStartOverwritten(t *testing.T) {
+func TestTrackedFilesAreCreatedAndOverwrittenAtStartup(t *testing.T) {
 	dir := t.TempDir()
 	path := func(name string) string { return filepath.Join(dir, name) }
 	for _, name := range []string{"kept", "overwritten", "plain"} {

@@ -251,7 +251,7 @@ func TestFirstPrefersAnErrorToANote(t *testing.T) {
 	}
 }
 
-func TestChildWaitTimeIsTheGuardians(t *testing.T) {
+func TestChildWaitTimeReachesTheGuardian(t *testing.T) {
 	for text, want := range map[string]time.Duration{"": 5 * time.Second, "child_wait_time 17\n": 17 * time.Second} {
 		v, err := loaderFor(t, text+strings.Replace(instance, "%s", "", 1), "").load(nil)
 		if err != nil || v.ChildWait != want {

@@ -13,7 +13,7 @@ import (
 
 // With reload_check_config, any complaint of `keepalived -t` rejects the configuration and is
 // written to the file.
-func TestReloadIsCheckedBefore(t *testing.T) {
+func TestReloadCheckConfigRejectsProblems(t *testing.T) {
 	log := filepath.Join(t.TempDir(), "check.log")
 	l := loaderFor(t, "global_defs {\n    reload_check_config "+log+"\n    nonsense 5\n}\n", "")
 	running, err := l.load(nil)

@@ -61,7 +61,7 @@ func run(args []string) (code int) {
 	script.Check(packageOptions(opts.Dir, &opts))
 	if bin := os.Getenv("KEEPMESH_BIN"); bin != "" {
 		if !filepath.IsAbs(bin) {
-			script.Check(fmt.Errorf("KEEPMESH_BIN=%s must be an absolute path: the test runs in its package's folder", bin))
+			script.Check(fmt.Errorf("KEEPMESH_BIN=%s must be an absolute path, because the test runs in its package's directory", bin))
 		}
 		opts.Copy = append(opts.Copy, bin)
 	}
@@ -134,7 +134,7 @@ func packageOptions(dir string, opts *vm.Options) error {
 
 func directive(dir string, words []string, opts *vm.Options) (err error) {
 	if len(words) != 2 {
-		return errors.New("want a word and its value")
+		return errors.New("want a keyword and its value")
 	}
 	switch words[0] {
 	case "copy":

@@ -36,7 +36,7 @@ func TestOptionsOfAPackage(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	write("# why\ncopy ../shared # two folders\nprogram snmpd\nmemory 1024\nrun Kernel\n\n")
+	write("# why\ncopy ../shared # two directories\nprogram snmpd\nmemory 1024\nrun Kernel\n\n")
 	opts := vm.Options{Argv: []string{"x.test"}}
 	if err := packageOptions(dir, &opts); err != nil {
 		t.Fatal(err)

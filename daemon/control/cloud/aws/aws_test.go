@@ -215,7 +215,7 @@ func TestEC2LocatesAnAddressThatMovedAgain(t *testing.T) {
 }
 
 // This defines how long a response may still predate a move.
-func TestWhenAMoveIsShown(t *testing.T) {
+func TestHowLongAResponseMayPredateAMove(t *testing.T) {
 	a := netip.MustParseAddr("10.0.1.100")
 	has, not := map[netip.Addr]bool{a: true}, map[netip.Addr]bool{}
 	for _, c := range []struct {

@@ -232,7 +232,7 @@ func TestATokenThatOthersCanRead(t *testing.T) {
 }
 
 // The backoff is the time until the rate limit allows one more request.
-func TestRest(t *testing.T) {
+func TestRateLimitBackoff(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	for _, c := range []struct {
 		limit, remaining, reset string

@@ -231,7 +231,7 @@ func TestLastAddressIsUsedWithoutDNS(t *testing.T) {
 	}
 }
 
-func TestWordsAreShortAndWithoutSecrets(t *testing.T) {
+func TestErrorTextIsShortAndWithoutSecrets(t *testing.T) {
 	if got := Words("a  b\n\x00c\x1b[31m  tok3n tok3n", "tok3n", ""); got != "a b c [31m *** ***" {
 		t.Errorf("%q", got)
 	}

@@ -41,7 +41,7 @@ func restart(t *testing.T, r *History) History {
 
 // For any sequence of events, the history has the longest stall of the last 100 days, and none that
 // is more than a day older.
-func TestTheLongestOfAHundredDaysIsKnown(t *testing.T) {
+func TestLongestStallOfAHundredDaysIsKept(t *testing.T) {
 	type seen struct{ at, lasted time.Duration }
 	for seed := range uint64(100) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
@@ -87,7 +87,7 @@ func TestTheLongestOfAHundredDaysIsKnown(t *testing.T) {
 	}
 }
 
-func TestAStallKeepsItsTime(t *testing.T) {
+func TestStallKeepsItsTimestamp(t *testing.T) {
 	var r History
 	r.Add(Stall{At: sunday, For: 1200 * time.Millisecond})
 	r.Elapse(3 * day)

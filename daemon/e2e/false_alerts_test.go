@@ -37,7 +37,7 @@ func overloaded() bool {
 
 // No alert fires while the cluster is healthy, and one fires when a node stops. KEEPMESH_SOAK sets
 // the length of the healthy period.
-func TestCalmFiresNoAlert(t *testing.T) {
+func TestHealthyClusterFiresNoAlert(t *testing.T) {
 	text := os.Getenv("KEEPMESH_SOAK")
 	if text == "" {
 		t.Skip("slow: runs only in make soak")

@@ -264,7 +264,7 @@ func holderChanges(seen []lab.Interval) bool {
 
 // After any fault of the holder, no node's report contradicts ARP, in any endpoint that people and
 // programs read. Each node that reaches a majority shows the holder and the cause.
-func TestWhatEachNodeSaysIsWhatARPSays(t *testing.T) {
+func TestReportedHolderMatchesARP(t *testing.T) {
 	t.Parallel()
 	faults := truthFaults
 	if os.Getenv("KEEPMESH_SOAK") == "" {

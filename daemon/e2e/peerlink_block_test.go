@@ -20,7 +20,7 @@ const slackDual = 3
 // Protocol 112 is dropped between three nodes for twenty seconds. The same checker judges three
 // subjects in one run. keepalived and keepmesh without a mesh must fail the check, and keepmesh
 // with a mesh must pass.
-func TestWireHoldsOneHolderWhileProtocol112IsBlocked(t *testing.T) {
+func TestPeerLinkKeepsOneHolderWhileProtocol112IsBlocked(t *testing.T) {
 	lab.Require(t, lab.Netns, lab.Nftables, lab.Keepalived)
 	var convicted, bare, joined lab.Report
 	subjects := []struct {
@@ -180,7 +180,7 @@ func (f *fleet) provesVetoed() error {
 
 // The holder's host dies during the block, and the next node takes over when its own timer expires.
 // The old holder returns and preempts, although no advert passes on the LAN.
-func TestWireTakesOverAndPreemptsWhileProtocol112IsBlocked(t *testing.T) {
+func TestPeerLinkTakesOverAndPreemptsWhileProtocol112IsBlocked(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{})
 	f.startAll()

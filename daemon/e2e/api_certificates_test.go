@@ -38,7 +38,7 @@ func (a *authority) issue(name string) tls.Certificate {
 
 // With TLS and a client CA, the API identifies the caller by certificate. A write with a stale ETag
 // is rejected.
-func TestCertificatesLetInToTheAPI(t *testing.T) {
+func TestClientCertificatesGrantAPIAccess(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, mesh: func(_ int, text string) string {
 		return strings.Replace(text, "mesh {", "mesh {\n    http_listen 0.0.0.0:9100\n    http_tls {\n        cert /etc/keepmesh/cert.pem\n        key /etc/keepmesh/key.pem\n        client_ca /etc/keepmesh/ca.pem\n    }", 1)

@@ -112,7 +112,7 @@ func run(t *testing.T, d time.Duration) {
 	}
 }
 
-func TestPlainKeepalivedIsConvictedWhenProtocol112IsDropped(t *testing.T) {
+func TestCheckerFailsKeepalivedWhenProtocol112IsDropped(t *testing.T) {
 	onTrio(t, func(x *trio) error {
 		p := x.probe(t)
 		p.Mark("protocol 112 dropped")
@@ -149,7 +149,7 @@ func TestPlainKeepalivedIsConvictedWhenProtocol112IsDropped(t *testing.T) {
 	})
 }
 
-func TestKeepalivedIsAcquittedWhenItIsTerminated(t *testing.T) {
+func TestCheckerPassesKeepalivedWhenItIsTerminated(t *testing.T) {
 	Require(t, Tcpdump, Tshark)
 	onTrio(t, func(x *trio) error {
 		p := x.probe(t)
@@ -240,7 +240,7 @@ func convicted(r Report, least time.Duration) error {
 	return fmt.Errorf("two or more holders for %d ms, expected %s or more; the verdict is: %w", r.DualMS, least, verdict)
 }
 
-func TestFrozenKeepalivedIsConvicted(t *testing.T) {
+func TestCheckerFailsAFrozenKeepalived(t *testing.T) {
 	onTrio(t, func(x *trio) error {
 		ctx := testContext(t, time.Minute)
 		tree, err := x.procs[0].Tree()

@@ -13,7 +13,7 @@ import (
 // an outage or into several holders.
 
 // The same firewall rule on all hosts drops only outgoing adverts.
-func TestWireFilterOnAllHostsMovesNothing(t *testing.T) {
+func TestPeerLinkFilterOnAllHostsMovesNothing(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast})
 	f.startAll()
@@ -44,7 +44,7 @@ func newPair(t *testing.T) *fleet {
 
 // The master's port dies. No other host on the LAN replies to the only backup, so the backup cannot
 // rule out that it is the isolated one.
-func TestWireDeadPortInAPairIsReplaced(t *testing.T) {
+func TestPeerLinkDeadPortInAPairIsReplaced(t *testing.T) {
 	t.Parallel()
 	f := newPair(t)
 	hole, err := f.node(1).Blackhole(deadline(t, waitTimeout), "eth0")
@@ -58,7 +58,7 @@ func TestWireDeadPortInAPairIsReplaced(t *testing.T) {
 
 // As above, but the mesh also drops traffic to the master. The master cannot be queried, although
 // its own messages arrive.
-func TestWireMasterThatNothingReachesIsReplaced(t *testing.T) {
+func TestPeerLinkMasterThatNothingReachesIsReplaced(t *testing.T) {
 	t.Parallel()
 	f := newPair(t)
 	deaf, err := f.DropPort(deadline(t, waitTimeout), 7947, lab.To("n1")...)
@@ -80,7 +80,7 @@ func TestWireMasterThatNothingReachesIsReplaced(t *testing.T) {
 }
 
 // The preferred backup is isolated when the master stops, so it lets the other one take over.
-func TestWireIsolatedBackupLetsTheOtherGoFirst(t *testing.T) {
+func TestPeerLinkIsolatedBackupLetsTheOtherGoFirst(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, apart: true})
 	f.startAll()
@@ -102,7 +102,7 @@ func TestWireIsolatedBackupLetsTheOtherGoFirst(t *testing.T) {
 }
 
 // A node with nopreempt and a higher priority starts while its port drops everything.
-func TestWireNoPreemptHoldsAgainstAShutPort(t *testing.T) {
+func TestPeerLinkNoPreemptHoldsAgainstAShutPort(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, conf: func(_ int, text string) string {
 		return edit(t, text, "    advert_int", "    nopreempt\n    advert_int")

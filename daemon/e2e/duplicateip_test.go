@@ -13,7 +13,7 @@ import (
 // A non-member that answers for a virtual address is reported, whether the address is advertised,
 // excluded from adverts, or on another LAN. A member is reported too, but only until it releases
 // the address.
-func TestStrangerIsNamed(t *testing.T) {
+func TestDuplicateIPIsReported(t *testing.T) {
 	t.Parallel()
 	const excluded, beside, shared = "2001:db8::100", "10.8.0.100", "10.7.0.101"
 	conf := func(text, more string) string {

@@ -16,7 +16,7 @@ func (r *rig) troubled(count int, says string) {
 }
 
 // A problem that affects clients is reported for exactly as long as it lasts.
-func TestTroublesLastAsLongAsTheirCause(t *testing.T) {
+func TestProblemsLastAsLongAsTheirCause(t *testing.T) {
 	r, one := newRig(t), newServer(t)
 	r.load(service(one.checked()))
 	one.end()

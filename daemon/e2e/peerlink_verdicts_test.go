@@ -14,7 +14,7 @@ const fast = "0.3"
 
 // One backup does not hear the holder, but the other does. The takeover is vetoed, and the event
 // names the direction of the loss.
-func TestWireVetoedOneBackupThatDoesNotHearTheHolder(t *testing.T) {
+func TestPeerLinkVetoedOneBackupThatDoesNotHearTheHolder(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast})
 	f.startAll()
@@ -38,7 +38,7 @@ func TestWireVetoedOneBackupThatDoesNotHearTheHolder(t *testing.T) {
 
 // The holder's adverts reach no node, so every backup is vetoed and nothing moves. When the holder
 // then dies, its successor detects that without VRRP.
-func TestWireVetoedHolderWhoseVRRPIsBlocked(t *testing.T) {
+func TestPeerLinkVetoedHolderWhoseVRRPIsBlocked(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast})
 	f.startAll()
@@ -57,7 +57,7 @@ func TestWireVetoedHolderWhoseVRRPIsBlocked(t *testing.T) {
 
 // The holder's service port is dead while the mesh is on another switch: the
 // address moves, the holder goes to FAULT, and takes it back later.
-func TestWireUnheardServicePortBlackholed(t *testing.T) {
+func TestPeerLinkUnheardServicePortBlackholed(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, apart: true})
 	f.startAll()
@@ -84,7 +84,7 @@ func TestWireUnheardServicePortBlackholed(t *testing.T) {
 }
 
 // A backup that receives nothing at all does not take over.
-func TestWireIsolatedBackup(t *testing.T) {
+func TestPeerLinkIsolatedBackup(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, apart: true})
 	f.startAll()
@@ -101,7 +101,7 @@ func TestWireIsolatedBackup(t *testing.T) {
 
 // The holder's vrrp process stalls. It neither advertises nor replies, and is replaced after the
 // Master_Down_Interval. When it resumes, VRRP's rules resolve the conflict.
-func TestWireStalledHolder(t *testing.T) {
+func TestPeerLinkStalledHolder(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, apart: true})
 	f.startAll()
@@ -121,7 +121,7 @@ func TestWireStalledHolder(t *testing.T) {
 }
 
 // A holder that enters FAULT announces that on the peer link when VRRP is blocked.
-func TestWireUnfitHolder(t *testing.T) {
+func TestPeerLinkUnfitHolder(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{
 		advert: fast, more: []lab.Iface{{Name: "up0"}},
@@ -155,7 +155,7 @@ func TestWireUnfitHolder(t *testing.T) {
 
 // Nodes with different addresses are not peers of one instance. Each uses plain VRRP, and reports
 // that the configurations differ.
-func TestWireUnknownInstanceWhereAddressesDiffer(t *testing.T) {
+func TestPeerLinkUnknownInstanceWhereAddressesDiffer(t *testing.T) {
 	t.Parallel()
 	const other = "10.7.0.101"
 	f := newFleet(t, fleetOptions{advert: fast, conf: func(n int, text string) string {
@@ -187,7 +187,7 @@ func TestWireUnknownInstanceWhereAddressesDiffer(t *testing.T) {
 }
 
 // The mesh is blocked while the LAN works. Nothing moves, and there is no verdict.
-func TestWireMeshBlockedMovesNothing(t *testing.T) {
+func TestPeerLinkMeshBlockedMovesNothing(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, apart: true})
 	f.startAll()
@@ -208,7 +208,7 @@ func TestWireMeshBlockedMovesNothing(t *testing.T) {
 
 // With no path at all, the nodes are plain VRRP routers. The first path that returns restores a
 // single holder.
-func TestWireBothBlockedIsPlainVRRP(t *testing.T) {
+func TestPeerLinkBothBlockedIsPlainVRRP(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast})
 	f.startAll()
@@ -227,7 +227,7 @@ func TestWireBothBlockedIsPlainVRRP(t *testing.T) {
 
 // Two holders that formed before the nodes knew each other resolve over the
 // peer link alone.
-func TestWireTwoMastersResolveWhenTheMeshJoins(t *testing.T) {
+func TestPeerLinkTwoMastersResolveWhenTheMeshJoins(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast})
 	block := f.drop(lab.ProtoVRRP)
@@ -250,7 +250,7 @@ func TestWireTwoMastersResolveWhenTheMeshJoins(t *testing.T) {
 
 // Raft, gossip and the disks fail on all nodes at once, while only the peer link keeps the backups
 // from taking over. No address moves.
-func TestWireSurvivesTheLossOfRaftGossipAndDisk(t *testing.T) {
+func TestPeerLinkSurvivesTheLossOfRaftGossipAndDisk(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast})
 	for _, m := range f.nodes {
@@ -284,7 +284,7 @@ func TestWireSurvivesTheLossOfRaftGossipAndDisk(t *testing.T) {
 }
 
 // Without any other node the holder keeps the address.
-func TestWireLastNodeKeepsTheAddress(t *testing.T) {
+func TestPeerLinkLastNodeKeepsTheAddress(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast})
 	f.startAll()

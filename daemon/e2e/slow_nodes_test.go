@@ -11,7 +11,7 @@ import (
 
 // Nodes that reply late, as on a busy host, are not reported as gone. They remain members, the
 // quorum is as Raft reports it, and the holder's start time is unchanged.
-func TestLateNodesAreNotGone(t *testing.T) {
+func TestSlowNodesRemainMembers(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{nodes: 5, expect: 5})
 	f.startAll()
@@ -48,7 +48,7 @@ func TestLateNodesAreNotGone(t *testing.T) {
 }
 
 // A vrrp process that replies late does not trigger the alert for a stalled process.
-func TestLateProcessIsUp(t *testing.T) {
+func TestSlowVRRPProcessIsReportedUp(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{mesh: func(_ int, text string) string {
 		return strings.Replace(text, "mesh {", "mesh {\n    http_listen 0.0.0.0:9100", 1)

@@ -106,7 +106,7 @@ func TestReloadDisturbsNothingElse(t *testing.T) {
 }
 
 // SIGTERM leaves no address, route, rule, file, FIFO or process behind, except the event log.
-func TestTermLeavesNothingBehind(t *testing.T) {
+func TestSIGTERMLeavesNothingBehind(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	h := w.host("n1", "eth0", "10.9.0.1/24")
@@ -345,7 +345,7 @@ func TestConfigTestExitsWithKeepalivedsCodes(t *testing.T) {
 
 // A second daemon that shares /run starts with the default file names if it is in another network
 // namespace. In the same namespace it is refused and disturbs nothing.
-func TestSecondDaemonOnTheSameRun(t *testing.T) {
+func TestSecondDaemonInTheSameRunDirectory(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	h := w.host("n1", "eth0", "10.9.0.1/24")

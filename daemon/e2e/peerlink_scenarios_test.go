@@ -27,7 +27,7 @@ func (f *fleet) silenceVIP(m *member) (undo func()) {
 
 // The holder's address is silent although its LAN works. Two of the three members report that, so
 // it releases the address and the next node takes over.
-func TestWireUnheardHolderShutsForAMajority(t *testing.T) {
+func TestPeerLinkUnheardHolderYieldsToAMajority(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, apart: true})
 	f.startAll()
@@ -42,7 +42,7 @@ func TestWireUnheardHolderShutsForAMajority(t *testing.T) {
 }
 
 // Members that are dead or in strict maintenance do not count in that majority.
-func TestWireAbsentMembersDoNotOutvoteTheOthers(t *testing.T) {
+func TestPeerLinkAbsentMembersDoNotOutvoteTheOthers(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{nodes: 5, advert: fast, apart: true})
 	f.startAll()
@@ -58,7 +58,7 @@ func TestWireAbsentMembersDoNotOutvoteTheOthers(t *testing.T) {
 
 // The same with one member against one. The holder refuses to release the address, and both sides
 // report that.
-func TestWireHolderThatOneDoesNotHearStays(t *testing.T) {
+func TestPeerLinkHolderUnheardByOneBackupStays(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, apart: true})
 	for _, m := range f.nodes[:2] {
@@ -81,7 +81,7 @@ func TestWireHolderThatOneDoesNotHearStays(t *testing.T) {
 
 // The holder's port is dead and no query reaches it, but its adverts still arrive over the mesh. It
 // does not reply, so it is replaced.
-func TestWireUnheardHolderThatDoesNotReplyIsTakenOver(t *testing.T) {
+func TestPeerLinkUnheardHolderThatDoesNotReplyIsTakenOver(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, apart: true})
 	f.startAll()
@@ -104,7 +104,7 @@ func TestWireUnheardHolderThatDoesNotReplyIsTakenOver(t *testing.T) {
 
 // The same while the preferred backup is stalled. When it resumes, it hears n3 on the LAN and n1
 // only over the mesh.
-func TestWirePreferredBackupReplacesAFasterOne(t *testing.T) {
+func TestPeerLinkPreferredBackupReplacesAFasterOne(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, apart: true})
 	f.startAll()
@@ -132,7 +132,7 @@ func TestWirePreferredBackupReplacesAFasterOne(t *testing.T) {
 
 // With lan_probe off, the holder's reply on the peer link is trusted even if the holder is silent
 // on the LAN.
-func TestWireHoldersWordCountsWithoutALANProbe(t *testing.T) {
+func TestPeerLinkReplyIsTrustedWithoutALANProbe(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, apart: true, mesh: func(_ int, text string) string {
 		return edit(t, text, "    data_dir", "    lan_probe off\n    data_dir")
@@ -155,7 +155,7 @@ func TestWireHoldersWordCountsWithoutALANProbe(t *testing.T) {
 }
 
 // A holder that receives nothing on its LAN, but whose adverts arrive, keeps the address.
-func TestWireIsolatedHolderStays(t *testing.T) {
+func TestPeerLinkIsolatedHolderStays(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, apart: true})
 	f.startAll()
@@ -170,7 +170,7 @@ func TestWireIsolatedHolderStays(t *testing.T) {
 
 // The holder's vrrp process stalls for less than the Master_Down_Interval, with and without VRRP
 // blocked. Nothing moves.
-func TestWireShortStallMovesNothing(t *testing.T) {
+func TestPeerLinkShortStallMovesNothing(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{})
 	f.startAll()
@@ -200,7 +200,7 @@ func TestWireShortStallMovesNothing(t *testing.T) {
 
 // Both backups are restarted at once while VRRP is blocked: they come back as
 // backups of a holder that they hear on the peer link alone.
-func TestWireBackupsRestartedTogether(t *testing.T) {
+func TestPeerLinkBackupsRestartedTogether(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{})
 	f.startAll()
@@ -225,7 +225,7 @@ func TestWireBackupsRestartedTogether(t *testing.T) {
 
 // The holder's vrrp process is killed while VRRP is blocked. The mesh carries its resignation, and
 // the cluster returns to one holder.
-func TestWireVRRPProcessKilledWhileBlocked(t *testing.T) {
+func TestPeerLinkVRRPProcessKilledWhileBlocked(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{})
 	f.startAll()
@@ -243,7 +243,7 @@ func TestWireVRRPProcessKilledWhileBlocked(t *testing.T) {
 }
 
 // One of three nodes starts alone. VRRP does not wait for the others.
-func TestWireColdStartOfOneNode(t *testing.T) {
+func TestPeerLinkColdStartOfOneNode(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast})
 	from := lab.Now()
@@ -254,7 +254,7 @@ func TestWireColdStartOfOneNode(t *testing.T) {
 }
 
 // The mesh drops traffic in one direction between two nodes while the LAN works. Nothing moves.
-func TestWireMeshLostOneWayMovesNothing(t *testing.T) {
+func TestPeerLinkMeshLostOneWayMovesNothing(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast})
 	f.startAll()
@@ -275,7 +275,7 @@ const advertSize = 110
 
 // The holder's adverts are lost on the LAN and the peer link, but it replies to queries. The reply
 // alone vetoes the takeover.
-func TestWireVetoedByTheHoldersAnswerAlone(t *testing.T) {
+func TestPeerLinkVetoedByTheHoldersAnswerAlone(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast})
 	f.startAll()
@@ -313,7 +313,7 @@ func meshSilent(i *instanceOf, atLeast time.Duration) bool {
 
 // Queries to the holder are lost while its adverts arrive on the peer link. Nothing moves, and an
 // alarm names the path to check.
-func TestWireVetoedByTheHoldersAdvertsAlone(t *testing.T) {
+func TestPeerLinkVetoedByTheHoldersAdvertsAlone(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast})
 	f.startAll()
@@ -334,7 +334,7 @@ func TestWireVetoedByTheHoldersAdvertsAlone(t *testing.T) {
 // The holder's kernel refuses its adverts. The holder copies none to the peer link, replies that
 // its last advert is old, and is replaced after the Master_Down_Interval. When it learns of that
 // over the mesh, it releases the address despite its priority. It returns once it can send again.
-func TestWireStalledHolderWhoseKernelRefusesItsAdverts(t *testing.T) {
+func TestPeerLinkStalledHolderWhoseKernelRefusesItsAdverts(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast})
 	f.startAll()

@@ -20,7 +20,7 @@ func twoBinds(n int, text string) string {
 // The first path carries gossip and the peer link, the second only the peer link. With the first
 // path lost and protocol 112 blocked, the holder's messages still arrive. Nothing moves, and an
 // alarm names the failed path.
-func TestWireContinuesOverTheSecondBindAddress(t *testing.T) {
+func TestPeerLinkContinuesOverTheSecondBindAddress(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, apart: true, mesh: twoBinds})
 	f.startAll()
@@ -69,7 +69,7 @@ func TestWireContinuesOverTheSecondBindAddress(t *testing.T) {
 }
 
 // A datagram that is not from a member changes nothing, and is counted by cause.
-func TestWireCountsWhatItRefuses(t *testing.T) {
+func TestPeerLinkCountsRejectedDatagrams(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast})
 	f.startAll()

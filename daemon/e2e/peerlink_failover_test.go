@@ -14,7 +14,7 @@ const rounds = 3
 // An ordinary failover takes as long with the mesh as without: the successor advertises when its
 // own timer expires. The times are logged, and only a delay of more than half an interval fails the
 // test.
-func TestWireHealthyFailoverLosesNoTime(t *testing.T) {
+func TestPeerLinkHealthyFailoverLosesNoTime(t *testing.T) {
 	late := map[string][]time.Duration{}
 	for _, c := range []struct {
 		name string

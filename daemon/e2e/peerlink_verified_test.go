@@ -91,7 +91,7 @@ func TestTakeoverThatDoesNotArriveIsAnnouncedAgain(t *testing.T) {
 
 // IPv6 uses the same LAN evidence as IPv4. With VRRP blocked, a working holder answers neighbour
 // discovery, and one that only appears to hold the address does not.
-func TestWireIPv6HasTheEvidenceOfTheLAN(t *testing.T) {
+func TestPeerLinkUsesLANProbesForIPv6(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, apart: true, conf: six})
 	for _, m := range f.nodes {
