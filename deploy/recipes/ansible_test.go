@@ -46,6 +46,7 @@ func TestAnsible(t *testing.T) {
 	for _, name := range s.nodes {
 		s.run(name, "systemctl start nginx")
 	}
+	play(true, "--check") // on hosts without the package
 	play(true, "--limit", "lb2,lb3")
 	s.holds(serviceAddress, "lb2")
 	play(true) // the first host of the inventory joins, and founds no second cluster
@@ -57,6 +58,8 @@ func TestAnsible(t *testing.T) {
 	s.run("lb1", "keepmesh cluster keys rotate")
 	play(false)
 
+	play(true, "--check", "-e", "service_address=10.0.0.101/24")
+	play(false)
 	play(true, "-e", "service_address=10.0.0.101/24")
 	s.holds("10.0.0.101", "lb1")
 
