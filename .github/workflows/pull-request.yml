@@ -16,14 +16,14 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        targets: [check quick, test]
+        # Only `make test` installs the programs that tests need, so only there is a skip an error.
+        targets: [check quick, test HA_REQUIRE=all]
     # The tests compare keepmesh with Debian 12's keepalived, and create namespaces.
     container:
       image: golang:bookworm
       options: --privileged --init
     env:
       GOTOOLCHAIN: auto
-      HA_REQUIRE: all
     steps:
       - uses: actions/checkout@v4
         with:
