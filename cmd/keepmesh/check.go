@@ -55,7 +55,7 @@ func checkCommand() *cobra.Command {
 					// a pipe cannot be read twice
 					writeDivergences(w, args[0], opt)
 				}
-				fmt.Fprintf(w, "%d errors, %d warnings, %d notes\n", counts[config.Error], counts[config.Warning], counts[config.Note])
+				fmt.Fprintf(w, "%s, %s, %s\n", counted(counts[config.Error], "error"), counted(counts[config.Warning], "warning"), counted(counts[config.Note], "note"))
 			})
 			worst := config.Worst(problems)
 			if err != nil || worst == config.Note || worst == config.Warning && allowWarnings {
@@ -68,6 +68,14 @@ func checkCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&allowWarnings, "allow-warnings", false, "exit with 0 if there are only warnings, as for Ansible's validate")
 	cmd.Flags().Bool("json", false, "print the problems as JSON")
 	return cmd
+}
+
+// counted returns a number with its noun, such as "1 error" or "2 errors".
+func counted(n int, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprintf("%d %s", n, noun)
 }
 
 // isExecutableCopy reports whether a file is executable and lies outside /etc. Configuration

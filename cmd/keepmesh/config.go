@@ -74,7 +74,7 @@ func loadAlone(cmd *cobra.Command, file, nodeID string) (*config.Config, error) 
 	}
 	problems = slices.DeleteFunc(problems, func(p config.Problem) bool { return p.Severity != config.Error })
 	if len(problems) > 0 {
-		fmt.Fprintf(cmd.ErrOrStderr(), "%s has %d errors, and the affected parts are omitted; see keepmesh check %s\n", file, len(problems), file)
+		fmt.Fprintf(cmd.ErrOrStderr(), "%s has %s, and the affected parts are omitted; see keepmesh check %s\n", file, counted(len(problems), "error"), file)
 	}
 	return cfg, nil
 }
@@ -145,12 +145,28 @@ func writeBundle(w io.Writer, b config.Bundle) error {
 	return nil
 }
 
+// nodesWithOtherChanges returns the IDs in the @id lines of a and b for which the difference between
+// the two is not the one shown.
+func nodesWithOtherChanges(a, b config.Bundle, shown []config.Change) []string {
+	load := func(text config.Bundle, id string) *config.Config {
+		cfg, _ := config.Load(text, config.Options{NodeID: id}) // keepmesh check reports the problems
+		return cmp.Or(cfg, &config.Config{})
+	}
+	const nobody = "-" // no node has this name, so ForOthers lists all IDs
+	ids := slices.Concat(load(a, nobody).ForOthers, load(b, nobody).ForOthers)
+	slices.Sort(ids)
+	return slices.DeleteFunc(slices.Compact(ids), func(id string) bool {
+		return slices.EqualFunc(config.Diff(load(a, id), load(b, id)), shown, func(x, y config.Change) bool { return x.String() == y.String() })
+	})
+}
+
 func diffCommand() *cobra.Command {
 	var nodeID string
 	var secrets bool
 	cmd := &cobra.Command{
 		Use: "diff A B", Short: "Compare two configurations by blocks and keywords, ignoring layout", Args: cobra.ExactArgs(2),
 		Long: "A and B are files or, if they are plain numbers, pushed versions (write ./12 for a file).\n" +
+			"Both are read as one node reads them. A note names the nodes whose @id lines give another result.\n" +
 			"Exit codes: 0 they are equivalent, 1 they differ, 2 one of them cannot be read.",
 		Example: "  keepmesh config diff /etc/keepalived/keepalived.conf new.conf\n  keepmesh config diff 12 13",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -163,6 +179,11 @@ func diffCommand() *cobra.Command {
 				return err
 			}
 			changes := append([]config.Change{}, config.Diff(a, b)...) // encode no changes as [], not null
+			if nodeID == "" {
+				for _, id := range nodesWithOtherChanges(a.Bundle, b.Bundle, changes) {
+					fmt.Fprintf(cmd.ErrOrStderr(), "note: the result differs for %s because of @id lines; see it with --node %[1]s\n", id)
+				}
+			}
 			if (versionA || versionB) && !secrets {
 				for n := range changes {
 					changes[n] = effects.Hidden(changes[n])

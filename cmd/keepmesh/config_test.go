@@ -99,6 +99,22 @@ func TestConfigDiffExitCodes(t *testing.T) {
 	}
 }
 
+func TestConfigDiffNamesNodesWithOtherChanges(t *testing.T) {
+	t.Parallel()
+	const text = "vrrp_instance A {\ninterface eth0\nvirtual_router_id 1\n@lb1 priority 150\n@lb2 priority 50\nvirtual_ipaddress {\n10.0.0.1/24\n}\n}\n"
+	a, b := configFile(t, text), configFile(t, strings.Replace(text, "priority 50", "priority 60", 1))
+	if code, _, stderr := configRun(t, "diff", a, b); code != 0 || !strings.Contains(stderr, "--node lb2") || strings.Contains(stderr, "lb1") {
+		t.Errorf("a change for lb2 only: code %d, %q", code, stderr)
+	}
+	if code, out, stderr := configRun(t, "diff", "--node", "lb2", a, b); code != 1 || !strings.Contains(out, "50 -> 60") || strings.Contains(stderr, "note") {
+		t.Errorf("as lb2: code %d, %q, %q", code, out, stderr)
+	}
+	c := configFile(t, strings.Replace(text, "10.0.0.1", "10.0.0.2", 1))
+	if code, _, stderr := configRun(t, "diff", a, c); code != 1 || strings.Contains(stderr, "note") {
+		t.Errorf("a change for all nodes: code %d, %q", code, stderr)
+	}
+}
+
 func TestConfigShowEffectiveSpellsDefaultsOut(t *testing.T) {
 	t.Parallel()
 	name := configFile(t, "$VIP=10.0.0.1/24\n@lb2 vrrp_script x { }\n"+strings.Replace(tidyConf, "10.0.0.1/24", "$VIP", 1))
