@@ -331,11 +331,15 @@ func (p *pusher) rollOut(cmd *cobra.Command, c *client.Client, w *pushInput) (pu
 	}
 	var steps []string
 	for _, s := range answer.Steps {
-		steps = append(steps, strings.Join(s, " and "))
+		step := strings.Join(s, ", ")
+		if len(s) > 1 {
+			step += " at once"
+		}
+		steps = append(steps, step)
 	}
 	fmt.Fprintf(out, "push %s: version %d to %s\n", answer.ID, answer.Version, strings.Join(steps, ", then "))
-	if !p.options.Now {
-		fmt.Fprintf(out, "  Canary: %s on the first node, then as long on all nodes. Skip with --now.\n", p.options.Watch)
+	if !p.options.Now && len(answer.Steps) > 0 {
+		fmt.Fprintf(out, "  Canary: %s on %s, then at least %[1]s on all nodes. Skip with --now.\n", p.options.Watch, strings.Join(answer.Steps[0], ", "))
 	}
 	if len(answer.Away) > 0 {
 		fmt.Fprintf(out, "unreachable: %s; they get it when they return\n", strings.Join(answer.Away, ", "))

@@ -164,7 +164,7 @@ func (d *demo) returned(r lab.Report, since time.Duration) {
 			break
 		}
 	}
-	d.promise(at >= 0, w, "After booting, lb1 listened for %s s, then took over from lb2.  (no holder %d ms, two holders %d ms)",
+	d.promise(at >= 0, w, "After starting, lb1 listened for %s s, then took over from lb2.  (no holder %d ms, two holders %d ms)",
 		seconds(max(at, 0)), w.NoneMS, w.DualMS)
 }
 

@@ -30,7 +30,8 @@ func drillCommand() *cobra.Command {
 			"  killed   its vrrp process is killed, and the daemon restarts it at once\n" +
 			"\n" +
 			"With frozen and killed, all of the holder's addresses move. The drill is refused if one of them\n" +
-			"has no backup. If moving back fails, the configured priorities apply again after a minute.",
+			"has no backup. If moving back fails, the configured priorities apply again after a minute.\n" +
+			"A drill also shortens the hold of an earlier failover to that minute.",
 		Example: "  keepmesh drill VI_web | tee drill.txt\n  keepmesh drill VI_web --way frozen",
 	}
 	runDirFlag(cmd)

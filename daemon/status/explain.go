@@ -103,7 +103,7 @@ func (s *Status) Explain(w io.Writer, i *Instance) {
 	case v.Doubt != "":
 		fmt.Fprintf(w, "Not verified: %s.\n", v.Doubt)
 	case !v.At.IsZero():
-		fmt.Fprintf(w, "Not verified now: another node reached it %s ago, but no node that could check again is reachable.\n", age(s.AsOf.Sub(v.At)))
+		fmt.Fprintf(w, "Not verified now: another node reached it %s ago, but none can check again. The others are unreachable or in FAULT.\n", age(s.AsOf.Sub(v.At)))
 	default:
 		fmt.Fprintf(w, "Not verified: no other node has reached it by ARP or neighbour discovery yet.\n")
 	}

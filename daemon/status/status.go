@@ -244,7 +244,7 @@ func (i *Instance) Addresses() []string { return slices.Concat(i.VIPs, i.Exclude
 // Verified says whether other nodes reach the addresses at their holder.
 type Verified struct {
 	By string `json:"by"` // the member whose ARP or ND probe reached the holder; empty if none did
-	// when; if By is empty, no node that could check again is reachable
+	// when; if By is empty, the nodes that could check again are unreachable or in FAULT
 	At    time.Time `json:"at,omitzero"`
 	Doubt string    `json:"doubt,omitempty"` // what a failed probe found
 
