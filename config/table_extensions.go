@@ -95,7 +95,7 @@ func ourKeywords() []Keyword {
 			Example: "cloud_address hetzner",
 		}},
 		{Section: "vrrp_instance", Name: "cloud_poll_interval", Ours: true, Args: "SECS 2-3600", value: cloudSecs(2, 3600, func(d *decoder) *time.Duration { return &d.inst.CloudPollInterval }), Doc: &Doc{
-			Meaning: "How often each node checks the provider of `cloud_address`, and the holder where the addresses are.",
+			Meaning: "How often each node checks its access to the provider of `cloud_address`, and the holder checks where the addresses are.",
 			Values:  "2 to 3600 seconds",
 			Default: "30, or the interval that the `exec` program asks for",
 			Example: "cloud_poll_interval 10",
