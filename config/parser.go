@@ -46,6 +46,8 @@ type parser struct {
 	unknowns int
 	spare    []*stmt
 	unwind   bool // a closing brace is missing: go back to the top level
+	// extensions are the keywords that have been noted as such. A ~SEQ loop repeats its position.
+	extensions map[Seen]bool
 
 	// Input for finding where keepalived would parse differently; see structure.
 	damaged bool         // there are unbalanced braces or unknown blocks
@@ -235,7 +237,12 @@ func (p *parser) statement(section string, kw *Keyword, pc piece) {
 		return
 	}
 	s.kw = kw
-	if kw.Ours && !s.ours && !p.r.mesh { // in mesh.conf every keyword is an extension
+	// In mesh.conf every keyword is an extension.
+	if use := (Seen{kw.Name, s.key.Pos}); kw.Ours && !s.ours && !p.r.mesh && !p.extensions[use] {
+		if p.extensions == nil {
+			p.extensions = map[Seen]bool{}
+		}
+		p.extensions[use] = true
 		d.reportHere(Problem{
 			Pos: s.key.Pos, Severity: Note, Code: OursOnly, Kind: KindExtension, Keyword: kw.Name,
 			Message: "is a keepmesh extension", Hint: "if keepalived also reads this file, start the line with #keepmesh:",

@@ -47,12 +47,20 @@ func poolName(f field[string]) codec {
 		switch {
 		case len(s.args) == 0:
 			*f(d) = DefaultPool
+		case isSwitch(s.args[0].Text):
+			d.failAt(s, s.args[0], fmt.Sprintf("takes a pool name, not %q", s.args[0].Text), "write spread without a value to turn it on, or remove the line to turn it off")
 		case valid(s.args[0].Text):
 			*f(d) = s.args[0].Text
 		default:
 			d.failAt(s, s.args[0], fmt.Sprintf("%q is not a pool name", printable(s.args[0].Text)), fmt.Sprintf("1 to %d letters, digits and _.-", maxPoolName))
 		}
 	})
+}
+
+// isSwitch reports whether a word turns other keywords on or off. "spread off" must not create a pool.
+func isSwitch(word string) bool {
+	_, ok := truth[strings.ToLower(word)]
+	return ok
 }
 
 // checkPools sets Instance.Pool, and reports the settings that cannot work in a pool.
@@ -93,18 +101,31 @@ func (d *decoder) checkPools() {
 		}
 		if i.Has("priority") && !noted {
 			noted = true
-			say("priority", Note, OursOnly, "is ignored in a pool, where the nodes choose their priorities", "remove it, unless keepalived reads this file too")
+			say("priority", Note, OursOnly, "is ignored in a pool, where the nodes choose their priorities", "remove "+priorityLines(i)+", unless keepalived reads this file too")
 		}
 	}
+}
+
+// priorityLines names the lines that set an instance's priority. state MASTER alone means 255.
+func priorityLines(i *Instance) string {
+	if i.Has("state") && i.State == Master {
+		return "priority and state MASTER"
+	}
+	return "priority"
 }
 
 // joinPool puts the instances of one unit into a pool, unless one of them is an address owner.
 func (d *decoder) joinPool(pool string, unit ...*Instance) {
 	for _, i := range unit {
-		if pool != "" && i.Priority == 255 {
-			d.sayOf(&i.Block, i.path())("priority", Error, OursOnly, "255 ties the addresses to this host, so spread is ignored", "remove priority, or spread")
-			return
+		if pool == "" || i.Priority != 255 {
+			continue
 		}
+		if say := d.sayOf(&i.Block, i.path()); i.Has("priority") {
+			say("priority", Error, OursOnly, "255 ties the addresses to this host, so spread is ignored", "remove "+priorityLines(i)+", or remove spread")
+		} else {
+			say("state", Error, OursOnly, "MASTER without a priority means priority 255, which ties the addresses to this host, so spread is ignored", "remove state MASTER")
+		}
+		return
 	}
 	for _, i := range unit {
 		i.Pool = pool

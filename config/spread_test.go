@@ -27,6 +27,8 @@ func TestPools(t *testing.T) {
 		{"same name", instance("a", 1, "") + instance("b", 2, "") + instance("g", 3, "spread") + group("g", "spread"), []string{"", "", "spread"}, Error, "has the same name"},
 		{"address owner", instance("a", 1, "spread\n priority 255"), []string{""}, Error, "255 ties the addresses to this host"},
 		{"priority", instance("a", 1, "spread\n priority 90"), []string{"spread"}, Note, "is ignored in a pool"},
+		{"state MASTER", instance("a", 1, "spread\n state MASTER"), []string{""}, Error, "MASTER without a priority means priority 255"},
+		{"off", instance("a", 1, "spread off"), []string{""}, Error, `takes a pool name, not "off"`},
 		{"bad name", instance("a", 1, "spread a/b"), []string{""}, Error, "is not a pool name"},
 		{"sync daemon", "global_defs {\n lvs_sync_daemon eth0 inst a\n}\n" + instance("a", 1, "spread"), []string{"spread"}, Warning, "every node of a pool has some"},
 	} {
@@ -42,5 +44,20 @@ func TestPools(t *testing.T) {
 		if c.problem == "" && slices.ContainsFunc(problems, func(p Problem) bool { return p.Severity != Note }) || c.problem != "" && !slices.ContainsFunc(problems, expected) {
 			t.Errorf("%s: problems %v, want %q", c.name, problems, c.problem)
 		}
+	}
+}
+
+func TestLoopGetsOneNoteForEachExtension(t *testing.T) {
+	text := "$WEB= \\\nvrrp_instance web_${N} { \\\n interface eth0 \\\n virtual_router_id ${N} \\\n spread \\\n end_connections \\\n" +
+		" virtual_ipaddress { 10.0.0.${N} } \\\n}\n~SEQ(N, 1, 6) $WEB\n"
+	_, problems := Load(Bundle{Name: "k.conf", Files: []BundleFile{{Path: "k.conf", Text: text}}}, Options{NodeID: "lb1"})
+	var noted []string
+	for _, p := range problems {
+		if p.Kind == KindExtension {
+			noted = append(noted, p.Keyword)
+		}
+	}
+	if slices.Sort(noted); !slices.Equal(noted, []string{"end_connections", "spread"}) {
+		t.Errorf("extensions noted: %q", noted)
 	}
 }
