@@ -20,12 +20,13 @@ func rebalanceCommand() *cobra.Command {
 		Use: "rebalance", Short: "Even out the pools now, regardless of nopreempt and preempt_delay", Args: cobra.NoArgs,
 		Long: "Each node takes its share of every pool (keyword spread) by the fewest moves, one planned handover\n" +
 			"at a time. Addresses that `keepmesh failover` keeps on a node stay there. No quorum is needed.\n" +
-			"The command returns when the pools are even.",
+			"The command returns when the pools are even. It prints the expected loads first; nodes that are\n" +
+			"equally full may end up with each other's number.",
 		Example: "  keepmesh rebalance --dry-run\n  keepmesh rebalance",
 	}
 	runDirFlag(cmd)
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show how many addresses would move")
-	cmd.Flags().Bool("json", false, "print the pools as JSON, as they were before")
+	cmd.Flags().Bool("json", false, "print the pools as JSON, with the loads before the moves")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		c := daemon(cmd)
 		plan, err := startRebalance(cmd.Context(), c, dryRun)
@@ -58,10 +59,12 @@ func startRebalance(ctx context.Context, c *client.Client, dryRun bool) (client.
 
 func printRebalance(w io.Writer, pools []status.Pool) {
 	for _, p := range pools {
-		switch p.Moves {
-		case 0:
+		switch {
+		case p.Moves == 0 && p.Unheld() > 0:
+			fmt.Fprintf(w, "%s: %s; no moves, but the reachable nodes hold only %d of %d units; see `keepmesh status`\n", p.Name, p.Loads(), p.Units-p.Unheld(), p.Units)
+		case p.Moves == 0:
 			fmt.Fprintf(w, "%s: %s; already even\n", p.Name, p.Loads())
-		case 1:
+		case p.Moves == 1:
 			fmt.Fprintf(w, "%s: %s -> %s; 1 move\n", p.Name, p.Loads(), p.Shares())
 		default:
 			fmt.Fprintf(w, "%s: %s -> %s; %d moves\n", p.Name, p.Loads(), p.Shares(), p.Moves)

@@ -61,8 +61,8 @@ func Between(old, next *config.Config, secrets bool) Effects {
 		if was == nil {
 			continue
 		}
-		if reason := poolChange(was, i, old, next); reason != "" {
-			e.Pools = append(e.Pools, i.Name+" ("+reason+")")
+		if change := poolChange(was, i, old, next); change != "" && !slices.Contains(e.Pools, change) {
+			e.Pools = append(e.Pools, change)
 		}
 		if reason := restartCause(was, i); reason != "" {
 			e.Restart = append(e.Restart, i.Name+" ("+reason+")")
@@ -109,11 +109,11 @@ func locations(c *config.Config) map[netip.Addr]location {
 func poolChange(was, is *config.Instance, old, next *config.Config) string {
 	switch {
 	case is.Pool == "" && was.Pool != "":
-		return "leaves pool " + was.Pool
+		return is.Name + " (leaves pool " + was.Pool + ")"
 	case is.Pool != was.Pool:
-		return "joins pool " + is.Pool
+		return is.Name + " (joins pool " + is.Pool + ")"
 	case is.Pool != "" && old.Global.Weight() != next.Global.Weight():
-		return fmt.Sprintf("spread_weight %d -> %d", old.Global.Weight(), next.Global.Weight())
+		return fmt.Sprintf("units of pool %s (spread_weight %d -> %d)", is.Pool, old.Global.Weight(), next.Global.Weight())
 	}
 	return ""
 }

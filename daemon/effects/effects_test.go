@@ -81,6 +81,14 @@ func TestEffectsOfAChange(t *testing.T) {
 	}
 }
 
+func TestNewWeightIsListedOncePerPool(t *testing.T) {
+	pooled := strings.ReplaceAll(base, "priority 100", "spread")
+	got := Between(read(t, pooled), read(t, "global_defs {\n spread_weight 0\n}\n"+pooled), false)
+	if want := []string{"units of pool spread (spread_weight 1 -> 0)"}; !slices.Equal(got.Pools, want) {
+		t.Errorf("got %q, want %q", got.Pools, want)
+	}
+}
+
 func TestSecretsAreShownOnRequest(t *testing.T) {
 	got := Between(read(t, base), read(t, strings.Replace(base, "rosebud1", "xanadu77", 1)), true)
 	if want := []string{"~ vrrp_instance VI_a > authentication: auth_pass rosebud1 -> xanadu77"}; !slices.Equal(got.Changes, want) {

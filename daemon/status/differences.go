@@ -125,7 +125,9 @@ func (c *alarmList) differingSettings(known []*view) {
 	}
 	equal := map[int][]string{}
 	for _, v := range known {
-		equal[v.inst.Priority] = append(equal[v.inst.Priority], v.node.Name)
+		if v.inst.Pool == nil { // in a pool the priority is a hash, and the heir decides the failover
+			equal[v.inst.Priority] = append(equal[v.inst.Priority], v.node.Name)
+		}
 	}
 	for _, priority := range slices.Sorted(maps.Keys(equal)) {
 		if nodes := equal[priority]; len(nodes) > 1 && priority < 255 {

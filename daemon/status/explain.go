@@ -41,7 +41,13 @@ func (s *Status) Unknown(name string) string {
 		names = append(names, s.Instances[n].Name)
 	}
 	for _, g := range s.Groups {
+		if g.Name == name && len(g.Instances) > 0 {
+			return name + " is a sync group, so name one of its instances: " + strings.Join(g.Instances, ", ")
+		}
 		names = append(names, g.Name)
+	}
+	if at := slices.IndexFunc(s.Instances, func(i Instance) bool { return i.Pool != nil && i.Pool.Name == name }); at >= 0 {
+		return name + " is a pool, so name one of its instances, such as " + s.Instances[at].Name
 	}
 	if near := config.Closest(name, slices.Values(names)); near != "" {
 		return "did you mean " + near + "? `keepmesh status` lists all instances"

@@ -182,7 +182,7 @@ func differs(n *Node, shared *SharedGroup) string {
 func (s *Status) writeGroups(w io.Writer) {
 	var lines []string
 	for _, g := range s.Groups {
-		if len(g.Instances) == 0 {
+		if len(g.Instances) == 0 || s.summarisesGroup(&g) {
 			continue
 		}
 		lines = append(lines, fmt.Sprintf("Sync group %s (%s) is held by %s and fully configured on %s",

@@ -54,6 +54,15 @@ func (p *Pool) Held(node string) int {
 	return 0
 }
 
+// Unheld returns the number of units that no reachable node holds.
+func (p *Pool) Unheld() int {
+	left := p.Units
+	for _, n := range p.Nodes {
+		left -= n.Held
+	}
+	return max(left, 0)
+}
+
 // Loads formats the units that each node holds: "lb1 4, lb2 4".
 func (p *Pool) Loads() string { return p.list(func(n PoolNode) int { return n.Held }) }
 
@@ -131,12 +140,12 @@ func (n *Node) awaitsShare(pool string) string {
 		}
 	}
 	switch {
+	case !ready && manual && wait == 0:
+		return n.Name + " waits for its share because of nopreempt; run `keepmesh rebalance`"
 	case n.Config.Trial:
 		return n.Name + " gets its share after the configuration push"
 	case !ready && wait > 0:
 		return fmt.Sprintf("%s gets its share in %s", n.Name, age(time.Duration(wait)*time.Millisecond))
-	case !ready && manual:
-		return n.Name + " waits for its share because of nopreempt; run `keepmesh rebalance`"
 	}
 	return n.Name + " is requesting its share"
 }

@@ -36,6 +36,47 @@ func poolStatus(change func(*ipc.InstanceStatus)) Status {
 	return Assemble(Input{Self: nodes[0], Others: nodes[1:], Cluster: "edge", Now: now})
 }
 
+func TestNopreemptStillAppliesAfterAPush(t *testing.T) {
+	n := Node{Name: "lb3", Config: Config{Trial: true}, Instances: []ipc.InstanceStatus{{State: "BACKUP", Pool: &ipc.Pool{Name: "web", Manual: true}}}}
+	if got := n.awaitsShare("web"); !strings.Contains(got, "nopreempt") {
+		t.Error(got)
+	}
+}
+
+func TestEqualHashesRaiseNoAlarm(t *testing.T) {
+	s := poolStatus(func(i *ipc.InstanceStatus) { i.Priority = 150 })
+	if text := strings.Join(s.Warnings, "\n"); strings.Contains(text, "same priority") {
+		t.Error(text)
+	}
+}
+
+func TestSyncGroupOfAPoolHasALineOnlyInTrouble(t *testing.T) {
+	s := poolStatus(func(*ipc.InstanceStatus) {})
+	s.Groups = []Group{
+		{Name: "web_0", Instances: []string{"web_0"}, Holder: "lb1"},
+		{Name: "web_1", Instances: []string{"web_1"}, Holder: "lb2", Differs: []GroupDifference{{"lb3", "has the instances but no such group"}}},
+		{Name: "web_2", Instances: []string{"web_2"}},
+		{Name: "fixed", Instances: []string{"db"}, Holder: "lb1"},
+	}
+	var out strings.Builder
+	s.writeGroups(&out)
+	for name, want := range map[string]bool{"web_0": false, "web_1": true, "web_2": true, "fixed": true} {
+		if strings.Contains(out.String(), "Sync group "+name) != want {
+			t.Errorf("the line of %s is wanted: %t\n%s", name, want, &out)
+		}
+	}
+}
+
+func TestHintNamesTheInstancesOfAPoolOrGroup(t *testing.T) {
+	s := poolStatus(func(*ipc.InstanceStatus) {})
+	s.Groups = []Group{{Name: "pair", Instances: []string{"web_0", "web_1"}}}
+	for name, want := range map[string]string{"web": "is a pool, so name one of its instances, such as web_0", "pair": "its instances: web_0, web_1"} {
+		if got := s.Unknown(name); !strings.Contains(got, want) {
+			t.Errorf("%s: got %q, want %q", name, got, want)
+		}
+	}
+}
+
 func TestPoolIsOneLine(t *testing.T) {
 	for _, c := range []struct {
 		name         string

@@ -64,3 +64,12 @@ func (i *Instance) isSafelyHeld() bool {
 
 // isSummarised reports whether the line of its pool says enough about the instance.
 func (i *Instance) isSummarised() bool { return i.Pool != nil && i.Pool.Summarised }
+
+// summarisesGroup reports whether the line of a pool says enough about a sync group.
+func (s *Status) summarisesGroup(g *Group) bool {
+	members := 0
+	for n := range s.Instances {
+		members += bit(s.Instances[n].isSummarised() && s.Instances[n].Pool.Unit == g.Name)
+	}
+	return g.Holder != "" && len(g.Differs) == 0 && members == len(g.Instances)
+}
