@@ -180,7 +180,7 @@ func (p *process) handleVRRP(m *ipc.Message) {
 	case m.State != nil:
 		p.stateChanged(m.State)
 	case m.UnknownRouter != nil:
-		time.AfterFunc(unknownRouterDelay, func() { p.jobs <- func() { p.reportUnknownRouter(m.UnknownRouter) } })
+		p.heardUnknownRouter(m.UnknownRouter)
 	case m.Refused != nil:
 		p.snmp.current.Load().Refused(m.Refused)
 	case m.Event != nil:

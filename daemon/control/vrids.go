@@ -21,10 +21,23 @@ func (p *process) vridRoutes(mux *http.ServeMux) {
 	mux.HandleFunc("GET /v1/vrids", func(w http.ResponseWriter, _ *http.Request) { host.Reply(w, p.knownRouters()) })
 }
 
+// heardUnknownRouter reports a sender after unknownRouterDelay, unless it is resigning or is a
+// member's instance now. A push removes an instance node by node, so no member may have it by then.
+func (p *process) heardUnknownRouter(s *ipc.UnknownRouter) {
+	if s.Priority != 0 && p.routerRelation(s) != vrids.Member {
+		time.AfterFunc(unknownRouterDelay, func() { p.jobs <- func() { p.reportUnknownRouter(s) } })
+	}
+}
+
+func (p *process) routerRelation(s *ipc.UnknownRouter) vrids.Relation {
+	_, relation := vrids.Judge(s.Interface, s.Family, s.VRID, s.Source, p.knownRouters())
+	return relation
+}
+
 // reportUnknownRouter adds an event for a sender of adverts that no node knows. In a mesh that is
 // an alarm. Without one, other routers on the LAN are normal.
 func (p *process) reportUnknownRouter(s *ipc.UnknownRouter) {
-	if _, relation := vrids.Judge(s.Interface, s.Family, s.VRID, s.Source, p.knownRouters()); relation != vrids.Unknown {
+	if p.routerRelation(s) != vrids.Unknown {
 		return
 	}
 	code, who := reasoncode.OtherVRID, "any instance of this node"

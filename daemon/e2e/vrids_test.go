@@ -42,8 +42,8 @@ func (f *fleet) listed(m *member, args ...string) map[string]vrids.Row {
 	return out
 }
 
-// An unknown router raises an alarm, an instance that only one member has does not, and keepmesh
-// vrids tells them apart.
+// An unknown router raises an alarm. An instance that only one member has, or had a moment ago, does
+// not. keepmesh vrids tells them apart.
 func TestUnknownRoutersAreNamed(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{conf: func(n int, text string) string {
@@ -54,13 +54,17 @@ func TestUnknownRoutersAreNamed(t *testing.T) {
 	}})
 	f.startAll()
 	f.inState(f.node(3).Host, "VI_third", "MASTER")
+	f.reload(f.node(3).Host, f.node(3).proc, f.node(3).conf+more("VI_brief", 61, "10.7.0.161"))
+	f.inState(f.node(3).Host, "VI_brief", "MASTER")
+	f.pass(2 * time.Second) // the others hear it while gossip has it
+	f.reload(f.node(3).Host, f.node(3).proc, f.node(3).conf)
 	outsider := f.host("outsider", "eth0", "10.7.0.50/24")
 	f.keepmesh(outsider, more("VI_other", 77, "10.7.0.177"))
 	for _, m := range f.nodes {
 		f.happened(m, `ALARM  virtual_router_id 77 is in use on eth0 by 10\.7\.0\.50 \(IPv4, priority 120, version 2\), which is not known to any member of the mesh`)
 	}
-	if contains(f.history(f.node(2)), "virtual_router_id 60") {
-		t.Errorf("the instance of n3 is unknown to n2: %q", f.history(f.node(2)))
+	if contains(f.history(f.node(2)), "virtual_router_id 6") {
+		t.Errorf("an instance of n3 is unknown to n2: %q", f.history(f.node(2)))
 	}
 	rows := f.listed(f.node(2))
 	for want, ok := range map[string]func(vrids.Row) bool{
