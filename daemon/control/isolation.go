@@ -41,6 +41,11 @@ func (c *isolationLog) check(p *process, m *meshSession) {
 		defer cancel()
 		snap := p.snapshots.Latest()
 		devs := p.isolation.CutOffInterfaces(ctx, &snap)
+		// A dead member can keep gossip from probing the others for seconds, and be the only
+		// neighbour that was probed on the LAN.
+		if len(devs) > 0 && !m.peers.AllSilent(p.ctx, 0) {
+			devs = nil
+		}
 		p.jobs <- func() {
 			c.checking = false
 			silence, _ := m.Gossip().Contact()

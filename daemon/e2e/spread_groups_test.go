@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 
@@ -54,4 +55,26 @@ func TestPoolOfSyncGroupsSurvivesAPartition(t *testing.T) {
 			}
 		}
 	})
+}
+
+// Every node of a pool is a holder, and gossip can spend seconds on probing a dead member. The
+// survivors must not conclude that they are cut off. It depends on the order of the probes, so the
+// test repeats it, and only make soak runs it.
+func TestSurvivorsOfAPoolAreNotAlone(t *testing.T) {
+	if os.Getenv("KEEPMESH_SOAK") == "" {
+		t.Skip("slow: runs only in make soak")
+	}
+	t.Parallel()
+	f := newPoolFleet(t, groupPoolConf())
+	for range 4 {
+		f.even()
+		f.powerOff(f.node(3))
+		f.cluster(f.node(1), "know that n3 is dead", func(s *statusOf) bool { return memberStatus(s, "n3") == "dead" })
+		f.powerOn(f.node(3))
+	}
+	for _, m := range f.nodes[:2] {
+		if all := f.history(m); contains(all, "is alone on") {
+			t.Errorf("%s:\n%s", m.Name(), strings.Join(all, "\n"))
+		}
+	}
 }
