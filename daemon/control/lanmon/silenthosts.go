@@ -78,6 +78,10 @@ func (s *silentHosts) due(view *mesh.View) (list []*mesh.Node) {
 		if h == nil {
 			h = &silentHost{next: time.Now().Add(rand.N(period) * time.Duration(boolToInt(len(others) > watchers)))}
 		}
+		if n.Status == mesh.Alive && n.Contact < time.Since(h.last.Sent) {
+			// The member has replied to gossip since the last probe, so this is a new silence.
+			h.last, h.sent, h.replied = lan.Record{}, 0, 0
+		}
 		hosts[n.UUID] = h
 		if !time.Now().Before(h.next) {
 			h.next = time.Now().Add(period)

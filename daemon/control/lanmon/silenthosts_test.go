@@ -1,6 +1,13 @@
 package lanmon
 
-import "testing"
+import (
+	"testing"
+	"time"
+
+	"github.com/keepmesh/keepmesh/daemon/control/lan"
+	"github.com/keepmesh/keepmesh/mesh"
+	"github.com/keepmesh/keepmesh/netif"
+)
 
 // A busy machine sends fewer probes, which must not look like loss.
 func TestLossScalesToTheProbesSent(t *testing.T) {
@@ -11,5 +18,20 @@ func TestLossScalesToTheProbesSent(t *testing.T) {
 		if got := IsLossy(c.answers, c.asked); got != c.lossy {
 			t.Errorf("%+v: %v", c, got)
 		}
+	}
+}
+
+// A member that was slow just before it died must not count as a host that is up.
+func TestReplyFromAnEarlierSilenceIsForgotten(t *testing.T) {
+	view := mesh.View{Self: "a", Nodes: []mesh.Node{{UUID: "a"}, {UUID: "b", Status: mesh.Alive, Contact: time.Minute}}}
+	var s silentHosts
+	s.due(&view)
+	s.record("b", lan.Record{Sent: time.Now().Add(-3 * time.Second), MACs: map[netif.MAC]int{{2}: 1}})
+	if s.due(&view); s.of("b").replied != 1 {
+		t.Error("a reply during the current silence is forgotten")
+	}
+	view.Nodes[1].Contact = 2 * time.Second
+	if s.due(&view); s.of("b").replied != 0 {
+		t.Error("a reply from before the last contact still counts")
 	}
 }
