@@ -50,6 +50,7 @@ type InstanceStatus struct {
 	Family         int       `json:"Family"`
 	VRID           int       `json:"VRID"`
 	Interface      string    `json:"Interface"`
+	Base           string    `json:"Base,omitempty"` // the configured interface, if Interface is a virtual one on top of it
 	State          string    `json:"State"`
 	Transition     Mark      `json:"Transition,omitzero"` // the transition that led to State
 	Since          time.Time `json:"Since"`

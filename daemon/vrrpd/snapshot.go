@@ -99,6 +99,9 @@ func (p *process) status(i *instance, v *vrrp.InstanceView, now vrrp.Instant, wa
 		Unasked: i.settings.LANProbe == config.Off, UDP: i.settings.UDP, UDPPort: i.settings.UDPPort, Protocol: packet.ProtocolVRRP,
 	}
 	s.Transition = p.states.latest(ipc.Instance, i.cfg.Name)
+	if i.settings.Base != s.Interface {
+		s.Base = i.settings.Base
+	}
 	if x := &i.settings.Pool; x.Name != "" {
 		s.Pool = &ipc.Pool{Name: x.Name, Unit: x.Unit, Weight: x.Weight, DelayMS: x.Delay.Milliseconds(), Manual: x.Manual}
 	}

@@ -166,3 +166,41 @@ func TestHandoverIsTimedByTheAnnouncement(t *testing.T) {
 		}
 	})
 }
+
+func TestAnnouncementFromTheVirtualMACIsSeen(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		snap := ipc.Snapshot{
+			Links:     []ipc.LinkStatus{{Name: "eth0", Addrs: []string{"10.0.0.2/24"}}, {Name: "vrrp.51"}},
+			Instances: []ipc.InstanceStatus{{Name: "web", Interface: "vrrp.51", Source: "10.0.0.2", VIPs: []string{"10.0.0.100/24"}}},
+		}
+		c := NewClient(func(dev string, _ bool) (Socket, error) {
+			s := &socket{network: &network{}, dev: dev}
+			if address := netip.MustParseAddr("10.0.0.100"); dev == "vrrp.51" {
+				s.waiting = []netif.Seen{{Sender: address, Target: address, MAC: mac(1), IsMine: true}}
+			}
+			return s, nil
+		}, func() ipc.Snapshot { return snap }, nil)
+		p, address, err := c.Open(Outside(&snap, &snap.Instances[0]))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer p.Close()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if _, err := FirstAnswer(ctx, p, address); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestSharedLinkLocalAddressIsOnTheConfiguredInterface(t *testing.T) {
+	var snap ipc.Snapshot
+	for _, name := range []string{"vrrp6.2", "eth0.10", "vrrp6.1", "eth0"} {
+		snap.Links = append(snap.Links, ipc.LinkStatus{Name: name, Addrs: []string{"fe80::1/64"}})
+	}
+	for want, i := range map[string]*ipc.InstanceStatus{"eth0": {Interface: "vrrp6.1", Base: "eth0"}, "eth0.10": {Interface: "eth0.10"}} {
+		if got := Carrier(&snap, i, netip.MustParseAddr("fe80::1")); got != want {
+			t.Errorf("the adverts of %s have their source on %s, want %s", i.Interface, got, want)
+		}
+	}
+}

@@ -6,6 +6,7 @@ package lan
 import (
 	"errors"
 	"net/netip"
+	"slices"
 
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 )
@@ -23,14 +24,19 @@ func Outside(snap *ipc.Snapshot, i *ipc.InstanceStatus) *ipc.InstanceStatus {
 	return &out
 }
 
-// Carrier returns the interface that has the source address of an instance's adverts.
+// Carrier returns the interface that has the source address of an instance's adverts. VLANs and
+// virtual interfaces share a link-local address, so the configured interface goes first.
 func Carrier(snap *ipc.Snapshot, i *ipc.InstanceStatus, source netip.Addr) string {
-	for _, l := range snap.Links {
-		for _, p := range l.Prefixes() {
-			if p.Addr() == source.WithZone("") {
-				return l.Name
-			}
+	has := func(l ipc.LinkStatus) bool {
+		return slices.ContainsFunc(l.Prefixes(), func(p netip.Prefix) bool { return p.Addr() == source.WithZone("") })
+	}
+	for _, dev := range []string{i.Base, i.Interface} {
+		if has(Link(snap, dev)) {
+			return dev
 		}
+	}
+	if at := slices.IndexFunc(snap.Links, has); at >= 0 {
+		return snap.Links[at].Name
 	}
 	return i.Interface
 }

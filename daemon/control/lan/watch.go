@@ -38,6 +38,9 @@ func (c *Client) Open(i *ipc.InstanceStatus) (Prober, netip.Addr, error) {
 	if p.Socket, err = c.open(i.Interface, address.Is6()); err != nil {
 		return nil, address, err
 	}
+	if own := snap.Named(i.Name); own != nil && own.Interface != i.Interface { // i is from Outside
+		p.virtual, _ = c.open(own.Interface, address.Is6()) // without it, probes find the successor later
+	}
 	return p, address, nil
 }
 
@@ -46,6 +49,29 @@ type pacedProber struct {
 	client *Client
 	link   ipc.LinkStatus
 	source netip.Addr // zero: 0.0.0.0
+	// virtual listens on the instance's virtual interface, if it has one. The kernel delivers a
+	// broadcast from the shared virtual MAC address there, and not to the interface below.
+	virtual Socket
+}
+
+func (p *pacedProber) Drain(see func(netif.Seen)) error {
+	if p.virtual != nil {
+		// The interface may have been removed; the one below decides about errors.
+		_ = p.virtual.Drain(func(x netif.Seen) {
+			if x.IsMine && x.Sender == x.Target { // a packet socket does not receive what this host sends
+				x.IsMine = false
+				see(x)
+			}
+		})
+	}
+	return p.Socket.Drain(see)
+}
+
+func (p *pacedProber) Close() error {
+	if p.virtual != nil {
+		defer p.virtual.Close()
+	}
+	return p.Socket.Close()
 }
 
 func (p *pacedProber) Probe(target netip.Addr) error {
