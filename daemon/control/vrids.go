@@ -24,7 +24,10 @@ func (p *process) vridRoutes(mux *http.ServeMux) {
 // heardUnknownRouter reports a sender after unknownRouterDelay, unless it is resigning or is a
 // member's instance now. A push removes an instance node by node, so no member may have it by then.
 func (p *process) heardUnknownRouter(s *ipc.UnknownRouter) {
-	if s.Priority != 0 && p.routerRelation(s) != vrids.Member {
+	// With --now, gossip can drop the instance before this process has read the sender's last advert.
+	pushed := p.active.Load().Mark.Trial != "" &&
+		slices.ContainsFunc(p.knownRouters(), func(k vrids.Known) bool { return k.Source == s.Source })
+	if s.Priority != 0 && !pushed && p.routerRelation(s) != vrids.Member {
 		time.AfterFunc(unknownRouterDelay, func() { p.jobs <- func() { p.reportUnknownRouter(s) } })
 	}
 }
