@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -158,18 +159,25 @@ func TestPeerLinkUnfitHolder(t *testing.T) {
 func TestPeerLinkUnknownInstanceWhereAddressesDiffer(t *testing.T) {
 	t.Parallel()
 	const other = "10.7.0.101"
+	differing := map[string]string{} // configurations by node
 	f := newFleet(t, fleetOptions{advert: fast, conf: func(n int, text string) string {
 		if n == 1 {
 			return text
 		}
-		return edit(t, text, fleetVIP, other)
+		differing[fmt.Sprint("n", n)] = edit(t, text, fleetVIP, other)
+		return "global_defs {\n}\n"
 	}})
-	for _, m := range f.nodes {
-		f.start(m)
-	}
+	// n2 and n3 get their instance once they know n1, which would otherwise count as another cluster.
+	f.start(f.node(1))
 	f.holds(fleetVIP, "n1")
+	f.start(f.node(2))
+	f.start(f.node(3))
 	for _, m := range f.nodes {
 		f.cluster(m, "have a quorum of three", func(s *statusOf) bool { return s.Quorum.Have && s.Quorum.Alive == 3 })
+	}
+	for _, m := range f.nodes[1:] {
+		f.reload(m.Host, m.proc, differing[m.Name()])
+		f.says(m.proc, "the advert of 10.7.0.1 has other addresses")
 	}
 	f.inState(f.node(2).Host, fleetName, "BACKUP")
 	block := f.drop(lab.ProtoVRRP)

@@ -1,8 +1,6 @@
 package peerstatus
 
 import (
-	"errors"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
@@ -57,31 +55,5 @@ func TestAMemberWithoutAReportIsDescribedFromGossip(t *testing.T) {
 	}
 	if r := reports[1]; r.Live || !r.Late || len(r.Instances) != 1 || r.Signs.Port != status.Answers || r.Signs.LostSize != 1500 {
 		t.Errorf("lb3 is up without a report, but is described as %+v", r)
-	}
-}
-
-// deafGossip is a view in which no member replies to pings.
-type deafGossip struct{ fixedGossip }
-
-func (deafGossip) Ping(*mesh.Node) error { return errors.New("no reply") }
-
-// The kernel of a frozen node accepts connections, and gossip lists it as alive for a few seconds.
-func TestStalledMemberIsNotLate(t *testing.T) {
-	listener, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer listener.Close()
-	c := Collector{
-		Gossip: deafGossip{fixedGossip{Self: "1", Nodes: []mesh.Node{
-			{UUID: "1", Name: "lb1", Status: mesh.Alive},
-			{UUID: "2", Name: "lb2", Status: mesh.Alive, Addr: netip.MustParseAddrPort(listener.Addr().String()), RTT: time.Second},
-		}}},
-		Transport:    &http.Transport{DisableKeepAlives: true},
-		LastSnapshot: func() ipc.Snapshot { return ipc.Snapshot{} },
-		SuspectMTU:   func(*mesh.Node, time.Time) int { return 0 },
-	}
-	if _, reports := c.Reports(t.Context(), false); reports[0].Late || reports[0].Signs.Port != status.Answers {
-		t.Errorf("lb2 is frozen, but is described as %+v", reports[0])
 	}
 }
