@@ -56,6 +56,8 @@ func (p *process) collectStatus(ctx context.Context) (in status.Input) {
 		in.Cluster, in.Quorum.State = name, "off: "+reason
 	}
 	all.Wait()
+	in.Now = time.Now()
+	in.DiscountReplacedHolders()
 	if m := p.mesh(); m != nil {
 		voting := m.Raft().Status()
 		m.NameServers(voting.Servers)

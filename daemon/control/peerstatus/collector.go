@@ -130,8 +130,8 @@ func (c *Collector) reportOfSilent(ctx context.Context, view *mesh.View, n *mesh
 	} else if report.Via != "" {
 		report.Signs.UDP = found.pings.result()
 	}
-	// Gossip needs seconds to notice a host that is gone or a daemon that has stalled.
-	report.Late = !report.Live && n.Status == mesh.Alive && !found.gone && !found.isStalled()
+	// A host that is silent in every way counts as gone even before gossip notices.
+	report.Late = !report.Live && n.Status == mesh.Alive && !found.gone
 	return report
 }
 

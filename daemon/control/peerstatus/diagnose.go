@@ -23,12 +23,6 @@ type diagnosis struct {
 	pings *pingBurst
 }
 
-// isStalled reports whether only the member's kernel still responds. A daemon that is too busy to
-// send its report in time still replies to a ping.
-func (d *diagnosis) isStalled() bool {
-	return d.signs.Port == status.Answers && d.pings.result() == status.Silent
-}
-
 // diagnose probes a silent member. It sends no ARP itself, but uses the background probes that start
 // when gossip loses the member.
 func (c *Collector) diagnose(ctx context.Context, n *mesh.Node) diagnosis {
