@@ -203,6 +203,7 @@ func (f *fleet) startAll() {
 	f.holds(fleetVIP, "n1")
 	if !f.opt.plain {
 		f.joined()
+		f.awaitSources()
 	}
 }
 
