@@ -105,9 +105,11 @@ func TestRecoveryThatFailsHalfWay(t *testing.T) {
 						where = x
 					}
 				}
-				// On a busy machine, the node may have learned meanwhile that it was removed.
-				if err = where.runs(err.Error()); err != nil && tries == 2 {
-					t.Fatalf("the suggested command fails on %s: %v", where.name, err)
+				// On a busy machine, the node may be asked to retry until it learns that it was removed.
+				err = where.runs(err.Error())
+				t.Logf("the suggested command on %s: %v", where.name, err)
+				if err != nil && tries == 5 {
+					t.Fatal("the suggested commands do not finish the recovery")
 				}
 			}
 			w.eventually("they are one cluster", func() bool {
