@@ -189,3 +189,27 @@ func TestTheHoldersOtherAddressesAreNoNeighbours(t *testing.T) {
 		t.Errorf("%s, want quick quick", got)
 	}
 }
+
+// The voters' promises to a dead holder can end between the claims of two backups. The higher
+// priority still gets the address first, whenever the holder dies.
+func TestBestBackupComesFirstUnderQuorum(t *testing.T) {
+	t.Parallel()
+	conf := strings.Replace(one, "advert_int 1", "version 3\n advert_int 0.4", 1)
+	for moment := range 40 {
+		var first string
+		s, err := New(nodes(t, 3, "quorum", conf), Options{Seed: 1, Log: func(at time.Duration, text string) {
+			if at > 15*time.Second && first == "" && strings.Contains(text, "-> MASTER") {
+				first = text
+			}
+		}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(s.Close)
+		pass(t, s, 15*time.Second+time.Duration(moment)*50*time.Millisecond)
+		suffer(t, s, "lb1 dies")
+		if pass(t, s, 3*time.Second); !strings.HasPrefix(first, "lb2:") {
+			t.Errorf("moment %d: the first takeover is %q, want one by lb2", moment, first)
+		}
+	}
+}

@@ -66,7 +66,7 @@ type Claim struct {
 	Epoch   uint64 // must exceed the epoch of every earlier holder, unless Held is set
 	Held    bool   // a majority, without this voter, has already granted the address in this epoch
 	Urgent  bool   // the request's UrgentDuration applies
-	Rank    uint8  // the VRRP priority; the lower of two concurrent claims yields
+	Rank    uint8  // the VRRP priority; the higher of two competing claims goes first
 }
 
 // Answer is a voter's reply to one request.
@@ -87,7 +87,7 @@ type Answer struct {
 type Refusal struct {
 	Address Address
 	Epoch   uint64        // the highest epoch granted so far
-	Owner   NodeID        // the node that has the address, if any
+	Owner   NodeID        // the node that has the address or goes first, if any
 	Left    time.Duration // until the promise to Owner expires; 0 if only the epoch was too low
 }
 

@@ -20,6 +20,8 @@ type Voter struct {
 	// These are not in the memory. See urgent.go.
 	urgencies map[uint64]*urgency // by session
 	urgent    map[Address]urgentGrant
+
+	waiters map[Address]waiter // not in the memory either; see precedence.go
 }
 
 // process identifies one run of a node's vrrp process.
@@ -34,7 +36,7 @@ type process struct {
 func NewVoter(memory Memory, bootID uint64, now vrrp.Instant) *Voter {
 	v := &Voter{
 		memory: memory, grants: map[Address]grant{}, sessions: map[uint64]holderRecord{}, records: map[process]holderRecord{},
-		urgencies: map[uint64]*urgency{}, urgent: map[Address]urgentGrant{},
+		urgencies: map[uint64]*urgency{}, urgent: map[Address]urgentGrant{}, waiters: map[Address]waiter{},
 	}
 	if memory[atFormat] != format || memory[atBootID] != bootID || memory[atGrants] > maxGrants {
 		clear(memory[:headWords+maxRecords*recordWords])
@@ -174,8 +176,13 @@ func (v *Voter) claim(now vrrp.Instant, t holderRecord, c *Claim, promised vrrp.
 		v.markUrgent(t, c, promised)
 		return Refusal{}, false
 	}
+	from := t.process().node
 	if owner, until, taken := v.Owner(now, c.Address); taken {
+		v.noteWaiter(from, c, until)
 		return Refusal{Address: c.Address, Epoch: g.epoch(), Owner: owner, Left: until.Sub(now)}, true
+	}
+	if first, until, waits := v.goesFirst(now, from, c); waits {
+		return Refusal{Address: c.Address, Epoch: g.epoch(), Owner: first, Left: until.Sub(now)}, true
 	}
 	if c.Epoch <= g.epoch() && !c.Held {
 		return Refusal{Address: c.Address, Epoch: g.epoch()}, true
@@ -228,6 +235,7 @@ func (v *Voter) newGrant(now vrrp.Instant, a Address) grant {
 				g = v.grants[old]
 				delete(v.grants, old)
 				delete(v.urgent, old)
+				delete(v.waiters, old)
 				break
 			}
 		}
