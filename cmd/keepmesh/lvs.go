@@ -67,7 +67,7 @@ func undrainCommand() *cobra.Command {
 		Use: "undrain REAL", Short: "Restore the weight of a drained real server", Args: cobra.ExactArgs(1),
 		Example: "  keepmesh lvs undrain 10.0.0.2",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ctx, cancel := context.WithTimeout(cmd.Context(), requestTimeout)
+			ctx, cancel := context.WithTimeout(cmd.Context(), orderTimeout)
 			defer cancel()
 			d, err := daemon(cmd).Undrain(ctx, args[0], virtual)
 			return answer(cmd, d, err, func(w io.Writer) { printDrained(w, &d, "is no longer drained") })

@@ -11,6 +11,7 @@ import (
 	"github.com/keepmesh/keepmesh/consensus"
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/control/balance"
+	"github.com/keepmesh/keepmesh/daemon/control/cluster"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/status"
 )
@@ -112,7 +113,7 @@ func (p *process) shareDrains(ctx context.Context) error {
 	if !m.Raft().Status().Quorum {
 		return errors.New("cannot update the other nodes: " + m.NoLeaderReason() + "; " + retryNote)
 	}
-	ctx, cancel := context.WithTimeout(ctx, host.StoreTimeout)
+	ctx, cancel := context.WithTimeout(ctx, shareTimeout)
 	defer cancel()
 	for {
 		before, _ := m.Raft().Get(drainsKey)
@@ -128,6 +129,10 @@ func (p *process) shareDrains(ctx context.Context) error {
 		time.Sleep(replicationDelay) // until that write has arrived here
 	}
 }
+
+// shareTimeout outlasts the election after a leader's death, which may begin only after three of
+// Raft's heartbeat timeouts.
+const shareTimeout = 5 * cluster.RaftHeartbeat
 
 // replicationDelay is about how long a value takes from the leader to this node.
 const replicationDelay = 20 * time.Millisecond

@@ -212,7 +212,7 @@ func TestMaintenanceDrainsTheServersOfTheNode(t *testing.T) {
 }
 
 // One command drains a server on every node, and another node undoes that. The drain also applies
-// to a node that was down.
+// to a node that was down, and works right after Raft's leader has stopped.
 func TestDrainAppliesToEveryNode(t *testing.T) {
 	t.Parallel()
 	f, _ := shops(t, 2, "", "")
@@ -225,11 +225,12 @@ func TestDrainAppliesToEveryNode(t *testing.T) {
 			})
 		}
 	}
-	f.stop(f.node(3).proc)
-	if code, text := f.cli(f.node(1), "lvs", "drain", "10.7.0.200:8001"); code != 0 || strings.Contains(text, "!") {
+	leader := f.leader()
+	f.stop(leader.proc)
+	if code, text := f.cli(f.other(leader), "lvs", "drain", "10.7.0.200:8001"); code != 0 || strings.Contains(text, "!") {
 		t.Fatalf("drain prints, with code %d: %s", code, text)
 	}
-	f.start(f.node(3))
+	f.start(leader)
 	everywhere("drain the first server", true)
 	if code, text := f.cli(f.node(2), "lvs", "undrain", "10.7.0.200:8001"); code != 0 || strings.Contains(text, "!") {
 		t.Fatalf("undrain prints, with code %d: %s", code, text)

@@ -232,6 +232,9 @@ func (m *Member) stop(announce bool) {
 		m.cancel()
 		ended := make(chan struct{})
 		go func() {
+			if err := m.raft.TransferLead(transferTimeout); err != nil {
+				m.log.Debug("the other voters have to elect a leader", "err", err)
+			}
 			_ = m.raft.Shutdown()
 			close(ended)
 		}()
@@ -252,6 +255,10 @@ func (m *Member) stop(announce bool) {
 
 // leaveTimeout bounds the announcement that this node leaves. The daemon's shutdown waits for it.
 const leaveTimeout = 30 * time.Millisecond
+
+// transferTimeout bounds the transfer of Raft's leadership, which takes a few milliseconds unless the
+// successor hangs. The daemon's shutdown waits for it.
+const transferTimeout = 250 * time.Millisecond
 
 // queryTimeout bounds a query to another node.
 const queryTimeout = 2 * time.Second

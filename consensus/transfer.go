@@ -1,0 +1,40 @@
+package consensus
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// TransferLead passes the leadership to another voter, and waits up to timeout for that. Call it
+// before an orderly Shutdown, so that writes do not have to wait for an election timeout. It does
+// nothing unless this node leads and the other voters have a majority without it.
+func (n *Node) TransferLead(timeout time.Duration) error {
+	inst, err := n.running()
+	if err != nil || inst.raft.State() != raft.Leader {
+		return nil //nolint:nilerr // a node whose Raft is down has nothing to transfer
+	}
+	next, ok := n.successor(inst)
+	if !ok {
+		return nil
+	}
+	transfer := inst.raft.LeadershipTransferToServer(raft.ServerID(next.UUID), serverAddress(next.UUID, next.Addr))
+	return await(context.Background(), transfer, timeout)
+}
+
+// successor chooses the next leader among the voters that answer. A witness comes last, because it
+// may be far away.
+func (n *Node) successor(inst *instance) (next Peer, ok bool) {
+	s := n.Status()
+	able := slices.DeleteFunc(slices.Clone(n.members()), func(p Peer) bool {
+		votes := slices.ContainsFunc(s.Servers, func(srv Server) bool { return srv.UUID == p.UUID && srv.Voter })
+		_, unreachable := inst.trans.unreachable.Load(raft.ServerID(p.UUID))
+		return p.UUID == n.cfg.ServerID || !votes || !p.Alive || p.Local.Failing || unreachable
+	})
+	if len(able) == 0 || len(able) < s.Needed {
+		return Peer{}, false
+	}
+	return able[max(slices.IndexFunc(able, func(p Peer) bool { return p.Role != Witness }), 0)], true
+}
