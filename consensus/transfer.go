@@ -2,6 +2,7 @@ package consensus
 
 import (
 	"context"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -24,8 +25,8 @@ func (n *Node) TransferLead(timeout time.Duration) error {
 	return await(context.Background(), transfer, timeout)
 }
 
-// successor chooses the next leader among the voters that answer. A witness comes last, because it
-// may be far away.
+// successor chooses the next leader among the voters that answer, at random as an election would. A
+// witness comes last, because it may be far away.
 func (n *Node) successor(inst *instance) (next Peer, ok bool) {
 	s := n.Status()
 	able := slices.DeleteFunc(slices.Clone(n.members()), func(p Peer) bool {
@@ -36,5 +37,6 @@ func (n *Node) successor(inst *instance) (next Peer, ok bool) {
 	if len(able) == 0 || len(able) < s.Needed {
 		return Peer{}, false
 	}
+	rand.Shuffle(len(able), func(a, b int) { able[a], able[b] = able[b], able[a] })
 	return able[max(slices.IndexFunc(able, func(p Peer) bool { return p.Role != Witness }), 0)], true
 }
