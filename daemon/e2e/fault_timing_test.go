@@ -51,7 +51,7 @@ func newShort(t *testing.T) *short {
 	s.start = time.Since(began)
 	s.holds("10.9.0.101", "n1")
 	began = time.Now()
-	s.stop_(p)
+	s.stopCleanly(p)
 	s.stop = time.Since(began)
 	return s
 }
@@ -67,8 +67,8 @@ func (s *short) begin() *lab.Proc {
 	return p
 }
 
-// stop_ stops the daemon and checks that it has left nothing behind.
-func (s *short) stop_(p *lab.Proc) {
+// stopCleanly stops the daemon and checks that it has left nothing behind.
+func (s *short) stopCleanly(p *lab.Proc) {
 	s.t.Helper()
 	if err := p.Signal(syscall.SIGTERM); err != nil {
 		s.t.Fatal(err)
@@ -102,12 +102,19 @@ func (s *short) ended(p *lab.Proc) {
 }
 
 // child returns the pid of the daemon's process with the given role, or 0.
-func (s *short) child(role string) int {
+func (s *short) child(daemon *lab.Proc, role string) int {
+	tree, err := daemon.Tree()
+	if err != nil || len(tree) == 0 {
+		return 0 // it has exited
+	}
 	list, err := s.h.Processes()
 	if err != nil {
 		s.t.Fatal(err)
 	}
 	for _, p := range list {
+		if p.PPID != tree[0] {
+			continue // between fork and exec, a script has the command line of its parent
+		}
 		if b, err := s.h.ReadFile(fmt.Sprintf("/proc/%d/cmdline", p.PID)); err == nil && strings.HasSuffix(string(b), "\x00"+role+"\x00") {
 			return p.PID
 		}
@@ -118,8 +125,8 @@ func (s *short) child(role string) int {
 var shocks = map[string]func(*short, *lab.Proc) bool{
 	"HUP":                           func(_ *short, p *lab.Proc) bool { return p.Signal(sigHUP) == nil },
 	"USR1":                          func(_ *short, p *lab.Proc) bool { return p.Signal(syscall.SIGUSR1) == nil },
-	"the vrrp process is killed":    func(s *short, _ *lab.Proc) bool { return s.killChild("vrrp") },
-	"the control process is killed": func(s *short, _ *lab.Proc) bool { return s.killChild("cluster") },
+	"the vrrp process is killed":    func(s *short, p *lab.Proc) bool { return s.killChild(p, "vrrp") },
+	"the control process is killed": func(s *short, p *lab.Proc) bool { return s.killChild(p, "cluster") },
 	"HUP to all": func(s *short, p *lab.Proc) bool {
 		tree, err := p.Tree()
 		if err != nil {
@@ -137,8 +144,8 @@ var shocks = map[string]func(*short, *lab.Proc) bool{
 	},
 }
 
-func (s *short) killChild(role string) bool {
-	pid := s.child(role)
+func (s *short) killChild(daemon *lab.Proc, role string) bool {
+	pid := s.child(daemon, role)
 	return pid != 0 && s.h.Signal(sigKILL, pid) == nil
 }
 
@@ -158,7 +165,7 @@ func TestFaultAtAnyMomentOfStartup(t *testing.T) {
 					return err == nil && ok
 				}, p.Output)
 				s.inState(s.h, "VI_1", "MASTER")
-				s.stop_(p)
+				s.stopCleanly(p)
 			}
 		})
 	}
@@ -200,7 +207,7 @@ func TestStopAtAnyMomentOfStartup(t *testing.T) {
 	for n := range 3 * moments() {
 		p := s.begin()
 		time.Sleep(s.start * time.Duration(n) / time.Duration(3*moments()))
-		s.stop_(p)
+		s.stopCleanly(p)
 	}
 }
 
@@ -232,7 +239,7 @@ func TestGuardianDiesAtAnyMoment(t *testing.T) {
 			}
 			p := s.begin()
 			s.says(p, "Startup complete") // it has cleaned up after the earlier runs
-			s.stop_(p)
+			s.stopCleanly(p)
 		})
 	}
 }
