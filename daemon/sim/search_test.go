@@ -238,6 +238,7 @@ func TestRegressionSeeds(t *testing.T) {
 		name string
 		seed uint64
 	}{
+		{"pools", 543712094},         // the resignation on the peer link is overtaken by another advert
 		{"hidden", 333716815},        // two clusters take their shared address within half a second
 		{"hidden", 6156},             // all probes before a takeover go to an address that a peer had
 		{"hidden", 758946599},        // a peer's replies end all fast checks before the shared address

@@ -96,12 +96,14 @@ func (e *Election) Released(now vrrp.Instant, by Member) {
 func (e *Election) CanStart(now vrrp.Instant, self Self, isMember senders.IsMember) bool {
 	justReleased := e.predecessor != nil && now.Sub(e.releasedAt) <= self.Interval
 	return justReleased && self.State == vrrp.Backup &&
-		hasResigned(now, self, e.predecessor) &&
+		e.hasResigned(now, self) &&
 		!self.Senders.OutsiderOutranks(self.Priority, isMember)
 }
 
-// hasResigned reports whether m has just resigned, and no other holder has been heard lately.
-func hasResigned(now vrrp.Instant, self Self, m *Member) (resigned bool) {
+// hasResigned reports whether the predecessor has just resigned, and no other holder has been heard
+// lately.
+func (e *Election) hasResigned(now vrrp.Instant, self Self) (resigned bool) {
+	m := e.predecessor
 	for n := range self.Senders {
 		a := &self.Senders[n]
 		recent := now.Sub(a.At) < 2*self.Interval
@@ -114,6 +116,8 @@ func hasResigned(now vrrp.Instant, self Self, m *Member) (resigned bool) {
 			resigned = resigned || fromMember
 		case fromMember && a.Wire == vrrp.LAN:
 			// The resignation on the peer link has overtaken the copy on the LAN.
+		case fromMember && a.At < e.releasedAt:
+			// The resignation on the peer link is lost, or has been overtaken and dropped.
 		default:
 			return false
 		}

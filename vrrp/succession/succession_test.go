@@ -33,19 +33,29 @@ func TestCanStart(t *testing.T) {
 			s.Senders.Record(senders.Advert{Wire: vrrp.LAN, Source: addr(source), Priority: 150, At: now.Add(-ago)})
 		}
 	}
+	// The resignation arrives on the LAN only, and the last advert on the peer link at the given time.
+	resignedOnLAN := func(lastAdvert vrrp.Instant) func(*Self, *Election) {
+		return func(s *Self, e *Election) {
+			e.Released(now.Add(-time.Millisecond), holder)
+			s.Senders[0].Priority, s.Senders[0].At = 150, lastAdvert
+			s.Senders.Record(senders.Advert{Wire: vrrp.LAN, Source: addr(1), At: now})
+		}
+	}
 	for name, c := range map[string]struct {
 		edit func(*Self, *Election)
 		want bool
 	}{
-		"resigned and released":      {func(*Self, *Election) {}, true},
-		"not released":               {func(_ *Self, e *Election) { *e = Election{} }, false},
-		"released long ago":          {func(_ *Self, e *Election) { e.Released(now.Add(-2*time.Second), holder) }, false},
-		"not resigned":               {func(s *Self, _ *Election) { s.Senders[0].Priority = 150 }, false},
-		"in FAULT":                   {func(s *Self, _ *Election) { s.State = vrrp.Fault }, false},
-		"resignation not on the LAN": {heard(1, 0), true},
-		"another member holds":       {heard(2, 0), false},
-		"another member held before": {heard(2, time.Minute), true},
-		"a better router outside":    {heard(9, time.Minute), false},
+		"resigned and released":       {func(*Self, *Election) {}, true},
+		"not released":                {func(_ *Self, e *Election) { *e = Election{} }, false},
+		"released long ago":           {func(_ *Self, e *Election) { e.Released(now.Add(-2*time.Second), holder) }, false},
+		"not resigned":                {func(s *Self, _ *Election) { s.Senders[0].Priority = 150 }, false},
+		"in FAULT":                    {func(s *Self, _ *Election) { s.State = vrrp.Fault }, false},
+		"resignation not on the LAN":  {heard(1, 0), true},
+		"resignation only on the LAN": {resignedOnLAN(now.Add(-time.Second)), true},
+		"advert after the release":    {resignedOnLAN(now), false},
+		"another member holds":        {heard(2, 0), false},
+		"another member held before":  {heard(2, time.Minute), true},
+		"a better router outside":     {heard(9, time.Minute), false},
 	} {
 		var e Election
 		self := backup()
