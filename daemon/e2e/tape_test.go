@@ -120,8 +120,13 @@ func (p *tape) between(from, to time.Duration, host string, vrid uint8) []heard 
 
 // sequence lists the sender and priority of the adverts after the given time, without repetitions.
 func (p *tape) sequence(after time.Duration, vrid uint8) []string {
+	return senderSequence(p.between(after, 0, "", vrid), vrid)
+}
+
+// senderSequence is sequence for the given adverts. It names their VRIDs if vrid is 0.
+func senderSequence(adverts []heard, vrid uint8) []string {
 	var out []string
-	for _, a := range p.between(after, 0, "", vrid) {
+	for _, a := range adverts {
 		s := fmt.Sprintf("%s %d", a.Host, a.Priority)
 		if vrid == 0 {
 			s = fmt.Sprintf("%s vrid %d", s, a.VRID)

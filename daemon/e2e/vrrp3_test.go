@@ -3,6 +3,7 @@ package e2e
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -102,8 +103,8 @@ func TestVersion3OfEveryKindBesideKeepalived(t *testing.T) {
 				w.holds(kind.vip(), "n1")
 				w.stop(p)
 				w.holds(kind.vip(), "n2")
-				w.sequenceIs(51, "n2 100", "n1 150", "n1 0", "n2 100")
 				interval := map[string]time.Duration{"0.1": 100 * time.Millisecond, "0.01": 10 * time.Millisecond}[kind.interval]
+				w.preemptedAndReturned(interval)
 				for _, x := range w.taken(c, !(kind.six && kind.unicast)) {
 					if x.Version != 3 || x.Interval != interval || x.Src.Is6() != kind.six || x.Dst.IsMulticast() == kind.unicast {
 						t.Errorf("a packet is %+v", x)
@@ -112,6 +113,23 @@ func TestVersion3OfEveryKindBesideKeepalived(t *testing.T) {
 				w.quiet(p, q)
 			})
 		})
+	}
+}
+
+// preemptedAndReturned checks that n1 took over from n2, and later resigned to it. With a short
+// interval, a busy machine can silence n1 for so long that n2 is right to advertise in between.
+func (w *world) preemptedAndReturned(interval time.Duration) {
+	w.t.Helper()
+	preempted := w.from(w.t, w.from(w.t, 0, "n2", 51, 100).At, "n1", 51, 150).At
+	resigned := w.from(w.t, preempted, "n1", 51, 0).At
+	w.from(w.t, resigned, "n2", 51, 100)
+	for _, a := range w.between(preempted, resigned, "n2", 51) {
+		if silence := w.longestGap(a.At-8*interval, a.At, "n1", 51); silence < 3*interval {
+			w.t.Errorf("n2 advertised at %s, although n1 had been silent for %s at most", a.At, silence)
+		}
+	}
+	if got, want := senderSequence(w.between(0, 0, "n1", 51), 51), []string{"n1 150", "n1 0"}; !slices.Equal(got, want) {
+		w.t.Errorf("the adverts of n1 are %q, want %q", got, want)
 	}
 }
 
