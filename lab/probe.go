@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"math"
 	"net"
 	"net/netip"
 	"os"
@@ -244,15 +243,20 @@ func (p *Prober) answer(f Frame) {
 	}
 }
 
-// receive records which echo replies reached the client.
+// receive records which echo replies reached the client. On a busy machine it can lag seconds behind,
+// so after Stop it reads on until the socket is empty.
 func (p *Prober) receive() {
 	buf := make([]byte, 2048)
-	for end := time.Duration(math.MaxInt64); Now() < end; {
-		n, err := unix.Read(p.echoFD, buf)
+	for {
+		flags := 0
 		select {
 		case <-p.quit:
-			end = min(end, Now()+answerWithin) // drain the replies in flight
+			flags = unix.MSG_DONTWAIT
 		default:
+		}
+		n, _, err := unix.Recvfrom(p.echoFD, buf, flags)
+		if flags != 0 && errors.Is(err, unix.EAGAIN) {
+			return
 		}
 		if err != nil || n < 20 {
 			continue // EINTR, the timeout, or an unreachable host reported here
