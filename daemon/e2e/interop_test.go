@@ -286,7 +286,7 @@ func TestVersion3BesideKeepalived(t *testing.T) {
 			w.holds(pairVIP, "n1")
 			w.stop(p)
 			w.holds(pairVIP, "n2")
-			w.sequenceIs(51, "n2 100", "n1 150", "n1 0", "n2 100")
+			w.preemptedAndReturned(100 * time.Millisecond)
 			for _, x := range w.judged(c) {
 				if x.Version != 3 || x.Interval != 100*time.Millisecond {
 					t.Errorf("a packet is %+v", x)

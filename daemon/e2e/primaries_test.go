@@ -87,12 +87,11 @@ func (f *fleet) primary(name string) {
 
 // holderFaults each take the address from n1, wait for n2's scripts, and undo the fault.
 var holderFaults = map[string]func(f *fleet, n1 *member){
-	"cut off": func(f *fleet, _ *member) {
-		a, b := f.cut(1, 2), f.cut(1, 3)
+	"cut off": func(f *fleet, n1 *member) {
+		cut := f.isolate(n1)
 		f.primary("n2")
 		f.pass(2 * scriptJitter)
-		f.undo(a)
-		f.undo(b)
+		f.undo(cut)
 	},
 	"vrrp process stalls": func(f *fleet, n1 *member) {
 		pid := f.pid(n1, pidVRRP)

@@ -42,6 +42,22 @@ func (f *fleet) cut(a, b int) *lab.Fault {
 	return x
 }
 
+// isolate cuts a node off from all other nodes at the same instant.
+func (f *fleet) isolate(m *member) *lab.Fault {
+	f.t.Helper()
+	var paths []lab.Path
+	for _, other := range f.nodes {
+		if other != m {
+			paths = append(paths, lab.Between(m.Name(), other.Name())...)
+		}
+	}
+	x, err := f.DropAll(deadline(f.t, waitTimeout), paths...)
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	return x
+}
+
 // Under the policy quorum no fault causes two holders, and a fault that leaves the holder its
 // majority moves nothing.
 func TestQuorumHasOneHolderAtMost(t *testing.T) {
@@ -99,8 +115,8 @@ func TestQuorumHasOneHolderAtMost(t *testing.T) {
 		}
 	}
 	moves("the holder is cut off from the other nodes", func() func() {
-		x, y := f.cut(1, 2), f.cut(1, 3)
-		return func() { f.heal(x, y) }
+		cut := f.isolate(f.node(1))
+		return func() { f.heal(cut) }
 	}, "n2")
 	moves("no node reaches another one", func() func() {
 		x, y, z := f.cut(1, 2), f.cut(1, 3), f.cut(2, 3)
@@ -262,10 +278,10 @@ func TestQuorumOfOneInstance(t *testing.T) {
 	f.reload(a.Host, a.proc, a.conf)
 	f.holds(second)
 
-	x, y := f.cut(1, 2), f.cut(1, 3)
+	cut := f.isolate(f.node(1))
 	f.holds(fleetVIP, "n2")
 	f.holds("10.7.0.101", "n1", "n2") // availability: both, as with keepalived
-	f.heal(x, y)
+	f.heal(cut)
 	f.holds("10.7.0.101", "n1")
 	f.holds(fleetVIP, "n1")
 	f.joined()
@@ -287,10 +303,10 @@ func TestQuorumOfASyncGroup(t *testing.T) {
 	f.startAll()
 	f.holds("10.7.0.101", "n1")
 	f.measured("the holder is cut off from the other nodes", func() {
-		x, y := f.cut(1, 2), f.cut(1, 3)
+		cut := f.isolate(f.node(1))
 		f.holds(fleetVIP, "n2")
 		f.holds("10.7.0.101", "n2")
-		f.heal(x, y)
+		f.heal(cut)
 		f.holds(fleetVIP, "n1")
 		f.holds("10.7.0.101", "n1")
 	})

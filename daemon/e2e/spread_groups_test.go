@@ -5,8 +5,6 @@ import (
 	"os"
 	"strings"
 	"testing"
-
-	"github.com/keepmesh/keepmesh/lab"
 )
 
 // groupPoolConf returns a pool of sync groups, each with the addresses 10.7.0.10N and 10.7.0.20N.
@@ -40,11 +38,11 @@ func TestPoolOfSyncGroupsSurvivesAPartition(t *testing.T) {
 		f.groupsAreWhole(placed)
 	})
 	f.step("a node that is cut off loses its units to their heirs, and gets its share back", func() {
-		cuts := []*lab.Fault{f.cut(3, 1), f.cut(3, 2)}
+		cut := f.isolate(f.node(3)) // a backup that is cut off before the heir would time out first
 		after := f.loads(3, 3, 0)
 		f.onlyMoved("n3", placed, after)
 		f.groupsAreWhole(after)
-		f.heal(cuts...)
+		f.heal(cut)
 		f.groupsAreWhole(f.even())
 	})
 	f.step("probes leave room for a set of announcements below the limit of ARP inspection", func() {

@@ -138,12 +138,6 @@ func senderSequence(adverts []heard, vrid uint8) []string {
 	return out
 }
 
-// sequenceIs waits until sequence returns want. An address may answer before its advert is recorded.
-func (w *world) sequenceIs(vrid uint8, want ...string) {
-	w.t.Helper()
-	w.eventually("the adverts "+strings.Join(want, ", "), func() bool { return slices.Equal(w.sequence(0, vrid), want) }, func() string { return strings.Join(w.sequence(0, vrid), ", ") })
-}
-
 // longestGap returns a host's longest silence between two times.
 func (p *tape) longestGap(from, to time.Duration, host string, vrid uint8) time.Duration {
 	last, longest := from, time.Duration(0)

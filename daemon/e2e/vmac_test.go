@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -232,7 +233,7 @@ func TestVirtualMACsBesideKeepalived(t *testing.T) {
 					if again := w.macOf(client, vip); again != mac {
 						t.Errorf("n2 answers with %s, n1 did with %s", again, mac)
 					}
-					w.sequenceIs(51, "n2 100", "n1 150", "n1 0", "n2 100")
+					w.preemptedAndReturned(100 * time.Millisecond)
 					w.judged(c)
 					w.quiet(p, q)
 				})

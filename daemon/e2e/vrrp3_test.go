@@ -116,8 +116,8 @@ func TestVersion3OfEveryKindBesideKeepalived(t *testing.T) {
 	}
 }
 
-// preemptedAndReturned checks that n1 took over from n2, and later resigned to it. With a short
-// interval, a busy machine can silence n1 for so long that n2 is right to advertise in between.
+// preemptedAndReturned checks that n1 took over from n2, and later resigned to it. n2 may advertise
+// in between only after n1 was silent: when their adverts cross, or when a busy machine has stalled n1.
 func (w *world) preemptedAndReturned(interval time.Duration) {
 	w.t.Helper()
 	preempted := w.from(w.t, w.from(w.t, 0, "n2", 51, 100).At, "n1", 51, 150).At
