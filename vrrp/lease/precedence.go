@@ -7,8 +7,8 @@ import (
 )
 
 // When a holder dies, the timers of several backups can expire before the voters' promises do.
-// Whichever backup happened to claim first afterwards would win. So a voter remembers the best claim
-// that it has refused since the holder's last renewal, and lets that node go first.
+// Whichever backup happened to claim first afterwards would win. So a voter can remember the best
+// claim that it has refused since the holder's last renewal, and let that node go first.
 //
 // This only adds refusals, so it is not stored in a voter's Memory.
 
@@ -23,8 +23,13 @@ type waiter struct {
 	promiseEnd vrrp.Instant // of the promise that it waits for; a renewal makes the waiter void
 }
 
-// noteWaiter records a claim that was refused because of a promise until promiseEnd.
-func (v *Voter) noteWaiter(from NodeID, c *Claim, promiseEnd vrrp.Instant) {
+// Queue records a claim that Answer has refused because the address is promised to another node. If
+// that promise expires without a renewal, the highest rank in the queue gets a head start.
+func (v *Voter) Queue(now vrrp.Instant, from NodeID, c *Claim) {
+	owner, promiseEnd, taken := v.Owner(now, c.Address)
+	if !taken || owner == from {
+		return
+	}
 	if w := v.waiters[c.Address]; w.promiseEnd != promiseEnd || w.node == from || w.rank < c.Rank {
 		v.waiters[c.Address] = waiter{node: from, rank: c.Rank, promiseEnd: promiseEnd}
 	}

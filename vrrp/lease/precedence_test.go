@@ -26,8 +26,8 @@ func TestBestWaitingNodeGoesFirst(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			v := voting()
 			v.Answer(begin, one, asks(1, Claim{Address: address, Epoch: 1}))
-			v.Answer(begin, two, asks(1, Claim{Address: address, Epoch: 2, Rank: 200}))
-			v.Answer(begin, three, asks(1, lower))
+			v.Queue(begin, two, &Claim{Address: address, Epoch: 2, Rank: 200})
+			v.Queue(begin, three, &lower)
 			if c.holder != nil {
 				v.Answer(begin.Add(time.Millisecond), one, c.holder)
 			}

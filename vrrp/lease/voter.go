@@ -176,12 +176,10 @@ func (v *Voter) claim(now vrrp.Instant, t holderRecord, c *Claim, promised vrrp.
 		v.markUrgent(t, c, promised)
 		return Refusal{}, false
 	}
-	from := t.process().node
 	if owner, until, taken := v.Owner(now, c.Address); taken {
-		v.noteWaiter(from, c, until)
 		return Refusal{Address: c.Address, Epoch: g.epoch(), Owner: owner, Left: until.Sub(now)}, true
 	}
-	if first, until, waits := v.goesFirst(now, from, c); waits {
+	if first, until, waits := v.goesFirst(now, t.process().node, c); waits {
 		return Refusal{Address: c.Address, Epoch: g.epoch(), Owner: first, Left: until.Sub(now)}, true
 	}
 	if c.Epoch <= g.epoch() && !c.Held {

@@ -194,7 +194,7 @@ func (l *leases) flush(now vrrp.Instant) bool {
 // askVoter sends a request to a voter, or passes it straight to this node's own.
 func (l *leases) askVoter(now vrrp.Instant, a *lease.Ask) {
 	if a.To == l.self {
-		if answer, ok := l.voter.Answer(now, l.self, &a.Request); ok {
+		if answer, ok := l.vote(now, l.self, &a.Request); ok {
 			l.holder.Answered(now, l.self, &answer)
 			l.needsFlush = true
 		}
