@@ -202,13 +202,16 @@ func search(t testing.TB, s *scenario, seed uint64, log func(time.Duration, stri
 	return ""
 }
 
-// withoutReturns drops gaps that are no longer than a resignation and occur once per address. A node
-// that was unheard when it last was MASTER does not preempt for a while, and then does.
+// withoutReturns drops one preemption per address: a gap no longer than a resignation or, without
+// leases, an overlap while one advert travels. A node that was unheard when it last was MASTER does
+// not preempt for a while, and then does.
 func withoutReturns(late []Shift) (out []Shift) {
-	const resignation = 5 * time.Millisecond
+	const resignation, transit = 5 * time.Millisecond, 500 * time.Microsecond
 	for _, x := range late {
 		again := slices.ContainsFunc(late, func(y Shift) bool { return y.Address == x.Address && y.From != x.From })
-		if again || len(x.Nodes) > 0 || x.To-x.From > resignation {
+		gap := len(x.Nodes) == 0 && x.To-x.From <= resignation
+		overlap := len(x.Nodes) == 2 && x.To-x.From <= transit
+		if again || !gap && !overlap {
 			out = append(out, x)
 		}
 	}
