@@ -242,6 +242,7 @@ func TestRegressionSeeds(t *testing.T) {
 		seed uint64
 	}{
 		{"scripts-quick", 891604518}, // the best heir gives up while the voters keep the address for it
+		{"pools", 483050245},         // a resignation overtakes the last advert on the LAN
 		{"pools", 543712094},         // the resignation on the peer link is overtaken by another advert
 		{"hidden", 333716815},        // two clusters take their shared address within half a second
 		{"hidden", 6156},             // all probes before a takeover go to an address that a peer had

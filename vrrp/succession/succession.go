@@ -188,11 +188,19 @@ type Resignation struct {
 	At     vrrp.Instant
 }
 
+// reorderTime is how much later than its resignation a member's last advert may arrive on a LAN that
+// reorders packets. If the member really is master again by then, the peer link says so.
+const reorderTime = 5 * time.Millisecond
+
 // Overtook reports whether an advert that has just arrived on the LAN was sent before this
-// resignation, which came by the peer link. leased says that this node holds with a valid lease.
-// A member advertises only while it has the lease, so its advert cannot be current then, and
-// yielding to it would leave the addresses without a holder.
+// resignation of a member. Obeying it would leave the addresses without a holder for three intervals.
+//
+// leased says that this node holds with a valid lease. A member advertises only while it has the
+// lease, so even a much later advert cannot be current then.
 func (r Resignation) Overtook(now vrrp.Instant, self Self, leased bool, source netip.Addr, isMember senders.IsMember) bool {
-	justResigned := source == r.Source && now.Sub(r.At) < 3*self.Interval
-	return leased && justResigned && !self.Senders.IsOutsider(source, isMember)
+	limit := reorderTime
+	if leased {
+		limit = 3 * self.Interval
+	}
+	return source == r.Source && now.Sub(r.At) < limit && !self.Senders.IsOutsider(source, isMember)
 }

@@ -122,11 +122,13 @@ func TestOvertakenAdvert(t *testing.T) {
 		after            time.Duration
 		leased, want     bool
 	}{
-		"of the predecessor": {1, 1, 0, true, true},
-		"without a lease":    {1, 1, 0, false, false},
-		"much later":         {1, 1, 3 * time.Second, true, false},
-		"of another member":  {1, 2, 0, true, false},
-		"of an outsider":     {9, 9, 0, true, false},
+		"of the predecessor":     {1, 1, 0, true, true},
+		"later, with a lease":    {1, 1, time.Second, true, true},
+		"without a lease":        {1, 1, 0, false, true},
+		"later, without a lease": {1, 1, reorderTime, false, false},
+		"much later":             {1, 1, 3 * time.Second, true, false},
+		"of another member":      {1, 2, 0, true, false},
+		"of an outsider":         {9, 9, 0, true, false},
 	} {
 		r := Resignation{Source: addr(c.resigned), At: now}
 		if got := r.Overtook(now.Add(c.after), backup(), c.leased, addr(c.source), isMember); got != c.want {
