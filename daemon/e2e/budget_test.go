@@ -102,7 +102,9 @@ func TestDroppedProbesRaiseNoAlarm(t *testing.T) {
 	for _, m := range f.nodes {
 		f.happened(m, "drops ARP probes from 0.0.0.0 on eth0.*lan_probe off")
 	}
-	f.pushed(f.node(2), pushText("", second+"/24"), "--watch", "1s")
+	// A change of the VRRP version would make the first nodes that reload reject an advert, and say so.
+	sameAdverts := edit(t, pushText("version 3", second+"/24"), "advert_int 1", "advert_int "+fast)
+	f.pushed(f.node(2), sameAdverts, "--watch", "1s")
 	f.holds(second, "n1")
 	for _, m := range f.nodes {
 		if code, text := f.cli(m, "status", "--check"); code != 0 {
