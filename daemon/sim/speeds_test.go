@@ -213,3 +213,23 @@ func TestBestBackupComesFirstUnderQuorum(t *testing.T) {
 		}
 	}
 }
+
+// A holder that was replaced during a stall waits before it preempts, whether it first notices its
+// expired lease or the adverts of its successor.
+func TestStalledHolderRecoversBeforeItPreempts(t *testing.T) {
+	t.Parallel()
+	for _, cutOff := range []string{"", "lb1 cut off for 6100ms"} {
+		s := started(t, "quick", Options{Seed: 1})
+		vip := s.Addresses()[0]
+		suffer(t, s, "lb1 freezes for 6s")
+		if cutOff != "" { // no advert waits in its socket
+			suffer(t, s, cutOff)
+		}
+		if pass(t, s, 10500*time.Millisecond); !slices.Equal(s.Holders(vip), []string{"lb2"}) {
+			t.Errorf("%q: %v hold 4.5 s after the stall, want lb2", cutOff, s.Holders(vip))
+		}
+		if pass(t, s, 5*time.Second); !slices.Equal(s.Holders(vip), []string{"lb1"}) {
+			t.Errorf("%q: %v hold in the end, want lb1", cutOff, s.Holders(vip))
+		}
+	}
+}

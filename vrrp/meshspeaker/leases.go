@@ -305,6 +305,11 @@ func (l *leases) release(released []vrrp.InstanceID) {
 		if g == nil || g.holds() {
 			continue
 		}
+		// A running Router gives up within the long duration. After a longer stall, its timer may fire
+		// before the successor's adverts have been read.
+		if stalled := g.until != 0 && now.Sub(g.until) > l.long; stalled {
+			l.replacedAt = now
+		}
 		g.until = 0
 		switch {
 		case !l.holder.Has(g.id):
