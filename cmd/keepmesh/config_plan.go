@@ -11,6 +11,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/confmerge"
+	"github.com/keepmesh/keepmesh/daemon/effects"
 	"github.com/keepmesh/keepmesh/daemon/versions"
 )
 
@@ -59,14 +60,26 @@ func planCommand() *cobra.Command {
 // it.
 func printPlan(out io.Writer, a *client.ConfigAnswer) error {
 	printChanges(out, a.Checks)
-	lines, on := together(a.Checks, nodeLines)
+	lines, on := together(a.Checks, func(n *client.ConfigCheck) []string { return nodeLines(n, len(a.Moves) > 0) })
 	for _, line := range lines {
 		fmt.Fprintf(out, "%s: %s\n", strings.Join(slices.Sorted(slices.Values(on[line])), ", "), line)
 	}
+	printMoves(out, a.Moves)
 	if len(a.Away) > 0 {
 		fmt.Fprintf(out, "unreachable: %s; they get it when they return\n", strings.Join(a.Away, ", "))
 	}
 	return refusedBy(a)
+}
+
+// printMoves prints the addresses that a push is expected to move.
+func printMoves(out io.Writer, moves []effects.Move) {
+	for n := range moves {
+		if n == maxChanges {
+			fmt.Fprintf(out, "and %d more moves; `keepmesh config plan --json` lists all\n", len(moves)-n)
+			return
+		}
+		fmt.Fprintln(out, moves[n].String())
+	}
 }
 
 // refusedBy returns an error that names the nodes that reject the configuration, if any.
@@ -118,8 +131,9 @@ func printChanges(out io.Writer, nodes []client.ConfigCheck) {
 	}
 }
 
-// nodeLines returns one node's findings about a configuration.
-func nodeLines(n *client.ConfigCheck) []string {
+// nodeLines returns one node's findings about a configuration. moves is set if the push moves any
+// address.
+func nodeLines(n *client.ConfigCheck, moves bool) []string {
 	switch {
 	case n.Error != "":
 		return []string{n.Error}
@@ -154,7 +168,7 @@ func nodeLines(n *client.ConfigCheck) []string {
 	for _, o := range n.Outsiders {
 		out = append(out, fmt.Sprintf("%s is not a cluster member but shares the virtual router of %s", o.Address, o.Instance))
 	}
-	if !said && !n.Refuses() {
+	if !said && !moves && !n.Refuses() {
 		out = append(out, "nothing moves")
 	}
 	return out

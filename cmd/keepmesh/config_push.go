@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -300,6 +301,7 @@ func (p *pusher) rollOut(cmd *cobra.Command, c *client.Client, w *pushInput) (pu
 		return pushResult{}, err
 	}
 	want := client.ConfigPush{Packed: packed, Sources: w.sources, Base: &w.over, Who: userName(), Comment: p.comment, Options: p.options}
+	var accepted []effects.Move
 	if !p.yes {
 		plan, err := c.PlanConfig(cmd.Context(), want)
 		if err != nil {
@@ -308,6 +310,7 @@ func (p *pusher) rollOut(cmd *cobra.Command, c *client.Client, w *pushInput) (pu
 		if err := printPlan(out, &plan); err != nil {
 			return pushResult{}, err
 		}
+		accepted = plan.Moves
 		if plan.Blocked != "" {
 			return pushResult{}, errors.New(plan.Blocked)
 		}
@@ -340,6 +343,9 @@ func (p *pusher) rollOut(cmd *cobra.Command, c *client.Client, w *pushInput) (pu
 	fmt.Fprintf(out, "push %s: version %d to %s\n", answer.ID, answer.Version, strings.Join(steps, ", then "))
 	if !p.options.Now && len(answer.Steps) > 0 {
 		fmt.Fprintf(out, "  Canary: %s on %s, then at least %[1]s on all nodes. Skip with --now.\n", p.options.Watch, strings.Join(answer.Steps[0], ", "))
+	}
+	if !reflect.DeepEqual(answer.Moves, accepted) {
+		printMoves(out, answer.Moves)
 	}
 	if len(answer.Away) > 0 {
 		fmt.Fprintf(out, "unreachable: %s; they get it when they return\n", strings.Join(answer.Away, ", "))

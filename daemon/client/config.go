@@ -76,6 +76,9 @@ type ConfigCheck struct {
 	Effects effects.Effects `json:"effects"`
 	// Outsiders are the foreign routers that share its instances.
 	Outsiders []ConfigOutsider `json:"outsiders,omitempty"`
+	// FollowsOrder means that the node, if it leads a push, uses the announced order of the nodes.
+	// Older releases choose their own.
+	FollowsOrder bool `json:"follows_order,omitempty"`
 }
 
 // ConfigOutsider is a router that a push cannot reach, such as a keepalived.
@@ -141,6 +144,8 @@ type ConfigAnswer struct {
 	Version uint64        `json:"version,omitempty"`
 	Steps   [][]string    `json:"steps,omitempty"`
 	Checks  []ConfigCheck `json:"checks,omitempty"`
+	// Moves are the addresses that are expected to get another holder, during the push or after it.
+	Moves []effects.Move `json:"moves,omitempty"`
 	// Same means that this configuration is active already.
 	Same bool `json:"same,omitempty"`
 	// Away lists the unreachable members, which get the version when they return.

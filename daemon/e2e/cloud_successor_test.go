@@ -70,7 +70,7 @@ func TestPlannedMoveWithStaleAPIReplies(t *testing.T) {
 	c.planned("failover", fleetName, "--to", "n2")
 }
 
-// Each node holds an address when a push starts. The canary hands its address over first.
+// Each node holds an address when a push adds a static route. The canary hands its address over first.
 func TestCanaryHandsItsAddressOver(t *testing.T) {
 	t.Parallel()
 	text := "global_defs {\n    vrrp_version 3\n}\n"
@@ -95,7 +95,7 @@ func TestCanaryHandsItsAddressOver(t *testing.T) {
 		return c.at["10.9.0.100"] == "n1" && c.at["10.9.0.101"] == "n2" && c.at["10.9.0.102"] == "n3"
 	}, c.moved)
 	c.slow(4 * time.Second)
-	c.pushed(c.node(1), text+"# new\n", "--watch", "3s")
+	c.pushed(c.node(1), text+"static_routes {\n    192.0.2.0/24 dev eth0\n}\n", "--watch", "3s")
 	_, events := c.cli(c.node(1), "events")
 	_, events, _ = strings.Cut(events, "pushes version 1")
 	gone, tried := strings.Index(events, "MASTER -> BACKUP: its provider has given it"), strings.Index(events, "configuration is on trial")

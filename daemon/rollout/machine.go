@@ -31,8 +31,7 @@ type Plan struct {
 	AtOnce  bool
 	Confirm time.Duration // time for an operator to confirm; 0 if no confirmation is needed
 	Waited  time.Duration // how much of Confirm had passed when this leader was elected
-	// HandOver means that every node holds addresses, so the canary hands its own over while it is
-	// watched.
+	// HandOver means that the canary hands its addresses over while it is watched.
 	HandOver bool
 }
 

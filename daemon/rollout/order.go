@@ -13,12 +13,7 @@ type Candidate struct {
 	Holds int
 }
 
-// HandOver reports whether every node holds an instance that another node could take.
-func HandOver(nodes []Candidate) bool {
-	return len(nodes) > 1 && !slices.ContainsFunc(nodes, func(c Candidate) bool { return c.Holds == 0 })
-}
-
-// Steps returns the order of the rollout. The canary is a node that holds nothing, followed by all
+// Steps returns the usual order of the rollout. The canary is a node that holds nothing, followed by all
 // others that hold nothing. The holders come last, one at a time, starting with the one that holds
 // least.
 func Steps(nodes []Candidate) [][]string {

@@ -231,6 +231,9 @@ func (p *Planner) dueShare(now time.Duration, pool string, units []string) (best
 		if order := fuller(c.share(pool, a.holder), c.share(pool, b.holder)); order != 0 {
 			return order < 0
 		}
+		if isNew := p.units[a.unit].isNew(now); isNew != p.units[b.unit].isNew(now) {
+			return isNew
+		}
 		me := p.view.Self.Name
 		if (heirOf(a) == me) != (heirOf(b) == me) {
 			return heirOf(a) == me

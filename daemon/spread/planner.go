@@ -33,6 +33,8 @@ type Planner struct {
 	units   map[string]*unitState
 	company timer         // since when another member has been known
 	next    time.Duration // see Deadline
+	// pausedAt is when the last pause began.
+	pausedAt time.Duration
 
 	mover
 }
@@ -45,7 +47,15 @@ type unitState struct {
 	forced  bool  // Rebalance has waived the Policy
 	// outranks runs while this node is the heir and has a lower penalty than the holder.
 	outranks timer
+	// newUntil is until when a unit that a reload has added counts as new. It is 0 for the others.
+	newUntil time.Duration
 }
+
+// newFor is how long after its push a unit counts as new. New units have the fewest clients, so a
+// pool is evened with them first.
+const newFor = 2 * time.Minute
+
+func (s *unitState) isNew(now time.Duration) bool { return now < s.newUntil }
 
 // timer measures for how long a condition has been true without a break.
 type timer struct {
@@ -96,6 +106,10 @@ func (p *Planner) Wait(now time.Duration, unit string) time.Duration {
 // Step takes a new View, which it keeps, and reports whether a Decision has changed. If it returns a
 // Request, the caller must apply the decisions, then send the request, and then call Replied.
 func (p *Planner) Step(now time.Duration, v View) (request *Request, changed bool) {
+	wasPaused := p.view.Paused
+	if v.Paused && !wasPaused {
+		p.pausedAt = now
+	}
 	p.view, p.next = v, 0
 	p.cluster = newCluster(append([]Node{v.Self}, v.Others...))
 	p.names = slices.Sorted(maps.Keys(v.Self.Units))
@@ -106,6 +120,12 @@ func (p *Planner) Step(now time.Duration, v View) (request *Request, changed boo
 		s := known[name]
 		if u := v.Self.Units[name]; s == nil {
 			s = &unitState{Decision: Decision{Level: u.Level}, penalty: u.Penalty}
+			if len(known) > 0 {
+				s.newUntil = now + newFor
+			}
+		}
+		if wasPaused && s.isNew(p.pausedAt) {
+			s.newUntil = now + newFor // a trial may last longer
 		}
 		p.units[name], before[n] = s, s.Decision
 	}
@@ -128,11 +148,23 @@ func (p *Planner) Step(now time.Duration, v View) (request *Request, changed boo
 func (p *Planner) updateHealth(now time.Duration, name string) {
 	s, u := p.units[name], p.view.Self.Units[name]
 	if !u.healthy() || u.Penalty < s.penalty {
+		if s.healthy.running {
+			s.newUntil = 0 // it has failed here, so the Policy applies in full
+		}
 		s.healthy, s.forced = timer{}, false
 	}
 	s.penalty = u.Penalty
 	s.healthy.set(now, u.healthy())
-	s.Ready = s.forced || !u.Manual && p.lasted(now, s.healthy, u.Delay)
+	s.Ready = s.forced || !u.Manual && (p.lasted(now, s.healthy, u.Delay) || s.isNew(now) && u.healthy() && p.wasReady(now, u.Pool))
+}
+
+// wasReady reports whether this node may request one of the older units of a pool. It need not wait
+// for a new unit then.
+func (p *Planner) wasReady(now time.Duration, pool string) bool {
+	return slices.ContainsFunc(p.names, func(name string) bool {
+		s := p.units[name]
+		return s.Ready && !s.isNew(now) && p.view.Self.Units[name].Pool == pool
+	})
 }
 
 // updateLevel applies rules 1 and 3.

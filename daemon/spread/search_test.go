@@ -437,3 +437,24 @@ func BenchmarkStepAtRest(b *testing.B) {
 		n.planner.Step(w.now, n.last)
 	}
 }
+
+func TestPoolIsEvenedWithItsNewUnits(t *testing.T) {
+	seeds(t, 30, func(seed uint64) string {
+		w := newWorld(seed, 3, 6)
+		if !w.rest(3 * testDelay) {
+			return "the pool does not come to rest"
+		}
+		old := slices.Clone(w.units)
+		w.moves = nil
+		for n := range 4 { // the canary of a push takes them all
+			unit := fmt.Sprint("new", n)
+			w.units, w.holder[unit] = append(w.units, unit), w.nodes[0]
+			w.nodes[0].levels[unit] = Heir
+		}
+		w.rest(3 * testDelay)
+		if slices.ContainsFunc(w.moves, func(unit string) bool { return slices.Contains(old, unit) }) {
+			return fmt.Sprint("old units moved: ", w.moves)
+		}
+		return w.uneven()
+	})
+}

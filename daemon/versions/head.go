@@ -70,9 +70,13 @@ type Push struct {
 	Why     string    `json:"why,omitempty"` // why it is being rolled back
 	Options Options   `json:"options"`
 	Nodes   []Node    `json:"nodes"` // the nodes that were reachable at the start, sorted by name
-	// Together means that the old and new versions reject each other's adverts, so all nodes switch
-	// at the same moment, also in a rollback.
+	// Together means that all nodes switch at the same moment, also in a rollback, because the old and
+	// new versions reject each other's adverts or would move addresses back and forth.
 	Together bool `json:"together,omitempty"`
+	// Steps and HandOver are the announced rollout.Order. Without Steps, as in a push that an older
+	// release has stored, the leader uses the usual order.
+	Steps    [][]string `json:"steps,omitempty"`
+	HandOver bool       `json:"hand_over,omitempty"`
 	// Patience is the minimum time for which all nodes are watched at the end. A silent router that
 	// rejects the new adverts takes over within it.
 	Patience  time.Duration    `json:"patience,omitempty"`
@@ -174,7 +178,10 @@ func (p *Push) Plan(nodes []rollout.Candidate, left time.Duration) rollout.Plan 
 		plan.Steps, plan.AtOnce = [][]string{p.Names()}, p.Together
 		return plan
 	}
-	plan.Steps, plan.HandOver = rollout.Steps(nodes), rollout.HandOver(nodes)
+	plan.Steps, plan.HandOver = p.Steps, p.HandOver
+	if len(plan.Steps) == 0 {
+		plan.Steps = rollout.Steps(nodes)
+	}
 	return plan
 }
 

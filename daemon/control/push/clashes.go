@@ -21,8 +21,7 @@ import (
 )
 
 // judgeClashes reports whether a push would give an address two holders, or take a member's own.
-func (c *Pusher) judgeClashes(ctx context.Context, text *config.Bundle, checks []client.ConfigCheck) effects.Verdict {
-	routers := c.routers(ctx, text, checks)
+func (c *Pusher) judgeClashes(routers []effects.Router) effects.Verdict {
 	v := effects.Judge(routers)
 	v.Refusal = cmp.Or(effects.TakesOwn(routers, c.ownAddresses()), v.Refusal)
 	return v

@@ -4,14 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"sync/atomic"
 	"time"
 
 	"github.com/keepmesh/keepmesh/consensus"
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/clock"
-	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/rollout"
 	"github.com/keepmesh/keepmesh/daemon/versions"
 	"github.com/keepmesh/keepmesh/reasoncode"
@@ -117,22 +115,12 @@ func (l *leading) warnOfDeadline() {
 
 func (l *leading) now() time.Duration { return time.Since(l.began) }
 
-// planOf orders the nodes by how many addresses they hold. left is the time that remains to confirm
+// planOf returns the order and timing of a push. left is the time that remains to confirm
 // the push.
 func planOf(push *versions.Push, reports []client.ConfigReport, left time.Duration) rollout.Plan {
 	var nodes []rollout.Candidate
 	for i := range reports {
-		r := &reports[i]
-		n := rollout.Candidate{Name: r.Node}
-		if r.Silent {
-			n.Holds = math.MaxInt // it may hold any, so it must not go first
-		}
-		for _, i := range r.Instances {
-			if ipc.RouterState(i.State) == ipc.Master {
-				n.Holds += len(i.VIPs)
-			}
-		}
-		nodes = append(nodes, n)
+		nodes = append(nodes, candidateOf(&reports[i]))
 	}
 	return push.Plan(nodes, left)
 }

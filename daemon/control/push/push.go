@@ -80,17 +80,22 @@ func (c *Pusher) push(ctx context.Context, want *client.ConfigPush) (client.Conf
 	if len(names) == 0 {
 		return out, errors.New("every node is detached; reattach them with `keepmesh config release`")
 	}
-	verdict := c.judgeClashes(ctx, b, out.Checks)
+	routers := c.routers(ctx, b, out.Checks)
+	verdict := c.judgeClashes(routers)
 	if verdict.Refusal != "" && !want.Options.Force {
 		return out, errors.New(verdict.Refusal)
 	}
 	if err := c.ensureLeader(ctx); err != nil {
 		return out, err
 	}
+	order, moves := c.schedule(ctx, routers, names, want.Options.Now || verdict.Together)
+	if len(order.Steps) > 1 {
+		c.leadIfNewer(ctx, out.Checks)
+	}
 	now := time.Now()
 	push := versions.Push{
 		ID: strings.ToLower(rand.Text()[:8]), Version: max(h.Last, h.Kept) + 1, Former: h.Kept, Who: want.Who, From: c.set.Name, Since: now,
-		State: versions.Trying, Options: want.Options, Together: verdict.Together,
+		State: versions.Trying, Options: want.Options, Together: verdict.Together || order.Together, Steps: order.Steps, HandOver: order.HandOver,
 	}
 	var seen []rollout.Seen
 	reports := c.reports(ctx, rollout.Silence, names, configOrder{Push: push.ID, Version: push.Version, Brief: want.Options.Now})
@@ -111,7 +116,7 @@ func (c *Pusher) push(ctx context.Context, want *client.ConfigPush) (client.Conf
 		onLAN = c.answered(ctx, seen, true)
 	}
 	push.Before = rollout.Before(seen, onLAN)
-	out.Steps = planOf(&push, reports, 0).Steps
+	out.Steps, out.Moves = order.Steps, moves
 	entry := versions.Entry{
 		Version: push.Version, Hash: hash, Sources: want.Sources[:min(len(want.Sources), maxSources)], Who: want.Who, From: push.From, At: now, Comment: want.Comment, Outcome: versions.Pending,
 		Text: versions.NewText(now, rand.Text()[:8]),

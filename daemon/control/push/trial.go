@@ -85,7 +85,7 @@ func (c *Pusher) apply(ctx context.Context, o *configOrder) error {
 	if err := c.disk.Reserve(); err != nil {
 		return err
 	}
-	if o.Leave > 0 {
+	if o.Leave > 0 && c.announcesHandOver(o.Push) {
 		c.handOver(ctx, fmt.Sprintf("has version %d on trial", o.Version), o.Leave)
 	}
 	err := c.disk.Update(func(j *inforce.Journal) error {
@@ -101,6 +101,13 @@ func (c *Pusher) apply(ctx context.Context, o *configOrder) error {
 	}
 	c.host.Event(reasoncode.PushOnTrial, "", fmt.Sprintf("version %d of the cluster's configuration is on trial", o.Version))
 	return nil
+}
+
+// announcesHandOver reports whether the plan of a push has the canary hand its addresses over. A
+// leader of an older release asks for that whenever every node holds an address.
+func (c *Pusher) announcesHandOver(push string) bool {
+	h, _, err := versions.Read(c.set.Store)
+	return err == nil && h.Push != nil && h.Push.ID == push && h.Push.HandOver
 }
 
 // canGoBack makes sure that the running version is intact on disk, for a rollback.

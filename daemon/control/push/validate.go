@@ -25,14 +25,22 @@ func (c *Pusher) plan(ctx context.Context, want *client.ConfigPush) (client.Conf
 	if out.Checks, out.Away, err = c.checkAll(ctx, want); err != nil {
 		return out, err
 	}
-	if out.Blocked = c.blocked(); out.Blocked != "" || want.Options.Force {
+	if out.Blocked = c.blocked(); out.Blocked != "" {
 		return out, nil
 	}
 	text, err := versions.Unpack(want.Packed)
 	if err != nil {
 		return out, err
 	}
-	out.Blocked = c.judgeClashes(ctx, text, out.Checks).Refusal
+	routers := c.routers(ctx, text, out.Checks)
+	verdict := c.judgeClashes(routers)
+	if !want.Options.Force {
+		out.Blocked = verdict.Refusal
+	}
+	if names := takers(out.Checks); len(names) > 0 {
+		order, moves := c.schedule(ctx, routers, names, want.Options.Now || verdict.Together)
+		out.Steps, out.Moves = order.Steps, moves
+	}
 	return out, nil
 }
 
@@ -54,7 +62,7 @@ type validateRequest struct {
 // Errors that the running configuration has too do not reject the new one. A witness runs no
 // instance, so it checks only the syntax.
 func (c *Pusher) check(q *validateRequest) client.ConfigCheck {
-	out := client.ConfigCheck{Node: c.set.Name}
+	out := client.ConfigCheck{Node: c.set.Name, FollowsOrder: true}
 	b, err := versions.Unpack(q.Packed)
 	if err != nil {
 		out.Error = err.Error()

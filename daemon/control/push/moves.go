@@ -1,0 +1,99 @@
+package push
+
+import (
+	"context"
+	"math"
+	"slices"
+
+	"github.com/keepmesh/keepmesh/daemon/client"
+	"github.com/keepmesh/keepmesh/daemon/effects"
+	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/daemon/rollout"
+	"github.com/keepmesh/keepmesh/mesh"
+)
+
+// schedule returns the order of a push to the named nodes, and the moves that it will cause. With
+// atOnce, all nodes switch in one step.
+func (c *Pusher) schedule(ctx context.Context, routers []effects.Router, names []string, atOnce bool) (rollout.Order, []effects.Move) {
+	// Skipped and detached nodes hold addresses too.
+	reports := c.reports(ctx, pollTime, c.present(nil), configOrder{})
+	forecast := effects.NewForecast(routers, statesOf(reports, c.set.View().Nodes))
+	order := rollout.Order{Steps: [][]string{slices.Sorted(slices.Values(names))}}
+	if !atOnce {
+		var nodes []rollout.Candidate
+		for _, name := range names {
+			r := client.ConfigReport{Node: name, Silent: true}
+			if at := slices.IndexFunc(reports, func(r client.ConfigReport) bool { return r.Node == name }); at >= 0 {
+				r = reports[at]
+			}
+			nodes = append(nodes, candidateOf(&r))
+		}
+		order = rollout.Choose(nodes, forecast)
+	}
+	return order, forecast.Moves(order.Steps, order.HandOver)
+}
+
+func candidateOf(r *client.ConfigReport) rollout.Candidate {
+	n := rollout.Candidate{Name: r.Node}
+	if r.Silent {
+		n.Holds = math.MaxInt // it may hold any, so it must not go first
+	}
+	for i := range r.Instances {
+		if x := &r.Instances[i]; ipc.RouterState(x.State) == ipc.Master {
+			n.Holds += len(x.VIPs)
+		}
+	}
+	return n
+}
+
+// statesOf combines the nodes' reports with the priorities that they gossip.
+func statesOf(reports []client.ConfigReport, members []mesh.Node) effects.States {
+	type key struct{ node, instance string }
+	priorities := map[key]int{}
+	for n := range members {
+		for i := range members[n].Digest.Instances {
+			x := &members[n].Digest.Instances[i]
+			priorities[key{members[n].Name, x.Name}] = x.Effective
+		}
+	}
+	out := effects.States{}
+	for n := range reports {
+		r := &reports[n]
+		if r.Silent {
+			continue
+		}
+		out[r.Node] = make(map[string]effects.State, len(r.Instances))
+		for i := range r.Instances {
+			x := &r.Instances[i]
+			out[r.Node][x.Name] = effects.State{
+				Holds: ipc.RouterState(x.State) == ipc.Master, Fault: ipc.RouterState(x.State) == ipc.Fault,
+				Priority: priorities[key{r.Node, x.Name}], Failing: x.Failing, FaultChecks: x.FaultChecks,
+			}
+		}
+	}
+	return out
+}
+
+// takers returns the nodes that have validated a configuration and would get it.
+func takers(checks []client.ConfigCheck) (names []string) {
+	for i := range checks {
+		if !checks[i].Detached && checks[i].Error == "" {
+			names = append(names, checks[i].Node)
+		}
+	}
+	return names
+}
+
+// leadIfNewer takes the lead from a release that ignores the order of a push, and makes the canary
+// hand its addresses over whatever the change is.
+func (c *Pusher) leadIfNewer(ctx context.Context, checks []client.ConfigCheck) {
+	leader := c.set.Store.Status().LeaderName
+	if !slices.ContainsFunc(checks, func(x client.ConfigCheck) bool { return x.Node == leader && !x.FollowsOrder }) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, proposeTime)
+	defer cancel()
+	if err := c.set.Store.TakeLead(ctx); err != nil {
+		c.log.Warn("the leader runs an older release, whose canary may hand over its addresses; upgrade it, or push from a voter", "leader", leader, "err", err)
+	}
+}
