@@ -115,6 +115,7 @@ func (r release) files(ask func(args ...string) ([]byte, error)) ([]file, error)
 		{"deploy/systemd/keepmesh-leftovers.service", "/usr/lib/systemd/system/", ""},
 		// Named after this package, so that it does not conflict with keepalived's file.
 		{"deploy/dbus/org.keepalived.Vrrp1.conf", "/usr/share/dbus-1/system.d/keepmesh.conf", ""},
+		{"deploy/needrestart/keepmesh.conf", "/etc/needrestart/conf.d/", ""},
 		{"LICENSE", docs + "/copyright", ""},
 		{"README.md", docs + "/", ""},
 		{"CHANGELOG.md", docs + "/", ""},

@@ -136,6 +136,7 @@ func installed(zsh string) map[string]int64 {
 		"/usr/share/doc/keepmesh/operating.md":                               0o644,
 		"/usr/share/doc/keepmesh/examples/keepmesh.service.d/hardening.conf": 0o644,
 		"/usr/share/doc/keepmesh/README.md":                                  0o644,
+		"/etc/needrestart/conf.d/keepmesh.conf":                              0o644,
 		"/etc/keepalived":                                                    0o755,
 		"/etc/keepmesh":                                                      0o755,
 		zsh:                                                                  0o644,

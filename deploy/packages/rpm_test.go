@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"errors"
 	"io/fs"
 	"os"
@@ -8,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/google/rpmpack"
 )
 
 // system is a root directory with rpm's database, a shell, and a systemd that is not
@@ -133,7 +136,7 @@ func TestRPMIsInstalledUpgradedAndRemoved(t *testing.T) {
 			t.Errorf("%s has mode %o, want %o", path, got, mode)
 		}
 	}
-	s.has(map[string]bool{nextBoot: true}) // as the presets of this systemd say
+	s.has(map[string]bool{nextBoot: true, lbConf: false}) // as the presets of this systemd say
 
 	s.write(lbConf, "global_defs {\n}\n", 0o644)
 	s.write(meshConf, "mesh {\n}\n", 0o644)
@@ -157,4 +160,44 @@ func TestRPMIsInstalledUpgradedAndRemoved(t *testing.T) {
 	s.has(map[string]bool{nextBoot: false, service: true})
 	s.rpm("-e", "keepmesh")
 	s.has(map[string]bool{"/usr/lib/systemd/system/keepalived.service": true, meshConf: true})
+}
+
+// keepalivedRPM writes a package that owns keepalived.conf as the one of RHEL does, and returns its path.
+func keepalivedRPM(t *testing.T) string {
+	t.Helper()
+	pkg, err := rpmpack.NewRPM(rpmpack.RPMMetaData{Name: "keepalived", Version: "2.2.8", Release: "1", Arch: "noarch", OS: "linux"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	pkg.AddFile(rpmpack.RPMFile{Name: lbConf, Body: []byte("# sample\n"), Mode: 0o644, Owner: "root", Group: "root", Type: rpmpack.ConfigFile | rpmpack.NoReplaceFile})
+	var data bytes.Buffer
+	name := filepath.Join(t.TempDir(), "keepalived.rpm")
+	if err := errors.Join(pkg.Write(&data), os.WriteFile(name, data.Bytes(), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	return name
+}
+
+// The operator's keepalived.conf survives the switch, the way back, and the removal of keepalived.
+func TestRemovingKeepalivedKeepsItsConfiguration(t *testing.T) {
+	if _, err := exec.LookPath("rpm"); err != nil {
+		(&system{t: t}).lacks(err)
+	}
+	s := newSystem(t)
+	keepalived, keepmesh := keepalivedRPM(t), filepath.Join(t.TempDir(), "keepmesh.rpm")
+	if err := os.WriteFile(keepmesh, builtAs(t, "1.2.3", "rpm")["keepmesh-1.2.3-1.x86_64.rpm"], 0o600); err != nil {
+		t.Fatal(err)
+	}
+	const edited = "vrrp_instance VI_1 {\n}\n"
+	s.rpm("-i", keepalived)
+	s.write(lbConf, edited, 0o600)
+	for _, step := range [][]string{
+		{"-i", "--ignorearch", keepmesh}, {"-e", "keepmesh"}, {"-i", "--ignorearch", keepmesh},
+		{"-e", "keepalived"}, {"-U", "--force", "--ignorearch", keepmesh}, {"-i", keepalived}, {"-e", "keepalived"}, {"-e", "keepmesh"},
+	} {
+		s.rpm(step...)
+		if got, err := os.ReadFile(filepath.Join(s.root, lbConf)); string(got) != edited {
+			t.Fatalf("after rpm %s, keepalived.conf has %q (%v)", step, got, err)
+		}
+	}
 }

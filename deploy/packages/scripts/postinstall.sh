@@ -32,6 +32,14 @@ invoke() { # VERB: respects the host's policy-rc.d, if there is one
 	fi
 }
 
+# keepalived.service runs keepmesh if the drop-in is installed.
+runs_keepmesh() {
+	case "$unit $(systemctl show --property=ExecStart --value $unit)" in
+	keepmesh.service* | *path=/usr/bin/keepmesh\ *) return 0 ;;
+	esac
+	return 1
+}
+
 # Replaces the running daemon, without moving an address if its release can do that.
 upgrade() {
 	status=3
@@ -41,7 +49,7 @@ upgrade() {
 	case $status in
 	0) ;;
 	2) echo "keepmesh: fix the error above, then run: keepmesh restart" >&2 ;; # the service might not come back from a full restart
-	*) invoke restart || echo "keepmesh: the new version did not start; see journalctl -u keepmesh" >&2 ;;
+	*) invoke restart || echo "keepmesh: the new version did not start; see journalctl -u $unit" >&2 ;;
 	esac
 }
 
@@ -49,9 +57,11 @@ upgrade() {
 
 if [ $step = upgrade ]; then
 	# A stopped daemon stays stopped, because another program may be serving the addresses.
-	if booted && systemctl --quiet is-active $unit; then
-		upgrade
-	fi
+	for unit in keepmesh.service keepalived.service; do
+		if booted && systemctl --quiet is-active $unit && runs_keepmesh; then
+			upgrade
+		fi
+	done
 	exit 0
 fi
 
