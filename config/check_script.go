@@ -48,6 +48,9 @@ func (d *decoder) checkScripts() {
 	if d.opt.Scripts == nil {
 		return
 	}
+	if d.opt.OwnName {
+		d.checkDaemonControl(uses)
+	}
 	var violation *scriptUse
 	disabled, insecure := map[string]bool{}, false
 	for n := range uses {

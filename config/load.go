@@ -18,6 +18,9 @@ import (
 type Options struct {
 	// AllowExecutable makes LoadEither and Inspect read a main file that has an execute permission.
 	AllowExecutable bool
+	// OwnName means that the daemon does not run under keepalived's name. Scripts that stop, start or
+	// signal keepalived then get a warning. It needs Scripts.
+	OwnName bool
 
 	NodeID     string                   // matched against @id lines; default: the host name up to its first dot
 	Others     []string                 // the other members' names, to detect ambiguous IDs

@@ -74,3 +74,21 @@ func TestCheckValidatesForConfigurationManagement(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckFindsAScriptThatStopsKeepalived(t *testing.T) {
+	dir := t.TempDir()
+	t.Setenv("PATH", dir) // no systemctl, so no drop-in
+	script, file := filepath.Join(dir, "chk.sh"), filepath.Join(dir, "keepalived.conf")
+	text := "vrrp_script chk {\nscript " + script + "\n}\nvrrp_instance VI {\ninterface lo\nvirtual_router_id 1\ntrack_script {\nchk\n}\n}\n"
+	if err := errors.Join(os.WriteFile(script, []byte("#!/bin/sh\nkillall keepalived\n"), 0o700), os.WriteFile(file, []byte(text), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	var out bytes.Buffer
+	cmd := checkCommand()
+	cmd.SilenceErrors, cmd.SilenceUsage = true, true
+	cmd.SetOut(&out)
+	cmd.SetArgs([]string{file})
+	if err := cmd.Execute(); err == nil || !strings.Contains(out.String(), script+":2 stops keepalived") {
+		t.Errorf("%v\n%s", err, &out)
+	}
+}

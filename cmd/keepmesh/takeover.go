@@ -42,9 +42,9 @@ func takeoverCommand() *cobra.Command {
 		Long: "Starts and enables keepmesh.service in place of keepalived.service. The addresses are down for as\n" +
 			"long as during a restart of keepalived. If keepmesh fails to start, keepalived keeps running.\n" +
 			"\n" +
-			"Nothing is changed if keepmesh check finds errors or warnings that matter, or if keepalived runs\n" +
-			"with options that keepmesh.service lacks. --back refuses while keepalived's file differs from a\n" +
-			"pushed configuration, and prints the command that exports it.",
+			"Nothing is changed if keepmesh check finds errors or warnings that matter, such as a script that\n" +
+			"stops keepalived, or if keepalived runs with options that keepmesh.service lacks. Both directions\n" +
+			"refuse while keepalived's file differs from a pushed configuration on this host.",
 		Example: "  keepmesh takeover\n  keepmesh takeover --back     # to keepalived",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if os.Geteuid() != 0 {
@@ -53,7 +53,9 @@ func takeoverCommand() *cobra.Command {
 			t := takeover{
 				out: cmd.OutOrStdout(), systemctl: systemctl, arguments: processArguments, after: node.StartAfter,
 				inspect: func() []config.Problem {
-					_, problems := config.Inspect(config.DefaultFile, machine(""))
+					opt := machine("")
+					opt.OwnName = true
+					_, problems := config.Inspect(config.DefaultFile, opt)
 					return problems
 				},
 			}
@@ -74,6 +76,13 @@ func takeoverCommand() *cobra.Command {
 			}
 			if !anyway && t.active(keepalivedUnit) {
 				if err := t.differences(); err != nil {
+					return err
+				}
+				pushed, err := activeVersion(cmd.Context(), daemon(cmd))
+				if err == nil {
+					err = checkStoredVersion(t.out, pushed, config.DefaultFile)
+				}
+				if err != nil {
 					return err
 				}
 				writeDivergences(t.out, config.DefaultFile, machine(""))

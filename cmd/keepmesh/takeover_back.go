@@ -78,19 +78,45 @@ func checkExported(w io.Writer, v pushedVersion, file string) error {
 	if pushed == nil {
 		return fmt.Errorf("cannot read version %d; --anyway switches without comparing it", v.number)
 	}
+	if !writeSwitch(w, file, pushed, own) {
+		return nil
+	}
+	return fmt.Errorf("nothing was done because %s differs from the pushed version %d. Export that version with `%s` and run this again, or add --anyway", file, v.number, export)
+}
+
+// checkStoredVersion fails if keepmesh would run a pushed version that differs from keepalived's
+// file, as on a host that went back to keepalived for a while. It lists the differences.
+func checkStoredVersion(w io.Writer, v pushedVersion, file string) error {
+	if v.number == 0 {
+		return nil
+	}
+	pushed, _ := config.Load(v.text, config.Options{NodeID: v.nodeID})
+	own, _ := config.Load(config.File(file), config.Options{})
+	if pushed == nil || own == nil {
+		return fmt.Errorf("cannot compare %s with the pushed version %d; --anyway switches without comparing them", file, v.number)
+	}
+	if !writeSwitch(w, fmt.Sprintf("the pushed version %d", v.number), own, pushed) {
+		return nil
+	}
+	return fmt.Errorf("nothing was done because keepmesh would run the pushed version %d instead of %s. "+
+		"To keep the file, run `keepmesh config detach` on this host first; to accept the changes, add --anyway", v.number, file)
+}
+
+// writeSwitch lists what a switch to the named configuration changes, and reports whether it changes anything.
+func writeSwitch(w io.Writer, name string, from, to *config.Config) bool {
 	keywords := config.Keywords() // keepalived does not need keepmesh's own keywords
-	changes := slices.DeleteFunc(config.Diff(pushed, own), func(c config.Change) bool {
+	changes := slices.DeleteFunc(config.Diff(from, to), func(c config.Change) bool {
 		return slices.ContainsFunc(keywords, func(k config.Keyword) bool { return k.Ours && k.Name == strings.TrimPrefix(c.Keyword, "#keepmesh: ") })
 	})
 	if len(changes) == 0 {
-		return nil
+		return false
 	}
-	fmt.Fprintf(w, "Switching to %s would change:\n", file)
+	fmt.Fprintf(w, "Switching to %s would change:\n", name)
 	for _, c := range changes[:min(len(changes), maxListedChanges)] {
 		fmt.Fprintln(w, "  "+effects.Hidden(c).String())
 	}
 	if more := len(changes) - maxListedChanges; more > 0 {
 		fmt.Fprintf(w, "  and %d more\n", more)
 	}
-	return fmt.Errorf("nothing was done because %s differs from the pushed version %d. Export that version with `%s` and run this again, or add --anyway", file, v.number, export)
+	return true
 }

@@ -76,3 +76,19 @@ func TestTakeoverBackExportsAPlainFileWithItsComments(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+// A host that went back to keepalived still has the pushed version, which keepmesh would run.
+func TestTakeoverRefusesAnOlderPushedVersion(t *testing.T) {
+	const stored = "vrrp_instance VI {\n interface eth0\n virtual_router_id 1\n virtual_ipaddress {\n 10.0.0.1\n }\n}\n"
+	v := pushedVersion{number: 3, text: config.Bundle{Name: "k.conf", Files: []config.BundleFile{{Path: "k.conf", Text: stored}}}}
+	for text, refused := range map[string]bool{stored: false, strings.Replace(stored, "10.0.0.1", "10.0.0.1\n 10.0.0.2", 1): true} {
+		file := filepath.Join(t.TempDir(), "keepalived.conf")
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		var out strings.Builder
+		if err := checkStoredVersion(&out, v, file); (err != nil) != refused || strings.Contains(out.String(), "10.0.0.2") != refused {
+			t.Errorf("%v\n%s", err, &out)
+		}
+	}
+}
