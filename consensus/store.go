@@ -54,7 +54,7 @@ func openDisk(dir string) (d disk, err error) {
 
 // damageRemedy is the remedy for a damaged store. It never suggests deleting files, because a node
 // that forgets its vote could vote twice.
-const damageRemedy = "`keepmesh cluster reset` makes this node a new member, and the cluster sends its state again"
+const damageRemedy = "`keepmesh cluster reset` on the damaged node makes it a new member, and the cluster sends its state again"
 
 // checkFile validates the store before bbolt maps it. bbolt initializes a missing or empty file.
 func checkFile(path string) error {

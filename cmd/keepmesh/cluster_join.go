@@ -106,11 +106,14 @@ func readToken(in io.Reader) (string, error) {
 
 func joinCommand() *cobra.Command {
 	q := client.Join{}
+	var yes bool
 	cmd := &cobra.Command{
 		Use: "join TOKEN", Short: "Join the cluster that issued the token", Args: cobra.ExactArgs(1),
-		Long: "Writes mesh.conf and the cluster key on this host and applies them. No address is interrupted.\n" +
-			"keepmesh.service is started if it is not running. The token's secret is sent only after the\n" +
-			"cluster has proved that it issued the token.\n" +
+		Long: "Writes mesh.conf and the cluster key on this host and applies them. keepmesh.service is\n" +
+			"started if it is not running. The token's secret is sent only after the cluster has proved that\n" +
+			"it issued the token.\n" +
+			"\nIf the cluster has a pushed configuration, this host runs that instead of its own file. The\n" +
+			"command asks first if an address would be lost that way. No other address is interrupted.\n" +
 			"\nWith - as TOKEN it is read from standard input, which keeps it out of ps and the shell history.",
 		Example: "  keepmesh cluster join km1.eyJhIjpb...\n  keepmesh cluster join --replace lb1 km1.eyJhIjpb...\n  cat token.txt | keepmesh cluster join -",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -121,12 +124,12 @@ func joinCommand() *cobra.Command {
 				}
 			}
 			c := daemon(cmd)
-			err := c.Join(cmd.Context(), q)
+			err := joinKeepingAddresses(cmd, c, q, yes)
 			if errors.Is(err, client.ErrNoDaemon) && !cmd.Flags().Changed("run-dir") {
 				var joined bool
 				joined, err = wake(cmd, c, func() error { return cluster.Join(cmd.Context(), config.DefaultMeshFile, q) })
 				if err == nil && !joined {
-					err = c.Join(cmd.Context(), q)
+					err = joinKeepingAddresses(cmd, c, q, yes)
 				}
 			}
 			if err != nil {
@@ -147,7 +150,23 @@ func joinCommand() *cobra.Command {
 	f.StringVar(&q.CA, "ca", "", "PEM file of the cluster's own CA, if it has one")
 	f.StringVar(&q.Cert, "cert", "", "this node's certificate from that CA")
 	f.StringVar(&q.Key, "key", "", "the private key of that certificate")
+	f.BoolVarP(&yes, "yes", "y", false, "join even if an address of this host would be lost")
 	return cmd
+}
+
+// joinKeepingAddresses joins the cluster, and asks first if that would lose an address.
+func joinKeepingAddresses(cmd *cobra.Command, c *client.Client, q client.Join, yes bool) error {
+	q.KeepAddresses = !yes
+	err := c.Join(cmd.Context(), q)
+	if !client.LosesAddresses(err) {
+		return err
+	}
+	fmt.Fprintf(cmd.OutOrStdout(), "warning: %s\nTo keep serving it, first add it with `keepmesh config edit` on a member.\n", err)
+	if err := confirm(cmd, "Join anyway?", true); err != nil {
+		return err
+	}
+	q.KeepAddresses = false
+	return c.Join(cmd.Context(), q)
 }
 
 const (

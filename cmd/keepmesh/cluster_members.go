@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/status"
@@ -56,15 +57,21 @@ func survives(losses int) string {
 }
 
 func resetCommand() *cobra.Command {
-	var force bool
+	var force, yes bool
 	cmd := &cobra.Command{
 		Use: "reset", Short: "Give this node a new identity and discard its cluster state", Args: cobra.NoArgs,
 		Long: "Use this on a node that was removed, has a damaged store, or has the state of another cluster.\n" +
 			"The node rejoins automatically and receives the cluster's state. Never delete files from\n" +
-			"data_dir instead: a node that forgets its vote but keeps its identity can vote twice.",
+			"data_dir instead: a node that forgets its vote but keeps its identity can vote twice.\n" +
+			"\nUnder fencing_policy quorum the node gives up its addresses, so a holder asks first.",
 		Example: "  keepmesh cluster reset",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c := daemon(cmd)
+			if !force && !yes {
+				if err := confirmReset(cmd, c); err != nil {
+					return err
+				}
+			}
 			if err := c.Reset(cmd.Context(), force); err != nil {
 				return err
 			}
@@ -83,8 +90,40 @@ func resetCommand() *cobra.Command {
 			return nil
 		},
 	}
-	cmd.Flags().BoolVar(&force, "force", false, "reset even if the cluster loses its quorum or the only copy of its data")
+	cmd.Flags().BoolVar(&force, "force", false, "reset even if the cluster loses its quorum or the only copy of its data; implies --yes")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation, even if an address would be lost")
 	return cmd
+}
+
+// confirmReset asks before a reset ends the leases under which this node holds addresses.
+func confirmReset(cmd *cobra.Command, c *client.Client) error {
+	s, err := c.Status(cmd.Context())
+	if err != nil {
+		return err
+	}
+	var lost []string
+	holds := false
+	for n := range s.Instances {
+		i := &s.Instances[n]
+		if i.Owner != s.Node || i.Fencing.Policy != config.PolicyQuorum {
+			continue
+		}
+		holds = true
+		if i.Failover != nil && i.Failover.Successor != "" {
+			fmt.Fprintf(cmd.OutOrStdout(), "%s fails over to %s\n", i.Name, i.Failover.Successor)
+			continue
+		}
+		for _, vip := range i.Addresses() {
+			lost = append(lost, vip+" ("+i.Name+")")
+		}
+	}
+	if !holds {
+		return nil
+	}
+	if len(lost) > 0 {
+		fmt.Fprintf(cmd.OutOrStdout(), "%s until %s has rejoined\n", lossWarning(lost), s.Node)
+	}
+	return confirm(cmd, "Reset "+s.Node+"?", len(lost) > 0)
 }
 
 func vouchCommand() *cobra.Command {

@@ -19,10 +19,8 @@ import (
 
 func configCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "config", Short: "Push, edit and roll back the cluster's configuration; show, format or compare files"}
-	release := orderCommand("release", "Reattach this node; if it is not detached, return all nodes to their own files", "released")
-	forceFlag(release)
 	cmd.AddCommand(keywordsCommand(), formatCommand(), showCommand(), diffCommand(),
-		planCommand(), pushCommand(), pendingCommand(), editCommand(), historyCommand(), rollbackCommand(), detachCommand(), release,
+		planCommand(), pushCommand(), pendingCommand(), editCommand(), historyCommand(), rollbackCommand(), detachCommand(), releaseCommand(),
 		orderCommand("confirm", "Confirm a version that was pushed with --confirm, so that it is not rolled back", "confirmed"),
 		orderCommand("abort", "Abort the running push and roll back all nodes", "rolling back all nodes; `keepmesh config history` shows the result"))
 	return cmd

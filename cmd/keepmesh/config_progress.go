@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/client"
@@ -11,8 +12,9 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/versions"
 )
 
-// watchPush prints the progress of a push until it ends. It tolerates a restart of the daemon.
-func watchPush(ctx context.Context, out io.Writer, c *client.Client, id string, version uint64) error {
+// watchPush prints the progress of a push until it ends. It tolerates a restart of the daemon. undo is
+// printed once the version is active.
+func watchPush(ctx context.Context, out io.Writer, c *client.Client, id string, version uint64, undo string) error {
 	printed := map[string]string{} // the key of the last line about each subject
 	once := func(subject, key, text string) {
 		if key != "" && printed[subject] != key {
@@ -42,7 +44,7 @@ func watchPush(ctx context.Context, out io.Writer, c *client.Client, id string, 
 					say(n.Name, "applied") // the last nodes may finish between two polls
 				}
 			}
-			return ended(out, &now, version)
+			return ended(out, &now, version, undo)
 		default:
 			silent, nodes = time.Time{}, now.Push.Nodes
 			for _, r := range now.Reports {
@@ -120,29 +122,44 @@ func progress(r *client.ConfigReport) string {
 	return ""
 }
 
-func ended(out io.Writer, now *client.Configs, version uint64) error {
+func ended(out io.Writer, now *client.Configs, version uint64, undo string) error {
 	e, ok := now.Entry(version)
 	switch {
 	case !ok:
 		return fmt.Errorf("version %d is no longer in the history", version)
 	case e.Outcome == versions.Kept:
-		undo := "release"
-		if n := previous(now, version); n > 0 {
-			undo = fmt.Sprintf("rollback %d", n)
-		}
-		fmt.Fprintf(out, "version %d is active. Undo: keepmesh config %s\n", version, undo)
+		fmt.Fprintln(out, strings.TrimSpace(fmt.Sprintf("version %d is active. %s", version, undo)))
 		return nil
 	}
 	return fmt.Errorf("version %d was rolled back: %s", version, e.Why)
 }
 
-// previous returns the version that was active before the given one, or 0 for the nodes' own files.
-func previous(now *client.Configs, version uint64) uint64 {
-	var out uint64
-	for _, e := range now.History {
-		if e.Version < version && e.Outcome == versions.Kept {
-			out = e.Version
+// undoOf says how to return to the version that a push replaces. It is empty for the nodes' own files.
+func undoOf(previous uint64) string {
+	if previous == 0 {
+		return ""
+	}
+	return fmt.Sprintf("Undo: keepmesh config rollback %d", previous)
+}
+
+// undoOfFirstPush says how to return to what the nodes run now, which is their own files or a
+// restored version. Call it before the push.
+func undoOfFirstPush(ctx context.Context, c *client.Client, skip []string) string {
+	if now, err := c.Configs(ctx); err == nil && now.Runs.Version > 0 {
+		return undoOf(now.Runs.Version)
+	}
+	files, err := c.ConfigFiles(ctx, skip...)
+	if err != nil {
+		return "" // the push reports an unreachable node
+	}
+	var edited []string
+	for _, f := range files {
+		if f.Edited {
+			edited = append(edited, f.Node)
 		}
 	}
-	return out
+	if len(edited) > 0 {
+		return "It cannot be undone, because the previous configuration was overwritten in the file of " + strings.Join(edited, ", ") + "."
+	}
+	return "Undo: keepmesh config release"
 }

@@ -69,6 +69,7 @@ func pushCommand() *cobra.Command {
 			"\n" +
 			"Without FILE, the first push merges the files of all nodes. Later pushes use the file that this\n" +
 			"node was started with; if that is older than the active version, --yes requires its name.\n" +
+			"In a cluster that was restored from a backup, the first push uses the restored version.\n" +
 			"\n" +
 			"Exit codes: 0 the version is active; 1 it was rejected, rolled back or cancelled, or the outcome\n" +
 			"is unknown, in which case the error says how to check.",
@@ -136,7 +137,13 @@ func wanted(cmd *cobra.Command, c *client.Client, args, skip []string, welcome f
 	}
 	var files []confmerge.File
 	edited, serving := false, false
-	if now.Kept == 0 && len(now.Members) > 1 {
+	// A node that was restored from a backup runs a version that its new cluster does not have yet.
+	restored := now.Kept == 0 && now.Runs.Version > 0
+	if restored && len(args) == 0 {
+		b, err := c.ConfigText(cmd.Context(), now.Runs.Version)
+		return &pushInput{text: b}, err
+	}
+	if now.Kept == 0 && len(now.Members) > 1 && !restored {
 		own, err := c.ConfigFiles(cmd.Context(), skip...)
 		if err != nil {
 			return nil, err
@@ -318,6 +325,10 @@ func (p *pusher) rollOut(cmd *cobra.Command, c *client.Client, w *pushInput) (pu
 			return pushResult{}, cmp.Or(err, errors.New("nothing was applied"))
 		}
 	}
+	undo := undoOf(w.over)
+	if w.over == 0 {
+		undo = undoOfFirstPush(cmd.Context(), c, p.options.Skip)
+	}
 	answer, err := c.PushConfig(cmd.Context(), want)
 	if lost := new(url.Error); errors.As(err, &lost) {
 		return pushResult{}, fmt.Errorf("%w; the push may still have started, check with `keepmesh config history`", err)
@@ -350,32 +361,5 @@ func (p *pusher) rollOut(cmd *cobra.Command, c *client.Client, w *pushInput) (pu
 	if len(answer.Away) > 0 {
 		fmt.Fprintf(out, "unreachable: %s; they get it when they return\n", strings.Join(answer.Away, ", "))
 	}
-	return pushResult{Changed: true, Version: answer.Version}, watchPush(cmd.Context(), out, c, answer.ID, answer.Version)
-}
-
-// onTerminal reports whether the user can answer a prompt. It is true for input that is not a file,
-// as in tests.
-func onTerminal(cmd *cobra.Command) bool {
-	f, ok := cmd.InOrStdin().(*os.File)
-	if !ok {
-		return true
-	}
-	_, err := unix.IoctlGetTermios(int(f.Fd()), unix.TCGETS)
-	return err == nil
-}
-
-func ask(cmd *cobra.Command, question string) (bool, error) {
-	if !onTerminal(cmd) {
-		return false, errors.New("there is no terminal to ask for confirmation; add --yes")
-	}
-	fmt.Fprint(progressOutput(cmd), question+" [y/N] ")
-	// Read one byte at a time, so that the next line is left for the next prompt.
-	var answer []byte
-	for b := make([]byte, 1); ; answer = append(answer, b[0]) {
-		if n, err := cmd.InOrStdin().Read(b); n == 0 || err != nil || b[0] == '\n' {
-			break
-		}
-	}
-	a := strings.ToLower(strings.TrimSpace(string(answer)))
-	return a == "y" || a == "yes", nil
+	return pushResult{Changed: true, Version: answer.Version}, watchPush(cmd.Context(), out, c, answer.ID, answer.Version, undo)
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -15,8 +14,6 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
-	"github.com/keepmesh/keepmesh/daemon/clock"
-	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/versions"
 )
 
@@ -38,7 +35,7 @@ func pendingCommand() *cobra.Command {
 			}
 			p := now.Push
 			fmt.Fprintf(cmd.OutOrStdout(), "push %s: version %d by %s from %s since %s\n", p.ID, p.Version, p.Who, p.From, p.Since.Local().Format(time.DateTime))
-			return watchPush(cmd.Context(), cmd.OutOrStdout(), c, p.ID, p.Version)
+			return watchPush(cmd.Context(), cmd.OutOrStdout(), c, p.ID, p.Version, undoOf(p.Former))
 		},
 	}
 	runDirFlag(cmd)
@@ -51,7 +48,7 @@ func orderCommand(word, short, done string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: word, Short: short, Example: "  keepmesh config " + word, Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := daemon(cmd).SayConfig(cmd.Context(), word, forced(cmd, url.Values{"who": {userName()}})); err != nil {
+			if err := daemon(cmd).SayConfig(cmd.Context(), word, url.Values{"who": {userName()}}); err != nil {
 				return err
 			}
 			fmt.Fprintln(cmd.OutOrStdout(), done)
@@ -129,53 +126,6 @@ func rollbackCommand() *cobra.Command {
 	}
 	p.flags(cmd)
 	return cmd
-}
-
-func detachCommand() *cobra.Command {
-	var limit time.Duration
-	var mesh string
-	cmd := &cobra.Command{
-		Use: "detach", Short: "Make this node run its own file; works without other nodes or a running daemon", Args: cobra.NoArgs,
-		Example: "  keepmesh config detach --for 1h",
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			c := daemon(cmd)
-			err := c.SayConfig(cmd.Context(), "detach", forced(cmd, url.Values{"for": {limit.String()}}))
-			when := ""
-			if errors.Is(err, client.ErrNoDaemon) {
-				err, when = detachOffline(cmp.Or(mesh, usualMesh()), limit), " from its next start"
-			}
-			if err != nil {
-				return err
-			}
-			fmt.Fprintf(cmd.OutOrStdout(), "this node runs its own file%s; reattach it with `keepmesh config release`\n", when)
-			return nil
-		},
-	}
-	runDirFlag(cmd)
-	cmd.Flags().DurationVar(&limit, "for", 0, "reattach automatically after this time")
-	forceFlag(cmd)
-	cmd.Flags().StringVar(&mesh, "mesh", "", "mesh.conf, if the daemon is not running (default "+config.DefaultMeshFile+")")
-	return cmd
-}
-
-// detachOffline detaches a node whose daemon cannot start with its pushed version.
-func detachOffline(meshFile string, limit time.Duration) error {
-	mesh, problems := config.LoadMesh(meshFile)
-	if mesh == nil {
-		return fmt.Errorf("no daemon responds, and its data_dir is unknown (%s); name its mesh.conf with --mesh", problems[0])
-	}
-	return inforce.In(mesh.DataDir).Update(func(j *inforce.Journal) error { return j.Detach(clock.Now(), limit) })
-}
-
-func forceFlag(cmd *cobra.Command) {
-	cmd.Flags().Bool("force", false, "even if an address would have two holders")
-}
-
-func forced(cmd *cobra.Command, q url.Values) url.Values {
-	if force, _ := cmd.Flags().GetBool("force"); force { // not every command has it
-		q.Set("force", "true")
-	}
-	return q
 }
 
 // loadOne loads a file or, if the argument is a plain number, a pushed version.

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"net/http"
 	"net/url"
 	"time"
@@ -102,6 +103,14 @@ type Join struct {
 	CA      string `json:"ca,omitempty"`
 	Cert    string `json:"cert,omitempty"`
 	Key     string `json:"key,omitempty"`
+	// KeepAddresses refuses the join if no node would have one of this node's addresses afterwards.
+	KeepAddresses bool `json:"keep_addresses,omitempty"`
+}
+
+// LosesAddresses reports whether Join has failed because of KeepAddresses.
+func LosesAddresses(err error) bool {
+	refusal, ok := errors.AsType[refusedError](err)
+	return ok && refusal.status == http.StatusPreconditionFailed
 }
 
 // Join makes the node join the cluster that issued the token.

@@ -62,6 +62,9 @@ func (p *process) collectStatus(ctx context.Context) (in status.Input) {
 		voting := m.Raft().Status()
 		m.NameServers(voting.Servers)
 		in.Quorum = quorumOf(&voting, anyLeased(&in))
+		if in.Leaderless = voting.LastContact; in.Leaderless < 0 {
+			in.Leaderless = time.Since(p.started)
+		}
 		discountSilentVoters(&in, voting.Servers)
 		for _, s := range voting.Servers {
 			if s.Voter {
@@ -71,7 +74,7 @@ func (p *process) collectStatus(ctx context.Context) (in status.Input) {
 		in.Absent = absentMembers(&in, voting.Servers, m.Raft().State())
 		in.Push = runningPush(m.Raft())
 	}
-	if in.Deserted() {
+	if m := p.mesh(); in.Deserted() && (m == nil || !m.IsSoleSurvivor()) {
 		snap := p.snapshots.Latest()
 		in.Deaf = p.isolation.CutOffInterfaces(ctx, &snap)
 	}

@@ -71,7 +71,7 @@ func (c *isolationLog) record(p *process, devs []string, silence time.Duration) 
 // be known after one.
 func (p *process) isCutOff(ctx context.Context, i *ipc.InstanceStatus) bool {
 	m := p.mesh()
-	if m != nil && !m.peers.AllSilent(ctx, time.Duration(i.AdvertMS)*time.Millisecond) {
+	if m != nil && (m.IsSoleSurvivor() || !m.peers.AllSilent(ctx, time.Duration(i.AdvertMS)*time.Millisecond)) {
 		return false
 	}
 	snap := p.snapshots.Latest()

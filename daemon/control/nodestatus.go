@@ -77,7 +77,7 @@ func (p *process) nodeStatusWithin(ctx context.Context, timeout time.Duration) s
 		n.Voters = namedVoters(m.Raft().Status().Servers, &view, snap.VoterStates)
 		n.Gateways = m.gateways.toPeers(&view, n.Name, n.Voters)
 		m.scanner.Report(&n, time.Now())
-		n.Alarms = append(n.Alarms, cluster.SeedAlarms(view, time.Now())...)
+		n.Alarms = append(n.Alarms, cluster.SeedAlarms(view, m.IsSoleSurvivor(), time.Now())...)
 		n.Alarms = append(n.Alarms, m.Alarms()...)
 		n.Alarms = append(n.Alarms, m.mtu.Alarms()...)
 		if s := m.Raft().Status(); s.Failure != "" {

@@ -16,7 +16,7 @@ import (
 type advised struct {
 	about string
 	on    int // the node on which status is read
-	at    int // the node that the advice names, if it is a different one
+	at    int // the node that the advice must name; 0 if the command must work where it was printed
 	// injectFault injects the fault. It returns a function that undoes it, or nil if none is needed.
 	injectFault func(f *fleet) (end func())
 	fix         func(f *fleet) // the fix that the alarm requires before the command
@@ -79,7 +79,7 @@ var advices = []advised{
 		f.reload(m.Host, m.proc, edit(f.t, m.conf, "virtual_ipaddress", "virtual_ipadress"))
 		return func() { f.reload(m.Host, m.proc, m.conf) }
 	}},
-	{about: status.AboutHTTPS, on: 1, fixes: true, injectFault: func(f *fleet) func() {
+	{about: status.AboutHTTPS, on: 2, at: 1, fixes: true, injectFault: func(f *fleet) func() {
 		m := f.node(1)
 		f.write(m.Host, "/etc/keepmesh/cert.pem", 0o644, "nothing\n")
 		f.reload(m.Host, m.proc, m.conf)
@@ -95,10 +95,14 @@ var advices = []advised{
 		p := f.keepmesh(h, more("VI_other", 51, "10.7.0.160"))
 		return func() { f.stop(p) }
 	}},
-	{about: status.AboutDetached, on: 2, fixes: true, injectFault: func(f *fleet) func() {
+	{about: status.AboutDetached, on: 3, fixes: true, answer: "y\n", injectFault: func(f *fleet) func() {
 		f.pushed(f.node(1), pushText("", second+"/24"), "--now")
-		f.cli(f.node(2), "config", "detach")
-		return nil
+		f.mustCLI(f.node(2), "config", "detach")
+		return func() {
+			for _, m := range f.nodes {
+				f.version(m, 1)
+			}
+		}
 	}},
 	{about: status.OfPush, on: 2, goesOn: true, says: `version 2 `, injectFault: func(f *fleet) func() { f.confirming("10.7.0.103/24"); return nil }},
 	{about: status.AboutConfirm, on: 2, fixes: true, injectFault: func(*fleet) func() { return nil }}, // the same push
@@ -129,8 +133,8 @@ func (f *fleet) confirming(vip string) {
 	f.eventually("the push to wait", func() bool { return strings.Contains(p.Output(), "confirm") }, p.Output)
 }
 
-// advises waits until status on a node shows the advice, and returns the advised command.
-func (f *fleet) advises(m *member, about string) (command string) {
+// advises waits until status on a node shows the advice, and returns its alarm.
+func (f *fleet) advises(m *member, about string) (alarm status.Alarm) {
 	f.t.Helper()
 	kind, _, _ := strings.Cut(about, " ")
 	form := regexp.QuoteMeta(status.Try(about))
@@ -139,13 +143,13 @@ func (f *fleet) advises(m *member, about string) (command string) {
 	f.cluster(m, "advise "+form+" about "+kind, func(s *statusOf) bool {
 		for _, a := range s.Alarms {
 			if a.Kind == kind && re.MatchString(a.Try) {
-				command = a.Try
+				alarm = a
 				return true
 			}
 		}
 		return false
 	})
-	return command
+	return alarm
 }
 
 // typed runs a command as an operator would, with keepmesh in the PATH. A command that follows
@@ -195,11 +199,18 @@ func TestAdvisedCommandsHelp(t *testing.T) {
 		}
 		began := time.Now()
 		end, m := x.injectFault(f), f.node(x.on)
-		command := f.advises(m, x.about)
+		alarm := f.advises(m, x.about)
 		if x.fix != nil {
 			x.fix(f)
 		}
-		at := f.node(max(x.at, x.on))
+		at, command := m, alarm.Try
+		if x.at > 0 {
+			at = f.node(x.at)
+			command += "   # on " + at.Name()
+		}
+		if _, printed := f.cli(m, "status"); x.fix == nil && !strings.Contains(printed, "  Try: "+command+"\n") || (alarm.TryOn == at.Name()) != (x.at > 0) {
+			t.Errorf("%s: %+v, want %q in\n%s", x.about, alarm, command, printed)
+		}
 		limit := "20s"
 		if x.goesOn {
 			limit = "2s"
@@ -211,7 +222,7 @@ func TestAdvisedCommandsHelp(t *testing.T) {
 		if x.fixes {
 			f.cluster(m, "clear the alarm about "+x.about, func(s *statusOf) bool {
 				for _, a := range s.Alarms {
-					if a.Try == command {
+					if a.Try == alarm.Try {
 						return false
 					}
 				}
@@ -231,14 +242,18 @@ func TestStoppedDaemonGetsInspectionAdvice(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{})
 	f.start(f.node(1))
-	f.advises(f.node(1), status.AboutSeed)
+	if a := f.advises(f.node(1), status.AboutSeed); a.TryOn != "10.7.0.2" && a.TryOn != "10.7.0.3" {
+		t.Errorf("the advice about a seed is to be run on %q", a.TryOn)
+	}
 	f.start(f.node(2))
 	f.start(f.node(3))
 	f.joined()
 	if err := f.node(3).proc.Crash(deadline(t, waitTimeout)); err != nil {
 		t.Fatal(err)
 	}
-	f.advises(f.node(1), status.OfDaemon)
+	if a := f.advises(f.node(1), status.OfDaemon); a.TryOn != "n3" {
+		t.Errorf("the advice about n3 is to be run on %q", a.TryOn)
+	}
 	f.start(f.node(3))
 	f.cluster(f.node(1), "have no alarms", func(s *statusOf) bool { return s.Code() == 0 })
 }

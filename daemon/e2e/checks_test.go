@@ -35,7 +35,7 @@ func TestAddressFollowsThePrimary(t *testing.T) {
 	f.cluster(f.node(3), "have no alarm", func(s *status.Status) bool { return s.Code() == 0 })
 	role(3, "primary")
 	alarm("passes on n2 and n3")
-	if code, out := f.typed(f.node(1), "20s", f.advises(f.node(1), status.OfCheck), ""); !strings.Contains(flat(out), "passes on n2 and n3") {
+	if code, out := f.typed(f.node(1), "20s", f.advises(f.node(1), status.OfCheck).Try, ""); !strings.Contains(flat(out), "passes on n2 and n3") {
 		t.Errorf("the advised command exits with %d:\n%s", code, out)
 	}
 	role(2, "replica")

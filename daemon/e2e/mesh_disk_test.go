@@ -26,7 +26,7 @@ func TestQuorumCountsDisksThatTakeWrites(t *testing.T) {
 		f.cluster(f.node(1), "have no node to spare", func(s *statusOf) bool {
 			return s.Quorum.Have == want.have && s.Quorum.FailureTolerance == want.tolerance && strings.Contains(strings.Join(s.Warnings, "\n"), "the disk of "+data+" is full")
 		})
-		command := f.advises(f.node(1), status.AboutDisk)
+		command := f.advises(f.node(1), status.AboutDisk).Try
 		if _, text := f.typed(f.node(n), "5s", command, ""); !strings.Contains(text, "100% "+data) {
 			t.Errorf("%s prints\n%s", command, text)
 		}

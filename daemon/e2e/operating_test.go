@@ -63,11 +63,16 @@ func (f *fleet) do(s step, token *string) string {
 		case s.command == "systemctl stop keepmesh":
 			f.stop(m.proc)
 		case s.command == "systemctl start keepmesh":
-			f.says(f.start(m), "Startup complete") // systemctl waits for READY
+			f.says(f.startAsInstalled(m), "Startup complete") // systemctl waits for READY
+		case strings.Contains(s.command, "tar -"):
+			f.run(m.Host, "sh", "-c", strings.ReplaceAll(s.command, "/root/", "/run/")) // the hosts share /root
 		case words[0] == "keepmesh":
 			code, text := f.cli(m, words[1:]...)
 			if code != 0 {
 				f.t.Fatalf("%q on %s exits with %d: %s", s.command, m.Name(), code, text)
+			}
+			if strings.Contains(flat(text), "has a copy of its data_dir") {
+				f.t.Errorf("%q on %s advises a reset:\n%s", s.command, m.Name(), text)
 			}
 			if line := joining.FindString(text); line != "" {
 				*token = strings.Fields(line)[3]
@@ -138,6 +143,7 @@ func TestManualRecovery(t *testing.T) {
 	f.cluster(f.node(3), "have no quorum", func(s *statusOf) bool { return !s.Quorum.Have && s.Quorum.Alive == 1 })
 	steps, token := manual(t, "Recover from a lost majority"), ""
 	f.do(steps[0], &token)
+	f.mustCLI(f.node(3), "status", "--check")
 	f.powerOn(f.node(1))
 	f.cluster(f.node(1), "know that it was removed", func(s *statusOf) bool { return strings.Contains(s.Quorum.State, "removed") })
 	f.do(steps[1], &token)

@@ -69,7 +69,7 @@ func TestPushIsRefusedIfANodeWouldKeepHolding(t *testing.T) {
 	if code, out := f.cli(f.node(1), "config", "detach"); code != 0 {
 		t.Fatalf("detach exits with %d: %s", code, out)
 	}
-	refused("Run `keepmesh config release` on n1")
+	refused("Run `keepmesh config release n1`")
 	if code, out := f.cli(f.node(1), "config", "release"); code != 0 {
 		t.Fatalf("release exits with %d: %s", code, out)
 	}

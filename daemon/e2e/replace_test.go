@@ -110,11 +110,18 @@ func TestRecoverFromALostMajority(t *testing.T) {
 	f.powerOff(f.node(2))
 	f.cluster(f.node(3), "have no quorum", func(s *statusOf) bool { return !s.Quorum.Have && s.Quorum.Alive == 1 })
 	f.holds(fleetVIP)
-	code, text := f.cli(f.node(3), "cluster", "recover", "--yes")
+	const advice = "run `keepmesh cluster recover` on n3. Risk:"
+	f.cluster(f.node(3), "suggest a recovery", func(s *statusOf) bool { return contains(s.Warnings, advice) })
+	if _, text := f.cli(f.node(3), "explain", fleetName); !strings.Contains(flat(text), advice) || strings.Contains(flat(text), "may still hold") {
+		t.Errorf("explain prints\n%s", text)
+	}
+	code, text := f.typed(f.node(3), "3m", "keepmesh cluster recover --yes", "")
 	if code != 0 || !strings.Contains(text, "edge continues with the state of n3") {
 		t.Fatalf("recover exits with %d: %s", code, text)
 	}
-	f.cluster(f.node(3), "be a cluster of one", func(s *statusOf) bool { return s.Quorum.Have && s.Quorum.Voters == 1 })
+	if s, err := f.ask(f.node(3)); err != nil || s.Code() != 0 || s.Quorum.Voters != 1 || found(&s).Owner != "n3" {
+		t.Errorf("right after recover: %v, %s, %q", err, brief(&s), s.Warnings)
+	}
 	f.holds(fleetVIP, "n3")
 	f.reads(f.node(3), "k", "v")
 

@@ -76,7 +76,7 @@ func abridged(list []string, sep string) string {
 
 // keepingTexts describes each kind of router that keeps its old configuration, and the fix.
 var keepingTexts = map[Keeping]struct{ situation, fix string }{
-	Detached: {"NODE is detached and keeps running its own file", "Run `keepmesh config release` on NODE first"},
+	Detached: {"NODE is detached and keeps running its own file", "Run `keepmesh config release NODE` first"},
 	LeftOut:  {"NODE is skipped by --skip and keeps its old configuration", "Push without --skip"},
 	CutOff:   {"NODE is on the LAN but unreachable through the mesh, so it keeps its old configuration", "First bring NODE back into the mesh, or stop it"},
 	Stranger: {"NODE is a router outside the mesh and would reject the new adverts", "keepmesh cannot see what you do there, so either stop it and add --force, or change it at the " +

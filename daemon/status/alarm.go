@@ -31,8 +31,9 @@ type Alarm struct {
 	Node     string    `json:"node,omitempty"`
 	Instance string    `json:"instance,omitempty"`
 	Text     string    `json:"text"`
-	Try      string    `json:"try,omitempty"` // a command that fixes the problem or shows more
-	At       time.Time `json:"at,omitzero"`   // when the problem was last seen; zero if it is current
+	Try      string    `json:"try,omitempty"`    // a command that fixes the problem or shows more
+	TryOn    string    `json:"try_on,omitempty"` // the nodes on which to run Try; empty if it works on any
+	At       time.Time `json:"at,omitzero"`      // when the problem was last seen; zero if it is current
 }
 
 // Kinds of the alarms that a node raises itself.
@@ -59,7 +60,15 @@ func (a *Alarm) String() string {
 	if a.Try == "" {
 		return a.Text
 	}
-	return a.Text + ".  Try: " + a.Try
+	return a.Text + ".  Try: " + a.command()
+}
+
+// command returns the suggested command, with a shell comment that says where to run it.
+func (a *Alarm) command() string {
+	if a.TryOn == "" {
+		return a.Try
+	}
+	return a.Try + "   # on " + a.TryOn
 }
 
 // Code returns the exit code of status --check: 2 with a critical alarm, 1 with a warning, else 0.
@@ -76,6 +85,12 @@ type alarmList []Alarm
 
 func (c *alarmList) add(kind string, severity Severity, instance, format string, args ...any) {
 	*c = append(*c, Alarm{Kind: kind, Severity: severity, Instance: instance, Try: Try(kind, "INSTANCE", instance), Text: fmt.Sprintf(format, args...)})
+}
+
+// daemonDown adds an alarm about the daemon of a node, whose service is to be inspected there.
+func (c *alarmList) daemonDown(severity Severity, node, format string, args ...any) {
+	c.add(OfDaemon, severity, "", format, args...)
+	(*c)[len(*c)-1].TryOn = node
 }
 
 func alarms(s *Status, in *Input, routers []*router) []Alarm {
@@ -117,6 +132,9 @@ func (c *alarmList) instance(s *Status, i *Instance, in *Input, r *router) {
 		c.add(OfHolder, severity, i.Name, "nobody holds %s%s%s", i.Name, i.vipText(), reason)
 	case ByUnknown:
 		reason := r.possibleHolders()
+		if r.isLeased() && in.majorityStaysLost() {
+			reason = in.holderBeyondReach()
+		}
 		if policy := r.needsMajority(in); policy != "" {
 			reason += ". " + policy
 		}
@@ -197,7 +215,7 @@ func (c *alarmList) nodes(in *Input, routers []*router) {
 			silent += bit(!x.Late)
 			c.unreachable(in, &x, routers)
 		} else if x.VRRPSilent && !x.vrrpRepliedRecently() {
-			c.add(OfDaemon, Warning, "", "The vrrp process on %s is not responding, so it is unknown which addresses it holds", x.Name)
+			c.daemonDown(Warning, x.Name, "The vrrp process on %s is not responding, so it is unknown which addresses it holds", x.Name)
 		}
 	}
 	allSilent := silent > 0 && silent == len(in.Others) && in.Deserted()
@@ -206,7 +224,7 @@ func (c *alarmList) nodes(in *Input, routers []*router) {
 		c.add(OfNode, Warning, "", "%s cannot reach any other node. If it is cut off, another node also holds its addresses", in.Self.Name)
 	}
 	if in.Self.VRRPSilent && !in.Self.vrrpRepliedRecently() {
-		c.add(OfDaemon, Warning, "", "The vrrp process on %s is not responding; showing its report from %s ago", in.Self.Name, age(in.Now.Sub(in.Self.AsOf)))
+		c.daemonDown(Warning, in.Self.Name, "The vrrp process on %s is not responding; showing its report from %s ago", in.Self.Name, age(in.Now.Sub(in.Self.AsOf)))
 	}
 	if in.Self.WireError != "" {
 		c.add(OfPort, Warning, "", "The peer link of %s is down: %s", in.Self.Name, in.Self.WireError)
@@ -217,7 +235,8 @@ func (c *alarmList) nodes(in *Input, routers []*router) {
 // reported adds the alarms that the nodes raise themselves, merging identical texts.
 func (c *alarmList) reported(in *Input) {
 	var out alarmList
-	from := map[string][]string{}
+	type key struct{ text, try string }
+	from := map[key][]string{}
 	for _, x := range append([]Node{in.Self}, in.Others...) {
 		if !x.Live {
 			continue
@@ -225,15 +244,23 @@ func (c *alarmList) reported(in *Input) {
 		for _, a := range x.Alarms {
 			a.Node = x.Name
 			a.At = x.localTime(a.At, in.Now)
-			if from[a.Text] == nil {
+			if a.Try == releaseHere {
+				a.Try = Try(AboutDetached, "NODE", x.Name)
+			}
+			k := key{a.Text, a.Try}
+			if from[k] == nil {
 				out = append(out, a)
 			}
-			from[a.Text] = append(from[a.Text], x.Name)
+			from[k] = append(from[k], x.Name)
 		}
 	}
 	for _, a := range out {
+		who := listed(from[key{a.Text, a.Try}])
+		if a.Try != "" && slices.Contains(localKinds, a.Kind) {
+			a.TryOn = who
+		}
 		// Name the nodes, unless that would repeat the subject of the sentence.
-		if who := listed(from[a.Text]); !strings.HasPrefix(a.Text, who+" ") {
+		if !strings.HasPrefix(a.Text, who+" ") {
 			a.Text = who + ": " + a.Text
 		}
 		*c = append(*c, a)

@@ -34,8 +34,9 @@ func Assemble(in Input) Status {
 			}
 		}
 	}
-	routers := matchRouters(&in)
 	in.ballots = map[[2]*Node]*ballot{}
+	in.dropRetiredVerdicts()
+	routers := matchRouters(&in)
 	in.nodesByMAC = in.duplicateMACs(routers)
 	in.addresses = sync.OnceValue(in.ownAddresses)
 	for _, r := range routers {

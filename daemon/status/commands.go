@@ -1,6 +1,9 @@
 package status
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // Kinds of the alarms that the queried node derives from all reports. A kind stays the same while
 // the counts and ages in the alarm's text change. Kinds lists those that nodes raise themselves.
@@ -42,7 +45,7 @@ var Ways = []Way{
 	{OfDaemon, daemonStatus},
 	{AboutSeed, daemonStatus},
 	{AboutFile, "keepmesh check FILE"},
-	{AboutDetached, "keepmesh config release"},
+	{AboutDetached, "keepmesh config release NODE"},
 	{AboutLeftOut, "keepmesh config rollback VERSION"},
 	{AboutWrong, "keepmesh config show VERSION"},
 	{AboutConfirm, "keepmesh config confirm"},
@@ -62,16 +65,36 @@ const (
 	AboutDisk     = OfStore + " disk"       // data_dir is not writable
 )
 
+// localKinds are the kinds whose command must be run on the node that has raised the alarm.
+var localKinds = []string{OfReload, OfCertificate, OfStore}
+
+// releaseHere is what a detached node of an earlier release suggests. On any other node that
+// command would return the whole cluster to its own files.
+const releaseHere = "keepmesh config release"
+
 // daemonStatus names both units, because keepmesh may run under keepalived's name.
 const daemonStatus = "systemctl status keepmesh keepalived"
 
 // Try returns the suggested command for a kind or topic, or "" if there is none. words are pairs of
-// a placeholder and its value.
+// a placeholder and its value, which is quoted for the shell if necessary.
 func Try(about string, words ...string) string {
+	words = slices.Clone(words)
+	for n := 1; n < len(words); n += 2 {
+		words[n] = shellWord(words[n])
+	}
 	for _, a := range Ways {
 		if a.About == about {
 			return strings.NewReplacer(words...).Replace(a.Command)
 		}
 	}
 	return ""
+}
+
+// shellWord returns text in a form that a shell reads as one word, without expanding anything.
+func shellWord(text string) string {
+	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-./:@+,="
+	if strings.Trim(text, plain) == "" {
+		return text
+	}
+	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -138,6 +139,28 @@ func TestPreviousHolderIsNoDuplicateIP(t *testing.T) {
 		in.Self.Strangers = []Stranger{c.x}
 		if got := Assemble(in).Instances[0].Strangers; len(got) != c.want {
 			t.Errorf("%s: %+v", name, got)
+		}
+	}
+}
+
+// A command is safe on the node that prints it, or names the nodes on which to run it.
+func TestAdviceNamesItsNode(t *testing.T) {
+	in := three()
+	in.Others[0].Live = true
+	for n := range in.Others {
+		in.Others[n].Alarms = []Alarm{
+			{Kind: OfConfig, Text: "detached", Try: releaseHere},
+			{Kind: OfReload, Text: "refused", Try: Try(AboutFile, "FILE", "/etc/it's $(here).conf")},
+		}
+	}
+	s := Assemble(in)
+	for _, want := range []string{
+		"lb1: detached.  Try: keepmesh config release lb1",
+		"lb3: detached.  Try: keepmesh config release lb3",
+		`lb1 and lb3: refused.  Try: keepmesh check '/etc/it'\''s $(here).conf'   # on lb1 and lb3`,
+	} {
+		if !slices.Contains(s.Warnings, want) {
+			t.Errorf("%q is missing from %q", want, s.Warnings)
 		}
 	}
 }

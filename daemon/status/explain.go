@@ -121,7 +121,9 @@ func (s *Status) Explain(w io.Writer, i *Instance) {
 		fmt.Fprintf(w, "Verdict on %s: %s\n", s.Node, i.Fencing.Text)
 	}
 	for n := range s.Alarms {
-		if a := &s.Alarms[n]; a.Instance == i.Name && a.Text != verdictAlarmText(i.Name, s.Node, i.Fencing.Text) {
+		a := &s.Alarms[n]
+		aboutLostQuorum := a.Kind == OfQuorum && a.Severity == Warning && !s.Quorum.Have
+		if aboutLostQuorum || a.Instance == i.Name && a.Text != verdictAlarmText(i.Name, s.Node, i.Fencing.Text) {
 			fmt.Fprintf(w, "! %s\n", a.Text)
 		}
 	}

@@ -1,6 +1,9 @@
 package status
 
-import "slices"
+import (
+	"fmt"
+	"slices"
+)
 
 // Absent is a member of the cluster that gossip does not list as running or dead: it was stopped,
 // or it has not been seen since the asked node started.
@@ -12,8 +15,11 @@ type Absent struct {
 // absent names each such member. Members that are dead or unreachable are reported by silence.
 func (c *alarmList) absent(in *Input) {
 	for _, x := range in.Absent {
-		c.add(OfDaemon, either(x.Voter, Warning, Advice), "",
-			"%s is missing: its daemon is stopped or cannot join the mesh. Check that node, or run `keepmesh cluster remove %[1]s` if it is gone for good", x.Name)
+		remove := ""
+		if in.Quorum.Have { // a removal needs a majority
+			remove = fmt.Sprintf(", or run `keepmesh cluster remove %s` if it is gone for good", x.Name)
+		}
+		c.daemonDown(either(x.Voter, Warning, Advice), x.Name, "%s is missing: its daemon is stopped or cannot join the mesh. Check that node%s", x.Name, remove)
 	}
 }
 

@@ -10,7 +10,12 @@ import (
 // what to do. It is empty if that is not the cause.
 func (r *router) needsMajority(in *Input) string {
 	q := &in.Quorum
-	if q.Have || q.Voters == 0 || !slices.ContainsFunc(r.views, func(v *view) bool { return v.node.trusted() && v.inst.Policy == "quorum" }) {
+	switch {
+	case !r.isLeased():
+		return ""
+	case in.retiresVoters():
+		return retiringText
+	case q.Have || q.Voters == 0:
 		return ""
 	}
 	silent := in.missingVoters()
@@ -19,6 +24,11 @@ func (r *router) needsMajority(in *Input) string {
 		text += ". Bring back " + strings.Join(silent, " or ") + ", or repair the network between them"
 	}
 	return text
+}
+
+// isLeased reports whether a reachable node runs the router under fencing_policy quorum.
+func (r *router) isLeased() bool {
+	return slices.ContainsFunc(r.views, func(v *view) bool { return v.node.trusted() && v.inst.Policy == "quorum" })
 }
 
 // quorum raises the alarms for a quorum that is lost or at risk.
@@ -50,7 +60,7 @@ func (c *alarmList) quorum(in *Input, routers []*router, node string) {
 	case !q.Have && lossy:
 		c.add(OfQuorum, Warning, "", "No quorum: %s reaches only %d of %d voters, and many packets to the others are lost. %s the network is repaired", node, q.Alive, q.Voters, blocked)
 	case !q.Have:
-		c.add(OfQuorum, Warning, "", "No quorum. %s %d of %d voters run%s", blocked, q.Voters/2+1, q.Voters, missing)
+		c.add(OfQuorum, Warning, "", "No quorum. %s %d of %d voters run%s%s", blocked, q.Voters/2+1, q.Voters, missing, in.recoveryAdvice())
 	case q.FailureTolerance == 0 && q.Voters > 2 && q.Failing != "":
 		c.add(OfQuorum, Warning, "", "The disk of %s is not writable, so it cannot vote. One more failure loses quorum", q.Failing)
 	case q.FailureTolerance == 0 && q.Voters > 2 && q.Alive == q.Voters:

@@ -318,7 +318,9 @@ type Input struct {
 	Push           *Push    // the push in progress, or nil
 	Deaf           []string // interfaces on which no host replies to the queried node
 	ClosedFor      []string // nodes that reach the queried node's host but cannot connect to its mesh port
-	Now            time.Time
+	// Leaderless is how long the queried node has not heard a Raft leader; 0 if it is the leader.
+	Leaderless time.Duration
+	Now        time.Time
 
 	nodesByMAC map[string][]string        // see duplicateMACs
 	ballots    map[[2]*Node]*ballot       // see poll

@@ -56,7 +56,7 @@ func (s *Status) Write(w io.Writer) {
 		}
 		section(w, alarmPrefix+text)
 		if a.Try != "" {
-			fmt.Fprintf(w, "  Try: %s\n", a.Try)
+			fmt.Fprintf(w, "  Try: %s\n", a.command())
 		}
 	}
 }

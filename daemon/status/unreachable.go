@@ -87,16 +87,16 @@ func (c *alarmList) unreachable(in *Input, x *Node, routers []*router) {
 	case x.Signs.LostSize > 0:
 		c.add(OfPort, Warning, "", "%s. Packets of %d bytes are lost between %s and %s, so check the MTU of both nodes and of the path", text, x.Signs.LostSize, in.Self.Name, x.Name)
 	case x.Late && x.Signs.Port == Refuses: // gossip needs a few seconds to notice a killed daemon
-		c.add(OfDaemon, Warning, "", "%s. Its host is up, but refuses connections to port %d. Check whether keepmesh is running there, "+
+		c.daemonDown(Warning, x.Name, "%s. Its host is up, but refuses connections to port %d. Check whether keepmesh is running there, "+
 			"and whether a firewall rejects the port", text, x.Signs.port())
 	case x.Late && x.Signs.Port != Silent:
 		c.add(OfNode, Advice, "", "%s. It seems busy, since the mesh still hears it. If this lasts, check the MTU with `keepmesh preflight`", text)
 	case x.Signs.Port == Refuses:
-		c.add(OfDaemon, Warning, "", "%s. Its host is up, but nothing listens on port %d, so keepmesh is not running there", text, x.Signs.port())
+		c.daemonDown(Warning, x.Name, "%s. Its host is up, but nothing listens on port %d, so keepmesh is not running there", text, x.Signs.port())
 	case x.Signs.Port == Answers && heard:
-		c.add(OfDaemon, Warning, "", "%s. Its adverts still arrive, but its control process is stalled", text)
+		c.daemonDown(Warning, x.Name, "%s. Its adverts still arrive, but its control process is stalled", text)
 	case x.Signs.Port == Answers:
-		c.add(OfDaemon, Warning, "", "%s. Its host accepts connections, but the daemon does not respond", text)
+		c.daemonDown(Warning, x.Name, "%s. Its host accepts connections, but the daemon does not respond", text)
 	case x.Signs.LAN == Silent && in.heardLately(routers, x):
 		c.add(OfNode, Warning, "", "%s. Its host is silent on the LAN too, but an advert arrived a moment ago, so it has just "+
 			"failed or a filter blocks ARP and neighbour discovery. Check whether %s is powered off, paused "+

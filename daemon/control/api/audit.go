@@ -58,6 +58,8 @@ var auditTexts = map[string]string{
 	"POST /v1/cluster/recover":       "recovered the cluster with the remaining nodes",
 	"POST /v1/config/push":           "",
 	"POST /v1/config/plan":           "",
+	"POST /v1/config/preview":        "",
+	"POST /v1/config/reattach":       "ended the detachment of the node {node}",
 	"POST /v1/config/confirm":        "confirmed the configuration version on trial",
 	"POST /v1/config/abort":          "aborted the running push",
 	"POST /v1/config/detach":         "detached this node to run its own file",

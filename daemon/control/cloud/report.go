@@ -100,7 +100,7 @@ func (s *Service) updateAlarm(u *unit, now time.Duration) {
 	}
 	unready, retryHint := u.unfit(), ""
 	if unready != nil && errors.Is(unready, u.denied) {
-		retryHint = ". After fixing that, run keepmesh reload on this node to retry"
+		retryHint = ". After fixing that, run keepmesh reload on the affected node to retry"
 	}
 	twin, name := u.twin()
 	switch {

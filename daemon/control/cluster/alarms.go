@@ -61,8 +61,9 @@ func raftAlarms(s *consensus.Status, dataDir string) (out []status.Alarm) {
 const seedGracePeriod = 5 * time.Second
 
 // SeedAlarms reports the seeds that are not members, because of a wrong key, a wrong address or a
-// node that never existed. Seeds that once were members are reported as members instead.
-func SeedAlarms(view mesh.View, now time.Time) (out []status.Alarm) {
+// node that never existed. Seeds that once were members are reported as members instead. soleSurvivor is
+// the result of Member.IsSoleSurvivor.
+func SeedAlarms(view mesh.View, soleSurvivor bool, now time.Time) (out []status.Alarm) {
 	hasPeers := slices.ContainsFunc(view.Nodes, func(n mesh.Node) bool { return n.UUID != view.Self && n.Status == mesh.Alive })
 	for _, s := range view.Seeds {
 		host := hostOf(s.Seed)
@@ -73,11 +74,11 @@ func SeedAlarms(view mesh.View, now time.Time) (out []status.Alarm) {
 			a := status.Alarm{Severity: status.Warning, Kind: status.OfMesh, Text: "no member of the mesh at " + s.Seed + ", which is listed in `join` in mesh.conf: " + s.Err}
 			switch {
 			case !s.Unreachable: // the seed replied, and its error says what to do
-			case hasPeers: // this node does not need the seed, as after its removal
+			case hasPeers || soleSurvivor: // this node does not need the seed, as after its removal
 				a.Severity = status.Advice
 				a.Text += "; if that node is gone permanently, take it out of `join`"
 			default:
-				a.Try = status.Try(status.AboutSeed)
+				a.Try, a.TryOn = status.Try(status.AboutSeed), host
 			}
 			out = append(out, a)
 		}

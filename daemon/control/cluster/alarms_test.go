@@ -25,15 +25,18 @@ func TestUnreachableSeedIsOnlyAdviceWithOtherMembers(t *testing.T) {
 		Nodes: []mesh.Node{{UUID: "aa", Status: mesh.Alive}},
 		Seeds: []mesh.SeedStatus{{Seed: "10.0.0.9:7946", Err: "reaching 10.0.0.9:7946: connect: no route to host", Unreachable: true, Since: now.Add(-time.Minute)}},
 	}
-	if a := SeedAlarms(view, now); len(a) != 1 || a[0].Severity != status.Warning || a[0].Try == "" {
+	if a := SeedAlarms(view, false, now); len(a) != 1 || a[0].Severity != status.Warning || a[0].Try == "" {
 		t.Errorf("alone: %+v", a)
 	}
+	if a := SeedAlarms(view, true, now); len(a) != 1 || a[0].Severity != status.Advice {
+		t.Errorf("alone after a recovery: %+v", a)
+	}
 	view.Nodes = append(view.Nodes, mesh.Node{UUID: "bb", Status: mesh.Alive})
-	if a := SeedAlarms(view, now); len(a) != 1 || a[0].Severity != status.Advice || !strings.Contains(a[0].Text, "take it out of `join`") {
+	if a := SeedAlarms(view, false, now); len(a) != 1 || a[0].Severity != status.Advice || !strings.Contains(a[0].Text, "take it out of `join`") {
 		t.Errorf("with another node: %+v", a)
 	}
 	view.Seeds[0].Err, view.Seeds[0].Unreachable = "it has another key", false
-	if a := SeedAlarms(view, now); len(a) != 1 || a[0].Severity != status.Warning {
+	if a := SeedAlarms(view, false, now); len(a) != 1 || a[0].Severity != status.Warning {
 		t.Errorf("a seed that rejects this node: %+v", a)
 	}
 }
@@ -50,5 +53,14 @@ func TestOnlyOneNodeReportsOlderReleases(t *testing.T) {
 		if got := outdatedMembers(self, peers); !slices.Equal(got, want) {
 			t.Errorf("lb%s names %v, want %v", self, got, want)
 		}
+	}
+}
+
+// A node that restarts in place asks for admission while its previous start still seems alive. That
+// must not lead to the advice to reset it.
+func TestRestartedNodeIsNoCopy(t *testing.T) {
+	c := claimant{name: "lb3", from: "10.0.0.3", original: "10.0.0.3:7946"}
+	if c.isKeptOut(50*time.Millisecond, false) || !c.isKeptOut(time.Minute, false) {
+		t.Error("only a claimant that keeps waiting is a copy")
 	}
 }

@@ -27,6 +27,19 @@ const (
 	movedAdmissionTime = tenure.Silence + 4*time.Second
 )
 
+// restartAdmissionTime is how long a node that restarts in place may take to be admitted. Its previous
+// start was heard a moment ago, so it looks like a copy until then.
+const restartAdmissionTime = 3 * time.Second
+
+// isKeptOut reports whether a claimant has waited for longer than its admission should take. both is
+// that field of the reply.
+func (c *claimant) isKeptOut(waited time.Duration, both bool) bool {
+	if c.original != "" {
+		return waited > restartAdmissionTime
+	}
+	return waited > movedAdmissionTime && !both
+}
+
 func (m *Member) claimantAlarms() (out []status.Alarm) {
 	view := m.mesh.View()
 	m.claimants.Range(func(uuid, v any) bool {

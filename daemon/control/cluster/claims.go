@@ -50,8 +50,8 @@ func (m *Member) serveClaim(w http.ResponseWriter, r *http.Request) {
 	x := claimant{name: peer.Name, from: hostOf(r.RemoteAddr), start: c.Start, at: time.Now()}
 	if c.Start != 0 && s.Heard {
 		x.original = s.Addr
-		m.claimants.Store(peer.UUID, x)
-	} else if c.Waited > movedAdmissionTime && !s.Both {
+	}
+	if x.isKeptOut(c.Waited, s.Both) {
 		m.claimants.Store(peer.UUID, x)
 	}
 	s.Node = m.id.UUID()

@@ -7,7 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"net"
+	"net/http"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -19,6 +21,8 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
+	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/mesh/link"
 )
 
@@ -71,7 +75,14 @@ func (n *enrolment) join(ctx context.Context, q client.Join) error {
 	if err := checkWritable(n.path); err != nil {
 		return err
 	}
-	w, member, err := t.redeem(ctx, name, q.Replace)
+	var keep []netip.Addr
+	if q.KeepAddresses {
+		keep = xslices.Map(slices.Sorted(maps.Keys(n.virtual)), bareAddress)
+	}
+	w, member, err := t.redeem(ctx, name, q.Replace, keep...)
+	if _, lost := errors.AsType[lossError](err); lost {
+		return &host.Error{Code: http.StatusPreconditionFailed, Err: err}
+	}
 	if err != nil {
 		return err
 	}

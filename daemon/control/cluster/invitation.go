@@ -241,10 +241,15 @@ func (m *Member) handleJoin(ctx context.Context, request []byte) (any, error) {
 		return nil, err
 	}
 	var replaced consensus.NodeRecord
-	x, err := m.consumeInvitation(ctx, n, func() (err error) {
-		replaced, err = m.checkJoin(n)
-		return err
+	x, err := m.consumeInvitation(ctx, n, func(x *invitation) (err error) {
+		if replaced, err = m.checkJoin(n); err != nil {
+			return err
+		}
+		return m.checkKeepsAddresses(ctx, n, config.Role(x.Role))
 	})
+	if lost, ok := errors.AsType[lossError](err); ok {
+		return joinResponse{Lost: lost}, nil
+	}
 	if errors.Is(err, errUnknownInvitation) {
 		m.manager.quiet.Log(m.log, slog.LevelWarn, "invitation", "rejected a host with an invalid invitation", "name", n.Name)
 	}
@@ -295,7 +300,7 @@ var errUnknownInvitation = errors.New("this invitation is used up or has expired
 
 // consumeInvitation checks a host's secret, then calls check, and records one use of the invitation
 // if both succeed.
-func (m *Member) consumeInvitation(ctx context.Context, n *joinRequest, check func() error) (*invitation, error) {
+func (m *Member) consumeInvitation(ctx context.Context, n *joinRequest, check func(*invitation) error) (*invitation, error) {
 	hash := sha256.Sum256(n.Secret)
 	decode := func(data []byte) (x *invitation, valid bool) {
 		x = new(invitation)
@@ -314,7 +319,7 @@ func (m *Member) consumeInvitation(ctx context.Context, n *joinRequest, check fu
 		if !valid || !x.use(n) {
 			return nil, errUnknownInvitation
 		}
-		if err := check(); err != nil {
+		if err := check(x); err != nil {
 			return nil, err
 		}
 		text, _ := json.Marshal(x)

@@ -58,6 +58,13 @@ func (mgr *Manager) recoveryRoutes(mux *http.ServeMux) {
 	}))
 }
 
+// IsSoleSurvivor reports whether all other nodes have been removed, as by a recovery. Their silence
+// is then no sign that this node is cut off.
+func (m *Member) IsSoleSurvivor() bool {
+	s := m.raft.Status()
+	return s.Quorum && len(s.Servers) == 1 && len(m.raft.State().Removed) > 0
+}
+
 // recoverTimeout bounds the recovery of one node, which rewrites all values.
 const recoverTimeout = 30 * time.Second
 

@@ -49,13 +49,16 @@ func parseToken(text string) (*token, error) {
 }
 
 // redeem asks the cluster to admit this host. It also returns the address of the member that
-// replied.
-func (t *token) redeem(ctx context.Context, name, replaces string) (w joinResponse, member string, err error) {
+// replied. It fails with a lossError if one of the addresses in keep would be lost.
+func (t *token) redeem(ctx context.Context, name, replaces string, keep ...netip.Addr) (w joinResponse, member string, err error) {
 	var errs []error
 	for _, member = range t.Addrs {
 		ctx, cancel := context.WithTimeout(ctx, redeemTimeout)
-		err = link.Ask(ctx, member, t.Pin, joinRequest{ID: t.ID, Secret: t.Secret, Name: name, Replaces: replaces, HostProof: t.hostProof()}, &w)
+		err = link.Ask(ctx, member, t.Pin, joinRequest{ID: t.ID, Secret: t.Secret, Name: name, Replaces: replaces, HostProof: t.hostProof(), Addresses: keep}, &w)
 		cancel()
+		if err == nil && len(w.Lost) > 0 {
+			return w, member, lossError(w.Lost)
+		}
 		if err == nil {
 			return w, member, w.check()
 		}
@@ -87,6 +90,8 @@ type joinRequest struct {
 	Name      string `json:"name"`
 	Replaces  string `json:"replaces,omitempty"`
 	HostProof []byte `json:"try,omitempty"` // the same each time this host asks
+	// Addresses are the host's virtual addresses, if it joins only on condition that none is lost.
+	Addresses []netip.Addr `json:"addresses,omitempty"`
 }
 
 func parseJoinRequest(text []byte) (*joinRequest, error) {
@@ -110,6 +115,9 @@ type joinResponse struct {
 	Policy   string   `json:"policy"`
 	OnLoss   string   `json:"on_loss"`
 	Operator bool     `json:"operator"` // the certificates come from the operator's CA
+	// Lost lists those of joinRequest.Addresses that would be lost. If there are any, the host is not
+	// admitted and the other fields are empty.
+	Lost []netip.Addr `json:"lost,omitempty"`
 }
 
 // check rejects a response from which no valid mesh.conf and key file can be written.

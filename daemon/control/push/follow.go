@@ -12,6 +12,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/rollout"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/daemon/versions"
+	"github.com/keepmesh/keepmesh/internal/logalarm"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
@@ -52,7 +53,7 @@ func (c *Pusher) follow() {
 			c.log.Debug("cannot tell yet which version is active", "err", err)
 			continue
 		} else if err != nil {
-			c.log.Error("cannot run the cluster's version of the configuration", "version", h.Kept, "err", err)
+			c.log.Error("cannot run the cluster's version of the configuration", "version", h.Kept, "err", err, logalarm.Tracked())
 			problem = err
 		} else if seen != revision && c.host.ActiveConfig().Version == h.Kept {
 			problem = nil
@@ -237,11 +238,15 @@ func (c *Pusher) alarm(h *versions.Head, problem error) {
 		if !j.Detached.Until.IsZero() {
 			text += " until " + j.Detached.Until.Local().Format(time.DateTime)
 		}
-		say("detached", text, status.Try(status.AboutDetached))
+		say("detached", text, status.Try(status.AboutDetached, "NODE", c.set.Name))
 	case slices.Contains(h.Without, c.set.Name):
 		say("without", fmt.Sprintf("was skipped for version %d, runs %s", h.Kept, runs), status.Try(status.AboutLeftOut, "VERSION", fmt.Sprint(h.Kept)))
 	case problem != nil:
-		say("wrong", fmt.Sprintf("cannot run %s, which is active in the cluster, and keeps running %s: %s", versionName(h.Kept), runs, problem), status.Try(status.AboutWrong, "VERSION", fmt.Sprint(h.Kept)))
+		try := status.Try(status.AboutWrong, "VERSION", fmt.Sprint(h.Kept))
+		if h.Kept == 0 { // there is no version to show, so offer the one that this node runs to all
+			try = status.Try(status.AboutLeftOut, "VERSION", fmt.Sprint(c.host.ActiveConfig().Version))
+		}
+		say("wrong", fmt.Sprintf("cannot run %s, which is active in the cluster, and keeps running %s: %s", versionName(h.Kept), runs, problem), try)
 	}
 	if h.Push != nil && h.Push.State == versions.Confirming {
 		say("confirm", fmt.Sprintf("version %d will be rolled back at %s unless it is confirmed", h.Push.Version, time.Now().Add(c.confirmLeft(h.Push)).Local().Format(time.TimeOnly)), status.Try(status.AboutConfirm))
@@ -255,95 +260,4 @@ func (c *Pusher) alarmNow() {
 	if h, _, err := versions.Read(c.set.Store); err == nil {
 		c.alarm(&h, nil)
 	}
-}
-
-// detach makes this node run its own file until the limit or a release. It needs no other node.
-func (c *Pusher) detach(ctx context.Context, limit time.Duration, force bool) error {
-	if !force {
-		if err := c.checkDetach(ctx); err != nil {
-			return fmt.Errorf("this node is not detached: %w", err)
-		}
-	}
-	c.change.Lock()
-	defer c.change.Unlock()
-	var version uint64
-	err := c.disk.Settle(func(j *inforce.Journal) error {
-		version = j.Version
-		if j.Trial != nil {
-			return errors.New("a version is on trial on this node; end that first with `keepmesh config abort`")
-		}
-		return j.Detach(c.set.Now(), limit)
-	})
-	if err != nil {
-		return err
-	}
-	if err := c.reload(ctx, 0); err != nil {
-		// A file with errors may have been applied in part, so reload the previous version.
-		attached := c.disk.Settle(func(j *inforce.Journal) error { j.Detached = nil; return nil })
-		return errors.Join(err, attached, c.reload(context.WithoutCancel(ctx), version))
-	}
-	c.host.Event(reasoncode.Detached, "", "this node is detached and runs its own file")
-	c.alarmNow()
-	return nil
-}
-
-// reattach ends this node's detachment. Without a majority it runs the last version that it knows,
-// and leaves its addresses to any other node that holds them.
-func (c *Pusher) reattach(ctx context.Context) error {
-	h, revision, unsure := c.fresh(ctx, "the active version is unknown")
-	a := h.Agreed(c.set.Name, c.set.Store.State().Cluster.ID, revision)
-	a.Whole = true
-	c.change.Lock()
-	defer c.change.Unlock()
-	if unsure == nil {
-		if err := c.save(ctx, a.Kept); err != nil {
-			return err
-		}
-	}
-	var version uint64
-	err := c.disk.Settle(func(j *inforce.Journal) error {
-		if j.Release(); unsure == nil {
-			j.Agree(a, time.Now())
-		}
-		version = j.Version
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	if unsure != nil {
-		c.host.Event(reasoncode.VersionUnconfirmed, "", fmt.Sprintf("runs %s, which may be outdated: %s", versionName(version), unsure))
-	}
-	defer c.alarmNow()
-	return c.reload(ctx, version)
-}
-
-// release reattaches this node if it is detached. Otherwise it makes all nodes run their own files
-// again.
-func (c *Pusher) release(ctx context.Context, force bool) error {
-	j, err := c.disk.Journal()
-	if err != nil {
-		return err
-	}
-	if j.Detached != nil {
-		return c.reattach(ctx)
-	}
-	const cannot = "the version of the cluster cannot be released"
-	h, revision, err := c.fresh(ctx, cannot)
-	switch {
-	case err != nil:
-		return err
-	case h.Push != nil:
-		return errors.New("a push is running; end it first with `keepmesh config abort`")
-	case h.Kept == 0:
-		return errors.New("every node already runs its own file")
-	}
-	if !force {
-		if err := c.checkRelease(ctx); err != nil {
-			return fmt.Errorf("%s: %w", cannot, err)
-		}
-	}
-	h.Kept = 0
-	err = c.write(ctx, &h, revision, func(now *versions.Head) bool { return now.Kept == 0 })
-	return c.unwritten(err, cannot)
 }

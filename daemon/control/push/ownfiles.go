@@ -74,41 +74,6 @@ func (c *Pusher) files(ctx context.Context, skip []string) ([]client.ConfigFile,
 	return out, errors.Join(errs...)
 }
 
-// checkDetach returns an error if running this node's own file would give an address two holders.
-// An unreachable member counts with the configuration that it runs, or will run on its return.
-func (c *Pusher) checkDetach(ctx context.Context) error {
-	own := c.ownOf(ctx, &mesh.Node{Name: c.set.Name})
-	return clashError(effects.ByItself(c.members(ctx, own), c.set.Name, c.readBy(c.set.Name, own)), "change the file of this node first")
-}
-
-// checkRelease is checkDetach for all nodes returning to their own files.
-func (c *Pusher) checkRelease(ctx context.Context) error {
-	own := map[string]*config.Config{}
-	for _, n := range c.set.View().Nodes {
-		if n.Role != mesh.Witness && n.Status == mesh.Alive {
-			own[n.Name] = c.readBy(n.Name, c.ownOf(ctx, &n))
-		}
-	}
-	members := effects.Apart(c.members(ctx, nil), own)
-	return clashError(effects.Clashes(members), "push a configuration that all share, or change the files first")
-}
-
-func clashError(clashes []effects.Clash, advice string) error {
-	var reason []string
-	for _, x := range clashes {
-		if x.Stays {
-			reason = append(reason, fmt.Sprintf("%s and %s would both hold %s (%s: %s)", x.One, x.Other, x.Address, x.Instance, x.Why))
-		}
-	}
-	if len(reason) == 0 {
-		return nil
-	}
-	if more := len(reason) - 3; more > 0 {
-		reason = append(reason[:3], fmt.Sprintf("%d more", more))
-	}
-	return fmt.Errorf("%s: %s; --force proceeds anyway", strings.Join(reason, "; "), advice)
-}
-
 // lastFile is the cached copy of a member's own file. It lets commands describe a node that is down
 // while each node runs its own file. It contains secrets, so only root can read it.
 type lastFile struct {

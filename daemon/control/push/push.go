@@ -78,7 +78,7 @@ func (c *Pusher) push(ctx context.Context, want *client.ConfigPush) (client.Conf
 		names = append(names, out.Checks[i].Node)
 	}
 	if len(names) == 0 {
-		return out, errors.New("every node is detached; reattach them with `keepmesh config release`")
+		return out, errors.New("every node is detached; reattach each with `keepmesh config release NODE`")
 	}
 	routers := c.routers(ctx, b, out.Checks)
 	verdict := c.judgeClashes(routers)

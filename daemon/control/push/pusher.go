@@ -9,6 +9,7 @@
 package push
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -271,6 +272,12 @@ func Routes(mux *http.ServeMux, find Find, signed func(r *http.Request, own stri
 		}
 		return struct{}{}, c.release(r.Context(), force)
 	})
+	find.handle(mux, "POST /v1/config/reattach", func(c *Pusher, r *http.Request) (any, error) {
+		return struct{}{}, c.reattachNode(r.Context(), cmp.Or(host.QueryOf(r).Text("node"), c.set.Name))
+	})
+	order(mux, find, "preview", func(c *Pusher, r *http.Request, q *client.ConfigSwitch) (any, error) {
+		return c.preview(r.Context(), q)
+	})
 }
 
 // NodeRoutes registers the API for other nodes, which are already authenticated.
@@ -285,6 +292,9 @@ func NodeRoutes(mux *http.ServeMux, find Find) {
 	order(mux, find, "reach", func(c *Pusher, r *http.Request, q *configReach) (any, error) { return c.reach(r.Context(), q), nil })
 	order(mux, find, "check", func(c *Pusher, _ *http.Request, q *validateRequest) (any, error) { return c.check(q), nil })
 	find.handle(mux, "POST /v1/config/own", func(c *Pusher, _ *http.Request) (any, error) { return c.own() })
+	find.handle(mux, "POST /v1/config/reattach", func(c *Pusher, r *http.Request) (any, error) {
+		return struct{}{}, c.reattachNode(context.WithoutCancel(r.Context()), c.set.Name)
+	})
 }
 
 func order[Q any](mux *http.ServeMux, find Find, word string, f func(*Pusher, *http.Request, *Q) (any, error)) {

@@ -56,6 +56,7 @@ func (c *Pusher) blocked() string {
 type validateRequest struct {
 	Packed  []byte `json:"packed"`
 	Secrets bool   `json:"secrets,omitempty"` // show passwords and keys in the reply
+	Own     bool   `json:"own,omitempty"`     // it is the node's own file, to which pushed_commands does not apply
 }
 
 // check validates a configuration against this node's interfaces, users, scripts and release.
@@ -82,6 +83,9 @@ func (c *Pusher) check(q *validateRequest) client.ConfigCheck {
 	machine := config.Machine()
 	t := c.set.Text()
 	machine.NodeID, machine.Others, machine.PushedTo = t.Reads(b), t.Others(), t.Mesh
+	if q.Own {
+		machine.PushedTo = nil
+	}
 	var next *config.Config
 	var problems []config.Problem
 	view := c.set.View()

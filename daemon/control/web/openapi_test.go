@@ -52,6 +52,8 @@ var bodies = map[string]struct{ asks, answers any }{
 	"POST /v1/config/confirm":        {nil, struct{}{}},
 	"POST /v1/config/abort":          {nil, struct{}{}},
 	"POST /v1/config/detach":         {nil, struct{}{}},
+	"POST /v1/config/preview":        {client.ConfigSwitch{}, client.ConfigPreview{}},
+	"POST /v1/config/reattach":       {nil, struct{}{}},
 	"POST /v1/config/release":        {nil, struct{}{}},
 	"POST /v1/cluster/init":          {nil, struct{}{}},
 	"POST /v1/cluster/invite":        {client.Invite{}, client.Invited{}},

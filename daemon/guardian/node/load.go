@@ -83,7 +83,7 @@ func (l *loader) load(running *guardian.Version) (*guardian.Version, error) {
 	if at := slices.IndexFunc(problems, fatal); at >= 0 { // keepalived stops at it too
 		return nil, invalidAt(&problems[at], "%s", problems[at])
 	}
-	now, err := l.follow(c, withoutRefusals(problems), node, mesh, machine.Interfaces, running)
+	now, err := l.follow(c, text.Mark, withoutRefusals(problems), node, mesh, machine.Interfaces, running)
 	if err != nil {
 		return nil, err
 	}

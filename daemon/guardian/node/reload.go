@@ -14,6 +14,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/guardian"
+	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/internal/fsguard"
 )
@@ -68,7 +69,7 @@ type followed struct {
 
 // follow adjusts a reloaded configuration c so that an error does not remove an address or a server
 // that works now. It fails if the affected parts cannot be isolated.
-func (l *loader) follow(c *config.Config, problems []config.Problem, node string, mesh *config.Mesh, interfaces func() ([]string, error), running *guardian.Version) (followed, error) {
+func (l *loader) follow(c *config.Config, mark inforce.Mark, problems []config.Problem, node string, mesh *config.Mesh, interfaces func() ([]string, error), running *guardian.Version) (followed, error) {
 	out := followed{known: map[string]bool{}}
 	begins := running == nil || len(running.Control.Bundle.Files) == 0
 	var fresh []config.Problem
@@ -81,10 +82,12 @@ func (l *loader) follow(c *config.Config, problems []config.Problem, node string
 			fresh = append(fresh, *p)
 		}
 	}
+	// A node that had no file before the first push has none after a rollback or a release either.
+	leavesVersion := !begins && running.Control.InForce.Version > 0 && mark.Version == 0
 	switch {
 	case begins:
 		return out, nil
-	case c.Bundle.Empty() && !running.Control.Bundle.Empty():
+	case c.Bundle.Empty() && !running.Control.Bundle.Empty() && !leavesVersion:
 		return out, misconfigured("%s is missing or empty; write it first (`keepmesh config show --secrets` prints the active configuration)", l.opt.ConfigFile)
 	case len(fresh) == 0:
 		return out, nil

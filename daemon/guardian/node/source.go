@@ -141,9 +141,10 @@ func (l *loader) ownIsPushed(text inforce.Text, node nodeNames) error {
 	if len(changes) == 0 {
 		return nil
 	}
-	return misconfigured("%s differs from %s, which this node runs (%s: %s); `keepmesh config push %s` applies the file "+
-		"on all nodes, `keepmesh config detach` only on this one",
-		l.opt.ConfigFile, text.Name, plural(len(changes), "difference"), strings.TrimSpace(changes[0].Path+" "+changes[0].Keyword), l.opt.ConfigFile)
+	return misconfigured("%s differs from %s, which this node runs (%s: %s); on %s, `keepmesh config push %s` applies the file "+
+		"to all nodes, and `keepmesh config detach` only to that one",
+		l.opt.ConfigFile, text.Name, plural(len(changes), "difference"), strings.TrimSpace(changes[0].Path+" "+changes[0].Keyword),
+		cmp.Or(node.name, "this node"), l.opt.ConfigFile)
 }
 
 // expire schedules a reload for the end of the current trial or detachment.

@@ -55,7 +55,7 @@ const severities = {critical: ["bad", "Critical: "], warning: ["warn", "Warning:
 
 function alarmItem(a) {
   const text = a.text.split("`").map((part, n) => n % 2 ? el("code", "", part) : part);
-  return el("li", "", span(...severities[a.severity]), text, a.at && ` (${age(a.at)} ago)`, a.try && [". Try: ", el("code", "", a.try)]);
+  return el("li", "", span(...severities[a.severity]), text, a.at && ` (${age(a.at)} ago)`, a.try && [". Try: ", el("code", "", a.try), a.try_on && " on " + a.try_on]);
 }
 
 // alarmItems shortens a run of similar alarms, because one cause may affect every instance.

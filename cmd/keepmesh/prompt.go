@@ -1,0 +1,65 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
+)
+
+// onTerminal reports whether the user can answer a prompt. It is true for input that is not a file,
+// as in tests.
+func onTerminal(cmd *cobra.Command) bool {
+	f, ok := cmd.InOrStdin().(*os.File)
+	if !ok {
+		return true
+	}
+	_, err := unix.IoctlGetTermios(int(f.Fd()), unix.TCGETS)
+	return err == nil
+}
+
+func ask(cmd *cobra.Command, question string) (bool, error) {
+	if !onTerminal(cmd) {
+		return false, errors.New("there is no terminal to ask for confirmation; add --yes")
+	}
+	fmt.Fprint(progressOutput(cmd), question+" [y/N] ")
+	// Read one byte at a time, so that the next line is left for the next prompt.
+	var answer []byte
+	for b := make([]byte, 1); ; answer = append(answer, b[0]) {
+		if n, err := cmd.InOrStdin().Read(b); n == 0 || err != nil || b[0] == '\n' {
+			break
+		}
+	}
+	a := strings.ToLower(strings.TrimSpace(string(answer)))
+	return a == "y" || a == "yes", nil
+}
+
+// confirm asks whether to go ahead with a plan that has been printed, and returns an error if not. A
+// script without a terminal goes ahead unless an address would be lost.
+func confirm(cmd *cobra.Command, question string, losesAddresses bool) error {
+	switch {
+	case onTerminal(cmd):
+		if ok, err := ask(cmd, question); !ok {
+			return cmp.Or(err, errors.New("nothing was changed"))
+		}
+	case losesAddresses:
+		return errors.New("nothing was changed, because addresses would be lost and there is no terminal to ask for confirmation; add --yes to accept that")
+	}
+	return nil
+}
+
+// maxListedAddresses limits the addresses that a plan names.
+const maxListedAddresses = 20
+
+// lossWarning is the line of a plan about the addresses that would be lost.
+func lossWarning(lost []string) string {
+	list := strings.Join(lost[:min(len(lost), maxListedAddresses)], ", ")
+	if more := len(lost) - maxListedAddresses; more > 0 {
+		list += fmt.Sprintf(" and %d more", more)
+	}
+	return "warning: no node would hold " + list
+}

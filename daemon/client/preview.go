@@ -1,0 +1,53 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/url"
+)
+
+// SwitchKind is a switch between the cluster's version and the nodes' own files.
+type SwitchKind string
+
+// The kinds of switches.
+const (
+	SwitchDetach   SwitchKind = "detach"   // the queried node runs its own file
+	SwitchReattach SwitchKind = "reattach" // a detached node runs the cluster's version again
+	SwitchRelease  SwitchKind = "release"  // all nodes run their own files; on a detached node it means SwitchReattach
+)
+
+// ConfigSwitch asks what a switch would do.
+type ConfigSwitch struct {
+	Kind  SwitchKind `json:"kind"`
+	Node  string     `json:"node,omitempty"`  // the node to reattach; empty for the queried one
+	Force bool       `json:"force,omitempty"` // as for the switch itself
+}
+
+// ConfigPreview is what a switch would do.
+type ConfigPreview struct {
+	Kind SwitchKind `json:"kind"`
+	// Version is the cluster's version that the nodes leave or return to; 0 if there is none.
+	Version uint64        `json:"version"`
+	Checks  []ConfigCheck `json:"checks,omitempty"` // the nodes that switch, with the effects on each
+	Away    []string      `json:"away,omitempty"`   // unreachable nodes, which switch when they return
+	// Lost lists the addresses, each with its instance, that no reachable node would hold afterwards.
+	Lost []string `json:"lost,omitempty"`
+}
+
+// ErrNoPreview means that the daemon runs a release without PreviewConfig and Reattach.
+var ErrNoPreview = errors.New("the running daemon is of a release that cannot show this plan")
+
+// PreviewConfig returns what a switch would do, or why it would be refused. It changes nothing.
+func (c *Client) PreviewConfig(ctx context.Context, q ConfigSwitch) (ConfigPreview, error) {
+	preview, err := post[ConfigPreview](ctx, c, "/v1/config/preview", &q)
+	if refusal, ok := errors.AsType[refusedError](err); ok && refusal.status == http.StatusNotFound {
+		return preview, ErrNoPreview
+	}
+	return preview, err
+}
+
+// Reattach makes a detached node run the cluster's version again. It never affects another node.
+func (c *Client) Reattach(ctx context.Context, node string) error {
+	return c.send(ctx, http.MethodPost, "/v1/config/reattach", url.Values{"node": {node}}, nil)
+}
