@@ -110,7 +110,7 @@ func (i *instance) expiryReason(now Instant) explanation {
 		text := "priority " + strconv.Itoa(int(i.priority)) + " is above " + strconv.Itoa(int(i.lower.Priority)) + " of " + i.lower.Source.String()
 		return explanation{Cause{Code: reasoncode.Preempted, Peer: i.lower.Source}, text}
 	case i.resigned && !last.Source.IsValid():
-		return because(reasoncode.ReplacedOnReload, "it replaces an instance that was MASTER here")
+		return because(reasoncode.ReplacedOnReload, replacesActive)
 	case i.resigned:
 		return explanation{Cause{Code: reasoncode.MasterResigned, Peer: last.Source}, last.Source.String() + " resigned"}
 	case last.At < i.since:

@@ -37,7 +37,7 @@ type instance struct {
 	retryAt    Instant // end of a fault reported by HoldFailed
 	epoch      uint64
 	doubted    Instant // Doubted.Until
-	heirAt     Instant // when it replaced an Active instance of its name; 0: it did not
+	heirAt     Instant // when it replaced an Active instance; 0: it did not
 
 	// wants is set if the Active_Down_Timer has expired since the last accepted advert, so that
 	// only its group keeps the instance from being Active (keepalived's wantstate).

@@ -16,6 +16,8 @@ type Plan struct {
 	Kept, Added, Removed []InstanceID
 	// GroupIDs names each group of Config.Groups, in its order.
 	GroupIDs []GroupID
+	// Transfers may be set by the caller before Commit.
+	Transfers []Transfer
 
 	cfg        Config
 	generation uint64
@@ -86,7 +88,7 @@ func (r *Router) groupIDs(groups []GroupConfig) []GroupID {
 }
 
 // Commit applies a Plan. Removed Active instances resign, unless another one replaces them
-// (InstanceConfig.Heir). Kept instances keep their state and timers, with their new priority and
+// (Transfer, InstanceConfig.Heir). Kept instances keep their state and timers, with their new priority and
 // intervals from now on. Added ones start as at Start. Commit panics if the Plan was prepared
 // before another Commit.
 func (r *Router) Commit(now Instant, p *Plan) []Action {
@@ -99,31 +101,24 @@ func (r *Router) Commit(now Instant, p *Plan) []Action {
 		return r.out
 	}
 	r.startupDelay = p.cfg.StartupDelay
-	held, heirs := map[string]bool{}, map[string]bool{} // names of removed instances, and of their heirs
-	for n := range p.cfg.Instances {
-		if len(p.Removed) > 0 && p.cfg.Instances[n].Heir {
-			heirs[p.cfg.Instances[n].Name] = true
-		}
-	}
+	follows := r.succession(p)
 	for _, id := range p.Removed {
-		i, from := r.instances[id], len(r.out)
-		if i.state == Active {
-			held[i.cfg.Name] = true
-		}
-		if !held[i.cfg.Name] || !heirs[i.cfg.Name] {
+		if !follows.silent[id] {
 			r.remove(now, id, once)
 			continue
 		}
-		// a resignation would let a neighbour that reloads a moment later take the address
+		from := len(r.out)
 		r.remove(now, id, silent)
 		inherited(r.out[from:])
 	}
-	for n := range p.IDs {
-		added := r.lookup(p.IDs[n]) == nil
-		r.put(now, p.IDs[n], p.cfg.Instances[n])
-		i := r.instances[p.IDs[n]]
+	for n, id := range p.IDs {
+		added := r.lookup(id) == nil
+		r.put(now, id, p.cfg.Instances[n])
+		i := r.instances[id]
 		i.place = n
-		if added && i.cfg.Heir && held[i.cfg.Name] {
+		if right, stays := follows.active[id]; added && stays {
+			r.continueAsActive(now, i, right)
+		} else if added && follows.waits[id] {
 			i.heirAt = now
 		}
 	}
@@ -136,15 +131,6 @@ func (r *Router) Commit(now Instant, p *Plan) []Action {
 		r.settle(now, g, g.members[0])
 	}
 	return r.out
-}
-
-// inherited marks the end of an instance whose addresses stay on this node.
-func inherited(actions []Action) {
-	for _, a := range actions {
-		if c, is := a.(*StateChanged); is {
-			c.Inherited = true
-		}
-	}
 }
 
 func (r *Router) remove(now Instant, id InstanceID, zero resigning) {

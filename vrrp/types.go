@@ -135,8 +135,9 @@ type InstanceConfig struct {
 	// AskPermit makes the Router emit WantHold and wait for Permit or Refuse.
 	AskPermit bool
 
-	// Heir is for a reload that changes the Key on all routers at once. An instance that replaces
-	// an Active one of the same name waits only for Skew_Time, as after a resignation.
+	// Heir is for a reload that all routers get, and in which this instance follows one with another
+	// Key. If it replaces an Active one of the same name, it waits only for Skew_Time, as after a
+	// resignation. See also Transfer.
 	Heir bool
 }
 

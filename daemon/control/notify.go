@@ -46,13 +46,6 @@ func (p *process) prepareNotify(o *offer) error {
 }
 
 func (p *process) applyNotify(o *offer) {
-	// An object that this reload removes still needs its hooks for its last notification.
-	for object, hooks := range p.lastHooks {
-		if _, stays := o.notify.Hooks[object]; !stays {
-			o.notify.Hooks[object] = hooks
-		}
-	}
-	p.lastHooks = o.notify.Hooks
 	if err := p.notifier.Apply(o.notify); err != nil {
 		o.defect(p.log, "a FIFO cannot be used", "err", err)
 	}
@@ -121,7 +114,7 @@ func (p *process) notifyState(s *ipc.State) {
 	change := notify.Change{Kind: s.Kind, Name: s.Name, State: string(s.To), Priority: s.Priority}
 	if s.RxLowerPri || s.NewPriority {
 		p.notifier.Notify(change)
-	} else if !p.notifier.Transition(notify.Transition{Change: change, From: string(s.From), Mark: s.Mark, At: s.At}) {
+	} else if !p.notifier.Transition(notify.Transition{Change: change, From: string(s.From), Mark: s.Mark, At: s.At, Successor: notify.Object(s.Successor)}) {
 		p.requestSnapshot()
 	}
 }

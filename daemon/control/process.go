@@ -115,7 +115,6 @@ type process struct {
 	files         *track.Files     // nil until a file is tracked
 	procs         *track.Processes // nil until a process is tracked
 	brokenScripts []ipc.Tracker
-	lastHooks     map[notify.Object]notify.Hooks // kept for objects that the next reload removes
 	socket        *api.Socket
 	listener      *api.Listener          // nil without a mesh.conf
 	pageURL       atomic.Pointer[string] // of the listener; may be read from any goroutine

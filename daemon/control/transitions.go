@@ -15,6 +15,11 @@ func (p *process) stateChanged(s *ipc.State) {
 	if p.freeMemory != nil {
 		p.freeMemory.Reset(freeMemoryDelay)
 	}
+	if s.Kind == ipc.Group && s.Deleted { // only scripts and FIFOs need to know
+		p.notifyState(s)
+		delete(p.notified, notify.Object{Kind: s.Kind, Name: s.Name})
+		return
+	}
 	// Clouds come before all scripts, because clients are waiting for the move.
 	switch {
 	case s.RxLowerPri:

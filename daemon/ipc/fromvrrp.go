@@ -38,7 +38,9 @@ type State struct {
 	// NewPriority marks MASTER_PRIORITY and BACKUP_PRIORITY: a new effective
 	// priority in an unchanged state.
 	NewPriority bool `json:"NewPriority,omitempty"`
-	Deleted     bool `json:"Deleted,omitempty"` // marks an instance that a reload removed
+	Deleted     bool `json:"Deleted,omitempty"` // marks an object that a reload removed
+	// Successor keeps holding the addresses of a deleted MASTER on this node. It is zero for none.
+	Successor Successor `json:"Successor,omitzero"`
 	// Mark identifies the transition in the StateTable.
 	Mark Mark `json:"Mark,omitzero"`
 }
@@ -82,4 +84,10 @@ type Stall struct {
 	At   time.Time     `json:"At"`
 	For  time.Duration `json:"For"`
 	Over bool          `json:"Over,omitempty"` // it was long enough for VRRP's timers to replace a holder
+}
+
+// Successor names an instance or a sync group that follows a deleted one.
+type Successor struct {
+	Kind ObjectKind `json:"Kind"`
+	Name string     `json:"Name"`
 }

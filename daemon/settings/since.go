@@ -2,6 +2,7 @@ package settings
 
 import (
 	"fmt"
+	"net/netip"
 	"reflect"
 	"slices"
 
@@ -88,18 +89,23 @@ func (c *Control) SameButText(old *Control) bool {
 	return !c.LVS.Wanted && !c.SNMP.Wanted() && !c.DBus.On && !c.StatesOnReload && reflect.DeepEqual(&now, &before)
 }
 
-// Inherit marks the instances whose virtual router key has changed since the previous settings, so
-// that they continue in the state of the old one.
+// Inherit marks the instances that take over the name or an address of another virtual router of the
+// previous settings, so that they continue in its state.
 func (v *VRRP) Inherit(former *VRRP) {
-	keys := map[string]vrrp.Key{}
-	for i := range former.Router.Instances {
-		x := &former.Router.Instances[i]
+	keys, owners := map[string]vrrp.Key{}, map[netip.Addr][]vrrp.Key{}
+	for n := range former.Router.Instances {
+		x := &former.Router.Instances[n]
 		keys[x.Name] = x.Key
-	}
-	for i := range v.Router.Instances {
-		x := &v.Router.Instances[i]
-		if key, was := keys[x.Name]; was && key != x.Key {
-			x.Heir = true
+		for _, a := range former.Instances[n].Addresses() {
+			owners[a.Prefix.Addr()] = append(owners[a.Prefix.Addr()], x.Key)
 		}
+	}
+	for n := range v.Router.Instances {
+		x := &v.Router.Instances[n]
+		key, was := keys[x.Name]
+		x.Heir = was && key != x.Key || slices.ContainsFunc(v.Instances[n].Addresses(), func(a netif.Address) bool {
+			had := owners[a.Prefix.Addr()]
+			return len(had) > 0 && !slices.Contains(had, x.Key)
+		})
 	}
 }

@@ -29,6 +29,8 @@ type instance struct {
 	lacks         string          // which feature its routes or rules need that the kernel lacks
 	blocked       []netif.Address // the addresses that no_accept currently blocks
 	removed       bool            // the running reload removes it
+	successor     string          // if so, the instance that keeps holding its addresses; empty for none
+	continues     bool            // the running reload adds it as a master, whose addresses are present
 	garp          uint64          // announcements sent
 
 	slot, groupSlot uint16 // in the state table; groupSlot is 0 outside a sync group

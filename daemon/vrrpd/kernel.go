@@ -26,7 +26,9 @@ func (p *process) hold(ids []vrrp.InstanceID, failed func(vrrp.HoldFailed)) {
 		i := p.instances[id]
 		i.holding, i.awaits, i.overlapEnd = true, nil, 0
 		p.firewall.block(i)
-		owners = append(owners, plan.ID(id))
+		if !i.continues { // otherwise its lease may not cover all addresses, and gain adds the others
+			owners = append(owners, plan.ID(id))
+		}
 	}
 	p.owners = owners
 	p.claims.stale, p.ports.stale = true, true

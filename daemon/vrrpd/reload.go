@@ -133,21 +133,31 @@ func (p *process) reconcile(o *preparedConfig) {
 	p.endOverlaps()
 	next := make([]*instance, 0, len(o.plan.IDs))
 	var gained []gain
+	var renamed []renaming
+	transfers, groups := p.findTransfers(o), p.heldGroups()
+	o.plan.Transfers = transfers.list
 	changed := []plan.Owner{staticOwner(&o.cfg.Static)}
 	for n, id := range o.plan.IDs {
 		cfg, set := &o.cfg.Router.Instances[n], o.cfg.Instances[n]
 		i := p.lookup(id)
+		taken, takesOver := transfers.gains[id]
 		switch {
 		case i == nil || i.cfg.Key != cfg.Key:
-			i = &instance{id: id}
+			i = &instance{id: id, holding: takesOver, continues: takesOver}
 			i.configure(*cfg, set)
-			changed = append(changed, i.owner())
+			if takesOver {
+				gained = append(gained, gain{i, i.byIf})
+			}
+			changed = append(changed, i.takeOver(taken))
 		case i.settings != set:
+			if i.holding && i.settings.Leases() && i.cfg.Name != cfg.Name {
+				renamed = append(renamed, renaming{i, i.cfg.Name})
+			}
 			if i.holding {
 				gained = append(gained, gain{i, i.addedBy(set)})
 			}
 			i.configure(*cfg, set)
-			changed = append(changed, i.owner())
+			changed = append(changed, i.takeOver(taken))
 		}
 		i.lacks, i.keyError = "", o.keyErrors[cfg.Name]
 		next = append(next, i)
@@ -191,14 +201,24 @@ func (p *process) reconcile(o *preparedConfig) {
 		if i != nil && kept[id] == nil {
 			i.removed = true
 			removed = append(removed, plan.ID(id))
+			if to, has := transfers.successors[i.id]; has {
+				i.successor = kept[to].cfg.Name
+			}
 		}
 	}
-	if len(removed) == 0 {
+	p.reportRenamed(renamed)
+	p.reportEndedGroups(groups)
+	for id := range transfers.gains { // an address that changes its interface is added before it is removed
+		p.apply(p.planner.Restore(plan.Lost, plan.ID(id)))
+	}
+	early := len(removed) == 0 && !slices.ContainsFunc(next, func(i *instance) bool { return i.continues })
+	if early {
 		p.gain(gained)
 	}
 	p.speaker.Commit(o.plan)
 	p.planner.Forget(removed...)
 	p.instances = kept
+	p.guardTransfers(&transfers)
 	p.vips, p.sources = make(map[netip.Addr]bool, len(next)), make(map[netip.Addr]bool, len(next))
 	for _, i := range next {
 		p.sources[i.cfg.Source] = true
@@ -207,14 +227,14 @@ func (p *process) reconcile(o *preparedConfig) {
 			p.sources[a] = p.sources[a] || i.cfg.Priority == vrrp.Owner
 		}
 	}
-	for _, v := range unwanted {
-		p.virtuals.remove(v)
-	}
 	for _, i := range next {
 		p.firewall.blockAgain(i)
 	}
-	if len(removed) > 0 {
+	if !early {
 		p.gain(gained)
+	}
+	for _, v := range unwanted { // this is slow, so it follows the announcements
+		p.virtuals.remove(v)
 	}
 	p.announceAgain(gained)
 	p.ports.configure(p.cfg.Probes, o.plan.IDs)

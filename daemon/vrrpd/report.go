@@ -53,6 +53,9 @@ func (p *process) stateChanged(a *vrrp.StateChanged) {
 		// new instances, which may reuse its name.
 		gone := *s
 		gone.To, gone.Reason, gone.Deleted = ipc.Deleted, "", true
+		if i.successor != "" {
+			gone.Successor = ipc.Successor{Kind: ipc.Instance, Name: i.successor}
+		}
 		p.sendState(&gone)
 		return
 	}

@@ -22,6 +22,10 @@ const (
 type Owner struct {
 	ID ID
 	Want
+	// Holds makes a new owner a holder from the start, because it takes over addresses of another.
+	Holds bool
+	// Covered are addresses that it takes over together with their leases.
+	Covered []netip.Addr
 }
 
 // Want lists the kernel objects that an owner has while it holds.
@@ -56,12 +60,12 @@ type owner struct {
 }
 
 // await records the addresses of the next configuration for which a holder has no lease yet.
-func (o *owner) await(next *Want) {
+func (o *owner) await(next *Owner) {
 	waited := o.waits
 	o.waits = map[netip.Addr]bool{}
 	for _, a := range next.Leased {
 		had := slices.ContainsFunc(o.want.Addresses, func(x netif.Address) bool { return x.Prefix.Addr() == a })
-		if !had || waited[a] {
+		if (!had || waited[a]) && !slices.Contains(next.Covered, a) {
 			o.waits[a] = true
 		}
 	}

@@ -53,12 +53,12 @@ func (p *Planner) Configure(next ...Owner) *Change {
 	for n := range next {
 		o := p.owners[next[n].ID]
 		if o == nil {
-			o = &owner{id: next[n].ID, holds: next[n].ID < 0}
+			o = &owner{id: next[n].ID, holds: next[n].ID < 0 || next[n].Holds}
 			p.owners[o.id] = o
 		}
 		if o.holds {
 			had = append(had, o.want)
-			o.await(&next[n].Want)
+			o.await(&next[n])
 		}
 		o.want = next[n].Want
 	}

@@ -18,6 +18,9 @@ import (
 const (
 	// demotionTimeout is how long a lease is kept for scripts that have not started.
 	demotionTimeout = 10 * time.Millisecond
+	// removalTimeout replaces it for an instance that a reload removes. The control process applies
+	// the new configuration before it runs those scripts.
+	removalTimeout = 100 * time.Millisecond
 	// demotionPoll is how often the host is asked whether they have.
 	demotionPoll = 200 * time.Microsecond
 )
@@ -123,6 +126,21 @@ func (l *leases) awaitReturns() {
 	for l != nil && l.demotions.pollAt != 0 {
 		l.loop.Rest(l.loop.Now(), l.demotions.pollAt)
 		l.returnLeases(l.loop.Now())
+	}
+}
+
+// awaitRemovedScripts blocks until the scripts of the masters that the running reload has removed
+// have started, for removalTimeout at most. No lease is returned meanwhile.
+func (s *Speaker) awaitRemovedScripts() {
+	end := s.loop.Now().Add(removalTimeout)
+	for _, id := range s.plan.Removed {
+		g := s.lookup(id).leaseGroup
+		if g == nil || !g.demotes || g.passedOn || !g.returning() && !g.holds() {
+			continue
+		}
+		for now := s.loop.Now(); now < end && !s.host.ScriptsStarted(id); now = s.loop.Now() {
+			s.loop.Rest(now, now.Add(demotionPoll))
+		}
 	}
 }
 

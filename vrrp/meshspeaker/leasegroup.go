@@ -23,6 +23,8 @@ type leaseGroup struct {
 	// unleased is set if a reload moved an instance under the quorum policy while it held its
 	// addresses, until a lease is granted.
 	unleased bool
+	// passedOn is set while a reload gives addresses of the group to another one, with their lease.
+	passedOn bool
 	// takeover is set while the open claim is the veto's or an heir's initiative, not the Router's.
 	takeover *veto.Takeover
 	// verdict and text say why the last claim was denied, for status. They are empty otherwise.

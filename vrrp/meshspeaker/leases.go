@@ -302,7 +302,7 @@ func (l *leases) release(released []vrrp.InstanceID) {
 	now := l.loop.Now()
 	for _, id := range released {
 		g := l.speaker.lookup(id).leaseGroup
-		if g == nil || g.holds() {
+		if g == nil || g.holds() || g.passedOn {
 			continue
 		}
 		// A running Router gives up within the long duration. After a longer stall, its timer may fire
@@ -366,6 +366,16 @@ func (l *leases) conflictingLease(now vrrp.Instant, in *instance) (owner veto.No
 		}
 	}
 	return owner, 0, false
+}
+
+// LeasedElsewhere reports whether this node, as a voter, has promised an address to another node. It
+// does not know of link-local addresses.
+func (s *Speaker) LeasedElsewhere(a netip.Addr) bool {
+	if s.leases == nil {
+		return false
+	}
+	owner, _, promised := s.leases.voter.Owner(s.loop.Now(), lease.Number(a, 0, ""))
+	return promised && owner != s.leases.self
 }
 
 // Lease describes an instance's lease for status.

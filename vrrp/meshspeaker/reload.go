@@ -49,10 +49,31 @@ func (s *Speaker) configure(list []*speaker.Instance) {
 		s.instances[in.ID], next[n] = in, in
 	}
 	markTwins(next)
+	for _, t := range s.plan.Transfers {
+		if t.Stays {
+			s.passLease(s.lookup(t.From), s.lookup(t.To))
+		}
+	}
+}
+
+// passLease lets an instance continue under the lease of another, until assignGroups regroups the
+// addresses.
+func (s *Speaker) passLease(from, to *instance) {
+	g := from.leaseGroup
+	if g == nil {
+		return
+	}
+	g.passedOn = true
+	if to.leaseGroup != nil {
+		to.leaseGroup.until = vrrp.Earliest(to.leaseGroup.until, g.until)
+	} else if !to.Holds {
+		to.leaseGroup = g
+	}
 }
 
 // retire drops the instances that s.plan does not have.
 func (s *Speaker) retire() {
+	s.awaitRemovedScripts()
 	s.leases.awaitReturns()
 	kept := make([]*instance, len(s.instances))
 	s.byVRID = map[vridKey][]*instance{}

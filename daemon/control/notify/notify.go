@@ -65,12 +65,36 @@ type Hooks struct {
 	Any                         *script.Command // `notify`
 	MasterRxLowerPri, Deleted   *script.Command
 	// TellDeleted is the keyword notify_deleted, with or without a script. Without it, a removed
-	// object is reported as FAULT, but notify_fault does not run, as in keepalived 2.2.7.
+	// object is reported as FAULT, but notify_fault does not run, as in keepalived 2.2.7. See
+	// removal.go for objects under a lease.
 	TellDeleted bool
 	// TellPriority is notify_priority_changes, which enables MasterPriority and BackupPriority.
 	TellPriority bool
 	Mail         bool // smtp_alert: Config.Mail is called for transitions
 	Leased       bool // the object is under fencing_policy quorum
+
+	retired bool // a reload has removed the object
+}
+
+// demoted returns the state for a demotion that the vrrp process has not reported as such.
+func (h *Hooks) demoted() string {
+	if h.Backup == nil && h.Fault != nil {
+		return Fault
+	}
+	return Backup
+}
+
+// script returns the script of a state, or nil.
+func (h *Hooks) script(state string) *script.Command {
+	return map[string]*script.Command{Master: h.Master, Backup: h.Backup, Fault: h.Fault, Stop: h.Stop, Deleted: h.Deleted}[state]
+}
+
+// generic returns the invocation of `notify`, if there is such a script.
+func (h *Hooks) generic(c Change) []invocation {
+	if h.Any == nil {
+		return nil
+	}
+	return []invocation{{*h.Any, []string{string(c.Kind), c.Name, h.reported(c).State, strconv.Itoa(c.Priority)}}}
 }
 
 // reported returns a change as scripts and FIFOs get it. Without notify_deleted, a deletion is a
@@ -84,14 +108,10 @@ func (h *Hooks) reported(c Change) Change {
 
 // invocations returns the scripts of a transition, in the order in which they are started.
 func (h *Hooks) invocations(c Change) (list []invocation) {
-	own := map[string]*script.Command{Master: h.Master, Backup: h.Backup, Fault: h.Fault, Stop: h.Stop, Deleted: h.Deleted}[c.State]
-	if own != nil {
+	if own := h.script(c.State); own != nil {
 		list = append(list, invocation{command: *own})
 	}
-	if h.Any != nil {
-		list = append(list, invocation{*h.Any, []string{string(c.Kind), c.Name, h.reported(c).State, strconv.Itoa(c.Priority)}})
-	}
-	return list
+	return append(list, h.generic(c)...)
 }
 
 // Config says which scripts, FIFOs and mails receive the transitions.
@@ -148,7 +168,7 @@ func New(exec *script.Executor, log *slog.Logger, observer Observer) *Notifier {
 // they have exited; keepalived recreates all of them on each reload. The error names each unusable
 // FIFO, and the rest is applied anyway. A FIFO on a hung file system gets its lines when it opens.
 //
-// Apply drops the hooks of removed objects, so report their last change first.
+// The hooks of removed objects stay until Reconcile finds that they have had their last change.
 func (n *Notifier) Apply(cfg Config) error {
 	pending, err := n.replace(cfg)
 	awaitAll(pending)
@@ -181,7 +201,7 @@ func (n *Notifier) replace(cfg Config) (pending []<-chan struct{}, err error) {
 	if n.hooks == nil {
 		n.awaitVRRP()
 	}
-	n.hooks, n.mail = cfg.Hooks, cfg.Mail
+	n.hooks, n.mail = n.keepRetired(cfg.Hooks), cfg.Mail
 	for o := range n.problems {
 		n.report(o, "")
 	}

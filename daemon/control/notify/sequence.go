@@ -98,8 +98,13 @@ func (n *Notifier) launch(s *sequence) {
 	if s.change.State == Master && n.demotionFollows(s) {
 		return
 	}
-	for _, x := range s.scripts {
-		r := &run{state: s.change.State}
+	n.run(s, s.change.State, s.scripts)
+}
+
+// run starts scripts on behalf of a state.
+func (n *Notifier) run(s *sequence, state string, scripts []invocation) {
+	for _, x := range scripts {
+		r := &run{state: state}
 		s.runs = append(s.runs, r)
 		process := n.start(x.command, x.extra, r.state == Stop, func(res script.Result) { n.ended(s, r, x, res) })
 		go n.watch(s, r, x, process)

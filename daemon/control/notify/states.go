@@ -41,6 +41,8 @@ type Transition struct {
 	From string
 	Mark ipc.Mark
 	At   time.Time
+	// Successor keeps holding the addresses of a deleted object on this node. It is zero for none.
+	Successor Object
 }
 
 // Attach takes over the state table of a running vrrp process.
@@ -78,6 +80,10 @@ func (n *Notifier) Transition(t Transition) (current bool) {
 	if alreadyReported {
 		s.change.State, s.assumed, s.mark = t.State, false, t.Mark
 		n.progressed(s)
+		return true
+	}
+	if t.State == Deleted {
+		n.removed(s, &t)
 		return true
 	}
 	n.publish(s, t.Change)
@@ -156,6 +162,7 @@ func (n *Notifier) Reconcile(states []Transition) {
 		// A vrrp process that has just started has no instances yet.
 		return !present[o] && !s.assumed && s.waiting == nil && len(s.runs) == 0
 	})
+	maps.DeleteFunc(n.hooks, func(o Object, h Hooks) bool { return h.retired && n.sequences[o] == nil })
 	n.watchLeases()
 }
 
@@ -215,10 +222,7 @@ func (n *Notifier) demote(list []*sequence, reason string) {
 	})
 	for _, s := range list {
 		hooks := n.hooks[s.object]
-		c := Change{Kind: s.object.Kind, Name: s.object.Name, State: Backup, Priority: s.change.Priority}
-		if hooks.Backup == nil && hooks.Fault != nil {
-			c.State = Fault
-		}
+		c := Change{Kind: s.object.Kind, Name: s.object.Name, State: hooks.demoted(), Priority: s.change.Priority}
 		n.publish(s, c)
 		n.enter(s, c, hooks.invocations(c), s.mark, true)
 		s.assumed = true
