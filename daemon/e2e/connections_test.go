@@ -3,6 +3,7 @@ package e2e
 import (
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -260,4 +261,30 @@ func TestConnectionsEndInACloud(t *testing.T) {
 	}
 	c.assign("n3")
 	clients.areReset()
+}
+
+// A backup takes over while it is cut off, and is reconnected just before it would repeat its notice.
+// The holder has served the clients throughout.
+func TestReturningBackupResetsNothing(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t, fleetOptions{conf: withEndConnections("use_vmac")})
+	n1, n2 := f.node(1), f.node(2)
+	var server echoServer
+	f.echo(n1.Host, "tcp", ":4000", &server)
+	f.startAll()
+	clients := f.waiters(f.hostNamed("client"), fleetVIP+":4000", 5)
+	f.shares(n1, fleetName, 5, "n2", "n3")
+	cut, err := f.DropAll(deadline(t, waitTimeout), slices.Concat(lab.Between("n2", "n1"), lab.Between("n2", "n3"), lab.Between("n2", "client"))...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	f.holds(fleetVIP, "n1", "n2")
+	f.pass(700 * time.Millisecond)
+	f.undo(cut)
+	f.holds(fleetVIP, "n1")
+	f.pass(time.Second)
+	clients.work()
+	if c, _ := f.instance(n2.Host, fleetName).Connections.On("n2"); c.Notified > 0 {
+		t.Errorf("n2 notified %d clients of the working holder", c.Notified)
+	}
 }

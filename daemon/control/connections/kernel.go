@@ -209,7 +209,11 @@ func (s *Service) notify(n ledger.Notify) {
 		s.update(func() { s.ledger.Postpone(s.now(), n) })
 		return
 	}
-	sent, err := tickle(a.zoned, n.Conns)
+	conns := s.cleared(a, i, n)
+	if len(conns) == 0 {
+		return
+	}
+	sent, err := tickle(a.zoned, conns)
 
 	s.mu.Lock()
 	defer s.mu.Unlock()

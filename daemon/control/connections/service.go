@@ -24,6 +24,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/settings"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/netif"
+	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
 // flushTimeout is how long a stop waits for the last lists to reach the other nodes.
@@ -57,6 +58,7 @@ type Service struct {
 	running   bool
 	stopping  bool
 	master    map[string]time.Time // since when each instance has been MASTER, with or without the keyword
+	resigned  map[string]bool      // the masters that took over from a holder that had resigned
 	instances map[string]*instance
 	addresses map[ledger.Address]*address // also those that a reload removed, while the ledger has them
 	listErr   error                       // of the last poll
@@ -74,6 +76,11 @@ type instance struct {
 	aloneAt   time.Duration // when gossip last showed no backup
 	silenced  bool          // the gate drops all traffic of its addresses, which stay on the host
 
+	// From the last snapshot; see situation.
+	source       netip.Addr
+	unprobed     bool
+	downInterval time.Duration
+
 	closed, notified uint64 // since startup
 	notifyErr        error  // set if the last Notify sent nothing
 	unreported       int    // notified clients that no event has counted yet
@@ -89,6 +96,8 @@ type address struct {
 	// looked up again if relocate is set.
 	zoned    netif.ZonedAddr
 	relocate bool
+
+	clearance *clearance // of the last takeover that needed one; it belongs to run
 }
 
 // New returns a Service without instances.
@@ -96,7 +105,7 @@ func New(h host.Host, opt Settings) *Service {
 	s := &Service{
 		host: h, opt: opt, started: time.Now(),
 		wake: make(chan struct{}, 1), lost: make(chan struct{}, 1), drained: make(chan struct{}, 1),
-		master: map[string]time.Time{}, addresses: map[ledger.Address]*address{},
+		master: map[string]time.Time{}, resigned: map[string]bool{}, addresses: map[ledger.Address]*address{},
 	}
 	s.ledger = ledger.New(uint64(s.started.UnixNano()))
 	s.ctx, s.cancel = context.WithCancel(context.Background())
@@ -166,7 +175,7 @@ func (s *Service) Changed(state *ipc.State) {
 	if state.Kind == ipc.Instance {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.setMaster(state.Name, state.To == ipc.Master, time.Now())
+		s.setMaster(state.Name, state.To == ipc.Master, time.Now(), state.Cause.Code)
 	}
 }
 
@@ -175,9 +184,10 @@ func (s *Service) Observe(snap *ipc.Snapshot) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for x := range xslices.Refs(snap.Instances) {
-		s.setMaster(x.Name, x.IsMaster(), time.Now().Add(x.Since.Sub(snap.At)))
+		s.setMaster(x.Name, x.IsMaster(), time.Now().Add(x.Since.Sub(snap.At)), x.Cause.Code)
 		if i := s.instances[x.Name]; i != nil {
 			i.silenced = i.Delivered && x.Silent
+			i.source, i.unprobed, i.downInterval = x.SourceAddr(), x.Unasked, time.Duration(x.DownMS)*time.Millisecond
 			if hearsMaster(x, snap.At.Sub(i.lostAt)) {
 				s.succeeded(i)
 			}
@@ -185,14 +195,15 @@ func (s *Service) Observe(snap *ipc.Snapshot) {
 	}
 }
 
-func (s *Service) setMaster(name string, master bool, since time.Time) {
+func (s *Service) setMaster(name string, master bool, since time.Time, cause reasoncode.Code) {
 	if _, was := s.master[name]; was == master {
 		return
 	}
 	if master {
-		s.master[name] = since
+		s.master[name], s.resigned[name] = since, cause == reasoncode.MasterResigned
 	} else {
 		delete(s.master, name)
+		delete(s.resigned, name)
 	}
 	if i := s.instances[name]; i != nil {
 		for _, a := range i.addresses {

@@ -56,7 +56,7 @@ type Poll struct{ Addresses []Address }
 type Close struct{ Addresses []Address }
 
 // Notify asks to send the ACK segments for connections. Call Postpone if the clients cannot reach
-// the address on this node yet.
+// the address on this node yet, and Withhold if only some may be notified.
 type Notify struct {
 	Address Address
 	Conns   []Conn

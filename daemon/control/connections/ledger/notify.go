@@ -49,9 +49,18 @@ func (l *Ledger) enqueue(now time.Duration, a Address, conns iter.Seq[Conn]) {
 		}
 	}
 	for part := range slices.Chunk(fresh, batchSize) {
-		n.rounds[0] = append(n.rounds[0], batch{now, part})
+		n.schedule(batch{now, part})
 		l.notices[a] = n
 	}
+}
+
+// schedule adds a batch to the first round.
+func (n *notices) schedule(b batch) {
+	at := len(n.rounds[0])
+	for at > 0 && n.rounds[0][at-1].due > b.due {
+		at--
+	}
+	n.rounds[0] = slices.Insert(n.rounds[0], at, b)
 }
 
 func (n *notices) dueAt(round int) time.Duration {
@@ -123,4 +132,18 @@ func (l *Ledger) Postpone(now time.Duration, last Notify) {
 	n.wait = min(max(2*n.wait, minRetry), maxPostpone)
 	n.notBefore = now + n.wait
 	l.nextNotify -= time.Duration(len(last.Conns)) * notifyGap
+}
+
+// Withhold corrects the last Notify, of which only the connections in sent are notified. Those in
+// withheld get another first round after wait, and the others none. Later rounds are not retried.
+func (l *Ledger) Withhold(now time.Duration, last Notify, sent, withheld []Conn, wait time.Duration) {
+	n := l.notices[last.Address]
+	if n == nil || last.Round > 0 || len(n.rounds[1]) == 0 || len(sent) == len(last.Conns) {
+		return
+	}
+	n.rounds[1][len(n.rounds[1])-1].conns = sent
+	if len(withheld) > 0 {
+		n.schedule(batch{now + wait, withheld})
+	}
+	l.nextNotify -= time.Duration(len(last.Conns)-len(sent)) * notifyGap
 }

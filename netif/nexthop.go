@@ -1,0 +1,185 @@
+package netif
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+)
+
+// Hop is an address on the LAN of an interface. The zero Hop stands for one that cannot be probed.
+type Hop struct {
+	Dev  string // never a virtual interface, whose MAC address all holders share
+	Addr netip.Addr
+}
+
+// Hops finds the neighbours through which hosts are reached. It caches the interfaces, so keep it
+// only briefly.
+type Hops map[int]string
+
+// To returns the neighbour that gets the packets from a local address to a remote one. It is zero if
+// there is no route, or none that uses ARP or neighbour discovery.
+func (h Hops) To(from ZonedAddr, remote netip.Addr) Hop {
+	routes, err := netlink.RouteGetWithOptions(remote.AsSlice(), &netlink.RouteGetOptions{OifIndex: from.Zone, SrcAddr: from.IP.AsSlice()})
+	if err != nil || len(routes) == 0 || routes[0].Type != unix.RTN_UNICAST || routes[0].Via != nil {
+		return Hop{}
+	}
+	if gateway, routed := netip.AddrFromSlice(routes[0].Gw); routed {
+		remote = gateway.Unmap()
+	}
+	return h.on(routes[0].LinkIndex, remote)
+}
+
+// On returns an address on the LAN of the named interface.
+func (h Hops) On(dev string, a netip.Addr) Hop {
+	link, err := netlink.LinkByName(dev)
+	if err != nil {
+		return Hop{}
+	}
+	return h.on(link.Attrs().Index, a)
+}
+
+func (h Hops) on(index int, a netip.Addr) Hop {
+	if _, known := h[index]; !known {
+		h[index] = probedFrom(index)
+	}
+	if h[index] == "" {
+		return Hop{}
+	}
+	return Hop{h[index], a.WithZone("")}
+}
+
+// probedFrom returns the interface from which to probe the LAN of another, or "" if there is none.
+func probedFrom(index int) string {
+	link, err := netlink.LinkByIndex(index)
+	if err == nil && isStacked(link) {
+		link, err = netlink.LinkByIndex(link.Attrs().ParentIndex)
+	}
+	if err != nil || link.Attrs().EncapType != "ether" || link.Attrs().RawFlags&unix.IFF_NOARP != 0 {
+		return ""
+	}
+	return link.Attrs().Name
+}
+
+// isStacked reports whether a link is a macvlan or ipvlan whose parent is in this namespace.
+func isStacked(link netlink.Link) bool {
+	return (link.Type() == "macvlan" || link.Type() == "ipvlan") && link.Attrs().NetNsID < 0
+}
+
+// HopProbe is one round of probes, which changes no host's entry for a virtual address.
+type HopProbe struct {
+	Hops []Hop
+	// Held is an address of this host that is probed last, to find another holder. Zero omits it.
+	Held Hop
+	// Own is the host's address. It is the sender for the IPv4 hops in its network, and 0.0.0.0 for
+	// the others.
+	Own     netip.Addr
+	Timeout time.Duration // how long to wait for the hops
+}
+
+// heldWait is how much longer than the hops another holder may take to reply.
+const heldWait = 5 * time.Millisecond
+
+// Run sends the probes, and returns the hops that have replied. They include Held if another host
+// has that address too.
+func (q *HopProbe) Run() (replied map[Hop]bool, err error) {
+	probers := map[string]*Prober{}
+	defer func() {
+		for _, p := range probers {
+			go p.Close() // closing a packet socket is slow
+		}
+	}()
+	networks := map[string]netip.Prefix{}
+	for _, h := range append(slices.Clone(q.Hops), q.Held) {
+		if h == (Hop{}) {
+			continue
+		}
+		if probers[h.Dev] == nil {
+			p, err := NewProber(h.Dev, h.Addr.Is6())
+			if err != nil {
+				return nil, err
+			}
+			probers[h.Dev], networks[h.Dev] = p, networkOf(h.Dev, q.Own)
+		}
+		var source netip.Addr
+		if h != q.Held && networks[h.Dev].Contains(h.Addr) {
+			source = q.Own
+		}
+		if err := probers[h.Dev].ProbeFrom(source, h.Addr); err != nil {
+			return nil, err
+		}
+	}
+	return q.collect(probers)
+}
+
+func (q *HopProbe) collect(probers map[string]*Prober) (map[Hop]bool, error) {
+	replied, holders := map[Hop]bool{}, map[MAC]bool{}
+	drain := func() (err error) {
+		for dev, p := range probers {
+			err = errors.Join(err, p.Drain(func(s Seen) {
+				switch h := (Hop{dev, s.Sender}); {
+				case !s.IsReply || !s.ToMe:
+				case h == q.Held:
+					holders[s.MAC] = true
+				default:
+					replied[h] = true
+				}
+			}))
+		}
+		return err
+	}
+	poll := func(wait time.Duration, done func() bool) error {
+		for end := time.Now().Add(wait); !done() && time.Now().Before(end); {
+			time.Sleep(time.Millisecond / 2)
+			if err := drain(); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	err := poll(q.Timeout, func() bool { return !slices.ContainsFunc(q.Hops, func(h Hop) bool { return !replied[h] }) })
+	if err == nil && q.Held != (Hop{}) {
+		err = poll(heldWait, func() bool { return false })
+	}
+	if err == nil && len(holders) > 0 {
+		err = dropOwn(holders)
+		replied[q.Held] = len(holders) > 0
+	}
+	return replied, err
+}
+
+// dropOwn removes the MAC addresses of this host, which replies through a second card on the LAN. It
+// keeps those of virtual interfaces, which another holder has too.
+func dropOwn(macs map[MAC]bool) error {
+	links, err := complete(netlink.LinkList)
+	if err != nil {
+		return fmt.Errorf("listing interfaces: %w", err)
+	}
+	for _, l := range links {
+		if own := l.Attrs().HardwareAddr; len(own) == len(MAC{}) && !isStacked(l) {
+			delete(macs, MAC(own))
+		}
+	}
+	return nil
+}
+
+// networkOf returns the network of an interface's address, or the zero Prefix if it has no such
+// address.
+func networkOf(dev string, own netip.Addr) netip.Prefix {
+	link, err := net.InterfaceByName(dev)
+	if err != nil || !own.Is4() {
+		return netip.Prefix{}
+	}
+	addresses, _ := link.Addrs() // without them, the probes come from 0.0.0.0
+	for _, a := range addresses {
+		if p, err := netip.ParsePrefix(a.String()); err == nil && p.Addr() == own {
+			return p
+		}
+	}
+	return netip.Prefix{}
+}
