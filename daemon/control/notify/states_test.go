@@ -252,3 +252,27 @@ func TestFailedScriptIsReportedUntilTheNextTransition(t *testing.T) {
 		t.Errorf("the problem %q remains", got)
 	}
 }
+
+func TestRemovedObjectIsDemotedAndForgotten(t *testing.T) {
+	d := newDatabase(t)
+	db := filepath.Join(d.dir, "db")
+	apply := func(hooks map[Object]Hooks) {
+		if err := d.n.Apply(Config{Hooks: hooks}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, c := range []struct {
+		leased bool
+		want   []string
+	}{{true, []string{"start BACKUP", "end BACKUP"}}, {false, nil}} {
+		apply(map[Object]Hooks{{ipc.Instance, "db"}: {Backup: resolve(t, db+" x x BACKUP"), Leased: c.leased}})
+		d.enter(Master)
+		apply(nil)
+		d.enter(Deleted)
+		d.ran(c.want...)
+		d.n.Reconcile(nil)
+		if len(d.n.hooks) > 0 {
+			t.Errorf("the hooks of a removed object are kept: %v", d.n.hooks)
+		}
+	}
+}
