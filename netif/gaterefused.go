@@ -31,7 +31,7 @@ func refusedFor(err error, r rights) error {
 	case r.namespaced:
 		return errors.New("a process in a user namespace cannot load BPF programs")
 	case !r.capable:
-		return &GateRefused{"this process has no CAP_BPF", "grant it to the container with --cap-add BPF, or to the service"}
+		return &GateRefused{"this process has no CAP_BPF", "grant it to the container with --cap-add BPF --cap-add SYS_ADMIN, or to the service"}
 	case r.filtered:
 		return &GateRefused{"the seccomp profile denies bpf() despite CAP_BPF", "use podman 5.2 or Docker 23.0 or later, or pass --security-opt seccomp=unconfined"}
 	}

@@ -21,6 +21,8 @@ type GatePlaces struct {
 type GateFault struct {
 	Index  int    `json:"Index"`
 	Before string `json:"Before,omitempty"`
+	// NeedsTCX means that Before is a tcx program, which a gate made of tc filters cannot precede.
+	NeedsTCX bool `json:"NeedsTCX,omitempty"`
 }
 
 // GateWatch checks whether other programs have removed a gate or run ahead of it. This takes a
@@ -42,8 +44,14 @@ func (w *GateWatch) Look(at GatePlaces) ([]GateFault, error) {
 				break
 			}
 			errs = append(errs, err)
+			if err == nil && !missing && !at.TCX {
+				if program := w.foreignTCX(index, side); program != "" {
+					faults = append(faults, GateFault{Index: index, Before: program, NeedsTCX: true})
+					break
+				}
+			}
 			if err == nil && (missing || before != "") {
-				faults = append(faults, GateFault{index, before})
+				faults = append(faults, GateFault{Index: index, Before: before})
 				break
 			}
 		}
@@ -89,6 +97,21 @@ func (w *GateWatch) name(number ebpf.ProgramID) (string, error) {
 	}
 	w.names[number] = name
 	return name, nil
+}
+
+// foreignTCX describes the first tcx program that is not known to be a gate, or returns "". It runs
+// before all filters, and its verdict may skip them. Listing the programs needs only CAP_NET_ADMIN.
+func (w *GateWatch) foreignTCX(index, side int) string {
+	list, _ := tcxPrograms(index, side) // this fails before Linux 6.6, which has no tcx
+	for _, number := range list {
+		switch name, err := w.name(number); {
+		case err != nil:
+			return fmt.Sprintf("the tcx program %d", number)
+		case name != "" && !isOtherGate(name):
+			return fmt.Sprintf("the tcx program %q (%d)", name, number)
+		}
+	}
+	return ""
 }
 
 func (w *GateWatch) beforeFilter(id uint16, index, side int) (before string, missing bool, err error) {

@@ -65,7 +65,7 @@ mount --bind /etc/keepalived etc/keepalived
 drop=
 for n in $(seq 0 "$(cat /proc/sys/kernel/cap_last_cap)"); do
 	name=$(capsh --decode="$(printf %x $((1 << n)))")
-	case ,cap_net_admin,cap_net_raw,cap_bpf, in
+	case ,cap_net_admin,cap_net_raw,cap_bpf,cap_sys_admin, in
 	*,"${name#*=}",*) ;;
 	*) drop=$drop,${name#*=} ;;
 	esac
@@ -75,9 +75,16 @@ exec capsh --chroot="$1" --drop="${drop#,}" --shell=/usr/bin/keepmesh -- run
 	p, err := h.Start(lab.Cmd{Argv: []string{"/run/contain", dir + "/root"}})
 	w.started(h, p, err)
 	w.holds("10.9.0.100", "n1")
-	w.eventually("the gate", func() bool {
-		return strings.Contains(w.run(h, "tc", "filter", "show", "dev", "eth0", "ingress").Stdout, "keepmesh-gate")
+	client := w.host("client", "eth0", "10.9.0.200/24")
+	answers := func() int { code, _ := w.code(client, "ping", "-n", "-c1", "-W1", "10.9.0.100"); return code }
+	w.eventually("the address to answer", func() bool {
+		return answers() == 0
 	}, p.Output)
+	w.frozen(h, p, func() {
+		if answers() == 0 {
+			t.Error("the address of the frozen daemon answers")
+		}
+	})
 	w.stop(p)
 	w.holds("10.9.0.100")
 }
@@ -98,4 +105,30 @@ func TestStatusNamesAGateThatIsMissing(t *testing.T) {
 		_, whole := w.code(h, binary, "status")
 		return code == 0 && strings.Contains(whole, "no CAP_BPF") && strings.Contains(whole, "--cap-add") && !strings.Contains(out+whole, "MEMLOCK")
 	}, func() string { _, out := w.code(h, binary, "status"); return out })
+}
+
+// Without CAP_SYS_ADMIN the gate is a tc filter, which a tcx program bypasses. Status reports that.
+func TestStatusNamesAGateBehindATCXProgram(t *testing.T) {
+	t.Parallel()
+	lab.Require(t, lab.Root)
+	w := newWorld(t)
+	h := w.host("n1", "eth0", "10.9.0.1/24")
+	w.write(h, "/etc/keepalived/keepalived.conf", 0o644, quick("VI_1", 51, 100, "", "10.9.0.100/24"))
+	p, err := h.Start(lab.Cmd{Argv: []string{"capsh", "--drop=cap_sys_admin", "--", "-c", "exec " + binary + " run"}})
+	w.started(h, p, err)
+	w.holds("10.9.0.100", "n1")
+	var out string
+	checks := func(healthy bool) func() bool {
+		return func() bool {
+			code, _ := w.code(h, binary, "status", "--check")
+			_, out = w.code(h, binary, "status")
+			return (code == 0) == healthy
+		}
+	}
+	w.eventually("a healthy status", checks(true), func() string { return out })
+	w.harmGate(h, true)
+	w.eventually("the alarm", checks(false), func() string { return out })
+	if !strings.Contains(out, "not fenced") || !strings.Contains(out, "SYS_ADMIN") {
+		t.Errorf("status does not name the problem and its fix:\n%s", out)
+	}
 }

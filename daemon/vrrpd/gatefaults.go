@@ -90,14 +90,20 @@ func (g *gates) repair(faults []netif.GateFault, links map[int]*netif.Link) {
 			continue // the interface is gone, or no longer needs the gate
 		}
 		text := fmt.Sprintf("another program removed the gate from %s, restoring it; until then a frozen daemon would keep answering there", l.Name)
-		if f.Before != "" {
+		switch {
+		case f.NeedsTCX:
+			text = fmt.Sprintf("this node is not fenced: %s runs before the gate on %s and can bypass it, so a frozen daemon would keep answering. "+
+				"Grant CAP_SYS_ADMIN to the container (--cap-add SYS_ADMIN) or the service, so that the gate can run first", f.Before, l.Name)
+		case f.Before != "":
 			text = fmt.Sprintf("%s runs before the gate on %s: a frozen daemon keeps answering what it accepts", f.Before, l.Name)
 		}
 		g.faults = append(g.faults, text)
-		g.backoff.attempt(speaker.Now, "The gate on "+l.Name, func() {
-			g.doubted = append(g.doubted, f.Index)
-			g.misplaced, g.stale = true, true
-		})
+		if !f.NeedsTCX {
+			g.backoff.attempt(speaker.Now, "The gate on "+l.Name, func() {
+				g.doubted = append(g.doubted, f.Index)
+				g.misplaced, g.stale = true, true
+			})
+		}
 		if at, ok := g.reportedAt[text]; ok && now.Sub(at) < gateFaultRepeat {
 			continue
 		}
@@ -108,5 +114,4 @@ func (g *gates) repair(faults []netif.GateFault, links map[int]*netif.Link) {
 		g.log.Warn(text)
 		g.event(reasoncode.GateFailed, "", text)
 	}
-
 }

@@ -14,7 +14,8 @@ spec:
       securityContext:
         capabilities:
           drop: [ALL]
-          add: [NET_ADMIN, NET_RAW, BPF, SYS_NICE, IPC_LOCK]
+          # SYS_ADMIN lets the gate run before the tcx programs of a network plugin such as Cilium.
+          add: [NET_ADMIN, NET_RAW, BPF, SYS_ADMIN, SYS_NICE, IPC_LOCK]
       volumeMounts:
         - {name: configuration, mountPath: /etc/keepalived, readOnly: true}
   volumes:
