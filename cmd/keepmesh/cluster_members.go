@@ -109,11 +109,12 @@ func confirmReset(cmd *cobra.Command, c *client.Client) error {
 			continue
 		}
 		holds = true
+		vips := i.Addresses()
 		if i.Failover != nil && i.Failover.Successor != "" {
 			fmt.Fprintf(cmd.OutOrStdout(), "%s fails over to %s\n", i.Name, i.Failover.Successor)
-			continue
+			vips = i.LostAtFailover(&s)
 		}
-		for _, vip := range i.Addresses() {
+		for _, vip := range vips {
 			lost = append(lost, vip+" ("+i.Name+")")
 		}
 	}

@@ -203,6 +203,9 @@ func TestAdvisedCommandsHelp(t *testing.T) {
 		if x.fix != nil {
 			x.fix(f)
 		}
+		if x.about == status.OfNumber { // any node that hears the other cluster
+			x.at = int(alarm.TryOn[1] - '0')
+		}
 		at, command := m, alarm.Try
 		if x.at > 0 {
 			at = f.node(x.at)

@@ -31,6 +31,16 @@ func TestCommandsAskBeforeDroppingAnAddress(t *testing.T) {
 		f.mustCLI(n2, "config", "detach")
 		f.holds(second, "n1")
 	})
+	f.step("moves to a node that lacks an address", func(t *testing.T, f *fleet) {
+		for _, command := range []string{"failover VI_1 --to n2", "maintenance on n1", "drill VI_1 --way killed"} {
+			if code, text := f.cli(n3, strings.Fields(command)...); code != 1 || !strings.Contains(text, "configuration lacks "+second) {
+				t.Fatalf("%s exits with %d:\n%s", command, code, text)
+			}
+		}
+		if _, text := f.cli(n2, "failover", fleetName, "--dry-run"); !strings.Contains(text, "n3") {
+			t.Errorf("failover does not choose the node with all addresses:\n%s", text)
+		}
+	})
 	f.step("release on the wrong node", func(t *testing.T, f *fleet) {
 		f.refusesToLose(n3, second, "config", "release")
 		if code, text := f.typed(n3, "", "keepmesh config release", "n\n"); code != 1 || !strings.Contains(text, "[y/N]") {

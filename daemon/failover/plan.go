@@ -60,7 +60,7 @@ func refuse(try, format string, args ...any) error {
 
 // New plans to move the instance, address or sync group named by what. If to is empty, the next
 // node in the order of succession is the target. force accepts a target whose trackers lower its
-// priority.
+// priority, or that lacks an address.
 func New(s *status.Status, what, to string, force bool) (Plan, error) {
 	list, moves, err := choose(s, what, to, force)
 	if err != nil {
@@ -83,8 +83,22 @@ func New(s *status.Status, what, to string, force bool) (Plan, error) {
 // Followed returns nil if some member would take over the named instance, address or sync group
 // when its holder fails. Otherwise the error says why none would.
 func Followed(s *status.Status, what string) error {
-	_, _, err := choose(s, what, "", false)
+	list, _, err := choose(s, what, "", false)
+	for _, i := range list {
+		// The election picks the successor by priority, even if another node is fit.
+		if lost := i.LostAtFailover(s); len(lost) > 0 {
+			return refuse("give all nodes the same addresses", "%s would take over %s, but its configuration lacks %s", i.Failover.Successor, i.Name, someOf(lost))
+		}
+	}
 	return err
+}
+
+// someOf names the first of the addresses, and counts the others.
+func someOf(addresses []string) string {
+	if len(addresses) == 1 {
+		return addresses[0]
+	}
+	return fmt.Sprintf("%s and %d more", addresses[0], len(addresses)-1)
 }
 
 // choose returns the instances to move, and their moves without the amounts.
@@ -219,6 +233,8 @@ func obstacleFor(s *status.Status, i *status.Instance, node string, force bool) 
 		return &obstacle{text: "verdict: " + veto.InWords(p.Verdict)}
 	case force:
 		return nil
+	case len(p.Lacks) > 0:
+		return &obstacle{text: "its configuration lacks " + someOf(p.Lacks), forceable: true}
 	}
 	for _, t := range p.Terms {
 		if t.Amount < 0 {

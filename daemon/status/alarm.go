@@ -90,8 +90,11 @@ func (c *alarmList) add(kind string, severity Severity, instance, format string,
 // daemonDown adds an alarm about the daemon of a node, whose service is to be inspected there.
 func (c *alarmList) daemonDown(severity Severity, node, format string, args ...any) {
 	c.add(OfDaemon, severity, "", format, args...)
-	(*c)[len(*c)-1].TryOn = node
+	c.runOn(node)
 }
+
+// runOn names the node on which to run the command of the last alarm.
+func (c *alarmList) runOn(node string) { (*c)[len(*c)-1].TryOn = node }
 
 func alarms(s *Status, in *Input, routers []*router) []Alarm {
 	out := alarmList{}

@@ -245,9 +245,11 @@ func (r *router) assemble(in *Input) Instance {
 	for n, v := range r.succession() {
 		if v.node == &in.Self {
 			out.Place, out.NoLease, out.Unfit = n+1, in.withoutLease(v), v.unfit()
+			out.Lacks = r.lackedBy(v)
 		} else {
 			p := r.peer(own, v, in.Now)
 			p.NoLease, p.Unfit = in.withoutLease(v), v.unfit()
+			p.Lacks = r.lackedBy(v)
 			out.Peers = append(out.Peers, p)
 		}
 		for _, a := range v.inst.VIPs {
@@ -257,6 +259,33 @@ func (r *router) assemble(in *Input) Instance {
 		}
 	}
 	return out
+}
+
+// lackedBy returns the holder's addresses that would be lost if the node of v took over.
+func (r *router) lackedBy(v *view) []string {
+	if r.first == nil || !r.first.node.trusted() || !v.node.trusted() {
+		return nil
+	}
+	held, own := r.first.inst, v.inst
+	if slices.Equal(held.VIPs, own.VIPs) && slices.Equal(held.Excluded, own.Excluded) {
+		return nil
+	}
+	has := map[string]bool{}
+	for _, a := range slices.Concat(own.VIPs, own.Excluded) {
+		has[bareAddress(a)] = true
+	}
+	return slices.DeleteFunc(bareAddresses(slices.Concat(held.VIPs, held.Excluded)), func(a string) bool { return has[a] })
+}
+
+// LostAtFailover returns the addresses that the successor lacks, so that they would be lost if the
+// holder failed now.
+func (i *Instance) LostAtFailover(s *Status) []string {
+	for _, p := range i.Places(s) {
+		if i.Failover != nil && p.Node == i.Failover.Successor {
+			return p.Lacks
+		}
+	}
+	return nil
 }
 
 // unfit returns why the cloud provider cannot move the addresses to that node, or "".

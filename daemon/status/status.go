@@ -165,6 +165,7 @@ type Peer struct {
 	Late     bool      `json:"late,omitempty"`     // the node missed the deadline, but gossip still hears it
 	NoLease  string    `json:"no_lease,omitempty"` // why the voters would not grant it a lease
 	Unfit    string    `json:"unfit,omitempty"`    // why the cloud provider cannot move the addresses to it
+	Lacks    []string  `json:"lacks,omitempty"`    // the holder's addresses that its instance does not have
 }
 
 // The values of Instance.Held.
@@ -196,6 +197,7 @@ type Instance struct {
 	VIPs              []string  `json:"vips"` // the holder's or, without a holder, the queried node's
 	// configured on some nodes, but missing from VIPs
 	OtherVIPs []string `json:"other_vips,omitempty"`
+	Lacks     []string `json:"lacks,omitempty"` // the holder's addresses that the queried node's instance does not have
 	// move with the VIPs, but are not advertised
 	ExcludedVIPs []string `json:"excluded_vips,omitempty"`
 	// Place is the queried node's position in the order of succession, starting at 1; 0 if it lacks

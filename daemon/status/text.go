@@ -258,7 +258,7 @@ func (i *Instance) Places(s *Status) []Peer {
 	}
 	own := Peer{
 		Node: s.Node, State: i.State, Priority: i.Priority, EffectivePriority: i.EffectivePriority, Reason: i.Reason,
-		Verdict: i.Fencing.Verdict, Terms: i.Terms, DownMS: i.DownMS, Patience: i.Patience, AsOf: s.AsOf, Live: true, NoLease: i.NoLease, Unfit: i.Unfit,
+		Verdict: i.Fencing.Verdict, Terms: i.Terms, DownMS: i.DownMS, Patience: i.Patience, AsOf: s.AsOf, Live: true, NoLease: i.NoLease, Unfit: i.Unfit, Lacks: i.Lacks,
 	}
 	at := i.Place - 1
 	if at < 0 { // earlier releases do not report it

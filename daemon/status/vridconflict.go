@@ -9,12 +9,13 @@ import (
 // vrrp process reacts depends on whether it can tell the two clusters' adverts apart.
 func (c *alarmList) vridConflict(in *Input, r *router) {
 	var from, has []string
-	obeyed := ""
+	obeyed, hears := "", ""
 	for _, v := range r.views {
 		if !v.node.Live {
 			continue
 		}
 		for _, x := range v.inst.Strangers {
+			hears = v.node.Name
 			if !slices.Contains(from, x.Source) {
 				from = append(from, x.Source)
 			}
@@ -43,6 +44,7 @@ func (c *alarmList) vridConflict(in *Input, r *router) {
 	c.add(OfNumber, Warning, i.Name, "Another cluster uses virtual_router_id %d of %s on %s (%s, for %s). %s. Give %s its own "+
 		"virtual_router_id on all its nodes; %d is free%s",
 		i.VRID, i.Name, i.Interface, listed(from), strings.Join(has, ", "), effect, i.Name, freeVRID(in, r), also)
+	c.runOn(hears) // the command listens on the LANs of its own host
 }
 
 // freeVRID returns a VRID that no node knows to be in use, or 0. The search starts at the last byte

@@ -63,7 +63,13 @@ func (o *Operator) drill(ctx context.Context, want *client.Drill) (client.Drille
 	var also []string
 	for n := range s.Instances {
 		i := &s.Instances[n]
-		if i.Owner != first.From || i.Name == first.Instance {
+		if i.Owner != first.From {
+			continue
+		}
+		if err := failover.Followed(&s, i.Name); err != nil {
+			return out, fmt.Errorf("everything that %s holds would move: %w", first.From, err)
+		}
+		if i.Name == first.Instance {
 			continue
 		}
 		if _, err := failover.New(&s, i.Name, "", false); err != nil {
