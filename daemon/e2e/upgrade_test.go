@@ -35,7 +35,13 @@ func released(t *testing.T, name ...string) string {
 // Nodes are upgraded one by one in a running mesh under the policy quorum. Old and new nodes
 // interoperate, stored data survives, and the address has one holder.
 func TestUpgradeNodeByNode(t *testing.T) {
-	old := released(t)
+	t.Parallel()
+	t.Run("previous release", func(t *testing.T) { upgradeNodeByNode(t, released(t), "168h") })
+	t.Run("4c10602d", func(t *testing.T) { upgradeNodeByNode(t, released(t, "4c10602d"), "720h") })
+}
+
+// upgradeNodeByNode starts from the binary old, which issues an invitation for that long.
+func upgradeNodeByNode(t *testing.T, old, invitation string) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, mesh: func(_ int, text string) string {
 		return edit(t, text, "    data_dir", "    fencing {\n        policy quorum\n    }\n    data_dir")
@@ -51,7 +57,7 @@ func TestUpgradeNodeByNode(t *testing.T) {
 	}
 	const token = "0123456789abcdef-w"
 	f.write(f.node(1).Host, "/var/lib/keepmesh/api_tokens", 0o600, "write "+token+" script\n")
-	f.run(f.node(1).Host, old, "cluster", "invite", "--for", "720h", "--run-dir", lab.RunDir)
+	f.run(f.node(1).Host, old, "cluster", "invite", "--for", invitation, "--run-dir", lab.RunDir)
 	for n, m := range f.nodes {
 		f.stop(m.proc)
 		f.start(m)
