@@ -22,7 +22,8 @@ type Options struct {
 	// signal keepalived then get a warning. It needs Scripts.
 	OwnName bool
 
-	NodeID     string                   // matched against @id lines; default: the host name up to its first dot
+	Host       string                   // the host name; default: the kernel's current one
+	NodeID     string                   // matched against @id lines; default: Host up to its first dot
 	Others     []string                 // the other members' names, to detect ambiguous IDs
 	Interfaces func() ([]string, error) // lists the existing interfaces
 	// LinkKind says of an existing interface whether it is a "private macvlan" or an "l2 ipvlan",
@@ -47,6 +48,15 @@ type Options struct {
 	// file. Whatever its PushedCommands forbids is left out and reported as KindPushRefused. Paths
 	// are checked on this machine's file system.
 	PushedTo *Mesh
+}
+
+// host returns the host name, or "" if it is unknown.
+func (o *Options) host() string {
+	if o.Host != "" {
+		return o.Host
+	}
+	name, _ := os.Hostname()
+	return name
 }
 
 // Load reads a configuration, fills in defaults and validates it. Problems are in file order. The
@@ -104,9 +114,7 @@ func parse(src Source, opt *Options, mesh bool) (*parser, *[]Problem, error) {
 		table = meshTable()
 	}
 	if opt.NodeID == "" {
-		if h, err := os.Hostname(); err == nil {
-			opt.NodeID, _, _ = strings.Cut(h, ".")
-		}
+		opt.NodeID = shortName(opt.host())
 	}
 	if opt.Env == nil {
 		opt.Env = os.Getenv

@@ -108,6 +108,11 @@ func meshTable() *keywordTable {
 // read or has no mesh block.
 func LoadMesh(path string) (*Mesh, []Problem) { return loadMesh(File(path), Options{}) }
 
+// LoadMeshOn is LoadMesh for a host with the given name, which is the default of node_name.
+func LoadMeshOn(host, path string) (*Mesh, []Problem) {
+	return loadMesh(File(path), Options{Host: host})
+}
+
 func loadMesh(src Source, opt Options) (*Mesh, []Problem) {
 	p, problems, err := parse(src, &opt, true)
 	if err != nil {
@@ -300,7 +305,7 @@ func (d *decoder) finishMesh() {
 		}
 	}
 	if m.NodeName == "" && !m.Has("node_name") {
-		m.NodeName, _ = os.Hostname()
+		m.NodeName = d.opt.host()
 	}
 	need(!m.Has("cluster_name"), "cluster_name", "the same name on every node")
 	need(!m.Has("bind"), "bind", "the address of this node for mesh traffic")

@@ -110,6 +110,13 @@ func (e *Endpoint) Check(ctx context.Context, timeout time.Duration) checks.Resu
 	return e.get(conn, timeout).Result
 }
 
+// Addresses returns the cached addresses of the URL's host. No Check may be running.
+func (e *Endpoint) Addresses() []netip.Addr { return e.resolver.addrs }
+
+// SetAddresses fills the cache, which checks use until a lookup has succeeded. No Check may be
+// running.
+func (e *Endpoint) SetAddresses(addrs []netip.Addr) { e.resolver.addrs = addrs }
+
 // Close releases the Endpoint's file descriptor. No Check may be running.
 func (e *Endpoint) Close() {
 	if e.conn != nil {

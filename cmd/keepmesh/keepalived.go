@@ -15,7 +15,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/daemon/guardian"
 	"github.com/keepmesh/keepmesh/daemon/guardian/node"
 	"github.com/keepmesh/keepmesh/daemon/guardian/sdnotify"
 	"github.com/keepmesh/keepmesh/daemon/logsink"
@@ -265,13 +264,11 @@ func machine(nodeID string) config.Options {
 }
 
 func runDaemon(f *keepalivedFlags) int {
-	told, forget := guardian.Heed()
-	defer forget()
-	nameProcess("keepalived")
-	if err := restartable(&f.node.Surroundings); err != nil {
+	if err := restartable(&f.node); err != nil {
 		fmt.Fprintln(os.Stderr, "keepalived: "+err.Error())
 		return node.ExitFatal
 	}
+	nameProcess("keepalived")
 	inBackground := os.Getenv(backgroundVariable) != ""
 	if inBackground {
 		f.fromRoot()
@@ -286,7 +283,7 @@ func runDaemon(f *keepalivedFlags) int {
 	for _, x := range f.ignored {
 		log.Warn(x)
 	}
-	global := earlyGlobals(f.node.MeshFile, f.node.ConfigFile, f.node.NodeID)
+	global := startupGlobals(&f.node, f.node.MeshFile)
 	err = enterNamespace(cmp.Or(f.namespace, global.NetNamespace))
 	if err == nil {
 		err = f.pidFiles(global)
@@ -310,7 +307,7 @@ func runDaemon(f *keepalivedFlags) int {
 		_ = os.Chdir("/") // so that the caller's directory can be unmounted
 	}
 	log.Info("Starting Keepalived "+standsFor, "keepmesh", version, "config", f.node.ConfigFile)
-	if err := node.Run(told, f.node); err != nil {
+	if err := node.Run(f.node); err != nil {
 		log.Error("exiting: " + err.Error())
 		if !f.log.Console && !errors.Is(err, context.Canceled) {
 			fmt.Fprintln(os.Stderr, "keepmesh: "+err.Error())

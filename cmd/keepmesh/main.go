@@ -22,6 +22,9 @@ import (
 )
 
 func main() {
+	if os.Getenv(handover.Variable) != "" {
+		guardianSignals() // the daemon is running, so signals may arrive at any time
+	}
 	version = versionOf(version, debug.ReadBuildInfo)
 	os.Exit(dispatch(os.Args))
 }

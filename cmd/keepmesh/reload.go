@@ -60,13 +60,17 @@ func reloadCommand() *cobra.Command {
 // startTime is how long a newly started daemon may take to open its socket.
 const startTime = 5 * time.Second
 
-// reloadThere reloads the daemon in runDir. It waits for one that is still starting, which may have
-// read the file before the last change, and fails at once if none is running.
+// reloadThere reloads the daemon in runDir. It waits for one that is still starting or restarting,
+// which may have read the file before the last change, and fails at once if none is running.
 func reloadThere(ctx context.Context, runDir string) (client.Reloaded, error) {
 	c, end := client.New(runDir).Escaping(), time.Now().Add(startTime)
+	interrupted := false // by a restart, during which the run directory is free for a moment
 	for {
 		r, err := c.Reload(ctx)
-		if !errors.Is(err, client.ErrNoDaemon) || time.Now().After(end) || !node.Occupied(runDir) {
+		switch {
+		case errors.Is(err, client.ErrNoReply) && !interrupted && ctx.Err() == nil:
+			interrupted, end = true, time.Now().Add(startTime)
+		case !errors.Is(err, client.ErrNoDaemon), time.Now().After(end), !interrupted && !node.Occupied(runDir):
 			return r, err
 		}
 		time.Sleep(50 * time.Millisecond)

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -57,7 +59,7 @@ func restartCommand() *cobra.Command {
 		case !r.Seamless && !inJSON(cmd):
 			fmt.Fprintf(cmd.OutOrStdout(), "A seamless restart is not possible, because %s.\nStopping and starting instead, so the addresses move.\n", r.Reason)
 		}
-		return answer(cmd, r, awaitRestart(cmd.Context(), c), func(w io.Writer) {
+		return answer(cmd, r, awaitRestart(cmd.Context(), c, runDir(cmd)), func(w io.Writer) {
 			fmt.Fprintf(w, "Restarted %s: version %s (was %s).\n", r.Program, r.To, r.From)
 		})
 	}
@@ -68,12 +70,17 @@ func restartCommand() *cobra.Command {
 const restartTime = 3 * time.Minute
 
 // awaitRestart waits until a new control process replies, or the old one reports a failure.
-func awaitRestart(ctx context.Context, c *client.Client) error {
+func awaitRestart(ctx context.Context, c *client.Client, runDir string) error {
 	ctx, cancel := context.WithTimeout(ctx, restartTime)
 	defer cancel()
-	for {
+	for seen := time.Now(); ; {
+		if node.Occupied(runDir) {
+			seen = time.Now()
+		}
 		state, err := c.RestartState(ctx)
 		switch {
+		case errors.Is(err, client.ErrNoDaemon) && time.Since(seen) > startTime:
+			return fmt.Errorf("the daemon has stopped during the restart; see `journalctl -u %s`", ownUnit())
 		case errors.Is(err, client.ErrNoRestart): // a downgrade
 			return nil
 		case err == nil && state.Problem != "":
@@ -106,13 +113,30 @@ func trialMain() int {
 	return 0
 }
 
+// guardianSignals starts to catch the guardian's signals.
+var guardianSignals = sync.OnceValue(guardian.Heed)
+
+// startupGlobals is earlyGlobals for a starting daemon. After a restart they are in effect already,
+// and the files may have been edited.
+func startupGlobals(opt *node.Options, meshFile string) *config.Global {
+	if opt.Inherited != nil {
+		return &config.Global{}
+	}
+	return earlyGlobals(meshFile, opt.ConfigFile, opt.NodeID)
+}
+
 // restartable prepares the daemon for restarts, and takes the state of the one that has started this
 // process. Call it before the environment or the working directory changes.
-func restartable(s *guardian.Surroundings) (err error) {
+func restartable(s *node.Options) (err error) {
+	s.Signals = guardianSignals()
 	s.Origin = guardian.CurrentOrigin()
 	s.Origin.Set(namespaceVariable, "current") // the next guardian stays where this one will be
 	if s.Inherited, err = guardian.Inherited(); err != nil {
 		return err
+	}
+	s.Inherit()
+	if s.Inherited != nil && s.Inherited.Problem != "" {
+		nameProcess(filepath.Base(s.Origin.Program)) // it was executed as /proc/self/exe
 	}
 	if os.Getenv(backgroundVariable) != "" {
 		// The next guardian must not daemonize again, and has no parent to report to.

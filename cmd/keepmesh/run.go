@@ -7,7 +7,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/daemon/guardian"
 	"github.com/keepmesh/keepmesh/daemon/guardian/node"
 	"github.com/keepmesh/keepmesh/daemon/guardian/sdnotify"
 )
@@ -21,9 +20,7 @@ func runCommand() *cobra.Command {
 		Example: "  keepmesh run -f /etc/keepalived/keepalived.conf\n" +
 			"  keepmesh run -f keepalived.conf --mesh mesh.conf --run-dir /run/keepmesh-2",
 		RunE: func(*cobra.Command, []string) error {
-			told, forget := guardian.Heed()
-			defer forget()
-			if err := restartable(&opt.Surroundings); err != nil {
+			if err := restartable(&opt); err != nil {
 				return err
 			}
 			log.Console, log.Syslog = !foregroundSyslog, foregroundSyslog
@@ -33,7 +30,7 @@ func runCommand() *cobra.Command {
 			}
 			defer sink.Close()
 			opt.Log, opt.MaskedDumps, opt.Origin.FlushLog = sink.Logger(), true, sink.Flush
-			if err := enterNamespace(earlyGlobals(cmp.Or(opt.MeshFile, usualMesh()), opt.ConfigFile, opt.NodeID).NetNamespace); err != nil {
+			if err := enterNamespace(startupGlobals(&opt, cmp.Or(opt.MeshFile, usualMesh())).NetNamespace); err != nil {
 				return exitError{code: node.ExitFatal, text: err.Error()}
 			}
 			if opt.Manager, err = sdnotify.FromEnv(); err != nil {
@@ -52,7 +49,7 @@ func runCommand() *cobra.Command {
 				meshFile = "none"
 			}
 			opt.Log.Info("starting keepmesh", "version", version, "config", opt.ConfigFile, "mesh", meshFile)
-			if err := node.Run(told, opt); err != nil {
+			if err := node.Run(opt); err != nil {
 				return exitError{code: node.ExitCode(err), text: err.Error()}
 			}
 			return nil

@@ -173,6 +173,11 @@ func (c *Client) Status(ctx context.Context) (status.Status, error) {
 	return get[status.Status](ctx, c, "/v1/status", nil)
 }
 
+// Node returns the daemon's report about its own node, without querying other nodes.
+func (c *Client) Node(ctx context.Context) (status.Node, error) {
+	return get[status.Node](ctx, c, "/v1/node", nil)
+}
+
 // Routers returns the instances that the daemon knows from its configuration and its mesh.
 func (c *Client) Routers(ctx context.Context) ([]vrids.Known, error) {
 	return get[[]vrids.Known](ctx, c, "/v1/vrids", nil)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/control/push"
+	"github.com/keepmesh/keepmesh/daemon/facts"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/settings"
 	"github.com/keepmesh/keepmesh/daemon/status"
@@ -61,13 +62,14 @@ type parsedConfig struct {
 	umask  uint32 // the effective one, whatever the text says
 	// pushedTo restricts a pushed version, as it did when the guardian parsed it.
 	pushedTo *config.Mesh
+	names    facts.Record // iproute2's name files, as the guardian has read them
 	model    *config.Config
 }
 
 // get returns the model, or nil if the text can no longer be parsed. Only the loop may call it.
 func (r *parsedConfig) get() *config.Config {
 	if r.model == nil {
-		r.model, _ = config.Load(*r.bundle, config.Options{NodeID: r.node, Env: os.Getenv, Names: os.DirFS("/"), Detach: true, PushedTo: r.pushedTo})
+		r.model, _ = config.Load(*r.bundle, config.Options{NodeID: r.node, Env: os.Getenv, Names: facts.New(r.names).Names(), Detach: true, PushedTo: r.pushedTo})
 		if r.model != nil {
 			r.model.Global.Umask = &r.umask
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/control/api"
 	"github.com/keepmesh/keepmesh/daemon/control/lanmon"
+	"github.com/keepmesh/keepmesh/daemon/facts"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/mesh"
@@ -57,7 +58,10 @@ func (p *process) applyHTTPListen(o *offer) {
 	if p.listener == nil {
 		p.listener = p.api.Listen(cfg)
 	}
-	if err := p.listener.ReloadTLS(); err != nil {
+	files := facts.New(p.inherited.Resolved.HTTPTLS)
+	if err := p.listener.ReloadTLS(files.ReadFile); err == nil {
+		p.httpTLSFiles = files
+	} else {
 		p.log.Warn("http_tls cannot be used", "err", err)
 		p.alarms.Raise("http_tls", status.Alarm{
 			Severity: status.Warning, Kind: status.OfCertificate, At: time.Now(), Try: status.Try(status.AboutHTTPS),

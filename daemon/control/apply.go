@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"runtime"
 	"runtime/debug"
@@ -15,8 +16,10 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/mail"
 	"github.com/keepmesh/keepmesh/daemon/control/notify"
 	"github.com/keepmesh/keepmesh/daemon/control/track"
+	"github.com/keepmesh/keepmesh/daemon/facts"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/daemon/script"
 	"github.com/keepmesh/keepmesh/daemon/settings"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
@@ -26,6 +29,7 @@ type offer struct {
 	gen           int
 	cfg           settings.Control
 	parsed        *parsedConfig
+	facts         *facts.Set  // everything that is read from the host for cfg must go through it
 	socket        *api.Socket // only in the first offer
 	scripts       []track.ScriptConfig
 	brokenScripts []ipc.Tracker // cannot run; they count as failed, and status says why
@@ -33,6 +37,11 @@ type offer struct {
 	mail          mail.Config
 	clouds        []cloud.Instance
 	lvs           *balance.Plan // nil without load balancing
+}
+
+// resolve looks up a script of the offer.
+func (o *offer) resolve(c *settings.Command, log *slog.Logger) (*script.Command, error) {
+	return o.cfg.Resolve(c, o.facts, log)
 }
 
 // prepare is the first phase of a start or reload. The guardian commits gen if all processes have
@@ -45,11 +54,11 @@ func (p *process) prepare(gen int, file *os.File) (err error) {
 		runtime.SetDefaultGOMAXPROCS() // until the commit, since parsing keeps the garbage collector busy
 		debug.SetGCPercent(p.gcPercent)
 	}
-	o := &offer{gen: gen}
+	o := &offer{gen: gen, facts: facts.New(p.inherited.Resolved.Facts)}
 	if err := ipc.ReadMemfile(file, &o.cfg); err != nil {
 		return err
 	}
-	o.parsed = &parsedConfig{bundle: o.cfg.Effective(), node: o.cfg.NodeID, umask: o.cfg.Umask, pushedTo: o.cfg.InForce.PushedTo(o.cfg.Mesh)}
+	o.parsed = &parsedConfig{bundle: o.cfg.Effective(), node: o.cfg.NodeID, umask: o.cfg.Umask, names: o.cfg.Names, pushedTo: o.cfg.InForce.PushedTo(o.cfg.Mesh)}
 	if err := p.prepareServices(o); err != nil {
 		return err
 	}
@@ -92,12 +101,16 @@ func (p *process) commit(gen int) {
 	large := len(o.cfg.Bundle.Files) > 0 && len(o.cfg.Bundle.Files[0].Text) > largeConfigSize
 	p.activate(o)
 	p.applyServices(o)
+	reloadFollows := p.inherited.Resolved.Reload
 	p.inherited.files.Close()
-	p.inherited = legacy{}
+	p.inherited = bequest{}
 	limitThreads(p.lvs() != nil)
 	p.scheduleFreeMemory(large)
 	p.defects.Store(new(o.cfg.Defects))
 	p.sendGuardian(&ipc.Message{Committed: &ipc.Committed{Gen: gen}})
+	if reloadFollows {
+		p.requestReload(0)
+	}
 	if !first && p.cfg.SaveDir != "" {
 		go func() { // wait for a fresh snapshot first
 			p.nodeStatus(context.Background())
@@ -113,11 +126,14 @@ func (p *process) activate(o *offer) {
 		// Free the text: nothing needs it once it has been parsed.
 		o.cfg.Bundle, o.cfg.Altered, o.parsed.model.Bundle = config.Bundle{}, config.Bundle{}, config.Bundle{}
 	}
-	p.cfg = o.cfg
+	p.cfg, p.facts = o.cfg, o.facts
 	p.parsed = o.parsed
 	p.parsed.bundle = p.cfg.Effective()
 	p.stopTime.Store(int64(p.cfg.StopTime))
 	if o.cfg.Mesh == nil {
+		if o.cfg.Host != "" {
+			p.nodeName.Store(&o.cfg.Host)
+		}
 		return
 	}
 	p.nodeName.Store(&o.cfg.Mesh.NodeName)

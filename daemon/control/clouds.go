@@ -13,7 +13,7 @@ func (p *process) prepareClouds(o *offer) error {
 		i := cloud.Instance{Cloud: c}
 		if c.Program != nil {
 			var err error
-			if i.Command, err = o.cfg.Resolve(c.Program, p.log); err != nil {
+			if i.Command, err = o.resolve(c.Program, p.log); err != nil {
 				p.log.Error("cannot run the cloud provider's program, so addresses will not be moved", "instance", c.Instance, "err", err)
 			}
 		}

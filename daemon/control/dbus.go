@@ -32,7 +32,7 @@ func (p *process) applyDBus(*offer) {
 	}
 	p.dbus = dbus.Start(now, dbus.Actions{
 		PrintData: dump(ipc.DumpData, false), PrintStats: dump(ipc.DumpStats, false), PrintStatsClear: dump(ipc.DumpStats, true),
-		Reload: func() { p.jobs <- func() { p.sendGuardian(&ipc.Message{Reload: &ipc.Reload{}}) } },
+		Reload: func() { p.jobs <- func() { p.requestReload(0) } },
 		SendGarp: func(name string) {
 			p.jobs <- func() { p.sendVRRP(&ipc.Message{Announce: &ipc.Announce{Instance: name}}) }
 		},

@@ -13,8 +13,8 @@ import (
 // This file passes the state of the services to the next control process in `keepmesh restart`.
 // restart.go has the request that begins it.
 
-// legacy is what a control process leaves to its successor.
-type legacy struct {
+// bequest is what a control process leaves to its successor.
+type bequest struct {
 	handover.Control
 	files handover.Files
 }
@@ -35,8 +35,7 @@ func (p *process) inherit(name string, file *os.File) {
 	}
 }
 
-// settleTimeout is how long a handover waits for scripts that have started since the restart was
-// requested. The successor runs those of the current VRRP states again if they have not finished.
+// settleTimeout is how long a handover waits for the kernel's IPVS table, and for scripts to start.
 const settleTimeout = 2 * time.Second
 
 // beginHandOver lets the loop run until nothing is pending, and then ends it with handOver.
@@ -48,9 +47,6 @@ func (p *process) beginHandOver() {
 		case <-b.Settle():
 		case <-ctx.Done():
 		}
-	}
-	if err := p.notifier.Flush(ctx); err != nil {
-		p.log.Warn("restarting although notify scripts are still running")
 	}
 	// No script can be demoted until the next control process runs, so the leases must last.
 	if err := p.obtainLongLeases(p.ctx); err != nil {
@@ -68,16 +64,15 @@ func (p *process) handOver() error {
 		for range p.jobs { // the services may still be posting, but nothing must change any more
 		}
 	}()
-	left := &legacy{files: handover.Files{}}
+	left := &bequest{files: handover.Files{}}
 	var errs []error
 	for _, s := range slices.Backward(p.services) {
-		if s.handOver != nil {
-			errs = append(errs, s.handOver(left))
-		}
+		errs = append(errs, s.handOver(left))
 	}
+	left.Resolved = p.resolved()
 	ctx, cancel := context.WithTimeout(context.Background(), flushTimeout)
 	defer cancel()
-	_ = p.exec.Close(ctx) // checks and FIFO readers; the successor starts its own
+	_ = p.exec.Close(ctx) // checks; the successor starts its own
 	p.eventLog.Close()
 	if err := errors.Join(append(errs, left.files.SetState(&left.Control))...); err != nil {
 		return err
@@ -85,26 +80,52 @@ func (p *process) handOver() error {
 	return left.files.Send(p.guardian)
 }
 
-// ends is the handOver of a service that has only to end. It may block on a disk or the network.
-func (p *process) ends(name string, end func()) func(*legacy) error {
-	return func(*legacy) error {
+// resolved returns what has been read from the host for the active configuration.
+func (p *process) resolved() handover.Resolved {
+	return handover.Resolved{
+		Facts: p.facts.Record(), HTTPTLS: p.httpTLSFiles.Record(), Mesh: p.cluster.Credentials(), Reload: len(p.restarting.reloads) > 0,
+	}
+}
+
+// stateless is the handOver of a service that keeps nothing between requests.
+func stateless(*bequest) error { return nil }
+
+// rebuilt is the handOver of a service whose successor derives its state from the configuration,
+// the vrrp process, the other members or the disk, as it does after a crash.
+func rebuilt(*bequest) error { return nil }
+
+// inResolved is the handOver of a service whose only lasting state is a part of process.resolved.
+func inResolved(*bequest) error { return nil }
+
+// ends is the handOver of a service that is rebuilt, but has to end first. It may block on a disk or
+// the network.
+func (p *process) ends(name string, end func()) func(*bequest) error {
+	return func(*bequest) error {
 		p.inBackground(name, end)()
 		return nil
 	}
 }
 
-func (p *process) handOverNotify(left *legacy) (err error) {
-	left.OwnFIFOs, err = p.notifier.HandOver(left.files)
-	return err
+func (p *process) handOverNotify(left *bequest) error {
+	ctx, cancel := context.WithTimeout(context.Background(), settleTimeout)
+	defer cancel()
+	p.notifier.AwaitStarts(ctx)
+	return p.notifier.HandOver(&left.Control, left.files)
 }
 
-func (p *process) handOverTrackers(left *legacy) error {
+func (p *process) handOverTrackers(left *bequest) error {
 	left.Scripts = p.scripts.Save()
+	if p.procs != nil {
+		left.Processes = p.procs.Save()
+	}
+	if p.files != nil {
+		left.Files = p.files.Save()
+	}
 	p.closeTrackers()
 	return nil
 }
 
-func (p *process) handOverLVS(left *legacy) error {
+func (p *process) handOverLVS(left *bequest) error {
 	if b := p.lvs(); b != nil {
 		left.Balancer = b.HandOver()
 	}

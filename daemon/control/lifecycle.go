@@ -1,12 +1,23 @@
 package control
 
 import (
+	"fmt"
 	"net/http"
 	"slices"
 
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 )
+
+// checkServices fails if a service does not declare what it hands over in a restart.
+func checkServices(list []service) error {
+	for s := range xslices.Refs(list) {
+		if s.handOver == nil {
+			return fmt.Errorf("the service %q has no handOver", s.name)
+		}
+	}
+	return nil
+}
 
 func (p *process) startServices() {
 	for _, s := range p.services {

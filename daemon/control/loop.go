@@ -58,13 +58,16 @@ func (p *process) loop(fromGuardian, fromVRRP <-chan received, signals <-chan os
 			if errors.Is(r.err, io.EOF) || errors.Is(r.err, syscall.ECONNRESET) {
 				p.log.Warn("the guardian has died, stopping")
 				p.drainVRRP(fromVRRP)
-				return p.stop()
+				return p.stopWithoutGuardian()
 			}
 			if r.err != nil {
 				return fmt.Errorf("control socket: %w", r.err)
 			}
 			if r.msg.Stop != nil {
 				p.drainVRRP(fromVRRP)
+				if r.msg.Stop.Restarts {
+					return p.stopForRestart()
+				}
 				return p.stop()
 			}
 			p.handleGuardian(r)

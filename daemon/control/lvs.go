@@ -86,7 +86,7 @@ func (p *process) prepareLVS(o *offer) error {
 		}
 		b, err := balance.New(balance.Options{
 			Log: p.log, Kernel: openIPVS, Executor: p.exec, Resolve: func(s *config.ScriptSpec) (*script.Command, error) {
-				return p.preparing.Load().cfg.Resolve(&settings.Command{Args: s.Args, Line: s.Label(), User: s.User, Group: s.Group}, p.log)
+				return p.preparing.Load().resolve(&settings.Command{Args: s.Args, Line: s.Label(), User: s.User, Group: s.Group}, p.log)
 			},
 			Tell: p.serverChanged, Mail: p.mails.Send, Event: p.event, Trouble: p.setLVSAlarms,
 			Publish: func(parts map[uint8][]byte) { replaceValue(p.checkResults, parts) }, Propose: p.proposeDown, Outvoted: p.setLocalFailures, Beat: p.sendHeartbeat,
@@ -98,7 +98,7 @@ func (p *process) prepareLVS(o *offer) error {
 		p.balancer.Store(b)
 	}
 	p.preparing.Store(o)
-	plan, err := p.lvs().Prepare(balance.Setup{Model: model, RouterID: o.cfg.Mail.RouterID, NoMails: model.Global.NoCheckerEmails})
+	plan, err := p.lvs().Prepare(balance.Setup{Model: model, Facts: o.facts, RouterID: o.cfg.Mail.RouterID, NoMails: model.Global.NoCheckerEmails})
 	if err != nil {
 		return fmt.Errorf("load balancing: %w", err)
 	}
@@ -122,6 +122,10 @@ const freeMemoryDelay = 3 * time.Second
 func (p *process) applyLVS(o *offer) {
 	if o.lvs != nil {
 		p.commitLVS(o.lvs)
+	}
+	hasLostReaders := p.inherited.Balancer != nil && len(p.inherited.Notifier.FIFOs) == 0 && len(o.cfg.FIFOs) > 0
+	if hasLostReaders && p.lvs() != nil {
+		go func() { p.notifier.InformNewReaders(p.lvs().Servers()) }()
 	}
 }
 

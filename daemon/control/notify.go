@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/keepmesh/keepmesh/daemon/control/notify"
+	"github.com/keepmesh/keepmesh/daemon/facts"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/script"
 	"github.com/keepmesh/keepmesh/daemon/settings"
@@ -20,7 +21,7 @@ func (p *process) prepareNotify(o *offer) error {
 		if c == nil {
 			return nil
 		}
-		cmd, err := o.cfg.Resolve(c, p.log) // nil after an error
+		cmd, err := o.resolve(c, p.log) // nil after an error
 		if err != nil {
 			o.defect(p.log, "a notify script is disabled", "err", err)
 		}
@@ -36,8 +37,11 @@ func (p *process) prepareNotify(o *offer) error {
 	o.mail, o.notify.Mail = p.newMailer(o.cfg.Mail)
 	for _, f := range o.cfg.FIFOs {
 		fc := notify.FIFOConfig{Path: f.Path, VRRPOnly: f.VRRPOnly, LVSOnly: f.LVSOnly, Umask: o.cfg.Umask, Script: resolve(f.Script)}
-		var err error
-		if fc.UID, fc.GID, err = lookupAccount(f.User, f.Group); err != nil {
+		owner, err := facts.Get(o.facts, "account", f.User+":"+f.Group, func() (ids [2]*uint32, err error) {
+			ids[0], ids[1], err = lookupAccount(f.User, f.Group)
+			return ids, err
+		})
+		if fc.UID, fc.GID = owner[0], owner[1]; err != nil {
 			o.defect(p.log, "cannot look up the FIFO's owner, so it belongs to the daemon's user", "fifo", f.Path, "err", err)
 		}
 		o.notify.FIFOs = append(o.notify.FIFOs, fc)
@@ -46,10 +50,10 @@ func (p *process) prepareNotify(o *offer) error {
 }
 
 func (p *process) applyNotify(o *offer) {
+	p.notifier.Inherit(&p.inherited.Control, p.inherited.files)
 	if err := p.notifier.Apply(o.notify); err != nil {
 		o.defect(p.log, "a FIFO cannot be used", "err", err)
 	}
-	p.notifier.Inherit(p.inherited.OwnFIFOs)
 }
 
 // stopNotify gives the last notify scripts child_wait_time to finish.

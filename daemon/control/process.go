@@ -31,6 +31,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/stall"
 	"github.com/keepmesh/keepmesh/daemon/control/track"
 	"github.com/keepmesh/keepmesh/daemon/events"
+	"github.com/keepmesh/keepmesh/daemon/facts"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/realtime"
 	"github.com/keepmesh/keepmesh/daemon/script"
@@ -91,12 +92,13 @@ type process struct {
 
 	// The following belong to the loop: first the configuration.
 	cfg        settings.Control
+	facts      *facts.Set    // what was read from the host for cfg
 	parsed     *parsedConfig // of the active configuration; nil before the first one
 	offered    *offer        // prepared and not yet committed
 	reloading  reloading
 	restarting restarting
-	inherited  legacy // from the previous process of a restart, until the first configuration is active
-	stateDir   string // of the event log, maintenance and holds
+	inherited  bequest // from the previous process of a restart, until the first configuration is active
+	stateDir   string  // of the event log, maintenance and holds
 
 	// What is known about the vrrp process.
 	vrrpBoot        uint64                   // of the process that said Hello last
@@ -118,6 +120,7 @@ type process struct {
 	socket        *api.Socket
 	listener      *api.Listener          // nil without a mesh.conf
 	pageURL       atomic.Pointer[string] // of the listener; may be read from any goroutine
+	httpTLSFiles  *facts.Set             // of the certificate that the listener uses
 	snmp          snmpAgent
 	dbus          *dbus.Service // nil without enable_dbus
 	dbusSettings  settings.DBus
@@ -178,7 +181,7 @@ func newProcess(version string, log *slog.Logger) (*process, error) {
 	p.operator = p.newOperator()
 	p.services = p.newServices()
 	p.initAPI()
-	return p, nil
+	return p, checkServices(p.services)
 }
 
 func (p *process) run(control, eventsFD int) (err error) {

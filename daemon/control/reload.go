@@ -93,10 +93,20 @@ func (p *process) serveReload(w http.ResponseWriter, r *http.Request) {
 	host.Reply(w, client.Reloaded{Refused: m.Err, Mistakes: errorTexts(m.Mistakes), Summary: m.Summary})
 }
 
+// requestReload sends a request to the guardian, or makes it follow a restart that has begun. Only
+// the loop may call it.
+func (p *process) requestReload(id uint64) {
+	if r := &p.restarting; r.begun {
+		r.reloads = append(r.reloads, id)
+		return
+	}
+	p.sendGuardian(&ipc.Message{Reload: &ipc.Reload{ID: id}})
+}
+
 // reload asks the guardian to read the files again, and waits for the result.
 func (p *process) reload(ctx context.Context) (*ipc.Reloaded, error) {
 	m, err := await(ctx, p, func(result chan<- *ipc.Reloaded) {
-		p.sendGuardian(&ipc.Message{Reload: &ipc.Reload{ID: p.reloading.add(result)}})
+		p.requestReload(p.reloading.add(result))
 	})
 	if err != nil {
 		return nil, errors.New("the reload timed out")

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/client"
+	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/versions"
@@ -23,6 +24,12 @@ type restarting struct {
 	plans   pendingRequests[*ipc.RestartPlan] // belongs to the loop
 	pending atomic.Bool                       // a restart has been requested, and has not failed
 	problem atomic.Pointer[string]            // of the last restart; nil if there was none
+
+	// The following belong to the loop. From the request to the guardian until the restart fails,
+	// the configuration must not change.
+	begun        bool
+	resumePushes func()
+	reloads      []uint64 // the IDs of the requests that wait
 }
 
 const (
@@ -59,7 +66,7 @@ func (p *process) serveRestart(w http.ResponseWriter, r *http.Request) {
 		host.Refuse(w, http.StatusConflict, errors.New("another restart is in progress"))
 		return
 	}
-	plan, err := p.planRestart(r.Context(), wait)
+	plan, resumePushes, err := p.planRestart(r.Context(), wait)
 	if err != nil {
 		p.restarting.pending.Store(false)
 		host.Refuse(w, http.StatusConflict, fmt.Errorf("not restarted, because %w", err))
@@ -73,14 +80,48 @@ func (p *process) serveRestart(w http.ResponseWriter, r *http.Request) {
 	p.event(reasoncode.Restarting, "", text)
 	host.Reply(w, client.Restart{Program: plan.Program, From: p.version, To: plan.Version, Seamless: plan.Orderly == "", Reason: plan.Orderly})
 	_ = http.NewResponseController(w).Flush() // if the caller has gone, the restart happens anyway
-	p.jobs <- func() { p.sendGuardian(&ipc.Message{Restart: &ipc.Restart{ID: plan.ID}}) }
+	p.jobs <- func() {
+		p.restarting.begun, p.restarting.resumePushes = true, resumePushes
+		p.sendGuardian(&ipc.Message{Restart: &ipc.Restart{ID: plan.ID}})
+	}
 }
 
-// planRestart does everything that can fail before a restart, and changes nothing.
-func (p *process) planRestart(ctx context.Context, wait time.Duration) (*ipc.RestartPlan, error) {
-	if err := p.awaitIdle(ctx, wait); err != nil {
-		return nil, err
+// planRestart does everything that can fail before a restart, and changes nothing. If a push or a
+// reload overtakes the trial, the restart follows it. Pushes then wait until resumePushes is called.
+func (p *process) planRestart(ctx context.Context, wait time.Duration) (plan *ipc.RestartPlan, resumePushes func(), err error) {
+	idle, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	for {
+		if err := p.awaitIdle(idle, wait); err != nil {
+			return nil, nil, err
+		}
+		reloads := p.reloads.Load()
+		if plan, err = p.tryNewBinary(ctx); err != nil {
+			return nil, nil, err
+		}
+		resume, paused := p.pausePushes()
+		if paused && !p.pushInProgress() && p.reloads.Load() == reloads {
+			return plan, resume, nil
+		}
+		if paused {
+			resume()
+		}
+		if !clock.Wait(idle, restartPoll) {
+			return nil, nil, fmt.Errorf("the configuration is still changing after %s; try again", wait)
+		}
 	}
+}
+
+// pausePushes is Pusher.Pause, also without a mesh.
+func (p *process) pausePushes() (resume func(), ok bool) {
+	if m := p.mesh(); m != nil {
+		return m.pusher.Pause()
+	}
+	return func() {}, true
+}
+
+// tryNewBinary has the guardian run the trial, and obtains the leases for a seamless restart.
+func (p *process) tryNewBinary(ctx context.Context) (*ipc.RestartPlan, error) {
 	ctx, cancel := context.WithTimeout(ctx, restartTrialTimeout)
 	defer cancel()
 	snap, err := p.freshSnapshot(ctx)
@@ -103,10 +144,8 @@ func (p *process) planRestart(ctx context.Context, wait time.Duration) (*ipc.Res
 	return plan, p.obtainLongLeases(ctx)
 }
 
-// awaitIdle waits until no push is in progress and no notify script runs.
+// awaitIdle waits until no push is in progress and no notify script runs. wait is ctx's timeout.
 func (p *process) awaitIdle(ctx context.Context, wait time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, wait)
-	defer cancel()
 	for p.pushInProgress() {
 		select {
 		case <-ctx.Done():
@@ -165,8 +204,18 @@ func masters(snap *ipc.Snapshot, match func(*ipc.InstanceStatus) bool) (names []
 	return names
 }
 
-// restartFailed records a problem for the command that waits for the restart.
+// restartFailed records a problem for the command that waits for the restart, and continues the
+// operations that have waited for it. Only the loop may call it.
 func (p *process) restartFailed(problem string) {
-	p.restarting.problem.Store(&problem)
-	p.restarting.pending.Store(false)
+	r := &p.restarting
+	if r.begun {
+		r.begun = false
+		r.resumePushes()
+		for _, id := range r.reloads {
+			p.requestReload(id)
+		}
+		r.reloads = nil
+	}
+	r.problem.Store(&problem)
+	r.pending.Store(false)
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/status"
 )
 
-// service is one feature of the process. All its functions are optional. The life cycle is:
+// service is one feature of the process. Its functions are optional, except for handOver. The life cycle is:
 //
 //	run ──▶ prepare ──▶ apply ──▶ quiesce ──▶ stop
 //	           ▲──reload──┘
@@ -33,8 +33,9 @@ type service struct {
 	stop             func()
 	stopInBackground bool
 	// handOver replaces quiesce and stop in `keepmesh restart`. It must leave everything outside the
-	// process as it is. Without it, the successor finds the service as after a crash.
-	handOver func(*legacy) error
+	// process as it is. A service that passes nothing on says why, with stateless, rebuilt or
+	// inResolved.
+	handOver func(*bequest) error
 
 	// The routes of the service, by who may use them.
 	routes     func(*http.ServeMux) // operators
@@ -46,33 +47,33 @@ type service struct {
 // newServices returns the list of services. A service may rely on those above it.
 func (p *process) newServices() []service {
 	return []service{
-		{name: "notify scripts", prepare: p.prepareNotify, apply: p.applyNotify, stop: p.stopNotify, handOver: p.handOverNotify},
-		{name: "mail", apply: p.applyMail, stop: p.stopMail, stopInBackground: true, handOver: p.ends("mail", p.stopMail)},
-		{name: "maintenance and holds", apply: p.openLocalState, quiesce: p.closeOperator, handOver: p.ends("maintenance and holds", p.operator.Close), routes: p.operator.Routes, nodeRoutes: p.operator.Orders},
-		{name: "stall history", report: p.stalls.Report, stop: p.stalls.Close, stopInBackground: true, handOver: p.ends("stall history", p.stalls.Close)},
-		{name: "cluster membership", apply: p.applyCluster, stop: p.cluster.Stop, stopInBackground: true, handOver: p.ends("cluster membership", p.cluster.HandOver), routes: p.clusterRoutes, peerRoutes: p.cluster.PeerRoutes},
-		{name: "API socket", apply: p.applySocket, stop: func() { p.socket.Close() }},
-		{name: "http_listen", apply: p.applyHTTPListen, stop: func() { p.listener.Close() }},
-		{name: "status", nodeRoutes: p.statusRoutes, peerRoutes: p.relayRoutes},
-		{name: "metrics", openRoutes: p.metricsRoutes},
-		{name: "reload", routes: p.reloadRoutes},
-		{name: "restart", routes: p.restartRoutes},
-		{name: "D-Bus", apply: p.applyDBus, stop: func() { p.dbus.Stop(dbusStopTimeout) }},
-		{name: "SNMP", apply: p.applySNMP, stop: p.stopSNMP},
-		{name: "scheduling", apply: p.applyScheduling},
-		{name: "clouds", prepare: p.prepareClouds, apply: p.applyClouds, quiesce: p.clouds.Close, nodeRoutes: p.clouds.Orders},
-		{name: "end_connections", apply: func(o *offer) { p.connections.Apply(&o.cfg.Connections) }, report: p.connections.Report, quiesce: p.connections.Stop, peerRoutes: p.connections.PeerRoutes},
-		{name: "pools", run: p.spreader.Run, report: p.spreader.Report, quiesce: p.spreader.Close, handOver: p.ends("pools", p.spreader.Close), routes: p.spreader.Routes, nodeRoutes: p.spreader.NodeRoutes},
-		{name: "trackers", prepare: p.prepareScripts, apply: p.applyTrackers, quiesce: p.closeTrackers, handOver: p.handOverTrackers},
-		{name: "load balancing", prepare: p.prepareLVS, apply: p.applyLVS, stop: p.stopLVS, handOver: p.handOverLVS, routes: p.lvsRoutes},
-		{name: "shared checks", runInMesh: p.shareChecksInMesh},
-		{name: "configuration push", runInMesh: func(m *meshSession) { m.pusher.Start() }, routes: p.pushRoutes, peerRoutes: p.pushPeerRoutes},
-		{name: "sync groups", runInMesh: p.publishSyncGroups},
-		{name: "LAN scan", runInMesh: func(m *meshSession) { m.scanner.Run(m.Context()) }},
-		{name: "MTU probes", runInMesh: func(m *meshSession) { m.mtu.Run(m.Context()) }},
-		{name: "isolation", run: p.isolation.RunWithoutMesh},
-		{name: "gate watchdog", run: p.watchGate},
-		{name: "preflight", routes: p.preflightRoutes, nodeRoutes: p.preflightNodeRoutes},
-		{name: "VRIDs", routes: p.vridRoutes},
+		{name: "notify scripts", handOver: p.handOverNotify, prepare: p.prepareNotify, apply: p.applyNotify, stop: p.stopNotify},
+		{name: "mail", handOver: p.ends("mail", p.stopMail), apply: p.applyMail, stop: p.stopMail, stopInBackground: true},
+		{name: "maintenance and holds", handOver: p.ends("maintenance and holds", p.operator.Close), apply: p.openLocalState, quiesce: p.closeOperator, routes: p.operator.Routes, nodeRoutes: p.operator.Orders},
+		{name: "stall history", handOver: p.ends("stall history", p.stalls.Close), report: p.stalls.Report, stop: p.stalls.Close, stopInBackground: true},
+		{name: "cluster membership", handOver: p.ends("cluster membership", p.cluster.HandOver), apply: p.applyCluster, stop: p.cluster.Stop, stopInBackground: true, routes: p.clusterRoutes, peerRoutes: p.cluster.PeerRoutes},
+		{name: "API socket", handOver: stateless, apply: p.applySocket, stop: func() { p.socket.Close() }},
+		{name: "http_listen", handOver: inResolved, apply: p.applyHTTPListen, stop: func() { p.listener.Close() }},
+		{name: "status", handOver: stateless, nodeRoutes: p.statusRoutes, peerRoutes: p.relayRoutes},
+		{name: "metrics", handOver: stateless, openRoutes: p.metricsRoutes},
+		{name: "reload", handOver: inResolved, routes: p.reloadRoutes},
+		{name: "restart", handOver: stateless, routes: p.restartRoutes},
+		{name: "D-Bus", handOver: rebuilt, apply: p.applyDBus, stop: func() { p.dbus.Stop(dbusStopTimeout) }},
+		{name: "SNMP", handOver: rebuilt, apply: p.applySNMP, stop: p.stopSNMP},
+		{name: "scheduling", handOver: rebuilt, apply: p.applyScheduling},
+		{name: "clouds", handOver: rebuilt, prepare: p.prepareClouds, apply: p.applyClouds, quiesce: p.clouds.Close, nodeRoutes: p.clouds.Orders},
+		{name: "end_connections", handOver: rebuilt, apply: func(o *offer) { p.connections.Apply(&o.cfg.Connections) }, report: p.connections.Report, quiesce: p.connections.Stop, peerRoutes: p.connections.PeerRoutes},
+		{name: "pools", handOver: p.ends("pools", p.spreader.Close), run: p.spreader.Run, report: p.spreader.Report, quiesce: p.spreader.Close, routes: p.spreader.Routes, nodeRoutes: p.spreader.NodeRoutes},
+		{name: "trackers", handOver: p.handOverTrackers, prepare: p.prepareScripts, apply: p.applyTrackers, quiesce: p.closeTrackers},
+		{name: "load balancing", handOver: p.handOverLVS, prepare: p.prepareLVS, apply: p.applyLVS, stop: p.stopLVS, routes: p.lvsRoutes},
+		{name: "shared checks", handOver: rebuilt, runInMesh: p.shareChecksInMesh},
+		{name: "configuration push", handOver: rebuilt, runInMesh: func(m *meshSession) { m.pusher.Start() }, routes: p.pushRoutes, peerRoutes: p.pushPeerRoutes},
+		{name: "sync groups", handOver: rebuilt, runInMesh: p.publishSyncGroups},
+		{name: "LAN scan", handOver: rebuilt, runInMesh: func(m *meshSession) { m.scanner.Run(m.Context()) }},
+		{name: "MTU probes", handOver: rebuilt, runInMesh: func(m *meshSession) { m.mtu.Run(m.Context()) }},
+		{name: "isolation", handOver: rebuilt, run: p.isolation.RunWithoutMesh},
+		{name: "gate watchdog", handOver: rebuilt, run: p.watchGate},
+		{name: "preflight", handOver: stateless, routes: p.preflightRoutes, nodeRoutes: p.preflightNodeRoutes},
+		{name: "VRIDs", handOver: stateless, routes: p.vridRoutes},
 	}
 }

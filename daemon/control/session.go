@@ -72,6 +72,7 @@ func (p *process) newClusterManager() *cluster.Manager {
 
 func (p *process) applyCluster(o *offer) {
 	p.cluster.SetFenced(o.cfg.Fenced)
+	p.cluster.SetCredentials(p.inherited.Resolved.Mesh)
 	p.cluster.Configure(o.cfg.Mesh, o.cfg.MeshFile)
 }
 

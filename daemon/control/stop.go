@@ -1,8 +1,11 @@
 package control
 
 import (
+	"errors"
+	"os"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/handover"
 	"github.com/keepmesh/keepmesh/daemon/realtime"
 	"github.com/keepmesh/keepmesh/internal/fsguard"
 )
@@ -38,6 +41,51 @@ func (p *process) stop() error {
 	p.cancel()
 	p.stopServices()
 	return nil
+}
+
+// stopForRestart is stop for a restart that is not seamless. The next process gets only what this
+// one has read from the host.
+func (p *process) stopForRestart() error {
+	err := p.stop()
+	files := handover.Files{}
+	if err := files.SetState(&handover.Control{Resolved: p.resolved()}); err != nil {
+		return err
+	}
+	return errors.Join(err, files.Send(p.guardian))
+}
+
+// stopWithoutGuardian is stop after the guardian has died. During a restart, a plain SIGTERM can
+// kill it before its new program handles signals, so this process completes that stop.
+func (p *process) stopWithoutGuardian() error {
+	err := p.stop()
+	if !p.restarting.begun {
+		return err
+	}
+	p.runShutdownScript()
+	for _, file := range p.cfg.PIDFiles {
+		if file != "" {
+			_ = fsguard.Run(file, func() error { return os.Remove(file) }) // it may not exist
+		}
+	}
+	return err
+}
+
+func (p *process) runShutdownScript() {
+	s := p.cfg.Shutdown
+	if s == nil {
+		return
+	}
+	cmd, err := p.cfg.Resolve(&s.Command, nil, p.log)
+	if err != nil {
+		p.log.Error("the shutdown_script cannot run", "err", err)
+		return
+	}
+	p.log.Info("running the shutdown_script", "script", cmd.Line)
+	run := p.exec.Start(*cmd, nil, s.Timeout, nil)
+	<-run.Ended()
+	if result := run.Result(); !result.OK() {
+		p.log.Warn("the shutdown_script failed", "script", cmd.Line, "result", result.String())
+	}
 }
 
 // flushTimeout is how long mails, and scripts that read FIFOs, may take at shutdown.

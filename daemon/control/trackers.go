@@ -23,7 +23,7 @@ func (p *process) prepareScripts(o *offer) error {
 			o.scripts = append(o.scripts, check)
 			continue
 		}
-		c, err := o.cfg.Resolve(&s.Command, p.log)
+		c, err := o.resolve(&s.Command, p.log)
 		if err != nil {
 			o.defect(p.log, "a check cannot run and counts as failed", "check", s.Name, "err", err)
 			o.brokenScripts = append(o.brokenScripts, ipc.Tracker{ID: s.ID, State: "down", Cause: err.Error()})
@@ -80,6 +80,7 @@ func (p *process) applyProcessesAndFiles(o *offer) {
 	}
 	if p.procs != nil {
 		p.procs.Enlarge(o.cfg.ProcessBuffer)
+		p.procs.Inherit(p.inherited.Processes)
 		p.procs.Apply(o.cfg.Processes)
 	}
 	if p.files == nil {
@@ -100,6 +101,7 @@ func (p *process) applyProcessesAndFiles(o *offer) {
 		}
 		p.files = files
 	}
+	p.files.Inherit(p.inherited.Files)
 	p.files.Apply(o.cfg.Files)
 }
 

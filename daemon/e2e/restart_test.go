@@ -198,8 +198,14 @@ func TestRestartOfAStalledHolder(t *testing.T) {
 // startInstalled starts a daemon from a symbolic link that the test can change.
 func (w *world) startInstalled(h *lab.Host, conf string) *lab.Proc {
 	w.t.Helper()
-	w.run(h, "ln", "-s", binary, installed)
-	p, err := h.Keepmesh(installed, conf, "")
+	return w.startFrom(h, binary, conf, "")
+}
+
+// startFrom is startInstalled for any binary and mesh.conf.
+func (w *world) startFrom(h *lab.Host, program, conf, mesh string) *lab.Proc {
+	w.t.Helper()
+	w.run(h, "ln", "-s", program, installed)
+	p, err := h.Keepmesh(installed, conf, mesh)
 	return w.started(h, p, err)
 }
 
@@ -210,7 +216,7 @@ func TestRestartIsRefused(t *testing.T) {
 	h := w.host("n1", "eth0", "10.9.0.1/24")
 	w.write(h, "/etc/slow", 0o755, "#!/bin/sh\nwhile ! [ -e /run/done ]; do sleep 0.1; done\necho finished >/run/slow.log\n")
 	w.write(h, "/etc/garbage", 0o755, "\x7fELF")
-	w.write(h, "/etc/refuser", 0o755, "#!/bin/sh\necho '{\"format\":2,\"version\":\"v9\",\"refusal\":\"line 3 is obsolete\"}'\n")
+	w.write(h, "/etc/refuser", 0o755, "#!/bin/sh\necho '{\"format\":9,\"version\":\"v9\",\"refusal\":\"line 3 is obsolete\"}'\n")
 	p := w.startInstalled(h, edit(t, alertInstance(1, "notify_master /etc/slow"), "advert_int 0.1", "advert_int 0.5"))
 	w.inState(h, "VI_1", "MASTER")
 	refused := func(reason string, flags ...string) {
@@ -238,7 +244,8 @@ func TestRestartIsRefused(t *testing.T) {
 }
 
 // With a very short advert interval, and for a downgrade, the daemon stops and starts under the same
-// pid. The previous release cannot be restarted at all.
+// pid. A downgrade would read the file, so it is refused while that is edited. Release 4c10602d cannot
+// be restarted at all.
 func TestRestartWithAStopAndAStart(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -254,12 +261,24 @@ func TestRestartWithAStopAndAStart(t *testing.T) {
 	w.text(h, "/run/notify.log", life+`INSTANCE VI_1 STOP 100\n`+life)
 
 	w.run(h, "ln", "-sfn", released(t), installed)
+	w.shell(h, "sed -i s/10.9.0.101/10.9.0.150/ "+lab.KeepalivedConf)
+	if code, out := w.code(h, binary, "restart", "--run-dir", lab.RunDir); code != 2 || !strings.Contains(out, "run `keepmesh reload` first") {
+		t.Errorf("a downgrade with an edited file exits with %d: %s", code, out)
+	}
+	w.shell(h, "sed -i s/10.9.0.150/10.9.0.101/ "+lab.KeepalivedConf)
+	if out := w.restarted(h, p); !strings.Contains(out, "is older") {
+		t.Errorf("it does not name the downgrade: %s", out)
+	}
+	w.holds("10.9.0.101", "n1")
+	w.run(h, "ln", "-sfn", binary, installed)
+	w.restarted(h, p)
+	w.run(h, "ln", "-sfn", released(t, "4c10602d"), installed)
 	if out := w.restarted(h, p); !strings.Contains(out, "is older") {
 		t.Errorf("it does not name the downgrade: %s", out)
 	}
 	w.holds("10.9.0.101", "n1")
 	if code, out := w.code(h, binary, "restart", "--run-dir", lab.RunDir); code != 3 || !strings.Contains(out, "systemctl restart") {
-		t.Errorf("restarting the previous release exits with %d: %s", code, out)
+		t.Errorf("restarting release 4c10602d exits with %d: %s", code, out)
 	}
 }
 

@@ -8,13 +8,16 @@ import (
 	"os"
 	"os/exec"
 	"strconv"
+	"sync/atomic"
 	"syscall"
 	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/keepmesh/keepmesh/daemon/handover"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/internal/fsguard"
 )
 
 // keepalived's respawn delays. A child that ran for less than a minute is restarted at once, then
@@ -71,9 +74,14 @@ type child struct {
 	delay   time.Duration
 	ready   bool  // has committed a generation
 	cause   error // why it died during shutdown
+	// resolved is what a control process has sent while it stopped for a restart.
+	resolved atomic.Pointer[handover.Resolved]
 }
 
 func (c *child) running() bool { return c.cmd != nil }
+
+// isSettled reports whether the child is not in the middle of its startup.
+func (c *child) isSettled() bool { return c.ready || !c.running() }
 
 func (c *child) pid() int {
 	if c.cmd == nil {
@@ -170,7 +178,11 @@ func (c *child) start(env []string) (err error) {
 		defer close(disconnected)
 		c.read(life, l.control)
 	}()
-	go func() { c.out <- fromChild{child: c, life: life, err: l.wait(disconnected)} }()
+	go func() {
+		err := l.wait(disconnected)
+		fsguard.Wait(disconnected, exitTime) // its last messages come first
+		c.out <- fromChild{child: c, life: life, err: err}
+	}()
 	return nil
 }
 
@@ -178,6 +190,10 @@ func (c *child) read(life int, control *ipc.Conn) {
 	for {
 		m, file, err := control.Receive()
 		if file != nil {
+			var state handover.Control
+			if m != nil && m.HandedOver != nil && handover.Read(file, &state) == nil {
+				c.resolved.Store(&state.Resolved)
+			}
 			file.Close()
 		}
 		if err != nil {

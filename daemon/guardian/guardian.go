@@ -79,70 +79,66 @@ type Guardian struct {
 	restartPlan  *restartPlan      // of the last successful trial; nil if there is none
 	restartID    uint64            // of the plan to carry out when the loop is idle; 0: none
 	startsAgain  bool              // the daemon is stopping for a restart that is not seamless
-	predecessors *predecessors     // nil unless this guardian has replaced another
+	predecessors *predecessors     // nil unless this guardian has taken over running children
+	// restartProblems lists what has gone wrong in the restart that began this guardian.
+	restartProblems []error
 }
 
 // Run starts both processes and returns when the daemon is told to stop. It returns an error if the
 // daemon cannot start. It does not return from a restart.
-func Run(ctx context.Context, opt Options) error {
-	err := run(ctx, opt)
+func Run(opt Options) error {
+	realtime.SetTimerSlack(10 * time.Millisecond) // the children inherit it
+	told, forget := opt.Signals.untilStop(!opt.NoInterrupt)
+	defer forget()
+	// Generations start at 1, because a new process has generation 0.
+	g := &Guardian{opt: opt, log: opt.Log, messages: make(chan fromChild, 16), respawn: make(chan *child, 2), tried: make(chan *restartPlan), gen: 1, lastGen: 1}
+	err := g.run(told)
 	if errors.Is(err, errStopAndStart) {
-		return opt.Origin.exec()
+		return g.startAfterStop()
 	}
 	return err
 }
 
-func (g *Guardian) listenForRequests(signals chan<- os.Signal) {
-	signal.Notify(signals, requestSignals...)
+// newChild describes a child that has not been started.
+func (g *Guardian) newChild(role string, events *os.File, pidFile string) *child {
+	opt := &g.opt
+	return &child{role: role, events: events, pidFile: pidFile, program: opt.Program, args: opt.Args, mute: opt.Mute, env: opt.Env, log: g.log, out: g.messages}
 }
 
-func run(ctx context.Context, opt Options) error {
-	// Generations start at 1, because a new process has generation 0.
-	realtime.SetTimerSlack(10 * time.Millisecond) // the children inherit it
-	g := &Guardian{opt: opt, log: opt.Log, messages: make(chan fromChild, 16), respawn: make(chan *child, 2), tried: make(chan *restartPlan), gen: 1, lastGen: 1}
-	signals := make(chan os.Signal, 16)
-	g.listenForRequests(signals)
-	defer signal.Stop(signals)
-	ends := []os.Signal{syscall.SIGTERM, syscall.SIGINT}
-	if opt.NoInterrupt {
-		signal.Ignore(syscall.SIGINT)
-		ends = ends[:1]
-	}
-	// Stop signals have their own channel, because a full channel drops signals.
-	told, forget := signal.NotifyContext(ctx, ends...)
-	defer forget()
-	g.told = told.Done()
-
+func (g *Guardian) run(told context.Context) error {
+	opt := &g.opt
 	a, b, err := ipc.Pair()
 	if err != nil {
 		return err
 	}
 	defer a.Close()
 	defer b.Close()
-	restarted := opt.Inherited != nil
-	if restarted {
-		if g.predecessors, err = adoptPredecessors(opt.Inherited); err != nil {
+	if state := opt.Inherited; state != nil && !state.Stopped {
+		// A stop follows the handover, which it must not cut in half. So g.told stays nil until then.
+		if g.predecessors, err = adoptPredecessors(state); err != nil {
 			return err
 		}
 		defer g.predecessors.dismiss()
+	} else {
+		g.told = told.Done()
 	}
-	process := child{program: opt.Program, args: opt.Args, mute: opt.Mute, env: opt.Env, log: g.log, out: g.messages}
-	vrrp, control := process, process
-	vrrp.role, vrrp.events, vrrp.pidFile = "vrrp", a, opt.VRRPPIDFile
-	control.role, control.events, control.pidFile = "cluster", b, opt.ControlPIDFile
-	g.vrrp, g.control = &vrrp, &control
+	g.vrrp, g.control = g.newChild("vrrp", a, opt.VRRPPIDFile), g.newChild("cluster", b, opt.ControlPIDFile)
 	// Launch the vrrp process early, so that it initializes while the configuration is read.
 	// Starting it later reuses this process or reports the error.
 	g.vrrp.spare, _ = g.vrrp.launch(memory.Environ(opt.TextSize * buildingSpace))
 	defer g.vrrp.dismiss()
 	// Until then, the addresses in the kernel belong to the other daemon, although they look like
 	// leftovers.
-	if !restarted && !opt.Turn(g.told) {
+	if opt.Inherited == nil && !opt.Turn(g.told) {
 		return nil
 	}
 
 	debug.SetGCPercent(readingGC)
-	version, err := g.load()
+	first := g.load
+	if opt.Inherited != nil {
+		first = g.resume
+	}
+	version, err := first()
 	g.tidyLater()
 	if errors.Is(err, errTold) {
 		return nil
@@ -151,11 +147,12 @@ func run(ctx context.Context, opt Options) error {
 		return err
 	}
 	g.version = version
+	seamless := g.predecessors != nil
 	if version.Reload.File != "" {
 		removeReloadFile(version.Reload.File) // left by a run that was killed while reading
 	}
 	if opt.PIDFile != "" {
-		if g.pidLock, err = lockPIDFile(opt.PIDFile, restarted); err != nil {
+		if g.pidLock, err = lockPIDFile(opt.PIDFile, seamless); err != nil {
 			return err
 		}
 		defer g.pidLock.release()
@@ -165,7 +162,7 @@ func run(ctx context.Context, opt Options) error {
 	}
 	g.crashed = opt.Record.Left()
 	clean := sync.OnceFunc(func() {
-		if restarted {
+		if seamless {
 			return // nothing is a leftover
 		}
 		const when = "before startup"
@@ -176,7 +173,7 @@ func run(ctx context.Context, opt Options) error {
 	if version.Startup != nil {
 		clean() // clean up first, because the script may be slow
 	}
-	if !restarted && !g.startupScript(told) {
+	if !seamless && !g.startupScript(told) {
 		g.leave()
 		return nil
 	}
@@ -190,7 +187,11 @@ func run(ctx context.Context, opt Options) error {
 		g.stop()
 		return err
 	}
-	return g.loop(told, signals)
+	if seamless && told.Err() != nil {
+		g.bringUp(g.control) // it hands cloud addresses over before the stop
+	}
+	g.told = told.Done()
+	return g.loop(told, opt.Signals.requests)
 }
 
 // begin sends both processes their configuration. The control process starts only after the vrrp
@@ -228,15 +229,12 @@ func (g *Guardian) begin(clean func()) error {
 			return err
 		}
 	}
-	if g.predecessors != nil && g.wasTold() {
-		return nil // the loop stops whichever processes are running
-	}
 	takeOver()
 	g.predecessors.dismiss() // they have exited, and their ports and files are free
 	if err := g.control.start(g.environment(g.control)); err != nil {
 		return err
 	}
-	if g.predecessors != nil {
+	if g.opt.Inherited != nil {
 		g.passToControl(forControl)
 	}
 	g.configure(g.control)
@@ -262,22 +260,16 @@ func (g *Guardian) loop(told context.Context, signals chan os.Signal) error {
 			g.stop()
 			return nil
 		}
-		if g.asked {
+		// A control process that is starting after a restart must first apply the inherited version.
+		if g.asked && (g.ready || g.control.isSettled()) {
 			g.asked = false
 			g.reload()
 			continue
 		}
 		if id := g.restartID; id != 0 {
 			g.restartID = 0
-			if g.restart(id, signals) {
-				g.startsAgain = true
-				g.stop()
-				select {
-				case <-told.Done(): // a real stop has overtaken the restart
-					return nil
-				default:
-					return errStopAndStart
-				}
+			if err := g.restart(id); err != nil {
+				return err
 			}
 		}
 		select {
@@ -287,7 +279,7 @@ func (g *Guardian) loop(told context.Context, signals chan os.Signal) error {
 			g.reapOrphans()
 		case <-told.Done():
 		case <-g.opt.Again:
-			g.reload()
+			g.asked = true
 		case <-g.planned.changed:
 			g.planned.read()
 		case <-g.planned.timer.C:
@@ -299,7 +291,7 @@ func (g *Guardian) loop(told context.Context, signals chan os.Signal) error {
 			if dump, ok := dumps[s]; ok {
 				g.control.send(&ipc.Message{Dump: &dump}, nil)
 			} else {
-				g.reload()
+				g.asked = true
 			}
 		case m := <-g.messages:
 			if err := g.handle(m); err != nil {

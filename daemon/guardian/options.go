@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/facts"
 	"github.com/keepmesh/keepmesh/daemon/guardian/sdnotify"
 	"github.com/keepmesh/keepmesh/daemon/handover"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
@@ -25,6 +26,9 @@ type Version struct {
 	Startup, Shutdown *settings.Once
 	Reload            Reload
 	ProcessName       string // the guardian's process name; empty leaves it unchanged
+	// Loaded is what the version was built from, for a restart. Facts replaces the field of that name.
+	Loaded handover.Loaded
+	Facts  *facts.Set
 }
 
 // Reload holds a configuration's settings for the next reload.
@@ -63,9 +67,15 @@ type Options struct {
 	// signal.
 	Again <-chan struct{}
 
-	// Describe returns the state for a restart, or why there can be none. It is called on another
-	// goroutine than Load.
-	Describe func(running *Version) (*handover.Daemon, error)
+	// Describe returns the state for a restart.
+	Describe func(running *Version) *handover.Daemon
+	// Resume replaces the first Load after a restart, and returns the version that Inherited
+	// describes. outdated asks for a reload. If it returns a version together with an error, that
+	// version cannot continue with the state of the running children.
+	Resume func() (v *Version, outdated bool, err error)
+	// Unedited fails if a startup would find another configuration in the files. It is called on
+	// another goroutine than Load.
+	Unedited func(running *Version) error
 
 	Record   Record // survives the daemon; may be nil
 	Program  string // the executable of the children
@@ -88,8 +98,10 @@ type Surroundings struct {
 	Log     *slog.Logger
 
 	Origin Origin
-	// Inherited is the state of the previous guardian after a seamless restart, and otherwise nil.
+	// Inherited is the state of the previous guardian after a restart, and otherwise nil.
 	Inherited *handover.Daemon
+	// Signals are the result of Heed.
+	Signals *Signals
 }
 
 // Record lists what a daemon may have added to the kernel, so that its successor can clean up if

@@ -4,11 +4,13 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"os/signal"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/keepmesh/keepmesh/daemon/handover"
 )
@@ -61,16 +63,33 @@ func (o *Origin) Set(name, value string) {
 	o.Env = append(o.Env, name+"="+value)
 }
 
-// exec replaces this process with the installed binary. It returns only if that fails, and the
-// caller must then register for requestSignals again.
-func (o *Origin) exec() error {
+// exec replaces this process with a binary, and passes it the state unless that is nil. It returns
+// only if that fails, with errTold if a stop signal has arrived first.
+func (o Origin) exec(binary string, state *handover.Daemon, signals *Signals) error {
+	if state != nil {
+		file, err := handover.Write(state)
+		if err != nil {
+			return err
+		}
+		defer file.Close()
+		if _, err := unix.FcntlInt(file.Fd(), unix.F_SETFD, 0); err != nil {
+			return fmt.Errorf("passing on the state: %w", err)
+		}
+		o.Set(handover.Variable, strconv.Itoa(int(file.Fd())))
+	}
 	if here, err := os.Getwd(); err == nil && o.Dir != "" && os.Chdir(o.Dir) == nil {
 		defer func() { _ = os.Chdir(here) }()
 	}
 	if o.FlushLog != nil {
 		o.FlushLog()
 	}
-	// An ignored signal stays ignored until the new guardian handles it. A caught one would kill it.
-	signal.Ignore(requestSignals...)
-	return fmt.Errorf("executing %s: %w", o.Program, syscall.Exec(o.Program, o.Args, o.Env))
+	pending, restore, err := signals.suspend()
+	defer restore()
+	if err != nil {
+		return err
+	}
+	if state != nil && len(pending) > 0 {
+		o.Set(handover.SignalsVariable, signalNumbers(pending))
+	}
+	return fmt.Errorf("executing %s: %w", binary, syscall.Exec(binary, o.Args, o.Env))
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"strconv"
 
 	"golang.org/x/sys/unix"
 
@@ -32,17 +31,21 @@ var errStopAndStart = errors.New("restarting with a stop and a start")
 // beginTrial runs the trial in the background. Its plan arrives on g.tried.
 func (g *Guardian) beginTrial(request *ipc.RestartTrial) {
 	plan := &restartPlan{id: request.ID, gen: g.gen, vrrpLife: g.vrrp.life, controlLife: g.control.life}
-	orderly := unbridgeable(&g.version.VRRP, request.Held)
-	version, origin := *g.version, g.opt.Origin
+	plan.state = g.opt.Describe(g.version)
+	plan.state.Program = g.opt.Origin.Program
+	orderly := Unbridgeable(&g.version.VRRP, request.Held)
+	version, origin, told := *g.version, g.opt.Origin, g.told
 	go func() {
-		if plan.state, plan.err = g.opt.Describe(&version); plan.err == nil {
-			plan.state.Program = origin.Program
-			plan.trialResult, plan.err = origin.trial(plan.state)
-			plan.orderly = cmp.Or(plan.orderly, orderly)
+		plan.trialResult, plan.err = origin.trial(plan.state)
+		plan.orderly = cmp.Or(plan.orderly, orderly)
+		if plan.isOlder {
+			if err := g.opt.Unedited(&version); err != nil {
+				plan.err = fmt.Errorf("version %s is older and would read the files again, but %w", plan.version, err)
+			}
 		}
 		select {
 		case g.tried <- plan:
-		case <-g.told:
+		case <-told:
 		}
 	}()
 }
@@ -58,40 +61,76 @@ func (g *Guardian) trialEnded(plan *restartPlan) {
 	g.control.send(&ipc.Message{RestartPlan: reply}, nil)
 }
 
-// restart carries out a plan. It returns true if the caller has to stop the daemon first, and false
-// if the restart has failed and nothing has changed.
-func (g *Guardian) restart(id uint64, signals chan os.Signal) (stopFirst bool) {
+// restart carries out a plan. It returns errStopAndStart when the daemon has stopped for it, and nil
+// if nothing has changed, because the restart has failed or a stop signal has overtaken it.
+func (g *Guardian) restart(id uint64) error {
 	plan := g.restartPlan
-	g.restartPlan = nil
-	err := g.stillValid(plan, id, len(signals) > 0)
+	err := g.stillValid(plan, id)
+	if err == nil && g.outcome != nil && g.outcome.Err != "" {
+		plan.state.Refused = &ipc.ConfigError{Text: g.outcome.Err, File: g.outcome.ErrFile}
+	}
 	switch {
 	case err != nil:
 	case plan.orderly != "":
 		g.log.Info("Restarting with a stop and a start", "program", g.opt.Origin.Program, "version", plan.version, "reason", plan.orderly)
-		return true
+		g.startsAgain = true
+		g.stop()
+		return errStopAndStart
 	default:
 		g.log.Info("Restarting", "program", g.opt.Origin.Program, "version", plan.version)
 		err = g.execWith(plan.state)
-		g.listenForRequests(signals)
 	}
-	g.log.Error("restart failed, the daemon continues", "err", err)
+	g.restartPlan = nil
+	if !errors.Is(err, errTold) {
+		g.log.Error("restart failed, the daemon continues", "err", err)
+	}
 	g.control.send(&ipc.Message{RestartFailed: &ipc.RestartFailed{Err: "not restarted, because " + err.Error()}}, nil)
-	return false
+	return nil
 }
 
 // stillValid checks that nothing has changed since the trial.
-func (g *Guardian) stillValid(plan *restartPlan, id uint64, signalled bool) error {
+func (g *Guardian) stillValid(plan *restartPlan, id uint64) error {
 	switch {
-	case plan == nil || plan.id != id || plan.gen != g.gen || g.asked || signalled:
-		return errors.New("a reload or a signal arrived during the trial; try again")
+	case plan == nil || plan.id != id || plan.gen != g.gen:
+		return errors.New("the configuration was reloaded during the trial; try again")
 	case plan.vrrpLife != g.vrrp.life || plan.controlLife != g.control.life || !g.vrrp.ready || !g.control.ready:
 		return errors.New("a process of the daemon has died since the trial; see the log")
 	}
-	now, err := os.Stat(g.opt.Origin.Program)
+	return plan.binaryUnchanged()
+}
+
+// binaryUnchanged checks that the installed binary is the one that has passed the trial.
+func (plan *restartPlan) binaryUnchanged() error {
+	now, err := os.Stat(plan.state.Program)
 	if err != nil || !os.SameFile(now, plan.file) || !now.ModTime().Equal(plan.file.ModTime()) || now.Size() != plan.file.Size() {
-		return fmt.Errorf("%s has changed since its trial; try again", g.opt.Origin.Program)
+		return fmt.Errorf("%s has changed since its trial; try again", plan.state.Program)
 	}
 	return nil
+}
+
+// startAfterStop executes the new binary when the daemon has stopped for a restart. If that fails,
+// the running binary starts again. It returns nil if a stop signal has overtaken the restart.
+func (g *Guardian) startAfterStop() error {
+	plan, origin := g.restartPlan, g.opt.Origin
+	state := plan.state
+	state.Stopped, state.Resolved = true, g.control.resolved.Load()
+	err := plan.binaryUnchanged()
+	switch {
+	case err != nil:
+	case plan.isOlder:
+		err = origin.exec(origin.Program, nil, g.opt.Signals)
+	default:
+		err = origin.exec(origin.Program, state, g.opt.Signals)
+	}
+	if !errors.Is(err, errTold) {
+		g.log.Error("cannot start the new binary, starting the previous one again", "err", err)
+		state.Problem = "stopped and started with the previous binary, because " + err.Error()
+		err = origin.exec(g.opt.Program, state, g.opt.Signals)
+	}
+	if errors.Is(err, errTold) {
+		return nil
+	}
+	return err
 }
 
 // execWith replaces this process, and leaves the children running for the next guardian. It returns
@@ -114,15 +153,8 @@ func (g *Guardian) execWith(state *handover.Daemon) error {
 	state.VRRP = handover.Child{PID: g.vrrp.pid(), Socket: pass(g.vrrp.control.FD())}
 	state.Control = handover.Child{PID: g.control.pid(), Socket: pass(g.control.control.FD())}
 	state.Events = [2]int{pass(ipc.Descriptor(g.vrrp.events)), pass(ipc.Descriptor(g.control.events))}
-	file, err := handover.Write(state)
-	if err != nil {
-		return err
-	}
-	defer file.Close()
-	origin := g.opt.Origin
-	origin.Set(handover.Variable, strconv.Itoa(pass(int(file.Fd()))))
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("duplicating a descriptor: %w", err)
 	}
-	return origin.exec()
+	return g.opt.Origin.exec(g.opt.Origin.Program, state, g.opt.Signals)
 }

@@ -35,10 +35,35 @@ func Inherited() (*handover.Daemon, error) {
 	if state.Format > handover.Format {
 		return nil, fmt.Errorf("the previous process has left state of format %d, but this release reads at most %d", state.Format, handover.Format)
 	}
+	if state.Stopped {
+		return state, nil
+	}
 	for _, fd := range []int{state.VRRP.Socket, state.Control.Socket, state.Events[0], state.Events[1]} {
 		unix.CloseOnExec(fd)
 	}
 	return state, nil
+}
+
+// resume is load for the first configuration after a restart.
+func (g *Guardian) resume() (*Version, error) {
+	state := g.opt.Inherited
+	if state.Problem != "" {
+		g.restartProblems = append(g.restartProblems, errors.New(state.Problem))
+	}
+	version, outdated, err := g.opt.Resume()
+	if err != nil { // the trial has passed, but a host without a daemon would be worse than any change
+		g.restartProblems = append(g.restartProblems, fmt.Errorf("restarted with a stop and a start, because %w", err))
+		g.predecessors.dismiss()
+		g.predecessors = nil
+	}
+	if version == nil {
+		return g.load()
+	}
+	g.asked = outdated
+	if e := state.Refused; e != nil {
+		g.outcome = &ipc.Reloaded{Err: e.Text, ErrFile: e.File, Mistakes: version.Mistakes, Summary: version.Summary}
+	}
+	return version, nil
 }
 
 // How long the children of the previous guardian may take to hand over.
@@ -52,6 +77,8 @@ type predecessor struct {
 	process *os.Process
 	socket  *ipc.Conn
 	exited  chan struct{}
+	// wantsReload is set if it has requested a reload since the exec.
+	wantsReload bool
 }
 
 // predecessors are both of them.
@@ -59,8 +86,6 @@ type predecessors struct {
 	vrrp, control *predecessor
 	events        [2]int // kept open, so that neither gets EOF when the other exits
 	asked         bool   // they have been asked to hand over
-	// problems lists the states that were lost.
-	problems []error
 }
 
 func adoptPredecessors(state *handover.Daemon) (*predecessors, error) {
@@ -103,6 +128,7 @@ func (p *predecessor) handOver(limit time.Duration) (handover.Files, error) {
 		var file *os.File
 		switch m, file, err = p.socket.Receive(); { // other messages are of another release
 		case file == nil:
+			p.wantsReload = p.wantsReload || m != nil && m.Reload != nil
 		case m.HandedOver != nil:
 			files[m.HandedOver.Name] = file
 		default:
@@ -138,6 +164,7 @@ func (p *predecessors) dismiss() {
 	p.vrrp.awaitExit(prepareTime)
 	unix.Close(p.events[0])
 	unix.Close(p.events[1])
+	_ = p.control.socket.Send(&ipc.Message{Stop: &ipc.Stop{}}, nil) // it has usually exited
 	_ = p.control.socket.Close()
 	p.control.awaitExit(controlHandOverTime)
 	p.vrrp, p.control = nil, nil
@@ -150,36 +177,44 @@ func (g *Guardian) takeOver() handover.Files {
 	old.asked = true
 	forControl, err := old.control.handOver(controlHandOverTime)
 	if err != nil {
-		old.problems = append(old.problems, fmt.Errorf("the checks start afresh, because the old control process left no state: %w", err))
+		g.restartProblems = append(g.restartProblems, fmt.Errorf("restarted, but the checks start afresh, because the old control process left no state: %w", err))
 	}
+	g.asked = g.asked || old.control.wantsReload
 	forVRRP, err := old.vrrp.handOver(vrrpHandOverTime)
 	if err == nil {
 		err = errors.New("it has died")
 		if g.vrrp.running() {
 			err = forVRRP.Send(g.vrrp.control)
 		}
-		forVRRP.Close()
+		defer forVRRP.Close()
 		if err != nil {
 			err = fmt.Errorf("the new vrrp process did not take it: %w", err)
 			g.vrrp.kill() // it may have a part of the files
 		}
 	}
 	if err != nil {
-		old.problems = append(old.problems, fmt.Errorf("the addresses were released, because the state of the old vrrp process was lost: %w", err))
+		g.restartProblems = append(g.restartProblems, fmt.Errorf("restarted, but the addresses were released, because the state of the old vrrp process was lost: %w", err))
 		g.purge("after a failed handover", true, nothing)
+	} else if g.opt.Inherited.Format == 1 && forControl != nil {
+		g.restartProblems = append(g.restartProblems, handover.CompleteFormat1(forControl, forVRRP))
 	}
 	return forControl
 }
 
-// passToControl gives the new control process its files, and the problems of the restart.
+// passToControl gives the new control process its files, and the problems of the restart. files is
+// nil after a stop and a start.
 func (g *Guardian) passToControl(files handover.Files) {
+	problems := g.restartProblems
+	if resolved := g.opt.Inherited.Resolved; resolved != nil {
+		files = handover.Files{}
+		problems = append(problems, files.SetState(&handover.Control{Resolved: *resolved}))
+	}
 	defer files.Close()
-	problems := g.predecessors.problems
-	if len(files) > 0 {
+	if files[handover.StateFile] != nil {
 		problems = append(problems, files.Send(g.control.control))
 	}
 	if err := errors.Join(problems...); err != nil {
 		g.log.Error("the restart was not seamless", "err", err)
-		g.control.send(&ipc.Message{RestartFailed: &ipc.RestartFailed{Err: "restarted, but " + err.Error()}}, nil)
+		g.control.send(&ipc.Message{RestartFailed: &ipc.RestartFailed{Err: err.Error()}}, nil)
 	}
 }

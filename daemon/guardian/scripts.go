@@ -35,7 +35,7 @@ func (g *Guardian) once(told context.Context, what string, s *settings.Once) scr
 		return script.Result{}
 	}
 	log := g.log.With("script", s.Command.Line)
-	cmd, err := g.version.Control.Resolve(&s.Command, g.log)
+	cmd, err := g.version.Control.Resolve(&s.Command, nil, g.log)
 	if err != nil {
 		log.Error("the "+what+" cannot run", "err", err)
 		return script.Result{Err: err}

@@ -28,6 +28,7 @@ type trialResult struct {
 	file    os.FileInfo // the binary, before it was run
 	version string
 	orderly string // why it cannot take over the state; empty if it can
+	isOlder bool   // it cannot read the state at all, and so starts from the files
 }
 
 // trial runs the installed binary with the daemon's state. An error means that it must not be run.
@@ -52,6 +53,7 @@ func (o *Origin) trial(state *handover.Daemon) (result trialResult, err error) {
 	case verdict.Refusal != "":
 		return result, fmt.Errorf("%s (version %s) refuses the active configuration: %s", o.Program, verdict.Version, verdict.Refusal)
 	case verdict.Format < handover.Format:
+		result.isOlder = true
 		result.orderly = "version " + verdict.Version + " is older, and cannot take over the state of this one"
 	}
 	return result, nil
@@ -69,7 +71,7 @@ func (o *Origin) trialOfEarlierRelease(ctx context.Context, state *handover.Daem
 		return verdict, fmt.Errorf("%s has failed its trial: %w", o.Program, cmp.Or(failure, errNoVerdict))
 	}
 	verdict.Version = version
-	model, _ := config.Load(state.Config, config.Options{NodeID: state.NodeID, Env: os.Getenv})
+	model, _ := config.Load(state.Config.Unpack(), config.Options{NodeID: state.Loaded.ReadAs, Env: os.Getenv})
 	if model == nil {
 		return verdict, errors.New("the active configuration cannot be read again")
 	}
@@ -117,9 +119,9 @@ const (
 	gapPerInstance = 200 * time.Microsecond
 )
 
-// unbridgeable returns why peers could notice the gap between two vrrp processes, or "". held names
+// Unbridgeable returns why peers could notice the gap between two vrrp processes, or "". held names
 // the instances that are MASTER.
-func unbridgeable(v *settings.VRRP, held []string) string {
+func Unbridgeable(v *settings.VRRP, held []string) string {
 	gap := gapBase + time.Duration(len(v.Instances))*gapPerInstance
 	for n := range v.Router.Instances {
 		i := &v.Router.Instances[n]

@@ -2,7 +2,7 @@
 // `keepmesh restart`, and how they pass it on.
 //
 //	old guardian   runs the new binary on trial, then execs it with a [Daemon]
-//	new guardian   loads that configuration, and has a new vrrp process prepare it
+//	new guardian   rebuilds that configuration from its [Loaded] inputs, and has a new vrrp process prepare it
 //	old control    receives HandOver, sends a [Control], and exits
 //	old vrrp       receives HandOver, sends a [VRRP], and exits
 //	new vrrp       commits, and continues with the VRRP
@@ -11,7 +11,10 @@
 // The old children keep working until they are asked, so the time without adverts does not include
 // the exec or the loading of the configuration.
 //
+// If the gap cannot be bridged, the children stop as at a shutdown before the exec. The Daemon is
+// passed on all the same, with the [Resolved] part of the Control.
+//
 // Unlike the rest of package ipc, all of this crosses releases: the JSON of the three types, the
-// names of the [Files], the messages HandOver and HandedOver, [Variable] and [TrialCommand]. Keys
-// may be added. Any other change needs a new [Format], and every release must read all earlier ones.
+// names of the [Files], the messages HandOver, HandedOver, Reload and Stop, the variables and
+// [TrialCommand]. Keys may be added. Any other change needs a new [Format], and every release must read all earlier ones.
 package handover

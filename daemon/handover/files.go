@@ -32,6 +32,11 @@ func BFDFile(session string) string { return "bfd " + session }
 // FIFOFile names a notify FIFO, which stays open so that its readers get no EOF.
 func FIFOFile(path string) string { return "fifo " + path }
 
+// LifelineFiles names both ends of the script.Lifeline of a Run.
+func LifelineFiles(id int) [2]string {
+	return [2]string{fmt.Sprintf("lifeline %d read", id), fmt.Sprintf("lifeline %d write", id)}
+}
+
 // Add adds a duplicate of a descriptor.
 func (f Files) Add(name string, fd int) error {
 	dup, err := unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 0)

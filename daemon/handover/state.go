@@ -2,22 +2,26 @@ package handover
 
 import (
 	"net/netip"
-	"time"
 
-	"github.com/keepmesh/keepmesh/checks"
 	"github.com/keepmesh/keepmesh/checks/bfd"
-	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
-	"github.com/keepmesh/keepmesh/lvs"
 	"github.com/keepmesh/keepmesh/netif"
+	"github.com/keepmesh/keepmesh/vrrp"
 	"github.com/keepmesh/keepmesh/vrrp/meshspeaker"
 )
 
 // Format is the version of the state that this release writes, and the highest that it reads.
-const Format = 1
+//
+//	1  commit 487fc8fb
+//	2  adds Daemon.Loaded, Control.Resolved, running delays and scripts, and Daemon.Stopped
+const Format = 2
 
 // Variable is the environment variable that tells a new guardian the descriptor of its Daemon.
 const Variable = "KEEPMESH_HANDOVER"
+
+// SignalsVariable lists, by number and with commas, the signals that the previous guardian has
+// received but not handled.
+const SignalsVariable = "KEEPMESH_SIGNALS"
 
 // TrialCommand is the argument that makes a binary read a Daemon from standard input, and write a
 // Verdict to standard output.
@@ -49,15 +53,25 @@ type Daemon struct {
 	NoLVS          bool   `json:"no_lvs,omitempty"`
 
 	// Config is the active configuration, which may differ from the files.
-	Config   config.Bundle     `json:"config"`
+	Config   Bundle            `json:"config"`
 	Version  uint64            `json:"version,omitempty"`  // of a pushed configuration; 0 for the node's own
 	Errors   int               `json:"errors,omitempty"`   // how many the configuration has
 	Mistakes []ipc.ConfigError `json:"mistakes,omitempty"` // the parts of the files that are not active
 	// Instances is how the old release has read Config. The new one must agree.
 	Instances []Instance `json:"instances"`
+	// Loaded is what Config was loaded with; nil in format 1.
+	Loaded *Loaded `json:"loaded,omitempty"`
+	// Refused is why the last reload was refused; nil if it was not.
+	Refused *ipc.ConfigError `json:"refused,omitempty"`
+
+	// Stopped is set if the children have stopped as at a shutdown. Resolved is then the only state
+	// that is left of them, and Problem says what has gone wrong with the restart, if anything.
+	Stopped  bool      `json:"stopped,omitempty"`
+	Resolved *Resolved `json:"resolved,omitempty"`
+	Problem  string    `json:"problem,omitempty"`
 
 	// The running children, and the two ends of the socket pair between them. They are not set for
-	// a trial.
+	// a trial, or with Stopped.
 	VRRP    Child  `json:"vrrp"`
 	Control Child  `json:"control"`
 	Events  [2]int `json:"events"`
@@ -94,6 +108,17 @@ type VRRP struct {
 	HostOwned []string            `json:"host_owned,omitempty"`
 	BFD       []bfd.Saved         `json:"bfd,omitempty"`
 	Sysctls   []netif.SavedSysctl `json:"sysctls,omitempty"`
+	Links     []Link              `json:"links,omitempty"` // those with interface_up_down_delays
+}
+
+// Link is the state of an interface as it counts, which a delay keeps behind the kernel's.
+type Link struct {
+	Index   int  `json:"index"`
+	Up      bool `json:"up,omitempty"`
+	AdminUp bool `json:"admin_up,omitempty"`
+	SeenUp  bool `json:"seen_up,omitempty"` // it has been up before, so its delays apply
+	// ChangeAt is when the opposite of Up counts; 0 if no delay is running.
+	ChangeAt vrrp.Instant `json:"change_at,omitempty"`
 }
 
 // Standing is an ipc.ConfigStanding.
@@ -114,36 +139,4 @@ type Override struct {
 type Object struct {
 	Kind ipc.ObjectKind `json:"kind"`
 	Name string         `json:"name"`
-}
-
-// Control is the state of the control process. What it keeps on disk is not repeated here.
-type Control struct {
-	Scripts []Script `json:"scripts,omitempty"`
-	// OwnFIFOs are the notify FIFOs that the daemon has created, and removes when it stops.
-	OwnFIFOs []string  `json:"own_fifos,omitempty"`
-	Balancer *Balancer `json:"balancer,omitempty"` // nil without load balancing
-}
-
-// Script is the state of a vrrp_script that has a result.
-type Script struct {
-	ID      string    `json:"id"`
-	Counter int       `json:"counter"` // keepalived's counter, from 0 to rise+fall-1
-	Result  string    `json:"result"`  // of the last run, such as "exit 1"
-	Output  string    `json:"output,omitempty"`
-	Since   time.Time `json:"since"`
-}
-
-// Balancer is the state of load balancing.
-type Balancer struct {
-	Planner  lvs.Saved `json:"planner"`
-	Checkers []Checker `json:"checkers,omitempty"`
-}
-
-// Checker is the last result that this node has for a health check.
-type Checker struct {
-	ID         string            `json:"id"`
-	Up         bool              `json:"up"`
-	WeightMode checks.WeightMode `json:"weight_mode,omitempty"`
-	Weight     int32             `json:"weight,omitempty"`
-	Reason     string            `json:"reason,omitempty"`
 }

@@ -36,6 +36,9 @@ type Committed struct{ Gen int }
 type Stop struct {
 	// the daemon was not asked to stop, and another will replace it
 	Followed bool `json:"Followed,omitempty"`
+	// the daemon starts again for `keepmesh restart`, so the control process hands over what it has
+	// resolved
+	Restarts bool `json:"Restarts,omitempty"`
 }
 
 // Leave makes the control process hand over the addresses that a cloud provider must move. It is

@@ -55,7 +55,7 @@ func (c *child) release() { c.pinner.Unpin() }
 
 // newChild prepares all steps except those for the descriptors. The caller
 // must call release.
-func newChild(cmd Command, extra, env []string, umask int, setgroups bool) (*child, error) {
+func newChild(cmd Command, extra, env []string, umask int, setgroups, deathSignal bool) (*child, error) {
 	path, args := cmd.execArgs(extra)
 	file, err := syscall.BytePtrFromString(path)
 	if err != nil {
@@ -91,7 +91,9 @@ func newChild(cmd Command, extra, env []string, umask int, setgroups bool) (*chi
 		c.add(0, sysSetuid, uintptr(cmd.UID))
 	}
 	// A change of user clears the parent-death signal, and the parent may have died before it was set.
-	c.add(0, unix.SYS_PRCTL, unix.PR_SET_PDEATHSIG, uintptr(unix.SIGTERM))
+	if deathSignal {
+		c.add(0, unix.SYS_PRCTL, unix.PR_SET_PDEATHSIG, uintptr(unix.SIGTERM))
+	}
 	c.add(uintptr(os.Getpid()), unix.SYS_GETPPID)
 	c.add(0, unix.SYS_EXECVE, address(c, file), address(c, &argv[0]), address(c, &envp[0]))
 	return c, nil

@@ -106,15 +106,16 @@ func ownScore() int {
 	return n
 }
 
-// fork creates the process for a command. It does not wait for the execve.
-func (f *forker) fork(c Command, extra, env []string, umask int) (p process, err error) {
+// fork creates the process for a command. It does not wait for the execve. Without a lifeline, the
+// process gets the parent-death signal.
+func (f *forker) fork(c Command, extra, env []string, umask int, lifeline *Lifeline) (p process, err error) {
 	if c.Path == "" {
 		return p, errors.New("it has not been resolved")
 	}
 	if uid := os.Geteuid(); uid != 0 && c.UID != uint32(uid) {
 		return p, fmt.Errorf("only root can run it as uid %d; run the daemon as root or remove the user", c.UID)
 	}
-	if p.child, err = newChild(c, extra, env, umask, f.setgroups); err != nil {
+	if p.child, err = newChild(c, extra, env, umask, f.setgroups, lifeline == nil); err != nil {
 		return p, fmt.Errorf("%s: %w", c.Path, err)
 	}
 	defer func() {
@@ -149,6 +150,7 @@ func (f *forker) fork(c Command, extra, env []string, umask int) (p process, err
 	if err != nil {
 		return p, fmt.Errorf("creating a process: %w", err)
 	}
+	lifeline.tie(p.pid)
 	return p, nil
 }
 
@@ -195,17 +197,9 @@ func (p process) awaitExec() error {
 // awaitExit returns when the process has ended, leaving it a zombie. Through
 // a pidfd (Linux 5.3) the wait costs no thread.
 func (p process) awaitExit() {
-	if fd, err := unix.PidfdOpen(p.pid, 0); err == nil {
-		_ = unix.SetNonblock(fd, true) // otherwise Read fails below
-		pidfd := os.NewFile(uintptr(fd), "pidfd")
-		defer pidfd.Close()
-		if rc, err := pidfd.SyscallConn(); err == nil {
-			if rc.Read(func(uintptr) bool { return exited(p.pid, unix.WNOHANG) }) == nil {
-				return
-			}
-		}
+	if !awaitPidfd(p.pid, func(uintptr) bool { return exited(p.pid, unix.WNOHANG) }) {
+		exited(p.pid, 0)
 	}
-	exited(p.pid, 0)
 }
 
 // exited reports whether the child has exited; with flag 0 it waits for that. A child that cannot

@@ -69,7 +69,8 @@ type Run struct {
 	signaled syscall.Signal // the last signal of the escalation, or 0
 	timedOut bool
 	stopped  bool
-	unstick  func() // ends the run's count as stuck; nil unless it has survived SIGKILL
+	unstick  func()    // ends the run's count as stuck; nil unless it has survived SIGKILL
+	lifeline *Lifeline // of a process without a timeout; otherwise nil
 }
 
 // Started is closed when the script's program has been loaded and runs. It stays open
@@ -144,13 +145,18 @@ func (r *Run) fork(f *forker) {
 		e.doneLoading(r, false)
 		return
 	}
-	p, err := f.fork(r.cmd, r.extra, e.env, int(e.umask.Load()))
+	var lifeline *Lifeline
+	if r.timeout == 0 {
+		lifeline, _ = newLifeline() // without one, the script ends at a restart
+	}
+	p, err := f.fork(r.cmd, r.extra, e.env, int(e.umask.Load()), lifeline)
 	if err != nil {
+		lifeline.close()
 		e.doneLoading(r, true)
 		r.giveUpLocked(Result{Err: err})
 		return
 	}
-	r.pid = p.pid
+	r.pid, r.lifeline = p.pid, lifeline
 	r.armLocked(r.limit())
 	var captured chan string
 	switch {
@@ -310,8 +316,9 @@ func (r *Run) reap(p process) (res Result, report bool) {
 	if r.unstick != nil {
 		r.unstick()
 	}
+	r.lifeline.close()
 	report = !r.over
-	r.pid, r.over = 0, true
+	r.pid, r.over, r.lifeline = 0, true, nil
 	var ws syscall.WaitStatus
 	for {
 		_, err := syscall.Wait4(p.pid, &ws, 0, nil)

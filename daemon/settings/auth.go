@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/keepmesh/keepmesh/daemon/facts"
 	"github.com/keepmesh/keepmesh/vrrp/packet"
 )
 
@@ -40,27 +41,29 @@ func (k *HMACKey) File() string {
 	return path
 }
 
-// ReadKeys reads the auth_hmac keys that are stored in files. Errors are recorded in each key.
-func (v *VRRP) ReadKeys() {
+// ReadKeys reads the auth_hmac keys that are stored in files, unless the facts have them. Errors
+// are recorded in each key.
+func (v *VRRP) ReadKeys(host *facts.Set) {
 	for _, i := range v.Instances {
 		if i.HMAC == nil {
 			continue
 		}
 		for n := range i.HMAC.Keys {
-			i.HMAC.Keys[n].read()
+			i.HMAC.Keys[n].read(host)
 		}
 	}
 }
 
 const maxKeyFile = 256 // more than a 64-byte key needs in hexadecimal
 
-func (k *HMACKey) read() {
+func (k *HMACKey) read(host *facts.Set) {
 	path := k.File()
 	if path == "" {
 		return
 	}
-	k.Text, k.Err, k.Open = "", "", openTo(path)
-	b, err := os.ReadFile(path)
+	k.Text, k.Err = "", ""
+	k.Open = facts.Value(host, "key_exposure", path, func() string { return openTo(path) })
+	b, err := facts.Get(host, "file", path, func() ([]byte, error) { return os.ReadFile(path) })
 	switch {
 	case err != nil:
 		k.Err = fmt.Sprintf("reading the key: %v", err)

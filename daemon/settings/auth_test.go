@@ -24,7 +24,7 @@ func TestSecrets(t *testing.T) {
 		"hex:" + strings.Repeat("0g", 32): 0, file("large", strings.Repeat("k", 300)): 0, "file:" + dir + "/none": 0,
 	} {
 		k := HMACKey{Spec: spec}
-		k.read()
+		k.read(nil)
 		got, err := k.Secret()
 		if len(got) != want || (err == nil) != (want > 0) {
 			t.Errorf("%.20s...: %d bytes, %v; want %d", spec, len(got), err, want)

@@ -5,16 +5,13 @@
 package settings
 
 import (
-	"errors"
-	"log/slog"
 	"net/netip"
 	"slices"
 	"time"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/facts"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
-	"github.com/keepmesh/keepmesh/daemon/script"
-	"github.com/keepmesh/keepmesh/internal/fsguard"
 	"github.com/keepmesh/keepmesh/netif"
 	"github.com/keepmesh/keepmesh/vrrp"
 	"github.com/keepmesh/keepmesh/vrrp/speaker"
@@ -234,6 +231,8 @@ type Control struct {
 	NodeName string
 	InForce  inforce.Mark // identifies the running configuration
 	OwnFile  string       // the keepalived.conf that this node was started with
+	Host     string       // the host name, as it was at startup
+	Names    facts.Record // iproute2's name files, as the guardian has read them
 
 	RunDir                  string
 	ProcessName             string   // empty to keep the name
@@ -264,6 +263,11 @@ type Control struct {
 	OwnPolicy   string // the fencing policy of mesh.conf; Mesh has that of the cluster
 	Fenced      bool   // some instance of this node needs a lease
 	MeshFile    string // the path of mesh.conf, whether it exists or not; empty if there is none
+
+	// The control process runs the shutdown_script and removes the pid files if a signal ends the
+	// guardian in the middle of a restart.
+	Shutdown *Once
+	PIDFiles []string
 }
 
 // Command is a script as configured; the executor resolves its user.
@@ -272,30 +276,6 @@ type Command struct {
 	Line  string   `json:"Line"`
 	User  string   `json:"User"`
 	Group string   `json:"Group"`
-}
-
-// Resolve looks up a script's program and user. A script that users other than root can modify runs
-// with a warning, unless enable_script_security is set.
-//
-// A script on a hung file system is not an error. Its runs time out until it can be resolved.
-func (c *Control) Resolve(s *Command, log *slog.Logger) (*script.Command, error) {
-	configured := script.Command{Line: s.Line, Args: s.Args, User: s.User, Group: s.Group}
-	defaults := script.Defaults{User: c.ScriptUser, Group: c.ScriptGroup, AllGroups: c.ScriptAllGroups, KeepLinks: c.ScriptKeepLinks}
-	cmd, err := configured.Resolve(defaults)
-	resolved := err == nil
-	if resolved {
-		err = cmd.Check()
-	}
-	switch {
-	case errors.Is(err, fsguard.ErrHung):
-		log.Warn("cannot access a script, its runs time out until the file system responds", "script", s.Line, "err", err)
-		cmd = configured.Defer(defaults, c.ScriptSecurity)
-	case err != nil && (!resolved || c.ScriptSecurity):
-		return nil, err
-	case err != nil:
-		log.Warn("SECURITY VIOLATION: running the script anyway because enable_script_security is not set", "script", s.Line, "err", err)
-	}
-	return &cmd, nil
 }
 
 // Once is a startup_script or a shutdown_script.

@@ -44,7 +44,7 @@ func TestReloadReadsKeysAgain(t *testing.T) {
 	cfg := settings.VRRP{Instances: []*settings.Instance{inst, {PacketSettings: speaker.PacketSettings{TTL: 1}}}}
 	cfg.Router.Instances = []vrrp.InstanceConfig{{Name: "A"}, {Name: "B"}}
 	p := &process{log: slog.New(slog.DiscardHandler)}
-	cfg.ReadKeys()
+	cfg.ReadKeys(nil)
 	first := &preparedConfig{cfg: cfg}
 	p.packetSettings(first)
 	if first.keyErrors["A"] == "" || len(first.keyErrors) != 1 {
@@ -54,7 +54,7 @@ func TestReloadReadsKeysAgain(t *testing.T) {
 	if err := os.WriteFile(file, []byte(strings.Repeat("k", 32)), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	cfg.ReadKeys()
+	cfg.ReadKeys(nil)
 	cfg.Same = []int{1, 2}
 	second := &preparedConfig{cfg: cfg}
 	p.packetSettings(second)

@@ -2,8 +2,10 @@ package vrrpd
 
 import (
 	"log/slog"
+	"strings"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/handover"
 	"github.com/keepmesh/keepmesh/netif"
 	"github.com/keepmesh/keepmesh/vrrp"
 	"github.com/keepmesh/keepmesh/vrrp/speaker"
@@ -86,5 +88,47 @@ func (p *process) delaysDue(now vrrp.Instant) {
 	if changed {
 		p.repair()
 		p.publishLinks()
+	}
+}
+
+// hasDelays reports whether a change of an interface has to last before it counts.
+func (p *process) hasDelays(dev string) bool {
+	return p.delayOf(dev, false) > 0 || p.delayOf(dev, true) > 0
+}
+
+// saveDelays returns the states that count for the interfaces with delays, for a successor.
+func (p *process) saveDelays() (saved []handover.Link) {
+	for index, l := range p.links {
+		if p.hasDelays(l.Name) {
+			saved = append(saved, handover.Link{
+				Index: index, Up: l.Up, AdminUp: l.AdminUp, SeenUp: p.debounce.seenUp[index], ChangeAt: p.debounce.pending[index].at,
+			})
+		}
+	}
+	return saved
+}
+
+// inheritDelays continues the running delays of a predecessor, and starts one for each interface that
+// has changed since.
+func (p *process) inheritDelays(state *handover.VRRP) {
+	saved := state.Links
+	if saved == nil { // format 1 has only the states of the trackers
+		for _, t := range state.Speaker.Speaker.Router.Trackers {
+			dev, isLink := strings.CutPrefix(string(t.ID), "link:")
+			if l := p.planner.Link(dev); isLink && l != nil && p.hasDelays(dev) {
+				saved = append(saved, handover.Link{Index: l.Index, Up: t.Up, AdminUp: t.Up || l.AdminUp, SeenUp: true})
+			}
+		}
+	}
+	for _, was := range saved {
+		l := p.links[was.Index]
+		if l == nil {
+			continue
+		}
+		p.debounce.seenUp[l.Index] = was.SeenUp
+		if was.ChangeAt != 0 {
+			p.debounce.pending[l.Index] = pendingLink{at: was.ChangeAt}
+		}
+		p.debounce.hold(&netif.Link{Up: was.Up, AdminUp: was.AdminUp}, l, p.delayOf(l.Name, l.Up))
 	}
 }

@@ -62,6 +62,7 @@ func (p *process) save() *handover.VRRP {
 	state := &handover.VRRP{
 		Speaker: p.speaker.HandOver(), Standing: (*handover.Standing)(p.standing), BFD: p.bfd.set.Save(), Sysctls: p.kernel.sysctls.Save(),
 	}
+	state.Links = p.saveDelays()
 	if p.wire != nil {
 		state.PeerLink = &ipc.Wire{Boot: p.wire.Boot, Self: p.wire.Self, SelfName: p.wire.SelfName, Binds: p.wire.Binds}
 		for _, peer := range p.peers {

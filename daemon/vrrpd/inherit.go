@@ -80,6 +80,7 @@ func (p *process) inheritProtocols() {
 		p.votes.open(p.cfg.VotesFile, p.inherited.files[handover.VotesFile])
 		delete(p.inherited.files, handover.VotesFile)
 	}
+	p.inheritDelays(state)
 	p.speaker.Inherit(&state.Speaker)
 	if saved := state.Speaker.Leases; saved != nil {
 		p.votes.voters = lease.Set{Version: saved.Set}

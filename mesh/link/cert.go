@@ -1,6 +1,7 @@
 package link
 
 import (
+	"cmp"
 	"crypto/ed25519"
 	"crypto/rand"
 	"crypto/tls"
@@ -97,24 +98,45 @@ func (id *Identity) issue(p *credentials, key []byte, others [][]byte) error {
 // Check verifies that a node can authenticate with these files, and returns its certificate. An
 // error includes the remedy. uuid is empty for a node that has no identity yet.
 func (files *TLSFiles) Check(cluster, uuid string) (*x509.Certificate, error) {
-	cert, _, err := files.load(cluster, uuid)
+	text, err := files.read()
+	if err != nil {
+		return nil, err
+	}
+	cert, _, err := files.parse(text, cluster, uuid)
 	return cert.Leaf, err
 }
 
-func (files *TLSFiles) load(cluster, uuid string) (cert tls.Certificate, roots *x509.CertPool, err error) {
-	text, err := os.ReadFile(files.CA)
+// PEM is the content of TLSFiles.
+type PEM struct {
+	CA, Cert, Key []byte
+}
+
+func (files *TLSFiles) read() (*PEM, error) {
+	ca, err := os.ReadFile(files.CA)
 	if err != nil {
-		return cert, nil, withRemedy(fmt.Errorf("tls ca: %w", err), "specify the PEM file of the CA that signs all nodes")
+		return nil, withRemedy(fmt.Errorf("tls ca: %w", err), "specify the PEM file of the CA that signs all nodes")
 	}
+	cert, noCert := os.ReadFile(files.Cert)
+	key, noKey := os.ReadFile(files.Key)
+	if err := cmp.Or(noCert, noKey); err != nil {
+		return nil, files.unusablePair(err)
+	}
+	return &PEM{CA: ca, Cert: cert, Key: key}, nil
+}
+
+func (files *TLSFiles) unusablePair(err error) error {
+	return withRemedy(fmt.Errorf("tls cert %s, key %s: %w", files.Cert, files.Key, err), "specify this node's PEM files")
+}
+
+func (files *TLSFiles) parse(text *PEM, cluster, uuid string) (cert tls.Certificate, roots *x509.CertPool, err error) {
 	roots = x509.NewCertPool()
-	if !roots.AppendCertsFromPEM(text) {
+	if !roots.AppendCertsFromPEM(text.CA) {
 		return cert, nil, withRemedy(fmt.Errorf("tls ca %s contains no PEM certificate", files.CA),
 			"specify the CA that signs all nodes")
 	}
-	cert, err = tls.LoadX509KeyPair(files.Cert, files.Key)
+	cert, err = tls.X509KeyPair(text.Cert, text.Key)
 	if err != nil {
-		return cert, nil, withRemedy(fmt.Errorf("tls cert %s, key %s: %w", files.Cert, files.Key, err),
-			"specify this node's PEM files")
+		return cert, nil, files.unusablePair(err)
 	}
 	if c, u, ok := uriOf(cert.Leaf); ok && (c != cluster || uuid != "" && u != uuid) {
 		return cert, nil, fmt.Errorf("tls cert %s is for keepmesh://%s/%s, but this node is keepmesh://%s/%s; use this node's certificate",

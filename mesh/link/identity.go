@@ -43,6 +43,7 @@ type IdentityConfig struct {
 	Key     []byte    // cluster's key as ReadKeyFile returns it
 	Others  [][]byte  // additional keys to accept during a rotation
 	TLS     *TLSFiles // the operator's certificates, or nil
+	PEM     *PEM      // replaces the content of TLS until Renew; nil to read the files
 }
 
 // TLSFiles are the PEM files of an operator's own CA.
@@ -75,6 +76,7 @@ type credentials struct {
 	roots    *x509.CertPool
 	announce ed25519.PrivateKey
 	accepted []ed25519.PublicKey // keys that may sign announcements
+	pem      *PEM                // of cert and roots; nil unless the operator supplies them
 }
 
 // OpenIdentity reads the identity from the data directory, or creates it there.
@@ -110,6 +112,13 @@ func OpenIdentity(cfg IdentityConfig) (*Identity, error) {
 	if id.boot, err = nextBoot(filepath.Join(cfg.DataDir, bootFile)); err != nil {
 		return nil, err
 	}
+	text := cfg.PEM
+	if cfg.TLS != nil && text == nil {
+		if text, err = cfg.TLS.read(); err != nil {
+			return nil, err
+		}
+	}
+	id.proof.Store(&credentials{pem: text})
 	if err := id.SetKeys(cfg.Key, cfg.Others...); err != nil {
 		return nil, err
 	}
@@ -119,13 +128,13 @@ func OpenIdentity(cfg IdentityConfig) (*Identity, error) {
 // SetKeys changes the cluster key. From now on this node authenticates with key, and accepts peers
 // that use key or one of the others. Open streams are not affected.
 func (id *Identity) SetKeys(key []byte, others ...[]byte) error {
-	p := &credentials{announce: derive(key, id.cluster, "announce")}
+	p := &credentials{announce: derive(key, id.cluster, "announce"), pem: id.PEM()}
 	for _, k := range append([][]byte{key}, others...) {
 		p.accepted = append(p.accepted, derive(k, id.cluster, "announce").Public().(ed25519.PublicKey))
 	}
 	var err error
 	if id.files != nil {
-		p.cert, p.roots, err = id.files.load(id.cluster, id.uuid)
+		p.cert, p.roots, err = id.files.parse(p.pem, id.cluster, id.uuid)
 	} else {
 		err = id.issue(p, key, others)
 	}
@@ -155,14 +164,21 @@ func (id *Identity) Renew() error {
 	if id.files == nil {
 		return nil
 	}
-	cert, roots, err := id.files.load(id.cluster, id.uuid)
+	text, err := id.files.read()
+	if err != nil {
+		return err
+	}
+	cert, roots, err := id.files.parse(text, id.cluster, id.uuid)
 	if err == nil {
 		p := *id.proof.Load()
-		p.cert, p.roots = cert, roots
+		p.cert, p.roots, p.pem = cert, roots, text
 		id.proof.Store(&p)
 	}
 	return err
 }
+
+// PEM returns the operator's certificates that are in use, or nil if the cluster issues its own.
+func (id *Identity) PEM() *PEM { return id.proof.Load().pem }
 
 // Expiry returns the validity period of this node's certificate. ok is false if it never expires.
 func (id *Identity) Expiry() (from, until time.Time, ok bool) {

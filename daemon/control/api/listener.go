@@ -92,11 +92,11 @@ func (l *Listener) Serves(cfg *config.Mesh) bool {
 
 // ReloadTLS reads the files of http_tls, if there are any. After an error the previous certificate
 // stays in use.
-func (l *Listener) ReloadTLS() error {
+func (l *Listener) ReloadTLS(readFile func(string) ([]byte, error)) error {
 	if l.cfg.HTTPTLS == (config.HTTPTLSFiles{}) {
 		return nil
 	}
-	c, err := LoadTLS(l.cfg.HTTPTLS)
+	c, err := loadTLS(l.cfg.HTTPTLS, readFile)
 	if err == nil {
 		l.tls.Store(c)
 	}

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/binary"
@@ -23,8 +24,15 @@ var strongSignatures = []tls.SignatureScheme{
 }
 
 // LoadTLS builds the server's TLS configuration from the files of http_tls.
-func LoadTLS(files config.HTTPTLSFiles) (*tls.Config, error) {
-	own, err := tls.LoadX509KeyPair(files.Cert, files.Key)
+func LoadTLS(files config.HTTPTLSFiles) (*tls.Config, error) { return loadTLS(files, os.ReadFile) }
+
+func loadTLS(files config.HTTPTLSFiles, readFile func(string) ([]byte, error)) (*tls.Config, error) {
+	cert, noCert := readFile(files.Cert)
+	key, noKey := readFile(files.Key)
+	if err := cmp.Or(noCert, noKey); err != nil {
+		return nil, err
+	}
+	own, err := tls.X509KeyPair(cert, key)
 	if err != nil {
 		return nil, err
 	}
@@ -34,7 +42,7 @@ func LoadTLS(files config.HTTPTLSFiles) (*tls.Config, error) {
 	own.SupportedSignatureAlgorithms = strongSignatures
 	c := &tls.Config{Certificates: []tls.Certificate{own}, MinVersion: tls.VersionTLS12, VerifyPeerCertificate: link.CheckPeerKeySizes}
 	if files.ClientCA != "" {
-		text, err := os.ReadFile(files.ClientCA)
+		text, err := readFile(files.ClientCA)
 		if err != nil {
 			return nil, err
 		}

@@ -69,7 +69,7 @@ func TestHealthCheckSettingsDoNotWeakenHTTPTLS(t *testing.T) {
 
 	cfg := &config.Mesh{DataDir: t.TempDir(), HTTPTLS: tlsFiles(t, good, ca, weakCA)}
 	server := &Listener{cfg: cfg}
-	if err := server.ReloadTLS(); err != nil {
+	if err := server.ReloadTLS(os.ReadFile); err != nil {
 		t.Fatal(err)
 	}
 	sha1Only := &tls.ClientHelloInfo{SupportedVersions: []uint16{tls.VersionTLS12}, SignatureSchemes: []tls.SignatureScheme{tls.PKCS1WithSHA1},

@@ -9,20 +9,20 @@ import (
 	"slices"
 
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/internal/fsguard"
+	"github.com/keepmesh/keepmesh/daemon/facts"
 )
 
 // clientCertificate reads the files of the SSL block. The key may be in the certificate's file, and
 // may use legacy PEM encryption. The CAs only complete the client's chain: as in keepalived,
 // servers' certificates are not verified.
-func clientCertificate(s *config.SSL) ([]tls.Certificate, error) {
-	chain, err := fsguard.ReadFile(s.Certificate)
+func clientCertificate(s *config.SSL, host *facts.Set) ([]tls.Certificate, error) {
+	chain, err := host.ReadFile(s.Certificate)
 	if err != nil {
 		return nil, err
 	}
 	key := chain
 	if s.Key != "" {
-		if key, err = fsguard.ReadFile(s.Key); err != nil {
+		if key, err = host.ReadFile(s.Key); err != nil {
 			return nil, err
 		}
 	}
@@ -34,7 +34,7 @@ func clientCertificate(s *config.SSL) ([]tls.Certificate, error) {
 		return nil, fmt.Errorf("%s: %w", s.Certificate, err)
 	}
 	if s.CA != "" {
-		if err := complete(&c, s.CA); err != nil {
+		if err := complete(&c, s.CA, host); err != nil {
 			return nil, err
 		}
 	}
@@ -42,8 +42,8 @@ func clientCertificate(s *config.SSL) ([]tls.Certificate, error) {
 }
 
 // complete appends the issuers of the chain that are found in a file.
-func complete(c *tls.Certificate, file string) error {
-	text, err := fsguard.ReadFile(file)
+func complete(c *tls.Certificate, file string, host *facts.Set) error {
+	text, err := host.ReadFile(file)
 	if err != nil {
 		return err
 	}

@@ -85,7 +85,7 @@ func TestCAFileCompletesTheClientCertificateChain(t *testing.T) {
 		accepted bool
 	}{{s.CA, true}, {"", false}} {
 		s.CA = x.ca
-		certs, err := clientCertificate(s)
+		certs, err := clientCertificate(s, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -103,7 +103,7 @@ func TestCAFileCompletesTheClientCertificateChain(t *testing.T) {
 		}
 	}
 	s.CA = filepath.Join(dir, "nothere.pem")
-	if _, err := clientCertificate(s); err == nil {
+	if _, err := clientCertificate(s, nil); err == nil {
 		t.Error("a missing CA file was ignored")
 	}
 }

@@ -2,7 +2,9 @@ package balance
 
 import (
 	"github.com/keepmesh/keepmesh/checks"
+	"github.com/keepmesh/keepmesh/daemon/control/notify"
 	"github.com/keepmesh/keepmesh/daemon/handover"
+	"github.com/keepmesh/keepmesh/internal/xslices"
 )
 
 // HandOver stops the checks and returns the state for a successor, or nil if nothing is balanced.
@@ -51,4 +53,22 @@ func (b *Balancer) inheritResults(saved []handover.Checker) {
 			b.machine.Inherit(n, c.Up, checks.Weight{Mode: c.WeightMode, Value: c.Weight}, c.Reason)
 		}
 	}
+}
+
+// Servers returns the states of all real and virtual servers, as notify FIFOs get them.
+func (b *Balancer) Servers() (list []notify.Server) {
+	b.do(func() {
+		if !b.started {
+			return
+		}
+		all := b.planner.Status()
+		for i := range all {
+			names := &b.plan.made.Virtual[i]
+			for r := range xslices.Refs(all[i].Reals) {
+				list = append(list, notify.Server{Real: names.RealName(r.Config), Virtual: names.Name, Up: r.Alive})
+			}
+			list = append(list, notify.Server{Virtual: names.Name, Up: all[i].QuorumUp})
+		}
+	})
+	return list
 }

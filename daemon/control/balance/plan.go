@@ -2,6 +2,7 @@ package balance
 
 import (
 	"context"
+	"crypto/tls"
 	"net/netip"
 	"slices"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/keepmesh/keepmesh/checks/probe"
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/control/track"
+	"github.com/keepmesh/keepmesh/daemon/facts"
 	"github.com/keepmesh/keepmesh/daemon/script"
 	"github.com/keepmesh/keepmesh/daemon/translate"
 	"github.com/keepmesh/keepmesh/internal/logalarm"
@@ -18,6 +20,7 @@ import (
 
 // Setup is the input of Prepare.
 type Setup struct {
+	Facts    *facts.Set // for the files of client certificates; nil reads them
 	Model    *config.Config
 	RouterID string // in the subjects of mails; empty: the name of this host
 	// NoMails is no_checker_emails, which suppresses mails about a checker unless its real server
@@ -56,7 +59,7 @@ func (b *Balancer) Prepare(s Setup) (*Plan, error) {
 		FileValue:   func(path string) int { v, _ := track.ReadValue(path); return v },
 		Script:      b.misc,
 		Mark:        b.marks.allocator(s.Model),
-		Certificate: clientCertificate,
+		Certificate: func(ssl *config.SSL) ([]tls.Certificate, error) { return clientCertificate(ssl, s.Facts) },
 	}
 	p.made = translate.LVS(s.Model, host)
 	p.Defects = slices.Clone(p.made.Notes)

@@ -2,6 +2,7 @@ package balance
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"time"
 
@@ -46,7 +47,7 @@ func servicesOf(model *config.Config) (ours map[lvs.Key]bool, sync bool, err err
 		FileValue:   func(string) int { return 0 },
 		Script:      func(*config.MiscCheck) (probe.Script, error) { return nil, errors.New("nothing is checked") },
 		Mark:        m.allocator(model),
-		Certificate: clientCertificate,
+		Certificate: func(ssl *config.SSL) ([]tls.Certificate, error) { return clientCertificate(ssl, nil) },
 	})
 	p := lvs.New()
 	plan, err := p.Prepare(made.Config)

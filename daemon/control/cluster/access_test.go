@@ -62,7 +62,7 @@ func TestRemovedNodeOnlyLearnsOfItsRemoval(t *testing.T) {
 	gone.stop()
 
 	// The test takes the place of the stopped node, and keeps its connections open.
-	id, _, err := openIdentity(cfg)
+	id, _, err := openIdentity(cfg, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/handover"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/mesh/link"
 	"github.com/keepmesh/keepmesh/mesh/tenure"
@@ -47,12 +48,12 @@ type admission struct {
 
 // openAdmission does the steps that can fail locally: it reads the keys and the identity, and opens
 // the port.
-func openAdmission(ctx context.Context, cfg *config.Mesh, log *slog.Logger) (*admission, error) {
+func openAdmission(ctx context.Context, cfg *config.Mesh, inherited *handover.Credentials, log *slog.Logger) (*admission, error) {
 	knownUUID, err := link.KnownUUID(cfg.DataDir)
 	if err != nil {
 		return nil, err
 	}
-	id, keys, err := openIdentity(cfg)
+	id, keys, err := openIdentity(cfg, inherited)
 	if err != nil {
 		return nil, err
 	}

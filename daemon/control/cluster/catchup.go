@@ -31,7 +31,7 @@ func CatchUp(cfg *config.Mesh, disk inforce.Disk, log *slog.Logger) error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), catchUpTimeout)
 	defer cancel()
-	id, _, err := openIdentity(cfg)
+	id, _, err := openIdentity(cfg, nil)
 	if err != nil {
 		return err
 	}

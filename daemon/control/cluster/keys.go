@@ -58,7 +58,7 @@ func (m *Member) useKeysLocked(all [][]byte) error {
 	if err := m.id.SetKeys(all[0], all[1:]...); err != nil {
 		return err
 	}
-	m.keys = all
+	m.keys.Store(&all)
 	return m.mesh.SetKeys(all[0], all[1:]...)
 }
 
@@ -67,7 +67,7 @@ func (m *Member) rereadKeys() (changed bool, err error) {
 	m.keyMu.Lock()
 	defer m.keyMu.Unlock()
 	all, err := readKeys(m.cfg.EncryptKeyFile)
-	if err != nil || slices.EqualFunc(all, m.keys, bytes.Equal) {
+	if err != nil || slices.EqualFunc(all, *m.keys.Load(), bytes.Equal) {
 		return false, err
 	}
 	return true, m.useKeysLocked(all)
@@ -75,17 +75,13 @@ func (m *Member) rereadKeys() (changed bool, err error) {
 
 // KeyIDs identifies the cluster keys in use without revealing them, the primary key first.
 func (m *Member) KeyIDs() []string {
-	if !m.keyMu.TryLock() {
-		return nil // a rotation is writing to disk, and status must not wait for that
-	}
-	defer m.keyMu.Unlock()
-	return xslices.Map(m.keys, keyID)
+	return xslices.Map(*m.keys.Load(), keyID)
 }
 
 func (m *Member) primaryKeyID() string {
 	m.keyMu.Lock()
 	defer m.keyMu.Unlock()
-	return keyID(m.keys[0])
+	return keyID((*m.keys.Load())[0])
 }
 
 func keyID(key []byte) string {

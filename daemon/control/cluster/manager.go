@@ -16,6 +16,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/alarms"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/handover"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/mesh/link"
@@ -52,6 +53,9 @@ type Manager struct {
 	admission     *admission   // the one that waits for confirmation, or nil
 	expiryWarning string       // the last warning about the certificate's expiry
 	removed       atomic.Bool  // the other members continue without this node
+
+	// inherited replaces the key and certificate files until the mesh has started; nil without a restart.
+	inherited atomic.Pointer[handover.Credentials]
 
 	fenced     atomic.Bool             // some instance of this node needs a lease
 	keyProblem atomic.Pointer[string]  // why the running mesh's key file is unusable; nil if it is fine
@@ -254,6 +258,10 @@ func (mgr *Manager) reconcileLocked() error {
 		}
 		m.start()
 	})
+	if mgr.inherited.Swap(nil) != nil {
+		mgr.reloaded = false // a restart is not a reload
+		return nil
+	}
 	mgr.reloadCredentialsLocked(m)
 	return nil
 }
@@ -261,7 +269,7 @@ func (mgr *Manager) reconcileLocked() error {
 // admit asks for admission once, and returns the new Member if it is granted.
 func (mgr *Manager) admit() (m *Member, err error) {
 	if mgr.admission == nil {
-		if mgr.admission, err = openAdmission(mgr.ctx, mgr.cfg, mgr.log); err != nil {
+		if mgr.admission, err = openAdmission(mgr.ctx, mgr.cfg, mgr.inherited.Load(), mgr.log); err != nil {
 			return nil, err
 		}
 	}

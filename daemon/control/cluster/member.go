@@ -14,6 +14,7 @@ import (
 	"github.com/keepmesh/keepmesh/consensus"
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/handover"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/mesh/link"
@@ -53,10 +54,10 @@ type Member struct {
 	requests    sync.Map                          // the running requests of other nodes, as *peerRequest keys
 	invitesSeen atomic.Bool                       // invites has been filled at least once
 
-	rotating sync.Mutex // held while this node leads a key rotation
-	keyMu    sync.Mutex // guards the next two fields, and serialises the steps of a rotation
-	keys     [][]byte   // the cluster keys in use, the primary one first
-	change   keyChange  // the last rotation that this node took part in
+	rotating sync.Mutex               // held while this node leads a key rotation
+	keyMu    sync.Mutex               // guards change and writes of keys, and serialises the steps of a rotation
+	keys     atomic.Pointer[[][]byte] // the cluster keys in use, the primary one first
+	change   keyChange                // the last rotation that this node took part in
 	// joining has, by name, the time.Time at which an invited node was given the keys, until the
 	// store lists that node. Entries are added under keyMu.
 	joining sync.Map
@@ -70,14 +71,19 @@ type Member struct {
 	pairKeys     map[string][32]byte  // peer link keys by a member's UUID and public key
 }
 
-// openIdentity loads or creates this node's identity and reads the cluster keys.
-func openIdentity(cfg *config.Mesh) (id *link.Identity, keys [][]byte, err error) {
-	if keys, err = readKeys(cfg.EncryptKeyFile); err != nil {
+// openIdentity loads or creates this node's identity and reads the cluster keys and the
+// operator's certificates unless they are inherited.
+func openIdentity(cfg *config.Mesh, inherited *handover.Credentials) (id *link.Identity, keys [][]byte, err error) {
+	var pem *link.PEM
+	if inherited != nil && len(inherited.Keys) > 0 {
+		keys, pem = inherited.Keys, &link.PEM{CA: inherited.CA, Cert: inherited.Cert, Key: inherited.Key}
+	} else if keys, err = readKeys(cfg.EncryptKeyFile); err != nil {
 		return nil, nil, err
 	}
 	ic := link.IdentityConfig{Cluster: cfg.ClusterName, Name: cfg.NodeName, DataDir: cfg.DataDir, Key: keys[0], Others: keys[1:]}
 	if cfg.TLS.CA != "" {
 		ic.TLS = &link.TLSFiles{CA: cfg.TLS.CA, Cert: cfg.TLS.Cert, Key: cfg.TLS.Key}
+		ic.PEM = pem
 	}
 	id, err = link.OpenIdentity(ic)
 	return id, keys, err
@@ -90,8 +96,9 @@ func startMember(mgr *Manager, a *admission) (*Member, error) {
 		manager: mgr, proc: mgr.proc, cfg: cfg, log: mgr.log,
 		id: id, tenure: a.tenure, machine: a.machine, began: time.Now(), fresh: a.fresh,
 		port: port, transport: port.HTTPTransport(),
-		keys: a.keys, pairKeys: map[string][32]byte{},
+		pairKeys: map[string][32]byte{},
 	}
+	m.keys.Store(&a.keys)
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	known := readAddresses(cfg.DataDir)
 	var raftStarted chan struct{}

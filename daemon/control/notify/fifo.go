@@ -34,8 +34,10 @@ type fifo struct {
 	late    bool      // Apply has stopped waiting, so open has to log err
 	closed  bool
 	run     *script.Run
-	dropped uint64
-	losing  uint64 // lines lost since the last one that was written
+	// hasNewReader is set if this process has started the script, and has not inherited it.
+	hasNewReader bool
+	dropped      uint64
+	losing       uint64 // lines lost since the last one that was written
 }
 
 // maxBacklog is about the number of lines that fit into a FIFO.
@@ -163,22 +165,28 @@ func (n *Notifier) startScript(f *fifo) {
 			return
 		}
 	}
-	log, path := f.log, f.cfg.Path
-	f.run = n.exec.Start(*f.cfg.Script, []string{path}, 0, func(r script.Result) {
-		switch {
-		case r.Stopped:
-		case errors.Is(r.Err, script.ErrNotStarted):
-			log.Error("notify FIFO script cannot run, retrying", "fifo", path, "err", r.Err)
-			n.mu.Lock()
-			defer n.mu.Unlock()
-			n.startScript(f)
-		case r.Err != nil:
-			log.Error("notify FIFO script cannot run", "fifo", path, "err", r.Err)
-		default:
-			log.Info("notify FIFO script terminated", "fifo", path, "result", r.String())
-		}
-	})
+	f.hasNewReader = true
+	f.run = n.exec.Start(*f.cfg.Script, []string{f.cfg.Path}, 0, func(r script.Result) { n.readerEnded(f, r) })
 }
+
+// readerEnded handles the end of a FIFO's script. The mutex is not held.
+func (n *Notifier) readerEnded(f *fifo, r script.Result) {
+	switch path := f.cfg.Path; {
+	case r.Stopped:
+	case errors.Is(r.Err, script.ErrNotStarted):
+		f.log.Error("notify FIFO script cannot run, retrying", "fifo", path, "err", r.Err)
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		n.startScript(f)
+	case r.Err != nil:
+		f.log.Error("notify FIFO script cannot run", "fifo", path, "err", r.Err)
+	default:
+		f.log.Info("notify FIFO script terminated", "fifo", path, "result", r.String())
+	}
+}
+
+// takes reports whether the FIFO gets the lines of LVS, or else those of VRRP.
+func (f *fifo) takes(lvs bool) bool { return lvs && !f.cfg.VRRPOnly || !lvs && !f.cfg.LVSOnly }
 
 func (f *fifo) stopScript() {
 	if f.run != nil {

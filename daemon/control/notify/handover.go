@@ -1,18 +1,77 @@
 package notify
 
 import (
+	"context"
 	"errors"
+	"maps"
+	"os"
 	"slices"
+	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/handover"
+	"github.com/keepmesh/keepmesh/daemon/script"
 )
 
-// HandOver stops all notifications, and adds the open FIFOs to files. It returns the paths of those
-// that this daemon has created. Scripts that still run count as unfinished.
-func (n *Notifier) HandOver(files handover.Files) (created []string, err error) {
+// This file passes FIFOs and running scripts to the next control process in `keepmesh restart`.
+
+// AwaitStarts waits until every script that is due has started, or ctx is done.
+func (n *Notifier) AwaitStarts(ctx context.Context) {
+	for ctx.Err() == nil && n.isStarting() {
+		time.Sleep(time.Millisecond)
+	}
+}
+
+func (n *Notifier) isStarting() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	runs := slices.Collect(maps.Keys(n.running))
+	for _, f := range n.fifos {
+		if f.run != nil {
+			runs = append(runs, f.run)
+		}
+	}
+	for _, r := range runs {
+		select {
+		case <-r.Started():
+		case <-r.Ended():
+		default:
+			return true
+		}
+	}
+	for _, s := range n.sequences {
+		if s.waiting != nil {
+			return true
+		}
+	}
+	return false
+}
+
+// releaser adds the lifelines of running scripts to the files of a handover.
+type releaser struct {
+	files  handover.Files
+	lastID int
+}
+
+// release returns nil for a script that is not running.
+func (r *releaser) release(process *script.Run, line, state string) *handover.Run {
+	lifeline, running := process.Release()
+	if !running {
+		return nil
+	}
+	r.lastID++
+	for end, name := range handover.LifelineFiles(r.lastID) {
+		r.files[name] = os.NewFile(uintptr(lifeline[end]), name)
+	}
+	return &handover.Run{ID: r.lastID, Line: line, State: state}
+}
+
+// HandOver stops all notifications. It adds the open FIFOs and the running scripts to files, and
+// describes them in state. The successor repeats a notification whose script has not started.
+func (n *Notifier) HandOver(state *handover.Control, files handover.Files) (err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.closed = true
+	scripts, saved := &releaser{files: files}, &state.Notifier
 	for _, f := range n.fifos {
 		if f.file == nil {
 			continue
@@ -20,20 +79,154 @@ func (n *Notifier) HandOver(files handover.Files) (created []string, err error) 
 		f.closed = true
 		err = errors.Join(err, files.Add(handover.FIFOFile(f.cfg.Path), f.file.fd))
 		if f.file.made {
-			created = append(created, f.cfg.Path)
+			state.OwnFIFOs = append(state.OwnFIFOs, f.cfg.Path)
+		}
+		if f.run != nil && hasStarted(f.run) {
+			saved.FIFOs = append(saved.FIFOs, handover.FIFO{Path: f.cfg.Path, Reader: scripts.release(f.run, f.cfg.Script.Line, "")})
 		}
 	}
-	return created, err
+	for _, s := range n.sequences {
+		if len(s.runs) > 0 || s.waiting != nil {
+			saved.Sequences = append(saved.Sequences, s.save(scripts))
+		}
+	}
+	for process, s := range n.running {
+		if r := scripts.release(process, s.line, ""); r != nil {
+			saved.Others = append(saved.Others, *r)
+		}
+	}
+	return err
 }
 
-// Inherit makes the open FIFOs that a predecessor has created count as created here, so that they
-// are removed at the end.
-func (n *Notifier) Inherit(created []string) {
+func hasStarted(r *script.Run) bool {
+	select {
+	case <-r.Started():
+		return true
+	default:
+		return false
+	}
+}
+
+func (s *sequence) save(scripts *releaser) handover.Sequence {
+	saved := handover.Sequence{
+		Object: handover.Object(s.object), State: s.change.State, Priority: s.change.Priority, Written: s.written,
+		Repeat: s.repeat || s.waiting != nil,
+	}
+	for _, r := range s.runs {
+		isCurrent := r.state == s.change.State
+		if running := scripts.release(r.process, r.line, r.state); running != nil {
+			saved.Runs = append(saved.Runs, *running)
+		} else if isCurrent != hasStarted(r.process) {
+			saved.Repeat = true // a current script has not started, or an older one has just ended
+		}
+	}
+	return saved
+}
+
+// inheritance is what the previous control process has left for the first Apply.
+type inheritance struct {
+	state *handover.Control
+	files handover.Files
+}
+
+// Inherit makes the next Apply continue with the FIFOs and scripts of a predecessor. Apply takes
+// those of the files that it needs.
+func (n *Notifier) Inherit(state *handover.Control, files handover.Files) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	n.inherited = &inheritance{state, files}
+}
+
+// adopt continues a script, and returns nil if its lifeline was lost. The mutex is held.
+func (n *Notifier) adopt(r *handover.Run, done func(script.Result)) *script.Run {
+	var lifeline script.Lifeline
+	for end, name := range handover.LifelineFiles(r.ID) {
+		var found bool
+		if lifeline[end], found = n.inherited.files.Take(name); !found {
+			n.log.Warn("a script was terminated by the restart", "script", r.Line)
+			return nil
+		}
+	}
+	return n.exec.Adopt(r.Line, lifeline, done)
+}
+
+// inheritFIFO gives a new fifo its open file and its reader. It returns false if the predecessor
+// had no such FIFO. The mutex is held.
+func (n *Notifier) inheritFIFO(f *fifo) bool {
+	if n.inherited == nil {
+		return false
+	}
+	fd, found := n.inherited.files.Take(handover.FIFOFile(f.cfg.Path))
+	if !found {
+		return false
+	}
+	state := n.inherited.state
+	f.file = &fifoFile{fd: fd, made: slices.Contains(state.OwnFIFOs, f.cfg.Path)}
+	at := slices.IndexFunc(state.Notifier.FIFOs, func(saved handover.FIFO) bool { return saved.Path == f.cfg.Path })
+	if at < 0 {
+		n.startScript(f) // a predecessor of format 1 has terminated its reader
+	} else if reader := state.Notifier.FIFOs[at].Reader; reader != nil {
+		f.run = n.adopt(reader, func(r script.Result) { n.readerEnded(f, r) })
+	}
+	return true
+}
+
+// inheritScripts continues the notify scripts of the predecessor. The mutex is held.
+func (n *Notifier) inheritScripts() {
+	if n.inherited == nil {
+		return
+	}
+	for _, saved := range n.inherited.state.Notifier.Sequences {
+		s := n.sequenceOf(Object(saved.Object))
+		hooks := n.hooks[s.object]
+		s.change = Change{Kind: saved.Kind, Name: saved.Name, State: saved.State, Priority: saved.Priority}
+		s.scripts, s.written, s.repeat = hooks.invocations(s.change), saved.Written, saved.Repeat
+		for _, running := range saved.Runs {
+			r, x := &run{state: running.State, line: running.Line, started: true}, invocation{command: script.Command{Line: running.Line}}
+			if r.process = n.adoptNotifyScript(&running, func(res script.Result) { n.ended(s, r, x, res) }); r.process != nil {
+				s.runs = append(s.runs, r)
+				go n.watch(s, r, x, r.process)
+			}
+		}
+		if s.repeat && !s.running(false) {
+			s.repeat, s.change.State = false, unknownState // Reconcile runs the scripts of the current state
+		}
+	}
+	for _, running := range n.inherited.state.Notifier.Others {
+		n.adoptNotifyScript(&running, func(script.Result) {})
+	}
+}
+
+// unknownState is the state of a sequence whose scripts have not been given any.
+const unknownState = ""
+
+func (n *Notifier) adoptNotifyScript(r *handover.Run, ended func(script.Result)) *script.Run {
+	return n.track(r.Line, false, ended, func(done func(script.Result)) *script.Run { return n.adopt(r, done) })
+}
+
+// informNewReaders writes a state that a previous control process has notified to the FIFOs whose
+// readers this process has started, and which therefore have not heard it. The mutex is held.
+func (n *Notifier) informNewReaders(s *sequence, t *Transition) {
+	if s.published || s.written != t.State || t.State == Master && n.expired(t.Mark.Slot) {
+		return
+	}
+	s.published = true
+	n.writeToNewReaders(t.Line(), false)
+}
+
+// InformNewReaders is informNewReaders for the states of virtual and real servers.
+func (n *Notifier) InformNewReaders(servers []Server) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, s := range servers {
+		n.writeToNewReaders(s.Line(), true)
+	}
+}
+
+func (n *Notifier) writeToNewReaders(line string, lvs bool) {
 	for _, f := range n.fifos {
-		if f.file != nil && slices.Contains(created, f.cfg.Path) {
-			f.file.made = true
+		if f.hasNewReader && f.takes(lvs) {
+			f.write(line)
 		}
 	}
 }

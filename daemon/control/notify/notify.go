@@ -147,10 +147,12 @@ type Notifier struct {
 	nextCheck  vrrp.Instant    // the lease end for which leaseTimer is set; 0 if it is not
 
 	pathCalls map[string]chan struct{} // by FIFO path, the last call of onPath
+	inherited *inheritance             // nil after the first Apply, and without a restart
 }
 
 // started is a notify script that has not ended.
 type started struct {
+	line    string        // of the script, as configured
 	last    bool          // it was started for the daemon's shutdown
 	handled chan struct{} // closed when it has ended, and any repetition has been started
 }
@@ -219,11 +221,16 @@ func (n *Notifier) replace(cfg Config) (pending []<-chan struct{}, err error) {
 		f.stopScript()
 	}
 	for i, c := range cfg.FIFOs {
-		if n.fifos[i] == nil {
-			n.fifos[i] = &fifo{cfg: c, log: n.log}
+		if n.fifos[i] != nil {
+			continue
+		}
+		n.fifos[i] = &fifo{cfg: c, log: n.log}
+		if !n.inheritFIFO(n.fifos[i]) {
 			pending = append(pending, n.open(n.fifos[i]))
 		}
 	}
+	n.inheritScripts()
+	n.inherited = nil
 	return pending, nil
 }
 
@@ -246,7 +253,7 @@ func (n *Notifier) Notify(c Change) {
 func (n *Notifier) publish(s *sequence, c Change) {
 	h := n.hooks[s.object]
 	c = h.reported(c)
-	s.written = c.State
+	s.written, s.published = c.State, true
 	n.write(c.Line(), false)
 	if h.Mail && n.mail != nil {
 		n.mail(c)
@@ -256,7 +263,7 @@ func (n *Notifier) publish(s *sequence, c Change) {
 // write sends a line to the FIFOs for VRRP or for LVS. The mutex is held.
 func (n *Notifier) write(line string, lvs bool) {
 	for _, f := range n.fifos {
-		if lvs && !f.cfg.VRRPOnly || !lvs && !f.cfg.LVSOnly {
+		if f.takes(lvs) {
 			f.write(line)
 		}
 	}
@@ -285,16 +292,23 @@ func (n *Notifier) start(cmd script.Command, extra []string, last bool, ended fu
 
 // attempt runs a script once, under the same rules for the mutex.
 func (n *Notifier) attempt(cmd script.Command, extra []string, last bool, ended func(script.Result)) *script.Run {
+	return n.track(cmd.Line, last, ended, func(done func(script.Result)) *script.Run { return n.exec.Start(cmd, extra, 0, done) })
+}
+
+// track lists the script that begin returns as running until it ends. begin may return nil.
+func (n *Notifier) track(line string, last bool, ended func(script.Result), begin func(done func(script.Result)) *script.Run) *script.Run {
 	var r *script.Run
 	handled := make(chan struct{})
-	r = n.exec.Start(cmd, extra, 0, func(res script.Result) {
+	r = begin(func(res script.Result) {
 		defer close(handled)
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		delete(n.running, r)
 		ended(res)
 	})
-	n.running[r] = started{last, handled}
+	if r != nil {
+		n.running[r] = started{line, last, handled}
+	}
 	return r
 }
 

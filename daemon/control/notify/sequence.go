@@ -34,6 +34,8 @@ type sequence struct {
 	slot    uint16       // of the object in the state table; 0 if unknown
 	assumed bool         // the state was not reported by the vrrp process; see demote
 	written string       // the state that the FIFOs were given last
+	// published is set once this process has written a state to the FIFOs.
+	published bool
 
 	waiting *wait  // set while the scripts wait for their predecessors
 	runs    []*run // not ended yet, of any state
@@ -46,6 +48,8 @@ type wait struct{ stop func() }
 // run is one script of a sequence.
 type run struct {
 	state   string
+	line    string // of the script, as configured
+	process *script.Run
 	started bool
 	slow    bool // it has been reported as slow
 }
@@ -106,8 +110,9 @@ func (n *Notifier) run(s *sequence, state string, scripts []invocation) {
 	for _, x := range scripts {
 		r := &run{state: state}
 		s.runs = append(s.runs, r)
-		process := n.start(x.command, x.extra, r.state == Stop, func(res script.Result) { n.ended(s, r, x, res) })
-		go n.watch(s, r, x, process)
+		r.line = x.command.Line
+		r.process = n.start(x.command, x.extra, r.state == Stop, func(res script.Result) { n.ended(s, r, x, res) })
+		go n.watch(s, r, x, r.process)
 	}
 }
 

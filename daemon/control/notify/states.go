@@ -157,6 +157,9 @@ func (n *Notifier) Reconcile(states []Transition) {
 			}
 			n.runScripts(s, t.Change, t.Mark)
 		}
+		if !n.table.Superseded(t.Mark) {
+			n.informNewReaders(s, &t)
+		}
 	}
 	maps.DeleteFunc(n.sequences, func(o Object, s *sequence) bool {
 		// A vrrp process that has just started has no instances yet.

@@ -22,6 +22,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/keepmesh/keepmesh/daemon/clock"
+	"github.com/keepmesh/keepmesh/daemon/handover"
 	"github.com/keepmesh/keepmesh/daemon/settings"
 	"github.com/keepmesh/keepmesh/internal/fsguard"
 )
@@ -52,6 +53,8 @@ type Files struct {
 	mu     sync.Mutex
 	closed bool
 	files  map[string]*watchedFile
+
+	inherited []handover.TrackedFile // until the first Apply
 }
 
 type watchedFile struct {
@@ -156,6 +159,7 @@ func (f *Files) replace(cfgs []settings.File) (added []*watchedFile) {
 			f.drop(id)
 		}
 	}
+	f.inheritLocked()
 	return added
 }
 

@@ -1,35 +1,118 @@
 package track
 
-import "github.com/keepmesh/keepmesh/daemon/handover"
+import (
+	"time"
+
+	"github.com/keepmesh/keepmesh/daemon/handover"
+)
 
 // Save returns the state of the scripts that have a result, for a successor.
 func (t *Tracker) Save() (saved []handover.Script) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for id, s := range t.scripts {
-		if s.machine.known {
-			saved = append(saved, handover.Script{ID: id, Counter: s.machine.r, Result: s.last, Output: s.output, Since: s.since})
+		if !s.machine.known {
+			continue
 		}
+		x := handover.Script{ID: id, Counter: s.machine.r, Result: s.last, Output: s.output, Since: s.since}
+		if s.run == nil && (s.url == nil || !s.url.running) {
+			x.NextIn = max(time.Until(s.due), 0)
+		}
+		if s.url != nil {
+			x.Addresses = s.url.addresses
+		}
+		saved = append(saved, x)
 	}
 	return saved
 }
 
-// Inherit makes the scripts of the first Apply continue with the states of a predecessor, so that
-// rise and fall apply to their first runs too.
+// Inherit continues the scripts of a predecessor with their states, counts and schedules. Call it
+// before the first Apply, with the same scripts.
 func (t *Tracker) Inherit(cfgs []ScriptConfig, saved []handover.Script) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	machines := make(map[string]Script, len(cfgs))
-	for _, cfg := range cfgs {
-		machines[cfg.ID] = NewScript(cfg.Rise, cfg.Fall, false)
+	byID := make(map[string]*handover.Script, len(saved))
+	for n := range saved {
+		byID[saved[n].ID] = &saved[n]
 	}
-	for _, x := range saved {
-		machine, configured := machines[x.ID]
-		if !configured {
+	for _, cfg := range cfgs {
+		x := byID[cfg.ID]
+		if x == nil || t.scripts[cfg.ID] != nil {
 			continue
 		}
-		machine.r, machine.known = min(max(x.Counter, 0), machine.rise+machine.fall-1), true
-		// Its empty configuration makes Apply treat it as a changed script, which keeps its state.
-		t.scripts[x.ID] = &tracked{machine: machine, last: x.Result, output: x.Output, since: x.Since, reported: report{text: x.Result}}
+		s := &tracked{
+			cfg: cfg, machine: NewScript(cfg.Rise, cfg.Fall, false), due: time.Now().Add(min(x.NextIn, cfg.interval())),
+			last: x.Result, output: x.Output, since: x.Since, reported: report{text: x.Result},
+		}
+		s.machine.r, s.machine.known = min(max(x.Counter, 0), s.machine.rise+s.machine.fall-1), true
+		if cfg.URL != nil {
+			s.url = newURLCheck(*cfg.URL)
+			s.url.inherit(x.Addresses)
+		}
+		t.scripts[cfg.ID] = s
+		up, _ := s.machine.State()
+		t.put(cfg.ID, func() { t.emit(cfg.ID, up, x.Result) }, false) // for Announce
+		t.scheduleLocked(s)
 	}
+}
+
+// Save returns the state of the processes that have been counted, for a successor.
+func (p *Processes) Save() (saved []handover.Process) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, proc := range p.sorted() {
+		if !proc.known {
+			continue
+		}
+		x := handover.Process{ID: proc.ID, Up: proc.up}
+		if proc.changing {
+			x.ChangeIn = max(time.Until(proc.due), time.Nanosecond)
+		}
+		saved = append(saved, x)
+	}
+	return saved
+}
+
+// Inherit makes the first Apply continue with the states and running delays of a predecessor.
+func (p *Processes) Inherit(saved []handover.Process) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.inherited = saved
+}
+
+// inheritLocked gives the processes their inherited states.
+func (p *Processes) inheritLocked() {
+	for _, x := range p.inherited {
+		if proc := p.procs[x.ID]; proc != nil {
+			proc.known, proc.up = true, x.Up
+			proc.changing, proc.due = x.ChangeIn > 0, time.Now().Add(x.ChangeIn)
+		}
+	}
+	p.inherited = nil
+}
+
+// Save returns the values of the files, for a successor.
+func (f *Files) Save() (saved []handover.TrackedFile) {
+	for _, s := range f.States() {
+		saved = append(saved, handover.TrackedFile{ID: s.ID, Value: s.Value, Cause: s.Cause})
+	}
+	return saved
+}
+
+// Inherit makes the files of the first Apply keep a predecessor's values until they have been read.
+func (f *Files) Inherit(saved []handover.TrackedFile) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.inherited = saved
+}
+
+// inheritLocked gives the files their inherited values.
+func (f *Files) inheritLocked() {
+	for _, x := range f.inherited {
+		if w := f.files[x.ID]; w != nil && x.Cause != "" {
+			w.value, w.cause = x.Value, x.Cause
+			f.takeLocked(w, x.Value, x.Cause) // for Announce
+		}
+	}
+	f.inherited = nil
 }

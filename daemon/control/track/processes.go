@@ -14,6 +14,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/clock"
+	"github.com/keepmesh/keepmesh/daemon/handover"
 	"github.com/keepmesh/keepmesh/daemon/settings"
 )
 
@@ -144,6 +145,8 @@ type Processes struct {
 	census census
 	conn   *connector // nil while polling
 	buffer int        // the connector's receive buffer, in bytes
+
+	inherited []handover.Process // until the first Apply
 }
 
 // NewProcesses returns a Processes that is idle until Apply. With every above 0 it only polls, at
@@ -232,6 +235,7 @@ func (p *Processes) Apply(cfgs []settings.Process) {
 		}
 	}
 	p.procs = next
+	p.inheritLocked()
 	p.poke()
 }
 

@@ -167,13 +167,7 @@ func (t *Tracker) startLocked(s *tracked) {
 	if now := time.Now(); s.due.Before(now) {
 		s.due = now.Add(s.cfg.interval())
 	}
-	s.timer = time.AfterFunc(time.Until(s.due), func() {
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		if !s.gone {
-			t.startLocked(s)
-		}
-	})
+	t.scheduleLocked(s)
 	if s.url != nil {
 		t.startURLLocked(s)
 		return
@@ -191,6 +185,17 @@ func (t *Tracker) startLocked(s *tracked) {
 	cmd := s.cfg.Command
 	cmd.Capture = true
 	s.run = t.exec.Start(cmd, nil, s.cfg.timeout(), func(r script.Result) { t.finished(s, r) })
+}
+
+// scheduleLocked arms the run that is due next.
+func (t *Tracker) scheduleLocked(s *tracked) {
+	s.timer = time.AfterFunc(time.Until(s.due), func() {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		if !s.gone {
+			t.startLocked(s)
+		}
+	})
 }
 
 func (t *Tracker) finished(s *tracked, r script.Result) {

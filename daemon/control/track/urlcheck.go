@@ -3,6 +3,7 @@ package track
 import (
 	"context"
 	"io"
+	"net/netip"
 	"os"
 	"syscall"
 	"time"
@@ -28,6 +29,8 @@ type urlCheck struct {
 
 	running bool
 	overdue bool // the next run was due while this one was running
+	// addresses are those that the endpoint has used last. A copy is needed while it is running.
+	addresses []netip.Addr
 }
 
 func newURLCheck(cfg probe.EndpointConfig) *urlCheck {
@@ -35,6 +38,14 @@ func newURLCheck(cfg probe.EndpointConfig) *urlCheck {
 	u.endpoint, u.invalid = probe.NewEndpoint(cfg, readCAFile)
 	u.ctx, u.cancel = context.WithCancel(context.Background())
 	return u
+}
+
+// inherit gives the check the addresses that a predecessor has resolved.
+func (u *urlCheck) inherit(addresses []netip.Addr) {
+	if u.endpoint != nil && len(addresses) > 0 {
+		u.addresses = addresses
+		u.endpoint.SetAddresses(addresses)
+	}
 }
 
 // readCAFile is not blocked by a hung file system or a FIFO, and reads no endless file.
@@ -84,6 +95,9 @@ func (t *Tracker) urlFinished(s *tracked, r checks.Result) {
 	if s.gone {
 		s.url.stop()
 		return
+	}
+	if s.url.endpoint != nil {
+		s.url.addresses = s.url.endpoint.Addresses()
 	}
 	t.recordLocked(s, outcome{ok: r.OK, text: r.Reason, status: r.Reason})
 

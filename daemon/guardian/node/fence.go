@@ -1,13 +1,11 @@
 package node
 
 import (
-	"slices"
-
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/control/cluster"
 	"github.com/keepmesh/keepmesh/daemon/guardian"
+	"github.com/keepmesh/keepmesh/daemon/handover"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
-	"github.com/keepmesh/keepmesh/daemon/settings"
 	"github.com/keepmesh/keepmesh/mesh/link"
 )
 
@@ -42,15 +40,11 @@ func (l *loader) allowStandalone(m *config.Mesh, f *inforce.Fence, starting bool
 	waived := f != nil && f.Waived
 	chosen := waived || m.Fencing.OnMeshLoss == holdOnMeshLoss
 	if m.Fault == "" && m.EncryptKeyFile != "" {
-		readKey := func() error {
-			_, _, err := link.ReadKeyFile(m.EncryptKeyFile)
-			return err
-		}
-		err := readKey()
+		_, _, err := link.ReadKeyFile(m.EncryptKeyFile)
 		l.keyLost = err != nil && (starting || waived || l.keyLost) // a running mesh has the key in memory
 		if l.keyLost && chosen {
 			m.Fault = err.Error()
-			l.reloadWhen(func() bool { return readKey() == nil })
+			l.await(handover.KeyFile, m)
 		}
 	}
 	m.Standalone = m.Fault != "" && chosen
@@ -64,7 +58,6 @@ func lostDataDir(m *config.Mesh, f *inforce.Fence) bool {
 
 // recordFence updates the record for a configuration that is about to run.
 func (l *loader) recordFence(m *config.Mesh, v *guardian.Version) {
-	v.Control.Fenced = slices.ContainsFunc(v.VRRP.Instances, (*settings.Instance).Leases)
 	var err error
 	switch {
 	case l.opt.MeshFile == "", m != nil && m.Fault != "":

@@ -1,188 +1,144 @@
 package node
 
 import (
-	"cmp"
 	"fmt"
 	"log/slog"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/facts"
 	"github.com/keepmesh/keepmesh/daemon/guardian"
 	"github.com/keepmesh/keepmesh/daemon/handover"
+	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
-	"github.com/keepmesh/keepmesh/daemon/settings"
-	"github.com/keepmesh/keepmesh/daemon/translate"
 	"github.com/keepmesh/keepmesh/netif"
 )
 
 type loader struct {
 	opt         Options
 	log         *slog.Logger
+	host        string        // the host name, which is read only at startup, as in keepalived
 	again       chan struct{} // triggers a reload
 	expiry      *time.Timer   // fires when a trial or a detachment ends
 	stopWaiting chan struct{} // closing it stops the wait for an unusable file to be fixed
-	keyLost     bool          // the mesh has been off since startup because the key file is unusable
+	awaited     []handover.Awaited
+	keyLost     bool // the mesh has been off since startup because the key file is unusable
+}
 
-	// inherited is the state of a restart, whose configuration the first load uses; nil otherwise.
-	inherited *handover.Daemon
-	onTrial   bool // that load only checks it, and writes no file
+// input is everything that a Version is built from. A startup or a reload reads it from the files
+// and the host, and a restart inherits it.
+type input struct {
+	mesh      *config.Mesh // with the fencing policy that the cluster has agreed on; nil without a mesh
+	ownPolicy string       // the fencing policy of mesh.conf
+	text      inforce.Text
+	node      nodeNames
+	readAs    string // the ID for @id lines
+	// facts has what is found on the host, and names has iproute2's name files.
+	facts, names *facts.Set
+	made         []netif.Virtual // the interfaces that this daemon has created
+}
+
+// parsed is the result of reading an input.
+type parsed struct {
+	model    *config.Config
+	problems []config.Problem
+	// forWitness is set for a pushed text on a witness. It is written for the interfaces, scripts and
+	// users of other hosts, so only its syntax is checked.
+	forWitness bool
+	followed
 }
 
 // load implements guardian.Options.Load. Like keepalived, it runs whatever part of the
 // configuration is usable. On a reload, an error removes nothing that works; see follow.
 func (l *loader) load(running *guardian.Version) (*guardian.Version, error) {
 	reload := running != nil
-	if reload {
-		l.inherited = nil
+	in, err := l.read(running)
+	if err != nil {
+		return nil, err
 	}
+	p, err := l.parse(in, running)
+	if err != nil {
+		return nil, err
+	}
+	if in.mesh != nil && in.text.Mark.Version == 0 {
+		l.awaitOwn()
+	}
+	initFiles(p.model.TrackFiles, reload, l.log)
+	v, err := l.build(in, p)
+	if err != nil {
+		return nil, err
+	}
+	if reload && running.Control.InForce.Version != in.text.Mark.Version {
+		// If a pushed version changes an instance's virtual router, the new one inherits the state.
+		// All nodes switch at the same moment, so no other node can hold the addresses.
+		v.VRRP.Inherit(&running.VRRP)
+	}
+	l.recordFence(in.mesh, v)
+	return v, nil
+}
+
+// read collects the input of a startup or a reload.
+func (l *loader) read(running *guardian.Version) (*input, error) {
 	mesh, err := l.mesh(running)
 	if err != nil {
 		return nil, err
 	}
 	l.keepPushedCommands(mesh)
 	ownPolicy, policyIsNew := l.agreedPolicy(mesh, running)
-	own := l.names(mesh)
-	machine := config.Machine()
-	machine.Resolve = nil // a slow resolver must not delay an address
-	text, err := l.text(mesh, own, running, policyIsNew, reload && (ownPolicy != running.Control.OwnPolicy || !sameMesh(mesh, running.Control.Mesh)))
-	if err != nil {
+	in := &input{mesh: mesh, ownPolicy: ownPolicy, node: l.names(mesh), facts: facts.New(nil), names: facts.New(nil)}
+	meshIsNew := false
+	if running != nil {
+		meshIsNew = ownPolicy != running.Control.OwnPolicy || !sameMesh(mesh, running.Control.Mesh)
+		in.made = holdingsOf(&running.VRRP).Virtuals
+	}
+	if in.text, err = l.text(mesh, in.node, running, policyIsNew, meshIsNew); err != nil {
 		return nil, err
 	}
-	if l.inherited != nil {
-		text.Source = activeSource(text.Source, &l.inherited.Config, own)
-	}
-	node := own.in(text.Source)
-	machine.NodeID, machine.Others, machine.PushedTo = node, own.others, text.Mark.PushedTo(mesh)
-	c, problems := config.Load(text.Source, machine)
-	syntaxOnly := c != nil && mesh != nil && mesh.Role == config.Witness && text.Mark.Version != 0
-	if syntaxOnly { // a pushed text is written for the interfaces, scripts and users of other hosts
+	in.readAs = in.node.in(in.text.Source)
+	return in, nil
+}
+
+// parse reads the text of an input, and fails if it must not replace the running version.
+func (l *loader) parse(in *input, running *guardian.Version) (*parsed, error) {
+	machine := in.facts.Machine()
+	machine.Names = in.names.Names()
+	machine.NodeID, machine.Others, machine.PushedTo = in.readAs, in.node.others, in.text.Mark.PushedTo(in.mesh)
+	c, problems := config.Load(in.text.Source, machine)
+	forWitness := c != nil && isWitness(in.mesh) && in.text.Mark.Version != 0
+	if forWitness {
 		l.logWitnessRefusals(problems)
-		problems = config.CheckSyntax(text.Source, node, own.others...)
+		problems = config.CheckSyntax(in.text.Source, in.readAs, in.node.others...)
 	}
 	l.report(problems)
 	if c == nil {
-		if config.KeepalivedCode(problems) == 6 {
-			return nil, fmt.Errorf("%s cannot be used (%s): %w", text.Name, first(problems), ErrNoConfig)
+		if config.KeepalivedCode(problems) == ExitNoConfig {
+			return nil, fmt.Errorf("%s cannot be used (%s): %w", in.text.Name, first(problems), ErrNoConfig)
 		}
-		return nil, invalidAt(first(problems), "%s cannot be used (%s)", text.Name, first(problems))
+		return nil, invalidAt(first(problems), "%s cannot be used (%s)", in.text.Name, first(problems))
 	}
-	if err := refuseTrial(text, problems, running); err != nil {
+	if err := refuseTrial(in.text, problems, running); err != nil {
 		return nil, err
 	}
-	if reload && running.Reload.Check {
+	if running != nil && running.Reload.Check {
 		if err := l.valid(problems, running.Reload.CheckLog); err != nil {
 			return nil, err
 		}
 	}
-	fatal := func(p config.Problem) bool {
-		return p.Code == config.Fatal || p.Code == config.MissingArgument || p.Code == config.NoConfigFile
-	}
-	if at := slices.IndexFunc(problems, fatal); at >= 0 { // keepalived stops at it too
+	if at := slices.IndexFunc(problems, isFatal); at >= 0 {
 		return nil, invalidAt(&problems[at], "%s", problems[at])
 	}
-	now, err := l.follow(c, text.Mark, withoutRefusals(problems), node, mesh, machine.Interfaces, running)
-	if err != nil {
-		return nil, err
-	}
-	if mesh != nil && text.Mark.Version == 0 {
-		l.awaitOwn()
-	}
-	c.Global.Umask = cmp.Or(l.opt.Umask, c.Global.Umask)
-	if g := &c.Global; l.opt.SNMP {
-		g.SNMPVRRP, g.SNMPChecker, g.SNMPRFCv2, g.SNMPRFCv3 = true, true, true, true
-	}
-	c.Global.SNMPSocket = cmp.Or(l.opt.SNMPSocket, c.Global.SNMPSocket)
-	v := &guardian.Version{Known: now.known, Errors: countErrors(problems)}
-	var notes []translate.Note
-	var made []netif.Virtual
-	if reload {
-		made = holdingsOf(&running.VRRP).Virtuals
-	} else if l.inherited != nil {
-		recorded, _ := recordIn(l.opt.RunDir).read() // without it, continues may find another interface name
-		made = recorded.Virtuals
-	}
-	on, err := translate.ThisMachine(c, made)
-	if err != nil {
-		l.log.Warn("cannot list interfaces, so virtual interfaces may get names that are in use", "err", err)
-	}
-	v.VRRP, notes = translate.VRRPOn(c, mesh, on)
-	if reload && running.Control.InForce.Version != text.Mark.Version {
-		// If a pushed version changes an instance's virtual router, the new one inherits the state.
-		// All nodes switch at the same moment, so no other node can hold the addresses.
-		v.VRRP.Inherit(&running.VRRP)
-	}
-	v.VRRP.Router.MayBeOld = text.Mark.Alone != ""
-	v.VRRP.KeepOnStop = l.opt.KeepVIPs
-	v.VRRP.ReadKeys()
-	if mesh != nil {
-		v.VRRP.VotesFile = filepath.Join(l.opt.RunDir, "votes")
-	}
-	v.VRRP.GateID, v.VRRP.Ungated = gateID(l.opt.RunDir), c.Global.GateOnStall == config.GateOff
-	v.VRRP.GateInterfaces = c.Global.GateInterfaces
-	if mesh != nil && mesh.Role == config.Witness && len(v.VRRP.Instances) > 0 {
-		l.log.Warn("this node is a witness and never holds an address, so its instances do not run")
-	}
-	runsVRRP := !l.opt.NoVRRP && (mesh == nil || mesh.Role != config.Witness)
-	if !runsVRRP {
-		v.VRRP.Router.Instances, v.VRRP.Instances, v.VRRP.Router.Groups = nil, nil, nil
-		for n := range v.VRRP.Probes {
-			v.VRRP.Probes[n].Of, v.VRRP.Probes[n].Fault = nil, "this node runs no vrrp_instance"
-		}
-	}
-	for _, n := range notes {
-		l.log.Warn(n.Text)
-	}
-	if l.inherited == nil {
-		initFiles(c.TrackFiles, reload, l.log)
-	}
-	v.Control = translate.Control(c, mesh, node)
-	if len(v.VRRP.Instances) == 0 {
-		v.Control.Hooks, v.Control.Clouds = nil, nil // their instances do not run here
-	}
-	v.Control.NodeName, v.Control.Connections = own.name, translate.Connections(c, &v.VRRP)
-	v.Control.RunDir, v.Control.InForce, v.Control.Altered = l.opt.RunDir, text.Mark, now.altered
-	v.Control.MaskedDumps = l.opt.MaskedDumps
-	missing, why := ignoredInstances(c, problems)
-	v.Control.Unmade, v.Control.ForOthers = missing, c.ForOthers
-	if !syntaxOnly {
-		v.Mistakes = limited(slices.Concat(now.mistakes, why, weakened(c)))
-	}
-	v.Control.Defects = defects(v, problems, notes, halves{vrrp: runsVRRP, lvs: !l.opt.NoLVS})
-	v.Control.MeshFile, v.Control.OwnPolicy = l.opt.MeshFile, ownPolicy
-	if v.Control.OwnFile, err = filepath.Abs(l.opt.ConfigFile); err != nil {
-		return nil, fmt.Errorf("finding the working directory: %w", err)
-	}
-	v.Control.LVS = settings.LVS{Wanted: translate.Balances(c), Off: l.opt.NoLVS, KeepOnStop: l.opt.KeepIPVS}
-	if syntaxOnly {
-		stripForWitness(v)
-	}
-	serve := &v.Control.SNMP // each MIB is served only if its half of the daemon runs
-	serve.VRRP, serve.RFCv2, serve.RFCv3 = serve.VRRP && !l.opt.NoVRRP, serve.RFCv2 && !l.opt.NoVRRP, serve.RFCv3 && !l.opt.NoVRRP
-	v.VRRP.ReportRefused = serve.RFCv2 || serve.RFCv3
-	serve.Checker = serve.Checker && v.Control.LVS.Wanted && !l.opt.NoLVS
-	v.Control.FIFOs = slices.DeleteFunc(v.Control.FIFOs, func(f settings.FIFO) bool {
-		return l.opt.NoVRRP && f.VRRPOnly || l.opt.NoLVS && f.LVSOnly
-	})
-	v.Summary = fmt.Sprintf("%s, %s", plural(len(v.VRRP.Instances), "instance"), plural(count(problems), "problem"))
-	v.VRRP.CommandBuffer, v.VRRP.MonitorBuffer = c.Global.ReceiveBuffer("vrrp_netlink_cmd"), c.Global.ReceiveBuffer("vrrp_netlink_monitor")
-	v.Control.ProcessBuffer = c.Global.ReceiveBuffer("process_monitor")
-	v.Startup, v.Shutdown = translate.Life(c)
-	v.Reload = l.reloading(&c.Global)
-	v.ProcessName, _, _ = c.Global.Processes()
-	v.ChildWait = cmp.Or(c.Global.ChildWaitTime, 5*time.Second)
-	v.Control.StopTime = v.ChildWait
-	if l.inherited != nil {
-		v.Mistakes = l.inherited.Mistakes
-		if err := l.continues(v, problems); err != nil || l.onTrial {
-			return nil, err
-		}
-	}
-	l.recordFence(mesh, v)
-	return v, nil
+	now, err := l.follow(c, withoutRefusals(problems), in, &machine, running)
+	return &parsed{model: c, problems: problems, forWitness: forWitness, followed: now}, err
 }
+
+// isFatal reports whether keepalived stops at a problem.
+func isFatal(p config.Problem) bool {
+	return p.Code == config.Fatal || p.Code == config.MissingArgument || p.Code == config.NoConfigFile
+}
+
+func isWitness(m *config.Mesh) bool { return m != nil && m.Role == config.Witness }
 
 // ignoredInstances returns the instances that are in the file but do not run, and the errors that
 // cause it.

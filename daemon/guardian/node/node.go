@@ -4,7 +4,6 @@ package node
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -85,13 +84,11 @@ func ExitCode(err error) int {
 }
 
 // Run runs the daemon until it is told to stop or fails.
-func Run(ctx context.Context, opt Options) error {
+func Run(opt Options) error {
 	if err := permitted(); err != nil {
 		return err
 	}
-	if opt.Inherited != nil {
-		opt.inherit(opt.Inherited)
-	}
+	opt.Inherit()
 	opt.RunDir = cmp.Or(opt.RunDir, DefaultRunDir())
 	if err := os.MkdirAll(opt.RunDir, 0o755); err != nil {
 		return fmt.Errorf("creating the run directory: %w; choose another with --run-dir", err)
@@ -100,13 +97,9 @@ func Run(ctx context.Context, opt Options) error {
 	if err != nil {
 		opt.Log.Warn("cannot lock the run directory, so keepmesh purge cannot detect this daemon", "dir", opt.RunDir, "err", err)
 	}
-	l := &loader{opt: opt, log: opt.Log, again: make(chan struct{}, 1), inherited: opt.Inherited}
-	size := 0
-	if st, err := os.Stat(opt.ConfigFile); err == nil {
-		size = int(st.Size())
-	}
-	return guardian.Run(ctx, guardian.Options{
-		Surroundings: opt.Surroundings, TextSize: size, Again: l.again,
+	l := newLoader(opt)
+	return guardian.Run(guardian.Options{
+		Surroundings: opt.Surroundings, TextSize: opt.textSize(), Again: l.again,
 		// Children run this process's binary even if an upgrade has replaced the file, because two
 		// releases could misread each other's messages.
 		Program: "/proc/self/exe",
@@ -118,7 +111,9 @@ func Run(ctx context.Context, opt Options) error {
 		},
 		Alone:    dir.alone,
 		Load:     l.load,
+		Resume:   l.resume,
 		Describe: opt.describe,
+		Unedited: l.unedited,
 		Record:   recordIn(opt.RunDir),
 		Purge: func(v *settings.VRRP) (int, error) {
 			h, wrongRecord := recordIn(opt.RunDir).read()
@@ -134,6 +129,29 @@ func Run(ctx context.Context, opt Options) error {
 			return h.silence(gateID(opt.RunDir), v != nil, silent)
 		},
 	})
+}
+
+// newLoader returns the loader of a daemon, and reads the host name unless that is inherited.
+func newLoader(opt Options) *loader {
+	l := &loader{opt: opt, log: opt.Log, again: make(chan struct{}, 1)}
+	if state := opt.Inherited; state != nil && state.Loaded != nil {
+		l.host = state.Loaded.Host
+	} else {
+		l.host, _ = os.Hostname() // without one, no @id line matches
+	}
+	return l
+}
+
+// textSize returns the approximate size of the first configuration in bytes.
+func (opt *Options) textSize() (size int) {
+	if opt.Inherited != nil {
+		for _, f := range opt.Inherited.Config.Files {
+			size += len(f.Text)
+		}
+	} else if st, err := os.Stat(opt.ConfigFile); err == nil {
+		size = int(st.Size())
+	}
+	return size
 }
 
 // permitted checks the required capabilities, to give one clear error instead of many later ones.

@@ -14,7 +14,6 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/guardian"
-	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/internal/fsguard"
 )
@@ -69,7 +68,7 @@ type followed struct {
 
 // follow adjusts a reloaded configuration c so that an error does not remove an address or a server
 // that works now. It fails if the affected parts cannot be isolated.
-func (l *loader) follow(c *config.Config, mark inforce.Mark, problems []config.Problem, node string, mesh *config.Mesh, interfaces func() ([]string, error), running *guardian.Version) (followed, error) {
+func (l *loader) follow(c *config.Config, problems []config.Problem, in *input, machine *config.Options, running *guardian.Version) (followed, error) {
 	out := followed{known: map[string]bool{}}
 	begins := running == nil || len(running.Control.Bundle.Files) == 0
 	var fresh []config.Problem
@@ -83,7 +82,7 @@ func (l *loader) follow(c *config.Config, mark inforce.Mark, problems []config.P
 		}
 	}
 	// A node that had no file before the first push has none after a rollback or a release either.
-	leavesVersion := !begins && running.Control.InForce.Version > 0 && mark.Version == 0
+	leavesVersion := !begins && running.Control.InForce.Version > 0 && in.text.Mark.Version == 0
 	switch {
 	case begins:
 		return out, nil
@@ -93,12 +92,12 @@ func (l *loader) follow(c *config.Config, mark inforce.Mark, problems []config.P
 		return out, nil
 	}
 	was, _ := config.Load(*running.Control.Effective(), config.Options{
-		NodeID: node, Env: os.Getenv, Names: os.DirFS("/"), PushedTo: running.Control.InForce.PushedTo(cmp.Or(mesh, running.Control.Mesh)),
+		NodeID: machine.NodeID, Env: os.Getenv, Names: machine.Names, PushedTo: running.Control.InForce.PushedTo(cmp.Or(in.mesh, running.Control.Mesh)),
 	})
 	if was == nil {
 		return out, misconfigured("the running configuration cannot be read again")
 	}
-	names, err := interfaces()
+	names, err := machine.Interfaces()
 	f := c.Follow(was, fresh, func(dev string) bool { return err != nil || slices.Contains(names, dev) })
 	if f.Refused != nil {
 		return out, invalidAt(f.Refused, "%s", f.Refused)

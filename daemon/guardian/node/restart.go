@@ -4,64 +4,146 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
+	"maps"
+	"path"
 	"reflect"
+	"slices"
+	"strings"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/facts"
 	"github.com/keepmesh/keepmesh/daemon/guardian"
 	"github.com/keepmesh/keepmesh/daemon/handover"
+	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/settings"
+	"github.com/keepmesh/keepmesh/internal/fsguard"
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
 // describe returns the daemon's state for `keepmesh restart`.
-func (opt *Options) describe(running *guardian.Version) (*handover.Daemon, error) {
-	if err := opt.meshIsUnchanged(running); err != nil {
-		return nil, err
+func (opt *Options) describe(running *guardian.Version) *handover.Daemon {
+	loaded := running.Loaded
+	loaded.Facts = running.Facts.Record()
+	loaded.Known = slices.Sorted(maps.Keys(running.Known))
+	if len(running.Control.Altered.Files) > 0 {
+		loaded.Written = new(handover.Pack(&running.Control.Bundle))
 	}
 	return &handover.Daemon{
 		Format:     handover.Format,
 		ConfigFile: opt.ConfigFile, MeshFile: opt.MeshFile, MeshLater: opt.MeshLater, NodeID: opt.NodeID, RunDir: opt.RunDir,
 		PIDFile: opt.PIDFile, VRRPPIDFile: opt.VRRPPIDFile, ControlPIDFile: opt.ControlPIDFile, NoVRRP: opt.NoVRRP, NoLVS: opt.NoLVS,
-		Config: *running.Control.Effective(), Version: running.Control.InForce.Version, Errors: running.Errors, Mistakes: running.Mistakes,
-		Instances: outline(&running.VRRP),
-	}, nil
+		Config: handover.Pack(running.Control.Effective()), Version: loaded.Mark.Version, Errors: running.Errors, Mistakes: running.Mistakes,
+		Instances: outline(&running.VRRP), Loaded: &loaded,
+	}
 }
 
-// meshIsUnchanged refuses a mesh.conf that was edited since the last reload, since the next
-// guardian reads that file again.
-func (opt *Options) meshIsUnchanged(running *guardian.Version) error {
-	active := running.Control.Mesh
-	if opt.MeshFile == "" || active != nil && active.Fault != "" {
-		return nil
+// Inherit takes the options that the previous guardian has derived from the files. It does nothing
+// unless the daemon is restarting.
+func (opt *Options) Inherit() {
+	state := opt.Inherited
+	if state == nil {
+		return
 	}
-	var onDisk *config.Mesh
-	if _, err := os.Stat(opt.MeshFile); err == nil {
-		if onDisk, _ = config.LoadMesh(opt.MeshFile); onDisk != nil && active != nil && onDisk.Fencing.Policy == running.Control.OwnPolicy {
-			onDisk.Fencing.Policy = active.Fencing.Policy // which the cluster has agreed on
-		}
-	}
-	if !sameMesh(onDisk, active) {
-		return fmt.Errorf("%s has changed since it was loaded; run `keepmesh reload` first", opt.MeshFile)
-	}
-	return nil
-}
-
-// inherit takes the options that the previous guardian has derived from the files.
-func (opt *Options) inherit(state *handover.Daemon) {
 	opt.ConfigFile, opt.MeshFile, opt.MeshLater, opt.NodeID, opt.RunDir = state.ConfigFile, state.MeshFile, state.MeshLater, state.NodeID, state.RunDir
 	opt.PIDFile, opt.VRRPPIDFile, opt.ControlPIDFile = state.PIDFile, state.VRRPPIDFile, state.ControlPIDFile
 	opt.NoVRRP, opt.NoLVS, opt.Origin.Program = state.NoVRRP, state.NoLVS, state.Program
 }
 
-// activeSource returns the inherited configuration, since no reload was requested. It prefers the
-// files if they are the same, so that messages keep their full paths.
-func activeSource(files config.Source, active *config.Bundle, node nodeNames) config.Source {
-	c, _ := config.Load(files, config.Options{NodeID: node.in(files), Others: node.others, Env: os.Getenv})
-	if c != nil && reflect.DeepEqual(&c.Bundle, active) {
-		return files
+// resume implements guardian.Options.Resume.
+func (l *loader) resume() (v *guardian.Version, outdated bool, err error) {
+	state := l.opt.Inherited
+	if v, _, err = l.rebuild(state); err != nil {
+		return nil, false, err
 	}
-	return active
+	if state.Loaded != nil {
+		for _, file := range state.Loaded.Awaited {
+			l.await(file, v.Control.Mesh)
+		}
+		v.Loaded.Awaited = l.awaited
+	}
+	outdated = l.watchJournal(&v.Loaded)
+	if !state.Stopped {
+		err = continues(state, v)
+	}
+	return v, outdated, err
+}
+
+// rebuild arrives at the version that the previous guardian has run, from the same input.
+func (l *loader) rebuild(state *handover.Daemon) (*guardian.Version, []config.Problem, error) {
+	loaded := state.Loaded
+	if loaded == nil {
+		var err error
+		if loaded, err = l.completeFormat1(state); err != nil {
+			return nil, nil, err
+		}
+	}
+	l.keyLost = loaded.KeyLost
+	written := state.Config.Unpack()
+	var running *guardian.Version
+	if loaded.Written != nil {
+		// A second reload of the same text keeps the same parts as the first one did.
+		running = &guardian.Version{Control: settings.Control{Bundle: *written, InForce: loaded.Mark}}
+		written = loaded.Written.Unpack()
+	}
+	recorded, _ := recordIn(l.opt.RunDir).read() // without it, continues may find another interface name
+	in := &input{
+		mesh: loaded.Mesh, ownPolicy: loaded.OwnPolicy, node: nodeNames{name: loaded.NodeName, others: loaded.Others}, readAs: loaded.ReadAs,
+		text:  inforce.Text{Source: written, Name: "the active configuration", Mark: loaded.Mark},
+		facts: facts.New(loaded.Facts), names: facts.New(loaded.Names), made: recorded.Virtuals,
+	}
+	if loaded.Mark.Version == 0 {
+		in.text.Source = withFullPaths(written)
+	}
+	p, err := l.parse(in, running)
+	if err != nil {
+		return nil, nil, err
+	}
+	v, err := l.build(in, p)
+	if err != nil {
+		return nil, nil, err
+	}
+	v.Mistakes = state.Mistakes
+	if running != nil {
+		v.Known = map[string]bool{}
+		for _, key := range loaded.Known {
+			v.Known[key] = true
+		}
+	}
+	return v, p.problems, nil
+}
+
+// withFullPaths returns a copy of a node's own files under their absolute names, which messages use.
+func withFullPaths(b *config.Bundle) *config.Bundle {
+	full := &config.Bundle{Name: path.Join(b.Dir, b.Name)}
+	for _, f := range b.Files {
+		if !path.IsAbs(f.Path) {
+			f.Path = path.Join(b.Dir, f.Path)
+		}
+		full.Files = append(full.Files, f)
+	}
+	return full
+}
+
+// watchJournal restarts the timer of a trial or a detachment. It reports whether the cluster has
+// changed the journal during the restart, so that the daemon has to reload.
+func (l *loader) watchJournal(loaded *handover.Loaded) (outdated bool) {
+	if loaded.Mesh == nil {
+		return false
+	}
+	disk := inforce.In(loaded.Mesh.DataDir).Beside(l.opt.RunDir)
+	j, err := fsguard.Do(loaded.Mesh.DataDir, disk.Journal)
+	if err != nil {
+		l.log.Error("cannot read whether the configuration is on trial", "err", err)
+		return false
+	}
+	l.expire(disk, &j)
+	wanted, _ := j.Runs(nil, nil)
+	policyIsNew := j.Policy != "" && j.Policy != loaded.Mesh.Fencing.Policy
+	if wanted.Version != loaded.Mark.Version && wanted.Version != 0 {
+		_, err := disk.Bundle(wanted.Version)
+		return err == nil || policyIsNew // an earlier version stands in for a damaged one
+	}
+	return policyIsNew || wanted.Version != loaded.Mark.Version || wanted.Alone != loaded.Mark.Alone
 }
 
 func outline(v *settings.VRRP) []handover.Instance {
@@ -76,22 +158,16 @@ func outline(v *settings.VRRP) []handover.Instance {
 	return list
 }
 
-// continues checks that a version, loaded from an inherited configuration, can take over its state.
-func (l *loader) continues(v *guardian.Version, problems []config.Problem) error {
-	state := l.inherited
-	switch {
-	case v.Errors > state.Errors:
-		return misconfigured("%s", first(problems))
-	case l.keyLost:
-		return misconfigured("the key file %s cannot be read; restore it", v.Control.Mesh.EncryptKeyFile)
-	case v.Control.InForce.Version != state.Version:
-		return misconfigured("version %d is active on disk, but the daemon runs version %d", v.Control.InForce.Version, state.Version)
-	}
+// continues checks that a rebuilt version can take over the state of the running children.
+func continues(state *handover.Daemon, v *guardian.Version) error {
 	now := outline(&v.VRRP)
 	for n, was := range state.Instances {
 		if n >= len(now) || !reflect.DeepEqual(now[n], was) {
 			return misconfigured("it would change the addresses, interface or fencing policy of %s; use `systemctl restart`", was.Name)
 		}
+	}
+	if len(now) > len(state.Instances) {
+		return misconfigured("it would add the instance %s; use `systemctl restart`", now[len(state.Instances)].Name)
 	}
 	_, err := vrrp.New().Prepare(v.VRRP.Router)
 	return err
@@ -102,8 +178,93 @@ func Trial(state *handover.Daemon) error {
 	if state.RunDir == "" {
 		return errors.New("the state names no run directory")
 	}
-	l := &loader{log: slog.New(slog.DiscardHandler), again: make(chan struct{}, 1), inherited: state, onTrial: true}
-	l.opt.inherit(state)
-	_, err := l.load(nil)
-	return err
+	var opt Options
+	opt.Inherited, opt.Log = state, slog.New(slog.DiscardHandler)
+	opt.Inherit()
+	l := newLoader(opt)
+	v, problems, err := l.rebuild(state)
+	if err != nil {
+		return err
+	}
+	if v.Errors > state.Errors {
+		return misconfigured("it finds %s, and the running daemon %d (%s)", plural(v.Errors, "error"), state.Errors, firstErrors(problems))
+	}
+	if state.Loaded == nil {
+		if err := l.compareFormat1(state, v); err != nil {
+			return err
+		}
+	}
+	return continues(state, v)
+}
+
+// firstErrors lists a few of the errors among the problems.
+func firstErrors(problems []config.Problem) string {
+	const maxListed = 5
+	var texts []string
+	for n := range problems {
+		if p := &problems[n]; p.Severity == config.Error && len(texts) < maxListed {
+			texts = append(texts, p.String())
+		}
+	}
+	return strings.Join(texts, "; ")
+}
+
+// unedited implements guardian.Options.Unedited. It may run beside a reload.
+func (l *loader) unedited(running *guardian.Version) error {
+	edited := func(file string) error {
+		return fmt.Errorf("%s differs from what the daemon runs; run `keepmesh reload` first", file)
+	}
+	if !l.meshIsActive(running) {
+		return edited(l.opt.MeshFile)
+	}
+	if running.Control.InForce.Version == 0 && !l.fileIsActive(running) {
+		return edited(l.opt.ConfigFile)
+	}
+	for _, file := range keyFiles(&running.VRRP) {
+		was, _ := running.Facts.ReadFile(file) // a missing file has no content
+		if now, _ := fsguard.ReadFile(file); !slices.Equal(now, was) {
+			return edited(file)
+		}
+	}
+	return nil
+}
+
+// meshIsActive reports whether mesh.conf has the settings that the daemon runs with.
+func (l *loader) meshIsActive(running *guardian.Version) bool {
+	active := running.Control.Mesh
+	if l.opt.MeshFile == "" || active != nil && active.Fault != "" {
+		return true
+	}
+	onDisk, _ := config.LoadMesh(l.opt.MeshFile)
+	if onDisk != nil && active != nil && onDisk.Fencing.Policy == running.Control.OwnPolicy {
+		onDisk.Fencing.Policy = active.Fencing.Policy // which the cluster has agreed on
+	}
+	return sameMesh(onDisk, active)
+}
+
+// fileIsActive reports whether a startup would find the active configuration in the node's own
+// file, with the current host name.
+func (l *loader) fileIsActive(running *guardian.Version) bool {
+	readAs := running.Loaded.ReadAs
+	active, _ := config.Load(running.Control.Effective(), config.Options{NodeID: readAs})
+	if running.Control.Mesh == nil {
+		readAs = l.opt.NodeID
+	}
+	onDisk, problems := config.Load(config.OwnFile(l.opt.ConfigFile), config.Options{NodeID: readAs})
+	return onDisk != nil && active != nil && !slices.ContainsFunc(problems, isFatal) && len(config.Diff(active, onDisk)) == 0
+}
+
+// keyFiles returns the files of all auth_hmac keys.
+func keyFiles(v *settings.VRRP) (files []string) {
+	for _, i := range v.Instances {
+		if i.HMAC == nil {
+			continue
+		}
+		for _, k := range i.HMAC.Keys {
+			if k.File() != "" {
+				files = append(files, k.File())
+			}
+		}
+	}
+	return files
 }

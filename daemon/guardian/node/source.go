@@ -14,6 +14,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/cluster"
 	"github.com/keepmesh/keepmesh/daemon/guardian"
+	"github.com/keepmesh/keepmesh/daemon/handover"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 )
 
@@ -27,7 +28,7 @@ func (l *loader) text(mesh *config.Mesh, node nodeNames, running *guardian.Versi
 	}
 	disk := inforce.In(mesh.DataDir).Beside(l.opt.RunDir)
 	alone := ""
-	starts := running == nil && l.inherited == nil
+	starts := running == nil
 	if starts {
 		alone = l.begin(disk, mesh)
 	}
@@ -179,10 +180,7 @@ func (l *loader) expired(disk inforce.Disk) {
 // off until the file is fixed. After an error on a reload the running mesh is kept, and the reload
 // is refused.
 func (l *loader) mesh(running *guardian.Version) (*config.Mesh, error) {
-	if l.stopWaiting != nil {
-		close(l.stopWaiting)
-		l.stopWaiting = nil
-	}
+	l.awaitNothing()
 	if l.opt.MeshFile == "" {
 		return nil, nil
 	}
@@ -192,7 +190,7 @@ func (l *loader) mesh(running *guardian.Version) (*config.Mesh, error) {
 	if missing && !needsMeshFile(fence) {
 		return nil, nil
 	}
-	m, problems := config.LoadMesh(l.opt.MeshFile)
+	m, problems := config.LoadMeshOn(l.host, l.opt.MeshFile)
 	l.report(problems)
 	if m != nil && config.Worst(problems) != config.Error {
 		l.allowStandalone(m, fence, running == nil)
@@ -208,14 +206,12 @@ func (l *loader) mesh(running *guardian.Version) (*config.Mesh, error) {
 	}
 	if m == nil {
 		m = config.BrokenMesh(fault)
+		m.NodeName = l.host
 	}
 	m.Fault, m.ClusterName = fault, cmp.Or(m.ClusterName, "unnamed")
 	restore(m, fence)
 	l.allowStandalone(m, fence, running == nil)
-	l.reloadWhen(func() bool {
-		_, problems := config.LoadMesh(l.opt.MeshFile)
-		return config.Worst(problems) != config.Error
-	})
+	l.await(handover.MeshFile, m)
 	return m, nil
 }
 
@@ -227,42 +223,6 @@ func sameMesh(a, b *config.Mesh) bool {
 	x, y := *a, *b
 	x.Block, y.Block = config.Block{}, config.Block{}
 	return reflect.DeepEqual(x, y)
-}
-
-const recheckInterval = 2 * time.Second // how often a missing or invalid file is checked again
-
-// reloadWhen triggers a reload once a file is usable, unless another reload happens first.
-func (l *loader) reloadWhen(usable func() bool) {
-	if l.stopWaiting == nil {
-		l.stopWaiting = make(chan struct{})
-	}
-	stop := l.stopWaiting
-	go func() {
-		for {
-			select {
-			case <-stop:
-				return
-			case <-time.After(recheckInterval):
-			}
-			if usable() {
-				l.reloadAgain()
-				return
-			}
-		}
-	}()
-}
-
-// awaitOwn lets a member of a mesh run without a configuration file until one appears.
-func (l *loader) awaitOwn() {
-	exists := func() bool {
-		_, err := os.Stat(l.opt.ConfigFile)
-		return err == nil
-	}
-	if exists() {
-		return
-	}
-	l.log.Warn("this node has no configuration yet and holds nothing; write the file, or run `keepmesh config push FILE` on any node", "file", l.opt.ConfigFile)
-	l.reloadWhen(exists)
 }
 
 // reloadAgain asks the guardian for a reload, unless one is already pending.
@@ -277,7 +237,8 @@ type nodeNames struct {
 
 func (l *loader) names(mesh *config.Mesh) nodeNames {
 	if l.opt.NodeID != "" || mesh == nil {
-		return nodeNames{previous: l.opt.NodeID} // used as given, as in keepalived
+		short, _, _ := strings.Cut(l.host, ".")
+		return nodeNames{previous: cmp.Or(l.opt.NodeID, short)} // used as given, as in keepalived
 	}
 	disk := inforce.In(mesh.DataDir)
 	return nodeNames{mesh.NodeName, disk.ReadAs(), disk.Others()}
