@@ -2,16 +2,17 @@
 //
 // A holder with a short lease renews it more often than it sends adverts, so its death shows sooner
 // than VRRP's timers would notice. A backup that has missed two renewals becomes an heir. It claims
-// the lease as soon as the voters' promises to the holder have ended:
+// the lease before the voters' promises to the holder have ended, so that the voters know all heirs
+// by then and can let the best one go first:
 //
-//	renewals stop ──▶ ping the voters, probe the LAN ──▶ promises end ──▶ claim
+//	renewals stop ──▶ ping the voters, probe the LAN ──▶ claim, queued ──▶ promises end ──▶ claim, granted
 //
 // An heir that does not hear a majority of the voters may itself be the node that is cut off, and
 // an heir whose LAN does not reply would serve no clients. Such an heir does not claim early, and
 // waits for VRRP's timer like any backup.
 //
-// These rules affect only how soon a claim is made, and by whom. The voters (package lease) ensure
-// that there is one holder at most. The package is pure: it does no I/O and reads no clock.
+// These rules affect only when a claim is made. The voters (package lease) decide which heir wins,
+// and ensure that there is one holder at most. The package is pure: it does no I/O and reads no clock.
 package heir
 
 import (
@@ -25,21 +26,11 @@ import (
 )
 
 const (
-	// RenewalsPerLease is how often a holder renews a short lease within its duration.
-	RenewalsPerLease = 8
 	// missedRenewals in a row make a holder a suspect.
 	missedRenewals = 2
 	// MajorityHeardFor is how long an heir must have heard a majority of the voters without a gap.
 	MajorityHeardFor = 150 * time.Millisecond
-	// RetryInterval is how often an heir that cannot claim yet checks again.
-	RetryInterval = 20 * time.Millisecond
-	// delayStep is the head start that one point of priority gives an heir.
-	delayStep = 80 * time.Microsecond
 )
-
-// Delay returns how long an heir waits after the promises have ended. A higher priority waits less,
-// as with VRRP's Skew_Time, so that the best heir claims first.
-func Delay(priority uint8) time.Duration { return time.Duration(256-int(priority)) * delayStep }
 
 // Holder tracks the lease requests of one peer. The zero value is a peer that has sent none.
 type Holder struct {
@@ -86,7 +77,10 @@ func (h *Holder) Renewing(now vrrp.Instant, grace time.Duration) bool {
 	return !h.claiming && now.Sub(h.LastRequest) <= max(h.timeout(), grace)
 }
 
-func (h *Holder) timeout() time.Duration { return h.Duration * missedRenewals / RenewalsPerLease }
+func (h *Holder) timeout() time.Duration { return h.Duration * missedRenewals / lease.Renewals }
+
+// LeaseEnd returns the latest end of the peer's shortest lease, unless other voters have renewed it.
+func (h *Holder) LeaseEnd() vrrp.Instant { return h.LastRequest.Add(h.Duration) }
 
 // WorthProbing reports whether the peer has been silent for half of its lease. Heirs do not probe
 // the LAN before that, so that short stalls of the holder do not use up the ARP budget.
@@ -101,21 +95,23 @@ func AdvertisedLast(heard senders.Table, node lease.NodeID, sources []netip.Addr
 	return ok && last.Priority > 0 && (last.Node == node || slices.Contains(sources, last.Source))
 }
 
+// Replaced reports whether a node other than the silent holder has advertised since the given time.
+func Replaced(heard senders.Table, holder lease.NodeID, sources []netip.Addr, since vrrp.Instant) bool {
+	return slices.ContainsFunc(heard, func(a senders.Advert) bool {
+		fromHolder := a.Node == holder || slices.Contains(sources, a.Source)
+		return a.At > since && a.Priority > 0 && !fromHolder
+	})
+}
+
 // Situation is what an heir knows about one group of instances.
 type Situation struct {
 	// Eligible is set if all instances are backups, may fail over quickly, and see no foreign router.
 	Eligible bool
-	// Priority is the effective priority of the group's first instance.
-	Priority uint8
 	// Long is the lease duration that matches VRRP's timers.
 	Long time.Duration
 
-	// IsVoter is set if this node votes, so that PromisedUntil is known.
-	IsVoter bool
-	// PromisedUntil is when this node's own promise for the addresses ends; 0: none is running.
-	PromisedUntil vrrp.Instant
-	// PromisedToHolder is set if that promise was made to the silent holder.
-	PromisedToHolder bool
+	// Replaced is set if another node has advertised since the holder's lease ended.
+	Replaced bool
 	// Claiming is set if this node has an open claim or a lease for the group.
 	Claiming bool
 
@@ -140,33 +136,36 @@ const (
 	Claim
 )
 
-// Decide returns what the heir of a silent holder does now, and the earliest time for the next
-// decision, which is never before now.
-func Decide(now vrrp.Instant, holder *Holder, s *Situation) (action Action, next vrrp.Instant) {
+// Decide returns what the heir of a silent holder does now. An heir that keeps waiting decides again
+// after lease.RetryInterval, or after Retry if its claim is denied.
+func Decide(now vrrp.Instant, holder *Holder, s *Situation) Action {
 	vrrpTimerIsNear := now.Sub(holder.LastRequest) > s.Long
-	if !s.Eligible || vrrpTimerIsNear {
-		return GiveUp, now
-	}
-	next = now.Add(RetryInterval)
-	after := func(promiseEnd vrrp.Instant) vrrp.Instant {
-		if promiseEnd <= next {
-			return promiseEnd.Add(Delay(s.Priority))
-		}
-		return next
-	}
-	if s.PromisedUntil != 0 && !s.Claiming {
-		if !s.PromisedToHolder { // another heir was faster
-			return GiveUp, after(s.PromisedUntil)
-		}
-		return Wait, after(s.PromisedUntil)
-	}
-	// A node without a vote has to estimate when the voters' promises end.
-	if end := holder.LastRequest.Add(lease.Promise(holder.Duration)); !s.IsVoter && end > now {
-		return Wait, after(end)
-	}
 	canServe := s.HearsMajority && s.LANWorks
-	if s.Claiming || !canServe || s.Outranked {
-		return Wait, next
+	switch {
+	case !s.Eligible || s.Replaced || vrrpTimerIsNear:
+		return GiveUp
+	case s.Claiming || !canServe || s.Outranked:
+		return Wait
 	}
-	return Claim, next
+	return Claim
+}
+
+// skewShare divides the Skew_Time into the delay between backups that wait for the voters to start
+// voting. If that is too short to separate their claims, the lower priority yields.
+const skewShare = 8
+
+// Retry returns how long a backup waits after a denied claim, whether or not it is an heir.
+//
+// If another node has the address, the voters have queued the claim and will order the backups.
+// Without a majority there is no queue, so the Skew_Time orders them, as on the LAN.
+func Retry(d *lease.Denied, skew time.Duration) time.Duration {
+	const least = time.Millisecond
+	if d.Owner != (lease.NodeID{}) {
+		return max(d.Retry, least)
+	}
+	retry := d.Retry + max(skew, least)
+	if nextClaimWins := d.Ready > 0 && retry+lease.ClaimTimeout >= d.Ready; nextClaimWins {
+		return d.Ready + max(skew/skewShare, least) // all backups count from the same instant
+	}
+	return retry
 }

@@ -37,42 +37,44 @@ func TestHolderIsSuspectedAfterTwoMissedRenewals(t *testing.T) {
 }
 
 func TestDecide(t *testing.T) {
-	promiseEnd := lastRenewal.Add(lease.Promise(short))
-	early, justBefore := lastRenewal.Add(short/2), promiseEnd.Add(-time.Millisecond)
-	promised := func(s *Situation) { s.PromisedUntil, s.PromisedToHolder = promiseEnd, true }
-	noVote := func(s *Situation) { s.IsVoter = false }
-	retry, ranked := promiseEnd.Add(RetryInterval), promiseEnd.Add(Delay(100))
+	silent := lastRenewal.Add(short / 2)
 	for name, c := range map[string]struct {
 		now  vrrp.Instant
 		edit func(*Situation)
 		want Action
-		next vrrp.Instant // 0: any
 	}{
-		"promise has ended":            {promiseEnd, func(*Situation) {}, Claim, retry},
-		"promise runs":                 {early, promised, Wait, early.Add(RetryInterval)},
-		"promise is about to end":      {justBefore, promised, Wait, ranked},
-		"promised to another heir":     {early, func(s *Situation) { s.PromisedUntil = promiseEnd }, GiveUp, 0},
-		"no vote, before the estimate": {justBefore, noVote, Wait, ranked},
-		"no vote, after the estimate":  {promiseEnd, noVote, Claim, retry},
-		"own claim is open":            {promiseEnd, func(s *Situation) { s.Claiming, s.PromisedUntil = true, retry }, Wait, retry},
-		"no majority":                  {promiseEnd, func(s *Situation) { s.HearsMajority = false }, Wait, retry},
-		"dead LAN":                     {promiseEnd, func(s *Situation) { s.LANWorks = false }, Wait, retry},
-		"better router outside":        {promiseEnd, func(s *Situation) { s.Outranked = true }, Wait, retry},
-		"no longer a backup":           {promiseEnd, func(s *Situation) { s.Eligible = false }, GiveUp, 0},
-		"VRRP's timer is near":         {lastRenewal.Add(long + 1), func(*Situation) {}, GiveUp, 0},
+		"the promises still run": {silent, func(*Situation) {}, Claim},
+		"another heir has won":   {silent, func(s *Situation) { s.Replaced = true }, GiveUp},
+		"own claim is open":      {silent, func(s *Situation) { s.Claiming = true }, Wait},
+		"no majority":            {silent, func(s *Situation) { s.HearsMajority = false }, Wait},
+		"dead LAN":               {silent, func(s *Situation) { s.LANWorks = false }, Wait},
+		"better router outside":  {silent, func(s *Situation) { s.Outranked = true }, Wait},
+		"no longer a backup":     {silent, func(s *Situation) { s.Eligible = false }, GiveUp},
+		"VRRP's timer is near":   {lastRenewal.Add(long + 1), func(*Situation) {}, GiveUp},
 	} {
-		s := Situation{Eligible: true, Priority: 100, Long: long, IsVoter: true, HearsMajority: true, LANWorks: true}
+		s := Situation{Eligible: true, Long: long, HearsMajority: true, LANWorks: true}
 		c.edit(&s)
-		got, next := Decide(c.now, &Holder{LastRequest: lastRenewal, Duration: short}, &s)
-		if got != c.want || c.next != 0 && next != c.next {
-			t.Errorf("%s: action %d, next after %s; want %d after %s", name, got, next.Sub(c.now), c.want, c.next.Sub(c.now))
+		if got := Decide(c.now, &Holder{LastRequest: lastRenewal, Duration: short}, &s); got != c.want {
+			t.Errorf("%s: action %d, want %d", name, got, c.want)
 		}
 	}
 }
 
-func TestHigherPriorityClaimsFirst(t *testing.T) {
-	if Delay(101) >= Delay(100) || Delay(255) <= 0 {
-		t.Errorf("delays %s, %s, %s", Delay(100), Delay(101), Delay(255))
+func TestRetry(t *testing.T) {
+	const ms, skew = time.Millisecond, 400 * time.Millisecond
+	for name, c := range map[string]struct {
+		denied lease.Denied
+		want   time.Duration
+	}{
+		"queued by the voters":  {lease.Denied{Owner: lease.NodeID{1}, Retry: 130 * ms}, 130 * ms},
+		"the promise has ended": {lease.Denied{Owner: lease.NodeID{1}}, ms},
+		"no majority":           {lease.Denied{Retry: 100 * ms}, 500 * ms},
+		"the voters vote soon":  {lease.Denied{Retry: 300 * ms, Ready: 300 * ms}, 350 * ms},
+		"the voters vote later": {lease.Denied{Retry: 500 * ms, Ready: 5000 * ms}, 900 * ms},
+	} {
+		if got := Retry(&c.denied, skew); got != c.want {
+			t.Errorf("%s: retry after %v, want %v", name, got, c.want)
+		}
 	}
 }
 

@@ -61,14 +61,14 @@ func (h *Holder) isAway(now vrrp.Instant, v *voter) bool {
 
 // renewalInterval returns the longest time between two requests to a voter.
 func (h *Holder) renewalInterval(now vrrp.Instant, v *voter) time.Duration {
-	interval := h.urgent.duration / renewals
+	interval := h.urgent.duration / Renewals
 	switch {
 	case h.seekUntil > now:
-		return min(interval, retryInterval)
+		return min(interval, RetryInterval)
 	case h.isAway(now, v):
-		return h.longDuration / renewals
+		return h.longDuration / Renewals
 	case v.duration != 0:
-		return min(interval, v.duration/renewals) // it has not confirmed a longer duration yet
+		return min(interval, v.duration/Renewals) // it has not confirmed a longer duration yet
 	}
 	return interval
 }
@@ -91,10 +91,18 @@ func (h *Holder) ask(now vrrp.Instant, n int) {
 		last = max(last, v.open[len(v.open)-1].round)
 	}
 	u := h.unconfirmedBy(now, n, last)
+	switch {
+	case !u.awaited:
+		v.freeAt = 0
+	case v.freeAt > now:
+		h.wakeAt(v.freeAt)
+	case v.freeAt != 0: // the promise that was in the way has ended
+		v.freeAt, v.lastRequest = 0, 0
+	}
 	renewEvery := h.renewalInterval(now, v)
 	repeatEvery := renewEvery
 	if u.awaited {
-		repeatEvery = min(repeatEvery, retryInterval)
+		repeatEvery = min(repeatEvery, RetryInterval)
 	}
 	repeatEvery *= time.Duration(u.datagrams())
 	next := func() vrrp.Instant { return min(v.lastRequest.Add(renewEvery), v.lastRepeat.Add(repeatEvery)) }

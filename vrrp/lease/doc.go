@@ -17,8 +17,8 @@
 // expired starts a new session, and the holder must claim its addresses again.
 //
 // There is no election, disk write or replicated log on this path, so a takeover costs one round
-// trip to the nearest voters. If two nodes claim an address at once, both may fail. They then release
-// their grants and retry when their VRRP timers expire, which differ by priority.
+// trip to the nearest voters. Of the nodes that wait for the same promise to end, the voters let the
+// highest rank go first. If two nodes claim a free address at once, the lower rank yields.
 //
 // # Voter sets
 //

@@ -90,7 +90,7 @@ func (h *Holder) chooseDurations(now vrrp.Instant) {
 }
 
 func (t choice) exceeds(before choice) bool {
-	return t.duration-before.duration >= before.duration/renewals
+	return t.duration-before.duration >= before.duration/Renewals
 }
 
 // Prolong makes the next Flush ask all voters for MaxDuration, once. Call it before an operation

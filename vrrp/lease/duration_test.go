@@ -67,7 +67,7 @@ func TestJitterCausesNoExtraRequests(t *testing.T) {
 		}
 		return time.Duration(200+rnd.IntN(2000)) * time.Microsecond
 	})
-	if perTerm > renewals+1 || changes > 0 || why != Short {
+	if perTerm > Renewals+1 || changes > 0 || why != Short {
 		t.Errorf("%d requests to each voter in a term, %d changes, reason %d", perTerm, changes, why)
 	}
 }

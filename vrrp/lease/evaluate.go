@@ -57,7 +57,7 @@ func (h *Holder) evaluate(now vrrp.Instant, e *group) bool {
 // worthReporting reports whether an expiry has advanced by at least half a renewal interval since it
 // was last reported.
 func worthReporting(current, reported vrrp.Instant, duration time.Duration) bool {
-	return current.Sub(reported) >= duration/(2*renewals)
+	return current.Sub(reported) >= duration/(2*Renewals)
 }
 
 // failed emits Denied and returns true if a claim has timed out or can no longer succeed.
@@ -67,7 +67,8 @@ func (h *Holder) failed(now vrrp.Instant, e *group) bool {
 		e.handoverAsked = true
 		h.out = append(h.out, &RequestHandover{ID: e.id, Owner: e.owner})
 	}
-	if now.Sub(e.begun) < h.claimTimeout(e) && (!cannotWin || e.handoverAsked) {
+	awaitsOwner := e.handoverAsked || e.queued > 0
+	if now.Sub(e.begun) < h.claimTimeout(e) && (!cannotWin || awaitsOwner) {
 		return false
 	}
 	h.deny(now, e)
@@ -107,7 +108,7 @@ func (h *Holder) deny(now vrrp.Instant, e *group) {
 	if m := h.majority(); reached >= m {
 		slices.Sort(ready[:reached])
 		wait := ready[m-1]
-		if wait > retryInterval {
+		if wait > RetryInterval {
 			d.Ready = wait
 		}
 		if reached < len(h.voters) {
@@ -115,21 +116,21 @@ func (h *Holder) deny(now vrrp.Instant, e *group) {
 		}
 		d.Retry = max(d.Retry, wait)
 	}
-	switch {
+	switch promiseLeft := max(e.freeAt.Sub(now), 0); {
 	case e.clash:
 		d.Clash, d.Retry = true, handoverFactor*h.baseTimeout()
 	case h.cannotWin(e):
-		d.Owner, d.Retry = e.owner, min(e.left, handoverFactor*h.baseTimeout())
+		d.Owner, d.Retry = e.owner, min(promiseLeft, handoverFactor*h.baseTimeout())
 	case e.refused != 0 && d.Answered >= h.majority():
 		// The remaining voters would be a majority if they were reachable, so the owner is the
 		// obstacle.
-		d.Owner, d.Retry = e.owner, min(d.Retry, e.left)
+		d.Owner, d.Retry = e.owner, min(d.Retry, promiseLeft)
 	}
 	h.out = append(h.out, d)
 }
 
 // baseTimeout returns how long a claim waits for nearby voters.
-func (h *Holder) baseTimeout() time.Duration { return min(h.longDuration/4, maxBaseTimeout) }
+func (h *Holder) baseTimeout() time.Duration { return min(h.longDuration/4, ClaimTimeout) }
 
 // until returns when the voters in mask stop forming a majority of valid grants.
 func (h *Holder) until(mask uint32) expiry {
@@ -191,7 +192,7 @@ func (h *Holder) Regroup(of map[Address]ID) {
 // Freed tells the Holder that another node has released addresses. Pending claims for them are
 // repeated at once. It reports whether there are any.
 func (h *Holder) Freed(now vrrp.Instant, addresses []Address) (wanted bool) {
-	soon := maxBaseTimeout
+	soon := ClaimTimeout
 	for _, v := range h.voters {
 		soon = max(soon, v.rtt.median())
 	}
@@ -277,7 +278,7 @@ func (h *Holder) reportRenewal() bool {
 		return false
 	}
 	until := h.until(h.steady)
-	if h.stay(h.steady).Sub(h.reportedStay) >= h.longDuration/renewals || until.rest.Sub(h.reportedEnd.rest) >= h.longDuration/renewals {
+	if h.stay(h.steady).Sub(h.reportedStay) >= h.longDuration/Renewals || until.rest.Sub(h.reportedEnd.rest) >= h.longDuration/Renewals {
 		return false // time for another Won for each group
 	}
 	if worthReporting(until.urgent, h.reportedEnd.urgent, h.urgent.duration) ||

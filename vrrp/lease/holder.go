@@ -1,7 +1,6 @@
 package lease
 
 import (
-	"bytes"
 	"cmp"
 	"slices"
 	"time"
@@ -18,9 +17,12 @@ const MaxVoters = 32
 
 // Timing of claims and renewals.
 const (
-	renewals       = 8                      // requests to each voter per lease duration
-	retryInterval  = 20 * time.Millisecond  // between requests for an unanswered claim
-	maxBaseTimeout = 100 * time.Millisecond // how long a claim waits for nearby voters
+	// Renewals is the number of requests to each voter per lease duration.
+	Renewals = 8
+	// RetryInterval is the time between two requests that a failover waits for.
+	RetryInterval = 20 * time.Millisecond
+	// ClaimTimeout is how long a claim waits for nearby voters.
+	ClaimTimeout = 100 * time.Millisecond
 	// handoverFactor multiplies the timeout of a claim that waits for the owner to release an
 	// address. It also bounds the wait after a refusal, even if the owner's lease lasts longer,
 	// because claimants that split the votes all give up.
@@ -70,6 +72,7 @@ type voter struct {
 	// reserved is when its promises expire, which is later than until. It is only reported.
 	reserved expiry
 	votesAt  vrrp.Instant // it has said that it does not vote before this; 0 if it votes
+	freeAt   vrrp.Instant // when the first promise ends for which it has refused a claim; 0 if none
 	open     []batch      // unanswered requests, oldest first
 
 	// These describe the latest request that it has answered, and are zero before that.
@@ -140,7 +143,8 @@ type group struct {
 
 	refused uint32        // the voters that have refused this claim
 	owner   NodeID        // the owner named by the latest refusal
-	left    time.Duration // the longest remaining promise in any refusal
+	freeAt  vrrp.Instant  // when the first promise ends that a refusal has named; 0 if none
+	queued  time.Duration // how long after begun the claim stays open for the first such promise to end
 }
 
 // NewHolder returns a Holder that holds nothing. The value of boot must differ from that of every
@@ -291,27 +295,6 @@ func (h *Holder) free(now vrrp.Instant, p *part) {
 	h.freed = append(h.freed, p)
 }
 
-// Yield abandons the claims that compete with another node's, if that node already holds the
-// address or has a higher rank or, at equal rank, a higher ID. Otherwise the two would split the
-// votes and both fail. Call it before this node's voter answers the other node. Held groups never
-// yield.
-func (h *Holder) Yield(now vrrp.Instant, self, from NodeID, claims []Claim) (yielded []*Denied) {
-	for n := range claims {
-		c := &claims[n]
-		p := h.parts[c.Address]
-		if p == nil || p.group == nil || p.group.held {
-			continue
-		}
-		e := p.group
-		outranked := cmp.Or(cmp.Compare(c.Rank, e.rank), bytes.Compare(from[:], self[:])) > 0
-		if c.Held || outranked {
-			yielded = append(yielded, &Denied{ID: e.id, Owner: from, Voters: len(h.voters), Retry: handoverFactor * h.baseTimeout()})
-			h.Release(now, e.id)
-		}
-	}
-	return yielded
-}
-
 // Invalidate discards all promises after the clock has stopped, as in a suspension. Held groups
 // must have been released first.
 func (h *Holder) Invalidate() {
@@ -341,7 +324,7 @@ func (h *Holder) Answered(now vrrp.Instant, from NodeID, a *Answer) {
 	v.open = slices.Delete(v.open, at, at+1)
 	v.noteAnswer(now, &b, a)
 	if a.Session == 0 {
-		v.votesAt = now.Add(max(a.Wait, retryInterval))
+		v.votesAt = now.Add(max(a.Wait, RetryInterval))
 		return
 	}
 	bit := uint32(1) << n
@@ -375,8 +358,9 @@ func (h *Holder) Answered(now vrrp.Instant, from NodeID, a *Answer) {
 				p.granted &^= bit
 				if r.Left > 0 {
 					p.refused |= bit
+					v.freeAt = nextEnd(now, v.freeAt, r)
 				}
-				h.noteRefusal(p.group, bit, r)
+				h.noteRefusal(now, p.group, bit, r)
 			}
 		}
 	}
@@ -419,10 +403,21 @@ func (v *voter) noteLeaving(a *Answer) {
 	}
 }
 
-func (h *Holder) noteRefusal(e *group, bit uint32, r *Refusal) {
+// nextEnd returns the end of the promise in a refusal, or known if that is sooner and has not passed.
+func nextEnd(now, known vrrp.Instant, r *Refusal) vrrp.Instant {
+	if known <= now {
+		return now.Add(r.Left)
+	}
+	return min(known, now.Add(r.Left))
+}
+
+func (h *Holder) noteRefusal(now vrrp.Instant, e *group, bit uint32, r *Refusal) {
 	if r.Left > 0 {
+		if e.freeAt == 0 && !e.preempt && r.Left <= handoverFactor*h.baseTimeout() {
+			e.queued = now.Add(r.Left).Sub(e.begun)
+		}
 		e.refused |= bit
-		e.owner, e.left = r.Owner, max(e.left, r.Left)
+		e.owner, e.freeAt = r.Owner, nextEnd(now, e.freeAt, r)
 		return
 	}
 	// Only the epoch was too low. Ask all voters again with a higher one.

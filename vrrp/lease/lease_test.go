@@ -197,7 +197,7 @@ func TestHolderNeedsAMajorityAndNoMore(t *testing.T) {
 		now = j.Deadline()
 		j.flush(now)
 	}
-	if perTerm := j.sent / 10 / 3; perTerm < renewals-1 || perTerm > renewals+1 {
+	if perTerm := j.sent / 10 / 3; perTerm < Renewals-1 || perTerm > Renewals+1 {
 		t.Errorf("%d requests to each voter in a term", perTerm)
 	}
 

@@ -1,14 +1,17 @@
 package lease
 
 import (
+	"bytes"
+	"cmp"
 	"time"
 
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
-// When a holder dies, the timers of several backups can expire before the voters' promises do.
-// Whichever backup happened to claim first afterwards would win. So a voter can remember the best
-// claim that it has refused since the holder's last renewal, and let that node go first.
+// Timers on different nodes cannot order the backups of a dead holder, because each voter's promise
+// ends at another moment. The voters order them instead. A backup claims before the promises end.
+// Each voter remembers the best claim that it has refused since the holder's last renewal, and lets
+// that node go first.
 //
 // This only adds refusals, so it is not stored in a voter's Memory.
 
@@ -16,30 +19,53 @@ import (
 // failover takes that much longer if the waiting node has failed too.
 const headStart = 100 * time.Millisecond
 
+// contender is a node that claims an address.
+type contender struct {
+	node NodeID
+	rank uint8
+}
+
+// precedes reports whether c gets an address before other. It is the only order among claims.
+func (c contender) precedes(other contender) bool {
+	return cmp.Or(cmp.Compare(c.rank, other.rank), bytes.Compare(c.node[:], other.node[:])) > 0
+}
+
 // waiter is the node with the best refused claim of an address.
 type waiter struct {
-	node       NodeID
-	rank       uint8
+	contender
 	promiseEnd vrrp.Instant // of the promise that it waits for; a renewal makes the waiter void
 }
 
-// Queue records a claim that Answer has refused because the address is promised to another node. If
-// that promise expires without a renewal, the highest rank in the queue gets a head start.
-func (v *Voter) Queue(now vrrp.Instant, from NodeID, c *Claim) {
-	owner, promiseEnd, taken := v.Owner(now, c.Address)
-	if !taken || owner == from {
-		return
-	}
-	if w := v.waiters[c.Address]; w.promiseEnd != promiseEnd || w.node == from || w.rank < c.Rank {
-		v.waiters[c.Address] = waiter{node: from, rank: c.Rank, promiseEnd: promiseEnd}
+// queue records a claim that was refused because of a promise that ends at promiseEnd.
+func (v *Voter) queue(a Address, c contender, promiseEnd vrrp.Instant) {
+	if w := v.waiters[a]; w.promiseEnd != promiseEnd || w.node == c.node || c.precedes(w.contender) {
+		v.waiters[a] = waiter{c, promiseEnd}
 	}
 }
 
 // goesFirst returns the node that precedes a claim of a free address, and until when. No node does if
 // the last holder has released the address, because that holder may have chosen its successor.
-func (v *Voter) goesFirst(now vrrp.Instant, from NodeID, c *Claim) (NodeID, vrrp.Instant, bool) {
-	w, last := v.waiters[c.Address], v.last(c.Address)
+func (v *Voter) goesFirst(now vrrp.Instant, a Address, c contender) (NodeID, vrrp.Instant, bool) {
+	w, last := v.waiters[a], v.last(a)
 	until := w.promiseEnd.Add(headStart)
-	waiting := last != nil && v.end(c.Address, last) == w.promiseEnd && now < until
-	return w.node, until, waiting && w.node != from && w.rank > c.Rank && !c.Held
+	waiting := last != nil && v.end(a, last) == w.promiseEnd && now < until
+	return w.node, until, waiting && w.node != c.node && w.precedes(c)
+}
+
+// Yield abandons the claims that compete with another node's, if that node already holds the
+// address or precedes this one. Otherwise the two would split the votes and both fail. Call it before
+// this node's voter answers the other node. Held groups never yield.
+func (h *Holder) Yield(now vrrp.Instant, self, from NodeID, claims []Claim) (yielded []*Denied) {
+	for n := range claims {
+		c := &claims[n]
+		p := h.parts[c.Address]
+		if p == nil || p.group == nil || p.group.held {
+			continue
+		}
+		if e := p.group; c.Held || (contender{from, c.Rank}).precedes(contender{self, e.rank}) {
+			yielded = append(yielded, &Denied{ID: e.id, Owner: from, Voters: len(h.voters), Retry: headStart})
+			h.Release(now, e.id)
+		}
+	}
+	return yielded
 }

@@ -18,7 +18,7 @@ func TestBestWaitingNodeGoesFirst(t *testing.T) {
 	}{
 		{name: "a lower rank waits", claim: lower, refused: true},
 		{name: "the head start ends", claim: lower, after: headStart},
-		{name: "an equal rank does not wait", claim: Claim{Address: address, Epoch: 2, Rank: 200}},
+		{name: "an equal rank with a higher ID does not wait", claim: Claim{Address: address, Epoch: 2, Rank: 200}},
 		{name: "a node with a majority does not wait", claim: Claim{Address: address, Epoch: 2, Rank: 100, Held: true}},
 		{name: "a renewal ends the wait", holder: asks(2), claim: lower, after: 2 * time.Millisecond},
 		{name: "a release ends the wait", holder: &Request{Boot: 1, Round: 2, Duration: term / 2, Set: 1, Releases: []Address{address}}, claim: lower},
@@ -26,8 +26,8 @@ func TestBestWaitingNodeGoesFirst(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			v := voting()
 			v.Answer(begin, one, asks(1, Claim{Address: address, Epoch: 1}))
-			v.Queue(begin, two, &Claim{Address: address, Epoch: 2, Rank: 200})
-			v.Queue(begin, three, &lower)
+			v.Answer(begin, two, asks(1, Claim{Address: address, Epoch: 2, Rank: 200}))
+			v.Answer(begin, three, asks(1, lower))
 			if c.holder != nil {
 				v.Answer(begin.Add(time.Millisecond), one, c.holder)
 			}

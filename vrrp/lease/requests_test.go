@@ -44,7 +44,7 @@ func TestLostClaimIsRepeatedWhileOthersKeepComing(t *testing.T) {
 	h.SetDuration(term)
 	h.SetVoters(1, []NodeID{one, two, three})
 	for n := range 6 {
-		now := begin.Add(time.Duration(n) * retryInterval / 4)
+		now := begin.Add(time.Duration(n) * RetryInterval / 4)
 		h.Claim(now, ID(n), []Address{Address(n)}, 1, 100, false)
 		for _, a := range h.Flush(now) {
 			if ask, ok := a.(*Ask); ok && n > 0 && ask.Request.Claims[0].Address == 0 {
@@ -52,7 +52,7 @@ func TestLostClaimIsRepeatedWhileOthersKeepComing(t *testing.T) {
 			}
 		}
 	}
-	t.Errorf("the first claim was not repeated after %s", retryInterval)
+	t.Errorf("the first claim was not repeated after %s", RetryInterval)
 }
 
 func TestEarlierPromiseOutlastsItsLease(t *testing.T) {
@@ -62,7 +62,7 @@ func TestEarlierPromiseOutlastsItsLease(t *testing.T) {
 	j.flush(begin)
 	j.SetDuration(short)
 	now := begin
-	for ; now < begin.Add(term); now = now.Add(short / renewals) {
+	for ; now < begin.Add(term); now = now.Add(short / Renewals) {
 		j.flush(now)
 	}
 	if got, want := j.ReservedUntil(0), begin.Add(Promise(term)); got != want {

@@ -9,7 +9,7 @@ import (
 
 // maxAnswerGap is the longest time between two answers of a voter that counts as answering
 // continuously.
-const maxAnswerGap = 3 * retryInterval
+const maxAnswerGap = 3 * RetryInterval
 
 // Seek makes the Holder ask all voters frequently until the given time, so that a node that is
 // about to claim learns whether it can reach them.
@@ -52,7 +52,7 @@ func (h *Holder) Measure(on bool) { h.measuring = on }
 func (h *Holder) measure(now vrrp.Instant) {
 	for n, v := range h.voters {
 		every := measureInterval
-		if v.rtt == (roundTrips{}) || v.rtt.median() > maxBaseTimeout { // a long one may be due to a stall
+		if v.rtt == (roundTrips{}) || v.rtt.median() > ClaimTimeout { // a long one may be due to a stall
 			every = remeasureInterval
 		}
 		if at := v.lastRequest.Add(every); v.lastRequest != 0 && at > now {
@@ -73,7 +73,7 @@ func (h *Holder) RoundTrip(id NodeID) time.Duration {
 }
 
 // claimTimeout returns how long a claim waits, which is at least twice the round trip to the
-// slowest voter that it may need.
+// slowest voter that it may need. A short wait in the voters' queue does not count.
 func (h *Holder) claimTimeout(e *group) time.Duration {
 	granted := ^uint32(0)
 	for _, p := range e.parts {
@@ -98,5 +98,5 @@ func (h *Holder) claimTimeout(e *group) time.Duration {
 	if e.handoverAsked { // the owner has to release the address first
 		timeout *= handoverFactor
 	}
-	return timeout
+	return e.queued + timeout
 }

@@ -176,10 +176,12 @@ func (v *Voter) claim(now vrrp.Instant, t holderRecord, c *Claim, promised vrrp.
 		v.markUrgent(t, c, promised)
 		return Refusal{}, false
 	}
+	claimant := contender{t.process().node, c.Rank}
 	if owner, until, taken := v.Owner(now, c.Address); taken {
+		v.queue(c.Address, claimant, until)
 		return Refusal{Address: c.Address, Epoch: g.epoch(), Owner: owner, Left: until.Sub(now)}, true
 	}
-	if first, until, waits := v.goesFirst(now, t.process().node, c); waits {
+	if first, until, waits := v.goesFirst(now, c.Address, claimant); waits && !c.Held {
 		return Refusal{Address: c.Address, Epoch: g.epoch(), Owner: first, Left: until.Sub(now)}, true
 	}
 	if c.Epoch <= g.epoch() && !c.Held {

@@ -1,8 +1,6 @@
 package meshspeaker
 
 import (
-	"time"
-
 	"github.com/keepmesh/keepmesh/reasoncode"
 	"github.com/keepmesh/keepmesh/vrrp"
 	"github.com/keepmesh/keepmesh/vrrp/lease"
@@ -71,13 +69,6 @@ func (l *leases) ends(w *lease.Won) (until, stay vrrp.Instant) {
 	}
 	return w.Until, w.Stay
 }
-
-// skewShare divides the Skew_Time into the delay between backups that wait for the same lease to
-// end. If that is too short to separate their claims, the lower priority yields.
-const skewShare = 8
-
-// claimLength is how long a claim to nearby voters stays open.
-const claimLength = 100 * time.Millisecond
 
 // releaseRepeats is how often a stopping process repeats its releases. It does not wait for the
 // answers, and a voter that misses them blocks the successor for the rest of the lease.

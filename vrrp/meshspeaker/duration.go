@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/vrrp"
-	"github.com/keepmesh/keepmesh/vrrp/heir"
 	"github.com/keepmesh/keepmesh/vrrp/lease"
 	"github.com/keepmesh/keepmesh/vrrp/timing"
 )
@@ -136,5 +135,5 @@ func (s *Speaker) LeaseDuration(id vrrp.InstanceID) (duration time.Duration, bra
 // claim it before their VRRP timers expire.
 func (s *Speaker) WaitsForVRRPTimer(id vrrp.InstanceID) bool {
 	duration, _ := s.LeaseDuration(id)
-	return duration > 0 && lease.Promise(duration)+heir.RetryInterval >= s.leases.long
+	return duration > 0 && lease.Promise(duration)+lease.RetryInterval >= s.leases.long
 }

@@ -2,7 +2,7 @@ package meshspeaker
 
 import (
 	"github.com/keepmesh/keepmesh/vrrp"
-	"github.com/keepmesh/keepmesh/vrrp/heir"
+	"github.com/keepmesh/keepmesh/vrrp/lease"
 	"github.com/keepmesh/keepmesh/vrrp/wire"
 )
 
@@ -16,7 +16,7 @@ import (
 func (l *leases) sendHeartbeats(now vrrp.Instant, renews bool) {
 	pl := l.speaker.peerLink
 	short := !l.holder.Idle() && l.holder.Shortest() < l.long
-	tooSoon := now.Sub(l.lastHeartbeat) < l.holder.Shortest()/(2*heir.RenewalsPerLease)
+	tooSoon := now.Sub(l.lastHeartbeat) < l.holder.Shortest()/(2*lease.Renewals)
 	regular := short && renews && !tooSoon
 	final := !short && l.lastHeartbeat != 0
 	if !regular && !final {

@@ -17,7 +17,7 @@ import (
 // This file gathers the evidence for package heir, and carries out its decisions.
 
 // heirProbeGap fits the whole reserve into the second half of the shortest lease.
-const heirProbeGap = 2 * heir.RetryInterval
+const heirProbeGap = 2 * lease.RetryInterval
 
 // heirs are the groups that wait to claim the lease of a silent holder.
 type heirs struct {
@@ -57,7 +57,7 @@ func (l *leases) runHeirs(now vrrp.Instant) {
 	if len(l.heirs.waiting) == 0 {
 		return
 	}
-	l.holder.Seek(now.Add(2 * heir.RetryInterval))
+	l.holder.Seek(now.Add(2 * lease.RetryInterval))
 	l.needsFlush = true
 	l.probeLANs(now)
 	waiting := l.heirs.waiting
@@ -77,7 +77,7 @@ func (l *leases) suspect(now vrrp.Instant, p *peer) {
 			continue
 		}
 		g.predecessor = p
-		g.claimAt = now.Add(heir.RetryInterval)
+		g.claimAt = now.Add(lease.RetryInterval)
 		l.heirs.waiting = append(l.heirs.waiting, g)
 	}
 }
@@ -101,20 +101,17 @@ func (g *leaseGroup) canInherit() bool {
 // tryClaim claims a group's lease if package heir says so, and reports whether it keeps waiting.
 func (l *leases) tryClaim(now vrrp.Instant, g *leaseGroup) bool {
 	s, in := l.speaker, g.instances[0]
-	owner, promisedUntil, _ := l.voter.Owner(now, g.addresses[0])
-	action, next := heir.Decide(now, &g.predecessor.holder, &heir.Situation{
-		Eligible:         g.canInherit(),
-		Priority:         in.Priority,
-		Long:             l.long,
-		IsVoter:          l.isVoter(),
-		PromisedUntil:    promisedUntil,
-		PromisedToHolder: owner == g.predecessor.Node,
-		Claiming:         l.holder.Has(g.id),
-		HearsMajority:    l.holder.Hears(now, heir.MajorityHeardFor),
-		LANWorks:         s.lanWorks(now, g),
-		Outranked:        in.Senders.OutsiderOutranks(in.Priority, s.isMemberSource),
+	holder := g.predecessor
+	action := heir.Decide(now, &holder.holder, &heir.Situation{
+		Eligible:      g.canInherit(),
+		Long:          l.long,
+		Replaced:      heir.Replaced(in.Senders, holder.Node, holder.Sources, holder.holder.LeaseEnd()),
+		Claiming:      l.holder.Has(g.id),
+		HearsMajority: l.holder.Hears(now, heir.MajorityHeardFor),
+		LANWorks:      s.lanWorks(now, g),
+		Outranked:     in.Senders.OutsiderOutranks(in.Priority, s.isMemberSource),
 	})
-	g.claimAt = next
+	g.claimAt = now.Add(lease.RetryInterval)
 	if action == heir.Claim {
 		s.permit(now, in, false, &veto.Takeover{Code: reasoncode.HolderLeaseExpired, Reason: g.predecessor.Name + " stopped responding, and its lease has expired"})
 	}
@@ -123,7 +120,7 @@ func (l *leases) tryClaim(now vrrp.Instant, g *leaseGroup) bool {
 
 // probeLANs probes a neighbour on each LAN of a waiting group until one replies.
 func (l *leases) probeLANs(now vrrp.Instant) {
-	if now.Sub(l.heirs.probed) < heir.RetryInterval {
+	if now.Sub(l.heirs.probed) < lease.RetryInterval {
 		return
 	}
 	l.heirs.probed = now

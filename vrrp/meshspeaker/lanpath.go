@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/vrrp"
-	"github.com/keepmesh/keepmesh/vrrp/heir"
+	"github.com/keepmesh/keepmesh/vrrp/lease"
 	"github.com/keepmesh/keepmesh/vrrp/timing"
 	"github.com/keepmesh/keepmesh/vrrp/veto"
 )
@@ -193,7 +193,7 @@ func (e *lanMonitor) observe(now vrrp.Instant, duration time.Duration) {
 // isSilent reports whether seven renewals in a row have arrived on the mesh network but not on the
 // LAN.
 func (e *lanMonitor) isSilent(now vrrp.Instant, duration time.Duration) bool {
-	return e.heard && e.since != 0 && now.Sub(e.since) >= duration*(heir.RenewalsPerLease-1)/heir.RenewalsPerLease
+	return e.heard && e.since != 0 && now.Sub(e.since) >= duration*(lease.Renewals-1)/lease.Renewals
 }
 
 // watchLAN is called for each message about a short lease, with Backup for a holder's renewal and

@@ -194,7 +194,7 @@ func (l *leases) flush(now vrrp.Instant) bool {
 // askVoter sends a request to a voter, or passes it straight to this node's own.
 func (l *leases) askVoter(now vrrp.Instant, a *lease.Ask) {
 	if a.To == l.self {
-		if answer, ok := l.vote(now, l.self, &a.Request); ok {
+		if answer, ok := l.voter.Answer(now, l.self, &a.Request); ok {
 			l.holder.Answered(now, l.self, &answer)
 			l.needsFlush = true
 		}
@@ -259,24 +259,9 @@ func (l *leases) denied(g *leaseGroup, a *lease.Denied) {
 		l.speaker.Enqueue(&vrrp.Revoke{Instance: in.ID, Code: reasoncode.LeaseLost, Reason: g.text})
 		return
 	}
-	// Other backups wait for the same instant. As on the LAN, the highest priority goes first.
 	v, _ := l.speaker.Instance(in.ID)
-	wait := v.SkewTime
-	if a.Owner != (lease.NodeID{}) {
-		// The lease may end between the timers of two backups. Keep the delay short, so that a
-		// backup whose timer has expired goes first.
-		wait /= skewShare
-		if g.predecessor != nil && g.predecessor.Node == a.Owner {
-			wait = heir.Delay(in.Priority) // as for the first claim of an heir
-		}
-	}
-	retry := a.Retry + max(wait, time.Millisecond)
-	nextClaimWins := a.Ready > 0 && a.Owner == (lease.NodeID{}) && retry+claimLength >= a.Ready
-	if nextClaimWins {
-		// All backups count from the instant at which the voters vote, so that the best one is first.
-		retry = a.Ready + max(wait/skewShare, time.Millisecond)
-	}
-	g.claimAt = max(g.claimAt, l.loop.Now().Add(retry)) // for an heir, which retries without the Router
+	retry := heir.Retry(a, v.SkewTime)
+	g.claimAt = l.loop.Now().Add(retry) // for an heir, which retries without the Router
 	l.speaker.Enqueue(&vrrp.Refuse{Instance: in.ID, Verdict: g.verdict, Retry: retry})
 }
 

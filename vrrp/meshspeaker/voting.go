@@ -44,7 +44,7 @@ func (l *leases) handleRequest(now vrrp.Instant, pl *peerLink, p *peer, r *lease
 		l.needsFlush = true
 		l.flush(now) // withdraw the claim from this node's voter before it votes
 	}
-	if answer, ok := l.vote(now, p.Node, r); ok {
+	if answer, ok := l.voter.Answer(now, p.Node, r); ok {
 		answer.Consent = lease.Agrees
 		p.holder.Boot = r.Boot
 		if !r.IsPing() {
@@ -58,21 +58,4 @@ func (l *leases) handleRequest(now vrrp.Instant, pl *peerLink, p *peer, r *lease
 		}
 	}
 	l.needsFlush = l.holder.Freed(now, r.Releases) || l.needsFlush
-}
-
-// vote lets this node's voter answer a request, and queues the claims that wait for a long lease.
-// The heirs of a short lease are not queued. They order themselves, and one that gives up would
-// block the others for the whole head start.
-func (l *leases) vote(now vrrp.Instant, from lease.NodeID, r *lease.Request) (lease.Answer, bool) {
-	answer, ok := l.voter.Answer(now, from, r)
-	if len(answer.Refused) == 0 {
-		return answer, ok
-	}
-	for n := range r.Claims {
-		owner, _, _ := l.voter.Owner(now, r.Claims[n].Address)
-		if p := l.speaker.peerLink.peer(owner); p != nil && p.holder.Duration >= l.long {
-			l.voter.Queue(now, from, &r.Claims[n])
-		}
-	}
-	return answer, ok
 }
