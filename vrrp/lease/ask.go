@@ -130,8 +130,14 @@ func (h *Holder) send(now vrrp.Instant, v *voter, claims, freed []*part) {
 	for first := true; first || len(claims)+len(freed) > 0; first = false {
 		h.round++
 		b := batch{round: h.round, at: now, duration: h.rest.duration, urgent: urgent}
-		b.claims, claims = cut(claims, MaxClaims)
-		b.freed, freed = cut(freed, MaxClaims-len(b.claims))
+		b.until = expiryAfter(now, b.urgent, b.duration)
+		b.shorten = first && v.shortenNext
+		room := MaxClaims
+		if b.shorten {
+			room--
+		}
+		b.claims, claims = cut(claims, room)
+		b.freed, freed = cut(freed, room-len(b.claims))
 		v.open = append(v.open, b)
 		h.out = append(h.out, &Ask{To: v.id, Request: h.request(&b)})
 	}
@@ -150,7 +156,7 @@ func cut(list []*part, n int) (head, tail []*part) {
 }
 
 func (h *Holder) request(b *batch) Request {
-	r := Request{Boot: h.boot, Round: b.round, Duration: b.duration, Set: h.set}
+	r := Request{Boot: h.boot, Round: b.round, Duration: b.duration, Set: h.set, Shorten: b.shorten}
 	if b.urgent < b.duration {
 		r.UrgentDuration = b.urgent
 	}

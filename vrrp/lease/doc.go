@@ -16,6 +16,9 @@
 // Every request renews all earlier grants to its sender. A request that arrives after they have
 // expired starts a new session, and the holder must claim its addresses again.
 //
+// A promise ends early only at the request of its holder, which first stops relying on it. The holder
+// may release an address, or give back the tail of a long lease (see [Request.Shorten]).
+//
 // There is no election, disk write or replicated log on this path, so a takeover costs one round
 // trip to the nearest voters. Of the nodes that wait for the same promise to end, the voters let the
 // highest rank go first. If two nodes claim a free address at once, the lower rank yields.

@@ -64,19 +64,20 @@ func (h *Holder) Duration(id ID) (time.Duration, Reason) {
 func (h *Holder) Shortest() time.Duration { return h.urgent.duration }
 
 // chooseDurations sets the durations of the next requests. Any sequence of durations is safe,
-// because a voter never shortens a promise and each answer counts only for the duration that was
-// requested.
+// because a voter does not shorten a promise by itself and each answer counts only for the duration
+// that was requested.
 func (h *Holder) chooseDurations(now vrrp.Instant) {
 	if !h.short.classified {
 		h.classifyGroups()
 	}
-	rest := h.shorten(now, h.short.rest)
+	rest := h.choose(now, h.short.rest)
 	if h.prolongNext {
 		rest = choice{MaxDuration, NotRequested}
+		h.keepUntil = now.Add(Promise(MaxDuration))
 	}
 	urgent := rest
 	if w := &h.short; w.urgent != 0 && w.urgent != w.rest {
-		urgent = h.shorten(now, w.urgent)
+		urgent = h.choose(now, w.urgent)
 		urgent.duration = min(urgent.duration, rest.duration)
 	}
 	if h.prolongNext || rest.exceeds(h.rest) || urgent.exceeds(h.urgent) {
@@ -94,16 +95,16 @@ func (t choice) exceeds(before choice) bool {
 }
 
 // Prolong makes the next Flush ask all voters for MaxDuration, once. Call it before an operation
-// during which the lease cannot be renewed.
+// during which the lease cannot be renewed. No part of that lease is given back.
 func (h *Holder) Prolong() { h.prolongNext = true }
 
 // roundTripStep is the granularity with which round trips are added to a short duration. A duration
 // that seldom changes lets the wire format abbreviate requests.
 const roundTripStep = 10 * time.Millisecond
 
-// shorten returns the short duration plus the round trip to a majority, or the long duration if a
+// choose returns the short duration plus the round trip to a majority, or the long duration if a
 // short one would be useless or too tight.
-func (h *Holder) shorten(now vrrp.Instant, short time.Duration) choice {
+func (h *Holder) choose(now vrrp.Instant, short time.Duration) choice {
 	if short <= 0 || short >= h.longDuration {
 		return choice{h.longDuration, NotRequested}
 	}

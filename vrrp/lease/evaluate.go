@@ -12,15 +12,11 @@ import (
 // released.
 func (h *Holder) evaluate(now vrrp.Instant, e *group) bool {
 	// The voters that have granted all held parts, and all parts.
-	grantedHeld, grantedAll := ^uint32(0), ^uint32(0)
+	grantedHeld, grantedAll := e.grantedHeld(), ^uint32(0)
 	whole := !e.clash
 	for _, p := range e.parts {
 		grantedAll &= p.granted
-		if p.held {
-			grantedHeld &= p.granted
-		} else {
-			whole = false
-		}
+		whole = whole && p.held
 	}
 	// A repeated claim of held addresses cannot fail, but the voters must hear of it first.
 	confirmed := !e.reclaimed || h.majorityIs(func(v *voter) bool { return v.round >= e.since })
@@ -222,13 +218,24 @@ func (h *Holder) FullyHeld(now vrrp.Instant, id ID) (w Won, whole bool) {
 }
 
 // ReservedUntil returns when a majority of the voters would grant a held group to another node if
-// this one fell silent now. After a change to a shorter duration, the earlier promises still count.
-func (h *Holder) ReservedUntil(id ID) vrrp.Instant {
+// this one died now. Earlier, longer promises count until they have been given back. This node's own
+// voter and unreachable ones grant nothing. If the others are no majority, it is their last promise.
+func (h *Holder) ReservedUntil(now vrrp.Instant, id ID) vrrp.Instant {
 	at, ok := h.find(id)
 	if !ok {
 		return 0
 	}
-	return h.majorityOf(^uint32(0), func(v *voter) vrrp.Instant { return v.reserved.of(h.groups[at]) })
+	var ends []vrrp.Instant
+	for _, v := range h.voters {
+		if v.id != h.self && v.contactAt(now).State != Unreachable {
+			ends = append(ends, v.reserved.of(h.groups[at]))
+		}
+	}
+	if len(ends) == 0 {
+		return 0
+	}
+	slices.Sort(ends)
+	return ends[min(h.majority(), len(ends))-1]
 }
 
 // Owner returns the node named by the latest refusal of the group, or zero if there was none.

@@ -52,6 +52,7 @@ type Holder struct {
 	longDuration time.Duration  // see SetDuration
 	short        shortDurations // see SetShortDurations
 	prolongNext  bool           // see Prolong
+	keepUntil    vrrp.Instant   // others may rely on the long leases until then; see giveBackTails
 	urgent, rest choice         // the durations of the next requests; urgent is never the longer
 
 	// steady caches steadyMask. Anything that changes a group resets it to 0, so that the next Flush
@@ -80,6 +81,11 @@ type voter struct {
 	roundAt  vrrp.Instant  // when the request was sent
 	duration time.Duration // the shortest duration in it
 	consent  Consent
+	tail     Tail
+
+	// See shorten.go.
+	shortenNext bool   // the request of the current Flush has Shorten
+	limitedAt   uint64 // promises from before this round may have been shortened
 
 	lastRequest    vrrp.Instant // 0 makes the next Flush send a request
 	lastRepeat     vrrp.Instant // when it was last sent everything that it has not confirmed
@@ -96,6 +102,8 @@ type batch struct {
 	at       vrrp.Instant // when it was sent
 	duration time.Duration
 	urgent   time.Duration // the duration for urgent addresses
+	until    expiry        // how long an answer may be relied on
+	shorten  bool
 	claims   []*part
 	freed    []*part
 }
@@ -145,6 +153,17 @@ type group struct {
 	owner   NodeID        // the owner named by the latest refusal
 	freeAt  vrrp.Instant  // when the first promise ends that a refusal has named; 0 if none
 	queued  time.Duration // how long after begun the claim stays open for the first such promise to end
+}
+
+// grantedHeld returns the voters that have granted all held addresses of the group.
+func (e *group) grantedHeld() uint32 {
+	granted := ^uint32(0)
+	for _, p := range e.parts {
+		if p.held {
+			granted &= p.granted
+		}
+	}
+	return granted
 }
 
 // NewHolder returns a Holder that holds nothing. The value of boot must differ from that of every
@@ -338,8 +357,11 @@ func (h *Holder) Answered(now vrrp.Instant, from NodeID, a *Answer) {
 		v.session, v.until = a.Session, expiry{}
 	}
 	v.votesAt = 0
-	v.until.prolong(b.at, b.urgent, b.duration)
-	v.reserved.prolong(b.at, Promise(b.urgent), Promise(b.duration))
+	v.until.raise(b.until)
+	if a.Tail == NoTail && a.Round == v.round {
+		v.reserved = expiry{}
+	}
+	v.reserved.raise(expiryAfter(b.at, Promise(b.urgent), Promise(b.duration)))
 	for _, p := range b.freed {
 		if p.group == nil {
 			p.pending &^= bit
@@ -378,7 +400,7 @@ func (v *voter) noteAnswer(now vrrp.Instant, b *batch, a *Answer) {
 		return
 	}
 	v.round, v.roundAt = a.Round, b.at
-	v.duration, v.consent = b.urgent, a.Consent
+	v.duration, v.consent, v.tail = b.urgent, a.Consent, a.Tail
 	v.waitingSince = 0
 	if later := slices.IndexFunc(v.open, func(b batch) bool { return b.round > a.Round }); later >= 0 {
 		v.waitingSince = v.open[later].at
@@ -396,10 +418,10 @@ func (v *voter) noteLeaving(a *Answer) {
 		}
 		at = v.open[n].at
 	}
-	if a.Session == v.session && a.Session != 0 {
-		v.consent = Leaving
-		v.until.prolong(at, MaxDuration, MaxDuration)
-		v.reserved.prolong(at, Promise(MaxDuration), Promise(MaxDuration))
+	if a.Session == v.session && a.Session != 0 && a.Round >= v.limitedAt {
+		v.consent, v.tail = Leaving, TailUnknown
+		v.until.raise(expiryAfter(at, MaxDuration, MaxDuration))
+		v.reserved.raise(expiryAfter(at, Promise(MaxDuration), Promise(MaxDuration)))
 	}
 }
 
@@ -434,6 +456,7 @@ func (h *Holder) noteRefusal(now vrrp.Instant, e *group, bit uint32, r *Refusal)
 func (h *Holder) Flush(now vrrp.Instant) []Action {
 	h.out, h.next = h.out[:0], 0
 	h.chooseDurations(now)
+	h.giveBackTails(now)
 	if !h.reportRenewal() {
 		h.evaluateGroups(now)
 	}
@@ -446,6 +469,9 @@ func (h *Holder) Flush(now vrrp.Instant) []Action {
 			h.measure(now)
 		}
 		h.ping(now, h.pingRequested)
+	}
+	for _, v := range h.voters {
+		v.shortenNext = false
 	}
 	h.pingRequested = false
 	return h.out

@@ -59,9 +59,15 @@ func (h *Holder) Save() Saved {
 func (h *Holder) Inherit(now vrrp.Instant, saved *Saved, groupOf map[Address]ID) {
 	h.boot, h.round, h.set, h.voters = saved.Boot, saved.Round, saved.Set, nil
 	for _, v := range saved.Voters[:min(len(saved.Voters), MaxVoters)] {
-		h.voters = append(h.voters, &voter{id: v.ID, session: v.Session, until: expiry{urgent: v.UrgentUntil, rest: v.Until}})
+		const margin = MaxDuration / 5 // the most by which a promise outlasts a lease
+		h.voters = append(h.voters, &voter{
+			id: v.ID, session: v.Session,
+			until:    expiry{urgent: v.UrgentUntil, rest: v.Until},
+			reserved: expiry{urgent: v.UrgentUntil.Add(margin), rest: v.Until.Add(margin)},
+		})
 	}
 	h.steady, h.short.classified = 0, false
+	h.keepUntil = now.Add(inheritedFor)
 	for _, a := range saved.Addresses {
 		p := &part{address: a.Address}
 		h.parts[a.Address] = p

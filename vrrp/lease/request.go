@@ -28,7 +28,7 @@ func Number(a netip.Addr, vrid uint8, mark string) Address {
 	if a.IsLinkLocalUnicast() {
 		h.Write(append([]byte{vrid}, mark...))
 	}
-	return Address(binary.BigEndian.Uint64(h.Sum(nil)))
+	return max(Address(binary.BigEndian.Uint64(h.Sum(nil))), Tails+1)
 }
 
 // MaxDuration is the longest lease that may be requested.
@@ -55,6 +55,10 @@ type Request struct {
 	// UrgentDuration replaces Duration for the addresses that were claimed as urgent. It is less than
 	// Duration, or 0 if Duration applies to them too.
 	UrgentDuration time.Duration
+
+	// Shorten says that the holder relies on no earlier promise beyond these durations, so the voter
+	// may shorten its promises. It counts as one of the MaxClaims.
+	Shorten bool
 }
 
 // Shortest returns the duration that applies to urgent addresses.
@@ -80,6 +84,7 @@ type Answer struct {
 	// voter set or the holder's set is outdated.
 	Wait    time.Duration
 	Consent Consent
+	Tail    Tail
 	Refused []Refusal
 }
 

@@ -65,7 +65,7 @@ func TestEarlierPromiseOutlastsItsLease(t *testing.T) {
 	for ; now < begin.Add(term); now = now.Add(short / Renewals) {
 		j.flush(now)
 	}
-	if got, want := j.ReservedUntil(0), begin.Add(Promise(term)); got != want {
+	if got, want := j.ReservedUntil(now, 0), begin.Add(Promise(term)); got != want {
 		t.Errorf("reserved for another %s, want %s", got.Sub(now), want.Sub(now))
 	}
 }
@@ -81,7 +81,7 @@ func TestPromiseOfALeavingVoterIsReported(t *testing.T) {
 		}
 		j.Answered(begin, id, &farewell)
 	}
-	if got := j.ReservedUntil(0).Sub(begin); got != Promise(MaxDuration) {
+	if got := j.ReservedUntil(begin, 0).Sub(begin); got != Promise(MaxDuration) {
 		t.Errorf("reserved for %s, want %s", got, Promise(MaxDuration))
 	}
 }

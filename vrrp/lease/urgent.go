@@ -22,8 +22,9 @@ import (
 
 // urgency is a voter's state for a session that has urgent addresses.
 type urgency struct {
-	alias uint64
-	until vrrp.Instant
+	alias    uint64
+	until    vrrp.Instant
+	minUntil vrrp.Instant // the latest minUntil of its grants
 }
 
 // urgentGrant is an address that its session has claimed as urgent.
@@ -70,6 +71,7 @@ func (v *Voter) markUrgent(t holderRecord, c *Claim, promised vrrp.Instant) {
 		delete(v.urgent, c.Address)
 	case v.urgent[c.Address].urgency != u:
 		v.urgent[c.Address] = urgentGrant{urgency: u, minUntil: promised}
+		u.minUntil = max(u.minUntil, promised)
 	}
 }
 
@@ -145,6 +147,10 @@ func (x expiry) of(e *group) vrrp.Instant {
 	return x.rest
 }
 
-func (x *expiry) prolong(asked vrrp.Instant, urgent, rest time.Duration) {
-	x.urgent, x.rest = max(x.urgent, asked.Add(urgent)), max(x.rest, asked.Add(rest))
+func expiryAfter(at vrrp.Instant, urgent, rest time.Duration) expiry {
+	return expiry{urgent: at.Add(urgent), rest: at.Add(rest)}
 }
+
+func (x *expiry) raise(to expiry) { *x = expiry{max(x.urgent, to.urgent), max(x.rest, to.rest)} }
+
+func (x *expiry) lower(to expiry) { *x = expiry{min(x.urgent, to.urgent), min(x.rest, to.rest)} }

@@ -140,6 +140,10 @@ func (v *Voter) Answer(now vrrp.Instant, from NodeID, r *Request) (Answer, bool)
 	promised := t.until()
 	t[recordUntil] = max(t[recordUntil], uint64(now.Add(Promise(r.Duration))))
 	a.Session = v.renewUrgent(now, t, r, slices.ContainsFunc(r.Claims, func(c Claim) bool { return c.Urgent }))
+	if r.Shorten {
+		v.shorten(now, t, r)
+		promised = 0
+	}
 	for _, address := range r.Releases {
 		if g, ok := v.grants[address]; ok && g.session() == t.session() {
 			g[grantSession] = 0
@@ -151,6 +155,7 @@ func (v *Voter) Answer(now vrrp.Instant, from NodeID, r *Request) (Answer, bool)
 			a.Refused = append(a.Refused, refusal)
 		}
 	}
+	a.Tail = v.tail(now, t, r)
 	return a, true
 }
 

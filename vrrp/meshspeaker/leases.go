@@ -385,7 +385,7 @@ func (s *Speaker) Lease(now vrrp.Instant, id vrrp.InstanceID) (Lease, bool) {
 	x := Lease{Epoch: v.Epoch}
 	if g := s.lookup(id).leaseGroup; g != nil {
 		x.Left = max(g.until.Sub(now), 0)
-		x.Reserved = max(s.leases.holder.ReservedUntil(g.id).Sub(now), 0)
+		x.Reserved = max(s.leases.holder.ReservedUntil(now, g.id).Sub(now), 0)
 		if w, whole := s.leases.holder.FullyHeld(now, g.id); whole {
 			x.Promised = w.Until.Sub(now)
 		}

@@ -132,7 +132,11 @@ func (c *codec) request(r *lease.Request) {
 	c.duration(&r.Duration)
 	c.counter(&r.Set)
 	list(c, &r.Claims, lease.MaxClaims)
-	list(c, &r.Releases, lease.MaxClaims-len(r.Claims))
+	releases := r.Releases
+	if r.Shorten && !c.reads {
+		releases = append(slices.Clip(releases), lease.Tails)
+	}
+	list(c, &releases, lease.MaxClaims-len(r.Claims))
 	for i := range r.Claims {
 		x := &r.Claims[i]
 		number(c, 8, &x.Address)
@@ -140,11 +144,14 @@ func (c *codec) request(r *lease.Request) {
 		c.flags(&x.Held, &x.Urgent)
 		number(c, 1, &x.Rank)
 	}
-	for i := range r.Releases {
-		number(c, 8, &r.Releases[i])
+	for i := range releases {
+		number(c, 8, &releases[i])
 	}
 	if c.reads {
-		r.UrgentDuration = 0
+		r.Releases, r.Shorten, r.UrgentDuration = releases, false, 0
+		if last := len(releases) - 1; last >= 0 && releases[last] == lease.Tails {
+			r.Releases, r.Shorten = releases[:last], true
+		}
 	}
 	if r.UrgentDuration != 0 || c.reads && len(c.b) > 0 {
 		if c.duration(&r.UrgentDuration); r.UrgentDuration == 0 {
@@ -152,6 +159,9 @@ func (c *codec) request(r *lease.Request) {
 		}
 	}
 }
+
+// tailShift is the position of the two bits of Answer.Tail in the number that has the Consent.
+const tailShift = 9
 
 func (c *codec) promise(a *lease.Answer) {
 	number(c, 8, &a.Boot)
@@ -163,10 +173,11 @@ func (c *codec) promise(a *lease.Answer) {
 		if wait = time.Duration(a.Consent); a.Consent == lease.Agrees {
 			wait |= readsBrief
 		}
+		wait |= time.Duration(a.Tail) << tailShift
 	}
 	if c.duration(&wait); c.reads {
-		if a.Wait, a.Consent = wait, lease.Unsupported; a.Session != 0 {
-			a.Wait, a.Consent = 0, lease.Consent(wait)
+		if a.Wait, a.Consent, a.Tail = wait, lease.Unsupported, lease.TailUnknown; a.Session != 0 {
+			a.Wait, a.Consent, a.Tail = 0, lease.Consent(wait), lease.Tail(wait>>tailShift&3)
 		}
 	}
 	list(c, &a.Refused, lease.MaxClaims)

@@ -10,6 +10,7 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp"
 	"github.com/keepmesh/keepmesh/vrrp/lease"
 	"github.com/keepmesh/keepmesh/vrrp/speaker"
+	"github.com/keepmesh/keepmesh/vrrp/timing"
 )
 
 // This file keeps the scripts in line with the real state when the vrrp process, or the control
@@ -179,8 +180,10 @@ func (n *Notifier) demotes(o Object) bool {
 // promoted reports whether scripts or FIFOs were last told MASTER.
 func (s *sequence) promoted() bool { return s.change.State == Master || s.written == Master }
 
-// checkLeasesAt makes watchLeases run no later than shortly after end; 0 means never.
+// checkLeasesAt makes watchLeases run no later than shortly after end; 0 means never. A long lease
+// is checked sooner, because the vrrp process may shorten it at any time.
 func (n *Notifier) checkLeasesAt(end vrrp.Instant) {
+	end = min(end, speaker.Now().Add(timing.QuickDuration))
 	if end == 0 || n.nextCheck != 0 && n.nextCheck <= end {
 		return
 	}

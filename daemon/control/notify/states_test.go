@@ -188,6 +188,16 @@ func TestStalledControlProcessDropsSupersededStates(t *testing.T) {
 	d.ran("start BACKUP", "end BACKUP", "start BACKUP", "end BACKUP")
 }
 
+// The vrrp process gives back the tail of a long lease without a message, and then stalls.
+func TestShortenedLeaseDemotes(t *testing.T) {
+	d := newDatabase(t)
+	d.table.SetLeaseEnd(slot, speaker.Now().Add(time.Hour))
+	d.enter(Master)
+	d.ran("start MASTER", "end MASTER")
+	d.table.SetLeaseEnd(slot, speaker.Now().Add(300*time.Millisecond))
+	d.ran("start BACKUP", "end BACKUP")
+}
+
 func TestExpiredLeaseDemotesWithoutTheVRRPProcess(t *testing.T) {
 	d := newDatabase(t)
 	d.table.SetLeaseEnd(slot, speaker.Now().Add(time.Hour))
