@@ -79,27 +79,27 @@ func (h *Holder) Renewing(now vrrp.Instant, grace time.Duration) bool {
 
 func (h *Holder) timeout() time.Duration { return h.Duration * missedRenewals / lease.Renewals }
 
-// LeaseEnd returns the latest end of the peer's shortest lease, unless other voters have renewed it.
-func (h *Holder) LeaseEnd() vrrp.Instant { return h.LastRequest.Add(h.Duration) }
-
-// WorthProbing reports whether the peer has been silent for half of its lease. Heirs do not probe
+// IsSilent reports whether the peer has been silent for half of its lease. Heirs do not probe
 // the LAN before that, so that short stalls of the holder do not use up the ARP budget.
-func (h *Holder) WorthProbing(now vrrp.Instant) bool {
-	return now.Sub(h.LastRequest) >= h.Duration/2
+func (h *Holder) IsSilent(now vrrp.Instant) bool {
+	return h.LastRequest != 0 && now.Sub(h.LastRequest) >= h.Duration/2
 }
 
 // AdvertisedLast reports whether the last advert of an instance came from the given node and was no
-// resignation. A node without a vote has no other way to know who holds the lease.
+// resignation.
 func AdvertisedLast(heard senders.Table, node lease.NodeID, sources []netip.Addr) bool {
 	last, ok := heard.Latest()
 	return ok && last.Priority > 0 && (last.Node == node || slices.Contains(sources, last.Source))
 }
 
-// Replaced reports whether a node other than the silent holder has advertised since the given time.
-func Replaced(heard senders.Table, holder lease.NodeID, sources []netip.Addr, since vrrp.Instant) bool {
+// Replaced reports whether the holder has resigned since its last request, or another node has
+// advertised since its lease ended. node and sources identify the holder.
+func (h *Holder) Replaced(heard senders.Table, node lease.NodeID, sources []netip.Addr) bool {
 	return slices.ContainsFunc(heard, func(a senders.Advert) bool {
-		fromHolder := a.Node == holder || slices.Contains(sources, a.Source)
-		return a.At > since && a.Priority > 0 && !fromHolder
+		if a.Node == node || slices.Contains(sources, a.Source) {
+			return a.Priority == 0 && a.At > h.LastRequest
+		}
+		return a.Priority > 0 && a.At > h.LastRequest.Add(h.Duration)
 	})
 }
 
@@ -110,7 +110,7 @@ type Situation struct {
 	// Long is the lease duration that matches VRRP's timers.
 	Long time.Duration
 
-	// Replaced is set if another node has advertised since the holder's lease ended.
+	// Replaced is set if the holder has resigned, or another node has taken over.
 	Replaced bool
 	// Claiming is set if this node has an open claim or a lease for the group.
 	Claiming bool

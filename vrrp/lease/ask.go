@@ -65,8 +65,8 @@ func (h *Holder) renewalInterval(now vrrp.Instant, v *voter) time.Duration {
 	switch {
 	case h.seekUntil > now:
 		return min(interval, RetryInterval)
-	case h.isAway(now, v):
-		return h.longDuration / Renewals
+	case h.urgent.reason == TooFew && (v.waitingSince != 0 || v.votesAt != 0):
+		return h.short.shortest / Renewals // short leases resume with its first vote
 	case v.duration != 0:
 		return min(interval, v.duration/Renewals) // it has not confirmed a longer duration yet
 	}
@@ -82,7 +82,8 @@ func (h *Holder) ask(now vrrp.Instant, n int) {
 	// Keep requests for at least the long duration. A late answer renews nothing, but shows that
 	// the voter is reachable.
 	v.open = slices.DeleteFunc(v.open, func(b batch) bool { return now.Sub(b.at) >= max(b.duration, h.longDuration) })
-	if v.votesAt > now {
+	// A starting voter grants nothing, but its node needs the renewals to notice when they stop.
+	if v.votesAt > now && (h.short.shortest == 0 || !h.holdsAny()) {
 		h.wakeAt(v.votesAt)
 		return
 	}
@@ -91,6 +92,10 @@ func (h *Holder) ask(now vrrp.Instant, n int) {
 		last = max(last, v.open[len(v.open)-1].round)
 	}
 	u := h.unconfirmedBy(now, n, last)
+	if h.deaf && !u.unsent && v.id != h.self {
+		h.pingInstead(now, v)
+		return
+	}
 	switch {
 	case !u.awaited:
 		v.freeAt = 0
@@ -118,9 +123,13 @@ func (h *Holder) ask(now vrrp.Instant, n int) {
 
 // send asks a voter for claims and releases, in as many requests as they need but at least one.
 func (h *Holder) send(now vrrp.Instant, v *voter, claims, freed []*part) {
-	urgent := h.urgent.duration
-	if v.id != h.self && (h.isAway(now, v) || v.consent == Unsupported) {
-		urgent = h.rest.duration // an earlier release cannot parse a request with two durations
+	urgent, rest := h.urgent.duration, h.rest.duration
+	switch { // an earlier release cannot parse a request with two durations
+	case v.id == h.self:
+	case v.votesAt > now: // it grants nothing, and only needs to know when to expect the next request
+		rest = urgent
+	case h.isAway(now, v) || v.consent == Unsupported:
+		urgent = rest
 	}
 	v.lastRequest = now
 	v.contact.noteRequest(now)
@@ -129,7 +138,7 @@ func (h *Holder) send(now vrrp.Instant, v *voter, claims, freed []*part) {
 	}
 	for first := true; first || len(claims)+len(freed) > 0; first = false {
 		h.round++
-		b := batch{round: h.round, at: now, duration: h.rest.duration, urgent: urgent}
+		b := batch{round: h.round, at: now, duration: rest, urgent: urgent}
 		b.until = expiryAfter(now, b.urgent, b.duration)
 		b.shorten = first && v.shortenNext
 		room := MaxClaims

@@ -104,14 +104,19 @@ func (h *Holder) ping(now vrrp.Instant, requested bool) {
 		c := &v.contact
 		retrying := func() bool { return c.unanswered > 0 && c.unanswered < unreachableRequests }
 		if requested && c.sent != now || retrying() && now.Sub(c.sent) >= pingRetry {
-			h.round++
-			c.noteRequest(now)
-			h.out = append(h.out, &Ask{To: v.id, Request: Request{Boot: h.boot, Round: h.round, Duration: h.longDuration}})
+			h.sendPing(now, v, h.longDuration)
 		}
 		if retrying() {
 			h.wakeAt(c.sent.Add(pingRetry))
 		}
 	}
+}
+
+// sendPing pings a voter. A short duration makes the ping take the paths of short leases.
+func (h *Holder) sendPing(now vrrp.Instant, v *voter, duration time.Duration) {
+	h.round++
+	v.contact.noteRequest(now)
+	h.out = append(h.out, &Ask{To: v.id, Request: Request{Boot: h.boot, Round: h.round, Duration: duration}})
 }
 
 // AwaitsVoters reports whether the other voters have no majority now but will have one once those

@@ -67,9 +67,6 @@ func (h *Holder) Shortest() time.Duration { return h.urgent.duration }
 // because a voter does not shorten a promise by itself and each answer counts only for the duration
 // that was requested.
 func (h *Holder) chooseDurations(now vrrp.Instant) {
-	if !h.short.classified {
-		h.classifyGroups()
-	}
 	rest := h.choose(now, h.short.rest)
 	if h.prolongNext {
 		rest = choice{MaxDuration, NotRequested}
@@ -116,7 +113,7 @@ func (h *Holder) choose(now vrrp.Instant, short time.Duration) choice {
 		case v.id == h.self:
 			answer++ // its round trip is 0
 			continue
-		case v.lastAnswer == 0 || v.votesAt > now || v.consent == Leaving || overdue:
+		case v.lastAnswer == 0 || v.votesAt != 0 || v.consent == Leaving || overdue:
 			continue
 		case v.consent == Unsupported:
 			return choice{h.longDuration, OldVoter}

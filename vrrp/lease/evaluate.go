@@ -226,9 +226,15 @@ func (h *Holder) ReservedUntil(now vrrp.Instant, id ID) vrrp.Instant {
 		return 0
 	}
 	var ends []vrrp.Instant
-	for _, v := range h.voters {
-		if v.id != h.self && v.contactAt(now).State != Unreachable {
-			ends = append(ends, v.reserved.of(h.groups[at]))
+	e := h.groups[at]
+	granted := e.grantedHeld()
+	for n, v := range h.voters {
+		switch {
+		case v.id == h.self || v.contactAt(now).State == Unreachable:
+		case granted&(1<<n) == 0:
+			ends = append(ends, max(v.reserved.of(e), v.refusedUntil, v.votesAt))
+		default:
+			ends = append(ends, v.reserved.of(e))
 		}
 	}
 	if len(ends) == 0 {

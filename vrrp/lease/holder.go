@@ -46,6 +46,7 @@ type Holder struct {
 	out  []Action     // the result of Flush, reused by the next call
 
 	measuring     bool         // see Measure
+	deaf          bool         // see deaf.go
 	pingRequested bool         // see Ping
 	seekUntil     vrrp.Instant // see Seek
 
@@ -72,9 +73,11 @@ type voter struct {
 	until expiry
 	// reserved is when its promises expire, which is later than until. It is only reported.
 	reserved expiry
-	votesAt  vrrp.Instant // it has said that it does not vote before this; 0 if it votes
-	freeAt   vrrp.Instant // when the first promise ends for which it has refused a claim; 0 if none
-	open     []batch      // unanswered requests, oldest first
+	// refusedUntil is when the last promise to another node ends that it has named. It is only reported.
+	refusedUntil vrrp.Instant
+	votesAt      vrrp.Instant // it has said that it does not vote before this; 0 if it votes
+	freeAt       vrrp.Instant // when the first promise ends for which it has refused a claim; 0 if none
+	open         []batch      // unanswered requests, oldest first
 
 	// These describe the latest request that it has answered, and are zero before that.
 	round    uint64
@@ -247,6 +250,11 @@ func (h *Holder) Has(id ID) bool {
 	return ok
 }
 
+// holdsAny reports whether any group is held.
+func (h *Holder) holdsAny() bool {
+	return slices.ContainsFunc(h.groups, func(e *group) bool { return e.held })
+}
+
 // Idle reports whether no group is claimed or held.
 func (h *Holder) Idle() bool { return len(h.groups) == 0 }
 
@@ -381,6 +389,7 @@ func (h *Holder) Answered(now vrrp.Instant, from NodeID, a *Answer) {
 				if r.Left > 0 {
 					p.refused |= bit
 					v.freeAt = nextEnd(now, v.freeAt, r)
+					v.refusedUntil = max(v.refusedUntil, now.Add(r.Left))
 				}
 				h.noteRefusal(now, p.group, bit, r)
 			}
@@ -400,7 +409,10 @@ func (v *voter) noteAnswer(now vrrp.Instant, b *batch, a *Answer) {
 		return
 	}
 	v.round, v.roundAt = a.Round, b.at
-	v.duration, v.consent, v.tail = b.urgent, a.Consent, a.Tail
+	v.duration, v.tail = b.urgent, a.Tail
+	if a.Session != 0 { // only a promise carries the consent
+		v.consent = a.Consent
+	}
 	v.waitingSince = 0
 	if later := slices.IndexFunc(v.open, func(b batch) bool { return b.round > a.Round }); later >= 0 {
 		v.waitingSince = v.open[later].at
@@ -455,8 +467,13 @@ func (h *Holder) noteRefusal(now vrrp.Instant, e *group, bit uint32, r *Refusal)
 // the Deadline. The result is valid until the next call.
 func (h *Holder) Flush(now vrrp.Instant) []Action {
 	h.out, h.next = h.out[:0], 0
-	h.chooseDurations(now)
-	h.giveBackTails(now)
+	if !h.short.classified {
+		h.classifyGroups()
+	}
+	if h.deaf = h.isDeaf(now); !h.deaf {
+		h.chooseDurations(now)
+		h.giveBackTails(now)
+	}
 	if !h.reportRenewal() {
 		h.evaluateGroups(now)
 	}

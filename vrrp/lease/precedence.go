@@ -69,3 +69,21 @@ func (h *Holder) Yield(now vrrp.Instant, self, from NodeID, claims []Claim) (yie
 	}
 	return yielded
 }
+
+// Withdraw abandons the queued claims of the groups that owner holds. Call it when that node has sent
+// a request, and so is alive. If it resigns next, the backups elect its successor, and an open claim
+// would bypass that election.
+func (h *Holder) Withdraw(now vrrp.Instant, owner NodeID, holds func(ID) bool) (withdrawn []*Denied) {
+	if h.steady != 0 {
+		return nil
+	}
+	for _, e := range h.groups {
+		if !e.held && e.queued > 0 && holds(e.id) {
+			withdrawn = append(withdrawn, &Denied{ID: e.id, Owner: owner, Voters: len(h.voters), Retry: max(e.freeAt.Sub(now), headStart)})
+		}
+	}
+	for _, d := range withdrawn {
+		h.Release(now, d.ID)
+	}
+	return withdrawn
+}

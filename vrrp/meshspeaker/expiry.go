@@ -139,6 +139,9 @@ func (l *leases) refusesWhileRecovering(now vrrp.Instant, in *instance) bool {
 	if l == nil || in.leaseGroup == nil || l.replacedAt == 0 || now.Sub(l.replacedAt) >= recovery {
 		return false
 	}
+	if last, heard := in.Senders.Latest(); heard && last.Priority == 0 {
+		return false // the holder has resigned, so the address moves anyway
+	}
 	g := in.leaseGroup
 	g.verdict, g.text = verdictLeased, "another node took over while this one was stalled or unreachable. It will preempt after a few seconds without a stall."
 	l.speaker.Enqueue(&vrrp.Refuse{Instance: in.ID, Verdict: verdictLeased, Retry: recovery - now.Sub(l.replacedAt)})

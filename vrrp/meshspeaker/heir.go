@@ -8,7 +8,6 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp"
 	"github.com/keepmesh/keepmesh/vrrp/heir"
 	"github.com/keepmesh/keepmesh/vrrp/lease"
-	"github.com/keepmesh/keepmesh/vrrp/senders"
 	"github.com/keepmesh/keepmesh/vrrp/speaker"
 	"github.com/keepmesh/keepmesh/vrrp/timing"
 	"github.com/keepmesh/keepmesh/vrrp/veto"
@@ -73,27 +72,37 @@ func (l *leases) runHeirs(now vrrp.Instant) {
 func (l *leases) suspect(now vrrp.Instant, p *peer) {
 	p.holder.Suspected = true
 	for _, g := range l.groups {
-		if g == nil || len(g.addresses) == 0 || !g.canInherit() || !l.heldLastBy(p, g) {
-			continue
+		if g != nil {
+			l.becomeHeir(now, g, p)
 		}
-		g.predecessor = p
-		g.claimAt = now.Add(lease.RetryInterval)
+	}
+}
+
+// becomeHeir makes a group wait for the lease of a silent peer, if that peer has it.
+func (l *leases) becomeHeir(now vrrp.Instant, g *leaseGroup, p *peer) {
+	if len(g.addresses) == 0 || !g.canInherit() || !l.heldLastBy(p, g) {
+		return
+	}
+	g.predecessor = p
+	g.claimAt = now.Add(lease.RetryInterval)
+	if !slices.Contains(l.heirs.waiting, g) {
 		l.heirs.waiting = append(l.heirs.waiting, g)
 	}
 }
 
-// heldLastBy reports whether p was the last holder of a group.
+// heldLastBy reports whether p was the last holder of a group. The adverts tell if this node has no
+// vote, or if p got its majority without it.
 func (l *leases) heldLastBy(p *peer, g *leaseGroup) bool {
-	if l.isVoter() {
-		owner, ok := l.voter.Last(g.addresses[0])
-		return ok && owner == p.Node
-	}
-	return heir.AdvertisedLast(g.instances[0].Senders, p.Node, p.Sources)
+	owner, granted := l.voter.Last(g.addresses[0])
+	return granted && owner == p.Node || heir.AdvertisedLast(g.instances[0].Senders, p.Node, p.Sources)
 }
 
 // canInherit reports whether the group may take over before VRRP's timer expires.
-func (g *leaseGroup) canInherit() bool {
-	return g.speed != timing.SpeedVRRP && !slices.ContainsFunc(g.instances, func(in *instance) bool {
+func (g *leaseGroup) canInherit() bool { return g.speed != timing.SpeedVRRP && g.isPlainBackup() }
+
+// isPlainBackup reports whether all instances are backups, and none sees a foreign router.
+func (g *leaseGroup) isPlainBackup() bool {
+	return !slices.ContainsFunc(g.instances, func(in *instance) bool {
 		return in.State != vrrp.Backup || len(in.foreign) > 0
 	})
 }
@@ -105,7 +114,7 @@ func (l *leases) tryClaim(now vrrp.Instant, g *leaseGroup) bool {
 	action := heir.Decide(now, &holder.holder, &heir.Situation{
 		Eligible:      g.canInherit(),
 		Long:          l.long,
-		Replaced:      heir.Replaced(in.Senders, holder.Node, holder.Sources, holder.holder.LeaseEnd()),
+		Replaced:      holder.holder.Replaced(in.Senders, holder.Node, holder.Sources),
 		Claiming:      l.holder.Has(g.id),
 		HearsMajority: l.holder.Hears(now, heir.MajorityHeardFor),
 		LANWorks:      s.lanWorks(now, g),
@@ -113,14 +122,49 @@ func (l *leases) tryClaim(now vrrp.Instant, g *leaseGroup) bool {
 	})
 	g.claimAt = now.Add(lease.RetryInterval)
 	if action == heir.Claim {
-		s.permit(now, in, false, &veto.Takeover{Code: reasoncode.HolderLeaseExpired, Reason: g.predecessor.Name + " stopped responding, and its lease has expired"})
+		s.claimFrom(now, g, holder)
 	}
 	return action != heir.GiveUp
 }
 
-// probeLANs probes a neighbour on each LAN of a waiting group until one replies.
+// contest joins the voters' queue if a lower priority waits there for a holder that this node no
+// longer hears either. That backup's VRRP timer has expired first because it lost the holder first.
+func (l *leases) contest(now vrrp.Instant, claims []lease.Claim, refused []lease.Refusal) {
+	s := l.speaker
+	for _, r := range refused {
+		holder := s.peerLink.peer(r.Owner)
+		if holder == nil || !holder.holder.IsSilent(now) || s.node.Suspect() {
+			continue
+		}
+		rival := claims[slices.IndexFunc(claims, func(c lease.Claim) bool { return c.Address == r.Address })]
+		at := slices.IndexFunc(l.groups, func(g *leaseGroup) bool { return g != nil && slices.Contains(g.addresses, r.Address) })
+		if at < 0 || rival.Held {
+			continue
+		}
+		g := l.groups[at]
+		in := g.instances[0]
+		idle := g.isPlainBackup() && !l.holder.Has(g.id) && !slices.Contains(l.heirs.waiting, g)
+		if idle && in.Priority > rival.Rank && heardOnLAN(in, holder) {
+			s.claimFrom(now, g, holder)
+		}
+	}
+}
+
+// claimFrom claims the lease of a silent holder.
+func (s *Speaker) claimFrom(now vrrp.Instant, g *leaseGroup, holder *peer) {
+	s.permit(now, g.instances[0], false, &veto.Takeover{Code: reasoncode.HolderLeaseExpired, Reason: holder.Name + " stopped responding, and its lease has expired"})
+}
+
+// heardOnLAN reports whether the LAN carried an instance's adverts until its holder fell silent.
+func heardOnLAN(in *instance, holder *peer) bool {
+	last := in.Senders.LastOnLAN()
+	return last != 0 && holder.holder.LastRequest.Sub(last) < in.Config.AdvertInterval*3/2
+}
+
+// probeLANs probes a neighbour on each LAN of a waiting group until one replies. A node that
+// hears no majority could not claim anyway, and saves its ARP budget.
 func (l *leases) probeLANs(now vrrp.Instant) {
-	if now.Sub(l.heirs.probed) < lease.RetryInterval {
+	if now.Sub(l.heirs.probed) < lease.RetryInterval || !l.holder.Hears(now, 0) {
 		return
 	}
 	l.heirs.probed = now
@@ -129,7 +173,7 @@ func (l *leases) probeLANs(now vrrp.Instant) {
 	for _, g := range l.heirs.waiting {
 		in := g.instances[0]
 		on := s.lanOf(in.dev())
-		if slices.Contains(done, on) || !g.predecessor.holder.WorthProbing(now) || s.lanWorks(now, g) {
+		if slices.Contains(done, on) || !g.predecessor.holder.IsSilent(now) || s.lanWorks(now, g) {
 			continue
 		}
 		done = append(done, on)
@@ -179,7 +223,5 @@ func (s *Speaker) lanWorks(now vrrp.Instant, g *leaseGroup) bool {
 	if on.answered >= silentSince {
 		return true
 	}
-	return on.alone && slices.ContainsFunc(in.Senders, func(a senders.Advert) bool {
-		return a.Wire == vrrp.LAN && silentSince.Sub(a.At) < in.Config.AdvertInterval*3/2
-	})
+	return on.alone && heardOnLAN(in, g.predecessor)
 }

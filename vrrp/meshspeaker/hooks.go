@@ -137,6 +137,9 @@ func (h hooks) Observe(now vrrp.Instant, action vrrp.Action) {
 		if a.From == vrrp.Active && !a.Inherited {
 			s.announceRelease(in)
 		}
+		if a.From == vrrp.Fault && a.To == vrrp.Backup {
+			s.faultCleared(now, in.leaseGroup)
+		}
 	case *vrrp.PriorityChanged:
 		in := s.lookup(a.Instance)
 		s.vetoTimers(now, in)

@@ -57,9 +57,6 @@ type leases struct {
 	replacedAt    vrrp.Instant // when another node last took over a lease of this one; 0: never
 }
 
-// isVoter reports whether this node is one of the voters.
-func (l *leases) isVoter() bool { return l.holder.IsVoter(l.self) }
-
 // Policy is the cluster's agreed setup for leases, as far as it concerns this node.
 type Policy struct {
 	Voters lease.Set
@@ -170,7 +167,7 @@ func (l *leases) flush(now vrrp.Instant) bool {
 		switch a := a.(type) {
 		case *lease.Ask:
 			l.askVoter(now, a)
-			renews = renews || a.To != l.self
+			renews = renews || a.To != l.self && !a.Request.IsPing()
 		case *lease.Won:
 			l.won(l.groups[a.ID], a)
 		case *lease.Renewed:

@@ -4,7 +4,9 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/keepmesh/keepmesh/reasoncode"
 	"github.com/keepmesh/keepmesh/vrrp"
+	"github.com/keepmesh/keepmesh/vrrp/lease"
 	"github.com/keepmesh/keepmesh/vrrp/succession"
 	"github.com/keepmesh/keepmesh/vrrp/veto"
 )
@@ -15,7 +17,7 @@ import (
 func (in *instance) self() succession.Self {
 	return succession.Self{
 		State: in.State, Priority: in.Priority, Source: in.Source,
-		Interval: in.Config.AdvertInterval, Senders: in.Senders,
+		Interval: in.Config.AdvertInterval, Senders: in.Senders, Leased: in.leaseGroup != nil,
 	}
 }
 
@@ -39,14 +41,68 @@ func (s *Speaker) startElection(now vrrp.Instant, in *instance) {
 		return
 	}
 	s.elections++
+	query, won := in.election.Start(now, s.candidate(in), s.peerLink.peerIDs(), s.elections)
+	s.continueElection(now, in, &query, won)
+}
+
+// faultCleared lets a lease group that has left FAULT take over without waiting for VRRP's timer, if
+// its holder has fallen silent or it has none.
+func (s *Speaker) faultCleared(now vrrp.Instant, g *leaseGroup) {
+	if g == nil || s.peerLink == nil || len(g.addresses) == 0 || !g.isPlainBackup() {
+		return
+	}
+	l, in := s.leases, g.instances[0]
+	for _, p := range s.peerLink.peers {
+		if p.holder.Suspected {
+			l.becomeHeir(now, g, p)
+		}
+	}
+	// The lease proves nothing about a holder that needs none, and such a holder may not have been
+	// heard yet after the first start.
+	hasHistory := len(in.Senders) > 0 || l.voter.Epoch(g.addresses[0]) > 0
+	leaseDecides := hasHistory && !l.holdOnMeshLoss && !s.node.Suspect()
+	if !leaseDecides || !succession.IsVacant(now, in.self(), s.isMemberSource) {
+		return
+	}
+	s.elections++
+	query, won := in.election.StartAfterFault(now, s.candidate(in), s.peerLink.peerIDs(), s.elections)
+	s.continueElection(now, in, &query, won)
+}
+
+// electionDue serves the timer of an instance's election.
+func (s *Speaker) electionDue(now vrrp.Instant, in *instance) {
+	if at := in.election.Deadline(); at != 0 && at <= now {
+		query, won := in.election.Due(now, s.candidate(in))
+		s.continueElection(now, in, &query, won)
+	}
+}
+
+// continueElection carries out the result of a step of the election.
+func (s *Speaker) continueElection(now vrrp.Instant, in *instance, query *veto.Ask, won bool) {
+	switch {
+	case !won:
+		s.sendVetoMessage(in, query)
+	case !in.election.AfterFault():
+		s.Enqueue(&vrrp.Succeed{Instance: in.ID})
+	case in.leaseGroup != nil && in.leaseGroup.isPlainBackup():
+		s.permit(now, in, false, &veto.Takeover{Code: reasoncode.FaultCleared, Reason: "the fault has cleared, and no other node holds the lease"})
+	}
+	s.schedule(in)
+}
+
+// replyTimeout is how long an election under the quorum policy waits for a nearby member.
+const replyTimeout = 3 * lease.RetryInterval
+
+// candidate is in.self with the rules of the instance's elections.
+func (s *Speaker) candidate(in *instance) succession.Self {
 	self := in.self()
 	self.Chance = s.chance(in)
-	query, won := in.election.Start(now, self, s.peerLink.peerIDs(), s.elections)
-	if won {
-		s.Enqueue(&vrrp.Succeed{Instance: in.ID})
-	} else if len(query.To) > 0 {
-		s.sendVetoMessage(in, &query)
+	if in.leaseGroup != nil {
+		for _, p := range s.peers() {
+			self.ReplyTimeout = max(self.ReplyTimeout, replyTimeout+2*s.leases.holder.RoundTrip(p.Node))
+		}
 	}
+	return self
 }
 
 // chance tells from an instance's priority override whether this node is meant to take over.
@@ -70,11 +126,10 @@ func (s *Speaker) handleAnswer(now vrrp.Instant, in *instance, a *veto.Answer) {
 		s.vetoStep(now, in, a)
 		return
 	}
-	if in.election.Reply(now, in.self(), a) {
-		s.Enqueue(&vrrp.Succeed{Instance: in.ID})
-	} else if query := in.election.Next(); len(query.To) > 0 {
-		s.sendVetoMessage(in, &query)
-	}
+	self := s.candidate(in)
+	won := in.election.Reply(now, self, a)
+	query := in.election.Next(now, self)
+	s.continueElection(now, in, &query, won)
 }
 
 // precedesResignation reports whether an advert on the LAN is older than its sender's resignation.

@@ -16,6 +16,7 @@ func (s *Speaker) runTimers(now vrrp.Instant) {
 		in := s.timers[0]
 		s.joinDue(now, in)
 		s.arrivalDue(now, in)
+		s.electionDue(now, in)
 		s.reannounceDue(now, in)
 		s.dupCheckDue(now, in)
 		if in.veto != nil {
@@ -42,7 +43,7 @@ func (s *Speaker) nextDeadline(in *instance) vrrp.Instant {
 		at, _ = in.veto.Deadline()
 	}
 	return vrrp.Earliest(at, in.checks[forVeto].next, in.checks[forTest].next, in.checks[forOther].next,
-		in.join.next, in.arrival.Deadline(), in.dup.next, in.reannounce.next, s.nextRoutineDupCheck(in))
+		in.join.next, in.election.Deadline(), in.arrival.Deadline(), in.dup.next, in.reannounce.next, s.nextRoutineDupCheck(in))
 }
 
 // schedule must be called after any timer of an instance has changed.

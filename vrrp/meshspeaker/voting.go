@@ -2,6 +2,7 @@ package meshspeaker
 
 import (
 	"github.com/keepmesh/keepmesh/vrrp"
+	"github.com/keepmesh/keepmesh/vrrp/heir"
 	"github.com/keepmesh/keepmesh/vrrp/lease"
 	"github.com/keepmesh/keepmesh/vrrp/timing"
 	"github.com/keepmesh/keepmesh/vrrp/wire"
@@ -37,7 +38,14 @@ func (l *leases) handleRequest(now vrrp.Instant, pl *peerLink, p *peer, r *lease
 	if l == nil {
 		return
 	}
-	if yielded := l.holder.Yield(now, l.self, p.Node, r.Claims); len(yielded) > 0 {
+	yielded := l.holder.Yield(now, l.self, p.Node, r.Claims)
+	if !r.IsPing() {
+		holds := func(id lease.ID) bool {
+			return heir.AdvertisedLast(l.groups[id].instances[0].Senders, p.Node, p.Sources)
+		}
+		yielded = append(yielded, l.holder.Withdraw(now, p.Node, holds)...)
+	}
+	if len(yielded) > 0 {
 		for _, d := range yielded {
 			l.denied(l.groups[d.ID], d)
 		}
@@ -50,10 +58,13 @@ func (l *leases) handleRequest(now vrrp.Instant, pl *peerLink, p *peer, r *lease
 		if !r.IsPing() {
 			l.renewedBy(now, p, r)
 		}
+		l.contest(now, r.Claims, answer.Refused)
 		pl.out.Type, pl.out.Promise = wire.TypePromise, answer
 		_ = pl.sendTo(p, 0)
-		if r.Shortest() < l.long && !r.IsPing() {
+		if r.Shortest() < l.long {
 			pl.repeatOnLAN(p)
+		}
+		if r.Shortest() < l.long && !r.IsPing() {
 			l.speaker.watchLAN(now, p, r.Shortest(), vrrp.Backup)
 		}
 	}

@@ -16,6 +16,10 @@
 // backup queries them in batches of doubling size, and most backups give up after the first. In a
 // pool the successor is known in advance, and the other backups query nobody.
 //
+// Under the quorum policy the lease rules out a second holder, so an election may go further. It
+// skips members that do not reply in time, and it also runs when a node leaves FAULT while no other
+// node holds the addresses.
+//
 // The package is pure: it does no I/O and reads no clock.
 package succession
 
@@ -25,6 +29,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/vrrp"
+	"github.com/keepmesh/keepmesh/vrrp/lease"
 	"github.com/keepmesh/keepmesh/vrrp/senders"
 	"github.com/keepmesh/keepmesh/vrrp/veto"
 )
@@ -44,6 +49,9 @@ type Self struct {
 	Interval time.Duration // between adverts
 	Senders  senders.Table
 	Chance   Chance
+	Leased   bool // the instance needs a lease
+	// ReplyTimeout is how long to wait for a member that does not reply; 0: the election then fails.
+	ReplyTimeout time.Duration
 }
 
 // Chance is what a backup knows in advance about the result of an election.
@@ -61,6 +69,10 @@ const (
 
 // firstBatch is the number of members that a backup queries first.
 const firstBatch = 4
+
+// recoveryGrace is how long a node that leaves FAULT waits for a better member that is still in
+// FAULT. Nodes often recover together, and their checks notice it one after the other.
+const recoveryGrace = 250 * time.Millisecond
 
 // nonceBit is set in the nonce of every query of an Election, and in none of the veto machine's.
 const nonceBit = 1 << 63
@@ -81,8 +93,16 @@ type Election struct {
 	// pending are the queried members that have not replied yet, and unasked the remaining ones.
 	pending, unasked []veto.NodeID
 	batch            int         // the size of the next batch
-	about            veto.NodeID // the predecessor
+	about            veto.NodeID // the predecessor; zero after FAULT
+
+	// With a ReplyTimeout, the pending members are queried again at retryAt, and skipped at skipAt.
+	retryAt, skipAt vrrp.Instant
+	// graceEnd is until when a better member in FAULT stays pending; 0 after a resignation.
+	graceEnd vrrp.Instant
 }
+
+// AfterFault reports whether the latest election was started by StartAfterFault.
+func (e *Election) AfterFault() bool { return e.graceEnd != 0 }
 
 // Released records that a member has removed the addresses. Its resignation may arrive before or
 // after this message.
@@ -112,12 +132,16 @@ func (e *Election) hasResigned(now vrrp.Instant, self Self) (resigned bool) {
 		}
 		fromMember := a.Node == m.Node || a.Wire == vrrp.LAN && slices.Contains(m.Sources, a.Source)
 		switch {
+		case a.Priority == 0 && !fromMember && a.At > e.releasedAt:
+			return false // a later holder resigns, and the predecessor is one of its backups
 		case a.Priority == 0:
 			resigned = resigned || fromMember
 		case fromMember && a.Wire == vrrp.LAN:
 			// The resignation on the peer link has overtaken the copy on the LAN.
 		case fromMember && a.At < e.releasedAt:
 			// The resignation on the peer link is lost, or has been overtaken and dropped.
+		case self.Leased && a.At < e.releasedAt:
+			// An earlier holder. If it still holds, it replies so, or the voters refuse.
 		default:
 			return false
 		}
@@ -129,10 +153,27 @@ func (e *Election) hasResigned(now vrrp.Instant, self Self) (resigned bool) {
 // must differ for each call. If there is no other member to ask, this node has won. A query without
 // recipients must not be sent.
 func (e *Election) Start(now vrrp.Instant, self Self, members []veto.NodeID, serial uint64) (query veto.Ask, won bool) {
-	predecessor := e.predecessor.Node
-	*e = Election{}
+	*e = Election{about: e.predecessor.Node}
+	return e.start(now, self, members, serial)
+}
+
+// IsVacant reports whether the adverts show no current holder, and no router outside the mesh.
+func IsVacant(now vrrp.Instant, self Self, isMember senders.IsMember) bool {
+	last, heard := self.Senders.Latest()
+	held := heard && last.Priority > 0 && now.Sub(last.At) < 2*self.Interval
+	return !held && !self.Senders.HasOutsider(now, isMember)
+}
+
+// StartAfterFault is Start for a node that has left FAULT, after IsVacant has allowed it.
+func (e *Election) StartAfterFault(now vrrp.Instant, self Self, members []veto.NodeID, serial uint64) (query veto.Ask, won bool) {
+	*e = Election{graceEnd: now.Add(recoveryGrace)}
+	self.Chance = Unknown // no successor is known in advance
+	return e.start(now, self, members, serial)
+}
+
+func (e *Election) start(now vrrp.Instant, self Self, members []veto.NodeID, serial uint64) (query veto.Ask, won bool) {
 	for _, id := range members {
-		if id != predecessor {
+		if id != e.about {
 			e.unasked = append(e.unasked, id)
 		}
 	}
@@ -142,24 +183,55 @@ func (e *Election) Start(now vrrp.Instant, self Self, members []veto.NodeID, ser
 	if self.Chance == Underdog && len(e.unasked) > firstBatch {
 		return veto.Ask{}, false
 	}
-	e.nonce, e.about, e.batch = nonceBit|serial, predecessor, firstBatch
+	e.nonce, e.batch = nonceBit|serial, firstBatch
 	if self.Chance == Favourite {
 		e.batch = len(e.unasked)
 	}
-	e.deadline = now.Add(self.Interval)
-	return e.Next(), false
+	e.deadline = max(now, e.graceEnd).Add(self.Interval + self.ReplyTimeout)
+	return e.Next(now, self), false
 }
 
 // Next returns the query for the next batch of members. It has no recipients unless all members
 // that were queried so far have replied, and none was better.
-func (e *Election) Next() veto.Ask {
+func (e *Election) Next(now vrrp.Instant, self Self) veto.Ask {
 	if e.nonce == 0 || len(e.pending) > 0 {
 		return veto.Ask{}
 	}
 	size := min(e.batch, len(e.unasked))
 	to := e.unasked[:size]
 	e.pending, e.unasked, e.batch = slices.Clone(to), e.unasked[size:], 2*e.batch
+	if self.ReplyTimeout > 0 {
+		e.retryAt, e.skipAt = now.Add(lease.RetryInterval), now.Add(self.ReplyTimeout)
+	}
 	return veto.Ask{To: to, Nonce: e.nonce, About: e.about}
+}
+
+// Deadline returns when Due must be called, or 0.
+func (e *Election) Deadline() vrrp.Instant {
+	if e.nonce == 0 {
+		return 0
+	}
+	return min(e.retryAt, e.skipAt)
+}
+
+// Due queries the members again that have not replied, or skips them once their time is up. Its
+// results are those of Start.
+func (e *Election) Due(now vrrp.Instant, self Self) (query veto.Ask, won bool) {
+	switch at := e.Deadline(); {
+	case at == 0 || now < at:
+		return veto.Ask{}, false
+	case now > e.deadline || self.State != vrrp.Backup:
+		e.nonce = 0
+		return veto.Ask{}, false
+	case now < e.skipAt:
+		e.retryAt = now.Add(lease.RetryInterval)
+		return veto.Ask{To: e.pending, Nonce: e.nonce, About: e.about}, false
+	case len(e.unasked) > 0:
+		e.pending = nil
+		return e.Next(now, self), false
+	}
+	e.nonce = 0
+	return veto.Ask{}, true
 }
 
 // Reply takes an answer for which IsReply is true. It returns true once per election at most, when
@@ -172,6 +244,10 @@ func (e *Election) Reply(now vrrp.Instant, self Self, a *veto.Answer) (won bool)
 	betterCandidate := a.Kind == veto.NotHolding && a.Candidate && outranks
 	if a.Kind == veto.Holding || betterCandidate {
 		e.nonce = 0
+		return false
+	}
+	if mayRecover := a.Kind == veto.UnfitKind && outranks && now < e.graceEnd; mayRecover {
+		e.skipAt = max(e.skipAt, e.graceEnd)
 		return false
 	}
 	e.pending = slices.DeleteFunc(e.pending, func(id veto.NodeID) bool { return id == a.From })

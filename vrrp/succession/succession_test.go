@@ -55,7 +55,15 @@ func TestCanStart(t *testing.T) {
 		"advert after the release":    {resignedOnLAN(now), false},
 		"another member holds":        {heard(2, 0), false},
 		"another member held before":  {heard(2, time.Minute), true},
-		"a better router outside":     {heard(9, time.Minute), false},
+		"a lease has moved since": {func(s *Self, e *Election) {
+			heard(2, time.Second)(s, e)
+			s.Leased = true
+		}, true},
+		"a later holder resigns": {func(s *Self, e *Election) {
+			e.Released(now.Add(-time.Millisecond), holder)
+			s.Senders.Record(senders.Advert{Wire: vrrp.LAN, Source: addr(2), At: now})
+		}, false},
+		"a better router outside": {heard(9, time.Minute), false},
 	} {
 		var e Election
 		self := backup()

@@ -25,7 +25,7 @@ func elect(chance func(priority uint8) Chance) (queries int, winners []uint8) {
 		}
 		var e Election
 		e.Released(now, holder)
-		for query, _ := e.Start(now, self, others, 1); len(query.To) > 0; query = e.Next() {
+		for query, _ := e.Start(now, self, others, 1); len(query.To) > 0; query = e.Next(now, self) {
 			queries += len(query.To)
 			for _, to := range query.To {
 				if e.Reply(now, self, &veto.Answer{From: to, Nonce: query.Nonce, Kind: veto.NotHolding, Candidate: true, Priority: to[0]}) {

@@ -76,6 +76,8 @@ func messages() []Message {
 		{Header: Header{Type: TypeRequest}, Request: lease.Request{
 			Boot: 3, Round: 5, Duration: time.Second, UrgentDuration: time.Millisecond, Set: 5, Claims: []lease.Claim{{Address: 6, Held: true, Urgent: true}, {Address: 8, Urgent: true}},
 		}},
+		{Header: Header{Type: TypeRequest}, Request: lease.Request{Boot: 3, Round: 6, Duration: time.Second, Set: 5, Releases: []lease.Address{10}, Shorten: true}},
+		{Header: Header{Type: TypePromise}, Promise: lease.Answer{Boot: 3, Round: 6, Session: 1, Set: 5, Consent: lease.Agrees, Tail: lease.HasTail}},
 	}
 }
 
