@@ -28,7 +28,8 @@ type Failover struct {
 // delay is a value of Replaced.Why together with its sentence.
 type delay struct{ reason, text string }
 
-// claimTime allows for a claim that has to be repeated once the voters vote.
+// claimTime allows for a claim that has to be repeated once the voters vote, or once their
+// earlier promises have ended.
 const claimTime = 200 * time.Millisecond
 
 // forecast predicts the failover of r. It returns nil unless exactly one router holds.
@@ -83,7 +84,7 @@ func (r *router) takeoverBy(v *view, votes *ballot) *Failover {
 		}
 		if reserved > lease.Promise(term)+term/8 {
 			if reserved > within {
-				within, out.delay = reserved, delay{"lease", "An earlier, longer lease is still in effect"}
+				within, out.delay = reserved+claimTime, delay{"lease", "An earlier, longer lease is still in effect"}
 			}
 			if within > down*2/3 {
 				within = max(within, down)

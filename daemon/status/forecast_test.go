@@ -54,11 +54,18 @@ func TestForecast(t *testing.T) {
 		},
 		{
 			name: "the first lease has ended, but not the voters' promise", degrade: func(_ *Input, lb1, _, _ *Node) { lb1.Instances[0].ReservedMS = 800 },
-			want: ": lb2 takes over within 0.8 s. An earlier, longer lease is still in effect.", tolerance: 1,
+			want: ": lb2 takes over within 1.0 s. An earlier, longer lease is still in effect.", tolerance: 1,
 		},
 		{
 			name: "the first lease is still in effect", degrade: func(_ *Input, lb1, _, _ *Node) { lb1.Instances[0].LeaseMS = 1000 },
-			want: ": lb2 takes over within 1.7 s. An earlier, longer lease is still in effect.", tolerance: 1,
+			want: ": lb2 takes over within 1.9 s. An earlier, longer lease is still in effect.", tolerance: 1,
+		},
+		{
+			name: "the third node does not grant leases yet",
+			degrade: func(_ *Input, lb1, lb2, lb3 *Node) {
+				lb1.Voters, lb2.Voters, lb3.Voters = lb1.Voters[:2], lb2.Voters[:2], lb3.Voters[:2]
+			},
+			want: ", no node takes over: 2 of 2 voters are needed.", pending: "only 2 of 3 voters grant leases so far",
 		},
 		{
 			name: "the best backup does not reach a voter", degrade: func(_ *Input, _, lb2, _ *Node) { lb2.Voters[2].State = lease.Unreachable },

@@ -261,6 +261,14 @@ func (s *Status) Pending() (out []string) {
 			}
 		}
 	}
+	return append(out, s.MissingVotes()...)
+}
+
+// MissingVotes lists the voters that do not vote on leases yet. A failover may have to wait for them.
+func (s *Status) MissingVotes() (out []string) {
+	if count := len(s.Voters); count > 0 && count < s.Quorum.Voters {
+		out = append(out, fmt.Sprintf("only %d of %d voters grant leases so far, and one is added every 8 s", count, s.Quorum.Voters))
+	}
 	for _, v := range s.Voters {
 		switch {
 		case v.Voting:

@@ -106,7 +106,7 @@ type Set struct {
 // change. It differs from s by one voter, so that majorities of both sets overlap.
 //
 // The next set may take effect Promise(MaxDuration) after a majority of the voters of s has heard
-// of s. Until then a node may still hold a lease from the set before s.
+// of s. Until then a node may still hold a lease from the set before s, if there was one.
 func (s Set) Next(wanted []NodeID) (Set, bool) {
 	n := Set{Version: s.Version + 1, Voters: slices.Clone(s.Voters)}
 	for _, id := range wanted {

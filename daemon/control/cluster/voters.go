@@ -14,6 +14,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/internal/xslices"
+	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/mesh/link"
 	"github.com/keepmesh/keepmesh/vrrp/lease"
 )
@@ -41,6 +42,8 @@ type leaseVoters struct {
 type storedSet struct {
 	Version uint64   `json:"version"`
 	Voters  []string `json:"voters"` // UUIDs in hexadecimal
+	// First is set if the cluster has had no earlier set, whose leases could still be valid.
+	First bool `json:"first,omitempty"`
 }
 
 // How often the set is checked.
@@ -48,6 +51,11 @@ const (
 	votersRetryInterval = 500 * time.Millisecond // while there is work to do
 	votersCheckInterval = 5 * time.Second
 )
+
+// setupTime is how long after its start a leader puts off the first set while no node has a VRRP
+// instance. The first set can have all voters at once, whereas each later one adds a single voter
+// and takes seven seconds.
+const setupTime = 10 * time.Minute
 
 func (m *Member) maintainVoters() {
 	changed := m.raft.Watch()
@@ -104,10 +112,9 @@ func (m *Member) syncVoters() bool {
 	}
 	// Every node tracks how long a majority has used the set, so that a new leader need not wait
 	// again.
-	if agreed := m.isAgreed(&set); m.raft.Leads() {
-		m.advanceVoters(ctx, set, revision, agreed)
-	}
-	return set.Version != 0 && v.acked == set.Version
+	agreed := m.isAgreed(&set)
+	changing := m.raft.Leads() && m.advanceVoters(ctx, set, revision, agreed)
+	return set.Version != 0 && v.acked == set.Version && !changing
 }
 
 // readVoterSet returns the set in the store and its revision. The set is empty if there is none.
@@ -136,8 +143,8 @@ func voterIDs(s consensus.State) []string {
 }
 
 // advanceVoters is the leader's part. It writes the first set, and each next one once the current
-// one is agreed.
-func (m *Member) advanceVoters(ctx context.Context, set lease.Set, revision uint64, agreed bool) {
+// one is agreed. It reports whether the set differs from Raft's voters.
+func (m *Member) advanceVoters(ctx context.Context, set lease.Set, revision uint64, agreed bool) (changing bool) {
 	var wanted []lease.NodeID
 	for _, s := range m.raft.Status().Servers {
 		if id, ok := nodeID(s.UUID); ok && s.Voter {
@@ -147,18 +154,37 @@ func (m *Member) advanceVoters(ctx context.Context, set lease.Set, revision uint
 	next, change := set.Next(wanted)
 	switch {
 	case len(wanted) == 0 || !change:
-		return
+		return false
+	case set.Version == 0 && m.isBeingSetUp():
+		return true
 	case set.Version == 0:
 		// Start from the time, so that a re-formed cluster has higher versions than the previous one.
 		next = lease.Set{Version: uint64(time.Now().Unix()), Voters: wanted}
-	case !agreed:
-		return
+	case !agreed && !isFirstSet(m.raft.State(), revision):
+		return true
 	}
-	s := storedSet{next.Version, xslices.Map(next.Voters, func(id lease.NodeID) string { return hex.EncodeToString(id[:]) })}
+	s := storedSet{
+		Version: next.Version, First: set.Version == 0,
+		Voters: xslices.Map(next.Voters, func(id lease.NodeID) string { return hex.EncodeToString(id[:]) }),
+	}
 	text, _ := json.Marshal(&s) // strings and numbers cannot fail
 	if _, err := m.raft.CompareAndSwap(ctx, votersKey, revision, text); err != nil {
 		m.log.Debug("cannot update the set of voters", "err", err)
 	}
+	return true
+}
+
+// isBeingSetUp reports whether more nodes are likely to join before any node needs a lease.
+func (m *Member) isBeingSetUp() bool {
+	hasInstances := func(n mesh.Node) bool { return len(n.Digest.Instances) > 0 }
+	return time.Since(m.began) < setupTime && !slices.ContainsFunc(m.mesh.View().Nodes, hasInstances)
+}
+
+// isFirstSet reports whether the set with this revision is the first of its cluster.
+func isFirstSet(state consensus.State, revision uint64) bool {
+	var s storedSet
+	e := state.KV[votersKey]
+	return e.Revision == revision && json.Unmarshal(e.Value, &s) == nil && s.First
 }
 
 // isAgreed reports whether a majority has used the set for so long that no lease of the previous
