@@ -143,11 +143,7 @@ func (p *process) join() {
 			Node: nodeID(n.id), Name: n.Name, Addrs: []netip.AddrPort{netip.AddrPortFrom(meshAddress(n.id), meshPort)}, Key: make([]byte, wire.KeySize), Witness: n.Witness,
 			Follows: n.Observer,
 		}
-		for _, l := range n.links {
-			for _, own := range l.own {
-				peer.Sources = append(peer.Sources, own.Addr())
-			}
-		}
+		peer.Sources = slices.Clone(n.local)
 		cfg.Peers = append(cfg.Peers, peer)
 	}
 	p.wire = cfg

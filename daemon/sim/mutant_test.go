@@ -45,6 +45,31 @@ var mutants = []struct {
 		"quick", "two holders",
 	},
 	{
+		"the tail is given back before the lease is lowered", "vrrp/lease/shorten.go",
+		"v.relyUntil(limit, h.round+1)", "if !BROKEN {\nv.relyUntil(limit, h.round+1)\n}",
+		"quick", "two holders",
+	},
+	{
+		"the tail of a long lease is kept", "vrrp/lease/voter.go",
+		"if r.Shorten {", "if r.Shorten && !BROKEN {",
+		"failovers", "slow failover",
+	},
+	{
+		"the voters do not order the heirs", "vrrp/lease/voter.go",
+		"waits && !c.Held {", "waits && !c.Held && !BROKEN {",
+		"failovers", "wrong successor",
+	},
+	{
+		"a deaf holder keeps renewing", "vrrp/lease/deaf.go",
+		"|| h.prolongNext {", "|| h.prolongNext || BROKEN {",
+		"failovers", "slow failover",
+	},
+	{
+		"a node that was replaced does not follow a resignation", "vrrp/meshspeaker/expiry.go",
+		"heard && last.Priority == 0 {", "heard && last.Priority == 0 && !BROKEN {",
+		"failovers", "wrong successor",
+	},
+	{
 		"a holder is not notified that urgent addresses were free", "vrrp/lease/urgent.go",
 		"if u.until <= now {", "if u.until <= now && (!BROKEN || u.alias == 0) {",
 		"speeds", "two holders",

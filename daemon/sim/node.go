@@ -35,6 +35,7 @@ type node struct {
 	process   *process
 	inherited *meshspeaker.Saved // between the two processes of a restart; nil otherwise
 	starts    uint64
+	startedAt time.Duration           // of the latest vrrp process
 	respawns  uint64                  // restarts of the vrrp process alone
 	latest    *settings.VRRP          // applied at the next reload or start
 	left      []string                // the instances of a process that has died
@@ -100,8 +101,8 @@ func (n *node) createInterfaces() {
 		}
 	}
 	n.local = nil
-	for _, l := range n.links {
-		for _, p := range l.own {
+	for _, name := range slices.Sorted(maps.Keys(n.links)) {
+		for _, p := range n.links[name].own {
 			n.local = append(n.local, p.Addr())
 		}
 	}

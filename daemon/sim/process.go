@@ -42,6 +42,7 @@ func (n *node) start() {
 		n.purge()
 	}
 	n.starts++
+	n.startedAt = n.cluster.now
 	p := &process{machine: machine{node: n}, picture: plan.New(), resumes: n.inherited}
 	n.inherited = nil
 	n.process = p

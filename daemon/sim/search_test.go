@@ -39,6 +39,7 @@ type scenario struct {
 	various bool // with quick: the holder also has a slower instance
 	scripts bool // a FIFO is notified of every transition
 	pools   bool // see pools_test.go
+	timed   bool // see failoversearch_test.go
 	runs    int  // the number of runs in TestSearch; 0: the default
 }
 
@@ -71,6 +72,7 @@ var scenarios = []scenario{
 	{name: "standstills", policy: "quorum", nodes: 3, opt: Options{Stalls: 200, Skew: 0.08}, kinds: onMesh, settled: maxStall + 3*time.Second},
 	{name: "five", policy: "quorum", nodes: 5, opt: Options{Stalls: 50, Skew: 0.05, Loss: 5}, kinds: onMesh, settled: maxStall + 6*time.Second},
 	{name: "quick", quick: true, runs: 150},
+	{name: "failovers", timed: true, runs: 40},
 	{name: "speeds", quick: true, various: true},
 	{name: "scripts", policy: "quorum", scripts: true, nodes: 3, opt: Options{Stalls: 100, Skew: 0.08, Loss: 5}, kinds: onMesh, settled: maxStall + 6*time.Second},
 	{name: "scripts-quick", quick: true, scripts: true},
@@ -127,6 +129,9 @@ func search(t testing.TB, s *scenario, seed uint64, log func(time.Duration, stri
 	}
 	if s.pools {
 		return searchPools(t, s, seed, log)
+	}
+	if s.timed {
+		return searchFailovers(t, seed, log)
 	}
 	if s.quick {
 		return searchQuick(t, s, seed, log)
@@ -226,40 +231,16 @@ func TestSearch(t *testing.T) {
 		s := &scenarios[k]
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
-			for seed := uint64(1); seed <= uint64(cmp.Or(s.runs, some)); seed++ {
+			runs := uint64(cmp.Or(s.runs, some))
+			if testing.Short() {
+				runs = max(runs/15, 1)
+			}
+			for seed := uint64(1); seed <= runs; seed++ {
 				if found := search(t, s, seed, nil); found != "" {
 					t.Errorf("KEEPMESH_SCENARIO=%s KEEPMESH_SEED=%d: %s", s.name, seed, found)
 				}
 			}
 		})
-	}
-}
-
-// These are seeds with which a long search has found a bug.
-func TestRegressionSeeds(t *testing.T) {
-	for _, x := range []struct {
-		name string
-		seed uint64
-	}{
-		{"scripts-quick", 891604518}, // the best heir gives up while the voters keep the address for it
-		{"pools", 483050245},         // a resignation overtakes the last advert on the LAN
-		{"pools", 543712094},         // the resignation on the peer link is overtaken by another advert
-		{"hidden", 333716815},        // two clusters take their shared address within half a second
-		{"hidden", 6156},             // all probes before a takeover go to an address that a peer had
-		{"hidden", 758946599},        // a peer's replies end all fast checks before the shared address
-		{"hidden", 607353404},        // a peer's announcement distracts the check from the shared address
-		{"pushes-quorum", 334567673}, // a push removes an instance that waits for a LAN probe
-		{"standstills", 598630728},   // a node takes its address back half a minute after the last fault
-		{"standstills", 403900174},   // a node wins a lease and stalls until it has expired
-		{"standstills", 403904563},
-	} {
-		for k := range scenarios {
-			if s := &scenarios[k]; s.name == x.name {
-				if found := search(t, s, x.seed, nil); found != "" {
-					t.Errorf("KEEPMESH_SCENARIO=%s KEEPMESH_SEED=%d: %s", x.name, x.seed, found)
-				}
-			}
-		}
 	}
 }
 

@@ -265,26 +265,6 @@ func TestParseFault(t *testing.T) {
 	}
 }
 
-// The same seed gives exactly the same run, so that a finding can be reproduced.
-func TestRunsAreDeterministic(t *testing.T) {
-	for k := range scenarios {
-		s := &scenarios[k]
-		if s.pushes {
-			continue
-		}
-		var logged [2][]string
-		for n := range logged {
-			search(t, s, 2, func(at time.Duration, text string) { logged[n] = append(logged[n], fmt.Sprint(at, text)) })
-		}
-		for n := range logged[0] {
-			if n >= len(logged[1]) || logged[0][n] != logged[1][n] {
-				t.Errorf("%s: line %d of %d and %d differs in the second run: %s", s.name, n+1, len(logged[0]), len(logged[1]), logged[0][n])
-				break
-			}
-		}
-	}
-}
-
 func (s Shift) String() string {
 	who := "nobody"
 	if len(s.Nodes) > 0 {

@@ -51,3 +51,73 @@ func TestDupCheckOutlivesARemovedWaiter(t *testing.T) {
 		t.Error("the takeover of a removed instance continues")
 	}
 }
+
+// besideForeignRouter returns an instance with three addresses whose VRID a foreign router uses.
+func besideForeignRouter(t *testing.T) (*Speaker, *instance) {
+	t.Helper()
+	s := start(t, &recorder{}, 100, 1, func(_ *vrrp.InstanceConfig, i *Settings) {
+		i.Own = []OwnAddress{{"lo", vip}, {"lo", vip.Next()}, {"lo", vip.Next().Next()}}
+	})
+	in := s.lookup(0)
+	in.foreign = []foreignRouter{{ForeignRouter: ForeignRouter{Source: foreignHost.address}}}
+	return s, in
+}
+
+var (
+	foreignHost = host{netip.MustParseAddr("10.0.0.9"), [6]byte{2, 0, 0, 0, 0, 9}}
+	peerHost    = host{other, [6]byte{2, 0, 0, 0, 0, 2}}
+)
+
+// endDupCheck ends a check that has sent one probe, to which a host has replied.
+func endDupCheck(s *Speaker, in *instance, address netip.Addr, by host) {
+	now, c := s.loop.Now(), &in.dup
+	c.next, c.left, c.probes = now, 0, 1
+	c.hosts, c.found = []host{by}, []NeighbourPacket{{Dev: "lo", Address: address, MAC: by.mac}}
+	s.dupCheckDue(now, in)
+}
+
+// Two clusters may take their shared address at the same moment, after both have found it free.
+func TestTakeoverRestartsTheFastDupChecks(t *testing.T) {
+	s, in := besideForeignRouter(t)
+	now := s.loop.Now()
+	in.dup.ended, in.dup.probed = now, 100
+	s.Inject(&vrrp.Takeover{Instance: in.ID})
+	if in.State != vrrp.Active || !in.isDupCheckDue(now.Add(dupFastInterval)) {
+		t.Errorf("in state %v, the next check is not a fast one", in.State)
+	}
+}
+
+// A peer's reply ends a check after one probe, which says nothing about the other addresses.
+func TestPeersRepliesDoNotUseUpTheFastDupChecks(t *testing.T) {
+	s, in := besideForeignRouter(t)
+	for range dupFastChecks {
+		endDupCheck(s, in, vip, peerHost)
+	}
+	if !in.isDupCheckDue(in.dup.ended.Add(dupFastInterval)) {
+		t.Error("the next check is not a fast one")
+	}
+}
+
+func TestDupCheckFocusesOnTheForeignRoutersAddress(t *testing.T) {
+	s, in := besideForeignRouter(t)
+	announced, shared := in.settings.Own[0], in.settings.Own[2]
+	in.dup.focus = announced
+	endDupCheck(s, in, announced.Addr, peerHost)
+	if in.dup.focus != (OwnAddress{}) {
+		t.Errorf("the next check starts with %v again, which a peer has", in.dup.focus)
+	}
+	in.dup.focus = announced
+	endDupCheck(s, in, shared.Addr, foreignHost)
+	if in.dup.focus != shared {
+		t.Errorf("the next check starts with %v, not with the shared address", in.dup.focus)
+	}
+}
+
+// The foreign router may have any one of the addresses.
+func TestShortDupCheckAllowsNoTakeover(t *testing.T) {
+	s, in := besideForeignRouter(t)
+	endDupCheck(s, in, vip, peerHost)
+	if in.dup.allowsTakeover(s.loop.Now()) {
+		t.Error("one probe of three addresses allows a takeover")
+	}
+}

@@ -336,3 +336,13 @@ func TestHolderKeepsItsAddressesWhileItWaitsForMore(t *testing.T) {
 		t.Errorf("it did %v", logged)
 	}
 }
+
+// The process stalls between winning a lease and taking over, until the lease has expired.
+func TestExpiredLeaseAllowsNoTakeover(t *testing.T) {
+	s := newCourt(t, 1, vip).nodes[0]
+	s.lookup(0).leaseGroup.until = speaker.Now()
+	s.Inject(&vrrp.Takeover{})
+	if got := stateOf(s); got != vrrp.Backup {
+		t.Errorf("the state is %v", got)
+	}
+}

@@ -1,0 +1,301 @@
+package sim
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/keepmesh/keepmesh/vrrp"
+	"github.com/keepmesh/keepmesh/vrrp/lease"
+	"github.com/keepmesh/keepmesh/vrrp/timing"
+)
+
+// This search checks that a failover under quorum and quick is the same whatever happened before.
+// Each round has a random history and then one fault of the holder. The best backup must take over
+// within maxFailover, with one move, and no later than the forecast said.
+
+const (
+	maxFailover    = 500 * time.Millisecond
+	failoverRounds = 10 // in one run
+
+	// recoveryTime is how long after an event the cluster may still be noticing that it has ended.
+	recoveryTime = 150 * time.Millisecond
+	// restartTime is how long `keepmesh restart` may keep the holder's long lease.
+	restartTime = longLeaseWait + 1200*time.Millisecond
+	// forecastMargin is how much longer than the forecast a failover may take. It allows for the
+	// renewals that a deaf holder still sends.
+	forecastMargin = 140 * time.Millisecond
+	// claimTime is what status adds to an earlier promise, for a claim that has to be repeated.
+	claimTime = 200 * time.Millisecond
+)
+
+// failoverRun is one run of the search.
+type failoverRun struct {
+	*Cluster
+	t       testing.TB
+	rnd     *rand.Rand
+	address netip.Addr // of the quick instance
+	history []string   // the events of the current round
+	met     map[string]int
+	mixed   bool // there is a second, slower instance
+
+	reconnected map[*node]time.Duration // when each node's LAN last came back
+}
+
+func newFailoverRun(t testing.TB, seed uint64, log func(time.Duration, string)) *failoverRun {
+	t.Helper()
+	r := &failoverRun{t: t, rnd: rand.New(rand.NewPCG(seed, 5)), met: map[string]int{}, reconnected: map[*node]time.Duration{}}
+	conf := one
+	if r.mixed = r.rnd.IntN(3) == 0; r.mixed {
+		conf = atSpeeds("quick", "vrrp")
+	}
+	if r.rnd.IntN(2) == 0 {
+		conf = strings.ReplaceAll(conf, "    advert_int", "    nopreempt\n    advert_int")
+	}
+	conf = (&scenario{scripts: r.rnd.IntN(4) == 0}).withScripts(conf)
+	count := []int{2, 3, 3, 3, 4, 5, 5}[r.rnd.IntN(7)]
+	list := nodes(t, count, "quick", conf)
+	switch count {
+	case 2:
+		list = append(list, Node{Name: "w", Mesh: true, Witness: true})
+	case 4:
+		list[r.rnd.IntN(count)].Observer = true
+	}
+	c, err := New(list, Options{Seed: seed, Skew: 0.01, Log: log})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.Cluster, r.address = c, c.Addresses()[0]
+	return r
+}
+
+func (r *failoverRun) pass(d time.Duration) { pass(r.t, r.Cluster, d) }
+
+func (r *failoverRun) between(from, to time.Duration) time.Duration {
+	return from + time.Duration(r.rnd.Int64N(int64(to-from)))
+}
+
+// holder returns the node that answers for the address, or nil.
+func (r *failoverRun) holder() *node {
+	at := slices.IndexFunc(r.nodes, func(n *node) bool { return n.answersUntil(r.address) > r.now })
+	if at < 0 {
+		return nil
+	}
+	return r.nodes[at]
+}
+
+// awaitHolder runs until a node other than previous answers for the address. It returns nil if none
+// does within the limit.
+func (r *failoverRun) awaitHolder(previous *node, limit time.Duration) *node {
+	for end := r.now + limit; r.now < end; r.pass(time.Millisecond) {
+		if h := r.holder(); h != nil && h != previous {
+			return h
+		}
+	}
+	return nil
+}
+
+// event lets one random event happen, and returns when it is over.
+func (r *failoverRun) event() {
+	n := r.nodes[r.rnd.IntN(len(r.nodes))]
+	length := r.between(50*time.Millisecond, []time.Duration{300 * time.Millisecond, 4 * time.Second}[r.rnd.IntN(2)])
+	kinds := []string{
+		"pauses", "pauses", "reloads", "restarts", "stops", "crashes", "dies", "freezes", "cut off", "cut from the mesh",
+		"loses its vrrp process", "loses link:eth0", "stays dead",
+	}
+	kind := kinds[r.rnd.IntN(len(kinds))]
+	needsInstance := kind == "reloads" || kind == "loses link:eth0"
+	spareVoter := len(r.nodes) == 5 && !slices.ContainsFunc(r.nodes, func(n *node) bool { return !n.up })
+	if !n.up || n.Witness && needsInstance || kind == "stays dead" && !spareVoter {
+		return
+	}
+	r.met["before a failover: "+kind]++
+	r.history = append(r.history, n.Name+" "+kind)
+	switch kind {
+	case "pauses":
+		n.pause(length, false)
+	case "reloads":
+		if err := r.Reload(n.Name, n.VRRP); err != nil {
+			r.t.Fatal(err)
+		}
+		length = 0
+	case "restarts":
+		suffer(r.t, r.Cluster, n.Name+" restarts")
+		length = restartTime
+	case "loses its vrrp process":
+		suffer(r.t, r.Cluster, n.Name+" "+kind)
+		length = respawnTime
+	case "stays dead":
+		suffer(r.t, r.Cluster, n.Name+" dies")
+	default:
+		suffer(r.t, r.Cluster, fmt.Sprintf("%s %s for %v", n.Name, kind, length))
+	}
+	r.pass(length + time.Millisecond)
+	if kind == "cut off" {
+		r.reconnected[n] = r.now
+	}
+}
+
+// bestBackup returns the running backup with the highest priority.
+func (r *failoverRun) bestBackup() (best *node) {
+	var highest uint8
+	for _, n := range r.nodes {
+		if n.Witness || n.process == nil {
+			continue
+		}
+		if v, _ := n.process.speaker.Instance(n.process.ids[0]); v.State == vrrp.Backup && v.Priority > highest {
+			best, highest = n, v.Priority
+		}
+	}
+	return best
+}
+
+// othersCanVote reports whether the voters other than the holder are a majority, without those
+// that are down or have just lost their promises.
+func (r *failoverRun) othersCanVote(holder *node) bool {
+	voters, voting := 0, 0
+	for _, n := range r.nodes {
+		if n.Observer {
+			continue
+		}
+		voters++
+		if n != holder && n.up && r.now > n.bootedAt+newVoters {
+			voting++
+		}
+	}
+	return voting > voters/2
+}
+
+// isSettling reports whether a node cannot be an heir yet. After a start it may need an advert, which
+// names the holder if its own voter does not, and proves the LAN if there is no third host on it.
+// After an outage of its LAN it needs a new budget of ARP probes, because the mesh has its own network.
+func (r *failoverRun) isSettling(n *node) bool {
+	votes := !n.Observer && r.now > n.bootedAt+newVoters
+	hasNeighbour := !r.nodes[len(r.nodes)-1].Witness
+	needsAdvert := (!votes || !hasNeighbour || r.mixed && r.mayHaveOldPromise(n)) && r.now-n.startedAt < time.Second+recoveryTime
+	needsProbes := r.now-r.reconnected[n] < time.Second+recoveryTime
+	return n.up && (needsAdvert || needsProbes)
+}
+
+// mayHaveOldPromise reports whether a voter has just restarted. It may then have a long promise to a
+// holder that has since died, such as its own previous process.
+func (r *failoverRun) mayHaveOldPromise(n *node) bool {
+	return r.now-n.startedAt < lease.Promise(timing.LongDuration(time.Second))
+}
+
+// forecast returns the failover time that the holder reports to status.
+func (r *failoverRun) forecast(holder *node) time.Duration {
+	p := holder.process
+	l, _ := p.speaker.Lease(holder.clock(), p.ids[0])
+	term, _ := p.speaker.LeaseDuration(p.ids[0])
+	return max(l.Reserved, term+term/5)
+}
+
+// fail injects one fault that keeps the holder from serving, and returns its name.
+func (r *failoverRun) fail(holder *node) string {
+	kinds := []string{"dies", "dies", "freezes", "crashes", "cut off", "stops", "loses link:eth0", "receives nothing"}
+	kind := kinds[r.rnd.IntN(len(kinds))]
+	r.met["failovers: the holder "+kind]++
+	if kind == "receives nothing" {
+		r.log("-- %s %s", holder.Name, kind)
+		block(r.nodes, []*node{holder}, 1, r.routes.lan, r.routes.mesh)
+	} else {
+		suffer(r.t, r.Cluster, holder.Name+" "+kind)
+	}
+	return kind
+}
+
+func (r *failoverRun) isReady(holder *node) bool {
+	return r.othersCanVote(holder) && !slices.ContainsFunc(r.nodes, r.isSettling)
+}
+
+// round plays a history and a fault, and returns its finding, or "".
+func (r *failoverRun) round() string {
+	r.history = nil
+	for range r.rnd.IntN(4) {
+		r.event()
+		r.pass(r.between(0, time.Second))
+	}
+	r.event()
+	var holder *node
+	for end := r.now + 20*time.Second; holder == nil || holder != r.holder() || !r.isReady(holder); {
+		if holder = r.awaitHolder(nil, end-r.now); holder == nil {
+			return fmt.Sprintf("nobody holds at %v, after %q", r.now, r.history)
+		}
+		r.pass(r.between(recoveryTime, []time.Duration{2 * recoveryTime, 3 * time.Second}[r.rnd.IntN(2)]))
+		if r.heldSince(holder) > r.now-recoveryTime {
+			holder = nil
+		}
+	}
+	best, forecast, began := r.bestBackup(), r.forecast(holder), r.now
+	excused := forecast > maxFailover && slices.ContainsFunc(r.nodes, r.mayHaveOldPromise)
+	fault := r.fail(holder)
+	successor := r.awaitHolder(holder, 10*time.Second)
+	took := r.now - began
+	r.pass(time.Second)
+	what := fmt.Sprintf("%s %s at %v, after %q", holder.Name, fault, began, r.history)
+	switch moves := r.movesSince(began); {
+	case excused && took <= forecast+claimTime:
+		r.met["failovers that were forecast to be slow"]++
+	case took > maxFailover:
+		return fmt.Sprintf("slow failover of %v (forecast %v): %s", took, forecast, what)
+	case successor != best:
+		return fmt.Sprintf("wrong successor %s instead of %s: %s", successor.Name, best.Name, what)
+	case moves != 1:
+		return fmt.Sprintf("%d moves: %s", moves, what)
+	case took > forecast+forecastMargin || forecast > maxFailover:
+		return fmt.Sprintf("wrong forecast of %v for %v: %s", forecast, took, what)
+	default:
+		r.met["failovers"]++
+	}
+	for _, end := range []string{"all heals", "all thaws", "all starts", holder.Name + " regains link:eth0"} {
+		suffer(r.t, r.Cluster, end)
+	}
+	if fault == "cut off" || fault == "receives nothing" {
+		r.reconnected[holder] = r.now
+	}
+	r.pass(r.between(time.Millisecond, 8*time.Second))
+	return ""
+}
+
+// heldSince returns when the node last began to answer for the address.
+func (r *failoverRun) heldSince(n *node) time.Duration {
+	for _, x := range r.held.open[r.address] {
+		if x.node == n {
+			return x.from
+		}
+	}
+	return r.now
+}
+
+func (r *failoverRun) movesSince(began time.Duration) (moves int) {
+	for _, x := range r.Tenures() {
+		if x.Address == r.address && x.From > began {
+			moves++
+		}
+	}
+	return moves
+}
+
+// searchFailovers performs one run and returns its finding, or "".
+func searchFailovers(t testing.TB, seed uint64, log func(time.Duration, string)) (found string) {
+	t.Helper()
+	r := newFailoverRun(t, seed, log)
+	defer r.Close()
+	defer met.add(r.met)
+	r.pass(newVoters + time.Second)
+	for n := 0; n < failoverRounds && found == ""; n++ {
+		found = r.round()
+	}
+	switch {
+	case len(r.Forbidden()) > 0:
+		return "two holders: " + r.Forbidden()[0].String()
+	case len(r.twoPrimaries) > 0:
+		return "two primaries: " + r.twoPrimaries[0]
+	}
+	return found
+}

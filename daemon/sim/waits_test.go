@@ -1,0 +1,130 @@
+package sim
+
+import (
+	"slices"
+	"testing"
+	"time"
+)
+
+// settled returns a cluster under quorum and quick in which lb1 holds.
+func settled(t *testing.T, list []Node, seed uint64) *Cluster {
+	t.Helper()
+	c, err := New(list, Options{Seed: seed})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	pass(t, c, 15*time.Second+time.Duration(seed)*77*time.Millisecond)
+	return c
+}
+
+// expectOneMove lets five seconds pass, and checks that only the named node has taken the first
+// address, and within the limit.
+func expectOneMove(t *testing.T, c *Cluster, to string, limit time.Duration) {
+	t.Helper()
+	since := c.Now()
+	pass(t, c, 5*time.Second)
+	moves := slices.DeleteFunc(c.Tenures(), func(x Tenure) bool { return x.Address != c.Addresses()[0] || x.From < since })
+	if len(moves) != 1 || moves[0].Node != to || moves[0].From-since > limit {
+		t.Errorf("since %v it was held by %v, want only %s within %v", since, moves, to, limit)
+	}
+}
+
+// The service fails on all nodes and comes back, and their checks notice that one after the other.
+func TestNodeThatLeavesFaultClaimsAFreeLease(t *testing.T) {
+	const ms = time.Millisecond
+	for name, c := range map[string]struct {
+		order []string
+		to    string
+		limit time.Duration // after the last of them has recovered
+	}{
+		"the best one is first":     {[]string{"lb1"}, "lb1", 10 * ms},
+		"the best one is last":      {[]string{"lb3", "lb2", "lb1"}, "lb1", 10 * ms},
+		"the best one stays broken": {[]string{"lb3", "lb2"}, "lb2", 270 * ms},
+	} {
+		for _, policy := range []string{"quick", "quorum"} {
+			t.Run(policy+", "+name, func(t *testing.T) {
+				s := settled(t, nodes(t, 3, policy, one), 1)
+				suffer(t, s, "all loses link:eth0")
+				pass(t, s, 500*ms)
+				for _, node := range c.order {
+					pass(t, s, 100*ms)
+					if got := s.Holders(s.Addresses()[0]); len(got) > 0 {
+						t.Fatalf("%v did not wait for %s", got, node)
+					}
+					suffer(t, s, node+" regains link:eth0")
+				}
+				expectOneMove(t, s, c.to, c.limit)
+			})
+		}
+	}
+}
+
+// A backup leaves FAULT just after the holder has fallen silent.
+func TestNodeThatLeavesFaultBecomesAnHeir(t *testing.T) {
+	s := settled(t, nodes(t, 3, "quick", one), 1)
+	suffer(t, s, "lb2,lb3 loses link:eth0")
+	pass(t, s, time.Second)
+	suffer(t, s, "lb1 dies")
+	pass(t, s, 150*time.Millisecond)
+	suffer(t, s, "lb2 regains link:eth0")
+	expectOneMove(t, s, "lb2", 250*time.Millisecond)
+}
+
+// A free lease does not mean a free address if the holder needs no lease.
+func TestNodeThatLeavesFaultRespectsAHolderWithoutALease(t *testing.T) {
+	list := nodes(t, 4, "quick", one)
+	list[0] = nodes(t, 1, "", one)[0]
+	s := settled(t, list, 1)
+	suffer(t, s, "lb2,lb3,lb4 loses link:eth0")
+	suffer(t, s, "lb2,lb3,lb4 adverts filtered for 5s")
+	pass(t, s, 5*time.Second)
+	since := s.Now()
+	suffer(t, s, "lb2 regains link:eth0")
+	pass(t, s, 5*time.Second)
+	if shifts := s.Shifts(since); len(shifts) > 0 {
+		t.Error(shifts)
+	}
+}
+
+func TestElectionSkipsADeadMember(t *testing.T) {
+	for _, dead := range []string{"lb2", "lb5"} {
+		s := settled(t, nodes(t, 5, "quick", one), 1)
+		suffer(t, s, dead+" dies")
+		pass(t, s, 10*time.Millisecond)
+		suffer(t, s, "lb1 loses link:eth0")
+		expectOneMove(t, s, map[string]string{"lb2": "lb3", "lb5": "lb2"}[dead], 70*time.Millisecond)
+	}
+}
+
+// The voters order the backups of a slow address, although its holder also has a quick one.
+func TestBestBackupGetsTheSlowAddress(t *testing.T) {
+	for seed := range uint64(20) {
+		s := settled(t, nodes(t, 3, "quorum", atSpeeds("vrrp", "quick")), seed)
+		suffer(t, s, "lb1 dies")
+		expectOneMove(t, s, "lb2", 3700*time.Millisecond)
+	}
+}
+
+// A partition reaches the lower backup first, so its timer expires long before the best one's. The
+// holder has changed to a long lease by then, because a voter was missing.
+func TestBestBackupWinsAStaggeredPartition(t *testing.T) {
+	for seed := range uint64(20) {
+		s := settled(t, nodes(t, 3, "quick", one), seed)
+		suffer(t, s, "lb3 cut from lb1")
+		pass(t, s, time.Duration(1+seed)*53*time.Millisecond)
+		suffer(t, s, "lb2 cut from lb1")
+		expectOneMove(t, s, "lb2", 3400*time.Millisecond)
+	}
+}
+
+// The best heir dies while the voters keep the address for it.
+func TestDeadHeirDelaysTheNextOneBriefly(t *testing.T) {
+	for seed := range uint64(5) {
+		s := settled(t, nodes(t, 5, "quick", one), seed)
+		suffer(t, s, "lb1 dies")
+		pass(t, s, 300*time.Millisecond)
+		suffer(t, s, "lb2 dies")
+		expectOneMove(t, s, "lb3", maxFailover-300*time.Millisecond)
+	}
+}
