@@ -1,7 +1,9 @@
 package speaker
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 )
@@ -32,6 +34,18 @@ func (s *Speaker) SetLinks(links []Link) {
 	}
 	s.mesh.LinksChanged()
 	s.openSockets()
+}
+
+// compare orders the sockets, so that a simulated run does not depend on the order of a map.
+func (k socketKey) compare(other socketKey) int {
+	order := cmp.Or(cmp.Compare(k.dev, other.dev), cmp.Compare(k.family, other.family), k.local.Compare(other.local))
+	switch {
+	case order != 0 || k.ah == other.ah:
+		return order
+	case k.ah:
+		return 1
+	}
+	return -1
 }
 
 // openSockets opens and closes sockets until there is one for each socketKey in use, joined to all
@@ -74,7 +88,8 @@ func (s *Speaker) openSockets() {
 	}
 	opened := map[socketKey]*socket{}
 	s.socketErrors = nil
-	for key, want := range wanted {
+	for _, key := range slices.SortedFunc(maps.Keys(wanted), socketKey.compare) {
+		want := wanted[key]
 		link, exists := s.links[key.dev]
 		if !exists || s.sockets[key] != nil {
 			continue
@@ -104,8 +119,11 @@ func (s *Speaker) SocketErrors() []error { return s.socketErrors }
 
 // bindInstances links the instances and the open sockets to each other.
 func (s *Speaker) bindInstances() {
-	for _, k := range s.sockets {
+	s.socketList = nil
+	for _, key := range slices.SortedFunc(maps.Keys(s.sockets), socketKey.compare) {
+		k := s.sockets[key]
 		k.indexByVRID(s.instances)
+		s.socketList = append(s.socketList, k)
 	}
 	for _, in := range s.instances {
 		if in != nil {

@@ -23,6 +23,7 @@ type Speaker struct {
 	links     map[string]Link        // by name; the map itself is never replaced
 
 	sockets      map[socketKey]*socket
+	socketList   []*socket // the same sockets, ordered by key
 	socketErrors []error   // from the last attempt to open the missing sockets
 	unsent       []*socket // those with queued adverts
 
@@ -90,6 +91,7 @@ func (s *Speaker) Close() {
 		k.close(s.loop)
 		delete(s.sockets, key)
 	}
+	s.socketList = nil
 }
 
 func vridKey(family, vrid uint8) uint16 { return uint16(family)<<8 | uint16(vrid) }
@@ -184,7 +186,7 @@ func (s *Speaker) readFiltersFirst(at vrrp.Instant) bool {
 // queued in the kernel is older than the decision that it could change.
 func (s *Speaker) Due(now vrrp.Instant) {
 	if !s.loop.Quiet() {
-		for _, k := range s.sockets {
+		for _, k := range s.socketList {
 			s.receive(k)
 		}
 		s.mesh.Receive()
