@@ -36,7 +36,7 @@ func childMain(role string) int {
 	} else if err == nil {
 		nameProcess(filepath.Base(exe)) // otherwise it would be named after /proc/self/exe
 	}
-	sink, err := opt.open(role)
+	sink, err := opt.reopen(role)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "keepmesh "+role+": "+err.Error())
 		return 1
@@ -116,6 +116,29 @@ func inherited() logOptions {
 		os.Unsetenv(processors)
 	}
 	return o
+}
+
+// reopen is open for a daemon that is running already. It continues without a log file that has
+// become unusable.
+func (o logOptions) reopen(process string) (*logsink.Sink, error) {
+	sink, unusable := o.open(process)
+	if unusable == nil || o.File == "" {
+		return sink, unusable
+	}
+	o.File, o.Syslog = "", o.Syslog || !o.Console
+	sink, err := o.open(process)
+	if err == nil {
+		sink.Logger().Error("continuing without the log file", "err", unusable)
+	}
+	return sink, err
+}
+
+// openForGuardian opens the log outputs of the guardian.
+func (o logOptions) openForGuardian(restarted bool) (*logsink.Sink, error) {
+	if restarted {
+		return o.reopen("")
+	}
+	return o.open("")
 }
 
 // open opens the log outputs of one process; "" is the guardian.

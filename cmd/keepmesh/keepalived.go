@@ -273,7 +273,7 @@ func runDaemon(f *keepalivedFlags) int {
 	if inBackground {
 		f.fromRoot()
 	}
-	sink, err := f.log.open("")
+	sink, err := f.log.openForGuardian(f.node.Inherited != nil)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "keepalived: "+err.Error())
 		return node.ExitFatal

@@ -40,7 +40,7 @@ func restartCommand() *cobra.Command {
 	}
 	runDirFlag(cmd)
 	cmd.Flags().Bool("json", false, "print as JSON")
-	cmd.Flags().DurationVar(&wait, "wait", 2*time.Minute, "how long to wait for running notify scripts and for a push in progress")
+	cmd.Flags().DurationVar(&wait, "wait", 2*time.Minute, "how long to wait for running notify scripts, and for a push or a move in progress")
 	cmd.Flags().StringVarP(&file, "file", "f", config.DefaultFile, "the daemon's keepalived.conf, for its net_namespace")
 	cmd.Flags().StringVar(&nodeID, "node", "", "node name for @id lines (default: the host name)")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -73,13 +73,12 @@ const restartTime = 3 * time.Minute
 func awaitRestart(ctx context.Context, c *client.Client, runDir string) error {
 	ctx, cancel := context.WithTimeout(ctx, restartTime)
 	defer cancel()
-	for seen := time.Now(); ; {
-		if node.Occupied(runDir) {
-			seen = time.Now()
-		}
+	// The run directory is free for a moment during the exec, so one probe proves nothing.
+	probe, misses := time.Tick(time.Second), 0
+	for {
 		state, err := c.RestartState(ctx)
 		switch {
-		case errors.Is(err, client.ErrNoDaemon) && time.Since(seen) > startTime:
+		case misses > 2:
 			return fmt.Errorf("the daemon has stopped during the restart; see `journalctl -u %s`", ownUnit())
 		case errors.Is(err, client.ErrNoRestart): // a downgrade
 			return nil
@@ -91,6 +90,10 @@ func awaitRestart(ctx context.Context, c *client.Client, runDir string) error {
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("the daemon is not back after %s; see `journalctl -u %s`", restartTime, ownUnit())
+		case <-probe:
+			if misses++; err == nil || node.Occupied(runDir) {
+				misses = 0
+			}
 		case <-time.After(20 * time.Millisecond):
 		}
 	}

@@ -24,7 +24,7 @@ func runCommand() *cobra.Command {
 				return err
 			}
 			log.Console, log.Syslog = !foregroundSyslog, foregroundSyslog
-			sink, err := log.open("")
+			sink, err := log.openForGuardian(opt.Inherited != nil)
 			if err != nil {
 				return err
 			}

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/keepmesh/keepmesh/daemon/control/cloud"
+	"github.com/keepmesh/keepmesh/daemon/handover"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 )
@@ -22,7 +23,15 @@ func (p *process) prepareClouds(o *offer) error {
 	return nil
 }
 
-func (p *process) applyClouds(o *offer) { p.clouds.Apply(p.node(), o.clouds) }
+func (p *process) applyClouds(o *offer) {
+	p.clouds.Apply(p.node(), o.clouds)
+	p.clouds.Inherit(xslices.Map(p.inherited.Clouds, func(d handover.CloudDelay) cloud.Waiting { return cloud.Waiting(d) }))
+}
+
+func (p *process) handOverClouds(left *bequest) error {
+	left.Clouds = xslices.Map(p.clouds.Waiting(), func(w cloud.Waiting) handover.CloudDelay { return handover.CloudDelay(w) })
+	return nil
+}
 
 // overlap passes a request to the vrrp process, and returns when that has read it.
 func (p *process) overlap(ctx context.Context, o *ipc.Overlap) error {

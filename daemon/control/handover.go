@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/handover"
 )
 
@@ -35,7 +36,8 @@ func (p *process) inherit(name string, file *os.File) {
 	}
 }
 
-// settleTimeout is how long a handover waits for the kernel's IPVS table, and for scripts to start.
+// settleTimeout is how long a handover waits for the kernel's IPVS table and for a move, and then for
+// scripts to start.
 const settleTimeout = 2 * time.Second
 
 // beginHandOver lets the loop run until nothing is pending, and then ends it with handOver.
@@ -47,6 +49,8 @@ func (p *process) beginHandOver() {
 		case <-b.Settle():
 		case <-ctx.Done():
 		}
+	}
+	for p.busyService() != "" && clock.Wait(ctx, time.Millisecond) { // a move has begun since the trial
 	}
 	// No script can be demoted until the next control process runs, so the leases must last.
 	if err := p.obtainLongLeases(p.ctx); err != nil {
@@ -130,4 +134,15 @@ func (p *process) handOverLVS(left *bequest) error {
 		left.Balancer = b.HandOver()
 	}
 	return nil
+}
+
+func (p *process) handOverPools(left *bequest) error {
+	left.Pools = p.spreader.HandOver()
+	return nil
+}
+
+func (p *process) inheritPools(*offer) {
+	if p.inherited.Pools != nil {
+		p.spreader.Inherit(p.inherited.Pools)
+	}
 }

@@ -63,6 +63,16 @@ func (p *process) reportServices(n *status.Node) {
 	}
 }
 
+// busyService returns the name of a service that is moving an address, or "".
+func (p *process) busyService() string {
+	for s := range xslices.Refs(p.services) {
+		if s.busy != nil && s.busy() {
+			return s.name
+		}
+	}
+	return ""
+}
+
 // stopServices stops all services. The background steps overlap with the time that the last notify
 // scripts get, so that the guardian's limit covers both.
 func (p *process) stopServices() {

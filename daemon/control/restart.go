@@ -86,8 +86,8 @@ func (p *process) serveRestart(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// planRestart does everything that can fail before a restart, and changes nothing. If a push or a
-// reload overtakes the trial, the restart follows it. Pushes then wait until resumePushes is called.
+// planRestart does everything that can fail before a restart, and changes nothing. If another
+// operation overtakes the trial, the restart follows it. Pushes then wait until resumePushes is called.
 func (p *process) planRestart(ctx context.Context, wait time.Duration) (plan *ipc.RestartPlan, resumePushes func(), err error) {
 	idle, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
@@ -100,14 +100,14 @@ func (p *process) planRestart(ctx context.Context, wait time.Duration) (plan *ip
 			return nil, nil, err
 		}
 		resume, paused := p.pausePushes()
-		if paused && !p.pushInProgress() && p.reloads.Load() == reloads {
+		if paused && !p.pushInProgress() && p.busyService() == "" && p.reloads.Load() == reloads {
 			return plan, resume, nil
 		}
 		if paused {
 			resume()
 		}
 		if !clock.Wait(idle, restartPoll) {
-			return nil, nil, fmt.Errorf("the configuration is still changing after %s; try again", wait)
+			return nil, nil, fmt.Errorf("other operations are still overtaking it after %s; try again", wait)
 		}
 	}
 }
@@ -144,13 +144,18 @@ func (p *process) tryNewBinary(ctx context.Context) (*ipc.RestartPlan, error) {
 	return plan, p.obtainLongLeases(ctx)
 }
 
-// awaitIdle waits until no push is in progress and no notify script runs. wait is ctx's timeout.
+// awaitIdle waits until no push or move is in progress and no notify script runs. wait is ctx's timeout.
 func (p *process) awaitIdle(ctx context.Context, wait time.Duration) error {
 	for p.pushInProgress() {
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("a push is still in progress after %s; see `keepmesh config pending`", wait)
 		case <-time.After(restartPoll):
+		}
+	}
+	for name := p.busyService(); name != ""; name = p.busyService() {
+		if !clock.Wait(ctx, restartPoll) {
+			return fmt.Errorf("an operation of %s is still in progress after %s; wait longer with --wait", name, wait)
 		}
 	}
 	if p.notifier.Flush(ctx) != nil {

@@ -32,6 +32,9 @@ type service struct {
 	// other services are stopped meanwhile, and it is abandoned after backgroundStopTimeout.
 	stop             func()
 	stopInBackground bool
+	// busy reports whether the service is moving an address, which a restart waits for. It may be
+	// called from any goroutine.
+	busy func() bool
 	// handOver replaces quiesce and stop in `keepmesh restart`. It must leave everything outside the
 	// process as it is. A service that passes nothing on says why, with stateless, rebuilt or
 	// inResolved.
@@ -49,7 +52,7 @@ func (p *process) newServices() []service {
 	return []service{
 		{name: "notify scripts", handOver: p.handOverNotify, prepare: p.prepareNotify, apply: p.applyNotify, stop: p.stopNotify},
 		{name: "mail", handOver: p.ends("mail", p.stopMail), apply: p.applyMail, stop: p.stopMail, stopInBackground: true},
-		{name: "maintenance and holds", handOver: p.ends("maintenance and holds", p.operator.Close), apply: p.openLocalState, quiesce: p.closeOperator, routes: p.operator.Routes, nodeRoutes: p.operator.Orders},
+		{name: "maintenance and holds", handOver: p.ends("maintenance and holds", p.operator.Close), busy: p.operator.Busy, apply: p.openLocalState, quiesce: p.closeOperator, routes: p.operator.Routes, nodeRoutes: p.operator.Orders},
 		{name: "stall history", handOver: p.ends("stall history", p.stalls.Close), report: p.stalls.Report, stop: p.stalls.Close, stopInBackground: true},
 		{name: "cluster membership", handOver: p.ends("cluster membership", p.cluster.HandOver), apply: p.applyCluster, stop: p.cluster.Stop, stopInBackground: true, routes: p.clusterRoutes, peerRoutes: p.cluster.PeerRoutes},
 		{name: "API socket", handOver: stateless, apply: p.applySocket, stop: func() { p.socket.Close() }},
@@ -61,9 +64,9 @@ func (p *process) newServices() []service {
 		{name: "D-Bus", handOver: rebuilt, apply: p.applyDBus, stop: func() { p.dbus.Stop(dbusStopTimeout) }},
 		{name: "SNMP", handOver: rebuilt, apply: p.applySNMP, stop: p.stopSNMP},
 		{name: "scheduling", handOver: rebuilt, apply: p.applyScheduling},
-		{name: "clouds", handOver: rebuilt, prepare: p.prepareClouds, apply: p.applyClouds, quiesce: p.clouds.Close, nodeRoutes: p.clouds.Orders},
+		{name: "clouds", handOver: p.handOverClouds, busy: p.clouds.Busy, prepare: p.prepareClouds, apply: p.applyClouds, quiesce: p.clouds.Close, nodeRoutes: p.clouds.Orders},
 		{name: "end_connections", handOver: rebuilt, apply: func(o *offer) { p.connections.Apply(&o.cfg.Connections) }, report: p.connections.Report, quiesce: p.connections.Stop, peerRoutes: p.connections.PeerRoutes},
-		{name: "pools", handOver: p.ends("pools", p.spreader.Close), run: p.spreader.Run, report: p.spreader.Report, quiesce: p.spreader.Close, routes: p.spreader.Routes, nodeRoutes: p.spreader.NodeRoutes},
+		{name: "pools", handOver: p.handOverPools, busy: p.spreader.Busy, apply: p.inheritPools, run: p.spreader.Run, report: p.spreader.Report, quiesce: p.spreader.Close, routes: p.spreader.Routes, nodeRoutes: p.spreader.NodeRoutes},
 		{name: "trackers", handOver: p.handOverTrackers, prepare: p.prepareScripts, apply: p.applyTrackers, quiesce: p.closeTrackers},
 		{name: "load balancing", handOver: p.handOverLVS, prepare: p.prepareLVS, apply: p.applyLVS, stop: p.stopLVS, routes: p.lvsRoutes},
 		{name: "shared checks", handOver: rebuilt, runInMesh: p.shareChecksInMesh},

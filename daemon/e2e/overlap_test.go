@@ -35,6 +35,7 @@ type overlapper struct {
 	rand    *rand.Rand
 	pushes  int
 	stopped *member // the node that this round stops, whose commands may find no daemon
+	restore func()  // undoes this round's edits of keys and mesh.conf
 }
 
 // overlapText returns the nth configuration. No difference between two of them requires a move.
@@ -83,13 +84,14 @@ func (o *overlapper) draw() operation {
 		op.name, op.moves, op.run = "maintenance", true, func() { o.command(m, nil, "maintenance", "on") }
 		op.undo = func() { o.mustCLI(m, "maintenance", "off") }
 	default:
-		op.name, op.moves, op.run = "stop", true, func() { o.terminate(m) }
+		op.name, op.moves, op.run = "stop", true, func() { o.stopAndStart(m) }
 	}
 	return op
 }
 
-// terminate sends one SIGTERM, and waits for the end of all processes.
-func (o *overlapper) terminate(m *member) {
+// stopAndStart sends one SIGTERM, waits for the end of all processes, and starts the daemon again
+// with intact files.
+func (o *overlapper) stopAndStart(m *member) {
 	if err := m.proc.Signal(syscall.SIGTERM); err != nil {
 		o.t.Error(err)
 	}
@@ -99,6 +101,8 @@ func (o *overlapper) terminate(m *member) {
 	o.eventually("the pid files of "+m.Name()+" to be removed", func() bool {
 		return !strings.Contains(o.shell(m.Host, "ls "+lab.RunDir), ".pid")
 	}, m.proc.Output)
+	o.restore()
+	o.start(m)
 }
 
 // plan returns the operations of a round. At most one node stops, so a majority remains.
@@ -165,7 +169,8 @@ func (o *overlapper) round(holder string) string {
 		mayMove = mayMove || op.name == "failover" || op.moves && op.node.Name() == holder
 	}
 	o.t.Logf("%s holds, and the files of %s are edited", holder, edited.Name())
-	restore, notesBefore := o.editFiles(edited, ops), len(o.notes())
+	o.restore = o.editFiles(edited, ops)
+	notesBefore := len(o.notes())
 	next := holder
 	report := o.measured("the round", func() {
 		var running sync.WaitGroup
@@ -176,11 +181,9 @@ func (o *overlapper) round(holder string) string {
 			})
 		}
 		running.Wait()
-		restore()
+		o.restore()
 		for _, m := range o.nodes {
-			if m == o.stopped {
-				o.start(m)
-			} else if !m.running() {
+			if !m.running() {
 				o.t.Fatalf("the daemon of %s has exited", m.Name())
 			}
 		}

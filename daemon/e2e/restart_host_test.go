@@ -256,3 +256,21 @@ func TestVRRPProcessDiesAfterARestart(t *testing.T) {
 	w.shell(h, "kill -KILL $(cat "+pidVRRP+")")
 	w.says(p, "Respawning(?s:.*)Entering MASTER")
 }
+
+// The directory of the log and pid files has been removed since the daemon started.
+func TestRestartWithoutItsLogAndPIDFiles(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	h := w.host("n1", "eth0", "10.9.0.1/24")
+	w.run(h, "mkdir", "/run/files")
+	p := w.keepmesh(h, bridgeable(t, ""), "--run-dir", lab.RunDir, "-p", "/run/files/k.pid", "--log-file=/run/files/k.log")
+	w.inState(h, "VI_1", "MASTER")
+	w.run(h, "rm", "-r", "/run/files")
+	changes := transitions(p)
+	w.restarted(h, p)
+	w.says(p, "continuing without the log file(?s:.*)continuing without the pid file")
+	w.still(restartVIP, "n1")
+	if transitions(p) != changes {
+		t.Error("the state has changed")
+	}
+}

@@ -178,3 +178,19 @@ func TestRestartWithoutTheNewBinary(t *testing.T) {
 	}
 	w.holds(restartVIP, "n1")
 }
+
+// A restart waits for a drill that its node leads, which then ends with the address back in place.
+func TestRestartWaitsForAMove(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t, fleetOptions{})
+	f.startAll()
+	m := f.node(3)
+	drill, err := m.Start(lab.Cmd{Argv: []string{binary, "drill", fleetName, "--run-dir", lab.RunDir}})
+	f.started(m.Host, drill, err)
+	f.says(f.node(2).proc, "Entering MASTER")
+	f.restarted(m.Host, m.proc)
+	if exit, err := drill.Wait(deadline(t, waitTimeout)); err != nil || exit.Code != 0 {
+		t.Errorf("the drill ends with %v and %v: %s", exit, err, drill.Output())
+	}
+	f.holds(fleetVIP, "n1")
+}

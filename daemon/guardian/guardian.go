@@ -151,13 +151,11 @@ func (g *Guardian) run(told context.Context) error {
 	if version.Reload.File != "" {
 		removeReloadFile(version.Reload.File) // left by a run that was killed while reading
 	}
-	if opt.PIDFile != "" {
-		if g.pidLock, err = lockPIDFile(opt.PIDFile, seamless); err != nil {
-			return err
-		}
+	err = g.claimHost(seamless)
+	if g.pidLock != nil {
 		defer g.pidLock.release()
 	}
-	if err := opt.Alone(); err != nil {
+	if err != nil {
 		return err
 	}
 	g.crashed = opt.Record.Left()
@@ -192,6 +190,26 @@ func (g *Guardian) run(told context.Context) error {
 	}
 	g.told = told.Done()
 	return g.loop(told, opt.Signals.requests)
+}
+
+// claimHost locks the pid file, and fails if another daemon is running. After a restart, only another
+// daemon that has started while this one was stopped is a reason to fail.
+func (g *Guardian) claimHost(seamless bool) (err error) {
+	restarted := g.opt.Inherited != nil
+	for end := time.Now().Add(pidLockTime); g.opt.PIDFile != ""; time.Sleep(time.Millisecond) {
+		g.pidLock, err = lockPIDFile(g.opt.PIDFile, seamless)
+		if !restarted || !errors.Is(err, ErrRunning) || time.Now().After(end) {
+			break
+		}
+	}
+	switch {
+	case err == nil && !restarted:
+		return g.opt.Alone()
+	case err == nil, !restarted, !seamless && errors.Is(err, ErrRunning):
+		return err
+	}
+	g.log.Error("continuing without the pid file", "err", err)
+	return nil
 }
 
 // begin sends both processes their configuration. The control process starts only after the vrrp
@@ -349,7 +367,8 @@ func (g *Guardian) handle(m fromChild) error {
 // when a restarted child rejects what its predecessor accepted, it is retried after a delay while
 // the other process keeps running.
 func (g *Guardian) refused(c *child, reason string) error {
-	if !g.ready || g.stopping {
+	afterRestart := g.opt.Inherited != nil && c == g.control // the vrrp process keeps serving
+	if !g.ready && !afterRestart || g.stopping {
 		if c == g.vrrp {
 			return fmt.Errorf("%s: %w", reason, ErrContradiction)
 		}

@@ -1,6 +1,7 @@
 package guardian
 
 import (
+	"time"
 	"errors"
 	"fmt"
 	"os"
@@ -12,6 +13,10 @@ import (
 
 // ErrRunning means that another process holds the lock on the pid file.
 var ErrRunning = errors.New("another daemon is running")
+
+// pidLockTime is how long a restart waits for the lock on the pid file. A command that checks for a
+// running daemon holds it for an instant.
+const pidLockTime = 2 * time.Second
 
 // pidFile is guarded by a lock and not by its content, because with private pid namespaces a stale
 // pid always names a running process.

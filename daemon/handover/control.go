@@ -20,6 +20,17 @@ type Control struct {
 	OwnFIFOs []string  `json:"own_fifos,omitempty"`
 	Notifier Notifier  `json:"notifier,omitzero"`
 	Balancer *Balancer `json:"balancer,omitempty"` // nil without load balancing
+
+	// Pools has, for each healthy unit of a pool, how long it has been healthy.
+	Pools  map[string]time.Duration `json:"pools,omitempty"`
+	Clouds []CloudDelay             `json:"clouds,omitempty"`
+}
+
+// CloudDelay is a running preempt_delay of an instance or group with cloud_address.
+type CloudDelay struct {
+	Unit   string        `json:"unit"`
+	Member string        `json:"member"`
+	Lasted time.Duration `json:"lasted"` // how long that member has been the better holder
 }
 
 // Resolved is what the control process has read from the host for the active configuration. It

@@ -35,6 +35,8 @@ type Planner struct {
 	next    time.Duration // see Deadline
 	// pausedAt is when the last pause began.
 	pausedAt time.Duration
+	// inherited has the healthy timers of the units that Step has not seen yet.
+	inherited map[string]timer
 
 	mover
 }
@@ -119,7 +121,8 @@ func (p *Planner) Step(now time.Duration, v View) (request *Request, changed boo
 	for n, name := range p.names {
 		s := known[name]
 		if u := v.Self.Units[name]; s == nil {
-			s = &unitState{Decision: Decision{Level: u.Level}, penalty: u.Penalty}
+			s = &unitState{Decision: Decision{Level: u.Level}, penalty: u.Penalty, healthy: p.inherited[name]}
+			delete(p.inherited, name)
 			if len(known) > 0 {
 				s.newUntil = now + newFor
 			}

@@ -24,6 +24,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/client"
@@ -74,6 +75,8 @@ type Operator struct {
 	log  *slog.Logger
 
 	writing sync.Mutex // serialises changes of the state
+	// requests counts the commands and orders that are being carried out.
+	requests atomic.Int32
 
 	mu     sync.Mutex // never held while blocking
 	node   string
@@ -110,6 +113,9 @@ func (o *Operator) Close() {
 	o.end()
 	<-o.done
 }
+
+// Busy reports whether a failover, a drill or a change of maintenance is in progress on this node.
+func (o *Operator) Busy() bool { return o.requests.Load() > 0 }
 
 // Now returns this node's current maintenance, if any, and the failovers that it is keeping.
 func (o *Operator) Now() (*status.Maintenance, []status.Hold) {
@@ -238,15 +244,15 @@ func (o *Operator) undrain(ctx context.Context, addresses []string) error {
 
 // Routes registers the API routes for failover, drills and maintenance.
 func (o *Operator) Routes(mux *http.ServeMux) {
-	serve(mux, "/v1/failover", host.ReadStrict, func(r *http.Request, want *client.Failover) (any, error) {
+	serve(o, mux, "/v1/failover", host.ReadStrict, func(r *http.Request, want *client.Failover) (any, error) {
 		want.By = host.Caller(r)
 		return o.failover(r.Context(), want)
 	})
-	serve(mux, "/v1/drill", host.ReadStrict, func(r *http.Request, want *client.Drill) (any, error) {
+	serve(o, mux, "/v1/drill", host.ReadStrict, func(r *http.Request, want *client.Drill) (any, error) {
 		want.By = host.Caller(r)
 		return o.drill(r.Context(), want)
 	})
-	serve(mux, "/v1/maintenance", host.ReadStrict, func(r *http.Request, want *client.Maintenance) (any, error) {
+	serve(o, mux, "/v1/maintenance", host.ReadStrict, func(r *http.Request, want *client.Maintenance) (any, error) {
 		want.By, want.Node = host.Caller(r), cmp.Or(want.Node, o.name())
 		if err := o.ping(r.Context(), want.Node); err != nil {
 			return nil, err
@@ -258,7 +264,7 @@ func (o *Operator) Routes(mux *http.ServeMux) {
 }
 
 // serve registers a POST route whose body is decoded by read.
-func serve[Q any](mux *http.ServeMux, path string, read func(http.ResponseWriter, *http.Request, any) bool, do func(*http.Request, *Q) (any, error)) {
+func serve[Q any](o *Operator, mux *http.ServeMux, path string, read func(http.ResponseWriter, *http.Request, any) bool, do func(*http.Request, *Q) (any, error)) {
 	mux.HandleFunc("POST "+path, func(w http.ResponseWriter, r *http.Request) {
 		q := new(Q)
 		if !read(w, r, q) {
@@ -270,6 +276,8 @@ func serve[Q any](mux *http.ServeMux, path string, read func(http.ResponseWriter
 			host.Refuse(w, http.StatusRequestTimeout, errors.New("the caller is no longer waiting, so nothing was done"))
 			return
 		}
+		o.requests.Add(1)
+		defer o.requests.Add(-1)
 		out, err := do(r, q)
 		if no, ok := errors.AsType[*failover.Refusal](err); ok {
 			host.Refuse(w, no.Status(), err)
@@ -291,20 +299,20 @@ func (o *Operator) ping(ctx context.Context, node string) error {
 // Orders registers the routes that nodes call on each other, and on themselves.
 func (o *Operator) Orders(mux *http.ServeMux) {
 	none := struct{}{}
-	order(mux, "/v1/node/keep", func(ctx context.Context, q *keepOrder) (any, error) { return none, o.keep(ctx, q) })
-	order(mux, "/v1/node/aside", func(ctx context.Context, q *asideOrder) (any, error) { return none, o.standAside(ctx, q) })
-	order(mux, "/v1/node/held", func(ctx context.Context, q *heldOrder) (any, error) { return o.held(ctx, q) })
-	order(mux, "/v1/node/resign", func(ctx context.Context, q *resignOrder) (any, error) { return o.resign(ctx, q) })
-	order(mux, "/v1/node/maintenance", func(ctx context.Context, q *client.Maintenance) (any, error) { return o.maintain(ctx, q) })
-	order(mux, "/v1/node/rehearse", func(ctx context.Context, q *rehearsal) (any, error) { return o.rehearse(ctx, q) })
-	order(mux, "/v1/node/fail", func(_ context.Context, q *breakdown) (any, error) { return none, o.breakDown(q) })
+	order(o, mux, "/v1/node/keep", func(ctx context.Context, q *keepOrder) (any, error) { return none, o.keep(ctx, q) })
+	order(o, mux, "/v1/node/aside", func(ctx context.Context, q *asideOrder) (any, error) { return none, o.standAside(ctx, q) })
+	order(o, mux, "/v1/node/held", func(ctx context.Context, q *heldOrder) (any, error) { return o.held(ctx, q) })
+	order(o, mux, "/v1/node/resign", func(ctx context.Context, q *resignOrder) (any, error) { return o.resign(ctx, q) })
+	order(o, mux, "/v1/node/maintenance", func(ctx context.Context, q *client.Maintenance) (any, error) { return o.maintain(ctx, q) })
+	order(o, mux, "/v1/node/rehearse", func(ctx context.Context, q *rehearsal) (any, error) { return o.rehearse(ctx, q) })
+	order(o, mux, "/v1/node/fail", func(_ context.Context, q *breakdown) (any, error) { return none, o.breakDown(q) })
 }
 
 const orderTime = 5 * time.Minute // longer than any order takes; most have their own timeout
 
 // order registers one such route. Its handler finishes even if the connection breaks.
-func order[Q any](mux *http.ServeMux, path string, do func(context.Context, *Q) (any, error)) {
-	serve(mux, path, host.ReadLenient, func(r *http.Request, q *Q) (any, error) {
+func order[Q any](o *Operator, mux *http.ServeMux, path string, do func(context.Context, *Q) (any, error)) {
+	serve(o, mux, path, host.ReadLenient, func(r *http.Request, q *Q) (any, error) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), orderTime)
 		defer cancel()
 		return do(ctx, q)

@@ -65,12 +65,12 @@ func claimRunDir(dir string) (claim, error) {
 		return claim{dir, -1}, err
 	}
 	c := claim{dir, fd}
-	return c, c.lock(unix.LOCK_SH)
+	return c, c.lock(unix.LOCK_SH, 2*time.Second)
 }
 
-// lock retries briefly, because Occupied holds an exclusive lock for an instant.
-func (c claim) lock(how int) (err error) {
-	for range 20 {
+// lock retries for a time, because Occupied holds an exclusive lock for an instant.
+func (c claim) lock(how int, limit time.Duration) (err error) {
+	for range limit / time.Millisecond {
 		if err = unix.Flock(c.fd, how|unix.LOCK_NB); err != unix.EWOULDBLOCK {
 			break
 		}
@@ -82,10 +82,10 @@ func (c claim) lock(how int) (err error) {
 // alone fails if another daemon uses the directory. This one would mistake its addresses for
 // leftovers.
 func (c claim) alone() error {
-	if errors.Is(c.lock(unix.LOCK_EX), unix.EWOULDBLOCK) {
+	if errors.Is(c.lock(unix.LOCK_EX, 20*time.Millisecond), unix.EWOULDBLOCK) {
 		return fmt.Errorf("%s is the run directory of another daemon; give this one its own --run-dir", c.dir)
 	}
-	_ = c.lock(unix.LOCK_SH) // downgrade the exclusive lock
+	_ = c.lock(unix.LOCK_SH, time.Second) // downgrade the exclusive lock
 	return nil
 }
 

@@ -196,7 +196,7 @@ func (m *Machine) compare(now time.Duration) {
 		return
 	}
 	if m.better.name != best.Name {
-		m.better.name, m.better.since = best.Name, now
+		m.better.name, m.better.since = best.Name, m.betterSince(now, best.Name)
 	}
 	if slices.ContainsFunc(m.addresses, func(s addressState) bool { return !s.place.Known || s.place.At != m.self }) {
 		return // only addresses that are here can be handed over

@@ -73,8 +73,9 @@ type Machine struct {
 	errSince time.Duration
 	losses   []loss
 
-	handover *handover
-	better   rival
+	handover  *handover
+	better    rival
+	inherited inheritedRival
 
 	out  []Action
 	next time.Duration
