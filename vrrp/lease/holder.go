@@ -409,7 +409,10 @@ func (v *voter) noteAnswer(now vrrp.Instant, b *batch, a *Answer) {
 		return
 	}
 	v.round, v.roundAt = a.Round, b.at
-	v.duration, v.tail = b.urgent, a.Tail
+	v.duration = b.urgent
+	if !b.shorten { // if that has failed, the next renewal is soon enough for another attempt
+		v.tail = a.Tail
+	}
 	if a.Session != 0 { // only a promise carries the consent
 		v.consent = a.Consent
 	}
