@@ -208,9 +208,7 @@ func (p *process) reconcile(o *preparedConfig) {
 	}
 	p.reportRenamed(renamed)
 	p.reportEndedGroups(groups)
-	for id := range transfers.gains { // an address that changes its interface is added before it is removed
-		p.apply(p.planner.Restore(plan.Lost, plan.ID(id)))
-	}
+	p.addTransfers(&transfers)
 	early := len(removed) == 0 && !slices.ContainsFunc(next, func(i *instance) bool { return i.continues })
 	if early {
 		p.gain(gained)

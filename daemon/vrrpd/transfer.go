@@ -7,6 +7,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/settings"
+	"github.com/keepmesh/keepmesh/netif"
 	"github.com/keepmesh/keepmesh/netif/plan"
 	"github.com/keepmesh/keepmesh/vrrp"
 	"github.com/keepmesh/keepmesh/vrrp/speaker"
@@ -143,6 +144,25 @@ func (p *process) contested(o *preparedConfig, givers map[onLAN]*instance) map[s
 		}
 	}
 	return out
+}
+
+// activationTime is how long the kernel gets to activate a new IPv6 address.
+const activationTime = 2 * time.Millisecond
+
+// addTransfers adds the addresses that change their interface, before they are removed from the
+// previous one.
+func (p *process) addTransfers(t *transfers) {
+	six := false
+	for id := range t.gains {
+		c := p.planner.Restore(plan.Lost, plan.ID(id))
+		six = six || slices.ContainsFunc(c.Add, func(a netif.Address) bool { return a.Prefix.Addr().Is6() })
+		p.apply(c)
+	}
+	if six {
+		// Even without duplicate address detection, a kernel worker activates an IPv6 address. It needs
+		// the RTNL lock, which the rest of the reload may hold for tens of milliseconds.
+		time.Sleep(activationTime)
+	}
 }
 
 // guardTransfers moves the transferred addresses to the gate's deadlines of their new instances.

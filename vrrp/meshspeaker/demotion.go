@@ -16,11 +16,10 @@ import (
 //	resignation   ──▶ release the addresses ──▶ scripts start ──▶ return the lease
 
 const (
-	// demotionTimeout is how long a lease is kept for scripts that have not started.
-	demotionTimeout = 10 * time.Millisecond
-	// removalTimeout replaces it for an instance that a reload removes. The control process applies
-	// the new configuration before it runs those scripts.
-	removalTimeout = 100 * time.Millisecond
+	// demotionTimeout is how long a lease is kept for scripts that have not started. They start one
+	// after another and without real-time priority, so on a busy host those of a few instances need
+	// tens of milliseconds.
+	demotionTimeout = 100 * time.Millisecond
 	// demotionPoll is how often the host is asked whether they have.
 	demotionPoll = 200 * time.Microsecond
 )
@@ -130,9 +129,9 @@ func (l *leases) awaitReturns() {
 }
 
 // awaitRemovedScripts blocks until the scripts of the masters that the running reload has removed
-// have started, for removalTimeout at most. No lease is returned meanwhile.
+// have started, for demotionTimeout at most. No lease is returned meanwhile.
 func (s *Speaker) awaitRemovedScripts() {
-	end := s.loop.Now().Add(removalTimeout)
+	end := s.loop.Now().Add(demotionTimeout)
 	for _, id := range s.plan.Removed {
 		g := s.lookup(id).leaseGroup
 		if g == nil || !g.demotes || g.passedOn || !g.returning() && !g.holds() {

@@ -26,6 +26,9 @@ func (n *Notifier) keepRetired(next map[Object]Hooks) map[Object]Hooks {
 // may be promoted next.
 func (n *Notifier) removed(s *sequence, t *Transition) {
 	hooks, wasPromoted := n.hooks[s.object], s.promoted() || s.change.State == "" && t.From == Master
+	if t.Successor == s.object && !hooks.TellDeleted {
+		return // it stays MASTER under its name, and FAULT would make a script stop the service
+	}
 	var scripts []invocation
 	if wasPromoted && hooks.Leased && t.Successor != s.object {
 		c, successor := t.Change, n.hooks[t.Successor]
