@@ -1,7 +1,6 @@
 package netif
 
 import (
-	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -82,75 +81,98 @@ type HopProbe struct {
 	Timeout time.Duration // how long to wait for the hops
 }
 
-// heldWait is how much longer than the hops another holder may take to reply.
-const heldWait = 5 * time.Millisecond
+// heldWait is how long another holder may take to reply.
+const heldWait = 10 * time.Millisecond
 
 // Run sends the probes, and returns the hops that have replied. They include Held if another host
 // has that address too.
-func (q *HopProbe) Run() (replied map[Hop]bool, err error) {
-	probers := map[string]*Prober{}
-	defer func() {
-		for _, p := range probers {
-			go p.Close() // closing a packet socket is slow
-		}
-	}()
+func (q *HopProbe) Run() (map[Hop]bool, error) {
+	r := hopRound{probers: map[string]*Prober{}, replies: map[Hop]map[MAC]bool{}}
+	defer r.close()
 	networks := map[string]netip.Prefix{}
-	for _, h := range append(slices.Clone(q.Hops), q.Held) {
-		if h == (Hop{}) {
-			continue
-		}
-		if probers[h.Dev] == nil {
-			p, err := NewProber(h.Dev, h.Addr.Is6())
-			if err != nil {
-				return nil, err
-			}
-			probers[h.Dev], networks[h.Dev] = p, networkOf(h.Dev, q.Own)
+	for _, h := range q.Hops {
+		if _, known := networks[h.Dev]; !known {
+			networks[h.Dev] = networkOf(h.Dev, q.Own)
 		}
 		var source netip.Addr
-		if h != q.Held && networks[h.Dev].Contains(h.Addr) {
+		if networks[h.Dev].Contains(h.Addr) {
 			source = q.Own
 		}
-		if err := probers[h.Dev].ProbeFrom(source, h.Addr); err != nil {
+		if err := r.send(source, h); err != nil {
 			return nil, err
 		}
 	}
-	return q.collect(probers)
-}
-
-func (q *HopProbe) collect(probers map[string]*Prober) (map[Hop]bool, error) {
-	replied, holders := map[Hop]bool{}, map[MAC]bool{}
-	drain := func() (err error) {
-		for dev, p := range probers {
-			err = errors.Join(err, p.Drain(func(s Seen) {
-				switch h := (Hop{dev, s.Sender}); {
-				case !s.IsReply || !s.ToMe:
-				case h == q.Held:
-					holders[s.MAC] = true
-				default:
-					replied[h] = true
-				}
-			}))
-		}
-		return err
+	if err := r.await(q.Hops, q.Timeout); err != nil {
+		return nil, err
 	}
-	poll := func(wait time.Duration, done func() bool) error {
-		for end := time.Now().Add(wait); !done() && time.Now().Before(end); {
-			time.Sleep(time.Millisecond / 2)
-			if err := drain(); err != nil {
-				return err
-			}
-		}
-		return nil
+	// The LAN may have come back just now, so later replies of hops must not count, and an earlier
+	// probe for Held could have been lost.
+	replied := map[Hop]bool{}
+	for _, h := range q.Hops {
+		replied[h] = r.replies[h] != nil
 	}
-	err := poll(q.Timeout, func() bool { return !slices.ContainsFunc(q.Hops, func(h Hop) bool { return !replied[h] }) })
-	if err == nil && q.Held != (Hop{}) {
-		err = poll(heldWait, func() bool { return false })
+	if q.Held == (Hop{}) {
+		return replied, nil
 	}
-	if err == nil && len(holders) > 0 {
+	if err := r.send(netip.Addr{}, q.Held); err != nil {
+		return nil, err
+	}
+	err := r.await(nil, heldWait)
+	if holders := r.replies[q.Held]; err == nil && holders != nil {
 		err = dropOwn(holders)
 		replied[q.Held] = len(holders) > 0
 	}
 	return replied, err
+}
+
+// hopRound has the sockets and the replies of one HopProbe.
+type hopRound struct {
+	probers map[string]*Prober // by interface
+	replies map[Hop]map[MAC]bool
+}
+
+func (r *hopRound) close() {
+	for _, p := range r.probers {
+		go p.Close() // closing a packet socket is slow
+	}
+}
+
+func (r *hopRound) send(source netip.Addr, to Hop) error {
+	if r.probers[to.Dev] == nil {
+		p, err := NewProber(to.Dev, to.Addr.Is6())
+		if err != nil {
+			return err
+		}
+		r.probers[to.Dev] = p
+	}
+	return r.probers[to.Dev].ProbeFrom(source, to.Addr)
+}
+
+// await collects replies until the timeout, or until all of the hops have replied if any are given.
+func (r *hopRound) await(hops []Hop, timeout time.Duration) error {
+	silent := func(h Hop) bool { return r.replies[h] == nil }
+	for end, last := time.Now().Add(timeout), len(r.probers) == 0; !last; {
+		time.Sleep(time.Millisecond / 2)
+		last = time.Now().After(end)
+		for dev, p := range r.probers {
+			if err := p.Drain(func(s Seen) { r.note(dev, s) }); err != nil {
+				return err
+			}
+		}
+		last = last || len(hops) > 0 && !slices.ContainsFunc(hops, silent)
+	}
+	return nil
+}
+
+func (r *hopRound) note(dev string, s Seen) {
+	if !s.IsReply || !s.ToMe {
+		return
+	}
+	h := Hop{dev, s.Sender}
+	if r.replies[h] == nil {
+		r.replies[h] = map[MAC]bool{}
+	}
+	r.replies[h][s.MAC] = true
 }
 
 // dropOwn removes the MAC addresses of this host, which replies through a second card on the LAN. It
