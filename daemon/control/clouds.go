@@ -4,71 +4,115 @@ import (
 	"context"
 
 	"github.com/keepmesh/keepmesh/daemon/control/cloud"
+	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/handover"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 )
 
-func (p *process) prepareClouds(o *offer) error {
-	for _, c := range o.cfg.Clouds {
+// cloudService has cloud providers move addresses.
+type cloudService struct {
+	*cloud.Service
+	p        *process
+	operator *operatorService // set before the process runs
+}
+
+func newClouds(p *process) *cloudService {
+	s := &cloudService{p: p}
+	s.Service = cloud.New(hostAdapter{p}, cloud.Settings{
+		Log: p.log, Last: p.snapshots.Last, Prolong: p.freshSnapshot, Scripts: p.exec, Overlap: s.overlap,
+		Maintained: func() bool { return s.operator.inMaintenance() },
+	})
+	p.overrides.set(host.Cloud, s.Overrides())
+	return s
+}
+
+func (s *cloudService) service() host.Service {
+	return host.Service{
+		Name: "clouds", HandOver: s.handOver, Busy: host.BusyWith("a cloud provider is moving an address", s.Busy),
+		Prepare: s.prepare, Quiesce: s.Close, StateChanged: s.stateChanged, FromGuardian: s.fromGuardian,
+		Report: func(n *status.Node) { s.addReports(n.Instances) }, NodeRoutes: s.Orders,
+	}
+}
+
+func (s *cloudService) handOver(left *host.Bequest) error {
+	left.State.Clouds = xslices.Map(s.Waiting(), func(w cloud.Waiting) handover.CloudDelay { return handover.CloudDelay(w) })
+	return nil
+}
+
+func (s *cloudService) stateChanged(state *ipc.State) {
+	switch {
+	case state.RxLowerPri:
+		s.Challenged(state.Name)
+	case host.IsTransition(state):
+		s.Changed(state)
+		if s.Moves(state.Name) {
+			s.p.requestSnapshot() // so that the cloud provider learns of it at once
+		}
+	}
+}
+
+func (s *cloudService) fromGuardian(m *ipc.Message) {
+	if m.Leave != nil {
+		go s.leave(m.Leave)
+	}
+}
+
+func (s *cloudService) prepare(o *host.Offer) (apply func(), err error) {
+	var all []cloud.Instance
+	for _, c := range o.Config.Clouds {
 		i := cloud.Instance{Cloud: c}
 		if c.Program != nil {
 			var err error
-			if i.Command, err = o.resolve(c.Program, p.log); err != nil {
-				p.log.Error("cannot run the cloud provider's program, so addresses will not be moved", "instance", c.Instance, "err", err)
+			if i.Command, err = o.Resolve(c.Program); err != nil {
+				s.p.log.Error("cannot run the cloud provider's program, so addresses will not be moved", "instance", c.Instance, "err", err)
 			}
 		}
-		o.clouds = append(o.clouds, i)
+		all = append(all, i)
 	}
-	return nil
-}
-
-func (p *process) applyClouds(o *offer) {
-	p.clouds.Apply(p.node(), o.clouds)
-	p.clouds.Inherit(xslices.Map(p.inherited.Clouds, func(d handover.CloudDelay) cloud.Waiting { return cloud.Waiting(d) }))
-}
-
-func (p *process) handOverClouds(left *bequest) error {
-	left.Clouds = xslices.Map(p.clouds.Waiting(), func(w cloud.Waiting) handover.CloudDelay { return handover.CloudDelay(w) })
-	return nil
+	return func() {
+		s.Apply(s.p.node(), all)
+		s.Inherit(xslices.Map(o.Inherited.State.Clouds, func(d handover.CloudDelay) cloud.Waiting { return cloud.Waiting(d) }))
+	}, nil
 }
 
 // overlap passes a request to the vrrp process, and returns when that has read it.
-func (p *process) overlap(ctx context.Context, o *ipc.Overlap) error {
-	sent, err := await(ctx, p, func(done chan<- bool) { done <- p.sendVRRP(&ipc.Message{Overlap: o}) })
+func (s *cloudService) overlap(ctx context.Context, o *ipc.Overlap) error {
+	sent, err := await(ctx, s.p, func(done chan<- bool) { done <- s.p.sendVRRP(&ipc.Message{Overlap: o}) })
 	if err != nil {
 		return err
 	}
 	if !sent {
 		return errVRRPBusy
 	}
-	_, err = p.freshSnapshot(ctx)
+	_, err = s.p.freshSnapshot(ctx)
 	return err
 }
 
-// handleLeave hands addresses over before the daemon stops, or before a reload removes their
+// leave hands addresses over before the daemon stops, or before a reload removes their
 // instances.
-func (p *process) handleLeave(request *ipc.Leave) {
-	ctx, cancel := context.WithTimeout(p.ctx, request.Within)
+func (s *cloudService) leave(request *ipc.Leave) {
+	ctx, cancel := context.WithTimeout(s.p.ctx, request.Within)
 	defer cancel()
-	give := p.operator.Leave
+	give := s.operator.Leave
 	if len(request.Instances) > 0 {
-		give = func(ctx context.Context) error { return p.clouds.Give(ctx, request.Instances, "") }
+		give = func(ctx context.Context) error { return s.Give(ctx, request.Instances, "") }
 	}
 	if err := give(ctx); err != nil {
-		p.log.Warn("releasing addresses before their cloud provider has moved them", "err", err)
+		s.p.log.Warn("releasing addresses before their cloud provider has moved them", "err", err)
 	}
 	select {
-	case p.jobs <- func() { p.sendGuardian(&ipc.Message{Left: &ipc.Left{Gen: request.Gen}}) }:
-	case <-p.ctx.Done():
+	case s.p.jobs <- func() { s.p.sendGuardian(&ipc.Message{Left: &ipc.Left{Gen: request.Gen}}) }:
+	case <-s.p.ctx.Done():
 	}
 }
 
-// addCloudReports adds where the providers have the addresses. For such addresses only the provider
+// addReports adds where the providers have the addresses. For such addresses only the provider
 // can confirm a takeover; ARP says nothing.
-func (p *process) addCloudReports(all []ipc.InstanceStatus) {
+func (s *cloudService) addReports(all []ipc.InstanceStatus) {
 	for i := range xslices.Refs(all) {
-		i.Cloud = p.clouds.Report(i.Name)
+		i.Cloud = s.Report(i.Name)
 		if i.Cloud == nil || !i.IsMaster() {
 			continue
 		}

@@ -47,7 +47,11 @@ func changedWithin(reports []status.Node, d time.Duration) bool {
 func (p *process) collectStatus(ctx context.Context) (in status.Input) {
 	var all sync.WaitGroup
 	all.Go(func() { in.Self = p.nodeStatusWithin(ctx, slowReplyTimeout) })
-	all.Go(func() { in.VirtualServers = p.lvsStatus(ctx).VirtualServers })
+	for s := range xslices.Refs(p.services) {
+		if s.Collect != nil {
+			all.Go(func() { s.Collect(ctx, &in) })
+		}
+	}
 	if m := p.mesh(); m != nil {
 		all.Go(func() { in.Members, in.Others = m.peers.Reports(ctx, true) })
 		all.Go(func() { in.ClosedFor = m.peers.ClosedFor(ctx) })
@@ -74,9 +78,10 @@ func (p *process) collectStatus(ctx context.Context) (in status.Input) {
 		in.Absent = absentMembers(&in, voting.Servers, m.Raft().State())
 		in.Push = runningPush(m.Raft())
 	}
-	if m := p.mesh(); in.Deserted() && (m == nil || !m.IsSoleSurvivor()) {
-		snap := p.snapshots.Latest()
-		in.Deaf = p.isolation.CutOffInterfaces(ctx, &snap)
+	for s := range xslices.Refs(p.services) {
+		if s.Diagnose != nil {
+			s.Diagnose(ctx, &in)
+		}
 	}
 	in.Now = time.Now()
 	return in

@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/keepmesh/keepmesh/daemon/control/notify"
+	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/vrrp/meshspeaker"
@@ -17,6 +17,16 @@ type orphans struct {
 	at        time.Time
 }
 
+// crashService resigns for a vrrp process that has died.
+type crashService struct {
+	p       *process
+	orphans orphans
+}
+
+func (s *crashService) service() host.Service {
+	return host.Service{Name: "resignation after a crash", HandOver: host.Rebuilt, VRRPCrashed: s.resignForCrashed, VRRPReady: s.resignOrphansOnLAN}
+}
+
 // orphanTimeout is how long resigning for them is useful. After that, the backups have taken over
 // by their timers.
 const orphanTimeout = 3 * time.Second
@@ -24,26 +34,26 @@ const orphanTimeout = 3 * time.Second
 // resignOrphansOnLAN asks the new vrrp process to send priority 0 for the orphans, for routers that
 // are not members. A process that has just started has no configuration yet, so it is asked again
 // when it has.
-func (p *process) resignOrphansOnLAN(configured bool) {
-	if len(p.orphans.instances) > 0 && time.Since(p.orphans.at) < orphanTimeout {
-		p.sendVRRP(&ipc.Message{Farewell: &ipc.Farewell{Instances: p.orphans.instances}})
+func (s *crashService) resignOrphansOnLAN(_ uint64, isNew bool) {
+	if len(s.orphans.instances) > 0 && time.Since(s.orphans.at) < orphanTimeout {
+		s.p.sendVRRP(&ipc.Message{Farewell: &ipc.Farewell{Instances: s.orphans.instances}})
 	}
-	if configured {
-		p.orphans = orphans{}
+	if !isNew {
+		s.orphans = orphans{}
 	}
 }
 
 // resignForCrashed resigns on the peer link for a vrrp process that has died, so that a successor
 // takes over at once instead of waiting for VRRP's timer.
-func (p *process) resignForCrashed() {
-	p.orphans = orphans{at: time.Now()}
-	for object, state := range p.notified {
-		if object.Kind == ipc.Instance && state == notify.Master {
-			p.orphans.instances = append(p.orphans.instances, object.Name)
+func (s *crashService) resignForCrashed() {
+	s.orphans = orphans{at: time.Now()}
+	for key, state := range s.p.states {
+		if key.kind == ipc.Instance && state == ipc.Master {
+			s.orphans.instances = append(s.orphans.instances, key.name)
 		}
 	}
-	snap := p.snapshots.Latest()
-	m := p.mesh()
+	snap := s.p.snapshots.Latest()
+	m := s.p.mesh()
 	held := heldBy(&snap)
 	if m == nil || m.PeerLink() == nil || len(held) == 0 {
 		return
@@ -57,7 +67,7 @@ func (p *process) resignForCrashed() {
 		err = sendAll(w.Binds, datagrams)
 	}
 	if err != nil {
-		p.log.Warn("cannot resign for the crashed vrrp process, so the backups wait for their timers", "err", err)
+		s.p.log.Warn("cannot resign for the crashed vrrp process, so the backups wait for their timers", "err", err)
 	}
 }
 

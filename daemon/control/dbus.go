@@ -5,36 +5,59 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/control/dbus"
+	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/daemon/settings"
 )
 
 // dbusStopTimeout bounds sending the last signals on the bus.
 const dbusStopTimeout = 300 * time.Millisecond
 
-// applyDBus starts, restarts or stops the D-Bus service. If only the instances have changed, it
+// dbusService serves keepalived's D-Bus interface.
+type dbusService struct {
+	p        *process
+	dumps    *dumpService
+	bus      *dbus.Service // nil without enable_dbus
+	settings settings.DBus
+}
+
+func (s *dbusService) service() host.Service {
+	return host.Service{
+		Name: "D-Bus", HandOver: host.Rebuilt, Apply: s.apply, Stop: func() { s.bus.Stop(dbusStopTimeout) },
+		StateChanged: host.OnTransition(s.transition),
+	}
+}
+
+func (s *dbusService) transition(state *ipc.State) {
+	if state.Kind == ipc.Instance && !state.Deleted {
+		s.bus.Changed(state.Name, state.To)
+	}
+}
+
+// apply starts, restarts or stops the D-Bus service. If only the instances have changed, it
 // keeps running.
-func (p *process) applyDBus(*offer) {
-	was, now := p.dbusSettings, p.cfg.DBus
-	p.dbusSettings = now
+func (s *dbusService) apply(*host.Offer) {
+	was, now := s.settings, s.p.cfg.DBus
+	s.settings = now
 	same := now
 	same.Routers = was.Routers
-	if p.dbus != nil && reflect.DeepEqual(same, was) {
-		p.dbus.Configure(now.Routers)
+	if s.bus != nil && reflect.DeepEqual(same, was) {
+		s.bus.Configure(now.Routers)
 		return
 	}
-	p.dbus.Stop(dbusStopTimeout)
-	p.dbus = nil
+	s.bus.Stop(dbusStopTimeout)
+	s.bus = nil
 	if !now.On {
 		return
 	}
 	dump := func(kind ipc.DumpKind, clear bool) func() {
-		return func() { p.writeDump(&ipc.Dump{Kind: kind, Clear: clear}) }
+		return func() { s.dumps.write(&ipc.Dump{Kind: kind, Clear: clear}) }
 	}
-	p.dbus = dbus.Start(now, dbus.Actions{
+	s.bus = dbus.Start(now, dbus.Actions{
 		PrintData: dump(ipc.DumpData, false), PrintStats: dump(ipc.DumpStats, false), PrintStatsClear: dump(ipc.DumpStats, true),
-		Reload: func() { p.jobs <- func() { p.requestReload(0) } },
+		Reload: func() { s.p.jobs <- func() { s.p.requestReload(0) } },
 		SendGarp: func(name string) {
-			p.jobs <- func() { p.sendVRRP(&ipc.Message{Announce: &ipc.Announce{Instance: name}}) }
+			s.p.jobs <- func() { s.p.sendVRRP(&ipc.Message{Announce: &ipc.Announce{Instance: name}}) }
 		},
-	}, p.log)
+	}, s.p.log)
 }

@@ -18,11 +18,11 @@ const maxDefects = 10
 
 // defect logs an error that keeps part of the offered configuration from running, and keeps it for
 // status.
-func (o *offer) defect(log *slog.Logger, message string, args ...any) {
-	log.Error(message, append(args, logalarm.Tracked())...)
+func (o *offer) defect(message string, args ...any) {
+	o.Log.Error(message, append(args, logalarm.Tracked())...)
 	r := slog.NewRecord(time.Time{}, slog.LevelError, message, 0)
 	r.Add(args...)
-	o.cfg.Defects = append(o.cfg.Defects, settings.Defect{Text: alarms.RecordText(&r)})
+	o.Config.Defects = append(o.Config.Defects, settings.Defect{Text: alarms.RecordText(&r)})
 }
 
 // defectAlarms returns a warning for each part of the current configuration that does not run.

@@ -17,8 +17,8 @@ import (
 )
 
 // serveDrain serves both drain and undrain.
-func (p *process) serveDrain(w http.ResponseWriter, r *http.Request, do func(real, virtual string) ([]balance.Drained, error)) {
-	if p.lvs() == nil {
+func (s *lvsService) serveDrain(w http.ResponseWriter, r *http.Request, do func(real, virtual string) ([]balance.Drained, error)) {
+	if s.current() == nil {
 		host.Refuse(w, http.StatusConflict, fmt.Errorf("no virtual_server is configured on this node"))
 		return
 	}
@@ -32,18 +32,18 @@ func (p *process) serveDrain(w http.ResponseWriter, r *http.Request, do func(rea
 		host.Refuse(w, http.StatusBadRequest, err)
 		return
 	}
-	out := p.drainResponse(r.Context(), list)
-	if err := p.shareDrains(r.Context()); err != nil {
+	out := s.drainResponse(r.Context(), list)
+	if err := s.shareDrains(r.Context()); err != nil {
 		out.Alone = err.Error()
 	}
 	host.Reply(w, out)
 }
 
-func (p *process) drainResponse(ctx context.Context, list []balance.Drained) client.Drained {
+func (s *lvsService) drainResponse(ctx context.Context, list []balance.Drained) client.Drained {
 	ctx, cancel := context.WithTimeout(ctx, lvsQueryTimeout)
 	defer cancel()
 	connections := map[[2]string]*status.Connections{}
-	for _, v := range p.lvsStatus(ctx).VirtualServers {
+	for _, v := range s.status(ctx).VirtualServers {
 		for _, r := range v.RealServers {
 			connections[[2]string{v.Name, r.Name}] = r.Connections
 		}
@@ -56,12 +56,14 @@ func (p *process) drainResponse(ctx context.Context, list []balance.Drained) cli
 }
 
 // realServers lets maintenance drain real servers.
-type realServers struct{ p *process }
+type realServers struct{ lvs *lvsService }
 
-func (r realServers) Has(address string) bool { return r.p.lvs() != nil && r.p.lvs().Has(address) }
+func (r realServers) Has(address string) bool {
+	return r.lvs.current() != nil && r.lvs.current().Has(address)
+}
 
 func (r realServers) Drain(ctx context.Context, addresses []string, limit time.Duration) error {
-	b := r.p.lvs()
+	b := r.lvs.current()
 	if b == nil {
 		return errors.New("this node no longer has a virtual_server")
 	}
@@ -75,7 +77,7 @@ func (r realServers) Drain(ctx context.Context, addresses []string, limit time.D
 }
 
 func (r realServers) Undrain(ctx context.Context, addresses []string) error {
-	b := r.p.lvs()
+	b := r.lvs.current()
 	if b == nil {
 		return nil
 	}
@@ -89,8 +91,8 @@ func (r realServers) Undrain(ctx context.Context, addresses []string) error {
 }
 
 func (r realServers) share(ctx context.Context) {
-	if err := r.p.shareDrains(ctx); err != nil {
-		r.p.log.Warn("the drains of this node's real servers are not shared with the cluster yet", "err", err)
+	if err := r.lvs.shareDrains(ctx); err != nil {
+		r.lvs.p.log.Warn("the drains of this node's real servers are not shared with the cluster yet", "err", err)
 	}
 }
 
@@ -99,16 +101,16 @@ const drainsKey = "lvs/drains"
 
 // shareDrains writes this node's drains to the store, so that the other nodes apply them too. If
 // that fails, retryDrains does it later.
-func (p *process) shareDrains(ctx context.Context) error {
-	p.drainsMu.Lock()
-	defer p.drainsMu.Unlock()
-	m := p.mesh()
+func (s *lvsService) shareDrains(ctx context.Context) error {
+	s.drainsMu.Lock()
+	defer s.drainsMu.Unlock()
+	m := s.p.mesh()
 	if m == nil {
-		if name, _ := p.cluster.Off(); name == "" {
-			p.lvs().Shared(math.MaxInt)
+		if name, _ := s.p.cluster.Off(); name == "" {
+			s.current().Shared(math.MaxInt)
 			return nil
 		}
-		return fmt.Errorf("cannot update the other nodes: %w; %s", p.cluster.Unavailable(), retryNote)
+		return fmt.Errorf("cannot update the other nodes: %w; %s", s.p.cluster.Unavailable(), retryNote)
 	}
 	if !m.Raft().Status().Quorum {
 		return errors.New("cannot update the other nodes: " + m.NoLeaderReason() + "; " + retryNote)
@@ -117,10 +119,10 @@ func (p *process) shareDrains(ctx context.Context) error {
 	defer cancel()
 	for {
 		before, _ := m.Raft().Get(drainsKey)
-		next, changes := p.lvs().Drains(before.Data)
+		next, changes := s.current().Drains(before.Data)
 		_, err := m.Raft().CompareAndSwap(ctx, drainsKey, before.Revision, next)
 		if err == nil {
-			p.lvs().Shared(changes)
+			s.current().Shared(changes)
 			return nil
 		}
 		if !errors.Is(err, consensus.ErrConflict) || ctx.Err() != nil { // a conflict means that another node wrote at the same time
@@ -140,12 +142,12 @@ const replicationDelay = 20 * time.Millisecond
 const retryNote = "they will be updated as soon as possible"
 
 // retryDrains shares the drains that shareDrains could not.
-func (p *process) retryDrains(m *meshSession) {
-	b := p.lvs()
+func (s *lvsService) retryDrains(m *meshSession) {
+	b := s.current()
 	if b == nil || !m.Raft().Status().Quorum || !b.Unshared() {
 		return
 	}
-	if err := p.shareDrains(context.Background()); err != nil {
-		p.log.Debug("cannot share which servers are drained yet", "err", err)
+	if err := s.shareDrains(context.Background()); err != nil {
+		s.p.log.Debug("cannot share which servers are drained yet", "err", err)
 	}
 }

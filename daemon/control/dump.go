@@ -7,8 +7,10 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
+	"sync"
 
 	"github.com/keepmesh/keepmesh/daemon/control/dump"
+	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/control/lan"
 	"github.com/keepmesh/keepmesh/daemon/control/track"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
@@ -17,16 +19,34 @@ import (
 	"github.com/keepmesh/keepmesh/internal/fsguard"
 )
 
-// writeDump writes one of keepalived's dump files from a fresh snapshot, and returns when it is
+// dumpService writes keepalived's dump files, and the copies for config_save_dir (savedir.go).
+type dumpService struct {
+	p        *process
+	trackers *trackerService
+	lvs      *lvsService
+	mu       sync.Mutex // serialises writing dumps
+}
+
+func (s *dumpService) service() host.Service {
+	return host.Service{Name: "dumps", HandOver: host.Stateless, Prepare: s.prepareSaving, FromGuardian: s.fromGuardian}
+}
+
+func (s *dumpService) fromGuardian(m *ipc.Message) {
+	if m.Dump != nil {
+		go s.write(m.Dump)
+	}
+}
+
+// write writes one of keepalived's dump files from a fresh snapshot, and returns when it is
 // done. The loop must not call it.
-func (p *process) writeDump(wanted *ipc.Dump) {
-	n := p.nodeStatus(context.Background())
-	snap := p.snapshots.Latest()
-	write, _ := await(p.ctx, p, func(prepared chan<- func()) {
+func (s *dumpService) write(wanted *ipc.Dump) {
+	n := s.p.nodeStatus(context.Background())
+	snap := s.p.snapshots.Latest()
+	write, _ := await(s.p.ctx, s.p, func(prepared chan<- func()) {
 		if n.VRRPSilent {
-			p.log.Warn("the vrrp process does not reply, dumping its last report", "as_of", n.AsOf)
+			s.p.log.Warn("the vrrp process does not reply, dumping its last report", "as_of", n.AsOf)
 		}
-		prepared <- p.prepareDump(wanted, &snap)
+		prepared <- s.prepareDump(wanted, &snap)
 	})
 	if write != nil {
 		write()
@@ -34,27 +54,27 @@ func (p *process) writeDump(wanted *ipc.Dump) {
 }
 
 // prepareDump runs on the loop. It returns the part that accesses files, which must not.
-func (p *process) prepareDump(wanted *ipc.Dump, snap *ipc.Snapshot) (write func()) {
-	kind, env, model := wanted.Kind, p.dumpEnv(), p.parsed.get()
-	if p.cfg.MaskedDumps && model != nil {
+func (s *dumpService) prepareDump(wanted *ipc.Dump, snap *ipc.Snapshot) (write func()) {
+	kind, env, model := wanted.Kind, s.env(), s.p.parsed.get()
+	if s.p.cfg.MaskedDumps && model != nil {
 		model = dump.Masked(model)
 	}
 	if wanted.Clear {
-		p.sendVRRP(&ipc.Message{SnapshotRequest: &ipc.SnapshotRequest{Seq: p.snapshots.NextSeq(), Clear: true}})
+		s.p.sendVRRP(&ipc.Message{SnapshotRequest: &ipc.SnapshotRequest{Seq: s.p.snapshots.NextSeq(), Clear: true}})
 	}
 	var servers []dump.Server
-	checks := kind == ipc.DumpData && p.lvs() != nil && !p.cfg.LVS.Off
+	checks := kind == ipc.DumpData && s.lvs.current() != nil && !s.p.cfg.LVS.Off
 	if checks {
-		servers = p.lvs().Dump()
+		servers = s.lvs.current().Dump()
 	}
 	wrote := func(kind any, err error) {
 		if err != nil {
-			p.log.Error("cannot write a dump", "kind", kind, "err", err)
+			s.p.log.Error("cannot write a dump", "kind", kind, "err", err)
 		}
 	}
 	return func() {
-		p.dumpMu.Lock()
-		defer p.dumpMu.Unlock()
+		s.mu.Lock()
+		defer s.mu.Unlock()
 		wrote(kind, dump.Write(kind, "", "", model, snap, env))
 		if kind == ipc.DumpData {
 			wrote("parent", dump.WriteParent("", model, env))
@@ -65,40 +85,40 @@ func (p *process) prepareDump(wanted *ipc.Dump, snap *ipc.Snapshot) (write func(
 	}
 }
 
-// dumpEnv collects the facts about this host that dumps and SNMP show.
-func (p *process) dumpEnv() dump.Env {
+// env collects the facts about this host that dumps and SNMP show.
+func (s *dumpService) env() dump.Env {
 	env := dump.Env{User: lookupIDs, Executable: executable}
-	if p.files != nil {
+	if s.trackers.files != nil {
 		values := map[string]int64{}
-		for _, f := range p.files.States() {
+		for _, f := range s.trackers.files.States() {
 			values[f.ID] = int64(f.Value)
 		}
 		env.FileValue = func(name string) int64 { return values[translate.FileTracker(name)] }
 	}
-	if p.procs != nil {
+	if s.trackers.procs != nil {
 		states := map[string]track.ProcessState{}
-		for _, s := range p.procs.States() {
-			states[s.ID] = s
+		for _, state := range s.trackers.procs.States() {
+			states[state.ID] = state
 		}
 		env.Process = func(name string) (int, bool) {
-			s := states[translate.ProcessTracker(name)]
-			return s.Count, s.Changing
+			state := states[translate.ProcessTracker(name)]
+			return state.Count, state.Changing
 		}
 	}
 	env.Hostname, _ = os.Hostname()
 	if u, err := user.Current(); err == nil {
 		env.Username = u.Username
 	}
-	c := p.parsed.get()
+	c := s.p.parsed.get()
 	on, err := translate.ThisMachine(c, nil)
 	if err != nil {
-		p.log.Warn("the dump may show wrong names for virtual interfaces", "err", err)
+		s.p.log.Warn("the dump may show wrong names for virtual interfaces", "err", err)
 	}
-	virtual, carrier := translate.Carriers(c, p.cfg.Mesh, on)
+	virtual, carrier := translate.Carriers(c, s.p.cfg.Mesh, on)
 	env.Carrier = carrier
 	links, err := net.Interfaces()
 	if err != nil {
-		p.log.Warn("cannot list the interfaces for a dump", "err", err)
+		s.p.log.Warn("cannot list the interfaces for a dump", "err", err)
 	}
 	for _, l := range links {
 		x := dump.Interface{Name: l.Name, Index: l.Index, MAC: l.HardwareAddr, Flags: l.Flags, MTU: l.MTU}

@@ -1,9 +1,11 @@
 package control
 
 import (
+	"os"
 	"slices"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/netif"
 )
@@ -14,20 +16,38 @@ const (
 	gateRepeatChecks  = 10          // a lasting fault is sent again after this many checks
 )
 
-// watchGate tells the vrrp process when another program removes its gate from the kernel or
+// gateService is the watchdog of the gate.
+type gateService struct {
+	p      *process
+	places chan netif.GatePlaces // what is to be watched
+}
+
+func newGate(p *process) *gateService { return &gateService{p, make(chan netif.GatePlaces, 1)} }
+
+func (s *gateService) service() host.Service {
+	return host.Service{Name: "gate watchdog", HandOver: host.Rebuilt, Run: s.watch, FromVRRP: s.fromVRRP}
+}
+
+func (s *gateService) fromVRRP(m *ipc.Message, _ *os.File) {
+	if m.Gate != nil {
+		replaceValue(s.places, m.Gate.GatePlaces)
+	}
+}
+
+// watch tells the vrrp process when another program removes its gate from the kernel or
 // attaches in front of it.
-func (p *process) watchGate() {
+func (s *gateService) watch() {
 	var w netif.GateWatch
 	var last []netif.GateFault
-	places, checks, lastError := <-p.gatePlaces, 0, ""
+	places, checks, lastError := <-s.places, 0, ""
 	next := time.NewTimer(gateCheckInterval)
 	for {
 		if len(places.On) == 0 {
-			places, last = <-p.gatePlaces, nil
+			places, last = <-s.places, nil
 			next.Reset(gateCheckInterval)
 		}
 		select {
-		case places = <-p.gatePlaces:
+		case places = <-s.places:
 			continue
 		case <-next.C:
 		}
@@ -36,12 +56,12 @@ func (p *process) watchGate() {
 		next.Reset(max(gateCheckInterval, gateShare*time.Since(began)))
 		if err != nil && err.Error() != lastError {
 			lastError = err.Error()
-			p.log.Warn("cannot check the gate in the kernel", "err", err)
+			s.p.log.Warn("cannot check the gate in the kernel", "err", err)
 		}
 		checks++
 		if !slices.Equal(faults, last) || len(faults) > 0 && checks%gateRepeatChecks == 0 {
 			last = faults
-			p.jobs <- func() { p.sendVRRP(&ipc.Message{Faults: &ipc.Faults{Gate: faults}}) }
+			s.p.jobs <- func() { s.p.sendVRRP(&ipc.Message{Faults: &ipc.Faults{Gate: faults}}) }
 		}
 	}
 }

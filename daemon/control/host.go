@@ -3,7 +3,6 @@ package control
 import (
 	"context"
 
-	"github.com/keepmesh/keepmesh/daemon/control/api"
 	"github.com/keepmesh/keepmesh/daemon/control/cluster"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/control/lanmon"
@@ -16,12 +15,11 @@ import (
 )
 
 // hostAdapter is the process as its services see it. It implements host.Host, and the narrower
-// interfaces of the packages api, cluster and lanmon.
+// interfaces of the packages cluster and lanmon.
 type hostAdapter struct{ p *process }
 
 var (
 	_ host.Host       = hostAdapter{}
-	_ api.Node        = hostAdapter{}
 	_ cluster.Process = hostAdapter{}
 	_ lanmon.Process  = hostAdapter{}
 )
@@ -91,7 +89,7 @@ func (h hostAdapter) Name() string                 { return h.p.node() }
 func (h hostAdapter) RecordEvent(e events.Event)   { h.p.recordEvent(e) }
 func (h hostAdapter) OnLoop(job func())            { h.p.jobs <- job }
 func (h hostAdapter) SendVRRP(m *ipc.Message) bool { return h.p.sendVRRP(m) }
-func (h hostAdapter) RequestReload()               { h.p.sendGuardian(&ipc.Message{Reload: &ipc.Reload{}}) }
+func (h hostAdapter) RequestReload()               { go h.OnLoop(func() { h.p.requestReload(0) }) }
 func (h hostAdapter) LastSnapshot() ipc.Snapshot   { return h.p.snapshots.Latest() }
 
 func (h hostAdapter) NextSnapshot() <-chan struct{} {

@@ -1,94 +1,113 @@
 package control
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"slices"
 
+	"github.com/keepmesh/keepmesh/daemon/control/cluster"
+	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/xslices"
+	"github.com/keepmesh/keepmesh/mesh"
 )
 
 // checkServices fails if a service does not declare what it hands over in a restart.
-func checkServices(list []service) error {
+func checkServices(list []host.Service) error {
 	for s := range xslices.Refs(list) {
-		if s.handOver == nil {
-			return fmt.Errorf("the service %q has no handOver", s.name)
+		if s.HandOver == nil {
+			return fmt.Errorf("the service %q has no HandOver", s.Name)
 		}
 	}
 	return nil
+}
+
+// each calls the function that pick selects of every service that has one.
+func (p *process) each(pick func(*host.Service) func()) {
+	for s := range xslices.Refs(p.services) {
+		if call := pick(s); call != nil {
+			call()
+		}
+	}
 }
 
 func (p *process) startServices() {
-	for _, s := range p.services {
-		if s.run != nil {
-			go s.run()
+	for s := range xslices.Refs(p.services) {
+		if s.Run != nil {
+			go s.Run()
 		}
 	}
 }
 
+// prepareServices fills o.applies.
 func (p *process) prepareServices(o *offer) error {
-	for _, s := range p.services {
-		if s.prepare == nil {
-			continue
+	for s := range xslices.Refs(p.services) {
+		if s.Prepare != nil {
+			apply, err := s.Prepare(&o.Offer)
+			if err != nil {
+				return err
+			}
+			if apply != nil {
+				o.applies = append(o.applies, apply)
+			}
 		}
-		if err := s.prepare(o); err != nil {
-			return err
+		if s.Apply != nil {
+			o.applies = append(o.applies, func() { s.Apply(&o.Offer) })
 		}
 	}
 	return nil
 }
 
-func (p *process) applyServices(o *offer) {
-	for _, s := range p.services {
-		if s.apply != nil {
-			s.apply(o)
+func (p *process) meshStarted(member *cluster.Member) {
+	if p.session.Load().Member == member { // otherwise it has already been replaced
+		for s := range xslices.Refs(p.services) {
+			if s.MeshStarted != nil {
+				s.MeshStarted(member.Context())
+			}
+		}
+	}
+	p.requestSnapshot()
+}
+
+func (p *process) memberAlive(n *mesh.Node) {
+	for s := range xslices.Refs(p.services) {
+		if s.MemberAlive != nil {
+			s.MemberAlive(n)
 		}
 	}
 }
 
-func (p *process) startMeshServices(m *meshSession) {
-	for _, s := range p.services {
-		if s.runInMesh != nil {
-			go s.runInMesh(m)
+func (p *process) membersChanged() { p.each(func(s *host.Service) func() { return s.MembersChanged }) }
+
+func (p *process) nodeReset(ctx context.Context) {
+	for s := range xslices.Refs(p.services) {
+		if s.NodeReset != nil {
+			s.NodeReset(ctx)
 		}
 	}
 }
 
 func (p *process) reportServices(n *status.Node) {
-	for _, s := range p.services {
-		if s.report != nil {
-			s.report(n)
-		}
-	}
-}
-
-// busyService returns the name of a service that is moving an address, or "".
-func (p *process) busyService() string {
 	for s := range xslices.Refs(p.services) {
-		if s.busy != nil && s.busy() {
-			return s.name
+		if s.Report != nil {
+			s.Report(n)
 		}
 	}
-	return ""
 }
 
 // stopServices stops all services. The background steps overlap with the time that the last notify
 // scripts get, so that the guardian's limit covers both.
 func (p *process) stopServices() {
-	for _, s := range p.services {
-		if s.quiesce != nil {
-			s.quiesce()
-		}
-	}
+	p.each(func(s *host.Service) func() { return s.Quiesce })
 	var waits []func()
 	for _, s := range slices.Backward(p.services) {
 		switch {
-		case s.stop == nil:
-		case s.stopInBackground:
-			waits = append(waits, p.inBackground(s.name, s.stop))
+		case s.Stop == nil:
+		case s.StopInBackground:
+			waits = append(waits, p.inBackground(s.Name, s.Stop))
 		default:
-			s.stop()
+			s.Stop()
 		}
 	}
 	for _, wait := range waits {
@@ -97,7 +116,7 @@ func (p *process) stopServices() {
 }
 
 // addRoutes adds the routes that pick selects of each service.
-func (p *process) addRoutes(mux *http.ServeMux, pick func(*service) []func(*http.ServeMux)) {
+func (p *process) addRoutes(mux *http.ServeMux, pick func(*host.Service) []func(*http.ServeMux)) {
 	for s := range xslices.Refs(p.services) {
 		for _, add := range pick(s) {
 			if add != nil {

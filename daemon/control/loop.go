@@ -8,9 +8,11 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/events"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
@@ -101,9 +103,8 @@ func (p *process) tick(n int) {
 	if n%largeClusterTicks == 0 || !p.cluster.Member().IsLarge() {
 		p.requestSnapshot()
 	}
-	if m := p.mesh(); m != nil {
-		p.isolation.Tick()
-		p.isolationLog.check(p, m)
+	if p.mesh() != nil {
+		p.each(func(s *host.Service) func() { return s.Tick })
 	}
 }
 
@@ -115,6 +116,11 @@ const largeClusterTicks = 5
 const signalGracePeriod = time.Second
 
 func (p *process) handleGuardian(r received) {
+	for s := range xslices.Refs(p.services) {
+		if s.FromGuardian != nil {
+			s.FromGuardian(r.msg)
+		}
+	}
 	switch m := r.msg; {
 	case m.Prepare != nil:
 		reply := &ipc.Prepared{Gen: m.Prepare.Gen}
@@ -124,10 +130,6 @@ func (p *process) handleGuardian(r received) {
 		p.sendGuardian(&ipc.Message{Prepared: reply})
 	case m.Commit != nil:
 		p.commit(m.Commit.Gen)
-	case m.Dump != nil:
-		go p.writeDump(m.Dump)
-	case m.Leave != nil:
-		go p.handleLeave(m.Leave)
 	case m.Reloaded != nil:
 		p.handleReloaded(m.Reloaded)
 	case m.Notice != nil:
@@ -151,9 +153,7 @@ func (p *process) handleGuardian(r received) {
 // separately; see handleReloaded.
 func (p *process) handleNotice(n *ipc.Notice) {
 	if n.Released {
-		// Demote the scripts first, since the resignation lets another node promote its own.
-		p.vrrpCrashed()
-		p.resignForCrashed()
+		p.each(func(s *host.Service) func() { return s.VRRPCrashed })
 	}
 	p.event(n.Code, "", n.Text)
 	if n.Code == reasoncode.ReloadRefused || n.Code == reasoncode.ReloadPartlyRefused {
@@ -164,11 +164,12 @@ func (p *process) handleNotice(n *ipc.Notice) {
 }
 
 func (p *process) receivedFromVRRP(r received) {
-	if r.msg.States != nil {
-		p.attachStates(r.msg.States, r.file)
-	} else {
-		p.handleVRRP(r.msg)
+	for s := range xslices.Refs(p.services) {
+		if s.FromVRRP != nil {
+			s.FromVRRP(r.msg, r.file)
+		}
 	}
+	p.handleVRRP(r.msg)
 	if r.file != nil {
 		r.file.Close()
 	}
@@ -182,57 +183,26 @@ func (p *process) handleVRRP(m *ipc.Message) {
 		p.commit(m.Begun.Gen)
 	case m.State != nil:
 		p.stateChanged(m.State)
-	case m.UnknownRouter != nil:
-		p.heardUnknownRouter(m.UnknownRouter)
-	case m.Refused != nil:
-		p.snmp.current.Load().Refused(m.Refused)
 	case m.Event != nil:
 		e := events.New(m.Event.Code, m.Event.Instance, m.Event.Text)
 		e.At = m.Event.At
 		p.recordEvent(e)
-	case m.Adjusted != nil:
-		p.overrides.pending.complete(nil, func(id uint64) bool { return id <= m.Adjusted.Seq })
-	case m.Stall != nil:
-		p.stalls.Add(m.Stall)
-	case m.Gate != nil:
-		replaceValue(p.gatePlaces, m.Gate.GatePlaces)
-	case m.BFD != nil:
-		p.lvsSessions([]ipc.BFDStatus{*m.BFD})
 	case m.Snapshot != nil:
-		p.lvsSessions(m.Snapshot.BFD)
 		if p.snapshots.Add(m.Snapshot) {
 			p.handleSnapshot()
 		}
 	}
 }
 
-// handleHello repeats everything that a new vrrp process, or one with a new configuration, must know.
+// handleHello has the services repeat everything that a new vrrp process, or one with a new
+// configuration, must know.
 func (p *process) handleHello(hello *ipc.Hello) {
-	p.vrrpReplaced(hello.Boot)
-	p.announceTrackers()
-	restarted := hello.Boot != p.vrrpBoot
-	if restarted {
-		p.sendFailoverTime()
-		for on, support := range p.lan.Supports() {
-			p.sendLANSupport(on, support)
-		}
-		p.overrides.pending.complete(errVRRPEnded, func(uint64) bool { return true })
-		p.cluster.VRRPRestarted()
-		if m := p.mesh(); m != nil {
-			m.pusher.StandAgain()
-		}
-	}
-	p.resignOrphansOnLAN(!restarted)
+	isNew := hello.Boot != p.vrrpBoot
 	p.vrrpBoot = hello.Boot
-	seq := p.requestSnapshot()
-	if p.repeat {
-		p.repeat = false
-		p.repeatSeq = seq
+	for s := range xslices.Refs(p.services) {
+		if s.VRRPReady != nil {
+			s.VRRPReady(hello.Boot, isNew)
+		}
 	}
-}
-
-// sendFailoverTime tells the vrrp process how soon this node may be replaced under failover_speed
-// auto. Only the loop may call it.
-func (p *process) sendFailoverTime() {
-	p.sendVRRP(&ipc.Message{AutoLease: &ipc.AutoLease{Duration: status.TermOf(p.stalls.FailoverTime())}})
+	p.requestSnapshot()
 }

@@ -6,191 +6,225 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"runtime/debug"
-	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/control/balance"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/control/notify"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/script"
 	"github.com/keepmesh/keepmesh/daemon/settings"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/daemon/translate"
 	"github.com/keepmesh/keepmesh/internal/xslices"
-	"github.com/keepmesh/keepmesh/lvs/ipvs"
 )
 
-// lvsFile, in the run directory, has the state that load balancing keeps across a restart.
-const lvsFile = "lvs.json"
+// lvsService is load balancing, with its drains (drains.go) and the check results that the members
+// share (sharedchecks.go).
+type lvsService struct {
+	p        *process
+	notifier *notify.Notifier
+	mail     *mailService
+	trackers *trackerService
+	memory   *memoryService
+	// onServerChange is told each change of a real or virtual server, on any goroutine.
+	onServerChange func(*notify.Server)
 
-// ipvsVariable set to "memory" replaces the kernel's IPVS table with one in memory, for tests and
-// measurements on hosts without IPVS. Nothing is balanced then. "memory:FILE" also appends every
-// change to a file.
-const ipvsVariable = "KEEPMESH_IPVS"
-
-func openIPVS(g *config.Global) (ipvs.Kernel, error) {
-	if how, file, _ := strings.Cut(os.Getenv(ipvsVariable), ":"); how == "memory" {
-		r := ipvs.NewRecorder()
-		if file == "" {
-			return r, nil
-		}
-		f, err := os.OpenFile(file, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
-		if err != nil {
-			return nil, err
-		}
-		r.Record(f)
-		return r, nil
-	}
-	netns := g.IPVSNamespace()
-	if netns != "" && !strings.Contains(netns, "/") {
-		netns = filepath.Join("/run/netns", netns)
-	}
-	return ipvs.Open(ipvs.Options{NetNS: netns, LoadModule: true, ReceiveBuffer: g.ReceiveBuffer("lvs_netlink_cmd")}), nil
+	balancer      atomic.Pointer[balance.Balancer] // nil until a virtual server is configured
+	preparing     atomic.Pointer[host.Offer]       // the last offer that the Balancer was given
+	localFailures atomic.Int64                     // checks that fail on this node only
+	checkResults  chan map[uint8][]byte            // this node's results that have not been gossiped yet
+	drainsMu      sync.Mutex                       // serialises writing the drains to the store
 }
 
-// PurgeIPVS removes the virtual servers that a dead daemon with this configuration may have left;
-// see balance.Purge.
-func PurgeIPVS(ctx context.Context, model *config.Config) (services int, err error) {
-	k, err := openIPVS(&model.Global)
-	if err != nil {
-		return 0, err
-	}
-	defer k.Close()
-	return balance.Purge(ctx, model, k)
+func newLVS(p *process, notifier *notify.Notifier, mail *mailService, trackers *trackerService, memory *memoryService) *lvsService {
+	s := &lvsService{p: p, notifier: notifier, mail: mail, trackers: trackers, memory: memory, checkResults: make(chan map[uint8][]byte, 1)}
+	trackers.onFileValue = s.followFile
+	return s
 }
 
-// prepareLVS plans the load balancing of an offer. The Balancer is only created once a virtual
-// server is configured.
-func (p *process) prepareLVS(o *offer) error {
-	if p.lvs() == nil && !o.cfg.LVS.Wanted {
-		return nil
+func (s *lvsService) service() host.Service {
+	return host.Service{
+		Name: "load balancing", HandOver: s.handOver, Settle: s.settle, Prepare: s.prepare, Stop: s.stop,
+		StateChanged: host.OnTransition(s.transition), Snapshot: s.snapshot, FromVRRP: s.fromVRRP,
+		VRRPReady:   func(uint64, bool) { s.announceLocalFailures() },
+		MeshStarted: s.p.inMesh(s.shareChecksInMesh),
+		Collect:     func(ctx context.Context, in *status.Input) { in.VirtualServers = s.status(ctx).VirtualServers },
+		Routes:      s.routes,
 	}
-	model := o.parsed.get()
-	if model == nil {
-		return nil
-	}
-	if o.cfg.LVS.Off {
-		// The sync daemon that follows an instance belongs to VRRP.
-		bare := *model
-		bare.VirtualServers = nil
-		if s := bare.Global.LVSSync; s != nil && s.Instance == "" {
-			bare.Global.LVSSync = nil
+}
+
+// isRunning reports whether a virtual server has been configured.
+func (s *lvsService) isRunning() bool { return s.current() != nil }
+
+func (s *lvsService) settle(ctx context.Context) {
+	if b := s.current(); b != nil {
+		select {
+		case <-b.Settle():
+		case <-ctx.Done():
 		}
-		model = &bare
 	}
-	if p.lvs() == nil {
-		if !translate.Balances(model) {
-			return nil
-		}
-		b, err := balance.New(balance.Options{
-			Log: p.log, Kernel: openIPVS, Executor: p.exec, Resolve: func(s *config.ScriptSpec) (*script.Command, error) {
-				return p.preparing.Load().resolve(&settings.Command{Args: s.Args, Line: s.Label(), User: s.User, Group: s.Group}, p.log)
-			},
-			Tell: p.serverChanged, Mail: p.mails.Send, Event: p.event, Trouble: p.setLVSAlarms,
-			Publish: func(parts map[uint8][]byte) { replaceValue(p.checkResults, parts) }, Propose: p.proposeDown, Outvoted: p.setLocalFailures, Beat: p.sendHeartbeat,
-			StateFile: filepath.Join(o.cfg.RunDir, lvsFile), Inherited: p.inherited.Balancer,
-		})
-		if err != nil {
-			return fmt.Errorf("starting the health checks: %w", err)
-		}
-		p.balancer.Store(b)
-	}
-	p.preparing.Store(o)
-	plan, err := p.lvs().Prepare(balance.Setup{Model: model, Facts: o.facts, RouterID: o.cfg.Mail.RouterID, NoMails: model.Global.NoCheckerEmails})
-	if err != nil {
-		return fmt.Errorf("load balancing: %w", err)
-	}
-	o.lvs = plan
-	for _, text := range plan.Defects {
-		o.cfg.Defects = append(o.cfg.Defects, settings.Defect{Text: text})
+}
+
+func (s *lvsService) handOver(left *host.Bequest) error {
+	if b := s.current(); b != nil {
+		left.State.Balancer = b.HandOver()
 	}
 	return nil
 }
 
-// lvs returns the Balancer, or nil.
-func (p *process) lvs() *balance.Balancer { return p.balancer.Load() }
+// lvsFile, in the run directory, has the state that load balancing keeps across a restart.
+const lvsFile = "lvs.json"
+
+// prepare plans the load balancing of an offer. The Balancer is only created once a virtual
+// server is configured.
+func (s *lvsService) prepare(o *host.Offer) (apply func(), err error) {
+	if s.current() == nil && !o.Config.LVS.Wanted {
+		return nil, nil
+	}
+	model := o.Model()
+	if model == nil {
+		return nil, nil
+	}
+	if o.Config.LVS.Off {
+		// The sync daemon that follows an instance belongs to VRRP.
+		bare := *model
+		bare.VirtualServers = nil
+		if daemon := bare.Global.LVSSync; daemon != nil && daemon.Instance == "" {
+			bare.Global.LVSSync = nil
+		}
+		model = &bare
+	}
+	if s.current() == nil {
+		if !translate.Balances(model) {
+			return nil, nil
+		}
+		b, err := balance.New(balance.Options{
+			Log: s.p.log, Kernel: openIPVS, Executor: s.p.exec, Resolve: func(spec *config.ScriptSpec) (*script.Command, error) {
+				return s.preparing.Load().Resolve(&settings.Command{Args: spec.Args, Line: spec.Label(), User: spec.User, Group: spec.Group})
+			},
+			Tell: s.serverChanged, Mail: s.mail.Send, Event: s.p.event, Trouble: s.setAlarms,
+			Publish: func(parts map[uint8][]byte) { replaceValue(s.checkResults, parts) }, Propose: s.proposeDown, Outvoted: s.setLocalFailures, Beat: s.sendHeartbeat,
+			StateFile: filepath.Join(o.Config.RunDir, lvsFile), Inherited: o.Inherited.State.Balancer,
+		})
+		if err != nil {
+			return nil, fmt.Errorf("starting the health checks: %w", err)
+		}
+		s.balancer.Store(b)
+	}
+	s.preparing.Store(o)
+	plan, err := s.current().Prepare(balance.Setup{Model: model, Facts: o.Facts, RouterID: o.Config.Mail.RouterID, NoMails: model.Global.NoCheckerEmails})
+	if err != nil {
+		return nil, fmt.Errorf("load balancing: %w", err)
+	}
+	for _, text := range plan.Defects {
+		o.Config.Defects = append(o.Config.Defects, settings.Defect{Text: text})
+	}
+	return func() {
+		s.commit(plan)
+		inherited := &o.Inherited.State
+		if hasLostReaders := inherited.Balancer != nil && len(inherited.Notifier.FIFOs) == 0; hasLostReaders && len(o.Config.FIFOs) > 0 {
+			go func() { s.notifier.InformNewReaders(s.current().Servers()) }()
+		}
+	}, nil
+}
+
+// current returns the Balancer, or nil.
+func (s *lvsService) current() *balance.Balancer { return s.balancer.Load() }
 
 // largePlanSize is the number of real servers and checkers from which saving memory is worth more
 // frequent garbage collection.
 const largePlanSize = 30000
 
-// freeMemoryDelay is enough for the kernel's table and the first checks to be set up.
-const freeMemoryDelay = 3 * time.Second
-
-func (p *process) applyLVS(o *offer) {
-	if o.lvs != nil {
-		p.commitLVS(o.lvs)
-	}
-	hasLostReaders := p.inherited.Balancer != nil && len(p.inherited.Notifier.FIFOs) == 0 && len(o.cfg.FIFOs) > 0
-	if hasLostReaders && p.lvs() != nil {
-		go func() { p.notifier.InformNewReaders(p.lvs().Servers()) }()
-	}
-}
-
-func (p *process) stopLVS() {
-	if b := p.lvs(); b != nil {
+func (s *lvsService) stop() {
+	if b := s.current(); b != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), lvsStopTimeout)
 		defer cancel()
-		b.Close(ctx, p.cfg.LVS.KeepOnStop)
+		b.Close(ctx, s.p.cfg.LVS.KeepOnStop)
 	}
 }
 
-// commitLVS activates a plan. For a large one it returns the garbage of parsing to the system and
-// collects more often, since the heap is then mostly long-lived.
-func (p *process) commitLVS(plan *balance.Plan) {
+// commit activates a plan.
+func (s *lvsService) commit(plan *balance.Plan) {
 	large := plan.Size() >= largePlanSize
-	b := p.lvs() // it may be new, so it is given the current states below
+	b := s.current() // it may be new, so it is given the current states below
 	b.Commit(plan)
-	snap := p.snapshots.Latest()
+	snap := s.p.snapshots.Latest()
+	s.snapshot(&snap)
+	s.followSessions(snap.BFD)
+	for _, f := range s.trackers.fileStates() {
+		b.Tracker(f.ID, f.Value)
+	}
+	s.memory.setLongLived(large)
+}
+
+func (s *lvsService) snapshot(snap *ipc.Snapshot) {
 	for i := range xslices.Refs(snap.Instances) {
-		p.lvsInstance(i.Name, i.RouterState())
+		s.followInstance(i.Name, i.RouterState())
 	}
-	p.lvsSessions(snap.BFD)
-	if p.files != nil {
-		for _, f := range p.files.States() {
-			b.Tracker(f.ID, f.Value)
+}
+
+func (s *lvsService) transition(state *ipc.State) {
+	if state.Kind == ipc.Instance {
+		s.followInstance(state.Name, state.To)
+	}
+}
+
+func (s *lvsService) fromVRRP(m *ipc.Message, _ *os.File) {
+	switch {
+	case m.BFD != nil:
+		s.followSessions([]ipc.BFDStatus{*m.BFD})
+	case m.Snapshot != nil:
+		s.followSessions(m.Snapshot.BFD)
+	}
+}
+
+// followFile passes on the value of a tracked file.
+func (s *lvsService) followFile(id string, value int) {
+	if b := s.current(); b != nil {
+		b.Tracker(id, value)
+	}
+}
+
+// serverChanged reports a change of a real or virtual server.
+func (s *lvsService) serverChanged(server notify.Server) {
+	s.notifier.NotifyServer(server)
+	s.onServerChange(&server)
+}
+
+func (s *lvsService) followInstance(name string, state ipc.RouterState) {
+	if s.current() != nil && state != "" && state != ipc.Init {
+		s.current().VRRP(name, state == ipc.Master)
+	}
+}
+
+func (s *lvsService) followSessions(list []ipc.BFDStatus) {
+	if b := s.current(); b != nil {
+		for _, session := range list {
+			b.Session(session.Name, session.Up, session.Cause)
 		}
 	}
-	p.gcPercent = defaultGC
-	if large {
-		p.gcPercent = 15
-		time.AfterFunc(freeMemoryDelay, debug.FreeOSMemory)
-	}
-	debug.SetGCPercent(p.gcPercent)
 }
 
-func (p *process) lvsInstance(name string, state ipc.RouterState) {
-	if p.lvs() != nil && state != "" && state != ipc.Init {
-		p.lvs().VRRP(name, state == ipc.Master)
-	}
-}
-
-func (p *process) lvsSessions(list []ipc.BFDStatus) {
-	if b := p.lvs(); b != nil {
-		for _, s := range list {
-			b.Session(s.Name, s.Up, s.Cause)
-		}
-	}
-}
-
-func (p *process) lvsStatus(ctx context.Context) status.LVS {
+func (s *lvsService) status(ctx context.Context) status.LVS {
 	l := status.LVS{Kernel: "ok", VirtualServers: []status.VirtualServer{}}
-	if p.lvs() != nil {
-		l = p.lvs().Status(ctx)
+	if s.current() != nil {
+		l = s.current().Status(ctx)
 	}
-	l.Mistakes = errorTexts(p.reloading.currentErrors())
+	l.Mistakes = errorTexts(s.p.reloading.currentErrors())
 	return l
 }
 
-// setLVSAlarms shows in status what keeps clients from reaching the virtual servers.
-func (p *process) setLVSAlarms(list []string) {
+// setAlarms shows in status what keeps clients from reaching the virtual servers.
+func (s *lvsService) setAlarms(list []string) {
 	all := map[string]status.Alarm{}
 	for n, text := range list {
 		all[fmt.Sprintf("lvs %04d", n)] = status.Alarm{Severity: status.Warning, Kind: status.OfLog, Text: text + "; see `keepmesh lvs`"}
 	}
-	p.alarms.Replace("lvs ", all)
+	s.p.alarms.Replace("lvs ", all)
 }
 
 // lvsStopTimeout bounds removing the table at shutdown, so that the whole stop stays within
@@ -200,11 +234,11 @@ const lvsStopTimeout = 3 * time.Second
 // lvsQueryTimeout bounds a query to the Balancer.
 const lvsQueryTimeout = 2 * time.Second
 
-func (p *process) lvsRoutes(mux *http.ServeMux) {
+func (s *lvsService) routes(mux *http.ServeMux) {
 	mux.HandleFunc("GET /v1/lvs", func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), lvsQueryTimeout)
 		defer cancel()
-		l := p.lvsStatus(ctx)
+		l := s.status(ctx)
 		if host.MaySeeSecrets(ctx) {
 			l.ShowCommands()
 		}
@@ -219,9 +253,9 @@ func (p *process) lvsRoutes(mux *http.ServeMux) {
 		if q.Refused(w) {
 			return
 		}
-		p.serveDrain(w, r, func(real, virtual string) ([]balance.Drained, error) { return p.lvs().Drain(real, virtual, limit) })
+		s.serveDrain(w, r, func(real, virtual string) ([]balance.Drained, error) { return s.current().Drain(real, virtual, limit) })
 	})
 	mux.HandleFunc("POST /v1/lvs/undrain", func(w http.ResponseWriter, r *http.Request) {
-		p.serveDrain(w, r, func(real, virtual string) ([]balance.Drained, error) { return p.lvs().Undrain(real, virtual) })
+		s.serveDrain(w, r, func(real, virtual string) ([]balance.Drained, error) { return s.current().Undrain(real, virtual) })
 	})
 }

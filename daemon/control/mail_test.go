@@ -41,10 +41,9 @@ func TestSilentRelayTimesOutAndIsRetried(t *testing.T) {
 		t.Fatal(err)
 	}
 	c, _ := config.Load(config.File(file), config.Options{})
-	p := &process{mails: mail.New(mail.Options{Retry: time.Millisecond})}
-	cfg, _ := p.newMailer(translate.Control(c, nil, "n").Mail)
-	p.mails.Apply(cfg)
-	p.mails.Send(mail.Message{Subject: "x"})
+	queue := mail.New(mail.Options{Retry: time.Millisecond})
+	queue.Apply(queueConfig(new(translate.Control(c, nil, "n").Mail)))
+	queue.Send(mail.Message{Subject: "x"})
 	for n := range 2 {
 		select {
 		case <-calls:
@@ -56,13 +55,14 @@ func TestSilentRelayTimesOutAndIsRetried(t *testing.T) {
 
 func TestRepeatedStateIsNotMailedAgain(t *testing.T) {
 	t.Parallel()
-	p := &process{mails: mail.New(mail.Options{})}
-	cfg, tell := p.newMailer(settings.Mail{Server: "127.0.0.1:1", Timeout: time.Second, To: []string{"ops@example.org"}, NoFaults: true})
-	p.mails.Apply(cfg)
+	s := &mailService{Queue: mail.New(mail.Options{})}
+	set := &settings.Mail{Server: "127.0.0.1:1", Timeout: time.Second, To: []string{"ops@example.org"}, NoFaults: true}
+	s.Apply(queueConfig(set))
+	tell := s.sender(set)
 	for _, state := range []string{notify.Backup, notify.Fault, notify.Backup, notify.Master, notify.Backup} {
 		tell(notify.Change{Name: "VI_1", State: state})
 	}
-	if got := p.mails.Stats().Waiting; got != 3 {
+	if got := s.Stats().Waiting; got != 3 {
 		t.Errorf("%d mails wait for the relay, want BACKUP, MASTER and BACKUP", got)
 	}
 }

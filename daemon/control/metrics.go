@@ -14,20 +14,31 @@ import (
 	"github.com/keepmesh/keepmesh/mesh"
 )
 
-func (p *process) metricsRoutes(mux *http.ServeMux) {
+// metricsService serves the metrics for Prometheus.
+type metricsService struct {
+	p    *process
+	lvs  *lvsService
+	mail *mailService
+}
+
+func (s *metricsService) service() host.Service {
+	return host.Service{Name: "metrics", HandOver: host.Stateless, OpenRoutes: s.routes}
+}
+
+func (s *metricsService) routes(mux *http.ServeMux) {
 	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, r *http.Request) {
-		node := p.nodeStatusWithin(r.Context(), slowReplyTimeout) // a vrrp process that is merely late must not trigger an alert
+		node := s.p.nodeStatusWithin(r.Context(), slowReplyTimeout) // a vrrp process that is merely late must not trigger an alert
 		ctx, cancel := context.WithTimeout(r.Context(), lvsQueryTimeout)
 		defer cancel()
 		in := &metrics.Input{
-			Version: p.version, Node: node, LVS: p.lvsStatus(ctx), Reloads: int(p.reloads.Load()),
-			Refusals: int(p.refusals.Load()), Started: p.started, Events: p.eventLog.Kinds(), Mails: p.mails.Stats(),
-			APIRejections: p.api.Rejections(),
-			Cluster:       p.statusForMetrics(ctx), // last, since it may have to wait for another node
+			Version: s.p.version, Node: node, LVS: s.lvs.status(ctx), Reloads: int(s.p.reloads.Load()),
+			Refusals: int(s.p.refusals.Load()), Started: s.p.started, Events: s.p.eventLog.Kinds(), Mails: s.mail.Stats(),
+			APIRejections: s.p.api.Rejections(),
+			Cluster:       s.clusterStatus(ctx), // last, since it may have to wait for another node
 		}
-		if m := p.mesh(); m != nil {
+		if m := s.p.mesh(); m != nil {
 			in.Quorum, in.Members = &in.Cluster.Quorum, peerstatus.Members(host.WithoutReplaced(m.Gossip().View()))
-		} else if name, _ := p.cluster.Off(); name != "" {
+		} else if name, _ := s.p.cluster.Off(); name != "" {
 			in.Quorum = &status.Quorum{}
 		}
 		w.Header().Set("Content-Type", metrics.ContentType)
@@ -35,12 +46,12 @@ func (p *process) metricsRoutes(mux *http.ServeMux) {
 	})
 }
 
-// statusForMetrics returns the cluster's status for the metrics. In a large cluster only the live
+// clusterStatus returns the cluster's status for the metrics. In a large cluster only the live
 // member with the lowest UUID queries all nodes, and the others fetch its result.
-func (p *process) statusForMetrics(ctx context.Context) (now status.Status) {
-	m := p.mesh()
+func (s *metricsService) clusterStatus(ctx context.Context) (now status.Status) {
+	m := s.p.mesh()
 	if m == nil || !m.IsLarge() {
-		return p.clusterStatus(ctx)
+		return s.p.clusterStatus(ctx)
 	}
 	view := m.Gossip().View()
 	first := slices.MinFunc(view.Nodes, func(a, b mesh.Node) int {
@@ -53,7 +64,7 @@ func (p *process) statusForMetrics(ctx context.Context) (now status.Status) {
 		return 1
 	})
 	if first.UUID == view.Self || host.Do(ctx, m.Transport(), first.Addr.String(), api.SummaryPath, nil, &now) != nil {
-		now = p.statusCache.ForMetrics()
+		now = s.p.statusCache.ForMetrics()
 	}
 	voting := m.Raft().Status()
 	own := quorumOf(&voting, true)

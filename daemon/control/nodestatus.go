@@ -45,7 +45,7 @@ func (p *process) nodeStatusWithin(ctx context.Context, timeout time.Duration) s
 		p.alarms.ForgetResolved(view)
 	}
 	n := status.Node{
-		Name: p.node(), AsOf: snap.At, Live: true, Instances: p.withScripts(p.snapshots.Instances(&snap)), Groups: snap.Groups,
+		Name: p.node(), AsOf: snap.At, Live: true, Instances: slices.Clone(p.snapshots.Instances(&snap)), Groups: snap.Groups,
 		VRRPSilent: !fresh, LateTimers: snap.LateTimers, WireError: snap.WireError,
 		Refused: snap.Refused, RefusedAt: snap.RefusedAt, Paths: snap.Paths, Probes: snap.Probes,
 		Config: p.configStatus(), Alarms: p.alarms.List(time.Now()), Release: p.version,
@@ -61,25 +61,17 @@ func (p *process) nodeStatusWithin(ctx context.Context, timeout time.Duration) s
 			n.Alarms = append(n.Alarms, status.Alarm{Severity: status.Warning, Kind: status.OfProbe, Text: x.Fault})
 		}
 	}
-	p.addCloudReports(n.Instances)
 	n.Alarms = slices.Concat(n.Alarms, p.defectAlarms(&snap), slowVoterAlarms(&snap), alarms.RunDir(p.runDir), alarms.NeighbourTables())
 	n.Clock = time.Now()
 	n.Ordinary = snap.Ordinary
-	p.reportServices(&n)
-	n.Maintenance, n.Holds = p.operator.Now()
 	n.Networks = networksOf(&snap)
 	if m != nil {
 		n.UUID = host.PlainID(m.UUID())
-		if page := p.pageURL.Load(); page != nil {
-			n.Page = *page
-		}
 		n.KeyIDs = m.KeyIDs()
 		n.Voters = namedVoters(m.Raft().Status().Servers, &view, snap.VoterStates)
 		n.Gateways = m.gateways.toPeers(&view, n.Name, n.Voters)
-		m.scanner.Report(&n, time.Now())
 		n.Alarms = append(n.Alarms, cluster.SeedAlarms(view, m.IsSoleSurvivor(), time.Now())...)
 		n.Alarms = append(n.Alarms, m.Alarms()...)
-		n.Alarms = append(n.Alarms, m.mtu.Alarms()...)
 		if s := m.Raft().Status(); s.Failure != "" {
 			n.Alarms = append(n.Alarms, status.Alarm{
 				Severity: status.Warning, Kind: status.OfStore, Try: status.Try(status.AboutDisk, "DIRECTORY", m.Config().DataDir),
@@ -87,6 +79,7 @@ func (p *process) nodeStatusWithin(ctx context.Context, timeout time.Duration) s
 			})
 		}
 	}
+	p.reportServices(&n)
 	return n
 }
 

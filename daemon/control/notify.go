@@ -6,66 +6,106 @@ import (
 	"os/user"
 	"strconv"
 
+	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/control/notify"
 	"github.com/keepmesh/keepmesh/daemon/facts"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/script"
 	"github.com/keepmesh/keepmesh/daemon/settings"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
-func (p *process) prepareNotify(o *offer) error {
-	o.notify.Hooks = map[notify.Object]notify.Hooks{}
+// notifyService passes the states on to notify scripts, FIFOs and mail.
+type notifyService struct {
+	p        *process
+	notifier *notify.Notifier
+	mail     *mailService
+
+	shared          ipc.SharedStates // whose state table the notifier has; zero if none
+	statesRequested bool             // see requestStates
+	// repeat asks for the states to be written to the FIFOs again once the vrrp process has reloaded.
+	// repeatSeq is the number of the snapshot that has them.
+	repeat    bool
+	repeatSeq uint64
+}
+
+func newNotify(p *process, mail *mailService) *notifyService {
+	return &notifyService{p: p, notifier: notify.New(p.exec, p.log, scriptObserver{p}), mail: mail}
+}
+
+func (s *notifyService) service() host.Service {
+	return host.Service{
+		Name: "notify scripts", HandOver: s.handOver, AwaitIdle: s.awaitIdle,
+		Prepare: s.prepare, Stopping: s.notifier.Last, Stop: s.stop,
+		StateChanged: s.stateChanged, Snapshot: s.snapshot, VRRPReady: s.vrrpReady, VRRPCrashed: s.vrrpCrashed, FromVRRP: s.fromVRRP,
+	}
+}
+
+func (s *notifyService) awaitIdle(ctx context.Context) (busy string) {
+	if s.notifier.Flush(ctx) != nil {
+		return "a notify script is still running"
+	}
+	return ""
+}
+
+func (s *notifyService) handOver(left *host.Bequest) error {
+	ctx, cancel := context.WithTimeout(context.Background(), settleTimeout)
+	defer cancel()
+	s.notifier.AwaitStarts(ctx)
+	return s.notifier.HandOver(&left.State, left.Files)
+}
+
+func (s *notifyService) prepare(o *host.Offer) (apply func(), err error) {
+	cfg := notify.Config{Hooks: map[notify.Object]notify.Hooks{}, Mail: s.mail.sender(&o.Config.Mail)}
 	resolve := func(c *settings.Command) *script.Command {
 		if c == nil {
 			return nil
 		}
-		cmd, err := o.resolve(c, p.log) // nil after an error
+		cmd, err := o.Resolve(c) // nil after an error
 		if err != nil {
-			o.defect(p.log, "a notify script is disabled", "err", err)
+			o.Defect("a notify script is disabled", "err", err)
 		}
 		return cmd
 	}
-	for _, h := range o.cfg.Hooks {
-		o.notify.Hooks[notify.Object{Kind: ipc.ObjectKind(h.Kind), Name: h.Name}] = notify.Hooks{
+	for _, h := range o.Config.Hooks {
+		cfg.Hooks[notify.Object{Kind: ipc.ObjectKind(h.Kind), Name: h.Name}] = notify.Hooks{
 			Master: resolve(h.Master), Backup: resolve(h.Backup), Fault: resolve(h.Fault), Stop: resolve(h.Stop), Any: resolve(h.Any),
 			MasterRxLowerPri: resolve(h.MasterRxLowerPri), Deleted: resolve(h.Deleted), TellDeleted: h.Deleted != nil || h.DeletedBare,
 			Mail: h.Mail, TellPriority: h.NotifyPriority, Leased: h.Leased,
 		}
 	}
-	o.mail, o.notify.Mail = p.newMailer(o.cfg.Mail)
-	for _, f := range o.cfg.FIFOs {
-		fc := notify.FIFOConfig{Path: f.Path, VRRPOnly: f.VRRPOnly, LVSOnly: f.LVSOnly, Umask: o.cfg.Umask, Script: resolve(f.Script)}
-		owner, err := facts.Get(o.facts, "account", f.User+":"+f.Group, func() (ids [2]*uint32, err error) {
+	for _, f := range o.Config.FIFOs {
+		fc := notify.FIFOConfig{Path: f.Path, VRRPOnly: f.VRRPOnly, LVSOnly: f.LVSOnly, Umask: o.Config.Umask, Script: resolve(f.Script)}
+		owner, err := facts.Get(o.Facts, "account", f.User+":"+f.Group, func() (ids [2]*uint32, err error) {
 			ids[0], ids[1], err = lookupAccount(f.User, f.Group)
 			return ids, err
 		})
 		if fc.UID, fc.GID = owner[0], owner[1]; err != nil {
-			o.defect(p.log, "cannot look up the FIFO's owner, so it belongs to the daemon's user", "fifo", f.Path, "err", err)
+			o.Defect("cannot look up the FIFO's owner, so it belongs to the daemon's user", "fifo", f.Path, "err", err)
 		}
-		o.notify.FIFOs = append(o.notify.FIFOs, fc)
+		cfg.FIFOs = append(cfg.FIFOs, fc)
 	}
-	return nil
+	return func() {
+		s.repeat = !o.IsFirst && o.Config.StatesOnReload
+		s.notifier.Inherit(&o.Inherited.State, o.Inherited.Files)
+		if err := s.notifier.Apply(cfg); err != nil {
+			o.Defect("a FIFO cannot be used", "err", err)
+		}
+	}, nil
 }
 
-func (p *process) applyNotify(o *offer) {
-	p.notifier.Inherit(&p.inherited.Control, p.inherited.files)
-	if err := p.notifier.Apply(o.notify); err != nil {
-		o.defect(p.log, "a FIFO cannot be used", "err", err)
-	}
-}
-
-// stopNotify gives the last notify scripts child_wait_time to finish.
-func (p *process) stopNotify() {
-	scripts, cancel := context.WithTimeout(context.Background(), p.cfg.StopTime)
+// stop gives the last notify scripts child_wait_time to finish.
+func (s *notifyService) stop() {
+	scripts, cancel := context.WithTimeout(context.Background(), s.p.cfg.StopTime)
 	defer cancel()
-	if err := p.notifier.FlushLast(scripts); err != nil {
-		p.log.Warn("killing notify scripts that still run at shutdown; raise child_wait_time to give them longer", "limit", p.cfg.StopTime)
+	if err := s.notifier.FlushLast(scripts); err != nil {
+		s.p.log.Warn("killing notify scripts that still run at shutdown; raise child_wait_time to give them longer", "limit", s.p.cfg.StopTime)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), flushTimeout)
 	defer cancel()
-	p.notifier.Close(ctx)
+	s.notifier.Close(ctx)
 }
 
 // lookupAccount resolves a user and a group name. It returns nil IDs for an empty user name.
@@ -113,12 +153,51 @@ func (o scriptObserver) Demoted(c notify.Change, reason string) {
 	o.p.requestSnapshot() // the reply promotes them again if the lease was renewed after all
 }
 
-// notifyState passes a message of the vrrp process to scripts, FIFOs and mail.
-func (p *process) notifyState(s *ipc.State) {
-	change := notify.Change{Kind: s.Kind, Name: s.Name, State: string(s.To), Priority: s.Priority}
-	if s.RxLowerPri || s.NewPriority {
-		p.notifier.Notify(change)
-	} else if !p.notifier.Transition(notify.Transition{Change: change, From: string(s.From), Mark: s.Mark, At: s.At, Successor: notify.Object(s.Successor)}) {
-		p.requestSnapshot()
+// stateChanged passes a message of the vrrp process to scripts, FIFOs and mail.
+func (s *notifyService) stateChanged(state *ipc.State) {
+	change := notify.Change{Kind: state.Kind, Name: state.Name, State: string(state.To), Priority: state.Priority}
+	if state.RxLowerPri || state.NewPriority {
+		s.notifier.Notify(change)
+	} else if !s.notifier.Transition(notify.Transition{Change: change, From: string(state.From), Mark: state.Mark, At: state.At, Successor: notify.Object(state.Successor)}) {
+		s.p.requestSnapshot()
 	}
+}
+
+func (s *notifyService) vrrpReady(boot uint64, _ bool) {
+	s.vrrpReplaced(boot)
+	if s.repeat {
+		s.repeat = false
+		s.repeatSeq = s.p.requestSnapshot()
+	}
+}
+
+// snapshot has the scripts catch up with the current states.
+func (s *notifyService) snapshot(snap *ipc.Snapshot) {
+	states := statesOf(snap)
+	if s.shared.Boot == snap.Boot {
+		s.notifier.Reconcile(states)
+	} else {
+		s.requestStates()
+	}
+	if s.repeatSeq == 0 || snap.Seq < s.repeatSeq {
+		return
+	}
+	s.repeatSeq = 0
+	for _, c := range states {
+		if c.State != notify.Init { // such an instance is notified by its first transition
+			s.notifier.Repeat(c.Change)
+		}
+	}
+}
+
+// statesOf returns the states of all instances, and then of all groups.
+func statesOf(snap *ipc.Snapshot) []notify.Transition {
+	out := make([]notify.Transition, 0, len(snap.Instances)+len(snap.Groups))
+	for i := range xslices.Refs(snap.Instances) {
+		out = append(out, notify.Transition{Change: notify.Change{Kind: ipc.Instance, Name: i.Name, State: i.State, Priority: i.Effective}, Mark: i.Transition})
+	}
+	for _, g := range snap.Groups {
+		out = append(out, notify.Transition{Change: notify.Change{Kind: ipc.Group, Name: g.Name, State: g.State}, Mark: g.Transition})
+	}
+	return out
 }

@@ -1,25 +1,65 @@
 package control
 
 import (
+	"context"
+
 	"github.com/keepmesh/keepmesh/daemon/control/cloud"
+	"github.com/keepmesh/keepmesh/daemon/control/cluster"
+	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/control/operator"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/mesh"
 )
 
-func (p *process) newOperator() *operator.Operator {
-	return operator.New(hostAdapter{p}, operator.Settings{
-		Log: p.log, Last: p.snapshots.Last, Open: p.lan.Open, Servers: realServers{p}, Give: p.clouds.Give,
-		Refused: cloud.Refused, Overlapped: p.clouds.Overlapped,
+// operatorService carries out failovers, drills and maintenance.
+type operatorService struct {
+	*operator.Operator
+	p *process
+}
+
+func newOperator(p *process, clouds *cloudService, lans *lanService, lvs *lvsService) *operatorService {
+	return &operatorService{p: p, Operator: operator.New(hostAdapter{p}, operator.Settings{
+		Log: p.log, Last: p.snapshots.Last, Open: lans.client.Open, Servers: realServers{lvs}, Give: clouds.Give,
+		Refused: cloud.Refused, Overlapped: clouds.Overlapped,
 		Fail: func(f *ipc.Fail) { p.jobs <- func() { p.sendVRRP(&ipc.Message{Fail: f}) } },
-	})
+	})}
 }
 
-func (p *process) closeOperator() {
-	wait := p.inBackground("saving maintenance and holds", p.operator.Close)
-	wait()
+func (s *operatorService) service() host.Service {
+	const name = "maintenance and holds"
+	return host.Service{
+		Name: name, HandOver: s.p.ends(name, s.Close), Busy: host.BusyWith("a failover, drill or change of maintenance is in progress", s.Busy),
+		Apply: s.apply, Quiesce: func() { s.p.inBackground("saving "+name, s.Close)() },
+		MemberAlive: func(n *mesh.Node) { go s.Returned(n.Name) }, MembersChanged: s.membersChanged, NodeReset: s.nodeReset,
+		Report: func(n *status.Node) { n.Maintenance, n.Holds = s.Now() },
+		Routes: s.Routes, NodeRoutes: s.Orders,
+	}
 }
 
-func (p *process) inMaintenance() bool {
-	maintenance, _ := p.operator.Now()
+func (s *operatorService) apply(o *host.Offer) {
+	if err := s.Open(s.p.node(), localStateDir(&o.Config)); err != nil {
+		s.p.log.Error("cannot read maintenance and holds, ignoring them", "err", err)
+	}
+	if o.IsFirst {
+		s.p.overrides.set(host.Operator, s.Overrides())
+	}
+}
+
+func (s *operatorService) membersChanged() {
+	if _, holds := s.Now(); len(holds) > 0 {
+		s.p.jobs <- s.p.requestSnapshotSoon // an address that is held here may have a new rival
+	}
+}
+
+// nodeReset ends the maintenance that the removal of this node has started.
+func (s *operatorService) nodeReset(ctx context.Context) {
+	if maintenance, _ := s.Now(); maintenance != nil && maintenance.Reason == cluster.RemovalReason {
+		s.p.cluster.EndRemovalMaintenance(ctx, s.p.node())
+	}
+}
+
+func (s *operatorService) inMaintenance() bool {
+	maintenance, _ := s.Now()
 	return maintenance != nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"sync"
 	"time"
@@ -22,6 +23,32 @@ type overrides struct {
 	// sent has the instances that were last sent an override. It and pending belong to the loop.
 	sent    map[string]bool
 	pending pendingRequests[error] // Adjust messages that await their acknowledgement
+
+	routed   routedAddresses // set before the process runs
+	gaveBack time.Time       // when giveBack last handed addresses over; belongs to the loop
+}
+
+// routedAddresses are addresses that a provider has to move before their instance resigns.
+type routedAddresses interface {
+	Moves(instance string) bool
+	Give(ctx context.Context, instances []string, to string) error
+}
+
+// overrideService keeps the overrides of the vrrp process in line with those of the services.
+func (p *process) overrideService() host.Service {
+	return host.Service{
+		Name: "priority overrides", HandOver: host.Rebuilt, Snapshot: p.syncOverrides,
+		VRRPReady: func(_ uint64, isNew bool) {
+			if isNew {
+				p.overrides.pending.complete(errVRRPEnded, func(uint64) bool { return true })
+			}
+		},
+		FromVRRP: func(m *ipc.Message, _ *os.File) {
+			if m.Adjusted != nil {
+				p.overrides.pending.complete(nil, func(id uint64) bool { return id <= m.Adjusted.Seq })
+			}
+		},
+	}
 }
 
 func newOverrides() *overrides { return &overrides{sent: map[string]bool{}} }
@@ -102,7 +129,7 @@ func (h hostAdapter) Adjust(ctx context.Context, from host.Source, want host.Ove
 	requested := resign.Instances
 	// Cloud addresses are handed over below, once their provider has moved them.
 	if from == host.Trial {
-		resign.Instances = slices.DeleteFunc(slices.Clone(requested), h.p.clouds.Moves)
+		resign.Instances = slices.DeleteFunc(slices.Clone(requested), h.p.overrides.routed.Moves)
 	}
 	for {
 		snap, err := h.p.freshSnapshot(ctx)
@@ -117,7 +144,7 @@ func (h hostAdapter) Adjust(ctx context.Context, from host.Source, want host.Ove
 		switch {
 		case errors.Is(outcome, errVRRPEnded):
 		case outcome == nil && from == host.Trial:
-			return h.p.clouds.Give(ctx, requested, "")
+			return h.p.overrides.routed.Give(ctx, requested, "")
 		default:
 			return outcome
 		}
@@ -140,12 +167,12 @@ const giveBackInterval = 10 * time.Second
 // node can take them. With nopreempt that node would never take them by itself.
 func (p *process) giveBack(snap *ipc.Snapshot, now time.Time) {
 	m := p.mesh()
-	if m == nil || now.Sub(p.gaveBack) < giveBackInterval {
+	if m == nil || now.Sub(p.overrides.gaveBack) < giveBackInterval {
 		return
 	}
 	var resign host.Resignation
 	for i := range xslices.Refs(snap.Instances) {
-		if !i.IsMaster() || now.Sub(i.Since) < giveBackInterval || p.clouds.Moves(i.Name) { // a cloud address must be moved by its provider first
+		if !i.IsMaster() || now.Sub(i.Since) < giveBackInterval || p.overrides.routed.Moves(i.Name) { // a cloud address must be moved by its provider first
 			continue
 		}
 		if want := p.overrides.of(i); want.Leaves() && host.HasBackup(m.Alive(), i) {
@@ -153,7 +180,7 @@ func (p *process) giveBack(snap *ipc.Snapshot, now time.Time) {
 		}
 	}
 	if len(resign.Instances) > 0 {
-		p.gaveBack = now
+		p.overrides.gaveBack = now
 		p.adjust(snap, resign, make(chan error, 1)) // if this fails, a later snapshot tries again
 	}
 }

@@ -8,11 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/keepmesh/keepmesh/daemon/control/connections"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
-	"github.com/keepmesh/keepmesh/daemon/control/notify"
-	"github.com/keepmesh/keepmesh/daemon/control/snapshot"
-	"github.com/keepmesh/keepmesh/daemon/control/spreader"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 )
 
@@ -60,11 +56,8 @@ func TestAdjustIsRepeatedForANewVRRPProcess(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &process{log: slog.New(slog.DiscardHandler), snapshots: snapshot.NewCache(), overrides: newOverrides(), jobs: make(chan func())}
-	p.cluster = p.newClusterManager()
-	p.connections = connections.New(hostAdapter{p}, connections.Settings{})
-	p.spreader = spreader.New(hostAdapter{p}, spreader.Settings{Node: p.node})
-	p.notifier = notify.New(nil, nil, scriptObserver{p})
+	p, err := newProcess("test", slog.New(slog.DiscardHandler))
+	must(t, err)
 	p.nodeName.Store(new("n1"))
 	vrrp, err := ipc.New(int(its.Fd()), false)
 	if err != nil {
@@ -94,7 +87,7 @@ func TestAdjustIsRepeatedForANewVRRPProcess(t *testing.T) {
 					p.overrides.pending.complete(errVRRPEnded, func(uint64) bool { return true })
 				default:
 					orders++
-					p.handleVRRP(&ipc.Message{Adjusted: &ipc.Adjusted{Seq: m.Adjust.Seq}})
+					p.receivedFromVRRP(received{msg: &ipc.Message{Adjusted: &ipc.Adjusted{Seq: m.Adjust.Seq}}})
 				}
 			}
 		}

@@ -31,29 +31,41 @@ const (
 	raftSilent         = 3 * cluster.RaftHeartbeat // after which Raft's leader counts as silent
 )
 
+// preflightService serves `keepmesh preflight`.
+type preflightService struct {
+	p      *process
+	lans   *lanService
+	clouds *cloudService
+	lvs    *lvsService
+}
+
+func (s *preflightService) service() host.Service {
+	return host.Service{Name: "preflight", HandOver: host.Stateless, Routes: s.routes, NodeRoutes: s.nodeRoutes}
+}
+
 type preflightRequest struct {
 	Run uint64 `json:"run"` // identifies the probes of this run
 }
 
-func (p *process) preflightRoutes(mux *http.ServeMux) {
-	mux.HandleFunc("POST /v1/preflight", p.withMesh(func(w http.ResponseWriter, r *http.Request, m *meshSession) {
-		host.Reply(w, p.preflightAll(r.Context(), m))
+func (s *preflightService) routes(mux *http.ServeMux) {
+	mux.HandleFunc("POST /v1/preflight", s.p.withMesh(func(w http.ResponseWriter, r *http.Request, m *meshSession) {
+		host.Reply(w, s.onAllNodes(r.Context(), m))
 	}))
 }
 
-func (p *process) preflightNodeRoutes(mux *http.ServeMux) {
+func (s *preflightService) nodeRoutes(mux *http.ServeMux) {
 	mux.HandleFunc("POST /v1/node/preflight", func(w http.ResponseWriter, r *http.Request) {
 		var request preflightRequest
 		if !host.ReadLenient(w, r, &request) {
 			return
 		}
-		report, err := p.preflightHere(r.Context(), &request)
+		report, err := s.onThisNode(r.Context(), &request)
 		host.Respond(w, report, http.StatusBadGateway, err)
 	})
 }
 
-// preflightAll makes all members probe at the same time, and compares their reports.
-func (p *process) preflightAll(ctx context.Context, m *meshSession) preflight.Verdict {
+// onAllNodes makes all members probe at the same time, and compares their reports.
+func (s *preflightService) onAllNodes(ctx context.Context, m *meshSession) preflight.Verdict {
 	ctx, cancel := context.WithTimeout(ctx, 2*preflightTime+preflightProbeTime)
 	defer cancel()
 	request := preflightRequest{Run: uint64(time.Now().UnixNano())}
@@ -62,7 +74,7 @@ func (p *process) preflightAll(ctx context.Context, m *meshSession) preflight.Ve
 	silent := map[string]string{}
 	nodes := slices.DeleteFunc(host.WithoutReplaced(m.Gossip().View()).Nodes, func(n mesh.Node) bool { return n.Status == mesh.Left })
 	for r, err := range host.AsCompleted(nodes, func(n mesh.Node) (r preflight.Report, err error) {
-		if err = (hostAdapter{p}).Call(ctx, n.Name, "/v1/node/preflight", request, &r); err != nil {
+		if err = (hostAdapter{s.p}).Call(ctx, n.Name, "/v1/node/preflight", request, &r); err != nil {
 			r.Node = n.Name
 		}
 		return r, err
@@ -80,14 +92,14 @@ func (p *process) preflightAll(ctx context.Context, m *meshSession) preflight.Ve
 	return preflight.Judge(reports, silent, time.Now())
 }
 
-// preflightHere runs this node's part of a preflight.
-func (p *process) preflightHere(ctx context.Context, request *preflightRequest) (preflight.Report, error) {
-	out := preflight.Report{Node: p.node()}
-	snap, err := p.freshSnapshot(ctx)
+// onThisNode runs this node's part of a preflight.
+func (s *preflightService) onThisNode(ctx context.Context, request *preflightRequest) (preflight.Report, error) {
+	out := preflight.Report{Node: s.p.node()}
+	snap, err := s.p.freshSnapshot(ctx)
 	if err != nil {
 		return out, err
 	}
-	m := p.mesh()
+	m := s.p.mesh()
 	if m == nil {
 		return out, host.ErrNoMesh
 	}
@@ -97,10 +109,10 @@ func (p *process) preflightHere(ctx context.Context, request *preflightRequest) 
 	defer cancel()
 	view := host.WithoutReplaced(m.Gossip().View())
 	view.Nodes = slices.DeleteFunc(view.Nodes, func(n mesh.Node) bool { return n.UUID == view.Self || n.Status == mesh.Left })
-	balance := p.lvsStatus(ctx)
+	balance := s.lvs.status(ctx)
 	var all sync.WaitGroup
 	rules, ports := preflight.ReadRules(ctx), preflightPorts(&snap, view)
-	all.Go(func() { out.Sent, out.Heard = preflight.Probe(ctx, p.node(), request.Run, ports) })
+	all.Go(func() { out.Sent, out.Heard = preflight.Probe(ctx, s.p.node(), request.Run, ports) })
 	all.Go(func() {
 		out.Reached = host.Parallel(view.Nodes, func(n mesh.Node) preflight.Reached { return checkPaths(ctx, m.Member, &n, &snap) })
 	})
@@ -108,9 +120,9 @@ func (p *process) preflightHere(ctx context.Context, request *preflightRequest) 
 	probed := snap
 	probed.Instances = slices.DeleteFunc(slices.Clone(snap.Instances), func(i ipc.InstanceStatus) bool { return i.Unasked })
 	out.NoARP = len(probed.Instances) == 0
-	all.Go(func() { arp = lanmon.ProbeMembers(probing, p.lan, &view, &probed) })
+	all.Go(func() { arp = lanmon.ProbeMembers(probing, s.lans.client, &view, &probed) })
 	var problems, unverified []string
-	all.Go(func() { problems, unverified = p.clouds.Probe(probing) })
+	all.Go(func() { problems, unverified = s.clouds.Probe(probing) })
 	all.Wait()
 	for r := range xslices.Refs(out.Reached) {
 		r.ARP = arp[r.Node]
@@ -124,7 +136,7 @@ func (p *process) preflightHere(ctx context.Context, request *preflightRequest) 
 	}
 	out.Silences, out.Lacks = append(out.Silences, problems...), append(preflight.KernelLacks(), unverified...)
 	out.Agents = preflight.Agents(os.DirFS("/"))
-	if p.lvs() != nil && balance.Kernel != "ok" {
+	if s.lvs.isRunning() && balance.Kernel != "ok" {
 		out.Lacks = append(out.Lacks, "its virtual servers are not balanced: "+balance.Kernel)
 	}
 	out.Clock = time.Now()

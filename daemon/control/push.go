@@ -2,9 +2,7 @@ package control
 
 import (
 	"cmp"
-	"context"
 	"net/http"
-	"sync"
 	"time"
 
 	"github.com/keepmesh/keepmesh/config"
@@ -14,68 +12,87 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/translate"
+	"github.com/keepmesh/keepmesh/daemon/versions"
 	"github.com/keepmesh/keepmesh/mesh"
 )
 
-func (p *process) pushRoutes(mux *http.ServeMux) { push.Routes(mux, p.pusher, p.api.Author) }
+// pushService rolls out the cluster's configuration, with the Pusher of each mesh session.
+type pushService struct {
+	p        *process
+	lans     *lanService
+	trackers *trackerService
+	lvs      *lvsService
+}
 
-func (p *process) pushPeerRoutes(mux *http.ServeMux) { push.NodeRoutes(mux, p.pusher) }
+func (s *pushService) service() host.Service {
+	return host.Service{
+		Name: "configuration push", HandOver: host.Rebuilt,
+		Busy: host.BusyWith("a push (see `keepmesh config pending`) is in progress", s.inProgress), Pause: s.pause,
+		MeshStarted: s.p.inMesh(func(m *meshSession) { m.pusher.Start() }), MemberAlive: s.memberAlive, VRRPReady: s.vrrpReady,
+		Routes:     func(mux *http.ServeMux) { push.Routes(mux, s.pusher, s.p.api.Author) },
+		PeerRoutes: func(mux *http.ServeMux) { push.NodeRoutes(mux, s.pusher) },
+	}
+}
+
+func (s *pushService) memberAlive(n *mesh.Node) {
+	m := s.p.session.Load()
+	time.AfterFunc(push.LearnSoon, func() { // by then it is known whether many more are joining
+		if !m.IsLarge() {
+			m.pusher.Learn(n)
+		}
+	})
+}
+
+func (s *pushService) vrrpReady(_ uint64, isNew bool) {
+	if m := s.p.mesh(); isNew && m != nil {
+		m.pusher.StandAgain()
+	}
+}
 
 // pusher implements push.Find.
-func (p *process) pusher() (*push.Pusher, error) {
-	m := p.mesh()
+func (s *pushService) pusher() (*push.Pusher, error) {
+	m := s.p.mesh()
 	if m == nil {
 		return nil, host.ErrNoMesh
 	}
 	return m.pusher, nil
 }
 
-func (p *process) newPusher(m *cluster.Member) *push.Pusher {
-	return push.New(hostAdapter{p}, push.Settings{
-		Name: m.Config().NodeName, UUID: m.UUID(), DataDir: m.Config().DataDir, RunDir: p.runDir, Log: p.log,
-		Store: m.Raft(), Nodes: m.Transport(), LAN: p.lan,
+func (s *pushService) newPusher(m *cluster.Member) *push.Pusher {
+	return push.New(hostAdapter{s.p}, push.Settings{
+		Name: m.Config().NodeName, UUID: m.UUID(), DataDir: m.Config().DataDir, RunDir: s.p.runDir, Log: s.p.log,
+		Store: m.Raft(), Nodes: m.Transport(), LAN: s.lans.client,
 		View: func() mesh.View { return host.WithoutReplaced(m.Gossip().View()) },
-		Last: p.snapshots.Latest,
-		Text: func() push.Text { return p.active.Load().Text }, Kept: p.endTrial,
+		Last: s.p.snapshots.Latest,
+		Text: func() push.Text { return s.p.active.Load().Text }, Kept: s.p.endTrial,
 		Advise: func(c *config.Config) []config.Problem {
 			agreed := *m.Config()
-			agreed.Fencing.Policy = cmp.Or(p.active.Load().Policy, agreed.Fencing.Policy)
+			agreed.Fencing.Policy = cmp.Or(s.p.active.Load().Policy, agreed.Fencing.Policy)
 			return append(translate.SpeedAdvice(c, &agreed), translate.PoolAdvice(c, &agreed)...)
 		},
-		Failing: failingChecks(p), WithScripts: p.withScripts, Explain: m.ExplainError, Pause: m.Throttle,
+		Failing: s.lvs.failingChecks(), WithScripts: s.trackers.withScripts, Explain: m.ExplainError, Pause: m.Throttle,
 		Undecided: m.CannotWrite,
-		Stands: func(s inforce.Standing) {
-			p.jobs <- func() {
-				p.sendVRRP(&ipc.Message{ConfigStanding: &ipc.ConfigStanding{Apart: s == inforce.Apart, Behind: s == inforce.Behind}})
+		Stands: func(standing inforce.Standing) {
+			s.p.jobs <- func() {
+				s.p.sendVRRP(&ipc.Message{ConfigStanding: &ipc.ConfigStanding{Apart: standing == inforce.Apart, Behind: standing == inforce.Behind}})
 			}
 		},
 	})
 }
 
-// failingChecks returns a function that names the failing checks of real servers. It caches its
-// result, which is expensive with tens of thousands of servers.
-func failingChecks(p *process) func(context.Context) []string {
-	var mu sync.Mutex
-	var until time.Time
-	var names []string
-	return func(ctx context.Context) []string {
-		mu.Lock()
-		defer mu.Unlock()
-		began := time.Now()
-		if began.Before(until) || p.lvs() == nil {
-			return names
-		}
-		names = nil
-		for _, v := range p.lvsStatus(ctx).VirtualServers {
-			for _, r := range v.RealServers {
-				for _, x := range r.Checks {
-					if x.State == "down" {
-						names = append(names, x.Kind+" of "+r.Name+" in "+v.Name)
-					}
-				}
-			}
-		}
-		until = time.Now().Add(max(time.Second/2, 20*time.Since(began)))
-		return names
+func (s *pushService) inProgress() bool {
+	m := s.p.mesh()
+	if m == nil {
+		return false
 	}
+	head, _, err := versions.Read(m.Raft())
+	return err == nil && head.Push != nil
+}
+
+// pause is Pusher.Pause, also without a mesh.
+func (s *pushService) pause() (resume func(), ok bool) {
+	if m := s.p.mesh(); m != nil {
+		return m.pusher.Pause()
+	}
+	return func() {}, true
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
-	"github.com/keepmesh/keepmesh/daemon/versions"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/reasoncode"
 	"github.com/keepmesh/keepmesh/vrrp/lease"
@@ -27,9 +26,9 @@ type restarting struct {
 
 	// The following belong to the loop. From the request to the guardian until the restart fails,
 	// the configuration must not change.
-	begun        bool
-	resumePushes func()
-	reloads      []uint64 // the IDs of the requests that wait
+	begun   bool
+	resume  func()
+	reloads []uint64 // the IDs of the requests that wait
 }
 
 const (
@@ -66,7 +65,7 @@ func (p *process) serveRestart(w http.ResponseWriter, r *http.Request) {
 		host.Refuse(w, http.StatusConflict, errors.New("another restart is in progress"))
 		return
 	}
-	plan, resumePushes, err := p.planRestart(r.Context(), wait)
+	plan, resume, err := p.planRestart(r.Context(), wait)
 	if err != nil {
 		p.restarting.pending.Store(false)
 		host.Refuse(w, http.StatusConflict, fmt.Errorf("not restarted, because %w", err))
@@ -81,14 +80,14 @@ func (p *process) serveRestart(w http.ResponseWriter, r *http.Request) {
 	host.Reply(w, client.Restart{Program: plan.Program, From: p.version, To: plan.Version, Seamless: plan.Orderly == "", Reason: plan.Orderly})
 	_ = http.NewResponseController(w).Flush() // if the caller has gone, the restart happens anyway
 	p.jobs <- func() {
-		p.restarting.begun, p.restarting.resumePushes = true, resumePushes
+		p.restarting.begun, p.restarting.resume = true, resume
 		p.sendGuardian(&ipc.Message{Restart: &ipc.Restart{ID: plan.ID}})
 	}
 }
 
 // planRestart does everything that can fail before a restart, and changes nothing. If another
-// operation overtakes the trial, the restart follows it. Pushes then wait until resumePushes is called.
-func (p *process) planRestart(ctx context.Context, wait time.Duration) (plan *ipc.RestartPlan, resumePushes func(), err error) {
+// operation overtakes the trial, the restart follows it. The services are then paused until resume is called.
+func (p *process) planRestart(ctx context.Context, wait time.Duration) (plan *ipc.RestartPlan, resume func(), err error) {
 	idle, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	for {
@@ -99,25 +98,15 @@ func (p *process) planRestart(ctx context.Context, wait time.Duration) (plan *ip
 		if plan, err = p.tryNewBinary(ctx); err != nil {
 			return nil, nil, err
 		}
-		resume, paused := p.pausePushes()
-		if paused && !p.pushInProgress() && p.busyService() == "" && p.reloads.Load() == reloads {
+		resume, paused := p.pauseServices()
+		if paused && p.busy() == "" && p.reloads.Load() == reloads {
 			return plan, resume, nil
 		}
-		if paused {
-			resume()
-		}
+		resume()
 		if !clock.Wait(idle, restartPoll) {
 			return nil, nil, fmt.Errorf("other operations are still overtaking it after %s; try again", wait)
 		}
 	}
-}
-
-// pausePushes is Pusher.Pause, also without a mesh.
-func (p *process) pausePushes() (resume func(), ok bool) {
-	if m := p.mesh(); m != nil {
-		return m.pusher.Pause()
-	}
-	return func() {}, true
 }
 
 // tryNewBinary has the guardian run the trial, and obtains the leases for a seamless restart.
@@ -144,33 +133,55 @@ func (p *process) tryNewBinary(ctx context.Context) (*ipc.RestartPlan, error) {
 	return plan, p.obtainLongLeases(ctx)
 }
 
-// awaitIdle waits until no push or move is in progress and no notify script runs. wait is ctx's timeout.
+// awaitIdle waits until no service is busy. wait is ctx's timeout.
 func (p *process) awaitIdle(ctx context.Context, wait time.Duration) error {
-	for p.pushInProgress() {
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("a push is still in progress after %s; see `keepmesh config pending`", wait)
-		case <-time.After(restartPoll):
+	busy := p.busy()
+	for busy != "" && clock.Wait(ctx, restartPoll) {
+		busy = p.busy()
+	}
+	for s := range xslices.Refs(p.services) {
+		if busy == "" && s.AwaitIdle != nil {
+			busy = s.AwaitIdle(ctx)
 		}
 	}
-	for name := p.busyService(); name != ""; name = p.busyService() {
-		if !clock.Wait(ctx, restartPoll) {
-			return fmt.Errorf("an operation of %s is still in progress after %s; wait longer with --wait", name, wait)
-		}
-	}
-	if p.notifier.Flush(ctx) != nil {
-		return fmt.Errorf("a notify script is still running after %s; end it, or wait longer with --wait", wait)
+	if busy != "" {
+		return fmt.Errorf("%s after %s; end it, or wait longer with --wait", busy, wait)
 	}
 	return nil
 }
 
-func (p *process) pushInProgress() bool {
-	m := p.mesh()
-	if m == nil {
-		return false
+// busy describes an operation that a restart must not cut in half, or returns "".
+func (p *process) busy() string {
+	for s := range xslices.Refs(p.services) {
+		if s.Busy == nil {
+			continue
+		}
+		if operation := s.Busy(); operation != "" {
+			return operation
+		}
 	}
-	head, _, err := versions.Read(m.Raft())
-	return err == nil && head.Push != nil
+	return ""
+}
+
+// pauseServices reports whether all services could be paused. resume continues those that could.
+func (p *process) pauseServices() (resume func(), all bool) {
+	var paused []func()
+	all = true
+	for s := range xslices.Refs(p.services) {
+		if s.Pause == nil {
+			continue
+		}
+		if resume, ok := s.Pause(); ok {
+			paused = append(paused, resume)
+		} else {
+			all = false
+		}
+	}
+	return func() {
+		for _, resume := range paused {
+			resume()
+		}
+	}, all
 }
 
 // obtainLongLeases has the voters extend all leases of this node so that they outlast a restart.
@@ -215,7 +226,7 @@ func (p *process) restartFailed(problem string) {
 	r := &p.restarting
 	if r.begun {
 		r.begun = false
-		r.resumePushes()
+		r.resume()
 		for _, id := range r.reloads {
 			p.requestReload(id)
 		}

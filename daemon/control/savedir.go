@@ -1,6 +1,7 @@
 package control
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -8,12 +9,30 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/control/dump"
+	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/internal/fsguard"
 )
 
+// prepareSaving keeps the new text and the current state, which are gone when the offer is applied.
+func (s *dumpService) prepareSaving(o *host.Offer) (apply func(), err error) {
+	before, text := s.state(), o.Config.Bundle
+	return func() {
+		s.saveState(before, "pre")
+		s.saveConfig(o.Config.SaveDir, &text)
+		if o.IsFirst || o.Config.SaveDir == "" {
+			return
+		}
+		go func() { // wait for a fresh snapshot first
+			s.p.nodeStatus(context.Background())
+			s.p.jobs <- func() { s.saveState(s.state(), "post") }
+		}()
+	}, nil
+}
+
 // saveConfig writes a copy of a new configuration to config_save_dir. keepalived.conf.PID.0 is the
 // one from startup.
-func (p *process) saveConfig(dir string, bundle *config.Bundle) {
+func (s *dumpService) saveConfig(dir string, bundle *config.Bundle) {
 	if dir == "" {
 		return
 	}
@@ -21,7 +40,7 @@ func (p *process) saveConfig(dir string, bundle *config.Bundle) {
 	for _, f := range bundle.Files {
 		fmt.Fprintf(&b, "# %s\n%s\n", f.Path, f.Text)
 	}
-	path := filepath.Join(dir, fmt.Sprintf("keepalived.conf.%d.%d", os.Getpid(), p.reloads.Load()))
+	path := filepath.Join(dir, fmt.Sprintf("keepalived.conf.%d.%d", os.Getpid(), s.p.reloads.Load()))
 	err := fsguard.Run(filepath.Dir(path), func() error {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			return err
@@ -29,18 +48,33 @@ func (p *process) saveConfig(dir string, bundle *config.Bundle) {
 		return os.WriteFile(path, []byte(b.String()), 0o600)
 	})
 	if err != nil {
-		p.log.Error("cannot save the configuration in config_save_dir", "err", err)
+		s.p.log.Error("cannot save the configuration in config_save_dir", "err", err)
 	}
 }
 
-// saveState writes a dump to config_save_dir. when is "pre" or "post", relative to the reload.
-func (p *process) saveState(when string) {
-	if p.cfg.SaveDir == "" {
+// savedState is what a dump for config_save_dir is made of.
+type savedState struct {
+	dir   string
+	model *config.Config
+	snap  ipc.Snapshot
+	env   dump.Env
+}
+
+// state returns the current state, or nil without config_save_dir.
+func (s *dumpService) state() *savedState {
+	if s.p.cfg.SaveDir == "" {
+		return nil
+	}
+	return &savedState{dir: s.p.cfg.SaveDir, model: s.p.parsed.get(), snap: s.p.snapshots.Latest(), env: s.env()}
+}
+
+// saveState writes a dump unless the state is nil. when is "pre" or "post", relative to the reload.
+func (s *dumpService) saveState(state *savedState, when string) {
+	if state == nil {
 		return
 	}
-	snap := p.snapshots.Latest()
-	path := filepath.Join(p.cfg.SaveDir, fmt.Sprintf("keepalived_vrrp.%d.%d.%s", os.Getpid(), p.reloads.Load(), when))
-	if err := dump.Save(path, p.parsed.get(), &snap, p.dumpEnv()); err != nil {
-		p.log.Error("cannot save the state in config_save_dir", "when", when, "err", err)
+	path := filepath.Join(state.dir, fmt.Sprintf("keepalived_vrrp.%d.%d.%s", os.Getpid(), s.p.reloads.Load(), when))
+	if err := dump.Save(path, state.model, &state.snap, state.env); err != nil {
+		s.p.log.Error("cannot save the state in config_save_dir", "when", when, "err", err)
 	}
 }

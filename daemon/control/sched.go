@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/realtime"
 )
 
@@ -17,18 +18,31 @@ import (
 // process meanwhile.
 const minRTTime = 10_000_000
 
-func (p *process) applyScheduling(o *offer) {
-	p.schedule(&o.cfg.Checker)
-	if err := p.name.Set(o.cfg.ProcessName); err != nil {
-		p.log.Warn("checker_process_name has no effect", "err", err)
+// schedulingService sets the priority, the threads and the name of the process.
+type schedulingService struct {
+	p         *process
+	hasChecks func() bool  // real servers are checked
+	scheduled config.Sched // the current settings
+	name      realtime.Name
+}
+
+func (s *schedulingService) service() host.Service {
+	return host.Service{Name: "scheduling", HandOver: host.Rebuilt, Apply: s.apply}
+}
+
+func (s *schedulingService) apply(o *host.Offer) {
+	limitThreads(s.hasChecks())
+	s.schedule(&o.Config.Checker)
+	if err := s.name.Set(o.Config.ProcessName); err != nil {
+		s.p.log.Warn("checker_process_name has no effect", "err", err)
 	}
 }
 
 // schedule applies checker_priority and the related settings. New threads inherit them; scripts do
 // not.
-func (p *process) schedule(want *config.Sched) {
-	had := p.scheduled
-	p.scheduled = *want
+func (s *schedulingService) schedule(want *config.Sched) {
+	had := s.scheduled
+	s.scheduled = *want
 	var errs []error
 	if want.RTPriority != had.RTPriority || want.RTPriority > 0 && want.RLimitRTTime != had.RLimitRTTime {
 		if want.RTPriority > 0 && want.RLimitRTTime > 0 {
@@ -51,7 +65,7 @@ func (p *process) schedule(want *config.Sched) {
 		errs = append(errs, unix.Munlockall())
 	}
 	if err := errors.Join(errs...); err != nil {
-		p.log.Warn("cannot apply checker_priority or related settings; give the service CAP_SYS_NICE, CAP_SYS_RESOURCE and LimitMEMLOCK=infinity", "err", err)
+		s.p.log.Warn("cannot apply checker_priority or related settings; give the service CAP_SYS_NICE, CAP_SYS_RESOURCE and LimitMEMLOCK=infinity", "err", err)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/keepmesh/keepmesh/checks/share"
@@ -25,8 +26,8 @@ const downKey = "checks/down"
 const drainRetryInterval = 5 * time.Second
 
 // shareChecksInMesh exchanges check results and drains between the Balancer and the other members.
-func (p *process) shareChecksInMesh(m *meshSession) {
-	go p.receiveHeartbeats(m)
+func (s *lvsService) shareChecksInMesh(m *meshSession) {
+	go s.receiveHeartbeats(m)
 	viewChanged, storeChanged := m.Gossip().Watch(), m.Raft().Watch()
 	everySecond, retry := time.Tick(time.Second), time.Tick(drainRetryInterval)
 	for {
@@ -34,20 +35,20 @@ func (p *process) shareChecksInMesh(m *meshSession) {
 		select {
 		case <-m.Context().Done():
 			return
-		case results := <-p.checkResults:
+		case results := <-s.checkResults:
 			if err := m.Gossip().PublishFound(results); err != nil {
-				p.log.Warn("cannot publish check results", "err", err)
+				s.p.log.Warn("cannot publish check results", "err", err)
 			}
 			continue
 		case <-retry:
-			go p.retryDrains(m)
+			go s.retryDrains(m)
 		case <-everySecond: // a silent member loses its say before its membership changes
 		case <-viewChanged:
 			throttle = true
 		case <-storeChanged:
 			throttle = true
 		}
-		p.updateBalancerView(m)
+		s.updateBalancerView(m)
 		if throttle && !m.Throttle() {
 			return
 		}
@@ -56,8 +57,8 @@ func (p *process) shareChecksInMesh(m *meshSession) {
 
 // updateBalancerView gives the Balancer the results of the other members, and what the store has
 // agreed on.
-func (p *process) updateBalancerView(m *meshSession) {
-	b := p.lvs()
+func (s *lvsService) updateBalancerView(m *meshSession) {
+	b := s.current()
 	if b == nil {
 		return
 	}
@@ -71,7 +72,7 @@ func (p *process) updateBalancerView(m *meshSession) {
 	if v, ok := m.Raft().Get(downKey); ok {
 		var err error
 		if c.Down, err = decodeDown(v.Data); err != nil {
-			p.log.Warn("cannot read the agreed check results", "key", downKey, "err", err)
+			s.p.log.Warn("cannot read the agreed check results", "key", downKey, "err", err)
 		}
 	}
 	b.Mesh(c)
@@ -81,29 +82,29 @@ func (p *process) updateBalancerView(m *meshSession) {
 }
 
 // receiveHeartbeats passes the heartbeats of the other nodes' checkers to the Balancer.
-func (p *process) receiveHeartbeats(m *meshSession) {
+func (s *lvsService) receiveHeartbeats(m *meshSession) {
 	for {
 		select {
 		case <-m.Context().Done():
 			return
 		case w := <-m.Gossip().Datagrams():
-			if b := p.lvs(); b != nil {
+			if b := s.current(); b != nil {
 				b.Heard(w.From, w.Data)
 			}
 		}
 	}
 }
 
-func (p *process) sendHeartbeat(data []byte) {
-	if m := p.mesh(); m != nil {
+func (s *lvsService) sendHeartbeat(data []byte) {
+	if m := s.p.mesh(); m != nil {
 		m.Gossip().Broadcast(data)
 	}
 }
 
 // proposeDown writes the list of failed checks to the store in the background, and calls done with
 // the result.
-func (p *process) proposeDown(down []share.ID, done func(error)) {
-	m := p.mesh()
+func (s *lvsService) proposeDown(down []share.ID, done func(error)) {
+	m := s.p.mesh()
 	if m == nil {
 		go done(fmt.Errorf("this node is not in a mesh"))
 		return
@@ -143,18 +144,46 @@ func decodeDown(data []byte) ([]share.ID, error) {
 }
 
 // setLocalFailures takes the number of checks that fail on this node only, for track_checks.
-func (p *process) setLocalFailures(checks int) {
-	p.localFailures.Store(int64(checks))
+func (s *lvsService) setLocalFailures(checks int) {
+	s.localFailures.Store(int64(checks))
 	if checks > 0 {
-		p.event(reasoncode.ChecksFailLocally, "", fmt.Sprintf("%d checks fail on this node alone", checks))
+		s.p.event(reasoncode.ChecksFailLocally, "", fmt.Sprintf("%d checks fail on this node alone", checks))
 	}
-	p.announceLocalFailures()
+	s.announceLocalFailures()
 }
 
-func (p *process) announceLocalFailures() {
+func (s *lvsService) announceLocalFailures() {
 	t := &ipc.Tracker{ID: translate.ChecksTracker, State: "up"}
-	if n := p.localFailures.Load(); n > 0 {
+	if n := s.localFailures.Load(); n > 0 {
 		t.State, t.Cause = "down", fmt.Sprintf("%d checks fail on this node alone", n)
 	}
-	p.sendVRRP(&ipc.Message{Tracker: t})
+	s.p.sendVRRP(&ipc.Message{Tracker: t})
+}
+
+// failingChecks returns a function that names the failing checks of real servers. It caches its
+// result, which is expensive with tens of thousands of servers.
+func (s *lvsService) failingChecks() func(context.Context) []string {
+	var mu sync.Mutex
+	var until time.Time
+	var names []string
+	return func(ctx context.Context) []string {
+		mu.Lock()
+		defer mu.Unlock()
+		began := time.Now()
+		if began.Before(until) || s.current() == nil {
+			return names
+		}
+		names = nil
+		for _, v := range s.status(ctx).VirtualServers {
+			for _, r := range v.RealServers {
+				for _, x := range r.Checks {
+					if x.State == "down" {
+						names = append(names, x.Kind+" of "+r.Name+" in "+v.Name)
+					}
+				}
+			}
+		}
+		until = time.Now().Add(max(time.Second/2, 20*time.Since(began)))
+		return names
+	}
 }

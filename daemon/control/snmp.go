@@ -2,11 +2,14 @@ package control
 
 import (
 	"context"
+	"os"
 	"sync/atomic"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/control/notify"
 	"github.com/keepmesh/keepmesh/daemon/control/snmp"
+	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/settings"
 )
 
@@ -15,71 +18,93 @@ const (
 	snmpStopTimeout = 500 * time.Millisecond // for sending the last traps
 )
 
-// snmpAgent is the SNMP subagent and the state that survives its restarts. Any goroutine may read
+// snmpService is the SNMP subagent and the state that survives its restarts. Any goroutine may read
 // current; the rest belongs to the loop.
-type snmpAgent struct {
+type snmpService struct {
+	p     *process
+	lvs   *lvsService
+	dumps *dumpService
+
 	current atomic.Pointer[snmp.Subagent] // nil while SNMP is off
 	history *snmp.History
 	serves  settings.SNMP
 }
 
-// applySNMP starts, restarts or stops the subagent. A change of enable_traps needs no restart,
+func newSNMP(p *process, lvs *lvsService, dumps *dumpService) *snmpService {
+	s := &snmpService{p: p, lvs: lvs, dumps: dumps, history: snmp.NewHistory()}
+	lvs.onServerChange = s.serverChanged
+	return s
+}
+
+func (s *snmpService) service() host.Service {
+	return host.Service{
+		Name: "SNMP", HandOver: host.Rebuilt, Apply: s.apply, Stop: s.stop, FromVRRP: s.fromVRRP,
+		StateChanged: host.OnTransition(func(state *ipc.State) { s.current.Load().Changed(state) }),
+	}
+}
+
+func (s *snmpService) fromVRRP(m *ipc.Message, _ *os.File) {
+	if m.Refused != nil {
+		s.current.Load().Refused(m.Refused)
+	}
+}
+
+// apply starts, restarts or stops the subagent. A change of enable_traps needs no restart,
 // because the subagent reads it from its next view.
-func (p *process) applySNMP(*offer) {
-	now, was := p.cfg.SNMP, p.snmp.serves
+func (s *snmpService) apply(*host.Offer) {
+	now, was := s.p.cfg.SNMP, s.serves
 	was.Traps = now.Traps
-	running := p.snmp.current.Load()
-	p.snmp.serves = now
+	running := s.current.Load()
+	s.serves = now
 	if running != nil && now == was {
 		return
 	}
 	running.Stop(snmpStopTimeout)
-	p.snmp.current.Store(nil)
+	s.current.Store(nil)
 	if !now.Wanted() {
 		return
 	}
-	started, err := snmp.Start(&now, p.snmp.history, p.snmpView, p.log)
+	started, err := snmp.Start(&now, s.history, s.view, s.p.log)
 	if err != nil {
-		p.log.Error("SNMP is off", "err", err)
+		s.p.log.Error("SNMP is off", "err", err)
 		return
 	}
-	p.snmp.current.Store(started)
+	s.current.Store(started)
 }
 
-func (p *process) stopSNMP() {
-	agent := p.snmp.current.Load()
+func (s *snmpService) stop() {
+	agent := s.current.Load()
 	agent.ServersStopped()
 	agent.Stop(snmpStopTimeout)
 }
 
-// serverChanged passes a change of a real or virtual server to the notify scripts and SNMP.
-func (p *process) serverChanged(s notify.Server) {
-	p.notifier.NotifyServer(s)
-	if s.Real == "" && p.ctx.Err() != nil {
-		return // at shutdown, stopSNMP sends keepalived's traps for the virtual servers
+// serverChanged sends the trap for a real or virtual server.
+func (s *snmpService) serverChanged(server *notify.Server) {
+	if server.Real == "" && s.p.ctx.Err() != nil {
+		return // at shutdown, stop sends keepalived's traps for the virtual servers
 	}
-	p.snmp.current.Load().ServerChanged(&s)
+	s.current.Load().ServerChanged(server)
 }
 
-// snmpView collects the node's state. It returns nil if the loop does not reply in time or has
+// view collects the node's state. It returns nil if the loop does not reply in time or has
 // stopped.
-func (p *process) snmpView() *snmp.View {
-	ctx, cancel := context.WithTimeout(p.ctx, snmpViewTimeout)
+func (s *snmpService) view() *snmp.View {
+	ctx, cancel := context.WithTimeout(s.p.ctx, snmpViewTimeout)
 	defer cancel()
-	p.nodeStatus(ctx)
-	snap := p.snapshots.Latest()
-	v, _ := await(ctx, p, func(result chan<- *snmp.View) {
-		model := p.parsed.get()
+	s.p.nodeStatus(ctx)
+	snap := s.p.snapshots.Latest()
+	v, _ := await(ctx, s.p, func(result chan<- *snmp.View) {
+		model := s.p.parsed.get()
 		if model == nil {
 			result <- nil
 			return
 		}
 		result <- &snmp.View{
-			Serves: p.cfg.SNMP, Model: model, Snapshot: &snap, Env: p.dumpEnv(), Begun: p.started, Now: time.Now(), History: p.snmp.history, Set: snmpWriter{p},
+			Serves: s.p.cfg.SNMP, Model: model, Snapshot: &snap, Env: s.dumps.env(), Begun: s.p.started, Now: time.Now(), History: s.history, Set: snmpWriter{s.p, s.lvs},
 			Version: "Keepalived v2.2.7 (01/16,2022)",
 		}
 	})
-	if b := p.lvs(); b != nil && v != nil && v.Serves.Checker {
+	if b := s.lvs.current(); b != nil && v != nil && v.Serves.Checker {
 		v.Servers, v.Counters = b.Counted(ctx)
 	}
 	return v

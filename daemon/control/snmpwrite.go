@@ -11,7 +11,10 @@ import (
 
 // snmpWriter implements snmp.Writer. It also changes the parsed model, so that dumps and SNMP show
 // the effective values. The next reload restores those of the file.
-type snmpWriter struct{ p *process }
+type snmpWriter struct {
+	p   *process
+	lvs *lvsService
+}
 
 func (w snmpWriter) instance(name string, change func(i *config.Instance)) {
 	w.p.jobs <- func() {
@@ -47,7 +50,7 @@ func (w snmpWriter) Preempt(instance string, on bool) {
 func (w snmpWriter) Weight(virtual *config.VirtualServer, real *config.RealServer, weight int) {
 	w.p.jobs <- func() {
 		model := w.p.parsed.get()
-		if model == nil || w.p.lvs() == nil {
+		if model == nil || w.lvs.current() == nil {
 			return
 		}
 		v := slices.Index(model.VirtualServers, virtual)
@@ -61,13 +64,13 @@ func (w snmpWriter) Weight(virtual *config.VirtualServer, real *config.RealServe
 		service.RealServers[r] = &server
 		next.VirtualServers = slices.Clone(model.VirtualServers)
 		next.VirtualServers[v] = &service
-		plan, err := w.p.lvs().Prepare(balance.Setup{Model: &next, RouterID: w.p.cfg.Mail.RouterID, NoMails: next.Global.NoCheckerEmails})
+		plan, err := w.lvs.current().Prepare(balance.Setup{Model: &next, Facts: w.p.facts, RouterID: w.p.cfg.Mail.RouterID, NoMails: next.Global.NoCheckerEmails})
 		if err != nil {
 			w.p.log.Error("the weight cannot be changed", "err", err)
 			return
 		}
 		w.p.parsed.model = &next
-		w.p.commitLVS(plan)
+		w.lvs.commit(plan)
 		w.p.event(reasoncode.WeightChanged, "", "weight "+real.Addr.String()+" set by SNMP, until the next reload")
 	}
 }

@@ -9,51 +9,57 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 )
 
+func (s *notifyService) fromVRRP(m *ipc.Message, file *os.File) {
+	if m.States != nil {
+		s.attachStates(m.States, file)
+	}
+}
+
 // attachStates opens the state table of a vrrp process.
-func (p *process) attachStates(shared *ipc.SharedStates, file *os.File) {
-	if shared.Boot == p.shared.Boot {
+func (s *notifyService) attachStates(shared *ipc.SharedStates, file *os.File) {
+	if shared.Boot == s.shared.Boot {
 		return
 	}
-	p.vrrpReplaced(shared.Boot)
+	s.vrrpReplaced(shared.Boot)
 	if file == nil {
 		return // out of descriptors; handleSnapshot asks again
 	}
 	table, err := ipc.OpenStateTable(file)
 	if err != nil {
-		p.log.Error("notify scripts for MASTER are delayed", "err", err)
+		s.p.log.Error("notify scripts for MASTER are delayed", "err", err)
 		return
 	}
-	p.shared = *shared
-	p.notifier.Attach(table)
+	s.shared = *shared
+	s.notifier.Attach(table)
 }
 
 // requestStates asks for a state table whose message was lost, at most once a second.
-func (p *process) requestStates() {
-	if p.statesRequested {
+func (s *notifyService) requestStates() {
+	if s.statesRequested {
 		return
 	}
-	p.statesRequested = true
+	s.statesRequested = true
 	time.AfterFunc(time.Second, func() {
-		p.jobs <- func() {
-			p.statesRequested = false
-			p.sendVRRP(&ipc.Message{Hello: &ipc.Hello{}})
+		s.p.jobs <- func() {
+			s.statesRequested = false
+			s.p.sendVRRP(&ipc.Message{Hello: &ipc.Hello{}})
 		}
 	})
 }
 
 // vrrpReplaced demotes what the previous vrrp process held, if boot is that of a new one.
-func (p *process) vrrpReplaced(boot uint64) {
-	if p.shared.Boot != 0 && p.shared.Boot != boot {
-		p.shared = ipc.SharedStates{}
-		p.notifier.VRRPEnded()
+func (s *notifyService) vrrpReplaced(boot uint64) {
+	if s.shared.Boot != 0 && s.shared.Boot != boot {
+		s.shared = ipc.SharedStates{}
+		s.notifier.VRRPEnded()
 	}
 }
 
 // vrrpCrashed demotes what a crashed vrrp process held. After a stall of this process, the
 // guardian's notice can arrive later than the messages of the next vrrp process.
-func (p *process) vrrpCrashed() {
-	if p.shared.PID == 0 || errors.Is(syscall.Kill(p.shared.PID, 0), syscall.ESRCH) {
-		p.shared = ipc.SharedStates{}
-		p.notifier.VRRPEnded()
+func (s *notifyService) vrrpCrashed() {
+	if s.shared.PID == 0 || errors.Is(syscall.Kill(s.shared.PID, 0), syscall.ESRCH) {
+		s.shared = ipc.SharedStates{}
+		s.notifier.VRRPEnded()
 	}
 }

@@ -5,19 +5,20 @@ import (
 	"os"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/handover"
 	"github.com/keepmesh/keepmesh/daemon/realtime"
 	"github.com/keepmesh/keepmesh/internal/fsguard"
 )
 
 // drainVRRP handles the messages of the vrrp process, including its STOP transitions, until it has
-// ended or timed out. It then notifies STOP for every object that is still missing one.
+// ended or timed out. It then reports STOP for every object that is still missing one.
 func (p *process) drainVRRP(fromVRRP <-chan received) {
 	if p.parsed == nil {
 		return // there is no configuration, so there is nobody to notify
 	}
-	p.notifier.Last()
-	defer p.notifyMissingStops() // also when the vrrp process does not stop in time
+	p.each(func(s *host.Service) func() { return s.Stopping })
+	defer p.reportMissingStops() // also when the vrrp process does not stop in time
 	limit := time.After(p.cfg.StopTime)
 	for !p.vrrpEnded {
 		select {

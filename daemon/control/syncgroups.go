@@ -10,21 +10,32 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/status"
 )
 
-// publishSyncGroups shares the sync groups of all nodes while this node leads the cluster.
-func (p *process) publishSyncGroups(m *meshSession) {
+// groupService keeps the sync groups of all nodes consistent.
+type groupService struct{ p *process }
+
+func (s *groupService) service() host.Service {
+	return host.Service{Name: "sync groups", HandOver: host.Rebuilt, MeshStarted: s.p.inMesh(s.publish), Snapshot: s.yieldPartial}
+}
+
+// publish shares the sync groups of all nodes while this node leads the cluster.
+func (s *groupService) publish(m *meshSession) {
 	publisher := syncgroups.Publisher{
-		Host: hostAdapter{p}, View: m.Gossip().View, Throttle: m.Throttle, Log: p.log,
+		Host: hostAdapter{s.p}, View: m.Gossip().View, Throttle: m.Throttle, Log: s.p.log,
 		Reports: func(ctx context.Context) []status.Node {
 			_, others := m.peers.Reports(ctx, false)
 			others = slices.DeleteFunc(others, func(n status.Node) bool { return !n.Live })
-			return append([]status.Node{p.nodeStatus(ctx)}, others...)
+			return append([]status.Node{s.p.nodeStatus(ctx)}, others...)
 		},
 	}
 	publisher.Run(m.Context())
 }
 
-// yieldPartialGroups lowers the priority of the instances whose sync group this node has only part of.
-func (p *process) yieldPartialGroups(m *meshSession, snap *ipc.Snapshot) {
-	self := status.Node{Name: m.Config().NodeName, Instances: snap.Instances, Groups: snap.Groups, Config: p.configStatus()}
-	p.overrides.set(host.Group, syncgroups.Overrides(&self, syncgroups.Read(hostAdapter{p}, p.log), m.Alive()))
+// yieldPartial lowers the priority of the instances whose sync group this node has only part of.
+func (s *groupService) yieldPartial(snap *ipc.Snapshot) {
+	m := s.p.mesh()
+	if m == nil {
+		return
+	}
+	self := status.Node{Name: m.Config().NodeName, Instances: snap.Instances, Groups: snap.Groups, Config: s.p.configStatus()}
+	s.p.overrides.set(host.Group, syncgroups.Overrides(&self, syncgroups.Read(hostAdapter{s.p}, s.p.log), m.Alive()))
 }

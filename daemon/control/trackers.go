@@ -7,32 +7,81 @@ import (
 
 	"github.com/keepmesh/keepmesh/checks/probe"
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/control/track"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
-func (p *process) prepareScripts(o *offer) error {
-	for _, s := range o.cfg.Scripts {
+// trackerService runs the vrrp_scripts, and watches the tracked files and processes.
+type trackerService struct {
+	p *process
+	// onFileValue is told each value of a tracked file, on the loop.
+	onFileValue func(id string, value int)
+
+	scripts       *track.Tracker   // may be used from any goroutine
+	files         *track.Files     // nil until a file is tracked
+	procs         *track.Processes // nil until a process is tracked
+	brokenScripts []ipc.Tracker    // cannot run; they count as failed, and status says why
+}
+
+func newTrackers(p *process) *trackerService {
+	t := &trackerService{p: p}
+	t.scripts = track.NewTracker(p.exec, p.log, t.scriptChanged)
+	return t
+}
+
+func (t *trackerService) service() host.Service {
+	return host.Service{
+		Name: "trackers", HandOver: t.handOver, Prepare: t.prepare, Quiesce: t.close, VRRPReady: t.announce,
+		Report: func(n *status.Node) { n.Instances = t.withScripts(n.Instances) },
+	}
+}
+
+func (t *trackerService) handOver(left *host.Bequest) error {
+	left.State.Scripts = t.scripts.Save()
+	if t.procs != nil {
+		left.State.Processes = t.procs.Save()
+	}
+	if t.files != nil {
+		left.State.Files = t.files.Save()
+	}
+	t.close()
+	return nil
+}
+
+// fileStates returns the values of the tracked files.
+func (t *trackerService) fileStates() []track.FileState {
+	if t.files == nil {
+		return nil
+	}
+	return t.files.States()
+}
+
+func (t *trackerService) prepare(o *host.Offer) (apply func(), err error) {
+	var scripts []track.ScriptConfig
+	var broken []ipc.Tracker
+	for _, s := range o.Config.Scripts {
 		check := track.ScriptConfig{
 			ID: s.ID, Interval: s.Interval, Timeout: s.Timeout, Rise: s.Rise, Fall: s.Fall, InitFail: s.InitFail, PrimaryOnly: s.PrimaryOnly,
 		}
 		if s.Check.URL != "" {
 			check.URL = endpointConfig(&s.Check)
-			o.scripts = append(o.scripts, check)
+			scripts = append(scripts, check)
 			continue
 		}
-		c, err := o.resolve(&s.Command, p.log)
+		c, err := o.Resolve(&s.Command)
 		if err != nil {
-			o.defect(p.log, "a check cannot run and counts as failed", "check", s.Name, "err", err)
-			o.brokenScripts = append(o.brokenScripts, ipc.Tracker{ID: s.ID, State: "down", Cause: err.Error()})
+			o.Defect("a check cannot run and counts as failed", "check", s.Name, "err", err)
+			broken = append(broken, ipc.Tracker{ID: s.ID, State: "down", Cause: err.Error()})
 			continue
 		}
 		check.Command = *c
-		o.scripts = append(o.scripts, check)
+		scripts = append(scripts, check)
 	}
-	return nil
+	return func() { t.apply(o, scripts, broken) }, nil
 }
 
 func endpointConfig(c *config.URLCheck) *probe.EndpointConfig {
@@ -43,91 +92,88 @@ func endpointConfig(c *config.URLCheck) *probe.EndpointConfig {
 	return out
 }
 
-func (p *process) applyTrackers(o *offer) {
-	p.scripts.Inherit(o.scripts, p.inherited.Scripts)
-	p.scripts.Apply(o.scripts)
-	p.applyProcessesAndFiles(o)
-	p.brokenScripts = o.brokenScripts
-	p.announceBrokenScripts()
+func (t *trackerService) apply(o *host.Offer, scripts []track.ScriptConfig, broken []ipc.Tracker) {
+	t.scripts.Inherit(scripts, o.Inherited.State.Scripts)
+	t.scripts.Apply(scripts)
+	t.applyProcessesAndFiles(o)
+	t.brokenScripts = broken
+	t.announceBrokenScripts()
 }
 
-// announceTrackers sends the state of every tracker to the vrrp process.
-func (p *process) announceTrackers() {
-	p.scripts.Announce()
-	p.announceBrokenScripts()
-	p.announceLocalFailures()
-	if p.files != nil {
-		p.files.Announce()
+// announce sends the state of every tracker to the vrrp process.
+func (t *trackerService) announce(uint64, bool) {
+	t.scripts.Announce()
+	t.announceBrokenScripts()
+	if t.files != nil {
+		t.files.Announce()
 	}
-	if p.procs != nil {
-		p.procs.Announce()
-	}
-}
-
-func (p *process) closeTrackers() {
-	p.scripts.Close()
-	if p.files != nil {
-		p.files.Close()
-	}
-	if p.procs != nil {
-		p.procs.Close()
+	if t.procs != nil {
+		t.procs.Announce()
 	}
 }
 
-func (p *process) applyProcessesAndFiles(o *offer) {
-	if p.procs == nil && len(o.cfg.Processes) > 0 {
-		p.procs = track.NewProcesses(0, p.log, p.scriptChanged)
+func (t *trackerService) close() {
+	t.scripts.Close()
+	if t.files != nil {
+		t.files.Close()
 	}
-	if p.procs != nil {
-		p.procs.Enlarge(o.cfg.ProcessBuffer)
-		p.procs.Inherit(p.inherited.Processes)
-		p.procs.Apply(o.cfg.Processes)
+	if t.procs != nil {
+		t.procs.Close()
 	}
-	if p.files == nil {
-		if len(o.cfg.Files) == 0 {
+}
+
+func (t *trackerService) applyProcessesAndFiles(o *host.Offer) {
+	if t.procs == nil && len(o.Config.Processes) > 0 {
+		t.procs = track.NewProcesses(0, t.p.log, t.scriptChanged)
+	}
+	if t.procs != nil {
+		t.procs.Enlarge(o.Config.ProcessBuffer)
+		t.procs.Inherit(o.Inherited.State.Processes)
+		t.procs.Apply(o.Config.Processes)
+	}
+	if t.files == nil {
+		if len(o.Config.Files) == 0 {
 			return
 		}
-		files, err := track.NewFiles(p.log, func(id string, value int, cause string) {
-			p.jobs <- func() {
-				p.sendVRRP(&ipc.Message{Tracker: &ipc.Tracker{ID: id, State: "up", Value: value, Cause: cause}})
-				if p.lvs() != nil {
-					p.lvs().Tracker(id, value)
-				}
+		files, err := track.NewFiles(t.p.log, func(id string, value int, cause string) {
+			t.p.jobs <- func() {
+				t.p.sendVRRP(&ipc.Message{Tracker: &ipc.Tracker{ID: id, State: "up", Value: value, Cause: cause}})
+				t.onFileValue(id, value)
 			}
 		})
 		if err != nil {
-			o.defect(p.log, "cannot watch tracked files", "err", err)
+			o.Defect("cannot watch tracked files", "err", err)
 			return
 		}
-		p.files = files
+		t.files = files
 	}
-	p.files.Inherit(p.inherited.Files)
-	p.files.Apply(o.cfg.Files)
+	t.files.Inherit(o.Inherited.State.Files)
+	t.files.Apply(o.Config.Files)
 }
 
-func (p *process) announceBrokenScripts() {
-	for n := range p.brokenScripts {
-		p.sendVRRP(&ipc.Message{Tracker: &p.brokenScripts[n]})
+func (t *trackerService) announceBrokenScripts() {
+	for n := range t.brokenScripts {
+		t.p.sendVRRP(&ipc.Message{Tracker: &t.brokenScripts[n]})
 	}
 }
 
 // scriptChanged passes on a new result of a script or process tracker. The tracker's goroutine
 // calls it.
-func (p *process) scriptChanged(id string, up bool, cause string) {
-	p.jobs <- func() {
+func (t *trackerService) scriptChanged(id string, up bool, cause string) {
+	t.p.jobs <- func() {
 		state, outcome, code := "up", "succeeded", reasoncode.CheckPassed
 		if !up {
 			state, outcome, code = "down", "failed", reasoncode.CheckFailed
 		}
-		p.sendVRRP(&ipc.Message{Tracker: &ipc.Tracker{ID: id, State: state, Cause: cause}})
-		p.event(code, "", fmt.Sprintf("%s %s (%s)", id, outcome, cause))
+		t.p.sendVRRP(&ipc.Message{Tracker: &ipc.Tracker{ID: id, State: state, Cause: cause}})
+		t.p.event(code, "", fmt.Sprintf("%s %s (%s)", id, outcome, cause))
 	}
 }
 
 // withScripts returns a copy of the instances, with the script details that only this process knows
 // added to their checks.
-func (p *process) withScripts(instances []ipc.InstanceStatus) []ipc.InstanceStatus {
-	states := p.scripts.Details()
+func (t *trackerService) withScripts(instances []ipc.InstanceStatus) []ipc.InstanceStatus {
+	states := t.scripts.Details()
 	instances = slices.Clone(instances)
 	for i := range xslices.Refs(instances) {
 		i.Checks = slices.Clone(i.Checks)

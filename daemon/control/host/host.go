@@ -2,7 +2,8 @@
 //
 //	operator, push, cloud, mtu, ... ──▶ Host ◀── control: the loop, the cluster, the API
 //
-// A service is created with a Host and its own settings. It has its own routes and lock, and
+// A service is created with a Host and its own settings, and subscribes to the process's events with
+// a [Service]. It has its own routes and lock, and
 // imports neither another service nor package control, so its tests need no process and no network.
 // State that must be the same on all nodes goes into the Store; state that each node reports about
 // itself is gossiped with Publish.

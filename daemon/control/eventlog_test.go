@@ -8,8 +8,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/daemon/control/operator"
-	"github.com/keepmesh/keepmesh/daemon/control/snapshot"
+	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/events"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
@@ -17,16 +16,15 @@ import (
 // A node that joins while it runs reads its events from data_dir at the next startup.
 func TestEventsSurviveRestartAfterJoin(t *testing.T) {
 	data := filepath.Join(t.TempDir(), "data")
-	p := &process{log: slog.New(slog.DiscardHandler), eventLog: events.NewLog(), overrides: newOverrides()}
+	p := &process{log: slog.New(slog.DiscardHandler), eventLog: events.NewLog()}
 	p.nodeName.Store(new("n1"))
-	p.operator = operator.New(hostAdapter{p}, operator.Settings{Last: snapshot.NewCache().Last})
-	defer p.operator.Close()
-	p.cfg.RunDir = t.TempDir()
-	p.openLocalState(nil)
+	service, offer := &eventLogService{p: p}, &host.Offer{}
+	offer.Config.RunDir = t.TempDir()
+	service.apply(offer)
 	defer p.eventLog.Close()
 	p.event(reasoncode.MaintenanceStarted, "", "in maintenance")
-	p.cfg.Mesh = &config.Mesh{DataDir: data}
-	p.openLocalState(nil)
+	offer.Config.Mesh = &config.Mesh{DataDir: data}
+	service.apply(offer)
 	for end := time.Now().Add(10 * time.Second); time.Now().Before(end); time.Sleep(time.Millisecond) {
 		if _, err := os.Stat(filepath.Join(data, "events.jsonl")); err == nil {
 			return

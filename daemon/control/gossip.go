@@ -1,0 +1,34 @@
+package control
+
+import (
+	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/control/spreader"
+	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/mesh"
+)
+
+// gossipService publishes this node's instances after each snapshot, with the node-wide fields that
+// have a fixed place in the digest. New features use Host.Publish instead.
+type gossipService struct {
+	p        *process
+	clouds   *cloudService
+	operator *operatorService
+	pools    *spreader.Service
+}
+
+func (s *gossipService) service() host.Service {
+	return host.Service{Name: "gossip", HandOver: host.Rebuilt, Snapshot: s.publish}
+}
+
+func (s *gossipService) publish(snap *ipc.Snapshot) {
+	m := s.p.mesh()
+	if m == nil {
+		return
+	}
+	node := mesh.Wire{Cloud: s.clouds.Ends()}
+	if now, _ := s.operator.Now(); now != nil {
+		node.Maintenance = &mesh.Maintenance{Since: now.Since, Until: now.Until, Reason: now.Reason, Strict: now.Strict}
+	}
+	node.MACs, node.OtherMACs = m.scanner.GossipedMACs()
+	m.PublishState(snap, node, m.scanner.UnreachableMask, s.pools.Gossip)
+}

@@ -1,0 +1,48 @@
+package control
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/control/balance"
+	"github.com/keepmesh/keepmesh/lvs/ipvs"
+)
+
+// ipvsVariable set to "memory" replaces the kernel's IPVS table with one in memory, for tests and
+// measurements on hosts without IPVS. Nothing is balanced then. "memory:FILE" also appends every
+// change to a file.
+const ipvsVariable = "KEEPMESH_IPVS"
+
+func openIPVS(g *config.Global) (ipvs.Kernel, error) {
+	if how, file, _ := strings.Cut(os.Getenv(ipvsVariable), ":"); how == "memory" {
+		r := ipvs.NewRecorder()
+		if file == "" {
+			return r, nil
+		}
+		f, err := os.OpenFile(file, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
+		if err != nil {
+			return nil, err
+		}
+		r.Record(f)
+		return r, nil
+	}
+	netns := g.IPVSNamespace()
+	if netns != "" && !strings.Contains(netns, "/") {
+		netns = filepath.Join("/run/netns", netns)
+	}
+	return ipvs.Open(ipvs.Options{NetNS: netns, LoadModule: true, ReceiveBuffer: g.ReceiveBuffer("lvs_netlink_cmd")}), nil
+}
+
+// PurgeIPVS removes the virtual servers that a dead daemon with this configuration may have left;
+// see balance.Purge.
+func PurgeIPVS(ctx context.Context, model *config.Config) (services int, err error) {
+	k, err := openIPVS(&model.Global)
+	if err != nil {
+		return 0, err
+	}
+	defer k.Close()
+	return balance.Purge(ctx, model, k)
+}

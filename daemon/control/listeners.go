@@ -1,0 +1,84 @@
+package control
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/keepmesh/keepmesh/daemon/control/api"
+	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/facts"
+	"github.com/keepmesh/keepmesh/daemon/handover"
+	"github.com/keepmesh/keepmesh/daemon/status"
+)
+
+// socketService serves the API on the socket in the run directory.
+type socketService struct {
+	p      *process
+	socket *api.Socket // nil before the first offer
+}
+
+func (s *socketService) service() host.Service {
+	return host.Service{Name: "API socket", HandOver: host.Stateless, Prepare: s.prepare, Stop: func() { s.socket.Close() }}
+}
+
+// prepare opens the socket for the first configuration. Handlers read what the other services have
+// set up without a lock, so this service comes last.
+func (s *socketService) prepare(o *host.Offer) (apply func(), err error) {
+	if !o.IsFirst {
+		return nil, nil
+	}
+	if s.socket == nil {
+		s.socket, err = api.ListenSocket(o.Config.RunDir)
+	}
+	return func() { s.socket.Serve(s.p.api) }, err
+}
+
+// httpService serves the API, the metrics and the page at http_listen.
+type httpService struct {
+	p        *process
+	listener *api.Listener          // nil without a mesh.conf
+	tlsFiles *facts.Set             // of the certificate that the listener uses
+	pageURL  atomic.Pointer[string] // may be read from any goroutine
+}
+
+func (s *httpService) service() host.Service {
+	return host.Service{
+		Name: "http_listen", HandOver: host.Rebuilt, Resolved: func(r *handover.Resolved) { r.HTTPTLS = s.tlsFiles.Record() },
+		Apply: s.apply, Stop: func() { s.listener.Close() }, Report: s.report,
+	}
+}
+
+func (s *httpService) report(n *status.Node) {
+	if page := s.pageURL.Load(); page != nil && s.p.mesh() != nil {
+		n.Page = *page
+	}
+}
+
+// apply starts, moves or stops the listener at http_listen, and rereads its certificate.
+func (s *httpService) apply(o *host.Offer) {
+	cfg := o.Config.Mesh
+	if s.listener != nil && !s.listener.Serves(cfg) {
+		s.listener.Close()
+		s.listener = nil
+	}
+	s.p.alarms.Clear("http_tls")
+	if cfg == nil {
+		return
+	}
+	if cfg.Fault == "" {
+		s.pageURL.Store(new(api.PageURL(cfg)))
+	}
+	if s.listener == nil {
+		s.listener = s.p.api.Listen(cfg)
+	}
+	files := facts.New(o.Inherited.State.Resolved.HTTPTLS)
+	if err := s.listener.ReloadTLS(files.ReadFile); err == nil {
+		s.tlsFiles = files
+	} else {
+		s.p.log.Warn("http_tls cannot be used", "err", err)
+		s.p.alarms.Raise("http_tls", status.Alarm{
+			Severity: status.Warning, Kind: status.OfCertificate, At: time.Now(), Try: status.Try(status.AboutHTTPS),
+			Text: "http_tls of mesh.conf cannot be used until its files are fixed: " + err.Error(),
+		})
+	}
+}

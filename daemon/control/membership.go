@@ -1,0 +1,78 @@
+package control
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/keepmesh/keepmesh/daemon/control/cluster"
+	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/control/lanmon"
+	"github.com/keepmesh/keepmesh/daemon/control/mtu"
+	"github.com/keepmesh/keepmesh/daemon/control/peerstatus"
+	"github.com/keepmesh/keepmesh/daemon/control/stall/history"
+	"github.com/keepmesh/keepmesh/daemon/handover"
+)
+
+// membershipService keeps this node in its cluster, and creates the parts of each mesh session.
+type membershipService struct {
+	p      *process
+	lans   *lanService
+	stalls *stallService
+	push   *pushService
+}
+
+func (s *membershipService) newManager() *cluster.Manager {
+	p := s.p
+	return cluster.NewManager(cluster.Options{
+		Process: hostAdapter{p}, Log: p.log, Alarms: p.alarms, EssentialKeys: []string{downKey, drainsKey},
+		Hooks: cluster.Hooks{
+			Created:        s.sessionCreated,
+			PeerHandler:    func() http.Handler { return p.api.PeerHandler() },
+			Started:        p.meshStarted,
+			MemberAlive:    p.memberAlive,
+			ViewChanged:    p.membersChanged,
+			PolicyDeclared: func() bool { return p.session.Load().pusher.Declared() },
+			Reset:          p.nodeReset,
+		},
+	})
+}
+
+func (s *membershipService) service() host.Service {
+	const name = "cluster membership"
+	mgr := s.p.cluster
+	return host.Service{
+		Name: name, HandOver: s.p.ends(name, mgr.HandOver), Resolved: func(r *handover.Resolved) { r.Mesh = mgr.Credentials() },
+		Apply: s.apply, Stop: mgr.Stop, StopInBackground: true, VRRPReady: s.vrrpReady,
+		Routes: func(mux *http.ServeMux) { mgr.Routes(mux, func() string { return s.p.runDir }) }, PeerRoutes: mgr.PeerRoutes,
+	}
+}
+
+func (s *membershipService) apply(o *host.Offer) {
+	mgr := s.p.cluster
+	mgr.SetFenced(o.Config.Fenced)
+	mgr.SetCredentials(o.Inherited.State.Resolved.Mesh)
+	mgr.Configure(o.Config.Mesh, o.Config.MeshFile)
+}
+
+func (s *membershipService) vrrpReady(_ uint64, isNew bool) {
+	if isNew {
+		s.p.cluster.VRRPRestarted()
+	}
+}
+
+func (s *membershipService) sessionCreated(member *cluster.Member) {
+	h, cfg := hostAdapter{s.p}, member.Config()
+	s.stalls.Open(cfg.DataDir, history.Owner{Node: member.UUID(), Machine: member.Machine()})
+	m := &meshSession{
+		Member:  member,
+		pusher:  s.push.newPusher(member),
+		scanner: lanmon.NewScanner(h, member.Gossip(), s.lans.client, member.SinglePath(), s.p.log),
+		mtu:     mtu.New(h, cfg.NodeName, s.p.log),
+	}
+	m.peers = &peerstatus.Collector{
+		Name: cfg.NodeName, Gossip: member.Gossip(), Transport: member.Transport(), Log: s.p.log,
+		LastSnapshot: s.p.snapshots.Latest, HostSign: m.scanner.HostSign, SuspectMTU: m.mtu.Suspect,
+	}
+	context.AfterFunc(member.Context(), m.pusher.Close)
+	s.p.session.Store(m)
+}
