@@ -70,7 +70,7 @@ func TestPackage(t *testing.T) {
 		run  func(*packaged)
 	}{
 		{"waits for a configuration", installedBare},
-		{"upgrades as fast as it restarts", upgraded},
+		{"is upgraded in place from the previous release", upgraded},
 		{"is upgraded in place under a TCP stream", upgradedInPlace},
 		{"stays stopped in an upgrade", upgradedStopped},
 		{"removal keeps the configuration", removed},
@@ -84,6 +84,7 @@ func TestPackage(t *testing.T) {
 			besideKeepalived(p)
 		}},
 		{"takes over from keepalived and switches back", takenOver},
+		{"is upgraded in place as keepalived.service", upgradedUnderTheDropIn},
 	} {
 		if !t.Run(step.name, func(t *testing.T) { p.t = t; step.run(p) }) {
 			return // each step begins where the one before it ended
@@ -171,13 +172,47 @@ func upgraded(p *packaged) {
 	p.run("systemctl", "start", "keepmesh")
 	p.held("n1")
 	p.restart = p.gap(func() { p.run("systemctl", "restart", "keepmesh") })
-	before := p.property("keepmesh", "MainPID")
-	upgrade := p.gap(func() { p.install("present") })
-	if p.property("keepmesh", "MainPID") == before {
-		p.t.Error("the previous binary is still running")
-	}
+	p.upgradeInPlace("keepmesh", "present")
 	p.is("keepmesh", "active", "enabled")
-	p.noLonger("an upgrade", upgrade, p.restart)
+}
+
+// upgradeInPlace installs a package, and checks that the unit runs its binary without a change of
+// state. upgradedInPlace measures what clients see.
+func (p *packaged) upgradeInPlace(unit, which string) {
+	p.t.Helper()
+	journal := func() string {
+		p.run("journalctl", "--sync")
+		return p.run("journalctl", "--no-pager", "-o", "cat", "-u", unit)
+	}
+	const change = " STATE from="
+	pid, before := p.property(unit, "MainPID"), journal()
+	said := p.install(which)
+	p.held("n1")
+	if after := journal(); !strings.Contains(before, change) || strings.Count(after, change) != strings.Count(before, change) {
+		p.t.Errorf("the upgrade has changed a state, or none is logged: %s\n%s", said, after)
+	}
+	if now := p.property(unit, "MainPID"); now != pid {
+		p.t.Errorf("the main pid has changed from %s to %s: %s", pid, now, said)
+	}
+	if program := p.run("readlink", "/proc/"+pid+"/exe"); program != "/usr/bin/keepmesh" {
+		p.t.Errorf("%s still runs %s: %s", unit, program, said)
+	}
+}
+
+// upgradedUnderTheDropIn begins with a running keepalived, and without keepmesh.
+func upgradedUnderTheDropIn(p *packaged) {
+	p.install("present")
+	copyTo(p.t, unitDir+"/keepalived.service.d", "../systemd/keepalived.service.d/keepmesh.conf")
+	p.run("systemctl", "daemon-reload")
+	p.run("systemctl", "restart", "keepalived")
+	p.held("n1")
+	p.upgradeInPlace("keepalived", "next")
+	const selection = `do "/etc/needrestart/conf.d/keepmesh.conf"; print join(" ", keys %{$nrconf{override_rc}})`
+	if skipped := p.run("perl", "-e", selection); !strings.Contains(skipped, "keepalived") {
+		p.t.Errorf("needrestart skips only %s", skipped)
+	}
+	p.run("systemctl", "stop", "keepalived")
+	p.dpkg("--purge", "keepmesh")
 }
 
 // balanced is a virtual server whose real server would leave the table if its check started afresh.
