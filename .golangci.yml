@@ -7,6 +7,7 @@ linters:
     - errcheck
     - errorlint
     - exhaustive
+    - gocyclo
     - govet
     - ineffassign
     - nilerr
@@ -29,6 +30,8 @@ linters:
         - fmt.Fprintln
     exhaustive:
       default-signifies-exhaustive: true
+    gocyclo:
+      min-complexity: 30
     revive:
       rules:
         # Every package and every exported name has a doc comment.

@@ -137,8 +137,8 @@ func (r *reader) substitute(q *queued) (_ string, expanded bool) {
 		if !r.spend(len(value)+1, q.pos, "$"+name) {
 			return "", false
 		}
-		if def != nil && def.pos.Line > 0 && len(q.chain) < 8 && !slices.Contains(q.chain, def.pos) {
-			q.chain = append(slices.Clip(q.chain), def.pos)
+		if def != nil {
+			q.cameFrom(def.pos)
 		}
 		expanded = true
 		if def != nil && !r.queueLines(q, "$"+name, def, i+n == len(text)) {
@@ -159,14 +159,27 @@ func (r *reader) substitute(q *queued) (_ string, expanded bool) {
 		q.depth++
 	}
 	if marks {
-		s := decomment(text)
-		if c := r.commentOf(text, s.comment, q.pos); c.text != "" {
-			r.queueComment(q)
-			q.comment = c
-		}
-		return s.text, expanded
+		return r.splitComment(q, text), expanded
 	}
 	return strings.Trim(text, blanks), expanded
+}
+
+// cameFrom records a definition that the line was expanded from, for error messages.
+func (q *queued) cameFrom(pos Pos) {
+	if pos.Line > 0 && len(q.chain) < 8 && !slices.Contains(q.chain, pos) {
+		q.chain = append(slices.Clip(q.chain), pos)
+	}
+}
+
+// splitComment returns text without the comment that an expansion put into it, and keeps that
+// comment with the line.
+func (r *reader) splitComment(q *queued, text string) string {
+	s := decomment(text)
+	if c := r.commentOf(text, s.comment, q.pos); c.text != "" {
+		r.queueComment(q)
+		q.comment = c
+	}
+	return s.text
 }
 
 // reference parses a reference at the start of s and returns its length n, which is 0 if there is

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -135,49 +136,75 @@ func wanted(cmd *cobra.Command, c *client.Client, args, skip []string, welcome f
 	if err != nil {
 		return nil, err
 	}
-	var files []confmerge.File
-	edited, serving := false, false
 	// A node that was restored from a backup runs a version that its new cluster does not have yet.
 	restored := now.Kept == 0 && now.Runs.Version > 0
 	if restored && len(args) == 0 {
 		b, err := c.ConfigText(cmd.Context(), now.Runs.Version)
 		return &pushInput{text: b}, err
 	}
-	if now.Kept == 0 && len(now.Members) > 1 && !restored {
-		own, err := c.ConfigFiles(cmd.Context(), skip...)
+	var own nodeFiles
+	if isFirstPush := now.Kept == 0 && !restored; isFirstPush && len(now.Members) > 1 {
+		if own, err = fetchNodeFiles(cmd.Context(), c, now.Node, skip); err != nil {
+			return nil, err
+		}
+	}
+	if len(own.files) > 0 && len(args) == 0 && !own.edited {
+		return own.merge(welcome)
+	}
+	return fromFile(cmd, c, &now, args, &own)
+}
+
+// nodeFiles are the nodes' own files before the first push.
+type nodeFiles struct {
+	files   []confmerge.File
+	edited  bool // the local one has changed since it was loaded
+	serving bool // one of them has an instance or a virtual server
+}
+
+func fetchNodeFiles(ctx context.Context, c *client.Client, local string, skip []string) (own nodeFiles, err error) {
+	packed, err := c.ConfigFiles(ctx, skip...)
+	if err != nil {
+		return own, err
+	}
+	for _, f := range packed {
+		b, err := versions.Unpack(f.Packed)
+		if err != nil {
+			return own, err
+		}
+		own.files = append(own.files, confmerge.File{Node: f.Node, Bundle: b})
+		own.edited = own.edited || f.Edited && f.Node == local
+		if model, _ := config.Load(b, config.Options{NodeID: f.Node}); model != nil {
+			own.serving = own.serving || len(model.Instances)+len(model.VirtualServers) > 0
+		}
+	}
+	return own, nil
+}
+
+// merge makes one configuration of the files.
+func (own *nodeFiles) merge(welcome func(confmerge.Lacks) (bool, error)) (*pushInput, error) {
+	if !own.serving {
+		return nil, errors.New("no node has a configuration yet; write one and run keepmesh config push FILE")
+	}
+	var guests []string
+	for _, x := range confmerge.Lacking(own.files) {
+		ok, err := welcome(x)
 		if err != nil {
 			return nil, err
 		}
-		for _, f := range own {
-			b, err := versions.Unpack(f.Packed)
-			if err != nil {
-				return nil, err
-			}
-			files = append(files, confmerge.File{Node: f.Node, Bundle: b})
-			edited = edited || f.Edited && f.Node == now.Node
-			if c, _ := config.Load(b, config.Options{NodeID: f.Node}); c != nil {
-				serving = serving || len(c.Instances)+len(c.VirtualServers) > 0
-			}
+		if ok || x.Bare {
+			guests = append(guests, x.Node)
 		}
 	}
-	if len(files) > 0 && len(args) == 0 && !edited {
-		if !serving {
-			return nil, errors.New("no node has a configuration yet; write one and run keepmesh config push FILE")
-		}
-		var guests []string
-		for _, x := range confmerge.Lacking(files) {
-			if ok, err := welcome(x); err != nil {
-				return nil, err
-			} else if ok || x.Bare {
-				guests = append(guests, x.Node)
-			}
-		}
-		b, err := confmerge.Merge(files, guests...)
-		if err != nil {
-			return nil, err
-		}
-		return &pushInput{text: b, made: true, idle: len(guests) == 0, sources: sourcesOf(files)}, withSecrets(b)
+	b, err := confmerge.Merge(own.files, guests...)
+	if err != nil {
+		return nil, err
 	}
+	return &pushInput{text: b, made: true, idle: len(guests) == 0, sources: sourcesOf(own.files)}, withSecrets(b)
+}
+
+// fromFile reads the named file, or else the node's own. On a first push it is adapted to the other
+// nodes' files.
+func fromFile(cmd *cobra.Command, c *client.Client, now *client.Configs, args []string, own *nodeFiles) (*pushInput, error) {
 	file := now.OwnFile
 	if len(args) > 0 {
 		file = args[0]
@@ -185,34 +212,48 @@ func wanted(cmd *cobra.Command, c *client.Client, args, skip []string, welcome f
 		return nil, fmt.Errorf("this node has no %s; name the file to push, or change the active version with `keepmesh config edit`", file)
 	}
 	b, err := gather(file, now.Members)
-	if err == nil {
-		err = withSecrets(b)
+	if err != nil {
+		return nil, err
+	}
+	if err := withSecrets(b); err != nil {
+		return nil, err
 	}
 	w := &pushInput{text: b, over: now.Kept}
-	if err == nil && len(files) > 0 {
-		w.text, err = confmerge.Adapt(b, author(cmd, c, now.Node), files)
-		if w.made, w.idle = w.text != b, !serving; w.made {
-			w.sources = append(keptBy(w.text, files), inforce.Hash(b))
+	if len(own.files) > 0 {
+		if w.text, err = confmerge.Adapt(b, author(cmd, c, now.Node), own.files); err != nil {
+			return nil, err
+		}
+		w.made, w.idle = w.text != b, !own.serving
+		if w.made {
+			w.sources = append(keptBy(w.text, own.files), inforce.Hash(b))
 		}
 	}
-	e, ok := now.Entry(now.Kept)
-	if err == nil && ok && slices.Contains(e.Sources, inforce.Hash(b)) {
-		// the file is unchanged since it was pushed
-		w.text, err = c.ConfigText(cmd.Context(), now.Kept)
-		w.sources = e.Sources
-	} else if err == nil && ok && len(args) == 0 && e.Hash != inforce.Hash(b) && !writtenSince(b, e.At) {
+	active, ok := now.Entry(now.Kept)
+	switch {
+	case !ok:
+		return w, nil
+	case slices.Contains(active.Sources, inforce.Hash(b)): // the file is unchanged since it was pushed
+		if w.text, err = c.ConfigText(cmd.Context(), now.Kept); err != nil {
+			return nil, err
+		}
+		w.sources = active.Sources
+	case len(args) == 0 && active.Hash != inforce.Hash(b) && !writtenSince(b, active.At):
 		w.old = fmt.Sprintf("%s is older than the active version %d", file, now.Kept)
 	}
-	if err == nil && ok {
-		// A damaged previous version must not block the push that replaces it.
-		if old, lost := c.ConfigText(cmd.Context(), now.Kept); lost == nil {
-			if all := confmerge.Levelled(old, w.text, now.Members); len(all) > 0 {
-				fmt.Fprintf(cmd.ErrOrStderr(), "warning: the nodes have different priorities for %s, but this file gives them all the same; "+
-					"write lines such as `@%s priority 100`, or use `keepmesh config edit`\n", strings.Join(all, ", "), now.Node)
-			}
-		}
+	warnOfLevelledPriorities(cmd, c, now, w.text)
+	return w, nil
+}
+
+// warnOfLevelledPriorities warns if a text gives all nodes the same priority where they now differ.
+func warnOfLevelledPriorities(cmd *cobra.Command, c *client.Client, now *client.Configs, text *config.Bundle) {
+	old, err := c.ConfigText(cmd.Context(), now.Kept)
+	if err != nil {
+		return // a damaged previous version must not block the push that replaces it
 	}
-	return w, err
+	if all := confmerge.Levelled(old, text, now.Members); len(all) > 0 {
+		fmt.Fprintf(cmd.ErrOrStderr(), "warning: the nodes have different priorities for %s, but this file gives them all the same; "+
+			"write lines such as `@%s priority 100`, or use `keepmesh config edit`\n", strings.Join(all, ", "), now.Node)
+	}
 }
 
 // author returns the node whose own settings a pushed file has: the local node, or "" if that is a witness.

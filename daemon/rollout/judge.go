@@ -3,6 +3,7 @@ package rollout
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -280,11 +281,7 @@ func (j *Judge) Look(now time.Duration, nodes []Seen, answered Answered) (Bad, b
 			}
 		}
 	}
-	for key := range j.since {
-		if !current[key] {
-			delete(j.since, key)
-		}
-	}
+	maps.DeleteFunc(j.since, func(key string, _ time.Duration) bool { return !current[key] })
 	pending := slices.ContainsFunc(answered.Pending, func(vip string) bool { return !j.known("unreachable " + plain(vip)) })
 	j.Doubts = changed && (!lasted || pending)
 	if len(found) == 0 || !changed {

@@ -288,19 +288,7 @@ func run(t *testing.T, number uint64) []string {
 		if s.leader == nil && s.rand.IntN(60) == 0 {
 			s.elect(confirm)
 		}
-		var due []flying
-		for i := 0; i < len(s.flight); {
-			if s.flight[i].at <= s.now {
-				due = append(due, s.flight[i])
-				s.flight = append(s.flight[:i], s.flight[i+1:]...)
-				continue
-			}
-			i++
-		}
-		for _, f := range due {
-			f.do()
-			s.watch()
-		}
+		s.deliverDue()
 		for _, n := range s.nodes {
 			s.live(n)
 		}
@@ -327,14 +315,7 @@ func run(t *testing.T, number uint64) []string {
 			}
 		}
 	}
-	if s.log.push != "" {
-		s.fail("the push has not ended")
-	}
-	for _, n := range s.nodes {
-		if n.journal.Version != s.log.kept || n.journal.Trial != nil {
-			s.fail("%s runs version %d (on trial: %v), the cluster has agreed on %d", n.name, n.journal.Version, n.journal.Trial != nil, s.log.kept)
-		}
-	}
+	s.checkAgreement()
 	if calm && s.loss == 0 && (confirm == 0 || s.log.word) {
 		for _, n := range s.nodes {
 			if n.broken && s.log.kept == newVersion {
@@ -351,6 +332,35 @@ func run(t *testing.T, number uint64) []string {
 	}
 	s.say("the end: version %d on all", s.log.kept)
 	return s.trace
+}
+
+// deliverDue delivers the messages whose time has come.
+func (s *sim) deliverDue() {
+	var due []flying
+	for i := 0; i < len(s.flight); {
+		if s.flight[i].at <= s.now {
+			due = append(due, s.flight[i])
+			s.flight = append(s.flight[:i], s.flight[i+1:]...)
+			continue
+		}
+		i++
+	}
+	for _, f := range due {
+		f.do()
+		s.watch()
+	}
+}
+
+// checkAgreement fails unless the push has ended and every node runs the version that was kept.
+func (s *sim) checkAgreement() {
+	if s.log.push != "" {
+		s.fail("the push has not ended")
+	}
+	for _, n := range s.nodes {
+		if n.journal.Version != s.log.kept || n.journal.Trial != nil {
+			s.fail("%s runs version %d (on trial: %v), the cluster has agreed on %d", n.name, n.journal.Version, n.journal.Trial != nil, s.log.kept)
+		}
+	}
 }
 
 // In any order of events, every push ends and all nodes end on the log's version. The search must

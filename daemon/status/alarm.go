@@ -159,11 +159,7 @@ func (c *alarmList) instance(s *Status, i *Instance, in *Input, r *router) {
 	if s.Maintained(i.Owner) != nil && in.Now.Sub(i.OwnerSince) > transient {
 		c.add(OfMaintenance, Warning, i.Name, "%s is in maintenance but still holds %s, because no other node can take over", i.Owner, i.Name)
 	}
-	if v := i.Verified; v != nil && v.Doubt != "" && i.Cloud != nil {
-		c.add(OfArrival, Warning, i.Name, "%s is held by %s, but %s. Clients cannot reach it", i.Name, i.Owner, v.Doubt)
-	} else if v != nil && v.Doubt != "" {
-		c.add(OfArrival, either(v.broken, Critical, Warning), i.Name, "%s is held by %s, but %s. Check the firewall of %[2]s and the switches between the nodes, and look for a duplicate IP", i.Name, i.Owner, v.Doubt)
-	}
+	c.arrival(i)
 	for _, v := range r.views { // the holder cannot see these problems itself
 		if text := r.rejectionText(v, in.Now); text != "" {
 			c.add(OfRefusal, Warning, i.Name, "%s", text)
@@ -176,6 +172,15 @@ func (c *alarmList) instance(s *Status, i *Instance, in *Input, r *router) {
 		c.faults(s, i, r)
 	}
 	c.checks(s, i, in, r)
+}
+
+// arrival adds an alarm if traffic does not reach the holder of an instance.
+func (c *alarmList) arrival(i *Instance) {
+	if v := i.Verified; v != nil && v.Doubt != "" && i.Cloud != nil {
+		c.add(OfArrival, Warning, i.Name, "%s is held by %s, but %s. Clients cannot reach it", i.Name, i.Owner, v.Doubt)
+	} else if v != nil && v.Doubt != "" {
+		c.add(OfArrival, either(v.broken, Critical, Warning), i.Name, "%s is held by %s, but %s. Check the firewall of %[2]s and the switches between the nodes, and look for a duplicate IP", i.Name, i.Owner, v.Doubt)
+	}
 }
 
 func verdictAlarmText(instance, node, verdict string) string {

@@ -61,25 +61,7 @@ func (s *Status) Unknown(name string) string {
 // Explain prints who holds an instance and why, each node's priority, and what happens if the holder
 // dies.
 func (s *Status) Explain(w io.Writer, i *Instance) {
-	switch {
-	case i.Doubt != "":
-		fmt.Fprintf(w, "%s: holder uncertain. %s.\n", i.Name, i.Doubt)
-	case len(i.Owners) > 1:
-		fmt.Fprintf(w, "%s is held by %s at once.\n", i.Name, strings.Join(i.Owners, " and "))
-	case i.Owner != "":
-		fmt.Fprintf(w, "%s holds %s.\n", i.Owner, i.Name)
-		if i.OwnerReason != "" {
-			fmt.Fprintf(w, "It took over%s: %s.\n", either(i.OwnerSince.IsZero(), "", " "+age(s.AsOf.Sub(i.OwnerSince))+" ago"), i.cause())
-		}
-	case i.Master != "" && len(s.Members) == 0:
-		fmt.Fprintf(w, "%s holds %s.\n", i.Master, i.Name)
-	case i.Master != "":
-		fmt.Fprintf(w, "%s holds %s; it is not a member of this mesh.\n", i.Master, i.Name)
-	case i.Held == ByUnknown:
-		fmt.Fprintf(w, "%s: holder unknown.\n", i.Name)
-	default:
-		fmt.Fprintf(w, "nobody holds %s.\n", i.Name)
-	}
+	i.writeHolder(w, s)
 	fmt.Fprintf(w, "  addresses: %s\n", strings.Join(i.Addresses(), ", "))
 	for _, p := range i.Places(s) {
 		// As in "97 = 100 base - 3 (script:chk_nginx: exit 1)".
@@ -102,17 +84,7 @@ func (s *Status) Explain(w io.Writer, i *Instance) {
 	}
 	i.writePool(w, s)
 	i.writeCloud(w, s)
-	switch v := i.Verified; {
-	case v == nil || i.Cloud != nil:
-	case v.By != "":
-		fmt.Fprintf(w, "Verified: %s reached %s by ARP or neighbour discovery %s ago. No service was tested.\n", v.By, i.Owner, age(s.AsOf.Sub(v.At)))
-	case v.Doubt != "":
-		fmt.Fprintf(w, "Not verified: %s.\n", v.Doubt)
-	case !v.At.IsZero():
-		fmt.Fprintf(w, "Not verified now: another node reached it %s ago, but none can check again. The others are unreachable or in FAULT.\n", age(s.AsOf.Sub(v.At)))
-	default:
-		fmt.Fprintf(w, "Not verified: no other node has reached it by ARP or neighbour discovery yet.\n")
-	}
+	i.writeVerified(w, s)
 	if f := &i.Fencing; f.Epoch > 0 {
 		fmt.Fprintf(w, "Lease: granted to %s by a majority of the voters for another %.1f s, and renewed continuously (epoch %d).\n", i.Owner, float64(f.LeaseMS)/1000, f.Epoch)
 	}
@@ -136,6 +108,44 @@ func (s *Status) Explain(w io.Writer, i *Instance) {
 				fmt.Fprintln(w, x.text(s.AsOf)+".")
 			}
 		}
+	}
+}
+
+// writeVerified prints whether another node has reached the holder.
+func (i *Instance) writeVerified(w io.Writer, s *Status) {
+	switch v := i.Verified; {
+	case v == nil || i.Cloud != nil:
+	case v.By != "":
+		fmt.Fprintf(w, "Verified: %s reached %s by ARP or neighbour discovery %s ago. No service was tested.\n", v.By, i.Owner, age(s.AsOf.Sub(v.At)))
+	case v.Doubt != "":
+		fmt.Fprintf(w, "Not verified: %s.\n", v.Doubt)
+	case !v.At.IsZero():
+		fmt.Fprintf(w, "Not verified now: another node reached it %s ago, but none can check again. The others are unreachable or in FAULT.\n", age(s.AsOf.Sub(v.At)))
+	default:
+		fmt.Fprintf(w, "Not verified: no other node has reached it by ARP or neighbour discovery yet.\n")
+	}
+}
+
+// writeHolder prints who holds the instance.
+func (i *Instance) writeHolder(w io.Writer, s *Status) {
+	switch {
+	case i.Doubt != "":
+		fmt.Fprintf(w, "%s: holder uncertain. %s.\n", i.Name, i.Doubt)
+	case len(i.Owners) > 1:
+		fmt.Fprintf(w, "%s is held by %s at once.\n", i.Name, strings.Join(i.Owners, " and "))
+	case i.Owner != "":
+		fmt.Fprintf(w, "%s holds %s.\n", i.Owner, i.Name)
+		if i.OwnerReason != "" {
+			fmt.Fprintf(w, "It took over%s: %s.\n", either(i.OwnerSince.IsZero(), "", " "+age(s.AsOf.Sub(i.OwnerSince))+" ago"), i.cause())
+		}
+	case i.Master != "" && len(s.Members) == 0:
+		fmt.Fprintf(w, "%s holds %s.\n", i.Master, i.Name)
+	case i.Master != "":
+		fmt.Fprintf(w, "%s holds %s; it is not a member of this mesh.\n", i.Master, i.Name)
+	case i.Held == ByUnknown:
+		fmt.Fprintf(w, "%s: holder unknown.\n", i.Name)
+	default:
+		fmt.Fprintf(w, "nobody holds %s.\n", i.Name)
 	}
 }
 

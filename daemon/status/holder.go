@@ -29,8 +29,35 @@ type holders struct {
 
 // findHolders trusts the reports of reachable nodes, and judges all others by their adverts.
 func (r *router) findHolders(in *Input) holders {
-	h, now := holders{held: ByNobody}, in.Now
-	youngest := time.Duration(-1) // time since the latest takeover among reachable nodes
+	h := holders{held: ByNobody}
+	youngest := r.addReportedHolders(&h, in)
+	r.addAdvertisedHolder(&h, youngest, in.Now)
+	switch {
+	case len(h.names) > 1:
+		h.held, h.lasts = ByTwo, max(youngest, 0)
+	case len(h.names) == 1 || h.foreign != "":
+		h.held = ByOne
+	case slices.ContainsFunc(r.views, r.mayMissTheHolder):
+		h.held, h.lasts = ByUnknown, r.vacantFor(in.Now)
+	default:
+		h.lasts = r.vacantFor(in.Now)
+	}
+	if len(h.names) == 1 && h.first != nil && h.first.holds() {
+		r.findInterimHolder(&h, in.Now)
+	}
+	return h
+}
+
+// mayMissTheHolder reports whether a view is out of date, or that of a lone node in FAULT, which may
+// be unable to hear the holder.
+func (r *router) mayMissTheHolder(v *view) bool {
+	return !v.current() || v.inst.IsFault() && len(r.views) == 1
+}
+
+// addReportedHolders adds the reachable nodes that say that they hold. It returns the time since the
+// latest of their takeovers, or -1 if there is none.
+func (r *router) addReportedHolders(h *holders, in *Input) (youngest time.Duration) {
+	youngest = -1
 	for _, v := range r.views {
 		if !v.holds() {
 			continue
@@ -39,52 +66,49 @@ func (r *router) findHolders(in *Input) holders {
 			h.alone = v.node
 		}
 		h.names = append(h.names, v.node.Name)
-		held := v.age()
 		if h.first == nil {
-			h.first, h.since = v, v.node.localTime(v.inst.Since, now)
+			h.first, h.since = v, v.node.localTime(v.inst.Since, in.Now)
 		}
-		if youngest < 0 || held < youngest {
+		if held := v.age(); youngest < 0 || held < youngest {
 			youngest = held
 		}
 	}
+	return youngest
+}
+
+// addAdvertisedHolder adds an unreachable node or a foreign router whose adverts have been heard
+// since the latest takeover.
+func (r *router) addAdvertisedHolder(h *holders, youngest time.Duration, now time.Time) {
 	last, from := r.lastHeard()
 	heardSinceTakeover := last != nil && (youngest < 0 || time.Duration(last.AgeMS)*time.Millisecond < youngest-sameMoment)
-	if heardSinceTakeover && !r.leasedElsewhere(from) {
-		switch {
-		case from == nil && len(h.names) == 0:
-			h.foreign = last.Source
-		case from == nil:
-			h.names = append(h.names, last.Source)
-			h.foreignCoHolder = last.Source
-		default:
-			h.names, h.advertising = append(h.names, from.node.Name), from.node
-			if h.first == nil {
-				h.first = from
-				if from.inst.IsMaster() {
-					h.since = from.node.localTime(from.inst.Since, now)
-				}
-			}
-		}
-	}
 	switch {
-	case len(h.names) > 1:
-		h.held, h.lasts = ByTwo, max(youngest, 0)
-	case len(h.names) == 1 || h.foreign != "":
-		h.held = ByOne
-	case slices.ContainsFunc(r.views, func(v *view) bool { return !v.current() || v.inst.IsFault() && len(r.views) == 1 }):
-		h.held = ByUnknown // a lone node in FAULT may be unable to hear the holder
-	}
-	if h.held == ByNobody || h.held == ByUnknown {
-		h.lasts = r.vacantFor(now)
-	}
-	if len(h.names) == 1 && h.first != nil && h.first.holds() {
-		for _, v := range r.views {
-			if left := v.node.localTime(v.inst.Left, now); v.node.trusted() && v != h.first && left.Sub(h.since) > r.gracePeriod() {
-				h.since, h.interimHolder = left, v
-			}
+	case !heardSinceTakeover || r.leasedElsewhere(from):
+	case from == nil && len(h.names) == 0:
+		h.foreign = last.Source
+	case from == nil:
+		h.names = append(h.names, last.Source)
+		h.foreignCoHolder = last.Source
+	default:
+		h.names = append(h.names, from.node.Name)
+		h.advertising = from.node
+		if h.first != nil {
+			return
+		}
+		h.first = from
+		if from.inst.IsMaster() {
+			h.since = from.node.localTime(from.inst.Since, now)
 		}
 	}
-	return h
+}
+
+// findInterimHolder finds the last node that has held alongside the only holder.
+func (r *router) findInterimHolder(h *holders, now time.Time) {
+	for _, v := range r.views {
+		left := v.node.localTime(v.inst.Left, now)
+		if v.node.trusted() && v != h.first && left.Sub(h.since) > r.gracePeriod() {
+			h.since, h.interimHolder = left, v
+		}
+	}
 }
 
 // holding returns the views of the holders.

@@ -233,6 +233,12 @@ func (t *translator) instance(i *config.Instance) (vrrp.InstanceConfig, settings
 	for _, v := range on.made {
 		r.Trackers = append(r.Trackers, vrrp.Track{ID: tracker("vmac", v.Name)})
 	}
+	t.virtualRouting(i, &s)
+	return r, s
+}
+
+// virtualRouting translates the routes and rules of an instance.
+func (t *translator) virtualRouting(i *config.Instance, s *settings.Instance) {
 	for k := range i.VirtualRoutes {
 		if route, ok := t.route(&i.VirtualRoutes[k]); ok {
 			loose(&s.Loose.Routes, said(i.VirtualRoutes[k].Raw) || s.YieldLost && i.VirtualRoutes[k].NoTrack, len(s.Routes))
@@ -245,7 +251,6 @@ func (t *translator) instance(i *config.Instance) (vrrp.InstanceConfig, settings
 			s.Rules = append(s.Rules, rule)
 		}
 	}
-	return r, s
 }
 
 // conditions are the trackers of an instance, its own interface and source address among them.

@@ -86,12 +86,7 @@ func (u *unit) unfit() error {
 func (s *Service) updateAlarm(u *unit, now time.Duration) {
 	v := u.machine.View()
 	text, severity := "", status.Warning
-	elsewhere := ""
-	for _, p := range v.Places {
-		if p.Known && p.At != here {
-			elsewhere = fmt.Sprintf("the provider has %s at %s", u.label(p.Address), cmp.Or(s.displayName(p.At), "nobody"))
-		}
-	}
+	elsewhere := s.assignedElsewhere(u)
 	var nameless error // why this node's ID is unknown
 	for _, p := range u.parts {
 		if p.backend.self == "" && p.backend.err != nil {
@@ -143,6 +138,17 @@ func (s *Service) updateAlarm(u *unit, now time.Duration) {
 	s.host.Alarm(u.alarm(), &status.Alarm{
 		Severity: severity, Kind: status.OfCloud, Instance: instance, Text: text, Try: status.Try(status.OfHolder, "INSTANCE", instance), At: time.Now(),
 	})
+}
+
+// assignedElsewhere describes an address of u that the provider has at another node, or returns "".
+func (s *Service) assignedElsewhere(u *unit) string {
+	elsewhere := ""
+	for _, p := range u.machine.View().Places {
+		if p.Known && p.At != here {
+			elsewhere = fmt.Sprintf("the provider has %s at %s", u.label(p.Address), cmp.Or(s.displayName(p.At), "nobody"))
+		}
+	}
+	return elsewhere
 }
 
 // withAdvice returns an error's text with advice on how to fix it.

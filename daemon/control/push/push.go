@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/consensus"
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/clock"
@@ -121,9 +122,7 @@ func (c *Pusher) push(ctx context.Context, want *client.ConfigPush) (client.Conf
 		Version: push.Version, Hash: hash, Sources: want.Sources[:min(len(want.Sources), maxSources)], Who: want.Who, From: push.From, At: now, Comment: want.Comment, Outcome: versions.Pending,
 		Text: versions.NewText(now, rand.Text()[:8]),
 	}
-	for _, f := range b.Files {
-		entry.Size += len(f.Text)
-	}
+	entry.Size = textSize(b)
 	ctx, cancel := context.WithTimeout(ctx, pushTime)
 	defer cancel()
 	versions.Tidy(ctx, c.set.Store, &h, now) // abandoned texts may take the space that this one needs
@@ -138,9 +137,7 @@ func (c *Pusher) push(ctx context.Context, want *client.ConfigPush) (client.Conf
 		return ok && e.Text == entry.Text && e.At.Equal(entry.At)
 	})
 	if errors.Is(err, consensus.ErrConflict) {
-		if now, _, problem := versions.Read(c.set.Store); problem == nil {
-			err = errors.Join(free(&now, want), errors.New("someone else started or ended a push at the same time; nothing was done, try again"))
-		}
+		err = c.explainConflict(err, want)
 	}
 	if err != nil {
 		return out, c.unwritten(err, "the configuration cannot be pushed")
@@ -148,6 +145,24 @@ func (c *Pusher) push(ctx context.Context, want *client.ConfigPush) (client.Conf
 	c.host.Event(reasoncode.PushStarted, "", fmt.Sprintf("%s pushes version %d of the cluster's configuration (push %s) to %s", want.Who, push.Version, push.ID, strings.Join(names, ", ")))
 	out.ID, out.Version = push.ID, push.Version
 	return out, nil
+}
+
+// textSize returns the number of bytes in the files of b.
+func textSize(b *config.Bundle) int {
+	size := 0
+	for _, f := range b.Files {
+		size += len(f.Text)
+	}
+	return size
+}
+
+// explainConflict says what got in the way of a push whose record could not be written.
+func (c *Pusher) explainConflict(conflict error, want *client.ConfigPush) error {
+	now, _, err := versions.Read(c.set.Store)
+	if err != nil {
+		return conflict
+	}
+	return errors.Join(free(&now, want), errors.New("someone else started or ended a push at the same time; nothing was done, try again"))
 }
 
 // present returns the names of this node and the other members, except the skipped ones.

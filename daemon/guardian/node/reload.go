@@ -81,15 +81,17 @@ func (l *loader) follow(c *config.Config, problems []config.Problem, in *input, 
 			fresh = append(fresh, *p)
 		}
 	}
-	// A node that had no file before the first push has none after a rollback or a release either.
-	leavesVersion := !begins && running.Control.InForce.Version > 0 && in.text.Mark.Version == 0
-	switch {
-	case begins:
+	found := textFinding{
+		first: begins, newErrors: len(fresh) > 0,
+		emptied:  !begins && c.Bundle.Empty() && !running.Control.Bundle.Empty(),
+		released: !begins && running.Control.InForce.Version > 0 && in.text.Mark.Version == 0,
+	}
+	switch found.choice() {
+	case runAsWritten:
 		return out, nil
-	case c.Bundle.Empty() && !running.Control.Bundle.Empty() && !leavesVersion:
+	case refuseEmpty:
 		return out, misconfigured("%s is missing or empty; write it first (`keepmesh config show --secrets` prints the active configuration)", l.opt.ConfigFile)
-	case len(fresh) == 0:
-		return out, nil
+	case keepWorkingParts:
 	}
 	was, _ := config.Load(*running.Control.Effective(), config.Options{
 		NodeID: machine.NodeID, Env: os.Getenv, Names: machine.Names, PushedTo: running.Control.InForce.PushedTo(cmp.Or(in.mesh, running.Control.Mesh)),

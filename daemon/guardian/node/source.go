@@ -176,9 +176,7 @@ func (l *loader) expired(disk inforce.Disk) {
 	}
 }
 
-// mesh reads mesh.conf, and returns nil if there is none. After an error at startup the mesh stays
-// off until the file is fixed. After an error on a reload the running mesh is kept, and the reload
-// is refused.
+// mesh reads mesh.conf, and returns nil if there is none. For a damaged file, see meshFinding.choice.
 func (l *loader) mesh(running *guardian.Version) (*config.Mesh, error) {
 	l.awaitNothing()
 	if l.opt.MeshFile == "" {
@@ -187,22 +185,30 @@ func (l *loader) mesh(running *guardian.Version) (*config.Mesh, error) {
 	fence := l.fences().Read()
 	_, err := os.Stat(l.opt.MeshFile)
 	missing := l.opt.MeshLater && errors.Is(err, fs.ErrNotExist)
-	if missing && !needsMeshFile(fence) {
-		return nil, nil
-	}
-	m, problems := config.LoadMeshOn(l.host, l.opt.MeshFile)
-	l.report(problems)
-	if m != nil && config.Worst(problems) != config.Error {
-		l.allowStandalone(m, fence, running == nil)
-		return m, nil
+	var m *config.Mesh
+	var problems []config.Problem
+	if !missing {
+		m, problems = config.LoadMeshOn(l.host, l.opt.MeshFile)
+		l.report(problems)
 	}
 	fault := fmt.Sprintf("%s cannot be used (%s)", l.opt.MeshFile, first(problems))
-	if missing {
+	if missing && fence != nil {
 		fault = l.opt.MeshFile + " is missing, but this node is still a member of the cluster " + fence.ClusterName + "; restore the file"
 	}
-	waived := fence != nil && fence.Waived
-	if running != nil && !waived && (running.Control.Mesh == nil || running.Control.Mesh.Fault == "") {
+	found := meshFinding{
+		missing: missing, valid: m != nil && config.Worst(problems) != config.Error,
+		member: missing && needsMeshFile(fence), waived: fence != nil && fence.Waived,
+		reload: running != nil, wasDamaged: running != nil && running.Control.Mesh != nil && running.Control.Mesh.Fault != "",
+	}
+	switch found.choice() {
+	case runWithoutMesh:
+		return nil, nil
+	case runTheFile:
+		l.allowStandalone(m, fence, running == nil)
+		return m, nil
+	case keepRunning:
 		return nil, misconfigured("%s", fault)
+	case runDamaged:
 	}
 	if m == nil {
 		m = config.BrokenMesh(fault)
