@@ -60,6 +60,22 @@ func TestNodeThatLeavesFaultClaimsAFreeLease(t *testing.T) {
 	}
 }
 
+// The instances start together while the voters are still starting. The voters may begin to vote
+// between the timers of two nodes, and with nopreempt a wrong first holder would stay.
+func TestBestNodeIsTheFirstHolder(t *testing.T) {
+	for seed := range uint64(60) {
+		c, err := New(nodes(t, 3, "quick", one), Options{Seed: seed})
+		if err != nil {
+			t.Fatal(err)
+		}
+		suffer(t, c, "all loses link:eth0")
+		pass(t, c, 2200*time.Millisecond+time.Duration(seed)*13*time.Millisecond)
+		suffer(t, c, "all regains link:eth0")
+		expectOneMove(t, c, "lb1", 4*time.Second)
+		c.Close()
+	}
+}
+
 // A backup leaves FAULT just after the holder has fallen silent.
 func TestNodeThatLeavesFaultBecomesAnHeir(t *testing.T) {
 	s := settled(t, nodes(t, 3, "quick", one), 1)

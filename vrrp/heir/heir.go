@@ -150,22 +150,18 @@ func Decide(now vrrp.Instant, holder *Holder, s *Situation) Action {
 	return Claim
 }
 
-// skewShare divides the Skew_Time into the delay between backups that wait for the voters to start
-// voting. If that is too short to separate their claims, the lower priority yields.
-const skewShare = 8
-
 // Retry returns how long a backup waits after a denied claim, whether or not it is an heir.
 //
-// If another node has the address, the voters have queued the claim and will order the backups.
-// Without a majority there is no queue, so the Skew_Time orders them, as on the LAN.
+// Voters that have promised the address to another node, or are starting, have queued the claim and
+// will order the backups. Voters that are unreachable have not, so the Skew_Time does, as on the LAN.
 func Retry(d *lease.Denied, skew time.Duration) time.Duration {
-	const least = time.Millisecond
-	if d.Owner != (lease.NodeID{}) {
-		return max(d.Retry, least)
+	retry := d.Retry
+	switch {
+	case d.Owner != (lease.NodeID{}):
+	case d.Ready > 0 && d.Ready <= retry+skew+lease.ClaimTimeout:
+		retry = d.Ready
+	default:
+		retry += skew
 	}
-	retry := d.Retry + max(skew, least)
-	if nextClaimWins := d.Ready > 0 && retry+lease.ClaimTimeout >= d.Ready; nextClaimWins {
-		return d.Ready + max(skew/skewShare, least) // all backups count from the same instant
-	}
-	return retry
+	return max(retry, time.Millisecond)
 }

@@ -69,7 +69,7 @@ func TestRetry(t *testing.T) {
 		"queued by the voters":  {lease.Denied{Owner: lease.NodeID{1}, Retry: 130 * ms}, 130 * ms},
 		"the promise has ended": {lease.Denied{Owner: lease.NodeID{1}}, ms},
 		"no majority":           {lease.Denied{Retry: 100 * ms}, 500 * ms},
-		"the voters vote soon":  {lease.Denied{Retry: 300 * ms, Ready: 300 * ms}, 350 * ms},
+		"the voters vote soon":  {lease.Denied{Retry: 300 * ms, Ready: 300 * ms}, 300 * ms},
 		"the voters vote later": {lease.Denied{Retry: 500 * ms, Ready: 5000 * ms}, 900 * ms},
 	} {
 		if got := Retry(&c.denied, skew); got != c.want {

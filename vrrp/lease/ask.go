@@ -82,16 +82,20 @@ func (h *Holder) ask(now vrrp.Instant, n int) {
 	// Keep requests for at least the long duration. A late answer renews nothing, but shows that
 	// the voter is reachable.
 	v.open = slices.DeleteFunc(v.open, func(b batch) bool { return now.Sub(b.at) >= max(b.duration, h.longDuration) })
-	// A starting voter grants nothing, but its node needs the renewals to notice when they stop.
-	if v.votesAt > now && (h.short.shortest == 0 || !h.holdsAny()) {
-		h.wakeAt(v.votesAt)
-		return
-	}
 	last := v.round
 	if len(v.open) > 0 {
 		last = max(last, v.open[len(v.open)-1].round)
 	}
 	u := h.unconfirmedBy(now, n, last)
+	// A starting voter grants nothing, but it queues new claims, and its node needs the renewals of
+	// short leases to notice when they stop.
+	if v.votesAt > now {
+		h.wakeAt(v.votesAt)
+		newClaim := u.unsent && u.awaited
+		if !newClaim && (h.short.shortest == 0 || !h.holdsAny()) {
+			return
+		}
+	}
 	if h.deaf && !u.unsent && v.id != h.self {
 		h.pingInstead(now, v)
 		return

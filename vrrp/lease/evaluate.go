@@ -97,16 +97,14 @@ func (h *Holder) deny(now vrrp.Instant, e *group) {
 			}
 		}
 		if v.votesAt > now || v.lastAnswer >= e.begun {
-			ready[reached] = max(v.votesAt.Sub(now), 0)
+			ready[reached] = max(v.contact.votesAt.Sub(now), 0)
 			reached++
 		}
 	}
 	if m := h.majority(); reached >= m {
 		slices.Sort(ready[:reached])
 		wait := ready[m-1]
-		if wait > RetryInterval {
-			d.Ready = wait
-		}
+		d.Ready = wait
 		if reached < len(h.voters) {
 			wait = min(wait, handoverFactor*h.baseTimeout()) // an unreachable voter may be back sooner
 		}

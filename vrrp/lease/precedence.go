@@ -11,7 +11,7 @@ import (
 // Timers on different nodes cannot order the backups of a dead holder, because each voter's promise
 // ends at another moment. The voters order them instead. A backup claims before the promises end.
 // Each voter remembers the best claim that it has refused since the holder's last renewal, and lets
-// that node go first.
+// that node go first. A voter that has just started does the same until it begins to vote.
 //
 // This only adds refusals, so it is not stored in a voter's Memory.
 
@@ -36,9 +36,14 @@ type waiter struct {
 	promiseEnd vrrp.Instant // of the promise that it waits for; a renewal makes the waiter void
 }
 
-// queue records a claim that was refused because of a promise that ends at promiseEnd.
+// queue records a claim that was refused because of a promise, or possibly forgotten ones, that end at
+// promiseEnd.
 func (v *Voter) queue(a Address, c contender, promiseEnd vrrp.Instant) {
-	if w := v.waiters[a]; w.promiseEnd != promiseEnd || w.node == c.node || c.precedes(w.contender) {
+	w, known := v.waiters[a]
+	if !known && len(v.waiters) >= maxGrants {
+		return
+	}
+	if w.promiseEnd != promiseEnd || w.node == c.node || c.precedes(w.contender) {
 		v.waiters[a] = waiter{c, promiseEnd}
 	}
 }
@@ -48,7 +53,8 @@ func (v *Voter) queue(a Address, c contender, promiseEnd vrrp.Instant) {
 func (v *Voter) goesFirst(now vrrp.Instant, a Address, c contender) (NodeID, vrrp.Instant, bool) {
 	w, last := v.waiters[a], v.last(a)
 	until := w.promiseEnd.Add(headStart)
-	waiting := last != nil && v.end(a, last) == w.promiseEnd && now < until
+	current := last != nil && v.end(a, last) == w.promiseEnd || w.promiseEnd == v.SilentUntil()
+	waiting := current && now < until
 	return w.node, until, waiting && w.node != c.node && w.precedes(c)
 }
 

@@ -119,6 +119,9 @@ func (v *Voter) Answer(now vrrp.Instant, from NodeID, r *Request) (Answer, bool)
 	a := Answer{Boot: r.Boot, Round: r.Round, Set: v.Set()}
 	if now < v.SilentUntil() || v.Set() == 0 {
 		a.Wait = max(v.SilentUntil().Sub(now), 0)
+		for _, c := range r.Claims {
+			v.queue(c.Address, contender{from, c.Rank}, v.SilentUntil())
+		}
 		return a, true
 	}
 	if r.Set < v.Set() || r.Shortest() <= 0 || r.Shortest() > r.Duration || r.Duration > MaxDuration {
