@@ -140,6 +140,9 @@ func joinCommand() *cobra.Command {
 			if !came {
 				return errors.New("this node has joined but has no leader yet; `keepmesh status` shows what it is waiting for")
 			}
+			if missing := s.MissingVotes(); len(missing) > 0 {
+				fmt.Fprintf(cmd.OutOrStdout(), "\nFailover is not at full speed yet: %s.\nTo wait for that, run `keepmesh status --wait 1m`.\n", strings.Join(missing, "; "))
+			}
 			return nil
 		},
 	}

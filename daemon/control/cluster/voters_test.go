@@ -1,0 +1,66 @@
+package cluster
+
+import (
+	"testing"
+	"time"
+
+	"github.com/keepmesh/keepmesh/mesh"
+)
+
+// leaseVoters returns how many voters the set of a node has.
+func (x *peer) leaseVoters() int {
+	if set := x.mgr.Member().voters.set.Load(); set != nil {
+		return len(set.Voters)
+	}
+	return 0
+}
+
+// grow starts a cluster of one node, calls founded, and lets more nodes join one after the other.
+func grow(t *testing.T, size int, founded func(*world)) *world {
+	t.Helper()
+	w := newWorld(t, "voter")
+	founded(w)
+	for n := 1; n < size; n++ {
+		x := w.peer(n, "voter", 3)
+		x.start()
+		w.eventually(x.name+" votes in Raft", func() bool { return w.agree(n+1, n+1) })
+	}
+	return w
+}
+
+func (w *world) publishInstance() {
+	w.t.Helper()
+	if err := w.nodes[0].mgr.Member().mesh.Publish(mesh.Digest{Instances: []mesh.Instance{{Name: "VI_1"}}}); err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+// awaitLeaseVoters fails if the set needed the wait that lets the leases of an earlier one expire.
+func (w *world) awaitLeaseVoters(since time.Time, count int) {
+	w.t.Helper()
+	w.eventually("the set has all voters", func() bool { return w.nodes[0].leaseVoters() == count })
+	if took := time.Since(since); took > 7*time.Second {
+		w.t.Errorf("that took %v", took)
+	}
+}
+
+func TestFirstSetHasAllNodesThatJoinedBeforeTheFirstInstance(t *testing.T) {
+	t.Parallel()
+	w := grow(t, 3, func(*world) {})
+	if got := w.nodes[0].leaseVoters(); got != 0 {
+		t.Fatalf("a set of %d voters exists before any instance", got)
+	}
+	w.publishInstance()
+	w.awaitLeaseVoters(time.Now(), 3)
+}
+
+func TestSecondSetFollowsTheFirstAtOnce(t *testing.T) {
+	t.Parallel()
+	var published time.Time
+	w := grow(t, 2, func(w *world) {
+		published = time.Now()
+		w.publishInstance()
+		w.awaitLeaseVoters(published, 1)
+	})
+	w.awaitLeaseVoters(published, 2)
+}
