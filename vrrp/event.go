@@ -243,6 +243,7 @@ type PriorityChanged struct {
 	Instance InstanceID
 	From, To uint8
 	Reason   string
+	Tracker  TrackerID // whose new state has changed the priority; empty for any other cause
 }
 
 // NoteKind says what a Note is about: something that an operator may want to see.

@@ -87,7 +87,10 @@ func (r *Router) effectivePriority(i *instance) uint8 {
 
 // applyPriority recomputes the effective priority. A running Active_Down_Timer moves by as much as
 // the down interval changes.
-func (r *Router) applyPriority(i *instance, reason string) {
+func (r *Router) applyPriority(i *instance, reason string) { r.applyWeights(i, "", reason) }
+
+// applyWeights is applyPriority after the change of a tracker, if one is named.
+func (r *Router) applyWeights(i *instance, changed TrackerID, reason string) {
 	to := r.effectivePriority(i)
 	if to == i.priority {
 		return
@@ -99,7 +102,7 @@ func (r *Router) applyPriority(i *instance, reason string) {
 		r.timers.sooner(i)
 	}
 	if r.open {
-		r.emit(&PriorityChanged{Instance: i.id, From: from, To: to, Reason: reason})
+		r.emit(&PriorityChanged{Instance: i.id, From: from, To: to, Reason: reason, Tracker: changed})
 	}
 }
 
@@ -170,7 +173,7 @@ func (r *Router) stepTracker(now Instant, ev *TrackerChanged) {
 	// keepalived handles the instances in order: the first faulty one takes its group to Fault, and
 	// the last one to recover brings it back.
 	for _, i := range k.watchers {
-		r.applyPriority(i, reason)
+		r.applyWeights(i, ev.ID, reason)
 		if _, faulty := r.fault(i); faulty || i.group.latest == i {
 			r.settle(now, i.group, i)
 		}

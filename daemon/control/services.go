@@ -39,6 +39,7 @@ func (p *process) wire() {
 		stalls.service(),
 		membership.service(),
 		(&httpService{p: p}).service(),
+		{Name: "flapping", HandOver: host.Rebuilt, StateChanged: p.alarms.StateChanged}, // a successor counts anew
 		{Name: "status", HandOver: host.Stateless, NodeRoutes: p.statusRoutes, PeerRoutes: p.relayRoutes},
 		(&metricsService{p: p, lvs: lvs, mail: mail}).service(),
 		{Name: "reload", HandOver: host.Rebuilt, Routes: p.reloadRoutes},

@@ -49,11 +49,12 @@ const (
 	OfNotify      = "notify"      // a notify script has failed or does not finish
 	OfConnections = "connections" // end_connections does not work, in whole or in part
 	OfSecurity    = "security"    // a key file or the HTTP listener is open to others
+	OfFlapping    = "flapping"    // faults keep moving an address to or from the node
 	OfLog         = "error"       // an error was logged recently
 )
 
 // Kinds lists the kinds of the alarms that a node raises itself.
-var Kinds = []string{OfReload, OfConfig, OfMesh, OfStore, OfCertificate, OfGate, OfProbe, OfLog, OfCloud, OfNotify, OfConnections, OfSecurity}
+var Kinds = []string{OfReload, OfConfig, OfMesh, OfStore, OfCertificate, OfGate, OfProbe, OfLog, OfCloud, OfNotify, OfConnections, OfSecurity, OfFlapping}
 
 // String returns the text, followed by the suggested command if there is one.
 func (a *Alarm) String() string {

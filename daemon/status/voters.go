@@ -237,8 +237,8 @@ func (s *Status) Tolerance(removed string) (before, after int, ok bool) {
 // every warning, and every voter that does not vote.
 func (s *Status) Pending() (out []string) {
 	for n := range s.Alarms {
-		// Waiting does not change a file's mode, and a rolling upgrade must not stop for it.
-		if a := &s.Alarms[n]; exitCodes[a.Severity] > 0 && a.Kind != OfSecurity {
+		// A rolling upgrade must not stop for a file's mode, or for failovers that are over.
+		if a := &s.Alarms[n]; exitCodes[a.Severity] > 0 && a.Kind != OfSecurity && a.Kind != OfFlapping {
 			out = append(out, a.String())
 		}
 	}

@@ -160,7 +160,11 @@ func (p *process) priorityChanged(i *instance, a *vrrp.PriorityChanged) {
 	if v, ok := p.speaker.Instance(i.id); ok && v.State == vrrp.Active {
 		word = ipc.MasterPriority
 	}
-	p.sendState(&ipc.State{Kind: ipc.Instance, Name: i.cfg.Name, To: word, Priority: int(a.To), At: time.Now(), NewPriority: true})
+	s := &ipc.State{Kind: ipc.Instance, Name: i.cfg.Name, To: word, Priority: int(a.To), At: time.Now(), NewPriority: true}
+	if a.Tracker != "" && a.To < a.From {
+		s.Cause = ipc.Cause{Code: reasoncode.TrackerFailed, Tracker: string(a.Tracker), Detail: a.Reason}
+	}
+	p.sendState(s)
 }
 
 // refusedGap is the least time between two notifications of rejected adverts. A misconfigured

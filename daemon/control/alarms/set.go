@@ -14,12 +14,13 @@ import (
 	"github.com/keepmesh/keepmesh/mesh"
 )
 
-// Set holds two kinds of alarm: conditions, which last until they are cleared, and logged errors,
+// Set holds conditions, which last until they are cleared, and logged errors and flapping instances,
 // which expire. It is safe for concurrent use.
 type Set struct {
 	mu         sync.Mutex
 	conditions map[string]status.Alarm // by name
 	logged     map[string]loggedAlarm  // by text
+	flaps      flaps
 }
 
 // loggedAlarm is an alarm that came from a log record.
@@ -30,7 +31,11 @@ type loggedAlarm struct {
 
 // NewSet returns an empty Set.
 func NewSet() *Set {
-	return &Set{conditions: map[string]status.Alarm{}, logged: map[string]loggedAlarm{}}
+	return &Set{
+		conditions: map[string]status.Alarm{},
+		logged:     map[string]loggedAlarm{},
+		flaps:      flaps{moves: map[string][]move{}, lowered: map[string]move{}},
+	}
 }
 
 const (
@@ -106,7 +111,7 @@ func isResolved(r *logalarm.Rejection, view mesh.View) bool {
 	})
 }
 
-// List returns the conditions and then the logged errors, each sorted.
+// List returns the conditions, the flapping instances and then the logged errors, each sorted.
 func (s *Set) List(now time.Time) (out []status.Alarm) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -114,6 +119,7 @@ func (s *Set) List(now time.Time) (out []status.Alarm) {
 	for _, k := range slices.Sorted(maps.Keys(s.conditions)) {
 		out = append(out, s.conditions[k])
 	}
+	out = append(out, s.flaps.alarms(now)...)
 	for _, k := range slices.Sorted(maps.Keys(s.logged)) {
 		out = append(out, s.logged[k].Alarm)
 	}
