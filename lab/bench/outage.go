@@ -20,13 +20,7 @@ const (
 
 // losses are faults that cause an outage for the holder's clients.
 var losses = []trouble{
-	{name: "host dies", begin: func(_ context.Context, y *system, n *node) healing {
-		check(n.host.Kill())
-		return func(ctx context.Context) {
-			check(n.host.Boot(ctx))
-			y.ready(ctx, n)
-		}
-	}},
+	{name: "host dies", begin: hostDies},
 	{name: "switch port dies", begin: deadPort},
 	{name: "switch port dies, the mesh has its own network", apart: true, begin: deadPort},
 	{name: "link goes down", begin: lostLink},
@@ -55,6 +49,14 @@ var losses = []trouble{
 		sleep(ctx, time.Second)
 		return nil
 	}},
+}
+
+func hostDies(_ context.Context, y *system, n *node) healing {
+	check(n.host.Kill())
+	return func(ctx context.Context) {
+		check(n.host.Boot(ctx))
+		y.ready(ctx, n)
+	}
 }
 
 // lossTime is how long the client is watched: longer than VRRP needs to replace a holder.

@@ -40,6 +40,8 @@ func (s setup) placement(n, priority int) string {
 	switch {
 	case s.spread:
 		return fmt.Sprintf("spread\n preempt_delay %g", poolDelay.Seconds())
+	case s.noPreempt:
+		return fmt.Sprint("nopreempt\n priority ", priority)
 	case s.rotate > 0:
 		priority = 250 - (priority+s.rotate-n%s.rotate)%s.rotate
 	}

@@ -23,6 +23,7 @@ type series struct {
 	Min     float64 `json:"min"`
 	Median  float64 `json:"median"`
 	P90     float64 `json:"p90"`
+	P99     float64 `json:"p99"`
 	Max     float64 `json:"max"`
 	// Ratio is this median divided by keepalived's in the same run.
 	Ratio     *float64   `json:"ratio,omitempty"`
@@ -69,6 +70,7 @@ func (s *series) finish() {
 	sorted := slices.Sorted(slices.Values(s.Samples))
 	rank := func(q float64) float64 { return sorted[min(max(int(q*float64(s.N)+0.9999)-1, 0), s.N-1)] }
 	s.Min, s.Median, s.P90, s.Max = sorted[0], rank(0.5), rank(0.9), sorted[s.N-1]
+	s.P99 = rank(0.99)
 	if s.N%2 == 0 {
 		s.Median = (sorted[s.N/2-1] + sorted[s.N/2]) / 2
 	}
@@ -148,17 +150,17 @@ func (b *bench) report() {
 
 func table(out io.Writer, rows []*series) {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "measure\tsetup\tsystem\tunit\tn\tmin\tmedian\tp90\tmax\tratio\tthrown\tload")
+	fmt.Fprintln(w, "measure\tsetup\tsystem\tunit\tn\tmin\tmedian\tp90\tp99\tmax\tratio\tthrown\tload")
 	for n, s := range rows {
 		if n > 0 && !s.compares(rows[n-1]) {
-			fmt.Fprintln(w, "\t\t\t\t\t\t\t\t\t\t\t")
+			fmt.Fprintln(w, "\t\t\t\t\t\t\t\t\t\t\t\t")
 		}
 		ratio := ""
 		if s.Ratio != nil && s.System != keepalived {
 			ratio = fmt.Sprintf("%.2f", *s.Ratio)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s\t%s\t%s\t%d\t%.1f-%.1f\n", s.Measure, s.Setup, s.System, s.Unit, s.N,
-			figure(s.Min), figure(s.Median), figure(s.P90), figure(s.Max), ratio, s.Thrown, s.Load[0], s.Load[1])
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%d\t%.1f-%.1f\n", s.Measure, s.Setup, s.System, s.Unit, s.N,
+			figure(s.Min), figure(s.Median), figure(s.P90), figure(s.P99), figure(s.Max), ratio, s.Thrown, s.Load[0], s.Load[1])
 	}
 	_ = w.Flush() // to a terminal or a pipe: nothing could be done about it
 }

@@ -40,6 +40,7 @@ type setup struct {
 	check     string             // a vrrp_script named chk, which every instance tracks; empty: none
 
 	endConnections bool
+	noPreempt      bool
 	spread         bool // the instances form a pool
 	rotate         int  // the number of nodes over which the priorities rotate; 0: they do not
 }
