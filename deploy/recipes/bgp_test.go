@@ -37,6 +37,7 @@ func TestBGP(t *testing.T) {
 	p.run("lb1", "kill -STOP $(systemctl show -P MainPID keepmesh) $(cat /run/keepmesh/vrrp.pid)")
 	announcers("lb2")
 	p.run("lb1", "systemctl kill -s CONT keepmesh")
+	p.await("lb1", "keepmesh failover VI_web --to lb1", "lb1")
 	announcers("lb1")
 
 	p.run("lb1", "systemctl kill -s STOP keepmesh")
