@@ -37,3 +37,17 @@ func TestStaggeredStartIsNotAStall(t *testing.T) {
 		}
 	}
 }
+
+// The holder asks a silent voter more often than the others. Its silence is no stall of the holder.
+func TestSilentVoterIsNotAStall(t *testing.T) {
+	for _, count := range []int{3, 5} {
+		s := settled(t, nodes(t, count, "quick", one), 1)
+		for _, fault := range []string{"lb3 dies for 5s", "lb2 freezes for 3s", "lb3 stops for 2s"} {
+			suffer(t, s, fault)
+			pass(t, s, 15*time.Second)
+			if got := s.nodes[0].process.speaker.TakeAbsences(); len(got) > 0 {
+				t.Errorf("%d nodes, %s: lb1 reports stalls of %v", count, fault, got)
+			}
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package meshspeaker
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/keepmesh/keepmesh/vrrp"
@@ -41,6 +42,7 @@ type peerClock struct {
 	leap     time.Duration // how much the offset has grown since absences.leapt
 
 	answered vrrp.Instant // when it last answered as a voter
+	asked    vrrp.Instant // the oldest request that it has not answered; 0: there is none
 }
 
 const (
@@ -111,24 +113,33 @@ func (a *absences) add(away time.Duration) {
 	}
 }
 
-// requestSent records a lease request to another voter.
-func (a *absences) requestSent(now vrrp.Instant) {
+// requestSent records a lease request to another voter. Voters are asked at different rates, so a
+// request to one that is already silent says nothing about this node.
+func (a *absences) requestSent(now vrrp.Instant, to veto.NodeID) {
 	if now.Sub(a.asked) > maxRequestGap { // this node held nothing, and its occasional requests do not count
 		a.since = 0
+		for _, p := range a.peers {
+			p.asked = 0
+		}
 	}
 	a.asked = now
-	if a.since == 0 {
-		a.since = now
+	if p := a.peers[to]; p != nil && p.asked == 0 {
+		p.asked = now
+		a.since = cmp.Or(a.since, now)
 	}
 }
 
 // replyReceived records the answer of a voter whose usual round trip is given.
 func (a *absences) replyReceived(now vrrp.Instant, from veto.NodeID, usual time.Duration) {
 	p := a.peers[from]
-	if p == nil || a.since == 0 {
+	if p == nil {
 		return
 	}
-	p.answered = now
+	asked := cmp.Or(p.asked, now)
+	p.answered, p.asked = now, 0
+	if a.since == 0 {
+		return
+	}
 	missing := a.others
 	for _, p := range a.peers {
 		if p.answered >= a.since {
@@ -136,7 +147,7 @@ func (a *absences) replyReceived(now vrrp.Instant, from veto.NodeID, usual time.
 		}
 	}
 	if missing <= 0 {
-		a.add(now.Sub(a.since) - usual)
+		a.add(now.Sub(max(a.since, asked)) - usual)
 		a.since = 0
 	}
 }

@@ -113,7 +113,8 @@ func TestRequestsWithoutAMajorityOfRepliesCountAsAnAbsence(t *testing.T) {
 		a := absences{others: 1}
 		for ms := 0; ms < 5000; ms += 100 {
 			now := vrrp.Instant(time.Hour + time.Duration(ms)*time.Millisecond)
-			a.requestSent(now)
+			a.requestSent(now, veto.NodeID{1})
+			a.requestSent(now, veto.NodeID{2})
 			for v := byte(1); v <= 2; v++ {
 				if c.lost(ms, v) {
 					continue

@@ -205,7 +205,7 @@ func (l *leases) askVoter(now vrrp.Instant, a *lease.Ask) {
 			pl.repeatOnLAN(p)
 		}
 		if !l.holder.Idle() { // an idle holder asks rarely, so a lost answer means nothing
-			l.speaker.absences.requestSent(now)
+			l.speaker.absences.requestSent(now, a.To)
 		}
 	}
 }
