@@ -208,7 +208,7 @@ func (s *Speaker) backupSchedule(in *instance) (period, delay time.Duration) {
 		}
 	}
 	groups := max((len(s.peers())+groupSize-1)/groupSize, 1)
-	return time.Duration(groups) * time.Second, time.Duration(rank/groupSize) * time.Second
+	return time.Duration(groups) * time.Second, time.Duration(rank/groupSize) * budgetWindow
 }
 
 // suspect returns the member whose advert was heard last, or nil.
