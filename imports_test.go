@@ -76,6 +76,9 @@ var rules = map[string]rule{
 	"deploy":                            {[]string{"config"}, "the examples are loaded by a test"},
 }
 
+// shared are the packages that any part of the product may import, including the pure cores.
+var shared = []string{"reasoncode", "internal/backoff", "internal/logalarm"}
+
 // foundations are the modules that the project is built on. The product must use each of them.
 var foundations = []string{
 	"github.com/hashicorp/memberlist", "github.com/hashicorp/raft", "github.com/vishvananda/netlink",
@@ -142,7 +145,7 @@ func check(t *testing.T, pkg, imp, name string, r rule) {
 		}
 		return
 	}
-	if (dep == "reasoncode" || dep == "internal/logalarm") && !within(pkg, "lab") { // any part of the product may use these
+	if slices.Contains(shared, dep) && !within(pkg, "lab") {
 		return
 	}
 	if within(dep, name) && !forbidsItself(name) {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/keepmesh/keepmesh/internal/backoff"
 	"github.com/keepmesh/keepmesh/internal/logalarm"
 	"github.com/keepmesh/keepmesh/mesh/link"
 )
@@ -404,7 +405,8 @@ func (n *Node) reopen() {
 	}
 	n.mu.Lock()
 	if err != nil {
-		n.failure, n.pause = err, min(max(2*n.pause, n.cfg.Tick), reopenMax)
+		n.failure = err
+		n.pause = backoff.Next(n.pause, n.cfg.Tick, reopenMax)
 		n.retry = time.Now().Add(n.pause)
 		n.mu.Unlock()
 		n.quiet.Log(n.log, slog.LevelError, "reopen"+err.Error(), "raft cannot start yet, addresses are not affected", logalarm.Tracked(), "err", err)

@@ -3,6 +3,8 @@ package mesh
 import (
 	"math/rand/v2"
 	"time"
+
+	"github.com/keepmesh/keepmesh/internal/backoff"
 )
 
 // settleLoop makes a new node run a few early push/pull exchanges. Otherwise it could miss news for
@@ -74,7 +76,7 @@ func (s *settling) due(others, unmet int, came, now time.Time) bool {
 	if unmet > 0 {
 		pause = settleSoon
 	}
-	if others == 0 || now.Sub(since) < pause<<s.rounds {
+	if others == 0 || now.Sub(since) < backoff.Delay(pause, backoff.Unlimited, s.rounds) {
 		return false
 	}
 	s.rounds, s.last = s.rounds+1, now

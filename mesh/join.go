@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/keepmesh/keepmesh/internal/backoff"
 	"github.com/keepmesh/keepmesh/mesh/link"
 )
 
@@ -39,7 +40,7 @@ func (m *Mesh) joinLoop() {
 		wait := m.cfg.RetryMax
 		if missing {
 			wait = pause/2 + rand.N(pause)
-			pause = min(2*pause, m.cfg.RetryMax)
+			pause = backoff.Double(pause, m.cfg.RetryMax)
 		} else {
 			pause = m.cfg.RetryMin
 		}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/handover"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/internal/backoff"
 	"github.com/keepmesh/keepmesh/internal/fsguard"
 )
 
@@ -224,7 +225,7 @@ func (c *child) nextDelay(lived time.Duration) time.Duration {
 		c.delay = 0
 	}
 	delay := c.delay
-	c.delay = min(max(2*delay, firstDelay), maxDelay)
+	c.delay = backoff.Next(delay, firstDelay, maxDelay)
 	return delay
 }
 

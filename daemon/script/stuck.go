@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/keepmesh/keepmesh/internal/backoff"
 )
 
 // killGrace is how long a process may take to die after SIGKILL. One that takes longer is
@@ -27,7 +29,8 @@ type stuck struct {
 // stuck run, so a hang of a year leaves 13 of them. It does not stop for good, because
 // processes can stay stuck on a mount that has been replaced by a working one.
 func (s stuck) backsOff() bool {
-	return s.count > 0 && time.Since(s.last) < time.Second<<min(2*s.count, 30)
+	const maxPause = time.Second << 30
+	return s.count > 0 && time.Since(s.last) < backoff.Delay(time.Second, maxPause, 2*s.count)
 }
 
 // addStuck counts a run as stuck until remove is called.

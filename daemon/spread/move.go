@@ -4,6 +4,8 @@ import (
 	"errors"
 	"slices"
 	"time"
+
+	"github.com/keepmesh/keepmesh/internal/backoff"
 )
 
 const (
@@ -52,8 +54,8 @@ type mover struct {
 	arriveBy time.Duration // deadline for that unit; 0 until the request is granted
 	giving   bool          // between Grant and Given
 	restEnd  time.Duration // no move starts before this
-	lost     backoff
-	holders  map[string]backoff // by name
+	lost     retryState
+	holders  map[string]retryState // by name
 	pools    map[string]*poolState
 }
 
@@ -64,13 +66,14 @@ type poolState struct {
 	idle    timer // this node has nothing to request after Rebalance
 }
 
-type backoff struct {
+type retryState struct {
 	failures int
 	until    time.Duration
 }
 
-func (b backoff) failed(now, first time.Duration) backoff {
-	return backoff{b.failures + 1, now + first<<min(b.failures, maxDoublings)}
+func (b retryState) failed(now, first time.Duration) retryState {
+	delay := backoff.Delay(first, first<<maxDoublings, b.failures)
+	return retryState{b.failures + 1, now + delay}
 }
 
 // Rebalance lets this node request its share now, whatever the Policy says. That lasts until the
@@ -82,7 +85,7 @@ func (p *Planner) Rebalance() {
 	for _, state := range p.pools {
 		state.idle = timer{}
 	}
-	p.lost, p.holders = backoff{}, nil
+	p.lost, p.holders = retryState{}, nil
 }
 
 // Replied ends the wait for the reply to the last Request. Step must follow.
@@ -95,7 +98,7 @@ func (p *Planner) Replied(now time.Duration, outcome Outcome) {
 		return
 	case Failed:
 		if p.holders == nil {
-			p.holders = map[string]backoff{}
+			p.holders = map[string]retryState{}
 		}
 		p.holders[r.From] = p.holders[r.From].failed(now, holderBackoff)
 	case Refused:
@@ -109,7 +112,7 @@ func (p *Planner) finishMove(now time.Duration) {
 	case p.arriveBy == 0:
 		return
 	case p.view.Self.Units[p.taking.Unit].Holds:
-		p.lost = backoff{}
+		p.lost = retryState{}
 	case p.reached(now, p.arriveBy):
 		p.lost = p.lost.failed(now, lostBackoff)
 	default:

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/keepmesh/keepmesh/internal/backoff"
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
@@ -19,10 +20,10 @@ const (
 	repairStuckAfter = time.Minute
 )
 
-// backoff slows down repairs that do not stick, so that the daemon never fights another
+// repairBackoff slows down repairs that do not stick, so that the daemon never fights another
 // program, or the kernel, at full speed. Objects are identified by their name in messages,
 // such as "interface vrrp.51". The zero value is ready to use once alarm is set.
-type backoff struct {
+type repairBackoff struct {
 	alarm   func(text string)
 	objects map[string]*repairHistory
 	next    vrrp.Instant // when the first delayed repair is due; 0 if there is none
@@ -41,12 +42,11 @@ func (h *repairHistory) notBefore() vrrp.Instant {
 	if h.count < immediateRepairs {
 		return h.last
 	}
-	const maxDoublings = 10 // keeps the shift from overflowing
-	return h.last.Add(min(minRepairDelay<<min(h.count-immediateRepairs, maxDoublings), maxRepairDelay))
+	return h.last.Add(backoff.Delay(minRepairDelay, maxRepairDelay, h.count-immediateRepairs))
 }
 
 // delays reports whether the repair of an object has to wait. If so, runDue calls retry later.
-func (b *backoff) delays(now vrrp.Instant, object string, retry func()) bool {
+func (b *repairBackoff) delays(now vrrp.Instant, object string, retry func()) bool {
 	h := b.objects[object]
 	if h == nil || h.notBefore() <= now {
 		return false
@@ -61,7 +61,7 @@ func (b *backoff) delays(now vrrp.Instant, object string, retry func()) bool {
 }
 
 // record counts a repair of an object.
-func (b *backoff) record(now vrrp.Instant, object string) {
+func (b *repairBackoff) record(now vrrp.Instant, object string) {
 	h := b.objects[object]
 	if h == nil || now.Sub(h.last) > repairStuckAfter {
 		if b.objects == nil {
@@ -75,7 +75,7 @@ func (b *backoff) record(now vrrp.Instant, object string) {
 }
 
 // attempt runs repair now, or when the object's delay is over.
-func (b *backoff) attempt(now func() vrrp.Instant, object string, repair func()) {
+func (b *repairBackoff) attempt(now func() vrrp.Instant, object string, repair func()) {
 	if !b.delays(now(), object, func() { b.attempt(now, object, repair) }) {
 		b.record(now(), object)
 		repair()
@@ -83,10 +83,10 @@ func (b *backoff) attempt(now func() vrrp.Instant, object string, repair func())
 }
 
 // forget drops the history of an object, and its delayed repair.
-func (b *backoff) forget(object string) { delete(b.objects, object) }
+func (b *repairBackoff) forget(object string) { delete(b.objects, object) }
 
 // runDue runs the delayed repairs that are due, and drops histories that have expired.
-func (b *backoff) runDue(now vrrp.Instant) {
+func (b *repairBackoff) runDue(now vrrp.Instant) {
 	b.next = 0
 	var due []func()
 	for _, object := range slices.Sorted(maps.Keys(b.objects)) {

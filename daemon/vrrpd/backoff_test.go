@@ -12,7 +12,7 @@ func TestRepairsThatDoNotStickBackOff(t *testing.T) {
 	start := vrrp.Instant(time.Hour)
 	now, alarms := start, 0
 	clock := func() vrrp.Instant { return now }
-	b := backoff{alarm: func(string) { alarms++ }}
+	b := repairBackoff{alarm: func(string) { alarms++ }}
 	var repairs []time.Duration
 	repair := func() { repairs = append(repairs, now.Sub(start)) }
 

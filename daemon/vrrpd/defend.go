@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/keepmesh/keepmesh/internal/backoff"
 	"github.com/keepmesh/keepmesh/netif"
 	"github.com/keepmesh/keepmesh/netif/plan"
 	"github.com/keepmesh/keepmesh/reasoncode"
@@ -28,7 +29,7 @@ const (
 
 // answerGap returns the current minimum time between two answers to a conflict.
 func (i *instance) answerGap() time.Duration {
-	return min(claimGap<<min(max(i.answered-claimsBeforeBackoff, 0), 10), maxClaimGap)
+	return backoff.Delay(claimGap, maxClaimGap, i.answered-claimsBeforeBackoff)
 }
 
 // noteConflict records a conflicting announcement. After a quiet time it counts as a new conflict,

@@ -20,7 +20,7 @@ type firewall struct {
 	log     *slog.Logger
 	event   func(code reasoncode.Code, instance, text string)
 	kernel  *kernelCalls
-	backoff *backoff
+	backoff *repairBackoff
 
 	tables    *netif.Firewall // nil until a table is needed, or a stale one could exist
 	names     netif.Tables

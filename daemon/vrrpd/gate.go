@@ -22,7 +22,7 @@ type gates struct {
 	log     *slog.Logger
 	event   func(code reasoncode.Code, instance, text string)
 	send    func(*ipc.Message)
-	backoff *backoff
+	backoff *repairBackoff
 
 	pendingUpdate                    // set when the addresses or the interfaces change
 	gate          *netif.Gate        // nil if there is none

@@ -46,7 +46,7 @@ type process struct {
 	control, events *ipc.Conn
 
 	announcements announceRound
-	backoff       backoff
+	backoff       repairBackoff
 	bfd           sessions
 	claims        claims
 	debounce      *debounce

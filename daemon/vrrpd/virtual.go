@@ -21,7 +21,7 @@ type virtuals struct {
 	event   func(code reasoncode.Code, instance, text string)
 	kernel  *kernelCalls
 	planner *plan.Planner
-	backoff *backoff
+	backoff *repairBackoff
 	retry   func() // repairs the interfaces after a backoff delay
 
 	wanted    map[string]netif.Virtual // by name

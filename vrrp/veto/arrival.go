@@ -3,6 +3,7 @@ package veto
 import (
 	"time"
 
+	"github.com/keepmesh/keepmesh/internal/backoff"
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
@@ -93,7 +94,7 @@ func (a *Arrival) Tick(now vrrp.Instant) ArrivalStep {
 		out.Alarm, out.Announce = a.reannounced == 0, true
 		a.reannounced++
 	}
-	a.backoff = min(2*a.backoff, arrivalMaxBackoff)
+	a.backoff = backoff.Double(a.backoff, arrivalMaxBackoff)
 	if left := a.since.Add(ArrivalTimeout).Sub(now); left > 0 {
 		a.backoff = min(a.backoff, left)
 	}

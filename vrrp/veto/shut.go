@@ -3,6 +3,7 @@ package veto
 import (
 	"time"
 
+	"github.com/keepmesh/keepmesh/internal/backoff"
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
@@ -98,7 +99,7 @@ func (m *Machine) releaseAndFault(now vrrp.Instant, dead bool, reason string) {
 			base = 3 * m.downInterval()
 		}
 		if h.openAt != 0 && now.Sub(h.openAt) < 8*h.lastHoldOff {
-			base = min(2*h.lastHoldOff, 32*base)
+			base = backoff.Double(h.lastHoldOff, 32*base)
 		}
 		h.lastHoldOff, h.holdOffUntil = base, now.Add(base)
 		h.testAt = now.Add(m.downInterval())

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/internal/backoff"
 	"github.com/keepmesh/keepmesh/internal/logalarm"
 	"github.com/keepmesh/keepmesh/lvs"
 	"github.com/keepmesh/keepmesh/lvs/ipvs"
@@ -255,10 +256,11 @@ func (t *table) compared(o *outcome) {
 
 // backOff lengthens the pause before the next comparison while repairs do not stick.
 func (t *table) backOff(pause time.Duration, repaired bool) time.Duration {
-	if t.futile++; !repaired {
+	t.futile++
+	if !repaired {
 		t.futile = 0
 	}
-	return pause << min(max(t.futile-promptRepairs, 0), maxRepairDoublings)
+	return backoff.Delay(pause, pause<<maxRepairDoublings, t.futile-promptRepairs)
 }
 
 // counters reads the kernel's connection counters. The loop must not call it.

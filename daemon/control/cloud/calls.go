@@ -17,6 +17,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/cloud/provider"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/backoff"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
@@ -199,7 +200,7 @@ func (s *Service) held(ctx context.Context, u *unit) (lease time.Time, err error
 		}
 	}
 	began := time.Now()
-	for pause := time.Millisecond; ; pause *= 2 {
+	for pause := time.Millisecond; ; pause = backoff.Double(pause, backoff.Unlimited) {
 		asked := time.Now()
 		snap, err := s.set.Prolong(ctx, leased...)
 		if err != nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/control/cloud/provider"
+	"github.com/keepmesh/keepmesh/internal/backoff"
 )
 
 // The defaults of cloud_poll_interval, cloud_read_timeout and cloud_move_timeout. A program gets
@@ -60,7 +61,9 @@ func (s *Service) prepare(ctx context.Context, w *backend) {
 			failures = 0
 			s.reached(w)
 		} else {
-			wait = max(min(time.Second<<min(failures, 12), wait), min(e.Pause, 5*time.Minute))
+			const maxRetryDelay = 4096 * time.Second
+			wait = backoff.Delay(time.Second, min(wait, maxRetryDelay), failures)
+			wait = max(wait, min(e.Pause, 5*time.Minute))
 		}
 		if e != nil && e.Kind == provider.Throttled && w.self != "" && w.err == nil {
 			err = nil // the API replies, and may have another limit for moves

@@ -19,6 +19,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/handover"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/backoff"
 	"github.com/keepmesh/keepmesh/mesh/link"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
@@ -163,7 +164,7 @@ const (
 )
 
 func (mgr *Manager) run() {
-	for backoff := minBackoff; mgr.ctx.Err() == nil; {
+	for delay := minBackoff; mgr.ctx.Err() == nil; {
 		mgr.mu.Lock()
 		err := mgr.reconcileLocked()
 		cfg := mgr.cfg
@@ -172,10 +173,10 @@ func (mgr *Manager) run() {
 		if errors.As(err, new(*notAdmittedError)) {
 			wait = minBackoff/2 + rand.N(minBackoff) // jitter, so that two copies of a node do not retry in lockstep
 		} else if err != nil {
-			wait = backoff
-			backoff = min(2*backoff, maxBackoff)
+			wait = delay
+			delay = backoff.Double(delay, maxBackoff)
 		} else {
-			backoff = minBackoff
+			delay = minBackoff
 		}
 		mgr.sleep(cfg, wait)
 	}

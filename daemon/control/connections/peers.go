@@ -11,6 +11,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/connections/ledger"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/internal/backoff"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/mesh"
 )
@@ -246,7 +247,8 @@ func (s *Service) findSuccessors() {
 		cancel()
 		s.chooseBackups()
 		clock.Wake(s.wake)
-		pause, again = min(max(2*pause, minSearchPause), maxSearchPause), nil
+		pause = backoff.Next(pause, minSearchPause, maxSearchPause)
+		again = nil
 		if s.awaitsSuccessor() && time.Now().Before(until) {
 			again = time.After(pause)
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/clock"
+	"github.com/keepmesh/keepmesh/internal/backoff"
 )
 
 // Config says where mails go. Without a Server or recipients, none are sent.
@@ -278,7 +279,7 @@ func (q *Queue) hostName(ctx context.Context) string {
 }
 
 func (q *Queue) longer(pause time.Duration) time.Duration {
-	return min(max(2*pause, q.opt.Retry), 32*q.opt.Retry)
+	return backoff.Next(pause, q.opt.Retry, 32*q.opt.Retry)
 }
 
 // take removes a mail if it is still queued. The mutex is held.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/checks"
 	"github.com/keepmesh/keepmesh/checks/probe"
+	"github.com/keepmesh/keepmesh/internal/backoff"
 	"github.com/keepmesh/keepmesh/internal/fsguard"
 )
 
@@ -104,7 +105,8 @@ func (t *Tracker) urlFinished(s *tracked, r checks.Result) {
 	up, _ := s.machine.State()
 	newReason := !up && !r.OK && r.Reason != s.reported.text
 	if newReason && time.Since(s.reported.at) >= s.reported.gap {
-		s.reported = report{text: r.Reason, at: time.Now(), gap: min(max(2*s.reported.gap, minReportGap), maxReportGap)}
+		gap := backoff.Next(s.reported.gap, minReportGap, maxReportGap)
+		s.reported = report{text: r.Reason, at: time.Now(), gap: gap}
 		t.put(s.cfg.ID, func() { t.emit(s.cfg.ID, false, r.Reason) }, true)
 	}
 	if s.url.overdue {

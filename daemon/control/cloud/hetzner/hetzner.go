@@ -17,6 +17,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/cloud/outbound"
 	"github.com/keepmesh/keepmesh/daemon/control/cloud/provider"
+	"github.com/keepmesh/keepmesh/internal/backoff"
 )
 
 // Provider is this server's client for the API of a project.
@@ -257,7 +258,7 @@ func (p *Provider) move(ctx context.Context, id, server int64) error {
 
 // await polls an action until it ends, ctx ends or a poll fails, and returns its last state.
 func (p *Provider) await(ctx context.Context, a *action) *action {
-	for pause := minPoll; a.running() && clock.Wait(ctx, pause); pause = min(2*pause, maxPoll) {
+	for pause := minPoll; a.running() && clock.Wait(ctx, pause); pause = backoff.Double(pause, maxPoll) {
 		next, err := p.getAction(ctx, a.ID)
 		if err != nil {
 			break

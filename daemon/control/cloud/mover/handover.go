@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/control/cloud/provider"
+	"github.com/keepmesh/keepmesh/internal/backoff"
 )
 
 // handover is a planned move from the holder to its successor.
@@ -155,8 +156,10 @@ func (m *Machine) switched(now time.Duration) {
 func (m *Machine) keep(now time.Duration, reason error) {
 	g := m.handover
 	m.handover = nil
-	m.better.failed, m.better.reason, m.better.tried = m.better.failed+1, reason, g.to
-	m.better.calm = now + min(calmTime<<min(m.better.failed-1, 6), longCalm)
+	m.better.failed++
+	m.better.reason = reason
+	m.better.tried = g.to
+	m.better.calm = now + backoff.Delay(calmTime, longCalm, m.better.failed-1)
 	if g.sent || g.partly {
 		m.want(now, returned)
 	}

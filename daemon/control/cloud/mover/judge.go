@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/control/cloud/provider"
+	"github.com/keepmesh/keepmesh/internal/backoff"
 )
 
 type cause int
@@ -108,7 +109,7 @@ func (m *Machine) lose(now time.Duration, s *addressState) {
 	case s.place.At == "" || holder != nil && holder.Heard && !holder.Holds:
 		s.cause = free
 		if n := m.lossesOf(free, now-freeTime); n >= freeTries {
-			wait = settling << min(n-freeTries, 3)
+			wait = backoff.Delay(settling, 8*settling, n-freeTries)
 		}
 	case holder != nil:
 		s.cause = silent
@@ -136,7 +137,7 @@ func (m *Machine) backoffFor(o *Member, times int) time.Duration {
 	if !greater {
 		times += 2
 	}
-	return min(silentPause<<min(times-1, 4), longSilent)
+	return backoff.Delay(silentPause, longSilent, times-1)
 }
 
 func (m *Machine) memberAt(t provider.Target) *Member {
@@ -150,12 +151,12 @@ func (m *Machine) memberAt(t provider.Target) *Member {
 
 // pause returns the backoff after n consecutive failures.
 func pause(e *provider.Error, n int) time.Duration {
-	grown := min(time.Second<<min(n-1, 6), 5*time.Second) // short, because clients are waiting
+	grown := backoff.Delay(time.Second, 5*time.Second, n-1) // short, because clients are waiting
 	switch e.Kind {
 	case provider.Throttled:
 		return min(max(e.Pause, grown), 5*time.Minute)
 	case provider.Denied, provider.Misplaced, provider.Refused:
-		return min(5*time.Second<<min(n-1, 6), time.Minute) // an operator has to fix it
+		return backoff.Delay(5*time.Second, time.Minute, n-1) // an operator has to fix it
 	case provider.Unreached, provider.Uncertain, provider.Busy, provider.Expired:
 	}
 	return grown

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/control/cloud/provider"
+	"github.com/keepmesh/keepmesh/internal/backoff"
 )
 
 const never = time.Duration(math.MaxInt64)
@@ -250,7 +251,8 @@ func (m *Machine) Moved(now time.Duration, id int, err error) {
 		}
 	default:
 		m.misses, m.had, m.retry, m.unable, m.err = 0, true, 0, 0, nil
-		m.quiet, m.settles = now+m.settles, min(2*m.settles, longSettling)
+		m.quiet = now + m.settles
+		m.settles = backoff.Double(m.settles, longSettling)
 		m.pollAt = now + fastPoll/4
 		for n := range m.addresses {
 			if s := &m.addresses[n]; slices.Contains(w.Addresses, s.place.Address) {

@@ -22,6 +22,8 @@ import (
 	"math"
 	"slices"
 	"time"
+
+	"github.com/keepmesh/keepmesh/internal/backoff"
 )
 
 const (
@@ -229,7 +231,7 @@ func (l *Ledger) Stop(now time.Duration) {
 // because the kernel may be late; an address that stays keeps its sockets.
 func (l *Ledger) StillLocal(now time.Duration, a Address) {
 	if o := l.own[a]; l.IsLost(a) && !l.stopping && o.closeWait < CloseTimeout/2 {
-		o.closeWait = max(2*o.closeWait, minRetry)
+		o.closeWait = backoff.Next(o.closeWait, minRetry, CloseTimeout)
 		o.closeAt = now + o.closeWait
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"iter"
 	"slices"
 	"time"
+
+	"github.com/keepmesh/keepmesh/internal/backoff"
 )
 
 const (
@@ -129,7 +131,7 @@ func (l *Ledger) Postpone(now time.Duration, last Notify) {
 	}
 	n.rounds[1] = n.rounds[1][:len(n.rounds[1])-1]
 	n.rounds[0] = slices.Insert(n.rounds[0], 0, batch{now, last.Conns})
-	n.wait = min(max(2*n.wait, minRetry), maxPostpone)
+	n.wait = backoff.Next(n.wait, minRetry, maxPostpone)
 	n.notBefore = now + n.wait
 	l.nextNotify -= time.Duration(len(last.Conns)) * notifyGap
 }

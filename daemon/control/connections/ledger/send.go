@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/keepmesh/keepmesh/internal/backoff"
 )
 
 const (
@@ -202,7 +204,7 @@ func (l *Ledger) Failed(now time.Duration, node string) {
 }
 
 func (r *receiver) backOff(now time.Duration) {
-	r.retryAt = now + min(minBackoff<<min(r.failures, 10), maxBackoff)
+	r.retryAt = now + backoff.Delay(minBackoff, maxBackoff, r.failures)
 	r.failures++
 }
 

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/clock"
+	"github.com/keepmesh/keepmesh/internal/backoff"
 )
 
 // Handler serves the objects. Its methods are called one at a time.
@@ -148,7 +149,7 @@ func (a *Agent) Run(ctx context.Context) {
 		if !clock.Wait(ctx, wait) {
 			return
 		}
-		wait = min(2*wait, a.opt.Retry)
+		wait = backoff.Double(wait, a.opt.Retry)
 	}
 }
 
