@@ -104,14 +104,14 @@ soak: ## search for two holders and for gaps in simulated clusters, for SOAK (de
 	@.ci/need test
 	KEEPMESH_SOAK=$(or $(SOAK),1h) $(GO) test -count=1 -timeout 0 -run TestSoak -v ./daemon/sim
 	KEEPMESH_SOAK=$(or $(SOAK),1h) $(GO) test -count=1 -timeout 0 -run TestSoak -v ./mesh/tenure
-	KEEPMESH_SOAK=1 $(GO) test -count=1 -run TestSearch -v ./daemon/spread
+	KEEPMESH_SOAK=1 $(GO) test -count=1 -run TestSearch -v ./daemon/core/spread
 	KEEPMESH_SOAK=$(or $(SOAK),1h) $(GO) test -count=1 -timeout 0 -run 'TestClusterUnderRandomFaults|TestScriptsOfTwoNodesAreNeverBothMaster' -v ./daemon/e2e
 	KEEPMESH_SOAK=$(or $(SOAK),1h) $(GO) test -count=1 -timeout 0 -run 'TestPoolWithNopreempt|TestPoolInTrouble|TestSurvivorsOfAPoolAreNotAlone|TestReportedHolderMatchesARP|TestAdvisedCommandsHelp' -v ./daemon/e2e
 	KEEPMESH_SOAK=$(or $(SOAK),1h) $(GO) test -count=1 -timeout 0 -run TestOverlappingOperations -v ./daemon/e2e
 	KEEPMESH_SOAK=$(or $(SOAK),1h) $(GO) test -count=1 -timeout 0 -run TestCloudFaults -v ./daemon/e2e
 	test -x $(MOTO)/bin/python || micromamba create -y -p $(MOTO) -c conda-forge --override-channels moto
 	KEEPMESH_MOTO=$(MOTO)/bin/python $(GO) test -count=1 -timeout 0 -run TestAWSAcrossZones -v ./daemon/e2e
-	$(GO) test -count=1 -timeout 0 ./daemon/control/cloud/mover -seeds 100000
+	$(GO) test -count=1 -timeout 0 ./daemon/core/mover -seeds 100000
 	KEEPMESH_SOAK=$(or $(SOAK),1h) $(GO) test -count=1 -timeout 0 -run 'TestHealthyClusterFiresNoAlert|TestLoadMovesNothing' -v ./daemon/e2e
 	KEEPMESH_SOAK=$(or $(SOAK),1h) $(GO) test -count=1 -timeout 0 -run TestFarWitness -v ./consensus
 	CGO_ENABLED=1 .ci/test races

@@ -18,62 +18,62 @@ type rule struct {
 // rules is the architecture's import table. The longest matching prefix of a package's path
 // applies. An empty list allows no package of this module.
 var rules = map[string]rule{
-	"cmd/keepmesh":                      {[]string{"daemon", "config", "lab"}, "the command line is thin: engines are reached through daemon"},
-	"config":                            {[]string{"netif/nlattr", "internal"}, "the file's structures must not leak into the engines, nor theirs into it"},
-	"vrrp":                              {[]string{"stdlib"}, "the protocol is pure: it runs in the simulator, in tests and in the daemon alike"},
-	"reasoncode":                        {[]string{"stdlib"}, "reason codes are a layer below everything that produces or reads them"},
-	"vrrp/packet":                       {[]string{"stdlib"}, "the codec is pure and fuzzed"},
-	"vrrp/vrrptest":                     {[]string{"stdlib", "vrrp"}, "tests of other packages get real reports of the state machine from it"},
-	"vrrp/wire":                         {[]string{"stdlib", "vrrp"}, "the datagrams of the peer link are a pure codec"},
-	"vrrp/veto":                         {[]string{"stdlib", "vrrp"}, "the veto is a pure machine beside the Router"},
-	"vrrp/lease":                        {[]string{"stdlib", "vrrp"}, "leases are a pure state machine, simulated with every kind of fault"},
-	"vrrp/senders":                      {[]string{"stdlib", "vrrp"}, "the table of received adverts is pure"},
-	"vrrp/timing":                       {[]string{"stdlib", "vrrp"}, "the choice of a lease's duration is pure"},
-	"vrrp/heir":                         {[]string{"stdlib", "vrrp"}, "the decision to claim a silent holder's lease is pure"},
-	"vrrp/succession":                   {[]string{"stdlib", "vrrp"}, "the election after a resignation is pure"},
-	"vrrp/outdated":                     {[]string{"stdlib", "vrrp"}, "the decision to yield because of an old configuration is pure"},
-	"vrrp/speaker":                      {[]string{"vrrp"}, "plain VRRP I/O reaches the kernel's addresses and the mesh through interfaces"},
-	"vrrp/meshspeaker":                  {[]string{"vrrp"}, "the mesh's part of the vrrp process learns of gossip and Raft only through its setters"},
-	"consensus":                         {[]string{"mesh/link"}, "an engine imports no other engine; the shared port is all they have in common"},
-	"mesh":                              {[]string{"mesh/link"}, "an engine imports no other engine"},
-	"mesh/tenure":                       {[]string{"stdlib"}, "the logic that picks a node's valid start is pure, and tested by random search"},
-	"mesh/link":                         {nil, "the shared port is below everything that uses it"},
-	"lvs":                               {[]string{"stdlib"}, "the planning is pure: the kernel and the checkers are given to it as events"},
-	"lvs/ipvs":                          {[]string{"lvs", "netif/nlattr"}, "the kernel layer needs only the table types and the netlink encoding"},
-	"checks":                            {nil, "an engine imports nothing of ours"},
-	"netif/nlattr":                      {nil, "netlink attribute encoding is implemented once, below all its users"},
-	"netif":                             {nil, "the only code that changes the kernel's network state must stand alone"},
-	"daemon":                            {[]string{"config", "vrrp", "consensus", "mesh", "lvs", "checks", "netif", "daemon", "internal"}, "composition knows everything below it, and not the lab"},
-	"daemon/control/push":               {[]string{"config", "consensus", "mesh", "netif", "daemon/client", "daemon/clock", "daemon/control/host", "daemon/control/lan", "daemon/effects", "daemon/inforce", "daemon/ipc", "daemon/rollout", "daemon/status", "daemon/versions"}, "a service knows the process by its Host alone, and no other service"},
-	"daemon/control/cloud":              {[]string{"config", "mesh", "daemon/control/host", "daemon/clock", "daemon/ipc", "daemon/script", "daemon/settings", "daemon/status"}, "a service knows the process by its Host alone, and no other service"},
-	"daemon/control/cloud/aws":          {[]string{"internal", "daemon/clock", "daemon/control/cloud/outbound", "daemon/control/cloud/provider"}, "a cloud client makes no decisions and does not know its callers"},
-	"daemon/control/cloud/hetzner":      {[]string{"internal", "daemon/clock", "daemon/control/cloud/outbound", "daemon/control/cloud/provider"}, "a cloud client makes no decisions and does not know its callers"},
-	"daemon/control/cloud/outbound":     {[]string{"internal", "daemon/clock", "daemon/control/cloud/provider"}, "outbound requests are the same for every provider"},
-	"daemon/control/cloud/mover":        {[]string{"stdlib", "daemon/control/cloud/provider"}, "the decision to move an address is pure, and tested by random search against a faulty provider"},
-	"daemon/control/cloud/provider":     {[]string{"stdlib"}, "the provider interface does not know its callers"},
-	"daemon/control/connections":        {[]string{"mesh", "netif", "internal", "daemon/clock", "daemon/control/host", "daemon/ipc", "daemon/settings", "daemon/status"}, "a service knows the process by its Host alone, and no other service"},
-	"daemon/control/connections/ledger": {[]string{"stdlib"}, "the tracking of connections is pure, and tested by random search"},
-	"daemon/control/host":               {[]string{"config", "consensus", "mesh", "daemon/client", "daemon/facts", "daemon/handover", "daemon/inforce", "daemon/ipc", "daemon/script", "daemon/settings", "daemon/status"}, "the interface that services use must not depend on the process itself"},
-	"daemon/control/alarms":             {[]string{"mesh", "internal", "daemon/ipc", "daemon/status"}, "alarms know no service"},
-	"daemon/control/api":                {[]string{"config", "consensus", "mesh", "internal", "daemon/client", "daemon/clock", "daemon/events", "daemon/ipc", "daemon/status", "daemon/versions", "daemon/control/host", "daemon/control/web"}, "the API knows the process through its Node, and no service"},
-	"daemon/control/cluster":            {[]string{"config", "consensus", "mesh", "vrrp", "internal", "daemon/client", "daemon/clock", "daemon/events", "daemon/handover", "daemon/inforce", "daemon/ipc", "daemon/status", "daemon/versions", "daemon/control/alarms", "daemon/control/api", "daemon/control/host", "daemon/control/lan", "daemon/control/push"}, "membership knows the process through its Process and Hooks; api and push are for commands that run without a daemon"},
-	"daemon/control/hostprobe":          {[]string{"daemon/status", "daemon/control/host"}, "it probes addresses, and knows no members"},
-	"daemon/control/lanmon":             {[]string{"mesh", "netif", "internal", "daemon/clock", "daemon/ipc", "daemon/status", "daemon/control/host", "daemon/control/hostprobe", "daemon/control/lan"}, "a service knows the process through a narrow interface, and no other service"},
-	"daemon/control/mtu":                {[]string{"mesh", "internal", "daemon/clock", "daemon/status"}, "a service knows the process through a narrow interface, and no other service"},
-	"daemon/control/peerstatus":         {[]string{"mesh", "internal", "daemon/ipc", "daemon/status", "daemon/control/host", "daemon/control/hostprobe", "daemon/control/lan", "daemon/control/lanmon", "daemon/control/snapshot"}, "it collects and diagnoses, and changes nothing"},
-	"daemon/control/snapshot":           {[]string{"internal", "daemon/ipc"}, "it only caches"},
-	"daemon/control/spreader":           {[]string{"mesh", "internal", "daemon/client", "daemon/clock", "daemon/control/host", "daemon/ipc", "daemon/spread", "daemon/status"}, "a service knows the process by its Host alone, and no other service"},
-	"daemon/spread":                     {[]string{"stdlib"}, "the planner of pools is pure: the control process, status and the simulator use it"},
-	"daemon/control/stall":              {[]string{"mesh/link", "daemon/clock", "daemon/ipc", "daemon/status"}, "a service knows the process through a narrow interface, and no other service"},
-	"daemon/control/stall/history":      {[]string{"stdlib", "mesh/tenure"}, "the rules of the stall history are pure"},
-	"daemon/control/syncgroups":         {[]string{"mesh", "internal", "daemon/ipc", "daemon/status", "daemon/versions", "daemon/control/host"}, "a service knows the process through a narrow interface, and no other service"},
-	"daemon/sim":                        {[]string{"vrrp", "netif", "daemon/settings", "daemon/spread", "daemon/standstill"}, "the simulator runs the daemon's decision logic and simulates everything else"},
-	"daemon/standstill":                 {[]string{"stdlib", "vrrp"}, "the deadline for holders to reply is pure logic, used by the vrrp process and the simulator"},
-	"daemon/script":                     {[]string{"internal"}, "all callers share one script executor"},
-	"internal":                          {nil, "helpers that the public packages share are a layer below all of them"},
-	"daemon/e2e":                        {[]string{"lab"}, "end-to-end tests run the built binary as a user would"},
-	"lab":                               {[]string{"lab"}, "the lab measures every daemon alike, so it must not share code with the daemon under test"},
-	"deploy":                            {[]string{"config"}, "the examples are loaded by a test"},
+	"cmd/keepmesh":                  {[]string{"daemon", "config", "lab"}, "the command line is thin: engines are reached through daemon"},
+	"config":                        {[]string{"netif/nlattr", "internal"}, "the file's structures must not leak into the engines, nor theirs into it"},
+	"vrrp":                          {[]string{"stdlib"}, "the protocol is pure: it runs in the simulator, in tests and in the daemon alike"},
+	"reasoncode":                    {[]string{"stdlib"}, "reason codes are a layer below everything that produces or reads them"},
+	"vrrp/packet":                   {[]string{"stdlib"}, "the codec is pure and fuzzed"},
+	"vrrp/vrrptest":                 {[]string{"stdlib", "vrrp"}, "tests of other packages get real reports of the state machine from it"},
+	"vrrp/wire":                     {[]string{"stdlib", "vrrp"}, "the datagrams of the peer link are a pure codec"},
+	"vrrp/veto":                     {[]string{"stdlib", "vrrp"}, "the veto is a pure machine beside the Router"},
+	"vrrp/lease":                    {[]string{"stdlib", "vrrp"}, "leases are a pure state machine, simulated with every kind of fault"},
+	"vrrp/senders":                  {[]string{"stdlib", "vrrp"}, "the table of received adverts is pure"},
+	"vrrp/timing":                   {[]string{"stdlib", "vrrp"}, "the choice of a lease's duration is pure"},
+	"vrrp/heir":                     {[]string{"stdlib", "vrrp"}, "the decision to claim a silent holder's lease is pure"},
+	"vrrp/succession":               {[]string{"stdlib", "vrrp"}, "the election after a resignation is pure"},
+	"vrrp/outdated":                 {[]string{"stdlib", "vrrp"}, "the decision to yield because of an old configuration is pure"},
+	"vrrp/speaker":                  {[]string{"vrrp"}, "plain VRRP I/O reaches the kernel's addresses and the mesh through interfaces"},
+	"vrrp/meshspeaker":              {[]string{"vrrp"}, "the mesh's part of the vrrp process learns of gossip and Raft only through its setters"},
+	"consensus":                     {[]string{"mesh/link"}, "an engine imports no other engine; the shared port is all they have in common"},
+	"mesh":                          {[]string{"mesh/link"}, "an engine imports no other engine"},
+	"mesh/tenure":                   {[]string{"stdlib"}, "the logic that picks a node's valid start is pure, and tested by random search"},
+	"mesh/link":                     {nil, "the shared port is below everything that uses it"},
+	"lvs":                           {[]string{"stdlib"}, "the planning is pure: the kernel and the checkers are given to it as events"},
+	"lvs/ipvs":                      {[]string{"lvs", "netif/nlattr"}, "the kernel layer needs only the table types and the netlink encoding"},
+	"checks":                        {nil, "an engine imports nothing of ours"},
+	"netif/nlattr":                  {nil, "netlink attribute encoding is implemented once, below all its users"},
+	"netif":                         {nil, "the only code that changes the kernel's network state must stand alone"},
+	"daemon":                        {[]string{"config", "vrrp", "consensus", "mesh", "lvs", "checks", "netif", "daemon", "internal"}, "composition knows everything below it, and not the lab"},
+	"daemon/control/push":           {[]string{"config", "consensus", "mesh", "netif", "daemon/client", "daemon/clock", "daemon/control/host", "daemon/control/lan", "daemon/effects", "daemon/inforce", "daemon/ipc", "daemon/rollout", "daemon/status", "daemon/versions"}, "a service knows the process by its Host alone, and no other service"},
+	"daemon/control/cloud":          {[]string{"daemon/core/mover", "config", "mesh", "daemon/control/host", "daemon/clock", "daemon/ipc", "daemon/script", "daemon/settings", "daemon/status"}, "a service knows the process by its Host alone, and no other service"},
+	"daemon/control/cloud/aws":      {[]string{"internal", "daemon/clock", "daemon/control/cloud/outbound", "daemon/control/cloud/provider"}, "a cloud client makes no decisions and does not know its callers"},
+	"daemon/control/cloud/hetzner":  {[]string{"internal", "daemon/clock", "daemon/control/cloud/outbound", "daemon/control/cloud/provider"}, "a cloud client makes no decisions and does not know its callers"},
+	"daemon/control/cloud/outbound": {[]string{"internal", "daemon/clock", "daemon/control/cloud/provider"}, "outbound requests are the same for every provider"},
+	"daemon/core/mover":             {[]string{"stdlib", "daemon/control/cloud/provider"}, "the decision to move an address is pure, and tested by random search against a faulty provider"},
+	"daemon/control/cloud/provider": {[]string{"stdlib"}, "the provider interface does not know its callers"},
+	"daemon/control/connections":    {[]string{"daemon/core/ledger", "mesh", "netif", "internal", "daemon/clock", "daemon/control/host", "daemon/ipc", "daemon/settings", "daemon/status"}, "a service knows the process by its Host alone, and no other service"},
+	"daemon/core/ledger":            {[]string{"stdlib"}, "the tracking of connections is pure, and tested by random search"},
+	"daemon/control/host":           {[]string{"config", "consensus", "mesh", "daemon/client", "daemon/facts", "daemon/restart", "daemon/inforce", "daemon/ipc", "daemon/script", "daemon/settings", "daemon/status"}, "the interface that services use must not depend on the process itself"},
+	"daemon/control/alarms":         {[]string{"mesh", "internal", "daemon/ipc", "daemon/status"}, "alarms know no service"},
+	"daemon/control/api":            {[]string{"config", "consensus", "mesh", "internal", "daemon/client", "daemon/clock", "daemon/events", "daemon/ipc", "daemon/status", "daemon/versions", "daemon/control/host", "daemon/control/web"}, "the API knows the process through its Node, and no service"},
+	"daemon/control/cluster":        {[]string{"config", "consensus", "mesh", "vrrp", "internal", "daemon/client", "daemon/clock", "daemon/events", "daemon/restart", "daemon/inforce", "daemon/ipc", "daemon/status", "daemon/versions", "daemon/control/alarms", "daemon/control/api", "daemon/control/host", "daemon/control/lan", "daemon/control/push"}, "membership knows the process through its Process and Hooks; api and push are for commands that run without a daemon"},
+	"daemon/control/hostprobe":      {[]string{"daemon/status", "daemon/control/host"}, "it probes addresses, and knows no members"},
+	"daemon/control/lanmon":         {[]string{"mesh", "netif", "internal", "daemon/clock", "daemon/ipc", "daemon/status", "daemon/control/host", "daemon/control/hostprobe", "daemon/control/lan"}, "a service knows the process through a narrow interface, and no other service"},
+	"daemon/control/mtu":            {[]string{"mesh", "internal", "daemon/clock", "daemon/status"}, "a service knows the process through a narrow interface, and no other service"},
+	"daemon/control/peerstatus":     {[]string{"mesh", "internal", "daemon/ipc", "daemon/status", "daemon/control/host", "daemon/control/hostprobe", "daemon/control/lan", "daemon/control/lanmon", "daemon/control/snapshot"}, "it collects and diagnoses, and changes nothing"},
+	"daemon/control/snapshot":       {[]string{"internal", "daemon/ipc"}, "it only caches"},
+	"daemon/control/spreader":       {[]string{"mesh", "internal", "daemon/client", "daemon/clock", "daemon/control/host", "daemon/ipc", "daemon/core/spread", "daemon/status"}, "a service knows the process by its Host alone, and no other service"},
+	"daemon/core/spread":            {[]string{"stdlib"}, "the planner of pools is pure: the control process, status and the simulator use it"},
+	"daemon/control/stall":          {[]string{"daemon/core/stallhistory", "mesh/link", "daemon/clock", "daemon/ipc", "daemon/status"}, "a service knows the process through a narrow interface, and no other service"},
+	"daemon/core/stallhistory":      {[]string{"stdlib", "mesh/tenure"}, "the rules of the stall history are pure"},
+	"daemon/control/syncgroups":     {[]string{"mesh", "internal", "daemon/ipc", "daemon/status", "daemon/versions", "daemon/control/host"}, "a service knows the process through a narrow interface, and no other service"},
+	"daemon/sim":                    {[]string{"vrrp", "netif", "daemon/settings", "daemon/core/spread", "daemon/core/gatedeadline"}, "the simulator runs the daemon's decision logic and simulates everything else"},
+	"daemon/core/gatedeadline":      {[]string{"stdlib", "vrrp"}, "the deadline for holders to reply is pure logic, used by the vrrp process and the simulator"},
+	"daemon/script":                 {[]string{"internal"}, "all callers share one script executor"},
+	"internal":                      {nil, "helpers that the public packages share are a layer below all of them"},
+	"daemon/e2e":                    {[]string{"lab"}, "end-to-end tests run the built binary as a user would"},
+	"lab":                           {[]string{"lab"}, "the lab measures every daemon alike, so it must not share code with the daemon under test"},
+	"deploy":                        {[]string{"config"}, "the examples are loaded by a test"},
 }
 
 // shared are the packages that any part of the product may import, including the pure cores.
@@ -189,35 +189,6 @@ func TestEnginesImportNoOtherEngine(t *testing.T) {
 				t.Errorf("the table lets the engine %s import %s", engine, may)
 			}
 		}
-	}
-}
-
-// A package's directory shows which process runs it. A package that only one of the three processes
-// uses belongs in that process's directory.
-func TestTheLayoutShowsTheProcesses(t *testing.T) {
-	out, err := exec.Command("go", "list", "-f", `{{.ImportPath}} {{join .Imports ","}}`, "./...").Output()
-	if err != nil {
-		t.Fatalf("go list: %v", err)
-	}
-	users := map[string][]string{}
-	for line := range strings.Lines(string(out)) {
-		path, imports, _ := strings.Cut(strings.TrimSpace(line), " ")
-		for imp := range strings.SplitSeq(imports, ",") {
-			if dep, ours := strings.CutPrefix(imp, module+"daemon/"); ours {
-				users[dep] = append(users[dep], strings.TrimPrefix(path, module))
-			}
-		}
-	}
-	for pkg, by := range users {
-		for _, process := range []string{"guardian", "vrrpd", "control"} {
-			foreign := func(user string) bool { return !within(user, "daemon/"+process) }
-			if !within(pkg, process) && !slices.ContainsFunc(by, foreign) {
-				t.Errorf("daemon/%s is used by the %s process alone: move it to daemon/%s/%s", pkg, process, process, pkg)
-			}
-		}
-	}
-	if len(users) < 20 {
-		t.Errorf("only %d packages are used: the listing is wrong", len(users))
 	}
 }
 

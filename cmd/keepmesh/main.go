@@ -17,12 +17,12 @@ import (
 	"runtime/debug"
 
 	"github.com/keepmesh/keepmesh/daemon/guardian"
-	"github.com/keepmesh/keepmesh/daemon/handover"
 	"github.com/keepmesh/keepmesh/daemon/logsink"
+	"github.com/keepmesh/keepmesh/daemon/restart"
 )
 
 func main() {
-	if os.Getenv(handover.Variable) != "" {
+	if os.Getenv(restart.Variable) != "" {
 		guardianSignals() // the daemon is running, so signals may arrive at any time
 	}
 	version = versionOf(version, debug.ReadBuildInfo)
@@ -43,7 +43,7 @@ func dispatch(args []string) int {
 	if run := others[filepath.Base(args[0])]; run != nil {
 		return run(args[1:])
 	}
-	if len(args) > 1 && args[1] == handover.TrialCommand {
+	if len(args) > 1 && args[1] == restart.TrialCommand {
 		return trialMain()
 	}
 	if len(args) > 1 && others[args[1]] != nil {

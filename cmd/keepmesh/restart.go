@@ -17,7 +17,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/guardian"
 	"github.com/keepmesh/keepmesh/daemon/guardian/node"
-	"github.com/keepmesh/keepmesh/daemon/handover"
+	"github.com/keepmesh/keepmesh/daemon/restart"
 )
 
 // The exit codes of restart, besides 1 for a daemon that is unreachable.
@@ -101,8 +101,8 @@ func awaitRestart(ctx context.Context, c *client.Client, runDir string) error {
 
 // trialMain is the new binary's side of the trial before a restart.
 func trialMain() int {
-	verdict := handover.Verdict{Format: handover.Format, Version: version}
-	var state handover.Daemon
+	verdict := restart.Verdict{Format: restart.Format, Version: version}
+	var state restart.Daemon
 	err := json.NewDecoder(os.Stdin).Decode(&state)
 	if err == nil {
 		err = node.Trial(&state)

@@ -5,8 +5,8 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/control/cloud"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
-	"github.com/keepmesh/keepmesh/daemon/handover"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 )
@@ -37,7 +37,7 @@ func (s *cloudService) service() host.Service {
 }
 
 func (s *cloudService) handOver(left *host.Bequest) error {
-	left.State.Clouds = xslices.Map(s.Waiting(), func(w cloud.Waiting) handover.CloudDelay { return handover.CloudDelay(w) })
+	left.State.Clouds = xslices.Map(s.Waiting(), func(w cloud.Waiting) restart.CloudDelay { return restart.CloudDelay(w) })
 	return nil
 }
 
@@ -73,7 +73,7 @@ func (s *cloudService) prepare(o *host.Offer) (apply func(), err error) {
 	}
 	return func() {
 		s.Apply(s.p.node(), all)
-		s.Inherit(xslices.Map(o.Inherited.State.Clouds, func(d handover.CloudDelay) cloud.Waiting { return cloud.Waiting(d) }))
+		s.Inherit(xslices.Map(o.Inherited.State.Clouds, func(d restart.CloudDelay) cloud.Waiting { return cloud.Waiting(d) }))
 	}, nil
 }
 

@@ -7,7 +7,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/api"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/facts"
-	"github.com/keepmesh/keepmesh/daemon/handover"
+	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/daemon/status"
 )
 
@@ -43,7 +43,7 @@ type httpService struct {
 
 func (s *httpService) service() host.Service {
 	return host.Service{
-		Name: "http_listen", HandOver: host.Rebuilt, Resolved: func(r *handover.Resolved) { r.HTTPTLS = s.tlsFiles.Record() },
+		Name: "http_listen", HandOver: host.Rebuilt, Resolved: func(r *restart.Resolved) { r.HTTPTLS = s.tlsFiles.Record() },
 		Apply: s.apply, Stop: func() { s.listener.Close() }, Report: s.report,
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/lanmon"
 	"github.com/keepmesh/keepmesh/daemon/control/mtu"
 	"github.com/keepmesh/keepmesh/daemon/control/peerstatus"
-	"github.com/keepmesh/keepmesh/daemon/control/stall/history"
-	"github.com/keepmesh/keepmesh/daemon/handover"
+	"github.com/keepmesh/keepmesh/daemon/core/stallhistory"
+	"github.com/keepmesh/keepmesh/daemon/restart"
 )
 
 // membershipService keeps this node in its cluster, and creates the parts of each mesh session.
@@ -41,7 +41,7 @@ func (s *membershipService) service() host.Service {
 	const name = "cluster membership"
 	mgr := s.p.cluster
 	return host.Service{
-		Name: name, HandOver: s.p.ends(name, mgr.HandOver), Resolved: func(r *handover.Resolved) { r.Mesh = mgr.Credentials() },
+		Name: name, HandOver: s.p.ends(name, mgr.HandOver), Resolved: func(r *restart.Resolved) { r.Mesh = mgr.Credentials() },
 		Apply: s.apply, Stop: mgr.Stop, StopInBackground: true, VRRPReady: s.vrrpReady,
 		Routes: func(mux *http.ServeMux) { mgr.Routes(mux, func() string { return s.p.runDir }) }, PeerRoutes: mgr.PeerRoutes,
 	}
@@ -62,7 +62,7 @@ func (s *membershipService) vrrpReady(_ uint64, isNew bool) {
 
 func (s *membershipService) sessionCreated(member *cluster.Member) {
 	h, cfg := hostAdapter{s.p}, member.Config()
-	s.stalls.Open(cfg.DataDir, history.Owner{Node: member.UUID(), Machine: member.Machine()})
+	s.stalls.Open(cfg.DataDir, stallhistory.Owner{Node: member.UUID(), Machine: member.Machine()})
 	m := &meshSession{
 		Member:  member,
 		pusher:  s.push.newPusher(member),

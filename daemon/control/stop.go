@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/control/host"
-	"github.com/keepmesh/keepmesh/daemon/handover"
 	"github.com/keepmesh/keepmesh/daemon/realtime"
+	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/internal/fsguard"
 )
 
@@ -48,8 +48,8 @@ func (p *process) stop() error {
 // one has read from the host.
 func (p *process) stopForRestart() error {
 	err := p.stop()
-	files := handover.Files{}
-	if err := files.SetState(&handover.Control{Resolved: p.resolved()}); err != nil {
+	files := restart.Files{}
+	if err := files.SetState(&restart.Control{Resolved: p.resolved()}); err != nil {
 		return err
 	}
 	return errors.Join(err, files.Send(p.guardian))

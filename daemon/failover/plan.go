@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/keepmesh/keepmesh/daemon/core/spread"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
-	"github.com/keepmesh/keepmesh/daemon/spread"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/vrrp/veto"
 )

@@ -15,8 +15,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/keepmesh/keepmesh/daemon/handover"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/internal/backoff"
 	"github.com/keepmesh/keepmesh/internal/fsguard"
 )
@@ -76,7 +76,7 @@ type child struct {
 	ready   bool  // has committed a generation
 	cause   error // why it died during shutdown
 	// resolved is what a control process has sent while it stopped for a restart.
-	resolved atomic.Pointer[handover.Resolved]
+	resolved atomic.Pointer[restart.Resolved]
 }
 
 func (c *child) running() bool { return c.cmd != nil }
@@ -191,8 +191,8 @@ func (c *child) read(life int, control *ipc.Conn) {
 	for {
 		m, file, err := control.Receive()
 		if file != nil {
-			var state handover.Control
-			if m != nil && m.HandedOver != nil && handover.Read(file, &state) == nil {
+			var state restart.Control
+			if m != nil && m.HandedOver != nil && restart.Read(file, &state) == nil {
 				c.resolved.Store(&state.Resolved)
 			}
 			file.Close()

@@ -13,10 +13,10 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/keepmesh/keepmesh/daemon/handover"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/memory"
 	"github.com/keepmesh/keepmesh/daemon/realtime"
+	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
@@ -220,7 +220,7 @@ func (g *Guardian) begin(clean func()) error {
 	g.configure(g.vrrp)
 	clean()
 	g.writeRecord() // before Commit lets the process add an address
-	var forControl handover.Files
+	var forControl restart.Files
 	takeOver := sync.OnceFunc(func() {
 		if g.predecessors != nil {
 			forControl = g.takeOver()

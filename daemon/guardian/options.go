@@ -6,8 +6,8 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/facts"
 	"github.com/keepmesh/keepmesh/daemon/guardian/sdnotify"
-	"github.com/keepmesh/keepmesh/daemon/handover"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/daemon/settings"
 )
 
@@ -27,7 +27,7 @@ type Version struct {
 	Reload            Reload
 	ProcessName       string // the guardian's process name; empty leaves it unchanged
 	// Loaded is what the version was built from, for a restart. Facts replaces the field of that name.
-	Loaded handover.Loaded
+	Loaded restart.Loaded
 	Facts  *facts.Set
 }
 
@@ -68,7 +68,7 @@ type Options struct {
 	Again <-chan struct{}
 
 	// Describe returns the state for a restart.
-	Describe func(running *Version) *handover.Daemon
+	Describe func(running *Version) *restart.Daemon
 	// Resume replaces the first Load after a restart, and returns the version that Inherited
 	// describes. outdated asks for a reload. If it returns a version together with an error, that
 	// version cannot continue with the state of the running children.
@@ -99,7 +99,7 @@ type Surroundings struct {
 
 	Origin Origin
 	// Inherited is the state of the previous guardian after a restart, and otherwise nil.
-	Inherited *handover.Daemon
+	Inherited *restart.Daemon
 	// Signals are the result of Heed.
 	Signals *Signals
 }

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/keepmesh/keepmesh/daemon/handover"
+	"github.com/keepmesh/keepmesh/daemon/restart"
 )
 
 // Origin is how the guardian was started, and so how a restart starts the next one.
@@ -31,7 +31,7 @@ type Origin struct {
 func CurrentOrigin() Origin {
 	o := Origin{Program: installedPath(), Args: os.Args, Env: os.Environ()}
 	o.Dir, _ = os.Getwd() // without one, no relative path can be in use
-	o.Unset(handover.Variable)
+	o.Unset(restart.Variable)
 	return o
 }
 
@@ -65,9 +65,9 @@ func (o *Origin) Set(name, value string) {
 
 // exec replaces this process with a binary, and passes it the state unless that is nil. It returns
 // only if that fails, with errTold if a stop signal has arrived first.
-func (o Origin) exec(binary string, state *handover.Daemon, signals *Signals) error {
+func (o Origin) exec(binary string, state *restart.Daemon, signals *Signals) error {
 	if state != nil {
-		file, err := handover.Write(state)
+		file, err := restart.Write(state)
 		if err != nil {
 			return err
 		}
@@ -75,7 +75,7 @@ func (o Origin) exec(binary string, state *handover.Daemon, signals *Signals) er
 		if _, err := unix.FcntlInt(file.Fd(), unix.F_SETFD, 0); err != nil {
 			return fmt.Errorf("passing on the state: %w", err)
 		}
-		o.Set(handover.Variable, strconv.Itoa(int(file.Fd())))
+		o.Set(restart.Variable, strconv.Itoa(int(file.Fd())))
 	}
 	if here, err := os.Getwd(); err == nil && o.Dir != "" && os.Chdir(o.Dir) == nil {
 		defer func() { _ = os.Chdir(here) }()
@@ -89,7 +89,7 @@ func (o Origin) exec(binary string, state *handover.Daemon, signals *Signals) er
 		return err
 	}
 	if state != nil && len(pending) > 0 {
-		o.Set(handover.SignalsVariable, signalNumbers(pending))
+		o.Set(restart.SignalsVariable, signalNumbers(pending))
 	}
 	return fmt.Errorf("executing %s: %w", binary, syscall.Exec(binary, o.Args, o.Env))
 }

@@ -1,12 +1,12 @@
 package guardian
 
 import (
-	"time"
 	"errors"
 	"fmt"
 	"os"
 	"strconv"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 )

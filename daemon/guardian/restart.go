@@ -8,17 +8,17 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/keepmesh/keepmesh/daemon/handover"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/daemon/restart"
 )
 
 // This file is the old guardian's part in `keepmesh restart`; resume.go is the new one's. See
-// package handover.
+// package restart.
 
 // restartPlan is a restart that has been tried, and waits for the control process to confirm it.
 type restartPlan struct {
 	id    uint64
-	state *handover.Daemon
+	state *restart.Daemon
 	trialResult
 	err error // why the trial has failed
 	// The plan is void once one of these changes.
@@ -135,7 +135,7 @@ func (g *Guardian) startAfterStop() error {
 
 // execWith replaces this process, and leaves the children running for the next guardian. It returns
 // only if that fails.
-func (g *Guardian) execWith(state *handover.Daemon) error {
+func (g *Guardian) execWith(state *restart.Daemon) error {
 	var inherited []int
 	defer func() {
 		for _, fd := range inherited {
@@ -150,8 +150,8 @@ func (g *Guardian) execWith(state *handover.Daemon) error {
 		}
 		return dup
 	}
-	state.VRRP = handover.Child{PID: g.vrrp.pid(), Socket: pass(g.vrrp.control.FD())}
-	state.Control = handover.Child{PID: g.control.pid(), Socket: pass(g.control.control.FD())}
+	state.VRRP = restart.Child{PID: g.vrrp.pid(), Socket: pass(g.vrrp.control.FD())}
+	state.Control = restart.Child{PID: g.control.pid(), Socket: pass(g.control.control.FD())}
 	state.Events = [2]int{pass(ipc.Descriptor(g.vrrp.events)), pass(ipc.Descriptor(g.control.events))}
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("duplicating a descriptor: %w", err)

@@ -9,31 +9,31 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/keepmesh/keepmesh/daemon/handover"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/internal/fsguard"
 )
 
 // Inherited returns the state of the guardian that has executed this one, or nil if there was none.
 // Call it before any process is started.
-func Inherited() (*handover.Daemon, error) {
-	number, restarted := os.LookupEnv(handover.Variable)
+func Inherited() (*restart.Daemon, error) {
+	number, restarted := os.LookupEnv(restart.Variable)
 	if !restarted {
 		return nil, nil //nolint:nilnil // no state is the usual case
 	}
-	os.Unsetenv(handover.Variable)
+	os.Unsetenv(restart.Variable)
 	fd, err := strconv.Atoi(number)
 	if err != nil {
-		return nil, fmt.Errorf("%s is not a descriptor: %w", handover.Variable, err)
+		return nil, fmt.Errorf("%s is not a descriptor: %w", restart.Variable, err)
 	}
 	file := os.NewFile(uintptr(fd), "handover")
 	defer file.Close()
-	state := &handover.Daemon{}
-	if err := handover.Read(file, state); err != nil {
+	state := &restart.Daemon{}
+	if err := restart.Read(file, state); err != nil {
 		return nil, err
 	}
-	if state.Format > handover.Format {
-		return nil, fmt.Errorf("the previous process has left state of format %d, but this release reads at most %d", state.Format, handover.Format)
+	if state.Format > restart.Format {
+		return nil, fmt.Errorf("the previous process has left state of format %d, but this release reads at most %d", state.Format, restart.Format)
 	}
 	if state.Stopped {
 		return state, nil
@@ -88,7 +88,7 @@ type predecessors struct {
 	asked         bool   // they have been asked to hand over
 }
 
-func adoptPredecessors(state *handover.Daemon) (*predecessors, error) {
+func adoptPredecessors(state *restart.Daemon) (*predecessors, error) {
 	vrrp, err := adoptPredecessor(state.VRRP)
 	if err != nil {
 		return nil, err
@@ -100,7 +100,7 @@ func adoptPredecessors(state *handover.Daemon) (*predecessors, error) {
 	return &predecessors{vrrp: vrrp, control: control, events: state.Events}, nil
 }
 
-func adoptPredecessor(child handover.Child) (*predecessor, error) {
+func adoptPredecessor(child restart.Child) (*predecessor, error) {
 	socket, err := ipc.New(child.Socket, false)
 	if err != nil {
 		return nil, err
@@ -118,12 +118,12 @@ func adoptPredecessor(child handover.Child) (*predecessor, error) {
 }
 
 // handOver returns the files of the process. If it fails, the process has been killed.
-func (p *predecessor) handOver(limit time.Duration) (handover.Files, error) {
+func (p *predecessor) handOver(limit time.Duration) (restart.Files, error) {
 	timeout := time.AfterFunc(limit, func() { _ = p.socket.Shutdown() })
 	defer timeout.Stop()
-	files := handover.Files{}
+	files := restart.Files{}
 	err := p.socket.Send(&ipc.Message{HandOver: &ipc.HandOver{}}, nil)
-	for (err == nil || errors.Is(err, ipc.ErrUndecodable)) && files[handover.StateFile] == nil {
+	for (err == nil || errors.Is(err, ipc.ErrUndecodable)) && files[restart.StateFile] == nil {
 		var m *ipc.Message
 		var file *os.File
 		switch m, file, err = p.socket.Receive(); { // other messages are of another release
@@ -172,7 +172,7 @@ func (p *predecessors) dismiss() {
 
 // takeOver collects the states of the previous children, once the new vrrp process is prepared, and
 // gives that process its part. It returns the part for the control process.
-func (g *Guardian) takeOver() handover.Files {
+func (g *Guardian) takeOver() restart.Files {
 	old := g.predecessors
 	old.asked = true
 	forControl, err := old.control.handOver(controlHandOverTime)
@@ -196,21 +196,21 @@ func (g *Guardian) takeOver() handover.Files {
 		g.restartProblems = append(g.restartProblems, fmt.Errorf("restarted, but the addresses were released, because the state of the old vrrp process was lost: %w", err))
 		g.purge("after a failed handover", true, nothing)
 	} else if g.opt.Inherited.Format == 1 && forControl != nil {
-		g.restartProblems = append(g.restartProblems, handover.CompleteFormat1(forControl, forVRRP))
+		g.restartProblems = append(g.restartProblems, restart.CompleteFormat1(forControl, forVRRP))
 	}
 	return forControl
 }
 
 // passToControl gives the new control process its files, and the problems of the restart. files is
 // nil after a stop and a start.
-func (g *Guardian) passToControl(files handover.Files) {
+func (g *Guardian) passToControl(files restart.Files) {
 	problems := g.restartProblems
 	if resolved := g.opt.Inherited.Resolved; resolved != nil {
-		files = handover.Files{}
-		problems = append(problems, files.SetState(&handover.Control{Resolved: *resolved}))
+		files = restart.Files{}
+		problems = append(problems, files.SetState(&restart.Control{Resolved: *resolved}))
 	}
 	defer files.Close()
-	if files[handover.StateFile] != nil {
+	if files[restart.StateFile] != nil {
 		problems = append(problems, files.Send(g.control.control))
 	}
 	if err := errors.Join(problems...); err != nil {

@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"unsafe"
 
-	"github.com/keepmesh/keepmesh/daemon/handover"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 )
 
@@ -67,12 +67,12 @@ func Heed() *Signals {
 	s.told, _ = signal.NotifyContext(context.Background(), syscall.SIGTERM) // for the life of the process
 	signal.Notify(s.requests, requestSignals...)
 	Outlive()
-	for number := range strings.SplitSeq(os.Getenv(handover.SignalsVariable), ",") {
+	for number := range strings.SplitSeq(os.Getenv(restart.SignalsVariable), ",") {
 		if n, err := strconv.Atoi(number); err == nil {
 			s.request(syscall.Signal(n))
 		}
 	}
-	os.Unsetenv(handover.SignalsVariable)
+	os.Unsetenv(restart.SignalsVariable)
 	return s
 }
 
@@ -152,7 +152,7 @@ func swapAction(sig os.Signal, action signalAction) (previous signalAction) {
 	return previous
 }
 
-// signalNumbers formats signals for handover.SignalsVariable.
+// signalNumbers formats signals for restart.SignalsVariable.
 func signalNumbers(list []os.Signal) string {
 	return strings.Join(xslices.Map(list, func(sig os.Signal) string { return fmt.Sprintf("%d", sig) }), ",")
 }

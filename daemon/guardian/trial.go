@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/daemon/handover"
+	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/daemon/settings"
 )
 
@@ -32,7 +32,7 @@ type trialResult struct {
 }
 
 // trial runs the installed binary with the daemon's state. An error means that it must not be run.
-func (o *Origin) trial(state *handover.Daemon) (result trialResult, err error) {
+func (o *Origin) trial(state *restart.Daemon) (result trialResult, err error) {
 	if result.file, err = os.Stat(o.Program); err != nil {
 		return result, fmt.Errorf("the binary is missing: %w", err)
 	}
@@ -42,8 +42,8 @@ func (o *Origin) trial(state *handover.Daemon) (result trialResult, err error) {
 	if err != nil {
 		return result, err
 	}
-	output, failure := o.run(ctx, input, handover.TrialCommand)
-	var verdict handover.Verdict
+	output, failure := o.run(ctx, input, restart.TrialCommand)
+	var verdict restart.Verdict
 	if failure != nil || json.Unmarshal(output, &verdict) != nil || verdict.Format == 0 {
 		verdict, err = o.trialOfEarlierRelease(ctx, state, failure)
 	}
@@ -52,7 +52,7 @@ func (o *Origin) trial(state *handover.Daemon) (result trialResult, err error) {
 		return result, err
 	case verdict.Refusal != "":
 		return result, fmt.Errorf("%s (version %s) refuses the active configuration: %s", o.Program, verdict.Version, verdict.Refusal)
-	case verdict.Format < handover.Format:
+	case verdict.Format < restart.Format:
 		result.isOlder = true
 		result.orderly = "version " + verdict.Version + " is older, and cannot take over the state of this one"
 	}
@@ -61,7 +61,7 @@ func (o *Origin) trial(state *handover.Daemon) (result trialResult, err error) {
 
 // trialOfEarlierRelease is the trial for a binary that has no trial command. failure is how that
 // command has ended.
-func (o *Origin) trialOfEarlierRelease(ctx context.Context, state *handover.Daemon, failure error) (verdict handover.Verdict, err error) {
+func (o *Origin) trialOfEarlierRelease(ctx context.Context, state *restart.Daemon, failure error) (verdict restart.Verdict, err error) {
 	const prefix = "keepmesh version "
 	const checkWarnings, checkErrors = 1, 2 // exit codes
 	output, err := o.run(ctx, nil, "--version")

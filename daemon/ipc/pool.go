@@ -3,7 +3,7 @@ package ipc
 import (
 	"time"
 
-	"github.com/keepmesh/keepmesh/daemon/spread"
+	"github.com/keepmesh/keepmesh/daemon/core/spread"
 )
 
 // Pool is an instance's place in a pool (keyword spread) on one node.

@@ -1,6 +1,6 @@
 package ipc
 
-// The messages of `keepmesh restart`; see package handover.
+// The messages of `keepmesh restart`; see package restart.
 
 // RestartTrial asks the guardian to run the installed binary on trial. The reply is a RestartPlan.
 type RestartTrial struct {

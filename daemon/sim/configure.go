@@ -7,8 +7,8 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/keepmesh/keepmesh/daemon/core/gatedeadline"
 	"github.com/keepmesh/keepmesh/daemon/settings"
-	"github.com/keepmesh/keepmesh/daemon/standstill"
 	"github.com/keepmesh/keepmesh/netif/plan"
 	"github.com/keepmesh/keepmesh/vrrp"
 	"github.com/keepmesh/keepmesh/vrrp/lease"
@@ -73,13 +73,13 @@ func (p *process) assign(next *meshspeaker.Plan) (owners []plan.Owner) {
 	p.ids = next.IDs
 	for n, id := range next.IDs {
 		for int(id) >= len(p.holders) {
-			p.holders = append(p.holders, standstill.Holder{})
+			p.holders = append(p.holders, gatedeadline.Holder{})
 		}
 		cfg, s, h := &set.Router.Instances[n], set.Instances[n], &p.holders[id]
 		if slices.Contains(next.Added, id) {
-			*h = standstill.Holder{}
+			*h = gatedeadline.Holder{}
 		}
-		h.ID, h.Interval, h.Timeout, h.Leases = id, cfg.AdvertInterval, standstill.Timeout(cfg), s.Leases()
+		h.ID, h.Interval, h.Timeout, h.Leases = id, cfg.AdvertInterval, gatedeadline.Timeout(cfg), s.Leases()
 		owners = append(owners, plan.Owner{ID: plan.ID(id), Want: s.Want(cfg)})
 	}
 	return owners

@@ -4,7 +4,7 @@
 //	configurations ──▶ New ──▶ Cluster ──▶ Tenures: who answered, from when to when
 //	faults ("lb1 dies") ──────▶   │
 //	                              ▼ for each node, as in the vrrp process
-//	    speaker.Loop, meshspeaker.Speaker, vrrp.Router, plan.Planner, standstill.Keeper
+//	    speaker.Loop, meshspeaker.Speaker, vrrp.Router, plan.Planner, gatedeadline.Keeper
 //
 // All decisions are made by the daemon's own code. This package supplies its surroundings, which are
 // sockets, links and kernel addresses (machine.go, process.go). A mesh that exists from the start

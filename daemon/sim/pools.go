@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/keepmesh/keepmesh/daemon/spread"
+	"github.com/keepmesh/keepmesh/daemon/core/spread"
 	"github.com/keepmesh/keepmesh/reasoncode"
 	"github.com/keepmesh/keepmesh/vrrp"
 )

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/keepmesh/keepmesh/daemon/standstill"
+	"github.com/keepmesh/keepmesh/daemon/core/gatedeadline"
 	"github.com/keepmesh/keepmesh/netif"
 	"github.com/keepmesh/keepmesh/netif/plan"
 	"github.com/keepmesh/keepmesh/reasoncode"
@@ -25,9 +25,9 @@ type process struct {
 	loop     *speaker.Loop
 	speaker  *meshspeaker.Speaker
 	picture  *plan.Planner
-	keeper   standstill.Keeper
-	holders  []standstill.Holder // by InstanceID
-	ids      []vrrp.InstanceID   // in the order of the configuration
+	keeper   gatedeadline.Keeper
+	holders  []gatedeadline.Holder // by InstanceID
+	ids      []vrrp.InstanceID     // in the order of the configuration
 	stops    bool
 	resumes  *meshspeaker.Saved // the state of its predecessor; nil for a cold start
 	wire     meshspeaker.PeerLinkConfig
@@ -327,7 +327,7 @@ func (p *process) stop() {
 	p.loop.Stop()
 }
 
-// gate simulates netif.Gate. It implements standstill.Deadlines.
+// gate simulates netif.Gate. It implements gatedeadline.Deadlines.
 type gate struct {
 	of        *node
 	guards    map[netip.Addr]int
@@ -339,7 +339,7 @@ type gate struct {
 func newGate(p *process) *gate {
 	g := &gate{of: p.node, guards: map[netip.Addr]int{}, addresses: make([][]netip.Addr, len(p.holders)+1), until: make([]uint64, len(p.holders)+1)}
 	for n := range g.until {
-		g.until[n] = standstill.Open
+		g.until[n] = gatedeadline.Open
 	}
 	twice := map[netip.Addr]bool{}
 	for n, s := range p.VRRP.Instances {
@@ -377,7 +377,7 @@ func (n *node) answersUntil(a netip.Addr) time.Duration {
 	if !n.up || n.paused > n.cluster.now || n.addresses[a] == 0 {
 		return 0
 	}
-	if n.gate == nil || n.gate.guards[a] == 0 || n.gate.until[n.gate.guards[a]] == standstill.Open {
+	if n.gate == nil || n.gate.guards[a] == 0 || n.gate.until[n.gate.guards[a]] == gatedeadline.Open {
 		return forever
 	}
 	if until := n.when(vrrp.Instant(n.gate.until[n.gate.guards[a]])); until > n.cluster.now {

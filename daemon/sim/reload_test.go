@@ -3,8 +3,8 @@ package sim
 import (
 	"fmt"
 
+	"github.com/keepmesh/keepmesh/daemon/core/gatedeadline"
 	"github.com/keepmesh/keepmesh/daemon/settings"
-	"github.com/keepmesh/keepmesh/daemon/standstill"
 	"github.com/keepmesh/keepmesh/netif"
 	"github.com/keepmesh/keepmesh/netif/plan"
 )
@@ -59,7 +59,7 @@ func (p *process) reload() {
 		p.gate = newGate(p)
 		copy(p.gate.until, before.until)
 		for _, id := range next.Added {
-			p.gate.until[id+1] = standstill.Open
+			p.gate.until[id+1] = gatedeadline.Open
 		}
 		p.keeper.Deadlines = p.gate
 	}

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/core/spread"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
-	"github.com/keepmesh/keepmesh/daemon/spread"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 )
 

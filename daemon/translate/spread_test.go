@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/core/spread"
 	"github.com/keepmesh/keepmesh/daemon/settings"
-	"github.com/keepmesh/keepmesh/daemon/spread"
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/keepmesh/keepmesh/daemon/handover"
+	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/netif"
 	"github.com/keepmesh/keepmesh/vrrp"
 	"github.com/keepmesh/keepmesh/vrrp/speaker"
@@ -97,10 +97,10 @@ func (p *process) hasDelays(dev string) bool {
 }
 
 // saveDelays returns the states that count for the interfaces with delays, for a successor.
-func (p *process) saveDelays() (saved []handover.Link) {
+func (p *process) saveDelays() (saved []restart.Link) {
 	for index, l := range p.links {
 		if p.hasDelays(l.Name) {
-			saved = append(saved, handover.Link{
+			saved = append(saved, restart.Link{
 				Index: index, Up: l.Up, AdminUp: l.AdminUp, SeenUp: p.debounce.seenUp[index], ChangeAt: p.debounce.pending[index].at,
 			})
 		}
@@ -110,13 +110,13 @@ func (p *process) saveDelays() (saved []handover.Link) {
 
 // inheritDelays continues the running delays of a predecessor, and starts one for each interface that
 // has changed since.
-func (p *process) inheritDelays(state *handover.VRRP) {
+func (p *process) inheritDelays(state *restart.VRRP) {
 	saved := state.Links
 	if saved == nil { // format 1 has only the states of the trackers
 		for _, t := range state.Speaker.Speaker.Router.Trackers {
 			dev, isLink := strings.CutPrefix(string(t.ID), "link:")
 			if l := p.planner.Link(dev); isLink && l != nil && p.hasDelays(dev) {
-				saved = append(saved, handover.Link{Index: l.Index, Up: t.Up, AdminUp: t.Up || l.AdminUp, SeenUp: true})
+				saved = append(saved, restart.Link{Index: l.Index, Up: t.Up, AdminUp: t.Up || l.AdminUp, SeenUp: true})
 			}
 		}
 	}

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/keepmesh/keepmesh/daemon/core/gatedeadline"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
-	"github.com/keepmesh/keepmesh/daemon/standstill"
 	"github.com/keepmesh/keepmesh/netif"
 	"github.com/keepmesh/keepmesh/reasoncode"
 	"github.com/keepmesh/keepmesh/vrrp"
@@ -39,13 +39,13 @@ type gates struct {
 	left       bool                    // the gate outlives the process, to keep leased addresses silent
 	faults     []string                // what other programs have done to the gate
 	reportedAt map[string]vrrp.Instant // when each fault was last reported
-	keeper     standstill.Keeper
-	holders    []standstill.Holder // by InstanceID
-	ended      sync.WaitGroup      // the removal of the gate at the end
+	keeper     gatedeadline.Keeper
+	holders    []gatedeadline.Holder // by InstanceID
+	ended      sync.WaitGroup        // the removal of the gate at the end
 }
 
 // deadlines returns the keeper, connected to the current gate if there is one.
-func (g *gates) deadlines() *standstill.Keeper {
+func (g *gates) deadlines() *gatedeadline.Keeper {
 	k := &g.keeper
 	k.Deadlines = nil
 	if g.gate != nil {
@@ -55,12 +55,12 @@ func (g *gates) deadlines() *standstill.Keeper {
 }
 
 // holder returns the keeper's up-to-date view of an instance.
-func (g *gates) holder(i *instance) *standstill.Holder {
+func (g *gates) holder(i *instance) *gatedeadline.Holder {
 	for int(i.id) >= len(g.holders) {
-		g.holders = append(g.holders, standstill.Holder{ID: vrrp.InstanceID(len(g.holders))})
+		g.holders = append(g.holders, gatedeadline.Holder{ID: vrrp.InstanceID(len(g.holders))})
 	}
 	h := &g.holders[i.id]
-	h.Interval, h.Timeout = i.cfg.AdvertInterval, standstill.Timeout(&i.cfg)
+	h.Interval, h.Timeout = i.cfg.AdvertInterval, gatedeadline.Timeout(&i.cfg)
 	h.Leases, h.LeaseEnd, h.Holding, h.Stays = i.settings.Leases(), i.leased, i.holding, i.stays
 	return h
 }

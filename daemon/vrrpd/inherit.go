@@ -6,8 +6,8 @@ import (
 
 	"github.com/keepmesh/keepmesh/checks/bfd"
 	"github.com/keepmesh/keepmesh/checks/bfd/udp"
-	"github.com/keepmesh/keepmesh/daemon/handover"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/daemon/settings"
 	"github.com/keepmesh/keepmesh/daemon/vrrpd/probeport"
 	"github.com/keepmesh/keepmesh/netif/plan"
@@ -18,20 +18,20 @@ import (
 // inheritance is what the previous vrrp process has handed over in `keepmesh restart`. It applies
 // to the first configuration only.
 type inheritance struct {
-	files handover.Files
-	state *handover.VRRP // nil until the last file has arrived, and without a restart
+	files restart.Files
+	state *restart.VRRP // nil until the last file has arrived, and without a restart
 }
 
 // receive takes one file from the guardian.
 func (h *inheritance) receive(name string, file *os.File) error {
 	if h.files == nil {
-		h.files = handover.Files{}
+		h.files = restart.Files{}
 	}
 	h.files[name] = file
-	if name != handover.StateFile {
+	if name != restart.StateFile {
 		return nil
 	}
-	state := &handover.VRRP{}
+	state := &restart.VRRP{}
 	if err := h.files.State(state); err != nil {
 		return err
 	}
@@ -77,8 +77,8 @@ func (f *firewall) keepBlocked(cfg *settings.VRRP, i *instance) {
 func (p *process) inheritProtocols() {
 	state := p.inherited.state
 	if p.cfg.VotesFile != "" {
-		p.votes.open(p.cfg.VotesFile, p.inherited.files[handover.VotesFile])
-		delete(p.inherited.files, handover.VotesFile)
+		p.votes.open(p.cfg.VotesFile, p.inherited.files[restart.VotesFile])
+		delete(p.inherited.files, restart.VotesFile)
 	}
 	p.inheritDelays(state)
 	p.speaker.Inherit(&state.Speaker)
@@ -122,7 +122,7 @@ func (p *process) resume() {
 
 // inherit records for each object whether its scripts have finished. The next control process runs
 // the others again, as it does after a crash of its predecessor.
-func (s *states) inherit(notified []handover.Object) {
+func (s *states) inherit(notified []restart.Object) {
 	finished := make(map[object]bool, len(notified))
 	for _, o := range notified {
 		finished[object{o.Kind, o.Name}] = true
@@ -137,21 +137,21 @@ func (s *states) inherit(notified []handover.Object) {
 }
 
 // inherit continues the saved sessions with their sockets. configure must follow.
-func (b *sessions) inherit(list []settings.BFD, saved []bfd.Saved, files handover.Files) {
+func (b *sessions) inherit(list []settings.BFD, saved []bfd.Saved, files restart.Files) {
 	peers := peersOf(list)
 	b.set.Inherit(bfd.Instant(speaker.Now()), peers, saved)
 	for n := range peers {
-		if fd, ok := files.Take(handover.BFDFile(peers[n].Name)); ok {
+		if fd, ok := files.Take(restart.BFDFile(peers[n].Name)); ok {
 			b.senders[pathOf(&peers[n])] = &sender{Sender: udp.Adopt(fd, peers[n].Neighbor, peers[n].Multihop)}
 		}
 	}
 }
 
 // inherit serves the ports that were open. One that fails is opened again by update.
-func (x *ports) inherit(files handover.Files) {
+func (x *ports) inherit(files restart.Files) {
 	for n := range x.list {
 		p := &x.list[n]
-		fd, ok := files.Take(handover.ProbeFile(p.at))
+		fd, ok := files.Take(restart.ProbeFile(p.at))
 		if !ok {
 			continue
 		}

@@ -17,7 +17,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/mail"
 	"github.com/keepmesh/keepmesh/daemon/control/notify"
-	"github.com/keepmesh/keepmesh/daemon/handover"
+	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/daemon/script"
 	"github.com/keepmesh/keepmesh/lvs"
 	"github.com/keepmesh/keepmesh/lvs/ipvs"
@@ -48,7 +48,7 @@ type Options struct {
 	Clock     func() clock.Time // the clocks for the expiry of drains
 	StateFile string            // state that survives a restart; empty for none
 	// Inherited is the state from HandOver, which applies to the first plan; nil for a cold start.
-	Inherited *handover.Balancer
+	Inherited *restart.Balancer
 }
 
 // Balancer runs the health checks and keeps the IPVS table in line with their results. Its methods

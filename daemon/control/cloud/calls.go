@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/clock"
-	"github.com/keepmesh/keepmesh/daemon/control/cloud/mover"
 	"github.com/keepmesh/keepmesh/daemon/control/cloud/provider"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/core/mover"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/backoff"
 	"github.com/keepmesh/keepmesh/reasoncode"

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/keepmesh/keepmesh/daemon/control/cloud/mover"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/core/mover"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 )
 

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/keepmesh/keepmesh/daemon/control/cloud/mover"
 	"github.com/keepmesh/keepmesh/daemon/control/cloud/provider"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/core/mover"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/settings"
 	"github.com/keepmesh/keepmesh/mesh"

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/keepmesh/keepmesh/daemon/control/cloud/mover"
 	"github.com/keepmesh/keepmesh/daemon/control/cloud/provider"
+	"github.com/keepmesh/keepmesh/daemon/core/mover"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/mesh"
 )

@@ -17,7 +17,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
-	"github.com/keepmesh/keepmesh/daemon/handover"
+	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/mesh/link"
 	"github.com/keepmesh/keepmesh/mesh/tenure"
@@ -48,7 +48,7 @@ type admission struct {
 
 // openAdmission does the steps that can fail locally: it reads the keys and the identity, and opens
 // the port.
-func openAdmission(ctx context.Context, cfg *config.Mesh, inherited *handover.Credentials, log *slog.Logger) (*admission, error) {
+func openAdmission(ctx context.Context, cfg *config.Mesh, inherited *restart.Credentials, log *slog.Logger) (*admission, error) {
 	knownUUID, err := link.KnownUUID(cfg.DataDir)
 	if err != nil {
 		return nil, err

@@ -2,19 +2,19 @@ package cluster
 
 import (
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/daemon/handover"
+	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/mesh/link"
 )
 
 // Credentials returns the keys and certificates that the mesh uses or has used last, for a
 // successor. It returns nil if the mesh is off.
-func (mgr *Manager) Credentials() *handover.Credentials {
+func (mgr *Manager) Credentials() *restart.Credentials {
 	m := mgr.member.Load()
 	if m == nil {
 		return mgr.inherited.Load()
 	}
-	saved := &handover.Credentials{Keys: *m.keys.Load()}
+	saved := &restart.Credentials{Keys: *m.keys.Load()}
 	if pem := m.id.PEM(); pem != nil {
 		saved.CA, saved.Cert, saved.Key = pem.CA, pem.Cert, pem.Key
 	}
@@ -23,7 +23,7 @@ func (mgr *Manager) Credentials() *handover.Credentials {
 
 // SetCredentials makes the mesh start with the credentials of a predecessor, whatever the files
 // contain now. With nil it reads the files. Call it before each Configure.
-func (mgr *Manager) SetCredentials(inherited *handover.Credentials) { mgr.inherited.Store(inherited) }
+func (mgr *Manager) SetCredentials(inherited *restart.Credentials) { mgr.inherited.Store(inherited) }
 
 // KeyIDsIn is Member.KeyIDs for the keys in a file. It returns nil if the file is unusable.
 func KeyIDsIn(file string) []string {

@@ -16,8 +16,8 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/alarms"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
-	"github.com/keepmesh/keepmesh/daemon/handover"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/backoff"
 	"github.com/keepmesh/keepmesh/mesh/link"
@@ -56,7 +56,7 @@ type Manager struct {
 	removed       atomic.Bool  // the other members continue without this node
 
 	// inherited replaces the key and certificate files until the mesh has started; nil without a restart.
-	inherited atomic.Pointer[handover.Credentials]
+	inherited atomic.Pointer[restart.Credentials]
 
 	fenced     atomic.Bool             // some instance of this node needs a lease
 	keyProblem atomic.Pointer[string]  // why the running mesh's key file is unusable; nil if it is fine

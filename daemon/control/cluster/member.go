@@ -14,8 +14,8 @@ import (
 	"github.com/keepmesh/keepmesh/consensus"
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
-	"github.com/keepmesh/keepmesh/daemon/handover"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/mesh/link"
 	"github.com/keepmesh/keepmesh/mesh/tenure"
@@ -73,7 +73,7 @@ type Member struct {
 
 // openIdentity loads or creates this node's identity and reads the cluster keys and the
 // operator's certificates unless they are inherited.
-func openIdentity(cfg *config.Mesh, inherited *handover.Credentials) (id *link.Identity, keys [][]byte, err error) {
+func openIdentity(cfg *config.Mesh, inherited *restart.Credentials) (id *link.Identity, keys [][]byte, err error) {
 	var pem *link.PEM
 	if inherited != nil && len(inherited.Keys) > 0 {
 		keys, pem = inherited.Keys, &link.PEM{CA: inherited.CA, Cert: inherited.Cert, Key: inherited.Key}

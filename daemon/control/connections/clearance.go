@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/keepmesh/keepmesh/daemon/control/connections/ledger"
+	"github.com/keepmesh/keepmesh/daemon/core/ledger"
 	"github.com/keepmesh/keepmesh/netif"
 )
 

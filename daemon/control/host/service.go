@@ -5,8 +5,8 @@ import (
 	"net/http"
 	"os"
 
-	"github.com/keepmesh/keepmesh/daemon/handover"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/mesh"
 )
@@ -56,7 +56,7 @@ type Service struct {
 	HandOver func(*Bequest) error
 	// Resolved adds what the service has read from the host and is still using, besides Offer.Facts.
 	// It follows HandOver, or Stop if the daemon stops and starts for a restart.
-	Resolved func(*handover.Resolved)
+	Resolved func(*restart.Resolved)
 
 	// StateChanged gets every report about an instance or group; see also OnTransition.
 	StateChanged func(*ipc.State)
@@ -124,8 +124,8 @@ func BusyWith(description string, isBusy func() bool) func() string {
 
 // Bequest is what a control process leaves to its successor in a restart.
 type Bequest struct {
-	State handover.Control
-	Files handover.Files
+	State restart.Control
+	Files restart.Files
 }
 
 // Stateless is the HandOver of a service that keeps nothing between requests.

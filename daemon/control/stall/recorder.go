@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/clock"
-	"github.com/keepmesh/keepmesh/daemon/control/stall/history"
+	"github.com/keepmesh/keepmesh/daemon/core/stallhistory"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/mesh/link"
@@ -36,9 +36,9 @@ type Recorder struct {
 	writing  sync.Mutex // serialises writes; taken before mu
 
 	mu           sync.Mutex
-	history      history.History
+	history      stallhistory.History
 	counted      time.Duration // time since boot up to which the history has been aged
-	owner        history.Owner
+	owner        stallhistory.Owner
 	file         string        // empty without a data_dir
 	timer        *time.Timer   // for the next write; nil before Open and after Close
 	dirty        bool          // the timer is set to save a new stall
@@ -78,21 +78,21 @@ func (r *Recorder) elapseLocked() time.Duration {
 
 // Open loads the history in dir, unless it belongs to another node or machine, and saves to that
 // file from now on.
-func (r *Recorder) Open(dir string, owner history.Owner) {
+func (r *Recorder) Open(dir string, owner stallhistory.Owner) {
 	r.writing.Lock()
 	defer r.writing.Unlock()
 	file := filepath.Join(dir, fileName)
 	if r.file == file && r.owner.Node == owner.Node { // both change only with r.writing held
 		return // the same node has rejoined the mesh
 	}
-	var earlier history.History
+	var earlier stallhistory.History
 	text, err := os.ReadFile(file)
 	if err == nil {
-		earlier, err = history.Decode(text, owner)
+		earlier, err = stallhistory.Decode(text, owner)
 	}
 	switch {
 	case err == nil, errors.Is(err, fs.ErrNotExist):
-	case errors.Is(err, history.ErrForeign):
+	case errors.Is(err, stallhistory.ErrForeign):
 		r.log.Info("starting a new stall history", "file", file, "cause", err)
 	default:
 		r.log.Warn("cannot read the stall history, starting a new one", "file", file, "err", err)
@@ -120,7 +120,7 @@ func (r *Recorder) Add(x *ipc.Stall) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := r.elapseLocked()
-	if !r.history.Add(history.Stall{At: x.At, For: x.For, Over: x.Over}) {
+	if !r.history.Add(stallhistory.Stall{At: x.At, For: x.For, Over: x.Over}) {
 		return
 	}
 	r.updateLocked()
@@ -176,7 +176,7 @@ func (r *Recorder) Report(n *status.Node) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.elapseLocked()
-	convert := func(x *history.Stall) *status.Standstill {
+	convert := func(x *stallhistory.Stall) *status.Standstill {
 		if x == nil {
 			return nil
 		}

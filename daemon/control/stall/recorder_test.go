@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/keepmesh/keepmesh/daemon/control/stall/history"
+	"github.com/keepmesh/keepmesh/daemon/core/stallhistory"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/mesh/tenure"
@@ -23,7 +23,7 @@ func start(dir, node string, ms int64) (*Recorder, *bytes.Buffer) {
 	if ms > 0 {
 		s.Add(&ipc.Stall{At: time.Now(), For: time.Duration(ms) * time.Millisecond})
 	}
-	s.Open(dir, history.Owner{Node: node, Machine: tenure.Machine{Boot: "one"}})
+	s.Open(dir, stallhistory.Owner{Node: node, Machine: tenure.Machine{Boot: "one"}})
 	return s, &log
 }
 
@@ -48,11 +48,11 @@ func TestARestartDoesNotForgetAStall(t *testing.T) {
 func TestAResetForgetsStalls(t *testing.T) {
 	dir := t.TempDir()
 	s, _ := start(dir, "aa", 700)
-	s.Open(dir, history.Owner{Node: "aa", Machine: tenure.Machine{Boot: "one"}})
+	s.Open(dir, stallhistory.Owner{Node: "aa", Machine: tenure.Machine{Boot: "one"}})
 	if got := s.ms(); got != 700 {
 		t.Errorf("%d after the mesh was off for a while", got)
 	}
-	s.Open(dir, history.Owner{Node: "bb", Machine: tenure.Machine{Boot: "one"}})
+	s.Open(dir, stallhistory.Owner{Node: "bb", Machine: tenure.Machine{Boot: "one"}})
 	if got := s.ms(); got != 0 {
 		t.Errorf("%d as another node", got)
 	}
@@ -77,12 +77,12 @@ func TestADamagedFileIsReplacedAndLogged(t *testing.T) {
 
 // After eight days, the failover time is set at startup and whenever the history changes it.
 func TestTheHistorySetsTheFailoverTime(t *testing.T) {
-	owner := history.Owner{Node: "aa", Machine: tenure.Machine{Boot: "one"}}
+	owner := stallhistory.Owner{Node: "aa", Machine: tenure.Machine{Boot: "one"}}
 	for _, c := range []struct {
 		days int
 		want time.Duration
 	}{{7, 0}, {9, 360 * time.Millisecond}} {
-		var old history.History
+		var old stallhistory.History
 		old.Elapse(time.Duration(c.days) * 24 * time.Hour)
 		text, err := old.Encode(owner)
 		if err != nil {

@@ -22,7 +22,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/keepmesh/keepmesh/daemon/clock"
-	"github.com/keepmesh/keepmesh/daemon/handover"
+	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/daemon/settings"
 	"github.com/keepmesh/keepmesh/internal/fsguard"
 )
@@ -54,7 +54,7 @@ type Files struct {
 	closed bool
 	files  map[string]*watchedFile
 
-	inherited []handover.TrackedFile // until the first Apply
+	inherited []restart.TrackedFile // until the first Apply
 }
 
 type watchedFile struct {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/clock"
-	"github.com/keepmesh/keepmesh/daemon/handover"
+	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/daemon/settings"
 )
 
@@ -146,7 +146,7 @@ type Processes struct {
 	conn   *connector // nil while polling
 	buffer int        // the connector's receive buffer, in bytes
 
-	inherited []handover.Process // until the first Apply
+	inherited []restart.Process // until the first Apply
 }
 
 // NewProcesses returns a Processes that is idle until Apply. With every above 0 it only polls, at

@@ -5,14 +5,14 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/daemon/handover"
+	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/mesh/link"
 )
 
 const recheckInterval = 2 * time.Second // how often a missing or invalid file is checked again
 
 // await triggers a reload once a file is usable, unless another reload happens first.
-func (l *loader) await(file handover.Awaited, mesh *config.Mesh) {
+func (l *loader) await(file restart.Awaited, mesh *config.Mesh) {
 	l.awaited = append(l.awaited, file)
 	if l.stopWaiting == nil {
 		l.stopWaiting = make(chan struct{})
@@ -42,15 +42,15 @@ func (l *loader) awaitNothing() {
 }
 
 // isUsable checks a file. Only the key file needs the mesh.
-func (l *loader) isUsable(file handover.Awaited, mesh *config.Mesh) bool {
+func (l *loader) isUsable(file restart.Awaited, mesh *config.Mesh) bool {
 	switch file {
-	case handover.MeshFile:
+	case restart.MeshFile:
 		_, problems := config.LoadMeshOn(l.host, l.opt.MeshFile)
 		return config.Worst(problems) != config.Error
-	case handover.KeyFile:
+	case restart.KeyFile:
 		_, _, err := link.ReadKeyFile(mesh.EncryptKeyFile)
 		return err == nil
-	case handover.ConfigFile:
+	case restart.ConfigFile:
 		_, err := os.Stat(l.opt.ConfigFile)
 		return err == nil
 	}
@@ -59,9 +59,9 @@ func (l *loader) isUsable(file handover.Awaited, mesh *config.Mesh) bool {
 
 // awaitOwn lets a member of a mesh run without a configuration file until one appears.
 func (l *loader) awaitOwn() {
-	if l.isUsable(handover.ConfigFile, nil) {
+	if l.isUsable(restart.ConfigFile, nil) {
 		return
 	}
 	l.log.Warn("this node has no configuration yet and holds nothing; write the file, or run `keepmesh config push FILE` on any node", "file", l.opt.ConfigFile)
-	l.await(handover.ConfigFile, nil)
+	l.await(restart.ConfigFile, nil)
 }

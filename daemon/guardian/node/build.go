@@ -9,7 +9,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/guardian"
-	"github.com/keepmesh/keepmesh/daemon/handover"
+	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/daemon/settings"
 	"github.com/keepmesh/keepmesh/daemon/translate"
 )
@@ -44,7 +44,7 @@ func (l *loader) build(in *input, p *parsed) (*guardian.Version, error) {
 	v.ProcessName, _, _ = c.Global.Processes()
 	v.ChildWait = cmp.Or(c.Global.ChildWaitTime, 5*time.Second)
 	v.Control.StopTime, v.Control.Shutdown = v.ChildWait, v.Shutdown
-	v.Loaded = handover.Loaded{
+	v.Loaded = restart.Loaded{
 		Host: l.host, NodeName: in.node.name, ReadAs: in.readAs, Others: in.node.others,
 		Mesh: in.mesh, OwnPolicy: in.ownPolicy, KeyLost: l.keyLost, Mark: in.text.Mark,
 		Names: v.Control.Names, Awaited: l.awaited,

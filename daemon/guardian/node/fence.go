@@ -4,8 +4,8 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/control/cluster"
 	"github.com/keepmesh/keepmesh/daemon/guardian"
-	"github.com/keepmesh/keepmesh/daemon/handover"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
+	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/mesh/link"
 )
 
@@ -44,7 +44,7 @@ func (l *loader) allowStandalone(m *config.Mesh, f *inforce.Fence, starting bool
 		l.keyLost = err != nil && (starting || waived || l.keyLost) // a running mesh has the key in memory
 		if l.keyLost && chosen {
 			m.Fault = err.Error()
-			l.await(handover.KeyFile, m)
+			l.await(restart.KeyFile, m)
 		}
 	}
 	m.Standalone = m.Fault != "" && chosen

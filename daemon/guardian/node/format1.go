@@ -17,8 +17,8 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/control/cluster"
 	"github.com/keepmesh/keepmesh/daemon/guardian"
-	"github.com/keepmesh/keepmesh/daemon/handover"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
+	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/daemon/settings"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/vrrp"
@@ -29,7 +29,7 @@ import (
 
 // completeFormat1 reads what a state of format 1 lacks. The previous guardian has checked that
 // mesh.conf is unchanged.
-func (l *loader) completeFormat1(state *handover.Daemon) (*handover.Loaded, error) {
+func (l *loader) completeFormat1(state *restart.Daemon) (*restart.Loaded, error) {
 	mesh, err := l.mesh(nil)
 	if err != nil {
 		return nil, err
@@ -37,7 +37,7 @@ func (l *loader) completeFormat1(state *handover.Daemon) (*handover.Loaded, erro
 	l.keepPushedCommands(mesh)
 	ownPolicy, _ := l.agreedPolicy(mesh, nil)
 	node := l.names(mesh)
-	loaded := &handover.Loaded{
+	loaded := &restart.Loaded{
 		Host: l.host, NodeName: node.name, ReadAs: node.in(state.Config.Unpack()), Others: node.others,
 		Mesh: mesh, OwnPolicy: ownPolicy, KeyLost: l.keyLost, Mark: inforce.Mark{Version: state.Version},
 	}
@@ -61,17 +61,17 @@ func (l *loader) completeFormat1(state *handover.Daemon) (*handover.Loaded, erro
 
 // restoreBytes repairs a text that is not UTF-8, such as a password in Latin-1, from its file.
 // Format 1 has replaced each such byte.
-func restoreBytes(state *handover.Daemon, readAs string) {
-	isAltered := func(f handover.BundleFile) bool { return strings.ContainsRune(f.Text, '\ufffd') }
+func restoreBytes(state *restart.Daemon, readAs string) {
+	isAltered := func(f restart.BundleFile) bool { return strings.ContainsRune(f.Text, '\ufffd') }
 	if !slices.ContainsFunc(state.Config.Files, isAltered) {
 		return
 	}
 	c, _ := config.Load(config.File(state.ConfigFile), config.Options{NodeID: readAs})
-	isSame := func(onDisk config.BundleFile, f handover.BundleFile) bool {
+	isSame := func(onDisk config.BundleFile, f restart.BundleFile) bool {
 		return string([]rune(onDisk.Text)) == f.Text
 	}
 	if c != nil && slices.EqualFunc(c.Bundle.Files, state.Config.Files, isSame) {
-		state.Config = handover.Pack(&c.Bundle)
+		state.Config = restart.Pack(&c.Bundle)
 	}
 }
 
@@ -80,7 +80,7 @@ const statusTimeout = 10 * time.Second
 
 // compareFormat1 reports a difference between the running daemon and v, which was built from a
 // state of format 1.
-func (l *loader) compareFormat1(state *handover.Daemon, v *guardian.Version) error {
+func (l *loader) compareFormat1(state *restart.Daemon, v *guardian.Version) error {
 	if l.keyLost {
 		return misconfigured("the key file %s cannot be read; restore it", v.Control.Mesh.EncryptKeyFile)
 	}

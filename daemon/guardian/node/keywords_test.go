@@ -17,7 +17,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/daemon/handover"
+	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/daemon/translate"
 )
 
@@ -100,7 +100,7 @@ func (l *loader) handed(t *testing.T, text string) []any {
 	balancing := translate.LVS(model, translate.Host{})
 	balancing.Virtual = nil // refers to the model
 	v.Summary, v.Mistakes, v.Known, v.Control.Defects = "", nil, nil, nil
-	v.Loaded, v.Facts = handover.Loaded{}, nil // inputs, not settings
+	v.Loaded, v.Facts = restart.Loaded{}, nil // inputs, not settings
 	return []any{v, balancing}
 }
 

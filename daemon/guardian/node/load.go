@@ -10,9 +10,9 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/facts"
 	"github.com/keepmesh/keepmesh/daemon/guardian"
-	"github.com/keepmesh/keepmesh/daemon/handover"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/netif"
 )
 
@@ -23,7 +23,7 @@ type loader struct {
 	again       chan struct{} // triggers a reload
 	expiry      *time.Timer   // fires when a trial or a detachment ends
 	stopWaiting chan struct{} // closing it stops the wait for an unusable file to be fixed
-	awaited     []handover.Awaited
+	awaited     []restart.Awaited
 	keyLost     bool // the mesh has been off since startup because the key file is unusable
 }
 

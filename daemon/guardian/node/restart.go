@@ -13,26 +13,26 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/facts"
 	"github.com/keepmesh/keepmesh/daemon/guardian"
-	"github.com/keepmesh/keepmesh/daemon/handover"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
+	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/daemon/settings"
 	"github.com/keepmesh/keepmesh/internal/fsguard"
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
 // describe returns the daemon's state for `keepmesh restart`.
-func (opt *Options) describe(running *guardian.Version) *handover.Daemon {
+func (opt *Options) describe(running *guardian.Version) *restart.Daemon {
 	loaded := running.Loaded
 	loaded.Facts = running.Facts.Record()
 	loaded.Known = slices.Sorted(maps.Keys(running.Known))
 	if len(running.Control.Altered.Files) > 0 {
-		loaded.Written = new(handover.Pack(&running.Control.Bundle))
+		loaded.Written = new(restart.Pack(&running.Control.Bundle))
 	}
-	return &handover.Daemon{
-		Format:     handover.Format,
+	return &restart.Daemon{
+		Format:     restart.Format,
 		ConfigFile: opt.ConfigFile, MeshFile: opt.MeshFile, MeshLater: opt.MeshLater, NodeID: opt.NodeID, RunDir: opt.RunDir,
 		PIDFile: opt.PIDFile, VRRPPIDFile: opt.VRRPPIDFile, ControlPIDFile: opt.ControlPIDFile, NoVRRP: opt.NoVRRP, NoLVS: opt.NoLVS,
-		Config: handover.Pack(running.Control.Effective()), Version: loaded.Mark.Version, Errors: running.Errors, Mistakes: running.Mistakes,
+		Config: restart.Pack(running.Control.Effective()), Version: loaded.Mark.Version, Errors: running.Errors, Mistakes: running.Mistakes,
 		Instances: outline(&running.VRRP), Loaded: &loaded,
 	}
 }
@@ -69,7 +69,7 @@ func (l *loader) resume() (v *guardian.Version, outdated bool, err error) {
 }
 
 // rebuild arrives at the version that the previous guardian has run, from the same input.
-func (l *loader) rebuild(state *handover.Daemon) (*guardian.Version, []config.Problem, error) {
+func (l *loader) rebuild(state *restart.Daemon) (*guardian.Version, []config.Problem, error) {
 	loaded := state.Loaded
 	if loaded == nil {
 		var err error
@@ -126,7 +126,7 @@ func withFullPaths(b *config.Bundle) *config.Bundle {
 
 // watchJournal restarts the timer of a trial or a detachment. It reports whether the cluster has
 // changed the journal during the restart, so that the daemon has to reload.
-func (l *loader) watchJournal(loaded *handover.Loaded) (outdated bool) {
+func (l *loader) watchJournal(loaded *restart.Loaded) (outdated bool) {
 	if loaded.Mesh == nil {
 		return false
 	}
@@ -146,11 +146,11 @@ func (l *loader) watchJournal(loaded *handover.Loaded) (outdated bool) {
 	return policyIsNew || wanted.Version != loaded.Mark.Version || wanted.Alone != loaded.Mark.Alone
 }
 
-func outline(v *settings.VRRP) []handover.Instance {
-	list := make([]handover.Instance, len(v.Instances))
+func outline(v *settings.VRRP) []restart.Instance {
+	list := make([]restart.Instance, len(v.Instances))
 	for n, set := range v.Instances {
 		cfg := &v.Router.Instances[n]
-		list[n] = handover.Instance{Name: cfg.Name, Family: cfg.Key.Family, VRID: cfg.Key.VRID, Interface: cfg.Key.Interface, Leased: set.Leases()}
+		list[n] = restart.Instance{Name: cfg.Name, Family: cfg.Key.Family, VRID: cfg.Key.VRID, Interface: cfg.Key.Interface, Leased: set.Leases()}
 		for _, a := range set.Addresses() {
 			list[n].Addresses = append(list[n].Addresses, a.Prefix.Addr())
 		}
@@ -159,7 +159,7 @@ func outline(v *settings.VRRP) []handover.Instance {
 }
 
 // continues checks that a rebuilt version can take over the state of the running children.
-func continues(state *handover.Daemon, v *guardian.Version) error {
+func continues(state *restart.Daemon, v *guardian.Version) error {
 	now := outline(&v.VRRP)
 	for n, was := range state.Instances {
 		if n >= len(now) || !reflect.DeepEqual(now[n], was) {
@@ -174,7 +174,7 @@ func continues(state *handover.Daemon, v *guardian.Version) error {
 }
 
 // Trial reports why this binary could not continue a daemon with that state. It changes nothing.
-func Trial(state *handover.Daemon) error {
+func Trial(state *restart.Daemon) error {
 	if state.RunDir == "" {
 		return errors.New("the state names no run directory")
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/cluster"
 	"github.com/keepmesh/keepmesh/daemon/guardian"
-	"github.com/keepmesh/keepmesh/daemon/handover"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
+	"github.com/keepmesh/keepmesh/daemon/restart"
 )
 
 // text returns the configuration that this node must run now, which is its own file or the pushed
@@ -217,7 +217,7 @@ func (l *loader) mesh(running *guardian.Version) (*config.Mesh, error) {
 	m.Fault, m.ClusterName = fault, cmp.Or(m.ClusterName, "unnamed")
 	restore(m, fence)
 	l.allowStandalone(m, fence, running == nil)
-	l.await(handover.MeshFile, m)
+	l.await(restart.MeshFile, m)
 	return m, nil
 }
 

@@ -3,13 +3,13 @@ package balance
 import (
 	"github.com/keepmesh/keepmesh/checks"
 	"github.com/keepmesh/keepmesh/daemon/control/notify"
-	"github.com/keepmesh/keepmesh/daemon/handover"
+	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 )
 
 // HandOver stops the checks and returns the state for a successor, or nil if nothing is balanced.
 // The kernel's table, the sync daemons and the firewall marks stay, and no script runs.
-func (b *Balancer) HandOver() (saved *handover.Balancer) {
+func (b *Balancer) HandOver() (saved *restart.Balancer) {
 	b.stopped.Do(func() {
 		b.do(func() {
 			b.quit = true
@@ -32,19 +32,19 @@ func (b *Balancer) Settle() <-chan struct{} {
 	return done
 }
 
-func (b *Balancer) save() *handover.Balancer {
-	saved := &handover.Balancer{Planner: b.planner.Save()}
+func (b *Balancer) save() *restart.Balancer {
+	saved := &restart.Balancer{Planner: b.planner.Save()}
 	for _, n := range b.plan.checks.Numbers {
 		if s, ok := b.machine.State(n); ok && s.HasRun {
-			saved.Checkers = append(saved.Checkers, handover.Checker{ID: s.ID, Up: s.Up, WeightMode: s.Weight.Mode, Weight: s.Weight.Value, Reason: s.Reason})
+			saved.Checkers = append(saved.Checkers, restart.Checker{ID: s.ID, Up: s.Up, WeightMode: s.Weight.Mode, Weight: s.Weight.Value, Reason: s.Reason})
 		}
 	}
 	return saved
 }
 
 // inheritResults gives the checkers of the first plan the results of the predecessor.
-func (b *Balancer) inheritResults(saved []handover.Checker) {
-	byID := make(map[string]*handover.Checker, len(saved))
+func (b *Balancer) inheritResults(saved []restart.Checker) {
+	byID := make(map[string]*restart.Checker, len(saved))
 	for n := range saved {
 		byID[saved[n].ID] = &saved[n]
 	}

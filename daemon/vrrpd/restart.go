@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/keepmesh/keepmesh/daemon/handover"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/netif/plan"
 )
 
@@ -43,7 +43,7 @@ func (p *process) handOver() {
 	p.tasks.Inline(p.endOverlaps)
 	p.backlog.lines = p.logBuffer.setBuffering(false)
 	p.catchUp(0, false)
-	files := handover.Files{}
+	files := restart.Files{}
 	state := p.save()
 	err := errors.Join(p.votes.save(files), p.ports.save(files), p.bfd.save(files), files.SetState(state))
 	if err == nil {
@@ -58,9 +58,9 @@ func (p *process) handOver() {
 	p.exit(0)
 }
 
-func (p *process) save() *handover.VRRP {
-	state := &handover.VRRP{
-		Speaker: p.speaker.HandOver(), Standing: (*handover.Standing)(p.standing), BFD: p.bfd.set.Save(), Sysctls: p.kernel.sysctls.Save(),
+func (p *process) save() *restart.VRRP {
+	state := &restart.VRRP{
+		Speaker: p.speaker.HandOver(), Standing: (*restart.Standing)(p.standing), BFD: p.bfd.set.Save(), Sysctls: p.kernel.sysctls.Save(),
 	}
 	state.Links = p.saveDelays()
 	if p.wire != nil {
@@ -70,11 +70,11 @@ func (p *process) save() *handover.VRRP {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.overridden)) {
-		state.Overrides = append(state.Overrides, handover.Override(p.overridden[name]))
+		state.Overrides = append(state.Overrides, restart.Override(p.overridden[name]))
 	}
 	for o, slot := range p.states.slots {
 		if t := p.states.table; t.Finished(t.Latest(slot)) {
-			state.Notified = append(state.Notified, handover.Object{Kind: o.kind, Name: o.name})
+			state.Notified = append(state.Notified, restart.Object{Kind: o.kind, Name: o.name})
 		}
 	}
 	for _, i := range p.instances {
@@ -85,28 +85,28 @@ func (p *process) save() *handover.VRRP {
 	return state
 }
 
-func (v *votes) save(files handover.Files) error {
+func (v *votes) save(files restart.Files) error {
 	if v.private == nil {
 		return nil
 	}
-	return files.Add(handover.VotesFile, int(v.private.Fd()))
+	return files.Add(restart.VotesFile, int(v.private.Fd()))
 }
 
 // save adds the listening sockets, so that no probe is refused during the restart.
-func (x *ports) save(files handover.Files) (err error) {
+func (x *ports) save(files restart.Files) (err error) {
 	for n := range x.list {
 		if p := &x.list[n]; p.open != nil {
-			err = errors.Join(err, files.Add(handover.ProbeFile(p.at), p.open.Listener()))
+			err = errors.Join(err, files.Add(restart.ProbeFile(p.at), p.open.Listener()))
 		}
 	}
 	return err
 }
 
 // save adds the sending sockets, and frees the listening ports for the successor.
-func (b *sessions) save(files handover.Files) (err error) {
+func (b *sessions) save(files restart.Files) (err error) {
 	for key, s := range b.senders {
 		if s.Sender != nil {
-			err = errors.Join(err, files.Add(handover.BFDFile(key.name), s.FD()))
+			err = errors.Join(err, files.Add(restart.BFDFile(key.name), s.FD()))
 		}
 	}
 	for _, l := range b.listeners {

@@ -1,4 +1,4 @@
-// Package history remembers a node's longest stall of each day for 100 days, and derives from that
+// Package stallhistory remembers a node's longest stall of each day for 100 days, and derives from that
 // how soon the node may be replaced when it falls silent.
 //
 // A stall that exceeded VRRP's own timers is kept separately and does not count. A cable that was
@@ -9,7 +9,7 @@
 // machine off, does not age it.
 //
 // The package is pure: the caller says how much time has passed, and reads and writes the file.
-package history
+package stallhistory
 
 import (
 	"encoding/json"

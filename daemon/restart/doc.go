@@ -1,4 +1,4 @@
-// Package handover defines what the processes of a daemon leave to their successors in
+// Package restart defines what the processes of a daemon leave to their successors in
 // `keepmesh restart`, and how they pass it on.
 //
 //	old guardian   runs the new binary on trial, then execs it with a [Daemon]
@@ -17,4 +17,4 @@
 // Unlike the rest of package ipc, all of this crosses releases: the JSON of the three types, the
 // names of the [Files], the messages HandOver, HandedOver, Reload and Stop, the variables and
 // [TrialCommand]. Keys may be added. Any other change needs a new [Format], and every release must read all earlier ones.
-package handover
+package restart

@@ -1,11 +1,11 @@
-// Package standstill computes until when the addresses of a holder may answer, so that those of a
+// Package gatedeadline computes until when the addresses of a holder may answer, so that those of a
 // stalled process go silent before a successor takes over.
 //
 // A [Keeper] turns adverts and lease renewals into [Deadlines], which the gate in the kernel
 // enforces. Deadlines use the clock that keeps running while the machine is suspended.
 //
 // The package is pure. The vrrp process and the simulator both use it.
-package standstill
+package gatedeadline
 
 import (
 	"math"

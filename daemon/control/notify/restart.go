@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/keepmesh/keepmesh/daemon/handover"
+	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/daemon/script"
 )
 
@@ -48,26 +48,26 @@ func (n *Notifier) isStarting() bool {
 
 // releaser adds the lifelines of running scripts to the files of a handover.
 type releaser struct {
-	files  handover.Files
+	files  restart.Files
 	lastID int
 }
 
 // release returns nil for a script that is not running.
-func (r *releaser) release(process *script.Run, line, state string) *handover.Run {
+func (r *releaser) release(process *script.Run, line, state string) *restart.Run {
 	lifeline, running := process.Release()
 	if !running {
 		return nil
 	}
 	r.lastID++
-	for end, name := range handover.LifelineFiles(r.lastID) {
+	for end, name := range restart.LifelineFiles(r.lastID) {
 		r.files[name] = os.NewFile(uintptr(lifeline[end]), name)
 	}
-	return &handover.Run{ID: r.lastID, Line: line, State: state}
+	return &restart.Run{ID: r.lastID, Line: line, State: state}
 }
 
 // HandOver stops all notifications. It adds the open FIFOs and the running scripts to files, and
 // describes them in state. The successor repeats a notification whose script has not started.
-func (n *Notifier) HandOver(state *handover.Control, files handover.Files) (err error) {
+func (n *Notifier) HandOver(state *restart.Control, files restart.Files) (err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.closed = true
@@ -77,12 +77,12 @@ func (n *Notifier) HandOver(state *handover.Control, files handover.Files) (err 
 			continue
 		}
 		f.closed = true
-		err = errors.Join(err, files.Add(handover.FIFOFile(f.cfg.Path), f.file.fd))
+		err = errors.Join(err, files.Add(restart.FIFOFile(f.cfg.Path), f.file.fd))
 		if f.file.made {
 			state.OwnFIFOs = append(state.OwnFIFOs, f.cfg.Path)
 		}
 		if f.run != nil && hasStarted(f.run) {
-			saved.FIFOs = append(saved.FIFOs, handover.FIFO{Path: f.cfg.Path, Reader: scripts.release(f.run, f.cfg.Script.Line, "")})
+			saved.FIFOs = append(saved.FIFOs, restart.FIFO{Path: f.cfg.Path, Reader: scripts.release(f.run, f.cfg.Script.Line, "")})
 		}
 	}
 	for _, s := range n.sequences {
@@ -107,9 +107,9 @@ func hasStarted(r *script.Run) bool {
 	}
 }
 
-func (s *sequence) save(scripts *releaser) handover.Sequence {
-	saved := handover.Sequence{
-		Object: handover.Object(s.object), State: s.change.State, Priority: s.change.Priority, Written: s.written,
+func (s *sequence) save(scripts *releaser) restart.Sequence {
+	saved := restart.Sequence{
+		Object: restart.Object(s.object), State: s.change.State, Priority: s.change.Priority, Written: s.written,
 		Repeat: s.repeat || s.waiting != nil,
 	}
 	for _, r := range s.runs {
@@ -125,22 +125,22 @@ func (s *sequence) save(scripts *releaser) handover.Sequence {
 
 // inheritance is what the previous control process has left for the first Apply.
 type inheritance struct {
-	state *handover.Control
-	files handover.Files
+	state *restart.Control
+	files restart.Files
 }
 
 // Inherit makes the next Apply continue with the FIFOs and scripts of a predecessor. Apply takes
 // those of the files that it needs.
-func (n *Notifier) Inherit(state *handover.Control, files handover.Files) {
+func (n *Notifier) Inherit(state *restart.Control, files restart.Files) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.inherited = &inheritance{state, files}
 }
 
 // adopt continues a script, and returns nil if its lifeline was lost. The mutex is held.
-func (n *Notifier) adopt(r *handover.Run, done func(script.Result)) *script.Run {
+func (n *Notifier) adopt(r *restart.Run, done func(script.Result)) *script.Run {
 	var lifeline script.Lifeline
-	for end, name := range handover.LifelineFiles(r.ID) {
+	for end, name := range restart.LifelineFiles(r.ID) {
 		var found bool
 		if lifeline[end], found = n.inherited.files.Take(name); !found {
 			n.log.Warn("a script was terminated by the restart", "script", r.Line)
@@ -156,13 +156,13 @@ func (n *Notifier) inheritFIFO(f *fifo) bool {
 	if n.inherited == nil {
 		return false
 	}
-	fd, found := n.inherited.files.Take(handover.FIFOFile(f.cfg.Path))
+	fd, found := n.inherited.files.Take(restart.FIFOFile(f.cfg.Path))
 	if !found {
 		return false
 	}
 	state := n.inherited.state
 	f.file = &fifoFile{fd: fd, made: slices.Contains(state.OwnFIFOs, f.cfg.Path)}
-	at := slices.IndexFunc(state.Notifier.FIFOs, func(saved handover.FIFO) bool { return saved.Path == f.cfg.Path })
+	at := slices.IndexFunc(state.Notifier.FIFOs, func(saved restart.FIFO) bool { return saved.Path == f.cfg.Path })
 	if at < 0 {
 		n.startScript(f) // a predecessor of format 1 has terminated its reader
 	} else if reader := state.Notifier.FIFOs[at].Reader; reader != nil {
@@ -200,7 +200,7 @@ func (n *Notifier) inheritScripts() {
 // unknownState is the state of a sequence whose scripts have not been given any.
 const unknownState = ""
 
-func (n *Notifier) adoptNotifyScript(r *handover.Run, ended func(script.Result)) *script.Run {
+func (n *Notifier) adoptNotifyScript(r *restart.Run, ended func(script.Result)) *script.Run {
 	return n.track(r.Line, false, ended, func(done func(script.Result)) *script.Run { return n.adopt(r, done) })
 }
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
-	"github.com/keepmesh/keepmesh/daemon/handover"
+	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 )
 
@@ -20,14 +20,14 @@ import (
 // configuration.
 func (p *process) inherit(name string, file *os.File) {
 	if p.inherited.Files == nil {
-		p.inherited.Files = handover.Files{}
+		p.inherited.Files = restart.Files{}
 	}
 	p.inherited.Files[name] = file
-	if name != handover.StateFile {
+	if name != restart.StateFile {
 		return
 	}
 	if err := p.inherited.Files.State(&p.inherited.State); err != nil {
-		p.inherited.State = handover.Control{}
+		p.inherited.State = restart.Control{}
 		p.restartFailed("the results of the checks were lost: " + err.Error())
 	}
 }
@@ -63,7 +63,7 @@ func (p *process) handOver() error {
 		for range p.jobs { // the services may still be posting, but nothing must change any more
 		}
 	}()
-	left := &host.Bequest{Files: handover.Files{}}
+	left := &host.Bequest{Files: restart.Files{}}
 	var errs []error
 	for _, s := range slices.Backward(p.services) {
 		errs = append(errs, s.HandOver(left))
@@ -80,8 +80,8 @@ func (p *process) handOver() error {
 }
 
 // resolved returns what has been read from the host for the active configuration.
-func (p *process) resolved() handover.Resolved {
-	resolved := handover.Resolved{Facts: p.facts.Record(), Reload: len(p.restarting.reloads) > 0}
+func (p *process) resolved() restart.Resolved {
+	resolved := restart.Resolved{Facts: p.facts.Record(), Reload: len(p.restarting.reloads) > 0}
 	for s := range xslices.Refs(p.services) {
 		if s.Resolved != nil {
 			s.Resolved(&resolved)

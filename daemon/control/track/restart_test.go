@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/checks/probe"
-	"github.com/keepmesh/keepmesh/daemon/handover"
+	"github.com/keepmesh/keepmesh/daemon/restart"
 )
 
 // A successor keeps the schedule and the addresses of a check. The name would not resolve.
@@ -20,11 +20,11 @@ func TestAnInheritedCheckKeepsItsScheduleAndAddresses(t *testing.T) {
 	defer server.Close()
 	port := netip.MustParseAddrPort(server.Addr().String()).Port()
 	cfgs := []ScriptConfig{{ID: "script:web", Interval: time.Hour, URL: &probe.EndpointConfig{URL: fmt.Sprintf("tcp://a..invalid:%d", port)}}}
-	saved := handover.Script{ID: "script:web", Counter: 1, NextIn: time.Minute, Addresses: []netip.Addr{netip.MustParseAddr("127.0.0.1")}}
-	inherit := func(saved handover.Script) *Tracker {
+	saved := restart.Script{ID: "script:web", Counter: 1, NextIn: time.Minute, Addresses: []netip.Addr{netip.MustParseAddr("127.0.0.1")}}
+	inherit := func(saved restart.Script) *Tracker {
 		tracker := NewTracker(nil, nil, func(string, bool, string) {})
 		t.Cleanup(tracker.Close)
-		tracker.Inherit(cfgs, []handover.Script{saved})
+		tracker.Inherit(cfgs, []restart.Script{saved})
 		tracker.Apply(cfgs)
 		return tracker
 	}

@@ -3,18 +3,18 @@ package track
 import (
 	"time"
 
-	"github.com/keepmesh/keepmesh/daemon/handover"
+	"github.com/keepmesh/keepmesh/daemon/restart"
 )
 
 // Save returns the state of the scripts that have a result, for a successor.
-func (t *Tracker) Save() (saved []handover.Script) {
+func (t *Tracker) Save() (saved []restart.Script) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for id, s := range t.scripts {
 		if !s.machine.known {
 			continue
 		}
-		x := handover.Script{ID: id, Counter: s.machine.r, Result: s.last, Output: s.output, Since: s.since}
+		x := restart.Script{ID: id, Counter: s.machine.r, Result: s.last, Output: s.output, Since: s.since}
 		if s.run == nil && (s.url == nil || !s.url.running) {
 			x.NextIn = max(time.Until(s.due), 0)
 		}
@@ -28,10 +28,10 @@ func (t *Tracker) Save() (saved []handover.Script) {
 
 // Inherit continues the scripts of a predecessor with their states, counts and schedules. Call it
 // before the first Apply, with the same scripts.
-func (t *Tracker) Inherit(cfgs []ScriptConfig, saved []handover.Script) {
+func (t *Tracker) Inherit(cfgs []ScriptConfig, saved []restart.Script) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	byID := make(map[string]*handover.Script, len(saved))
+	byID := make(map[string]*restart.Script, len(saved))
 	for n := range saved {
 		byID[saved[n].ID] = &saved[n]
 	}
@@ -57,14 +57,14 @@ func (t *Tracker) Inherit(cfgs []ScriptConfig, saved []handover.Script) {
 }
 
 // Save returns the state of the processes that have been counted, for a successor.
-func (p *Processes) Save() (saved []handover.Process) {
+func (p *Processes) Save() (saved []restart.Process) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, proc := range p.sorted() {
 		if !proc.known {
 			continue
 		}
-		x := handover.Process{ID: proc.ID, Up: proc.up}
+		x := restart.Process{ID: proc.ID, Up: proc.up}
 		if proc.changing {
 			x.ChangeIn = max(time.Until(proc.due), time.Nanosecond)
 		}
@@ -74,7 +74,7 @@ func (p *Processes) Save() (saved []handover.Process) {
 }
 
 // Inherit makes the first Apply continue with the states and running delays of a predecessor.
-func (p *Processes) Inherit(saved []handover.Process) {
+func (p *Processes) Inherit(saved []restart.Process) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.inherited = saved
@@ -92,15 +92,15 @@ func (p *Processes) inheritLocked() {
 }
 
 // Save returns the values of the files, for a successor.
-func (f *Files) Save() (saved []handover.TrackedFile) {
+func (f *Files) Save() (saved []restart.TrackedFile) {
 	for _, s := range f.States() {
-		saved = append(saved, handover.TrackedFile{ID: s.ID, Value: s.Value, Cause: s.Cause})
+		saved = append(saved, restart.TrackedFile{ID: s.ID, Value: s.Value, Cause: s.Cause})
 	}
 	return saved
 }
 
 // Inherit makes the files of the first Apply keep a predecessor's values until they have been read.
-func (f *Files) Inherit(saved []handover.TrackedFile) {
+func (f *Files) Inherit(saved []restart.TrackedFile) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.inherited = saved

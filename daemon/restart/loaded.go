@@ -1,4 +1,4 @@
-package handover
+package restart
 
 import (
 	"unicode/utf8"
