@@ -11,6 +11,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/consensus"
+	"github.com/keepmesh/keepmesh/daemon/control/diagnose"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/control/syncgroups"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
@@ -29,10 +30,10 @@ func (p *process) relayRoutes(mux *http.ServeMux) {
 func (p *process) clusterStatus(ctx context.Context) status.Status {
 	began := time.Now()
 	in := p.collectStatus(ctx)
-	s := status.Assemble(in)
+	s := diagnose.Assemble(in)
 	isContested := slices.ContainsFunc(s.Instances, func(i status.Instance) bool { return i.Held == status.ByNobody || i.Held == status.ByTwo })
 	if isContested && changedWithin(append(in.Others, in.Self), time.Since(began)) {
-		return status.Assemble(p.collectStatus(ctx))
+		return diagnose.Assemble(p.collectStatus(ctx))
 	}
 	return s
 }
@@ -44,7 +45,7 @@ func changedWithin(reports []status.Node, d time.Duration) bool {
 	})
 }
 
-func (p *process) collectStatus(ctx context.Context) (in status.Input) {
+func (p *process) collectStatus(ctx context.Context) (in diagnose.Input) {
 	var all sync.WaitGroup
 	all.Go(func() { in.Self = p.nodeStatusWithin(ctx, slowReplyTimeout) })
 	for s := range xslices.Refs(p.services) {
@@ -89,7 +90,7 @@ func (p *process) collectStatus(ctx context.Context) (in status.Input) {
 
 // discountSilentVoters removes from the quorum the voters that are down or partitioned away, which
 // gossip takes longer to notice. A voter that is merely late still counts.
-func discountSilentVoters(in *status.Input, servers []consensus.Server) {
+func discountSilentVoters(in *diagnose.Input, servers []consensus.Server) {
 	for _, s := range servers {
 		silent := slices.ContainsFunc(in.Others, func(n status.Node) bool { return (!n.Live && !n.Late || n.Via != "") && n.UUID == host.PlainID(s.UUID) })
 		if s.Leader && silent {
@@ -114,7 +115,7 @@ func runningPush(store versions.Log) *status.Push {
 }
 
 // anyLeased reports whether any instance needs a lease, which also takes a majority.
-func anyLeased(in *status.Input) bool {
+func anyLeased(in *diagnose.Input) bool {
 	return slices.ContainsFunc(append(in.Others, in.Self), func(n status.Node) bool {
 		return slices.ContainsFunc(n.Instances, func(i ipc.InstanceStatus) bool { return i.Policy == config.PolicyQuorum })
 	})
@@ -146,7 +147,7 @@ func quorumOf(s *consensus.Status, leased bool) status.Quorum {
 
 // absentMembers returns the nodes that Raft knows and that have no report in in, sorted by name.
 // Gossip forgets a stopped node, but Raft keeps it until it is removed.
-func absentMembers(in *status.Input, servers []consensus.Server, state consensus.State) (out []status.Absent) {
+func absentMembers(in *diagnose.Input, servers []consensus.Server, state consensus.State) (out []diagnose.Absent) {
 	reports := append([]status.Node{in.Self}, in.Others...)
 	votes := map[string]bool{} // by name
 	add := func(uuid, name string, voter bool) {
@@ -162,7 +163,7 @@ func absentMembers(in *status.Input, servers []consensus.Server, state consensus
 		add(n.UUID, n.Name, false)
 	}
 	for _, name := range slices.Sorted(maps.Keys(votes)) {
-		out = append(out, status.Absent{Name: name, Voter: votes[name]})
+		out = append(out, diagnose.Absent{Name: name, Voter: votes[name]})
 	}
 	return out
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/consensus"
+	"github.com/keepmesh/keepmesh/daemon/control/diagnose"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 )
@@ -18,7 +19,7 @@ func TestQuorumCountsOnlyRespondingVoters(t *testing.T) {
 		{Have: true, Voters: 3, Alive: 2},
 		{Voters: 3, Alive: 1},
 	} {
-		in := status.Input{Quorum: status.Quorum{Have: true, Leader: "b", Voters: 3, Alive: 3, FailureTolerance: 1}}
+		in := diagnose.Input{Quorum: status.Quorum{Have: true, Leader: "b", Voters: 3, Alive: 3, FailureTolerance: 1}}
 		for n, uuid := range []string{"b", "c"} {
 			in.Others = append(in.Others, status.Node{UUID: uuid, Live: n >= dead})
 		}
@@ -32,7 +33,7 @@ func TestQuorumCountsOnlyRespondingVoters(t *testing.T) {
 func TestLeaseVotersCountOnlyWithLeasedInstances(t *testing.T) {
 	voting := consensus.Status{Quorum: true, Voters: 3, Alive: 3, Able: 3, Needed: 2}
 	for policy, want := range map[string]int{config.PolicyAvailability: 1, config.PolicyQuorum: 0} {
-		in := status.Input{Others: []status.Node{{Instances: []ipc.InstanceStatus{{Policy: policy}}}}}
+		in := diagnose.Input{Others: []status.Node{{Instances: []ipc.InstanceStatus{{Policy: policy}}}}}
 		if q := quorumOf(&voting, anyLeased(&in)); q.FailureTolerance != want {
 			t.Errorf("%s: failure tolerance is %d", policy, q.FailureTolerance)
 		}

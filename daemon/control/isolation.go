@@ -6,11 +6,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/control/diagnose"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/control/lanmon"
 	"github.com/keepmesh/keepmesh/daemon/events"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
-	"github.com/keepmesh/keepmesh/daemon/status"
 )
 
 // isolationService finds out whether this node has lost contact with its LAN, and adds events for
@@ -32,7 +32,7 @@ func (c *isolationService) service() host.Service {
 	return host.Service{Name: "isolation", HandOver: host.Rebuilt, Run: c.monitor.RunWithoutMesh, Tick: c.tick, Diagnose: c.diagnose}
 }
 
-func (c *isolationService) diagnose(ctx context.Context, in *status.Input) {
+func (c *isolationService) diagnose(ctx context.Context, in *diagnose.Input) {
 	if m := c.p.mesh(); in.Deserted() && (m == nil || !m.IsSoleSurvivor()) {
 		snap := c.p.snapshots.Latest()
 		in.Deaf = c.monitor.CutOffInterfaces(ctx, &snap)

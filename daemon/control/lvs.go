@@ -12,6 +12,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/control/balance"
+	"github.com/keepmesh/keepmesh/daemon/control/diagnose"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/control/notify"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
@@ -52,7 +53,7 @@ func (s *lvsService) service() host.Service {
 		StateChanged: host.OnTransition(s.transition), Snapshot: s.snapshot, FromVRRP: s.fromVRRP,
 		VRRPReady:   func(uint64, bool) { s.announceLocalFailures() },
 		MeshStarted: s.p.inMesh(s.shareChecksInMesh),
-		Collect:     func(ctx context.Context, in *status.Input) { in.VirtualServers = s.status(ctx).VirtualServers },
+		Collect:     func(ctx context.Context, in *diagnose.Input) { in.VirtualServers = s.status(ctx).VirtualServers },
 		Routes:      s.routes,
 	}
 }

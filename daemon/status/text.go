@@ -9,10 +9,26 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/vrrp/lease"
-
 	"github.com/keepmesh/keepmesh/vrrp/veto"
 )
+
+// String returns the text, followed by the suggested command if there is one.
+func (a *Alarm) String() string {
+	if a.Try == "" {
+		return a.Text
+	}
+	return a.Text + ".  Try: " + a.command()
+}
+
+// command returns the suggested command, with a shell comment that says where to run it.
+func (a *Alarm) command() string {
+	if a.TryOn == "" {
+		return a.Try
+	}
+	return a.Try + "   # on " + a.TryOn
+}
 
 const recent = 15 * time.Minute // how long a takeover is listed below the table
 
@@ -52,7 +68,7 @@ func (s *Status) Write(w io.Writer) {
 	for _, a := range s.foldedAlarms() {
 		text := a.Text
 		if !a.At.IsZero() {
-			text += " (" + strings.ReplaceAll(age(s.AsOf.Sub(a.At))+" ago", " ", noBreak) + ")"
+			text += " (" + strings.ReplaceAll(phrase.Age(s.AsOf.Sub(a.At))+" ago", " ", phrase.NoBreak) + ")"
 		}
 		section(w, alarmPrefix+text)
 		if a.Try != "" {
@@ -94,7 +110,7 @@ func (s *Status) foldedAlarms() (out []Alarm) {
 			f.about = append(f.about, a.Instance)
 		}
 		if f.more > 1 {
-			out[f.at] = Alarm{Text: fmt.Sprintf("%d more alarms of this kind, for %s", f.more, firstOf(f.about, maxFoldedNames))}
+			out[f.at] = Alarm{Text: fmt.Sprintf("%d more alarms of this kind, for %s", f.more, phrase.FirstOf(f.about, maxFoldedNames))}
 		}
 	}
 	return out
@@ -128,7 +144,7 @@ func (s *Status) writeTakeovers(w io.Writer) {
 	}
 	lines := make([]string, len(moves))
 	for n, m := range moves {
-		lines[n] = fmt.Sprintf("%s went to %s %s ago: %s", abridged(m.instances), m.owner, age(s.AsOf.Sub(m.at)), m.cause)
+		lines[n] = fmt.Sprintf("%s went to %s %s ago: %s", phrase.Abridged(m.instances), m.owner, phrase.Age(s.AsOf.Sub(m.at)), m.cause)
 	}
 	section(w, lines...)
 }
@@ -178,16 +194,16 @@ func (s *Status) writeLoadBalancing(w io.Writer) {
 	}
 	down, reals, alive := 0, 0, 0
 	for _, v := range s.VirtualServers {
-		down += bit(v.State != "up")
+		down += phrase.Bit(v.State != "up")
 		reals += len(v.RealServers)
 		for _, r := range v.RealServers {
-			alive += bit(r.Alive)
+			alive += phrase.Bit(r.Alive)
 		}
 	}
-	fmt.Fprintf(w, "\n%s on %s, %d down; %d of %s alive (keepmesh lvs)\n", plural(len(s.VirtualServers), "virtual server"), s.Node, down, alive, plural(reals, "real server"))
+	fmt.Fprintf(w, "\n%s on %s, %d down; %d of %s alive (keepmesh lvs)\n", phrase.Plural(len(s.VirtualServers), "virtual server"), s.Node, down, alive, phrase.Plural(reals, "real server"))
 	for _, v := range s.VirtualServers {
 		if v.State != "up" {
-			fmt.Fprintf(w, "  %s has been %s for %s\n", v.Name, v.State, age(s.AsOf.Sub(v.Since)))
+			fmt.Fprintf(w, "  %s has been %s for %s\n", v.Name, v.State, phrase.Age(s.AsOf.Sub(v.Since)))
 		}
 	}
 	if k := s.VirtualServers[0].Kernel; k != "ok" {
@@ -201,7 +217,7 @@ func (s *Status) headline() string {
 	}
 	alive := 0
 	for _, m := range s.Members {
-		alive += bit(m.Status == "alive")
+		alive += phrase.Bit(m.Status == "alive")
 	}
 	q := "no quorum"
 	switch {
@@ -231,7 +247,7 @@ func (i *Instance) row(s *Status) []string {
 	if len(i.VIPs) > 1 {
 		vip += fmt.Sprintf(" +%d", len(i.VIPs)-1)
 	}
-	since := either(i.OwnerSince.IsZero(), "-", age(s.AsOf.Sub(i.OwnerSince)))
+	since := phrase.Either(i.OwnerSince.IsZero(), "-", phrase.Age(s.AsOf.Sub(i.OwnerSince)))
 	return []string{vip, i.Name, i.holderCell(), i.Verified.cell(), since, i.backupsCell(s)}
 }
 
@@ -249,29 +265,6 @@ func (i *Instance) holderCell() string {
 	return "nobody"
 }
 
-// Places returns all nodes that have the instance, including the queried node, in the order of
-// succession.
-func (i *Instance) Places(s *Status) []Peer {
-	out := slices.Clone(i.Peers)
-	if i.State == "" {
-		return out
-	}
-	own := Peer{
-		Node: s.Node, State: i.State, Priority: i.Priority, EffectivePriority: i.EffectivePriority, Reason: i.Reason,
-		Verdict: i.Fencing.Verdict, Terms: i.Terms, DownMS: i.DownMS, Patience: i.Patience, AsOf: s.AsOf, Live: true, NoLease: i.NoLease, Unfit: i.Unfit, Lacks: i.Lacks,
-	}
-	at := i.Place - 1
-	if at < 0 { // earlier releases do not report it
-		at = slices.IndexFunc(out, func(p Peer) bool { // ties cannot be resolved here
-			return cmp.Or(ranks[i.RouterState()]-ranks[p.RouterState()], p.EffectivePriority-i.EffectivePriority) < 0
-		})
-	}
-	if at < 0 || at > len(out) {
-		at = len(out)
-	}
-	return slices.Insert(out, at, own)
-}
-
 // backupsCell lists the nodes that do not hold, in the order of succession, and the holder's lease.
 func (i *Instance) backupsCell(s *Status) string {
 	var parts []string
@@ -284,7 +277,7 @@ func (i *Instance) backupsCell(s *Status) string {
 		case p.IsUnknown() && p.Late:
 			parts = append(parts, p.Node+" (late)")
 		case p.IsUnknown():
-			parts = append(parts, p.Node+" (unknown for "+age(s.AsOf.Sub(p.AsOf))+")")
+			parts = append(parts, p.Node+" (unknown for "+phrase.Age(s.AsOf.Sub(p.AsOf))+")")
 		case p.IsBackup() && p.Unfit != "":
 			parts = append(parts, p.Node+" (unfit)")
 		default:
@@ -293,7 +286,7 @@ func (i *Instance) backupsCell(s *Status) string {
 	}
 	for n := range parts {
 		if len(parts[n]) < width/2 {
-			parts[n] = strings.ReplaceAll(parts[n], " ", noBreak)
+			parts[n] = strings.ReplaceAll(parts[n], " ", phrase.NoBreak)
 		}
 	}
 	text := strings.Join(parts, ", ")
@@ -339,4 +332,47 @@ func (p *Peer) backupText() string {
 		return fmt.Sprintf("%s (%d)", p.Node, p.EffectivePriority)
 	}
 	return fmt.Sprintf("%s (%d: %s)", p.Node, p.EffectivePriority, strings.Join(notes, ", "))
+}
+
+// writeGroups prints the shared sync groups and the nodes that differ.
+func (s *Status) writeGroups(w io.Writer) {
+	var lines []string
+	for _, g := range s.Groups {
+		if len(g.Instances) == 0 || s.summarisesGroup(&g) {
+			continue
+		}
+		lines = append(lines, fmt.Sprintf("Sync group %s (%s) is held by %s and fully configured on %s",
+			g.Name, strings.Join(g.Instances, ", "), cmp.Or(g.Holder, "no single node"), strings.Join(g.Nodes, ", ")))
+		for _, d := range g.Differs {
+			lines = append(lines, alarmPrefix+d.Node+" "+d.What)
+		}
+	}
+	section(w, lines...)
+}
+
+// String returns a line such as "lb2 has been in maintenance for 12 min, for 48 min more: new
+// kernel".
+func (m *Maintenance) String() string { return m.text(time.Now()) }
+
+func (m *Maintenance) text(now time.Time) string {
+	text := m.Node + " has been in maintenance for " + phrase.Age(now.Sub(m.Since))
+	if m.Until.IsZero() {
+		text += ", with no time limit"
+	} else {
+		text += ", for " + phrase.Age(m.Until.Sub(now)) + " more"
+	}
+	if m.Reason != "" {
+		text += ": " + m.Reason
+	}
+	return text
+}
+
+// writeProbePorts prints on which nodes each probe_listen port is open.
+func (s *Status) writeProbePorts(w io.Writer) {
+	var lines []string
+	for _, p := range s.Probes {
+		where := phrase.Either(len(p.Open) == 0, "closed on all nodes, so the load balancer sends clients to none of them", "open on "+strings.Join(p.Open, " and "))
+		lines = append(lines, "probe_listen "+p.Listen+" is "+where)
+	}
+	section(w, lines...)
 }

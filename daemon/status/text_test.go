@@ -7,6 +7,28 @@ import (
 	"time"
 )
 
+var now = time.Date(2026, 1, 2, 15, 0, 0, 0, time.UTC)
+
+// One cause may affect every instance on every node. It is printed at most three times.
+func TestAlarmsThatAreAlikeAreFolded(t *testing.T) {
+	s := Status{Alarms: []Alarm{{Kind: OfNode, Severity: Warning, Text: "lb9 is unreachable"}}}
+	for _, name := range []string{"VI_1", "VI_2", "VI_3", "VI_4", "VI_5", "VI_5"} {
+		s.Alarms = append(s.Alarms, Alarm{Kind: OfVerdict, Severity: Warning, Instance: name, Text: name + " is vetoed"})
+	}
+	for n, want := range map[int]string{
+		5: "lb9 is unreachable|VI_1 is vetoed|VI_2 is vetoed|VI_3 is vetoed|VI_4 is vetoed",
+		7: "lb9 is unreachable|VI_1 is vetoed|VI_2 is vetoed|VI_3 is vetoed|3 more alarms of this kind, for VI_4, VI_5",
+	} {
+		var got []string
+		for _, a := range (&Status{Alarms: s.Alarms[:n]}).foldedAlarms() {
+			got = append(got, a.Text)
+		}
+		if text := strings.Join(got, "|"); text != want {
+			t.Errorf("%d alarms:\n%s\nwant\n%s", n, text, want)
+		}
+	}
+}
+
 func TestInstancesThatMovedTogetherShareALine(t *testing.T) {
 	s := Status{AsOf: now, Groups: []Group{{Name: "G"}}}
 	for n := range 100 {

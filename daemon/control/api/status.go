@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/client"
+	"github.com/keepmesh/keepmesh/daemon/control/diagnose"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
-	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/mesh/link"
 )
@@ -98,5 +98,5 @@ func (s *Server) serveHolders(w http.ResponseWriter, r *http.Request) {
 			incomplete = append(incomplete, node)
 		}
 	}))
-	host.Reply(w, status.Courses(&now, from, past, incomplete))
+	host.Reply(w, diagnose.Courses(&now, from, past, incomplete))
 }

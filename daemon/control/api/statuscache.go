@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/control/diagnose"
 	"github.com/keepmesh/keepmesh/daemon/status"
 )
 
@@ -14,7 +15,7 @@ import (
 type cachedStatus struct {
 	at     time.Time     // when the collection ended
 	took   time.Duration // how long it took
-	input  status.Input
+	input  diagnose.Input
 	status status.Status
 	etag   string
 	json   func() ([]byte, error) // encodes status once
@@ -23,14 +24,14 @@ type cachedStatus struct {
 // StatusCache shares one collection of the cluster's status between network clients, because each
 // collection queries every member. It is safe for concurrent use.
 type StatusCache struct {
-	collect func(context.Context) status.Input
+	collect func(context.Context) diagnose.Input
 
 	mu   sync.Mutex
 	last *cachedStatus
 }
 
 // NewStatusCache returns a cache that calls collect to query the members.
-func NewStatusCache(collect func(context.Context) status.Input) *StatusCache {
+func NewStatusCache(collect func(context.Context) diagnose.Input) *StatusCache {
 	return &StatusCache{collect: collect}
 }
 
@@ -53,7 +54,7 @@ func (c *StatusCache) get(maxAge, costFactor time.Duration) *cachedStatus {
 		ctx, cancel := context.WithTimeout(context.Background(), collectTimeout)
 		defer cancel()
 		x := &cachedStatus{input: c.collect(ctx)}
-		x.status = status.Assemble(x.input)
+		x.status = diagnose.Assemble(x.input)
 		x.at, x.took = time.Now(), time.Since(began)
 		x.etag = stateTag(&x.status)
 		x.json = sync.OnceValues(func() ([]byte, error) { return json.Marshal(&x.status) })
@@ -73,7 +74,7 @@ func (x *cachedStatus) summaryFor(uuid string) status.Status {
 		in.Others = slices.Clone(in.Others)
 		in.Self, in.Others[at], in.Deaf = in.Others[at], in.Self, nil
 	}
-	now := status.Assemble(in)
+	now := diagnose.Assemble(in)
 	for n := range now.Instances {
 		now.Instances[n].Peers = nil // large, and not needed for metrics
 	}

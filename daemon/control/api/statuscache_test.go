@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/control/diagnose"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 )
@@ -25,17 +26,17 @@ func TestSummaryForAnotherNode(t *testing.T) {
 	room := append(make([]string, 0, 4), "10.0.0.100/24")
 	a.Instances[0].VIPs, c.Instances[0].VIPs = room, []string{"10.0.0.100/24", "10.0.0.101/24"}
 	members := []status.Member{{Name: "a", Status: "alive"}, {Name: "d", Status: "alive"}}
-	in := status.Input{Self: a, Others: []status.Node{b, c, {Name: "d"}}, Members: members, Now: now}
-	if got := status.Assemble(in); got.Members[1].Status != "suspect" || len(got.Instances[0].OtherVIPs) != 1 {
+	in := diagnose.Input{Self: a, Others: []status.Node{b, c, {Name: "d"}}, Members: members, Now: now}
+	if got := diagnose.Assemble(in); got.Members[1].Status != "suspect" || len(got.Instances[0].OtherVIPs) != 1 {
 		t.Errorf("%+v", got)
 	}
 	if members[1].Status != "alive" || room[:2][1] != "" {
 		t.Errorf("Assemble modified its shared input: %+v, %q", members, room[:2])
 	}
 	a, c = node("a", "MASTER"), node("c", "BACKUP")
-	x := &cachedStatus{input: status.Input{Self: a, Others: []status.Node{b, c}, Deaf: []string{"eth0"}, Now: now}}
+	x := &cachedStatus{input: diagnose.Input{Self: a, Others: []status.Node{b, c}, Deaf: []string{"eth0"}, Now: now}}
 	got := x.summaryFor("b")
-	want := status.Assemble(status.Input{Self: b, Others: []status.Node{a, c}, Now: now})
+	want := diagnose.Assemble(diagnose.Input{Self: b, Others: []status.Node{a, c}, Now: now})
 	if !slices.Equal(got.Alarms, want.Alarms) || len(got.Alarms) < 5 {
 		t.Errorf("alarms:\n%v\nwant\n%v", got.Alarms, want.Alarms)
 	}

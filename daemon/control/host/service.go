@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"os"
 
+	"github.com/keepmesh/keepmesh/daemon/control/diagnose"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/daemon/status"
@@ -86,8 +87,8 @@ type Service struct {
 	// nodes are queried, concurrently with the other services, and Diagnose when all is collected. Any
 	// goroutine may call them.
 	Report   func(*status.Node)
-	Collect  func(context.Context, *status.Input)
-	Diagnose func(context.Context, *status.Input)
+	Collect  func(context.Context, *diagnose.Input)
+	Diagnose func(context.Context, *diagnose.Input)
 
 	// The routes of the service, by who may use them.
 	Routes     func(*http.ServeMux) // operators

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/control/diagnose"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 )
@@ -62,7 +63,7 @@ func scraped(t *testing.T, fault func(nodes []status.Node, in []Input)) map[stri
 		}
 		others := slices.Concat(nodes[:n:n], nodes[n+1:])
 		in[n].Node = nodes[n]
-		in[n].Cluster = status.Assemble(status.Input{Self: nodes[n], Others: others, Members: in[n].Members, Quorum: *in[n].Quorum, Now: now})
+		in[n].Cluster = diagnose.Assemble(diagnose.Input{Self: nodes[n], Others: others, Members: in[n].Members, Quorum: *in[n].Quorum, Now: now})
 		for line := range strings.Lines(text(t, &in[n])) {
 			if strings.HasPrefix(line, "#") {
 				continue

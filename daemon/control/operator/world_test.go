@@ -20,6 +20,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/clock"
+	"github.com/keepmesh/keepmesh/daemon/control/diagnose"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/control/lan"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
@@ -361,7 +362,7 @@ func (n *node) report() status.Node {
 
 // Status implements host.Host.
 func (n *node) Status(context.Context) status.Status {
-	in := status.Input{Now: n.w.clock().Wall}
+	in := diagnose.Input{Now: n.w.clock().Wall}
 	for _, x := range n.w.nodes {
 		m := status.Member{Name: x.name, UUID: x.name, Status: "alive"}
 		r := status.Node{Name: x.name, UUID: x.name}
@@ -379,7 +380,7 @@ func (n *node) Status(context.Context) status.Status {
 			in.Others = append(in.Others, r)
 		}
 	}
-	return status.Assemble(in)
+	return diagnose.Assemble(in)
 }
 
 // Members implements host.Host.

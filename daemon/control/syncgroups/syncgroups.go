@@ -11,6 +11,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/control/diagnose"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
@@ -19,7 +20,7 @@ import (
 	"github.com/keepmesh/keepmesh/mesh"
 )
 
-// storeKey has the groups as a JSON list of status.SharedGroup.
+// storeKey has the groups as a JSON list of diagnose.SharedGroup.
 const storeKey = "config/groups"
 
 // Host is the part of host.Host that the package uses.
@@ -28,7 +29,7 @@ type Host interface {
 }
 
 // Read returns the shared groups, or nil if there are none or the node has no mesh.
-func Read(h Host, log *slog.Logger) (groups []status.SharedGroup) {
+func Read(h Host, log *slog.Logger) (groups []diagnose.SharedGroup) {
 	store, err := h.Store()
 	if err != nil {
 		return nil
@@ -45,8 +46,8 @@ func Read(h Host, log *slog.Logger) (groups []status.SharedGroup) {
 
 // Overrides returns the priority overrides for the instances of the groups that this node has only
 // part of. members are the other live nodes.
-func Overrides(self *status.Node, groups []status.SharedGroup, members []mesh.Node) host.OverrideFunc {
-	reasons := status.Yields(self, groups, xslices.Map(members, func(n mesh.Node) string { return n.Name }))
+func Overrides(self *status.Node, groups []diagnose.SharedGroup, members []mesh.Node) host.OverrideFunc {
+	reasons := diagnose.Yields(self, groups, xslices.Map(members, func(n mesh.Node) string { return n.Name }))
 	return func(i *ipc.InstanceStatus) host.Override {
 		if reason, ok := reasons[i.Name]; ok {
 			return host.Leave(i, reason)
@@ -116,7 +117,7 @@ func (p *Publisher) fingerprint(version uint64) uint64 {
 func (p *Publisher) publish(ctx context.Context, store host.Store, version uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, host.StoreTimeout)
 	defer cancel()
-	text, err := json.Marshal(status.ShareGroups(p.Reports(ctx), version))
+	text, err := json.Marshal(diagnose.ShareGroups(p.Reports(ctx), version))
 	if err != nil {
 		return err
 	}

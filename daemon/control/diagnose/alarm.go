@@ -1,0 +1,209 @@
+package diagnose
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/reasoncode"
+)
+
+// alarmList collects the alarms of one Assemble.
+type alarmList []status.Alarm
+
+func (c *alarmList) add(kind string, severity status.Severity, instance, format string, args ...any) {
+	*c = append(*c, status.Alarm{Kind: kind, Severity: severity, Instance: instance, Try: status.Try(kind, "INSTANCE", instance), Text: fmt.Sprintf(format, args...)})
+}
+
+// daemonDown adds an alarm about the daemon of a node, whose service is to be inspected there.
+func (c *alarmList) daemonDown(severity status.Severity, node, format string, args ...any) {
+	c.add(status.OfDaemon, severity, "", format, args...)
+	c.runOn(node)
+}
+
+// runOn names the node on which to run the command of the last alarm.
+func (c *alarmList) runOn(node string) { (*c)[len(*c)-1].TryOn = node }
+
+func alarms(s *status.Status, in *Input, routers []*router) []status.Alarm {
+	out := alarmList{}
+	for n := range s.Instances {
+		out.instance(s, &s.Instances[n], in, routers[n])
+		out.vridConflict(in, routers[n])
+		out.translatedAdverts(routers[n])
+	}
+	out.push(s.Push, in.Now)
+	if s.Push == nil {
+		out.differences(in, routers)
+	}
+	if len(s.Refused) > 0 && in.Now.Sub(s.RefusedAt) < transient {
+		out.add(status.OfRefusal, status.Warning, "", "%s dropped %s", s.Node, rejections(s.Refused, "packet"))
+	}
+	out.duplicateMACs(in.nodesByMAC)
+	out.nodes(in, routers)
+	out.partlyReachable(in, routers)
+	out.quorum(in, routers, s.Node)
+	out.blockedFailovers(s, routers)
+	slices.SortStableFunc(out, func(a, b status.Alarm) int { return b.Severity.Code() - a.Severity.Code() })
+	return out
+}
+
+func (c *alarmList) instance(s *status.Status, i *status.Instance, in *Input, r *router) {
+	severity := phrase.Either(r.lasts < r.gracePeriod(), status.Warning, status.Critical) // a failover may be in progress
+	switch i.Held {
+	case status.ByTwo:
+		c.multipleHolders(severity, i, r, in)
+	case status.ByNobody:
+		reason := ""
+		if at := slices.IndexFunc(r.views, func(v *view) bool { return v.inst.Shut }); at >= 0 {
+			reason = ". The kernel keeps it silent on " + r.views[at].node.Name + " after a stall, until that node has checked for another holder"
+		}
+		if policy := r.needsMajority(in); policy != "" && reason == "" {
+			reason = ". " + policy
+		}
+		c.add(status.OfHolder, severity, i.Name, "nobody holds %s%s%s", i.Name, vipText(i), reason)
+	case status.ByUnknown:
+		reason := r.possibleHolders()
+		if r.isLeased() && in.majorityStaysLost() {
+			reason = in.holderBeyondReach()
+		}
+		if policy := r.needsMajority(in); policy != "" {
+			reason += ". " + policy
+		}
+		if i.IsFault() {
+			reason += ". " + s.Node + " itself is in FAULT (" + i.Reason + ")"
+		}
+		c.add(status.OfHolder, severity, i.Name, "%s%s: holder unknown. %s", i.Name, vipText(i), reason)
+	}
+	if i.Doubt != "" {
+		c.add(status.OfHolder, status.Warning, i.Name, "%s%s: holder uncertain. %s", i.Name, vipText(i), i.Doubt)
+	}
+	for n := range i.Strangers {
+		x := &i.Strangers[n]
+		namedByConflictAlarm := r.foreignCoHolder != "" && x.Node == "" && !x.Twice
+		if !namedByConflictAlarm {
+			c.duplicateIP(i, x, r, in.Now)
+		}
+	}
+	if s.Maintained(i.Owner) != nil && in.Now.Sub(i.OwnerSince) > transient {
+		c.add(status.OfMaintenance, status.Warning, i.Name, "%s is in maintenance but still holds %s, because no other node can take over", i.Owner, i.Name)
+	}
+	c.arrival(i, r)
+	for _, v := range r.views { // the holder cannot see these problems itself
+		if text := r.rejectionText(v, in.Now); text != "" {
+			c.add(status.OfRefusal, status.Warning, i.Name, "%s", text)
+		} else if text := r.verdict(v.inst); v.node.Live && text != "" && (i.Held != status.ByOne || !v.inst.IsFault()) {
+			lost := verdictCodeOf(v.inst) == reasoncode.VerdictLANSilent && r.authMismatch(v.inst) == nil
+			c.add(phrase.Either(lost, status.OfVerdict, status.OfWaiting), status.Warning, i.Name, "%s", phrase.VerdictAlarmText(i.Name, v.node.Name, text))
+		}
+	}
+	if i.Held == status.ByOne {
+		c.faults(s, i, r)
+	}
+	c.checks(s, i, in, r)
+}
+
+// arrival adds an alarm if traffic does not reach the holder of an instance.
+func (c *alarmList) arrival(i *status.Instance, r *router) {
+	if v := i.Verified; v != nil && v.Doubt != "" && i.Cloud != nil {
+		c.add(status.OfArrival, status.Warning, i.Name, "%s is held by %s, but %s. Clients cannot reach it", i.Name, i.Owner, v.Doubt)
+	} else if v != nil && v.Doubt != "" {
+		c.add(status.OfArrival, phrase.Either(r.probesFail, status.Critical, status.Warning), i.Name, "%s is held by %s, but %s. Check the firewall of %[2]s and the switches between the nodes, and look for a duplicate IP", i.Name, i.Owner, v.Doubt)
+	}
+}
+
+// possibleHolders names the unreachable nodes that may hold a router without a known holder.
+func (r *router) possibleHolders() string {
+	var last, all []string
+	for _, v := range r.views {
+		if v.current() {
+			continue
+		}
+		all = append(all, v.node.Name)
+		if v.inst.IsMaster() {
+			last = append(last, v.node.Name)
+		}
+	}
+	switch {
+	case len(last) > 0:
+		return phrase.Listed(last) + " may still hold it but " + phrase.Either(len(last) == 1, "is", "are") + " unreachable"
+	case len(all) > 0:
+		return phrase.Listed(all) + " may hold it but " + phrase.Either(len(all) == 1, "is", "are") + " unreachable"
+	}
+	return "Another router may hold it"
+}
+
+func vipText(i *status.Instance) string {
+	if len(i.VIPs) == 0 {
+		return ""
+	}
+	return " (" + phrase.BareAddress(i.VIPs[0]) + ")"
+}
+
+// nodes raises alarms for unreachable nodes, and adds the alarms that the nodes raise themselves.
+func (c *alarmList) nodes(in *Input, routers []*router) {
+	silent := 0
+	for _, x := range in.Others {
+		if !x.Live {
+			silent += phrase.Bit(!x.Late)
+			c.unreachable(in, &x, routers)
+		} else if x.VRRPSilent && !vrrpRepliedRecently(&x) {
+			c.daemonDown(status.Warning, x.Name, "The vrrp process on %s is not responding, so it is unknown which addresses it holds", x.Name)
+		}
+	}
+	allSilent := silent > 0 && silent == len(in.Others) && in.Deserted()
+	holdsAny := slices.ContainsFunc(in.Self.Instances, func(i ipc.InstanceStatus) bool { return i.IsMaster() })
+	if allSilent && holdsAny && len(in.Deaf) == 0 { // with a silent LAN too, Instance.Doubt says it
+		c.add(status.OfNode, status.Warning, "", "%s cannot reach any other node. If it is cut off, another node also holds its addresses", in.Self.Name)
+	}
+	if in.Self.VRRPSilent && !vrrpRepliedRecently(&in.Self) {
+		c.daemonDown(status.Warning, in.Self.Name, "The vrrp process on %s is not responding; showing its report from %s ago", in.Self.Name, phrase.Age(in.Now.Sub(in.Self.AsOf)))
+	}
+	if in.Self.WireError != "" {
+		c.add(status.OfPort, status.Warning, "", "The peer link of %s is down: %s", in.Self.Name, in.Self.WireError)
+	}
+	c.reported(in)
+}
+
+// reported adds the alarms that the nodes raise themselves, merging identical texts.
+func (c *alarmList) reported(in *Input) {
+	var out alarmList
+	type key struct{ text, try string }
+	from := map[key][]string{}
+	for _, x := range append([]status.Node{in.Self}, in.Others...) {
+		if !x.Live {
+			continue
+		}
+		for _, a := range x.Alarms {
+			a.Node = x.Name
+			a.At = localTime(&x, a.At, in.Now)
+			if a.Try == releaseHere {
+				a.Try = status.Try(status.AboutDetached, "NODE", x.Name)
+			}
+			k := key{a.Text, a.Try}
+			if from[k] == nil {
+				out = append(out, a)
+			}
+			from[k] = append(from[k], x.Name)
+		}
+	}
+	for _, a := range out {
+		who := phrase.Listed(from[key{a.Text, a.Try}])
+		if a.Try != "" && slices.Contains(localKinds, a.Kind) {
+			a.TryOn = who
+		}
+		// Name the nodes, unless that would repeat the subject of the sentence.
+		if !strings.HasPrefix(a.Text, who+" ") {
+			a.Text = who + ": " + a.Text
+		}
+		*c = append(*c, a)
+	}
+}
+
+// transient is the age below which an observation counts as current, and up to which a passing
+// condition is tolerated. For example, some packets are rejected at every startup, before the nodes
+// know each other; they cause a warning only for this long.
+const transient = 10 * time.Second

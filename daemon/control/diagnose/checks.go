@@ -1,0 +1,163 @@
+package diagnose
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/phrase"
+)
+
+// checks raises the alarms for the scripts and processes that an instance tracks.
+func (c *alarmList) checks(s *status.Status, i *status.Instance, in *Input, r *router) {
+	for _, tracker := range r.trackers() {
+		if r.primaryOnly(tracker) && !c.onePrimary(i, r, tracker) {
+			continue
+		}
+		for _, v := range r.views {
+			if v.current() && v.term(tracker).State == "down" && !r.reversed(v, tracker) {
+				c.failedCheck(s, i, in, r, v, tracker)
+			}
+		}
+	}
+}
+
+// failedCheck raises the alarm for a check that fails on one node.
+func (c *alarmList) failedCheck(s *status.Status, i *status.Instance, in *Input, r *router, v *view, tracker string) {
+	name, detail := checkName(tracker), v.failure(tracker)
+	if !v.holds() {
+		hasFaultAlarm := i.Held == status.ByOne && v.inst.IsFault()
+		if !hasFaultAlarm && !r.primaryOnly(tracker) {
+			c.add(status.OfCheck, status.Warning, i.Name, "%s: check %s fails on %s%s", i.Name, name, v.node.Name, detail)
+		}
+		return
+	}
+	var healthy []string
+	for _, x := range r.views {
+		couldHold := x.current() && x.inst.IsBackup() && s.Maintained(x.node.Name) == nil && in.withoutLease(x) == ""
+		if couldHold && x.term(tracker).State == "up" {
+			healthy = append(healthy, x.node.Name)
+		}
+	}
+	if len(healthy) == 0 {
+		c.add(status.OfCheck, status.Warning, i.Name, "%s: check %s fails on the holder %s%s, and no healthy node can take over", i.Name, name, v.node.Name, detail)
+		return
+	}
+	c.add(status.OfCheck, status.Critical, i.Name, "%s: check %s fails on the holder %s%s, but not on %s. A check without a weight makes the holder give the address up",
+		i.Name, name, v.node.Name, detail, phrase.Listed(healthy))
+}
+
+// onePrimary reports whether a primary_only check passes on exactly one node, and raises an alarm
+// if it passes on several or none. That is only a warning for as long as a switchover may take.
+func (c *alarmList) onePrimary(i *status.Instance, r *router, tracker string) bool {
+	var passing, failing, unknown []string
+	settled := true
+	for _, v := range r.views {
+		check := v.inst.Check(tracker)
+		switch state := v.term(tracker).State; {
+		case !v.current() || state == "unknown":
+			unknown = append(unknown, v.node.Name)
+			continue
+		case state == "down":
+			failing = append(failing, v.node.Name+v.failure(tracker))
+		case check != nil:
+			passing = append(passing, v.node.Name)
+		}
+		settled = settled && (check == nil || time.Duration(check.AgeMS)*time.Millisecond >= r.gracePeriod())
+	}
+	name, severity := checkName(tracker), phrase.Either(settled, status.Critical, status.Warning)
+	switch {
+	case len(passing) > 1:
+		c.add(status.OfCheck, severity, i.Name, "%s: check %s is primary_only but passes on %s. Demote all but one", i.Name, name, phrase.Listed(passing))
+	case len(passing) == 1 || len(failing) == 0:
+	case len(unknown) > 0:
+		c.add(status.OfCheck, status.Warning, i.Name, "%s: no primary is known. Check %s fails on %s, and has no result from %s", i.Name, name, phrase.Listed(failing), phrase.Listed(unknown))
+	default:
+		c.add(status.OfCheck, severity, i.Name, "%s: no node is the primary. Check %s fails on %s", i.Name, name, phrase.Listed(failing))
+	}
+	return len(passing) == 1
+}
+
+// faults warns of each node that is in FAULT, unless only primary_only checks keep it there.
+func (c *alarmList) faults(s *status.Status, i *status.Instance, r *router) {
+	for _, p := range append([]status.Peer{{Node: s.Node, State: i.State, Reason: i.Reason}}, i.Peers...) {
+		if !p.IsFault() {
+			continue
+		}
+		v := r.views[slices.IndexFunc(r.views, func(v *view) bool { return v.node.Name == p.Node })]
+		causes := v.inst.FaultChecks(v.node.Instances, v.node.Groups)
+		if len(causes) > 0 && !slices.ContainsFunc(causes, func(x ipc.Check) bool { return !x.PrimaryOnly }) {
+			continue
+		}
+		output := ""
+		for _, x := range v.inst.Checks {
+			if x.Output != "" && !x.Reverse && !x.PrimaryOnly {
+				output += "; " + checkName(x.Tracker) + ` printed "` + x.Output + `"`
+			}
+		}
+		c.add(status.OfFault, status.Warning, i.Name, "%s on %s is in FAULT: %s%s", i.Name, p.Node, p.Reason, output)
+	}
+}
+
+// trackers returns the IDs of the scripts and processes that any node tracks for the router.
+// Earlier releases report terms but no checks.
+func (r *router) trackers() []string {
+	var ids []string
+	for _, v := range r.views {
+		for _, x := range v.inst.Checks {
+			ids = append(ids, x.Tracker)
+		}
+		for _, t := range v.inst.Terms {
+			if kind, _, _ := strings.Cut(t.Tracker, ":"); kind == "script" || kind == "process" {
+				ids = append(ids, t.Tracker)
+			}
+		}
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
+func (r *router) anyCheck(tracker string, is func(*ipc.Check) bool) bool {
+	return slices.ContainsFunc(r.views, func(v *view) bool {
+		check := v.inst.Check(tracker)
+		return check != nil && is(check)
+	})
+}
+
+func (r *router) primaryOnly(tracker string) bool {
+	return r.anyCheck(tracker, func(x *ipc.Check) bool { return x.PrimaryOnly })
+}
+
+// reversed reports whether a node wants the check to fail. A node of an earlier release does not
+// say so, and is assumed to be configured like the others.
+func (r *router) reversed(v *view, tracker string) bool {
+	if check := v.inst.Check(tracker); check != nil {
+		return check.Reverse
+	}
+	return r.anyCheck(tracker, func(x *ipc.Check) bool { return x.Reverse })
+}
+
+// term returns the node's term for a tracker. Nodes omit those that pass and have no effect.
+func (v *view) term(tracker string) ipc.Term {
+	if at := slices.IndexFunc(v.inst.Terms, func(t ipc.Term) bool { return t.Tracker == tracker }); at >= 0 {
+		return v.inst.Terms[at]
+	}
+	return ipc.Term{Tracker: tracker, State: "up"}
+}
+
+// failure describes how a check fails, as in ` (exit 7, 2 of 2; "connection refused")`.
+func (v *view) failure(tracker string) string {
+	text := v.term(tracker).Cause
+	if check := v.inst.Check(tracker); check != nil && check.Output != "" {
+		text += `; "` + check.Output + `"`
+	}
+	return phrase.Either(text == "", "", " ("+text+")")
+}
+
+// checkName is the name in a tracker ID such as "script:chk".
+func checkName(tracker string) string {
+	_, name, _ := strings.Cut(tracker, ":")
+	return name
+}

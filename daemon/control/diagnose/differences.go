@@ -1,0 +1,163 @@
+package diagnose
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/phrase"
+)
+
+// differences warns of settings that differ between nodes. Otherwise they go unnoticed until the
+// next failover.
+func (c *alarmList) differences(in *Input, routers []*router) {
+	for _, r := range routers {
+		var known []*view
+		for _, v := range r.views {
+			if v.node.Live && v.inst.State != "" {
+				known = append(known, v)
+			}
+		}
+		if len(known) == 0 {
+			continue
+		}
+		c.unreplicated(in, r, known)
+		c.differingAddresses(r, known)
+		c.differingSettings(known)
+	}
+	c.differingVRIDs(in)
+	c.orphanedIDLines(in)
+}
+
+// orphanedIDLines warns if a node has no @id lines while some exist for a non-member, such as the
+// node that it replaced.
+func (c *alarmList) orphanedIDLines(in *Input) {
+	for _, n := range append([]status.Node{in.Self}, in.Others...) {
+		gone := slices.DeleteFunc(slices.Clone(n.Config.ForOthers), func(id string) bool {
+			return slices.ContainsFunc(in.Members, func(m status.Member) bool { return m.Name == id || config.IsShort(id, m.Name) })
+		})
+		if n.Live && len(in.Members) > 0 && len(gone) > 0 && len(n.Instances) > 0 {
+			c.add(status.OfDifference, status.Advice, "", "The configuration has lines for @%s, which is not a member, and none for %s. Add them with `keepmesh config edit`", strings.Join(gone, " and @"), n.Name)
+		}
+	}
+}
+
+func (c *alarmList) unreplicated(in *Input, r *router, known []*view) {
+	if len(r.views) > 1 || r.foreign != "" || len(known[0].inst.Heard) > 0 {
+		return
+	}
+	others := 0
+	for _, m := range in.Members {
+		others += phrase.Bit(m.Role != "witness" && m.Status == "alive" && m.Name != known[0].node.Name)
+	}
+	silent := slices.ContainsFunc(in.Others, func(n status.Node) bool { return !n.Live })
+	if i := known[0].inst; others > 0 && !silent {
+		c.add(status.OfDifference, status.Warning, i.Name, "%s (%s) is configured only on %s, so no other member can take over", i.Name, strings.Join(phrase.BareAddresses(i.VIPs), ", "), known[0].node.Name)
+	}
+}
+
+func (c *alarmList) differingAddresses(r *router, known []*view) {
+	type part struct {
+		has, lacks string
+		held       bool
+	}
+	var order []part
+	lists := map[part][]string{}
+	seen := map[string]bool{}
+	for _, v := range known {
+		for _, a := range phrase.BareAddresses(v.inst.VIPs) {
+			if seen[a] {
+				continue
+			}
+			seen[a] = true
+			var has, lacks []string
+			for _, x := range known {
+				if slices.Contains(phrase.BareAddresses(x.inst.VIPs), a) {
+					has = append(has, x.node.Name)
+				} else {
+					lacks = append(lacks, x.node.Name)
+				}
+			}
+			if len(lacks) == 0 {
+				continue
+			}
+			k := part{phrase.Listed(has), phrase.Listed(lacks), len(r.names) != 1 || slices.Contains(has, r.names[0])}
+			if lists[k] == nil {
+				order = append(order, k)
+			}
+			lists[k] = append(lists[k], a)
+		}
+	}
+	for _, k := range order {
+		name, effect := known[0].inst.Name, "so a failover would remove it"
+		if !k.held {
+			effect = "so it is unreachable while " + r.names[0] + " holds " + name
+		}
+		c.add(status.OfDifference, status.Warning, name, "%s of %s is configured on %s but not on %s, %s. Use the same virtual_ipaddress on all nodes",
+			strings.Join(lists[k], ", "), name, k.has, k.lacks, effect)
+	}
+}
+
+// differingSettings compares the settings that must be equal on all nodes.
+func (c *alarmList) differingSettings(known []*view) {
+	name := known[0].inst.Name
+	by := func(value func(*view) string) map[string][]string {
+		out := map[string][]string{}
+		for _, v := range known {
+			if x := value(v); x != "" {
+				out[x] = append(out[x], v.node.Name)
+			}
+		}
+		return out
+	}
+	if p := by(func(v *view) string { return v.inst.Policy }); len(p) > 1 {
+		c.add(status.OfDifference, status.Warning, name, "The fencing_policy of %s is quorum on %s but availability on %s. Two holders are ruled out only if all nodes use quorum",
+			name, phrase.Listed(p["quorum"]), phrase.Listed(p["availability"]))
+	}
+	if p := by(func(v *view) string { return (time.Duration(v.inst.AdvertMS) * time.Millisecond).String() }); len(p) > 1 {
+		c.add(status.OfDifference, status.Warning, name, "The advert_int of %s is %s. Use the same on all nodes", name, valuesByNode(p))
+	}
+	const single, group = "by unicast", "by multicast"
+	if p := by(func(v *view) string { return phrase.Either(len(v.inst.Unicast) > 0, single, group) }); len(p) > 1 {
+		c.add(status.OfDifference, status.Warning, name, "%s sends adverts %s on %s but %s on %s, so neither hears the other. Set unicast_peer on all nodes or on none",
+			name, single, phrase.Listed(p[single]), group, phrase.Listed(p[group]))
+	}
+	equal := map[int][]string{}
+	for _, v := range known {
+		if v.inst.Pool == nil { // in a pool the priority is a hash, and the heir decides the failover
+			equal[v.inst.Priority] = append(equal[v.inst.Priority], v.node.Name)
+		}
+	}
+	for _, priority := range slices.Sorted(maps.Keys(equal)) {
+		if nodes := equal[priority]; len(nodes) > 1 && priority < 255 {
+			c.add(status.OfDifference, status.Advice, name, "%s have the same priority %d for %s, so the higher address wins. Give each node its own priority", phrase.Listed(nodes), priority, name)
+		}
+	}
+}
+
+// differingVRIDs warns of instances with the same name and LAN but different VRIDs, which cannot
+// back each other up.
+func (c *alarmList) differingVRIDs(in *Input) {
+	first := map[string]*view{}
+	reportedAlready := map[string]bool{}
+	for _, n := range append([]status.Node{in.Self}, in.Others...) {
+		if !n.Live {
+			continue
+		}
+		for i := range n.Instances {
+			v := &view{&n, &n.Instances[i]}
+			x, ok := first[v.inst.Name]
+			switch {
+			case !ok:
+				first[v.inst.Name] = v
+			case x.inst.VRID != v.inst.VRID && x.inst.Family == v.inst.Family && !reportedAlready[v.inst.Name] && x.mayReach(v) && v.mayReach(x):
+				reportedAlready[v.inst.Name] = true
+				c.add(status.OfDifference, status.Warning, v.inst.Name, "%s has virtual_router_id %d on %s but %d on %s, so neither takes over from the other",
+					v.inst.Name, x.inst.VRID, x.node.Name, v.inst.VRID, v.node.Name)
+			}
+		}
+	}
+}

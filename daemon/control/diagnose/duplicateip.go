@@ -1,0 +1,92 @@
+package diagnose
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/phrase"
+)
+
+// duplicateIPs merges the nodes' sightings, and drops those of machines that turned out to be
+// holders.
+func (r *router) duplicateIPs(in *Input) []status.Stranger {
+	var out []status.Stranger
+	for _, v := range r.views {
+		if !v.node.Live {
+			continue
+		}
+		for _, x := range v.node.Strangers {
+			if x.Instance != v.inst.Name || v.inst.Place(x.Address) < 0 || r.isHolder(&x) {
+				continue
+			}
+			x.Node = cmp.Or(x.Node, r.ownerOf(x.MAC, v.node))
+			if slices.ContainsFunc(r.rivals, func(o rival) bool { return o.node.Name == x.Node && o.address == x.Address }) {
+				continue // a second holder, which has its own alarm
+			}
+			x.First, x.Last = localTime(v.node, x.First, in.Now), localTime(v.node, x.Last, in.Now)
+			if x.Node != "" && (x.Last.Before(r.since) || r.heldAt(x.Node, x.Last, in.Now)) {
+				continue // a member that held it then
+			}
+			at := slices.IndexFunc(out, func(o status.Stranger) bool { return o.Address == x.Address && o.MAC == x.MAC })
+			if at < 0 {
+				out = append(out, x)
+				continue
+			}
+			if x.First.Before(out[at].First) {
+				out[at].First = x.First
+			}
+			out[at].Last = later(out[at].Last, x.Last)
+		}
+	}
+	return out
+}
+
+// ownerOf returns the node, other than the observer, that has a MAC address, or "".
+func (r *router) ownerOf(mac string, heard *status.Node) string {
+	for _, v := range r.views {
+		if v.node != heard && slices.Contains(v.node.MACs, mac) {
+			return v.node.Name
+		}
+	}
+	return ""
+}
+
+// heldAt reports whether a node that has since released the router held it at, or shortly before,
+// an instant. For an unreachable node the time at which it became a backup is used.
+func (r *router) heldAt(node string, at, now time.Time) bool {
+	return slices.ContainsFunc(r.views, func(v *view) bool {
+		left := v.inst.Left
+		if !v.node.Live && v.inst.IsBackup() {
+			left = v.inst.Since
+		}
+		return v.node.Name == node && !left.IsZero() && at.Before(localTime(v.node, left, now).Add(probeRoundTime))
+	})
+}
+
+const probeRoundTime = 4 * time.Second // how long a round of probes takes
+
+func (r *router) isHolder(x *status.Stranger) bool {
+	return !x.Twice && slices.ContainsFunc(r.holding(), func(v *view) bool { return v.node.Name == x.Node || slices.Contains(v.node.MACs, x.MAC) })
+}
+
+func (c *alarmList) duplicateIP(i *status.Instance, x *status.Stranger, r *router, now time.Time) {
+	severity := phrase.Either(now.Sub(x.First) < r.gracePeriod(), status.Warning, status.Critical)
+	machine := x.MAC
+	switch {
+	case x.Twice:
+		machine = "a second machine with the holder's MAC address " + x.MAC
+	case x.Node != "":
+		machine = x.Node + " (" + x.MAC + ")"
+	}
+	verb, holder := "also answers", "held by "+i.Owner
+	if i.Owner == "" {
+		verb, holder = "answers", "held by no node"
+	}
+	c.add(status.OfStranger, severity, i.Name, "Duplicate IP: %s %s for %s (%s, %s). Find the machine in the switch's MAC table and remove the address from it",
+		machine, verb, x.Address, i.Name, holder)
+	if now.Sub(x.Last) > transient { // probes are infrequent, so it may be gone
+		(*c)[len(*c)-1].At = x.Last
+	}
+}

@@ -1,0 +1,151 @@
+package diagnose
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/vrrp/lease"
+)
+
+// prediction is a Failover together with the evidence that alarms and the loss tolerance need.
+type prediction struct {
+	status.Failover
+	delay delay   // a temporary cause of a later takeover
+	votes *ballot // of the successor or, without one, of the first backup that lacks votes
+}
+
+// delay is a value of Replaced.Why together with its sentence.
+type delay struct{ reason, text string }
+
+// claimTime allows for a claim that has to be repeated once the voters vote, or once their
+// earlier promises have ended.
+const claimTime = 200 * time.Millisecond
+
+// forecast predicts the failover of r. It returns nil unless exactly one router holds.
+func (r *router) forecast(in *Input) *prediction {
+	if len(r.names) > 1 || r.first == nil && r.foreign == "" {
+		return nil
+	}
+	var holder *status.Node
+	if r.first != nil {
+		holder = r.first.node
+	}
+	out := &prediction{}
+	for _, v := range r.succession() {
+		if state, _ := r.state(v); state != ipc.Backup {
+			continue
+		}
+		if v.unfit() != "" {
+			out.Blocked = cmp.Or(out.Blocked, "the cloud provider cannot move the addresses to "+v.node.Name)
+			continue
+		}
+		votes := &ballot{}
+		if v.inst.Policy == "quorum" {
+			votes = in.poll(v.node, holder)
+		}
+		if votes.passes() {
+			return r.takeoverBy(v, votes)
+		}
+		if out.votes == nil {
+			out.Blocked, out.votes = votes.failure(), votes
+		}
+	}
+	return out
+}
+
+// takeoverBy predicts the time that a backup with enough votes needs.
+func (r *router) takeoverBy(v *view, votes *ballot) *prediction {
+	ms := func(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
+	down, advert := ms(v.inst.DownMS), ms(cmp.Or(v.inst.LearntMS, v.inst.AdvertMS))
+	out := &prediction{Failover: status.Failover{Successor: v.node.Name}, votes: votes}
+	within := down
+	if h := r.first; h != nil && h.holds() && h.inst.TermMS > 0 {
+		term, left, reserved := ms(h.inst.TermMS), ms(h.inst.LeaseMS), ms(h.inst.ReservedMS)
+		within = lease.Promise(term)
+		if h.inst.ByTimer {
+			within = max(within, down)
+		}
+		// A longer lease from before may still be in effect. The voters keep their promise for a
+		// fifth of its term beyond its end, and backups that have waited that long use their timer.
+		if reserved == 0 && left > term+term/8 { // an earlier release reports only the lease
+			longest := min(max(left, down), lease.MaxDuration)
+			reserved = left + lease.Promise(longest) - longest
+		}
+		if reserved > lease.Promise(term)+term/8 {
+			if reserved > within {
+				within, out.delay = reserved+claimTime, delay{"lease", "An earlier, longer lease is still in effect"}
+			}
+			if within > down*2/3 {
+				within = max(within, down)
+			}
+		}
+	}
+	// A refused backup claims again after the voters' wait and an eighth of its skew time.
+	if ready := votes.wait() + max(down-3*advert, 0)/8 + claimTime; votes.wait() > 0 && ready > within {
+		within, out.delay = ready, delay{"starting", phrase.Listed(votes.starting) + phrase.Either(len(votes.starting) == 1, " has just started and does", " have just started and do") + " not vote yet"}
+	}
+	out.WithinMS = within.Milliseconds()
+	if within == down && out.delay.reason == "" {
+		out.AfterMS = (down - advert).Milliseconds()
+	}
+	return out
+}
+
+// withoutLease says why a node could not get a lease even with every other node running. It is
+// empty if the node could, or needs none.
+func (in *Input) withoutLease(v *view) string {
+	if v.inst.Policy != "quorum" || !isTrusted(v.node) {
+		return ""
+	}
+	if votes := in.poll(v.node, nil); !votes.passes() {
+		return votes.failure()
+	}
+	return ""
+}
+
+// limitTolerance lowers the number of tolerated losses to what the leases survive.
+func limitTolerance(s *status.Status, in *Input, routers []*router) {
+	for _, r := range routers {
+		f := r.failover
+		if f == nil || f.votes == nil || f.votes.needed == 0 {
+			continue
+		}
+		tolerated := 0
+		if f.votes.passes() { // the holder, and the votes that its successor can spare
+			tolerated = 1 + len(f.votes.waits) - f.votes.needed
+		}
+		if r.first != nil && r.first.holds() {
+			if own := in.poll(r.first.node, nil); own.needed > 0 {
+				tolerated = min(tolerated, max(len(own.waits)-own.needed, 0))
+			}
+		}
+		if tolerated < s.Quorum.FailureTolerance {
+			s.Quorum.FailureTolerance = tolerated
+		}
+	}
+}
+
+// blockedFailovers warns of holders that no backup could follow although enough voters are running.
+// Voters that are down have alarms of their own.
+func (c *alarmList) blockedFailovers(s *status.Status, routers []*router) {
+	type cause struct{ holder, text string }
+	var causes []cause
+	affected := map[cause][]string{}
+	for n := range s.Instances {
+		i := &s.Instances[n]
+		if f := routers[n].failover; f != nil && f.votes != nil && f.Blocked != "" && f.votes.hidden {
+			key := cause{cmp.Or(i.Owner, i.Master), f.Blocked}
+			if affected[key] == nil {
+				causes = append(causes, key)
+			}
+			affected[key] = append(affected[key], i.Name)
+		}
+	}
+	for _, key := range causes {
+		names := affected[key]
+		c.add(status.OfPort, status.Warning, "", "If %s dies, no node takes over %s: %s", key.holder, phrase.Abridged(names), key.text)
+	}
+}

@@ -1,0 +1,41 @@
+package diagnose
+
+import (
+	"net/netip"
+	"time"
+
+	"github.com/keepmesh/keepmesh/daemon/status"
+)
+
+// isTrusted reports whether the report's instances are up to date.
+func isTrusted(n *status.Node) bool { return n.Live && !n.VRRPSilent }
+
+// vrrpRepliedRecently reports whether the vrrp process is only slightly late, which is normal on a
+// busy machine.
+func vrrpRepliedRecently(n *status.Node) bool {
+	return !n.Clock.IsZero() && n.Clock.Sub(n.AsOf) < 2*time.Second
+}
+
+// Input is everything that Assemble needs. Self is the queried node's report, and Others those of
+// the other members.
+type Input struct {
+	Self           status.Node
+	VirtualServers []status.VirtualServer // of the queried node
+	Others         []status.Node
+	Cluster        string
+	Groups         []SharedGroup
+	Quorum         status.Quorum
+	Voters         []string // names of the Raft voters, for nodes that do not report those on leases
+	Members        []status.Member
+	Absent         []Absent
+	Push           *status.Push // the push in progress, or nil
+	Deaf           []string     // interfaces on which no host replies to the queried node
+	ClosedFor      []string     // nodes that reach the queried node's host but cannot connect to its mesh port
+	// Leaderless is how long the queried node has not heard a Raft leader; 0 if it is the leader.
+	Leaderless time.Duration
+	Now        time.Time
+
+	nodesByMAC map[string][]string         // see duplicateMACs
+	ballots    map[[2]*status.Node]*ballot // see poll
+	addresses  func() map[netip.Addr]bool  // see ownAddresses
+}

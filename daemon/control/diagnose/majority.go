@@ -1,0 +1,73 @@
+package diagnose
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/vrrp/lease"
+)
+
+// majorityStaysLost reports whether the queried node has been without a majority for longer than
+// any lease that it knows of can last.
+func (in *Input) majorityStaysLost() bool {
+	q := &in.Quorum
+	return !q.Have && q.Voters > 0 && q.Alive <= q.Voters/2 && in.Leaderless >= lease.MaxDuration && len(in.missingVoters()) > 0
+}
+
+// recoveryAdvice names the last resort after a lost majority, and its risk. It is empty at first.
+func (in *Input) recoveryAdvice() string {
+	if !in.majorityStaysLost() {
+		return ""
+	}
+	missing := in.missingVoters()
+	return fmt.Sprintf(". If %s permanently lost, run `keepmesh cluster recover` on %s. Risk: the latest writes may be lost, "+
+		"and if a lost node is still running, the cluster splits and an address can have two holders",
+		phrase.Listed(missing)+phrase.Either(len(missing) == 1, " is", " are"), in.Self.Name)
+}
+
+// holderBeyondReach says who holds a router whose lease has expired as far as the queried node can
+// tell. That node cannot tell a dead majority from one behind a partition.
+func (in *Input) holderBeyondReach() string {
+	missing := in.missingVoters()
+	if len(missing) == 1 {
+		return fmt.Sprintf("Nobody holds it if %s is down", missing[0])
+	}
+	return fmt.Sprintf("Nobody holds it if %s are down. If they are only cut off from %s, one of them may hold it", phrase.Listed(missing), in.Self.Name)
+}
+
+// retiresVoters reports whether leases lack a majority only because their set of voters still has
+// nodes that have left the cluster. That set follows Raft's voters one node at a time.
+func (in *Input) retiresVoters() bool {
+	if !in.Quorum.Have || len(in.Voters) == 0 {
+		return false
+	}
+	hasLeft := func(name string) bool { return !slices.Contains(in.Voters, name) }
+	return slices.ContainsFunc(in.votersOf(&in.Self), hasLeft) && !in.poll(&in.Self, nil).passes()
+}
+
+const retiringText = "The removed nodes are losing their votes on leases, which takes about 7 s for each. No action is needed"
+
+// verdictNoQuorum is the verdict of a backup whose claim too few voters have answered.
+const verdictNoQuorum = "no quorum"
+
+// dropRetiredVerdicts clears the verdicts that would contradict the quorum in the headline while
+// removed nodes lose their votes. The alarm about the holder explains the wait instead.
+func (in *Input) dropRetiredVerdicts() {
+	if !in.retiresVoters() {
+		return
+	}
+	drop := func(n *status.Node) {
+		n.Instances = slices.Clone(n.Instances)
+		for k := range n.Instances {
+			if i := &n.Instances[k]; i.Verdict == verdictNoQuorum {
+				i.Verdict, i.VerdictText = "", ""
+			}
+		}
+	}
+	drop(&in.Self)
+	for n := range in.Others {
+		drop(&in.Others[n])
+	}
+}

@@ -1,0 +1,54 @@
+package diagnose
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/daemon/status"
+)
+
+func TestRecoveryIsNamedOnceTheMajorityStaysLost(t *testing.T) {
+	const advice = "If lb1 and lb3 are permanently lost, run `keepmesh cluster recover` on lb2. Risk:"
+	for name, c := range map[string]struct {
+		lan        status.Sign
+		leaderless time.Duration
+		want       bool
+	}{
+		"just lost":                {status.Silent, time.Second, false},
+		"stays lost":               {status.Silent, time.Minute, true},
+		"a firewall is in the way": {status.Answers, time.Minute, false},
+	} {
+		for _, policy := range []string{"availability", "quorum"} {
+			in := silent(false, status.Signs{Port: status.Silent, LAN: c.lan})
+			in.Leaderless, in.Self.Instances[0].Policy = c.leaderless, policy
+			s := Assemble(in)
+			var explained strings.Builder
+			s.Explain(&explained, &s.Instances[0])
+			for _, text := range []string{strings.Join(s.Warnings, "\n"), explained.String()} {
+				staleHolder := c.want && policy == "quorum" && strings.Contains(text, "may still hold")
+				if strings.Contains(text, advice) != c.want || staleHolder {
+					t.Errorf("%s, %s:\n%s", name, policy, text)
+				}
+			}
+		}
+	}
+}
+
+// Right after a recovery Raft has a quorum, while leases still need the votes of the lost nodes.
+func TestStatusDoesNotContradictItselfAfterARecovery(t *testing.T) {
+	own := inst("BACKUP", 100, "10.0.0.2")
+	own.Policy, own.Verdict, own.VerdictText = "quorum", verdictNoQuorum, "no quorum: 1 of 2 voters answer"
+	in := Input{
+		Self: node("lb2", "bb", true, own), Cluster: "edge", Now: now, Voters: []string{"lb2"},
+		Quorum: status.Quorum{Have: true, Leader: "lb2", Voters: 1, Alive: 1}, Members: []status.Member{{Name: "lb2", Status: "alive"}},
+	}
+	in.Self.Voters = []ipc.VoterState{{Node: "lb2"}, {Node: "lb1"}}
+	s := Assemble(in)
+	var text strings.Builder
+	s.Write(&text)
+	if strings.Contains(text.String(), "no quorum") || !strings.Contains(strings.Join(s.Warnings, "\n"), retiringText) {
+		t.Error(text.String())
+	}
+}

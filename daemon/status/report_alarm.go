@@ -1,0 +1,84 @@
+package status
+
+import "time"
+
+// Severity says how urgent an alarm is.
+type Severity string
+
+// The severities. Critical means that an address has no holder, several, an unreachable one, or one
+// whose service has failed. Advice is no reason to wake anybody.
+const (
+	Critical Severity = "critical"
+	Warning  Severity = "warning"
+	Advice   Severity = "note"
+)
+
+// exitCodes maps severities to the exit codes of status --check.
+var exitCodes = map[Severity]int{Critical: 2, Warning: 1}
+
+// Code returns the exit code of status --check for an alarm of this severity. A worse severity has
+// a higher code.
+func (s Severity) Code() int { return exitCodes[s] }
+
+// Alarm is a problem that an operator should look at. Programs decide by Severity and Kind.
+type Alarm struct {
+	Severity Severity  `json:"severity"`
+	Kind     string    `json:"kind,omitempty"` // one of the Of constants
+	Node     string    `json:"node,omitempty"`
+	Instance string    `json:"instance,omitempty"`
+	Text     string    `json:"text"`
+	Try      string    `json:"try,omitempty"`    // a command that fixes the problem or shows more
+	TryOn    string    `json:"try_on,omitempty"` // the nodes on which to run Try; empty if it works on any
+	At       time.Time `json:"at,omitzero"`      // when the problem was last seen; zero if it is current
+}
+
+// Kinds of the alarms that a node raises itself.
+const (
+	OfCloud       = "cloud"       // the cloud provider does not route an address to its holder
+	OfReload      = "reload"      // a reload was refused, in whole or in part
+	OfConfig      = "config"      // the node's configuration differs from the cluster's
+	OfMesh        = "mesh"        // the mesh is off, or finds no other node
+	OfStore       = "store"       // replicated values cannot be stored
+	OfCertificate = "certificate" // a certificate expires soon or is unusable
+	OfGate        = "gate"        // the gate would not silence a stalled daemon
+	OfProbe       = "probe"       // a probe_listen port is closed on the holder
+	OfNotify      = "notify"      // a notify script has failed or does not finish
+	OfConnections = "connections" // end_connections does not work, in whole or in part
+	OfSecurity    = "security"    // a key file or the HTTP listener is open to others
+	OfFlapping    = "flapping"    // faults keep moving an address to or from the node
+	OfLog         = "error"       // an error was logged recently
+)
+
+// Kinds lists the kinds of the alarms that a node raises itself.
+var Kinds = []string{OfReload, OfConfig, OfMesh, OfStore, OfCertificate, OfGate, OfProbe, OfLog, OfCloud, OfNotify, OfConnections, OfSecurity, OfFlapping}
+
+// Code returns the exit code of status --check: 2 with a critical alarm, 1 with a warning, else 0.
+func (s *Status) Code() int {
+	code := 0
+	for _, a := range s.Alarms {
+		code = max(code, a.Severity.Code())
+	}
+	return code
+}
+
+// Kinds of the alarms that the queried node derives from all reports. A kind stays the same while
+// the counts and ages in the alarm's text change. Kinds lists those that nodes raise themselves.
+const (
+	OfHolder      = "holder"      // an address has no known holder
+	OfConflict    = "conflict"    // an address has several holders
+	OfStranger    = "stranger"    // duplicate IP: a machine other than the holder answers
+	OfNumber      = "number"      // another cluster uses the virtual_router_id
+	OfArrival     = "arrival"     // other nodes cannot reach an address at its holder
+	OfRefusal     = "refusal"     // adverts arrive but are rejected
+	OfVerdict     = "verdict"     // a backup hears no advert but does not take over
+	OfWaiting     = "waiting"     // a backup waits for any other reason
+	OfFault       = "fault"       // an instance is in FAULT
+	OfCheck       = "check"       // a tracked check that fails, or finds no primary or several
+	OfMaintenance = "maintenance" // a node in maintenance still holds an address
+	OfDifference  = "difference"  // a setting differs between nodes
+	OfPush        = "push"        // a configuration push is in progress
+	OfPort        = "port"        // a port is blocked between two nodes
+	OfDaemon      = "daemon"      // a host is up, but its daemon is not
+	OfNode        = "node"        // a node is unreachable
+	OfQuorum      = "quorum"      // quorum is lost or at risk
+)

@@ -1,0 +1,81 @@
+package status
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/internal/phrase"
+)
+
+// Tolerance returns how many voters the leases of the present holders can lose, now and after the
+// node named removed has left the cluster. A negative number means that they have no majority. ok
+// is false if no lease is in use.
+func (s *Status) Tolerance(removed string) (before, after int, ok bool) {
+	if len(s.Voters) == 0 {
+		return 0, 0, false
+	}
+	needsLease := func(node string) bool {
+		return node != removed && slices.ContainsFunc(s.Instances, func(i Instance) bool {
+			return i.Owner == node || i.Failover != nil && i.Failover.Successor == node
+		})
+	}
+	voters, usable := 0, 0
+	for _, v := range s.Voters {
+		if v.Node != removed {
+			voters++
+			usable += phrase.Bit(v.Running && !slices.ContainsFunc(v.UnreachableFrom, needsLease))
+		}
+	}
+	return s.Quorum.FailureTolerance, usable - voters/2 - 1, true
+}
+
+// Pending lists what keeps the cluster from being ready for the next step of a rolling upgrade:
+// every warning, and every voter that does not vote.
+func (s *Status) Pending() (out []string) {
+	for n := range s.Alarms {
+		// A rolling upgrade must not stop for a file's mode, or for failovers that are over.
+		if a := &s.Alarms[n]; a.Severity.Code() > 0 && a.Kind != OfSecurity && a.Kind != OfFlapping {
+			out = append(out, a.String())
+		}
+	}
+	if q := &s.Quorum; s.Cluster != "" && (!q.Have || q.Leader == "") && len(out) == 0 {
+		out = append(out, "the cluster has no leader yet")
+	}
+	for _, m := range s.Members {
+		if m.Status == "suspect" && len(out) == 0 {
+			out = append(out, m.Name+" is unreachable")
+		}
+	}
+	for n := range s.Instances {
+		i := &s.Instances[n]
+		if i.Fencing.Policy == "quorum" && len(s.Voters) == 0 && len(out) == 0 {
+			out = append(out, "the cluster has not agreed on its voters yet")
+		}
+		for _, p := range i.Places(s) {
+			if p.RouterState() == ipc.Init {
+				out = append(out, i.Name+" is still starting on "+p.Node)
+			}
+		}
+	}
+	return append(out, s.MissingVotes()...)
+}
+
+// MissingVotes lists the voters that do not vote on leases yet. A failover may have to wait for them.
+func (s *Status) MissingVotes() (out []string) {
+	if count := len(s.Voters); count > 0 && count < s.Quorum.Voters {
+		out = append(out, fmt.Sprintf("only %d of %d voters grant leases so far, and one is added every 8 s", count, s.Quorum.Voters))
+	}
+	for _, v := range s.Voters {
+		switch {
+		case v.Voting:
+		case len(v.UnreachableFrom) > 0:
+			out = append(out, fmt.Sprintf("voter %s does not reply to %s on the peer link", v.Node, phrase.Listed(v.UnreachableFrom)))
+		case v.WaitMS > 0:
+			out = append(out, fmt.Sprintf("%s has just started and votes in %.1f s", v.Node, float64(v.WaitMS)/1000))
+		default:
+			out = append(out, v.Node+" does not vote")
+		}
+	}
+	return out
+}
