@@ -52,8 +52,7 @@ type backupState struct {
 	othersUntil vrrp.Instant
 
 	// The current silence. endSilence resets these.
-	decided  bool // its first decision has been made
-	asking   bool // round is running
+	phase    phase
 	round    round
 	prev     round // the round before, whose late answers still count
 	deferred bool  // the first decision was put off once, to let the Router preempt
@@ -148,10 +147,10 @@ func (m *Machine) lanResumed(at vrrp.Instant, source netip.Addr) {
 // endSilence forgets the current silence, because adverts are back or the state has changed.
 func (m *Machine) endSilence(now vrrp.Instant) {
 	b := &m.backup
-	if !b.decided && !b.asking && b.notice.to == nil {
+	if b.phase == listening && b.notice.to == nil {
 		return
 	}
-	b.decided, b.asking = false, false
+	b.phase = listening
 	b.waited, b.deferred = false, false
 	b.round, b.prev = round{}, round{}
 	b.notice = unheardNotice{}
@@ -179,7 +178,7 @@ func (m *Machine) onFrame(now vrrp.Instant) {
 func (m *Machine) backupDeadline() vrrp.Instant {
 	b := &m.backup
 	d := vrrp.Earliest(b.resignTestAt, b.newHolderQueryAt, m.preemptTestAt(), m.askAt())
-	if b.asking {
+	if b.phase.asking() {
 		d = vrrp.Earliest(b.round.end, b.round.retryAt)
 	}
 	return vrrp.Earliest(d, b.notice.until, b.notice.retryAt)
@@ -189,9 +188,9 @@ func (m *Machine) backupDeadline() vrrp.Instant {
 func (m *Machine) askAt() vrrp.Instant {
 	b := &m.backup
 	switch {
-	case b.asking:
+	case b.phase.asking():
 		return 0
-	case b.decided:
+	case b.phase == suspended:
 		return b.round.end // the Router did not become Active
 	}
 	return b.lanAt.Add(m.downInterval() - m.queryLead())
@@ -207,10 +206,10 @@ func (m *Machine) serveBackup(now vrrp.Instant) {
 		}
 		*u = unheardNotice{}
 	}
-	if b.asking && b.round.early && now >= b.round.end {
-		b.asking = false
+	if b.phase.asking() && b.round.early && now >= b.round.end {
+		b.phase.dropRound()
 	}
-	if b.asking && now >= b.round.end {
+	if b.phase.asking() && now >= b.round.end {
 		if now.Sub(b.round.end) > m.queryLead() {
 			// This node has stalled, so its evidence is stale.
 			m.ask(now, now.Add(m.queryLead()))
@@ -227,7 +226,7 @@ func (m *Machine) serveBackup(now vrrp.Instant) {
 		}
 		m.ask(now, end)
 	}
-	if b.asking && b.round.retryAt != 0 && now >= b.round.retryAt {
+	if b.phase.asking() && b.round.retryAt != 0 && now >= b.round.retryAt {
 		m.sendAsk(now)
 	}
 	if u := &b.notice; u.to != nil && u.retryAt != 0 && now >= u.retryAt {
@@ -250,7 +249,7 @@ func (m *Machine) startEarlyChecks(now vrrp.Instant) {
 	}
 	if b.newHolderQueryAt != 0 && now >= b.newHolderQueryAt {
 		b.newHolderQueryAt = 0
-		if !b.asking && !b.decided {
+		if b.phase == listening {
 			m.ask(now, now.Add(m.queryLead()))
 		}
 	}
@@ -310,7 +309,7 @@ func (m *Machine) permit(now vrrp.Instant, v Verdict) {
 func (m *Machine) refuse(now vrrp.Instant, v Verdict, retry time.Duration) {
 	m.emit(&Refuse{Verdict: v, Retry: retry})
 	m.remainBackup(now, v)
-	if !m.backup.asking || now >= m.backup.round.end {
+	if !m.backup.phase.asking() || now >= m.backup.round.end {
 		m.ask(now, now.Add(m.interval))
 	}
 }
@@ -319,7 +318,7 @@ func (m *Machine) refuse(now vrrp.Instant, v Verdict, retry time.Duration) {
 // another Tick, because the Router may be Active by then.
 func (m *Machine) decide(now vrrp.Instant) bool {
 	b := &m.backup
-	first := !b.decided
+	first := !b.phase.decided()
 	v := m.evaluate(now)
 	switch {
 	case !v.TakesOver():
@@ -331,7 +330,7 @@ func (m *Machine) decide(now vrrp.Instant) bool {
 		m.remainBackup(now, v)
 	case first && now < b.lanAt.Add(m.downInterval()):
 		// This round was started for a new holder, which has disappeared again.
-		b.asking = false
+		b.phase.dropRound()
 		return false
 	case m.waitsForOthers(now):
 	case b.resigned, b.anyAt == b.lanAt:
@@ -345,7 +344,7 @@ func (m *Machine) decide(now vrrp.Instant) bool {
 		m.takeover(now, v)
 		return true
 	}
-	b.decided = true
+	b.phase.decide()
 	m.ask(now, now.Add(m.interval))
 	return false
 }
@@ -353,7 +352,7 @@ func (m *Machine) decide(now vrrp.Instant) bool {
 // suspend puts off the next round until the next Tick, which is due at once. The round is dropped
 // if the Router has become Active by then.
 func (m *Machine) suspend(now vrrp.Instant) {
-	m.backup.decided, m.backup.asking = true, false
+	m.backup.phase = suspended
 	m.backup.round.end = now
 }
 
@@ -372,7 +371,7 @@ func (m *Machine) takeover(now vrrp.Instant, v Verdict) {
 // called for.
 func (m *Machine) remainBackup(now vrrp.Instant, v Verdict) {
 	b := &m.backup
-	b.decided = true
+	b.phase.decide()
 	complains, weak := m.shouldComplain(v)
 	if !complains && b.notice.to != nil {
 		b.notice = unheardNotice{}

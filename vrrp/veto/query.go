@@ -37,7 +37,7 @@ type probe struct {
 func (m *Machine) ask(now, end vrrp.Instant) {
 	b := &m.backup
 	b.prev = b.round
-	b.asking = true
+	b.phase.beginRound()
 	b.round = round{nonce: m.nextNonce(), at: now, end: end, left: repeats + 1}
 	m.sendAsk(now)
 	if m.anyHolderConfirmed(now) {
@@ -68,7 +68,7 @@ func (m *Machine) sendAsk(now vrrp.Instant) {
 // ordinary failover sends nothing on the LAN that VRRP would not.
 func (m *Machine) startProbe(now vrrp.Instant) {
 	b := &m.backup
-	if m.cfg.Probe == ProbeOff || b.proxied || b.round.probe.at != 0 || !b.asking {
+	if m.cfg.Probe == ProbeOff || b.proxied || b.round.probe.at != 0 || !b.phase.asking() {
 		return
 	}
 	b.round.probe.at = now
@@ -105,7 +105,7 @@ func (m *Machine) onProbe(now vrrp.Instant, e *ProbeResult) {
 			b.notice = unheardNotice{}
 		}
 	}
-	if e.Done && m.isBackup() && b.asking && m.anyHolderConfirmed(now) {
+	if e.Done && m.isBackup() && b.phase.asking() && m.anyHolderConfirmed(now) {
 		detail := b.detail
 		complains, weak := m.shouldComplain(m.evaluate(now))
 		b.detail = detail // the verdict is published only at the end of the round

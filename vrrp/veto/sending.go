@@ -50,7 +50,7 @@ func (m *Machine) testSending(now vrrp.Instant) {
 func (m *Machine) onSendTested(now vrrp.Instant, o TestOutcome) {
 	m.sending.test, m.sending.tested, m.sending.outcome = 0, now, o
 	m.answerDeferred(now)
-	if m.isBackup() && m.backup.asking && m.anyHolderConfirmed(now) {
+	if m.isBackup() && m.backup.phase.asking() && m.anyHolderConfirmed(now) {
 		m.startProbe(now)
 	}
 }

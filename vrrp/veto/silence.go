@@ -25,7 +25,7 @@ func (m *Machine) onLANSilent(now vrrp.Instant, e *LANSilent) {
 	case !m.hasMembers() || m.cfg.Probe == ProbeOff:
 	case m.state == vrrp.Active && !m.holder.shut && e.Of == (NodeID{}):
 		m.startTest(now, min(m.interval/2, earlyTest))
-	case missesHolder && !b.decided && !b.asking && now.Add(earlyRound) < m.askAt():
+	case missesHolder && b.phase == listening && now.Add(earlyRound) < m.askAt():
 		m.ask(now, now.Add(earlyRound))
 		b.round.early = true
 	}
