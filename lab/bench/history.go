@@ -45,7 +45,7 @@ func afterEvents(ctx context.Context, b *bench, s setup) {
 		client := y.client(ctx)
 		y.settled(ctx)
 		y.whole(ctx, y.steady(ctx))
-		row, want := y.row("failover after a random event: client reaches nobody", "ms"), b.times(10, 200, 500)
+		row, want := y.row("failover after a random event: the successor is reached after", "ms"), b.times(10, 200, 500)
 		secondMoves := 0
 		for n := 0; len(row.Samples) < want && n < 2*want; n++ {
 			within(ctx, 2*waitTimeout, func(ctx context.Context) {
@@ -71,6 +71,7 @@ func (y *system) failAfterEvent(ctx context.Context, client *lab.Host, row *seri
 		fault = hostDies
 	}
 	window := watch()
+	began := lab.Now()
 	end := fault(ctx, y, holder)
 	sleep(ctx, lossTime)
 	r := must(p.Stop())
@@ -79,7 +80,7 @@ func (y *system) failAfterEvent(ctx context.Context, client *lab.Host, row *seri
 	if err := lab.Judge(r, anyHolders); errors.As(err, &unusable) {
 		row.Thrown++
 	} else if check(err); counts {
-		row.add(ms(r.LongestOutage))
+		row.add(ms(successorReached(r, holder) - began))
 		wrong = !slices.Equal(holders(r), []string{holder.host.Name(), backups[0].host.Name()})
 	}
 	end(ctx)
@@ -87,6 +88,17 @@ func (y *system) failAfterEvent(ctx context.Context, client *lab.Host, row *seri
 		y.whole(ctx, y.steady(ctx)) // the voter has lost its promises
 	}
 	return wrong
+}
+
+// successorReached returns when the client first reached another host than the holder, or the end of
+// the report. The outage itself is shorter, because a frozen holder replies until its lease ends.
+func successorReached(r lab.Report, holder *node) time.Duration {
+	for _, x := range r.Reached {
+		if len(x.Hosts) > 0 && !slices.Contains(x.Hosts, holder.host.Name()) {
+			return x.From
+		}
+	}
+	return r.To
 }
 
 // holders returns the hosts that held the address in turn.
