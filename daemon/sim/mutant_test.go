@@ -25,12 +25,12 @@ var mutants = []struct {
 		"standstills", "two holders",
 	},
 	{
-		"the gate ignores the lease", "daemon/core/gatedeadline/standstill.go",
+		"the gate ignores the lease", "daemon/core/gatedeadline/keeper.go",
 		"if h.Leases && h.LeaseEnd != 0 {", "if !BROKEN && h.Leases && h.LeaseEnd != 0 {",
 		"quorum", "two holders",
 	},
 	{
-		"the gate shuts 100 ms late", "daemon/core/gatedeadline/standstill.go",
+		"the gate shuts 100 ms late", "daemon/core/gatedeadline/keeper.go",
 		"	return until\n}\n\n// Advertised", "	if BROKEN && until != Open {\nuntil += uint64(100*time.Millisecond)\n}\nreturn until\n}\n\n// Advertised",
 		"quick", "two holders",
 	},
