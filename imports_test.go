@@ -37,6 +37,7 @@ var rules = map[string]rule{
 	"consensus":                     {[]string{"mesh/link"}, "an engine imports no other engine; the shared port is all they have in common"},
 	"mesh":                          {[]string{"mesh/link"}, "an engine imports no other engine"},
 	"mesh/tenure":                   {[]string{"stdlib"}, "the logic that picks a node's valid start is pure, and tested by random search"},
+	"mesh/capability":               {[]string{"stdlib"}, "the history of capabilities is a list of constants"},
 	"mesh/link":                     {nil, "the shared port is below everything that uses it"},
 	"lvs":                           {[]string{"stdlib"}, "the planning is pure: the kernel and the checkers are given to it as events"},
 	"lvs/ipvs":                      {[]string{"lvs", "netif/nlattr"}, "the kernel layer needs only the table types and the netlink encoding"},

@@ -22,8 +22,8 @@ const (
 var errKeyNotFound = errors.New("not found")
 
 // boltStore keeps Raft's log and stable state in a bbolt file. The format is that of
-// hashicorp/raft-boltdb, which earlier releases use. That library is not imported because it links
-// the unmaintained boltdb/bolt.
+// hashicorp/raft-boltdb, which releases before capability 4 use. That library is not imported
+// because it links the unmaintained boltdb/bolt.
 type boltStore struct{ db *bbolt.DB }
 
 // openBolt opens or creates the file. It waits up to a second for another process to release it.
@@ -150,7 +150,8 @@ func decodeUint64(b []byte) (uint64, error) {
 	return binary.BigEndian.Uint64(b), nil
 }
 
-// logFormat writes times with MarshalBinary, the only form that earlier releases can read.
+// logFormat writes times with MarshalBinary, the only form that releases before capability 4 can
+// read.
 var logFormat = func() *codec.MsgpackHandle {
 	h := new(codec.MsgpackHandle)
 	h.TimeNotBuiltin = true

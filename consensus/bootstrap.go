@@ -40,13 +40,13 @@ type Local struct {
 	Bootstrapped bool   // it has Raft state
 	ClusterID    string // Blank if it has no state; empty while unknown
 	Proposal     string // hash of the servers that it would form a cluster with
-	Protocol     int    // see Protocol; 0 for a release that does not report it
+	Protocol     int    // see Protocol; 0 before capability 2
 	Ready        bool   // it is a standby that has caught up and may be promoted
 	Failing      bool   // its disk is not writable, so it cannot vote
 }
 
-// Protocol is the version of the node-to-node protocol that this release gossips. A new feature is
-// not used until every member supports it.
+// Protocol is what nodes gossip from capability 2 on. It no longer changes: package mesh/capability
+// numbers the releases.
 const Protocol = 2
 
 // Blank is the ClusterID of a node that has checked its disk and has no state. A node appears in
@@ -120,8 +120,8 @@ func decide(self Peer, peers []Peer, cluster string) decision {
 }
 
 // byStart sorts voters by start time, so that a late node does not change a proposal that the
-// others are about to agree on. If an earlier release is present, it sorts by UUID as that release
-// does.
+// others are about to agree on. If a release before capability 2 is present, it sorts by UUID as
+// that release does.
 func byStart(voters []Peer) {
 	timed := !slices.ContainsFunc(voters, func(p Peer) bool { return p.Boot == 0 || p.Local.Protocol == 0 })
 	slices.SortFunc(voters, func(a, b Peer) int {

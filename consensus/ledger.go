@@ -101,8 +101,8 @@ func (l *ledger) snapshot() *snapshot {
 	return s
 }
 
-// restore replaces the ledger by a snapshot. It accepts any size: earlier releases had no
-// MaxStore, and snapshots come only from this node's disk and from authenticated members.
+// restore replaces the ledger by a snapshot. It accepts any size: releases before capability 4 had
+// no MaxStore, and snapshots come only from this node's disk and from authenticated members.
 func (l *ledger) restore(r io.Reader) error {
 	var s snapshot
 	if err := json.NewDecoder(r).Decode(&s); err != nil {

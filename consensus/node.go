@@ -52,7 +52,7 @@ type Config struct {
 	// only failures that both sets survive.
 	LeaseVoters func(State) []string
 	// Guarded selects keys that may only be changed by compare-and-swap. The leader enforces this,
-	// since a node of an earlier release may forward any write. It is optional.
+	// since a node of a release before capability 2 may forward any write. It is optional.
 	Guarded func(key string) bool
 	// Bulk selects keys that may be numerous. State leaves them out, so only Get and
 	// GetLinearizable read them, and a write need not copy them. Nil: none.
@@ -147,7 +147,7 @@ type Node struct {
 type clusterName struct {
 	Name string `json:"name"`
 	ID   string `json:"id,omitempty"`
-	// UUID of the node that voted with it; empty from earlier releases
+	// UUID of the node that voted with it; empty from releases before capability 2
 	Server string `json:"server,omitempty"`
 }
 

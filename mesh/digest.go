@@ -39,7 +39,7 @@ type Instance struct {
 }
 
 // Pool is the state of an instance in its pool (keyword spread) on one node. It is zero for an
-// instance in no pool, and from earlier releases.
+// instance in no pool, and from releases before capability 4.
 type Pool struct {
 	Name       string `json:"n"`
 	Unit       string `json:"u,omitempty"` // the sync group; empty if the instance is a unit by itself
@@ -75,7 +75,7 @@ type CloudEnd struct {
 	Target    string `json:"t"`
 	Ready     bool   `json:"r,omitempty"` // the node reached the provider's API recently
 	// Instance restricts this identity to one instance. If it is empty, all instances on the
-	// interface use it. Earlier releases use the first CloudEnd for all.
+	// interface use it. Releases before capability 3 use the first CloudEnd for all.
 	Instance string `json:"n,omitempty"`
 	// Address further restricts it to the instance's addresses on another interface, and is the
 	// first of them. Target is empty while that interface's identity is unknown.
@@ -98,7 +98,7 @@ type Consensus struct {
 	Bootstrapped bool   `json:"b,omitempty"` // has Raft state
 	ClusterID    string `json:"i,omitempty"` // identity of that state, once known
 	Proposal     string `json:"p,omitempty"` // hash of the servers that it would form a cluster with
-	Protocol     int    `json:"v,omitempty"` // highest protocol version of its release; 0 if not reported
+	Protocol     int    `json:"v,omitempty"` // see consensus.Protocol; 0 before capability 2
 	Ready        bool   `json:"r,omitempty"` // it has caught up with the log and may vote
 	Failing      bool   `json:"f,omitempty"` // its disk is not writable
 }

@@ -19,6 +19,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/keepmesh/keepmesh/mesh/capability"
 	"github.com/keepmesh/keepmesh/mesh/link"
 )
 
@@ -142,7 +143,7 @@ func Start(cfg Config) (*Mesh, error) {
 		cfg: cfg, id: cfg.Identity, log: cfg.Logger, quiet: link.NewThrottle(time.Minute), start: time.Now(),
 		kick: link.NewBell(), dirty: link.NewBell(), datagrams: make(chan Datagram, datagramQueue),
 		members: make(map[string]*member), table: make(table), heard: make(map[string]time.Time),
-		self: meta{Version: metaVersion, Role: cfg.Role, Boot: cfg.Identity.Boot(), Announce: cfg.Identity.Announce(), Term: cfg.Identity.Term()},
+		self: meta{Version: metaVersion, Role: cfg.Role, Boot: cfg.Identity.Boot(), Announce: cfg.Identity.Announce(), Term: cfg.Identity.Term(), Capability: capability.Current},
 	}
 	for _, s := range cfg.Seeds {
 		m.seeds = append(m.seeds, SeedStatus{Seed: s, Since: m.start})
@@ -213,6 +214,7 @@ func (m *Mesh) View() View {
 			UUID: uuid, Name: mem.name, Addr: mem.addr, Role: mem.Role, Status: mem.status,
 			Boot: mem.Boot, Term: mem.Term, Consensus: mem.Consensus, PublicKey: mem.pub.Bytes(), Contact: -1, RTT: mem.rtt, Heard: m.heard[uuid],
 		}
+		n.Capability = capability.Evidence{Reported: mem.Capability, Protocol: mem.Consensus.Protocol > 0, Term: mem.Term > 0}.Version()
 		if !mem.acked.IsZero() {
 			n.Contact = now.Sub(mem.acked)
 		}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"github.com/keepmesh/keepmesh/mesh/capability"
 	"github.com/keepmesh/keepmesh/mesh/link"
 )
 
@@ -16,6 +17,8 @@ type meta struct {
 	Announce  []byte    `json:"a"`
 	Term      uint64    `json:"t,omitempty"` // generation of the identity; see package tenure
 	Consensus Consensus `json:"c,omitzero"`
+
+	Capability capability.Version `json:"k,omitempty"` // 0 before capability 5
 }
 
 // decodedMeta is a meta together with its decoded announcement.

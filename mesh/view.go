@@ -4,6 +4,8 @@ import (
 	"net/netip"
 	"slices"
 	"time"
+
+	"github.com/keepmesh/keepmesh/mesh/capability"
 )
 
 // Status is a member's health according to gossip.
@@ -37,10 +39,12 @@ type Node struct {
 	Status Status         `json:"Status"`
 	Boot   uint64         `json:"Boot"`
 	// Term is the generation of the node's identity (see package tenure), not a Raft term. It is 0
-	// for a release that does not report it.
+	// before capability 3.
 	Term      uint64    `json:"Term"`
 	Consensus Consensus `json:"Consensus"`
 	PublicKey []byte    `json:"PublicKey"` // uncompressed P-256 point, for link.Identity.PairKey
+	// Capability is what its release can do. Gossip cannot tell capability 4 from 3, and gives 3.
+	Capability capability.Version `json:"Capability,omitempty"`
 	// time since its last reply to a direct probe; negative if none
 	Contact time.Duration    `json:"Contact"`
 	RTT     time.Duration    `json:"RTT"` // round-trip time of that probe

@@ -56,7 +56,7 @@ func clusterCommand() *cobra.Command {
 			})
 		},
 	}
-	members.Flags().BoolVar(&wide, "wide", false, "add a header and each node's version (the default on a terminal)")
+	members.Flags().BoolVar(&wide, "wide", false, "add a header, and each node's version and capability (the default on a terminal)")
 	members.Flags().Bool("json", false, "print as JSON")
 	cmd.AddCommand(initialise, members, put, get, del, keysCommand(),
 		inviteCommand(), joinCommand(), removeCommand(), resetCommand(), vouchCommand(), standaloneCommand(), recoverCommand())

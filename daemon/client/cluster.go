@@ -62,7 +62,7 @@ type Invite struct {
 
 // Invited is an invitation. Anybody with the token may join.
 type Invited struct {
-	ID    string    `json:"id,omitempty"` // for RevokeInvitation; earlier releases send none
+	ID    string    `json:"id,omitempty"` // for RevokeInvitation; releases before capability 4 send none
 	Token string    `json:"token"`
 	Until time.Time `json:"until"`
 	Uses  int       `json:"uses"`

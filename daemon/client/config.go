@@ -49,8 +49,8 @@ type ConfigReport struct {
 	Failing []string `json:"failing,omitempty"`
 }
 
-// ConfirmLeft returns the time left to confirm the version on trial. Earlier releases do not report
-// it, so it then falls back to the deadline, which depends on another node's clock.
+// ConfirmLeft returns the time left to confirm the version on trial. Releases before capability 3
+// do not report it, so it then falls back to the deadline, which depends on another node's clock.
 func (c *Configs) ConfirmLeft() time.Duration {
 	for i := range c.Reports {
 		if ms := c.Reports[i].ConfirmMS; ms > 0 {
@@ -77,7 +77,7 @@ type ConfigCheck struct {
 	// Outsiders are the foreign routers that share its instances.
 	Outsiders []ConfigOutsider `json:"outsiders,omitempty"`
 	// FollowsOrder means that the node, if it leads a push, uses the announced order of the nodes.
-	// Older releases choose their own.
+	// Releases before capability 5 choose their own.
 	FollowsOrder bool `json:"follows_order,omitempty"`
 }
 

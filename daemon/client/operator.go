@@ -113,7 +113,7 @@ func (c *Client) Drill(ctx context.Context, d Drill) (Drilled, error) {
 }
 
 // PlanFailover returns what Failover would do. Pass the plan's ID as Failover.Plan to carry out
-// exactly that plan. If the daemon is of a release without dry runs, the plan is made locally and
+// exactly that plan. If the daemon is from before capability 3, the plan is made locally and
 // has no ID.
 func (c *Client) PlanFailover(ctx context.Context, f Failover) (failover.Plan, error) {
 	f.DryRun = true

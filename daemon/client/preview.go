@@ -35,7 +35,8 @@ type ConfigPreview struct {
 	Lost []string `json:"lost,omitempty"`
 }
 
-// ErrNoPreview means that the daemon runs a release without PreviewConfig and Reattach.
+// ErrNoPreview means that the daemon runs a release before capability 5, which lacks PreviewConfig
+// and Reattach.
 var ErrNoPreview = errors.New("the running daemon is of a release that cannot show this plan")
 
 // PreviewConfig returns what a switch would do, or why it would be refused. It changes nothing.

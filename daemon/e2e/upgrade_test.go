@@ -1,8 +1,10 @@
 package e2e
 
 import (
+	"encoding/json"
 	"errors"
 	"io"
+	"maps"
 	"net/http"
 	"os"
 	"os/exec"
@@ -36,12 +38,33 @@ func released(t *testing.T, name ...string) string {
 // interoperate, stored data survives, and the address has one holder.
 func TestUpgradeNodeByNode(t *testing.T) {
 	t.Parallel()
-	t.Run("previous release", func(t *testing.T) { upgradeNodeByNode(t, released(t), "168h") })
-	t.Run("4c10602d", func(t *testing.T) { upgradeNodeByNode(t, released(t, "4c10602d"), "720h") })
+	t.Run("previous release", func(t *testing.T) { upgradeNodeByNode(t, released(t), 4, "168h") })
+	t.Run("4c10602d", func(t *testing.T) { upgradeNodeByNode(t, released(t, "4c10602d"), 3, "720h") })
 }
 
-// upgradeNodeByNode starts from the binary old, which issues an invitation for that long.
-func upgradeNodeByNode(t *testing.T, old, invitation string) {
+// listsCapabilities checks the capability of each node in the member list of m.
+func listsCapabilities(f *fleet, m *member, want map[string]int) {
+	f.t.Helper()
+	_, text := f.cli(m, "cluster", "members", "--json")
+	var members []struct {
+		Name       string `json:"name"`
+		Capability int    `json:"capability"`
+	}
+	if err := json.Unmarshal([]byte(text), &members); err != nil {
+		f.t.Fatalf("%v: %s", err, text)
+	}
+	got := map[string]int{}
+	for _, x := range members {
+		got[x.Name] = x.Capability
+	}
+	if !maps.Equal(got, want) {
+		f.t.Errorf("the capabilities are %v, want %v", got, want)
+	}
+}
+
+// upgradeNodeByNode starts from the binary old, which has the given capability and issues an
+// invitation for that long.
+func upgradeNodeByNode(t *testing.T, old string, capability int, invitation string) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, mesh: func(_ int, text string) string {
 		return edit(t, text, "    data_dir", "    fencing {\n        policy quorum\n    }\n    data_dir")
@@ -67,6 +90,9 @@ func upgradeNodeByNode(t *testing.T, old, invitation string) {
 			t.Errorf("a write after %d upgrades exits with %d: %s", n+1, code, text)
 		}
 		f.holds(fleetVIP, "n1")
+		if n == 0 {
+			listsCapabilities(f, m, map[string]int{"n1": 5, "n2": capability, "n3": capability})
+		}
 	}
 	for _, m := range f.nodes {
 		if text := m.proc.Output(); strings.Contains(text, "cannot read") || strings.Contains(text, "run the same release") {

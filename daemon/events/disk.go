@@ -188,7 +188,7 @@ func (d *disk) write() {
 	}
 }
 
-// stored is an event on disk. Earlier releases wrote only the Event.
+// stored is an event on disk. Releases before capability 3 wrote only the Event.
 type stored struct {
 	Event
 	Boot string        `json:"boot,omitempty"`

@@ -34,8 +34,8 @@ var legacyReasons = []struct {
 	{reasoncode.HolderStalled, regexp.MustCompile(`^the holder's adverts are older`)},
 }
 
-// LegacyCause recovers the code and the peer from the reason that an earlier release gave for a
-// state. The code is Unspecified if the sentence is not recognised.
+// LegacyCause recovers the code and the peer from the reason that a release before capability 4
+// gave for a state. The code is Unspecified if the sentence is not recognised.
 func LegacyCause(reason string) ipc.Cause {
 	for _, known := range legacyReasons {
 		match := known.pattern.FindStringSubmatch(reason)
@@ -51,8 +51,8 @@ func LegacyCause(reason string) ipc.Cause {
 	return ipc.Cause{Code: reasoncode.Unspecified}
 }
 
-// FillLegacy sets Reason, and the fields that can be recovered, in an event that an earlier release
-// stored or sent. Other events are left as they are.
+// FillLegacy sets Reason, and the fields that can be recovered, in an event that a release before
+// capability 4 stored or sent. Other events are left as they are.
 func (e *Event) FillLegacy() {
 	if e.Reason != "" {
 		return

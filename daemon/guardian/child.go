@@ -42,8 +42,8 @@ const roleVariable = "KEEPMESH_PROCESS"
 // ForgetRole removes roleVariable, so that processes that a child starts do not inherit it.
 func ForgetRole() { os.Unsetenv(roleVariable) }
 
-// Role returns the role that this process was started in, or "" for the guardian. A guardian of an
-// older release passes it as the first argument.
+// Role returns the role that this process was started in, or "" for the guardian. A guardian of a
+// release before capability 3 passes it as the first argument.
 func Role(args []string) string {
 	role := os.Getenv(roleVariable)
 	if role == "" && len(args) > 1 {
@@ -241,7 +241,7 @@ func (c *child) send(m *ipc.Message, file *os.File) {
 }
 
 // SameProgram re-executes a child as the guardian's binary if an upgrade has replaced the file. A
-// guardian of an older release starts whatever is at that path.
+// guardian of a release before capability 2 starts whatever is at that path.
 func SameProgram() {
 	own, err := os.Readlink("/proc/self/exe")
 	guardian := fmt.Sprintf("/proc/%d/exe", os.Getppid())

@@ -62,14 +62,14 @@ func (d Disk) proven(j *Journal) {
 	}
 	_ = os.Remove(filepath.Join(d.version(n), unproven)) // usually already gone
 	if _, err := os.Stat(d.copyOf(n)); n > 0 && err != nil {
-		if b, err := d.plain(n); err == nil { // an older release stored it without a copy
+		if b, err := d.plain(n); err == nil { // a release before capability 3 stored it without a copy
 			_ = d.saveCopy(n, b) // retried with the next change
 		}
 	}
 }
 
-// provenVersions returns the versions that were active on this node, in order. All versions from an
-// older release count.
+// provenVersions returns the versions that were active on this node, in order. All versions from a
+// release before capability 3 count.
 func (d Disk) provenVersions() []uint64 {
 	return slices.DeleteFunc(d.versions(), func(n uint64) bool {
 		_, err := os.Lstat(filepath.Join(d.version(n), unproven))
@@ -188,7 +188,7 @@ func (d Disk) plain(n uint64) (*config.Bundle, error) {
 
 // Tidy removes old versions. It keeps the active one, the rollback target, and the newest few of
 // both the proven and the unproven ones. undone lists the versions that the cluster rolled back,
-// which an older release did not mark.
+// which a release before capability 3 did not mark.
 func (d Disk) Tidy(undone ...uint64) {
 	const spare = 3
 	j, err := d.Journal()

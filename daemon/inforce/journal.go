@@ -57,7 +57,7 @@ type Trial struct {
 // Detached says until when the node runs its own file. The zero time means until it is released.
 type Detached struct {
 	Since time.Time      `json:"since"`
-	Until time.Time      `json:"until,omitzero"` // for display, and for older releases
+	Until time.Time      `json:"until,omitzero"` // for display, and for releases before capability 3
 	Ends  clock.Deadline `json:"ends,omitzero"`  // the same as Until, but immune to clock changes
 }
 

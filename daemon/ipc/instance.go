@@ -57,9 +57,9 @@ type InstanceStatus struct {
 	Priority       int       `json:"Priority"`
 	Effective      int       `json:"Effective"`
 	Reason         string    `json:"Reason"`
-	Cause          Cause     `json:"Cause,omitzero"` // Reason in fields; zero from earlier releases
+	Cause          Cause     `json:"Cause,omitzero"` // Reason in fields; zero from releases before capability 4
 	Terms          []Term    `json:"Terms,omitempty"`
-	Checks         []Check   `json:"Checks,omitempty"` // earlier releases report none
+	Checks         []Check   `json:"Checks,omitempty"` // releases before capability 4 report none
 	VIPs           []string  `json:"VIPs"`
 	Excluded       []string  `json:"Excluded,omitempty"` // virtual_ipaddress_excluded, up to MaxExcluded
 	Devs           []string  `json:"Devs,omitempty"`     // see Addresses; empty if all are on Interface
@@ -76,8 +76,8 @@ type InstanceStatus struct {
 	// a cloud provider routes the addresses, so ARP proves nothing
 	Routed  bool     `json:"Routed,omitempty"`
 	Unicast []string `json:"Unicast,omitempty"` // its unicast peers
-	// Protocol is the IP protocol of its adverts, which auth_type AH changes; 0 from earlier
-	// releases.
+	// Protocol is the IP protocol of its adverts, which auth_type AH changes; 0 from releases
+	// before capability 3.
 	Protocol int          `json:"Protocol,omitempty"`
 	Policy   string       `json:"Policy"`
 	Epoch    uint64       `json:"Epoch,omitempty"`   // of its lease; 0 without one
@@ -86,10 +86,10 @@ type InstanceStatus struct {
 	Mark     string       `json:"Mark,omitempty"`    // see [github.com/keepmesh/keepmesh/vrrp/meshspeaker.Speaker.LeasedAddresses]
 	// PromisedMS is how long a majority of the voters will refuse all these addresses to others,
 	// even if the holder may continue without them. It is negative if there is no such promise, and
-	// 0 from earlier releases.
+	// 0 from releases before capability 3.
 	PromisedMS int64 `json:"PromisedMS,omitempty"`
-	// ReservedMS is how long the voters would refuse the addresses to others if the holder died now,
-	// including their margin beyond the lease. It is 0 from earlier releases.
+	// ReservedMS is how long the voters would refuse the addresses to others if the holder died
+	// now, including their margin beyond the lease. It is 0 from releases before capability 4.
 	ReservedMS int64 `json:"ReservedMS,omitempty"`
 	// TermMS is the lease duration: how long a holder may be silent before others may take over.
 	// Brake is a timing.Brake that says why it is not shorter.
@@ -103,7 +103,7 @@ type InstanceStatus struct {
 	UDPPort     uint16          `json:"UDPPort,omitempty"`  // the port of those adverts, if not the peer link's
 	Verdict     string          `json:"Verdict,omitempty"`
 	VerdictText string          `json:"VerdictText,omitempty"`
-	VerdictCode reasoncode.Code `json:"VerdictCode,omitempty"` // the cause of Verdict; empty from earlier releases
+	VerdictCode reasoncode.Code `json:"VerdictCode,omitempty"` // the cause of Verdict; empty from releases before capability 4
 	Heard       []Heard         `json:"Heard,omitempty"`
 	Left        time.Time       `json:"Left,omitzero"`       // when it last left MASTER; set by the control process
 	Strangers   []Stranger      `json:"Strangers,omitempty"` // routers of other clusters that use its VRID

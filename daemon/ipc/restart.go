@@ -34,7 +34,7 @@ type RestartFailed struct {
 type HandOver struct{}
 
 // HandedOver accompanies one file on its way from an old child through the guardian to a new one.
-// It may come from a child of an earlier release.
+// It may come from a child of any release since capability 4.
 type HandedOver struct {
 	Name string `json:"Name"`
 }

@@ -32,7 +32,8 @@ type Instance struct {
 	// unknown.
 	DownMS int64 `json:"down_ms,omitempty"`
 	// Failing lists the tracked checks that fail, and FaultChecks those that are the only cause of
-	// a FAULT. PrimaryOnly lists the checks with that keyword. Earlier releases report none.
+	// a FAULT. PrimaryOnly lists the checks with that keyword. Releases before capability 4 report
+	// none.
 	Failing     []string `json:"failing,omitempty"`
 	FaultChecks []string `json:"fault_checks,omitempty"`
 	PrimaryOnly []string `json:"primary_only,omitempty"`
@@ -47,7 +48,7 @@ type Baseline struct {
 	Known []string `json:"known,omitempty"` // all addresses in the nodes' configurations, sorted
 	Wrong []string `json:"wrong,omitempty"` // keys of the existing problems, sorted
 
-	Instances []string `json:"instances,omitempty"` // the names of all instances, sorted; earlier releases store none
+	Instances []string `json:"instances,omitempty"` // the names of all instances, sorted; releases before capability 4 store none
 }
 
 // Before returns the baseline of a push, so that problems that already exist do not roll it back.
@@ -82,7 +83,8 @@ func Before(nodes []Seen, answered Answered) Baseline {
 	return b
 }
 
-// plain returns the baseline without prefix lengths, which a leader of an older release includes.
+// plain returns the baseline without prefix lengths, which a leader of a release before capability
+// 3 includes.
 func (b *Baseline) plain() Baseline {
 	out := Baseline{Held: make([]string, len(b.Held)), Known: b.Known, Instances: b.Instances, Wrong: slices.Clone(b.Wrong)}
 	for n, vip := range b.Held {

@@ -142,7 +142,7 @@ func (i *Instance) Places(s *Status) []Peer {
 		Verdict: i.Fencing.Verdict, Terms: i.Terms, DownMS: i.DownMS, Patience: i.Patience, AsOf: s.AsOf, Live: true, NoLease: i.NoLease, Unfit: i.Unfit, Lacks: i.Lacks,
 	}
 	at := i.Place - 1
-	if at < 0 { // earlier releases do not report it
+	if at < 0 { // releases before capability 2 do not report it
 		at = slices.IndexFunc(out, func(p Peer) bool { // ties cannot be resolved here
 			return cmp.Or(SuccessionRank(i.RouterState())-SuccessionRank(p.RouterState()), p.EffectivePriority-i.EffectivePriority) < 0
 		})

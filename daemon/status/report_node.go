@@ -23,7 +23,7 @@ type Node struct {
 	LateTimers uint64 `json:"late_timers,omitempty"`
 	// the longest stall in 100 days; null if there was none
 	Standstill *Standstill `json:"standstill,omitempty"`
-	Pace       *Pace       `json:"pace,omitempty"`     // null from earlier releases and without a mesh
+	Pace       *Pace       `json:"pace,omitempty"`     // null from releases before capability 3 and without a mesh
 	Ordinary   string      `json:"ordinary,omitempty"` // why the vrrp process has no real-time scheduling
 	// Refused counts, by cause, the rejected packets that belong to no instance. RefusedAt is the
 	// time of the last one.
@@ -46,12 +46,13 @@ type Node struct {
 	VirtualMACs []string   `json:"virtual_macs,omitempty"`
 	// addresses whose holder advertises but does not reply to the node's probes
 	Mute    []Stranger `json:"mute,omitempty"`
-	Release string     `json:"release,omitempty"` // the version of keepmesh; empty for earlier releases
+	Release string     `json:"release,omitempty"` // the version of keepmesh; empty for releases before capability 4
 	KeyIDs  []string   `json:"key_ids,omitempty"` // identify the cluster keys that it accepts, the primary key first
 	// URL of its web page; empty if other machines cannot reach it
 	Page string `json:"page,omitempty"`
-	// Voters are the voters on leases as this node sees them; empty if it uses no leases or has an
-	// earlier release. Gateways has the first hop of each path to the nodes without a direct one.
+	// Voters are the voters on leases as this node sees them; empty if it uses no leases or has a
+	// release before capability 4. Gateways has the first hop of each path to the nodes without a
+	// direct one.
 	Voters   []ipc.VoterState        `json:"voters,omitempty"`
 	Gateways map[string][]netip.Addr `json:"gateways,omitempty"`
 

@@ -73,8 +73,8 @@ type Push struct {
 	// Together means that all nodes switch at the same moment, also in a rollback, because the old and
 	// new versions reject each other's adverts or would move addresses back and forth.
 	Together bool `json:"together,omitempty"`
-	// Steps and HandOver are the announced rollout.Order. Without Steps, as in a push that an older
-	// release has stored, the leader uses the usual order.
+	// Steps and HandOver are the announced rollout.Order. Without Steps, as in a push that a
+	// release before capability 5 has stored, the leader uses the usual order.
 	Steps    [][]string `json:"steps,omitempty"`
 	HandOver bool       `json:"hand_over,omitempty"`
 	// Patience is the minimum time for which all nodes are watched at the end. A silent router that

@@ -168,7 +168,7 @@ type Place int
 
 // The relations between two machines.
 const (
-	Unknown   Place = iota // an earlier release recorded no machine
+	Unknown   Place = iota // a release before capability 3 recorded no machine
 	Here                   // the same directory, so the previous process must have ended
 	Kin                    // the same machine, or one of its network cards
 	Elsewhere              // nothing is the same

@@ -22,7 +22,7 @@ type Claim struct {
 // maximum delay of a sign of life; an older one may predate the claim
 const answerTime = time.Second
 
-// Word is a member's reply to a Claim. A member with an earlier release never objects.
+// Word is a member's reply to a Claim. A member with a release before capability 3 never objects.
 type Word struct {
 	Node  string `json:"node,omitempty"` // the member that replies
 	Old   bool   `json:"-"`              // the member's release does not know claims
@@ -102,8 +102,8 @@ func (r *Register) raise(node string, term uint64) bool {
 	return true
 }
 
-// Superseded reports whether a later term has replaced the given one. Terms start at 1; an earlier
-// release reports none.
+// Superseded reports whether a later term has replaced the given one. Terms start at 1; a release
+// before capability 3 reports none.
 func (r *Register) Superseded(node string, term uint64) bool {
 	return term != 0 && term < r.Terms[node]
 }

@@ -128,7 +128,7 @@ func (h *Holder) ask(now vrrp.Instant, n int) {
 // send asks a voter for claims and releases, in as many requests as they need but at least one.
 func (h *Holder) send(now vrrp.Instant, v *voter, claims, freed []*part) {
 	urgent, rest := h.urgent.duration, h.rest.duration
-	switch { // an earlier release cannot parse a request with two durations
+	switch { // a release before capability 3 cannot parse a request with two durations
 	case v.id == h.self:
 	case v.votesAt > now: // it grants nothing, and only needs to know when to expect the next request
 		rest = urgent

@@ -23,13 +23,13 @@ type Tail uint8
 
 // Values of Tail.
 const (
-	TailUnknown Tail = iota // the voter runs an earlier release, which never shortens a promise
+	TailUnknown Tail = iota // the voter runs a release before capability 5, which never shortens a promise
 	NoTail
 	HasTail
 )
 
 // Tails is a reserved Address. On the wire, Request.Shorten is a release of it, which voters of
-// earlier releases ignore.
+// releases before capability 5 ignore.
 const Tails Address = 0
 
 // inheritedFor is how long a Holder keeps the leases of its predecessor. The control process, which

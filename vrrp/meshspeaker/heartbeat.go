@@ -31,7 +31,7 @@ func (l *leases) sendHeartbeats(now vrrp.Instant, renews bool) {
 		switch {
 		case !short:
 			r.Duration, r.UrgentDuration = l.long, 0
-		case !p.listensOnLAN: // an earlier release cannot parse two durations
+		case !p.listensOnLAN: // a release before capability 3 cannot parse two durations
 			r.Duration, r.UrgentDuration = r.Shortest(), 0
 		}
 		pl.out.Type, pl.out.Request = wire.TypeRequest, r

@@ -33,7 +33,7 @@ const (
 	BrakeUnscheduled Brake = "unscheduled" // the process has no real-time scheduling
 	BrakeUngated     Brake = "ungated"     // the kernel has no gate
 	BrakeKept        Brake = "kept"        // on_mesh_loss hold: an isolated holder keeps its addresses
-	BrakeEarlier     Brake = "earlier"     // a voter runs an earlier release
+	BrakeEarlier     Brake = "earlier"     // a voter runs a release before capability 3
 	BrakeKeepalived  Brake = "keepalived"  // a router outside the mesh advertises the instance
 	BrakeVoters      Brake = "voters"      // too few other voters reply to grant a takeover
 	BrakeFar         Brake = "far"         // a voter that is needed has a long round trip

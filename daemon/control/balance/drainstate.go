@@ -22,8 +22,8 @@ type drain struct {
 	// Virtual is empty for all virtual servers. Otherwise it is an address, ADDRESS:PORT, a group,
 	// "fwmark N" or keepalived's name.
 	Virtual string `json:"Virtual,omitempty"`
-	// Since and Until use the clock of the node that got the request. Earlier releases expire the
-	// drain at Until.
+	// Since and Until use the clock of the node that got the request. Releases before capability 3
+	// expire the drain at Until.
 	Since time.Time `json:"Since"`
 	Until time.Time `json:"Until,omitzero"` // zero if it never expires
 	// the remaining time when the cluster's list was written
@@ -97,7 +97,7 @@ func (a *agreedDrains) here(own []drain, now clock.Time) []drain {
 			continue
 		}
 		left := x.Left
-		if left == 0 && !x.Until.IsZero() { // written by an earlier release, with a single clock
+		if left == 0 && !x.Until.IsZero() { // written by a release before capability 3, with a single clock
 			left = min(x.Until.Sub(time.UnixMicro(a.Version)), x.Until.Sub(x.Since))
 		}
 		if x.Left, x.Ends = 0, nil; !x.Until.IsZero() {
@@ -211,7 +211,7 @@ func (s *saver) load() (out saved) {
 		s.log.Error("cannot read which servers were drained; drain them again if necessary", "file", s.path, "err", err)
 		return saved{}
 	}
-	for n := range out.Drains { // earlier releases stored only the wall clock
+	for n := range out.Drains { // releases before capability 3 stored only the wall clock
 		if d := &out.Drains[n]; d.Ends == nil && !d.Until.IsZero() {
 			d.Ends = &clock.Deadline{Wall: d.Until, Written: d.Since}
 		}

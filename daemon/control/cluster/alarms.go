@@ -26,7 +26,7 @@ func (m *Member) Alarms() []status.Alarm {
 	return out
 }
 
-// outdatedMembers returns the names of the live members that run an older protocol. Only the
+// outdatedMembers returns the names of the live members before capability 2. Only the
 // up-to-date member with the lowest UUID gets a result, so that the alarm is raised once.
 func outdatedMembers(self string, peers []consensus.Peer) (names []string) {
 	reporter := ""

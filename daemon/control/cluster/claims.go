@@ -19,8 +19,8 @@ import (
 	"github.com/keepmesh/keepmesh/mesh/tenure"
 )
 
-// claimReply is a node's reply to another node's claim of its identity. Releases without tenure
-// only fill in Removed.
+// claimReply is a node's reply to another node's claim of its identity. Releases before
+// capability 3 only fill in Removed.
 type claimReply struct {
 	Removed bool     `json:"removed"`
 	Members []string `json:"members,omitempty"` // addresses of the members that the replying node sees alive

@@ -34,11 +34,11 @@ type invitation struct {
 	Uses  int       `json:"uses"`  // how many are left
 	Role  string    `json:"role"`
 	// For is the lifetime, and Ends the expiry by the monotonic clock of the machine that created
-	// it. Earlier releases only use Until.
+	// it. Releases before capability 3 only use Until.
 	For  time.Duration  `json:"for,omitempty"`
 	Ends clock.Deadline `json:"ends,omitzero"`
 	// KeyID identifies the cluster key under which it was created. The invitation ends when another
-	// key becomes the primary one. Earlier releases leave it empty.
+	// key becomes the primary one. Releases before capability 4 leave it empty.
 	KeyID string `json:"key,omitempty"`
 	By    string `json:"by,omitempty"` // who created it
 	// Guests have used the invitation. Each may ask again, since the reply may have been lost or

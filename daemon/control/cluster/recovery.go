@@ -70,8 +70,8 @@ const recoverTimeout = 30 * time.Second
 
 const resetDelay = 100 * time.Millisecond
 
-// lastEntry is a node's last log entry, with its UUID and cluster ID. Earlier releases send only
-// the entry.
+// lastEntry is a node's last log entry, with its UUID and cluster ID. Releases before capability 3
+// send only the entry.
 type lastEntry struct {
 	consensus.Last
 	Self       string `json:"self,omitempty"`

@@ -88,7 +88,7 @@ func (m *Member) deleteInvitation(ctx context.Context, id string) error {
 
 // revokeAll deletes all invitations before a key rotation, which they would otherwise get the new
 // key from. Without a quorum nothing can be deleted. That only matters for the invitations of
-// earlier releases, since all others end with the key.
+// releases before capability 4, since all others end with the key.
 func (m *Member) revokeAll(ctx context.Context) error {
 	m.syncInvitations(ctx)
 	var err error

@@ -28,7 +28,7 @@ func (m *Member) rotate(ctx context.Context, force bool) (client.Rotated, error)
 	}
 	defer m.rotating.Unlock()
 	for _, p := range m.peers() {
-		if p.Alive && p.UUID != m.id.UUID() && p.Local.Protocol < consensus.Protocol {
+		if p.Alive && p.UUID != m.id.UUID() && p.Local.Protocol < consensus.Protocol { // before capability 2
 			return client.Rotated{}, fmt.Errorf("%s runs a release that cannot rotate its key; upgrade it first", p.Name)
 		}
 	}

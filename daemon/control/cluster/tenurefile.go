@@ -58,7 +58,7 @@ func openTenureFile(dir, uuid string) *tenureFile {
 	if err != nil || json.Unmarshal(text, &f.record) != nil || f.record.UUID != uuid {
 		f.record = tenureRecord{UUID: uuid}
 	}
-	f.record.Term = max(f.record.Term, 1) // 0 stands for a release without tenure
+	f.record.Term = max(f.record.Term, 1) // 0 stands for a release before capability 3
 	f.publishTerms()
 	return f
 }

@@ -235,7 +235,7 @@ func (r *router) assemble(in *Input) status.Instance {
 		out.Owners = r.names
 	}
 	if f := r.first; f != nil {
-		if f.inst.Excluded != nil { // earlier releases do not report them
+		if f.inst.Excluded != nil { // releases before capability 3 do not report them
 			out.ExcludedVIPs = f.inst.Excluded
 		}
 		out.OwnerSince, out.OwnerReason = r.since, r.takeoverReason(f)

@@ -102,7 +102,7 @@ func (c *alarmList) faults(s *status.Status, i *status.Instance, r *router) {
 }
 
 // trackers returns the IDs of the scripts and processes that any node tracks for the router.
-// Earlier releases report terms but no checks.
+// Releases before capability 4 report terms but no checks.
 func (r *router) trackers() []string {
 	var ids []string
 	for _, v := range r.views {
@@ -130,8 +130,8 @@ func (r *router) primaryOnly(tracker string) bool {
 	return r.anyCheck(tracker, func(x *ipc.Check) bool { return x.PrimaryOnly })
 }
 
-// reversed reports whether a node wants the check to fail. A node of an earlier release does not
-// say so, and is assumed to be configured like the others.
+// reversed reports whether a node wants the check to fail. A node of a release before capability 4
+// does not say so, and is assumed to be configured like the others.
 func (r *router) reversed(v *view, tracker string) bool {
 	if check := v.inst.Check(tracker); check != nil {
 		return check.Reverse

@@ -70,7 +70,7 @@ func (r *router) takeoverBy(v *view, votes *ballot) *prediction {
 		}
 		// A longer lease from before may still be in effect. The voters keep their promise for a
 		// fifth of its term beyond its end, and backups that have waited that long use their timer.
-		if reserved == 0 && left > term+term/8 { // an earlier release reports only the lease
+		if reserved == 0 && left > term+term/8 { // a release before capability 4 reports only the lease
 			longest := min(max(left, down), lease.MaxDuration)
 			reserved = left + lease.Promise(longest) - longest
 		}

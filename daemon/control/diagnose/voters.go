@@ -54,7 +54,8 @@ func (in *Input) node(name string) *status.Node {
 // isRunning reports whether the node can vote. One that is only late with its report still does.
 func isRunning(n *status.Node) bool { return n != nil && (n.Live || n.Late) }
 
-// voterContact returns the state of a voter as n sees it. It is empty for an earlier release.
+// voterContact returns the state of a voter as n sees it. It is empty for a release before
+// capability 4.
 func voterContact(n *status.Node, voter string) ipc.VoterState {
 	if at := slices.IndexFunc(n.Voters, func(v ipc.VoterState) bool { return v.Node == voter }); at >= 0 {
 		return n.Voters[at]

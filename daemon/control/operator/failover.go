@@ -296,8 +296,8 @@ func (x *transfer) arrived(ctx context.Context) error {
 	}
 }
 
-// moveOn makes a backup resign that took over before the new holder. Earlier releases do not stand
-// aside.
+// moveOn makes a backup resign that took over before the new holder. Releases before capability 3
+// do not stand aside.
 func (x *transfer) moveOn(ctx context.Context, instance string) {
 	s := x.o.host.Status(ctx)
 	for _, i := range s.Named(instance) {

@@ -23,7 +23,7 @@ type resignOrder struct {
 	Instances []string `json:"instances"`
 	Cause     string   `json:"cause"`
 	// To is the new holder, so that a late order can be rejected once that node has stopped
-	// waiting. Earlier releases do not know this field.
+	// waiting. Releases before capability 3 do not know this field.
 	To string `json:"to,omitempty"`
 }
 

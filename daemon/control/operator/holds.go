@@ -23,7 +23,7 @@ type keepOrder struct {
 	Holds []status.Hold `json:"holds"`
 	For   time.Duration `json:"for"` // relative, because clocks differ
 	// Then marks a move in progress, and is how long the instances will stay once a second order
-	// confirms their arrival. Earlier releases do not know this field.
+	// confirms their arrival. Releases before capability 3 do not know this field.
 	Then    time.Duration `json:"then,omitempty"`
 	Arrived bool          `json:"arrived,omitempty"` // confirms a move; rejected if the move was cancelled
 	Pause   time.Duration `json:"pause,omitempty"`   // suspends an earlier hold instead of ending it
@@ -120,7 +120,7 @@ func (o *Operator) restore(changed []status.Hold, previous map[string]hold) {
 }
 
 // asideOrder keeps the other backups of a moving instance from taking over before the new holder.
-// Without For it ends that. Earlier releases do not know this order.
+// Without For it ends that. Releases before capability 3 do not know this order.
 type asideOrder struct {
 	Instances []string      `json:"instances"`
 	To        string        `json:"to"`
@@ -190,7 +190,7 @@ func (o *Operator) rivalOf(instance string) int {
 }
 
 // heldOrder asks a node to reply as soon as it holds the instances, or after Within with one that
-// it lacks. Earlier releases do not know this order.
+// it lacks. Releases before capability 3 do not know this order.
 type heldOrder struct {
 	Instances []string      `json:"instances"`
 	Within    time.Duration `json:"within"`
@@ -230,7 +230,8 @@ func lacks(all []ipc.InstanceStatus, names []string) string {
 	return names[at]
 }
 
-// missing sends a heldOrder to a node. It polls the status of an earlier release instead.
+// missing sends a heldOrder to a node. It polls the status of a release before capability 3
+// instead.
 func (o *Operator) missing(ctx context.Context, node string, order *heldOrder) (string, error) {
 	var a heldAnswer
 	err := o.host.Call(ctx, node, "/v1/node/held", order, &a)

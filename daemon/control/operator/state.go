@@ -23,8 +23,8 @@ import (
 	"github.com/keepmesh/keepmesh/mesh/link"
 )
 
-// state is this node's maintenance and holds, as stored on disk. Earlier releases read and write
-// the same file, and use only its wall-clock times.
+// state is this node's maintenance and holds, as stored on disk. Releases before capability 3 read
+// and write the same file, and use only its wall-clock times.
 type state struct {
 	Maintenance *maintenance    `json:"maintenance,omitempty"`
 	Holds       map[string]hold `json:"holds,omitempty"` // by instance
@@ -62,7 +62,7 @@ func spanOf(now clock.Time, limit time.Duration) span {
 	return s
 }
 
-// legacySpan converts the times that an earlier release stored.
+// legacySpan converts the times that a release before capability 3 stored.
 func legacySpan(since, until time.Time) span {
 	s := span{Began: &clock.Deadline{Wall: since, Written: since}}
 	if !until.IsZero() {

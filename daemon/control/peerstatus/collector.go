@@ -24,6 +24,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/mesh"
+	"github.com/keepmesh/keepmesh/mesh/capability"
 	"github.com/keepmesh/keepmesh/mesh/link"
 )
 
@@ -58,7 +59,20 @@ func (c *Collector) Reports(ctx context.Context, relay bool) ([]status.Member, [
 	reports := host.Parallel(host.Others(&view), func(n mesh.Node) status.Node {
 		return c.report(ctx, &view, &n, cmp.Or(n.RTT, longestRTT), relay)
 	})
-	return Members(view), reports
+	members := Members(view)
+	refineCapabilities(members, reports)
+	return members, reports
+}
+
+// refineCapabilities raises the capability of members whose report proves more than their gossip.
+func refineCapabilities(members []status.Member, reports []status.Node) {
+	proven := map[string]int{}
+	for i := range reports {
+		proven[reports[i].Name] = int(capability.Evidence{Release: reports[i].Release != ""}.Version())
+	}
+	for i := range members {
+		members[i].Capability = max(members[i].Capability, proven[members[i].Name])
+	}
 }
 
 // report fetches the report of one member. It gives up early if the member's host is silent.
@@ -170,7 +184,7 @@ func fetchReport(ctx context.Context, t http.RoundTripper, addrs []netip.AddrPor
 // Members converts a gossip view to the member list of status.
 func Members(view mesh.View) (out []status.Member) {
 	for _, n := range view.Nodes {
-		member := status.Member{Name: n.Name, Addr: n.Addr.String(), Role: string(n.Role), Status: string(n.Status), UUID: n.UUID}
+		member := status.Member{Name: n.Name, Addr: n.Addr.String(), Role: string(n.Role), Status: string(n.Status), UUID: n.UUID, Capability: int(n.Capability)}
 		if n.Role != mesh.Witness {
 			member.Wire = xslices.Map(host.PeerLinkAddrs(&n), netip.AddrPort.String)
 		}

@@ -33,12 +33,12 @@ type configReach struct {
 	// instance is contested.
 	Pending []configAddress `json:"pending,omitempty"`
 	// Validated, in an answer, says that the node reports silence only where its probes are known
-	// to work. Earlier releases do not check that.
+	// to work. Releases before capability 4 do not check that.
 	Validated bool `json:"validated,omitempty"`
 }
 
-// unreached returns the addresses of an answer whose silence is evidence against a version. An
-// earlier release may report silence for a working address on a virtual interface.
+// unreached returns the addresses of an answer whose silence is evidence against a version. A
+// release before capability 4 may report silence for a working address on a virtual interface.
 func (r *configReach) unreached(snap *ipc.Snapshot) []configAddress {
 	return slices.DeleteFunc(slices.Clone(r.Addresses), func(a configAddress) bool {
 		i := snap.Named(a.Instance)

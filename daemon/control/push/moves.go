@@ -84,8 +84,8 @@ func takers(checks []client.ConfigCheck) (names []string) {
 	return names
 }
 
-// leadIfNewer takes the lead from a release that ignores the order of a push, and makes the canary
-// hand its addresses over whatever the change is.
+// leadIfNewer takes the lead from a release before capability 5. That ignores the order of a push,
+// and makes the canary hand its addresses over whatever the change is.
 func (c *Pusher) leadIfNewer(ctx context.Context, checks []client.ConfigCheck) {
 	leader := c.set.Store.Status().LeaderName
 	if !slices.ContainsFunc(checks, func(x client.ConfigCheck) bool { return x.Node == leader && !x.FollowsOrder }) {

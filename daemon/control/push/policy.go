@@ -17,7 +17,8 @@ import (
 
 // All nodes use one fencing policy, because a mix could give an address two holders. The replicated
 // log has the cluster's policy and that of each node's mesh.conf. The cluster's changes when all
-// present nodes agree on a new one. While any node runs an older release, each uses its own file.
+// present nodes agree on a new one. While any node runs a release before capability 2, each uses
+// its own file.
 const (
 	policyKey = "fencing/policy"
 	fileKey   = "fencing/file/" // followed by the node's UUID
@@ -77,8 +78,9 @@ func (c *Pusher) followPolicy(old *oldReleaseAlarm) error {
 	return c.applyPolicy(string(agreed.Data))
 }
 
-// oldReleaseAlarm tracks since when nodes of an older release are present. It waits before it
-// raises the alarm, because a node that has just joined has not declared its policy either.
+// oldReleaseAlarm tracks since when nodes of a release before capability 2 are present. It waits
+// before it raises the alarm, because a node that has just joined has not declared its policy
+// either.
 type oldReleaseAlarm struct{ since time.Time }
 
 const comingTime = 30 * time.Second

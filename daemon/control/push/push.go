@@ -26,8 +26,8 @@ const (
 	maxSources = 100              // recorded for a configuration merged from several files
 )
 
-// ensureLeader takes the lead if the leader cannot run a push. A skipped node of an older release
-// may be the leader during an upgrade.
+// ensureLeader takes the lead if the leader cannot run a push. A skipped node of a release before
+// capability 2 may be the leader during an upgrade.
 func (c *Pusher) ensureLeader(ctx context.Context) error {
 	s := c.set.Store.Status()
 	if !slices.ContainsFunc(c.set.View().Nodes, func(n mesh.Node) bool { return n.UUID == s.LeaderUUID && n.Consensus.Protocol == 0 }) {

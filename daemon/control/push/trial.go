@@ -104,7 +104,7 @@ func (c *Pusher) apply(ctx context.Context, o *configOrder) error {
 }
 
 // announcesHandOver reports whether the plan of a push has the canary hand its addresses over. A
-// leader of an older release asks for that whenever every node holds an address.
+// leader of a release before capability 5 asks for that whenever every node holds an address.
 func (c *Pusher) announcesHandOver(push string) bool {
 	h, _, err := versions.Read(c.set.Store)
 	return err == nil && h.Push != nil && h.Push.ID == push && h.Push.HandOver

@@ -89,8 +89,8 @@ func (c claim) alone() error {
 	return nil
 }
 
-// Occupied reports whether a running daemon uses a run directory. An earlier release only locks its
-// pid file.
+// Occupied reports whether a running daemon uses a run directory. A release before capability 2
+// only locks its pid file.
 func Occupied(dir string) bool {
 	for _, name := range []string{dir, filepath.Join(dir, "keepmesh.pid")} {
 		fd, err := unix.Open(name, unix.O_RDONLY|unix.O_CLOEXEC, 0)

@@ -1,0 +1,61 @@
+// Package capability is the numbered history of what a node can do. Each node gossips its number,
+// and `keepmesh cluster members` shows it.
+//
+// A release that changes what nodes send to each other or store adds a constant here and raises
+// [Current]. Code that serves earlier nodes or their files says "before capability N" in its
+// comment, so that it can be found and removed when support for them ends. Nodes of every
+// capability in this list are supported.
+package capability
+
+// Version is a position in the history. A node can do everything that nodes with a lower one can.
+type Version int
+
+const (
+	// Initial (commit 7b0eda7) has gossip, Raft, the veto and leases of one duration.
+	Initial Version = 1
+
+	// Push (commit 6d93264) adds pushed configuration, the cluster-wide fencing policy, key
+	// rotation, recovery and preflight. It gossips consensus.Protocol 2, as all later ones do.
+	Push Version = 2
+
+	// ShortLeases (commit 4c10602d) adds short and urgent leases, brief datagrams, the peer link on
+	// the LAN, tenure, cloud addresses, dry runs, and deadlines that survive a change of the clock.
+	ShortLeases Version = 3
+
+	// Pools (commit 487fc8fb) adds pools, connection lists, gossiped values, reason codes, revocable
+	// invitations, the limit of the store, and the restart in place.
+	Pools Version = 4
+
+	// OrderedMoves adds voters that order the heirs of a silent holder and shorten their promises,
+	// pushes that follow an announced order, previews, and reattaching another node. It is the
+	// first to gossip its number.
+	OrderedMoves Version = 5
+
+	// Current is the capability of this release.
+	Current = OrderedMoves
+)
+
+// Evidence is what is known about a node. Nodes before capability 5 do not report their number, so
+// it follows from what else they report.
+type Evidence struct {
+	Reported Version // 0 if none
+	Protocol bool    // it gossips a consensus.Protocol
+	Term     bool    // it gossips a term of its identity
+	Release  bool    // its status report names its release; gossip does not show that
+}
+
+// Version returns the highest capability that the evidence proves.
+func (e Evidence) Version() Version {
+	switch {
+	case e.Reported > 0:
+		return e.Reported
+	case e.Release:
+		return Pools
+	case e.Term:
+		return ShortLeases
+	case e.Protocol:
+		return Push
+	default:
+		return Initial
+	}
+}
