@@ -65,7 +65,7 @@ var rules = map[string]rule{
 	"daemon/control/snapshot":       {[]string{"internal", "daemon/ipc"}, "it only caches"},
 	"daemon/control/spreader":       {[]string{"mesh", "internal", "daemon/client", "daemon/clock", "daemon/control/host", "daemon/ipc", "daemon/core/spread", "daemon/status"}, "a service knows the process by its Host alone, and no other service"},
 	"daemon/core/spread":            {[]string{"stdlib"}, "the planner of pools is pure: the control process, status and the simulator use it"},
-	"daemon/control/stall":          {[]string{"daemon/core/stallhistory", "mesh/link", "daemon/clock", "daemon/ipc", "daemon/status"}, "a service knows the process through a narrow interface, and no other service"},
+	"daemon/control/stall":          {[]string{"daemon/core/stallhistory", "daemon/clock", "daemon/ipc", "daemon/status"}, "a service knows the process through a narrow interface, and no other service"},
 	"daemon/core/stallhistory":      {[]string{"stdlib", "mesh/tenure"}, "the rules of the stall history are pure"},
 	"daemon/control/syncgroups":     {[]string{"mesh", "internal", "daemon/ipc", "daemon/status", "daemon/versions", "daemon/control/host", "daemon/control/diagnose"}, "a service knows the process through a narrow interface, and no other service"},
 	"daemon/sim":                    {[]string{"vrrp", "netif", "daemon/settings", "daemon/core/spread", "daemon/core/gatedeadline"}, "the simulator runs the daemon's decision logic and simulates everything else"},
@@ -81,6 +81,10 @@ var rules = map[string]rule{
 
 // shared are the packages that any part of the product may import, including the pure cores.
 var shared = []string{"reasoncode", "internal/backoff", "internal/logalarm"}
+
+// ioHelpers write files, read the clock or use channels. Any part of the product may import them,
+// unless its rule limits it to the standard library.
+var ioHelpers = []string{"internal/atomicfile", "internal/bell", "internal/throttle"}
 
 // foundations are the modules that the project is built on. The product must use each of them.
 var foundations = []string{
@@ -149,6 +153,9 @@ func check(t *testing.T, pkg, imp, name string, r rule) {
 		return
 	}
 	if slices.Contains(shared, dep) && !within(pkg, "lab") {
+		return
+	}
+	if slices.Contains(ioHelpers, dep) && !within(pkg, "lab") && !contains(r.may, "stdlib") {
 		return
 	}
 	if within(dep, name) && !forbidsItself(name) {

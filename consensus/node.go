@@ -17,7 +17,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/keepmesh/keepmesh/internal/backoff"
+	"github.com/keepmesh/keepmesh/internal/bell"
 	"github.com/keepmesh/keepmesh/internal/logalarm"
+	"github.com/keepmesh/keepmesh/internal/throttle"
 	"github.com/keepmesh/keepmesh/mesh/link"
 )
 
@@ -109,7 +111,7 @@ type instance struct {
 type Node struct {
 	cfg     Config
 	log     *slog.Logger
-	quiet   *link.Throttle
+	quiet   *throttle.Throttle
 	state   atomic.Pointer[ledger]
 	peers   atomic.Pointer[[]Peer]        // cached result of Config.Members; read on every heartbeat
 	changed atomic.Pointer[chan struct{}] // closed when the next state is published
@@ -117,8 +119,8 @@ type Node struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
-	wake   link.Bell
-	commit link.Bell  // signals a commit that followers must be notified of
+	wake   bell.Bell
+	commit bell.Bell  // signals a commit that followers must be notified of
 	forms  sync.Mutex // serializes attempts to form a cluster
 	// when each server was last able to vote; used only by run on the leader
 	seen      map[string]time.Time
@@ -140,7 +142,7 @@ type Node struct {
 	local    Local
 	waiting  string
 	name     clusterName
-	watchers link.Watchers
+	watchers bell.Watchers
 }
 
 // clusterName records which cluster a store belongs to.
@@ -161,8 +163,8 @@ func Start(cfg Config) (*Node, error) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	n := &Node{
-		cfg: cfg, log: cfg.Logger, quiet: link.NewThrottle(time.Minute),
-		ctx: ctx, cancel: cancel, wake: link.NewBell(), commit: link.NewBell(),
+		cfg: cfg, log: cfg.Logger, quiet: throttle.New(time.Minute),
+		ctx: ctx, cancel: cancel, wake: bell.New(), commit: bell.New(),
 	}
 	n.local = Local{Expect: cfg.BootstrapExpect, Protocol: Protocol}
 	first := make(chan struct{})

@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/keepmesh/keepmesh/mesh/link"
+	"github.com/keepmesh/keepmesh/internal/throttle"
 )
 
 // raftLogger passes Raft's log to slog at debug level, and counts repeats. Raft logs every election
@@ -15,7 +15,7 @@ import (
 type raftLogger struct {
 	hclog.Logger // the rest, which Raft does not use
 	log          *slog.Logger
-	quiet        *link.Throttle
+	quiet        *throttle.Throttle
 	name         string
 }
 

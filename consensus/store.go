@@ -16,7 +16,7 @@ import (
 	bolterrors "go.etcd.io/bbolt/errors"
 	"golang.org/x/sys/unix"
 
-	"github.com/keepmesh/keepmesh/mesh/link"
+	"github.com/keepmesh/keepmesh/internal/atomicfile"
 )
 
 type disk interface {
@@ -226,7 +226,7 @@ const votedFile = "voted"
 // noteStore writes votedFile once, and retries on later calls if that fails.
 func (n *Node) noteStore() {
 	if !n.noted.Load() {
-		n.noted.Store(n.hadStore() || link.WriteFile(filepath.Join(n.cfg.DataDir, votedFile), []byte(n.cfg.ServerID+"\n")) == nil)
+		n.noted.Store(n.hadStore() || atomicfile.Write(filepath.Join(n.cfg.DataDir, votedFile), []byte(n.cfg.ServerID+"\n")) == nil)
 	}
 }
 

@@ -6,14 +6,14 @@ import (
 	"log/slog"
 	"strings"
 
-	"github.com/keepmesh/keepmesh/mesh/link"
+	"github.com/keepmesh/keepmesh/internal/throttle"
 )
 
 // logWriter passes memberlist's log lines to slog at debug level, and counts repeats. They name
 // nodes by UUID and describe routine events; this package logs what an operator needs itself.
 type logWriter struct {
 	log   *slog.Logger
-	quiet *link.Throttle
+	quiet *throttle.Throttle
 }
 
 // Write logs one line of memberlist, such as "[ERR] memberlist: Decrypt packet failed".

@@ -7,13 +7,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/keepmesh/keepmesh/mesh/link"
+	"github.com/keepmesh/keepmesh/internal/throttle"
 )
 
 func TestMemberlistIsLoggedOnlyAtDebugLevel(t *testing.T) {
 	for level, want := range map[slog.Level]int{slog.LevelInfo: 1, slog.LevelDebug: 2} {
 		var out strings.Builder
-		w := &logWriter{slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: level})), link.NewThrottle(time.Minute)}
+		w := &logWriter{slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: level})), throttle.New(time.Minute)}
 		fmt.Fprintln(w, "[WARN] memberlist: Refuting an alive message for '5b043ffdde87'")
 		fmt.Fprintln(w, "[ERR] memberlist: Decrypt packet failed: no installed keys from=10.0.0.2:7946")
 		if strings.Count(out.String(), "\n") != want || !strings.Contains(out.String(), `encrypt_key_file" peer=10.0.0.2:7946`) {

@@ -19,6 +19,8 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/keepmesh/keepmesh/internal/bell"
+	"github.com/keepmesh/keepmesh/internal/throttle"
 	"github.com/keepmesh/keepmesh/mesh/capability"
 	"github.com/keepmesh/keepmesh/mesh/link"
 )
@@ -97,7 +99,7 @@ type Mesh struct {
 	cfg       Config
 	id        *link.Identity
 	log       *slog.Logger
-	quiet     *link.Throttle
+	quiet     *throttle.Throttle
 	list      *memberlist.Memberlist
 	ring      *memberlist.Keyring
 	transport *transport
@@ -110,7 +112,7 @@ type Mesh struct {
 	ctx       context.Context
 	cancel    context.CancelFunc
 	wg        sync.WaitGroup
-	kick      link.Bell // triggers a join attempt
+	kick      bell.Bell // triggers a join attempt
 	datagrams chan Datagram
 	closeOnce sync.Once
 	alive     atomic.Int64 // number of Alive members, for the broadcast queue
@@ -128,9 +130,9 @@ type Mesh struct {
 	repeated  int                        // index of the local piece that was resent last
 	found     map[string]json.RawMessage // pieces from PublishFound
 	values    map[string]json.RawMessage // pieces from PublishValue
-	dirty     link.Bell                  // signals that this node's metadata must be announced again
+	dirty     bell.Bell                  // signals that this node's metadata must be announced again
 	seeds     []SeedStatus
-	watchers  link.Watchers
+	watchers  bell.Watchers
 }
 
 // Start opens the gossip sockets on the link's addresses and starts joining in the background. It
@@ -140,8 +142,8 @@ func Start(cfg Config) (*Mesh, error) {
 		return nil, err
 	}
 	m := &Mesh{
-		cfg: cfg, id: cfg.Identity, log: cfg.Logger, quiet: link.NewThrottle(time.Minute), start: time.Now(),
-		kick: link.NewBell(), dirty: link.NewBell(), datagrams: make(chan Datagram, datagramQueue),
+		cfg: cfg, id: cfg.Identity, log: cfg.Logger, quiet: throttle.New(time.Minute), start: time.Now(),
+		kick: bell.New(), dirty: bell.New(), datagrams: make(chan Datagram, datagramQueue),
 		members: make(map[string]*member), table: make(table), heard: make(map[string]time.Time),
 		self: meta{Version: metaVersion, Role: cfg.Role, Boot: cfg.Identity.Boot(), Announce: cfg.Identity.Announce(), Term: cfg.Identity.Term(), Capability: capability.Current},
 	}

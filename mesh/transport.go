@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/keepmesh/keepmesh/internal/logalarm"
+	"github.com/keepmesh/keepmesh/internal/throttle"
 	"github.com/keepmesh/keepmesh/mesh/link"
 )
 
@@ -25,7 +26,7 @@ type transport struct {
 	streams net.Listener
 	cluster string
 	log     *slog.Logger
-	quiet   *link.Throttle
+	quiet   *throttle.Throttle
 
 	udp      []*net.UDPConn
 	packetCh chan *memberlist.Packet
@@ -49,7 +50,7 @@ const udpReceiveBuffer = 512 << 10
 
 func newTransport(l *link.Listener, cluster string, log *slog.Logger) (*transport, error) {
 	t := &transport{
-		link: l, cluster: cluster, log: log, quiet: link.NewThrottle(time.Minute),
+		link: l, cluster: cluster, log: log, quiet: throttle.New(time.Minute),
 		packetCh: make(chan *memberlist.Packet), streamCh: make(chan net.Conn),
 	}
 	for _, addr := range l.Addrs() {

@@ -39,14 +39,6 @@ func Wait(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// Wake signals c without blocking. c must have a buffer of one, so that pending signals are merged.
-func Wake(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
-
 var bootID = sync.OnceValue(func() string {
 	id, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	return strings.TrimSpace(string(id))

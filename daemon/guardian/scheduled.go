@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/keepmesh/keepmesh/daemon/clock"
+	"github.com/keepmesh/keepmesh/internal/bell"
 	"github.com/keepmesh/keepmesh/internal/fsguard"
 	"golang.org/x/sys/unix"
 )
@@ -21,9 +21,9 @@ import (
 type scheduledReload struct {
 	log     *slog.Logger
 	file    string
-	repeat  bool          // reload_repeat
-	watch   *os.File      // inotify on the file's directory
-	changed chan struct{} // signals a change to the file
+	repeat  bool      // reload_repeat
+	watch   *os.File  // inotify on the file's directory
+	changed bell.Bell // signals a change to the file
 	timer   *time.Timer
 	at      time.Time // zero if no reload is scheduled
 	dated   bool
@@ -31,7 +31,7 @@ type scheduledReload struct {
 
 // scheduleReload watches and reads a file. With an empty path, the result is never due.
 func scheduleReload(file string, repeat bool, log *slog.Logger) *scheduledReload {
-	a := &scheduledReload{log: log, file: file, repeat: repeat, changed: make(chan struct{}, 1), timer: time.NewTimer(time.Hour)}
+	a := &scheduledReload{log: log, file: file, repeat: repeat, changed: bell.New(), timer: time.NewTimer(time.Hour)}
 	a.timer.Stop()
 	if file == "" {
 		return a
@@ -72,7 +72,7 @@ func (a *scheduledReload) listen(watch *os.File) {
 			return
 		}
 		if bytes.Contains(buf[:n], []byte(filepath.Base(a.file))) {
-			clock.Wake(a.changed)
+			a.changed.Ring()
 		}
 	}
 }

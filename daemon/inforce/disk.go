@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/keepmesh/keepmesh/daemon/clock"
-	"github.com/keepmesh/keepmesh/mesh/link"
+	"github.com/keepmesh/keepmesh/internal/atomicfile"
 )
 
 // Disk is one node's configuration directory. It keeps no state in memory.
@@ -189,7 +189,7 @@ func (d Disk) writeAnywhere(j *Journal) error {
 	}
 	text, wrong := json.Marshal(&unwritten{Dir: d.dir, Journal: *j})
 	if wrong == nil {
-		wrong = link.WriteFile(d.beside(), text)
+		wrong = atomicfile.Write(d.beside(), text)
 	}
 	if wrong != nil {
 		return errors.Join(err, wrong)
@@ -216,7 +216,7 @@ func (d Disk) replace(text []byte) error {
 		err = os.Rename(d.previous(), d.journal())
 	}
 	if err == nil {
-		err = link.SyncFolder(d.dir)
+		err = atomicfile.SyncDir(d.dir)
 	}
 	_ = fill(d.previous()) // Reserve reports a failure
 	return err

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/mesh/link"
+	"github.com/keepmesh/keepmesh/internal/atomicfile"
 )
 
 // Fence records that a node runs under the policy quorum, with the settings of mesh.conf that the
@@ -59,7 +59,7 @@ func (s FenceStore) Write(f Fence) (err error) {
 	text, _ := json.Marshal(f) // strings and a bool cannot fail
 	for _, path := range s.paths() {
 		if old := readFence(path); old == nil || *old != f {
-			err = errors.Join(err, link.WriteFile(path, append(text, '\n')))
+			err = errors.Join(err, atomicfile.Write(path, append(text, '\n')))
 		}
 	}
 	return err

@@ -16,7 +16,7 @@ import (
 	"strings"
 
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/mesh/link"
+	"github.com/keepmesh/keepmesh/internal/atomicfile"
 )
 
 // Hash identifies a configuration with all its included files.
@@ -122,7 +122,7 @@ func (d Disk) Save(n uint64, b *config.Bundle) error {
 	}
 	for dir := range dirs {
 		if err == nil {
-			err = link.SyncFolder(dir)
+			err = atomicfile.SyncDir(dir)
 		}
 	}
 	if err == nil {
@@ -135,7 +135,7 @@ func (d Disk) Save(n uint64, b *config.Bundle) error {
 		err = os.Rename(tmp, d.version(n))
 	}
 	if err == nil {
-		err = link.SyncFolder(d.dir)
+		err = atomicfile.SyncDir(d.dir)
 	}
 	if err != nil {
 		return fmt.Errorf("storing version %d: %w", n, err)
@@ -273,7 +273,7 @@ func (d Disk) saveCopy(n uint64, b *config.Bundle) error {
 	if err := os.MkdirAll(d.copies(), 0o700); err != nil {
 		return err
 	}
-	return link.WriteFile(d.copyOf(n), text.Bytes())
+	return atomicfile.Write(d.copyOf(n), text.Bytes())
 }
 
 func (d Disk) readCopy(n uint64) (*config.Bundle, error) {

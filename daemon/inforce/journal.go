@@ -11,7 +11,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/clock"
-	"github.com/keepmesh/keepmesh/mesh/link"
+	"github.com/keepmesh/keepmesh/internal/atomicfile"
 )
 
 // Mark identifies the configuration that a node runs.
@@ -219,7 +219,7 @@ func (d Disk) setNote(name, text string) error {
 	}
 	err := os.MkdirAll(d.dir, 0o700)
 	if err == nil {
-		err = link.WriteFile(filepath.Join(d.dir, name), []byte(text+"\n"))
+		err = atomicfile.Write(filepath.Join(d.dir, name), []byte(text+"\n"))
 	}
 	if err != nil {
 		return fmt.Errorf("data_dir: %w", err)

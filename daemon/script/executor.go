@@ -12,6 +12,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/keepmesh/keepmesh/internal/bell"
 )
 
 // DefaultUmask is keepalived's: files made by scripts are for their user only.
@@ -31,7 +33,7 @@ type Executor struct {
 	startTimeout time.Duration // until the execve of a script that has no timeout
 	oomScore     int           // the daemon's oom_score_adj, at least 0
 	umask        atomic.Int32
-	wake         chan struct{} // a queued run may be ready to start
+	wake         bell.Bell // a queued run may be ready to start
 
 	mu      sync.Mutex
 	queue   []*Run              // in the order of Start
@@ -51,7 +53,7 @@ func New(log *slog.Logger) (*Executor, error) {
 	e := &Executor{
 		log: cmp.Or(log, slog.New(slog.DiscardHandler)), env: cleanEnv(os.Environ()),
 		killAfter: 2 * time.Second, startTimeout: 30 * time.Second, oomScore: max(0, ownScore()),
-		wake: make(chan struct{}, 1), loading: map[string]*loading{}, stuck: map[string]stuck{},
+		wake: bell.New(), loading: map[string]*loading{}, stuck: map[string]stuck{},
 		resolving: map[string]chan struct{}{}, running: map[*Run]struct{}{}, idle: make(chan struct{}),
 	}
 	f, err := newForker(e.log)

@@ -22,10 +22,7 @@ func (e *Executor) enqueueLocked(r *Run) {
 }
 
 func (e *Executor) wakeUp() {
-	select {
-	case e.wake <- struct{}{}:
-	default:
-	}
+	e.wake.Ring()
 }
 
 // dispatch forks the queued runs until the Executor is closed and idle.

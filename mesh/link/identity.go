@@ -21,6 +21,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"github.com/keepmesh/keepmesh/internal/atomicfile"
 )
 
 // MaxName is the maximum length of a node or cluster name, in bytes.
@@ -286,7 +288,7 @@ func create(path string) (string, *ecdsa.PrivateKey, error) {
 	}
 	uuid := NewUUID()
 	text := pem.EncodeToMemory(&pem.Block{Type: pemType, Headers: map[string]string{pemUUID: uuid}, Bytes: der})
-	if err := WriteFile(path, text); err != nil {
+	if err := atomicfile.Write(path, text); err != nil {
 		return "", nil, withRemedy(fmt.Errorf("node identity: %w", err), "data_dir must be writable")
 	}
 	return uuid, key, nil
@@ -313,7 +315,7 @@ func nextBoot(path string) (uint64, error) {
 }
 
 func writeBoot(path string, boot uint64) error {
-	if err := WriteFile(path, []byte(strconv.FormatUint(boot, 10)+"\n")); err != nil {
+	if err := atomicfile.Write(path, []byte(strconv.FormatUint(boot, 10)+"\n")); err != nil {
 		return withRemedy(fmt.Errorf("boot counter: %w", err), "data_dir must be writable")
 	}
 	return nil

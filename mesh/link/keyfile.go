@@ -10,6 +10,8 @@ import (
 	"io/fs"
 	"os"
 	"strings"
+
+	"github.com/keepmesh/keepmesh/internal/atomicfile"
 )
 
 // stripBOM removes what editors and power failures leave in a text file: byte order marks, and the
@@ -54,7 +56,7 @@ func WriteKeyFile(path string, key []byte, others ...[]byte) error {
 	for _, k := range append([][]byte{key}, others...) {
 		text += base64.StdEncoding.EncodeToString(k) + "\n"
 	}
-	if err := WriteFile(path, []byte(text)); err != nil {
+	if err := atomicfile.Write(path, []byte(text)); err != nil {
 		return withRemedy(fmt.Errorf("encrypt_key_file: %w", err), "its directory must be writable")
 	}
 	return nil

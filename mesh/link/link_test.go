@@ -304,15 +304,7 @@ func TestOtherClustersAreRefusedOnBothSidesByName(t *testing.T) {
 			if _, err := client.Dial(t.Context(), Gossip, server.Addrs()[0].String()); !errors.Is(err, c.kind) {
 				t.Errorf("second try: %v", err)
 			}
-			repeats := func() (n int) {
-				server.quiet.mu.Lock()
-				defer server.quiet.mu.Unlock()
-				for _, e := range server.quiet.seen {
-					n += e.skipped
-				}
-				return n
-			}
-			for deadline := time.Now().Add(10 * time.Second); repeats() == 0; time.Sleep(5 * time.Millisecond) {
+			for deadline := time.Now().Add(10 * time.Second); server.quiet.Suppressed() == 0; time.Sleep(5 * time.Millisecond) {
 				if time.Now().After(deadline) {
 					t.Fatalf("the second refusal is not counted as a repeat:\n%s", out)
 				}
@@ -525,23 +517,6 @@ func TestDialEndsWithItsContext(t *testing.T) {
 		}
 	case <-time.After(handshakeTimeout + 5*time.Second):
 		t.Fatal("Dial hangs")
-	}
-}
-
-func TestThrottleCountsRepeats(t *testing.T) {
-	th := NewThrottle(time.Hour)
-	if ok, n := th.Allow("a"); !ok || n != 0 {
-		t.Error("first one held back")
-	}
-	if ok, _ := th.Allow("a"); ok {
-		t.Error("repeat let through")
-	}
-	if ok, _ := th.Allow("b"); !ok {
-		t.Error("another key held back")
-	}
-	th.seen["a"].last = time.Now().Add(-2 * time.Hour)
-	if ok, n := th.Allow("a"); !ok || n != 1 {
-		t.Errorf("after the interval: %v, %d repeats", ok, n)
 	}
 }
 

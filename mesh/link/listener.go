@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/internal/logalarm"
+	"github.com/keepmesh/keepmesh/internal/throttle"
 )
 
 // The protocols of the shared port, by their ALPN names.
@@ -50,7 +51,7 @@ type Config struct {
 type Listener struct {
 	identity *Identity
 	log      *slog.Logger
-	quiet    *Throttle
+	quiet    *throttle.Throttle
 	tcp      []*net.TCPListener
 	addrs    []netip.AddrPort
 	slots    chan struct{}
@@ -74,7 +75,7 @@ func Listen(cfg Config) (*Listener, error) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	l := &Listener{
-		identity: cfg.Identity, log: cfg.Logger, quiet: NewThrottle(time.Minute),
+		identity: cfg.Identity, log: cfg.Logger, quiet: throttle.New(time.Minute),
 		slots: make(chan struct{}, maxHandshakes),
 		ctx:   ctx, cancel: cancel,
 		protocols: make(map[string]*protocolListener),

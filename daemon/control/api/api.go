@@ -19,8 +19,8 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/events"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/throttle"
 	"github.com/keepmesh/keepmesh/mesh"
-	"github.com/keepmesh/keepmesh/mesh/link"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
@@ -69,7 +69,7 @@ type Server struct {
 	cache  *StatusCache
 	log    *slog.Logger
 
-	quiet      *link.Throttle // for the log of rejected requests
+	quiet      *throttle.Throttle // for the log of rejected requests
 	rejections [rejectionCount]atomic.Uint64
 
 	addRoutes, addOpenRoutes, addPeerRoutes func(*http.ServeMux)
@@ -78,7 +78,7 @@ type Server struct {
 // New returns a Server that does not listen yet.
 func New(o Options) *Server {
 	return &Server{
-		node: o.Node, events: o.Events, cache: o.Cache, log: o.Log, quiet: link.NewThrottle(rejectionLogInterval),
+		node: o.Node, events: o.Events, cache: o.Cache, log: o.Log, quiet: throttle.New(rejectionLogInterval),
 		addRoutes: o.Routes, addOpenRoutes: o.OpenRoutes, addPeerRoutes: o.PeerRoutes,
 	}
 }

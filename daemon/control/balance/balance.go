@@ -19,6 +19,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/notify"
 	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/daemon/script"
+	"github.com/keepmesh/keepmesh/internal/bell"
 	"github.com/keepmesh/keepmesh/lvs"
 	"github.com/keepmesh/keepmesh/lvs/ipvs"
 	"github.com/keepmesh/keepmesh/reasoncode"
@@ -130,7 +131,7 @@ func New(opt Options) (*Balancer, error) {
 		files: map[string]int{}, sessions: map[string]sessionUp{}, master: map[string]bool{},
 		timer: time.NewTimer(time.Hour),
 	}
-	b.inbox.wake = make(chan struct{}, 1)
+	b.inbox.wake = bell.New()
 	var err error
 	b.prober, err = probe.New(probe.Options{Done: b.inbox.put, Alarm: b.alarm})
 	if err != nil {
@@ -150,14 +151,14 @@ type inbox struct {
 	mu     sync.Mutex
 	events []checks.Event
 	spare  []checks.Event
-	wake   chan struct{}
+	wake   bell.Bell
 }
 
 func (i *inbox) put(events []checks.Event) {
 	i.mu.Lock()
 	i.events = append(i.events, events...)
 	i.mu.Unlock()
-	clock.Wake(i.wake)
+	i.wake.Ring()
 }
 
 // take returns the collected results. The slice is valid until the next take.

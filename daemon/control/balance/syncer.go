@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/bell"
 	"github.com/keepmesh/keepmesh/internal/logalarm"
 	"github.com/keepmesh/keepmesh/lvs"
 	"github.com/keepmesh/keepmesh/lvs/ipvs"
@@ -21,7 +21,7 @@ import (
 // works in the background, and then applies only the latest request.
 type syncer struct {
 	b    *Balancer
-	wake chan struct{}
+	wake bell.Bell
 	done chan struct{}
 
 	mu      sync.Mutex
@@ -30,7 +30,7 @@ type syncer struct {
 }
 
 func newSyncer(b *Balancer) *syncer {
-	s := &syncer{b: b, wake: make(chan struct{}, 1), done: make(chan struct{}), trouble: map[lvs.SyncDaemon]string{}}
+	s := &syncer{b: b, wake: bell.New(), done: make(chan struct{}), trouble: map[lvs.SyncDaemon]string{}}
 	go s.run()
 	return s
 }
@@ -43,7 +43,7 @@ func (s *syncer) request(want lvs.SyncDaemons) {
 }
 
 // compare triggers a check that the wanted daemons are running.
-func (s *syncer) compare() { clock.Wake(s.wake) }
+func (s *syncer) compare() { s.wake.Ring() }
 
 func (s *syncer) run() {
 	defer close(s.done)

@@ -18,6 +18,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/cloud/program"
 	"github.com/keepmesh/keepmesh/daemon/control/cloud/provider"
 	"github.com/keepmesh/keepmesh/daemon/script"
+	"github.com/keepmesh/keepmesh/internal/bell"
 	"github.com/keepmesh/keepmesh/mesh"
 )
 
@@ -25,8 +26,8 @@ import (
 type backend struct {
 	of       Instance // the first instance that uses it
 	kind     string
-	dev      string        // the instance's interface; the addresses may be on another one, of.Dev
-	reloaded chan struct{} // ends the pause between two checks
+	dev      string    // the instance's interface; the addresses may be on another one, of.Dev
+	reloaded bell.Bell // ends the pause between two checks
 	end      context.CancelFunc
 	began    time.Time
 
@@ -70,7 +71,7 @@ func (s *Service) withProvider(w *backend, do func(provider.Provider) error) err
 
 // newBackend creates a backend, and prepares it in the background.
 func (s *Service) newBackend(i *Instance) *backend {
-	w := &backend{of: *i, kind: i.Provider, dev: i.Interface, began: time.Now(), reloaded: make(chan struct{}, 1)}
+	w := &backend{of: *i, kind: i.Provider, dev: i.Interface, began: time.Now(), reloaded: bell.New()}
 	var ctx context.Context
 	ctx, w.end = context.WithCancel(s.life)
 	s.busy.Go(func() { s.prepare(ctx, w) })

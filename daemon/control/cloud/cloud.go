@@ -24,6 +24,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/script"
 	"github.com/keepmesh/keepmesh/daemon/settings"
+	"github.com/keepmesh/keepmesh/internal/bell"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
@@ -60,7 +61,7 @@ type Service struct {
 	units    []*unit
 	backends []*backend
 
-	wake chan struct{}
+	wake bell.Bell
 	life context.Context
 	end  context.CancelFunc
 	done chan struct{} // nil: not started
@@ -76,7 +77,7 @@ func New(h host.Host, set Settings) *Service {
 	if set.Prolong == nil {
 		set.Prolong = func(ctx context.Context, _ ...string) (ipc.Snapshot, error) { return h.Snapshot(ctx) }
 	}
-	s := &Service{host: h, set: set, log: set.Log, began: time.Now(), wake: make(chan struct{}, 1)}
+	s := &Service{host: h, set: set, log: set.Log, began: time.Now(), wake: bell.New()}
 	if s.set.Open == nil {
 		s.set.Open = s.open
 	}
@@ -160,7 +161,7 @@ func (s *Service) Apply(node string, all []Instance) {
 			r.Reset()
 		}
 		if w.err != nil || len(w.unfit) > 0 || slices.ContainsFunc(added, func(u *unit) bool { return u.uses(w) }) {
-			clock.Wake(w.reloaded)
+			w.reloaded.Ring()
 		}
 	}
 	s.backends = backends
@@ -205,7 +206,7 @@ func (s *Service) Challenged(instance string) {
 	}
 }
 
-func (s *Service) wakeUp() { clock.Wake(s.wake) }
+func (s *Service) wakeUp() { s.wake.Ring() }
 
 // now is the Machines' monotonic clock.
 func (s *Service) now() time.Duration { return time.Since(s.began) + time.Second }

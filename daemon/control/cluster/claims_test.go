@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmesh/keepmesh/internal/atomicfile"
 	"github.com/keepmesh/keepmesh/lab/detector"
-	"github.com/keepmesh/keepmesh/mesh/link"
 	"github.com/keepmesh/keepmesh/mesh/tenure"
 )
 
@@ -85,7 +85,7 @@ func (x *peer) moveTo(at int) {
 		text, err = json.Marshal(&r)
 	}
 	if err == nil {
-		err = link.WriteFile(path, text)
+		err = atomicfile.Write(path, text)
 	}
 	if err != nil {
 		x.w.t.Fatal(err)

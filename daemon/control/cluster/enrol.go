@@ -22,6 +22,7 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/internal/atomicfile"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/mesh/link"
 )
@@ -106,7 +107,7 @@ func checkWritable(path string) error {
 		err := os.MkdirAll(x.dir, x.mode)
 		if err == nil {
 			probe := filepath.Join(x.dir, ".room")
-			if err = link.WriteFile(probe, make([]byte, x.size)); err == nil {
+			if err = atomicfile.Write(probe, make([]byte, x.size)); err == nil {
 				err = os.Remove(probe)
 			}
 		}
@@ -252,7 +253,7 @@ func (f *meshFile) write(path string) error {
 		func() error { return archiveState(config.DefaultDataDir) },
 		func() error { return os.MkdirAll(filepath.Dir(path), 0o755) },
 		func() error { return link.WriteKeyFile(keyFile, f.Keys[0], f.Keys[1:]...) },
-		func() error { return link.WriteFile(path, []byte(f.text(keyFile))) },
+		func() error { return atomicfile.Write(path, []byte(f.text(keyFile))) },
 		func() error { return os.Chmod(path, 0o644) },
 	} {
 		if err := step(); err != nil {

@@ -13,14 +13,14 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/alarms"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/backoff"
-	"github.com/keepmesh/keepmesh/mesh/link"
+	"github.com/keepmesh/keepmesh/internal/bell"
+	"github.com/keepmesh/keepmesh/internal/throttle"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
@@ -35,13 +35,13 @@ type Manager struct {
 	proc          Process
 	hooks         Hooks
 	log           *slog.Logger
-	quiet         *link.Throttle // for messages that other hosts can cause
+	quiet         *throttle.Throttle // for messages that other hosts can cause
 	alarms        *alarms.Set
 	essentialKeys []string
 
 	member  atomic.Pointer[Member]        // nil while the mesh is off
 	pending atomic.Pointer[configuration] // the newest one passed to Configure, until it is installed
-	wake    chan struct{}
+	wake    bell.Bell
 	state   atomic.Pointer[meshState]
 	ctx     context.Context // ends at Stop
 	cancel  context.CancelFunc
@@ -83,7 +83,7 @@ var noMeshState = new(meshState)
 func NewManager(o Options) *Manager {
 	mgr := &Manager{
 		proc: o.Process, hooks: o.Hooks, log: o.Log, alarms: o.Alarms, essentialKeys: o.EssentialKeys,
-		wake: make(chan struct{}, 1), quiet: link.NewThrottle(time.Minute),
+		wake: bell.New(), quiet: throttle.New(time.Minute),
 	}
 	mgr.ctx, mgr.cancel = context.WithCancel(context.Background())
 	mgr.state.Store(noMeshState)
@@ -154,7 +154,7 @@ func (mgr *Manager) installPending() {
 	}
 }
 
-func (mgr *Manager) kick() { clock.Wake(mgr.wake) }
+func (mgr *Manager) kick() { mgr.wake.Ring() }
 
 // Delays between two attempts to reconcile.
 const (

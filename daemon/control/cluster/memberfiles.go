@@ -11,9 +11,9 @@ import (
 	"strings"
 
 	"github.com/keepmesh/keepmesh/consensus"
+	"github.com/keepmesh/keepmesh/internal/atomicfile"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/mesh"
-	"github.com/keepmesh/keepmesh/mesh/link"
 )
 
 // addressesFile has the last known addresses of the other members. They are tried in addition to
@@ -48,7 +48,7 @@ func (m *Member) saveAddresses(view *mesh.View) {
 		return
 	}
 	m.savedAddrs = text
-	if err := link.WriteFile(filepath.Join(m.cfg.DataDir, addressesFile), []byte(text)); err != nil {
+	if err := atomicfile.Write(filepath.Join(m.cfg.DataDir, addressesFile), []byte(text)); err != nil {
 		m.log.Debug("cannot save the addresses of the members", "err", err)
 	}
 }
@@ -76,7 +76,7 @@ func (m *Member) saveNames(view *mesh.View) {
 		return
 	}
 	text, _ := json.Marshal(names) // strings cannot fail
-	if err := link.WriteFile(filepath.Join(m.cfg.DataDir, namesFile), text); err != nil {
+	if err := atomicfile.Write(filepath.Join(m.cfg.DataDir, namesFile), text); err != nil {
 		m.log.Debug("cannot save the names of the members", "err", err)
 	}
 }

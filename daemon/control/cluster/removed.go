@@ -12,8 +12,8 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/internal/atomicfile"
 	"github.com/keepmesh/keepmesh/mesh"
-	"github.com/keepmesh/keepmesh/mesh/link"
 )
 
 const removedFile = "removed"
@@ -62,7 +62,7 @@ func (mgr *Manager) handleRemoval(m *Member) {
 func (mgr *Manager) recordRemoval(cfg *config.Mesh) *removal {
 	d := &removal{Cluster: cfg.ClusterName, At: time.Now()}
 	text, _ := json.Marshal(d) // a string and a time cannot fail
-	if err := link.WriteFile(filepath.Join(cfg.DataDir, removedFile), text); err != nil {
+	if err := atomicfile.Write(filepath.Join(cfg.DataDir, removedFile), text); err != nil {
 		mgr.log.Error("cannot record that this node was removed", "err", err)
 	}
 	return d

@@ -12,8 +12,8 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
+	"github.com/keepmesh/keepmesh/internal/atomicfile"
 	"github.com/keepmesh/keepmesh/mesh"
-	"github.com/keepmesh/keepmesh/mesh/link"
 	"github.com/keepmesh/keepmesh/mesh/tenure"
 )
 
@@ -87,7 +87,7 @@ func (f *tenureFile) update(edit func(*tenureRecord)) error {
 	}
 	text, err := json.Marshal(&f.record)
 	if err == nil {
-		err = link.WriteFile(f.path, text)
+		err = atomicfile.Write(f.path, text)
 	}
 	if err != nil {
 		f.record = was

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/core/ledger"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
@@ -210,7 +209,7 @@ func (s *Service) succeeded(i *instance) {
 	for _, a := range i.addresses {
 		if s.ledger.AwaitsSuccessor(a.key) {
 			s.ledger.Succeeded(s.now(), a.key)
-			clock.Wake(s.wake)
+			s.wake.Ring()
 		}
 	}
 }
@@ -246,7 +245,7 @@ func (s *Service) findSuccessors() {
 		_, _ = s.host.Snapshot(ctx) // it reaches Observe; without it, gossip and the timeout remain
 		cancel()
 		s.chooseBackups()
-		clock.Wake(s.wake)
+		s.wake.Ring()
 		pause = backoff.Next(pause, minSearchPause, maxSearchPause)
 		again = nil
 		if s.awaitsSuccessor() && time.Now().Before(until) {

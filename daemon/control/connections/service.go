@@ -17,11 +17,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/core/ledger"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/settings"
+	"github.com/keepmesh/keepmesh/internal/bell"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/netif"
 	"github.com/keepmesh/keepmesh/reasoncode"
@@ -49,9 +49,9 @@ type Service struct {
 	started time.Time // the origin of the ledger's times
 	ctx     context.Context
 	cancel  context.CancelFunc
-	wake    chan struct{} // for run
-	lost    chan struct{} // for findSuccessors
-	drained chan struct{} // signalled by run when a stop has no work left
+	wake    bell.Bell // for run
+	lost    bell.Bell // for findSuccessors
+	drained bell.Bell // signalled by run when a stop has no work left
 
 	mu        sync.Mutex
 	ledger    *ledger.Ledger
@@ -104,7 +104,7 @@ type address struct {
 func New(h host.Host, opt Settings) *Service {
 	s := &Service{
 		host: h, opt: opt, started: time.Now(),
-		wake: make(chan struct{}, 1), lost: make(chan struct{}, 1), drained: make(chan struct{}, 1),
+		wake: bell.New(), lost: bell.New(), drained: bell.New(),
 		master: map[string]time.Time{}, resigned: map[string]bool{}, addresses: map[ledger.Address]*address{},
 	}
 	s.ledger = ledger.New(uint64(s.started.UnixNano()))
@@ -167,7 +167,7 @@ func (s *Service) Apply(cfg *settings.Connections) {
 		go s.run()
 		go s.findSuccessors()
 	}
-	clock.Wake(s.wake)
+	s.wake.Ring()
 }
 
 // Changed takes a state change of the vrrp process. It does not block.
@@ -209,7 +209,7 @@ func (s *Service) setMaster(name string, master bool, since time.Time, cause rea
 		for _, a := range i.addresses {
 			s.sync(a)
 		}
-		clock.Wake(s.wake)
+		s.wake.Ring()
 	}
 }
 
@@ -237,7 +237,7 @@ func (s *Service) sync(a *address) {
 		for _, i := range a.instances {
 			i.lostAt = time.Now()
 		}
-		clock.Wake(s.lost)
+		s.lost.Ring()
 	}
 }
 
@@ -253,7 +253,7 @@ func (s *Service) Stop() {
 	if !running {
 		return
 	}
-	clock.Wake(s.wake)
+	s.wake.Ring()
 	select {
 	case <-s.drained:
 	case <-time.After(settings.ConnectionsStopTime):
@@ -278,7 +278,7 @@ func (s *Service) run() {
 		}
 		if stopping {
 			if flushBy = min(flushBy, s.now()+flushTimeout); flushed || s.now() >= flushBy {
-				clock.Wake(s.drained)
+				s.drained.Ring()
 				return
 			}
 		}
@@ -312,5 +312,5 @@ func (s *Service) update(change func()) {
 	s.mu.Lock()
 	change()
 	s.mu.Unlock()
-	clock.Wake(s.wake)
+	s.wake.Ring()
 }

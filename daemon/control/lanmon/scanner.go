@@ -13,6 +13,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/lan"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/bell"
 	"github.com/keepmesh/keepmesh/netif"
 )
 
@@ -27,8 +28,8 @@ type Scanner struct {
 	gossip     Gossip
 	lan        *lan.Client
 	log        *slog.Logger
-	singlePath bool          // the mesh has one bind address, so its traffic uses one LAN
-	moved      chan struct{} // signals that this node has taken or released an instance
+	singlePath bool      // the mesh has one bind address, so its traffic uses one LAN
+	moved      bell.Bell // signals that this node has taken or released an instance
 	silent     silentHosts
 
 	mu          sync.Mutex
@@ -66,7 +67,7 @@ var errGone = errors.New("the instance is no longer configured")
 func NewScanner(p Process, gossip Gossip, client *lan.Client, singlePath bool, log *slog.Logger) *Scanner {
 	s := &Scanner{
 		proc: p, gossip: gossip, lan: client, log: log, singlePath: singlePath,
-		moved:       make(chan struct{}, 1),
+		moved:       bell.New(),
 		duplicates:  map[findingKey]*status.Stranger{},
 		unreachable: map[findingKey]*status.Stranger{},
 		memberByMAC: map[netif.MAC]string{},
@@ -81,10 +82,7 @@ func (s *Scanner) StateChanged(change *ipc.State) {
 	if change.Kind != ipc.Instance || change.To != ipc.Master && change.From != ipc.Master {
 		return
 	}
-	select {
-	case s.moved <- struct{}{}:
-	default:
-	}
+	s.moved.Ring()
 }
 
 // Run keeps the segments up to date and a scan running on each port, until ctx ends.

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/internal/backoff"
+	"github.com/keepmesh/keepmesh/internal/bell"
 )
 
 // Config says where mails go. Without a Server or recipients, none are sent.
@@ -45,7 +45,7 @@ type Stats struct {
 // Queue sends mails in the background. See the package comment.
 type Queue struct {
 	opt  Options
-	wake chan struct{}
+	wake bell.Bell
 	end  context.CancelFunc
 	done chan struct{}
 
@@ -78,7 +78,7 @@ func New(opt Options) *Queue {
 	opt.Log = cmp.Or(opt.Log, slog.New(slog.DiscardHandler))
 	opt.Limit, opt.MaxAge, opt.Retry = cmp.Or(opt.Limit, 1000), cmp.Or(opt.MaxAge, time.Hour), cmp.Or(opt.Retry, 5*time.Second)
 	ctx, cancel := context.WithCancel(context.Background())
-	q := &Queue{opt: opt, wake: make(chan struct{}, 1), end: cancel, done: make(chan struct{}), fullName: fullName}
+	q := &Queue{opt: opt, wake: bell.New(), end: cancel, done: make(chan struct{}), fullName: fullName}
 	go q.run(ctx)
 	return q
 }
@@ -153,7 +153,7 @@ func (q *Queue) Close(ctx context.Context) {
 	<-q.done
 }
 
-func (q *Queue) poke() { clock.Wake(q.wake) }
+func (q *Queue) poke() { q.wake.Ring() }
 
 // run is the goroutine: it sends what is due, and ends when the queue is
 // closing and each mail has been tried once more.

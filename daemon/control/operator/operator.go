@@ -34,6 +34,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/failover"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/bell"
 	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/mesh/link"
 	"github.com/keepmesh/keepmesh/reasoncode"
@@ -87,7 +88,7 @@ type Operator struct {
 	rivals rivals
 	plans  map[string]planned // the results of dry runs, by ID
 
-	wake chan struct{}
+	wake bell.Bell
 	life context.Context
 	end  context.CancelFunc
 	done chan struct{}
@@ -101,7 +102,7 @@ func New(h host.Host, set Settings) *Operator {
 	}
 	o := &Operator{
 		host: h, set: set, log: set.Log, aside: map[string]aside{}, rivals: rivals{nodes: map[string]mesh.Node{}}, plans: map[string]planned{},
-		wake: make(chan struct{}, 1), done: make(chan struct{}),
+		wake: bell.New(), done: make(chan struct{}),
 	}
 	o.life, o.end = context.WithCancel(context.Background())
 	go o.run()
@@ -157,7 +158,7 @@ func (o *Operator) apply(ctx context.Context, resign host.Resignation) error {
 	return o.host.Adjust(ctx, host.Operator, o.Overrides(), resign)
 }
 
-func (o *Operator) waitCtx() { clock.Wake(o.wake) }
+func (o *Operator) waitCtx() { o.wake.Ring() }
 
 const (
 	// maxSleep limits the wait for an expiry, because timers stop while the machine is suspended.

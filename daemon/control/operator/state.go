@@ -19,8 +19,8 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/failover"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/atomicfile"
 	"github.com/keepmesh/keepmesh/mesh"
-	"github.com/keepmesh/keepmesh/mesh/link"
 )
 
 // state is this node's maintenance and holds, as stored on disk. Releases before capability 3 read
@@ -272,7 +272,7 @@ func (o *Operator) move(previous, file string) error {
 	if err != nil {
 		return err
 	}
-	if err := link.WriteFile(file, b); err != nil {
+	if err := atomicfile.Write(file, b); err != nil {
 		return err
 	}
 	o.setFile(file)
@@ -307,7 +307,7 @@ func (o *Operator) edit(f func(*state)) error {
 	if err != nil || bytes.Equal(before, after) {
 		return err
 	}
-	if err := link.WriteFile(file, after); err != nil {
+	if err := atomicfile.Write(file, after); err != nil {
 		return fmt.Errorf("it would be forgotten at the next restart: %w", err)
 	}
 	o.mu.Lock()

@@ -23,8 +23,8 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/daemon/versions"
+	"github.com/keepmesh/keepmesh/internal/atomicfile"
 	"github.com/keepmesh/keepmesh/mesh"
-	"github.com/keepmesh/keepmesh/mesh/link"
 )
 
 // own returns the file that this node was started with, and its includes.
@@ -152,7 +152,7 @@ func (c *Pusher) Learn(n *mesh.Node) {
 		err = os.MkdirAll(filepath.Dir(name), 0o700)
 	}
 	if err == nil {
-		err = link.WriteFile(name, b)
+		err = atomicfile.Write(name, b)
 	}
 	if err != nil {
 		c.log.Debug("cannot store the configuration of a member", "node", n.Name, "err", err)

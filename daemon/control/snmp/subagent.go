@@ -6,11 +6,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/notify"
 	"github.com/keepmesh/keepmesh/daemon/control/snmp/agentx"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/settings"
+	"github.com/keepmesh/keepmesh/internal/bell"
 )
 
 // cacheTime is how long a tree is reused. A state change invalidates it at once.
@@ -38,7 +38,7 @@ type Subagent struct {
 	making                     chan struct{} // closed when the next tree is ready; nil if none is being built
 	// waiting queues the changes whose traps have not been sent; wake signals that there are some.
 	waiting []change
-	wake    chan struct{}
+	wake    bell.Bell
 	ending  bool
 }
 
@@ -70,7 +70,7 @@ func subtrees(g *settings.SNMP) (roots []oid, caps []agentx.Capability) {
 // Start connects to the master agent, and stays connected until Stop. snapshot returns the node's
 // current state; it may block, and returns nil if that is unavailable.
 func Start(g *settings.SNMP, history *History, snapshot func() *View, log *slog.Logger) (*Subagent, error) {
-	s := &Subagent{snapshot: snapshot, history: history, done: make(chan struct{}), wake: make(chan struct{}, 1)}
+	s := &Subagent{snapshot: snapshot, history: history, done: make(chan struct{}), wake: bell.New()}
 	roots, caps := subtrees(g)
 	var err error
 	s.agent, err = agentx.New(agentx.Options{
@@ -111,7 +111,7 @@ func (s *Subagent) Stop(limit time.Duration) {
 	}
 }
 
-func (s *Subagent) poke() { clock.Wake(s.wake) }
+func (s *Subagent) poke() { s.wake.Ring() }
 
 // Changed records a state change and queues its traps.
 func (s *Subagent) Changed(c *ipc.State) {

@@ -22,6 +22,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/core/spread"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/bell"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/mesh"
 )
@@ -44,7 +45,7 @@ type Service struct {
 	started time.Time
 	life    context.Context
 	end     context.CancelFunc
-	wake    chan struct{}
+	wake    bell.Bell
 	active  atomic.Bool // the last snapshot had a pool
 	refresh atomic.Bool // asks Run to call Settings.Republish
 
@@ -55,7 +56,7 @@ type Service struct {
 
 // New returns a Service. Run must be called once.
 func New(h host.Host, set Settings) *Service {
-	s := &Service{host: h, set: set, started: time.Now(), wake: make(chan struct{}, 1)}
+	s := &Service{host: h, set: set, started: time.Now(), wake: bell.New()}
 	s.life, s.end = context.WithCancel(context.Background())
 	return s
 }
@@ -83,7 +84,7 @@ func (s *Service) Observe(snap *ipc.Snapshot) {
 // MembersChanged makes the Service read the gossip again. It does not block.
 func (s *Service) MembersChanged() {
 	if s.active.Load() {
-		clock.Wake(s.wake)
+		s.wake.Ring()
 	}
 }
 
@@ -112,7 +113,7 @@ func (s *Service) update(change func()) {
 	if s.step() {
 		s.refresh.Store(true)
 	}
-	clock.Wake(s.wake)
+	s.wake.Ring()
 }
 
 // stepGap limits how often gossip is read, because a failover changes hundreds of its pieces.

@@ -18,7 +18,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/core/stallhistory"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
-	"github.com/keepmesh/keepmesh/mesh/link"
+	"github.com/keepmesh/keepmesh/internal/atomicfile"
 )
 
 // fileName is in data_dir. A node without a mesh keeps its history in memory only.
@@ -151,7 +151,7 @@ func (r *Recorder) save() {
 	r.timer.Reset(next)
 	r.mu.Unlock()
 	if err == nil {
-		err = link.WriteFile(file, text)
+		err = atomicfile.Write(file, text)
 	}
 	if err != nil {
 		r.log.Warn("cannot save the stall history, so it will be lost at the next start; make data_dir writable", "err", err)

@@ -21,9 +21,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/daemon/settings"
+	"github.com/keepmesh/keepmesh/internal/bell"
 	"github.com/keepmesh/keepmesh/internal/fsguard"
 )
 
@@ -59,7 +59,7 @@ type Files struct {
 
 type watchedFile struct {
 	settings.File
-	wake    chan struct{} // signals an event in one of its directories
+	wake    bell.Bell     // signals an event in one of its directories
 	removed chan struct{} // closed when it is no longer configured
 	read    chan struct{} // closed after the first read
 
@@ -145,7 +145,7 @@ func (f *Files) replace(cfgs []settings.File) (added []*watchedFile) {
 		}
 		w := previous[cfg.ID]
 		if w == nil || w.File != cfg {
-			w = &watchedFile{File: cfg, wake: make(chan struct{}, 1), removed: make(chan struct{}), read: make(chan struct{})}
+			w = &watchedFile{File: cfg, wake: bell.New(), removed: make(chan struct{}), read: make(chan struct{})}
 			added = append(added, w)
 			go f.follow(w)
 		}
@@ -317,7 +317,7 @@ func (f *Files) handle(events []byte) {
 			continue // it is polled, or about to be read
 		}
 		w.written = w.written || lost || slices.ContainsFunc(w.watches, func(x watch) bool { return written[x] })
-		clock.Wake(w.wake)
+		w.wake.Ring()
 	}
 }
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/keepmesh/keepmesh/daemon/clock"
+	"github.com/keepmesh/keepmesh/internal/bell"
 )
 
 // outbox emits events from one goroutine, so that a slow receiver blocks neither the watchers nor
@@ -14,12 +14,12 @@ type outbox struct {
 	mu     sync.Mutex
 	order  []string // the IDs of the queued events
 	events map[string]func()
-	wake   chan struct{}
+	wake   bell.Bell
 	quit   chan struct{}
 }
 
 func newOutbox() *outbox {
-	o := &outbox{events: map[string]func(){}, wake: make(chan struct{}, 1), quit: make(chan struct{})}
+	o := &outbox{events: map[string]func(){}, wake: bell.New(), quit: make(chan struct{})}
 	go o.run()
 	return o
 }
@@ -47,7 +47,7 @@ func (o *outbox) enqueue(ids ...string) {
 			o.order = append(o.order, id)
 		}
 	}
-	clock.Wake(o.wake)
+	o.wake.Ring()
 }
 
 // drop forgets an id that is no longer configured.

@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/daemon/settings"
+	"github.com/keepmesh/keepmesh/internal/bell"
 )
 
 func newProcess(cfg settings.Process) *process {
@@ -134,7 +134,7 @@ const (
 type Processes struct {
 	log  *slog.Logger
 	emit func(id string, up bool, cause string)
-	wake chan struct{}
+	wake bell.Bell
 	quit chan struct{}
 	*outbox
 
@@ -160,7 +160,7 @@ func NewProcesses(every time.Duration, log *slog.Logger, emit func(id string, up
 	}
 	p := &Processes{
 		log: log, every: every, census: newCensus("/proc"), procs: map[string]*process{},
-		emit: emit, wake: make(chan struct{}, 1), quit: make(chan struct{}), outbox: newOutbox(),
+		emit: emit, wake: bell.New(), quit: make(chan struct{}), outbox: newOutbox(),
 	}
 	if connect {
 		go p.listen()
@@ -211,7 +211,7 @@ func (p *Processes) Enlarge(size int) {
 	}
 }
 
-func (p *Processes) poke() { clock.Wake(p.wake) }
+func (p *Processes) poke() { p.wake.Ring() }
 
 // Apply sets the tracked processes. Unchanged ones keep their state. Those without Args, and the
 // second of two with one ID, are skipped.

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/keepmesh/keepmesh/daemon/guardian"
+	"github.com/keepmesh/keepmesh/internal/bell"
 )
 
 // fencedNode has the files of a node that has run once under the policy quorum.
@@ -47,7 +48,7 @@ func (n *fencedNode) remove(name string) {
 // loader has an empty run directory, as after a reboot.
 func (n *fencedNode) loader() *loader {
 	opt := Options{ConfigFile: n.dir + "/keepalived.conf", MeshFile: n.dir + "/mesh.conf", MeshLater: true, RunDir: n.t.TempDir()}
-	return &loader{opt: opt, log: slog.New(slog.DiscardHandler), again: make(chan struct{}, 1)}
+	return &loader{opt: opt, log: slog.New(slog.DiscardHandler), again: bell.New()}
 }
 
 func (n *fencedNode) start() *guardian.Version {

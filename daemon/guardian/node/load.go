@@ -13,6 +13,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/restart"
+	"github.com/keepmesh/keepmesh/internal/bell"
 	"github.com/keepmesh/keepmesh/netif"
 )
 
@@ -20,7 +21,7 @@ type loader struct {
 	opt         Options
 	log         *slog.Logger
 	host        string        // the host name, which is read only at startup, as in keepalived
-	again       chan struct{} // triggers a reload
+	again       bell.Bell     // triggers a reload
 	expiry      *time.Timer   // fires when a trial or a detachment ends
 	stopWaiting chan struct{} // closing it stops the wait for an unusable file to be fixed
 	awaited     []restart.Awaited

@@ -14,6 +14,7 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/guardian"
 	"github.com/keepmesh/keepmesh/daemon/settings"
+	"github.com/keepmesh/keepmesh/internal/bell"
 )
 
 // Waits starts the systemd status line of a daemon that waits for another one to exit.
@@ -133,7 +134,7 @@ func Run(opt Options) error {
 
 // newLoader returns the loader of a daemon, and reads the host name unless that is inherited.
 func newLoader(opt Options) *loader {
-	l := &loader{opt: opt, log: opt.Log, again: make(chan struct{}, 1)}
+	l := &loader{opt: opt, log: opt.Log, again: bell.New()}
 	if state := opt.Inherited; state != nil && state.Loaded != nil {
 		l.host = state.Loaded.Host
 	} else {

@@ -13,6 +13,7 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/guardian"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
+	"github.com/keepmesh/keepmesh/internal/bell"
 )
 
 func TestExitCodesMatchKeepalived(t *testing.T) {
@@ -178,7 +179,7 @@ func TestWitnessRunsNoInstance(t *testing.T) {
 // Once the file is fixed, a reload is requested.
 func TestErrorInMeshFile(t *testing.T) {
 	l := loaderFor(t, strings.Replace(instance, "%s", "", 1), strings.Replace(meshText, "%s", "fencing { policy most }", 1))
-	l.again = make(chan struct{}, 1)
+	l.again = bell.New()
 	v, err := l.load(nil)
 	if err != nil || len(v.VRRP.Instances) != 1 || !strings.Contains(v.Control.Mesh.Fault, "most") {
 		t.Fatalf("%v, %+v", err, v)
@@ -204,7 +205,7 @@ func TestErrorInMeshFile(t *testing.T) {
 func TestMeshFileIsReadAgainUnderAPushedVersion(t *testing.T) {
 	own := strings.Replace(instance, "%s", "", 1)
 	l := loaderFor(t, own, "")
-	l.again = make(chan struct{}, 1)
+	l.again = bell.New()
 	dir := t.TempDir()
 	mesh := func(more string) {
 		if err := os.WriteFile(l.opt.MeshFile, []byte(strings.Replace(meshText, "%s", "data_dir "+dir+"\n "+more, 1)), 0o644); err != nil {

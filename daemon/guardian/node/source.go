@@ -232,7 +232,7 @@ func sameMesh(a, b *config.Mesh) bool {
 }
 
 // reloadAgain asks the guardian for a reload, unless one is already pending.
-func (l *loader) reloadAgain() { clock.Wake(l.again) }
+func (l *loader) reloadAgain() { l.again.Ring() }
 
 // nodeNames identifies a node for @id lines. A renamed node is matched by its previous name until
 // the configuration uses the new one.

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/keepmesh/keepmesh/consensus"
+	"github.com/keepmesh/keepmesh/internal/bell"
 )
 
 // Store is an in-memory host.Store of a single node that always leads. Use NewStore.
@@ -13,7 +14,7 @@ type Store struct {
 	mu       sync.Mutex
 	revision uint64
 	kv       map[string]consensus.Value
-	watchers []chan struct{}
+	watchers []bell.Bell
 }
 
 // NewStore returns an empty Store.
@@ -90,17 +91,14 @@ func (s *Store) Leads() bool { return true }
 func (s *Store) Watch() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	c := make(chan struct{}, 1)
+	c := bell.New()
 	s.watchers = append(s.watchers, c)
 	return c
 }
 
 func (s *Store) notifyLocked() {
 	for _, c := range s.watchers {
-		select {
-		case c <- struct{}{}:
-		default:
-		}
+		c.Ring()
 	}
 }
 

@@ -1,4 +1,5 @@
-package link
+// Package atomicfile writes files so that a crash leaves either the old or the new content.
+package atomicfile
 
 import (
 	"errors"
@@ -9,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// WriteFile atomically and durably replaces a file, with mode 0600.
-func WriteFile(path string, content []byte) (err error) {
+// Write atomically and durably replaces a file, with mode 0600.
+func Write(path string, content []byte) (err error) {
 	defer func() { // report the target path, not the temporary file
 		if p, ok := errors.AsType[*fs.PathError](err); ok {
 			err = &fs.PathError{Op: p.Op, Path: path, Err: p.Err}
@@ -28,12 +29,12 @@ func WriteFile(path string, content []byte) (err error) {
 	if err := os.Rename(f.Name(), path); err != nil {
 		return err
 	}
-	return SyncFolder(filepath.Dir(path))
+	return SyncDir(filepath.Dir(path))
 }
 
-// SyncFolder flushes a directory's entries to disk. File systems that do not need this return
+// SyncDir flushes a directory's entries to disk. File systems that do not need this return
 // EINVAL, which is ignored (vfs_fsync_range in fs/sync.c).
-func SyncFolder(path string) error {
+func SyncDir(path string) error {
 	dir, err := os.Open(path)
 	if err != nil {
 		return err

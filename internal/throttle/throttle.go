@@ -1,4 +1,5 @@
-package link
+// Package throttle limits the rate of repeated log messages.
+package throttle
 
 import (
 	"context"
@@ -23,8 +24,8 @@ type throttled struct {
 
 const throttleKeys = 512 // bounds the memory that changing messages can take
 
-// NewThrottle returns a Throttle that allows one message for each key and interval.
-func NewThrottle(interval time.Duration) *Throttle {
+// New returns a Throttle that allows one message for each key and interval.
+func New(interval time.Duration) *Throttle {
 	return &Throttle{interval: interval, seen: make(map[string]*throttled)}
 }
 
@@ -49,6 +50,17 @@ func (t *Throttle) Allow(key string) (ok bool, repeats int) {
 	repeats = e.skipped
 	e.last, e.skipped = now, 0
 	return true, repeats
+}
+
+// Suppressed returns how many messages have been left out and not yet reported as repeats.
+func (t *Throttle) Suppressed() int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	n := 0
+	for _, e := range t.seen {
+		n += e.skipped
+	}
+	return n
 }
 
 // Log logs a message unless one with the same key was logged within the interval. If any were

@@ -1,4 +1,5 @@
-package link
+// Package bell wakes goroutines without blocking the sender.
+package bell
 
 import (
 	"sync"
@@ -7,8 +8,8 @@ import (
 // Bell wakes one waiting goroutine. Signals that arrive before it wakes are coalesced.
 type Bell chan struct{}
 
-// NewBell returns a Bell that has not been rung.
-func NewBell() Bell { return make(Bell, 1) }
+// New returns a Bell that has not been rung.
+func New() Bell { return make(Bell, 1) }
 
 // Ring signals the Bell without blocking.
 func (b Bell) Ring() {
@@ -28,7 +29,7 @@ type Watchers struct {
 func (w *Watchers) Watch() <-chan struct{} {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	b := NewBell()
+	b := New()
 	w.bells = append(w.bells, b)
 	return b
 }
