@@ -87,7 +87,7 @@ type CloudEnd struct {
 type Maintenance struct {
 	Since  time.Time `json:"s"`
 	Until  time.Time `json:"u,omitzero"`
-	Reason string    `json:"r,omitempty"` // why it entered State; truncated to 200 bytes
+	Reason string    `json:"r,omitempty"` // as the operator gave it
 	Strict bool      `json:"t,omitempty"`
 }
 
