@@ -21,7 +21,7 @@ func TestRejoinsPerRoundAreLimited(t *testing.T) {
 	}
 	first.mu.Lock()
 	for _, o := range others {
-		first.members[o.id.UUID()] = &member{addr: o.link.Addrs()[0], status: Dead}
+		first.members[o.id.UUID()] = &member{addr: o.link.Addrs()[0], status: Dead, since: time.Now()}
 	}
 	first.mu.Unlock()
 
