@@ -31,8 +31,12 @@ const (
 	// first to gossip its number.
 	OrderedMoves Version = 5
 
+	// KeptConnections adds the copies of IPVS connections, and reports on virtual servers that
+	// cover the whole cluster.
+	KeptConnections Version = 6
+
 	// Current is the capability of this release.
-	Current = OrderedMoves
+	Current = KeptConnections
 )
 
 // Evidence is what is known about a node. Nodes before capability 5 do not report their number, so
