@@ -48,10 +48,10 @@ func (p *Planner) Drift() (*Change, []Loss) {
 		o := p.owners[id]
 		if x, any := p.lossOf(o); any {
 			lost = append(lost, x)
-		} else if o.shaken && o.holds {
+		} else if o.routesStale && o.holds {
 			p.put(c, o, Tracked)
 		}
-		o.shaken = false
+		o.routesStale = false
 	}
 	p.doubtful, p.renamed, p.goneRoutes, p.goneRules = false, nil, p.goneRoutes[:0], p.goneRules[:0]
 	return p.finish(c), lost
@@ -95,7 +95,7 @@ func (p *Planner) lossOf(o *owner) (x Loss, any bool) {
 		if l == nil || !l.AdminUp || o.waits[a.Prefix.Addr()] || slices.Contains(w.Loose.Addresses, n) {
 			continue
 		}
-		if pl := p.places[a.Prefix.Addr()]; pl.find(l.Index, kernelPrefix(a)) == nil && !p.served(pl, l, kernelPrefix(a)) {
+		if st := p.addresses[a.Prefix.Addr()]; st.find(l.Index, kernelPrefix(a)) == nil && !p.served(st, l, kernelPrefix(a)) {
 			x.Addresses = append(x.Addresses, *a)
 		}
 	}
@@ -143,7 +143,7 @@ func (p *Planner) Using(devs []string) []ID {
 // Leave tolerates an address that another program has added until the next Configure, so that the
 // two do not keep undoing each other.
 func (p *Planner) Leave(a netip.Addr) {
-	if pl := p.places[a]; pl != nil {
-		pl.left = true
+	if st := p.addresses[a]; st != nil {
+		st.left = true
 	}
 }

@@ -71,7 +71,7 @@ var (
 )
 
 func drawWant(t *rapid.T) plan.Want {
-	w := plan.Want{Home: "eth0", SparesOwn: true, Untouched: rapid.IntRange(0, 9).Draw(t, "shy") == 0}
+	w := plan.Want{Home: "eth0", SparesOwn: true, Untouched: rapid.IntRange(0, 9).Draw(t, "untouched") == 0}
 	seen := map[netip.Addr]bool{}
 	for _, text := range rapid.SliceOfNDistinct(rapid.SampledFrom(virtual), 1, 3, rapid.ID).Draw(t, "addresses") {
 		a := netif.VIP(netip.MustParsePrefix(text), rapid.SampledFrom(names[:2]).Draw(t, "dev"))

@@ -49,14 +49,14 @@ type Want struct {
 type Places struct{ Addresses, Routes, Rules []int }
 
 type owner struct {
-	id    ID
-	want  Want
-	holds bool
-	shy   bool // during a Release
-	// shaken is set if an address was missing, even briefly. The kernel then removes dependent
+	id        ID
+	want      Want
+	holds     bool
+	untouched bool // the current Release leaves its objects alone; see Want.Untouched
+	// routesStale is set if an address was missing, even briefly. The kernel then removes dependent
 	// routes without a notification.
-	shaken bool
-	waits  map[netip.Addr]bool // addresses that the lease does not cover yet
+	routesStale bool
+	waits       map[netip.Addr]bool // addresses that the lease does not cover yet
 }
 
 // await records the addresses of the next configuration for which a holder has no lease yet.
@@ -77,17 +77,17 @@ func (c claim) address() *netif.Address { return &c.of.want.Addresses[c.at] }
 func (c claim) wants() bool { return c.of.holds && !c.of.waits[c.address().Prefix.Addr()] }
 
 // wanted reports whether an address with this prefix length belongs on the interface.
-func (pl *place) wanted(dev string, prefix netip.Prefix) bool {
-	return slices.ContainsFunc(pl.claims, func(c claim) bool {
+func (st *addressState) wanted(dev string, prefix netip.Prefix) bool {
+	return slices.ContainsFunc(st.claims, func(c claim) bool {
 		a := c.address()
 		return c.wants() && a.Dev == dev && kernelPrefix(a) == prefix
 	})
 }
 
 // address describes an existing address for its removal.
-func (pl *place) address(l *netif.Link, prefix netip.Prefix) netif.Address {
+func (st *addressState) address(l *netif.Link, prefix netip.Prefix) netif.Address {
 	out := netif.Address{Prefix: prefix, Dev: l.Name, Index: l.Index}
-	for _, c := range pl.claims {
+	for _, c := range st.claims {
 		if a := c.address(); kernelPrefix(a) == prefix {
 			out.Prefix, out.Peer = a.Prefix, a.Peer
 		}
@@ -112,8 +112,8 @@ type route struct {
 
 // resolveClaims indexes the configuration by address, route and rule.
 func (p *Planner) resolveClaims() {
-	old := p.places
-	p.places, p.devs = make(map[netip.Addr]*place, len(old)), map[string]bool{}
+	old := p.addresses
+	p.addresses, p.devs = make(map[netip.Addr]*addressState, len(old)), map[string]bool{}
 	p.routes, p.rules = map[routeKey][]route{}, map[netif.Rule][]*owner{}
 	p.order = slices.Sorted(maps.Keys(p.owners))
 	for _, id := range p.order {
@@ -122,15 +122,15 @@ func (p *Planner) resolveClaims() {
 		for n := range o.want.Addresses {
 			a := &o.want.Addresses[n]
 			p.devs[a.Dev] = true
-			pl := p.places[a.Prefix.Addr()]
-			if pl == nil {
-				if pl = old[a.Prefix.Addr()]; pl == nil {
-					pl = &place{spots: make([]spot, 0, 1)}
+			st := p.addresses[a.Prefix.Addr()]
+			if st == nil {
+				if st = old[a.Prefix.Addr()]; st == nil {
+					st = &addressState{copies: make([]addressCopy, 0, 1)}
 				}
-				pl.claims, pl.left = pl.claims[:0], false
-				p.places[a.Prefix.Addr()] = pl
+				st.claims, st.left = st.claims[:0], false
+				p.addresses[a.Prefix.Addr()] = st
 			}
-			pl.claims = append(pl.claims, claim{o, n})
+			st.claims = append(st.claims, claim{o, n})
 		}
 		for n := range o.want.Routes {
 			r := &o.want.Routes[n]
@@ -144,9 +144,9 @@ func (p *Planner) resolveClaims() {
 			p.rules[r] = append(p.rules[r], o)
 		}
 	}
-	for a, pl := range old {
-		for _, s := range pl.spots {
-			if s.ours && p.places[a] == nil {
+	for a, st := range old {
+		for _, s := range st.copies {
+			if s.ours && p.addresses[a] == nil {
 				p.leaving[site{s.index, s.prefix}] = true
 			}
 		}

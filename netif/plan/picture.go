@@ -7,10 +7,10 @@ import (
 	"github.com/keepmesh/keepmesh/netif"
 )
 
-// place is a configured address, with the owners that want it and the interfaces that have it.
-type place struct {
+// addressState is a configured address, with the owners that want it and the interfaces that have it.
+type addressState struct {
 	claims []claim
-	spots  []spot
+	copies []addressCopy
 	left   bool // tolerate copies that other programs add; see Leave
 }
 
@@ -20,8 +20,8 @@ type claim struct {
 	at int
 }
 
-// spot is one occurrence of an address: an interface and a prefix length.
-type spot struct {
+// addressCopy is one occurrence of an address: an interface and a prefix length.
+type addressCopy struct {
 	index  int
 	prefix netip.Prefix
 	ours   bool // added for an instance, by this process or a crashed one
@@ -29,17 +29,17 @@ type spot struct {
 	gone   bool // according to a notification, which may predate later changes
 }
 
-// find returns the spot of an existing address.
-func (pl *place) find(index int, prefix netip.Prefix) *spot {
-	if n := pl.search(index, prefix); n >= 0 && !pl.spots[n].gone {
-		return &pl.spots[n]
+// find returns the copy of an existing address.
+func (st *addressState) find(index int, prefix netip.Prefix) *addressCopy {
+	if n := st.search(index, prefix); n >= 0 && !st.copies[n].gone {
+		return &st.copies[n]
 	}
 	return nil
 }
 
-func (pl *place) search(index int, prefix netip.Prefix) int {
-	for n := range pl.spots {
-		if pl.spots[n].index == index && pl.spots[n].prefix == prefix {
+func (st *addressState) search(index int, prefix netip.Prefix) int {
+	for n := range st.copies {
+		if st.copies[n].index == index && st.copies[n].prefix == prefix {
 			return n
 		}
 	}
@@ -86,9 +86,9 @@ func (p *Planner) Look(links []netif.Link) {
 // locate finds the configured addresses on the interfaces. An address that a holder wants counts as
 // added by keepmesh, unless it was known to be the host's own.
 func (p *Planner) locate() {
-	for _, pl := range p.places {
-		for n := range pl.spots {
-			pl.spots[n].seen = false
+	for _, st := range p.addresses {
+		for n := range st.copies {
+			st.copies[n].seen = false
 		}
 	}
 	for _, l := range p.Links {
@@ -98,20 +98,20 @@ func (p *Planner) locate() {
 			if mark {
 				marked = marked[1:]
 			}
-			pl := p.places[a.Addr()]
-			if pl == nil {
+			st := p.addresses[a.Addr()]
+			if st == nil {
 				continue
 			}
-			n := pl.search(l.Index, a)
+			n := st.search(l.Index, a)
 			if n < 0 {
-				n = len(pl.spots)
-				pl.spots = append(pl.spots, spot{index: l.Index, prefix: a, ours: mark || pl.wanted(l.Name, a) && !p.lone(l, a.Addr())})
+				n = len(st.copies)
+				st.copies = append(st.copies, addressCopy{index: l.Index, prefix: a, ours: mark || st.wanted(l.Name, a) && !p.lone(l, a.Addr())})
 			}
-			pl.spots[n].seen, pl.spots[n].gone = true, false
+			st.copies[n].seen, st.copies[n].gone = true, false
 		}
 	}
-	for _, pl := range p.places {
-		pl.spots = slices.DeleteFunc(pl.spots, func(s spot) bool { return !s.seen })
+	for _, st := range p.addresses {
+		st.copies = slices.DeleteFunc(st.copies, func(s addressCopy) bool { return !s.seen })
 	}
 }
 
@@ -170,8 +170,8 @@ func (p *Planner) linkGone(index int) bool {
 		return false
 	}
 	for _, a := range l.Addrs {
-		if pl := p.places[a.Addr()]; pl != nil {
-			pl.spots = slices.DeleteFunc(pl.spots, func(s spot) bool { return s.index == index })
+		if st := p.addresses[a.Addr()]; st != nil {
+			st.copies = slices.DeleteFunc(st.copies, func(s addressCopy) bool { return s.index == index })
 		}
 	}
 	delete(p.Links, index)
@@ -182,11 +182,11 @@ func (p *Planner) linkGone(index int) bool {
 }
 
 func (p *Planner) appeared(ev netif.AddrAdded) bool {
-	l, pl := p.Links[ev.Index], p.places[ev.Prefix.Addr()]
+	l, st := p.Links[ev.Index], p.addresses[ev.Prefix.Addr()]
 	if l == nil {
 		return false
 	}
-	if pl == nil {
+	if st == nil {
 		if !ev.Ready || slices.Contains(l.Addrs, ev.Prefix) {
 			return false
 		}
@@ -197,38 +197,38 @@ func (p *Planner) appeared(ev netif.AddrAdded) bool {
 		p.doubtful = p.doubtful || p.devs[l.Name] // an address that was its only one may now be removable
 		return true
 	}
-	n := pl.search(ev.Index, ev.Prefix)
+	n := st.search(ev.Index, ev.Prefix)
 	switch {
 	case n < 0:
-		n = len(pl.spots)
-		pl.spots = append(pl.spots, spot{index: ev.Index, prefix: ev.Prefix, ours: ev.Marked})
-	case !pl.spots[n].gone:
+		n = len(st.copies)
+		st.copies = append(st.copies, addressCopy{index: ev.Index, prefix: ev.Prefix, ours: ev.Marked})
+	case !st.copies[n].gone:
 		return false
 	}
-	pl.spots[n].gone = false
+	st.copies[n].gone = false
 	l.Addrs = append(l.Addrs, ev.Prefix)
-	p.doubtful = p.doubtful || p.surplus(pl, &pl.spots[n])
+	p.doubtful = p.doubtful || p.surplus(st, &st.copies[n])
 	return true
 }
 
 func (p *Planner) vanished(ev netif.AddrRemoved) bool {
-	l, pl := p.Links[ev.Index], p.places[ev.Prefix.Addr()]
+	l, st := p.Links[ev.Index], p.addresses[ev.Prefix.Addr()]
 	if l == nil {
 		return false
 	}
-	if pl != nil {
-		s := pl.find(ev.Index, ev.Prefix)
+	if st != nil {
+		s := st.find(ev.Index, ev.Prefix)
 		if s == nil {
 			return false
 		}
 		s.gone = true
-		if pl.wanted(l.Name, ev.Prefix) {
+		if st.wanted(l.Name, ev.Prefix) {
 			p.doubtful = true
-			for _, c := range pl.claims {
-				c.of.shaken = true
+			for _, c := range st.claims {
+				c.of.routesStale = true
 			}
 		}
-		p.doubtful = p.doubtful || p.successor(pl, l) != nil
+		p.doubtful = p.doubtful || p.successor(st, l) != nil
 	}
 	had := len(l.Addrs)
 	same := func(a netip.Prefix) bool { return a == ev.Prefix }
@@ -249,8 +249,8 @@ func (p *Planner) lone(l *netif.Link, a netip.Addr) bool {
 
 // Virtual reports whether any instance is configured with the address.
 func (p *Planner) Virtual(a netip.Addr) bool {
-	pl := p.places[a]
-	return pl != nil && slices.ContainsFunc(pl.claims, func(c claim) bool { return c.of.id >= 0 })
+	st := p.addresses[a]
+	return st != nil && slices.ContainsFunc(st.claims, func(c claim) bool { return c.of.id >= 0 })
 }
 
 // Reachable reports whether the host has an address that is not a virtual one.

@@ -14,12 +14,12 @@ type Planner struct {
 	Links map[int]*netif.Link
 	names map[string]int
 
-	owners map[ID]*owner
-	order  []ID // of the owners
-	places map[netip.Addr]*place
-	routes map[routeKey][]route
-	rules  map[netif.Rule][]*owner
-	devs   map[string]bool // interfaces that the configuration names
+	owners    map[ID]*owner
+	order     []ID // of the owners
+	addresses map[netip.Addr]*addressState
+	routes    map[routeKey][]route
+	rules     map[netif.Rule][]*owner
+	devs      map[string]bool // interfaces that the configuration names
 
 	// What the kernel has reported since the last Drift.
 	doubtful   bool
@@ -62,16 +62,16 @@ func (p *Planner) Configure(next ...Owner) *Change {
 		}
 		o.want = next[n].Want
 	}
-	old := p.places
+	old := p.addresses
 	p.resolveClaims()
 	for _, w := range had {
 		p.delRules(c, w.Rules)
 		p.delRoutes(c, w.Routes)
 	}
-	for a, pl := range old {
-		if p.places[a] == nil {
-			pl.claims = nil // no owner wants it any more
-			p.drop(c, pl)
+	for a, st := range old {
+		if p.addresses[a] == nil {
+			st.claims = nil // no owner wants it any more
+			p.drop(c, st)
 		}
 	}
 	for _, id := range p.order {
@@ -119,7 +119,7 @@ func (p *Planner) Inherit(ids ...ID) {
 		for n := range o.want.Addresses {
 			a := &o.want.Addresses[n]
 			if l := p.Link(a.Dev); l != nil {
-				if s := p.places[a.Prefix.Addr()].find(l.Index, kernelPrefix(a)); s != nil {
+				if s := p.addresses[a.Prefix.Addr()].find(l.Index, kernelPrefix(a)); s != nil {
 					s.ours = true
 				}
 			}
@@ -133,10 +133,10 @@ func (p *Planner) Release(ids ...ID) *Change {
 	c := p.begin()
 	for _, id := range ids {
 		o := p.owners[id]
-		o.shy, o.holds, o.waits = o.want.Untouched && !o.holds, false, nil
+		o.untouched, o.holds, o.waits = o.want.Untouched && !o.holds, false, nil
 	}
 	for _, id := range ids {
-		if o := p.owners[id]; !o.shy {
+		if o := p.owners[id]; !o.untouched {
 			p.delRules(c, o.want.Rules)
 			p.delRoutes(c, o.want.Routes)
 			p.dropAll(c, o)
@@ -222,7 +222,7 @@ func (p *Planner) off(dev string) bool {
 }
 
 func (p *Planner) putAddress(c *Change, o *owner, a *netif.Address, how Scope) {
-	l, pl := p.Link(a.Dev), p.places[a.Prefix.Addr()]
+	l, st := p.Link(a.Dev), p.addresses[a.Prefix.Addr()]
 	if l == nil {
 		if how == everything {
 			c.Add, c.AddOf = append(c.Add, *a), append(c.AddOf, o.id)
@@ -231,81 +231,81 @@ func (p *Planner) putAddress(c *Change, o *owner, a *netif.Address, how Scope) {
 		return
 	}
 	want := kernelPrefix(a)
-	s := pl.find(l.Index, want)
-	if s != nil && (how != everything || p.hosts(pl, l, s)) || p.served(pl, l, want) {
+	s := st.find(l.Index, want)
+	if s != nil && (how != everything || p.hosts(st, l, s)) || p.served(st, l, want) {
 		return
 	}
 	// An IPv4 address may exist with several prefix lengths, an IPv6 address with only one.
-	for n := 0; n < len(pl.spots); n++ {
-		switch x := pl.spots[n]; {
-		case x.gone || x.index != l.Index || x.prefix == want || pl.wanted(l.Name, x.prefix) || p.hosts(pl, l, &x):
+	for n := 0; n < len(st.copies); n++ {
+		switch x := st.copies[n]; {
+		case x.gone || x.index != l.Index || x.prefix == want || st.wanted(l.Name, x.prefix) || p.hosts(st, l, &x):
 		case want.Addr().Is6():
-			c.Del = append(c.Del, pl.address(l, x.prefix))
-			p.take(pl, n)
+			c.Del = append(c.Del, st.address(l, x.prefix))
+			p.take(st, n)
 			n--
 		default:
-			c.Replaced = append(c.Replaced, pl.address(l, x.prefix))
-			p.take(pl, n)
+			c.Replaced = append(c.Replaced, st.address(l, x.prefix))
+			p.take(st, n)
 			n--
 		}
 	}
 	c.Add, c.AddOf = append(c.Add, *a), append(c.AddOf, o.id)
 	c.Add[len(c.Add)-1].Index = l.Index // record the interface, for the later removal
-	if s = pl.find(l.Index, want); s != nil {
+	if s = st.find(l.Index, want); s != nil {
 		s.ours = true
 		return
 	}
-	pl.spots = slices.DeleteFunc(pl.spots, func(x spot) bool { return x.gone })
-	pl.spots = append(pl.spots, spot{index: l.Index, prefix: want, ours: true})
+	st.copies = slices.DeleteFunc(st.copies, func(x addressCopy) bool { return x.gone })
+	st.copies = append(st.copies, addressCopy{index: l.Index, prefix: want, ours: true})
 	l.Addrs = append(l.Addrs, want)
 }
 
 func (p *Planner) dropAll(c *Change, o *owner) {
 	for n := len(o.want.Addresses) - 1; n >= 0; n-- {
-		p.drop(c, p.places[o.want.Addresses[n].Prefix.Addr()])
+		p.drop(c, p.addresses[o.want.Addresses[n].Prefix.Addr()])
 	}
 }
 
 // drop removes an address from interfaces where it does not belong. If a holder wants it there with
 // another prefix length, it is replaced.
-func (p *Planner) drop(c *Change, pl *place) {
-	for n := len(pl.spots) - 1; n >= 0; n-- {
-		s := &pl.spots[n]
-		if s.gone || !p.surplus(pl, s) {
+func (p *Planner) drop(c *Change, st *addressState) {
+	for n := len(st.copies) - 1; n >= 0; n-- {
+		s := &st.copies[n]
+		if s.gone || !p.surplus(st, s) {
 			continue
 		}
 		l := p.Links[s.index]
-		if heir := p.successor(pl, l); heir != nil {
+		if heir := p.successor(st, l); heir != nil {
 			p.putAddress(c, heir.of, heir.address(), Lost)
-			n = len(pl.spots)
+			n = len(st.copies)
 			continue
 		}
 		if !s.ours {
 			c.Foreign = append(c.Foreign, len(c.Del))
 		}
-		c.Del = append(c.Del, pl.address(l, s.prefix))
-		p.take(pl, n)
+		c.Del = append(c.Del, st.address(l, s.prefix))
+		p.take(st, n)
 	}
 }
 
-// take records that the change removes the address from a spot.
-func (p *Planner) take(pl *place, n int) {
-	s := pl.spots[n]
+// take records that the change removes a copy of the address.
+func (p *Planner) take(st *addressState, n int) {
+	s := st.copies[n]
 	p.taken = append(p.taken, site{s.index, s.prefix})
-	pl.spots = slices.Delete(pl.spots, n, n+1)
+	st.copies = slices.Delete(st.copies, n, n+1)
 }
 
-// surplus reports whether the address must be removed from a spot.
-func (p *Planner) surplus(pl *place, s *spot) bool {
+// surplus reports whether a copy of the address must be removed.
+func (p *Planner) surplus(st *addressState, s *addressCopy) bool {
 	l := p.Links[s.index]
-	if pl.wanted(l.Name, s.prefix) {
+	if st.wanted(l.Name, s.prefix) {
 		return false
 	}
 	if s.ours {
 		return true
 	}
 	named := false
-	for _, c := range pl.claims {
+	for _, c := range st.claims {
 		if c.of.id >= 0 {
 			if c.of.want.Untouched && !c.of.holds {
 				return false
@@ -313,14 +313,14 @@ func (p *Planner) surplus(pl *place, s *spot) bool {
 			named = named || c.address().Dev == l.Name || c.of.want.Home == l.Name
 		}
 	}
-	return named && !pl.left && !p.hosts(pl, l, s)
+	return named && !st.left && !p.hosts(st, l, s)
 }
 
 // successor returns a holder that lacks the address on the interface, or nil.
-func (p *Planner) successor(pl *place, l *netif.Link) *claim {
-	for n := range pl.claims {
-		c := &pl.claims[n]
-		if a := c.address(); c.wants() && a.Dev == l.Name && pl.find(l.Index, kernelPrefix(a)) == nil && !p.served(pl, l, kernelPrefix(a)) {
+func (p *Planner) successor(st *addressState, l *netif.Link) *claim {
+	for n := range st.claims {
+		c := &st.claims[n]
+		if a := c.address(); c.wants() && a.Dev == l.Name && st.find(l.Index, kernelPrefix(a)) == nil && !p.served(st, l, kernelPrefix(a)) {
 			return c
 		}
 	}
@@ -329,27 +329,27 @@ func (p *Planner) successor(pl *place, l *netif.Link) *claim {
 
 // served reports whether an IPv6 address stays on the interface with another prefix length, as the
 // host's own or for another holder. The kernel does not allow both.
-func (p *Planner) served(pl *place, l *netif.Link, want netip.Prefix) bool {
-	return want.Addr().Is6() && slices.ContainsFunc(pl.spots, func(s spot) bool {
-		return !s.gone && s.index == l.Index && s.prefix != want && (pl.wanted(l.Name, s.prefix) || p.hosts(pl, l, &s))
+func (p *Planner) served(st *addressState, l *netif.Link, want netip.Prefix) bool {
+	return want.Addr().Is6() && slices.ContainsFunc(st.copies, func(s addressCopy) bool {
+		return !s.gone && s.index == l.Index && s.prefix != want && (st.wanted(l.Name, s.prefix) || p.hosts(st, l, &s))
 	})
 }
 
 // hosts reports whether an address is the host's own.
-func (p *Planner) hosts(pl *place, l *netif.Link, s *spot) bool {
-	return !s.ours && slices.ContainsFunc(pl.claims, func(c claim) bool {
+func (p *Planner) hosts(st *addressState, l *netif.Link, s *addressCopy) bool {
+	return !s.ours && slices.ContainsFunc(st.claims, func(c claim) bool {
 		return c.of.want.SparesOwn && c.of.want.Home == l.Name
 	}) && p.lone(l, s.prefix.Addr())
 }
 
 // Own reports whether a configured address is the host's own on its interface.
 func (p *Planner) Own(l *netif.Link, a netip.Prefix) bool {
-	pl := p.places[a.Addr()]
-	if pl == nil {
+	st := p.addresses[a.Addr()]
+	if st == nil {
 		return false
 	}
-	s := pl.find(l.Index, a)
-	return s != nil && p.hosts(pl, l, s)
+	s := st.find(l.Index, a)
+	return s != nil && p.hosts(st, l, s)
 }
 
 // Keeps returns an address of the owner that is the host's own and so stays while the owner does
@@ -361,8 +361,8 @@ func (p *Planner) Keeps(id ID) netip.Addr {
 	}
 	for n := range o.want.Addresses {
 		a := o.want.Addresses[n].Prefix.Addr()
-		for _, s := range p.places[a].spots {
-			if l := p.Links[s.index]; !s.gone && l.Name == o.want.Home && p.hosts(p.places[a], l, &s) {
+		for _, s := range p.addresses[a].copies {
+			if l := p.Links[s.index]; !s.gone && l.Name == o.want.Home && p.hosts(p.addresses[a], l, &s) {
 				return a
 			}
 		}
