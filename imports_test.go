@@ -80,7 +80,7 @@ var rules = map[string]rule{
 }
 
 // shared are the packages that any part of the product may import, including the pure cores.
-var shared = []string{"reasoncode", "internal/backoff", "internal/logalarm"}
+var shared = []string{"reasoncode", "internal/backoff", "internal/logalarm", "internal/phrase"}
 
 // ioHelpers write files, read the clock or use channels. Any part of the product may import them,
 // unless its rule limits it to the standard library.

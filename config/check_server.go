@@ -60,12 +60,12 @@ func (d *decoder) hasAddress(v *VirtualServer) bool {
 // since only NAT rewrites ports. Their checks still use that port.
 func (v *VirtualServer) fixedPorts(each func(pos Pos, keyword string, e *Endpoint, method string)) {
 	for _, r := range v.RealServers {
-		if f := cmp.Or(r.Forward, &v.Forward); f.Method != "NAT" && r.Port != 0 {
+		if f := cmp.Or(r.Forward, &v.Forward); f.Method != MethodNAT && r.Port != 0 {
 			each(r.Pos(), "real_server", &r.Endpoint, f.Method)
 		}
 	}
 	if v.SorryServer != nil {
-		if f := cmp.Or(v.SorryForward, &v.Forward); f.Method != "NAT" && v.SorryServer.Port != 0 {
+		if f := cmp.Or(v.SorryForward, &v.Forward); f.Method != MethodNAT && v.SorryServer.Port != 0 {
 			pos, _ := v.At("sorry_server")
 			each(pos, "sorry_server", v.SorryServer, f.Method)
 		}
@@ -93,10 +93,10 @@ func (d *decoder) checkRealServers(v *VirtualServer) {
 		}
 		say := func(sev Severity, message, hint string) bool { return sayAt(r.Pos(), sev, message, hint) }
 		forward := cmp.Or(r.Forward, &v.Forward)
-		if family == FamilyUnset && forward.Method != "TUN" {
+		if family == FamilyUnset && forward.Method != MethodTUN {
 			family = familyOf(r.Addr) // a group or mark takes the family of its first real server
 		}
-		if family != FamilyUnset && familyOf(r.Addr) != family && forward.Method != "TUN" {
+		if family != FamilyUnset && familyOf(r.Addr) != family && forward.Method != MethodTUN {
 			return sayAt(r.End(), Error, fmt.Sprintf("%s is not of the virtual server's family, it is ignored", r.Addr), "only tunnels can cross address families")
 		}
 		if first, dup := seen[r.Endpoint]; dup {

@@ -314,7 +314,7 @@ func rcvBufsForce(d *decoder, s *stmt) {
 }
 
 func rxBufsPolicy(d *decoder, s *stmt, t Token) {
-	if u := strings.ToUpper(t.Text); u == "MTU" || u == "ADVERT" {
+	if u := strings.ToUpper(t.Text); u == RxBufsMTU || u == RxBufsAdvert {
 		d.cfg.Global.RxBufsPolicy = u
 		return
 	}

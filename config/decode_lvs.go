@@ -72,7 +72,7 @@ func endServer(d *decoder) {
 	}
 	if v.Forward.Method == "" {
 		d.problemAt(v.Pos, Warning, General, "lvs_method", "is not given, NAT is used", "lvs_method NAT, DR or TUN")
-		v.Forward.Method = "NAT"
+		v.Forward.Method = MethodNAT
 	}
 }
 
@@ -147,22 +147,22 @@ func (d *decoder) forward(s *stmt) (Forward, bool) {
 		return Forward{}, false
 	}
 	switch t.Text {
-	case "NAT", "DR":
+	case MethodNAT, MethodDR:
 		if len(s.args) > 1 {
 			d.failAt(s, s.args[1], fmt.Sprintf("%q is unknown", printable(s.args[1].Text)), "options are for TUN only")
 		}
 		return Forward{Method: t.Text}, true
-	case "TUN":
+	case MethodTUN:
 		if fw, ok := d.tunnel(s); ok {
 			return fw, true
 		}
-		return Forward{Method: "TUN", Tunnel: "ipip"}, true
+		return Forward{Method: MethodTUN, Tunnel: "ipip"}, true
 	}
 	return Forward{}, d.failAt(s, t, fmt.Sprintf("forwarding method %q is unknown", printable(t.Text)), "NAT, DR or TUN")
 }
 
 func (d *decoder) tunnel(s *stmt) (Forward, bool) {
-	fw := Forward{Method: "TUN", Tunnel: "ipip"}
+	fw := Forward{Method: MethodTUN, Tunnel: "ipip"}
 	for i := 1; i < len(s.args); i++ {
 		a := s.args[i]
 		if (a.Text == "type" || a.Text == "port") && i+1 == len(s.args) {
@@ -239,7 +239,7 @@ func protocolArg(d *decoder, s *stmt, t Token) {
 
 func sorryServer(d *decoder, s *stmt) {
 	e, ok := d.endpoint(s)
-	if ok && d.vs.Family != FamilyUnset && familyOf(e.Addr) != d.vs.Family && d.vs.Forward.Method != "TUN" {
+	if ok && d.vs.Family != FamilyUnset && familyOf(e.Addr) != d.vs.Family && d.vs.Forward.Method != MethodTUN {
 		d.fail(s, fmt.Sprintf("%s is not of the virtual server's family, it is ignored", e.Addr), "")
 		return
 	}

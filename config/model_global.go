@@ -205,3 +205,9 @@ func (g *Global) Processes() (parent, vrrp, checker string) {
 	}
 	return parent, vrrp, checker
 }
+
+// The named values of Global.RxBufsPolicy. Any other value is a size in bytes.
+const (
+	RxBufsMTU    = "MTU"
+	RxBufsAdvert = "ADVERT"
+)

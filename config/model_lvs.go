@@ -5,6 +5,13 @@ import (
 	"time"
 )
 
+// The values of Forward.Method.
+const (
+	MethodNAT = "NAT"
+	MethodDR  = "DR"
+	MethodTUN = "TUN"
+)
+
 // Forward is how packets reach a real server.
 type Forward struct {
 	Method string // NAT, DR or TUN

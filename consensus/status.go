@@ -11,9 +11,18 @@ import (
 	"github.com/hashicorp/raft"
 )
 
+// The values of Status.State.
+const (
+	StateLeader    = "leader"
+	StateFollower  = "follower"
+	StateCandidate = "candidate"
+	StateForming   = "forming" // there is no cluster yet
+	StateDown      = "down"    // Raft is not running; see Status.Failure
+)
+
 // Status is this node's current view of the cluster. It is available without a leader.
 type Status struct {
-	State                  string // leader, follower, candidate, forming (no cluster yet), down
+	State                  string // one of the State constants
 	Waiting                string // what a node without a cluster waits for
 	Failure                string // why Raft is down on this node
 	ClusterID              string
@@ -106,7 +115,7 @@ func (n *Node) Status() Status {
 	s := Status{ClusterID: p.State.Cluster.ID, LastContact: -1, Removed: p.State.Removed[n.cfg.ServerID]}
 	inst, err := n.running()
 	if err != nil {
-		s.State, s.Failure = "down", err.Error()
+		s.State, s.Failure = StateDown, err.Error()
 		return s
 	}
 	n.mu.Lock()
@@ -124,7 +133,7 @@ func (n *Node) Status() Status {
 	state := r.State()
 	s.State = strings.ToLower(state.String())
 	if s.LastIndex == 0 {
-		s.State = "forming"
+		s.State = StateForming
 	}
 	if contact := r.LastContact(); state == raft.Leader {
 		s.LastContact = 0

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 const (
@@ -116,8 +118,8 @@ var everyCipher = sync.OnceValue(func() []uint16 {
 
 // request is what keepalived sends, byte for byte.
 func request(t *HTTP, u *URL) []byte {
-	version := pick(t.Protocol == HTTP11, "1.1", "1.0")
-	closing := pick(t.Protocol == HTTP10, "", "Connection: close\r\n")
+	version := phrase.Either(t.Protocol == HTTP11, "1.1", "1.0")
+	closing := phrase.Either(t.Protocol == HTTP10, "", "Connection: close\r\n")
 	addr := t.To.Addr().Unmap().WithZone("")
 	host := cmp.Or(u.Host, net.JoinHostPort(addr.String(), strconv.Itoa(int(t.To.Port()))))
 	return []byte("GET " + u.Path + " HTTP/" + version + "\r\n" +

@@ -8,6 +8,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/dlclark/regexp2"
+
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 // Pattern is a compiled expression of a URL's regex. It is sought in all that
@@ -58,7 +60,7 @@ func Compile(expr string, options []string) (*Pattern, error) {
 	if err := t.run(); err != nil {
 		return nil, fmt.Errorf("regex %q: %w", expr, err)
 	}
-	out := pick(caseless, "(?i)", "") + string(t.out)
+	out := phrase.Either(caseless, "(?i)", "") + string(t.out)
 	full, err := regexp2.Compile(out, regexp2.None)
 	if err != nil {
 		return nil, fmt.Errorf("regex %q: %w", expr, err)

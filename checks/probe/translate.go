@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 // high is the start of a Unicode private use area that stands in for the bytes from 0x80. There
@@ -90,11 +92,11 @@ func (t *translation) next() error {
 		t.put(-1, "|")
 	case '^':
 		t.looksBack = true
-		t.put(-1, pick(t.multiline, "(?m:^)", "^"))
+		t.put(-1, phrase.Either(t.multiline, "(?m:^)", "^"))
 	case '$':
 		t.dollar()
 	case '.':
-		t.put(len(t.out), pick(t.dotAll, "(?s:.)", "."))
+		t.put(len(t.out), phrase.Either(t.dotAll, "(?s:.)", "."))
 	case ' ', '\t', '\n', '\v', '\f', '\r':
 		if !t.extended {
 			t.literal(rune(c))
@@ -115,13 +117,6 @@ func (t *translation) next() error {
 	}
 	t.at++
 	return nil
-}
-
-func pick(cond bool, yes, no string) string {
-	if cond {
-		return yes
-	}
-	return no
 }
 
 // put writes an atom that begins at a place of out; -1 means that it cannot be

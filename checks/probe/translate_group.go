@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 func (t *translation) bracket() error {
@@ -201,7 +203,7 @@ func (t *translation) flags(m []string) error {
 	t.multiline = t.multiline || strings.Contains(on, "m")
 	t.dotAll = t.dotAll || strings.Contains(on, "s")
 	t.extended = t.extended || strings.Contains(on, "x")
-	text := "(?" + pick(strings.Contains(on, "i"), "i", "") + pick(strings.Contains(off, "i"), "-i", "")
+	text := "(?" + phrase.Either(strings.Contains(on, "i"), "i", "") + phrase.Either(strings.Contains(off, "i"), "-i", "")
 	t.at += len(m[0])
 	switch {
 	case kind == ":":

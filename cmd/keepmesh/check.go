@@ -14,6 +14,7 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/control/cluster"
 	"github.com/keepmesh/keepmesh/daemon/translate"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 func checkCommand() *cobra.Command {
@@ -56,7 +57,7 @@ func checkCommand() *cobra.Command {
 					// a pipe cannot be read twice
 					writeDivergences(w, args[0], opt)
 				}
-				fmt.Fprintf(w, "%s, %s, %s\n", counted(counts[config.Error], "error"), counted(counts[config.Warning], "warning"), counted(counts[config.Note], "note"))
+				fmt.Fprintf(w, "%s, %s, %s\n", phrase.Plural(counts[config.Error], "error"), phrase.Plural(counts[config.Warning], "warning"), phrase.Plural(counts[config.Note], "note"))
 			})
 			worst := config.Worst(problems)
 			if err != nil || worst == config.Note || worst == config.Warning && allowWarnings {
@@ -69,14 +70,6 @@ func checkCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&allowWarnings, "allow-warnings", false, "exit with 0 if there are only warnings, as for Ansible's validate")
 	cmd.Flags().Bool("json", false, "print the problems as JSON")
 	return cmd
-}
-
-// counted returns a number with its noun, such as "1 error" or "2 errors".
-func counted(n int, noun string) string {
-	if n != 1 {
-		noun += "s"
-	}
-	return fmt.Sprintf("%d %s", n, noun)
 }
 
 // isExecutableCopy reports whether a file is executable and lies outside /etc. Configuration

@@ -187,5 +187,5 @@ func awaitStatus(ctx context.Context, c *client.Client, limit time.Duration, hop
 
 // accompanied reports whether the node knows another live member.
 func accompanied(s *status.Status) bool {
-	return slices.ContainsFunc(s.Members, func(m status.Member) bool { return m.Name != s.Node && m.Status == "alive" })
+	return slices.ContainsFunc(s.Members, func(m status.Member) bool { return m.Name != s.Node && m.Status == status.MemberAlive })
 }

@@ -93,7 +93,7 @@ func awaitService(cmd *cobra.Command, c *client.Client, survey *client.Survey) e
 // hasRegrouped reports whether the cluster has a quorum, and all survivors as its members.
 func hasRegrouped(s *status.Status, survey *client.Survey) bool {
 	return s.Quorum.Have && !slices.ContainsFunc(survey.Nodes, func(n client.Surveyed) bool {
-		return n.Answers && !slices.ContainsFunc(s.Members, func(m status.Member) bool { return m.Name == n.Node && m.Status == "alive" })
+		return n.Answers && !slices.ContainsFunc(s.Members, func(m status.Member) bool { return m.Name == n.Node && m.Status == status.MemberAlive })
 	})
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/effects"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 func configCommand() *cobra.Command {
@@ -72,7 +73,7 @@ func loadAlone(cmd *cobra.Command, file, nodeID string) (*config.Config, error) 
 	}
 	problems = slices.DeleteFunc(problems, func(p config.Problem) bool { return p.Severity != config.Error })
 	if len(problems) > 0 {
-		fmt.Fprintf(cmd.ErrOrStderr(), "%s has %s, and the affected parts are omitted; see keepmesh check %s\n", file, counted(len(problems), "error"), file)
+		fmt.Fprintf(cmd.ErrOrStderr(), "%s has %s, and the affected parts are omitted; see keepmesh check %s\n", file, phrase.Plural(len(problems), "error"), file)
 	}
 	return cfg, nil
 }

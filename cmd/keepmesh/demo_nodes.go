@@ -188,7 +188,7 @@ func (d *demo) joined(ctx context.Context) bool {
 		if s == nil || !s.Quorum.Have || s.Quorum.Voters != len(demoNodes) {
 			return false
 		}
-		alive := slices.DeleteFunc(s.Members, func(m status.Member) bool { return m.Status != "alive" })
+		alive := slices.DeleteFunc(s.Members, func(m status.Member) bool { return m.Status != status.MemberAlive })
 		if len(alive) != len(demoNodes) {
 			return false
 		}
@@ -199,7 +199,7 @@ func (d *demo) joined(ctx context.Context) bool {
 // gone reports whether lb2 considers a member dead.
 func (d *demo) gone(ctx context.Context, name string) bool {
 	s := d.ask(ctx, 1)
-	return s != nil && slices.ContainsFunc(s.Members, func(m status.Member) bool { return m.Name == name && m.Status == "dead" })
+	return s != nil && slices.ContainsFunc(s.Members, func(m status.Member) bool { return m.Name == name && m.Status == status.MemberDead })
 }
 
 // verdict returns a node's fencing verdict for the address.

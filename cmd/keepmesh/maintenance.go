@@ -46,7 +46,7 @@ func maintenanceCommand() *cobra.Command {
 		m := s.Maintained(node)
 		if at := slices.IndexFunc(s.Members, func(m status.Member) bool { return m.Name == node }); node != s.Node && at < 0 {
 			return unknownNode(node, s.Members)
-		} else if node != s.Node && m == nil && s.Members[at].Status != "alive" {
+		} else if node != s.Node && m == nil && s.Members[at].Status != status.MemberAlive {
 			return fmt.Errorf("%s is unreachable, so its maintenance state is unknown", node)
 		}
 		switch {

@@ -18,6 +18,7 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/sim"
+	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/daemon/versions"
 	"github.com/keepmesh/keepmesh/daemon/whatif"
 )
@@ -241,7 +242,7 @@ func running(ctx context.Context, q *whatif.Question, c *client.Client, witnesse
 		at := slices.IndexFunc(q.Nodes, func(n whatif.Node) bool { return n.Name == m.Name })
 		switch witness := m.Role == string(config.Witness) || slices.Contains(witnesses, m.Name); {
 		case witness && at < 0:
-			q.Nodes = append(q.Nodes, whatif.Node{Name: m.Name, Text: q.Nodes[0].Text, Witness: true, Off: m.Status != "alive"})
+			q.Nodes = append(q.Nodes, whatif.Node{Name: m.Name, Text: q.Nodes[0].Text, Witness: true, Off: m.Status != status.MemberAlive})
 		case witness:
 			q.Nodes[at].Witness = true
 		case at >= 0:

@@ -211,7 +211,7 @@ func (s *lvsService) followSessions(list []ipc.BFDStatus) {
 }
 
 func (s *lvsService) status(ctx context.Context) status.LVS {
-	l := status.LVS{Kernel: "ok", VirtualServers: []status.VirtualServer{}}
+	l := status.LVS{Kernel: status.KernelOK, VirtualServers: []status.VirtualServer{}}
 	if s.current() != nil {
 		l = s.current().Status(ctx)
 	}

@@ -136,7 +136,7 @@ func (s *preflightService) onThisNode(ctx context.Context, request *preflightReq
 	}
 	out.Silences, out.Lacks = append(out.Silences, problems...), append(preflight.KernelLacks(), unverified...)
 	out.Agents = preflight.Agents(os.DirFS("/"))
-	if s.lvs.isRunning() && balance.Kernel != "ok" {
+	if s.lvs.isRunning() && balance.Kernel != status.KernelOK {
 		out.Lacks = append(out.Lacks, "its virtual servers are not balanced: "+balance.Kernel)
 	}
 	out.Clock = time.Now()

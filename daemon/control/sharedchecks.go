@@ -9,9 +9,11 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/checks/share"
+	"github.com/keepmesh/keepmesh/consensus"
 	"github.com/keepmesh/keepmesh/daemon/control/balance"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/daemon/translate"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/mesh"
@@ -63,7 +65,7 @@ func (s *lvsService) updateBalancerView(m *meshSession) {
 		return
 	}
 	st, view := m.Raft().Status(), m.Gossip().View()
-	c := &balance.Cluster{Self: m.Config().NodeName, Quorum: st.Quorum, Leader: st.State == "leader"}
+	c := &balance.Cluster{Self: m.Config().NodeName, Quorum: st.Quorum, Leader: st.State == consensus.StateLeader}
 	for n := range xslices.Refs(view.Nodes) {
 		if n.UUID != view.Self && n.Status == mesh.Alive && n.Role != mesh.Witness {
 			c.Others = append(c.Others, balance.ClusterNode{Name: n.Name, Found: n.Found})
@@ -153,9 +155,9 @@ func (s *lvsService) setLocalFailures(checks int) {
 }
 
 func (s *lvsService) announceLocalFailures() {
-	t := &ipc.Tracker{ID: translate.ChecksTracker, State: "up"}
+	t := &ipc.Tracker{ID: translate.ChecksTracker, State: ipc.TrackerUp}
 	if n := s.localFailures.Load(); n > 0 {
-		t.State, t.Cause = "down", fmt.Sprintf("%d checks fail on this node alone", n)
+		t.State, t.Cause = ipc.TrackerDown, fmt.Sprintf("%d checks fail on this node alone", n)
 	}
 	s.p.sendVRRP(&ipc.Message{Tracker: t})
 }
@@ -177,7 +179,7 @@ func (s *lvsService) failingChecks() func(context.Context) []string {
 		for _, v := range s.status(ctx).VirtualServers {
 			for _, r := range v.RealServers {
 				for _, x := range r.Checks {
-					if x.State == "down" {
+					if x.State == status.HealthDown {
 						names = append(names, x.Kind+" of "+r.Name+" in "+v.Name)
 					}
 				}

@@ -75,7 +75,7 @@ func (t *trackerService) prepare(o *host.Offer) (apply func(), err error) {
 		c, err := o.Resolve(&s.Command)
 		if err != nil {
 			o.Defect("a check cannot run and counts as failed", "check", s.Name, "err", err)
-			broken = append(broken, ipc.Tracker{ID: s.ID, State: "down", Cause: err.Error()})
+			broken = append(broken, ipc.Tracker{ID: s.ID, State: ipc.TrackerDown, Cause: err.Error()})
 			continue
 		}
 		check.Command = *c
@@ -137,7 +137,7 @@ func (t *trackerService) applyProcessesAndFiles(o *host.Offer) {
 		}
 		files, err := track.NewFiles(t.p.log, func(id string, value int, cause string) {
 			t.p.jobs <- func() {
-				t.p.sendVRRP(&ipc.Message{Tracker: &ipc.Tracker{ID: id, State: "up", Value: value, Cause: cause}})
+				t.p.sendVRRP(&ipc.Message{Tracker: &ipc.Tracker{ID: id, State: ipc.TrackerUp, Value: value, Cause: cause}})
 				t.onFileValue(id, value)
 			}
 		})
@@ -161,9 +161,9 @@ func (t *trackerService) announceBrokenScripts() {
 // calls it.
 func (t *trackerService) scriptChanged(id string, up bool, cause string) {
 	t.p.jobs <- func() {
-		state, outcome, code := "up", "succeeded", reasoncode.CheckPassed
+		state, outcome, code := ipc.TrackerUp, "succeeded", reasoncode.CheckPassed
 		if !up {
-			state, outcome, code = "down", "failed", reasoncode.CheckFailed
+			state, outcome, code = ipc.TrackerDown, "failed", reasoncode.CheckFailed
 		}
 		t.p.sendVRRP(&ipc.Message{Tracker: &ipc.Tracker{ID: id, State: state, Cause: cause}})
 		t.p.event(code, "", fmt.Sprintf("%s %s (%s)", id, outcome, cause))

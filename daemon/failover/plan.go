@@ -257,8 +257,8 @@ func reasons(s *status.Status, i *status.Instance) string {
 		}
 	}
 	for _, m := range s.Members {
-		away := m.Status == "suspect" || m.Status == "dead" || m.Status == "left"
-		if away && m.Role != "witness" && place(s, i, m.Name) == nil {
+		away := m.Status == status.MemberSuspect || m.Status == status.MemberDead || m.Status == status.MemberLeft
+		if away && m.Role != status.RoleWitness && place(s, i, m.Name) == nil {
 			out = append(out, m.Name+" ("+unreachable+")")
 		}
 	}

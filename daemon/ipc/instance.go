@@ -168,11 +168,17 @@ type Verified struct {
 	Doubt string    `json:"Doubt"`
 }
 
+// The values of Heard.Wire, the path on which an advert arrived.
+const (
+	WireLAN  = "lan"
+	WireMesh = "mesh" // the peer link
+)
+
 // Heard is the last advert from one sender on one path.
 type Heard struct {
 	Source   string `json:"Source"`         // address on the LAN
 	Node     string `json:"Node,omitempty"` // the node ID in hex, on the peer link
-	Wire     string `json:"Wire"`           // "lan" or "mesh"
+	Wire     string `json:"Wire"`           // WireLAN or WireMesh
 	Priority int    `json:"Priority"`
 	Usual    int    `json:"Usual,omitempty"` // its priority before it resigned; 0 if unknown
 	AgeMS    int64  `json:"AgeMS"`

@@ -23,6 +23,13 @@ func (t *Term) Label() string {
 	return label
 }
 
+// The values of Tracker.State and Term.State.
+const (
+	TrackerUp      = "up"
+	TrackerDown    = "down"
+	TrackerUnknown = "unknown" // no result yet
+)
+
 // Term is a term in the sum that makes the effective priority: a tracker or override that adds
 // Amount, or causes FAULT. It has nothing to do with lease or Raft terms.
 type Term struct {

@@ -10,7 +10,7 @@ import (
 // Tracker reports the state of a script, file, process or other condition that instances track.
 type Tracker struct {
 	ID    string
-	State string // "up", "down", "unknown"
+	State string // TrackerUp, TrackerDown or TrackerUnknown
 	Value int
 	Cause string
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 )
 
@@ -18,6 +19,24 @@ type Config struct {
 	// the IDs of the @id lines, if none matches this node
 	ForOthers []string `json:"for_others,omitempty"`
 }
+
+// The values of Member.Status.
+const (
+	MemberAlive   = "alive"
+	MemberSuspect = "suspect" // it does not reply to this node
+	MemberLeft    = "left"    // it announced its departure
+	MemberDead    = "dead"    // the failure detector gave up on it
+)
+
+// The values of Member.Role.
+const (
+	RoleVoter    = string(config.Voter)
+	RoleObserver = string(config.Observer)
+	RoleWitness  = string(config.Witness)
+)
+
+// QuorumLeader is the Quorum.State of the Raft leader.
+const QuorumLeader = "leader"
 
 // Member is a node of the mesh as gossip sees it.
 type Member struct {

@@ -7,6 +7,21 @@ import (
 	"time"
 )
 
+// The values of the State of a VirtualServer, Check, SharedCheck or CheckResult. All but the first
+// three occur only in a Check.
+const (
+	HealthUp        = "up"
+	HealthDown      = "down"
+	HealthUnknown   = "unknown"   // no result yet
+	HealthSuspended = "suspended" // paused by ha_suspend
+	HealthOff       = "off"       // the check could not be set up
+	HealthUnchecked = "unchecked" // the check cannot run
+	HealthElsewhere = "elsewhere" // another node runs the check
+)
+
+// KernelOK is the Kernel of an LVS or a VirtualServer that works. Any other value is an error text.
+const KernelOK = "ok"
+
 // VirtualServer is the state of a virtual_server on one node.
 type VirtualServer struct {
 	Name string `json:"name"` // keepalived's: "[10.0.0.1]:tcp:80", "FWM 7" or "[group]:0"

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/vrrp/lease"
@@ -194,7 +195,7 @@ func (s *Status) writeLoadBalancing(w io.Writer) {
 	}
 	down, reals, alive := 0, 0, 0
 	for _, v := range s.VirtualServers {
-		down += phrase.Bit(v.State != "up")
+		down += phrase.Bit(v.State != HealthUp)
 		reals += len(v.RealServers)
 		for _, r := range v.RealServers {
 			alive += phrase.Bit(r.Alive)
@@ -202,11 +203,11 @@ func (s *Status) writeLoadBalancing(w io.Writer) {
 	}
 	fmt.Fprintf(w, "\n%s on %s, %d down; %d of %s alive (keepmesh lvs)\n", phrase.Plural(len(s.VirtualServers), "virtual server"), s.Node, down, alive, phrase.Plural(reals, "real server"))
 	for _, v := range s.VirtualServers {
-		if v.State != "up" {
+		if v.State != HealthUp {
 			fmt.Fprintf(w, "  %s has been %s for %s\n", v.Name, v.State, phrase.Age(s.AsOf.Sub(v.Since)))
 		}
 	}
-	if k := s.VirtualServers[0].Kernel; k != "ok" {
+	if k := s.VirtualServers[0].Kernel; k != KernelOK {
 		fmt.Fprintf(w, "  ! %s\n", k)
 	}
 }
@@ -217,7 +218,7 @@ func (s *Status) headline() string {
 	}
 	alive := 0
 	for _, m := range s.Members {
-		alive += phrase.Bit(m.Status == "alive")
+		alive += phrase.Bit(m.Status == MemberAlive)
 	}
 	q := "no quorum"
 	switch {
@@ -230,7 +231,7 @@ func (s *Status) headline() string {
 			cmp.Or(s.Quorum.Leader, "to be elected"), s.Quorum.Term, s.Quorum.CommitIndex, tolerance)
 	case s.Quorum.State != "" && s.Quorum.Voters > 0:
 		q = fmt.Sprintf("no quorum (%d of %d voters)", s.Quorum.Alive, s.Quorum.Voters)
-		if !slices.ContainsFunc(s.Instances, func(i Instance) bool { return i.Fencing.Policy == "quorum" }) {
+		if !slices.ContainsFunc(s.Instances, func(i Instance) bool { return i.Fencing.Policy == config.PolicyQuorum }) {
 			q += "; addresses are not affected"
 		}
 	case s.Quorum.State != "":

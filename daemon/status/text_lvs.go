@@ -25,7 +25,7 @@ func (l *LVS) ShowCommands() {
 
 // Write prints a table of real servers for each virtual server.
 func (l *LVS) Write(w io.Writer, now time.Time) {
-	if l.Kernel != "ok" {
+	if l.Kernel != KernelOK {
 		fmt.Fprintf(w, "! IPVS is not available: %s\n\n", l.Kernel)
 	}
 	for _, m := range l.Mistakes {
@@ -64,7 +64,7 @@ func (v *VirtualServer) write(w io.Writer, now time.Time) {
 	if len(v.Services) > 1 {
 		fmt.Fprintf(w, "  %s\n", strings.Join(v.Services, ", "))
 	}
-	if v.Kernel != "ok" && v.Kernel != "" {
+	if v.Kernel != KernelOK && v.Kernel != "" {
 		fmt.Fprintf(w, "  ! %s\n", v.Kernel)
 	}
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
@@ -94,7 +94,7 @@ func (r *RealServer) row(w io.Writer, now time.Time) {
 	checks := make([]string, len(r.Checks))
 	for i, c := range r.Checks {
 		checks[i] = c.Kind + " " + c.State
-		if c.Reason != "" && c.State != "up" {
+		if c.Reason != "" && c.State != HealthUp {
 			checks[i] += " (" + c.Reason + ")"
 		}
 		if s := c.Shared; s != nil && s.State != c.State {
@@ -112,7 +112,7 @@ func (v *VirtualServer) Explain(w io.Writer, now time.Time) {
 		in += phrase.Bit(r.InTable && r.EffectiveWeight > 0)
 	}
 	fmt.Fprintf(w, "%s is %s: %d of %d real servers get connections; live weight %d, quorum %d.\n", v.Name, v.State, in, len(v.RealServers), v.LiveWeight, v.Quorum)
-	if v.Kernel != "ok" && v.Kernel != "" {
+	if v.Kernel != KernelOK && v.Kernel != "" {
 		fmt.Fprintf(w, "  ! It is not in the kernel's IPVS table: %s\n", v.Kernel)
 	}
 	if v.Suspended {
@@ -160,10 +160,10 @@ func (c *Check) explain(now time.Time) string {
 		text += " " + c.Target
 	}
 	text += ": " + c.State
-	if c.State == "up" || c.State == "down" {
+	if c.State == HealthUp || c.State == HealthDown {
 		text += " for " + phrase.Age(now.Sub(c.Since))
 	}
-	if c.Reason != "" && c.State != "elsewhere" {
+	if c.Reason != "" && c.State != HealthElsewhere {
 		text += ", " + c.Reason
 	}
 	if s := c.Shared; s != nil {
@@ -178,7 +178,7 @@ func (v *VirtualServer) explainQuorum(w io.Writer) {
 	if v.Sorry != nil {
 		sorry = "; " + v.Sorry.Address + " serves " + phrase.Either(v.Sorry.InUse, "until then", "then")
 	}
-	if v.State == "up" {
+	if v.State == HealthUp {
 		fmt.Fprintf(w, "It goes down when the live weight falls below %d%s.\n", max(1, v.Quorum-v.Hysteresis), sorry)
 		return
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/internal/phrase"
 )
@@ -43,13 +44,13 @@ func (s *Status) Pending() (out []string) {
 		out = append(out, "the cluster has no leader yet")
 	}
 	for _, m := range s.Members {
-		if m.Status == "suspect" && len(out) == 0 {
+		if m.Status == MemberSuspect && len(out) == 0 {
 			out = append(out, m.Name+" is unreachable")
 		}
 	}
 	for n := range s.Instances {
 		i := &s.Instances[n]
-		if i.Fencing.Policy == "quorum" && len(s.Voters) == 0 && len(out) == 0 {
+		if i.Fencing.Policy == config.PolicyQuorum && len(s.Voters) == 0 && len(out) == 0 {
 			out = append(out, "the cluster has not agreed on its voters yet")
 		}
 		for _, p := range i.Places(s) {

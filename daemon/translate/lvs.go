@@ -228,13 +228,13 @@ func markFamily(v *config.VirtualServer) lvs.Family {
 	}
 	var all []netip.Addr
 	for _, r := range v.RealServers {
-		if forwardOf(v, r).Method != "TUN" {
+		if forwardOf(v, r).Method != config.MethodTUN {
 			return lvs.FamilyOf(r.Addr)
 		}
 		all = append(all, r.Addr)
 	}
 	if s := v.SorryServer; s != nil {
-		if cmp.Or(v.SorryForward, &v.Forward).Method != "TUN" {
+		if cmp.Or(v.SorryForward, &v.Forward).Method != config.MethodTUN {
 			return lvs.FamilyOf(s.Addr)
 		}
 		all = append(all, s.Addr)
@@ -324,7 +324,7 @@ func forward(f *config.Forward) lvs.Forward {
 
 // The defaults are in none of these tables: NAT, and an IPIP tunnel without a checksum.
 var (
-	methods   = map[string]lvs.Method{"DR": lvs.DR, "TUN": lvs.TUN}
+	methods   = map[string]lvs.Method{config.MethodDR: lvs.DR, config.MethodTUN: lvs.TUN}
 	tunnels   = map[string]lvs.Tunnel{"gue": lvs.GUE, "gre": lvs.GRE}
 	checksums = map[string]lvs.Checksum{"csum": lvs.WithChecksum, "remcsum": lvs.RemoteChecksum}
 )
@@ -342,7 +342,7 @@ func sorry(v *config.VirtualServer) *lvs.Sorry {
 // firewall mark the other methods have none.
 func portFor(v *config.VirtualServer, port int, fw *config.Forward) uint16 {
 	switch {
-	case fw.Method == "NAT":
+	case fw.Method == config.MethodNAT:
 		return uint16(port)
 	case v.FwMark != 0:
 		return 0

@@ -105,9 +105,9 @@ func (t *translator) receiveBuffer(i *config.Instance, s *settings.Instance) {
 	switch {
 	case i.KernelRxBuf > 0:
 		s.ReceiveBuffer = int(i.KernelRxBuf)
-	case g.RxBufsPolicy == "MTU":
+	case g.RxBufsPolicy == config.RxBufsMTU:
 		s.ReceiveMTUs = g.RxBufsMultiplier
-	case g.RxBufsPolicy == "ADVERT":
+	case g.RxBufsPolicy == config.RxBufsAdvert:
 		s.ReceiveBuffer = g.RxBufsMultiplier * advertLength(i)
 	default:
 		if g.RxBufsPolicy != "" {

@@ -114,7 +114,7 @@ func fail(f *ipc.Fail) {
 }
 
 // trackerStates are the names of the tracker states in messages. Any other name means Unknown.
-var trackerStates = [...]string{vrrp.Unknown: "unknown", vrrp.Down: "down", vrrp.Up: "up"}
+var trackerStates = [...]string{vrrp.Unknown: ipc.TrackerUnknown, vrrp.Down: ipc.TrackerDown, vrrp.Up: ipc.TrackerUp}
 
 func tracker(t *ipc.Tracker) *vrrp.TrackerChanged {
 	state := max(slices.Index(trackerStates[:], t.State), int(vrrp.Unknown))

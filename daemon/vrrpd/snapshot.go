@@ -160,12 +160,12 @@ func (p *process) status(i *instance, v *vrrp.InstanceView, now vrrp.Instant, wa
 		}
 	}
 	for _, h := range p.speaker.Senders(i.id) {
-		x := ipc.Heard{Wire: "lan", Priority: int(h.Priority), Usual: int(h.UsualPriority), AgeMS: now.Sub(h.At).Milliseconds(), Foreign: h.Foreign}
+		x := ipc.Heard{Wire: ipc.WireLAN, Priority: int(h.Priority), Usual: int(h.UsualPriority), AgeMS: now.Sub(h.At).Milliseconds(), Foreign: h.Foreign}
 		if h.Source.IsValid() {
 			x.Source = h.Source.String()
 		}
 		if h.Wire == vrrp.Mesh {
-			x.Wire, x.Node = "mesh", hex.EncodeToString(h.Node[:])
+			x.Wire, x.Node = ipc.WireMesh, hex.EncodeToString(h.Node[:])
 		}
 		s.Heard = append(s.Heard, x)
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/sim"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/daemon/translate"
@@ -296,7 +297,7 @@ func (n *Node) Present(s *status.Status) {
 					n.Overrides[i.Name] = vrrp.Adjusted{Barred: t.Cause, Cause: t.Cause}
 				case t.IsOverride():
 					n.Overrides[i.Name] = vrrp.Adjusted{Amount: t.Amount, Cause: t.Cause}
-				case t.State == "down":
+				case t.State == ipc.TrackerDown:
 					n.Down[vrrp.TrackerID(t.Tracker)] = t.Cause
 				}
 			}

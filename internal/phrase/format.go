@@ -1,4 +1,4 @@
-// Package phrase has the formats and wording that the diagnosis and the rendering of a status share.
+// Package phrase has the formats and small helpers with which messages and reports are worded.
 package phrase
 
 import (

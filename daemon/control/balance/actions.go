@@ -9,6 +9,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/mail"
 	"github.com/keepmesh/keepmesh/daemon/control/notify"
 	"github.com/keepmesh/keepmesh/daemon/translate"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/lvs"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
@@ -24,7 +25,7 @@ func (b *Balancer) changed(a *checks.Changed) {
 		b.saver.touch()
 	}
 	if a.Up != a.Was {
-		b.opt.Event(either(a.Up, reasoncode.CheckPassed, reasoncode.CheckFailed), real, fmt.Sprintf("%s of %s %s%s", b.kind(a.Checker), vs, either(a.Up, "succeeded", "failed"), because(a.Reason)))
+		b.opt.Event(phrase.Either(a.Up, reasoncode.CheckPassed, reasoncode.CheckFailed), real, fmt.Sprintf("%s of %s %s%s", b.kind(a.Checker), vs, phrase.Either(a.Up, "succeeded", "failed"), because(a.Reason)))
 	}
 	before := b.planner.Alive(s.id)
 	b.settle(a)
@@ -70,19 +71,19 @@ var mailNames = map[config.CheckerKind]string{
 // mailText returns keepalived's mail text for a checker, or "" if it sends none. A MISC_CHECK also
 // mails its first result.
 func mailText(c *config.Checker, a *checks.Changed) string {
-	name, word, more := mailNames[c.Kind], either(a.Up, "succeed", "failed"), ""
+	name, word, more := mailNames[c.Kind], phrase.Either(a.Up, "succeed", "failed"), ""
 	if name == "" || a.Up == a.Was && !(c.Kind == config.CheckMisc && a.First) {
 		return ""
 	}
 	switch c.Kind {
 	case config.CheckHTTP, config.CheckSSL:
-		more = either(a.Up, "", " : HTTP request failed")
+		more = phrase.Either(a.Up, "", " : HTTP request failed")
 	case config.CheckSMTP:
-		more = either(a.Up || a.Reason == "", "", " : "+a.Reason)
+		more = phrase.Either(a.Up || a.Reason == "", "", " : "+a.Reason)
 	case config.CheckMisc:
-		word = either(a.Up, "succeeded", either(a.ScriptTimedOut, "timed out", word))
+		word = phrase.Either(a.Up, "succeeded", phrase.Either(a.ScriptTimedOut, "timed out", word))
 	case config.CheckBFD:
-		name, word = name+" "+c.Name, either(a.Up, "succeeded", word)
+		name, word = name+" "+c.Name, phrase.Either(a.Up, "succeeded", word)
 	default:
 	}
 	return name + " " + word + " on service" + more
@@ -151,14 +152,6 @@ func (b *Balancer) find(id string, real netip.AddrPort) (f found, ok bool) {
 	return found{}, false
 }
 
-// either returns yes if on is true, and otherwise no.
-func either[T any](on bool, yes, no T) T {
-	if on {
-		return yes
-	}
-	return no
-}
-
 func because(reason string) string {
 	if reason == "" {
 		return ""
@@ -189,17 +182,17 @@ func (b *Balancer) realChanged(a *lvs.RealChanged) {
 	model := f.v.Model.RealServers[f.real]
 	vs, rs := f.v.Name, f.realName()
 	s := f.scripts.reals[f.real]
-	change := notify.Server{Real: rs, Virtual: vs, Up: a.Up, Script: either(a.Up, s.up, s.down)}
+	change := notify.Server{Real: rs, Virtual: vs, Up: a.Up, Script: phrase.Either(a.Up, s.up, s.down)}
 	reason := b.reason(a.Cause)
 	if a.Cause != lvs.FirstResult {
 		b.log.Info(poolText(rs, vs, a.Up, f.vs.Reals[f.real].Inhibit && a.Cause == lvs.ByChecker), "reason", reason)
-		b.opt.Event(either(a.Up, reasoncode.RealServerUp, reasoncode.RealServerDown), rs, fmt.Sprintf("%s in %s%s", either(a.Up, "UP", "DOWN"), vs, because(reason)))
+		b.opt.Event(phrase.Either(a.Up, reasoncode.RealServerUp, reasoncode.RealServerDown), rs, fmt.Sprintf("%s in %s%s", phrase.Either(a.Up, "UP", "DOWN"), vs, because(reason)))
 	}
 	router := f.plan.setup.RouterID
 	b.table.after(func() {
 		b.opt.Tell(change)
 		if (a.Cause == lvs.Removed || a.Cause == lvs.Stopping) && model.SMTPAlert {
-			b.opt.Mail(mail.RealServer(router, rs, vs, false, either(a.Cause == lvs.Stopping, "Shutting down", "Removing")))
+			b.opt.Mail(mail.RealServer(router, rs, vs, false, phrase.Either(a.Cause == lvs.Stopping, "Shutting down", "Removing")))
 		}
 	})
 }
@@ -212,7 +205,7 @@ func (b *Balancer) weightChanged(a *lvs.WeightChanged) {
 		return
 	}
 	rs, vs := f.realName(), f.v.Name
-	b.log.Info(fmt.Sprintf("Changing weight from %d to %d for %s service %s of VS %s", a.From, a.To, either(a.Alive, "active", "inactive"), rs, vs), "reason", b.reason(lvs.ByWeight))
+	b.log.Info(fmt.Sprintf("Changing weight from %d to %d for %s service %s of VS %s", a.From, a.To, phrase.Either(a.Alive, "active", "inactive"), rs, vs), "reason", b.reason(lvs.ByWeight))
 	b.opt.Event(reasoncode.WeightChanged, rs, fmt.Sprintf("weight %d, was %d, in %s%s", a.To, a.From, vs, because(b.reason(lvs.ByWeight))))
 }
 
@@ -221,13 +214,13 @@ func (b *Balancer) quorumChanged(a *lvs.QuorumChanged) {
 	if !ok {
 		return
 	}
-	change := notify.Server{Virtual: f.v.Name, Up: a.Up, Script: either(a.Up, f.scripts.quorumUp, f.scripts.quorumDown)}
+	change := notify.Server{Virtual: f.v.Name, Up: a.Up, Script: phrase.Either(a.Up, f.scripts.quorumUp, f.scripts.quorumDown)}
 	text := quorumText(a, true)
 	b.log.Info(quorumText(a, false)+" for VS "+f.v.Name, "reason", b.reason(a.Cause))
 	if a.Sorry && f.vs.Sorry != nil {
 		b.log.Info(sorryText(&f, !a.Up))
 	}
-	b.opt.Event(either(a.Up, reasoncode.VirtualServerUp, reasoncode.VirtualServerDown), f.v.Name, either(a.Up, "UP", "DOWN")+": "+text+because(b.reason(a.Cause)))
+	b.opt.Event(phrase.Either(a.Up, reasoncode.VirtualServerUp, reasoncode.VirtualServerDown), f.v.Name, phrase.Either(a.Up, "UP", "DOWN")+": "+text+because(b.reason(a.Cause)))
 	router := f.plan.setup.RouterID
 	b.table.after(func() {
 		b.opt.Tell(change)
@@ -240,11 +233,11 @@ func (b *Balancer) quorumChanged(a *lvs.QuorumChanged) {
 // poolText returns keepalived's log line for a real server. An inhibited one stays in the table.
 func poolText(rs, vs string, up, inhibited bool) string {
 	word, to := pooled(up, inhibited)
-	return fmt.Sprintf("%s service %s %s VS %s", word, rs, either(inhibited, "of", to), vs)
+	return fmt.Sprintf("%s service %s %s VS %s", word, rs, phrase.Either(inhibited, "of", to), vs)
 }
 
 func pooled(in, inhibited bool) (word, to string) {
-	return either(inhibited, either(in, "Enabling", "Disabling"), either(in, "Adding", "Removing")), either(in, "to", "from")
+	return phrase.Either(inhibited, phrase.Either(in, "Enabling", "Disabling"), phrase.Either(in, "Adding", "Removing")), phrase.Either(in, "to", "from")
 }
 
 // sorryText returns keepalived's log line for a sorry server.
@@ -257,13 +250,13 @@ func sorryText(f *found, in bool) string {
 // quorumText returns keepalived's mail text or log line. Its mails show a plus even if the
 // hysteresis is subtracted.
 func quorumText(a *lvs.QuorumChanged, mailed bool) string {
-	word := either(a.Up, "Gained quorum", "Lost quorum")
+	word := phrase.Either(a.Up, "Gained quorum", "Lost quorum")
 	switch {
 	case a.Cause == lvs.Stopping:
 		return "Shutting down"
 	case (a.Cause == lvs.AtStart || a.Cause == lvs.ByReload) && (mailed || !a.Up):
-		word = "Starting with quorum " + either(a.Up, "up", "down")
+		word = "Starting with quorum " + phrase.Either(a.Up, "up", "down")
 	}
-	format := either(mailed || a.Up, "%s %d+%d=%d <= %d", "%s %d-%d=%d > %d")
+	format := phrase.Either(mailed || a.Up, "%s %d+%d=%d <= %d", "%s %d-%d=%d > %d")
 	return fmt.Sprintf(format, word, a.Quorum, a.Hysteresis, a.Threshold, a.Weight)
 }

@@ -11,8 +11,10 @@ import (
 
 	"github.com/keepmesh/keepmesh/checks"
 	"github.com/keepmesh/keepmesh/checks/probe"
+	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/control/dump"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/lvs"
 	"github.com/keepmesh/keepmesh/lvs/ipvs"
 )
@@ -20,7 +22,7 @@ import (
 // Status returns the state of all servers, with the kernel's connection counts if they arrive
 // before ctx ends. The loop must not call it.
 func (b *Balancer) Status(ctx context.Context) status.LVS {
-	out := status.LVS{Kernel: "ok", VirtualServers: []status.VirtualServer{}}
+	out := status.LVS{Kernel: status.KernelOK, VirtualServers: []status.VirtualServer{}}
 	var list []lvs.VirtualStatus
 	b.do(func() { list = b.report(&out) })
 	if len(list) > 0 {
@@ -48,7 +50,7 @@ func (b *Balancer) report(out *status.LVS) []lvs.VirtualStatus {
 func (b *Balancer) virtualStatus(i int, v *lvs.VirtualStatus, numbers map[owner]checks.Number, kernel string) status.VirtualServer {
 	name := &b.plan.made.Virtual[i]
 	out := status.VirtualServer{
-		Name: name.Name, Scheduler: v.Scheduler, Suspended: v.Suspended, State: either(v.QuorumUp, "up", "down"), Since: v.Since, Quorum: v.Quorum, Hysteresis: v.Hysteresis,
+		Name: name.Name, Scheduler: v.Scheduler, Suspended: v.Suspended, State: phrase.Either(v.QuorumUp, status.HealthUp, status.HealthDown), Since: v.Since, Quorum: v.Quorum, Hysteresis: v.Hysteresis,
 		LiveWeight: int(v.LiveWeight), Kernel: kernel, RealServers: make([]status.RealServer, 0, len(v.Reals)), Services: []string{},
 	}
 	if v.Config.Protocol != 0 {
@@ -102,18 +104,18 @@ func (b *Balancer) realStatus(vs, real int32, r *lvs.RealStatus, numbers map[own
 	for k := range name.Model.RealServers[real].Checkers {
 		n, ok := numbers[owner{vs, real, int32(k)}]
 		if !ok {
-			out.Checks = append(out.Checks, status.Check{Kind: string(name.Model.RealServers[real].Checkers[k].Kind), State: "off", Reason: "it cannot run, see the log"})
+			out.Checks = append(out.Checks, status.Check{Kind: string(name.Model.RealServers[real].Checkers[k].Kind), State: status.HealthOff, Reason: "it cannot run, see the log"})
 			continue
 		}
 		c := b.checkStatus(n)
-		if c.State == "down" && out.Reason == "" {
+		if c.State == status.HealthDown && out.Reason == "" {
 			out.Reason = c.Kind + because(c.Reason)
 		}
 		out.Checks = append(out.Checks, c)
 	}
 	if !r.Alive && out.Reason == "" {
 		for _, c := range out.Checks {
-			if c.State == "off" || c.State == "unchecked" {
+			if c.State == status.HealthOff || c.State == status.HealthUnchecked {
 				out.Reason = c.Kind + because(c.Reason)
 				break
 			}
@@ -122,7 +124,7 @@ func (b *Balancer) realStatus(vs, real int32, r *lvs.RealStatus, numbers map[own
 	return out
 }
 
-var methodTexts = map[lvs.Method]string{lvs.NAT: "NAT", lvs.Local: "NAT", lvs.DR: "DR", lvs.TUN: "TUN"}
+var methodTexts = map[lvs.Method]string{lvs.NAT: config.MethodNAT, lvs.Local: config.MethodNAT, lvs.DR: config.MethodDR, lvs.TUN: config.MethodTUN}
 
 func (b *Balancer) checkStatus(n checks.Number) status.Check {
 	s, _ := b.machine.State(n)
@@ -134,15 +136,15 @@ func (b *Balancer) checkStatus(n checks.Number) status.Check {
 	}
 	switch {
 	case s.Suspended:
-		out.State = "suspended"
+		out.State = status.HealthSuspended
 	case s.Skipped:
-		out.State = "unchecked"
+		out.State = status.HealthUnchecked
 	case !s.HasRun && s.Up:
-		out.State = "unknown"
+		out.State = status.HealthUnknown
 	case s.Up:
-		out.State = "up"
+		out.State = status.HealthUp
 	default:
-		out.State = "down"
+		out.State = status.HealthDown
 	}
 	if s.Next != 0 {
 		out.Next = new(b.when(s.Next))
@@ -152,7 +154,7 @@ func (b *Balancer) checkStatus(n checks.Number) status.Check {
 	}
 	out.Shared = b.sharedStatus(n)
 	if out.Shared != nil && !out.Shared.Here {
-		out.State = "elsewhere"
+		out.State = status.HealthElsewhere
 	}
 	return out
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/keepmesh/keepmesh/checks/probe"
 	"github.com/keepmesh/keepmesh/checks/share"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/lvs"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
@@ -208,7 +209,7 @@ func (b *Balancer) agreed(n checks.Number, t *share.Tell) {
 	}
 	if t.Up != st.Up || t.Why != share.OwnResult {
 		vs, real := b.names(b.slots[n].owner)
-		word := either(t.Up, "up", "down")
+		word := phrase.Either(t.Up, "up", "down")
 		b.log.Info("check settled", "vs", vs, "rs", real, "check", b.kind(n), "to", word, "by", t.Why.String())
 		b.opt.Event(reasoncode.CheckShared, real, fmt.Sprintf("%s of %s is %s: %s", b.kind(n), vs, word, t.Why))
 	}
@@ -272,9 +273,9 @@ func (b *Balancer) sharedStatus(n checks.Number) *status.SharedCheck {
 	if !ok || st.Need == 0 {
 		return nil
 	}
-	out := &status.SharedCheck{State: "unknown", Why: st.Why.String(), Here: st.Runs, Nodes: st.Fresh, Down: st.Downs, Need: st.Need}
+	out := &status.SharedCheck{State: status.HealthUnknown, Why: st.Why.String(), Here: st.Runs, Nodes: st.Fresh, Down: st.Downs, Need: st.Need}
 	if st.Told {
-		out.State = either(st.Up, "up", "down")
+		out.State = phrase.Either(st.Up, status.HealthUp, status.HealthDown)
 	}
 	return out
 }

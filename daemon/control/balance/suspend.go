@@ -9,6 +9,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
+	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/lvs"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
@@ -123,7 +124,7 @@ func (b *Balancer) suspendAll() {
 func (b *Balancer) suspended(vs int, on bool) {
 	name := b.plan.made.Virtual[vs].Name
 	b.log.Info("ha_suspend", "vs", name, "suspended", on)
-	b.opt.Event(either(on, reasoncode.ChecksSuspended, reasoncode.ChecksResumed), name, either(on, "its checks are suspended, because its address is not on this host", "its checks are running, because its address is on this host"))
+	b.opt.Event(phrase.Either(on, reasoncode.ChecksSuspended, reasoncode.ChecksResumed), name, phrase.Either(on, "its checks are suspended, because its address is not on this host", "its checks are running, because its address is on this host"))
 }
 
 // isHere reports whether this host has one of a virtual server's addresses.

@@ -59,7 +59,7 @@ func (n *enrolment) found(name, bind string) error {
 	}
 	key := make([]byte, 32)
 	rand.Read(key)
-	own := joinResponse{Cluster: name, Keys: [][]byte{key}, Port: link.DefaultPort, Seeds: []string{addr.String()}, Role: "voter"}
+	own := joinResponse{Cluster: name, Keys: [][]byte{key}, Port: link.DefaultPort, Seeds: []string{addr.String()}, Role: string(config.Voter)}
 	return (&meshFile{joinResponse: own, Node: hostName(), Bind: addr}).write(n.path)
 }
 

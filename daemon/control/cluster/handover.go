@@ -25,7 +25,7 @@ const (
 // handOver moves the addresses of a running node to others before the node is removed, and records
 // the result in out. It fails only if an address under the policy quorum would be left without a holder.
 func (m *Member) handOver(ctx context.Context, s *status.Status, n consensus.NodeRecord, force bool, out *client.Removed) (started bool, err error) {
-	if !slices.ContainsFunc(s.Members, func(x status.Member) bool { return x.UUID == n.UUID && x.Status == "alive" }) {
+	if !slices.ContainsFunc(s.Members, func(x status.Member) bool { return x.UUID == n.UUID && x.Status == status.MemberAlive }) {
 		return false, nil // a running node with that name is its replacement
 	}
 	var held []string

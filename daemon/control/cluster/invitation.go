@@ -141,7 +141,7 @@ func isRole(text string) bool {
 // invite creates an invitation for a request that has passed checkInvite. It bootstraps the cluster
 // first if that has not happened yet.
 func (m *Member) invite(ctx context.Context, q client.Invite, by string) (client.Invited, error) {
-	if s := m.raft.Status(); s.State == "forming" {
+	if s := m.raft.Status(); s.State == consensus.StateForming {
 		if err := m.raft.Bootstrap(); err != nil {
 			return client.Invited{}, err
 		}

@@ -167,7 +167,7 @@ func (m *Member) recoverWith(ctx context.Context, send func(ctx context.Context,
 			return x, errors.New("a majority of the voters does not reply and may be lost; run `keepmesh cluster recover` again in a few seconds")
 		}
 		return x, errors.New("the cluster has a quorum; remove lost nodes with `keepmesh cluster remove`")
-	case x.Best == "" && m.raft.Status().State == "down":
+	case x.Best == "" && m.raft.Status().State == consensus.StateDown:
 		return x, fmt.Errorf("this node cannot read the cluster's state (%s); run `keepmesh cluster recover` on another surviving node", m.raft.Status().Failure)
 	case x.Best == "":
 		return x, errors.New("no node has a state to recover from; restore the disk of one, or form a new cluster with `keepmesh cluster reset --force` on each node")

@@ -135,7 +135,7 @@ func (m *Member) remove(ctx context.Context, name string, force bool, before fun
 	m.proc.Event(reasoncode.MemberRemoved, "", n.Name+" was removed from the cluster")
 	for {
 		s := m.raft.Status()
-		if s.State != "down" && !slices.ContainsFunc(s.Servers, func(s consensus.Server) bool { return s.UUID == n.UUID }) {
+		if s.State != consensus.StateDown && !slices.ContainsFunc(s.Servers, func(s consensus.Server) bool { return s.UUID == n.UUID }) {
 			out.Voters = s.Voters
 			out.After = s.Able - s.Needed
 			if leased {

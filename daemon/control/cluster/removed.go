@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/consensus"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/internal/atomicfile"
 	"github.com/keepmesh/keepmesh/mesh"
@@ -87,7 +88,7 @@ func (m *Member) checkRemoved() {
 			}
 		}
 	}
-	hasLeader := s.State == "leader" || s.State == "forming" || s.LastContact >= 0 && s.LastContact < 4*RaftHeartbeat
+	hasLeader := s.State == consensus.StateLeader || s.State == consensus.StateForming || s.LastContact >= 0 && s.LastContact < 4*RaftHeartbeat
 	switch {
 	case s.Removed:
 	case hasLeader && rand.IntN(alive) >= 3*foreign: // sample, so that one foreign node does not make everybody ask

@@ -57,7 +57,7 @@ func (mgr *Manager) reset(force bool) error {
 // this node.
 func (m *Member) checkResetIsSafe(ctx context.Context) error {
 	s := m.raft.Status()
-	if s.State == "down" || s.State == "forming" {
+	if s.State == consensus.StateDown || s.State == consensus.StateForming {
 		return nil
 	}
 	if s.Voters == 1 && len(s.Servers) == 1 {

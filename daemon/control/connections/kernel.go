@@ -12,6 +12,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/core/ledger"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/netif"
 	"github.com/keepmesh/keepmesh/reasoncode"
@@ -157,7 +158,7 @@ func (s *Service) close(keys []ledger.Address) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(closed)) {
 		if closed[name] > 0 {
-			s.host.Event(reasoncode.ConnectionsClosed, name, fmt.Sprintf("closed %s after losing the address", counted(closed[name], "TCP connection")))
+			s.host.Event(reasoncode.ConnectionsClosed, name, fmt.Sprintf("closed %s after losing the address", phrase.Plural(closed[name], "TCP connection")))
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/core/ledger"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
@@ -38,16 +39,9 @@ func (s *Service) reportNotified() time.Duration {
 	}
 	s.mu.Unlock()
 	for name, count := range due {
-		s.host.Event(reasoncode.ClientsNotified, name, fmt.Sprintf("notified the clients of %s to the previous holder", counted(count, "TCP connection")))
+		s.host.Event(reasoncode.ClientsNotified, name, fmt.Sprintf("notified the clients of %s to the previous holder", phrase.Plural(count, "TCP connection")))
 	}
 	return next
-}
-
-func counted(n int, noun string) string {
-	if n != 1 {
-		noun += "s"
-	}
-	return fmt.Sprintf("%d %s", n, noun)
 }
 
 // Report adds the connection counts and the alarms to this node's status.
@@ -79,7 +73,7 @@ func (s *Service) Report(n *status.Node) {
 		x.Connections = c
 		if c.Unlisted > 0 {
 			alarm(status.Warning, x.Name, "%s has %s beyond the limit of %d on this node. Their clients will not be notified of a failover",
-				x.Name, counted(c.Unlisted, "TCP connection"), ledger.MaxConns)
+				x.Name, phrase.Plural(c.Unlisted, "TCP connection"), ledger.MaxConns)
 		}
 		if min(unshared, s.now()-i.aloneAt) >= unsharedAlarm && slices.ContainsFunc(routers.peers(i), peer.IsBackup) {
 			alarm(status.Warning, x.Name, "no backup has the connection list of %s, so its clients will not be notified of a failover. "+

@@ -26,8 +26,8 @@ func Assemble(in Input) status.Status {
 	for n := range s.Members {
 		// Gossip takes a while to declare an unreachable node dead.
 		m := &s.Members[n]
-		if m.Status == "alive" && slices.ContainsFunc(in.Others, func(x status.Node) bool { return !x.Live && !x.Late && x.Name == m.Name }) {
-			m.Status = "suspect"
+		if m.Status == status.MemberAlive && slices.ContainsFunc(in.Others, func(x status.Node) bool { return !x.Live && !x.Late && x.Name == m.Name }) {
+			m.Status = status.MemberSuspect
 		}
 		for _, x := range append(in.Others, in.Self) {
 			if x.Name == m.Name {
@@ -360,9 +360,9 @@ func (r *router) peer(own *ipc.InstanceStatus, v *view, now time.Time) status.Pe
 			was, ago = ipc.Master, at // only a master sends adverts
 		}
 		switch {
-		case h.Wire == "lan" && h.Source == v.inst.Source:
+		case h.Wire == ipc.WireLAN && h.Source == v.inst.Source:
 			p.HeardMS = &h.AgeMS
-		case h.Wire == "mesh" && h.Node != "" && h.Node == v.node.UUID:
+		case h.Wire == ipc.WireMesh && h.Node != "" && h.Node == v.node.UUID:
 			p.MeshHeardMS = &h.AgeMS
 		}
 	}

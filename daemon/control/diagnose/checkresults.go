@@ -37,7 +37,7 @@ func checkResults(in *Input) (out []status.CheckResult) {
 
 func newCheckResult(node string, check ipc.Check, now time.Time) status.CheckResult {
 	kind, name, _ := strings.Cut(check.Tracker, ":")
-	c := status.CheckResult{Name: name, Kind: kind, Node: node, State: "up", MayFail: true, Output: check.Output}
+	c := status.CheckResult{Name: name, Kind: kind, Node: node, State: status.HealthUp, MayFail: true, Output: check.Output}
 	if check.AgeMS > 0 {
 		c.Since = now.Add(-time.Duration(check.AgeMS) * time.Millisecond)
 	}
@@ -50,9 +50,9 @@ func addCheckResult(c *status.CheckResult, instance string, check ipc.Check, ter
 	c.MayFail = c.MayFail && (check.PrimaryOnly || check.Reverse)
 	c.Cause = cmp.Or(c.Cause, term.Cause)
 	switch {
-	case term.State != "up":
+	case term.State != ipc.TrackerUp:
 		c.State = term.State
 	case c.Kind == "file" && term.Fault: // a file has a value, and is never down by itself
-		c.State = "down"
+		c.State = status.HealthDown
 	}
 }

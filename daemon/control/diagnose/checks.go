@@ -17,7 +17,7 @@ func (c *alarmList) checks(s *status.Status, i *status.Instance, in *Input, r *r
 			continue
 		}
 		for _, v := range r.views {
-			if v.current() && v.term(tracker).State == "down" && !r.reversed(v, tracker) {
+			if v.current() && v.term(tracker).State == ipc.TrackerDown && !r.reversed(v, tracker) {
 				c.failedCheck(s, i, in, r, v, tracker)
 			}
 		}
@@ -37,7 +37,7 @@ func (c *alarmList) failedCheck(s *status.Status, i *status.Instance, in *Input,
 	var healthy []string
 	for _, x := range r.views {
 		couldHold := x.current() && x.inst.IsBackup() && s.Maintained(x.node.Name) == nil && in.withoutLease(x) == ""
-		if couldHold && x.term(tracker).State == "up" {
+		if couldHold && x.term(tracker).State == ipc.TrackerUp {
 			healthy = append(healthy, x.node.Name)
 		}
 	}
@@ -57,10 +57,10 @@ func (c *alarmList) onePrimary(i *status.Instance, r *router, tracker string) bo
 	for _, v := range r.views {
 		check := v.inst.Check(tracker)
 		switch state := v.term(tracker).State; {
-		case !v.current() || state == "unknown":
+		case !v.current() || state == ipc.TrackerUnknown:
 			unknown = append(unknown, v.node.Name)
 			continue
-		case state == "down":
+		case state == ipc.TrackerDown:
 			failing = append(failing, v.node.Name+v.failure(tracker))
 		case check != nil:
 			passing = append(passing, v.node.Name)
@@ -144,7 +144,7 @@ func (v *view) term(tracker string) ipc.Term {
 	if at := slices.IndexFunc(v.inst.Terms, func(t ipc.Term) bool { return t.Tracker == tracker }); at >= 0 {
 		return v.inst.Terms[at]
 	}
-	return ipc.Term{Tracker: tracker, State: "up"}
+	return ipc.Term{Tracker: tracker, State: ipc.TrackerUp}
 }
 
 // failure describes how a check fails, as in ` (exit 7, 2 of 2; "connection refused")`.

@@ -61,7 +61,7 @@ func (r *router) conflictCause(in *Input) string {
 			case from == nil || !slices.Contains(holders, from) || time.Duration(h.AgeMS)*time.Millisecond >= interval*3/2+sameMoment:
 			case r.lasts < r.gracePeriod() && (r.lasts < interval*3/2+sameMoment || r.hears(from, v)):
 				return v.node.Name + " hears " + from.node.Name + ", and one of them is about to release it"
-			case h.Wire == "lan" || v.inst.UDP:
+			case h.Wire == ipc.WireLAN || v.inst.UDP:
 				// a master that hears a better one yields, so the loss is one-way
 				return fmt.Sprintf("%s hears %s, which does not hear %[1]s. Allow %[3]s from %[1]s to %[2]s", v.node.Name, from.node.Name, in.advertTransport(v.inst))
 			default:

@@ -51,7 +51,7 @@ func (c *alarmList) unreplicated(in *Input, r *router, known []*view) {
 	}
 	others := 0
 	for _, m := range in.Members {
-		others += phrase.Bit(m.Role != "witness" && m.Status == "alive" && m.Name != known[0].node.Name)
+		others += phrase.Bit(m.Role != status.RoleWitness && m.Status == status.MemberAlive && m.Name != known[0].node.Name)
 	}
 	silent := slices.ContainsFunc(in.Others, func(n status.Node) bool { return !n.Live })
 	if i := known[0].inst; others > 0 && !silent {
@@ -115,7 +115,7 @@ func (c *alarmList) differingSettings(known []*view) {
 	}
 	if p := by(func(v *view) string { return v.inst.Policy }); len(p) > 1 {
 		c.add(status.OfDifference, status.Warning, name, "The fencing_policy of %s is quorum on %s but availability on %s. Two holders are ruled out only if all nodes use quorum",
-			name, phrase.Listed(p["quorum"]), phrase.Listed(p["availability"]))
+			name, phrase.Listed(p[config.PolicyQuorum]), phrase.Listed(p[config.PolicyAvailability]))
 	}
 	if p := by(func(v *view) string { return (time.Duration(v.inst.AdvertMS) * time.Millisecond).String() }); len(p) > 1 {
 		c.add(status.OfDifference, status.Warning, name, "The advert_int of %s is %s. Use the same on all nodes", name, valuesByNode(p))

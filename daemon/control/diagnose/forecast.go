@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/phrase"
@@ -43,7 +44,7 @@ func (r *router) forecast(in *Input) *prediction {
 			continue
 		}
 		votes := &ballot{}
-		if v.inst.Policy == "quorum" {
+		if v.inst.Policy == config.PolicyQuorum {
 			votes = in.poll(v.node, holder)
 		}
 		if votes.passes() {
@@ -97,7 +98,7 @@ func (r *router) takeoverBy(v *view, votes *ballot) *prediction {
 // withoutLease says why a node could not get a lease even with every other node running. It is
 // empty if the node could, or needs none.
 func (in *Input) withoutLease(v *view) string {
-	if v.inst.Policy != "quorum" || !isTrusted(v.node) {
+	if v.inst.Policy != config.PolicyQuorum || !isTrusted(v.node) {
 		return ""
 	}
 	if votes := in.poll(v.node, nil); !votes.passes() {

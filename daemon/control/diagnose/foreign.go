@@ -27,7 +27,7 @@ func (r *router) foreignRouters(in *Input) (heard []status.Router, silent []stri
 		for _, h := range peers(v.inst) {
 			// A resignation has no priority of its own.
 			x := status.Router{Address: h.Source, Priority: max(h.Priority, h.Usual), HeardMS: h.AgeMS + late.Milliseconds()}
-			if h.Wire != "lan" || x.Priority == 0 || r.sender(h) != nil || v.onMesh(h) {
+			if h.Wire != ipc.WireLAN || x.Priority == 0 || r.sender(h) != nil || v.onMesh(h) {
 				continue
 			}
 			at := slices.IndexFunc(heard, func(o status.Router) bool { return o.Address == x.Address })
@@ -54,7 +54,7 @@ func (r *router) foreignRouters(in *Input) (heard []status.Router, silent []stri
 // member.
 func (v *view) onMesh(h ipc.Heard) bool {
 	return slices.ContainsFunc(v.inst.Heard, func(k ipc.Heard) bool {
-		return k.Wire == "mesh" && k.Source == h.Source && k.AgeMS < h.AgeMS+2*max(v.inst.AdvertMS, v.inst.LearntMS)
+		return k.Wire == ipc.WireMesh && k.Source == h.Source && k.AgeMS < h.AgeMS+2*max(v.inst.AdvertMS, v.inst.LearntMS)
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/phrase"
 )
@@ -23,12 +24,12 @@ func hearings(in *Input, routers []*router) []status.Hearing {
 				name := h.Source
 				if from != nil {
 					name = from.node.Name
-				} else if h.Wire != "lan" {
+				} else if h.Wire != ipc.WireLAN {
 					continue
 				}
 				interval := max(v.inst.AdvertMS, v.inst.LearntMS)
 				out = append(out, status.Hearing{
-					Node: v.node.Name, From: name, Path: phrase.Either(h.Wire == "mesh", "mesh, ", "VRRP, ") + v.inst.Name, HeardMS: &h.AgeMS,
+					Node: v.node.Name, From: name, Path: phrase.Either(h.Wire == ipc.WireMesh, "mesh, ", "VRRP, ") + v.inst.Name, HeardMS: &h.AgeMS,
 					Current: h.Priority > 0 && h.AgeMS <= 2*interval,
 					Late:    slices.Contains(r.names, name) && h.AgeMS > 2*interval && time.Duration(h.AgeMS)*time.Millisecond < in.Now.Sub(r.since),
 				})

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/phrase"
@@ -133,10 +134,10 @@ func (v *view) current() bool {
 // member, as after a stall, then do not make it a holder, because its kernel silences its
 // addresses.
 func (r *router) leasedElsewhere(other *view) bool {
-	if other == nil || other.inst.Policy == "availability" {
+	if other == nil || other.inst.Policy == config.PolicyAvailability {
 		return false
 	}
-	return slices.ContainsFunc(r.views, func(v *view) bool { return v.holds() && v.inst.Policy == "quorum" && v.inst.LeaseMS > 0 })
+	return slices.ContainsFunc(r.views, func(v *view) bool { return v.holds() && v.inst.Policy == config.PolicyQuorum && v.inst.LeaseMS > 0 })
 }
 
 // vacantFor returns how long there has been no holder: since the last advert or the last release by
@@ -233,7 +234,7 @@ func (r *router) lastHeard() (last *ipc.Heard, from *view) {
 		switch {
 		case newest == nil || newest.Priority == 0 || newest.AgeMS > maxAgeMS:
 		case sender != nil && sender.current():
-		case sender == nil && newest.Wire == "mesh": // a member that has left
+		case sender == nil && newest.Wire == ipc.WireMesh: // a member that has left
 		case last == nil || newest.AgeMS < last.AgeMS:
 			last, from = newest, sender
 		}
@@ -244,8 +245,8 @@ func (r *router) lastHeard() (last *ipc.Heard, from *view) {
 // sender returns the view of the member that sent an advert, or nil.
 func (r *router) sender(h ipc.Heard) *view {
 	for _, v := range r.views {
-		onPeerLink := h.Wire == "mesh" && h.Node != "" && h.Node == v.node.UUID
-		onLAN := h.Wire == "lan" && h.Source != "" && h.Source == v.inst.Source
+		onPeerLink := h.Wire == ipc.WireMesh && h.Node != "" && h.Node == v.node.UUID
+		onLAN := h.Wire == ipc.WireLAN && h.Source != "" && h.Source == v.inst.Source
 		if onPeerLink || onLAN {
 			return v
 		}
@@ -256,7 +257,7 @@ func (r *router) sender(h ipc.Heard) *view {
 // translatedSender finds the member behind an advert whose source is a floating address. An SNAT
 // rule on a gateway rewrites its own adverts to that, so only the priority identifies the sender.
 func (r *router) translatedSender(h ipc.Heard) *view {
-	if h.Wire != "lan" || h.Foreign || !r.isFloating(h.Source) {
+	if h.Wire != ipc.WireLAN || h.Foreign || !r.isFloating(h.Source) {
 		return nil
 	}
 	var sender *view

@@ -29,7 +29,7 @@ func (c *alarmList) absent(in *Input) {
 // missingVoters returns the sorted names of the nodes whose votes the asked node may lack.
 func (in *Input) missingVoters() (names []string) {
 	for _, x := range in.Others {
-		observer := slices.ContainsFunc(in.Members, func(m status.Member) bool { return m.Name == x.Name && m.Role == "observer" })
+		observer := slices.ContainsFunc(in.Members, func(m status.Member) bool { return m.Name == x.Name && m.Role == status.RoleObserver })
 		if (!x.Live || x.Via != "") && !observer {
 			names = append(names, x.Name)
 		}

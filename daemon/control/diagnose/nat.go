@@ -1,13 +1,17 @@
 package diagnose
 
-import "github.com/keepmesh/keepmesh/daemon/status"
+import (
+	"github.com/keepmesh/keepmesh/daemon/status"
+
+	"github.com/keepmesh/keepmesh/daemon/ipc"
+)
 
 // translatedAdverts notes members whose adverts arrive with a floating address as their source.
 func (c *alarmList) translatedAdverts(r *router) {
 	for _, v := range r.views {
 		for _, h := range v.inst.Heard {
 			from := r.sender(h)
-			if from == nil || h.Wire != "lan" || h.Source == from.inst.Source || !from.holds() {
+			if from == nil || h.Wire != ipc.WireLAN || h.Source == from.inst.Source || !from.holds() {
 				continue
 			}
 			c.add(status.OfDifference, status.Advice, v.inst.Name,

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/phrase"
 )
@@ -31,7 +32,7 @@ func (r *router) needsMajority(in *Input) string {
 
 // isLeased reports whether a reachable node runs the router under fencing_policy quorum.
 func (r *router) isLeased() bool {
-	return slices.ContainsFunc(r.views, func(v *view) bool { return isTrusted(v.node) && v.inst.Policy == "quorum" })
+	return slices.ContainsFunc(r.views, func(v *view) bool { return isTrusted(v.node) && v.inst.Policy == config.PolicyQuorum })
 }
 
 // quorum raises the alarms for a quorum that is lost or at risk.
@@ -77,7 +78,7 @@ func (c *alarmList) quorum(in *Input, routers []*router, node string) {
 	}
 	able := 0 // members that can vote; a third one becomes a voter shortly
 	for _, m := range in.Members {
-		able += phrase.Bit(m.Role != "observer" && m.Status == "alive")
+		able += phrase.Bit(m.Role != status.RoleObserver && m.Status == status.MemberAlive)
 	}
 	if q.Voters == 2 && able < 3 {
 		c.add(status.OfQuorum, status.Advice, "", "Two voters cannot tolerate a failure. Add a third node, or a small witness elsewhere with "+

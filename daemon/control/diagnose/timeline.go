@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/events"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
@@ -25,7 +26,7 @@ func Courses(s *status.Status, from time.Time, log []events.Event, incomplete []
 			continue
 		}
 		c := timeline{
-			from: from, quorum: s.Instances[n].Fencing.Policy == "quorum", noMesh: len(s.Members) == 0, down: longestDown(&s.Instances[n]),
+			from: from, quorum: s.Instances[n].Fencing.Policy == config.PolicyQuorum, noMesh: len(s.Members) == 0, down: longestDown(&s.Instances[n]),
 			lost: map[string]time.Time{}, last: map[string]time.Time{}, backupSince: map[string]time.Time{},
 			lastHeld: s.Instances[n].LastHeld,
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/phrase"
 )
@@ -164,8 +165,8 @@ func (r *router) holderHeardOnLANOnly(v *view, in *Input) *view {
 	for _, h := range v.inst.Heard {
 		if from := r.sender(h); from != nil && from.node == r.first.node {
 			fresh := time.Duration(h.AgeMS)*time.Millisecond < max(linkSilent, r.gracePeriod())
-			lan = lan || fresh && h.Wire == "lan"
-			link = link || fresh && h.Wire == "mesh"
+			lan = lan || fresh && h.Wire == ipc.WireLAN
+			link = link || fresh && h.Wire == ipc.WireMesh
 		}
 	}
 	if lan && !link && !slices.ContainsFunc(in.Others, func(n status.Node) bool { return n.Name == r.first.node.Name && n.Signs.UDP == status.Silent }) {
@@ -198,7 +199,7 @@ func (in *Input) peerLink() string {
 // advertisesThoughDead reports whether a node that gossip has declared dead still sends adverts on
 // the LAN. Recent adverts alone prove nothing, because the node may have died a moment ago.
 func (in *Input) advertisesThoughDead(routers []*router, node *status.Node) bool {
-	return slices.ContainsFunc(in.Members, func(m status.Member) bool { return m.Name == node.Name && m.Status == "dead" }) && in.heardLately(routers, node)
+	return slices.ContainsFunc(in.Members, func(m status.Member) bool { return m.Name == node.Name && m.Status == status.MemberDead }) && in.heardLately(routers, node)
 }
 
 func (in *Input) heardLately(routers []*router, node *status.Node) bool {
@@ -209,7 +210,7 @@ func (in *Input) heardLately(routers []*router, node *status.Node) bool {
 			}
 			interval := max(v.inst.AdvertMS, v.inst.LearntMS)
 			for _, h := range v.inst.Heard {
-				if from := r.sender(h); from != nil && from.node.Name == node.Name && h.Wire == "lan" && h.AgeMS <= interval*3/2+100 {
+				if from := r.sender(h); from != nil && from.node.Name == node.Name && h.Wire == ipc.WireLAN && h.AgeMS <= interval*3/2+100 {
 					return true
 				}
 			}

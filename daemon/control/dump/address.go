@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 // statics writes static_ipaddress, static_routes, static_rules and
@@ -43,29 +44,29 @@ func prefix(p netip.Prefix) string {
 func (d *dumper) address(a *config.Address, i *config.Instance, held bool) string {
 	var b strings.Builder
 	if a.Peer.IsValid() {
-		b.WriteString(a.Prefix.Addr().String() + choose(a.Peer.IsSingleIP(), "", "/"+strconv.Itoa(a.Peer.Bits())))
+		b.WriteString(a.Prefix.Addr().String() + phrase.Either(a.Peer.IsSingleIP(), "", "/"+strconv.Itoa(a.Peer.Bits())))
 	} else {
 		b.WriteString(prefix(a.Prefix))
 	}
 	word(&b, " brd ", addr(Broadcast(a)))
 	dev, base := d.addressDevice(a, i)
 	b.WriteString(" dev " + dev + base)
-	b.WriteString(choose(a.UseVMAC && !carried(a, i), " use_vmac", ""))
+	b.WriteString(phrase.Either(a.UseVMAC && !carried(a, i), " use_vmac", ""))
 	b.WriteString(" scope " + scopeName(a.Scope))
 	word(&b, " label ", a.Label)
-	word(&b, " peer ", choose(a.Peer.IsValid(), a.Peer.String(), ""))
-	b.WriteString(choose(a.Home, " home", ""))
-	b.WriteString(choose(a.DAD, " -nodad", ""))
-	b.WriteString(choose(a.ManageTemp, " mngtmpaddr", ""))
-	b.WriteString(choose(a.NoPrefixRoute, " noprefixroute", ""))
-	b.WriteString(choose(a.AutoJoin, " autojoin", ""))
-	b.WriteString(choose(a.NoTrack, " no_track", ""))
+	word(&b, " peer ", phrase.Either(a.Peer.IsValid(), a.Peer.String(), ""))
+	b.WriteString(phrase.Either(a.Home, " home", ""))
+	b.WriteString(phrase.Either(a.DAD, " -nodad", ""))
+	b.WriteString(phrase.Either(a.ManageTemp, " mngtmpaddr", ""))
+	b.WriteString(phrase.Either(a.NoPrefixRoute, " noprefixroute", ""))
+	b.WriteString(phrase.Either(a.AutoJoin, " autojoin", ""))
+	b.WriteString(phrase.Either(a.NoTrack, " no_track", ""))
 	word(&b, " track_group ", a.TrackGroup)
 	if a.Prefix.Addr().Is6() {
 		b.WriteString(preferred(a))
 	}
 	if held {
-		b.WriteString(" set" + choose(i != nil && !i.Accept, " nftable_set", ""))
+		b.WriteString(" set" + phrase.Either(i != nil && !i.Accept, " nftable_set", ""))
 	}
 	return b.String()
 }
@@ -79,7 +80,7 @@ func carried(a *config.Address, i *config.Instance) bool {
 // preferred formats the preferred lifetime of an IPv6 address. By default a host address is
 // deprecated, so that it is not used as a source.
 func preferred(a *config.Address) string {
-	lft := pick(a.PreferredLft, choose[uint32](a.Prefix.IsSingleIP(), 0, 0xffffffff))
+	lft := pick(a.PreferredLft, phrase.Either[uint32](a.Prefix.IsSingleIP(), 0, 0xffffffff))
 	switch lft {
 	case 0:
 		return " deprecated"

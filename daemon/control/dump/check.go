@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 // Server is the run-time state of a virtual server.
@@ -98,9 +99,9 @@ func (d *dumper) ssl() {
 	d.given(" Key file : %s", s.Key)
 }
 
-func yes(b bool) string { return choose(b, "yes", "no") }
+func yes(b bool) string { return phrase.Either(b, "yes", "no") }
 
-func onOff(b bool) string { return choose(b, "ON", "OFF") }
+func onOff(b bool) string { return phrase.Either(b, "ON", "OFF") }
 
 // decimal formats a time as seconds with six decimals.
 func decimal(t time.Duration) string {
@@ -125,28 +126,28 @@ func (d *dumper) serverGroup(g *config.VirtualServerGroup, servers []Server) {
 			continue
 		}
 		kept = kept || s.Kept
-		alive[s.Model.Protocol] += bit(s.Sorry)
+		alive[s.Model.Protocol] += phrase.Bit(s.Sorry)
 		for j := range s.Reals {
-			alive[s.Model.Protocol] += bit(s.Reals[j].Set)
+			alive[s.Model.Protocol] += phrase.Bit(s.Reals[j].Set)
 		}
 	}
 	all := alive["TCP"] + alive["UDP"] + alive["SCTP"] + alive[""]
 	for _, e := range movedLast(g.Entries, func(e config.GroupEntry) bool { return e.FwMark != 0 }) {
 		if e.FwMark != 0 {
 			d.line("   FWMARK = %d%s", e.FwMark, [...]string{config.IPv4: " IPv4", config.IPv6: " IPv6"}[e.Family])
-			d.line("     Alive: %d IPv4, %d IPv6", all*bit(e.Family != config.IPv6), all*bit(e.Family == config.IPv6))
+			d.line("     Alive: %d IPv4, %d IPv6", all*phrase.Bit(e.Family != config.IPv6), all*phrase.Bit(e.Family == config.IPv6))
 		} else {
 			last := LastAddress(&e)
-			d.line("   VIP%s = %s%s, VPORT = %d", choose(last != e.First, " Range", ""), e.First, choose(last != e.First, "-"+last.String(), ""), e.Port)
+			d.line("   VIP%s = %s%s, VPORT = %d", phrase.Either(last != e.First, " Range", ""), e.First, phrase.Either(last != e.First, "-"+last.String(), ""), e.Port)
 			d.line("     Alive: %d tcp, %d udp, %d sctp", alive["TCP"], alive["UDP"], alive["SCTP"])
 		}
-		d.line("     reloaded = %s", choose(kept, "True", "False"))
+		d.line("     reloaded = %s", phrase.Either(kept, "True", "False"))
 	}
 }
 
 // movedLast returns the list with the matching elements moved to the end, for keepalived's order.
 func movedLast[T any](list []T, some func(T) bool) []T {
-	return slices.SortedStableFunc(slices.Values(list), func(a, b T) int { return bit(some(a)) - bit(some(b)) })
+	return slices.SortedStableFunc(slices.Values(list), func(a, b T) int { return phrase.Bit(some(a)) - phrase.Bit(some(b)) })
 }
 
 // LastAddress is the last address of an entry of a virtual_server_group.
@@ -161,7 +162,7 @@ func LastAddress(e *config.GroupEntry) netip.Addr {
 func (d *dumper) method(prefix string, f *config.Forward) {
 	sum := map[string]string{"": "no checksum", "nocsum": "no checksum", "csum": "checksum", "remcsum": "remote checksum"}[f.Csum]
 	switch {
-	case f.Method != "TUN":
+	case f.Method != config.MethodTUN:
 		d.line("   %sforwarding method = %s", prefix, f.Method)
 	case f.Tunnel == "" || f.Tunnel == "ipip":
 		d.line("   %sforwarding method = TUN, type = IPIP", prefix)
@@ -186,10 +187,10 @@ func (d *dumper) server(s *Server) {
 	d.line("   lvs_sched = %s", v.Scheduler)
 	d.line("   Hashed = disabled")
 	d.schedulerFlags(v)
-	d.line("   One packet scheduling = %sabled%s", choose(v.OnePacket, "en", "dis"), choose(v.OnePacket && v.Protocol != "UDP", " (inactive due to not UDP)", ""))
+	d.line("   One packet scheduling = %sabled%s", phrase.Either(v.OnePacket, "en", "dis"), phrase.Either(v.OnePacket && v.Protocol != "UDP", " (inactive due to not UDP)", ""))
 	d.when(v.Persistence > 0, "   persistence timeout = %d", seconds(v.Persistence))
 	d.given("   persistence granularity = %s", v.Granularity)
-	d.line("   protocol = %s", choose(v.Protocol == "", "none", v.Protocol))
+	d.line("   protocol = %s", phrase.Either(v.Protocol == "", "none", v.Protocol))
 	d.line("   alpha is %s", onOff(v.Alpha))
 	d.line("   omega is %s", onOff(v.Omega))
 	d.times(&v.Timing)
@@ -204,8 +205,8 @@ func (d *dumper) server(s *Server) {
 		d.sorry(s)
 	}
 	d.line("   alive = 1")
-	d.line("   quorum_state_up = %d", bit(s.QuorumUp))
-	d.line("   reloaded = %d", bit(s.Kept))
+	d.line("   quorum_state_up = %d", phrase.Bit(s.QuorumUp))
+	d.line("   reloaded = %d", phrase.Bit(s.Kept))
 	for i, r := range v.RealServers {
 		d.real(v, r, &s.Reals[i])
 	}
@@ -216,7 +217,7 @@ func (f *Facts) Family(v *config.VirtualServer) config.Family {
 	if v.Family != config.FamilyUnset {
 		return v.Family
 	}
-	family := func(a netip.Addr) config.Family { return choose(a.Is4(), config.IPv4, config.IPv6) }
+	family := func(a netip.Addr) config.Family { return phrase.Either(a.Is4(), config.IPv4, config.IPv6) }
 	for _, g := range f.c.VirtualServerGroups {
 		if g.Name != v.Group {
 			continue
@@ -254,7 +255,7 @@ func (d *dumper) schedulerFlags(v *config.VirtualServer) {
 		names = []string{v.Scheduler + "-port", v.Scheduler + "-fallback"}
 	}
 	for _, n := range names {
-		d.line("   %s = %sabled", n, choose(slices.Contains(v.Flags, n), "en", "dis"))
+		d.line("   %s = %sabled", n, phrase.Either(slices.Contains(v.Flags, n), "en", "dis"))
 	}
 }
 
@@ -268,14 +269,14 @@ func (d *dumper) sorry(s *Server) {
 	v := s.Model
 	fw := cmp.Or(v.SorryForward, &v.Forward)
 	port, twin := v.SorryServer.Port, false
-	if fw.Method != "NAT" && v.Group == "" {
+	if fw.Method != config.MethodNAT && v.Group == "" {
 		port = v.Port // 0 for a firewall mark
 	}
 	for i, r := range v.RealServers {
 		twin = twin || r.Addr == v.SorryServer.Addr && s.Reals[i].Port == port
 	}
-	protocol := choose(v.Protocol == "", "none", strings.ToLower(v.Protocol))
-	d.line("   sorry server %s= [%s]:%s:%d", choose(twin, "(duplicates rs) ", ""), v.SorryServer.Addr, protocol, port)
+	protocol := phrase.Either(v.Protocol == "", "none", strings.ToLower(v.Protocol))
+	d.line("   sorry server %s= [%s]:%s:%d", phrase.Either(twin, "(duplicates rs) ", ""), v.SorryServer.Addr, protocol, port)
 	d.method("  ", fw)
 	d.line("     Inhibit on failure is %s", onOff(v.SorryInhibit))
 }
@@ -312,10 +313,10 @@ func (d *dumper) real(v *config.VirtualServer, r *config.RealServer, s *RealServ
 	d.line("   initial weight = %d", r.Weight)
 	d.line("   effective weight = %d", s.Weight)
 	d.line("   previous effective_weight = %d", s.Before)
-	d.line("   alive = %d", bit(s.Alive))
+	d.line("   alive = %d", phrase.Bit(s.Alive))
 	d.line("   num failed checkers = %d", s.Failed)
-	d.line("   RS set = %d", bit(s.Set))
-	d.line("   reloaded = %d", bit(s.Kept))
+	d.line("   RS set = %d", phrase.Bit(s.Set))
+	d.line("   reloaded = %d", phrase.Bit(s.Kept))
 	d.under("   Tracked Files", each(r.Checkers, func(c *config.Checker) {
 		d.when(c.Kind == config.CheckFile, "     %s, %s", c.Name, d.fileWeight(c))
 	}))

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 // running is a checker with its virtual and real server.
@@ -133,7 +134,7 @@ func (d *dumper) checks(c *config.Checker, state *Check) {
 		uid, gid := d.owner(&c.Misc.Script)
 		d.line("   script = %s", d.Command(&c.Misc.Script))
 		d.line("   timeout = %d", seconds(c.Misc.Timeout))
-		d.line("   dynamic = %s", choose(c.Misc.Dynamic, "YES", "NO"))
+		d.line("   dynamic = %s", phrase.Either(c.Misc.Dynamic, "YES", "NO"))
 		d.line("   uid:gid = %d:%d", uid, gid)
 		d.line("   Last ran = %s", d.stamp(state.Last, "Mon Jan _2 15:04:05 2006.000000"))
 		d.line("   Last status = %d", state.LastExit)
@@ -148,8 +149,8 @@ func (d *dumper) checks(c *config.Checker, state *Check) {
 
 func (d *dumper) http(h *config.HTTPCheck) {
 	d.given("   Virtualhost = %s", h.VirtualHost)
-	d.line("   Enable SNI %sset", choose(h.SNI, "", "un"))
-	d.line("   Fast recovery %sset", choose(h.FastRecovery, "", "un"))
+	d.line("   Enable SNI %sset", phrase.Either(h.SNI, "", "un"))
+	d.line("   Fast recovery %sset", phrase.Either(h.FastRecovery, "", "un"))
 	refs := map[string]int{}
 	for _, c := range d.configured() {
 		for _, u := range cmp.Or(c.HTTP, &config.HTTPCheck{}).URLs {
@@ -187,7 +188,7 @@ func (d *dumper) statusCodes(u *config.URL) {
 			begin = n
 		case on[n] || begin == 0:
 		default:
-			d.line("       %d%s", begin, choose(n-1 > begin, fmt.Sprintf("-%d", n-1), ""))
+			d.line("       %d%s", begin, phrase.Either(n-1 > begin, fmt.Sprintf("-%d", n-1), ""))
 			begin = 0
 		}
 	}
@@ -202,7 +203,7 @@ func (d *dumper) regex(u *config.URL, refs int) {
 	d.when(u.RegexNoMatch, "     Regex no match")
 	d.when(u.MaxOffset > 0, "     Regex min offset = %d, max_offset = %d", u.MinOffset, u.MaxOffset)
 	d.when(u.MaxOffset == 0 && u.MinOffset > 0, "     Regex min offset = %d", u.MinOffset)
-	d.line("     Regex options:%s", choose(len(u.RegexOptions) > 0, everyOption, ""))
+	d.line("     Regex options:%s", phrase.Either(len(u.RegexOptions) > 0, everyOption, ""))
 	d.line("     Regex ref count = %d", refs)
 	d.when(u.RegexStack[1] > 0, "     Regex stack start %d, max %d", u.RegexStack[0], u.RegexStack[1])
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 // Env describes the host for a dump. The zero value is usable: names are empty, users are root, and
@@ -281,19 +282,11 @@ func inSeconds(t time.Duration) string {
 	return strconv.FormatInt(seconds(t), 10)
 }
 
-// choose is C's conditional operator.
-func choose[T any](cond bool, yes, no T) T {
-	if cond {
-		return yes
-	}
-	return no
-}
-
 func toggle(p *bool) string {
 	if p == nil {
 		return "unset"
 	}
-	return choose(*p, "on", "off")
+	return phrase.Either(*p, "on", "off")
 }
 
 // general formats as C's %g.

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 // gaps are the intervals between announcements that some interfaces share. A negative one is unset.
@@ -22,7 +24,7 @@ func (d *dumper) gapGroups() []gaps {
 	taken := map[string]bool{}
 	group := 0
 	for _, g := range d.c.GARPGroups {
-		x := gaps{garp: choose(g.Has("garp_interval"), g.GARPInterval, unset), gna: choose(g.Has("gna_interval"), g.GNAInterval, unset)}
+		x := gaps{garp: phrase.Either(g.Has("garp_interval"), g.GARPInterval, unset), gna: phrase.Either(g.Has("gna_interval"), g.GNAInterval, unset)}
 		if x.garp == unset && x.gna == unset {
 			continue
 		}

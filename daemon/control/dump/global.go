@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 // globals writes the section of global_defs, in keepalived's order.
@@ -17,7 +18,7 @@ func (d *dumper) globals() {
 	d.line("------< Global definitions >------")
 	d.given(" Config save dir = %s", g.ConfigSaveDir)
 	d.line(" Network namespace = %s", cmp.Or(g.NetNamespace, "(default)"))
-	d.line(" Network namespace ipvs = %s", choose(g.Has("net_namespace_ipvs"), cmp.Or(g.NetNamespaceIPVS, "(default)"), "(main namespace)"))
+	d.line(" Network namespace ipvs = %s", phrase.Either(g.Has("net_namespace_ipvs"), cmp.Or(g.NetNamespaceIPVS, "(default)"), "(main namespace)"))
 	d.given(" Instance name = %s", g.Instance)
 	d.given(" Parent process name = %s", g.ProcessName)
 	d.processName("VRRP", g.VRRPProcessName, "keepalived_vrrp")
@@ -36,7 +37,7 @@ func (d *dumper) globals() {
 	d.line(" VRRP check unicast_src = %t", g.CheckUnicastSrc)
 	d.line(" VRRP skip check advert addresses = %t", g.SkipCheckAdvAddr)
 	d.line(" VRRP strict mode = %t", g.Strict)
-	d.line(" Max auto priority = %s", choose(g.MaxAutoPriority == -1, "Disabled", strconv.Itoa(g.MaxAutoPriority)))
+	d.line(" Max auto priority = %s", phrase.Either(g.MaxAutoPriority == -1, "Disabled", strconv.Itoa(g.MaxAutoPriority)))
 	d.line(" Min auto priority delay = %d usecs", g.MinAutoPriorityDelay)
 	d.sched("VRRP", &g.VRRP)
 	d.sched("Checker", &g.Checker)
@@ -106,10 +107,10 @@ func (d *dumper) globalReload() {
 	d.when(g.ReloadCheckConfig, " Test config before reload, log to %s", cmp.Or(g.ReloadCheckLog, "/dev/null"))
 	d.when(!g.ReloadCheckConfig, " No test config before reload")
 	if g.ReloadTimeFile != "" {
-		d.line(" Reload time file = %s%s", g.ReloadTimeFile, choose(g.ReloadRepeat, " (repeat)", ""))
+		d.line(" Reload time file = %s%s", g.ReloadTimeFile, phrase.Either(g.ReloadRepeat, " (repeat)", ""))
 		d.line(" No reload scheduled")
 	}
-	d.given(" Reload_file = %s", choose(g.ReloadFile == "-", "/run/keepalived.reload", g.ReloadFile))
+	d.given(" Reload_file = %s", phrase.Either(g.ReloadFile == "-", "/run/keepalived.reload", g.ReloadFile))
 	d.given(" config save directory = %s", g.TmpConfigDir)
 	d.when(g.DataUseInstance, " Use instance name in data dumps")
 }
@@ -138,7 +139,7 @@ func (d *dumper) globalLVS() {
 	d.when(g.LVSTimeouts.TCPFin != 0, " LVS TCP FIN timeout = %d", g.LVSTimeouts.TCPFin)
 	d.when(g.LVSTimeouts.UDP != 0, " LVS TCP timeout = %d", g.LVSTimeouts.UDP)
 	d.when(d.by == vrrp, " Default interface = %s", g.DefaultInterface)
-	d.line(" Disable local IGMP = %s", choose(g.DisableLocalIGMP, "yes", "no"))
+	d.line(" Disable local IGMP = %s", phrase.Either(g.DisableLocalIGMP, "yes", "no"))
 	if s := g.LVSSync; s != nil && s.Interface != "" {
 		d.lvsSync(s)
 	} else if i := slices.IndexFunc(d.c.Instances, func(i *config.Instance) bool { return i.LVSSyncInterface != "" }); i >= 0 && d.by == vrrp {
@@ -193,10 +194,10 @@ func (d *dumper) globalVRRP() {
 	d.line(" Gratuitous ARP refresh timer = %d", seconds(g.GARP.MasterRefresh))
 	d.line(" Gratuitous ARP refresh repeat = %d", g.GARP.MasterRefreshRepeat)
 	filled := func(keyword string) bool { return d.by == vrrp || g.Has(keyword) }
-	d.line(" Gratuitous ARP lower priority delay = %d", choose(filled("vrrp_garp_lower_prio_delay"), seconds(g.GARP.LowerPrioDelay), notFilled))
-	d.line(" Gratuitous ARP lower priority repeat = %d", choose(filled("vrrp_garp_lower_prio_repeat"), int64(g.GARP.LowerPrioRepeat), notFilled))
+	d.line(" Gratuitous ARP lower priority delay = %d", phrase.Either(filled("vrrp_garp_lower_prio_delay"), seconds(g.GARP.LowerPrioDelay), notFilled))
+	d.line(" Gratuitous ARP lower priority repeat = %d", phrase.Either(filled("vrrp_garp_lower_prio_repeat"), int64(g.GARP.LowerPrioRepeat), notFilled))
 	d.line(" Num adverts before down = %d", g.DownTimerAdverts)
-	d.line(" Gratuitous ARP for each secondary %s = %ds", choose(g.GARP.ExtraIfAll, "i/f", "VMAC"), seconds(g.GARP.ExtraIf))
+	d.line(" Gratuitous ARP for each secondary %s = %ds", phrase.Either(g.GARP.ExtraIfAll, "i/f", "VMAC"), seconds(g.GARP.ExtraIf))
 	d.line(" Send advert after receive lower priority advert = %t", !g.LowerPrioNoAdvert)
 	d.line(" Send advert after receive higher priority advert = %t", g.HigherPrioSendAdv)
 	d.line(" Gratuitous ARP interval = %f", g.GARPInterval.Seconds())
@@ -216,14 +217,14 @@ func (d *dumper) globalFirewall() {
 	if table != "" {
 		d.line(" nftables table name = %s", table)
 		d.line(" nftables base chain priority = %d", g.NFTables.Priority)
-		d.line(" nftables %sforce use ifindex for link local IPv6", choose(g.NFTablesIfindex, "", "don't "))
+		d.line(" nftables %sforce use ifindex for link local IPv6", phrase.Either(g.NFTablesIfindex, "", "don't "))
 	}
 	if t := g.NFTablesIPVS; t.Table != "" {
 		d.line(" ipvs nftables table name = %s", t.Table)
 		d.line(" ipvs nftables base chain priority = %d", t.Priority)
 		d.line(" ipvs nftables start fwmark = %d", g.IPVSFwmark)
 	}
-	d.line(" nftables with%s counters", choose(g.NFTablesCounters, "", "out"))
+	d.line(" nftables with%s counters", phrase.Either(g.NFTablesCounters, "", "out"))
 	d.line(" libnftnl version 1.2.3") // that of Debian 12's keepalived 2.2.7
 }
 
@@ -244,7 +245,7 @@ func (d *dumper) globalAgents() {
 	d.line(" SNMP traps %s", enabled(g.Traps))
 	d.line(" SNMP socket = %s", cmp.Or(g.SNMPSocket, "default (unix:/var/agentx/master)"))
 	d.line(" DBus %s", enabled(g.DBus))
-	d.line(" DBus service name = %s", choose(g.Has("dbus_service_name"), g.DBusServiceName, ""))
+	d.line(" DBus service name = %s", phrase.Either(g.Has("dbus_service_name"), g.DBusServiceName, ""))
 	d.line(" Script security %s", enabled(g.ScriptSecurity))
 	if uid, gid, ok := d.defaultOwner(); ok {
 		d.line(" Default script uid:gid %d:%d", uid, gid)
@@ -257,9 +258,9 @@ func (d *dumper) globalBuffers() {
 		d.line(" %s = %d", name, g.RcvBufs[name])
 		d.line(" %s_force = %d", name, g.RcvBufs[name+"_force"])
 	}
-	d.line(" rs_init_notifies = %d", bit(g.RSInitNotifies))
-	d.line(" no_checker_emails = %d", bit(g.NoCheckerEmails))
-	d.given(choose(g.RxBufsPolicy == "MTU" || g.RxBufsPolicy == "ADVERT", " rx_bufs_policy = %s", " rx_bufs_size = %s"), g.RxBufsPolicy)
+	d.line(" rs_init_notifies = %d", phrase.Bit(g.RSInitNotifies))
+	d.line(" no_checker_emails = %d", phrase.Bit(g.NoCheckerEmails))
+	d.given(phrase.Either(g.RxBufsPolicy == config.RxBufsMTU || g.RxBufsPolicy == config.RxBufsAdvert, " rx_bufs_policy = %s", " rx_bufs_size = %s"), g.RxBufsPolicy)
 	d.line(" rx_bufs_multiples = %d", g.RxBufsMultiplier)
 	d.line(" umask = 0%o", g.FileMask())
 	d.when(g.StartupDelay > 0, " vrrp_startup_delay = %s", general(g.StartupDelay.Seconds()))
@@ -268,6 +269,4 @@ func (d *dumper) globalBuffers() {
 	d.when(g.Has("vmac_addr_prefix"), " VMAC address prefix = %s", g.VMACAddrPrefix)
 }
 
-func enabled(b bool) string { return choose(b, "enabled", "disabled") }
-
-func bit(b bool) int { return choose(b, 1, 0) }
+func enabled(b bool) string { return phrase.Either(b, "enabled", "disabled") }

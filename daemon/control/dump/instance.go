@@ -8,6 +8,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/vrrp/packet"
 )
 
@@ -21,7 +22,7 @@ func (d *dumper) instance(i *config.Instance) {
 	d.line("   State = %s", state)
 	if state == ipc.Backup {
 		// keepalived shows the unspecified address until it has heard a master.
-		d.line("   Master router = %s", cmp.Or(s.Master, choose(i.Family == config.IPv6, "::", "0.0.0.0")))
+		d.line("   Master router = %s", cmp.Or(s.Master, phrase.Either(i.Family == config.IPv6, "::", "0.0.0.0")))
 		d.line("   Master priority = %d", s.MasterPriority)
 		d.when(i.Version == 3, "   Master advert int = %.2f sec", advertInterval(i, s).Seconds())
 	}
@@ -32,7 +33,7 @@ func (d *dumper) instance(i *config.Instance) {
 	d.line("   Number of interface and track script faults = %d", faults)
 	d.line("   Number of track scripts init = %d", waiting)
 	d.line("   Last transition = %s", d.stamp(s.Since, timeLayout))
-	d.line("   Read timeout = %s", choose(state == ipc.Fault, "DISABLED", d.stamp(time.Time{}, timeLayout)))
+	d.line("   Read timeout = %s", phrase.Either(state == ipc.Fault, "DISABLED", d.stamp(time.Time{}, timeLayout)))
 	d.line("   Master down timer = %d usecs", s.DownMS*1000)
 	d.network(i, s)
 	d.timing(i)
@@ -46,8 +47,8 @@ func (d *dumper) instance(i *config.Instance) {
 	d.when(i.Debug != 0, "   Debug level = %d", i.Debug)
 	d.virtual(i, s)
 	d.tracked(d.Tracking(i), "processes")
-	d.line("   Using smtp notification = %s", choose(i.SMTPAlert, "yes", "no"))
-	d.line("   Notify deleted = %s", choose(deletedIsNotified(i), "Deleted", "Fault"))
+	d.line("   Using smtp notification = %s", phrase.Either(i.SMTPAlert, "yes", "no"))
+	d.line("   Notify deleted = %s", phrase.Either(deletedIsNotified(i), "Deleted", "Fault"))
 	d.notify(&i.Notify)
 	d.line("   Notify priority changes = %t", i.NotifyPriorityChanges)
 }
@@ -63,7 +64,7 @@ func States(i *config.Instance, s *ipc.InstanceStatus) (state, wanted ipc.Router
 	if state != ipc.Fault || faults > 0 || waiting == 0 {
 		return state, state
 	}
-	return state, choose(i.Priority == 255, ipc.Master, ipc.Backup)
+	return state, phrase.Either(i.Priority == 255, ipc.Master, ipc.Backup)
 }
 
 // stateNumber is a state in keepalived.json and in its SNMP agent.
@@ -98,10 +99,10 @@ func terms(i *config.Instance, s *ipc.InstanceStatus) (faults, waiting, total in
 	total = i.Priority
 	for _, t := range s.Terms {
 		total += t.Amount
-		faults += bit(t.Fault)
-		waiting += bit(t.State == "unknown")
+		faults += phrase.Bit(t.Fault)
+		waiting += phrase.Bit(t.State == ipc.TrackerUnknown)
 	}
-	return faults, waiting, choose(i.Priority == 255, 255, total)
+	return faults, waiting, phrase.Either(i.Priority == 255, 255, total)
 }
 
 // flags writes keepalived's flags. If only flags without a text are set, the heading stands alone.
@@ -130,11 +131,11 @@ func (d *dumper) network(i *config.Instance, s *ipc.InstanceStatus) {
 	if i.UseVMACAddr {
 		d.line("   Use VMAC for VIPs on other interfaces")
 	} else if v := i.IPVlan; v != nil {
-		addr := choose(v.Addr.IsValid(), ", i/f address = "+v.Addr.String(), "")
+		addr := phrase.Either(v.Addr.IsValid(), ", i/f address = "+v.Addr.String(), "")
 		d.line("   Use IPVLAN, i/f %s, is_up = %t%s, type %s", d.Device(i), d.index(d.Device(i)) != 0, addr, cmp.Or(v.Mode, "bridge"))
 	}
 	if d.Device(i) != i.Interface {
-		d.line("   Interface = %s, %s on %s%s", d.Device(i), choose(i.VMAC != nil, "vmac", "ipvlan"), i.Interface, choose(i.VMACXmitBase, ", xmit base i/f", ""))
+		d.line("   Interface = %s, %s on %s%s", d.Device(i), phrase.Either(i.VMAC != nil, "vmac", "ipvlan"), i.Interface, phrase.Either(i.VMACXmitBase, ", xmit base i/f", ""))
 	} else {
 		d.line("   Interface = %s", cmp.Or(i.Interface, "not configured"))
 	}
@@ -149,7 +150,7 @@ func (d *dumper) network(i *config.Instance, s *ipc.InstanceStatus) {
 		from, origin = i.McastSrcIP.String(), " (from configuration)"
 	}
 	d.line("   Using src_ip = %s%s", cmp.Or(from, "(none)"), origin)
-	d.when(!i.Unicast, "   Multicast address %s%s", i.McastDstIP, choose(i.Family == config.IPv6, fmt.Sprintf(", ifindex %d", d.index(d.Device(i))), ""))
+	d.when(!i.Unicast, "   Multicast address %s%s", i.McastDstIP, phrase.Either(i.Family == config.IPv6, fmt.Sprintf(", ifindex %d", d.index(d.Device(i))), ""))
 }
 
 func (d *dumper) timing(i *config.Instance) {
@@ -172,15 +173,15 @@ func (d *dumper) advert(i *config.Instance, s *ipc.InstanceStatus) {
 		d.line("   Advert interval = %d milli-sec", i.AdvertInterval.Milliseconds())
 		d.when(stateWord(s.RouterState()) == ipc.Backup, "   Master advert interval = %d milli-sec", advertInterval(i, s).Milliseconds())
 	}
-	d.line("   Accept = %s", choose(i.Accept, "enabled", "disabled"))
-	d.line("   Preempt = %s", choose(i.NoPreempt, "disabled", "enabled"))
+	d.line("   Accept = %s", phrase.Either(i.Accept, "enabled", "disabled"))
+	d.line("   Preempt = %s", phrase.Either(i.NoPreempt, "disabled", "enabled"))
 	d.when(preemptDelay(i) > 0, "   Preempt delay = %s secs", general(preemptDelay(i).Seconds()))
-	d.line("   Promote_secondaries = %s", choose(i.PromoteSecondaries, "enabled", "disabled"))
+	d.line("   Promote_secondaries = %s", phrase.Either(i.PromoteSecondaries, "enabled", "disabled"))
 }
 
 // preemptDelay returns the effective delay, which is 0 with nopreempt.
 func preemptDelay(i *config.Instance) time.Duration {
-	return choose(i.NoPreempt, 0, i.PreemptDelay)
+	return phrase.Either(i.NoPreempt, 0, i.PreemptDelay)
 }
 
 func (d *dumper) authentication(i *config.Instance) {
@@ -207,7 +208,7 @@ func (d *dumper) virtual(i *config.Instance, s *ipc.InstanceStatus) {
 			ttl = 255 // for IPv6 keepalived leaves it to the kernel
 		}
 		d.when(ttl >= 0, "   Unicast TTL = %d", ttl)
-		d.line("   Check unicast src : %s", choose(i.CheckUnicastSrc, "yes", "no"))
+		d.line("   Check unicast src : %s", phrase.Either(i.CheckUnicastSrc, "yes", "no"))
 		d.line("   Unicast Peer :")
 		for _, p := range i.UnicastPeers {
 			lo, hi := 0, 255

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 // Interface describes a network interface for a dump.
@@ -51,12 +52,12 @@ func (d *dumper) sockets() {
 	var order []key
 	users := map[key][]*config.Instance{}
 	for _, i := range d.c.Instances {
-		k := key{d.Device(i), i.VRF, choose(i.Family == config.IPv6, "IPv6", "IPv4"), choose(i.Auth.Type == config.AuthAH, "AH", "VRRP"), ""}
+		k := key{d.Device(i), i.VRF, phrase.Either(i.Family == config.IPv6, "IPv6", "IPv4"), phrase.Either(i.Auth.Type == config.AuthAH, "AH", "VRRP"), ""}
 		if i.VMACXmitBase {
 			k.device = i.Interface
 		}
 		if i.Unicast {
-			k.source = choose(i.UnicastSrcIP.IsValid(), i.UnicastSrcIP.String(), d.Status(i).Source)
+			k.source = phrase.Either(i.UnicastSrcIP.IsValid(), i.UnicastSrcIP.String(), d.Status(i).Source)
 		}
 		if users[k] == nil {
 			order = append(order, k)
@@ -70,7 +71,7 @@ func (d *dumper) sockets() {
 		d.line("   Family = %s", k.family)
 		d.line("   Protocol = %s", k.protocol)
 		unicast := users[k][0].Unicast
-		d.line("   Type = %sicast", choose(unicast, "Un", "Mult"))
+		d.line("   Type = %sicast", phrase.Either(unicast, "Un", "Mult"))
 		d.when(unicast, "   Address = %s", k.source)
 		d.line("   Rx buf size = 0")
 		d.line("   VRRP instances")
@@ -104,14 +105,14 @@ func (d *dumper) managed() map[netip.Addr]bool {
 
 func (d *dumper) iface(f *Interface, ours map[netip.Addr]bool) {
 	d.line(" Name = %s", f.Name)
-	d.line("   index = %d%s", f.Index, choose(f.Index == 0, " (deleted)", ""))
+	d.line("   index = %d%s", f.Index, phrase.Either(f.Index == 0, " (deleted)", ""))
 	d.ifaceAddrs(f, ours)
 	if len(f.MAC) > 0 {
 		d.line("   MAC = %s", f.MAC)
 		d.line("   MAC broadcast = %s", net.HardwareAddr(strings.Repeat("\xff", len(f.MAC))))
 	}
 	d.line("   State = %s", ifaceState(f))
-	d.line("   Seen up = %d", bit(f.Flags&net.FlagUp != 0 && f.Flags&net.FlagRunning != 0))
+	d.line("   Seen up = %d", phrase.Bit(f.Flags&net.FlagUp != 0 && f.Flags&net.FlagRunning != 0))
 	d.line("   Delayed state change running = false")
 	var up, down int64
 	for _, u := range d.c.UpDownDelays {
@@ -172,12 +173,12 @@ func (d *dumper) ifaceAddrs(f *Interface, ours map[netip.Addr]bool) {
 }
 
 func upAndRunning(f *Interface) string {
-	return choose(f.Flags&net.FlagUp != 0, "UP", "not UP") + ", " + choose(f.Flags&net.FlagRunning != 0, "RUNNING", "not RUNNING")
+	return phrase.Either(f.Flags&net.FlagUp != 0, "UP", "not UP") + ", " + phrase.Either(f.Flags&net.FlagRunning != 0, "RUNNING", "not RUNNING")
 }
 
 func ifaceState(f *Interface) string {
-	return upAndRunning(f) + choose(f.Flags&net.FlagBroadcast == 0, ", no broadcast", "") + choose(f.Flags&net.FlagLoopback != 0, ", loopback", "") +
-		choose(f.Flags&net.FlagPointToPoint != 0, ", point to point", "") + choose(f.Flags&net.FlagMulticast == 0, ", no multicast", "")
+	return upAndRunning(f) + phrase.Either(f.Flags&net.FlagBroadcast == 0, ", no broadcast", "") + phrase.Either(f.Flags&net.FlagLoopback != 0, ", loopback", "") +
+		phrase.Either(f.Flags&net.FlagPointToPoint != 0, ", point to point", "") + phrase.Either(f.Flags&net.FlagMulticast == 0, ", no multicast", "")
 }
 
 // statusSource describes how an interface's link state is detected.
@@ -196,7 +197,7 @@ func (d *dumper) statusSource(name string) string {
 		polled = true
 	}
 	polled = polled || slices.ContainsFunc(d.c.Instances, func(i *config.Instance) bool { return i.LinkBeatPolling && i.Interface == name })
-	return choose(polled, "ioctl refresh polling", "netlink status update")
+	return phrase.Either(polled, "ioctl refresh polling", "netlink status update")
 }
 
 // promoted counts the instances that ask for promote_secondaries.
@@ -223,7 +224,7 @@ func (d *dumper) ifaceTrackers(name string) []tracker {
 			}
 		}
 		if i.Interface == name || d.Device(i) == name {
-			out = addTracker(out, tracker{i.Name, choose(i.DontTrackPrimary, notTracked, 0), false})
+			out = addTracker(out, tracker{i.Name, phrase.Either(i.DontTrackPrimary, notTracked, 0), false})
 		}
 		if slices.Contains(d.dependencies(i), name) {
 			out = addTracker(out, tracker{i.Name, 0, false})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 // JSON writes keepalived.json: one array with an object of "data" and "stats" per instance, on one
@@ -20,10 +21,10 @@ func JSON(w io.Writer, c *config.Config, s *ipc.Snapshot, env Env) error {
 		return nil
 	}
 	second := c.Global.JSONVersion == 2
-	d.w.WriteString(choose(second, `{"vrrp":`, ""))
+	d.w.WriteString(phrase.Either(second, `{"vrrp":`, ""))
 	for n, i := range c.Instances {
 		st := d.Status(i)
-		d.w.WriteString(choose(n == 0, "[", ","))
+		d.w.WriteString(phrase.Either(n == 0, "[", ","))
 		d.w.WriteString(`{"data":{` + d.jsonData(i, st) + `},"stats":{` + jsonStats(i, &st.Stats) + `}}`)
 	}
 	d.w.WriteString("]")
@@ -75,10 +76,10 @@ func quote(s string) string {
 func (d *dumper) jsonData(i *config.Instance, s *ipc.InstanceStatus) string {
 	f := &fields{}
 	f.text("iname", i.Name)
-	f.put("dont_track_primary", bit(i.DontTrackPrimary))
-	f.put("skip_check_adv_addr", bit(i.SkipCheckAdvAddr))
-	f.put("strict_mode", bit(i.Strict))
-	f.text("vmac_ifname", choose(i.VMAC != nil || i.IPVlan != nil, d.Device(i), ""))
+	f.put("dont_track_primary", phrase.Bit(i.DontTrackPrimary))
+	f.put("skip_check_adv_addr", phrase.Bit(i.SkipCheckAdvAddr))
+	f.put("strict_mode", phrase.Bit(i.Strict))
+	f.text("vmac_ifname", phrase.Either(i.VMAC != nil || i.IPVlan != nil, d.Device(i), ""))
 	if i.Interface != "" {
 		f.text("ifp_ifname", d.Device(i))
 	}
@@ -93,7 +94,7 @@ func (d *dumper) jsonData(i *config.Instance, s *ipc.InstanceStatus) string {
 	f.put("promote_secondaries", i.PromoteSecondaries)
 	f.raw("adver_int", general(i.AdvertInterval.Seconds()))
 	f.raw("master_adver_int", general(advertInterval(i, s).Seconds()))
-	f.put("accept", bit(i.Accept))
+	f.put("accept", phrase.Bit(i.Accept))
 	f.put("nopreempt", i.NoPreempt)
 	f.put("preempt_delay", seconds(preemptDelay(i)))
 	state, wanted := States(i, s)
@@ -128,8 +129,8 @@ func (d *dumper) jsonTiming(f *fields, i *config.Instance) {
 	f.put("garp_refresh_rep", g.MasterRefreshRepeat)
 	f.put("garp_lower_prio_delay", seconds(g.LowerPrioDelay))
 	f.put("garp_lower_prio_rep", g.LowerPrioRepeat)
-	f.put("lower_prio_no_advert", bit(i.LowerPrioNoAdvert))
-	f.put("higher_prio_send_advert", bit(i.HigherPrioSendAdvert))
+	f.put("lower_prio_no_advert", phrase.Bit(i.LowerPrioNoAdvert))
+	f.put("higher_prio_send_advert", phrase.Bit(i.HigherPrioSendAdvert))
 }
 
 func (d *dumper) jsonTracked(f *fields, i *config.Instance) {
@@ -163,17 +164,17 @@ func (d *dumper) jsonProcesses() {
 		if p.QuorumMax < math.MaxInt {
 			f.put("max_processes", p.QuorumMax)
 		}
-		have := d.TrackerState("process:"+p.Name) == "up"
+		have := d.TrackerState("process:"+p.Name) == ipc.TrackerUp
 		count, changing := d.Processes(p)
 		f.put("current_processes", count)
 		f.put("have_quorum", have)
-		f.put("weight", choose(p.Reverse, -p.Weight, p.Weight))
+		f.put("weight", phrase.Either(p.Reverse, -p.Weight, p.Weight))
 		f.raw("terminate_delay", general(p.TerminateDelay.Seconds()))
 		f.raw("fork_delay", general(p.ForkDelay.Seconds()))
 		f.put("fork_delay_timer_running", changing && !have)
 		f.put("terminate_delay_timer_running", changing && have)
 		f.put("full_command", p.FullCommand)
-		d.w.WriteString(choose(n == 0, `,"track_process":[{`, ",{") + f.b.String() + "}")
+		d.w.WriteString(phrase.Either(n == 0, `,"track_process":[{`, ",{") + f.b.String() + "}")
 	}
 	if len(d.c.TrackProcesses) > 0 {
 		d.w.WriteString("]")

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 // protocolKeepalived is RTPROT_KEEPALIVED, which marks tracked routes and rules.
@@ -17,10 +18,10 @@ const protocolKeepalived = 18
 // route writes one route as keepalived does, with numbers for the names of tables and scopes.
 func (d *dumper) route(r *config.Route) string {
 	var b strings.Builder
-	b.WriteString(choose(slices.Contains(r.Raw, "add") || r.Type != "", "add", choose(r.Append, "append", "prepend")))
-	b.WriteString(choose(r.Type != "" && r.Type != "unicast", " "+string(r.Type), ""))
-	b.WriteString(" " + choose(r.Default, choose(r.Family == config.IPv6, "::/0", "0.0.0.0/0"), prefix(r.Dst)))
-	word(&b, " from ", choose(r.From.IsValid(), prefix(r.From), ""))
+	b.WriteString(phrase.Either(slices.Contains(r.Raw, "add") || r.Type != "", "add", phrase.Either(r.Append, "append", "prepend")))
+	b.WriteString(phrase.Either(r.Type != "" && r.Type != "unicast", " "+string(r.Type), ""))
+	b.WriteString(" " + phrase.Either(r.Default, phrase.Either(r.Family == config.IPv6, "::/0", "0.0.0.0/0"), prefix(r.Dst)))
+	word(&b, " from ", phrase.Either(r.From.IsValid(), prefix(r.From), ""))
 	word(&b, " src ", addr(r.Src))
 	word(&b, " tos ", r.TOS)
 	word(&b, " encap ", strings.Join(r.Encap, " "))
@@ -30,15 +31,15 @@ func (d *dumper) route(r *config.Route) string {
 	b.WriteString(protocol(" proto ", r.Protocol, slices.Contains(r.Raw, "no_track")))
 	word(&b, " scope ", r.Scope)
 	word(&b, " metric ", given(r.Metric))
-	b.WriteString(choose(r.OnLink && r.Family == config.IPv4, " onlink", ""))
+	b.WriteString(phrase.Either(r.OnLink && r.Family == config.IPv4, " onlink", ""))
 	b.WriteString(realms(r.Realms))
-	word(&b, " expires ", choose(r.Expires != nil, given(r.Expires)+"sec", ""))
+	word(&b, " expires ", phrase.Either(r.Expires != nil, given(r.Expires)+"sec", ""))
 	d.metrics(&b, r)
 	for n := range r.NextHops {
 		nextHop(&b, &r.NextHops[n], Weighted(r, n))
 	}
 	// Without an interface of its own a route cannot be tracked.
-	b.WriteString(choose(r.NoTrack || r.Dev == "", " no_track", ""))
+	b.WriteString(phrase.Either(r.NoTrack || r.Dev == "", " no_track", ""))
 	word(&b, " track_group ", r.TrackGroup)
 	return b.String()
 }
@@ -56,7 +57,7 @@ func protocol(label, given string, asked bool) string {
 }
 
 // addr and given format a value, and return "" if it is unset.
-func addr(a netip.Addr) string { return choose(a.IsValid(), a.String(), "") }
+func addr(a netip.Addr) string { return phrase.Either(a.IsValid(), a.String(), "") }
 
 func given[T any](p *T) string {
 	if p == nil {
@@ -65,7 +66,7 @@ func given[T any](p *T) string {
 	return fmt.Sprint(*p)
 }
 
-func inet(six bool) string { return choose(six, "inet6", "inet") }
+func inet(six bool) string { return phrase.Either(six, "inet6", "inet") }
 
 func word(b *strings.Builder, label, value string) {
 	if value != "" {
@@ -93,7 +94,7 @@ func realms(s string) string {
 
 // metrics writes the metrics in keepalived's order, with its placing of "lock".
 func (d *dumper) metrics(b *strings.Builder, r *config.Route) {
-	lock := func(name, text string) string { return choose(slices.Contains(r.Locked, name), text, "") }
+	lock := func(name, text string) string { return phrase.Either(slices.Contains(r.Locked, name), text, "") }
 	if v, ok := r.Metrics["congctl"]; ok {
 		b.WriteString(" congctl " + v + lock("congctl", "lock "))
 	}
@@ -118,7 +119,7 @@ func (d *dumper) metrics(b *strings.Builder, r *config.Route) {
 		b.WriteString(" fastopen_no_cookie " + number(v, 10))
 	}
 	if v, ok := r.Metrics["ttl-propagate"]; ok {
-		b.WriteString(" ttl-propagate " + choose(v == "enabled", "enabled", "disabled"))
+		b.WriteString(" ttl-propagate " + phrase.Either(v == "enabled", "enabled", "disabled"))
 	}
 }
 
@@ -159,8 +160,8 @@ func nextHop(b *strings.Builder, n *config.NextHop, weighted bool) {
 	b.WriteString(" nexthop")
 	word(b, " via "+inet(n.Via.Is6())+" ", addr(n.Via))
 	word(b, " dev ", n.Dev)
-	word(b, " weight ", choose(weighted, fmt.Sprint(n.Weight), ""))
-	b.WriteString(choose(n.OnLink, " onlink", ""))
+	word(b, " weight ", phrase.Either(weighted, fmt.Sprint(n.Weight), ""))
+	b.WriteString(phrase.Either(n.OnLink, " onlink", ""))
 	b.WriteString(realms(n.Realms))
 	word(b, " encap ", strings.Join(n.Encap, " "))
 }
@@ -171,7 +172,7 @@ func (d *dumper) rule(r *config.Rule) string {
 	if !r.From.IsValid() && !r.To.IsValid() && r.Family == config.IPv6 {
 		b.WriteString("inet6 ")
 	}
-	b.WriteString(choose(r.Not, "not ", ""))
+	b.WriteString(phrase.Either(r.Not, "not ", ""))
 	b.WriteString("from " + cmp.Or(selected(r, "from", r.From), "all"))
 	word(&b, " to ", selected(r, "to", r.To))
 	word(&b, " priority ", given(r.Priority))
@@ -189,13 +190,13 @@ func (d *dumper) rule(r *config.Rule) string {
 	word(&b, " suppress_ifgroup ", r.SuppressIfGroup)
 	word(&b, " tunnel-id ", r.TunnelID)
 	word(&b, " uidrange ", r.UIDRange)
-	b.WriteString(choose(r.L3MDev, " l3mdev", ""))
+	b.WriteString(phrase.Either(r.L3MDev, " l3mdev", ""))
 	b.WriteString(protocol(" protocol ", r.Protocol, r.NoTrack))
 	word(&b, " ipproto ", r.IPProto)
 	word(&b, " sport ", ports(r.SPort))
 	word(&b, " dport ", ports(r.DPort))
 	if r.Realms != "" {
-		b.WriteString(" realms " + choose(strings.Contains(r.Realms, "/"), "", "0/") + r.Realms)
+		b.WriteString(" realms " + phrase.Either(strings.Contains(r.Realms, "/"), "", "0/") + r.Realms)
 	}
 	switch r.Action {
 	case "":
@@ -207,7 +208,7 @@ func (d *dumper) rule(r *config.Rule) string {
 	default:
 		b.WriteString(" type " + r.Action)
 	}
-	b.WriteString(choose(r.NoTrack, " no_track", ""))
+	b.WriteString(phrase.Either(r.NoTrack, " no_track", ""))
 	word(&b, " track_group ", r.TrackGroup)
 	return b.String()
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 // effectiveTracking returns what an instance tracks, as keepalived sees it. Address owners, and
@@ -94,7 +95,7 @@ func (d *dumper) tracked(t config.Tracking, processes string) {
 	}
 }
 
-func reverse(on bool) string { return choose(on, " reverse", "") }
+func reverse(on bool) string { return phrase.Either(on, " reverse", "") }
 
 func (d *dumper) group(g *config.SyncGroup) {
 	state := stateWord(d.Group(g))
@@ -115,8 +116,8 @@ func (d *dumper) group(g *config.SyncGroup) {
 	d.line("   Num member fault %d, num member init %d", fault, starting)
 	d.members(g.Members)
 	d.when(g.GlobalTracking, "   sync group tracking weight set")
-	d.line("   Using smtp notification = %s", choose(g.SMTPAlert, "yes", "no"))
-	d.when(g.Has("notify_priority_changes"), "   Notify priority changes = %s", choose(g.NotifyPriorityChanges, "yes", "no"))
+	d.line("   Using smtp notification = %s", phrase.Either(g.SMTPAlert, "yes", "no"))
+	d.when(g.Has("notify_priority_changes"), "   Notify priority changes = %s", phrase.Either(g.NotifyPriorityChanges, "yes", "no"))
 	d.tracked(d.GroupTracking(g), "process")
 	d.notify(&g.Notify)
 }
@@ -181,10 +182,10 @@ func (d *dumper) script(s *config.Script) {
 	// keepalived's counter of a settled script is at its maximum or 0.
 	result, starting := s.Rise+s.Fall-1, "unknown"
 	switch d.TrackerState("script:" + s.Name) {
-	case "down":
+	case ipc.TrackerDown:
 		result = 0
-	case "unknown":
-		result, starting = 0, choose(s.InitFail, "INIT/FAILED", "INIT")
+	case ipc.TrackerUnknown:
+		result, starting = 0, phrase.Either(s.InitFail, "INIT/FAILED", "INIT")
 	}
 	var uid, gid uint32
 	if !s.BuiltIn() {
@@ -193,14 +194,14 @@ func (d *dumper) script(s *config.Script) {
 	d.line(" VRRP Script = %s", s.Name)
 	d.line("   Command = %s", d.CheckCommand(s))
 	d.line("   Interval = %s sec", inSeconds(s.Interval))
-	d.line("   Timeout = %s sec", inSeconds(choose(s.Has("timeout"), s.Timeout, 0)))
+	d.line("   Timeout = %s sec", inSeconds(phrase.Either(s.Has("timeout"), s.Timeout, 0)))
 	d.line("   Weight = %d%s", s.Weight, reverse(s.Reverse))
 	d.line("   Rise = %d", s.Rise)
 	d.line("   Fall = %d", s.Fall)
 	d.line("   Result = %d", result)
 	d.line("   Insecure = no")
 	d.line("   Init state = %s", starting)
-	d.line("   Status = %s", choose(result >= s.Rise, "GOOD", "BAD"))
+	d.line("   Status = %s", phrase.Either(result >= s.Rise, "GOOD", "BAD"))
 	d.line("   Script uid:gid = %d:%d", uid, gid)
 	d.line("   VRRP instances :")
 	d.trackerLines("Tracking instances", list)
@@ -217,7 +218,7 @@ func (f *Facts) TrackerState(id string) string {
 			}
 		}
 	}
-	return "up"
+	return ipc.TrackerUp
 }
 
 // trackFile writes a file if it is tracked.
@@ -247,15 +248,15 @@ func (d *dumper) trackProcess(p *config.TrackProcess) {
 	}
 	d.line("   Min processes = %d", p.Quorum)
 	d.when(p.QuorumMax < math.MaxInt, "   Max processes = %d", p.QuorumMax)
-	have := d.TrackerState("process:"+p.Name) == "up"
+	have := d.TrackerState("process:"+p.Name) == ipc.TrackerUp
 	count, changing := d.Processes(p)
 	d.line("   Current processes = %d", count)
 	d.line("   Have quorum = %t", have)
 	d.line("   Weight = %d%s", p.Weight, reverse(p.Reverse))
 	d.line("   Terminate delay = %fs", p.TerminateDelay.Seconds())
 	d.line("   Fork delay = %fs", p.ForkDelay.Seconds())
-	d.line("   Fork delay timer %srunning", choose(changing && !have, "", "not "))
-	d.line("   Terminate delay timer %srunning", choose(changing && have, "", "not "))
+	d.line("   Fork delay timer %srunning", phrase.Either(changing && !have, "", "not "))
+	d.line("   Terminate delay timer %srunning", phrase.Either(changing && have, "", "not "))
 	d.line("   Full command = %t", p.FullCommand)
 	d.trackerLines("Tracking instances", d.trackers(p.Name, func(t *config.Tracking) []config.Track { return t.TrackProcesses }))
 }
@@ -274,7 +275,7 @@ func (d *dumper) trackBFD(b *config.BFD) {
 	}
 	d.line(" VRRP Track BFD = %s", b.Name)
 	d.line("   Weight = %d%s", b.Weight, reverse(b.Reverse))
-	d.line("   Bfd is %s", choose(d.TrackerState("bfd:"+b.Name) == "up", "up", "down"))
+	d.line("   Bfd is %s", phrase.Either(d.TrackerState("bfd:"+b.Name) == ipc.TrackerUp, "up", "down"))
 	d.line("   Tracking VRRP instances :")
 	d.trackerLines("Tracking instances", d.trackers(b.Name, func(t *config.Tracking) []config.Track { return t.TrackBFDs }))
 }

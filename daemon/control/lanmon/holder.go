@@ -35,7 +35,7 @@ func holderStateOf(i *ipc.InstanceStatus) holderState {
 	if !h.here {
 		h.holder = heardHolder(i)
 		h.onLAN = !i.Routed && slices.ContainsFunc(i.Heard, func(x ipc.Heard) bool {
-			return x.Wire == "lan" && x.Source == h.holder.String() && x.AgeMS <= max(i.DownMS, i.AdvertMS)
+			return x.Wire == ipc.WireLAN && x.Source == h.holder.String() && x.AgeMS <= max(i.DownMS, i.AdvertMS)
 		})
 		h.vetoed = h.holder.IsValid() && !h.onLAN && i.Verdict != ""
 	}

@@ -93,7 +93,7 @@ func (iso *Isolation) neighboursOn(snap *ipc.Snapshot, dev string) (hosts, membe
 	for i := range xslices.Refs(snap.Instances) {
 		for _, h := range i.Heard {
 			a := h.SourceAddr()
-			if a.IsValid() && h.Wire == "lan" && len(hosts) < maxNeighbours && !slices.Contains(hosts, a) && lan.OnLink(snap, dev, a) {
+			if a.IsValid() && h.Wire == ipc.WireLAN && len(hosts) < maxNeighbours && !slices.Contains(hosts, a) && lan.OnLink(snap, dev, a) {
 				hosts = append(hosts, a)
 			}
 		}

@@ -195,7 +195,7 @@ var table = []metric{
 
 	{"keepmesh_ipvs_up", gauge, "1 if IPVS is available. Present only with a virtual_server.", nil, func(in *Input, emit emitter) {
 		if len(in.LVS.VirtualServers) > 0 {
-			emit(yes(in.LVS.Kernel == "ok"))
+			emit(yes(in.LVS.Kernel == status.KernelOK))
 		}
 	}},
 	{"keepmesh_ipvs_repairs_total", counter, "IPVS entries that another program changed and keepmesh restored.", nil, func(in *Input, emit emitter) {
@@ -203,7 +203,7 @@ var table = []metric{
 			emit(float64(in.LVS.Repairs))
 		}
 	}},
-	service("keepmesh_virtual_server_up", "1 while the virtual_server has its quorum.", func(v *status.VirtualServer) float64 { return yes(v.State == "up") }),
+	service("keepmesh_virtual_server_up", "1 while the virtual_server has its quorum.", func(v *status.VirtualServer) float64 { return yes(v.State == status.HealthUp) }),
 	service("keepmesh_virtual_server_live_weight", "Sum of the weights of the real servers that are up, which is compared with the quorum.", func(v *status.VirtualServer) float64 { return float64(v.LiveWeight) }),
 	service("keepmesh_virtual_server_quorum", "The configured quorum.", func(v *status.VirtualServer) float64 { return float64(v.Quorum) }),
 	service("keepmesh_virtual_server_sorry", "1 while the sorry_server is in use.", func(v *status.VirtualServer) float64 { return yes(v.Sorry != nil && v.Sorry.InUse) }),
@@ -227,13 +227,13 @@ var table = []metric{
 		for _, m := range in.Members {
 			count[m.Status]++
 		}
-		for _, s := range []string{"alive", "suspect", "dead", "left"} {
+		for _, s := range []string{status.MemberAlive, status.MemberSuspect, status.MemberDead, status.MemberLeft} {
 			emit(float64(count[s]), s)
 		}
 	}},
 	quorum("keepmesh_mesh_up", "1 while this node takes part in its mesh. If it is 0, keepmesh status gives the reason.", func(q *status.Quorum) float64 { return yes(q.State != "") }),
 	quorum("keepmesh_mesh_quorum", "1 while the cluster has quorum.", func(q *status.Quorum) float64 { return yes(q.Have) }),
-	quorum("keepmesh_mesh_leader", "1 on the Raft leader.", func(q *status.Quorum) float64 { return yes(q.State == "leader") }),
+	quorum("keepmesh_mesh_leader", "1 on the Raft leader.", func(q *status.Quorum) float64 { return yes(q.State == status.QuorumLeader) }),
 	quorum("keepmesh_mesh_voters", "Number of Raft voters.", func(q *status.Quorum) float64 { return float64(q.Voters) }),
 	quorum("keepmesh_mesh_failure_tolerance", "Number of voters that can fail without losing quorum.", func(q *status.Quorum) float64 { return float64(q.FailureTolerance) }),
 	quorum("keepmesh_mesh_applied_index", "Index of the last Raft log entry that this node has applied.", func(q *status.Quorum) float64 { return float64(q.AppliedIndex) }),

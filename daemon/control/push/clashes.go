@@ -243,7 +243,7 @@ func (c *Pusher) onLAN(ctx context.Context, n *mesh.Node) bool {
 		x := &snap.Instances[i]
 		for _, h := range x.Heard {
 			a := h.SourceAddr()
-			if a.IsValid() && h.Wire == "lan" && h.Priority > 0 && slices.Contains(own, a) && time.Duration(h.AgeMS)*time.Millisecond < maxAdvertAge(x) {
+			if a.IsValid() && h.Wire == ipc.WireLAN && h.Priority > 0 && slices.Contains(own, a) && time.Duration(h.AgeMS)*time.Millisecond < maxAdvertAge(x) {
 				return true
 			}
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/effects"
+	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/versions"
 	"github.com/keepmesh/keepmesh/mesh"
 )
@@ -147,7 +148,7 @@ func (c *Pusher) outsiders(ctx context.Context) []client.ConfigOutsider {
 		x := &snap.Instances[i]
 		heard := map[string]bool{}
 		for _, h := range x.Heard {
-			if h.Wire != "lan" || h.Foreign || members[h.Source] || h.Priority == 0 {
+			if h.Wire != ipc.WireLAN || h.Foreign || members[h.Source] || h.Priority == 0 {
 				// priority 0 means that it has resigned
 				continue
 			}

@@ -8,6 +8,7 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/control/dump"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 // stateNumbers are VrrpState.
@@ -111,7 +112,7 @@ var instanceCells = []cell[instance]{
 	{2, func(i *instance) value { return text(i.Name) }},
 	{3, func(i *instance) value { return gauge(i.VRID) }},
 	{4, func(i *instance) value { return state(i.state) }},
-	{5, func(i *instance) value { return integer(either(i.State == config.Master, 2, 1)) }},
+	{5, func(i *instance) value { return integer(phrase.Either(i.State == config.Master, 2, 1)) }},
 	{6, func(i *instance) value { return state(i.want) }},
 	{columnPriority, func(i *instance) value { return integer(i.Priority) }},
 	{8, func(i *instance) value { return integer(i.now.Effective) }},
@@ -125,7 +126,7 @@ var instanceCells = []cell[instance]{
 		return gauge(int64(i.AdvertInterval / (10 * time.Millisecond)))
 	}},
 	{columnPreempt, func(i *instance) value { return yes(!i.NoPreempt) }},
-	{14, func(i *instance) value { return gauge(secondsOf(either(i.NoPreempt, 0, i.PreemptDelay))) }},
+	{14, func(i *instance) value { return gauge(secondsOf(phrase.Either(i.NoPreempt, 0, i.PreemptDelay))) }},
 	{15, func(i *instance) value {
 		return integer(map[config.AuthType]int{config.AuthPass: 1, config.AuthAH: 2}[i.Auth.Type])
 	}},
@@ -140,7 +141,7 @@ var instanceCells = []cell[instance]{
 	{24, func(i *instance) value { return optionalText(i.s.Command(i.Notify.Fault)) }},
 	{25, func(i *instance) value { return optionalText(i.s.Command(i.Notify.Stop)) }},
 	{26, func(i *instance) value { return optionalText(i.s.Command(i.Notify.Any)) }},
-	{27, func(i *instance) value { return either(i.Version == 2, integer(0), yes(i.Accept)) }},
+	{27, func(i *instance) value { return phrase.Either(i.Version == 2, integer(0), yes(i.Accept)) }},
 	{28, func(i *instance) value { return yes(i.PromoteSecondaries) }},
 	{29, func(i *instance) value { return yes(i.LinkBeatPolling) }},
 	{30, func(i *instance) value { return integer(i.Version) }},

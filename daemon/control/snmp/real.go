@@ -3,6 +3,7 @@ package snmp
 import (
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/control/dump"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 func (r *realServer) endpoint() config.Endpoint {
@@ -50,7 +51,7 @@ func timing(get func(t *config.Timing) value) func(r *realServer) value {
 }
 
 var realCells = []cell[realServer]{
-	{2, func(r *realServer) value { return integer(either(r.sorry == nil, 1, 2)) }},
+	{2, func(r *realServer) value { return integer(phrase.Either(r.sorry == nil, 1, 2)) }},
 	{3, func(r *realServer) value { return family(r.endpoint().Addr) }},
 	{4, func(r *realServer) value { return address(r.endpoint().Addr) }},
 	{5, func(r *realServer) value { return gauge(r.endpoint().Port) }},
@@ -59,7 +60,7 @@ var realCells = []cell[realServer]{
 	regular(8, func(r *realServer) value { return when(r.UThreshold != 0, gauge(r.UThreshold)) }),
 	regular(9, func(r *realServer) value { return when(r.LThreshold != 0, gauge(r.LThreshold)) }),
 	regular(10, func(r *realServer) value {
-		return yes(!either(r.InhibitOnFailure == nil, r.of.InhibitOnFailure, orZero(r.InhibitOnFailure)))
+		return yes(!phrase.Either(r.InhibitOnFailure == nil, r.of.InhibitOnFailure, orZero(r.InhibitOnFailure)))
 	}),
 	regular(11, func(r *realServer) value { return optionalText(r.of.s.Command(r.NotifyUp)) }),
 	regular(12, func(r *realServer) value { return optionalText(r.of.s.Command(r.NotifyDown)) }),
@@ -77,7 +78,7 @@ var realCells = []cell[realServer]{
 	{29, func(r *realServer) value { return counter64(r.count.Stats.PacketsOut) }},
 	{40, func(r *realServer) value { return forwarding(r.forward(), 0) }},
 	regular(41, func(r *realServer) value { return optionalText(r.VirtualHost) }),
-	plain(42, yes(false), func(r *realServer) value { return yes(either(r.Alpha == nil, r.of.Alpha, orZero(r.Alpha))) }),
+	plain(42, yes(false), func(r *realServer) value { return yes(phrase.Either(r.Alpha == nil, r.of.Alpha, orZero(r.Alpha))) }),
 	plain(43, gauge(0), timing(func(t *config.Timing) value { return gauge(orZero(t.Retry)) })),
 	plain(44, gauge(0), timing(func(t *config.Timing) value { return whole(t.DelayBeforeRetry, 0) })),
 	plain(45, gauge(0), timing(func(t *config.Timing) value { return whole(t.Warmup, 0) })),
@@ -96,7 +97,7 @@ var realCells = []cell[realServer]{
 	regular(63, func(r *realServer) value { // checkers that have not run yet
 		waiting := 0
 		for _, c := range r.now.Checks {
-			waiting += either(c.Ran || c.Suspended, 0, 1)
+			waiting += phrase.Either(c.Ran || c.Suspended, 0, 1)
 		}
 		return gauge(waiting)
 	}),

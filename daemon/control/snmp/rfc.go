@@ -8,6 +8,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 // router is a virtual router in the RFCs' tables: an instance with its interface.
@@ -81,7 +82,7 @@ func (r *router) master() netip.Addr {
 	}
 	var last *ipc.Heard
 	for n := range r.now.Heard {
-		if h := &r.now.Heard[n]; h.Wire == "lan" && (last == nil || h.AgeMS < last.AgeMS) {
+		if h := &r.now.Heard[n]; h.Wire == ipc.WireLAN && (last == nil || h.AgeMS < last.AgeMS) {
 			last = h
 		}
 	}
@@ -156,7 +157,7 @@ var operationCells = []cell[router]{
 	// Unlike the RFC, keepalived reports how long after its own start the router left INIT.
 	{13, func(r *router) value {
 		left := r.s.Past(r.Name).Left
-		return ticks(either(r.statuses == 1 || left.IsZero(), 0, left.Sub(r.s.Begun)))
+		return ticks(phrase.Either(r.statuses == 1 || left.IsZero(), 0, left.Sub(r.s.Begun)))
 	}},
 	{14, func(r *router) value { return integer(1) }},
 	{15, func(r *router) value { return integer(1) }},
@@ -165,7 +166,7 @@ var operationCells = []cell[router]{
 // routers6527 are those of both families, of version 2 too, as Debian's keepalived has it.
 func (s *scope) routers6527() []router {
 	return s.routers(func(i *instance, dev uint32) oid {
-		return oid{dev, uint32(i.VRID), either[uint32](i.Family == config.IPv4, 1, 2)}
+		return oid{dev, uint32(i.VRID), phrase.Either[uint32](i.Family == config.IPv4, 1, 2)}
 	}, func(*instance) bool { return true })
 }
 
@@ -182,7 +183,7 @@ func (s *scope) rfc6527() {
 }
 
 var operationCells3 = []cell[router]{
-	{3, func(r *router) value { return address(either(r.statuses == 3, r.own, r.master())) }},
+	{3, func(r *router) value { return address(phrase.Either(r.statuses == 3, r.own, r.master())) }},
 	{4, func(r *router) value { return address(r.own) }},
 	{5, func(r *router) value { return octets(r.mac) }},
 	{6, func(r *router) value { return integer(r.statuses) }},
@@ -193,7 +194,7 @@ var operationCells3 = []cell[router]{
 	{11, func(r *router) value { return yes(r.Accept) }},
 	{12, func(r *router) value {
 		left := r.s.Past(r.Name).Left
-		return ticks(either(r.statuses == 1 || left.IsZero(), 0, r.s.Now.Sub(left)))
+		return ticks(phrase.Either(r.statuses == 1 || left.IsZero(), 0, r.s.Now.Sub(left)))
 	}},
 	{13, func(r *router) value { return integer(1) }},
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/control/dump"
 	"github.com/keepmesh/keepmesh/daemon/translate"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/netif"
 )
 
@@ -72,7 +73,7 @@ func (r *route) familyAddr() netip.Addr {
 			return a
 		}
 	}
-	return either(r.Family == config.IPv6, netip.IPv6Unspecified(), netip.IPv4Unspecified())
+	return phrase.Either(r.Family == config.IPv6, netip.IPv6Unspecified(), netip.IPv4Unspecified())
 }
 
 // routeTypes are RouteType, by the kernel's RTN_*.
@@ -95,7 +96,7 @@ var routeCells = []cell[route]{
 	{7, func(r *route) value { return address(r.Src) }},
 	{8, func(r *route) value { return gauge(r.kernel.Metric) }},
 	{9, func(r *route) value { return integer(scopeNumbers[r.kernel.Scope]) }},
-	{10, func(r *route) value { return integer(either(len(r.NextHops) > 0, 2, routeTypes[r.kernel.Type])) }},
+	{10, func(r *route) value { return integer(phrase.Either(len(r.NextHops) > 0, 2, routeTypes[r.kernel.Type])) }},
 	{11, func(r *route) value { return r.s.ifIndex(r.Dev) }},
 	{12, func(r *route) value { return optionalText(r.Dev) }},
 	{13, func(r *route) value { return gauge(cmp.Or(r.kernel.Table, unix.RT_TABLE_MAIN)) }},
@@ -236,7 +237,7 @@ var ruleCells = []cell[rule]{
 	{15, func(r *rule) value { return gauge(r.kernel.TOS) }},
 	{16, func(r *rule) value { return when(r.FwMark != "", gauge(r.kernel.Mark)) }},
 	{17, func(r *rule) value {
-		return when(r.FwMark != "", gauge(either(r.kernel.Mask == 0, math.MaxUint32, r.kernel.Mask)))
+		return when(r.FwMark != "", gauge(phrase.Either(r.kernel.Mask == 0, math.MaxUint32, r.kernel.Mask)))
 	}},
 	{18, func(r *rule) value { return when(r.Realms != "", gauge(r.kernel.Realms&0xffff)) }},
 	{19, func(r *rule) value { return when(r.Realms != "", gauge(r.kernel.Realms>>16)) }},

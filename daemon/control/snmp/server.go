@@ -11,6 +11,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/control/dump"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/lvs/ipvs"
 )
 
@@ -37,7 +38,7 @@ func isRange(e *config.GroupEntry) bool { return dump.LastAddress(e) != e.First 
 
 var memberCells = []cell[*config.GroupEntry]{
 	{2, func(e **config.GroupEntry) value {
-		return integer(either((*e).FwMark != 0, 1, either(isRange(*e), 3, 2)))
+		return integer(phrase.Either((*e).FwMark != 0, 1, phrase.Either(isRange(*e), 3, 2)))
 	}},
 	{3, func(e **config.GroupEntry) value { return when((*e).FwMark != 0, gauge((*e).FwMark)) }},
 	{4, func(e **config.GroupEntry) value { return family((*e).First) }},
@@ -79,7 +80,7 @@ func (s *scope) servers() {
 			counted[c.Real] = c
 		}
 		if e := v.SorryServer; e != nil {
-			port := either(e.Port == 0, v.Port, e.Port)
+			port := phrase.Either(e.Port == 0, v.Port, e.Port)
 			reals.add(n+1, realServer{sorry: &config.Endpoint{Addr: e.Addr, Port: port}, of: v, count: counted[netip.AddrPortFrom(e.Addr, uint16(port))]})
 		}
 		for i, r := range v.RealServers {
@@ -113,11 +114,13 @@ var schedulers = map[string]int{
 
 var protocols = map[string]int{"TCP": 1, "UDP": 2, "SCTP": 3, "": 4}
 
-func (v *virtual) kind() int { return either(v.Group != "", 3, either(v.FwMark != 0, 1, 2)) }
+func (v *virtual) kind() int {
+	return phrase.Either(v.Group != "", 3, phrase.Either(v.FwMark != 0, 1, 2))
+}
 
 func (v *virtual) up() (n int) {
 	for i := range v.now.Reals {
-		n += either(v.now.Reals[i].Alive, 1, 0)
+		n += phrase.Either(v.now.Reals[i].Alive, 1, 0)
 	}
 	return n
 }
@@ -131,10 +134,10 @@ func (v *virtual) flag(bit int) value {
 
 // microseconds and whole seconds of times that may be unset.
 func micro(p *time.Duration, otherwise time.Duration) value {
-	return gauge(either(p == nil, otherwise, orZero(p)).Microseconds())
+	return gauge(phrase.Either(p == nil, otherwise, orZero(p)).Microseconds())
 }
 func whole(p *time.Duration, otherwise time.Duration) value {
-	return gauge(secondsOf(either(p == nil, otherwise, orZero(p))))
+	return gauge(secondsOf(phrase.Either(p == nil, otherwise, orZero(p))))
 }
 
 func orZero[T any](p *T) T { return *cmp.Or(p, new(T)) }
@@ -157,7 +160,7 @@ var virtualCells = []cell[virtual]{
 	{7, func(v *virtual) value { return when(v.kind() == 2, gauge(v.Port)) }},
 	{8, func(v *virtual) value { return when(v.kind() != 1, integer(protocols[v.Protocol])) }},
 	{9, func(v *virtual) value {
-		return integer(either(schedulers[v.Scheduler] == 0, 99, schedulers[v.Scheduler]))
+		return integer(phrase.Either(schedulers[v.Scheduler] == 0, 99, schedulers[v.Scheduler]))
 	}},
 	{10, func(v *virtual) value { return forwarding(&v.Forward, 0) }},
 	{11, func(v *virtual) value { return yes(true) }}, // keepalived's "alive", which is always true
@@ -225,19 +228,19 @@ func (v *virtual) granularity(six bool) value {
 	}
 	if six {
 		n, err := strconv.ParseUint(v.Granularity, 10, 8)
-		return gauge(either(err == nil, n, math.MaxUint32))
+		return gauge(phrase.Either(err == nil, n, math.MaxUint32))
 	}
 	mask, err := netip.ParseAddr(v.Granularity)
-	return address(either(err == nil && mask.Is4(), mask, netip.AddrFrom4([4]byte{255, 255, 255, 255})))
+	return address(phrase.Either(err == nil && mask.Is4(), mask, netip.AddrFrom4([4]byte{255, 255, 255, 255})))
 }
 
 // forwarding returns the method, the type of tunnel, its port, and its checksum.
 func forwarding(f *config.Forward, column int) value {
-	tun := f.Method == "TUN"
+	tun := f.Method == config.MethodTUN
 	kind := map[string]int{"": 1, "ipip": 1, "gue": 2, "gre": 3}[f.Tunnel]
 	switch column {
 	case 0:
-		n := map[string]int{"NAT": 1, "DR": 2, "TUN": 3}[strings.ToUpper(f.Method)]
+		n := map[string]int{config.MethodNAT: 1, config.MethodDR: 2, config.MethodTUN: 3}[strings.ToUpper(f.Method)]
 		return when(n != 0, integer(n))
 	case 1:
 		return when(tun, integer(kind))

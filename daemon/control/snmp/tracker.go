@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 // trackTables are the tables of trackers below K.2: of instances, and of sync groups. Their
@@ -71,10 +73,10 @@ func (s *scope) scripts() {
 		func(t *config.Tracking) []config.Track { return t.TrackScripts })
 	result := func(x *config.Script) int {
 		switch s.TrackerState("script:" + x.Name) {
-		case "down":
+		case ipc.TrackerDown:
 			return 2
-		case "unknown":
-			return either(x.InitFail, 5, 1)
+		case ipc.TrackerUnknown:
+			return phrase.Either(x.InitFail, 5, 1)
 		}
 		return 3
 	}
@@ -88,9 +90,11 @@ func (s *scope) scripts() {
 		{7, func(x **config.Script) value { return gauge((*x).Rise) }},
 		{8, func(x **config.Script) value { return gauge((*x).Fall) }},
 		{9, func(x **config.Script) value { return yes((*x).Reverse) }},
-		{10, func(x **config.Script) value { return optionalText(either((*x).BuiltIn(), "", s.program(&(*x).Spec))) }},
+		{10, func(x **config.Script) value {
+			return optionalText(phrase.Either((*x).BuiltIn(), "", s.program(&(*x).Spec)))
+		}},
 		{11, func(x **config.Script) value { return micro((*x).Interval) }},
-		{12, func(x **config.Script) value { return micro(either((*x).Has("timeout"), (*x).Timeout, 0)) }},
+		{12, func(x **config.Script) value { return micro(phrase.Either((*x).Has("timeout"), (*x).Timeout, 0)) }},
 	})
 }
 
@@ -116,7 +120,9 @@ func (s *scope) sessions() {
 	rows := slices.DeleteFunc(slices.Clone(s.Model.BFDs), func(b *config.BFD) bool { return !b.ForVRRP() })
 	add(s.t, keepalived.Add(2, 18, 1), numbered(len(rows)), rows, []cell[*config.BFD]{
 		{2, func(x **config.BFD) value { return text((*x).Name) }},
-		{3, func(x **config.BFD) value { return integer(either(s.TrackerState("bfd:"+(*x).Name) == "up", 1, 0)) }},
+		{3, func(x **config.BFD) value {
+			return integer(phrase.Either(s.TrackerState("bfd:"+(*x).Name) == ipc.TrackerUp, 1, 0))
+		}},
 		{4, func(x **config.BFD) value { return integer((*x).Weight) }},
 		{5, func(x **config.BFD) value { return yes((*x).Reverse) }},
 	})
@@ -135,12 +141,12 @@ func (s *scope) processes() {
 		{7, func(x **config.TrackProcess) value { return yes((*x).Reverse) }},
 		{8, func(x **config.TrackProcess) value { return gauge((*x).Quorum) }},
 		{9, func(x **config.TrackProcess) value {
-			return integer(either((*x).QuorumMax == math.MaxInt, -1, (*x).QuorumMax))
+			return integer(phrase.Either((*x).QuorumMax == math.MaxInt, -1, (*x).QuorumMax))
 		}},
 		{10, func(x **config.TrackProcess) value { return micro((*x).ForkDelay) }},
 		{11, func(x **config.TrackProcess) value { return micro((*x).TerminateDelay) }},
 		{12, func(x **config.TrackProcess) value { return yes((*x).FullCommand) }},
 		{13, func(x **config.TrackProcess) value { n, _ := s.Processes(*x); return integer(n) }},
-		{14, func(x **config.TrackProcess) value { return yes(s.TrackerState("process:"+(*x).Name) == "up") }},
+		{14, func(x **config.TrackProcess) value { return yes(s.TrackerState("process:"+(*x).Name) == ipc.TrackerUp) }},
 	})
 }

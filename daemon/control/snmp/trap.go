@@ -7,6 +7,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/notify"
 	"github.com/keepmesh/keepmesh/daemon/control/snmp/agentx"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 type varBind = agentx.VarBind
@@ -42,7 +43,7 @@ func (s *scope) stateTraps(c *ipc.State, reason MasterReason) (out [][]varBind) 
 	if g.VRRP {
 		out = append(out, trap(keepalived.Add(2, 10, 0, 2),
 			bind(keepalived.Add(2, 3, 1, 2), text(c.Name)), bind(keepalived.Add(2, 3, 1, 4), state(now)),
-			bind(keepalived.Add(2, 3, 1, 5), integer(either(master, 2, 1))), s.router()))
+			bind(keepalived.Add(2, 3, 1, 5), integer(phrase.Either(master, 2, 1))), s.router()))
 	}
 	if c.To != ipc.Master {
 		return out
@@ -107,7 +108,7 @@ func (s *scope) serverTrap(c *notify.Server) [][]varBind {
 		}
 		v := &virtual{VirtualServer: now.Model, now: now, s: s}
 		if c.Real == "" {
-			return [][]varBind{v.quorumTrap(either(c.Up, 1, 2))}
+			return [][]varBind{v.quorumTrap(phrase.Either(c.Up, 1, 2))}
 		}
 		for i, r := range v.RealServers {
 			if now.Reals[i].Name != c.Real {
@@ -150,7 +151,7 @@ func (v *virtual) service() []varBind {
 	default:
 		out = append(out, bind(column.Add(3), text(v.Group)))
 	}
-	return append(out, bind(column.Add(8), integer(either(v.Protocol == "TCP", 1, 2))))
+	return append(out, bind(column.Add(8), integer(phrase.Either(v.Protocol == "TCP", 1, 2))))
 }
 
 // tally is how many real servers are up, and how many there are.

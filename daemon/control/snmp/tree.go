@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/control/snmp/agentx"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 type (
@@ -151,19 +152,12 @@ func ipv4(a netip.Addr) value {
 }
 
 // family is InetAddressType: 1 for IPv4, 2 for IPv6.
-func family(a netip.Addr) value { return when(a.IsValid(), integer(either(a.Is4(), 1, 2))) }
+func family(a netip.Addr) value { return when(a.IsValid(), integer(phrase.Either(a.Is4(), 1, 2))) }
 
 // yes is a TruthValue, and what the MIB calls enabled: 1, else 2.
-func yes(on bool) value { return integer(either(on, 1, 2)) }
+func yes(on bool) value { return integer(phrase.Either(on, 1, 2)) }
 
-func when(there bool, v value) value { return either(there, v, absent) }
-
-func either[T any](cond bool, a, b T) T {
-	if cond {
-		return a
-	}
-	return b
-}
+func when(there bool, v value) value { return phrase.Either(there, v, absent) }
 
 // parse reads an address of a snapshot, which may have a zone or a length.
 func parse(s string) netip.Addr {

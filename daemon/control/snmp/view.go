@@ -9,6 +9,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/dump"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/settings"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/lvs/ipvs"
 )
 
@@ -89,7 +90,7 @@ func (s *scope) globals() {
 		1: text(s.Version),
 		2: text(s.routerID()),
 		4: yes(s.Serves.Traps),
-		5: integer(either(g.LinkBeatPolling, 2, 1)),
+		5: integer(phrase.Either(g.LinkBeatPolling, 2, 1)),
 		6: yes(g.LVSFlush),
 		7: yes(true), // distributions build keepalived with 64-bit statistics
 		8: text(g.NetNamespace),

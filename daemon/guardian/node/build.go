@@ -12,6 +12,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/daemon/settings"
 	"github.com/keepmesh/keepmesh/daemon/translate"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 // build translates a parsed configuration into the settings of the three processes. It changes
@@ -38,7 +39,7 @@ func (l *loader) build(in *input, p *parsed) (*guardian.Version, error) {
 		stripForWitness(v)
 	}
 	l.selectMIBs(v)
-	v.Summary = fmt.Sprintf("%s, %s", plural(len(v.VRRP.Instances), "instance"), plural(count(p.problems), "problem"))
+	v.Summary = fmt.Sprintf("%s, %s", phrase.Plural(len(v.VRRP.Instances), "instance"), phrase.Plural(count(p.problems), "problem"))
 	v.Startup, v.Shutdown = translate.Life(c)
 	v.Reload = l.reloading(&c.Global)
 	v.ProcessName, _, _ = c.Global.Processes()

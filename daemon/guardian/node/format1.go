@@ -18,6 +18,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/cluster"
 	"github.com/keepmesh/keepmesh/daemon/guardian"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
+	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/daemon/settings"
 	"github.com/keepmesh/keepmesh/daemon/status"
@@ -195,7 +196,7 @@ func compareLookups(running *status.Node, v *guardian.Version) error {
 	failing := map[string]bool{}
 	for n := range running.Instances {
 		for _, t := range running.Instances[n].Terms {
-			failing[t.Tracker] = t.State != "up"
+			failing[t.Tracker] = t.State != ipc.TrackerUp
 		}
 	}
 	for _, s := range v.Control.Scripts {

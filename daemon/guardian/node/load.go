@@ -221,10 +221,3 @@ func countErrors(problems []config.Problem) (n int) {
 	}
 	return n
 }
-
-func plural(n int, word string) string {
-	if n == 1 {
-		return "1 " + word
-	}
-	return fmt.Sprintf("%d %ss", n, word)
-}

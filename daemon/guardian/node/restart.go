@@ -17,6 +17,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/daemon/settings"
 	"github.com/keepmesh/keepmesh/internal/fsguard"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
@@ -187,7 +188,7 @@ func Trial(state *restart.Daemon) error {
 		return err
 	}
 	if v.Errors > state.Errors {
-		return misconfigured("it finds %s, and the running daemon %d (%s)", plural(v.Errors, "error"), state.Errors, firstErrors(problems))
+		return misconfigured("it finds %s, and the running daemon %d (%s)", phrase.Plural(v.Errors, "error"), state.Errors, firstErrors(problems))
 	}
 	if state.Loaded == nil {
 		if err := l.compareFormat1(state, v); err != nil {

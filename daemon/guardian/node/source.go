@@ -16,6 +16,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/guardian"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/restart"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 // text returns the configuration that this node must run now, which is its own file or the pushed
@@ -144,7 +145,7 @@ func (l *loader) ownIsPushed(text inforce.Text, node nodeNames) error {
 	}
 	return misconfigured("%s differs from %s, which this node runs (%s: %s); on %s, `keepmesh config push %s` applies the file "+
 		"to all nodes, and `keepmesh config detach` only to that one",
-		l.opt.ConfigFile, text.Name, plural(len(changes), "difference"), strings.TrimSpace(changes[0].Path+" "+changes[0].Keyword),
+		l.opt.ConfigFile, text.Name, phrase.Plural(len(changes), "difference"), strings.TrimSpace(changes[0].Path+" "+changes[0].Keyword),
 		cmp.Or(node.name, "this node"), l.opt.ConfigFile)
 }
 
