@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/mesh/capability"
 )
 
@@ -15,10 +14,10 @@ type Status string
 // The statuses of a member. Left means that it announced its departure, Dead that the failure
 // detector gave up on it.
 const (
-	Alive   Status = status.MemberAlive
-	Suspect Status = status.MemberSuspect // no reply to this node for several probe rounds
-	Left    Status = status.MemberLeft
-	Dead    Status = status.MemberDead
+	Alive   Status = "alive"
+	Suspect Status = "suspect" // no reply to this node for several probe rounds
+	Left    Status = "left"
+	Dead    Status = "dead"
 )
 
 // Role says whether a node votes and whether it may hold addresses.
