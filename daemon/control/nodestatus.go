@@ -22,7 +22,11 @@ import (
 
 func (p *process) statusRoutes(mux *http.ServeMux) {
 	mux.HandleFunc("GET /v1/node", func(w http.ResponseWriter, r *http.Request) {
-		host.ReplyCompact(w, http.StatusOK, p.nodeStatus(r.Context()))
+		timeout := snapshot.ReplyTimeout
+		if r.URL.Query().Has("slow") { // see host.HasLongTimeouts
+			timeout = slowReplyTimeout
+		}
+		host.ReplyCompact(w, http.StatusOK, p.nodeStatusWithin(r.Context(), timeout))
 	})
 }
 

@@ -51,7 +51,7 @@ func (o *Operator) drill(ctx context.Context, want *client.Drill) (client.Drille
 	if want.Way != client.Frozen && want.Way != client.Killed {
 		return out, host.Errorf(http.StatusBadRequest, "%q is not a kind of drill; use resign, %s or %s", want.Way, client.Frozen, client.Killed)
 	}
-	s := o.host.Status(ctx)
+	s := host.StatusForDecision(ctx, o.host)
 	plan, err := failover.New(&s, want.What, "", false)
 	if err != nil {
 		return out, err

@@ -84,7 +84,7 @@ func (o *Operator) failover(ctx context.Context, want *client.Failover) (client.
 	if want.Hold < 0 {
 		return out, host.Errorf(http.StatusBadRequest, "hold is %s, which is negative; give a duration in nanoseconds, or 0 for an hour", want.Hold)
 	}
-	s := o.host.Status(ctx)
+	s := host.StatusForDecision(ctx, o.host)
 	var err error
 	if out.Plan, err = o.agreed(&s, want); err != nil {
 		return out, err

@@ -40,7 +40,7 @@ func (o *Operator) maintain(ctx context.Context, want *client.Maintenance) (clie
 // no successor.
 func (o *Operator) beginMaintenance(ctx context.Context, want *client.Maintenance) (out client.Maintained, err error) {
 	out.Done = []client.HandedOver{}
-	s := o.host.Status(ctx)
+	s := host.StatusForDecision(ctx, o.host)
 	names, err := heldHere(&s, want.Force)
 	if err != nil {
 		return out, err

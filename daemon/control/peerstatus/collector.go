@@ -77,7 +77,11 @@ func refineCapabilities(members []status.Member, reports []status.Node) {
 
 // report fetches the report of one member. It gives up early if the member's host is silent.
 func (c *Collector) report(ctx context.Context, view *mesh.View, n *mesh.Node, rtt time.Duration, relay bool) status.Node {
-	ctx, cancel := context.WithTimeout(ctx, replyTimeout(n))
+	timeout, silence := replyTimeout(n), hostprobe.QuickWait
+	if host.HasLongTimeouts(ctx) && (n.Status == mesh.Alive || n.Status == mesh.Suspect) {
+		timeout, silence = longReplyTimeout, 2*hostprobe.ReplyTimeout
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	delay := hostprobe.QuickWait + time.Duration(len(view.Nodes))*perMemberDelay
 	diagnose := sync.OnceValue(func() diagnosis { return c.diagnose(ctx, n) })
@@ -86,7 +90,7 @@ func (c *Collector) report(ctx context.Context, view *mesh.View, n *mesh.Node, r
 		go diagnose()
 	}
 	hostCheck := time.AfterFunc(delay, func() {
-		if hostprobe.IsSilent(ctx, host.APIAddrs(n), hostprobe.QuickWait+rtt) {
+		if hostprobe.IsSilent(ctx, host.APIAddrs(n), silence+rtt) {
 			cancel()
 		}
 	})
@@ -158,6 +162,10 @@ func replyTimeout(n *mesh.Node) time.Duration {
 	return snapshot.ReplyTimeout + 50*time.Millisecond
 }
 
+// longReplyTimeout replaces replyTimeout for a decision. It allows for a TLS handshake on an
+// overloaded machine, and for the second that a member waits for its vrrp process.
+const longReplyTimeout = 3 * time.Second
+
 // perMemberDelay is what each member adds to the time that replies take, since this node reads them
 // one after another.
 const perMemberDelay = 250 * time.Microsecond
@@ -171,8 +179,12 @@ func maxRTT(view *mesh.View) (rtt time.Duration) {
 
 // fetchReport requests a member's report at all its addresses and returns the first reply.
 func fetchReport(ctx context.Context, t http.RoundTripper, addrs []netip.AddrPort) (n status.Node, err error) {
+	path := "/v1/node"
+	if host.HasLongTimeouts(ctx) {
+		path += "?slow" // releases before capability 6 ignore it
+	}
 	for n, err = range host.AsCompleted(addrs, func(a netip.AddrPort) (status.Node, error) {
-		return host.Get[status.Node](ctx, t, a.String(), "/v1/node")
+		return host.Get[status.Node](ctx, t, a.String(), path)
 	}) {
 		if err == nil {
 			break

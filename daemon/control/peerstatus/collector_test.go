@@ -1,6 +1,7 @@
 package peerstatus
 
 import (
+	"context"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
@@ -8,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/control/diagnose"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
@@ -55,5 +57,45 @@ func TestAMemberWithoutAReportIsDescribedFromGossip(t *testing.T) {
 	}
 	if r := reports[1]; r.Live || !r.Late || len(r.Instances) != 1 || r.Signs.Port != status.Answers || r.Signs.LostSize != 1500 {
 		t.Errorf("lb3 is up without a report, but is described as %+v", r)
+	}
+}
+
+// collectingHost is a Host whose status comes from a Collector.
+type collectingHost struct {
+	host.Host
+	collector *Collector
+	self      status.Node
+}
+
+func (h *collectingHost) Status(ctx context.Context) status.Status {
+	in := diagnose.Input{Self: h.self, Now: time.Now()}
+	in.Members, in.Others = h.collector.Reports(ctx, false)
+	return diagnose.Assemble(in)
+}
+
+func TestADecisionWaitsForASlowMember(t *testing.T) {
+	report := func(name string, state ipc.RouterState) status.Node {
+		return status.Node{Name: name, Live: true, Instances: []ipc.InstanceStatus{{Name: "VI_1", State: string(state)}}}
+	}
+	slow := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		time.Sleep(700 * time.Millisecond)
+		host.Reply(w, report("lb2", ipc.Backup))
+	}))
+	defer slow.Close()
+	lb2 := mesh.Node{
+		UUID: "2", Name: "lb2", Status: mesh.Alive, Addr: netip.MustParseAddrPort(slow.Listener.Addr().String()), RTT: time.Second,
+		Digest: mesh.Digest{Instances: []mesh.Instance{{Name: "VI_1"}}},
+	}
+	h := &collectingHost{self: report("lb1", ipc.Master), collector: &Collector{
+		Gossip:       fixedGossip{Self: "1", Nodes: []mesh.Node{{UUID: "1", Name: "lb1", Status: mesh.Alive}, lb2}},
+		Transport:    &http.Transport{DisableKeepAlives: true},
+		LastSnapshot: func() ipc.Snapshot { return ipc.Snapshot{} },
+		SuspectMTU:   func(*mesh.Node, time.Time) int { return 0 },
+	}}
+	if p := h.Status(t.Context()).Instances[0].Peers[0]; p.Live {
+		t.Errorf("the usual status has waited for lb2: %+v", p)
+	}
+	if p := host.StatusForDecision(t.Context(), h).Instances[0].Peers[0]; !p.Live || !p.IsBackup() {
+		t.Errorf("a decision would be made without the report of lb2: %+v", p)
 	}
 }

@@ -47,7 +47,7 @@ func (s *Service) NodeRoutes(mux *http.ServeMux) {
 func (s *Service) rebalance(ctx context.Context) (client.Rebalanced, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	now := s.host.Status(ctx)
+	now := host.StatusForDecision(ctx, s.host)
 	out := client.Rebalanced{Pools: now.Pools}
 	switch {
 	case len(now.Pools) == 0:
