@@ -6,12 +6,17 @@ import (
 	"slices"
 )
 
-// sorryServer is the place of the sorry server, before those of the real servers.
-const sorryServer = -1
+// The places before those of the real servers.
+const (
+	fallback    = -2 // not a server: it is "in" while the services are changed for a drain
+	sorryServer = -1
+)
 
 // want returns how a server must appear in the kernel.
 func (v *virtual) want(j int) placement {
 	switch {
+	case j == fallback:
+		return placement{in: v.needsFallback()}
 	case j == sorryServer && v.sorryIn:
 		return placement{in: true, weight: 1}
 	case j == sorryServer:
@@ -19,7 +24,7 @@ func (v *virtual) want(j int) placement {
 	}
 	r := &v.reals[j]
 	switch {
-	case r.alive && r.draining: // its connections go on, also while the sorry server is in
+	case r.draining: // its connections go on, also if it has closed its listener or the sorry server is in
 		return placement{in: true}
 	case r.alive && !v.sorryIn:
 		return placement{in: true, weight: r.weight}
@@ -29,7 +34,10 @@ func (v *virtual) want(j int) placement {
 
 // sent is how a server was last sent to the kernel.
 func (v *virtual) sent(j int) *placement {
-	if j == sorryServer {
+	switch j {
+	case fallback:
+		return &v.fallbackSent
+	case sorryServer:
 		return &v.sorrySent
 	}
 	return &v.reals[j].sent
@@ -44,6 +52,12 @@ func (v *virtual) dest(j int, s *Service) Dest {
 	r := &v.cfg.Reals[j]
 	at := port(r.Port, r.Forward, s, v.cfg.Grouped)
 	return Dest{Addr: r.Addr.Unmap(), Port: at, Forward: r.Forward.normal(), Upper: r.Upper, Lower: r.Lower}
+}
+
+// DestOf returns the address and port under which the kernel has a real server in one of the
+// virtual server's services.
+func (vs *VirtualServer) DestOf(r *Real, service Key) netip.AddrPort {
+	return netip.AddrPortFrom(r.Addr.Unmap(), port(r.Port, r.Forward, &Service{Key: service}, vs.Grouped))
 }
 
 // port is the port of a destination. Only NAT can reach another than the
@@ -75,15 +89,20 @@ func tableOf(virtuals []*virtual, look view) *Table {
 	t := &Table{}
 	at := make(map[Key]int)
 	for _, v := range virtuals {
+		hasFallback := look(v, fallback).in
 		for _, s := range v.services {
 			dests := v.dests(s, look)
 			i, shared := at[s.Key]
-			if !shared {
-				at[s.Key] = len(t.Entries)
+			if shared {
+				t.Entries[i].Dests = unique(append(t.Entries[i].Dests, dests...))
+			} else {
+				i = len(t.Entries)
+				at[s.Key] = i
 				t.Entries = append(t.Entries, Entry{Service: *s, Dests: dests})
-				continue
 			}
-			t.Entries[i].Dests = unique(append(t.Entries[i].Dests, dests...))
+			if hasFallback {
+				t.Entries[i].Service = *t.Entries[i].duringDrain()
+			}
 		}
 	}
 	return t
@@ -140,7 +159,7 @@ func (p *Planner) markSent() {
 }
 
 func (v *virtual) markSent() {
-	for j := sorryServer; j < len(v.reals); j++ {
+	for j := fallback; j < len(v.reals); j++ {
 		*v.sent(j) = v.want(j)
 	}
 	v.all = false
@@ -188,7 +207,7 @@ func (p *Planner) changes() []Op {
 			continue
 		}
 		v.all = false
-		for j := sorryServer; j < len(v.reals); j++ {
+		for j := fallback; j < len(v.reals); j++ {
 			in, gone = v.move(j, in, gone)
 		}
 	}
@@ -201,6 +220,9 @@ func (v *virtual) move(j int, in, gone []Op) (ins, gones []Op) {
 	*v.sent(j) = now
 	if was == now {
 		return in, gone
+	}
+	if j == fallback {
+		return v.moveFallback(now.in, in, gone)
 	}
 	for _, s := range v.services {
 		d := v.dest(j, s)
@@ -226,7 +248,7 @@ func (p *Planner) changeShared() []Op {
 	for _, v := range odd {
 		v.markSent()
 	}
-	return Diff(before, after, ours)
+	return endFallbacksLast(Diff(before, after, ours))
 }
 
 // reconcile compares the kernel's table with the desired one.

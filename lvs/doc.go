@@ -32,7 +32,9 @@
 // servers while the quorum is lost. Otherwise they stay.
 //
 // A real server is alive while all its checkers are up. A dead one leaves the table, or stays with
-// weight 0 under inhibit_on_failure. A draining one stays with weight 0, even beside the sorry
-// server, so that its connections continue. Its weight counts for the quorum as long as another
-// server takes new connections. If only draining servers are left, the quorum is lost.
+// weight 0 under inhibit_on_failure. A draining one stays with weight 0, even if it is dead or the
+// sorry server is in, so that its connections continue. While it is alive, its weight counts for the
+// quorum as long as another server takes new connections. If only draining servers are left, the
+// quorum is lost. During a drain, the schedulers sh and mh get their fallback flag and dh becomes
+// lblc, because they would refuse the clients that hash to a server of weight 0.
 package lvs

@@ -28,7 +28,7 @@ func drawConfig(t *rapid.T) lvs.Config {
 			}
 		}
 		vs.Grouped = rapid.Bool().Draw(t, "grouped")
-		vs.Scheduler = rapid.SampledFrom([]string{"rr", "wlc"}).Draw(t, "scheduler")
+		vs.Scheduler = rapid.SampledFrom([]string{"rr", "wlc", "sh", "dh"}).Draw(t, "scheduler")
 		vs.Targets = nil
 		ports := rapid.SliceOfNDistinct(rapid.Uint16Range(80, 83), 1, 3, rapid.ID).Draw(t, "services")
 		for _, port := range ports {

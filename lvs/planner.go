@@ -42,6 +42,7 @@ type virtual struct {
 	plain              bool // see distinct and findShared
 	all                bool // compare every real server with the kernel
 	sorrySent          placement
+	fallbackSent       placement
 	err                string
 }
 
@@ -232,6 +233,7 @@ func (p *Planner) drain(ev Drain) {
 			} else {
 				v.open += int64(r.counted)
 			}
+			p.touch(i, fallback)
 			p.touch(i, j)
 		}
 		if p.started {

@@ -368,8 +368,8 @@ func TestSorryServerServesIfOnlyDrainingServersAreLeft(t *testing.T) {
 	b.expect(b.step(drain(true)), setA+"0")
 	b.expect(b.down("b"), newS, delB, downB, "VS web DOWN 1-0=1 > 0 (checker)")
 	b.expect(b.commit(cfg)) // nothing moves with a reload
-	b.expect(b.down("a"), delA, downA)
-	b.expect(b.up("a"), "-a -t 10.0.0.1:80 -r 192.0.2.1:8080 -m -w 0", upA)
+	b.expect(b.down("a"), downA)
+	b.expect(b.up("a"), upA)
 	b.expect(b.step(drain(false)), setA+"1", delS, "VS web UP 1+0=1 <= 1 (drain)")
 	b.expect(b.step(drain(true)), newS, setA+"0", "VS web DOWN 1-0=1 > 0 (drain)")
 	b.expect(b.up("b"), newB, delS, upB, "VS web UP 1+0=1 <= 2 (checker)")

@@ -41,6 +41,7 @@ type Conn struct {
 	// of a dead server.
 	table, syncd, counts *worker
 	close                func()
+	netNS                string // see Options
 }
 
 // Open starts the goroutines of a connection. It succeeds without IPVS too: the
@@ -65,6 +66,7 @@ func start(opt Options, open func() (socket, error)) *Conn {
 		syncd:  newWorker(syncOpt, open, closed),
 		counts: newWorker(opt, open, closed),
 		close:  sync.OnceFunc(func() { close(closed) }),
+		netNS:  opt.NetNS,
 	}
 }
 

@@ -27,6 +27,12 @@ type Kernel interface {
 	RemoveServices(ctx context.Context, selected func(lvs.Key) bool) (int, error)
 	// AllCounters reads the counters of every service and its destinations.
 	AllCounters(ctx context.Context) ([]Counters, error)
+	// Flows counts the open connections. The kernel's listing takes time quadratic in their number,
+	// so ctx should have a deadline. If that passes, the counts so far come with the error.
+	Flows(ctx context.Context) (map[Flow]uint32, error)
+	// Sysctl and SetSysctl read and write a setting in the table's network namespace.
+	Sysctl(name Sysctl) (string, error)
+	SetSysctl(name Sysctl, value string) error
 	// StartSync and StopSync run the sync daemons. Stopping one that is
 	// not running is an error that wraps ESRCH, and so is starting one
 	// twice, with EEXIST.

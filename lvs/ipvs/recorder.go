@@ -23,14 +23,16 @@ type Recorder struct {
 	at      map[lvs.Key]int
 	dests   []map[netip.AddrPort]int // of each entry of the table
 	daemons []lvs.SyncDaemon
+	sysctls map[Sysctl]string
 	to      io.Writer // nil: nobody reads along
 }
 
 // NewRecorder returns an empty table with the kernel's default timeouts.
 func NewRecorder() *Recorder {
 	return &Recorder{
-		at:    make(map[lvs.Key]int),
-		table: lvs.Table{Timeouts: lvs.Timeouts{TCP: 900, TCPFin: 120, UDP: 300}},
+		at:      make(map[lvs.Key]int),
+		sysctls: map[Sysctl]string{ExpireQuiescentTemplate: "0", ExpireNodestConn: "0", BackupOnly: "0"},
+		table:   lvs.Table{Timeouts: lvs.Timeouts{TCP: 900, TCPFin: 120, UDP: 300}},
 	}
 }
 
@@ -141,6 +143,28 @@ func (r *Recorder) AllCounters(context.Context) ([]Counters, error) {
 		}
 	}
 	return all, nil
+}
+
+// Flows returns no connections.
+func (r *Recorder) Flows(context.Context) (map[Flow]uint32, error) { return map[Flow]uint32{}, nil }
+
+// Sysctl returns a setting. Only those that this package names or that were set exist.
+func (r *Recorder) Sysctl(name Sysctl) (string, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	value, exists := r.sysctls[name]
+	if !exists {
+		return "", fmt.Errorf("%s: %w", name, syscall.ENOENT)
+	}
+	return value, nil
+}
+
+// SetSysctl changes a setting in memory.
+func (r *Recorder) SetSysctl(name Sysctl, value string) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.sysctls[name] = value
+	return nil
 }
 
 // StartSync records a sync daemon. It fails with EEXIST if one with that role is running.
