@@ -225,7 +225,7 @@ func (d *dumper) garp(prefix string, g, unset *GARP, extraMin time.Duration) {
 func (d *dumper) script(s *Script) {
 	d.open("vrrp_script", quote(s.Name))
 	d.from.scr = s
-	d.put("script", "url", "status_code", "host_header", "tls_ca", "tls_verify", "interval", "timeout", "weight", "rise", "fall", "user", "init_fail", "primary_only")
+	d.put("script", "url", "status_code", "host_header", "tls_ca", "certificate", "key", "tls_verify", "interval", "timeout", "weight", "rise", "fall", "user", "init_fail", "primary_only")
 	d.close()
 }
 

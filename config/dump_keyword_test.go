@@ -57,6 +57,7 @@ func TestEachValueIsWritten(t *testing.T) {
 
 // needs maps a keyword to the statements that it depends on.
 var needs = map[string]string{
+	"key":         "certificate /a.pem\n",
 	"unicast_ttl": "unicast_peer {\n10.0.0.9\n}\n", "old_unicast_checksum": "unicast_peer {\n10.0.0.9\n}\n", "vrf": "unicast_peer {\n10.0.0.9\n}\nunicast_src_ip 10.0.0.8\n", "check_unicast_src": "unicast_peer {\n10.0.0.9\n}\n", "vmac_xmit_base": "use_vmac\n", "ops": "protocol UDP\n",
 	"sorry_server_inhibit": "sorry_server 10.1.0.9 80\n", "sorry_server_lvs_method": "sorry_server 10.1.0.9 80\n",
 }

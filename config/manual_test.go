@@ -35,7 +35,10 @@ func complaints(k *Keyword, statement string) string {
 		if strings.HasPrefix(k.Name, "cloud_") && k.Name != "cloud_address" {
 			statement += "\n#keepmesh: cloud_address aws"
 		}
-		if k.Name == "tls_ca" {
+		if k.Name == "key" {
+			statement += "\n#keepmesh: certificate /client.pem"
+		}
+		if k.Section == "vrrp_script" && k.Args == "FILE" {
 			opt.Scripts = nil // the example's file need not exist
 		}
 		_, problems = Load(bundleOf(strings.Replace(around[k.Section], "%s", "#keepmesh: "+statement, 1)), opt)

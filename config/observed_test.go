@@ -200,6 +200,7 @@ TestConfiguredTimingApplies: i/cloud_poll_interval i/cloud_read_timeout i/cloud_
 TestAddressFollowsThePrimary: s/primary_only
 TestAddressFollowsABuiltInCheck: s/url s/status_code s/host_header
 TestEndpointTLS: s/tls_ca s/tls_verify
+TestURLCheckSendsAClientCertificate: s/certificate s/key
 TestQuorumOfOneInstance: i/fencing_policy
 TestQuorumOfASyncGroup: g/fencing_policy
 TestFailoverSpeedIsInheritedFromTheMesh: i/failover_speed

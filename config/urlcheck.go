@@ -25,6 +25,8 @@ type URLCheck struct {
 	Status   []StatusRange `json:"Status,omitempty"`   // the codes that pass; empty means 200 to 299
 	Host     string        `json:"Host,omitempty"`     // the Host header; empty means the URL's host
 	CAFile   string        `json:"CAFile,omitempty"`   // PEM; empty means the system's CAs
+	CertFile string        `json:"CertFile,omitempty"` // the client certificate, PEM; empty means none
+	KeyFile  string        `json:"KeyFile,omitempty"`  // its key; empty means that CertFile has it
 	Insecure bool          `json:"Insecure,omitempty"` // tls_verify off
 }
 
@@ -57,11 +59,23 @@ func urlKeywords() []Keyword {
 			Default: "the host of the URL",
 			Example: "host_header www.example.com",
 		}},
-		{Name: "tls_ca", Ours: true, Args: "FILE", value: optional(func(d *decoder) *string { return &d.scr.Check.CAFile }, quote, oneValue(tlsCA)), Doc: &Doc{
+		{Name: "tls_ca", Ours: true, Args: "FILE", value: tlsFile(func(d *decoder) *string { return &d.scr.Check.CAFile }), Doc: &Doc{
 			Meaning: "The CA certificates that verify the server of an https [url](#url). The file is read for every check, so it may appear or change without a reload.",
 			Values:  "the absolute path of a PEM file",
 			Default: "the system's CA certificates",
 			Example: "tls_ca /etc/kubernetes/pki/ca.crt",
+		}},
+		{Name: "certificate", Ours: true, Args: "FILE", value: tlsFile(func(d *decoder) *string { return &d.scr.Check.CertFile }), Doc: &Doc{
+			Meaning: "The client certificate for an https [url](#url), followed by any intermediate certificates. The file is read for every check, so a renewal needs no reload. The `SSL` block applies only to `SSL_GET`.",
+			Values:  "the absolute path of a PEM file",
+			Default: "no client certificate",
+			Example: "certificate /etc/etcd/pki/client.pem",
+		}},
+		{Name: "key", Ours: true, Args: "FILE", value: tlsFile(func(d *decoder) *string { return &d.scr.Check.KeyFile }), Doc: &Doc{
+			Meaning: "The private key of the [certificate](#certificate).",
+			Values:  "the absolute path of an unencrypted PEM file",
+			Default: "the key is in the certificate's file",
+			Example: "key /etc/etcd/pki/client.key",
 		}},
 		{Name: "tls_verify", Ours: true, Args: "on|off", value: optional(func(d *decoder) *bool { return &d.scr.Check.Insecure }, func(insecure bool) string { return truthText(!insecure) }, oneValue(tlsVerify)), Doc: &Doc{
 			Meaning: "Whether the certificate of an https [url](#url) is verified.",
@@ -137,12 +151,15 @@ func hostHeader(d *decoder, s *stmt, t Token) {
 	d.scr.Check.Host = t.Text
 }
 
-func tlsCA(d *decoder, s *stmt, t Token) {
-	if !path.IsAbs(t.Text) {
-		d.failAt(s, t, fmt.Sprintf("%q is not an absolute path", printable(t.Text)), "write the whole path, starting with /")
-		return
-	}
-	d.scr.Check.CAFile = t.Text
+// tlsFile is the codec of a keyword that names a PEM file.
+func tlsFile(field func(*decoder) *string) codec {
+	return optional(field, quote, oneValue(func(d *decoder, s *stmt, t Token) {
+		if !path.IsAbs(t.Text) {
+			d.failAt(s, t, fmt.Sprintf("%q is not an absolute path", printable(t.Text)), "write the whole path, starting with /")
+			return
+		}
+		*field(d) = t.Text
+	}))
 }
 
 func tlsVerify(d *decoder, s *stmt, _ Token) {
@@ -192,11 +209,16 @@ func (d *decoder) endURLCheck(s *Script) {
 	}
 	switch {
 	case scheme != "https":
-		d.noEffect(s, "without an https url", "tls_ca", "tls_verify")
-		c.CAFile, c.Insecure = "", false
+		d.noEffect(s, "without an https url", "tls_ca", "tls_verify", "certificate", "key")
+		c.CAFile, c.Insecure, c.CertFile, c.KeyFile = "", false, "", ""
 	case c.Insecure:
 		d.noEffect(s, "with tls_verify off", "tls_ca")
 		c.CAFile = ""
+	}
+	if c.KeyFile != "" && c.CertFile == "" {
+		pos, _ := s.At("key")
+		d.problemAt(pos, Warning, OursOnly, "key", "has no effect without a certificate", "add the line certificate FILE")
+		c.KeyFile = ""
 	}
 	if !s.BuiltIn() {
 		return
@@ -206,7 +228,9 @@ func (d *decoder) endURLCheck(s *Script) {
 	}
 	d.raiseToMinimum(s, "interval", &s.Interval)
 	d.raiseToMinimum(s, "timeout", &s.Timeout)
-	d.checkCAFile(s)
+	d.checkTLSFile(s, "tls_ca", c.CAFile, "CA certificate")
+	d.checkTLSFile(s, "certificate", c.CertFile, "client certificate")
+	d.checkTLSFile(s, "key", c.KeyFile, "private key")
 }
 
 // noEffect warns about each of the keywords that the block has.
@@ -225,15 +249,14 @@ func (d *decoder) raiseToMinimum(s *Script, keyword string, value *time.Duration
 	}
 }
 
-// checkCAFile only warns, because the file may be written after the daemon starts, as by kubeadm.
-func (d *decoder) checkCAFile(s *Script) {
-	file := s.Check.CAFile
+// checkTLSFile only warns, because the file may be written after the daemon starts, as by kubeadm.
+func (d *decoder) checkTLSFile(s *Script, keyword, file, content string) {
 	if file == "" || d.opt.Scripts == nil {
 		return
 	}
-	pos, _ := s.At("tls_ca")
+	pos, _ := s.At(keyword)
 	info, err := fsguard.Do(file, func() (fs.FileInfo, error) { return fs.Stat(d.opt.Scripts, strings.TrimPrefix(path.Clean(file), "/")) })
 	if errors.Is(err, fs.ErrNotExist) || err == nil && !info.Mode().IsRegular() {
-		d.problemAt(pos, Warning, OursOnly, "tls_ca", "there is no file "+printable(file)+", so the check fails", "install the CA certificate there, in PEM format")
+		d.problemAt(pos, Warning, OursOnly, keyword, "there is no file "+printable(file)+", so the check fails", "install the "+content+" there, in PEM format")
 	}
 }

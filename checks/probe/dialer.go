@@ -23,7 +23,7 @@ import (
 //	       └─▶ epoll set ──▶ serve: SO_ERROR ──▶ deliver
 //	           limits ──▶ timer ──▶ expire ─────▶┘
 //
-// A nearby target replies while the rest of its batch is being connected. Such a check takes four
+// A nearby target replies while the rest of its batch is being connected. Such a check takes five
 // system calls and a share of one poll, without another thread. The runtime's poller waits on the
 // epoll set, so no thread blocks in it.
 type dialer struct {

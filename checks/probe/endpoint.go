@@ -29,6 +29,8 @@ type EndpointConfig struct {
 	Status   []StatusRange // the codes that pass; empty means 200 to 299
 	Host     string        // the Host header and TLS server name; empty means the URL's host
 	CAFile   string        // PEM, read for every check; empty means the system's CAs
+	CertFile string        // the client certificate, PEM, read for every check; empty means none
+	KeyFile  string        // its key; empty means that CertFile has it
 	Insecure bool          // do not verify the certificate
 }
 
@@ -46,7 +48,7 @@ type Endpoint struct {
 }
 
 // NewEndpoint parses the URL, and does no I/O. Its errors do not quote the URL. Check reads the
-// CA file with readFile, such as os.ReadFile.
+// files of certificates with readFile, such as os.ReadFile.
 func NewEndpoint(c EndpointConfig, readFile func(path string) ([]byte, error)) (*Endpoint, error) {
 	u, err := url.Parse(c.URL)
 	if err != nil || u.Hostname() == "" {
@@ -66,7 +68,10 @@ func NewEndpoint(c EndpointConfig, readFile func(path string) ([]byte, error)) (
 	host := cmp.Or(c.Host, strings.Replace(u.Host, "%"+zone, "", 1))
 	e.request = fmt.Appendf(nil, "GET %s HTTP/1.1\r\nHost: %s\r\nUser-Agent: keepmesh\r\nAccept: */*\r\nConnection: close\r\n\r\n", u.RequestURI(), host)
 	if u.Scheme == "https" {
-		e.verifier = &verifier{serverName: (&url.URL{Host: host}).Hostname(), urlHost: name, caFile: c.CAFile, insecure: c.Insecure, readFile: readFile}
+		e.verifier = &verifier{
+			serverName: (&url.URL{Host: host}).Hostname(), urlHost: name, insecure: c.Insecure,
+			caFile: c.CAFile, certFile: c.CertFile, keyFile: cmp.Or(c.KeyFile, c.CertFile), readFile: readFile,
+		}
 	}
 	return e, nil
 }
@@ -102,7 +107,7 @@ func (e *Endpoint) Check(ctx context.Context, timeout time.Duration) checks.Resu
 	if tlsConfig != nil {
 		client := tls.Client(e.conn, tlsConfig)
 		if err := client.Handshake(); err != nil {
-			return handshakeFailure(err, timeout).Result
+			return e.verifier.handshakeFailure(err, timeout).Result
 		}
 		defer client.Close()
 		conn = client
@@ -155,32 +160,31 @@ func (e *Endpoint) get(conn net.Conn, timeout time.Duration) outcome {
 	}
 	buf := readBuffers.Get().(*[readSize]byte)
 	defer readBuffers.Put(buf)
-	a := newAnswer(&e.expected, nil)
-	for a.body < 0 {
+	r := reply{expected: &e.expected}
+	for !r.decided() {
 		n, err := conn.Read(buf[:])
-		if tooLong := a.take(buf[:n]); tooLong != "" {
-			return failed("the response header is too long")
+		r.take(buf[:n])
+		if isEOF(err) || isReset(err) {
+			r.closed()
 		}
-		if a.body < 0 && err != nil {
-			if len(a.header) > 0 && statusCode(a.header) == 0 {
-				return failed("not an HTTP response")
-			}
-			return readFailure(err, timeout)
+		switch {
+		case err == nil, r.decided():
+		case isTimeout(err) && r.header > 0:
+			return failed(timedOut(timeout) + " before the end of the response header")
+		default:
+			return e.verifier.withClientHint(readFailure(err, timeout), err)
 		}
-	}
-	if a.status == 0 || !strings.HasPrefix(a.line, "HTTP/") {
-		return failed("not an HTTP response")
 	}
 
 	e.conn.deadline = time.Now().Add(maxDrainTime)
-	for !a.whole() && a.body < maxDrainBytes {
+	for r.state == inBody && !r.frame.whole() && r.body < maxDrainBytes {
 		n, err := conn.Read(buf[:])
-		a.take(buf[:n])
+		r.take(buf[:n])
 		if err != nil {
 			break
 		}
 	}
-	return a.judge()
+	return r.judge()
 }
 
 func readFailure(err error, timeout time.Duration) outcome {

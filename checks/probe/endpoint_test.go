@@ -84,7 +84,7 @@ func TestEndpointHTTP(t *testing.T) {
 		{EndpointConfig{URL: "/replica"}, false, "status 503"},
 		{EndpointConfig{URL: "/replica", Status: []StatusRange{{503, 503}}}, true, "status 503"},
 		{EndpointConfig{Status: []StatusRange{{503, 503}}}, false, "status 200"},
-		{EndpointConfig{URL: "/moved"}, false, "status 302"},
+		{EndpointConfig{URL: "/moved"}, false, "status 302, a redirect (accept it with status_code 200-399)"},
 		{EndpointConfig{URL: "/host"}, false, "status 404"},
 		{EndpointConfig{URL: "/host", Host: "www.example.com"}, true, "status 200"},
 		{EndpointConfig{URL: "/hangs"}, false, "timed out after 0.5 s without a response"},
@@ -107,7 +107,7 @@ func TestEndpointTLS(t *testing.T) {
 	server.Config.ErrorLog = log.New(io.Discard, "", 0)
 	server.StartTLS() // its certificate is for example.com and 127.0.0.1
 	defer server.Close()
-	wantCheck(t, endpoint(t, EndpointConfig{URL: server.URL}), false, "certificate signed by an unknown authority")
+	wantCheck(t, endpoint(t, EndpointConfig{URL: server.URL}), false, "certificate signed by an unknown authority (set tls_ca, or tls_verify off)")
 	wantCheck(t, endpoint(t, EndpointConfig{URL: server.URL, Insecure: true}), true, "status 200")
 
 	ca := filepath.Join(t.TempDir(), "ca.pem")
@@ -131,7 +131,7 @@ func TestEndpointTLS(t *testing.T) {
 		}
 		return e
 	}
-	wantCheck(t, named(""), false, "certificate is not valid for db.test")
+	wantCheck(t, named(""), false, "certificate is not valid for db.test (set host_header to one of its names, or tls_verify off)")
 	wantCheck(t, named("example.com:443"), true, "status 200")
 }
 

@@ -49,15 +49,26 @@ func newQuietConn() (*quietConn, error) {
 // until SetDeadline changes it.
 func (c *quietConn) connect(ctx context.Context, to netip.AddrPort, deadline time.Time) error {
 	c.ctx, c.deadline = ctx, deadline
-	fd, err := unix.Socket(family(to.Addr()), unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
-	if err != nil {
-		return err
+	for range connectAttempts {
+		fd, err := unix.Socket(family(to.Addr()), unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
+		if err != nil {
+			return err
+		}
+		c.fd, c.watched = fd, false
+		if err := c.establish(to); err != nil || !abortIfSelfConnected(fd, to) {
+			return err
+		}
+		c.Close()
 	}
-	c.fd, c.watched = fd, false
+	return unix.ECONNREFUSED
+}
+
+// establish connects the socket.
+func (c *quietConn) establish(to netip.AddrPort) error {
 	addr := rawSockaddr(to)
 	for {
 		// Repeating connect returns the result of the first call.
-		_, _, errno := unix.RawSyscall(unix.SYS_CONNECT, uintptr(fd), uintptr(unsafe.Pointer(&addr[0])), uintptr(len(addr)))
+		_, _, errno := unix.RawSyscall(unix.SYS_CONNECT, uintptr(c.fd), uintptr(unsafe.Pointer(&addr[0])), uintptr(len(addr)))
 		switch {
 		case errno == 0, isReset(errno): // a reset means that it was accepted
 			return nil

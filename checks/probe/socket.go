@@ -27,6 +27,17 @@ type socket struct {
 // begin makes a socket that is connecting, or connected; prepare is given it before that. On
 // failure the outcome says what that means for the check.
 func (c *Conn) begin(kind, proto int, prepare func(fd int)) (int, *outcome) {
+	for range connectAttempts {
+		fd, o := c.beginOnce(kind, proto, prepare)
+		if o != nil || kind == unix.SOCK_RAW || !abortIfSelfConnected(fd, c.To) {
+			return fd, o
+		}
+		unix.Close(fd)
+	}
+	return -1, new(c.notConnected(unix.ECONNREFUSED))
+}
+
+func (c *Conn) beginOnce(kind, proto int, prepare func(fd int)) (int, *outcome) {
 	fam := family(c.To.Addr())
 	fd, err := newSocket(fam, kind, proto)
 	if err != nil {

@@ -85,7 +85,7 @@ func (t *trackerService) prepare(o *host.Offer) (apply func(), err error) {
 }
 
 func endpointConfig(c *config.URLCheck) *probe.EndpointConfig {
-	out := &probe.EndpointConfig{URL: c.URL, Host: c.Host, CAFile: c.CAFile, Insecure: c.Insecure}
+	out := &probe.EndpointConfig{URL: c.URL, Host: c.Host, CAFile: c.CAFile, CertFile: c.CertFile, KeyFile: c.KeyFile, Insecure: c.Insecure}
 	for _, r := range c.Status {
 		out.Status = append(out.Status, probe.StatusRange(r))
 	}

@@ -36,7 +36,7 @@ type urlCheck struct {
 
 func newURLCheck(cfg probe.EndpointConfig) *urlCheck {
 	u := &urlCheck{}
-	u.endpoint, u.invalid = probe.NewEndpoint(cfg, readCAFile)
+	u.endpoint, u.invalid = probe.NewEndpoint(cfg, readPEMFile)
 	u.ctx, u.cancel = context.WithCancel(context.Background())
 	return u
 }
@@ -49,8 +49,8 @@ func (u *urlCheck) inherit(addresses []netip.Addr) {
 	}
 }
 
-// readCAFile is not blocked by a hung file system or a FIFO, and reads no endless file.
-func readCAFile(path string) ([]byte, error) {
+// readPEMFile is not blocked by a hung file system or a FIFO, and reads no endless file.
+func readPEMFile(path string) ([]byte, error) {
 	const maxSize = 4 << 20
 	return fsguard.Do(path, func() ([]byte, error) {
 		f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
