@@ -5,7 +5,7 @@ go 1.26.0
 toolchain go1.26.8
 
 // An SSL_GET asks whether a server works, whatever its certificate is like. Our own listeners
-// take these settings back: see daemon/control/api/tls.go and mesh/link/keysize.go.
+// and the cloud clients take these settings back: see internal/stricttls.
 godebug (
 	rsa1024min=0
 	tlsmaxrsasize=16384

@@ -82,9 +82,9 @@ var rules = map[string]rule{
 // shared are the packages that any part of the product may import, including the pure cores.
 var shared = []string{"reasoncode", "internal/backoff", "internal/logalarm", "internal/phrase"}
 
-// ioHelpers write files, read the clock or use channels. Any part of the product may import them,
+// ioHelpers use files, sockets, the clock or channels. Any part of the product may import them,
 // unless its rule limits it to the standard library.
-var ioHelpers = []string{"internal/atomicfile", "internal/bell", "internal/throttle"}
+var ioHelpers = []string{"internal/atomicfile", "internal/bell", "internal/stricttls", "internal/throttle"}
 
 // foundations are the modules that the project is built on. The product must use each of them.
 var foundations = []string{

@@ -15,6 +15,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/keepmesh/keepmesh/internal/stricttls"
 )
 
 // Derived certificates are valid at any wall-clock time; the package documentation explains why.
@@ -185,7 +187,7 @@ func verifyChain(roots *x509.CertPool, leaf *x509.Certificate, intermediates []*
 	for _, use := range []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth} {
 		chains, err := leaf.Verify(x509.VerifyOptions{Roots: roots, Intermediates: pool, KeyUsages: []x509.ExtKeyUsage{use}})
 		if err == nil {
-			err = CheckKeySizes(chains[0]...)
+			err = stricttls.CheckKeySizes(chains[0]...)
 		}
 		if err != nil {
 			return err

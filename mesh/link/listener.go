@@ -18,6 +18,8 @@ import (
 
 	"github.com/keepmesh/keepmesh/internal/logalarm"
 	"github.com/keepmesh/keepmesh/internal/throttle"
+
+	"github.com/keepmesh/keepmesh/internal/stricttls"
 )
 
 // The protocols of the shared port, by their ALPN names.
@@ -286,7 +288,7 @@ func (l *Listener) config(protocols ...string) *tls.Config {
 		ClientAuth:             tls.RequireAnyClientCert,
 		NextProtos:             protocols,
 		InsecureSkipVerify:     true, // verifyPeer checks it against the cluster's CA
-		VerifyPeerCertificate:  CheckPeerKeySizes,
+		VerifyPeerCertificate:  stricttls.CheckPeerKeySizes,
 		SessionTicketsDisabled: true,
 	}
 }

@@ -112,18 +112,3 @@ func TestHealthCheckSettingsDoNotWeakenHTTPTLS(t *testing.T) {
 		raw.Close()
 	}
 }
-
-// The result does not depend on how the client's bytes are split into reads.
-func FuzzSHA1Filter(f *testing.F) {
-	f.Add([]byte("\x16\x03\x03\x00\x03\x0f\x00\x00\x16\x03\x03\x00\x03\x02\x02\x01"))
-	f.Add([]byte("\x14\x03\x03\x00\x01\x01\x16\x03\x03\x00\x06\x0f\x00\x00\x02\x02\x01"))
-	f.Fuzz(func(t *testing.T, data []byte) {
-		whole, split, found := new(noSHA1Conn), new(noSHA1Conn), false
-		for n := range data {
-			found = found || !split.encrypted && split.findsSHA1(data[n:n+1])
-		}
-		if whole.findsSHA1(data) != found {
-			t.Errorf("byte by byte, SHA-1 is found: %v", found)
-		}
-	})
-}

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/keepmesh/keepmesh/daemon/clock"
+	"github.com/keepmesh/keepmesh/internal/stricttls"
 )
 
 const (
@@ -58,7 +59,7 @@ func (c *Client) get(ctx context.Context, req *http.Request) (*timedConn, error)
 		err = l.tunnel(ctx, proxy, address)
 	}
 	if err == nil && secure {
-		stream := tls.Client(l.stream, &tls.Config{ServerName: req.URL.Hostname(), ClientSessionCache: c.sessions})
+		stream := tlsClient(l.stream, req.URL.Hostname(), c.sessions)
 		l.stream, err = stream, stream.HandshakeContext(ctx)
 	}
 	if err != nil {
@@ -66,6 +67,11 @@ func (c *Client) get(ctx context.Context, req *http.Request) (*timedConn, error)
 		return nil, err
 	}
 	return l, nil
+}
+
+// tlsClient is tls.Client with Go's default limits, which the daemon lifts for its health checks.
+func tlsClient(conn net.Conn, name string, sessions tls.ClientSessionCache) *tls.Conn {
+	return tls.Client(stricttls.RefuseSHA1(conn), &tls.Config{ServerName: name, ClientSessionCache: sessions, VerifyPeerCertificate: stricttls.CheckPeerKeySizes})
 }
 
 // take returns the most recently used idle connection, and closes expired ones.

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"cmp"
 	"context"
-	"crypto/tls"
 	"encoding/base64"
 	"fmt"
 	"io"
@@ -48,7 +47,7 @@ func (c *Client) proxyFor(req *http.Request) (*url.URL, error) {
 func (l *timedConn) tunnel(ctx context.Context, proxy *url.URL, address string) error {
 	defer context.AfterFunc(ctx, l.cut)()
 	if proxy.Scheme == "https" {
-		l.stream = tls.Client(l, &tls.Config{ServerName: proxy.Hostname()})
+		l.stream = tlsClient(l, proxy.Hostname(), nil)
 	}
 	req := &http.Request{Method: http.MethodConnect, URL: &url.URL{Opaque: address}, Host: address, Header: http.Header{"User-Agent": {"keepmesh"}}}
 	if user := proxy.User; user != nil {

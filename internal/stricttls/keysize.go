@@ -1,4 +1,4 @@
-package link
+package stricttls
 
 import (
 	"crypto/rsa"
@@ -7,8 +7,7 @@ import (
 	"slices"
 )
 
-// The sizes of RSA keys, in bits, that Go accepts by default. The daemon lifts these limits for its
-// health checks, so its listeners have to apply them.
+// The sizes of RSA keys, in bits, that Go accepts by default.
 const (
 	minRSABits = 1024
 	maxRSABits = 8192
