@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 
 	"github.com/keepmesh/keepmesh/internal/fsguard"
@@ -40,6 +41,8 @@ type Command struct {
 	Output *os.File
 	Stderr *os.File // with Output, receives standard error separately
 	Whole  bool     // also kill the processes that the script leaves in the background
+	// NeedsHome sets HOME to the user's home directory if the daemon has no HOME, as under systemd.
+	NeedsHome bool
 
 	// The rest is filled by Resolve.
 
@@ -53,6 +56,7 @@ type Command struct {
 	Path  string
 	Shell bool // the words are run by /bin/sh -c, see Resolve
 
+	home     string    // the user's home directory; empty if unknown
 	deferred *deferred // set by Defer
 }
 
@@ -79,6 +83,22 @@ func (c Command) resolveDeferred() (Command, error) {
 	}
 	return c, err
 }
+
+// environment returns the script's environment, given that of the daemon.
+func (c *Command) environment(env []string) []string {
+	if !c.NeedsHome || slices.ContainsFunc(env, func(kv string) bool { return strings.HasPrefix(kv, "HOME=") }) {
+		return env
+	}
+	return append(slices.Clip(env), "HOME="+cmp.Or(c.home, ownHome()))
+}
+
+// ownHome is the home directory of the daemon's user.
+var ownHome = sync.OnceValue(func() string {
+	if u, err := user.LookupId(strconv.Itoa(os.Geteuid())); err == nil && u.HomeDir != "" {
+		return u.HomeDir
+	}
+	return "/"
+})
 
 // key identifies a configured command.
 func (c Command) key() string { return strings.Join(c.Args, "\x00") }
@@ -188,8 +208,8 @@ func LookPath(name string) (string, error) {
 }
 
 // account returns the credentials for a command: its own user, else the default one, else
-// keepalived_script, else the daemon's.
-func (c Command) account(d Defaults) (uid, gid uint32, groups []uint32, err error) {
+// keepalived_script, else the daemon's. It notes the home directory of a named user.
+func (c *Command) account(d Defaults) (uid, gid uint32, groups []uint32, err error) {
 	name, group := c.User, c.Group
 	if name == "" {
 		name, group = d.User, d.Group
@@ -206,6 +226,7 @@ func (c Command) account(d Defaults) (uid, gid uint32, groups []uint32, err erro
 			return 0, 0, nil, fmt.Errorf("user %q does not exist; create it or name another", name)
 		}
 	}
+	c.home = u.HomeDir
 	group, all := strings.CutPrefix(group, ":")
 	gidText := u.Gid
 	if group != "" {

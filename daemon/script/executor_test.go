@@ -434,3 +434,19 @@ func (e *Executor) Running() int {
 	defer e.mu.Unlock()
 	return len(e.running)
 }
+
+func TestHomeIsSetOnlyWhereItIsNeeded(t *testing.T) {
+	c, err := Command{Args: []string{"/bin/true"}, User: "root"}.Resolve(Defaults{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if env := c.environment(nil); len(env) > 0 {
+		t.Errorf("an ordinary script gets %q", env)
+	}
+	c.NeedsHome = true
+	for want, env := range map[string][]string{"A=b HOME=/root": {"A=b"}, "HOME=/srv": {"HOME=/srv"}} {
+		if got := strings.Join(c.environment(env), " "); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

@@ -149,7 +149,7 @@ func (r *Run) fork(f *forker) {
 	if r.timeout == 0 {
 		lifeline, _ = newLifeline() // without one, the script ends at a restart
 	}
-	p, err := f.fork(r.cmd, r.extra, e.env, int(e.umask.Load()), lifeline)
+	p, err := f.fork(r.cmd, r.extra, r.cmd.environment(e.env), int(e.umask.Load()), lifeline)
 	if err != nil {
 		lifeline.close()
 		e.doneLoading(r, true)

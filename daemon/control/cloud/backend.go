@@ -192,6 +192,7 @@ func (s *Service) runner(c *script.Command) program.Runner {
 		}
 		cmd := *c
 		cmd.Output, cmd.Stderr, cmd.Whole = stdout.w, stderr.w, true
+		cmd.NeedsHome = true // the tools of several providers exit without it
 		run := s.set.Scripts.Start(cmd, args, 0, nil)
 		late := false
 		select {

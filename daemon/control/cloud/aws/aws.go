@@ -35,6 +35,7 @@ type Provider struct {
 	slots      atomic.Pointer[slots]
 	allocation atomic.Pointer[string] // the ID of eip
 	fullAt     atomic.Int64           // a number of IPv4 addresses that EC2 has refused as too many
+	permitted  sync.Map               // the IDs of the tables whose dry run has passed
 	done       provider.Done
 
 	mu    sync.Mutex

@@ -145,21 +145,42 @@ func (p *Provider) checkRoutes(ctx context.Context, self *identity, addresses []
 				return unfit("the route table %s has no route for %s; add it once with aws ec2 create-route", t.ID, p.destination(a))
 			}
 		}
-		form := routeForm(t.ID, unusedRoute, self.network)
-		form.Set("DryRun", "true")
-		if _, err := p.call(ctx, self, "ReplaceRoute", form); denial(err) != nil {
+		if err := p.checkPermission(ctx, self, t.ID); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
+// checkPermission makes a dry run of ReplaceRoute, unless one has passed since the last Reset.
+// CloudTrail records dry runs, and the usual alarm about route changes matches them.
+func (p *Provider) checkPermission(ctx context.Context, self *identity, table string) error {
+	if _, passed := p.permitted.Load(table); passed {
+		return nil
+	}
+	form := routeForm(table, unusedRoute, self.network)
+	form.Set("DryRun", "true")
+	_, err := p.call(ctx, self, "ReplaceRoute", form)
+	e := provider.As(err, false)
+	if inconclusive := e != nil && (e.Transient() || e.Kind == provider.Unreached || e.Kind == provider.Expired); inconclusive || denial(err) != nil {
+		return denial(err)
+	}
+	p.permitted.Store(table, true)
+	return nil
+}
+
+// Reset implements provider.Resetter.
+func (p *Provider) Reset() { p.permitted.Clear() }
+
 // Granted implements provider.Granter. AssignPrivateIpAddresses has no dry run, so it requests the
 // interface's own primary address, which changes nothing.
 func (p *Provider) Granted(ctx context.Context, denied *provider.Error) bool {
 	self, own := p.self.Load(), p.card.Load()
 	switch {
-	case denied.Call == "ReplaceRoute", denied.Call == "AssociateAddress", strings.HasPrefix(denied.Call, "Describe"):
+	case denied.Call == "ReplaceRoute":
+		p.Reset()
+		return true // Check tests it again
+	case denied.Call == "AssociateAddress", strings.HasPrefix(denied.Call, "Describe"):
 		return true // Ready and Check test these
 	case denied.Call != "AssignPrivateIpAddresses" || self == nil || own == nil || own.Primary == "":
 		return false
@@ -172,6 +193,7 @@ func (p *Provider) Granted(ctx context.Context, denied *provider.Error) bool {
 // nothing.
 func (p *Provider) Probe(ctx context.Context, addresses []netip.Addr) []provider.Finding {
 	const read = "ec2:DescribeNetworkInterfaces"
+	p.Reset()
 	self, err := p.identity(ctx)
 	if err == nil {
 		err = p.Ready(ctx)

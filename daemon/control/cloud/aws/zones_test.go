@@ -23,6 +23,7 @@ type vpc struct {
 	sourceCheck bool
 	denied      string // an action
 	slots       int
+	dryRuns     map[string]int // by action, unless nil
 }
 
 func (v *vpc) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -38,6 +39,9 @@ func (v *vpc) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		refuse("UnauthorizedOperation")
 		return
 	case r.FormValue("DryRun") == "true":
+		if v.dryRuns != nil {
+			v.dryRuns[action]++
+		}
 		refuse("DryRunOperation")
 		return
 	case action == "DescribeNetworkInterfaces":
@@ -182,4 +186,23 @@ func TestAGrantedPermissionIsNoticed(t *testing.T) {
 	if e.Deny(); !p.Granted(soon(t), denied) || len(e.Moves()) != before {
 		t.Errorf("it does not count as granted, or something moved: %v", e.Moves())
 	}
+}
+
+// CloudTrail records each dry run.
+func TestRoutineChecksMakeNoDryRunOfReplaceRoute(t *testing.T) {
+	v, p, all := natGateway(t)
+	v.change(func() { v.dryRuns = map[string]int{} })
+	for range 3 {
+		expectCheck(t, p, all, "")
+	}
+	v.change(func() {
+		if n := v.dryRuns["ReplaceRoute"]; n != 2 {
+			t.Errorf("%d dry runs for two tables", n)
+		}
+		v.denied = "ReplaceRoute"
+	})
+	p.Granted(soon(t), provider.As(p.Move(soon(t), all, "eni-02"), true))
+	expectCheck(t, p, all, "ec2:ReplaceRoute is missing")
+	v.change(func() { v.denied = "" })
+	expectCheck(t, p, all, "")
 }

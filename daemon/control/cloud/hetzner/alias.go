@@ -14,7 +14,11 @@ import (
 // This file moves alias IPs in a private network. The API only replaces a server's whole list, so a
 // move takes two calls, and the address is unassigned between them.
 
-const changeAliases = "change_alias_ips"
+const (
+	changeAliases = "change_alias_ips"
+	// maxAliases is Hetzner's limit of alias IPs for a server.
+	maxAliases = 5
+)
 
 // split separates the alias IPs from the floating IPs.
 func (p *Provider) split(addresses []netip.Addr) (floating, aliases []netip.Addr) {
@@ -75,7 +79,17 @@ func (p *Provider) usable(servers map[provider.Target]attachment, addresses []ne
 			return &provider.Error{Kind: provider.Refused, Words: fmt.Sprintf("%s is the main address of server %s, which cannot move; choose another address", s.IP, id)}
 		}
 	}
+	own := servers[to]
+	if missing := len(own.lacks(addresses)); missing > 0 && len(own.Aliases)+missing > maxAliases {
+		return &provider.Error{Kind: provider.Refused, Words: fmt.Sprintf("server %s has no free address slot, because it would need %d alias IPs and Hetzner allows %d; remove some",
+			to, len(own.Aliases)+missing, maxAliases)}
+	}
 	return nil
+}
+
+// lacks returns the addresses that are not among the server's aliases.
+func (a attachment) lacks(addresses []netip.Addr) []netip.Addr {
+	return slices.DeleteFunc(slices.Clone(addresses), func(ip netip.Addr) bool { return slices.Contains(a.Aliases, ip) })
 }
 
 func (p *Provider) readAliases(ctx context.Context, addresses []netip.Addr) ([]provider.Place, error) {
@@ -122,10 +136,8 @@ func (p *Provider) moveAliases(ctx context.Context, addresses []netip.Addr, to p
 			return provider.Join(steps...)
 		}
 	}
-	had := servers[to].Aliases
-	missing := slices.DeleteFunc(slices.Clone(addresses), func(a netip.Addr) bool { return slices.Contains(had, a) })
-	if len(missing) > 0 {
-		steps = append(steps, p.setAliases(ctx, to, slices.Concat(had, missing)))
+	if missing := servers[to].lacks(addresses); len(missing) > 0 {
+		steps = append(steps, p.setAliases(ctx, to, slices.Concat(servers[to].Aliases, missing)))
 	}
 	return provider.Join(steps...)
 }

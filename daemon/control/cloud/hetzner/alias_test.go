@@ -57,6 +57,13 @@ func TestAliasIPsMove(t *testing.T) {
 	if err := p.Check(ctx, addresses("10.0.0.43")); err == nil || !strings.Contains(err.Error(), "main address of server 43") {
 		t.Errorf("a main address: %v", err)
 	}
+	five := addresses("10.0.0.100", "10.0.0.101", "10.0.0.102", "10.0.0.103", "10.0.0.104")
+	must(t, p.Check(ctx, five[:4]))
+	for _, err := range []error{p.Check(ctx, five), p.Move(ctx, five, "42")} {
+		if err == nil || !strings.Contains(err.Error(), "would need 6 alias IPs") || len(aliases["43"]) != 2 {
+			t.Errorf("a full server: %v, and the holder has %v", err, aliases["43"])
+		}
+	}
 	if err := p.Move(ctx, all[:1], "44"); err == nil || !strings.Contains(err.Error(), "not attached to network 7") {
 		t.Errorf("a server in another network: %v", err)
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 // The exit codes of the examples report the outcome of a move: a request that was never sent is not
-// uncertain. The only curl in their PATH is the test's fake.
+// uncertain. The only curl and doctl in their PATH are the test's fakes, and they get no HOME.
 func TestExamples(t *testing.T) {
 	for _, c := range []struct {
 		name, login, curl string
@@ -22,6 +22,7 @@ func TestExamples(t *testing.T) {
 		{"hetzner-robot", "robot", `printf '{"error":{"code":"UNAUTHORIZED"}}\n401'`, 77},
 		{"hetzner-robot", "robot", `printf '{"error":{"code":"FAILOVER_ALREADY_ROUTED"}}\n409'`, 0},
 		{"hetzner-robot", "robot", `printf '{"failover":{}}\n200'`, 0},
+		{"digitalocean", "digitalocean", `[ -n "$HOME" ] && echo 1 completed`, 0},
 		{"ovh", "", "exit 0", 77},
 		{"ovh", "ovh", `case $* in */auth/time) echo 1 ;; *) exit 7 ;; esac`, 1},
 		{"ovh", "ovh", `case $* in */auth/time) echo 1 ;; *) exit 28 ;; esac`, 2},
@@ -32,7 +33,7 @@ func TestExamples(t *testing.T) {
 			t.Fatal(err)
 		}
 		dir := t.TempDir()
-		files := map[string]string{"curl": "#!/bin/sh\n" + c.curl + "\n", "move": strings.ReplaceAll(string(text), "/etc/keepmesh", dir)}
+		files := map[string]string{"curl": "#!/bin/sh\n" + c.curl + "\n", "doctl": "#!/bin/sh\n" + c.curl + "\n", "move": strings.ReplaceAll(string(text), "/etc/keepmesh", dir)}
 		if c.login != "" {
 			files[c.login] = ""
 		}
