@@ -66,8 +66,9 @@ func (t *Tickler) sockaddr(ip netip.Addr) unix.Sockaddr {
 }
 
 // Tickle sends four segments for one connection, with 0 and 2³¹ as the sequence and acknowledgement
-// numbers in all combinations. A Linux firewall drops a segment whose numbers are ahead of the
-// connection's, and one of the four is behind in both. It fails only if no segment could be sent.
+// numbers in all combinations. Since Linux 6.1, a stateful firewall drops only a segment whose numbers
+// are ahead of the connection's, and one of the four is behind in both; earlier kernels drop all
+// four. It fails only if no segment could be sent.
 func (t *Tickler) Tickle(localPort uint16, remote netip.AddrPort) (err error) {
 	local, to, sent := netip.AddrPortFrom(t.from.IP, localPort), t.sockaddr(remote.Addr()), false
 	for n := range uint32(4) {

@@ -14,6 +14,8 @@ type Connections struct {
 	// Others are the addresses of the remaining instances. They tell an address that a reload has
 	// removed from one that only lost the keyword.
 	Others []netip.Addr
+	// Interfaces are those of all instances and their addresses.
+	Interfaces []string
 }
 
 // EndConnections is an instance with end_connections.

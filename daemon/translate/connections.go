@@ -19,6 +19,7 @@ func Connections(c *config.Config, v *settings.VRRP) (out settings.Connections) 
 	enabled := make(map[string]bool, len(c.Instances))
 	for _, i := range c.Instances {
 		enabled[i.Name] = endsConnections(c, i)
+		out.Interfaces = append(out.Interfaces, i.Interface)
 	}
 	type use struct{ instance, dev string }
 	first, ambiguous := map[netip.Addr]use{}, map[netip.Addr]bool{}
@@ -27,6 +28,7 @@ func Connections(c *config.Config, v *settings.VRRP) (out settings.Connections) 
 		x := settings.EndConnections{Instance: r.Name, Family: int(r.Key.Family), VRID: int(r.Key.VRID), Cloud: s.Cloud, Delivered: s.Delivered}
 		for _, a := range slices.Concat(s.VIPs, s.Excluded) {
 			ip := a.Prefix.Addr()
+			out.Interfaces = append(out.Interfaces, a.Dev)
 			if other, seen := first[ip]; !seen {
 				first[ip] = use{r.Name, a.Dev}
 			} else if other.instance != r.Name && other.dev != a.Dev {
@@ -42,6 +44,8 @@ func Connections(c *config.Config, v *settings.VRRP) (out settings.Connections) 
 			out.Instances = append(out.Instances, x)
 		}
 	}
+	slices.Sort(out.Interfaces)
+	out.Interfaces = slices.Compact(out.Interfaces)
 	for _, x := range out.Instances {
 		for n := range x.Addresses {
 			if ambiguous[x.Addresses[n].IP] {

@@ -11,7 +11,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/keepmesh/keepmesh/daemon/core/ledger"
-	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/netif"
@@ -47,35 +46,64 @@ func (s *Service) locate(a *address) {
 	}
 }
 
-// poll reports the connections of the addresses to the ledger. It also passes their sockets to
-// visit, unless that is nil.
-func (s *Service) poll(keys []ledger.Address, visit func(*address, *netif.Socket)) {
+// ends is what one address has on this host.
+type ends struct {
+	sockets    []netif.Socket
+	translated []netif.Flow // the original directions of the listed connections that are translated
+}
+
+// poll reports the connections of the addresses to the ledger. It also collects their ends in kept,
+// unless that is nil.
+func (s *Service) poll(keys []ledger.Address, kept map[*address]*ends) {
 	runtime.LockOSThread() // to measure CPU time, which a busy machine does not inflate
 	defer runtime.UnlockOSThread()
 	wanted, ips := map[netif.ZonedAddr]*address{}, map[netip.Addr]bool{}
 	for _, a := range s.lookup(keys) {
 		s.locate(a)
 		wanted[a.zoned], ips[a.key.IP] = a, true
+		if kept != nil {
+			kept[a] = &ends{}
+		}
 	}
 	began, zones := threadTime(), netif.Zones{}
 	found := make(map[ledger.Address][]ledger.Conn, len(keys))
 	for _, key := range keys {
 		found[key] = nil
 	}
+	list := func(a *address, client netif.Flow, translated bool) {
+		found[a.key] = append(found[a.key], ledger.NewConn(client.To.Port(), client.From))
+		if kept != nil && translated {
+			kept[a].translated = append(kept[a].translated, client)
+		}
+	}
+	unmatched := s.readTranslations(ips)
 	err := s.list(func(socket *netif.Socket) {
-		local := socket.Local()
-		if !ips[local.Addr()] {
+		reply := netif.Flow{From: socket.Local(), To: socket.Remote()}
+		client, translated := unmatched[reply]
+		if translated {
+			delete(unmatched, reply)
+		} else if client = (netif.Flow{From: reply.To, To: reply.From}); !ips[client.To.Addr()] {
 			return
 		}
-		a := wanted[zones.Of(local.Addr(), socket.Interface())]
-		if a == nil {
-			return
+		a := wanted[zones.Of(client.To.Addr(), socket.Interface())]
+		if a != nil {
+			list(a, client, translated)
+		} else {
+			// The client uses another address, so segments from this one would not reach it.
+			a = wanted[zones.Of(reply.From.Addr(), socket.Interface())]
 		}
-		found[a.key] = append(found[a.key], ledger.NewConn(local.Port(), socket.Remote()))
-		if visit != nil {
-			visit(a, socket)
+		if a != nil && kept != nil {
+			kept[a].sockets = append(kept[a].sockets, *socket)
 		}
 	})
+	s.mu.Lock()
+	forwarded := forwarding{floating: s.floating, interfaces: s.interfaces, doomed: map[netip.Addr]bool{}}
+	s.mu.Unlock()
+	for reply, client := range unmatched {
+		if a := wanted[netif.ZonedAddr{IP: client.To.Addr()}]; a != nil && forwarded.ends(reply, client) {
+			list(a, client, true)
+		}
+	}
 	cost := threadTime() - began
 
 	s.mu.Lock()
@@ -134,16 +162,17 @@ func (s *Service) close(keys []ledger.Address) {
 	if len(gone) == 0 {
 		return
 	}
-	sockets := map[*address][]netif.Socket{}
+	kept := map[*address]*ends{}
 	keys = xslices.Map(gone, func(a *address) ledger.Address { return a.key })
-	s.poll(keys, func(a *address, socket *netif.Socket) { sockets[a] = append(sockets[a], *socket) })
+	s.poll(keys, kept)
 	if s.sockets == nil {
 		return // the poll has failed
 	}
 	closed := map[string]int{} // by instance
-	for a, all := range sockets {
+	for a, all := range kept {
+		s.forgetTranslations(a, all.translated)
 		count := 0
-		for batch := range slices.Chunk(withoutWorking(a, all), closeBatch) {
+		for batch := range slices.Chunk(withoutWorking(a, all.sockets), closeBatch) {
 			if !s.isGone(a) {
 				break
 			}
@@ -190,68 +219,4 @@ func withoutWorking(a *address, sockets []netif.Socket) []netif.Socket {
 		local, err := netif.ZonedAddr{IP: socket.Remote().Addr(), Zone: a.zoned.Zone}.IsLocal()
 		return local || err != nil
 	})
-}
-
-// notify sends the ACK segments for a batch of connections.
-func (s *Service) notify(n ledger.Notify) {
-	s.mu.Lock()
-	a := s.addresses[n.Address]
-	if a == nil {
-		s.mu.Unlock()
-		return
-	}
-	i := a.instances[0]
-	name, cloud, takeover := i.Instance, i.Cloud, i.gainedAt
-	s.mu.Unlock()
-
-	// The state change may be ahead of the kernel, and an IPv6 address takes a moment to be usable.
-	local, err := a.zoned.IsLocal()
-	if err == nil && !local || cloud && !hasArrived(s.opt.Cloud(name), takeover) {
-		s.update(func() { s.ledger.Postpone(s.now(), n) })
-		return
-	}
-	conns := s.cleared(a, i, n)
-	if len(conns) == 0 {
-		return
-	}
-	sent, err := tickle(a.zoned, conns)
-
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if n.Round > 0 && sent == 0 {
-		return
-	}
-	if sent > 0 {
-		err = nil // a client without a route is no fault of this node
-	}
-	s.setError(&i.notifyErr, err, "end_connections cannot notify clients")
-	if n.Round == 0 {
-		i.notified += uint64(sent)
-		i.unreported += sent
-		i.reportAt = s.now() + reportDelay
-	}
-}
-
-// hasArrived reports whether the cloud provider was queried after the takeover and had none of the
-// instance's addresses elsewhere. A provider's program may be unable to locate an address at all.
-func hasArrived(c *ipc.Cloud, takeover time.Time) bool {
-	elsewhere := func(p ipc.CloudPlace) bool { return !p.Here }
-	return c == nil || c.Read.After(takeover) && !slices.ContainsFunc(c.Places, elsewhere)
-}
-
-// tickle returns for how many connections segments were sent, and the last error.
-func tickle(from netif.ZonedAddr, conns []ledger.Conn) (sent int, err error) {
-	t, err := netif.OpenTickler(from)
-	if err != nil {
-		return 0, err
-	}
-	defer t.Close()
-	for _, c := range conns {
-		if failed := t.Tickle(c.LocalPort(), c.Remote()); failed != nil {
-			err = failed
-		} else {
-			sent++
-		}
-	}
-	return sent, err
 }

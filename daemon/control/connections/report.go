@@ -63,6 +63,12 @@ func (s *Service) Report(n *status.Node) {
 	case s.closeErr != nil:
 		alarm(status.Warning, "", "end_connections cannot close sockets (%v). The daemon needs CAP_NET_ADMIN", s.closeErr)
 	}
+	switch {
+	case s.trackErr != nil && s.strictFirewall:
+		alarm(status.Warning, "", "end_connections cannot notify clients through this node's firewall (%v). Load nf_conntrack_netlink, or set net.netfilter.nf_conntrack_tcp_loose=1", s.trackErr)
+	case s.trackErr != nil:
+		alarm(status.Advice, "", "end_connections misses redirected and translated ports (%v). Load nf_conntrack_netlink", s.trackErr)
+	}
 	routers := routersOf(members)
 	for x := range xslices.Refs(n.Instances) {
 		i := s.instances[x.Name]

@@ -53,16 +53,20 @@ type Service struct {
 	lost    bell.Bell // for findSuccessors
 	drained bell.Bell // signalled by run when a stop has no work left
 
-	mu        sync.Mutex
-	ledger    *ledger.Ledger
-	running   bool
-	stopping  bool
-	master    map[string]time.Time // since when each instance has been MASTER, with or without the keyword
-	resigned  map[string]bool      // the masters that took over from a holder that had resigned
-	instances map[string]*instance
-	addresses map[ledger.Address]*address // also those that a reload removed, while the ledger has them
-	listErr   error                       // of the last poll
-	closeErr  error                       // of the last attempt to close sockets
+	mu             sync.Mutex
+	ledger         *ledger.Ledger
+	running        bool
+	stopping       bool
+	master         map[string]time.Time // since when each instance has been MASTER, with or without the keyword
+	resigned       map[string]bool      // the masters that took over from a holder that had resigned
+	instances      map[string]*instance
+	addresses      map[ledger.Address]*address // also those that a reload removed, while the ledger has them
+	listErr        error                       // of the last poll
+	closeErr       error                       // of the last attempt to close sockets
+	trackErr       error                       // of the last attempt to read the tracked connections
+	strictFirewall bool                        // with trackErr: the host drops the replies of notified clients
+	floating       map[netip.Addr]bool         // the addresses of all instances; replaced, never changed
+	interfaces     []string                    // see settings.Connections
 
 	sockets *netif.Sockets // belongs to run; nil until the first poll and after an error
 }
@@ -154,6 +158,7 @@ func (s *Service) Apply(cfg *settings.Connections) {
 	for key := range seen {
 		kept[key.IP] = kept[key.IP] || key.Scope == ""
 	}
+	s.floating, s.interfaces = kept, cfg.Interfaces
 	s.ledger.Configure(s.now(), keys, func(a ledger.Address) bool { return !kept[a.IP] })
 	for key, a := range s.addresses {
 		if seen[key] {
