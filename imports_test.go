@@ -64,6 +64,7 @@ var rules = map[string]rule{
 	"daemon/control/peerstatus":     {[]string{"mesh", "internal", "daemon/ipc", "daemon/status", "daemon/control/host", "daemon/control/hostprobe", "daemon/control/lan", "daemon/control/lanmon", "daemon/control/snapshot"}, "it collects reports and probes hosts, and changes nothing"},
 	"daemon/control/snapshot":       {[]string{"internal", "daemon/ipc"}, "it only caches"},
 	"daemon/control/spreader":       {[]string{"mesh", "internal", "daemon/client", "daemon/clock", "daemon/control/host", "daemon/ipc", "daemon/core/spread", "daemon/status"}, "a service knows the process by its Host alone, and no other service"},
+	"daemon/core/lvsview":           {[]string{"stdlib", "daemon/status", "internal/phrase"}, "the view of the virtual servers only combines the reports that it is given"},
 	"daemon/core/spread":            {[]string{"stdlib"}, "the planner of pools is pure: the control process, status and the simulator use it"},
 	"daemon/control/stall":          {[]string{"daemon/core/stallhistory", "daemon/clock", "daemon/ipc", "daemon/status"}, "a service knows the process through a narrow interface, and no other service"},
 	"daemon/core/stallhistory":      {[]string{"stdlib", "mesh/tenure"}, "the rules of the stall history are pure"},

@@ -56,8 +56,11 @@ func explainCommand() *cobra.Command {
 			}
 			s.Explain(cmd.OutOrStdout(), i)
 		}
+		if inJSON(cmd) || len(s.VirtualServers)+len(s.Directors) == 0 {
+			return nil
+		}
 		// The address may also belong to a virtual server.
-		if l, err := c.LVS(ctx); err == nil && !inJSON(cmd) {
+		if l, err := c.LVS(ctx); err == nil {
 			for _, v := range l.Named(args[0]) {
 				fmt.Fprintln(cmd.OutOrStdout())
 				v.Explain(cmd.OutOrStdout(), time.Now())

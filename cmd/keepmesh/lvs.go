@@ -11,21 +11,25 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keepmesh/keepmesh/daemon/client"
-	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 func lvsCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "lvs", Short: "Show this node's virtual and real servers with their health checks", Args: cobra.NoArgs,
+		Use: "lvs", Short: "Show the virtual and real servers with their health checks", Args: cobra.NoArgs,
+		Long: "In a mesh, each virtual server is shown as its holder has it, together with the nodes whose\n" +
+			"checks disagree.",
 		Example: "  keepmesh lvs\n  keepmesh lvs --json | jq '.virtual_servers[].real_servers[] | select(.alive | not)'",
 	}
 	runDirFlag(cmd)
+	isLocal := cmd.Flags().Bool("local", false, "show this node's own table and checks, even if it is a backup")
 	cmd.Flags().Bool("json", false, "print as JSON")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		ctx, cancel := context.WithTimeout(cmd.Context(), requestTimeout)
 		defer cancel()
-		l, err := daemon(cmd).LVS(ctx)
+		c := daemon(cmd)
+		l, err := phrase.Either(*isLocal, c.LocalLVS, c.LVS)(ctx)
 		return answer(cmd, l, err, func(w io.Writer) { l.Write(w, time.Now()) })
 	}
 	cmd.AddCommand(drainCommand(), undrainCommand())
@@ -35,28 +39,32 @@ func lvsCommand() *cobra.Command {
 func drainCommand() *cobra.Command {
 	var virtual string
 	var limit time.Duration
-	var wait bool
+	var wait, force bool
 	cmd := &cobra.Command{
 		Use: "drain REAL", Short: "Stop new connections to a real server by setting its weight to 0", Args: cobra.ExactArgs(1),
 		Long: "REAL is ADDRESS:PORT, or an address for all its ports. Established connections continue.\n" +
 			"In a mesh the drain applies to every node. It survives reloads and restarts, and also covers\n" +
-			"virtual servers that a reload adds.",
+			"virtual servers that a reload adds. Draining the last healthy server needs --force.\n" +
+			"--wait counts the holder's open TCP connections and UDP flows, on whichever node it runs.",
 		Example: "  keepmesh lvs drain 10.0.0.2\n  keepmesh lvs drain 10.0.0.2:80 --for 10m --wait\n  keepmesh lvs drain '[2001:db8::2]:443' --vs 10.0.0.1:443",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c := daemon(cmd)
 			ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt)
 			defer stop()
-			d, err := c.Drain(ctx, args[0], virtual, limit)
+			d, err := phrase.Either(force, c.ForceDrain, c.Drain)(ctx, args[0], virtual, limit)
 			if err != nil || !wait {
 				return answer(cmd, d, err, func(w io.Writer) { printDrained(w, &d, "drains") })
 			}
-			printDrained(cmd.OutOrStdout(), &d, "drains")
-			return awaitDrained(ctx, cmd.OutOrStdout(), c, &d)
+			progress := phrase.Either(inJSON(cmd), cmd.ErrOrStderr(), cmd.OutOrStdout())
+			printDrained(progress, &d, "drains")
+			err = awaitDrained(ctx, progress, c, &d)
+			return answer(cmd, d, err, func(io.Writer) {})
 		},
 	}
 	cmd.Flags().StringVar(&virtual, "vs", "", "only in this virtual server (an address, ADDRESS:PORT, a group or 'fwmark N')")
 	cmd.Flags().DurationVar(&limit, "for", 0, "restore the weight after this time (default: when undrained)")
-	cmd.Flags().BoolVar(&wait, "wait", false, "wait until no connection is left")
+	cmd.Flags().BoolVar(&wait, "wait", false, "wait until no connection is left in the cluster")
+	cmd.Flags().BoolVar(&force, "force", false, "drain it even if it is the last healthy server")
 	cmd.Flags().Bool("json", false, "print as JSON")
 	return cmd
 }
@@ -92,49 +100,11 @@ func printDrained(w io.Writer, d *client.Drained, what string) {
 	if d.Alone != "" {
 		fmt.Fprintln(w, "! on this node only: "+d.Alone)
 	}
+	if len(d.Pending) > 0 {
+		fmt.Fprintf(w, "! not applied yet on %s; `keepmesh lvs` shows when it is\n", phrase.Listed(d.Pending))
+	}
 }
 
 func connections(c *status.Connections) string {
 	return fmt.Sprintf("%d active and %d inactive connections", c.Active, c.Inactive)
-}
-
-// drainPoll is how often the remaining connections are counted.
-const drainPoll = time.Second
-
-// awaitDrained waits until the kernel counts no active connection to any of the servers.
-func awaitDrained(ctx context.Context, w io.Writer, c *client.Client, d *client.Drained) error {
-	drained := map[[2]string]bool{}
-	for _, s := range d.Servers {
-		drained[[2]string{s.Virtual, s.Real}] = true
-	}
-	last := ""
-	for {
-		l, err := c.LVS(ctx)
-		if err != nil {
-			return err
-		}
-		var sum status.Connections
-		for _, v := range l.VirtualServers {
-			for _, r := range v.RealServers {
-				switch {
-				case !drained[[2]string{v.Name, r.Name}]:
-				case r.Connections == nil:
-					return fmt.Errorf("cannot read the number of remaining connections from the kernel: %s", l.Kernel)
-				default:
-					sum.Active += r.Connections.Active
-					sum.Inactive += r.Connections.Inactive
-				}
-			}
-		}
-		if text := connections(&sum); text != last {
-			fmt.Fprintln(w, text)
-			last = text
-		}
-		if sum.Active == 0 {
-			return nil
-		}
-		if !clock.Wait(ctx, drainPoll) {
-			return ctx.Err()
-		}
-	}
 }

@@ -74,7 +74,7 @@ func maintenanceCommand() *cobra.Command {
 			c.Flags().StringVar(&want.Reason, "reason", "", "a reason to show in status")
 			c.Flags().BoolVar(&want.Strict, "strict", false, "hold nothing, even if no other node can")
 			c.Flags().BoolVar(&want.Drain, "drain", false, "also drain the real servers that run on the node")
-			c.Flags().BoolVar(&want.Force, "force", false, "proceed even if no other node can take an address")
+			c.Flags().BoolVar(&want.Force, "force", false, "proceed even if no other node can take an address, or no other real server is healthy")
 		}
 		c.ValidArgsFunction = completeNodes
 		c.RunE = func(cmd *cobra.Command, args []string) error {
@@ -100,6 +100,9 @@ func maintenanceCommand() *cobra.Command {
 						until = " until " + m.Until.Local().Format("15:04:05")
 					}
 					fmt.Fprintf(w, "%s is in maintenance%s; to end it, run keepmesh maintenance off %[1]s\n", m.Node, until)
+					if want.Drain {
+						printMaintenanceDrains(w, m)
+					}
 				}
 			})
 		}
@@ -108,6 +111,16 @@ func maintenanceCommand() *cobra.Command {
 	cmd.AddCommand(order(true, "on", "Hand over this node's addresses, and take none while another node can", "  keepmesh maintenance on --for 1h --reason 'new kernel'"),
 		order(false, "off", "End maintenance", "  keepmesh maintenance off lb2"))
 	return cmd
+}
+
+// printMaintenanceDrains says which real servers a maintenance drains, and how to wait for them.
+func printMaintenanceDrains(w io.Writer, m *status.Maintenance) {
+	if len(m.Drained) == 0 {
+		fmt.Fprintf(w, "! nothing was drained, because no real_server in the configuration of %s has one of its addresses\n", m.Node)
+	}
+	for _, address := range m.Drained {
+		fmt.Fprintf(w, "the real server %s drains; to wait for its connections, run keepmesh lvs drain %[1]s --wait\n", address)
+	}
 }
 
 // unknownNode returns an error that lists the nodes. Otherwise a misspelled name would just seem

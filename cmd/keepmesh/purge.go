@@ -46,7 +46,7 @@ func purgeCommand() *cobra.Command {
 				return err
 			}
 			c, _ := config.Load(src, config.Options{NodeID: id, Env: os.Getenv})
-			n, err = control.PurgeIPVS(cmd.Context(), c)
+			n, err = control.PurgeIPVS(cmd.Context(), c, dir)
 			if n > 0 {
 				fmt.Fprintf(cmd.OutOrStdout(), "removed %d services from the IPVS table\n", n)
 			}
@@ -54,7 +54,7 @@ func purgeCommand() *cobra.Command {
 		},
 	}
 	runDirFlag(cmd)
-	cmd.Flags().BoolVar(&services, "ipvs", false, "also remove its virtual servers, their firewall marks and the sync daemons")
+	cmd.Flags().BoolVar(&services, "ipvs", false, "also remove its virtual servers, their firewall marks and the sync daemons, and restore the sysctls of drains")
 	cmd.Flags().StringVarP(&file, "file", "f", config.DefaultFile, "the dead daemon's keepalived.conf; not read if it ran a pushed version")
 	cmd.Flags().StringVar(&mesh, "mesh", "", "its mesh.conf (default "+config.DefaultMeshFile+" if it exists)")
 	cmd.Flags().StringVar(&nodeID, "node", "", "node name for @id lines (default: the host name)")

@@ -143,9 +143,14 @@ func (c *Client) Preflight(ctx context.Context) (preflight.Verdict, error) {
 	return post[preflight.Verdict](ctx, c, "/v1/preflight", struct{}{})
 }
 
-// LVS returns this node's load-balancing state, with the kernel's connection counts.
+// LVS returns the virtual servers as their holders have them, with the kernel's connection counts.
 func (c *Client) LVS(ctx context.Context) (status.LVS, error) {
 	return get[status.LVS](ctx, c, "/v1/lvs", nil)
+}
+
+// LocalLVS returns the virtual servers as the queried node has them, even if it is a backup.
+func (c *Client) LocalLVS(ctx context.Context) (status.LVS, error) {
+	return get[status.LVS](ctx, c, "/v1/lvs", url.Values{"local": {"1"}})
 }
 
 // Drained is the response to Drain and Undrain.
@@ -155,6 +160,8 @@ type Drained struct {
 	// Alone says why the change applies only to this node. It is empty if it applies to the whole
 	// mesh, or there is no mesh.
 	Alone string `json:"alone,omitempty"`
+	// Pending lists the reachable directors that have not applied the change yet.
+	Pending []string `json:"pending,omitempty"`
 }
 
 // DrainedServer is a real server in one virtual server.
@@ -166,12 +173,24 @@ type DrainedServer struct {
 
 // Drain sets the weight of a real server, given as ADDRESS or ADDRESS:PORT, to 0. It applies to all
 // virtual servers unless virtual names one. It lasts for limit or, if that is 0, until Undrain.
+// It refuses to drain the last healthy server of a virtual server.
 func (c *Client) Drain(ctx context.Context, real, virtual string, limit time.Duration) (Drained, error) {
+	return call[Drained](ctx, c, http.MethodPost, "/v1/lvs/drain", drainQuery(real, virtual, limit), nil)
+}
+
+// ForceDrain is like Drain, but also drains the last healthy server.
+func (c *Client) ForceDrain(ctx context.Context, real, virtual string, limit time.Duration) (Drained, error) {
+	q := drainQuery(real, virtual, limit)
+	q.Set("force", "1")
+	return call[Drained](ctx, c, http.MethodPost, "/v1/lvs/drain", q, nil)
+}
+
+func drainQuery(real, virtual string, limit time.Duration) url.Values {
 	q := url.Values{"real": {real}, "virtual": {virtual}}
 	if limit != 0 {
 		q.Set("for", limit.String())
 	}
-	return call[Drained](ctx, c, http.MethodPost, "/v1/lvs/drain", q, nil)
+	return q
 }
 
 // Undrain restores the weight of a drained real server.

@@ -6,53 +6,165 @@ import (
 	"fmt"
 	"math"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/keepmesh/keepmesh/consensus"
 	"github.com/keepmesh/keepmesh/daemon/client"
+	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/balance"
 	"github.com/keepmesh/keepmesh/daemon/control/cluster"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
-	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/daemon/core/lvsview"
 )
 
-// serveDrain serves both drain and undrain.
-func (s *lvsService) serveDrain(w http.ResponseWriter, r *http.Request, do func(real, virtual string) ([]balance.Drained, error)) {
-	if s.current() == nil {
-		host.Refuse(w, http.StatusConflict, fmt.Errorf("no virtual_server is configured on this node"))
-		return
-	}
-	q := host.QueryOf(r)
-	real, virtual := q.Text("real"), q.Text("virtual")
-	if q.Refused(w) {
-		return
-	}
-	list, err := do(real, virtual)
-	if err != nil {
-		host.Refuse(w, http.StatusBadRequest, err)
-		return
-	}
-	out := s.drainResponse(r.Context(), list)
-	if err := s.shareDrains(r.Context()); err != nil {
-		out.Alone = err.Error()
-	}
-	host.Reply(w, out)
+// nodeDrainPath is where a director takes a drainRequest from a node without virtual servers.
+const nodeDrainPath = "/v1/node/lvs/drain"
+
+// drainRequest begins a drain, or with End ends that of its first real server.
+type drainRequest struct {
+	balance.DrainOrder
+	End bool `json:"end,omitempty"`
 }
 
-func (s *lvsService) drainResponse(ctx context.Context, list []balance.Drained) client.Drained {
-	ctx, cancel := context.WithTimeout(ctx, lvsQueryTimeout)
-	defer cancel()
-	connections := map[[2]string]*status.Connections{}
-	for _, v := range s.status(ctx).VirtualServers {
-		for _, r := range v.RealServers {
-			connections[[2]string{v.Name, r.Name}] = r.Connections
+func (s *lvsService) serveDrain(w http.ResponseWriter, r *http.Request) {
+	q := host.QueryOf(r)
+	request := drainRequest{DrainOrder: balance.DrainOrder{
+		Reals: []string{q.Text("real")}, Virtual: q.Text("virtual"), Limit: q.Duration("for"), Force: q.Flag("force"),
+	}}
+	if q.Err() == nil && q.Text("for") != "" && request.Limit == 0 {
+		q.Invalid("for", "a duration such as 30s, 10m or 2h")
+	}
+	if !q.Refused(w) {
+		s.serveDrainRequest(w, r, &request)
+	}
+}
+
+func (s *lvsService) serveUndrain(w http.ResponseWriter, r *http.Request) {
+	q := host.QueryOf(r)
+	request := drainRequest{End: true, DrainOrder: balance.DrainOrder{Reals: []string{q.Text("real")}, Virtual: q.Text("virtual")}}
+	if !q.Refused(w) {
+		s.serveDrainRequest(w, r, &request)
+	}
+}
+
+func (s *lvsService) serveDrainRequest(w http.ResponseWriter, r *http.Request, request *drainRequest) {
+	change := s.changeDrain
+	if s.current() == nil {
+		change = s.forwardDrain
+	}
+	out, err := change(r.Context(), request)
+	host.Respond(w, out, http.StatusBadRequest, err)
+}
+
+var errNoVirtualServer = host.Errorf(http.StatusConflict, "no virtual_server is configured on this node")
+
+// forwardDrain passes a request to a node that has virtual servers.
+func (s *lvsService) forwardDrain(ctx context.Context, request *drainRequest) (out client.Drained, err error) {
+	directors := s.collectReports(ctx).Nodes[1:]
+	if len(directors) == 0 {
+		return out, errNoVirtualServer
+	}
+	err = hostAdapter{s.p}.Call(ctx, directors[0].Node, nodeDrainPath, request, &out)
+	return out, err
+}
+
+// changeDrain carries out a request, and waits briefly until all directors have applied it.
+func (s *lvsService) changeDrain(ctx context.Context, request *drainRequest) (out client.Drained, err error) {
+	if s.current() == nil || len(request.Reals) == 0 {
+		return out, errNoVirtualServer
+	}
+	var servers []balance.Drained
+	var unshared error
+	if !request.End {
+		servers, unshared, err = s.beginDrain(ctx, &request.DrainOrder)
+	} else if servers, err = s.current().Undrain(request.Reals[0], request.Virtual); err == nil {
+		unshared = s.shareDrains(ctx)
+	}
+	if err != nil {
+		return out, err
+	}
+	timeout := confirmTimeout
+	if unshared != nil {
+		out.Alone, timeout = unshared.Error(), 0
+	}
+	reports, pending := s.awaitDirectors(ctx, servers, !request.End, timeout)
+	if unshared == nil {
+		out.Pending = pending
+	}
+	view := lvsview.Merge(reports)
+	out.Servers = make([]client.DrainedServer, len(servers))
+	for n, d := range servers {
+		out.Servers[n] = client.DrainedServer{Real: d.Name, Virtual: d.Virtual}
+		if _, r := view.Server(d.Virtual, d.Name); r != nil {
+			out.Servers[n].Connections = r.Connections
 		}
 	}
-	out := client.Drained{Servers: []client.DrainedServer{}}
-	for _, d := range list {
-		out.Servers = append(out.Servers, client.DrainedServer{Real: d.Name, Virtual: d.Virtual, Connections: connections[[2]string{d.Virtual, d.Name}]})
+	return out, nil
+}
+
+// beginDrain applies an order to the cluster. If the store cannot be written, it applies the order
+// to this node, and unshared says why.
+func (s *lvsService) beginDrain(ctx context.Context, order *balance.DrainOrder) (servers []balance.Drained, unshared, err error) {
+	b, health := s.current(), s.clusterView(ctx)
+	s.drainsMu.Lock()
+	defer s.drainsMu.Unlock()
+	var proposal balance.Proposal
+	propose := func(before []byte) ([]byte, int, error) {
+		proposal, err = b.Propose(order, before, &health)
+		return proposal.List, proposal.Changes, err
 	}
-	return out
+	if s.p.mesh() != nil {
+		if unshared = s.storeDrains(ctx, propose); unshared == nil || err != nil {
+			return proposal.Servers, nil, withRefusalStatus(err)
+		}
+	}
+	if _, _, err := propose(nil); err != nil {
+		return nil, nil, withRefusalStatus(err)
+	}
+	for n, real := range order.Reals {
+		if _, err := b.Drain(real, order.Virtual, order.Limit); err != nil {
+			for _, done := range order.Reals[:n] {
+				_, _ = b.Undrain(done, order.Virtual) // it fails for the same reason, or succeeds
+			}
+			return nil, nil, err
+		}
+	}
+	if unshared == nil {
+		unshared = s.storeDrains(ctx, s.localDrains)
+	}
+	return proposal.Servers, unshared, nil
+}
+
+// withRefusalStatus gives the refusal to drain the last server its HTTP status.
+func withRefusalStatus(err error) error {
+	if _, isRefusal := errors.AsType[*balance.LastServerError](err); isRefusal {
+		return &host.Error{Code: http.StatusConflict, Err: err}
+	}
+	return err
+}
+
+// confirmTimeout is how long a drain or undrain waits for the other directors to apply it.
+const confirmTimeout = 2 * time.Second
+
+// awaitDirectors polls the reachable directors until the servers are drained on all of them, or on
+// none. It returns their last reports, and the directors that are still behind after the timeout.
+func (s *lvsService) awaitDirectors(ctx context.Context, servers []balance.Drained, isDrained bool, timeout time.Duration) (*lvsview.Reports, []string) {
+	for end := time.Now().Add(timeout); ; {
+		reports := s.collectReports(ctx)
+		var pending []string
+		for _, l := range reports.Nodes {
+			if slices.ContainsFunc(servers, func(d balance.Drained) bool {
+				_, r := l.Server(d.Virtual, d.Name)
+				return r != nil && (r.Drain != nil) != isDrained
+			}) {
+				pending = append(pending, l.Node)
+			}
+		}
+		if len(pending) == 0 || time.Now().After(end) || !clock.Wait(ctx, 2*replicationDelay) {
+			return reports, pending
+		}
+	}
 }
 
 // realServers lets maintenance drain real servers.
@@ -62,19 +174,21 @@ func (r realServers) Has(address string) bool {
 	return r.lvs.current() != nil && r.lvs.current().Has(address)
 }
 
-func (r realServers) Drain(ctx context.Context, addresses []string, limit time.Duration) error {
-	b := r.lvs.current()
-	if b == nil {
-		return errors.New("this node no longer has a virtual_server")
-	}
-	for n, a := range addresses {
-		if _, err := b.Drain(a, "", limit); err != nil {
-			return errors.Join(err, r.Undrain(ctx, addresses[:n]))
-		}
-	}
-	r.share(ctx)
-	return nil
+func (r realServers) CheckDrain(ctx context.Context, addresses []string) error {
+	health := r.lvs.clusterView(ctx)
+	_, err := r.lvs.current().Propose(&balance.DrainOrder{Reals: addresses}, nil, &health)
+	return withRefusalStatus(err)
 }
+
+func (r realServers) Drain(ctx context.Context, addresses []string, limit time.Duration, force bool) error {
+	out, err := r.lvs.changeDrain(ctx, &drainRequest{DrainOrder: balance.DrainOrder{Reals: addresses, Limit: limit, Force: force}})
+	if out.Alone != "" {
+		r.lvs.p.log.Warn(unsharedWarning, "err", out.Alone)
+	}
+	return err
+}
+
+const unsharedWarning = "the drains of this node's real servers are not shared with the cluster yet"
 
 func (r realServers) Undrain(ctx context.Context, addresses []string) error {
 	b := r.lvs.current()
@@ -86,14 +200,10 @@ func (r realServers) Undrain(ctx context.Context, addresses []string) error {
 			return err
 		}
 	}
-	r.share(ctx)
-	return nil
-}
-
-func (r realServers) share(ctx context.Context) {
 	if err := r.lvs.shareDrains(ctx); err != nil {
-		r.lvs.p.log.Warn("the drains of this node's real servers are not shared with the cluster yet", "err", err)
+		r.lvs.p.log.Warn(unsharedWarning, "err", err)
 	}
+	return nil
 }
 
 // drainsKey is where the store has the real servers that operators have drained.
@@ -104,6 +214,21 @@ const drainsKey = "lvs/drains"
 func (s *lvsService) shareDrains(ctx context.Context) error {
 	s.drainsMu.Lock()
 	defer s.drainsMu.Unlock()
+	return s.storeDrains(ctx, s.localDrains)
+}
+
+// drainsUpdate returns the cluster's next list of drains, and how many local changes it includes.
+type drainsUpdate func(before []byte) (next []byte, changes int, err error)
+
+// localDrains is the drainsUpdate that adds only this node's changes.
+func (s *lvsService) localDrains(before []byte) ([]byte, int, error) {
+	next, changes := s.current().Drains(before)
+	return next, changes, nil
+}
+
+// storeDrains updates the cluster's list of drains, and applies the result here. The caller holds
+// drainsMu.
+func (s *lvsService) storeDrains(ctx context.Context, update drainsUpdate) error {
 	m := s.p.mesh()
 	if m == nil {
 		if name, _ := s.p.cluster.Off(); name == "" {
@@ -119,10 +244,14 @@ func (s *lvsService) shareDrains(ctx context.Context) error {
 	defer cancel()
 	for {
 		before, _ := m.Raft().Get(drainsKey)
-		next, changes := s.current().Drains(before.Data)
-		_, err := m.Raft().CompareAndSwap(ctx, drainsKey, before.Revision, next)
+		next, changes, err := update(before.Data)
+		if err != nil {
+			return err
+		}
+		_, err = m.Raft().CompareAndSwap(ctx, drainsKey, before.Revision, next)
 		if err == nil {
 			s.current().Shared(changes)
+			s.current().TakeDrains(next)
 			return nil
 		}
 		if !errors.Is(err, consensus.ErrConflict) || ctx.Err() != nil { // a conflict means that another node wrote at the same time

@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -36,13 +37,14 @@ func openIPVS(g *config.Global) (ipvs.Kernel, error) {
 	return ipvs.Open(ipvs.Options{NetNS: netns, LoadModule: true, ReceiveBuffer: g.ReceiveBuffer("lvs_netlink_cmd")}), nil
 }
 
-// PurgeIPVS removes the virtual servers that a dead daemon with this configuration may have left;
-// see balance.Purge.
-func PurgeIPVS(ctx context.Context, model *config.Config) (services int, err error) {
+// PurgeIPVS removes the virtual servers that a dead daemon with this configuration may have left,
+// and restores the sysctls of its drains; see balance.Purge.
+func PurgeIPVS(ctx context.Context, model *config.Config, runDir string) (services int, err error) {
 	k, err := openIPVS(&model.Global)
 	if err != nil {
 		return 0, err
 	}
 	defer k.Close()
-	return balance.Purge(ctx, model, k)
+	services, err = balance.Purge(ctx, model, k)
+	return services, errors.Join(err, balance.RestoreSysctls(filepath.Join(runDir, lvsFile), k))
 }

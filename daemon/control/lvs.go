@@ -23,8 +23,8 @@ import (
 	"github.com/keepmesh/keepmesh/internal/xslices"
 )
 
-// lvsService is load balancing, with its drains (drains.go) and the check results that the members
-// share (sharedchecks.go).
+// lvsService is load balancing, with its drains (drains.go), the check results that the members
+// share (sharedchecks.go), the view of the cluster (lvsview.go) and its diagnosis (lvsinspect.go).
 type lvsService struct {
 	p        *process
 	notifier *notify.Notifier
@@ -36,9 +36,12 @@ type lvsService struct {
 
 	balancer      atomic.Pointer[balance.Balancer] // nil until a virtual server is configured
 	preparing     atomic.Pointer[host.Offer]       // the last offer that the Balancer was given
+	planSize      atomic.Int64                     // the real servers and checkers of the active plan
 	localFailures atomic.Int64                     // checks that fail on this node only
 	checkResults  chan map[uint8][]byte            // this node's results that have not been gossiped yet
 	drainsMu      sync.Mutex                       // serialises writing the drains to the store
+	inspections   inspections
+	recent        recentReports
 }
 
 func newLVS(p *process, notifier *notify.Notifier, mail *mailService, trackers *trackerService, memory *memoryService) *lvsService {
@@ -54,7 +57,7 @@ func (s *lvsService) service() host.Service {
 		VRRPReady:   func(uint64, bool) { s.announceLocalFailures() },
 		MeshStarted: s.p.inMesh(s.shareChecksInMesh),
 		Collect:     func(ctx context.Context, in *diagnose.Input) { in.VirtualServers = s.status(ctx).VirtualServers },
-		Routes:      s.routes,
+		Tick:        s.refreshInspection, Report: s.report, Routes: s.routes, PeerRoutes: s.peerRoutes,
 	}
 }
 
@@ -150,9 +153,11 @@ func (s *lvsService) stop() {
 
 // commit activates a plan.
 func (s *lvsService) commit(plan *balance.Plan) {
-	large := plan.Size() >= largePlanSize
+	s.planSize.Store(int64(plan.Size()))
+	large := s.planSize.Load() >= largePlanSize
 	b := s.current() // it may be new, so it is given the current states below
 	b.Commit(plan)
+	s.inspections.expire()
 	snap := s.p.snapshots.Latest()
 	s.snapshot(&snap)
 	s.followSessions(snap.BFD)
@@ -215,6 +220,7 @@ func (s *lvsService) status(ctx context.Context) status.LVS {
 	if s.current() != nil {
 		l = s.current().Status(ctx)
 	}
+	l.Node = s.p.node()
 	l.Mistakes = errorTexts(s.p.reloading.currentErrors())
 	return l
 }
@@ -236,27 +242,20 @@ const lvsStopTimeout = 3 * time.Second
 const lvsQueryTimeout = 2 * time.Second
 
 func (s *lvsService) routes(mux *http.ServeMux) {
-	mux.HandleFunc("GET /v1/lvs", func(w http.ResponseWriter, r *http.Request) {
-		ctx, cancel := context.WithTimeout(r.Context(), lvsQueryTimeout)
-		defer cancel()
-		l := s.status(ctx)
-		if host.MaySeeSecrets(ctx) {
-			l.ShowCommands()
-		}
-		host.Reply(w, l)
+	mux.HandleFunc("GET /v1/lvs", s.serveLVS)
+	mux.HandleFunc("POST /v1/lvs/drain", s.serveDrain)
+	mux.HandleFunc("POST /v1/lvs/undrain", s.serveUndrain)
+}
+
+func (s *lvsService) peerRoutes(mux *http.ServeMux) {
+	mux.HandleFunc("GET "+nodeLVSPath, func(w http.ResponseWriter, r *http.Request) {
+		host.ReplyCompact(w, http.StatusOK, s.ownReport(r.Context()))
 	})
-	mux.HandleFunc("POST /v1/lvs/drain", func(w http.ResponseWriter, r *http.Request) {
-		q := host.QueryOf(r)
-		limit := q.Duration("for")
-		if q.Err() == nil && q.Text("for") != "" && limit == 0 {
-			q.Invalid("for", "a duration such as 30s, 10m or 2h")
+	mux.HandleFunc("POST "+nodeDrainPath, func(w http.ResponseWriter, r *http.Request) {
+		var request drainRequest
+		if host.ReadLenient(w, r, &request) {
+			out, err := s.changeDrain(r.Context(), &request)
+			host.Respond(w, out, http.StatusBadRequest, err)
 		}
-		if q.Refused(w) {
-			return
-		}
-		s.serveDrain(w, r, func(real, virtual string) ([]balance.Drained, error) { return s.current().Drain(real, virtual, limit) })
-	})
-	mux.HandleFunc("POST /v1/lvs/undrain", func(w http.ResponseWriter, r *http.Request) {
-		s.serveDrain(w, r, func(real, virtual string) ([]balance.Drained, error) { return s.current().Undrain(real, virtual) })
 	})
 }

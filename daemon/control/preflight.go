@@ -89,7 +89,22 @@ func (s *preflightService) onAllNodes(ctx context.Context, m *meshSession) prefl
 		reports[n].Clock = reports[n].Clock.Add(time.Since(arrived[n]))
 	}
 	slices.SortFunc(reports, func(a, b preflight.Report) int { return strings.Compare(a.Node, b.Node) })
-	return preflight.Judge(reports, silent, time.Now())
+	verdict := preflight.Judge(reports, silent, time.Now())
+	if slices.ContainsFunc(reports, func(r preflight.Report) bool { return r.Director }) {
+		now := host.StatusForDecision(context.WithoutCancel(ctx), hostAdapter{s.p})
+		addBalancerAlarms(&verdict, now.Alarms)
+	}
+	return verdict
+}
+
+// addBalancerAlarms adds what keeps virtual servers from working to the findings. That includes a
+// duplicate IP, which is usually a real server that answers ARP.
+func addBalancerAlarms(v *preflight.Verdict, alarms []status.Alarm) {
+	for _, a := range alarms {
+		if a.Kind == status.OfBalancer || a.Kind == status.OfStranger {
+			v.Findings = append(v.Findings, preflight.Finding{From: a.Node, What: a.Kind, Text: a.Text})
+		}
+	}
 }
 
 // onThisNode runs this node's part of a preflight.
@@ -114,6 +129,8 @@ func (s *preflightService) onThisNode(ctx context.Context, request *preflightReq
 	rules, ports := preflight.ReadRules(ctx), preflightPorts(&snap, view)
 	all.Go(func() { out.Sent, out.Heard = preflight.Probe(ctx, s.p.node(), request.Run, ports) })
 	all.Go(func() {
+		ctx, cancel := context.WithTimeout(probing, preflightTime) // reading the rules is slow on a busy machine
+		defer cancel()
 		out.Reached = host.Parallel(view.Nodes, func(n mesh.Node) preflight.Reached { return checkPaths(ctx, m.Member, &n, &snap) })
 	})
 	var arp map[string]string
@@ -139,6 +156,9 @@ func (s *preflightService) onThisNode(ctx context.Context, request *preflightReq
 	if s.lvs.isRunning() && balance.Kernel != status.KernelOK {
 		out.Lacks = append(out.Lacks, "its virtual servers are not balanced: "+balance.Kernel)
 	}
+	s.lvs.inspections.expire() // the operator may just have changed a setting
+	inspection := s.lvs.inspect(probing)
+	out.Director, out.Lacks = inspection.Director != nil, append(out.Lacks, inspection.Notes...)
 	out.Clock = time.Now()
 	return out, nil
 }

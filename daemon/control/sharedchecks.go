@@ -32,6 +32,7 @@ func (s *lvsService) shareChecksInMesh(m *meshSession) {
 	go s.receiveHeartbeats(m)
 	viewChanged, storeChanged := m.Gossip().Watch(), m.Raft().Watch()
 	everySecond, retry := time.Tick(time.Second), time.Tick(drainRetryInterval)
+	s.takeDrains(m) // at once, because a rebooted node has forgotten them
 	for {
 		throttle := false
 		select {
@@ -78,8 +79,13 @@ func (s *lvsService) updateBalancerView(m *meshSession) {
 		}
 	}
 	b.Mesh(c)
-	if v, ok := m.Raft().Get(drainsKey); ok {
-		b.TakeDrains(v.Data)
+	s.takeDrains(m)
+}
+
+// takeDrains gives the Balancer the cluster's list of drains.
+func (s *lvsService) takeDrains(m *meshSession) {
+	if v, ok := m.Raft().Get(drainsKey); ok && s.current() != nil {
+		s.current().TakeDrains(v.Data)
 	}
 }
 

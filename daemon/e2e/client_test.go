@@ -38,6 +38,8 @@ func TestGeneratedClient(t *testing.T) {
     protocol TCP
     real_server 10.7.0.200 8001 {
     }
+    real_server 10.7.0.201 8001 {
+    }
 }
 `)
 	if code, out := f.code(client, program, "http://10.7.0.2:9100", token, "/etc/new.conf", fleetName, "10.7.0.200:8001"); code != 0 {

@@ -60,7 +60,7 @@ func refuse(try, format string, args ...any) error {
 
 // New plans to move the instance, address or sync group named by what. If to is empty, the next
 // node in the order of succession is the target. force accepts a target whose trackers lower its
-// priority, or that lacks an address.
+// priority, that lacks an address, or that cannot serve a virtual server.
 func New(s *status.Status, what, to string, force bool) (Plan, error) {
 	list, moves, err := choose(s, what, to, force)
 	if err != nil {
@@ -88,6 +88,12 @@ func Followed(s *status.Status, what string) error {
 		// The election picks the successor by priority, even if another node is fit.
 		if lost := i.LostAtFailover(s); len(lost) > 0 {
 			return refuse("give all nodes the same addresses", "%s would take over %s, but its configuration lacks %s", i.Failover.Successor, i.Name, someOf(lost))
+		}
+		if i.Failover == nil {
+			continue
+		}
+		if next := place(s, i, i.Failover.Successor); next != nil && next.CannotBalance != "" {
+			return refuse("repair that first", "%s would take over %s, but %s", next.Node, i.Name, next.CannotBalance)
 		}
 	}
 	return err
@@ -235,6 +241,8 @@ func obstacleFor(s *status.Status, i *status.Instance, node string, force bool) 
 		return nil
 	case len(p.Lacks) > 0:
 		return &obstacle{text: "its configuration lacks " + someOf(p.Lacks), forceable: true}
+	case p.CannotBalance != "":
+		return &obstacle{text: p.CannotBalance, forceable: true}
 	}
 	for _, t := range p.Terms {
 		if t.Amount < 0 {

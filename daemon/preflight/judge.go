@@ -30,9 +30,10 @@ type Report struct {
 	Reached []Reached `json:"reached"`
 	// settings that would make a floating address unreachable on this node
 	Silences []string `json:"silences,omitempty"`
-	NoARP    bool     `json:"no_arp,omitempty"` // no instance probes the LAN, so ARP was not tested
-	Lacks    []string `json:"lacks,omitempty"`  // missing kernel features, with their consequences
-	Agents   []string `json:"agents,omitempty"` // cloud agents on the node that add or remove addresses
+	NoARP    bool     `json:"no_arp,omitempty"`   // no instance probes the LAN, so ARP was not tested
+	Lacks    []string `json:"lacks,omitempty"`    // missing kernel features, with their consequences
+	Agents   []string `json:"agents,omitempty"`   // cloud agents on the node that add or remove addresses
+	Director bool     `json:"director,omitempty"` // the node has virtual servers
 }
 
 // Sent is one kind of test packet that a node sent from one interface.

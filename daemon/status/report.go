@@ -87,8 +87,9 @@ type Status struct {
 	Instances      []Instance      `json:"instances"`
 	Groups         []Group         `json:"groups"`
 	Pools          []Pool          `json:"pools,omitempty"`
-	Push           *Push           `json:"push,omitempty"`  // the configuration push in progress
-	VirtualServers []VirtualServer `json:"virtual_servers"` // of the queried node
+	Push           *Push           `json:"push,omitempty"`      // the configuration push in progress
+	VirtualServers []VirtualServer `json:"virtual_servers"`     // of the queried node
+	Directors      []string        `json:"directors,omitempty"` // the reachable nodes that have virtual servers
 	// Refused counts, by cause, the packets that the queried node rejected and that belong to no
 	// instance. RefusedAt is the time of the last one.
 	Refused   []ipc.Refusal  `json:"refused"`

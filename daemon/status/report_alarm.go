@@ -46,11 +46,12 @@ const (
 	OfConnections = "connections" // end_connections does not work, in whole or in part
 	OfSecurity    = "security"    // a key file or the HTTP listener is open to others
 	OfFlapping    = "flapping"    // faults keep moving an address to or from the node
+	OfBalancer    = "balancer"    // a setting of the host or a failing path keeps a virtual server from working
 	OfLog         = "error"       // an error was logged recently
 )
 
 // Kinds lists the kinds of the alarms that a node raises itself.
-var Kinds = []string{OfReload, OfConfig, OfMesh, OfStore, OfCertificate, OfGate, OfProbe, OfLog, OfCloud, OfNotify, OfConnections, OfSecurity, OfFlapping}
+var Kinds = []string{OfReload, OfConfig, OfMesh, OfStore, OfCertificate, OfGate, OfProbe, OfLog, OfCloud, OfNotify, OfConnections, OfSecurity, OfFlapping, OfBalancer}
 
 // Code returns the exit code of status --check: 2 with a critical alarm, 1 with a warning, else 0.
 func (s *Status) Code() int {

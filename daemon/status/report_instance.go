@@ -44,6 +44,8 @@ type Peer struct {
 	NoLease  string    `json:"no_lease,omitempty"` // why the voters would not grant it a lease
 	Unfit    string    `json:"unfit,omitempty"`    // why the cloud provider cannot move the addresses to it
 	Lacks    []string  `json:"lacks,omitempty"`    // the holder's addresses that its instance does not have
+	// CannotBalance says why it would not serve a virtual server that the holder serves.
+	CannotBalance string `json:"cannot_balance,omitempty"`
 }
 
 // The values of Instance.Held.
@@ -74,8 +76,9 @@ type Instance struct {
 	EffectivePriority int       `json:"effective_priority"`
 	VIPs              []string  `json:"vips"` // the holder's or, without a holder, the queried node's
 	// configured on some nodes, but missing from VIPs
-	OtherVIPs []string `json:"other_vips,omitempty"`
-	Lacks     []string `json:"lacks,omitempty"` // the holder's addresses that the queried node's instance does not have
+	OtherVIPs     []string `json:"other_vips,omitempty"`
+	Lacks         []string `json:"lacks,omitempty"`          // the holder's addresses that the queried node's instance does not have
+	CannotBalance string   `json:"cannot_balance,omitempty"` // as in Peer, for the queried node
 	// move with the VIPs, but are not advertised
 	ExcludedVIPs []string `json:"excluded_vips,omitempty"`
 	// Place is the queried node's position in the order of succession, starting at 1; 0 if it lacks
@@ -140,6 +143,7 @@ func (i *Instance) Places(s *Status) []Peer {
 	own := Peer{
 		Node: s.Node, State: i.State, Priority: i.Priority, EffectivePriority: i.EffectivePriority, Reason: i.Reason,
 		Verdict: i.Fencing.Verdict, Terms: i.Terms, DownMS: i.DownMS, Patience: i.Patience, AsOf: s.AsOf, Live: true, NoLease: i.NoLease, Unfit: i.Unfit, Lacks: i.Lacks,
+		CannotBalance: i.CannotBalance,
 	}
 	at := i.Place - 1
 	if at < 0 { // releases before capability 2 do not report it

@@ -41,6 +41,17 @@ type VirtualServer struct {
 	Kernel      string       `json:"kernel"` // "ok", or why the kernel does not have it
 	Sorry       *SorryServer `json:"sorry_server,omitempty"`
 	RealServers []RealServer `json:"real_servers"`
+
+	// Instances are the vrrp_instances whose holder gets its packets. Held means that the queried
+	// node gets them.
+	Instances []string `json:"instances,omitempty"`
+	Held      bool     `json:"held"`
+	// The remaining fields are set only in the view of the cluster. Holders are the nodes that get
+	// its packets. Node is the one whose state is shown: the first holder, if there is one.
+	Holders []string `json:"holders,omitempty"`
+	Node    string   `json:"node,omitempty"`
+	// Uncounted says why it may have more connections than are shown; empty if all are counted.
+	Uncounted string `json:"uncounted,omitempty"`
 }
 
 // SorryServer is the fallback server of a virtual server without quorum.
@@ -65,6 +76,43 @@ type RealServer struct {
 	Drain           *Drain       `json:"drain,omitempty"`
 	Connections     *Connections `json:"connections,omitempty"` // from the kernel; nil if unknown
 	Checks          []Check      `json:"checks"`
+	// Served is the part of Connections that a holder forwards. The rest are copies of another
+	// director's connections, or left over from before a failover.
+	Served *Connections `json:"served,omitempty"`
+	// HolderChecks are the holder's checks, if the view of the cluster shows another node's state.
+	// Checks stay those of the queried node, if it has the server.
+	HolderChecks []Check `json:"holder_checks,omitempty"`
+	// Disagree lists the directors whose own checks contradict Alive, in the view of the cluster.
+	Disagree []OwnResult `json:"disagree,omitempty"`
+	// DrainPending lists the directors that have not applied Drain, in the view of the cluster.
+	DrainPending []string `json:"drain_pending,omitempty"`
+}
+
+// TakesClients reports whether the server gets new connections.
+func (r *RealServer) TakesClients() bool { return r.Alive && r.InTable && r.EffectiveWeight > 0 }
+
+// shownChecks returns the checks that decide Alive.
+func (r *RealServer) shownChecks() []Check {
+	if r.HolderChecks != nil {
+		return r.HolderChecks
+	}
+	return r.Checks
+}
+
+// FailingCheck returns the first check that fails on the node itself, or nil.
+func (r *RealServer) FailingCheck() *Check {
+	if at := slices.IndexFunc(r.Checks, func(c Check) bool { return c.State == HealthDown }); at >= 0 {
+		return &r.Checks[at]
+	}
+	return nil
+}
+
+// OwnResult is the result of one director's own checks of a real server.
+type OwnResult struct {
+	Node   string `json:"node"`
+	State  string `json:"state"`           // up or down
+	Check  string `json:"check,omitempty"` // the kind of the check that fails
+	Reason string `json:"reason,omitempty"`
 }
 
 // Drain says that an operator has set a real server's weight to 0.
@@ -78,6 +126,17 @@ type Connections struct {
 	Active     uint32 `json:"active"`
 	Inactive   uint32 `json:"inactive"`
 	Persistent uint32 `json:"persistent"`
+	// Open counts those that a drain waits for: the active ones, and the UDP flows, which the kernel
+	// counts as inactive until they time out.
+	Open uint32 `json:"open"`
+}
+
+// Add adds the counts of other to c.
+func (c *Connections) Add(other *Connections) {
+	c.Active += other.Active
+	c.Inactive += other.Inactive
+	c.Persistent += other.Persistent
+	c.Open += other.Open
 }
 
 // Check is the state of one health check of a real server.
@@ -104,9 +163,12 @@ type SharedCheck struct {
 	Nodes int    `json:"nodes"` // nodes that have a result
 	Down  int    `json:"down"`  // nodes that found it down
 	Need  int    `json:"need"`  // nodes that must agree
+	// Outvoted means that the check has been failing on this node for a while, but counts as up.
+	Outvoted bool `json:"outvoted,omitempty"`
 }
 
-// LVS is a node's load-balancing state. It is the output of lvs --json.
+// LVS is the load-balancing state, and the output of lvs --json. In the view of the cluster, each
+// virtual server is as its holder has it. All other fields are those of the queried node.
 type LVS struct {
 	Kernel string `json:"kernel"` // "ok", or why IPVS cannot be used
 	// Repairs counts the entries that another program changed and keepmesh restored.
@@ -115,6 +177,34 @@ type LVS struct {
 	// parts of the configuration file that are not in effect
 	Mistakes    []string     `json:"mistakes,omitempty"`
 	SyncDaemons []SyncDaemon `json:"sync_daemons,omitempty"` // as lvs_sync_daemon configures them
+
+	Node  string    `json:"node,omitempty"`
+	Clock time.Time `json:"clock,omitzero"`  // the node's time when it made the report
+	Holds []string  `json:"holds,omitempty"` // the vrrp_instances that the node holds
+	// Missing lists the members that the view of the cluster lacks.
+	Missing []MissingReport `json:"missing,omitempty"`
+}
+
+// MissingReport is a member that has not reported its virtual servers.
+type MissingReport struct {
+	Node     string `json:"node"`
+	Reason   string `json:"reason"`
+	Down     bool   `json:"down,omitempty"`     // gossip has declared it dead
+	Outdated bool   `json:"outdated,omitempty"` // its release, before capability 6, has no such report
+}
+
+// Server returns a real server and its virtual server by keepalived's names, or nil for both.
+func (l *LVS) Server(virtual, real string) (*VirtualServer, *RealServer) {
+	for i := range l.VirtualServers {
+		v := &l.VirtualServers[i]
+		if v.Name != virtual {
+			continue
+		}
+		if at := slices.IndexFunc(v.RealServers, func(r RealServer) bool { return r.Name == real }); at >= 0 {
+			return v, &v.RealServers[at]
+		}
+	}
+	return nil, nil
 }
 
 // SyncDaemon is one side of the kernel's connection synchronisation.

@@ -55,6 +55,7 @@ type Node struct {
 	// direct one.
 	Voters   []ipc.VoterState        `json:"voters,omitempty"`
 	Gateways map[string][]netip.Addr `json:"gateways,omitempty"`
+	Director *Director               `json:"director,omitempty"` // null without virtual servers, and before capability 6
 
 	// Late means that the node missed the deadline although gossip still hears it. Signs are the
 	// results of probing such a node. Lost is when gossip last heard a node that it has given up

@@ -16,8 +16,10 @@ import (
 func (l *LVS) ShowCommands() {
 	for _, v := range l.VirtualServers {
 		for _, r := range v.RealServers {
-			for n := range r.Checks {
-				r.Checks[n].Target = cmp.Or(r.Checks[n].Command, r.Checks[n].Target)
+			for _, checks := range [][]Check{r.Checks, r.HolderChecks} {
+				for n := range checks {
+					checks[n].Target = cmp.Or(checks[n].Command, checks[n].Target)
+				}
 			}
 		}
 	}
@@ -30,6 +32,9 @@ func (l *LVS) Write(w io.Writer, now time.Time) {
 	}
 	for _, m := range l.Mistakes {
 		fmt.Fprintf(w, "! %s\n\n", m)
+	}
+	for _, m := range l.Missing {
+		fmt.Fprintf(w, "! no report from %s: %s\n\n", m.Node, m.Reason)
 	}
 	if len(l.VirtualServers) == 0 {
 		fmt.Fprintln(w, "no virtual_server is configured")
@@ -60,6 +65,9 @@ func (v *VirtualServer) write(w io.Writer, now time.Time) {
 	if v.Hysteresis > 0 {
 		fmt.Fprintf(w, "±%d", v.Hysteresis)
 	}
+	if len(v.Holders) > 0 {
+		fmt.Fprintf(w, ", served by %s", phrase.Listed(v.Holders))
+	}
 	fmt.Fprintln(w)
 	if len(v.Services) > 1 {
 		fmt.Fprintf(w, "  %s\n", strings.Join(v.Services, ", "))
@@ -76,6 +84,32 @@ func (v *VirtualServer) write(w io.Writer, now time.Time) {
 		fmt.Fprintf(t, "  %s\tsorry\t\t%s\t\t\t\t\n", s.Address, phrase.Either(s.InUse, "in use", "standby"))
 	}
 	_ = t.Flush()
+	v.writeDifferences(w)
+}
+
+// writeDifferences prints what the table of real servers leaves out: where the directors differ,
+// and whether a holder is missing.
+func (v *VirtualServer) writeDifferences(w io.Writer) {
+	if v.Uncounted != "" {
+		fmt.Fprintf(w, "  ! this is the table of %s, and connections may be missing: %s\n", v.Node, v.Uncounted)
+	}
+	for _, r := range v.RealServers {
+		for _, own := range r.Disagree {
+			fmt.Fprintf(w, "  ! checks disagree: %s is %s\n", r.Address, own.String())
+		}
+		if len(r.DrainPending) > 0 {
+			fmt.Fprintf(w, "  ! %s is not drained on %s yet\n", r.Address, phrase.Listed(r.DrainPending))
+		}
+	}
+}
+
+// String returns a text such as "down on lb2 (TCP_CHECK: connection refused)".
+func (r *OwnResult) String() string {
+	text := r.State + " on " + r.Node
+	if r.Check != "" {
+		text += " (" + strings.TrimSuffix(r.Check+": "+r.Reason, ": ") + ")"
+	}
+	return text
 }
 
 func (r *RealServer) row(w io.Writer, now time.Time) {
@@ -91,8 +125,8 @@ func (r *RealServer) row(w io.Writer, now time.Time) {
 	if c := r.Connections; c != nil {
 		active, inactive = fmt.Sprint(c.Active), fmt.Sprint(c.Inactive)
 	}
-	checks := make([]string, len(r.Checks))
-	for i, c := range r.Checks {
+	checks := make([]string, len(r.shownChecks()))
+	for i, c := range r.shownChecks() {
 		checks[i] = c.Kind + " " + c.State
 		if c.Reason != "" && c.State != HealthUp {
 			checks[i] += " (" + c.Reason + ")"
@@ -109,9 +143,12 @@ func (r *RealServer) row(w io.Writer, now time.Time) {
 func (v *VirtualServer) Explain(w io.Writer, now time.Time) {
 	in := 0
 	for _, r := range v.RealServers {
-		in += phrase.Bit(r.InTable && r.EffectiveWeight > 0)
+		in += phrase.Bit(r.TakesClients())
 	}
 	fmt.Fprintf(w, "%s is %s: %d of %d real servers get connections; live weight %d, quorum %d.\n", v.Name, v.State, in, len(v.RealServers), v.LiveWeight, v.Quorum)
+	if len(v.Holders) > 0 {
+		fmt.Fprintf(w, "  It is served by %s.\n", phrase.Listed(v.Holders))
+	}
 	if v.Kernel != KernelOK && v.Kernel != "" {
 		fmt.Fprintf(w, "  ! It is not in the kernel's IPVS table: %s\n", v.Kernel)
 	}
@@ -122,11 +159,12 @@ func (v *VirtualServer) Explain(w io.Writer, now time.Time) {
 	for _, r := range v.RealServers {
 		place, reason := v.placement(&r, now)
 		fmt.Fprintf(t, "  %s\t%s\t%s\n", r.Address, place, reason)
-		for _, c := range r.Checks {
+		for _, c := range r.shownChecks() {
 			fmt.Fprintf(t, "  \t\t  %s\n", c.explain(now))
 		}
 	}
 	_ = t.Flush()
+	v.writeDifferences(w)
 	v.explainQuorum(w)
 }
 
@@ -134,6 +172,8 @@ func (v *VirtualServer) Explain(w io.Writer, now time.Time) {
 func (v *VirtualServer) placement(r *RealServer, now time.Time) (place, reason string) {
 	since := " for " + phrase.Age(now.Sub(r.Since))
 	switch {
+	case !r.Alive && r.Drain != nil:
+		return "weight 0", "down" + since + ", but its existing connections are kept while it is drained"
 	case !r.Alive && r.InTable:
 		return "weight 0", "down" + since + ", but its existing connections are kept (inhibit_on_failure)"
 	case !r.Alive:

@@ -185,7 +185,8 @@ func (b *Balancer) realChanged(a *lvs.RealChanged) {
 	change := notify.Server{Real: rs, Virtual: vs, Up: a.Up, Script: phrase.Either(a.Up, s.up, s.down)}
 	reason := b.reason(a.Cause)
 	if a.Cause != lvs.FirstResult {
-		b.log.Info(poolText(rs, vs, a.Up, f.vs.Reals[f.real].Inhibit && a.Cause == lvs.ByChecker), "reason", reason)
+		staysInTable := f.vs.Reals[f.real].Inhibit || b.drains.planned[lvs.Drain{VS: a.VS, Real: a.Real, On: true}] != nil
+		b.log.Info(poolText(rs, vs, a.Up, staysInTable && a.Cause == lvs.ByChecker), "reason", reason)
 		b.opt.Event(phrase.Either(a.Up, reasoncode.RealServerUp, reasoncode.RealServerDown), rs, fmt.Sprintf("%s in %s%s", phrase.Either(a.Up, "UP", "DOWN"), vs, because(reason)))
 	}
 	router := f.plan.setup.RouterID

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"math/rand/v2"
 	"net/netip"
 	"sync"
@@ -61,6 +62,7 @@ type Balancer struct {
 	jobs    chan func()
 	ended   chan struct{}
 	stopped sync.Once
+	flows   flowCache
 
 	// Only the loop uses the remaining fields.
 	machine  *checks.Machine
@@ -76,13 +78,14 @@ type Balancer struct {
 	request []probe.Request
 	cause   cause
 
-	table  *table
-	syncer *syncer
-	marks  marks
-	drains drains
-	saver  saver
-	local  *addresses
-	here   map[netip.Addr]bool // this host's addresses; nil before they are known
+	table   *table
+	syncer  *syncer
+	marks   marks
+	drains  drains
+	sysctls drainSysctls
+	saver   saver
+	local   *addresses
+	here    map[netip.Addr]bool // this host's addresses; nil before they are known
 
 	files    map[string]int       // last value of a tracked file, by tracker
 	sessions map[string]sessionUp // BFD sessions, by name
@@ -142,6 +145,8 @@ func New(opt Options) (*Balancer, error) {
 	b.saver = saver{path: opt.StateFile, log: b.log}
 	kept := b.saver.load()
 	b.drains.list, b.drains.agreed, b.drains.changes = kept.Drains, kept.Agreed, kept.Changes
+	b.sysctls.original = map[ipvs.Sysctl]string{}
+	maps.Copy(b.sysctls.original, kept.Sysctls)
 	go b.loop()
 	return b, nil
 }
@@ -321,6 +326,9 @@ func (b *Balancer) Close(ctx context.Context, keep bool) {
 			b.ending = true
 			b.act(b.planner.Step(time.Now(), lvs.Stop{Keep: keep}))
 			b.unmark(keep)
+			if !keep {
+				b.updateSysctls(nil)
+			}
 			b.saver.check(b.saver.save(b))
 			b.table.after(func() { close(drained) })
 		})

@@ -67,7 +67,7 @@ type Drained struct {
 }
 
 // Drain sets a real server's weight to 0 for the limit, or until Undrain if that is 0. It returns
-// the servers that match, and an error if none does.
+// the servers that match, and an error if none does. Propose checks whether that is safe.
 func (b *Balancer) Drain(real, virtual string, limit time.Duration) (out []Drained, err error) {
 	if real, err = parseReal(real); err != nil {
 		return nil, err
@@ -75,7 +75,7 @@ func (b *Balancer) Drain(real, virtual string, limit time.Duration) (out []Drain
 	if !b.do(func() {
 		d := newDrain(real, virtual, limit, b.opt.Clock())
 		if out = b.matching(&d); len(out) == 0 {
-			err = fmt.Errorf("no real server %s is configured here%s; keepmesh lvs lists them", real, inVirtual(virtual))
+			err = noSuchServer(real, virtual)
 			return
 		}
 		if err = b.changeDrains(change{Real: real, Virtual: virtual, Drain: &d}); err != nil {
@@ -85,6 +85,10 @@ func (b *Balancer) Drain(real, virtual string, limit time.Duration) (out []Drain
 		err = errEnded
 	}
 	return out, err
+}
+
+func noSuchServer(real, virtual string) error {
+	return fmt.Errorf("no real server %s is configured here%s; keepmesh lvs lists them", real, inVirtual(virtual))
 }
 
 // changeDrains saves a change and then applies it, so that a restart cannot forget it.
@@ -269,6 +273,9 @@ func (b *Balancer) drainNew() {
 // applyDrains updates the planner's drains to the wanted ones.
 func (b *Balancer) applyDrains() {
 	want := b.wanted()
+	if !b.ending {
+		b.updateSysctls(want) // before any weight drops
+	}
 	now := time.Now()
 	for x, d := range want {
 		if b.drains.planned[x] == nil {

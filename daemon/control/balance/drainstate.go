@@ -13,6 +13,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/translate"
 	"github.com/keepmesh/keepmesh/lvs"
+	"github.com/keepmesh/keepmesh/lvs/ipvs"
 )
 
 // drain is an operator's request to send a real server no new connections. It is stored as typed,
@@ -125,18 +126,24 @@ func forOthers(list []drain, version int64, now clock.Time) []byte {
 func (b *Balancer) Drains(before []byte) (next []byte, changes int) {
 	b.do(func() {
 		now := b.opt.Clock()
-		var old agreedDrains
-		list := b.drains.list
-		if json.Unmarshal(before, &old) == nil { // an unreadable list is replaced
-			list = old.here(b.drains.list, now)
-			for n := range b.drains.changes {
-				list = b.afterChange(list, &b.drains.changes[n])
-			}
-		}
-		next = forOthers(list, max(now.Wall.UnixMicro(), old.Version+1, b.drains.agreed+1), now)
+		list, version := b.mergedWith(before, now)
+		next = forOthers(list, version, now)
 		changes = len(b.drains.changes)
 	})
 	return next, changes
+}
+
+// mergedWith returns the cluster's list with the local changes, and the version for its successor.
+func (b *Balancer) mergedWith(before []byte, now clock.Time) (list []drain, version int64) {
+	var old agreedDrains
+	list = b.drains.list
+	if json.Unmarshal(before, &old) == nil { // an unreadable list is replaced
+		list = old.here(b.drains.list, now)
+		for n := range b.drains.changes {
+			list = b.afterChange(list, &b.drains.changes[n])
+		}
+	}
+	return list, max(now.Wall.UnixMicro(), old.Version+1, b.drains.agreed+1)
 }
 
 // Shared records that this many changes are in the cluster's list, or that there is no cluster.
@@ -181,6 +188,8 @@ type saved struct {
 	Agreed  int64    `json:"agreed,omitempty"`  // version of the cluster's list of drains
 	Changes []change `json:"changes,omitempty"` // not in the cluster's list yet
 	Failed  []string `json:"failed,omitempty"`  // IDs of checkers that were down
+	// Sysctls has the original values of the sysctls that are on for a drain.
+	Sysctls map[ipvs.Sysctl]string `json:"sysctls,omitempty"`
 }
 
 // saver writes the state file: drains at once, because operators rely on them, and failed checkers
@@ -200,13 +209,7 @@ func (s *saver) load() (out saved) {
 	if s.path == "" {
 		return out
 	}
-	text, err := os.ReadFile(s.path)
-	if errors.Is(err, os.ErrNotExist) {
-		return out
-	}
-	if err == nil {
-		err = json.Unmarshal(text, &out)
-	}
+	out, err := readState(s.path)
 	if err != nil {
 		s.log.Error("cannot read which servers were drained; drain them again if necessary", "file", s.path, "err", err)
 		return saved{}
@@ -266,9 +269,9 @@ func (s *saver) check(err error) {
 	}
 }
 
-// save replaces the file, or removes it if the state is empty.
+// save writes the state file.
 func (s *saver) save(b *Balancer) error {
-	out := saved{Drains: b.drains.list, Agreed: b.drains.agreed, Changes: b.drains.changes}
+	out := saved{Drains: b.drains.list, Agreed: b.drains.agreed, Changes: b.drains.changes, Sysctls: b.sysctls.original}
 	if b.started && !b.ending {
 		for _, n := range b.plan.checks.Numbers {
 			if st, ok := b.machine.State(n); ok && st.HasRun && !st.Up {
@@ -280,16 +283,33 @@ func (s *saver) save(b *Balancer) error {
 	if s.path == "" {
 		return nil
 	}
-	if len(out.Drains) == 0 && len(out.Changes) == 0 && len(out.Failed) == 0 && out.Agreed == 0 {
-		if err := os.Remove(s.path); !errors.Is(err, os.ErrNotExist) {
+	return writeState(s.path, &out)
+}
+
+// readState reads the state file. A missing one is empty.
+func readState(path string) (state saved, err error) {
+	text, err := os.ReadFile(path)
+	if errors.Is(err, os.ErrNotExist) {
+		return state, nil
+	}
+	if err == nil {
+		err = json.Unmarshal(text, &state)
+	}
+	return state, err
+}
+
+// writeState replaces the state file, or removes it if the state is empty.
+func writeState(path string, state *saved) error {
+	text, _ := json.Marshal(state) // strings and times cannot fail
+	if string(text) == "{}" {
+		if err := os.Remove(path); !errors.Is(err, os.ErrNotExist) {
 			return err
 		}
 		return nil
 	}
-	text, _ := json.Marshal(&out) // strings and times cannot fail
-	temp := s.path + ".new"
+	temp := path + ".new"
 	if err := os.WriteFile(temp, text, 0o600); err != nil {
-		return fmt.Errorf("saving %s: %w; check the free space in %s", filepath.Base(s.path), err, filepath.Dir(s.path))
+		return fmt.Errorf("saving %s: %w; check the free space in %s", filepath.Base(path), err, filepath.Dir(path))
 	}
-	return os.Rename(temp, s.path)
+	return os.Rename(temp, path)
 }

@@ -248,6 +248,7 @@ func (t *table) compared(o *outcome) {
 		if !t.b.ending {
 			t.b.syncer.compare()
 			t.b.repairMarks()
+			t.b.updateSysctls(t.b.drains.planned)
 		}
 		pause = max(t.backOff(pause, t.b.repairs != repairs), min(readShare*(o.took+time.Since(began)), readLimit))
 	}

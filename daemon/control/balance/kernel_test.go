@@ -20,6 +20,30 @@ type fakeKernel struct {
 	mu     sync.Mutex
 	refuse func(lvs.Op) error
 	absent error
+
+	readOnly         error // the result of SetSysctl, if not nil
+	active, inactive uint32
+	flows            map[ipvs.Flow]uint32
+}
+
+// count sets the connections that every destination has, and the kernel's listing of flows.
+func (k *fakeKernel) count(active, inactive uint32, flows map[ipvs.Flow]uint32) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.active, k.inactive, k.flows = active, inactive, flows
+}
+
+func (k *fakeKernel) Flows(context.Context) (map[ipvs.Flow]uint32, error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.flows, nil
+}
+
+func (k *fakeKernel) SetSysctl(name ipvs.Sysctl, value string) error {
+	if k.readOnly != nil {
+		return k.readOnly
+	}
+	return k.Recorder.SetSysctl(name, value)
 }
 
 func newFakeKernel() *fakeKernel {
@@ -95,7 +119,15 @@ func (k *fakeKernel) AllCounters(ctx context.Context) ([]ipvs.Counters, error) {
 	if err := k.missing(); err != nil {
 		return nil, err
 	}
-	return k.Recorder.AllCounters(ctx)
+	all, err := k.Recorder.AllCounters(ctx)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for i := range all {
+		for j := range all[i].Dests {
+			all[i].Dests[j].Active, all[i].Dests[j].Inactive = k.active, k.inactive
+		}
+	}
+	return all, err
 }
 
 func (k *fakeKernel) StartSync(ctx context.Context, a lvs.SyncDaemon) error {

@@ -32,14 +32,15 @@ type Setup struct {
 type Plan struct {
 	Defects []string // the parts of the configuration that do not run, each with its reason
 
-	setup   Setup
-	made    *translate.Balancing
-	lvs     *lvs.Plan
-	checks  *checks.Plan
-	virtual []virtual      // parallel to made.Virtual
-	byID    map[string]int // index into virtual, by the planner's ID
-	have    *lvs.Table
-	kernel  error // why have is nil
+	setup     Setup
+	made      *translate.Balancing
+	lvs       *lvs.Plan
+	checks    *checks.Plan
+	virtual   []virtual      // parallel to made.Virtual
+	byID      map[string]int // index into virtual, by the planner's ID
+	have      *lvs.Table
+	kernel    error                 // why have is nil
+	instances map[netip.Addr]string // see instancesByAddress
 }
 
 // virtual holds the resolved scripts of a virtual server.

@@ -22,13 +22,11 @@ import (
 // Status returns the state of all servers, with the kernel's connection counts if they arrive
 // before ctx ends. The loop must not call it.
 func (b *Balancer) Status(ctx context.Context) status.LVS {
-	out := status.LVS{Kernel: status.KernelOK, VirtualServers: []status.VirtualServer{}}
-	var list []lvs.VirtualStatus
-	b.do(func() { list = b.report(&out) })
-	if len(list) > 0 {
-		addCounters(&out, list, b.counters(ctx))
+	s := b.survey()
+	if len(s.planned) > 0 {
+		b.addConnections(ctx, s)
 	}
-	return out
+	return s.LVS
 }
 
 func (b *Balancer) report(out *status.LVS) []lvs.VirtualStatus {
@@ -173,38 +171,6 @@ func targetText(t probe.Target) string {
 	return ""
 }
 
-// addCounters adds the kernel's counters to the real servers, summed over the services of each
-// virtual server.
-func addCounters(l *status.LVS, list []lvs.VirtualStatus, all []ipvs.Counters) {
-	type dest struct {
-		service lvs.Key
-		real    netip.AddrPort
-	}
-	by := make(map[dest]*ipvs.DestCounters)
-	for i := range all {
-		for j := range all[i].Dests {
-			by[dest{all[i].Key, all[i].Dests[j].Real}] = &all[i].Dests[j]
-		}
-	}
-	for i := range list {
-		for j := range list[i].Reals {
-			real, r := list[i].Reals[j].Config, &l.VirtualServers[i].RealServers[j]
-			for _, s := range list[i].Services {
-				d := by[dest{s, netip.AddrPortFrom(real.Addr, cmp.Or(real.Port, s.Port))}]
-				if d == nil {
-					continue
-				}
-				if r.Connections == nil {
-					r.Connections = &status.Connections{}
-				}
-				r.Connections.Active += d.Active
-				r.Connections.Inactive += d.Inactive
-				r.Connections.Persistent += d.Persistent
-			}
-		}
-	}
-}
-
 // Counted is Dump with the kernel's counters of each virtual server, summed over its
 // services.
 func (b *Balancer) Counted(ctx context.Context) (servers []dump.Server, sums []ipvs.Counters) {
@@ -289,6 +255,9 @@ func (b *Balancer) refusals() (list []string) {
 	}
 	if b.marks.bad != "" {
 		list = append(list, "virtual_server_groups are unreachable without their firewall marks: "+b.marks.bad)
+	}
+	if err := b.sysctls.failure; err != nil {
+		list = append(list, strings.Split(err.Error(), "\n")...)
 	}
 	return append(list, b.syncer.failures()...)
 }

@@ -2,30 +2,63 @@ package balance
 
 import (
 	"net/netip"
+	"strings"
 	"testing"
-
-	"github.com/google/go-cmp/cmp"
 
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/lvs"
 	"github.com/keepmesh/keepmesh/lvs/ipvs"
 )
 
-// A real server of a group may have no port. The kernel then uses each service's port.
-func TestConnectionsOfAllServicesAreAddedUp(t *testing.T) {
-	http, https := lvs.AddrKey(lvs.TCP, netip.MustParseAddr("10.0.0.1"), 80), lvs.AddrKey(lvs.TCP, netip.MustParseAddr("10.0.0.1"), 443)
-	counted := func(k lvs.Key, real string, active uint32) ipvs.Counters {
-		return ipvs.Counters{Key: k, Dests: []ipvs.DestCounters{{Real: netip.MustParseAddrPort(real), Active: active, Inactive: 1}}}
+// instance returns a vrrp_instance with one address.
+func instance(name, id, address string) string {
+	return "vrrp_instance " + name + " {\n interface eth0\n virtual_router_id " + id + "\n virtual_ipaddress {\n " + address + "\n }\n}\n"
+}
+
+// farm returns a virtual_server with the real servers 192.0.2.1 and 192.0.2.2, which have no checks.
+func farm(name string, lines ...string) string {
+	return "virtual_server " + name + " {\n" + strings.Join(lines, "\n") + "\n real_server 192.0.2.1 8080 {\n }\n real_server 192.0.2.2 8080 {\n }\n}\n"
+}
+
+func TestConnectionsAreSummedOverServicesAndServedByTheirHolder(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.kernel.count(2, 5, nil)
+	r.load(instance("A", "1", "10.0.0.1") + instance("B", "2", "10.0.0.2") + "virtual_server_group web {\n 10.0.0.1 80\n 10.0.0.2 81\n}\n" +
+		farm("group web", "lvs_method DR", "protocol TCP"))
+	<-r.Settle()
+	for _, c := range []struct {
+		a, b   bool
+		served uint32
+	}{{false, false, 0}, {true, false, 2}, {true, true, 4}} {
+		r.VRRP("A", c.a)
+		r.VRRP("B", c.b)
+		v := r.status()
+		all, served := v.RealServers[0].Connections, v.RealServers[0].Served
+		if all == nil || *all != (status.Connections{Active: 4, Inactive: 10, Open: 4}) || served.Active != c.served || v.Held != c.a {
+			t.Errorf("%+v: held %v, with %+v of %+v", c, v.Held, served, all)
+		}
 	}
-	l := status.LVS{VirtualServers: []status.VirtualServer{{RealServers: make([]status.RealServer, 3)}}}
-	list := []lvs.VirtualStatus{{Services: []lvs.Key{http, https}, Reals: []lvs.RealStatus{
-		{Config: &lvs.Real{Addr: netip.MustParseAddr("10.9.0.2"), Port: 0}}, {Config: &lvs.Real{Addr: netip.MustParseAddr("10.9.0.3"), Port: 8080}}, {Config: &lvs.Real{Addr: netip.MustParseAddr("10.9.0.4"), Port: 80}},
-	}}}
-	addCounters(&l, list, []ipvs.Counters{counted(http, "10.9.0.2:80", 2), counted(https, "10.9.0.2:443", 3), counted(https, "10.9.0.3:8080", 4)})
-	want := []*status.Connections{{Active: 5, Inactive: 2}, {Active: 4, Inactive: 1}, nil}
-	for n, r := range l.VirtualServers[0].RealServers {
-		if diff := cmp.Diff(want[n], r.Connections); diff != "" {
-			t.Errorf("real server %d (-want +got):\n%s", n, diff)
+}
+
+func TestADrainWaitsForUDPFlowsButNotForClosedConnections(t *testing.T) {
+	t.Parallel()
+	at := netip.MustParseAddrPort
+	flows := map[ipvs.Flow]uint32{
+		{Protocol: lvs.UDP, Virtual: at("10.0.0.1:53"), Real: at("192.0.2.1:53")}: 3,
+		{Protocol: lvs.UDP, Virtual: at("10.0.0.1:53"), Real: at("192.0.2.2:53")}: 1,
+	}
+	for conf, want := range map[string]uint32{
+		farm("10.0.0.1 80", "lvs_method DR", "protocol TCP"): 0,
+		farm("10.0.0.1 53", "lvs_method DR", "protocol UDP"): 5,
+		farm("fwmark 7", "lvs_method DR"):                    3,
+	} {
+		r := newRig(t)
+		r.kernel.count(0, 5, flows)
+		r.load(conf)
+		r.drain("192.0.2.1")
+		if got := r.status().RealServers[0].Connections; got == nil || got.Open != want {
+			t.Errorf("%s: %+v, want %d open", conf, got, want)
 		}
 	}
 }

@@ -264,6 +264,10 @@ func (b *Balancer) shareDeadline() (due time.Time) {
 	return due
 }
 
+// maxOutvoteDelay bounds the time that the other nodes get to confirm a failure before this node
+// counts as outvoted. On a holder, clients are affected meanwhile.
+const maxOutvoteDelay = 5 * time.Second
+
 // sharedStatus returns nil if only this node's result counts.
 func (b *Balancer) sharedStatus(n checks.Number) *status.SharedCheck {
 	if b.share.board == nil || int(n) >= len(b.share.ids) {
@@ -274,6 +278,9 @@ func (b *Balancer) sharedStatus(n checks.Number) *status.SharedCheck {
 		return nil
 	}
 	out := &status.SharedCheck{State: status.HealthUnknown, Why: st.Why.String(), Here: st.Runs, Nodes: st.Fresh, Down: st.Downs, Need: st.Need}
+	if own, ok := b.machine.State(n); ok && st.Told && st.Up && own.HasRun && !own.Up && !own.Suspended {
+		out.Outvoted = time.Since(b.when(own.Since)) > min(confirmTime(&own, b.slots[n].target), maxOutvoteDelay)
+	}
 	if st.Told {
 		out.State = phrase.Either(st.Up, status.HealthUp, status.HealthDown)
 	}

@@ -43,6 +43,7 @@ func alarms(s *status.Status, in *Input, routers []*router) []status.Alarm {
 		out.add(status.OfRefusal, status.Warning, "", "%s dropped %s", s.Node, rejections(s.Refused, "packet"))
 	}
 	out.duplicateMACs(in.nodesByMAC)
+	out.packetLoops(in)
 	out.nodes(in, routers)
 	out.partlyReachable(in, routers)
 	out.quorum(in, routers, s.Node)
@@ -85,7 +86,7 @@ func (c *alarmList) instance(s *status.Status, i *status.Instance, in *Input, r 
 		x := &i.Strangers[n]
 		namedByConflictAlarm := r.foreignCoHolder != "" && x.Node == "" && !x.Twice
 		if !namedByConflictAlarm {
-			c.duplicateIP(i, x, r, in.Now)
+			c.duplicateIP(i, x, r, in)
 		}
 	}
 	if s.Maintained(i.Owner) != nil && in.Now.Sub(i.OwnerSince) > transient {

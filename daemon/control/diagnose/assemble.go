@@ -48,6 +48,9 @@ func Assemble(in Input) status.Status {
 	for _, a := range in.Absent {
 		s.Absent = append(s.Absent, a.Name)
 	}
+	for _, n := range in.directors() {
+		s.Directors = append(s.Directors, n.Name)
+	}
 	s.Checks = checkResults(&in)
 	s.Voters = in.voters()
 	limitTolerance(&s, &in, routers)
@@ -254,11 +257,11 @@ func (r *router) assemble(in *Input) status.Instance {
 	for n, v := range r.succession() {
 		if v.node == &in.Self {
 			out.Place, out.NoLease, out.Unfit = n+1, in.withoutLease(v), v.unfit()
-			out.Lacks = r.lackedBy(v)
+			out.Lacks, out.CannotBalance = r.lackedBy(v), r.cannotBalance(v)
 		} else {
 			p := r.peer(own, v, in.Now)
 			p.NoLease, p.Unfit = in.withoutLease(v), v.unfit()
-			p.Lacks = r.lackedBy(v)
+			p.Lacks, p.CannotBalance = r.lackedBy(v), r.cannotBalance(v)
 			out.Peers = append(out.Peers, p)
 		}
 		for _, a := range v.inst.VIPs {

@@ -71,7 +71,8 @@ func (r *router) isHolder(x *status.Stranger) bool {
 	return !x.Twice && slices.ContainsFunc(r.holding(), func(v *view) bool { return v.node.Name == x.Node || slices.Contains(v.node.MACs, x.MAC) })
 }
 
-func (c *alarmList) duplicateIP(i *status.Instance, x *status.Stranger, r *router, now time.Time) {
+func (c *alarmList) duplicateIP(i *status.Instance, x *status.Stranger, r *router, in *Input) {
+	now := in.Now
 	severity := phrase.Either(now.Sub(x.First) < r.gracePeriod(), status.Warning, status.Critical)
 	machine := x.MAC
 	switch {
@@ -84,8 +85,11 @@ func (c *alarmList) duplicateIP(i *status.Instance, x *status.Stranger, r *route
 	if i.Owner == "" {
 		verb, holder = "answers", "held by no node"
 	}
-	c.add(status.OfStranger, severity, i.Name, "Duplicate IP: %s %s for %s (%s, %s). Find the machine in the switch's MAC table and remove the address from it",
-		machine, verb, x.Address, i.Name, holder)
+	fix := "Find the machine in the switch's MAC table and remove the address from it"
+	if in.hasDirectServers(i.Name, x.Address) {
+		fix = "Find the machine in the switch's MAC table. " + hideAddressFix(x.Address)
+	}
+	c.add(status.OfStranger, severity, i.Name, "Duplicate IP: %s %s for %s (%s, %s). %s", machine, verb, x.Address, i.Name, holder, fix)
 	if now.Sub(x.Last) > transient { // probes are infrequent, so it may be gone
 		(*c)[len(*c)-1].At = x.Last
 	}

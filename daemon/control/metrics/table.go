@@ -218,6 +218,14 @@ var table = []metric{
 			}
 		})
 	}},
+	{"keepmesh_real_server_served_connections", gauge, "The connections that this node forwards as the holder, by state. Unlike keepmesh_real_server_connections it omits synchronised copies, so it can be summed over nodes.", append(ofServer, "state"), func(in *Input, emit emitter) {
+		eachServer(in, func(v *status.VirtualServer, r *status.RealServer) {
+			if c := r.Served; c != nil {
+				emit(float64(c.Active), v.Name, r.Address, "active")
+				emit(float64(c.Inactive), v.Name, r.Address, "inactive")
+			}
+		})
+	}},
 
 	{"keepmesh_mesh_members", gauge, "Members known to gossip, including this node, by status.", []string{"status"}, func(in *Input, emit emitter) {
 		if in.Quorum == nil {

@@ -55,6 +55,11 @@ func (o *Operator) beginMaintenance(ctx context.Context, want *client.Maintenanc
 	if want.Drain {
 		drained = o.addressesWithServers(&snap)
 	}
+	if len(drained) > 0 && !want.Force {
+		if err := o.set.Servers.CheckDrain(ctx, drained); err != nil {
+			return out, err
+		}
+	}
 	// Providers can be slow or refuse, so the maintenance and its timer start afterwards.
 	order := resignOrder{Instances: names, Cause: "maintenance"}
 	over, err := o.moveAtProviders(ctx, &snap, &order)
@@ -83,7 +88,7 @@ func (o *Operator) beginMaintenance(ctx context.Context, want *client.Maintenanc
 		return out, err
 	}
 	if len(drained) > 0 {
-		if err := o.set.Servers.Drain(ctx, drained, want.For); err != nil {
+		if err := o.set.Servers.Drain(ctx, drained, want.For, want.Force); err != nil {
 			return out, o.undoMaintenance(&previous, nil, err)
 		}
 	}

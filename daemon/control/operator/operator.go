@@ -62,9 +62,11 @@ type Settings struct {
 // Servers drains real servers during a maintenance.
 type Servers interface {
 	Has(address string) bool
-	// Drain sets their weight to 0 on all nodes for the limit, or until Undrain if that is 0. After
-	// an error they keep their weight.
-	Drain(ctx context.Context, addresses []string, limit time.Duration) error
+	// CheckDrain fails if a virtual server has no other healthy servers. They must exist.
+	CheckDrain(ctx context.Context, addresses []string) error
+	// Drain sets their weight to 0 on all nodes for the limit, or until Undrain if that is 0. Without
+	// force it repeats CheckDrain. After an error they keep their weight.
+	Drain(ctx context.Context, addresses []string, limit time.Duration, force bool) error
 	// Undrain restores their weight. A server that is not drained is not an error.
 	Undrain(ctx context.Context, addresses []string) error
 }

@@ -544,7 +544,9 @@ type servers struct {
 
 func (s *servers) Has(a string) bool { return slices.Contains(s.has, a) }
 
-func (s *servers) Drain(_ context.Context, list []string, _ time.Duration) error {
+func (s *servers) CheckDrain(context.Context, []string) error { return nil }
+
+func (s *servers) Drain(_ context.Context, list []string, _ time.Duration, _ bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.full != nil {

@@ -91,6 +91,13 @@ const comparisonFeed = new Feed(30e3, () => membersKey() + cluster.config.hash, 
   return !!reply;
 });
 
+const balancingFeed = new Feed(pollInterval - 500, holdersKey, async () => {
+  if (!hasVirtualServers()) return false;
+  const reply = await request("/v1/lvs");
+  if (reply) balancing = JSON.parse(reply.text);
+  return !!reply;
+});
+
 async function loadStatus() {
   connection.pendingSince ||= Date.now();
   const reply = await request("/v1/status", staleAfter);
@@ -104,7 +111,7 @@ async function loadStatus() {
   connection.receivedAt = Date.now();
   connection.pendingSince = 0;
   renderFreshness();
-  for (const feed of [timelineFeed, eventFeed, comparisonFeed]) feed.refresh();
+  for (const feed of [timelineFeed, eventFeed, comparisonFeed, balancingFeed]) feed.refresh();
 }
 
 async function poll() {

@@ -29,7 +29,10 @@ function realServerCells(r) {
     [state, Date.parse(r.since) > 0 && span("dim", " for " + age(r.since))],
     r.effective_weight == r.weight ? String(r.weight) : `${r.effective_weight} of ${r.weight}`,
     r.connections && `${r.connections.active} active, ${r.connections.inactive} inactive`,
-    lines((r.checks || []).map(c => span(c.state == "down" ? "bad" : "", `${c.kind} ${c.state}`, c.reason && ": " + c.reason))),
+    lines([
+      ...(r.holder_checks || r.checks || []).map(c => span(c.state == "down" ? "bad" : "", `${c.kind} ${c.state}`, c.reason && ": " + c.reason)),
+      ...(r.disagree || []).map(x => span("warn", `Checks disagree: ${x.state} on ${x.node}`, x.reason && ` (${x.reason})`)),
+    ]),
   ];
 }
 
@@ -39,16 +42,24 @@ function virtualServerState(v) {
   return v.suspended ? span("dim", "not checked here") : span(v.state == "up" ? "good" : "bad", v.state);
 }
 
+// balancing is the reply of /v1/lvs, with each virtual server as its holder has it; null before the first.
+let balancing = null;
+
+const hasVirtualServers = () => !!(cluster.virtual_servers.length || cluster.directors);
+
 function renderVirtualServers() {
   const headings = ["Real server", "State", "Weight", "Connections", "Checks"];
-  $("balancing").hidden = !cluster.virtual_servers.length;
-  update($("services"), cluster.virtual_servers.map(v => {
+  const servers = hasVirtualServers() && balancing?.virtual_servers || [];
+  $("balancing").hidden = !servers.length;
+  update($("services"), servers.map(v => {
     const notes = [
+      v.holders ? "served by " + v.holders.join(", ") : "table of " + v.node,
       `scheduler ${v.scheduler}`, `live weight ${v.live_weight}`, `quorum ${v.quorum}`,
       v.sorry_server?.in_use && `sorry server ${v.sorry_server.address} in use`, v.kernel != "ok" && v.kernel,
     ];
     return [
       el("h3", "", v.name, " ", virtualServerState(v), " ", span("dim", notes.filter(Boolean).join(", "))),
+      v.uncounted && el("p", "warn", "Connections may be missing: " + v.uncounted),
       table(headings, v.real_servers.map(r => row(headings, realServerCells(r)))),
     ];
   }));

@@ -1,0 +1,239 @@
+package balance
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+
+	"github.com/vishvananda/netlink"
+
+	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/lvs"
+	"github.com/keepmesh/keepmesh/lvs/ipvs"
+)
+
+// Inspection lists what keeps this node's virtual servers from working, now or after a failover.
+type Inspection struct {
+	Director *status.Director // nil without a virtual server
+	Alarms   []status.Alarm
+	Notes    []string // risks that are no problem at present, for preflight
+}
+
+// Inspect compares the virtual servers with the host's settings and this node's own check results.
+// The loop must not call it.
+func (b *Balancer) Inspect(ctx context.Context) Inspection {
+	s := b.survey()
+	if len(s.planned) == 0 {
+		return Inspection{}
+	}
+	x := inspector{survey: s, Inspection: Inspection{Director: &status.Director{}}}
+	x.checkResults()
+	if s.kernel == nil {
+		for i := range s.VirtualServers {
+			x.obstruct(i, "IPVS is not available")
+		}
+		return x.Inspection
+	}
+	x.checkForwarding()
+	x.checkOwnServers()
+	x.checkDeadServers(func() map[ipvs.Flow]uint32 {
+		flows, _ := b.flows.list(ctx, s.kernel) // a partial count is enough for an alarm
+		return flows
+	})
+	return x.Inspection
+}
+
+// inspector runs the checks of one Inspect.
+type inspector struct {
+	*survey
+	Inspection
+}
+
+func (x *inspector) alarm(severity status.Severity, format string, args ...any) {
+	if len(x.Alarms) < maxTroubles {
+		x.Alarms = append(x.Alarms, status.Alarm{Severity: severity, Kind: status.OfBalancer, Text: fmt.Sprintf(format, args...)})
+	}
+}
+
+// obstruct records why this node cannot serve the virtual server with an index.
+func (x *inspector) obstruct(i int, reason string) {
+	v := &x.VirtualServers[i]
+	x.Director.Obstacles = append(x.Director.Obstacles, status.Obstacle{Virtual: v.Name, Instances: v.Instances, Reason: reason})
+}
+
+// checkResults finds the virtual servers whose real servers all fail this node's checks, and the
+// real servers that get clients only because the other nodes have outvoted this one.
+func (x *inspector) checkResults() {
+	for i := range x.VirtualServers {
+		v := &x.VirtualServers[i]
+		var outvoted []string
+		failing, undrained := 0, 0
+		for j := range v.RealServers {
+			r := &v.RealServers[j]
+			if r.Drain != nil {
+				continue
+			}
+			undrained++
+			failing += phrase.Bit(r.FailingCheck() != nil)
+			if r.TakesClients() && slices.ContainsFunc(r.Checks, func(c status.Check) bool { return c.Shared != nil && c.Shared.Outvoted }) {
+				outvoted = append(outvoted, r.Address)
+			}
+		}
+		reachesNone := failing > 0 && failing == undrained
+		if reachesNone {
+			x.obstruct(i, "it reaches none of the real servers of "+v.Name)
+		}
+		switch {
+		case len(outvoted) == 0:
+		case v.Held:
+			x.alarm(status.Warning, "%s sends clients to %s although the checks fail on this node, because the other nodes outvote it (health_agreement). "+
+				"Repair the path from this node, or move the address with `keepmesh failover`; track_checks moves it automatically", v.Name, phrase.Abridged(outvoted))
+		case reachesNone:
+			x.alarm(status.Warning, "all real servers of %s fail their checks on this node, so it could not serve after a failover. Repair the path from this node", v.Name)
+		}
+	}
+}
+
+// maxRouteLookups bounds the servers whose interface is looked up. A farm has few interfaces.
+const maxRouteLookups = 64
+
+// checkForwarding finds the NAT services whose replies the kernel does not forward.
+func (x *inspector) checkForwarding() {
+	disabled := map[netip.Addr]ipvs.Sysctl{} // by real server; empty if forwarding is on
+	affected := map[ipvs.Sysctl][]int{}
+	for i := range x.planned {
+		for _, r := range x.planned[i].Reals {
+			address := r.Config.Addr.Unmap()
+			if r.Config.Forward.Method != lvs.NAT || x.local().has(address) {
+				continue
+			}
+			if _, known := disabled[address]; !known && len(disabled) < maxRouteLookups {
+				disabled[address] = x.disabledForwarding(address)
+			}
+			if name := disabled[address]; name != "" {
+				affected[name] = append(affected[name], i)
+				break
+			}
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(affected)) {
+		severity, names := status.Warning, []string{}
+		for _, i := range affected[name] {
+			x.obstruct(i, fmt.Sprintf("%s is 0, and %s uses NAT", name, x.VirtualServers[i].Name))
+			names = append(names, x.VirtualServers[i].Name)
+			if x.VirtualServers[i].Held {
+				severity = status.Critical
+			}
+		}
+		x.alarm(severity, "forwarding is off, so the NAT replies of %s cannot reach the clients. Run `sysctl -w %s=1`, and add it to /etc/sysctl.d",
+			phrase.Abridged(names), name)
+	}
+}
+
+// disabledForwarding returns the sysctl that keeps the replies of a server from being forwarded, or
+// "". For IPv4 the setting of the interface on which they arrive decides, and ip_forward sets all
+// of those.
+func (x *inspector) disabledForwarding(server netip.Addr) ipvs.Sysctl {
+	general := ipvs.Sysctl(phrase.Either(server.Is4(), "ipv4/ip_forward", "ipv6/conf/all/forwarding"))
+	decisive := general
+	if dev := x.interfaceTo(server); server.Is4() && dev != "" {
+		decisive = ipvs.Sysctl("ipv4/conf/" + dev + "/forwarding")
+	}
+	switch {
+	case !x.isOff(decisive):
+		return ""
+	case x.isOff(general):
+		return general
+	}
+	return decisive
+}
+
+// isOff reports whether a sysctl exists and is 0.
+func (x *inspector) isOff(name ipvs.Sysctl) bool {
+	value, err := x.kernel.Sysctl(name)
+	return err == nil && value == "0"
+}
+
+// interfaceTo returns the interface of the route to an address, or "" if it is unknown.
+func (x *inspector) interfaceTo(a netip.Addr) string {
+	if x.inOtherNamespace {
+		return ""
+	}
+	routes, err := netlink.RouteGet(a.AsSlice())
+	if err != nil || len(routes) == 0 {
+		return ""
+	}
+	link, err := netlink.LinkByIndex(routes[0].LinkIndex)
+	if err != nil {
+		return ""
+	}
+	return link.Attrs().Name
+}
+
+// checkOwnServers finds the virtual servers in which this node is a real server under DR or TUN.
+// Whether packets loop depends on the other directors, so package diagnose decides that.
+func (x *inspector) checkOwnServers() {
+	for i := range x.planned {
+		v := &x.planned[i]
+		isOwn := func(r lvs.RealStatus) bool {
+			return r.Config.Forward.Method != lvs.NAT && x.local().has(r.Config.Addr.Unmap())
+		}
+		if len(v.Reals) < 2 || !slices.ContainsFunc(v.Reals, isOwn) {
+			continue
+		}
+		own := status.OwnServer{Virtual: x.VirtualServers[i].Name}
+		// The operator's rules decide which packets get a mark, unless nftables_ipvs marks them all.
+		for _, address := range x.addresses[i] {
+			own.Rebalances = own.Rebalances || x.local().hasHidden(address, x.VirtualServers[i].Held)
+		}
+		own.Rebalances = own.Rebalances && !x.stopsAsBackup()
+		x.Director.OwnServers = append(x.Director.OwnServers, own)
+	}
+}
+
+// stopsAsBackup reports whether the kernel stops balancing while this node is a backup.
+func (x *inspector) stopsAsBackup() bool { return x.syncFollowsVRRP && !x.isOff(ipvs.BackupOnly) }
+
+// checkDeadServers reports the effect of expire_nodest_conn=0, under which the kernel silently
+// drops the packets of connections to a server that has left the table.
+func (x *inspector) checkDeadServers(flows func() map[ipvs.Flow]uint32) {
+	if !x.isOff(ipvs.ExpireNodestConn) {
+		return
+	}
+	fix := fmt.Sprintf("Run `sysctl -w %s=1`, and add it to /etc/sysctl.d", ipvs.ExpireNodestConn)
+	var removed []string
+	canRemove, hanging := false, uint32(0)
+	for i := range x.planned {
+		v := &x.planned[i]
+		for j, r := range v.Reals {
+			canRemove = canRemove || len(r.Config.Checkers) > 0 && !r.Config.Inhibit
+			if r.Alive || r.InKernel || !x.VirtualServers[i].Held {
+				continue
+			}
+			if count := countFlows(flows(), v, r.Config); count > 0 {
+				hanging += count
+				removed = append(removed, x.VirtualServers[i].RealServers[j].Address)
+			}
+		}
+	}
+	switch {
+	case hanging > 0:
+		x.alarm(status.Warning, "%s to the failed real server %s %s instead of being reset, because expire_nodest_conn is 0. %s",
+			phrase.Plural(uint64(hanging), "connection"), phrase.Abridged(removed), phrase.Either(hanging == 1, "hangs", "hang"), fix)
+	case canRemove:
+		x.Notes = append(x.Notes, "when a real server fails, its connections will hang instead of being reset, because expire_nodest_conn is 0. "+fix)
+	}
+}
+
+// countFlows returns the number of flows to a real server.
+func countFlows(flows map[ipvs.Flow]uint32, v *lvs.VirtualStatus, r *lvs.Real) (total uint32) {
+	for flow, count := range flows {
+		if slices.ContainsFunc(v.Services, func(k lvs.Key) bool { return belongsTo(&flow, k, v.Config.DestOf(r, k)) }) {
+			total += count
+		}
+	}
+	return total
+}

@@ -1,0 +1,21 @@
+package status
+
+// Director is what a node that has virtual servers reports about them to the other nodes.
+type Director struct {
+	Obstacles  []Obstacle  `json:"obstacles,omitempty"`
+	OwnServers []OwnServer `json:"own_servers,omitempty"`
+}
+
+// Obstacle says why a node cannot serve a virtual server.
+type Obstacle struct {
+	Virtual   string   `json:"virtual"`
+	Instances []string `json:"instances,omitempty"` // as in VirtualServer
+	Reason    string   `json:"reason"`
+}
+
+// OwnServer says that a director is also a real server of a virtual server, under DR or TUN.
+type OwnServer struct {
+	Virtual string `json:"virtual"`
+	// Rebalances means that, as a backup, it balances the packets that the holder forwards to it.
+	Rebalances bool `json:"rebalances,omitempty"`
+}
