@@ -175,9 +175,11 @@ type Global struct {
 	StateDumpFile, StatsDumpFile, JSONDumpFile string
 
 	// keepmesh extensions.
-	LostAddress    string // "", restore or yield
-	EndConnections *bool  // nil is off
-	GateOnStall    string // "", on or off
+	LostAddress        string // "", restore or yield
+	EndConnections     *bool  // nil is off
+	KeepConnections    *bool  // nil is off
+	KeepConnectionsPos Pos
+	GateOnStall        string // "", on or off
 	// GateInterfaces are shell patterns that limit the gate to some interfaces; empty means all.
 	GateInterfaces []string
 	Sharing        Sharing

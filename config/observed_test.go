@@ -113,6 +113,7 @@ TestLostAddressYieldEqualsKeepalived: i/lost_address
 TestLostAddressIsInheritedFromTheDaemon: d/lost_address
 TestWaitingClientsAreReset: i/end_connections
 TestEndConnectionsIsInherited: d/end_connections
+TestKeepConnections: d/keep_connections
 TestPoolSpreadsItself: i/spread
 TestPoolInAMesh: g/spread
 TestPoolOfCloudAddresses: d/spread_weight

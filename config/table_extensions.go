@@ -87,6 +87,13 @@ func ourKeywords() []Keyword {
 		{Section: "vrrp_instance", Name: "lost_address", Ours: true, Args: "restore|yield", value: choice(func(d *decoder) *string { return &d.inst.LostAddress }, LostRestore, LostYield), Doc: lost},
 		{Section: "global_defs", Name: "end_connections", Ours: true, Args: "[BOOL]", value: optBool(func(d *decoder) **bool { return &d.cfg.Global.EndConnections }), Doc: end},
 		{Section: "vrrp_instance", Name: "end_connections", Ours: true, Args: "[BOOL]", value: optBool(func(d *decoder) **bool { return &d.inst.EndConnections }), Doc: end},
+		{Section: "global_defs", Name: "keep_connections", Ours: true, Args: "[BOOL]", value: keepConnections(), Doc: &Doc{
+			Meaning: "Connections through virtual servers survive when their address moves to another director. " +
+				"Needs a mesh, and replaces `lvs_sync_daemon`. See [Keeping connections](keep-connections.md).",
+			Values:  "`on` or `off`; no value means `on`",
+			Default: "`off`",
+			Example: "keep_connections",
+		}},
 		{Section: "vrrp_instance", Name: "cloud_address", Ours: true, Args: "exec PROGRAM [USER [GROUP]] | aws [route TABLES [destination PREFIXES]] [eip ADDRESS] [credentials FILE] [endpoint URL] [metadata URL] | hetzner [network ID] [token FILE] [endpoint URL] [metadata URL]", value: optional(func(d *decoder) **CloudAddress { return &d.inst.Cloud }, (*CloudAddress).text, withValue(cloudAddress)), Doc: &Doc{
 			Meaning: "Makes the cloud provider move the instance's addresses to their holder, in " +
 				"networks where ARP cannot. See [setup and permissions](clouds.md).",
@@ -274,4 +281,15 @@ func gateInterfaces(d *decoder, s *stmt, _ Token) {
 		}
 	}
 	d.cfg.Global.GateInterfaces = s.words()
+}
+
+// keepConnections also records the position, for the advice on settings that keep it from working.
+func keepConnections() codec {
+	c := optBool(func(d *decoder) **bool { return &d.cfg.Global.KeepConnections })
+	read := c.read
+	c.read = func(d *decoder, s *stmt) {
+		d.cfg.Global.KeepConnectionsPos = s.key.Pos
+		read(d, s)
+	}
+	return c
 }

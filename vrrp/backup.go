@@ -14,6 +14,7 @@ import (
 func (r *Router) backupAdvert(now Instant, i *instance, ev *Advert, source netip.Addr, copied bool) {
 	r.reclaim(i, ev, source)
 	delaysPreemption := i.cfg.PreemptDelay > 0 && (i.preemptAt == 0 || i.preemptAt > now)
+	delaysPreemption = r.defersPreemption(now, i, ev) || delaysPreemption
 	switch {
 	// Priority zero: set the Active_Down_Timer to Skew_Time. The copy on the other wire must not
 	// delay the timer. It may shorten it, if older copies that were queued during a stall have
@@ -68,6 +69,18 @@ func (r *Router) accept(now Instant, i *instance, ev *Advert) {
 		text := fmt.Sprintf("%s received an advert of priority %d", i.cfg.Name, ev.Priority)
 		r.leave(now, i.group, i, Backup, once, because(reasoncode.GroupMemberOutranked, text))
 	}
+}
+
+// defersPreemption applies a PreemptionDeferred to an advert.
+func (r *Router) defersPreemption(now Instant, i *instance, ev *Advert) bool {
+	if r.deferLimit == 0 || ev.Priority >= i.priority {
+		i.deferredAt = 0
+		return false
+	}
+	if i.deferredAt == 0 {
+		i.deferredAt = now
+	}
+	return now.Sub(i.deferredAt) < r.deferLimit
 }
 
 // downTimerExpired is RFC 9568 section 6.4.2, when the Active_Down_Timer fires. The instance

@@ -149,29 +149,35 @@ type Adjusted struct {
 	Tracker TrackerID
 }
 
+// PreemptionDeferred says that this router is not ready to take over from a working one. Each
+// instance then preempts only after it has heard lower priorities for Limit, as with a preempt
+// delay. A router that fails or resigns is replaced as usual. A Limit of 0 ends the deferral.
+type PreemptionDeferred struct{ Limit time.Duration }
+
 // Stop stops the Router. Active instances resign and release their addresses.
 type Stop struct{}
 
 const noInstance InstanceID = -1
 
-func (*Start) instance() InstanceID             { return noInstance }
-func (*Tick) instance() InstanceID              { return noInstance }
-func (*TrackerChanged) instance() InstanceID    { return noInstance }
-func (*Stop) instance() InstanceID              { return noInstance }
-func (ev *Advert) instance() InstanceID         { return ev.Instance }
-func (ev *SourceChanged) instance() InstanceID  { return ev.Instance }
-func (ev *Permit) instance() InstanceID         { return ev.Instance }
-func (ev *Refuse) instance() InstanceID         { return ev.Instance }
-func (ev *Revoke) instance() InstanceID         { return ev.Instance }
-func (ev *Takeover) instance() InstanceID       { return ev.Instance }
-func (ev *Tentative) instance() InstanceID      { return ev.Instance }
-func (ev *Doubted) instance() InstanceID        { return ev.Instance }
-func (ev *Succeed) instance() InstanceID        { return ev.Instance }
-func (ev *AddressLost) instance() InstanceID    { return ev.Instance }
-func (ev *AddressesAdded) instance() InstanceID { return ev.Instance }
-func (ev *Resumed) instance() InstanceID        { return ev.Instance }
-func (ev *HoldFailed) instance() InstanceID     { return ev.Instance }
-func (ev *Adjusted) instance() InstanceID       { return ev.Instance }
+func (*Start) instance() InstanceID              { return noInstance }
+func (*Tick) instance() InstanceID               { return noInstance }
+func (*TrackerChanged) instance() InstanceID     { return noInstance }
+func (*PreemptionDeferred) instance() InstanceID { return noInstance }
+func (*Stop) instance() InstanceID               { return noInstance }
+func (ev *Advert) instance() InstanceID          { return ev.Instance }
+func (ev *SourceChanged) instance() InstanceID   { return ev.Instance }
+func (ev *Permit) instance() InstanceID          { return ev.Instance }
+func (ev *Refuse) instance() InstanceID          { return ev.Instance }
+func (ev *Revoke) instance() InstanceID          { return ev.Instance }
+func (ev *Takeover) instance() InstanceID        { return ev.Instance }
+func (ev *Tentative) instance() InstanceID       { return ev.Instance }
+func (ev *Doubted) instance() InstanceID         { return ev.Instance }
+func (ev *Succeed) instance() InstanceID         { return ev.Instance }
+func (ev *AddressLost) instance() InstanceID     { return ev.Instance }
+func (ev *AddressesAdded) instance() InstanceID  { return ev.Instance }
+func (ev *Resumed) instance() InstanceID         { return ev.Instance }
+func (ev *HoldFailed) instance() InstanceID      { return ev.Instance }
+func (ev *Adjusted) instance() InstanceID        { return ev.Instance }
 
 // Action is an output of Router.Step. Only the types of this package implement it. The caller must
 // carry actions out in the order in which they are returned:

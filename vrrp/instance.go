@@ -30,6 +30,7 @@ type instance struct {
 	sentAt     Instant // the last advert, in Active
 	due        Instant // Active_Down_Timer in Backup, Adver_Timer in Active
 	preemptAt  Instant // end of the preempt delay; zero: not running
+	deferredAt Instant // start of a deferred preemption; zero: none
 	announceAt Instant // second set after becoming Active
 	lowerAt    Instant // second set after a lower-priority advert
 	refreshAt  Instant
@@ -82,7 +83,7 @@ func (i *instance) up() bool { return i.state == Backup || i.state == Active }
 
 func (i *instance) settled(now Instant, to State, reason explanation) {
 	i.state, i.since, i.reason = to, now, reason
-	i.due, i.preemptAt = 0, 0
+	i.due, i.preemptAt, i.deferredAt = 0, 0, 0
 	i.announceAt, i.lowerAt, i.refreshAt = 0, 0, 0
 	i.until, i.epoch = 0, 0
 	i.wants, i.asked, i.resigned = false, false, false

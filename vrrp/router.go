@@ -10,6 +10,8 @@ import (
 
 // Router owns every instance, sync group and tracked condition of a node. One goroutine calls it.
 type Router struct {
+	deferLimit time.Duration // of the last PreemptionDeferred
+
 	instances    []*instance // by InstanceID; nil where none
 	groups       []*group    // sync groups by GroupID; nil where none
 	units        []*group    // sync groups and lone instances, in the order of the configuration
@@ -56,6 +58,8 @@ func (r *Router) Step(now Instant, event Event) []Action {
 		r.stepStart(now)
 	case *Resume:
 		r.stepResume(now)
+	case *PreemptionDeferred:
+		r.deferLimit = ev.Limit
 	case *TrackerChanged:
 		r.stepTracker(now, ev)
 	case *Stop:

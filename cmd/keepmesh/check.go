@@ -40,6 +40,7 @@ func checkCommand() *cobra.Command {
 			if model != nil {
 				problems = append(problems, translate.SpeedAdvice(model, meshOfThisHost())...)
 				problems = append(problems, translate.ConnectionsAdvice(model, meshOfThisHost())...)
+				problems = append(problems, translate.KeepConnectionsAdvice(model, meshOfThisHost())...)
 				problems = append(problems, translate.PoolAdvice(model, meshOfThisHost())...)
 			}
 			if mesh != nil {

@@ -42,6 +42,7 @@ func purgeCommand() *cobra.Command {
 			if n > 0 {
 				fmt.Fprintf(cmd.OutOrStdout(), "removed %d addresses, routes or rules\n", n)
 			}
+			err = errors.Join(err, control.PurgeConnectionSync(cmd.Context(), dir))
 			if !services || err != nil {
 				return err
 			}

@@ -102,6 +102,9 @@ func (s *lvsService) prepare(o *host.Offer) (apply func(), err error) {
 		}
 		model = &bare
 	}
+	if o.Config.LVS.KeepsConnections {
+		model = translate.WithoutSyncDaemon(model)
+	}
 	if s.current() == nil {
 		if !translate.Balances(model) {
 			return nil, nil

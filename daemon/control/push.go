@@ -3,6 +3,7 @@ package control
 import (
 	"cmp"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/keepmesh/keepmesh/config"
@@ -68,7 +69,7 @@ func (s *pushService) newPusher(m *cluster.Member) *push.Pusher {
 		Advise: func(c *config.Config) []config.Problem {
 			agreed := *m.Config()
 			agreed.Fencing.Policy = cmp.Or(s.p.active.Load().Policy, agreed.Fencing.Policy)
-			return append(translate.SpeedAdvice(c, &agreed), translate.PoolAdvice(c, &agreed)...)
+			return slices.Concat(translate.SpeedAdvice(c, &agreed), translate.PoolAdvice(c, &agreed), translate.KeepConnectionsAdvice(c, &agreed))
 		},
 		Failing: s.lvs.failingChecks(), WithScripts: s.trackers.withScripts, Explain: m.ExplainError, Pause: m.Throttle,
 		Undecided: m.CannotWrite,

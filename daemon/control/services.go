@@ -47,6 +47,7 @@ func (p *process) wire() {
 		(&dbusService{p: p, dumps: dumps}).service(),
 		newSNMP(p, lvs, dumps).service(),
 		connections.New(h, connections.Settings{Log: p.log, Node: p.node, Cloud: clouds.Report}).Subscriptions(),
+		newConnectionSync(p).Subscriptions(),
 		pools.Subscriptions(),
 		trackers.service(),
 		lvs.service(), // after the trackers, whose files it reads

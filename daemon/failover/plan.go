@@ -73,6 +73,9 @@ func New(s *status.Status, what, to string, force bool) (Plan, error) {
 			return Plan{}, err
 		}
 		p.Notes = append(p.Notes, notes...)
+		if note := list[n].KeptConnectionsNote(moves[n].To); note != "" {
+			p.Notes = append(p.Notes, note)
+		}
 		if note := list[n].ConnectionsNote(); note != "" {
 			p.Notes = append(p.Notes, note)
 		}

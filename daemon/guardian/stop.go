@@ -23,6 +23,9 @@ func (g *Guardian) controlStopTime() time.Duration {
 	if len(g.version.Control.Connections.Instances) > 0 {
 		limit += settings.ConnectionsStopTime
 	}
+	if g.version.Control.LVS.KeepsConnections {
+		limit += settings.LastCopyTime
+	}
 	return limit
 }
 

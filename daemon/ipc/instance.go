@@ -116,8 +116,10 @@ type InstanceStatus struct {
 	Cloud *Cloud `json:"Cloud,omitempty"`
 	// Connections is the state of end_connections; set by the control process.
 	Connections *Connections `json:"Connections,omitempty"`
-	Pool        *Pool        `json:"Pool,omitempty"` // nil unless it has the keyword spread and a mesh
-	Stats       Stats        `json:"Stats"`
+	// Kept is the state of keep_connections on the holder; set by the control process.
+	Kept  *KeptConnections `json:"Kept,omitempty"`
+	Pool  *Pool            `json:"Pool,omitempty"` // nil unless it has the keyword spread and a mesh
+	Stats Stats            `json:"Stats"`
 	// Refused counts the rejected adverts by cause. Refuser is the sender of the last one, and
 	// RefusedAt its time.
 	Refused   []Refusal `json:"Refused,omitempty"`
@@ -133,6 +135,20 @@ type Connections struct {
 	Backups  []string `json:"backups,omitempty"`  // the nodes that have a copy
 	Closed   uint64   `json:"closed"`             // sockets closed since startup
 	Notified uint64   `json:"notified"`           // connections whose clients were notified since startup
+}
+
+// KeptConnections is the state of keep_connections for an instance, as its holder sees it.
+type KeptConnections struct {
+	Open   int              `json:"open"`   // established connections and UDP flows through virtual servers
+	Copies []ConnectionCopy `json:"copies"` // one for each other live member that has the instance
+}
+
+// ConnectionCopy says how many of the holder's connections another node could continue.
+type ConnectionCopy struct {
+	Node     string `json:"node"`
+	Copied   int    `json:"copied"`
+	Complete bool   `json:"complete"`          // it has all connections, and receives the new ones
+	Problem  string `json:"problem,omitempty"` // why it receives nothing
 }
 
 // Cloud is what a node knows of an instance's addresses at its cloud provider.

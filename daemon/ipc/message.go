@@ -51,6 +51,7 @@ type Message struct {
 	SnapshotRequest *SnapshotRequest
 	Faults          *Faults
 	Adjust          *Adjust
+	Copying         *Copying
 	Override        *Override
 	Announce        *Announce
 	Overlap         *Overlap

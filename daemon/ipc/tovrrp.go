@@ -33,6 +33,10 @@ type Adjustment struct {
 	Spread   bool   `json:"Spread,omitempty"` // the override is a level in a pool
 }
 
+// Copying says whether this node is still waiting for the holders' connections (keep_connections).
+// Its instances defer preemption meanwhile.
+type Copying struct{ IsWaiting bool }
+
 // Wire configures the peer link: this node's identity, its listening addresses and its peers.
 type Wire struct {
 	Boot     uint64           `json:"Boot"` // rises whenever either child process of the node starts

@@ -8,6 +8,15 @@ import (
 // ConnectionsStopTime is how long a stop may spend on end_connections.
 const ConnectionsStopTime = 2 * time.Second
 
+// Limits of keep_connections.
+const (
+	// LastCopyTime is how long a stop may spend on sending the last connections.
+	LastCopyTime = 3 * time.Second
+	// PreemptionDeferral is how long a node waits for a copy of the holder's connections before it
+	// preempts without one.
+	PreemptionDeferral = 30 * time.Second
+)
+
 // Connections configures end_connections.
 type Connections struct {
 	Instances []EndConnections // those that have the keyword

@@ -51,9 +51,10 @@ type Router struct {
 // LVS holds the load balancing options that are not in the configuration text. The control process
 // parses the text itself, which avoids translating and sending tens of thousands of real servers.
 type LVS struct {
-	Wanted     bool // a virtual server or a sync daemon is configured
-	Off        bool // only VRRP was requested (-P)
-	KeepOnStop bool // leave the IPVS table in place on exit (-I)
+	KeepsConnections bool // keep_connections is set, and can work
+	Wanted           bool // a virtual server or a sync daemon is configured
+	Off              bool // only VRRP was requested (-P)
+	KeepOnStop       bool // leave the IPVS table in place on exit (-I)
 }
 
 // SNMP configures the SNMP subagent and selects its MIBs.

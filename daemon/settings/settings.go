@@ -20,8 +20,9 @@ import (
 
 // VRRP is one generation of the vrrp process's settings.
 type VRRP struct {
-	Gen    int
-	Router vrrp.Config
+	KeepsConnections bool // as in LVS
+	Gen              int
+	Router           vrrp.Config
 	// Instances is parallel to Router.Instances. The elements are immutable, and an instance that a
 	// reload does not change keeps its pointer.
 	Instances []*Instance

@@ -43,7 +43,7 @@ const (
 	OfGate        = "gate"        // the gate would not silence a stalled daemon
 	OfProbe       = "probe"       // a probe_listen port is closed on the holder
 	OfNotify      = "notify"      // a notify script has failed or does not finish
-	OfConnections = "connections" // end_connections does not work, in whole or in part
+	OfConnections = "connections" // end_connections or keep_connections does not work, in whole or in part
 	OfSecurity    = "security"    // a key file or the HTTP listener is open to others
 	OfFlapping    = "flapping"    // faults keep moving an address to or from the node
 	OfBalancer    = "balancer"    // a setting of the host or a failing path keeps a virtual server from working

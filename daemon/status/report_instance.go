@@ -110,7 +110,9 @@ type Instance struct {
 	SilentPeers []string `json:"silent_peers,omitempty"`
 	// null unless a reachable node has end_connections
 	Connections *EndConnections `json:"connections,omitempty"`
-	Pool        *PoolUnit       `json:"pool,omitempty"` // null unless it is in a pool
+	// null unless the holder has keep_connections, and virtual servers on the addresses
+	Kept *ipc.KeptConnections `json:"kept_connections,omitempty"`
+	Pool *PoolUnit            `json:"pool,omitempty"` // null unless it is in a pool
 	// Refused counts the rejected adverts by cause. Refuser is the sender of the last one, and
 	// RefusedAt its time.
 	Refused   []ipc.Refusal `json:"refused"`

@@ -60,6 +60,7 @@ func (s *Status) Write(w io.Writer) {
 	}
 	s.writeTakeovers(w)
 	s.writeFailoverTimes(w)
+	s.writeKeptConnections(w)
 	for n := range s.Maintenance {
 		section(w, s.Maintenance[n].text(s.AsOf))
 	}

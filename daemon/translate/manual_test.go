@@ -34,6 +34,7 @@ virtual_server 10.0.0.100 80 {
 		K       int
 		Sharded bool
 		Ending  any
+		Keeps   bool
 	}
 	places := map[string]string{"global_defs": "GLOBAL", "vrrp_instance": "INSTANCE", "virtual_server": "SERVER"}
 	with := func(section, statement string) outcome {
@@ -44,7 +45,7 @@ virtual_server 10.0.0.100 80 {
 		c := load(t, text)
 		v, _ := VRRP(c, &config.Mesh{Port: config.DefaultMeshPort})
 		k, sharded := c.SharingOf(c.VirtualServers[0])
-		return outcome{v, k, sharded, Connections(c, &v)}
+		return outcome{v, k, sharded, Connections(c, &v), KeepsConnections(c, &config.Mesh{})}
 	}
 	compared := 0
 	for _, k := range config.Keywords() {

@@ -66,6 +66,8 @@ func (p *process) readEvents() {
 			p.speaker.Inject(tracker(m.Tracker))
 		case m.Adjust != nil:
 			p.adjust(m.Adjust)
+		case m.Copying != nil:
+			p.awaitConnections(m.Copying.IsWaiting)
 		case m.Wire != nil:
 			p.setWire(m.Wire)
 		case m.Faults != nil:

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/daemon/settings"
 	"github.com/keepmesh/keepmesh/reasoncode"
 	"github.com/keepmesh/keepmesh/vrrp"
 )
@@ -67,6 +68,16 @@ func (p *process) adjust(a *ipc.Adjust) {
 	if a.Seq != 0 {
 		p.send(&ipc.Message{Adjusted: &ipc.Adjusted{Seq: a.Seq}})
 	}
+}
+
+// awaitConnections defers preemption while this node has no copy of the holder's connections.
+func (p *process) awaitConnections(isWaiting bool) {
+	p.awaitsConnections = isWaiting
+	var deferred vrrp.PreemptionDeferred
+	if isWaiting {
+		deferred.Limit = settings.PreemptionDeferral
+	}
+	p.speaker.Inject(&deferred)
 }
 
 func (p *process) hasOperatorOverride(i *instance) bool {

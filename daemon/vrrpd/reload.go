@@ -252,6 +252,7 @@ func (p *process) reconcile(o *preparedConfig) {
 		if inherits {
 			p.resume()
 		} else {
+			p.awaitConnections(p.cfg.KeepsConnections) // until the control process knows better
 			p.speaker.Inject(&vrrp.Start{})
 		}
 		p.inherited.files.Close()

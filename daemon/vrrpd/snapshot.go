@@ -111,6 +111,9 @@ func (p *process) status(i *instance, v *vrrp.InstanceView, now vrrp.Instant, wa
 			s.Patience = "cloud_address" // the master hands over by itself, and nobody preempts
 		}
 	}
+	if p.awaitsConnections && s.Patience == "" && s.IsBackup() {
+		s.Patience = "keep_connections"
+	}
 	if i.settings.AuthAH {
 		s.Protocol = packet.ProtocolAH
 	}

@@ -227,6 +227,7 @@ func (r *router) assemble(in *Input) status.Instance {
 		out.Failover = &r.failover.Failover
 	}
 	out.Connections = r.connections()
+	out.Kept = r.keptConnections()
 	out.Pool = r.poolUnit()
 	if r.alone != nil {
 		out.Doubt = r.cutOffText(in)

@@ -1,6 +1,9 @@
 package diagnose
 
-import "github.com/keepmesh/keepmesh/daemon/status"
+import (
+	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/daemon/status"
+)
 
 func (r *router) connections() *status.EndConnections {
 	out := &status.EndConnections{Backups: []string{}}
@@ -18,4 +21,12 @@ func (r *router) connections() *status.EndConnections {
 		return nil
 	}
 	return out
+}
+
+// keptConnections returns the holder's report on keep_connections, unless it is out of date.
+func (r *router) keptConnections() *ipc.KeptConnections {
+	if r.first == nil || !r.first.node.Live {
+		return nil
+	}
+	return r.first.inst.Kept
 }

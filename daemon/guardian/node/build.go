@@ -21,7 +21,7 @@ func (l *loader) build(in *input, p *parsed) (*guardian.Version, error) {
 	c := p.model
 	l.applyFlags(&c.Global)
 	v := &guardian.Version{Known: p.known, Errors: countErrors(p.problems), Facts: in.facts}
-	notes := l.buildVRRP(v, in, c)
+	notes := append(l.buildVRRP(v, in, c), translate.KeepConnectionsNotes(c, in.mesh)...)
 	for _, n := range notes {
 		l.log.Warn(n.Text)
 	}
@@ -74,6 +74,7 @@ func (l *loader) buildVRRP(v *guardian.Version, in *input, c *config.Config) (no
 	set := &v.VRRP
 	set.Router.MayBeOld = in.text.Mark.Alone != ""
 	set.KeepOnStop = l.opt.KeepVIPs
+	set.KeepsConnections = translate.KeepsConnections(c, in.mesh) && !l.opt.NoLVS && !isWitness(in.mesh)
 	set.ReadKeys(in.facts)
 	if in.mesh != nil {
 		set.VotesFile = filepath.Join(l.opt.RunDir, "votes")
@@ -111,7 +112,7 @@ func (l *loader) buildControl(v *guardian.Version, in *input, c *config.Config) 
 	set.MaskedDumps = l.opt.MaskedDumps
 	set.MeshFile, set.OwnPolicy = l.opt.MeshFile, in.ownPolicy
 	set.Fenced = slices.ContainsFunc(v.VRRP.Instances, (*settings.Instance).Leases)
-	set.LVS = settings.LVS{Wanted: translate.Balances(c), Off: l.opt.NoLVS, KeepOnStop: l.opt.KeepIPVS}
+	set.LVS = settings.LVS{Wanted: translate.Balances(c), Off: l.opt.NoLVS, KeepOnStop: l.opt.KeepIPVS, KeepsConnections: v.VRRP.KeepsConnections}
 	set.ProcessBuffer = c.Global.ReceiveBuffer("process_monitor")
 	set.FIFOs = slices.DeleteFunc(set.FIFOs, func(f settings.FIFO) bool {
 		return l.opt.NoVRRP && f.VRRPOnly || l.opt.NoLVS && f.LVSOnly

@@ -1,0 +1,208 @@
+package connsync
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"time"
+
+	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/core/conntable"
+	"github.com/keepmesh/keepmesh/internal/backoff"
+	"github.com/keepmesh/keepmesh/internal/bell"
+	"github.com/keepmesh/keepmesh/internal/xslices"
+)
+
+const (
+	// batchBytes keeps a request well below the limit of the API, and short on a slow link.
+	batchBytes = 128 << 10
+	// batchPause lets changes accumulate between two requests.
+	batchPause = 20 * time.Millisecond
+	// heartbeatPeriod is the longest pause between two requests of a holder. A copy that has not been
+	// confirmed for staleAfter is out of date.
+	heartbeatPeriod = time.Second
+	staleAfter      = 3 * heartbeatPeriod
+	callTimeout     = 3 * time.Second
+)
+
+// peer is another live member as a receiver of this node's table. mu guards it.
+type peer struct {
+	name   string
+	cancel context.CancelFunc
+	wake   bell.Bell
+
+	incarnation string           // of its table; empty until it has one
+	stream      conntable.Stream // valid with an incarnation
+	isReady     bool             // its last reply had that incarnation
+	problem     string           // why it does not receive entries, or its kernel does not
+	hasLostCopy bool             // the problem means that its kernel has none of them
+	confirmedAt time.Time        // when it last had everything
+	neededSince time.Time        // when it was found, or this node last held nothing
+}
+
+func (p *peer) isComplete(now time.Time) bool {
+	return p.isReady && p.problem == "" && now.Sub(p.confirmedAt) < staleAfter
+}
+
+// wakeSenders announces a change. The caller holds mu.
+func (d *director) wakeSenders() {
+	for _, p := range d.peers {
+		p.wake.Ring()
+	}
+}
+
+// followMembers runs a sender for each member that is alive or suspect.
+func (d *director) followMembers() {
+	for ok := true; ok; ok = d.pause(heartbeatPeriod, d.membersChanged) {
+		members := d.service.host.Members()
+		present := map[string]bool{}
+		d.mu.Lock()
+		for n := range xslices.Refs(members) {
+			present[n.Name] = true
+			if d.peers[n.Name] == nil {
+				d.addPeer(n.Name)
+			}
+		}
+		for name, p := range d.peers {
+			if !present[name] {
+				p.cancel()
+				delete(d.peers, name)
+				delete(d.currentAt, name)
+			} else if !d.holdsAny() {
+				p.neededSince = time.Now()
+			}
+		}
+		d.mu.Unlock()
+		d.announceWaiting(members)
+	}
+}
+
+func (d *director) addPeer(name string) {
+	ctx, cancel := context.WithCancel(d.ctx)
+	p := &peer{name: name, cancel: cancel, wake: bell.New(), neededSince: time.Now()}
+	d.peers[name] = p
+	d.running.Go(func() { d.send(ctx, p) })
+}
+
+// send delivers the table and its changes to one member.
+func (d *director) send(ctx context.Context, p *peer) {
+	var retry time.Duration
+	for ctx.Err() == nil {
+		request, batch := d.nextRequest(p)
+		if request == nil {
+			pause(ctx, heartbeatPeriod, p.wake)
+			continue
+		}
+		var reply copyReply
+		callCtx, cancel := context.WithTimeout(ctx, callTimeout)
+		err := d.service.host.Call(callCtx, p.name, copyPath, request, &reply)
+		cancel()
+		switch hasMore := d.replied(p, batch, &reply, err); {
+		case err != nil || reply.Incarnation == "" && batch == nil:
+			retry = backoff.Next(retry, batchPause, heartbeatPeriod)
+			pause(ctx, retry, nil)
+		case hasMore:
+			retry = 0
+		default:
+			retry = 0
+			pause(ctx, batchPause, nil)
+			pause(ctx, heartbeatPeriod-batchPause, p.wake)
+		}
+	}
+}
+
+// nextRequest returns nil if there is nothing to say. A request without a batch only asks for the
+// peer's incarnation.
+func (d *director) nextRequest(p *peer) (*copyRequest, *conntable.Batch) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	request := &copyRequest{From: d.service.opt.Node(), Holds: d.holdsAny()}
+	if p.incarnation == "" {
+		if !request.Holds && !d.hasEntries {
+			return nil, nil
+		}
+		return request, nil
+	}
+	batch := d.table.Next(d.now(), &p.stream, batchBytes)
+	if batch.IsEmpty() && !request.Holds {
+		p.stream.Delivered(batch)
+		return nil, nil
+	}
+	request.Incarnation, request.IsComplete = p.incarnation, batch.IsLast && d.isInSync()
+	request.Changes, request.Copies = conntable.Encode(batch.Changes), conntable.Encode(batch.Copies)
+	return request, batch
+}
+
+// replied records the result of a request, and reports whether another one is due at once.
+func (d *director) replied(p *peer, batch *conntable.Batch, reply *copyReply, err error) (hasMore bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if err != nil {
+		d.log.Debug("cannot copy connections", "node", p.name, "err", err)
+		p.problem, p.hasLostCopy = describeFailure(err)
+		if p.hasLostCopy {
+			p.incarnation = ""
+		}
+		return false
+	}
+	p.problem, p.hasLostCopy = reply.Problem, reply.Problem != ""
+	p.isReady = reply.Incarnation != ""
+	if p.isReady && reply.Incarnation != p.incarnation {
+		p.incarnation, p.stream, p.confirmedAt = reply.Incarnation, d.table.NewStream(), time.Time{}
+		return true
+	}
+	if batch == nil {
+		return false
+	}
+	p.stream.Delivered(batch)
+	if batch.IsLast && d.isInSync() && p.isReady && p.problem == "" {
+		p.confirmedAt = time.Now()
+	}
+	return !batch.IsLast
+}
+
+// describeFailure words the error of a request, and says whether the peer keeps no copy at all.
+func describeFailure(err error) (problem string, keepsNothing bool) {
+	failed, ok := errors.AsType[*host.Error](err)
+	switch {
+	case ok && failed.Code == statusOff:
+		return "keep_connections is off there", true
+	case ok && failed.Code == http.StatusBadGateway: // before capability 6
+		return "its release has no keep_connections", true
+	case ok && failed.Code == http.StatusGatewayTimeout:
+		return "it is unreachable", false
+	}
+	return err.Error(), false
+}
+
+// awaitSent waits until every member that can receive entries has those that the kernel had when the
+// addresses were released.
+func (d *director) awaitSent(ctx context.Context) bool {
+	for !d.hasSentAll() {
+		if !pause(ctx, batchPause, nil) {
+			return false
+		}
+	}
+	return true
+}
+
+func (d *director) hasSentAll() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.releases == 0 || len(d.peers) == 0 || d.problem != nil {
+		return true
+	}
+	if d.listed < d.releases {
+		return false
+	}
+	for _, p := range d.peers {
+		isDone := !d.hasEntries
+		if p.incarnation != "" {
+			isDone = d.table.Next(d.now(), &p.stream, 1).IsEmpty()
+		}
+		if p.problem == "" && !isDone {
+			return false
+		}
+	}
+	return true
+}
