@@ -20,18 +20,20 @@ func (r *Router) backupAdvert(now Instant, i *instance, ev *Advert, source netip
 	// delay the timer. It may shorten it, if older copies that were queued during a stall have
 	// restarted it.
 	case ev.Priority == 0:
-		i.resigned = true
+		i.resigned, i.resignedBy = true, source
 		if end := now.Add(i.skew()); !copied || end < i.due {
 			i.due = end
 		}
 
 	// Preempt_Mode false, or a priority not below ours: restart the Active_Down_Timer. During the
 	// preempt delay, which starts with the first advert of a lower priority, Preempt_Mode counts as
-	// false. The copy on the other wire must not delay the timer.
+	// false. The copy on the other wire must not delay the timer, unless another router's resignation
+	// has shortened it since.
 	case i.cfg.NoPreempt || ev.Priority >= i.priority || delaysPreemption:
 		end, asks := i.due, i.wants
+		anotherResigned := i.resigned && i.resignedBy != source
 		r.accept(now, i, ev)
-		if copied && !asks && end > now {
+		if copied && !asks && !anotherResigned && end > now {
 			i.due = min(i.due, end)
 		}
 

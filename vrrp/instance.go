@@ -47,6 +47,7 @@ type instance struct {
 	asked bool
 	// resigned is set if the last advert of the Active router had priority 0.
 	resigned      bool
+	resignedBy    netip.Addr    // the sender of that advert
 	tentative     bool          // it holds with the lowest priority
 	ownerConflict ownerConflict // the other address owner, where there is one
 	holdFault     string

@@ -15,6 +15,7 @@ import (
 type orphans struct {
 	instances []string
 	at        time.Time
+	leaseBoot uint64 // identifies that process to the voters
 }
 
 // crashService resigns for a vrrp process that has died.
@@ -32,11 +33,11 @@ func (s *crashService) service() host.Service {
 const orphanTimeout = 3 * time.Second
 
 // resignOrphansOnLAN asks the new vrrp process to send priority 0 for the orphans, for routers that
-// are not members. A process that has just started has no configuration yet, so it is asked again
-// when it has.
+// are not members, and to return their leases to its own voter. A process that has just started has
+// no configuration yet, so it is asked again when it has.
 func (s *crashService) resignOrphansOnLAN(_ uint64, isNew bool) {
 	if len(s.orphans.instances) > 0 && time.Since(s.orphans.at) < orphanTimeout {
-		s.p.sendVRRP(&ipc.Message{Farewell: &ipc.Farewell{Instances: s.orphans.instances}})
+		s.p.sendVRRP(&ipc.Message{Farewell: &ipc.Farewell{Instances: s.orphans.instances, LeaseBoot: s.orphans.leaseBoot}})
 	}
 	if !isNew {
 		s.orphans = orphans{}
@@ -53,6 +54,7 @@ func (s *crashService) resignForCrashed() {
 		}
 	}
 	snap := s.p.snapshots.Latest()
+	s.orphans.leaseBoot = snap.Leases.Boot
 	m := s.p.mesh()
 	held := heldBy(&snap)
 	if m == nil || m.PeerLink() == nil || len(held) == 0 {

@@ -128,7 +128,10 @@ type Announce struct{ Instance string }
 
 // Farewell makes a restarted vrrp process resign the instances that its predecessor held when it
 // died.
-type Farewell struct{ Instances []string }
+type Farewell struct {
+	Instances []string
+	LeaseBoot uint64 // identifies the predecessor to the voters; 0: it had no leases
+}
 
 // Fail makes the vrrp process fail for a drill: it dies, or sleeps for a while.
 type Fail struct {

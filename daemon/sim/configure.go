@@ -48,8 +48,9 @@ func (p *process) configure() error {
 	p.join()
 	p.inform(next)
 	p.speaker.Inject(&vrrp.Start{})
+	p.speaker.ReleaseForCrashed(p.leftBoot)
 	p.speaker.ResignForCrashed(p.left)
-	p.left = nil
+	p.left, p.leftBoot = nil, 0
 	for n, id := range next.IDs {
 		if w, ok := p.Overrides[set.Router.Instances[n].Name]; ok {
 			w.Instance = id

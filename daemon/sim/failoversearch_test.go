@@ -33,6 +33,9 @@ const (
 	claimTime = 200 * time.Millisecond
 )
 
+// reportedPromise is the length above which status reports an earlier promise as a delay.
+var reportedPromise = lease.Promise(timing.QuickDuration) + timing.QuickDuration/lease.Renewals
+
 // failoverRun is one run of the search.
 type failoverRun struct {
 	*Cluster
@@ -44,11 +47,12 @@ type failoverRun struct {
 	mixed   bool // there is a second, slower instance
 
 	reconnected map[*node]time.Duration // when each node's LAN last came back
+	restarted   map[*node]time.Duration // when each node last began a restart in place
 }
 
 func newFailoverRun(t testing.TB, seed uint64, log func(time.Duration, string)) *failoverRun {
 	t.Helper()
-	r := &failoverRun{t: t, rnd: rand.New(rand.NewPCG(seed, 5)), met: map[string]int{}, reconnected: map[*node]time.Duration{}}
+	r := &failoverRun{t: t, rnd: rand.New(rand.NewPCG(seed, 5)), met: map[string]int{}, reconnected: map[*node]time.Duration{}, restarted: map[*node]time.Duration{}}
 	conf := one
 	if r.mixed = r.rnd.IntN(3) == 0; r.mixed {
 		conf = atSpeeds("quick", "vrrp")
@@ -125,6 +129,7 @@ func (r *failoverRun) event() {
 		length = 0
 	case "restarts":
 		suffer(r.t, r.Cluster, n.Name+" restarts")
+		r.restarted[n] = r.now
 		length = restartTime
 	case "loses its vrrp process":
 		suffer(r.t, r.Cluster, n.Name+" "+kind)
@@ -187,6 +192,13 @@ func (r *failoverRun) mayHaveOldPromise(n *node) bool {
 	return r.now-n.startedAt < lease.Promise(timing.LongDuration(time.Second))
 }
 
+// mayDelay is mayHaveOldPromise, and includes the longer promise to a process that has died just
+// after its own `keepmesh restart`.
+func (r *failoverRun) mayDelay(n *node) bool {
+	diedAfterRestart := r.restarted[n] != 0 && r.now-r.restarted[n] < lease.Promise(lease.MaxDuration)
+	return r.mayHaveOldPromise(n) || diedAfterRestart && n.startedAt > r.restarted[n]+restartTime
+}
+
 // forecast returns the failover time that the holder reports to status.
 func (r *failoverRun) forecast(holder *node) time.Duration {
 	p := holder.process
@@ -232,14 +244,14 @@ func (r *failoverRun) round() string {
 		}
 	}
 	best, forecast, began := r.bestBackup(), r.forecast(holder), r.now
-	excused := forecast > maxFailover && slices.ContainsFunc(r.nodes, r.mayHaveOldPromise)
+	excused := forecast > reportedPromise && slices.ContainsFunc(r.nodes, r.mayDelay)
 	fault := r.fail(holder)
 	successor := r.awaitHolder(holder, 10*time.Second)
 	took := r.now - began
 	r.pass(time.Second)
 	what := fmt.Sprintf("%s %s at %v, after %q", holder.Name, fault, began, r.history)
-	switch moves := r.movesSince(began); {
-	case excused && took <= forecast+claimTime:
+	switch moves := r.movesSince(began, holder.Name); {
+	case excused && took > maxFailover && took <= forecast+claimTime:
 		r.met["failovers that were forecast to be slow"]++
 	case took > maxFailover:
 		return fmt.Sprintf("slow failover of %v (forecast %v): %s", took, forecast, what)
@@ -247,7 +259,7 @@ func (r *failoverRun) round() string {
 		return fmt.Sprintf("wrong successor %s instead of %s: %s", successor.Name, best.Name, what)
 	case moves != 1:
 		return fmt.Sprintf("%d moves: %s", moves, what)
-	case took > forecast+forecastMargin || forecast > maxFailover:
+	case took > forecast+forecastMargin || forecast > maxFailover && !excused:
 		return fmt.Sprintf("wrong forecast of %v for %v: %s", forecast, took, what)
 	default:
 		r.met["failovers"]++
@@ -272,9 +284,11 @@ func (r *failoverRun) heldSince(n *node) time.Duration {
 	return r.now
 }
 
-func (r *failoverRun) movesSince(began time.Duration) (moves int) {
+// movesSince counts how often the address has passed to another node.
+func (r *failoverRun) movesSince(began time.Duration, holder string) (moves int) {
 	for _, x := range r.Tenures() {
-		if x.Address == r.address && x.From > began {
+		if x.Address == r.address && x.From > began && x.Node != holder {
+			holder = x.Node
 			moves++
 		}
 	}

@@ -61,7 +61,7 @@ var mutants = []struct {
 	},
 	{
 		"a deaf holder keeps renewing", "vrrp/lease/deaf.go",
-		"|| h.prolongNext {", "|| h.prolongNext || BROKEN {",
+		"|| h.stopping {", "|| h.stopping || BROKEN {",
 		"failovers", "slow failover",
 	},
 	{

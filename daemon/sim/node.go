@@ -39,6 +39,7 @@ type node struct {
 	respawns  uint64                  // restarts of the vrrp process alone
 	latest    *settings.VRRP          // applied at the next reload or start
 	left      []string                // the instances of a process that has died
+	leftBoot  uint64                  // identifies that process to the voters
 	paused    time.Duration           // the whole machine is paused until then
 	missed    map[*node]time.Duration // since when each neighbour has not answered the kernel
 
@@ -217,6 +218,7 @@ func (n *node) respawn() {
 	for _, v := range p.speaker.Views() {
 		if v.State == vrrp.Active {
 			n.left = append(n.left, v.Name)
+			n.leftBoot = p.speaker.LeaseHolder().Boot
 		}
 	}
 	n.kill()

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 )
@@ -143,4 +144,24 @@ func TestDeadHeirDelaysTheNextOneBriefly(t *testing.T) {
 		suffer(t, s, "lb2 dies")
 		expectOneMove(t, s, "lb3", maxFailover-300*time.Millisecond)
 	}
+}
+
+// A process that replaces a crashed one resigns on the LAN, long after the successor has taken over.
+func TestLateResignationOfACrashedHolderMovesNothing(t *testing.T) {
+	conf := strings.ReplaceAll(one, "    advert_int", "    nopreempt\n    advert_int")
+	for seed := range uint64(20) {
+		s := settled(t, nodes(t, 3, "availability", conf), seed)
+		suffer(t, s, "lb1 loses its vrrp process")
+		expectOneMove(t, s, "lb2", 20*time.Millisecond)
+	}
+}
+
+// The voter of the crashed holder was not running when its long lease was returned to the others.
+func TestVoterForgetsTheLeaseOfItsCrashedProcess(t *testing.T) {
+	conf := strings.ReplaceAll(atSpeeds("quick", "vrrp"), "    advert_int", "    nopreempt\n    advert_int")
+	s := settled(t, nodes(t, 3, "quick", conf), 1)
+	suffer(t, s, "lb1 loses its vrrp process")
+	pass(t, s, respawnTime+time.Second)
+	suffer(t, s, "lb2 dies")
+	expectOneMove(t, s, "lb1", maxFailover)
 }

@@ -82,6 +82,7 @@ func (p *process) readEvents() {
 			fail(m.Fail)
 			p.stalls.excuse(speaker.Now())
 		case m.Farewell != nil:
+			p.speaker.ReleaseForCrashed(m.Farewell.LeaseBoot)
 			p.speaker.ResignForCrashed(m.Farewell.Instances)
 		case m.Override != nil:
 			p.override(m.Override)

@@ -89,14 +89,29 @@ func (h *Holder) IsSilent(now vrrp.Instant) bool {
 // resignation.
 func AdvertisedLast(heard senders.Table, node lease.NodeID, sources []netip.Addr) bool {
 	last, ok := heard.Latest()
-	return ok && last.Priority > 0 && (last.Node == node || slices.Contains(sources, last.Source))
+	return ok && last.Priority > 0 && isFrom(&last, node, sources)
+}
+
+func isFrom(a *senders.Advert, node lease.NodeID, sources []netip.Addr) bool {
+	return a.Node == node || slices.Contains(sources, a.Source)
+}
+
+// Holds reports whether the peer, whose next request is r, holds an address that this node claims.
+// node and sources identify the peer, and blocker is the node for which the voters have refused the
+// claim. The adverts may be missing or out of order after a start or a stall, so the voters' word also
+// counts, unless the peer is only a rival that is still claiming.
+func (h *Holder) Holds(r *lease.Request, heard senders.Table, node lease.NodeID, sources []netip.Addr, blocker lease.NodeID) bool {
+	last, ok := heard.Latest()
+	resigned := ok && last.Priority == 0 && isFrom(&last, node, sources)
+	isRival := h.claiming || len(r.Claims) > 0
+	return AdvertisedLast(heard, node, sources) || blocker == node && !isRival && !resigned
 }
 
 // Replaced reports whether the holder has resigned since its last request, or another node has
 // advertised since its lease ended. node and sources identify the holder.
 func (h *Holder) Replaced(heard senders.Table, node lease.NodeID, sources []netip.Addr) bool {
 	return slices.ContainsFunc(heard, func(a senders.Advert) bool {
-		if a.Node == node || slices.Contains(sources, a.Source) {
+		if isFrom(&a, node, sources) {
 			return a.Priority == 0 && a.At > h.LastRequest
 		}
 		return a.Priority > 0 && a.At > h.LastRequest.Add(h.Duration)
@@ -139,7 +154,8 @@ const (
 // Decide returns what the heir of a silent holder does now. An heir that keeps waiting decides again
 // after lease.RetryInterval, or after Retry if its claim is denied.
 func Decide(now vrrp.Instant, holder *Holder, s *Situation) Action {
-	vrrpTimerIsNear := now.Sub(holder.LastRequest) > s.Long
+	// A voter may still have a long promise to an earlier holder.
+	vrrpTimerIsNear := now.Sub(holder.LastRequest) > lease.Promise(s.Long)+lease.ClaimTimeout
 	canServe := s.HearsMajority && s.LANWorks
 	switch {
 	case !s.Eligible || s.Replaced || vrrpTimerIsNear:

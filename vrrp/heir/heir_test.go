@@ -43,14 +43,15 @@ func TestDecide(t *testing.T) {
 		edit func(*Situation)
 		want Action
 	}{
-		"the promises still run": {silent, func(*Situation) {}, Claim},
-		"another heir has won":   {silent, func(s *Situation) { s.Replaced = true }, GiveUp},
-		"own claim is open":      {silent, func(s *Situation) { s.Claiming = true }, Wait},
-		"no majority":            {silent, func(s *Situation) { s.HearsMajority = false }, Wait},
-		"dead LAN":               {silent, func(s *Situation) { s.LANWorks = false }, Wait},
-		"better router outside":  {silent, func(s *Situation) { s.Outranked = true }, Wait},
-		"no longer a backup":     {silent, func(s *Situation) { s.Eligible = false }, GiveUp},
-		"VRRP's timer is near":   {lastRenewal.Add(long + 1), func(*Situation) {}, GiveUp},
+		"the promises still run":   {silent, func(*Situation) {}, Claim},
+		"another heir has won":     {silent, func(s *Situation) { s.Replaced = true }, GiveUp},
+		"own claim is open":        {silent, func(s *Situation) { s.Claiming = true }, Wait},
+		"no majority":              {silent, func(s *Situation) { s.HearsMajority = false }, Wait},
+		"dead LAN":                 {silent, func(s *Situation) { s.LANWorks = false }, Wait},
+		"better router outside":    {silent, func(s *Situation) { s.Outranked = true }, Wait},
+		"no longer a backup":       {silent, func(s *Situation) { s.Eligible = false }, GiveUp},
+		"an older promise may end": {lastRenewal.Add(lease.Promise(long)), func(*Situation) {}, Claim},
+		"VRRP's timer is near":     {lastRenewal.Add(lease.Promise(long) + lease.ClaimTimeout + 1), func(*Situation) {}, GiveUp},
 	} {
 		s := Situation{Eligible: true, Long: long, HearsMajority: true, LANWorks: true}
 		c.edit(&s)
@@ -88,5 +89,30 @@ func TestOnlyTheLastAdvertNamesTheHolder(t *testing.T) {
 	heard[1].Priority = 0
 	if held(b) {
 		t.Error("a node that resigned counts as the holder")
+	}
+}
+
+func TestHolds(t *testing.T) {
+	peer, source, other := lease.NodeID{1}, netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("10.0.0.2")
+	renewal, claim := &lease.Request{}, &lease.Request{Claims: []lease.Claim{{Address: 1}}}
+	for name, c := range map[string]struct {
+		previous, next *lease.Request
+		heard          senders.Table
+		blocker        lease.NodeID
+		want           bool
+	}{
+		"its advert":                 {claim, claim, senders.Table{{Source: source, Priority: 100}}, lease.NodeID{}, true},
+		"no evidence":                {renewal, renewal, nil, lease.NodeID{}, false},
+		"the voters name it":         {renewal, renewal, nil, peer, true},
+		"another node has resigned":  {renewal, renewal, senders.Table{{Source: other}}, peer, true},
+		"it has resigned":            {renewal, renewal, senders.Table{{Source: source}}, peer, false},
+		"a rival claims":             {renewal, claim, nil, peer, false},
+		"a rival gives up its claim": {claim, renewal, nil, peer, false},
+	} {
+		var h Holder
+		h.Requested(lastRenewal, c.previous)
+		if got := h.Holds(c.next, c.heard, peer, []netip.Addr{source}, c.blocker); got != c.want {
+			t.Errorf("%s: %t, want %t", name, got, c.want)
+		}
 	}
 }

@@ -96,7 +96,7 @@ func (h *Holder) ask(now vrrp.Instant, n int) {
 			return
 		}
 	}
-	if h.deaf && !u.unsent && v.id != h.self {
+	if h.deaf && v.id != h.self {
 		h.pingInstead(now, v)
 		return
 	}
@@ -130,7 +130,7 @@ func (h *Holder) send(now vrrp.Instant, v *voter, claims, freed []*part) {
 	urgent, rest := h.urgent.duration, h.rest.duration
 	switch { // a release before capability 3 cannot parse a request with two durations
 	case v.id == h.self:
-	case v.votesAt > now: // it grants nothing, and only needs to know when to expect the next request
+	case v.votesAt != 0: // it has granted nothing yet, and needs to know when to expect the next request
 		rest = urgent
 	case h.isAway(now, v) || v.consent == Unsupported:
 		urgent = rest

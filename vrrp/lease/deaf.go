@@ -5,11 +5,25 @@ import "github.com/keepmesh/keepmesh/vrrp"
 // A holder that can send but not receive loses its lease, yet its requests would keep renewing the
 // voters' promises, and no other node could take over. So a holder with short leases that hears no
 // majority only pings the voters. Their first answers bring the renewals back.
+//
+// Any other request would renew the promises too, so new claims wait as well. So do releases, until
+// the promises have ended: the heirs are still joining the voters' queue, and an early release would
+// give the address to the first of them instead of the best.
 
-// isDeaf reports whether this node holds short leases, and no majority has answered its last two
-// requests.
+// updateDeaf decides whether the current Flush only pings.
+func (h *Holder) updateDeaf(now vrrp.Instant) {
+	wasDeaf := h.deaf
+	h.deaf = h.isDeaf(now)
+	if h.deaf && !wasDeaf {
+		h.promisesEnd = now.Add(Promise(h.urgent.duration) + headStart)
+	}
+	h.stopping = false
+}
+
+// isDeaf reports whether this node holds short leases or has just lost them, and no majority has
+// answered its last two requests.
 func (h *Holder) isDeaf(now vrrp.Instant) bool {
-	if h.urgent.reason != Short || h.prolongNext {
+	if h.urgent.reason != Short || h.prolongNext || h.stopping {
 		return false
 	}
 	timeout := h.urgent.duration / Renewals * 3 / 2
@@ -17,7 +31,8 @@ func (h *Holder) isDeaf(now vrrp.Instant) bool {
 		c := &v.contact
 		return c.unanswered < 2 || now.Sub(c.pending) < timeout+v.rtt.median()
 	}
-	return !h.majorityIs(answers) && h.holdsAny()
+	justLost := h.deaf && now < h.promisesEnd
+	return !h.majorityIs(answers) && (justLost || h.holdsAny())
 }
 
 // pingInstead pings a voter in place of a renewal. The renewal stays due.

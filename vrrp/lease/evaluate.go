@@ -59,16 +59,24 @@ func worthReporting(current, reported vrrp.Instant, duration time.Duration) bool
 // failed emits Denied and returns true if a claim has timed out or can no longer succeed.
 func (h *Holder) failed(now vrrp.Instant, e *group) bool {
 	cannotWin := h.cannotWin(e)
-	if cannotWin && e.preempt && !e.handoverAsked && e.owner != (NodeID{}) {
-		e.handoverAsked = true
-		h.out = append(h.out, &RequestHandover{ID: e.id, Owner: e.owner})
+	if cannotWin && e.preempt && e.owner != (NodeID{}) {
+		h.requestHandover(now, e)
 	}
-	awaitsOwner := e.handoverAsked || e.queued > 0
+	awaitsOwner := e.handoverAsked != 0 || e.queued > 0
 	if now.Sub(e.begun) < h.claimTimeout(e) && (!cannotWin || awaitsOwner) {
 		return false
 	}
 	h.deny(now, e)
 	return true
+}
+
+// requestHandover emits RequestHandover, and repeats it while the same owner is in the way, because
+// the datagram may be lost.
+func (h *Holder) requestHandover(now vrrp.Instant, e *group) {
+	if e.handoverAsked == 0 || !e.contested && now.Sub(e.handoverAsked) >= ClaimTimeout {
+		e.handoverAsked = now
+		h.out = append(h.out, &RequestHandover{ID: e.id, Owner: e.owner})
+	}
 }
 
 // cannotWin reports whether the group clashes with another or too many voters have refused it.
@@ -229,7 +237,7 @@ func (h *Holder) ReservedUntil(now vrrp.Instant, id ID) vrrp.Instant {
 	for n, v := range h.voters {
 		switch {
 		case v.id == h.self || v.contactAt(now).State == Unreachable:
-		case granted&(1<<n) == 0:
+		case granted&(1<<n) == 0 || v.votesAt > now:
 			ends = append(ends, max(v.reserved.of(e), v.refusedUntil, v.votesAt))
 		default:
 			ends = append(ends, v.reserved.of(e))
@@ -246,6 +254,16 @@ func (h *Holder) ReservedUntil(now vrrp.Instant, id ID) vrrp.Instant {
 func (h *Holder) Owner(id ID) NodeID {
 	at, ok := h.find(id)
 	if !ok {
+		return NodeID{}
+	}
+	return h.groups[at].owner
+}
+
+// Blocker returns the node for which several voters have refused a claim, or zero if they name
+// different nodes.
+func (h *Holder) Blocker(id ID) NodeID {
+	at, ok := h.find(id)
+	if !ok || h.groups[at].contested || bits.OnesCount32(h.groups[at].refused) < 2 {
 		return NodeID{}
 	}
 	return h.groups[at].owner

@@ -46,9 +46,13 @@ type Holder struct {
 	out  []Action     // the result of Flush, reused by the next call
 
 	measuring     bool         // see Measure
-	deaf          bool         // see deaf.go
 	pingRequested bool         // see Ping
 	seekUntil     vrrp.Instant // see Seek
+
+	// See deaf.go.
+	deaf        bool
+	promisesEnd vrrp.Instant // when the heirs have had their turn, if this node stays deaf
+	stopping    bool         // the next Flush is the last chance to send the releases
 
 	longDuration time.Duration  // see SetDuration
 	short        shortDurations // see SetShortDurations
@@ -148,14 +152,15 @@ type group struct {
 	reclaimed bool
 	since     uint64
 
-	handoverAsked bool // RequestHandover has been emitted
-	denied        bool // Denied has been emitted for addresses added to the held group
-	clash         bool // another group of this node has one of the addresses
+	handoverAsked vrrp.Instant // when RequestHandover was last emitted; 0: never
+	denied        bool         // Denied has been emitted for addresses added to the held group
+	clash         bool         // another group of this node has one of the addresses
 
-	refused uint32        // the voters that have refused this claim
-	owner   NodeID        // the owner named by the latest refusal
-	freeAt  vrrp.Instant  // when the first promise ends that a refusal has named; 0 if none
-	queued  time.Duration // how long after begun the claim stays open for the first such promise to end
+	refused   uint32        // the voters that have refused this claim
+	owner     NodeID        // the owner named by the latest refusal
+	contested bool          // the refusals have named different owners
+	freeAt    vrrp.Instant  // when the first promise ends that a refusal has named; 0 if none
+	queued    time.Duration // how long after begun the claim stays open for the first such promise to end
 }
 
 // grantedHeld returns the voters that have granted all held addresses of the group.
@@ -454,6 +459,7 @@ func (h *Holder) noteRefusal(now vrrp.Instant, e *group, bit uint32, r *Refusal)
 			e.queued = now.Add(r.Left).Sub(e.begun)
 		}
 		e.refused |= bit
+		e.contested = e.contested || e.owner != (NodeID{}) && e.owner != r.Owner
 		e.owner, e.freeAt = r.Owner, nextEnd(now, e.freeAt, r)
 		return
 	}
@@ -473,7 +479,8 @@ func (h *Holder) Flush(now vrrp.Instant) []Action {
 	if !h.short.classified {
 		h.classifyGroups()
 	}
-	if h.deaf = h.isDeaf(now); !h.deaf {
+	h.updateDeaf(now)
+	if !h.deaf {
 		h.chooseDurations(now)
 		h.giveBackTails(now)
 	}
@@ -545,5 +552,6 @@ func (h *Holder) RepeatReleases() (pending bool) {
 			p.since, pending = h.round+1, true
 		}
 	}
+	h.stopping = pending
 	return pending
 }

@@ -432,3 +432,16 @@ func TestAVoterThatLeavesKeepsItsPromises(t *testing.T) {
 		t.Errorf("it won with replies that grant nothing: %+v", other.actions[0])
 	}
 }
+
+func TestReleaseAllEndsOnlyThePromisesToThatProcess(t *testing.T) {
+	v := voting()
+	v.Answer(begin, one, asks(1, Claim{Address: 5, Epoch: 1}))
+	v.Answer(begin, one, &Request{Boot: 2, Round: 1, Duration: term, Set: 1, Claims: []Claim{{Address: 6, Epoch: 1}}})
+	v.Answer(begin, two, asks(1, Claim{Address: 7, Epoch: 1}))
+	v.ReleaseAll(one, 1)
+	for address, want := range map[Address]bool{5: false, 6: true, 7: true} {
+		if _, _, promised := v.Owner(begin, address); promised != want {
+			t.Errorf("address %d is promised: %t, want %t", address, promised, want)
+		}
+	}
+}

@@ -37,14 +37,19 @@ type waiter struct {
 }
 
 // queue records a claim that was refused because of a promise, or possibly forgotten ones, that end at
-// promiseEnd.
-func (v *Voter) queue(a Address, c contender, promiseEnd vrrp.Instant) {
-	w, known := v.waiters[a]
-	if !known && len(v.waiters) >= maxGrants {
-		return
-	}
-	if w.promiseEnd != promiseEnd || w.node == c.node || c.precedes(w.contender) {
-		v.waiters[a] = waiter{c, promiseEnd}
+// promiseEnd. A node that has got its majority elsewhere leaves the queue: it needs no head start, and
+// would delay its own heirs.
+func (v *Voter) queue(from NodeID, claim *Claim, promiseEnd vrrp.Instant) {
+	c := contender{from, claim.Rank}
+	w, known := v.waiters[claim.Address]
+	switch {
+	case claim.Held:
+		if w.node == from {
+			delete(v.waiters, claim.Address)
+		}
+	case !known && len(v.waiters) >= maxGrants:
+	case w.promiseEnd != promiseEnd || w.node == from || c.precedes(w.contender):
+		v.waiters[claim.Address] = waiter{c, promiseEnd}
 	}
 }
 

@@ -47,3 +47,38 @@ func TestBestWaitingNodeGoesFirst(t *testing.T) {
 		})
 	}
 }
+
+// The better node has got its majority from the other voters, and has died since.
+func TestHolderLeavesTheQueue(t *testing.T) {
+	const address = 5
+	v := voting()
+	v.Answer(begin, one, asks(1, Claim{Address: address, Epoch: 1}))
+	v.Answer(begin, two, asks(1, Claim{Address: address, Epoch: 2, Rank: 200}))
+	v.Answer(begin, two, asks(2, Claim{Address: address, Epoch: 2, Rank: 200, Held: true}))
+	a, _ := v.Answer(begin.Add(Promise(term)), three, asks(1, Claim{Address: address, Epoch: 3, Rank: 100}))
+	if len(a.Refused) > 0 {
+		t.Errorf("its heir is refused: %+v", a.Refused)
+	}
+}
+
+func TestRequestForAHandoverIsRepeated(t *testing.T) {
+	h, v := NewHolder(1), voting()
+	v.Answer(begin, two, asks(1, Claim{Address: 5, Epoch: 1}))
+	h.SetVoters(1, []NodeID{three})
+	h.Claim(begin, 0, []Address{5}, 2, 200, true)
+	requests := 0
+	for now := begin; now < begin.Add(250*time.Millisecond); now = now.Add(time.Millisecond) {
+		for _, action := range h.Flush(now) {
+			switch action := action.(type) {
+			case *RequestHandover:
+				requests++
+			case *Ask:
+				answer, _ := v.Answer(now, one, &action.Request)
+				h.Answered(now, three, &answer)
+			}
+		}
+	}
+	if requests != 3 {
+		t.Errorf("%d requests in 250 ms, want 3", requests)
+	}
+}

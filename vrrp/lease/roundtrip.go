@@ -95,7 +95,7 @@ func (h *Holder) claimTimeout(e *group) time.Duration {
 		// After this time too few voters are left that could still answer.
 		timeout = max(timeout, min(2*trips[asked-missing], h.longDuration))
 	}
-	if e.handoverAsked { // the owner has to release the address first
+	if e.handoverAsked != 0 { // the owner has to release the address first
 		timeout *= handoverFactor
 	}
 	return e.queued + timeout

@@ -42,9 +42,11 @@ func (x *tailed) run(t *testing.T, d time.Duration) {
 		for _, a := range slices.Clone(x.Flush(x.now)) {
 			switch a := a.(type) {
 			case *Won:
-				x.until = a.Until
+				if a.ID == 0 {
+					x.until = a.Until
+				}
 			case *Renewed:
-				x.until = a.Until
+				x.until = a.Urgent
 			case *Ask:
 				x.edit(&a.Request)
 				answer, _ := x.voters[a.To].Answer(x.now, one, &a.Request)
@@ -70,7 +72,7 @@ func (x *tailed) promised() vrrp.Instant {
 		ends = append(ends, end)
 	}
 	slices.Sort(ends)
-	return ends[1]
+	return ends[len(ends)/2]
 }
 
 func TestTailIsGivenBack(t *testing.T) {
@@ -161,4 +163,34 @@ func TestExtensionBeforeShortenIsIgnored(t *testing.T) {
 	}
 	x.edit = func(r *Request) { r.Duration = quick }
 	x.run(t, 10*time.Millisecond)
+}
+
+// The voter had granted the address before its machine booted.
+func TestRebootedVoterIsReportedAsReserved(t *testing.T) {
+	x := newTailed(t)
+	x.run(t, 50*time.Millisecond)
+	rebooted := NewVoter(make(Memory, MemoryWords), 8, x.now)
+	rebooted.Heard(1)
+	x.voters[three] = rebooted
+	x.run(t, 50*time.Millisecond)
+	if got, want := x.ReservedUntil(x.now, 0), rebooted.SilentUntil(); got < want {
+		t.Errorf("reserved for %v, but the voter is silent for %v", got.Sub(x.now), want.Sub(x.now))
+	}
+}
+
+// A node that is sent a long duration stops monitoring the holder, and would not be its heir.
+func TestVoterThatBeginsToVoteIsAlwaysSentTheShortDuration(t *testing.T) {
+	x := newTailed(t)
+	x.voters[NodeID{4}], x.voters[NodeID{5}] = voting(), NewVoter(make(Memory, MemoryWords), 8, x.now)
+	x.voters[NodeID{5}].Heard(1)
+	x.SetVoters(1, []NodeID{one, two, three, {4}, {5}})
+	x.SetShortDurations(one, map[ID]time.Duration{0: quick, 1: 0})
+	x.Claim(x.now, 1, []Address{2}, 1, 100, false)
+	x.run(t, time.Second)
+	x.edit = func(r *Request) {
+		if r.Shortest() != quick {
+			t.Fatalf("a request for %v", r.Shortest())
+		}
+	}
+	x.run(t, Promise(MaxDuration))
 }

@@ -105,6 +105,25 @@ func (v *Voter) Leave(now vrrp.Instant, node NodeID, boot uint64) (Answer, bool)
 	return Answer{Boot: boot, Round: t.round(), Session: session, Set: v.Set(), Consent: Leaving}, true
 }
 
+// ReleaseAll ends the promises to a process that is dead, and whose addresses have been removed.
+func (v *Voter) ReleaseAll(node NodeID, boot uint64) {
+	t, known := v.records[process{node, boot}]
+	if !known {
+		return
+	}
+	for address := range v.grants {
+		v.release(t, address)
+	}
+}
+
+// release ends the promise of an address, if it was made to the holder's current session.
+func (v *Voter) release(t holderRecord, a Address) {
+	if g, ok := v.grants[a]; ok && g.session() == t.session() {
+		g[grantSession] = 0
+		delete(v.urgent, a)
+	}
+}
+
 // Epoch returns the highest epoch in which this voter has granted the address, or 0 if unknown.
 func (v *Voter) Epoch(a Address) uint64 {
 	if g, ok := v.grants[a]; ok {
@@ -119,8 +138,8 @@ func (v *Voter) Answer(now vrrp.Instant, from NodeID, r *Request) (Answer, bool)
 	a := Answer{Boot: r.Boot, Round: r.Round, Set: v.Set()}
 	if now < v.SilentUntil() || v.Set() == 0 {
 		a.Wait = max(v.SilentUntil().Sub(now), 0)
-		for _, c := range r.Claims {
-			v.queue(c.Address, contender{from, c.Rank}, v.SilentUntil())
+		for n := range r.Claims {
+			v.queue(from, &r.Claims[n], v.SilentUntil())
 		}
 		return a, true
 	}
@@ -148,10 +167,7 @@ func (v *Voter) Answer(now vrrp.Instant, from NodeID, r *Request) (Answer, bool)
 		promised = 0
 	}
 	for _, address := range r.Releases {
-		if g, ok := v.grants[address]; ok && g.session() == t.session() {
-			g[grantSession] = 0
-			delete(v.urgent, address)
-		}
+		v.release(t, address)
 	}
 	for n := range r.Claims {
 		if refusal, refused := v.claim(now, t, &r.Claims[n], promised); refused {
@@ -186,7 +202,7 @@ func (v *Voter) claim(now vrrp.Instant, t holderRecord, c *Claim, promised vrrp.
 	}
 	claimant := contender{t.process().node, c.Rank}
 	if owner, until, taken := v.Owner(now, c.Address); taken {
-		v.queue(c.Address, claimant, until)
+		v.queue(claimant.node, c, until)
 		return Refusal{Address: c.Address, Epoch: g.epoch(), Owner: owner, Left: until.Sub(now)}, true
 	}
 	if first, until, waits := v.goesFirst(now, c.Address, claimant); waits && !c.Held {

@@ -77,6 +77,24 @@ func CrashResignations(cfg PeerLinkConfig, by LeaseHolder, held []Held) (out []D
 	return out, nil
 }
 
+// ReleaseForCrashed returns the leases of a dead predecessor to this node's own voter, which was not
+// running when CrashResignations went to the others. Its addresses must have been removed. boot is
+// that of its LeaseHolder.
+func (s *Speaker) ReleaseForCrashed(boot uint64) {
+	if l := s.leases; l != nil && boot != l.holder.Boot() {
+		l.crashedBoot = boot
+		l.releaseForCrashed()
+	}
+}
+
+// releaseForCrashed does that as soon as this node's ID is known.
+func (l *leases) releaseForCrashed() {
+	if l.crashedBoot != 0 && l.self != (lease.NodeID{}) {
+		l.voter.ReleaseAll(l.self, l.crashedBoot)
+		l.crashedBoot = 0
+	}
+}
+
 // lastRound is higher than any round that a running process reaches.
 const lastRound = 1 << 62
 

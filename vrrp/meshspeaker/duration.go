@@ -131,8 +131,9 @@ func (s *Speaker) LeaseDuration(id vrrp.InstanceID) (duration time.Duration, bra
 	}[reason]
 }
 
-// WaitsForVRRPTimer reports whether the leases of an instance last so long that its heirs do not
-// claim it before their VRRP timers expire.
+// WaitsForVRRPTimer reports whether the leases of an instance last so long that its heirs may not
+// claim it before their VRRP timers expire. Those of releases before capability 6 give up after the
+// long duration.
 func (s *Speaker) WaitsForVRRPTimer(id vrrp.InstanceID) bool {
 	duration, _ := s.LeaseDuration(id)
 	return duration > 0 && lease.Promise(duration)+lease.RetryInterval >= s.leases.long

@@ -178,9 +178,12 @@ func (l *leases) probeLANs(now vrrp.Instant) {
 		}
 		done = append(done, on)
 		list := s.candidates(now, in)
-		on.alone = !slices.ContainsFunc(list, func(a netip.Addr) bool {
-			return !slices.Contains(g.predecessor.Sources, a) && !s.isVirtual(a)
+		others := slices.DeleteFunc(slices.Clone(list), func(a netip.Addr) bool {
+			return slices.Contains(g.predecessor.Sources, a) || s.isVirtual(a)
 		})
+		if on.alone = len(others) == 0; !on.alone {
+			list = others
+		}
 		if len(list) > 0 && !s.lanWorks(now, g) && s.mayProbeNeighbour(now, in, heirProbeGap) {
 			s.probeNeighbour(now, in.dev(), fromOwn, s.bestNeighbour(now, in.dev(), list, g.predecessor))
 		}

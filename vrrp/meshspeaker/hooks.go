@@ -87,6 +87,9 @@ func (h hooks) NewSender(in *speaker.Instance) {
 func (h hooks) AdmitAdvert(now vrrp.Instant, plain *speaker.Instance, a speaker.Advert) bool {
 	s, in := h.s, h.s.lookup(plain.ID)
 	if a.Priority == 0 {
+		if a.Wire == vrrp.LAN && in.State == vrrp.Backup && in.Senders.HasSuccessor(a.Source) {
+			return false
+		}
 		in.resignation = succession.Resignation{Source: a.Source, At: now}
 	} else if a.Wire == vrrp.LAN && s.precedesResignation(now, in, a.Source) {
 		return false

@@ -55,6 +55,7 @@ type leases struct {
 	lastHeartbeat vrrp.Instant // when heartbeats were last sent; 0: they are off
 	lastPing      vrrp.Instant // when the voters were last pinged
 	replacedAt    vrrp.Instant // when another node last took over a lease of this one; 0: never
+	crashedBoot   uint64       // of a predecessor whose leases are still to be released; see ReleaseForCrashed
 }
 
 // Policy is the cluster's agreed setup for leases, as far as it concerns this node.

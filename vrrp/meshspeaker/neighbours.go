@@ -174,7 +174,8 @@ func (s *Speaker) peerAt(a netip.Addr) *peer {
 }
 
 // candidates lists the hosts whose reply would show that the LAN of the instance works: the gateway or the
-// kernel's best neighbour, the members, overheard hosts, and the kernel's other neighbours.
+// kernel's best neighbour, the members, overheard hosts, and the kernel's other neighbours. The
+// addresses of other instances are no neighbours, because this node or nobody may hold them by now.
 func (s *Speaker) candidates(now vrrp.Instant, in *instance) (list []netip.Addr) {
 	dev := in.dev()
 	link := s.links[dev]
@@ -190,7 +191,7 @@ func (s *Speaker) candidates(now vrrp.Instant, in *instance) (list []netip.Addr)
 			add(a, limit)
 		}
 	}
-	known, ring := s.neighbours(now, dev), s.ring()
+	known, ring := slices.DeleteFunc(slices.Clone(s.neighbours(now, dev)), s.isVirtual), s.ring()
 	for _, a := range known {
 		if len(list) == 0 && !s.isMemberSource(a) {
 			add(a, 1)
@@ -207,7 +208,9 @@ func (s *Speaker) candidates(now vrrp.Instant, in *instance) (list []netip.Addr)
 		addOnLink(h.Source, maxNeighbours)
 	}
 	for _, a := range slices.Backward(s.lanOf(dev).heard) {
-		addOnLink(a, maxNeighbours)
+		if !s.isVirtual(a) {
+			addOnLink(a, maxNeighbours)
+		}
 	}
 	limit := len(list) + maxKnown
 	for _, a := range known {

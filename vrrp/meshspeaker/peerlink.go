@@ -147,6 +147,7 @@ func (s *Speaker) SetPeerLink(cfg PeerLinkConfig) error {
 	}
 	if l := s.leases; l != nil {
 		l.self = cfg.Self
+		l.releaseForCrashed()
 		l.durationsStale = true
 		l.needsFlush = true
 	}

@@ -2,7 +2,6 @@ package meshspeaker
 
 import (
 	"github.com/keepmesh/keepmesh/vrrp"
-	"github.com/keepmesh/keepmesh/vrrp/heir"
 	"github.com/keepmesh/keepmesh/vrrp/lease"
 	"github.com/keepmesh/keepmesh/vrrp/timing"
 	"github.com/keepmesh/keepmesh/vrrp/wire"
@@ -41,7 +40,7 @@ func (l *leases) handleRequest(now vrrp.Instant, pl *peerLink, p *peer, r *lease
 	yielded := l.holder.Yield(now, l.self, p.Node, r.Claims)
 	if !r.IsPing() {
 		holds := func(id lease.ID) bool {
-			return heir.AdvertisedLast(l.groups[id].instances[0].Senders, p.Node, p.Sources)
+			return p.holder.Holds(r, l.groups[id].instances[0].Senders, p.Node, p.Sources, l.holder.Blocker(id))
 		}
 		yielded = append(yielded, l.holder.Withdraw(now, p.Node, holds)...)
 	}

@@ -36,6 +36,11 @@ type Advert struct {
 	// SharedAt is when an advert of this sender last listed any address of the instance; 0: never.
 	// It never decreases.
 	SharedAt vrrp.Instant
+
+	// serial orders adverts with the same At. Those that were queued during a stall are read together.
+	serial uint64
+	// heldAt is when the last advert other than a resignation arrived; 0: never.
+	heldAt vrrp.Instant
 }
 
 // Table has one Advert for each combination of wire, source and node, and at most Max in all.
@@ -49,12 +54,18 @@ const Max = 8
 func (t *Table) Record(a Advert) (previous vrrp.Instant) {
 	list := *t
 	a.UsualPriority = a.Priority
+	if a.Priority > 0 {
+		a.heldAt = a.At
+	}
+	for n := range list {
+		a.serial = max(a.serial, list[n].serial+1)
+	}
 	oldest := 0
 	for n := range list {
 		old := &list[n]
 		if old.Wire == a.Wire && old.Source == a.Source && old.Node == a.Node {
 			if a.Priority == 0 {
-				a.UsualPriority = old.UsualPriority
+				a.UsualPriority, a.heldAt = old.UsualPriority, old.heldAt
 			}
 			a.SharedAt = max(a.SharedAt, old.SharedAt)
 			previous = old.At
@@ -87,7 +98,20 @@ func (t Table) Latest() (Advert, bool) {
 	if len(t) == 0 {
 		return Advert{}, false
 	}
-	return slices.MaxFunc(t, func(a, b Advert) int { return cmp.Compare(a.At, b.At) }), true
+	byArrival := func(a, b Advert) int { return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.serial, b.serial)) }
+	return slices.MaxFunc(t, byArrival), true
+}
+
+// HasSuccessor reports whether a member has resigned on the peer link, and another router has
+// advertised since, later than the member itself. A member whose process has crashed repeats that resignation on the LAN when it is
+// back, for the routers outside the mesh.
+func (t Table) HasSuccessor(source netip.Addr) bool {
+	at := slices.IndexFunc(t, func(a Advert) bool { return a.Wire == vrrp.Mesh && a.Source == source })
+	if at < 0 || t[at].Priority != 0 {
+		return false
+	}
+	last := slices.MaxFunc(t, func(a, b Advert) int { return cmp.Compare(a.heldAt, b.heldAt) })
+	return last.Source != source && last.Priority > 0 && last.At > t[at].At
 }
 
 // LastOnLAN returns when the LAN last carried an advert, or 0.

@@ -66,3 +66,39 @@ func TestOutsiders(t *testing.T) {
 		}
 	}
 }
+
+// Adverts that were queued during a stall are read at the same instant.
+func TestLatestOfSimultaneousAdvertsIsTheLastRecorded(t *testing.T) {
+	var table Table
+	for _, source := range []netip.Addr{member, outsider, member, outsider} {
+		table.Record(Advert{Source: source, Priority: 100, At: 1})
+		if last, _ := table.Latest(); last.Source != source {
+			t.Errorf("the latest sender is %v, want %v", last.Source, source)
+		}
+	}
+}
+
+func TestHasSuccessor(t *testing.T) {
+	resigns, repeats := Advert{Wire: vrrp.Mesh, Source: member}, Advert{Source: member}
+	holds, otherHolds := Advert{Source: member, Priority: 200}, Advert{Source: outsider, Priority: 100}
+	for name, c := range map[string]struct {
+		adverts []Advert
+		want    bool
+	}{
+		"a repeated resignation":       {[]Advert{holds, resigns, otherHolds, repeats}, true},
+		"nobody has taken over":        {[]Advert{otherHolds, holds, resigns, repeats}, false},
+		"it has held again since":      {[]Advert{resigns, otherHolds, holds, repeats}, false},
+		"the successor has resigned":   {[]Advert{resigns, otherHolds, {Source: outsider}, repeats}, false},
+		"it only resigns on the LAN":   {[]Advert{holds, otherHolds, repeats}, false},
+		"the other advert was earlier": {[]Advert{otherHolds, resigns, repeats}, false},
+	} {
+		var table Table
+		for n, a := range c.adverts {
+			a.At = vrrp.Instant(n + 1)
+			table.Record(a)
+		}
+		if got := table.HasSuccessor(member); got != c.want {
+			t.Errorf("%s: %t, want %t", name, got, c.want)
+		}
+	}
+}

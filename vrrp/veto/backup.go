@@ -14,6 +14,9 @@ type backupState struct {
 	lanAt    vrrp.Instant
 	lanHeard bool
 	lanFrom  netip.Addr
+	// resumedAt is when a holder's advert last ended a silence on the LAN. An earlier LAN test has
+	// failed because of that outage.
+	resumedAt vrrp.Instant
 	// anyAt is like lanAt, but for both wires. It is never before lanAt.
 	anyAt vrrp.Instant
 	// frameAt is when the LAN last carried any frame of another host.
@@ -141,6 +144,9 @@ func (m *Machine) lanResumed(at vrrp.Instant, source netip.Addr) {
 	b := &m.backup
 	b.lanAt, b.lanHeard, b.lanFrom = at, true, source
 	b.lesser = lesserHolder{}
+	if b.phase.decided() && !b.resigned {
+		b.resumedAt = at
+	}
 	m.endSilence(at)
 }
 

@@ -324,3 +324,24 @@ func (n *simNode) view() vrrp.InstanceView {
 	v, _ := n.router.Instance(n.inst)
 	return v
 }
+
+func TestLANTestThatFailedDuringAnOutageIsForgotten(t *testing.T) {
+	for advertsResume, want := range map[bool]bool{true: true, false: false} {
+		r := newRig(t)
+		r.meshFrom = []NodeID{lb1}
+		r.holds(lb1)
+		r.backs(lb2, interv/2)
+		r.run(start.Add(5 * sec))
+		r.m.lan.failed = r.now
+		r.run(r.now.Add(interv / 2))
+		if advertsResume {
+			r.advert(vrrp.LAN, lb1, 150)
+		}
+		r.advert(vrrp.Mesh, lb1, 0)
+		r.advert(vrrp.LAN, lb1, 0)
+		r.step(&WantHold{})
+		if took := r.taken != 0; took != want {
+			t.Errorf("adverts resume: %t, follows the resignation: %t", advertsResume, took)
+		}
+	}
+}

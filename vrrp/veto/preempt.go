@@ -110,7 +110,8 @@ func (b *backupState) shown() Verdict {
 // its own LAN does not reply. It does so once per silence, for an Active_Down_Interval.
 func (m *Machine) waitsForOthers(now vrrp.Instant) bool {
 	b := &m.backup
-	weak := b.verdict == Isolated || m.lan.failed != 0 && now.Sub(m.lan.failed) <= 2*m.interval
+	justFailedTest := m.lan.failed > b.resumedAt && now.Sub(m.lan.failed) <= 2*m.interval
+	weak := b.verdict == Isolated || justFailedTest
 	if !weak || m.anyHolderConfirmed(now) {
 		return false
 	}
