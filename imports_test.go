@@ -30,6 +30,7 @@ var rules = map[string]rule{
 	"vrrp/senders":                  {[]string{"stdlib", "vrrp"}, "the table of received adverts is pure"},
 	"vrrp/timing":                   {[]string{"stdlib", "vrrp"}, "the choice of a lease's duration is pure"},
 	"vrrp/heir":                     {[]string{"stdlib", "vrrp"}, "the decision to claim a silent holder's lease is pure"},
+	"vrrp/lanprobe":                 {[]string{"stdlib", "vrrp"}, "the probes of the LAN are a state machine that reaches the kernel only through its Host"},
 	"vrrp/succession":               {[]string{"stdlib", "vrrp"}, "the election after a resignation is pure"},
 	"vrrp/outdated":                 {[]string{"stdlib", "vrrp"}, "the decision to yield because of an old configuration is pure"},
 	"vrrp/speaker":                  {[]string{"vrrp"}, "plain VRRP I/O reaches the kernel's addresses and the mesh through interfaces"},

@@ -8,6 +8,7 @@ import (
 	"github.com/keepmesh/keepmesh/netif"
 	"github.com/keepmesh/keepmesh/netif/plan"
 	"github.com/keepmesh/keepmesh/vrrp"
+	"github.com/keepmesh/keepmesh/vrrp/lanprobe"
 	"github.com/keepmesh/keepmesh/vrrp/meshspeaker"
 	"github.com/keepmesh/keepmesh/vrrp/speaker"
 	"github.com/keepmesh/keepmesh/vrrp/timing"
@@ -49,7 +50,7 @@ func (i *Instance) Packets(key vrrp.Key) *meshspeaker.Settings {
 		}
 	}
 	for _, a := range i.Addresses() {
-		out.Own = append(out.Own, meshspeaker.OwnAddress{Dev: a.Dev, Addr: a.Prefix.Addr()})
+		out.Own = append(out.Own, lanprobe.OwnAddress{Dev: a.Dev, Addr: a.Prefix.Addr()})
 	}
 	out.VirtualMAC = slices.ContainsFunc(i.Virtuals, func(v netif.Virtual) bool { return v.MAC == netif.VirtualMAC(key.VRID, key.Family == 6) })
 	return out

@@ -100,7 +100,7 @@ var mutants = []struct {
 		"strangers", "nobody",
 	},
 	{
-		"shared addresses are not probed", "vrrp/meshspeaker/dupcheck.go",
+		"shared addresses are not probed", "vrrp/lanprobe/dupcheck.go",
 		"c.taken = slices.ContainsFunc(", "c.taken = !BROKEN && slices.ContainsFunc(",
 		"hidden", "not settled",
 	},

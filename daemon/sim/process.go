@@ -14,6 +14,7 @@ import (
 	"github.com/keepmesh/keepmesh/netif/plan"
 	"github.com/keepmesh/keepmesh/reasoncode"
 	"github.com/keepmesh/keepmesh/vrrp"
+	"github.com/keepmesh/keepmesh/vrrp/lanprobe"
 	"github.com/keepmesh/keepmesh/vrrp/meshspeaker"
 	"github.com/keepmesh/keepmesh/vrrp/speaker"
 )
@@ -254,7 +255,7 @@ func (p *process) Probe(dev string, source, target netip.Addr) error {
 		p.cluster.carry(to, func() {
 			replies := l.has(target) || to.answersUntil(target) > p.cluster.now
 			if replies && (p.cluster.arp == nil || p.cluster.arp(to, target, source)) {
-				p.cluster.reply(to, p, meshspeaker.NeighbourPacket{Dev: dev, Address: target, MAC: [6]byte{2, 0, 0, 0, byte(l.index), byte(to.id + 1)}, ToMe: true})
+				p.cluster.reply(to, p, lanprobe.Packet{Dev: dev, Address: target, MAC: [6]byte{2, 0, 0, 0, byte(l.index), byte(to.id + 1)}, ToMe: true})
 			}
 		})
 	}
@@ -262,7 +263,7 @@ func (p *process) Probe(dev string, source, target netip.Addr) error {
 }
 
 // reply delivers a reply to the probing process.
-func (c *Cluster) reply(from *node, p *process, x meshspeaker.NeighbourPacket) {
+func (c *Cluster) reply(from *node, p *process, x lanprobe.Packet) {
 	if c.routes.lan[from.id][p.id] > 0 {
 		return
 	}

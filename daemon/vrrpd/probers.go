@@ -8,7 +8,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/netif"
 	"github.com/keepmesh/keepmesh/vrrp"
-	"github.com/keepmesh/keepmesh/vrrp/meshspeaker"
+	"github.com/keepmesh/keepmesh/vrrp/lanprobe"
 	"github.com/keepmesh/keepmesh/vrrp/speaker"
 )
 
@@ -68,7 +68,7 @@ func (x *probers) read(key lan, pr *prober) {
 
 // neighbourPacket passes a packet to the instances on dev and on its virtual interfaces.
 func (p *process) neighbourPacket(dev string, seen *netif.Seen) {
-	x := meshspeaker.NeighbourPacket{Dev: dev, Address: seen.Sender, MAC: seen.MAC, ToMe: seen.ToMe && seen.IsReply, Mine: seen.IsMine}
+	x := lanprobe.Packet{Dev: dev, Address: seen.Sender, MAC: seen.MAC, ToMe: seen.ToMe && seen.IsReply, Mine: seen.IsMine}
 	p.speaker.HandleNeighbourPacket(x)
 	for name, v := range p.virtuals.wanted {
 		if v.Parent == dev {
@@ -79,14 +79,14 @@ func (p *process) neighbourPacket(dev string, seen *netif.Seen) {
 }
 
 func (p *process) setProbing(m *ipc.Probing) {
-	family, support := uint8(4), meshspeaker.ProbesWork
+	family, support := uint8(4), lanprobe.ProbesWork
 	if m.Six {
 		family = 6
 	}
 	if m.AllDropped {
-		support = meshspeaker.AllProbesDropped
+		support = lanprobe.AllProbesDropped
 	} else if m.ZeroDropped {
-		support = meshspeaker.ZeroProbesDropped
+		support = lanprobe.ZeroProbesDropped
 	}
 	p.speaker.SetProbeSupport(m.Dev, family, support)
 }

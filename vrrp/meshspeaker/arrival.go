@@ -4,19 +4,13 @@ import (
 	"fmt"
 	"net"
 	"slices"
-	"time"
 
 	"github.com/keepmesh/keepmesh/reasoncode"
 	"github.com/keepmesh/keepmesh/vrrp"
+	"github.com/keepmesh/keepmesh/vrrp/lanprobe"
 	"github.com/keepmesh/keepmesh/vrrp/veto"
 	"github.com/keepmesh/keepmesh/vrrp/wire"
 )
-
-// verifyTimeout is how long a member probes the address of a node that has taken over.
-const verifyTimeout = 300 * time.Millisecond
-
-// verifyGap is how often a holder asks for a verification on one port. Each costs it a reply.
-const verifyGap = time.Second
 
 // verifying is the holder's side of the verification of a takeover.
 type verifying struct {
@@ -52,10 +46,10 @@ func (s *Speaker) Verified(id vrrp.InstanceID) (Verified, bool) {
 }
 
 func (s *Speaker) doubtText(in *instance, d veto.Doubt) string {
-	if len(in.probeTargets()) == 0 {
+	if len(in.probes.Targets()) == 0 {
 		return ""
 	}
-	switch vip := in.probeTargets()[0]; d.Kind {
+	switch vip := in.probes.Targets()[0]; d.Kind {
 	case veto.Silent:
 		return fmt.Sprintf("%s gets no reply from %s on its LAN", s.nodeName(d.Node), vip)
 	case veto.Answered:
@@ -68,7 +62,7 @@ func (s *Speaker) doubtText(in *instance, d veto.Doubt) string {
 // trackArrival starts the verification when the instance becomes master, and stops it when that
 // ends.
 func (s *Speaker) trackArrival(now vrrp.Instant, in *instance) {
-	holds := in.State == vrrp.Active && len(in.probeTargets()) > 0 && in.settings.LANProbe != veto.ProbeOff
+	holds := in.State == vrrp.Active && len(in.probes.Targets()) > 0 && in.settings.LANProbe != veto.ProbeOff
 	if holds == in.arrival.Running() {
 		return
 	}
@@ -86,7 +80,8 @@ func (s *Speaker) arrivalDue(now vrrp.Instant, in *instance) {
 		return
 	}
 	x := in.arrival.Tick(now)
-	if p := s.verifier(now, in); p != nil {
+	if member := s.prober.Verifier(now, in.probes, in.verifying.asked); member != nil {
+		p := s.peerLink.peer(member.Node)
 		in.verifying.asked++
 		s.peerLink.out.Type, s.peerLink.out.Tag, s.peerLink.out.Nonce = wire.TypeVerify, in.tag, x.Nonce
 		_ = s.peerLink.sendTo(p, in.settings.UDPPort)
@@ -106,11 +101,7 @@ func (s *Speaker) postponeVerify(now vrrp.Instant, in *instance) bool {
 		in.verifying.booked = false
 		return false
 	}
-	p := s.portOf(in.dev())
-	// Bookings of instances that no longer hold are not returned, so the backlog is capped.
-	backlog := now.Add(time.Duration(len(s.instances)) * verifyGap)
-	at := max(now, min(p.verifyAt, backlog), s.announcingUntil(in))
-	p.verifyAt = at.Add(verifyGap)
+	at := s.prober.BookVerification(now, in.probes, s.announcingUntil(in))
 	in.verifying.booked = at > now
 	if in.verifying.booked {
 		in.arrival.Postpone(at)
@@ -118,72 +109,40 @@ func (s *Speaker) postponeVerify(now vrrp.Instant, in *instance) bool {
 	return in.verifying.booked
 }
 
-// verifier picks the member to ask next: those on the LAN in turn, the live ones first.
-func (s *Speaker) verifier(now vrrp.Instant, in *instance) *peer {
-	ring := s.ring()
-	near := slices.DeleteFunc(slices.Clone(ring), func(p *peer) bool { return !p.isOn(s.links[in.dev()]) })
-	if len(near) > 0 {
-		ring = near
-	}
-	if len(ring) == 0 {
-		return nil
-	}
-	live := slices.DeleteFunc(slices.Clone(ring), func(p *peer) bool { return !p.alive(now) })
-	if in.verifying.asked < len(live) {
-		ring = live
-	}
-	return ring[in.verifying.asked%len(ring)]
+// Pacer is implemented by a Host that spaces its announcements (vrrp_garp_interval).
+type Pacer interface {
+	// AnnouncingUntil returns when the last queued announcement on dev will have left, or 0.
+	AnnouncingUntil(dev string, six bool) vrrp.Instant
 }
 
-// handleVerify probes the address of a node that has taken over, or replies at once that it cannot.
+// announcingUntil returns how long probes that are not urgent have to wait for announcements.
+func (s *Speaker) announcingUntil(in *instance) vrrp.Instant {
+	if p, ok := s.host.(Pacer); ok {
+		return p.AnnouncingUntil(in.dev(), in.family() == 6)
+	}
+	return 0
+}
+
+// handleVerify takes the request of a node that has taken over to probe its address.
 func (s *Speaker) handleVerify(now vrrp.Instant, in *instance, p *peer, nonce uint64) {
-	dev := in.dev()
-	if in.checks[forOther].next != 0 {
-		return // a check is running, and the holder will ask again
-	}
-	mayProbe := in.State != vrrp.Active && in.settings.LANProbe != veto.ProbeOff
-	seesHolder := in.veto.CanObserveLAN() && p.isOn(s.links[dev])
-	if !mayProbe || !seesHolder || !s.canProbeFloating(in) {
-		in.checks[forOther] = lanCheck{kind: forOther, round: nonce, asker: p.Node}
-		s.sendSeen(now, in, &in.checks[forOther])
-		return
-	}
-	if s.portOf(dev).spent(now) >= reserve-1 {
-		return // the rest of the reserve is for failovers
-	}
-	l := s.startCheck(now, in, forOther, nonce, verifyTimeout, in.settings.LANProbe == veto.ProbeAuto)
-	l.asker = p.Node
-	if l.next == 0 {
-		s.sendSeen(now, in, l)
-	}
+	s.prober.Verify(now, in.probes, &p.onLAN, nonce, in.veto.CanObserveLAN())
+	s.runProber(now)
 	s.schedule(in)
 }
 
 // sendSeen reports the result of a verification to the node that asked for it.
-func (s *Speaker) sendSeen(now vrrp.Instant, in *instance, l *lanCheck) {
-	pl, p := s.peerLink, s.peerLink.peer(l.asker)
-	if p == nil {
-		return // the check ended before its asker was set, and handleVerify sends the result
+func (s *Speaker) sendSeen(in *instance, result *lanprobe.Verified) {
+	pl := s.peerLink
+	if p := pl.peer(result.Asker); p != nil {
+		pl.out.Type, pl.out.Tag, pl.out.Nonce = wire.TypeVerified, in.tag, result.Nonce
+		pl.out.Seen = result.Seen
+		_ = pl.sendTo(p, in.settings.UDPPort)
 	}
-	seen := wire.Seen{Outcome: veto.NoFinding}
-	switch {
-	case !l.usable:
-	case l.found.VIP && !s.isProxy(in.dev(), l.canary, l.mac):
-		seen.Outcome, seen.MAC = veto.Answered, l.mac
-	case !l.found.VIP && l.addressProbes >= minMisses && s.zeroProbesWork(now, in):
-		seen.Outcome = veto.Silent
-	}
-	if vips := in.probeTargets(); len(vips) > 0 {
-		seen.Address = vips[0]
-	}
-	pl.out.Type, pl.out.Tag, pl.out.Nonce = wire.TypeVerified, in.tag, l.round
-	pl.out.Seen = seen
-	_ = pl.sendTo(p, in.settings.UDPPort)
 }
 
 // handleVerified takes a member's answer about this node's own takeover.
 func (s *Speaker) handleVerified(now vrrp.Instant, in *instance, p *peer, nonce uint64, seen *wire.Seen) {
-	vips := in.probeTargets()
+	vips := in.probes.Targets()
 	if a := seen.Address; a.IsValid() && !slices.Contains(in.settings.VIPs, a) {
 		// The message is about another host. It belongs to an Unheard complaint, or answers one.
 		if seen.Outcome == veto.Answered {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/vrrp"
+	"github.com/keepmesh/keepmesh/vrrp/lanprobe"
 	"github.com/keepmesh/keepmesh/vrrp/speaker"
 	"github.com/keepmesh/keepmesh/vrrp/veto"
 	"github.com/keepmesh/keepmesh/vrrp/wire"
@@ -26,6 +27,7 @@ func takenOver(t *testing.T) (holder, backup *Speaker, atHolder, atBackup *recor
 	atHolder, atBackup = &recorder{}, &recorder{}
 	backup = wired(t, atBackup, 2, 1, 100, other, b, a)
 	backup.peerLink.peers[0].Sources = []netip.Addr{ownIP}
+	backup.updateProbedMembers()
 	onLAN(backup, [6]byte{2, 5: 8}, other)
 	holder = wired(t, atHolder, 1, 2, 150, ownIP, a, b)
 	onLAN(holder, holderMAC, ownIP)
@@ -47,21 +49,24 @@ func asked(t *testing.T, holder, backup *Speaker, k *recorder) {
 	}, backup)
 }
 
-// ended runs the backup's check to its end.
-func ended(s *Speaker) {
-	in := s.lookup(0)
-	for l := &in.checks[forOther]; l.next != 0; {
-		s.checkDue(l.next, in, l)
+// endChecks runs the checks of the first instance to their end, and returns when that was.
+func endChecks(s *Speaker) (end vrrp.Instant) {
+	probes := s.lookup(0).probes
+	for at := s.prober.Deadline(probes); at != 0; at = s.prober.Deadline(probes) {
+		s.prober.Due(at, probes)
+		s.runProber(at)
+		end = at
 	}
+	return end
 }
 
 func TestTakeoverIsVerifiedByAMembersOwnProbe(t *testing.T) {
 	holder, backup, atHolder, atBackup := takenOver(t)
 	asked(t, holder, backup, atBackup)
 	// A frame that was only overheard proves nothing.
-	backup.HandleNeighbourPacket(NeighbourPacket{Dev: "lo", Address: vip, MAC: [6]byte{9}})
-	backup.HandleNeighbourPacket(NeighbourPacket{Dev: "lo", Address: vip, MAC: holderMAC, ToMe: true})
-	ended(backup)
+	backup.HandleNeighbourPacket(lanprobe.Packet{Dev: "lo", Address: vip, MAC: [6]byte{9}})
+	backup.HandleNeighbourPacket(lanprobe.Packet{Dev: "lo", Address: vip, MAC: holderMAC, ToMe: true})
+	endChecks(backup)
 	exchange(t, "the confirmation", func() bool { v, _ := holder.Verified(0); return v.By == "c" && v.At != 0 }, holder)
 	if !slices.Contains(atHolder.log, "verified") {
 		t.Errorf("reported %v", atHolder.log)
@@ -89,13 +94,13 @@ func TestNetworkThatAnswersForEverythingVerifiesNothing(t *testing.T) {
 		// test can see when the holder has read the reply.
 		arrival := &holder.lookup(0).arrival
 		doubted := func() bool { return arrival.Doubted(speaker.Now().Add(time.Hour)).Kind != veto.NoFinding }
-		arrival.Seen(speaker.Now(), backup.peerLink.Self, backup.lookup(0).checks[forOther].round, veto.Silent, [6]byte{}, holderMAC)
+		arrival.Seen(speaker.Now(), backup.peerLink.Self, holder.peerLink.out.Nonce, veto.Silent, [6]byte{}, holderMAC)
 		if !doubted() {
 			t.Fatal("the holder has ignored the planted doubt")
 		}
-		backup.HandleNeighbourPacket(NeighbourPacket{Dev: "lo", Address: vip, MAC: proxy, ToMe: true})
-		backup.HandleNeighbourPacket(NeighbourPacket{Dev: "lo", Address: netip.MustParseAddr("10.0.0.0"), MAC: proxy, ToMe: true})
-		ended(backup)
+		backup.HandleNeighbourPacket(lanprobe.Packet{Dev: "lo", Address: vip, MAC: proxy, ToMe: true})
+		backup.HandleNeighbourPacket(lanprobe.Packet{Dev: "lo", Address: netip.MustParseAddr("10.0.0.0"), MAC: proxy, ToMe: true})
+		endChecks(backup)
 		exchange(t, "a reply that withdraws the doubt", func() bool { return !doubted() }, holder)
 		if v, ok := holder.Verified(0); !ok || v != (Verified{}) {
 			t.Errorf("proxy %x: %+v, %v", proxy, v, ok)
@@ -106,8 +111,8 @@ func TestNetworkThatAnswersForEverythingVerifiesNothing(t *testing.T) {
 func TestAddressFoundAtAnotherHostIsDoubted(t *testing.T) {
 	holder, backup, atHolder, atBackup := takenOver(t)
 	asked(t, holder, backup, atBackup)
-	backup.HandleNeighbourPacket(NeighbourPacket{Dev: "lo", Address: vip, MAC: [6]byte{9}, ToMe: true})
-	ended(backup)
+	backup.HandleNeighbourPacket(lanprobe.Packet{Dev: "lo", Address: vip, MAC: [6]byte{9}, ToMe: true})
+	endChecks(backup)
 	exchange(t, "the doubt", func() bool { return holder.lookup(0).arrival.Doubted(speaker.Now().Add(time.Hour)).Kind != 0 }, holder)
 	announced := len(atHolder.log)
 	in := holder.lookup(0)
@@ -137,48 +142,5 @@ func TestHolderAnnouncesAgainWhenAnotherHolderReleases(t *testing.T) {
 	exchange(t, "the next message", func() bool { return other.peerLink.msg.Type == wire.TypeDecline }, other)
 	if slices.Contains(atOther.log[before:], "announce A") {
 		t.Errorf("a backup did %v", atOther.log[before:])
-	}
-}
-
-func TestMemberOnAnotherLANCannotVerify(t *testing.T) {
-	holder, backup, _, atBackup := takenOver(t)
-	backup.peerLink.peers[0].Sources = []netip.Addr{netip.MustParseAddr("10.9.0.1")}
-	holder.arrivalDue(holder.lookup(0).arrival.Deadline(), holder.lookup(0))
-	exchange(t, "the request", func() bool { return backup.lookup(0).checks[forOther].round != 0 }, backup)
-	if len(atBackup.probes) > 0 {
-		t.Errorf("it probed its own LAN for %v", atBackup.probes)
-	}
-}
-
-func TestIPv6ProbeUsesItsOwnFamily(t *testing.T) {
-	a, b := freePorts(t)
-	k := &recorder{}
-	vip6, source := netip.MustParseAddr("fd00::100"), netip.MustParseAddr("fe80::1")
-	s := start(t, k, 100, 1, func(c *vrrp.InstanceConfig, i *Settings) {
-		c.AskPermit, c.Source, c.Key.Family, c.Version = true, source, 6, 3
-		i.Group, i.VIPs, i.OnLAN = netip.MustParseAddr("ff02::12"), []netip.Addr{vip6}, []netip.Addr{vip6}
-	})
-	open(t, s, 2, 1, a, b)
-	s.peerLink.Self[15] = 5
-	in := s.lookup(0)
-	s.links["lo"] = speaker.Link{Name: "lo", Up: true, Prefixes: []netip.Prefix{
-		netip.MustParsePrefix("10.0.0.2/24"), netip.MustParsePrefix("fd00::2/64"), netip.MustParsePrefix("fe80::1/64"),
-	}}
-	s.startCheck(speaker.Now(), in, forVeto, 7, time.Second, true)
-	p := &in.checks[forVeto]
-	s.checkDue(p.next, in, p)
-	s.HandleNeighbourPacket(NeighbourPacket{Dev: "lo", Address: netip.MustParseAddr("10.0.0.9"), ToMe: true})
-	if s.resultForVeto(speaker.Now(), in, p).Neighbour {
-		t.Error("an ARP reply counts")
-	}
-	s.HandleNeighbourPacket(NeighbourPacket{Dev: "lo", Address: vip6})
-	if !p.found.VIP {
-		t.Error("the address's own advertisement does not count")
-	}
-	if !p.canary.Is6() || p.canary == netip.MustParseAddr("fd00::") || !slices.Contains(k.probes, vip6) || !slices.Contains(k.probes, p.canary) {
-		t.Errorf("probed %v, canary %v", k.probes, p.canary)
-	}
-	if slices.ContainsFunc(k.probes, netip.Addr.Is4) {
-		t.Errorf("probed %v", k.probes)
 	}
 }

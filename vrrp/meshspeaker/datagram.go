@@ -79,7 +79,8 @@ func (s *Speaker) handleMessage(now vrrp.Instant, in *instance, p *peer, msg *wi
 	switch msg.Type {
 	case wire.TypeAdvert:
 		in.Stats.MeshReceived++
-		s.noteLoss(now, in, msg.Advert.Interval)
+		s.prober.NoteAdvert(now, in.probes, msg.Advert.Interval, in.LANGap)
+		in.LANGap = 0
 		in.Record(senders.Advert{Wire: vrrp.Mesh, Source: msg.Advert.Source, Node: p.Node, Priority: msg.Advert.Priority, At: now})
 		s.Deliver(now, in.Instance, speaker.Advert{
 			Wire: in.peerLinkWire(), Node: p.Node, Source: msg.Advert.Source, Priority: msg.Advert.Priority, Interval: msg.Advert.Interval,
@@ -92,7 +93,7 @@ func (s *Speaker) handleMessage(now vrrp.Instant, in *instance, p *peer, msg *wi
 		s.handleVerified(now, in, p, msg.Nonce, &msg.Seen)
 	case wire.TypeQuery:
 		if in.State == vrrp.Active && msg.About == s.peerLink.Self {
-			s.noteQuery(now, in)
+			s.prober.NoteQuery(now, in.probes)
 		}
 		s.vetoStep(now, in, &veto.Query{From: p.Node, Nonce: msg.Nonce, About: msg.About})
 	case wire.TypeAnswer:

@@ -17,9 +17,9 @@
 //   - heir: when a backup claims the lease of a silent holder (heir.go)
 //   - succession: which backup follows a member that resigns (succession.go)
 //   - outdated: when a node with an old configuration yields (outdated.go)
+//   - lanprobe: which ARP and ND probes are sent, and what they prove (probe.go, dupcheck.go, arrival.go)
 //
-// The peer link is in peerlink.go, paths.go, lanpath.go and datagram.go. ARP and neighbour discovery
-// probes are in probe.go, dupcheck.go and arrival.go, and share the budget in budget.go.
+// The peer link is in peerlink.go, paths.go, lanpath.go and datagram.go.
 //
 // In this package a member or peer is always another node of the mesh, and an instance is a VRRP
 // instance. As in package speaker, everything runs on one loop, and sending and receiving adverts

@@ -95,7 +95,7 @@ func (s *Speaker) handleForeignAdvert(now vrrp.Instant, in *instance, a *packet.
 		s.reportForeign(in, x)
 	}
 	if x.At != 0 && !x.live(now) {
-		in.dup.invalidate() // it is back, and may have taken any address
+		in.probes.ForgetDupCheck() // it is back, and may have taken any address
 	}
 	x.Priority, x.At, x.interval = a.Priority, now, a.Interval
 	switch {
@@ -103,7 +103,7 @@ func (s *Speaker) handleForeignAdvert(now vrrp.Instant, in *instance, a *packet.
 		x.Obey = SameMAC
 	case shared == packet.SharedLink:
 		x.Obey = SameLinkLocal
-	case !s.canCheckDuplicates(in):
+	case !s.prober.CanCheckDuplicates(in.probes):
 		x.Obey = CannotProbe
 	case x.Obey != DuplicateIP:
 		x.Obey = Ignored
@@ -113,8 +113,8 @@ func (s *Speaker) handleForeignAdvert(now vrrp.Instant, in *instance, a *packet.
 	}
 	// A foreign master that shares an address has added it by now, or will right after this advert.
 	mayConflict := x.Obey == DuplicateIP || x.Obey == Ignored && in.State == vrrp.Active
-	if mayConflict && in.isDupCheckDue(now) {
-		s.startUrgentDupCheck(now, in)
+	if mayConflict && in.probes.IsDupCheckDue(now) {
+		s.checkDuplicates(now, in)
 	}
 	return x.Obey != Ignored
 }
@@ -140,7 +140,7 @@ func (in *instance) addForeign(now vrrp.Instant, a *packet.Advert, source netip.
 	x := foreignRouter{list: bytes.Clone(a.Addresses)}
 	x.Source, x.Addresses = source, a.List()
 	in.foreign = append(in.foreign, x)
-	in.dup.invalidate()
+	in.probes.ForgetDupCheck()
 	return &in.foreign[len(in.foreign)-1]
 }
 

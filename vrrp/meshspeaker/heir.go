@@ -1,12 +1,12 @@
 package meshspeaker
 
 import (
-	"net/netip"
 	"slices"
 
 	"github.com/keepmesh/keepmesh/reasoncode"
 	"github.com/keepmesh/keepmesh/vrrp"
 	"github.com/keepmesh/keepmesh/vrrp/heir"
+	"github.com/keepmesh/keepmesh/vrrp/lanprobe"
 	"github.com/keepmesh/keepmesh/vrrp/lease"
 	"github.com/keepmesh/keepmesh/vrrp/speaker"
 	"github.com/keepmesh/keepmesh/vrrp/timing"
@@ -14,9 +14,6 @@ import (
 )
 
 // This file gathers the evidence for package heir, and carries out its decisions.
-
-// heirProbeGap fits the whole reserve into the second half of the shortest lease.
-const heirProbeGap = 2 * lease.RetryInterval
 
 // heirs are the groups that wait to claim the lease of a silent holder.
 type heirs struct {
@@ -144,7 +141,7 @@ func (l *leases) contest(now vrrp.Instant, claims []lease.Claim, refused []lease
 		g := l.groups[at]
 		in := g.instances[0]
 		idle := g.isPlainBackup() && !l.holder.Has(g.id) && !slices.Contains(l.heirs.waiting, g)
-		if idle && in.Priority > rival.Rank && heardOnLAN(in, holder) {
+		if idle && in.Priority > rival.Rank && in.probes.AdvertsArrivedUntil(holder.holder.LastRequest) {
 			s.claimFrom(now, g, holder)
 		}
 	}
@@ -155,12 +152,6 @@ func (s *Speaker) claimFrom(now vrrp.Instant, g *leaseGroup, holder *peer) {
 	s.permit(now, g.instances[0], false, &veto.Takeover{Code: reasoncode.HolderLeaseExpired, Reason: holder.Name + " stopped responding, and its lease has expired"})
 }
 
-// heardOnLAN reports whether the LAN carried an instance's adverts until its holder fell silent.
-func heardOnLAN(in *instance, holder *peer) bool {
-	last := in.Senders.LastOnLAN()
-	return last != 0 && holder.holder.LastRequest.Sub(last) < in.Config.AdvertInterval*3/2
-}
-
 // probeLANs probes a neighbour on each LAN of a waiting group until one replies. A node that
 // hears no majority could not claim anyway, and saves its ARP budget.
 func (l *leases) probeLANs(now vrrp.Instant) {
@@ -169,40 +160,26 @@ func (l *leases) probeLANs(now vrrp.Instant) {
 	}
 	l.heirs.probed = now
 	s := l.speaker
-	var done []*lan
+	var done []*lanprobe.Instance
 	for _, g := range l.heirs.waiting {
-		in := g.instances[0]
-		on := s.lanOf(in.dev())
-		if slices.Contains(done, on) || !g.predecessor.holder.IsSilent(now) || s.lanWorks(now, g) {
+		probes := g.instances[0].probes
+		sameLAN := func(other *lanprobe.Instance) bool { return s.prober.ShareLAN(probes, other) }
+		if slices.ContainsFunc(done, sameLAN) || !g.predecessor.holder.IsSilent(now) || s.lanWorks(now, g) {
 			continue
 		}
-		done = append(done, on)
-		list := s.candidates(now, in)
-		others := slices.DeleteFunc(slices.Clone(list), func(a netip.Addr) bool {
-			return slices.Contains(g.predecessor.Sources, a) || s.isVirtual(a)
-		})
-		if on.alone = len(others) == 0; !on.alone {
-			list = others
-		}
-		if len(list) > 0 && !s.lanWorks(now, g) && s.mayProbeNeighbour(now, in, heirProbeGap) {
-			s.probeNeighbour(now, in.dev(), fromOwn, s.bestNeighbour(now, in.dev(), list, g.predecessor))
-		}
+		done = append(done, probes)
+		s.prober.ProbeForHeir(now, probes, g.silence())
 	}
 }
 
-// isVirtual reports whether an address belongs to an instance. Such an address is useless as a
-// neighbour, because it falls silent together with its holder.
-func (s *Speaker) isVirtual(a netip.Addr) bool {
-	return slices.ContainsFunc(s.instances, func(in *instance) bool {
-		return in != nil && slices.ContainsFunc(in.settings.Own, func(own OwnAddress) bool { return own.Addr == a })
-	})
+func (g *leaseGroup) silence() lanprobe.Silence {
+	return lanprobe.Silence{Holder: &g.predecessor.onLAN, Since: g.predecessor.holder.LastRequest}
 }
 
-// mustProbeLAN reports whether an heir has to probe its LAN to know that it carries frames.
-func (s *Speaker) mustProbeLAN(in *instance) bool {
-	link := s.links[in.dev()]
-	enabled := in.settings.LANProbe != veto.ProbeOff && !in.settings.UDP
-	return enabled && s.canProbe(in) && s.onLink(in, link) && !s.votersAreOn(link)
+// lanWorks reports whether the LAN of an heir has carried frames since the holder fell silent.
+func (s *Speaker) lanWorks(now vrrp.Instant, g *leaseGroup) bool {
+	in := g.instances[0]
+	return s.votersAreOn(s.links[in.dev()]) || s.prober.LANWorks(now, in.probes, g.silence())
 }
 
 // votersAreOn reports whether link is the only path of the peer link. The replies of the voters then
@@ -213,18 +190,4 @@ func (s *Speaker) votersAreOn(link speaker.Link) bool {
 		return false
 	}
 	return !slices.ContainsFunc(pl.all, func(p *peer) bool { return len(p.Addrs) != 1 || !inside(p.Addrs[0].Addr(), link) })
-}
-
-// lanWorks reports whether a neighbour has replied since the holder fell silent. If no other host
-// is known on the LAN, the holder's last advert has to do.
-func (s *Speaker) lanWorks(now vrrp.Instant, g *leaseGroup) bool {
-	in, silentSince := g.instances[0], g.predecessor.holder.LastRequest
-	if !s.mustProbeLAN(in) || s.neighbourReplied(now, in, silentSince) || s.portReplied(now, in) {
-		return true
-	}
-	on := s.lanOf(in.dev())
-	if on.answered >= silentSince {
-		return true
-	}
-	return on.alone && heardOnLAN(in, g.predecessor)
 }

@@ -55,7 +55,10 @@ func (h hooks) AdvertSent(plain *speaker.Instance, priority uint8, err error) {
 	}
 }
 
-func (h hooks) PacketReceived(now vrrp.Instant, dev string) { h.s.lanCarries(now, dev) }
+func (h hooks) PacketReceived(now vrrp.Instant, dev string) {
+	h.s.prober.LANCarries(now, dev)
+	h.s.runProber(now)
+}
 
 func (h hooks) Close() {
 	s := h.s
@@ -134,7 +137,7 @@ func (h hooks) Observe(now vrrp.Instant, action vrrp.Action) {
 	case *vrrp.StateChanged:
 		in := s.lookup(a.Instance)
 		if a.To == vrrp.Active {
-			in.dup.probed = 0 // check often at first: a foreign router may have taken over at the same time
+			in.probes.TookOver()
 		}
 		s.vetoSelf(now, in)
 		if a.From == vrrp.Active && !a.Inherited {

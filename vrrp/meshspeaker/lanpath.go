@@ -108,7 +108,7 @@ func (pl *peerLink) repeatOnLAN(p *peer) {
 
 // notePath records the path on which a peer's datagram has arrived.
 func (s *Speaker) notePath(now vrrp.Instant, pl *peerLink, p *peer, path *udpPath) {
-	p.lastHeard = now
+	p.onLAN.LastHeard = now
 	for n := range p.lanMonitors {
 		if e := &p.lanMonitors[n]; e.at == path.addr.Addr() {
 			e.heard = true

@@ -14,6 +14,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/vrrp"
 	"github.com/keepmesh/keepmesh/vrrp/heir"
+	"github.com/keepmesh/keepmesh/vrrp/lanprobe"
 	"github.com/keepmesh/keepmesh/vrrp/speaker"
 	"github.com/keepmesh/keepmesh/vrrp/veto"
 	"github.com/keepmesh/keepmesh/vrrp/wire"
@@ -92,8 +93,8 @@ type peer struct {
 	Member
 	sealer *wire.Sealer
 	paths  [maxPaths]pathState // by local bind address
-	// lastHeard is when its last datagram arrived, by any path; 0: never.
-	lastHeard vrrp.Instant
+	// onLAN is what the prober knows of it.
+	onLAN lanprobe.Member
 	// holder tracks its lease requests.
 	holder heir.Holder
 
@@ -144,6 +145,7 @@ func (s *Speaker) SetPeerLink(cfg PeerLinkConfig) error {
 	err := s.peerLinkErr
 	if s.peerLink != nil {
 		err = s.peerLink.setPeers(cfg)
+		s.updateProbedMembers()
 	}
 	if l := s.leases; l != nil {
 		l.self = cfg.Self
@@ -165,6 +167,7 @@ func (s *Speaker) closePeerLink() {
 	if s.peerLink != nil {
 		s.closePaths(slices.Concat(s.peerLink.paths, s.peerLink.lans), func(*udpPath) bool { return false })
 		s.peerLink = nil
+		s.updateProbedMembers()
 	}
 	if l := s.leases; l != nil {
 		l.heirs.waiting = nil // nothing can be claimed without a peer link

@@ -2,6 +2,7 @@ package meshspeaker
 
 import (
 	"github.com/keepmesh/keepmesh/vrrp"
+	"github.com/keepmesh/keepmesh/vrrp/lanprobe"
 	"github.com/keepmesh/keepmesh/vrrp/speaker"
 )
 
@@ -41,6 +42,7 @@ func (s *Speaker) configure(list []*speaker.Instance) {
 		in := s.lookup(plain.ID)
 		if in == nil || in.Instance != plain {
 			in = &instance{Instance: plain, heapPos: -1}
+			in.probes = lanprobe.NewInstance(probedRouter{in}, &in.outdated)
 		}
 		for int(in.ID) >= len(s.instances) {
 			s.instances = append(s.instances, nil)
@@ -48,6 +50,7 @@ func (s *Speaker) configure(list []*speaker.Instance) {
 		in.settings = s.plan.settings[n]
 		s.instances[in.ID], next[n] = in, in
 	}
+	s.configureProbes()
 	markTwins(next)
 	for _, t := range s.plan.Transfers {
 		if t.Stays {
@@ -92,4 +95,5 @@ func (s *Speaker) retire() {
 		}
 	}
 	s.instances = kept
+	s.configureProbes()
 }

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 
 	"github.com/keepmesh/keepmesh/vrrp"
+	"github.com/keepmesh/keepmesh/vrrp/lanprobe"
 	"github.com/keepmesh/keepmesh/vrrp/outdated"
 	"github.com/keepmesh/keepmesh/vrrp/speaker"
 	"github.com/keepmesh/keepmesh/vrrp/succession"
@@ -42,7 +43,7 @@ type Settings struct {
 	OnLAN    []netip.Addr
 	LANProbe veto.ProbeMode
 	// Own are all addresses that the instance has as master, advertised or not.
-	Own []OwnAddress
+	Own []lanprobe.OwnAddress
 	// VirtualMAC is set if those addresses reply with the virtual MAC address of the VRID.
 	VirtualMAC bool
 	// Leased are the addresses that a majority of the voters has to grant (policy quorum).
@@ -51,12 +52,6 @@ type Settings struct {
 	Scripts timing.Scripts
 	// Pooled is set if the instance is in a pool, whose heirs have a priority override.
 	Pooled bool
-}
-
-// OwnAddress is an address of an instance with its interface.
-type OwnAddress struct {
-	Dev  string
-	Addr netip.Addr
 }
 
 // Speaker is a speaker.Speaker that takes part in a mesh.
@@ -78,10 +73,7 @@ type Speaker struct {
 	rejected    rejectedDatagrams
 	absences    absences
 
-	lans  map[string]*lan  // by the name of the interface that probes
-	ports map[string]*port // by the name of the physical port
-
-	framesReported map[frameSource]vrrp.Instant // see frameReportDue
+	prober *lanprobe.Machine
 
 	leases     *leases // nil before EnableLeases
 	peerSpeeds map[timing.Router]timing.PeerSpeed
@@ -97,7 +89,8 @@ type vridKey struct{ family, vrid uint8 }
 
 // New returns a Speaker without instances, peer link or leases.
 func New(loop *speaker.Loop, host Host, log *slog.Logger) *Speaker {
-	s := &Speaker{loop: loop, host: host, log: log, lans: map[string]*lan{}, framesReported: map[frameSource]vrrp.Instant{}}
+	s := &Speaker{loop: loop, host: host, log: log}
+	s.prober = lanprobe.New(probeHost{s}, &s.node)
 	s.Speaker = speaker.New(loop, host, hooks{s}, log)
 	s.links = s.Links()
 	return s
@@ -131,10 +124,7 @@ type instance struct {
 	leased     bool
 	leaseGroup *leaseGroup
 
-	// Probes of the LAN.
-	checks  [3]lanCheck // by checkKind
-	address addressState
-	dup     dupCheck
+	probes *lanprobe.Instance
 
 	// Verification of this node's takeover. verifiedBy caches the name of the member that confirmed
 	// it, which may leave the mesh later.

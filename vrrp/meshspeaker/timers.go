@@ -18,11 +18,9 @@ func (s *Speaker) runTimers(now vrrp.Instant) {
 		s.arrivalDue(now, in)
 		s.electionDue(now, in)
 		s.reannounceDue(now, in)
-		s.dupCheckDue(now, in)
+		s.prober.Due(now, in.probes)
+		s.runProber(now)
 		if in.veto != nil {
-			for n := range in.checks {
-				s.checkDue(now, in, &in.checks[n])
-			}
 			if at, ok := in.veto.Deadline(); ok && at <= now {
 				s.vetoStep(now, in, &veto.Tick{})
 			}
@@ -42,8 +40,7 @@ func (s *Speaker) nextDeadline(in *instance) vrrp.Instant {
 	if in.veto != nil {
 		at, _ = in.veto.Deadline()
 	}
-	return vrrp.Earliest(at, in.checks[forVeto].next, in.checks[forTest].next, in.checks[forOther].next,
-		in.join.next, in.election.Deadline(), in.arrival.Deadline(), in.dup.next, in.reannounce.next, s.nextRoutineDupCheck(in))
+	return vrrp.Earliest(at, s.prober.Deadline(in.probes), in.join.next, in.election.Deadline(), in.arrival.Deadline(), in.reannounce.next)
 }
 
 // schedule must be called after any timer of an instance has changed.

@@ -19,7 +19,7 @@ func (s *Speaker) Verdict(id vrrp.InstanceID) (word string, code reasoncode.Code
 		if g := in.leaseGroup; g != nil && g.verdict != "" {
 			return g.verdict, reasoncode.VerdictNoLease, g.text
 		}
-		if s.node.Suspect() && in.dup.taken {
+		if s.node.Suspect() && in.probes.IsTaken() {
 			return verdictOutdated, reasoncode.VerdictOutdated, outdatedText
 		}
 	}

@@ -33,7 +33,7 @@ func (s *Speaker) configureVetoes(now vrrp.Instant) {
 				s.Enqueue(&vrrp.Tentative{Instance: in.ID})
 			}
 			in.veto = nil
-			in.checks = [3]lanCheck{}
+			in.probes.StopChecks()
 			in.arrival.Stop()
 			s.schedule(in)
 			continue
@@ -114,9 +114,11 @@ func (s *Speaker) vetoStep(now vrrp.Instant, in *instance, ev veto.Event) {
 			in.outdated.LANWasDown(&s.node)
 			s.Enqueue(&vrrp.TrackerChanged{ID: muteTracker(in), State: vrrp.Up})
 		case *veto.Probe:
-			s.startCheck(now, in, forVeto, a.Round, a.Within, a.Canary)
+			s.prober.Probe(now, in.probes, a)
+			s.runProber(now)
 		case *veto.TestLAN:
-			s.startCheck(now, in, forTest, a.Round, a.Within, false, a.Hosts...)
+			s.prober.Test(now, in.probes, a)
+			s.runProber(now)
 		case *veto.TestSend:
 			s.vetoStep(now, in, &veto.LANTested{Round: a.Round, Outcome: s.testSend(in)})
 		case *veto.VerdictChanged:

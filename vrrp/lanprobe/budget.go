@@ -1,4 +1,4 @@
-package meshspeaker
+package lanprobe
 
 import (
 	"cmp"
@@ -46,25 +46,14 @@ const (
 )
 
 // SetProbeSupport records which probes of a family the LAN of dev carries.
-func (s *Speaker) SetProbeSupport(dev string, family uint8, support ProbeSupport) {
-	s.lanOf(dev).of(family).support = support
+func (m *Machine) SetProbeSupport(dev string, family uint8, support ProbeSupport) {
+	m.lanOf(dev).of(family).support = support
 }
 
 // Port returns the physical port whose budget the probes on dev count against.
-func (s *Speaker) Port(dev string) string { return cmp.Or(s.links[dev].Port, s.links[dev].Base, dev) }
-
-// Pacer is implemented by a Host that spaces its announcements (vrrp_garp_interval).
-type Pacer interface {
-	// AnnouncingUntil returns when the last queued announcement on dev will have left, or 0.
-	AnnouncingUntil(dev string, six bool) vrrp.Instant
-}
-
-// announcingUntil returns how long probes that are not urgent have to wait for announcements.
-func (s *Speaker) announcingUntil(in *instance) vrrp.Instant {
-	if p, ok := s.host.(Pacer); ok {
-		return p.AnnouncingUntil(in.dev(), in.family() == 6)
-	}
-	return 0
+func (m *Machine) Port(dev string) string {
+	link := m.link(dev)
+	return cmp.Or(link.Port, link.Base, dev)
 }
 
 // probeHistory tracks the probes for one address, one LAN or one port.
@@ -125,15 +114,12 @@ type port struct {
 	occupied   bool         // that host has not turned out to be a peer or a proxy
 }
 
-func (s *Speaker) portOf(dev string) *port {
-	name := s.Port(dev)
-	if s.ports[name] == nil {
-		if s.ports == nil {
-			s.ports = map[string]*port{}
-		}
-		s.ports[name] = &port{}
+func (m *Machine) portOf(dev string) *port {
+	name := m.Port(dev)
+	if m.ports[name] == nil {
+		m.ports[name] = &port{}
 	}
-	return s.ports[name]
+	return m.ports[name]
 }
 
 // spent counts the probes of the last budgetWindow.
@@ -223,40 +209,40 @@ const (
 )
 
 // sendProbe sends one probe if the reserve has room, and reports whether it did.
-func (s *Speaker) sendProbe(now vrrp.Instant, dev string, from sender, to netip.Addr) bool {
-	p := s.portOf(dev)
+func (m *Machine) sendProbe(now vrrp.Instant, dev string, from sender, to netip.Addr) bool {
+	p := m.portOf(dev)
 	if !p.open(now, 0) {
 		return false
 	}
 	var source netip.Addr
 	if from == fromOwn && to.Is4() {
-		if source = s.sourceFor(dev, to); !source.IsValid() {
+		if source = m.sourceFor(dev, to); !source.IsValid() {
 			return false
 		}
 	}
-	if err := s.host.Probe(dev, source, to); err != nil {
-		s.log.Debug("cannot probe the LAN", "iface", dev, "err", err)
+	at, sent := m.host.Send(dev, source, to)
+	if !sent {
 		return false
 	}
 	copy(p.sent[:], p.sent[1:])
-	p.sent[reserve-1] = s.loop.Now() // now may be older
-	t := s.lanOf(dev).target(now, to)
+	p.sent[reserve-1] = at // now may be older
+	t := m.lanOf(dev).target(now, to)
 	t.probed(now)
 	t.fromZero = from == fromZero && to.Is4()
-	t.floating = from == fromZero && !s.isMemberSource(to)
+	t.floating = from == fromZero && !m.isMemberSource(to)
 	return true
 }
 
 // sourceFor returns an IPv4 address of this host on dev, in the subnet of to if there is one. A
 // floating address would announce itself, so it qualifies only if adverts come from it.
-func (s *Speaker) sourceFor(dev string, to netip.Addr) (source netip.Addr) {
-	for _, p := range s.links[dev].Prefixes {
+func (m *Machine) sourceFor(dev string, to netip.Addr) (source netip.Addr) {
+	for _, p := range m.link(dev).Prefixes {
 		a := p.Addr()
 		if !a.Is4() || source.IsValid() && !p.Contains(to) {
 			continue
 		}
-		sendsAdverts := slices.ContainsFunc(s.instances, func(in *instance) bool { return in != nil && in.Source == a })
-		if !sendsAdverts && s.isVirtual(a) {
+		sendsAdverts := slices.ContainsFunc(m.instances, func(in *Instance) bool { return in.router.Source() == a })
+		if !sendsAdverts && m.isVirtual(a) {
 			continue
 		}
 		source = a

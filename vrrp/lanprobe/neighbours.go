@@ -1,4 +1,4 @@
-package meshspeaker
+package lanprobe
 
 import (
 	"bytes"
@@ -48,19 +48,16 @@ const (
 	maxNeighbours, maxKnown = 12, 4
 	// aliveFor is how long a member counts as alive after its last datagram.
 	aliveFor = 3 * time.Second
-	// lossyFor is the time within which two lost adverts mark a LAN as lossy. One does so for a
-	// quarter of it.
-	lossyFor = 2 * time.Minute
 	// trustedFor is how long a reply makes a host the first choice.
 	trustedFor = time.Minute
 )
 
-func (s *Speaker) lanOf(dev string) *lan {
-	dev = cmp.Or(s.links[dev].Base, dev)
-	if s.lans[dev] == nil {
-		s.lans[dev] = &lan{targets: map[netip.Addr]*target{}}
+func (m *Machine) lanOf(dev string) *lan {
+	dev = cmp.Or(m.link(dev).Base, dev)
+	if m.lans[dev] == nil {
+		m.lans[dev] = &lan{targets: map[netip.Addr]*target{}}
 	}
-	return s.lans[dev]
+	return m.lans[dev]
 }
 
 func (l *lan) of(family uint8) *lanFamily {
@@ -78,11 +75,11 @@ func familyOf(a netip.Addr) uint8 {
 }
 
 // neighbours returns the hosts that the kernel knows or knew on dev, the gateway first.
-func (s *Speaker) neighbours(now vrrp.Instant, dev string) []netip.Addr {
-	l := s.lanOf(dev)
+func (m *Machine) neighbours(now vrrp.Instant, dev string) []netip.Addr {
+	l := m.lanOf(dev)
 	if l.knownAt == 0 || now.Sub(l.knownAt) > knownFor {
 		previous := l.known
-		l.known, l.knownAt = slices.Clone(s.host.Neighbours(dev)), now
+		l.known, l.knownAt = slices.Clone(m.host.Neighbours(dev)), now
 		for _, a := range previous {
 			if len(l.known) < knownHosts && !slices.Contains(l.known, a) {
 				l.known = append(l.known, a)
@@ -92,65 +89,12 @@ func (s *Speaker) neighbours(now vrrp.Instant, dev string) []netip.Addr {
 	return l.known
 }
 
-// recordNeighbour notes a packet of another host.
-func (s *Speaker) recordNeighbour(now vrrp.Instant, x *NeighbourPacket) {
-	l := s.lanOf(x.Dev)
-	s.lanCarries(now, x.Dev)
-	l.hear(x.Address)
-	if x.ToMe {
-		l.answered = now
-	}
-	t := l.targets[x.Address]
-	if t == nil || s.isOwnMAC(x.MAC) {
-		return
-	}
-	t.heard = now
-	if !x.ToMe {
-		return
-	}
-	if t.misses > 0 {
-		t.macs = nil
-	}
-	if len(t.macs) < heardHosts && !slices.Contains(t.macs, x.MAC) {
-		t.macs = append(t.macs, x.MAC)
-	}
-	f := l.of(familyOf(x.Address))
-	if t.fromZero && t.missing(now) {
-		f.zeroReplied = now
-	}
-	if t.unanswered(now, 0) > 1 {
-		f.recovered = now
-	}
-	t.reply(now)
-	s.portOf(x.Dev).neighbours.reply(now)
-	if t.floating { // it may move, so it is no neighbour to test by or to name to another node
-		f.misses = 0
-		return
-	}
-	if f.replied != now {
-		f.previous = f.replied
-	}
-	f.reply(now)
-	f.responder = x.Address
-}
-
-func (l *lan) hear(host netip.Addr) {
-	if !host.IsValid() || host.IsUnspecified() {
-		return
-	}
-	l.heard = slices.DeleteFunc(l.heard, func(a netip.Addr) bool { return a == host })
-	if len(l.heard) == heardHosts {
-		l.heard = slices.Delete(l.heard, 0, 1)
-	}
-	l.heard = append(l.heard, host)
-}
-
 // ring returns the peers in the order of their IDs, starting after this node. If all nodes probe
 // their first peer, each port sends one reply.
-func (s *Speaker) ring() []*peer {
-	var before, after []*peer
-	for _, p := range slices.SortedFunc(slices.Values(s.peers()), func(a, b *peer) int { return bytes.Compare(a.Node[:], b.Node[:]) }) {
-		if bytes.Compare(p.Node[:], s.peerLink.Self[:]) < 0 {
+func (m *Machine) ring() []*Member {
+	var before, after []*Member
+	for _, p := range slices.SortedFunc(slices.Values(m.members), func(a, b *Member) int { return bytes.Compare(a.Node[:], b.Node[:]) }) {
+		if bytes.Compare(p.Node[:], m.self[:]) < 0 {
 			before = append(before, p)
 		} else {
 			after = append(after, p)
@@ -159,13 +103,13 @@ func (s *Speaker) ring() []*peer {
 	return append(after, before...)
 }
 
-func (p *peer) alive(now vrrp.Instant) bool {
-	return p != nil && p.lastHeard != 0 && now.Sub(p.lastHeard) <= aliveFor
+func (p *Member) alive(now vrrp.Instant) bool {
+	return p != nil && p.LastHeard != 0 && now.Sub(p.LastHeard) <= aliveFor
 }
 
-// peerAt returns the member whose adverts come from a, or nil.
-func (s *Speaker) peerAt(a netip.Addr) *peer {
-	for _, p := range s.peers() {
+// memberAt returns the member whose adverts come from a, or nil.
+func (m *Machine) memberAt(a netip.Addr) *Member {
+	for _, p := range m.members {
 		if slices.Contains(p.Sources, a) {
 			return p
 		}
@@ -176,24 +120,24 @@ func (s *Speaker) peerAt(a netip.Addr) *peer {
 // candidates lists the hosts whose reply would show that the LAN of the instance works: the gateway or the
 // kernel's best neighbour, the members, overheard hosts, and the kernel's other neighbours. The
 // addresses of other instances are no neighbours, because this node or nobody may hold them by now.
-func (s *Speaker) candidates(now vrrp.Instant, in *instance) (list []netip.Addr) {
-	dev := in.dev()
-	link := s.links[dev]
+func (m *Machine) candidates(now vrrp.Instant, in *Instance) (list []netip.Addr) {
+	dev := in.Dev
+	link := m.link(dev)
 	add := func(a netip.Addr, limit int) {
-		usable := a.IsValid() && familyOf(a) == in.family()
-		own := a == in.Source || slices.Contains(in.settings.VIPs, a)
+		usable := a.IsValid() && familyOf(a) == in.Family
+		own := a == in.router.Source() || slices.Contains(in.VIPs, a)
 		if usable && !own && len(list) < limit && !slices.Contains(list, a) {
 			list = append(list, a)
 		}
 	}
 	addOnLink := func(a netip.Addr, limit int) {
-		if inside(a, link) {
+		if link.contains(a) {
 			add(a, limit)
 		}
 	}
-	known, ring := slices.DeleteFunc(slices.Clone(s.neighbours(now, dev)), s.isVirtual), s.ring()
+	known, ring := slices.DeleteFunc(slices.Clone(m.neighbours(now, dev)), m.isVirtual), m.ring()
 	for _, a := range known {
-		if len(list) == 0 && !s.isMemberSource(a) {
+		if len(list) == 0 && !m.isMemberSource(a) {
 			add(a, 1)
 		}
 	}
@@ -204,11 +148,11 @@ func (s *Speaker) candidates(now vrrp.Instant, in *instance) (list []netip.Addr)
 			}
 		}
 	}
-	for _, h := range in.Senders {
+	for _, h := range in.router.Senders() {
 		addOnLink(h.Source, maxNeighbours)
 	}
-	for _, a := range slices.Backward(s.lanOf(dev).heard) {
-		if !s.isVirtual(a) {
+	for _, a := range slices.Backward(m.lanOf(dev).heard) {
+		if !m.isVirtual(a) {
 			addOnLink(a, maxNeighbours)
 		}
 	}
@@ -231,25 +175,25 @@ const (
 )
 
 // bestNeighbour picks the most promising of some candidates. suspect may be nil.
-func (s *Speaker) bestNeighbour(now vrrp.Instant, dev string, list []netip.Addr, suspect *peer) netip.Addr {
-	l := s.lanOf(dev)
+func (m *Machine) bestNeighbour(now vrrp.Instant, dev string, list []netip.Addr, suspect *Member) netip.Addr {
+	l := m.lanOf(dev)
 	rate := func(a netip.Addr) prospect {
-		t, peer := l.peek(a), s.peerAt(a)
+		t, member := l.peek(a), m.memberAt(a)
 		missed := t.misses > 0 && t.heard <= t.sent && now.Sub(t.sent) < trustedFor
 		switch {
 		case missed && !t.fromZero:
 			return hasMissed
-		case peer != nil && peer == suspect, s.isVirtual(a):
+		case member != nil && member == suspect, m.isVirtual(a):
 			return doubtful
 		case missed: // the network may have dropped the control
 			return untried
-		case peer != nil && (peer.alive(now) || t.repliedSince(now.Add(-trustedFor))):
+		case member != nil && (member.alive(now) || t.repliedSince(now.Add(-trustedFor))):
 			return probablyUp // so that members are probed in the order of the ring
 		case t.repliedSince(now.Add(-trustedFor)):
 			return hasReplied
-		case !inside(a, s.links[dev]):
+		case !m.link(dev).contains(a):
 			return doubtful
-		case peer == nil && a == list[0], t.heard > t.sent:
+		case member == nil && a == list[0], t.heard > t.sent:
 			return probablyUp
 		}
 		return untried
@@ -265,104 +209,69 @@ func (s *Speaker) bestNeighbour(now vrrp.Instant, dev string, list []netip.Addr,
 }
 
 // probeNeighbour sends a probe that counts towards the silence of the LAN and of its port.
-func (s *Speaker) probeNeighbour(now vrrp.Instant, dev string, from sender, to netip.Addr) bool {
-	if !s.sendProbe(now, dev, from, to) {
+func (m *Machine) probeNeighbour(now vrrp.Instant, dev string, from sender, to netip.Addr) bool {
+	if !m.sendProbe(now, dev, from, to) {
 		return false
 	}
-	f := s.lanOf(dev).of(familyOf(to))
+	f := m.lanOf(dev).of(familyOf(to))
 	f.probed(now)
 	if f.misses >= maxMisses {
 		f.queried = [2]vrrp.Instant{} // the backups missed adverts because of an outage, and not of loss
 	}
-	s.portOf(dev).neighbours.probed(now)
+	m.portOf(dev).neighbours.probed(now)
 	return true
 }
 
 // mayProbeNeighbour reports whether the budget allows another probe of a neighbour of the instance.
-func (s *Speaker) mayProbeNeighbour(now vrrp.Instant, in *instance, gap time.Duration) bool {
-	dev := in.dev()
-	f, p := s.lanOf(dev).of(in.family()), s.portOf(dev)
+func (m *Machine) mayProbeNeighbour(now vrrp.Instant, in *Instance, gap time.Duration) bool {
+	dev := in.Dev
+	f, p := m.lanOf(dev).of(in.Family), m.portOf(dev)
 	return p.open(now, gap) && !f.resting(now) && (f.missing(now) || !p.satisfied(now))
 }
 
 // neighbourReplied reports whether a neighbour of the instance has replied since an instant. A slightly older
 // reply counts once the port has had its share of answered probes, or if tests keep coming.
-func (s *Speaker) neighbourReplied(now vrrp.Instant, in *instance, since vrrp.Instant) bool {
-	l := s.lanOf(in.dev())
-	f := l.of(in.family())
+func (m *Machine) neighbourReplied(now vrrp.Instant, in *Instance, since vrrp.Instant) bool {
+	l := m.lanOf(in.Dev)
+	f := l.of(in.Family)
 	if f.replied != 0 && f.replied >= since {
 		return true
 	}
-	repeated := in.State == vrrp.Active && f.previous != 0 && f.replied.Sub(f.previous) < turnTimeout
-	acceptsOlder := repeated || s.portOf(in.dev()).spent(now) >= maxAnswered
+	repeated := in.router.State() == vrrp.Active && f.previous != 0 && f.replied.Sub(f.previous) < turnTimeout
+	acceptsOlder := repeated || m.portOf(in.Dev).spent(now) >= maxAnswered
 	return acceptsOlder && !f.missing(now) && l.peek(f.responder).repliedSince(now.Add(-budgetWindow))
 }
 
 // portReplied reports whether the LAN of the instance could not be probed because other LANs on its port have
 // just replied.
-func (s *Speaker) portReplied(now vrrp.Instant, in *instance) bool {
-	dev := in.dev()
-	return !s.lanOf(dev).of(in.family()).missing(now) && s.portOf(dev).satisfied(now)
+func (m *Machine) portReplied(now vrrp.Instant, in *Instance) bool {
+	dev := in.Dev
+	return !m.lanOf(dev).of(in.Family).missing(now) && m.portOf(dev).satisfied(now)
 }
 
 // lanIsSilent reports whether the neighbours of the instance were probed in vain. If other LANs have used up
 // the reserve, the silence of the whole port counts.
-func (s *Speaker) lanIsSilent(now vrrp.Instant, in *instance, timeout time.Duration) bool {
-	dev := in.dev()
-	return s.lanOf(dev).of(in.family()).unanswered(now, timeout) >= minMisses || s.portOf(dev).neighbours.unanswered(now, timeout) >= minMisses
-}
-
-// noteLoss takes an advert from the peer link, and finds out whether the LAN has lost single copies
-// of the previous ones.
-func (s *Speaker) noteLoss(now vrrp.Instant, in *instance, interval time.Duration) {
-	a := &in.address
-	steady := now.Sub(a.meshAt) < interval*3/2
-	oneOrTwoLost := in.LANGap > interval*3/2 && in.LANGap < interval*7/2
-	a.meshAt = now
-	in.LANGap = 0
-	f := s.lanOf(in.dev()).of(in.family())
-	// All instances miss their adverts in the same interruption, which counts once.
-	if steady && oneOrTwoLost && now.Sub(f.losses[1]) > interval {
-		f.losses = [2]vrrp.Instant{f.losses[1], now}
-	}
-}
-
-// lossy reports whether the LAN of the instance has lately lost single packets, so that a few unanswered
-// probes mean little.
-func (s *Speaker) lossy(now vrrp.Instant, in *instance) bool {
-	losses := s.lanOf(in.dev()).of(in.family()).losses
-	return losses[0] != 0 && now.Sub(losses[0]) < lossyFor || losses[1] != 0 && now.Sub(losses[1]) < lossyFor/4
-}
-
-// noteQuery takes the query of a backup that has missed adverts of this holder.
-func (s *Speaker) noteQuery(now vrrp.Instant, in *instance) {
-	if f := s.lanOf(in.dev()).of(in.family()); now.Sub(f.queried[1]) > 2*in.Config.AdvertInterval {
-		f.queried = [2]vrrp.Instant{f.queried[1], now}
-	}
-}
-
-// flaky reports whether backups have missed adverts of this holder before the current silence.
-func (s *Speaker) flaky(now vrrp.Instant, in *instance) bool {
-	earlier := s.lanOf(in.dev()).of(in.family()).queried[0]
-	return earlier != 0 && now.Sub(earlier) < lossyFor || s.lossy(now, in)
+func (m *Machine) lanIsSilent(now vrrp.Instant, in *Instance, timeout time.Duration) bool {
+	dev := in.Dev
+	return m.lanOf(dev).of(in.Family).unanswered(now, timeout) >= minMisses || m.portOf(dev).neighbours.unanswered(now, timeout) >= minMisses
 }
 
 // zeroProbesWork reports whether silence after a probe for a floating address means anything.
-func (s *Speaker) zeroProbesWork(now vrrp.Instant, in *instance) bool {
-	f := s.lanOf(in.dev()).of(in.family())
+func (m *Machine) zeroProbesWork(now vrrp.Instant, in *Instance) bool {
+	f := m.lanOf(in.Dev).of(in.Family)
 	if f.support != ProbesUntested {
 		return f.support == ProbesWork
 	}
-	return in.family() == 6 || f.zeroReplied != 0 && now.Sub(f.zeroReplied) < trustedFor
+	return in.Family == 6 || f.zeroReplied != 0 && now.Sub(f.zeroReplied) < trustedFor
 }
 
 // canProbe reports whether the LAN of the instance carries probes of any kind.
-func (s *Speaker) canProbe(in *instance) bool {
-	link, known := s.links[in.dev()]
-	return known && link.Up && !link.NoARP && s.lanOf(in.dev()).of(in.family()).support != AllProbesDropped
+func (m *Machine) canProbe(in *Instance) bool {
+	link, known := m.host.Link(in.Dev)
+	return known && link.Up && !link.NoARP && m.lanOf(in.Dev).of(in.Family).support != AllProbesDropped
 }
 
 // canProbeFloating reports whether probes for the floating addresses of the instance could get a reply.
-func (s *Speaker) canProbeFloating(in *instance) bool {
-	return s.canProbe(in) && s.lanOf(in.dev()).of(in.family()).support != ZeroProbesDropped
+func (m *Machine) canProbeFloating(in *Instance) bool {
+	return m.canProbe(in) && m.lanOf(in.Dev).of(in.Family).support != ZeroProbesDropped
 }

@@ -1,0 +1,199 @@
+package lanprobe
+
+import (
+	"net/netip"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/keepmesh/keepmesh/vrrp"
+	"github.com/keepmesh/keepmesh/vrrp/veto"
+)
+
+type hosts = map[netip.Addr][6]byte
+
+func TestProbeOfASilentMaster(t *testing.T) {
+	for name, c := range map[string]struct {
+		hosts                          hosts
+		refuses                        bool
+		usable, vip, neighbour, nobody bool
+	}{
+		"the address replies":              {hosts: hosts{vip: memberMAC}, usable: true, vip: true},
+		"only the gateway replies":         {hosts: hosts{gateway: otherMAC}, usable: true, neighbour: true},
+		"nobody replies":                   {usable: true},
+		"a proxy replies for all":          {hosts: hosts{vip: otherMAC, canary: otherMAC}, usable: true, vip: true, nobody: true},
+		"a proxy replies beside the owner": {hosts: hosts{vip: memberMAC, canary: otherMAC}, usable: true, vip: true},
+		"no probe can be sent":             {refuses: true},
+	} {
+		r := newRig()
+		r.hosts, r.refuses = c.hosts, c.refuses
+		r.Probe(r.now, r.in, &veto.Probe{Round: 7, Within: time.Second, Canary: true})
+		r.run(1100 * time.Millisecond)
+		got := last[*veto.ProbeResult](t, r)
+		if got.Round != 7 || !got.Done || got.Usable != c.usable || got.VIP != c.vip || got.Neighbour != c.neighbour || got.Nobody != c.nobody {
+			t.Errorf("%s: %+v after probes of %v", name, got, r.targets())
+		}
+		if at := r.Deadline(r.in); at != 0 {
+			t.Errorf("%s: the check still runs", name)
+		}
+	}
+}
+
+// The address is probed from 0.0.0.0. A neighbour is probed only if the address is silent, and the
+// canary only if it replies, both from this node's own address.
+func TestProbeTargetsAddressNeighbourAndCanary(t *testing.T) {
+	r := newRig()
+	r.Probe(r.now, r.in, &veto.Probe{Within: 700 * time.Millisecond, Canary: true})
+	r.run(150 * time.Millisecond)
+	r.Receive(r.now, &Packet{Dev: "eth0", Address: vip, MAC: memberMAC})
+	sources := []netip.Addr{{}, ownIP, ownIP}
+	if !slices.Equal(r.targets(), []netip.Addr{vip, gateway, canary}) || !slices.EqualFunc(r.sent, sources, func(p sentProbe, a netip.Addr) bool { return p.source == a }) {
+		t.Errorf("probes %v", r.sent)
+	}
+}
+
+func TestOverheardFrameIsNoReply(t *testing.T) {
+	r := newRig()
+	r.Test(r.now, r.in, &veto.TestLAN{Within: 500 * time.Millisecond})
+	r.Receive(r.now, &Packet{Dev: "eth0", Address: gateway, MAC: otherMAC})
+	r.run(time.Second)
+	if got := last[*veto.LANTested](t, r); got.Outcome != veto.TestFailed {
+		t.Errorf("outcome %v", got.Outcome)
+	}
+}
+
+func TestLANTest(t *testing.T) {
+	for name, c := range map[string]struct {
+		edit func(*rig)
+		want veto.TestOutcome
+	}{
+		"the gateway replies":      {func(r *rig) { r.hosts[gateway] = otherMAC }, veto.TestPassed},
+		"only a member replies":    {func(r *rig) { r.hosts[memberIP] = memberMAC }, veto.TestPassed},
+		"nobody replies":           {func(*rig) {}, veto.TestFailed},
+		"no probe can be sent":     {func(r *rig) { r.refuses = true }, veto.TestImpossible},
+		"the network drops them":   {func(r *rig) { r.SetProbeSupport("eth0", 4, AllProbesDropped) }, veto.TestImpossible},
+		"no other host is known":   {func(r *rig) { r.known, r.member.Sources = nil, nil }, veto.TestImpossible},
+		"the interface has no ARP": {func(r *rig) { r.links["eth0"] = Link{Up: true, NoARP: true} }, veto.TestImpossible},
+	} {
+		r := newRig()
+		c.edit(r)
+		r.Test(r.now, r.in, &veto.TestLAN{Round: 3, Within: 500 * time.Millisecond})
+		r.run(time.Second)
+		if got := last[*veto.LANTested](t, r); got.Round != 3 || got.Outcome != c.want {
+			t.Errorf("%s: %+v, want outcome %v", name, got, c.want)
+		}
+	}
+}
+
+func TestIPv6ProbeUsesItsOwnFamily(t *testing.T) {
+	r, vip6 := newRig(), netip.MustParseAddr("fd00::100")
+	r.source = netip.MustParseAddr("fe80::1")
+	r.links["eth0"] = Link{Up: true, Prefixes: []netip.Prefix{
+		netip.PrefixFrom(ownIP, 24), netip.MustParsePrefix("fd00::2/64"), netip.PrefixFrom(r.source, 64),
+	}}
+	r.Probe(r.now, r.add(vip6), &veto.Probe{Within: time.Second, Canary: true})
+	r.Receive(r.now, &Packet{Dev: "eth0", Address: gateway, ToMe: true})
+	r.run(200 * time.Millisecond)
+	r.Receive(r.now, &Packet{Dev: "eth0", Address: vip6})
+	r.run(time.Second)
+	if got := last[*veto.ProbeResult](t, r); !got.VIP || got.Neighbour {
+		t.Errorf("after an ARP reply and the address's own advertisement: %+v", got)
+	}
+	if want := []netip.Addr{vip6, netip.MustParseAddr("fd00::5")}; !slices.Equal(slices.Compact(r.targets()), want) {
+		t.Errorf("probed %v, want %v", r.targets(), want)
+	}
+}
+
+func TestPortThatReturnsDuringATestIsNotASplit(t *testing.T) {
+	named := netip.MustParseAddr("10.0.0.3")
+	for gatewayProbes, wantSplit := range map[int]bool{1: true, 2: false} {
+		r := newRig()
+		r.state = vrrp.Active
+		test := &lanCheck{kind: forTest, start: r.now, step: 10 * time.Millisecond, usable: true, hosts: []netip.Addr{named}}
+		r.sendProbe(r.now, "eth0", fromOwn, named)
+		r.probeInVain(t, gatewayProbes)
+		r.run(time.Second)
+		r.Receive(r.now, &Packet{Dev: "eth0", Address: gateway, MAC: otherMAC, ToMe: true})
+		result := r.resultForTest(r.now, r.in, test)
+		if split := !slices.Contains(result.Unprobed, named); split != wantSplit || len(result.Reached) > 0 {
+			t.Errorf("the gateway replied to probe %d, and the named host to none: %+v", gatewayProbes, result)
+		}
+	}
+}
+
+func TestOutageIsNotTakenForLoss(t *testing.T) {
+	for misses, wantFlaky := range map[int]bool{minMisses: true, maxMisses: false} {
+		r := newRig()
+		r.NoteQuery(r.now, r.in)
+		r.probeInVain(t, misses)
+		r.run(10 * time.Second)
+		r.NoteQuery(r.now, r.in)
+		if got := r.flaky(r.now, r.in); got != wantFlaky {
+			t.Errorf("after a silence of %d probes, the next one counts as loss: %v, want %v", misses, got, wantFlaky)
+		}
+	}
+}
+
+func TestManyInstancesShareThePortsBudget(t *testing.T) {
+	r := newRig()
+	for n := range 50 {
+		r.add(netip.AddrFrom4([4]byte{10, 0, 0, byte(101 + n)}))
+	}
+	for range 5 {
+		for _, in := range r.instances {
+			r.Probe(r.now, in, &veto.Probe{Within: time.Second, Canary: true})
+			r.Test(r.now, in, &veto.TestLAN{Within: 500 * time.Millisecond})
+			r.CheckDuplicates(r.now, in)
+		}
+		r.run(time.Second)
+	}
+	if len(r.sent) < 3*reserve {
+		t.Fatalf("only %d probes", len(r.sent))
+	}
+	for n := reserve; n < len(r.sent); n++ {
+		if d := r.sent[n].at.Sub(r.sent[n-reserve].at); d < budgetWindow {
+			t.Fatalf("%d probes within %v", reserve+1, d)
+		}
+	}
+}
+
+func TestFrameReportsArePacedForEachInterface(t *testing.T) {
+	r := newRig()
+	for range 200 {
+		r.add(vip)
+	}
+	for _, c := range []struct {
+		after time.Duration
+		dev   string
+		want  bool
+	}{
+		{0, "eth0", true}, {0, "vrrp.1", true}, {19 * time.Millisecond, "eth0", false}, {20 * time.Millisecond, "eth0", true},
+	} {
+		if got := r.frameReportDue(r.now.Add(c.after), &Packet{Dev: c.dev, Address: gateway}); got != c.want {
+			t.Errorf("a frame on %s after %s is reported: %v, want %v", c.dev, c.after, got, c.want)
+		}
+	}
+}
+
+func TestVerify(t *testing.T) {
+	for name, c := range map[string]struct {
+		edit   func(*rig)
+		want   veto.Finding
+		probes bool
+	}{
+		"the holder replies":           {func(r *rig) { r.hosts[vip] = memberMAC }, veto.Answered, true},
+		"a proxy replies":              {func(r *rig) { r.hosts = hosts{vip: otherMAC, canary: otherMAC} }, veto.NoFinding, true},
+		"the address is silent":        {func(r *rig) { r.SetProbeSupport("eth0", 4, ProbesWork) }, veto.Silent, true},
+		"the probes may be dropped":    {func(*rig) {}, veto.NoFinding, true},
+		"the holder is on another LAN": {func(r *rig) { r.member.Sources = []netip.Addr{netip.MustParseAddr("10.9.0.1")} }, veto.NoFinding, false},
+	} {
+		r := newRig()
+		c.edit(r)
+		r.Verify(r.now, r.in, r.member, 9, true)
+		r.run(time.Second)
+		got := last[*Verified](t, r)
+		if got.Asker != r.member.Node || got.Nonce != 9 || got.Seen.Outcome != c.want || len(r.sent) > 0 != c.probes {
+			t.Errorf("%s: %+v after probes of %v", name, got.Seen, r.targets())
+		}
+	}
+}

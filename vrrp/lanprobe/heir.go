@@ -1,0 +1,64 @@
+package lanprobe
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/keepmesh/keepmesh/vrrp"
+	"github.com/keepmesh/keepmesh/vrrp/lease"
+	"github.com/keepmesh/keepmesh/vrrp/veto"
+)
+
+// An heir claims the lease of a silent holder early only if its own LAN works.
+
+// heirProbeGap fits the whole reserve into the second half of the shortest lease.
+const heirProbeGap = 2 * lease.RetryInterval
+
+// isVirtual reports whether an address belongs to an instance. Such an address is useless as a
+// neighbour, because it falls silent together with its holder.
+func (m *Machine) isVirtual(a netip.Addr) bool {
+	return slices.ContainsFunc(m.instances, func(in *Instance) bool {
+		return slices.ContainsFunc(in.Own, func(own OwnAddress) bool { return own.Addr == a })
+	})
+}
+
+// Silence describes the holder that an heir waits for.
+type Silence struct {
+	Holder *Member
+	Since  vrrp.Instant // its last lease request
+}
+
+// ProbeForHeir probes a neighbour of an heir, if the budget allows it.
+func (m *Machine) ProbeForHeir(now vrrp.Instant, in *Instance, silence Silence) {
+	list := m.candidates(now, in)
+	others := slices.DeleteFunc(slices.Clone(list), func(a netip.Addr) bool {
+		return slices.Contains(silence.Holder.Sources, a) || m.isVirtual(a)
+	})
+	m.lanOf(in.Dev).alone = len(others) == 0
+	if len(others) > 0 {
+		list = others
+	}
+	if len(list) > 0 && !m.LANWorks(now, in, silence) && m.mayProbeNeighbour(now, in, heirProbeGap) {
+		m.probeNeighbour(now, in.Dev, fromOwn, m.bestNeighbour(now, in.Dev, list, silence.Holder))
+	}
+}
+
+// LANWorks reports whether a neighbour has replied since the holder fell silent, or none can be
+// probed. If no other host is known on the LAN, the holder's last advert has to do.
+func (m *Machine) LANWorks(now vrrp.Instant, in *Instance, silence Silence) bool {
+	mayProbe := in.Mode != veto.ProbeOff && !in.UDP && m.canProbe(in) && m.onLink(in, m.link(in.Dev))
+	if !mayProbe || m.neighbourReplied(now, in, silence.Since) || m.portReplied(now, in) {
+		return true
+	}
+	on := m.lanOf(in.Dev)
+	return on.answered >= silence.Since || on.alone && in.AdvertsArrivedUntil(silence.Since)
+}
+
+// AdvertsArrivedUntil reports whether the LAN carried the instance's adverts until the given time.
+func (in *Instance) AdvertsArrivedUntil(at vrrp.Instant) bool {
+	last := in.router.Senders().LastOnLAN()
+	return last != 0 && at.Sub(last) < in.Interval*3/2
+}
+
+// ShareLAN reports whether two instances have the same neighbours, so that one probe serves both.
+func (m *Machine) ShareLAN(a, b *Instance) bool { return m.lanOf(a.Dev) == m.lanOf(b.Dev) }
