@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"syscall"
 	"time"
 
@@ -38,29 +39,71 @@ var earlierEvents = []func(ctx context.Context, y *system, holder, backup *node)
 	},
 }
 
+// eventClusters is how many independent clusters afterEvents runs at the same time. Each mostly waits.
+const eventClusters = 4
+
+// eventResults collects the failovers of all clusters of afterEvents.
+type eventResults struct {
+	sync.Mutex
+	row         *series
+	want, begun int // samples
+	secondMoves int
+}
+
+// begin reports whether another sample is needed, and counts it as begun. Samples that were thrown
+// away are taken again, up to as many as are wanted.
+func (e *eventResults) begin() bool {
+	e.Lock()
+	defer e.Unlock()
+	if e.begun >= e.want+min(e.row.Thrown, e.want) {
+		return false
+	}
+	e.begun++
+	return true
+}
+
 // afterEvents measures failovers of the recommended configuration, each shortly after a random
 // earlier event. The holder freezes, and in one case of ten its host dies.
 func afterEvents(ctx context.Context, b *bench, s setup) {
-	b.with(ctx, speedQuick, s, []int{150, 100, 50}, func(y *system) {
-		client := y.client(ctx)
-		y.settled(ctx)
-		y.whole(ctx, y.steady(ctx))
-		row, want := y.row("failover after a random event: the successor is reached after", "ms"), b.times(10, 200, 500)
-		secondMoves := 0
-		for n := 0; len(row.Samples) < want && n < 2*want; n++ {
-			within(ctx, 2*waitTimeout, func(ctx context.Context) {
-				if y.failAfterEvent(ctx, client, row) {
-					secondMoves++
-				}
-			})
-		}
-		y.row("failover after a random event: second moves and wrong successors", "times").note(float64(secondMoves))
+	results := &eventResults{
+		row:  b.row("failover after a random event: the successor is reached after", s, speedQuick, "ms"),
+		want: b.times(12, 200, 500),
+	}
+	atOnce(slices.Repeat([]string{speedQuick}, eventClusters), func(name string) {
+		b.with(ctx, name, s, []int{150, 100, 50}, func(y *system) {
+			client := y.client(ctx)
+			y.settled(ctx)
+			y.whole(ctx, y.steady(ctx))
+			for results.begin() {
+				within(ctx, 2*waitTimeout, func(ctx context.Context) { y.failAfterEvent(ctx, client, results) })
+			}
+		})
 	})
+	b.row("failover after a random event: second moves and wrong successors", s, speedQuick, "times").note(float64(results.secondMoves))
 }
 
-// failAfterEvent takes one sample, and reports whether it counts and did not go straight to the best
-// backup.
-func (y *system) failAfterEvent(ctx context.Context, client *lab.Host, row *series) (wrong bool) {
+// add records one failover from holder, which best should have followed.
+func (e *eventResults) add(w verdict, r lab.Report, began time.Duration, holder, best *node) {
+	e.Lock()
+	defer e.Unlock()
+	var unusable *lab.Unusable
+	err := lab.Judge(r, anyHolders)
+	if errors.As(err, &unusable) {
+		e.row.Thrown++
+		return
+	}
+	check(err)
+	if !e.row.window(w) {
+		return
+	}
+	e.row.add(ms(successorReached(r, holder) - began))
+	if !slices.Equal(holders(r), []string{holder.host.Name(), best.host.Name()}) {
+		e.secondMoves++
+	}
+}
+
+// failAfterEvent takes one sample.
+func (y *system) failAfterEvent(ctx context.Context, client *lab.Host, results *eventResults) {
 	holder := y.steady(ctx)
 	backups := slices.DeleteFunc(slices.Clone(y.nodes), func(n *node) bool { return n == holder })
 	earlierEvents[rand.N(len(earlierEvents))](ctx, y, holder, backups[rand.N(len(backups))])
@@ -75,19 +118,11 @@ func (y *system) failAfterEvent(ctx context.Context, client *lab.Host, row *seri
 	end := fault(ctx, y, holder)
 	sleep(ctx, lossTime)
 	r := must(p.Stop())
-	counts := row.window(window())
-	var unusable *lab.Unusable
-	if err := lab.Judge(r, anyHolders); errors.As(err, &unusable) {
-		row.Thrown++
-	} else if check(err); counts {
-		row.add(ms(successorReached(r, holder) - began))
-		wrong = !slices.Equal(holders(r), []string{holder.host.Name(), backups[0].host.Name()})
-	}
+	results.add(window(), r, began, holder, backups[0])
 	end(ctx)
 	if reboots {
 		y.whole(ctx, y.steady(ctx)) // the voter has lost its promises
 	}
-	return wrong
 }
 
 // successorReached returns when the client first reached another host than the holder, or the end of

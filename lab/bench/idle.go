@@ -99,7 +99,15 @@ func renewing(ctx context.Context, b *bench, s setup) {
 			b.progress("%s: all are held", y.name)
 		}
 		sleep(ctx, calm)
+		from, before := lab.Now(), make([]float64, len(all))
+		for n, y := range all {
+			before[n] = float64(y.traffic())
+		}
 		panes(ctx, list, b.times(4, 12, 24))
+		span := (lab.Now() - from).Seconds()
+		for n, y := range all {
+			y.row("idle: sent and received by a node", "kB/s").note((float64(y.traffic()) - before[n]) / 1000 / span / float64(len(y.nodes)))
+		}
 	})
 }
 
