@@ -93,8 +93,11 @@ func (e *Endpoint) Check(ctx context.Context, timeout time.Duration) checks.Resu
 		if e.conn, err = newQuietConn(); err != nil {
 			return failed("cannot create an epoll set: " + err.Error()).Result
 		}
+		e.conn.sparesOverloaded = e.scheme == "tcp"
 	}
-	if err := e.connect(ctx, addrs, deadline); err != nil {
+	if err := e.connect(ctx, addrs, deadline); errors.Is(err, errOverloaded) {
+		return passed(err.Error()).Result
+	} else if err != nil {
 		return connectFailure(err, timeout).Result
 	}
 	defer e.conn.Close()
@@ -140,6 +143,9 @@ func (e *Endpoint) connect(ctx context.Context, addrs []netip.Addr, deadline tim
 			return nil
 		}
 		e.conn.Close()
+		if errors.Is(err, errOverloaded) {
+			return err
+		}
 		first = cmp.Or(first, err)
 	}
 	return first

@@ -24,6 +24,9 @@ type quietConn struct {
 	setFD int
 	raw   syscall.RawConn // of set
 
+	// sparesOverloaded makes connect return errOverloaded rather than wait for such a service.
+	sparesOverloaded bool
+
 	ctx      context.Context // of the current connection
 	fd       int             // the socket, or -1
 	watched  bool            // fd is in the set
@@ -75,8 +78,14 @@ func (c *quietConn) establish(to netip.AddrPort) error {
 		case errno == unix.EINPROGRESS: // a local server has already replied
 		case errno != unix.EALREADY:
 			return errno
+		case c.sparesOverloaded && isOverloaded(to):
+			return errOverloaded
 		default:
-			if err := c.wait(unix.EPOLLOUT); err != nil {
+			err := c.wait(unix.EPOLLOUT)
+			if isTimeout(err) && c.sparesOverloaded && isOverloaded(to) {
+				return errOverloaded
+			}
+			if err != nil {
 				return err
 			}
 		}

@@ -32,6 +32,7 @@ func TestBGP(t *testing.T) {
 	}
 	announcers("lb1")
 	p.await("lb1", "keepmesh status", "survives the loss of 1")
+	p.raisesNoAlert()
 
 	// The guardian is frozen too, so that it cannot replace the vrrp process: only the script acts.
 	p.run("lb1", "kill -STOP $(systemctl show -P MainPID keepmesh) $(cat /run/keepmesh/vrrp.pid)")

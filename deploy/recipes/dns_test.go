@@ -19,6 +19,8 @@ func TestRoundRobinDNS(t *testing.T) {
 	const served = `for a in $(dig @127.0.0.1 +short www.example.test); do curl -fsS -m 1 http://$a/; done | sort | xargs`
 	p.follow("Set it up")
 	p.await("client", served, "lb1 lb1 lb2 lb2 lb3 lb3")
+	p.raisesNoAlert()
+	p.saturateNginx("lb1", p.run("lb1", `ip -o addr | grep -o -m 1 '192\.0\.2\.10[1-6]'`)+":80")
 	p.follow("Try it")
 	p.await("client", served, "lb1 lb1 lb2 lb2 lb3 lb3")
 	p.powerOff("lb2")

@@ -29,6 +29,7 @@ func TestNATGateway(t *testing.T) {
 	p := s.open("recipes/nat-gateway.md")
 	p.follow("Set it up")
 	p.holds("10.0.0.1", "gw1")
+	p.raisesNoAlert()
 
 	const connections = 20
 	listener, err := server.Listen("tcp", "0.0.0.0:8080")

@@ -13,6 +13,8 @@ func TestTutorial(t *testing.T) {
 	p.follow("1. Install", "2. Join the nodes", "3. Push a configuration", "4. Stop the service")
 	p.await("lb2", "keepmesh status", "lb1 (150), lb3 (50)")
 	p.holds(serviceAddress, "lb2")
+	p.raisesNoAlert()
+	p.saturateNginx("lb2", serviceAddress+":80")
 	p.await("lb2", "keepmesh status", "Failover time: 0.4 s")
 	p.outage(serviceAddress, "power loss", func() {
 		p.powerOff("lb2")
@@ -38,6 +40,21 @@ func TestHAProxy(t *testing.T) {
 	p := s.open("recipes/haproxy.md")
 	p.follow("Set it up")
 	p.holds(serviceAddress, "lb1")
+	p.raisesNoAlert()
+	p.nothingMoves("a reload", func() {
+		p.run("lb1", `sed -i 's/^global/&\n    maxconn 50/' /etc/haproxy/haproxy.cfg && systemctl reload haproxy && sleep 2`)
+	})
+	p.nothingMoves("reaching maxconn", func() { p.flood(serviceAddress+":80", 200) })
+	p.nothingMoves("the loss of all backends", func() {
+		for _, name := range p.nodes {
+			p.run(name, "ip route add prohibit 10.0.0.20/30")
+		}
+		p.await("client", "curl -sS -m 1 http://10.0.0.100/", "503 Service Unavailable")
+		for _, name := range p.nodes {
+			p.run(name, "ip route del prohibit 10.0.0.20/30")
+		}
+		p.await("client", "curl -fsS -m 1 http://10.0.0.100/", "Hello from app")
+	})
 	p.follow("Try it")
 	p.await("lb2", "keepmesh status", "lb1 (150), lb3 (50)")
 	p.holds(serviceAddress, "lb2")

@@ -9,6 +9,7 @@ etcd3:
   host: 127.0.0.1:2379
 bootstrap:
   dcs:
+    failsafe_mode: true # keep the primary while etcd is down
     postgresql:
       use_pg_rewind: true
   initdb:
