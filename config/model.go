@@ -109,6 +109,13 @@ type Address struct {
 	Pos                                       Pos
 }
 
+// IsDefaultSource reports whether Linux may prefer the address as the source of outgoing connections
+// although the configuration does not ask for that. It applies to global IPv6 addresses with a
+// prefix; a /128 is deprecated by default.
+func (a *Address) IsDefaultSource() bool {
+	return a.Prefix.Addr().Is6() && a.Prefix.Addr().IsGlobalUnicast() && !a.Prefix.IsSingleIP() && a.PreferredLft == nil
+}
+
 // TrackGroup faults its instances when a static object that names it is lost.
 type TrackGroup struct {
 	Block

@@ -41,6 +41,7 @@ func checkCommand() *cobra.Command {
 				problems = append(problems, translate.SpeedAdvice(model, meshOfThisHost())...)
 				problems = append(problems, translate.ConnectionsAdvice(model, meshOfThisHost())...)
 				problems = append(problems, translate.KeepConnectionsAdvice(model, meshOfThisHost())...)
+				problems = append(problems, translate.SourceAdvice(model)...)
 				problems = append(problems, translate.PoolAdvice(model, meshOfThisHost())...)
 			}
 			if mesh != nil {

@@ -222,11 +222,11 @@ func (t *translator) instance(i *config.Instance) (vrrp.InstanceConfig, settings
 	on := t.virtuals(i)
 	for k := range i.VIPs {
 		loose(&s.Loose.Addresses, i.VIPs[k].NoTrack, k)
-		s.VIPs = append(s.VIPs, t.address(&i.VIPs[k], on.carrier(&i.VIPs[k])))
+		s.VIPs = append(s.VIPs, t.floating(i, &i.VIPs[k], on.carrier(&i.VIPs[k])))
 	}
 	for k := range i.VIPsExcluded {
 		loose(&s.Loose.Addresses, i.VIPsExcluded[k].NoTrack, len(i.VIPs)+k)
-		s.Excluded = append(s.Excluded, t.address(&i.VIPsExcluded[k], on.carrier(&i.VIPsExcluded[k])))
+		s.Excluded = append(s.Excluded, t.floating(i, &i.VIPsExcluded[k], on.carrier(&i.VIPsExcluded[k])))
 	}
 	s.Base, s.Virtuals, s.VirtualSource = i.Interface, on.made, on.source
 	r.Key.Interface = on.sender()

@@ -63,7 +63,7 @@ func (d *dumper) address(a *config.Address, i *config.Instance, held bool) strin
 	b.WriteString(phrase.Either(a.NoTrack, " no_track", ""))
 	word(&b, " track_group ", a.TrackGroup)
 	if a.Prefix.Addr().Is6() {
-		b.WriteString(preferred(a))
+		b.WriteString(preferred(a, i))
 	}
 	if held {
 		b.WriteString(" set" + phrase.Either(i != nil && !i.Accept, " nftable_set", ""))
@@ -77,10 +77,11 @@ func carried(a *config.Address, i *config.Instance) bool {
 	return i != nil && i.VMAC != nil && (a.Dev == "" || a.Dev == i.Interface) && a.Prefix.Addr().Is4() == (i.Family == config.IPv4)
 }
 
-// preferred formats the preferred lifetime of an IPv6 address. By default a host address is
-// deprecated, so that it is not used as a source.
-func preferred(a *config.Address) string {
-	lft := pick(a.PreferredLft, phrase.Either[uint32](a.Prefix.IsSingleIP(), 0, 0xffffffff))
+// preferred formats the preferred lifetime of an IPv6 address. By default a host address and a
+// pool's address are deprecated, so that they are not used as a source.
+func preferred(a *config.Address, i *config.Instance) string {
+	pooled := i != nil && i.Pool != "" && a.IsDefaultSource()
+	lft := pick(a.PreferredLft, phrase.Either[uint32](a.Prefix.IsSingleIP() || pooled, 0, 0xffffffff))
 	switch lft {
 	case 0:
 		return " deprecated"
