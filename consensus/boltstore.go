@@ -5,11 +5,14 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"os"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/go-msgpack/v2/codec"
 	"github.com/hashicorp/raft"
 	"go.etcd.io/bbolt"
+	"golang.org/x/sys/unix"
 )
 
 // The buckets of raft.db.
@@ -24,11 +27,27 @@ var errKeyNotFound = errors.New("not found")
 // boltStore keeps Raft's log and stable state in a bbolt file. The format is that of
 // hashicorp/raft-boltdb, which releases before capability 4 use. That library is not imported
 // because it links the unmaintained boltdb/bolt.
-type boltStore struct{ db *bbolt.DB }
+type boltStore struct {
+	path string
+	file *os.File // bbolt's own
+
+	// mu keeps readers away from the pages that a blocked write has locked.
+	mu   sync.RWMutex
+	db   *bbolt.DB
+	used int64 // bytes of the file up to its last page in use
+	// window maps the file for mincore, and is never read. Even asking bbolt for the address of its own
+	// mapping touches the first page.
+	window []byte
+}
 
 // openBolt opens or creates the file. It waits up to a second for another process to release it.
 func openBolt(path string) (*boltStore, error) {
-	db, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: time.Second})
+	s := &boltStore{path: path}
+	open := func(name string, flag int, mode os.FileMode) (_ *os.File, err error) {
+		s.file, err = os.OpenFile(name, flag, mode)
+		return s.file, err
+	}
+	db, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: time.Second, OpenFile: open})
 	if err != nil {
 		return nil, err
 	}
@@ -44,17 +63,53 @@ func openBolt(path string) (*boltStore, error) {
 		_ = db.Close()
 		return nil, err
 	}
-	return &boltStore{db}, nil
+	s.db = db
+	s.window, _ = unix.Mmap(int(s.file.Fd()), 0, 2*maxFileBytes, unix.PROT_READ, unix.MAP_SHARED) // without it, nothing is prefetched
+	s.measure()
+	return s, nil
 }
 
-func (s *boltStore) Close() error { return s.db.Close() }
+func (s *boltStore) measure() {
+	_ = s.db.View(func(tx *bbolt.Tx) error { // it fails only for a closed file
+		s.used = tx.Size()
+		return nil
+	})
+}
+
+func (s *boltStore) Close() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.window != nil {
+		_ = unix.Munmap(s.window) // it is a valid mapping
+		s.window = nil
+	}
+	return s.db.Close()
+}
 
 func (s *boltStore) view(bucket string, f func(*bbolt.Bucket) error) error {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if err := s.prefetch(); err != nil {
+		return err
+	}
 	return s.db.View(func(tx *bbolt.Tx) error { return f(tx.Bucket([]byte(bucket))) })
 }
 
 func (s *boltStore) update(bucket string, f func(*bbolt.Bucket) error) error {
-	return s.db.Update(func(tx *bbolt.Tx) error { return f(tx.Bucket([]byte(bucket))) })
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err := s.prefetch(); err != nil {
+		return err
+	}
+	if err := s.db.Update(func(tx *bbolt.Tx) error { return f(tx.Bucket([]byte(bucket))) }); err != nil {
+		return err
+	}
+	// The write may have dropped pages from the cache, and measure reads the first two.
+	if err := s.prefetch(); err != nil {
+		return err
+	}
+	s.measure()
+	return nil
 }
 
 func (s *boltStore) FirstIndex() (uint64, error) { return s.indexAt((*bbolt.Cursor).First) }

@@ -101,6 +101,7 @@ func (n *Node) step() {
 		return
 	}
 	n.tuneHeartbeat(inst)
+	n.trimLog(inst)
 	switch {
 	case inst.raft.LastIndex() == 0:
 		n.form(inst)

@@ -13,8 +13,9 @@ import (
 // fsm adapts Apply to raft.FSM. Each Raft instance gets its own, which starts from the snapshot and
 // the log and not from what its predecessor had applied.
 type fsm struct {
-	node *Node
-	last ledger // used only by Raft's FSM goroutine
+	node  *Node
+	last  ledger // used only by Raft's FSM goroutine
+	usage logUsage
 
 	mu      sync.Mutex
 	begun   bool
@@ -35,6 +36,9 @@ func (f *fsm) begin() {
 func (f *fsm) Apply(entry *raft.Log) any {
 	if f.last.Halted {
 		return Result{Outcome: Unknown, Revision: f.last.State.Revision}
+	}
+	if f.usage.add(entry) >= f.node.cfg.logLimit {
+		f.node.wake.Ring()
 	}
 	c, res := f.last.apply(entry.Index, entry.Data)
 	if f.last.Halted {

@@ -65,8 +65,9 @@ type Config struct {
 	Floor         Floor         // the other members' log position at startup; zero if unknown
 	StoreDeadline time.Duration // timeout of each disk operation; default 2 s
 
-	open  func(dir string) (disk, error)
-	limit int64 // MaxStore, except in tests
+	open     func(dir string) (disk, error)
+	limit    int64 // MaxStore, except in tests
+	logLimit int64 // maxLogBytes, except in tests
 }
 
 func (c *Config) fill() error {
@@ -90,7 +91,7 @@ func (c *Config) fill() error {
 			*selects = func(string) bool { return false }
 		}
 	}
-	c.limit = cmp.Or(c.limit, MaxStore)
+	c.limit, c.logLimit = cmp.Or(c.limit, MaxStore), cmp.Or(c.logLimit, maxLogBytes)
 	if c.open == nil {
 		c.open = openDisk
 	}
@@ -103,6 +104,7 @@ type instance struct {
 	store     *store
 	trans     *transport
 	quota     quota
+	usage     *logUsage
 	done      chan struct{} // closed when it has ended
 	heartbeat time.Duration // current heartbeat timeout; used only by Node.run
 }
@@ -221,7 +223,7 @@ func (n *Node) raftConfig() *raft.Config {
 	c.CommitTimeout = 2 * time.Second
 	c.MaxAppendEntries = maxEntries
 	// The state is small, and a short log keeps restarts fast and the file small.
-	c.TrailingLogs, c.SnapshotThreshold = 512, 1024
+	c.TrailingLogs, c.SnapshotThreshold = trailingEntries, 1024
 	c.ShutdownOnRemove = false
 	c.NoLegacyTelemetry = true
 	c.Logger = n.raftLog("raft")
@@ -294,7 +296,7 @@ func (n *Node) openState() (inst *instance, err error) {
 	f.begin()
 	trans.raft.Store(r)
 	st.running.Store(true)
-	return &instance{raft: r, store: st, trans: trans, done: done, heartbeat: n.cfg.Heartbeat}, nil
+	return &instance{raft: r, store: st, trans: trans, usage: &f.usage, done: done, heartbeat: n.cfg.Heartbeat}, nil
 }
 
 // notStarted explains why Raft did not start. If the latest snapshot is unreadable, Raft falls back

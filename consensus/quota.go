@@ -75,7 +75,7 @@ func (n *Node) submit(ctx context.Context, inst *instance, c *Command, raw []byt
 	if c.Op != OpPut {
 		return inst.raft.Apply(raw, timeout), answer{}
 	}
-	if !n.catchUpAsLeader(ctx, inst, timeout) {
+	if !n.catchUpAsLeader(ctx, inst, timeout) || !n.awaitTrim(inst, len(raw), timeout) {
 		return nil, answer{Retry: true}
 	}
 	release, fits := n.reserve(&inst.quota, c)

@@ -36,6 +36,7 @@ func openDisk(dir string) (d disk, err error) {
 	err = guarded(func() error {
 		db, err := openBolt(path)
 		if err == nil {
+			db.shrink(maxFileBytes)
 			d = db
 		}
 		return err

@@ -161,7 +161,6 @@ func TestAStopFinishesDespiteAHungMount(t *testing.T) {
 			w.write(h, hungBacking+"/script", 0o755, "#!/bin/sh\n")
 			conf := "child_wait_time 2\nglobal_defs {\n script_user root\n notify_fifo /run/fifo\n shutdown_script " + hungMount + "/script\n shutdown_script_timeout 1\n}\n" +
 				notifyingInstance(1, "notify_stop "+hungMount+"/script") + "include " + hungMount + "/more.conf\n"
-			// The cluster never forms. Raft would stall the process in a page fault, as the manual says.
 			mesh := "mesh {\n cluster_name edge\n node_name n1\n bind 10.9.0.1\n join { 10.9.0.2 }\n bootstrap_expect 3\n data_dir " + hungMount + "/data\n encrypt_key_file " + gossipKey + "\n}\n"
 			p, err := h.Keepmesh(binary, conf, mesh)
 			w.started(h, p, err)
@@ -184,4 +183,39 @@ func TestAStopFinishesDespiteAHungMount(t *testing.T) {
 			}, p.Output)
 		})
 	}
+}
+
+// Raft's file has left the page cache, so a write has to read from the hung mount.
+func TestChecksAndScriptsRunWhileDataDirHangs(t *testing.T) {
+	t.Parallel()
+	w, h, hang, resume := hungWorld(t)
+	w.write(h, gossipKey, 0o600, keyText)
+	w.write(h, "/run/healthy", 0o644, "")
+	conf := "global_defs {\n script_user root\n}\n" + hungCheck("flag", "/usr/bin/test -e /run/healthy") + notifyingInstance(1, "track_script {\n flag\n}")
+	mesh := "mesh {\n cluster_name edge\n node_name n1\n bind 10.9.0.1\n bootstrap_expect 1\n data_dir " + hungMount + "/data\n encrypt_key_file " + gossipKey + "\n}\n"
+	p, err := h.Keepmesh(binary, conf, mesh)
+	w.started(h, p, err)
+	w.holds("10.9.0.101", "n1")
+	put := func() bool {
+		code, _ := w.code(h, "timeout", "3", binary, "cluster", "put", "key", "value")
+		return code == 0
+	}
+	w.eventually("a write", put, p.Output)
+
+	w.pass(300 * time.Millisecond)                             // the barrier that follows a write would fill the cache again
+	w.run(h, "sh", "-c", ": <"+hungMount+"/data/raft/raft.db") // FUSE drops the cache of a file that is opened
+	hang()
+	if put() {
+		t.Fatal("a write succeeded, so the mount does not hang")
+	}
+	for range 30 { // allocate, so that the garbage collector has to stop the world
+		w.code(h, "timeout", "0.2", binary, "status", "--json")
+	}
+	w.run(h, "rm", "/run/healthy")
+	w.text(h, "/run/told", "VI_1 FAULT")
+	w.holds("10.9.0.101")
+	w.write(h, "/run/healthy", 0o644, "")
+	w.holds("10.9.0.101", "n1")
+	resume()
+	w.eventually("a write", put, p.Output)
 }
