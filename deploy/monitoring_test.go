@@ -86,3 +86,23 @@ func TestMonitoringUsesOnlyExistingMetrics(t *testing.T) {
 	}
 	promtool(t, "check", "rules", file)
 }
+
+func TestDocumentedScrapeConfigurationIsValid(t *testing.T) {
+	page, err := os.ReadFile("../docs/metrics.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	rules, err := filepath.Abs("prometheus/keepmesh.rules.yml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	block := regexp.MustCompile("(?s)```yaml\n(.*?scrape_configs.*?)```").FindSubmatch(page)
+	if block == nil {
+		t.Fatal("the page has no scrape configuration")
+	}
+	file := filepath.Join(t.TempDir(), "prometheus.yml")
+	if err := os.WriteFile(file, []byte(strings.Replace(string(block[1]), "keepmesh.rules.yml", rules, 1)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	promtool(t, "check", "config", file)
+}

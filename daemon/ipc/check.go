@@ -23,6 +23,13 @@ func (i *InstanceStatus) Check(tracker string) *Check {
 	return nil
 }
 
+// IsReplica reports whether only primary_only checks keep the instance in FAULT, which is normal.
+// all and groups are those of its node.
+func (i *InstanceStatus) IsReplica(all []InstanceStatus, groups []GroupStatus) bool {
+	causes := i.FaultChecks(all, groups)
+	return len(causes) > 0 && !slices.ContainsFunc(causes, func(c Check) bool { return !c.PrimaryOnly })
+}
+
 // FaultChecks returns the checks that keep the instance in FAULT, including those of the other
 // members of its sync group. It returns nil if the FAULT has any other cause as well. all and
 // groups are those of the instance's node.

@@ -34,7 +34,7 @@ groups:
           summary: 'No other node reaches {{ $labels.vrrp_instance }} at its holder{{ with query (printf "group by (address) (keepmesh_vrrp_instance_conflict{job=%q,vrrp_instance=%q,family=%q})" $labels.job $labels.vrrp_instance $labels.family) }}:{{ range sortByLabel "address" . }} {{ .Labels.address }}{{ end }}{{ end }}'
           description: "{{ $labels.instance }} is MASTER, and other nodes get no reply from the address, or one from another host. Check the switches between them, and look for a duplicate IP."
       - alert: KeepmeshFault
-        expr: keepmesh_vrrp_instance_state{state="FAULT"} == 1
+        expr: keepmesh_vrrp_instance_state{state="FAULT"} == 1 unless ignoring (state) keepmesh_vrrp_instance_replica == 1
         for: 1m
         labels: {severity: warning}
         annotations:

@@ -87,8 +87,7 @@ func (c *alarmList) faults(s *status.Status, i *status.Instance, r *router) {
 			continue
 		}
 		v := r.views[slices.IndexFunc(r.views, func(v *view) bool { return v.node.Name == p.Node })]
-		causes := v.inst.FaultChecks(v.node.Instances, v.node.Groups)
-		if len(causes) > 0 && !slices.ContainsFunc(causes, func(x ipc.Check) bool { return !x.PrimaryOnly }) {
+		if v.inst.IsReplica(v.node.Instances, v.node.Groups) {
 			continue
 		}
 		output := ""

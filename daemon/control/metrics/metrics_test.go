@@ -165,7 +165,25 @@ curl http://127.0.0.1:7980/metrics
 
 Each ` + "`keepmesh_instance_*`" + ` metric is also exported as ` + "`keepmesh_vrrp_instance_*`" + `, with the label ` + "`vrrp_instance`" + ` in place of ` + "`instance`" + `, which Prometheus renames when it scrapes. Alert rules with tests, and a Grafana dashboard, are in [deploy/prometheus](../deploy/prometheus).
 
-Each node exports only its own metrics, so scrape all of them. ` + "`go test ./daemon/control/metrics -update`" + ` generates this page.
+## Scraping
+
+Each node exports only its own metrics, so scrape all of them. Set ` + "`http_listen 0.0.0.0:7980`" + ` in each node's mesh.conf, create an empty [` + "`api_tokens`" + `](security.md#api-tokens) to close the API, and reload. Give each cluster a job whose name starts with keepmesh; the alert rules and the dashboard tell clusters apart by it.
+
+` + "```yaml" + `
+rule_files:
+  - keepmesh.rules.yml
+scrape_configs:
+  - job_name: keepmesh-edge
+    scrape_interval: 5s
+    static_configs:
+      - targets: ["10.0.0.11:7980", "10.0.0.12:7980", "10.0.0.13:7980"]
+` + "```" + `
+
+Scrape the nodes' own addresses, not a floating one. With [` + "`http_tls`" + `](mesh-conf.md#http_tls), add ` + "`scheme: https`" + ` and a ` + "`tls_config`" + ` with your CA.
+
+## Reference
+
+` + "`go test ./daemon/control/metrics -update`" + ` generates this page.
 
 | metric | type | labels | description |
 |---|---|---|---|

@@ -167,6 +167,17 @@ func stallHolder(nodes []status.Node) {
 	silence(nodes)
 }
 
+// followPrimary adds a primary_only check that passes on the holder alone.
+func followPrimary(nodes []status.Node) {
+	for n := range nodes {
+		i := &nodes[n].Instances[0]
+		i.Checks = []ipc.Check{{Tracker: "script:primary", PrimaryOnly: true}}
+		if n > 0 {
+			i.State, i.Terms = "FAULT", []ipc.Term{{Tracker: "script:primary", State: "down", Fault: true}}
+		}
+	}
+}
+
 // faults modify the nodes' status or the other inputs of the metrics.
 var faults = []struct {
 	name  string
@@ -195,6 +206,12 @@ var faults = []struct {
 		}
 	}, nil},
 	{"a backup is in FAULT", func(nodes []status.Node, _ []Input) { nodes[2].Instances[0].State = "FAULT" }, []string{"KeepmeshAlarm", "KeepmeshFault"}},
+	{"the backups are replicas", func(nodes []status.Node, _ []Input) { followPrimary(nodes) }, nil},
+	{"a replica has another fault", func(nodes []status.Node, _ []Input) {
+		followPrimary(nodes)
+		i := &nodes[2].Instances[0]
+		i.Terms = append(i.Terms, ipc.Term{Tracker: "interface:eth1", State: "down", Fault: true})
+	}, []string{"KeepmeshAlarm", "KeepmeshFault"}},
 	{"the address flaps", func(nodes []status.Node, _ []Input) { nodes[0].Instances[0].Stats.BecameMaster = 1 }, []string{"KeepmeshFlapping"}},
 	{"a process stalls", func(nodes []status.Node, _ []Input) { nodes[2].VRRPSilent = true }, []string{"KeepmeshAlarm", "KeepmeshProcessDoesNotAnswer"}},
 	{"the holder's process stalls", func(nodes []status.Node, _ []Input) {

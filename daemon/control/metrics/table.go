@@ -180,6 +180,9 @@ var table = []metric{
 			}
 		}
 	}),
+	each("keepmesh_instance_replica", gauge, "1 while only primary_only checks keep the instance in FAULT, which is normal.", "", func(in *Input, i *ipc.InstanceStatus, emit emitter) {
+		emit(yes(i.IsReplica(in.Node.Instances, in.Node.Groups)))
+	}),
 	{"keepmesh_group_state", gauge, "1 for the state of a vrrp_sync_group, 0 for the others.", []string{"group", "state"}, func(in *Input, emit emitter) {
 		for _, g := range in.Node.Groups {
 			for _, state := range states {
