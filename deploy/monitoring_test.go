@@ -60,6 +60,9 @@ func TestMonitoringUsesOnlyExistingMetrics(t *testing.T) {
 	for _, p := range b.Panels {
 		for _, x := range p.Targets {
 			asked += x.Expr + "\n"
+			if strings.Count(x.Expr, "keepmesh_") != strings.Count(x.Expr, `{job="$cluster"`) {
+				t.Errorf("%s: %s mixes clusters", p.Title, x.Expr)
+			}
 			if x.LegendFormat == "" {
 				t.Errorf("%s: %s has no legend", p.Title, x.Expr)
 			}
