@@ -23,6 +23,9 @@ LINTER ?= $(GO) run $(GOLANGCI)
 GOFUMPT  := mvdan.cc/gofumpt@v0.12.0
 GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.10.0
 
+# Runs tests that need IPVS in the virtual machine.
+IN_GUEST := KEEPMESH_BIN=$(CURDIR)/$(BIN) $(GO) test -count=1 -timeout 40m -v -exec $(CURDIR)/bin/vmexec ./daemon/e2e/guest
+
 .DEFAULT_GOAL := help
 .PHONY: help build build32 package packages quick recipes test check format apidiff lint vuln fmt demo bench fuzz soak cover clean
 
@@ -57,6 +60,8 @@ quick: format ## the tests that need no root and no waiting; run them before eac
 recipes: package ## run the tutorial, the recipes and the Ansible role on three systemd hosts in namespaces; needs root
 	@.ci/need recipes
 	KEEPMESH_PACKAGE=$$(ls $(CURDIR)/dist/*.deb) $(GO) test -count=1 -timeout 30m -v ./deploy/recipes $(RECIPEFLAGS)
+	$(GO) build -o bin/vmexec ./lab/vm/vmexec
+	KEEPMESH_RECIPES=1 $(IN_GUEST) -run TestRecipes $(RECIPEFLAGS)
 
 test: build ## all lanes that this user can run; LANE=unit|netns|interop|vm runs one
 	@.ci/need test $(LANE)

@@ -123,7 +123,10 @@ func (s *lvsService) prepare(o *host.Offer) (apply func(), err error) {
 		s.balancer.Store(b)
 	}
 	s.preparing.Store(o)
-	plan, err := s.current().Prepare(balance.Setup{Model: model, Facts: o.Facts, RouterID: o.Config.Mail.RouterID, NoMails: model.Global.NoCheckerEmails})
+	plan, err := s.current().Prepare(balance.Setup{
+		Model: model, Facts: o.Facts, RouterID: o.Config.Mail.RouterID, NoMails: model.Global.NoCheckerEmails,
+		KeepsConnections: o.Config.LVS.KeepsConnections,
+	})
 	if err != nil {
 		return nil, fmt.Errorf("load balancing: %w", err)
 	}

@@ -24,7 +24,7 @@ func (i *Instance) keptConnectionsText() string {
 	if i.Kept == nil {
 		return ""
 	}
-	sentences := []string{fmt.Sprintf("Connections through the virtual servers of %s: %d.", i.Name, i.Kept.Open)}
+	sentences := []string{fmt.Sprintf("Balanced connections of %s: %d.", i.Name, i.Kept.Open)}
 	var complete []string
 	for _, c := range i.Kept.Copies {
 		switch {

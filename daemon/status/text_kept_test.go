@@ -10,7 +10,7 @@ func TestKeptConnectionsTexts(t *testing.T) {
 	i := Instance{Name: "VI", Kept: &ipc.KeptConnections{Open: 10, Copies: []ipc.ConnectionCopy{
 		{Node: "lb2", Copied: 10, Complete: true}, {Node: "lb3", Copied: 4}, {Node: "lb4", Copied: 7, Problem: "it is unreachable"},
 	}}}
-	const line = "Connections through the virtual servers of VI: 10. lb3 has copied 4 so far. lb4 has a copy of 7 (it is unreachable). lb2 has a complete copy."
+	const line = "Balanced connections of VI: 10. lb3 has copied 4 so far. lb4 has a copy of 7 (it is unreachable). lb2 has a complete copy."
 	if got := i.keptConnectionsText(); got != line {
 		t.Errorf("status says %q", got)
 	}

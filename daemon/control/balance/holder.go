@@ -99,7 +99,9 @@ func (b *Balancer) holdingOf(service lvs.Key, instances []string) holding {
 }
 
 // hasCopies reports whether the kernel may count connections of other directors.
-func (b *Balancer) hasCopies() bool { return b.plan.made.Config.Sync != nil }
+func (b *Balancer) hasCopies() bool {
+	return b.plan.made.Config.Sync != nil || b.plan.setup.KeepsConnections
+}
 
 // localRoute is an address or a prefix that this host accepts as its own.
 type localRoute struct {

@@ -26,6 +26,8 @@ type Setup struct {
 	// NoMails is no_checker_emails, which suppresses mails about a checker unless its real server
 	// changes state too.
 	NoMails bool
+	// KeepsConnections means that keep_connections puts copies into the kernel's table.
+	KeepsConnections bool
 }
 
 // Plan is a validated configuration, ready for Commit.

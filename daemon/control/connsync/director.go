@@ -98,11 +98,12 @@ func pause(ctx context.Context, duration time.Duration, wake bell.Bell) bool {
 func (d *director) changed(state *ipc.State) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, i := range d.instances {
-		if i.name == state.Name {
-			d.setMaster(i, state.To == ipc.Master, time.Now())
-		}
+	at := slices.IndexFunc(d.instances, func(i *instance) bool { return i.name == state.Name })
+	if at < 0 { // no snapshot has shown it yet
+		at = len(d.instances)
+		d.instances = append(d.instances, &instance{name: state.Name, isMaster: state.From == ipc.Master})
 	}
+	d.setMaster(d.instances[at], state.To == ipc.Master, time.Now())
 }
 
 func (d *director) observe(snap *ipc.Snapshot) {

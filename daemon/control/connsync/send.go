@@ -23,6 +23,8 @@ const (
 	heartbeatPeriod = time.Second
 	staleAfter      = 3 * heartbeatPeriod
 	callTimeout     = 3 * time.Second
+	// joinTime is how long after its start a director may not know the other members yet.
+	joinTime = 5 * time.Second
 )
 
 // peer is another live member as a receiver of this node's table. mu guards it.
@@ -189,10 +191,12 @@ func (d *director) awaitSent(ctx context.Context) bool {
 func (d *director) hasSentAll() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.releases == 0 || len(d.peers) == 0 || d.problem != nil {
+	isBroken := d.problem != nil && !isStarting(d.problem)
+	mayBeJoining := len(d.peers) == 0 && d.now() < joinTime
+	switch {
+	case d.releases == 0 || isBroken:
 		return true
-	}
-	if d.listed < d.releases {
+	case !d.isReady() || d.listed < d.releases || mayBeJoining: // as right after a restart
 		return false
 	}
 	for _, p := range d.peers {

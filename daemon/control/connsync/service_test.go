@@ -11,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"github.com/keepmesh/keepmesh/daemon/control/connsync/relay"
 	"github.com/keepmesh/keepmesh/daemon/core/conntable"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/lvs"
@@ -106,6 +107,22 @@ func TestRestartedHolderCatchesUpFromTheKernel(t *testing.T) {
 		time.Sleep(2 * heartbeatPeriod)
 		backup.knows(12)
 		wantCopy(t, holder, ipc.ConnectionCopy{Node: "lb2", Copied: 11, Complete: true})
+	})
+}
+
+func TestStopRightAfterARestartSendsEverything(t *testing.T) {
+	withPair(t, func(t *testing.T, w *world, holder, backup *node) {
+		if err := holder.service.HandOver(nil); err != nil {
+			t.Fatal(err)
+		}
+		holder.accept(11, 12, established, false)
+		w.locked(func() { holder.kernel.problem = relay.ErrStarting })
+		holder = w.start("lb1", ipc.Master, holder.kernel)
+		synctest.Wait()
+		w.locked(func() { holder.kernel.problem = nil })
+		holder.become(ipc.Backup)
+		holder.service.Quiesce()
+		backup.knows(12)
 	})
 }
 

@@ -37,9 +37,9 @@ var (
 )
 
 func (v *virtualService) conf() string {
-	name, reals := fmt.Sprint(v.address, " ", v.port), "10.2.0.1"
+	name, reals, protocol, port := fmt.Sprint(v.address, " ", v.port), "10.2.0.1", "protocol TCP", v.port
 	if v.hasMark {
-		name = fmt.Sprint("fwmark ", v.port)
+		name, protocol, port = fmt.Sprint("fwmark ", v.port), "", 0
 	}
 	if v.address == vip6 {
 		reals = "fd02::1"
@@ -47,14 +47,14 @@ func (v *virtualService) conf() string {
 	return fmt.Sprintf(`virtual_server %s {
     lvs_sched rr
     lvs_method %s
-    protocol TCP
     %s
-    real_server %[4]s1 %[5]d {
+    %s
+    real_server %[5]s1 %[6]d {
     }
-    real_server %[4]s2 %[5]d {
+    real_server %[5]s2 %[6]d {
     }
 }
-`, name, v.method, v.options, reals, v.port)
+`, name, v.method, protocol, v.options, reals, port)
 }
 
 // directors is a pair of directors, d1 and d2, between a client and two real servers. d1 has the
@@ -109,10 +109,10 @@ func (c *directors) batch(h *lab.Host, family, format string, args ...any) {
 	c.run(h, "ip", family, "-batch", "/run/batch")
 }
 
-func (c *directors) write(h *lab.Host, name, text string) {
-	c.t.Helper()
+func (f *farm) write(h *lab.Host, name, text string) {
+	f.t.Helper()
 	if err := h.WriteFile(name, 0o600, []byte(text)); err != nil {
-		c.t.Fatal(err)
+		f.t.Fatal(err)
 	}
 }
 
@@ -150,11 +150,25 @@ func (c *directors) launch(h *lab.Host) {
 	}
 	p := keepalived
 	if c.program == keepmesh.name {
-		c.write(h, "/etc/keepmesh/gossip.key", "q83vASNFZ4mrze8BI0VniavN7wEjRWeJq83vASNFZ4k=\n")
-		mesh := fmt.Sprintf("mesh {\n cluster_name edge\n node_name %s\n bind 10.2.0.%d\n join { 10.2.0.1 10.2.0.2 }\n bootstrap_expect 2\n encrypt_key_file /etc/keepmesh/gossip.key\n}\n", h.Name(), c.number(h))
-		p = program{keepmesh.name, func(h *lab.Host, conf string) (*lab.Proc, error) { return h.Keepmesh(binary, conf, mesh) }}
+		p = c.member(h, fmt.Sprint("10.2.0.", c.number(h)), "10.2.0.1 10.2.0.2")
 	}
 	c.procs[h] = c.start(p, h, c.conf(h))
+}
+
+// member returns keepmesh as one of the two members of a mesh.
+func (f *farm) member(h *lab.Host, bind, join string) program {
+	f.t.Helper()
+	f.write(h, "/etc/keepmesh/gossip.key", "q83vASNFZ4mrze8BI0VniavN7wEjRWeJq83vASNFZ4k=\n")
+	mesh := fmt.Sprintf(`mesh {
+    cluster_name edge
+    node_name %s
+    bind %s
+    join { %s }
+    bootstrap_expect 2
+    encrypt_key_file /etc/keepmesh/gossip.key
+}
+`, h.Name(), bind, join)
+	return program{keepmesh.name, func(h *lab.Host, conf string) (*lab.Proc, error) { return h.Keepmesh(binary, conf, mesh) }}
 }
 
 func (c *directors) other(h *lab.Host) *lab.Host {

@@ -23,7 +23,7 @@ const (
 	idle     habit = "idle"     // nothing after three requests
 	busy     habit = "busy"     // a request every trafficPause
 	download habit = "download" // the server sends a line every trafficPause
-	young    habit = "young"    // busy, and opened while the address moves
+	young    habit = "young"    // opened while the address moves, and busy at first
 )
 
 const (
@@ -160,7 +160,8 @@ func (tr *traffic) open(service string, h habit) error {
 		err = c.request(downloadRequest)
 	case busy, young:
 		go func() {
-			for c.request("") == nil {
+			const youngRequests = 10
+			for n := 0; c.request("") == nil && (h == busy || n < youngRequests); n++ {
 				time.Sleep(trafficPause)
 			}
 		}()

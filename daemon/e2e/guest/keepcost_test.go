@@ -1,0 +1,171 @@
+package guest
+
+import (
+	byteorder "encoding/binary"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/keepmesh/keepmesh/lab"
+)
+
+const manyConnections = 100_000
+
+// TestCostOfKeptConnections prints the figures of docs/performance.md, with the keyword on and off.
+func TestCostOfKeptConnections(t *testing.T) {
+	soak(t)
+	for _, keyword := range []string{"keep_connections off", "keep_connections on"} {
+		t.Run(keyword, func(t *testing.T) {
+			c := newDirectors(t, keepmesh, keyword, directRouting)
+			isOn := strings.HasSuffix(keyword, "on")
+			awaitCopy := func(connections int) {
+				if isOn {
+					c.copied(c.d1, connections)
+				}
+			}
+			awaitCopy(0)
+			c.cost("opening the connections", func() {
+				c.establish(manyConnections)
+				awaitCopy(manyConnections)
+			})
+			c.cost("at rest", func() { time.Sleep(30 * time.Second) })
+			c.powerOff(c.d2)
+			c.powerOn(c.d2)
+			c.eventually("the table of d2", func() bool { return c.activeConnections(c.d2) >= 0 }, func() string { return "" })
+			c.cost("the backup has rebooted", func() {
+				if !isOn {
+					time.Sleep(15 * time.Second)
+					return
+				}
+				c.eventually("the kernel of d2 to have all connections", func() bool { return c.activeConnections(c.d2) == manyConnections },
+					func() string { return strconv.Itoa(c.activeConnections(c.d2)) })
+			})
+		})
+	}
+}
+
+// establish makes d1 count connections as established. The real servers discard the segments,
+// which have no checksum.
+func (c *directors) establish(count int) {
+	c.t.Helper()
+	const syn, ack, portsPerClient = 0x02, 0x10, 50_000
+	for first := 0; first < count; first += portsPerClient {
+		client := fmt.Sprint("10.1.0.", 101+first/portsPerClient)
+		c.run(c.client, "ip", "addr", "add", client+"/24", "dev", "eth0")
+		raw, err := c.client.ListenPacket("ip4:tcp", client)
+		if err != nil {
+			c.t.Fatal(err)
+		}
+		segment := make([]byte, 20)
+		byteorder.BigEndian.PutUint16(segment[2:], uint16(directRouting.port))
+		segment[12] = 5 << 4 // the length of the header, in words
+		for n := range min(portsPerClient, count-first) {
+			byteorder.BigEndian.PutUint16(segment, uint16(10_000+n))
+			for _, flags := range []byte{syn, ack} {
+				segment[13] = flags
+				if _, err := raw.WriteTo(segment, &net.IPAddr{IP: net.ParseIP(vip)}); err != nil {
+					c.t.Fatal(err)
+				}
+			}
+			if n%100 == 0 {
+				time.Sleep(50 * time.Millisecond) // the guest has one processor for all hosts
+			}
+		}
+		raw.Close()
+	}
+	if got := c.activeConnections(c.d1); got != count {
+		c.t.Fatalf("d1 has %d connections, want %d", got, count)
+	}
+}
+
+// procLines returns the words of each line of a file below /proc, as a host's first process sees it.
+func (c *directors) procLines(h *lab.Host, name string) (lines [][]string) {
+	text, _ := h.ReadFile("/proc/" + name) // a process may have ended
+	for line := range strings.Lines(string(text)) {
+		lines = append(lines, strings.Fields(line))
+	}
+	return lines
+}
+
+func wholeNumber(word string) int {
+	n, _ := strconv.Atoi(word)
+	return n
+}
+
+// activeConnections returns the kernel's count, or -1 if it has no real server.
+func (c *directors) activeConnections(h *lab.Host) int {
+	total := -1
+	for _, words := range c.procLines(h, "1/net/ip_vs") {
+		if len(words) == 6 && words[2] == "Route" {
+			total = max(total, 0) + wholeNumber(words[4])
+		}
+	}
+	return total
+}
+
+// cpuTime returns the processor time of all processes of a host.
+func (c *directors) cpuTime(h *lab.Host) (total time.Duration) {
+	c.t.Helper()
+	processes, err := h.Processes()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	const tick, userColumn = 10 * time.Millisecond, 13
+	for _, p := range processes {
+		for _, words := range c.procLines(h, fmt.Sprint(p.PID, "/stat")) {
+			at := userColumn + strings.Count(p.Comm, " ")
+			total += time.Duration(wholeNumber(words[at])+wholeNumber(words[at+1])) * tick
+		}
+	}
+	return total
+}
+
+// meshBytes returns what d1 has sent on the network of the mesh, which includes forwarded packets.
+func (c *directors) meshBytes() int {
+	const sentColumn = 9
+	for _, words := range c.procLines(c.d1, "1/net/dev") {
+		if words[0] == "eth1:" {
+			return wholeNumber(words[sentColumn])
+		}
+	}
+	return 0
+}
+
+// cost prints what a phase costs, and how late the holder's adverts are meanwhile.
+func (c *directors) cost(phase string, run func()) {
+	c.t.Helper()
+	var mu sync.Mutex
+	var last time.Duration
+	var delays []time.Duration
+	sniffer, err := c.Sniff(c.t.Context(), func(f lab.Frame) {
+		if a, ok := lab.DecodeAdvert(f.Bytes); ok && a.Src == netip.MustParseAddr("10.1.0.1") {
+			mu.Lock()
+			defer mu.Unlock()
+			if last != 0 {
+				delays = append(delays, (f.At - last - time.Second).Abs())
+			}
+			last = f.At
+		}
+	})
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	began, holder, backup, bytes := time.Now(), c.cpuTime(c.d1), c.cpuTime(c.d2), c.meshBytes()
+	run()
+	c.t.Logf("%s: %.1f s; CPU time of the holder %v, of the backup %v; %d kB sent",
+		phase, time.Since(began).Seconds(), c.cpuTime(c.d1)-holder, c.cpuTime(c.d2)-backup, (c.meshBytes()-bytes)/1000)
+	if _, err := sniffer.Stop(); err != nil {
+		c.t.Fatal(err)
+	}
+	mu.Lock()
+	defer mu.Unlock()
+	if slices.Sort(delays); len(delays) > 0 {
+		c.t.Logf("%s: %d adverts deviate from their interval by %v in the median, and by %v at most", phase, len(delays), delays[len(delays)/2], delays[len(delays)-1])
+	}
+}

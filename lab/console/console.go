@@ -1,0 +1,66 @@
+// Package console reads the commands of the tutorial and the recipes, so that tests can run them as
+// they are written.
+package console
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// Step is one command of a page, from a block of the kind console.
+type Step struct {
+	Section string // the heading above it
+	Host    string // its prompt
+	Command string
+	Output  []string // lines that its output must contain
+}
+
+var (
+	prompt = regexp.MustCompile(`^(\w+)# (.*)$`)
+	// varying matches the parts of an output that differ between runs.
+	varying  = regexp.MustCompile(`\b\d+(\.\d+)? ?(ms|s)\b|\d+:\d\d(:\d\d(\.\d+)?)?\b|\d{4}-\d\d-\d\d|(term|commit|epoch) \d+|(by|leader) [a-z]+\d|^push \w+`)
+	readOnly = regexp.MustCompile(`^(keepmesh (status|explain|events|lvs$)|curl|dig|birdc show|psql|patronictl \S+ \S+ list)`)
+)
+
+// Parse returns the steps of a page.
+func Parse(markdown string) (steps []Step) {
+	section, fence := "", ""
+	for line := range strings.SplitSeq(markdown, "\n") {
+		switch m := prompt.FindStringSubmatch(line); {
+		case strings.HasPrefix(line, "```") && fence == "":
+			fence = line
+		case line == "```":
+			fence = ""
+		case fence == "" && strings.HasPrefix(line, "## "):
+			section = line[len("## "):]
+		case fence != "```console":
+		case m != nil:
+			steps = append(steps, Step{Section: section, Host: m[1], Command: m[2]})
+		default:
+			last := &steps[len(steps)-1]
+			last.Output = append(last.Output, line)
+		}
+	}
+	return steps
+}
+
+// IsReadOnly reports whether the command may be repeated until it prints what the page shows, as a
+// person would repeat it.
+func (s *Step) IsReadOnly() bool { return readOnly.MatchString(s.Command) }
+
+// FirstMissing returns the first line of the page that an output lacks, or "". Times and spacing may
+// differ, and three dots stand for any text.
+func (s *Step) FirstMissing(output string) string {
+	plain := func(line string) string {
+		return strings.Join(strings.Fields(varying.ReplaceAllString(line, "TIME")), " ")
+	}
+	got := strings.Split(output, "\n")
+	for _, line := range s.Output {
+		pattern := regexp.MustCompile("^" + strings.ReplaceAll(regexp.QuoteMeta(plain(line)), `\.\.\.`, ".*") + "$")
+		if line != "" && !slices.ContainsFunc(got, func(g string) bool { return pattern.MatchString(plain(g)) }) {
+			return line
+		}
+	}
+	return ""
+}
