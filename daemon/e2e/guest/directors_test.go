@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/keepmesh/keepmesh/daemon/client"
-	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/lab"
 )
 
@@ -207,16 +207,20 @@ func (c *directors) command(h *lab.Host, args ...string) string {
 // copied waits until the holder reports a complete copy of at least some connections on the backup.
 func (c *directors) copied(holder *lab.Host, atLeast int) {
 	c.t.Helper()
-	var kept *ipc.KeptConnections
+	var open, complete int
 	var err error
 	c.eventually("a complete copy of the connections of "+holder.Name(), func() bool {
-		s, failed := c.api(holder).Status(deadline(c.t))
-		if err = failed; err != nil || len(s.Instances) == 0 {
-			return false
+		var s status.Status
+		s, err = c.api(holder).Status(deadline(c.t))
+		open, complete = 0, 0
+		for _, i := range s.Instances {
+			if i.Kept != nil && len(i.Kept.Copies) == 1 && i.Kept.Copies[0].Complete {
+				open += i.Kept.Open
+				complete++
+			}
 		}
-		kept = s.Instances[0].Kept
-		return kept != nil && kept.Open >= atLeast && len(kept.Copies) == 1 && kept.Copies[0].Complete
-	}, func() string { return fmt.Sprintf("%+v, %v", kept, err) })
+		return complete > 0 && open >= atLeast
+	}, func() string { return fmt.Sprintf("%d instances with %d connections have one; %v", complete, open, err) })
 }
 
 func (c *directors) powerOff(h *lab.Host) {

@@ -140,3 +140,41 @@ func TestConnectionLossesBesideKeepalived(t *testing.T) {
 		}
 	})
 }
+
+// The keyword replaces lvs_sync_daemon by a reload, after the connections were opened. Other programs
+// then undo its changes to the kernel.
+func TestKeepConnectionsStartsLateAndRepairsItself(t *testing.T) {
+	soak(t)
+	c := newDirectors(t, keepmesh, "lvs_sync_daemon eth1 VI_4", allServices...)
+	before := c.open(silent, idle)
+	c.globals += "\nkeep_connections"
+	for _, h := range []*lab.Host{c.d1, c.d2} {
+		c.reload(h, c.procs[h], c.conf(h))
+	}
+	c.copied(c.d1, len(before.flows))
+
+	c.run(c.d1, "sh", "-c", "ipvsadm --stop-daemon master; echo 3 50 >/proc/sys/net/ipv4/vs/sync_threshold")
+	c.run(c.d2, "sh", "-c", "ipvsadm --stop-daemon backup; nft delete table ip keepmesh_connections")
+	meanwhile := c.open(silent, idle)
+	c.eventually("the kernel of d2 to have all connections, and its rules", func() bool {
+		known := strings.Count(c.run(c.d2, "ipvsadm", "-Lnc"), "ESTABLISHED")
+		return known == len(before.flows)+len(meanwhile.flows) && strings.Contains(c.run(c.d2, "nft", "list", "tables"), "ip keepmesh_connections")
+	}, func() string { return c.run(c.d2, "ipvsadm", "-Lnc") })
+	if templates := c.run(c.d2, "ipvsadm", "-Lnc"); !strings.Contains(templates, "10.1.0.100:0 ") {
+		t.Errorf("d2 lacks the client's persistence:\n%s", templates)
+	}
+
+	death.run(c)
+	for _, tr := range []*traffic{before, meanwhile} {
+		if lost, all := tr.finish(); len(lost) > 0 {
+			t.Errorf("of %d connections, these are lost: %s", len(all), tally(lost))
+		}
+	}
+
+	c.globals = "lvs_sync_daemon eth1 VI_4"
+	c.reload(c.d2, c.procs[c.d2], c.conf(c.d2))
+	c.syncs(c.d2, "master sync daemon (mcast=eth1")
+	if left := c.footprint(c.d2); strings.Contains(left, "keepmesh_connections") || !strings.Contains(left, "sync_threshold:3\t50") {
+		t.Errorf("turning the keyword off has left changes in the kernel:\n%s", left)
+	}
+}
