@@ -50,11 +50,12 @@ func TestCostOfKeptConnections(t *testing.T) {
 	}
 }
 
-// establish makes d1 count connections as established. The real servers discard the segments,
-// which have no checksum.
+// establish makes d1 count connections as established, with one segment each. The real servers
+// discard the segments, which have no checksum.
 func (c *directors) establish(count int) {
 	c.t.Helper()
-	const syn, ack, portsPerClient = 0x02, 0x10, 50_000
+	const ack, portsPerClient = 0x10, 50_000
+	c.run(c.d1, "sysctl", "net.ipv4.vs.sloppy_tcp=1")
 	for first := 0; first < count; first += portsPerClient {
 		client := fmt.Sprint("10.1.0.", 101+first/portsPerClient)
 		c.run(c.client, "ip", "addr", "add", client+"/24", "dev", "eth0")
@@ -65,16 +66,11 @@ func (c *directors) establish(count int) {
 		segment := make([]byte, 20)
 		byteorder.BigEndian.PutUint16(segment[2:], uint16(directRouting.port))
 		segment[12] = 5 << 4 // the length of the header, in words
+		segment[13] = ack
 		for n := range min(portsPerClient, count-first) {
 			byteorder.BigEndian.PutUint16(segment, uint16(10_000+n))
-			for _, flags := range []byte{syn, ack} {
-				segment[13] = flags
-				if _, err := raw.WriteTo(segment, &net.IPAddr{IP: net.ParseIP(vip)}); err != nil {
-					c.t.Fatal(err)
-				}
-			}
-			if n%100 == 0 {
-				time.Sleep(50 * time.Millisecond) // the guest has one processor for all hosts
+			if _, err := raw.WriteTo(segment, &net.IPAddr{IP: net.ParseIP(vip)}); err != nil {
+				c.t.Fatal(err)
 			}
 		}
 		raw.Close()
