@@ -72,12 +72,11 @@ func (p *process) adjust(a *ipc.Adjust) {
 
 // awaitConnections defers preemption while this node has no copy of the holder's connections.
 func (p *process) awaitConnections(isWaiting bool) {
-	p.awaitsConnections = isWaiting
-	var deferred vrrp.PreemptionDeferred
 	if isWaiting {
-		deferred.Limit = settings.PreemptionDeferral
+		p.speaker.DeferPreemption(settings.PreemptionDeferral)
+	} else {
+		p.speaker.DeferPreemption(0)
 	}
-	p.speaker.Inject(&deferred)
 }
 
 func (p *process) hasOperatorOverride(i *instance) bool {

@@ -70,18 +70,17 @@ type process struct {
 	votes         votes
 	stalls        stallWatch
 
-	cfg               settings.VRRP
-	packets           []*meshspeaker.Settings // parallel to cfg.Instances
-	prepared          *preparedConfig
-	awaitsConnections bool                    // see ipc.Copying
-	overridden        map[string]ipc.Override // by instance, since the last reload
-	instances         []*instance             // by InstanceID
-	vips              map[netip.Addr]bool     // the addresses of all instances, which are never chosen as a source
-	sources           map[netip.Addr]bool     // configured source addresses, and those of address owners
-	watched           map[string]bool         // interfaces that the configuration tracks or creates
-	owners            []plan.ID               // reused
-	started           bool
-	stopping          bool
+	cfg        settings.VRRP
+	packets    []*meshspeaker.Settings // parallel to cfg.Instances
+	prepared   *preparedConfig
+	overridden map[string]ipc.Override // by instance, since the last reload
+	instances  []*instance             // by InstanceID
+	vips       map[netip.Addr]bool     // the addresses of all instances, which are never chosen as a source
+	sources    map[netip.Addr]bool     // configured source addresses, and those of address owners
+	watched    map[string]bool         // interfaces that the configuration tracks or creates
+	owners     []plan.ID               // reused
+	started    bool
+	stopping   bool
 
 	planner       *plan.Planner       // the wanted and the actual addresses, routes and rules
 	links         map[int]*netif.Link // the planner's interfaces, by index

@@ -111,7 +111,7 @@ func (p *process) status(i *instance, v *vrrp.InstanceView, now vrrp.Instant, wa
 			s.Patience = "cloud_address" // the master hands over by itself, and nobody preempts
 		}
 	}
-	if p.awaitsConnections && s.Patience == "" && s.IsBackup() {
+	if p.speaker.DefersPreemption() && s.Patience == "" && s.IsBackup() {
 		s.Patience = "keep_connections"
 	}
 	if i.settings.AuthAH {

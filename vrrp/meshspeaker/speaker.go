@@ -73,7 +73,8 @@ type Speaker struct {
 	rejected    rejectedDatagrams
 	absences    absences
 
-	prober *lanprobe.Machine
+	prober           *lanprobe.Machine
+	defersPreemption bool // see DeferPreemption
 
 	leases     *leases // nil before EnableLeases
 	peerSpeeds map[timing.Router]timing.PeerSpeed

@@ -1,6 +1,8 @@
 package meshspeaker
 
 import (
+	"time"
+
 	"github.com/keepmesh/keepmesh/reasoncode"
 	"github.com/keepmesh/keepmesh/vrrp"
 	"github.com/keepmesh/keepmesh/vrrp/veto"
@@ -41,7 +43,7 @@ func (s *Speaker) configureVetoes(now vrrp.Instant) {
 		cfg := veto.Config{
 			Self: self, Members: peers, Interval: in.Config.AdvertInterval, DownAdverts: in.Config.DownTimerAdverts,
 			Probe: in.settings.LANProbe, FirstNonce: uint64(now),
-			NoPreempt: in.Config.NoPreempt, SlowPreempt: in.Config.PreemptDelay > 0,
+			NoPreempt: in.Config.NoPreempt, SlowPreempt: s.delaysPreemption(in),
 		}
 		if in.veto == nil {
 			in.veto = veto.New(cfg)
@@ -52,6 +54,25 @@ func (s *Speaker) configureVetoes(now vrrp.Instant) {
 		s.vetoSelf(now, in)
 	}
 }
+
+func (s *Speaker) delaysPreemption(in *instance) bool {
+	return in.Config.PreemptDelay > 0 || s.defersPreemption
+}
+
+// DeferPreemption applies a vrrp.PreemptionDeferred, also to the vetoes, which otherwise preempt
+// without the Router when a LAN has recovered.
+func (s *Speaker) DeferPreemption(limit time.Duration) {
+	s.defersPreemption = limit > 0
+	for _, in := range s.instances {
+		if in != nil && in.veto != nil {
+			in.veto.SetSlowPreempt(s.delaysPreemption(in))
+		}
+	}
+	s.Inject(&vrrp.PreemptionDeferred{Limit: limit})
+}
+
+// DefersPreemption reports whether the last DeferPreemption had a limit.
+func (s *Speaker) DefersPreemption() bool { return s.defersPreemption }
 
 // muteTracker returns the tracker that puts an instance into FAULT while nobody hears it on the
 // LAN.

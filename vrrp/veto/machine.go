@@ -36,7 +36,8 @@ type Config struct {
 	// works; 0: three Active_Down_Intervals. It doubles, up to 32-fold, with each Shut within eight
 	// hold-offs of the last Reopen.
 	HoldOff time.Duration
-	// NoPreempt is nopreempt, and SlowPreempt is set with a preempt_delay.
+	// NoPreempt is nopreempt, and SlowPreempt leaves the time of a preemption to the Router, as
+	// a preempt_delay needs.
 	NoPreempt, SlowPreempt bool
 }
 
@@ -135,6 +136,9 @@ func (m *Machine) Reconfigure(cfg Config) {
 		m.backup.holder = nil
 	}
 }
+
+// SetSlowPreempt changes Config.SlowPreempt and nothing else.
+func (m *Machine) SetSlowPreempt(on bool) { m.cfg.SlowPreempt = on }
 
 // downInterval is M, the Active_Down_Interval.
 func (m *Machine) downInterval() time.Duration {

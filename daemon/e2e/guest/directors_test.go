@@ -66,6 +66,7 @@ type directors struct {
 	program        string // keepmesh.name or keepalived.name
 	globals        string
 	procs          map[*lab.Host]*lab.Proc
+	deadPorts      []*lab.Fault // of d1
 }
 
 func newDirectors(t *testing.T, p program, globals string, services ...virtualService) *directors {
@@ -220,7 +221,9 @@ func (c *directors) copied(holder *lab.Host, atLeast int) {
 			}
 		}
 		return complete > 0 && open >= atLeast
-	}, func() string { return fmt.Sprintf("%d instances with %d connections have one; %v", complete, open, err) })
+	}, func() string {
+		return fmt.Sprintf("%d instances with %d connections have one; %v", complete, open, err)
+	})
 }
 
 func (c *directors) powerOff(h *lab.Host) {

@@ -55,6 +55,15 @@ var (
 		c.powerOn(c.d1)
 		c.holds(c.d1)
 	}}
+	// d1 is cut off while the connections open, and must not return before it has them.
+	portReturns = move{"preemption after a dead port", func(c *directors) {
+		for _, f := range c.deadPorts {
+			if err := f.Undo(); err != nil {
+				c.t.Fatal(err)
+			}
+		}
+		c.holds(c.d1)
+	}}
 	death = move{"death", func(c *directors) { c.powerOff(c.d1); c.holds(c.d2) }}
 )
 
@@ -176,5 +185,23 @@ func TestKeepConnectionsStartsLateAndRepairsItself(t *testing.T) {
 	c.syncs(c.d2, "master sync daemon (mcast=eth1")
 	if left := c.footprint(c.d2); strings.Contains(left, "keepmesh_connections") || !strings.Contains(left, "sync_threshold:3\t50") {
 		t.Errorf("turning the keyword off has left changes in the kernel:\n%s", left)
+	}
+}
+
+func TestKeepConnectionsWhenADirectorReturnsFromIsolation(t *testing.T) {
+	soak(t)
+	c := newDirectors(t, keepmesh, "keep_connections", directRouting, masquerading)
+	c.copied(c.d1, 0)
+	for _, port := range []string{"eth0", "eth1"} {
+		f, err := c.d1.CarrierDown(port)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.deadPorts = append(c.deadPorts, f)
+	}
+	c.holds(c.d2)
+	time.Sleep(30 * time.Second) // until gossip has given up on d1
+	if lost := c.measure(portReturns); len(lost) > 0 {
+		t.Errorf("these connections are lost: %s", tally(lost))
 	}
 }
