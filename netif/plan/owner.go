@@ -52,11 +52,36 @@ type owner struct {
 	id        ID
 	want      Want
 	holds     bool
+	continued bool // a predecessor has added its objects, and Configure has not followed yet
 	untouched bool // the current Release leaves its objects alone; see Want.Untouched
 	// routesStale is set if an address was missing, even briefly. The kernel then removes dependent
 	// routes without a notification.
 	routesStale bool
 	waits       map[netip.Addr]bool // addresses that the lease does not cover yet
+}
+
+// newLifetimes returns the addresses of the next configuration that a holder may have with another
+// preferred lifetime.
+func (o *owner) newLifetimes(next *Owner) (out []claim) {
+	had := map[netip.Prefix]*netif.Address{}
+	for n := range o.want.Addresses {
+		if a := &o.want.Addresses[n]; a.Prefix.Addr().Is6() {
+			had[a.Prefix] = a
+		}
+	}
+	for n := range next.Addresses {
+		a := &next.Addresses[n]
+		old := had[a.Prefix]
+		if old == nil {
+			continue
+		}
+		changed := old.Deprecated != a.Deprecated || old.PreferredSeconds != a.PreferredSeconds
+		// Before capability 6, a pool's addresses were not deprecated.
+		if changed || o.continued && a.Deprecated && !a.Prefix.IsSingleIP() {
+			out = append(out, claim{of: o, at: n})
+		}
+	}
+	return out
 }
 
 // await records the addresses of the next configuration for which a holder has no lease yet.

@@ -134,3 +134,18 @@ func TestInheritedAddressesAreRemoved(t *testing.T) {
 	p.Inherit(1)
 	expect(t, "purge", p.Release(1), "ip addr del 10.0.0.100/24 dev eth0")
 }
+
+func TestHeldAddressGetsItsNewLifetime(t *testing.T) {
+	preferred, deprecated := plan.Owner{ID: 1, Want: want("fd00::100/64")}, plan.Owner{ID: 1, Want: want("fd00::100/64")}
+	deprecated.Addresses[0].Deprecated = true
+	p := on("fd00::1/64")
+	p.Configure(preferred)
+	expect(t, "a backup", p.Configure(deprecated))
+	p.Hold(1)
+	expect(t, "no change", p.Configure(deprecated))
+	expect(t, "a reload", p.Configure(preferred), "ip addr add fd00::100/64 dev eth0")
+
+	p = on("fd00::1/64", "fd00::100/64")
+	p.Continue(deprecated)
+	expect(t, "a restart", p.Configure(deprecated), "ip addr add fd00::100/64 dev eth0")
+}

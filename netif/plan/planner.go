@@ -45,11 +45,12 @@ func New() *Planner {
 }
 
 // Configure sets the configuration of the given owners, and returns the removal of their obsolete
-// objects. Holders get new objects from Restore, or from Grant if they need a lease. Other owners
-// are not changed.
+// objects and the changes of their addresses' lifetimes. Holders get new objects from Restore, or
+// from Grant if they need a lease. Other owners are not changed.
 func (p *Planner) Configure(next ...Owner) *Change {
 	c := p.begin()
 	var had []Want
+	var outdated []claim
 	for n := range next {
 		o := p.owners[next[n].ID]
 		if o == nil {
@@ -59,8 +60,9 @@ func (p *Planner) Configure(next ...Owner) *Change {
 		if o.holds {
 			had = append(had, o.want)
 			o.await(&next[n])
+			outdated = append(outdated, o.newLifetimes(&next[n])...)
 		}
-		o.want = next[n].Want
+		o.want, o.continued = next[n].Want, false
 	}
 	old := p.addresses
 	p.resolveClaims()
@@ -76,6 +78,12 @@ func (p *Planner) Configure(next ...Owner) *Change {
 	}
 	for _, id := range p.order {
 		p.dropAll(c, p.owners[id])
+	}
+	for _, x := range outdated {
+		a := x.address()
+		if l := p.Link(a.Dev); l != nil && x.wants() && p.addresses[a.Prefix.Addr()].find(l.Index, kernelPrefix(a)) != nil {
+			p.putAddress(c, x.of, a, everything)
+		}
 	}
 	return p.finish(c)
 }
@@ -106,7 +114,7 @@ func (p *Planner) Hold(ids ...ID) *Change {
 // from the start, so that the next Configure, which must follow, removes nothing of theirs.
 func (p *Planner) Continue(holders ...Owner) {
 	for n := range holders {
-		p.owners[holders[n].ID] = &owner{id: holders[n].ID, want: holders[n].Want, holds: true}
+		p.owners[holders[n].ID] = &owner{id: holders[n].ID, want: holders[n].Want, holds: true, continued: true}
 	}
 }
 
