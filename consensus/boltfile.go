@@ -24,7 +24,7 @@ func (s *boltStore) prefetch() error {
 	for range 3 {
 		_, _, errno := unix.Syscall(unix.SYS_MINCORE, uintptr(unsafe.Pointer(unsafe.SliceData(s.window))), uintptr(s.used), uintptr(unsafe.Pointer(unsafe.SliceData(resident))))
 		if errno != 0 {
-			return nil // the store works without it
+			break // the store works without it
 		}
 		complete := true
 		for first := 0; first < len(resident); first++ {

@@ -4,13 +4,14 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strconv"
 	"syscall"
 	"testing"
 	"time"
 )
 
 func TestOverloadIsNotDeath(t *testing.T) {
-	for _, host := range []string{"127.0.0.1", "[::1]", "10.9.0.1"} {
+	for _, host := range []string{"127.0.0.1", "::1", "10.9.0.1"} {
 		fd, err := syscall.Socket(syscall.AF_INET6, syscall.SOCK_STREAM, 0)
 		if err != nil {
 			t.Fatal(err)
@@ -20,7 +21,7 @@ func TestOverloadIsNotDeath(t *testing.T) {
 		}
 		bound, _ := syscall.Getsockname(fd)
 		port := bound.(*syscall.SockaddrInet6).Port
-		address := fmt.Sprintf("%s:%d", host, port)
+		address := net.JoinHostPort(host, strconv.Itoa(port))
 		client, err := net.DialTimeout("tcp", address, 20*time.Second)
 		if err != nil {
 			t.Fatal(err)
