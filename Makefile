@@ -121,7 +121,7 @@ soak: ## search for two holders and for gaps in simulated clusters, for SOAK (de
 	KEEPMESH_SOAK=$(or $(SOAK),1h) $(GO) test -count=1 -timeout 0 -run TestFarWitness -v ./consensus
 	$(MAKE) build
 	$(GO) build -o bin/vmexec ./lab/vm/vmexec
-	KEEPMESH_SOAK=1 $(IN_GUEST) -run 'KeepConnections.|ConnectionLosses|CostOfKept'
+	KEEPMESH_SOAK=1 $(IN_GUEST) -run 'KeepConnections.|ConnectionLosses|CostOfKept|DirectorsThatAreRealServers'
 	CGO_ENABLED=1 .ci/test races
 	RAPID_CHECKS=10000 $(GO) test -count=1 -timeout 0 $$(git grep -l rapid.Check -- '*_test.go' | sed 's|^|./|; s|/[^/]*$$||' | sort -u)
 

@@ -66,6 +66,7 @@ type fleetOptions struct {
 	plain  bool   // no mesh at all
 	advert string // seconds; "1" (default) is version 2, a fraction version 3
 	expect int    // bootstrap_expect; default: nodes
+	ipvs   bool   // the daemons keep an IPVS table in memory
 	more   []lab.Iface
 	conf   func(n int, text string) string // n counts from 1
 	mesh   func(n int, text string) string
@@ -188,7 +189,12 @@ func (f *fleet) hostNamed(name string) *lab.Host {
 // start starts the daemon of a node.
 func (f *fleet) start(m *member) *lab.Proc {
 	f.t.Helper()
-	p, err := m.Keepmesh(binary, m.conf, m.mesh)
+	program := binary
+	if f.opt.ipvs {
+		program = "/run/with-ipvs"
+		f.write(m.Host, program, 0o700, "#!/bin/sh\nKEEPMESH_IPVS=memory exec "+binary+" \"$@\"\n")
+	}
+	p, err := m.Keepmesh(program, m.conf, m.mesh)
 	m.proc = f.started(m.Host, p, err)
 	return m.proc
 }

@@ -42,6 +42,12 @@ func (s *shop) open(t *testing.T) {
 // and in the virtual server.
 func shops(t *testing.T, count int, global, words string) (*fleet, []*shop) {
 	t.Helper()
+	return shopsWith(t, count, global, words, fleetOptions{})
+}
+
+// shopsWith is shops with further options. It replaces opt.conf.
+func shopsWith(t *testing.T, count int, global, words string, opt fleetOptions) (*fleet, []*shop) {
+	t.Helper()
 	var b strings.Builder
 	fmt.Fprintf(&b, "global_defs {\n    %s\n}\n", global)
 	fmt.Fprintf(&b, "virtual_server %s 80 {\n    delay_loop 1\n    retry 1\n    delay_before_retry 1\n    warmup 0\n    lvs_sched rr\n    lvs_method NAT\n    protocol TCP\n    %s\n", fleetVIP, words)
@@ -51,9 +57,10 @@ func shops(t *testing.T, count int, global, words string) (*fleet, []*shop) {
 		fmt.Fprintf(&b, "    real_server 10.7.0.200 %d {\n        TCP_CHECK {\n            connect_timeout 1\n        }\n    }\n", 8001+n)
 	}
 	b.WriteString("}\n")
-	f := newFleet(t, fleetOptions{conf: func(_ int, text string) string {
+	opt.conf = func(_ int, text string) string {
 		return strings.Replace(text, "    virtual_ipaddress", "    track_checks weight -20\n    virtual_ipaddress", 1) + b.String()
-	}})
+	}
+	f := newFleet(t, opt)
 	for _, s := range list {
 		s.host = f.hostNamed("client")
 		s.open(t)
@@ -66,7 +73,7 @@ func (f *fleet) balancing(m *member, what string, ok func([]status.RealServer) b
 	f.t.Helper()
 	var last string
 	f.eventually(m.Name()+" to "+what, func() bool {
-		code, text := f.cli(m, "lvs", "--json")
+		code, text := f.cli(m, "lvs", "--local", "--json")
 		var l status.LVS
 		last = text
 		return code == 0 && json.Unmarshal([]byte(text), &l) == nil && len(l.VirtualServers) == 1 && ok(l.VirtualServers[0].RealServers)
