@@ -304,6 +304,8 @@ func TestPageIsUsedDuringAFault(t *testing.T) {
 	}
 	b.shows("#h-alarms", "Nobody holds VI_1")
 	b.shows("#health.critical", "Outage")
+	b.shows("#members .warn", "in FAULT")
+	b.satisfies("!document.querySelector('#members .good')")
 	b.satisfies("!document.querySelector('header .good, .calm')")
 	for _, m := range f.nodes {
 		f.run(m.Host, "rm", "-f", "/run/web", "/run/cache")
@@ -317,6 +319,8 @@ func TestPageIsUsedDuringAFault(t *testing.T) {
 	f.powerOff(first)
 	b.shows("#held .good", "n2")
 	b.shows("#alarms", "n1 is unreachable")
+	b.shows("#h-alarms.warn", "n1 is unreachable")
+	b.satisfies(`/^as of \d\d:\d\d:\d\d$/.test($('age').textContent)`)
 	b.search("no answer")
 	b.shows("#events", "BACKUP -> MASTER: no answer from the holder")
 	b.search("")
@@ -344,6 +348,7 @@ func TestPageIsUsedDuringAFault(t *testing.T) {
 	b.picture("wide", 1200, 1100, "light")
 	b.picture("dark", 1200, 1100, "dark")
 	b.picture("phone", 390, 1500, "light")
+	b.satisfies("$('members').querySelector('tbody > tr:last-child').offsetHeight < 60")
 
 	pid := f.pid(third, pidMesh)
 	f.freeze(third, pid)

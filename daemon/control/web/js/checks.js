@@ -46,14 +46,15 @@ function virtualServerState(v) {
 let balancing = null;
 
 const hasVirtualServers = () => !!(cluster.virtual_servers.length || cluster.directors);
+const virtualServers = () => hasVirtualServers() && balancing?.virtual_servers || cluster.virtual_servers;
 
 function renderVirtualServers() {
   const headings = ["Real server", "State", "Weight", "Connections", "Checks"];
-  const servers = hasVirtualServers() && balancing?.virtual_servers || [];
+  const servers = virtualServers();
   $("balancing").hidden = !servers.length;
   update($("services"), servers.map(v => {
     const notes = [
-      v.holders ? "served by " + v.holders.join(", ") : "table of " + v.node,
+      v.holders ? "served by " + v.holders.join(", ") : "table of " + (v.node || cluster.node),
       `scheduler ${v.scheduler}`, `live weight ${v.live_weight}`, `quorum ${v.quorum}`,
       v.sorry_server?.in_use && `sorry server ${v.sorry_server.address} in use`, v.kernel != "ok" && v.kernel,
     ];

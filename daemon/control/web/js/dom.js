@@ -98,6 +98,11 @@ function duration(ms) {
   return Math.floor(s / 86400) + " d " + Math.floor(s / 3600 % 24) + " h";
 }
 
+// clockTime and dateTime use one format in every locale: 22:18:16 and 2026-01-02 22:18:16.
+const twoDigits = n => String(n).padStart(2, "0");
+const clockTime = d => [d.getHours(), d.getMinutes(), d.getSeconds()].map(twoDigits).join(":");
+const dateTime = d => [d.getFullYear(), d.getMonth() + 1, d.getDate()].map(twoDigits).join("-") + " " + clockTime(d);
+
 // shortList joins the first three names and counts the rest.
 const shortList = names => names.slice(0, 3).join(", ") + (names.length > 3 ? ` and ${names.length - 3} more` : "");
 const unique = list => [...new Set(list)];

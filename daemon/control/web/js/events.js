@@ -25,7 +25,7 @@ function groupEvents(events) {
 
 function eventItem(e) {
   const at = new Date(e.at), today = at.toDateString() == new Date().toDateString();
-  const time = el("time", "dim", today ? at.toLocaleTimeString([], {hourCycle: "h23"}) : at.toLocaleDateString());
+  const time = el("time", "dim", today ? clockTime(at) : dateTime(at));
   time.title = e.at;
   const className = e.kind == "ALARM" ? "bad" : e.to == "MASTER" ? "strong" : "";
   return el("li", "", time, span("", e.nodes.length > 3 ? e.nodes.length + " nodes" : e.nodes.sort().join(", ")), span(className, e.instance && !e.text.startsWith(e.instance) && e.instance + ": ", e.text));

@@ -32,7 +32,7 @@ function backups(i) {
     return r.effective_priority + (notes.length ? ": " + notes.join(", ") : "");
   };
   const others = routersOf(i).filter(r => r.state != "MASTER");
-  return others.length ? others.map((r, n) => [n > 0 && ", ", span("backup", `${r.node} (${describe(r)})`)]) : "none";
+  return others.length ? others.map((r, n) => [n > 0 && ", ", span(r.state == "FAULT" ? "backup warn" : "backup", `${r.node} (${describe(r)})`)]) : "none";
 }
 
 function failoverForecast(i) {
@@ -67,7 +67,7 @@ function instanceDetail(i) {
       ["Rejected adverts", lines((i.refused || []).map(r => `${r.cause}: ${r.count}`))],
     ]),
     table(headings, routersOf(i).map(r => {
-      const known = r.state != "UNKNOWN", notes = unique([r.reason, r.verdict_text, r.no_lease, r.unfit, r.patience]);
+      const known = r.state != "UNKNOWN", notes = unique([r.reason, r.verdict_text, r.no_lease, r.unfit, r.cannot_balance, r.patience]);
       return row(headings, [r.node, stateLabel(r.state), known && priorityBreakdown(r), known && r.since && age(r.since), lines(notes)]);
     })),
   ];

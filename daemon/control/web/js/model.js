@@ -21,6 +21,8 @@ function allNodes() {
   const absent = (cluster.absent || []).map(name => ({name, status: "absent"}));
   return [...cluster.members, ...absent].sort((a, b) => a.name.localeCompare(b.name, "en", {numeric: true}));
 }
+// isUp also counts a member that gossip suspects, if it has replied or is only late, as under load.
+const isUp = m => m.status == "alive" || m.status == "suspect" && !m.last_seen;
 const isReachable = name => name == cluster.node || cluster.members.some(m => m.name == name && m.status == "alive");
 
 const holdersOf = i => i.held == "one" ? [i.owner || i.master_address] : i.owners || [];

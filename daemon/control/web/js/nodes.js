@@ -5,11 +5,20 @@ const knownReleases = new Map();
 
 const memberStates = {alive: ["good", "up"], suspect: ["bad", "unreachable"], dead: ["bad", "down"], left: ["warn", "stopped"], absent: ["bad", "down"]};
 
+// nodeState returns the class and the label of a node's state. Only a node without a fault is green.
+function nodeState(m) {
+  const states = cluster.instances.flatMap(i => routersOf(i).filter(r => r.node == m.name).map(r => r.state));
+  const faults = states.filter(state => state == "FAULT").length;
+  if (m.status == "alive" && faults) return ["warn", faults == states.length ? "in FAULT" : `in FAULT for ${faults} of ${states.length} instances`];
+  if (m.status == "suspect" && isUp(m)) return ["warn", "slow to reply"];
+  return memberStates[m.status] || ["warn", m.status];
+}
+
 function nodeRole(m) {
   const held = cluster.instances.filter(i => holdersOf(i).includes(m.name)).map(i => i.name);
   const states = cluster.instances.flatMap(i => routersOf(i).filter(r => r.node == m.name).map(r => r.state));
   const role = m.role == "witness" ? "witness" : held.length ? "holds " + (held.length > 2 ? held.length + " instances" : held.join(", ")) :
-    states.includes("BACKUP") ? "backup" : states.includes("FAULT") ? "in FAULT" : "";
+    states.includes("BACKUP") ? "backup" : "";
   return [role, cluster.quorum.leader == m.name && "Raft leader"].filter(Boolean).join(", ");
 }
 
@@ -27,12 +36,13 @@ function nodeDetail(m) {
   return [
     facts([
       ["Mesh address", m.addr],
+      ["Version", knownReleases.get(m.name)],
       ["Peer link", lines(m.wire || [])],
       ["Status page", m.page && link(m.page, m.page)],
       ["Configuration", m.status == "alive" && m.role != "witness" && (m.config_version ? "version " + m.config_version : "its own file")],
       ["Votes on leases", voter && (voter.voting ? "yes" : "no")],
       ["Longest stall", stall?.ms ? `${stall.ms} ms, ${age(stall.at)} ago` : ""],
-      ["Last seen", m.last_seen && new Date(m.last_seen).toLocaleString()],
+      ["Last seen", m.last_seen && dateTime(new Date(m.last_seen))],
     ]),
     rows.length > 0 && table(headings, rows),
   ];
@@ -44,12 +54,14 @@ function renderNodes() {
   update($("members"), table(headings, allNodes().map(m => {
     if (m.release) knownReleases.set(m.name, m.release);
     const open = selected.node == m.name, name = disclosure("node " + m.name, m.name, open, () => toggle("node", m.name));
-    const seen = m.last_seen ? age(m.last_seen) + " ago" : m.status == "alive" ? "now" : "unknown";
-    const state = span(...(memberStates[m.status] || ["warn", m.status]));
-    return [
-      row(headings, [name, state, nodeRole(m), knownReleases.get(m.name), maintenanceLabel(m.name), seen]),
-      open && detailRow(headings.length, nodeDetail(m)),
-    ];
+    const seen = m.last_seen ? age(m.last_seen) + " ago" : isUp(m) ? "now" : "unknown";
+    const state = span(...nodeState(m));
+    const tr = row(headings, [name, state, nodeRole(m), knownReleases.get(m.name), maintenanceLabel(m.name), seen]);
+    // A phone shows each node in one line, without the cells that have their usual value.
+    tr.cells[3].className = "usual";
+    tr.cells[4].className = cluster.maintenance.some(x => x.node == m.name) ? "labelled" : "usual";
+    tr.cells[5].className = isUp(m) ? "usual" : "labelled";
+    return [tr, open && detailRow(headings.length, nodeDetail(m))];
   })));
 }
 

@@ -10,7 +10,7 @@ function outages() {
     ["Duplicate IP for ", instances(i => i.strangers?.length)],
     ["Holder unknown for ", instances(i => i.held == "unknown")],
     ["Clients may not reach ", instances(i => i.held == "one" && doubtOf(i))],
-    ["Too few real servers for ", cluster.virtual_servers.filter(v => v.state == "down" && !v.suspended).map(v => v.name)],
+    ["Too few real servers for ", virtualServers().filter(v => v.state == "down" && !v.suspended).map(v => v.name)],
   ].filter(([, names]) => names.length).map(([text, names]) => text + shortList(names));
 }
 
@@ -33,7 +33,7 @@ function renderFreshness() {
   $("health").className = level;
   update($("health"), label);
   update($("age"), {
-    fresh: "as of " + new Date(connection.receivedAt).toLocaleTimeString(), loading: "no reply yet", locked: "this node requires a token",
+    fresh: "as of " + clockTime(new Date(connection.receivedAt)), loading: "no reply yet", locked: "this node requires a token",
     quiet: `no reply for ${old}`, stale: `no reply for ${old}, data is stale`,
   }[state]);
   document.body.classList.toggle("quiet", state == "quiet");
@@ -43,7 +43,7 @@ function renderFreshness() {
 }
 
 function renderHeader() {
-  const nodes = allNodes(), alive = nodes.filter(m => m.status == "alive").length, q = cluster.quorum;
+  const nodes = allNodes(), alive = nodes.filter(isUp).length, q = cluster.quorum;
   const tolerance = q.failure_tolerance > 0 ? `survives the loss of ${q.failure_tolerance}` : "cannot tolerate another failure";
   update($("name"), cluster.cluster || cluster.node);
   update($("quorum"), cluster.cluster ? [`${alive} of ${nodes.length} nodes, `, q.have ? "quorum held, " + tolerance : span("bad", "no quorum")] : "no mesh");
@@ -71,14 +71,22 @@ function alarmItems(alarms) {
   });
 }
 
+// headline states the most severe problem. For an alarm, that is the first sentence of its text.
+function headline() {
+  const worst = cluster.alarms.find(a => a.severity != "note"); // they are sorted by severity
+  const away = allNodes().filter(m => m.status != "alive").map(m => `${m.name} is ${nodeState(m)[1]}`);
+  return outages().join(". ") || worst?.text.split(/[.;] /)[0].replaceAll("`", "") ||
+    cluster.cluster && !cluster.quorum.have && "The cluster has no quorum" || shortList(away) ||
+    (cluster.instances.length ? "Each address has one holder" : "No address is configured yet");
+}
+
 function renderAlarms() {
   const items = alarmItems(cluster.alarms.filter(a => a.kind != "push")); // a push has its own section
   for (const m of cluster.maintenance) items.push(el("li", "", `${m.node} is in maintenance`, m.reason && ": " + m.reason));
   update($("alarms"), items.length ? items : el("li", "dim", "No alarms."));
-  const problems = outages().join(". ");
-  const level = health()[0], held = cluster.instances.length ? "Each address has one holder" : "No address is configured yet";
-  update($("h-alarms"), problems || held + (level == "critical" ? ", but there is a critical alarm" : ""));
-  $("h-alarms").className = problems ? "bad" : "";
+  const level = health()[0];
+  update($("h-alarms"), headline());
+  $("h-alarms").className = {critical: "bad", warning: "warn"}[level] || "";
   $("summary").className = level;
 }
 

@@ -10,7 +10,7 @@ const stretchKey = (i, x) => `${i.name} ${x.node} ${x.from}`;
 const selectedStretch = i => stretchesOf(i).find(x => stretchKey(i, x) == selected.stretch);
 
 function describeStretch(i, x) {
-  return `${i.name}: ${x.node || "nobody"} from ${new Date(x.from).toLocaleString()} for ${duration(x.to - x.from)}` + (x.reason ? ": " + x.reason : "");
+  return `${i.name}: ${x.node || "nobody"} from ${dateTime(new Date(x.from))} for ${duration(x.to - x.from)}` + (x.reason ? ": " + x.reason : "");
 }
 
 // fillGaps returns the stretches of current, and the parts of fallback that they do not cover.
