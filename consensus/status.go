@@ -152,7 +152,7 @@ func (n *Node) Status() Status {
 		s.Warnings = append(s.Warnings, n.lagging(inst, &s)...)
 	}
 	if last, ok := n.Last(); ok && n.cfg.Floor.Commit.After(last) {
-		s.Warnings = append(s.Warnings, fmt.Sprintf("%s has an older log than the cluster, as after restoring a disk snapshot; it votes again when a leader has sent the rest", n.cfg.Name))
+		s.Warnings = append(s.Warnings, fmt.Sprintf("%s has an older log than the cluster, because it was down or its disk was restored; it votes again when a leader has sent the rest", n.cfg.Name))
 	}
 	if full := n.diskError.Load(); full != nil {
 		s.Disk, s.DiskFull = (*full).Error(), isFull(*full)

@@ -58,7 +58,17 @@ func clusterCommand() *cobra.Command {
 	}
 	members.Flags().BoolVar(&wide, "wide", false, "add a header, and each node's version and capability (the default on a terminal)")
 	members.Flags().Bool("json", false, "print as JSON")
-	cmd.AddCommand(initialise, members, put, get, del, keysCommand(),
-		inviteCommand(), joinCommand(), removeCommand(), resetCommand(), vouchCommand(), standaloneCommand(), recoverCommand())
+	addGroup(cmd, "Form and change the cluster:", initialise, inviteCommand(), joinCommand(), members, removeCommand(), keysCommand())
+	addGroup(cmd, "Repair it:", recoverCommand(), resetCommand(), standaloneCommand(), vouchCommand())
+	addGroup(cmd, "Replicated values:", put, get, del)
 	return cmd
+}
+
+// addGroup adds subcommands under a title in --help.
+func addGroup(parent *cobra.Command, title string, commands ...*cobra.Command) {
+	parent.AddGroup(&cobra.Group{ID: title, Title: title})
+	for _, c := range commands {
+		c.GroupID = title
+	}
+	parent.AddCommand(commands...)
 }

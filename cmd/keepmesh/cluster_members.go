@@ -59,7 +59,7 @@ func survives(losses int) string {
 func resetCommand() *cobra.Command {
 	var force, yes bool
 	cmd := &cobra.Command{
-		Use: "reset", Short: "Give this node a new identity and discard its cluster state", Args: cobra.NoArgs,
+		Use: "reset", Short: "If this node was removed or its data_dir is damaged, rejoin with a new identity", Args: cobra.NoArgs,
 		Long: "Use this on a node that was removed, has a damaged store, or has the state of another cluster.\n" +
 			"The node rejoins automatically and receives the cluster's state. Never delete files from\n" +
 			"data_dir instead: a node that forgets its vote but keeps its identity can vote twice.\n" +
@@ -129,7 +129,7 @@ func confirmReset(cmd *cobra.Command, c *client.Client) error {
 
 func vouchCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "vouch", Short: "Confirm that this node's previous machine is permanently off", Args: cobra.NoArgs,
+		Use: "vouch", Short: "If this node's disk comes from another machine, confirm that the old one is off", Args: cobra.NoArgs,
 		Long: "A node whose data_dir comes from another machine has no vote until more than half of the other\n" +
 			"voters confirm that the old machine is silent. Two machines with one vote could cause two\n" +
 			"holders. If too few voters are left, this command confirms it instead. The old machine must\n" +
@@ -147,7 +147,7 @@ func vouchCommand() *cobra.Command {
 
 func standaloneCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "standalone", Short: "Let this node hold addresses without a majority while its mesh.conf or key is damaged", Args: cobra.NoArgs,
+		Use: "standalone", Short: "If this node's mesh.conf or key is damaged, let it hold addresses without a majority", Args: cobra.NoArgs,
 		Long: "Under fencing_policy quorum, a node whose mesh.conf or key is unusable holds nothing. After this command it runs\n" +
 			"as a plain VRRP router, so two holders are possible during a partition. The policy applies again as soon as\n" +
 			"both files are usable.",

@@ -20,7 +20,7 @@ import (
 func recoverCommand() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
-		Use: "recover", Short: "Recover the cluster after a majority of the voters is permanently lost", Args: cobra.NoArgs,
+		Use: "recover", Short: "If most voters are lost for good, continue with the survivors", Args: cobra.NoArgs,
 		Long: "Run this on a surviving node. It shows the state of each node and asks you to confirm that the\n" +
 			"unreachable ones are off. The cluster continues from the most up-to-date node, and the other\n" +
 			"survivors join it. Recent writes that had reached only lost nodes are gone. If a lost node is\n" +

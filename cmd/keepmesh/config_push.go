@@ -24,6 +24,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/daemon/versions"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 // pusher holds what the commands push, edit and rollback share.
@@ -228,6 +229,7 @@ func fromFile(cmd *cobra.Command, c *client.Client, now *client.Configs, args []
 			w.sources = append(keptBy(w.text, own.files), inforce.Hash(b))
 		}
 	}
+	warnOfUnknownIDs(cmd.ErrOrStderr(), w.text, now.Members)
 	active, ok := now.Entry(now.Kept)
 	switch {
 	case !ok:
@@ -242,6 +244,26 @@ func fromFile(cmd *cobra.Command, c *client.Client, now *client.Configs, args []
 	}
 	warnOfLevelledPriorities(cmd, c, now, w.text)
 	return w, nil
+}
+
+// warnOfUnknownIDs warns if a text has @id lines for names that no member has, while a member has
+// none. Those lines were probably meant for that member.
+func warnOfUnknownIDs(w io.Writer, text *config.Bundle, members []string) {
+	var unknown, without []string
+	for _, name := range members {
+		c, _ := config.Load(text, config.Options{NodeID: config.ReadingID(text, name, "", members...)})
+		if c == nil || len(c.ForOthers) == 0 {
+			continue
+		}
+		without = append(without, name)
+		unknown = slices.DeleteFunc(slices.Clone(c.ForOthers), func(id string) bool {
+			return slices.ContainsFunc(members, func(m string) bool { return m == id || config.IsShort(id, m) })
+		})
+	}
+	if len(unknown) > 0 {
+		fmt.Fprintf(w, "warning: the lines for @%s match no node, and %s no lines; use the nodes' names after @\n",
+			strings.Join(unknown, " and @"), phrase.Listed(without)+phrase.Either(len(without) == 1, " has", " have"))
+	}
 }
 
 // warnOfLevelledPriorities warns if a text gives all nodes the same priority where they now differ.

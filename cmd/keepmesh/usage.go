@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -117,8 +118,9 @@ func withRemedy(err error) error {
 		cure = "keepalived is running on this host; switch with `keepmesh takeover`"
 	case !configured:
 		cure = "this host has no configuration yet; `keepmesh cluster invite` forms a cluster and prints the command to join it"
-	case !stopped(unit):
-		cure = "it fails to start, and `journalctl -u " + unit + " -p warning` shows why"
+	default:
+		properties, _ := systemctl("show", "--property=ActiveState,SubState,NRestarts", unit) // without a reply, the general advice applies
+		cure = cmp.Or(unitTrouble(unit, strings.Fields(properties)), cure)
 	}
 	return fmt.Errorf("%w; %s, or select another daemon with --run-dir", err, cure)
 }
@@ -138,8 +140,18 @@ func serves(unit string) bool {
 	return err == nil
 }
 
-// stopped reports whether a unit is inactive and has not failed.
-func stopped(unit string) bool {
-	state, _ := systemctl("show", "--property=ActiveState", "--value", unit)
-	return state == "inactive"
+// unitTrouble says why a unit with these properties of systemd has no daemon, or returns "" if it
+// is simply stopped.
+func unitTrouble(unit string, properties []string) string {
+	has := func(property string) bool { return slices.Contains(properties, property) }
+	isStarting := has("ActiveState=activating")
+	switch {
+	case has("ActiveState=failed"), has("SubState=auto-restart"), isStarting && !has("NRestarts=0"):
+		return "it fails to start, and `journalctl -u " + unit + " -p warning` shows why"
+	case isStarting, has("ActiveState=active"), has("ActiveState=reloading"):
+		return "it is still starting, so try again in a moment"
+	case has("ActiveState=deactivating"):
+		return "it is stopping"
+	}
+	return ""
 }

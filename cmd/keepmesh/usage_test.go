@@ -88,3 +88,18 @@ func TestUnknownCommandGetsASuggestion(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAFailedUnitFailsToStart(t *testing.T) {
+	for properties, want := range map[string]string{
+		"ActiveState=activating SubState=start NRestarts=0":        "it is still starting",
+		"ActiveState=activating SubState=start NRestarts=2":        "it fails to start",
+		"ActiveState=activating SubState=auto-restart NRestarts=0": "it fails to start",
+		"ActiveState=failed SubState=failed NRestarts=0":           "it fails to start",
+		"ActiveState=inactive SubState=dead NRestarts=0":           "",
+		"Failed to connect to bus":                                 "",
+	} {
+		if got, _, _ := strings.Cut(unitTrouble("keepmesh", strings.Fields(properties)), ","); got != want {
+			t.Errorf("%s: %q, want %q", properties, got, want)
+		}
+	}
+}

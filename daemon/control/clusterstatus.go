@@ -70,6 +70,7 @@ func (p *process) collectStatus(ctx context.Context) (in diagnose.Input) {
 		if in.Leaderless = voting.LastContact; in.Leaderless < 0 {
 			in.Leaderless = time.Since(p.started)
 		}
+		in.JustStarted = time.Since(p.started) < discoveryTime
 		discountSilentVoters(&in, voting.Servers)
 		for _, s := range voting.Servers {
 			if s.Voter {
@@ -87,6 +88,9 @@ func (p *process) collectStatus(ctx context.Context) (in diagnose.Input) {
 	in.Now = time.Now()
 	return in
 }
+
+// discoveryTime is how long a node may need after its start to find the running members.
+const discoveryTime = 5 * time.Second
 
 // discountSilentVoters removes from the quorum the voters that are down or partitioned away, which
 // gossip takes longer to notice. A voter that is merely late still counts.

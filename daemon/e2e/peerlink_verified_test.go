@@ -56,7 +56,7 @@ func TestTakeoverIsVerifiedByAnotherNode(t *testing.T) {
 				i := found(s)
 				return i.Owner == "n2" && i.Verified != nil && i.Verified.By == "n3" && i.Verified.At.After(before)
 			})
-			f.happened(f.node(2), `verified VI_1 n3 reaches \S+ at this node`)
+			f.happened(f.node(2), `verified VI_1 n3 has confirmed that \S+ arrives here`)
 			if _, text := f.cli(f.node(3), "status"); !strings.Contains(text, "by n3") {
 				t.Errorf("status prints\n%s", text)
 			}

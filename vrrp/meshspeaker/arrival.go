@@ -157,7 +157,7 @@ func (s *Speaker) handleVerified(now vrrp.Instant, in *instance, p *peer, nonce 
 		return // the member has another configuration, and probed another address
 	}
 	if in.arrival.Seen(now, p.Node, nonce, seen.Outcome, seen.MAC, s.links[in.dev()].MAC) {
-		s.host.Event(reasoncode.TakeoverVerified, in.ID, fmt.Sprintf("%s reaches %s at this node", p.Name, vips[0]))
+		s.host.Event(reasoncode.TakeoverVerified, in.ID, fmt.Sprintf("%s has confirmed that %s arrives here", p.Name, vips[0]))
 		s.schedule(in)
 	}
 }

@@ -65,6 +65,9 @@ func (c *alarmList) instance(s *status.Status, i *status.Instance, in *Input, r 
 		if policy := r.needsMajority(in); policy != "" && reason == "" {
 			reason = ". " + policy
 		}
+		if reason == "" && r.isListening() {
+			reason = ". " + listeningText
+		}
 		c.add(status.OfHolder, severity, i.Name, "nobody holds %s%s%s", i.Name, vipText(i), reason)
 	case status.ByUnknown:
 		reason := r.possibleHolders()

@@ -301,8 +301,8 @@ func (v *view) unfit() string {
 // age returns how long the instance has been in its state on that node.
 func (v *view) age() time.Duration { return v.node.AsOf.Sub(v.inst.Since) }
 
-// takeoverReason says why a holder took over. It adds the node's name to the address of the previous
-// holder and, if that node resigned and has not restarted since, the reason that it gives.
+// takeoverReason says why a holder took over. It names the previous holder and adds, if that
+// node resigned and has not restarted since, the reason that it gives.
 func (r *router) takeoverReason(holder *view) string {
 	reason, cause := plainReason(holder.inst), causeOf(holder.inst)
 	if !cause.Peer.IsValid() {
@@ -315,7 +315,11 @@ func (r *router) takeoverReason(holder *view) string {
 		return reason
 	}
 	previous, address := r.views[at], cause.Peer.String()
-	reason = strings.Replace(reason, address, previous.node.Name+" ("+address+")", 1)
+	name := previous.node.Name
+	if cause.Code != reasoncode.MasterResigned { // in an election, the address decides a tie
+		name += " (" + address + ")"
+	}
+	reason = strings.Replace(reason, address, name, 1)
 	unchanged := isTrusted(previous.node) && !previous.inst.IsMaster() && previous.age() > holder.age()-sameMoment
 	if cause.Code == reasoncode.MasterResigned && unchanged && previous.inst.Reason != "" {
 		reason += ": " + plainReason(previous.inst)

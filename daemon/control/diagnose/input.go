@@ -33,7 +33,9 @@ type Input struct {
 	ClosedFor      []string     // nodes that reach the queried node's host but cannot connect to its mesh port
 	// Leaderless is how long the queried node has not heard a Raft leader; 0 if it is the leader.
 	Leaderless time.Duration
-	Now        time.Time
+	// JustStarted means that the queried node has not had time to find the other members.
+	JustStarted bool
+	Now         time.Time
 
 	nodesByMAC map[string][]string         // see duplicateMACs
 	ballots    map[[2]*status.Node]*ballot // see poll

@@ -55,7 +55,9 @@ const verdictNoQuorum = "no quorum"
 // dropRetiredVerdicts clears the verdicts that would contradict the quorum in the headline while
 // removed nodes lose their votes. The alarm about the holder explains the wait instead.
 func (in *Input) dropRetiredVerdicts() {
-	if !in.retiresVoters() {
+	// A sole voter needs nobody's reply, so its verdict is from before the others had left.
+	isSoleVoter := in.Quorum.Have && slices.Equal(in.Voters, []string{in.Self.Name}) && in.poll(&in.Self, nil).wait() == 0
+	if !in.retiresVoters() && !isSoleVoter {
 		return
 	}
 	drop := func(n *status.Node) {

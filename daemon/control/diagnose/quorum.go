@@ -19,7 +19,9 @@ func (r *router) needsMajority(in *Input) string {
 		return ""
 	case in.retiresVoters():
 		return retiringText
-	case q.Have || q.Voters == 0:
+	case q.Have || q.Voters == 0 || in.isDiscovering():
+		return ""
+	case q.Alive > q.Voters/2: // leases need no leader
 		return ""
 	}
 	silent := in.missingVoters()
@@ -37,6 +39,10 @@ func (r *router) isLeased() bool {
 
 // quorum raises the alarms for a quorum that is lost or at risk.
 func (c *alarmList) quorum(in *Input, routers []*router, node string) {
+	if in.isDiscovering() {
+		c.discovering(in)
+		return
+	}
 	c.absent(in)
 	q := &in.Quorum
 	missing := ""

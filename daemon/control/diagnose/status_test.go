@@ -239,11 +239,11 @@ func TestTakeoverShowsReasonOfResignation(t *testing.T) {
 	in.Self.Instances[0].Reason = "maintenance: new kernel"
 	in.Others[1].Instances[0].Reason = "10.0.0.2 resigned"
 	in.Others[1].AsOf = in.Self.AsOf
-	if got := Assemble(in).Instances[0].OwnerReason; got != "lb2 (10.0.0.2) resigned: maintenance: new kernel" {
+	if got := Assemble(in).Instances[0].OwnerReason; got != "lb2 resigned: maintenance: new kernel" {
 		t.Errorf("got %q", got)
 	}
 	in.Self.Instances[0].Reason, in.Self.Instances[0].Since = "startup", now.Add(-10*time.Second)
-	if got := Assemble(in).Instances[0].OwnerReason; got != "lb2 (10.0.0.2) resigned" {
+	if got := Assemble(in).Instances[0].OwnerReason; got != "lb2 resigned" {
 		t.Errorf("after a restart: %q", got)
 	}
 }
@@ -508,7 +508,7 @@ func TestSyncGroupFaultNamesTheMember(t *testing.T) {
 	holder.Reason, in.Others[0].Live = "10.9.0.2 resigned", true
 	s := Assemble(in)
 	const so = "VI_2 of its sync group is down: members do not hear it"
-	if i := &s.Instances[0]; i.Reason != so || i.OwnerReason != "lb2 (10.9.0.2) resigned: "+so || !strings.Contains(explainText(&s, i), " ago: "+i.OwnerReason+".\n") {
+	if i := &s.Instances[0]; i.Reason != so || i.OwnerReason != "lb2 resigned: "+so || !strings.Contains(explainText(&s, i), " ago: "+i.OwnerReason+".\n") {
 		t.Errorf("%q, %q, %q", i.Reason, i.OwnerReason, explainText(&s, i))
 	}
 }

@@ -117,6 +117,9 @@ func (in *Input) poll(candidate, lost *status.Node) *ballot {
 			}
 		}
 	}
+	if joining := slices.DeleteFunc(slices.Clone(in.Voters), func(name string) bool { return slices.Contains(names, name) }); len(joining) > 0 {
+		b.obstacles = append(b.obstacles, phrase.Listed(joining)+phrase.Either(len(joining) == 1, " has", " have")+" just joined and will vote in a few seconds")
+	}
 	slices.Sort(b.waits)
 	in.ballots[key] = b
 	return b

@@ -1,0 +1,35 @@
+package diagnose
+
+import (
+	"slices"
+
+	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/reasoncode"
+)
+
+// isDiscovering reports whether the queried node has just started and has found no other member
+// yet. It then knows nothing about them, and must not report them as down.
+func (in *Input) isDiscovering() bool {
+	return in.JustStarted && len(in.Others) == 0 && len(in.Absent) > 0
+}
+
+// discovering adds the alarm that replaces those about missing members and the quorum.
+func (c *alarmList) discovering(in *Input) {
+	var names []string
+	for _, x := range in.Absent {
+		names = append(names, x.Name)
+	}
+	c.add(status.OfQuorum, status.Warning, "", "%s has just started and is still looking for %s", in.Self.Name, phrase.Listed(names))
+}
+
+// isListening reports whether all backups have just started, and still wait for the adverts of a
+// holder before they take over.
+func (r *router) isListening() bool {
+	backups := slices.DeleteFunc(slices.Clone(r.views), func(v *view) bool { return !v.inst.IsBackup() })
+	return len(backups) > 0 && !slices.ContainsFunc(backups, func(v *view) bool {
+		return causeOf(v.inst).Code != reasoncode.Startup || v.age().Milliseconds() > v.inst.DownMS
+	})
+}
+
+const listeningText = "It has just started, and the backups listen for a holder before they take over"
