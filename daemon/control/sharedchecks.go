@@ -15,6 +15,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/daemon/translate"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/reasoncode"
@@ -155,15 +156,19 @@ func decodeDown(data []byte) ([]share.ID, error) {
 func (s *lvsService) setLocalFailures(checks int) {
 	s.localFailures.Store(int64(checks))
 	if checks > 0 {
-		s.p.event(reasoncode.ChecksFailLocally, "", fmt.Sprintf("%d checks fail on this node alone", checks))
+		s.p.event(reasoncode.ChecksFailLocally, "", localFailuresText(checks))
 	}
 	s.announceLocalFailures()
+}
+
+func localFailuresText(checks int) string {
+	return phrase.Plural(checks, "check") + phrase.Either(checks == 1, " fails", " fail") + " on this node alone"
 }
 
 func (s *lvsService) announceLocalFailures() {
 	t := &ipc.Tracker{ID: translate.ChecksTracker, State: ipc.TrackerUp}
 	if n := s.localFailures.Load(); n > 0 {
-		t.State, t.Cause = ipc.TrackerDown, fmt.Sprintf("%d checks fail on this node alone", n)
+		t.State, t.Cause = ipc.TrackerDown, localFailuresText(int(n))
 	}
 	s.p.sendVRRP(&ipc.Message{Tracker: t})
 }

@@ -106,7 +106,7 @@ func TestAgreementOnChecksNeedsKNodes(t *testing.T) {
 	f.reports(lonely.Host, fleetName, "to have a lower priority", func(i *status.Instance) bool {
 		return i.EffectivePriority == int(fleetPriority(3))-20
 	})
-	f.happened(lonely, "1 checks? fail on this node alone")
+	f.happened(lonely, "1 check fails on this node alone")
 	if code, text := f.cli(lonely, "explain", fleetVIP+":80"); code != 0 || !strings.Contains(text, "counts as up (agreed): down for 1 of 3 nodes, 2 needed") {
 		t.Errorf("explain prints, with code %d:\n%s", code, text)
 	}

@@ -32,7 +32,9 @@ function backups(i) {
     return r.effective_priority + (notes.length ? ": " + notes.join(", ") : "");
   };
   const others = routersOf(i).filter(r => r.state != "MASTER");
-  return others.length ? others.map((r, n) => [n > 0 && ", ", span(r.state == "FAULT" ? "backup warn" : "backup", `${r.node} (${describe(r)})`)]) : "none";
+  return others.length ? others.map((r, n) => [
+    n > 0 && " ", span(r.state == "FAULT" ? "backup warn" : "backup", `${r.node} (${describe(r)})`, n < others.length - 1 && ","),
+  ]) : "none";
 }
 
 function failoverForecast(i) {
