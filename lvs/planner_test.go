@@ -575,3 +575,14 @@ func TestPrepareRefuses(t *testing.T) {
 		}
 	}
 }
+
+func TestAResumedQuorumHasATime(t *testing.T) {
+	first, second := newBench(t), newBench(t)
+	first.start(web())
+	saved := first.p.Save()
+	second.commit(web())
+	second.p.Resume(second.now, nil, &saved)
+	if since := second.p.Status()[0].Since; !since.Equal(second.now) {
+		t.Errorf("it is up since %v", since)
+	}
+}

@@ -70,6 +70,7 @@ func (p *Planner) Resume(now time.Time, have *Table, saved *Saved) []Action {
 		}
 		was := quorums[v.cfg.ID]
 		v.up, v.sorryIn = was.Quorum, was.Sorry && v.cfg.Sorry != nil
+		v.since = now.UnixNano()
 		p.judge(v, ByReload)
 	}
 	if have == nil {
