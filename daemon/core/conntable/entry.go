@@ -214,9 +214,9 @@ func DecodeMessage(b []byte) ([]Entry, error) {
 	return Decode(b[headerSize:])
 }
 
-// maxMessageSize keeps a datagram within one small allocation of the kernel. Such a message has
-// fewer than the 255 entries that its header can count.
-const maxMessageSize = 7 << 10
+// maxMessageSize fits the largest entry. Such a message is little work for the kernel, and has fewer
+// than the 255 entries that its header can count.
+const maxMessageSize = headerSize + maxEntrySize + 1
 
 // Messages packs entries into datagrams for the kernel's backup daemon.
 func Messages(entries []Entry) (out [][]byte) {

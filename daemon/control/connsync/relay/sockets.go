@@ -100,13 +100,17 @@ type feed struct {
 	fd int
 	// room is the size of the daemon's receive buffer, and queued is an upper bound of its use.
 	room, queued int
+	burst        int // bytes of entries since the queue was last empty
 }
 
 const (
 	// datagramOverhead bounds what the kernel charges for a datagram, beyond twice its size.
 	datagramOverhead = 1 << 10
-	drainPoll        = 500 * time.Microsecond
-	drainTimeout     = 2 * time.Second
+	// maxBurst bounds the queue further. The daemon empties it without yielding the processor, even
+	// to the vrrp process, unless the kernel is fully preemptible.
+	maxBurst     = 8 << 10
+	drainPoll    = 200 * time.Microsecond
+	drainTimeout = 2 * time.Second
 )
 
 func openFeed() (*feed, error) {
@@ -131,7 +135,7 @@ func openFeed() (*feed, error) {
 func (f *feed) send(entries []conntable.Entry) error {
 	for _, message := range conntable.Messages(entries) {
 		cost := 2*len(message) + datagramOverhead
-		if f.queued+cost > f.room {
+		if f.queued+cost > f.room || f.burst+len(message) > maxBurst {
 			if err := f.drain(); err != nil {
 				return err
 			}
@@ -140,6 +144,7 @@ func (f *feed) send(entries []conntable.Entry) error {
 			return fmt.Errorf("cannot send to the backup sync daemon: %w", err)
 		}
 		f.queued += cost
+		f.burst += len(message)
 	}
 	return nil
 }
@@ -156,7 +161,7 @@ func (f *feed) drain() error {
 			return errors.New("the backup sync daemon does not run")
 		}
 		if queue.bytes == 0 {
-			f.queued = 0
+			f.queued, f.burst = 0, 0
 			return nil
 		}
 	}
