@@ -205,7 +205,7 @@ func sharingKeywords() []Keyword {
 		return []Keyword{
 			{Name: "health_agreement", Ours: true, Args: "local|k_of_n K", value: healthAgreement(of), Doc: &Doc{
 				Meaning: "Which nodes decide a check's result. With `local` each node uses its own. With `k_of_n K` the " +
-					"check is [down on all nodes](policies.md#health-checks-in-a-mesh) once K of them have found it down.",
+					"check is [down on all nodes](policies.md#health-checks-in-a-cluster) once K of them have found it down.",
 				Values:  "`local`, or `k_of_n K` with K from 1 to 63",
 				Default: "`local`; in a `virtual_server` that of `global_defs`",
 				Example: "health_agreement k_of_n 2",

@@ -138,6 +138,9 @@ func (r release) files(ask func(args ...string) ([]byte, error)) ([]file, error)
 			if strings.HasSuffix(f.to, "/") {
 				to = f.to + filepath.Base(path)
 			}
+			if f.from == "docs" && to == docs+"/README.md" { // the project's README has that name
+				to = docs + "/index.md"
+			}
 			mode := fs.FileMode(0o644)
 			if bytes.HasPrefix(data, []byte("#!")) {
 				mode = 0o755

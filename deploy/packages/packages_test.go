@@ -133,6 +133,7 @@ func installed(zsh string) map[string]int64 {
 		"/usr/share/fish/vendor_completions.d/keepmesh.fish":                 0o644,
 		"/usr/share/man/man8/keepmesh.8.gz":                                  0o644,
 		"/usr/share/man/man5/mesh.conf.5.gz":                                 0o644,
+		"/usr/share/doc/keepmesh/index.md":                                   0o644,
 		"/usr/share/doc/keepmesh/operating.md":                               0o644,
 		"/usr/share/doc/keepmesh/examples/keepmesh.service.d/hardening.conf": 0o644,
 		"/usr/share/doc/keepmesh/README.md":                                  0o644,

@@ -12,8 +12,9 @@ import (
 // page runs the commands of a document on a site.
 type page struct {
 	*site
-	steps []console.Step // those that have not run yet
-	token string         // the invitation that was printed last
+	steps     []console.Step // those that have not run yet
+	failsNext string         // a command that the page shows failing once
+	token     string         // the invitation that was printed last
 }
 
 var invitation = regexp.MustCompile(`km1\.[\w.=-]+`)
@@ -60,6 +61,12 @@ func (p *page) perform(name string, x console.Step) {
 			out, err = p.try(name, x.Command)
 			return err == nil && x.FirstMissing(out) == "", out
 		})
+	} else if p.failsNext == x.Command {
+		p.failsNext = ""
+		var err error
+		if out, err = p.try(name, invitation.ReplaceAllLiteralString(x.Command, p.token)); err == nil {
+			p.t.Errorf("%s# %s succeeded, but the page shows an error", name, x.Command)
+		}
 	} else {
 		out = p.run(name, invitation.ReplaceAllLiteralString(x.Command, p.token))
 	}
