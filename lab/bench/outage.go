@@ -27,7 +27,7 @@ var losses = []trouble{
 	{name: "link goes down, the mesh has its own network", apart: true, begin: lostLink},
 	{name: "vrrp process dies", begin: func(ctx context.Context, y *system, n *node) healing {
 		file := lab.RunDir + "/vrrp.pid"
-		if y.name == keepalived {
+		if y.isKeepalived() {
 			file = "/run/vrrp.pid"
 		}
 		must(n.host.Run(ctx, "sh", "-c", "kill -9 $(cat "+file+")"))
@@ -69,7 +69,7 @@ func outages(ctx context.Context, b *bench, s setup) {
 		if b.fault.MatchString(l.name) {
 			s.apart = l.apart
 			b.part(l.name, func() {
-				atOnce([]string{keepalived, speedVRRP, speedQuick}, func(name string) { b.failHolders(ctx, name, s, l) })
+				atOnce([]string{keepalived, tuned, speedVRRP, speedQuick}, func(name string) { b.failHolders(ctx, name, s, l) })
 			})
 			b.progress("%s", l.name)
 		}

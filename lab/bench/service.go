@@ -18,16 +18,24 @@ const (
 	// scriptCheck is the check of deploy/examples/check-script.conf.
 	scriptCheck = "global_defs {\n script_user root\n}\nvrrp_script chk {\n" +
 		" script \"/usr/bin/curl -fsS -o /dev/null -m 1 http://127.0.0.1/health\"\n interval 2\n timeout 2\n fall 2\n rise 2\n weight -60\n}\n"
+	// tunedCheck is the fastest script of keepalived 2.2.7, whose intervals are whole seconds. Without a
+	// weight, the first failure makes the holder resign.
+	tunedCheck = "global_defs {\n script_user root\n}\nvrrp_script chk {\n" +
+		" script \"/usr/bin/curl -fsS -o /dev/null -m 1 http://127.0.0.1/health\"\n interval 1\n timeout 1\n fall 1\n rise 2\n}\n"
 	builtInCheck = "vrrp_script chk {\n url http://127.0.0.1/health\n interval 0.2\n fall 2\n rise 2\n}\n"
 )
 
 // serviceDies measures for how long a client is not served after the holder's web server dies.
 func serviceDies(ctx context.Context, b *bench, s setup) {
-	atOnce([]string{keepalived, meshed, speedVRRP, speedQuick}, func(name string) {
+	atOnce([]string{keepalived, tuned, meshed, speedVRRP, speedQuick}, func(name string) {
 		s := s
-		s.check = builtInCheck
-		if name == keepalived {
+		switch name {
+		case keepalived:
 			s.check = scriptCheck
+		case tuned:
+			s.check = tunedCheck
+		default:
+			s.check = builtInCheck
 		}
 		b.with(ctx, name, s, []int{150, 100, 50}, func(y *system) { y.losesService(ctx) })
 	})
@@ -54,7 +62,7 @@ func (y *system) losesService(ctx context.Context) {
 			check(server.Close())
 			awaitService(ctx, client)
 			took := lab.Now() - from
-			if y.name == keepalived {
+			if y.isKeepalived() {
 				row.note(ms(took)) // hardly any window of several seconds is free of stolen time
 			} else {
 				row.take(window(), ms(took))

@@ -137,7 +137,7 @@ func (b *bench) side(ctx context.Context, names []string, s setup, priorities []
 	var all []*system
 	err := attempt(func() {
 		for _, name := range names {
-			y := &system{bench: b, name: name, setup: s, tape: &tape{}}
+			y := &system{bench: b, name: name, setup: s.forSystem(name), tape: &tape{}}
 			y.lab = must(lab.New(ctx, lab.Options{Name: "bench", Switches: s.switches()}))
 			all = append(all, y)
 			y.build(ctx, priorities)
@@ -175,7 +175,7 @@ func (y *system) build(ctx context.Context, priorities []int) {
 			})
 		}
 		n.host = must(y.lab.Host(ctx, fmt.Sprintf("n%d", i+1), opts))
-		if len(priorities) <= sharedBinary && y.name != keepalived {
+		if len(priorities) <= sharedBinary && !y.isKeepalived() {
 			n.bin = filepath.Join(y.lab.Dir(), fmt.Sprintf("keepmesh%d", i+1))
 			check(os.WriteFile(n.bin, must(os.ReadFile(y.bin)), 0o755))
 		}
@@ -239,7 +239,7 @@ func (y *system) launch(n *node) {
 	check(h.WriteFile(lab.KeepalivedConf, 0o644, []byte(text)))
 	argv := []string{"keepalived", "-n", "-l", "-D", "-G", "-f", lab.KeepalivedConf,
 		"-p", "/run/keepalived.pid", "-r", "/run/vrrp.pid", "-c", "/run/checkers.pid"}
-	if y.name != keepalived {
+	if !y.isKeepalived() {
 		argv = []string{n.bin, "run", "-D", "-f", lab.KeepalivedConf, "--run-dir", lab.RunDir}
 	}
 	if y.meshed() {
@@ -269,7 +269,20 @@ func (y *system) launch(n *node) {
 	n.started = append(n.started, n.proc)
 }
 
-func (y *system) meshed() bool { return y.name != keepalived && y.name != keepmesh }
+// tuned is keepalived as an expert would set it up: VRRPv3 with adverts every 0.1 s.
+const tuned = "keepalived, tuned"
+
+// forSystem returns the setup that a system runs in place of a measure's.
+func (s setup) forSystem(name string) setup {
+	if name == tuned {
+		s.version, s.interval = 3, 100*time.Millisecond
+	}
+	return s
+}
+
+func (y *system) isKeepalived() bool { return y.name == keepalived || y.name == tuned }
+
+func (y *system) meshed() bool { return !y.isKeepalived() && y.name != keepmesh }
 
 // speed returns the failover_speed of a mesh under the policy quorum, or "".
 func (y *system) speed() string {

@@ -11,7 +11,7 @@ import (
 // upgrade measures what a client sees when the daemon of the holder is replaced: keepalived by a
 // stop and a start, as its package does, and keepmesh by `keepmesh restart`.
 func upgrade(ctx context.Context, b *bench, s setup) {
-	atOnce([]string{keepalived, keepmesh, speedQuick}, func(name string) {
+	atOnce([]string{keepalived, tuned, keepmesh, speedQuick}, func(name string) {
 		b.with(ctx, name, s, []int{150, 100, 50}, func(y *system) {
 			client := y.client(ctx)
 			y.settled(ctx)
@@ -29,7 +29,7 @@ func (y *system) upgradeHolder(ctx context.Context, client *lab.Host) {
 	probe := must(y.lab.Probe(ctx, lab.ProbeOptions{Client: client, VIP: vip(0)}))
 	sleep(ctx, rand.N(y.setup.interval)) // any phase of the adverts
 	from := lab.Now()
-	if y.name == keepalived {
+	if y.isKeepalived() {
 		holder.terminate(ctx)
 		must(holder.proc.Wait(ctx))
 		y.holds(ctx, holder)
