@@ -35,12 +35,8 @@ func (s *Speaker) Verified(id vrrp.InstanceID) (Verified, bool) {
 	if in == nil || !in.arrival.Running() {
 		return Verified{}, false
 	}
-	by, at := in.arrival.Confirmed()
-	if at != 0 {
-		if in.verifiedBy.node != by {
-			in.verifiedBy.node, in.verifiedBy.name = by, s.nodeName(by)
-		}
-		return Verified{By: in.verifiedBy.name, At: at}, true
+	if _, at := in.arrival.Confirmed(); at != 0 {
+		return Verified{By: in.verifiedBy, At: at}, true
 	}
 	return Verified{Doubt: s.doubtText(in, in.arrival.Doubted(s.loop.Now()))}, true
 }
@@ -157,6 +153,7 @@ func (s *Speaker) handleVerified(now vrrp.Instant, in *instance, p *peer, nonce 
 		return // the member has another configuration, and probed another address
 	}
 	if in.arrival.Seen(now, p.Node, nonce, seen.Outcome, seen.MAC, s.links[in.dev()].MAC) {
+		in.verifiedBy = p.Name
 		s.host.Event(reasoncode.TakeoverVerified, in.ID, fmt.Sprintf("%s has confirmed that %s arrives here", p.Name, vips[0]))
 		s.schedule(in)
 	}

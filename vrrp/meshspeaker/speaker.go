@@ -127,14 +127,11 @@ type instance struct {
 
 	probes *lanprobe.Instance
 
-	// Verification of this node's takeover. verifiedBy caches the name of the member that confirmed
+	// Verification of this node's takeover. verifiedBy is the name of the member that confirmed
 	// it, which may leave the mesh later.
 	arrival    veto.Arrival
 	verifying  verifying
-	verifiedBy struct {
-		node veto.NodeID
-		name string
-	}
+	verifiedBy string
 
 	reannounce  reannouncement
 	join        joining
