@@ -100,6 +100,7 @@ type voter struct {
 	waitingSince   vrrp.Instant // when the oldest unanswered request after round was sent; 0 if none
 	answeringSince vrrp.Instant // since when its answers have been at most maxAnswerGap apart
 	rtt            roundTrips
+	minRTT         time.Duration // the shortest round trip so far; 0: none
 	contact        contact
 }
 
@@ -409,7 +410,9 @@ func (v *voter) noteAnswer(now vrrp.Instant, b *batch, a *Answer) {
 		v.answeringSince = now
 	}
 	v.lastAnswer = now
-	v.rtt.add(max(now.Sub(b.at), 1))
+	trip := max(now.Sub(b.at), 1)
+	v.rtt.add(trip)
+	v.minRTT = min(cmp.Or(v.minRTT, trip), trip)
 	if a.Round < v.round {
 		return
 	}

@@ -72,6 +72,15 @@ func (h *Holder) RoundTrip(id NodeID) time.Duration {
 	return 0
 }
 
+// Distance returns the shortest round trip to a voter so far, or 0. Unlike RoundTrip it is not raised
+// by a stall that has delayed several answers, which an idle Holder would remember for seconds.
+func (h *Holder) Distance(id NodeID) time.Duration {
+	if n := h.index(id); n >= 0 {
+		return h.voters[n].minRTT
+	}
+	return 0
+}
+
 // claimTimeout returns how long a claim waits, which is at least twice the round trip to the
 // slowest voter that it may need. A short wait in the voters' queue does not count.
 func (h *Holder) claimTimeout(e *group) time.Duration {

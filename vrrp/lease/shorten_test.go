@@ -194,3 +194,15 @@ func TestVoterThatBeginsToVoteIsAlwaysSentTheShortDuration(t *testing.T) {
 	}
 	x.run(t, Promise(MaxDuration))
 }
+
+func TestStallDoesNotRaiseTheDistance(t *testing.T) {
+	x := newTailed(t)
+	x.hold = func(*Answer) bool { return true }
+	x.run(t, quick)
+	for n := range x.held[two] {
+		x.Answered(x.now.Add(time.Second), two, &x.held[two][n])
+	}
+	if trip, distance := x.RoundTrip(two), x.Distance(two); trip < time.Second || distance > time.Millisecond {
+		t.Errorf("round trip %v, distance %v", trip, distance)
+	}
+}

@@ -99,7 +99,7 @@ func (s *Speaker) candidate(in *instance) succession.Self {
 	self.Chance = s.chance(in)
 	if in.leaseGroup != nil {
 		for _, p := range s.peers() {
-			self.ReplyTimeout = max(self.ReplyTimeout, replyTimeout+2*s.leases.holder.RoundTrip(p.Node))
+			self.ReplyTimeout = max(self.ReplyTimeout, replyTimeout+2*s.leases.holder.Distance(p.Node))
 		}
 	}
 	return self
