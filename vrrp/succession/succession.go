@@ -240,7 +240,7 @@ func (e *Election) Reply(now vrrp.Instant, self Self, a *veto.Answer) (won bool)
 	if a.Nonce != e.nonce || now > e.deadline || self.State != vrrp.Backup {
 		return false
 	}
-	outranks := a.Priority > self.Priority || a.Priority == self.Priority && a.Source.Compare(self.Source) > 0
+	outranks := veto.Outranks(a.Priority, a.Source, self.Priority, self.Source)
 	betterCandidate := a.Kind == veto.NotHolding && a.Candidate && outranks
 	if a.Kind == veto.Holding || betterCandidate {
 		e.nonce = 0

@@ -136,7 +136,7 @@ func (m *Machine) evaluateWithoutHolder(now vrrp.Instant) Verdict {
 		statusReleased: Lapsed, statusUnfit: Unfit, statusUnknown: UnknownInstance,
 	}[m.statusOf(now, previous)]
 	a := &previous.answer
-	betterCandidate := a.Candidate && outranks(a.Priority, a.Source, m.priority, m.source)
+	betterCandidate := a.Candidate && Outranks(a.Priority, a.Source, m.priority, m.source)
 	if v == Lapsed && betterCandidate && !b.waited {
 		b.waited = true
 		return Waiting
@@ -144,8 +144,8 @@ func (m *Machine) evaluateWithoutHolder(now vrrp.Instant) Verdict {
 	return v
 }
 
-// outranks compares two routers by priority and then by address (RFC 9568 section 6.4.3).
-func outranks(priority uint8, source netip.Addr, other uint8, otherSource netip.Addr) bool {
+// Outranks compares two routers by priority and then by address (RFC 9568 section 6.4.3).
+func Outranks(priority uint8, source netip.Addr, other uint8, otherSource netip.Addr) bool {
 	if priority != other {
 		return priority > other
 	}

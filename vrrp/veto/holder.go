@@ -146,7 +146,7 @@ func (m *Machine) detectRival(now vrrp.Instant, p *member, e *Advert) {
 		return
 	}
 	acrossSplit := e.Wire == vrrp.Mesh && p.ignored && p.apart
-	if acrossSplit || outranks(e.Priority, e.Source, m.priority, m.source) {
+	if acrossSplit || Outranks(e.Priority, e.Source, m.priority, m.source) {
 		return
 	}
 	persists := h.rivalAt != 0 && now.Sub(h.rivalAt) <= 4*m.interval

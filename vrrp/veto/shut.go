@@ -138,7 +138,7 @@ func (m *Machine) returnAt(now vrrp.Instant) vrrp.Instant {
 			continue
 		}
 		hasHolder = true
-		if m.cfg.NoPreempt || m.cfg.SlowPreempt || outranks(p.priority, p.source, m.priority, m.source) {
+		if m.cfg.NoPreempt || m.cfg.SlowPreempt || Outranks(p.priority, p.source, m.priority, m.source) {
 			return 0
 		}
 	}

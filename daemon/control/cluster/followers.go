@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/keepmesh/keepmesh/internal/xslices"
@@ -29,10 +30,6 @@ func followers(view *mesh.View, voters *lease.Set) (out []string) {
 		vrid    int
 		address string
 	}
-	type heir struct {
-		node *mesh.Node
-		*mesh.Instance
-	}
 	next := map[router]heir{}
 	for i := range xslices.Refs(self.Digest.Instances) {
 		shortLease := i.Speed != "" && timing.Speed(i.Speed) != timing.SpeedVRRP
@@ -47,7 +44,7 @@ func followers(view *mesh.View, voters *lease.Set) (out []string) {
 		for i := range xslices.Refs(n.Digest.Instances) {
 			for _, a := range i.VIPs {
 				best, held := next[router{i.VRID, a}]
-				if held && i.IsBackup() && (best.node == nil || outranks(i, best.Instance)) {
+				if held && i.IsBackup() && (best.node == nil || (heir{n, i}).precedes(best)) {
 					next[router{i.VRID, a}] = heir{n, i}
 				}
 			}
@@ -62,7 +59,13 @@ func followers(view *mesh.View, voters *lease.Set) (out []string) {
 	return out[:min(len(out), maxFollowers)]
 }
 
-// outranks reports whether a wins a VRRP election against b: by priority, then by address.
-func outranks(a, b *mesh.Instance) bool {
-	return a.Effective > b.Effective || a.Effective == b.Effective && b.Source.Less(a.Source)
+// heir is a backup's instance.
+type heir struct {
+	node *mesh.Node
+	*mesh.Instance
+}
+
+// precedes reports whether the voters would let h go first: by priority, then by node ID.
+func (h heir) precedes(other heir) bool {
+	return cmp.Or(h.Effective-other.Effective, cmp.Compare(h.node.UUID, other.node.UUID)) > 0
 }

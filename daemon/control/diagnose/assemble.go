@@ -346,12 +346,18 @@ func (r *router) succession() []*view {
 	}
 	out := slices.Clone(r.views)
 	slices.SortStableFunc(out, func(a, b *view) int {
-		// Between equals the higher address decides (RFC 9568 section 6.4.3).
-		x := a.inst.SourceAddr()
-		y := b.inst.SourceAddr()
-		return cmp.Or(place(a)-place(b), b.inst.Effective-a.inst.Effective, y.Compare(x))
+		return cmp.Or(place(a)-place(b), b.inst.Effective-a.inst.Effective, r.breakTie(a, b))
 	})
 	return out
+}
+
+// breakTie orders backups of equal priority. The voters, who replace the holder of a short lease,
+// prefer the higher node ID. VRRP prefers the higher address (RFC 9568 section 6.4.3).
+func (r *router) breakTie(a, b *view) int {
+	if h := r.first; h != nil && h.inst.TermMS > 0 && !h.inst.ByTimer {
+		return cmp.Compare(b.node.UUID, a.node.UUID)
+	}
+	return b.inst.SourceAddr().Compare(a.inst.SourceAddr())
 }
 
 func (r *router) peer(own *ipc.InstanceStatus, v *view, now time.Time) status.Peer {

@@ -129,3 +129,16 @@ func TestRemovalCountsOnlyReachableVoters(t *testing.T) {
 		t.Errorf("without lb3: %d after", after)
 	}
 }
+
+func TestForecastBreaksATieAsTheFailoverWould(t *testing.T) {
+	for byTimer, want := range map[bool]string{false: "lb2", true: "lb3"} {
+		in, lb1, lb2, lb3 := leasedCluster()
+		lb1.Instances[0].ByTimer = byTimer
+		lb2.UUID, lb2.Instances[0].Source = "ffffffff", "10.0.0.2"
+		lb3.UUID, lb3.Instances[0].Source = "00000001", "10.0.0.3"
+		lb3.Instances[0].Effective = lb2.Instances[0].Effective
+		if got := Assemble(*in).Instances[0].Failover.Successor; got != want {
+			t.Errorf("with a long lease: %t; the successor is %s, want %s", byTimer, got, want)
+		}
+	}
+}
