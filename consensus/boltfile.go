@@ -22,8 +22,7 @@ func (s *boltStore) prefetch() error {
 	resident := make([]byte, (int(s.used)+pageSize-1)/pageSize)
 	// A network file system may drop its cache when a read finds that the file has changed.
 	for range 3 {
-		_, _, errno := unix.Syscall(unix.SYS_MINCORE, uintptr(unsafe.Pointer(unsafe.SliceData(s.window))), uintptr(s.used), uintptr(unsafe.Pointer(unsafe.SliceData(resident))))
-		if errno != 0 {
+		if !findResident(s.window[:s.used], resident) {
 			break // the store works without it
 		}
 		complete := true
@@ -46,6 +45,13 @@ func (s *boltStore) prefetch() error {
 		}
 	}
 	return nil
+}
+
+// findResident sets the lowest bit for each page of a mapping that is in memory. It reports whether
+// the kernel could tell.
+func findResident(mapping, pages []byte) bool {
+	_, _, errno := unix.Syscall(unix.SYS_MINCORE, uintptr(unsafe.Pointer(unsafe.SliceData(mapping))), uintptr(len(mapping)), uintptr(unsafe.Pointer(unsafe.SliceData(pages))))
+	return errno == 0
 }
 
 // shrink replaces a file above a size by a copy without its free pages, which bbolt never returns.

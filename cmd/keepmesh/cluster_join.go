@@ -136,7 +136,7 @@ func joinCommand() *cobra.Command {
 				return err
 			}
 			s, came := awaitStatus(cmd.Context(), c, joinTime, func(s *status.Status) bool { return accompanied(s) && s.Quorum.Have })
-			s.Write(cmd.OutOrStdout())
+			writeAwaited(cmd.OutOrStdout(), &s)
 			if !came {
 				return errors.New("this node has joined but has no leader yet; `keepmesh status` shows what it is waiting for")
 			}

@@ -166,6 +166,15 @@ func standaloneCommand() *cobra.Command {
 // unreachable seeds after five seconds.
 const findTime = 10 * time.Second
 
+// writeAwaited prints the result of awaitStatus, which is empty if the daemon has never replied.
+func writeAwaited(w io.Writer, s *status.Status) {
+	if s.Node == "" {
+		fmt.Fprintln(w, "The daemon did not report its status in time; run `keepmesh status`.")
+		return
+	}
+	s.Write(w)
+}
+
 // awaitStatus polls the daemon until its status satisfies the condition or the time is up, and
 // returns the last status.
 func awaitStatus(ctx context.Context, c *client.Client, limit time.Duration, hoped func(*status.Status) bool) (s status.Status, came bool) {

@@ -78,7 +78,7 @@ func awaitService(cmd *cobra.Command, c *client.Client, survey *client.Survey) e
 		}
 	}
 	fmt.Fprintln(out)
-	s.Write(out)
+	writeAwaited(out, &s)
 	for n := range s.Instances {
 		if i := &s.Instances[n]; i.Held != status.ByOne {
 			return fmt.Errorf("the cluster is recovered, but %s does not have one holder; `keepmesh explain %[1]s` shows why", i.Name)

@@ -110,7 +110,7 @@ func pushCommand() *cobra.Command {
 				return !slices.ContainsFunc(s.Instances, func(i status.Instance) bool { return i.Held != status.ByOne })
 			})
 			fmt.Fprintln(out)
-			s.Write(out)
+			writeAwaited(out, &s)
 			return nil
 		},
 	}
