@@ -3,8 +3,6 @@ package cluster
 import (
 	"context"
 	"errors"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -145,20 +143,18 @@ func (x *peer) isNamed(err error) bool { return strings.HasPrefix(err.Error(), x
 // earlier recovery, and the survivor keeps its values.
 func TestRecoveryBesideAnotherClusterAtALostNodesAddress(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, "voter", "voter", "voter")
+	// The other cluster is formed first, because a node that finds a cluster forms none of its own.
+	other := newWorld(t, "voter")
+	anew := other.nodes[0]
+	anew.die()
+	w := newWorldAt(t, other.net, "voter", "voter", "voter")
 	if _, err := w.nodes[0].mgr.Member().raft.Put(t.Context(), "k", []byte("v")); err != nil {
 		t.Fatal(err)
 	}
 	w.eventually("all have the value", func() bool { return w.have("k") })
-	anew, survivor := w.nodes[0], w.nodes[2]
-	anew.die()
+	survivor := w.nodes[2]
+	w.nodes[0].die()
 	w.nodes[1].die()
-	w.nodes = []*peer{anew, survivor}
-	data := filepath.Join(anew.dir, "data")
-	if err := errors.Join(os.RemoveAll(data), os.Mkdir(data, 0o700)); err != nil {
-		t.Fatal(err)
-	}
-	anew.conf = strings.Replace(anew.conf, "bootstrap_expect 3", "bootstrap_expect 1", 1)
 	anew.start()
 	w.eventually("the reinstalled node has a cluster", func() bool { return anew.mgr.Member() != nil && anew.mgr.Member().raft.Status().Quorum })
 	m := survivor.mgr.Member()

@@ -157,7 +157,13 @@ func (x *peer) stop() {
 // newWorld starts nodes with these roles, lb1, lb2 and so on. All but observers form the cluster.
 func newWorld(t *testing.T, roles ...string) *world {
 	t.Helper()
-	w := &world{t: t, net: [2]byte{byte(1 + rand.IntN(250)), byte(rand.IntN(250))}}
+	return newWorldAt(t, [2]byte{byte(1 + rand.IntN(250)), byte(rand.IntN(250))}, roles...)
+}
+
+// newWorldAt is newWorld in the network 127.A.B.0/24.
+func newWorldAt(t *testing.T, network [2]byte, roles ...string) *world {
+	t.Helper()
+	w := &world{t: t, net: network}
 	voters := 0
 	for _, r := range roles {
 		if r != "observer" {
