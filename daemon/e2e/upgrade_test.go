@@ -91,7 +91,7 @@ func upgradeNodeByNode(t *testing.T, old string, capability int, invitation stri
 		}
 		f.holds(fleetVIP, "n1")
 		if n == 0 {
-			listsCapabilities(f, m, map[string]int{"n1": 5, "n2": capability, "n3": capability})
+			listsCapabilities(f, m, map[string]int{"n1": 6, "n2": capability, "n3": capability})
 		}
 	}
 	for _, m := range f.nodes {
