@@ -2,7 +2,9 @@
 package bell
 
 import (
+	"context"
 	"sync"
+	"time"
 )
 
 // Bell wakes one waiting goroutine. Signals that arrive before it wakes are coalesced.
@@ -17,6 +19,17 @@ func (b Bell) Ring() {
 	case b <- struct{}{}:
 	default:
 	}
+}
+
+// Wait returns when the Bell is rung, the duration has passed, or ctx has ended. It returns false if
+// ctx has ended.
+func (b Bell) Wait(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-b:
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
 }
 
 // Watchers notifies any number of consumers, each through its own Bell.

@@ -53,6 +53,7 @@ func (s *Step) IsReadOnly() bool { return readOnly.MatchString(s.Command) }
 // differ, and three dots stand for any text.
 func (s *Step) FirstMissing(output string) string {
 	plain := func(line string) string {
+		line = strings.ReplaceAll(line, "served by", "holder") // unlike the node that verified it, it must match
 		return strings.Join(strings.Fields(varying.ReplaceAllString(line, "TIME")), " ")
 	}
 	got := strings.Split(output, "\n")

@@ -81,20 +81,6 @@ func (d *director) start(after <-chan struct{}) {
 
 func (d *director) now() time.Duration { return time.Since(d.started) }
 
-// pause waits for a duration or a bell, which may be nil. It returns false if the director has ended.
-func (d *director) pause(duration time.Duration, wake bell.Bell) bool {
-	return pause(d.ctx, duration, wake)
-}
-
-func pause(ctx context.Context, duration time.Duration, wake bell.Bell) bool {
-	select {
-	case <-time.After(duration):
-	case <-wake:
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
-}
-
 func (d *director) changed(state *ipc.State) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

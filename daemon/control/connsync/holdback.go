@@ -84,7 +84,7 @@ func (p *position) rules(services *lvs.Table) (h netif.HoldBack) {
 // holdBack keeps the kernel's rules up to date.
 func (d *director) holdBack() {
 	var last position
-	for wait := time.Hour; d.pause(wait, d.holdBackDue); {
+	for wait := time.Hour; d.holdBackDue.Wait(d.ctx, wait); {
 		local, err := d.service.localAddresses()
 		if err != nil {
 			local = last.local // the list changed while it was read

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/connsync/relay"
 	"github.com/keepmesh/keepmesh/daemon/core/conntable"
 	"github.com/keepmesh/keepmesh/internal/backoff"
@@ -109,7 +110,7 @@ func (d *director) maintain() {
 			retry = backoff.Next(retry, firstRetry, checkPeriod)
 			wait = retry
 		}
-		if !d.pause(wait-firstRetry, d.reconfigured) || !d.pause(firstRetry, nil) {
+		if !d.reconfigured.Wait(d.ctx, wait-firstRetry) || !clock.Wait(d.ctx, firstRetry) {
 			return
 		}
 	}
@@ -186,7 +187,7 @@ func (d *director) setServices(services *lvs.Table) {
 // reports an unfinished handshake, although the client may regard it as a connection.
 func (d *director) list() {
 	var notBefore time.Time
-	for wait := time.Hour; d.pause(wait, d.listingDue); {
+	for wait := time.Hour; d.listingDue.Wait(d.ctx, wait); {
 		d.mu.Lock()
 		gaps, releases := d.gaps, d.releases
 		hasGap, hasRelease := d.filled < gaps, d.listed < releases

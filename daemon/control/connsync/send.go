@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/core/conntable"
 	"github.com/keepmesh/keepmesh/internal/backoff"
@@ -55,7 +56,7 @@ func (d *director) wakeSenders() {
 
 // followMembers runs a sender for each member that is alive or suspect.
 func (d *director) followMembers() {
-	for ok := true; ok; ok = d.pause(heartbeatPeriod, d.membersChanged) {
+	for ok := true; ok; ok = d.membersChanged.Wait(d.ctx, heartbeatPeriod) {
 		members := d.service.host.Members()
 		present := map[string]bool{}
 		d.mu.Lock()
@@ -92,7 +93,7 @@ func (d *director) send(ctx context.Context, p *peer) {
 	for ctx.Err() == nil {
 		request, batch := d.nextRequest(p)
 		if request == nil {
-			pause(ctx, heartbeatPeriod, p.wake)
+			p.wake.Wait(ctx, heartbeatPeriod)
 			continue
 		}
 		var reply copyReply
@@ -102,13 +103,13 @@ func (d *director) send(ctx context.Context, p *peer) {
 		switch hasMore := d.replied(p, batch, &reply, err); {
 		case err != nil || reply.Incarnation == "" && batch == nil:
 			retry = backoff.Next(retry, batchPause, heartbeatPeriod)
-			pause(ctx, retry, nil)
+			clock.Wait(ctx, retry)
 		case hasMore:
 			retry = 0
 		default:
 			retry = 0
-			pause(ctx, batchPause, nil)
-			pause(ctx, heartbeatPeriod-batchPause, p.wake)
+			clock.Wait(ctx, batchPause)
+			p.wake.Wait(ctx, heartbeatPeriod-batchPause)
 		}
 	}
 }
@@ -181,7 +182,7 @@ func describeFailure(err error) (problem string, keepsNothing bool) {
 // addresses were released.
 func (d *director) awaitSent(ctx context.Context) bool {
 	for !d.hasSentAll() {
-		if !pause(ctx, batchPause, nil) {
+		if !clock.Wait(ctx, batchPause) {
 			return false
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/core/conntable"
 	"github.com/keepmesh/keepmesh/internal/backoff"
 	"github.com/keepmesh/keepmesh/internal/bell"
@@ -99,22 +100,14 @@ func (m *markers) run(ctx context.Context) {
 		m.retire(used)
 		used, next = next, m.prepare()
 		m.send(used)
-		sleep(ctx, markerPause, nil)
+		clock.Wait(ctx, markerPause)
 		wait := markerPeriod
 		if m.isAwaited() {
 			wait, retryPause = retryPause, backoff.Next(retryPause, time.Millisecond, markerPeriod)
 		} else {
 			retryPause = 0
 		}
-		sleep(ctx, wait, m.due)
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) {
-	select {
-	case <-time.After(d):
-	case <-wake:
-	case <-ctx.Done():
+		m.due.Wait(ctx, wait)
 	}
 }
 
