@@ -19,7 +19,7 @@ func WriteManual(w io.Writer, file string) error {
 	if file == "mesh.conf" {
 		fmt.Fprint(b, `# mesh.conf
 
-`+"`"+DefaultMeshFile+"`"+" holds the settings that are local to this node: its name, its address and where to find the other nodes. "+"`keepmesh check "+DefaultMeshFile+"`"+" reports errors in it, and anything on this machine that would keep the mesh from starting; "+"`keepmesh reload`"+` applies a change.
+`+"`"+DefaultMeshFile+"`"+" holds the settings that are local to this node: its name, its address and where to find the other nodes. "+"`keepmesh check "+DefaultMeshFile+"`"+" reports errors in it, and anything on this machine that would keep the node from joining its cluster; "+"`keepmesh reload`"+` applies a change.
 
 Generated from the keyword table by `+"`keepmesh config keywords --manual mesh.conf`"+`. Do not edit.
 `)

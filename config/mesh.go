@@ -289,7 +289,7 @@ func meshProbe(d *decoder, s *stmt, t Token) {
 func (m *Mesh) taken(at netip.AddrPort) string {
 	switch h := m.HTTPListen; {
 	case int(at.Port()) == m.Port:
-		return "the mesh"
+		return "the cluster"
 	case at.Port() == h.Port() && (h.Addr().IsUnspecified() || at.Addr().IsUnspecified() || h.Addr() == at.Addr()):
 		return "http_listen"
 	}
@@ -308,7 +308,7 @@ func (d *decoder) finishMesh() {
 		m.NodeName = d.opt.host()
 	}
 	need(!m.Has("cluster_name"), "cluster_name", "the same name on every node")
-	need(!m.Has("bind"), "bind", "the address of this node for mesh traffic")
+	need(!m.Has("bind"), "bind", "the address of this node for cluster traffic")
 	need(!m.Has("encrypt_key_file") && m.TLS == (TLSFiles{}), "encrypt_key_file", "a file with base64 of 16, 24 or 32 bytes, the same on every node: keepmesh cluster keys generate")
 	if len(m.Probes) > 0 && m.Role == Witness {
 		say("probe_listen", Warning, OursOnly, "a witness never holds an address, so the port stays closed", "remove it here")

@@ -16,7 +16,7 @@ func ourKeywords() []Keyword {
 		Meaning: "Under `quorum` a node holds the addresses only while it has an exclusive lease from a majority " +
 			"of the voters, so there are [never two holders](policies.md#never-two-holders). If one member " +
 			"of a sync group uses `quorum`, all do.",
-		Values:  "`availability` or `quorum`, the same on every node; `quorum` needs a mesh",
+		Values:  "`availability` or `quorum`, the same on every node; `quorum` needs a cluster",
 		Default: "that of the sync group, else [policy](mesh-conf.md#policy) of mesh.conf, else `availability`",
 		Example: "fencing_policy quorum",
 	}
@@ -27,7 +27,7 @@ func ourKeywords() []Keyword {
 		Example: "lost_address yield",
 	}
 	end := &Doc{
-		Meaning: "When an address moves, the old holder closes its TCP sockets and the new holder makes their clients reconnect at once. Notifying clients needs a mesh. See [Ending connections](connections.md).",
+		Meaning: "When an address moves, the old holder closes its TCP sockets and the new holder makes their clients reconnect at once. Notifying clients needs a cluster. See [Ending connections](connections.md).",
 		Values:  "`on` or `off`; no value means `on`",
 		Default: "`off`; in a `vrrp_instance` that of `global_defs`",
 		Example: "end_connections",
@@ -50,11 +50,11 @@ func ourKeywords() []Keyword {
 			Example: "gate_interfaces eth* bond0",
 		}},
 		{Section: "vrrp_instance", Name: "advert_transport", Ours: true, Args: "lan|both|udp [PORT]", value: shown(func(d *decoder) **Instance { return &d.inst }, transportText, withValue(advertTransport)), Doc: &Doc{
-			Meaning: "Where adverts are sent: `lan` as in keepalived, `both` also to each member of the mesh, and " +
+			Meaning: "Where adverts are sent: `lan` as in keepalived, `both` also to each member of the cluster, and " +
 				"`udp` only to the members, for clouds that drop VRRP. Except with `lan`, a backup [queries a " +
 				"silent master before it takes over](policies.md#where-adverts-go).",
-			Values:  "`lan`, `both`, `udp` or `udp PORT` with a port from 1 to 65535, the same on every node; `udp` needs a mesh, and without a port that of the peer link is used",
-			Default: "`both` in a mesh, `lan` without one",
+			Values:  "`lan`, `both`, `udp` or `udp PORT` with a port from 1 to 65535, the same on every node; `udp` needs a cluster, and without a port that of the peer link is used",
+			Default: "`both` in a cluster, `lan` without one",
 			Example: "advert_transport udp",
 		}},
 		{Section: "vrrp_instance", Name: "lan_probe", Ours: true, Args: "auto|on|off", value: lanProbe(func(d *decoder) *Toggle { return &d.inst.LANProbe }), Doc: &Doc{
@@ -89,7 +89,7 @@ func ourKeywords() []Keyword {
 		{Section: "vrrp_instance", Name: "end_connections", Ours: true, Args: "[BOOL]", value: optBool(func(d *decoder) **bool { return &d.inst.EndConnections }), Doc: end},
 		{Section: "global_defs", Name: "keep_connections", Ours: true, Args: "[BOOL]", value: keepConnections(), Doc: &Doc{
 			Meaning: "Connections through virtual servers survive when their address moves to another director. " +
-				"Needs a mesh, and replaces `lvs_sync_daemon`. See [Keeping connections](keep-connections.md).",
+				"Needs a cluster, and replaces `lvs_sync_daemon`. See [Keeping connections](keep-connections.md).",
 			Values:  "`on` or `off`; no value means `on`",
 			Default: "`off`",
 			Example: "keep_connections",

@@ -356,7 +356,7 @@ func (m *Mesh) Leave(timeout time.Duration) error {
 		select {
 		case err := <-done:
 			if err != nil {
-				return fmt.Errorf("leaving the mesh: %w", err)
+				return fmt.Errorf("leaving the cluster: %w", err)
 			}
 			return nil
 		case <-end:

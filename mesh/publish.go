@@ -21,7 +21,7 @@ func (m *Mesh) Publish(d Digest) error {
 	m.mu.Unlock()
 	want, err := split(d, room)
 	if err != nil {
-		return fmt.Errorf("publishing to the mesh: %w", err)
+		return fmt.Errorf("publishing to the cluster: %w", err)
 	}
 	m.mu.Lock()
 	m.pending = want

@@ -87,7 +87,7 @@ const (
 	AdvertAddressMismatch Code = "advert_address_mismatch"
 	// AdvertClockSkew: a peer's clock is off by more than half of the auth_hmac time window.
 	AdvertClockSkew Code = "advert_clock_skew"
-	// OtherVRID: a node without a mesh heard a virtual router ID that it does not use.
+	// OtherVRID: a node without a cluster heard a virtual router ID that it does not use.
 	OtherVRID Code = "other_vrid"
 	// UnknownVRID: a router uses a virtual router ID that no member and no configuration knows.
 	UnknownVRID Code = "unknown_vrid"
@@ -187,11 +187,11 @@ const (
 	FirewallFailed Code = "firewall_failed"
 )
 
-// Events of the mesh and its members.
+// Events of the cluster and its members.
 const (
-	// MeshStarted: this node started or restarted its mesh.
+	// MeshStarted: this node started or restarted its cluster connections.
 	MeshStarted Code = "mesh_started"
-	// MeshOff: this node cannot take part in the mesh.
+	// MeshOff: this node cannot take part in the cluster.
 	MeshOff Code = "mesh_off"
 	// MemberAlive: a member is reachable.
 	MemberAlive Code = "member_alive"
@@ -207,7 +207,7 @@ const (
 	MemberRemoved Code = "member_removed"
 	// NodeReset: this node was reset and joins as a new member.
 	NodeReset Code = "node_reset"
-	// NodeIsolated: this node hears no other host, neither on its LANs nor in the mesh.
+	// NodeIsolated: this node hears no other host, neither on its LANs nor in the cluster.
 	NodeIsolated Code = "node_isolated"
 	// NodeReconnected: this node hears other hosts again.
 	NodeReconnected Code = "node_reconnected"

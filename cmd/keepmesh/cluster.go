@@ -44,12 +44,12 @@ func clusterCommand() *cobra.Command {
 	}
 	var wide bool
 	members := &cobra.Command{
-		Use: "members", Short: "List the nodes of the mesh", Args: cobra.NoArgs,
+		Use: "members", Short: "List the nodes of the cluster", Args: cobra.NoArgs,
 		Example: "  keepmesh cluster members --json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			s, err := daemon(cmd).Status(cmd.Context())
 			if err == nil && !inJSON(cmd) && len(s.Members) == 0 {
-				return errors.New("this node is not in a mesh; keepmesh status shows why, and keepmesh cluster invite forms one")
+				return errors.New("this node is not in a cluster; keepmesh status shows why, and keepmesh cluster invite forms one")
 			}
 			return answer(cmd, s.Members, err, func(w io.Writer) {
 				writeMembers(w, s.Members, wide || isTerminal(w))

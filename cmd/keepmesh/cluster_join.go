@@ -27,7 +27,7 @@ func inviteCommand() *cobra.Command {
 	var revoke string
 	cmd := &cobra.Command{
 		Use: "invite", Short: "Print the command that lets other hosts join", Args: cobra.NoArgs,
-		Long: "If this host is not in a mesh yet, it first forms a new cluster and writes mesh.conf and a key.\n" +
+		Long: "If this host is not in a cluster yet, it first forms a new cluster and writes mesh.conf and a key.\n" +
 			"No address is interrupted. keepmesh.service is started if it is not running.\n" +
 			"\nAnyone who has the printed command can join and gets the cluster key. That ends when the\n" +
 			"invitation expires, is used up or is revoked, and when the key is rotated.",
@@ -66,7 +66,7 @@ func inviteCommand() *cobra.Command {
 	f.DurationVar(&q.For, "for", time.Hour, fmt.Sprintf("how long the invitation is valid, at most %.0fh", cluster.MaxInviteLifetime.Hours()))
 	f.IntVar(&q.Uses, "uses", 10, fmt.Sprintf("how many hosts may use it, at most %d", cluster.MaxInviteUses))
 	f.StringVar(&q.Cluster, "cluster", "keepmesh", "cluster name, if this forms a new cluster")
-	f.StringVar(&q.Bind, "bind", "", "this host's mesh address, if this forms a new cluster (default: the source address of its routes)")
+	f.StringVar(&q.Bind, "bind", "", "this host's cluster address, if this forms a new cluster (default: the source address of its routes)")
 	f.BoolVar(&list, "list", false, "list the open invitations instead of creating one")
 	f.StringVar(&revoke, "revoke", "", "cancel the invitation with this `ID`, which --list shows")
 	f.Bool("json", false, "print as JSON")
@@ -148,7 +148,7 @@ func joinCommand() *cobra.Command {
 	}
 	f := cmd.Flags()
 	f.StringVar(&q.Name, "name", "", "name of this node (default: the host name)")
-	f.StringVar(&q.Bind, "bind", "", "this host's mesh address (default: the source address of the route to the cluster)")
+	f.StringVar(&q.Bind, "bind", "", "this host's cluster address (default: the source address of the route to the cluster)")
 	f.StringVar(&q.Replace, "replace", "", "the node that this one replaces; it must be permanently gone")
 	f.StringVar(&q.CA, "ca", "", "PEM file of the cluster's own CA, if it has one")
 	f.StringVar(&q.Cert, "cert", "", "this node's certificate from that CA")

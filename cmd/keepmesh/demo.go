@@ -33,7 +33,7 @@ func demoCommand() *cobra.Command {
 	var opt demoOptions
 	cmd := &cobra.Command{
 		Use: "demo", Short: "Watch a failover and a blocked path on three nodes in local network namespaces", Args: cobra.NoArgs,
-		Long: "Three nodes form a mesh. One loses power, VRRP is blocked between all of them, and a daemon is\n" +
+		Long: "Three nodes form a cluster. One loses power, VRRP is blocked between all of them, and a daemon is\n" +
 			"stopped and then frozen. A client probes the address every millisecond. At the end a TCP client\n" +
 			"that waits for a reply is released when the holder dies.\n" +
 			"\n" +

@@ -134,7 +134,7 @@ func (d *demo) build(ctx context.Context, compare bool) {
 	if err := d.nodes.lab.WaitHolders(ctx, demoVIP, demoNodes[0].name); err != nil {
 		d.fail("lb1 did not take the address", err)
 	}
-	fmt.Fprintf(d.out, "lb1 (priority 150), lb2 (100) and lb3 (50) formed a mesh in %.1f s.\n", joined.Seconds())
+	fmt.Fprintf(d.out, "lb1 (priority 150), lb2 (100) and lb3 (50) formed a cluster in %.1f s.\n", joined.Seconds())
 	fmt.Fprintln(d.out, "They use fencing_policy quorum and failover_speed quick, so the address needs two of the three.")
 	fmt.Fprint(d.out, "The client probes the address 1000 times a second.")
 	if d.screen.live {

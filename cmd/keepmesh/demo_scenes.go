@@ -170,7 +170,7 @@ func (d *demo) returned(r lab.Report, since time.Duration) {
 
 // blockedPath drops VRRP between all nodes but leaves the mesh intact.
 func (d *demo) blockedPath(ctx context.Context) {
-	d.await(ctx, "the mesh did not recover", func() bool { return d.joined(ctx) })
+	d.await(ctx, "the cluster did not recover", func() bool { return d.joined(ctx) })
 	s := d.measure(ctx, fmt.Sprintf("2. protocol 112 (VRRP) is blocked between all nodes for %s s", seconds(d.timing.blocked)))
 	defer s.end()
 	other := d.startOther(ctx, d.timing.blocked, func(t *trio) (undo func()) {
@@ -195,7 +195,7 @@ func (d *demo) blockedPath(ctx context.Context) {
 	d.holder(ctx, 0)
 	r := script.Must(s.end())
 	d.promise(hits > 0 && onlyHolder(r, demoNodes[0].name), r, "One holder throughout: lb1.  (%d VRRP frames were dropped)", hits)
-	d.promise(vetoed == nil, r, "lb2 and lb3 still reached lb1 over the mesh, so their takeover was vetoed.")
+	d.promise(vetoed == nil, r, "lb2 and lb3 still reached lb1 over the peer link, so their takeover was vetoed.")
 	d.tellOther(other, "same block")
 	fmt.Fprintln(d.out, "\n   lb2$ keepmesh status")
 	d.screen.quote(view.String())

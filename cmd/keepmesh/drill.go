@@ -82,7 +82,7 @@ func drillByResignation(ctx context.Context, cmd *cobra.Command, c *client.Clien
 	return answer(cmd, done, nil, func(w io.Writer) {
 		printHandedOver(w, done)
 		if away.Moves[0].Foreign {
-			fmt.Fprintf(w, "%s is not a member of the mesh and takes the address back by itself\n", away.Moves[0].From)
+			fmt.Fprintf(w, "%s is not a member of the cluster and takes the address back by itself\n", away.Moves[0].From)
 		}
 	})
 }

@@ -25,7 +25,7 @@ func failoverCommand() *cobra.Command {
 		Use: "failover NAME|ADDRESS|GROUP", Short: "Move an instance, an address or a sync group to another node", Args: cobra.ExactArgs(1),
 		Long: "The new holder keeps it for an hour, or for --hold. After that the configured priorities apply\n" +
 			"again; with nopreempt it stays. If the new holder fails, another node takes over as usual.\n" +
-			"No quorum is needed. The command warns first if a router outside the mesh may take it back.",
+			"No quorum is needed. The command warns first if a router outside the cluster may take it back.",
 		Example: "  keepmesh failover VI_web\n  keepmesh failover 10.0.0.100 --to lb2 --hold 2h",
 	}
 	runDirFlag(cmd)

@@ -110,7 +110,7 @@ func parseKeepalived(args []string) (*keepalivedFlags, *pflag.FlagSet, error) {
 	s.StringVar(&f.signum, "signum", "", "print the number of the signal for STOP, RELOAD, DATA, STATS, STATS_CLEAR or JSON")
 	s.StringVarP(&f.test, "config-test", "t", "", "check the configuration, report to stderr or LOG_FILE")
 	s.Lookup("config-test").NoOptDefVal = "-"
-	s.StringVar(&f.node.MeshFile, "mesh", "", "mesh.conf, to join a mesh (keepmesh only; default "+config.DefaultMeshFile+" if it exists, \"\" for none)")
+	s.StringVar(&f.node.MeshFile, "mesh", "", "mesh.conf, to join a cluster (keepmesh only; default "+config.DefaultMeshFile+" if it exists, \"\" for none)")
 	s.StringVar(&f.node.RunDir, "run-dir", "", "directory of the API socket (keepmesh only; default "+node.DefaultRunDir()+")")
 	s.BoolVarP(&f.showVersion, "version", "v", false, "print the version")
 	s.BoolVarP(&f.help, "help", "h", false, "print this help")

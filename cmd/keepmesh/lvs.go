@@ -18,7 +18,7 @@ import (
 func lvsCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "lvs", Short: "Show the virtual and real servers with their health checks", Args: cobra.NoArgs,
-		Long: "In a mesh, each virtual server is shown as its holder has it, together with the nodes whose\n" +
+		Long: "In a cluster, each virtual server is shown as its holder has it, together with the nodes whose\n" +
 			"checks disagree.",
 		Example: "  keepmesh lvs\n  keepmesh lvs --json | jq '.virtual_servers[].real_servers[] | select(.alive | not)'",
 	}
@@ -43,7 +43,7 @@ func drainCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "drain REAL", Short: "Stop new connections to a real server by setting its weight to 0", Args: cobra.ExactArgs(1),
 		Long: "REAL is ADDRESS:PORT, or an address for all its ports. Established connections continue.\n" +
-			"In a mesh the drain applies to every node. It survives reloads and restarts, and also covers\n" +
+			"In a cluster the drain applies to every node. It survives reloads and restarts, and also covers\n" +
 			"virtual servers that a reload adds. Draining the last healthy server needs --force.\n" +
 			"--wait counts the holder's open TCP connections and UDP flows, on whichever node it runs.",
 		Example: "  keepmesh lvs drain 10.0.0.2\n  keepmesh lvs drain 10.0.0.2:80 --for 10m --wait\n  keepmesh lvs drain '[2001:db8::2]:443' --vs 10.0.0.1:443",

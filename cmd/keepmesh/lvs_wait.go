@@ -68,7 +68,7 @@ func (p *drainProgress) String() string {
 	}
 	switch idle := uint64(p.left.Open - p.left.Active); {
 	case p.isDone() && p.isLocal:
-		return text + "\n! this node is not the holder and is not in a mesh; run the command on the holder too"
+		return text + "\n! this node is not the holder and is not in a cluster; run the command on the holder too"
 	case p.isDone():
 		return text + "; none is open, so the drain is complete"
 	case idle > 0:

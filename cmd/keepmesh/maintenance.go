@@ -127,7 +127,7 @@ func printMaintenanceDrains(w io.Writer, m *status.Maintenance) {
 // not to be in maintenance.
 func unknownNode(name string, members []status.Member) error {
 	if len(members) == 0 {
-		return fmt.Errorf("there is no node %q; this node is not in a mesh", name)
+		return fmt.Errorf("there is no node %q; this node is not in a cluster", name)
 	}
 	return fmt.Errorf("there is no node %q; the nodes are %s", name, strings.Join(memberNames(members), ", "))
 }

@@ -96,7 +96,7 @@ func writeCommands(w io.Writer, root *cobra.Command) error {
 	each(root)
 	b.WriteString("\n# FILES\n\n" +
 		"- `/etc/keepalived/keepalived.conf`: addresses and servers, as keepalived reads them\n" +
-		"- `" + config.DefaultMeshFile + "`: this node's name, address and peers in a mesh; see mesh.conf(5)\n" +
+		"- `" + config.DefaultMeshFile + "`: this node's name, address and peers in a cluster; see mesh.conf(5)\n" +
 		"- `/var/lib/keepmesh`: the node's persistent state\n" +
 		"- `/usr/share/doc/keepmesh`: the operator's manual and examples\n" +
 		"\n# SEE ALSO\n\nmesh.conf(5), keepmesh-keywords(5), keepalived.conf(5)\n")

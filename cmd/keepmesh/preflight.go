@@ -18,10 +18,10 @@ func preflightCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "preflight [OWN-ADDRESS PEER-ADDRESS [FLOATING-ADDRESS]]",
 		Short: "Test the network between all nodes, in both directions",
-		Long: "In a mesh, all nodes send and listen at the same time. For each blocked path, the result names\n" +
+		Long: "In a cluster, all nodes send and listen at the same time. For each blocked path, the result names\n" +
 			"the direction and the side that drops the packets.\n" +
 			"\n" +
-			"Before there is a mesh, run it on both hosts within the time of --for, each with its own address\n" +
+			"Before there is a cluster, run it on both hosts within the time of --for, each with its own address\n" +
 			"first. With a floating address, it also tests whether the switch or cloud lets that address pass.\n" +
 			"\nExit codes: 0 all paths work, 1 at least one does not.",
 		Example: "  keepmesh preflight\n  keepmesh preflight 10.0.0.11 10.0.0.12 10.0.0.100",
@@ -46,7 +46,7 @@ func preflightCommand() *cobra.Command {
 			ctx, cancel := context.WithTimeout(cmd.Context(), wait)
 			defer cancel()
 			if s, err := daemon(cmd).Status(ctx); err == nil && s.Cluster != "" {
-				return errors.New("this node is in a mesh, so its ports are in use; run `keepmesh preflight` without addresses to test all its nodes")
+				return errors.New("this node is in a cluster, so its ports are in use; run `keepmesh preflight` without addresses to test all its nodes")
 			}
 			v, err = betweenTwo(ctx, args[0], args[1], args[2:])
 		}

@@ -52,7 +52,7 @@ func startRebalance(ctx context.Context, c *client.Client, dryRun bool) (client.
 	}
 	s, err := c.Status(ctx)
 	if err == nil && len(s.Pools) == 0 {
-		err = errors.New("there is no pool; it needs a mesh, and the keyword spread in a vrrp_instance")
+		err = errors.New("there is no pool; it needs a cluster, and the keyword spread in a vrrp_instance")
 	}
 	return client.Rebalanced{Pools: s.Pools}, err
 }

@@ -42,7 +42,7 @@ func simulateCommand() *cobra.Command {
 	f := cmd.Flags()
 	f.StringVarP(&file, "file", "f", config.DefaultFile, "the configuration for nodes without a file of their own")
 	f.StringVar(&mesh, "mesh", "", "mesh.conf to take the policy from (default: the running cluster's policy, or "+config.DefaultMeshFile+" if it exists; otherwise plain VRRP)")
-	f.StringVar(&policy, "policy", "", "availability, quorum, or none for no mesh; overrides mesh.conf")
+	f.StringVar(&policy, "policy", "", "availability, quorum, or none for no cluster; overrides mesh.conf")
 	f.StringSliceVar(&nodes, "node", nil, "a node, NAME or NAME=FILE (may be repeated)")
 	f.StringSliceVar(&witnesses, "witness", nil, "a node that votes and holds nothing (may be repeated)")
 	f.Bool("json", false, "print as JSON")
@@ -141,7 +141,7 @@ func nodesOf(ctx context.Context, q *whatif.Question, file string, c *client.Cli
 	case cluster != nil && !errors.Is(cluster, client.ErrNoDaemon):
 		return cluster
 	}
-	return errors.New("the nodes are unknown, because there is no mesh and " + file + " has no @id lines; name them with --node lb1,lb2")
+	return errors.New("the nodes are unknown, because there is no cluster and " + file + " has no @id lines; name them with --node lb1,lb2")
 }
 
 // writeSteps prints, for each fault, the instances that move or have no holder or several.

@@ -115,7 +115,7 @@ func (s *lvsService) sendHeartbeat(data []byte) {
 func (s *lvsService) proposeDown(down []share.ID, done func(error)) {
 	m := s.p.mesh()
 	if m == nil {
-		go done(fmt.Errorf("this node is not in a mesh"))
+		go done(fmt.Errorf("this node is not in a cluster"))
 		return
 	}
 	before, _ := m.Raft().Get(downKey)

@@ -59,7 +59,7 @@ func (v *vridService) reportUnknownRouter(s *ipc.UnknownRouter) {
 	}
 	code, who := reasoncode.OtherVRID, "any instance of this node"
 	if v.p.mesh() != nil {
-		code, who = reasoncode.UnknownVRID, "any member of the mesh"
+		code, who = reasoncode.UnknownVRID, "any member of the cluster"
 		v.p.log.Warn("adverts from an unknown router", "iface", s.Interface, "vrid", s.VRID, "family", s.Family, "from", s.Source)
 	}
 	text := fmt.Sprintf("virtual_router_id %d is in use on %s by %s (IPv%d, priority %d, version %d), which is not known to %s; see `keepmesh vrids`",

@@ -178,8 +178,8 @@ func TestStatusAfterAReplacementAndWithAWrongKey(t *testing.T) {
 	f.stop(third.proc)
 	f.write(third.Host, gossipKey, 0o600, strings.Replace(keyText, "q83v", "AAAA", 1))
 	f.start(third)
-	f.shows(third, `n3: no member of the mesh at 10\.7\.0\.1.*another cluster key`)
-	f.shows(f.node(2), fmt.Sprintf(`no member of the mesh at %s`, regexp.QuoteMeta(f.meshAddr(3))))
+	f.shows(third, `n3: no member of the cluster at 10\.7\.0\.1.*another cluster key`)
+	f.shows(f.node(2), fmt.Sprintf(`no member of the cluster at %s`, regexp.QuoteMeta(f.meshAddr(3))))
 }
 
 // quiet lists faults that do not move the address from n1, because the mesh shows that n1 is alive.

@@ -99,7 +99,7 @@ func TestMeshFileErrorKeepsTheMeshOff(t *testing.T) {
 	} {
 		m.mesh = edit(t, good, c.old, c.text)
 		p := f.start(m)
-		f.says(p, "(?m)^.*WARN.*the mesh is off.*"+c.message)
+		f.says(p, "(?m)^.*WARN.*clustering is off.*"+c.message)
 		f.holds(fleetVIP, "n1")
 		s := f.cluster(m, "report what is wrong with mesh.conf: "+c.name, func(s *statusOf) bool {
 			return !s.Quorum.Have && regexp.MustCompile(c.message).MatchString(s.Quorum.State)

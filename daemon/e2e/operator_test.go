@@ -154,12 +154,12 @@ func TestFailoverWarnsOfAKeepalivedThatMayPreempt(t *testing.T) {
 	f.keepalived(f.node(3).Host, f.node(3).conf)
 	f.stop(f.node(1).proc)
 	f.holds(fleetVIP, "n3")
-	if code, text := f.cli(f.node(2), "failover", fleetName); code == 0 || !strings.Contains(text, "n2 has nopreempt, and 10.7.0.3 is outside the mesh and cannot be asked to resign") {
+	if code, text := f.cli(f.node(2), "failover", fleetName); code == 0 || !strings.Contains(text, "n2 has nopreempt, and 10.7.0.3 is outside the cluster and cannot be asked to resign") {
 		t.Errorf("taking it from a keepalived with nopreempt exits with %d: %s", code, text)
 	}
 	f.start(f.node(1))
 	f.cluster(f.node(2), "know that n1 is the holder", func(s *statusOf) bool { i := found(s); return i != nil && i.Owner == "n1" && i.Held == status.ByOne })
-	const named = "note: 10.7.0.3 (outside the mesh) has priority 220, and n2 has 200"
+	const named = "note: 10.7.0.3 (outside the cluster) has priority 220, and n2 has 200"
 	if code, text := f.cli(f.node(2), "failover", fleetName, "--dry-run"); code != 0 || !strings.HasPrefix(text, named) {
 		t.Errorf("a dry run exits with %d: %s", code, text)
 	}

@@ -79,7 +79,7 @@ func (h *history) use(ctx context.Context, id int, places *places, rnd *rand.Ran
 
 // nothingDone reports whether the error proves that a write had no effect.
 func nothingDone(err error) bool {
-	for _, text := range []string{"no leader", "no quorum", "no daemon answers", "the mesh is off on this node", "the mesh is still starting", "has no mesh"} {
+	for _, text := range []string{"no leader", "no quorum", "no daemon answers", "clustering is off on this node", "clustering is still starting", "is not in a cluster"} {
 		if strings.Contains(err.Error(), text) {
 			return true
 		}

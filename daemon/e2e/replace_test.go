@@ -147,7 +147,7 @@ func TestResetNodeWithAnOutdatedKeyRejoins(t *testing.T) {
 	f.cluster(m, "know that it was removed", func(s *statusOf) bool { return strings.Contains(s.Quorum.State, "removed") })
 	f.mustCLI(f.node(1), "cluster", "keys", "rotate")
 	code, text := f.cli(m, "cluster", "reset")
-	if code != 0 || !strings.Contains(text, "has not found") || !strings.Contains(text, "! n3: no member of the mesh at 10.7.0.1") || !strings.Contains(text, "copy the same encrypt_key_file") {
+	if code != 0 || !strings.Contains(text, "has not found") || !strings.Contains(text, "! n3: no member of the cluster at 10.7.0.1") || !strings.Contains(text, "copy the same encrypt_key_file") {
 		t.Fatalf("reset exits with %d: %s", code, text)
 	}
 	f.write(m.Host, gossipKey, 0o600, f.text(f.node(1).Host, gossipKey, "."))

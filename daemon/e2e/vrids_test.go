@@ -61,7 +61,7 @@ func TestUnknownRoutersAreNamed(t *testing.T) {
 	outsider := f.host("outsider", "eth0", "10.7.0.50/24")
 	f.keepmesh(outsider, more("VI_other", 77, "10.7.0.177"))
 	for _, m := range f.nodes {
-		f.happened(m, `ALARM  virtual_router_id 77 is in use on eth0 by 10\.7\.0\.50 \(IPv4, priority 120, version 2\), which is not known to any member of the mesh`)
+		f.happened(m, `ALARM  virtual_router_id 77 is in use on eth0 by 10\.7\.0\.50 \(IPv4, priority 120, version 2\), which is not known to any member of the cluster`)
 	}
 	if contains(f.history(f.node(2)), "virtual_router_id 6") {
 		t.Errorf("an instance of n3 is unknown to n2: %q", f.history(f.node(2)))

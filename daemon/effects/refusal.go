@@ -78,8 +78,8 @@ func abridged(list []string, sep string) string {
 var keepingTexts = map[Keeping]struct{ situation, fix string }{
 	Detached: {"NODE is detached and keeps running its own file", "Run `keepmesh config release NODE` first"},
 	LeftOut:  {"NODE is skipped by --skip and keeps its old configuration", "Push without --skip"},
-	CutOff:   {"NODE is on the LAN but unreachable through the mesh, so it keeps its old configuration", "First bring NODE back into the mesh, or stop it"},
-	Stranger: {"NODE is a router outside the mesh and would reject the new adverts", "keepmesh cannot see what you do there, so either stop it and add --force, or change it at the " +
+	CutOff:   {"NODE is on the LAN but unreachable on its cluster port, so it keeps its old configuration", "First bring NODE back into the cluster, or stop it"},
+	Stranger: {"NODE is a router outside the cluster and would reject the new adverts", "keepmesh cannot see what you do there, so either stop it and add --force, or change it at the " +
 		"same moment and add --force --now"},
 	Absent: {"NODE keeps its old configuration", "Stop it first"},
 }

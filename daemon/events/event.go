@@ -101,7 +101,7 @@ func MemberChange(code reasoncode.Code, member string) Event {
 // mesh.
 func Isolated(node, interfaces string, silence time.Duration) Event {
 	silence = silence.Round(time.Millisecond)
-	e := New(reasoncode.NodeIsolated, "", fmt.Sprintf("%s is alone on %s and in the mesh: nobody heard for %s", node, interfaces, silence))
+	e := New(reasoncode.NodeIsolated, "", fmt.Sprintf("%s is alone on %s and in the cluster: nobody heard for %s", node, interfaces, silence))
 	e.SilenceMS = silence.Milliseconds()
 	return e
 }

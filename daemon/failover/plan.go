@@ -173,7 +173,7 @@ func move(s *status.Status, i *status.Instance, to string, force bool) (Move, er
 	case to == "" && len(fit) > 0:
 		return m, refuse("", "%s moves together with other instances, and no node can take all of them", i.Name)
 	case to == "":
-		return m, refuse(explain, "no other node of the mesh can take %s: %s", i.Name, reasons(s, i))
+		return m, refuse(explain, "no other node of the cluster can take %s: %s", i.Name, reasons(s, i))
 	case to == m.From:
 		return m, refuse("", "%s already holds %s", to, i.Name)
 	}
@@ -281,7 +281,7 @@ func reasons(s *status.Status, i *status.Instance) string {
 		out = append(out, "no other node has the instance")
 	}
 	for _, r := range i.Routers {
-		out = append(out, fmt.Sprintf("%s (outside the mesh, heard %s ago)", r.Address, r.Ago()))
+		out = append(out, fmt.Sprintf("%s (outside the cluster, heard %s ago)", r.Address, r.Ago()))
 	}
 	if len(i.Routers) == 0 {
 		out = append(out, "and a keepalived backup would be invisible")
@@ -325,21 +325,21 @@ func (m *Move) outbid(s *status.Status, i *status.Instance) (notes []string, err
 		case holds && r.Priority > Highest:
 			return nil, refuse("lower its priority or stop it", "%s owns the address (priority 255) and would take %s back immediately", r.Address, i.Name)
 		case holds && r.Priority == Highest:
-			return nil, refuse("lower its priority or stop it", "%s is outside the mesh, so only a higher priority can move %s, but it already has the highest (%d)", r.Address, i.Name, Highest)
+			return nil, refuse("lower its priority or stop it", "%s is outside the cluster, so only a higher priority can move %s, but it already has the highest (%d)", r.Address, i.Name, Highest)
 		case holds && target.Patience != "":
-			return nil, refuse("stop that router, and "+m.To+" will take over", "%s has %s, and %s is outside the mesh and cannot be asked to resign", m.To, target.Patience, r.Address)
+			return nil, refuse("stop that router, and "+m.To+" will take over", "%s has %s, and %s is outside the cluster and cannot be asked to resign", m.To, target.Patience, r.Address)
 		case r.Priority > Highest:
-			note("%s (outside the mesh) owned the address with priority 255 %s ago, and will take %s back when it runs again", r.Address, r.Ago(), i.Name)
+			note("%s (outside the cluster) owned the address with priority 255 %s ago, and will take %s back when it runs again", r.Address, r.Ago(), i.Name)
 			continue
 		case r.Priority > base:
-			note("%s (outside the mesh) has priority %d, and %s has %d. It may take %s back when the hold ends, unless you lower its priority", r.Address, r.Priority, m.To, base, i.Name)
+			note("%s (outside the cluster) has priority %d, and %s has %d. It may take %s back when the hold ends, unless you lower its priority", r.Address, r.Priority, m.To, base, i.Name)
 		}
 		if r.Priority > top {
 			top, whose = r.Priority, r.Address
 		}
 	}
 	for _, a := range i.SilentPeers {
-		note("%s is a unicast_peer outside the mesh that has never been heard. It may take %s when the hold ends", a, i.Name)
+		note("%s is a unicast_peer outside the cluster that has never been heard. It may take %s when the hold ends", a, i.Name)
 	}
 	if i.Pool != nil && top < int(spread.Holder) { // any node may rise to that level later
 		top = int(spread.Holder)

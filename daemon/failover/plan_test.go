@@ -71,14 +71,14 @@ func TestOutsidersAreNamedAndOutranked(t *testing.T) {
 		"nobody": {func(*status.Instance) {}, 101, ""},
 		"a keepalived that was heard": {func(i *status.Instance) {
 			i.Routers = []status.Router{{Address: "10.0.0.9", Priority: 220, HeardMS: 120000}}
-		}, 121, "10.0.0.9 (outside the mesh) has priority 220, and lb2 has 100"},
+		}, 121, "10.0.0.9 (outside the cluster) has priority 220, and lb2 has 100"},
 		"an address owner that is off": {func(i *status.Instance) {
 			i.Routers = []status.Router{{Address: "10.0.0.9", Priority: 255, HeardMS: 120000}}
-		}, 101, "10.0.0.9 (outside the mesh) owned the address with priority 255 2 min ago, and will take VI_3 back when it runs again"},
+		}, 101, "10.0.0.9 (outside the cluster) owned the address with priority 255 2 min ago, and will take VI_3 back when it runs again"},
 		"an address owner at fault": {func(i *status.Instance) {
 			i.Peers = append(i.Peers, peer("lb4", "FAULT", 255))
 		}, 101, "lb4 owns the address (priority 255) and will take VI_3 back as soon as it can"},
-		"a silent unicast peer": {func(i *status.Instance) { i.SilentPeers = []string{"10.0.0.9"} }, 101, "10.0.0.9 is a unicast_peer outside the mesh"},
+		"a silent unicast peer": {func(i *status.Instance) { i.SilentPeers = []string{"10.0.0.9"} }, 101, "10.0.0.9 is a unicast_peer outside the cluster"},
 		// A silent keepalived's priority is at most the holder's, including any override.
 		"a holder with an override": {func(i *status.Instance) {
 			i.Peers[0].EffectivePriority, i.Peers[0].Terms = 240, []ipc.Term{{Tracker: "operator", Amount: 40}}
@@ -126,15 +126,15 @@ func TestRefusalsGiveReasonAndAlternative(t *testing.T) {
 		"unknown holder":                         {func(s *status.Status) { s.Instances[2].Held = status.ByUnknown }, "VI_3", "", "refused: the holder of VI_3 is unknown; see `keepmesh explain VI_3`"},
 		"an address owner":                       {func(s *status.Status) { s.Instances[2].Peers[0] = peer("lb1", "MASTER", 255) }, "VI_3", "", "refused: lb1 owns the address (priority 255) and would take VI_3 back immediately; `keepmesh maintenance on lb1` moves it until the maintenance ends"},
 		"a keepalived that owns it":              {func(s *status.Status) { heldBy(s, 255) }, "VI_3", "", "refused: 10.0.0.9 owns the address (priority 255) and would take VI_3 back immediately; lower its priority or stop it"},
-		"a keepalived with the highest priority": {func(s *status.Status) { heldBy(s, 254) }, "VI_3", "", "refused: 10.0.0.9 is outside the mesh, so only a higher priority can move VI_3, but it already has the highest (254); lower its priority or stop it"},
+		"a keepalived with the highest priority": {func(s *status.Status) { heldBy(s, 254) }, "VI_3", "", "refused: 10.0.0.9 is outside the cluster, so only a higher priority can move VI_3, but it already has the highest (254); lower its priority or stop it"},
 		"a node that does not preempt a keepalived": {func(s *status.Status) {
 			heldBy(s, 220)
 			s.Instances[2].Peers[1].Patience = "nopreempt"
-		}, "VI_3", "lb2", "refused: lb2 has nopreempt, and 10.0.0.9 is outside the mesh and cannot be asked to resign; stop that router, and lb2 will take over"},
+		}, "VI_3", "lb2", "refused: lb2 has nopreempt, and 10.0.0.9 is outside the cluster and cannot be asked to resign; stop that router, and lb2 will take over"},
 		"no other member": {func(s *status.Status) {
 			s.Instances[2].State, s.Instances[2].Peers = "", s.Instances[2].Peers[:1]
 			s.Instances[2].Routers = []status.Router{{Address: "10.0.0.9", Priority: 220, HeardMS: 120000}}
-		}, "VI_3", "", "refused: no other node of the mesh can take VI_3: no other node has the instance, 10.0.0.9 (outside the mesh, heard 2 min ago); see `keepmesh explain VI_3`"},
+		}, "VI_3", "", "refused: no other node of the cluster can take VI_3: no other node has the instance, 10.0.0.9 (outside the cluster, heard 2 min ago); see `keepmesh explain VI_3`"},
 	} {
 		s := three()
 		if c.change != nil {

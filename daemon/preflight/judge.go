@@ -192,7 +192,7 @@ func Judge(reports []Report, silent map[string]string, now time.Time) Verdict {
 				}
 			}
 			for _, local := range r.Wire {
-				add(r.Node, from.Node, "peer link", "%s -> %s, peer link: nothing arrives at %s (UDP, the mesh port plus one)%s", r.Node, from.Node, local, blockingRule(&other, &from, "peer link"))
+				add(r.Node, from.Node, "peer link", "%s -> %s, peer link: nothing arrives at %s (UDP, the cluster port plus one)%s", r.Node, from.Node, local, blockingRule(&other, &from, "peer link"))
 			}
 		}
 	}

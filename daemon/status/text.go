@@ -215,7 +215,7 @@ func (s *Status) writeLoadBalancing(w io.Writer) {
 
 func (s *Status) headline() string {
 	if s.Cluster == "" {
-		return s.Node + ": no mesh (plain VRRP)"
+		return s.Node + ": no cluster (plain VRRP)"
 	}
 	alive := 0
 	for _, m := range s.Members {

@@ -34,7 +34,7 @@ func (s *Status) Explain(w io.Writer, i *Instance) {
 		}
 	}
 	for _, a := range i.SilentPeers {
-		fmt.Fprintf(w, "  %s  unicast peer outside the mesh, not heard yet\n", a)
+		fmt.Fprintf(w, "  %s  unicast peer outside the cluster, not heard yet\n", a)
 	}
 	i.writePool(w, s)
 	i.writeCloud(w, s)
@@ -95,7 +95,7 @@ func (i *Instance) writeHolder(w io.Writer, s *Status) {
 	case i.Master != "" && len(s.Members) == 0:
 		fmt.Fprintf(w, "%s holds %s.\n", i.Master, i.Name)
 	case i.Master != "":
-		fmt.Fprintf(w, "%s holds %s; it is not a member of this mesh.\n", i.Master, i.Name)
+		fmt.Fprintf(w, "%s holds %s; it is not a member of this cluster.\n", i.Master, i.Name)
 	case i.Held == ByUnknown:
 		fmt.Fprintf(w, "%s: holder unknown.\n", i.Name)
 	default:
@@ -109,7 +109,7 @@ func heardText(p *Peer) string {
 		parts = append(parts, "VRRP "+phrase.Age(time.Duration(*p.HeardMS)*time.Millisecond)+" ago")
 	}
 	if p.MeshHeardMS != nil {
-		parts = append(parts, "mesh "+phrase.Age(time.Duration(*p.MeshHeardMS)*time.Millisecond)+" ago")
+		parts = append(parts, "peer link "+phrase.Age(time.Duration(*p.MeshHeardMS)*time.Millisecond)+" ago")
 	}
 	return strings.Join(parts, ", ")
 }
@@ -198,7 +198,7 @@ func (i *Instance) hasAddressOf(v VirtualServer) bool {
 
 // String returns a line such as "10.0.0.9 outside the mesh, priority 220, heard 2 min ago".
 func (r Router) String() string {
-	return r.Address + "  outside the mesh, " + r.lastAdvert()
+	return r.Address + "  outside the cluster, " + r.lastAdvert()
 }
 
 func (r Router) lastAdvert() string {

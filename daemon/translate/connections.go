@@ -66,7 +66,7 @@ func ConnectionsAdvice(c *config.Config, mesh *config.Mesh) []config.Problem {
 	i := c.Instances[at]
 	return []config.Problem{{
 		Pos: i.Pos, Severity: config.Note, Path: "vrrp_instance " + i.Name, Keyword: "end_connections", Code: config.OursOnly,
-		Message: "without a mesh, end_connections closes the old holder's sockets but cannot notify its clients",
-		Hint:    "create a mesh with `keepmesh cluster invite`",
+		Message: "without a cluster, end_connections closes the old holder's sockets but cannot notify its clients",
+		Hint:    "create a cluster with `keepmesh cluster invite`",
 	}}
 }

@@ -32,8 +32,8 @@ func keepingObstacle(c *config.Config, mesh *config.Mesh) *config.Problem {
 	case c.Global.IPVSNamespace() != "":
 		p.Message, p.Hint = "keep_connections is off, because it does not support net_namespace_ipvs", "use lvs_sync_daemon"
 	case mesh == nil:
-		p.Severity, p.Message = config.Note, "without a mesh, keep_connections has no effect"
-		p.Hint = "create a mesh with `keepmesh cluster invite`"
+		p.Severity, p.Message = config.Note, "without a cluster, keep_connections has no effect"
+		p.Hint = "create a cluster with `keepmesh cluster invite`"
 	default:
 		return nil
 	}

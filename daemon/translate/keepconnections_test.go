@@ -21,7 +21,7 @@ func TestKeepConnectionsSaysWhenItCannotWork(t *testing.T) {
 		{"keep_connections", virtual("10.0.1.1"), &config.Mesh{}, true, ""},
 		{"keep_connections off", virtual("10.0.1.1"), &config.Mesh{}, false, ""},
 		{"keep_connections\nlvs_sync_daemon eth0 VI", virtual("10.0.1.1"), &config.Mesh{}, true, "replaces lvs_sync_daemon"},
-		{"keep_connections\nlvs_sync_daemon eth0 VI", virtual("10.0.1.1"), nil, false, "without a mesh"},
+		{"keep_connections\nlvs_sync_daemon eth0 VI", virtual("10.0.1.1"), nil, false, "without a cluster"},
 		{"keep_connections", "", &config.Mesh{}, false, "without a virtual_server"},
 		{"keep_connections", virtual("fd00::1"), &config.Mesh{}, false, "the other address family"},
 		{"keep_connections", "net_namespace_ipvs other\n" + virtual("10.0.1.1"), &config.Mesh{}, false, "net_namespace_ipvs"},

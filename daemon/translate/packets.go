@@ -82,9 +82,9 @@ func (t *translator) timerExpired(i *config.Instance) uint8 {
 func (t *translator) faultReason(i *config.Instance) string {
 	switch {
 	case i.AdvertTransport == config.TransportUDP && t.mesh == nil:
-		return "advert_transport udp needs a mesh; give the daemon a mesh.conf"
+		return "advert_transport udp needs a cluster; give the daemon a mesh.conf"
 	case t.mesh == nil && t.policy(i) == config.PolicyQuorum:
-		return "fencing_policy quorum needs a mesh; give the daemon a mesh.conf"
+		return "fencing_policy quorum needs a cluster; give the daemon a mesh.conf"
 	case i.IPVlan != nil && i.Family == config.IPv4 && !i.IPVlan.Addr.IsValid() && !i.McastSrcIP.IsValid() && !i.Unicast:
 		return "use_ipvlan needs an address to send from (use_ipvlan ADDRESS/LENGTH)"
 	case i.UnicastFaultNoPeer && len(i.UnicastPeers) == 0:
@@ -152,7 +152,7 @@ func (t *translator) transport(i *config.Instance, r *vrrp.InstanceConfig, s *se
 			t.note(i.Pos, "vrrp_instance %s: %s has no effect with advert_transport udp, because %s", i.Name, keyword, why)
 		}
 	}
-	drop(len(i.UnicastPeers) > 0, "unicast_peer", "the members of the mesh are its peers")
+	drop(len(i.UnicastPeers) > 0, "unicast_peer", "the members of the cluster are its peers")
 	drop(s.AuthPass != nil, "authentication", "each pair of members has its own key")
 	drop(s.HMAC != nil, "auth_hmac", "each pair of members has its own key")
 	s.AuthPass, s.AuthAH, s.HMAC = nil, false, nil
@@ -162,7 +162,7 @@ func (t *translator) transport(i *config.Instance, r *vrrp.InstanceConfig, s *se
 		s.UDPPort = uint16(i.AdvertPort)
 	}
 	if t.mesh != nil && i.AdvertPort == t.mesh.Port {
-		t.note(i.Pos, "vrrp_instance %s: UDP port %d belongs to the mesh, so adverts use port %d", i.Name, i.AdvertPort, t.mesh.Port+1)
+		t.note(i.Pos, "vrrp_instance %s: UDP port %d belongs to the cluster, so adverts use port %d", i.Name, i.AdvertPort, t.mesh.Port+1)
 		s.UDPPort = 0
 	}
 }

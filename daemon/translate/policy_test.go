@@ -54,7 +54,7 @@ func TestPolicyInheritance(t *testing.T) {
 	}
 	v, notes := VRRP(load(t, strings.Replace(strings.Replace(twoInstances, "%s", "", 1), "%s", "fencing_policy quorum", 1)), nil)
 	if v.Instances[0].Fault == "" || v.Instances[1].Fault != "" || len(notes) != 1 {
-		t.Errorf("without a mesh: %q and %q, %q", v.Instances[0].Fault, v.Instances[1].Fault, notes)
+		t.Errorf("without a cluster: %q and %q, %q", v.Instances[0].Fault, v.Instances[1].Fault, notes)
 	}
 }
 

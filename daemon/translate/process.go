@@ -104,7 +104,7 @@ func sched(c *config.Config) config.Sched {
 func ordinary(run *config.Sched, mesh *config.Mesh) string {
 	switch {
 	case mesh == nil:
-		return "there is no mesh"
+		return "there is no cluster"
 	case mesh.FailoverSpeed == config.SpeedVRRP:
 		return "failover_speed vrrp"
 	case run.Nice > 0:

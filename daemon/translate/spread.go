@@ -85,7 +85,7 @@ func PoolAdvice(c *config.Config, mesh *config.Mesh) (out []config.Problem) {
 		})
 	}
 	if mesh == nil {
-		advise(c.Instances[at], config.Note, "without a mesh, a hash spreads the addresses, which is uneven for small pools", "create a mesh with `keepmesh cluster invite`")
+		advise(c.Instances[at], config.Note, "without a cluster, a hash spreads the addresses, which is uneven for small pools", "create a cluster with `keepmesh cluster invite`")
 	}
 	for _, port := range newTranslator(c, mesh, &Machine{}).probes {
 		if at := slices.IndexFunc(port.Of, func(n int) bool { return spreadApart(c.Instances[port.Of[0]], c.Instances[n]) != "" }); at >= 0 {

@@ -27,7 +27,7 @@ func TestAdvertTransportChoosesThePaths(t *testing.T) {
 		{"advert_transport udp 7947", mesh, true, true, 0, "", 1},
 		{"advert_transport udp 7946", mesh, true, true, 0, "", 2},
 		{"advert_transport udp\n unicast_peer {\n 10.0.0.2\n }", mesh, true, true, 0, "", 2},
-		{"advert_transport udp", nil, false, true, 0, "advert_transport udp needs a mesh; give the daemon a mesh.conf", 2},
+		{"advert_transport udp", nil, false, true, 0, "advert_transport udp needs a cluster; give the daemon a mesh.conf", 2},
 	} {
 		v, notes := VRRP(load(t, strings.Replace(basic, "%s", c.line, 1)), c.mesh)
 		r, s := v.Router.Instances[0], v.Instances[0]

@@ -123,7 +123,7 @@ type rejectedDatagrams struct {
 // rejectionCauses are the reasons for dropping a datagram. The last one stands for all others.
 var rejectionCauses = [...]error{wire.ErrMAC, wire.ErrReplay, wire.ErrOldBoot, errNoMember, wire.ErrFormat}
 
-var errNoMember = errors.New("not from a member of the mesh")
+var errNoMember = errors.New("not from a member of the cluster")
 
 func (r *rejectedDatagrams) count(now vrrp.Instant, err error) {
 	if !errors.Is(err, errNoMember) || r.persists(now) {

@@ -169,7 +169,7 @@ func (pl *peerLink) path(n int, to netip.Addr, extra uint16) *udpPath {
 	return found
 }
 
-var errNoPath = errors.New("no node of the mesh is reachable by UDP")
+var errNoPath = errors.New("no node of the cluster is reachable by UDP")
 
 // sendTo seals pl.out once, and sends it to the peer on every path, using the extra port unless
 // that is 0. It fails only if no path has accepted the datagram.

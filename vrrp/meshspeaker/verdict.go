@@ -103,7 +103,7 @@ func (s *Speaker) ahMismatch(in *instance, holder veto.NodeID) string {
 }
 
 func (s *Speaker) twoHoldersText(d *veto.Detail) string {
-	one, other := s.nodeName(d.Holder), "a router outside the mesh"
+	one, other := s.nodeName(d.Holder), "a router outside the cluster"
 	if d.Other != (veto.NodeID{}) {
 		other = s.nodeName(d.Other)
 	}

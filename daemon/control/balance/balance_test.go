@@ -163,7 +163,7 @@ func TestServersAreWrittenOnceDespiteConcurrentPushes(t *testing.T) {
 // The first failure of an HTTP_GET in alpha mode is not reported. The next reload must still not add
 // its server.
 func TestAFailedAlphaCheckCountsAfterAReload(t *testing.T) {
-	for _, mesh := range []string{"alone", "in a mesh"} {
+	for _, mesh := range []string{"alone", "in a cluster"} {
 		t.Run(mesh, func(t *testing.T) {
 			t.Parallel()
 			failedAlpha(t, mesh != "alone")

@@ -71,7 +71,7 @@ func SeedAlarms(view mesh.View, soleSurvivor bool, now time.Time) (out []status.
 			return n.Status != mesh.Left && (n.Addr.Addr().String() == host || n.Name == host)
 		})
 		if !known && !s.OK && s.Err != "" && now.Sub(s.Since) > seedGracePeriod {
-			a := status.Alarm{Severity: status.Warning, Kind: status.OfMesh, Text: "no member of the mesh at " + s.Seed + ", which is listed in `join` in mesh.conf: " + s.Err}
+			a := status.Alarm{Severity: status.Warning, Kind: status.OfMesh, Text: "no member of the cluster at " + s.Seed + ", which is listed in `join` in mesh.conf: " + s.Err}
 			switch {
 			case !s.Unreachable: // the seed replied, and its error says what to do
 			case hasPeers || soleSurvivor: // this node does not need the seed, as after its removal

@@ -91,7 +91,7 @@ func (c *machineCheck) keyFile() {
 	const remedy = "copy it from another member; for a new cluster, create one with `keepmesh cluster keys generate`"
 	if path == "" {
 		if c.mesh.TLS.CA != "" && !c.mesh.Has("encrypt_key_file") {
-			c.report("encrypt_key_file", config.Error, "is missing; the mesh needs the key in addition to the certificates", remedy)
+			c.report("encrypt_key_file", config.Error, "is missing; the cluster needs the key in addition to the certificates", remedy)
 		}
 		return
 	}
@@ -183,7 +183,7 @@ func (c *machineCheck) addresses() {
 	have := xslices.Map(lan.Prefixes(list), netip.Prefix.Addr)
 	for _, a := range c.mesh.Bind {
 		if !slices.Contains(have, a) {
-			c.report("bind", config.Warning, "no interface has "+a.String()+", so the mesh is off until one has it", "give an address of this host")
+			c.report("bind", config.Warning, "no interface has "+a.String()+", so clustering is off until one has it", "give an address of this host")
 		}
 	}
 	for _, p := range c.mesh.Probes {

@@ -99,7 +99,7 @@ func (mgr *Manager) checkKeyFile(file string) {
 		mgr.keyProblem.Store(nil)
 		return
 	}
-	text := err.Error() + ". Otherwise this node drops out of the mesh at its next restart"
+	text := err.Error() + ". Otherwise this node drops out of the cluster at its next restart"
 	if old := mgr.keyProblem.Swap(&text); old == nil || *old != text {
 		mgr.log.Warn("the cluster's key file is unusable", "err", err)
 		mgr.proc.Event(reasoncode.KeyUnusable, "", text)

@@ -109,9 +109,9 @@ func (mgr *Manager) Unavailable() error {
 	case cluster == "":
 		return host.ErrNoMesh
 	case reason == "":
-		return errors.New("the mesh is still starting on this node; try again")
+		return errors.New("clustering is still starting on this node; try again")
 	default:
-		return fmt.Errorf("the mesh is off on this node: %s", reason)
+		return fmt.Errorf("clustering is off on this node: %s", reason)
 	}
 }
 
@@ -216,7 +216,7 @@ func (mgr *Manager) reconcileLocked() error {
 		if mgr.cfg == nil {
 			mgr.endSession(m, true)
 		} else {
-			mgr.log.Info("mesh.conf has changed, restarting the mesh")
+			mgr.log.Info("mesh.conf has changed, restarting the cluster connections")
 			mgr.member.Store(nil)
 			m.stop(false)
 		}
@@ -255,7 +255,7 @@ func (mgr *Manager) reconcileLocked() error {
 	was := mgr.state.Swap(&meshState{Cluster: mgr.cfg.ClusterName})
 	mgr.proc.OnLoop(func() {
 		if was.Off != "" {
-			mgr.proc.Event(reasoncode.MeshStarted, "", "the mesh is on again")
+			mgr.proc.Event(reasoncode.MeshStarted, "", "clustering is on again")
 		}
 		m.start()
 	})

@@ -247,7 +247,7 @@ func (m *Member) stop(announce bool) {
 		}()
 		if announce {
 			if err := m.mesh.Leave(leaveTimeout); err != nil {
-				m.log.Debug("leaving the mesh", "err", err)
+				m.log.Debug("leaving the cluster", "err", err)
 			}
 		}
 		<-ended

@@ -21,13 +21,13 @@ func (mgr *Manager) damagedLocked() bool {
 func (mgr *Manager) impactLocked() (impact, advice string) {
 	switch {
 	case mgr.cfg.Standalone:
-		return "the mesh is off, and this node runs as a plain VRRP router, so two holders are possible", ""
+		return "clustering is off, and this node runs as a plain VRRP router, so two holders are possible", ""
 	case !mgr.fenced.Load():
-		return "the mesh is off, addresses are not affected", ""
+		return "clustering is off, addresses are not affected", ""
 	case mgr.damagedLocked():
 		advice = ". To hold addresses without a majority until that is fixed, at the risk of two holders, run `keepmesh cluster standalone` on " + mgr.cfg.NodeName
 	}
-	return "the mesh is off, and under fencing_policy quorum this node holds nothing", advice
+	return "clustering is off, and under fencing_policy quorum this node holds nothing", advice
 }
 
 const standaloneTimeout = 10 * time.Second // for the reload that lifts the policy
@@ -56,7 +56,7 @@ func (mgr *Manager) waiveFencing(runDir string) error {
 	case mgr.cfg == nil:
 		return host.ErrNoMesh
 	case mgr.member.Load() != nil || !mgr.damagedLocked():
-		return errors.New("this command is only for a node whose mesh is off because its mesh.conf or key is unusable; see `keepmesh status`")
+		return errors.New("this command is only for a node on which clustering is off because its mesh.conf or key is unusable; see `keepmesh status`")
 	}
 	store := inforce.FenceStore{MeshFile: mgr.path, RunDir: runDir}
 	f := store.Read()

@@ -65,7 +65,7 @@ func (r *router) conflictCause(in *Input) string {
 				// a master that hears a better one yields, so the loss is one-way
 				return fmt.Sprintf("%s hears %s, which does not hear %[1]s. Allow %[3]s from %[1]s to %[2]s", v.node.Name, from.node.Name, in.advertTransport(v.inst))
 			default:
-				parts = v.node.Name + " hears " + from.node.Name + " only through the mesh, so the LAN is split and each side has a holder. Check the switches between them"
+				parts = v.node.Name + " hears " + from.node.Name + " only over the peer link, so the LAN is split and each side has a holder. Check the switches between them"
 			}
 		}
 	}

@@ -21,7 +21,7 @@ var brakeTexts = map[timing.Brake]string{
 	timing.BrakeUngated:    "The kernel of HOLDER cannot silence a stalled daemon",
 	timing.BrakeKept:       "With on_mesh_loss hold, HOLDER would keep the address alongside its successor",
 	timing.BrakeEarlier:    "A voter runs an earlier release",
-	timing.BrakeKeepalived: "A router of this instance is not a member of the mesh",
+	timing.BrakeKeepalived: "A router of this instance is not a member of the cluster",
 	timing.BrakeVoters:     "HOLDER reaches too few of the other voters",
 	timing.BrakeFar:        "A voter that is needed for a majority has high latency",
 }

@@ -22,7 +22,7 @@ func (c *alarmList) absent(in *Input) {
 		if in.Quorum.Have { // a removal needs a majority
 			remove = fmt.Sprintf(", or run `keepmesh cluster remove %s` if it is gone for good", x.Name)
 		}
-		c.daemonDown(phrase.Either(x.Voter, status.Warning, status.Advice), x.Name, "%s is missing: its daemon is stopped or cannot join the mesh. Check that node%s", x.Name, remove)
+		c.daemonDown(phrase.Either(x.Voter, status.Warning, status.Advice), x.Name, "%s is missing: its daemon is stopped or cannot join the cluster. Check that node%s", x.Name, remove)
 	}
 }
 

@@ -98,14 +98,14 @@ func TestWhyTwoNodesHold(t *testing.T) {
 	own := &in.Self.Instances[0]
 	own.State = "MASTER"
 	heard := own.Heard
-	for paths, want := range []string{"they do not hear each other on any path", "lb2 hears lb1 only through the mesh, so the LAN is split", "Allow VRRP (protocol 112) from lb2 to lb1"} {
+	for paths, want := range []string{"they do not hear each other on any path", "lb2 hears lb1 only over the peer link, so the LAN is split", "Allow VRRP (protocol 112) from lb2 to lb1"} {
 		own.Heard = heard[2-paths:]
 		if text := strings.Join(Assemble(in).Warnings, "\n"); !strings.Contains(text, want) {
 			t.Errorf("with %d paths between them: %s", paths, text)
 		}
 	}
 	for want, i := range map[string]ipc.InstanceStatus{
-		"Allow VRRP (protocol 51) from lb2": {Protocol: packet.ProtocolAH}, "Allow UDP 7950 from lb2": {UDP: true, UDPPort: 7950}, "Allow UDP to the mesh port plus one": {UDP: true},
+		"Allow VRRP (protocol 51) from lb2": {Protocol: packet.ProtocolAH}, "Allow UDP 7950 from lb2": {UDP: true, UDPPort: 7950}, "Allow UDP to the cluster port plus one": {UDP: true},
 	} {
 		own.Protocol, own.UDP, own.UDPPort = i.Protocol, i.UDP, i.UDPPort
 		if own.Heard = heard; i.UDP {

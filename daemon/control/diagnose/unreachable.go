@@ -62,7 +62,7 @@ func (c *alarmList) unreachable(in *Input, x *status.Node, routers []*router) {
 		c.daemonDown(status.Warning, x.Name, "%s. Its host is up, but refuses connections to port %d. Check whether keepmesh is running there, "+
 			"and whether a firewall rejects the port", text, probedPort(&x.Signs))
 	case x.Late && x.Signs.Port != status.Silent:
-		c.add(status.OfNode, status.Advice, "", "%s. It seems busy, since the mesh still hears it. If this lasts, check the MTU with `keepmesh preflight`", text)
+		c.add(status.OfNode, status.Advice, "", "%s. It seems busy, since other nodes still hear its heartbeats. If this lasts, check the MTU with `keepmesh preflight`", text)
 	case x.Signs.Port == status.Refuses:
 		c.daemonDown(status.Warning, x.Name, "%s. Its host is up, but nothing listens on port %d, so keepmesh is not running there", text, probedPort(&x.Signs))
 	case x.Signs.Port == status.Answers && heard:
@@ -129,7 +129,7 @@ func (c *alarmList) partlyReachable(in *Input, routers []*router) {
 	}
 	if port := in.meshPort(); len(in.ClosedFor) > 0 && port != 0 {
 		slices.Sort(in.ClosedFor)
-		c.add(status.OfPort, status.Warning, "", "%s replies to %s on the LAN but not on the mesh port. Allow TCP %d to %[1]s", in.Self.Name, phrase.Listed(in.ClosedFor), port)
+		c.add(status.OfPort, status.Warning, "", "%s replies to %s on the LAN but not on the cluster port. Allow TCP %d to %[1]s", in.Self.Name, phrase.Listed(in.ClosedFor), port)
 	}
 	reportedAlready := map[[2]string]bool{}
 	for _, r := range routers {
@@ -193,7 +193,7 @@ func (in *Input) peerLink() string {
 			}
 		}
 	}
-	return "UDP to the mesh port plus one"
+	return "UDP to the cluster port plus one"
 }
 
 // advertisesThoughDead reports whether a node that gossip has declared dead still sends adverts on

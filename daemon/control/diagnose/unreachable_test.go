@@ -50,7 +50,7 @@ func TestSilenceNamesItsCause(t *testing.T) {
 		"a filter for ARP here":                                {false, status.Signs{Port: status.Silent, LAN: status.Unresolved}, "Check the ARP and neighbour discovery filters on lb2", "Allow", 1, false},
 		"another site":                                         {false, status.Signs{Port: status.Silent}, "lb1 is unreachable (last report 16 s ago)", "Allow", 1, false},
 		"a daemon that was killed before gossip noticed":       {true, status.Signs{Port: status.Refuses, LAN: status.Answers}, "refuses connections to port 7946", "busy", 1, false},
-		"a busy host":                                          {true, status.Signs{Port: status.Answers, LAN: status.Answers}, "It seems busy, since the mesh still hears it", "does not respond", 0, false},
+		"a busy host":                                          {true, status.Signs{Port: status.Answers, LAN: status.Answers}, "It seems busy, since other nodes still hear its heartbeats", "does not respond", 0, false},
 	} {
 		in := silent(c.late, c.signs)
 		if c.code == 0 {
@@ -290,7 +290,7 @@ func TestRecentAdvertLeavesTheCauseOpen(t *testing.T) {
 func TestNodeLearnsThatItsPortIsClosed(t *testing.T) {
 	in := three()
 	in.Members[1].Addr, in.ClosedFor = "10.0.0.2:7946", []string{"lb3", "lb1"}
-	want := "lb2 replies to lb1 and lb3 on the LAN but not on the mesh port. Allow TCP 7946 to lb2"
+	want := "lb2 replies to lb1 and lb3 on the LAN but not on the cluster port. Allow TCP 7946 to lb2"
 	if s := Assemble(in); s.Code() != 1 || !strings.Contains(strings.Join(s.Warnings, "\n"), want) {
 		t.Errorf("%q", s.Warnings)
 	}

@@ -148,4 +148,4 @@ func Respond(w http.ResponseWriter, out any, code int, err error) {
 }
 
 // ErrNoMesh is returned for a cluster operation on a daemon that has no mesh.conf.
-var ErrNoMesh = errors.New("this daemon has no mesh; run `keepmesh cluster invite` to create one")
+var ErrNoMesh = errors.New("this node is not in a cluster; run `keepmesh cluster invite` to create one")

@@ -86,7 +86,7 @@ func TestValuesMatchStatus(t *testing.T) {
 		}
 	}
 	if alone := text(t, &Input{}); strings.Contains(alone, "keepmesh_mesh_") || strings.Contains(alone, "keepmesh_ipvs_") {
-		t.Errorf("a node without a mesh and without servers exports:\n%s", alone)
+		t.Errorf("a node without a cluster and without servers exports:\n%s", alone)
 	}
 }
 
@@ -156,7 +156,7 @@ func markdown() string {
 	var b strings.Builder
 	b.WriteString(`# Metrics
 
-The daemon serves metrics at ` + "`/metrics`" + `, in the Prometheus text format. They are available on its Unix socket and, in a mesh, at the ` + "`http_listen`" + ` address of mesh.conf (127.0.0.1:7980 by default).
+The daemon serves metrics at ` + "`/metrics`" + `, in the Prometheus text format. They are available on its Unix socket and, in a cluster, at the ` + "`http_listen`" + ` address of mesh.conf (127.0.0.1:7980 by default).
 
 ` + "```sh" + `
 curl --unix-socket /run/keepmesh/api.sock http://localhost/metrics

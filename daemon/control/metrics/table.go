@@ -102,8 +102,8 @@ var table = []metric{
 	instance("keepmesh_instance_released_master_total", counter, "Transitions from MASTER.", func(i *ipc.InstanceStatus) float64 { return float64(i.Stats.ReleasedMaster) }),
 	instance("keepmesh_instance_adverts_sent_total", counter, "Adverts sent on the LAN.", func(i *ipc.InstanceStatus) float64 { return float64(i.Stats.AdvertsSent) }),
 	instance("keepmesh_instance_adverts_received_total", counter, "Adverts received on the LAN.", func(i *ipc.InstanceStatus) float64 { return float64(i.Stats.AdvertsReceived) }),
-	instance("keepmesh_instance_mesh_adverts_sent_total", counter, "Adverts sent to members of the mesh.", func(i *ipc.InstanceStatus) float64 { return float64(i.Stats.MeshSent) }),
-	instance("keepmesh_instance_mesh_adverts_received_total", counter, "Adverts received from members of the mesh.", func(i *ipc.InstanceStatus) float64 { return float64(i.Stats.MeshReceived) }),
+	instance("keepmesh_instance_mesh_adverts_sent_total", counter, "Adverts sent to members of the cluster.", func(i *ipc.InstanceStatus) float64 { return float64(i.Stats.MeshSent) }),
+	instance("keepmesh_instance_mesh_adverts_received_total", counter, "Adverts received from members of the cluster.", func(i *ipc.InstanceStatus) float64 { return float64(i.Stats.MeshReceived) }),
 	instance("keepmesh_instance_announcements_sent_total", counter, "Gratuitous ARPs and unsolicited neighbour advertisements sent.", func(i *ipc.InstanceStatus) float64 { return float64(i.Stats.Garp) }),
 	each("keepmesh_instance_adverts_refused_total", counter, "Rejected adverts, by cause.", "cause", func(_ *Input, i *ipc.InstanceStatus, emit emitter) {
 		for _, r := range i.Refused {
@@ -116,7 +116,7 @@ var table = []metric{
 	instance("keepmesh_instance_lease_seconds", gauge, "Time left on this node's lease; 0 without one (fencing_policy quorum).", func(i *ipc.InstanceStatus) float64 {
 		return float64(i.LeaseMS) / 1000
 	}),
-	each("keepmesh_instance_verified", gauge, "On the holder in a mesh, 1 once another node has reached the address there. 0 before that, "+
+	each("keepmesh_instance_verified", gauge, "On the holder in a cluster, 1 once another node has reached the address there. 0 before that, "+
 		"while the address is silent or answered by another host, and while no other node is reachable.", "", func(in *Input, i *ipc.InstanceStatus, emit emitter) {
 		if i.Verified != nil && i.IsMaster() {
 			emit(yes(in.shown(i, func(x *status.Instance) bool {
@@ -163,7 +163,7 @@ var table = []metric{
 	each("keepmesh_instance_held", gauge, "1 while this node knows of a holder.", "", func(in *Input, i *ipc.InstanceStatus, emit emitter) {
 		emit(yes(in.shown(i, func(x *status.Instance) bool { return x.Held == status.ByOne || x.Held == status.ByTwo })))
 	}),
-	each("keepmesh_instance_held_outside", gauge, "1 while a router outside the mesh, such as a keepalived, holds the addresses.", "", func(in *Input, i *ipc.InstanceStatus, emit emitter) {
+	each("keepmesh_instance_held_outside", gauge, "1 while a router outside the cluster, such as a keepalived, holds the addresses.", "", func(in *Input, i *ipc.InstanceStatus, emit emitter) {
 		emit(yes(in.shown(i, func(x *status.Instance) bool { return x.Held == status.ByOne && x.Master != "" })))
 	}),
 	each("keepmesh_instance_tracker_priority", gauge, "The amount that a tracker currently adds to the priority. Trackers that add 0 are omitted.", "tracker", func(_ *Input, i *ipc.InstanceStatus, emit emitter) {
@@ -242,7 +242,7 @@ var table = []metric{
 			emit(float64(count[s]), s)
 		}
 	}},
-	quorum("keepmesh_mesh_up", "1 while this node takes part in its mesh. If it is 0, keepmesh status gives the reason.", func(q *status.Quorum) float64 { return yes(q.State != "") }),
+	quorum("keepmesh_mesh_up", "1 while this node takes part in its cluster. If it is 0, keepmesh status gives the reason.", func(q *status.Quorum) float64 { return yes(q.State != "") }),
 	quorum("keepmesh_mesh_quorum", "1 while the cluster has quorum.", func(q *status.Quorum) float64 { return yes(q.Have) }),
 	quorum("keepmesh_mesh_leader", "1 on the Raft leader.", func(q *status.Quorum) float64 { return yes(q.State == status.QuorumLeader) }),
 	quorum("keepmesh_mesh_voters", "Number of Raft voters.", func(q *status.Quorum) float64 { return float64(q.Voters) }),

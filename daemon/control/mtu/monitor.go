@@ -178,7 +178,7 @@ func (m *Monitor) Alarms() (out []status.Alarm) {
 	for size, names := range bySize {
 		slices.Sort(names)
 		out = append(out, status.Alarm{Severity: status.Advice, Kind: status.OfPort, Text: fmt.Sprintf(
-			"large packets are lost between %s and %s: packets of %d bytes are dropped, but smaller ones pass. The mesh uses smaller packets and is not affected. Set the MTU of the interfaces to the path MTU",
+			"large packets are lost between %s and %s: packets of %d bytes are dropped, but smaller ones pass. The cluster uses smaller packets and is not affected. Set the MTU of the interfaces to the path MTU",
 			m.self, strings.Join(names, ", "), size)})
 	}
 	slices.SortFunc(out, func(a, b status.Alarm) int { return strings.Compare(a.Text, b.Text) })

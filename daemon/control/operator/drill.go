@@ -58,7 +58,7 @@ func (o *Operator) drill(ctx context.Context, want *client.Drill) (client.Drille
 	}
 	first := plan.Moves[0]
 	if first.Foreign {
-		return out, &failover.Refusal{Why: first.From + ", which holds " + first.Instance + ", is not a member of the mesh", Try: "--way resign moves it"}
+		return out, &failover.Refusal{Why: first.From + ", which holds " + first.Instance + ", is not a member of the cluster", Try: "--way resign moves it"}
 	}
 	var also []string
 	for n := range s.Instances {

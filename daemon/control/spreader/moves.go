@@ -51,7 +51,7 @@ func (s *Service) rebalance(ctx context.Context) (client.Rebalanced, error) {
 	out := client.Rebalanced{Pools: now.Pools}
 	switch {
 	case len(now.Pools) == 0:
-		return out, errors.New("there is no pool; it needs a mesh, and the keyword spread in a vrrp_instance")
+		return out, errors.New("there is no pool; it needs a cluster, and the keyword spread in a vrrp_instance")
 	case now.Config.Trial:
 		return out, errors.New("a configuration is on trial; run the command again when the push has ended")
 	}

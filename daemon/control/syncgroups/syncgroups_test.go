@@ -49,7 +49,7 @@ func TestANodeWithPartOfAGroupLeavesItToOthers(t *testing.T) {
 			t.Errorf("the node with half of the group keeps its priority; the groups are %+v", groups)
 		}
 		if got := Read(storeHost{}, log); got != nil {
-			t.Errorf("without a mesh there are the groups %+v", got)
+			t.Errorf("without a cluster there are the groups %+v", got)
 		}
 	})
 }

@@ -35,7 +35,7 @@ function nodeDetail(m) {
     row(headings, [i.name, stateLabel(r.state), r.state != "UNKNOWN" && priorityBreakdown(r), r.reason])));
   return [
     facts([
-      ["Mesh address", m.addr],
+      ["Cluster address", m.addr],
       ["Version", knownReleases.get(m.name)],
       ["Peer link", lines(m.wire || [])],
       ["Status page", m.page && link(m.page, m.page)],
