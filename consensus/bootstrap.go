@@ -85,13 +85,13 @@ func decide(self Peer, peers []Peer, cluster string) decision {
 	}
 	switch {
 	case len(has) > 0:
-		return decision{waiting: fmt.Sprintf("%s has a cluster; waiting for its leader to admit this node", listed(has))}
+		return decision{waiting: fmt.Sprintf("a cluster exists on %s; waiting for its leader to admit this node", listed(has))}
 	case !self.Role.votes():
 		return decision{waiting: "an observer does not form a cluster; waiting for voters"}
 	case expect <= 0:
 		return decision{waiting: "no cluster yet; set bootstrap_expect, or run `keepmesh cluster init` on one node"}
 	case len(silent) > 0:
-		return decision{waiting: fmt.Sprintf("%s has not reported yet whether it has a cluster", listed(silent))}
+		return decision{waiting: fmt.Sprintf("waiting for %s to report whether a cluster exists", listed(silent))}
 	}
 	byStart(voters)
 	if len(voters) < expect {

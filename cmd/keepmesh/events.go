@@ -69,7 +69,7 @@ func eventsCommand() *cobra.Command {
 			if name != "" {
 				name += ": "
 			}
-			_, err := fmt.Fprintf(cmd.OutOrStdout(), "%s  %-10s %-8s  %s%s\n", eventTime(e.At), e.Node, e.Kind, name, e.Text)
+			_, err := fmt.Fprintf(cmd.OutOrStdout(), "%s  %-10s %-8s  %s%s\n", eventTime(e.At), e.Node, e.Kind, name, e.Display())
 			return err
 		})
 		if err != nil || inJSON(cmd) || about == nil || about.seen {

@@ -67,6 +67,9 @@ func (p *process) collectStatus(ctx context.Context) (in diagnose.Input) {
 		voting := m.Raft().Status()
 		m.NameServers(voting.Servers)
 		in.Quorum = quorumOf(&voting, anyLeased(&in))
+		if voting.State == consensus.StateForming {
+			in.Quorum.Expected = m.Config().BootstrapExpect
+		}
 		if in.Leaderless = voting.LastContact; in.Leaderless < 0 {
 			in.Leaderless = time.Since(p.started)
 		}

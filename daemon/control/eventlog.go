@@ -1,6 +1,8 @@
 package control
 
 import (
+	"cmp"
+	"net/netip"
 	"os"
 	"time"
 
@@ -59,7 +61,25 @@ func (l *eventLogService) recordState(s *ipc.State) {
 		// The previous holder may be gone, and unable to record its side.
 		predecessor, vacant = l.previousHolder(s)
 	}
-	l.p.recordEvent(events.StateChange(s, predecessor, vacant))
+	e := events.StateChange(s, predecessor, vacant)
+	e.PeerName = l.memberAt(e.Peer)
+	l.p.recordEvent(e)
+}
+
+// memberAt returns the name of the member that sends its adverts from source, or "".
+func (l *eventLogService) memberAt(source netip.Addr) string {
+	m := l.p.mesh()
+	if m == nil || !source.IsValid() {
+		return ""
+	}
+	for _, n := range m.Gossip().View().Nodes {
+		for _, x := range n.Digest.Instances {
+			if x.Source == source {
+				return n.Name
+			}
+		}
+	}
+	return ""
 }
 
 // previousHolder returns who held an instance before this node took over, according to the last
@@ -68,8 +88,7 @@ func (l *eventLogService) recordState(s *ipc.State) {
 func (l *eventLogService) previousHolder(s *ipc.State) (previous string, silent time.Duration) {
 	snap := l.p.snapshots.Latest()
 	i := snap.Named(s.Name)
-	m := l.p.mesh()
-	if i == nil || m == nil {
+	if i == nil || l.p.mesh() == nil {
 		return "", 0
 	}
 	source, ago := i.Master, time.Duration(-1)
@@ -91,12 +110,6 @@ func (l *eventLogService) previousHolder(s *ipc.State) (previous string, silent 
 	if source == "" {
 		return "", 0
 	}
-	for _, n := range m.Gossip().View().Nodes {
-		for _, x := range n.Digest.Instances {
-			if x.Source.IsValid() && x.Source.String() == source {
-				return n.Name, 0
-			}
-		}
-	}
-	return source, 0
+	address, _ := netip.ParseAddr(source) // an invalid address matches no member
+	return cmp.Or(l.memberAt(address), source), 0
 }

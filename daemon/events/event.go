@@ -3,6 +3,8 @@ package events
 import (
 	"fmt"
 	"net/netip"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/ipc"
@@ -25,7 +27,9 @@ type Event struct {
 	To   ipc.RouterState `json:"to,omitempty"`
 	// Peer is the source address of the router whose adverts, or their absence, caused a state change.
 	Peer netip.Addr `json:"peer,omitzero"`
-	// Predecessor is the previous holder after a takeover in a mesh: a member's name, or the address
+	// PeerName is the member that has the address Peer; empty if there is none.
+	PeerName string `json:"peer_name,omitempty"`
+	// Predecessor is the previous holder after a takeover in a cluster: a member's name, or the address
 	// of a foreign router.
 	Predecessor string `json:"predecessor,omitempty"`
 	// SilenceMS is how long the node had heard nothing before a takeover or before it found itself
@@ -70,7 +74,7 @@ func StateChange(s *ipc.State, predecessor string, vacant time.Duration) Event {
 	neverHeard := e.Reason == reasoncode.AdvertTimeout && !e.Peer.IsValid() // the reason names the silence already
 	switch {
 	case predecessor != "":
-		e.Text += " (after " + predecessor + ")"
+		e.Text += predecessorText(predecessor)
 	case vacant > 0 && !neverHeard:
 		vacant = vacant.Round(100 * time.Millisecond)
 		e.Text += fmt.Sprintf(" (nobody heard for %s)", vacant)
@@ -111,10 +115,26 @@ func Reconnected(node string) Event {
 	return New(reasoncode.NodeReconnected, "", node+" is not alone any more")
 }
 
+// Display returns the text for people. It has a member's name in place of its address, and names
+// the predecessor only once. Text itself cannot, because release 4c10602d parses it.
+func (e *Event) Display() string {
+	text := e.Text
+	if e.PeerName != "" {
+		text = strings.Replace(text, e.Peer.String(), e.PeerName, 1)
+	}
+	short := strings.TrimSuffix(text, predecessorText(e.Predecessor))
+	if slices.Contains(strings.Fields(short), e.Predecessor) {
+		return short
+	}
+	return text
+}
+
+func predecessorText(name string) string { return " (after " + name + ")" }
+
 // Explanation returns the text of a state change without the states at its start. It is for display.
 func (e *Event) Explanation() string {
-	states := len(statesText(e.From, e.To) + ": ")
-	return e.Text[min(states, len(e.Text)):]
+	text, states := e.Display(), len(statesText(e.From, e.To)+": ")
+	return text[min(states, len(text)):]
 }
 
 func statesText(from, to ipc.RouterState) string {

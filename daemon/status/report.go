@@ -70,6 +70,8 @@ type Quorum struct {
 	CommitIndex      uint64 `json:"commit_index"`
 	AppliedIndex     uint64 `json:"applied_index"`
 	State            string `json:"state"` // leader, follower, candidate, none, failed: ...
+	// Expected is bootstrap_expect while the cluster has not formed, and 0 afterwards.
+	Expected int `json:"expected,omitempty"`
 
 	Failing string `json:"-"` // names of the voters whose disk is not writable
 }

@@ -238,8 +238,12 @@ func (s *Status) headline() string {
 	case s.Quorum.State != "":
 		q += " (" + s.Quorum.State + ")"
 	}
-	return fmt.Sprintf("%s: %d of %d nodes, %s", s.Cluster, alive, len(s.Members), q)
+	return fmt.Sprintf("%s: %d of %d nodes, %s", s.Cluster, alive, s.nodeCount(), q)
 }
+
+// nodeCount returns how many nodes the cluster should have, including those that gossip has
+// forgotten or has not found yet.
+func (s *Status) nodeCount() int { return max(len(s.Members)+len(s.Absent), s.Quorum.Expected) }
 
 func (i *Instance) row(s *Status) []string {
 	vip := "-"

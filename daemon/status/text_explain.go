@@ -20,7 +20,10 @@ func (s *Status) Explain(w io.Writer, i *Instance) {
 	for _, p := range i.Places(s) {
 		// As in "97 = 100 base - 3 (script:chk_nginx: exit 1)".
 		sum := append([]string{fmt.Sprintf("%d = %d base", p.EffectivePriority, p.Priority)}, termTexts(p.Terms)...)
-		fmt.Fprintf(w, "  %s  %s  %s%s", p.Node, p.State, strings.Join(sum, " "), phrase.Either(p.Reason == "", "", "  ("+p.Reason+")"))
+		fmt.Fprintf(w, "  %s  %s  %s", p.Node, p.State, strings.Join(sum, " "))
+		if p.Reason != "" && !i.repeatsTakeover(&p) {
+			fmt.Fprintf(w, "  (%s)", p.Reason)
+		}
 		if heard := heardText(&p); heard != "" {
 			fmt.Fprintf(w, "   last heard by %s: %s", s.Node, heard)
 		}
@@ -63,6 +66,13 @@ func (s *Status) Explain(w io.Writer, i *Instance) {
 			}
 		}
 	}
+}
+
+// repeatsTakeover reports whether writeHolder has printed p's reason already. That reason is about
+// the previous holder, so beside p's name it would also mislead.
+func (i *Instance) repeatsTakeover(p *Peer) bool {
+	isOnlyHolder := p.Node == i.Owner && len(i.Owners) <= 1 && i.Doubt == ""
+	return isOnlyHolder && strings.HasPrefix(i.OwnerReason, p.Reason)
 }
 
 // writeVerified prints whether another node has reached the holder.

@@ -49,7 +49,7 @@ func (s *Speaker) doubtText(in *instance, d veto.Doubt) string {
 	case veto.Silent:
 		return fmt.Sprintf("%s gets no reply from %s on its LAN", s.nodeName(d.Node), vip)
 	case veto.Answered:
-		return fmt.Sprintf("%s reaches %s at %s, not at this node", s.nodeName(d.Node), vip, net.HardwareAddr(d.MAC[:]))
+		return fmt.Sprintf("%s reaches %s at %s, which is not the holder", s.nodeName(d.Node), vip, net.HardwareAddr(d.MAC[:]))
 	default:
 		return ""
 	}

@@ -211,7 +211,7 @@ func (r *router) assemble(in *Input) status.Instance {
 	out := status.Instance{
 		Name: own.Name, Family: phrase.FamilyName(own.Family), VRID: own.VRID, Interface: own.Interface,
 		State: own.State, Priority: own.Priority, EffectivePriority: own.Effective, VIPs: slices.Clip(orEmpty(r.addresses(own))),
-		Reason: plainReason(own), Since: own.Since, AdvertMS: own.AdvertMS, DownMS: own.DownMS, Terms: own.Terms,
+		Reason: r.namedReason(own), Since: own.Since, AdvertMS: own.AdvertMS, DownMS: own.DownMS, Terms: own.Terms,
 		Fencing: status.Fencing{Policy: own.Policy, Epoch: own.Epoch, LeaseMS: own.LeaseMS, Verdict: own.Verdict, Text: r.verdict(own)},
 		Stats:   own.Stats, Peers: []status.Peer{}, Refused: orEmpty(own.Refused), Refuser: own.Refuser, RefusedAt: own.RefusedAt,
 		Held: r.held, Master: r.foreign, Patience: own.Patience, ExcludedVIPs: own.Excluded,
@@ -314,12 +314,8 @@ func (r *router) takeoverReason(holder *view) string {
 	if at < 0 {
 		return reason
 	}
-	previous, address := r.views[at], cause.Peer.String()
-	name := previous.node.Name
-	if cause.Code != reasoncode.MasterResigned { // in an election, the address decides a tie
-		name += " (" + address + ")"
-	}
-	reason = strings.Replace(reason, address, name, 1)
+	previous := r.views[at]
+	reason = strings.Replace(reason, cause.Peer.String(), previous.node.Name, 1)
 	unchanged := isTrusted(previous.node) && !previous.inst.IsMaster() && previous.age() > holder.age()-sameMoment
 	if cause.Code == reasoncode.MasterResigned && unchanged && previous.inst.Reason != "" {
 		reason += ": " + plainReason(previous.inst)

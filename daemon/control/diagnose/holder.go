@@ -288,9 +288,9 @@ func (r *router) isFloating(address string) bool {
 func (r *router) state(v *view) (state ipc.RouterState, reason string) {
 	switch {
 	case v.current():
-		return v.inst.RouterState(), plainReason(v.inst)
+		return v.inst.RouterState(), r.namedReason(v.inst)
 	case v.node == r.advertising:
-		return ipc.Master, "the node is unreachable, but its adverts are heard"
+		return ipc.Master, "no current report from " + v.node.Name + ", but its adverts are heard"
 	}
 	return ipc.Unknown, ""
 }

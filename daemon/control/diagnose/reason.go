@@ -1,6 +1,8 @@
 package diagnose
 
 import (
+	"strings"
+
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/reasoncode"
@@ -17,4 +19,18 @@ func plainReason(i *ipc.InstanceStatus) string {
 		return cause.Detail
 	}
 	return instance + " of its sync group is down: " + cause.Detail
+}
+
+// namedReason is plainReason with a member's name in place of its address.
+func (r *router) namedReason(i *ipc.InstanceStatus) string {
+	reason, peer := plainReason(i), causeOf(i).Peer
+	if !peer.IsValid() {
+		return reason
+	}
+	for _, v := range r.views {
+		if v.inst != i && v.inst.SourceAddr() == peer {
+			return strings.Replace(reason, peer.String(), v.node.Name, 1)
+		}
+	}
+	return reason
 }

@@ -206,7 +206,7 @@ func TestExplainWithoutAMesh(t *testing.T) {
 		own.State, own.Since = state, now.Add(-time.Second/2)
 		s := Assemble(Input{Self: status.Node{Name: "lb2", AsOf: now, Live: true, Instances: []ipc.InstanceStatus{own}}, Now: now})
 		var b strings.Builder
-		if s.Explain(&b, &s.Instances[0]); !strings.Contains(b.String(), want) || strings.Contains(b.String(), "mesh") {
+		if s.Explain(&b, &s.Instances[0]); !strings.Contains(b.String(), want) || strings.Contains(b.String(), "cluster") {
 			t.Errorf("as %s:\n%s", state, b.String())
 		}
 	}

@@ -262,13 +262,21 @@ func plainName(id string) string { return id[strings.IndexByte(id, ':')+1:] }
 func cause(s *tracked, o outcome, known bool) string {
 	switch {
 	case known && o.ok:
-		return fmt.Sprintf("%s, %d of %d", o.text, s.machine.rise, s.machine.rise)
+		return o.text + inARow(s.machine.rise, "successes")
 	case known:
-		return fmt.Sprintf("%s, %d of %d", o.text, s.machine.fall, s.machine.fall)
+		return o.text + inARow(s.machine.fall, "failures")
 	case o.ok && s.machine.r < s.machine.rise:
-		return fmt.Sprintf("%s, 1 of %d (init_fail)", o.text, s.machine.rise)
+		return fmt.Sprintf("%s, 1 of %d required successes (init_fail)", o.text, s.machine.rise)
 	}
 	return o.text + ", first run"
+}
+
+// inARow returns a clause such as ", 2 failures in a row", or nothing for a single result.
+func inARow(count int, results string) string {
+	if count <= 1 {
+		return ""
+	}
+	return fmt.Sprintf(", %d %s in a row", count, results)
 }
 
 // Close stops all scripts, with SIGTERM for running ones, and emits nothing afterwards. Closing the

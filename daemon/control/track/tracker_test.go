@@ -105,11 +105,11 @@ func TestTransitionsNameTheirCause(t *testing.T) {
 	if err := os.WriteFile(flag, nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	f.want(t, "chk up=false exit 1, 2 of 2")
+	f.want(t, "chk up=false exit 1, 2 failures in a row")
 	if err := os.Remove(flag); err != nil {
 		t.Fatal(err)
 	}
-	f.want(t, "chk up=true exit 0, 3 of 3")
+	f.want(t, "chk up=true exit 0, 3 successes in a row")
 }
 
 func TestTimeoutAndMissingProgramAreFailures(t *testing.T) {
@@ -159,12 +159,12 @@ func TestReloadKeepsUnchangedScripts(t *testing.T) {
 	f.want(t, "changed up=true exit 0, first run")
 	changed.Command = command(t, "/bin/false")
 	f.Apply([]ScriptConfig{same2, changed})
-	f.want(t, "changed up=false exit 1, 1 of 1")
+	f.want(t, "changed up=false exit 1")
 	if n := len(lines(t, file)); n != 1 {
 		t.Errorf("the unchanged script ran %d times, want 1", n)
 	}
 	f.Announce()
-	f.want(t, "changed up=false exit 1, 1 of 1")
+	f.want(t, "changed up=false exit 1")
 	f.want(t, "same up=true exit 0, first run")
 
 	got := f.States()

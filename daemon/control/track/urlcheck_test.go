@@ -30,15 +30,15 @@ func TestURLCheckCountsLikeAScript(t *testing.T) {
 	cfg := ScriptConfig{ID: "a", URL: url, Interval: 10 * time.Millisecond, Timeout: time.Hour, Rise: 2, Fall: 2, InitFail: true}
 	f.Apply([]ScriptConfig{cfg})
 	statuses <- 200
-	f.want(t, "a up=false status 200, 1 of 2 (init_fail)")
+	f.want(t, "a up=false status 200, 1 of 2 required successes (init_fail)")
 	statuses <- 200
-	f.want(t, "a up=true status 200, 2 of 2")
+	f.want(t, "a up=true status 200, 2 successes in a row")
 	statuses <- 500
 
 	cfg.URL = &probe.EndpointConfig{URL: url.URL} // a reload without a change keeps the count
 	f.Apply([]ScriptConfig{cfg})
 	statuses <- 503
-	f.want(t, "a up=false status 503, 2 of 2")
+	f.want(t, "a up=false status 503, 2 failures in a row")
 	statuses <- 503
 	statuses <- 404
 	f.want(t, "a up=false status 404")
@@ -49,7 +49,7 @@ func TestURLCheckCountsLikeAScript(t *testing.T) {
 	statuses <- 500
 	statuses <- 200
 	statuses <- 200
-	f.want(t, "a up=true status 200, 2 of 2")
+	f.want(t, "a up=true status 200, 2 successes in a row")
 }
 
 func TestOverdueURLCheckIsNotSkipped(t *testing.T) {
@@ -62,7 +62,7 @@ func TestOverdueURLCheckIsNotSkipped(t *testing.T) {
 	statuses <- 200
 	f.want(t, "a up=true status 200, first run")
 	go func() { statuses <- 503 }()
-	f.want(t, "a up=false status 503, 1 of 1")
+	f.want(t, "a up=false status 503")
 }
 
 func TestURLCheckTimesOutAfterItsInterval(t *testing.T) {

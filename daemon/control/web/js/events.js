@@ -6,9 +6,17 @@ const maxEvents = 200, collapsedEvents = 8;
 let recentEvents = null;
 let allEventsShown = false;
 
+// displayText is events.Event.Display: it names a member instead of its address, and only once.
+function displayText(e) {
+  const text = e.peer_name ? e.text.replace(e.peer, () => e.peer_name) : e.text;
+  const suffix = ` (after ${e.predecessor})`, short = text.endsWith(suffix) ? text.slice(0, -suffix.length) : text;
+  return short.split(" ").includes(e.predecessor) ? short : text;
+}
+
 // storeEvents merges a reply into the known events, so those of a node that fails later stay.
 function storeEvents(reply) {
-  const byID = new Map([...reply.reverse(), ...(recentEvents || [])].map(e => [`${e.node} ${e.seq}`, e]));
+  const received = reply.reverse().map(e => ({...e, text: displayText(e)}));
+  const byID = new Map([...received, ...(recentEvents || [])].map(e => [`${e.node} ${e.seq}`, e]));
   recentEvents = [...byID.values()].sort((a, b) => Date.parse(b.at) - Date.parse(a.at)).slice(0, maxEvents);
 }
 

@@ -80,7 +80,7 @@ function renderHearing() {
     if (node == from || !expected.get(from).has(node)) return el("td");
     const pair = paths.filter(h => h.node == node && h.from == from), key = `${node} hears ${from}`;
     const [className, label] = !pair.length ? ["warn", "no"] : pair.some(h => h.late) ? ["warn", "late"] : ["good", "yes"];
-    if (selected.hearing == key) note = `${key}: ` + (pair.map(h => `${h.path}, ${duration(h.heard_ms)} ago${h.late ? " (late)" : ""}`).join("; ") || "no recent advert") + ".";
+    if (selected.hearing == key) note = `${key}: ` + (pair.map(h => `${h.path.replace(/^mesh,/, "peer link,")}, ${duration(h.heard_ms)} ago${h.late ? " (late)" : ""}`).join("; ") || "no recent advert") + ".";
     const b = button(className, key, label, () => toggle("hearing", key));
     b.ariaLabel = `${key}: ${label}`;
     return el("td", "", b);

@@ -46,7 +46,7 @@ function renderHeader() {
   const nodes = allNodes(), alive = nodes.filter(isUp).length, q = cluster.quorum;
   const tolerance = q.failure_tolerance > 0 ? `survives the loss of ${q.failure_tolerance}` : "cannot tolerate another failure";
   update($("name"), cluster.cluster || cluster.node);
-  update($("quorum"), cluster.cluster ? [`${alive} of ${nodes.length} nodes, `, q.have ? "quorum held, " + tolerance : span("bad", "no quorum")] : "no cluster");
+  update($("quorum"), cluster.cluster ? [`${alive} of ${Math.max(nodes.length, q.expected || 0)} nodes, `, q.have ? "quorum held, " + tolerance : span("bad", "no quorum")] : "no cluster");
   update($("node"), cluster.node);
   update($("pages"), [...otherPages].map(([name, url], n) => [n ? ", " : "; other nodes: ", link(name, url)]));
 }
