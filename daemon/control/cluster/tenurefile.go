@@ -91,7 +91,7 @@ func (f *tenureFile) update(edit func(*tenureRecord)) error {
 	}
 	if err != nil {
 		f.record = was
-		return fmt.Errorf("cannot save this node's tenure (%w); make data_dir writable", err)
+		return fmt.Errorf("cannot record which machine runs this node (%w); make data_dir writable", err)
 	}
 	return nil
 }

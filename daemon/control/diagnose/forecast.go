@@ -26,6 +26,10 @@ type delay struct{ reason, text string }
 const claimTime = 200 * time.Millisecond
 
 // forecast predicts the failover of r. It returns nil unless exactly one router holds.
+//
+// Under fencing_policy quorum it counts only the voters that the successor would reach, and
+// includes the wait for one that has just started. A running voter does not count if it is
+// unreachable on the peer link, or reachable only through the holder.
 func (r *router) forecast(in *Input) *prediction {
 	if len(r.names) > 1 || r.first == nil && r.foreign == "" {
 		return nil

@@ -123,7 +123,7 @@ func (c *alarmList) partlyReachable(in *Input, routers []*router) {
 		} else if x.Live && x.Signs.UDP == status.Silent && x.Signs.Lossy {
 			c.add(status.OfNode, status.Warning, "", "Gossip has lost %s: %s", x.Name, in.packetLossText(x))
 		} else if x.Live && x.Signs.UDP == status.Silent {
-			c.add(status.OfPort, status.Warning, "", "%s is reachable from %s by TCP but not by UDP, so gossip has lost it. Allow UDP %d and %d between them",
+			c.add(status.OfPort, status.Warning, "", "%s is reachable from %s by TCP but not by UDP, so its heartbeats do not arrive. Allow UDP %d and %d between them",
 				x.Name, in.Self.Name, probedPort(&x.Signs), probedPort(&x.Signs)+1)
 		}
 	}

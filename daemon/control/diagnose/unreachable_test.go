@@ -222,7 +222,7 @@ func TestNodeBehindARelayIsKnown(t *testing.T) {
 func TestClosedPortsAreNamed(t *testing.T) {
 	in := three()
 	in.Others[1].Signs = status.Signs{Address: "10.0.0.1:7946", UDP: status.Silent}
-	want := "lb1 is reachable from lb2 by TCP but not by UDP, so gossip has lost it. Allow UDP 7946 and 7947 between them"
+	want := "lb1 is reachable from lb2 by TCP but not by UDP, so its heartbeats do not arrive. Allow UDP 7946 and 7947 between them"
 	if text := strings.Join(Assemble(in).Warnings, "\n"); !strings.Contains(text, want) {
 		t.Errorf("with UDP closed:\n%s", text)
 	}
