@@ -277,7 +277,7 @@ func TestPageIsUsedDuringAFault(t *testing.T) {
 	b.shows("#health.calm", "Healthy")
 	b.shows("#summary.calm", "Each address has one holder")
 	b.shows("#members", "holds VI_1")
-	b.shows("#results", "chk_web VI_1n1, n2, n3passing")
+	b.shows("#results", "chk_web for VI_1n1, n2, n3passing")
 	b.shows("#hears", "n1n2 hearsyesn3 hearsyes")
 	b.shows("#differences", "priority 150 here, 200 there")
 

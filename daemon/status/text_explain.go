@@ -19,7 +19,7 @@ func (s *Status) Explain(w io.Writer, i *Instance) {
 	fmt.Fprintf(w, "  addresses: %s\n", strings.Join(i.Addresses(), ", "))
 	for _, p := range i.Places(s) {
 		// As in "97 = 100 base - 3 (script:chk_nginx: exit 1)".
-		sum := append([]string{fmt.Sprintf("%d = %d base", p.EffectivePriority, p.Priority)}, termTexts(p.Terms)...)
+		sum := append([]string{fmt.Sprintf("%d = %d base", p.EffectivePriority, p.Priority)}, termTexts(p.Terms, p.Reason)...)
 		fmt.Fprintf(w, "  %s  %s  %s", p.Node, p.State, strings.Join(sum, " "))
 		if p.Reason != "" && !i.repeatsTakeover(&p) {
 			fmt.Fprintf(w, "  (%s)", p.Reason)
@@ -124,12 +124,15 @@ func heardText(p *Peer) string {
 	return strings.Join(parts, ", ")
 }
 
-func termTexts(terms []ipc.Term) []string {
+// termTexts formats the terms of a priority, except a fault that reason describes already.
+func termTexts(terms []ipc.Term, reason string) []string {
 	var out []string
 	for _, t := range terms {
 		cause := phrase.Either(t.Cause == "", "", ": "+t.Cause)
 		_, builtin := phrase.BuiltinTracker(t.Tracker)
+		inReason := t.Cause != "" && strings.HasSuffix(reason, t.Cause) && (builtin || strings.HasPrefix(reason, t.Tracker+" "))
 		switch {
+		case t.Fault && inReason:
 		case t.Fault && builtin && t.Cause != "":
 			out = append(out, "[FAULT"+cause+"]")
 		case t.Fault:

@@ -46,7 +46,10 @@ func Assemble(in Input) status.Status {
 		s.Instances[len(s.Instances)-1].LastHeld = r.lastHeld(&in)
 	}
 	for _, a := range in.Absent {
-		s.Absent = append(s.Absent, a.Name)
+		// Gossip lists a stopped node for a while, although it has no report.
+		if !slices.ContainsFunc(s.Members, func(m status.Member) bool { return m.Name == a.Name }) {
+			s.Absent = append(s.Absent, a.Name)
+		}
 	}
 	for _, n := range in.directors() {
 		s.Directors = append(s.Directors, n.Name)

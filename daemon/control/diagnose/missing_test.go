@@ -45,10 +45,11 @@ func TestAdviceFitsTheCause(t *testing.T) {
 func TestHeadlineCountsMissingNodes(t *testing.T) {
 	for name, in := range map[string]Input{
 		"gossip has forgotten one": {Absent: []Absent{{"lb3", true}}, Quorum: status.Quorum{Have: true, Voters: 3, Alive: 2}},
+		"one has just stopped":     {Absent: []Absent{{"lb3", true}}, Members: []status.Member{{Name: "lb3", Status: status.MemberLeft}}},
 		"one has never started":    {Quorum: status.Quorum{State: "forming", Expected: 3}},
 	} {
 		in.Cluster, in.Self = "edge", status.Node{Name: "lb2", Live: true}
-		in.Members = []status.Member{{Name: "lb1", Status: status.MemberAlive}, {Name: "lb2", Status: status.MemberAlive}}
+		in.Members = append(in.Members, status.Member{Name: "lb1", Status: status.MemberAlive}, status.Member{Name: "lb2", Status: status.MemberAlive})
 		s := Assemble(in)
 		var text strings.Builder
 		s.Write(&text)

@@ -491,7 +491,7 @@ func TestInternalTrackerIsNotShown(t *testing.T) {
 	var b strings.Builder
 	s.Explain(&b, &s.Instances[0])
 	text := strings.Join(s.Warnings, "\n")
-	if strings.Contains(text+b.String(), "mute:") || strings.Count(text, "VI_1 on lb2") != 1 || !strings.Contains(b.String(), "[FAULT: members do not hear it] [FAULT by link:eth0]") {
+	if strings.Contains(text+b.String(), "mute:") || strings.Count(text, "VI_1 on lb2") != 1 || !strings.Contains(b.String(), "base [FAULT by link:eth0]  (members do not hear it)") {
 		t.Errorf("%s\n%s", text, b.String())
 	}
 }

@@ -12,7 +12,7 @@ function renderChecks() {
     const c = group[0], since = group.map(x => x.since).filter(Boolean).sort((a, b) => Date.parse(b) - Date.parse(a))[0];
     const state = c.state == "up" ? span("good", "passing") : c.state == "down" ? span(c.may_fail ? "" : "bad", "failing") : span("warn", "no result yet");
     return row(headings, [
-      [c.name, span("dim", " " + shortList(unique(group.flatMap(x => x.instances))))],
+      [c.name, span("dim", " for " + shortList(unique(group.flatMap(x => x.instances))))],
       group.map(x => x.node).join(", "),
       [state, since && span("dim", " for " + age(since))],
       (c.output || c.cause) && [c.output && el("code", "", c.output), c.cause && span(c.output ? "dim" : "", " " + c.cause)],

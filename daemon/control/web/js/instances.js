@@ -78,7 +78,7 @@ function instanceDetail(i) {
 function poolLine(p) {
   const name = disclosure("pool " + p.name, "Pool " + p.name, selected.pool == p.name, () => toggle("pool", p.name));
   const loads = p.nodes.map(n => `${n.node} ${n.held}` + (n.trouble ? ` (${n.trouble})` : "")).join(", ");
-  return el("li", p.uneven ? "warn" : "", name, ": ", loads, p.uneven && ". " + p.uneven);
+  return el("li", p.uneven ? "warn" : "", name, ": ", loads, span("dim", " (instances held)"), p.uneven && ". " + p.uneven);
 }
 
 function renderInstances() {

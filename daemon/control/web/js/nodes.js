@@ -17,9 +17,9 @@ function nodeState(m) {
 function nodeRole(m) {
   const held = cluster.instances.filter(i => holdersOf(i).includes(m.name)).map(i => i.name);
   const states = cluster.instances.flatMap(i => routersOf(i).filter(r => r.node == m.name).map(r => r.state));
-  const role = m.role == "witness" ? "witness" : held.length ? "holds " + (held.length > 2 ? held.length + " instances" : held.join(", ")) :
+  const role = m.role == "witness" ? "witness" : held.length ? "holds " + (held.length > 2 ? held.length + " instances" : held.join(" and ")) :
     states.includes("BACKUP") ? "backup" : "";
-  return [role, cluster.quorum.leader == m.name && "Raft leader"].filter(Boolean).join(", ");
+  return [role, cluster.quorum.leader == m.name && "cluster leader"].filter(Boolean).join("; ");
 }
 
 function maintenanceLabel(name) {

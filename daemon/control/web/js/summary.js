@@ -71,11 +71,18 @@ function alarmItems(alarms) {
   });
 }
 
-// headline states the most severe problem. For an alarm, that is the first sentence of its text.
+// alarmHeadline is the first sentence of an alarm. It counts the other instances with such an alarm.
+function alarmHeadline(alarm) {
+  const similar = cluster.alarms.filter(a => a.instance && a.kind == alarm.kind && a.severity == alarm.severity);
+  const others = alarm.instance ? unique(similar.map(a => a.instance)).length - 1 : 0;
+  return alarm.text.split(/[.;] /)[0].replaceAll("`", "") + (others ? ` (similar alarms for ${others} more)` : "");
+}
+
+// headline states the most severe problem.
 function headline() {
   const worst = cluster.alarms.find(a => a.severity != "note"); // they are sorted by severity
   const away = allNodes().filter(m => m.status != "alive").map(m => `${m.name} is ${nodeState(m)[1]}`);
-  return outages().join(". ") || worst?.text.split(/[.;] /)[0].replaceAll("`", "") ||
+  return outages().join(". ") || worst && alarmHeadline(worst) ||
     cluster.cluster && !cluster.quorum.have && "The cluster has no quorum" || shortList(away) ||
     (cluster.instances.length ? "Each address has one holder" : "No address is configured yet");
 }
