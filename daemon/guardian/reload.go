@@ -133,11 +133,11 @@ func (g *Guardian) keep(err error) {
 // A child that is down gets the new generation when it restarts. If only the source text is new to
 // the control process, it cannot reject it and gets it afterwards.
 func (g *Guardian) agree(active *Version) error {
-	textOnly := g.version.Control.SameButText(&active.Control)
 	var changes *os.File
 	var wrong, err error
 	var written sync.WaitGroup
 	written.Go(func() { changes, wrong = g.memfile(g.vrrp, active) })
+	textOnly := g.version.Control.SameButText(&active.Control)
 	if !textOnly {
 		err = g.prepareControl()
 	}
@@ -266,10 +266,10 @@ var errTold = errors.New("the daemon is stopping")
 // work returns how long a process's threads have run or waited for a processor, in nanoseconds. It
 // does not advance while the process is stopped.
 func work(pid int) (sum uint64) {
-	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", pid))
-	for _, name := range threads {
+	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*", pid)) // a longer pattern would list each thread's directory
+	for _, dir := range threads {
 		var ran, waited uint64
-		if text, err := os.ReadFile(name); err == nil {
+		if text, err := os.ReadFile(dir + "/schedstat"); err == nil {
 			_, _ = fmt.Sscan(string(text), &ran, &waited)
 		}
 		sum += ran + waited

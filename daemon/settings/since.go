@@ -82,10 +82,13 @@ func (p *Places) equal(o *Places) bool {
 
 // SameButText reports whether only the configuration text has changed since old, and nothing
 // depends on the text or the reload itself. LVS, SNMP, D-Bus and fifo_write_vrrp_states_on_reload
-// do.
+// do. The addresses in Connections count only if an instance has or had end_connections.
 func (c *Control) SameButText(old *Control) bool {
 	now, before := *c, *old
 	now.Gen, now.Bundle, now.Altered, now.InForce = before.Gen, before.Bundle, before.Altered, before.InForce
+	if len(now.Connections.Instances) == 0 && len(before.Connections.Instances) == 0 {
+		now.Connections = before.Connections
+	}
 	return !c.LVS.Wanted && !c.SNMP.Wanted() && !c.DBus.On && !c.StatesOnReload && reflect.DeepEqual(&now, &before)
 }
 

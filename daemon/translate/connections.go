@@ -22,7 +22,7 @@ func Connections(c *config.Config, v *settings.VRRP) (out settings.Connections) 
 		out.Interfaces = append(out.Interfaces, i.Interface)
 	}
 	type use struct{ instance, dev string }
-	first, ambiguous := map[netip.Addr]use{}, map[netip.Addr]bool{}
+	first, ambiguous := make(map[netip.Addr]use, len(v.Instances)), map[netip.Addr]bool{}
 	for n, s := range v.Instances {
 		r := &v.Router.Instances[n]
 		x := settings.EndConnections{Instance: r.Name, Family: int(r.Key.Family), VRID: int(r.Key.VRID), Cloud: s.Cloud, Delivered: s.Delivered}

@@ -33,9 +33,8 @@ type holdings struct {
 }
 
 func holdingsOf(v *settings.VRRP) *holdings {
-	h := &holdings{GateInterfaces: v.GateInterfaces}
+	h := &holdings{GateInterfaces: v.GateInterfaces, Virtuals: virtualsOf(v)}
 	for n, i := range v.Instances {
-		h.Virtuals = append(h.Virtuals, i.Virtuals...)
 		if i.NoAccept || len(i.Virtuals) > 0 {
 			h.Table = v.Firewall.Name
 		}
@@ -52,6 +51,14 @@ func holdingsOf(v *settings.VRRP) *holdings {
 		}
 	}
 	return h
+}
+
+// virtualsOf returns the interfaces that the instances create.
+func virtualsOf(v *settings.VRRP) (out []netif.Virtual) {
+	for _, i := range v.Instances {
+		out = append(out, i.Virtuals...)
+	}
+	return out
 }
 
 // put reports whether the run may have added the address.

@@ -92,7 +92,7 @@ func (l *loader) read(running *guardian.Version) (*input, error) {
 	meshIsNew := false
 	if running != nil {
 		meshIsNew = ownPolicy != running.Control.OwnPolicy || !sameMesh(mesh, running.Control.Mesh)
-		in.made = holdingsOf(&running.VRRP).Virtuals
+		in.made = virtualsOf(&running.VRRP)
 	}
 	if in.text, err = l.text(mesh, in.node, running, policyIsNew, meshIsNew); err != nil {
 		return nil, err

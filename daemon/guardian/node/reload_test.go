@@ -1,6 +1,7 @@
 package node
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -38,6 +39,31 @@ func TestReloadCheckConfigRejectsProblems(t *testing.T) {
 	}
 	if b, err := os.ReadFile(log); err != nil || len(b) > 0 {
 		t.Errorf("once corrected the file says %q, %v", b, err)
+	}
+}
+
+// The announcement of a new address waits for the control process only if that has work to do for it.
+func TestNewAddressConcernsTheControlProcessOnlyWithEndConnections(t *testing.T) {
+	const keyword = "end_connections"
+	text := func(extra, addresses string) string {
+		return "global_defs {\n dynamic_interfaces\n}\n" + strings.Replace(fmt.Sprintf(instance, extra), "10.0.0.100", addresses, 1)
+	}
+	for _, c := range []struct{ before, after string }{{"", ""}, {keyword, keyword}, {keyword, ""}, {"", keyword}} {
+		l := loaderFor(t, text(c.before, "10.0.0.1"), "")
+		running, err := l.load(nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(l.opt.ConfigFile, []byte(text(c.after, "10.0.0.1\n10.0.0.2")), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		next, err := l.load(running)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, want := next.Control.SameButText(&running.Control), c.before == "" && c.after == ""; got != want {
+			t.Errorf("from %q to %q: SameButText is %t, want %t", c.before, c.after, got, want)
+		}
 	}
 }
 
