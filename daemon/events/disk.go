@@ -23,7 +23,7 @@ const (
 	// that a stalled disk blocks nothing.
 	queueLength   = 1024
 	maxLostEvents = 1 << 16         // more events than a power loss can destroy; the kernel flushes within 30 s
-	syncEvery     = 5 * time.Second // bounds what a power loss destroys
+	syncDelay     = 5 * time.Second // bounds what a power loss destroys
 )
 
 // disk is the writer of a Log's files.
@@ -157,9 +157,7 @@ func (d *disk) write() {
 	var f *os.File
 	var size int64
 	var lastError string
-	dirty := false
-	tick := time.NewTicker(syncEvery)
-	defer tick.Stop()
+	var syncDue <-chan time.Time // nil while all events are on disk, so that an idle node does not wake up
 	for {
 		var err error
 		select {
@@ -174,11 +172,14 @@ func (d *disk) write() {
 				var n int
 				n, err = f.Write(line(e))
 				size += int64(n)
-				dirty = true
+				if syncDue == nil {
+					syncDue = time.After(syncDelay)
+				}
 			}
-		case <-tick.C:
-			if dirty && f != nil {
-				err, dirty = f.Sync(), false
+		case <-syncDue:
+			syncDue = nil
+			if f != nil {
+				err = f.Sync()
 			}
 		}
 		if err != nil && err.Error() != lastError {
