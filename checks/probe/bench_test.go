@@ -2,12 +2,19 @@ package probe
 
 import (
 	"bufio"
+	"crypto/tls"
+	"encoding/pem"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"net/netip"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -18,7 +25,7 @@ import (
 )
 
 // serving marks the child process that accepts a benchmark's connections, so that its CPU time is
-// not counted.
+// not counted. Its value is "tcp" or "https".
 const serving = "KEEPMESH_PROBE_TEST_SERVE"
 
 func acceptForEver() error {
@@ -27,6 +34,11 @@ func acceptForEver() error {
 		return err
 	}
 	fmt.Println(l.Addr().(*net.TCPAddr).Port)
+	if os.Getenv(serving) == "https" {
+		server := &httptest.Server{Listener: l, Config: &http.Server{Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})}}
+		server.StartTLS()
+		select {}
+	}
 	for {
 		c, err := l.Accept()
 		if err != nil {
@@ -36,9 +48,9 @@ func acceptForEver() error {
 	}
 }
 
-func startAcceptor(b *testing.B) (port uint16) {
+func startAcceptor(b *testing.B, scheme string) (port uint16) {
 	cmd := exec.Command("/proc/self/exe")
-	cmd.Env = append(os.Environ(), serving+"=1")
+	cmd.Env = append(os.Environ(), serving+"="+scheme)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	out, err := cmd.StdoutPipe()
 	if err != nil {
@@ -74,7 +86,7 @@ func BenchmarkTCPChecks(b *testing.B) {
 }
 
 func benchmarkRate(b *testing.B, rate int) {
-	port := startAcceptor(b)
+	port := startAcceptor(b, "tcp")
 	cfgs := make([]checks.Config, rate)
 	targets := make([]TCP, rate)
 	for i := range cfgs {
@@ -128,4 +140,67 @@ func benchmarkRate(b *testing.B, rate int) {
 	}
 	b.ReportMetric(float64((processorTime()-cpu).Microseconds())/float64(b.N), "cpu-µs/check")
 	b.ReportMetric(float64(late)/float64(time.Millisecond), "ms-latest")
+}
+
+// BenchmarkHTTPSFloor compares ten HTTPS checks a second with their floor, which is a TLS handshake
+// alone, without verifying the certificate and without a request. The pauses matter, because code
+// runs several times slower with cold caches.
+func BenchmarkHTTPSFloor(b *testing.B) {
+	server := netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), startAcceptor(b, "https"))
+	for _, curve := range []tls.CurveID{tls.X25519, tls.CurveP256} {
+		b.Run("handshake with "+curve.String(), func(b *testing.B) {
+			conn, err := newQuietConn()
+			if err != nil {
+				b.Fatal(err)
+			}
+			defer conn.set.Close()
+			config := &tls.Config{InsecureSkipVerify: true, CurvePreferences: []tls.CurveID{curve}}
+			tenTimesASecond(b, func() error {
+				defer conn.Close()
+				if err := conn.connect(b.Context(), server, time.Now().Add(time.Second)); err != nil {
+					return err
+				}
+				return tls.Client(conn, config).Handshake()
+			})
+		})
+	}
+	b.Run("whole check", func(b *testing.B) {
+		e, err := NewEndpoint(EndpointConfig{URL: "https://" + server.String(), CAFile: writeTestServerCA(b)}, os.ReadFile)
+		if err != nil {
+			b.Fatal(err)
+		}
+		defer e.Close()
+		tenTimesASecond(b, func() error {
+			if r := e.Check(b.Context(), time.Second); !r.OK {
+				return errors.New(r.Reason)
+			}
+			return nil
+		})
+	})
+}
+
+// writeTestServerCA writes the certificate that all servers of package httptest use.
+func writeTestServerCA(b *testing.B) (path string) {
+	server := httptest.NewTLSServer(nil)
+	defer server.Close()
+	path = filepath.Join(b.TempDir(), "ca.pem")
+	text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
+	if err := os.WriteFile(path, text, 0o600); err != nil {
+		b.Fatal(err)
+	}
+	return path
+}
+
+// tenTimesASecond reports the CPU time of repeated work, on one processor like the control process.
+func tenTimesASecond(b *testing.B, work func() error) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	tick := time.Tick(100 * time.Millisecond)
+	before := processorTime()
+	for b.Loop() {
+		<-tick
+		if err := work(); err != nil {
+			b.Fatal(err)
+		}
+	}
+	b.ReportMetric(100*float64(processorTime()-before)/float64(b.Elapsed()), "%core")
 }

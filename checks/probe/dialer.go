@@ -93,9 +93,7 @@ func (d *dialer) startSome(rs []Request) {
 	for i := range rs {
 		fd, o := rs[i].Target.(*TCP).begin(unix.SOCK_STREAM, unix.IPPROTO_TCP, func(fd int) {
 			d.p.starve(nil)
-			// Delaying the ACK saves a packet, since the FIN that follows acknowledges too. This is
-			// only an optimization, so errors are ignored.
-			_ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_QUICKACK, 0)
+			delayACK(fd)
 		})
 		if o != nil {
 			events = append(events, d.p.event(&rs[i], *o))
@@ -105,15 +103,15 @@ func (d *dialer) startSome(rs []Request) {
 		asked[pending] = &rs[i]
 		pending++
 	}
-	_, err := unix.Poll(polled[:pending], 0)
+	pollNow(polled[:pending])
 	for i, r := range asked[:pending] {
 		fd := int(polled[i].Fd)
 		var ev checks.Event
-		if err != nil || polled[i].Revents == 0 {
+		if polled[i].Revents == 0 {
 			ev = d.watch(r, fd)
 		} else {
 			ev = d.result(r, fd, polled[i].Revents&(unix.POLLERR|unix.POLLHUP) == 0)
-			unix.Close(fd)
+			rawClose(fd)
 		}
 		if ev != nil {
 			events = append(events, ev)
@@ -127,7 +125,10 @@ func (d *dialer) startSome(rs []Request) {
 // result reads how a connection ended; one that was polled without an error is
 // made.
 func (d *dialer) result(r *Request, fd int, made bool) checks.Event {
-	if errno := notMade(fd); !made && errno != 0 {
+	if made {
+		return d.p.event(r, passed(""))
+	}
+	if errno := notMade(fd); errno != 0 {
 		return d.p.event(r, failed(failure(errno, r.Target.Limit())))
 	}
 	return d.p.event(r, passed(""))
@@ -235,7 +236,7 @@ func (d *dialer) collect() bool {
 // release closes a slot's socket, which takes it out of the epoll set.
 func (d *dialer) release(n int32) {
 	d.limits.Remove(n)
-	unix.Close(d.slots[n].fd)
+	rawClose(d.slots[n].fd)
 	d.slots[n] = slot{use: d.slots[n].use}
 	d.free = append(d.free, n)
 }

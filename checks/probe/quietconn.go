@@ -2,7 +2,6 @@ package probe
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"io"
 	"net"
@@ -16,9 +15,8 @@ import (
 )
 
 // quietConn is a reusable TCP client connection for one goroutine, made for frequent checks in an
-// otherwise idle process. Every ordinary system call wakes the Go runtime's monitor thread, which
-// then polls until the process is idle again, and that doubles the cost of a check. quietConn
-// therefore makes only raw, non-blocking calls, and waits through its own long-lived epoll set.
+// otherwise idle process. Ordinary system calls would double the cost of a check (see rawcalls.go),
+// so it makes only raw, non-blocking calls, and waits through its own long-lived epoll set.
 type quietConn struct {
 	set   *os.File // the epoll set, which the runtime's poller watches
 	setFD int
@@ -68,10 +66,9 @@ func (c *quietConn) connect(ctx context.Context, to netip.AddrPort, deadline tim
 
 // establish connects the socket.
 func (c *quietConn) establish(to netip.AddrPort) error {
-	addr := rawSockaddr(to)
 	for {
 		// Repeating connect returns the result of the first call.
-		_, _, errno := unix.RawSyscall(unix.SYS_CONNECT, uintptr(c.fd), uintptr(unsafe.Pointer(&addr[0])), uintptr(len(addr)))
+		errno := rawConnect(c.fd, to)
 		switch {
 		case errno == 0, isReset(errno): // a reset means that it was accepted
 			return nil
@@ -90,19 +87,6 @@ func (c *quietConn) establish(to netip.AddrPort) error {
 			}
 		}
 	}
-}
-
-// rawSockaddr encodes a struct sockaddr_in or sockaddr_in6.
-func rawSockaddr(to netip.AddrPort) []byte {
-	addr := to.Addr().Unmap()
-	b := binary.NativeEndian.AppendUint16(make([]byte, 0, unix.SizeofSockaddrInet6), uint16(family(addr)))
-	b = binary.BigEndian.AppendUint16(b, to.Port())
-	if addr.Is4() {
-		return append(b, addr.AsSlice()...)[:unix.SizeofSockaddrInet4]
-	}
-	b = append(b, 0, 0, 0, 0) // sin6_flowinfo
-	b = append(b, addr.AsSlice()...)
-	return binary.NativeEndian.AppendUint32(b, zoneID(addr.Zone()))
 }
 
 // wait blocks until the socket has one of the events or an error, the deadline passes or the
@@ -171,7 +155,7 @@ func (c *quietConn) Close() error {
 		// A child process may share the socket until it execs, which would keep it in the set.
 		_ = unix.EpollCtl(c.setFD, unix.EPOLL_CTL_DEL, c.fd, nil)
 	}
-	_, _, _ = unix.RawSyscall(unix.SYS_CLOSE, uintptr(c.fd), 0, 0)
+	rawClose(c.fd)
 	c.fd = -1
 	return nil
 }

@@ -19,7 +19,7 @@ const connectAttempts = 3
 func abortIfSelfConnected(fd int, to netip.AddrPort) bool {
 	var name [unix.SizeofSockaddrInet6]byte
 	size := uint32(len(name))
-	// A raw call, for the sake of quietConn.
+	// A raw call; see rawcalls.go.
 	_, _, errno := unix.RawSyscall(unix.SYS_GETSOCKNAME, uintptr(fd), uintptr(unsafe.Pointer(&name)), uintptr(unsafe.Pointer(&size)))
 	if errno != 0 || binary.BigEndian.Uint16(name[2:]) != to.Port() {
 		return false

@@ -48,9 +48,9 @@ func (c *Conn) beginOnce(kind, proto int, prepare func(fd int)) (int, *outcome) 
 		unix.Close(fd)
 		return -1, new(skipped(err))
 	}
-	if err := unix.Connect(fd, sockaddr(c.To)); err != nil && !errors.Is(err, unix.EINPROGRESS) {
+	if errno := rawConnect(fd, c.To); errno != 0 && errno != unix.EINPROGRESS {
 		unix.Close(fd)
-		return -1, new(c.notConnected(err))
+		return -1, new(c.notConnected(errno))
 	}
 	return fd, nil
 }
