@@ -52,11 +52,12 @@ func (f farm) conf() string {
 
 // checked measures only the health checks, so neither system writes an IPVS table. Lateness is the
 // time between two connections to one server beyond delay_loop, by the kernel's clock.
-func checked(ctx context.Context, b *bench, s setup) {
+func checked(ctx context.Context, b *bench, s setup) { b.checkedBy(ctx, s, keepalived, keepmesh) }
+
+func (b *bench) checkedBy(ctx context.Context, s setup, names ...string) {
 	dir := must(os.MkdirTemp("", "bench-noipvs-"))
 	defer os.RemoveAll(dir)
 	stub := compileStub(ctx, dir)
-	names := []string{keepalived, keepmesh}
 	for n := range b.times(1, 3, 5) {
 		for i := range names {
 			name := names[(i+n)%len(names)]
@@ -131,6 +132,9 @@ func accept(l net.Listener) {
 }
 
 func (b *bench) checksOf(h *lab.Host, name, stub string, f farm) *node {
+	if name == minimal {
+		return &node{host: h, proc: minimalJob{Interval: f.loop, Servers: f.servers}.start(h)}
+	}
 	check(h.WriteFile(lab.KeepalivedConf, 0o644, []byte(f.conf())))
 	cmd := lab.Cmd{Argv: []string{b.bin, "keepalived"}, Env: []string{"KEEPMESH_IPVS=memory"}}
 	if name == keepalived {

@@ -45,6 +45,7 @@ var measures = []measure{
 	{"connections-50000", listing, setup{version: 3, interval: 100 * time.Millisecond, endConnections: true}},
 	{"idle-1s", idle, setup{version: 2, interval: time.Second}},
 	{"idle-100ms", idle, setup{version: 3, interval: 100 * time.Millisecond}},
+	{"idle-floor", idleFloor, setup{version: 3, interval: 100 * time.Millisecond}},
 	{"changeover", changeover, setup{version: 2, interval: time.Second}},
 	{"reload-1000", change, setup{version: 3, interval: 100 * time.Millisecond, instances: 1000}},
 	{"memory-1000", held, setup{version: 3, interval: 100 * time.Millisecond, instances: 1000}},
@@ -77,12 +78,17 @@ var measures = []measure{
 	{"pool-50-nodes", pooled(speedVRRP, manyNodes), setup{version: 3, interval: time.Second, instances: 50}},
 	{"checks-1000", checked, setup{interval: time.Second, servers: 1000}},
 	{"checks-5000", checked, setup{interval: time.Second, servers: 5000}},
+	{"checks-floor", checksFloor, setup{interval: time.Second, servers: 5000}},
 	{"checks-40000", checked, setup{interval: 20 * time.Second, servers: 40000}},
 }
 
 func main() {
 	lab.Main()
-	if err := attempt(run); err != nil {
+	program := run
+	if os.Getenv(minimalVariable) != "" {
+		program = runMinimal
+	}
+	if err := attempt(program); err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
 		os.Exit(1)
 	}
