@@ -27,7 +27,8 @@ const verdictNames = {mute: "not heard", deaf: "isolated", wedged: "stalled"};
 
 function backups(i) {
   const describe = r => {
-    if (r.state != "BACKUP") return r.state == "UNKNOWN" ? "unreachable" : r.state.toLowerCase();
+    if (r.state == "UNKNOWN") return r.late ? "slow to reply" : "unreachable";
+    if (r.state != "BACKUP") return r.state.toLowerCase();
     const notes = [verdictNames[r.verdict] || r.verdict, ...(r.terms || []).filter(t => t.Amount < 0).map(termLabel)].filter(Boolean);
     return r.effective_priority + (notes.length ? ": " + notes.join(", ") : "");
   };

@@ -7,10 +7,10 @@ const memberStates = {alive: ["good", "up"], suspect: ["bad", "unreachable"], de
 
 // nodeState returns the class and the label of a node's state. Only a node without a fault is green.
 function nodeState(m) {
-  const states = cluster.instances.flatMap(i => routersOf(i).filter(r => r.node == m.name).map(r => r.state));
-  const faults = states.filter(state => state == "FAULT").length;
-  if (m.status == "alive" && faults) return ["warn", faults == states.length ? "in FAULT" : `in FAULT for ${faults} of ${states.length} instances`];
-  if (m.status == "suspect" && isUp(m)) return ["warn", "slow to reply"];
+  const routers = cluster.instances.flatMap(i => routersOf(i).filter(r => r.node == m.name));
+  const faults = routers.filter(r => r.state == "FAULT").length;
+  if (m.status == "alive" && faults) return ["warn", faults == routers.length ? "in FAULT" : `in FAULT for ${faults} of ${routers.length} instances`];
+  if (isUp(m) && (m.status == "suspect" || routers.some(r => r.late))) return ["warn", "slow to reply"];
   return memberStates[m.status] || ["warn", m.status];
 }
 
