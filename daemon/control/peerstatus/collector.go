@@ -75,23 +75,35 @@ func refineCapabilities(members []status.Member, reports []status.Node) {
 	}
 }
 
+// errSilentHost is the cause with which a request is canceled when its host accepts no connection.
+var errSilentHost = errors.New("the host is silent")
+
 // report fetches the report of one member. It gives up early if the member's host is silent.
 func (c *Collector) report(ctx context.Context, view *mesh.View, n *mesh.Node, rtt time.Duration, relay bool) status.Node {
+	began := time.Now()
 	timeout, silence := replyTimeout(n), hostprobe.QuickWait
-	if host.HasLongTimeouts(ctx) && (n.Status == mesh.Alive || n.Status == mesh.Suspect) {
+	isPatient := host.HasLongTimeouts(ctx) && (n.Status == mesh.Alive || n.Status == mesh.Suspect)
+	if isPatient {
 		timeout, silence = longReplyTimeout, 2*hostprobe.ReplyTimeout
 	}
+	ctx, giveUp := context.WithCancelCause(ctx)
+	defer giveUp(nil)
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	delay := hostprobe.QuickWait + time.Duration(len(view.Nodes))*perMemberDelay
-	diagnose := sync.OnceValue(func() diagnosis { return c.diagnose(ctx, n) })
+	diagnose := sync.OnceValue(func() diagnosis {
+		if isPatient || isHeardRecently(n) {
+			return c.diagnose(ctx, n, fullDiagnosis)
+		}
+		return c.diagnose(ctx, n, shortDiagnosis(time.Since(began), rtt))
+	})
 	if n.Status == mesh.Dead { // gossip has not heard from it for seconds
 		delay = 0
 		go diagnose()
 	}
 	hostCheck := time.AfterFunc(delay, func() {
 		if hostprobe.IsSilent(ctx, host.APIAddrs(n), silence+rtt) {
-			cancel()
+			giveUp(errSilentHost)
 		}
 	})
 	defer hostCheck.Stop()
@@ -121,9 +133,13 @@ func (c *Collector) reportOfSilent(ctx context.Context, view *mesh.View, n *mesh
 	go func() {
 		report, relayed := status.Node{}, false
 		if relay && n.Status != mesh.Dead { // no member reaches a dead node
+			delay := 2 * hostprobe.MinSilence
+			if errors.Is(context.Cause(ctx), errSilentHost) {
+				delay = 0
+			}
 			select {
 			case <-hostIsUp: // it is only busy, and relayed requests would make it busier
-			case <-time.After(2 * hostprobe.MinSilence):
+			case <-time.After(delay):
 				report, relayed = c.relayedReport(ctx, view, n)
 			}
 		}
@@ -153,10 +169,15 @@ func (c *Collector) reportOfSilent(ctx context.Context, view *mesh.View, n *mesh
 	return report
 }
 
-// replyTimeout returns how long a member may take to reply. One that gossip has just heard from is
-// more likely busy than gone.
+// isHeardRecently reports whether gossip has just heard from a member, which is then more likely busy
+// than gone.
+func isHeardRecently(n *mesh.Node) bool {
+	return n.Status == mesh.Alive && n.Contact >= 0 && n.Contact < 2*host.GossipProbeInterval
+}
+
+// replyTimeout returns how long a member may take to reply.
 func replyTimeout(n *mesh.Node) time.Duration {
-	if n.Status == mesh.Alive && n.Contact >= 0 && n.Contact < 2*host.GossipProbeInterval {
+	if isHeardRecently(n) {
 		return 4 * snapshot.ReplyTimeout
 	}
 	return snapshot.ReplyTimeout + 50*time.Millisecond

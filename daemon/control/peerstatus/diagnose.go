@@ -25,8 +25,8 @@ type diagnosis struct {
 
 // diagnose probes a silent member. It sends no ARP itself, but uses the background probes that start
 // when gossip loses the member.
-func (c *Collector) diagnose(ctx context.Context, n *mesh.Node) diagnosis {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), diagnosisTimeout(n))
+func (c *Collector) diagnose(ctx context.Context, n *mesh.Node, timeout time.Duration) diagnosis {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()
 	d := diagnosis{pings: c.ping(n)}
 	signs := &d.signs
@@ -53,13 +53,15 @@ func (c *Collector) diagnose(ctx context.Context, n *mesh.Node) diagnosis {
 	return d
 }
 
-// diagnosisTimeout returns how long the probes of a silent member may take. They only have to confirm
-// the silence of a member that gossip has not heard for seconds.
-func diagnosisTimeout(n *mesh.Node) time.Duration {
-	if n.Status == mesh.Dead {
-		return min(hostprobe.ReplyTimeout+n.RTT, 2*hostprobe.ReplyTimeout)
-	}
-	return 2 * hostprobe.ReplyTimeout
+// fullDiagnosis is how long the probes of a silent member may take.
+const fullDiagnosis = 2 * hostprobe.ReplyTimeout
+
+// shortDiagnosis replaces fullDiagnosis for a member that gossip has not heard recently either, so
+// that the probes only have to confirm its silence. The time for which the request has already waited
+// counts.
+func shortDiagnosis(waited, rtt time.Duration) time.Duration {
+	const shortest = hostprobe.MinSilence + 10*time.Millisecond // leaves time to start a probe
+	return min(max(hostprobe.ReplyTimeout-waited, shortest)+rtt, fullDiagnosis)
 }
 
 // downLink returns this host's interface on the subnet of an address if that interface is down.

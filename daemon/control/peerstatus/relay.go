@@ -81,7 +81,8 @@ func (c *Collector) ClosedFor(ctx context.Context) (names []string) {
 // ServeRelay serves GET /v1/node/beyond. It fetches the report of a third node for the caller or,
 // with the parameter port, checks that node's port.
 func (c *Collector) ServeRelay(w http.ResponseWriter, r *http.Request) {
-	n, ok := c.Gossip.View().Find(r.URL.Query().Get("uuid"))
+	view := c.Gossip.View()
+	n, ok := view.Find(r.URL.Query().Get("uuid"))
 	if !ok {
 		host.Refuse(w, http.StatusNotFound, fmt.Errorf("%s does not know that node", c.Name))
 		return
@@ -93,11 +94,16 @@ func (c *Collector) ServeRelay(w http.ResponseWriter, r *http.Request) {
 		if !hostprobe.IsSilent(ctx, host.APIAddrs(&n), 2*hostprobe.QuickWait+n.RTT) {
 			signs.Port = status.Answers
 		} else {
-			signs = c.diagnose(ctx, &n).signs
+			signs = c.diagnose(ctx, &n, fullDiagnosis).signs
 		}
 		host.ReplyCompact(w, http.StatusOK, portCheck{signs.Port == status.Silent && signs.LAN == status.Answers && !signs.Lossy})
 		return
 	}
+	go func() {
+		if hostprobe.IsSilent(ctx, host.APIAddrs(&n), hostprobe.QuickWait+cmp.Or(n.RTT, maxRTT(&view))) {
+			cancel()
+		}
+	}()
 	report, err := fetchReport(ctx, c.Transport, host.APIAddrs(&n))
 	if err != nil {
 		host.Refuse(w, http.StatusGatewayTimeout, err)
