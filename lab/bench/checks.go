@@ -96,7 +96,7 @@ func (b *bench) inFarm(ctx context.Context, l *lab.Lab, name, stub string, f far
 
 	alone := b.checksOf(director, name, stub, farm{servers: 1, loop: f.loop})
 	sleep(ctx, 4*time.Second)
-	idle, _ := memory(alone.pids())
+	idle := alone.memory(anonymous)
 	must(alone.proc.Stop(ctx))
 
 	hits := &connects{all: make([][]time.Duration, f.servers)}
@@ -115,8 +115,7 @@ func (b *bench) inFarm(ctx context.Context, l *lab.Lab, name, stub string, f far
 	if drops := must(sniffer.Stop()); drops > 0 {
 		check(fmt.Errorf("the sniffer lost %d frames", drops))
 	}
-	pss, _ := memory(n.pids())
-	row("PSS above one server", "MiB").note(float64(pss-idle) / 1024)
+	row("anonymous memory above one server", "MiB").note(n.memory(anonymous) - idle)
 	must(n.proc.Stop(ctx))
 }
 

@@ -11,7 +11,7 @@ import (
 // window and not the whole measurement.
 const pane = 5 * time.Second
 
-// idle measures the CPU, wake-ups and memory of idle nodes, summed over each node's processes. The
+// idle measures the CPU time and the wake-ups of idle nodes, summed over each node's processes. The
 // systems run side by side in the same windows.
 func idle(ctx context.Context, b *bench, s setup) {
 	b.trio(ctx, s, func(all []*system) {
@@ -29,11 +29,6 @@ func idle(ctx context.Context, b *bench, s setup) {
 		}
 		sleep(ctx, 3*time.Second)
 		panes(ctx, list, b.times(2, 6, 12))
-		for _, u := range list {
-			pss, private := memory(u.pids)
-			u.row("PSS", "MiB").note(float64(pss) / 1024)
-			u.row("private memory", "MiB").note(float64(private) / 1024)
-		}
 	})
 }
 
@@ -74,19 +69,6 @@ func panes(ctx context.Context, list []*subject, more int) {
 
 // calm is how long it takes to settle after a start or a takeover.
 const calm = 10 * time.Second
-
-// held measures the memory of a single holder, summed over its processes. It takes half a minute
-// per system, and other load hardly affects it.
-func held(ctx context.Context, b *bench, s setup) {
-	b.inTurn(ctx, s, b.times(1, 3, 5), []int{150}, func(ctx context.Context, y *system) {
-		n := y.nodes[0]
-		y.allMaster(ctx, n)
-		sleep(ctx, calm)
-		all, own := memory(n.pids())
-		y.row("holder: PSS", "MiB").note(float64(all) / 1024)
-		y.row("holder: private memory", "MiB").note(float64(own) / 1024)
-	})
-}
 
 // renewing measures the cost of short leases on otherwise idle nodes. Two clusters of three nodes,
 // with failover_speed vrrp and quick, run side by side in the same windows.

@@ -104,16 +104,6 @@ func wakes(pids []int) int {
 	return sum
 }
 
-// memory returns the proportional set size and the private memory of processes, in KiB.
-func memory(pids []int) (pss, private int) {
-	for _, pid := range pids {
-		name := fmt.Sprintf("/proc/%d/smaps_rollup", pid)
-		pss += field(name, "Pss:", 0)
-		private += field(name, "Private_Clean:", 0) + field(name, "Private_Dirty:", 0)
-	}
-	return pss, private
-}
-
 // field returns the n-th number on the line of a file that starts with key.
 func field(name, key string, n int) int {
 	data, err := os.ReadFile(name)

@@ -21,8 +21,6 @@ func many(ctx context.Context, b *bench, s setup) {
 			check(y.tape.pause()) // measure without the sniffer's load
 			master := &subject{system: y, role: "master", pids: y.nodes[0].pids()}
 			panes(ctx, []*subject{master, {system: y, role: "backup", pids: y.nodes[1].pids()}}, b.times(1, 3, 4))
-			pss, _ := memory(master.pids)
-			master.row("PSS", "MiB").note(float64(pss) / 1024)
 			y.tape.record(ctx, y.lab)
 		})
 	})
