@@ -28,6 +28,9 @@ type ProbeOptions struct {
 	Interval  time.Duration // default 1 ms
 	Live      func(Live)    // called about every LiveEvery, on a goroutine of the prober
 	LiveEvery time.Duration // default 100 ms
+	// ARPTimeout is how late an ARP reply may be and still count; default 50 ms. An emulated guest
+	// needs more, because its kernel defers packets to ksoftirqd while the only CPU is busy.
+	ARPTimeout time.Duration
 }
 
 // Live is the prober's current view, reported while it runs.
@@ -110,6 +113,7 @@ const maxProbed = 64
 func newProber(l *Lab, opts ProbeOptions) (*Prober, error) {
 	opts.Interval = cmp.Or(opts.Interval, time.Millisecond)
 	opts.LiveEvery = cmp.Or(opts.LiveEvery, 100*time.Millisecond)
+	opts.ARPTimeout = cmp.Or(opts.ARPTimeout, answerWithin)
 	hosts := l.Hosts()
 	switch {
 	case opts.Client == nil || len(opts.Client.opts.Interfaces) == 0:
@@ -229,14 +233,14 @@ func (p *Prober) answer(f Frame) {
 		if [2]byte(a.TargetMAC) != numberedMAC {
 			return // a reply to an ordinary ARP request
 		}
-		if cell := p.table.find(binary.BigEndian.Uint32(a.TargetMAC[2:6])); cell.inTime(f.At) {
+		if cell := p.table.find(binary.BigEndian.Uint32(a.TargetMAC[2:6])); cell.inTime(f.At, p.opts.ARPTimeout) {
 			cell.holders.Or(bit)
 		}
 		return
 	}
 	if packet, ok := decodeIP(f.Bytes); ok {
 		if n, ok := p.echoNumber(packet.payload); ok {
-			if cell := p.table.find(n); cell.inTime(f.At) {
+			if cell := p.table.find(n); cell.inTime(f.At, answerWithin) {
 				cell.answered.Or(bit)
 			}
 		}

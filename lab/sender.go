@@ -29,7 +29,8 @@ type senderConfig struct {
 	VIP       netip.Addr
 	ID        uint16
 	Interval  time.Duration
-	Settled   bool // the scheduling policy is set
+	Linger    time.Duration // how long replies are due after the last probe
+	Settled   bool          // the scheduling policy is set
 }
 
 // startSender starts the sender in the client, with the table as its standard
@@ -37,6 +38,7 @@ type senderConfig struct {
 func (p *Prober) startSender(ctx context.Context) {
 	spec := script.Must(json.Marshal(senderConfig{
 		Interface: p.opts.Interface, MAC: p.mac, VIP: p.opts.VIP, ID: p.id, Interval: p.opts.Interval,
+		Linger: max(answerWithin, p.opts.ARPTimeout),
 	}))
 	p.sender = script.Must(p.opts.Client.Start(Cmd{
 		Argv: append([]string{"/proc/self/exe"}, os.Args[1:]...), Env: []string{envSender + "=" + string(spec)}, Stdin: p.memory,
@@ -120,7 +122,7 @@ func (c senderConfig) run() {
 		// After a delay, continue from now instead of catching up in a burst.
 		next = max(next+c.Interval, now)
 	}
-	sleepUntil(Now() + answerWithin)
+	sleepUntil(Now() + c.Linger)
 }
 
 // raisePriority asks the kernel to run this thread as soon as it is due. Real-time scheduling is
@@ -161,12 +163,12 @@ func (c *probe) reached() uint64 {
 
 // inTime reports whether a reply at the given time still counts. A delay of the sender between
 // reading the clock and sending does not count against the replying host.
-func (c *probe) inTime(at time.Duration) bool {
+func (c *probe) inTime(at, timeout time.Duration) bool {
 	if c == nil {
 		return false
 	}
 	done := c.done.Load()
-	return done == 0 || at-time.Duration(done) <= answerWithin
+	return done == 0 || at-time.Duration(done) <= timeout
 }
 
 // maxProbes is a little more than an hour of probes at one per millisecond.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"io/fs"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -60,7 +61,13 @@ func TestPackage(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if err := errors.Join(os.RemoveAll(unitDir), os.RemoveAll("/etc/keepalived"), os.RemoveAll("/etc/keepmesh")); err != nil {
+		// After a failed step the package may still be installed, and the other tests share this guest.
+		for _, path := range []string{unitDir, "/etc/keepalived", "/etc/keepmesh", "/var/lib/keepmesh", "/usr/bin/keepmesh"} {
+			if err := os.RemoveAll(path); err != nil {
+				t.Error(err)
+			}
+		}
+		if err := os.Rename(away, unit); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			t.Error(err)
 		}
 	})
@@ -133,7 +140,13 @@ func (p *packaged) held(want ...string) {
 // gap returns how long the address does not reply while do runs.
 func (p *packaged) gap(do func()) time.Duration {
 	p.t.Helper()
-	probe, err := p.lab.Probe(p.t.Context(), lab.ProbeOptions{Client: p.client, VIP: vip, Interval: 10 * time.Millisecond})
+	return time.Duration(p.observe(do).NoneMS) * time.Millisecond
+}
+
+// observe probes the address while do runs.
+func (p *packaged) observe(do func()) lab.Report {
+	p.t.Helper()
+	probe, err := p.lab.Probe(p.t.Context(), lab.ProbeOptions{Client: p.client, VIP: vip, Interval: 10 * time.Millisecond, ARPTimeout: 2 * time.Second})
 	if err != nil {
 		p.t.Fatal(err)
 	}
@@ -145,7 +158,7 @@ func (p *packaged) gap(do func()) time.Duration {
 	if err != nil {
 		p.t.Fatal(err)
 	}
-	return time.Duration(report.NoneMS) * time.Millisecond
+	return report
 }
 
 // noLonger compares a gap with that of a restart in the same system. The guest is emulated, and the
@@ -244,7 +257,7 @@ func upgradedInPlace(p *packaged) {
 	}
 	stream := p.stream(vip.String() + ":7")
 	before := p.property("keepmesh", "MainPID")
-	gap := p.gap(func() {
+	report := p.observe(func() {
 		if said := p.install("next"); !strings.Contains(said, "version v0.3.0") {
 			p.t.Errorf("the upgrade does not restart the daemon: %s", said)
 		}
@@ -252,8 +265,9 @@ func upgradedInPlace(p *packaged) {
 			p.t.Error("the real server has left the table")
 		}
 	})
-	if err := stream(); err != nil || gap > 0 {
-		p.t.Errorf("the address was down for %s, and the stream ended with %v", gap, err)
+	if err := stream(); err != nil || report.NoneMS > 0 {
+		journal := p.run("journalctl", "--no-pager", "-o", "short-monotonic", "-u", "keepmesh", "-n", "30")
+		p.t.Errorf("the stream ended with %v, and the prober started at %s and saw %s\n%s", err, report.From, report, journal)
 	}
 	if now, restarts := p.property("keepmesh", "MainPID"), p.property("keepmesh", "NRestarts"); now != before || restarts != "0" {
 		p.t.Errorf("the main pid has changed from %s to %s, with %s restarts", before, now, restarts)
