@@ -21,7 +21,8 @@ const (
 	footprintVMAC    = "10.7.0.101"
 	footprintIPv6    = "fe80::100"
 	footprintGateway = "10.7.0.254"
-	restTime         = 12 * time.Second
+	// restTime is not a multiple of the advert interval. Such a window can hold one advert more than it has intervals.
+	restTime = 12*time.Second + 500*time.Millisecond
 )
 
 // scenarios are in the order of the manual's columns.

@@ -57,12 +57,9 @@ func TestTakeoverIsVerifiedByAnotherNode(t *testing.T) {
 				return i.Owner == "n2" && i.Verified != nil && i.Verified.By == "n3" && i.Verified.At.After(before)
 			})
 			f.happened(f.node(2), `verified VI_1 n3 has confirmed that \S+ arrives here`)
-			if _, text := f.cli(f.node(3), "status"); !strings.Contains(text, "by n3") {
-				t.Errorf("status prints\n%s", text)
-			}
-			if _, text := f.cli(f.node(3), "explain", fleetName); !strings.Contains(text, "Verified: n3 reached n2") {
-				t.Errorf("explain prints\n%s", text)
-			}
+			// The line comes from the report of n2, which a command omits if it is late.
+			f.prints(f.node(3), "by n3", "status")
+			f.prints(f.node(3), "Verified: n3 reached n2", "explain", fleetName)
 		})
 	}
 }
