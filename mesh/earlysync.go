@@ -82,3 +82,24 @@ func (s *settling) due(others, unmet int, came, now time.Time) bool {
 	s.rounds, s.last = s.rounds+1, now
 	return true
 }
+
+// maxAnnounced is the number of other members up to which a node announces its return to each of them.
+const maxAnnounced = 8
+
+// announceReturn contacts all members of the previous run at once, so that neither a dead seed nor a
+// round of gossip delays the node's return. That takes two exchanges. In the first, the node learns
+// that it counts as dead or departed, and refutes that. The second delivers the refutation.
+func (m *Mesh) announceReturn() {
+	if len(m.cfg.Known) > maxAnnounced {
+		return
+	}
+	for _, addr := range m.cfg.Known {
+		m.wg.Go(func() {
+			for range 2 {
+				if _, err := m.list.Join([]string{addr.String()}); err != nil {
+					return // joinLoop retries, and reports the error
+				}
+			}
+		})
+	}
+}

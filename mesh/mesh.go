@@ -166,6 +166,7 @@ func Start(cfg Config) (*Mesh, error) {
 	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.wg.Go(m.joinLoop)
+	m.announceReturn()
 	m.wg.Go(m.settleLoop)
 	m.wg.Go(m.flushLoop)
 	return m, nil

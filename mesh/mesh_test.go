@@ -326,6 +326,34 @@ func TestRestartedNodeIsHeardAgain(t *testing.T) {
 	})
 }
 
+func TestReturnOfANodeDoesNotWaitForGossip(t *testing.T) {
+	t.Parallel()
+	l := newLAN()
+	var known []netip.AddrPort
+	start := func(h *host) *node {
+		h.tune = func(c *Config) {
+			c.GossipInterval, c.ProbeInterval, c.RetryMin, c.RetryMax = time.Hour, time.Hour, time.Hour, time.Hour
+			c.Known = known
+		}
+		return h.start(t)
+	}
+	b := start(newHost(t, l, 2))
+	ha := newHost(t, l, 1, 2)
+	a := start(ha)
+	status := func() Status { n, _ := b.View().Find(a.id.UUID()); return n.Status }
+	meet(t, a, b)
+	_ = a.Leave(30 * time.Millisecond) // gossip is off, so only the direct message arrives
+	a.stop()
+	eventually(t, "lb1 has left", func() bool { return status() == Left })
+	known = []netip.AddrPort{netip.AddrPortFrom(l.addr(2), l.port)}
+	start(ha)
+	returned := time.Now()
+	eventually(t, "lb1 is back", func() bool { return status() == Alive })
+	if took := time.Since(returned); took > 2*settlePause {
+		t.Errorf("that took %v, as long as the next routine exchange", took)
+	}
+}
+
 func TestNodeMayComeBackWithAnotherAddress(t *testing.T) {
 	t.Parallel()
 	l := newLAN()
