@@ -26,6 +26,7 @@ import (
 	"os"
 	"reflect"
 	"slices"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -118,7 +119,7 @@ func (c *Conn) Send(m *Message, file *os.File) error {
 	if file != nil {
 		oob = unix.UnixRights(Descriptor(file))
 	}
-	err = unix.Sendmsg(c.fd, b, oob, nil, unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL)
+	_, _, err = transfer(unix.SYS_SENDMSG, uintptr(c.fd), b, oob, unix.MSG_NOSIGNAL)
 	if errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.ENOBUFS) {
 		return ErrFull
 	}
@@ -153,7 +154,7 @@ func (c *Conn) Receive() (*Message, *os.File, error) {
 // be reused for the next process's socket, whose messages this reader would steal.
 func (c *Conn) read() (n, oobn int, err error) {
 	one := func(fd uintptr) bool {
-		n, oobn, _, _, err = unix.Recvmsg(int(fd), c.buf, c.oob, unix.MSG_CMSG_CLOEXEC)
+		n, oobn, err = transfer(unix.SYS_RECVMSG, fd, c.buf, c.oob, unix.MSG_CMSG_CLOEXEC)
 		return !errors.Is(err, unix.EAGAIN)
 	}
 	if c.poll == nil {
@@ -165,6 +166,22 @@ func (c *Conn) read() (n, oobn int, err error) {
 		closed = raw.Read(one)
 	}
 	return n, oobn, cmp.Or(closed, err)
+}
+
+// transfer calls sendmsg or recvmsg without blocking, and returns the lengths of the data and of the
+// control messages. An ordinary system call would wake the runtime's monitor thread, which costs an
+// idle process more than the message does.
+func transfer(call, fd uintptr, data, oob []byte, flags uintptr) (n, oobn int, err error) {
+	iov := unix.Iovec{Base: unsafe.SliceData(data)}
+	iov.SetLen(len(data))
+	msg := unix.Msghdr{Iov: &iov, Control: unsafe.SliceData(oob)}
+	msg.SetIovlen(1)
+	msg.SetControllen(len(oob))
+	size, _, errno := unix.RawSyscall(call, fd, uintptr(unsafe.Pointer(&msg)), flags|unix.MSG_DONTWAIT)
+	if errno != 0 {
+		return 0, 0, errno
+	}
+	return int(size), int(msg.Controllen), nil
 }
 
 // Descriptor is File.Fd without the switch to blocking mode, which would also affect other processes
