@@ -73,6 +73,13 @@ func (h *Holder) renewalInterval(now vrrp.Instant, v *voter) time.Duration {
 	return interval
 }
 
+// nextTick returns the first instant after last on a schedule that all voters share, so that one
+// wake-up serves their renewals. Its phase differs between processes.
+func (h *Holder) nextTick(last vrrp.Instant, interval time.Duration) vrrp.Instant {
+	sinceTick := (uint64(last) + h.boot) % uint64(interval)
+	return last.Add(interval - time.Duration(sinceTick))
+}
+
 // ask sends voter n the claims and releases that it has not confirmed, or a renewal if one is due.
 //
 // New ones are sent at once. Repeats take one datagram per interval on average, however many there
@@ -114,7 +121,13 @@ func (h *Holder) ask(now vrrp.Instant, n int) {
 		repeatEvery = min(repeatEvery, RetryInterval)
 	}
 	repeatEvery *= time.Duration(u.datagrams())
-	next := func() vrrp.Instant { return min(v.lastRequest.Add(renewEvery), v.lastRepeat.Add(repeatEvery)) }
+	onlyRenews := len(u.claims)+len(u.freed) == 0 && !h.Idle() && h.seekUntil <= now
+	next := func() vrrp.Instant {
+		if onlyRenews {
+			return h.nextTick(v.lastRequest, renewEvery)
+		}
+		return min(v.lastRequest.Add(renewEvery), v.lastRepeat.Add(repeatEvery))
+	}
 	if v.lastRequest == 0 || u.unsent || next() <= now {
 		repeatDue := v.lastRequest == 0 || v.lastRepeat.Add(repeatEvery) <= now
 		if repeatDue || !u.dropSent(last) {

@@ -206,3 +206,19 @@ func TestStallDoesNotRaiseTheDistance(t *testing.T) {
 		t.Errorf("round trip %v, distance %v", trip, distance)
 	}
 }
+
+// A voter that got an extra request must not cost the holder a wake-up of its own from then on.
+func TestRenewalsShareOneTimer(t *testing.T) {
+	x := newTailed(t)
+	for _, v := range x.Holder.voters {
+		x.run(t, 110*time.Millisecond)
+		v.lastRequest = 0
+	}
+	x.run(t, quick)
+	wakeUps := map[vrrp.Instant]int{}
+	x.edit = func(*Request) { wakeUps[x.now]++ }
+	x.run(t, quick)
+	if len(wakeUps) != Renewals {
+		t.Errorf("%d wake-ups in one lease, want %d: %v", len(wakeUps), Renewals, wakeUps)
+	}
+}
