@@ -60,6 +60,14 @@ type Server struct {
 	Leader           bool
 }
 
+// StoredClusterID returns the ID of the cluster whose state is on this node's disk, as in [Local].
+// Unlike Status.ClusterID, it is known before a leader has been heard.
+func (n *Node) StoredClusterID() string {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.local.ClusterID
+}
+
 // Led reports whether a leader is known. Watch signals changes.
 func (n *Node) Led() bool {
 	inst, err := n.running()

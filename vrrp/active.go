@@ -1,6 +1,7 @@
 package vrrp
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"time"
@@ -115,6 +116,13 @@ func (r *Router) sendAdvert(now Instant, i *instance) {
 	i.due = now.Add(i.cfg.AdvertInterval)
 }
 
+// sendExtraAdvert sends an advert, and leaves the Adver_Timer running.
+func (r *Router) sendExtraAdvert(now Instant, i *instance) {
+	due := i.due
+	r.sendAdvert(now, i)
+	i.due = due
+}
+
 // announce sends the first set of announcements; the second one is due later.
 func (r *Router) announce(now Instant, i *instance) {
 	if a := &i.cfg.Announce; a.Repeat > 0 {
@@ -124,11 +132,22 @@ func (r *Router) announce(now Instant, i *instance) {
 	}
 }
 
+// nextPoolAdvert returns the first instant after now on a schedule that all instances of pools share.
+// They arrive at a node one by one, and each would otherwise wake every router at a time of its own.
+func (r *Router) nextPoolAdvert(now Instant, i *instance) Instant {
+	r.poolPhase = cmp.Or(r.poolPhase, i.due)
+	interval := i.cfg.AdvertInterval
+	return now.Add(interval - now.Sub(r.poolPhase)%interval)
+}
+
 // adverTimerExpired is RFC 9568 section 6.4.3, when the Adver_Timer fires. The next advert is due
 // one interval after this one was due, so that delays do not add up. Adverts that were missed
 // during a longer stall are not made up for.
 func (r *Router) adverTimerExpired(now Instant, i *instance) {
 	next := i.due.Add(i.cfg.AdvertInterval)
+	if i.override.Tracker == SpreadTracker {
+		next = r.nextPoolAdvert(now, i)
+	}
 	r.sendAdvert(now, i)
 	if g := &i.ownerConflict; g.adverts > 0 {
 		g.adverts--

@@ -128,6 +128,9 @@ type AddressesAdded struct{ Instance InstanceID }
 // advert at once, and announces its addresses.
 type Resumed struct{ Instance InstanceID }
 
+// ExtraAdvert makes an Active instance send an advert now. The Adver_Timer keeps running.
+type ExtraAdvert struct{ Instance InstanceID }
+
 // HoldFailed reports that the kernel refused a Hold. The instance stays in Fault for Retry, or for
 // its Active_Down_Interval if Retry is 0.
 type HoldFailed struct {
@@ -176,6 +179,7 @@ func (ev *Succeed) instance() InstanceID         { return ev.Instance }
 func (ev *AddressLost) instance() InstanceID     { return ev.Instance }
 func (ev *AddressesAdded) instance() InstanceID  { return ev.Instance }
 func (ev *Resumed) instance() InstanceID         { return ev.Instance }
+func (ev *ExtraAdvert) instance() InstanceID     { return ev.Instance }
 func (ev *HoldFailed) instance() InstanceID      { return ev.Instance }
 func (ev *Adjusted) instance() InstanceID        { return ev.Instance }
 

@@ -18,6 +18,7 @@ type Router struct {
 	trackers     map[TrackerID]*tracker
 	timers       timers
 	startupDelay time.Duration
+	poolPhase    Instant // a past instant at which an advert of a pool was due; zero: none yet
 
 	started bool
 	openAt  Instant // end of the startup delay; zero: none pending
@@ -118,6 +119,10 @@ func (r *Router) stepInstance(now Instant, i *instance, event Event) {
 			r.announce(now, i) // another router may have held meanwhile, and be gone
 			r.timers.sooner(i)
 		}
+	case *ExtraAdvert:
+		if i.state == Active {
+			r.sendExtraAdvert(now, i)
+		}
 	case *HoldFailed:
 		if i.state == Active {
 			r.holdFailed(now, i, ev)
@@ -134,11 +139,9 @@ func (r *Router) adjust(now Instant, i *instance, ev *Adjusted) {
 	r.applyPriority(i, ev.Cause)
 	r.settle(now, i.group, i)
 	// In a pool, a new holder rises above all backups. Until they have heard that, one of them may
-	// preempt it, only to step down at its next advert. The Adver_Timer keeps running.
+	// preempt it, only to step down at its next advert.
 	if ev.Tracker == SpreadTracker && i.state == Active && i.priority > before {
-		due := i.due
-		r.sendAdvert(now, i)
-		i.due = due
+		r.sendExtraAdvert(now, i)
 	}
 }
 

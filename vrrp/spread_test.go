@@ -40,3 +40,30 @@ func TestHolderInAPoolAdvertisesAHigherPriorityAtOnce(t *testing.T) {
 		t.Errorf("an operator's override was advertised out of turn: %v", sent)
 	}
 }
+
+func TestAdvertsOfAPoolLeaveTogether(t *testing.T) {
+	for tracker, want := range map[vrrp.TrackerID]int{vrrp.SpreadTracker: 1, vrrp.OperatorTracker: 3} {
+		r := crowd(t, 3)
+		for n := range 3 { // the priorities make them take over at different times
+			r.Step(epoch, &vrrp.Adjusted{Instance: vrrp.InstanceID(n), Amount: 10 + 40*n, Tracker: tracker})
+			r.Step(epoch, &vrrp.Advert{Instance: vrrp.InstanceID(n), Source: ownAddress.Next(), Priority: 250, Interval: time.Second})
+		}
+		wakeUps, lastSent := 0, map[vrrp.InstanceID]vrrp.Instant{}
+		for now, _ := r.Deadline(); now.Sub(epoch) < 10*time.Second; now, _ = r.Deadline() {
+			for _, a := range r.Step(now, &vrrp.Tick{}) {
+				if advert, ok := a.(*vrrp.SendAdvert); ok {
+					if last, ok := lastSent[advert.Instance]; ok && now.Sub(last) > time.Second {
+						t.Errorf("%s: %v between two adverts", tracker, now.Sub(last))
+					}
+					lastSent[advert.Instance] = now
+				}
+			}
+			if now.Sub(epoch) >= 9*time.Second {
+				wakeUps++
+			}
+		}
+		if wakeUps != want || len(lastSent) != 3 {
+			t.Errorf("%s: %d instances woke the router %d times in a second, want %d", tracker, len(lastSent), wakeUps, want)
+		}
+	}
+}

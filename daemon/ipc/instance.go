@@ -95,6 +95,9 @@ type InstanceStatus struct {
 	// Brake is a timing.Brake that says why it is not shorter.
 	TermMS int64  `json:"TermMS,omitempty"`
 	Brake  string `json:"Brake,omitempty"`
+	// NoHeir is set for a backup that would wait for its down timer even if the holder's lease is short.
+	// Releases before capability 6 do not report it.
+	NoHeir bool `json:"NoHeir,omitempty"`
 	// the lease is so long that backups also wait for their down timers
 	ByTimer     bool            `json:"ByTimer,omitempty"`
 	Speed       string          `json:"Speed,omitempty"`    // its failover_speed on this node, if it uses a lease

@@ -70,6 +70,8 @@ type WirePeer struct {
 type Voters struct {
 	Version uint64
 	Nodes   [][16]byte
+	// MayBeOld is set for the set that this node knew before its start, until Raft confirms one.
+	MayBeOld bool
 }
 
 // ConfigStanding says whether this node's configuration may be outdated. Apart means that the node

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/core/gatedeadline"
 	"github.com/keepmesh/keepmesh/daemon/settings"
@@ -151,11 +152,35 @@ func (p *process) join() {
 	p.speaker.SetPeerSpeeds(p.peerSpeeds())
 	p.speaker.EnableLeases(p.votes, p.life)
 	p.inherit()
-	p.speaker.SetPolicy(meshspeaker.Policy{Voters: voters, HoldOnMeshLoss: p.VRRP.KeepUnleased, AutoDuration: p.node.LeaseDuration})
+	p.learnVoters(voters)
 	p.speaker.SetAbility(timing.Ability{RealTime: true, Gated: !p.cluster.opt.NoGate})
 	if err := p.speaker.SetPeerLink(cfg); err != nil {
 		p.cluster.failed = err
 	}
+}
+
+// raftDelay is how long after its boot a node may hear no Raft leader, if the leader has just died.
+const raftDelay = 4 * time.Second
+
+// learnVoters gives the process the voters. After a reboot it starts with its saved copy, and Raft
+// confirms that later. Until then it does not vote, because it has lost its memory.
+func (p *process) learnVoters(voters lease.Set) {
+	set := func(mayBeOld bool) {
+		p.speaker.SetPolicy(meshspeaker.Policy{
+			Voters: voters, VotersMayBeOld: mayBeOld, HoldOnMeshLoss: p.VRRP.KeepUnleased, AutoDuration: p.node.LeaseDuration,
+		})
+	}
+	confirmAt := p.bootedAt + raftDelay
+	mayBeOld := p.starts > 1 && p.cluster.now < confirmAt
+	set(mayBeOld)
+	if !mayBeOld {
+		return
+	}
+	p.cluster.at(confirmAt, func() {
+		if p.node.process == p {
+			p.do(func(*process) { set(false) })
+		}
+	})
 }
 
 func (p *process) peerSpeeds() (out []timing.PeerSpeed) {

@@ -46,13 +46,12 @@ type failoverRun struct {
 	met     map[string]int
 	mixed   bool // there is a second, slower instance
 
-	reconnected map[*node]time.Duration // when each node's LAN last came back
-	restarted   map[*node]time.Duration // when each node last began a restart in place
+	restarted map[*node]time.Duration // when each node last began a restart in place
 }
 
 func newFailoverRun(t testing.TB, seed uint64, log func(time.Duration, string)) *failoverRun {
 	t.Helper()
-	r := &failoverRun{t: t, rnd: rand.New(rand.NewPCG(seed, 5)), met: map[string]int{}, reconnected: map[*node]time.Duration{}, restarted: map[*node]time.Duration{}}
+	r := &failoverRun{t: t, rnd: rand.New(rand.NewPCG(seed, 5)), met: map[string]int{}, restarted: map[*node]time.Duration{}}
 	conf := one
 	if r.mixed = r.rnd.IntN(3) == 0; r.mixed {
 		conf = atSpeeds("quick", "vrrp")
@@ -140,9 +139,6 @@ func (r *failoverRun) event() {
 		suffer(r.t, r.Cluster, fmt.Sprintf("%s %s for %v", n.Name, kind, length))
 	}
 	r.pass(length + time.Millisecond)
-	if kind == "cut off" {
-		r.reconnected[n] = r.now
-	}
 }
 
 // bestBackup returns the running backup with the highest priority.
@@ -173,17 +169,6 @@ func (r *failoverRun) othersCanVote(holder *node) bool {
 		}
 	}
 	return voting > voters/2
-}
-
-// isSettling reports whether a node cannot be an heir yet. After a start it may need an advert, which
-// names the holder if its own voter does not, and proves the LAN if there is no third host on it.
-// After an outage of its LAN it needs a new budget of ARP probes, because the mesh has its own network.
-func (r *failoverRun) isSettling(n *node) bool {
-	votes := !n.Observer && r.now > n.bootedAt+newVoters
-	hasNeighbour := !r.nodes[len(r.nodes)-1].Witness
-	needsAdvert := (!votes || !hasNeighbour || r.mixed && r.mayHaveOldPromise(n)) && r.now-n.startedAt < time.Second+recoveryTime
-	needsProbes := r.now-r.reconnected[n] < time.Second+recoveryTime
-	return n.up && (needsAdvert || needsProbes)
 }
 
 // mayHaveOldPromise reports whether a voter has just restarted. It may then have a long promise to a
@@ -221,10 +206,6 @@ func (r *failoverRun) fail(holder *node) string {
 	return kind
 }
 
-func (r *failoverRun) isReady(holder *node) bool {
-	return r.othersCanVote(holder) && !slices.ContainsFunc(r.nodes, r.isSettling)
-}
-
 // round plays a history and a fault, and returns its finding, or "".
 func (r *failoverRun) round() string {
 	r.history = nil
@@ -234,7 +215,7 @@ func (r *failoverRun) round() string {
 	}
 	r.event()
 	var holder *node
-	for end := r.now + 20*time.Second; holder == nil || holder != r.holder() || !r.isReady(holder); {
+	for end := r.now + 20*time.Second; holder == nil || holder != r.holder() || !r.othersCanVote(holder); {
 		if holder = r.awaitHolder(nil, end-r.now); holder == nil {
 			return fmt.Sprintf("nobody holds at %v, after %q", r.now, r.history)
 		}
@@ -245,6 +226,9 @@ func (r *failoverRun) round() string {
 	}
 	best, forecast, began := r.bestBackup(), r.forecast(holder), r.now
 	excused := forecast > reportedPromise && slices.ContainsFunc(r.nodes, r.mayDelay)
+	if p := best.process; forecast <= reportedPromise && p.speaker.CannotInherit(p.ids[0]) {
+		return fmt.Sprintf("wrong forecast that %s is no heir at %v, after %q", best.Name, began, r.history)
+	}
 	fault := r.fail(holder)
 	successor := r.awaitHolder(holder, 10*time.Second)
 	took := r.now - began
@@ -266,9 +250,6 @@ func (r *failoverRun) round() string {
 	}
 	for _, end := range []string{"all heals", "all thaws", "all starts", holder.Name + " regains link:eth0"} {
 		suffer(r.t, r.Cluster, end)
-	}
-	if fault == "cut off" || fault == "receives nothing" {
-		r.reconnected[holder] = r.now
 	}
 	r.pass(r.between(time.Millisecond, 8*time.Second))
 	return ""

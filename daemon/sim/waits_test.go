@@ -165,3 +165,28 @@ func TestVoterForgetsTheLeaseOfItsCrashedProcess(t *testing.T) {
 	suffer(t, s, "lb2 dies")
 	expectOneMove(t, s, "lb1", maxFailover)
 }
+
+// The best backup has heard neither a regular advert nor Raft's leader since its start.
+func TestBackupThatHasJustStartedTakesOver(t *testing.T) {
+	conf := strings.ReplaceAll(one, "    advert_int", "    nopreempt\n    advert_int")
+	for _, event := range []string{"stops", "crashes", "dies"} {
+		for seed := range uint64(3) {
+			s := settled(t, nodes(t, 5, "quick", conf), seed)
+			suffer(t, s, "lb2 "+event+" for 1s")
+			pass(t, s, time.Second+50*time.Millisecond)
+			suffer(t, s, "lb1 dies")
+			expectOneMove(t, s, "lb2", maxFailover)
+		}
+	}
+}
+
+// The best backup has spent its ARP budget on probes that nobody answered.
+func TestBackupTakesOverRightAfterAnOutageOfItsLAN(t *testing.T) {
+	for seed := range uint64(8) {
+		s := settled(t, nodes(t, 3, "quick", one), seed)
+		suffer(t, s, "lb2 cut off for 2s")
+		pass(t, s, 2*time.Second+recoveryTime)
+		suffer(t, s, "lb1 dies")
+		expectOneMove(t, s, "lb2", maxFailover)
+	}
+}

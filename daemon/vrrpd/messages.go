@@ -97,6 +97,7 @@ func (p *process) readEvents() {
 			p.setProbing(m.Probing)
 		case m.Voters != nil:
 			p.votes.voters = lease.Set{Version: m.Voters.Version, Voters: m.Voters.Nodes}
+			p.votes.votersMayBeOld = m.Voters.MayBeOld
 			p.votes.setPolicy(&p.cfg)
 		}
 	}

@@ -29,6 +29,8 @@ type votes struct {
 	autoDuration time.Duration      // the lease duration that the stall history allows; 0: unknown
 	slept        time.Duration      // the total suspend time when the leases were last checked
 	speeds       []timing.PeerSpeed // the parts of a list received so far
+
+	votersMayBeOld bool // see ipc.Voters
 }
 
 func (v *votes) receiveSpeeds(part *ipc.Speeds) {
@@ -79,7 +81,9 @@ func (v *votes) open(path string, inherited *os.File) {
 }
 
 func (v *votes) setPolicy(cfg *settings.VRRP) {
-	v.speaker.SetPolicy(meshspeaker.Policy{Voters: v.voters, HoldOnMeshLoss: cfg.KeepUnleased, AutoDuration: v.autoDuration})
+	v.speaker.SetPolicy(meshspeaker.Policy{
+		Voters: v.voters, VotersMayBeOld: v.votersMayBeOld, HoldOnMeshLoss: cfg.KeepUnleased, AutoDuration: v.autoDuration,
+	})
 }
 
 func mapVotesAt(path string) (lease.Memory, error) {

@@ -62,10 +62,14 @@ func (h *Holder) Requested(now vrrp.Instant, r *lease.Request) (wasSuspected boo
 	return wasSuspected
 }
 
-// SuspectAt returns when to start suspecting the peer, or 0 if it is not monitored: it is a suspect
-// already, or its leases are no shorter than long, the duration that matches VRRP's timers.
+// IsMonitored reports whether the peer's last request was for a lease shorter than long, the duration
+// that matches VRRP's timers.
+func (h *Holder) IsMonitored(long time.Duration) bool { return h.LastRequest != 0 && h.Duration < long }
+
+// SuspectAt returns when to start suspecting the peer, or 0 if it is a suspect already or is not
+// monitored.
 func (h *Holder) SuspectAt(long time.Duration) vrrp.Instant {
-	if h.Suspected || h.LastRequest == 0 || h.Duration >= long {
+	if h.Suspected || !h.IsMonitored(long) {
 		return 0
 	}
 	return h.LastRequest.Add(h.timeout())

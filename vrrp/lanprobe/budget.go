@@ -103,6 +103,7 @@ func (h *probeHistory) resting(now vrrp.Instant) bool {
 type port struct {
 	sent       [reserve]vrrp.Instant // the last probes, oldest first
 	neighbours probeHistory          // the probes of neighbours on all of its LANs
+	resumed    vrrp.Instant          // when an outage last ended; see PortResumed
 
 	waiting   []*turn      // for a routine probe, in order
 	routineAt vrrp.Instant // when the next routine probe may leave

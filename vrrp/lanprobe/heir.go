@@ -46,13 +46,41 @@ func (m *Machine) ProbeForHeir(now vrrp.Instant, in *Instance, silence Silence) 
 // LANWorks reports whether a neighbour has replied since the holder fell silent, or none can be
 // probed. If no other host is known on the LAN, the holder's last advert has to do.
 func (m *Machine) LANWorks(now vrrp.Instant, in *Instance, silence Silence) bool {
-	mayProbe := in.Mode != veto.ProbeOff && !in.UDP && m.canProbe(in) && m.onLink(in, m.link(in.Dev))
-	if !mayProbe || m.neighbourReplied(now, in, silence.Since) || m.portReplied(now, in) {
+	if !m.heirProbes(in) || m.neighbourReplied(now, in, silence.Since) || m.portReplied(now, in) {
+		return true
+	}
+	if m.isOutOfProbes(now, in) && m.portOf(in.Dev).hasResumed() {
 		return true
 	}
 	on := m.lanOf(in.Dev)
 	return on.answered >= silence.Since || on.alone && in.AdvertsArrivedUntil(silence.Since)
 }
+
+// heirProbes reports whether an heir of the instance tests its LAN with probes.
+func (m *Machine) heirProbes(in *Instance) bool {
+	return in.Mode != veto.ProbeOff && !in.UDP && m.canProbe(in) && m.onLink(in, m.link(in.Dev))
+}
+
+// isOutOfProbes reports whether unanswered probes have used up the budget of the instance's port.
+func (m *Machine) isOutOfProbes(now vrrp.Instant, in *Instance) bool {
+	return m.portOf(in.Dev).neighbours.unanswered(now, 0) >= minMisses && !m.mayProbeNeighbour(now, in, 0)
+}
+
+// CannotConfirmLAN reports whether an heir of the instance would get no proof that its LAN works.
+func (m *Machine) CannotConfirmLAN(now vrrp.Instant, in *Instance) bool {
+	return m.isOutOfProbes(now, in) && !m.portOf(in.Dev).hasResumed() && m.heirProbes(in)
+}
+
+// PortResumed records that datagrams of members arrive on the port of dev again, after none has
+// since the given time. If probes went unanswered only in that time, the outage explains them. Its
+// end then counts as a reply until the budget allows another probe.
+func (m *Machine) PortResumed(now vrrp.Instant, dev string, silentSince vrrp.Instant) {
+	if p := m.portOf(dev); p.neighbours.firstMiss >= silentSince {
+		p.resumed = now
+	}
+}
+
+func (p *port) hasResumed() bool { return p.resumed > p.neighbours.sent }
 
 // AdvertsArrivedUntil reports whether the LAN carried the instance's adverts until the given time.
 func (in *Instance) AdvertsArrivedUntil(at vrrp.Instant) bool {

@@ -44,6 +44,7 @@ func (s *Speaker) handleDatagram(pl *peerLink, path *udpPath, b []byte) {
 		return
 	}
 	s.absences.observeClock(now, p.Node, &pl.msg.Header)
+	s.leases.noteBoot(now, p, pl.msg.Boot)
 	switch pl.msg.Type {
 	case wire.TypeRequest:
 		s.leases.handleRequest(now, pl, p, &pl.msg.Request)

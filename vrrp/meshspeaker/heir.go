@@ -94,6 +94,22 @@ func (l *leases) heldLastBy(p *peer, g *leaseGroup) bool {
 	return granted && owner == p.Node || heir.AdvertisedLast(g.instances[0].Senders, p.Node, p.Sources)
 }
 
+// CannotInherit reports whether a backup would wait for its VRRP timer even if its holder has a short
+// lease, for example because it does not receive that holder's renewals yet.
+func (s *Speaker) CannotInherit(id vrrp.InstanceID) bool {
+	in, l := s.lookup(id), s.leases
+	g := in.leaseGroup
+	if g == nil || len(g.addresses) == 0 || in.State != vrrp.Backup {
+		return false
+	}
+	first := g.instances[0]
+	if s.prober.CannotConfirmLAN(s.loop.Now(), first.probes) && !s.votersAreOn(s.links[first.dev()]) {
+		return true
+	}
+	isMonitoredHolder := func(p *peer) bool { return p.holder.IsMonitored(l.long) && l.heldLastBy(p, g) }
+	return !g.canInherit() || l.holder.Set() == 0 || !slices.ContainsFunc(s.peers(), isMonitoredHolder)
+}
+
 // canInherit reports whether the group may take over before VRRP's timer expires.
 func (g *leaseGroup) canInherit() bool { return g.speed != timing.SpeedVRRP && g.isPlainBackup() }
 
@@ -129,7 +145,8 @@ func (l *leases) tryClaim(now vrrp.Instant, g *leaseGroup) bool {
 func (l *leases) contest(now vrrp.Instant, claims []lease.Claim, refused []lease.Refusal) {
 	s := l.speaker
 	for _, r := range refused {
-		holder := s.peerLink.peer(r.Owner)
+		owner, _ := l.voter.Last(r.Address) // r.Owner is this node while it has a head start
+		holder := s.peerLink.peer(owner)
 		if holder == nil || !holder.holder.IsSilent(now) || s.node.Suspect() {
 			continue
 		}

@@ -48,9 +48,11 @@ func (s *Speaker) serveLANs() {
 		}
 	}
 	var wanted []netip.AddrPort
-	for _, a := range lowest {
+	devs := map[netip.AddrPort]string{}
+	for dev, a := range lowest {
 		if at := netip.AddrPortFrom(a, port); !isBind(a) && !slices.Contains(wanted, at) {
 			wanted = append(wanted, at)
+			devs[at] = dev
 		}
 	}
 	slices.SortFunc(wanted, netip.AddrPort.Compare)
@@ -60,7 +62,7 @@ func (s *Speaker) serveLANs() {
 		if slices.ContainsFunc(pl.lans, func(p *udpPath) bool { return p.addr == at }) {
 			continue
 		}
-		if err := s.listen(pl, &pl.lans, &udpPath{addr: at, lan: true}); err != nil {
+		if err := s.listen(pl, &pl.lans, &udpPath{addr: at, lan: true, dev: devs[at]}); err != nil {
 			s.log.Debug("cannot listen for leases on the LAN", "addr", at, "err", err)
 		}
 	}
@@ -118,6 +120,10 @@ func (s *Speaker) notePath(now vrrp.Instant, pl *peerLink, p *peer, path *udpPat
 	if path.lan {
 		p.listensOnLAN = true
 		pl.lanSilence = lanSilence{}
+		if now.Sub(path.heardAt) > timing.QuickDuration/2 {
+			s.prober.PortResumed(now, path.dev, path.heardAt)
+		}
+		path.heardAt = now
 		return // this is no evidence that the mesh network works
 	}
 	s.endIsolation(now, pl)

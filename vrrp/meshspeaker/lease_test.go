@@ -346,3 +346,17 @@ func TestExpiredLeaseAllowsNoTakeover(t *testing.T) {
 		t.Errorf("the state is %v", got)
 	}
 }
+
+// A voter that has lost its memory may have forgotten a newer set than the one on its disk.
+func TestSavedVotersLetANodeClaimButNotVote(t *testing.T) {
+	s := start(t, &recorder{}, 100, 0, func(*vrrp.InstanceConfig, *Settings) {})
+	s.EnableLeases(make(lease.Memory, lease.MemoryWords), 7)
+	set := lease.Set{Version: 3, Voters: []lease.NodeID{{1}, {2}}}
+	s.SetPolicy(Policy{Voters: set, VotersMayBeOld: true})
+	if claims, votes := s.leases.holder.Set(), s.VotersVersion(); claims != 3 || votes != 0 {
+		t.Errorf("it claims with set %d and votes with set %d, want 3 and none", claims, votes)
+	}
+	if got := s.HandOver().Leases.Set; got != 0 {
+		t.Errorf("its successor would vote with set %d", got)
+	}
+}

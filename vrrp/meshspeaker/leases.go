@@ -54,6 +54,8 @@ type leases struct {
 
 	lastHeartbeat vrrp.Instant // when heartbeats were last sent; 0: they are off
 	lastPing      vrrp.Instant // when the voters were last pinged
+	greetAt       vrrp.Instant // see greet.go; 0: no greeting is due
+	greetedAt     vrrp.Instant
 	replacedAt    vrrp.Instant // when another node last took over a lease of this one; 0: never
 	crashedBoot   uint64       // of a predecessor whose leases are still to be released; see ReleaseForCrashed
 }
@@ -61,6 +63,10 @@ type leases struct {
 // Policy is the cluster's agreed setup for leases, as far as it concerns this node.
 type Policy struct {
 	Voters lease.Set
+	// VotersMayBeOld is set if this node may have known a newer set before its start. It claims leases
+	// with Voters, which is safe because voters refuse an outdated set. But a voter that has lost its
+	// memory does not vote until it gets a set without this flag.
+	VotersMayBeOld bool
 	// HoldOnMeshLoss lets a holder keep its addresses without a majority (on_mesh_loss hold).
 	HoldOnMeshLoss bool
 	// AutoDuration is the lease duration that this node's stall history allows for failover_speed
@@ -97,7 +103,9 @@ func (s *Speaker) SetPolicy(p Policy) {
 	if wasHolding && !p.HoldOnMeshLoss {
 		l.endHoldOnMeshLoss(s.loop.Now())
 	}
-	l.voter.Heard(p.Voters.Version)
+	if !p.VotersMayBeOld {
+		l.voter.Heard(p.Voters.Version)
+	}
 	l.holder.SetVoters(p.Voters.Version, p.Voters.Voters)
 	l.speaker.absences.others = len(p.Voters.Voters) / 2
 	l.durationsStale = true
@@ -139,7 +147,7 @@ func (l *leases) deadline() vrrp.Instant {
 	if l == nil {
 		return 0
 	}
-	return vrrp.Earliest(l.holder.Deadline(), l.heirDeadline(), l.demotions.deadline())
+	return vrrp.Earliest(l.holder.Deadline(), l.heirDeadline(), l.greetAt, l.demotions.deadline())
 }
 
 // flush carries out the holder's actions and serves the timers of heirs and demotions. It returns
@@ -184,6 +192,7 @@ func (l *leases) flush(now vrrp.Instant) bool {
 		}
 	}
 	l.sendHeartbeats(now, renews)
+	l.greet(now)
 	l.expire(now)
 	l.returnLeases(now)
 	return true

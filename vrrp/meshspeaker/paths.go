@@ -28,6 +28,9 @@ type udpPath struct {
 	extra uint16
 	// lan is set for a socket on the LAN of instances, which is no bind address and carries only leases.
 	lan bool
+	// dev is the physical port of such a socket, and heardAt when a member was last heard on it.
+	dev     string
+	heardAt vrrp.Instant
 }
 
 // pathState says when a peer was last heard on one path, and whether the path was reported as down.

@@ -97,6 +97,8 @@ type peer struct {
 	onLAN lanprobe.Member
 	// holder tracks its lease requests.
 	holder heir.Holder
+	// heardBoot is the Boot of its last datagram; 0: it has not been heard.
+	heardBoot uint64
 
 	// See lanpath.go.
 	lanRoutes    []lanRoute

@@ -40,6 +40,9 @@ func (s *Speaker) HandOver() Saved {
 	saved := Saved{Speaker: s.Save()}
 	if s.leases != nil {
 		saved.Leases, saved.LeaseEnds = new(s.leases.holder.Save()), map[string]vrrp.Instant{}
+		if s.leases.voter.Set() == 0 {
+			saved.Leases.Set = 0 // the set may be old, and the successor would start to vote with it
+		}
 		for _, in := range s.instances {
 			if in != nil && in.Holds && in.leaseGroup != nil {
 				saved.LeaseEnds[in.Config.Name] = in.leaseGroup.until

@@ -14,5 +14,6 @@
 //	seat          this node's tenure and the voters (tenurefile.go)
 //	members       the last known addresses of the members (memberfiles.go)
 //	member_names  their names by UUID (memberfiles.go)
+//	lease_voters  the last known set of lease voters (memberfiles.go)
 //	removed       marks a node that was removed from the cluster (removed.go)
 package cluster

@@ -135,6 +135,7 @@ func startMember(mgr *Manager, a *admission) (*Member, error) {
 		return nil, err
 	}
 	m.raft = raft
+	m.voters.saved = readVoters(cfg.DataDir, id.UUID(), raft.StoredClusterID())
 	m.raftForGossip.Store(raft)
 	port.Exclude(m.isExcluded)
 	mgr.hooks.Created(m)

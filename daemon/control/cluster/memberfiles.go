@@ -14,6 +14,7 @@ import (
 	"github.com/keepmesh/keepmesh/internal/atomicfile"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/mesh"
+	"github.com/keepmesh/keepmesh/vrrp/lease"
 )
 
 // addressesFile has the last known addresses of the other members. They are tried in addition to
@@ -92,5 +93,36 @@ func nameServers(servers []consensus.Server, names map[string]string) {
 		if s.Name == s.UUID {
 			s.Name = cmp.Or(names[s.UUID], s.Addr)
 		}
+	}
+}
+
+// votersFile has the last known set of lease voters. The store is readable only once Raft's leader
+// has been heard, which takes a second after a start, and several if the leader has just died. The
+// node could not take over in that time.
+const votersFile = "lease_voters"
+
+// votersRecord is the content of votersFile.
+type votersRecord struct {
+	UUID    string    `json:"uuid"`    // of this node
+	Cluster string    `json:"cluster"` // the ID of the cluster that agreed on Set
+	Set     storedSet `json:"set"`
+}
+
+// readVoters returns the saved set, or nil if there is none for this identity and cluster.
+func readVoters(dir, uuid, clusterID string) *lease.Set {
+	var r votersRecord
+	text, err := os.ReadFile(filepath.Join(dir, votersFile))
+	if err != nil || json.Unmarshal(text, &r) != nil || r.UUID != uuid || r.Cluster != clusterID {
+		return nil // the store has it too
+	}
+	return new(r.Set.leaseSet())
+}
+
+// saveVoters saves a set that the cluster has agreed on.
+func (m *Member) saveVoters(set *lease.Set) {
+	r := votersRecord{UUID: m.id.UUID(), Cluster: m.raft.State().Cluster.ID, Set: newStoredSet(set)}
+	text, _ := json.Marshal(&r) // strings and numbers cannot fail
+	if err := atomicfile.Write(filepath.Join(m.cfg.DataDir, votersFile), text); err != nil {
+		m.log.Debug("cannot save the set of lease voters", "err", err)
 	}
 }

@@ -51,7 +51,7 @@ func (m *Member) sendPeerLink(view mesh.View) {
 		}
 	}
 	slices.SortFunc(w.Gone, func(a, b [16]byte) int { return bytes.Compare(a[:], b[:]) })
-	next := followers(&view, m.voters.set.Load())
+	next := followers(&view, m.voters.latest())
 	for _, n := range view.Nodes {
 		id, ok := nodeID(n.UUID)
 		if !ok || n.UUID == view.Self {

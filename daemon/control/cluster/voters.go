@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"encoding/json"
@@ -26,10 +27,12 @@ const (
 	ackKeyPrefix = "fencing/heard/" // plus a voter's ID: the version of the set that its vrrp process uses
 )
 
-// leaseVoters is this node's state of following the set. Except for set, it belongs to
-// maintainVoters.
+// leaseVoters is this node's state of following the set. Except for set and saved, it
+// belongs to maintainVoters.
 type leaseVoters struct {
-	set atomic.Pointer[lease.Set] // nil until there is one
+	set atomic.Pointer[lease.Set] // nil until the store has caught up and has one
+	// saved is the set from votersFile at the start of the session; nil if there was none.
+	saved *lease.Set
 	// current is true once this node's copy of the store has caught up, so that set cannot be older
 	// than the one it used before its restart.
 	current  bool
@@ -38,12 +41,32 @@ type leaseVoters struct {
 	version  uint64
 }
 
+// latest returns the newest known set, or nil.
+func (v *leaseVoters) latest() *lease.Set { return cmp.Or(v.set.Load(), v.saved) }
+
 // storedSet is a lease.Set as it is stored.
 type storedSet struct {
 	Version uint64   `json:"version"`
 	Voters  []string `json:"voters"` // UUIDs in hexadecimal
 	// First is set if the cluster has had no earlier set, whose leases could still be valid.
 	First bool `json:"first,omitempty"`
+}
+
+func newStoredSet(set *lease.Set) storedSet {
+	return storedSet{
+		Version: set.Version,
+		Voters:  xslices.Map(set.Voters, func(id lease.NodeID) string { return hex.EncodeToString(id[:]) }),
+	}
+}
+
+func (s *storedSet) leaseSet() lease.Set {
+	set := lease.Set{Version: s.Version}
+	for _, text := range s.Voters {
+		if id, ok := nodeID(text); ok {
+			set.Voters = append(set.Voters, id)
+		}
+	}
+	return set
 }
 
 // How often the set is checked.
@@ -59,6 +82,7 @@ const setupTime = 10 * time.Minute
 
 func (m *Member) maintainVoters() {
 	changed := m.raft.Watch()
+	m.proc.OnLoop(m.sendVoters)
 	for {
 		wait := votersCheckInterval
 		if !m.syncVoters() {
@@ -100,6 +124,7 @@ func (m *Member) syncVoters() bool {
 	if old := v.set.Load(); set.Version != 0 && (old == nil || old.Version != set.Version) {
 		v.set.Store(&set)
 		m.proc.OnLoop(m.sendVoters)
+		m.saveVoters(&set)
 	}
 	self, _ := nodeID(m.id.UUID())
 	if !slices.Contains(set.Voters, self) {
@@ -127,13 +152,7 @@ func readVoterSet(state consensus.State) (set lease.Set, revision uint64, err er
 	if err := json.Unmarshal(e.Value, &s); err != nil {
 		return set, e.Revision, err
 	}
-	set.Version = s.Version
-	for _, text := range s.Voters {
-		if id, ok := nodeID(text); ok {
-			set.Voters = append(set.Voters, id)
-		}
-	}
-	return set, e.Revision, nil
+	return s.leaseSet(), e.Revision, nil
 }
 
 // voterIDs returns the set as UUIDs, which is how Raft names its servers.
@@ -163,10 +182,8 @@ func (m *Member) advanceVoters(ctx context.Context, set lease.Set, revision uint
 	case !agreed && !isFirstSet(m.raft.State(), revision):
 		return true
 	}
-	s := storedSet{
-		Version: next.Version, First: set.Version == 0,
-		Voters: xslices.Map(next.Voters, func(id lease.NodeID) string { return hex.EncodeToString(id[:]) }),
-	}
+	s := newStoredSet(&next)
+	s.First = set.Version == 0
 	text, _ := json.Marshal(&s) // strings and numbers cannot fail
 	if _, err := m.raft.CompareAndSwap(ctx, votersKey, revision, text); err != nil {
 		m.log.Debug("cannot update the set of voters", "err", err)
@@ -217,7 +234,7 @@ func (m *Member) isAgreed(set *lease.Set) bool {
 }
 
 func (m *Member) sendVoters() {
-	if set := m.voters.set.Load(); set != nil && m.manager.member.Load() == m {
-		m.proc.SendVRRP(&ipc.Message{Voters: &ipc.Voters{Version: set.Version, Nodes: set.Voters}})
+	if set := m.voters.latest(); set != nil && m.manager.member.Load() == m {
+		m.proc.SendVRRP(&ipc.Message{Voters: &ipc.Voters{Version: set.Version, Nodes: set.Voters, MayBeOld: set == m.voters.saved}})
 	}
 }

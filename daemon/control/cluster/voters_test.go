@@ -64,3 +64,28 @@ func TestSecondSetFollowsTheFirstAtOnce(t *testing.T) {
 	})
 	w.awaitLeaseVoters(published, 2)
 }
+
+// The holder may be Raft's leader, and die before it has contacted a backup that has just started.
+func TestNodeKnowsTheVotersAtStartupWithoutALeader(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, "voter", "voter")
+	w.publishInstance()
+	x := w.nodes[0]
+	w.eventually("lb1 has a set", func() bool { return x.asks.Load() != nil })
+	dir, uuid, cluster := x.mgr.Member().cfg.DataDir, x.mgr.Member().UUID(), x.mgr.Member().raft.State().Cluster.ID
+	w.eventually("lb1 has saved the set", func() bool { return readVoters(dir, uuid, cluster) != nil })
+	if x.asks.Load().MayBeOld {
+		t.Error("a set from the store is marked as old")
+	}
+	if readVoters(dir, uuid, "another") != nil || readVoters(dir, "another", cluster) != nil {
+		t.Error("the set is used in another cluster, or by another identity")
+	}
+	w.nodes[1].die()
+	x.die()
+	x.asks.Store(nil)
+	x.start()
+	w.eventually("the vrrp process has the set", func() bool { return x.asks.Load() != nil })
+	if got := x.asks.Load(); len(got.Nodes) != 2 || !got.MayBeOld {
+		t.Errorf("it got %+v, want two voters that may be old", got)
+	}
+}

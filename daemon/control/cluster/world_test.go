@@ -46,9 +46,10 @@ type peer struct {
 
 	mgr    *Manager
 	loop   chan func()
-	voters atomic.Uint64 // the version of the set that the fake vrrp process uses
-	api    *http.Server  // nil while the node is down
-	gone   chan struct{} // closed when it dies
+	voters atomic.Uint64              // the version of the set that the fake vrrp process uses
+	asks   atomic.Pointer[ipc.Voters] // the last set that it was sent
+	api    *http.Server               // nil while the node is down
+	gone   chan struct{}              // closed when it dies
 }
 
 func (x *peer) Event(reasoncode.Code, string, string) {}
@@ -59,6 +60,9 @@ func (x *peer) LastSnapshot() ipc.Snapshot            { return ipc.Snapshot{Vote
 
 func (x *peer) SendVRRP(m *ipc.Message) bool {
 	if m.Voters != nil {
+		x.asks.Store(m.Voters)
+	}
+	if m.Voters != nil && !m.Voters.MayBeOld {
 		x.voters.Store(m.Voters.Version)
 	}
 	return true

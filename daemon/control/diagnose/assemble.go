@@ -350,10 +350,15 @@ func (r *router) succession() []*view {
 	return out
 }
 
+// hasShortLease reports whether heirs replace the holder, and not VRRP's timers.
+func (r *router) hasShortLease() bool {
+	return r.first != nil && r.first.inst.TermMS > 0 && !r.first.inst.ByTimer
+}
+
 // breakTie orders backups of equal priority. The voters, who replace the holder of a short lease,
 // prefer the higher node ID. VRRP prefers the higher address (RFC 9568 section 6.4.3).
 func (r *router) breakTie(a, b *view) int {
-	if h := r.first; h != nil && h.inst.TermMS > 0 && !h.inst.ByTimer {
+	if r.hasShortLease() {
 		return cmp.Compare(b.node.UUID, a.node.UUID)
 	}
 	return b.inst.SourceAddr().Compare(a.inst.SourceAddr())

@@ -39,7 +39,7 @@ func (r *router) forecast(in *Input) *prediction {
 		holder = r.first.node
 	}
 	out := &prediction{}
-	for _, v := range r.succession() {
+	for _, v := range r.heirsFirst() {
 		if state, _ := r.state(v); state != ipc.Backup {
 			continue
 		}
@@ -61,6 +61,22 @@ func (r *router) forecast(in *Input) *prediction {
 	return out
 }
 
+// waitsForTimer reports whether a backup would miss the end of the holder's short lease.
+func (r *router) waitsForTimer(v *view) bool { return r.hasShortLease() && v.inst.NoHeir }
+
+// heirsFirst returns the succession, with the backups that would wait for their timers at the end.
+func (r *router) heirsFirst() []*view {
+	var heirs, others []*view
+	for _, v := range r.succession() {
+		if r.waitsForTimer(v) {
+			others = append(others, v)
+		} else {
+			heirs = append(heirs, v)
+		}
+	}
+	return append(heirs, others...)
+}
+
 // takeoverBy predicts the time that a backup with enough votes needs.
 func (r *router) takeoverBy(v *view, votes *ballot) *prediction {
 	ms := func(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
@@ -72,6 +88,9 @@ func (r *router) takeoverBy(v *view, votes *ballot) *prediction {
 		within = lease.Promise(term)
 		if h.inst.ByTimer {
 			within = max(within, down)
+		}
+		if r.waitsForTimer(v) && down > within {
+			within, out.delay = down, delay{"timer", v.node.Name + " does not follow the short lease at the moment, and would wait for its VRRP timer"}
 		}
 		// A longer lease from before may still be in effect. The voters keep their promise for a
 		// fifth of its term beyond its end, and backups that have waited that long use their timer.

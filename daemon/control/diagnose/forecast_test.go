@@ -73,6 +73,17 @@ func TestForecast(t *testing.T) {
 			want: ": lb3 takes over within 0.4 s.", tolerance: 1, pending: "voter lb3 does not reply to lb2",
 		},
 		{
+			name: "the best backup does not receive the renewals yet", degrade: func(_ *Input, _, lb2, _ *status.Node) { lb2.Instances[0].NoHeir = true },
+			want: ": lb3 takes over within 0.4 s.", tolerance: 1,
+		},
+		{
+			name: "no backup receives the renewals yet",
+			degrade: func(_ *Input, _, lb2, lb3 *status.Node) {
+				lb2.Instances[0].NoHeir, lb3.Instances[0].NoHeir = true, true
+			},
+			want: ": lb2 takes over within 3.6 s. lb2 does not follow the short lease", tolerance: 1,
+		},
+		{
 			name: "the backups do not reach each other",
 			degrade: func(_ *Input, _, lb2, lb3 *status.Node) {
 				lb2.Voters[2].State, lb3.Voters[1].State = lease.Unreachable, lease.Unreachable
