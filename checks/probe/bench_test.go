@@ -194,7 +194,8 @@ func writeTestServerCA(b *testing.B) (path string) {
 // tenTimesASecond reports the CPU time of repeated work, on one processor like the control process.
 func tenTimesASecond(b *testing.B, work func() error) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	tick := time.Tick(100 * time.Millisecond)
+	const interval = 100 * time.Millisecond
+	tick := time.Tick(interval)
 	before := processorTime()
 	for b.Loop() {
 		<-tick
@@ -202,5 +203,5 @@ func tenTimesASecond(b *testing.B, work func() error) {
 			b.Fatal(err)
 		}
 	}
-	b.ReportMetric(100*float64(processorTime()-before)/float64(b.Elapsed()), "%core")
+	b.ReportMetric(100*float64(processorTime()-before)/float64(time.Duration(b.N)*interval), "%core")
 }
