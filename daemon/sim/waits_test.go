@@ -179,14 +179,3 @@ func TestBackupThatHasJustStartedTakesOver(t *testing.T) {
 		}
 	}
 }
-
-// The best backup has spent its ARP budget on probes that nobody answered.
-func TestBackupTakesOverRightAfterAnOutageOfItsLAN(t *testing.T) {
-	for seed := range uint64(8) {
-		s := settled(t, nodes(t, 3, "quick", one), seed)
-		suffer(t, s, "lb2 cut off for 2s")
-		pass(t, s, 2*time.Second+recoveryTime)
-		suffer(t, s, "lb1 dies")
-		expectOneMove(t, s, "lb2", maxFailover)
-	}
-}
