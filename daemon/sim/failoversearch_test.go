@@ -39,12 +39,13 @@ var reportedPromise = lease.Promise(timing.QuickDuration) + timing.QuickDuration
 // failoverRun is one run of the search.
 type failoverRun struct {
 	*Cluster
-	t       testing.TB
-	rnd     *rand.Rand
-	address netip.Addr // of the quick instance
-	history []string   // the events of the current round
-	met     map[string]int
-	mixed   bool // there is a second, slower instance
+	t         testing.TB
+	rnd       *rand.Rand
+	address   netip.Addr // of the quick instance
+	history   []string   // the events of the current round
+	met       map[string]int
+	outageEnd time.Duration // when the LAN of any node last came back
+	mixed     bool          // there is a second, slower instance
 
 	restarted map[*node]time.Duration // when each node last began a restart in place
 }
@@ -139,6 +140,9 @@ func (r *failoverRun) event() {
 		suffer(r.t, r.Cluster, fmt.Sprintf("%s %s for %v", n.Name, kind, length))
 	}
 	r.pass(length + time.Millisecond)
+	if kind == "cut off" {
+		r.outageEnd = r.now
+	}
 }
 
 // bestBackup returns the running backup with the highest priority.
@@ -206,6 +210,14 @@ func (r *failoverRun) fail(holder *node) string {
 	return kind
 }
 
+// followsOutage reports whether a node may have spent its ARP budget during an outage of its LAN. That
+// can happen because the mesh has its own network.
+func (r *failoverRun) followsOutage() bool { return r.now-r.outageEnd < time.Second+recoveryTime }
+
+func (r *failoverRun) isReady(holder *node) bool {
+	return r.othersCanVote(holder) && !r.followsOutage()
+}
+
 // round plays a history and a fault, and returns its finding, or "".
 func (r *failoverRun) round() string {
 	r.history = nil
@@ -215,7 +227,7 @@ func (r *failoverRun) round() string {
 	}
 	r.event()
 	var holder *node
-	for end := r.now + 20*time.Second; holder == nil || holder != r.holder() || !r.othersCanVote(holder); {
+	for end := r.now + 20*time.Second; holder == nil || holder != r.holder() || !r.isReady(holder); {
 		if holder = r.awaitHolder(nil, end-r.now); holder == nil {
 			return fmt.Sprintf("nobody holds at %v, after %q", r.now, r.history)
 		}
@@ -250,6 +262,9 @@ func (r *failoverRun) round() string {
 	}
 	for _, end := range []string{"all heals", "all thaws", "all starts", holder.Name + " regains link:eth0"} {
 		suffer(r.t, r.Cluster, end)
+	}
+	if fault == "cut off" || fault == "receives nothing" {
+		r.outageEnd = r.now
 	}
 	r.pass(r.between(time.Millisecond, 8*time.Second))
 	return ""

@@ -26,6 +26,7 @@ func (m *Machine) isVirtual(a netip.Addr) bool {
 type Silence struct {
 	Holder *Member
 	Since  vrrp.Instant // its last lease request
+	OnLAN  bool         // the LAN carried lease messages until then
 }
 
 // ProbeForHeir probes a neighbour of an heir, if the budget allows it.
@@ -44,7 +45,7 @@ func (m *Machine) ProbeForHeir(now vrrp.Instant, in *Instance, silence Silence) 
 }
 
 // LANWorks reports whether a neighbour has replied since the holder fell silent, or none can be
-// probed. If no other host is known on the LAN, the holder's last advert has to do.
+// probed. If no other host is known on the LAN, the holder's last advert or renewal has to do.
 func (m *Machine) LANWorks(now vrrp.Instant, in *Instance, silence Silence) bool {
 	if !m.heirProbes(in) || m.neighbourReplied(now, in, silence.Since) || m.portReplied(now, in) {
 		return true
@@ -53,7 +54,7 @@ func (m *Machine) LANWorks(now vrrp.Instant, in *Instance, silence Silence) bool
 		return true
 	}
 	on := m.lanOf(in.Dev)
-	return on.answered >= silence.Since || on.alone && in.AdvertsArrivedUntil(silence.Since)
+	return on.answered >= silence.Since || on.alone && (silence.OnLAN || in.AdvertsArrivedUntil(silence.Since))
 }
 
 // heirProbes reports whether an heir of the instance tests its LAN with probes.

@@ -108,12 +108,11 @@ func (h *Holder) choose(now vrrp.Instant, short time.Duration) choice {
 	var trips [MaxVoters]time.Duration // of the reachable voters, including this node
 	answer, others := 0, 0
 	for _, v := range h.voters {
-		overdue := v.waitingSince != 0 && now.Sub(v.waitingSince) >= short/2+v.rtt.median()
 		switch {
 		case v.id == h.self:
 			answer++ // its round trip is 0
 			continue
-		case v.lastAnswer == 0 || v.votesAt != 0 || v.consent == Leaving || overdue:
+		case v.lastAnswer == 0 || v.votesAt != 0 || v.consent == Leaving || v.isOverdue(now, short):
 			continue
 		case v.consent == Unsupported:
 			return choice{h.longDuration, OldVoter}
@@ -130,4 +129,9 @@ func (h *Holder) choose(now vrrp.Instant, short time.Duration) choice {
 		return choice{h.longDuration, TooFar}
 	}
 	return choice{short, Short}
+}
+
+// isOverdue reports whether a voter has not answered for half of a short lease.
+func (v *voter) isOverdue(now vrrp.Instant, short time.Duration) bool {
+	return v.waitingSince != 0 && now.Sub(v.waitingSince) >= short/2+v.rtt.median()
 }

@@ -225,7 +225,7 @@ func (h *Holder) FullyHeld(now vrrp.Instant, id ID) (w Won, whole bool) {
 
 // ReservedUntil returns when a majority of the voters would grant a held group to another node if
 // this one died now. Earlier, longer promises count until they have been given back. This node's own
-// voter and unreachable ones grant nothing. If the others are no majority, it is their last promise.
+// voter and silent ones grant nothing. If the others are no majority, it is their last promise.
 func (h *Holder) ReservedUntil(now vrrp.Instant, id ID) vrrp.Instant {
 	at, ok := h.find(id)
 	if !ok {
@@ -237,6 +237,7 @@ func (h *Holder) ReservedUntil(now vrrp.Instant, id ID) vrrp.Instant {
 	for n, v := range h.voters {
 		switch {
 		case v.id == h.self || v.contactAt(now).State == Unreachable:
+		case h.urgent.reason == Short && v.isOverdue(now, h.urgent.duration):
 		case granted&(1<<n) == 0 || v.votesAt > now:
 			ends = append(ends, max(v.reserved.of(e), v.refusedUntil, v.votesAt))
 		default:

@@ -185,18 +185,21 @@ func (l *leases) probeLANs(now vrrp.Instant) {
 			continue
 		}
 		done = append(done, probes)
-		s.prober.ProbeForHeir(now, probes, g.silence())
+		s.prober.ProbeForHeir(now, probes, s.silence(g))
 	}
 }
 
-func (g *leaseGroup) silence() lanprobe.Silence {
-	return lanprobe.Silence{Holder: &g.predecessor.onLAN, Since: g.predecessor.holder.LastRequest}
+// silence describes the holder that a group waits for.
+func (s *Speaker) silence(g *leaseGroup) lanprobe.Silence {
+	since, port := g.predecessor.holder.LastRequest, s.Port(g.instances[0].dev())
+	carriedRenewals := func(p *udpPath) bool { return p.dev == port && since.Sub(p.heardAt) < lease.RetryInterval }
+	return lanprobe.Silence{Holder: &g.predecessor.onLAN, Since: since, OnLAN: slices.ContainsFunc(s.peerLink.lans, carriedRenewals)}
 }
 
 // lanWorks reports whether the LAN of an heir has carried frames since the holder fell silent.
 func (s *Speaker) lanWorks(now vrrp.Instant, g *leaseGroup) bool {
 	in := g.instances[0]
-	return s.votersAreOn(s.links[in.dev()]) || s.prober.LANWorks(now, in.probes, g.silence())
+	return s.votersAreOn(s.links[in.dev()]) || s.prober.LANWorks(now, in.probes, s.silence(g))
 }
 
 // votersAreOn reports whether link is the only path of the peer link. The replies of the voters then
