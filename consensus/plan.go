@@ -184,6 +184,17 @@ func (p *planInput) grow(ours []Peer) *change {
 	return &change{verb: promote, id: raft.ServerID(n.UUID), addr: serverAddress(n.UUID, n.Addr), name: n.Name}
 }
 
+// VoterCount returns how many voters a cluster of these peers has once all promotions are done.
+func VoterCount(peers []Peer) int {
+	candidates := 0
+	for n := range peers {
+		if peers[n].Alive && peers[n].Role.votes() {
+			candidates++
+		}
+	}
+	return size(candidates)
+}
+
 // size returns the number of voters for a cluster of n nodes.
 func size(n int) int {
 	switch {

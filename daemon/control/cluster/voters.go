@@ -36,6 +36,7 @@ type leaseVoters struct {
 	// current is true once this node's copy of the store has caught up, so that set cannot be older
 	// than the one it used before its restart.
 	current  bool
+	neededAt time.Time // when the first set became necessary
 	acked    uint64    // the version that this node has acknowledged in the store
 	agreedAt time.Time // since when a majority is known to use version
 	version  uint64
@@ -174,7 +175,7 @@ func (m *Member) advanceVoters(ctx context.Context, set lease.Set, revision uint
 	switch {
 	case len(wanted) == 0 || !change:
 		return false
-	case set.Version == 0 && m.isBeingSetUp():
+	case set.Version == 0 && (m.isBeingSetUp() || m.awaitsPromotions(len(wanted))):
 		return true
 	case set.Version == 0:
 		// Start from the time, so that a re-formed cluster has higher versions than the previous one.
@@ -195,6 +196,19 @@ func (m *Member) advanceVoters(ctx context.Context, set lease.Set, revision uint
 func (m *Member) isBeingSetUp() bool {
 	hasInstances := func(n mesh.Node) bool { return len(n.Digest.Instances) > 0 }
 	return time.Since(m.began) < setupTime && !slices.ContainsFunc(m.mesh.View().Nodes, hasInstances)
+}
+
+// promotionWait is how long the first set waits for Raft to promote nodes that have already joined.
+// It is shorter than the time before an instance's first takeover at the default advert interval.
+const promotionWait = 2 * time.Second
+
+// awaitsPromotions reports whether the first set would lack a member that is about to become a voter.
+// Adding it later would take seconds, in which the cluster tolerates no failure.
+func (m *Member) awaitsPromotions(voters int) bool {
+	if m.voters.neededAt.IsZero() {
+		m.voters.neededAt = time.Now()
+	}
+	return time.Since(m.voters.neededAt) < promotionWait && voters < consensus.VoterCount(m.peers())
 }
 
 // isFirstSet reports whether the set with this revision is the first of its cluster.

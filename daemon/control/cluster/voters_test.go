@@ -54,6 +54,21 @@ func TestFirstSetHasAllNodesThatJoinedBeforeTheFirstInstance(t *testing.T) {
 	w.awaitLeaseVoters(time.Now(), 3)
 }
 
+func TestFirstSetWaitsForMembersThatHaveJustJoined(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, "voter")
+	first := w.nodes[0]
+	for n := 1; n < 3; n++ {
+		w.peer(n, "voter", 3).start()
+	}
+	w.eventually("lb1 knows all members", func() bool { return len(first.mgr.Member().Alive()) == 2 })
+	w.publishInstance()
+	w.eventually("there is a set", func() bool { return first.leaseVoters() > 0 })
+	if got := first.leaseVoters(); got != 3 {
+		t.Errorf("the first set has %d voters, want 3", got)
+	}
+}
+
 func TestSecondSetFollowsTheFirstAtOnce(t *testing.T) {
 	t.Parallel()
 	var published time.Time
