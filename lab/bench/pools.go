@@ -68,7 +68,10 @@ func (y *system) measurePool(ctx context.Context) {
 	y.calm(ctx)
 	sleep(ctx, time.Duration(y.times(0, 1, 1))*max(0, from+newTime-lab.Now()))
 	for range y.times(1, 3, 6) {
-		y.poolAtRest(ctx, time.Duration(y.times(5, 30, 30))*time.Second)
+		y.poolAtRest(ctx, time.Duration(y.times(5, 20, 30))*time.Second)
+	}
+	if !y.setup.spread {
+		return // fixed priorities are only the baseline for the cost at rest
 	}
 	// The last nodes are the least likely to vote, and the first one is queried.
 	for n := range y.times(1, 3, 6) {
@@ -88,7 +91,7 @@ func (y *system) startPool(ctx context.Context) time.Duration {
 		if y.setup.spread {
 			y.awaitEven(ctx, y.nodes[:started])
 		} else {
-			sleep(ctx, calm)
+			sleep(ctx, calm/2)
 		}
 		y.progress("%d nodes are running", started)
 		y.start(next...)
