@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"io"
 	"maps"
 	"slices"
@@ -12,14 +13,6 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/guardian/node"
 )
-
-// helpTemplate prints a command's summary before its long description. cobra's default omits the
-// summary.
-const helpTemplate = `{{with .Short}}{{.}}.
-
-{{end}}{{with .Long}}{{.}}
-
-{{end}}{{.UsageString}}`
 
 // commands are the top-level commands, by name.
 var commands = map[string]func() *cobra.Command{
@@ -75,8 +68,22 @@ func rootWith(parts ...func() *cobra.Command) *cobra.Command {
 		}
 	}
 	answerMisuse(root)
-	root.SetHelpTemplate(helpTemplate)
+	root.SetHelpFunc(printHelp)
 	return root
+}
+
+// printHelp prints a command's summary before its long description; cobra's default omits the
+// summary. A help template would link text/template, whose reflection keeps the linker from removing
+// unused methods.
+func printHelp(cmd *cobra.Command, _ []string) {
+	w := cmd.OutOrStdout()
+	if cmd.Short != "" {
+		fmt.Fprintf(w, "%s.\n\n", cmd.Short)
+	}
+	if cmd.Long != "" {
+		fmt.Fprintf(w, "%s\n\n", cmd.Long)
+	}
+	fmt.Fprint(w, cmd.UsageString())
 }
 
 // otherHelp returns a command that only documents one of the emulated programs; dispatch runs it.
