@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/control/timerfd"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/script"
 )
@@ -43,7 +44,7 @@ type sequence struct {
 }
 
 // wait is the time for which scripts wait for their predecessors.
-type wait struct{ stop func() }
+type wait struct{ timer *timerfd.Timer }
 
 // run is one script of a sequence.
 type run struct {
@@ -72,7 +73,7 @@ func (s *sequence) running(older bool) bool {
 // enter gives the scripts a new state. Urgent scripts do not wait for their predecessors.
 func (n *Notifier) enter(s *sequence, c Change, scripts []invocation, mark ipc.Mark, urgent bool) {
 	if s.waiting != nil {
-		s.waiting.stop()
+		s.waiting.timer.Stop()
 		if s.waiting = nil; s.change.State != Master { // a superseded promotion is dropped
 			n.launch(s)
 		}
@@ -83,9 +84,10 @@ func (n *Notifier) enter(s *sequence, c Change, scripts []invocation, mark ipc.M
 		n.launch(s)
 	} else {
 		w := &wait{}
-		w.stop = afterPrecisely(predecessorWait, func() {
+		w.timer = timerfd.AfterFunc(predecessorWait, func() {
 			n.mu.Lock()
 			defer n.mu.Unlock()
+			w.timer.Stop()
 			if s.waiting == w {
 				s.waiting = nil
 				n.launch(s)
@@ -157,7 +159,7 @@ func (n *Notifier) ended(s *sequence, r *run, x invocation, res script.Result) {
 	}
 	switch {
 	case s.waiting != nil && !s.running(true):
-		s.waiting.stop()
+		s.waiting.timer.Stop()
 		s.waiting = nil
 		n.launch(s)
 	case s.repeat && !s.running(false):

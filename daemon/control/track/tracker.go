@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/checks/probe"
+	"github.com/keepmesh/keepmesh/daemon/control/timerfd"
 	"github.com/keepmesh/keepmesh/daemon/script"
 )
 
@@ -189,13 +190,21 @@ func (t *Tracker) startLocked(s *tracked) {
 
 // scheduleLocked arms the run that is due next.
 func (t *Tracker) scheduleLocked(s *tracked) {
-	s.timer = time.AfterFunc(time.Until(s.due), func() {
+	start := func() {
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		if !s.gone {
 			t.startLocked(s)
 		}
-	})
+	}
+	switch wait := time.Until(s.due); {
+	case s.url == nil || s.cfg.interval() >= frequentBelow:
+		s.timer = time.AfterFunc(wait, start)
+	case s.url.timer == nil:
+		s.url.timer = timerfd.AfterFunc(wait, start)
+	default:
+		s.url.timer.Reset(wait)
+	}
 }
 
 func (t *Tracker) finished(s *tracked, r script.Result) {
