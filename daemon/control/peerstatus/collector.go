@@ -56,12 +56,31 @@ type Collector struct {
 func (c *Collector) Reports(ctx context.Context, relay bool) ([]status.Member, []status.Node) {
 	view := host.WithoutReplaced(c.Gossip.View())
 	longestRTT := maxRTT(&view)
-	reports := host.Parallel(host.Others(&view), func(n mesh.Node) status.Node {
-		return c.report(ctx, &view, &n, cmp.Or(n.RTT, longestRTT), relay)
-	})
+	others := host.Others(&view)
+	reports := make([]status.Node, len(others))
+	var all sync.WaitGroup
+	for _, i := range slowestFirst(others) {
+		n := &others[i]
+		all.Go(func() { reports[i] = c.report(ctx, &view, n, cmp.Or(n.RTT, longestRTT), relay) })
+	}
+	all.Wait()
 	members := Members(view)
 	refineCapabilities(members, reports)
 	return members, reports
+}
+
+// slowestFirst returns the indexes of the members, starting with those that gossip does not consider
+// alive. Their timeouts then run while this node is busy with the other requests.
+func slowestFirst(members []mesh.Node) []int {
+	var doubtful, alive []int
+	for i := range members {
+		if members[i].Status == mesh.Alive {
+			alive = append(alive, i)
+		} else {
+			doubtful = append(doubtful, i)
+		}
+	}
+	return append(doubtful, alive...)
 }
 
 // refineCapabilities raises the capability of members whose report proves more than their gossip.
