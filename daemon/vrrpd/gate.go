@@ -61,7 +61,7 @@ func (g *gates) holder(i *instance) *gatedeadline.Holder {
 	}
 	h := &g.holders[i.id]
 	h.Interval, h.Timeout = i.cfg.AdvertInterval, gatedeadline.Timeout(&i.cfg)
-	h.Leases, h.LeaseEnd, h.Holding, h.Stays = i.settings.Leases(), i.leased, i.holding, i.stays
+	h.Leases, h.LeaseEnd, h.Holding, h.Stays = i.leases, i.leased, i.holding, i.stays
 	return h
 }
 

@@ -20,7 +20,7 @@ func leasedHolder(t *testing.T) *process {
 	if err != nil {
 		t.Fatal(err)
 	}
-	i := &instance{settings: &settings.Instance{Policy: config.PolicyQuorum}, holding: true, vips: []netip.Addr{netip.MustParseAddr("10.0.0.1")}}
+	i := &instance{settings: &settings.Instance{Policy: config.PolicyQuorum}, leases: true, holding: true, vips: []netip.Addr{netip.MustParseAddr("10.0.0.1")}}
 	p := &process{log: slog.New(slog.DiscardHandler), instances: []*instance{i}, planner: plan.New()}
 	p.cfg.GateID = 7
 	p.gates = gates{log: p.log, event: p.event, send: p.send, shared: gateDeadlines{ports: &ports{}}, placement: placement{worker: worker}}

@@ -20,6 +20,7 @@ type instance struct {
 
 	changesLevel  bool // while its level in a pool is being changed
 	holding       bool
+	leases        bool            // settings.Leases(), copied to save a cache miss with every advert
 	overlapEnd    vrrp.Instant    // until when this backup accepts traffic during a planned move; 0: it does not
 	sourceLostAt  vrrp.Instant    // when this master lost its source address; 0: it has one
 	shares        bool            // one of its addresses is the host's only one, and that was reported
@@ -50,7 +51,7 @@ type instance struct {
 
 func (i *instance) configure(cfg vrrp.InstanceConfig, set *settings.Instance) {
 	same := i.byIf != nil && slices.Equal(i.settings.VIPs, set.VIPs) && slices.Equal(i.settings.Excluded, set.Excluded)
-	i.cfg, i.settings = cfg, set
+	i.cfg, i.settings, i.leases = cfg, set, set.Leases()
 	if same {
 		return
 	}

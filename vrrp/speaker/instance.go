@@ -27,6 +27,8 @@ type Instance struct {
 	// SentOnLAN is set if the kernel accepted the last advert, for at least one destination.
 	SentOnLAN bool
 
+	sending
+
 	// Stats are the counters. The Mesh counts MeshSent and MeshReceived.
 	Stats Stats
 	// Senders has the last advert of each router; see Record.
@@ -35,15 +37,9 @@ type Instance struct {
 	// to 0 when it has read it.
 	LANGap time.Duration
 
-	encoder *packet.Encoder // nil while Source is invalid
-	socket  *socket         // nil while none is open
-	expect  packet.Expect   // what a valid advert looks like
-	ah      *packet.AH      // the sequence numbers of auth_type AH, which outlive a reload
-	hmac    *packet.HMAC    // the replay state of auth_hmac, which outlives a reload
-
-	sentPriority uint8 // the priority in the last advert
-	sendErrors   int   // consecutive failures to send
-	oldUnicast   bool  // a peer uses the old unicast checksum, so this node does too
+	expect     packet.Expect // what a valid advert looks like
+	ah         *packet.AH    // the sequence numbers of auth_type AH, which outlive a reload
+	oldUnicast bool          // a peer uses the old unicast checksum, so this node does too
 
 	lastSource      netip.Addr // the sender of the last accepted advert
 	addressesWarned netip.Addr // the sender that was last reported for listing other addresses
@@ -59,6 +55,20 @@ type Instance struct {
 	// to repeatsBeforeFilter. See repeats.go.
 	repeated    repeatedAdvert
 	repeatCount uint8
+}
+
+// sending is the state that every advert needs. It is kept together, with copies of some settings,
+// because cache misses are most of this package's cost for a master of many instances.
+type sending struct {
+	encoder *packet.Encoder // nil while Source is invalid
+	socket  *socket         // nil while none is open
+	hmac    *packet.HMAC    // the replay state of auth_hmac, which outlives a reload
+
+	group        netip.Addr // Settings.Group
+	udp, unicast bool       // Settings.UDP and Config.Key.Unicast
+
+	sentPriority uint8 // the priority in the last advert
+	sendErrors   int   // consecutive failures to send
 }
 
 // CanEncode reports whether the instance can build adverts, which takes a source address.

@@ -23,6 +23,7 @@ var (
 // encode rebuilds an instance's encoder and its description of a valid advert.
 func (s *Speaker) encode(in *Instance) {
 	in.encoder, in.socket = nil, s.sockets[in.socketKey()]
+	in.group, in.udp, in.unicast = in.Settings.Group, in.Settings.UDP, in.Config.Key.Unicast
 	in.expect = packet.Expect{
 		Family: in.Config.Key.Family, Version: in.Config.Version, Unicast: in.Config.Key.Unicast, Interval: in.Config.AdvertInterval,
 		Addresses: packet.AppendAddresses(nil, in.Settings.VIPs), ChecksumAsV2: in.Settings.V3ChecksumAsV2,
@@ -70,7 +71,7 @@ func (s *Speaker) encode(in *Instance) {
 
 // queueAdvert adds an advert to its socket's batch, once for each destination. flush sends it.
 func (s *Speaker) queueAdvert(in *Instance, priority uint8) {
-	if in.Settings.UDP {
+	if in.udp {
 		s.countUDPAdvert(in, priority)
 		return
 	}
@@ -87,8 +88,8 @@ func (s *Speaker) queueAdvert(in *Instance, priority uint8) {
 		in.Stats.PriZeroSent++
 	}
 	b := in.encoder.Encode(priority)
-	if !in.Config.Key.Unicast {
-		s.queue(k, b, in.Settings.Group, in)
+	if !in.unicast {
+		s.queue(k, b, in.group, in)
 		return
 	}
 	for _, p := range in.Settings.Peers {
