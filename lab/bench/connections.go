@@ -36,14 +36,14 @@ const (
 // waiting measures how long clients that wait for a reply hang after a move, and how long the old
 // holder keeps their sockets.
 func waiting(ctx context.Context, b *bench, s setup) {
-	b.side(ctx, []string{keepalived, meshed}, s, []int{100, 100, 50}, func(all []*system) {
+	b.side(ctx, []string{keepalived, tuned, meshed}, s, []int{100, 100, 50}, func(all []*system) {
 		clients := map[*system]*lab.Host{}
 		for _, y := range all {
 			clients[y] = y.tcpClient(ctx)
 			checkf(attempt(func() { y.settled(ctx) }), "%s", y.name)
 		}
 		for _, fault := range []string{"stop", "power loss"} {
-			rounds(ctx, all, b.times(2, 20, 20), hangRow(fault), func(y *system, ctx context.Context) { y.hang(ctx, clients[y], fault) })
+			rounds(ctx, all, b.times(2, 6, 20), hangRow(fault), func(y *system, ctx context.Context) { y.hang(ctx, clients[y], fault) })
 		}
 	})
 }

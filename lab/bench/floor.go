@@ -21,7 +21,7 @@ func idleFloor(ctx context.Context, b *bench, s setup) {
 		var list []*subject
 		for _, y := range all {
 			if y.name == minimal {
-				y.startMinimal()
+				y.startMinimal(ctx)
 			} else {
 				y.settled(ctx)
 			}
@@ -47,10 +47,12 @@ func isNotControl(pid int) bool {
 // 20 s.
 const startupWork = 22 * time.Second
 
-// startMinimal runs the minimal program on all nodes, with the first as master.
-func (y *system) startMinimal() {
+// startMinimal runs the minimal program on all nodes, with the first as master, and waits for their
+// watchdogs.
+func (y *system) startMinimal(ctx context.Context) {
 	for k, n := range y.nodes {
 		n.proc = minimalJob{Interval: y.setup.interval, Master: k == 0}.start(n.host)
 		n.started = append(n.started, n.proc)
+		until(ctx, 10*time.Millisecond, func() (bool, string) { return len(n.pids()) == 2, "no watchdog: " + n.proc.Output() })
 	}
 }

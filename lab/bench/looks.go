@@ -14,19 +14,25 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-// statusLatency measures how long `keepmesh status` takes in a large cluster with one dead node.
+// statusLatency measures how long `keepmesh status` takes in a large cluster, before and after a node
+// has died.
 func statusLatency(ctx context.Context, b *bench, s setup) {
 	b.joined(ctx, s, manyNodes, func(y *system) {
 		y.calm(ctx) // forming the cluster keeps the shared machine busy
+		y.timeStatus(ctx, "status with all nodes alive")
 		check(y.nodes[manyNodes-1].host.Kill())
 		sleep(ctx, 5*time.Second)
-		for range b.times(5, 20, 60) {
-			end, from := watch(), lab.Now()
-			y.nodes[1].cli(ctx, "status")
-			took := lab.Now() - from
-			b.row("status with one node dead", fmt.Sprintf("%d nodes", manyNodes), meshed, "ms").take(end(), ms(took))
-		}
+		y.timeStatus(ctx, "status with one node dead")
 	})
+}
+
+func (y *system) timeStatus(ctx context.Context, measure string) {
+	for range y.times(5, 20, 60) {
+		end, from := watch(), lab.Now()
+		y.nodes[1].cli(ctx, "status")
+		took := lab.Now() - from
+		y.bench.row(measure, fmt.Sprintf("%d nodes", manyNodes), meshed, "ms").take(end(), ms(took))
+	}
 }
 
 // joined runs part on a cluster whose nodes all know each other.

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"os"
 
 	"golang.org/x/sys/unix"
 )
@@ -14,7 +13,7 @@ func memoryOfOne(ctx context.Context, b *bench, s setup) {
 		for range b.times(1, 3, 5) {
 			atOnce([]string{keepalived, keepmesh, meshed}, func(name string) {
 				b.with(ctx, name, s, []int{150, 100, 50}, func(y *system) {
-					y.runFromTmpfs()
+					y.loadOnDemand(ctx, y.nodes[0])
 					y.settled(ctx)
 					y.noteMemory(ctx, y.nodes[0])
 				})
@@ -27,7 +26,7 @@ func memoryOfOne(ctx context.Context, b *bench, s setup) {
 func memoryOfMany(ctx context.Context, b *bench, s setup) {
 	withoutHugePages(func() {
 		b.inTurn(ctx, s, b.times(1, 3, 5), []int{150}, func(ctx context.Context, y *system) {
-			y.runFromTmpfs()
+			y.loadOnDemand(ctx, y.nodes[0])
 			y.allMaster(ctx, y.nodes[0])
 			y.noteMemory(ctx, y.nodes[0])
 		})
@@ -41,18 +40,23 @@ func withoutHugePages(part func()) {
 	part()
 }
 
-// runFromTmpfs gives each node a copy of the executable in its own /run. A disk's file system may
-// cache a file in blocks of 2 MiB, and the kernel then maps and counts a whole block for each page in
-// use.
-func (y *system) runFromTmpfs() {
+// loadOnDemand gives a node a copy of the executable on a file system without read-ahead, so that
+// only the pages in use are loaded and counted. Otherwise the kernel also maps the cached neighbours
+// of each page, in blocks of 64 KiB to 2 MiB that depend on its version and the file system.
+func (y *system) loadOnDemand(ctx context.Context, n *node) {
 	if y.isKeepalived() {
 		return
 	}
-	program := must(os.ReadFile(y.bin))
-	for _, n := range y.nodes {
-		n.bin = "/run/bin/keepmesh"
-		check(n.host.WriteFile(n.bin, 0o755, program))
-	}
+	// mount detaches the loop device when the host's mount namespace ends.
+	const script = `set -e
+mkdir /run/contents /run/bin
+cp "$0" /run/contents/keepmesh
+mkfs.ext4 -q -b 4096 -d /run/contents /run/disk 100M
+mount -o loop,ro /run/disk /run/bin
+blockdev --setra 0 "$(findmnt -n -o SOURCE /run/bin)"`
+	result, err := n.host.Run(ctx, "sh", "-c", script, y.bin)
+	checkf(err, "putting the executable on a loop device: %s", result.Stderr)
+	n.bin = "/run/bin/keepmesh"
 }
 
 // noteMemory lets a node settle, and records its memory.

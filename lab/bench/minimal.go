@@ -3,17 +3,13 @@ package main
 import (
 	"encoding/binary"
 	"encoding/json"
-	"net"
 	"net/netip"
 	"os"
 	"runtime"
 	"runtime/debug"
-	"slices"
 	"time"
 	"unsafe"
 
-	"github.com/cilium/ebpf"
-	"github.com/cilium/ebpf/link"
 	"golang.org/x/sys/unix"
 
 	"github.com/keepmesh/keepmesh/lab"
@@ -26,16 +22,20 @@ const minimal = "minimal Go"
 // minimalVariable makes this command run as that program. Its value is a minimalJob in JSON.
 const minimalVariable = "KEEPMESH_BENCH_MINIMAL"
 
-// minimalJob is the work of one minimal program: health checks, a master or a backup.
+// minimalJob is the work of one minimal program: health checks, or a part of a VRRP node.
 type minimalJob struct {
 	Interval time.Duration // between two adverts, or two checks of one server
 	Servers  int           // how many real servers to check; 0 for a VRRP node
 	Master   bool
+	Watchdog bool // the second process of a VRRP node
 }
 
 func (j minimalJob) start(h *lab.Host) *lab.Proc {
-	env := minimalVariable + "=" + string(must(json.Marshal(j)))
-	return must(h.Start(lab.Cmd{Argv: []string{"/proc/self/exe"}, Env: []string{env}}))
+	return must(h.Start(lab.Cmd{Argv: []string{"/proc/self/exe"}, Env: j.environ()}))
+}
+
+func (j minimalJob) environ() []string {
+	return []string{minimalVariable + "=" + string(must(json.Marshal(j)))}
 }
 
 // runMinimal runs until SIGTERM, with the cheapest settings of the runtime.
@@ -47,6 +47,8 @@ func runMinimal() {
 	switch {
 	case j.Servers > 0:
 		j.checkServers()
+	case j.Watchdog:
+		watchGate()
 	case j.Master:
 		j.advertise()
 	default:
@@ -109,60 +111,4 @@ func connectTo(server netip.Addr) int32 {
 		checkErrno(errno)
 	}
 	return int32(fd)
-}
-
-const protocolVRRP = 112
-
-var vrrpGroup = netip.MustParseAddr("224.0.0.18")
-
-// openVRRP opens a socket for adverts on eth0, and starts to watch the gate there.
-func openVRRP() (fd int) {
-	index := must(net.InterfaceByName("eth0")).Index
-	group := &unix.IPMreqn{Multiaddr: vrrpGroup.As4(), Ifindex: int32(index)}
-	fd = must(unix.Socket(unix.AF_INET, unix.SOCK_RAW|unix.SOCK_NONBLOCK, protocolVRRP))
-	check(unix.BindToDevice(fd, "eth0"))
-	check(unix.SetsockoptInt(fd, unix.IPPROTO_IP, unix.IP_HDRINCL, 1))
-	check(unix.SetsockoptInt(fd, unix.IPPROTO_IP, unix.IP_MULTICAST_LOOP, 0))
-	check(unix.SetsockoptIPMreqn(fd, unix.IPPROTO_IP, unix.IP_ADD_MEMBERSHIP, group))
-	go watchGate(index)
-	return fd
-}
-
-// watchGate lists an interface's programs once a second, as keepmesh does to notice that its gate
-// has been removed. The call may wait for a kernel lock, so it cannot be a raw one.
-func watchGate(index int) {
-	every(time.Second, func() {
-		for _, side := range []ebpf.AttachType{ebpf.AttachTCXIngress, ebpf.AttachTCXEgress} {
-			must(link.QueryPrograms(link.QueryOptions{Target: index, Attach: side}))
-		}
-	})
-}
-
-// advertise sends the same advert again and again.
-func (j minimalJob) advertise() {
-	fd := openVRRP()
-	check(unix.Connect(fd, &unix.SockaddrInet4{Addr: vrrpGroup.As4()}))
-	advert := slices.Concat(
-		[]byte{0x45, 0, 0, 0, 0, 0, 0, 0, 255, protocolVRRP, 0, 0, 0, 0, 0, 0}, vrrpGroup.AsSlice(), // the kernel completes this header
-		[]byte{0x31, 1, 150, 1, 0, 10, 0, 0}, vip(0).AsSlice(), // no receiver verifies the checksum
-	)
-	every(j.Interval, func() {
-		_, _, errno := unix.RawSyscall(unix.SYS_WRITE, uintptr(fd), uintptr(unsafe.Pointer(&advert[0])), uintptr(len(advert)))
-		checkErrno(errno)
-	})
-}
-
-// listen wakes up only when a backup's timer would expire, and discards the queued adverts.
-func (j minimalJob) listen() {
-	fd := openVRRP()
-	var messages [8]struct {
-		unix.Msghdr
-		length uint32
-	}
-	every(3*j.Interval, func() {
-		_, _, errno := unix.RawSyscall6(unix.SYS_RECVMMSG, uintptr(fd), uintptr(unsafe.Pointer(&messages)), uintptr(len(messages)), 0, 0, 0)
-		if errno != unix.EAGAIN {
-			checkErrno(errno)
-		}
-	})
 }

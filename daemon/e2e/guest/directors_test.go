@@ -57,13 +57,16 @@ func (v *virtualService) conf() string {
 `, name, v.method, protocol, v.options, reals, port)
 }
 
+// tunedKeepalived makes directors run keepalived with VRRPv3 and adverts every 0.1 s.
+var tunedKeepalived = program{name: "keepalived tuned"}
+
 // directors is a pair of directors, d1 and d2, between a client and two real servers. d1 has the
 // higher priority. The servers reply to NAT through a floating gateway, and directly otherwise.
 type directors struct {
 	*farm
 	d1, d2, client *lab.Host
 	services       []virtualService
-	program        string // keepmesh.name or keepalived.name
+	program        string // the name of keepmesh, keepalived or tunedKeepalived
 	globals        string
 	procs          map[*lab.Host]*lab.Proc
 	deadPorts      []*lab.Fault // of d1
@@ -120,6 +123,10 @@ func (f *farm) write(h *lab.Host, name, text string) {
 func (c *directors) number(h *lab.Host) int { return int(h.Name()[1] - '0') }
 
 func (c *directors) conf(h *lab.Host) string {
+	timing := "advert_int 1"
+	if c.program == tunedKeepalived.name {
+		timing = "version 3\n    advert_int 0.1"
+	}
 	var text strings.Builder
 	fmt.Fprintf(&text, "global_defs {\n    %s\n}\nvrrp_sync_group G {\n    group {\n        VI_4\n        VI_6\n    }\n}\n", c.globals)
 	for _, i := range [][3]string{{"VI_4", vip + "/24", "10.2.0.10/24"}, {"VI_6", vip6 + "/64", "fd02::10/64"}} {
@@ -127,13 +134,13 @@ func (c *directors) conf(h *lab.Host) string {
     interface eth0
     virtual_router_id 51
     priority %d
-    advert_int 1
+    %s
     virtual_ipaddress {
         %s
         %s dev eth1
     }
 }
-`, i[0], 250-50*c.number(h), i[1], i[2])
+`, i[0], 250-50*c.number(h), timing, i[1], i[2])
 	}
 	for _, v := range c.services {
 		text.WriteString(v.conf())

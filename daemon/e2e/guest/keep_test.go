@@ -139,16 +139,18 @@ func TestConnectionLossesBesideKeepalived(t *testing.T) {
 	t.Run("keepmesh", func(t *testing.T) {
 		newDirectors(t, keepmesh, "keep_connections", directRouting, masquerading).losesNothing(moves...)
 	})
-	t.Run("keepalived", func(t *testing.T) {
-		c := newDirectors(t, keepalived, "lvs_sync_daemon eth1 VI_4", directRouting, masquerading)
-		lost := 0
-		for _, m := range moves {
-			lost += len(c.measure(m))
-		}
-		if lost == 0 {
-			t.Error("lvs_sync_daemon lost nothing, so this test cannot detect a loss")
-		}
-	})
+	for _, p := range []program{keepalived, tunedKeepalived} {
+		t.Run(p.name, func(t *testing.T) {
+			c := newDirectors(t, p, "lvs_sync_daemon eth1 VI_4", directRouting, masquerading)
+			lost := 0
+			for _, m := range moves {
+				lost += len(c.measure(m))
+			}
+			if lost == 0 {
+				t.Error("lvs_sync_daemon lost nothing, so this test cannot detect a loss")
+			}
+		})
+	}
 }
 
 // The keyword replaces lvs_sync_daemon by a reload, after the connections were opened. Other programs
