@@ -356,6 +356,15 @@ func TestForeignRouterIsReportedOnce(t *testing.T) {
 	r.wantAlarm("advert from a non-member: 10.0.0.77")
 }
 
+// After a start, the holder's adverts arrive before gossip has found any member.
+func TestNoRouterIsForeignBeforeTheMembersAreKnown(t *testing.T) {
+	r := newRig(t, func(c *Config) { c.Members, c.NoPreempt = nil, true })
+	r.advert(vrrp.LAN, lb2, 150)
+	if texts := r.alarmTexts(); len(texts) != 0 {
+		t.Errorf("alarms %q", texts)
+	}
+}
+
 func TestHolderReportsAnotherHolder(t *testing.T) {
 	r := newRig(t)
 	r.run(start.Add(4 * sec))

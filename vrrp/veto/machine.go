@@ -380,9 +380,10 @@ func (m *Machine) Listens(from NodeID) bool {
 }
 
 // alarmForeign raises an alarm for a new sender that is no member, provided that the addresses of
-// all members are known.
+// all members are known. A node that has just started knows no member yet.
 func (m *Machine) alarmForeign(a netip.Addr) {
-	if a != m.backup.foreign && m.bySource(netip.Addr{}) == nil {
+	knowsAllMembers := len(m.members) > 0 && m.bySource(netip.Addr{}) == nil
+	if knowsAllMembers && a != m.backup.foreign {
 		m.backup.foreign = a
 		m.emit(&Alarm{Kind: ForeignRouter, Self: m.cfg.Self, Address: a})
 	}
