@@ -32,7 +32,7 @@ func (m *Mesh) joinLoop() {
 		case <-m.cfg.Hold:
 		case <-time.After(holdMost):
 		}
-		_ = m.list.UpdateNode(m.cfg.GossipInterval) // a timeout is harmless: there are few members yet
+		m.announceMeta()
 	}
 	pause := m.cfg.RetryMin
 	for {

@@ -118,6 +118,9 @@ type Mesh struct {
 	alive     atomic.Int64 // number of Alive members, for the broadcast queue
 	lastJoin  atomic.Int64 // when a member last became Alive, as a duration since start
 
+	// announcing serialises calls of memberlist's UpdateNode, which is not safe for concurrent use.
+	announcing sync.Mutex
+
 	mu        sync.Mutex
 	members   map[string]*member
 	table     table
@@ -315,25 +318,50 @@ func (m *Mesh) SetConsensus(c Consensus) {
 // SetKeys changes the gossip keys. Messages are encrypted with key, and decrypted with any of the
 // keys. Call it after Identity.SetKeys.
 func (m *Mesh) SetKeys(key []byte, others ...[]byte) error {
-	for _, k := range append([][]byte{key}, others...) {
-		if err := m.ring.AddKey(k); err != nil {
-			return fmt.Errorf("gossip key: %w", err)
-		}
+	wanted := append([][]byte{key}, others...)
+	if err := m.addKeys(wanted); err != nil {
+		return fmt.Errorf("gossip key: %w", err)
 	}
 	if err := m.ring.UseKey(key); err != nil {
 		return fmt.Errorf("gossip key: %w", err)
 	}
-	for _, k := range slices.Clone(m.ring.GetKeys())[1:] {
-		if !slices.ContainsFunc(others, func(o []byte) bool { return bytes.Equal(o, k) }) {
-			if err := m.ring.RemoveKey(bytes.Clone(k)); err != nil {
-				return fmt.Errorf("gossip key: %w", err)
-			}
-		}
+	if err := m.removeKeysExcept(wanted); err != nil {
+		return fmt.Errorf("gossip key: %w", err)
 	}
 	m.mu.Lock()
 	m.self.Announce = m.id.Announce()
 	m.mu.Unlock()
 	m.dirty.Ring()
+	return nil
+}
+
+// removeKeysExcept reduces the keyring to the wanted keys, which include the primary one.
+//
+// memberlist's RemoveKey shifts the later keys inside the slice that a running decryption reads. So
+// this only ever removes the last key, and then restores the wanted keys that were in the way.
+func (m *Mesh) removeKeysExcept(wanted [][]byte) error {
+	keys := m.ring.GetKeys()
+	first := slices.IndexFunc(keys, func(k []byte) bool {
+		return !slices.ContainsFunc(wanted, func(w []byte) bool { return bytes.Equal(w, k) })
+	})
+	if first < 0 {
+		return nil
+	}
+	for _, k := range slices.Backward(keys[first:]) {
+		if err := m.ring.RemoveKey(k); err != nil {
+			return err
+		}
+	}
+	return m.addKeys(wanted)
+}
+
+// addKeys adds those of the keys that are not in the keyring.
+func (m *Mesh) addKeys(keys [][]byte) error {
+	for _, k := range keys {
+		if err := m.ring.AddKey(k); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 

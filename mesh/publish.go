@@ -142,6 +142,15 @@ func (m *Mesh) broadcastLocked(p piece) {
 	m.queue.QueueBroadcast(&pieceBroadcast{name: p.Node + "/" + p.Key, raw: raw})
 }
 
+// announceMeta gossips this node's current metadata. After a timeout the update stays queued.
+func (m *Mesh) announceMeta() {
+	m.announcing.Lock()
+	defer m.announcing.Unlock()
+	if err := m.list.UpdateNode(m.cfg.GossipInterval); err != nil {
+		m.log.Debug("announcing the consensus state", "err", err)
+	}
+}
+
 func (m *Mesh) flushLoop() {
 	// Large clusters refresh less often.
 	rounds := int64(0)
@@ -163,10 +172,7 @@ func (m *Mesh) flushLoop() {
 				default:
 				}
 			}
-			// After a timeout the update stays queued.
-			if err := m.list.UpdateNode(m.cfg.GossipInterval); err != nil {
-				m.log.Debug("announcing the consensus state", "err", err)
-			}
+			m.announceMeta()
 		case <-tick:
 			if m.metaIsStale() {
 				m.dirty.Ring()
