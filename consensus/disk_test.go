@@ -70,6 +70,15 @@ func within(t *testing.T, n *Node, what string, ok func(Status) bool) {
 	}
 }
 
+// settle waits until a new leader has made its own writes: the cluster's ID, and then its record.
+// After that, only the test changes the state.
+func settle(t *testing.T, n *Node) {
+	t.Helper()
+	within(t, n, "it leads and has recorded itself", func(s Status) bool {
+		return s.State == "leader" && s.Quorum && len(n.State().Nodes) == 1
+	})
+}
+
 func TestDiskThatHangsOrFailsStopsRaftNotTheProcess(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -85,20 +94,20 @@ func TestDiskThatHangsOrFailsStopsRaftNotTheProcess(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			n, d := alone(t)
-			within(t, n, "it leads", func(s Status) bool { return s.State == "leader" && s.Quorum })
+			settle(t, n)
 			if _, err := n.Put(t.Context(), "k", []byte("v")); err != nil {
 				t.Fatal(err)
 			}
 			hang := make(chan struct{})
 			if c.hang {
-				d.set(hang, nil)
+				d.breakAt("interrupted", hang, nil)
 			} else {
-				d.set(nil, c.err)
+				d.breakAt("interrupted", nil, c.err)
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 			defer cancel()
-			if _, err := n.Put(ctx, "k", []byte("w")); err == nil || errors.Is(err, ErrUnknownOutcome) != c.unknown {
-				t.Fatalf("written on a broken disk: %v", err)
+			if _, err := n.Put(ctx, "interrupted", []byte("w")); err == nil || errors.Is(err, ErrUnknownOutcome) != c.unknown {
+				t.Fatalf("write on a broken disk: got %v, want an error with unknown outcome: %t", err, c.unknown)
 			}
 			within(t, n, "the failure shows", func(s Status) bool { return s.State == "down" && strings.Contains(s.Failure, "disk") })
 			ctx, cancel = context.WithTimeout(t.Context(), 50*time.Millisecond)
@@ -108,6 +117,9 @@ func TestDiskThatHangsOrFailsStopsRaftNotTheProcess(t *testing.T) {
 			}
 			if v, ok := n.Get("k"); !ok || string(v.Data) != "v" {
 				t.Error("local reads need the disk")
+			}
+			if _, ok := n.Get("interrupted"); ok {
+				t.Error("a value that is not on disk is visible")
 			}
 			d.set(nil, nil)
 			close(hang)
@@ -122,7 +134,7 @@ func TestDiskThatHangsOrFailsStopsRaftNotTheProcess(t *testing.T) {
 func TestWatchSignalsWrites(t *testing.T) {
 	t.Parallel()
 	n, _ := alone(t)
-	within(t, n, "it leads", func(s Status) bool { return s.State == "leader" && s.Quorum })
+	settle(t, n)
 	watch := n.Watch()
 	before := n.State().Revision
 	if _, err := n.Put(t.Context(), "k", []byte("v")); err != nil {
@@ -140,7 +152,7 @@ func TestWatchSignalsWrites(t *testing.T) {
 func TestCommandOfANewerReleaseStopsTheStateInsteadOfForkingIt(t *testing.T) {
 	t.Parallel()
 	n, _ := alone(t)
-	within(t, n, "it leads", func(s Status) bool { return s.State == "leader" && s.Quorum })
+	settle(t, n)
 	inst, err := n.running()
 	if err != nil {
 		t.Fatal(err)
@@ -161,7 +173,7 @@ func TestCommandOfANewerReleaseStopsTheStateInsteadOfForkingIt(t *testing.T) {
 func TestConcurrentWritersEachCountOnce(t *testing.T) {
 	t.Parallel()
 	n, _ := alone(t)
-	within(t, n, "it leads", func(s Status) bool { return s.State == "leader" && s.Quorum && s.ClusterID != "" })
+	settle(t, n)
 	if _, err := n.CompareAndSwap(t.Context(), "count", 0, []byte{0}); err != nil {
 		t.Fatal(err)
 	}
@@ -191,8 +203,7 @@ func TestConcurrentWritersEachCountOnce(t *testing.T) {
 func TestStateIsTheSameAfterADiskFailure(t *testing.T) {
 	t.Parallel()
 	n, d := alone(t)
-	leads := func(s Status) bool { return s.State == "leader" && s.Quorum && s.Failure == "" && s.ClusterID != "" }
-	within(t, n, "it leads", leads)
+	settle(t, n)
 	if _, err := n.Put(t.Context(), "gone", []byte("v")); err != nil {
 		t.Fatal(err)
 	}
@@ -210,7 +221,7 @@ func TestStateIsTheSameAfterADiskFailure(t *testing.T) {
 	_, _ = n.GetLinearizable(ctx, "k") // forces a disk access
 	within(t, n, "the failure shows", func(s Status) bool { return s.State == "down" })
 	d.set(nil, nil)
-	within(t, n, "it leads again", leads)
+	within(t, n, "it leads again", func(s Status) bool { return s.State == "leader" && s.Quorum && s.Failure == "" })
 	if _, err := n.GetLinearizable(t.Context(), "k"); err == nil {
 		safety.Violated(t, "a removed key is back")
 	} else if !errors.Is(err, ErrNotFound) {
@@ -226,7 +237,7 @@ func TestStateIsTheSameAfterADiskFailure(t *testing.T) {
 func TestLateShutdownLeavesThePortOpen(t *testing.T) {
 	t.Parallel()
 	n, _ := alone(t)
-	within(t, n, "it leads", func(s Status) bool { return s.State == "leader" && s.Quorum })
+	settle(t, n)
 	inst, err := n.running()
 	if err != nil {
 		t.Fatal(err)

@@ -1,7 +1,9 @@
 package consensus
 
 import (
+	"bytes"
 	"errors"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -18,6 +20,8 @@ type faultyDisk struct {
 	mu   sync.Mutex
 	hang chan struct{}
 	err  error
+
+	beforeLogs atomic.Pointer[func([]*raft.Log)] // see breakAt
 }
 
 func newFaultyDisk() *faultyDisk { return &faultyDisk{InmemStore: raft.NewInmemStore()} }
@@ -38,7 +42,22 @@ func (d *faultyDisk) set(hang chan struct{}, err error) {
 	d.hang, d.err = hang, err
 }
 
+// breakAt starts a fault with the first log entry that contains text. A fault that starts at once
+// may instead hit one of the leader's own entries, such as the barrier after each commit.
+func (d *faultyDisk) breakAt(text string, hang chan struct{}, err error) {
+	trigger := func(logs []*raft.Log) {
+		if slices.ContainsFunc(logs, func(l *raft.Log) bool { return bytes.Contains(l.Data, []byte(text)) }) {
+			d.beforeLogs.Store(nil)
+			d.set(hang, err)
+		}
+	}
+	d.beforeLogs.Store(&trigger)
+}
+
 func (d *faultyDisk) StoreLogs(l []*raft.Log) error {
+	if trigger := d.beforeLogs.Load(); trigger != nil {
+		(*trigger)(l)
+	}
 	if err := d.fault(); err != nil {
 		return err
 	}
