@@ -31,12 +31,15 @@ const (
 	// first to gossip its number.
 	OrderedMoves Version = 5
 
-	// KeptConnections adds the copies of IPVS connections, and reports on virtual servers that
-	// cover the whole cluster.
+	// KeptConnections (commit b355b802) adds the copies of IPVS connections, and reports on virtual
+	// servers that cover the whole cluster.
 	KeptConnections Version = 6
 
+	// Pairs adds support for clusters of two nodes.
+	Pairs Version = 7
+
 	// Current is the capability of this release.
-	Current = KeptConnections
+	Current = Pairs
 )
 
 // Evidence is what is known about a node. Nodes before capability 5 do not report their number, so
