@@ -89,6 +89,9 @@ func maintenanceCommand() *cobra.Command {
 			}
 			return answer(cmd, out, err, func(w io.Writer) {
 				printHandedOver(w, out.Done)
+				if out.Warning != "" {
+					fmt.Fprintln(w, "! "+out.Warning)
+				}
 				switch m := out.Maintenance; {
 				case out.Idle:
 					fmt.Fprintln(w, cmp.Or(want.Node, "this node")+" was not in maintenance")

@@ -67,6 +67,8 @@ type Maintenance struct {
 
 // Maintained is the response to a Maintenance.
 type Maintained struct {
+	// Warning says why stopping the node would interrupt the service, if it would.
+	Warning     string              `json:"warning,omitempty"`
 	Maintenance *status.Maintenance `json:"maintenance"` // null if it has ended
 	Done        []HandedOver        `json:"done"`
 	// Idle means that the node was not in maintenance.

@@ -37,6 +37,7 @@ const (
 	OfCloud       = "cloud"       // the cloud provider does not route an address to its holder
 	OfReload      = "reload"      // a reload was refused, in whole or in part
 	OfConfig      = "config"      // the node's configuration differs from the cluster's
+	OfEdit        = "edit"        // the node's own file was edited, but the node runs a pushed version
 	OfMesh        = "mesh"        // the mesh is off, or finds no other node
 	OfStore       = "store"       // replicated values cannot be stored
 	OfCertificate = "certificate" // a certificate expires soon or is unusable
@@ -51,7 +52,7 @@ const (
 )
 
 // Kinds lists the kinds of the alarms that a node raises itself.
-var Kinds = []string{OfReload, OfConfig, OfMesh, OfStore, OfCertificate, OfGate, OfProbe, OfLog, OfCloud, OfNotify, OfConnections, OfSecurity, OfFlapping, OfBalancer}
+var Kinds = []string{OfReload, OfConfig, OfMesh, OfStore, OfCertificate, OfGate, OfProbe, OfLog, OfCloud, OfNotify, OfConnections, OfSecurity, OfFlapping, OfBalancer, OfEdit}
 
 // Code returns the exit code of status --check: 2 with a critical alarm, 1 with a warning, else 0.
 func (s *Status) Code() int {
@@ -67,6 +68,7 @@ func (s *Status) Code() int {
 const (
 	OfHolder      = "holder"      // an address has no known holder
 	OfConflict    = "conflict"    // an address has several holders
+	OfPair        = "pair"        // fencing_policy quorum has only two voters, so it needs both
 	OfStranger    = "stranger"    // duplicate IP: a machine other than the holder answers
 	OfNumber      = "number"      // another cluster uses the virtual_router_id
 	OfArrival     = "arrival"     // other nodes cannot reach an address at its holder

@@ -221,18 +221,21 @@ func (s *Status) headline() string {
 	for _, m := range s.Members {
 		alive += phrase.Bit(m.Status == MemberAlive)
 	}
+	isLeased := slices.ContainsFunc(s.Instances, func(i Instance) bool { return i.Fencing.Policy == config.PolicyQuorum })
 	q := "no quorum"
 	switch {
 	case s.Quorum.Have:
+		alive = max(alive, s.Quorum.Voters/2+1) // a voter may reply before gossip lists it as alive
 		tolerance := "cannot tolerate another failure"
 		if n := s.Quorum.FailureTolerance; n > 0 {
 			tolerance = fmt.Sprintf("survives the loss of %d", n)
+		} else if s.Quorum.Voters == 2 && !isLeased {
+			tolerance = "either node can run alone"
 		}
-		q = fmt.Sprintf("quorum held (leader %s, term %d, commit %d), %s",
-			cmp.Or(s.Quorum.Leader, "to be elected"), s.Quorum.Term, s.Quorum.CommitIndex, tolerance)
+		q = fmt.Sprintf("quorum held (leader %s), %s", cmp.Or(s.Quorum.Leader, "to be elected"), tolerance)
 	case s.Quorum.State != "" && s.Quorum.Voters > 0:
 		q = fmt.Sprintf("no quorum (%d of %d voters)", s.Quorum.Alive, s.Quorum.Voters)
-		if !slices.ContainsFunc(s.Instances, func(i Instance) bool { return i.Fencing.Policy == config.PolicyQuorum }) {
+		if !isLeased {
 			q += "; addresses are not affected"
 		}
 	case s.Quorum.State != "":

@@ -35,8 +35,7 @@ func (s *Status) Tolerance(removed string) (before, after int, ok bool) {
 // every warning, and every voter that does not vote.
 func (s *Status) Pending() (out []string) {
 	for n := range s.Alarms {
-		// A rolling upgrade must not stop for a file's mode, or for failovers that are over.
-		if a := &s.Alarms[n]; a.Severity.Code() > 0 && a.Kind != OfSecurity && a.Kind != OfFlapping {
+		if a := &s.Alarms[n]; a.Severity.Code() > 0 && !slices.Contains(notAwaited, a.Kind) {
 			out = append(out, a.String())
 		}
 	}
@@ -80,3 +79,10 @@ func (s *Status) MissingVotes() (out []string) {
 	}
 	return out
 }
+
+// notAwaited are the kinds of alarms that must not stop a rolling upgrade or a deployment.
+var notAwaited = []string{OfSecurity, OfFlapping, OfEdit, OfPair}
+
+// QuorumPairText warns about fencing_policy quorum with two voters, and names both remedies.
+const QuorumPairText = "With fencing_policy quorum and only two voters, no node serves if either one stops. " +
+	"Add a witness with `keepmesh cluster invite --role witness`, or use fencing_policy availability"

@@ -93,6 +93,13 @@ groups:
         annotations:
           summary: 'One more voter failure loses quorum{{ range $n, $x := query (printf "up{job=%q} == 0" $labels.job) | sortByLabel "instance" }}{{ if $n }}, {{ else }}: no reply from {{ end }}{{ $x.Labels.instance }}{{ end }}'
           description: "To see which voters are down, run: keepmesh cluster members"
+      - alert: KeepmeshQuorumWithTwoVoters
+        expr: max without (kind, severity, vrrp_instance) (keepmesh_alarms_of_instance{kind="pair"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "With fencing_policy quorum and only two voters, no node serves if either one stops"
+          description: "Use fencing_policy availability, or add a witness with: keepmesh cluster invite --role witness"
       - alert: KeepmeshVirtualServerDown
         expr: keepmesh_virtual_server_up == 0
         for: 30s

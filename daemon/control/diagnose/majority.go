@@ -22,9 +22,11 @@ func (in *Input) recoveryAdvice() string {
 		return ""
 	}
 	missing := in.missingVoters()
-	return fmt.Sprintf(". If %s permanently lost, run `keepmesh cluster recover` on %s. Risk: the latest writes may be lost, "+
-		"and if a lost node is still running, the cluster splits and an address can have two holders",
-		phrase.Listed(missing)+phrase.Either(len(missing) == 1, " is", " are"), in.Self.Name)
+	// Either of two voters has every committed write.
+	lostWrites := phrase.Either(in.Quorum.Voters == 2, "", "the latest writes may be lost, and ")
+	return fmt.Sprintf(". If %s permanently lost, run `keepmesh cluster recover` on %s. Risk: %s"+
+		"if a lost node is still running, the cluster splits and an address can have two holders",
+		phrase.Listed(missing)+phrase.Either(len(missing) == 1, " is", " are"), in.Self.Name, lostWrites)
 }
 
 // holderBeyondReach says who holds a router whose lease has expired as far as the queried node can

@@ -57,7 +57,11 @@ func (c *alarmList) quorum(in *Input, routers []*router, node string) {
 		}
 	}
 	lossy := slices.ContainsFunc(in.Others, func(n status.Node) bool { return !n.Live && n.Signs.Lossy })
-	const blocked = "Configuration pushes and joins are blocked until"
+	isLeased := slices.ContainsFunc(routers, (*router).isLeased)
+	blocked := "Configuration pushes and joins are blocked until"
+	if q.Voters == 2 && q.Alive == 1 && !isLeased {
+		blocked = "Pushes and drains apply only to " + node + " until"
+	}
 	switch {
 	case q.Voters == 0:
 	case !q.Have && slices.ContainsFunc(in.Others, func(n status.Node) bool { return n.Via != "" }):
@@ -82,12 +86,18 @@ func (c *alarmList) quorum(in *Input, routers []*router, node string) {
 		}
 		c.add(status.OfQuorum, status.Warning, "", "%s, so one more failure loses quorum%s", run, missing)
 	}
+	if isLeased {
+		c.quorumPair(in)
+	}
+}
+
+// quorumPair warns that leases from two voters need both of them.
+func (c *alarmList) quorumPair(in *Input) {
 	able := 0 // members that can vote; a third one becomes a voter shortly
 	for _, m := range in.Members {
 		able += phrase.Bit(m.Role != status.RoleObserver && m.Status == status.MemberAlive)
 	}
-	if q.Voters == 2 && able < 3 {
-		c.add(status.OfQuorum, status.Advice, "", "Two voters cannot tolerate a failure. Add a third node, or a small witness elsewhere with "+
-			"`keepmesh cluster invite --role witness`")
+	if in.Quorum.Voters == 2 && able < 3 {
+		c.add(status.OfPair, status.Warning, "", "%s", status.QuorumPairText)
 	}
 }

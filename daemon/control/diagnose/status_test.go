@@ -588,3 +588,15 @@ func TestAddressNamesItsInstance(t *testing.T) {
 		t.Errorf("an address that is not virtual names %s", found[0].Name)
 	}
 }
+
+func TestHeadlineCountsTheVotersOfAQuorum(t *testing.T) {
+	s := Assemble(three())
+	for n := range s.Members[1:] {
+		s.Members[n+1].Status = status.MemberSuspect
+	}
+	var got strings.Builder
+	s.Write(&got)
+	if want := "edge: 2 of 3 nodes, quorum held"; !strings.HasPrefix(got.String(), want) {
+		t.Errorf("got %q, want the prefix %q", got.String(), want)
+	}
+}

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/control/diagnose"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
@@ -226,6 +227,11 @@ var faults = []struct {
 	{"a file is refused", func(_ []status.Node, in []Input) { in[0].Refusals = 1 }, []string{"KeepmeshReloadRefused"}},
 	{"something was wrong for a moment", func(_ []status.Node, in []Input) { in[0].Events["ALARM"]++ }, []string{"KeepmeshAlarm"}},
 	{"a voter is away", func(_ []status.Node, in []Input) { in[0].Quorum.FailureTolerance = 0 }, []string{"KeepmeshAlarm", "KeepmeshNoSpareVoter"}},
+	{"quorum has two voters", func(nodes []status.Node, in []Input) {
+		nodes[0].Instances[0].Policy = config.PolicyQuorum
+		in[0].Members = in[0].Members[:2]
+		*in[0].Quorum = status.Quorum{Have: true, Leader: "lb1", Voters: 2, Alive: 2}
+	}, []string{"KeepmeshAlarm", "KeepmeshQuorumWithTwoVoters"}},
 	{"the majority is away", func(_ []status.Node, in []Input) { in[0].Quorum.Have = false; in[0].Quorum.Alive = 1 }, []string{"KeepmeshAlarm", "KeepmeshNoQuorum"}},
 	{"the servers are down", func(_ []status.Node, in []Input) { in[0].LVS.VirtualServers[0].State = "down" }, []string{"KeepmeshVirtualServerDown"}},
 }

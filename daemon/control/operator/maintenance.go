@@ -41,6 +41,9 @@ func (o *Operator) maintain(ctx context.Context, want *client.Maintenance) (clie
 func (o *Operator) beginMaintenance(ctx context.Context, want *client.Maintenance) (out client.Maintained, err error) {
 	out.Done = []client.HandedOver{}
 	s := host.StatusForDecision(ctx, o.host)
+	if slices.ContainsFunc(s.Alarms, func(a status.Alarm) bool { return a.Kind == status.OfPair }) {
+		out.Warning = status.QuorumPairText
+	}
 	names, err := heldHere(&s, want.Force)
 	if err != nil {
 		return out, err

@@ -170,7 +170,7 @@ func (s *state) override(i *ipc.InstanceStatus, now clock.Time, rivals func(stri
 	}
 	cause := "kept here until " + h.until(now).Local().Format("15:04")
 	if h.Moving {
-		cause = "moves here"
+		cause = "raised for a manual failover to this node"
 	}
 	return host.Override{Amount: outbid(i, h.Amount, rivals(i.Name)), Cause: cause}
 }

@@ -44,7 +44,9 @@ function renderFreshness() {
 
 function renderHeader() {
   const nodes = allNodes(), alive = nodes.filter(isUp).length, q = cluster.quorum;
-  const tolerance = q.failure_tolerance > 0 ? `survives the loss of ${q.failure_tolerance}` : "cannot tolerate another failure";
+  const isPlainPair = q.voters == 2 && !(cluster.instances || []).some(i => i.fencing.policy == "quorum");
+  const withoutSpare = isPlainPair ? "either node can run alone" : "cannot tolerate another failure";
+  const tolerance = q.failure_tolerance > 0 ? `survives the loss of ${q.failure_tolerance}` : withoutSpare;
   update($("name"), cluster.cluster || cluster.node);
   update($("quorum"), cluster.cluster ? [`${alive} of ${Math.max(nodes.length, q.expected || 0)} nodes, `, q.have ? "quorum held, " + tolerance : span("bad", "no quorum")] : "no cluster");
   update($("node"), cluster.node);
