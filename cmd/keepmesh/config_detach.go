@@ -80,13 +80,10 @@ func writePreview(w io.Writer, plan *client.ConfigPreview) {
 		fmt.Fprintf(w, "ALL nodes will run their own files instead of version %d.\n", plan.Version)
 	}
 	printChanges(w, plan.Checks)
-	lines, on := together(plan.Checks, func(n *client.ConfigCheck) []string {
+	printByNode(w, plan.Checks, func(n *client.ConfigCheck) []string {
 		mayMove := len(n.Effects.Changes) > 0 // only a push predicts its moves
 		return nodeLines(n, mayMove)
 	})
-	for _, line := range lines {
-		fmt.Fprintf(w, "%s: %s\n", strings.Join(slices.Sorted(slices.Values(on[line])), ", "), line)
-	}
 	if len(plan.Away) > 0 {
 		fmt.Fprintf(w, "unreachable: %s; they switch when they return\n", strings.Join(plan.Away, ", "))
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/confmerge"
 	"github.com/keepmesh/keepmesh/daemon/effects"
@@ -60,15 +61,30 @@ func planCommand() *cobra.Command {
 // it.
 func printPlan(out io.Writer, a *client.ConfigAnswer) error {
 	printChanges(out, a.Checks)
-	lines, on := together(a.Checks, func(n *client.ConfigCheck) []string { return nodeLines(n, len(a.Moves) > 0) })
-	for _, line := range lines {
-		fmt.Fprintf(out, "%s: %s\n", strings.Join(slices.Sorted(slices.Values(on[line])), ", "), line)
-	}
+	printByNode(out, a.Checks, func(n *client.ConfigCheck) []string { return nodeLines(n, len(a.Moves) > 0) })
 	printMoves(out, a.Moves)
 	if len(a.Away) > 0 {
 		fmt.Fprintf(out, "unreachable: %s; they get it when they return\n", strings.Join(a.Away, ", "))
 	}
 	return refusedBy(a)
+}
+
+// printByNode prints each distinct line once, after the nodes that report it.
+func printByNode(out io.Writer, nodes []client.ConfigCheck, of func(*client.ConfigCheck) []string) {
+	lines, on := together(nodes, of)
+	for _, line := range lines {
+		fmt.Fprintf(out, "%s: %s\n", strings.Join(slices.Sorted(slices.Values(on[line])), ", "), line)
+	}
+}
+
+// problemLines returns a node's errors, and the warnings that its active configuration does not have.
+func problemLines(n *client.ConfigCheck) (out []string) {
+	for _, x := range n.Problems {
+		if !x.Known || x.Severity == config.Error.String() {
+			out = append(out, fmt.Sprintf("%s: %s", x.Severity, x.Text))
+		}
+	}
+	return out
 }
 
 // printMoves prints the addresses that a push is expected to move.
@@ -140,12 +156,7 @@ func nodeLines(n *client.ConfigCheck, moves bool) []string {
 	case n.Detached:
 		return []string{"is detached and keeps running its own file"}
 	}
-	var out []string
-	for _, x := range n.Problems {
-		if x.Refuses || x.Severity == "error" {
-			out = append(out, fmt.Sprintf("%s: %s", x.Severity, x.Text))
-		}
-	}
+	out := problemLines(n)
 	e := &n.Effects
 	said := false
 	for _, part := range []struct {

@@ -231,6 +231,7 @@ func fromFile(cmd *cobra.Command, c *client.Client, now *client.Configs, args []
 	}
 	warnOfUnknownIDs(cmd.ErrOrStderr(), w.text, now.Members)
 	active, ok := now.Entry(now.Kept)
+	isOutdated := now.OwnOutdated && filepath.Join(b.Dir, b.Name) == now.OwnFile
 	switch {
 	case !ok:
 		return w, nil
@@ -239,8 +240,12 @@ func fromFile(cmd *cobra.Command, c *client.Client, now *client.Configs, args []
 			return nil, err
 		}
 		w.sources = active.Sources
-	case len(args) == 0 && active.Hash != inforce.Hash(b) && !writtenSince(b, active.At):
+	case len(args) == 0 && isOutdated && !now.OwnEdited,
+		len(args) == 0 && active.Hash != inforce.Hash(b) && !writtenSince(b, active.At):
 		w.old = fmt.Sprintf("%s is older than the active version %d", file, now.Kept)
+	case isOutdated:
+		fmt.Fprintf(cmd.ErrOrStderr(), "warning: %s lacks changes of the active version %d, and this push undoes them; "+
+			"`keepmesh config edit` keeps them\n", file, now.Kept)
 	}
 	warnOfLevelledPriorities(cmd, c, now, w.text)
 	return w, nil
@@ -405,6 +410,9 @@ func (p *pusher) rollOut(cmd *cobra.Command, c *client.Client, w *pushInput) (pu
 	}
 	if answer.ID == "" {
 		return pushResult{}, cmp.Or(printPlan(out, &answer), errors.New("nothing was applied"))
+	}
+	if p.yes {
+		printByNode(out, answer.Checks, problemLines)
 	}
 	var steps []string
 	for _, s := range answer.Steps {

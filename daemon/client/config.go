@@ -24,6 +24,10 @@ type Configs struct {
 	Node    string       `json:"node"`
 	Runs    inforce.Mark `json:"runs"`
 	OwnFile string       `json:"own_file"`
+	// OwnEdited means that OwnFile has changed since the version in Runs arrived. OwnOutdated means
+	// that it differs from that version in other ways, so pushing it would undo changes.
+	OwnEdited   bool `json:"own_edited,omitempty"`
+	OwnOutdated bool `json:"own_outdated,omitempty"`
 	// Reports come from the nodes that take part in the current push.
 	Reports []ConfigReport `json:"reports,omitempty"`
 	Members []string       `json:"members"`
@@ -36,6 +40,9 @@ type ConfigReport struct {
 	OnTrial  bool         `json:"on_trial"`       // it runs the version of the push
 	Back     string       `json:"back,omitempty"` // why it rolled back
 	Detached bool         `json:"detached,omitempty"`
+	// NotVoting says why the node is not ready for leases yet. Releases before capability 7 leave
+	// it empty.
+	NotVoting string `json:"not_voting,omitempty"`
 	// ConfirmMS is the time left to confirm the version.
 	ConfirmMS int64 `json:"confirm_ms,omitempty"`
 	// AgeMS is the age of Instances and Failing.
@@ -79,6 +86,8 @@ type ConfigCheck struct {
 	// FollowsOrder means that the node, if it leads a push, uses the announced order of the nodes.
 	// Releases before capability 5 choose their own.
 	FollowsOrder bool `json:"follows_order,omitempty"`
+	// StartsLeases means that an address of the node comes under fencing_policy quorum.
+	StartsLeases bool `json:"starts_leases,omitempty"`
 }
 
 // ConfigOutsider is a router that a push cannot reach, such as a keepalived.
@@ -92,6 +101,9 @@ type ConfigProblem struct {
 	Severity string `json:"severity"`
 	Text     string `json:"text"`
 	Refuses  bool   `json:"refuses,omitempty"`
+	// Known means that the active configuration has the problem too. Releases before capability 7
+	// never set it.
+	Known bool `json:"known,omitempty"`
 }
 
 // Refuses reports whether the node rejects the configuration.

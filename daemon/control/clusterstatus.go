@@ -81,7 +81,9 @@ func (p *process) collectStatus(ctx context.Context) (in diagnose.Input) {
 			}
 		}
 		in.Absent = absentMembers(&in, voting.Servers, m.Raft().State())
-		in.Push = runningPush(m.Raft())
+		if m.Raft().CaughtUp() { // a node that replays the log passes through pushes that have ended
+			in.Push = runningPush(m.Raft())
+		}
 	}
 	for s := range xslices.Refs(p.services) {
 		if s.Diagnose != nil {

@@ -3,6 +3,7 @@ package control
 import (
 	"cmp"
 	"net/http"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/push"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/daemon/translate"
 	"github.com/keepmesh/keepmesh/daemon/versions"
 	"github.com/keepmesh/keepmesh/mesh"
@@ -27,11 +29,17 @@ type pushService struct {
 
 func (s *pushService) service() host.Service {
 	return host.Service{
-		Name: "configuration push", HandOver: host.Rebuilt,
+		Name: "configuration push", HandOver: host.Rebuilt, Report: s.report,
 		Busy: host.BusyWith("a push (see `keepmesh config pending`) is in progress", s.inProgress), Pause: s.pause,
 		MeshStarted: s.p.inMesh(func(m *meshSession) { m.pusher.Start() }), MemberAlive: s.memberAlive, VRRPReady: s.vrrpReady,
 		Routes:     func(mux *http.ServeMux) { push.Routes(mux, s.pusher, s.p.api.Author) },
 		PeerRoutes: func(mux *http.ServeMux) { push.NodeRoutes(mux, s.pusher) },
+	}
+}
+
+func (s *pushService) report(n *status.Node) {
+	if m := s.p.mesh(); m != nil {
+		n.Alarms = append(n.Alarms, m.pusher.EditAlarms()...)
 	}
 }
 
@@ -60,6 +68,8 @@ func (s *pushService) pusher() (*push.Pusher, error) {
 }
 
 func (s *pushService) newPusher(m *cluster.Member) *push.Pusher {
+	// agreed returns mesh.conf with the cluster's fencing policy.
+	agreed := func() *config.Mesh { return cmp.Or(s.p.active.Load().Mesh, m.Config()) }
 	return push.New(hostAdapter{s.p}, push.Settings{
 		Name: m.Config().NodeName, UUID: m.UUID(), DataDir: m.Config().DataDir, RunDir: s.p.runDir, Log: s.p.log,
 		Store: m.Raft(), Nodes: m.Transport(), LAN: s.lans.client,
@@ -67,11 +77,13 @@ func (s *pushService) newPusher(m *cluster.Member) *push.Pusher {
 		Last: s.p.snapshots.Latest,
 		Text: func() push.Text { return s.p.active.Load().Text }, Kept: s.p.endTrial,
 		Advise: func(c *config.Config) []config.Problem {
-			agreed := *m.Config()
-			agreed.Fencing.Policy = cmp.Or(s.p.active.Load().Policy, agreed.Fencing.Policy)
-			return slices.Concat(translate.SpeedAdvice(c, &agreed), translate.PoolAdvice(c, &agreed), translate.KeepConnectionsAdvice(c, &agreed))
+			mesh := agreed()
+			return slices.Concat(translate.SpeedAdvice(c, mesh), translate.ConnectionsAdvice(c, mesh), translate.KeepConnectionsAdvice(c, mesh),
+				translate.SourceAdvice(c), translate.PoolAdvice(c, mesh))
 		},
-		Failing: s.lvs.failingChecks(), WithScripts: s.trackers.withScripts, Explain: m.ExplainError, Pause: m.Throttle,
+		Leased:    func(c *config.Config) map[netip.Addr]bool { return translate.LeasedAddresses(c, agreed()) },
+		NotVoting: m.NotVoting,
+		Failing:   s.lvs.failingChecks(), WithScripts: s.trackers.withScripts, Explain: m.ExplainError, Pause: m.Throttle,
 		Undecided: m.CannotWrite,
 		Stands: func(standing inforce.Standing) {
 			s.p.jobs <- func() {

@@ -62,7 +62,7 @@ func (f *fleet) do(s step, token *string) string {
 			f.signal(m.proc, syscall.SIGHUP)
 		case s.command == "systemctl stop keepmesh":
 			f.stop(m.proc)
-		case s.command == "systemctl start keepmesh":
+		case s.command == "systemctl start keepmesh", s.command == "systemctl enable --now keepmesh":
 			f.says(f.startAsInstalled(m), "Startup complete") // systemctl waits for READY
 		case strings.Contains(s.command, "tar -"):
 			f.run(m.Host, "sh", "-c", strings.ReplaceAll(s.command, "/root/", "/run/")) // the hosts share /root

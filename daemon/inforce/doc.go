@@ -2,7 +2,7 @@
 // pushed version, and until when that version is on trial.
 //
 //	DATA_DIR/config/journal.json     the active version, the rollback target and the deadline
-//	DATA_DIR/config/v12/...          a version as plain files, with version.json
+//	DATA_DIR/config/v12/...          a version as plain files, with version.json and a copy of the own file
 //	DATA_DIR/config/copies/...       a second copy of each version, in case one is damaged
 //	RUN_DIR/journal.json             a journal that could not be written to DATA_DIR yet
 //

@@ -26,6 +26,18 @@ type Order struct {
 	HandOver bool
 }
 
+// Then adds nodes that switch last, or at once with all others if the order is Together.
+func (o Order) Then(nodes []string) Order {
+	switch {
+	case len(nodes) == 0:
+	case o.Together:
+		o.Steps = [][]string{slices.Sorted(slices.Values(slices.Concat(o.Steps[0], nodes)))}
+	default:
+		o.Steps = append(slices.Clone(o.Steps), nodes)
+	}
+	return o
+}
+
 // Choose returns an order that moves no address needlessly. For example, if all priorities rise, a
 // backup that went first would preempt the holder. If every order has such a detour, the nodes
 // switch together, unless the version needs a canary.

@@ -12,25 +12,48 @@ import (
 	"github.com/keepmesh/keepmesh/mesh"
 )
 
-// schedule returns the order of a push to the named nodes, and the moves that it will cause. With
-// atOnce, all nodes switch in one step.
-func (c *Pusher) schedule(ctx context.Context, routers []effects.Router, names []string, atOnce bool) (rollout.Order, []effects.Move) {
+// schedule returns the order of a push to the nodes that have validated it, and the moves that it
+// will cause. With atOnce, all nodes switch in one step.
+func (c *Pusher) schedule(ctx context.Context, routers []effects.Router, checks []client.ConfigCheck, atOnce bool) (rollout.Order, []effects.Move) {
+	names := takers(checks)
 	// Skipped and detached nodes hold addresses too.
 	reports := c.reports(ctx, pollTime, c.present(nil), configOrder{})
 	forecast := effects.NewForecast(routers, statesOf(reports, c.set.View().Nodes))
 	order := rollout.Order{Steps: [][]string{slices.Sorted(slices.Values(names))}}
 	if !atOnce {
 		var nodes []rollout.Candidate
-		for _, name := range names {
+		canaries, others := c.splitCanaries(checks)
+		for _, name := range canaries {
 			r := client.ConfigReport{Node: name, Silent: true}
 			if at := slices.IndexFunc(reports, func(r client.ConfigReport) bool { return r.Node == name }); at >= 0 {
 				r = reports[at]
 			}
 			nodes = append(nodes, candidateOf(&r))
 		}
-		order = rollout.Choose(nodes, forecast)
+		order = rollout.Choose(nodes, forecast).Then(others)
 	}
 	return order, forecast.Moves(order.Steps, order.HandOver)
+}
+
+// splitCanaries separates the nodes that can test a version from those on which it changes nothing.
+// If it changes nothing anywhere, all but the witnesses can be the canary.
+func (c *Pusher) splitCanaries(checks []client.ConfigCheck) (canaries, others []string) {
+	var changed, unchanged, witnesses []string
+	for _, name := range takers(checks) {
+		n, err := c.member(name)
+		switch {
+		case err == nil && n.Role == mesh.Witness:
+			witnesses = append(witnesses, name)
+		case slices.ContainsFunc(checks, func(x client.ConfigCheck) bool { return x.Node == name && len(x.Effects.Changes) > 0 }):
+			changed = append(changed, name)
+		default:
+			unchanged = append(unchanged, name)
+		}
+	}
+	if len(changed) == 0 {
+		return unchanged, witnesses
+	}
+	return changed, append(unchanged, witnesses...)
 }
 
 func candidateOf(r *client.ConfigReport) rollout.Candidate {

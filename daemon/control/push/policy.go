@@ -67,6 +67,11 @@ func (c *Pusher) followPolicy(old *oldReleaseAlarm) error {
 		}
 		old.update(c.host, silent)
 		if next := nextPolicy(string(agreed.Data), files); next != string(agreed.Data) {
+			if there && next == config.PolicyQuorum {
+				if err := c.checkVoters(ctx); err != nil {
+					return err
+				}
+			}
 			_, err := c.set.Store.CompareAndSwap(ctx, policyKey, agreed.Revision, []byte(next))
 			return err
 		}

@@ -81,6 +81,9 @@ func (c *Pusher) push(ctx context.Context, want *client.ConfigPush) (client.Conf
 	if len(names) == 0 {
 		return out, errors.New("every node is detached; reattach each with `keepmesh config release NODE`")
 	}
+	if err := c.awaitVoters(ctx, out.Checks); err != nil {
+		return out, err
+	}
 	routers := c.routers(ctx, b, out.Checks)
 	verdict := c.judgeClashes(routers)
 	if verdict.Refusal != "" && !want.Options.Force {
@@ -89,7 +92,7 @@ func (c *Pusher) push(ctx context.Context, want *client.ConfigPush) (client.Conf
 	if err := c.ensureLeader(ctx); err != nil {
 		return out, err
 	}
-	order, moves := c.schedule(ctx, routers, names, want.Options.Now || verdict.Together)
+	order, moves := c.schedule(ctx, routers, out.Checks, want.Options.Now || verdict.Together)
 	if len(order.Steps) > 1 {
 		c.leadIfNewer(ctx, out.Checks)
 	}

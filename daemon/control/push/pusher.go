@@ -51,6 +51,10 @@ type Settings struct {
 	// Advise returns the problems that a configuration has with this node's mesh.conf. It may be nil.
 	Advise  func(*config.Config) []config.Problem
 	Failing func(context.Context) []string // names the checks of real servers that fail
+	// Leased returns the addresses of a configuration, and whether each would need a lease here.
+	Leased func(*config.Config) map[netip.Addr]bool
+	// NotVoting returns why this node is not ready for leases yet, or "".
+	NotVoting func() string
 	// WithScripts adds the details of scripts to the checks of instances; nil adds nothing.
 	WithScripts func([]ipc.InstanceStatus) []ipc.InstanceStatus
 	// Undecided returns why the cluster cannot commit now, or "". Explain turns an error of the
@@ -135,6 +139,7 @@ type Pusher struct {
 
 	peers *peerClient
 	diffs diffCache
+	edits editCache
 
 	life context.Context
 	end  context.CancelFunc
@@ -366,6 +371,8 @@ func (c *Pusher) overview(r *http.Request) (*client.Configs, error) {
 		return nil, err
 	}
 	out := &client.Configs{Head: h, Node: c.set.Name, Runs: c.host.ActiveConfig(), OwnFile: c.set.Text().OwnFile}
+	own := c.ownEdits()
+	out.OwnEdited, out.OwnOutdated = len(own.Edits) > 0, own.Outdated
 	for _, m := range c.set.View().Nodes {
 		if m.Status != mesh.Left {
 			out.Members = append(out.Members, m.Name)

@@ -34,6 +34,7 @@ type configOrder struct {
 	// back for this long.
 	Leave time.Duration `json:"leave,omitempty"`
 	Brief bool          `json:"brief,omitempty"` // omits instances and checks from the report
+	Votes bool          `json:"votes,omitempty"` // asks whether the node is ready for leases
 }
 
 func (c *Pusher) handleOrder(ctx context.Context, o *configOrder) client.ConfigReport {
@@ -225,6 +226,9 @@ func (c *Pusher) report(ctx context.Context, o *configOrder) client.ConfigReport
 	r.OnTrial = j.Trial != nil && j.Trial.Push == o.Push && r.Runs.Version == j.Version
 	if j.WentBack != nil && j.WentBack.Push == o.Push {
 		r.Back = j.WentBack.Why
+	}
+	if o.Votes {
+		r.NotVoting = c.set.NotVoting()
 	}
 	if o.Brief {
 		return r

@@ -38,8 +38,8 @@ func (c *Pusher) plan(ctx context.Context, want *client.ConfigPush) (client.Conf
 	if !want.Options.Force {
 		out.Blocked = verdict.Refusal
 	}
-	if names := takers(out.Checks); len(names) > 0 {
-		order, moves := c.schedule(ctx, routers, names, want.Options.Now || verdict.Together)
+	if len(takers(out.Checks)) > 0 {
+		order, moves := c.schedule(ctx, routers, out.Checks, want.Options.Now || verdict.Together)
 		out.Steps, out.Moves = order.Steps, moves
 	}
 	return out, nil
@@ -97,25 +97,8 @@ func (c *Pusher) check(q *validateRequest) client.ConfigCheck {
 	} else {
 		next, problems = config.Load(b, machine)
 	}
-	if next != nil && c.set.Advise != nil {
-		problems = append(problems, c.set.Advise(next)...)
-	}
 	running, before := c.running()
-	known := map[string]bool{}
-	for i := range before {
-		if before[i].Severity == config.Error {
-			known[before[i].Key()] = true
-		}
-	}
-	for i := range problems {
-		p := &problems[i]
-		if p.Severity == config.Note {
-			continue
-		}
-		out.Problems = append(out.Problems, client.ConfigProblem{
-			Severity: p.Severity.String(), Text: p.String(), Refuses: p.Severity == config.Error && !known[p.Key()],
-		})
-	}
+	out.Problems = compareProblems(c.withAdvice(running, before), c.withAdvice(next, problems))
 	switch {
 	case witness:
 	case next == nil:
@@ -125,8 +108,44 @@ func (c *Pusher) check(q *validateRequest) client.ConfigCheck {
 	case running != nil:
 		out.Effects = effects.Between(running, next, q.Secrets)
 		out.Outsiders = c.outsiders(c.life)
+		out.StartsLeases = c.startsLeases(running, next)
+		out.Problems = slices.Concat(out.Problems, c.pairWarnings(next), c.editWarnings(running, next))
 	}
 	return out
+}
+
+// withAdvice adds the problems that a configuration, which may be nil, has with mesh.conf.
+func (c *Pusher) withAdvice(model *config.Config, problems []config.Problem) []config.Problem {
+	if model == nil || c.set.Advise == nil {
+		return problems
+	}
+	return append(problems, c.set.Advise(model)...)
+}
+
+// compareProblems returns the errors and warnings in next, and marks those that existed before.
+func compareProblems(before, next []config.Problem) (out []client.ConfigProblem) {
+	type identity struct {
+		severity config.Severity
+		key      string
+	}
+	known := map[identity]bool{}
+	for _, p := range before {
+		known[identity{p.Severity, p.Key()}] = true
+	}
+	for _, p := range next {
+		if p.Severity == config.Note {
+			continue
+		}
+		isKnown := known[identity{p.Severity, p.Key()}]
+		out = append(out, client.ConfigProblem{
+			Severity: p.Severity.String(), Text: p.String(), Known: isKnown, Refuses: p.Severity == config.Error && !isKnown,
+		})
+	}
+	return out
+}
+
+func warning(format string, args ...any) client.ConfigProblem {
+	return client.ConfigProblem{Severity: config.Warning.String(), Text: fmt.Sprintf(format, args...)}
 }
 
 // outsiders returns the advert senders and unicast peers of this node's instances that are not

@@ -27,6 +27,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/daemon/translate"
 	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/netif"
 	"github.com/keepmesh/keepmesh/reasoncode"
@@ -217,7 +218,9 @@ func (n *node) start() {
 			}
 			return nil
 		},
-		Pause: func() bool { return true },
+		Pause:     func() bool { return true },
+		Leased:    func(c *config.Config) map[netip.Addr]bool { return translate.LeasedAddresses(c, &config.Mesh{}) },
+		NotVoting: func() string { return "" },
 		Stands: func(s inforce.Standing) {
 			n.w.mu.Lock()
 			defer n.w.mu.Unlock()

@@ -84,8 +84,8 @@ func (l *loader) buildVRRP(v *guardian.Version, in *input, c *config.Config) (no
 	set.GateInterfaces = c.Global.GateInterfaces
 	set.CommandBuffer = c.Global.ReceiveBuffer("vrrp_netlink_cmd")
 	set.MonitorBuffer = c.Global.ReceiveBuffer("vrrp_netlink_monitor")
-	if isWitness(in.mesh) && len(set.Instances) > 0 {
-		l.log.Warn("this node is a witness and never holds an address, so its instances do not run")
+	if isWitness(in.mesh) && len(set.Instances) > 0 && in.text.Mark.Version == 0 {
+		l.log.Info("this node is a witness and never holds an address, so its instances do not run")
 	}
 	if !l.runsVRRP(in.mesh) {
 		set.Router.Instances, set.Instances, set.Router.Groups = nil, nil, nil

@@ -228,8 +228,14 @@ func TestMeshFileIsReadAgainUnderAPushedVersion(t *testing.T) {
 	if v, err = l.load(v); err != nil || v.Control.Mesh.Fault != "" {
 		t.Fatalf("once fixed: %v", err)
 	}
+	if _, err := l.load(v); err != nil {
+		t.Errorf("a reload with an unedited own file: got %v, want no error", err)
+	}
+	if err := os.WriteFile(l.opt.ConfigFile, []byte(strings.Replace(instance, "%s", "advert_int 2", 1)), 0o644); err != nil {
+		t.Fatal(err)
+	}
 	if _, err := l.load(v); !errors.Is(err, ErrConfig) {
-		t.Errorf("a reload in which only the own file differs: %v", err)
+		t.Errorf("a reload with an edited own file: got %v, want a refusal", err)
 	}
 	mesh("fencing { policy quorum }")
 	if _, err = l.load(v); err != nil {

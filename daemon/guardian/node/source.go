@@ -16,7 +16,6 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/guardian"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/restart"
-	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 // text returns the configuration that this node must run now, which is its own file or the pushed
@@ -53,12 +52,17 @@ func (l *loader) text(mesh *config.Mesh, node nodeNames, running *guardian.Versi
 	}
 	if running != nil && text.Mark.Version != 0 && running.Control.InForce.Version == text.Mark.Version {
 		// Only an operator's reload gets here.
-		err := l.ownIsPushed(text, node)
+		err := l.refuseOwnEdits(disk, text.Mark.Version, node)
 		if err != nil && meshIsNew {
 			l.log.Warn("only mesh.conf was reloaded", "reason", err)
 			err = nil
 		}
 		return text, err
+	}
+	if running != nil && text.Mark.Version > running.Control.InForce.Version {
+		if err := disk.RecordOwnFile(text.Mark.Version, l.opt.ConfigFile, node.in); err != nil {
+			l.log.Warn("cannot store a copy of this node's own file, which is needed to recognize later edits", "err", err)
+		}
 	}
 	return text, nil
 }
@@ -127,26 +131,13 @@ func (l *loader) agreedPolicy(mesh *config.Mesh, running *guardian.Version) (own
 	return own, running != nil && running.Control.Mesh != nil && running.Control.Mesh.Fencing.Policy != agreed
 }
 
-// ownIsPushed rejects a reload of a changed local file while the node runs a pushed version. The
-// change would otherwise be ignored silently.
-func (l *loader) ownIsPushed(text inforce.Text, node nodeNames) error {
-	file := config.File(l.opt.ConfigFile)
-	own, _ := config.Load(file, config.Options{NodeID: node.in(file)})
-	if own == nil {
-		return nil // a missing file cannot contain a change
+// refuseOwnEdits rejects a reload if the own file was edited since the pushed version arrived. The
+// edit would otherwise be ignored silently.
+func (l *loader) refuseOwnEdits(disk inforce.Disk, version uint64, node nodeNames) error {
+	if own := disk.CompareOwnFile(version, l.opt.ConfigFile, node.in); len(own.Edits) > 0 {
+		return misconfigured("%s", own.Problem())
 	}
-	pushed, _ := config.Load(text.Source, config.Options{NodeID: node.in(text.Source)})
-	if pushed == nil {
-		return nil // the next load reports the error
-	}
-	changes := config.Diff(pushed, own)
-	if len(changes) == 0 {
-		return nil
-	}
-	return misconfigured("%s differs from %s, which this node runs (%s: %s); on %s, `keepmesh config push %s` applies the file "+
-		"to all nodes, and `keepmesh config detach` only to that one",
-		l.opt.ConfigFile, text.Name, phrase.Plural(len(changes), "difference"), strings.TrimSpace(changes[0].Path+" "+changes[0].Keyword),
-		cmp.Or(node.name, "this node"), l.opt.ConfigFile)
+	return nil
 }
 
 // expire schedules a reload for the end of the current trial or detachment.

@@ -1,0 +1,131 @@
+package inforce
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/internal/atomicfile"
+)
+
+// OwnFile compares a node's own keepalived.conf with the pushed version that it runs instead.
+type OwnFile struct {
+	Path    string
+	Version uint64
+	// Edits are the changes of the file since the version arrived. There are none if the file now
+	// means the same as the version.
+	Edits []config.Change
+	// Outdated means that the file differs from the version apart from its edits. Pushing it would
+	// undo other changes.
+	Outdated bool
+	// Shared means that the file was the version's exact text, with the lines of all nodes.
+	Shared bool
+	// Inputs are the files and directories on which the comparison depends.
+	Inputs []string
+}
+
+// ownCopy returns the path of the copy of the own file from the time when a version arrived.
+func (d Disk) ownCopy(version uint64) string { return filepath.Join(d.version(version), "own.json") }
+
+// NodeID returns the ID with which a node reads the @id lines of a configuration.
+type NodeID func(config.Source) string
+
+// load parses a configuration. It returns nil if that is missing or unreadable.
+func (id NodeID) load(src config.Source) *config.Config {
+	c, _ := config.Load(src, config.Options{NodeID: id(src)})
+	return c
+}
+
+// RecordOwnFile stores a copy of the own file with a version. Later changes count as edits.
+func (d Disk) RecordOwnFile(version uint64, path string, id NodeID) error {
+	own := config.Bundle{Name: path, Files: []config.BundleFile{{Path: path}}} // a missing file is empty
+	if c := id.load(config.File(path)); c != nil {
+		own = c.Bundle
+	}
+	text, err := json.Marshal(&own)
+	if err != nil {
+		return err
+	}
+	return atomicfile.Write(d.ownCopy(version), text)
+}
+
+// originalOwnFile returns the own file as it was when a version arrived, or nil if that is unknown.
+// There is no copy yet if the version was fetched at startup, or stored before capability 7.
+func (d Disk) originalOwnFile(version uint64, path string, id NodeID) *config.Config {
+	var b config.Bundle
+	if text, err := os.ReadFile(d.ownCopy(version)); err == nil && json.Unmarshal(text, &b) == nil {
+		return id.load(b)
+	}
+	stored, err := os.Stat(filepath.Join(d.version(version), "version.json"))
+	if err != nil {
+		return nil
+	}
+	if file, err := os.Stat(path); err == nil && file.ModTime().After(stored.ModTime()) {
+		return nil
+	}
+	_ = d.RecordOwnFile(version, path, id) // the next call tries again
+	return id.load(config.File(path))
+}
+
+// CompareOwnFile finds out whether the own file was edited since a version arrived.
+func (d Disk) CompareOwnFile(version uint64, path string, id NodeID) OwnFile {
+	out := OwnFile{Path: path, Version: version, Inputs: []string{path, d.ownCopy(version)}}
+	original := d.originalOwnFile(version, path, id)
+	own := id.load(config.File(path))
+	pushed, err := d.Bundle(version)
+	if own == nil || err != nil {
+		return out // a missing file has no edit, and a damaged version has its own alarm
+	}
+	for _, f := range own.Bundle.Files {
+		name := f.Path
+		if !filepath.IsAbs(name) {
+			name = filepath.Join(own.Bundle.Dir, name)
+		}
+		out.Inputs = append(out.Inputs, name, filepath.Dir(name))
+	}
+	active := id.load(pushed)
+	if active == nil {
+		return out
+	}
+	switch differences := config.Diff(active, own); {
+	case len(differences) == 0:
+	case original == nil:
+		out.Edits, out.Outdated = differences, true
+	default:
+		out.Edits = config.Diff(original, own)
+		out.Outdated = len(config.Diff(original, active)) > 0
+		out.Shared = Hash(&original.Bundle) == Hash(pushed)
+	}
+	return out
+}
+
+// Summary names the first few edited settings. It has no values, which may be secret.
+func (f *OwnFile) Summary() string {
+	const maxListed = 3
+	var list []string
+	for _, change := range f.Edits {
+		setting := strings.TrimSpace(change.Path + " " + change.Keyword)
+		switch {
+		case slices.Contains(list, setting):
+		case len(list) == maxListed:
+			return strings.Join(list, ", ") + " and more"
+		default:
+			list = append(list, setting)
+		}
+	}
+	return strings.Join(list, ", ")
+}
+
+// Problem says that the edits are not active, and how to apply them without losing anything.
+func (f *OwnFile) Problem() string {
+	advice := "make the same change with `keepmesh config edit`, which keeps the other nodes' settings and later pushes"
+	if f.Shared {
+		advice = fmt.Sprintf("apply it to all nodes with `keepmesh config push %s` on that node", f.Path)
+	}
+	return fmt.Sprintf("the edit of %s (%s) is not active, because the node runs version %d of the cluster's configuration; %s",
+		f.Path, f.Summary(), f.Version, advice)
+}

@@ -1,0 +1,19 @@
+package translate
+
+import (
+	"net/netip"
+
+	"github.com/keepmesh/keepmesh/config"
+)
+
+// LeasedAddresses returns all virtual addresses of a configuration, and whether each needs a lease.
+func LeasedAddresses(c *config.Config, mesh *config.Mesh) map[netip.Addr]bool {
+	t := newTranslator(c, mesh, &Machine{})
+	out := map[netip.Addr]bool{}
+	for _, i := range c.Instances {
+		for _, a := range i.Addresses() {
+			out[a.Prefix.Addr()] = out[a.Prefix.Addr()] || t.policy(i) == config.PolicyQuorum
+		}
+	}
+	return out
+}
