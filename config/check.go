@@ -90,23 +90,6 @@ func (d *decoder) ifaceHint(name string) string {
 	return "this host has " + strings.Join(have, ", ") + "; dynamic_interfaces accepts interfaces that appear later"
 }
 
-func (d *decoder) user(s *stmt, t Token, group string) bool {
-	if err := d.account(t.Text, group); err != nil {
-		return d.failAt(s, t, err.Error(), "create it, or name another interface")
-	}
-	d.newerGroup(s, t, group)
-	return true
-}
-
-// account looks up a script's user and group. A colon before the group also selects the user's
-// supplementary groups.
-func (d *decoder) account(name, group string) error {
-	if d.opt.User == nil {
-		return nil
-	}
-	return d.opt.User(name, strings.TrimPrefix(group, ":"))
-}
-
 // check validates the whole configuration after parsing. It also resets the settings that
 // keepalived resets, so that the model is what will run.
 func (d *decoder) check() {
@@ -207,7 +190,7 @@ func (d *decoder) checkTrackGroups() {
 	say := func(name, block string, pos Pos) {
 		switch at, defined := groups[name]; {
 		case defined && at.File == pos.File && at.Line > pos.Line:
-			d.report(pos, Warning, General, "", block, "track_group "+name+" is defined later, keepalived does not find it", "put the block at "+at.String()+" before this one")
+			d.report(pos, divergent, General, "", block, "track_group "+name+" is defined later, keepalived does not find it", "put the block at "+at.String()+" before this one")
 		case name != "" && !defined:
 			d.report(pos, Error, General, "", block, "there is no track_group "+printable(name), nearest(name, maps.Keys(groups)))
 		}

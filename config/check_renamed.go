@@ -31,7 +31,7 @@ func (d *decoder) checkDaemonControl(uses []scriptUse) {
 			}
 			reported[c] = c.file != ""
 			message, hint := c.describe(u.tracked != nil)
-			d.out(Problem{Pos: u.spec.Pos, Severity: Warning, Code: OursOnly, Path: u.path, Keyword: u.keyword, Message: message, Hint: hint})
+			d.out(Problem{Pos: u.spec.Pos, Severity: divergent, Code: OursOnly, Path: u.path, Keyword: u.keyword, Message: message, Hint: hint})
 		}
 	}
 }
@@ -96,7 +96,7 @@ func (c daemonControl) describe(tracked bool) (message, hint string) {
 	if c.file != "" {
 		place = fmt.Sprintf("%s:%d", printable(c.file), c.Line)
 	}
-	const dropIn = ", or run keepmesh under keepalived's name with the drop-in for keepalived.service"
+	const dropIn = ", or switch with `keepmesh takeover`, whose drop-in keeps keepalived's name"
 	switch {
 	case c.Action == scriptscan.Starts:
 		return place + " starts keepalived, which would replace keepmesh", "name keepmesh.service there" + dropIn

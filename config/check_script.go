@@ -121,64 +121,6 @@ func (d *decoder) looksAt(u *scriptUse) bool {
 	return u.keyword != "lvs_notify_fifo_script" || len(d.cfg.VirtualServers) > 0
 }
 
-// checkScriptUsers finds commands whose user does not exist. A vrrp_script
-// without a user is removed.
-func (d *decoder) checkScriptUsers() {
-	d.noUser = map[*ScriptSpec]bool{}
-	if d.opt.User == nil {
-		return
-	}
-	g := &d.cfg.Global
-	var defaultErr error
-	switch {
-	case d.badScriptUser:
-		defaultErr = errors.New("script_user is not valid")
-	case g.ScriptSecurity && g.ScriptUser == "":
-		defaultErr = d.opt.User("keepalived_script", "")
-	}
-	hint := "create the user keepalived_script, or set script_user"
-	said := false
-	d.cfg.Scripts = slices.DeleteFunc(d.cfg.Scripts, func(s *Script) bool {
-		if s.BuiltIn() {
-			return false
-		}
-		if s.badUser {
-			return true
-		}
-		if s.Spec.User != "" || defaultErr == nil {
-			return false
-		}
-		said = true
-		d.report(s.End, Error, General, "vrrp_script "+s.Name, "script", "there is no user to run it, it is removed: "+defaultErr.Error(), hint)
-		return true
-	})
-	for _, u := range d.scripts {
-		if u.spec.User != "" {
-			if err := d.account(u.spec.User, u.spec.Group); err != nil {
-				d.noUser[u.spec] = true
-				code := OursOnly
-				if u.keyword == "startup_script" || u.keyword == "shutdown_script" {
-					code = General
-				}
-				d.report(u.spec.Pos, Error, code, u.path, u.keyword, err.Error()+", the script will not be run", "the words after the command are its user and group; quote a command that has arguments")
-			}
-			continue
-		}
-		if defaultErr != nil {
-			d.noUser[u.spec] = true
-			code, pos := General, u.spec.Pos
-			switch {
-			case u.keyword == "misc_path":
-				pos = u.end
-			case said:
-				code = OursOnly // keepalived reports it only once
-			}
-			said = true
-			d.report(pos, Error, code, u.path, u.keyword, "there is no user to run it: "+defaultErr.Error(), hint)
-		}
-	}
-}
-
 // scriptFile caches the result for one program. Hundreds of scripts often share a program and
 // differ only in their arguments.
 type scriptFile struct {
@@ -229,7 +171,7 @@ func (d *decoder) checkScriptFile(u *scriptUse) (x *scriptFile, runs bool) {
 	x = d.scriptFile(start)
 	if errors.Is(x.err, fsguard.ErrHung) {
 		// Disabling a check would make the node look healthy. The daemon checks the file before it runs it.
-		say(Warning, OursOnly, fmt.Sprintf("cannot check %s because its file system does not respond", printable(ProgramLabel(command))), "the script times out until the mount works again")
+		say(divergent, OursOnly, fmt.Sprintf("cannot check %s because its file system does not respond", printable(ProgramLabel(command))), "the script times out until the mount works again")
 		return x, true
 	}
 	if x.err != nil {
@@ -237,14 +179,17 @@ func (d *decoder) checkScriptFile(u *scriptUse) (x *scriptFile, runs bool) {
 		if errors.Is(x.err, fs.ErrPermission) {
 			what = fmt.Sprintf("%s cannot be read", printable(ProgramLabel(command)))
 		}
-		if u.tracked != nil {
+		switch {
+		case u.tracked != nil:
 			say(Error, General, what+", the script is disabled", hint)
-		} else {
+		case u.keyword == "misc_path" || u.keyword == "cloud_address":
+			say(divergent, OursOnly, what+", it will not be run", hint)
+		default:
 			say(Warning, OursOnly, what+", it will not be run", hint)
 		}
 		return x, false
 	}
-	if x.bad != "" && d.cfg.Global.ScriptSecurity {
+	if x.bad != "" && d.cfg.Global.ScriptSecurity && d.runsAsRoot(u.spec) {
 		code := OursOnly
 		if u.tracked != nil {
 			code = General
@@ -253,7 +198,7 @@ func (d *decoder) checkScriptFile(u *scriptUse) (x *scriptFile, runs bool) {
 		return x, false
 	}
 	if b := x.bash; b.line > 0 {
-		say(Warning, OursOnly, fmt.Sprintf("%s:%d: %s is bash syntax; %s", x.file, b.line, b.name, b.runner), b.hint+"; or begin the file with #!/bin/bash")
+		say(divergent, OursOnly, fmt.Sprintf("%s:%d: %s is bash syntax; %s", x.file, b.line, b.name, b.runner), b.hint+"; or begin the file with #!/bin/bash")
 	}
 	return x, true
 }

@@ -207,12 +207,12 @@ func (d *decoder) checkCloud(i *Instance, say sayFunc) {
 	if option, file := i.Cloud.Secret(); d.opt.Scripts != nil && path.IsAbs(file) {
 		switch x, err := fsguard.Do(file, func() (fs.FileInfo, error) { return fs.Stat(d.opt.Scripts, path.Clean(file)[1:]) }); {
 		case errors.Is(err, fs.ErrNotExist):
-			say("cloud_address", Warning, OursOnly, file+" does not exist, the provider is not called", "write the "+option+" into it, mode 0600")
+			say("cloud_address", divergent, OursOnly, file+" does not exist, the provider is not called", "write the "+option+" into it, mode 0600")
 		case err == nil && x.Mode().Perm()&0o077 != 0:
-			say("cloud_address", Warning, OursOnly, file+" is readable by other users, the provider is not called", "chmod 0600 "+file)
+			say("cloud_address", divergent, OursOnly, file+" is readable by other users, the provider is not called", "chmod 0600 "+file)
 		case err == nil:
 			if err := d.secretError(i.Cloud.Provider, file, x); err != nil {
-				say("cloud_address", Warning, OursOnly, err.Error()+", the provider is not called", "write the "+option+" into it")
+				say("cloud_address", divergent, OursOnly, err.Error()+", the provider is not called", "write the "+option+" into it")
 			}
 		}
 	}
@@ -263,7 +263,7 @@ func (d *decoder) adviseCloud(i *Instance) {
 			call = cloudCommands().FindString(d.scriptText(s.Args[0]))
 		}
 		if call != "" {
-			d.report(s.Pos, Warning, OursOnly, i.path(), "cloud_address",
+			d.report(s.Pos, divergent, OursOnly, i.path(), "cloud_address",
 				fmt.Sprintf("%s calls %s, and cloud_address moves the addresses as well", printable(s.Args[0]), printable(strings.Fields(call)[0])),
 				"remove the call from the script; two programs that move an address can undo each other")
 		}

@@ -129,6 +129,16 @@ func (d *decoder) warn(s *stmt, message, hint string) {
 	d.problemAt(s.key.Pos, Warning, d.code(s), s.kw.Name, message, hint)
 }
 
+// warnOfDifference is warn for a statement that has another effect than in keepalived.
+func (d *decoder) warnOfDifference(s *stmt, message, hint string) {
+	d.problemAt(s.key.Pos, divergent, d.code(s), s.kw.Name, message, hint)
+}
+
+// note reports a value that keepalived reports too, and ignores without harm.
+func (d *decoder) note(s *stmt, message, hint string) {
+	d.problemAt(s.key.Pos, Note, d.code(s), s.kw.Name, message, hint)
+}
+
 // advise reports something that keepalived does not.
 func (d *decoder) advise(s *stmt, message, hint string) {
 	d.problemAt(s.key.Pos, Warning, OursOnly, s.kw.Name, message, hint)

@@ -94,11 +94,11 @@ func (d *decoder) addressLine(l *stmt) (Address, bool) {
 	}
 	if a.Prefix.Addr().Is6() {
 		if a.Scope >= 0 {
-			d.warn(l, "the scope of an IPv6 address is ignored", "remove scope; it follows from the address")
+			d.note(l, "the scope of an IPv6 address is ignored", "remove scope; it follows from the address")
 			a.Scope = -1
 		}
 		if a.Label != "" {
-			d.warn(l, "the label of an IPv6 address is ignored", "remove label; only IPv4 addresses have one")
+			d.note(l, "the label of an IPv6 address is ignored", "remove label; only IPv4 addresses have one")
 			a.Label = ""
 		}
 	}
@@ -179,7 +179,7 @@ func (c *cursor) peer(_, v Token, a *Address) {
 		a.Prefix = netip.PrefixFrom(a.Prefix.Addr(), a.Prefix.Addr().BitLen())
 	}
 	if strings.Contains(v.Text, "/") {
-		c.d.problemAt(v.Pos, Warning, General, c.l.kw.Name, "keepalived does not accept a peer with a prefix length, and sets the address without it", "ADDRESS peer ADDRESS")
+		c.d.problemAt(v.Pos, divergent, General, c.l.kw.Name, "keepalived does not accept a peer with a prefix length, and sets the address without it", "ADDRESS peer ADDRESS")
 	}
 	a.Peer = p
 }

@@ -68,7 +68,7 @@ func endChecker(d *decoder) {
 	case CheckFile:
 		if _, before := d.names[blockName{"track_file", c.Name}]; !before {
 			d.undefined(c, "track_file", "track_file")
-			d.problemAt(d.closed, Warning, General, "track_file", "keepalived only finds definitions that come before the checker", "put the track_file block before the virtual_server")
+			d.problemAt(d.closed, divergent, General, "track_file", "keepalived only finds definitions that come before the checker", "put the track_file block before the virtual_server")
 		}
 	case CheckBFD:
 		switch n := slices.IndexFunc(d.cfg.BFDs, func(b *BFD) bool { return b.Name == c.Name }); {
@@ -304,7 +304,7 @@ func dnsName(d *decoder, s *stmt, t Token) {
 	case t.Text != "." && (strings.HasPrefix(t.Text, ".") || strings.Contains(t.Text, "..")):
 		d.failAt(s, t, fmt.Sprintf("%q has an empty label, it is ignored", printable(t.Text)), "labels joined by single dots")
 	case len(t.Text) > 1 && t.Text[1] == '.':
-		d.warn(s, "keepalived 2.2.7 rejects a first label of one character", "keepmesh accepts it")
+		d.warnOfDifference(s, "keepalived 2.2.7 rejects a first label of one character", "keepmesh accepts it")
 		d.chk.DNS.Name = t.Text
 	default:
 		long := func(label string) bool { return len(label) > 63 }

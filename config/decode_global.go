@@ -188,7 +188,7 @@ func garpExtraIf(lo int64, f field[GARP]) setter {
 }
 
 func ipTables(d *decoder, s *stmt) {
-	d.warn(s, "nftables is used instead of iptables", "write nftables")
+	d.warnOfDifference(s, "nftables is used instead of iptables", "write nftables")
 	t := &d.cfg.Global.IPTables
 	t.On, t.In, t.Out = true, "INPUT", "OUTPUT"
 	if len(s.args) > 0 {
@@ -206,7 +206,7 @@ func (d *decoder) noLonger(s *stmt, limit int, what string) {
 }
 
 func ipSets(d *decoder, s *stmt) {
-	d.warn(s, "has no effect, nftables sets are used", "write nftables")
+	d.warnOfDifference(s, "has no effect, nftables sets are used", "write nftables")
 	t := &d.cfg.Global.IPTables
 	if len(s.args) == 0 {
 		t.NoSets = true
@@ -220,7 +220,7 @@ func nfTables(name string, f field[NFTables]) codec {
 	table := func(d *decoder) *string { return &f(d).Table }
 	return optional(table, quote, func(d *decoder, s *stmt) {
 		if t := &d.cfg.Global.IPTables; t.On && f(d) == &d.cfg.Global.NFTables {
-			d.warn(s, "comes after vrrp_iptables, keepalived 2.2.7 ignores it", "remove vrrp_iptables")
+			d.warnOfDifference(s, "comes after vrrp_iptables, keepalived 2.2.7 ignores it", "remove vrrp_iptables")
 		}
 		optStr(name, table).read(d, s)
 	})
@@ -289,16 +289,6 @@ func fifo(f field[FIFO]) codec {
 func snmpRFC(d *decoder, _ *stmt) {
 	d.cfg.Global.SNMPRFCv2 = true
 	d.cfg.Global.SNMPRFCv3 = true
-}
-
-func scriptUser(d *decoder, s *stmt, t Token) {
-	g := &d.cfg.Global
-	group := s.arg(1).Text
-	if !d.user(s, t, group) {
-		d.badScriptUser = true
-		return
-	}
-	g.ScriptUser, g.ScriptGroup = t.Text, group
 }
 
 func rcvBufs(d *decoder, s *stmt, t Token) {

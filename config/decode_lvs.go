@@ -64,7 +64,7 @@ func endServer(d *decoder) {
 	fwmark := v.FwMark != 0
 	switch {
 	case fwmark && v.Protocol != "":
-		d.problemAt(v.Pos, Warning, General, "protocol", "is ignored for a firewall mark", "remove it")
+		d.problemAt(v.Pos, Note, General, "protocol", "is ignored for a firewall mark", "remove it")
 		v.Protocol = ""
 	case !fwmark && v.Protocol == "" && v.Group == "":
 		d.problemAt(v.Pos, Warning, General, "protocol", "is not given, UDP is used", "protocol TCP, UDP or SCTP")
@@ -118,7 +118,7 @@ func scheduler(f field[string]) codec {
 	return optional(f, quote, oneValue(oneOf(f, "scheduler ", "one of "+strings.Join(schedulers, ", "), schedulers)))
 }
 
-func hashed(d *decoder, s *stmt) { d.warn(s, "is ignored", "remove it") }
+func hashed(d *decoder, s *stmt) { d.note(s, "is ignored", "remove it") }
 
 func serverFlag(d *decoder, s *stmt) {
 	if sched, _, dep := strings.Cut(s.key.Text, "-"); dep && (sched == "sh" || sched == "mh") && d.vs.Scheduler != sched {

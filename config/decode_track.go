@@ -101,7 +101,7 @@ type earlyRef struct {
 func (d *decoder) checkEarly() {
 	for _, e := range d.early {
 		if at, defined := d.names[blockName{e.block, e.track.Name}]; defined {
-			d.report(e.track.Pos, Warning, General, e.path, e.keyword,
+			d.report(e.track.Pos, divergent, General, e.path, e.keyword,
 				fmt.Sprintf("%s %s is defined later, keepalived 2.2.7 does not track it", e.block, printable(e.track.Name)), "move the block at "+at.String()+" before this one")
 		}
 	}
@@ -167,7 +167,7 @@ func scriptInterval(f field[time.Duration]) codec {
 		}
 		if v%time.Second != 0 || strings.Contains(t.Text, ".") {
 			d.unlessBuiltIn(func() {
-				d.warn(s, t.Text+" is not a whole number of seconds, which keepalived up to 2.2.7 rejects", "newer versions and keepmesh accept it")
+				d.warnOfDifference(s, t.Text+" is not a whole number of seconds, which keepalived up to 2.2.7 rejects", "newer versions and keepmesh accept it")
 			})
 		}
 		*f(d) = v

@@ -35,7 +35,7 @@ const byteOrderMark = "\ufeff"
 func (r *reader) plain(name, raw string) string {
 	text, was16 := Text(raw)
 	if was16 && !r.mesh {
-		r.problem(Pos{File: name, Line: 1, Col: 1}, Warning, General, "the file is in UTF-16, which keepalived cannot read", "save it in UTF-8, without a byte-order mark")
+		r.problem(Pos{File: name, Line: 1, Col: 1}, divergent, General, "the file is in UTF-16, which keepalived cannot read", "save it in UTF-8, without a byte-order mark")
 	}
 	if r.mesh {
 		text = typed(text)
@@ -48,7 +48,7 @@ func (r *reader) plain(name, raw string) string {
 	// bytes are kept, so that the damage remains visible.
 	pos := Pos{File: name, Line: int32(strings.Count(text[:at], "\n")) + 1, Col: int32(at - strings.LastIndexByte(text[:at], '\n'))}
 	if strings.Trim(text[at:], "\x00\r\n") == "" {
-		r.problem(pos, Warning, OursOnly, "NUL bytes follow the text, as after a power failure", "check that the text is complete, and save it again")
+		r.problem(pos, divergent, OursOnly, "NUL bytes follow the text, as after a power failure", "check that the text is complete, and save it again")
 		return text[:at]
 	}
 	r.problem(pos, Error, OursOnly, "a NUL byte ends this line, the rest of it is ignored", "the file is damaged; write it again")
@@ -125,7 +125,7 @@ func (r *reader) reportLookalikes(text string, pos Pos) {
 	for n := range lookalikes {
 		l := &lookalikes[n]
 		if at := strings.Index(text, l.text); at >= 0 {
-			r.problem(Pos{pos.File, pos.Line, pos.Col + int32(at)}, Warning, OursOnly,
+			r.problem(Pos{pos.File, pos.Line, pos.Col + int32(at)}, divergent, OursOnly,
 				fmt.Sprintf("%s (%s) is read as part of the word", l.name, l.code()), l.cure)
 		}
 	}

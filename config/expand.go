@@ -38,7 +38,7 @@ func (r *reader) expandLine(q queued) {
 				break
 			}
 			if len(q.text) > written && !q.ours {
-				r.problem(q.pos, Warning, General, "keepalived 2.2.7 loses the end of a line whose @ID comes from a definition", "write the @ID before the reference")
+				r.problem(q.pos, divergent, General, "keepalived 2.2.7 loses the end of a line whose @ID comes from a definition", "write the @ID before the reference")
 			}
 			written -= len(q.text) - len(rest)
 			q.text = rest

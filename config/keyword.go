@@ -31,17 +31,18 @@ type Keyword struct {
 	Ours    bool    `json:"ours,omitempty"`    // a keepmesh extension; also valid as "#keepmesh: KEYWORD ARGS"
 	Doc     *Doc    `json:"doc,omitempty"`     // set for every keepmesh extension
 
-	value    codec                 // reads and writes a statement with one value
-	set      func(*decoder, *stmt) // handles any other statement, or the opening of a block
-	sub      string                // section inside the block; empty for none
-	done     func(*decoder)        // called when the block ends
-	lines    func(*decoder, *stmt) // called for each line of a block without keywords
-	recorded bool                  // recorded in its block's Seen
-	word     bool                  // an option within a line, listed only for the documentation
-	does     string                // description; if empty, that of the first keyword with this name
-	repeats  repetition            // how a second occurrence in the same block is treated
-	exact    bool                  // keepalived requires a pure number, instead of reading the leading digits
-	bare     string                // how keepalived treats a missing value: "" exits, "report" or "quiet"
+	value     codec                 // reads and writes a statement with one value
+	set       func(*decoder, *stmt) // handles any other statement, or the opening of a block
+	sub       string                // section inside the block; empty for none
+	done      func(*decoder)        // called when the block ends
+	lines     func(*decoder, *stmt) // called for each line of a block without keywords
+	recorded  bool                  // recorded in its block's Seen
+	word      bool                  // an option within a line, listed only for the documentation
+	does      string                // description; if empty, that of the first keyword with this name
+	repeats   repetition            // how a second occurrence in the same block is treated
+	exact     bool                  // keepalived requires a pure number, instead of reading the leading digits
+	zeroIsOff bool                  // 0 is out of range, but means what the default does
+	bare      string                // how keepalived treats a missing value: "" exits, "report" or "quiet"
 }
 
 // Doc is the manual entry of a keepmesh keyword, in Markdown. If Default starts with a value in

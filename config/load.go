@@ -125,6 +125,9 @@ func parse(src Source, opt *Options, mesh bool) (*parser, *[]Problem, error) {
 		if p.Severity == lossy {
 			p.Severity, p.Lossy = Warning, true
 		}
+		if p.Severity == divergent {
+			p.Severity, p.Diverges = Warning, true
+		}
 		switch n := len(*problems); {
 		case p.Code == Fatal || p.Code == MissingArgument:
 		case n >= maxProblems:

@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"os/user"
 	"runtime"
 	"slices"
 	"strconv"
@@ -18,6 +17,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/keepmesh/keepmesh/internal/account"
 	"github.com/keepmesh/keepmesh/netif/nlattr"
 )
 
@@ -107,16 +107,8 @@ func linkKind(name string) string {
 }
 
 func lookupUser(name, group string) error {
-	if _, err := user.Lookup(name); err != nil {
-		return fmt.Errorf("there is no user %s", printable(name))
-	}
-	if group == "" {
-		return nil
-	}
-	if _, err := user.LookupGroup(group); err != nil {
-		return fmt.Errorf("there is no group %s", printable(group))
-	}
-	return nil
+	_, err := account.Lookup(name, group)
+	return err
 }
 
 // ReceiveBuffer returns the size in bytes that NAME_rcv_bufs requests, or 0 if it is unset. Without

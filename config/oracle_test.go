@@ -160,7 +160,7 @@ func (r ruling) differences(problems []Problem) string {
 	}
 	var lines []int
 	for n := range r.lines {
-		if !slices.ContainsFunc(problems, func(p Problem) bool { return int(p.Pos.Line) == n && p.Severity > Note }) {
+		if !slices.ContainsFunc(problems, func(p Problem) bool { return int(p.Pos.Line) == n && (p.Severity > Note || p.Code == General) }) {
 			lines = append(lines, n)
 		}
 	}

@@ -106,6 +106,8 @@ type Problem struct {
 	// Lossy marks a Warning by which a part of the configuration does not run, such as an
 	// included file that cannot be read.
 	Lossy bool `json:"-"`
+	// Diverges marks a Warning about a statement that may have another effect than in keepalived.
+	Diverges bool `json:"-"`
 	// Interface is the missing interface, where that is the problem. The problem ends without a
 	// reload when the interface appears.
 	Interface string `json:"-"`
@@ -113,8 +115,12 @@ type Problem struct {
 	skipsBlock bool // with KindUnknownKeyword: a block follows the keyword and is ignored too
 }
 
-// lossy is reported in place of Warning to set Problem.Lossy. No caller of the package sees it.
-const lossy Severity = -1
+// These are reported in place of Warning to set Problem.Lossy and Problem.Diverges. No caller of the
+// package sees them.
+const (
+	lossy     Severity = -1
+	divergent Severity = -2
+)
 
 // Degrades reports whether the configuration may run with less than its text asks for.
 func (p Problem) Degrades() bool { return p.Severity == Error || p.Lossy }

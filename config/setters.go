@@ -95,7 +95,7 @@ func looseBoolean(f field[bool]) codec {
 			return
 		}
 		if *f(d) = v; !v {
-			d.advise(s, "keepalived 2.2.7 treats any value as on", "remove the line, which means off in every version")
+			d.problemAt(s.key.Pos, divergent, OursOnly, s.kw.Name, "keepalived 2.2.7 treats any value as on", "remove the line, which means off in every version")
 		}
 	})
 }
@@ -164,6 +164,8 @@ func (d *decoder) number(s *stmt, t Token, lo, hi int64) (int64, bool) {
 	switch {
 	case err != nil:
 		d.failAt(s, t, fmt.Sprintf("%q is not a whole number", printable(t.Text)), rangeHint(lo, hi))
+	case n == 0 && lo > 0 && s.kw.zeroIsOff:
+		d.noteZero(s)
 	case n < lo || n > hi:
 		d.failAt(s, t, fmt.Sprintf("%d is out of range", n), rangeHint(lo, hi))
 	default:
@@ -253,6 +255,8 @@ func (d *decoder) seconds(s *stmt, t Token, unit time.Duration, lo, hi float64) 
 	switch {
 	case err != nil || strings.ContainsAny(t.Text, "eExXnNpP_"):
 		d.failAt(s, t, fmt.Sprintf("%q is not a number", printable(t.Text)), decimalHint(lo, hi))
+	case v == 0 && lo > 0 && s.kw.zeroIsOff:
+		d.noteZero(s)
 	case v < lo || v > hi:
 		d.failAt(s, t, t.Text+" is out of range", decimalHint(lo, hi))
 	default:
@@ -263,6 +267,10 @@ func (d *decoder) seconds(s *stmt, t Token, unit time.Duration, lo, hi float64) 
 		return time.Duration(math.Round(min(v*float64(unit), math.MaxInt64/2))), true
 	}
 	return 0, false
+}
+
+func (d *decoder) noteZero(s *stmt) {
+	d.note(s, "0 is ignored, and the default has the same effect", "remove the line, because keepalived -t rejects it")
 }
 
 func decimalHint(lo, hi float64) string {

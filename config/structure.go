@@ -51,7 +51,7 @@ func (p *parser) followStructure(src Source, opt *Options) {
 			}
 			if !told[line] {
 				told[line] = true
-				p.d.out(Problem{Pos: pos, Severity: Warning, Code: General, Keyword: printable(word), Follows: true,
+				p.d.out(Problem{Pos: pos, Severity: divergent, Code: General, Keyword: printable(word), Follows: true,
 					Message: "is out of place for keepalived 2.2.7", Hint: "fix the braces or the unknown block before it"})
 			}
 		}

@@ -257,6 +257,6 @@ func (d *decoder) checkTLSFile(s *Script, keyword, file, content string) {
 	pos, _ := s.At(keyword)
 	info, err := fsguard.Do(file, func() (fs.FileInfo, error) { return fs.Stat(d.opt.Scripts, strings.TrimPrefix(path.Clean(file), "/")) })
 	if errors.Is(err, fs.ErrNotExist) || err == nil && !info.Mode().IsRegular() {
-		d.problemAt(pos, Warning, OursOnly, keyword, "there is no file "+printable(file)+", so the check fails", "install the "+content+" there, in PEM format")
+		d.problemAt(pos, divergent, OursOnly, keyword, "there is no file "+printable(file)+", so the check fails", "install the "+content+" there, in PEM format")
 	}
 }

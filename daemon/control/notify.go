@@ -3,8 +3,6 @@ package control
 import (
 	"context"
 	"fmt"
-	"os/user"
-	"strconv"
 
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/control/notify"
@@ -13,6 +11,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/script"
 	"github.com/keepmesh/keepmesh/daemon/settings"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/account"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
@@ -113,23 +112,11 @@ func lookupAccount(name, group string) (uid, gid *uint32, err error) {
 	if name == "" {
 		return nil, nil, nil
 	}
-	number := func(text string) *uint32 {
-		n, _ := strconv.ParseUint(text, 10, 32) // the lookups give numbers
-		return new(uint32(n))
-	}
-	u, err := user.Lookup(name)
+	found, err := account.Lookup(name, group)
 	if err != nil {
-		return nil, nil, fmt.Errorf("%w; create the user or name another", err)
+		return nil, nil, err
 	}
-	uid, gid = number(u.Uid), number(u.Gid)
-	if group != "" {
-		g, err := user.LookupGroup(group)
-		if err != nil {
-			return uid, gid, fmt.Errorf("%w; create the group or name another", err)
-		}
-		gid = number(g.Gid)
-	}
-	return uid, gid, nil
+	return &found.UID, &found.GID, nil
 }
 
 // scriptObserver shows in status and events what happens to notify scripts.

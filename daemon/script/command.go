@@ -16,12 +16,9 @@ import (
 	"sync"
 	"syscall"
 
+	"github.com/keepmesh/keepmesh/internal/account"
 	"github.com/keepmesh/keepmesh/internal/fsguard"
 )
-
-// DefaultUser is the account that scripts run under when neither script_user
-// nor the script names one and the account exists.
-const DefaultUser = "keepalived_script"
 
 // Command is one script of the configuration.
 type Command struct {
@@ -29,7 +26,7 @@ type Command struct {
 	// Args are its words. Args[0] is the program as written; Resolve replaces
 	// it by the full path found.
 	Args []string
-	// User and Group are names or numbers as configured. An empty User means
+	// User and Group are names as configured. An empty User means
 	// the defaults of Resolve, an empty Group the user's own. A Group that begins
 	// with a colon asks for the user's supplementary groups too.
 	User, Group string
@@ -63,14 +60,14 @@ type Command struct {
 // deferred is what a run needs to resolve its command.
 type deferred struct {
 	defaults Defaults
-	secure   bool
 }
 
 // Defer returns a command that can be started although Resolve or Check has failed with
-// fsguard.ErrHung. Each run resolves it anew, and times out while the file system hangs.
-// With secure, a run fails if Check does.
-func (c Command) Defer(d Defaults, secure bool) Command {
-	c.deferred = &deferred{d, secure}
+// fsguard.ErrHung. Each run resolves it anew, and times out while the file system or the user
+// directory hangs.
+// With Defaults.Secure, a run fails if Check does.
+func (c Command) Defer(d Defaults) Command {
+	c.deferred = &deferred{d}
 	return c
 }
 
@@ -78,7 +75,7 @@ func (c Command) resolveDeferred() (Command, error) {
 	d := c.deferred
 	c.deferred = nil
 	c, err := c.Resolve(d.defaults)
-	if err == nil && d.secure {
+	if err == nil && d.defaults.Secure {
 		err = c.Check()
 	}
 	return c, err
@@ -108,6 +105,7 @@ type Defaults struct {
 	User, Group string // script_user; both may be empty
 	AllGroups   bool   // set_supplementary_groups
 	KeepLinks   bool   // use_symlink_paths
+	Secure      bool   // enable_script_security
 }
 
 // ResolveError says why a script cannot run at all; keepalived disables such
@@ -140,11 +138,13 @@ func (c Command) Resolve(d Defaults) (Command, error) {
 	if len(c.Args) == 0 {
 		return Command{}, errors.New("no script given; write the full path of a program")
 	}
-	uid, gid, groups, err := c.account(d)
-	if err != nil {
-		return fail("%v", err)
+	err := c.resolveAccount(d)
+	if errors.Is(err, account.ErrUnavailable) {
+		return Command{}, err
 	}
-	c.UID, c.GID, c.Groups = uid, gid, groups
+	if err != nil {
+		return fail("%v; create it or name another", err)
+	}
 	c.Args = slices.Clone(c.Args)
 
 	if name := c.Args[0]; strings.HasPrefix(name, "<") && strings.HasPrefix(strings.TrimLeft(name[1:], " \t"), "/") {
@@ -176,8 +176,8 @@ func (c Command) Resolve(d Defaults) (Command, error) {
 			return fail("cannot be accessed: %v; correct the path or the permissions above it", rootCause(err))
 		case !info.Mode().IsRegular():
 			return fail("%s is not an executable file; name a program", path)
-		case !executable(info, uid, gid):
-			return fail("%s is not executable for uid:gid %d:%d; run chmod +x on it or name another user", path, uid, gid)
+		case !executable(info, c.UID, c.GID):
+			return fail("%s is not executable for uid:gid %d:%d; run chmod +x on it or name another user", path, c.UID, c.GID)
 		}
 		c.Args[0], c.Path = found, path
 		c.Shell = !recognised(path)
@@ -205,68 +205,6 @@ func LookPath(name string) (string, error) {
 		}
 	}
 	return "", notFound
-}
-
-// account returns the credentials for a command: its own user, else the default one, else
-// keepalived_script, else the daemon's. It notes the home directory of a named user.
-func (c *Command) account(d Defaults) (uid, gid uint32, groups []uint32, err error) {
-	name, group := c.User, c.Group
-	if name == "" {
-		name, group = d.User, d.Group
-	}
-	if name == "" {
-		if _, err := user.Lookup(DefaultUser); err != nil {
-			return uint32(os.Geteuid()), uint32(os.Getegid()), []uint32{uint32(os.Getegid())}, nil
-		}
-		name = DefaultUser
-	}
-	u, err := user.Lookup(name)
-	if err != nil {
-		if u, err = user.LookupId(name); err != nil {
-			return 0, 0, nil, fmt.Errorf("user %q does not exist; create it or name another", name)
-		}
-	}
-	c.home = u.HomeDir
-	group, all := strings.CutPrefix(group, ":")
-	gidText := u.Gid
-	if group != "" {
-		g, err := user.LookupGroup(group)
-		if err != nil {
-			if g, err = user.LookupGroupId(group); err != nil {
-				return 0, 0, nil, fmt.Errorf("group %q does not exist; create it or name another", group)
-			}
-		}
-		gidText = g.Gid
-	}
-	u64, err1 := strconv.ParseUint(u.Uid, 10, 32)
-	g64, err2 := strconv.ParseUint(gidText, 10, 32)
-	if err := errors.Join(err1, err2); err != nil {
-		return 0, 0, nil, fmt.Errorf("ids of user %q: %w", name, err)
-	}
-	uid, gid, groups = uint32(u64), uint32(g64), []uint32{uint32(g64)}
-	if all || d.AllGroups {
-		if groups, err = groupsOf(u); err != nil {
-			return 0, 0, nil, fmt.Errorf("groups of user %q: %w", name, err)
-		}
-	}
-	return uid, gid, groups, nil
-}
-
-// groupsOf returns all groups of a user, including the primary one.
-func groupsOf(u *user.User) ([]uint32, error) {
-	ids, err := u.GroupIds()
-	if err != nil {
-		return nil, err
-	}
-	groups := make([]uint32, 0, len(ids))
-	for _, id := range ids {
-		n, err := strconv.ParseUint(id, 10, 32)
-		if err != nil {
-			return nil, err
-		}
-		groups = append(groups, uint32(n))
-	}
-	return groups, nil
 }
 
 // locate returns the full path of the program as named and the file to run.
@@ -333,68 +271,6 @@ func shellLine(args []string) string {
 		quoted[0] = args[0]
 	}
 	return strings.Join(quoted, " ")
-}
-
-// Security checks the path of a script that runs under uid as keepalived
-// does: run as root, every part of the path must belong to root and must not
-// be writable by others nor by a group other than root's, except directories
-// with the sticky bit. For any other uid it returns nil. Symbolic links are
-// followed first, since the followed path is what is run.
-//
-// With enable_script_security such a script is disabled; without it keepalived
-// logs the violation and runs it (and -t exits with 6).
-func Security(path string, uid uint32) error {
-	if uid != 0 {
-		return nil
-	}
-	abs, err := filepath.Abs(path)
-	if err != nil {
-		return fmt.Errorf("script %s: %w", path, err)
-	}
-	real, err := filepath.EvalSymlinks(abs)
-	if err != nil {
-		return fmt.Errorf("script '%s' cannot be accessed: %w; correct the path", path, rootCause(err))
-	}
-	for at := real; ; at = filepath.Dir(at) {
-		info, err := os.Lstat(at)
-		if err != nil {
-			return fmt.Errorf("script '%s' cannot be accessed: %w; correct the path", path, rootCause(err))
-		}
-		if why, fix := weakness(at, info); why != "" {
-			return fmt.Errorf("unsafe permissions found for script '%s': %s %s; %s", real, at, why, fix)
-		}
-		if at == "/" {
-			return nil
-		}
-	}
-}
-
-// Check is Security for a resolved command, with a timeout (fsguard.ErrHung). A command that sh reads from a
-// redirection has no file to check.
-func (c Command) Check() error {
-	if c.Shell && strings.HasPrefix(c.Args[0], "<") {
-		return nil
-	}
-	_, err := fsguard.Do(c.Path, func() (struct{}, error) { return struct{}{}, Security(c.Path, c.UID) })
-	return err
-}
-
-func weakness(path string, info os.FileInfo) (why, fix string) {
-	st, ok := info.Sys().(*syscall.Stat_t)
-	if !ok {
-		return "has an unknown owner", "move the script to a local file system"
-	}
-	sticky := info.IsDir() && info.Mode()&os.ModeSticky != 0
-	perm := info.Mode().Perm()
-	switch {
-	case st.Uid != 0:
-		return fmt.Sprintf("belongs to uid %d, not to root", st.Uid), "run: chown root " + path
-	case perm&0o002 != 0 && !sticky:
-		return "is writable by everybody", "run: chmod o-w " + path
-	case perm&0o020 != 0 && st.Gid != 0 && !sticky:
-		return fmt.Sprintf("is writable by group %d, not root's", st.Gid), "run: chmod g-w " + path
-	}
-	return "", ""
 }
 
 // executable reports whether uid and gid may execute the file. Root may if any execute bit is set.

@@ -135,7 +135,7 @@ func TestSecurityErrorNamesThePathAndTheFix(t *testing.T) {
 		set(script, tc.fileMode, tc.fileUID, tc.fileGID)
 		set(dir, tc.dirMode, tc.dirOwner, 0)
 		got, want := "", tc.want
-		if err := Security(script, 0); err != nil {
+		if err := Security(script, 0, 0); err != nil {
 			got = err.Error()
 		}
 		if want != "" {
@@ -144,7 +144,7 @@ func TestSecurityErrorNamesThePathAndTheFix(t *testing.T) {
 		if got != want {
 			t.Errorf("%s: got %q, want %q", tc.name, got, want)
 		}
-		if err := Security(script, 1); err != nil {
+		if err := Security(script, 1, 1); err != nil {
 			t.Errorf("%s: run by another user: %v", tc.name, err)
 		}
 	}

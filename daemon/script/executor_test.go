@@ -20,6 +20,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/lab/testlog"
+	"github.com/keepmesh/keepmesh/lab/testnet"
 )
 
 const waitTimeout = 20 * time.Second
@@ -41,7 +42,7 @@ func newExecutor(t *testing.T, log *slog.Logger) *Executor {
 func resolved(t *testing.T, line string) Command {
 	t.Helper()
 	words, _ := config.SplitCommand(line)
-	c, err := Command{Line: line, Args: words}.Resolve(Defaults{User: strconv.Itoa(os.Getuid())})
+	c, err := Command{Line: line, Args: words}.Resolve(Defaults{User: testnet.UserName(t)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -115,7 +115,7 @@ func TestNotifyScriptsWaitForAShortHangAndGiveUpOnALongOne(t *testing.T) {
 func TestADeferredCommandIsCheckedBeforeItRuns(t *testing.T) {
 	e := newExecutor(t, nil)
 	path := writeScript(t, "#!/bin/sh\nexit 7\n")
-	c, defaults := Command{Line: path, Args: []string{path}}, Defaults{User: "0"}
+	c, defaults := Command{Line: path, Args: []string{path}}, Defaults{User: "root", Secure: true}
 	if os.Geteuid() != 0 {
 		defaults.User = ""
 	}
@@ -123,7 +123,7 @@ func TestADeferredCommandIsCheckedBeforeItRuns(t *testing.T) {
 	if _, err := c.Resolve(defaults); !errors.Is(err, fsguard.ErrHung) {
 		t.Fatalf("Resolve: %v", err)
 	}
-	c = c.Defer(defaults, true)
+	c = c.Defer(defaults)
 	if res := await(t, e.Start(c, nil, 100*time.Millisecond, nil)); !res.TimedOut {
 		t.Errorf("during the hang: %+v", res)
 	}

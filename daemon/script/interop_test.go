@@ -5,7 +5,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -88,7 +87,7 @@ func TestArgumentsAndPathsMatchKeepalived(t *testing.T) {
 	for i := range lines {
 		text, ours := full("ours", i)
 		spec := &own.Scripts[i].Spec
-		c, err := Command{Line: spec.Line, Args: spec.Args}.Resolve(Defaults{User: strconv.Itoa(os.Getuid())})
+		c, err := Command{Line: spec.Line, Args: spec.Args}.Resolve(Defaults{User: testnet.UserName(t)})
 		if err != nil {
 			t.Fatal(err)
 		}

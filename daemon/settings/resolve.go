@@ -25,7 +25,7 @@ type program struct {
 	Groups []uint32 `json:"groups,omitempty"`
 }
 
-// findProgram resolves a command. Its only error is a hung file system.
+// findProgram resolves a command. Its only error is a hung file system or user directory.
 func findProgram(configured script.Command, defaults script.Defaults) (program, error) {
 	cmd, err := configured.Resolve(defaults)
 	if unusable, ok := errors.AsType[*script.ResolveError](err); ok {
@@ -49,13 +49,14 @@ func findProgram(configured script.Command, defaults script.Defaults) (program, 
 // A script on a hung file system is not an error. Its runs time out until it can be resolved.
 func (c *Control) Resolve(s *Command, host *facts.Set, log *slog.Logger) (*script.Command, error) {
 	cmd := script.Command{Line: s.Line, Args: s.Args, User: s.User, Group: s.Group}
-	defaults := script.Defaults{User: c.ScriptUser, Group: c.ScriptGroup, AllGroups: c.ScriptAllGroups, KeepLinks: c.ScriptKeepLinks}
+	defaults := script.Defaults{User: c.ScriptUser, Group: c.ScriptGroup, AllGroups: c.ScriptAllGroups, KeepLinks: c.ScriptKeepLinks, Secure: c.ScriptSecurity}
 	subject := fmt.Sprintf("%q %s:%s", s.Args[:min(len(s.Args), 1)], s.User, s.Group)
-	found, err := facts.Get(host, "program", subject, func() (program, error) { return findProgram(cmd, defaults) })
+	// The kind "program" from before capability 7 is not inherited, because it may wrongly name root.
+	found, err := facts.Get(host, "script", subject, func() (program, error) { return findProgram(cmd, defaults) })
 	switch {
 	case errors.Is(err, fsguard.ErrHung):
-		log.Warn("cannot access a script, its runs time out until the file system responds", "script", s.Line, "err", err)
-		return new(cmd.Defer(defaults, c.ScriptSecurity)), nil
+		log.Warn("cannot access a script, its runs time out until the file system or the user directory responds", "script", s.Line, "err", err)
+		return new(cmd.Defer(defaults)), nil
 	case err != nil:
 		return nil, err
 	case found.Problem != "":

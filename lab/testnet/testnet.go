@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"os/user"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -131,4 +133,14 @@ func Python(t *testing.T, module, script string, env []string, args ...string) [
 		t.Fatalf("%s: %v\n%s%s", script, err, out, said.String())
 	}
 	return out
+}
+
+// UserName returns the name of the user that runs the test, or "" if that user has no account.
+func UserName(t testing.TB) string {
+	t.Helper()
+	u, err := user.LookupId(strconv.Itoa(os.Getuid()))
+	if err != nil {
+		return ""
+	}
+	return u.Username
 }

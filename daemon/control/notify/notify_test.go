@@ -22,6 +22,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/script"
 	"github.com/keepmesh/keepmesh/lab/testlog"
+	"github.com/keepmesh/keepmesh/lab/testnet"
 )
 
 const waitTimeout = 20 * time.Second
@@ -48,7 +49,7 @@ func newNotifier(t *testing.T) (*Notifier, *testlog.Log) {
 func resolve(t *testing.T, line string) *script.Command {
 	t.Helper()
 	words, _ := config.SplitCommand(line)
-	c, err := script.Command{Line: line, Args: words}.Resolve(script.Defaults{User: strconv.Itoa(os.Getuid())})
+	c, err := script.Command{Line: line, Args: words}.Resolve(script.Defaults{User: testnet.UserName(t)})
 	if err != nil {
 		t.Fatal(err)
 	}

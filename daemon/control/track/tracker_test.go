@@ -17,6 +17,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/script"
+	"github.com/keepmesh/keepmesh/lab/testnet"
 )
 
 const waitTimeout = 20 * time.Second
@@ -60,7 +61,7 @@ func (f fixture) want(t *testing.T, want string) {
 func command(t *testing.T, line string) script.Command {
 	t.Helper()
 	words, _ := config.SplitCommand(line)
-	c, err := script.Command{Line: line, Args: words}.Resolve(script.Defaults{User: strconv.Itoa(os.Getuid())})
+	c, err := script.Command{Line: line, Args: words}.Resolve(script.Defaults{User: testnet.UserName(t)})
 	if err != nil {
 		t.Fatal(err)
 	}

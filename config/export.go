@@ -1,0 +1,132 @@
+package config
+
+import (
+	"cmp"
+	"fmt"
+	"net"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+)
+
+// ForKeepalived returns a copy of the model in which keepalived 2.2.7 can run every check: each
+// built-in check also has a script, and intervals are whole seconds. Each of the limits is a sentence
+// about something that keepalived cannot do.
+func (c *Config) ForKeepalived() (exported *Config, limits []string) {
+	exported = new(*c)
+	exported.Scripts = nil
+	keywords := usedKeywords(c.entries())
+	for _, original := range c.Scripts {
+		s := new(*original)
+		exported.Scripts = append(exported.Scripts, s)
+		s.Interval = ceilSeconds(s.Interval)
+		s.Timeout = ceilSeconds(s.Timeout)
+		if s.Interval != original.Interval {
+			limits = append(limits, fmt.Sprintf("keepalived accepts only whole seconds, so %s runs every %s s instead of every %s s",
+				printable(s.Name), secsText(s.Interval), secsText(original.Interval)))
+		}
+		if !s.BuiltIn() || len(s.Spec.Args) > 0 {
+			continue
+		}
+		s.Spec.Args = s.Check.command()
+		s.Spec.Line = strings.Join(each(s.Spec.Args, commandWord), " ")
+		s.Spec.User, s.Spec.Group = "root", "" // like the daemon, it must be able to read the TLS files
+		limits = append(limits, fmt.Sprintf("keepalived has no built-in checks, so %s needs a script that runs %s",
+			printable(s.Name), strings.Join(s.Check.Programs(), " and ")))
+		// Without this setting, keepalived -t rejects the new script. With it, existing scripts might not run.
+		if !slices.ContainsFunc(keywords, namesScript) {
+			exported.Global.ScriptSecurity = true
+		}
+	}
+	if ignored := ignoredByKeepalived(keywords); len(ignored) > 0 {
+		limits = append(limits, "keepalived cannot do "+strings.Join(ignored, ", "))
+	}
+	return exported, limits
+}
+
+func ceilSeconds(d time.Duration) time.Duration { return (d + time.Second - 1).Truncate(time.Second) }
+
+// usedKeywords returns the keywords of all simple statements, sorted and without duplicates.
+func usedKeywords(entries []*entry) (keywords []string) {
+	for _, e := range entries {
+		if e.kind == entryLine {
+			keywords = append(keywords, e.key)
+		}
+		keywords = append(keywords, usedKeywords(e.body)...)
+	}
+	slices.Sort(keywords)
+	return slices.Compact(keywords)
+}
+
+// namesScript reports whether a keyword may name a script.
+func namesScript(keyword string) bool {
+	others := []string{"misc_path", "quorum_up", "quorum_down", "#keepmesh: cloud_address"}
+	isNotify := strings.HasPrefix(keyword, "notify") && keyword != "notify_priority_changes"
+	return isNotify || strings.HasSuffix(keyword, "script") || slices.Contains(others, keyword)
+}
+
+// ignoredByKeepalived returns keepmesh's own keywords, except those that a script can replace.
+func ignoredByKeepalived(keywords []string) (ignored []string) {
+	replaced := each(urlKeywords(), func(k Keyword) string { return k.Name })
+	for _, keyword := range keywords {
+		if name, isOurs := strings.CutPrefix(keyword, "#keepmesh: "); isOurs && !slices.Contains(replaced, name) {
+			ignored = append(ignored, name)
+		}
+	}
+	return ignored
+}
+
+// Programs returns the programs that the script from Config.ForKeepalived needs for this check.
+func (c *URLCheck) Programs() []string {
+	if strings.HasPrefix(strings.ToLower(c.URL), "tcp:") {
+		return []string{"bash"}
+	}
+	return []string{"bash", "curl"}
+}
+
+// command returns a command that passes when the check does. Values from the configuration are
+// arguments, so the shell never interprets them.
+func (c *URLCheck) command() []string {
+	u, err := url.Parse(c.URL)
+	if err != nil {
+		return []string{"/bin/false"} // the parser accepts no such URL
+	}
+	if u.Scheme == "tcp" {
+		return []string{"/bin/bash", "-c", "exec 3<>/dev/tcp/$0/$1", u.Hostname(), u.Port()}
+	}
+	passes := each(c.Status, func(r StatusRange) string { return fmt.Sprintf("code>=%d && code<=%d", r.First, r.Last) })
+	condition := cmp.Or(strings.Join(passes, " || "), "code>=200 && code<=299")
+	args := []string{"/bin/bash", "-c", `code=$("$0" "$@"); ((` + condition + "))", "curl", "-qgso", "/dev/null", "--noproxy", "*", "-w", "%{http_code}"}
+	for _, option := range [][]string{{"--cacert", c.CAFile}, {"--cert", c.CertFile}, {"--key", c.KeyFile}} {
+		if option[1] != "" {
+			args = append(args, option...)
+		}
+	}
+	if c.Insecure {
+		args = append(args, "--insecure")
+	}
+	if c.Host == "" {
+		return append(args, c.URL)
+	}
+	args = append(args, "-H", "Host: "+c.Host)
+	if u.Scheme == "http" {
+		return append(args, c.URL)
+	}
+	// The certificate may be for either name, so the URL's own host is tried if the other gets no reply.
+	args[2] = `for url in "$0" "$1"; do code=$("${@:2}" "$url"); ((code)) && break; done; ((` + condition + "))"
+	args = append(args, "--connect-to", "::"+net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "443")))
+	u.Host = c.Host
+	return slices.Insert(args, 3, u.String(), c.URL)
+}
+
+// wordEscapes protects a word from SplitCommand, from the expansion of ${NAME} and ~SEQ, and from the
+// search for a line's closing quote.
+var wordEscapes = strings.NewReplacer(`\`, `\134`, `'`, `\047`, `"`, `\042`, "${", `\044{`, "$_", `\044_`, "~", `\176`)
+
+func commandWord(word string) string {
+	if !strings.ContainsAny(word, " \t\\'\"$~#!{}*") {
+		return word
+	}
+	return "'" + wordEscapes.Replace(word) + "'"
+}
