@@ -88,7 +88,8 @@ func showCommand() *cobra.Command {
 			"Without an argument, the active version is printed, or keepalived.conf if nothing was pushed.\n" +
 			"\n" +
 			"--effective prints a single file with includes, conditions and definitions resolved and with\n" +
-			"the defaults filled in. It has the same effect as the original in keepalived and keepmesh.",
+			"the defaults filled in. Both daemons can run it: a url check gets a script for keepalived, and\n" +
+			"check intervals are rounded up to whole seconds. What keepalived cannot do is listed on stderr.",
 		Example: "  keepmesh config show --effective\n  keepmesh config show --effective --node lb2 keepalived.conf > lb2.conf\n  keepmesh config show 12",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -108,7 +109,9 @@ func showCommand() *cobra.Command {
 			}
 			var text bytes.Buffer
 			if effective {
-				err = cfg.WriteEffective(&text)
+				exported, limits := cfg.ForKeepalived()
+				writeNotes(cmd.ErrOrStderr(), limits)
+				err = exported.WriteEffective(&text)
 			} else {
 				err = writeBundle(&text, cfg.Bundle)
 			}

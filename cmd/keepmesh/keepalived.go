@@ -172,13 +172,13 @@ func parseKeepalived(args []string) (*keepalivedFlags, *pflag.FlagSet, error) {
 
 // pidFiles sets keepalived's default paths for the pid files that no flag names. use_pid_dir adds a
 // directory, and instance adds a suffix. A daemon in another network namespace than process 1 gets
-// its own directory.
+// its own directory, and so does one whose unit makes /run read-only.
 func (f *keepalivedFlags) pidFiles(g *config.Global) error {
 	dir, end := "/run", ".pid"
 	if g.UsePidDir || g.Instance != "" {
 		dir = "/run/keepalived"
 	}
-	if own := node.DefaultRunDir(); own != "/run/keepmesh" {
+	if own := node.DefaultRunDir(); own != "/run/keepmesh" || !writable(dir) && writable(own) {
 		dir = own
 	}
 	if g.Instance != "" {

@@ -1,122 +1,137 @@
 package main
 
 import (
-	"context"
+	"bytes"
+	"cmp"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
-	"slices"
-	"strings"
+	"os/exec"
+	"time"
 
-	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/daemon/client"
-	"github.com/keepmesh/keepmesh/daemon/effects"
-	"github.com/keepmesh/keepmesh/daemon/inforce"
+	"github.com/keepmesh/keepmesh/internal/atomicfile"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
-// pushedVersion is the version of the cluster's configuration that this node runs.
-type pushedVersion struct {
-	number uint64 // 0 if the node runs its own file
-	text   config.Source
-	nodeID string // selects the @id lines
+// back gives keepalived.service back to keepalived and starts it. It also works while keepmesh fails
+// to start.
+func (t takeover) back() error {
+	running, isKeepmesh := t.runningUnit()
+	switch {
+	case running != "" && !isKeepmesh:
+		return errors.New("keepalived is already running")
+	case running == "" && !t.hasDropIn():
+		return errors.New("keepmesh is not running, so there is nothing to switch back; start keepalived with: systemctl enable --now keepalived")
+	}
+	if err := t.checkKeepalivedInstalled(); err != nil {
+		return fmt.Errorf("nothing was done because %w; install its package first", err)
+	}
+	pushed, file, err := t.configuration(running)
+	if err == nil && !t.anyway {
+		err = checkExported(t.out, pushed, file)
+	}
+	if err != nil && !t.anyway {
+		return err
+	}
+	if active := pushed.load(file); active != nil {
+		_, limits := active.ForKeepalived()
+		writeNotes(t.out, limits)
+	}
+	if err := t.replace(cmp.Or(running, keepalivedUnit), t.filesForKeepalived()); err != nil {
+		return err
+	}
+	fmt.Fprintln(t.out, "keepalived runs in place of keepmesh")
+	return nil
 }
 
-// activeVersion asks the daemon for the pushed version, or reads data_dir if the daemon cannot tell.
-func activeVersion(ctx context.Context, c *client.Client) (pushedVersion, error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	if now, err := c.Configs(ctx); err == nil {
-		if now.Runs.Version == 0 {
-			return pushedVersion{}, nil
-		}
-		if b, err := c.ConfigText(ctx, now.Runs.Version); err == nil {
-			return pushedVersion{now.Runs.Version, b, config.ReadingID(b, now.Node, "", now.Members...)}, nil
-		}
-	}
-	m, _ := config.LoadMesh(config.DefaultMeshFile)
-	if m == nil {
-		return pushedVersion{}, nil
-	}
-	disk := inforce.In(m.DataDir)
-	t, err := disk.Choose(config.DefaultFile)
+func (t takeover) checkKeepalivedInstalled() error {
+	service, err := t.readService()
 	if err != nil {
-		return pushedVersion{}, fmt.Errorf("cannot read the active configuration (%w); --anyway switches without comparing it", err)
+		return err
 	}
-	return pushedVersion{t.Mark.Version, t.Source, config.ReadingID(t.Source, m.NodeName, disk.ReadAs(), disk.Others()...)}, nil
+	start, _ := service.settings.start()
+	if _, err := exec.LookPath(t.root + start.program); err != nil {
+		return fmt.Errorf("%s is not installed", start.program)
+	}
+	return nil
 }
 
-// worksAsWritten reports whether the version is a single file that keepalived, which matches @id
-// lines against the host name, reads as this node does.
-func (v pushedVersion) worksAsWritten() bool {
-	if v.number == 0 {
-		return false
+// configuration returns the version that keepmesh runs, and the file that keepalived would read.
+func (t takeover) configuration(running string) (pushedVersion, string, error) {
+	options, err := t.options(running)
+	if err != nil {
+		return pushedVersion{}, "", err
 	}
-	ours, _ := config.Load(v.text, config.Options{NodeID: v.nodeID})
-	theirs, _ := config.Load(v.text, config.Options{})
-	return ours != nil && theirs != nil && len(ours.Bundle.Files) == 1 && len(config.Diff(ours, theirs)) == 0
+	pushed, err := t.pushed()
+	pushed.keepalivedID = options.node.NodeID
+	return pushed, options.node.ConfigFile, err
 }
 
-const maxListedChanges = 10
-
-// checkExported fails if keepalived would not run the pushed version from file, and lists the differences.
-func checkExported(w io.Writer, v pushedVersion, file string) error {
-	export := fmt.Sprintf("keepmesh config show --effective --secrets > %s", file)
-	if v.worksAsWritten() {
-		export = fmt.Sprintf("keepmesh config show --secrets > %s", file) // keeps the comments
-	}
-	if st, err := os.Stat(file); err != nil || st.Size() == 0 {
-		return fmt.Errorf("keepalived has no configuration here; write it with `%s`, then run this again", export)
-	}
-	if v.number == 0 {
+// uninstall is back for the removal of the package, which nobody can repeat after a refusal. It exports
+// the active configuration itself. If keepalived cannot run that, both daemons end up stopped.
+func (t takeover) uninstall() error {
+	if !t.hasDropIn() {
 		return nil
 	}
-	pushed, _ := config.Load(v.text, config.Options{NodeID: v.nodeID})
-	own, problems := config.Load(config.File(file), config.Options{}) // keepalived's id is the host name
-	if own == nil {
-		return fmt.Errorf("%s; write the file with `%s`", problems[0], export)
+	if !t.exists("/run/systemd/system") { // in an image, no unit runs
+		return t.write(t.filesForKeepalived())
 	}
-	if pushed == nil {
-		return fmt.Errorf("cannot read version %d; --anyway switches without comparing it", v.number)
+	running, _ := t.runningUnit()
+	wasEnabled := t.exists(bootLink) || t.run("is-enabled", keepalivedUnit) == nil
+	err := t.checkKeepalivedInstalled()
+	if err == nil {
+		err = t.export(running)
 	}
-	if !writeSwitch(w, file, pushed, own) {
+	if err == nil && running != "" {
+		err = t.back()
+		if err == nil {
+			return nil
+		}
+	}
+	if err := t.stopAndWrite(t.filesForKeepalived()); err != nil {
+		return err
+	}
+	if err != nil {
+		fmt.Fprintf(t.out, "warning: this host no longer serves its addresses, because keepalived cannot take over (%v)\n", err)
+		_ = t.run("disable", keepalivedUnit) // the unit may not exist
+	}
+	if !wasEnabled {
 		return nil
 	}
-	return fmt.Errorf("nothing was done because %s differs from the pushed version %d. Export that version with `%s` and run this again, or add --anyway", file, v.number, export)
+	return t.run("enable", phrase.Either(err == nil, keepalivedUnit, keepmeshUnit)) // the latter for a reinstall
 }
 
-// checkStoredVersion fails if keepmesh would run a pushed version that differs from keepalived's
-// file, as on a host that went back to keepalived for a while. It lists the differences.
-func checkStoredVersion(w io.Writer, v pushedVersion, file string) error {
-	if v.number == 0 {
+// export writes the active configuration to keepalived's file if that differs, and keeps a copy.
+func (t takeover) export(running string) error {
+	pushed, file, err := t.configuration(running)
+	if err != nil {
+		return err
+	}
+	active := pushed.load(file)
+	if active == nil {
+		return errors.New("the active configuration cannot be read")
+	}
+	for _, i := range active.Instances {
+		if i.Cloud != nil || i.AdvertTransport == "udp" {
+			return fmt.Errorf("%q needs cloud_address or advert_transport udp", i.Name)
+		}
+	}
+	if checkExported(io.Discard, pushed, file) == nil {
 		return nil
 	}
-	pushed, _ := config.Load(v.text, config.Options{NodeID: v.nodeID})
-	own, _ := config.Load(config.File(file), config.Options{})
-	if pushed == nil || own == nil {
-		return fmt.Errorf("cannot compare %s with the pushed version %d; --anyway switches without comparing them", file, v.number)
+	var text bytes.Buffer
+	exported, _ := active.ForKeepalived()
+	if err := exported.WriteEffective(&text); err != nil {
+		return err
 	}
-	if !writeSwitch(w, fmt.Sprintf("the pushed version %d", v.number), own, pushed) {
-		return nil
+	backup := file + time.Now().Format(".20060102-150405")
+	switch err := os.Link(file, backup); {
+	case err == nil:
+		fmt.Fprintf(t.out, "writing the active configuration to %s; the previous file is %s\n", file, backup)
+	case !errors.Is(err, fs.ErrNotExist):
+		return err
 	}
-	return fmt.Errorf("nothing was done because keepmesh would run the pushed version %d instead of %s. "+
-		"To keep the file, run `keepmesh config detach` on this host first; to accept the changes, add --anyway", v.number, file)
-}
-
-// writeSwitch lists what a switch to the named configuration changes, and reports whether it changes anything.
-func writeSwitch(w io.Writer, name string, from, to *config.Config) bool {
-	keywords := config.Keywords() // keepalived does not need keepmesh's own keywords
-	changes := slices.DeleteFunc(config.Diff(from, to), func(c config.Change) bool {
-		return slices.ContainsFunc(keywords, func(k config.Keyword) bool { return k.Ours && k.Name == strings.TrimPrefix(c.Keyword, "#keepmesh: ") })
-	})
-	if len(changes) == 0 {
-		return false
-	}
-	fmt.Fprintf(w, "Switching to %s would change:\n", name)
-	for _, c := range changes[:min(len(changes), maxListedChanges)] {
-		fmt.Fprintln(w, "  "+effects.Hidden(c).String())
-	}
-	if more := len(changes) - maxListedChanges; more > 0 {
-		fmt.Fprintf(w, "  and %d more\n", more)
-	}
-	return true
+	return atomicfile.Write(file, text.Bytes())
 }

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"bytes"
+	"errors"
 	"io"
 	"net"
 	"net/http"
@@ -17,7 +19,7 @@ func TestTakeoverBackNeedsThePushedVersion(t *testing.T) {
 	const old = "vrrp_instance A {\n interface eth0\n virtual_router_id 5\n priority 150\n virtual_ipaddress {\n 192.0.2.1\n }\n}\n"
 	current := strings.Replace(old, "192.0.2.1", "192.0.2.1\n 192.0.2.2", 1)
 	pushedText := strings.Replace(current, " priority 150", "@lb1 priority 150\n@lb2 priority 90\n fencing_policy quorum", 1)
-	pushed := pushedVersion{3, &config.Bundle{Name: "k.conf", Files: []config.BundleFile{{Path: "k.conf", Text: pushedText}}}, "lb1"}
+	pushed := pushedVersion{number: 3, text: &config.Bundle{Name: "k.conf", Files: []config.BundleFile{{Path: "k.conf", Text: pushedText}}}, nodeID: "lb1"}
 	var exported strings.Builder
 	c, _ := config.Load(pushed.text, config.Options{NodeID: "lb1"})
 	if err := c.WriteEffective(&exported); err != nil {
@@ -70,7 +72,7 @@ func TestMaintenanceSaysThatTheOutcomeIsUnknown(t *testing.T) {
 
 func TestTakeoverBackExportsAPlainFileWithItsComments(t *testing.T) {
 	const text = "# web\nvrrp_instance A {\n interface eth0\n virtual_router_id 5\n virtual_ipaddress {\n 192.0.2.1\n }\n}\n"
-	pushed := pushedVersion{3, &config.Bundle{Name: "k.conf", Files: []config.BundleFile{{Path: "k.conf", Text: text}}}, "lb1"}
+	pushed := pushedVersion{number: 3, text: &config.Bundle{Name: "k.conf", Files: []config.BundleFile{{Path: "k.conf", Text: text}}}, nodeID: "lb1"}
 	err := checkExported(io.Discard, pushed, filepath.Join(t.TempDir(), "missing.conf"))
 	if err == nil || !strings.Contains(err.Error(), "config show --secrets > ") {
 		t.Errorf("got %v", err)
@@ -89,6 +91,26 @@ func TestTakeoverRefusesAnOlderPushedVersion(t *testing.T) {
 		var out strings.Builder
 		if err := checkStoredVersion(&out, v, file); (err != nil) != refused || strings.Contains(out.String(), "10.0.0.2") != refused {
 			t.Errorf("%v\n%s", err, &out)
+		}
+	}
+}
+
+func TestTakeoverBackNeedsAScriptForEachBuiltInCheck(t *testing.T) {
+	const example = "../../deploy/examples/three-nodes.conf"
+	pushed := pushedVersion{number: 3, text: config.File(example), nodeID: "lb1"}
+	active := pushed.load("")
+	exported, _ := active.ForKeepalived()
+	for model, want := range map[*config.Config]bool{active: true, exported: false} {
+		var text bytes.Buffer
+		file := filepath.Join(t.TempDir(), "keepalived.conf")
+		if err := errors.Join(model.WriteEffective(&text), os.WriteFile(file, text.Bytes(), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		if err := checkExported(io.Discard, pushed, file); (err != nil) != want {
+			t.Errorf("going back: got %v, want a refusal: %t\n%s", err, want, &text)
+		}
+		if err := checkStoredVersion(io.Discard, pushed, file); err != nil {
+			t.Errorf("switching again: got %v, want no error", err)
 		}
 	}
 }

@@ -2,7 +2,6 @@ package main
 
 import (
 	"errors"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -11,122 +10,139 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/guardian/node"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
-// host is a fake systemd with two conflicting units.
+const vendorUnit = "/usr/lib/systemd/system/" + keepalivedUnit
+
+// host is a fake systemd whose unit files are in a temporary directory.
 type host struct {
-	running string
-	enabled map[string]bool
-	refuses string // the unit that does not start
-	skips   string // the unit whose conditions do not hold
-	ends    string // the unit that exits when it begins to serve
-	waits   bool   // keepmesh is waiting for keepalived to exit
-	stopped int    // how often a running service was stopped to start another
+	takeover
+	output  strings.Builder
+	running string // the daemon: keepalived, keepmesh or none
+	broken  string // the daemon that fails when it begins to serve
+	unready bool   // keepmesh fails already in its trial
+	stops   int    // how often a running daemon was stopped
 }
 
-func (h *host) systemctl(args ...string) (string, error) {
-	unit := args[len(args)-1]
-	switch args[0] {
-	case "is-active":
-		if h.running != unit {
-			return "", errors.New("exit status 3")
-		}
-	case "show":
-		switch {
-		case strings.Contains(args[1], "MainPID"):
-			return "42", nil
-		case h.waits:
-			return "ActiveState=activating\nSubState=start\nStatusText=" + node.Waits + "42\nJob=7", nil
-		case h.refuses == unit:
-			return "ActiveState=activating\nSubState=auto-restart\nStatusText=", nil
-		}
-		return "ActiveState=inactive\nSubState=dead\nStatusText=", nil
-	case "start":
-		if slices.Contains(args, "--job-mode=ignore-dependencies") {
-			h.waits = unit != h.refuses && unit != h.skips
-			return "", nil
-		}
-		if h.running != "" {
-			h.stopped++
-		}
-		h.running, h.waits = unit, false
-		if unit == h.refuses || unit == h.skips || unit == h.ends {
-			h.running = ""
-		}
-		if unit == h.refuses || unit == h.ends {
+func newHost(t *testing.T, override string) *host {
+	t.Helper()
+	h := &host{running: "keepalived"}
+	h.takeover = takeover{
+		out: &h.output, root: t.TempDir(), binary: packagedBinary, systemctl: h.handle,
+		arguments: func(string) ([]string, error) { return nil, nil },
+		inspect:   func(string, string) []config.Problem { return nil },
+		pushed:    func() (pushedVersion, error) { return pushedVersion{}, nil },
+		after:     func(string) error { return nil },
+	}
+	err := h.write(hostFiles{
+		vendorUnit:                    {text: "[Unit]\nConditionHost=lb*\n[Service]\nRestart=always\nExecStart=/usr/sbin/keepalived $ARGS\nExecReload=/bin/kill -HUP $MAINPID\n", mode: 0o644},
+		unitCopy + ".d/override.conf": {text: override, mode: 0o644},
+		"/usr/sbin/keepalived":        {mode: 0o755},
+		"/var/lib/dpkg/status":        {mode: 0o644},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return h
+}
+
+func (h *host) handle(args ...string) (string, error) {
+	if args[0] == "show" && strings.Contains(args[1], "StatusText") && !h.unready {
+		return "StatusText=" + node.Waits + "42", nil
+	}
+	isAboutTheUnit := slices.Contains(args, keepalivedUnit)
+	switch {
+	case args[0] == "is-active" && (!isAboutTheUnit || h.running == ""):
+		return "", errors.New("exit status 3")
+	case !isAboutTheUnit:
+	case args[0] == "show":
+		properties := map[string]string{"MainPID": "42", "FragmentPath": vendorUnit, "DropInPaths": unitCopy + ".d/override.conf", "TasksMax": "16"}
+		return properties[strings.TrimPrefix(args[1], "--property=")], nil
+	case args[0] == "stop" && h.running != "":
+		h.running = ""
+		h.stops++
+	case args[0] == "start":
+		daemon := phrase.Either(h.exists(commandsFile), "keepmesh", "keepalived")
+		if daemon == h.broken {
 			return "Job failed.", errors.New("exit status 1")
 		}
-	case "stop":
-		h.waits = false
-	case "enable", "disable":
-		h.enabled[unit] = args[0] == "enable"
-	default:
-		return "", errors.New("what is " + args[0])
+		h.running = daemon
 	}
 	return "", nil
 }
 
-func TestTakeoverLeavesOneServiceRunning(t *testing.T) {
-	for name, c := range map[string]struct {
-		host          host
-		back          bool
-		want, problem string
-		stopped       int
-	}{
-		"over":                {host{running: keepalivedUnit}, false, keepmeshUnit, "", 1},
-		"and back":            {host{running: keepmeshUnit}, true, keepalivedUnit, "", 1},
-		"does not start":      {host{running: keepalivedUnit, refuses: keepmeshUnit}, false, keepalivedUnit, "keeps running", 0},
-		"condition not met":   {host{running: keepalivedUnit, skips: keepmeshUnit}, false, keepalivedUnit, "keeps running", 0},
-		"ends at once":        {host{running: keepalivedUnit, ends: keepmeshUnit}, false, keepalivedUnit, "is running again", 1},
-		"done already":        {host{running: keepmeshUnit}, false, keepmeshUnit, "is already running", 0},
-		"nothing is running":  {host{}, false, "", "nothing to take over", 0},
-		"back does not start": {host{running: keepmeshUnit, refuses: keepalivedUnit}, true, keepmeshUnit, "is running again", 1},
-	} {
-		h := c.host
-		h.enabled = map[string]bool{h.running: true}
-		from, to := keepalivedUnit, keepmeshUnit
-		if c.back {
-			from, to = to, from
-		}
-		after := ""
-		err := takeover{out: io.Discard, systemctl: h.systemctl, after: func(pid string) error { after = pid; return nil }}.change(from, to)
-		if h.running != c.want || (err == nil) != (c.problem == "") || err != nil && !strings.Contains(err.Error(), c.problem) {
-			t.Errorf("%s: %q runs, want %q; %v", name, h.running, c.want, err)
-		}
-		if h.running != "" && !h.enabled[h.running] || h.enabled[from] && h.enabled[to] {
-			t.Errorf("%s: %q runs, and at the next boot %v", name, h.running, h.enabled)
-		}
-		if h.running == keepalivedUnit && c.stopped == 0 && after != "" {
-			t.Errorf("%s: a later start of keepmesh would wait for process %s to exit", name, after)
-		}
-		if h.stopped != c.stopped || h.waits || h.running == keepmeshUnit && c.stopped > 0 && !c.back && after != "42" {
-			t.Errorf("%s: a service was stopped %d times, want %d; keepmesh waited for %q, and waits: %t", name, h.stopped, c.stopped, after, h.waits)
+// expect checks the result of a step. The files of takeover must exist exactly while keepmesh runs.
+func (h *host) expect(t *testing.T, err error, problem, running string, stops int) {
+	t.Helper()
+	if (err == nil) != (problem == "") || err != nil && !strings.Contains(err.Error(), problem) {
+		t.Errorf("got the error %v, want %q", err, problem)
+	}
+	if h.running != running || h.stops != stops {
+		t.Errorf("%q runs after %d stops, want %q after %d", h.running, h.stops, running, stops)
+	}
+	for _, name := range []string{unitCopy, defaultsFile, commandsFile, aliasLink, bootLink, policyFile} {
+		if got, want := h.exists(name), running == "keepmesh"; got != want {
+			t.Errorf("%s exists: %t, want %t", name, got, want)
 		}
 	}
 }
 
-func TestTakeoverListsWhatWouldChange(t *testing.T) {
-	for name, c := range map[string]struct {
-		severity config.Severity
-		args     string
-		want     string
-	}{
-		"a note and usual options": {config.Note, "--dont-fork -D", ""},
-		"letters in one word":      {config.Note, "--dont-fork -lD", ""},
-		"a warning":                {config.Warning, "--dont-fork", "warning: "},
-		"another file":             {config.Note, "-n -f /srv/lb.conf", "keepalived runs with -f /srv/lb.conf"},
-	} {
-		var out strings.Builder
-		h := host{running: keepalivedUnit}
-		err := takeover{
-			out: &out, systemctl: h.systemctl,
-			arguments: func(string) ([]string, error) { return strings.Fields(c.args), nil },
-			inspect:   func() []config.Problem { return []config.Problem{{Severity: c.severity, Message: "it differs"}} },
-		}.differences()
-		if (err == nil) != (c.want == "") || !strings.Contains(out.String(), c.want) || c.want == "" && out.Len() > 0 {
-			t.Errorf("%s: %v\n%s", name, err, out.String())
+func TestTakeoverLeavesOneDaemonRunning(t *testing.T) {
+	h := newHost(t, "")
+	h.anyway = true
+	h.unready = true
+	h.expect(t, h.forward(), "keeps running", "keepalived", 0)
+	h.unready = false
+	h.broken = "keepmesh"
+	h.expect(t, h.forward(), "is running again", "keepalived", 1)
+	h.broken = "keepalived"
+	h.expect(t, h.forward(), "", "keepmesh", 2)
+	h.expect(t, h.forward(), "", "keepmesh", 2)
+	h.expect(t, h.back(), "is running again", "keepmesh", 3)
+	h.broken = ""
+	h.expect(t, h.back(), "", "keepalived", 4)
+	h.expect(t, h.back(), "already running", "keepalived", 4)
+	h.running = ""
+	h.expect(t, h.forward(), "nothing to take over", "", 4)
+}
+
+func TestTakeoverNamesAnOverrideThatItCannotHonour(t *testing.T) {
+	for _, line := range []string{"ExecStart=/usr/local/bin/wrapper", "User=keepalived", "SystemCallFilter=@basic-io", "TasksMax=16"} {
+		h := newHost(t, "[Service]\n"+line)
+		h.expect(t, h.forward(), "nothing was done", "keepalived", 0)
+		if want := "override.conf: " + line; !strings.Contains(h.output.String(), want) {
+			t.Errorf("got %q, want it to name %s", &h.output, want)
 		}
 	}
+}
+
+func TestTakeoverKeepsTheSettingsOfTheUnit(t *testing.T) {
+	h := newHost(t, "[Service]\nExecStart=\nExecStart = -/opt/keepalived -x\\\n# a comment\n -f /srv/lb.conf\nExecReload=/bin/logger reloaded\n")
+	h.arguments = func(string) ([]string, error) { return []string{"-x", "-f", "/srv/lb.conf"}, nil }
+	h.expect(t, h.forward(), "", "keepmesh", 1)
+	dropIns := h.read(defaultsFile).text + h.read(commandsFile).text
+	for text, want := range map[string]bool{
+		"ExecStart=-@/usr/bin/keepmesh /opt/keepalived --dont-fork -x -f /srv/lb.conf\n": true,
+		"ExecReload=/usr/bin/keepmesh reload\nExecReload=/bin/logger reloaded\n":         true,
+		`purge -f "/srv/lb.conf"`: true,
+		"ConditionHost=lb*":       true,
+		"Restart=":                false,
+	} {
+		if got := strings.Contains(dropIns, text); got != want {
+			t.Errorf("the drop-ins contain %q: %t, want %t\n%s", text, got, want, dropIns)
+		}
+	}
+}
+
+func FuzzParseUnit(f *testing.F) {
+	f.Add("[Service]\nExecStart=@/a \\\n /b/keepalived -n\n;x\nExecReload=kill -HUP $MAINPID")
+	f.Fuzz(func(t *testing.T, text string) {
+		dropIn := commandsDropIn(parseUnit("fuzz", text), packagedBinary, &keepalivedFlags{})
+		if starts := parseUnit("drop-in", dropIn).all("ExecStart"); len(starts) != 1 || !strings.Contains(starts[0].value, packagedBinary) {
+			t.Errorf("got %v, want one command that runs keepmesh", starts)
+		}
+	})
 }
 
 func TestTakeoverBackFindsKeepalivedsFile(t *testing.T) {
@@ -140,26 +156,28 @@ func TestTakeoverBackFindsKeepalivedsFile(t *testing.T) {
 		if err := os.WriteFile(name, []byte(options), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if got := (takeover{systemctl: (&host{}).systemctl}).keepalivedFile(name); got != want {
+		if got := (takeover{systemctl: (&host{}).handle}).keepalivedFile(name); got != want {
 			t.Errorf("with %s it reads %s", options, got)
 		}
 	}
 }
 
-func TestTakeoverAcceptsAPasswordThatKeepalivedTruncatesToo(t *testing.T) {
-	const text = "vrrp_instance A {\n interface eth0\n virtual_router_id 5\n authentication {\n auth_type PASS\n auth_pass 123456789\n }\n" +
+func TestTakeoverRefusesOnlyWhatDiffersFromKeepalived(t *testing.T) {
+	const instance = "vrrp_instance A {\n state MASTER\n interface eth0\n virtual_router_id 5\n authentication {\n auth_type PASS\n auth_pass 123456789\n }\n" +
 		" virtual_ipaddress {\n 192.0.2.1\n }\n}\n"
-	_, problems := config.Load(config.Bundle{Name: "k.conf", Files: []config.BundleFile{{Path: "k.conf", Text: text}}}, config.Options{})
-	if config.Worst(problems) != config.Warning {
-		t.Fatalf("want a warning about the password, got %v", problems)
-	}
-	h := host{running: keepalivedUnit}
-	err := takeover{
-		out: io.Discard, systemctl: h.systemctl,
-		arguments: func(string) ([]string, error) { return nil, nil },
-		inspect:   func() []config.Problem { return problems },
-	}.differences()
-	if err != nil {
-		t.Error(err)
+	for globals, want := range map[string]bool{
+		"": false,
+		"vrrp_strict\nvrrp_garp_interval 0\nvrrp_gna_interval 0": false, // as in keepalived's sample file
+		"vrrp_startup_delay 0":  false,
+		"vrrp_garp_interval -1": true,
+		"vrrp_strict off":       true,
+		"vrrp_iptables":         true,
+	} {
+		text := "global_defs {\n" + globals + "\n}\n" + instance
+		_, problems := config.Load(config.Bundle{Name: "k.conf", Files: []config.BundleFile{{Path: "k.conf", Text: text}}}, config.Options{})
+		var out strings.Builder
+		if got := writeConfigProblems(&out, problems); got != want || out.Len() == 0 {
+			t.Errorf("%q: refused: %t, want %t and the warnings:\n%s", globals, got, want, &out)
+		}
 	}
 }

@@ -129,7 +129,7 @@ func withRemedy(err error) error {
 // keepalived.service.
 func ownUnit() string {
 	command, err := systemctl("show", "--property=ExecStart", "--value", keepalivedUnit)
-	if err == nil && strings.Contains(command, "keepmesh") && !serves(keepmeshUnit) {
+	if err == nil && strings.Contains(command, "keepmesh") && (serves(keepalivedUnit) || !serves(keepmeshUnit)) {
 		return "keepalived"
 	}
 	return "keepmesh"

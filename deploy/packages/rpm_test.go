@@ -170,6 +170,7 @@ func keepalivedRPM(t *testing.T) string {
 		t.Fatal(err)
 	}
 	pkg.AddFile(rpmpack.RPMFile{Name: lbConf, Body: []byte("# sample\n"), Mode: 0o644, Owner: "root", Group: "root", Type: rpmpack.ConfigFile | rpmpack.NoReplaceFile})
+	pkg.AddPreun("systemctl --no-reload disable keepalived.service || :") // as %systemd_preun does
 	var data bytes.Buffer
 	name := filepath.Join(t.TempDir(), "keepalived.rpm")
 	if err := errors.Join(pkg.Write(&data), os.WriteFile(name, data.Bytes(), 0o600)); err != nil {
@@ -200,4 +201,20 @@ func TestRemovingKeepalivedKeepsItsConfiguration(t *testing.T) {
 			t.Fatalf("after rpm %s, keepalived.conf has %q (%v)", step, got, err)
 		}
 	}
+}
+
+func TestRemovingKeepalivedKeepsTheSwitchedUnitEnabled(t *testing.T) {
+	if _, err := exec.LookPath("rpm"); err != nil {
+		(&system{t: t}).lacks(err)
+	}
+	s := newSystem(t)
+	s.write("/keepmesh.rpm", string(builtAs(t, "1.2.3", "rpm")["keepmesh-1.2.3-1.x86_64.rpm"]), 0o600)
+	s.rpm("-i", "--ignorearch", keepalivedRPM(t), s.root+"/keepmesh.rpm")
+	s.write("/etc/systemd/system/keepalived.service", "[Install]\nWantedBy=multi-user.target\n", 0o644)
+	s.write("/etc/systemd/system/keepalived.service.d/zz-keepmesh.conf", "[Service]\n", 0o644)
+	if out, err := exec.Command("systemctl", "--root", s.root, "enable", "keepalived").CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	s.rpm("-e", "keepalived")
+	s.has(map[string]bool{"/etc/systemd/system/multi-user.target.wants/keepalived.service": true, "/run/keepmesh.enabled": false})
 }

@@ -1,13 +1,13 @@
 #!/bin/sh
 # boot.sh DIR NAME: boots systemd as the first process of new namespaces. The root file system is a
 # copy-on-write view of this machine's, kept in memory, so the host has the same packages and can
-# change nothing outside itself.
+# change nothing outside itself. If DIR is a mount point, the host keeps its files there between boots.
 set -eu
 dir=$1 name=$2
 
 mount --make-rprivate /
-mount -t tmpfs disk "$dir"
-mkdir "$dir/upper" "$dir/work" "$dir/root"
+mountpoint -q "$dir" || mount -t tmpfs disk "$dir"
+mkdir -p "$dir/upper" "$dir/work" "$dir/root"
 mount -t overlay -o "lowerdir=/,upperdir=$dir/upper,workdir=$dir/work" root "$dir/root"
 cd "$dir/root"
 
@@ -31,29 +31,33 @@ mount -t devpts -o newinstance,ptmxmode=666 pts dev/pts
 ln -s pts/ptmx dev/ptmx
 ln -s /proc/self/fd dev/fd
 
-# A fresh host has no keepalived and no enabled service, and lets packages start theirs.
-rm -rf etc/systemd/system etc/keepalived etc/keepmesh var/lib/keepmesh usr/sbin/policy-rc.d \
-	lib/systemd/system/keepalived.service etc/init.d/keepalived var/log/journal
-# Without package lists, apt keeps what is installed and needs no network.
-rm -rf var/lib/apt/lists/* var/cache/apt/*.bin
-# The real targets would set up devices, the clock and the kernel, which belong to the machine.
-units=etc/systemd/system
-mkdir -p $units
-rm -rf lib/systemd/system/*.target.wants
-printf '[Unit]\nDefaultDependencies=no\nWants=systemd-journald.socket systemd-journald.service\n' >$units/sysinit.target
-printf '[Unit]\nRequires=sysinit.target\nAfter=sysinit.target\n' >$units/basic.target
-ln -s /dev/null $units/systemd-journald-audit.socket
-printf '[Journal]\nReadKMsg=no\n' >etc/systemd/journald.conf
+first_boot() {
+	# A fresh host has no keepalived and no enabled service, and lets packages start theirs.
+	rm -rf etc/systemd/system etc/keepalived etc/keepmesh var/lib/keepmesh usr/sbin/policy-rc.d \
+		lib/systemd/system/keepalived.service etc/init.d/keepalived var/log/journal etc/rc?.d/*
+	# Without package lists, apt keeps what is installed and needs no network.
+	rm -rf var/lib/apt/lists/* var/cache/apt/*.bin
+	# The real targets would set up devices, the clock and the kernel, which belong to the machine.
+	units=etc/systemd/system
+	mkdir -p $units
+	rm -rf lib/systemd/system/*.target.wants
+	printf '[Unit]\nDefaultDependencies=no\nWants=systemd-journald.socket systemd-journald-dev-log.socket systemd-journald.service\n' >$units/sysinit.target
+	printf '[Unit]\nRequires=sysinit.target\nAfter=sysinit.target\n' >$units/basic.target
+	ln -s /dev/null $units/systemd-journald-audit.socket
+	printf '[Journal]\nReadKMsg=no\n' >etc/systemd/journald.conf
 
-echo "$name" | md5sum | cut -c1-32 >etc/machine-id
-echo "$name" >etc/hostname
-printf '127.0.0.1 localhost\n127.0.1.1 %s\n' "$name" >etc/hosts
-rm -f etc/resolv.conf
+	echo "$name" | md5sum | cut -c1-32 >etc/machine-id
+	echo "$name" >etc/hostname
+	printf '127.0.0.1 localhost\n127.0.1.1 %s\n' "$name" >etc/hosts
+	rm -f etc/resolv.conf
+	cp "$KEEPMESH_PACKAGE" root/
+	touch "$dir/booted"
+}
+[ -e "$dir/booted" ] || first_boot
 hostname "$name"
-cp "$KEEPMESH_PACKAGE" root/
 
 pivot_root . mnt
 umount -l /mnt
 exec env -i container=test PATH=/usr/sbin:/usr/bin:/sbin:/bin \
 	setpriv --bounding-set=-sys_time,-sys_module,-sys_boot,-sys_rawio \
-	/lib/systemd/systemd --unit=basic.target --show-status=no --log-target=null
+	/lib/systemd/systemd --unit=multi-user.target --show-status=no --log-target=null

@@ -43,12 +43,15 @@ type site struct {
 	t     *testing.T
 	hosts map[string]*host
 	nodes []string // the hosts that the prompt all# stands for
+
+	canReboot bool // hosts that are added keep their files
 }
 
 // host is one machine of a site.
 type host struct {
 	network *lab.Host
 	systemd *exec.Cmd
+	disk    string // the directory of its files
 }
 
 func newSite(t *testing.T, switches ...string) *site {
@@ -95,13 +98,32 @@ func (s *site) add(name string, opts lab.HostOptions) {
 	s.t.Helper()
 	network, err := s.Host(s.t.Context(), name, opts)
 	s.must(err)
+	disk := s.t.TempDir()
+	if s.canReboot {
+		s.must(unix.Mount("disk", disk, "tmpfs", 0, ""))
+		s.t.Cleanup(func() { s.must(unix.Unmount(disk, unix.MNT_DETACH)) })
+	}
+	s.boot(name, network, disk)
+}
+
+// reboot shuts a host down in order, and boots it from the same files.
+func (s *site) reboot(name string) {
+	s.t.Helper()
+	h := s.hosts[name]
+	_, _ = s.try(name, "systemctl start --no-block exit.target") // the shutdown may end the command
+	s.must(h.systemd.Wait())
+	s.boot(name, h.network, h.disk)
+}
+
+func (s *site) boot(name string, network *lab.Host, disk string) {
+	s.t.Helper()
 	netns, err := network.NetNS()
 	s.must(err)
 	group, err := os.Open(s.newCgroup())
 	s.must(err)
 	defer group.Close()
 	// The path of the namespace is resolved before boot.sh mounts a /proc of its own.
-	cmd := exec.Command("nsenter", "--net="+netns, "--", "./boot.sh", s.t.TempDir(), name)
+	cmd := exec.Command("nsenter", "--net="+netns, "--", "./boot.sh", disk, name)
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{
 		Cloneflags:   syscall.CLONE_NEWPID | syscall.CLONE_NEWNS | syscall.CLONE_NEWIPC | syscall.CLONE_NEWUTS,
@@ -110,7 +132,7 @@ func (s *site) add(name string, opts lab.HostOptions) {
 		Pdeathsig: syscall.SIGKILL,
 	}
 	s.must(s.startOnOwnThread(cmd))
-	s.hosts[name] = &host{network: network, systemd: cmd}
+	s.hosts[name] = &host{network: network, systemd: cmd, disk: disk}
 	s.t.Cleanup(func() {
 		if s.t.Failed() {
 			journal, _ := s.try(name, "journalctl --no-pager -n 10")
@@ -124,7 +146,7 @@ func (s *site) add(name string, opts lab.HostOptions) {
 		comm, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", cmd.Process.Pid))
 		return string(comm) == "systemd\n", string(comm)
 	})
-	s.await(name, "systemctl is-active basic.target", "active")
+	s.await(name, "systemctl is-active multi-user.target", "active")
 }
 
 // startOnOwnThread starts a process from a thread that lives as long as the test. The kernel sends

@@ -405,8 +405,11 @@ func takenOver(p *packaged) {
 	p.run("systemctl", "daemon-reload")
 
 	over := p.gap(func() { p.run("keepmesh", "takeover") })
-	p.is("keepalived", "inactive", "disabled")
-	p.is("keepmesh", "active", "enabled")
+	p.is("keepalived", "active", "enabled")
+	p.is("keepmesh", "active", "alias")
+	if program := p.run("readlink", "/proc/"+p.property("keepalived", "MainPID")+"/exe"); program != "/usr/bin/keepmesh" {
+		p.t.Errorf("keepalived.service runs %s, want keepmesh", program)
+	}
 	back := p.gap(func() { p.run("keepmesh", "takeover", "--back") })
 	p.is("keepalived", "active", "enabled")
 	p.is("keepmesh", "inactive", "disabled")

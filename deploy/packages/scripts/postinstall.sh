@@ -60,6 +60,7 @@ if [ $step = upgrade ]; then
 	for unit in keepmesh.service keepalived.service; do
 		if booted && systemctl --quiet is-active $unit && runs_keepmesh; then
 			upgrade
+			break # after `keepmesh takeover`, both names are one unit
 		fi
 	done
 	exit 0

@@ -5,7 +5,7 @@ set -e
 wanted=/etc/systemd/system/multi-user.target.wants/keepmesh.service
 case "$1" in
 purge)
-	rm -rf /etc/keepmesh /var/lib/keepmesh
+	rm -rf /etc/keepmesh /var/lib/keepmesh /run/keepmesh /run/keepmesh.after
 	rm -f "$wanted"
 	;;
 0) rm -f "$wanted" ;;

@@ -6,6 +6,13 @@ case "$1" in
 remove | 0) ;;
 *) exit 0 ;;
 esac
+# If keepalived.service runs keepmesh, give the unit back to keepalived.
+dropins=/etc/systemd/system/keepalived.service.d
+if [ -e $dropins/zz-keepmesh.conf ] || [ -e $dropins/keepmesh.conf ]; then
+	/usr/bin/keepmesh takeover --uninstall
+elif [ -d /run/systemd/system ] && systemctl --quiet is-active keepmesh.service; then
+	echo "keepmesh: stopping the daemon; this host no longer serves its addresses"
+fi
 [ -d /run/systemd/system ] || exit 0
 # Stopping the second unit may run the binary, so stop both before it is removed.
 units="keepmesh.service keepmesh-leftovers.service"

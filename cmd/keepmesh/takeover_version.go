@@ -1,0 +1,192 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/client"
+	"github.com/keepmesh/keepmesh/daemon/effects"
+	"github.com/keepmesh/keepmesh/daemon/inforce"
+)
+
+// pushedVersion is the version of the cluster's configuration that this node runs.
+type pushedVersion struct {
+	number uint64 // 0 if the node runs its own file
+	text   config.Source
+	nodeID string // selects the @id lines
+
+	keepalivedID string // selects them in keepalived's file; empty for the host name
+}
+
+// activeVersion asks the daemon for the pushed version, or reads data_dir if the daemon cannot tell.
+func activeVersion(ctx context.Context, c *client.Client) (pushedVersion, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	if now, err := c.Configs(ctx); err == nil {
+		if now.Runs.Version == 0 {
+			return pushedVersion{}, nil
+		}
+		if b, err := c.ConfigText(ctx, now.Runs.Version); err == nil {
+			return pushedVersion{number: now.Runs.Version, text: b, nodeID: config.ReadingID(b, now.Node, "", now.Members...)}, nil
+		}
+	}
+	m, _ := config.LoadMesh(config.DefaultMeshFile)
+	if m == nil {
+		return pushedVersion{}, nil
+	}
+	disk := inforce.In(m.DataDir)
+	t, err := disk.Choose(config.DefaultFile)
+	if err != nil {
+		return pushedVersion{}, fmt.Errorf("cannot read the active configuration (%w); --anyway switches without comparing it", err)
+	}
+	return pushedVersion{number: t.Mark.Version, text: t.Source, nodeID: config.ReadingID(t.Source, m.NodeName, disk.ReadAs(), disk.Others()...)}, nil
+}
+
+// worksAsWritten reports whether the version is a single file that keepalived, which matches @id
+// lines against the host name, reads as this node does.
+func (v pushedVersion) worksAsWritten() bool {
+	if v.number == 0 {
+		return false
+	}
+	ours, _ := config.Load(v.text, config.Options{NodeID: v.nodeID})
+	theirs, _ := config.Load(v.text, config.Options{NodeID: v.keepalivedID})
+	if ours == nil || theirs == nil {
+		return false
+	}
+	_, limits := ours.ForKeepalived()
+	return len(limits) == 0 && len(ours.Bundle.Files) == 1 && len(config.Diff(ours, theirs)) == 0
+}
+
+// load returns the configuration that keepmesh runs, which without a pushed version is the file. It
+// returns nil if that cannot be read.
+func (v pushedVersion) load(file string) *config.Config {
+	source, nodeID := v.text, v.nodeID
+	if v.number == 0 {
+		source, nodeID = config.File(file), v.keepalivedID
+	}
+	c, _ := config.Load(source, config.Options{NodeID: nodeID})
+	return c
+}
+
+const maxListedChanges = 10
+
+// checkExported fails if keepalived would not run the pushed version from file, and lists the differences.
+func checkExported(w io.Writer, v pushedVersion, file string) error {
+	export := fmt.Sprintf("keepmesh config show --effective --secrets > %s", file)
+	if v.number == 0 { // the command reads the file, which the shell must not truncate first
+		export += fmt.Sprintf(".new && mv %s.new %[1]s", file)
+	}
+	if v.worksAsWritten() {
+		export = fmt.Sprintf("keepmesh config show --secrets > %s", file) // keeps the comments
+	}
+	if st, err := os.Stat(file); err != nil || st.Size() == 0 {
+		return fmt.Errorf("keepalived has no configuration here; write it with `%s`, then run this again", export)
+	}
+	own, problems := config.Load(config.File(file), config.Options{NodeID: v.keepalivedID})
+	if own == nil {
+		return fmt.Errorf("%s; write the file with `%s`", problems[0], export)
+	}
+	if err := checkBuiltIns(own); err != nil {
+		return fmt.Errorf("nothing was done because %w. Export the configuration with `%s` and run this again, or add --anyway", err, export)
+	}
+	if v.number == 0 {
+		return nil
+	}
+	pushed, _ := config.Load(v.text, config.Options{NodeID: v.nodeID})
+	if pushed == nil {
+		return fmt.Errorf("cannot read version %d; --anyway switches without comparing it", v.number)
+	}
+	if !writeSwitch(w, file, withScriptsOf(own, pushed), own) {
+		return nil
+	}
+	return fmt.Errorf("nothing was done because %s differs from the pushed version %d. Export that version with `%s` and run this again, or add --anyway", file, v.number, export)
+}
+
+// checkBuiltIns fails if keepalived would lose a built-in check, or could not run its script.
+func checkBuiltIns(c *config.Config) error {
+	for _, s := range c.Scripts {
+		if !s.BuiltIn() {
+			continue
+		}
+		if len(s.Spec.Args) == 0 {
+			return fmt.Errorf("keepalived would drop the check %q, which has a url but no script", s.Name)
+		}
+		for _, program := range s.Check.Programs() {
+			if _, err := exec.LookPath(program); err != nil && strings.Contains(s.Spec.Line, program) {
+				return fmt.Errorf("the check %q needs %s, which you must install first", s.Name, program)
+			}
+		}
+	}
+	return nil
+}
+
+// withScriptsOf returns a pushed version with the adaptations that keepalived's file may have: a
+// script for each built-in check, and intervals in whole seconds.
+func withScriptsOf(own, pushed *config.Config) *config.Config {
+	adapted, _ := pushed.ForKeepalived()
+	if own.Global.ScriptSecurity == pushed.Global.ScriptSecurity {
+		adapted.Global.ScriptSecurity = own.Global.ScriptSecurity
+	}
+	byName := map[string]*config.Script{}
+	for _, s := range own.Scripts {
+		byName[s.Name] = s
+	}
+	for n, s := range adapted.Scripts {
+		theirs, original := byName[s.Name], pushed.Scripts[n]
+		if theirs == nil {
+			continue
+		}
+		isSameCheck := !theirs.BuiltIn() || reflect.DeepEqual(theirs.Check, s.Check)
+		if s.BuiltIn() && isSameCheck {
+			s.Spec = theirs.Spec
+		}
+		if theirs.Interval == original.Interval && theirs.Timeout == original.Timeout {
+			s.Interval, s.Timeout = theirs.Interval, theirs.Timeout
+		}
+	}
+	return adapted
+}
+
+// checkStoredVersion fails if keepmesh would run a pushed version that differs from keepalived's
+// file, as on a host that went back to keepalived for a while. It lists the differences.
+func checkStoredVersion(w io.Writer, v pushedVersion, file string) error {
+	if v.number == 0 {
+		return nil
+	}
+	pushed, _ := config.Load(v.text, config.Options{NodeID: v.nodeID})
+	own, _ := config.Load(config.File(file), config.Options{NodeID: v.keepalivedID})
+	if pushed == nil || own == nil {
+		return fmt.Errorf("cannot compare %s with the pushed version %d; --anyway switches without comparing them", file, v.number)
+	}
+	if !writeSwitch(w, fmt.Sprintf("the pushed version %d", v.number), own, withScriptsOf(own, pushed)) {
+		return nil
+	}
+	return fmt.Errorf("nothing was done because keepmesh would run the pushed version %d instead of %s. "+
+		"To keep the file, run `keepmesh config detach` on this host first; to accept the changes, add --anyway", v.number, file)
+}
+
+// writeSwitch lists what a switch to the named configuration changes, and reports whether it changes anything.
+func writeSwitch(w io.Writer, name string, from, to *config.Config) bool {
+	keywords := config.Keywords() // keepalived does not need keepmesh's own keywords
+	changes := slices.DeleteFunc(config.Diff(from, to), func(c config.Change) bool {
+		return slices.ContainsFunc(keywords, func(k config.Keyword) bool { return k.Ours && k.Name == strings.TrimPrefix(c.Keyword, "#keepmesh: ") })
+	})
+	if len(changes) == 0 {
+		return false
+	}
+	fmt.Fprintf(w, "Switching to %s would change:\n", name)
+	for _, c := range changes[:min(len(changes), maxListedChanges)] {
+		fmt.Fprintln(w, "  "+effects.Hidden(c).String())
+	}
+	if more := len(changes) - maxListedChanges; more > 0 {
+		fmt.Fprintf(w, "  and %d more\n", more)
+	}
+	return true
+}
