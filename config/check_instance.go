@@ -51,6 +51,7 @@ func (d *decoder) checkInstance(i *Instance) bool {
 	settle(say, i.PreemptDelay > 0 && i.NoPreempt, &i.PreemptDelay, 0, "preempt_delay", "conflicts with nopreempt, it is cleared", "keep one of them")
 	settle(say, i.PreemptDelay > 0 && i.State == Master, &i.PreemptDelay, 0, "preempt_delay", "conflicts with state MASTER, it is cleared", "use state BACKUP on all nodes")
 	i.checkInterval(say)
+	checkSpeed(say, &i.FailoverSpeed, i.timeout())
 	i.checkAuth(say)
 	d.checkUnicast(i, say)
 	if i.Strict {

@@ -58,7 +58,7 @@ type Mesh struct {
 	HTTPPageOff     bool     // the status page is not served
 	Fencing         MeshFencing
 	LANProbe        Toggle
-	FailoverSpeed   string // auto, quick or vrrp
+	FailoverSpeed   string // auto, quick, vrrp or a number of seconds
 	Probes          []ProbePort
 	PushedCommands  PushedCommands
 	// Fault says why the file is unusable. The mesh is then off, and the other fields hold what
@@ -323,9 +323,7 @@ func (d *decoder) finishMesh() {
 			say("probe_listen", Error, OursOnly, fmt.Sprintf("port %d is already used by %s", p.Listen.Port(), taken), "choose another port for the load balancer to probe")
 		}
 	}
-	if m.FailoverSpeed == SpeedQuick && m.Fencing.Policy != PolicyQuorum {
-		say("failover_speed", Note, OursOnly, "quick applies only to instances under fencing_policy quorum", "fencing { policy quorum }, or fencing_policy quorum in an instance")
-	}
+	checkSpeed(say, &m.FailoverSpeed, defaultTimeout)
 	if m.BootstrapExpect > 0 && m.Role == Observer {
 		say("bootstrap_expect", Warning, OursOnly, "an observer does not bootstrap", "remove it here")
 	}

@@ -48,9 +48,6 @@ func TestMeshFileIsReadCompletely(t *testing.T) {
 			t.Error(line)
 		}
 	}
-	if !strings.Contains(problems, "quick applies only to instances under fencing_policy quorum") {
-		t.Errorf("no note that quick has no effect: %s", problems)
-	}
 	m.Block = Block{}
 	want := &Mesh{
 		ClusterName: "edge", NodeName: "lb1",

@@ -181,7 +181,7 @@ type Instance struct {
 	AdvertPort      int    // of udp; 0: that of the peer link
 	TrackChecks     *int   // weight of checks that fail on this node alone; 0: FAULT; nil: not tracked
 	LANProbe        Toggle
-	FailoverSpeed   string // "", auto, quick or vrrp
+	FailoverSpeed   string // "", auto, quick, vrrp or a number of seconds
 	LostAddress     string // "", restore or yield
 	EndConnections  *bool  // nil inherits from global_defs
 	Cloud           *CloudAddress

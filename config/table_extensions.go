@@ -65,15 +65,13 @@ func ourKeywords() []Keyword {
 			Default: "`auto`",
 			Example: "lan_probe off",
 		}},
-		{Section: "vrrp_instance", Name: "failover_speed", Ours: true, Args: "auto|quick|vrrp", value: failoverSpeed(func(d *decoder) *string { return &d.inst.FailoverSpeed }), Doc: &Doc{
-			Meaning: "How soon another node replaces an unresponsive holder under [fencing_policy](#fencing_policy) " +
-				"`quorum`. `quick` takes 0.4 s at any `advert_int`, and also replaces a host that stalls for " +
-				"longer than that. `vrrp` waits for three missed adverts. `auto` is as fast as the node's stall " +
-				"history allows, and behaves like `vrrp` with a [MASTER script or a " +
-				"FIFO](scripts.md#the-address-and-notify_master-come-together). If nodes differ, the slowest " +
-				"setting applies. A sync group has one speed: `vrrp` if any member has it, otherwise `quick` if " +
-				"any member has that.",
-			Values:  "`auto`, `quick` or `vrrp`",
+		{Section: "vrrp_instance", Name: "failover_speed", Ours: true, Args: "auto|quick|vrrp|SECONDS", value: failoverSpeed(func(d *decoder) *string { return &d.inst.FailoverSpeed }), Doc: &Doc{
+			Meaning: "[How soon another node replaces an unresponsive holder](policies.md#how-soon-a-silent-holder-is-replaced), " +
+				"under [fencing_policy](#fencing_policy) `quorum` or on a pair. A number is the failover time, and `quick` " +
+				"means 0.4. `vrrp` waits for three missed adverts. `auto` follows the node's stall history under `quorum`, " +
+				"and is `vrrp` otherwise. If nodes differ, the slowest setting applies. A sync group uses the slowest " +
+				"setting of its members other than `auto`.",
+			Values:  "`auto`, `quick`, `vrrp`, or seconds from 0.1 up to VRRP's timeout (3.6 by default)",
 			Default: "[failover_speed](mesh-conf.md#failover_speed) of mesh.conf",
 			Example: "failover_speed quick",
 		}},
@@ -130,14 +128,12 @@ const (
 )
 
 // The values of failover_speed: as fast as the node's stall history allows, always 0.4 s, or by
-// VRRP's timers.
+// VRRP's timers. Any other value is a decimal number of seconds.
 const (
 	SpeedAuto  = "auto"
 	SpeedQuick = "quick"
 	SpeedVRRP  = "vrrp"
 )
-
-func failoverSpeed(f field[string]) codec { return choice(f, SpeedAuto, SpeedQuick, SpeedVRRP) }
 
 func fencingPolicy(f field[string]) codec {
 	return optional(f, quote, withValue(oneOf(f, "policy ", "availability or quorum", []string{PolicyAvailability, PolicyQuorum})))

@@ -129,11 +129,11 @@ func meshKeywords() []Keyword {
 			Default: "`auto`",
 			Example: "lan_probe off",
 		}},
-		{Section: "mesh", Name: "failover_speed", Args: "auto|quick|vrrp", value: failoverSpeed(func(d *decoder) *string { return &d.mesh.FailoverSpeed }), Doc: &Doc{
-			Meaning: "How soon an unresponsive holder is replaced under the policy `quorum`. This is the default " +
+		{Section: "mesh", Name: "failover_speed", Args: "auto|quick|vrrp|SECONDS", value: failoverSpeed(func(d *decoder) *string { return &d.mesh.FailoverSpeed }), Doc: &Doc{
+			Meaning: "How soon an unresponsive holder is replaced. This is the default " +
 				"[failover_speed](keywords.md#failover_speed) of this node's instances. If nodes differ, the " +
 				"slowest setting applies.",
-			Values:  "`auto`, `quick` or `vrrp`",
+			Values:  "`auto`, `quick`, `vrrp`, or seconds from 0.1 to 3.6. Set a longer time in the instance",
 			Default: "`auto`",
 			Example: "failover_speed quick",
 		}},

@@ -95,12 +95,15 @@ type InstanceStatus struct {
 	// Brake is a timing.Brake that says why it is not shorter.
 	TermMS int64  `json:"TermMS,omitempty"`
 	Brake  string `json:"Brake,omitempty"`
+	// PairMS is how soon this backup of a pair replaces a dead holder without a lease. If it is 0
+	// although Speed is set, Brake says why.
+	PairMS int64 `json:"PairMS,omitempty"`
 	// NoHeir is set for a backup that would wait for its down timer even if the holder's lease is short.
 	// Releases before capability 6 do not report it.
 	NoHeir bool `json:"NoHeir,omitempty"`
 	// the lease is so long that backups also wait for their down timers
 	ByTimer     bool            `json:"ByTimer,omitempty"`
-	Speed       string          `json:"Speed,omitempty"`    // its failover_speed on this node, if it uses a lease
+	Speed       string          `json:"Speed,omitempty"`    // its failover_speed on this node, if it uses a lease or names a time
 	SlowedBy    string          `json:"SlowedBy,omitempty"` // another node whose slower failover_speed applies
 	UDP         bool            `json:"UDP,omitempty"`      // it uses advert_transport udp
 	UDPPort     uint16          `json:"UDPPort,omitempty"`  // the port of those adverts, if not the peer link's

@@ -41,8 +41,10 @@ type Options struct {
 	Stalls int     // how many of 100000 actions of a process are followed by a stall
 	// Loss is the percentage of packets that are lost. The same share is duplicated, and the same
 	// share is delayed by up to three seconds.
-	Loss   int
-	NoGate bool // omit the gate that silences a stalled process
+	Loss int
+	// Gateways puts a host on every LAN that replies to the probes of each node whose port works.
+	Gateways bool
+	NoGate   bool // omit the gate that silences a stalled process
 	// HoldPools keeps the planners of pools from running until StartPools, so that Node.Overrides can
 	// reproduce the holders of a real cluster.
 	HoldPools bool
@@ -68,6 +70,7 @@ type Cluster struct {
 	parcels []*parcel // delivered, for reuse
 	store   []byte    // backs packet copies; see copyPacket
 	calm    bool
+	drops   int // the percentage of packets that are lost, in addition to Options.Loss
 	held    ledger
 	failed  error
 

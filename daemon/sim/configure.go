@@ -192,7 +192,7 @@ func (p *process) peerSpeeds() (out []timing.PeerSpeed) {
 	return out
 }
 
-// speeds returns what gossip would report about the node's instances that need a lease.
+// speeds returns what gossip would report about the node's instances.
 func (n *node) speeds() (out []timing.PeerSpeed) {
 	set, of := &n.VRRP, map[string]timing.Speed{}
 	promotes := map[string]bool{}
@@ -214,7 +214,7 @@ func (n *node) speeds() (out []timing.PeerSpeed) {
 		of[name] = speed.With(timing.Scripts{Promote: promotes[name]})
 	}
 	for k, s := range set.Instances {
-		if cfg := &set.Router.Instances[k]; s.Leases() && len(s.VIPs) > 0 {
+		if cfg := &set.Router.Instances[k]; (s.Leases() || of[cfg.Name].IsTimed()) && len(s.VIPs) > 0 {
 			out = append(out, timing.PeerSpeed{Router: timing.Router{VRID: cfg.Key.VRID, Address: s.VIPs[0].Prefix.Addr()}, Speed: of[cfg.Name], Node: n.Name})
 		}
 	}

@@ -220,9 +220,9 @@ func (c *Cluster) inject(f *Fault, nodes, others []*node) (undo func()) {
 	case Thaws:
 		thaws()
 	case Cut:
-		return cut(r.lan, r.mesh)
+		return unplug(f, nodes, cut(r.lan, r.mesh))
 	case CutLAN:
-		return cut(r.lan)
+		return unplug(f, nodes, cut(r.lan))
 	case CutMesh:
 		return cut(r.mesh)
 	case DeafMesh:
@@ -236,6 +236,7 @@ func (c *Cluster) inject(f *Fault, nodes, others []*node) (undo func()) {
 	case Mends:
 		condition("")()
 	case Heals:
+		each(func(n *node) { n.unplugged = 0 })()
 		for _, way := range [][][]int{r.lan, r.mesh, r.adverts} {
 			for _, n := range nodes {
 				for k := range way {
@@ -245,6 +246,22 @@ func (c *Cluster) inject(f *Fault, nodes, others []*node) (undo func()) {
 		}
 	}
 	return nil
+}
+
+// unplug also cuts nodes from the gateways, unless the fault names the other side. It extends undo.
+func unplug(f *Fault, nodes []*node, undo func()) func() {
+	if len(f.From) > 0 {
+		return undo
+	}
+	for _, n := range nodes {
+		n.unplugged++
+	}
+	return func() {
+		undo()
+		for _, n := range nodes {
+			n.unplugged = max(n.unplugged-1, 0)
+		}
+	}
 }
 
 // block adjusts the number of faults on the paths from some nodes to others.

@@ -202,7 +202,7 @@ func (m *machine) Send(fd int, p speaker.Packet) error {
 			continue
 		}
 		if to.Refuses == nil || !to.Refuses(&to.VRRP, from.six, p.Bytes) {
-			c.post(to, from.port, p)
+			c.postAfter(m.lag, to, from.port, p)
 		}
 	}
 	return nil
@@ -217,14 +217,10 @@ func (m *machine) SendUDP(_ int, datagram []byte, addr netip.AddrPort) error {
 			continue
 		}
 		if !c.closed && c.routes.lan[m.id][to.id] == 0 && slices.Contains(to.local, addr.Addr()) {
-			c.post(to, at, p)
+			c.postAfter(m.lag, to, at, p)
 		}
 		if meshAddress(to.id) == addr.Addr() && c.routes.mesh[m.id][to.id] == 0 {
-			if way := (m.Away + to.Away) / 2; way > 0 {
-				c.after(way, func() { c.post(to, at, p) })
-			} else {
-				c.post(to, at, p)
-			}
+			c.postAfter(m.lag+(m.Away+to.Away)/2, to, at, p)
 		}
 	}
 	return nil
@@ -263,6 +259,9 @@ type socket struct {
 
 // fate picks how many copies of a packet arrive and their extra delay.
 func (c *Cluster) fate() (copies int, late time.Duration) {
+	if c.drops > 0 && c.rnd.IntN(100) < c.drops {
+		return 0, 0
+	}
 	if c.opt.Loss > 0 && !c.calm {
 		switch x := c.rnd.IntN(100); {
 		case x < c.opt.Loss:
@@ -297,6 +296,14 @@ type parcel struct {
 	at     port
 	packet speaker.Packet
 	arrive func()
+}
+
+func (c *Cluster) postAfter(delay time.Duration, to *node, at port, packet speaker.Packet) {
+	if delay == 0 {
+		c.post(to, at, packet)
+		return
+	}
+	c.after(delay, func() { c.post(to, at, packet) })
 }
 
 func (c *Cluster) post(to *node, at port, packet speaker.Packet) {

@@ -17,12 +17,14 @@ import (
 // node is a machine with its clocks, its kernel and its vrrp process.
 type node struct {
 	*Node
-	cluster *Cluster
-	id      int
-	rate    float64 // the rate of its clocks
-	links   map[string]*network
-	local   []netip.Addr              // its own addresses on all interfaces
-	down    map[vrrp.TrackerID]string // the conditions that faults have broken, with the reasons
+	cluster   *Cluster
+	id        int
+	lag       time.Duration // how late its adverts and datagrams arrive
+	unplugged int           // the number of faults that cut its own port off
+	rate      float64       // the rate of its clocks
+	links     map[string]*network
+	local     []netip.Addr              // its own addresses on all interfaces
+	down      map[vrrp.TrackerID]string // the conditions that faults have broken, with the reasons
 
 	up       bool
 	bootedAt time.Duration

@@ -200,7 +200,7 @@ func (p *process) Advertised(now vrrp.Instant, adverts []*vrrp.SendAdvert) {
 
 func (p *process) Leased(id vrrp.InstanceID, until vrrp.Instant, grown bool) {
 	h := &p.holders[id]
-	h.LeaseEnd = until
+	h.LeaseEnd, h.OnlyMembers = until, p.speaker.HasOnlyMembers(id)
 	p.publishLease(id, until)
 	p.keeper.Renewed(h)
 	p.keeper.Settle()
@@ -247,6 +247,10 @@ func (p *process) Probe(dev string, source, target netip.Addr) error {
 	if p.cluster.arp != nil && !p.cluster.arp(p.node, source, target) {
 		return nil
 	}
+	if p.unplugged == 0 && slices.Contains(p.gateways(), target) {
+		reply := lanprobe.Packet{Dev: dev, Address: target, MAC: [6]byte{2, 1}, ToMe: true}
+		p.cluster.carry(p.node, func() { p.cluster.reply(p.node, p, reply) })
+	}
 	for _, to := range p.cluster.nodes {
 		l := to.links[lan]
 		if to == p.node || l == nil || p.cluster.routes.lan[p.id][to.id] > 0 {
@@ -275,12 +279,21 @@ func (c *Cluster) reply(from *node, p *process, x lanprobe.Packet) {
 	})
 }
 
+// gateways returns the addresses of the host of Options.Gateways on a LAN.
+func (p *process) gateways() []netip.Addr {
+	if !p.cluster.opt.Gateways {
+		return nil
+	}
+	return []netip.Addr{netip.AddrFrom4([4]byte{169, 254, 0, 254}), netip.MustParseAddr("fe80::fffe")}
+}
+
 // roughly how long a kernel probes a silent neighbour (DELAY and PROBE)
 const neighbourTimeout = 8 * time.Second
 
 // Neighbours implements meshspeaker.Host. It returns the other nodes, except those that the kernel
 // has given up on.
 func (p *process) Neighbours(dev string) (out []netip.Addr) {
+	out = p.gateways()
 	for _, n := range p.cluster.nodes {
 		since, missed := p.missed[n]
 		if r := p.cluster.routes.lan; !missed && r[p.id][n.id]+r[n.id][p.id] > 0 {

@@ -63,6 +63,7 @@ const sharedAddressFound = 5 * time.Second
 var scenarios = []scenario{
 	{name: "plain", nodes: 3, kinds: onLAN, settled: time.Second},
 	{name: "availability", policy: "availability", nodes: 3, kinds: onMesh, settled: 2 * time.Second},
+	{name: "pair", policy: "pair", nodes: 2, opt: Options{Gateways: true}, kinds: withRestarts, settled: 2 * time.Second},
 	{name: "parts", policy: "availability", nodes: 5, kinds: onMesh, pairs: true, settled: 2 * time.Second},
 	{name: "quorum", policy: "quorum", nodes: 3, kinds: onMesh, settled: newVoters},
 	{name: "far", policy: "quorum", nodes: 2, away: 250 * time.Millisecond, opt: Options{Loss: 2}, kinds: onMesh, settled: newVoters},

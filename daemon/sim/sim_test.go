@@ -10,10 +10,12 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/translate"
+	"github.com/keepmesh/keepmesh/vrrp/timing"
 )
 
 // nodes returns count nodes with one configuration. PRIORITY is replaced by a priority that falls
-// from node to node, and PRIORITYR by one that rises.
+// from node to node, and PRIORITYR by one that rises. policy may also be a timed speed under quorum,
+// or "pair" for quick under availability.
 func nodes(t testing.TB, count int, policy, conf string) (out []Node) {
 	t.Helper()
 	for n := range count {
@@ -26,8 +28,13 @@ func nodes(t testing.TB, count int, policy, conf string) (out []Node) {
 		var mesh *config.Mesh
 		if policy != "" {
 			mesh = &config.Mesh{}
-			if mesh.Fencing.Policy = policy; policy == "quick" {
-				mesh.Fencing.Policy, mesh.FailoverSpeed = config.PolicyQuorum, config.SpeedQuick
+			switch {
+			case policy == "pair":
+				mesh.Fencing.Policy, mesh.FailoverSpeed = config.PolicyAvailability, config.SpeedQuick
+			case timing.Speed(policy).IsTimed():
+				mesh.Fencing.Policy, mesh.FailoverSpeed = config.PolicyQuorum, policy
+			default:
+				mesh.Fencing.Policy = policy
 			}
 		}
 		v, notes := translate.VRRP(c, mesh)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 
 	"github.com/keepmesh/keepmesh/internal/phrase"
@@ -11,7 +12,7 @@ import (
 
 // describe returns the failover time and what limits it: "2.4 s. lb1 stalled for 1.2 s on ...".
 func (x *Replaced) describe() string {
-	text := fmt.Sprintf("%.1f s", float64(x.WithinMS)/1000)
+	text := fmt.Sprintf("%.1f s", math.Round(float64(x.WithinMS)/100)/10)
 	if x.Text != "" {
 		text += ". " + x.Text
 	}

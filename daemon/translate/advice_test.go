@@ -16,8 +16,9 @@ func TestSpeedAdvice(t *testing.T) {
 		want     string
 	}{
 		{"failover_speed quick", nil, config.Warning, "has no effect"},
-		{"failover_speed quick", &config.Mesh{}, config.Warning, "has no effect"},
-		{"", &config.Mesh{FailoverSpeed: config.SpeedQuick}, config.Warning, "mesh.conf's failover_speed quick has no effect"},
+		{"failover_speed quick", &config.Mesh{}, 0, ""},
+		{"", &config.Mesh{FailoverSpeed: config.SpeedQuick}, 0, ""},
+		{"failover_speed 2\nnotify_backup /bin/true", quorum, config.Note, "a stall of 1.5 s"},
 		{"failover_speed quick\nnotify_backup /bin/true", quorum, config.Note, "demotes the instance"},
 		{"failover_speed quick", quorum, 0, ""},
 		{"fencing_policy quorum", &config.Mesh{FailoverSpeed: config.SpeedQuick}, 0, ""},

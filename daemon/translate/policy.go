@@ -8,6 +8,7 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/settings"
 	"github.com/keepmesh/keepmesh/vrrp"
+	"github.com/keepmesh/keepmesh/vrrp/timing"
 )
 
 // policy returns the fencing policy of an instance: its own, else its sync group's, else the
@@ -128,7 +129,8 @@ func (t *translator) moved(i *config.Instance, r *vrrp.InstanceConfig, s *settin
 		return
 	}
 	r.NoPreempt, r.PreemptDelay = true, 0
-	if s.Speed = config.SpeedVRRP; i.FailoverSpeed == config.SpeedQuick {
+	s.Speed = config.SpeedVRRP
+	if timing.Speed(i.FailoverSpeed).IsTimed() {
 		t.note(i.Pos, "vrrp_instance %s: cloud_address needs failover_speed vrrp, because a provider call takes longer than a quick lease lasts", i.Name)
 	}
 }

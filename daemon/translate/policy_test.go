@@ -74,11 +74,11 @@ func TestFailoverSpeedIsInheritedFromTheMesh(t *testing.T) {
 	}
 }
 
-func TestQuickWithoutAQuorumIsNamed(t *testing.T) {
-	for policy, want := range map[string]int{config.PolicyAvailability: 1, config.PolicyQuorum: 0} {
-		_, notes := VRRP(load(t, plain("VI_1", "51", "failover_speed quick")), &config.Mesh{Fencing: config.MeshFencing{Policy: policy}})
+func TestQuickWithoutAClusterIsNamed(t *testing.T) {
+	for mesh, want := range map[*config.Mesh]int{nil: 1, {}: 0} {
+		_, notes := VRRP(load(t, plain("VI_1", "51", "failover_speed quick")), mesh)
 		if len(notes) != want {
-			t.Errorf("under %s: %q", policy, notes)
+			t.Errorf("with the mesh %v: got %q, want %d notes", mesh, notes, want)
 		}
 	}
 }

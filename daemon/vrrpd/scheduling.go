@@ -51,7 +51,7 @@ func (s *scheduling) update(cfg *settings.VRRP) {
 // would cost a healthy holder its address. The work is done beside the loop.
 func (s *scheduling) lockMemory(cfg *settings.VRRP) {
 	shortLeases := slices.ContainsFunc(cfg.Instances, func(i *settings.Instance) bool {
-		return i.Leases() && timing.Speed(i.Speed) != timing.SpeedVRRP
+		return i.Leases() && timing.Speed(i.Speed) != timing.SpeedVRRP || timing.Speed(i.Speed).IsTimed()
 	})
 	if s.lockedUsed && (s.lockedProgram || !shortLeases) {
 		return

@@ -154,6 +154,10 @@ func (p *process) status(i *instance, v *vrrp.InstanceView, now vrrp.Instant, wa
 	}
 	term, brake := p.speaker.LeaseDuration(i.id)
 	s.TermMS, s.Brake, s.ByTimer = term.Milliseconds(), string(brake), p.speaker.WaitsForVRRPTimer(i.id)
+	if term == 0 {
+		timeout, brake := p.speaker.PairTimeout(i.id)
+		s.PairMS, s.Brake = timeout.Milliseconds(), string(brake)
+	}
 	s.NoHeir = p.speaker.CannotInherit(i.id)
 	speed, slowedBy := p.speaker.Speed(i.id)
 	s.Speed, s.SlowedBy = string(speed), slowedBy

@@ -132,6 +132,7 @@ func (p *process) Leased(id vrrp.InstanceID, until vrrp.Instant, grown bool) {
 		return
 	}
 	i.leased = until
+	p.gates.holder(i).OnlyMembers = p.speaker.HasOnlyMembers(id)
 	p.states.setLeaseEnd(i, until)
 	if p.gates.stale && p.gates.lacks(i) { // the gate must know the addresses before they are added
 		p.gates.update(&p.cfg, p.instances, p.planner)

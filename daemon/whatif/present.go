@@ -6,6 +6,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/sim"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/vrrp/timing"
 )
 
 // presentVoters records the voters that the node does not reach, or reaches only through a third.
@@ -38,4 +39,15 @@ func applyForecast(step *Step, f *sim.Fault, s *status.Status) {
 			}
 		}
 	}
+}
+
+// needsGateway reports whether a node's failover time depends on a third host, as in a quick pair. If
+// the real LAN has none, applyForecast corrects the time.
+func needsGateway(n sim.Node) bool {
+	for _, i := range n.VRRP.Instances {
+		if !i.Leases() && timing.Speed(i.Speed).IsTimed() {
+			return true
+		}
+	}
+	return false
 }

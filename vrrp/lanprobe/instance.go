@@ -51,6 +51,8 @@ type Instance struct {
 	checks  [3]lanCheck // by checkKind
 	address addressState
 	dup     dupCheck
+
+	thirdHost netip.Addr // the neighbour that the backup of a pair has probed last
 }
 
 // NewInstance returns an Instance that runs no check.

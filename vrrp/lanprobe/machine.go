@@ -41,6 +41,7 @@ func (l Link) contains(a netip.Addr) bool {
 type Member struct {
 	Node      veto.NodeID
 	Sources   []netip.Addr // the addresses from which it sends adverts
+	Binds     []netip.Addr // its addresses on the peer link
 	LastHeard vrrp.Instant // its last datagram on the peer link; 0: never
 }
 

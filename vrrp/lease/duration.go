@@ -60,6 +60,11 @@ func (h *Holder) Duration(id ID) (time.Duration, Reason) {
 	return t.duration, t.reason
 }
 
+// SharesDuration reports whether a group uses the longer short duration of another group.
+func (h *Holder) SharesDuration(id ID) bool {
+	return !h.short.isUrgent(id) && h.short.rest > h.short.byGroup[id]
+}
+
 // Shortest returns the shortest duration in the next requests.
 func (h *Holder) Shortest() time.Duration { return h.urgent.duration }
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/vrrp"
+	"github.com/keepmesh/keepmesh/vrrp/pair"
 	"github.com/keepmesh/keepmesh/vrrp/senders"
 	"github.com/keepmesh/keepmesh/vrrp/speaker"
 	"github.com/keepmesh/keepmesh/vrrp/veto"
@@ -52,6 +53,11 @@ func (s *Speaker) handleDatagram(pl *peerLink, path *udpPath, b []byte) {
 	case wire.TypePromise:
 		s.leases.handlePromise(now, p, &pl.msg.Promise)
 		return
+	case wire.TypeQuery, wire.TypeAnswer:
+		if pair.Nonce(pl.msg.Nonce).IsPoll() {
+			s.handlePoll(now, p, &pl.msg)
+			return
+		}
 	default:
 	}
 	in, relation := s.findByTag(&pl.msg.Tag)

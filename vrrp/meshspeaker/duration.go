@@ -27,10 +27,11 @@ func (s *Speaker) SetAbility(a timing.Ability) {
 	}
 }
 
-// SetPeerSpeeds sets the speeds of all instances that other nodes have under the quorum policy. Where
-// nodes differ, the slowest one wins, so the caller may leave out those that are quick.
+// SetPeerSpeeds sets the speeds that Speed returns on the other nodes. Where nodes differ, the slowest
+// one wins.
 func (s *Speaker) SetPeerSpeeds(list []timing.PeerSpeed) {
 	s.peerSpeeds = timing.Slowest(list)
+	s.configurePairs(s.loop.Now())
 	if l := s.leases; l != nil {
 		l.durationsStale = true
 		l.needsFlush = true
@@ -39,37 +40,39 @@ func (s *Speaker) SetPeerSpeeds(list []timing.PeerSpeed) {
 }
 
 // Speed returns the speed that this node's configuration gives an instance and its sync group, or ""
-// if it needs no lease. slowedBy names a node that has a slower one, if any.
+// if it has neither a lease nor a timed speed. slowedBy names a node that has a slower one, if any.
 func (s *Speaker) Speed(id vrrp.InstanceID) (own timing.Speed, slowedBy string) {
 	if g := s.lookup(id).leaseGroup; g != nil {
 		return g.ownSpeed(), g.slowedBy
 	}
-	return "", ""
+	p := &s.lookup(id).pairing
+	return p.speed, p.slowedBy
 }
 
 // configuredSpeed combines the failover_speed of all instances.
-func (g *leaseGroup) configuredSpeed() timing.Speed {
+func configuredSpeed(unit []*instance) timing.Speed {
 	speed := timing.SpeedAuto
-	for _, in := range g.instances {
+	for _, in := range unit {
 		speed = speed.Combine(in.settings.Speed)
 	}
 	return speed
 }
 
 // ownSpeed is the speed that this node needs, and gossips to the others.
-func (g *leaseGroup) ownSpeed() timing.Speed { return g.configuredSpeed().With(g.scripts()) }
+func (g *leaseGroup) ownSpeed() timing.Speed { return configuredSpeed(g.instances).With(g.scripts()) }
 
-// agreeOnSpeed sets a group's speed to the slowest one that any node has for it.
-func (s *Speaker) agreeOnSpeed(g *leaseGroup) {
-	g.speed, g.slowedBy = g.ownSpeed(), ""
-	for _, in := range g.instances {
+// slowestPeer returns the slowest speed that another node has for any of the instances. It is zero
+// if none is known.
+func (s *Speaker) slowestPeer(unit []*instance) (slowest timing.PeerSpeed) {
+	for _, in := range unit {
 		for _, a := range in.settings.VIPs {
 			other, ok := s.peerSpeeds[timing.Router{VRID: in.Config.Key.VRID, Address: a}]
-			if ok && other.Speed.Slower(g.speed) {
-				g.speed, g.slowedBy = other.Speed, other.Node
+			if ok && (slowest.Speed == "" || other.Speed.Slower(slowest.Speed)) {
+				slowest = other
 			}
 		}
 	}
+	return slowest
 }
 
 // chooseDurations decides which short lease duration each group asks for, if any.
@@ -82,15 +85,28 @@ func (l *leases) chooseDurations(now vrrp.Instant) {
 		if g == nil {
 			continue
 		}
-		s.agreeOnSpeed(g)
+		g.speed, g.slowedBy = g.ownSpeed(), ""
+		other := s.slowestPeer(g.instances)
+		if other.Speed != "" && other.Speed.Slower(g.speed) {
+			g.speed, g.slowedBy = other.Speed, other.Node
+		}
+		g.onlyMembers = s.peerLink != nil && !slices.ContainsFunc(g.instances, hasOutsider)
 		g.short, g.brake = timing.ShortDuration(node, timing.Group{
 			Speed:           g.speed,
-			SlowedByScripts: g.ownSpeed() != g.configuredSpeed(),
-			HasOutsider:     s.peerLink != nil && slices.ContainsFunc(g.instances, hasOutsider),
+			SlowedByScripts: g.ownSpeed() != configuredSpeed(g.instances),
+			HasOutsider:     s.peerLink != nil && !g.onlyMembers,
+			Longest:         max(g.ownSpeed().Lease(), other.Speed.Lease()),
 		})
 		durations[g.id] = g.short
 	}
 	l.holder.SetShortDurations(l.self, durations)
+}
+
+// HasOnlyMembers reports whether the instance needs a lease, and no router is known that would take
+// over without one.
+func (s *Speaker) HasOnlyMembers(id vrrp.InstanceID) bool {
+	in := s.lookup(id)
+	return in != nil && in.leaseGroup != nil && in.leaseGroup.onlyMembers
 }
 
 // expiresFirst reports whether a group has the shortest of the lease durations of its holder, which
@@ -116,9 +132,11 @@ func (s *Speaker) LeaseDuration(id vrrp.InstanceID) (duration time.Duration, bra
 	switch {
 	case reason == lease.NotRequested:
 		return duration, g.brake
-	case reason == lease.Short && g.short > timing.QuickDuration:
+	case reason == lease.Short && !g.speed.IsTimed() && g.short > timing.QuickDuration:
 		return duration, timing.BrakeRecord
-	case reason == lease.Short && duration >= g.short+farVoter:
+	case reason == lease.Short && duration > g.short && g.speed.IsTimed() && l.holder.SharesDuration(g.id):
+		return duration, timing.BrakeShared
+	case reason == lease.Short && duration >= g.short+min(farVoter, g.short/4):
 		return duration, timing.BrakeFar
 	case reason == lease.Short && s.peerLink != nil && s.peerLink.lanSilence.blocked(s.loop.Now()):
 		return duration, timing.Brake(fmt.Sprintf("A dead switch port is noticed only after three adverts, because UDP %d is blocked on its LAN", s.peerLink.Binds[0].Port()))

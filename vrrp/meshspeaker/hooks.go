@@ -21,6 +21,7 @@ func (h hooks) Retire() { h.s.retire() }
 func (h hooks) Configured(now vrrp.Instant) {
 	h.s.assignLeases(now)
 	h.s.configureVetoes(now)
+	h.s.configurePairs(now)
 }
 
 func (h hooks) InstanceChanged(now vrrp.Instant, in *speaker.Instance) {
@@ -31,7 +32,7 @@ func (h hooks) LinksChanged() { h.s.trackOutages() }
 
 func (h hooks) SourceChanged(now vrrp.Instant, plain *speaker.Instance) {
 	s, in := h.s, h.s.lookup(plain.ID)
-	if in.leaseGroup != nil {
+	if s.leases != nil && in.hasHeartbeat() {
 		s.leases.lansStale = true
 		s.leases.needsFlush = true
 	}
@@ -97,6 +98,10 @@ func (h hooks) AdmitAdvert(now vrrp.Instant, plain *speaker.Instance, a speaker.
 	} else if a.Wire == vrrp.LAN && s.precedesResignation(now, in, a.Source) {
 		return false
 	}
+	if w := in.pairing.watch; w != nil {
+		w.Heard()
+		w.Start(now)
+	}
 	if in.veto != nil {
 		s.vetoAdvert = veto.Advert{Wire: a.Wire, From: a.Node, Source: a.Source, Priority: a.Priority}
 		s.vetoStep(now, in, &s.vetoAdvert)
@@ -160,10 +165,13 @@ func (h hooks) Observe(now vrrp.Instant, action vrrp.Action) {
 func (h hooks) Released(ids []vrrp.InstanceID) { h.s.leases.release(ids) }
 
 func (h hooks) Deadlines() (timers, flush vrrp.Instant) {
-	return h.s.timers.first(), h.s.leases.deadline()
+	return vrrp.Earliest(h.s.timers.first(), h.s.pairs.deadline()), h.s.leases.deadline()
 }
 
-func (h hooks) RunTimers(now vrrp.Instant) { h.s.runTimers(now) }
+func (h hooks) RunTimers(now vrrp.Instant) {
+	h.s.runPairs(now)
+	h.s.runTimers(now)
+}
 
 func (h hooks) Flush(now vrrp.Instant) bool { return h.s.leases.flush(now) }
 

@@ -39,7 +39,7 @@ func (s *Speaker) serveLANs() {
 		return slices.ContainsFunc(pl.Binds, func(b netip.AddrPort) bool { return b.Addr() == a })
 	}
 	for _, in := range s.instances {
-		if in == nil || !in.leasesByLAN() {
+		if in == nil || !in.usesLANPath() {
 			continue
 		}
 		on := s.Port(in.dev())
@@ -72,11 +72,15 @@ func (s *Speaker) serveLANs() {
 	}
 }
 
-// leasesByLAN reports whether the instance may have a short lease, and an address to renew it from.
-func (in *instance) leasesByLAN() bool {
-	mayBeShort := in.leased && in.settings.Speed != timing.SpeedVRRP
+// hasHeartbeat reports whether the instance may have a short lease, or the polls of a pair.
+func (in *instance) hasHeartbeat() bool {
+	return in.leased && in.settings.Speed != timing.SpeedVRRP || in.pairing.speed.IsTimed()
+}
+
+// usesLANPath reports whether the instance has such messages, and an address to send them from.
+func (in *instance) usesLANPath() bool {
 	hasAddress := in.Source.IsValid() && !in.Source.IsLinkLocalUnicast()
-	return mayBeShort && hasAddress && !in.settings.UDP
+	return in.hasHeartbeat() && hasAddress && !in.settings.UDP
 }
 
 // lanRoutesTo finds the addresses of a peer on the LANs that are served.
@@ -241,6 +245,15 @@ func (s *Speaker) reportLANSilent(now vrrp.Instant, at netip.Addr, state vrrp.St
 	if holder != nil {
 		ev.Of = holder.Node
 	}
+	for _, in := range s.instancesAt(at) {
+		if in.leaseGroup != nil && in.State == state && s.leases.expiresFirst(in.leaseGroup, holder) {
+			s.vetoStep(now, in, &ev)
+		}
+	}
+}
+
+// instancesAt returns the instances with a veto machine that use the port of a local address.
+func (s *Speaker) instancesAt(at netip.Addr) (out []*instance) {
 	var ports []string // that have the address
 	for name, link := range s.links {
 		if slices.ContainsFunc(link.Prefixes, func(x netip.Prefix) bool { return x.Addr() == at }) {
@@ -248,12 +261,9 @@ func (s *Speaker) reportLANSilent(now vrrp.Instant, at netip.Addr, state vrrp.St
 		}
 	}
 	for _, in := range s.instances {
-		if in == nil || in.veto == nil || in.leaseGroup == nil || in.State != state {
-			continue
-		}
-		usesLAN := in.Source == at || slices.Contains(ports, s.Port(in.dev()))
-		if usesLAN && s.leases.expiresFirst(in.leaseGroup, holder) {
-			s.vetoStep(now, in, &ev)
+		if in != nil && in.veto != nil && (in.Source == at || slices.Contains(ports, s.Port(in.dev()))) {
+			out = append(out, in)
 		}
 	}
+	return out
 }

@@ -43,6 +43,8 @@ type leaseGroup struct {
 	slowedBy string        // the name of that node; empty: this one
 	short    time.Duration // the short lease duration to ask for; 0: only the long one
 	brake    timing.Brake  // why short is 0
+
+	onlyMembers bool // no router outside the mesh has advertised an instance
 }
 
 // assignLeases works out which instances of a new configuration need a lease.

@@ -156,6 +156,7 @@ func (s *Speaker) SetPeerLink(cfg PeerLinkConfig) error {
 		l.needsFlush = true
 	}
 	s.configureVetoes(now)
+	s.configurePairs(now)
 	s.Settle(now)
 	return err
 }

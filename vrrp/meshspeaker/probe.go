@@ -82,6 +82,10 @@ func (s *Speaker) updateProbedMembers() {
 	}
 	for _, p := range s.peers() {
 		p.onLAN.Node, p.onLAN.Sources = p.Node, p.Sources
+		p.onLAN.Binds = nil
+		for _, a := range p.Addrs {
+			p.onLAN.Binds = append(p.onLAN.Binds, a.Addr())
+		}
 		members = append(members, &p.onLAN)
 	}
 	s.prober.SetMembers(self, members)

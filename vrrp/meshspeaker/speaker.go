@@ -77,6 +77,7 @@ type Speaker struct {
 	defersPreemption bool // see DeferPreemption
 
 	leases     *leases // nil before EnableLeases
+	pairs      pairs
 	peerSpeeds map[timing.Router]timing.PeerSpeed
 	node       outdated.Node
 	elections  uint64 // how many elections of a successor this node has started
@@ -124,6 +125,7 @@ type instance struct {
 	// if it does not, and before EnableLeases.
 	leased     bool
 	leaseGroup *leaseGroup
+	pairing    pairing
 
 	probes *lanprobe.Instance
 

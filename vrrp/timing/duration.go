@@ -7,8 +7,13 @@ import (
 )
 
 const (
-	// QuickDuration is the shortest lease. A holder that stalls for longer is replaced.
-	QuickDuration = 300 * time.Millisecond
+	// quickTime is the failover time of SpeedQuick, and minTime the shortest of all.
+	quickTime = 400 * time.Millisecond
+	minTime   = 100 * time.Millisecond
+	// QuickDuration is the lease of SpeedQuick, and the shortest of SpeedAuto.
+	QuickDuration = quickTime * 3 / 4
+	// MinDuration is the shortest lease.
+	MinDuration = minTime * 3 / 4
 	// MinLongDuration is the lower bound of LongDuration. With VRRP's timing a node can be cut off
 	// or stall for this long without losing an address, however short its advert interval is.
 	MinLongDuration = time.Second
@@ -19,6 +24,13 @@ const (
 func LongDuration(interval time.Duration) time.Duration {
 	return min(max(interval*5/2, MinLongDuration), lease.MaxDuration)
 }
+
+// Lease returns the lease duration of a timed speed, or 0. The voters' promises then end after nine
+// tenths of the failover time, which leaves a tenth for the claim.
+func (s Speed) Lease() time.Duration { return (s.Time() * 3 / 4).Truncate(time.Millisecond) }
+
+// Tolerance returns the longest stall or outage that is sure to move nothing at a timed speed.
+func (s Speed) Tolerance() time.Duration { return s.Time() / 2 }
 
 // Brake is the reason why a silent holder is not replaced as soon as possible, or empty if there is
 // none. A value other than the constants is an explanation for humans.
@@ -37,6 +49,13 @@ const (
 	BrakeKeepalived  Brake = "keepalived"  // a router outside the mesh advertises the instance
 	BrakeVoters      Brake = "voters"      // too few other voters reply to grant a takeover
 	BrakeFar         Brake = "far"         // a voter that is needed has a long round trip
+
+	// These apply only under the availability policy; see package pair.
+	BrakeNoPair      Brake = "no-pair"      // more than two nodes have instances
+	BrakePeer        Brake = "peer"         // the other node has no timed speed, or runs a release before capability 7
+	BrakeNoReply     Brake = "no-reply"     // the holder does not reply to polls
+	BrakeNoProbes    Brake = "no-probes"    // probes cannot tell whether the holder's address is alive
+	BrakeNoNeighbour Brake = "no-neighbour" // no third host replies on the LAN
 )
 
 // Ability is what the vrrp process can guarantee. Short leases are safe only with both.
@@ -60,6 +79,9 @@ type Node struct {
 type Group struct {
 	// Speed is the slowest speed that any node has for the group.
 	Speed Speed
+	// Longest is the longest lease that a timed speed asks for. SpeedAuto on another node does not
+	// undercut it.
+	Longest time.Duration
 	// SlowedByScripts is set if this node's scripts turn its SpeedAuto into SpeedVRRP.
 	SlowedByScripts bool
 	// HasOutsider is set if a router outside the mesh advertises one of the instances.
@@ -69,9 +91,14 @@ type Group struct {
 // ShortDuration returns the short lease duration that a group should ask for, or 0 and the reason
 // why it has to use the long one.
 func ShortDuration(node Node, group Group) (time.Duration, Brake) {
-	short := node.Auto
-	if group.Speed == SpeedQuick {
-		short = QuickDuration
+	// The promises of a timed speed must end before the heirs leave the takeover to VRRP's timer.
+	short := min(max(group.Speed.Lease(), group.Longest), node.Long*4/5)
+	switch {
+	case group.Speed.IsTimed():
+	case node.Auto > 0:
+		short = max(short, node.Auto, QuickDuration)
+	default:
+		short = 0
 	}
 	switch {
 	case group.SlowedByScripts:
@@ -89,5 +116,5 @@ func ShortDuration(node Node, group Group) (time.Duration, Brake) {
 	case group.HasOutsider:
 		return 0, BrakeKeepalived
 	}
-	return max(short, QuickDuration), ""
+	return short, ""
 }

@@ -1,20 +1,24 @@
-// Package timing decides how soon a silent holder may be replaced under the quorum policy.
+// Package timing decides how soon a silent holder may be replaced.
 //
-// A holder is replaced when its lease expires. Every lease can run for the long duration that
+// Under the quorum policy, a holder is replaced when its lease expires. Every lease can run for the long duration that
 // matches VRRP's own timers. ShortDuration decides whether a group of instances may use a shorter
 // one, from its failover_speed and from what the node can guarantee, and names the Brake if not.
 //
 // The package is pure: it does no I/O and reads no clock.
 package timing
 
-import "net/netip"
+import (
+	"net/netip"
+	"time"
+)
 
 // Speed is the value of failover_speed: how soon a holder that falls silent is replaced.
+// Besides the constants it may be a number of seconds.
 type Speed string
 
 // The values of failover_speed.
 const (
-	// SpeedQuick always uses QuickDuration.
+	// SpeedQuick is a name for 0.4 seconds.
 	SpeedQuick Speed = "quick"
 	// SpeedAuto is as quick as the node's stall history allows.
 	SpeedAuto Speed = "auto"
@@ -22,18 +26,42 @@ const (
 	SpeedVRRP Speed = "vrrp"
 )
 
-// Slower reports whether s is slower than o, in the order quick, auto, vrrp.
-func (s Speed) Slower(o Speed) bool { return s != o && (s == SpeedVRRP || o == SpeedQuick) }
+// Time returns the failover time that s names, or 0 if it is neither quick nor a number.
+func (s Speed) Time() time.Duration {
+	switch s {
+	case SpeedQuick:
+		return quickTime
+	case SpeedAuto, SpeedVRRP, "":
+		return 0
+	}
+	t, err := time.ParseDuration(string(s) + "s")
+	if err != nil || t < minTime {
+		return 0
+	}
+	return t
+}
+
+// IsTimed reports whether s is quick or a number.
+func (s Speed) IsTimed() bool { return s.Time() > 0 }
+
+// Slower reports whether s is slower than o. Times come first, then auto, then vrrp.
+func (s Speed) Slower(o Speed) bool {
+	if s.IsTimed() {
+		return o.IsTimed() && s.Time() > o.Time()
+	}
+	return s != o && (s == SpeedVRRP || o.IsTimed())
+}
 
 // Combine returns the speed of a sync group with instances of both speeds. An explicit speed wins
 // over the default, and of two explicit speeds the slower one wins.
 func (s Speed) Combine(o Speed) Speed {
-	explicit := o == SpeedQuick || o == SpeedVRRP
-	if s == SpeedVRRP || !explicit {
-		return s
+	if o.isExplicit() && (!s.isExplicit() || o.Slower(s)) {
+		return o
 	}
-	return o
+	return s
 }
+
+func (s Speed) isExplicit() bool { return s == SpeedVRRP || s.IsTimed() }
 
 // Scripts says which notifications an instance has, its sync group's and FIFOs included.
 type Scripts struct {

@@ -1,6 +1,7 @@
 package veto
 
 import (
+	"cmp"
 	"net/netip"
 	"time"
 
@@ -19,6 +20,8 @@ type backupState struct {
 	resumedAt vrrp.Instant
 	// anyAt is like lanAt, but for both wires. It is never before lanAt.
 	anyAt vrrp.Instant
+	// wokeAt is when this node last resumed after a stall in which a query was due; 0: never.
+	wokeAt vrrp.Instant
 	// frameAt is when the LAN last carried any frame of another host.
 	frameAt vrrp.Instant
 	// vipAt is when the address last replied during the current silence; 0: it has not.
@@ -204,6 +207,7 @@ func (m *Machine) askAt() vrrp.Instant {
 
 func (m *Machine) serveBackup(now vrrp.Instant) {
 	b := &m.backup
+	m.noteStall(now)
 	m.endLesser(now)
 	if u := &b.notice; m.awaitsHolder() && now >= u.until {
 		if !m.waitsForOthers(now) {
@@ -294,6 +298,14 @@ func (m *Machine) onWantHold(now vrrp.Instant, want *WantHold) {
 			return
 		}
 	}
+	stalled := m.noteStall(now)
+	if wait := m.waitAfterStall(now); wait > 0 {
+		m.emit(&Refuse{Verdict: Waiting, Retry: wait})
+		if stalled {
+			m.ask(now, now.Add(m.queryLead()))
+		}
+		return
+	}
 	v := m.evaluate(now)
 	if v.TakesOver() {
 		m.permit(now, v)
@@ -304,6 +316,31 @@ func (m *Machine) onWantHold(now vrrp.Instant, want *WantHold) {
 		retry = u.until.Sub(now)
 	}
 	m.refuse(now, v, retry)
+}
+
+// noteStall records a stall that has kept this node from querying the holder on time, and reports
+// whether there was one. Only the first since the last advert counts, so that a slow node still takes over.
+func (m *Machine) noteStall(now vrrp.Instant) bool {
+	b := &m.backup
+	due := cmp.Or(m.askAt(), b.round.end)
+	stalled := b.holder != nil && b.wokeAt <= b.anyAt && now.Sub(due) > m.queryLead()/2
+	if stalled {
+		b.wokeAt = now
+	}
+	return stalled
+}
+
+// waitAfterStall returns how much longer the silence means nothing, because a paused machine loses
+// frames. The holder gets time to answer and, if it does, to send its next advert.
+func (m *Machine) waitAfterStall(now vrrp.Instant) time.Duration {
+	b := &m.backup
+	switch {
+	case b.wokeAt <= b.anyAt:
+		return 0
+	case m.anyHolderConfirmed(now):
+		return b.wokeAt.Add(m.queryLead()).Sub(now)
+	}
+	return b.wokeAt.Add(m.queryLead() / 3).Sub(now)
 }
 
 func (m *Machine) permit(now vrrp.Instant, v Verdict) {

@@ -70,7 +70,8 @@
 // # Invariants
 //
 //   - WantHold is answered by exactly one Permit or Refuse in the same Step.
-//   - If all members are silent, the machine permits as soon as the Router asks.
+//   - If all members are silent, the machine permits as soon as the Router asks, unless this node
+//     has stalled and must finish a query first.
 //   - The LAN is probed only for a confirmed holder, before a preemption or a takeover with nopreempt,
 //     after a resignation that only the peer link carried, and by a holder that has a reason to doubt
 //     its LAN: a complaint, a rival, MeshSilent or LANSilent.

@@ -61,9 +61,13 @@ type WantHold struct{ Preempt bool }
 // while Machine.Unreached is true.
 type MeshSilent struct{}
 
-// LANSilent says that the lease messages of member Of have lately arrived on the mesh network but
+// LANSilent says that the lease messages or polls of member Of have lately arrived on the mesh network but
 // not on the LAN. A zero Of means all members.
-type LANSilent struct{ Of NodeID }
+type LANSilent struct {
+	Of NodeID
+	// Within is how long the probes of the LAN may take; 0: the default.
+	Within time.Duration
+}
 
 // Query is a member's request for this node's state. It is answered in every state.
 type Query struct {

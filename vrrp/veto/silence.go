@@ -1,6 +1,7 @@
 package veto
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/keepmesh/keepmesh/vrrp"
@@ -24,9 +25,9 @@ func (m *Machine) onLANSilent(now vrrp.Instant, e *LANSilent) {
 	switch {
 	case !m.hasMembers() || m.cfg.Probe == ProbeOff:
 	case m.state == vrrp.Active && !m.holder.shut && e.Of == (NodeID{}):
-		m.startTest(now, min(m.interval/2, earlyTest))
+		m.startTest(now, min(m.interval/2, cmp.Or(e.Within, earlyTest)))
 	case missesHolder && b.phase == listening && now.Add(earlyRound) < m.askAt():
-		m.ask(now, now.Add(earlyRound))
+		m.ask(now, now.Add(cmp.Or(e.Within*8/3, earlyRound))) // see probeTime
 		b.round.early = true
 	}
 }

@@ -26,7 +26,7 @@ func peerSpeeds(view *mesh.View) (out []ipc.Speed, known bool) {
 		}
 		for i := range xslices.Refs(n.Digest.Instances) {
 			speed := timing.Speed(i.Speed)
-			if speed != timing.SpeedAuto && speed != timing.SpeedVRRP {
+			if speed != timing.SpeedAuto && speed != timing.SpeedVRRP && !speed.IsTimed() {
 				continue
 			}
 			vips := i.VIPPrefixes()

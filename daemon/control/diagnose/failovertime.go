@@ -24,19 +24,40 @@ var brakeTexts = map[timing.Brake]string{
 	timing.BrakeKeepalived: "A router of this instance is not a member of the cluster",
 	timing.BrakeVoters:     "HOLDER reaches too few of the other voters",
 	timing.BrakeFar:        "A voter that is needed for a majority has high latency",
+
+	timing.BrakeNoPair:      "With several backups, failover_speed needs fencing_policy quorum",
+	timing.BrakePeer:        "failover_speed must name a time on both nodes, and neither may run an earlier release",
+	timing.BrakeNoReply:     "HOLDER does not reply to its backup on the peer link",
+	timing.BrakeNoProbes:    "Probes on this LAN cannot tell whether HOLDER is alive, so VRRP's timer applies",
+	timing.BrakeNoNeighbour: "No gateway or other host replies on the LAN, so the backup cannot rule out its own fault",
 }
 
-// replaced returns the failover time of an instance with a lease, and what limits it.
+// replaced returns the failover time of an instance with a lease or a timed speed, and what limits it.
 func (r *router) replaced(next *prediction, now time.Time) *status.Replaced {
 	f := r.first
-	if f == nil || !f.holds() || f.inst.TermMS == 0 || next == nil || next.Successor == "" {
+	if f == nil || !f.holds() || next == nil || next.Successor == "" {
 		return nil
+	}
+	brake := f.inst.Brake
+	if f.inst.TermMS == 0 { // without a lease the backup decides
+		backup := next.successor.inst
+		if !timing.Speed(f.inst.Speed).IsTimed() && !timing.Speed(backup.Speed).IsTimed() {
+			return nil
+		}
+		brake = backup.Brake
+		if backup.PairMS == 0 {
+			brake = cmp.Or(brake, f.inst.Brake, string(timing.BrakePeer))
+		}
 	}
 	if next.delay.reason != "" {
 		return &status.Replaced{WithinMS: next.WithinMS, Why: next.delay.reason, Text: next.delay.text}
 	}
-	out := &status.Replaced{WithinMS: next.WithinMS, Why: f.inst.Brake}
+	out := &status.Replaced{WithinMS: next.WithinMS, Why: brake}
 	switch reason := timing.Brake(out.Why); reason {
+	case "":
+		if f.inst.SlowedBy != "" && timing.Speed(f.inst.Speed).Time().Milliseconds() < out.WithinMS {
+			out.Why, out.Text = "elsewhere", f.inst.SlowedBy+" has a slower failover_speed"
+		}
 	case timing.BrakeSpeed:
 		out.Text = "The configuration has failover_speed vrrp"
 		if f.inst.SlowedBy != "" {

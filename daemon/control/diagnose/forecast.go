@@ -14,8 +14,9 @@ import (
 // prediction is a Failover together with the evidence that alarms and the loss tolerance need.
 type prediction struct {
 	status.Failover
-	delay delay   // a temporary cause of a later takeover
-	votes *ballot // of the successor or, without one, of the first backup that lacks votes
+	delay     delay   // a temporary cause of a later takeover
+	successor *view   // nil if there is none
+	votes     *ballot // of the successor or, without one, of the first backup that lacks votes
 }
 
 // delay is a value of Replaced.Why together with its sentence.
@@ -81,8 +82,11 @@ func (r *router) heirsFirst() []*view {
 func (r *router) takeoverBy(v *view, votes *ballot) *prediction {
 	ms := func(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
 	down, advert := ms(v.inst.DownMS), ms(cmp.Or(v.inst.LearntMS, v.inst.AdvertMS))
-	out := &prediction{Failover: status.Failover{Successor: v.node.Name}, votes: votes}
+	out := &prediction{Failover: status.Failover{Successor: v.node.Name}, votes: votes, successor: v}
 	within := down
+	if v.inst.PairMS > 0 {
+		within = min(down, ms(v.inst.PairMS))
+	}
 	if h := r.first; h != nil && h.holds() && h.inst.TermMS > 0 {
 		term, left, reserved := ms(h.inst.TermMS), ms(h.inst.LeaseMS), ms(h.inst.ReservedMS)
 		within = lease.Promise(term)

@@ -35,6 +35,8 @@ type Holder struct {
 	Leases   bool          // the instance may hold only with a lease
 	LeaseEnd vrrp.Instant  // when the lease expires; 0 if there is no expiry
 	Holding  bool
+	// OnlyMembers is set if every known router waits for the lease, so that Timeout need not apply.
+	OnlyMembers bool
 	// Stays is set if an address also belongs to the host and so remains configured while the
 	// instance does not hold. It must not answer then.
 	Stays bool
@@ -89,10 +91,11 @@ func (k *Keeper) guards(h *Holder) bool {
 }
 
 // until returns the deadline of a holder, which is the advert timeout or the lease expiry,
-// whichever comes first.
+// whichever comes first. Among members the lease alone decides.
 func (k *Keeper) until(h *Holder) uint64 {
 	until := uint64(Open)
-	if h.Timeout > 0 {
+	leaseDecides := h.Leases && h.LeaseEnd != 0 && h.OnlyMembers
+	if h.Timeout > 0 && !leaseDecides {
 		until = uint64(k.clock(h.lastAdvert) + h.Timeout)
 	}
 	if h.Leases && h.LeaseEnd != 0 {

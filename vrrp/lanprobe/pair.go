@@ -1,0 +1,137 @@
+package lanprobe
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/keepmesh/keepmesh/vrrp"
+	"github.com/keepmesh/keepmesh/vrrp/pair"
+	"github.com/keepmesh/keepmesh/vrrp/timing"
+)
+
+// The backup of a pair (package pair) asks once for each port whether a silent holder is gone. It probes
+// a neighbour first and the holder's address afterwards, so that the end of an outage of the whole LAN
+// cannot look like a dead holder.
+
+const (
+	// pairStep is the time between two probes of a PairCheck.
+	pairStep = pair.ProbeTime / 5
+	// pairReplyTime is how long a host has to reply to the first probe.
+	pairReplyTime = pair.ProbeTime - pairStep/2
+	// pairRetry is the time between two probes of PreparePair for a host that does not reply.
+	pairRetry = 5 * time.Second
+)
+
+// Liveness is the result of a PairCheck.
+type Liveness uint8
+
+// The results.
+const (
+	Pending      Liveness = iota
+	Inconclusive          // no neighbour replies, so this node may be the one that is cut off
+	Alive                 // the address replies
+	Gone                  // a neighbour replies, and the address does not
+)
+
+// PairCheck is one check of a silent holder. The zero value has not started.
+type PairCheck struct {
+	Result Liveness
+
+	began     vrrp.Instant // the first probe of a neighbour
+	addressAt vrrp.Instant // the first probe of the address
+	probedAt  vrrp.Instant // the last probe
+	steppedAt vrrp.Instant
+}
+
+// CheckPair continues a check. Call it every few milliseconds while the result is Pending.
+func (m *Machine) CheckPair(now vrrp.Instant, in *Instance, c *PairCheck) {
+	stalled := now.Sub(c.steppedAt) > pairStep // replies may be waiting in a socket
+	c.steppedAt = now
+	left := reserve - m.portOf(in.Dev).spent(now)
+	due := now.Sub(c.probedAt) >= pairStep
+	neighbourReplied := c.began != 0 && m.lanOf(in.Dev).of(in.Family).replied >= c.began
+	switch {
+	case c.Result != Pending:
+	case c.began != 0 && in.address.replied >= c.began:
+		c.Result = Alive
+	case c.addressAt != 0 && now.Sub(c.addressAt) >= pairReplyTime && !stalled:
+		c.Result = Gone
+	case neighbourReplied:
+		if (due || c.addressAt == 0) && m.probeHeldAddress(now, in) {
+			c.addressAt, c.probedAt = cmp.Or(c.addressAt, now), now
+		}
+	case c.began != 0 && now.Sub(c.began) >= pairReplyTime:
+		c.Result = Inconclusive
+	case due && left > 1: // the last probe is for the address
+		c.began, c.probedAt = cmp.Or(c.began, now), now
+		m.probeThirdHost(now, in)
+	}
+}
+
+func (m *Machine) probeHeldAddress(now vrrp.Instant, in *Instance) bool {
+	return len(in.Targets()) > 0 && m.sendProbe(now, in.Dev, fromZero, in.Targets()[0])
+}
+
+// isThirdHost reports whether an address is not known to belong to the holder.
+func (m *Machine) isThirdHost(in *Instance, a netip.Addr) bool {
+	isMember := slices.ContainsFunc(m.members, func(p *Member) bool { return slices.Contains(p.Sources, a) || slices.Contains(p.Binds, a) })
+	return !isMember && !slices.Contains(m.lanOf(in.Dev).peek(a).macs, in.address.mac)
+}
+
+// probeThirdHost probes the best neighbour other than the holder, if there is one.
+func (m *Machine) probeThirdHost(now vrrp.Instant, in *Instance) {
+	list := slices.DeleteFunc(m.candidates(now, in), func(a netip.Addr) bool { return !m.isThirdHost(in, a) })
+	if len(list) > 0 {
+		in.thirdHost = m.bestNeighbour(now, in.Dev, list, nil)
+		m.probeNeighbour(now, in.Dev, fromOwn, in.thirdHost)
+	}
+}
+
+// CanProbeHolder reports whether the settings and the LAN allow probes for the instance's address.
+func (m *Machine) CanProbeHolder(in *Instance) bool {
+	return m.heirProbes(in) && m.canProbeFloating(in) && len(in.Targets()) > 0
+}
+
+// addressHasReplied reports whether the last probe for the instance's address got a reply.
+func (m *Machine) addressHasReplied(in *Instance) bool {
+	return m.lanOf(in.Dev).peek(in.Targets()[0]).repliedSince(0)
+}
+
+// PairBrake returns why a PairCheck would not find a dead holder Gone, or "".
+func (m *Machine) PairBrake(in *Instance) timing.Brake {
+	l := m.lanOf(in.Dev)
+	switch {
+	case !m.CanProbeHolder(in) || l.peek(in.Targets()[0]).replied == 0:
+		return timing.BrakeNoProbes
+	case m.isProxy(in.Dev, m.canaryOf(in, m.link(in.Dev)), in.address.mac):
+		return timing.BrakeNoProbes
+	case !l.peek(in.thirdHost).repliedSince(0) || !m.isThirdHost(in, in.thirdHost):
+		return timing.BrakeNoNeighbour
+	}
+	return ""
+}
+
+// PreparePair sends at most one probe while the holder is alive, to find out what PairBrake reports.
+// It leaves half of the reserve for a PairCheck.
+func (m *Machine) PreparePair(now vrrp.Instant, in *Instance) {
+	if !m.CanProbeHolder(in) || m.portOf(in.Dev).spent(now) >= maxAnswered {
+		return
+	}
+	l, canary := m.lanOf(in.Dev), m.canaryOf(in, m.link(in.Dev))
+	// Hosts that have not replied lately are tried less often.
+	mayRetry := func(t *target) bool {
+		return t.replied != 0 && now.Sub(t.replied) < 2*trustedFor || now.Sub(t.sent) >= pairRetry
+	}
+	switch third := l.peek(in.thirdHost); {
+	case !m.addressHasReplied(in):
+		if mayRetry(l.peek(in.Targets()[0])) {
+			m.probeHeldAddress(now, in)
+		}
+	case l.peek(canary).sent == 0 && m.canaryDue(now, in.Dev, canary):
+		m.probeCanary(now, in.Dev, canary)
+	case m.PairBrake(in) == timing.BrakeNoNeighbour && mayRetry(third), now.Sub(third.sent) >= trustedFor:
+		m.probeThirdHost(now, in)
+	}
+}
