@@ -62,6 +62,8 @@ type VoterState struct {
 	UUID   string           `json:"uuid"`
 	State  lease.VoterState `json:"state"`
 	WaitMS int64            `json:"wait_ms,omitempty"` // until a starting voter votes; 0 if unknown
+	TripMS int64            `json:"trip_ms,omitempty"` // the round-trip time
+	Lossy  bool             `json:"lossy,omitempty"`   // many lease renewals get no answer
 }
 
 // FarVoter is a voter whose latency may delay a takeover.

@@ -72,6 +72,9 @@ type Voters struct {
 	Nodes   [][16]byte
 	// MayBeOld is set for the set that this node knew before its start, until Raft confirms one.
 	MayBeOld bool
+	// Scope differs for each cluster and each identity of this node. Versions are comparable only
+	// within one scope.
+	Scope uint64
 }
 
 // ConfigStanding says whether this node's configuration may be outdated. Apart means that the node

@@ -14,11 +14,12 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp/timing"
 )
 
-// This search checks that a failover under quorum and quick is the same whatever happened before.
+// This search checks that a failover under quorum and a timed speed is the same whatever happened before.
 // Each round has a random history and then one fault of the holder. The best backup must take over
 // within maxFailover, with one move, and no later than the forecast said.
 
 const (
+	// These times are for quick. failoverRun.scaled adapts them to other speeds.
 	maxFailover    = 500 * time.Millisecond
 	failoverRounds = 10 // in one run
 
@@ -45,24 +46,31 @@ type failoverRun struct {
 	history   []string   // the events of the current round
 	met       map[string]int
 	outageEnd time.Duration // when the LAN of any node last came back
-	mixed     bool          // there is a second, slower instance
+	speed     timing.Speed
+	mixed     bool // there is a second, slower instance
 
 	restarted map[*node]time.Duration // when each node last began a restart in place
 }
 
-func newFailoverRun(t testing.TB, seed uint64, log func(time.Duration, string)) *failoverRun {
+func newFailoverRun(t testing.TB, s *scenario, seed uint64, log func(time.Duration, string)) *failoverRun {
 	t.Helper()
-	r := &failoverRun{t: t, rnd: rand.New(rand.NewPCG(seed, 5)), met: map[string]int{}, restarted: map[*node]time.Duration{}}
+	speed := s.timed
+	r := &failoverRun{t: t, speed: speed, rnd: rand.New(rand.NewPCG(seed, 5)), met: map[string]int{}, restarted: map[*node]time.Duration{}}
 	conf := one
 	if r.mixed = r.rnd.IntN(3) == 0; r.mixed {
-		conf = atSpeeds("quick", "vrrp")
+		conf = atSpeeds(string(speed), "vrrp")
 	}
 	if r.rnd.IntN(2) == 0 {
 		conf = strings.ReplaceAll(conf, "    advert_int", "    nopreempt\n    advert_int")
 	}
 	conf = (&scenario{scripts: r.rnd.IntN(4) == 0}).withScripts(conf)
+	// With one network, each datagram has only one chance.
+	oneNetwork := s.imperfect && r.rnd.IntN(3) > 0
+	if oneNetwork {
+		conf = strings.ReplaceAll(conf, "10.0.0.", "100.64.0.") // see meshAddress
+	}
 	count := []int{2, 3, 3, 3, 4, 5, 5}[r.rnd.IntN(7)]
-	list := nodes(t, count, "quick", conf)
+	list := nodes(t, count, string(speed), conf)
 	switch count {
 	case 2:
 		list = append(list, Node{Name: "w", Mesh: true, Witness: true})
@@ -73,11 +81,18 @@ func newFailoverRun(t testing.TB, seed uint64, log func(time.Duration, string)) 
 	if err != nil {
 		t.Fatal(err)
 	}
+	c.closed = oneNetwork
 	r.Cluster, r.address = c, c.Addresses()[0]
 	return r
 }
 
 func (r *failoverRun) pass(d time.Duration) { pass(r.t, r.Cluster, d) }
+
+// scaled converts a time under quick to the speed of the run. Round trips do not get shorter.
+func (r *failoverRun) scaled(d time.Duration) time.Duration {
+	const roundTrips = 5 * time.Millisecond
+	return roundTrips + time.Duration(float64(d-roundTrips)*r.speed.Time().Seconds()/timing.SpeedQuick.Time().Seconds())
+}
 
 func (r *failoverRun) between(from, to time.Duration) time.Duration {
 	return from + time.Duration(r.rnd.Int64N(int64(to-from)))
@@ -220,6 +235,8 @@ func (r *failoverRun) isReady(holder *node) bool {
 
 // round plays a history and a fault, and returns its finding, or "".
 func (r *failoverRun) round() string {
+	maxFailover, reportedPromise := r.scaled(maxFailover), r.scaled(reportedPromise)
+	recoveryTime, forecastMargin := max(recoveryTime, r.scaled(recoveryTime)), r.scaled(forecastMargin)
 	r.history = nil
 	for range r.rnd.IntN(4) {
 		r.event()
@@ -292,14 +309,18 @@ func (r *failoverRun) movesSince(began time.Duration, holder string) (moves int)
 }
 
 // searchFailovers performs one run and returns its finding, or "".
-func searchFailovers(t testing.TB, seed uint64, log func(time.Duration, string)) (found string) {
+func searchFailovers(t testing.TB, s *scenario, seed uint64, log func(time.Duration, string)) (found string) {
 	t.Helper()
-	r := newFailoverRun(t, seed, log)
+	r := newFailoverRun(t, s, seed, log)
 	defer r.Close()
 	defer met.add(r.met)
 	r.pass(newVoters + time.Second)
+	round := r.round
+	if s.imperfect {
+		round = r.imperfectRound
+	}
 	for n := 0; n < failoverRounds && found == ""; n++ {
-		found = r.round()
+		found = round()
 	}
 	switch {
 	case len(r.Forbidden()) > 0:

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/vrrp/lease"
+	"github.com/keepmesh/keepmesh/vrrp/timing"
 )
 
 // TestMain makes the garbage collector run less often: runs allocate much and keep little.
@@ -32,15 +33,17 @@ type scenario struct {
 	beside beside
 	// settled is how long after the last fault an address may be without a holder, or
 	// with two, in addition to four advert intervals.
-	settled time.Duration
-	pushes  bool // configurations are pushed meanwhile
-	turns   int  // its weight in a long search; the default is 1
-	quick   bool // see quicksearch_test.go
-	various bool // with quick: the holder also has a slower instance
-	scripts bool // a FIFO is notified of every transition
-	pools   bool // see pools_test.go
-	timed   bool // see failoversearch_test.go
-	runs    int  // the number of runs in TestSearch; 0: the default
+	settled   time.Duration
+	pushes    bool         // configurations are pushed meanwhile
+	turns     int          // its weight in a long search; the default is 1
+	quick     bool         // see quicksearch_test.go
+	various   bool         // with quick: the holder also has a slower instance
+	scripts   bool         // a FIFO is notified of every transition
+	numbers   bool         // each instance has a random speed on each node
+	pools     bool         // see pools_test.go
+	timed     timing.Speed // see failoversearch_test.go
+	imperfect bool         // with timed: see imperfect_test.go
+	runs      int          // the number of runs in TestSearch; 0: the default
 }
 
 var (
@@ -73,7 +76,13 @@ var scenarios = []scenario{
 	{name: "standstills", policy: "quorum", nodes: 3, opt: Options{Stalls: 200, Skew: 0.08}, kinds: onMesh, settled: maxStall + 3*time.Second},
 	{name: "five", policy: "quorum", nodes: 5, opt: Options{Stalls: 50, Skew: 0.05, Loss: 5}, kinds: onMesh, settled: maxStall + 6*time.Second},
 	{name: "quick", quick: true, runs: 150},
-	{name: "failovers", timed: true, runs: 40},
+	{name: "failovers", timed: "quick", runs: 40},
+	{name: "failovers-0.1", timed: "0.1", runs: 4},
+	{name: "failovers-2", timed: "2"},
+	{name: "imperfect", timed: "quick", imperfect: true},
+	{name: "imperfect-0.1", timed: "0.1", imperfect: true, runs: 4},
+	{name: "imperfect-2", timed: "2", imperfect: true},
+	{name: "numbers", policy: "quorum", numbers: true, scripts: true, nodes: 3, opt: Options{Stalls: 20, Skew: 0.05, Loss: 5}, kinds: withRestarts, settled: maxStall + 6*time.Second, runs: 5},
 	{name: "speeds", quick: true, various: true},
 	{name: "scripts", policy: "quorum", scripts: true, nodes: 3, opt: Options{Stalls: 100, Skew: 0.08, Loss: 5}, kinds: onMesh, settled: maxStall + 6*time.Second},
 	{name: "scripts-quick", quick: true, scripts: true},
@@ -131,8 +140,8 @@ func search(t testing.TB, s *scenario, seed uint64, log func(time.Duration, stri
 	if s.pools {
 		return searchPools(t, s, seed, log)
 	}
-	if s.timed {
-		return searchFailovers(t, seed, log)
+	if s.timed != "" {
+		return searchFailovers(t, s, seed, log)
 	}
 	if s.quick {
 		return searchQuick(t, s, seed, log)
@@ -143,6 +152,9 @@ func search(t testing.TB, s *scenario, seed uint64, log func(time.Duration, stri
 	text, interval := draft(rnd)
 	text = s.withScripts(text)
 	list := s.beside.join(t, nodes(t, s.nodes, s.policy, s.beside.own(text)), text)
+	if s.numbers {
+		mixSpeeds(rnd, list)
+	}
 	if s.away > 0 {
 		list = append(list, Node{Name: "w", Mesh: true, Witness: true, Away: s.away})
 	}
@@ -206,6 +218,20 @@ func search(t testing.TB, s *scenario, seed uint64, log func(time.Duration, stri
 		return "not settled: " + late[0].String()
 	}
 	return ""
+}
+
+// mixSpeeds gives each instance a random speed, mostly the same one on all nodes.
+func mixSpeeds(rnd *rand.Rand, list []Node) {
+	speeds := []string{"0.1", "0.1", "0.2", "quick", "2", "vrrp"}
+	for k := range list[0].VRRP.Instances {
+		common := speeds[rnd.IntN(len(speeds))]
+		for _, n := range list {
+			n.VRRP.Instances[k].Speed = common
+			if rnd.IntN(5) == 0 {
+				n.VRRP.Instances[k].Speed = speeds[rnd.IntN(len(speeds))]
+			}
+		}
+	}
 }
 
 // withoutReturns drops one preemption per address: a gap no longer than a resignation or, without

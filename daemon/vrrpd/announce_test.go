@@ -123,6 +123,7 @@ func TestGateKnowsAddressesBeforeTheirLease(t *testing.T) {
 	p := &process{log: slog.New(slog.DiscardHandler), instances: []*instance{i}, planner: plan.New()}
 	p.gates = gates{log: p.log, event: p.event, send: p.send, pendingUpdate: pendingUpdate{stale: true}, shared: gateDeadlines{ports: &ports{}}}
 	p.cfg.GateID = 7
+	p.speaker = &meshspeaker.Speaker{}
 	var err error
 	if p.gates.worker, err = offload.NewWorker(); err != nil {
 		t.Fatal(err)

@@ -11,7 +11,6 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/reasoncode"
 	"github.com/keepmesh/keepmesh/vrrp"
-	"github.com/keepmesh/keepmesh/vrrp/lease"
 	"github.com/keepmesh/keepmesh/vrrp/meshspeaker"
 	"github.com/keepmesh/keepmesh/vrrp/outdated"
 	"github.com/keepmesh/keepmesh/vrrp/speaker"
@@ -96,9 +95,7 @@ func (p *process) readEvents() {
 		case m.Probing != nil:
 			p.setProbing(m.Probing)
 		case m.Voters != nil:
-			p.votes.voters = lease.Set{Version: m.Voters.Version, Voters: m.Voters.Nodes}
-			p.votes.votersMayBeOld = m.Voters.MayBeOld
-			p.votes.setPolicy(&p.cfg)
+			p.votes.receiveVoters(m.Voters, &p.cfg)
 		}
 	}
 }
@@ -129,6 +126,9 @@ func tracker(t *ipc.Tracker) *vrrp.TrackerChanged {
 // kept.
 func (p *process) setWire(w *ipc.Wire) {
 	cfg := meshspeaker.PeerLinkConfig{Self: w.Self, SelfName: w.SelfName, Binds: w.Binds, Boot: w.Boot}
+	if p.wire != nil && p.wire.Self != w.Self {
+		clear(p.peers) // their keys belong to the previous identity
+	}
 	for _, id := range w.Gone {
 		delete(p.peers, id)
 	}

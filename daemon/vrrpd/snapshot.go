@@ -57,7 +57,9 @@ func (p *process) snapshot(seq uint64) {
 			}
 			s.Voters, s.Leases = p.speaker.VotersVersion(), ipc.LeaseHolder(p.speaker.LeaseHolder())
 			for _, v := range p.speaker.VoterStates() {
-				s.VoterStates = append(s.VoterStates, ipc.VoterState{UUID: hex.EncodeToString(v.Voter[:]), State: v.State, WaitMS: v.Wait.Milliseconds()})
+				s.VoterStates = append(s.VoterStates, ipc.VoterState{
+					UUID: hex.EncodeToString(v.Voter[:]), State: v.State, WaitMS: v.Wait.Milliseconds(), TripMS: v.Trip.Milliseconds(), Lossy: v.Lossy,
+				})
 			}
 			for _, v := range p.speaker.FarVoters() {
 				s.Far = append(s.Far, ipc.FarVoter{Node: v.Name, MS: v.Trip.Milliseconds()})

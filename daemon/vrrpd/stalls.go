@@ -1,12 +1,14 @@
 package vrrpd
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/settings"
 	"github.com/keepmesh/keepmesh/vrrp"
+	"github.com/keepmesh/keepmesh/vrrp/timing"
 )
 
 // minStall is the shortest delay that counts as a stall. Shorter ones are common on busy machines.
@@ -22,6 +24,8 @@ type stallWatch struct {
 	send func(*ipc.Message)
 	next vrrp.Instant  // the next wake-up; 0: it does not wake the process
 	over time.Duration // the stall after which VRRP's timers would replace this node
+	// tolerated is the longest stall that the fastest timed failover_speed rides out; 0: there is none.
+	tolerated time.Duration
 	// excused is until when stalls are ignored, because a drill has caused them.
 	excused vrrp.Instant
 }
@@ -29,7 +33,12 @@ type stallWatch struct {
 // update applies a configuration. Without leases it relies on late adverts alone, because the
 // wake-ups would double the cost of an idle node.
 func (w *stallWatch) update(now vrrp.Instant, cfg *settings.VRRP) {
-	w.over = 0
+	w.over, w.tolerated = 0, 0
+	for _, i := range cfg.Instances {
+		if t := timing.Speed(i.Speed).Tolerance(); t > 0 {
+			w.tolerated = min(cmp.Or(w.tolerated, t), t)
+		}
+	}
 	switch {
 	case !slices.ContainsFunc(cfg.Instances, (*settings.Instance).Leases):
 		w.next = 0
@@ -57,7 +66,7 @@ func (w *stallWatch) observe(now vrrp.Instant, late time.Duration) {
 }
 
 func (w *stallWatch) report(now vrrp.Instant, lasted time.Duration) {
-	if lasted < minStall || now < w.excused {
+	if lasted < min(cmp.Or(w.tolerated, minStall), minStall) || now < w.excused {
 		return
 	}
 	w.send(&ipc.Message{Stall: &ipc.Stall{At: time.Now().Add(-lasted), For: lasted, Over: lasted >= w.over}})

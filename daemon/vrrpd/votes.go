@@ -30,7 +30,15 @@ type votes struct {
 	slept        time.Duration      // the total suspend time when the leases were last checked
 	speeds       []timing.PeerSpeed // the parts of a list received so far
 
-	votersMayBeOld bool // see ipc.Voters
+	// See ipc.Voters.
+	votersMayBeOld bool
+	scope          uint64
+}
+
+func (v *votes) receiveVoters(m *ipc.Voters, cfg *settings.VRRP) {
+	v.voters = lease.Set{Version: m.Version, Voters: m.Nodes}
+	v.votersMayBeOld, v.scope = m.MayBeOld, m.Scope
+	v.setPolicy(cfg)
 }
 
 func (v *votes) receiveSpeeds(part *ipc.Speeds) {
@@ -82,7 +90,7 @@ func (v *votes) open(path string, inherited *os.File) {
 
 func (v *votes) setPolicy(cfg *settings.VRRP) {
 	v.speaker.SetPolicy(meshspeaker.Policy{
-		Voters: v.voters, VotersMayBeOld: v.votersMayBeOld, HoldOnMeshLoss: cfg.KeepUnleased, AutoDuration: v.autoDuration,
+		Voters: v.voters, Scope: v.scope, VotersMayBeOld: v.votersMayBeOld, HoldOnMeshLoss: cfg.KeepUnleased, AutoDuration: v.autoDuration,
 	})
 }
 

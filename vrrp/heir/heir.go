@@ -28,9 +28,17 @@ import (
 const (
 	// missedRenewals in a row make a holder a suspect.
 	missedRenewals = 2
-	// MajorityHeardFor is how long an heir must have heard a majority of the voters without a gap.
-	MajorityHeardFor = 150 * time.Millisecond
 )
+
+// MajorityHeardFor returns how long an heir must have heard a majority of the voters without a gap,
+// given the lease.Retry of the lease. A holder that was cut off by the same outage renews in that time.
+func MajorityHeardFor(retry time.Duration) time.Duration { return retry * 15 / 2 }
+
+// VacancyDelay returns how long a backup must have seen a lease free, and heard a majority, before it
+// claims. That leaves time for an election, and then lets higher priorities go first.
+func VacancyDelay(retry time.Duration, priority uint8) time.Duration {
+	return MajorityHeardFor(retry) + 5*retry*time.Duration(255-priority)/255
+}
 
 // Holder tracks the lease requests of one peer. The zero value is a peer that has sent none.
 type Holder struct {
@@ -156,7 +164,7 @@ const (
 )
 
 // Decide returns what the heir of a silent holder does now. An heir that keeps waiting decides again
-// after lease.RetryInterval, or after Retry if its claim is denied.
+// after lease.Retry, or after Retry if its claim is denied.
 func Decide(now vrrp.Instant, holder *Holder, s *Situation) Action {
 	// A voter may still have a long promise to an earlier holder.
 	vrrpTimerIsNear := now.Sub(holder.LastRequest) > lease.Promise(s.Long)+lease.ClaimTimeout

@@ -1,8 +1,10 @@
 package lanprobe
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/keepmesh/keepmesh/vrrp"
 	"github.com/keepmesh/keepmesh/vrrp/lease"
@@ -10,9 +12,6 @@ import (
 )
 
 // An heir claims the lease of a silent holder early only if its own LAN works.
-
-// heirProbeGap fits the whole reserve into the second half of the shortest lease.
-const heirProbeGap = 2 * lease.RetryInterval
 
 // isVirtual reports whether an address belongs to an instance. Such an address is useless as a
 // neighbour, because it falls silent together with its holder.
@@ -27,6 +26,9 @@ type Silence struct {
 	Holder *Member
 	Since  vrrp.Instant // its last lease request
 	OnLAN  bool         // the LAN carried lease messages until then
+	// Retry is the lease.Retry of its lease. Probes are twice that far apart, so that the whole reserve
+	// fits into the second half of the lease.
+	Retry time.Duration
 }
 
 // ProbeForHeir probes a neighbour of an heir, if the budget allows it.
@@ -39,7 +41,7 @@ func (m *Machine) ProbeForHeir(now vrrp.Instant, in *Instance, silence Silence) 
 	if len(others) > 0 {
 		list = others
 	}
-	if len(list) > 0 && !m.LANWorks(now, in, silence) && m.mayProbeNeighbour(now, in, heirProbeGap) {
+	if len(list) > 0 && !m.LANWorks(now, in, silence) && m.mayProbeNeighbour(now, in, 2*cmp.Or(silence.Retry, lease.RetryInterval)) {
 		m.probeNeighbour(now, in.Dev, fromOwn, m.bestNeighbour(now, in.Dev, list, silence.Holder))
 	}
 }

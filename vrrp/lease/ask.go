@@ -59,14 +59,22 @@ func (h *Holder) isAway(now vrrp.Instant, v *voter) bool {
 	return v.waitingSince != 0 && now.Sub(v.waitingSince) > h.longDuration
 }
 
+// mayHaveLost reports whether a nearby voter that has been answering owes an answer.
+func (h *Holder) mayHaveLost(now vrrp.Instant, v *voter) bool {
+	d := h.urgent.duration
+	return v.waitingSince != 0 && now.Sub(v.waitingSince) < d && v.rtt.median() < d/(2*Renewals)
+}
+
 // renewalInterval returns the longest time between two requests to a voter.
 func (h *Holder) renewalInterval(now vrrp.Instant, v *voter) time.Duration {
 	interval := h.urgent.duration / Renewals
 	switch {
 	case h.seekUntil > now:
-		return min(interval, RetryInterval)
+		return min(interval, h.Retry())
 	case h.urgent.reason == TooFew && (v.waitingSince != 0 || v.votesAt != 0):
 		return h.short.shortest / Renewals // short leases resume with its first vote
+	case h.urgent.reason == Short && h.mayHaveLost(now, v):
+		return interval / 2
 	case v.duration != 0:
 		return min(interval, v.duration/Renewals) // it has not confirmed a longer duration yet
 	}
@@ -118,7 +126,7 @@ func (h *Holder) ask(now vrrp.Instant, n int) {
 	renewEvery := h.renewalInterval(now, v)
 	repeatEvery := renewEvery
 	if u.awaited {
-		repeatEvery = min(repeatEvery, RetryInterval)
+		repeatEvery = min(repeatEvery, h.Retry())
 	}
 	repeatEvery *= time.Duration(u.datagrams())
 	onlyRenews := len(u.claims)+len(u.freed) == 0 && !h.Idle() && h.seekUntil <= now

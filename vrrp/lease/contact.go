@@ -18,6 +18,8 @@ const (
 	unreachableAfter    = 500 * time.Millisecond
 	// restartTime is how long a voter that has stopped in good order is expected back.
 	restartTime = 3 * time.Second
+	// refusingAfter is how long two nodes may need to agree on the set of voters.
+	refusingAfter = 10 * time.Second
 )
 
 // VoterState says whether a voter would grant this node a lease.
@@ -30,6 +32,7 @@ const (
 	Restarting  VoterState = "restarting"  // it stopped a moment ago and may be back soon
 	Unreachable VoterState = "unreachable" // it does not answer
 	Unconfirmed VoterState = "unconfirmed" // it has not answered yet, and its answer is not overdue
+	Refusing    VoterState = "refusing"    // it answers, but has long had no set of voters or a newer one
 )
 
 // Contact is what a Holder knows about one voter.
@@ -37,17 +40,20 @@ type Contact struct {
 	Voter NodeID
 	State VoterState
 	Wait  time.Duration // until a starting voter votes; 0 if it does not know
+	Trip  time.Duration // the round-trip time; 0: unknown
+	Lossy bool          // many of the renewals that it is sent get no answer
 }
 
 // contact tracks the requests to a voter and its answers, pings included.
 type contact struct {
-	sent       vrrp.Instant // the latest request
-	pending    vrrp.Instant // the oldest unanswered request
-	unanswered int
-	answered   bool
-	votesAt    vrrp.Instant
-	agrees     bool         // it knows the set of voters that this node uses, or an older one
-	stopped    vrrp.Instant // when it announced that it stops; 0 once it has answered again
+	sent         vrrp.Instant // the latest request
+	pending      vrrp.Instant // the oldest unanswered request
+	unanswered   int
+	answered     bool
+	votesAt      vrrp.Instant
+	agrees       bool         // it knows the set of voters that this node uses, or an older one
+	differsSince vrrp.Instant // the first of its answers without agrees; 0 if it agrees
+	stopped      vrrp.Instant // when it announced that it stops; 0 once it has answered again
 }
 
 func (c *contact) noteRequest(now vrrp.Instant) {
@@ -63,7 +69,14 @@ func (c *contact) noteAnswer(now vrrp.Instant, a *Answer, set uint64) {
 		c.stopped = now
 		return
 	}
+	since := c.differsSince
+	if since == 0 || a.Wait > 0 || c.stopped != 0 || c.unanswered >= unreachableRequests { // it may have just started
+		since = now
+	}
 	*c = contact{sent: c.sent, answered: true, votesAt: now.Add(a.Wait), agrees: a.Session != 0 || a.Set != 0 && a.Set <= set}
+	if !c.agrees {
+		c.differsSince = since
+	}
 }
 
 func (v *voter) contactAt(now vrrp.Instant) Contact {
@@ -77,6 +90,8 @@ func (v *voter) contactAt(now vrrp.Instant) Contact {
 		out.State = Unreachable
 	case !c.answered:
 		out.State = Unconfirmed
+	case !c.agrees && now.Sub(c.differsSince) >= refusingAfter:
+		out.State = Refusing
 	case c.votesAt > now || !c.agrees:
 		out.State, out.Wait = Starting, max(c.votesAt.Sub(now), 0)
 	}
@@ -88,6 +103,8 @@ func (h *Holder) Contacts(now vrrp.Instant) []Contact {
 	out := make([]Contact, len(h.voters))
 	for n, v := range h.voters {
 		out[n] = v.contactAt(now)
+		out[n].Trip = v.rtt.median()
+		out[n].Lossy = v.loss.IsHigh() && out[n].State == Voting && h.holdsAny()
 	}
 	return out
 }

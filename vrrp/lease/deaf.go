@@ -21,12 +21,13 @@ func (h *Holder) updateDeaf(now vrrp.Instant) {
 }
 
 // isDeaf reports whether this node holds short leases or has just lost them, and no majority has
-// answered its last two requests.
+// answered for a third of a lease. The renewals of that time carry the lease over a sudden delay of
+// almost two thirds of it: until their answers arrive, and then for one more round trip.
 func (h *Holder) isDeaf(now vrrp.Instant) bool {
 	if h.urgent.reason != Short || h.prolongNext || h.stopping {
 		return false
 	}
-	timeout := h.urgent.duration / Renewals * 3 / 2
+	timeout := h.urgent.duration * 11 / 32
 	answers := func(v *voter) bool {
 		c := &v.contact
 		return c.unanswered < 2 || now.Sub(c.pending) < timeout+v.rtt.median()
@@ -37,8 +38,8 @@ func (h *Holder) isDeaf(now vrrp.Instant) bool {
 
 // pingInstead pings a voter in place of a renewal. The renewal stays due.
 func (h *Holder) pingInstead(now vrrp.Instant, v *voter) {
-	if now.Sub(v.contact.sent) >= RetryInterval {
+	if now.Sub(v.contact.sent) >= h.Retry() {
 		h.sendPing(now, v, h.urgent.duration)
 	}
-	h.wakeAt(v.contact.sent.Add(RetryInterval))
+	h.wakeAt(v.contact.sent.Add(h.Retry()))
 }

@@ -50,10 +50,10 @@ func (h *Holder) evaluate(now vrrp.Instant, e *group) bool {
 	return true
 }
 
-// worthReporting reports whether an expiry has advanced by at least half a renewal interval since it
+// worthReporting reports whether an expiry has advanced by a quarter of a renewal interval since it
 // was last reported.
 func worthReporting(current, reported vrrp.Instant, duration time.Duration) bool {
-	return current.Sub(reported) >= duration/(2*Renewals)
+	return current.Sub(reported) >= duration/(4*Renewals)
 }
 
 // failed emits Denied and returns true if a claim has timed out or can no longer succeed.

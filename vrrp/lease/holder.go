@@ -19,7 +19,7 @@ const MaxVoters = 32
 const (
 	// Renewals is the number of requests to each voter per lease duration.
 	Renewals = 8
-	// RetryInterval is the time between two requests that a failover waits for.
+	// RetryInterval is the time between two requests that a failover waits for. See [Retry].
 	RetryInterval = 20 * time.Millisecond
 	// ClaimTimeout is how long a claim waits for nearby voters.
 	ClaimTimeout = 100 * time.Millisecond
@@ -28,6 +28,18 @@ const (
 	// because claimants that split the votes all give up.
 	handoverFactor = 5
 )
+
+// Retry returns RetryInterval, or a shorter time if fifteen of those do not fit into a lease of
+// duration d. The other timers of a failover are multiples of it. 0 stands for a long lease.
+func Retry(d time.Duration) time.Duration {
+	if d == 0 {
+		return RetryInterval
+	}
+	return min(max(d/15, time.Millisecond), RetryInterval)
+}
+
+// Retry returns the function Retry of this node's shortest lease.
+func (h *Holder) Retry() time.Duration { return Retry(h.short.shortest) }
 
 // Holder claims groups and renews their leases. Its methods only change its state. Flush returns the
 // resulting actions.
@@ -102,6 +114,7 @@ type voter struct {
 	rtt            roundTrips
 	minRTT         time.Duration // the shortest round trip so far; 0: none
 	contact        contact
+	loss           Loss
 }
 
 // batch is a request that was sent to a voter.
@@ -215,6 +228,9 @@ func (h *Holder) SetVoters(set uint64, ids []NodeID) {
 	}
 	h.set, h.voters, h.steady = set, next, 0
 }
+
+// ForgetSet makes SetVoters accept any version, because this node has joined another cluster.
+func (h *Holder) ForgetSet() { h.set = 0 }
 
 // permute moves the bits of a mask to the new indexes of their voters.
 func permute(mask uint32, moved map[int]int) (out uint32) {
@@ -344,6 +360,7 @@ func (h *Holder) Answered(now vrrp.Instant, from NodeID, a *Answer) {
 		return
 	}
 	v := h.voters[n]
+	v.loss.Replied(v.contact.unanswered)
 	v.contact.noteAnswer(now, a, h.set)
 	if a.Consent == Leaving {
 		v.noteLeaving(a)
@@ -355,6 +372,9 @@ func (h *Holder) Answered(now vrrp.Instant, from NodeID, a *Answer) {
 	}
 	b := v.open[at]
 	v.open = slices.Delete(v.open, at, at+1)
+	if now.Sub(v.lastAnswer) > h.maxAnswerGap() {
+		v.answeringSince = now
+	}
 	v.noteAnswer(now, &b, a)
 	if a.Session == 0 {
 		v.votesAt = now.Add(max(a.Wait, RetryInterval))
@@ -406,9 +426,6 @@ func (h *Holder) Answered(now vrrp.Instant, from NodeID, a *Answer) {
 // noteAnswer records the timing of the answer to b, and its content unless a later round has been
 // answered.
 func (v *voter) noteAnswer(now vrrp.Instant, b *batch, a *Answer) {
-	if now.Sub(v.lastAnswer) > maxAnswerGap {
-		v.answeringSince = now
-	}
 	v.lastAnswer = now
 	trip := max(now.Sub(b.at), 1)
 	v.rtt.add(trip)

@@ -46,8 +46,12 @@ const (
 	maxRecords = 128
 	maxGrants  = 1 << 13
 
+	// atScope is the word for Voter.Scope. It comes last, so that releases before capability 7 can
+	// use the same memory.
+	atScope = headWords + maxRecords*recordWords + maxGrants*grantWords
+
 	// MemoryWords is the length of a Memory.
-	MemoryWords = headWords + maxRecords*recordWords + maxGrants*grantWords
+	MemoryWords = atScope + 1
 )
 
 const format = 0x6b6d6c6561736531 // "kmlease1"

@@ -30,6 +30,11 @@ func (c contender) precedes(other contender) bool {
 	return cmp.Or(cmp.Compare(c.rank, other.rank), bytes.Compare(c.node[:], other.node[:])) > 0
 }
 
+// Precedes reports whether the voters let a node with this rank go before another.
+func Precedes(rank uint8, node NodeID, otherRank uint8, other NodeID) bool {
+	return contender{node, rank}.precedes(contender{other, otherRank})
+}
+
 // waiter is the node with the best refused claim of an address.
 type waiter struct {
 	contender

@@ -64,6 +64,16 @@ func (v *Voter) Set() uint64 { return v.memory[atSet] }
 // the cluster has agreed on, because it may have forgotten a newer one than a request names.
 func (v *Voter) Heard(set uint64) { v.memory[atSet] = max(v.memory[atSet], set) }
 
+// Scope identifies the cluster and the identity that Set belongs to; 0: unknown.
+func (v *Voter) Scope() uint64 { return v.memory[atScope] }
+
+// SetScope forgets the version of the voter set, because those of different clusters cannot be
+// compared. The voter keeps its promises, and does not vote until Heard is called.
+func (v *Voter) SetScope(scope uint64) {
+	v.memory[atSet] = 0
+	v.memory[atScope] = scope
+}
+
 // SilentUntil returns the time before which the voter promises nothing.
 func (v *Voter) SilentUntil() vrrp.Instant { return vrrp.Instant(v.memory[atSilent]) }
 

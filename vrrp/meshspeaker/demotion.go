@@ -71,6 +71,7 @@ func (l *leases) expire(now vrrp.Instant) {
 }
 
 func (l *leases) demote(g *leaseGroup) {
+	g.lapsed = true
 	l.speaker.Enqueue(&vrrp.Revoke{Instance: g.instances[0].ID, Code: reasoncode.LeaseExpired, Reason: "its lease has expired, and its scripts must run before another node takes over"})
 }
 

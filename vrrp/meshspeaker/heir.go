@@ -53,7 +53,7 @@ func (l *leases) runHeirs(now vrrp.Instant) {
 	if len(l.heirs.waiting) == 0 {
 		return
 	}
-	l.holder.Seek(now.Add(2 * lease.RetryInterval))
+	l.holder.Seek(now.Add(2 * l.holder.Retry()))
 	l.needsFlush = true
 	l.probeLANs(now)
 	waiting := l.heirs.waiting
@@ -68,6 +68,7 @@ func (l *leases) runHeirs(now vrrp.Instant) {
 // suspect makes this node an heir of every group that a silent peer holds.
 func (l *leases) suspect(now vrrp.Instant, p *peer) {
 	p.holder.Suspected = true
+	l.watchVacancies(now)
 	for _, g := range l.groups {
 		if g != nil {
 			l.becomeHeir(now, g, p)
@@ -81,7 +82,7 @@ func (l *leases) becomeHeir(now vrrp.Instant, g *leaseGroup, p *peer) {
 		return
 	}
 	g.predecessor = p
-	g.claimAt = now.Add(lease.RetryInterval)
+	g.claimAt = now.Add(l.holder.Retry())
 	if !slices.Contains(l.heirs.waiting, g) {
 		l.heirs.waiting = append(l.heirs.waiting, g)
 	}
@@ -129,13 +130,16 @@ func (l *leases) tryClaim(now vrrp.Instant, g *leaseGroup) bool {
 		Long:          l.long,
 		Replaced:      holder.holder.Replaced(in.Senders, holder.Node, holder.Sources),
 		Claiming:      l.holder.Has(g.id),
-		HearsMajority: l.holder.Hears(now, heir.MajorityHeardFor),
+		HearsMajority: l.holder.Hears(now, heir.MajorityHeardFor(l.holder.Retry())),
 		LANWorks:      s.lanWorks(now, g),
 		Outranked:     in.Senders.OutsiderOutranks(in.Priority, s.isMemberSource),
 	})
-	g.claimAt = now.Add(lease.RetryInterval)
+	g.claimAt = now.Add(l.holder.Retry())
 	if action == heir.Claim {
 		s.claimFrom(now, g, holder)
+	}
+	if action == heir.GiveUp {
+		l.watchVacancies(now)
 	}
 	return action != heir.GiveUp
 }
@@ -166,13 +170,17 @@ func (l *leases) contest(now vrrp.Instant, claims []lease.Claim, refused []lease
 
 // claimFrom claims the lease of a silent holder.
 func (s *Speaker) claimFrom(now vrrp.Instant, g *leaseGroup, holder *peer) {
-	s.permit(now, g.instances[0], false, &veto.Takeover{Code: reasoncode.HolderLeaseExpired, Reason: holder.Name + " stopped responding, and its lease has expired"})
+	takeover := &veto.Takeover{Code: reasoncode.HolderLeaseExpired, Reason: holder.Name + " stopped responding, and its lease has expired"}
+	if last, _ := g.instances[0].Senders.Latest(); last.At < g.heldUntil { // that node had only claimed it
+		takeover = freeLeaseTakeover()
+	}
+	s.permit(now, g.instances[0], false, takeover)
 }
 
 // probeLANs probes a neighbour on each LAN of a waiting group until one replies. A node that
 // hears no majority could not claim anyway, and saves its ARP budget.
 func (l *leases) probeLANs(now vrrp.Instant) {
-	if now.Sub(l.heirs.probed) < lease.RetryInterval || !l.holder.Hears(now, 0) {
+	if now.Sub(l.heirs.probed) < l.holder.Retry() || !l.holder.Hears(now, 0) {
 		return
 	}
 	l.heirs.probed = now
@@ -193,7 +201,7 @@ func (l *leases) probeLANs(now vrrp.Instant) {
 func (s *Speaker) silence(g *leaseGroup) lanprobe.Silence {
 	since, port := g.predecessor.holder.LastRequest, s.Port(g.instances[0].dev())
 	carriedRenewals := func(p *udpPath) bool { return p.dev == port && since.Sub(p.heardAt) < lease.RetryInterval }
-	return lanprobe.Silence{Holder: &g.predecessor.onLAN, Since: since, OnLAN: slices.ContainsFunc(s.peerLink.lans, carriedRenewals)}
+	return lanprobe.Silence{Retry: s.leases.holder.Retry(), Holder: &g.predecessor.onLAN, Since: since, OnLAN: slices.ContainsFunc(s.peerLink.lans, carriedRenewals)}
 }
 
 // lanWorks reports whether the LAN of an heir has carried frames since the holder fell silent.

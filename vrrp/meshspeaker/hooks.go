@@ -123,6 +123,7 @@ func (h hooks) AdmitAdvert(now vrrp.Instant, plain *speaker.Instance, a speaker.
 }
 
 func (h hooks) Resigned(now vrrp.Instant, in *speaker.Instance) {
+	h.s.leases.watchVacancies(now)
 	h.s.startElection(now, h.s.lookup(in.ID))
 }
 

@@ -35,6 +35,12 @@ type leaseGroup struct {
 	predecessor *peer
 	claimAt     vrrp.Instant
 
+	// heldUntil is when this node last stopped holding. resigned is set if its lease was still valid then.
+	heldUntil vrrp.Instant
+	resigned  bool
+	lapsed    bool // it is being demoted because its lease had expired
+	vacancy   vacancy
+
 	demotes  bool         // it has scripts for BACKUP or FAULT; see demotion.go
 	returnBy vrrp.Instant // when its lease is returned at the latest; 0 unless that is pending
 	released []*instance  // those whose Released message waits for the return
@@ -117,6 +123,7 @@ func (l *leases) assignGroups(now vrrp.Instant) {
 	l.holder.SetDuration(l.long)
 	l.holder.Measure(len(groupOf) > 0)
 	l.heirs.waiting = nil
+	l.watchVacancies(now)
 	for _, p := range l.speaker.peers() {
 		p.holder.Suspected = false // a holder may have fallen silent a moment ago
 	}

@@ -52,17 +52,20 @@ type leases struct {
 	heirs     heirs
 	demotions demotions
 
-	lastHeartbeat vrrp.Instant // when heartbeats were last sent; 0: they are off
-	lastPing      vrrp.Instant // when the voters were last pinged
-	greetAt       vrrp.Instant // see greet.go; 0: no greeting is due
-	greetedAt     vrrp.Instant
-	replacedAt    vrrp.Instant // when another node last took over a lease of this one; 0: never
-	crashedBoot   uint64       // of a predecessor whose leases are still to be released; see ReleaseForCrashed
+	vacancyCheckAt vrrp.Instant // see vacancy.go; 0: no lease seems free
+	lastHeartbeat  vrrp.Instant // when heartbeats were last sent; 0: they are off
+	lastPing       vrrp.Instant // when the voters were last pinged
+	greetAt        vrrp.Instant // see greet.go; 0: no greeting is due
+	greetedAt      vrrp.Instant
+	replacedAt     vrrp.Instant // when another node last took over a lease of this one; 0: never
+	crashedBoot    uint64       // of a predecessor whose leases are still to be released; see ReleaseForCrashed
 }
 
 // Policy is the cluster's agreed setup for leases, as far as it concerns this node.
 type Policy struct {
 	Voters lease.Set
+	// Scope identifies the cluster of Voters, and this node in it; 0: unknown.
+	Scope uint64
 	// VotersMayBeOld is set if this node may have known a newer set before its start. It claims leases
 	// with Voters, which is safe because voters refuse an outdated set. But a voter that has lost its
 	// memory does not vote until it gets a set without this flag.
@@ -102,6 +105,12 @@ func (s *Speaker) SetPolicy(p Policy) {
 	l.autoDuration = p.AutoDuration
 	if wasHolding && !p.HoldOnMeshLoss {
 		l.endHoldOnMeshLoss(s.loop.Now())
+	}
+	// The memory of a release before capability 7 has no scope, and is trusted until Raft knows better.
+	isTrusted := l.voter.Scope() == 0 && p.VotersMayBeOld
+	if p.Scope != 0 && p.Scope != l.voter.Scope() && !isTrusted {
+		l.voter.SetScope(p.Scope)
+		l.holder.ForgetSet()
 	}
 	if !p.VotersMayBeOld {
 		l.voter.Heard(p.Voters.Version)
@@ -147,7 +156,7 @@ func (l *leases) deadline() vrrp.Instant {
 	if l == nil {
 		return 0
 	}
-	return vrrp.Earliest(l.holder.Deadline(), l.heirDeadline(), l.greetAt, l.demotions.deadline())
+	return vrrp.Earliest(l.holder.Deadline(), l.heirDeadline(), l.vacancyCheckAt, l.greetAt, l.demotions.deadline())
 }
 
 // flush carries out the holder's actions and serves the timers of heirs and demotions. It returns
@@ -162,6 +171,7 @@ func (l *leases) flush(now vrrp.Instant) bool {
 		}
 	}
 	l.runHeirs(now)
+	l.checkVacancies(now)
 	if l.lansStale {
 		l.lansStale = false
 		l.speaker.serveLANs()
@@ -302,6 +312,9 @@ func (l *leases) release(released []vrrp.InstanceID) {
 		if stalled := g.until != 0 && now.Sub(g.until) > l.long; stalled {
 			l.replacedAt = now
 		}
+		g.heldUntil, g.resigned = now, g.until > now && !g.lapsed
+		g.lapsed = false
+		l.watchVacancies(now)
 		g.until = 0
 		switch {
 		case !l.holder.Has(g.id):

@@ -137,6 +137,9 @@ func (s *Speaker) PairTimeout(id vrrp.InstanceID) (time.Duration, timing.Brake) 
 			best = brake
 		}
 	}
+	if p.watch.IsLossy() {
+		best = timing.BrakeLoss
+	}
 	if brake := cmp.Or(s.unitBrake(now, p.unit), p.watch.Brake(now), best); brake != "" {
 		return 0, brake
 	}

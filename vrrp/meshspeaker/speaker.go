@@ -141,6 +141,8 @@ type instance struct {
 	outdated    outdated.Instance
 	election    succession.Election
 	resignation succession.Resignation
+	// releaseHeardAt is when a member last said that it has released the addresses.
+	releaseHeardAt vrrp.Instant
 }
 
 // dev returns the interface that carries the instance's adverts.

@@ -6,7 +6,6 @@ import (
 
 	"github.com/keepmesh/keepmesh/reasoncode"
 	"github.com/keepmesh/keepmesh/vrrp"
-	"github.com/keepmesh/keepmesh/vrrp/lease"
 	"github.com/keepmesh/keepmesh/vrrp/succession"
 	"github.com/keepmesh/keepmesh/vrrp/veto"
 )
@@ -26,7 +25,9 @@ func (s *Speaker) handleReleased(now vrrp.Instant, in *instance, p *peer) {
 	if in.leaseGroup != nil {
 		s.leases.holder.RetryNow(in.leaseGroup.id)
 		s.leases.needsFlush = true
+		s.leases.noteFreed(now, in.leaseGroup, p)
 	}
+	in.releaseHeardAt = now
 	in.election.Released(now, succession.Member{Node: p.Node, Sources: p.Sources})
 	s.startElection(now, in)
 	if !s.justSucceeded(now, in, p) {
@@ -52,6 +53,9 @@ func (s *Speaker) faultCleared(now vrrp.Instant, g *leaseGroup) {
 		return
 	}
 	l, in := s.leases, g.instances[0]
+	g.resigned = false
+	g.vacancy.notBefore = now.Add(succession.RecoveryGrace)
+	l.watchVacancies(now)
 	for _, p := range s.peerLink.peers {
 		if p.holder.Suspected {
 			l.becomeHeir(now, g, p)
@@ -90,16 +94,17 @@ func (s *Speaker) continueElection(now vrrp.Instant, in *instance, query *veto.A
 	s.schedule(in)
 }
 
-// replyTimeout is how long an election under the quorum policy waits for a nearby member.
-const replyTimeout = 3 * lease.RetryInterval
+// replyRetries is for how many retries an election under the quorum policy waits for a nearby member.
+const replyRetries = 3
 
 // candidate is in.self with the rules of the instance's elections.
 func (s *Speaker) candidate(in *instance) succession.Self {
 	self := in.self()
 	self.Chance = s.chance(in)
 	if in.leaseGroup != nil {
+		self.Retry = s.leases.holder.Retry()
 		for _, p := range s.peers() {
-			self.ReplyTimeout = max(self.ReplyTimeout, replyTimeout+2*s.leases.holder.Distance(p.Node))
+			self.ReplyTimeout = max(self.ReplyTimeout, replyRetries*self.Retry+2*s.leases.holder.Distance(p.Node))
 		}
 	}
 	return self

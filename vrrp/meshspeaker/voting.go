@@ -57,6 +57,7 @@ func (l *leases) handleRequest(now vrrp.Instant, pl *peerLink, p *peer, r *lease
 		if !r.IsPing() {
 			l.renewedBy(now, p, r)
 		}
+		l.noteReleases(now, p, r.Releases)
 		l.contest(now, r.Claims, answer.Refused)
 		pl.out.Type, pl.out.Promise = wire.TypePromise, answer
 		_ = pl.sendTo(p, 0)

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/vrrp"
+	"github.com/keepmesh/keepmesh/vrrp/lease"
 	"github.com/keepmesh/keepmesh/vrrp/timing"
 )
 
@@ -71,7 +72,9 @@ type Watch struct {
 
 	next      vrrp.Instant // of the next poll; 0: stopped
 	polledAt  vrrp.Instant
-	misses    int          // polls since the holder's last sign of life
+	misses    int // polls since the holder's last sign of life
+	polls     int // since the last reply
+	loss      lease.Loss
 	reply     Nonce        // of the last reply
 	repliedAt vrrp.Instant // 0: none since the start
 	checkAt   vrrp.Instant // the LAN is not checked again before this
@@ -93,6 +96,7 @@ func (w *Watch) retry() time.Duration { return min(w.interval()/retriesPerPoll, 
 // Poll returns the nonce of the poll that is due.
 func (w *Watch) Poll(now vrrp.Instant) Nonce {
 	w.misses++
+	w.polls++
 	w.polledAt = now
 	w.next = now.Add(w.interval())
 	if w.Brake(now) == "" {
@@ -104,6 +108,8 @@ func (w *Watch) Poll(now vrrp.Instant) Nonce {
 // Replied records the reply to a poll.
 func (w *Watch) Replied(now vrrp.Instant, reply Nonce) {
 	w.Heard()
+	w.loss.Replied(w.polls)
+	w.polls = 0
 	w.reply, w.repliedAt = reply, now
 	if w.next != 0 {
 		w.next = max(w.polledAt.Add(w.interval()), now)
@@ -125,6 +131,9 @@ func (w *Watch) Brake(now vrrp.Instant) timing.Brake {
 	}
 	return ""
 }
+
+// IsLossy reports whether so many packets are lost that a check of the LAN may fail.
+func (w *Watch) IsLossy() bool { return w.loss.IsHigh() }
 
 // Suspects reports whether the holder has been silent for so long that the LAN has to be checked.
 func (w *Watch) Suspects(now vrrp.Instant) bool {

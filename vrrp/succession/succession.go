@@ -24,6 +24,7 @@
 package succession
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"time"
@@ -52,6 +53,8 @@ type Self struct {
 	Leased   bool // the instance needs a lease
 	// ReplyTimeout is how long to wait for a member that does not reply; 0: the election then fails.
 	ReplyTimeout time.Duration
+	// Retry is how often such a member is queried; 0: lease.RetryInterval.
+	Retry time.Duration
 }
 
 // Chance is what a backup knows in advance about the result of an election.
@@ -70,9 +73,9 @@ const (
 // firstBatch is the number of members that a backup queries first.
 const firstBatch = 4
 
-// recoveryGrace is how long a node that leaves FAULT waits for a better member that is still in
+// RecoveryGrace is how long a node that leaves FAULT waits for a better member that is still in
 // FAULT. Nodes often recover together, and their checks notice it one after the other.
-const recoveryGrace = 250 * time.Millisecond
+const RecoveryGrace = 250 * time.Millisecond
 
 // nonceBit is set in the nonce of every query of an Election, and in none of the veto machine's.
 const nonceBit = 1 << 63
@@ -166,7 +169,7 @@ func IsVacant(now vrrp.Instant, self Self, isMember senders.IsMember) bool {
 
 // StartAfterFault is Start for a node that has left FAULT, after IsVacant has allowed it.
 func (e *Election) StartAfterFault(now vrrp.Instant, self Self, members []veto.NodeID, serial uint64) (query veto.Ask, won bool) {
-	*e = Election{graceEnd: now.Add(recoveryGrace)}
+	*e = Election{graceEnd: now.Add(RecoveryGrace)}
 	self.Chance = Unknown // no successor is known in advance
 	return e.start(now, self, members, serial)
 }
@@ -201,7 +204,7 @@ func (e *Election) Next(now vrrp.Instant, self Self) veto.Ask {
 	to := e.unasked[:size]
 	e.pending, e.unasked, e.batch = slices.Clone(to), e.unasked[size:], 2*e.batch
 	if self.ReplyTimeout > 0 {
-		e.retryAt, e.skipAt = now.Add(lease.RetryInterval), now.Add(self.ReplyTimeout)
+		e.retryAt, e.skipAt = now.Add(cmp.Or(self.Retry, lease.RetryInterval)), now.Add(self.ReplyTimeout)
 	}
 	return veto.Ask{To: to, Nonce: e.nonce, About: e.about}
 }
@@ -224,7 +227,7 @@ func (e *Election) Due(now vrrp.Instant, self Self) (query veto.Ask, won bool) {
 		e.nonce = 0
 		return veto.Ask{}, false
 	case now < e.skipAt:
-		e.retryAt = now.Add(lease.RetryInterval)
+		e.retryAt = now.Add(cmp.Or(self.Retry, lease.RetryInterval))
 		return veto.Ask{To: e.pending, Nonce: e.nonce, About: e.about}, false
 	case len(e.unasked) > 0:
 		e.pending = nil

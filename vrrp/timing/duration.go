@@ -49,6 +49,7 @@ const (
 	BrakeKeepalived  Brake = "keepalived"  // a router outside the mesh advertises the instance
 	BrakeVoters      Brake = "voters"      // too few other voters reply to grant a takeover
 	BrakeFar         Brake = "far"         // a voter that is needed has a long round trip
+	BrakeLoss        Brake = "loss"        // the peer link loses many packets
 
 	// These apply only under the availability policy; see package pair.
 	BrakeNoPair      Brake = "no-pair"      // more than two nodes have instances

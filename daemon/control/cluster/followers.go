@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/keepmesh/keepmesh/internal/xslices"
@@ -67,5 +66,7 @@ type heir struct {
 
 // precedes reports whether the voters would let h go first: by priority, then by node ID.
 func (h heir) precedes(other heir) bool {
-	return cmp.Or(h.Effective-other.Effective, cmp.Compare(h.node.UUID, other.node.UUID)) > 0
+	id, _ := nodeID(h.node.UUID)
+	otherID, _ := nodeID(other.node.UUID)
+	return lease.Precedes(uint8(h.Effective), id, uint8(other.Effective), otherID)
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"errors"
+	"hash/fnv"
 	"slices"
 	"strconv"
 	"sync/atomic"
@@ -247,8 +248,15 @@ func (m *Member) isAgreed(set *lease.Set) bool {
 	return time.Since(v.agreedAt) >= lease.Promise(lease.Promise(lease.MaxDuration))
 }
 
+// votersScope returns ipc.Voters.Scope.
+func (m *Member) votersScope() uint64 {
+	h := fnv.New64a()
+	h.Write([]byte(m.id.UUID() + cmp.Or(m.raft.State().Cluster.ID, m.raft.StoredClusterID())))
+	return h.Sum64()
+}
+
 func (m *Member) sendVoters() {
 	if set := m.voters.latest(); set != nil && m.manager.member.Load() == m {
-		m.proc.SendVRRP(&ipc.Message{Voters: &ipc.Voters{Version: set.Version, Nodes: set.Voters, MayBeOld: set == m.voters.saved}})
+		m.proc.SendVRRP(&ipc.Message{Voters: &ipc.Voters{Version: set.Version, Nodes: set.Voters, MayBeOld: set == m.voters.saved, Scope: m.votersScope()}})
 	}
 }

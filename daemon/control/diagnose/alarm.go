@@ -48,6 +48,8 @@ func alarms(s *status.Status, in *Input, routers []*router) []status.Alarm {
 	out.partlyReachable(in, routers)
 	out.quorum(in, routers, s.Node)
 	out.blockedFailovers(s, routers)
+	out.unreliableVoters(in)
+	out.speedMisfits(in)
 	slices.SortStableFunc(out, func(a, b status.Alarm) int { return b.Severity.Code() - a.Severity.Code() })
 	return out
 }

@@ -2,6 +2,7 @@ package diagnose
 
 import (
 	"cmp"
+	"encoding/hex"
 	"slices"
 	"strings"
 	"sync"
@@ -11,6 +12,8 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/reasoncode"
+	"github.com/keepmesh/keepmesh/vrrp/lease"
+	"github.com/keepmesh/keepmesh/vrrp/veto"
 )
 
 // Assemble combines the nodes' reports. Instances are in the order of the queried node's
@@ -345,7 +348,7 @@ func (r *router) succession() []*view {
 	}
 	out := slices.Clone(r.views)
 	slices.SortStableFunc(out, func(a, b *view) int {
-		return cmp.Or(place(a)-place(b), b.inst.Effective-a.inst.Effective, r.breakTie(a, b))
+		return cmp.Or(place(a)-place(b), r.compareBackups(a, b))
 	})
 	return out
 }
@@ -355,13 +358,31 @@ func (r *router) hasShortLease() bool {
 	return r.first != nil && r.first.inst.TermMS > 0 && !r.first.inst.ByTimer
 }
 
-// breakTie orders backups of equal priority. The voters, who replace the holder of a short lease,
-// prefer the higher node ID. VRRP prefers the higher address (RFC 9568 section 6.4.3).
-func (r *router) breakTie(a, b *view) int {
-	if r.hasShortLease() {
-		return cmp.Compare(b.node.UUID, a.node.UUID)
+// compareBackups orders two backups, the successor first.
+func (r *router) compareBackups(a, b *view) int {
+	switch {
+	case r.precedes(a, b):
+		return -1
+	case r.precedes(b, a):
+		return 1
 	}
-	return b.inst.SourceAddr().Compare(a.inst.SourceAddr())
+	return 0
+}
+
+// precedes applies the order of the voters, who replace the holder of a short lease, or else that of
+// VRRP. They differ for equal priorities.
+func (r *router) precedes(a, b *view) bool {
+	priority, other := uint8(a.inst.Effective), uint8(b.inst.Effective)
+	if r.hasShortLease() {
+		return lease.Precedes(priority, leaseID(a.node), other, leaseID(b.node))
+	}
+	return veto.Outranks(priority, a.inst.SourceAddr(), other, b.inst.SourceAddr())
+}
+
+func leaseID(n *status.Node) (id lease.NodeID) {
+	raw, _ := hex.DecodeString(strings.ReplaceAll(n.UUID, "-", "")) // a node without a UUID comes last
+	copy(id[:], raw)
+	return id
 }
 
 func (r *router) peer(own *ipc.InstanceStatus, v *view, now time.Time) status.Peer {

@@ -24,6 +24,7 @@ var brakeTexts = map[timing.Brake]string{
 	timing.BrakeKeepalived: "A router of this instance is not a member of the cluster",
 	timing.BrakeVoters:     "HOLDER reaches too few of the other voters",
 	timing.BrakeFar:        "A voter that is needed for a majority has high latency",
+	timing.BrakeLoss:       "High packet loss between HOLDER and its backup",
 
 	timing.BrakeNoPair:      "With several backups, failover_speed needs fencing_policy quorum",
 	timing.BrakePeer:        "failover_speed must name a time on both nodes, and neither may run an earlier release",

@@ -9,6 +9,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/vrrp/lease"
+	"github.com/keepmesh/keepmesh/vrrp/timing"
 )
 
 // prediction is a Failover together with the evidence that alarms and the loss tolerance need.
@@ -53,7 +54,7 @@ func (r *router) forecast(in *Input) *prediction {
 			votes = in.poll(v.node, holder)
 		}
 		if votes.passes() {
-			return r.takeoverBy(v, votes)
+			return r.takeoverBy(in, v, votes)
 		}
 		if out.votes == nil {
 			out.Blocked, out.votes = votes.failure(), votes
@@ -79,7 +80,7 @@ func (r *router) heirsFirst() []*view {
 }
 
 // takeoverBy predicts the time that a backup with enough votes needs.
-func (r *router) takeoverBy(v *view, votes *ballot) *prediction {
+func (r *router) takeoverBy(in *Input, v *view, votes *ballot) *prediction {
 	ms := func(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
 	down, advert := ms(v.inst.DownMS), ms(cmp.Or(v.inst.LearntMS, v.inst.AdvertMS))
 	out := &prediction{Failover: status.Failover{Successor: v.node.Name}, votes: votes, successor: v}
@@ -95,6 +96,9 @@ func (r *router) takeoverBy(v *view, votes *ballot) *prediction {
 		}
 		if r.waitsForTimer(v) && down > within {
 			within, out.delay = down, delay{"timer", v.node.Name + " does not follow the short lease at the moment, and would wait for its VRRP timer"}
+		}
+		if lossy := in.poll(h.node, nil).lossy; len(lossy) > 0 && down > within {
+			within, out.delay = down, delay{string(timing.BrakeLoss), lossText(h.node.Name, lossy...)}
 		}
 		// A longer lease from before may still be in effect. The voters keep their promise for a
 		// fifth of its term beyond its end, and backups that have waited that long use their timer.
@@ -143,11 +147,11 @@ func limitTolerance(s *status.Status, in *Input, routers []*router) {
 		}
 		tolerated := 0
 		if f.votes.passes() { // the holder, and the votes that its successor can spare
-			tolerated = 1 + len(f.votes.waits) - f.votes.needed
+			tolerated = max(1+len(f.votes.waits)-f.votes.unproven-f.votes.needed, 0)
 		}
 		if r.first != nil && r.first.holds() {
 			if own := in.poll(r.first.node, nil); own.needed > 0 {
-				tolerated = min(tolerated, max(len(own.waits)-own.needed, 0))
+				tolerated = min(tolerated, max(len(own.waits)-own.unproven-own.needed, 0))
 			}
 		}
 		if tolerated < s.Quorum.FailureTolerance {

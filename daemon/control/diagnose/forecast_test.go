@@ -47,6 +47,21 @@ func TestForecast(t *testing.T) {
 			want: ", no node takes over: lb3 is down, and 2 of 3 voters are needed.", pending: "lb3",
 		},
 		{
+			name: "a voter keeps refusing",
+			degrade: func(_ *Input, _, lb2, lb3 *status.Node) {
+				lb2.Voters[2].State, lb3.Voters[2].State = lease.Refusing, lease.Refusing
+			},
+			want: ", no node takes over: lb3 refuses to vote", pending: "lb3 refuses to vote for lb2",
+		},
+		{
+			name: "a voter has not been seen to vote", degrade: func(_ *Input, _, lb2, _ *status.Node) { lb2.Voters[2].State = lease.Starting },
+			want: ": lb2 takes over within 6.3 s.", pending: "lb3",
+		},
+		{
+			name: "a link is lossy", degrade: func(_ *Input, lb1, _, _ *status.Node) { lb1.Voters[2].Lossy = true },
+			want: ": lb2 takes over within 3.6 s. High packet loss between lb1 and lb3", tolerance: 1, pending: "packet loss",
+		},
+		{
 			name: "a voter has just started",
 			degrade: func(_ *Input, _, _, lb3 *status.Node) {
 				lb3.Voters[2] = ipc.VoterState{Node: "lb3", State: lease.Starting, WaitMS: 5000}

@@ -20,6 +20,8 @@ type ballot struct {
 	waits          []time.Duration // for each voter that would grant it, ascending: until it votes
 	obstacles      []string        // why each of the others would not
 	starting       []string        // the voters with a wait
+	unproven       int             // how many of waits have not been seen to be able to vote
+	lossy          []string        // the voters whose answers the node often misses
 	hidden         bool            // a running voter is out of reach, which no other alarm explains
 }
 
@@ -106,12 +108,21 @@ func (in *Input) poll(candidate, lost *status.Node) *ballot {
 		case voterContact(candidate, name).State == lease.Unreachable:
 			b.obstacles = append(b.obstacles, fmt.Sprintf("%s gets no reply from %s on %s", candidate.Name, name, in.peerLink()))
 			b.hidden = b.hidden || voterContact(voter, name).State != lease.Starting // else the peer link may not be up yet
+		case voterContact(candidate, name).State == lease.Refusing:
+			b.obstacles = append(b.obstacles, name+" refuses to vote")
 		case gateway.IsValid():
 			b.obstacles = append(b.obstacles, fmt.Sprintf("%s reaches %s only through %s on %s", candidate.Name, name, gateway, lost.Name))
 			b.hidden = true
 		default:
 			wait := startupWait(candidate, voter)
 			b.waits = append(b.waits, wait)
+			c := voterContact(candidate, name)
+			if c.State == lease.Unconfirmed || c.State == lease.Starting && c.WaitMS == 0 {
+				b.unproven++
+			}
+			if c.Lossy {
+				b.lossy = append(b.lossy, name)
+			}
 			if wait > 0 {
 				b.starting = append(b.starting, name)
 			}
@@ -174,7 +185,7 @@ func (in *Input) voters() (out []status.Voter) {
 				switch voterContact(observer, name).State {
 				case lease.Unreachable:
 					v.UnreachableFrom = append(v.UnreachableFrom, observer.Name)
-				case lease.Unconfirmed:
+				case lease.Unconfirmed, lease.Refusing:
 					confirmed = false
 				case lease.Voting, lease.Starting, lease.Restarting:
 				}
@@ -197,4 +208,26 @@ func detours(all []status.Node, from, voter *status.Node) (out []status.Detour) 
 		}
 	}
 	return out
+}
+
+// unreliableVoters warns of voters that keep refusing, and of lossy links to voters.
+func (c *alarmList) unreliableVoters(in *Input) {
+	var refusing []string
+	for _, n := range append([]status.Node{in.Self}, in.Others...) {
+		for _, v := range n.Voters {
+			switch {
+			case !isTrusted(&n) || !isRunning(in.node(v.Node)):
+			case v.Lossy:
+				c.add(status.OfPort, status.Warning, "", "%s, so a failover may be slow. Check the cables and switch ports.", lossText(n.Name, v.Node))
+			case v.State == lease.Refusing && !slices.Contains(refusing, v.Node):
+				refusing = append(refusing, v.Node)
+				c.add(status.OfMesh, status.Warning, "", "%s refuses to vote for %s, because it has no current set of voters or a different one. "+
+					"Check that it reaches the cluster's leader. If it was in another cluster, upgrade or reboot it.", v.Node, n.Name)
+			}
+		}
+	}
+}
+
+func lossText(node string, others ...string) string {
+	return "High packet loss between " + node + " and " + phrase.Listed(others)
 }

@@ -183,7 +183,7 @@ func (s *sequence) promoted() bool { return s.change.State == Master || s.writte
 // checkLeasesAt makes watchLeases run no later than shortly after end; 0 means never. A long lease
 // is checked sooner, because the vrrp process may shorten it at any time.
 func (n *Notifier) checkLeasesAt(end vrrp.Instant) {
-	end = min(end, speaker.Now().Add(timing.QuickDuration))
+	end = min(end, speaker.Now().Add(timing.MinDuration))
 	if end == 0 || n.nextCheck != 0 && n.nextCheck <= end {
 		return
 	}

@@ -90,10 +90,11 @@ func (r *History) longest(counts func(*Stall) bool) (out *Stall) {
 // stall within VRRP's timers, and at least Shortest. cause is that stall, or nil. While the history
 // is still learning, it returns 0, which means VRRP's own timers.
 func (r *History) FailoverTime() (after time.Duration, cause *Stall) {
+	cause = r.longest(func(s *Stall) bool { return !s.Over })
 	if r.kept < Learning*day {
-		return 0, nil
+		return 0, cause
 	}
-	if cause = r.longest(func(s *Stall) bool { return !s.Over }); cause == nil {
+	if cause == nil {
 		return Shortest, nil
 	}
 	return max(2*cause.For, Shortest), cause

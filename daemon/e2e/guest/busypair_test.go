@@ -17,7 +17,7 @@ type busyPair struct {
 	output         func() string // of the backup
 }
 
-var becameMaster = regexp.MustCompile(`(?i)entering master|to=master`)
+var becameMaster = regexp.MustCompile(`.*Entering MASTER.*`)
 
 func (p *busyPair) takeovers() int { return len(becameMaster.FindAllString(p.output(), -1)) }
 
@@ -70,6 +70,8 @@ func TestBusyKernelMovesNoQuickPair(t *testing.T) {
 			t.Errorf("%s: got %d takeovers, want at most keepalived's %d", load.name, got, limit)
 		}
 	}
+
+	t.Log(ours.output())
 
 	// All hosts share the guest's kernel, so the load delays the backups and the gateway too. A kernel
 	// that alone is late with its input looks like this to the others.

@@ -1,0 +1,154 @@
+package meshspeaker
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/keepmesh/keepmesh/reasoncode"
+	"github.com/keepmesh/keepmesh/vrrp"
+	"github.com/keepmesh/keepmesh/vrrp/heir"
+	"github.com/keepmesh/keepmesh/vrrp/lanprobe"
+	"github.com/keepmesh/keepmesh/vrrp/lease"
+	"github.com/keepmesh/keepmesh/vrrp/veto"
+)
+
+// Heirs and elections each rely on certain datagrams, which an outage may have dropped. So whatever
+// happened before, a backup claims a short lease that has been free for a moment.
+
+// vacancy is what a backup knows about a lease that may be free.
+type vacancy struct {
+	freedAt   vrrp.Instant // when its last holder said that it has released it
+	since     vrrp.Instant // since when it is free and a majority is heard; 0: it is not
+	notBefore vrrp.Instant // until then a better member may be about to leave FAULT too
+}
+
+// idleRetries is how many retries apart the checks are while no majority is heard.
+const idleRetries = 3
+
+func freeLeaseTakeover() *veto.Takeover {
+	return &veto.Takeover{Code: reasoncode.HolderReleased, Reason: "no node holds the lease"}
+}
+
+// watchVacancies schedules a check. Call it whenever a lease may have become free.
+func (l *leases) watchVacancies(now vrrp.Instant) {
+	if l != nil {
+		l.vacancyCheckAt = vrrp.Earliest(l.vacancyCheckAt, now.Add(l.holder.Retry()))
+	}
+}
+
+// noteReleases takes the releases in a peer's request, which it repeats until they are confirmed.
+func (l *leases) noteReleases(now vrrp.Instant, p *peer, released []lease.Address) {
+	if len(released) == 0 {
+		return
+	}
+	for _, g := range l.groups {
+		if g != nil && len(g.addresses) > 0 && slices.Contains(released, g.addresses[0]) {
+			l.noteFreed(now, g, p)
+		}
+	}
+}
+
+// noteFreed records that a peer has given up a group, or its claim of it.
+func (l *leases) noteFreed(now vrrp.Instant, g *leaseGroup, p *peer) {
+	if heir.AdvertisedLast(g.instances[0].Senders, p.Node, p.Sources) {
+		g.vacancy.freedAt = now
+	}
+	l.watchVacancies(now)
+}
+
+// lacksHolder reports whether a group with a short lease has had a holder, and the adverts show none now.
+func (l *leases) lacksHolder(now vrrp.Instant, g *leaseGroup) bool {
+	if g.short == 0 || len(g.addresses) == 0 || !g.canInherit() {
+		return false
+	}
+	in := g.instances[0]
+	last, heard := in.Senders.Latest()
+	if last.At < g.heldUntil {
+		return !g.resigned // a node that resigns wants another one to take over
+	}
+	return heard && (last.Priority == 0 || last.At <= g.vacancy.freedAt || now.Sub(last.At) >= 2*in.Config.AdvertInterval)
+}
+
+// checkVacancies claims the leases that have been free for long enough.
+func (l *leases) checkVacancies(now vrrp.Instant) {
+	if l.vacancyCheckAt == 0 || l.vacancyCheckAt > now {
+		return
+	}
+	l.vacancyCheckAt = 0
+	hears, retry := l.holder.Hears(now, 0), l.holder.Retry()
+	for _, g := range l.groups {
+		if g == nil {
+			continue
+		}
+		if l.speaker.peerLink == nil || !l.lacksHolder(now, g) {
+			g.vacancy.since = 0
+			continue
+		}
+		next := now.Add(idleRetries * retry)
+		switch owner, _, promised := l.voter.Owner(now, g.addresses[0]); {
+		case promised && owner != l.self, g.returning():
+			g.vacancy.since = 0
+		case !hears:
+			g.vacancy.since = 0
+			l.speaker.inferRelease(now, g)
+			l.holder.Seek(now.Add(retry))
+		default:
+			l.holder.Seek(now.Add(2 * retry))
+			next = l.claimVacancy(now, g)
+		}
+		l.vacancyCheckAt = vrrp.Earliest(l.vacancyCheckAt, next)
+	}
+}
+
+// claimVacancy claims a free lease if this node's turn has come, and returns when to check again.
+func (l *leases) claimVacancy(now vrrp.Instant, g *leaseGroup) vrrp.Instant {
+	s, in := l.speaker, g.instances[0]
+	v, retry := &g.vacancy, l.holder.Retry()
+	v.since = cmp.Or(v.since, now)
+	s.inferRelease(now, g)
+	turn := max(v.since, v.notBefore).Add(heir.VacancyDelay(retry, in.Priority))
+	needsProof := turn.Sub(now) < heir.MajorityHeardFor(retry)/2 // an election would have ended by now
+	canServe := needsProof && s.canServe(now, g)
+	if now < turn {
+		return min(turn, now.Add(retry))
+	}
+	if canServe && !l.holder.Has(g.id) {
+		v.since = 0
+		s.permit(now, in, false, freeLeaseTakeover())
+	}
+	return now.Add(retry)
+}
+
+// inferRelease starts the election after a resignation whose Released message was lost.
+func (s *Speaker) inferRelease(now vrrp.Instant, g *leaseGroup) {
+	for _, in := range g.instances {
+		r := in.resignation
+		at := slices.IndexFunc(s.peers(), func(p *peer) bool { return slices.Contains(p.Sources, r.Source) })
+		if at >= 0 && r.At.Sub(in.releaseHeardAt) > lease.RetryInterval {
+			s.handleReleased(now, in, s.peers()[at])
+		}
+	}
+}
+
+// canServe reports whether this node's LAN works and no host has the addresses without a lease. It
+// sends the probes that are still needed to know.
+func (s *Speaker) canServe(now vrrp.Instant, g *leaseGroup) bool {
+	for _, in := range g.instances {
+		if s.mayBeHeldElsewhere(now, in) && !in.probes.AllowsTakeover(now) {
+			if !in.probes.IsTaken() || in.probes.IsDupCheckDue(now) {
+				s.checkDuplicates(now, in)
+			}
+			return false
+		}
+	}
+	in := g.instances[0]
+	silence := lanprobe.Silence{Holder: &lanprobe.Member{}, Since: g.vacancy.since, Retry: s.leases.holder.Retry()}
+	port := s.Port(in.dev())
+	carriesAnswers := func(p *udpPath) bool { return p.dev == port && p.heardAt >= silence.Since }
+	outageExplainsMisses := s.prober.CannotConfirmLAN(now, in.probes) && slices.ContainsFunc(s.peerLink.lans, carriesAnswers)
+	if s.votersAreOn(s.links[in.dev()]) || outageExplainsMisses || s.prober.LANWorks(now, in.probes, silence) {
+		return true
+	}
+	s.prober.ProbeForHeir(now, in.probes, silence)
+	return false
+}
