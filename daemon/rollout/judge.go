@@ -1,7 +1,6 @@
 package rollout
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -243,6 +242,7 @@ func (j *Judge) Look(now time.Duration, nodes []Seen, answered Answered) (Bad, b
 	downs := downIntervals(nodes)
 	var found []Bad
 	changed := slices.ContainsFunc(nodes, func(n Seen) bool { return n.Runs })
+	allRun := !slices.ContainsFunc(nodes, func(n Seen) bool { return !n.Runs })
 	holders, configured, written := holding(nodes)
 	var times []time.Duration
 	for _, n := range nodes {
@@ -250,10 +250,9 @@ func (j *Judge) Look(now time.Duration, nodes []Seen, answered Answered) (Bad, b
 	}
 	for _, vip := range configured {
 		who := holders[vip]
-		_, was := j.held[vip]
-		if !was {
-			_, was = slices.BinarySearch(j.Baseline.Held, vip)
-		}
+		_, was := slices.BinarySearch(j.Baseline.Held, vip)
+		// Until all nodes have a new address, one that lacks it may take its instance over.
+		was = was || allRun && j.held[vip] != ""
 		switch {
 		case len(who) == 1:
 			j.held[vip] = who[0]
@@ -312,7 +311,10 @@ func (j *Judge) onLAN(vip, written, holder string, said time.Duration, answered 
 			return holder + " is unreachable, and no neighbour reaches " + written + ", which it held"
 		}
 	case old && among(answered.Several) && !j.known("beside "+vip) && lasts("beside "+vip, answered.At, graceBeside, answered.At):
-		return cmp.Or(answered.Who, "a host") + ", which is not a member, answers for " + written + " beside " + holder +
+		if answered.Who == "" {
+			return "another host answers for " + written + " beside " + holder
+		}
+		return answered.Who + ", which is not a member, answers for " + written + " beside " + holder +
 			"; keepalived before 2.3.3, for example, rejects adverts whose addresses differ from its own"
 	}
 	return ""

@@ -39,7 +39,7 @@ func TestWhatCountsAgainstAVersion(t *testing.T) {
 		{name: "two holders with different prefix lengths", after: []Seen{said("a", false, "MASTER"), written(said("b", true, "MASTER"), "10.0.0.1/32")}, want: "a and b both hold", within: 5 * time.Second},
 		{name: "no holder after a change of the prefix length", after: []Seen{written(said("a", true, "BACKUP"), "10.0.0.1/32"), written(said("b", true, "BACKUP"), "10.0.0.1/32")}, want: "no node holds 10.0.0.1/32 any more", within: 1500 * time.Millisecond},
 		{name: "nobody reaches it", after: []Seen{said("a", true, "MASTER"), said("b", true, "BACKUP")}, unreachable: "10.0.0.1/24", want: "no neighbour reaches 10.0.0.1/24, which a holds", within: time.Second},
-		{name: "a duplicate IP", after: []Seen{said("a", true, "MASTER"), said("b", true, "BACKUP")}, beside: "10.0.0.1/24", want: "a host, which is not a member, answers for 10.0.0.1/24 beside a", within: 1200 * time.Millisecond},
+		{name: "a duplicate IP", after: []Seen{said("a", true, "MASTER"), said("b", true, "BACKUP")}, beside: "10.0.0.1/24", want: "another host answers for 10.0.0.1/24 beside a", within: 1200 * time.Millisecond},
 		{name: "a duplicate IP for a new address", after: []Seen{said("a", true, "MASTER"), written(said("b", true, "MASTER"), "10.0.0.9/24")}, beside: "10.0.0.9/24"},
 		{name: "a check fails", after: []Seen{said("a", false, "MASTER"), said("b", true, "BACKUP", "web:80")}, want: "web:80 fails on b", within: 2 * time.Second},
 		{name: "it fails everywhere", after: []Seen{said("a", false, "MASTER", "web:80"), said("b", true, "BACKUP", "web:80")}},

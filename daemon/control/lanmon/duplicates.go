@@ -5,8 +5,10 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/control/lan"
+	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/netif"
 )
@@ -51,10 +53,34 @@ func (s *portScan) findDuplicates(ctx context.Context, g *segment, a netip.Addr,
 	}
 	if now, known := s.currentHolder(ctx, g.instanceOf[a], true); known && now == *h {
 		for _, x := range fresh {
-			s.addDuplicate(g, a, x, first)
+			if !s.mayHaveHeld(ctx, g, a, x, first) {
+				s.addDuplicate(g, a, x, first)
+			}
 		}
 	}
 	return nil
+}
+
+// mayHaveHeld reports whether a duplicate is a member that may have been the holder at some time since
+// the first probe. The address may have moved there and back between two snapshots.
+func (s *portScan) mayHaveHeld(ctx context.Context, g *segment, a netip.Addr, x lan.Duplicate, first time.Time) bool {
+	s.mu.Lock()
+	member := s.memberByMAC[x.MAC]
+	s.mu.Unlock()
+	if member == "" || x.Twice {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, moveTime)
+	defer cancel()
+	snap, err := s.proc.Snapshot(ctx)
+	i := snap.Named(g.instanceOf[a])
+	if err != nil || i == nil {
+		return true
+	}
+	window := time.Since(first) + moveTime
+	return time.Since(i.Since) < window || slices.ContainsFunc(i.Heard, func(h ipc.Heard) bool {
+		return g.members[h.SourceAddr().WithZone("")] == member && h.AgeMS < window.Milliseconds()
+	})
 }
 
 // unexpected returns the hosts other than the holder that have replied. If the holder's MAC

@@ -1,6 +1,7 @@
 package lanmon
 
 import (
+	"context"
 	"net/netip"
 	"testing"
 	"time"
@@ -95,5 +96,31 @@ func TestHolderLearnsThatItsAddressIsUnreachable(t *testing.T) {
 	l.markReachable(&segment{dev: "eth0"}, vip)
 	if i := backup(holder, true).Digest.Instances[0]; i.Vain != 0 {
 		t.Errorf("the address replies but is still reported as unreachable: %b", i.Vain)
+	}
+}
+
+func (p *fakeProcess) Snapshot(context.Context) (ipc.Snapshot, error) { return p.snap, nil }
+
+func TestRecentHolderIsNoDuplicate(t *testing.T) {
+	vip, source := netip.MustParseAddr("10.0.0.100"), netip.MustParseAddr("10.0.0.2")
+	member, stranger := netif.MAC{2, 5: 2}, netif.MAC{2, 5: 9}
+	g := &segment{instanceOf: map[netip.Addr]string{vip: "VI_1"}, members: map[netip.Addr]string{source: "lb2"}}
+	for name, c := range map[string]struct {
+		mac                 netif.MAC
+		stateAge, advertAge time.Duration
+		want                bool
+	}{
+		"the address has just returned here": {member, 0, time.Hour, true},
+		"the member has just resigned":       {member, time.Hour, 0, true},
+		"nothing has moved":                  {member, time.Hour, time.Hour, false},
+		"another host during a move":         {stranger, 0, 0, false},
+	} {
+		heard := []ipc.Heard{{Source: source.String(), AgeMS: c.advertAge.Milliseconds()}}
+		p := &fakeProcess{snap: ipc.Snapshot{Instances: []ipc.InstanceStatus{{Name: "VI_1", Since: time.Now().Add(-c.stateAge), Heard: heard}}}}
+		s := portScan{Scanner: NewScanner(p, nil, nil, true, nil)}
+		s.memberByMAC[member] = "lb2"
+		if got := s.mayHaveHeld(t.Context(), g, vip, lan.Duplicate{MAC: c.mac}, time.Now()); got != c.want {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
 	}
 }

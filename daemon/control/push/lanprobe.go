@@ -75,6 +75,9 @@ const (
 	// reachMisses probes in a row get no reply before an address is reported as unreachable. It is
 	// probed before all others until followUps results in a row agree.
 	reachMisses, followUps = 3, 6
+	// handoverProbes probes in a row must get a reply from a second member before that counts. A
+	// single probe may coincide with a handover, and its result is reported for currentFor.
+	handoverProbes = 3
 	// currentFor is how long a result is reported during a push, and baselineFor before one.
 	currentFor, baselineFor = 3 * time.Second, time.Minute
 	// baselineProbes is how many probes may delay the start of a push.
@@ -229,13 +232,16 @@ func (c *Pusher) probeSample(ctx context.Context, list []sample, baseline bool) 
 func (c *Pusher) addResult(out *configReach, x *sample, baseline bool, own []netif.MAC) {
 	r := c.set.LAN.Record(x.Target)
 	others := slices.DeleteFunc(slices.Collect(maps.Keys(r.MACs)), func(mac netif.MAC) bool { return x.Held && slices.Contains(own, mac) })
+	isDuplicate := len(others) > 1 || x.Held && len(others) > 0
 	switch {
 	case baseline && !x.known(&r):
 		out.Unprobed = append(out.Unprobed, x.configAddress)
 	case !baseline && x.contested && !x.suspicious(&r):
 		out.Pending = append(out.Pending, x.configAddress) // the result may be from before
 	case !baseline && !r.Newer(currentFor):
-	case len(others) > 1 || x.Held && len(others) > 0:
+	case isDuplicate && !baseline && r.Repeats < handoverProbes && c.areMembers(others):
+		out.Pending = append(out.Pending, x.configAddress)
+	case isDuplicate:
 		out.Twice = append(out.Twice, x.configAddress)
 	case x.Held || r.Replied():
 	case !baseline && c.set.LAN.Support(x.LAN()) != lan.Works: // silence means nothing
@@ -244,6 +250,20 @@ func (c *Pusher) addResult(out *configReach, x *sample, baseline bool, own []net
 	default:
 		out.Pending = append(out.Pending, x.configAddress)
 	}
+}
+
+// virtualPrefix begins the MAC address of every virtual router.
+var virtualPrefix = []byte{0, 0, 0x5e, 0}
+
+// areMembers reports whether each MAC address is a member's, or a virtual one that a member may use.
+func (c *Pusher) areMembers(macs []netif.MAC) bool {
+	var published []string
+	for _, n := range c.set.View().Nodes {
+		published = slices.Concat(published, n.Digest.Wire.MACs, n.Digest.Wire.OtherMACs)
+	}
+	return !slices.ContainsFunc(macs, func(mac netif.MAC) bool {
+		return !bytes.HasPrefix(mac[:], virtualPrefix) && !slices.Contains(published, mac.String())
+	})
 }
 
 // lanOf returns the interface on which to probe another node's address, or "" if there is none. It
@@ -279,7 +299,7 @@ func ownMACs() (out []netif.MAC) {
 		return nil
 	}
 	for _, l := range links {
-		if len(l.HardwareAddr) == len(netif.MAC{}) && !bytes.HasPrefix(l.HardwareAddr, []byte{0, 0, 0x5e, 0}) {
+		if len(l.HardwareAddr) == len(netif.MAC{}) && !bytes.HasPrefix(l.HardwareAddr, virtualPrefix) {
 			out = append(out, netif.MAC(l.HardwareAddr))
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/control/lan"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/netif"
 )
 
@@ -95,7 +96,7 @@ func sampling(count int) (*Pusher, *segment, *configReach) {
 		}
 	}
 	client := lan.NewClient(func(string, bool) (lan.Socket, error) { return wire, nil }, last, nil)
-	return &Pusher{set: Settings{Last: last, LAN: client}}, wire, q
+	return &Pusher{set: Settings{Last: last, LAN: client, View: func() mesh.View { return mesh.View{} }}}, wire, q
 }
 
 func TestPushSamplesAddressesAndFollowsUpASilentOne(t *testing.T) {
@@ -180,6 +181,23 @@ func TestHolderDetectsDuplicateIPs(t *testing.T) {
 		host.add("VI_1", "10.0.0.3")
 		if got := c.reach(t.Context(), &host); got.isThere(host.Addresses[0]) || !slices.Equal(wire.sources, []netip.Addr{{}, {}, address(2), address(2)}) {
 			t.Errorf("%+v, probed from %v", got, wire.sources)
+		}
+	})
+}
+
+func TestProbeDuringAHandoverFindsNoDuplicate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, wire, q := sampling(1)
+		members := make([]mesh.Node, 2)
+		wire.hosts[address(100)] = []netif.MAC{{2, 5: 1}, {2, 5: 2}}
+		for n, mac := range wire.hosts[address(100)] {
+			members[n].Digest.Wire.MACs = []string{mac.String()}
+		}
+		c.set.View = func() mesh.View { return mesh.View{Nodes: members} }
+		for probe := 1; probe <= handoverProbes; probe++ {
+			if got, want := len(c.reach(t.Context(), q).Twice) > 0, probe == handoverProbes; got != want {
+				t.Errorf("a duplicate after %d probes: got %v, want %v", probe, got, want)
+			}
 		}
 	})
 }
