@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/keepmesh/keepmesh/internal/logalarm"
 )
 
 // run is the node's main loop. It forms the cluster, admits nodes, tracks their addresses, and
@@ -312,8 +314,8 @@ func (n *Node) lead(inst *instance) {
 	}
 	for _, p := range foreign {
 		n.quiet.Log(n.log, slog.LevelError, "foreign"+p.UUID+p.Local.ClusterID,
-			"node has the state of another cluster of the same name and is not admitted; stop it, move its "+
-				"data_dir away and start it again",
+			"node has the state of another cluster of the same name and is not admitted; run `keepmesh cluster reset` "+
+				"on the nodes with the wrong state", logalarm.Tracked(),
 			"node", p.Name, "theirs", p.Local.ClusterID, "ours", s.Cluster.ID)
 	}
 	if next != nil {
