@@ -157,6 +157,10 @@ type Adjusted struct {
 // delay. A router that fails or resigns is replaced as usual. A Limit of 0 ends the deferral.
 type PreemptionDeferred struct{ Limit time.Duration }
 
+// PreemptionBarred makes all instances accept lower priorities while On is set, because this router
+// has an outdated configuration. A router that fails or resigns is replaced as usual.
+type PreemptionBarred struct{ On bool }
+
 // Stop stops the Router. Active instances resign and release their addresses.
 type Stop struct{}
 
@@ -165,6 +169,7 @@ const noInstance InstanceID = -1
 func (*Start) instance() InstanceID              { return noInstance }
 func (*Tick) instance() InstanceID               { return noInstance }
 func (*TrackerChanged) instance() InstanceID     { return noInstance }
+func (*PreemptionBarred) instance() InstanceID   { return noInstance }
 func (*PreemptionDeferred) instance() InstanceID { return noInstance }
 func (*Stop) instance() InstanceID               { return noInstance }
 func (ev *Advert) instance() InstanceID          { return ev.Instance }

@@ -10,7 +10,8 @@ import (
 
 // Router owns every instance, sync group and tracked condition of a node. One goroutine calls it.
 type Router struct {
-	deferLimit time.Duration // of the last PreemptionDeferred
+	deferLimit       time.Duration // of the last PreemptionDeferred
+	preemptionBarred bool          // see PreemptionBarred
 
 	instances    []*instance // by InstanceID; nil where none
 	groups       []*group    // sync groups by GroupID; nil where none
@@ -59,6 +60,8 @@ func (r *Router) Step(now Instant, event Event) []Action {
 		r.stepStart(now)
 	case *Resume:
 		r.stepResume(now)
+	case *PreemptionBarred:
+		r.preemptionBarred = ev.On
 	case *PreemptionDeferred:
 		r.deferLimit = ev.Limit
 	case *TrackerChanged:

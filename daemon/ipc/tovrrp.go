@@ -80,7 +80,8 @@ type Voters struct {
 // ConfigStanding says whether this node's configuration may be outdated. Apart means that the node
 // is partitioned from the others, which may have replaced it; Behind that they have; and Removed
 // that the node is no longer a member. If none is set, it runs the cluster's version.
-type ConfigStanding struct{ Apart, Behind, Removed bool }
+// Outdated means that it is known to lack changes, or is not admitted.
+type ConfigStanding struct{ Apart, Behind, Removed, Outdated bool }
 
 // Probing says which ARP or (with Six) neighbour discovery probes an interface's LAN drops.
 type Probing struct {

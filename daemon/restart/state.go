@@ -123,9 +123,10 @@ type Link struct {
 
 // Standing is an ipc.ConfigStanding.
 type Standing struct {
-	Apart   bool `json:"apart,omitempty"`
-	Behind  bool `json:"behind,omitempty"`
-	Removed bool `json:"removed,omitempty"`
+	Apart    bool `json:"apart,omitempty"`
+	Behind   bool `json:"behind,omitempty"`
+	Removed  bool `json:"removed,omitempty"`
+	Outdated bool `json:"outdated,omitempty"`
 }
 
 // Override is an ipc.Override.

@@ -1,16 +1,21 @@
 package meshspeaker
 
 import (
+	"net/netip"
+	"slices"
+
 	"github.com/keepmesh/keepmesh/reasoncode"
 	"github.com/keepmesh/keepmesh/vrrp"
 	"github.com/keepmesh/keepmesh/vrrp/lanprobe"
 	"github.com/keepmesh/keepmesh/vrrp/outdated"
+	"github.com/keepmesh/keepmesh/vrrp/senders"
 )
 
 // This file keeps the state of package outdated current, and carries out its decision to yield.
 
 const (
 	verdictOutdated = "outdated"
+	noPreemptText   = "outdated: this node does not preempt until it is a member and has the latest changes of the cluster"
 	outdatedText    = "outdated: this node may run an old configuration, and another host answers for its addresses"
 )
 
@@ -25,7 +30,42 @@ func (s *Speaker) SetStanding(standing outdated.Standing) {
 			s.schedule(in)
 		}
 	}
+	s.updatePreemption()
 	s.Settle(s.loop.Now())
+}
+
+// updatePreemption tells the Router and the vetoes whether this node may preempt.
+func (s *Speaker) updatePreemption() {
+	s.updateSlowPreempt()
+	s.Enqueue(&vrrp.PreemptionBarred{On: !s.node.MayPreempt()})
+}
+
+// refusesAsOutdated refuses a preemption that the Router had begun before this node turned out to be
+// outdated. The Router accepts the master's next advert.
+func (s *Speaker) refusesAsOutdated(now vrrp.Instant, in *instance) bool {
+	masters := in.lowerMasters(now)
+	isUnknown := func(a netip.Addr) bool { return !slices.Contains(in.settings.VIPs, a) }
+	for _, advert := range masters {
+		if s.node.MayBeOld && slices.ContainsFunc(advert.Addresses, isUnknown) {
+			s.node.HeardOtherAddresses()
+			s.updatePreemption()
+		}
+	}
+	if s.node.MayPreempt() || len(masters) == 0 {
+		return false
+	}
+	s.Enqueue(&vrrp.Refuse{Instance: in.ID, Verdict: verdictOutdated})
+	return true
+}
+
+// lowerMasters returns the current adverts of routers that the instance outranks.
+func (in *instance) lowerMasters(now vrrp.Instant) (out []senders.Advert) {
+	for _, advert := range in.Senders {
+		if advert.Priority > 0 && advert.Priority < in.Priority && now.Sub(advert.At) < 2*in.Config.AdvertInterval {
+			out = append(out, advert)
+		}
+	}
+	return out
 }
 
 // trackOutages passes the state of its link to each instance.

@@ -36,7 +36,11 @@ func (s *Speaker) Commit(p *Plan) {
 
 // configure creates and updates the mesh's state for the instances of s.plan.
 func (s *Speaker) configure(list []*speaker.Instance) {
-	s.node.MayBeOld = s.plan.mayBeOld
+	wasBarred := !s.node.MayPreempt()
+	s.node.Configure(s.plan.mayBeOld)
+	if wasBarred {
+		s.updatePreemption()
+	}
 	next := make([]*instance, len(list))
 	for n, plain := range list {
 		in := s.lookup(plain.ID)

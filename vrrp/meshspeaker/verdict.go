@@ -23,6 +23,9 @@ func (s *Speaker) Verdict(id vrrp.InstanceID) (word string, code reasoncode.Code
 			return verdictOutdated, reasoncode.VerdictOutdated, outdatedText
 		}
 	}
+	if in.State == vrrp.Backup && !s.node.MayPreempt() && !in.Config.NoPreempt && len(in.lowerMasters(s.loop.Now())) > 0 {
+		return verdictOutdated, reasoncode.VerdictOutdated, noPreemptText
+	}
 	if in.veto == nil {
 		return "", "", ""
 	}

@@ -56,19 +56,23 @@ func (s *Speaker) configureVetoes(now vrrp.Instant) {
 }
 
 func (s *Speaker) delaysPreemption(in *instance) bool {
-	return in.Config.PreemptDelay > 0 || s.defersPreemption
+	return in.Config.PreemptDelay > 0 || s.defersPreemption || !s.node.MayPreempt()
 }
 
 // DeferPreemption applies a vrrp.PreemptionDeferred, also to the vetoes, which otherwise preempt
 // without the Router when a LAN has recovered.
 func (s *Speaker) DeferPreemption(limit time.Duration) {
 	s.defersPreemption = limit > 0
+	s.updateSlowPreempt()
+	s.Inject(&vrrp.PreemptionDeferred{Limit: limit})
+}
+
+func (s *Speaker) updateSlowPreempt() {
 	for _, in := range s.instances {
 		if in != nil && in.veto != nil {
 			in.veto.SetSlowPreempt(s.delaysPreemption(in))
 		}
 	}
-	s.Inject(&vrrp.PreemptionDeferred{Limit: limit})
 }
 
 // DefersPreemption reports whether the last DeferPreemption had a limit.
@@ -100,6 +104,9 @@ func (s *Speaker) vetoSelf(now vrrp.Instant, in *instance) {
 // wantHold handles the Router's request to take over. It permits at once if there is nobody to ask.
 func (s *Speaker) wantHold(now vrrp.Instant, in *instance, preempt bool) {
 	in.preempt = preempt
+	if preempt && s.refusesAsOutdated(now, in) {
+		return
+	}
 	if s.waitsForDupCheck(now, in) {
 		return
 	}

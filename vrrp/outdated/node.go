@@ -15,6 +15,9 @@
 //     unreachable on its LAN. Otherwise they would have reached it, or refused the change. If only
 //     their daemons have died, their kernels still reply to probes, and this node keeps serving.
 //
+// A node that knows it is outdated, removed or not admitted also does not preempt, because it could
+// drop addresses that it has never heard of. It still takes an address that nobody holds.
+//
 // Node holds the state of the whole node, and Instance that of one VRRP instance. The caller sends
 // the probes. The package is pure: it does no I/O and reads no clock.
 package outdated
@@ -24,10 +27,12 @@ package outdated
 type Standing struct {
 	// Apart is set while the node has no majority, so the others may have replaced its configuration.
 	Apart bool
-	// Behind is set if the cluster is known to have a newer configuration.
+	// Behind is set if the cluster probably has a newer configuration.
 	Behind bool
 	// Removed is set if the node was removed from the cluster.
 	Removed bool
+	// Outdated is set if the node is known to lack changes of the others, or is not admitted.
+	Outdated bool
 }
 
 // Node says whether this node's configuration may be outdated. The zero value is a current node.
@@ -39,6 +44,8 @@ type Node struct {
 	standing Standing
 	// wasCurrent is set once this process has been told that it runs the cluster's configuration.
 	wasCurrent bool
+	// differs is set if a master has advertised other addresses while MayBeOld was set.
+	differs bool
 }
 
 // SetStanding records a new standing, and reports whether anything has changed.
@@ -60,3 +67,16 @@ func (n *Node) Suspect() bool { return n.MayBeOld || n.standing != Standing{} }
 
 // YieldsToAnyHost reports whether the node also yields to hosts that are not members of the mesh.
 func (n *Node) YieldsToAnyHost() bool { return n.MayBeOld || n.standing.Removed }
+
+// Configure records MayBeOld of a new configuration.
+func (n *Node) Configure(mayBeOld bool) {
+	n.MayBeOld = mayBeOld
+	n.differs = false
+}
+
+// HeardOtherAddresses records that a master advertises an address which this node lacks. For a node
+// that has started without the others, that is the only available sign of a missed change.
+func (n *Node) HeardOtherAddresses() { n.differs = n.MayBeOld }
+
+// MayPreempt reports whether the node may take addresses from a working holder.
+func (n *Node) MayPreempt() bool { return !n.standing.Outdated && !n.standing.Removed && !n.differs }
