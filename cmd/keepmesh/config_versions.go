@@ -66,7 +66,7 @@ func historyCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			now, err := daemon(cmd).Configs(cmd.Context())
 			history := append([]versions.Entry{}, now.History...) // encode no history as [], not null
-			return answer(cmd, history, err, func(w io.Writer) { writeHistory(w, history, now.Kept) })
+			return answer(cmd, history, err, func(w io.Writer) { writeHistory(w, history, now.Kept, now.Conflict) })
 		},
 	}
 	runDirFlag(cmd)
@@ -74,7 +74,7 @@ func historyCommand() *cobra.Command {
 	return cmd
 }
 
-func writeHistory(w io.Writer, history []versions.Entry, inForce uint64) {
+func writeHistory(w io.Writer, history []versions.Entry, inForce, conflict uint64) {
 	if len(history) == 0 {
 		fmt.Fprintln(w, "no version yet, each node runs its own file; `keepmesh config push` creates the first version")
 		return
@@ -86,6 +86,8 @@ func writeHistory(w io.Writer, history []versions.Entry, inForce uint64) {
 		switch {
 		case e.Version == inForce:
 			outcome = "active"
+		case e.Version == conflict:
+			outcome = fmt.Sprintf("conflicts with %d", inForce)
 		case e.Outcome == versions.Kept:
 			outcome = "replaced"
 		}

@@ -81,8 +81,8 @@ func (p *process) collectStatus(ctx context.Context) (in diagnose.Input) {
 			}
 		}
 		in.Absent = absentMembers(&in, voting.Servers, m.Raft().State())
-		if m.Raft().CaughtUp() { // a node that replays the log passes through pushes that have ended
-			in.Push = runningPush(m.Raft())
+		if head, ok := m.pusher.Head(); ok {
+			in.Push = runningPush(&head)
 		}
 	}
 	for s := range xslices.Refs(p.services) {
@@ -114,9 +114,8 @@ func discountSilentVoters(in *diagnose.Input, servers []consensus.Server) {
 }
 
 // runningPush returns the configuration push that is in progress, or nil.
-func runningPush(store versions.Log) *status.Push {
-	h, _, err := versions.Read(store)
-	if err != nil || h.Push == nil {
+func runningPush(h *versions.Head) *status.Push {
+	if h.Push == nil {
 		return nil
 	}
 	x, names := h.Push, xslices.Map(h.Push.Nodes, func(n versions.Node) string { return n.Name })

@@ -15,7 +15,6 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/daemon/translate"
-	"github.com/keepmesh/keepmesh/daemon/versions"
 	"github.com/keepmesh/keepmesh/mesh"
 )
 
@@ -45,6 +44,7 @@ func (s *pushService) report(n *status.Node) {
 
 func (s *pushService) memberAlive(n *mesh.Node) {
 	m := s.p.session.Load()
+	m.pusher.MemberAlive()
 	time.AfterFunc(push.LearnSoon, func() { // by then it is known whether many more are joining
 		if !m.IsLarge() {
 			m.pusher.Learn(n)
@@ -82,12 +82,14 @@ func (s *pushService) newPusher(m *cluster.Member) *push.Pusher {
 				translate.SourceAdvice(c), translate.PoolAdvice(c, mesh))
 		},
 		Leased:    func(c *config.Config) map[netip.Addr]bool { return translate.LeasedAddresses(c, agreed()) },
-		NotVoting: m.NotVoting,
-		Failing:   s.lvs.failingChecks(), WithScripts: s.trackers.withScripts, Explain: m.ExplainError, Pause: m.Throttle,
+		NotVoting: m.NotVoting, Peer: m.Peer, PeerIsDown: m.PeerIsDown,
+		Failing: s.lvs.failingChecks(), WithScripts: s.trackers.withScripts, Explain: m.ExplainError, Pause: m.Throttle,
 		Undecided: m.CannotWrite,
 		Stands: func(standing inforce.Standing) {
 			s.p.jobs <- func() {
-				s.p.sendVRRP(&ipc.Message{ConfigStanding: &ipc.ConfigStanding{Apart: standing == inforce.Apart, Behind: standing == inforce.Behind}})
+				s.p.sendVRRP(&ipc.Message{ConfigStanding: &ipc.ConfigStanding{
+					Apart: standing == inforce.Apart, Behind: standing >= inforce.Behind, Outdated: standing == inforce.Outdated,
+				}})
 			}
 		},
 	})
@@ -98,8 +100,8 @@ func (s *pushService) inProgress() bool {
 	if m == nil {
 		return false
 	}
-	head, _, err := versions.Read(m.Raft())
-	return err == nil && head.Push != nil
+	head, _ := m.pusher.Head()
+	return head.Push != nil
 }
 
 // pause is Pusher.Pause, also without a mesh.

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -76,7 +77,7 @@ type fleetOptions struct {
 func newFleet(t *testing.T, opt fleetOptions) *fleet {
 	t.Helper()
 	lab.Require(t, lab.Nftables)
-	opt.nodes = max(opt.nodes, 3)
+	opt.nodes = cmp.Or(opt.nodes, 3)
 	if opt.advert == "" {
 		opt.advert = "1"
 	}

@@ -218,20 +218,7 @@ func TestOverlappingOperations(t *testing.T) {
 	t.Parallel()
 	lab.Require(t, lab.Root, lab.RealTime)
 	const shortRun = 10 // rounds
-	soak, err := time.ParseDuration(cmp.Or(os.Getenv("KEEPMESH_SOAK"), "0s"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	seed := uint64(1)
-	if soak > 0 {
-		seed = rand.Uint64()
-	}
-	if text := os.Getenv("KEEPMESH_SEED"); text != "" {
-		if seed, err = strconv.ParseUint(text, 10, 64); err != nil {
-			t.Fatal(err)
-		}
-	}
-	t.Logf("KEEPMESH_SEED=%d", seed)
+	soak, seed := soakSettings(t)
 	f := newFleet(t, fleetOptions{mesh: underQuorum(""), conf: func(int, string) string { return overlapText(0) }})
 	for _, m := range f.nodes {
 		f.write(m.Host, noteScript, 0o755, "#!/bin/sh\necho $(date +%s%N) $3 >>"+notesFile+"\n")
@@ -247,4 +234,24 @@ func TestOverlappingOperations(t *testing.T) {
 		t.Logf("round %d", round)
 		holder = o.round(holder)
 	}
+}
+
+// soakSettings returns the values of KEEPMESH_SOAK and KEEPMESH_SEED. Only a soak has a random seed.
+func soakSettings(t *testing.T) (time.Duration, uint64) {
+	t.Helper()
+	soak, err := time.ParseDuration(cmp.Or(os.Getenv("KEEPMESH_SOAK"), "0s"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	seed := uint64(1)
+	if soak > 0 {
+		seed = rand.Uint64()
+	}
+	if text := os.Getenv("KEEPMESH_SEED"); text != "" {
+		if seed, err = strconv.ParseUint(text, 10, 64); err != nil {
+			t.Fatal(err)
+		}
+	}
+	t.Logf("KEEPMESH_SEED=%d", seed)
+	return soak, seed
 }

@@ -63,7 +63,7 @@ func TestOneProcessorIsLeftToOthers(t *testing.T) {
 	conf := func(text string, more int) string {
 		return fmt.Sprintf("global_defs {\n    vrrp_cpu_affinity 0\n}\n%s%s", text, alertInstance(1+more, ""))
 	}
-	f := newFleet(t, fleetOptions{nodes: 1, conf: func(_ int, text string) string { return conf(text, 0) }})
+	f := newFleet(t, fleetOptions{conf: func(_ int, text string) string { return conf(text, 0) }})
 	m := f.node(1)
 	f.start(m)
 	f.holds(fleetVIP, "n1")

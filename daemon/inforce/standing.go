@@ -18,12 +18,14 @@ type Away struct {
 type Standing uint8
 
 // The standings. An Apart node has no leader, so its version may have been replaced. A Behind node
-// does not run the others' version, or lost contact during a trial or a stall.
+// does not run the others' version, or lost contact during a trial or a stall. An Outdated node knows
+// that it lacks changes of the others; Away never reports that.
 const (
 	Unknown Standing = iota
 	Present
 	Apart
 	Behind
+	Outdated
 )
 
 // givenUp is the shortest time after which the others declare a node dead. awayAfter is shorter.

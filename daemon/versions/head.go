@@ -19,6 +19,9 @@ type Head struct {
 	Last    uint64   `json:"last"`           // the highest version number so far
 	Push    *Push    `json:"push,omitempty"` // the running push; nil if none
 	History []Entry  `json:"history"`        // oldest first
+	// Conflict is a version that the nodes in Without have pushed alone while another node pushed
+	// Kept; 0 if there is none. The next successful push ends the conflict.
+	Conflict uint64 `json:"conflict,omitempty"`
 }
 
 // Entry describes one version in the history.
@@ -126,7 +129,7 @@ func (h *Head) Begin(e Entry, p Push) {
 		pieces += e.Pieces
 	}
 	h.History = slices.DeleteFunc(h.History, func(e Entry) bool {
-		if (more > 0 || pieces > 0) && e.Version != h.Kept && e.Version != p.Version {
+		if (more > 0 || pieces > 0) && e.Version != h.Kept && e.Version != h.Conflict && e.Version != p.Version {
 			more, pieces = more-1, pieces-e.Pieces
 			return true
 		}
@@ -146,6 +149,7 @@ func (h *Head) End(outcome Outcome, why string) {
 	}
 	if outcome == Kept {
 		h.Kept, h.Without = p.Version, p.Options.Skip
+		h.Conflict = 0
 	}
 	h.Push = nil
 }

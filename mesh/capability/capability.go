@@ -36,6 +36,8 @@ const (
 	KeptConnections Version = 6
 
 	// Pairs adds support for clusters of two nodes.
+	// The survivor of a pair stores a branch of the configuration history and gossips that it has
+	// unshared changes. The history records conflicts, and nodes report whether they can vote.
 	Pairs Version = 7
 
 	// Current is the capability of this release.

@@ -2,9 +2,13 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net"
+	"net/http/httptrace"
 	"net/netip"
+	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"time"
@@ -12,25 +16,69 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/control/push"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
+	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/mesh/link"
 )
 
-// catchUpTimeout bounds CatchUp, and so how long addresses wait for it at startup.
-const catchUpTimeout = 5 * time.Second
+const (
+	// catchUpTimeout bounds CatchUp, and so how long addresses wait for it at startup.
+	catchUpTimeout = 5 * time.Second
+	// connectTimeout ends it early if no member accepts a connection. The mesh keeps looking for them
+	// while VRRP's timer runs.
+	connectTimeout = 250 * time.Millisecond
+)
 
-// CatchUp fetches the cluster's active configuration version at startup, before a node that has run
-// a pushed version starts with a possibly outdated one. It returns at once if no member is
-// reachable.
+var errNoMember = errors.New("no member accepts a connection")
+
+// CatchUp fetches the cluster's active configuration version at startup, so that the node does not
+// start with an outdated one. It fails only on a node that knows of a push.
 func CatchUp(cfg *config.Mesh, disk inforce.Disk, log *slog.Logger) error {
 	j, err := disk.Journal()
-	if err != nil || j.Version == 0 && j.Revision == 0 {
-		return err // the cluster has never pushed, as far as this node knows
+	if err != nil {
+		return err
 	}
-	if WasRemoved(cfg.DataDir) {
+	uuid, _ := link.KnownUUID(cfg.DataDir) // opening the identity reports the error
+	addrs := append(seedsOf(cfg), xslices.Map(readAddresses(cfg.DataDir), netip.AddrPort.String)...)
+	if len(addrs) == 0 || WasRemoved(cfg.DataDir) || push.HasBranch(cfg.DataDir, uuid) {
 		return nil // it keeps the configuration that it had
 	}
+	addrs = slices.Compact(slices.Sorted(slices.Values(addrs[:min(len(addrs), len(cfg.Join)+maxQueried)])))
+
 	ctx, cancel := context.WithTimeout(context.Background(), catchUpTimeout)
 	defer cancel()
+	switch {
+	case j.Version != 0 || j.Revision != 0:
+		return fetchVersion(ctx, cfg, disk, addrs, log)
+	case uuid == "":
+		err = fetchVersionAsGuest(ctx, *cfg, disk, addrs, log)
+	default:
+		err = fetchVersion(ctx, cfg, disk, addrs, log)
+	}
+	if err != nil {
+		log.Debug("cannot ask whether the cluster has a pushed configuration", "err", err)
+	}
+	return nil
+}
+
+// untilNoConnection returns a context that ends unless a dial with it succeeds within connectTimeout.
+func untilNoConnection(ctx context.Context) context.Context {
+	ctx, cancel := context.WithCancelCause(ctx)
+	timer := time.AfterFunc(connectTimeout, func() { cancel(errNoMember) })
+	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{ConnectDone: func(_, _ string, err error) {
+		if err == nil {
+			timer.Stop()
+		}
+	}})
+}
+
+// fetchVersionAsGuest uses a temporary identity, because a new node creates its own during admission.
+func fetchVersionAsGuest(ctx context.Context, cfg config.Mesh, disk inforce.Disk, addrs []string, log *slog.Logger) error {
+	cfg.DataDir = filepath.Join(cfg.DataDir, ".guest")
+	defer os.RemoveAll(cfg.DataDir)
+	return fetchVersion(ctx, &cfg, disk, addrs, log)
+}
+
+func fetchVersion(ctx context.Context, cfg *config.Mesh, disk inforce.Disk, addrs []string, log *slog.Logger) error {
 	id, _, err := openIdentity(cfg, nil)
 	if err != nil {
 		return err
@@ -41,7 +89,10 @@ func CatchUp(cfg *config.Mesh, disk inforce.Disk, log *slog.Logger) error {
 		return err
 	}
 	defer port.Close()
-	return push.CatchUp(ctx, disk, port.HTTPTransport(), seedsOf(cfg), log)
+	if j, err := disk.Journal(); err == nil && j.Trial == nil { // giving up would roll a trial back
+		ctx = untilNoConnection(ctx)
+	}
+	return push.CatchUp(ctx, disk, port.HTTPTransport(), addrs, log)
 }
 
 // seedsOf returns the seeds of mesh.conf as host:port, without this node's own addresses.

@@ -224,7 +224,7 @@ func (m *Member) checkJoin(n *joinRequest) (replaced consensus.NodeRecord, err e
 	if n.Replaces == "" {
 		return replaced, nil
 	}
-	if replaced, err = m.findNode(n.Replaces); err != nil && !m.hasReplaced(n) {
+	if replaced, err = m.findNode(n.Replaces); err != nil && !m.hasReplaced(n) && !m.wasMember(n.Replaces) {
 		return replaced, err
 	}
 	if slices.ContainsFunc(m.peers(), func(p consensus.Peer) bool { return p.UUID == replaced.UUID && p.Alive }) {

@@ -55,6 +55,7 @@ type Manager struct {
 	expiryWarning string       // the last warning about the certificate's expiry
 	removed       atomic.Bool  // the other members continue without this node
 
+	unadmitted atomic.Bool // this start waits for the other members to confirm it
 	// inherited replaces the key and certificate files until the mesh has started; nil without a restart.
 	inherited atomic.Pointer[restart.Credentials]
 
@@ -225,6 +226,7 @@ func (mgr *Manager) reconcileLocked() error {
 		mgr.closeAdmission()
 	}
 	if mgr.cfg == nil {
+		mgr.setUnadmitted(false)
 		if m != nil || mgr.removed.Load() {
 			mgr.continueAlone(false)
 		}
@@ -246,11 +248,14 @@ func (mgr *Manager) reconcileLocked() error {
 		return nil
 	}
 	if err != nil {
-		mgr.setOff(err.Error(), errors.As(err, new(*notAdmittedError)))
+		isUnadmitted := errors.As(err, new(*notAdmittedError))
+		mgr.setUnadmitted(isUnadmitted)
+		mgr.setOff(err.Error(), isUnadmitted)
 		return err
 	}
 	mgr.member.Store(m)
 	mgr.removed.Store(false)
+	mgr.setUnadmitted(false)
 	mgr.alarms.Clear("mesh")
 	was := mgr.state.Swap(&meshState{Cluster: mgr.cfg.ClusterName})
 	mgr.proc.OnLoop(func() {
@@ -360,11 +365,17 @@ func (mgr *Manager) endSession(m *Member, announce bool) {
 // continue without it.
 func (mgr *Manager) continueAlone(removed bool) {
 	mgr.removed.Store(removed)
-	mgr.proc.OnLoop(mgr.sendRemoved)
+	mgr.proc.OnLoop(mgr.sendStanding)
 }
 
-func (mgr *Manager) sendRemoved() {
-	mgr.proc.SendVRRP(&ipc.Message{ConfigStanding: &ipc.ConfigStanding{Removed: mgr.removed.Load()}})
+func (mgr *Manager) setUnadmitted(isUnadmitted bool) {
+	if mgr.unadmitted.Swap(isUnadmitted) != isUnadmitted {
+		mgr.proc.OnLoop(mgr.sendStanding)
+	}
+}
+
+func (mgr *Manager) sendStanding() {
+	mgr.proc.SendVRRP(&ipc.Message{ConfigStanding: &ipc.ConfigStanding{Removed: mgr.removed.Load(), Outdated: mgr.unadmitted.Load()}})
 }
 
 // VRRPRestarted sends a new vrrp process everything it must know about the cluster. It runs on the
@@ -372,7 +383,7 @@ func (mgr *Manager) sendRemoved() {
 func (mgr *Manager) VRRPRestarted() {
 	if m := mgr.Member(); m != nil {
 		m.resendPeerLink()
-	} else if mgr.removed.Load() {
-		mgr.sendRemoved()
+	} else if mgr.removed.Load() || mgr.unadmitted.Load() {
+		mgr.sendStanding()
 	}
 }

@@ -66,13 +66,12 @@ func readNames(dir string) map[string]string {
 	return names
 }
 
-// saveNames adds the members in view to the file, and drops removed ones.
+// saveNames adds the members in view to the file. Removed ones stay, as their UUIDs do in the store.
 func (m *Member) saveNames(view *mesh.View) {
 	names := maps.Clone(*m.names.Load())
 	for n := range xslices.Refs(view.Nodes) {
 		names[n.UUID] = n.Name
 	}
-	maps.DeleteFunc(names, func(uuid, _ string) bool { return m.isRemoved(uuid) })
 	if old := m.names.Swap(&names); maps.Equal(*old, names) {
 		return
 	}
@@ -80,6 +79,17 @@ func (m *Member) saveNames(view *mesh.View) {
 	if err := atomicfile.Write(filepath.Join(m.cfg.DataDir, namesFile), text); err != nil {
 		m.log.Debug("cannot save the names of the members", "err", err)
 	}
+}
+
+// wasMember reports whether all nodes that had a name have been removed, as by a recovery.
+func (m *Member) wasMember(name string) (found bool) {
+	for uuid, known := range *m.names.Load() {
+		if known == name && !m.isRemoved(uuid) {
+			return false
+		}
+		found = found || known == name
+	}
+	return found
 }
 
 // NameServers fills in the names of Raft servers that are only known by UUID, as after a restart

@@ -97,6 +97,9 @@ func (m *Member) remove(ctx context.Context, name string, force bool, before fun
 	if votes {
 		out.Voters--
 	}
+	if peer, _ := m.Peer(); peer.UUID == n.UUID && m.PeerIsDown(ctx) {
+		return out, m.removeLostPeer(ctx, n.Name, force)
+	}
 	out.Before, out.After = m.failureTolerance(ctx, n.UUID)
 	cluster := m.proc.Status(ctx)
 	leasesBefore, leasesAfter, leased := cluster.Tolerance(n.Name)

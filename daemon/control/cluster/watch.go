@@ -65,6 +65,7 @@ func (m *Member) handleView(statuses map[string]mesh.Status) {
 	m.saveAddresses(&view)
 	m.saveNames(&view)
 	m.manager.hooks.ViewChanged()
+	m.replaceReinstalledPeer()
 }
 
 // memberChanged handles a new gossip status of another member.

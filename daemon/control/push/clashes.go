@@ -67,7 +67,7 @@ func (c *Pusher) members(ctx context.Context, next *config.Bundle) []effects.Mem
 	state := c.set.Store.State()
 	nodes := slices.DeleteFunc(c.set.View().Nodes, func(n mesh.Node) bool { return n.Role == mesh.Witness || isGone(&state, &n) })
 	texts := c.activeConfigs(ctx, nodes)
-	h, _, _ := versions.Read(c.set.Store) // if this fails, so does the push
+	h, _, _ := versions.Read(c.readableHistory()) // if this fails, so does the push
 	kept, _ := c.text(h.Kept)
 	return host.Parallel(nodes, func(n mesh.Node) effects.Member {
 		runs := texts[n.Name]
@@ -136,7 +136,7 @@ type running struct {
 func (c *Pusher) activeConfigs(ctx context.Context, members []mesh.Node) map[string]running {
 	ctx, cancel := context.WithTimeout(ctx, checkTime)
 	defer cancel()
-	h, _, _ := versions.Read(c.set.Store) // if this fails, so does the push
+	h, _, _ := versions.Read(c.readableHistory()) // if this fails, so does the push
 	list := host.Parallel(members, func(n mesh.Node) running {
 		r := client.ConfigReport{Silent: true}
 		if n.Status == mesh.Alive || n.Status == mesh.Suspect {
@@ -175,12 +175,13 @@ func (c *Pusher) activeConfigs(ctx context.Context, members []mesh.Node) map[str
 
 // text returns a version from the log, or from the disk if the log no longer has it.
 func (c *Pusher) text(n uint64) (*config.Bundle, error) {
-	h, _, err := versions.Read(c.set.Store)
+	history := c.readableHistory()
+	h, _, err := versions.Read(history)
 	if err != nil {
 		return nil, err
 	}
 	if e, ok := h.Entry(n); ok {
-		return versions.Text(c.set.Store, &e)
+		return versions.Text(history, &e)
 	}
 	if b, err := c.disk.Bundle(n); err == nil {
 		return b, nil

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/keepmesh/keepmesh/consensus"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/rollout"
 	"github.com/keepmesh/keepmesh/daemon/status"
@@ -19,9 +18,10 @@ import (
 // follow activates the version that the cluster kept or rolled back to while this node was away. A
 // running push is left to the leader.
 func (c *Pusher) follow() {
-	changed := c.set.Store.Watch()
+	changed, branched := c.set.Store.Watch(), c.branchChanged.Watch()
 	// Retry, in case the log could not be applied or the local deadline passed first.
 	again := time.Tick(5 * time.Second)
+	var soon <-chan time.Time // set while a merge is due
 	var seen uint64
 	var problem error
 	for c.set.Pause() {
@@ -29,6 +29,9 @@ func (c *Pusher) follow() {
 		case <-c.life.Done():
 			return
 		case <-changed:
+		case <-branched:
+			seen = 0
+		case <-soon:
 		case <-again:
 			seen = 0
 			c.pollOutcome()
@@ -36,10 +39,24 @@ func (c *Pusher) follow() {
 				c.log.Debug("the active configuration is not recorded on disk yet", "err", err)
 			}
 		}
-		h, revision, err := versions.Read(c.set.Store)
+		hadBranch := c.hasBranch()
+		unmerged := c.merge()
+		if hadBranch {
+			seen = 0
+		}
+		h, revision, err := versions.Read(c.history())
 		if err != nil {
 			c.log.Error("cannot watch the cluster's configuration", "err", err)
 			continue
+		}
+		c.followed.Store(new(h))
+		c.host.Alarm("config branch", c.branchAlarm(&h, unmerged))
+		soon = nil
+		if peer, _ := c.set.Peer(); peer.Alive && (c.hasBranch() || c.peerHasBranch()) {
+			soon = time.After(pollInterval)
+			if !c.hasBranch() {
+				continue // the log is older than the version that this node may have fetched from its peer
+			}
 		}
 		if revision == 0 && c.host.ActiveConfig().Alone != "" { // a new cluster has no newer version
 			if err := c.agree(&h, revision); err != nil {
@@ -68,7 +85,7 @@ var errBehind = errors.New("this node may not have read the whole log yet")
 
 // agreed returns the state of the log as it applies to this node.
 func (c *Pusher) agreed(h *versions.Head, revision uint64) inforce.Agreed {
-	a := h.Agreed(c.set.Name, c.set.Store.State().Cluster.ID, revision)
+	a := h.Agreed(c.set.Name, c.history().State().Cluster.ID, revision)
 	if inforce.Attends(time.Duration(c.lastPresent.Load()), c.set.Now().Since) {
 		c.attended.Store(h.Last)
 	}
@@ -86,6 +103,9 @@ func (c *Pusher) agree(h *versions.Head, revision uint64) error {
 	defer cancel()
 	course := j.Course(a, c.host.ActiveConfig().Version)
 	if course == inforce.ReadOn {
+		if !c.hasBranch() && !c.set.Store.Led() {
+			return errBehind
+		}
 		newest, at, err := c.fresh(ctx, "the active version is unknown")
 		if err != nil {
 			return errors.Join(errBehind, err)
@@ -103,6 +123,9 @@ func (c *Pusher) agree(h *versions.Head, revision uint64) error {
 	}
 	c.change.Lock()
 	defer c.change.Unlock()
+	if a.Cluster != c.history().State().Cluster.ID {
+		return errBehind // a branch has begun meanwhile
+	}
 	if err := c.save(ctx, a.Kept); err != nil {
 		return err
 	}
@@ -158,7 +181,7 @@ func (c *Pusher) activate(ctx context.Context, a inforce.Agreed) error {
 // and this node alone would roll back.
 func (c *Pusher) pollOutcome() {
 	j, err := c.disk.Journal()
-	if err != nil || j.Trial == nil || j.Trial.Until.Left(c.set.Now()) > rollout.Hold/2 {
+	if err != nil || c.hasBranch() || j.Trial == nil || j.Trial.Until.Left(c.set.Now()) > rollout.Hold/2 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), pollTime)
@@ -178,53 +201,13 @@ func (c *Pusher) pollOutcome() {
 	}
 }
 
-// watchOthers notifies the vrrp process when the others may have changed the configuration without
-// this node, and again when this node is known to be current.
-func (c *Pusher) watchOthers() {
-	again := time.Tick(time.Second)
-	for away := (inforce.Away{}); c.wait(nil, again); {
-		notify := away.Look(c.set.Now().Since, c.set.Store.HearsLeader(), c.isCurrent, func() bool {
-			j, err := c.disk.Journal()
-			return err == nil && j.Trial != nil
-		})
-		notify = notify || c.standAgain.Swap(false)
-		c.lastPresent.Store(int64(away.Since()))
-		if notify && (away.Standing == inforce.Present || c.elsewhere()) {
-			c.set.Stands(away.Standing)
-		}
-	}
-}
-
-// StandAgain sends this node's standing to the vrrp process again.
-func (c *Pusher) StandAgain() { c.standAgain.Store(true) }
-
-// isCurrent reports whether a majority confirms that this node runs the active version.
-func (c *Pusher) isCurrent() bool {
-	check := func(h versions.Head, revision uint64, err error) bool {
-		j, problem := c.disk.Journal()
-		return err == nil && problem == nil && (revision == 0 || j.IsCurrent(c.agreed(&h, revision), c.host.ActiveConfig().Version))
-	}
-	if !check(versions.Read(c.set.Store)) {
-		return false
-	}
-	ctx, cancel := context.WithTimeout(c.life, proposeTime)
-	defer cancel()
-	return check(c.fresh(ctx, "the active version is unknown"))
-}
-
-// elsewhere reports whether the other nodes can form a majority without this one.
-func (c *Pusher) elsewhere() bool {
-	s := c.set.Store.Status()
-	return inforce.Elsewhere(s.Voters, slices.ContainsFunc(s.Servers, func(x consensus.Server) bool { return x.Voter && x.UUID == c.set.UUID }))
-}
-
 // alarm raises or clears the alarms that say why this node does not run the cluster's version.
 func (c *Pusher) alarm(h *versions.Head, problem error) {
 	j, err := c.disk.Journal()
 	if err != nil {
 		return // the callers that need the journal report this
 	}
-	all := map[string]*status.Alarm{"detached": nil, "without": nil, "wrong": nil, "confirm": nil}
+	all := map[string]*status.Alarm{"detached": nil, "without": nil, "wrong": nil, "confirm": nil, "conflict": nil}
 	say := func(what, text, try string) {
 		all[what] = &status.Alarm{Severity: status.Warning, Text: text, Try: try}
 	}
@@ -239,6 +222,8 @@ func (c *Pusher) alarm(h *versions.Head, problem error) {
 			text += " until " + j.Detached.Until.Local().Format(time.DateTime)
 		}
 		say("detached", text, status.Try(status.AboutDetached, "NODE", c.set.Name))
+	case h.Conflict != 0:
+		say("conflict", conflictText(h), "")
 	case slices.Contains(h.Without, c.set.Name):
 		say("without", fmt.Sprintf("was skipped for version %d, runs %s", h.Kept, runs), status.Try(status.AboutLeftOut, "VERSION", fmt.Sprint(h.Kept)))
 	case problem != nil:
@@ -257,7 +242,7 @@ func (c *Pusher) alarm(h *versions.Head, problem error) {
 }
 
 func (c *Pusher) alarmNow() {
-	if h, _, err := versions.Read(c.set.Store); err == nil {
+	if h, _, err := versions.Read(c.history()); err == nil {
 		c.alarm(&h, nil)
 	}
 }

@@ -12,23 +12,26 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/rollout"
 	"github.com/keepmesh/keepmesh/daemon/versions"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
 // lead drives the running push whenever this node is the Raft leader.
 func (c *Pusher) lead() {
-	changed := c.set.Store.Watch()
+	changed, branched := c.set.Store.Watch(), c.branchChanged.Watch()
 	again := time.Tick(2 * time.Second) // an election does not change the log
-	for c.set.Pause() && c.wait(changed, again) {
-		h, _, err := versions.Read(c.set.Store)
-		if err != nil || !c.leads() {
-			continue
-		}
-		if h.Push != nil {
+	for c.set.Pause() && c.waitEither(changed, branched, again) {
+		switch h, _, err := versions.Read(c.history()); {
+		case err != nil || h.Push == nil:
+		case c.leadsPushes():
 			c.leadPush(h.Push)
+		default:
+			c.endStuckPush()
 		}
 	}
 }
+
+func (c *Pusher) leadsPushes() bool { return c.hasBranch() || c.leads() }
 
 func (c *Pusher) leads() bool { return c.set.Store.Leads() && c.set.Store.Status().Quorum }
 
@@ -81,7 +84,7 @@ func (c *Pusher) leadPush(push *versions.Push) {
 		l.c.all.Go(func() { l.reach() })
 	}
 	tick := time.Tick(pollInterval)
-	for c.leads() && l.followLog() {
+	for c.leadsPushes() && l.followLog() {
 		select {
 		case <-c.life.Done():
 			return
@@ -128,7 +131,7 @@ func planOf(push *versions.Push, reports []client.ConfigReport, left time.Durati
 // followLog feeds the push's recorded state to the machine. It returns false once the push has
 // ended.
 func (l *leading) followLog() bool {
-	h, _, err := versions.Read(l.c.set.Store)
+	h, _, err := versions.Read(l.c.history())
 	if err != nil || h.Push == nil || h.Push.ID != l.push.ID {
 		return false
 	}
@@ -287,7 +290,8 @@ func (l *leading) write(id string, phase rollout.Phase, reason string) {
 	// Not l.ctx, which ends as soon as the loop reads this write.
 	ctx, cancel := context.WithTimeout(context.Background(), proposeTime)
 	defer cancel()
-	h, revision, err := versions.Read(l.c.set.Store)
+	history := l.c.history()
+	h, revision, err := versions.Read(history)
 	if err != nil || h.Push == nil || h.Push.ID != id {
 		return
 	}
@@ -298,7 +302,7 @@ func (l *leading) write(id string, phase rollout.Phase, reason string) {
 	if h.Push != nil {
 		push = *h.Push
 	}
-	_, err = versions.Write(ctx, l.c.set.Store, &h, revision)
+	_, err = versions.Write(ctx, history, &h, revision)
 	if err != nil {
 		if !errors.Is(err, consensus.ErrConflict) {
 			l.c.log.Warn("cannot record the progress of the push", "err", err)
@@ -307,7 +311,7 @@ func (l *leading) write(id string, phase rollout.Phase, reason string) {
 	}
 	l.c.written(phase, &push)
 	if phase == rollout.Over || phase == rollout.Keeping {
-		versions.Tidy(ctx, l.c.set.Store, &h, time.Now())
+		versions.Tidy(ctx, history, &h, time.Now())
 	}
 }
 
@@ -315,7 +319,7 @@ func (c *Pusher) written(phase rollout.Phase, push *versions.Push) {
 	name := fmt.Sprintf("version %d (push %s by %s)", push.Version, push.ID, push.Who)
 	switch phase {
 	case rollout.Keeping:
-		c.host.Event(reasoncode.PushCompleted, "", name+" is active on all nodes")
+		c.host.Event(reasoncode.PushCompleted, "", name+" is active on "+phrase.Either(c.hasBranch(), "this node", "all nodes"))
 	case rollout.Confirming:
 		c.host.Event(reasoncode.PushUnconfirmed, "", name+" runs on all nodes and must be confirmed by "+push.Deadline.Local().Format(time.TimeOnly))
 	case rollout.Undoing:

@@ -74,6 +74,21 @@ func (c *Pusher) files(ctx context.Context, skip []string) ([]client.ConfigFile,
 	return out, errors.Join(errs...)
 }
 
+// withPeerFile completes the result of files on a survivor with the cached file of its peer, so that
+// a first push keeps the peer's own settings.
+func (c *Pusher) withPeerFile(files []client.ConfigFile, skip []string, err error) ([]client.ConfigFile, error) {
+	files = slices.DeleteFunc(files, func(f client.ConfigFile) bool { return f.Node != c.set.Name || len(f.Packed) == 0 })
+	if len(files) == 0 {
+		return nil, err
+	}
+	peer, _ := c.set.Peer()
+	if cached, err := readLastFile(c.lastFileOf(host.PlainID(peer.UUID))); err == nil && !slices.Contains(skip, peer.Name) {
+		cached.Away = true
+		files = append(files, cached.ConfigFile)
+	}
+	return files, nil
+}
+
 // lastFile is the cached copy of a member's own file. It lets commands describe a node that is down
 // while each node runs its own file. It contains secrets, so only root can read it.
 type lastFile struct {

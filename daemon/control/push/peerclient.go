@@ -122,13 +122,22 @@ type configNews struct {
 }
 
 func (c *Pusher) news(node string, known *inforce.Agreed) (configNews, error) {
-	h, revision, err := versions.Read(c.set.Store)
+	history := c.readableHistory()
+	h, revision, err := versions.Read(history)
 	if err != nil {
 		return configNews{}, err
 	}
-	out := configNews{Agreed: h.Agreed(node, c.set.Store.State().Cluster.ID, revision), Sure: c.set.Store.Status().Quorum}
+	out := configNews{Agreed: h.Agreed(node, history.State().Cluster.ID, revision), Sure: c.set.Store.Status().Quorum}
+	if b, ok := history.(*branch); ok {
+		// The caller follows the replicated log. A new version gets a revision after the branch's base,
+		// and before the merge, which writes a text first.
+		out.Agreed.Cluster, out.Agreed.Revision = b.Cluster, b.BaseRevision
+		if h.Kept != b.Base.Kept {
+			out.Agreed.Revision++
+		}
+	}
 	if e, ok := h.Entry(h.Kept); ok && h.Kept != known.Kept {
-		out.Packed, err = versions.Packed(c.set.Store, &e)
+		out.Packed, err = versions.Packed(history, &e)
 	}
 	return out, err
 }
@@ -168,6 +177,9 @@ func CatchUp(ctx context.Context, disk inforce.Disk, nodes http.RoundTripper, ad
 	}
 	if best == nil {
 		return fmt.Errorf("no member could be asked for the active version: %w", errors.Join(errs...))
+	}
+	if best.Agreed.Never && j.Version == 0 {
+		return nil
 	}
 	return follow(disk, best, log)
 }

@@ -52,6 +52,22 @@ func (c *Pusher) push(ctx context.Context, want *client.ConfigPush) (client.Conf
 	if len(want.Packed) > versions.MaxText {
 		return out, fmt.Errorf("the configuration exceeds %d MiB when compressed", versions.MaxText>>20)
 	}
+	c.awaitMerge(ctx)
+	c.commands.RLock()
+	defer c.commands.RUnlock()
+	if err := c.branchIfSurvivor(ctx); err != nil {
+		return out, err
+	}
+	if c.hasBranch() {
+		if err := c.refuseLeases(b); err != nil {
+			return out, err
+		}
+	}
+	return c.begin(ctx, want, b)
+}
+
+// begin validates a configuration, and records the start of its push in the history.
+func (c *Pusher) begin(ctx context.Context, want *client.ConfigPush, b *config.Bundle) (out client.ConfigAnswer, err error) {
 	h, revision, err := c.fresh(ctx, "the configuration cannot be pushed")
 	if err != nil {
 		return out, err
@@ -59,12 +75,13 @@ func (c *Pusher) push(ctx context.Context, want *client.ConfigPush) (client.Conf
 	if err := free(&h, want); err != nil {
 		return out, err
 	}
-	hash := inforce.Hash(b)
-	if e, ok := h.Entry(h.Kept); ok && e.Hash == hash && !lacks(c.reports(ctx, pollTime, c.present(want.Options.Skip), configOrder{Brief: true}), h.Kept) {
+	active, _ := h.Entry(h.Kept)
+	isActive := active.Hash == inforce.Hash(b) && h.Conflict == 0
+	if isActive && !lacks(c.reports(ctx, pollTime, c.present(want.Options.Skip), configOrder{Brief: true}), h.Kept) {
 		out.Version, out.Same = h.Kept, true
 		return out, nil
 	}
-	if out.Checks, out.Away, err = c.checkAll(ctx, want); err != nil {
+	if out.Checks, out.Away, err = c.checkAll(ctx, want, c.hasBranch()); err != nil {
 		return out, err
 	}
 	var names []string
@@ -121,17 +138,13 @@ func (c *Pusher) push(ctx context.Context, want *client.ConfigPush) (client.Conf
 	}
 	push.Before = rollout.Before(seen, onLAN)
 	out.Steps, out.Moves = order.Steps, moves
-	entry := versions.Entry{
-		Version: push.Version, Hash: hash, Sources: want.Sources[:min(len(want.Sources), maxSources)], Who: want.Who, From: push.From, At: now, Comment: want.Comment, Outcome: versions.Pending,
-		Text: versions.NewText(now, rand.Text()[:8]),
-	}
-	entry.Size = textSize(b)
+	entry := newEntry(push.Version, b, want, push.From)
 	ctx, cancel := context.WithTimeout(ctx, pushTime)
 	defer cancel()
-	versions.Tidy(ctx, c.set.Store, &h, now) // abandoned texts may take the space that this one needs
-	if same, ok := versions.Stored(c.set.Store, &h, b); ok {
+	versions.Tidy(ctx, c.history(), &h, now) // abandoned texts may take the space that this one needs
+	if same, ok := versions.Stored(c.history(), &h, b); ok {
 		entry.Text, entry.Pieces = same.Text, same.Pieces
-	} else if entry.Pieces, err = versions.Store(ctx, c.set.Store, entry.Text, want.Packed); err != nil {
+	} else if entry.Pieces, err = versions.Store(ctx, c.history(), entry.Text, want.Packed); err != nil {
 		return out, c.unwritten(err, "the configuration cannot be pushed")
 	}
 	h.Begin(entry, push)
@@ -150,6 +163,16 @@ func (c *Pusher) push(ctx context.Context, want *client.ConfigPush) (client.Conf
 	return out, nil
 }
 
+// newEntry describes a version whose push from the named node begins now.
+func newEntry(version uint64, b *config.Bundle, want *client.ConfigPush, from string) versions.Entry {
+	now := time.Now()
+	return versions.Entry{
+		Version: version, Hash: inforce.Hash(b), Sources: want.Sources[:min(len(want.Sources), maxSources)],
+		Who: want.Who, From: from, At: now, Comment: want.Comment, Outcome: versions.Pending,
+		Text: versions.NewText(now, rand.Text()[:8]), Size: textSize(b),
+	}
+}
+
 // textSize returns the number of bytes in the files of b.
 func textSize(b *config.Bundle) int {
 	size := 0
@@ -161,7 +184,7 @@ func textSize(b *config.Bundle) int {
 
 // explainConflict says what got in the way of a push whose record could not be written.
 func (c *Pusher) explainConflict(conflict error, want *client.ConfigPush) error {
-	now, _, err := versions.Read(c.set.Store)
+	now, _, err := versions.Read(c.history())
 	if err != nil {
 		return conflict
 	}
@@ -188,7 +211,7 @@ func (c *Pusher) fresh(ctx context.Context, what string) (versions.Head, uint64,
 	sync := func() error {
 		ctx, cancel := context.WithTimeout(ctx, proposeTime)
 		defer cancel()
-		return versions.Sync(ctx, c.set.Store)
+		return versions.Sync(ctx, c.history())
 	}
 	err := sync()
 	if err != nil && c.set.Undecided() == "" {
@@ -197,7 +220,7 @@ func (c *Pusher) fresh(ctx context.Context, what string) (versions.Head, uint64,
 	if err != nil {
 		return versions.Head{}, 0, c.unwritten(err, what)
 	}
-	return versions.Read(c.set.Store)
+	return versions.Read(c.history())
 }
 
 // write changes the head exactly once, even if the leader's reply is lost. Only one write to a
@@ -207,7 +230,7 @@ func (c *Pusher) write(ctx context.Context, h *versions.Head, revision uint64, i
 	defer cancel()
 	var lost error
 	for {
-		_, err := versions.Write(ctx, c.set.Store, h, revision)
+		_, err := versions.Write(ctx, c.history(), h, revision)
 		switch {
 		case errors.Is(err, consensus.ErrUnknownOutcome):
 			lost = err
@@ -216,10 +239,10 @@ func (c *Pusher) write(ctx context.Context, h *versions.Head, revision uint64, i
 		case !errors.Is(err, consensus.ErrConflict):
 			return lost
 		default:
-			if versions.Sync(ctx, c.set.Store) != nil {
+			if versions.Sync(ctx, c.history()) != nil {
 				return lost
 			}
-			now, _, problem := versions.Read(c.set.Store)
+			now, _, problem := versions.Read(c.history())
 			if problem == nil && isIn(&now) {
 				return nil
 			}
@@ -274,6 +297,14 @@ func (c *Pusher) decide(ctx context.Context, word, who string) error {
 	cannot := "the push cannot be confirmed"
 	if word == "abort" {
 		cannot = "the push cannot be aborted"
+	}
+	c.commands.RLock()
+	defer c.commands.RUnlock()
+	if before, _ := c.Head(); before.Push != nil && !c.hasBranch() {
+		// A new branch rolls the push back.
+		if err := c.branchIfSurvivor(ctx); err != nil || c.hasBranch() && word == "abort" {
+			return err
+		}
 	}
 	h, revision, err := c.fresh(ctx, cannot)
 	if err != nil {

@@ -16,6 +16,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -29,6 +30,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/versions"
+	"github.com/keepmesh/keepmesh/internal/bell"
 	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/mesh/link"
 )
@@ -53,6 +55,10 @@ type Settings struct {
 	Failing func(context.Context) []string // names the checks of real servers that fail
 	// Leased returns the addresses of a configuration, and whether each would need a lease here.
 	Leased func(*config.Config) map[netip.Addr]bool
+	// Peer returns the other voter, if this node is one of exactly two. PeerIsDown queries that node,
+	// and is false in any other cluster.
+	Peer       func() (consensus.Server, bool)
+	PeerIsDown func(context.Context) bool
 	// NotVoting returns why this node is not ready for leases yet, or "".
 	NotVoting func() string
 	// WithScripts adds the details of scripts to the checks of instances; nil adds nothing.
@@ -80,6 +86,8 @@ type Store interface {
 	versions.Log
 	Watch() <-chan struct{}
 	Status() consensus.Status
+	Logged() (consensus.State, error)
+	CaughtUp() bool
 	Led() bool
 	HearsLeader() bool
 	Leads() bool
@@ -137,6 +145,12 @@ type Pusher struct {
 	attended    atomic.Uint64
 	standAgain  atomic.Bool
 
+	branch        atomic.Pointer[branch] // nil unless this node has continued the history alone
+	branchChanged bell.Watchers
+	commands      sync.RWMutex                  // read-locked by commands that write the history, and locked by a merge
+	followed      atomic.Pointer[versions.Head] // the head that follow has read last
+	recheck       bell.Bell                     // makes watchOthers run at once
+
 	peers *peerClient
 	diffs diffCache
 	edits editCache
@@ -161,6 +175,8 @@ func New(h host.Host, set Settings) *Pusher {
 	}
 	c := &Pusher{host: h, set: set, log: set.Log, disk: inforce.In(set.DataDir).Beside(set.RunDir), peers: &peerClient{http: &http.Client{Transport: set.Nodes}}}
 	c.life, c.end = context.WithCancel(context.Background())
+	c.recheck = bell.New()
+	c.loadBranch()
 	return c
 }
 
@@ -171,6 +187,9 @@ func (c *Pusher) Start() {
 	if c.life.Err() != nil {
 		return
 	}
+	if c.hasBranch() {
+		c.publishBranch()
+	}
 	for _, run := range []func(){c.follow, c.watchOthers, c.lead, c.policies, c.learnFiles} {
 		c.all.Go(run)
 	}
@@ -178,10 +197,16 @@ func (c *Pusher) Start() {
 
 // wait blocks until either channel fires. It returns false if the service is closed.
 func (c *Pusher) wait(news <-chan struct{}, again <-chan time.Time) bool {
+	return c.waitEither(news, nil, again)
+}
+
+// waitEither is wait with two channels of news.
+func (c *Pusher) waitEither(news, more <-chan struct{}, again <-chan time.Time) bool {
 	select {
 	case <-c.life.Done():
 		return false
 	case <-news:
+	case <-more:
 	case <-again:
 	}
 	return true
@@ -232,6 +257,9 @@ func Routes(mux *http.ServeMux, find Find, signed func(r *http.Request, own stri
 			return c.allFiles(r.Context())
 		}
 		files, err := c.files(r.Context(), skip)
+		if c.isSurvivor(r.Context()) {
+			return c.withPeerFile(files, skip, err)
+		}
 		if reason := c.blocked(); err != nil && reason != "" {
 			return nil, errors.New(reason) // the missing quorum is the more useful error
 		}
@@ -288,6 +316,9 @@ func Routes(mux *http.ServeMux, find Find, signed func(r *http.Request, own stri
 // NodeRoutes registers the API for other nodes, which are already authenticated.
 func NodeRoutes(mux *http.ServeMux, find Find) {
 	order(mux, find, "order", func(c *Pusher, r *http.Request, o *configOrder) (any, error) {
+		if c.hasBranch() && o.Do == "apply" {
+			return client.ConfigReport{Node: c.set.Name, Error: errHasBranch.Error()}, nil
+		}
 		return c.handleOrder(r.Context(), o), nil
 	})
 	order(mux, find, "news", func(c *Pusher, r *http.Request, known *inforce.Agreed) (any, error) {
@@ -295,7 +326,12 @@ func NodeRoutes(mux *http.ServeMux, find Find) {
 		return c.news(peer.Name, known)
 	})
 	order(mux, find, "reach", func(c *Pusher, r *http.Request, q *configReach) (any, error) { return c.reach(r.Context(), q), nil })
-	order(mux, find, "check", func(c *Pusher, _ *http.Request, q *validateRequest) (any, error) { return c.check(q), nil })
+	order(mux, find, "check", func(c *Pusher, _ *http.Request, q *validateRequest) (any, error) {
+		if c.hasBranch() {
+			return client.ConfigCheck{Node: c.set.Name, Error: errHasBranch.Error()}, nil
+		}
+		return c.check(q), nil
+	})
 	find.handle(mux, "POST /v1/config/own", func(c *Pusher, _ *http.Request) (any, error) { return c.own() })
 	find.handle(mux, "POST /v1/config/reattach", func(c *Pusher, r *http.Request) (any, error) {
 		return struct{}{}, c.reattachNode(context.WithoutCancel(r.Context()), c.set.Name)
@@ -342,9 +378,9 @@ func (find Find) handle(mux *http.ServeMux, pattern string, f func(*Pusher, *htt
 
 // behind reports whether the journal is ahead of the log, as just after a restart.
 func (c *Pusher) behind() bool {
-	_, revision, err := versions.Read(c.set.Store)
+	_, revision, err := versions.Read(c.history())
 	j, problem := c.disk.Journal()
-	return err == nil && problem == nil && knewMore(&j, c.set.Store.State().Cluster.ID, revision)
+	return err == nil && problem == nil && knewMore(&j, c.history().State().Cluster.ID, revision)
 }
 
 // knewMore reports whether the journal is ahead of the log. The cluster ID is empty until the log
@@ -358,15 +394,16 @@ func (c *Pusher) overview(r *http.Request) (*client.Configs, error) {
 	if c.set.Store.Status().Quorum {
 		ctx, cancel := context.WithTimeout(r.Context(), time.Second)
 		defer cancel()
-		_ = versions.Sync(ctx, c.set.Store) // on failure, the local state is good enough
+		_ = versions.Sync(ctx, c.history()) // on failure, the local state is good enough
 	}
-	// After a restart, wait until the log has been replayed.
-	for end := time.Now().Add(3 * time.Second); c.behind(); time.Sleep(logPoll) {
+	// After a restart, wait until the log has been replayed. A pair reads it from the disk instead.
+	peer, isPair := c.set.Peer()
+	for end := time.Now().Add(3 * time.Second); !isPair && c.behind(); time.Sleep(logPoll) {
 		if time.Now().After(end) {
 			return nil, errors.New("this node has just started and does not know the cluster's version yet; try again in a moment, or use another node")
 		}
 	}
-	h, _, err := versions.Read(c.set.Store)
+	h, _, err := versions.Read(c.readableHistory())
 	if err != nil {
 		return nil, err
 	}
@@ -377,6 +414,9 @@ func (c *Pusher) overview(r *http.Request) (*client.Configs, error) {
 		if m.Status != mesh.Left {
 			out.Members = append(out.Members, m.Name)
 		}
+	}
+	if isPair && !slices.Contains(out.Members, peer.Name) {
+		out.Members = append(out.Members, peer.Name)
 	}
 	if h.Push != nil {
 		out.Reports = c.reports(r.Context(), pollTime, h.Push.Names(), configOrder{Push: h.Push.ID, Version: h.Push.Version, Brief: true})

@@ -147,3 +147,6 @@ func (s store) HearsLeader() bool              { return s.Led() }
 func (s store) Led() bool                      { return s.Status().Quorum }
 func (s store) Leads() bool                    { return s.Status().LeaderName == s.n.name }
 func (s store) TakeLead(context.Context) error { return errNoQuorum }
+
+func (s store) Logged() (consensus.State, error) { return s.State(), nil }
+func (s store) CaughtUp() bool                   { return true }

@@ -107,7 +107,7 @@ func (c *Pusher) apply(ctx context.Context, o *configOrder) error {
 // announcesHandOver reports whether the plan of a push has the canary hand its addresses over. A
 // leader of a release before capability 5 asks for that whenever every node holds an address.
 func (c *Pusher) announcesHandOver(push string) bool {
-	h, _, err := versions.Read(c.set.Store)
+	h, _, err := versions.Read(c.history())
 	return err == nil && h.Push != nil && h.Push.ID == push && h.Push.HandOver
 }
 
@@ -165,13 +165,13 @@ func (c *Pusher) save(ctx context.Context, version uint64) error {
 		return nil
 	}
 	for check := time.Now().Add(time.Second); ; {
-		h, _, err := versions.Read(c.set.Store)
+		h, _, err := versions.Read(c.history())
 		if err != nil {
 			return err
 		}
 		err = versions.ErrNotHere
 		if e, ok := h.Entry(version); ok {
-			b, problem := versions.Text(c.set.Store, &e)
+			b, problem := versions.Text(c.history(), &e)
 			if err = problem; err == nil {
 				return c.disk.Save(version, b)
 			}

@@ -22,16 +22,22 @@ import (
 // plan has every node validate a configuration, and changes nothing.
 func (c *Pusher) plan(ctx context.Context, want *client.ConfigPush) (client.ConfigAnswer, error) {
 	var out client.ConfigAnswer
-	var err error
-	if out.Checks, out.Away, err = c.checkAll(ctx, want); err != nil {
-		return out, err
-	}
-	if out.Blocked = c.blocked(); out.Blocked != "" {
-		return out, nil
-	}
 	text, err := versions.Unpack(want.Packed)
 	if err != nil {
 		return out, err
+	}
+	c.awaitMerge(ctx)
+	isAlone := c.isSurvivor(ctx)
+	if out.Checks, out.Away, err = c.checkAll(ctx, want, isAlone); err != nil {
+		return out, err
+	}
+	if !isAlone {
+		out.Blocked = c.blocked()
+	} else if refusal := c.refuseLeases(text); refusal != nil {
+		out.Blocked = refusal.Error()
+	}
+	if out.Blocked != "" {
+		return out, nil
 	}
 	routers := c.routers(ctx, text, out.Checks)
 	verdict := c.judgeClashes(routers)
@@ -109,7 +115,7 @@ func (c *Pusher) check(q *validateRequest) client.ConfigCheck {
 		out.Effects = effects.Between(running, next, q.Secrets)
 		out.Outsiders = c.outsiders(c.life)
 		out.StartsLeases = c.startsLeases(running, next)
-		out.Problems = slices.Concat(out.Problems, c.pairWarnings(next), c.editWarnings(running, next))
+		out.Problems = slices.Concat(out.Problems, c.pairWarnings(next), c.editWarnings(running, next), c.conflictWarnings(b))
 	}
 	return out
 }
@@ -207,12 +213,18 @@ func (c *Pusher) running() (*config.Config, []config.Problem) {
 
 const checkTime = 30 * time.Second // timeout for validating a large configuration
 
-func (c *Pusher) checkAll(ctx context.Context, want *client.ConfigPush) (checks []client.ConfigCheck, away []string, err error) {
+// checkAll has the reachable nodes validate a configuration, or only this one if it is alone.
+func (c *Pusher) checkAll(ctx context.Context, want *client.ConfigPush, isAlone bool) (checks []client.ConfigCheck, away []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, checkTime)
 	defer cancel()
 	present, away, err := c.participants(want.Options.Skip)
 	if err != nil {
 		return nil, nil, err
+	}
+	if isAlone {
+		peer, _ := c.set.Peer()
+		away = slices.Compact(slices.Sorted(slices.Values(append(away, peer.Name))))
+		present = slices.DeleteFunc(present, func(n mesh.Node) bool { return n.Name != c.set.Name })
 	}
 	checks = make([]client.ConfigCheck, len(present))
 	silent := make([]bool, len(present))

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/consensus"
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
@@ -79,6 +80,7 @@ type node struct {
 	alarms       map[string]status.Alarm
 	failing      []string
 	wantOverride host.OverrideFunc
+	published    sync.Map // gossiped values by key
 }
 
 const (
@@ -221,6 +223,11 @@ func (n *node) start() {
 		Pause:     func() bool { return true },
 		Leased:    func(c *config.Config) map[netip.Addr]bool { return translate.LeasedAddresses(c, &config.Mesh{}) },
 		NotVoting: func() string { return "" },
+		Peer:      n.peer,
+		PeerIsDown: func(context.Context) bool {
+			peer, isPair := n.peer()
+			return isPair && !peer.Alive
+		},
 		Stands: func(s inforce.Standing) {
 			n.w.mu.Lock()
 			defer n.w.mu.Unlock()
@@ -443,4 +450,28 @@ func (n *node) alarmed(name string) string {
 	n.w.mu.Lock()
 	defer n.w.mu.Unlock()
 	return n.alarms[name].Text
+}
+
+func (n *node) peer() (consensus.Server, bool) {
+	others := slices.DeleteFunc(n.view().Nodes, func(m mesh.Node) bool { return m.Name == n.name })
+	if len(others) != 1 {
+		return consensus.Server{}, false
+	}
+	return consensus.Server{UUID: others[0].UUID, Name: others[0].Name, Alive: others[0].Status == mesh.Alive}, true
+}
+
+func (n *node) Publish(key string, value []byte) error {
+	n.published.Store(key, value)
+	return nil
+}
+
+func (n *node) PeerValues(key string) map[string][]byte {
+	out, members := map[string][]byte{}, n.Members()
+	for _, x := range n.w.nodes {
+		value, ok := x.published.Load(key)
+		if ok && len(value.([]byte)) > 0 && slices.ContainsFunc(members, func(m mesh.Node) bool { return m.Name == x.name }) {
+			out[x.name] = value.([]byte)
+		}
+	}
+	return out
 }

@@ -1,0 +1,16 @@
+package host
+
+// Gossip keys under which a node announces changes that it has made without a quorum, and that are
+// not in the store yet. The other node of a pair does not preempt meanwhile.
+const (
+	UnsharedConfig = "unshared/config"
+	UnsharedDrains = "unshared/drains"
+)
+
+// PublishUnshared sets or withdraws one of the Unshared keys.
+func PublishUnshared(h Host, key string, isSet bool) error {
+	if isSet {
+		return h.Publish(key, []byte{1})
+	}
+	return h.Publish(key, nil)
+}

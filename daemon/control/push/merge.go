@@ -1,0 +1,158 @@
+package push
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/client"
+	"github.com/keepmesh/keepmesh/daemon/clock"
+	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/inforce"
+	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/daemon/versions"
+	"github.com/keepmesh/keepmesh/reasoncode"
+)
+
+// mergeTimeout is how long a command waits for a merge, which follows the election of a leader.
+const mergeTimeout = 10 * time.Second
+
+// errHasBranch is this node's reply to another node's push until its own branch is merged.
+var errHasBranch = errors.New("has not yet shared the versions that it pushed alone; see `keepmesh config pending` there, and try again")
+
+func (c *Pusher) peerHasBranch() bool { return len(c.host.PeerValues(host.UnsharedConfig)) > 0 }
+
+// awaitMerge gives a pair that has just met again the time to merge its branches.
+func (c *Pusher) awaitMerge(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, mergeTimeout)
+	defer cancel()
+	isDue := func() bool {
+		peer, _ := c.set.Peer()
+		return peer.Alive && (c.hasBranch() || c.peerHasBranch())
+	}
+	for isDue() {
+		if !clock.Wait(ctx, logPoll) {
+			return
+		}
+	}
+}
+
+// merge moves the versions of this node's branch into the replicated log, once that has a quorum and
+// the branch is idle. Every step can be repeated after a failure.
+func (c *Pusher) merge() error {
+	b := c.branch.Load()
+	if b == nil || !c.set.Store.Status().Quorum || !c.commands.TryLock() {
+		return nil
+	}
+	defer c.commands.Unlock()
+	own, ownRevision, err := versions.Read(b)
+	if err != nil || own.Push != nil {
+		return err
+	}
+	if err := c.agree(&own, ownRevision); err != nil { // ends the last trial
+		return err
+	}
+	ctx, cancel := context.WithTimeout(c.life, pushTime)
+	defer cancel()
+	if err := versions.Sync(ctx, c.set.Store); err != nil {
+		return err
+	}
+	h, revision, err := versions.Read(c.set.Store)
+	if err != nil {
+		return err
+	}
+	merged := h.Merge(&own, b.Base, c.set.Name)
+	for _, e := range merged.Added {
+		packed, err := versions.Packed(b, &e)
+		if err != nil {
+			return err
+		}
+		if _, err := versions.Store(ctx, c.set.Store, e.Text, packed); err != nil {
+			return err
+		}
+	}
+	if merged.Changed {
+		if _, err := versions.Write(ctx, c.set.Store, &h, revision); err != nil {
+			return err
+		}
+	}
+	if err := c.leaveBranch(ctx, b, own.Kept, merged.Active); err != nil {
+		return err
+	}
+	if len(merged.Added) > 0 {
+		c.host.Event(reasoncode.VersionAdopted, "", fmt.Sprintf("version %d, which was pushed to this node alone, is version %d in the cluster's history", own.Kept, merged.Active))
+	}
+	return nil
+}
+
+// leaveBranch removes a merged branch. The merge has renumbered its active version if from and to
+// differ.
+func (c *Pusher) leaveBranch(ctx context.Context, b *branch, from, to uint64) error {
+	c.change.Lock()
+	defer c.change.Unlock()
+	isRenumbered := from != to
+	if isRenumbered {
+		text, err := c.text(from)
+		if err != nil {
+			return err
+		}
+		if err := c.disk.Save(to, text); err != nil {
+			return err
+		}
+	}
+	err := c.disk.Update(func(j *inforce.Journal) error {
+		if j.Version == from {
+			j.Version = to
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	if err := b.remove(); err != nil {
+		return err
+	}
+	c.setBranch(nil)
+	if isRenumbered && c.host.ActiveConfig().Version == from {
+		return c.reload(ctx, to)
+	}
+	return nil
+}
+
+// branchAlarm reports a version that only this node has. problem is why the last merge failed, or nil.
+func (c *Pusher) branchAlarm(h *versions.Head, problem error) *status.Alarm {
+	if b := c.branch.Load(); b == nil || b.Base.Kept == h.Kept {
+		return nil
+	}
+	text := fmt.Sprintf("version %d was pushed to this node alone; the other node gets it when it returns", h.Kept)
+	if problem != nil {
+		text = fmt.Sprintf("version %d was pushed to this node alone, and cannot be shared yet: %s", h.Kept, problem)
+	}
+	return &status.Alarm{Severity: status.Warning, Text: text}
+}
+
+// conflictText describes the two versions of a conflict, and how to choose.
+func conflictText(h *versions.Head) string {
+	describe := func(version uint64) string {
+		e, _ := h.Entry(version)
+		return fmt.Sprintf("version %d on %s (by %s, %s)", version, e.From, e.Who, e.At.Local().Format(time.DateTime))
+	}
+	return fmt.Sprintf("configuration conflict, because both nodes were changed while they were apart: %s and %s. Each keeps its version, and neither preempts. "+
+		"Compare them with `keepmesh config diff %[3]d %[4]d`, then choose with `keepmesh config rollback %[3]d` or `keepmesh config rollback %[4]d`",
+		describe(h.Kept), describe(h.Conflict), h.Kept, h.Conflict)
+}
+
+// conflictWarnings warns if a push ends a conflict with neither of its versions.
+func (c *Pusher) conflictWarnings(text *config.Bundle) []client.ConfigProblem {
+	h, _ := c.Head()
+	isChosen := func(version uint64) bool {
+		e, _ := h.Entry(version)
+		return e.Hash == inforce.Hash(text)
+	}
+	if h.Conflict == 0 || isChosen(h.Kept) || isChosen(h.Conflict) {
+		return nil
+	}
+	return []client.ConfigProblem{warning("this push replaces both of the conflicting versions %d and %d", h.Kept, h.Conflict)}
+}

@@ -1,0 +1,42 @@
+package versions
+
+import (
+	"testing"
+)
+
+// pushing returns a head after further successful pushes, one for each letter of hashes.
+func pushing(h Head, hashes string) Head {
+	for _, hash := range hashes {
+		h.Begin(Entry{Version: h.Last + 1, Hash: string(hash)}, Push{Version: h.Last + 1})
+		h.End(Kept, "")
+	}
+	return h
+}
+
+func TestMerge(t *testing.T) {
+	type outcome struct{ kept, conflict, active uint64 }
+	for name, c := range map[string]struct {
+		cluster, branch string
+		want            outcome
+	}{
+		"only the branch has changed":      {"", "bc", outcome{3, 0, 3}},
+		"only the cluster has changed":     {"b", "", outcome{2, 0, 1}},
+		"the branch has rolled back":       {"", "ba", outcome{3, 0, 3}},
+		"both have the same change":        {"b", "b", outcome{2, 0, 2}},
+		"the branch builds on the cluster": {"b", "bc", outcome{4, 0, 4}},
+		"the cluster builds on the branch": {"bc", "b", outcome{3, 0, 2}},
+		"both have other changes":          {"b", "cd", outcome{2, 4, 4}},
+	} {
+		common := pushing(Head{}, "a")
+		h, branch := pushing(common, c.cluster), pushing(common, c.branch)
+		for attempt := range 2 {
+			merged := h.Merge(&branch, Base{Kept: 1, Last: 1}, "lb2")
+			if got := (outcome{h.Kept, h.Conflict, merged.Active}); got != c.want {
+				t.Errorf("%s, attempt %d: got %+v, want %+v", name, attempt, got, c.want)
+			}
+			if attempt > 0 && merged.Changed {
+				t.Errorf("%s: got a change from a repeated merge, want none", name)
+			}
+		}
+	}
+}
