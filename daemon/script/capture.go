@@ -78,7 +78,8 @@ func (l *lastLine) String() string {
 
 // capture reads a script's output until the pipe is closed or its read deadline announces the
 // script's exit, and then sends the last line to result. It closes the pipe.
-func (e *Executor) capture(c Command, pipe *os.File, result chan<- string) {
+func (r *Run) capture(result chan<- string) {
+	c, pipe := r.cmd, r.output
 	defer pipe.Close()
 	var line lastLine
 	var err error
@@ -90,9 +91,12 @@ func (e *Executor) capture(c Command, pipe *os.File, result chan<- string) {
 	}
 	open := errors.Is(err, os.ErrDeadlineExceeded) && readBuffered(pipe, buf, &line)
 	line.text = []byte(c.Mask(string(line.text)))
+	if open && r.timeout == 0 { // a notify script, after whose result the daemon may exit
+		open = !r.detachOutput()
+	}
 	result <- line.String()
 	if open {
-		e.discard(c, pipe)
+		r.discard()
 	}
 }
 
@@ -119,17 +123,24 @@ func readBuffered(pipe *os.File, buf []byte, line *lastLine) (open bool) {
 // discard disposes of the output of processes that a script has left in the background, such as
 // a service that it restarted. They would die of SIGPIPE without a reader and may outlive the
 // daemon, so the pipe goes to a cat that exits with the last of them.
-func (e *Executor) discard(c Command, pipe *os.File) {
+func (r *Run) discard() {
+	pipe := r.output
 	_ = pipe.SetReadDeadline(time.Now().Add(closeGrace))
 	if _, err := io.Copy(io.Discard, pipe); err == nil {
 		return
 	}
 	_ = pipe.SetReadDeadline(time.Time{})
-	// Output arrives as descriptors 1 and 2, whichever end of a pipe it is.
-	const detach = `cd / && command -v cat >/dev/null && { cat <&1 >/dev/null 2>&1 & }`
-	reader := Command{Line: detach, Path: "/bin/sh", Args: []string{"sh", "-c", detach}, Output: pipe, UID: c.UID, GID: c.GID, Groups: c.Groups}
-	run := e.Start(reader, nil, discardTimeout, nil)
-	if <-run.Ended(); !run.Result().OK() {
+	if !r.detachOutput() {
 		_, _ = io.Copy(io.Discard, pipe)
 	}
+}
+
+// detachOutput gives the pipe a reader that outlives the daemon, and reports whether that worked.
+func (r *Run) detachOutput() bool {
+	// Output arrives as descriptors 1 and 2, whichever end of a pipe it is.
+	const detach = `cd / && command -v cat >/dev/null && { cat <&1 >/dev/null 2>&1 & }`
+	reader := Command{Line: detach, Path: "/bin/sh", Args: []string{"sh", "-c", detach}, Output: r.output, UID: r.cmd.UID, GID: r.cmd.GID, Groups: r.cmd.Groups}
+	run := r.exec.Start(reader, nil, discardTimeout, nil)
+	<-run.Ended()
+	return run.Result().OK()
 }

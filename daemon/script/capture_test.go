@@ -1,6 +1,7 @@
 package script
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -79,5 +80,25 @@ func TestArgumentsAreMaskedInOutput(t *testing.T) {
 	c := Command{Args: []string{"/bin/check", "-p", "80", "secret", "secret-password"}}
 	if got, want := c.Mask("/bin/check: -p 80: cannot log in as secret with secret-password"), "/bin/check: -p 80: cannot log in as ****** with ******"; got != want {
 		t.Errorf("got %q", got)
+	}
+}
+
+func TestReleasedScriptCanStillPrint(t *testing.T) {
+	path := writeScript(t, "#!/bin/sh\nuntil [ -e $0.go ]; do sleep 0.05; done\necho output && echo survived > $0.out\n")
+	c := resolved(t, path)
+	c.Capture = true
+	r := newExecutor(t, nil).Start(c, nil, 0, nil)
+	<-r.Started()
+	lifeline, isRunning := r.Release()
+	if !isRunning {
+		t.Fatal("the script has ended, want it running")
+	}
+	defer lifeline.close()
+	// The exit of the process would close its end of the pipe like this.
+	if err := errors.Join(r.output.Close(), os.WriteFile(path+".go", nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	if got := awaitFile(t, path+".out"); got != "survived" {
+		t.Errorf("got %q, want survived", got)
 	}
 }

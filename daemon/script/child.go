@@ -32,6 +32,8 @@ type child struct {
 	steps  []step
 	errno  uintptr // the child's buffer for that write
 	pinner runtime.Pinner
+
+	hasLifeline bool
 }
 
 // exitNotStarted is the exit code of a child whose execve was not reached or has failed.
@@ -69,7 +71,7 @@ func newChild(cmd Command, extra, env []string, umask int, setgroups, deathSigna
 	if err != nil {
 		return nil, err
 	}
-	c := &child{steps: make([]step, 0, lastSignal+16)}
+	c := &child{steps: make([]step, 0, lastSignal+16), hasLifeline: !deathSignal}
 	c.add(0, unix.SYS_SETPGID, 0, 0)
 	c.add(anyResult, unix.SYS_UMASK, uintptr(umask))
 	// All zeros are both the default action of a signal and an empty signal mask.
@@ -91,9 +93,7 @@ func newChild(cmd Command, extra, env []string, umask int, setgroups, deathSigna
 		c.add(0, sysSetuid, uintptr(cmd.UID))
 	}
 	// A change of user clears the parent-death signal, and the parent may have died before it was set.
-	if deathSignal {
-		c.add(0, unix.SYS_PRCTL, unix.PR_SET_PDEATHSIG, uintptr(unix.SIGTERM))
-	}
+	c.add(0, unix.SYS_PRCTL, unix.PR_SET_PDEATHSIG, uintptr(unix.SIGTERM))
 	c.add(uintptr(os.Getpid()), unix.SYS_GETPPID)
 	c.add(0, unix.SYS_EXECVE, address(c, file), address(c, &argv[0]), address(c, &envp[0]))
 	return c, nil
@@ -132,10 +132,16 @@ func RestoreFileLimit() {
 var cloneFast = cloneShared
 
 // start creates the process, with the given standard input, output and error. It must run on a
-// locked thread.
-func (c *child) start(in, out, stderr, status int) (pid int, err error) {
+// locked thread. A child with a lifeline keeps the parent-death signal until the eventfd tied says
+// that the lifeline has taken over.
+func (c *child) start(in, out, stderr, status, tied int) (pid int, err error) {
 	exec := c.steps[len(c.steps)-1]
 	c.steps = c.steps[:len(c.steps)-1]
+	if c.hasLifeline {
+		const counterSize = 8
+		c.add(counterSize, unix.SYS_READ, uintptr(tied), address(c, new([counterSize]byte)), counterSize)
+		c.add(0, unix.SYS_PRCTL, unix.PR_SET_PDEATHSIG, 0)
+	}
 	for to, from := range []int{in, out, stderr} {
 		c.add(uintptr(to), unix.SYS_DUP3, uintptr(from), uintptr(to))
 	}

@@ -3,6 +3,7 @@ package script
 import (
 	"bufio"
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -130,7 +131,12 @@ func (f *forker) fork(c Command, extra, env []string, umask int, lifeline *Lifel
 		return p, fmt.Errorf("creating a pipe: %w", err)
 	}
 	defer status.Close()
-	fds, out := []int{int(status.Fd())}, c.Output
+	tied, err := unix.Eventfd(0, unix.EFD_CLOEXEC)
+	if err != nil {
+		return p, fmt.Errorf("creating an eventfd: %w", err)
+	}
+	defer unix.Close(tied)
+	fds, out := []int{int(status.Fd()), tied}, c.Output
 	if out == nil && (c.Log || c.Capture) {
 		if p.output, out, err = os.Pipe(); err != nil {
 			return p, fmt.Errorf("creating a pipe for its output: %w", err)
@@ -151,10 +157,11 @@ func (f *forker) fork(c Command, extra, env []string, umask int, lifeline *Lifel
 		return p, fmt.Errorf("creating a process: %w", err)
 	}
 	lifeline.tie(p.pid)
+	_, _ = unix.Write(tied, binary.NativeEndian.AppendUint64(nil, 1)) // fails only on overflow
 	return p, nil
 }
 
-// forkOnThread receives count descriptors, the status pipe and optionally the outputs, and
+// forkOnThread receives count descriptors, the status pipe, an eventfd and optionally the outputs, and
 // starts the child with them.
 func (f *forker) forkOnThread(c *child, count int) (pid int, err error) {
 	control := make([]byte, unix.CmsgSpace(4*count))
@@ -173,13 +180,13 @@ func (f *forker) forkOnThread(c *child, count int) (pid int, err error) {
 		return 0, unix.EMFILE // the kernel drops descriptors that it cannot install
 	}
 	out, stderr := f.null, f.null
-	if count > 1 {
-		out, stderr = fds[1], fds[count-1]
+	if count > 2 {
+		out, stderr = fds[2], fds[count-1]
 	}
 	beOrdinary()
 	// If the thread shares the process's table, that may have descriptors without O_CLOEXEC.
 	_ = unix.CloseRange(3, math.MaxUint32, unix.CLOSE_RANGE_CLOEXEC)
-	return c.start(f.null, out, stderr, fds[0])
+	return c.start(f.null, out, stderr, fds[0], fds[1])
 }
 
 // awaitExec returns when the child has called execve or has died. The error says why the

@@ -65,6 +65,14 @@ func (l *Lifeline) close() {
 // caller owns the Lifeline, and the run reports no result. It returns false if the script has not
 // started, has ended or is being terminated.
 func (r *Run) Release() (Lifeline, bool) {
+	l, isRunning := r.release()
+	if isRunning && r.output != nil && !r.detachOutput() {
+		r.exec.log.Warn("cannot start cat, so a script gets SIGPIPE if it prints after the restart", "script", r.cmd.Line)
+	}
+	return l, isRunning
+}
+
+func (r *Run) release() (Lifeline, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.over || r.stopped || !r.loaded || r.lifeline == nil {

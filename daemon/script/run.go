@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"os"
 	"strconv"
 	"sync"
 	"syscall"
@@ -48,10 +49,11 @@ func (r Result) String() string {
 
 // Run is one script that was given to Start.
 type Run struct {
-	exec  *Executor
-	cmd   Command
-	extra []string
-	done  func(Result)
+	output *os.File // the read end of the pipe for Command.Capture; set before started is closed
+	exec   *Executor
+	cmd    Command
+	extra  []string
+	done   func(Result)
 
 	started  chan struct{}
 	ended    chan struct{}
@@ -163,7 +165,8 @@ func (r *Run) fork(f *forker) {
 	case p.output == nil:
 	case r.cmd.Capture:
 		captured = make(chan string, 1)
-		go e.capture(r.cmd, p.output, captured)
+		r.output = p.output
+		go r.capture(captured)
 	default:
 		go e.copyOutput(r.cmd.Line, p.output)
 	}

@@ -292,6 +292,7 @@ func (n *Notifier) start(cmd script.Command, extra []string, last bool, ended fu
 
 // attempt runs a script once, under the same rules for the mutex.
 func (n *Notifier) attempt(cmd script.Command, extra []string, last bool, ended func(script.Result)) *script.Run {
+	cmd.Capture = !last // the daemon does not stay to read the output of its last scripts
 	return n.track(cmd.Line, last, ended, func(done func(script.Result)) *script.Run { return n.exec.Start(cmd, extra, 0, done) })
 }
 
@@ -314,10 +315,11 @@ func (n *Notifier) track(line string, last bool, ended func(script.Result), begi
 
 // startReported runs a script that belongs to no sequence, and reports its failure.
 func (n *Notifier) startReported(o Object, cmd script.Command) {
-	n.start(cmd, nil, false, func(res script.Result) {
+	var process *script.Run
+	process = n.start(cmd, nil, false, func(res script.Result) {
 		switch {
 		case !res.OK() && !res.Stopped:
-			n.report(o, fmt.Sprintf("The notify script %q of %s failed (%s)", cmd.Line, o.Name, res))
+			n.reportFailure(o, fmt.Sprintf("The notify script %q of %s failed (%s)", cmd.Line, o.Name, res), process)
 		case o.Kind == serverKind:
 			n.report(o, "")
 		}

@@ -153,7 +153,7 @@ func (n *Notifier) ended(s *sequence, r *run, x invocation, res script.Result) {
 		}
 		s.repeat = s.repeat || s.waiting == nil // it may have undone the current state's work
 	case !res.OK():
-		n.report(s.object, describe(s.change, x)+" failed ("+res.String()+")")
+		n.reportFailure(s.object, describe(s.change, x)+" failed ("+res.String()+")", r.process)
 	case r.slow:
 		n.report(s.object, "")
 	}
@@ -184,6 +184,14 @@ func (n *Notifier) progressed(s *sequence) {
 		n.table.SetStarted(s.mark)
 	}
 	n.table.SetFinished(s.mark, !s.assumed && s.waiting == nil && !s.repeat && !s.running(false))
+}
+
+// reportFailure is report with the last line that the script has printed.
+func (n *Notifier) reportFailure(o Object, problem string, process *script.Run) {
+	if line := process.LastLine(); line != "" {
+		problem += ` with the output "` + line + `"`
+	}
+	n.report(o, problem)
 }
 
 // report sets the problem of an object's scripts, or clears it.
