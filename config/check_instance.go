@@ -87,7 +87,7 @@ func (i *Instance) checkRouted(say, ignore sayFunc) bool {
 	case i.VMAC != nil || i.IPVlan != nil:
 		ignore("interface", Error, General, "is missing but required by use_vmac and use_ipvlan; the instance is ignored", "interface IFNAME")
 	default:
-		say("interface", Warning, General, "is missing, so keepalived 2.2.7 would ignore the instance", "keepmesh and keepalived 2.2.8 accept it; peers with 2.2.7 need interface IFNAME")
+		say("interface", divergent, General, "is missing, so keepalived 2.2.7 would ignore the instance", "keepmesh and keepalived 2.2.8 accept it; peers with 2.2.7 need interface IFNAME")
 		return true
 	}
 	return false
@@ -103,7 +103,7 @@ func (i *Instance) checkEmpty(say sayFunc) {
 	switch {
 	case len(i.VIPs) > 0 || i.NoVIP:
 	case i.Version == 3 || i.Strict:
-		say("virtual_ipaddress", Warning, General, "no address is given; keepalived would not start under version 3 or vrrp_strict", "virtual_ipaddress { ADDRESS ... }")
+		say("virtual_ipaddress", divergent, General, "no address is given; keepalived would not start under version 3 or vrrp_strict", "virtual_ipaddress { ADDRESS ... }")
 	default:
 		say("virtual_ipaddress", Warning, General, "no address is given", "virtual_ipaddress { ADDRESS ... }")
 	}

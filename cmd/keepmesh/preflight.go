@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/keepmesh/keepmesh/daemon/control/lan"
 	"github.com/keepmesh/keepmesh/daemon/preflight"
 )
 
@@ -89,12 +91,13 @@ func interfaceOf(a netip.Addr) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	addresses, err := lan.AddressesByIndex()
+	if err != nil {
+		return "", err
+	}
 	for _, dev := range list {
-		addrs, _ := dev.Addrs()
-		for _, x := range addrs {
-			if p, err := netip.ParsePrefix(x.String()); err == nil && p.Addr() == a {
-				return dev.Name, nil
-			}
+		if slices.ContainsFunc(addresses[dev.Index], func(p netip.Prefix) bool { return p.Addr() == a }) {
+			return dev.Name, nil
 		}
 	}
 	return "", fmt.Errorf("no interface of this host has %s; give its own address first", a)

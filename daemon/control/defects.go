@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/keepmesh/keepmesh/daemon/control/alarms"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/settings"
@@ -31,11 +33,7 @@ func (p *process) defectAlarms(snap *ipc.Snapshot) (out []status.Alarm) {
 		out = append(out, status.Alarm{Severity: status.Warning, Kind: status.OfReload, Text: text, Try: checkCommandFor(file)})
 	}
 	if list := p.defects.Load(); list != nil {
-		exists := make(map[string]bool, len(snap.Links))
-		for _, l := range snap.Links {
-			exists[l.Name] = true
-		}
-		open := slices.DeleteFunc(slices.Clone(*list), func(d settings.Defect) bool { return exists[d.Interface] })
+		open := slices.DeleteFunc(slices.Clone(*list), func(d settings.Defect) bool { return hasInterface(d.Interface) })
 		for _, d := range open[:min(len(open), maxDefects)] {
 			warn(d.Text, d.File)
 		}
@@ -47,4 +45,19 @@ func (p *process) defectAlarms(snap *ipc.Snapshot) (out []status.Alarm) {
 		warn(text, "")
 	}
 	return out
+}
+
+// hasInterface asks the kernel, because the snapshot of a large host omits unused interfaces. The
+// ioctl does not wait for the RTNL lock.
+func hasInterface(name string) bool {
+	request, err := unix.NewIfreq(name)
+	if name == "" || err != nil {
+		return false
+	}
+	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return false
+	}
+	defer unix.Close(fd)
+	return unix.IoctlIfreq(fd, unix.SIOCGIFINDEX, request) == nil
 }

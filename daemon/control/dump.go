@@ -3,6 +3,7 @@ package control
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net"
 	"os"
 	"os/user"
@@ -116,8 +117,9 @@ func (s *dumpService) env() dump.Env {
 	}
 	virtual, carrier := translate.Carriers(c, s.p.cfg.Mesh, on)
 	env.Carrier = carrier
-	links, err := net.Interfaces()
-	if err != nil {
+	links, noLinks := net.Interfaces()
+	addresses, noAddresses := lan.AddressesByIndex()
+	if err := errors.Join(noLinks, noAddresses); err != nil {
 		s.p.log.Warn("cannot list the interfaces for a dump", "err", err)
 	}
 	for _, l := range links {
@@ -128,10 +130,8 @@ func (s *dumpService) env() dump.Env {
 				x.Kind, x.Mode = "IPVLAN", "L2 "+cmp.Or(v.Mode, "bridge")
 			}
 		}
-		if addrs, err := l.Addrs(); err == nil {
-			x.Addrs = lan.Prefixes(addrs)
-			env.Interfaces = append(env.Interfaces, x)
-		}
+		x.Addrs = addresses[l.Index]
+		env.Interfaces = append(env.Interfaces, x)
 	}
 	return env
 }

@@ -198,6 +198,10 @@ func (c *child) read(life int, control *ipc.Conn) {
 			file.Close()
 		}
 		if err != nil {
+			if errors.Is(err, ipc.ErrUndecodable) {
+				c.log.Error("dropping a message", "process", c.role, "err", err)
+				continue
+			}
 			if !errors.Is(err, io.EOF) {
 				c.log.Debug("control socket", "process", c.role, "err", err)
 			}

@@ -8,8 +8,8 @@
 // The guardian keeps both ends of the last pair open. So if one process dies, the other sees no
 // EOF, and the restarted process reads what was sent in the meantime.
 //
-// A message is one packet of JSON, of at most [MaxMessage] bytes. A configuration is larger, and
-// travels as gob in a memory file whose descriptor is attached to the message.
+// A message is one packet of JSON, of at most [MaxMessage] bytes. A larger one travels in a memory
+// file whose descriptor is attached to the packet, and so does a configuration, as gob.
 //
 // All three processes run the same binary, so messages need no compatibility between releases,
 // except for [HandOver] and [HandedOver].
@@ -31,7 +31,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// MaxMessage is the size limit of an encoded message, in bytes.
+// MaxMessage is the size limit of a packet, in bytes.
 const MaxMessage = 160 << 10
 
 // ErrFull means that a message was dropped because the peer is not reading.
@@ -113,13 +113,17 @@ func (c *Conn) Send(m *Message, file *os.File) error {
 		return fmt.Errorf("encoding a message: %w", err)
 	}
 	if len(b) > MaxMessage {
-		return fmt.Errorf("a message of %d bytes is larger than %d", len(b), MaxMessage)
+		return c.sendLarge(b, file)
 	}
+	return c.sendPacket(b, file)
+}
+
+func (c *Conn) sendPacket(b []byte, file *os.File) error {
 	var oob []byte
 	if file != nil {
 		oob = unix.UnixRights(Descriptor(file))
 	}
-	_, _, err = transfer(unix.SYS_SENDMSG, uintptr(c.fd), b, oob, unix.MSG_NOSIGNAL)
+	_, _, err := transfer(unix.SYS_SENDMSG, uintptr(c.fd), b, oob, unix.MSG_NOSIGNAL)
 	if errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.ENOBUFS) {
 		return ErrFull
 	}
@@ -140,6 +144,10 @@ func (c *Conn) Receive() (*Message, *os.File, error) {
 		return nil, nil, io.EOF
 	}
 	file := received(c.oob[:oobn])
+	if string(c.buf[:n]) == largeMarker {
+		m, err := receiveLarge(file)
+		return m, nil, err
+	}
 	m, err := decode(c.buf[:n])
 	if err != nil {
 		if file != nil {

@@ -132,10 +132,21 @@ func TestWhatADeadProcessWroteIsReadByItsPeer(t *testing.T) {
 	}
 }
 
+func TestMessageLargerThanAPacketArrives(t *testing.T) {
+	a, b := pair(t, false)
+	want := strings.Repeat("x", 10*MaxMessage)
+	if err := a.Send(&Message{Event: &Event{Text: want}}, nil); err != nil {
+		t.Fatal(err)
+	}
+	if m, file, err := b.Receive(); err != nil || file != nil || m.Event.Text != want {
+		t.Errorf("got the file %v and the error %v, want only the same text", file, err)
+	}
+}
+
 func TestOversizedMessageIsRejected(t *testing.T) {
 	a, _ := pair(t, false)
-	if err := a.Send(&Message{Event: &Event{Text: strings.Repeat("x", MaxMessage)}}, nil); err == nil {
-		t.Error("a message above MaxMessage was sent")
+	if err := a.Send(&Message{Event: &Event{Text: strings.Repeat("x", maxLarge)}}, nil); err == nil {
+		t.Error("a message above maxLarge was sent")
 	}
 }
 

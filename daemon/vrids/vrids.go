@@ -25,17 +25,20 @@ var groups = [][6]byte{{0x01, 0, 0x5e, 0, 0, 0x12}, {0x33, 0x33, 0, 0, 0, 0x12}}
 // Listen calls each for every advert that arrives on or leaves the interfaces. It blocks until ctx
 // is done, and needs CAP_NET_RAW.
 func Listen(ctx context.Context, interfaces []string, each func(Row)) error {
+	all, err := net.Interfaces()
+	if err != nil {
+		return fmt.Errorf("listing interfaces: %w", err)
+	}
+	indexes := make(map[string]int, len(all))
+	for _, i := range all {
+		indexes[i.Name] = i.Index
+	}
 	names := map[int]string{}
 	for _, name := range interfaces {
-		ifi, err := net.InterfaceByName(name)
-		var opErr *net.OpError // its prefix names an internal operation
-		if errors.As(err, &opErr) {
-			err = opErr.Err
+		if indexes[name] == 0 {
+			return fmt.Errorf("interface %s: no such network interface", name)
 		}
-		if err != nil {
-			return fmt.Errorf("interface %s: %w", name, err)
-		}
-		names[ifi.Index] = name
+		names[indexes[name]] = name
 	}
 	// SOCK_DGRAM strips the link-layer header, whatever the medium. Only a socket for all protocols
 	// sees what this host sends.

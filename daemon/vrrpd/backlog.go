@@ -2,6 +2,7 @@ package vrrpd
 
 import (
 	"errors"
+	"os"
 	"slices"
 	"time"
 
@@ -21,6 +22,7 @@ type backlog struct {
 	// many instances the next request may arrive first, and one snapshot answers both.
 	snapshotSeq uint64
 	by          vrrp.Instant // when some of it is done even if the loop is busy; 0: it is empty
+	dropped     int          // messages that the full socket has refused since the last one that it took
 }
 
 const (
@@ -89,14 +91,30 @@ func (p *process) sendSome() {
 	l := &p.backlog
 	some := l.messages[:min(backlogBatch, len(l.messages))]
 	for _, m := range some {
-		if err := p.events.Send(m, nil); err != nil && !errors.Is(err, ipc.ErrFull) {
-			p.log.Warn("cannot send to the control process", "err", err)
-		}
+		p.transmit(m, nil)
 	}
 	clear(some)
 	l.messages = l.messages[len(some):]
 	if len(l.messages) == 0 {
 		l.messages = nil
+	}
+}
+
+// transmit sends a message to the control process. It logs the start and the end of each series of
+// dropped messages.
+func (p *process) transmit(m *ipc.Message, file *os.File) {
+	l := &p.backlog
+	switch err := p.events.Send(m, file); {
+	case errors.Is(err, ipc.ErrFull):
+		if l.dropped == 0 {
+			p.log.Warn("dropping messages because the control process does not read them")
+		}
+		l.dropped++
+	case err != nil:
+		p.log.Error("cannot send to the control process", "err", err)
+	case l.dropped > 0:
+		p.log.Info("the control process reads its messages again", "dropped", l.dropped)
+		l.dropped = 0
 	}
 }
 

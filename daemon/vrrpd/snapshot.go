@@ -73,17 +73,7 @@ func (p *process) snapshot(seq uint64) {
 				s.Paths = append(s.Paths, path)
 			}
 			s.Groups, s.BFD = p.groupStatus(now, wall), p.bfd.statuses()
-			for _, l := range p.links {
-				ls := ipc.LinkStatus{Name: l.Name, Up: l.Up, NoARP: !l.Resolves()}
-				if port := p.speaker.Port(l.Name); port != l.Name {
-					ls.Port = port
-				}
-				ls.GapMS, ls.Announcing = p.limiterStatus(l.Name)
-				for _, a := range l.Addrs {
-					ls.Addrs = append(ls.Addrs, a.String())
-				}
-				s.Links = append(s.Links, ls)
-			}
+			s.Links = p.linkStatuses()
 		}
 		p.send(&ipc.Message{Snapshot: s})
 	}

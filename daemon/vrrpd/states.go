@@ -72,7 +72,7 @@ func (s *states) setLeaseEnd(i *instance, end vrrp.Instant) {
 
 // shareStates sends the table to the control process, which asks again if the socket was full.
 func (p *process) shareStates() {
-	_ = p.events.Send(&ipc.Message{States: &ipc.SharedStates{Boot: p.boot, PID: os.Getpid()}}, p.states.file)
+	p.transmit(&ipc.Message{States: &ipc.SharedStates{Boot: p.boot, PID: os.Getpid()}}, p.states.file)
 }
 
 // ScriptsStarted implements meshspeaker.Host.

@@ -3,6 +3,7 @@ package cluster
 import (
 	"errors"
 	"io/fs"
+	"maps"
 	"net"
 	"net/netip"
 	"os"
@@ -202,11 +203,10 @@ func (c *machineCheck) addresses() {
 // firstAddresses returns the first address of each family on every interface that has one of the
 // given addresses.
 func firstAddresses(among []netip.Addr) (out []netip.Addr) {
-	list, _ := net.Interfaces()
-	for _, dev := range list {
-		addrs, _ := dev.Addrs()
+	byIndex, _ := lan.AddressesByIndex() // the caller has just listed the addresses
+	for _, index := range slices.Sorted(maps.Keys(byIndex)) {
 		var all []netip.Addr
-		for _, p := range lan.Prefixes(addrs) {
+		for _, p := range byIndex[index] {
 			if !p.Addr().IsLinkLocalUnicast() {
 				all = append(all, p.Addr())
 			}

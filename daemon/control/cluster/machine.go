@@ -13,6 +13,9 @@ import (
 	"github.com/keepmesh/keepmesh/mesh/tenure"
 )
 
+// maxCards limits the MAC addresses that other nodes store for a container with many interfaces.
+const maxCards = 64
+
 // thisMachine collects the facts that tell this machine from a clone of its disk.
 func thisMachine(dataDir string) tenure.Machine {
 	product, _ := os.ReadFile("/sys/class/dmi/id/product_uuid")
@@ -25,6 +28,9 @@ func thisMachine(dataDir string) tenure.Machine {
 	for _, physical := range []bool{true, false} {
 		for _, i := range ifaces {
 			ethernet := len(i.HardwareAddr) == 6 && i.Flags&net.FlagLoopback == 0
+			if len(m.Cards) == maxCards {
+				break
+			}
 			if ethernet && hasSysfsEntry(i.Name, "device") == physical && !isGeneratedMAC(i.Name, i.HardwareAddr) {
 				m.Cards = append(m.Cards, i.HardwareAddr.String())
 			}

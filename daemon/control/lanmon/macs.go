@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/control/lan"
-	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/netif"
@@ -106,18 +105,17 @@ func (s *Scanner) readLocalMACs() {
 	}
 	snap := s.proc.LastSnapshot()
 	inUse, hasVIPs := map[int]bool{}, map[string]bool{}
+	hasAdverts := map[string]bool{}
 	for i := range xslices.Refs(snap.Instances) {
+		hasAdverts[i.Interface] = true
+		hasAdverts[lan.Carrier(&snap, i, i.SourceAddr())] = true
 		for _, dev := range i.Devs {
 			hasVIPs[dev] = true
 		}
 	}
 	for _, x := range links {
 		local[x.HardwareAddr] = true
-		uses := func(i ipc.InstanceStatus) bool {
-			source := i.SourceAddr()
-			return i.Interface == x.Name || lan.Carrier(&snap, &i, source) == x.Name
-		}
-		inUse[x.Index] = slices.ContainsFunc(snap.Instances, uses)
+		inUse[x.Index] = hasAdverts[x.Name]
 	}
 	var macs, shared []string
 	isNew := func(x *netif.Link) bool {

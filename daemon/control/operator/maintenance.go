@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"slices"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/failover"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
@@ -162,12 +164,18 @@ func (o *Operator) endMaintenance(ctx context.Context, by string) (over bool, er
 }
 
 func (o *Operator) addressesWithServers(snap *ipc.Snapshot) []string {
-	var out []string
+	inKernel, err := net.InterfaceAddrs() // the snapshot of a large host omits unused addresses
+	if err != nil {
+		o.log.Warn("cannot list this host's addresses, so a local real server may not be drained", "err", err)
+	}
+	own := xslices.Map(inKernel, net.Addr.String)
 	for _, l := range snap.Links {
-		for _, text := range l.Addrs {
-			if a, _, _ := strings.Cut(text, "/"); o.set.Servers.Has(a) && !slices.Contains(out, a) {
-				out = append(out, a)
-			}
+		own = append(own, l.Addrs...)
+	}
+	var out []string
+	for _, text := range own {
+		if a, _, _ := strings.Cut(text, "/"); o.set.Servers.Has(a) && !slices.Contains(out, a) {
+			out = append(out, a)
 		}
 	}
 	return out
