@@ -105,6 +105,7 @@ type instance struct {
 	trans     *transport
 	quota     quota
 	usage     *logUsage
+	snapshots *snapshotStore
 	done      chan struct{} // closed when it has ended
 	heartbeat time.Duration // current heartbeat timeout; used only by Node.run
 }
@@ -289,14 +290,15 @@ func (n *Node) openState() (inst *instance, err error) {
 		Timeout:         max(3*time.Second, 2*n.cfg.Heartbeat),
 	}), n.cfg.Floor, done)
 	f := &fsm{node: n, last: newLedger(n.cfg.Bulk)}
-	r, err := raft.NewRaft(n.raftConfig(), f, st, st, snaps, trans)
+	snapshots := &snapshotStore{SnapshotStore: snaps}
+	r, err := raft.NewRaft(n.raftConfig(), f, st, st, snapshots, trans)
 	if err != nil {
 		return nil, notStarted(dir, err)
 	}
 	f.begin()
 	trans.raft.Store(r)
 	st.running.Store(true)
-	return &instance{raft: r, store: st, trans: trans, usage: &f.usage, done: done, heartbeat: n.cfg.Heartbeat}, nil
+	return &instance{raft: r, store: st, trans: trans, usage: &f.usage, snapshots: snapshots, done: done, heartbeat: n.cfg.Heartbeat}, nil
 }
 
 // notStarted explains why Raft did not start. If the latest snapshot is unreadable, Raft falls back

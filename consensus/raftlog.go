@@ -2,16 +2,19 @@ package consensus
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
 
 	"github.com/keepmesh/keepmesh/internal/throttle"
 )
 
-// raftLogger passes Raft's log to slog at debug level, and counts repeats. Raft logs every election
-// and failed heartbeat by UUID; this package logs what an operator needs itself.
+// raftLogger passes Raft's log to slog, and counts repeats. Unexpected errors are warnings, and the
+// rest is for debugging.
 type raftLogger struct {
 	hclog.Logger // the rest, which Raft does not use
 	log          *slog.Logger
@@ -23,11 +26,15 @@ func (n *Node) raftLog(name string) hclog.Logger {
 	return &raftLogger{Logger: hclog.NewNullLogger(), log: n.log, quiet: n.quiet, name: name}
 }
 
-func (l *raftLogger) Log(_ hclog.Level, msg string, args ...any) {
-	if !l.log.Enabled(context.Background(), slog.LevelDebug) {
+func (l *raftLogger) Log(raftLevel hclog.Level, msg string, args ...any) {
+	level := slog.LevelDebug
+	if raftLevel >= hclog.Error && !isRoutine(msg, args) {
+		level = slog.LevelWarn
+	}
+	if !l.log.Enabled(context.Background(), level) {
 		return
 	}
-	key := msg
+	key := level.String() + msg
 	for i := 0; i+1 < len(args); i += 2 {
 		if args[i] == "peer" || args[i] == "server-id" {
 			key += fmt.Sprint(args[i+1])
@@ -37,8 +44,24 @@ func (l *raftLogger) Log(_ hclog.Level, msg string, args ...any) {
 		if repeats > 0 {
 			args = append(args[:len(args):len(args)], "repeats", repeats)
 		}
-		l.log.Debug(l.name+": "+msg, args...)
+		l.log.Log(context.Background(), level, l.name+": "+msg, args...)
 	}
+}
+
+// routineErrors follow from an election or from a peer that is down. This package reports those itself,
+// by name instead of by UUID.
+var routineErrors = []string{
+	"failed to appendEntries to", "failed to heartbeat to", "failed to make requestVote RPC",
+	"failed to accept connection", "failed to decode incoming command", "failed to flush response",
+	"failed to send snapshot to", "failed to install snapshot", "peer has newer term, stopping replication",
+}
+
+func isRoutine(msg string, args []any) bool {
+	isHarmless := func(arg any) bool {
+		err, _ := arg.(error)
+		return errors.Is(err, raft.ErrRaftShutdown) || errors.Is(err, raft.ErrNothingNewToSnapshot) || errors.Is(err, raft.ErrLogNotFound)
+	}
+	return slices.Contains(routineErrors, msg) || slices.ContainsFunc(args, isHarmless)
 }
 
 func (l *raftLogger) Debug(msg string, args ...any) { l.Log(hclog.Debug, msg, args...) }

@@ -162,6 +162,9 @@ func (n *Node) Status() Status {
 	if last, ok := n.Last(); ok && n.cfg.Floor.Commit.After(last) {
 		s.Warnings = append(s.Warnings, fmt.Sprintf("%s has an older log than the cluster, because it was down or its disk was restored; it votes again when a leader has sent the rest", n.cfg.Name))
 	}
+	if err := inst.snapshots.failure(); err != nil {
+		s.Warnings = append(s.Warnings, fmt.Sprintf("%s cannot write a Raft snapshot (%v), so its log keeps growing; free space in data_dir, or repair its disk", n.cfg.Name, err))
+	}
 	if full := n.diskError.Load(); full != nil {
 		s.Disk, s.DiskFull = (*full).Error(), isFull(*full)
 		s.DiskWarning = fmt.Sprintf("%s cannot vote because %v", n.cfg.Name, *full)

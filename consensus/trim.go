@@ -74,7 +74,7 @@ func (n *Node) trimLog(inst *instance) {
 	done := make(chan struct{})
 	u.trimDone = done
 	go func() {
-		err := inst.raft.Snapshot().Error() // Raft logs a failure
+		err := inst.raft.Snapshot().Error() // Status reports a failure
 		if err != nil {
 			time.Sleep(n.cfg.Tick)
 		}
@@ -100,19 +100,22 @@ func (n *Node) setTrailing(inst *instance, entries int) {
 }
 
 // awaitTrim delays a large write while the log is far too large and a snapshot is under way. It
-// reports false if that takes longer than the timeout.
+// reports false if that takes longer than the timeout, or fails.
 func (n *Node) awaitTrim(inst *instance, size int, timeout time.Duration) bool {
 	const small = 4 << 10
 	u := inst.usage
 	u.mu.Lock()
 	done, excessive := u.trimDone, u.total-u.trimmed > n.cfg.logLimit*3/2
 	u.mu.Unlock()
-	if done == nil || !excessive || size <= small {
+	if !excessive || size <= small {
 		return true
+	}
+	if done == nil {
+		return inst.snapshots.failure() == nil
 	}
 	select {
 	case <-done:
-		return true
+		return inst.snapshots.failure() == nil
 	case <-time.After(timeout):
 		return false
 	}

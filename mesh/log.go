@@ -4,13 +4,14 @@ import (
 	"bytes"
 	"context"
 	"log/slog"
+	"slices"
 	"strings"
 
 	"github.com/keepmesh/keepmesh/internal/throttle"
 )
 
-// logWriter passes memberlist's log lines to slog at debug level, and counts repeats. They name
-// nodes by UUID and describe routine events; this package logs what an operator needs itself.
+// logWriter passes memberlist's log lines to slog, and counts repeats. Unexpected errors are
+// warnings, and the rest is for debugging.
 type logWriter struct {
 	log   *slog.Logger
 	quiet *throttle.Throttle
@@ -19,6 +20,7 @@ type logWriter struct {
 // Write logs one line of memberlist, such as "[ERR] memberlist: Decrypt packet failed".
 func (w *logWriter) Write(line []byte) (int, error) {
 	text := string(bytes.TrimSpace(line))
+	isError := strings.Contains(text, "[ERR")
 	if _, rest, ok := strings.Cut(text, "memberlist: "); ok {
 		text = rest
 	}
@@ -26,10 +28,25 @@ func (w *logWriter) Write(line []byte) (int, error) {
 	case strings.HasPrefix(text, "Decrypt packet failed"):
 		_, sender, _ := strings.Cut(text, "from=")
 		w.quiet.Log(w.log, slog.LevelWarn, withoutDigits(text), "gossip packet cannot be decrypted; its sender has another encrypt_key_file", "peer", sender)
+	case isError && !isRoutine(text):
+		kind, _, _ := strings.Cut(text, ":") // a sender can vary the rest
+		w.quiet.Log(w.log, slog.LevelWarn, withoutDigits(kind), "gossip error", "err", text)
 	case w.log.Enabled(context.Background(), slog.LevelDebug):
 		w.quiet.Log(w.log, slog.LevelDebug, withoutDigits(text), "gossip: "+text)
 	}
 	return len(line), nil
+}
+
+// routineErrors begin the lines about a peer that is down or not admitted, which this package reports
+// itself, and about stray packets.
+var routineErrors = []string{
+	"Failed to send", "Failed to forward", "Failed fallback", "Push/Pull with", "Failed push/pull merge",
+	"Failed to push local state", "Failed to read remote state", "Failed to receive", "failed to receive", "Conflicting address",
+	"discarding", "unexpected double", "cannot decode label", "label header", "UDP packet too short",
+}
+
+func isRoutine(text string) bool {
+	return slices.ContainsFunc(routineErrors, func(start string) bool { return strings.HasPrefix(text, start) })
 }
 
 // withoutDigits makes lines equal that differ only in a time or a size.

@@ -21,3 +21,14 @@ func TestMemberlistIsLoggedOnlyAtDebugLevel(t *testing.T) {
 		}
 	}
 }
+
+func TestUnexpectedGossipErrorIsOneWarning(t *testing.T) {
+	var out strings.Builder
+	w := &logWriter{slog.New(slog.NewTextHandler(&out, nil)), throttle.New(time.Minute)}
+	for _, line := range []string{"Failed to send UDP ping: unreachable", "Failed to encode ack: one", "Failed to encode ack: another"} {
+		fmt.Fprintln(w, "[ERR] memberlist: "+line)
+	}
+	if got := out.String(); strings.Count(got, "level=WARN") != 1 || !strings.Contains(got, "encode ack") {
+		t.Errorf("got %q, want one warning about the ack", got)
+	}
+}

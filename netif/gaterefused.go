@@ -5,6 +5,7 @@ import (
 	"os"
 	"strings"
 
+	"github.com/cilium/ebpf"
 	"golang.org/x/sys/unix"
 )
 
@@ -17,15 +18,24 @@ func (r *GateRefused) Error() string { return r.Cause + "; " + r.Cure }
 
 // rights are the properties of a process that decide whether it may load BPF programs.
 type rights struct {
-	namespaced bool // in a user namespace of its own, where no capability counts
-	capable    bool // has CAP_BPF or CAP_SYS_ADMIN
-	filtered   bool // has a seccomp filter
+	namespaced  bool   // in a user namespace of its own, where no capability counts
+	capable     bool   // has CAP_BPF or CAP_SYS_ADMIN
+	filtered    bool   // has a seccomp filter
+	selinuxType string // such as container_t; empty without SELinux
 }
 
 // refusedFor explains an error of bpf(2). The library's own message blames RLIMIT_MEMLOCK, which
 // does not apply since Linux 5.11.
 func refusedFor(err error, r rights) error {
+	// The verifier rejects a program with EACCES too, but gives its reasons.
+	verdict, isVerified := errors.AsType[*ebpf.VerifierError](err)
+	isDenied := errors.Is(err, unix.EACCES) && (!isVerified || len(verdict.Log) == 0)
 	switch {
+	case isDenied && r.selinuxType != "":
+		return &GateRefused{
+			"SELinux denies BPF to the type " + r.selinuxType,
+			"run a container with --security-opt label=disable, install the binary as /usr/bin/keepmesh, or allow the denials that `ausearch -m avc` shows",
+		}
 	case !errors.Is(err, unix.EPERM):
 		return err
 	case r.namespaced:
@@ -50,5 +60,9 @@ func ownRights() (r rights) {
 	r.namespaced = err == nil && strings.Join(strings.Fields(string(users)), " ") != "0 0 4294967295"
 	status, _ := os.ReadFile("/proc/self/status")
 	r.filtered = strings.Contains(string(status), "\nSeccomp:\t2\n")
+	label, _ := os.ReadFile("/proc/self/attr/current") // user:role:type:level
+	if parts := strings.Split(string(label), ":"); len(parts) > 3 && strings.HasSuffix(parts[2], "_t") {
+		r.selinuxType = parts[2]
+	}
 	return r
 }

@@ -20,6 +20,8 @@ func TestCauseOfAGateThatIsRefused(t *testing.T) {
 		{refused, rights{filtered: true}, "no CAP_BPF", "--cap-add BPF"},
 		{refused, rights{capable: true, filtered: true}, "seccomp profile", "--security-opt seccomp=unconfined"},
 		{refused, rights{capable: true, filtered: true, namespaced: true}, "user namespace", ""},
+		{unix.EACCES, rights{capable: true, selinuxType: "container_t"}, "SELinux denies BPF to the type container_t", "label=disable"},
+		{unix.EACCES, rights{capable: true}, "permission denied", ""},
 		{unix.EINVAL, rights{filtered: true}, "invalid argument", ""},
 	} {
 		err := refusedFor(c.err, c.rights)

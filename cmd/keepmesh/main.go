@@ -14,6 +14,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"runtime"
 	"runtime/debug"
 
 	"github.com/keepmesh/keepmesh/daemon/guardian"
@@ -22,6 +23,9 @@ import (
 )
 
 func main() {
+	if guardian.Role(os.Args) != "cluster" {
+		runtime.MemProfileRate = 0 // only the control process serves a heap profile, whose tables take memory
+	}
 	if os.Getenv(restart.Variable) != "" {
 		guardianSignals() // the daemon is running, so signals may arrive at any time
 	}

@@ -3,13 +3,17 @@ package control
 import (
 	"context"
 	"net/http"
+	"os"
+	"runtime"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/keepmesh/keepmesh/daemon/control/api"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/control/metrics"
 	"github.com/keepmesh/keepmesh/daemon/control/peerstatus"
+	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/mesh"
 )
@@ -19,10 +23,31 @@ type metricsService struct {
 	p    *process
 	lvs  *lvsService
 	mail *mailService
+
+	vrrpPID atomic.Int64 // 0 until the vrrp process has reported it
 }
 
 func (s *metricsService) service() host.Service {
-	return host.Service{Name: "metrics", HandOver: host.Stateless, OpenRoutes: s.routes}
+	return host.Service{Name: "metrics", HandOver: host.Stateless, OpenRoutes: s.routes, FromVRRP: s.fromVRRP}
+}
+
+func (s *metricsService) fromVRRP(m *ipc.Message, _ *os.File) {
+	if m.States != nil {
+		s.vrrpPID.Store(int64(m.States.PID))
+	}
+}
+
+// processes returns the usage of the daemon's processes, without one that is being restarted.
+func (s *metricsService) processes() (running []metrics.Process) {
+	add := func(name string, pid int) {
+		if p, err := metrics.ReadProcess(name, pid); err == nil {
+			running = append(running, p)
+		}
+	}
+	add("guardian", os.Getppid())
+	add("vrrp", int(s.vrrpPID.Load()))
+	add("control", os.Getpid())
+	return running
 }
 
 func (s *metricsService) routes(mux *http.ServeMux) {
@@ -33,8 +58,8 @@ func (s *metricsService) routes(mux *http.ServeMux) {
 		in := &metrics.Input{
 			Version: s.p.version, Node: node, LVS: s.lvs.status(ctx), Reloads: int(s.p.reloads.Load()),
 			Refusals: int(s.p.refusals.Load()), Started: s.p.started, Events: s.p.eventLog.Kinds(), Mails: s.mail.Stats(),
-			APIRejections: s.p.api.Rejections(),
-			Cluster:       s.clusterStatus(ctx), // last, since it may have to wait for another node
+			APIRejections: s.p.api.Rejections(), Processes: s.processes(), Goroutines: runtime.NumGoroutine(),
+			Cluster: s.clusterStatus(ctx), // last, since it may have to wait for another node
 		}
 		if m := s.p.mesh(); m != nil {
 			in.Quorum, in.Members = &in.Cluster.Quorum, peerstatus.Members(host.WithoutReplaced(m.Gossip().View()))

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"os"
 	"slices"
 	"time"
 
@@ -48,6 +49,7 @@ func (p *process) nodeStatusWithin(ctx context.Context, timeout time.Duration) s
 		view = m.Gossip().View()
 		p.alarms.ForgetResolved(view)
 	}
+	p.alarms.SetInstances(snap.Instances)
 	n := status.Node{
 		Name: p.node(), AsOf: snap.At, Live: true, Instances: slices.Clone(p.snapshots.Instances(&snap)), Groups: snap.Groups,
 		VRRPSilent: !fresh, LateTimers: snap.LateTimers, WireError: snap.WireError,
@@ -65,7 +67,7 @@ func (p *process) nodeStatusWithin(ctx context.Context, timeout time.Duration) s
 			n.Alarms = append(n.Alarms, status.Alarm{Severity: status.Warning, Kind: status.OfProbe, Text: x.Fault})
 		}
 	}
-	n.Alarms = slices.Concat(n.Alarms, p.defectAlarms(&snap), slowVoterAlarms(&snap), alarms.RunDir(p.runDir), alarms.NeighbourTables())
+	n.Alarms = slices.Concat(n.Alarms, p.defectAlarms(&snap), slowVoterAlarms(&snap), alarms.RunDir(p.runDir), alarms.NeighbourTables(), alarms.ConntrackTable(os.DirFS("/proc")))
 	n.Clock = time.Now()
 	n.Ordinary = snap.Ordinary
 	n.Networks = networksOf(&snap)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
@@ -39,7 +40,8 @@ type flapCause struct {
 type flaps struct {
 	moves map[string][]move // the last flapMoves, oldest first
 	// lowered has the tracker that has lowered a master's priority, until its next change.
-	lowered map[string]move
+	lowered   map[string]move
+	noPreempt map[string]bool // the instances with nopreempt
 }
 
 // StateChanged records a message of the vrrp process, to find the instances that flap.
@@ -47,6 +49,18 @@ func (s *Set) StateChanged(change *ipc.State) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.flaps.observe(change)
+}
+
+// SetInstances records which instances have nopreempt, so that no alarm recommends it for them.
+func (s *Set) SetInstances(instances []ipc.InstanceStatus) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.flaps.noPreempt = map[string]bool{}
+	for i := range xslices.Refs(instances) {
+		if i.Patience == "nopreempt" {
+			s.flaps.noPreempt[i.Name] = true
+		}
+	}
 }
 
 func (f *flaps) observe(s *ipc.State) {
@@ -120,12 +134,12 @@ func (f *flaps) alarms(now time.Time) (out []status.Alarm) {
 		names[usual.cause] = append(names[usual.cause], name)
 	}
 	for _, m := range causes {
-		out = append(out, flapAlarm(names[m.cause], m))
+		out = append(out, f.alarm(names[m.cause], m))
 	}
 	return out
 }
 
-func flapAlarm(names []string, usual move) status.Alarm {
+func (f *flaps) alarm(names []string, usual move) status.Alarm {
 	a := status.Alarm{Severity: status.Warning, Kind: status.OfFlapping, At: usual.at}
 	subject := strings.Join(names[:min(len(names), maxFlapNames)], ", ")
 	switch more := len(names) - maxFlapNames; {
@@ -137,7 +151,9 @@ func flapAlarm(names []string, usual move) status.Alarm {
 	default:
 		subject += " are"
 	}
-	a.Text = fmt.Sprintf("%s flapping, with at least %d failovers in %.0f minutes (%s). Fix that cause, or set nopreempt so that the address does not return by itself",
-		subject, flapMoves, flapWindow.Minutes(), usual.reason)
+	a.Text = fmt.Sprintf("%s flapping, with at least %d failovers in %.0f minutes (%s). Fix that cause", subject, flapMoves, flapWindow.Minutes(), usual.reason)
+	if slices.ContainsFunc(names, func(name string) bool { return !f.noPreempt[name] }) {
+		a.Text += ", or set nopreempt so that the address does not return by itself"
+	}
 	return a
 }

@@ -2,6 +2,7 @@ package alarms
 
 import (
 	"fmt"
+	"io/fs"
 	"os"
 	"slices"
 	"strconv"
@@ -73,4 +74,20 @@ func isFull(table, limit string) bool {
 		overflowed = overflowed || strings.Trim(row[refused], "0") != ""
 	}
 	return overflowed && size >= threshold
+}
+
+// ConntrackTable returns an alarm if the connection tracking table is full. proc is the /proc directory.
+func ConntrackTable(proc fs.FS) []status.Alarm {
+	read := func(name string) int64 {
+		text, _ := fs.ReadFile(proc, "sys/net/netfilter/"+name) // there is none without connection tracking
+		n, _ := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64)
+		return n
+	}
+	count, limit := read("nf_conntrack_count"), read("nf_conntrack_max")
+	// Entries expire all the time, so a table that drops packets is often just below its limit.
+	if limit == 0 || count < limit-limit/50 {
+		return nil
+	}
+	return []status.Alarm{{Severity: status.Warning, Kind: status.OfConntrack, Text: fmt.Sprintf(
+		"the kernel's conntrack table is full (limit %d), so new connections of clients, checks and the cluster are dropped; raise net.netfilter.nf_conntrack_max", limit)}}
 }

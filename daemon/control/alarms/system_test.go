@@ -2,6 +2,7 @@ package alarms
 
 import (
 	"testing"
+	"testing/fstest"
 
 	"golang.org/x/sys/unix"
 )
@@ -39,5 +40,17 @@ func TestUnwritableRunDirectory(t *testing.T) {
 	}
 	if got := unwritableReason(&unix.Statfs_t{Blocks: 9, Bfree: 1, Files: 9}); got != "full" {
 		t.Errorf("without inodes: %q", got)
+	}
+}
+
+func TestFullConntrackTableIsAnAlarm(t *testing.T) {
+	for usage, want := range map[[2]string]int{{"65536", "65536"}: 1, {"65500", "65536"}: 1, {"50000", "65536"}: 0, {"9", "0"}: 0, {}: 0} {
+		proc := fstest.MapFS{
+			"sys/net/netfilter/nf_conntrack_count": {Data: []byte(usage[0] + "\n")},
+			"sys/net/netfilter/nf_conntrack_max":   {Data: []byte(usage[1] + "\n")},
+		}
+		if got := ConntrackTable(proc); len(got) != want {
+			t.Errorf("%s of %s entries: got %v, want %d alarms", usage[0], usage[1], got, want)
+		}
 	}
 }

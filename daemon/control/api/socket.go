@@ -47,7 +47,7 @@ func ListenSocket(runDir string) (*Socket, error) {
 func (l *Socket) Serve(s *Server) {
 	routes := s.routes()
 	l.http = http.Server{
-		Handler:           onlyRootWrites(validateQuery(s.withMiddleware(routes), routes)),
+		Handler:           withProfiles(onlyRootWrites(validateQuery(s.withMiddleware(routes), routes))),
 		ReadHeaderTimeout: 5 * time.Second,
 		ConnContext:       withCredentials,
 	}
@@ -65,15 +65,19 @@ func (l *Socket) Close() {
 // onlyRootWrites lets everyone who can open the socket read, including secrets, but only root and
 // the daemon's user write.
 func onlyRootWrites(next http.Handler) http.Handler {
-	own := uint32(os.Geteuid())
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		cred, ok := r.Context().Value(credentialsKey{}).(*unix.Ucred)
-		if r.Method != http.MethodGet && (!ok || cred.Uid != 0 && cred.Uid != own) {
+		if r.Method != http.MethodGet && !isPrivileged(r) {
 			host.Refuse(w, http.StatusForbidden, errors.New("this user may only read; run the command as root"))
 			return
 		}
 		next.ServeHTTP(w, r.WithContext(host.WithSecrets(r.Context())))
 	})
+}
+
+// isPrivileged reports whether root or the daemon's user has sent a request over the socket.
+func isPrivileged(r *http.Request) bool {
+	cred, ok := r.Context().Value(credentialsKey{}).(*unix.Ucred)
+	return ok && (cred.Uid == 0 || cred.Uid == uint32(os.Geteuid()))
 }
 
 type credentialsKey struct{}

@@ -166,7 +166,8 @@ func (c *alarmList) nodes(in *Input, routers []*router) {
 		c.add(status.OfNode, status.Warning, "", "%s cannot reach any other node. If it is cut off, another node also holds its addresses", in.Self.Name)
 	}
 	if in.Self.VRRPSilent && !vrrpRepliedRecently(&in.Self) {
-		c.daemonDown(status.Warning, in.Self.Name, "The vrrp process on %s is not responding; showing its report from %s ago", in.Self.Name, phrase.Age(in.Now.Sub(in.Self.AsOf)))
+		report := phrase.Either(in.Self.AsOf.IsZero(), "it has sent no report yet", "showing its report from "+phrase.Age(in.Now.Sub(in.Self.AsOf))+" ago")
+		c.daemonDown(status.Warning, in.Self.Name, "The vrrp process on %s is not responding; %s", in.Self.Name, report)
 	}
 	if in.Self.WireError != "" {
 		c.add(status.OfPort, status.Warning, "", "The peer link of %s is down: %s", in.Self.Name, in.Self.WireError)

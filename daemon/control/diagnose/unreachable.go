@@ -53,8 +53,11 @@ func (c *alarmList) unreachable(in *Input, x *status.Node, routers []*router) {
 			"and neighbour discovery filters on %[2]s, and whether its neighbour table is full (gc_thresh3)", text, in.Self.Name)
 	case x.Signs.Port == status.Silent && x.Signs.LAN == status.Silent && heard:
 		c.add(status.OfNode, status.Warning, "", "%s. Its adverts still arrive, but it does not reply to ARP or neighbour discovery. Check the filters for those on %s", text, x.Name)
+	case in.filtered(x, heard) && (hasFullConntrack(&in.Self) || hasFullConntrack(x)):
+		c.add(status.OfNode, status.Warning, "", "%s. Its host is up, but the conntrack table of %s is full", text, phrase.Either(hasFullConntrack(x), x.Name, in.Self.Name))
 	case in.filtered(x, heard):
-		back := phrase.Either(x.Late, "", ". If no firewall blocks them, check the routes of "+x.Name)
+		back := phrase.Either(x.Late, ". If no firewall blocks it, check whether the conntrack table of "+x.Name+" is full",
+			". If no firewall blocks them, check the routes of "+x.Name+", and whether its conntrack table is full")
 		c.add(status.OfPort, status.Warning, "", "%s. Its host is up. Allow %s between %s and %s%s", text, blockedPorts(x), in.Self.Name, x.Name, back)
 	case x.Signs.LostSize > 0:
 		c.add(status.OfPort, status.Warning, "", "%s. Packets of %d bytes are lost between %s and %s, so check the MTU of both nodes and of the path", text, x.Signs.LostSize, in.Self.Name, x.Name)
@@ -78,6 +81,11 @@ func (c *alarmList) unreachable(in *Input, x *status.Node, routers []*router) {
 	default:
 		c.add(status.OfNode, status.Warning, "", "%s. Check whether %s is powered off, paused or disconnected", text, x.Name)
 	}
+}
+
+// hasFullConntrack reports whether a node drops new connections, which looks like a firewall.
+func hasFullConntrack(n *status.Node) bool {
+	return slices.ContainsFunc(n.Alarms, func(a status.Alarm) bool { return a.Kind == status.OfConntrack })
 }
 
 func (in *Input) packetLossText(x *status.Node) string {
@@ -114,6 +122,8 @@ func (c *alarmList) partlyReachable(in *Input, routers []*router) {
 			kind := status.OfPort
 			if x.Signs.Port == status.Unrouted {
 				kind, cause = status.OfNode, in.noRouteText(x)
+			} else if hasFullConntrack(&in.Self) || hasFullConntrack(x) {
+				kind, cause = status.OfNode, "a conntrack table is full"
 			} else if x.Signs.Lossy {
 				kind, cause = status.OfNode, in.packetLossText(x)
 			} else if x.Signs.Port == status.Silent && x.Signs.LAN == status.Answers {
@@ -127,7 +137,7 @@ func (c *alarmList) partlyReachable(in *Input, routers []*router) {
 				x.Name, in.Self.Name, probedPort(&x.Signs), probedPort(&x.Signs)+1)
 		}
 	}
-	if port := in.meshPort(); len(in.ClosedFor) > 0 && port != 0 {
+	if port := in.meshPort(); len(in.ClosedFor) > 0 && port != 0 && !hasFullConntrack(&in.Self) {
 		slices.Sort(in.ClosedFor)
 		c.add(status.OfPort, status.Warning, "", "%s replies to %s on the LAN but not on the cluster port. Allow TCP %d to %[1]s", in.Self.Name, phrase.Listed(in.ClosedFor), port)
 	}

@@ -36,6 +36,8 @@ type Input struct {
 	// APIRejections counts the requests that http_listen has rejected since Started, by reason.
 	APIRejections map[string]uint64
 	Mails         mail.Stats // since Started
+	Processes     []Process
+	Goroutines    int // of the control process
 }
 
 // metric is one family.

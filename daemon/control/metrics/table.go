@@ -38,6 +38,9 @@ var table = []metric{
 		}
 	}},
 	one("keepmesh_start_time_seconds", gauge, "Start time of the control process, in Unix time.", func(in *Input) float64 { return stamp(in.Started) }),
+	perProcess("keepmesh_process_resident_memory_bytes", "Resident memory of the guardian, vrrp and control processes. Each includes the program's pages, which they share.", func(p Process) float64 { return float64(p.ResidentBytes) }),
+	perProcess("keepmesh_process_open_fds", "Open file descriptors of each process.", func(p Process) float64 { return float64(p.OpenFiles) }),
+	one("keepmesh_control_goroutines", gauge, "Goroutines of the control process.", func(in *Input) float64 { return float64(in.Goroutines) }),
 	{"keepmesh_alarms", gauge, "Alarms (the lines with ! in status) on this node, by severity. In a large cluster the value may be up to 5 s old.", []string{"severity"}, func(in *Input, emit emitter) {
 		count := map[status.Severity]int{}
 		for _, a := range in.Cluster.Alarms {
