@@ -52,6 +52,7 @@ func withoutOrphans(failed []lvs.OpError) []lvs.OpError {
 // acknowledgement.
 func (s *session) round(ctx context.Context, ops []lvs.Op) ([]lvs.OpError, error) {
 	var failed []lvs.OpError
+	libraryBudget := maxLibraryOps
 	for len(ops) > 0 {
 		if err := ctx.Err(); err != nil {
 			return failed, err
@@ -61,6 +62,14 @@ func (s *session) round(ctx context.Context, ops []lvs.Op) ([]lvs.OpError, error
 				failed = append(failed, lvs.OpError{Op: ops[0], Err: err})
 			}
 			ops = ops[1:]
+			continue
+		}
+		done, err := s.applyServices(ctx, ops, &libraryBudget)
+		if err != nil {
+			return failed, err
+		}
+		if done > 0 {
+			ops = ops[done:]
 			continue
 		}
 		n, errs, err := s.batch(ops)

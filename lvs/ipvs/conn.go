@@ -28,7 +28,8 @@ type Options struct {
 	Timeout time.Duration
 	Batch   int // entries in one send; 0 is 100
 
-	load func(context.Context) error
+	load     func(context.Context) error
+	isKernel bool // the socket is no fake, so moby/ipvs reaches the same table
 }
 
 // syncTimeout is Options.Timeout for the sync daemons, of which the kernel may need 20 s to
@@ -52,6 +53,7 @@ func Open(opt Options) *Conn {
 	if opt.load == nil {
 		opt.load = modprobe
 	}
+	opt.isKernel = true
 	return start(opt, open)
 }
 

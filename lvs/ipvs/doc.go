@@ -15,8 +15,8 @@
 //
 // # Two netlink codecs
 //
-// moby/ipvs lists and removes services for RemoveServices, flushes the table and sets the timeouts.
-// The tests also use it as an independent reader of what this package wrote.
+// moby/ipvs creates, changes and deletes virtual services, flushes the table and sets the timeouts.
+// If it fails to change a service, or a change has hundreds of them, this package's codec takes over.
 //
 // Everything else uses this package's own codec, for two reasons. It batches many entries into one
 // send, where moby/ipvs needs a round trip for each. And it reads the 64-bit counters, where

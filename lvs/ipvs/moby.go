@@ -2,10 +2,12 @@ package ipvs
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"net/netip"
+	"sync/atomic"
 	"time"
 
 	moby "github.com/moby/ipvs"
@@ -15,19 +17,37 @@ import (
 	"github.com/keepmesh/keepmesh/lvs"
 )
 
-// library calls f with a moby/ipvs handle. moby/ipvs retries a receive forever, so f runs in its own
-// goroutine, and a handle that times out is abandoned.
-//
-// The handle is opened on first use, when the family is known to exist. Opening it runs modprobe,
-// so nothing that every host needs goes through moby/ipvs.
+// libraryFamily is the number of the netlink family at the first use of moby/ipvs, which never
+// resolves it again.
+var libraryFamily atomic.Uint32
+
+// openLibrary opens a handle. The first call runs modprobe, but does not depend on it.
+func openLibrary(netNS string) (*moby.Handle, error) {
+	logrus.SetOutput(io.Discard) // it would warn on a host without modprobe
+	h, err := moby.New(netNS)
+	if err != nil {
+		return nil, fmt.Errorf("opening IPVS: %w", err)
+	}
+	// If it has failed to resolve the family, every call succeeds without an effect.
+	if invalid := (&moby.Service{FWMark: 1}); h.IsServicePresent(invalid) {
+		h.Close()
+		return nil, errors.New("moby/ipvs has not found IPVS; run `keepmesh restart`")
+	}
+	return h, nil
+}
+
+// library calls f with a moby/ipvs handle, which it opens on first use, when the family is known to
+// exist. moby/ipvs retries a receive forever, so f runs in its own goroutine, and a handle that times
+// out is abandoned.
 func (s *session) library(ctx context.Context, f func(*moby.Handle) error) error {
+	libraryFamily.CompareAndSwap(0, uint32(s.family))
+	if libraryFamily.Load() != uint32(s.family) {
+		return errors.New("the module ip_vs was loaded again; run `keepmesh restart`")
+	}
 	if s.moby == nil {
-		// It runs modprobe again, and prints to stderr if there is no such program,
-		// which does not matter any more.
-		logrus.SetOutput(io.Discard)
-		h, err := moby.New(s.opt.NetNS)
+		h, err := openLibrary(s.opt.NetNS)
 		if err != nil {
-			return fmt.Errorf("opening IPVS: %w", err)
+			return err
 		}
 		s.moby = h
 	}
@@ -40,7 +60,51 @@ func (s *session) library(ctx context.Context, f func(*moby.Handle) error) error
 		return err
 	case <-ctx.Done():
 		s.moby = nil
-		return fmt.Errorf("waiting for IPVS: %w", ctx.Err())
+		return &connError{fmt.Errorf("waiting for IPVS: %w", ctx.Err())}
+	}
+}
+
+// maxLibraryOps is how many services one call of Apply changes through moby/ipvs. It needs a round
+// trip for each, so the rest of a larger change is sent in batches.
+const maxLibraryOps = 256
+
+var serviceMethods = map[lvs.OpKind]func(*moby.Handle, *moby.Service) error{
+	lvs.OpNewService: (*moby.Handle).NewService,
+	lvs.OpSetService: (*moby.Handle).UpdateService,
+	lvs.OpDelService: (*moby.Handle).DelService,
+}
+
+// applyServices creates, changes and deletes the services at the start of ops, as far as the budget
+// lasts, and returns their number. It stops before an operation that fails. The caller repeats that
+// one with this package's codec, which also gets the kernel's explanation.
+func (s *session) applyServices(ctx context.Context, ops []lvs.Op, budget *int) (done int, err error) {
+	for ; s.opt.isKernel && done < len(ops) && *budget > 0; done++ {
+		method := serviceMethods[ops[done].Kind]
+		if method == nil {
+			break
+		}
+		*budget--
+		service := libraryService(ops[done].Service)
+		refusal := s.library(ctx, func(h *moby.Handle) error { return method(h, service) })
+		if timeout, ok := errors.AsType[*connError](refusal); ok {
+			return done, timeout
+		}
+		if refusal != nil {
+			break
+		}
+		s.beat()
+	}
+	return done, nil
+}
+
+func libraryService(s *lvs.Service) *moby.Service {
+	netmask := s.Netmask
+	if s.Family != lvs.IPv6 { // moby/ipvs sends it in the host's byte order
+		netmask = native.Uint32(binary.BigEndian.AppendUint32(nil, netmask))
+	}
+	return &moby.Service{
+		AddressFamily: uint16(s.Family), Address: s.Addr.AsSlice(), Protocol: uint16(s.Protocol), Port: s.Port, FWMark: s.FWMark,
+		SchedName: s.Scheduler, PEName: s.Engine, Flags: uint32(s.Flags), Timeout: s.Timeout, Netmask: netmask,
 	}
 }
 

@@ -28,6 +28,8 @@ const (
 	// ExpireNodestConn ends the connections to a server that has left the table. It also schedules
 	// a new connection afresh if it reuses the port of an old one to a server of weight 0.
 	ExpireNodestConn Sysctl = "ipv4/vs/expire_nodest_conn"
+	// Conntrack keeps the connections of IPVS in connection tracking, which source NAT needs.
+	Conntrack Sysctl = "ipv4/vs/conntrack"
 	// BackupOnly turns balancing off while the backup sync daemon runs.
 	BackupOnly Sysctl = "ipv4/vs/backup_only"
 )
