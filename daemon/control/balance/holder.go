@@ -113,8 +113,15 @@ type localRoute struct {
 type localRoutes []localRoute
 
 func readLocalRoutes() (out localRoutes, err error) {
+	h, err := netlink.NewHandle(unix.NETLINK_ROUTE)
+	if err != nil {
+		return nil, err
+	}
+	defer h.Close()
+	// With strict checking, the kernel applies the filter. Before Linux 4.20 it sends all routes.
+	_ = h.SetStrictCheck(true)
 	filter := &netlink.Route{Table: unix.RT_TABLE_LOCAL, Type: unix.RTN_LOCAL}
-	routes, err := netlink.RouteListFiltered(netlink.FAMILY_ALL, filter, netlink.RT_FILTER_TABLE|netlink.RT_FILTER_TYPE)
+	routes, err := h.RouteListFiltered(netlink.FAMILY_ALL, filter, netlink.RT_FILTER_TABLE|netlink.RT_FILTER_TYPE)
 	for i := range routes {
 		if to := routes[i].Dst; to != nil {
 			address, _ := netip.AddrFromSlice(to.IP)
