@@ -199,3 +199,13 @@ func findShared(virtuals []*virtual) {
 		}
 	}
 }
+
+// Services returns the keys of the plan's services in the kernel.
+func (p *Plan) Services() (keys []Key) {
+	for _, v := range p.virtuals {
+		for n := range v.services {
+			keys = append(keys, v.services[n].Key)
+		}
+	}
+	return keys
+}

@@ -44,6 +44,9 @@ type Options struct {
 	Propose  func(down []share.ID, done func(error))
 	Outvoted func(checks int)
 	Beat     func(data []byte) // sends a datagram to every other node of the mesh (check_sharding)
+	// Applied is called after each batch of operations, with the time at which it began. It runs
+	// outside the loop, and may be nil.
+	Applied func(ops []lvs.Op, began time.Time)
 	// Compare is the minimum time between two comparisons of the kernel's table with the desired
 	// one; 0 means 5 s.
 	Compare   time.Duration
@@ -92,9 +95,10 @@ type Balancer struct {
 	master   map[string]bool      // state of VRRP instances
 	share    sharing
 	repairs  uint64
-	moved    bool     // the planner or the kernel has changed since the last call of trouble
-	troubles []string // as last reported
-	ending   bool     // the shutdown has begun
+	removals []removal // by reloads, as long as their connections may hang
+	moved    bool      // the planner or the kernel has changed since the last call of trouble
+	troubles []string  // as last reported
+	ending   bool      // the shutdown has begun
 	quit     bool
 }
 
@@ -330,6 +334,7 @@ func (b *Balancer) Close(ctx context.Context, keep bool) {
 				b.updateSysctls(nil)
 			}
 			b.saver.check(b.saver.save(b))
+			b.saver.check(MarkStopped(b.opt.StateFile))
 			b.table.after(func() { close(drained) })
 		})
 		select {

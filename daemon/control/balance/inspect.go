@@ -6,6 +6,8 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"sync"
+	"time"
 
 	"github.com/vishvananda/netlink"
 
@@ -39,10 +41,16 @@ func (b *Balancer) Inspect(ctx context.Context) Inspection {
 	}
 	x.checkForwarding()
 	x.checkOwnServers()
-	x.checkDeadServers(func() map[ipvs.Flow]uint32 {
+	flows := func() map[ipvs.Flow]uint32 {
 		flows, _ := b.flows.list(ctx, s.kernel) // a partial count is enough for an alarm
 		return flows
-	})
+	}
+	x.checkDeadServers(flows)
+	if ended := x.checkRemovedServers(flows); len(ended) > 0 {
+		b.later(func() { b.forgetRemovals(ended) })
+	}
+	x.checkPersistence(sync.OnceFunc(func() { b.addConnections(ctx, s) }))
+	x.checkSourceNAT()
 	return x.Inspection
 }
 
@@ -151,11 +159,7 @@ func (x *inspector) disabledForwarding(server netip.Addr) ipvs.Sysctl {
 	return decisive
 }
 
-// isOff reports whether a sysctl exists and is 0.
-func (x *inspector) isOff(name ipvs.Sysctl) bool {
-	value, err := x.kernel.Sysctl(name)
-	return err == nil && value == "0"
-}
+func (x *inspector) isOff(name ipvs.Sysctl) bool { return isOff(x.kernel, name) }
 
 // interfaceTo returns the interface of the route to an address, or "" if it is unknown.
 func (x *inspector) interfaceTo(a netip.Addr) string {
@@ -203,7 +207,7 @@ func (x *inspector) checkDeadServers(flows func() map[ipvs.Flow]uint32) {
 	if !x.isOff(ipvs.ExpireNodestConn) {
 		return
 	}
-	fix := fmt.Sprintf("Run `sysctl -w %s=1`, and add it to /etc/sysctl.d", ipvs.ExpireNodestConn)
+	fix := turnOnFix(ipvs.ExpireNodestConn)
 	var removed []string
 	canRemove, hanging := false, uint32(0)
 	for i := range x.planned {
@@ -225,6 +229,74 @@ func (x *inspector) checkDeadServers(flows func() map[ipvs.Flow]uint32) {
 			phrase.Plural(uint64(hanging), "connection"), phrase.Abridged(removed), phrase.Either(hanging == 1, "hangs", "hang"), fix)
 	case canRemove:
 		x.Notes = append(x.Notes, "when a real server fails, its connections will hang instead of being reset, because expire_nodest_conn is 0. "+fix)
+	}
+}
+
+// checkRemovedServers reports the connections that hang because a reload has removed their server. It
+// returns the removals that have none left.
+func (x *inspector) checkRemovedServers(flows func() map[ipvs.Flow]uint32) (ended map[destination]bool) {
+	ended = map[destination]bool{}
+	var hanging []removal
+	for _, r := range x.removals {
+		r.open = 0
+		if x.isOff(ipvs.ExpireNodestConn) {
+			for flow, count := range flows() {
+				if belongsTo(&flow, r.service, r.real) {
+					r.open += count
+				}
+			}
+		}
+		switch {
+		case r.open > 0:
+			hanging = append(hanging, r)
+		case time.Since(r.at) > flowsCostFactor*flowsTimeout: // the listing may be that old
+			ended[r.destination] = true
+		}
+	}
+	if servers, open := sumRemovals(hanging); open > 0 {
+		x.alarm(status.Warning, "%s to the removed real server %s %s instead of being reset, because expire_nodest_conn is 0. %s. "+
+			"Next time, run `keepmesh lvs drain` before the removal",
+			phrase.Plural(uint64(open), "connection"), servers, phrase.Either(open == 1, "hangs", "hang"), turnOnFix(ipvs.ExpireNodestConn))
+	}
+	return ended
+}
+
+// checkPersistence reports the effect of expire_quiescent_template=0, under which a server of weight 0
+// keeps its persistent clients. addConnections fills in the real servers' counters.
+func (x *inspector) checkPersistence(addConnections func()) {
+	var failed []string
+	isAtRisk, clients := false, uint32(0)
+	for i := range x.planned {
+		v := &x.planned[i]
+		if !persistsToFailed(v.Config) || !x.isOff(ipvs.ExpireQuiescentTemplate) {
+			continue
+		}
+		isAtRisk = true
+		for j, r := range v.Reals {
+			if r.Alive || !r.InKernel || !x.VirtualServers[i].Held {
+				continue
+			}
+			addConnections()
+			if server := &x.VirtualServers[i].RealServers[j]; server.Served != nil && server.Served.Persistent > 0 {
+				clients += server.Served.Persistent
+				failed = append(failed, server.Address)
+			}
+		}
+	}
+	switch {
+	case clients > 0:
+		x.alarm(status.Warning, "persistence still sends %s to the failed real server %s, because expire_quiescent_template is 0. %s",
+			phrase.Plural(uint64(clients), "client"), phrase.Abridged(failed), turnOnFix(ipvs.ExpireQuiescentTemplate))
+	case isAtRisk:
+		x.Notes = append(x.Notes, persistenceNote)
+	}
+}
+
+// checkSourceNAT notes the precondition of masquerading. Package connsync detects it on connections.
+func (x *inspector) checkSourceNAT() {
+	hasNAT := slices.ContainsFunc(x.planned, func(v lvs.VirtualStatus) bool { return usesNAT(*v.Config) })
+	if x.keepsConnections && hasNAT && allowsSourceNAT(x.kernel) {
+		x.Notes = append(x.Notes, masqueradingNote)
 	}
 }
 

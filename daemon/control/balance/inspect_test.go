@@ -73,3 +73,40 @@ func TestADirectorThatIsARealServerRebalances(t *testing.T) {
 	r.load(conf("fwmark 7"))
 	r.finds("Rebalances:false")
 }
+
+func TestRemovingABusyServerIsNamed(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	a, b := newServer(t), newServer(t)
+	r.kernel.count(4, 0, map[ipvs.Flow]uint32{{Protocol: lvs.TCP, Virtual: netip.MustParseAddrPort("10.0.0.1:80"), Real: netip.MustParseAddrPort(a.addr)}: 4})
+	conf := func(servers ...string) string { return instance("A", "1", "10.0.0.1") + service(servers...) }
+	r.load(conf(a.checked(), b.checked()))
+	<-r.Settle()
+	r.VRRP("A", true)
+	if got := r.Risks(t.Context(), r.read(conf(b.checked(), a.checked()))); len(got) != 0 {
+		t.Errorf("reordering the servers has the risks %q, want none", got)
+	}
+	want := "4 open connections. To avoid that, run `keepmesh lvs drain " + a.addr
+	if got := r.Risks(t.Context(), r.read(conf(b.checked()))); len(got) != 1 || !strings.Contains(got[0], want) {
+		t.Errorf("removing a server has the risks %q, want %q", got, want)
+	}
+	r.load(conf(b.checked()))
+	r.finds("4 connections to the removed real server " + a.addr + " hang")
+	r.load(conf(a.checked(), b.checked()))
+	r.finds("!removed")
+}
+
+func TestPersistenceToAnInhibitedServerIsNamed(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	a := newServer(t)
+	r.kernel.persistent = 3
+	r.load(instance("A", "1", "10.0.0.1") + service("persistence_timeout 60", a.checked("inhibit_on_failure")))
+	r.VRRP("A", true)
+	r.finds("expire_quiescent_template=1", "!warning")
+	a.end()
+	r.table(a.addr + " 0")
+	r.finds("sends 3 clients to the failed real server "+a.addr, "warning")
+	_ = r.kernel.SetSysctl(ipvs.ExpireQuiescentTemplate, "1")
+	r.finds("!expire_quiescent_template")
+}

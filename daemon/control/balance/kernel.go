@@ -184,8 +184,12 @@ func (t *table) run(k ipvs.Kernel, queue <-chan work, done chan<- struct{}) {
 		o := outcome{work: work{read: w.read, after: w.after}}
 		if len(w.ops) > 0 {
 			ctx, cancel := within(applyTime)
+			began := time.Now()
 			o.refused, o.err = k.Apply(ctx, w.ops)
 			cancel()
+			if t.b.opt.Applied != nil {
+				t.b.opt.Applied(w.ops, began)
+			}
 		}
 		if w.read {
 			ctx, cancel := within(applyTime)

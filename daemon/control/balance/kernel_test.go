@@ -22,6 +22,7 @@ type fakeKernel struct {
 	absent error
 
 	readOnly         error // the result of SetSysctl, if not nil
+	persistent       uint32
 	active, inactive uint32
 	flows            map[ipvs.Flow]uint32
 }
@@ -125,6 +126,7 @@ func (k *fakeKernel) AllCounters(ctx context.Context) ([]ipvs.Counters, error) {
 	for i := range all {
 		for j := range all[i].Dests {
 			all[i].Dests[j].Active, all[i].Dests[j].Inactive = k.active, k.inactive
+			all[i].Dests[j].Persistent = k.persistent
 		}
 	}
 	return all, err

@@ -32,7 +32,8 @@ type Setup struct {
 
 // Plan is a validated configuration, ready for Commit.
 type Plan struct {
-	Defects []string // the parts of the configuration that do not run, each with its reason
+	Defects  []string // the parts of the configuration that do not run, each with its reason
+	Warnings []string // as from Balancer.Risks
 
 	setup     Setup
 	made      *translate.Balancing
@@ -40,6 +41,7 @@ type Plan struct {
 	checks    *checks.Plan
 	virtual   []virtual      // parallel to made.Virtual
 	byID      map[string]int // index into virtual, by the planner's ID
+	removals  []removal
 	have      *lvs.Table
 	kernel    error                 // why have is nil
 	instances map[netip.Addr]string // see instancesByAddress
@@ -88,8 +90,14 @@ func (b *Balancer) Prepare(s Setup) (*Plan, error) {
 	}) {
 		err = errEnded
 	}
+	if err == nil {
+		p.Warnings, p.removals = b.risks(context.Background(), &p.made.Config, s.KeepsConnections)
+	}
 	return p, err
 }
+
+// Services returns the keys of the plan's IPVS services. It must be called before Commit.
+func (p *Plan) Services() []lvs.Key { return p.lvs.Services() }
 
 // scripts resolves the notify scripts of a virtual server and its real servers. One that cannot run
 // is reported and left out.
@@ -160,13 +168,21 @@ func (b *Balancer) commit(p *Plan) {
 	if first {
 		b.started = true
 		b.table.state(p.kernel)
+		followsCrash := b.markRunning()
 		if saved := b.opt.Inherited; saved != nil {
 			b.inheritResults(saved.Checkers)
 			b.act(b.planner.Resume(now, p.have, &saved.Planner))
 		} else {
+			if followsCrash {
+				b.recoverTable(p.have)
+			}
 			b.act(b.planner.Step(now, lvs.Start{Have: p.have}))
 		}
 	}
+	for _, warning := range p.Warnings {
+		b.log.Warn(warning)
+	}
+	b.rememberRemovals(p.removals)
 	p.slim()
 	b.applyDrains()
 	b.shareAll()

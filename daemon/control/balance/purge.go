@@ -42,6 +42,20 @@ func Purge(ctx context.Context, model *config.Config, k ipvs.Kernel) (services i
 
 // servicesOf returns the keys of a configuration's IPVS services, and whether it has sync daemons.
 func servicesOf(model *config.Config) (ours map[lvs.Key]bool, sync bool, err error) {
+	cfg := translateOffline(model)
+	plan, err := lvs.New().Prepare(*cfg)
+	if err != nil {
+		return nil, false, err
+	}
+	ours = map[lvs.Key]bool{}
+	for _, key := range plan.Services() {
+		ours[key] = true
+	}
+	return ours, cfg.Sync != nil, nil
+}
+
+// translateOffline translates a configuration that is not going to run.
+func translateOffline(model *config.Config) *lvs.Config {
 	var m marks
 	made := translate.LVS(model, translate.Host{
 		FileValue:   func(string) int { return 0 },
@@ -49,17 +63,16 @@ func servicesOf(model *config.Config) (ours map[lvs.Key]bool, sync bool, err err
 		Mark:        m.allocator(model),
 		Certificate: func(ssl *config.SSL) ([]tls.Certificate, error) { return clientCertificate(ssl, nil) },
 	})
+	return &made.Config
+}
+
+// planOffline returns the virtual servers of a configuration that is not going to run.
+func planOffline(cfg *lvs.Config) ([]lvs.VirtualStatus, error) {
 	p := lvs.New()
-	plan, err := p.Prepare(made.Config)
+	plan, err := p.Prepare(*cfg)
 	if err != nil {
-		return nil, false, err
+		return nil, err
 	}
 	p.Commit(time.Now(), plan)
-	ours = map[lvs.Key]bool{}
-	for _, v := range p.Status() {
-		for _, key := range v.Services {
-			ours[key] = true
-		}
-	}
-	return ours, made.Config.Sync != nil, nil
+	return p.Status(), nil
 }

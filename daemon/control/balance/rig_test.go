@@ -20,6 +20,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/script"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/lab/testlog"
+	"github.com/keepmesh/keepmesh/lab/testnet"
 	"github.com/keepmesh/keepmesh/lvs/ipvs"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
@@ -64,7 +65,7 @@ func (r *rig) start() {
 		Kernel:   func(*config.Global) (ipvs.Kernel, error) { return r.kernel, nil },
 		Executor: exec, StateFile: r.state, Compare: 50 * time.Millisecond,
 		Resolve: func(s *config.ScriptSpec) (*script.Command, error) {
-			c, err := script.Command{Line: s.Line, Args: s.Args, User: fmt.Sprint(os.Getuid())}.Resolve(script.Defaults{})
+			c, err := script.Command{Line: s.Line, Args: s.Args, User: testnet.UserName(r.t)}.Resolve(script.Defaults{})
 			return &c, err
 		},
 		Tell: func(s notify.Server) {

@@ -25,6 +25,8 @@ type survey struct {
 	inOtherNamespace bool               // net_namespace_ipvs is set
 	syncFollowsVRRP  bool               // the backup sync daemon runs only on a backup
 	templatesSurvive bool               // a drain could not end its server's persistence templates
+	keepsConnections bool
+	removals         []removal // those of services that this node may hold
 }
 
 // survey returns the state of all servers without their connections. The loop must not call it.
@@ -68,6 +70,10 @@ func (b *Balancer) copyState(s *survey) {
 	s.syncFollowsVRRP = sync != nil && sync.Instance != ""
 	s.inOtherNamespace = b.plan.setup.Model.Global.IPVSNamespace() != ""
 	s.templatesSurvive = b.sysctls.failure != nil
+	s.keepsConnections = b.plan.setup.KeepsConnections
+	s.removals = slices.DeleteFunc(slices.Clone(b.removals), func(r removal) bool {
+		return b.holdingOf(r.service, b.instancesOf(r.service)) == notHeld
+	})
 	s.Holds = slices.DeleteFunc(b.runningInstances(), func(name string) bool { return !b.master[name] })
 	for i := range s.planned {
 		var holdings []holding
