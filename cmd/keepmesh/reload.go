@@ -43,6 +43,9 @@ func reloadCommand() *cobra.Command {
 			if r.Refused != "" {
 				fmt.Fprintln(w, "! refused: "+r.Refused)
 			}
+			for _, warning := range r.Warnings {
+				fmt.Fprintln(w, "warning: "+warning)
+			}
 			hint := "; see the log"
 			if strings.HasSuffix(r.Summary, " 0 problems") {
 				hint = ""

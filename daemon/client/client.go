@@ -267,6 +267,8 @@ type Reloaded struct {
 	// Mistakes are errors in parts of the file. Those parts keep their previous configuration.
 	Mistakes []string `json:"mistakes"`
 	Summary  string   `json:"summary"` // describes the active configuration
+	// Warnings say how the new configuration harms clients, as by removing a busy real server.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // Reload makes the daemon reload its configuration, and waits for the outcome.

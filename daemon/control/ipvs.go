@@ -67,5 +67,6 @@ func PurgeIPVS(ctx context.Context, model *config.Config, runDir string) (servic
 	}
 	defer k.Close()
 	services, err = balance.Purge(ctx, model, k)
-	return services, errors.Join(err, balance.RestoreSysctls(filepath.Join(runDir, lvsFile), k))
+	stateFile := filepath.Join(runDir, lvsFile)
+	return services, errors.Join(err, balance.RestoreSysctls(stateFile, k), balance.MarkStopped(stateFile))
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/control/balance"
+	"github.com/keepmesh/keepmesh/daemon/control/connsync"
 	"github.com/keepmesh/keepmesh/daemon/control/diagnose"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/control/notify"
@@ -31,11 +32,13 @@ type lvsService struct {
 	mail     *mailService
 	trackers *trackerService
 	memory   *memoryService
+	copies   *connsync.Service
 	// onServerChange is told each change of a real or virtual server, on any goroutine.
 	onServerChange func(*notify.Server)
 
 	balancer      atomic.Pointer[balance.Balancer] // nil until a virtual server is configured
 	preparing     atomic.Pointer[host.Offer]       // the last offer that the Balancer was given
+	warnings      atomic.Pointer[[]string]         // of the active plan
 	planSize      atomic.Int64                     // the real servers and checkers of the active plan
 	localFailures atomic.Int64                     // checks that fail on this node only
 	checkResults  chan map[uint8][]byte            // this node's results that have not been gossiped yet
@@ -46,6 +49,7 @@ type lvsService struct {
 
 func newLVS(p *process, notifier *notify.Notifier, mail *mailService, trackers *trackerService, memory *memoryService) *lvsService {
 	s := &lvsService{p: p, notifier: notifier, mail: mail, trackers: trackers, memory: memory, checkResults: make(chan map[uint8][]byte, 1)}
+	s.copies = newConnectionSync(p)
 	trackers.onFileValue = s.followFile
 	return s
 }
@@ -113,7 +117,7 @@ func (s *lvsService) prepare(o *host.Offer) (apply func(), err error) {
 			Log: s.p.log, Kernel: openIPVS, Executor: s.p.exec, Resolve: func(spec *config.ScriptSpec) (*script.Command, error) {
 				return s.preparing.Load().Resolve(&settings.Command{Args: spec.Args, Line: spec.Label(), User: spec.User, Group: spec.Group})
 			},
-			Tell: s.serverChanged, Mail: s.mail.Send, Event: s.p.event, Trouble: s.setAlarms,
+			Tell: s.serverChanged, Mail: s.mail.Send, Event: s.p.event, Trouble: s.setAlarms, Applied: s.copies.Applied,
 			Publish: func(parts map[uint8][]byte) { replaceValue(s.checkResults, parts) }, Propose: s.proposeDown, Outvoted: s.setLocalFailures, Beat: s.sendHeartbeat,
 			StateFile: filepath.Join(o.Config.RunDir, lvsFile), Inherited: o.Inherited.State.Balancer,
 		})
@@ -162,6 +166,8 @@ func (s *lvsService) commit(plan *balance.Plan) {
 	s.planSize.Store(int64(plan.Size()))
 	large := s.planSize.Load() >= largePlanSize
 	b := s.current() // it may be new, so it is given the current states below
+	s.copies.Configure(plan.Services())
+	s.warnings.Store(&plan.Warnings)
 	b.Commit(plan)
 	s.inspections.expire()
 	snap := s.p.snapshots.Latest()

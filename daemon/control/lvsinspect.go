@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -97,4 +98,12 @@ func (s *lvsService) report(n *status.Node) {
 	found := s.inspect(ctx)
 	n.Director = found.Director
 	n.Alarms = append(n.Alarms, found.Alarms...)
+}
+
+// reloadWarnings returns how the configuration that was applied last harms this node's clients.
+func (s *lvsService) reloadWarnings() []string {
+	if list := s.warnings.Load(); list != nil {
+		return slices.Concat(*list, s.copies.Masquerading())
+	}
+	return nil
 }

@@ -80,9 +80,14 @@ func newErrors(now, before []ipc.ConfigError) []string {
 // reloadTimeout covers parsing a very large file and the guardian's own waits.
 const reloadTimeout = 60 * time.Second
 
-func (p *process) reloadRoutes(mux *http.ServeMux) { mux.HandleFunc("POST /v1/reload", p.serveReload) }
+// reloadRoutes adds the route of `keepmesh reload`. warnings returns those about the last reload.
+func (p *process) reloadRoutes(warnings func() []string) func(*http.ServeMux) {
+	return func(mux *http.ServeMux) {
+		mux.HandleFunc("POST /v1/reload", func(w http.ResponseWriter, r *http.Request) { p.serveReload(w, r, warnings) })
+	}
+}
 
-func (p *process) serveReload(w http.ResponseWriter, r *http.Request) {
+func (p *process) serveReload(w http.ResponseWriter, r *http.Request, warnings func() []string) {
 	ctx, cancel := context.WithTimeout(r.Context(), reloadTimeout)
 	defer cancel()
 	m, err := p.reload(ctx)
@@ -90,7 +95,11 @@ func (p *process) serveReload(w http.ResponseWriter, r *http.Request) {
 		host.Refuse(w, http.StatusGatewayTimeout, fmt.Errorf("%w; see the log and `keepmesh status`", err))
 		return
 	}
-	host.Reply(w, client.Reloaded{Refused: m.Err, Mistakes: errorTexts(m.Mistakes), Summary: m.Summary})
+	out := client.Reloaded{Refused: m.Err, Mistakes: errorTexts(m.Mistakes), Summary: m.Summary}
+	if m.Err == "" {
+		out.Warnings = warnings()
+	}
+	host.Reply(w, out)
 }
 
 // requestReload sends a request to the guardian, or makes it follow a restart that has begun. Only

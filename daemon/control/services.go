@@ -42,12 +42,12 @@ func (p *process) wire() {
 		{Name: "flapping", HandOver: host.Rebuilt, StateChanged: p.alarms.StateChanged}, // a successor counts anew
 		{Name: "status", HandOver: host.Stateless, NodeRoutes: p.statusRoutes, PeerRoutes: p.relayRoutes},
 		(&metricsService{p: p, lvs: lvs, mail: mail}).service(),
-		{Name: "reload", HandOver: host.Rebuilt, Routes: p.reloadRoutes},
+		{Name: "reload", HandOver: host.Rebuilt, Routes: p.reloadRoutes(lvs.reloadWarnings)},
 		{Name: "restart", HandOver: host.Stateless, Routes: p.restartRoutes},
 		(&dbusService{p: p, dumps: dumps}).service(),
 		newSNMP(p, lvs, dumps).service(),
 		connections.New(h, connections.Settings{Log: p.log, Node: p.node, Cloud: clouds.Report}).Subscriptions(),
-		newConnectionSync(p).Subscriptions(),
+		lvs.copies.Subscriptions(),
 		pools.Subscriptions(),
 		trackers.service(),
 		lvs.service(), // after the trackers, whose files it reads

@@ -30,23 +30,32 @@ type director struct {
 	running sync.WaitGroup
 
 	// Each bell wakes one goroutine.
-	reconfigured   bell.Bell // maintain
-	listingDue     bell.Bell // list
+	checkDue       bell.Bell // maintain
+	gapFound       bell.Bell // followGaps
+	released       bell.Bell // followReleases
+	auditDue       bell.Bell // audit
+	replacementDue bell.Bell // replaceTemplates
 	holdBackDue    bell.Bell // holdBack
 	membersChanged bell.Bell // followMembers
 
 	// feedMu makes the kernel get entries in the order in which the table did. Take it before mu.
 	feedMu sync.Mutex
 
-	mu        sync.Mutex
-	table     *conntable.Table
-	services  *lvs.Table // the kernel's virtual services; nil until they have been read
-	index     *conntable.Services
-	instances []*instance
-	observed  bool // instances is known
+	mu             sync.Mutex
+	table          *conntable.Table
+	configured     []lvs.Key  // the virtual services that are ours
+	kernelServices *lvs.Table // all that the kernel has
+	services       *lvs.Table // those of them that are ours
+	index          *conntable.Services
+	instances      []*instance
+	observed       bool      // instances is known
+	cachedHoldings *holdings // nil after a change of instances
 	kernelState
+	reconcileState
 	holdBackState
 	peers      map[string]*peer
+	departed   map[string]progress // of the members that have left, in case they return
+	sources    map[string]*source
 	hasEntries bool // the own kernel has contributed to the table
 	waitingState
 }
@@ -61,9 +70,14 @@ type instance struct {
 func newDirector(s *Service) *director {
 	d := &director{
 		service: s, log: s.opt.Log, started: time.Now(), incarnation: rand.Text(),
-		reconfigured: bell.New(), listingDue: bell.New(), holdBackDue: bell.New(), membersChanged: bell.New(),
-		table: conntable.New(conntable.MaxEntries), index: conntable.NewServices(&lvs.Table{}), peers: map[string]*peer{},
+		checkDue: bell.New(), gapFound: bell.New(), released: bell.New(), auditDue: bell.New(),
+		replacementDue: bell.New(), holdBackDue: bell.New(), membersChanged: bell.New(),
+		peers: map[string]*peer{}, departed: map[string]progress{}, sources: map[string]*source{},
 	}
+	d.table = conntable.New(s.limit, d.role)
+	d.setServices(&lvs.Table{})
+	d.added = map[conntable.Server]time.Duration{}
+	d.withdrawn = map[netip.Addr]bool{}
 	d.currentAt = map[string]time.Time{}
 	d.ctx, d.cancel = context.WithCancel(context.Background())
 	return d
@@ -71,7 +85,7 @@ func newDirector(s *Service) *director {
 
 // start runs the goroutines, once a previous director has left the kernel.
 func (d *director) start(after <-chan struct{}) {
-	for _, run := range []func(){d.maintain, d.list, d.holdBack, d.followMembers} {
+	for _, run := range []func(){d.maintain, d.followGaps, d.followReleases, d.audit, d.replaceTemplates, d.holdBack, d.followMembers} {
 		d.running.Go(func() {
 			<-after
 			run()
@@ -88,6 +102,7 @@ func (d *director) changed(state *ipc.State) {
 	if at < 0 { // no snapshot has shown it yet
 		at = len(d.instances)
 		d.instances = append(d.instances, &instance{name: state.Name, isMaster: state.From == ipc.Master})
+		d.holdingsChanged()
 	}
 	d.setMaster(d.instances[at], state.To == ipc.Master, time.Now())
 }
@@ -113,7 +128,7 @@ func (d *director) observe(snap *ipc.Snapshot) {
 		d.instances = append(d.instances, i)
 	}
 	if isChanged {
-		d.holdBackDue.Ring()
+		d.holdingsChanged()
 	}
 }
 
@@ -126,24 +141,7 @@ func (d *director) setMaster(i *instance, isMaster bool, since time.Time) {
 		d.tookOver(since)
 	} else {
 		d.releases++
-		d.listingDue.Ring()
+		d.released.Ring()
 	}
-	d.holdBackDue.Ring()
-	d.wakeSenders()
-}
-
-// holdsAny reports whether this node may be forwarding connections. The caller holds mu.
-func (d *director) holdsAny() bool {
-	return d.observed && len(d.instances) == 0 || slices.ContainsFunc(d.instances, func(i *instance) bool { return i.isMaster })
-}
-
-// heldAddresses says for each address of an instance whether it is held here. The caller holds mu.
-func (d *director) heldAddresses() map[netip.Addr]bool {
-	held := map[netip.Addr]bool{}
-	for _, i := range d.instances {
-		for _, a := range i.addresses {
-			held[a] = held[a] || i.isMaster
-		}
-	}
-	return held
+	d.holdingsChanged()
 }

@@ -96,8 +96,8 @@ func (d *director) holdBack() {
 			}
 		}
 		wait = time.Until(d.holdBackUntil)
-		last = position{held: d.heldAddresses(), local: local, holdsAny: d.holdsAny(), isTakeover: wait > 0}
-		services, isKnown := d.services, d.services != nil && d.observed
+		last = position{held: d.holdings().held, local: local, holdsAny: d.holdings().holdsAny, isTakeover: wait > 0}
+		services, isKnown := d.services, d.hasReadServices && d.observed
 		d.mu.Unlock()
 		if !last.isTakeover {
 			wait = time.Hour

@@ -3,7 +3,7 @@ package connsync
 import (
 	"context"
 	"errors"
-	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"time"
@@ -19,7 +19,9 @@ import (
 // kernel is implemented by relay.Relay, which documents the methods.
 type kernel interface {
 	Services(context.Context) (*lvs.Table, error)
-	Check(context.Context, lvs.Family) (lost bool, err error)
+	Check(context.Context, *lvs.Table) (lost bool, err error)
+	Observe(context.Context) (relay.Observation, error)
+	Sources(map[conntable.Server]conntable.Sample) (map[conntable.Server]netip.Addr, error)
 	Feed([]conntable.Entry) error
 	Flush(context.Context) error
 	List(context.Context, *conntable.Services, func([]conntable.Entry)) error
@@ -32,16 +34,13 @@ const (
 	// duration of reading a large table of services.
 	checkPeriod = 5 * time.Second
 	checkShare  = 100
-	// firstRetry is the first pause while the kernel is not ready. It also gives the balancer time to
-	// apply a new configuration.
+	// firstRetry is the first pause while the kernel is not ready. It is also the least pause between
+	// two checks.
 	firstRetry = 100 * time.Millisecond
-
-	// fullListingTime and lastListingTime bound the listings after a gap and after a release. The
-	// second is useless once the new holder has stopped holding packets back.
-	fullListingTime = 5 * time.Minute
-	lastListingTime = holdBackTime
-	// listingShare keeps repeated listings below this fraction of a core.
-	listingShare = 10
+	// eventShare keeps the checks that follow events below this fraction of a core.
+	eventShare = 10
+	// firstRecheck is the first pause before a repair is verified.
+	firstRecheck = 500 * time.Millisecond
 )
 
 // kernelState says how far the table and the kernel agree.
@@ -52,21 +51,32 @@ type kernelState struct {
 	gaps, filled int
 	// releases counts the losses of an address, and listed those that a listing has followed.
 	releases, listed int
+	refused          uint64    // the table's count as of refusedAt
 	refusedAt        time.Time // when an entry last did not fit into the table
+	unlistedAt       time.Time // when the kernel was last too large to fill a gap
+	hasReadServices  bool
 }
 
 // isReady reports whether the table has ever had all of the kernel's connections.
 func (k *kernelState) isReady() bool { return k.filled > 0 }
 
-// isInSync reports whether it has them now.
-func (k *kernelState) isInSync() bool { return k.isReady() && k.filled == k.gaps && k.problem == nil }
+// isListed reports whether a listing has followed the last gap.
+func (k *kernelState) isListed() bool { return k.isReady() && k.filled == k.gaps && k.problem == nil }
+
+// isInSync reports whether the table has all of the kernel's connections now. The caller holds mu.
+func (d *director) isInSync() bool { return d.isListed() && !d.isPartial() }
 
 // reported takes the entries that the kernel has sent.
 func (d *director) reported(entries []conntable.Entry) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.table.Report(d.now(), entries)
-	d.hasEntries = true
+	d.contributed(entries)
+}
+
+// contributed announces entries of the own kernel. The caller holds mu.
+func (d *director) contributed(entries []conntable.Entry) {
+	d.hasEntries = d.hasEntries || len(entries) > 0
 	d.wakeSenders()
 }
 
@@ -76,6 +86,9 @@ func (d *director) feed(change func() []conntable.Entry) {
 	defer d.feedMu.Unlock()
 	d.mu.Lock()
 	entries := change()
+	if d.table.IsReplacing() {
+		d.replacementDue.Ring()
+	}
 	d.mu.Unlock()
 	if len(entries) == 0 {
 		return
@@ -84,33 +97,29 @@ func (d *director) feed(change func() []conntable.Entry) {
 		d.mu.Lock()
 		d.setProblem(err) // the entries are repeated when it has ended
 		d.mu.Unlock()
-		d.reconfigured.Ring()
+		d.checkDue.Ring()
 	}
 }
 
-// maintain keeps the kernel set up, and follows its services.
+// maintain keeps the kernel set up, and in line with the table.
 func (d *director) maintain() {
 	var retry time.Duration
-	var refused uint64
 	for {
-		took, err := d.check()
-		if d.ctx.Err() != nil {
-			return
-		}
-		d.feed(func() []conntable.Entry {
-			if d.table.Refused() > refused {
-				refused, d.refusedAt = d.table.Refused(), time.Now()
-			}
-			return d.table.Sweep(d.now())
-		})
+		d.feed(func() []conntable.Entry { return d.table.Sweep(d.now()) })
+		took, isPending, err := d.check()
 		wait := max(checkPeriod, checkShare*took)
-		if err == nil {
-			retry = 0
-		} else {
+		switch {
+		case err != nil:
 			retry = backoff.Next(retry, firstRetry, checkPeriod)
 			wait = retry
+		case isPending:
+			retry = backoff.Next(retry, firstRecheck, wait)
+			wait = retry
+		default:
+			retry = 0
 		}
-		if !d.reconfigured.Wait(d.ctx, wait-firstRetry) || !clock.Wait(d.ctx, firstRetry) {
+		pause := min(max(firstRetry, eventShare*took), wait)
+		if !clock.Wait(d.ctx, pause) || !d.checkDue.Wait(d.ctx, wait-pause) {
 			return
 		}
 	}
@@ -118,21 +127,22 @@ func (d *director) maintain() {
 
 var errNoServices = errors.New("the kernel has no virtual service")
 
-// check returns how long it took to read the services, and the current problem.
-func (d *director) check() (took time.Duration, err error) {
-	began := time.Now()
-	services, err := d.kernel.Services(d.ctx)
-	took = time.Since(began)
-	if err == nil && len(services.Entries) == 0 {
-		err = errNoServices
-	}
+// check returns the cost of reading the services, whether a repair has yet to be verified, and the
+// current problem.
+func (d *director) check() (took time.Duration, isPending bool, err error) {
+	d.mu.Lock()
+	changes, added := d.changes, maps.Clone(d.added)
+	d.mu.Unlock()
+	services, took, err := d.readServices()
 	lost := false
 	if err == nil {
-		d.setServices(services)
-		lost, err = d.kernel.Check(d.ctx, anyFamily(services))
+		lost, err = d.kernel.Check(d.ctx, services)
+	}
+	if err == nil {
+		isPending, err = d.reconcile(changes, added)
 	}
 	if d.ctx.Err() != nil {
-		return took, err
+		return took, false, err
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -140,19 +150,36 @@ func (d *director) check() (took time.Duration, err error) {
 		if d.isReady() {
 			d.log.Warn("keep_connections has missed connections, and reads them from the kernel again")
 		}
-		d.gaps++
-		d.listingDue.Ring()
+		d.addGap()
 	}
 	d.setProblem(err)
-	return took, err
+	return took, isPending, err
 }
 
-// anyFamily prefers IPv4, whose loopback address every host has.
-func anyFamily(services *lvs.Table) lvs.Family {
-	if slices.ContainsFunc(services.Entries, func(e lvs.Entry) bool { return e.Family == lvs.IPv4 }) {
-		return lvs.IPv4
+// maxReadCost bounds the cost that is attributed to reading one service or real server, so that a
+// stall of this process does not delay the next check.
+const maxReadCost = 200 * time.Microsecond
+
+// readServices returns the kernel's services that are ours.
+func (d *director) readServices() (ours *lvs.Table, took time.Duration, err error) {
+	began := time.Now()
+	all, err := d.kernel.Services(d.ctx)
+	if err != nil {
+		return nil, 0, err
 	}
-	return lvs.IPv6
+	size := len(all.Entries)
+	for n := range all.Entries {
+		size += len(all.Entries[n].Dests)
+	}
+	took = min(time.Since(began), time.Duration(size)*maxReadCost)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.setServices(all)
+	if len(d.services.Entries) == 0 {
+		return nil, took, errNoServices
+	}
+	d.hasReadServices = true
+	return d.services, took, nil
 }
 
 func isStarting(problem error) bool {
@@ -168,84 +195,12 @@ func (d *director) setProblem(err error) {
 	d.problem = err
 }
 
-// setServices repeats the copies for real servers that have joined the kernel's table. The kernel
-// attaches an entry to its server only when it receives the entry, and may have flushed the old ones.
-func (d *director) setServices(services *lvs.Table) {
-	index := conntable.NewServices(services)
-	d.feed(func() []conntable.Entry {
-		added := index.AddedSince(d.index)
-		d.services, d.index = services, index
-		if len(added) == 0 || !d.isReady() { // the first listing repeats all
-			return nil
-		}
-		return d.table.Received(d.now(), func(real netip.Addr) bool { return added[real] })
-	})
+// setServices takes the kernel's table of virtual services. The caller holds mu.
+func (d *director) setServices(all *lvs.Table) {
+	d.kernelServices = all
+	d.index = conntable.NewServices(all, d.configured)
+	d.table.SetServices(d.index)
+	isForeign := func(e lvs.Entry) bool { return !d.index.IsConfigured(e.Key) }
+	d.services = &lvs.Table{Entries: slices.DeleteFunc(slices.Clone(all.Entries), isForeign), Timeouts: all.Timeouts}
 	d.holdBackDue.Ring()
-}
-
-// list reads the kernel's connections after a gap, and after the loss of an address. The kernel never
-// reports an unfinished handshake, although the client may regard it as a connection.
-func (d *director) list() {
-	var notBefore time.Time
-	for wait := time.Hour; d.listingDue.Wait(d.ctx, wait); {
-		d.mu.Lock()
-		gaps, releases := d.gaps, d.releases
-		hasGap, hasRelease := d.filled < gaps, d.listed < releases
-		d.mu.Unlock()
-		if hasRelease {
-			if err := d.listOnce(lastListingTime); err != nil {
-				d.log.Debug("cannot copy the unfinished handshakes", "err", err)
-			}
-			d.mu.Lock()
-			d.listed = releases
-			d.mu.Unlock()
-		}
-		wait = time.Hour
-		if hasGap && time.Now().After(notBefore) {
-			began := time.Now()
-			d.fillGaps(gaps)
-			notBefore = time.Now().Add(listingShare * time.Since(began))
-		} else if hasGap {
-			wait = time.Until(notBefore)
-		}
-	}
-}
-
-func (d *director) fillGaps(gaps int) {
-	d.feed(func() []conntable.Entry { return d.table.Received(d.now(), func(netip.Addr) bool { return true }) })
-	err := d.listOnce(fullListingTime)
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	switch {
-	case d.ctx.Err() != nil:
-	case err != nil:
-		d.setProblem(fmt.Errorf("cannot list the kernel's connections: %w", err))
-	default:
-		d.filled = gaps
-		d.wakeSenders()
-	}
-}
-
-func (d *director) listOnce(limit time.Duration) error {
-	ctx, cancel := context.WithTimeout(d.ctx, limit)
-	defer cancel()
-	d.mu.Lock()
-	index, since, held, holdsAny := d.index, d.table.Head(), d.heldAddresses(), d.holdsAny()
-	releases := d.releases
-	d.mu.Unlock()
-	holds := func(a netip.Addr) bool {
-		isHeld, isOfInstance := held[a]
-		return d.releases == releases && (isHeld || !isOfInstance && holdsAny)
-	}
-	err := d.kernel.List(ctx, index, func(entries []conntable.Entry) {
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		d.table.List(d.now(), entries, since, holds)
-		d.hasEntries = d.hasEntries || len(entries) > 0
-		d.wakeSenders()
-	})
-	if err != nil {
-		return err
-	}
-	return d.kernel.Flush(ctx)
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -31,6 +32,14 @@ type copyRequest struct {
 	IsComplete  bool   `json:"complete,omitempty"`
 	Changes     []byte `json:"changes,omitempty"`
 	Copies      []byte `json:"copies,omitempty"`
+	// Claim and Round are missing before capability 7. Round is the full copy that the sender has
+	// continued without a gap, or 0.
+	Claim claim           `json:"claim,omitzero"`
+	Round conntable.Round `json:"round,omitempty"`
+}
+
+func (r *copyRequest) completes(incarnation string) bool {
+	return r.IsComplete && r.Incarnation == incarnation
 }
 
 type copyReply struct {
@@ -38,6 +47,14 @@ type copyReply struct {
 	// overwrite live ones with older versions before then.
 	Incarnation string `json:"incarnation,omitempty"`
 	Problem     string `json:"problem,omitempty"` // why the entries do not reach its kernel
+
+	// The remaining fields are missing before capability 7.
+	Round    conntable.Round `json:"round,omitempty"`  // the full copy that it wants, or has
+	IsBehind bool            `json:"behind,omitempty"` // it has yet to compare the copy with the sender's table or its kernel
+	// Missing counts the open connections that its kernel could not continue, by virtual address.
+	Missing     map[netip.Addr]int `json:"missing,omitempty"`
+	Absent      netip.AddrPort     `json:"absent,omitzero"` // a real server of theirs that its kernel lacks
+	IsOverLimit bool               `json:"over_limit,omitempty"`
 }
 
 // peerRoutes adds the route that other members call. Operators have no access to the entries.
@@ -64,10 +81,15 @@ func (s *Service) peerRoutes(mux *http.ServeMux) {
 
 func (d *director) receive(request *copyRequest, batch *conntable.Batch) (reply copyReply) {
 	d.feed(func() []conntable.Entry {
-		if !d.isReady() {
-			batch.Copies = nil // the sender starts again when it learns the incarnation
+		s := d.updateSource(request)
+		feed := d.table.Receive(d.now(), batch, d.trust(request))
+		if len(feed) > 0 && d.holdings().holdsAny {
+			d.wakeSenders() // it passes on the previous holder's entries
 		}
-		return d.table.Receive(d.now(), batch)
+		if s != nil {
+			feed = append(feed, d.advanceRound(s, request)...)
+		}
+		return feed
 	})
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -77,10 +99,19 @@ func (d *director) receive(request *copyRequest, batch *conntable.Batch) (reply 
 	if d.problem != nil && !isStarting(d.problem) {
 		reply.Problem = d.problem.Error()
 	}
+	reply.IsBehind, reply.IsOverLimit = !d.isVerified(), d.isOverLimit()
+	reply.Missing, reply.Absent = d.shortfall(request), d.difference.Absent
+	if s := d.sources[request.From]; s != nil {
+		reply.Round = s.round
+		reply.IsBehind = reply.IsBehind || !s.isMirrored
+	}
 	now := time.Now()
-	switch isComplete := request.IsComplete && request.Incarnation == d.incarnation; {
-	case !isComplete:
+	switch {
+	case !request.completes(d.incarnation):
 		d.extendHoldBack(now)
+	case reply.IsOverLimit || len(reply.Missing) > 0:
+		d.revokeCurrent(request.From)
+	case reply.IsBehind: // normally for a moment, which must not restart the timers of preemption
 	case request.Holds && d.problem == nil && d.peers[request.From] != nil:
 		if now.Sub(d.currentAt[request.From]) >= staleAfter {
 			d.membersChanged.Ring()
@@ -88,6 +119,15 @@ func (d *director) receive(request *copyRequest, batch *conntable.Batch) (reply 
 		d.currentAt[request.From] = now
 	}
 	return reply
+}
+
+// revokeCurrent makes the instances defer preemption until a holder confirms the copy again. The
+// caller holds mu.
+func (d *director) revokeCurrent(holder string) {
+	if _, was := d.currentAt[holder]; was {
+		delete(d.currentAt, holder)
+		d.membersChanged.Ring()
+	}
 }
 
 // waitingState decides whether the instances defer preemption.

@@ -23,7 +23,9 @@ const (
 	// confirmed for staleAfter is out of date.
 	heartbeatPeriod = time.Second
 	staleAfter      = 3 * heartbeatPeriod
-	callTimeout     = 3 * time.Second
+	// behindPeriod replaces heartbeatPeriod while the receiver verifies its copy.
+	behindPeriod = 200 * time.Millisecond
+	callTimeout  = 3 * time.Second
 	// joinTime is how long after its start a director may not know the other members yet.
 	joinTime = 5 * time.Second
 )
@@ -34,17 +36,37 @@ type peer struct {
 	cancel context.CancelFunc
 	wake   bell.Bell
 
-	incarnation string           // of its table; empty until it has one
-	stream      conntable.Stream // valid with an incarnation
-	isReady     bool             // its last reply had that incarnation
-	problem     string           // why it does not receive entries, or its kernel does not
-	hasLostCopy bool             // the problem means that its kernel has none of them
-	confirmedAt time.Time        // when it last had everything
-	neededSince time.Time        // when it was found, or this node last held nothing
+	progress
+	isReady     bool      // its last reply had that incarnation
+	problem     string    // why it does not receive entries, or its kernel does not
+	hasLostCopy bool      // the problem means that its kernel has none of them
+	confirmedAt time.Time // when it last had everything
+	neededSince time.Time // when it was found, its kernel last lacked nothing, or this node last held nothing
+	last        copyReply
+	// flushes counts the calls of requestFlush. sending is its value at the current request, and
+	// flushed at the last one that left nothing to send.
+	flushes, sending, flushed int
 }
 
+// progress says how much of this node's table another member has.
+type progress struct {
+	incarnation string           // of its table; empty until it has one
+	stream      conntable.Stream // valid with an incarnation
+	round       conntable.Round  // see copyRequest
+	knowsClaim  bool             // it may regard this node as a holder
+	hasGap      bool             // the stream has skipped changes since that round began
+}
+
+// requestFlush makes the sender confirm that the peer has all entries, even if it knows of no change.
+func (p *peer) requestFlush() {
+	p.flushes++
+	p.wake.Ring()
+}
+
+func (p *peer) isFlushed() bool { return p.flushed == p.flushes }
+
 func (p *peer) isComplete(now time.Time) bool {
-	return p.isReady && p.problem == "" && now.Sub(p.confirmedAt) < staleAfter
+	return p.isReady && p.problem == "" && !p.last.IsBehind && now.Sub(p.confirmedAt) < staleAfter
 }
 
 // wakeSenders announces a change. The caller holds mu.
@@ -69,10 +91,16 @@ func (d *director) followMembers() {
 		for name, p := range d.peers {
 			if !present[name] {
 				p.cancel()
+				d.departed[name] = p.progress
 				delete(d.peers, name)
 				delete(d.currentAt, name)
-			} else if !d.holdsAny() {
+			} else if !d.holdings().holdsAny {
 				p.neededSince = time.Now()
+			}
+		}
+		for name, s := range d.sources {
+			if !present[name] && time.Since(s.heardAt) > staleAfter {
+				d.removeSource(name)
 			}
 		}
 		d.mu.Unlock()
@@ -82,7 +110,11 @@ func (d *director) followMembers() {
 
 func (d *director) addPeer(name string) {
 	ctx, cancel := context.WithCancel(d.ctx)
-	p := &peer{name: name, cancel: cancel, wake: bell.New(), neededSince: time.Now()}
+	p := &peer{name: name, cancel: cancel, wake: bell.New(), neededSince: time.Now(), progress: d.departed[name]}
+	delete(d.departed, name)
+	if d.sources[name] != nil {
+		p.requestFlush()
+	}
 	d.peers[name] = p
 	d.running.Go(func() { d.send(ctx, p) })
 }
@@ -100,7 +132,7 @@ func (d *director) send(ctx context.Context, p *peer) {
 		callCtx, cancel := context.WithTimeout(ctx, callTimeout)
 		err := d.service.host.Call(callCtx, p.name, copyPath, request, &reply)
 		cancel()
-		switch hasMore := d.replied(p, batch, &reply, err); {
+		switch hasMore := d.replied(p, request, batch, &reply, err); {
 		case err != nil || reply.Incarnation == "" && batch == nil:
 			retry = backoff.Next(retry, batchPause, heartbeatPeriod)
 			clock.Wait(ctx, retry)
@@ -109,7 +141,11 @@ func (d *director) send(ctx context.Context, p *peer) {
 		default:
 			retry = 0
 			clock.Wait(ctx, batchPause)
-			p.wake.Wait(ctx, heartbeatPeriod-batchPause)
+			period := heartbeatPeriod
+			if reply.IsBehind && request.IsComplete {
+				period = behindPeriod
+			}
+			p.wake.Wait(ctx, period-batchPause)
 		}
 	}
 }
@@ -119,47 +155,69 @@ func (d *director) send(ctx context.Context, p *peer) {
 func (d *director) nextRequest(p *peer) (*copyRequest, *conntable.Batch) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	request := &copyRequest{From: d.service.opt.Node(), Holds: d.holdsAny()}
+	h := d.holdings()
+	request := &copyRequest{From: d.service.opt.Node(), Holds: h.holdsAny, Claim: h.claim}
+	p.sending = p.flushes
+	isDue := request.Holds || !p.isFlushed() || p.knowsClaim
+	p.knowsClaim = p.knowsClaim || request.Holds
 	if p.incarnation == "" {
-		if !request.Holds && !d.hasEntries {
+		if !isDue && !d.hasEntries {
 			return nil, nil
 		}
 		return request, nil
 	}
+	p.hasGap = p.hasGap || d.table.HasGap(&p.stream)
 	batch := d.table.Next(d.now(), &p.stream, batchBytes)
-	if batch.IsEmpty() && !request.Holds {
+	if batch.IsEmpty() && !isDue {
 		p.stream.Delivered(batch)
 		return nil, nil
 	}
+	if p.hasGap && batch.IsLast { // starting again sooner could keep a slow receiver from ever finishing
+		p.round = 0
+	}
+	request.Round = p.round
 	request.Incarnation, request.IsComplete = p.incarnation, batch.IsLast && d.isInSync()
 	request.Changes, request.Copies = conntable.Encode(batch.Changes), conntable.Encode(batch.Copies)
 	return request, batch
 }
 
 // replied records the result of a request, and reports whether another one is due at once.
-func (d *director) replied(p *peer, batch *conntable.Batch, reply *copyReply, err error) (hasMore bool) {
+func (d *director) replied(p *peer, request *copyRequest, batch *conntable.Batch, reply *copyReply, err error) (hasMore bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if err != nil {
 		d.log.Debug("cannot copy connections", "node", p.name, "err", err)
 		p.problem, p.hasLostCopy = describeFailure(err)
 		if p.hasLostCopy {
-			p.incarnation = ""
+			p.progress, p.flushed = progress{}, p.sending
 		}
 		return false
 	}
 	p.problem, p.hasLostCopy = reply.Problem, reply.Problem != ""
 	p.isReady = reply.Incarnation != ""
+	p.last, p.knowsClaim = *reply, request.Holds
 	if p.isReady && reply.Incarnation != p.incarnation {
-		p.incarnation, p.stream, p.confirmedAt = reply.Incarnation, d.table.NewStream(), time.Time{}
+		p.progress = progress{incarnation: reply.Incarnation, stream: d.table.NewStream(), round: reply.Round, knowsClaim: p.knowsClaim}
+		p.confirmedAt = time.Time{}
 		return true
 	}
 	if batch == nil {
 		return false
 	}
 	p.stream.Delivered(batch)
-	if batch.IsLast && d.isInSync() && p.isReady && p.problem == "" {
+	if batch.IsLast && p.isReady {
+		p.flushed = p.sending
+	}
+	if reply.Round != 0 && reply.Round != request.Round {
+		p.round, p.hasGap = reply.Round, false
+		d.table.Repeat(&p.stream)
+		return true
+	}
+	if request.IsComplete && p.isReady && p.problem == "" && !reply.IsBehind {
 		p.confirmedAt = time.Now()
+		if len(reply.Missing) == 0 && !reply.IsOverLimit {
+			p.neededSince = p.confirmedAt
+		}
 	}
 	return !batch.IsLast
 }

@@ -5,9 +5,12 @@
 //	                              ▲────────── receive.go ◀─┘
 //
 // Three things make a move lossless. The old holder sends its last entries, including unfinished
-// handshakes (kernel.go). The new holder drops unknown packets until those have arrived
+// handshakes (listing.go). The new holder drops unknown packets until those have arrived
 // (holdback.go). And a node without a current copy defers preemption (receive.go). A takeover waits
 // for none of them.
+//
+// A backup's kernel has what the holder's kernel has, because each link between them is reconciled:
+// each table with its kernel (reconcile.go, listing.go), and the two tables (source.go).
 //
 // Entries name clients, so they stay in memory and never reach logs, events, gossip or Raft.
 package connsync
@@ -26,6 +29,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/settings"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/lvs"
 	"github.com/keepmesh/keepmesh/lvs/ipvs"
 )
 
@@ -42,21 +46,23 @@ type Service struct {
 	host host.Host
 	opt  Settings
 
-	// openKernel and localAddresses are replaced in tests.
+	// limit, openKernel and localAddresses are replaced in tests.
+	limit          int
 	openKernel     func(runDir string, report func([]conntable.Entry)) (kernel, error)
 	localAddresses func() (map[netip.Addr]bool, error)
 
 	current atomic.Pointer[director] // nil while the keyword is off
 	// These belong to the process's loop.
-	snapshot *ipc.Snapshot   // the last one
-	closed   <-chan struct{} // closed when the previous director has left the kernel
+	configured []lvs.Key
+	snapshot   *ipc.Snapshot   // the last one
+	closed     <-chan struct{} // closed when the previous director has left the kernel
 }
 
 // New returns a Service that is off.
 func New(h host.Host, opt Settings) *Service {
 	closed := make(chan struct{})
 	close(closed)
-	s := &Service{host: h, opt: opt, localAddresses: localAddresses, closed: closed}
+	s := &Service{host: h, opt: opt, limit: conntable.MaxEntries, localAddresses: localAddresses, closed: closed}
 	s.openKernel = func(runDir string, report func([]conntable.Entry)) (kernel, error) {
 		k, err := opt.OpenIPVS()
 		if err != nil {
@@ -81,6 +87,19 @@ func (s *Service) Subscriptions() host.Service {
 	}
 }
 
+// Configure names the virtual services of the configuration. Other programs' services are left
+// alone. It is called on the process's loop.
+func (s *Service) Configure(services []lvs.Key) {
+	s.configured = services
+	s.with(func(d *director) { d.configure(services) })
+}
+
+// Applied reports operations that the balancer began to send to the kernel at the given time, and has
+// finished. It may be called on any goroutine.
+func (s *Service) Applied(ops []lvs.Op, began time.Time) {
+	s.with(func(d *director) { d.applied(ops, began) })
+}
+
 func (s *Service) with(do func(*director)) {
 	if d := s.current.Load(); d != nil {
 		do(d)
@@ -91,7 +110,7 @@ func (s *Service) apply(o *host.Offer) {
 	runDir, d := o.Config.RunDir, s.current.Load()
 	switch isOn := o.Config.LVS.KeepsConnections; {
 	case isOn && d != nil:
-		d.reconfigured.Ring()
+		d.checkDue.Ring()
 	case isOn:
 		d = newDirector(s)
 		var err error
@@ -102,6 +121,7 @@ func (s *Service) apply(o *host.Offer) {
 		if s.snapshot != nil {
 			d.observe(s.snapshot)
 		}
+		d.configure(s.configured)
 		d.start(s.closed)
 		s.current.Store(d)
 	case d != nil:

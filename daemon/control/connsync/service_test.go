@@ -146,20 +146,6 @@ func TestDroppedEntriesAreRepeated(t *testing.T) {
 	})
 }
 
-// With expire_nodest_conn, the kernel flushes the entries of a server that a check has removed.
-func TestCopiesReturnWithTheirServer(t *testing.T) {
-	withPair(t, func(_ *testing.T, w *world, _, backup *node) {
-		w.locked(func() {
-			backup.kernel.noServer = true
-			clear(backup.kernel.entries)
-		})
-		time.Sleep(settled)
-		w.locked(func() { backup.kernel.noServer = false })
-		time.Sleep(settled)
-		backup.knows(10)
-	})
-}
-
 func TestStatusShowsAnIncompleteCopy(t *testing.T) {
 	withPair(t, func(t *testing.T, w *world, holder, backup *node) {
 		w.locked(func() { backup.isUnreachable = true })

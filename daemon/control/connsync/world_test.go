@@ -21,18 +21,20 @@ import (
 	"github.com/keepmesh/keepmesh/lvs"
 	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/mesh/capability"
-	"github.com/keepmesh/keepmesh/netif"
 )
 
 var (
-	virtual = netip.MustParseAddrPort("10.1.0.10:80")
-	server  = netip.MustParseAddrPort("10.2.0.11:80")
+	virtual     = netip.MustParseAddrPort("10.1.0.10:80")
+	server      = netip.MustParseAddrPort("10.2.0.11:80")
+	otherServer = netip.MustParseAddrPort("10.2.0.12:80")
+	service     = lvs.Service{Key: lvs.AddrKey(lvs.TCP, virtual.Addr(), virtual.Port())}
 )
 
-func connection(port uint16, state conntable.State) conntable.Entry {
+// entry returns a connection, or for port 0 a template.
+func entry(port uint16, state conntable.State, real netip.AddrPort, timeout time.Duration) conntable.Entry {
 	f := conntable.Fields{
-		Protocol: lvs.TCP, Client: netip.AddrPortFrom(netip.MustParseAddr("10.1.0.100"), port), Service: virtual, Real: server,
-		State: state, Timeout: 15 * time.Minute,
+		Protocol: lvs.TCP, Client: netip.AddrPortFrom(netip.MustParseAddr("10.1.0.100"), port), Service: virtual, Real: real,
+		State: state, Timeout: timeout, IsTemplate: port == 0,
 	}
 	return f.Entry()
 }
@@ -43,6 +45,7 @@ type world struct {
 	t     *testing.T
 	mu    sync.Mutex
 	nodes map[string]*node
+	limit int
 }
 
 type node struct {
@@ -50,6 +53,7 @@ type node struct {
 	w       *world
 	name    string
 	service host.Service
+	applied func([]lvs.Op, time.Time)
 	routes  *http.ServeMux
 	kernel  *memoryKernel
 
@@ -58,17 +62,9 @@ type node struct {
 	isWaiting     bool // as last announced to the vrrp process
 }
 
-type memoryKernel struct {
-	w        *world
-	report   func([]conntable.Entry)
-	entries  map[uint16]conntable.Entry // by client port
-	holdBack netif.HoldBack
-	problem  error // fed entries are dropped meanwhile
-	hasLost  bool
-	noServer bool
+func newWorld(t *testing.T) *world {
+	return &world{t: t, limit: conntable.MaxEntries, nodes: map[string]*node{}}
 }
-
-func newWorld(t *testing.T) *world { return &world{t: t, nodes: map[string]*node{}} }
 
 func (w *world) locked(do func()) {
 	w.mu.Lock()
@@ -78,7 +74,7 @@ func (w *world) locked(do func()) {
 
 // boot starts a node with an empty kernel.
 func (w *world) boot(name string, state ipc.RouterState) *node {
-	return w.start(name, state, &memoryKernel{w: w, entries: map[uint16]conntable.Entry{}})
+	return w.start(name, state, &memoryKernel{w: w, entries: map[uint16]kernelEntry{}, servers: []netip.AddrPort{server, otherServer}})
 }
 
 func (w *world) start(name string, state ipc.RouterState, k *memoryKernel) *node {
@@ -92,10 +88,13 @@ func (w *world) start(name string, state ipc.RouterState, k *memoryKernel) *node
 		k.report = report
 		return k, nil
 	}
+	s.limit, n.applied = w.limit, s.Applied
+	s.Configure([]lvs.Key{service.Key})
 	n.service = s.Subscriptions()
 	n.service.PeerRoutes(n.routes)
 	n.turn(true)
-	n.become(state)
+	n.state = state
+	n.service.Snapshot(&ipc.Snapshot{At: time.Now(), Instances: n.instances()}) // in that state for long
 	w.locked(func() { w.nodes[name] = n })
 	w.t.Cleanup(n.service.Stop)
 	return n
@@ -125,12 +124,42 @@ func (n *node) status() *status.Node {
 // accept adds connections to the kernel. With isReported, the kernel sends them to its relay.
 func (n *node) accept(first, last uint16, state conntable.State, isReported bool) {
 	for port := first; port <= last; port++ {
-		e := connection(port, state)
-		n.w.locked(func() { n.kernel.entries[port] = e })
+		e := entry(port, state, server, time.Hour)
+		n.w.locked(func() { n.kernel.put(e, server) })
 		if isReported {
 			n.kernel.report([]conntable.Entry{e})
 		}
 	}
+}
+
+// schedule adds one entry to the kernel, which reports it.
+func (n *node) schedule(port uint16, state conntable.State, real netip.AddrPort) {
+	e := entry(port, state, real, time.Hour)
+	if state == conntable.TCPClose {
+		e = entry(port, state, real, 10*time.Second)
+	}
+	n.w.locked(func() { n.kernel.put(e, real) })
+	n.kernel.report([]conntable.Entry{e})
+}
+
+// removeServer and addServer do what the balancer does when a check changes.
+func (n *node) removeServer(real netip.AddrPort) {
+	n.w.locked(func() {
+		n.kernel.servers = slices.DeleteFunc(n.kernel.servers, func(s netip.AddrPort) bool { return s == real })
+		maps.DeleteFunc(n.kernel.entries, func(_ uint16, e kernelEntry) bool { return e.real == real })
+	})
+	n.applied([]lvs.Op{{Kind: lvs.OpDelDest}}, time.Now())
+}
+
+func (n *node) addServer(real netip.AddrPort) {
+	n.w.locked(func() { n.kernel.servers = append(n.kernel.servers, real) })
+	n.applied([]lvs.Op{{Kind: lvs.OpNewDest, Service: &service, Dest: lvs.Dest{Addr: real.Addr(), Port: real.Port()}}}, time.Now())
+}
+
+// restart replaces the process, and keeps the kernel.
+func (n *node) restart() *node {
+	_ = n.service.HandOver(nil)
+	return n.w.start(n.name, n.state, n.kernel)
 }
 
 // knows fails unless the kernel has this many connections.
@@ -138,7 +167,7 @@ func (n *node) knows(want int) {
 	n.w.t.Helper()
 	n.w.mu.Lock()
 	defer n.w.mu.Unlock()
-	if got := len(n.kernel.entries); got != want {
+	if got := len(n.kernel.current()); got != want {
 		n.w.t.Errorf("the kernel of %s has %d connections, want %d", n.name, got, want)
 	}
 }
@@ -177,44 +206,3 @@ func (n *node) Call(_ context.Context, to, path string, request, response any) e
 	}
 	return json.Unmarshal(reply.Body.Bytes(), response)
 }
-
-func (k *memoryKernel) Services(context.Context) (*lvs.Table, error) {
-	k.w.mu.Lock()
-	defer k.w.mu.Unlock()
-	service := lvs.Entry{Service: lvs.Service{Key: lvs.AddrKey(lvs.TCP, virtual.Addr(), virtual.Port())}}
-	if !k.noServer {
-		service.Dests = []lvs.Dest{{Addr: server.Addr(), Port: server.Port()}}
-	}
-	return &lvs.Table{Entries: []lvs.Entry{service}}, nil
-}
-
-func (k *memoryKernel) Check(context.Context, lvs.Family) (lost bool, err error) {
-	k.w.locked(func() { lost, err, k.hasLost = k.hasLost, k.problem, false })
-	return lost, err
-}
-
-func (k *memoryKernel) Feed(entries []conntable.Entry) error {
-	k.w.mu.Lock()
-	defer k.w.mu.Unlock()
-	for _, e := range entries {
-		if k.problem == nil {
-			k.entries[e.Client().Port()] = e
-		}
-	}
-	return nil
-}
-
-func (k *memoryKernel) List(_ context.Context, _ *conntable.Services, deliver func([]conntable.Entry)) error {
-	var all []conntable.Entry
-	k.w.locked(func() { all = slices.Collect(maps.Values(k.entries)) })
-	deliver(all)
-	return nil
-}
-
-func (k *memoryKernel) HoldBack(h netif.HoldBack) error {
-	k.w.locked(func() { k.holdBack = h })
-	return nil
-}
-
-func (*memoryKernel) Flush(context.Context) error       { return nil }
-func (*memoryKernel) Close(context.Context, bool) error { return nil }

@@ -22,10 +22,12 @@ const (
 	atProtocol    = 1
 	atSize        = 2 // the upper four bits are a version, which is 0
 	atFlags       = 4
+	atLowFlags    = 6
 	atState       = 8
 	atClientPort  = 10
 	atServicePort = 12
 	atRealPort    = 14
+	atMark        = 16
 	atTimeout     = 20
 	atAddresses   = 24
 
@@ -129,8 +131,10 @@ func (e Entry) State() State { return State(e.uint16(atState)) }
 // Timeout returns how long the entry lives without a further packet.
 func (e Entry) Timeout() time.Duration { return time.Duration(e.uint32(atTimeout)) * time.Second }
 
-func (e Entry) protocol() lvs.Protocol { return lvs.Protocol(e[atProtocol]) }
-func (e Entry) isTemplate() bool       { return e.uint32(atFlags)&flagTemplate != 0 }
+// Protocol returns the protocol, which is 0 for the template of a firewall mark.
+func (e Entry) Protocol() lvs.Protocol { return lvs.Protocol(e[atProtocol]) }
+
+func (e Entry) isTemplate() bool { return e.uint32(atFlags)&flagTemplate != 0 }
 
 func isEstablished(p lvs.Protocol, s State) bool {
 	return p == lvs.TCP && s == TCPEstablished || p == lvs.SCTP && s == sctpEstablished
@@ -138,7 +142,7 @@ func isEstablished(p lvs.Protocol, s State) bool {
 
 // isOpen reports whether the entry is an established connection or a UDP flow.
 func (e Entry) isOpen() bool {
-	return !e.isTemplate() && (e.protocol() == lvs.UDP || isEstablished(e.protocol(), e.State()))
+	return !e.isTemplate() && (e.Protocol() == lvs.UDP || isEstablished(e.Protocol(), e.State()))
 }
 
 // isClosed reports whether both sides have finished. A half-closed connection may still carry data.
@@ -147,8 +151,21 @@ func (e Entry) isClosed() bool {
 		return false
 	}
 	s := e.State()
-	return e.protocol() == lvs.TCP && (s == TCPTimeWait || s == TCPClose) || e.protocol() == lvs.SCTP && s == sctpClosed
+	return e.Protocol() == lvs.TCP && (s == TCPTimeWait || s == TCPClose) || e.Protocol() == lvs.SCTP && s == sctpClosed
 }
+
+// isLive reports whether the entry is open or a template. Only these affect scheduling and drains.
+func (e Entry) isLive() bool { return e.isTemplate() || e.isOpen() }
+
+func (e Entry) isHandshake() bool {
+	return !e.isTemplate() && e.Protocol() == lvs.TCP && e.State() == TCPSynReceived
+}
+
+// hasEngine reports whether the entry is a template of a persistence engine. A listing omits those.
+func (e Entry) hasEngine() bool { return e.isTemplate() && len(e) > atAddresses+3*e.addressSize() }
+
+// isExpiring reports whether the entry is in its last second, as a withdrawal is.
+func (e Entry) isExpiring() bool { return e.Timeout() <= time.Second }
 
 // key has the fields by which the kernel finds the entry.
 func (e Entry) key() string {
@@ -165,6 +182,31 @@ func (e Entry) withTimeout(d time.Duration) Entry {
 	b := []byte(e)
 	binary.BigEndian.PutUint32(b[atTimeout:], seconds(d))
 	return Entry(b)
+}
+
+func (e Entry) withUint16(at int, value uint16) Entry {
+	b := []byte(e)
+	binary.BigEndian.PutUint16(b[at:], value)
+	return Entry(b)
+}
+
+// activated returns the entry without the inactive flag. Only such an entry replaces a connection
+// that has another real server (ip_vs_proc_conn).
+func (e Entry) activated() Entry {
+	return e.withUint16(atLowFlags, e.uint16(atLowFlags)&^flagInactive)
+}
+
+// withdrawal returns an entry that makes a kernel forget e. The sync protocol cannot delete, so it
+// is closed and has the shortest timeout.
+func (e Entry) withdrawal() Entry {
+	switch {
+	case e.isTemplate():
+	case e.Protocol() == lvs.TCP:
+		e = e.withUint16(atState, uint16(TCPClose))
+	case e.Protocol() == lvs.SCTP:
+		e = e.withUint16(atState, uint16(sctpClosed))
+	}
+	return e.withUint16(atLowFlags, e.uint16(atLowFlags)|flagInactive).withTimeout(time.Second)
 }
 
 // Encode concatenates entries, each padded to four bytes.

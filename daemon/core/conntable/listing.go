@@ -1,6 +1,7 @@
 package conntable
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"net/netip"
@@ -10,68 +11,6 @@ import (
 
 	"github.com/keepmesh/keepmesh/lvs"
 )
-
-// Services completes the lines of /proc/net/ip_vs_conn, which lack the forwarding method, the
-// firewall mark and the persistence timeout.
-type Services struct {
-	routes map[route]forwarding
-	// marked has a service with a firewall mark for each real server of one. The listing does not
-	// show which of several a connection uses.
-	marked map[netip.Addr]forwarding
-}
-
-type route struct {
-	service lvs.Key
-	real    netip.Addr
-}
-
-type forwarding struct {
-	method      lvs.Method
-	mark        uint32
-	persistence time.Duration
-}
-
-// NewServices indexes the kernel's table.
-func NewServices(table *lvs.Table) *Services {
-	s := &Services{routes: map[route]forwarding{}, marked: map[netip.Addr]forwarding{}}
-	for n := range table.Entries {
-		service := &table.Entries[n]
-		for _, d := range service.Dests {
-			f := forwarding{d.Forward.Method, service.FWMark, time.Duration(service.Timeout) * time.Second}
-			s.routes[route{service.Key, d.Addr}] = f
-			if service.FWMark != 0 {
-				s.marked[d.Addr] = f
-			}
-		}
-	}
-	return s
-}
-
-// AddedSince returns the real servers that have joined a service since an earlier table.
-func (s *Services) AddedSince(earlier *Services) map[netip.Addr]bool {
-	added := map[netip.Addr]bool{}
-	for r := range s.routes {
-		if _, had := earlier.routes[r]; !had {
-			added[r.real] = true
-		}
-	}
-	return added
-}
-
-func (s *Services) find(f *Fields) (forwarding, bool) {
-	addr, real := f.Service.Addr(), f.Real.Addr()
-	keys := []lvs.Key{lvs.AddrKey(f.Protocol, addr, f.Service.Port()), lvs.AddrKey(f.Protocol, addr, 0)}
-	if f.Protocol == 0 { // the template of a firewall mark has the mark in place of the address
-		keys = []lvs.Key{lvs.MarkKey(binary.BigEndian.Uint32(addr.AsSlice()), lvs.FamilyOf(addr))}
-	}
-	for _, key := range keys {
-		if found, ok := s.routes[route{key, real}]; ok {
-			return found, true
-		}
-	}
-	found, ok := s.marked[real]
-	return found, ok
-}
 
 var (
 	protocolNames = map[string]lvs.Protocol{"IP": 0, "TCP": lvs.TCP, "UDP": lvs.UDP, "SCTP": lvs.SCTP}
@@ -91,8 +30,8 @@ var (
 //
 //	TCP 0A010064 C350 0A01000A 0050 0A02000B 0050 ESTABLISHED     899
 //
-// It returns "" for the heading, and for an entry that cannot be copied: one whose real server has
-// left the table, or whose key belongs to a persistence engine.
+// It returns "" for the heading, and for an entry that cannot be copied: one of another program, one
+// whose real server has left the table, or one whose key belongs to a persistence engine.
 func (s *Services) ParseLine(line string) (Entry, error) {
 	const columns = 9
 	words := strings.Fields(line)
@@ -120,17 +59,34 @@ func (s *Services) ParseLine(line string) (Entry, error) {
 		states = templateStateNames
 	}
 	f.State, isKnown = states[words[7]]
-	forward, isServed := s.find(&f)
 	isOneFamily := f.Client.Addr().Is4() == f.Service.Addr().Is4() && f.Client.Addr().Is4() == f.Real.Addr().Is4()
 	hasEngine := f.IsTemplate && len(words) > columns
-	if !isKnown || !isServed || !isOneFamily || hasEngine {
+	if !isKnown || !isOneFamily || hasEngine {
 		return "", nil
 	}
-	f.Method, f.Mark = forward.method, forward.mark
-	if f.IsTemplate {
-		f.Timeout = forward.persistence
+	return s.complete(&f), nil
+}
+
+// complete adds what a listing lacks: the forwarding method, the firewall mark and the persistence
+// timeout. It returns "" if the entry has no real server of ours.
+func (s *Services) complete(f *Fields) Entry {
+	if f.Protocol == 0 { // the template of a firewall mark has the mark in place of the address
+		f.Mark = binary.BigEndian.Uint32(f.Service.Addr().AsSlice())
 	}
-	return f.Entry(), nil
+	e := f.Entry()
+	server := s.find(e)
+	if _, hasService := s.serviceOf(e); !hasService && f.Mark == 0 {
+		server = s.findIn(anyMark, f.Real)
+	}
+	if server == nil || isInvalidated(e) {
+		return ""
+	}
+	f.Method = server.method
+	f.Mark = cmp.Or(f.Mark, server.service.FWMark)
+	if f.IsTemplate && !e.isExpiring() {
+		f.Timeout = time.Duration(server.service.Timeout) * time.Second
+	}
+	return s.bindable(f.Entry())
 }
 
 // parseEndpoint reads a hexadecimal port, and an IPv6 address or a hexadecimal IPv4 address.

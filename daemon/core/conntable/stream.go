@@ -9,7 +9,7 @@ import (
 
 // Batch is a part of one director's Table on its way to another.
 type Batch struct {
-	Changes []Entry // reported by the sender's kernel; they replace the receiver's versions
+	Changes []Entry // forwarded by the sender's kernel; they replace the receiver's versions
 	Copies  []Entry // all other entries; they only fill gaps
 	// End is the position that the Stream reaches when the batch is delivered.
 	End uint64
@@ -21,11 +21,22 @@ type Batch struct {
 // the entries of the own kernel.
 type Stream struct {
 	delivered uint64
-	copyEnd   uint64 // the Table's head when the stream began
+	copyEnd   uint64 // the Table's head when the last full copy began
+	// repeatEnd is how far the stream had got before Repeat.
+	repeatEnd uint64
 }
 
 // NewStream starts a full copy.
 func (t *Table) NewStream() Stream { return Stream{copyEnd: t.head} }
+
+// Repeat makes a stream deliver all entries of the addresses that this director holds again.
+func (t *Table) Repeat(s *Stream) {
+	*s = Stream{copyEnd: t.head, repeatEnd: max(s.repeatEnd, s.delivered)}
+}
+
+// HasGap reports whether the Table has forgotten the end of a connection before the stream could
+// deliver it. The receiver then needs another [Round].
+func (t *Table) HasGap(s *Stream) bool { return t.forgotten > max(s.delivered, s.copyEnd) }
 
 // Delivered records that the receiver has a batch.
 func (s *Stream) Delivered(b *Batch) { s.delivered = b.End }
@@ -34,11 +45,27 @@ func (s *Stream) Delivered(b *Batch) { s.delivered = b.End }
 func (t *Table) pending(now time.Duration, s *Stream, yield func(position) bool) {
 	first, _ := slices.BinarySearchFunc(t.log, s.delivered+1, func(p position, seq uint64) int { return cmp.Compare(p.seq, seq) })
 	for _, p := range t.log[first:] {
-		isEcho := p.record.origin == received && p.seq > s.copyEnd // its sender serves every director
-		if p.isCurrent() && p.record.expires > now && !isEcho && !yield(p) {
+		if p.isCurrent() && !p.record.hasTimedOut(now) && t.isOwed(s, p.record) && !yield(p) {
 			return
 		}
 	}
+}
+
+func (t *Table) isOwed(s *Stream, r *record) bool {
+	switch {
+	case r.seq > s.copyEnd && !r.isWithdrawn:
+		return r.origin != received // its sender serves every director
+	case t.role(r.address()) == Holder:
+		return true
+	}
+	return !r.isWithdrawn && r.seq > s.repeatEnd
+}
+
+// isChange reports whether a record replaces the receiver's version.
+func (t *Table) isChange(s *Stream, r *record) bool {
+	role := t.role(r.address())
+	isFromEarlierTerm := role == Backup && r.seq <= s.copyEnd && s.repeatEnd == 0
+	return role == Holder || r.origin == local || r.origin == reported && !isFromEarlierTerm
 }
 
 // Next returns the next batch of a stream, with entries of about maxBytes at most. It may be empty.
@@ -50,7 +77,7 @@ func (t *Table) Next(now time.Duration, s *Stream, maxBytes int) *Batch {
 			return false
 		}
 		size += len(p.record.entry)
-		if p.record.origin == reported {
+		if t.isChange(s, p.record) {
 			b.Changes = append(b.Changes, p.record.current(now))
 		} else {
 			b.Copies = append(b.Copies, p.record.current(now))
@@ -70,7 +97,7 @@ func (b *Batch) IsEmpty() bool { return len(b.Changes)+len(b.Copies) == 0 }
 func (t *Table) Missing(now time.Duration, s *Stream) map[netip.Addr]int {
 	out := map[netip.Addr]int{}
 	t.pending(now, s, func(p position) bool {
-		if e := p.record.entry; e.isOpen() {
+		if e := p.record.entry; e.isOpen() && !p.record.isWithdrawn && p.seq > s.repeatEnd {
 			out[e.Service().Addr()]++
 		}
 		return true

@@ -30,14 +30,34 @@ func fields(port uint16, state State) *Fields {
 
 func conn(port uint16, state State) []Entry { return []Entry{fields(port, state).Entry()} }
 
-func never(netip.Addr) bool  { return false }
 func always(netip.Addr) bool { return true }
+
+var trusted = Sender{Holds: always, FillsGaps: always}
+
+func allOurs(table *lvs.Table) *Services {
+	var keys []lvs.Key
+	for _, e := range table.Entries {
+		keys = append(keys, e.Key)
+	}
+	return NewServices(table, keys)
+}
+
+// newTable returns a Table with services for all TCP and UDP ports of one address.
+func newTable(limit int, role Role) *Table {
+	t := New(limit, func(netip.Addr) Role { return role })
+	dests := []lvs.Dest{{Addr: server.Addr()}}
+	t.SetServices(allOurs(&lvs.Table{Entries: []lvs.Entry{
+		{Service: lvs.Service{Key: lvs.AddrKey(lvs.TCP, service.Addr(), 0)}, Dests: dests},
+		{Service: lvs.Service{Key: lvs.AddrKey(lvs.UDP, service.Addr(), 0)}, Dests: dests},
+	}}))
+	return t
+}
 
 // deliver sends everything that is pending, and returns what the receiver gives to its kernel.
 func deliver(now time.Duration, from *Table, s *Stream, to *Table) (fed []Entry) {
 	for {
 		b := from.Next(now, s, 100)
-		fed = append(fed, to.Receive(now, b)...)
+		fed = append(fed, to.Receive(now, b, trusted)...)
 		s.Delivered(b)
 		if b.IsLast {
 			return fed
@@ -77,8 +97,8 @@ func FuzzDecode(f *testing.F) {
 		if err != nil {
 			return
 		}
-		table := New(10)
-		fed := table.Receive(0, &Batch{Changes: entries})
+		table := newTable(10, Shared)
+		fed := table.Receive(0, &Batch{Changes: entries}, trusted)
 		table.Sweep(time.Hour)
 		Messages(fed)
 		if again, err := Decode(Encode(entries)); err != nil || !slices.Equal(again, entries) {
@@ -89,7 +109,7 @@ func FuzzDecode(f *testing.F) {
 
 // Packets extend the holder's entry for up to RefreshPeriod without a report.
 func TestCopyOutlivesTheHoldersEntry(t *testing.T) {
-	holder, backup := New(10), New(10)
+	holder, backup := newTable(10, Shared), newTable(10, Shared)
 	holder.Report(0, conn(1, TCPEstablished))
 	s := holder.NewStream()
 	fed := deliver(time.Minute, holder, &s, backup)
@@ -105,7 +125,7 @@ func TestCopyOutlivesTheHoldersEntry(t *testing.T) {
 }
 
 func TestTemplateKeepsItsTimeoutAndIsRenewedOnce(t *testing.T) {
-	holder, backup := New(10), New(10)
+	holder, backup := newTable(10, Shared), newTable(10, Shared)
 	f := fields(0, 0)
 	f.IsTemplate, f.Timeout = true, time.Minute
 	holder.Report(0, []Entry{f.Entry()})
@@ -121,9 +141,9 @@ func TestTemplateKeepsItsTimeoutAndIsRenewedOnce(t *testing.T) {
 }
 
 func TestCopiesOnlyFillGaps(t *testing.T) {
-	holder, backup := New(10), New(10)
+	holder, backup := newTable(10, Holder), newTable(10, Backup)
 	holder.Report(0, conn(1, TCPEstablished))
-	backup.List(0, slices.Concat(conn(1, TCPSynReceived), conn(2, TCPSynReceived), conn(3, TCPClose)), 0, never)
+	backup.List(0, 0, slices.Concat(conn(1, TCPSynReceived), conn(2, TCPSynReceived), conn(3, TCPClose)))
 	s := backup.NewStream()
 	if fed := deliver(0, backup, &s, holder); len(fed) != 1 || fed[0].Client().Port() != 2 {
 		t.Errorf("the holder's kernel gets %q, want only the handshake that it does not know", fed)
@@ -131,21 +151,62 @@ func TestCopiesOnlyFillGaps(t *testing.T) {
 }
 
 func TestListingCorrectsOnlyOlderEntriesOfTheHolder(t *testing.T) {
-	table := New(10)
-	table.Report(0, conn(1, TCPEstablished))
-	since := table.Head()
-	table.Report(0, conn(2, TCPEstablished))
-	closed := slices.Concat(conn(1, TCPClose), conn(2, TCPClose))
-	if table.List(0, closed, since, never); table.Open()[service.Addr()] != 2 {
-		t.Error("a backup's listing has replaced an entry")
+	for role, want := range map[Role]int{Backup: 2, Holder: 1} {
+		table := newTable(10, role)
+		table.Report(0, conn(1, TCPEstablished))
+		table.Report(time.Second, conn(2, TCPEstablished))
+		table.List(2*time.Second, time.Second, slices.Concat(conn(1, TCPClose), conn(2, TCPClose)))
+		if got := table.Open()[service.Addr()]; got != want {
+			t.Errorf("role %d: %d connections are open, want %d", role, got, want)
+		}
 	}
-	if table.List(0, closed, since, always); table.Open()[service.Addr()] != 1 {
-		t.Errorf("%v are open, want only the one that was reported during the listing", table.Open())
+}
+
+func TestHolderWithdrawsOnlyWhatSeveralListingsLack(t *testing.T) {
+	table := newTable(10, Holder)
+	table.Report(0, conn(1, TCPEstablished))
+	for n, listed := range [][]Entry{nil, nil, conn(1, TCPEstablished), nil, nil, nil} {
+		if got := len(table.Open()); got != 1 {
+			t.Fatalf("after %d listings, %d connections are open, want 1", n, got)
+		}
+		table.Audit(time.Second, &Listing{Began: time.Second, Entries: listed})
+	}
+	if got := table.Open(); len(got) != 0 {
+		t.Errorf("%v are open, want none", got)
+	}
+}
+
+func TestWithdrawalSparesForwardedConnections(t *testing.T) {
+	for _, role := range []Role{Holder, Shared, Backup} {
+		table := newTable(10, role)
+		table.Report(time.Minute, conn(1, TCPEstablished))
+		fed := table.Receive(2*time.Minute, &Batch{Changes: []Entry{conn(1, TCPEstablished)[0].withdrawal()}}, trusted)
+		fed = append(fed, table.EndRound(2*time.Minute, table.BeginRound(), always)...)
+		if len(fed) != 0 {
+			t.Errorf("role %d: the kernel gets %x, want nothing", role, fed)
+		}
+	}
+}
+
+func TestShortConnectionsLeaveRoomForLongOnes(t *testing.T) {
+	const limit = 100
+	table := newTable(limit, Holder)
+	for port := uint16(1); port <= 50*limit; port++ {
+		table.Report(0, conn(port, TCPEstablished))
+		if port%50 != 0 {
+			table.Report(0, conn(port, TCPFinWait))
+		}
+	}
+	if got := table.Open()[service.Addr()]; got != limit || table.Refused() != 0 {
+		t.Errorf("%d connections are open and %d refused, want %d and 0", got, table.Refused(), limit)
+	}
+	if got := len(table.log); got > 3*limit {
+		t.Errorf("the log has %d positions, want at most %d", got, 3*limit)
 	}
 }
 
 func TestReceivedEntriesAreNotEchoed(t *testing.T) {
-	a, b := New(10), New(10)
+	a, b := newTable(10, Shared), newTable(10, Shared)
 	there, back := a.NewStream(), b.NewStream()
 	a.Report(0, conn(1, TCPEstablished))
 	deliver(0, a, &there, b)
@@ -159,7 +220,7 @@ func TestReceivedEntriesAreNotEchoed(t *testing.T) {
 }
 
 func TestFloodLeavesRoomForEstablishedConnections(t *testing.T) {
-	table := New(8)
+	table := newTable(8, Shared)
 	for port := range uint16(100) {
 		f := fields(port+1, 0)
 		f.Protocol = lvs.UDP
@@ -177,7 +238,7 @@ func TestFloodLeavesRoomForEstablishedConnections(t *testing.T) {
 // every connection.
 func TestBackupConverges(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		holder, backup := New(100), New(100)
+		holder, backup := newTable(100, Shared), newTable(100, Shared)
 		s := holder.NewStream()
 		want, kernel := map[uint16]State{}, map[uint16]State{}
 		feed := func(entries []Entry) {
@@ -193,14 +254,14 @@ func TestBackupConverges(t *testing.T) {
 			},
 			"batch": func(t *rapid.T) {
 				b := holder.Next(0, &s, rapid.IntRange(1, 200).Draw(t, "size"))
-				feed(backup.Receive(0, b))
+				feed(backup.Receive(0, b, trusted))
 				if rapid.Bool().Draw(t, "the reply arrives") {
 					s.Delivered(b)
 				}
 			},
 			"sweep": func(*rapid.T) { holder.Sweep(0) },
 			"the backup reboots": func(*rapid.T) {
-				backup, s = New(100), holder.NewStream()
+				backup, s = newTable(100, Shared), holder.NewStream()
 				clear(kernel)
 			},
 			"they swap roles": func(*rapid.T) {
@@ -222,7 +283,7 @@ func TestParseLine(t *testing.T) {
 	dest := func(address string, m lvs.Method) []lvs.Dest {
 		return []lvs.Dest{{Addr: netip.MustParseAddr(address), Forward: lvs.Forward{Method: m}}}
 	}
-	services := NewServices(&lvs.Table{Entries: []lvs.Entry{
+	services := allOurs(&lvs.Table{Entries: []lvs.Entry{
 		{Service: lvs.Service{Key: lvs.AddrKey(lvs.TCP, service.Addr(), 80)}, Dests: dest("10.2.0.11", lvs.DR)},
 		{Service: lvs.Service{Key: lvs.MarkKey(7, lvs.IPv4), Timeout: 300}, Dests: dest("10.2.0.12", lvs.TUN)},
 		{Service: lvs.Service{Key: lvs.AddrKey(lvs.UDP, netip.MustParseAddr("fd01::10"), 53)}, Dests: dest("fd02::11", lvs.NAT)},
@@ -259,7 +320,7 @@ func TestParseLine(t *testing.T) {
 func FuzzParseLine(f *testing.F) {
 	f.Add("TCP 0A010064 C350 0A01000A 0050 0A02000B 0050 ESTABLISHED 900")
 	f.Add("IP ::1 0000 ::7 0000 0A02000B 0000 NONE 1")
-	services := NewServices(&lvs.Table{Entries: []lvs.Entry{{Service: lvs.Service{Key: lvs.MarkKey(7, lvs.IPv4)}, Dests: []lvs.Dest{{Addr: server.Addr()}}}}})
+	services := allOurs(&lvs.Table{Entries: []lvs.Entry{{Service: lvs.Service{Key: lvs.MarkKey(7, lvs.IPv4)}, Dests: []lvs.Dest{{Addr: server.Addr()}}}}})
 	f.Fuzz(func(t *testing.T, line string) {
 		e, _ := services.ParseLine(line)
 		if _, err := Decode([]byte(e)); err != nil {
@@ -271,18 +332,18 @@ func FuzzParseLine(f *testing.F) {
 // BenchmarkFullCopy is the cost of a full copy of 100,000 connections on both directors, without the
 // kernel and the network.
 func BenchmarkFullCopy(b *testing.B) {
-	holder := New(MaxEntries)
+	holder := newTable(MaxEntries, Shared)
 	for n := range 100_000 {
 		f := fields(uint16(1+n%50000), TCPEstablished)
 		f.Service = netip.AddrPortFrom(service.Addr(), uint16(n/50000))
 		holder.Report(0, []Entry{f.Entry()})
 	}
 	for b.Loop() {
-		s, backup := holder.NewStream(), New(MaxEntries)
+		s, backup := holder.NewStream(), newTable(MaxEntries, Shared)
 		for batch := (&Batch{}); !batch.IsLast; s.Delivered(batch) {
 			batch = holder.Next(0, &s, 128<<10)
 			changes, _ := Decode(Encode(batch.Changes))
-			Messages(backup.Receive(0, &Batch{Changes: changes}))
+			Messages(backup.Receive(0, &Batch{Changes: changes}, trusted))
 		}
 	}
 }

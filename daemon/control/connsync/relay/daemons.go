@@ -10,9 +10,12 @@ import (
 	"github.com/keepmesh/keepmesh/lvs/ipvs"
 )
 
+// reportSize is the room for entries in a datagram of the master daemon: eight of IPv4, or four of
+// IPv6. A datagram costs far more than an entry, but a larger one needs more markers to fill it.
+const reportSize, reportHeader = 288, 8
+
 var (
-	// With this MaxLen, the master daemon sends each entry as soon as the next one is there.
-	master = lvs.SyncDaemon{Role: lvs.SyncMaster, Sync: lvs.Sync{Interface: "lo", Group: group, Port: tapPort, MaxLen: 1}}
+	master = lvs.SyncDaemon{Role: lvs.SyncMaster, Sync: lvs.Sync{Interface: "lo", Group: group, Port: tapPort, MaxLen: reportHeader + reportSize}}
 	backup = lvs.SyncDaemon{Role: lvs.SyncBackup, Sync: lvs.Sync{Interface: "lo", Group: group, Port: feedPort, MaxLen: 16 << 10}}
 )
 
@@ -32,11 +35,13 @@ func (r *Relay) startDaemons(ctx context.Context) (started bool, err error) {
 	}
 	for _, want := range []lvs.SyncDaemon{backup, master} {
 		at := slices.IndexFunc(running, func(d lvs.SyncDaemon) bool { return d.Role == want.Role })
-		if at >= 0 && isOurs(running[at]) {
+		if at >= 0 && isOurs(running[at]) && running[at].Sync.MaxLen == want.Sync.MaxLen {
 			continue
 		}
-		if at >= 0 {
+		if at >= 0 && !isOurs(running[at]) {
 			r.opt.Log.Warn("keep_connections replaces a connection sync daemon", "role", want.Role.String(), "iface", running[at].Sync.Interface)
+		}
+		if at >= 0 {
 			if err := r.opt.IPVS.StopSync(ctx, running[at]); err != nil {
 				return started, err
 			}

@@ -3,6 +3,7 @@ package relay
 import (
 	"context"
 	"errors"
+	"maps"
 	"net"
 	"net/netip"
 	"sync"
@@ -16,17 +17,18 @@ import (
 )
 
 const (
-	// markerPause is the least time between two markers. It bounds how long the kernel keeps a
+	// markerPause is the least time between two bursts. It bounds how long the kernel keeps a
 	// client's entry in its buffer.
 	markerPause = 100 * time.Millisecond
-	// markerPeriod is the longest time between two markers. The kernel flushes its buffer sooner.
+	// markerPeriod is the longest time between two bursts. The kernel flushes its buffer sooner.
 	markerPeriod = 4 * time.Second
 	// markerTimeout is how long no marker may return before the path counts as broken.
 	markerTimeout = 10 * time.Second
 )
 
-// markers keeps an entry of our own at the end of the master daemon's buffer. That daemon holds its
-// newest entry back for up to 3 s, unless another one follows.
+// markers keeps the master daemon's buffer full of entries of our own. That daemon holds its buffer
+// back for up to 3 s, unless another entry does not fit. A client's entry therefore makes the
+// markers return, and the next burst of them pushes that entry out.
 //
 // A marker is a UDP flow between two loopback sockets. Its entry is fed to the kernel in advance,
 // so it needs no virtual service, and one datagram then makes the kernel report it.
@@ -39,7 +41,7 @@ type markers struct {
 
 	mu       sync.Mutex
 	loopback netip.Addr
-	inFlight map[uint16]uint64 // the numbers of the last markers, by port
+	inFlight map[ports]uint64 // the numbers of the last markers
 	// sent and seen are the numbers of the newest markers that were sent and have returned. Markers
 	// are sent without delay until seen has reached awaited.
 	sent, seen, awaited uint64
@@ -48,7 +50,7 @@ type markers struct {
 }
 
 func newMarkers(feed func([]conntable.Entry) error) *markers {
-	return &markers{feed: feed, due: bell.New(), inFlight: map[uint16]uint64{}, awaited: 1, progress: make(chan struct{})}
+	return &markers{feed: feed, due: bell.New(), inFlight: map[ports]uint64{}, awaited: 1, progress: make(chan struct{})}
 }
 
 // start sends markers from now on. IPVS sees only the families in which it has a service.
@@ -74,6 +76,9 @@ func (m *markers) stop() {
 	}
 }
 
+// ports identify a marker.
+type ports struct{ from, to uint16 }
+
 // marker is a flow that has an entry in the kernel.
 type marker struct{ from, to *net.UDPConn }
 
@@ -91,15 +96,58 @@ func (k *marker) entry(timeout time.Duration) conntable.Entry {
 	return f.Entry()
 }
 
+// burst has as many markers as fill the buffer. They share their sockets.
+type burst struct {
+	sockets []*net.UDPConn
+	markers []marker
+}
+
+func newBurst(loopback netip.Addr) (*burst, error) {
+	const senders = 2
+	at := netip.AddrPortFrom(loopback, 0)
+	sample := conntable.Fields{Client: at, Service: at, Real: at}
+	b := &burst{}
+	for len(b.markers) < reportSize/len(sample.Entry()) {
+		conn, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(at))
+		if err != nil {
+			b.close()
+			return nil, err
+		}
+		if len(b.sockets) >= senders {
+			for _, from := range b.sockets[:senders] {
+				b.markers = append(b.markers, marker{from, conn})
+			}
+		}
+		b.sockets = append(b.sockets, conn)
+	}
+	return b, nil
+}
+
+func (b *burst) entries(timeout time.Duration) (out []conntable.Entry) {
+	for _, k := range b.markers {
+		out = append(out, k.entry(timeout))
+	}
+	return out
+}
+
+func (b *burst) close() {
+	for _, conn := range b.sockets {
+		_ = conn.Close()
+	}
+}
+
 // run ignores errors: they show as markers that do not return.
 func (m *markers) run(ctx context.Context) {
 	defer close(m.done)
-	var used, next *marker
+	var used, next *burst
 	defer func() { m.retire(used, next) }()
 	for retryPause := time.Duration(0); ctx.Err() == nil; {
 		m.retire(used)
-		used, next = next, m.prepare()
-		m.send(used)
+		used = nil
+		if count := m.wanted(next); next == nil || count > 0 {
+			used, next = next, m.prepare()
+			m.send(used, count)
+		}
 		clock.Wait(ctx, markerPause)
 		wait := markerPeriod
 		if m.isAwaited() {
@@ -111,67 +159,72 @@ func (m *markers) run(ctx context.Context) {
 	}
 }
 
-// prepare returns nil after an error.
-func (m *markers) prepare() *marker {
+// wanted returns how many markers of a burst are due. Those that have not returned are still in the
+// buffer, unless they are overdue.
+func (m *markers) wanted(b *burst) int {
+	if b == nil {
+		return 0
+	}
 	m.mu.Lock()
-	loopback := &net.UDPAddr{IP: m.loopback.AsSlice()}
-	m.mu.Unlock()
-	from, err := net.ListenUDP("udp", loopback)
-	if err != nil {
-		return nil
+	defer m.mu.Unlock()
+	if m.seen < m.awaited || time.Since(m.seenAt) >= markerPeriod {
+		return len(b.markers)
 	}
-	to, err := net.ListenUDP("udp", loopback)
-	if err != nil {
-		_ = from.Close()
-		return nil
-	}
-	k := &marker{from, to}
-	_ = m.feed([]conntable.Entry{k.entry(markerTimeout)})
-	return k
+	return len(b.markers) - int(m.sent-m.seen)
 }
 
-func (m *markers) send(k *marker) {
-	if k == nil {
+// prepare returns nil after an error.
+func (m *markers) prepare() *burst {
+	m.mu.Lock()
+	loopback := m.loopback
+	m.mu.Unlock()
+	b, err := newBurst(loopback)
+	if err != nil {
+		return nil
+	}
+	_ = m.feed(b.entries(markerTimeout))
+	return b
+}
+
+func (m *markers) send(b *burst, count int) {
+	if b == nil {
 		return
 	}
-	const remembered = 64 // markers, for a tap that is behind
+	const remembered = 512 // markers, for a tap that is behind
 	m.mu.Lock()
-	m.sent++
-	m.inFlight[addressOf(k.from).Port()] = m.sent
-	for port, number := range m.inFlight {
-		if number+remembered < m.sent {
-			delete(m.inFlight, port)
-		}
+	for _, k := range b.markers[:count] {
+		m.sent++
+		m.inFlight[ports{addressOf(k.from).Port(), addressOf(k.to).Port()}] = m.sent
 	}
+	maps.DeleteFunc(m.inFlight, func(_ ports, number uint64) bool { return number <= m.seen || number+remembered < m.sent })
 	m.mu.Unlock()
-	_, _ = k.from.WriteToUDPAddrPort(nil, addressOf(k.to))
+	for _, k := range b.markers[:count] {
+		_, _ = k.from.WriteToUDPAddrPort(nil, addressOf(k.to))
+	}
 }
 
 // retire makes the kernel forget markers, which would last as long as any UDP flow.
-func (m *markers) retire(list ...*marker) {
-	for _, k := range list {
-		if k != nil {
-			_ = m.feed([]conntable.Entry{k.entry(time.Second)})
-			_ = k.from.Close()
-			_ = k.to.Close()
+func (m *markers) retire(list ...*burst) {
+	for _, b := range list {
+		if b != nil {
+			_ = m.feed(b.entries(time.Second))
+			b.close()
 		}
 	}
 }
 
-// returned records that the tap has received the marker with this port.
-func (m *markers) returned(port uint16) {
+// returned records that the tap has received a marker.
+func (m *markers) returned(marker ports) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	number := m.inFlight[port]
+	number := m.inFlight[marker]
 	if number <= m.seen {
 		return
 	}
 	m.seen, m.seenAt = number, time.Now()
 	close(m.progress)
 	m.progress = make(chan struct{})
-	if number == m.sent {
-		m.due.Ring()
-	}
+	m.due.Ring()
 }
 
 func (m *markers) isAwaited() bool {

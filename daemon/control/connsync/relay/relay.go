@@ -14,6 +14,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -66,9 +67,9 @@ var ErrStarting = errors.New("the sync daemons are starting")
 func (r *Relay) Services(ctx context.Context) (*lvs.Table, error) { return r.opt.IPVS.Read(ctx) }
 
 // Check sets up or repairs everything, and returns what keeps connections from being copied. lost
-// means that entries have been dropped since the last call. family is that of any virtual service.
-func (r *Relay) Check(ctx context.Context, family lvs.Family) (lost bool, err error) {
-	if err := r.applySettings(); err != nil {
+// means that entries have been dropped since the last call. services are ours in the kernel.
+func (r *Relay) Check(ctx context.Context, services *lvs.Table) (lost bool, err error) {
+	if err := r.applySettings(services.Timeouts); err != nil {
 		return false, errors.Join(err, stopDaemons(ctx, r.opt.IPVS))
 	}
 	if err := r.openSockets(); err != nil {
@@ -78,7 +79,7 @@ func (r *Relay) Check(ctx context.Context, family lvs.Family) (lost bool, err er
 	if err != nil {
 		return false, err
 	}
-	r.markers.start(family)
+	r.markers.start(anyFamily(services))
 	if err := r.checkMarkers(ctx); err != nil {
 		return false, err
 	}
@@ -88,6 +89,14 @@ func (r *Relay) Check(ctx context.Context, family lvs.Family) (lost bool, err er
 	}
 	lost, r.drops = started || now != r.drops, now
 	return lost, nil
+}
+
+// anyFamily prefers IPv4, whose loopback address every host has.
+func anyFamily(services *lvs.Table) lvs.Family {
+	if slices.ContainsFunc(services.Entries, func(e lvs.Entry) bool { return e.Family == lvs.IPv4 }) {
+		return lvs.IPv4
+	}
+	return lvs.IPv6
 }
 
 // checkMarkers restarts the master daemon while no marker returns. That daemon binds to one of the
@@ -141,7 +150,7 @@ func (r *Relay) received(entries []conntable.Entry) {
 		r.markers.due.Ring()
 	}
 	for _, e := range ofMarkers {
-		r.markers.returned(e.Client().Port())
+		r.markers.returned(ports{e.Client().Port(), e.Service().Port()})
 	}
 }
 

@@ -13,41 +13,60 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/core/conntable"
 	"github.com/keepmesh/keepmesh/internal/atomicfile"
+	"github.com/keepmesh/keepmesh/lvs"
 	"github.com/keepmesh/keepmesh/lvs/ipvs"
 	"github.com/keepmesh/keepmesh/netif"
 )
 
 const (
-	sysctlDir = "/proc/sys/net/ipv4/vs/"
+	sysctlDir = "ipv4/vs/"
 	// stateFile, in the run directory, exists while the kernel has anything of a Relay. It has the
 	// previous values of the settings that were changed, so that they survive a crash.
 	stateFile = "keep-connections.json"
 )
 
+type setting struct{ name, value string }
+
 // settings make the kernel report each connection with its first packet after the handshake, in one
 // stream of version 1.
-var settings = []struct{ name, value string }{
-	{"sync_refresh_period", strconv.Itoa(int(conntable.RefreshPeriod.Seconds()))},
-	{"sync_threshold", "0 0"},
-	{"sync_persist_mode", "0"},
-	{"sync_version", "1"},
-	{"sync_ports", "1"},
+func settings(timeouts lvs.Timeouts) []setting {
+	return []setting{
+		{"sync_refresh_period", strconv.Itoa(refreshPeriod(timeouts))},
+		{"sync_threshold", "0 0"},
+		{"sync_persist_mode", "0"},
+		{"sync_version", "1"},
+		{"sync_ports", "1"},
+		{"sync_sock_size", "0"},
+	}
 }
 
-func readSetting(name string) (string, error) {
-	b, err := os.ReadFile(sysctlDir + name)
-	return strings.Join(strings.Fields(string(b)), " "), err
+// refreshPeriod returns sync_refresh_period. The kernel reports a new entry, and so a marker, only if
+// its timeout exceeds either that period or 10 s (ip_vs_sync_conn_needed).
+func refreshPeriod(timeouts lvs.Timeouts) (seconds int) {
+	const alwaysReportedAbove = 10
+	seconds = int(conntable.RefreshPeriod.Seconds())
+	for _, timeout := range []uint32{timeouts.TCP, timeouts.UDP} {
+		if timeout > 0 && timeout <= alwaysReportedAbove {
+			seconds = min(seconds, max(int(timeout)-1, 1))
+		}
+	}
+	return seconds
 }
 
-func writeSetting(name, value string) error {
-	if err := os.WriteFile(sysctlDir+name, []byte(value), 0); err != nil {
+func readSetting(k ipvs.Kernel, name string) (string, error) {
+	value, err := k.Sysctl(ipvs.Sysctl(sysctlDir + name))
+	return strings.Join(strings.Fields(value), " "), err
+}
+
+func writeSetting(k ipvs.Kernel, name, value string) error {
+	if err := k.SetSysctl(ipvs.Sysctl(sysctlDir+name), value); err != nil {
 		return fmt.Errorf("cannot set net.ipv4.vs.%s to %q: %w", name, value, err)
 	}
 	return nil
 }
 
-func (r *Relay) applySettings() error {
-	switch backupOnly, err := readSetting("backup_only"); {
+func (r *Relay) applySettings(timeouts lvs.Timeouts) error {
+	switch backupOnly, err := readSetting(r.opt.IPVS, "backup_only"); {
 	case err != nil:
 		return fmt.Errorf("cannot read the settings of IPVS: %w", err)
 	case backupOnly != "0":
@@ -56,8 +75,8 @@ func (r *Relay) applySettings() error {
 	if err := markInUse(r.opt.RunDir); err != nil {
 		return err
 	}
-	for _, s := range settings {
-		current, err := readSetting(s.name)
+	for _, s := range settings(timeouts) {
+		current, err := readSetting(r.opt.IPVS, s.name)
 		if err != nil {
 			return err
 		}
@@ -67,7 +86,7 @@ func (r *Relay) applySettings() error {
 		if err := remember(r.opt.RunDir, s.name, current); err != nil {
 			return err
 		}
-		if err := writeSetting(s.name, s.value); err != nil {
+		if err := writeSetting(r.opt.IPVS, s.name, s.value); err != nil {
 			return err
 		}
 		r.opt.Log.Info("kernel setting changed while it is needed", "setting", "net/ipv4/vs/"+s.name, "from", current, "to", s.value)
@@ -107,6 +126,9 @@ func remember(runDir, name, value string) error {
 	if err != nil {
 		return err
 	}
+	if _, isKnown := previous[name]; isKnown {
+		return nil // value may be our own
+	}
 	previous[name] = value
 	b, err := json.Marshal(previous)
 	if err != nil {
@@ -122,9 +144,9 @@ func Purge(ctx context.Context, k ipvs.Kernel, runDir string) error {
 	}
 	previous, err := readPrevious(runDir)
 	errs := []error{err, netif.RemoveTables(netif.HoldBackTable), stopDaemons(ctx, k)}
-	for _, s := range settings {
+	for _, s := range settings(lvs.Timeouts{}) {
 		if value, wasChanged := previous[s.name]; wasChanged {
-			if err := writeSetting(s.name, value); !errors.Is(err, fs.ErrNotExist) { // unless the module is gone
+			if err := writeSetting(k, s.name, value); !errors.Is(err, fs.ErrNotExist) { // unless the module is gone
 				errs = append(errs, err)
 			}
 		}

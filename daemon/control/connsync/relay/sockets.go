@@ -21,9 +21,9 @@ import (
 const loopbackIndex = 1
 
 const (
-	// tapBuffer holds the reports of about 40,000 connections while this process is busy.
+	// tapBuffer holds the reports of about 100,000 connections while this process is busy.
 	tapBuffer = 16 << 20
-	// tapBatch is the number of datagrams per read. Each has one entry, of at most tapDatagram bytes.
+	// tapBatch is the number of datagrams per read. Each has at most tapDatagram bytes.
 	tapBatch, tapDatagram = 128, 512
 	// tapPause lets datagrams accumulate, so that a busy director needs fewer wake-ups.
 	tapPause = 5 * time.Millisecond
@@ -118,7 +118,8 @@ func openFeed() (*feed, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The daemon's socket has the same default size. With the loop on, lo would deliver twice.
+	// The daemon's socket has the same default size (sync_sock_size).
+	// With the loop on, lo would deliver twice.
 	room, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF)
 	err = errors.Join(err,
 		unix.SetsockoptIPMreqn(fd, unix.IPPROTO_IP, unix.IP_MULTICAST_IF, &unix.IPMreqn{Address: [4]byte{127, 0, 0, 1}, Ifindex: loopbackIndex}),
