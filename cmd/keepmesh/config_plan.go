@@ -157,6 +157,9 @@ func nodeLines(n *client.ConfigCheck, moves bool) []string {
 		return []string{"is detached and keeps running its own file"}
 	}
 	out := problemLines(n)
+	for _, warning := range n.Warnings {
+		out = append(out, "warning: "+warning)
+	}
 	e := &n.Effects
 	said := false
 	for _, part := range []struct {

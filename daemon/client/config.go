@@ -81,6 +81,8 @@ type ConfigCheck struct {
 	Problems []ConfigProblem `json:"problems,omitempty"`
 	// Effects are what the configuration would change on the node.
 	Effects effects.Effects `json:"effects"`
+	// Warnings say how it would harm the node's clients, as by removing a busy real server.
+	Warnings []string `json:"warnings,omitempty"`
 	// Outsiders are the foreign routers that share its instances.
 	Outsiders []ConfigOutsider `json:"outsiders,omitempty"`
 	// FollowsOrder means that the node, if it leads a push, uses the announced order of the nodes.

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/control/balance"
 	"github.com/keepmesh/keepmesh/daemon/status"
 )
@@ -104,6 +105,14 @@ func (s *lvsService) report(n *status.Node) {
 func (s *lvsService) reloadWarnings() []string {
 	if list := s.warnings.Load(); list != nil {
 		return slices.Concat(*list, s.copies.Masquerading())
+	}
+	return nil
+}
+
+// risks returns how a configuration would harm this node's clients.
+func (s *lvsService) risks(ctx context.Context, next *config.Config) []string {
+	if b := s.current(); b != nil {
+		return append(b.Risks(ctx, next), s.copies.Masquerading()...)
 	}
 	return nil
 }

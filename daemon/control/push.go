@@ -83,7 +83,7 @@ func (s *pushService) newPusher(m *cluster.Member) *push.Pusher {
 		},
 		Leased:    func(c *config.Config) map[netip.Addr]bool { return translate.LeasedAddresses(c, agreed()) },
 		NotVoting: m.NotVoting, Peer: m.Peer, PeerIsDown: m.PeerIsDown,
-		Failing: s.lvs.failingChecks(), WithScripts: s.trackers.withScripts, Explain: m.ExplainError, Pause: m.Throttle,
+		Risks: s.lvs.risks, Failing: s.lvs.failingChecks(), WithScripts: s.trackers.withScripts, Explain: m.ExplainError, Pause: m.Throttle,
 		Undecided: m.CannotWrite,
 		Stands: func(standing inforce.Standing) {
 			s.p.jobs <- func() {

@@ -51,7 +51,9 @@ type Settings struct {
 	Text func() Text
 	Kept func()
 	// Advise returns the problems that a configuration has with this node's mesh.conf. It may be nil.
-	Advise  func(*config.Config) []config.Problem
+	Advise func(*config.Config) []config.Problem
+	// Risks returns how a configuration would harm this node's clients. It may be nil.
+	Risks   func(context.Context, *config.Config) []string
 	Failing func(context.Context) []string // names the checks of real servers that fail
 	// Leased returns the addresses of a configuration, and whether each would need a lease here.
 	Leased func(*config.Config) map[netip.Addr]bool

@@ -114,6 +114,9 @@ func (c *Pusher) check(q *validateRequest) client.ConfigCheck {
 	case running != nil:
 		out.Effects = effects.Between(running, next, q.Secrets)
 		out.Outsiders = c.outsiders(c.life)
+		if c.set.Risks != nil {
+			out.Warnings = c.set.Risks(c.life, next)
+		}
 		out.StartsLeases = c.startsLeases(running, next)
 		out.Problems = slices.Concat(out.Problems, c.pairWarnings(next), c.editWarnings(running, next), c.conflictWarnings(b))
 	}
