@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"math"
 	"net/http"
+	"path/filepath"
 	"slices"
 	"time"
 
+	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/consensus"
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/clock"
@@ -208,6 +210,29 @@ func (r realServers) Undrain(ctx context.Context, addresses []string) error {
 
 // drainsKey is where the store has the real servers that operators have drained.
 const drainsKey = "lvs/drains"
+
+// drainFileOf returns where a member of a cluster keeps its drains. A node without one forgets them
+// when it reboots.
+func drainFileOf(mesh *config.Mesh) string {
+	if mesh == nil {
+		return ""
+	}
+	return filepath.Join(mesh.DataDir, "drains.json")
+}
+
+// announceDrains gossips whether this node has drains that the store lacks, and shares them as soon
+// as there is a quorum. It takes and returns what was gossiped last.
+func (s *lvsService) announceDrains(m *meshSession, announced bool) bool {
+	hasLocal := s.current() != nil && s.current().HasLocalDrains()
+	if hasLocal && s.drainsMu.TryLock() {
+		s.drainsMu.Unlock()
+		go s.retryDrains(m)
+	}
+	if hasLocal == announced || host.PublishUnshared(hostAdapter{s.p}, host.UnsharedDrains, hasLocal) != nil {
+		return announced
+	}
+	return hasLocal
+}
 
 // shareDrains writes this node's drains to the store, so that the other nodes apply them too. If
 // that fails, retryDrains does it later.

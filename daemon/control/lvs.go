@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -120,6 +121,7 @@ func (s *lvsService) prepare(o *host.Offer) (apply func(), err error) {
 			Tell: s.serverChanged, Mail: s.mail.Send, Event: s.p.event, Trouble: s.setAlarms, Applied: s.copies.Applied,
 			Publish: func(parts map[uint8][]byte) { replaceValue(s.checkResults, parts) }, Propose: s.proposeDown, Outvoted: s.setLocalFailures, Beat: s.sendHeartbeat,
 			StateFile: filepath.Join(o.Config.RunDir, lvsFile), Inherited: o.Inherited.State.Balancer,
+			DrainFile: func() string { return drainFileOf(cmp.Or(s.preparing.Load(), o).Config.Mesh) },
 		})
 		if err != nil {
 			return nil, fmt.Errorf("starting the health checks: %w", err)

@@ -33,7 +33,8 @@ func (s *lvsService) shareChecksInMesh(m *meshSession) {
 	go s.receiveHeartbeats(m)
 	viewChanged, storeChanged := m.Gossip().Watch(), m.Raft().Watch()
 	everySecond, retry := time.Tick(time.Second), time.Tick(drainRetryInterval)
-	s.takeDrains(m) // at once, because a rebooted node has forgotten them
+	s.takeDrains(m) // at once, because they may have changed while this node was down
+	announced := s.announceDrains(m, false)
 	for {
 		throttle := false
 		select {
@@ -47,6 +48,7 @@ func (s *lvsService) shareChecksInMesh(m *meshSession) {
 		case <-retry:
 			go s.retryDrains(m)
 		case <-everySecond: // a silent member loses its say before its membership changes
+			announced = s.announceDrains(m, announced)
 		case <-viewChanged:
 			throttle = true
 		case <-storeChanged:

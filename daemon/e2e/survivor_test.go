@@ -64,6 +64,7 @@ func TestSurvivorOfAPairStaysOperable(t *testing.T) {
 
 	reboot()
 	f.holds(second, "n2")
+	f.exits(n2, "lvs", 0, "drain")
 	f.exits(n2, "reload", 0)
 	f.exits(n2, "config rollback --yes --now 1", 0, "unreachable: n1")
 	f.exits(n2, "restart", 0)
@@ -72,6 +73,7 @@ func TestSurvivorOfAPairStaysOperable(t *testing.T) {
 
 	f.powerOn(n1)
 	f.preemptsWith(n1, second)
+	f.exits(n1, "lvs", 0, "drain")
 	f.withoutAlarms(n1)
 	f.exits(n1, "config history", 0, "4 .* n2 .* active")
 }

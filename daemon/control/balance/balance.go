@@ -52,6 +52,8 @@ type Options struct {
 	Compare   time.Duration
 	Clock     func() clock.Time // the clocks for the expiry of drains
 	StateFile string            // state that survives a restart; empty for none
+	// DrainFile returns the file in which drains survive a reboot, or "". It may be nil.
+	DrainFile func() string
 	// Inherited is the state from HandOver, which applies to the first plan; nil for a cold start.
 	Inherited *restart.Balancer
 }
@@ -146,7 +148,7 @@ func New(opt Options) (*Balancer, error) {
 	}
 	b.table = &table{b: b}
 	b.syncer = newSyncer(b)
-	b.saver = saver{path: opt.StateFile, log: b.log}
+	b.saver = saver{path: opt.StateFile, disk: drainFile{path: opt.DrainFile}, log: b.log}
 	kept := b.saver.load()
 	b.drains.list, b.drains.agreed, b.drains.changes = kept.Drains, kept.Agreed, kept.Changes
 	b.sysctls.original = map[ipvs.Sysctl]string{}

@@ -199,6 +199,7 @@ type saver struct {
 	log    *slog.Logger
 	due    time.Time // when to write the file; zero if nothing has changed
 	failed map[string]bool
+	disk   drainFile
 }
 
 // saveDelay batches changes into one write.
@@ -213,6 +214,9 @@ func (s *saver) load() (out saved) {
 	if err != nil {
 		s.log.Error("cannot read which servers were drained; drain them again if necessary", "file", s.path, "err", err)
 		return saved{}
+	}
+	if err := s.disk.restore(&out); err != nil {
+		s.log.Error("cannot read which servers were drained before the reboot; drain them again if necessary", "file", s.disk.name(), "err", err)
 	}
 	for n := range out.Drains { // releases before capability 3 stored only the wall clock
 		if d := &out.Drains[n]; d.Ends == nil && !d.Until.IsZero() {
@@ -283,7 +287,11 @@ func (s *saver) save(b *Balancer) error {
 	if s.path == "" {
 		return nil
 	}
-	return writeState(s.path, &out)
+	if err := writeState(s.path, &out); err != nil {
+		return err
+	}
+	s.check(s.disk.update(&out)) // a full disk must not prevent a drain
+	return nil
 }
 
 // readState reads the state file. A missing one is empty.
