@@ -85,6 +85,9 @@ func (s *pushService) newPusher(m *cluster.Member) *push.Pusher {
 		NotVoting: m.NotVoting, Peer: m.Peer, PeerIsDown: m.PeerIsDown,
 		Risks: s.lvs.risks, Failing: s.lvs.failingChecks(), WithScripts: s.trackers.withScripts, Explain: m.ExplainError, Pause: m.Throttle,
 		Undecided: m.CannotWrite,
+		Unconfirmed: func(on bool) {
+			s.p.jobs <- func() { s.p.sendVRRP(&ipc.Message{ConfigUnconfirmed: &ipc.ConfigUnconfirmed{On: on}}) }
+		},
 		Stands: func(standing inforce.Standing) {
 			s.p.jobs <- func() {
 				s.p.sendVRRP(&ipc.Message{ConfigStanding: &ipc.ConfigStanding{

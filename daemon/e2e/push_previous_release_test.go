@@ -48,3 +48,25 @@ func TestPushBesideThePreviousRelease(t *testing.T) {
 	f.holds(second)
 	f.unbroken(prober, 0)
 }
+
+// A node of the previous release gets the version that its peer has pushed alone.
+func TestPreviousReleaseReturnsToASurvivor(t *testing.T) {
+	old := released(t)
+	t.Parallel()
+	f := newFleet(t, fleetOptions{nodes: 2})
+	n1, n2 := f.node(1), f.node(2)
+	startOld := func() {
+		p, err := n1.Keepmesh(old, n1.conf, n1.mesh)
+		n1.proc = f.started(n1.Host, p, err)
+	}
+	startOld()
+	f.start(n2)
+	f.joined()
+	f.pushed(n2, pushText(""), "--now")
+	f.stop(n1.proc)
+	f.pushed(n2, pushText("", second+"/24"), "--now")
+	startOld()
+	f.preemptsWith(n1, second)
+	f.withoutAlarms(n2)
+	f.exits(n1, "config history", 0, "2 .* n2 .* active")
+}

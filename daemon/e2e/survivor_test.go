@@ -134,6 +134,27 @@ func TestOutdatedNodeDoesNotPreempt(t *testing.T) {
 	})
 }
 
+// The change is not visible in the adverts, which are much faster than the mesh is to reconnect.
+func TestNodeCatchesUpWhenItsLinkReturns(t *testing.T) {
+	t.Parallel()
+	const fast = "version 3\nadvert_int 0.1\n"
+	f, n1, n2 := newPushedPair(t, pushText(fast))
+	unplugged, err := n1.CarrierDown("eth0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	f.holds(fleetVIP, "n2")
+	f.pushed(n2, pushText(fast+"garp_master_delay 2"), "--now")
+	slowMesh := f.cutPort(7946)
+	f.undo(unplugged)
+	f.pass(2 * time.Second)
+	f.undo(slowMesh)
+	f.inState(n1.Host, fleetName, "MASTER")
+	if s, err := f.ask(n1); err != nil || s.Config.Version != 2 {
+		t.Errorf("n1 took over with version %d (%v), want 2", s.Config.Version, err)
+	}
+}
+
 func TestPeerOfAPairIsReplaced(t *testing.T) {
 	t.Parallel()
 	f, n1, n2 := newPushedPair(t, pushText("", second+"/24"))

@@ -40,23 +40,24 @@ type Message struct {
 	Stall         *Stall
 
 	// From the control process to the vrrp process.
-	Hello           *Hello
-	Tracker         *Tracker
-	Wire            *Wire
-	Voters          *Voters
-	AutoLease       *AutoLease
-	Speeds          *Speeds
-	ConfigStanding  *ConfigStanding
-	Probing         *Probing
-	SnapshotRequest *SnapshotRequest
-	Faults          *Faults
-	Adjust          *Adjust
-	Copying         *Copying
-	Override        *Override
-	Announce        *Announce
-	Overlap         *Overlap
-	Fail            *Fail
-	Farewell        *Farewell
+	Hello             *Hello
+	Tracker           *Tracker
+	Wire              *Wire
+	Voters            *Voters
+	AutoLease         *AutoLease
+	Speeds            *Speeds
+	ConfigStanding    *ConfigStanding
+	ConfigUnconfirmed *ConfigUnconfirmed
+	Probing           *Probing
+	SnapshotRequest   *SnapshotRequest
+	Faults            *Faults
+	Adjust            *Adjust
+	Copying           *Copying
+	Override          *Override
+	Announce          *Announce
+	Overlap           *Overlap
+	Fail              *Fail
+	Farewell          *Farewell
 }
 
 // Hello announces that a process has just started and has no state. The vrrp process replies with a

@@ -83,6 +83,10 @@ type Voters struct {
 // Outdated means that it is known to lack changes, or is not admitted.
 type ConfigStanding struct{ Apart, Behind, Removed, Outdated bool }
 
+// ConfigUnconfirmed is On while this node runs a pushed version, and no quorum confirms that this
+// version is still the newest.
+type ConfigUnconfirmed struct{ On bool }
+
 // Probing says which ARP or (with Six) neighbour discovery probes an interface's LAN drops.
 type Probing struct {
 	Dev         string

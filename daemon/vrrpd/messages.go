@@ -90,6 +90,8 @@ func (p *process) readEvents() {
 			p.votes.setPolicy(&p.cfg)
 		case m.Speeds != nil:
 			p.votes.receiveSpeeds(m.Speeds)
+		case m.ConfigUnconfirmed != nil:
+			p.speaker.SetUnconfirmed(m.ConfigUnconfirmed.On)
 		case m.ConfigStanding != nil:
 			p.setStanding(m.ConfigStanding)
 		case m.Probing != nil:

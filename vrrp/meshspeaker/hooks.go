@@ -80,7 +80,7 @@ func (h hooks) Classify(now vrrp.Instant, plain *speaker.Instance, a packet.Adve
 	return speaker.FromForeignIgnored
 }
 
-func (h hooks) WantsAddressLists() bool { return h.s.node.Suspect() }
+func (h hooks) WantsAddressLists() bool { return h.s.node.Suspect() || h.s.node.Unconfirmed() }
 
 func (h hooks) NewSender(in *speaker.Instance) {
 	if h.s.lookup(in.ID).leaseGroup != nil {

@@ -34,24 +34,40 @@ func (s *Speaker) SetStanding(standing outdated.Standing) {
 	s.Settle(s.loop.Now())
 }
 
+// SetUnconfirmed records whether this node lacks a quorum that confirms its pushed version.
+func (s *Speaker) SetUnconfirmed(on bool) {
+	s.node.SetUnconfirmed(on)
+	s.updatePreemption()
+	s.Settle(s.loop.Now())
+}
+
+func (s *Speaker) mayPreempt(now vrrp.Instant, in *instance) bool {
+	return s.node.MayPreempt() && !in.outdated.IsRejoining(now, &s.node)
+}
+
+// holdsBackPreemption reports whether a backup would preempt if this node were current.
+func (s *Speaker) holdsBackPreemption(now vrrp.Instant, in *instance) bool {
+	return in.State == vrrp.Backup && !s.mayPreempt(now, in) && !in.Config.NoPreempt && len(in.lowerMasters(now)) > 0
+}
+
 // updatePreemption tells the Router and the vetoes whether this node may preempt.
 func (s *Speaker) updatePreemption() {
 	s.updateSlowPreempt()
 	s.Enqueue(&vrrp.PreemptionBarred{On: !s.node.MayPreempt()})
 }
 
-// refusesAsOutdated refuses a preemption that the Router had begun before this node turned out to be
-// outdated. The Router accepts the master's next advert.
+// refusesAsOutdated refuses a preemption while this node rejoins, or one that the Router had begun
+// before this node turned out to be outdated.
 func (s *Speaker) refusesAsOutdated(now vrrp.Instant, in *instance) bool {
 	masters := in.lowerMasters(now)
 	isUnknown := func(a netip.Addr) bool { return !slices.Contains(in.settings.VIPs, a) }
 	for _, advert := range masters {
-		if s.node.MayBeOld && slices.ContainsFunc(advert.Addresses, isUnknown) {
+		if s.node.Unconfirmed() && slices.ContainsFunc(advert.Addresses, isUnknown) {
 			s.node.HeardOtherAddresses()
 			s.updatePreemption()
 		}
 	}
-	if s.node.MayPreempt() || len(masters) == 0 {
+	if s.mayPreempt(now, in) || len(masters) == 0 {
 		return false
 	}
 	s.Enqueue(&vrrp.Refuse{Instance: in.ID, Verdict: verdictOutdated})

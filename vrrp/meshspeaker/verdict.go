@@ -23,7 +23,7 @@ func (s *Speaker) Verdict(id vrrp.InstanceID) (word string, code reasoncode.Code
 			return verdictOutdated, reasoncode.VerdictOutdated, outdatedText
 		}
 	}
-	if in.State == vrrp.Backup && !s.node.MayPreempt() && !in.Config.NoPreempt && len(in.lowerMasters(s.loop.Now())) > 0 {
+	if s.holdsBackPreemption(s.loop.Now(), in) {
 		return verdictOutdated, reasoncode.VerdictOutdated, noPreemptText
 	}
 	if in.veto == nil {

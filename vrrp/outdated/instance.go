@@ -12,6 +12,8 @@ import (
 const (
 	// OutageTime is how long a link must be down or silent before the other nodes give this one up.
 	OutageTime = 5 * time.Second
+	// RejoinTime is how long a node may need to find the others again after its link has returned.
+	RejoinTime = 15 * time.Second
 	// checkInterval is the least time between two routine checks of a holder. Each instance of the
 	// node adds checkIntervalPerInstance.
 	checkInterval            = time.Second
@@ -32,6 +34,8 @@ type Instance struct {
 	rivalSince vrrp.Instant
 	// downSince is when the link went down; 0: it is up.
 	downSince vrrp.Instant
+	// rejoinBy is RejoinTime after the link last returned; 0: it was never down.
+	rejoinBy vrrp.Instant
 }
 
 // NodeChanged drops the suspicions that no longer apply after a change of the Node.
@@ -50,7 +54,14 @@ func (i *Instance) SetLink(now vrrp.Instant, n *Node, up bool) {
 			i.LANWasDown(n)
 		}
 		i.downSince = 0
+		i.rejoinBy = now.Add(RejoinTime)
 	}
+}
+
+// IsRejoining reports whether a preemption has to wait, because the node is about to learn what it
+// has missed while the instance's link was down.
+func (i *Instance) IsRejoining(now vrrp.Instant, n *Node) bool {
+	return n.Unconfirmed() && now < i.rejoinBy
 }
 
 // LANWasDown records an outage of the LAN. If the node had no majority either, the others may have

@@ -44,7 +44,9 @@ type Node struct {
 	standing Standing
 	// wasCurrent is set once this process has been told that it runs the cluster's configuration.
 	wasCurrent bool
-	// differs is set if a master has advertised other addresses while MayBeOld was set.
+	// unconfirmed is the last value of SetUnconfirmed.
+	unconfirmed bool
+	// differs is set if a master has advertised other addresses while the node was Unconfirmed.
 	differs bool
 }
 
@@ -74,9 +76,19 @@ func (n *Node) Configure(mayBeOld bool) {
 	n.differs = false
 }
 
-// HeardOtherAddresses records that a master advertises an address which this node lacks. For a node
-// that has started without the others, that is the only available sign of a missed change.
-func (n *Node) HeardOtherAddresses() { n.differs = n.MayBeOld }
+// SetUnconfirmed records whether the node lacks a quorum that confirms its pushed version. Unlike
+// Standing.Apart, that also applies to a pair, and it affects only preemption.
+func (n *Node) SetUnconfirmed(on bool) {
+	n.unconfirmed = on
+	n.differs = n.differs && n.Unconfirmed()
+}
+
+// Unconfirmed reports whether the node cannot ask the others if it has missed a change.
+func (n *Node) Unconfirmed() bool { return n.MayBeOld || n.unconfirmed }
+
+// HeardOtherAddresses records that a master advertises an address which this node lacks. For an
+// Unconfirmed node, that is the only available sign of a missed change.
+func (n *Node) HeardOtherAddresses() { n.differs = n.Unconfirmed() }
 
 // MayPreempt reports whether the node may take addresses from a working holder.
 func (n *Node) MayPreempt() bool { return !n.standing.Outdated && !n.standing.Removed && !n.differs }

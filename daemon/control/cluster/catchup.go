@@ -16,6 +16,7 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/control/push"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/mesh/link"
 )
@@ -23,6 +24,8 @@ import (
 const (
 	// catchUpTimeout bounds CatchUp, and so how long addresses wait for it at startup.
 	catchUpTimeout = 5 * time.Second
+	// firstCatchUpTimeout replaces it on a node that knows of no push.
+	firstCatchUpTimeout = time.Second
 	// connectTimeout ends it early if no member accepts a connection. The mesh keeps looking for them
 	// while VRRP's timer runs.
 	connectTimeout = 250 * time.Millisecond
@@ -44,10 +47,11 @@ func CatchUp(cfg *config.Mesh, disk inforce.Disk, log *slog.Logger) error {
 	}
 	addrs = slices.Compact(slices.Sorted(slices.Values(addrs[:min(len(addrs), len(cfg.Join)+maxQueried)])))
 
-	ctx, cancel := context.WithTimeout(context.Background(), catchUpTimeout)
+	knowsPush := j.Version != 0 || j.Revision != 0
+	ctx, cancel := context.WithTimeout(context.Background(), phrase.Either(knowsPush, catchUpTimeout, firstCatchUpTimeout))
 	defer cancel()
 	switch {
-	case j.Version != 0 || j.Revision != 0:
+	case knowsPush:
 		return fetchVersion(ctx, cfg, disk, addrs, log)
 	case uuid == "":
 		err = fetchVersionAsGuest(ctx, *cfg, disk, addrs, log)

@@ -375,6 +375,7 @@ func (mgr *Manager) setUnadmitted(isUnadmitted bool) {
 }
 
 func (mgr *Manager) sendStanding() {
+	mgr.proc.SendVRRP(&ipc.Message{ConfigUnconfirmed: &ipc.ConfigUnconfirmed{}})
 	mgr.proc.SendVRRP(&ipc.Message{ConfigStanding: &ipc.ConfigStanding{Removed: mgr.removed.Load(), Outdated: mgr.unadmitted.Load()}})
 }
 

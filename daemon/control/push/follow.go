@@ -52,7 +52,7 @@ func (c *Pusher) follow() {
 		c.followed.Store(new(h))
 		c.host.Alarm("config branch", c.branchAlarm(&h, unmerged))
 		soon = nil
-		if peer, _ := c.set.Peer(); peer.Alive && (c.hasBranch() || c.peerHasBranch()) {
+		if c.isMergeDue() {
 			soon = time.After(pollInterval)
 			if !c.hasBranch() {
 				continue // the log is older than the version that this node may have fetched from its peer

@@ -22,17 +22,26 @@ const mergeTimeout = 10 * time.Second
 // errHasBranch is this node's reply to another node's push until its own branch is merged.
 var errHasBranch = errors.New("has not yet shared the versions that it pushed alone; see `keepmesh config pending` there, and try again")
 
-func (c *Pusher) peerHasBranch() bool { return len(c.host.PeerValues(host.UnsharedConfig)) > 0 }
+// peerAnnounces reports whether a node of a pair has published one of the host.Unshared keys. This
+// node need not be a voter, since it may just be replacing one.
+func (c *Pusher) peerAnnounces(key string) bool {
+	return c.set.Store.Status().Voters <= 2 && len(c.host.PeerValues(key)) > 0
+}
+
+// isMergeDue reports whether two nodes have met again, and one of them still has a branch.
+func (c *Pusher) isMergeDue() bool {
+	if !c.hasBranch() {
+		return c.peerAnnounces(host.UnsharedConfig)
+	}
+	peer, isPair := c.set.Peer()
+	return peer.Alive || !isPair // a recovery ends the pair
+}
 
 // awaitMerge gives a pair that has just met again the time to merge its branches.
 func (c *Pusher) awaitMerge(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, mergeTimeout)
 	defer cancel()
-	isDue := func() bool {
-		peer, _ := c.set.Peer()
-		return peer.Alive && (c.hasBranch() || c.peerHasBranch())
-	}
-	for isDue() {
+	for c.isMergeDue() {
 		if !clock.Wait(ctx, logPoll) {
 			return
 		}

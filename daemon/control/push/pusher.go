@@ -81,6 +81,8 @@ type Settings struct {
 	Pause func() bool
 	// tells the vrrp process whether this node's version may be outdated
 	Stands func(inforce.Standing)
+	// Unconfirmed sends an ipc.ConfigUnconfirmed to the vrrp process.
+	Unconfirmed func(on bool)
 }
 
 // Store is the replicated log. consensus.Node implements it.

@@ -16,7 +16,7 @@ import (
 // this node, and again when this node is known to be current.
 func (c *Pusher) watchOthers() {
 	again := time.Tick(time.Second)
-	wasOutdated := false
+	wasOutdated, wasUnconfirmed := false, true // an earlier session may have left the latter set
 	for away := (inforce.Away{}); c.wait(c.recheck, again); {
 		notify := away.Look(c.set.Now().Since, c.set.Store.HearsLeader(), c.isCurrent, func() bool {
 			j, err := c.disk.Journal()
@@ -24,6 +24,7 @@ func (c *Pusher) watchOthers() {
 		})
 		notify = notify || c.standAgain.Swap(false)
 		c.lastPresent.Store(int64(away.Since()))
+		isUnconfirmed := c.host.ActiveConfig().Version > 0 && !c.hasBranch() && !c.set.Store.Status().Quorum
 		isOutdated := c.isOutdated(away.Standing)
 		switch {
 		case isOutdated:
@@ -34,7 +35,10 @@ func (c *Pusher) watchOthers() {
 		case wasOutdated:
 			c.set.Stands(inforce.Present)
 		}
-		wasOutdated = isOutdated
+		if isUnconfirmed || wasUnconfirmed {
+			c.set.Unconfirmed(isUnconfirmed)
+		}
+		wasOutdated, wasUnconfirmed = isOutdated, isUnconfirmed
 	}
 }
 
@@ -43,7 +47,7 @@ func (c *Pusher) isOutdated(standing inforce.Standing) bool {
 	if h := c.followed.Load(); h != nil && (h.Conflict != 0 || c.lacksActive(h)) {
 		return true
 	}
-	if _, isPair := c.set.Peer(); isPair && (c.peerHasBranch() || len(c.host.PeerValues(host.UnsharedDrains)) > 0) {
+	if c.peerAnnounces(host.UnsharedConfig) || c.peerAnnounces(host.UnsharedDrains) {
 		return true
 	}
 	return standing != inforce.Present && c.awaitsAdmission()

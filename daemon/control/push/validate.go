@@ -225,8 +225,9 @@ func (c *Pusher) checkAll(ctx context.Context, want *client.ConfigPush, isAlone 
 		return nil, nil, err
 	}
 	if isAlone {
-		peer, _ := c.set.Peer()
-		away = slices.Compact(slices.Sorted(slices.Values(append(away, peer.Name))))
+		if peer, isPair := c.set.Peer(); isPair && !slices.Contains(away, peer.Name) {
+			away = append(away, peer.Name)
+		}
 		present = slices.DeleteFunc(present, func(n mesh.Node) bool { return n.Name != c.set.Name })
 	}
 	checks = make([]client.ConfigCheck, len(present))

@@ -220,10 +220,11 @@ func (n *node) start() {
 			}
 			return nil
 		},
-		Pause:     func() bool { return true },
-		Leased:    func(c *config.Config) map[netip.Addr]bool { return translate.LeasedAddresses(c, &config.Mesh{}) },
-		NotVoting: func() string { return "" },
-		Peer:      n.peer,
+		Pause:       func() bool { return true },
+		Leased:      func(c *config.Config) map[netip.Addr]bool { return translate.LeasedAddresses(c, &config.Mesh{}) },
+		NotVoting:   func() string { return "" },
+		Peer:        n.peer,
+		Unconfirmed: func(bool) {},
 		PeerIsDown: func(context.Context) bool {
 			peer, isPair := n.peer()
 			return isPair && !peer.Alive
