@@ -154,7 +154,7 @@ type ConnectionCopy struct {
 	Node     string `json:"node"`
 	Copied   int    `json:"copied"`
 	Complete bool   `json:"complete"`          // it has all connections, and receives the new ones
-	Problem  string `json:"problem,omitempty"` // why it receives nothing
+	Problem  string `json:"problem,omitempty"` // why the copy is incomplete
 }
 
 // Cloud is what a node knows of an instance's addresses at its cloud provider.

@@ -105,8 +105,13 @@ func (d *director) feed(change func() []conntable.Entry) {
 func (d *director) maintain() {
 	var retry time.Duration
 	for {
-		d.feed(func() []conntable.Entry { return d.table.Sweep(d.now()) })
-		took, isPending, err := d.check()
+		var took time.Duration
+		var isPending bool
+		var err error
+		scanning := processorTime(func() {
+			d.feed(func() []conntable.Entry { return d.table.Sweep(d.now()) })
+			took, isPending, err = d.check()
+		})
 		wait := max(checkPeriod, checkShare*took)
 		switch {
 		case err != nil:
@@ -118,7 +123,7 @@ func (d *director) maintain() {
 		default:
 			retry = 0
 		}
-		pause := min(max(firstRetry, eventShare*took), wait)
+		pause := min(max(firstRetry, eventShare*(took+scanning)), wait)
 		if !clock.Wait(d.ctx, pause) || !d.checkDue.Wait(d.ctx, wait-pause) {
 			return
 		}

@@ -31,6 +31,8 @@ const (
 	// maxListings is how often a holder lists its kernel after a gap. A listing can skip entries, and
 	// the backups would then remove their copies.
 	maxListings = 3
+	// maxRelistingTime is the cost from which it gives up instead.
+	maxRelistingTime = time.Minute
 	// defaultTimeout is the kernel's default for an idle connection.
 	defaultTimeout = 15 * time.Minute
 )
@@ -132,6 +134,7 @@ func (d *director) fillGaps(gaps int) (total time.Duration) {
 		if err != nil || found == 0 {
 			break
 		}
+		isListable = total < maxRelistingTime
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()

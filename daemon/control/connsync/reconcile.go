@@ -182,6 +182,12 @@ func (r *reconcileState) isVerified() bool {
 // replaceTemplates feeds the templates whose previous version had to expire first.
 func (d *director) replaceTemplates() {
 	for d.replacementDue.Wait(d.ctx, time.Hour) && clock.Wait(d.ctx, firstRetry) {
-		d.feed(func() []conntable.Entry { return d.table.Replacements(d.now()) })
+		d.feed(func() []conntable.Entry {
+			feed := d.table.Replacements(d.now())
+			if len(feed) > 0 { // the previous version may have survived
+				d.auditDue.Ring()
+			}
+			return feed
+		})
 	}
 }

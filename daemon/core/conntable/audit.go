@@ -41,9 +41,12 @@ func (t *Table) Audit(now time.Duration, l *Listing) (feed []Entry, again bool) 
 	seen := make(map[*record]bool, len(l.Entries))
 	for _, e := range l.Entries {
 		r := t.records[e.key()]
-		isShadowed := r != nil && seen[r] // the kernel uses the first entry with a key
-		if !isShadowed && !e.isExpiring() && (r == nil || r.isSettled(l.Began)) {
+		switch isShadowed := r != nil && seen[r]; { // the kernel uses the first entry with a key
+		case isShadowed || e.isExpiring():
+		case r == nil || r.isSettled(l.Began):
 			a.compare(e, r)
+		case e.isTemplate() && r.differsFrom(e):
+			t.needsAudit = true
 		}
 		seen[r] = true
 	}

@@ -54,6 +54,7 @@ func (t *Table) take(feed []Entry, now time.Duration, e Entry, known *record, fr
 	if t.services.isForeign(e) { // directors before capability 7 send those
 		return feed
 	}
+	e = t.services.bindable(e)
 	life := e.Timeout() // the sender has included the margin
 	if e.isTemplate() {
 		life = lifetime(e)
