@@ -40,7 +40,7 @@ func (m *Mesh) joinLoop() {
 		wait := m.cfg.RetryMax
 		if missing {
 			wait = pause/2 + rand.N(pause)
-			pause = backoff.Double(pause, m.cfg.RetryMax)
+			pause = backoff.Double(pause, m.maxJoinPause())
 		} else {
 			pause = m.cfg.RetryMin
 		}
@@ -58,6 +58,15 @@ func (m *Mesh) joinLoop() {
 		case <-time.After(wait):
 		}
 	}
+}
+
+// maxJoinPause limits the backoff. A node that is alone keeps trying often, because it may serve
+// with an outdated configuration until it has found the others.
+func (m *Mesh) maxJoinPause() time.Duration {
+	if m.alive.Load() <= 1 {
+		return min(4*m.cfg.RetryMin, m.cfg.RetryMax)
+	}
+	return m.cfg.RetryMax
 }
 
 // joinOnce tries each missing node once, and reports whether any is still missing.
