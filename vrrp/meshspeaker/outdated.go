@@ -3,6 +3,7 @@ package meshspeaker
 import (
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/keepmesh/keepmesh/reasoncode"
 	"github.com/keepmesh/keepmesh/vrrp"
@@ -30,54 +31,57 @@ func (s *Speaker) SetStanding(standing outdated.Standing) {
 			s.schedule(in)
 		}
 	}
-	s.updatePreemption()
+	s.updateSlowPreempt()
+	s.Enqueue(&vrrp.PreemptionBarred{On: !s.node.MayPreempt()})
 	s.Settle(s.loop.Now())
 }
 
 // SetUnconfirmed records whether this node lacks a quorum that confirms its pushed version.
-func (s *Speaker) SetUnconfirmed(on bool) {
-	s.node.SetUnconfirmed(on)
-	s.updatePreemption()
-	s.Settle(s.loop.Now())
-}
+func (s *Speaker) SetUnconfirmed(on bool) { s.node.SetUnconfirmed(on) }
 
-func (s *Speaker) mayPreempt(now vrrp.Instant, in *instance) bool {
-	return s.node.MayPreempt() && !in.outdated.IsRejoining(now, &s.node)
-}
-
-// holdsBackPreemption reports whether a backup would preempt if this node were current.
+// holdsBackPreemption reports whether a backup would preempt if this node were known to be current.
 func (s *Speaker) holdsBackPreemption(now vrrp.Instant, in *instance) bool {
-	return in.State == vrrp.Backup && !s.mayPreempt(now, in) && !in.Config.NoPreempt && len(in.lowerMasters(now)) > 0
-}
-
-// updatePreemption tells the Router and the vetoes whether this node may preempt.
-func (s *Speaker) updatePreemption() {
-	s.updateSlowPreempt()
-	s.Enqueue(&vrrp.PreemptionBarred{On: !s.node.MayPreempt()})
-}
-
-// refusesAsOutdated refuses a preemption while this node rejoins, or one that the Router had begun
-// before this node turned out to be outdated.
-func (s *Speaker) refusesAsOutdated(now vrrp.Instant, in *instance) bool {
-	masters := in.lowerMasters(now)
-	isUnknown := func(a netip.Addr) bool { return !slices.Contains(in.settings.VIPs, a) }
-	for _, advert := range masters {
-		if s.node.Unconfirmed() && slices.ContainsFunc(advert.Addresses, isUnknown) {
-			s.node.HeardOtherAddresses()
-			s.updatePreemption()
-		}
-	}
-	if s.mayPreempt(now, in) || len(masters) == 0 {
+	isCurrent := s.node.MayPreempt() && !s.node.Unconfirmed()
+	if isCurrent || in.State != vrrp.Backup || in.Config.NoPreempt || len(in.lowerMasters(now)) == 0 {
 		return false
 	}
-	s.Enqueue(&vrrp.Refuse{Instance: in.ID, Verdict: verdictOutdated})
+	if !s.node.MayPreempt() || s.mayHaveMissedChange(now, in) {
+		return true
+	}
+	own, _ := s.Instance(in.ID)
+	return own.Group != vrrp.NoGroup && slices.ContainsFunc(s.instances, func(other *instance) bool {
+		if other == nil {
+			return false
+		}
+		v, _ := s.Instance(other.ID)
+		return v.Group == own.Group && s.mayHaveMissedChange(now, other)
+	})
+}
+
+// mayHaveMissedChange reports whether an unconfirmed node has a reason to doubt an instance's
+// configuration: its link has just returned, or the master advertises an address that it lacks.
+func (s *Speaker) mayHaveMissedChange(now vrrp.Instant, in *instance) bool {
+	isUnknown := func(a netip.Addr) bool { return !slices.Contains(in.settings.VIPs, a) }
+	return in.outdated.IsRejoining(now, &s.node) || slices.ContainsFunc(in.lowerMasters(now), func(advert senders.Advert) bool {
+		return slices.ContainsFunc(advert.Addresses, isUnknown)
+	})
+}
+
+// refusesAsOutdated refuses a preemption that has to be held back. The Router asks again soon, so that
+// it still replaces a master that dies.
+func (s *Speaker) refusesAsOutdated(now vrrp.Instant, in *instance) bool {
+	if !s.holdsBackPreemption(now, in) {
+		return false
+	}
+	s.Enqueue(&vrrp.Refuse{Instance: in.ID, Verdict: verdictOutdated, Retry: in.Config.AdvertInterval / 4})
 	return true
 }
 
 // lowerMasters returns the current adverts of routers that the instance outranks.
 func (in *instance) lowerMasters(now vrrp.Instant) (out []senders.Advert) {
+	maxAge := time.Duration(in.Config.DownTimerAdverts) * in.Config.AdvertInterval
 	for _, advert := range in.Senders {
-		if advert.Priority > 0 && advert.Priority < in.Priority && now.Sub(advert.At) < 2*in.Config.AdvertInterval {
+		if advert.Priority > 0 && advert.Priority < in.Priority && now.Sub(advert.At) < maxAge {
 			out = append(out, advert)
 		}
 	}

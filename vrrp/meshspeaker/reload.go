@@ -36,11 +36,7 @@ func (s *Speaker) Commit(p *Plan) {
 
 // configure creates and updates the mesh's state for the instances of s.plan.
 func (s *Speaker) configure(list []*speaker.Instance) {
-	wasBarred := !s.node.MayPreempt()
-	s.node.Configure(s.plan.mayBeOld)
-	if wasBarred {
-		s.updatePreemption()
-	}
+	s.node.MayBeOld = s.plan.mayBeOld
 	next := make([]*instance, len(list))
 	for n, plain := range list {
 		in := s.lookup(plain.ID)

@@ -46,8 +46,6 @@ type Node struct {
 	wasCurrent bool
 	// unconfirmed is the last value of SetUnconfirmed.
 	unconfirmed bool
-	// differs is set if a master has advertised other addresses while the node was Unconfirmed.
-	differs bool
 }
 
 // SetStanding records a new standing, and reports whether anything has changed.
@@ -70,25 +68,12 @@ func (n *Node) Suspect() bool { return n.MayBeOld || n.standing != Standing{} }
 // YieldsToAnyHost reports whether the node also yields to hosts that are not members of the mesh.
 func (n *Node) YieldsToAnyHost() bool { return n.MayBeOld || n.standing.Removed }
 
-// Configure records MayBeOld of a new configuration.
-func (n *Node) Configure(mayBeOld bool) {
-	n.MayBeOld = mayBeOld
-	n.differs = false
-}
-
 // SetUnconfirmed records whether the node lacks a quorum that confirms its pushed version. Unlike
 // Standing.Apart, that also applies to a pair, and it affects only preemption.
-func (n *Node) SetUnconfirmed(on bool) {
-	n.unconfirmed = on
-	n.differs = n.differs && n.Unconfirmed()
-}
+func (n *Node) SetUnconfirmed(on bool) { n.unconfirmed = on }
 
 // Unconfirmed reports whether the node cannot ask the others if it has missed a change.
 func (n *Node) Unconfirmed() bool { return n.MayBeOld || n.unconfirmed }
 
-// HeardOtherAddresses records that a master advertises an address which this node lacks. For an
-// Unconfirmed node, that is the only available sign of a missed change.
-func (n *Node) HeardOtherAddresses() { n.differs = n.Unconfirmed() }
-
 // MayPreempt reports whether the node may take addresses from a working holder.
-func (n *Node) MayPreempt() bool { return !n.standing.Outdated && !n.standing.Removed && !n.differs }
+func (n *Node) MayPreempt() bool { return !n.standing.Outdated && !n.standing.Removed }
