@@ -120,7 +120,11 @@ func TestOutdatedNodeDoesNotPreempt(t *testing.T) {
 	f.step("the mesh is blocked", func(_ *testing.T, f *fleet) {
 		faults := f.cutMesh()
 		staysBackup(f)
+		f.stop(n2.proc)
+		f.holds(fleetVIP, "n1")
 		f.stop(n1.proc)
+		f.start(n2)
+		f.holds(second, "n2")
 		for _, fault := range faults {
 			f.undo(fault)
 		}

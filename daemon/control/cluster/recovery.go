@@ -92,6 +92,7 @@ func (m *Member) survey(ctx context.Context) (out client.Survey, previous earlie
 	transport := m.port.HTTPTransport()
 	defer transport.CloseIdleConnections()
 	status := m.raft.Status()
+	m.NameServers(status.Servers)
 	view := m.mesh.View()
 	out = client.Survey{Cluster: m.cfg.ClusterName, Quorum: status.Quorum}
 	type answer struct {

@@ -30,6 +30,10 @@ func (m *Member) findNode(name string) (consensus.NodeRecord, error) {
 			known[p.UUID] = consensus.NodeRecord{UUID: p.UUID, Name: p.Name, Addr: p.Addr, Role: p.Role}
 		}
 	}
+	// After a start without a quorum, neither the store nor gossip has the other node of a pair.
+	if peer, isPair := m.Peer(); isPair && known[peer.UUID].UUID == "" && !state.Removed[peer.UUID] {
+		known[peer.UUID] = consensus.NodeRecord{UUID: peer.UUID, Name: peer.Name, Addr: peer.Addr}
+	}
 	alive := func(n consensus.NodeRecord) bool {
 		return n.UUID == m.id.UUID() || slices.ContainsFunc(peers, func(p consensus.Peer) bool { return p.UUID == n.UUID && p.Alive })
 	}
