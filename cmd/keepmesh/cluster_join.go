@@ -106,6 +106,7 @@ func readToken(in io.Reader) (string, error) {
 
 func joinCommand() *cobra.Command {
 	q := client.Join{}
+	var witness cluster.Witness
 	var yes bool
 	cmd := &cobra.Command{
 		Use: "join TOKEN", Short: "Join the cluster that issued the token", Args: cobra.ExactArgs(1),
@@ -115,13 +116,16 @@ func joinCommand() *cobra.Command {
 			"\nIf the cluster has a pushed configuration, this host runs that instead of its own file. The\n" +
 			"command asks first if an address would be lost that way. No other address is interrupted.\n" +
 			"\nWith - as TOKEN it is read from standard input, which keeps it out of ps and the shell history.",
-		Example: "  keepmesh cluster join km1.eyJhIjpb...\n  keepmesh cluster join --replace lb1 km1.eyJhIjpb...\n  cat token.txt | keepmesh cluster join -",
+		Example: "  keepmesh cluster join km1.eyJhIjpb...\n  keepmesh cluster join --replace lb1 km1.eyJhIjpb...\n  keepmesh cluster join --witness web km1.eyJhIjpb...\n  cat token.txt | keepmesh cluster join -",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if q.Token = args[0]; q.Token == "-" {
 				var err error
 				if q.Token, err = readToken(cmd.InOrStdin()); err != nil {
 					return err
 				}
+			}
+			if cmd.Flags().Changed("witness") || witness.Port != 0 {
+				return joinAsWitness(cmd, &witness, q)
 			}
 			c := daemon(cmd)
 			err := joinKeepingAddresses(cmd, c, q, yes)
@@ -135,15 +139,7 @@ func joinCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			s, came := awaitStatus(cmd.Context(), c, joinTime, func(s *status.Status) bool { return accompanied(s) && s.Quorum.Have })
-			writeAwaited(cmd.OutOrStdout(), &s)
-			if !came {
-				return errors.New("this node has joined but has no leader yet; `keepmesh status` shows what it is waiting for")
-			}
-			if missing := s.MissingVotes(); len(missing) > 0 {
-				fmt.Fprintf(cmd.OutOrStdout(), "\nFailover is not at full speed yet: %s.\nTo wait for that, run `keepmesh status --wait 1m`.\n", strings.Join(missing, "; "))
-			}
-			return nil
+			return awaitJoin(cmd, c)
 		},
 	}
 	f := cmd.Flags()
@@ -153,8 +149,46 @@ func joinCommand() *cobra.Command {
 	f.StringVar(&q.CA, "ca", "", "PEM file of the cluster's own CA, if it has one")
 	f.StringVar(&q.Cert, "cert", "", "this node's certificate from that CA")
 	f.StringVar(&q.Key, "key", "", "the private key of that certificate")
+	f.StringVar(&witness.Name, "witness", "", "join with a separate daemon, keepmesh-witness@`NAME`.service, so that this host can be a witness of several clusters")
+	f.Uint16Var(&witness.Port, "port", 0, "the cluster port of that daemon, which also uses the next one (default: the first free one from 7948)")
 	f.BoolVarP(&yes, "yes", "y", false, "join even if an address of this host would be lost")
 	return cmd
+}
+
+// awaitJoin waits until a new member has found its cluster, and prints the status.
+func awaitJoin(cmd *cobra.Command, c *client.Client) error {
+	s, came := awaitStatus(cmd.Context(), c, joinTime, func(s *status.Status) bool { return accompanied(s) && s.Quorum.Have })
+	writeAwaited(cmd.OutOrStdout(), &s)
+	if !came {
+		return errors.New("this node has joined but has no leader yet; `keepmesh status` shows what it is waiting for")
+	}
+	if missing := s.MissingVotes(); len(missing) > 0 {
+		fmt.Fprintf(cmd.OutOrStdout(), "\nFailover is not at full speed yet: %s.\nTo wait for that, run `keepmesh status --wait 1m`.\n", strings.Join(missing, "; "))
+	}
+	return nil
+}
+
+// joinAsWitness sets up and starts an instance of keepmesh-witness@.service.
+func joinAsWitness(cmd *cobra.Command, w *cluster.Witness, q client.Join) error {
+	switch {
+	case w.Name == "":
+		return errors.New("the witness has no name; give one with --witness NAME")
+	case cmd.Flags().Changed("run-dir"):
+		return errors.New("a witness has its own run directory; leave out --run-dir")
+	}
+	if err := w.Join(cmd.Context(), q); err != nil {
+		return err
+	}
+	if _, err := os.Stat("/run/systemd/system"); err != nil {
+		return fmt.Errorf("%s is written, but there is no systemd to start the daemon; start `keepmesh run -f %s --mesh %[1]s --run-dir %[3]s` to continue",
+			w.MeshFile(), w.ConfigFile(), w.RunDir())
+	}
+	if said, err := systemctl("enable", "--now", w.Unit()); err != nil {
+		return fmt.Errorf("%s did not start (%w, %s); see journalctl -u %[1]s", w.Unit(), err, said)
+	}
+	fmt.Fprintf(cmd.ErrOrStderr(), "%s is started and enabled, on TCP %d and UDP %[2]d and %d\n", w.Unit(), w.Port, w.Port+1)
+	fmt.Fprintf(cmd.ErrOrStderr(), "commands on this host reach it with --run-dir %s\n", w.RunDir())
+	return awaitJoin(cmd, client.New(w.RunDir()).Escaping())
 }
 
 // joinKeepingAddresses joins the cluster, and asks first if that would lose an address.

@@ -206,8 +206,8 @@ func TestEveryCommandLineOfTheUnitsExists(t *testing.T) {
 			}
 		}
 	}
-	if found != 6 {
-		t.Errorf("%d command lines, want ExecStart, ExecReload and ExecStopPost of two units", found)
+	if found != 8 {
+		t.Errorf("%d command lines, want ExecStart, ExecReload and ExecStopPost of two units, and the first two of the witness", found)
 	}
 }
 
@@ -388,15 +388,15 @@ func TestEveryCommandHasAnExample(t *testing.T) {
 	visit(rootCommand())
 }
 
-// The tutorial pushes this example and measures the README's claims about it.
+// `make recipes` runs this example on hosts with systemd.
 func TestReadmeStartsWithTheRecommendedConfiguration(t *testing.T) {
-	example, err := os.ReadFile(filepath.Join(repository, "deploy/examples/three-nodes.conf"))
+	example, err := os.ReadFile(filepath.Join(repository, "deploy/examples/two-nodes.conf"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, want, _ := strings.Cut(string(example), "\n") // without its comment
 	blocks := documents(t)[0].blocks
 	if first := blocks[slices.IndexFunc(blocks, func(b block) bool { return b.kind == "conf" })]; first.text != want {
-		t.Errorf("README.md:%d differs from three-nodes.conf:\n%s", first.line, first.text)
+		t.Errorf("README.md:%d differs from two-nodes.conf:\n%s", first.line, first.text)
 	}
 }

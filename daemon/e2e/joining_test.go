@@ -39,7 +39,7 @@ func readme(t *testing.T, language, with string) string {
 	return ""
 }
 
-// The commands and the configuration under "Set up three nodes" in README.md are enough on hosts
+// The commands and the configuration under "Set up two nodes" in README.md are enough on hosts
 // that have only the package.
 func TestJoiningAsInTheREADME(t *testing.T) {
 	t.Parallel()
@@ -59,7 +59,7 @@ func TestJoiningAsInTheREADME(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t)
 			hosts := map[string]*lab.Host{}
-			for _, n := range []string{"1", "2", "3"} {
+			for _, n := range []string{"1", "2"} {
 				h := w.hostWith("lb"+n, lab.HostOptions{Private: []string{"/usr/local/bin"}, Interfaces: []lab.Iface{{Name: "eth0", Addr: netip.MustParsePrefix(strings.ReplaceAll(c.prefix, "%", n))}}})
 				w.write(h, "/usr/local/bin/systemctl", 0o755, systemctl)
 				w.write(h, "/usr/local/bin/keepmesh", 0o755, "#!/bin/sh\nexec "+binary+" \"$@\"\n")
@@ -81,7 +81,7 @@ func TestJoiningAsInTheREADME(t *testing.T) {
 				command, _, _ := strings.Cut(strings.TrimSpace(line), " #")
 				on := []string{"lb1"}
 				if strings.HasPrefix(command, "keepmesh cluster join") {
-					on = []string{"lb2", "lb3"}
+					on = []string{"lb2"}
 				}
 				for _, name := range on {
 					// Answer yes to the confirmation prompt.
@@ -92,7 +92,7 @@ func TestJoiningAsInTheREADME(t *testing.T) {
 				}
 			}
 			w.holds(c.vip, "lb1")
-			for n, want := range map[string]int{"lb1": 150, "lb2": 100, "lb3": 50} {
+			for n, want := range map[string]int{"lb1": 150, "lb2": 100} {
 				w.reports(hosts[n], "VI_web", "have its priority", func(i *instanceOf) bool { return i.Priority == want })
 			}
 			if said := w.shell(hosts["lb1"], `cd /run && sed 's/^@lb1//; /^@/d' keepalived.conf >own.conf && keepmesh config plan own.conf 2>&1`); !strings.Contains(said, "different priorities for VI_web") {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -10,6 +11,9 @@ import (
 	nfpmdeb "github.com/goreleaser/nfpm/v2/deb"
 	"github.com/goreleaser/nfpm/v2/files"
 )
+
+// debArchitectures has the names that differ from GOARCH.
+var debArchitectures = map[string]string{"arm": "armhf"}
 
 // deb returns the name and the content of the deb.
 func (r release) deb(arch string, list []file) (string, []byte, error) {
@@ -43,7 +47,7 @@ func (r release) deb(arch string, list []file) (string, []byte, error) {
 	}
 
 	info := nfpm.WithDefaults(&nfpm.Info{
-		Name: "keepmesh", Arch: arch, Platform: "linux",
+		Name: "keepmesh", Arch: cmp.Or(debArchitectures[arch], arch), Platform: "linux",
 		Version: r.version, VersionSchema: "none", Release: "1",
 		Section: "admin", Priority: "optional", License: license,
 		Maintainer: maintainer, Homepage: homepage, Description: description,

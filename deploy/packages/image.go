@@ -19,18 +19,20 @@ import (
 	"golang.org/x/crypto/x509roots/fallback/bundle"
 )
 
+var imageVariants = map[string]string{"arm": "v6"}
+
 // image writes an OCI archive with an image for each architecture: the binary, and
 // the directories and files that it expects.
-func (r release) image(binaries map[string]file) (string, error) {
+func (r release) image(binaries map[string]file, licenses file) (string, error) {
 	index := mutate.IndexMediaType(empty.Index, types.OCIImageIndex)
 	for _, arch := range r.architectures {
-		one, err := r.imageFor(arch, binaries[arch])
+		one, err := r.imageFor(arch, binaries[arch], licenses)
 		if err != nil {
 			return "", err
 		}
 		index = mutate.AppendManifests(index, mutate.IndexAddendum{
 			Add:        one,
-			Descriptor: v1.Descriptor{Platform: &v1.Platform{OS: "linux", Architecture: arch}},
+			Descriptor: v1.Descriptor{Platform: &v1.Platform{OS: "linux", Architecture: arch, Variant: imageVariants[arch]}},
 		})
 	}
 	dir, err := os.MkdirTemp("", "image")
@@ -66,7 +68,7 @@ func (r release) image(binaries map[string]file) (string, error) {
 	return out, os.WriteFile(out, archive, 0o644)
 }
 
-func (r release) imageFor(arch string, binary file) (v1.Image, error) {
+func (r release) imageFor(arch string, binary, licenses file) (v1.Image, error) {
 	data, err := tarOf([]file{
 		{path: "/etc/", mode: 0o755},
 		{path: "/etc/group", mode: 0o644, data: []byte("root:x:0:\n")},
@@ -81,6 +83,10 @@ func (r release) imageFor(arch string, binary file) (v1.Image, error) {
 		{path: "/usr/", mode: 0o755},
 		{path: "/usr/bin/", mode: 0o755},
 		binary,
+		{path: "/usr/share/", mode: 0o755},
+		{path: "/usr/share/doc/", mode: 0o755},
+		{path: docs + "/", mode: 0o755},
+		licenses,
 		{path: "/var/", mode: 0o755},
 		{path: "/var/lib/", mode: 0o755},
 		{path: "/var/lib/keepmesh/", mode: 0o700},
@@ -108,6 +114,7 @@ func (r release) imageFor(arch string, binary file) (v1.Image, error) {
 	}
 	config = config.DeepCopy()
 	config.OS, config.Architecture, config.Created = "linux", arch, v1.Time{Time: r.at}
+	config.Variant = imageVariants[arch]
 	config.Config = v1.Config{
 		Entrypoint: []string{"/usr/bin/keepmesh"},
 		Cmd:        []string{"run"},

@@ -13,13 +13,15 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
 )
 
-// architectures are GOARCH values, which Debian and OCI images also use.
-var architectures = []string{"amd64", "arm64"}
+// architectures are GOARCH values, which OCI images also use. arm is built for ARMv6, so that it
+// runs on every Raspberry Pi.
+var architectures = []string{"amd64", "arm64", "arm"}
 
 // formats are the supported output formats.
 var formats = []string{"deb", "rpm", "oci"}
@@ -78,6 +80,11 @@ func (r release) build(tool string) error {
 	if err != nil {
 		return err
 	}
+	licenses, err := r.licenses()
+	if err != nil {
+		return fmt.Errorf("collecting the licences: %w", err)
+	}
+	common = append(common, licenses)
 	binaries := map[string]file{}
 	for _, arch := range r.architectures {
 		data, err := os.ReadFile(filepath.Join(r.dist, arch, "keepmesh"))
@@ -99,7 +106,7 @@ func (r release) build(tool string) error {
 	if !slices.Contains(r.formats, "oci") {
 		return nil
 	}
-	name, err := r.image(binaries)
+	name, err := r.image(binaries, licenses)
 	if err != nil {
 		return fmt.Errorf("image: %w", err)
 	}
@@ -107,16 +114,21 @@ func (r release) build(tool string) error {
 	return nil
 }
 
+// testNames matches the comments with which the manual's source names the tests of a statement.
+var testNames = regexp.MustCompile(` ?<!-- Test[\w ]+ -->`)
+
 // files returns every file to install except the binary. ask runs keepmesh to generate some of them.
 func (r release) files(ask func(args ...string) ([]byte, error)) ([]file, error) {
 	var all []file
 	for _, f := range []struct{ from, to, only string }{
 		{"deploy/systemd/keepmesh.service", "/usr/lib/systemd/system/", ""},
 		{"deploy/systemd/keepmesh-leftovers.service", "/usr/lib/systemd/system/", ""},
+		{"deploy/systemd/keepmesh-witness@.service", "/usr/lib/systemd/system/", ""},
+		{"deploy/firewall/keepmesh.xml", "/usr/lib/firewalld/services/", ""},
+		{"deploy/firewall/keepmesh.ufw", "/etc/ufw/applications.d/keepmesh", ""},
 		// Named after this package, so that it does not conflict with keepalived's file.
 		{"deploy/dbus/org.keepalived.Vrrp1.conf", "/usr/share/dbus-1/system.d/keepmesh.conf", ""},
 		{"deploy/needrestart/keepmesh.conf", "/etc/needrestart/conf.d/", ""},
-		{"LICENSE", docs + "/copyright", ""},
 		{"README.md", docs + "/", ""},
 		{"CHANGELOG.md", docs + "/", ""},
 		{"docs", docs, ".md"},
@@ -140,6 +152,9 @@ func (r release) files(ask func(args ...string) ([]byte, error)) ([]file, error)
 			}
 			if f.from == "docs" && to == docs+"/README.md" { // the project's README has that name
 				to = docs + "/index.md"
+			}
+			if f.only == ".md" {
+				data = testNames.ReplaceAll(data, nil)
 			}
 			mode := fs.FileMode(0o644)
 			if bytes.HasPrefix(data, []byte("#!")) {

@@ -83,7 +83,7 @@ func TestPackagesAreReproducible(t *testing.T) {
 	time.Sleep(1100 * time.Millisecond) // the times in archives are whole seconds
 	second := built(t)
 	want := []string{
-		"keepmesh-1.2.3-1.aarch64.rpm", "keepmesh-1.2.3-1.x86_64.rpm",
+		"keepmesh-1.2.3-1.aarch64.rpm", "keepmesh-1.2.3-1.x86_64.rpm", "keepmesh-1.2.3-1.armv7hl.rpm", "keepmesh_1.2.3-1_armhf.deb",
 		"keepmesh_1.2.3-1_amd64.deb", "keepmesh_1.2.3-1_arm64.deb", "keepmesh_1.2.3_oci.tar",
 	}
 	for _, name := range want {
@@ -137,6 +137,10 @@ func installed(zsh string) map[string]int64 {
 		"/usr/share/doc/keepmesh/operating.md":                               0o644,
 		"/usr/share/doc/keepmesh/examples/keepmesh.service.d/hardening.conf": 0o644,
 		"/usr/share/doc/keepmesh/README.md":                                  0o644,
+		licensesPath:                                                         0o644,
+		"/usr/lib/systemd/system/keepmesh-witness@.service":                  0o644,
+		"/usr/lib/firewalld/services/keepmesh.xml":                           0o644,
+		"/etc/ufw/applications.d/keepmesh":                                   0o644,
 		"/etc/needrestart/conf.d/keepmesh.conf":                              0o644,
 		"/etc/keepalived":                                                    0o755,
 		"/etc/keepmesh":                                                      0o755,
@@ -225,6 +229,9 @@ func TestImageRunsTheBinaryOfItsArchitecture(t *testing.T) {
 		command := config.Config.Entrypoint[0]
 		if string(data[command]) != "for "+config.Architecture || modes[command] != 0o755 || config.Architecture != d.Platform.Architecture {
 			t.Errorf("%s for %s, in the index %s: %q, mode %o", command, config.Architecture, d.Platform.Architecture, data[command], modes[command])
+		}
+		if !bytes.Contains(data[licensesPath], []byte("github.com/hashicorp/raft")) {
+			t.Errorf("the image for %s lacks the third-party notices", config.Architecture)
 		}
 		seen = append(seen, config.Architecture)
 	}

@@ -21,7 +21,7 @@ const (
 	modeDirectory = 0o040000 // S_IFDIR
 )
 
-var rpmArchitectures = map[string]string{"amd64": "x86_64", "arm64": "aarch64"}
+var rpmArchitectures = map[string]string{"amd64": "x86_64", "arm64": "aarch64", "arm": "armv7hl"}
 
 // rpm returns the name and the content of the rpm.
 func (r release) rpm(arch string, list []file) (string, []byte, error) {

@@ -50,6 +50,7 @@ func TestAnsible(t *testing.T) {
 	play(true, "--limit", "lb2,lb3")
 	s.holds(serviceAddress, "lb2")
 	play(true) // the first host of the inventory joins, and founds no second cluster
+	s.run("lb1", "keepmesh status --wait 1m && keepmesh failover VI_web --to lb1")
 	s.holds(serviceAddress, "lb1")
 	s.await("lb3", "keepmesh cluster members | grep -c alive", "3")
 	play(false)
@@ -68,4 +69,20 @@ func TestAnsible(t *testing.T) {
 	}
 	s.holds("10.0.0.101", "lb1")
 	s.await("lb2", "keepmesh status --check", "")
+}
+
+func TestAnsibleAddsAWitness(t *testing.T) {
+	s := threeNodes(t, "lb")
+	inventory := filepath.Join(t.TempDir(), "witness.ini")
+	s.must(os.WriteFile(inventory, []byte("[keepmesh]\nlb1 keepmesh_witness=web\n"), 0o600))
+	s.run("lb2", "systemctl start nginx")
+	s.run("lb3", "systemctl start nginx")
+	for _, wantChanges := range []bool{true, false} {
+		changed, out, err := s.playbook("-i", inventory, "-e", `{"keepmesh_push_options": ["--now"]}`)
+		if err != nil || (changed != "0 0 0") != wantChanges {
+			t.Fatalf("got %v and the changes %s, want changes: %t\n%s", err, changed, wantChanges, out)
+		}
+	}
+	s.holds(serviceAddress, "lb2")
+	s.await("lb2", "keepmesh cluster members | grep lb1", "witness")
 }

@@ -108,7 +108,7 @@ func BindError(network string, addr netip.Addr, port uint16, err error) error {
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
 		return fmt.Errorf("port %d/%s on %s is in use by another process; stop it (`ss -Hlnp '%s'` shows it) or set "+
-			"another port in mesh.conf on every node",
+			"another port in this node's mesh.conf",
 			port, network, addr, fmt.Sprintf("sport = :%d", port))
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
 		return fmt.Errorf("bind address %s is not on this host; set bind in mesh.conf to an address that `ip addr` shows", addr)

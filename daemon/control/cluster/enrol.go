@@ -33,6 +33,7 @@ type enrolment struct {
 	path          string          // of mesh.conf
 	virtual       map[string]bool // the floating addresses, which cannot be bound to
 	advertSources []string        // addresses that adverts are sent from
+	witness       *Witness        // nil for the host's main daemon
 }
 
 // Found makes a host without a running daemon the first node of a new cluster. path is that of
@@ -73,7 +74,7 @@ func (n *enrolment) join(ctx context.Context, q client.Join) error {
 		return err
 	}
 	// Check first, because redeeming the token changes the cluster.
-	if err := checkWritable(n.path); err != nil {
+	if err := checkWritable(n.path, n.witness.dataDir()); err != nil {
 		return err
 	}
 	var keep []netip.Addr
@@ -94,16 +95,22 @@ func (n *enrolment) join(ctx context.Context, q client.Join) error {
 	if err != nil {
 		return err
 	}
-	return (&meshFile{joinResponse: w, Node: name, Bind: bind, CA: q.CA, Cert: q.Cert, Key: q.Key}).write(n.path)
+	if n.witness != nil {
+		if w.Role == string(config.Observer) {
+			return errors.New("the invitation is for an observer; create one with `keepmesh cluster invite --role witness`")
+		}
+		w.Role, w.Port = string(config.Witness), int(n.witness.Port)
+	}
+	return (&meshFile{joinResponse: w, Node: name, Bind: bind, CA: q.CA, Cert: q.Cert, Key: q.Key, witness: n.witness}).write(n.path)
 }
 
 // checkWritable tests whether there is room for mesh.conf and for the state of a new member.
-func checkWritable(path string) error {
+func checkWritable(path, dataDir string) error {
 	for _, x := range []struct {
 		dir  string
 		mode os.FileMode
 		size int
-	}{{filepath.Dir(path), 0o755, 4 << 10}, {config.DefaultDataDir, 0o700, 512 << 10}} {
+	}{{filepath.Dir(path), 0o755, 4 << 10}, {dataDir, 0o700, 512 << 10}} {
 		err := os.MkdirAll(x.dir, x.mode)
 		if err == nil {
 			probe := filepath.Join(x.dir, ".room")
@@ -220,6 +227,7 @@ type meshFile struct {
 	Node          string
 	Bind          netip.Addr
 	CA, Cert, Key string
+	witness       *Witness // nil for the host's main daemon
 }
 
 func (f *meshFile) text(keyFile string) string {
@@ -235,6 +243,11 @@ func (f *meshFile) text(keyFile string) string {
 	line("join", "{ "+strings.Join(f.Seeds, " ")+" }")
 	line("role", f.Role)
 	line("encrypt_key_file", keyFile)
+	if f.witness != nil {
+		line("data_dir", f.witness.dataDir())
+		line("http_listen", f.witness.httpListen().String())
+		line("pushed_commands", "none") // no cluster may run programs on a host that has the keys of others
+	}
 	if f.CA != "" {
 		fmt.Fprintf(&b, "    tls {\n        ca   %s\n        cert %s\n        key  %s\n    }\n", f.CA, f.Cert, f.Key)
 	}
@@ -250,7 +263,7 @@ func (f *meshFile) text(keyFile string) string {
 func (f *meshFile) write(path string) error {
 	keyFile := filepath.Join(filepath.Dir(path), "gossip.key")
 	for _, step := range []func() error{
-		func() error { return archiveState(config.DefaultDataDir) },
+		func() error { return archiveState(f.witness.dataDir()) },
 		func() error { return os.MkdirAll(filepath.Dir(path), 0o755) },
 		func() error { return link.WriteKeyFile(keyFile, f.Keys[0], f.Keys[1:]...) },
 		func() error { return atomicfile.Write(path, []byte(f.text(keyFile))) },

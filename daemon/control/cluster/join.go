@@ -51,7 +51,8 @@ func (mgr *Manager) newEnrolment() (*enrolment, error) {
 	_, err := os.Stat(mgr.path)
 	switch {
 	case mgr.cfg != nil && mgr.cfg.Fault == "":
-		return nil, fmt.Errorf("this node is already a member of the cluster %s; to leave it, run `keepmesh cluster remove %s` on another member, then move %s away here and run `keepmesh reload`",
+		return nil, fmt.Errorf("this node is already a member of the cluster %s; to leave it, run `keepmesh cluster remove %s` on another member, then move %s away here and run `keepmesh reload`. "+
+			"To be a witness of another cluster as well, join with --witness NAME",
 			mgr.cfg.ClusterName, mgr.cfg.NodeName, mgr.path)
 	case mgr.path == "":
 		return nil, errors.New("this daemon reads no mesh.conf; start it with `keepmesh run`, or with --mesh FILE")

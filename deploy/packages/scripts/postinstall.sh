@@ -41,14 +41,14 @@ runs_keepmesh() {
 }
 
 # Replaces the running daemon, without moving an address if its release can do that.
-upgrade() {
+upgrade() { # [OPTION...] for keepmesh restart
 	status=3
 	if ! [ -x /usr/sbin/policy-rc.d ] || /usr/sbin/policy-rc.d $unit restart; then
-		/usr/bin/keepmesh restart && status=0 || status=$?
+		/usr/bin/keepmesh restart "$@" && status=0 || status=$?
 	fi
 	case $status in
 	0) ;;
-	2) echo "keepmesh: fix the error above, then run: keepmesh restart" >&2 ;; # the service might not come back from a full restart
+	2) echo "keepmesh: fix the error above, then run: keepmesh restart $*" >&2 ;; # the service might not come back from a full restart
 	*) invoke restart || echo "keepmesh: the new version did not start; see journalctl -u $unit" >&2 ;;
 	esac
 }
@@ -63,8 +63,19 @@ if [ $step = upgrade ]; then
 			break # after `keepmesh takeover`, both names are one unit
 		fi
 	done
-	exit 0
 fi
+
+for dir in /etc/keepmesh/witness/*; do
+	booted && [ -e "$dir/mesh.conf" ] || continue
+	unit="keepmesh-witness@${dir##*/}.service"
+	if systemctl --quiet is-active "$unit"; then
+		upgrade --run-dir "/run/keepmesh/witness/${dir##*/}"
+	elif [ $step = return ]; then
+		invoke start || echo "keepmesh: a witness did not start; see journalctl -u $unit" >&2
+	fi
+done
+[ $step != upgrade ] || exit 0
+unit=keepmesh.service
 
 for dir in /etc/systemd/system /usr/lib/systemd/system /lib/systemd/system; do
 	[ -e "$dir/keepalived.service" ] || continue

@@ -16,6 +16,9 @@ fi
 [ -d /run/systemd/system ] || exit 0
 # Stopping the second unit may run the binary, so stop both before it is removed.
 units="keepmesh.service keepmesh-leftovers.service"
+for dir in /etc/keepmesh/witness/*; do
+	[ ! -e "$dir/mesh.conf" ] || units="$units keepmesh-witness@${dir##*/}.service"
+done
 if command -v deb-systemd-invoke >/dev/null 2>&1; then
 	deb-systemd-invoke stop $units
 else

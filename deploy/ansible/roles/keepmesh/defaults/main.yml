@@ -4,3 +4,6 @@ keepmesh_package: ""
 keepmesh_template: keepalived.conf.j2
 # Further arguments of `keepmesh config push`, such as ["--watch", "10s"].
 keepmesh_push_options: []
+# Set this on a host that only votes. It names that host's daemon for this cluster, so the host can be
+# a witness of several clusters.
+keepmesh_witness: ""

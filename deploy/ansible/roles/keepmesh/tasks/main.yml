@@ -12,10 +12,11 @@
     dest: /etc/keepalived/keepalived.conf
     mode: "0600"
     validate: keepmesh check --allow-warnings %s
+  when: not keepmesh_witness
 
 - name: Push the configuration
   ansible.builtin.command:
     argv: "{{ ['keepmesh', 'config', 'push', '--yes', '--json', '/etc/keepalived/keepalived.conf'] + keepmesh_push_options }}"
   register: keepmesh_push
   changed_when: keepmesh_push.rc == 0 and (keepmesh_push.stdout | from_json).changed
-  run_once: true
+  when: inventory_hostname in keepmesh_routers[:1]
