@@ -56,8 +56,10 @@ function renderHeader() {
 const severities = {critical: ["bad", "Critical: "], warning: ["warn", "Warning: "], note: ["dim", "Note: "]};
 
 function alarmItem(a) {
-  const text = a.text.split("`").map((part, n) => n % 2 ? el("code", "", part) : part);
-  return el("li", "", span(...severities[a.severity]), text, a.at && ` (${age(a.at)} ago)`, a.try && [". Try: ", el("code", "", a.try), a.try_on && " on " + a.try_on]);
+  const isHeadline = a == headlineAlarm();
+  const rest = isHeadline ? a.text.slice(firstSentence(a).length + 2) : a.text;
+  const text = rest.split("`").map((part, n) => n % 2 ? el("code", "", part) : part);
+  return el("li", "", !isHeadline && span(...severities[a.severity]), text, a.at && ` (${age(a.at)} ago)`, a.try && [rest || a.at ? ". Try: " : "Try: ", el("code", "", a.try), a.try_on && " on " + a.try_on]);
 }
 
 // alarmItems shortens a run of similar alarms, because one cause may affect every instance.
@@ -73,16 +75,23 @@ function alarmItems(alarms) {
   });
 }
 
+const firstSentence = alarm => alarm.text.split(/[.;] /)[0];
+
+// headlineAlarm returns the alarm that the headline states, if any. The alarms are sorted by severity.
+function headlineAlarm() {
+  return !outages().length && cluster.alarms.find(a => a.severity != "note");
+}
+
 // alarmHeadline is the first sentence of an alarm. It counts the other instances with such an alarm.
 function alarmHeadline(alarm) {
   const similar = cluster.alarms.filter(a => a.instance && a.kind == alarm.kind && a.severity == alarm.severity);
   const others = alarm.instance ? unique(similar.map(a => a.instance)).length - 1 : 0;
-  return alarm.text.split(/[.;] /)[0].replaceAll("`", "") + (others ? ` (similar alarms for ${others} more)` : "");
+  return firstSentence(alarm).replaceAll("`", "") + (others ? ` (similar alarms for ${others} more)` : "");
 }
 
 // headline states the most severe problem.
 function headline() {
-  const worst = cluster.alarms.find(a => a.severity != "note"); // they are sorted by severity
+  const worst = headlineAlarm();
   const away = allNodes().filter(m => m.status != "alive").map(m => `${m.name} is ${nodeState(m)[1]}`);
   return outages().join(". ") || worst && alarmHeadline(worst) ||
     cluster.cluster && !cluster.quorum.have && "The cluster has no quorum" || shortList(away) ||
