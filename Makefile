@@ -8,7 +8,7 @@ COMMIT  := $(shell TZ=UTC git log -1 --date=format-local:%Y%m%d%H%M%S --abbrev=1
 VERSION ?= $(shell git describe --tags --match 'v[0-9]*' --dirty 2>/dev/null || echo $(RELEASE)-$(COMMIT))
 LANE    ?= all
 CACHE   := $(CURDIR)/.cache
-ARCH    ?= amd64 arm64
+ARCH    ?= amd64 arm64 arm
 FORMATS ?= deb rpm oci
 
 # The binary, its tests and the linter are compiled alike, and so each package once.
@@ -20,6 +20,8 @@ SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || echo 0)
 
 GOLANGCI := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.12.2
 LINTER ?= $(GO) run $(GOLANGCI)
+# Statements of this commit are exempt from .ci/oneaction.
+STYLE_BASELINE := b355b802
 GOFUMPT  := mvdan.cc/gofumpt@v0.12.0
 GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.10.0
 
@@ -27,7 +29,7 @@ GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.10.0
 IN_GUEST := KEEPMESH_BIN=$(CURDIR)/$(BIN) $(GO) test -count=1 -timeout 40m -v -exec $(CURDIR)/bin/vmexec ./daemon/e2e/guest
 
 .DEFAULT_GOAL := help
-.PHONY: help build build32 package packages quick recipes test check format apidiff lint vuln fmt demo bench fuzz soak cover clean
+.PHONY: help build build32 package packages quick recipes test unprivileged check format apidiff lint vuln fmt demo bench fuzz soak cover clean
 
 help: ## print this list
 	@awk -F ':.*## ' '/^[a-z]+:.*## /{printf "  make %-8s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -44,7 +46,7 @@ packages: ## dist/: packages for each of ARCH and FORMATS, and SHA256SUMS; the s
 	@.ci/need go
 	rm -rf dist
 	for arch in $$(printf '%s\n' $(ARCH) $$($(GO) env GOHOSTARCH) | sort -u); do \
-		GOOS=linux GOARCH=$$arch $(GO) build -trimpath -buildvcs=false -ldflags "$(LDFLAGS)" -o dist/$$arch/keepmesh ./cmd/keepmesh || exit 1; \
+		GOOS=linux GOARCH=$$arch GOARM=6 $(GO) build -trimpath -buildvcs=false -ldflags "$(LDFLAGS)" -o dist/$$arch/keepmesh ./cmd/keepmesh || exit 1; \
 	done
 	install -D dist/$$($(GO) env GOHOSTARCH)/keepmesh $(BIN)
 	cd deploy/packages && $(GO) run . -version "$(VERSION)" -epoch $(SOURCE_DATE_EPOCH) \
@@ -67,10 +69,13 @@ test: build ## all lanes that this user can run; LANE=unit|netns|interop|vm runs
 	@.ci/need test $(LANE)
 	.ci/test $(LANE)
 
+unprivileged: ## plain `go test ./...` as nobody, in a copy without git; needs root
+	.ci/unprivileged
+
 check: format build32 build apidiff lint ## what a commit has to pass: format, build, also for 32 bits, API compatibility, lint (go vet is a part of it)
 
 format:
-	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { echo "gofmt would change:"; gofmt -l $$(git ls-files '*.go'); exit 1; }
+	@files=$$(.ci/files '*.go') && changed=$$(gofmt -l $$files) && test -z "$$changed" || { echo "gofmt would change:" $$changed; exit 1; }
 
 build32:
 	@.ci/need go
@@ -81,14 +86,15 @@ apidiff: ## compare the public Go API (see doc.go) with the previous release
 
 # What golangci-lint 2.12 keeps names files by their full path, and is looked up without it:
 # checkouts that share its cache are told what is wrong in one that may be gone.
-lint: ## golangci-lint with this repository's settings
+lint: ## golangci-lint with this repository's settings, and one action per line in new code
 	GOLANGCI_LINT_CACHE=$(CACHE)/lint $(LINTER) run --allow-parallel-runners ./...
+	baseline=$$(.ci/released $(STYLE_BASELINE)) && $(GO) -C .ci/oneaction run . "$$baseline/src" "$(CURDIR)"
 
 vuln: ## known vulnerabilities in code that the binary can reach; needs the internet, so CI does not run it
 	$(GO) run $(GOVULNCHECK) ./cmd/keepmesh
 
 fmt: ## gofumpt over everything
-	$(GO) run $(GOFUMPT) -w $$(git ls-files '*.go')
+	$(GO) run $(GOFUMPT) -w $$(.ci/files '*.go')
 
 demo: build ## three nodes on this machine: a failover and a blocked path to watch
 	@.ci/need demo
@@ -123,7 +129,7 @@ soak: ## search for two holders and for gaps in simulated clusters, for SOAK (de
 	$(GO) build -o bin/vmexec ./lab/vm/vmexec
 	KEEPMESH_SOAK=1 $(IN_GUEST) -run 'KeepConnections.|ConnectionLosses|CostOfKept|DirectorsThatAreRealServers'
 	CGO_ENABLED=1 .ci/test races
-	RAPID_CHECKS=10000 $(GO) test -count=1 -timeout 0 $$(git grep -l rapid.Check -- '*_test.go' | sed 's|^|./|; s|/[^/]*$$||' | sort -u)
+	RAPID_CHECKS=10000 $(GO) test -count=1 -timeout 0 $$(.ci/files '*_test.go' | xargs grep -l rapid.Check | sed 's|^|./|; s|/[^/]*$$||' | sort -u)
 
 cover: ## coverage of the unit lane, by package
 	$(GO) test -coverprofile=coverage.out $$($(GO) list ./... | grep -v /e2e) && $(GO) tool cover -func=coverage.out | tail -1

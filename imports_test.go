@@ -1,6 +1,7 @@
 package keepmesh
 
 import (
+	"errors"
 	"os/exec"
 	"slices"
 	"strings"
@@ -103,6 +104,9 @@ var engines = []string{"vrrp", "lvs", "checks", "mesh", "consensus"}
 func TestImportDirections(t *testing.T) {
 	out, err := exec.Command("go", "list", "-test", "-f",
 		`{{if not .ForTest}}{{.ImportPath}} {{join .Imports ","}}{{end}}`, "./...").Output()
+	if failed, ok := errors.AsType[*exec.ExitError](err); ok {
+		t.Fatalf("go list: %s", failed.Stderr)
+	}
 	if err != nil {
 		t.Fatalf("go list: %v", err)
 	}

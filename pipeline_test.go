@@ -58,6 +58,7 @@ type recorder struct {
 func (r *recorder) Errorf(format string, args ...any) { r.message = fmt.Sprintf(format, args...) }
 
 func TestSteadyRetriesOnlyWhatLoadCanExplain(t *testing.T) {
+	t.Setenv("NO_RETRY", "")
 	late := failure("mesh", "too late", "TestA")
 	violation := &recorder{TB: t}
 	safety.Violated(violation, "two holders")
@@ -87,7 +88,15 @@ func TestSteadyRetriesOnlyWhatLoadCanExplain(t *testing.T) {
 	}
 }
 
+func TestReleaseRunRetriesNothing(t *testing.T) {
+	t.Setenv("NO_RETRY", "1")
+	if out, passed := steady(t, t.TempDir(), "", failure("mesh", "too late", "TestA"), success); passed {
+		t.Errorf("the run has passed, want a failure:\n%s", out)
+	}
+}
+
 func TestSteadyCountsRetriesOverTheWholeRun(t *testing.T) {
+	t.Setenv("NO_RETRY", "")
 	dir := t.TempDir()
 	for n := 1; n <= 4; n++ {
 		if out, passed := steady(t, dir, "", failure("mesh", "too late", fmt.Sprint("Test", n)), success); passed != (n <= 3) {
@@ -114,13 +123,13 @@ func TestRacedTestsExist(t *testing.T) {
 
 // A CI lane succeeds if and only if all its tests pass.
 func TestLaneFailsOnlyIfItsTestsFail(t *testing.T) {
-	for name, script := range map[string]string{"pass": "exit 0", "fail": "exit 1"} {
+	for name, script := range map[string]string{"pass": "echo 'ok  example.org/p'", "fail": "exit 1", "do not exist": "echo 'ok  example.org/p [no tests to run]'"} {
 		program := filepath.Join(t.TempDir(), "go")
 		if err := os.WriteFile(program, []byte("#!/bin/sh\n[ \"$1\" = list ] && echo example.org/p && exit\n"+script+"\n"), 0o755); err != nil {
 			t.Fatal(err)
 		}
 		cmd := exec.Command(".ci/test", "unit")
-		cmd.Env = append(os.Environ(), "GO="+program)
+		cmd.Env = append(os.Environ(), "GO="+program, "GITHUB_STEP_SUMMARY=")
 		if out, err := cmd.CombinedOutput(); (err == nil) != (name == "pass") {
 			t.Errorf("tests that %s: %v\n%s", name, err, out)
 		}

@@ -12,6 +12,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	"pgregory.net/rapid"
+
+	"github.com/keepmesh/keepmesh/lab/slow"
 )
 
 // written returns the content of a store like one that Raft leaves behind, with free pages, deep
@@ -99,6 +101,7 @@ func TestDamagedStoreIsAnError(t *testing.T) {
 // However the file is corrupted, opening and reading it returns a result or an error. The process
 // never crashes.
 func TestDamagedStoreNeverCrashes(t *testing.T) {
+	slow.Test(t)
 	whole, page := written(t), os.Getpagesize()
 	rapid.Check(t, func(t *rapid.T) {
 		text := bytes.Clone(whole)

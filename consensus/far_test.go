@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/consensus"
+	"github.com/keepmesh/keepmesh/lab/slow"
 )
 
 // slowLink provides TCP proxies that add a delay in both directions. One chunk in ten is delayed
@@ -96,6 +97,7 @@ func (w *slowLink) later(to, from net.Conn) {
 // With two nodes and a witness 200 ms away, one of the two nodes dies. The other node and the
 // witness must keep a stable leader. KEEPMESH_SOAK sets how long the test watches.
 func TestFarWitnessKeepsTheLeader(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	watched := 12 * time.Second
 	if d, err := time.ParseDuration(os.Getenv("KEEPMESH_SOAK")); err == nil {

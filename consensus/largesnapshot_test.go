@@ -6,11 +6,14 @@ import (
 	"io"
 	"strings"
 	"testing"
+
+	"github.com/keepmesh/keepmesh/lab/slow"
 )
 
 // Earlier releases wrote snapshots beyond 256 MiB and could not read them. The race detector would
 // make this test take minutes.
 func TestSnapshotOfAnySizeIsRestored(t *testing.T) {
+	slow.Test(t)
 	parts, padding := []io.Reader{strings.NewReader(`{"index":7,`)}, strings.Repeat(" ", 1<<20)
 	for range 257 {
 		parts = append(parts, strings.NewReader(padding))

@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/keepmesh/keepmesh/lab/slow"
 )
 
 // envHelper makes the test binary run as a helper instead of running tests.
@@ -41,6 +43,11 @@ func TestMain(m *testing.M) {
 			fmt.Println(err)
 			os.Exit(0)
 		}
+	}
+	Main()
+	if !slow.Requested() {
+		fmt.Println(slow.Advice)
+		return
 	}
 	os.Exit(RunTests(m))
 }

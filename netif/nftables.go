@@ -49,8 +49,10 @@ func (c *nfConn) commit(messages []*nl.NetlinkRequest) error {
 	// A transaction is one message, which must fit into the buffer with its overhead
 	// (netlink_sendmsg); the kernel gives twice what it is asked for.
 	if len(c.wbuf) > usualBuffer {
-		// Sendto fails if the larger buffer was needed
-		_ = unix.SetsockoptInt(c.fd, unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, len(c.wbuf))
+		if unix.SetsockoptInt(c.fd, unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, len(c.wbuf)) != nil {
+			// A user namespace gets at most net.core.wmem_max. Sendto fails if that is too little.
+			_ = unix.SetsockoptInt(c.fd, unix.SOL_SOCKET, unix.SO_SNDBUF, len(c.wbuf))
+		}
 	}
 	if err := unix.Sendto(c.fd, c.wbuf, 0, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}); err != nil {
 		return fmt.Errorf("sending to the kernel: %w", err)

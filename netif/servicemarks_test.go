@@ -1,6 +1,7 @@
 package netif
 
 import (
+	"errors"
 	"net/netip"
 	"os/exec"
 	"strings"
@@ -143,9 +144,12 @@ func TestServiceMarksOfManyServices(t *testing.T) {
 	if err := s.Set(all[:1]); err != nil {
 		require(t, "needs ranges in concatenations (nf_tables since Linux 5.6)", err)
 	}
-	if err := s.Set(all); err != nil {
+	if err := s.Set(all); errors.Is(err, unix.EMSGSIZE) {
+		require(t, "needs root or a larger net.core.wmem_max", err)
+	} else if err != nil {
 		t.Fatal(err)
 	}
+	requireProgram(t, "nft")
 	for _, family := range []string{"ip", "ip6"} {
 		out, err := exec.Command("nft", "list", "map", family, "keepalived_ipvs", "tcp_map").Output()
 		if got := strings.Count(string(out), " . 80 : 0x00000007"); err != nil || got != each {

@@ -4,6 +4,7 @@ on:
   pull_request:
   push:
     branches: [main]
+  workflow_call: # for a release
 
 permissions:
   contents: read
@@ -17,16 +18,21 @@ jobs:
       fail-fast: false
       matrix:
         # Only `make test` installs the programs that tests need, so only there is a skip an error.
-        targets: [check quick, test HA_REQUIRE=all]
+        targets: [check quick, unprivileged, test HA_REQUIRE=all]
     # The tests compare keepmesh with Debian 12's keepalived, and create namespaces.
     container:
       image: golang:bookworm
       options: --privileged --init
     env:
       GOTOOLCHAIN: auto
+      NO_RETRY: ${{ github.ref_type == 'tag' && '1' || '' }}
     steps:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0 # the upgrade tests build earlier releases
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - name: Allow user namespaces, which Ubuntu's runners restrict
+        run: |
+          setting=/proc/sys/kernel/apparmor_restrict_unprivileged_userns
+          [ ! -e $setting ] || echo 0 >$setting
       - run: make ${{ matrix.targets }}

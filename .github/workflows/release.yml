@@ -8,7 +8,10 @@ permissions:
   contents: write
 
 jobs:
+  test:
+    uses: ./.github/workflows/pull-request.yml
   release:
+    needs: test
     runs-on: ubuntu-latest
     steps:
       - uses: actions/checkout@v4

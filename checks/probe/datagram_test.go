@@ -15,6 +15,7 @@ import (
 	"golang.org/x/net/ipv4"
 
 	"github.com/keepmesh/keepmesh/checks"
+	"github.com/keepmesh/keepmesh/lab/testnet"
 )
 
 // datagrams starts a UDP server that replies with the datagrams that fn returns.
@@ -195,12 +196,21 @@ func TestDNSServersThatMisbehave(t *testing.T) {
 	d.want(&DNS{Conn: c}, "up: answered")
 }
 
+// setPingGroups sets the groups that may open ping sockets, until the test ends. In an ordinary
+// user's namespace only group 0 exists, so the empty range "1 0" cannot be written.
+func setPingGroups(t *testing.T, groups string) {
+	t.Helper()
+	const file = "/proc/sys/net/ipv4/ping_group_range"
+	if err := os.WriteFile(file, []byte(groups), 0); err != nil {
+		testnet.Missing(t, "the ping groups "+groups+" need root", err)
+	}
+	t.Cleanup(func() { _ = os.WriteFile(file, []byte("0 0"), 0) })
+}
+
 func TestPing(t *testing.T) {
 	d := newHarness(t)
-	for _, ranges := range []string{"1 0", "0 0"} { // a raw socket, then an unprivileged ping socket
-		if err := os.WriteFile("/proc/sys/net/ipv4/ping_group_range", []byte(ranges), 0); err != nil {
-			t.Fatal(err)
-		}
+	for _, ranges := range []string{"0 0", "1 0"} { // an unprivileged ping socket, then a raw socket
+		setPingGroups(t, ranges)
 		d.want(&Ping{to("127.0.0.1:80", time.Second)}, "up: echoed")
 		d.want(&Ping{to("[::1]:0", time.Second)}, "up: echoed")
 		d.want(&Ping{to("192.0.2.1:0", time.Second)}, "down: no route")
@@ -213,16 +223,12 @@ func TestPing(t *testing.T) {
 
 // A host that replies to a ping with anything but the matching echo is not up.
 func TestPingWithAWrongReply(t *testing.T) {
-	const ignore, ranges = "/proc/sys/net/ipv4/icmp_echo_ignore_all", "/proc/sys/net/ipv4/ping_group_range"
-	for file, value := range map[string]string{ignore: "1", ranges: "1 0"} {
-		if err := os.WriteFile(file, []byte(value), 0); err != nil {
-			t.Fatal(err)
-		}
+	setPingGroups(t, "1 0")
+	const ignore = "/proc/sys/net/ipv4/icmp_echo_ignore_all"
+	if err := os.WriteFile(ignore, []byte("1"), 0); err != nil {
+		t.Fatal(err)
 	}
-	t.Cleanup(func() {
-		_ = os.WriteFile(ignore, []byte("0"), 0)
-		_ = os.WriteFile(ranges, []byte("0 0"), 0)
-	})
+	t.Cleanup(func() { _ = os.WriteFile(ignore, []byte("0"), 0) })
 	host, err := net.ListenPacket("ip4:icmp", "127.0.0.7")
 	if err != nil {
 		t.Fatal(err)

@@ -21,6 +21,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/keepmesh/keepmesh/lab/slow"
 )
 
 // serve starts a server that calls fn with each connection and its request header.
@@ -239,6 +241,7 @@ func TestLongResponseMayExceedTheTimeout(t *testing.T) {
 }
 
 func TestGigabyteIsDigestedInAStream(t *testing.T) {
+	slow.Test(t)
 	d := newHarness(t)
 	const size = 1 << 30
 	piece := make([]byte, 1<<20)

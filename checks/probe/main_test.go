@@ -36,6 +36,9 @@ func TestMain(m *testing.M) {
 	if os.Getenv(inside) != "" {
 		if err := prepareNamespace(); err != nil {
 			fmt.Fprintln(os.Stderr, "preparing the namespace:", err)
+			if errors.Is(err, os.ErrPermission) && os.Getenv("HA_REQUIRE") != "all" {
+				return // Ubuntu gives an ordinary user's namespace no capabilities
+			}
 			os.Exit(1)
 		}
 		os.Exit(m.Run())

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -375,8 +374,8 @@ func TestSecondDaemonInTheSameRunDirectory(t *testing.T) {
 		t.Errorf("the first one was silent for %s", gap)
 	}
 	w.stop(first)
-	if left, _ := filepath.Glob("/run/keepmesh/ns-*"); len(left) > 0 {
-		t.Errorf("the machine's own /run has %v", left)
+	if left := w.run(h, "find", "/run", "-name", "*.pid", "-o", "-name", "api.sock").Stdout; left != "" {
+		t.Errorf("the daemons have left %s, want no pid file or socket", left)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/keepmesh/keepmesh/lab"
+	"github.com/keepmesh/keepmesh/lab/slow"
 )
 
 // labsAtOnce is how many labs run in parallel. The tests mostly wait for timers, so a lab uses
@@ -27,6 +28,11 @@ func TestMain(m *testing.M) {
 	}
 	if dev := os.Getenv(floodVariable); dev != "" {
 		flood(dev)
+		return
+	}
+	lab.Main()
+	if !slow.Requested() {
+		slow.PrintAdvice()
 		return
 	}
 	os.Exit(lab.RunTests(suite{m}))

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmesh/keepmesh/lab/slow"
 	"github.com/keepmesh/keepmesh/vrrp/lease"
 	"github.com/keepmesh/keepmesh/vrrp/timing"
 )
@@ -259,7 +260,7 @@ func TestSearch(t *testing.T) {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
 			runs := uint64(cmp.Or(s.runs, some))
-			if testing.Short() {
+			if testing.Short() || !slow.Requested() {
 				runs = max(runs/15, 1)
 			}
 			for seed := uint64(1); seed <= runs; seed++ {

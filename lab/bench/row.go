@@ -26,13 +26,15 @@ type series struct {
 	P99     float64 `json:"p99"`
 	Max     float64 `json:"max"`
 	// Ratio is this median divided by keepalived's in the same run.
-	Ratio     *float64   `json:"ratio,omitempty"`
-	Thrown    int        `json:"thrown_away"` // samples with stolen time
-	StealMS   int        `json:"steal_ms"`    // in the windows thrown away
-	Load      [2]float64 `json:"load"`        // minimum and maximum of the 1-minute average
-	SnifferMS float64    `json:"sniffer_late_ms"`
-	At        time.Time  `json:"at"`
-	Samples   []float64  `json:"samples"`
+	Ratio *float64 `json:"ratio,omitempty"`
+	// RatioRange is the lowest and the highest sample, divided by that median too.
+	RatioRange []float64  `json:"ratio_range,omitempty"`
+	Thrown     int        `json:"thrown_away"` // samples with stolen time
+	StealMS    int        `json:"steal_ms"`    // in the windows thrown away
+	Load       [2]float64 `json:"load"`        // minimum and maximum of the 1-minute average
+	SnifferMS  float64    `json:"sniffer_late_ms"`
+	At         time.Time  `json:"at"`
+	Samples    []float64  `json:"samples"`
 }
 
 func (s *series) add(v float64) { s.Samples = append(s.Samples, v) }
@@ -140,6 +142,7 @@ func (b *bench) report() {
 		for _, other := range all {
 			if other.System == keepalived && other.compares(s) && other.Median != 0 && s.N > 0 && other.N > 0 {
 				s.Ratio = new(s.Median / other.Median)
+				s.RatioRange = []float64{s.Min / other.Median, s.Max / other.Median}
 			}
 		}
 		_, err := b.file.Write(append(must(json.Marshal(s)), '\n'))
@@ -157,7 +160,7 @@ func table(out io.Writer, rows []*series) {
 		}
 		ratio := ""
 		if s.Ratio != nil && s.System != keepalived {
-			ratio = fmt.Sprintf("%.2f", *s.Ratio)
+			ratio = fmt.Sprintf("%.2f (%.2f-%.2f)", *s.Ratio, s.RatioRange[0], s.RatioRange[1])
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%d\t%.1f-%.1f\n", s.Measure, s.Setup, s.System, s.Unit, s.N,
 			figure(s.Min), figure(s.Median), figure(s.P90), figure(s.P99), figure(s.Max), ratio, s.Thrown, s.Load[0], s.Load[1])

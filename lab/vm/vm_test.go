@@ -16,6 +16,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/keepmesh/keepmesh/lab/script"
+	"github.com/keepmesh/keepmesh/lab/slow"
 )
 
 // roleVariable tells this binary, inside a guest, what to do there.
@@ -89,6 +90,7 @@ func inGuest(t *testing.T, role, dir string) (int, string, error) {
 }
 
 func TestProgramSeesTheGuest(t *testing.T) {
+	slow.Test(t)
 	dir := t.TempDir()
 	if err := os.Mkdir(filepath.Join(dir, "testdata"), 0o755); err != nil {
 		t.Fatal(err)
@@ -124,6 +126,7 @@ func TestProgramSeesTheGuest(t *testing.T) {
 }
 
 func TestDeadGuestIsAnError(t *testing.T) {
+	slow.Test(t)
 	dir := t.TempDir()
 	if err := os.Mkdir(filepath.Join(dir, "testdata"), 0o755); err != nil {
 		t.Fatal(err)

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/keepmesh/keepmesh/lab/slow"
 )
 
 // search simulates one cluster of two to five voters, and describes any violation that it finds.
@@ -61,6 +63,7 @@ func TestSoak(t *testing.T) {
 
 // Every rule is needed: without it, the search finds two majorities.
 func TestSearchFindsMutants(t *testing.T) {
+	slow.Test(t)
 	judge := func(change func(*Application)) func(*Application) Verdict {
 		return func(a *Application) Verdict {
 			change(a)

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmesh/keepmesh/lab/slow"
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
@@ -453,7 +454,7 @@ var hostile = map[string]faults{
 // No two nodes ever have the same address, whatever happens.
 func TestNoAddressHasTwoHolders(t *testing.T) {
 	seeds := uint64(40)
-	if testing.Short() {
+	if testing.Short() || !slow.Requested() {
 		seeds = 10
 	}
 	quick := map[string]faults{}

@@ -25,6 +25,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/script"
 	"github.com/keepmesh/keepmesh/daemon/settings"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/lab/testnet"
 	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
@@ -475,7 +476,7 @@ func TestAProgramEndsAtItsDeadline(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cmd, err := script.Command{Line: path, Args: []string{path}, User: "root"}.Resolve(script.Defaults{})
+	cmd, err := script.Command{Line: path, Args: []string{path}, User: testnet.UserName(t)}.Resolve(script.Defaults{})
 	if err != nil {
 		if os.Getenv("HA_REQUIRE") == "all" {
 			t.Fatal(err)

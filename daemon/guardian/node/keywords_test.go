@@ -111,7 +111,7 @@ func TestEachKeywordReachesItsEffect(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := loaderFor(t, "", strings.Replace(meshText, "%s", "", 1))
+	l := loaderFor(t, "", meshIn(t.TempDir(), ""))
 	base := string(text)
 	was := l.handed(t, base)
 	if diff := gocmp.Diff(was, l.handed(t, put(t, base, "root", "# a remark")), sameSettings); diff != "" {
@@ -191,7 +191,7 @@ func testFiles(t *testing.T) map[string]string {
 
 // The example of each keyword of mesh.conf reaches the settings of the control process.
 func TestEachKeywordOfTheMeshReachesTheSettings(t *testing.T) {
-	file := strings.NewReplacer("%s", "#<mesh>", "edge", "north", "lb1", "lb9").Replace(meshText)
+	file := strings.NewReplacer("edge", "north", "lb1", "lb9").Replace(meshIn(t.TempDir(), "#<mesh>"))
 	around := map[string]string{"mesh": "%s", "mesh/tls": "tls {\n%s\n}", "mesh/http_tls": "http_tls {\n%s\n}", "mesh/fencing": "fencing {\n%s\n}"}
 	l := loaderFor(t, strings.Replace(instance, "%s", "", 1), file)
 	load := func(text string) *config.Mesh {
@@ -211,6 +211,7 @@ func TestEachKeywordOfTheMeshReachesTheSettings(t *testing.T) {
 		}
 		n++
 		statement := strings.Replace(around[k.Section], "%s", k.Doc.Example, 1)
+		statement = strings.Replace(statement, "data_dir ", "data_dir "+t.TempDir(), 1)
 		if gocmp.Equal(load(file), load(put(t, file, "mesh", statement)), sameSettings) {
 			t.Errorf("%s %s: %q changes nothing", k.Section, k.Name, k.Doc.Example)
 		}

@@ -164,8 +164,13 @@ func TestMissingFileIsNamed(t *testing.T) {
 
 const meshText = "mesh {\n cluster_name edge\n node_name lb1\n bind 10.0.0.11\n join { 10.0.0.11 }\n encrypt_key_file /k\n %s\n}\n"
 
+// meshIn returns a mesh.conf with more lines, whose data_dir is not that of this machine.
+func meshIn(dataDir, lines string) string {
+	return fmt.Sprintf(meshText, "data_dir "+dataDir+"\n "+lines)
+}
+
 func TestWitnessRunsNoInstance(t *testing.T) {
-	l := loaderFor(t, strings.Replace(instance, "%s", "", 1), strings.Replace(meshText, "%s", "role witness", 1))
+	l := loaderFor(t, strings.Replace(instance, "%s", "", 1), meshIn(t.TempDir(), "role witness"))
 	v, err := l.load(nil)
 	if err != nil {
 		t.Fatal(err)
@@ -178,13 +183,14 @@ func TestWitnessRunsNoInstance(t *testing.T) {
 // At startup, an error in mesh.conf disables only the mesh. On a reload, the running mesh stays.
 // Once the file is fixed, a reload is requested.
 func TestErrorInMeshFile(t *testing.T) {
-	l := loaderFor(t, strings.Replace(instance, "%s", "", 1), strings.Replace(meshText, "%s", "fencing { policy most }", 1))
+	dataDir := t.TempDir()
+	l := loaderFor(t, strings.Replace(instance, "%s", "", 1), meshIn(dataDir, "fencing { policy most }"))
 	l.again = bell.New()
 	v, err := l.load(nil)
 	if err != nil || len(v.VRRP.Instances) != 1 || !strings.Contains(v.Control.Mesh.Fault, "most") {
 		t.Fatalf("%v, %+v", err, v)
 	}
-	if err := os.WriteFile(l.opt.MeshFile, []byte(strings.Replace(meshText, "%s", "", 1)), 0o644); err != nil {
+	if err := os.WriteFile(l.opt.MeshFile, []byte(meshIn(dataDir, "")), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	<-l.again
