@@ -88,10 +88,9 @@ func newFailoverRun(t testing.TB, s *scenario, seed uint64, log func(time.Durati
 
 func (r *failoverRun) pass(d time.Duration) { pass(r.t, r.Cluster, d) }
 
-// scaled converts a time under quick to the speed of the run. Round trips do not get shorter.
+// scaled converts a time under quick to the speed of the run.
 func (r *failoverRun) scaled(d time.Duration) time.Duration {
-	const roundTrips = 5 * time.Millisecond
-	return roundTrips + time.Duration(float64(d-roundTrips)*r.speed.Time().Seconds()/timing.SpeedQuick.Time().Seconds())
+	return time.Duration(float64(d) * r.speed.Time().Seconds() / timing.SpeedQuick.Time().Seconds())
 }
 
 func (r *failoverRun) between(from, to time.Duration) time.Duration {

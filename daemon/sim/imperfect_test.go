@@ -24,7 +24,7 @@ func (r *failoverRun) imperfectRound() string {
 	case 0:
 		r.outage(r.between(half/2, half))
 	case 1:
-		holder.lag = r.between(half/2, half*96/100)
+		holder.lag = r.between(half/2, half)
 		r.log("-- the packets of %s are %v late", holder.Name, holder.lag)
 		r.pass(r.between(half, 8*half))
 		holder.lag = 0
@@ -54,6 +54,7 @@ func (r *failoverRun) imperfectRound() string {
 
 // settledHolder ends all faults, and returns the holder once all voters vote and preemptions are over.
 func (r *failoverRun) settledHolder() *node {
+	r.pass(recoveryTime) // a node may still be stopping
 	for _, end := range []string{"all heals", "all thaws", "all starts", "all regains link:eth0"} {
 		suffer(r.t, r.Cluster, end)
 	}
@@ -114,9 +115,21 @@ func TestFailoversUnderLoss(t *testing.T) {
 			r.Close()
 		}
 		total := int(runs) * failoverRounds
-		t.Logf("%s: %d of %d failovers were slow", speed, len(slow), total)
+		t.Logf("%s: %d of %d failovers were slow:\n%s", speed, len(slow), total, strings.Join(slow, "\n"))
 		if len(slow) > total/100 {
-			t.Errorf("%s: got %d slow failovers, want at most %d:\n%s", speed, len(slow), total/100, strings.Join(slow, "\n"))
+			t.Errorf("%s: got %d slow failovers, want at most %d", speed, len(slow), total/100)
+		}
+	}
+}
+
+func TestOnlyHighLossIsReported(t *testing.T) {
+	for drops, want := range map[int]bool{0: false, 5: false, 30: true} {
+		c := startedPair(t, nodes(t, 3, "quick", one), 1)
+		c.closed, c.drops = true, drops
+		suffer(t, c, "lb2 freezes for 2s")
+		pass(t, c, 10*time.Second)
+		if got := c.nodes[0].process.speaker.VoterStates()[1].Lossy; got != want {
+			t.Errorf("%d %% loss: got lossy %t, want %t", drops, got, want)
 		}
 	}
 }

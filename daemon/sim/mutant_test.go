@@ -60,6 +60,11 @@ var mutants = []struct {
 		"failovers", "wrong successor",
 	},
 	{
+		"a free lease waits for VRRP's timer", "vrrp/meshspeaker/vacancy.go",
+		"if g.short == 0 ||", "if BROKEN || g.short == 0 ||",
+		"imperfect", "slow recovery",
+	},
+	{
 		"a deaf holder keeps renewing", "vrrp/lease/deaf.go",
 		"|| h.stopping {", "|| h.stopping || BROKEN {",
 		"failovers", "slow failover",

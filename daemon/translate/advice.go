@@ -2,6 +2,7 @@ package translate
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/vrrp/timing"
@@ -11,6 +12,26 @@ import (
 // instance that pays for its speed with its scripts. mesh is nil without a mesh.conf.
 func SpeedAdvice(c *config.Config, mesh *config.Mesh) []config.Problem {
 	return newTranslator(c, mesh, &Machine{}).speedAdvice()
+}
+
+// SpeedWarnings returns each text of misfits as a warning, at the first instance that it applies to.
+// misfits is called for the instances whose failover_speed names a time.
+func SpeedWarnings(c *config.Config, mesh *config.Mesh, misfits func(speed timing.Speed, leased bool) []string) (out []config.Problem) {
+	t := newTranslator(c, mesh, &Machine{})
+	for _, i := range c.Instances {
+		speed := timing.Speed(t.speed(i))
+		if !speed.IsTimed() {
+			continue
+		}
+		for _, text := range misfits(speed, t.policy(i) == config.PolicyQuorum) {
+			if !slices.ContainsFunc(out, func(p config.Problem) bool { return p.Message == text }) {
+				out = append(out, config.Problem{
+					Pos: i.Pos, Severity: config.Warning, Path: "vrrp_instance " + i.Name, Keyword: "failover_speed", Message: text, Code: config.OursOnly,
+				})
+			}
+		}
+	}
+	return out
 }
 
 func (t *translator) speedAdvice() (out []config.Problem) {

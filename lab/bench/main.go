@@ -54,6 +54,8 @@ var measures = []measure{
 	{"mass-1000", mass, setup{version: 3, interval: 100 * time.Millisecond, instances: 1000}},
 	{"many-1000", many, setup{version: 3, interval: 100 * time.Millisecond, instances: 1000}},
 	{"outage-1s", outages, setup{version: 2, interval: time.Second}},
+	{"pair", pairs, setup{version: 2, interval: time.Second, gateway: true}},
+	{"tenth", tenth, setup{version: 2, interval: time.Second}},
 	{"after-events", afterEvents, setup{version: 2, interval: time.Second, noPreempt: true}},
 	{"service-1s", serviceDies, setup{version: 2, interval: time.Second}},
 	{"upgrade", upgrade, setup{version: 2, interval: time.Second}},

@@ -114,9 +114,11 @@ func (y *system) loses(ctx context.Context, l trouble, client *lab.Host, row *se
 // became short.
 const previousPromise = 3
 
+const clientAddress = "10.77.0.200"
+
 // client adds a host with a route to the address.
 func (y *system) client(ctx context.Context) *lab.Host {
-	client := y.beside(ctx, "client", "10.77.0.200")
+	client := y.beside(ctx, "client", clientAddress)
 	must(client.Run(ctx, "ip", "route", "add", vip(0).String()+"/32", "dev", "eth0"))
 	return client
 }

@@ -39,6 +39,9 @@ type setup struct {
 	servers   int                // real servers in a pushed configuration, without checkers
 	check     string             // a vrrp_script named chk, which every instance tracks; empty: none
 
+	lines   string // more lines for every instance
+	gateway bool   // the nodes have a default route to the client
+
 	endConnections bool
 	noPreempt      bool
 	spread         bool // the instances form a pool
@@ -105,7 +108,7 @@ func (s setup) conf(priority int) string {
 			vips += "\n  " + more.String() + "/32"
 		}
 		fmt.Fprintf(&b, "vrrp_instance VI_%d {\n state BACKUP\n interface %s\n virtual_router_id %d\n version %d\n %s\n advert_int %g\n virtual_ipaddress {\n  %s\n }\n%s}\n",
-			n+1, r.iface, r.vrid, s.version, s.placement(n, priority), s.interval.Seconds(), vips, track)
+			n+1, r.iface, r.vrid, s.version, s.placement(n, priority), s.interval.Seconds(), vips, track+s.lines)
 	}
 	return b.String()
 }
@@ -169,6 +172,9 @@ func (y *system) build(ctx context.Context, priorities []int) {
 	for i, priority := range priorities {
 		n := &node{priority: priority, addr: fmt.Sprintf("10.77.0.%d", i+1), bin: y.bin}
 		var opts lab.HostOptions
+		if y.setup.gateway {
+			opts.Gateway = netip.MustParseAddr(clientAddress)
+		}
 		for j, sw := range y.setup.switches() {
 			opts.Interfaces = append(opts.Interfaces, lab.Iface{
 				Name: fmt.Sprintf("eth%d", j), Switch: sw, Addr: netip.MustParsePrefix(fmt.Sprintf("10.77.%d.%d/24", j, i+1)),
@@ -274,19 +280,27 @@ const tuned = "keepalived, tuned"
 
 // forSystem returns the setup that a system runs in place of a measure's.
 func (s setup) forSystem(name string) setup {
-	if name == tuned {
+	switch name {
+	case tuned:
 		s.version, s.interval = 3, 100*time.Millisecond
+	case tunedFastest:
+		s.version, s.interval = 3, 30*time.Millisecond
+	case tunedForLoss:
+		s.version, s.interval = 3, 20*time.Millisecond
+		s.lines = " down_timer_adverts 12\n"
+	case quickPair:
+		s.lines = " failover_speed quick\n"
 	}
 	return s
 }
 
-func (y *system) isKeepalived() bool { return y.name == keepalived || y.name == tuned }
+func (y *system) isKeepalived() bool { return strings.HasPrefix(y.name, keepalived) }
 
 func (y *system) meshed() bool { return !y.isKeepalived() && y.name != keepmesh }
 
 // speed returns the failover_speed of a mesh under the policy quorum, or "".
 func (y *system) speed() string {
-	return map[string]string{speedVRRP: "vrrp", speedQuick: "quick"}[y.name]
+	return map[string]string{speedVRRP: "vrrp", speedQuick: "quick", speedTenth: "0.1"}[y.name]
 }
 
 // bind is a node's address in the mesh.

@@ -87,3 +87,15 @@ func TestHopelessClaimYieldsToAnyOther(t *testing.T) {
 		}
 	}
 }
+
+func TestVoterWithAnotherSetIsRefusing(t *testing.T) {
+	p := &pingLab{holder: NewHolder(7), voters: map[NodeID]*Voter{two: voting()}, now: begin}
+	p.holder.SetVoters(1, []NodeID{two})
+	p.voters[two].Heard(9)
+	for _, want := range []VoterState{Starting, Refusing} {
+		p.pingFor(refusingAfter * 2 / 3)
+		if got := p.holder.Contacts(p.now)[0].State; got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}

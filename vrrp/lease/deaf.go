@@ -1,6 +1,11 @@
 package lease
 
-import "github.com/keepmesh/keepmesh/vrrp"
+import (
+	"slices"
+	"time"
+
+	"github.com/keepmesh/keepmesh/vrrp"
+)
 
 // A holder that can send but not receive loses its lease, yet its requests would keep renewing the
 // voters' promises, and no other node could take over. So a holder with short leases that hears no
@@ -9,25 +14,64 @@ import "github.com/keepmesh/keepmesh/vrrp"
 // Any other request would renew the promises too, so new claims wait as well. So do releases, until
 // the promises have ended: the heirs are still joining the voters' queue, and an early release would
 // give the address to the first of them instead of the best.
+//
+// At first a sudden delay looks the same, so the holder renews for half a lease before it gives up. If
+// its lease then expires, it gives back what those renewals have added to the promises.
 
 // updateDeaf decides whether the current Flush only pings.
 func (h *Holder) updateDeaf(now vrrp.Instant) {
 	wasDeaf := h.deaf
-	h.deaf = h.isDeaf(now)
+	h.deaf = h.missesMajority(now, h.urgent.duration*13/32) // four renewals after the last that was answered
 	if h.deaf && !wasDeaf {
 		h.promisesEnd = now.Add(Promise(h.urgent.duration) + headStart)
+		h.giveBackAt = max(h.until(^uint32(0)).urgent, h.keepUntil, now)
+	}
+	switch {
+	case !h.deaf || h.giveBackAt == 0:
+	case now < h.giveBackAt:
+		h.wakeAt(h.giveBackAt)
+	default:
+		h.giveBackAt = 0
+		h.giveBackRenewals(now)
 	}
 	h.stopping = false
 }
 
-// isDeaf reports whether this node holds short leases or has just lost them, and no majority has
-// answered for a third of a lease. The renewals of that time carry the lease over a sudden delay of
-// almost two thirds of it: until their answers arrive, and then for one more round trip.
-func (h *Holder) isDeaf(now vrrp.Instant) bool {
+// giveBackRenewals shortens the promises for expired leases to what the heirs need to join the queue.
+// It follows the steps of shorten.go.
+func (h *Holder) giveBackRenewals(now vrrp.Instant) {
+	urgent, rest := h.urgent.duration/3, h.rest.duration
+	if rest == h.urgent.duration {
+		rest = urgent
+	}
+	limit := expiryAfter(now, urgent, rest)
+	if slices.ContainsFunc(h.groups, func(e *group) bool { return max(e.until, h.reportedEnd.of(e)) > limit.of(e) }) {
+		return
+	}
+	for _, v := range h.voters {
+		if v.id == h.self || v.consent != Agrees {
+			continue
+		}
+		v.relyUntil(limit, h.round+1)
+		for range 2 { // no answer will tell whether one was lost
+			h.round++
+			h.out = append(h.out, &Ask{To: v.id, Request: h.request(&batch{round: h.round, duration: rest, urgent: urgent, shorten: true})})
+		}
+	}
+}
+
+// mayBeDeaf reports whether no majority has answered the last renewals. A longer lease must not be
+// requested then, because it would delay the heirs.
+func (h *Holder) mayBeDeaf(now vrrp.Instant) bool {
+	return h.missesMajority(now, h.urgent.duration/Renewals*3/2)
+}
+
+// missesMajority reports whether this node holds short leases or has just lost them, and no majority
+// has answered within the timeout.
+func (h *Holder) missesMajority(now vrrp.Instant, timeout time.Duration) bool {
 	if h.urgent.reason != Short || h.prolongNext || h.stopping {
 		return false
 	}
-	timeout := h.urgent.duration * 11 / 32
 	answers := func(v *voter) bool {
 		c := &v.contact
 		return c.unanswered < 2 || now.Sub(c.pending) < timeout+v.rtt.median()

@@ -11,7 +11,7 @@ func deafened(t *testing.T) *tailed {
 	x := newTailed(t)
 	x.run(t, 100*time.Millisecond)
 	x.hold = func(*Answer) bool { return true }
-	x.run(t, 3*quick/Renewals)
+	x.run(t, 5*quick/Renewals)
 	return x
 }
 
@@ -44,4 +44,18 @@ func TestDeafHolderReleasesOnlyWhenItStopsOrHearsAgain(t *testing.T) {
 			t.Errorf("%s: the address is not released", name)
 		}
 	}
+}
+
+func TestDeafHolderGivesBackItsUnansweredRenewals(t *testing.T) {
+	x := deafened(t)
+	x.run(t, x.until.Sub(x.now)+5*time.Millisecond)
+	if got, want := x.promised().Sub(x.now), Promise(quick/3); got > want {
+		t.Errorf("got promises for another %v, want at most %v", got, want)
+	}
+	for id, answers := range x.held {
+		for n := range answers {
+			x.Answered(x.now, id, &answers[n])
+		}
+	}
+	x.run(t, time.Millisecond) // fails if the late answers count in full
 }

@@ -64,6 +64,7 @@ type Holder struct {
 	// See deaf.go.
 	deaf        bool
 	promisesEnd vrrp.Instant // when the heirs have had their turn, if this node stays deaf
+	giveBackAt  vrrp.Instant // when its urgent leases expire; 0 once they have been given back
 	stopping    bool         // the next Flush is the last chance to send the releases
 
 	longDuration time.Duration  // see SetDuration
@@ -500,7 +501,7 @@ func (h *Holder) Flush(now vrrp.Instant) []Action {
 		h.classifyGroups()
 	}
 	h.updateDeaf(now)
-	if !h.deaf {
+	if !h.deaf && !h.mayBeDeaf(now) {
 		h.chooseDurations(now)
 		h.giveBackTails(now)
 	}

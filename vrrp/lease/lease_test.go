@@ -445,3 +445,13 @@ func TestReleaseAllEndsOnlyThePromisesToThatProcess(t *testing.T) {
 		}
 	}
 }
+
+func TestVoterKeepsItsPromisesInAnotherScope(t *testing.T) {
+	v := voting()
+	v.Answer(begin, one, asks(1, Claim{Address: 5, Epoch: 1}))
+	v.SetScope(2)
+	v.Heard(1)
+	if a, _ := v.Answer(begin, two, asks(1, Claim{Address: 5, Epoch: 2})); len(a.Refused) != 1 {
+		t.Errorf("got %+v, want a refusal", a)
+	}
+}

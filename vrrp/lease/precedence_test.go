@@ -82,3 +82,13 @@ func TestRequestForAHandoverIsRepeated(t *testing.T) {
 		t.Errorf("%d requests in 250 ms, want 3", requests)
 	}
 }
+
+func TestBetterClaimOvertakesInTheQueue(t *testing.T) {
+	v, lower := voting(), Claim{Address: 5, Epoch: 2, Rank: 100}
+	v.Answer(begin, one, asks(1, Claim{Address: 5, Epoch: 1}))
+	v.Answer(begin, three, asks(1, lower))
+	v.Answer(begin, two, asks(1, Claim{Address: 5, Epoch: 2, Rank: 200}))
+	if a, _ := v.Answer(begin.Add(Promise(term)), three, asks(2, lower)); len(a.Refused) != 1 || a.Refused[0].Owner != two {
+		t.Errorf("got the refusals %+v, want one in favour of the better claim", a.Refused)
+	}
+}

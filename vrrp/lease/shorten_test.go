@@ -222,3 +222,23 @@ func TestRenewalsShareOneTimer(t *testing.T) {
 		t.Errorf("%d wake-ups in one lease, want %d: %v", len(wakeUps), Renewals, wakeUps)
 	}
 }
+
+// Until the next control process runs, nothing would demote the scripts of a stalled holder.
+func TestInheritedLeaseIsNotGivenBackAtOnce(t *testing.T) {
+	x := newTailed(t)
+	x.Prolong()
+	x.run(t, 10*time.Millisecond)
+	saved, want := x.Save(), x.promised()
+	x.Holder = NewHolder(2)
+	x.SetDuration(term)
+	x.SetShortDurations(one, map[ID]time.Duration{0: quick})
+	x.Inherit(x.now, &saved, map[Address]ID{1: 0})
+	x.run(t, inheritedFor*9/10)
+	if got := x.promised(); got < want {
+		t.Errorf("got promises for another %v, want %v", got.Sub(x.now), want.Sub(x.now))
+	}
+	x.run(t, inheritedFor/2)
+	if got := x.promised().Sub(x.now); got > Promise(quick) {
+		t.Errorf("later: got promises for another %v, want at most %v", got, Promise(quick))
+	}
+}

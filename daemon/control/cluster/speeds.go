@@ -12,7 +12,8 @@ import (
 )
 
 // peerSpeeds returns, for each instance, the slowest failover_speed among the other members, in a
-// stable order. Members that are dead or have left do not count. known is false until the digest of
+// stable order. Members that are dead or have left do not count, except for the dead half of a pair,
+// whose replacement may still be under way. known is false until the digest of
 // some other member has arrived.
 func peerSpeeds(view *mesh.View) (out []ipc.Speed, known bool) {
 	slowest := map[timing.Router]ipc.Speed{}
@@ -21,12 +22,15 @@ func peerSpeeds(view *mesh.View) (out []ipc.Speed, known bool) {
 			continue
 		}
 		known = true
-		if n.Status == mesh.Dead || n.Status == mesh.Left {
+		if n.Status == mesh.Dead && !IsPair(view) || n.Status == mesh.Left {
 			continue
 		}
 		for i := range xslices.Refs(n.Digest.Instances) {
 			speed := timing.Speed(i.Speed)
 			if speed != timing.SpeedAuto && speed != timing.SpeedVRRP && !speed.IsTimed() {
+				continue
+			}
+			if n.Status == mesh.Dead && !speed.IsTimed() {
 				continue
 			}
 			vips := i.VIPPrefixes()
@@ -42,6 +46,17 @@ func peerSpeeds(view *mesh.View) (out []ipc.Speed, known bool) {
 	return slices.SortedFunc(maps.Values(slowest), func(a, b ipc.Speed) int {
 		return cmp.Or(a.Address.Compare(b.Address), cmp.Compare(a.VRID, b.VRID))
 	}), known
+}
+
+// IsPair reports whether at most two members are not witnesses.
+func IsPair(view *mesh.View) bool {
+	routers := 0
+	for n := range xslices.Refs(view.Nodes) {
+		if n.Role != mesh.Witness && n.Status != mesh.Left {
+			routers++
+		}
+	}
+	return routers <= 2
 }
 
 // speedsPerMessage fit into one message even with the longest names and addresses.

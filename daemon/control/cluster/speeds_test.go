@@ -23,6 +23,7 @@ func TestTheSlowestSpeedOfLivingMembersCounts(t *testing.T) {
 		want   string
 	}{
 		{nil, "not known"},
+		{[]mesh.Node{node("lb2", mesh.Dead, "3")}, "51 3 lb2"},
 		{[]mesh.Node{{UUID: "lb2", Status: mesh.Alive}}, "not known"},
 		{[]mesh.Node{node("lb2", mesh.Alive, "quick", "", "of a later release")}, "51 quick lb2"},
 		{[]mesh.Node{node("lb2", mesh.Alive, "auto", "vrrp", "quick"), node("lb3", mesh.Suspect, "vrrp", "auto", "auto")}, "51 vrrp lb3, 52 vrrp lb2, 53 auto lb3"},

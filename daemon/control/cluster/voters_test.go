@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/mesh"
+	"github.com/keepmesh/keepmesh/vrrp/lease"
 )
 
 // leaseVoters returns how many voters the set of a node has.
@@ -95,12 +96,38 @@ func TestNodeKnowsTheVotersAtStartupWithoutALeader(t *testing.T) {
 	if readVoters(dir, uuid, "another") != nil || readVoters(dir, "another", cluster) != nil {
 		t.Error("the set is used in another cluster, or by another identity")
 	}
+	scope := x.asks.Load().Scope
+	if other := w.nodes[1].mgr.Member().votersScope(); scope == 0 || scope == other {
+		t.Errorf("got the scopes %d and %d, want one for each identity", scope, other)
+	}
 	w.nodes[1].die()
 	x.die()
 	x.asks.Store(nil)
 	x.start()
 	w.eventually("the vrrp process has the set", func() bool { return x.asks.Load() != nil })
-	if got := x.asks.Load(); len(got.Nodes) != 2 || !got.MayBeOld {
-		t.Errorf("it got %+v, want two voters that may be old", got)
+	if got := x.asks.Load(); len(got.Nodes) != 2 || !got.MayBeOld || got.Scope != scope {
+		t.Errorf("it got %+v, want two voters that may be old, in the scope %d", got, scope)
+	}
+}
+
+// Majorities of the first and the third set need not overlap, so the first one's leases must have ended.
+func TestThirdSetWaitsForTheLeasesOfTheFirst(t *testing.T) {
+	t.Parallel()
+	var lastAlone time.Time // the second set did not exist yet
+	w := grow(t, 3, func(w *world) {
+		w.publishInstance()
+		w.awaitLeaseVoters(time.Now(), 1)
+		lastAlone = time.Now()
+	})
+	w.eventually("the set has all voters", func() bool {
+		before := time.Now()
+		count := w.nodes[0].leaseVoters()
+		if count == 1 {
+			lastAlone = before
+		}
+		return count == 3
+	})
+	if got, want := time.Since(lastAlone), lease.Promise(lease.MaxDuration); got < want {
+		t.Errorf("got the third set %v after the first was replaced, want at least %v", got, want)
 	}
 }
