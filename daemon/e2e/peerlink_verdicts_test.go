@@ -33,7 +33,7 @@ func TestPeerLinkVetoedOneBackupThatDoesNotHearTheHolder(t *testing.T) {
 	f.alone(from, "n1", 4*f.down(3))
 	f.heal(loss)
 	f.verdict(f.node(2), "")
-	f.happened(f.node(2), `the verdict vetoed is lifted`)
+	f.happened(f.node(2), `again \(previous verdict: vetoed`)
 	f.alone(from, "n1", 0)
 }
 

@@ -93,3 +93,10 @@ func (in *Instance) AdvertsArrivedUntil(at vrrp.Instant) bool {
 
 // ShareLAN reports whether two instances have the same neighbours, so that one probe serves both.
 func (m *Machine) ShareLAN(a, b *Instance) bool { return m.lanOf(a.Dev) == m.lanOf(b.Dev) }
+
+// Resolve probes a host so that the kernel learns its MAC address, if the budget allows it.
+func (m *Machine) Resolve(now vrrp.Instant, dev string, host netip.Addr) {
+	if !m.link(dev).NoARP {
+		m.sendProbe(now, dev, fromOwn, host)
+	}
+}

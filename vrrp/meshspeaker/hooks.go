@@ -28,7 +28,10 @@ func (h hooks) InstanceChanged(now vrrp.Instant, in *speaker.Instance) {
 	h.s.reclassifyForeign(now, h.s.lookup(in.ID))
 }
 
-func (h hooks) LinksChanged() { h.s.trackOutages() }
+func (h hooks) LinksChanged() {
+	h.s.trackOutages()
+	h.s.noteDownLinks()
+}
 
 func (h hooks) SourceChanged(now vrrp.Instant, plain *speaker.Instance) {
 	s, in := h.s, h.s.lookup(plain.ID)

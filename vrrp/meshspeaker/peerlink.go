@@ -86,6 +86,7 @@ type peerLink struct {
 	pingedAt   vrrp.Instant // when meshIsSilent last pinged the peers
 	unanswered int          // those pings since heardAt, up to maxPings
 	lanSilence lanSilence
+	wereDown   []string // see linkup.go
 }
 
 // peer is a member with the state of the link to it.

@@ -155,7 +155,11 @@ func (s *Speaker) vetoStep(now vrrp.Instant, in *instance, ev veto.Event) {
 				code = reasoncode.VerdictLifted
 			}
 			if a.To == veto.Unneeded {
-				text = "adverts arrive on the LAN again; the verdict " + a.From.String() + " is lifted"
+				text = "this node no longer waits for the holder"
+				if in.State == vrrp.Backup {
+					text = "adverts arrive on the LAN again"
+				}
+				text += " (previous verdict: " + veto.InWords(a.From.String()) + ")"
 			}
 			s.host.Event(code, in.ID, text)
 		case *veto.Alarm:

@@ -37,6 +37,7 @@ func (l *leases) handleRequest(now vrrp.Instant, pl *peerLink, p *peer, r *lease
 	if l == nil {
 		return
 	}
+	l.speaker.resolveVoters(now, pl, p)
 	yielded := l.holder.Yield(now, l.self, p.Node, r.Claims)
 	if !r.IsPing() {
 		holds := func(id lease.ID) bool {

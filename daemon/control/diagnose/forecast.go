@@ -98,7 +98,7 @@ func (r *router) takeoverBy(in *Input, v *view, votes *ballot) *prediction {
 			within, out.delay = down, delay{"timer", v.node.Name + " does not follow the short lease at the moment, and would wait for its VRRP timer"}
 		}
 		if lossy := in.poll(h.node, nil).lossy; len(lossy) > 0 && down > within {
-			within, out.delay = down, delay{string(timing.BrakeLoss), lossText(h.node.Name, lossy...)}
+			within, out.delay = down, delay{string(timing.BrakeLoss), lossText(h.node.Name, lossy[0])}
 		}
 		// A longer lease from before may still be in effect. The voters keep their promise for a
 		// fifth of its term beyond its end, and backups that have waited that long use their timer.

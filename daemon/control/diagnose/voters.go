@@ -228,6 +228,4 @@ func (c *alarmList) unreliableVoters(in *Input) {
 	}
 }
 
-func lossText(node string, others ...string) string {
-	return "High packet loss between " + node + " and " + phrase.Listed(others)
-}
+func lossText(node, other string) string { return "High packet loss between " + node + " and " + other }
