@@ -74,13 +74,14 @@ func (c *Pusher) files(ctx context.Context, skip []string) ([]client.ConfigFile,
 	return out, errors.Join(errs...)
 }
 
-// withPeerFile completes the result of files on a survivor with the cached file of its peer, so that
-// a first push keeps the peer's own settings.
-func (c *Pusher) withPeerFile(files []client.ConfigFile, skip []string, err error) ([]client.ConfigFile, error) {
-	files = slices.DeleteFunc(files, func(f client.ConfigFile) bool { return f.Node != c.set.Name || len(f.Packed) == 0 })
-	if len(files) == 0 {
+// survivorFiles is files for the survivor of a pair. It has the cached file of the peer, so that a
+// first push keeps the peer's own settings.
+func (c *Pusher) survivorFiles(skip []string) ([]client.ConfigFile, error) {
+	own, err := c.own()
+	if err != nil {
 		return nil, err
 	}
+	files := []client.ConfigFile{own}
 	peer, _ := c.set.Peer()
 	if cached, err := readLastFile(c.lastFileOf(host.PlainID(peer.UUID))); err == nil && !slices.Contains(skip, peer.Name) {
 		cached.Away = true

@@ -260,10 +260,10 @@ func Routes(mux *http.ServeMux, find Find, signed func(r *http.Request, own stri
 		if away {
 			return c.allFiles(r.Context())
 		}
-		files, err := c.files(r.Context(), skip)
 		if c.isSurvivor(r.Context()) {
-			return c.withPeerFile(files, skip, err)
+			return c.survivorFiles(skip)
 		}
+		files, err := c.files(r.Context(), skip)
 		if reason := c.blocked(); err != nil && reason != "" {
 			return nil, errors.New(reason) // the missing quorum is the more useful error
 		}

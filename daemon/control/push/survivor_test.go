@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/versions"
 )
@@ -59,4 +60,16 @@ func TestPeerReturnsDuringAPushOfTheSurvivor(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestFirstPushOfASurvivorHasThePeersFile(t *testing.T) {
+	play(t, 2, func(t *testing.T, w *world) {
+		time.Sleep(2 * LearnSoon)
+		w.nodes[1].power(false)
+		var files []client.ConfigFile
+		err := w.nodes[0].ask(http.MethodGet, "/v1/config/files", nil, &files)
+		if err != nil || len(files) != 2 || files[1].Node != "lb2" {
+			t.Errorf("got %+v (%v), want the files of lb1 and lb2", files, err)
+		}
+	})
 }
