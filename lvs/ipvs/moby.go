@@ -85,16 +85,21 @@ func (s *session) applyServices(ctx context.Context, ops []lvs.Op, budget *int) 
 		}
 		*budget--
 		service := libraryService(ops[done].Service)
-		refusal := s.library(ctx, func(h *moby.Handle) error { return method(h, service) })
-		if timeout, ok := errors.AsType[*connError](refusal); ok {
-			return done, timeout
-		}
-		if refusal != nil {
-			break
+		err := s.library(ctx, func(h *moby.Handle) error { return method(h, service) })
+		if err != nil {
+			return done, onlyTimeout(err)
 		}
 		s.beat()
 	}
 	return done, nil
+}
+
+// onlyTimeout returns err if it leaves the result of an operation unknown, and nil for a refusal.
+func onlyTimeout(err error) error {
+	if _, isTimeout := errors.AsType[*connError](err); isTimeout {
+		return err
+	}
+	return nil
 }
 
 func libraryService(s *lvs.Service) *moby.Service {
