@@ -5,7 +5,9 @@ import (
 	"net"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/status"
@@ -20,6 +22,7 @@ type virtualService struct {
 	port                  int
 	hasMark               bool
 	options               string
+	text                  string // replaces the generated block
 }
 
 var (
@@ -37,6 +40,9 @@ var (
 )
 
 func (v *virtualService) conf() string {
+	if v.text != "" {
+		return v.text
+	}
 	name, reals, protocol, port := fmt.Sprint(v.address, " ", v.port), "10.2.0.1", "protocol TCP", v.port
 	if v.hasMark {
 		name, protocol, port = fmt.Sprint("fwmark ", v.port), "", 0
@@ -70,9 +76,22 @@ type directors struct {
 	globals        string
 	procs          map[*lab.Host]*lab.Proc
 	deadPorts      []*lab.Fault // of d1
+
+	instanceOptions string
+	failingChecks   sync.Map // of checkOf
 }
 
 func newDirectors(t *testing.T, p program, globals string, services ...virtualService) *directors {
+	t.Helper()
+	c := prepareDirectors(t, p, globals, services...)
+	c.launch(c.d1)
+	c.launch(c.d2)
+	c.holds(c.d1)
+	return c
+}
+
+// prepareDirectors starts no daemon yet.
+func prepareDirectors(t *testing.T, p program, globals string, services ...virtualService) *directors {
 	t.Helper()
 	f := newFarm(t)
 	c := &directors{farm: f, services: services, program: p.name, globals: globals, procs: map[*lab.Host]*lab.Proc{}}
@@ -97,12 +116,9 @@ func newDirectors(t *testing.T, p program, globals string, services ...virtualSe
 			route add fd02::/64 dev eth1 table 9
 			route add default via fd02::10 table 9`, n, vip6)
 		for _, v := range services {
-			f.serveLines(h, v.port)
+			f.serveLines(h, v.port, &c.failingChecks)
 		}
 	}
-	c.launch(c.d1)
-	c.launch(c.d2)
-	c.holds(c.d1)
 	return c
 }
 
@@ -140,7 +156,7 @@ func (c *directors) conf(h *lab.Host) string {
         %s dev eth1
     }
 }
-`, i[0], 250-50*c.number(h), timing, i[1], i[2])
+`, i[0], 250-50*c.number(h), timing+"\n"+c.instanceOptions, i[1], i[2])
 	}
 	for _, v := range c.services {
 		text.WriteString(v.conf())
@@ -218,6 +234,7 @@ func (c *directors) copied(holder *lab.Host, atLeast int) {
 	var open, complete int
 	var err error
 	c.eventually("a complete copy of the connections of "+holder.Name(), func() bool {
+		time.Sleep(400 * time.Millisecond) // a status is expensive in the emulator
 		var s status.Status
 		s, err = c.api(holder).Status(deadline(c.t))
 		open, complete = 0, 0

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -50,11 +52,54 @@ func TestCostOfKeptConnections(t *testing.T) {
 	}
 }
 
-// establish makes d1 count connections as established, with one segment each. The real servers
-// discard the segments, which have no checksum.
+// TestCostOfShortConnections prints the CPU time of the holder's daemon and sync thread.
+func TestCostOfShortConnections(t *testing.T) {
+	soak(t)
+	const count = 6000
+	for _, keyword := range []string{"keep_connections off", "lvs_sync_daemon eth1 VI_4", "keep_connections"} {
+		t.Run(keyword, func(t *testing.T) {
+			c := newDirectors(t, keepmesh, keyword, directRouting)
+			time.Sleep(25 * time.Second) // until the daemons have finished starting
+			began, before := time.Now(), c.cpuTime(c.d1)+syncThreadTime()
+			c.sendSegments(count, ack, ack, ack, fin|ack)
+			took, used := time.Since(began), c.cpuTime(c.d1)+syncThreadTime()-before
+			t.Logf("%d connections in %.1f s: CPU time %v", count, took.Seconds(), used.Round(time.Millisecond))
+		})
+	}
+}
+
+// syncThreadTime returns the CPU time of the kernel's master sync daemons.
+func syncThreadTime() (total time.Duration) {
+	names, _ := filepath.Glob("/proc/[0-9]*/stat")
+	for _, name := range names {
+		text, _ := os.ReadFile(name) // a process may have ended
+		if words := strings.Fields(string(text)); len(words) > userColumn+1 && strings.HasPrefix(words[1], "(ipvs-m") {
+			total += time.Duration(wholeNumber(words[userColumn+1])) * tick
+		}
+	}
+	return total
+}
+
+// The unit of the CPU times in /proc/PID/stat, and the column of the first.
+const tick, userColumn = 10 * time.Millisecond, 13
+
+// TCP flags.
+const fin, ack = 0x01, 0x10
+
+// establish makes d1 count connections as established, with one segment each.
 func (c *directors) establish(count int) {
 	c.t.Helper()
-	const ack, portsPerClient = 0x10, 50_000
+	c.sendSegments(count, ack)
+	if got := c.activeConnections(c.d1); got != count {
+		c.t.Fatalf("d1 has %d connections, want %d", got, count)
+	}
+}
+
+// sendSegments sends one segment with each of the flags on count connections through d1. The real
+// servers discard the segments, which have no checksum.
+func (c *directors) sendSegments(count int, flags ...byte) {
+	c.t.Helper()
+	const portsPerClient = 50_000
 	c.run(c.d1, "sysctl", "net.ipv4.vs.sloppy_tcp=1")
 	for first := 0; first < count; first += portsPerClient {
 		client := fmt.Sprint("10.1.0.", 101+first/portsPerClient)
@@ -66,17 +111,16 @@ func (c *directors) establish(count int) {
 		segment := make([]byte, 20)
 		byteorder.BigEndian.PutUint16(segment[2:], uint16(directRouting.port))
 		segment[12] = 5 << 4 // the length of the header, in words
-		segment[13] = ack
 		for n := range min(portsPerClient, count-first) {
 			byteorder.BigEndian.PutUint16(segment, uint16(10_000+n))
-			if _, err := raw.WriteTo(segment, &net.IPAddr{IP: net.ParseIP(vip)}); err != nil {
-				c.t.Fatal(err)
+			for _, flag := range flags {
+				segment[13] = flag
+				if _, err := raw.WriteTo(segment, &net.IPAddr{IP: net.ParseIP(vip)}); err != nil {
+					c.t.Fatal(err)
+				}
 			}
 		}
 		raw.Close()
-	}
-	if got := c.activeConnections(c.d1); got != count {
-		c.t.Fatalf("d1 has %d connections, want %d", got, count)
 	}
 }
 
@@ -112,7 +156,6 @@ func (c *directors) cpuTime(h *lab.Host) (total time.Duration) {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	const tick, userColumn = 10 * time.Millisecond, 13
 	for _, p := range processes {
 		for _, words := range c.procLines(h, fmt.Sprint(p.PID, "/stat")) {
 			at := userColumn + strings.Count(p.Comm, " ")

@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/netip"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -27,6 +29,31 @@ func TestRecipes(t *testing.T) {
 	t.Run("NAT", func(t *testing.T) { followRecipe(t, "lvs-nat.md", outside+" 203.0.113.200/24", "203.0.113.100:80") })
 }
 
+// The README's block with a virtual_server is a whole configuration.
+func TestLoadBalancerOfTheReadme(t *testing.T) {
+	text, err := os.ReadFile("../../../README.md")
+	conf := regexp.MustCompile("```conf\n([^`]*virtual_server [^`]*)```").FindSubmatch(text)
+	if conf == nil {
+		t.Fatalf("the README has no block with a virtual_server (%v)", err)
+	}
+	const address = "10.0.0.100"
+	install(t, binary, "/usr/local/bin/keepmesh")
+	f := newFarm(t)
+	hosts := f.recipeHosts(inside+" 10.0.0.200/24", string(conf[1]))
+	for _, web := range hosts["web"] {
+		f.run(web, "sh", "-c", "sysctl net.ipv4.conf.all.arp_ignore=1 net.ipv4.conf.all.arp_announce=2 && ip address add "+address+"/32 dev lo")
+	}
+	holder, backup := hosts["lb1"][0], hosts["lb2"][0]
+	f.perform(holder, console.Step{Command: "keepmesh status", Output: []string{"Balanced connections of VI_web: ... has a complete copy."}})
+	if holds, _ := backup.Holds(netip.MustParseAddr(address)); holds { // with nopreempt, the first to start holds it
+		holder, backup = backup, holder
+	}
+	open := f.dial(hosts["client"][0], address+":80")
+	f.perform(holder, console.Step{Command: "keepmesh failover VI_web --to " + backup.Name()})
+	f.holder(address, backup, holder)
+	f.stillServes(open)
+}
+
 // install links a file to where the package would put it.
 func install(t *testing.T, from, to string) {
 	t.Helper()
@@ -37,17 +64,18 @@ func install(t *testing.T, from, to string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	t.Cleanup(func() { os.Remove(to) })
 }
 
 // recipeHosts returns the hosts that the recipes start from, by prompt.
-func (f *farm) recipeHosts(clientPort string) map[string][]*lab.Host {
+func (f *farm) recipeHosts(clientPort, conf string) map[string][]*lab.Host {
 	f.t.Helper()
 	hosts := map[string][]*lab.Host{"client": {f.host(machine{name: "client", ports: []string{clientPort}})}}
 	for n := 1; n <= 2; n++ {
 		web := f.host(machine{name: fmt.Sprint("web", n), ports: []string{fmt.Sprintf("%s 10.0.0.2%d/24", inside, n)}})
 		f.serve(web, ":80")
 		lb := f.host(machine{name: fmt.Sprint("lb", n), ports: []string{fmt.Sprintf("%s 10.0.0.1%d/24", inside, n), fmt.Sprintf("%s 203.0.113.1%d/24", outside, n)}})
-		f.start(f.member(lb, fmt.Sprint("10.0.0.1", n), "10.0.0.11 10.0.0.12"), lb, "")
+		f.start(f.member(lb, fmt.Sprint("10.0.0.1", n), "10.0.0.11 10.0.0.12"), lb, conf)
 		for _, h := range []*lab.Host{web, lb} {
 			f.run(h, "mkdir", "-p", "/etc/sysctl.d", "/etc/modules-load.d")
 		}
@@ -63,7 +91,7 @@ func followRecipe(t *testing.T, page, clientPort, address string) {
 		t.Fatal(err)
 	}
 	f := newFarm(t)
-	hosts, moves := f.recipeHosts(clientPort), 0
+	hosts, moves := f.recipeHosts(clientPort, ""), 0
 	for _, step := range console.Parse(string(text)) {
 		if len(hosts[step.Host]) == 0 {
 			t.Fatalf("unknown prompt %q", step.Host)

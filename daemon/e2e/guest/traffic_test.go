@@ -32,10 +32,16 @@ const (
 	lossTimeout = 40 * time.Second
 	// downloadRequest makes a line server send lines by itself.
 	downloadRequest = "download"
+	// resetRequest makes it reset the connection.
+	resetRequest = "reset"
 )
 
-// serveLines answers each line with the host's name and that line.
-func (f *farm) serveLines(h *lab.Host, port int) {
+// checkOf names the HTTP checks of one real server from one address.
+type checkOf struct{ server, from string }
+
+// serveLines answers each line with the host's name and that line. It passes HTTP checks, except for
+// those in failing.
+func (f *farm) serveLines(h *lab.Host, port int, failing *sync.Map) {
 	f.t.Helper()
 	l, err := h.Listen("tcp", fmt.Sprintf(":%d", port))
 	if err != nil {
@@ -48,16 +54,27 @@ func (f *farm) serveLines(h *lab.Host, port int) {
 			if err != nil {
 				return
 			}
-			go answerLines(f.t.Context(), c, h.Name())
+			go answerLines(f.t.Context(), c, h.Name(), failing)
 		}
 	}()
 }
 
-func answerLines(ctx context.Context, c net.Conn, name string) {
+func answerLines(ctx context.Context, c net.Conn, name string, failing *sync.Map) {
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { c.Close() })()
 	withoutKeepalives(c)
 	for in := bufio.NewScanner(c); in.Scan(); {
+		if strings.HasPrefix(in.Text(), "GET ") {
+			from, _, _ := net.SplitHostPort(c.RemoteAddr().String())
+			if _, fails := failing.Load(checkOf{name, from}); !fails {
+				fmt.Fprint(c, "HTTP/1.0 200 OK\r\n\r\n")
+			}
+			return
+		}
+		if tcp, ok := c.(*net.TCPConn); ok && in.Text() == resetRequest {
+			_ = tcp.SetLinger(0)
+			return
+		}
 		fmt.Fprintf(c, "%s: %s\n", name, in.Text())
 		if in.Text() != downloadRequest {
 			continue
@@ -87,6 +104,7 @@ type flow struct {
 
 	mu       sync.Mutex
 	requests int
+	server   string // the host that has replied
 	lost     error
 }
 
@@ -106,6 +124,7 @@ func (c *flow) request(line string) error {
 	}
 	for reply := ""; c.lost == nil && !strings.HasSuffix(reply, ": "+line+"\n"); {
 		reply, c.lost = c.in.ReadString('\n')
+		c.server, _, _ = strings.Cut(reply, ":")
 	}
 	return c.lost
 }
