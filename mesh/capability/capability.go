@@ -39,6 +39,7 @@ const (
 	// The survivor of a pair stores a branch of the configuration history and gossips that it has
 	// unshared changes. The history records conflicts, and nodes report whether they can vote.
 	// It also adds the polls of a quick pair, failover speeds in seconds, and the scope of a voter's memory.
+	// Directors withdraw IPVS connections, request full copies, and report what their kernels lack.
 	Pairs Version = 7
 
 	// Current is the capability of this release.
