@@ -115,6 +115,8 @@ soak: ## search for two holders and for gaps in simulated clusters, for SOAK (de
 	@.ci/need test
 	KEEPMESH_SOAK=$(or $(SOAK),1h) $(GO) test -count=1 -timeout 0 -run TestSoak -v ./daemon/sim
 	KEEPMESH_SOAK=$(or $(SOAK),1h) $(GO) test -count=1 -timeout 0 -run TestSoak -v ./mesh/tenure
+	KEEPMESH_SOAK=1 $(GO) test -count=1 -run TestFailoversUnderLoss -v ./daemon/sim
+	KEEPMESH_SOAK=$(or $(SOAK),1h) $(GO) test -count=1 -timeout 0 -parallel 3 -run TestMixedSpeedsAndReleases -v ./daemon/e2e
 	KEEPMESH_SOAK=1 $(GO) test -count=1 -run TestSearch -v ./daemon/core/spread
 	KEEPMESH_SOAK=$(or $(SOAK),1h) $(GO) test -count=1 -timeout 0 -run 'TestClusterUnderRandomFaults|TestScriptsOfTwoNodesAreNeverBothMaster' -v ./daemon/e2e
 	KEEPMESH_SOAK=$(or $(SOAK),1h) $(GO) test -count=1 -timeout 0 -run 'TestPoolWithNopreempt|TestPoolInTrouble|TestSurvivorsOfAPoolAreNotAlone|TestReportedHolderMatchesARP|TestAdvisedCommandsHelp' -v ./daemon/e2e
@@ -128,6 +130,7 @@ soak: ## search for two holders and for gaps in simulated clusters, for SOAK (de
 	$(MAKE) build
 	$(GO) build -o bin/vmexec ./lab/vm/vmexec
 	KEEPMESH_SOAK=1 $(IN_GUEST) -run 'KeepConnections.|ConnectionLosses|CostOfKept|DirectorsThatAreRealServers'
+	KEEPMESH_SOAK=1 $(IN_GUEST) -run TestBusyKernel
 	CGO_ENABLED=1 .ci/test races
 	RAPID_CHECKS=10000 $(GO) test -count=1 -timeout 0 $$(.ci/files '*_test.go' | xargs grep -l rapid.Check | sed 's|^|./|; s|/[^/]*$$||' | sort -u)
 

@@ -197,9 +197,10 @@ func (m *Machine) backupSchedule(in *Instance) (period, delay time.Duration) {
 			rank++
 		}
 	}
-	groups := max((len(m.members)+groupSize-1)/groupSize, 1)
-	return time.Duration(groups) * time.Second, time.Duration(rank/groupSize) * budgetWindow
+	return time.Duration(m.backupGroups()) * time.Second, time.Duration(rank/groupSize) * budgetWindow
 }
+
+func (m *Machine) backupGroups() int { return max((len(m.members)+groupSize-1)/groupSize, 1) }
 
 // suspect returns the member whose advert was heard last, or nil.
 func (m *Machine) suspect(in *Instance) *Member {

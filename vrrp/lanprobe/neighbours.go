@@ -48,8 +48,6 @@ const (
 	maxNeighbours, maxKnown = 12, 4
 	// aliveFor is how long a member counts as alive after its last datagram.
 	aliveFor = 3 * time.Second
-	// testSeriesGap is the longest time between two LAN tests that belong to one series of complaints.
-	testSeriesGap = 6 * time.Second
 	// trustedFor is how long a reply makes a host the first choice.
 	trustedFor = time.Minute
 )
@@ -239,7 +237,8 @@ func (m *Machine) neighbourReplied(now vrrp.Instant, in *Instance, since vrrp.In
 	if f.replied != 0 && f.replied >= since {
 		return true
 	}
-	repeated := in.router.State() == vrrp.Active && f.previous != 0 && f.replied.Sub(f.previous) < testSeriesGap
+	seriesGap := time.Duration(m.backupGroups()) * turnTimeout // more backups probe, and complain, less often
+	repeated := in.router.State() == vrrp.Active && f.previous != 0 && f.replied.Sub(f.previous) < seriesGap
 	acceptsOlder := repeated || m.portOf(in.Dev).spent(now) >= maxAnswered
 	return acceptsOlder && !f.missing(now) && l.peek(f.responder).repliedSince(now.Add(-budgetWindow))
 }

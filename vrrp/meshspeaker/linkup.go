@@ -3,8 +3,6 @@ package meshspeaker
 import (
 	"net/netip"
 	"slices"
-
-	"github.com/keepmesh/keepmesh/vrrp"
 )
 
 // The kernel forgets its neighbours when a link loses its carrier, and repeats an unanswered ARP request
@@ -28,7 +26,7 @@ func (s *Speaker) noteDownLinks() {
 
 // resolveVoters is called for each lease request, which shows that the switch forwards
 // frames again. It probes the sender and the voters once on each link that has come back.
-func (s *Speaker) resolveVoters(now vrrp.Instant, pl *peerLink, sender *peer) {
+func (s *Speaker) resolveVoters(pl *peerLink, sender *peer) {
 	pl.wereDown = slices.DeleteFunc(pl.wereDown, func(dev string) bool {
 		link, exists := s.links[dev]
 		if !link.Up {
@@ -38,7 +36,7 @@ func (s *Speaker) resolveVoters(now vrrp.Instant, pl *peerLink, sender *peer) {
 		for _, p := range slices.Insert(others, 0, sender) {
 			for _, a := range p.Addrs {
 				if inside(a.Addr(), link) {
-					s.prober.Resolve(now, dev, a.Addr())
+					s.prober.Resolve(s.loop.Now(), dev, a.Addr())
 				}
 			}
 		}

@@ -37,7 +37,7 @@ func (l *leases) handleRequest(now vrrp.Instant, pl *peerLink, p *peer, r *lease
 	if l == nil {
 		return
 	}
-	l.speaker.resolveVoters(now, pl, p)
+	l.speaker.resolveVoters(pl, p)
 	yielded := l.holder.Yield(now, l.self, p.Node, r.Claims)
 	if !r.IsPing() {
 		holds := func(id lease.ID) bool {

@@ -71,7 +71,7 @@ func TestBusyKernelMovesNoQuickPair(t *testing.T) {
 		}
 	}
 
-	t.Log(ours.output())
+	t.Log(strings.Join(becameMaster.FindAllString(ours.output(), -1), "\n"))
 
 	// All hosts share the guest's kernel, so the load delays the backups and the gateway too. A kernel
 	// that alone is late with its input looks like this to the others.
