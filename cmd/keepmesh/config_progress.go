@@ -39,12 +39,12 @@ func watchPush(ctx context.Context, out io.Writer, c *client.Client, id string, 
 				return fmt.Errorf("this node stopped responding during push %s (%w); follow it with `keepmesh config pending` on another node", id, err)
 			}
 		case now.Push == nil || now.Push.ID != id:
-			if e, ok := now.Entry(version); ok && e.Outcome == versions.Kept {
+			if e, ok := now.EntryOfPush(id, version); ok && e.Outcome == versions.Kept {
 				for _, n := range nodes {
 					say(n.Name, "applied") // the last nodes may finish between two polls
 				}
 			}
-			return ended(out, &now, version, undo)
+			return ended(out, &now, id, version, undo)
 		default:
 			silent, nodes = time.Time{}, now.Push.Nodes
 			for _, r := range now.Reports {
@@ -122,16 +122,18 @@ func progress(r *client.ConfigReport) string {
 	return ""
 }
 
-func ended(out io.Writer, now *client.Configs, version uint64, undo string) error {
-	e, ok := now.Entry(version)
+func ended(out io.Writer, now *client.Configs, id string, version uint64, undo string) error {
+	e, ok := now.EntryOfPush(id, version)
 	switch {
 	case !ok:
-		return fmt.Errorf("version %d is no longer in the history", version)
+		return fmt.Errorf("push %s has ended, but is not in the history; `keepmesh events` shows its outcome", id)
+	case e.Version == now.Conflict:
+		return fmt.Errorf("version %d conflicts with version %d from the other node; `keepmesh status` shows how to choose", e.Version, now.Kept)
 	case e.Outcome == versions.Kept:
-		fmt.Fprintln(out, strings.TrimSpace(fmt.Sprintf("version %d is active. %s", version, undo)))
+		fmt.Fprintln(out, strings.TrimSpace(fmt.Sprintf("version %d is active. %s", e.Version, undo)))
 		return nil
 	}
-	return fmt.Errorf("version %d was rolled back: %s", version, e.Why)
+	return fmt.Errorf("version %d was rolled back: %s", e.Version, e.Why)
 }
 
 // undoOf says how to return to the version that a push replaces. It is empty for the nodes' own files.

@@ -35,6 +35,8 @@ type Entry struct {
 	Comment string    `json:"comment,omitempty"`
 	Outcome Outcome   `json:"outcome"`
 	Why     string    `json:"why,omitempty"` // why it was rolled back
+	// Push is the ID of the push that added it. Releases before capability 7 do not keep it.
+	Push string `json:"push,omitempty"`
 	// Text names the pieces, Pieces is their number, and Size their total in bytes
 	Text   string `json:"text"`
 	Pieces int    `json:"pieces"`
@@ -113,6 +115,17 @@ func (h *Head) Entry(version uint64) (Entry, bool) {
 	return h.History[i], true
 }
 
+// EntryOfPush returns the history entry of a push that began as the given version. After a Merge, that
+// number can belong to another node's push.
+func (h *Head) EntryOfPush(id string, version uint64) (Entry, bool) {
+	for _, e := range slices.Backward(h.History) {
+		if e.Push == id || e.Push == "" && e.Version == version {
+			return e, true
+		}
+	}
+	return Entry{}, false
+}
+
 // Limits of the history. Every node keeps all versions in memory, and they count toward
 // consensus.MaxStore.
 const (
@@ -123,6 +136,7 @@ const (
 // Begin adds a version and the push that tries it.
 func (h *Head) Begin(e Entry, p Push) {
 	h.Last = e.Version
+	e.Push = p.ID
 	h.History = append(slices.Clone(h.History), e)
 	more, pieces := len(h.History)-remember, -rememberPieces
 	for _, e := range h.History {

@@ -7,7 +7,7 @@ import (
 // pushing returns a head after further successful pushes, one for each letter of hashes.
 func pushing(h Head, hashes string) Head {
 	for _, hash := range hashes {
-		h.Begin(Entry{Version: h.Last + 1, Hash: string(hash)}, Push{Version: h.Last + 1})
+		h.Begin(Entry{Version: h.Last + 1, Hash: string(hash)}, Push{ID: string(hash), Version: h.Last + 1})
 		h.End(Kept, "")
 	}
 	return h
@@ -38,5 +38,16 @@ func TestMerge(t *testing.T) {
 				t.Errorf("%s: got a change from a repeated merge, want none", name)
 			}
 		}
+	}
+}
+
+func TestPushIsNotMistakenForAnotherWithItsNumber(t *testing.T) {
+	h, branch := pushing(Head{}, "ab"), pushing(Head{}, "ac")
+	if e, found := h.EntryOfPush("c", 2); found {
+		t.Errorf("before the merge: got %+v, want no entry", e)
+	}
+	h.Merge(&branch, Base{Kept: 1, Last: 1}, "lb2")
+	if e, _ := h.EntryOfPush("c", 2); e.Version != 3 {
+		t.Errorf("after the merge: got version %d, want 3", e.Version)
 	}
 }

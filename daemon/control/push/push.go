@@ -339,6 +339,6 @@ func hasDecision(now *versions.Head, said *versions.Push) bool {
 	if said.State == versions.Undoing {
 		want = versions.Undone
 	}
-	e, _ := now.Entry(said.Version)
+	e, _ := now.EntryOfPush(said.ID, said.Version)
 	return e.Outcome == want
 }
