@@ -328,7 +328,7 @@ func (d *decoder) finishMesh() {
 		say("bootstrap_expect", Warning, OursOnly, "an observer does not bootstrap", "remove it here")
 	}
 	need(m.BootstrapExpect > 1 && !m.Has("join"), "join", "bootstrap_expect waits for the nodes that are listed in join")
-	if m.BootstrapExpect == 2 {
-		say("bootstrap_expect", Warning, OursOnly, "two voters cannot tolerate a failure", "use three voters, or add a witness")
+	if m.BootstrapExpect == 2 && m.Fencing.Policy == PolicyQuorum {
+		say("bootstrap_expect", Warning, OursOnly, "under the policy quorum, two voters cannot tolerate a failure", "add a witness, or use the policy availability")
 	}
 }
