@@ -129,8 +129,10 @@ soak: ## search for two holders and for gaps in simulated clusters, for SOAK (de
 	KEEPMESH_SOAK=$(or $(SOAK),1h) $(GO) test -count=1 -timeout 0 -run TestFarWitness -v ./consensus
 	$(MAKE) build
 	$(GO) build -o bin/vmexec ./lab/vm/vmexec
-	KEEPMESH_SOAK=1 $(IN_GUEST) -run 'KeepConnections.|ConnectionLosses|CostOfKept|DirectorsThatAreRealServers'
+	KEEPMESH_SOAK=1 $(IN_GUEST) -run 'KeepConnections.|ConnectionLosses|CostOfKept|CostOfShort|DirectorsThatAreRealServers'
 	KEEPMESH_SOAK=1 $(IN_GUEST) -run TestBusyKernel
+	KEEPMESH_SOAK=20m $(IN_GUEST) -run TestDirectorsUnderRandomEvents
+	KEEPMESH_SOAK=1 $(GO) test -count=1 -run TestRateUnder -v ./daemon/control/connsync
 	CGO_ENABLED=1 .ci/test races
 	RAPID_CHECKS=10000 $(GO) test -count=1 -timeout 0 $$(.ci/files '*_test.go' | xargs grep -l rapid.Check | sed 's|^|./|; s|/[^/]*$$||' | sort -u)
 
