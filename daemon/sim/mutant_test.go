@@ -70,11 +70,6 @@ var mutants = []struct {
 		"failovers", "slow failover",
 	},
 	{
-		"a node that was replaced does not follow a resignation", "vrrp/meshspeaker/expiry.go",
-		"heard && last.Priority == 0 {", "heard && last.Priority == 0 && !BROKEN {",
-		"failovers", "wrong successor",
-	},
-	{
 		"a holder is not notified that urgent addresses were free", "vrrp/lease/urgent.go",
 		"if u.until <= now {", "if u.until <= now && (!BROKEN || u.alias == 0) {",
 		"speeds", "two holders",

@@ -147,3 +147,15 @@ func TestStallHistorySetsFailoverTime(t *testing.T) {
 		}
 	}
 }
+
+// A node that was replaced does not preempt for a while, but follows a resignation without delay.
+func TestReplacedHolderFollowsAResignation(t *testing.T) {
+	c := started(t, "quick", Options{Seed: 1})
+	suffer(t, c, "lb1 freezes for 700ms")
+	pass(t, c, 3*time.Second)
+	suffer(t, c, "lb2 loses link:eth0")
+	pass(t, c, 30*time.Millisecond)
+	if got := c.Holders(c.Addresses()[0]); !slices.Equal(got, []string{"lb1"}) {
+		t.Errorf("got the holders %v, want lb1", got)
+	}
+}

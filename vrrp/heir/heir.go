@@ -57,8 +57,13 @@ type Holder struct {
 	claiming bool
 }
 
-// Requested records a request, and reports whether the peer was suspected until now.
+// Requested records a request, and reports whether it ends a suspicion of the peer.
 func (h *Holder) Requested(now vrrp.Instant, r *lease.Request) (wasSuspected bool) {
+	if givesUp := h.Suspected && r.Shorten && r.Shortest() < h.Duration; givesUp {
+		// A deaf holder says that its lease has expired. Its heirs keep their places and their probes.
+		h.Duration = min(h.Duration, now.Sub(h.LastRequest))
+		return false
+	}
 	wasSuspected = h.Suspected
 	*h = Holder{
 		Boot:         r.Boot,
