@@ -40,7 +40,7 @@ func TestExamplesLoadOnBothNodes(t *testing.T) {
 		for _, node := range []string{"lb1", "lb2"} {
 			c, problems := config.Load(config.File(name), config.Options{NodeID: node, Interfaces: interfaces})
 			for _, p := range problems {
-				if keepmeshOnly := name == "examples/check-url.conf" || name == "examples/three-nodes.conf"; !keepmeshOnly || p.Kind != config.KindExtension {
+				if keepmeshOnly := name == "examples/check-url.conf" || strings.HasSuffix(name, "-nodes.conf"); !keepmeshOnly || p.Kind != config.KindExtension {
 					t.Errorf("on %s: %s", node, p)
 				}
 			}

@@ -2,7 +2,6 @@ package guardian
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/settings"
+	"github.com/keepmesh/keepmesh/lab/testnet"
 )
 
 // lone returns a guardian without children, and a script with the given text.
@@ -22,7 +22,7 @@ func lone(t *testing.T, text string, limit time.Duration) (g *Guardian, once *se
 		t.Fatal(err)
 	}
 	g = &Guardian{log: slog.New(slog.DiscardHandler), version: &Version{}}
-	g.version.Control.ScriptUser = fmt.Sprint(os.Geteuid())
+	g.version.Control.ScriptUser = testnet.UserName(t)
 	return g, &settings.Once{Command: settings.Command{Line: path, Args: []string{path, "one", "two words"}}, Timeout: limit}, out
 }
 

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/keepmesh/keepmesh/internal/fsguard"
+	"github.com/keepmesh/keepmesh/lab/testnet"
 )
 
 // hang uses a file lease to block every open of a file, including that of execve. It sets GOMAXPROCS
@@ -115,10 +116,7 @@ func TestNotifyScriptsWaitForAShortHangAndGiveUpOnALongOne(t *testing.T) {
 func TestADeferredCommandIsCheckedBeforeItRuns(t *testing.T) {
 	e := newExecutor(t, nil)
 	path := writeScript(t, "#!/bin/sh\nexit 7\n")
-	c, defaults := Command{Line: path, Args: []string{path}}, Defaults{User: "root", Secure: true}
-	if os.Geteuid() != 0 {
-		defaults.User = ""
-	}
+	c, defaults := Command{Line: path, Args: []string{path}}, Defaults{User: testnet.UserName(t), Secure: true}
 	resume := hang(t, path)
 	if _, err := c.Resolve(defaults); !errors.Is(err, fsguard.ErrHung) {
 		t.Fatalf("Resolve: %v", err)

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmesh/keepmesh/lab/slow"
 	"github.com/keepmesh/keepmesh/vrrp/timing"
 )
 
@@ -89,6 +90,7 @@ func (r *failoverRun) failAfterFlaps(holder *node) string {
 
 // Up to 15 % loss, 99 of 100 failovers are on time.
 func TestFailoversUnderLoss(t *testing.T) {
+	slow.Test(t)
 	speeds, runs := []timing.Speed{timing.SpeedQuick}, uint64(30)
 	if os.Getenv("KEEPMESH_SOAK") != "" {
 		speeds, runs = append(speeds, "0.1", "2"), 200

@@ -3,11 +3,14 @@ package sim
 import (
 	"testing"
 	"time"
+
+	"github.com/keepmesh/keepmesh/lab/slow"
 )
 
 // Two in five packets are lost or late on each of two paths. The address does not move, even with
 // the shortest failover time, although it may be silent for a moment.
 func TestLossMovesNothing(t *testing.T) {
+	slow.Test(t)
 	for seed := range uint64(5) {
 		s := started(t, "quick", Options{Seed: seed, Loss: 20})
 		since := s.Now()

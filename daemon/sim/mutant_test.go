@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/keepmesh/keepmesh/lab/slow"
 )
 
 // mutants each break one rule of the daemon in one place. The old text must occur exactly once, so
@@ -168,6 +170,7 @@ func buildMutants(t *testing.T) (program string) {
 
 // The search must find each mutant's violation.
 func TestSearchFindsMutants(t *testing.T) {
+	slow.Test(t)
 	program := buildMutants(t)
 	for n, m := range mutants {
 		t.Run(m.name, func(t *testing.T) {

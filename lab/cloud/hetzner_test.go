@@ -43,7 +43,7 @@ func TestHetznersClientsAcceptTheMock(t *testing.T) {
 		testnet.Missing(t, "install hcloud-cli", err)
 	}
 	cmd := exec.Command(program, "floating-ip", "assign", "7", "43")
-	cmd.Env = []string{"HOME=" + t.TempDir(), "HCLOUD_ENDPOINT=" + api.URL + "/v1", "HCLOUD_TOKEN=" + h.Token}
+	cmd.Env = []string{"HOME=" + t.TempDir(), "HCLOUD_CONFIG=" + t.TempDir() + "/cli.toml", "HCLOUD_ENDPOINT=" + api.URL + "/v1", "HCLOUD_TOKEN=" + h.Token}
 	said, err := cmd.CombinedOutput()
 	if at := h.Holder(ips[0].IP.Addr()); err != nil || at != "43" {
 		t.Errorf("hcloud: %v, %s has it: %s", err, at, said)

@@ -40,10 +40,7 @@ func TestCheckHereFindsLocalProblems(t *testing.T) {
 		cert, key := issue(now.Add(from), now.Add(until))
 		return fmt.Sprintf("tls {\nca %s\ncert %s\nkey %s\n}", caFile, put(name+".pem", cert), put(name+".key", key))
 	}
-	ofTheKernel := "error 6: data_dir: /proc cannot be written"
-	if os.Geteuid() != 0 {
-		ofTheKernel = "warning 6: data_dir: /proc cannot be written" // root might be able to
-	}
+	const ofTheKernel = "error 6: data_dir: /proc cannot be written" // mkdir fails with ENOENT for every user
 	const day = 24 * time.Hour
 	for name, c := range map[string]struct{ name, bind, key, data, more, want string }{
 		"nothing":                   {},

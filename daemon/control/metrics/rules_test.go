@@ -17,6 +17,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/diagnose"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/lab/slow"
 )
 
 // healthy returns a cluster of three nodes, and the other inputs of each node's metrics.
@@ -87,6 +88,7 @@ func scraped(t *testing.T, fault func(nodes []status.Node, in []Input)) map[stri
 // With the daemon's real metrics, each rule fires for its own faults only, and none fires for a
 // healthy cluster.
 func TestRulesFireForTheirFaults(t *testing.T) {
+	slow.Test(t)
 	promtool, err := exec.LookPath("promtool")
 	if err != nil {
 		if os.Getenv("HA_REQUIRE") == "all" {

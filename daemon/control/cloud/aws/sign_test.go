@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmesh/keepmesh/lab/slow"
 	"github.com/keepmesh/keepmesh/lab/testnet"
 )
 
@@ -40,6 +41,7 @@ func TestSignatureOfAWSsOwnSuite(t *testing.T) {
 
 // botocore's model of EC2 builds the same requests, and its signer produces the same signatures.
 func TestBotocoreMakesTheSameRequests(t *testing.T) {
+	slow.Test(t)
 	if !testnet.Alone(t) {
 		return
 	}
