@@ -106,9 +106,9 @@ func TestRestartReadsNothingAgain(t *testing.T) {
 	}
 }
 
-// The previous release hands over less, so the trial refuses each change that it would apply.
-func TestRestartFromThePreviousReleaseRefusesChanges(t *testing.T) {
-	old := released(t)
+// Release 487fc8fb hands over less, so the trial refuses each change that it would apply.
+func TestRestartFromFormat1RefusesChanges(t *testing.T) {
+	old := released(t, "487fc8fb")
 	t.Parallel()
 	for name, change := range hostChanges {
 		t.Run(name, func(t *testing.T) {
@@ -129,8 +129,11 @@ func TestRestartFromThePreviousReleaseRefusesChanges(t *testing.T) {
 }
 
 // A cluster under quorum and quick is upgraded from the previous release, one restart at a time.
-func TestRestartFromThePreviousRelease(t *testing.T) {
-	old := released(t)
+func TestRestartFromThePreviousRelease(t *testing.T) { restartFromRelease(t, released(t)) }
+
+func TestRestartFromFormat1(t *testing.T) { restartFromRelease(t, released(t, "487fc8fb")) }
+
+func restartFromRelease(t *testing.T, old string) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{mesh: underQuorum("")})
 	for _, m := range f.nodes {

@@ -62,9 +62,9 @@ func TestRestartKeepsTheFIFOReader(t *testing.T) {
 	w.text(h, heardFile, replaced+`INSTANCE "VI_1" STOP 100\n`)
 }
 
-// The previous release terminates its reader, so the new one is told the current state.
-func TestRestartFromThePreviousReleaseInformsTheFIFOReader(t *testing.T) {
-	old := released(t)
+// Release 487fc8fb terminates its reader, so the new one is told the current state.
+func TestRestartFromFormat1InformsTheFIFOReader(t *testing.T) {
+	old := released(t, "487fc8fb")
 	t.Parallel()
 	w := newWorld(t)
 	h := w.host("n1", "eth0", "10.9.0.1/24")

@@ -260,7 +260,7 @@ func TestRestartWithAStopAndAStart(t *testing.T) {
 	}
 	w.text(h, "/run/notify.log", life+`INSTANCE VI_1 STOP 100\n`+life)
 
-	w.run(h, "ln", "-sfn", released(t), installed)
+	w.run(h, "ln", "-sfn", released(t, "487fc8fb"), installed)
 	w.shell(h, "sed -i s/10.9.0.101/10.9.0.150/ "+lab.KeepalivedConf)
 	if code, out := w.code(h, binary, "restart", "--run-dir", lab.RunDir); code != 2 || !strings.Contains(out, "run `keepmesh reload` first") {
 		t.Errorf("a downgrade with an edited file exits with %d: %s", code, out)

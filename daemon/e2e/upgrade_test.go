@@ -38,7 +38,7 @@ func released(t *testing.T, name ...string) string {
 // interoperate, stored data survives, and the address has one holder.
 func TestUpgradeNodeByNode(t *testing.T) {
 	t.Parallel()
-	t.Run("previous release", func(t *testing.T) { upgradeNodeByNode(t, released(t), 4, "168h") })
+	t.Run("previous release", func(t *testing.T) { upgradeNodeByNode(t, released(t), 6, "168h") })
 	t.Run("4c10602d", func(t *testing.T) { upgradeNodeByNode(t, released(t, "4c10602d"), 3, "720h") })
 }
 
@@ -91,7 +91,7 @@ func upgradeNodeByNode(t *testing.T, old string, capability int, invitation stri
 		}
 		f.holds(fleetVIP, "n1")
 		if n == 0 {
-			listsCapabilities(f, m, map[string]int{"n1": 6, "n2": capability, "n3": capability})
+			listsCapabilities(f, m, map[string]int{"n1": 7, "n2": capability, "n3": capability})
 		}
 	}
 	for _, m := range f.nodes {

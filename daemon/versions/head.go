@@ -36,7 +36,7 @@ type Entry struct {
 	Outcome Outcome   `json:"outcome"`
 	Why     string    `json:"why,omitempty"` // why it was rolled back
 	// Push is the ID of the push that added it. Releases before capability 7 do not keep it.
-	Push string `json:"push,omitempty"`
+	Push string `json:"push_id,omitempty"`
 	// Text names the pieces, Pieces is their number, and Size their total in bytes
 	Text   string `json:"text"`
 	Pieces int    `json:"pieces"`
