@@ -71,7 +71,9 @@ func incompatible(oldDir, newDir string) ([]string, error) {
 	for _, path := range paths {
 		exposed.addConstants(before[path])
 		for _, c := range apidiff.Changes(before[path], after[path]).Changes {
-			if !c.Compatible && (roots[path] != nil || exposed[path][subject(c)]) {
+			// This constant names the running release, so each release raises it.
+			isReleaseNumber := path == module+"mesh/capability" && strings.HasPrefix(c.Message, "Current: value changed")
+			if !c.Compatible && !isReleaseNumber && (roots[path] != nil || exposed[path][subject(c)]) {
 				changes = append(changes, strings.TrimPrefix(path, module)+": "+c.Message)
 			}
 		}

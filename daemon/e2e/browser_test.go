@@ -318,7 +318,7 @@ func TestPageIsUsedDuringAFault(t *testing.T) {
 
 	f.powerOff(first)
 	b.shows("#held .good", "n2")
-	b.shows("#alarms", "Try: ")
+	b.shows("#alarms", "Check whether n1 is powered off")
 	b.shows("#h-alarms.warn", "n1 is unreachable")
 	b.satisfies(`/^as of \d\d:\d\d:\d\d$/.test($('age').textContent)`)
 	b.search("no answer")
