@@ -26,6 +26,12 @@ func (l *leases) renewedBy(now vrrp.Instant, p *peer, r *lease.Request) {
 	if wasSuspected := p.holder.Requested(now, r); wasSuspected {
 		l.heirs.waiting = slices.DeleteFunc(l.heirs.waiting, func(g *leaseGroup) bool { return g.predecessor == p })
 	}
+	// If a deaf holder has given up, its lease ends sooner than the voters have told its heirs.
+	for _, g := range l.heirs.waiting {
+		if g.predecessor == p {
+			g.claimAt = min(g.claimAt, now)
+		}
+	}
 }
 
 // heirDeadline returns when runHeirs has to be called next, or 0.
