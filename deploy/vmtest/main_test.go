@@ -66,7 +66,7 @@ func becomeSystemd() error {
 			return fmt.Errorf("mounting %s: %w", m.target, err)
 		}
 	}
-	env := []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "container=test", "SYSTEMD_UNIT_PATH=" + unitDir + ":" + packageDir}
+	env := []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "container=test", "SYSTEMD_UNIT_PATH=" + unitDir + ":/usr/local/lib/systemd/system:" + packageDir}
 	return unix.Exec("/lib/systemd/systemd", []string{"systemd", "--unit=test.target", "--show-status=no", "--log-target=null"}, env)
 }
 
