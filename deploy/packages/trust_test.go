@@ -42,7 +42,7 @@ func TestMain(m *testing.M) {
 func unpacked(t *testing.T, binary []byte) string {
 	t.Helper()
 	r := release{version: "1.2.3", at: time.Unix(1_700_000_000, 0)}
-	one, err := r.imageFor("amd64", file{path: "/usr/bin/keepmesh", mode: 0o755, data: binary})
+	one, err := r.imageFor("amd64", file{path: "/usr/bin/keepmesh", mode: 0o755, data: binary}, file{path: licensesPath, mode: 0o644})
 	if err != nil {
 		t.Fatal(err)
 	}
