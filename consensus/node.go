@@ -282,7 +282,7 @@ func (n *Node) openState() (inst *instance, err error) {
 	trans = newTransport(raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		ServerAddressProvider: addresses{n.members},
 		Logger:                n.raftLog("raft transport"),
-		Stream:                &stream{Listener: n.cfg.Link.Protocol(link.Raft), link: n.cfg.Link, self: self},
+		Stream:                newStream(n.cfg.Link, self),
 		MaxPool:               3,
 		// Disable pipelining. After a follower's disk rejects an entry, the pipeline can hang
 		// forever while heartbeats continue (hashicorp/raft issue 612).
@@ -366,9 +366,10 @@ func (n *Node) writeName(st *store, clusterID string) error {
 
 // close stops a Raft instance. It does not wait for a hung disk.
 func (n *Node) close(inst *instance) {
-	if await(context.Background(), inst.raft.Shutdown(), 2*n.cfg.StoreDeadline+time.Second) != nil {
+	stopped := inst.raft.Shutdown()
+	_ = inst.trans.Close() // it never fails
+	if await(context.Background(), stopped, 2*n.cfg.StoreDeadline+time.Second) != nil {
 		n.log.Warn("raft did not stop in time")
-		_ = inst.trans.Close() // closing it later would take the port from the next instance
 	}
 	close(inst.done)
 	inst.store.Close()

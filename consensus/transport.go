@@ -1,7 +1,6 @@
 package consensus
 
 import (
-	"context"
 	"errors"
 	"net"
 	"slices"
@@ -10,26 +9,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-
-	"github.com/keepmesh/keepmesh/mesh/link"
 )
-
-type stream struct {
-	net.Listener
-	link *link.Listener
-	self raft.ServerAddress
-}
-
-func (s *stream) Dial(to raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
-	defer cancel()
-	uuid, addr := splitAddress(to)
-	conn, err := s.link.DialNode(ctx, link.Raft, addr, uuid)
-	if err != nil {
-		return nil, err
-	}
-	return withIdleTimeout(conn), nil
-}
 
 // transport wraps Raft's network transport. It reduces traffic to non-voters, enforces the Floor,
 // and lets this node send an RPC to itself.

@@ -187,3 +187,18 @@ func TestPeerOfAPairIsReplaced(t *testing.T) {
 	f.exits(n2, "status --check", 1, warning)
 	f.exits(n2, "maintenance on", 0, warning)
 }
+
+// Raft's calls to a silent peer take seconds to time out, and a stop does not wait for them.
+func TestSurvivorStopsAtOnce(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t, fleetOptions{nodes: 2, expect: 2})
+	f.startAll()
+	leader := f.leader()
+	f.isolate(f.other(leader))
+	f.pass(500 * time.Millisecond) // a heartbeat is under way
+	began := time.Now()
+	f.stop(leader.proc)
+	if took := time.Since(began); took > 2*time.Second {
+		t.Errorf("the stop took %v", took)
+	}
+}
