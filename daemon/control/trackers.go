@@ -25,10 +25,13 @@ type trackerService struct {
 	files         *track.Files     // nil until a file is tracked
 	procs         *track.Processes // nil until a process is tracked
 	brokenScripts []ipc.Tracker    // cannot run; they count as failed, and status says why
+	// recorded has the last event of each script and process. Their states are announced again
+	// after each reload, which is no new result.
+	recorded map[string]string
 }
 
 func newTrackers(p *process) *trackerService {
-	t := &trackerService{p: p}
+	t := &trackerService{p: p, recorded: map[string]string{}}
 	t.scripts = track.NewTracker(p.exec, p.log, t.scriptChanged)
 	return t
 }
@@ -94,6 +97,12 @@ func endpointConfig(c *config.URLCheck) *probe.EndpointConfig {
 
 func (t *trackerService) apply(o *host.Offer, scripts []track.ScriptConfig, broken []ipc.Tracker) {
 	t.scripts.Inherit(scripts, o.Inherited.State.Scripts)
+	previous := t.scripts.Details()
+	for s := range xslices.Refs(scripts) {
+		if _, known := previous[s.ID]; !known {
+			delete(t.recorded, s.ID)
+		}
+	}
 	t.scripts.Apply(scripts)
 	t.applyProcessesAndFiles(o)
 	t.brokenScripts = broken
@@ -166,7 +175,10 @@ func (t *trackerService) scriptChanged(id string, up bool, cause string) {
 			state, outcome, code = ipc.TrackerDown, "failed", reasoncode.CheckFailed
 		}
 		t.p.sendVRRP(&ipc.Message{Tracker: &ipc.Tracker{ID: id, State: state, Cause: cause}})
-		t.p.event(code, "", fmt.Sprintf("%s %s (%s)", id, outcome, cause))
+		if text := fmt.Sprintf("%s %s (%s)", id, outcome, cause); text != t.recorded[id] {
+			t.recorded[id] = text
+			t.p.event(code, "", text)
+		}
 	}
 }
 
