@@ -80,7 +80,19 @@ func New(s *status.Status, what, to string, force bool) (Plan, error) {
 			p.Notes = append(p.Notes, note)
 		}
 	}
+	p.Notes = append(p.Notes, balancerNotes(s)...)
 	return p, nil
+}
+
+// balancerNotes returns the problems that harm the clients of virtual servers, such as persistence to
+// a failed server. Alarms about a single instance are covered by its expected losses.
+func balancerNotes(s *status.Status) (notes []string) {
+	for _, a := range s.Alarms {
+		if a.Kind == status.OfBalancer && a.Instance == "" && a.Severity != status.Advice {
+			notes = append(notes, a.String())
+		}
+	}
+	return notes
 }
 
 // Followed returns nil if some member would take over the named instance, address or sync group

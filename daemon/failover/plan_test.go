@@ -145,3 +145,16 @@ func TestRefusalsGiveReasonAndAlternative(t *testing.T) {
 		}
 	}
 }
+
+func TestPlanNamesTheProblemsOfVirtualServers(t *testing.T) {
+	s := three()
+	s.Alarms = []status.Alarm{
+		{Kind: status.OfBalancer, Severity: status.Warning, Text: "persistence still sends 3 clients to the failed real server"},
+		{Kind: status.OfBalancer, Severity: status.Advice, Text: "lb3 is also a real server"},
+		{Kind: status.OfLog, Severity: status.Warning, Text: "the log is blocked"},
+	}
+	p, err := New(s, "VI_3", "lb2", false)
+	if err != nil || len(p.Notes) != 1 || !strings.Contains(p.Notes[0], s.Alarms[0].Text) {
+		t.Errorf("got the notes %q and %v, want only the first alarm", p.Notes, err)
+	}
+}
