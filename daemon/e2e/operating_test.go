@@ -17,15 +17,21 @@ type step struct{ command, where string }
 // manual reads the commands of one section of docs/cluster.md.
 func manual(t *testing.T, section string) []step {
 	t.Helper()
-	text, err := os.ReadFile("../../docs/cluster.md")
+	return stepsOf(t, "cluster.md", section)
+}
+
+// stepsOf is like manual for any page.
+func stepsOf(t *testing.T, page, section string) []step {
+	t.Helper()
+	text, err := os.ReadFile("../../docs/" + page)
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, rest, ok := strings.Cut(string(text), "\n### "+section+"\n")
+	_, rest, ok := strings.Cut(string(text), "# "+section+"\n")
 	_, rest, fenced := strings.Cut(rest, "```sh\n")
 	body, _, ended := strings.Cut(rest, "```")
 	if !ok || !fenced || !ended {
-		t.Fatalf("docs/cluster.md has no commands for %q", section)
+		t.Fatalf("docs/%s has no commands for %q", page, section)
 	}
 	var out []step
 	for line := range strings.Lines(body) {
@@ -161,7 +167,7 @@ func TestManualUpgradeAndCertificates(t *testing.T) {
 	all, token := f.nodes, ""
 	for _, m := range all {
 		f.nodes = []*member{m} // node by node
-		for _, s := range manual(t, "Upgrade") {
+		for _, s := range stepsOf(t, "upgrading.md", "Upgrading") {
 			if text := f.do(s, &token); strings.HasSuffix(s.command, "members") && !regexp.MustCompile(`(?m)^n1 .*alive$`).MatchString(text) {
 				f.eventually("all members to be alive", func() bool {
 					_, text = f.cli(m, "cluster", "members")
