@@ -244,7 +244,7 @@ func wake(cmd *cobra.Command, c *client.Client, member func() error) (written bo
 }
 
 // recovered offers to recover a cluster that has lost most of its voters, and reports whether it
-// did. The survivor of a pair cannot invite a new node before that.
+// did.
 func recovered(cmd *cobra.Command, c *client.Client) bool {
 	ctx, cancel := context.WithTimeout(cmd.Context(), joinTime)
 	defer cancel()

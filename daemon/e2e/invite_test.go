@@ -92,16 +92,17 @@ func TestInviteAndJoin(t *testing.T) {
 	})
 }
 
-// One node of a pair is lost for good. The survivor explains what blocks an invitation, asks the
+// Two nodes of three are lost for good. The survivor explains what blocks an invitation, asks the
 // operator for confirmation on a terminal, and admits a new host. The address is held throughout.
-func TestSurvivorOfAPairInvites(t *testing.T) {
+func TestSurvivorWithoutAMajorityInvites(t *testing.T) {
 	t.Parallel()
-	f := newFleet(t, fleetOptions{advert: fast, expect: 2})
-	late := f.node(3)
+	f := newFleet(t, fleetOptions{nodes: 4, advert: fast, expect: 3})
+	late := f.node(4)
 	late.mesh = ""
-	f.nodes = f.nodes[:2]
+	f.nodes = f.nodes[:3]
 	f.startAll()
 	f.powerOff(f.node(1))
+	f.powerOff(f.node(3))
 	half := f.node(2)
 	f.holds(fleetVIP, "n2")
 	from := lab.Now()
@@ -115,11 +116,66 @@ func TestSurvivorOfAPairInvites(t *testing.T) {
 	}
 	f.start(late)
 	f.inState(late.Host, fleetName, "BACKUP")
-	f.mustCLI(late, append(strings.Fields(line)[1:], "--name", "n3")...)
+	f.mustCLI(late, append(strings.Fields(line)[1:], "--name", "n4")...)
 	for _, m := range []*member{half, late} {
 		f.cluster(m, "be one of two voters", func(s *statusOf) bool {
 			return s.Quorum.Have && s.Quorum.Voters == 2 && s.Quorum.Alive == 2 && len(s.Members) == 2
 		})
 	}
 	f.alone(from, "n2", f.down(3))
+}
+
+// A script replaces the dead node of a pair with invite and join. Nothing else removes that node.
+func TestSurvivorOfAPairInvites(t *testing.T) {
+	t.Parallel()
+	const added = "10.7.0.110"
+	for _, c := range []struct {
+		name, flags      string
+		reboots, returns bool // the survivor before the invitation, and its peer after it
+		voters           int
+	}{
+		{name: "another name", flags: "--name n3 --replace n1", voters: 2},
+		{name: "the same name after a reboot", flags: "--name n1", reboots: true, voters: 2},
+		{name: "the peer returns", flags: "--name n3", returns: true, voters: 3},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			f := newFleet(t, fleetOptions{expect: 2})
+			survivor, late := f.node(2), f.node(3)
+			late.mesh = ""
+			f.nodes = f.nodes[:2]
+			f.startAll()
+			f.powerOff(f.node(1))
+			f.pushed(survivor, pushText("", added+"/24"), "--now")
+			if c.reboots {
+				f.powerOff(survivor)
+				f.powerOn(survivor)
+			}
+			f.holds(added, "n2")
+			invite := func() (x client.Invited) {
+				if err := json.Unmarshal([]byte(f.exits(survivor, "cluster invite --json", 0)), &x); err != nil {
+					t.Fatal(err)
+				}
+				return x
+			}
+			revoked, open := invite(), invite()
+			f.exits(survivor, "cluster invite --revoke "+revoked.ID, 0)
+			f.exits(survivor, "cluster invite --list", 0, open.ID)
+			f.start(late)
+			f.inState(late.Host, fleetName, "BACKUP")
+			f.exits(late, "cluster join --name n3 "+open.Token, 1, "--replace n1")
+			if c.returns {
+				f.exits(late, "cluster join --name n3 --replace n1 "+revoked.Token, 1, "invitation")
+				f.powerOn(f.node(1))
+				f.joined()
+			}
+			f.exits(late, "cluster join "+c.flags+" "+open.Token, 0)
+			for _, m := range []*member{survivor, late} {
+				f.cluster(m, "have a vote", func(s *statusOf) bool {
+					return s.Quorum.Have && s.Quorum.Voters == c.voters && s.Quorum.Alive == c.voters
+				})
+				f.version(m, 1)
+			}
+		})
+	}
 }

@@ -52,6 +52,11 @@ type guest struct {
 	Replaces string `json:"replaces,omitempty"` // the node that was removed for it
 }
 
+func (x *invitation) hasSecret(secret []byte) bool {
+	hash := sha256.Sum256(secret)
+	return subtle.ConstantTimeCompare(hash[:], x.Hash) == 1
+}
+
 // use consumes one use for a host, unless it is a guest already. It returns false if none is left.
 func (x *invitation) use(n *joinRequest) bool {
 	if x.guest(n) != nil {
@@ -157,12 +162,19 @@ func (m *Member) invite(ctx context.Context, q client.Invite, by string) (client
 	t.ID = hex.EncodeToString(id)
 	hash := sha256.Sum256(t.Secret)
 	x := invitation{Hash: hash[:], Until: time.Now().Add(q.For), Uses: q.Uses, Role: q.Role, For: q.For, Ends: clock.Now().In(q.For), KeyID: m.primaryKeyID(), By: by}
-	text, _ := json.Marshal(x) // nothing in it can fail
-	if err := createKey(ctx, m.raft, invitesKeyPrefix+t.ID, text); err != nil {
-		return client.Invited{}, m.ExplainError(err, "cannot create the invitation", "")
+	invited := client.Invited{ID: t.ID, Until: x.Until, Uses: x.Uses, Role: x.Role}
+	if m.isLastOfPair(ctx) {
+		t.Addrs = t.Addrs[:1] // only this node knows the invitation
+		m.pending.add(t.ID, &x)
+	} else {
+		text, _ := json.Marshal(x) // nothing in it can fail
+		if err := createKey(ctx, m.raft, invitesKeyPrefix+t.ID, text); err != nil {
+			return client.Invited{}, m.ExplainError(err, "cannot create the invitation", "")
+		}
+		m.deleteSpentInvites(ctx)
 	}
-	m.deleteSpentInvites(ctx)
-	return client.Invited{ID: t.ID, Token: t.String(), Until: x.Until, Uses: x.Uses, Role: x.Role}, nil
+	invited.Token = t.String()
+	return invited, nil
 }
 
 // createKey writes a key that nobody else writes, and retries while the outcome is unknown.
@@ -240,6 +252,9 @@ func (m *Member) handleJoin(ctx context.Context, request []byte) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := m.storePendingInvitation(ctx, n); err != nil {
+		return nil, err
+	}
 	var replaced consensus.NodeRecord
 	x, err := m.consumeInvitation(ctx, n, func(x *invitation) (err error) {
 		if replaced, err = m.checkJoin(n); err != nil {
@@ -301,17 +316,19 @@ var errUnknownInvitation = errors.New("this invitation is used up or has expired
 // consumeInvitation checks a host's secret, then calls check, and records one use of the invitation
 // if both succeed.
 func (m *Member) consumeInvitation(ctx context.Context, n *joinRequest, check func(*invitation) error) (*invitation, error) {
-	hash := sha256.Sum256(n.Secret)
+	// The error for a missing quorum has to reach the host before its connection times out.
+	ctx, cancel := context.WithTimeout(ctx, host.StoreTimeout)
+	defer cancel()
 	decode := func(data []byte) (x *invitation, valid bool) {
 		x = new(invitation)
-		return x, json.Unmarshal(data, x) == nil && subtle.ConstantTimeCompare(hash[:], x.Hash) == 1 && m.isOpen(n.ID, x)
+		return x, json.Unmarshal(data, x) == nil && x.hasSecret(n.Secret) && m.isOpen(n.ID, x)
 	}
 	for {
 		e, err := m.raft.GetLinearizable(ctx, invitesKeyPrefix+n.ID)
 		if err != nil && !errors.Is(err, consensus.ErrNotFound) {
 			local, _ := m.raft.Get(invitesKeyPrefix + n.ID)
 			if _, valid := decode(local.Data); !valid {
-				return nil, errors.New("the cluster cannot check invitations now; see `keepmesh status` on a member, then run the same command again")
+				return nil, errors.New("the cluster cannot check invitations now; see `keepmesh status` on a member, then run the same command again or create another invitation")
 			}
 			return nil, m.ExplainError(err, "cannot admit a new node", "")
 		}

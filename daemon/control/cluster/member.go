@@ -54,6 +54,8 @@ type Member struct {
 	requests    sync.Map                          // the running requests of other nodes, as *peerRequest keys
 	invitesSeen atomic.Bool                       // invites has been filled at least once
 
+	pending pendingInvitations
+
 	rotating sync.Mutex               // held while this node leads a key rotation
 	keyMu    sync.Mutex               // guards change and writes of keys, and serialises the steps of a rotation
 	keys     atomic.Pointer[[][]byte] // the cluster keys in use, the primary one first

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -17,10 +18,11 @@ import (
 	"github.com/keepmesh/keepmesh/internal/xslices"
 )
 
-// storedInvitations returns the invitations in this node's copy of the store, by ID. A damaged one
-// is zero, and so has expired.
+// storedInvitations returns the invitations in this node's copy of the store and its pending ones, by
+// ID. A damaged one is zero, and so has expired.
 func (m *Member) storedInvitations() map[string]*invitation {
 	out := map[string]*invitation{}
+	maps.Copy(out, m.pending.all())
 	for key, e := range m.raft.State().KV {
 		if id, ok := strings.CutPrefix(key, invitesKeyPrefix); ok {
 			x := new(invitation)
@@ -66,6 +68,9 @@ func (m *Member) invitations(ctx context.Context) []client.Invitation {
 
 // revoke deletes an invitation. Hosts that have joined with it stay members.
 func (m *Member) revoke(ctx context.Context, id string) error {
+	if m.revokePending(id) {
+		return nil
+	}
 	_, err := m.raft.GetLinearizable(ctx, invitesKeyPrefix+id)
 	if errors.Is(err, consensus.ErrNotFound) {
 		return host.Errorf(http.StatusNotFound, "no invitation has this ID; `keepmesh cluster invite --list` shows the IDs")
@@ -80,6 +85,9 @@ func (m *Member) revoke(ctx context.Context, id string) error {
 }
 
 func (m *Member) deleteInvitation(ctx context.Context, id string) error {
+	if m.revokePending(id) {
+		return nil
+	}
 	if err := m.raft.Delete(ctx, invitesKeyPrefix+id); !errors.Is(err, consensus.ErrNotFound) {
 		return err
 	}

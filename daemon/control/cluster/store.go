@@ -35,6 +35,7 @@ func (m *Member) verifiedStatus() consensus.Status {
 	defer cancel()
 	others := m.proc.MemberReports(ctx)
 	s := m.raft.Status()
+	m.NameServers(s.Servers)
 	for v := range xslices.Refs(s.Servers) {
 		if !v.Alive || !didNotReply(others, v.UUID) {
 			continue
