@@ -255,6 +255,9 @@ func (r *failoverRun) round() string {
 	best, forecast, began := r.bestBackup(), r.forecast(holder), r.now
 	excused := forecast > reportedPromise && slices.ContainsFunc(r.nodes, r.mayDelay)
 	if p := best.process; forecast <= reportedPromise && p.speaker.CannotInherit(p.ids[0]) {
+		if isPreempted := r.awaitHolder(holder, recoveryTime) != nil; isPreempted {
+			return "" // the preempting node has advertised last, and would take over
+		}
 		return fmt.Sprintf("wrong forecast that %s is no heir at %v, after %q", best.Name, began, r.history)
 	}
 	fault := r.fail(holder)

@@ -39,8 +39,7 @@ func (r *failoverRun) imperfectRound() string {
 	default:
 		r.outage(r.between(half, []time.Duration{4 * half, 8 * time.Second}[r.rnd.IntN(2)]))
 		r.met["long outages"]++
-		r.pass(r.speed.Time())
-		if r.holder() == nil {
+		if !r.servesAfter(r.speed.Time()) {
 			return fmt.Sprintf("slow recovery from the outage at %v", began)
 		}
 		return ""
@@ -51,6 +50,16 @@ func (r *failoverRun) imperfectRound() string {
 		return fmt.Sprintf("needless interruption by the disturbance at %v", began)
 	}
 	return ""
+}
+
+// servesAfter reports whether a node serves when some time has passed. At that very moment, one that
+// serves may be handing the address to a higher priority.
+func (r *failoverRun) servesAfter(d time.Duration) bool {
+	const handover = 10 * time.Millisecond
+	r.pass(d - handover)
+	previous := r.holder()
+	r.pass(handover)
+	return r.holder() != nil || previous != nil && r.awaitHolder(previous, handover) != nil
 }
 
 // settledHolder ends all faults, and returns the holder once all voters vote and preemptions are over.
@@ -132,6 +141,23 @@ func TestOnlyHighLossIsReported(t *testing.T) {
 		pass(t, c, 10*time.Second)
 		if got := c.nodes[0].process.speaker.VoterStates()[1].Lossy; got != want {
 			t.Errorf("%d %% loss: got lossy %t, want %t", drops, got, want)
+		}
+	}
+}
+
+// An election that waited for a distant member would lose against any backup's claim of the vacancy.
+func TestDistantMemberDelaysNoSuccessor(t *testing.T) {
+	for seed := range uint64(5) {
+		c, err := New(nodes(t, 5, "quick", one), Options{Seed: seed})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(c.Close)
+		c.nodes[4].lag = 300 * time.Millisecond
+		pass(t, c, 20*time.Second)
+		suffer(t, c, "lb1 stops")
+		if took := timeToTakeOver(t, c); took > 170*time.Millisecond {
+			t.Errorf("seed %d: lb2 took over after %v", seed, took)
 		}
 	}
 }

@@ -92,7 +92,7 @@ func (s *soak) run(t *testing.T) {
 }
 
 // TestSoak searches with new seeds for the duration in KEEPMESH_SOAK, and logs what it has covered.
-// KEEPMESH_SCENARIO selects one scenario and stops at the first finding. KEEPMESH_SEED runs a single
+// KEEPMESH_SCENARIO selects one scenario. KEEPMESH_SEED runs a single
 // seed and prints its trace.
 func TestSoak(t *testing.T) {
 	limit, err := time.ParseDuration(os.Getenv("KEEPMESH_SOAK"))
@@ -100,7 +100,7 @@ func TestSoak(t *testing.T) {
 	if err != nil && one == "" {
 		t.Skip("make soak runs this")
 	}
-	s := &soak{until: time.Now().Add(limit), wanted: os.Getenv(wantedVariable), maxFindings: 5, first: uint64(time.Now().UnixNano()) % 1_000_000_000, found: map[*scenario]int{}}
+	s := &soak{until: time.Now().Add(limit), wanted: os.Getenv(wantedVariable), maxFindings: 10, first: uint64(time.Now().UnixNano()) % 1_000_000_000, found: map[*scenario]int{}}
 	if s.wanted != "" {
 		s.first = 1
 	}
@@ -108,8 +108,9 @@ func TestSoak(t *testing.T) {
 		x := &scenarios[k]
 		switch only {
 		case x.name:
-			s.scenarios, s.maxFindings = []*scenario{x}, 1
+			s.scenarios = []*scenario{x}
 			if s.wanted != "" {
+				s.maxFindings = 1
 				s.runs = uint64(x.runs)
 			}
 		case "":

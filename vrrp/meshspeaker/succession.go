@@ -6,6 +6,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/reasoncode"
 	"github.com/keepmesh/keepmesh/vrrp"
+	"github.com/keepmesh/keepmesh/vrrp/heir"
 	"github.com/keepmesh/keepmesh/vrrp/succession"
 	"github.com/keepmesh/keepmesh/vrrp/veto"
 )
@@ -54,7 +55,7 @@ func (s *Speaker) faultCleared(now vrrp.Instant, g *leaseGroup) {
 	}
 	l, in := s.leases, g.instances[0]
 	g.resigned = false
-	g.vacancy.notBefore = now.Add(succession.RecoveryGrace)
+	g.vacancy.recoveredAt = now
 	l.watchVacancies(now)
 	for _, p := range s.peerLink.peers {
 		if p.holder.Suspected {
@@ -105,6 +106,10 @@ func (s *Speaker) candidate(in *instance) succession.Self {
 		self.Retry = s.leases.holder.Retry()
 		for _, p := range s.peers() {
 			self.ReplyTimeout = max(self.ReplyTimeout, replyRetries*self.Retry+2*s.leases.holder.Distance(p.Node))
+		}
+		if in.leaseGroup.short != 0 {
+			// One late answer makes a member seem far away, and any backup may claim the vacancy after this.
+			self.ReplyTimeout = min(self.ReplyTimeout, heir.MajorityHeardFor(self.Retry))
 		}
 	}
 	return self

@@ -9,6 +9,7 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp/heir"
 	"github.com/keepmesh/keepmesh/vrrp/lanprobe"
 	"github.com/keepmesh/keepmesh/vrrp/lease"
+	"github.com/keepmesh/keepmesh/vrrp/succession"
 	"github.com/keepmesh/keepmesh/vrrp/veto"
 )
 
@@ -17,9 +18,18 @@ import (
 
 // vacancy is what a backup knows about a lease that may be free.
 type vacancy struct {
-	freedAt   vrrp.Instant // when its last holder said that it has released it
-	since     vrrp.Instant // since when it is free and a majority is heard; 0: it is not
-	notBefore vrrp.Instant // until then a better member may be about to leave FAULT too
+	freedAt     vrrp.Instant // when its last holder said that it has released it
+	since       vrrp.Instant // since when it is free and a majority is heard; 0: it is not
+	recoveredAt vrrp.Instant // when this node last left FAULT
+}
+
+// begin returns from when a backup's turn is counted. If the lease was free already when this node left
+// FAULT, a better member may be about to recover too.
+func (v *vacancy) begin(lastAdvert vrrp.Instant) vrrp.Instant {
+	if lastAdvert > v.recoveredAt {
+		return v.since
+	}
+	return max(v.since, v.recoveredAt.Add(succession.RecoveryGrace))
 }
 
 // idleRetries is how many retries apart the checks are while no majority is heard.
@@ -106,7 +116,8 @@ func (l *leases) claimVacancy(now vrrp.Instant, g *leaseGroup) vrrp.Instant {
 	v, retry := &g.vacancy, l.holder.Retry()
 	v.since = cmp.Or(v.since, now)
 	s.inferRelease(now, g)
-	turn := max(v.since, v.notBefore).Add(heir.VacancyDelay(retry, in.Priority))
+	last, _ := in.Senders.Latest()
+	turn := v.begin(last.At).Add(heir.VacancyDelay(retry, in.Priority))
 	needsProof := turn.Sub(now) < heir.MajorityHeardFor(retry)/2 // an election would have ended by now
 	canServe := needsProof && s.canServe(now, g)
 	if now < turn {
