@@ -29,7 +29,7 @@ GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.10.0
 IN_GUEST := KEEPMESH_BIN=$(CURDIR)/$(BIN) $(GO) test -count=1 -timeout 40m -v -exec $(CURDIR)/bin/vmexec ./daemon/e2e/guest
 
 .DEFAULT_GOAL := help
-.PHONY: help build build32 package packages quick recipes test unprivileged check format apidiff lint vuln fmt demo bench fuzz soak cover clean
+.PHONY: help build build32 package packages quick recipes test unprivileged check format apidiff lint vuln fmt demo bench fuzz arm soak cover clean
 
 help: ## print this list
 	@awk -F ':.*## ' '/^[a-z]+:.*## /{printf "  make %-8s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -108,6 +108,15 @@ bench: build ## side by side with keepalived, ratios; JSON lines in bench.jsonl;
 fuzz: ## each fuzz target for FUZZTIME (default 30s)
 	.ci/fuzz $(or $(FUZZTIME),30s)
 
+arm: ## a failover with the gate on emulated arm64 and armhf machines; a part of soak
+	@.ci/need arm
+	$(GO) build -o bin/vmexec ./lab/vm/vmexec
+	for arch in $(filter arm%,$(ARCH)); do \
+		export GOARCH=$$arch GOARM=6 KEEPMESH_BIN=$(CURDIR)/$(BIN)-$$arch; \
+		$(GO) build -ldflags "$(LDFLAGS)" -o $$KEEPMESH_BIN ./cmd/keepmesh && \
+		HA_REQUIRE=all $(GO) test -count=1 -vet=off -v -exec $(CURDIR)/bin/vmexec -run OnThisProcessor ./daemon/e2e/guest || exit 1; \
+	done
+
 # The environment with moto, an EC2 emulator.
 MOTO ?= $(CURDIR)/.cache/moto
 
@@ -127,8 +136,7 @@ soak: ## search for two holders and for gaps in simulated clusters, for SOAK (de
 	$(GO) test -count=1 -timeout 0 ./daemon/core/mover -seeds 100000
 	KEEPMESH_SOAK=$(or $(SOAK),1h) $(GO) test -count=1 -timeout 0 -run 'TestHealthyClusterFiresNoAlert|TestLoadMovesNothing' -v ./daemon/e2e
 	KEEPMESH_SOAK=$(or $(SOAK),1h) $(GO) test -count=1 -timeout 0 -run TestFarWitness -v ./consensus
-	$(MAKE) build
-	$(GO) build -o bin/vmexec ./lab/vm/vmexec
+	$(MAKE) build arm
 	KEEPMESH_SOAK=1 $(IN_GUEST) -run 'KeepConnections.|ConnectionLosses|CostOfKept|CostOfShort|DirectorsThatAreRealServers'
 	KEEPMESH_SOAK=1 $(IN_GUEST) -run TestBusyKernel
 	KEEPMESH_SOAK=20m $(IN_GUEST) -run TestDirectorsUnderRandomEvents

@@ -28,6 +28,7 @@ const bootAllowance = 2 * time.Minute
 // Options describes the program that a guest runs.
 type Options struct {
 	Argv    []string      // the program to run, by absolute path; it is copied
+	Arch    string        // its GOARCH; default amd64. For another one it must call Main, and Tools is not used
 	Dir     string        // its working directory, created if missing
 	Env     []string      // its environment, to which PATH, HOME and InsideVariable are added
 	Copy    []string      // files and directories to copy to the same absolute path in the guest
@@ -41,17 +42,33 @@ type Options struct {
 // Check returns the reason why this machine cannot run guests, or nil.
 func Check(ctx context.Context) error {
 	return script.Attempt(func() {
-		prerequisites(ctx)
+		findPlatform(ctx, "", script.Must(CacheDir()))
 		requiredPrograms(nil)
 	})
 }
 
-// prerequisites finds qemu and a kernel for it, and the kernel's cache directory.
-func prerequisites(ctx context.Context) (qemu string, k Kernel, cache string) {
+// platform is the machine that qemu emulates, and the software for it.
+type platform struct {
+	qemu     string
+	kernel   Kernel
+	hardware []string // qemu's arguments, which connect the character devices "output" and "result"
+	root     string   // a directory with the guest's programs; if empty, it gets this machine's
+}
+
+// findPlatform finds qemu and a kernel for a GOARCH.
+func findPlatform(ctx context.Context, arch, cache string) platform {
+	if arch != "" && arch != "amd64" {
+		return armPlatform(ctx, arch, cache)
+	}
 	qemu, err := exec.LookPath("qemu-system-x86_64")
 	script.Checkf(err, "no qemu on this machine, install qemu-system-x86")
-	cache = script.Must(CacheDir())
-	return qemu, script.Must(FindKernel(ctx, cache)), cache
+	hardware := []string{"-M", "pc", "-smp", "1", "-serial", "chardev:output", "-serial", "chardev:result"}
+	if accel := os.Getenv(AccelVariable); accel != "" && accel != "tcg" {
+		hardware = append(hardware, "-accel", accel, "-cpu", "max")
+	} else {
+		hardware = append(hardware, "-accel", "tcg", "-cpu", "Nehalem")
+	}
+	return platform{qemu: qemu, kernel: script.Must(FindKernel(ctx, cache)), hardware: hardware}
 }
 
 // Boot runs a program in its own guest and returns its exit code, or 128 plus the signal number. An
@@ -62,12 +79,13 @@ func Boot(ctx context.Context, opts Options) (code int, err error) {
 }
 
 func boot(ctx context.Context, opts Options) int {
-	qemu, kernel, cache := prerequisites(ctx)
+	cache := script.Must(CacheDir())
+	p := findPlatform(ctx, opts.Arch, cache)
 	defer takeSlot(ctx, cache).Close()
 	dir := script.Must(os.MkdirTemp("", "keepmesh-vm-"))
 	defer os.RemoveAll(dir)
 	initrd, result := filepath.Join(dir, "initrd"), filepath.Join(dir, "result")
-	err := script.Attempt(func() { writeImage(ctx, initrd, kernel, opts) })
+	err := script.Attempt(func() { writeImage(ctx, initrd, &p, opts) })
 	script.Checkf(err, "creating the guest's root file system")
 	if opts.Timeout > 0 {
 		var cancel context.CancelFunc
@@ -75,29 +93,24 @@ func boot(ctx context.Context, opts Options) int {
 			fmt.Errorf("the guest did not exit within %v", opts.Timeout+bootAllowance))
 		defer cancel()
 	}
-	script.Check(runQemu(ctx, qemu, kernel, initrd, result, opts))
+	script.Check(runQemu(ctx, &p, initrd, result, opts))
 	return readResult(result, opts.Keep)
 }
 
 // runQemu returns when the guest has exited. qemu dies with this process. The parent-death signal
 // is tied to the thread that started qemu, so that thread stays locked.
-func runQemu(ctx context.Context, qemu string, k Kernel, initrd, result string, opts Options) error {
+func runQemu(ctx context.Context, p *platform, initrd, result string, opts Options) error {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	memory := cmp.Or(opts.Memory, DefaultMemory)
 	args := []string{
-		"-M", "pc", "-smp", "1", "-m", strconv.Itoa(memory),
+		"-m", strconv.Itoa(memory),
 		"-display", "none", "-nodefaults", "-no-user-config", "-no-reboot",
-		"-kernel", k.Image, "-initrd", initrd,
+		"-kernel", p.kernel.Image, "-initrd", initrd,
 		"-append", "console=ttyS0 rdinit=/init panic=-1 oops=panic quiet loglevel=4 mitigations=off random.trust_cpu=on",
-		"-serial", "stdio", "-serial", "file:" + result,
+		"-chardev", "stdio,id=output", "-chardev", "file,id=result,path=" + result,
 	}
-	if accel := os.Getenv(AccelVariable); accel != "" && accel != "tcg" {
-		args = append(args, "-accel", accel, "-cpu", "max")
-	} else {
-		args = append(args, "-accel", "tcg", "-cpu", "Nehalem")
-	}
-	cmd := exec.CommandContext(ctx, qemu, args...)
+	cmd := exec.CommandContext(ctx, p.qemu, append(args, p.hardware...)...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
 	// Keep the output, in case the guest never reports a result.
 	var guest, own bytes.Buffer

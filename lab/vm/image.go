@@ -59,22 +59,41 @@ type job struct {
 // jobFile is where the init reads its job.
 const jobFile = "/etc/keepmesh-vm.json"
 
-func writeImage(ctx context.Context, name string, k Kernel, opts Options) {
+func writeImage(ctx context.Context, name string, p *platform, opts Options) {
 	f := script.Must(os.Create(name))
 	defer f.Close()
 	a := newArchive(f)
-	skeleton(a)
+	if p.root == "" {
+		skeleton(a)
+		addMachinePrograms(ctx, a, p.kernel, opts.Tools)
+	} else {
+		a.addRoot(p.root)
+		skeleton(a)
+		a.file("/init", opts.Argv[0])
+	}
+	for _, name := range slices.Concat(opts.Argv[:1], opts.Copy) {
+		a.add(name)
+	}
+	writeModules(a, p.kernel)
+	env := append([]string{"PATH=" + systemPath, "HOME=/root", "LC_ALL=C", InsideVariable + "=1"}, opts.Env...)
+	a.text(jobFile, string(script.Must(json.Marshal(job{Argv: opts.Argv, Dir: opts.Dir, Env: env, Keep: opts.Keep}))))
+	a.dir(opts.Dir)
+	script.Check(a.close())
+}
+
+// addMachinePrograms copies this program as the init, and the machine's tools with their libraries.
+func addMachinePrograms(ctx context.Context, a *archive, k Kernel, tools []string) {
 	self := script.Must(os.Executable())
 	a.file("/init", self)
 	a.file("/usr/sbin/modprobe", k.Kmod) // kmod acts on the name that it is called by
 	a.symlink("/usr/bin/sh", "dash")
-	programs := requiredPrograms(opts.Tools)
+	programs := requiredPrograms(tools)
 	for _, name := range optional {
 		if file := find(name); file != "" {
 			programs = append(programs, file)
 		}
 	}
-	files := slices.Concat(programs, opts.Argv[:1], opts.Copy)
+	files := slices.Clone(programs)
 	for _, name := range optionalFiles {
 		if _, err := os.Stat(name); err == nil {
 			files = append(files, name)
@@ -86,11 +105,6 @@ func writeImage(ctx context.Context, name string, k Kernel, opts Options) {
 	for _, program := range append(programs, self, k.Kmod) {
 		a.libraries(ctx, program)
 	}
-	writeModules(a, k)
-	env := append([]string{"PATH=" + systemPath, "HOME=/root", "LC_ALL=C", InsideVariable + "=1"}, opts.Env...)
-	a.text(jobFile, string(script.Must(json.Marshal(job{Argv: opts.Argv, Dir: opts.Dir, Env: env, Keep: opts.Keep}))))
-	a.dir(opts.Dir)
-	script.Check(a.close())
 }
 
 // skeleton writes the directories and the files of /etc that every guest has. If the machine's /bin

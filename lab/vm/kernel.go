@@ -72,15 +72,21 @@ func FindKernel(ctx context.Context, cache string) (Kernel, error) {
 
 // newestKernel asks apt for PACKAGE=VERSION.
 func newestKernel(ctx context.Context) string {
-	kernel := regexp.MustCompile(`(?m)^\s*Depends: (linux-image-.*?)\s*$`).FindStringSubmatch(tool(ctx, "", "apt-cache", "depends", kernelPackage))
-	if kernel == nil {
-		script.Check(fmt.Errorf("apt-cache names no dependency of %s", kernelPackage))
-	}
-	version := regexp.MustCompile(`(?m)^\s*Candidate: (.*?)\s*$`).FindStringSubmatch(tool(ctx, "", "apt-cache", "policy", kernel[1]))
+	kernel := kernelDependency(kernelPackage, tool(ctx, "", "apt-cache", "depends", kernelPackage))
+	version := regexp.MustCompile(`(?m)^\s*Candidate: (.*?)\s*$`).FindStringSubmatch(tool(ctx, "", "apt-cache", "policy", kernel))
 	if version == nil || version[1] == "(none)" {
-		script.Check(fmt.Errorf("apt-cache offers no version of %s", kernel[1]))
+		script.Check(fmt.Errorf("apt-cache offers no version of %s", kernel))
 	}
-	return kernel[1] + "=" + version[1]
+	return kernel + "=" + version[1]
+}
+
+// kernelDependency finds the kernel in the output of `apt-cache depends` for a metapackage.
+func kernelDependency(metapackage, depends string) string {
+	match := regexp.MustCompile(`(?m)^\s*Depends: (linux-image-.*?)\s*$`).FindStringSubmatch(depends)
+	if match == nil {
+		script.Check(fmt.Errorf("apt-cache names no dependency of %s", metapackage))
+	}
+	return match[1]
 }
 
 // download fetches and unpacks PACKAGE=VERSION and kmod. dir appears only when it is complete.
@@ -97,15 +103,20 @@ func download(ctx context.Context, pkg, dir string) {
 	for _, deb := range debs {
 		tool(ctx, temp, "dpkg-deb", "-x", deb, "tree")
 	}
-	tree, depmod := filepath.Join(temp, "tree"), filepath.Join(temp, "depmod")
-	k := script.Must(openKernel(tree))
-	script.Check(os.Symlink(k.Kmod, depmod))
-	tool(ctx, temp, depmod, "-b", tree, k.Version)
+	tree := filepath.Join(temp, "tree")
+	indexModules(ctx, temp, tree, script.Must(openKernel(tree)).Kmod)
 	if err := os.Rename(tree, dir); err != nil {
 		if _, missing := os.Stat(dir); missing != nil { // else another process was faster
 			script.Check(err)
 		}
 	}
+}
+
+// indexModules runs depmod for an unpacked kernel. It creates a link in temp.
+func indexModules(ctx context.Context, temp, tree, kmod string) {
+	depmod := filepath.Join(temp, "depmod")
+	script.Check(os.Symlink(kmod, depmod))
+	tool(ctx, temp, depmod, "-b", tree, script.Must(openKernel(tree)).Version)
 }
 
 func openKernel(dir string) (Kernel, error) {

@@ -40,7 +40,12 @@ type farm struct {
 
 func newFarm(t *testing.T) *farm {
 	t.Helper()
-	lab.Require(t, lab.Netns, lab.Keepalived)
+	return newFarmWith(t, lab.Netns, lab.Keepalived)
+}
+
+func newFarmWith(t *testing.T, needed ...lab.Ability) *farm {
+	t.Helper()
+	lab.Require(t, needed...)
 	l, err := lab.New(deadline(t), lab.Options{Name: "farm", Switches: []string{outside, inside}})
 	if err != nil {
 		t.Fatal(err)

@@ -8,12 +8,14 @@ import (
 	"testing"
 
 	"github.com/keepmesh/keepmesh/lab"
+	"github.com/keepmesh/keepmesh/lab/vm"
 )
 
 // binary is the path of the program under test.
 var binary string
 
 func TestMain(m *testing.M) {
+	vm.Main()
 	if text := os.Getenv(sctpVariable); text != "" {
 		os.Exit(runSCTP(text))
 	}

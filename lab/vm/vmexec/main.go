@@ -10,6 +10,9 @@
 //	memory 1024                  # MiB
 //	run Kernel                   # only these tests, unless -run says otherwise
 //
+// With GOARCH=arm64 or arm, the guest is an ARM machine whose only tools are sh, modprobe and those
+// of iproute2.
+//
 // The guest sees the environment variables that begin with KEEPMESH_, HA_ and GO. Files that the
 // test writes are lost with the guest, so profiles and coverage are refused. With
 // KEEPMESH_RECORD=1, the files below testdata/keepalived are kept. `vmexec -check` reports whether
@@ -54,7 +57,7 @@ func run(args []string) (code int) {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM, syscall.SIGQUIT)
 	defer stop()
-	opts := vm.Options{Dir: script.Must(os.Getwd()), Env: environment(), Output: os.Stdout}
+	opts := vm.Options{Arch: os.Getenv("GOARCH"), Dir: script.Must(os.Getwd()), Env: environment(), Output: os.Stdout}
 	var err error
 	opts.Argv, opts.Timeout, err = arguments(args)
 	script.Check(err)
