@@ -50,6 +50,9 @@ type failoverRun struct {
 	mixed     bool // there is a second, slower instance
 
 	restarted map[*node]time.Duration // when each node last began a restart in place
+	// stopped is when a voter last stopped in order, and extended its promise to the holder stoppedUnder.
+	stopped      time.Duration
+	stoppedUnder *node
 }
 
 func newFailoverRun(t testing.TB, s *scenario, seed uint64, log func(time.Duration, string)) *failoverRun {
@@ -133,6 +136,9 @@ func (r *failoverRun) event() {
 	}
 	r.met["before a failover: "+kind]++
 	r.history = append(r.history, n.Name+" "+kind)
+	if kind == "stops" && n != r.holder() {
+		r.stopped, r.stoppedUnder = r.now, r.holder()
+	}
 	switch kind {
 	case "pauses":
 		n.pause(length, false)
@@ -196,10 +202,11 @@ func (r *failoverRun) mayHaveOldPromise(n *node) bool {
 }
 
 // mayDelay is mayHaveOldPromise, and includes the longer promise to a process that has died just
-// after its own `keepmesh restart`.
+// after its own `keepmesh restart` or a voter's stop.
 func (r *failoverRun) mayDelay(n *node) bool {
 	diedAfterRestart := r.restarted[n] != 0 && r.now-r.restarted[n] < lease.Promise(lease.MaxDuration)
-	return r.mayHaveOldPromise(n) || diedAfterRestart && n.startedAt > r.restarted[n]+restartTime
+	diedAfterStop := n == r.stoppedUnder && n.startedAt > r.stopped && r.now-r.stopped < lease.Promise(lease.MaxDuration)
+	return r.mayHaveOldPromise(n) || diedAfterStop || diedAfterRestart && n.startedAt > r.restarted[n]+restartTime
 }
 
 // forecast returns the failover time that the holder reports to status.
