@@ -13,6 +13,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 // notMaintained is the exit code for a node that is not in maintenance. It matches `systemctl
@@ -93,6 +94,8 @@ func maintenanceCommand() *cobra.Command {
 					fmt.Fprintln(w, "! "+out.Warning)
 				}
 				switch m := out.Maintenance; {
+				case out.Deferred:
+					fmt.Fprintf(w, "%s is unreachable, and will %s maintenance when it returns\n", want.Node, phrase.Either(on, "enter", "leave"))
 				case out.Idle:
 					fmt.Fprintln(w, cmp.Or(want.Node, "this node")+" was not in maintenance")
 				case m == nil:

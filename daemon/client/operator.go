@@ -73,6 +73,8 @@ type Maintained struct {
 	Done        []HandedOver        `json:"done"`
 	// Idle means that the node was not in maintenance.
 	Idle bool `json:"idle,omitempty"`
+	// Deferred means that the node is the unreachable one of a pair, and gets the order when it returns.
+	Deferred bool `json:"deferred,omitempty"`
 }
 
 // The values of Drill.Way: how the vrrp process fails.

@@ -21,7 +21,7 @@ type operatorService struct {
 func newOperator(p *process, clouds *cloudService, lans *lanService, lvs *lvsService) *operatorService {
 	return &operatorService{p: p, Operator: operator.New(hostAdapter{p}, operator.Settings{
 		Log: p.log, Last: p.snapshots.Last, Open: lans.client.Open, Servers: realServers{lvs}, Give: clouds.Give,
-		Refused: cloud.Refused, Overlapped: clouds.Overlapped,
+		Refused: cloud.Refused, Overlapped: clouds.Overlapped, Peer: p.cluster.PeerName, IsRemoved: p.cluster.HasLeft,
 		Fail: func(f *ipc.Fail) { p.jobs <- func() { p.sendVRRP(&ipc.Message{Fail: f}) } },
 	})}
 }
@@ -32,7 +32,7 @@ func (s *operatorService) service() host.Service {
 		Name: name, HandOver: s.p.ends(name, s.Close), Busy: host.BusyWith("a failover, drill or change of maintenance is in progress", s.Busy),
 		Apply: s.apply, Quiesce: func() { s.p.inBackground("saving "+name, s.Close)() },
 		MemberAlive: func(n *mesh.Node) { go s.Returned(n.Name) }, MembersChanged: s.membersChanged, NodeReset: s.nodeReset,
-		Report: func(n *status.Node) { n.Maintenance, n.Holds = s.Now() },
+		Report: s.report,
 		Routes: s.Routes, NodeRoutes: s.Orders,
 	}
 }
@@ -46,7 +46,13 @@ func (s *operatorService) apply(o *host.Offer) {
 	}
 }
 
+func (s *operatorService) report(n *status.Node) {
+	n.Maintenance, n.Holds = s.Now()
+	n.Alarms = append(n.Alarms, s.DeferredNotes()...)
+}
+
 func (s *operatorService) membersChanged() {
+	s.Deliver()
 	if _, holds := s.Now(); len(holds) > 0 {
 		s.p.jobs <- s.p.requestSnapshotSoon // an address that is held here may have a new rival
 	}

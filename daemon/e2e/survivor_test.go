@@ -202,3 +202,30 @@ func TestSurvivorStopsAtOnce(t *testing.T) {
 		t.Errorf("the stop took %v", took)
 	}
 }
+
+// Maintenance for the dead node of a pair survives a reboot of the other, and reaches the node before
+// it preempts.
+func TestDeadPeerEntersMaintenance(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t, fleetOptions{nodes: 2, expect: 2})
+	f.startAll()
+	n1, n2 := f.node(1), f.node(2)
+	f.powerOff(n1)
+	f.exits(n2, "maintenance on n1 --for 1h --reason repair", 0, "when it returns")
+	f.exits(n2, "maintenance on n9", 1)
+	f.powerOff(n2)
+	f.powerOn(n2)
+	f.holds(fleetVIP, "n2")
+	f.exits(n2, "status", 0, "n1 will enter maintenance")
+
+	since := lab.Now()
+	f.powerOn(n1)
+	f.cluster(n1, "be in maintenance", func(s *statusOf) bool { return s.Maintained("n1") != nil })
+	f.exits(n1, "maintenance", 0, "repair", "min more|1 h more")
+	f.alone(since, "n2", 2*f.down(1))
+
+	f.powerOff(n1)
+	f.exits(n2, "maintenance off n1", 0, "when it returns")
+	f.powerOn(n1)
+	f.holds(fleetVIP, "n1")
+}

@@ -24,6 +24,26 @@ func (m *Member) Peer() (consensus.Server, bool) {
 	return others[0], true
 }
 
+// PeerName returns the name of Member.Peer, or "".
+func (mgr *Manager) PeerName() string {
+	m := mgr.Member()
+	if m == nil {
+		return ""
+	}
+	peer, _ := m.Peer()
+	return peer.Name
+}
+
+// HasLeft reports whether the cluster has a quorum, and no node of this name.
+func (mgr *Manager) HasLeft(name string) bool {
+	m := mgr.Member()
+	if m == nil || !m.raft.Status().Quorum || !m.raft.CaughtUp() {
+		return false
+	}
+	_, err := m.findNode(name)
+	return err != nil
+}
+
 // peerGrace is how long the peer may need to restart, or to be found after this node's start.
 const peerGrace = 2 * time.Second
 

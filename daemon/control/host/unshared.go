@@ -1,10 +1,11 @@
 package host
 
-// Gossip keys under which a node announces changes that it has made without a quorum, and that are
-// not in the store yet. The other node of a pair does not preempt meanwhile.
+// Gossip keys under which a node announces changes that it has made without a quorum, and that the
+// other node of a pair lacks. That node does not preempt meanwhile.
 const (
-	UnsharedConfig = "unshared/config"
-	UnsharedDrains = "unshared/drains"
+	UnsharedConfig      = "unshared/config"
+	UnsharedDrains      = "unshared/drains"
+	UnsharedMaintenance = "unshared/maintenance"
 )
 
 // PublishUnshared sets or withdraws one of the Unshared keys.

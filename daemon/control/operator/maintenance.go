@@ -29,13 +29,20 @@ func (o *Operator) maintain(ctx context.Context, want *client.Maintenance) (clie
 		over, err := o.endMaintenance(ctx, want.By)
 		return client.Maintained{Done: []client.HandedOver{}, Idle: !over}, err
 	}
-	if want.For < 0 {
-		return client.Maintained{}, host.Errorf(http.StatusBadRequest, "for is %s, which is negative; give a duration in nanoseconds, or 0 for no limit", want.For)
-	}
-	if len(want.Reason) > maxReason {
-		return client.Maintained{}, host.Errorf(http.StatusBadRequest, "the reason has %d bytes; shorten it to %d", len(want.Reason), maxReason)
+	if err := checkMaintenance(want); err != nil {
+		return client.Maintained{}, err
 	}
 	return o.beginMaintenance(ctx, want)
+}
+
+func checkMaintenance(want *client.Maintenance) error {
+	if want.For < 0 {
+		return host.Errorf(http.StatusBadRequest, "for is %s, which is negative; give a duration in nanoseconds, or 0 for no limit", want.For)
+	}
+	if len(want.Reason) > maxReason {
+		return host.Errorf(http.StatusBadRequest, "the reason has %d bytes; shorten it to %d", len(want.Reason), maxReason)
+	}
+	return nil
 }
 
 // beginMaintenance hands this node's instances over. Unless forced, it changes nothing if one has

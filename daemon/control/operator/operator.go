@@ -57,6 +57,10 @@ type Settings struct {
 	Fail func(*ipc.Fail)                                           // makes this node's vrrp process fail, for a drill
 	Open func(*ipc.InstanceStatus) (lan.Prober, netip.Addr, error) // listens on the LAN for the first address of an instance
 	Now  func() clock.Time
+	// Peer returns the name of the other voter of a pair, or "". IsRemoved reports whether a node is known
+	// to be no member any more. Both may be nil.
+	Peer      func() string
+	IsRemoved func(node string) bool
 }
 
 // Servers drains real servers during a maintenance.
@@ -77,7 +81,8 @@ type Operator struct {
 	set  Settings
 	log  *slog.Logger
 
-	writing sync.Mutex // serialises changes of the state
+	writing    sync.Mutex // serialises changes of the state
+	delivering sync.Mutex // held while the deferred order is changed or sent
 	// requests counts the commands and orders that are being carried out.
 	requests atomic.Int32
 
@@ -99,6 +104,10 @@ type Operator struct {
 // New returns an Operator without overrides. Open loads those of the previous run.
 func New(h host.Host, set Settings) *Operator {
 	set.Log = cmp.Or(set.Log, slog.New(slog.DiscardHandler))
+	if set.Peer == nil {
+		set.Peer = func() string { return "" }
+		set.IsRemoved = func(string) bool { return false }
+	}
 	if set.Now == nil {
 		set.Now = clock.Now
 	}
@@ -257,12 +266,7 @@ func (o *Operator) Routes(mux *http.ServeMux) {
 	})
 	serve(o, mux, "/v1/maintenance", host.ReadStrict, func(r *http.Request, want *client.Maintenance) (any, error) {
 		want.By, want.Node = host.Caller(r), cmp.Or(want.Node, o.name())
-		if err := o.ping(r.Context(), want.Node); err != nil {
-			return nil, err
-		}
-		var out client.Maintained
-		err := o.host.Call(r.Context(), want.Node, "/v1/node/maintenance", want, &out)
-		return out, err
+		return o.orderMaintenance(r.Context(), want)
 	})
 }
 
@@ -299,6 +303,8 @@ func (o *Operator) ping(ctx context.Context, node string) error {
 	return o.host.Call(ctx, node, "/v1/node", nil, new(status.Node))
 }
 
+const maintenancePath = "/v1/node/maintenance"
+
 // Orders registers the routes that nodes call on each other, and on themselves.
 func (o *Operator) Orders(mux *http.ServeMux) {
 	none := struct{}{}
@@ -306,7 +312,7 @@ func (o *Operator) Orders(mux *http.ServeMux) {
 	order(o, mux, "/v1/node/aside", func(ctx context.Context, q *asideOrder) (any, error) { return none, o.standAside(ctx, q) })
 	order(o, mux, "/v1/node/held", func(ctx context.Context, q *heldOrder) (any, error) { return o.held(ctx, q) })
 	order(o, mux, "/v1/node/resign", func(ctx context.Context, q *resignOrder) (any, error) { return o.resign(ctx, q) })
-	order(o, mux, "/v1/node/maintenance", func(ctx context.Context, q *client.Maintenance) (any, error) { return o.maintain(ctx, q) })
+	order(o, mux, maintenancePath, func(ctx context.Context, q *client.Maintenance) (any, error) { return o.maintain(ctx, q) })
 	order(o, mux, "/v1/node/rehearse", func(ctx context.Context, q *rehearsal) (any, error) { return o.rehearse(ctx, q) })
 	order(o, mux, "/v1/node/fail", func(_ context.Context, q *breakdown) (any, error) { return none, o.breakDown(q) })
 }

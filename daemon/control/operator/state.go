@@ -31,6 +31,8 @@ type state struct {
 	// Undrain lists the addresses whose real servers are still drained after a maintenance has
 	// ended.
 	Undrain []string `json:"undrain,omitempty"`
+	// Deferred is never modified, only replaced.
+	Deferred *deferredOrder `json:"deferred,omitempty"`
 }
 
 type maintenance struct {
@@ -256,7 +258,7 @@ func (o *Operator) move(previous, file string) error {
 	o.mu.Lock()
 	s := o.state.clone()
 	o.mu.Unlock()
-	if s.Maintenance == nil && len(s.Holds) == 0 && len(s.Undrain) == 0 {
+	if s.Maintenance == nil && len(s.Holds) == 0 && len(s.Undrain) == 0 && s.Deferred == nil {
 		if err := o.read(file); err != nil {
 			return err
 		}

@@ -47,7 +47,7 @@ func (c *Pusher) isOutdated(standing inforce.Standing) bool {
 	if h := c.followed.Load(); h != nil && (h.Conflict != 0 || c.lacksActive(h)) {
 		return true
 	}
-	if c.peerAnnounces(host.UnsharedConfig) || c.peerAnnounces(host.UnsharedDrains) {
+	if slices.ContainsFunc([]string{host.UnsharedConfig, host.UnsharedDrains, host.UnsharedMaintenance}, c.peerAnnounces) {
 		return true
 	}
 	return standing != inforce.Present && c.awaitsAdmission()
