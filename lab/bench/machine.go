@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"strings"
 	"time"
@@ -58,6 +60,18 @@ func warm() {
 	b := must(unix.Mmap(-1, 0, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS))
 	check(unix.Madvise(b, unix.MADV_POPULATE_WRITE))
 	check(unix.Munmap(b))
+}
+
+// keepAwake runs a loop of the lowest priority on each processor, like the kernel's idle=poll. A busy
+// hypervisor is slow to wake a halted processor, and reports that delay as stolen time.
+func keepAwake(ctx context.Context) {
+	const loop = `echo 19 >/proc/self/autogroup; exec chrt --idle 0 sh -c 'while [ -d /proc/$PPID ]; do :; done'`
+	for range runtime.NumCPU() {
+		cmd := exec.CommandContext(ctx, "sh", "-c", loop)
+		cmd.SysProcAttr = &unix.SysProcAttr{Setsid: true}
+		cmd.Stderr = os.Stderr
+		check(cmd.Start())
+	}
 }
 
 // tree lists a process and its descendants by the pids of this process's namespace.

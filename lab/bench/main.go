@@ -106,6 +106,7 @@ func run() {
 	fault := flag.String("fault", "", "of outage-1s and balanced-1s, run only the faults whose name matches this expression")
 	quick := flag.Bool("quick", false, "take few samples: a rough check, not a measurement")
 	full := flag.Bool("full", false, "60 takeovers each instead of 20")
+	awake := flag.Bool("awake", false, "keep the processors from halting, if the hypervisor's stolen time spoils most samples")
 	flag.Parse()
 	var err error
 	o.only, err = regexp.Compile(*only)
@@ -127,6 +128,9 @@ func run() {
 	checkf(lab.Keepalived.Probe(), "nothing to compare with")
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
+	if *awake {
+		keepAwake(ctx)
+	}
 	b := &bench{options: o, began: time.Now(), file: must(os.OpenFile(o.out, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644))}
 	for _, m := range measures {
 		if o.only.MatchString(m.name) && ctx.Err() == nil {

@@ -139,7 +139,7 @@ func (y *system) timeFailover(ctx context.Context, fault trouble, client *lab.Ho
 		row.Thrown++
 	} else {
 		check(err)
-		row.take(window(), ms(r.LongestOutage))
+		row.take(window(), ms(r.Window(began, r.To).LongestOutage)) // the previous sample may have left a stale ARP entry
 	}
 	end(ctx)
 }
