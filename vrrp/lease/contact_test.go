@@ -99,3 +99,23 @@ func TestVoterWithAnotherSetIsRefusing(t *testing.T) {
 		}
 	}
 }
+
+// An observer and a voter would otherwise split the votes until one claim times out.
+func TestObserverYieldsToTheNewClaimOfAVoter(t *testing.T) {
+	for name, c := range map[string]struct {
+		refusal Refusal
+		yields  bool
+	}{
+		"its own claim":          {Refusal{Address: 5, Epoch: 9, Owner: two}, true},
+		"its previous lease":     {Refusal{Address: 5, Epoch: 8, Owner: two}, false},
+		"a third node's promise": {Refusal{Address: 5, Epoch: 9, Owner: three}, false},
+	} {
+		h := NewHolder(7)
+		h.SetVoters(1, []NodeID{one, two, three})
+		h.Claim(begin, 1, []Address{5}, 9, 100, false)
+		h.YieldToVoter(begin, NodeID{4}, two, []Refusal{c.refusal})
+		if got := !h.Has(1); got != c.yields {
+			t.Errorf("refused for %s: got yielded %t, want %t", name, got, c.yields)
+		}
+	}
+}

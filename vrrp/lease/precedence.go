@@ -86,6 +86,20 @@ func (h *Holder) Yield(now vrrp.Instant, self, from NodeID, claims []Claim) (yie
 	return yielded
 }
 
+// YieldToVoter is Yield for a node without a vote, which is not sent the claims of others. A voter that
+// refuses because of a new claim of its own has not yielded, so it precedes this node.
+func (h *Holder) YieldToVoter(now vrrp.Instant, self, from NodeID, refused []Refusal) []*Denied {
+	var rivals []Claim
+	for _, r := range refused {
+		p := h.parts[r.Address]
+		isRival := r.Owner == from && p != nil && p.group != nil && r.Epoch >= p.group.epoch
+		if isRival && !p.group.preempt && !h.IsVoter(self) {
+			rivals = append(rivals, Claim{Address: r.Address, Held: true})
+		}
+	}
+	return h.Yield(now, self, from, rivals)
+}
+
 // Withdraw abandons the queued claims of the groups that owner holds. Call it when that node has sent
 // a request, and so is alive. If it resigns next, the backups elect its successor, and an open claim
 // would bypass that election.

@@ -352,6 +352,9 @@ func (l *leases) handlePromise(now vrrp.Instant, p *peer, a *lease.Answer) {
 	}
 	p.listensOnLAN = p.listensOnLAN || a.Consent != lease.Unsupported
 	l.holder.Answered(now, p.Node, a)
+	for _, d := range l.holder.YieldToVoter(now, l.self, p.Node, a.Refused) {
+		l.denied(l.groups[d.ID], d)
+	}
 	l.needsFlush = true
 	answersRenewal := a.Session != 0 && a.Round != 0
 	if duration := l.holder.Shortest(); duration < l.long && answersRenewal {
