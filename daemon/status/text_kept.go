@@ -65,5 +65,5 @@ func (i *Instance) KeptConnectionsNote(to string) string {
 	case copied.Problem == "":
 		return fmt.Sprintf("expected to lose up to %d %s; %s is still copying them", missing, of, to)
 	}
-	return fmt.Sprintf("expected to lose %d %s; the copy on %s is incomplete (%s)", missing, of, to, copied.Problem)
+	return fmt.Sprintf("expected to lose up to %d %s; the copy on %s is incomplete (%s)", missing, of, to, copied.Problem)
 }

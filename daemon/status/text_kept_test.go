@@ -18,8 +18,8 @@ func TestKeptConnectionsTexts(t *testing.T) {
 	for to, want := range map[string]string{
 		"lb2": "expected to lose 0" + of + "lb2 has a complete copy",
 		"lb3": "expected to lose up to 6" + of + "lb3 is still copying them",
-		"lb4": "expected to lose 3" + of + "the copy on lb4 is incomplete (it is unreachable)",
-		"lb5": "expected to lose 10" + of + "the copy on lb5 is incomplete (the holder does not know it)",
+		"lb4": "expected to lose up to 3" + of + "the copy on lb4 is incomplete (it is unreachable)",
+		"lb5": "expected to lose up to 10" + of + "the copy on lb5 is incomplete (the holder does not know it)",
 	} {
 		if got := i.KeptConnectionsNote(to); got != want {
 			t.Errorf("a failover to %s says %q, want %q", to, got, want)

@@ -43,7 +43,8 @@ var trialEvents = map[string]func(*trial){
 	"restart":                     func(x *trial) { x.command(x.active, "restart") },
 	"move to a director that lacks a server": func(x *trial) {
 		x.failCheck(func() {
-			time.Sleep(2 * time.Second) // until the holder has heard of it
+			x.churn()
+			time.Sleep(7 * time.Second) // until the backup has counted them, and the holder has heard of it
 			x.move()
 		}, x.backup())
 	},
@@ -201,15 +202,38 @@ func (x *trial) move() (lost int) {
 		return len(slices.DeleteFunc(entries, func(e string) bool { return !strings.HasPrefix(e, "UDP") }))
 	}
 	flowsBefore := flows()
+	atHolder, _ := x.liveEntries(x.active)
+	atBackup, _ := x.liveEntries(x.backup())
+	spared := x.copiesWithoutServer(atBackup)
 	out := x.command(x.active, "failover", "G", "--to", x.backup().Name())
 	x.active = x.backup()
 	x.holds(x.active)
 	lost = flowsBefore - flows() + x.drop(func(c *flow) bool { return c.request("") != nil })
-	if got := predictedLoss.FindStringSubmatch(out); got == nil || wholeNumber(got[1]) != lost {
-		x.t.Fatalf("failover printed\n%s\nwant a prediction of the %d connections that it lost", out, lost)
+	if got := predictedLoss.FindStringSubmatch(out); got == nil || wholeNumber(got[1]) != lost+spared {
+		after, _ := x.liveEntries(x.active)
+		x.t.Logf("before the move, the holder had\n%s\nand the backup\n%s\nwhich now has\n%s",
+			strings.Join(atHolder, "\n"), strings.Join(atBackup, "\n"), strings.Join(after, "\n"))
+		for _, c := range x.clients.flows {
+			x.t.Logf("kept: %s to %s of %s", c.conn.LocalAddr(), c.server, c.service)
+		}
+		x.t.Fatalf("failover printed\n%s\nwant a prediction of the %d connections that it lost, and of %d without a server", out, lost, spared)
 	}
-	x.t.Logf("a move to %s lost %d connections as predicted, and kept %d", x.active.Name(), lost, len(x.clients.flows))
+	x.t.Logf("a move to %s lost %d connections as predicted, and kept %d, %d of them without a server", x.active.Name(), lost, len(x.clients.flows), spared)
 	return lost
+}
+
+// copiesWithoutServer counts the backup's connections whose real server is not in its table. They were
+// copied after the server had left. The kernel would forward them, but failover counts them as lost,
+// because the server fails its check from there.
+func (x *trial) copiesWithoutServer(entries []string) (count int) {
+	table := x.serviceTable(x.backup())
+	for _, entry := range entries {
+		words := strings.Fields(entry)
+		if isTemplate := words[2] == "0000"; !isTemplate && !strings.Contains(table, "-> "+words[5]) {
+			count++
+		}
+	}
+	return count
 }
 
 func (x *trial) moveWithoutLoss() {
@@ -220,6 +244,27 @@ func (x *trial) moveWithoutLoss() {
 	x.awaitAgreement()
 }
 
+// serviceTable returns a director's /proc/net/ip_vs. It takes a single read, because a second one skips
+// services if other namespaces have some too (ip_vs_info_seq_next counts those, ip_vs_info_array does not).
+func (x *trial) serviceTable(h *lab.Host) string {
+	x.t.Helper()
+	pid, err := h.PID()
+	if err != nil {
+		x.t.Fatal(err)
+	}
+	file, err := os.Open(fmt.Sprintf("/proc/%d/net/ip_vs", pid))
+	if err != nil {
+		x.t.Fatal(err)
+	}
+	defer file.Close()
+	page := make([]byte, os.Getpagesize())
+	n, err := file.Read(page)
+	if err != nil {
+		x.t.Fatal(err)
+	}
+	return string(page[:n])
+}
+
 // awaitServer waits until the real server is in all services of some directors, or in none.
 func (x *trial) awaitServer(isIn bool, directors ...*lab.Host) {
 	x.t.Helper()
@@ -228,11 +273,11 @@ func (x *trial) awaitServer(isIn bool, directors ...*lab.Host) {
 		want = len(x.services) + 1 // with the one for UDP
 	}
 	for _, h := range directors {
-		var table []byte
+		var table string
 		x.eventually(fmt.Sprintf("%s to be in %d services of %s", x.serverName(), want, h.Name()), func() bool {
-			table, _ = h.ReadFile("/proc/1/net/ip_vs")
-			return strings.Count(string(table), fmt.Sprintf("-> 0A0200%02X", x.server)) == want
-		}, func() string { return string(table) })
+			table = x.serviceTable(h)
+			return strings.Count(table, fmt.Sprintf("-> 0A0200%02X", x.server)) == want
+		}, func() string { return table })
 	}
 }
 

@@ -104,7 +104,7 @@ func (f *farm) sharedConnection(client, holder, backup *lab.Host) net.Conn {
 			return false
 		}
 		c := report.Instances[0].Connections
-		return c != nil && c.Listed > 0 && int64(c.AgeMS) < age.Milliseconds() && slices.Contains(c.Backups, backup.Name())
+		return c != nil && c.Listed > 0 && c.AgeMS < age.Milliseconds() && slices.Contains(c.Backups, backup.Name())
 	}, func() string { return text })
 	f.t.Logf("the backup had the connection after %v", time.Since(opened))
 	// A keep-alive probe would cause a reset too.
