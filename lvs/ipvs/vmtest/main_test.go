@@ -65,7 +65,20 @@ func moduleFromNothing() error {
 	if _, err := without.Read(ctx); err != nil {
 		return fmt.Errorf("a connection from before the module does not recover: %w", err)
 	}
-	return nil
+	return libraryWithoutModprobe(ctx, without)
+}
+
+// libraryWithoutModprobe makes this process's first call of moby/ipvs, which tries to run modprobe.
+func libraryWithoutModprobe(ctx context.Context, c *ipvs.Conn) error {
+	defer os.Setenv("PATH", os.Getenv("PATH"))
+	if err := os.Setenv("PATH", "/nowhere"); err != nil {
+		return err
+	}
+	failed, err := c.Apply(ctx, []lvs.Op{{Kind: lvs.OpFlush}})
+	if len(failed) > 0 {
+		return fmt.Errorf("without modprobe, moby/ipvs fails with %v", failed)
+	}
+	return err
 }
 
 func TestModuleIsLoadedAndFoundLater(t *testing.T) {
