@@ -59,28 +59,31 @@ func TestProcessDiesDuringAPush(t *testing.T) {
 	f.alone(lab.Now(), "n1", 2*time.Second)
 }
 
-// A host loses power in each step of a push. The other nodes end up on one version, which the host
-// also runs after it returns, and the address has one holder. In one step the host returns after
-// the push is over, and in the others during the rollback.
-func TestAHostDiesInEachStepOfAPush(t *testing.T) {
-	for _, c := range []struct {
-		name   string
-		victim func(*fleet) *member
-		away   string // the step in which it stays off until the push is over
-	}{
-		{"the leader", (*fleet).leader, "n2 has it"},
-		{"the pushing node", func(f *fleet) *member { return f.node(2) }, "confirming"},
-		{"the canary", func(f *fleet) *member { return f.node(3) }, "n3 has it"},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			t.Parallel()
-			f := newFleet(t, fleetOptions{})
-			f.startAll()
-			f.pushed(f.node(1), pushText(""), "--now")
-			for n, step := range []string{"n3 has it", "n2 has it", "n1 has it", "confirming", "undoing"} {
-				f.dies(c.victim(f), step, pushText("", fmt.Sprintf("10.7.0.%d/24", 110+n)), step != c.away)
-			}
-		})
+func TestLeaderDiesInEachStepOfAPush(t *testing.T) {
+	t.Parallel()
+	dieInEachStep(t, (*fleet).leader, "n2 has it")
+}
+
+func TestPushingNodeDiesInEachStepOfAPush(t *testing.T) {
+	t.Parallel()
+	dieInEachStep(t, func(f *fleet) *member { return f.node(2) }, "confirming")
+}
+
+func TestCanaryDiesInEachStepOfAPush(t *testing.T) {
+	t.Parallel()
+	dieInEachStep(t, func(f *fleet) *member { return f.node(3) }, "n3 has it")
+}
+
+// dieInEachStep lets a host lose power in each step of a push. The other nodes end up on one version,
+// which the host also runs after it returns, and the address has one holder. In the step away the host
+// returns after the push is over, and in the others during the rollback.
+func dieInEachStep(t *testing.T, victim func(*fleet) *member, away string) {
+	t.Helper()
+	f := newFleet(t, fleetOptions{})
+	f.startAll()
+	f.pushed(f.node(1), pushText(""), "--now")
+	for n, step := range []string{"n3 has it", "n2 has it", "n1 has it", "confirming", "undoing"} {
+		f.dies(victim(f), step, pushText("", fmt.Sprintf("10.7.0.%d/24", 110+n)), step != away)
 	}
 }
 
