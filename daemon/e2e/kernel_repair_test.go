@@ -85,7 +85,7 @@ func TestVirtualInterfaceFollowsTheNameOfItsParent(t *testing.T) {
 	}
 	w.eventually("the address there", there, p.Output)
 	w.shell(a, "ip link set vrrp.51 down && ip link set vrrp.51 name mine0")
-	w.eventually("the address again, on one virtual interface", there, p.Output)
+	w.eventually("the address again, on one virtual interface", there, func() string { return w.shell(a, "ip -o link; ip -o addr") })
 }
 
 // A converted server whose only address becomes the virtual one is not cut off by a start, a kill

@@ -32,6 +32,7 @@ func (p *process) applyLinks(links []netif.Link) {
 		if _, virtual := p.virtuals.wanted[l.Name]; old != nil && !virtual {
 			p.debounce.hold(old, l, p.delayOf(l.Name, l.Up))
 		}
+		p.virtuals.noteRename(old, l)
 		if l.Up && (old == nil || !old.Up || old.Name != l.Name) {
 			p.linksUp = append(p.linksUp, l.Name)
 		}
@@ -109,9 +110,7 @@ func (p *process) linkChanged(l netif.Link) bool {
 		if slices.Contains(p.cfg.Promoted, l.Name) {
 			p.virtuals.tune(&p.cfg)
 		}
-		if v, ours := p.virtuals.wanted[before.Name]; ours {
-			p.virtuals.renamed[l.Index] = v
-		}
+		p.virtuals.noteRename(&before, &l)
 		return true
 	}
 	p.gates.stale = p.gates.stale || before.Master != l.Master

@@ -82,6 +82,16 @@ func (x *virtuals) tune(cfg *settings.VRRP) {
 // interfaceObject names a virtual interface for the backoff.
 func interfaceObject(name string) string { return "Interface " + name }
 
+// noteRename records a virtual interface that has lost its name. before is nil for a new interface.
+func (x *virtuals) noteRename(before, after *netif.Link) {
+	if before == nil || before.Name == after.Name {
+		return
+	}
+	if v, ours := x.wanted[before.Name]; ours {
+		x.renamed[after.Index] = v
+	}
+}
+
 // repair creates the missing interfaces, and reports whether it created any. A missing parent is no
 // error, since it may appear later.
 func (x *virtuals) repair() (made bool) {
@@ -129,6 +139,10 @@ func (p *process) repairVirtuals() {
 		return
 	}
 	p.readLinks()
+	// The notification of a rename that the dump has already shown would trigger no repair.
+	for len(p.virtuals.renamed) > 0 && p.virtuals.repair() {
+		p.readLinks()
+	}
 	p.firewall.update(&p.cfg, p.virtuals, p.instances) // its rules name interfaces by index
 	for _, i := range p.instances {
 		if i != nil && i.holding && len(i.settings.Virtuals) > 0 {
