@@ -141,6 +141,7 @@ soak: ## search for two holders and for gaps in simulated clusters, for SOAK (de
 	KEEPMESH_SOAK=1 $(IN_GUEST) -run TestBusyKernel
 	KEEPMESH_SOAK=20m $(IN_GUEST) -run TestDirectorsUnderRandomEvents
 	KEEPMESH_SOAK=1 $(GO) test -count=1 -run TestRateUnder -v ./daemon/control/connsync
+	$(MAKE) fuzz
 	CGO_ENABLED=1 .ci/test races
 	RAPID_CHECKS=10000 $(GO) test -count=1 -timeout 0 $$(.ci/files '*_test.go' | xargs grep -l rapid.Check | sed 's|^|./|; s|/[^/]*$$||' | sort -u)
 

@@ -214,11 +214,11 @@ func (w *world) inState(h *lab.Host, name, state string) *status.Instance {
 func (w *world) eventually(what string, ok func() bool, last func() string) {
 	w.t.Helper()
 	ctx := deadline(w.t, waitTimeout)
-	tick := time.NewTicker(25 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
+	for began := time.Now(); !ok(); {
+		// A poll often queries a whole cluster, so a long wait polls less often.
+		pause := min(max(time.Since(began)/20, 25*time.Millisecond), 100*time.Millisecond)
 		select {
-		case <-tick.C:
+		case <-time.After(pause):
 		case <-ctx.Done():
 			w.t.Fatalf("timed out waiting for %s; last seen: %s", what, last())
 		}
