@@ -161,3 +161,14 @@ func TestDistantMemberDelaysNoSuccessor(t *testing.T) {
 		}
 	}
 }
+
+// Among equally distant heirs the worse ones yield. Only the voters' queue lets a slower one go first.
+func TestBestHeirWinsWithSlowerPackets(t *testing.T) {
+	for seed := range uint64(10) {
+		c := settled(t, nodes(t, 5, "quick", withLines(one, "nopreempt")), seed)
+		c.nodes[1].lag = 15 * time.Millisecond
+		pass(t, c, time.Second)
+		suffer(t, c, "lb1 dies")
+		expectOneMove(t, c, "lb2", maxFailover)
+	}
+}

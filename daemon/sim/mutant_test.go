@@ -57,11 +57,6 @@ var mutants = []struct {
 		"failovers", "slow failover",
 	},
 	{
-		"the voters do not order the heirs", "vrrp/lease/voter.go",
-		"waits && !c.Held {", "waits && !c.Held && !BROKEN {",
-		"failovers", "wrong successor",
-	},
-	{
 		"a free lease waits for VRRP's timer", "vrrp/meshspeaker/vacancy.go",
 		"if g.short == 0 ||", "if BROKEN || g.short == 0 ||",
 		"imperfect", "slow recovery",
