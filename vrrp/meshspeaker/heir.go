@@ -26,7 +26,11 @@ func (l *leases) renewedBy(now vrrp.Instant, p *peer, r *lease.Request) {
 	if wasSuspected := p.holder.Requested(now, r); wasSuspected {
 		l.heirs.waiting = slices.DeleteFunc(l.heirs.waiting, func(g *leaseGroup) bool { return g.predecessor == p })
 	}
-	// If a deaf holder has given up, its lease ends sooner than the voters have told its heirs.
+}
+
+// hurryHeirs lets the heirs of a peer claim again after a request that has not dismissed them. If a deaf
+// holder has given up, its lease ends sooner than the voters have told them.
+func (l *leases) hurryHeirs(now vrrp.Instant, p *peer) {
 	for _, g := range l.heirs.waiting {
 		if g.predecessor == p {
 			g.claimAt = min(g.claimAt, now)

@@ -69,5 +69,8 @@ func (l *leases) handleRequest(now vrrp.Instant, pl *peerLink, p *peer, r *lease
 			l.speaker.watchLAN(now, p, r.Shortest(), vrrp.Backup)
 		}
 	}
+	if !r.IsPing() { // also if it has been overtaken, because it has withdrawn the claims all the same
+		l.hurryHeirs(now, p)
+	}
 	l.needsFlush = l.holder.Freed(now, r.Releases) || l.needsFlush
 }
