@@ -12,7 +12,6 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
-	"github.com/keepmesh/keepmesh/vrrp/packet"
 )
 
 var now = time.Date(2026, 1, 2, 15, 0, 0, 0, time.UTC)
@@ -77,80 +76,6 @@ func TestHolderAndWhoHearsIt(t *testing.T) {
 	}
 	if i.Peers[1].HeardMS != nil {
 		t.Error("lb3 sends no adverts, yet it was heard")
-	}
-}
-
-func TestTwoHoldersAreAConflict(t *testing.T) {
-	in := three()
-	in.Self.Instances[0].State = "MASTER"
-	s := Assemble(in)
-	if d := cmp.Diff([]string{"lb2", "lb1"}, s.Instances[0].Owners); d != "" {
-		t.Error(d)
-	}
-	if !strings.Contains(strings.Join(s.Warnings, "\n"), "held by lb2 and lb1 at once") {
-		t.Errorf("warnings %q", s.Warnings)
-	}
-}
-
-// The cause of two holders follows from the paths on which they hear each other.
-func TestWhyTwoNodesHold(t *testing.T) {
-	in := three()
-	own := &in.Self.Instances[0]
-	own.State = "MASTER"
-	heard := own.Heard
-	for paths, want := range []string{"they do not hear each other on any path", "lb2 hears lb1 only over the peer link, so the LAN is split", "Allow VRRP (protocol 112) from lb2 to lb1"} {
-		own.Heard = heard[2-paths:]
-		if text := strings.Join(Assemble(in).Warnings, "\n"); !strings.Contains(text, want) {
-			t.Errorf("with %d paths between them: %s", paths, text)
-		}
-	}
-	for want, i := range map[string]ipc.InstanceStatus{
-		"Allow VRRP (protocol 51) from lb2": {Protocol: packet.ProtocolAH}, "Allow UDP 7950 from lb2": {UDP: true, UDPPort: 7950}, "Allow UDP to the cluster port plus one": {UDP: true},
-	} {
-		own.Protocol, own.UDP, own.UDPPort = i.Protocol, i.UDP, i.UDPPort
-		if own.Heard = heard; i.UDP {
-			own.Heard = heard[1:]
-		}
-		if text := strings.Join(Assemble(in).Warnings, "\n"); !strings.Contains(text, want) {
-			t.Errorf("%s: %s", want, text)
-		}
-	}
-}
-
-// A keepalived in the group that does not hear the holder holds too. That one cause is reported
-// once.
-func TestKeepalivedThatHoldsToo(t *testing.T) {
-	in := three()
-	in.Others[1].Instances[0].Heard = []ipc.Heard{{Source: "10.0.0.77", Wire: "lan", Priority: 120, AgeMS: 400}}
-	in.Self.Instances[0].Heard = []ipc.Heard{{Source: "10.0.0.77", Wire: "lan", Priority: 120, AgeMS: 400}}
-	in.Self.Strangers = []status.Stranger{{Address: "10.0.0.100", MAC: "02:00:00:00:00:77", Instance: "VI_1", First: now, Last: now}}
-	text := strings.Join(Assemble(in).Warnings, "\n")
-	if !strings.Contains(text, "lb1 hears the adverts of 10.0.0.77, which does not receive or accept those of lb1") || strings.Contains(text, "Duplicate IP") {
-		t.Error(text)
-	}
-}
-
-// Of two holders that have just met, one resigns. If one still does not hear the other after an
-// interval, it will not.
-func TestHolderThatDoesNotHearTheOtherKeepsTheAddress(t *testing.T) {
-	for _, c := range []struct {
-		held  time.Duration
-		hears bool
-		want  string
-	}{
-		{time.Second, false, "one of them is about to release it"}, {3 * time.Second, true, "one of them is about to release it"},
-		{3 * time.Second, false, "lb1 hears lb2, which does not hear lb1. Allow VRRP (protocol 112) from lb1 to lb2"},
-	} {
-		in := three()
-		own, other := &in.Self.Instances[0], &in.Others[1].Instances[0]
-		own.State, own.Since, own.Heard, other.Since = "MASTER", now.Add(-c.held), nil, now.Add(-time.Hour)
-		if c.hears {
-			own.Heard = []ipc.Heard{{Source: "10.0.0.1", Wire: "lan", Priority: 150, AgeMS: 300}}
-		}
-		other.Heard = []ipc.Heard{{Source: "10.0.0.2", Wire: "lan", Priority: 100, AgeMS: 300}}
-		if text := strings.Join(Assemble(in).Warnings, "\n"); !strings.Contains(text, c.want) {
-			t.Errorf("%+v:\n%s", c, text)
-		}
 	}
 }
 
@@ -299,34 +224,6 @@ func TestUnreachableHolderIsKnownByItsAdverts(t *testing.T) {
 	}
 }
 
-// A node's report from before its successor took over is not a conflict.
-func TestUnreachablePreviousHolderIsNoConflict(t *testing.T) {
-	in := three()
-	in.Self.Instances[0].State, in.Self.Instances[0].Since = "MASTER", now.Add(-500*time.Millisecond)
-	in.Others[1] = node("lb1", "aa", false, inst("MASTER", 150, "10.0.0.1"))
-	if i := Assemble(in).Instances[0]; i.Owner != "lb2" || i.Owners != nil || i.Peers[0].State != "UNKNOWN" {
-		t.Errorf("owner %q (%v), shown as %q", i.Owner, i.Owners, i.Peers[0].State)
-	}
-}
-
-// Under quorum, the kernel silences a holder that resumes after its successor has the lease.
-func TestPreviousHolderThatAdvertisesWithoutALeaseIsNoConflict(t *testing.T) {
-	in := three()
-	own := &in.Self.Instances[0]
-	own.State, own.Since = "MASTER", now.Add(-5*time.Second)
-	for n := range own.Heard {
-		own.Heard[n].Priority = 150
-	}
-	in.Others[1] = node("lb1", "aa", false, inst("MASTER", 150, "10.0.0.1"))
-	if i := Assemble(in).Instances[0]; i.Held != status.ByTwo {
-		t.Errorf("under availability it is held by %s: %v", i.Held, i.Owners)
-	}
-	own.Policy, own.LeaseMS, in.Others[1].Instances[0].Policy = "quorum", 900, "quorum"
-	if i := Assemble(in).Instances[0]; i.Owner != "lb2" || i.Held != status.ByOne || i.Peers[0].State != "UNKNOWN" {
-		t.Errorf("owner %q (%v), shown as %q", i.Owner, i.Owners, i.Peers[0].State)
-	}
-}
-
 // Gossip lost a node before its addresses arrived.
 func TestInstanceKnownWithoutItsAddressesIsTheSame(t *testing.T) {
 	in := three()
@@ -378,32 +275,6 @@ func TestTheSingleOwnersTakeoverIsShownAsVerifiedOrDoubted(t *testing.T) {
 	}
 }
 
-func TestPoliciesThatDifferAreNamed(t *testing.T) {
-	in := three()
-	if text := strings.Join(Assemble(in).Warnings, "\n"); strings.Contains(text, "fencing_policy") {
-		t.Errorf("with one policy: %s", text)
-	}
-	in.Others[1].Instances[0].Policy = "quorum"
-	in.Others[0].Instances[0].Policy = "" // as known from gossip only
-	want := "The fencing_policy of VI_1 is quorum on lb1 but availability on lb2."
-	if text := strings.Join(Assemble(in).Warnings, "\n"); !strings.Contains(text, want) {
-		t.Errorf("got %s", text)
-	}
-}
-
-func TestMulticastBesideUnicastIsNamed(t *testing.T) {
-	in := three()
-	in.Self.Instances[0].Unicast = []string{"10.0.0.1", "10.0.0.3"}
-	want := "VI_1 sends adverts by unicast on lb2 but by multicast on lb1, so neither hears the other"
-	if text := strings.Join(Assemble(in).Warnings, "\n"); !strings.Contains(text, want) {
-		t.Errorf("got %s", text)
-	}
-	in.Others[1].Instances[0].Unicast = []string{"10.0.0.2", "10.0.0.3"}
-	if text := strings.Join(Assemble(in).Warnings, "\n"); strings.Contains(text, "unicast_peer") {
-		t.Errorf("with the same on both: %s", text)
-	}
-}
-
 // An unreachable node is never shown as holding, whatever it reported last.
 func TestUnreachableNodeIsUnknown(t *testing.T) {
 	in := three()
@@ -418,37 +289,6 @@ func TestUnreachableNodeIsUnknown(t *testing.T) {
 	in.Others[1].Live, in.Others[1].VRRPSilent = true, true
 	if i := Assemble(in).Instances[0]; i.Owner != "" || i.Held != status.ByUnknown {
 		t.Errorf("with a stalled vrrp process: held by %q (%s)", i.Owner, i.Held)
-	}
-}
-
-func TestAddressOnOneNodeIsNamed(t *testing.T) {
-	in := three()
-	in.Others[0].Live = true
-	in.Others[1].Instances[0].VIPs = []string{"10.0.0.100/24", "10.0.0.102/24"}
-	s := Assemble(in)
-	want := "10.0.0.102 of VI_1 is configured on lb1 but not on lb2 and lb3"
-	if text := strings.Join(s.Warnings, "\n"); !strings.Contains(text, want) || s.Code() != 1 {
-		t.Errorf("code %d, got %s", s.Code(), text)
-	}
-	// All addresses were changed on the holder, but it is still one virtual router.
-	in.Others[1].Instances[0].VIPs = []string{"10.0.0.103/24"}
-	s = Assemble(in)
-	if text := strings.Join(s.Warnings, "\n"); !strings.Contains(text, "10.0.0.100 of VI_1 is configured on lb2 and lb3 but not on lb1, so it is unreachable while lb1 holds VI_1") {
-		t.Errorf("for the previous address: %s", text)
-	}
-	if found := s.Meant("10.0.0.100"); len(found) != 1 || len(s.Named("10.0.0.100")) != 0 {
-		t.Errorf("the previous address matches %d instances", len(found))
-	}
-	if len(s.Instances) != 1 || !cmp.Equal(s.Instances[0].VIPs, []string{"10.0.0.103/24"}) {
-		t.Errorf("%d instances, held are %v", len(s.Instances), s.Instances[0].VIPs)
-	}
-	// An instance that no other node has.
-	alone := inst("MASTER", 100, "10.0.0.1")
-	alone.Name, alone.VRID, alone.VIPs = "VI_9", 9, []string{"10.0.0.9/24"}
-	in.Others[1].Instances = append(in.Others[1].Instances, alone)
-	want = "VI_9 (10.0.0.9) is configured only on lb1"
-	if text := strings.Join(Assemble(in).Warnings, "\n"); !strings.Contains(text, want) {
-		t.Errorf("got %s", text)
 	}
 }
 
