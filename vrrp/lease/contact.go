@@ -11,8 +11,11 @@ import (
 // without a promise, and their answer says whether they vote.
 
 const (
-	// pingRetry is the interval at which an unanswered ping is repeated.
-	pingRetry = 100 * time.Millisecond
+	// An unanswered ping is repeated after pingTimeout, and then every pingRetry. All maxPings fit into
+	// unreachableAfter, and are enough to tell a lossy link from a dead one.
+	pingTimeout = 100 * time.Millisecond
+	pingRetry   = 20 * time.Millisecond
+	maxPings    = 20
 	// A voter is unreachable after this many unanswered requests over at least this time.
 	unreachableRequests = 5
 	unreachableAfter    = 500 * time.Millisecond
@@ -70,7 +73,8 @@ func (c *contact) noteAnswer(now vrrp.Instant, a *Answer, set uint64) {
 		return
 	}
 	since := c.differsSince
-	if since == 0 || a.Wait > 0 || c.stopped != 0 || c.unanswered >= unreachableRequests { // it may have just started
+	mayHaveStarted := a.Wait > 0 || c.stopped != 0 || c.isSilentFor(now, unreachableAfter)
+	if since == 0 || mayHaveStarted {
 		since = now
 	}
 	*c = contact{sent: c.sent, answered: true, votesAt: now.Add(a.Wait), agrees: a.Session != 0 || a.Set != 0 && a.Set <= set}
@@ -79,10 +83,20 @@ func (c *contact) noteAnswer(now vrrp.Instant, a *Answer, set uint64) {
 	}
 }
 
+// isSilentFor reports whether several requests over at least d have got no answer.
+func (c *contact) isSilentFor(now vrrp.Instant, d time.Duration) bool {
+	return c.unanswered >= unreachableRequests && now.Sub(c.pending) >= d
+}
+
+// retryAt returns when to repeat an unanswered ping.
+func (c *contact) retryAt() vrrp.Instant {
+	return max(c.pending.Add(pingTimeout), c.sent.Add(pingRetry))
+}
+
 func (v *voter) contactAt(now vrrp.Instant) Contact {
 	c := &v.contact
 	out := Contact{Voter: v.id, State: Voting}
-	overdue := c.unanswered >= unreachableRequests && now.Sub(c.pending) >= max(unreachableAfter, 2*v.rtt.median())
+	overdue := c.isSilentFor(now, max(unreachableAfter, 2*v.rtt.median()))
 	switch {
 	case c.stopped != 0 && now.Sub(c.stopped) < restartTime:
 		out.State = Restarting
@@ -119,12 +133,12 @@ func (r *Request) IsPing() bool { return r.Set == 0 && len(r.Claims)+len(r.Relea
 func (h *Holder) ping(now vrrp.Instant, requested bool) {
 	for _, v := range h.voters {
 		c := &v.contact
-		retrying := func() bool { return c.unanswered > 0 && c.unanswered < unreachableRequests }
-		if requested && c.sent != now || retrying() && now.Sub(c.sent) >= pingRetry {
+		retrying := func() bool { return c.unanswered > 0 && c.unanswered < maxPings }
+		if requested && c.sent != now || retrying() && now >= c.retryAt() {
 			h.sendPing(now, v, h.longDuration)
 		}
 		if retrying() {
-			h.wakeAt(c.sent.Add(pingRetry))
+			h.wakeAt(c.retryAt())
 		}
 	}
 }

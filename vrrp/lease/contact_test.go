@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
@@ -13,6 +14,7 @@ type pingLab struct {
 	holder *Holder
 	voters map[NodeID]*Voter
 	now    vrrp.Instant
+	drops  func() bool // whether the next ping is lost; nil: none is
 }
 
 func (p *pingLab) start(id NodeID) {
@@ -25,7 +27,8 @@ func (p *pingLab) pingFor(d time.Duration) {
 	p.holder.Ping()
 	for end := p.now.Add(d); p.now < end; p.now = p.now.Add(10 * time.Millisecond) {
 		for _, action := range slices.Clone(p.holder.Flush(p.now)) {
-			if ask := action.(*Ask); p.voters[ask.To] != nil {
+			lost := p.drops != nil && p.drops()
+			if ask := action.(*Ask); p.voters[ask.To] != nil && !lost {
 				answer, _ := p.voters[ask.To].Answer(p.now, NodeID{1}, &ask.Request)
 				p.holder.Answered(p.now, ask.To, &answer)
 			}
@@ -116,6 +119,36 @@ func TestObserverYieldsToTheNewClaimOfAVoter(t *testing.T) {
 		h.YieldToVoter(begin, NodeID{4}, two, []Refusal{c.refusal})
 		if got := !h.Has(1); got != c.yields {
 			t.Errorf("refused for %s: got yielded %t, want %t", name, got, c.yields)
+		}
+	}
+}
+
+// At 30 % loss each way, half of the pings get no answer.
+func TestLossDoesNotMakeAVoterUnreachable(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 1))
+	p := &pingLab{holder: NewHolder(7), voters: map[NodeID]*Voter{two: voting()}, now: begin}
+	p.drops = func() bool { return random.IntN(2) == 0 }
+	p.holder.SetVoters(1, []NodeID{two})
+	for second := range 1000 {
+		p.pingFor(time.Second)
+		if got := p.holder.Contacts(p.now)[0].State; got != Voting {
+			t.Fatalf("second %d: got %s, want %s", second, got, Voting)
+		}
+	}
+}
+
+// The observer may have the vote of a voter without a queue, which the better heir needs.
+func TestObserverYieldsWhenOvertakenInAQueue(t *testing.T) {
+	queued := Refusal{Address: 5, Epoch: 8, Owner: one, Left: 20 * time.Millisecond}
+	overtaken := Refusal{Address: 5, Epoch: 9, Owner: three, Left: time.Second}
+	for queuedAt, want := range map[NodeID]bool{two: true, three: false} {
+		h := NewHolder(7)
+		h.SetVoters(1, []NodeID{one, two, three})
+		h.Claim(begin, 1, []Address{5}, 9, 100, false)
+		h.YieldToVoter(begin, NodeID{4}, queuedAt, []Refusal{queued})
+		h.YieldToVoter(begin, NodeID{4}, two, []Refusal{overtaken})
+		if got := !h.Has(1); got != want {
+			t.Errorf("queued at voter %d: got yielded %t, want %t", queuedAt[0], got, want)
 		}
 	}
 }

@@ -176,6 +176,7 @@ type group struct {
 	contested bool          // the refusals have named different owners
 	freeAt    vrrp.Instant  // when the first promise ends that a refusal has named; 0 if none
 	queued    time.Duration // how long after begun the claim stays open for the first such promise to end
+	queuedAt  []NodeID      // the voters that have refused it for an earlier lease; only on a node without a vote
 }
 
 // grantedHeld returns the voters that have granted all held addresses of the group.

@@ -3,6 +3,7 @@ package lease
 import (
 	"bytes"
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/keepmesh/keepmesh/vrrp"
@@ -86,15 +87,23 @@ func (h *Holder) Yield(now vrrp.Instant, self, from NodeID, claims []Claim) (yie
 	return yielded
 }
 
-// YieldToVoter is Yield for a node without a vote, which is not sent the claims of others. A voter that
-// refuses because of a new claim of its own has not yielded, so it precedes this node.
+// YieldToVoter is Yield for a node without a vote, which is not sent the claims of others. It learns of
+// a rival from a refusal. The rival precedes this node if it is that voter, which has not yielded, or
+// if it has overtaken this node in that voter's queue.
 func (h *Holder) YieldToVoter(now vrrp.Instant, self, from NodeID, refused []Refusal) []*Denied {
 	var rivals []Claim
 	for _, r := range refused {
 		p := h.parts[r.Address]
-		isRival := r.Owner == from && p != nil && p.group != nil && r.Epoch >= p.group.epoch
-		if isRival && !p.group.preempt && !h.IsVoter(self) {
+		if p == nil || p.group == nil || p.group.preempt || r.Owner == (NodeID{}) || h.IsVoter(self) {
+			continue
+		}
+		isNewClaim := r.Epoch >= p.group.epoch
+		wasQueued := slices.Contains(p.group.queuedAt, from)
+		switch {
+		case isNewClaim && (r.Owner == from || wasQueued):
 			rivals = append(rivals, Claim{Address: r.Address, Held: true})
+		case !isNewClaim && !wasQueued:
+			p.group.queuedAt = append(p.group.queuedAt, from)
 		}
 	}
 	return h.Yield(now, self, from, rivals)
