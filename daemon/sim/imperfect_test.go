@@ -172,3 +172,20 @@ func TestBestHeirWinsWithSlowerPackets(t *testing.T) {
 		expectOneMove(t, c, "lb2", maxFailover)
 	}
 }
+
+// A deaf holder shortens the promises. Its heirs must be in the voters' queue before those end.
+func TestBestHeirReplacesADeafHolder(t *testing.T) {
+	for _, observer := range []bool{false, true} {
+		t.Run(fmt.Sprint("observer=", observer), func(t *testing.T) {
+			for seed := range uint64(10) {
+				list := nodes(t, 5, "quick", withLines(one, "nopreempt"))
+				list[1].Observer = observer
+				c := settled(t, list, seed)
+				c.nodes[1].lag = 25 * time.Millisecond
+				pass(t, c, time.Second+time.Duration(seed)*4*time.Millisecond)
+				block(c.nodes, c.nodes[:1], 1, c.routes.lan, c.routes.mesh)
+				expectOneMove(t, c, "lb2", maxFailover)
+			}
+		})
+	}
+}

@@ -55,6 +55,8 @@ type Holder struct {
 
 	// claiming is set if the last request claimed addresses, and did not just renew them.
 	claiming bool
+	// gaveUp is set if the peer has reported since LastRequest that its lease has expired.
+	gaveUp bool
 }
 
 // Requested records a request, and reports whether it ends a suspicion of the peer.
@@ -62,6 +64,7 @@ func (h *Holder) Requested(now vrrp.Instant, r *lease.Request) (wasSuspected boo
 	if givesUp := h.Suspected && r.Shorten && r.Shortest() < h.Duration; givesUp {
 		// A deaf holder says that its lease has expired. Its heirs keep their places and their probes.
 		h.Duration = min(h.Duration, now.Sub(h.LastRequest))
+		h.gaveUp = true
 		return false
 	}
 	wasSuspected = h.Suspected
@@ -73,6 +76,15 @@ func (h *Holder) Requested(now vrrp.Instant, r *lease.Request) (wasSuspected boo
 		claiming:     len(r.Claims) > 0,
 	}
 	return wasSuspected
+}
+
+// Grace returns MajorityHeardFor, or 0 if the peer has given up. It has then shortened the promises,
+// and an heir that waited would miss the voters' queue.
+func (h *Holder) Grace(retry time.Duration) time.Duration {
+	if h.gaveUp {
+		return 0
+	}
+	return MajorityHeardFor(retry)
 }
 
 // IsMonitored reports whether the peer's last request was for a lease shorter than long, the duration
@@ -147,7 +159,7 @@ type Situation struct {
 	// Claiming is set if this node has an open claim or a lease for the group.
 	Claiming bool
 
-	// HearsMajority is set if a majority of the voters has been heard for MajorityHeardFor.
+	// HearsMajority is set if a majority of the voters has been heard for Holder.Grace.
 	HearsMajority bool
 	// LANWorks is set if the LAN has carried frames since the holder fell silent.
 	LANWorks bool

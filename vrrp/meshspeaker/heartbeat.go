@@ -24,7 +24,7 @@ func (l *leases) sendHeartbeats(now vrrp.Instant, renews bool) {
 	}
 	l.lastHeartbeat = 0
 	for _, p := range l.speaker.peers() {
-		if !p.Follows || l.holder.IsVoter(p.Node) {
+		if !l.needsHeartbeats(p) {
 			continue
 		}
 		r := l.holder.Heartbeat()
@@ -39,6 +39,22 @@ func (l *leases) sendHeartbeats(now vrrp.Instant, renews bool) {
 		if short {
 			pl.repeatOnLAN(p)
 			l.lastHeartbeat = now
+		}
+	}
+}
+
+func (l *leases) needsHeartbeats(p *peer) bool { return p.Follows && !l.holder.IsVoter(p.Node) }
+
+// forwardGiveUp copies the request by which a deaf holder gives up to the members that get heartbeats.
+func (l *leases) forwardGiveUp(r *lease.Request) {
+	if givesUp := r.Shorten && r.Shortest() < l.holder.Shortest(); !givesUp {
+		return
+	}
+	pl := l.speaker.peerLink
+	for _, p := range l.speaker.peers() {
+		if l.needsHeartbeats(p) && p.listensOnLAN {
+			pl.out.Type, pl.out.Request = wire.TypeRequest, *r
+			_ = pl.sendTo(p, 0)
 		}
 	}
 }

@@ -140,7 +140,7 @@ func (l *leases) tryClaim(now vrrp.Instant, g *leaseGroup) bool {
 		Long:          l.long,
 		Replaced:      holder.holder.Replaced(in.Senders, holder.Node, holder.Sources),
 		Claiming:      l.holder.Has(g.id),
-		HearsMajority: l.holder.Hears(now, heir.MajorityHeardFor(l.holder.Retry())),
+		HearsMajority: l.holder.Hears(now, holder.holder.Grace(l.holder.Retry())),
 		LANWorks:      s.lanWorks(now, g),
 		Outranked:     in.Senders.OutsiderOutranks(in.Priority, s.isMemberSource),
 	})

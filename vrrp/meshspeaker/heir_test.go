@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/vrrp"
+	"github.com/keepmesh/keepmesh/vrrp/lease"
 	"github.com/keepmesh/keepmesh/vrrp/speaker"
+	"github.com/keepmesh/keepmesh/vrrp/timing"
 )
 
 // waitingHeir returns a backup that waits for the lease of a silent holder to end.
@@ -46,6 +48,22 @@ func TestHeirNeedsNoReplyOnALinkWithoutARP(t *testing.T) {
 		s.links["lo"] = speaker.Link{Name: "lo", Up: true, NoARP: noARP, Prefixes: []netip.Prefix{netip.PrefixFrom(other, 24)}}
 		if got := s.lanWorks(speaker.Now(), group); got != noARP {
 			t.Errorf("NoARP %v: the heir may claim: %v", noARP, got)
+		}
+	}
+}
+
+// A deaf holder sends the request that gives up its lease twice, and the two may arrive in any order.
+func TestHeirClaimsAgainWhenADeafHolderGivesUp(t *testing.T) {
+	s, group := waitingHeir(t)
+	holder, now := group.predecessor, speaker.Now()
+	holder.holder.LastRequest = now.Add(-timing.QuickDuration)
+	holder.holder.Duration = timing.QuickDuration
+	holder.holder.Suspected = true
+	for _, round := range []uint64{8, 7} {
+		group.claimAt = now.Add(time.Second)
+		s.leases.handleRequest(now, s.peerLink, holder, &lease.Request{Boot: 1, Round: round, Set: 1, Duration: timing.QuickDuration / 3, Shorten: true})
+		if at := s.leases.heirDeadline(); at != now {
+			t.Errorf("round %d: the heir claims after %v, want at once", round, at.Sub(now))
 		}
 	}
 }

@@ -186,6 +186,7 @@ func (l *leases) flush(now vrrp.Instant) bool {
 		switch a := a.(type) {
 		case *lease.Ask:
 			l.askVoter(now, a)
+			l.forwardGiveUp(&a.Request)
 			renews = renews || a.To != l.self && !a.Request.IsPing() && !a.Request.Shorten
 		case *lease.Won:
 			l.won(l.groups[a.ID], a)
