@@ -147,7 +147,8 @@ func (a *absences) replyReceived(now vrrp.Instant, from veto.NodeID, usual time.
 		}
 	}
 	if missing <= 0 {
-		a.add(now.Sub(max(a.since, asked)) - usual)
+		end := min(now.Add(-usual), a.asked) // after a failed claim, the next reply is that to a later ping
+		a.add(end.Sub(max(a.since, asked)))
 		a.since = 0
 	}
 }

@@ -132,3 +132,13 @@ func TestRequestsWithoutAMajorityOfRepliesCountAsAnAbsence(t *testing.T) {
 		}
 	}
 }
+
+func TestTimeAfterAnAbandonedClaimIsNoAbsence(t *testing.T) {
+	a, voter, claimed := absences{others: 1}, veto.NodeID{1}, vrrp.Instant(time.Hour)
+	a.observeClock(claimed, voter, &wire.Header{Boot: 1})
+	a.requestSent(claimed, voter)
+	a.replyReceived(claimed.Add(2*time.Second), voter, time.Millisecond)
+	if len(a.found) > 0 {
+		t.Errorf("got absences of %v, want none", a.found)
+	}
+}
