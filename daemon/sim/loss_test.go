@@ -27,3 +27,18 @@ func TestLossMovesNothing(t *testing.T) {
 		}
 	}
 }
+
+// No advert has been lost yet when loss begins, so the LAN tests must learn of it from lease messages.
+func TestSuddenLossMovesNothing(t *testing.T) {
+	slow.Test(t)
+	for seed := range uint64(150) {
+		s := started(t, "quick", Options{Seed: seed})
+		s.drops = 30
+		pass(t, s, 10*time.Second)
+		for _, x := range s.Tenures() {
+			if x.Node != "lb1" {
+				t.Errorf("seed %d: %s held from %v to %v", seed, x.Node, x.From, x.To)
+			}
+		}
+	}
+}

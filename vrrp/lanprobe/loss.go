@@ -7,7 +7,7 @@ import (
 )
 
 // On a LAN that loses single packets, a few unanswered probes mean little. This file recognises such
-// a LAN by its lost adverts.
+// a LAN by its lost adverts and lease messages.
 
 // lossyFor is the time within which two lost adverts mark a LAN as lossy. One does so for a quarter
 // of it.
@@ -20,9 +20,18 @@ func (m *Machine) NoteAdvert(now vrrp.Instant, in *Instance, interval, lanGap ti
 	steady := now.Sub(a.meshAt) < interval*3/2
 	oneOrTwoLost := lanGap > interval*3/2 && lanGap < interval*7/2
 	a.meshAt = now
-	f := m.lanOf(in.Dev).of(in.Family)
-	// All instances miss their adverts in the same interruption, which counts once.
-	if steady && oneOrTwoLost && now.Sub(f.losses[1]) > interval {
+	if steady && oneOrTwoLost {
+		m.noteLoss(now, in, interval)
+	}
+}
+
+// NoteLoss records that the LAN of the instance has lost single lease messages. They are more
+// frequent than adverts, and so show sooner that loss has begun.
+func (m *Machine) NoteLoss(now vrrp.Instant, in *Instance) { m.noteLoss(now, in, in.Interval) }
+
+// noteLoss counts one loss per interval, because all instances notice the same interruption.
+func (m *Machine) noteLoss(now vrrp.Instant, in *Instance, interval time.Duration) {
+	if f := m.lanOf(in.Dev).of(in.Family); now.Sub(f.losses[1]) > interval {
 		f.losses = [2]vrrp.Instant{f.losses[1], now}
 	}
 }
