@@ -119,7 +119,7 @@ func TestValidMeshFileAndQuorum(t *testing.T) {
 	}
 	n.write("mesh.conf", relaxed)
 	n.start()
-	n.write("mesh.conf", "")
+	n.write("mesh.conf", strings.Replace(relaxed, "127.0.0.1", "127.0.0.1.1", 1))
 	if n.start().Control.Fenced {
 		t.Error("the policy quorum came back after it was changed")
 	}

@@ -28,9 +28,11 @@ var DefaultRunDir = sync.OnceValue(func() string {
 		return own
 	case os.Getenv("RUNTIME_DIRECTORY") == base && sharesNetworkWithInit():
 		return base // the systemd unit in a container, without CAP_SYS_PTRACE
+	case os.Geteuid() == 0:
+		return own
 	}
 	// An ordinary user in a container cannot inspect process 1, although the daemon can.
-	if _, err := os.Stat(own); err != nil && os.Geteuid() != 0 {
+	if _, err := os.Stat(own); err != nil {
 		return base
 	}
 	return own
