@@ -233,3 +233,27 @@ func TestStalledHolderRecoversBeforeItPreempts(t *testing.T) {
 		}
 	}
 }
+
+// The voters of new nodes begin to vote one after the other, so the worse node may have the first vote
+// when the better one claims. It yields, and the better one must not give up too. Nor may the
+// better one lose its rank because the other was down when it last pinged.
+func TestBestNodeWinsTheFirstLease(t *testing.T) {
+	t.Parallel()
+	conf := withLines(one, "nopreempt")
+	for step := range 80 {
+		list := nodes(t, 2, []string{"quick", "quorum"}[step/40], conf)
+		list[1].Off = true
+		s, err := New(list, Options{Seed: uint64(step)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(s.Close)
+		pass(t, s, time.Duration(step%40+3)*50*time.Millisecond)
+		suffer(t, s, "lb2 starts")
+		s.nodes[0].lag = time.Millisecond
+		pass(t, s, 10*time.Second)
+		if got := s.Holders(s.Addresses()[0]); !slices.Equal(got, []string{"lb1"}) {
+			t.Errorf("step %d: got the holders %v, want lb1", step, got)
+		}
+	}
+}

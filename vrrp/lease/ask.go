@@ -195,7 +195,7 @@ func (h *Holder) request(b *batch) Request {
 		r.UrgentDuration = b.urgent
 	}
 	for _, p := range b.claims {
-		r.Claims = append(r.Claims, Claim{Address: p.address, Epoch: p.group.epoch, Held: p.held, Urgent: p.urgent, Rank: p.group.rank})
+		r.Claims = append(r.Claims, Claim{Address: p.address, Epoch: p.group.epoch, Held: p.held, Urgent: p.urgent, Rank: p.group.effectiveRank()})
 	}
 	for _, p := range b.freed {
 		r.Releases = append(r.Releases, p.address)

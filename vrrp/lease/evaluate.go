@@ -63,6 +63,12 @@ func (h *Holder) failed(now vrrp.Instant, e *group) bool {
 		h.requestHandover(now, e)
 	}
 	awaitsOwner := e.handoverAsked != 0 || e.queued > 0
+	// An owner without a majority may be a worse claim, which yields as soon as it sees this one.
+	ownerMayYield := !e.clash && (e.contested || bits.OnesCount32(e.refused) < h.majority())
+	if yieldsBy := e.begun.Add(h.Retry()); cannotWin && ownerMayYield && now < yieldsBy {
+		awaitsOwner = true
+		h.wakeAt(yieldsBy)
+	}
 	if now.Sub(e.begun) < h.claimTimeout(e) && (!cannotWin || awaitsOwner) {
 		return false
 	}
@@ -175,7 +181,7 @@ func (h *Holder) Regroup(of map[Address]ID) {
 			at, ok := h.find(id)
 			if !ok {
 				h.groups = slices.Insert(h.groups, at, &group{
-					id: id, begun: from.begun, epoch: from.epoch, rank: from.rank, preempt: from.preempt,
+					id: id, begun: from.begun, epoch: from.epoch, rank: from.rank, hopeless: from.hopeless, preempt: from.preempt,
 				})
 			}
 			to := h.groups[at]

@@ -169,6 +169,7 @@ type group struct {
 
 	handoverAsked vrrp.Instant // when RequestHandover was last emitted; 0: never
 	denied        bool         // Denied has been emitted for addresses added to the held group
+	hopeless      bool         // no majority has been reachable since the claim
 	clash         bool         // another group of this node has one of the addresses
 
 	refused   uint32        // the voters that have refused this claim
@@ -292,12 +293,10 @@ func (h *Holder) Claim(now vrrp.Instant, id ID, addresses []Address, epoch uint6
 		h.groups = slices.Insert(h.groups, at, &group{id: id, begun: now, epoch: epoch, preempt: preempt})
 	}
 	e := h.groups[at]
-	if !h.majorityIs(func(v *voter) bool { return v.contactAt(now).State != Unreachable }) {
-		rank = 0 // a claim that cannot succeed must not make others yield
-	}
 	h.steady, h.short.classified = 0, false
 	e.clash = false
 	e.rank = rank
+	e.hopeless = !h.reachesMajority(now)
 	e.reclaimed, e.since = e.held, h.round+1
 	for _, a := range addresses {
 		p := h.parts[a]
@@ -529,7 +528,9 @@ func (h *Holder) Flush(now vrrp.Instant) []Action {
 // evaluateGroups evaluates every group and forgets the releases that are confirmed or have expired.
 func (h *Holder) evaluateGroups(now vrrp.Instant) {
 	for n := 0; n < len(h.groups); n++ {
-		if e := h.groups[n]; !h.evaluate(now, e) {
+		e := h.groups[n]
+		h.restoreRank(now, e)
+		if !h.evaluate(now, e) {
 			h.Release(now, e.id)
 			n--
 		}

@@ -36,6 +36,27 @@ func Precedes(rank uint8, node NodeID, otherRank uint8, other NodeID) bool {
 	return contender{node, rank}.precedes(contender{other, otherRank})
 }
 
+// effectiveRank is 0 for a claim that cannot succeed, so that it makes no other node yield.
+func (e *group) effectiveRank() uint8 {
+	if e.hopeless {
+		return 0
+	}
+	return e.rank
+}
+
+func (h *Holder) reachesMajority(now vrrp.Instant) bool {
+	return h.majorityIs(func(v *voter) bool { return v.contactAt(now).State != Unreachable })
+}
+
+// restoreRank repeats a claim that seemed hopeless once a majority answers, so that the voters queue
+// it by its real rank.
+func (h *Holder) restoreRank(now vrrp.Instant, e *group) {
+	if e.hopeless && h.reachesMajority(now) {
+		e.hopeless = false
+		h.RetryNow(e.id)
+	}
+}
+
 // waiter is the node with the best refused claim of an address.
 type waiter struct {
 	contender
@@ -79,7 +100,7 @@ func (h *Holder) Yield(now vrrp.Instant, self, from NodeID, claims []Claim) (yie
 		if p == nil || p.group == nil || p.group.held {
 			continue
 		}
-		if e := p.group; c.Held || (contender{from, c.Rank}).precedes(contender{self, e.rank}) {
+		if e := p.group; c.Held || (contender{from, c.Rank}).precedes(contender{self, e.effectiveRank()}) {
 			yielded = append(yielded, &Denied{ID: e.id, Owner: from, Voters: len(h.voters), Retry: headStart})
 			h.Release(now, e.id)
 		}
