@@ -62,6 +62,10 @@ func TestForecast(t *testing.T) {
 			want: ": lb2 takes over within 3.6 s. High packet loss between lb1 and lb3", tolerance: 1, pending: "packet loss",
 		},
 		{
+			name: "loss keeps a voter from reporting", degrade: func(_ *Input, _, _, lb3 *status.Node) { lb3.Live, lb3.Signs.Lossy = false, true },
+			want: ": lb2 takes over within 3.6 s. High packet loss between lb1 and lb3", tolerance: 1, pending: "lb3",
+		},
+		{
 			name: "a voter has just started",
 			degrade: func(_ *Input, _, _, lb3 *status.Node) {
 				lb3.Voters[2] = ipc.VoterState{Node: "lb3", State: lease.Starting, WaitMS: 5000}

@@ -65,7 +65,7 @@ func (c *alarmList) unreachable(in *Input, x *status.Node, routers []*router) {
 		c.daemonDown(status.Warning, x.Name, "%s. Its host is up, but refuses connections to port %d. Check whether keepmesh is running there, "+
 			"and whether a firewall rejects the port", text, probedPort(&x.Signs))
 	case x.Late && x.Signs.Port != status.Silent:
-		c.add(status.OfNode, status.Advice, "", "%s. It seems busy, since other nodes still hear its heartbeats. If this lasts, check the MTU with `keepmesh preflight`", text)
+		c.add(status.OfNode, status.Advice, "", "%s. It seems busy, since other nodes still hear its heartbeats. If this lasts, look for packet loss, and check the MTU with `keepmesh preflight`", text)
 	case x.Signs.Port == status.Refuses:
 		c.daemonDown(status.Warning, x.Name, "%s. Its host is up, but nothing listens on port %d, so keepmesh is not running there", text, probedPort(&x.Signs))
 	case x.Signs.Port == status.Answers && heard:

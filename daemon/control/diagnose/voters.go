@@ -56,6 +56,11 @@ func (in *Input) node(name string) *status.Node {
 // isRunning reports whether the node can vote. One that is only late with its report still does.
 func isRunning(n *status.Node) bool { return n != nil && (n.Live || n.Late) }
 
+// votesDespiteLoss reports whether packet loss has kept a voter from reporting, but not from voting.
+func votesDespiteLoss(candidate, voter *status.Node) bool {
+	return voter != nil && voter.Signs.Lossy && isTrusted(candidate) && voterContact(candidate, voter.Name).State == lease.Voting
+}
+
 // voterContact returns the state of a voter as n sees it. It is empty for a release before
 // capability 4.
 func voterContact(n *status.Node, voter string) ipc.VoterState {
@@ -103,7 +108,7 @@ func (in *Input) poll(candidate, lost *status.Node) *ballot {
 		gateway := gatewayBetween(lost, candidate, voter)
 		switch {
 		case voter != nil && voter == lost:
-		case !isRunning(voter):
+		case !isRunning(voter) && !votesDespiteLoss(candidate, voter):
 			b.obstacles = append(b.obstacles, name+" is down")
 		case voterContact(candidate, name).State == lease.Unreachable:
 			b.obstacles = append(b.obstacles, fmt.Sprintf("%s gets no reply from %s on %s", candidate.Name, name, in.peerLink()))
@@ -120,7 +125,7 @@ func (in *Input) poll(candidate, lost *status.Node) *ballot {
 			if c.State == lease.Unconfirmed || c.State == lease.Starting && c.WaitMS == 0 {
 				b.unproven++
 			}
-			if c.Lossy {
+			if c.Lossy || voter.Signs.Lossy {
 				b.lossy = append(b.lossy, name)
 			}
 			if wait > 0 {
