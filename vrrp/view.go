@@ -3,6 +3,7 @@ package vrrp
 import (
 	"cmp"
 	"net/netip"
+	"slices"
 	"time"
 )
 
@@ -86,6 +87,7 @@ func (r *Router) Instance(id InstanceID) (InstanceView, bool) {
 
 // Instances returns the views of all instances, ordered by ID.
 func (r *Router) Instances() (views []InstanceView) {
+	views = slices.Grow(views, len(r.instances))
 	for _, i := range r.instances {
 		if i != nil {
 			views = append(views, r.view(i))

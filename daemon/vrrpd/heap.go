@@ -9,17 +9,36 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
-// heapLimit is the heap size at which the collector runs although GOGC is off. The live heap of a
-// thousand instances is a few megabytes, and the steady state does not allocate.
-const heapLimit = 24 << 20
+const (
+	// baseLimit is the memory use at which the collector runs although GOGC is off. The live heap of a
+	// thousand instances is a few megabytes, and without a cluster the steady state does not allocate.
+	baseLimit = 24 << 20
+	// clusterSpace is added for each instance in a cluster, for its records of the peers and for the
+	// snapshot of every second. A heap that is close to its limit is collected without pause.
+	clusterSpace = 20 << 10
+	// reloadSpace is added during a reload. tidy collects afterwards, once new addresses have been
+	// announced.
+	reloadSpace = 72 << 20
+)
 
-// reloadLimit replaces heapLimit during a reload. tidy collects afterwards, once new addresses have
-// been announced.
-const reloadLimit = 4 * heapLimit
+// heapLimit returns the memory limit outside reloads.
+func (p *process) heapLimit() int64 {
+	if p.wire == nil {
+		return baseLimit
+	}
+	return baseLimit + int64(len(p.cfg.Instances))*clusterSpace
+}
+
+// raiseHeapLimit applies heapLimit, unless the current limit is higher.
+func (p *process) raiseHeapLimit() {
+	p.heap.limit.Store(p.heapLimit())
+	debug.SetMemoryLimit(max(debug.SetMemoryLimit(-1), p.heapLimit()))
+}
 
 // heap schedules garbage collection for times when the loop is idle.
 type heap struct {
 	tidied atomic.Bool  // set by tidy's goroutine, cleared by warm
+	limit  atomic.Int64 // the memory limit that tidy restores
 	dueAt  vrrp.Instant // when to collect after a mass takeover; 0: not scheduled
 }
 
@@ -27,14 +46,17 @@ type heap struct {
 // limit forces that at a worse moment.
 const calmTime = 5 * time.Second
 
-// collect starts a garbage collection in a goroutine, which runs when the loop is idle.
-func (h *heap) collect(instances int) { go h.tidy(instances) }
+// collectGarbage starts a garbage collection in a goroutine, which runs when the loop is idle.
+func (p *process) collectGarbage() {
+	p.raiseHeapLimit()
+	go p.heap.tidy(len(p.cfg.Instances))
+}
 
 // tidyDue starts the scheduled collection, unless the process is stopping.
 func (p *process) tidyDue(vrrp.Instant) {
 	p.heap.dueAt = 0
 	if !p.stopping {
-		p.heap.collect(len(p.cfg.Instances))
+		p.collectGarbage()
 	}
 }
 
@@ -42,7 +64,7 @@ func (p *process) tidyDue(vrrp.Instant) {
 // runtime.GC spins until the other threads have done their part, and a real-time thread that spins
 // on a single CPU starves them for 0.1 s or more.
 func (h *heap) tidy(instances int) {
-	debug.SetMemoryLimit(heapLimit)
+	debug.SetMemoryLimit(h.limit.Load())
 	debug.FreeOSMemory()
 	prefault(instances * takeoverSpace)
 	h.tidied.Store(true)
@@ -73,9 +95,6 @@ func (h *heap) warm() {
 	}
 }
 
-// warmStack makes the stack as large as a takeover needs it: the collector has
-// halved it, and growing costs page faults at the one moment that counts.
-//
 // warmStack grows the stack to the size that a takeover needs. The collector has halved it, and
 // growing costs page faults at the worst moment.
 //

@@ -142,6 +142,7 @@ func (p *process) setWire(w *ipc.Wire) {
 	}
 	slices.SortFunc(cfg.Peers, func(a, b meshspeaker.Member) int { return bytes.Compare(a.Node[:], b.Node[:]) })
 	p.wire, p.wireError = w, ""
+	p.raiseHeapLimit()
 	if err := p.speaker.SetPeerLink(cfg); err != nil {
 		p.wireError = err.Error()
 		p.log.Error("the peer link is down, VRRP continues without it", "err", err)

@@ -115,7 +115,7 @@ func Run(control, events int, log *slog.Logger, exit func(code int)) error {
 	// the loop sleeps or resumes, which halves the idle cost.
 	runtime.GOMAXPROCS(1)
 	debug.SetGCPercent(-1)
-	debug.SetMemoryLimit(reloadLimit)
+	debug.SetMemoryLimit(baseLimit + reloadSpace)
 	p := &process{
 		ctx: context.Background(), exit: exit, boot: uint64(time.Now().UnixNano()),
 		planner: plan.New(), foreignAdds: map[netip.Addr]foreignEntry{}, peers: map[[16]byte]meshspeaker.Member{},

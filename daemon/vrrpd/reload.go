@@ -41,7 +41,7 @@ type preparedConfig struct {
 }
 
 func (p *process) prepare(m *ipc.Prepare, file *os.File) {
-	debug.SetMemoryLimit(reloadLimit)
+	debug.SetMemoryLimit(p.heapLimit() + reloadSpace)
 	answer := &ipc.Prepared{Gen: m.Gen}
 	err := p.tryPrepare(m.Gen, file)
 	if err == nil && m.CommitUntil != 0 && int64(speaker.Now()) > m.CommitUntil {
@@ -49,7 +49,7 @@ func (p *process) prepare(m *ipc.Prepare, file *os.File) {
 	}
 	if err != nil {
 		p.prepared = nil
-		debug.SetMemoryLimit(heapLimit)
+		debug.SetMemoryLimit(p.heapLimit())
 		answer.Err, answer.Whole = err.Error(), errors.Is(err, errIncomplete)
 		answer.Late = errors.Is(err, errLate)
 	}
@@ -117,7 +117,7 @@ func (p *process) commit(gen int) {
 	// The Router has ignored earlier results for trackers that it did not know yet. The Hello makes
 	// the control process resend all of them.
 	p.send(&ipc.Message{Hello: &ipc.Hello{Boot: p.boot}})
-	p.heap.collect(len(p.cfg.Instances))
+	p.collectGarbage()
 }
 
 // gain is a master that a reload has changed, with its new addresses.

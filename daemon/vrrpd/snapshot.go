@@ -3,6 +3,7 @@ package vrrpd
 import (
 	"encoding/hex"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -42,6 +43,7 @@ func (p *process) snapshot(seq uint64) {
 			Seq: seq, Part: part, More: end < len(views), At: wall, Boot: p.boot,
 			WireError: p.wireError, GateError: p.gates.fault(p.instances), GateRefused: p.gates.refused, LateTimers: p.lateTimers,
 		}
+		s.Instances = slices.Grow(s.Instances, end)
 		for n := range end {
 			if i := p.lookup(views[n].ID); i != nil {
 				s.Instances = append(s.Instances, p.status(i, &views[n], now, wall))
