@@ -40,6 +40,14 @@ func (id NodeID) load(src config.Source) *config.Config {
 	return c
 }
 
+// loadUnlessSame returns known if it has the same text as b, and otherwise parses b. known may be nil.
+func (id NodeID) loadUnlessSame(b *config.Bundle, known *config.Config) *config.Config {
+	if known != nil && Hash(b) == Hash(&known.Bundle) {
+		return known
+	}
+	return id.load(b)
+}
+
 // RecordOwnFile stores a copy of the own file with a version. Later changes count as edits.
 func (d Disk) RecordOwnFile(version uint64, path string, id NodeID) error {
 	own := config.Bundle{Name: path, Files: []config.BundleFile{{Path: path}}} // a missing file is empty
@@ -55,10 +63,10 @@ func (d Disk) RecordOwnFile(version uint64, path string, id NodeID) error {
 
 // originalOwnFile returns the own file as it was when a version arrived, or nil if that is unknown.
 // There is no copy yet if the version was fetched at startup, or stored before capability 7.
-func (d Disk) originalOwnFile(version uint64, path string, id NodeID) *config.Config {
+func (d Disk) originalOwnFile(version uint64, path string, id NodeID, own *config.Config) *config.Config {
 	var b config.Bundle
 	if text, err := os.ReadFile(d.ownCopy(version)); err == nil && json.Unmarshal(text, &b) == nil {
-		return id.load(b)
+		return id.loadUnlessSame(&b, own)
 	}
 	stored, err := os.Stat(filepath.Join(d.version(version), "version.json"))
 	if err != nil {
@@ -68,14 +76,14 @@ func (d Disk) originalOwnFile(version uint64, path string, id NodeID) *config.Co
 		return nil
 	}
 	_ = d.RecordOwnFile(version, path, id) // the next call tries again
-	return id.load(config.File(path))
+	return own
 }
 
 // CompareOwnFile finds out whether the own file was edited since a version arrived.
 func (d Disk) CompareOwnFile(version uint64, path string, id NodeID) OwnFile {
 	out := OwnFile{Path: path, Version: version, Inputs: []string{path, d.ownCopy(version)}}
-	original := d.originalOwnFile(version, path, id)
 	own := id.load(config.File(path))
+	original := d.originalOwnFile(version, path, id, own)
 	pushed, err := d.Bundle(version)
 	if own == nil || err != nil {
 		return out // a missing file has no edit, and a damaged version has its own alarm
@@ -87,14 +95,16 @@ func (d Disk) CompareOwnFile(version uint64, path string, id NodeID) OwnFile {
 		}
 		out.Inputs = append(out.Inputs, name, filepath.Dir(name))
 	}
-	active := id.load(pushed)
-	if active == nil {
+	active := id.loadUnlessSame(pushed, own)
+	if active == nil || active == own {
 		return out
 	}
 	switch differences := config.Diff(active, own); {
 	case len(differences) == 0:
 	case original == nil:
 		out.Edits, out.Outdated = differences, true
+	case original == own:
+		out.Outdated = true
 	default:
 		out.Edits = config.Diff(original, own)
 		out.Outdated = len(config.Diff(original, active)) > 0
