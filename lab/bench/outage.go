@@ -133,10 +133,13 @@ func (y *system) whole(ctx context.Context, holder *node) {
 	if y.speed() == "" {
 		return
 	}
-	short := time.Duration(0)
-	until(ctx, 200*time.Millisecond, func() (bool, string) {
+	short, seen := time.Duration(0), "it has not reported itself as the holder"
+	// Frequent reports on 1,000 instances would use up the holder's real-time budget.
+	pause := max(200*time.Millisecond, time.Duration(y.setup.count())*15*time.Millisecond)
+	until(ctx, pause, func() (bool, string) {
 		s, err := holder.status(ctx)
 		if err == nil && len(s.Instances) > 0 && s.Instances[0].Owner == holder.host.Name() {
+			seen = fmt.Sprintf("%+v", s.Instances[0].Replaced)
 			switch x := s.Instances[0].Replaced; {
 			case x.WithinMS == 0 || x.Why != "" && x.Why != y.speed():
 				short = 0
@@ -146,6 +149,6 @@ func (y *system) whole(ctx context.Context, holder *node) {
 				return true, ""
 			}
 		}
-		return false, fmt.Sprintf("the failover time of %s is too long: %+v", holder.host.Name(), s.Instances)
+		return false, fmt.Sprintf("the failover time of %s is too long: %s", holder.host.Name(), seen)
 	})
 }
