@@ -124,10 +124,10 @@ func TestPortThatReturnsDuringATestIsNotASplit(t *testing.T) {
 func TestOutageIsNotTakenForLoss(t *testing.T) {
 	for misses, wantFlaky := range map[int]bool{minMisses: true, maxMisses: false} {
 		r := newRig()
-		r.NoteQuery(r.now, r.in)
+		r.NoteQuery(r.now, r.in, false)
 		r.probeInVain(t, misses)
 		r.run(10 * time.Second)
-		r.NoteQuery(r.now, r.in)
+		r.NoteQuery(r.now, r.in, false)
 		if got := r.flaky(r.now, r.in); got != wantFlaky {
 			t.Errorf("after a silence of %d probes, the next one counts as loss: %v, want %v", misses, got, wantFlaky)
 		}

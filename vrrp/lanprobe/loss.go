@@ -43,14 +43,18 @@ func (m *Machine) lossy(now vrrp.Instant, in *Instance) bool {
 	return losses[0] != 0 && now.Sub(losses[0]) < lossyFor || losses[1] != 0 && now.Sub(losses[1]) < lossyFor/4
 }
 
-// NoteQuery takes the query of a backup that has missed adverts of this holder.
-func (m *Machine) NoteQuery(now vrrp.Instant, in *Instance) {
-	if f := m.lanOf(in.Dev).of(in.Family); now.Sub(f.queried[1]) > 2*in.Interval {
+// NoteQuery takes the query of a backup that has missed adverts of this holder. If it came over the same
+// LAN, that LAN is not dead, and loss is the likely cause.
+func (m *Machine) NoteQuery(now vrrp.Instant, in *Instance, overLAN bool) {
+	switch f := m.lanOf(in.Dev).of(in.Family); {
+	case overLAN:
+		f.queried = [2]vrrp.Instant{now, now}
+	case now.Sub(f.queried[1]) > 2*in.Interval:
 		f.queried = [2]vrrp.Instant{f.queried[1], now}
 	}
 }
 
-// flaky reports whether backups have missed adverts of this holder before the current silence.
+// flaky reports whether backups have missed adverts of this holder although its LAN was not dead.
 func (m *Machine) flaky(now vrrp.Instant, in *Instance) bool {
 	earlier := m.lanOf(in.Dev).of(in.Family).queried[0]
 	return earlier != 0 && now.Sub(earlier) < lossyFor || m.lossy(now, in)

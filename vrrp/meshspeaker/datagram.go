@@ -100,7 +100,7 @@ func (s *Speaker) handleMessage(now vrrp.Instant, in *instance, p *peer, msg *wi
 		s.handleVerified(now, in, p, msg.Nonce, &msg.Seen)
 	case wire.TypeQuery:
 		if in.State == vrrp.Active && msg.About == s.peerLink.Self {
-			s.prober.NoteQuery(now, in.probes)
+			s.prober.NoteQuery(now, in.probes, s.votersAreOn(s.links[in.dev()]))
 		}
 		s.vetoStep(now, in, &veto.Query{From: p.Node, Nonce: msg.Nonce, About: msg.About})
 	case wire.TypeAnswer:
