@@ -239,6 +239,19 @@ const crowd = `(() => {
 	return "";
 })()`
 
+// delayReply sends a request and holds back its reply until the test calls deliverReply().
+const delayReply = `(async () => {
+	const realFetch = fetch, reply = await fetch("/v1/status");
+	let deliver;
+	fetch = () => new Promise(resolve => deliver = resolve);
+	const handled = request("/v1/status");
+	fetch = realFetch;
+	window.deliverReply = () => {
+		deliver(reply);
+		return handled;
+	};
+})()`
+
 // pageChecks has a check that only lowers the priority and one that causes FAULT. Each fails while
 // a file of its name exists, and prints that file.
 const pageChecks = `vrrp_script chk_cache {
@@ -373,8 +386,12 @@ func TestPageIsUsedDuringAFault(t *testing.T) {
 	b.shows("#held .good", "n2")
 
 	// A browser without a token is asked for one.
+	b.eval(delayReply)
 	f.write(third.Host, "/var/lib/keepmesh/api_tokens", 0o600, "read 0123456789abcdef wall\n")
 	b.shows("#age", "requires a token")
+	if b.eval("deliverReply().then(() => $('login').hidden)") != "false" {
+		t.Fatal("a late reply to an earlier request has hidden the form for the token")
+	}
 	for _, x := range []struct{ token, element, says string }{{"0123456789abcdex", "#refused", "Invalid token"}, {"0123456789abcdef", "#age", "as of"}} {
 		b.eval(fmt.Sprintf("$('token').value = %q; $('token').focus(); 0", x.token))
 		b.press("Enter", 13)

@@ -8,6 +8,8 @@ const connection = {
   pendingSince: 0, // when the oldest unanswered request for the status was sent; 0 if there is none
   clockOffset: 0,  // how far the node's clock is ahead, in ms
   locked: false,   // the node requires a token, or rejects ours
+  requests: 0,     // how many requests were sent
+  answered: 0,     // the number of the newest request that has a reply
   token: sessionStorage.getItem("token") || "",
 };
 
@@ -27,9 +29,13 @@ function freshness() {
 // request returns the headers and the body of a successful reply, and null after any failure.
 async function request(path, timeout = 10000) {
   const token = connection.token;
+  const number = ++connection.requests;
   try {
     const r = await fetch(path, {signal: AbortSignal.timeout(timeout), headers: token ? {Authorization: "Bearer " + token} : {}});
-    if (token == connection.token) { // otherwise the user has entered another one meanwhile
+    // Meanwhile, the user may have entered another token, or a later request may have a reply.
+    const isCurrent = token == connection.token && number > connection.answered;
+    if (isCurrent) {
+      connection.answered = number;
       connection.locked = r.status == 401;
       $("login").hidden = !connection.locked;
       update($("refused"), connection.locked && token && "Invalid token.");
