@@ -134,7 +134,9 @@ func TestRequestsWithoutAMajorityOfRepliesCountAsAnAbsence(t *testing.T) {
 }
 
 func TestTimeAfterAnAbandonedClaimIsNoAbsence(t *testing.T) {
-	a, voter, claimed := absences{others: 1}, veto.NodeID{1}, vrrp.Instant(time.Hour)
+	a := absences{others: 1}
+	voter := veto.NodeID{1}
+	claimed := vrrp.Instant(time.Hour)
 	a.observeClock(claimed, voter, &wire.Header{Boot: 1})
 	a.requestSent(claimed, voter)
 	a.replyReceived(claimed.Add(2*time.Second), voter, time.Millisecond)
