@@ -110,6 +110,7 @@ func shutsAddresses(t *testing.T, tcx bool) {
 		ip(t, "addr add "+a+map[bool]string{true: "/64 nodad", false: "/24"}[strings.Contains(a, ":")]+" dev eth0")
 	}
 	l.atPeer(func() { ip(t, "addr add 10.1.0.2/24 dev peer0"); ip(t, "addr add fd00::2/64 nodad dev peer0") })
+	l.awaitIPv6()
 	g := openGate(t, tcx, 2, map[netip.Addr]int{addr("10.1.0.100"): 1, addr("fd00::100"): 1, addr("10.1.0.101"): 2, addr("fd00::101"): 2})
 	if err := g.Put([]int{indexOf(t, "eth0")}); err != nil {
 		t.Fatal(err)
@@ -540,11 +541,12 @@ func TestGateReplacesFiltersOfAnOlderRelease(t *testing.T) {
 // An interface without Ethernet frames is guarded like any other.
 func TestGateOnAnInterfaceWithoutMAC(t *testing.T) {
 	onEachSite(t, func(t *testing.T, tcx bool) {
-		newLAN(t)
+		l := newLAN(t)
 		tun := openTunnel(t, "tun0")
 		ip(t, "addr add 10.3.0.100/24 dev tun0")
 		ip(t, "addr add fd03::100/64 nodad dev tun0")
 		ip(t, "link set tun0 up")
+		l.awaitIPv6()
 		g := openGate(t, tcx, 1, map[netip.Addr]int{addr("10.3.0.100"): 1, addr("fd03::100"): 1})
 		if err := g.Put([]int{indexOf(t, "tun0")}); err != nil {
 			t.Fatal(err)

@@ -49,6 +49,7 @@ func TestGateShutsPorts(t *testing.T) {
 			ip(t, "addr add "+a+" dev eth0")
 		}
 		l.atPeer(func() { ip(t, "addr add 10.1.0.2/24 dev peer0"); ip(t, "addr add fd00::2/64 nodad dev peer0") })
+		l.awaitIPv6()
 		for _, port := range []string{"61000", "61001"} {
 			x, err := net.Listen("tcp", "[::]:"+port)
 			if err != nil {

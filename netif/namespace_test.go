@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"os"
 	"os/exec"
 	"runtime"
@@ -127,6 +128,7 @@ func (l *lan) cableAt(index int, ours, theirs string) {
 	ip(l.t, "link set "+ours+" up")
 	l.atPeer(func() { ip(l.t, "link set "+theirs+" up") })
 	l.awaitCarrier(ours)
+	l.atPeer(func() { l.awaitCarrier(theirs) })
 }
 
 func (l *lan) awaitCarrier(dev string) {
@@ -134,6 +136,25 @@ func (l *lan) awaitCarrier(dev string) {
 	eventually(l.t, "carrier on "+dev, func() bool {
 		return strings.Contains(ip(l.t, "link show dev "+dev), "state UP")
 	})
+}
+
+// awaitIPv6 waits until all IPv6 addresses in both namespaces receive packets. Even with nodad, the
+// kernel leaves two steps to a work queue: it joins the solicited-node group, and then adds the
+// local route. No flag of the address shows that.
+func (l *lan) awaitIPv6() {
+	l.t.Helper()
+	await := func() {
+		for _, word := range strings.Fields(ip(l.t, "-6 -brief addr show up")) {
+			p, err := netip.ParsePrefix(word)
+			if err != nil {
+				continue // the name or state of an interface
+			}
+			address := p.Addr().String()
+			eventually(l.t, "the local route of "+address, func() bool { return ip(l.t, "-6 route show table local "+address) != "" })
+		}
+	}
+	await()
+	l.atPeer(await)
 }
 
 // indexOf returns the index of an interface as the kernel has it now.

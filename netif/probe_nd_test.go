@@ -3,7 +3,6 @@ package netif
 import (
 	"errors"
 	"net/netip"
-	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -12,11 +11,8 @@ import (
 
 func TestASolicitationIsAnsweredByTheHolder(t *testing.T) {
 	l := newLAN(t)
-	l.atPeer(func() {
-		ip(t, "addr add fd00::2/64 dev peer0 nodad")
-		// Even with nodad, the address is tentative and ignores solicitations until a work queue has run.
-		eventually(t, "a usable fd00::2", func() bool { return strings.Contains(ip(t, "addr show dev peer0 -tentative"), "fd00::2/64") })
-	})
+	l.atPeer(func() { ip(t, "addr add fd00::2/64 dev peer0 nodad") })
+	l.awaitIPv6()
 	p := listenBy(t, "eth0", true)
 	eventually(t, "a link-local address on eth0", func() bool { return p.Probe(addr("fd00::9")) == nil }) // an unused address
 	p.probe("fd00::2")

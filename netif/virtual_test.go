@@ -247,6 +247,7 @@ func TestVirtualMACIsUsedOnlyForVirtualAddresses(t *testing.T) {
 	eventually(t, "the group of the address", func() bool { return strings.Contains(ip(t, "maddr show dev vrrp6.51"), "ff02::1:ff00:100") })
 	noErrors(t, k.DelAddresses(vips)) // this leaves the group
 	asks := func(who string) map[MAC]bool {
+		l.awaitIPv6()
 		l.atPeer(func() {
 			ip(t, "neigh flush all")
 			if out, err := exec.Command("ping", "-c", "1", "-W", "1", who).CombinedOutput(); err != nil {
@@ -364,6 +365,7 @@ func TestABlockedAddressAnswersNothing(t *testing.T) {
 		ip(t, "addr add 10.9.0.2/24 dev peer0")
 		ip(t, "addr add fd00::2/64 dev peer0 nodad")
 	})
+	l.awaitIPv6()
 	answers := func(vip netip.Addr) (ok bool) {
 		l.atPeer(func() { ok = exec.Command("ping", "-c", "1", "-W", "1", vip.String()).Run() == nil })
 		return ok
