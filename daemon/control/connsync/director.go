@@ -129,6 +129,7 @@ func (d *director) observe(snap *ipc.Snapshot) {
 	}
 	if isChanged {
 		d.holdingsChanged()
+		d.gapFound.Ring() // the first listing may be waiting for this snapshot
 	}
 }
 

@@ -24,6 +24,7 @@ type memoryKernel struct {
 	holdBack netif.HoldBack
 	problem  error // fed entries are dropped meanwhile
 	hasLost  bool
+	skips    int        // how many entries the next listing omits
 	closing  uint32     // further entries that it counts
 	source   netip.Addr // of source NAT
 }
@@ -127,6 +128,8 @@ func (k *memoryKernel) List(_ context.Context, _ *conntable.Services, deliver fu
 				all = append(all, entry(port, e.State(), e.real, time.Until(e.expires)))
 			}
 		}
+		all = all[k.skips:]
+		k.skips = 0
 	})
 	deliver(all)
 	return nil

@@ -103,11 +103,12 @@ func (d *director) addGap() {
 	d.gapFound.Ring()
 }
 
-// followGaps lists the kernel at startup, and after reports were lost.
+// followGaps lists the kernel at startup, and after reports were lost. It waits for the states of
+// the instances, because only a holder repeats a listing that may have skipped entries.
 func (d *director) followGaps() {
 	for d.gapFound.Wait(d.ctx, time.Hour) {
 		d.mu.Lock()
-		gaps, isDue := d.gaps, d.filled < d.gaps
+		gaps, isDue := d.gaps, d.observed && d.filled < d.gaps
 		d.mu.Unlock()
 		if isDue {
 			clock.Wait(d.ctx, listingShare*d.fillGaps(gaps))
@@ -142,7 +143,7 @@ func (d *director) fillGaps(gaps int) (total time.Duration) {
 	case d.ctx.Err() != nil:
 		return total
 	case !isListable || errors.Is(err, context.DeadlineExceeded):
-		if d.holdings().holdsAny || !d.observed { // a backup gets the entries from the holder
+		if d.holdings().holdsAny { // a backup gets the entries from the holder
 			d.unlistedAt = time.Now()
 		}
 	case err != nil:

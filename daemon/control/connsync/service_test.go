@@ -110,6 +110,26 @@ func TestRestartedHolderCatchesUpFromTheKernel(t *testing.T) {
 	})
 }
 
+// The kernel's listing can skip entries, so a holder repeats it. That must not depend on whether the
+// kernel or the vrrp process replies first.
+func TestRestartedHolderThatLearnsItsStateLateRemovesNoCopy(t *testing.T) {
+	withPair(t, func(t *testing.T, w *world, holder, backup *node) {
+		if err := holder.service.HandOver(nil); err != nil {
+			t.Fatal(err)
+		}
+		w.locked(func() {
+			holder.kernel.skips = 1
+			holder.kernel.closing = maxAudited // too many for an audit to find the entry
+		})
+		holder = w.startWithoutState("lb1", holder.kernel)
+		synctest.Wait()
+		holder.learnState(ipc.Master)
+		time.Sleep(settled)
+		backup.knows(10)
+		wantCopy(t, holder, ipc.ConnectionCopy{Node: "lb2", Copied: 10, Complete: true})
+	})
+}
+
 func TestStopRightAfterARestartSendsEverything(t *testing.T) {
 	withPair(t, func(t *testing.T, w *world, holder, backup *node) {
 		if err := holder.service.HandOver(nil); err != nil {

@@ -78,6 +78,13 @@ func (w *world) boot(name string, state ipc.RouterState) *node {
 }
 
 func (w *world) start(name string, state ipc.RouterState, k *memoryKernel) *node {
+	n := w.startWithoutState(name, k)
+	n.learnState(state)
+	return n
+}
+
+// startWithoutState starts a node that has yet to hear from its vrrp process.
+func (w *world) startWithoutState(name string, k *memoryKernel) *node {
 	n := &node{w: w, name: name, kernel: k, routes: http.NewServeMux()}
 	s := New(n, Settings{
 		Log: slog.New(slog.DiscardHandler), Node: func() string { return name },
@@ -93,11 +100,15 @@ func (w *world) start(name string, state ipc.RouterState, k *memoryKernel) *node
 	n.service = s.Subscriptions()
 	n.service.PeerRoutes(n.routes)
 	n.turn(true)
-	n.state = state
-	n.service.Snapshot(&ipc.Snapshot{At: time.Now(), Instances: n.instances()}) // in that state for long
 	w.locked(func() { w.nodes[name] = n })
 	w.t.Cleanup(n.service.Stop)
 	return n
+}
+
+// learnState delivers the first snapshot, of an instance that has long been in that state.
+func (n *node) learnState(state ipc.RouterState) {
+	n.w.locked(func() { n.state = state })
+	n.service.Snapshot(&ipc.Snapshot{At: time.Now(), Instances: n.instances()})
 }
 
 func (n *node) turn(isOn bool) {
