@@ -44,23 +44,6 @@ const (
 	burstLength = 2
 )
 
-// origin ties the runtime's monotonic clock, which is read without a system call, to
-// CLOCK_MONOTONIC.
-var origin = struct {
-	at   vrrp.Instant
-	time time.Time
-}{monotonic(), time.Now()}
-
-func monotonic() vrrp.Instant {
-	var ts unix.Timespec
-	// Cannot fail: the clock exists on every kernel that Go supports.
-	_ = unix.ClockGettime(unix.CLOCK_MONOTONIC, &ts)
-	return vrrp.Instant(ts.Nano())
-}
-
-// Now is CLOCK_MONOTONIC, to within a microsecond.
-func Now() vrrp.Instant { return origin.at.Add(time.Since(origin.time)) }
-
 // Special values of Loop.armed.
 const (
 	never   vrrp.Instant = 0
