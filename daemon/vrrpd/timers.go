@@ -149,7 +149,27 @@ const lateTimer = 10 * time.Millisecond
 const suspendCheckInterval = 500 * time.Millisecond
 
 // asleep returns the total time that the machine was suspended since boot.
-func asleep() time.Duration { return sinceBoot() - time.Duration(speaker.Now()) }
+func asleep() time.Duration { return clockDifference(sinceBoot, speaker.Now) }
+
+// clockDifference returns how far the boot clock is ahead of the monotonic one. A stall between the
+// two readings makes that too small, which would shut the gate early and then look like a suspend. So
+// it repeats a slow reading.
+func clockDifference(boot func() time.Duration, monotonic func() vrrp.Instant) (ahead time.Duration) {
+	const (
+		attempts    = 4
+		maxReadTime = time.Millisecond
+	)
+	for range attempts {
+		began := monotonic()
+		up := boot()
+		now := monotonic()
+		ahead = up - time.Duration(now)
+		if now.Sub(began) < maxReadTime {
+			break
+		}
+	}
+	return ahead
+}
 
 // suspended returns how long the machine was suspended since the last check. CLOCK_BOOTTIME counts
 // that time, and the timers' clock does not.
