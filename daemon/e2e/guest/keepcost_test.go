@@ -2,6 +2,7 @@ package guest
 
 import (
 	byteorder "encoding/binary"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -11,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -86,13 +88,16 @@ const tick, userColumn = 10 * time.Millisecond, 13
 // TCP flags.
 const fin, ack = 0x01, 0x10
 
+// sendBuffer limits the segments in flight to about a hundred. All hosts share the guest's one receive
+// queue, which drops packets beyond a thousand.
+const sendBuffer = 16 << 10
+
 // establish makes d1 count connections as established, with one segment each.
 func (c *directors) establish(count int) {
 	c.t.Helper()
 	c.sendSegments(count, ack)
-	if got := c.activeConnections(c.d1); got != count {
-		c.t.Fatalf("d1 has %d connections, want %d", got, count)
-	}
+	c.eventually(fmt.Sprint(count, " connections on d1"), func() bool { return c.activeConnections(c.d1) == count },
+		func() string { return strconv.Itoa(c.activeConnections(c.d1)) })
 }
 
 // sendSegments sends one segment with each of the flags on count connections through d1. The real
@@ -108,6 +113,9 @@ func (c *directors) sendSegments(count int, flags ...byte) {
 		if err != nil {
 			c.t.Fatal(err)
 		}
+		if err := raw.(*net.IPConn).SetWriteBuffer(sendBuffer); err != nil {
+			c.t.Fatal(err)
+		}
 		segment := make([]byte, 20)
 		byteorder.BigEndian.PutUint16(segment[2:], uint16(directRouting.port))
 		segment[12] = 5 << 4 // the length of the header, in words
@@ -115,13 +123,26 @@ func (c *directors) sendSegments(count int, flags ...byte) {
 			byteorder.BigEndian.PutUint16(segment, uint16(10_000+n))
 			for _, flag := range flags {
 				segment[13] = flag
-				if _, err := raw.WriteTo(segment, &net.IPAddr{IP: net.ParseIP(vip)}); err != nil {
+				if err := sendWhenThereIsRoom(raw, segment); err != nil {
 					c.t.Fatal(err)
 				}
 			}
 		}
 		raw.Close()
 	}
+}
+
+// sendWhenThereIsRoom waits up to a second for the kernel to work off the previous segments. A raw
+// socket with a full buffer fails instead of blocking.
+func sendWhenThereIsRoom(raw net.PacketConn, segment []byte) (err error) {
+	for range 100 {
+		_, err = raw.WriteTo(segment, &net.IPAddr{IP: net.ParseIP(vip)})
+		if !errors.Is(err, syscall.ENOBUFS) {
+			break
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
+	return err
 }
 
 // procLines returns the words of each line of a file below /proc, as a host's first process sees it.
