@@ -25,21 +25,6 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp/senders"
 )
 
-const (
-	// missedRenewals in a row make a holder a suspect.
-	missedRenewals = 2
-)
-
-// MajorityHeardFor returns how long an heir must have heard a majority of the voters without a gap,
-// given the lease.Retry of the lease. A holder that was cut off by the same outage renews in that time.
-func MajorityHeardFor(retry time.Duration) time.Duration { return retry * 15 / 2 }
-
-// VacancyDelay returns how long a backup must have seen a lease free, and heard a majority, before it
-// claims. That leaves time for an election, and then lets higher priorities go first.
-func VacancyDelay(retry time.Duration, priority uint8) time.Duration {
-	return MajorityHeardFor(retry) + 5*retry*time.Duration(255-priority)/255
-}
-
 // Holder tracks the lease requests of one peer. The zero value is a peer that has sent none.
 type Holder struct {
 	// Boot identifies the peer's process, as of its last request or ping; 0: unknown.
@@ -106,12 +91,12 @@ func (h *Holder) Renewing(now vrrp.Instant, grace time.Duration) bool {
 	return !h.claiming && now.Sub(h.LastRequest) <= max(h.timeout(), grace)
 }
 
-func (h *Holder) timeout() time.Duration { return h.Duration * missedRenewals / lease.Renewals }
+func (h *Holder) timeout() time.Duration { return SuspectAfter(h.Duration) }
 
 // IsSilent reports whether the peer has been silent for half of its lease. Heirs do not probe
 // the LAN before that, so that short stalls of the holder do not use up the ARP budget.
 func (h *Holder) IsSilent(now vrrp.Instant) bool {
-	return h.LastRequest != 0 && now.Sub(h.LastRequest) >= h.Duration/2
+	return h.LastRequest != 0 && now.Sub(h.LastRequest) >= SilentAfter(h.Duration)
 }
 
 // AdvertisedLast reports whether the last advert of an instance came from the given node and was no

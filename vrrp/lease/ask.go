@@ -67,16 +67,16 @@ func (h *Holder) mayHaveLost(now vrrp.Instant, v *voter) bool {
 
 // renewalInterval returns the longest time between two requests to a voter.
 func (h *Holder) renewalInterval(now vrrp.Instant, v *voter) time.Duration {
-	interval := h.urgent.duration / Renewals
+	interval := RenewEvery(h.urgent.duration)
 	switch {
 	case h.seekUntil > now:
 		return min(interval, h.Retry())
 	case h.urgent.reason == TooFew && (v.waitingSince != 0 || v.votesAt != 0):
-		return h.short.shortest / Renewals // short leases resume with its first vote
+		return RenewEvery(h.short.shortest) // short leases resume with its first vote
 	case h.urgent.reason == Short && h.mayHaveLost(now, v):
 		return interval / 2
 	case v.duration != 0:
-		return min(interval, v.duration/Renewals) // it has not confirmed a longer duration yet
+		return min(interval, RenewEvery(v.duration)) // it has not confirmed a longer duration yet
 	}
 	return interval
 }

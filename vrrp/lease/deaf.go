@@ -21,7 +21,7 @@ import (
 // updateDeaf decides whether the current Flush only pings.
 func (h *Holder) updateDeaf(now vrrp.Instant) {
 	wasDeaf := h.deaf
-	h.deaf = h.missesMajority(now, h.urgent.duration*13/32) // four renewals after the last that was answered
+	h.deaf = h.missesMajority(now, DeafAfter(h.urgent.duration))
 	if h.deaf && !wasDeaf {
 		h.promisesEnd = now.Add(Promise(h.urgent.duration) + headStart)
 		h.giveBackAt = max(h.until(^uint32(0)).urgent, h.keepUntil, now)
@@ -40,7 +40,7 @@ func (h *Holder) updateDeaf(now vrrp.Instant) {
 // giveBackRenewals shortens the promises for expired leases to what the heirs need to join the queue.
 // It follows the steps of shorten.go.
 func (h *Holder) giveBackRenewals(now vrrp.Instant) {
-	urgent, rest := h.urgent.duration/3, h.rest.duration
+	urgent, rest := GiveBackTo(h.urgent.duration), h.rest.duration
 	if rest == h.urgent.duration {
 		rest = urgent
 	}
@@ -63,7 +63,7 @@ func (h *Holder) giveBackRenewals(now vrrp.Instant) {
 // mayBeDeaf reports whether no majority has answered the last renewals. A longer lease must not be
 // requested then, because it would delay the heirs.
 func (h *Holder) mayBeDeaf(now vrrp.Instant) bool {
-	return h.missesMajority(now, h.urgent.duration/Renewals*3/2)
+	return h.missesMajority(now, MayBeDeafAfter(h.urgent.duration))
 }
 
 // missesMajority reports whether this node holds short leases or has just lost them, and no majority

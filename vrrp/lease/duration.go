@@ -138,5 +138,5 @@ func (h *Holder) choose(now vrrp.Instant, short time.Duration) choice {
 
 // isOverdue reports whether a voter has not answered for half of a short lease.
 func (v *voter) isOverdue(now vrrp.Instant, short time.Duration) bool {
-	return v.waitingSince != 0 && now.Sub(v.waitingSince) >= short/2+v.rtt.median()
+	return v.waitingSince != 0 && now.Sub(v.waitingSince) >= OverdueAfter(short)+v.rtt.median()
 }

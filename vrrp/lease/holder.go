@@ -21,6 +21,8 @@ const (
 	Renewals = 8
 	// RetryInterval is the time between two requests that a failover waits for. See [Retry].
 	RetryInterval = 20 * time.Millisecond
+	// retriesPerLease is the least number of retries that fit into a lease.
+	retriesPerLease = 15
 	// ClaimTimeout is how long a claim waits for nearby voters.
 	ClaimTimeout = 100 * time.Millisecond
 	// handoverFactor multiplies the timeout of a claim that waits for the owner to release an
@@ -35,7 +37,7 @@ func Retry(d time.Duration) time.Duration {
 	if d == 0 {
 		return RetryInterval
 	}
-	return min(max(d/15, time.Millisecond), RetryInterval)
+	return min(max(d/retriesPerLease, time.Millisecond), RetryInterval)
 }
 
 // Retry returns the function Retry of this node's shortest lease.
@@ -111,7 +113,7 @@ type voter struct {
 	lastRepeat     vrrp.Instant // when it was last sent everything that it has not confirmed
 	lastAnswer     vrrp.Instant
 	waitingSince   vrrp.Instant // when the oldest unanswered request after round was sent; 0 if none
-	answeringSince vrrp.Instant // since when its answers have been at most maxAnswerGap apart
+	answeringSince vrrp.Instant // since when its answers have been at most MaxAnswerGap apart
 	rtt            roundTrips
 	minRTT         time.Duration // the shortest round trip so far; 0: none
 	contact        contact
@@ -373,7 +375,7 @@ func (h *Holder) Answered(now vrrp.Instant, from NodeID, a *Answer) {
 	}
 	b := v.open[at]
 	v.open = slices.Delete(v.open, at, at+1)
-	if now.Sub(v.lastAnswer) > h.maxAnswerGap() {
+	if now.Sub(v.lastAnswer) > MaxAnswerGap(h.Retry()) {
 		v.answeringSince = now
 	}
 	v.noteAnswer(now, &b, a)

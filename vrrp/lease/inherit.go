@@ -59,7 +59,7 @@ func (h *Holder) Save() Saved {
 func (h *Holder) Inherit(now vrrp.Instant, saved *Saved, groupOf map[Address]ID) {
 	h.boot, h.round, h.set, h.voters = saved.Boot, saved.Round, saved.Set, nil
 	for _, v := range saved.Voters[:min(len(saved.Voters), MaxVoters)] {
-		const margin = MaxDuration / 5 // the most by which a promise outlasts a lease
+		margin := Promise(MaxDuration) - MaxDuration // the most by which a promise outlasts a lease
 		h.voters = append(h.voters, &voter{
 			id: v.ID, session: v.Session,
 			until:    expiry{urgent: v.UrgentUntil, rest: v.Until},

@@ -36,6 +36,8 @@ const MaxDuration = 5 * time.Second
 
 // Promise returns how long a voter reserves an address for a lease of duration d. The margin allows
 // for clocks that run at different rates.
+//
+// Invariant: it is longer than the lease, and shorter than the failover time that the lease serves.
 func Promise(d time.Duration) time.Duration { return d + d/5 }
 
 // MaxClaims is the maximum number of claims and releases in one request. It ensures that an answer

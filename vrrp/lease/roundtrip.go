@@ -7,10 +7,6 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
-// maxAnswerGap is the longest time between two answers of a voter that counts as answering
-// continuously. It allows for four lost requests in a row.
-func (h *Holder) maxAnswerGap() time.Duration { return h.Retry() * 11 / 2 }
-
 // Seek makes the Holder ask all voters frequently until the given time, so that a node that is
 // about to claim learns whether it can reach them.
 func (h *Holder) Seek(until vrrp.Instant) { h.seekUntil = max(h.seekUntil, until) }
@@ -18,7 +14,7 @@ func (h *Holder) Seek(until vrrp.Instant) { h.seekUntil = max(h.seekUntil, until
 // Hears reports whether a majority of the voters has been answering continuously for at least d.
 func (h *Holder) Hears(now vrrp.Instant, d time.Duration) bool {
 	return h.majorityIs(func(v *voter) bool {
-		return v.lastAnswer != 0 && now.Sub(v.lastAnswer) <= h.maxAnswerGap() && now.Sub(v.answeringSince) >= d
+		return v.lastAnswer != 0 && now.Sub(v.lastAnswer) <= MaxAnswerGap(h.Retry()) && now.Sub(v.answeringSince) >= d
 	})
 }
 

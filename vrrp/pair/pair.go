@@ -37,9 +37,21 @@ const (
 )
 
 // Timeout returns how long after its last reply a holder is replaced, for a configured failover time.
+//
+// Invariant: it exceeds the speed's Tolerance by more than one PollEvery, so that a stall of that length
+// moves nothing. It is at most the failover time, unless that is less than minTimeout.
 func Timeout(failover time.Duration) time.Duration {
-	return max(minTimeout, failover*5/8, failover-minTimeout).Truncate(time.Millisecond)
+	aboveTolerance := failover * 5 / 8
+	return max(minTimeout, aboveTolerance, failover-minTimeout).Truncate(time.Millisecond)
 }
+
+// PollEvery returns the time between two polls while the holder replies.
+func PollEvery(timeout time.Duration) time.Duration { return timeout / pollsPerTimeout }
+
+// HeartbeatAfter returns how long after the last poll a holder begins to send heartbeats.
+//
+// Invariant: it lies between one and two polls, and ends before the backup probes the LAN.
+func HeartbeatAfter(timeout time.Duration) time.Duration { return PollEvery(timeout) * 3 / 2 }
 
 // Nonce is the nonce of a poll and of its reply, which travel as a query and an answer of the veto.
 // Its low 32 bits are the backup's timeout in milliseconds.
@@ -89,7 +101,7 @@ func (w *Watch) Stop() { *w = Watch{Timeout: w.Timeout} }
 // Deadline returns when Poll must be called, or 0.
 func (w *Watch) Deadline() vrrp.Instant { return w.next }
 
-func (w *Watch) interval() time.Duration { return w.Timeout / pollsPerTimeout }
+func (w *Watch) interval() time.Duration { return PollEvery(w.Timeout) }
 
 func (w *Watch) retry() time.Duration { return min(w.interval()/retriesPerPoll, ProbeTime/10) }
 
@@ -154,9 +166,9 @@ type Heartbeat struct {
 
 // Polled records a poll. The backup may have several timeouts, of which the shortest sets the rate.
 func (h *Heartbeat) Polled(now vrrp.Instant, poll Nonce) {
-	interval := poll.Timeout() / pollsPerTimeout
+	interval := PollEvery(poll.Timeout())
 	h.until = max(h.until, now.Add(2*poll.Timeout()+armedFor))
-	if at := now.Add(interval * 3 / 2); h.next == 0 || interval <= h.interval {
+	if at := now.Add(HeartbeatAfter(poll.Timeout())); h.next == 0 || interval <= h.interval {
 		h.next, h.interval = at, interval
 		h.polledAt = now
 	} else if now.Sub(h.polledAt) > poll.Timeout()+armedFor { // the faster polls have ended

@@ -25,11 +25,22 @@ func LongDuration(interval time.Duration) time.Duration {
 	return min(max(interval*5/2, MinLongDuration), lease.MaxDuration)
 }
 
+// MaxShortDuration returns the longest lease that a timed speed gets, given the LongDuration.
+//
+// Invariant: its promises end before a long lease would, and so before the heirs leave the takeover
+// to VRRP's timer.
+func MaxShortDuration(long time.Duration) time.Duration { return long * 4 / 5 }
+
 // Lease returns the lease duration of a timed speed, or 0. The voters' promises then end after nine
 // tenths of the failover time, which leaves a tenth for the claim.
+//
+// Invariant: lease.Promise of it, and one lease.Retry for the claim, fit into the failover time.
 func (s Speed) Lease() time.Duration { return (s.Time() * 3 / 4).Truncate(time.Millisecond) }
 
 // Tolerance returns the longest stall or outage that is sure to move nothing at a timed speed.
+//
+// Invariant: it ends before the lease and before pair.Timeout, even if it begins just before a
+// renewal or a poll.
 func (s Speed) Tolerance() time.Duration { return s.Time() / 2 }
 
 // Brake is the reason why a silent holder is not replaced as soon as possible, or empty if there is
@@ -92,8 +103,7 @@ type Group struct {
 // ShortDuration returns the short lease duration that a group should ask for, or 0 and the reason
 // why it has to use the long one.
 func ShortDuration(node Node, group Group) (time.Duration, Brake) {
-	// The promises of a timed speed must end before the heirs leave the takeover to VRRP's timer.
-	short := min(max(group.Speed.Lease(), group.Longest), node.Long*4/5)
+	short := min(max(group.Speed.Lease(), group.Longest), MaxShortDuration(node.Long))
 	switch {
 	case group.Speed.IsTimed():
 	case node.Auto > 0:
