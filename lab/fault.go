@@ -139,17 +139,23 @@ func (l *Lab) filter(ctx context.Context, what string, paths []Path, matches ...
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", what, err)
 	}
+	f := l.tableFault(what, table)
+	if _, err := f.Hits(); err != nil {
+		return nil, errors.Join(fmt.Errorf("%s: the rules cannot be read back: %w", what, err), f.Undo())
+	}
+	l.log.Debug("fault", "what", what)
+	return f, nil
+}
+
+// tableFault returns the fault that an nftables table of the switch causes.
+func (l *Lab) tableFault(what, table string) *Fault {
 	f := &Fault{what: what, hits: func() (uint64, error) { return l.counted(table) }}
 	f.undo = func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), undoTimeout)
 		defer cancel()
 		return l.nft(ctx, "delete table bridge "+table+"\n")
 	}
-	if _, err := f.Hits(); err != nil {
-		return nil, errors.Join(fmt.Errorf("%s: the rules cannot be read back: %w", what, err), f.Undo())
-	}
-	l.log.Debug("fault", "what", what)
-	return f, nil
+	return f
 }
 
 func (l *Lab) portMatch(p Path) (string, error) {

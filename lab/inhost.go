@@ -38,6 +38,13 @@ func inNamespace[T any](h *Host, fn func() (T, error)) (result T, err error) {
 	return result, err
 }
 
+// InNetwork runs fn on a thread of its own, whose new sockets belong to the host. Goroutines that fn
+// starts are outside the host.
+func (h *Host) InNetwork(fn func() error) error {
+	_, err := inNamespace(h, func() (struct{}, error) { return struct{}{}, fn() })
+	return err
+}
+
 // DialContext connects from the host to an address, whose host part must be a
 // literal IP address. It fits http.Transport.
 func (h *Host) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
