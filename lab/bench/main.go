@@ -24,6 +24,7 @@ type options struct {
 	only  *regexp.Regexp
 	fault *regexp.Regexp // selects among a measure's faults
 	scale int            // 0: quick, 1: default, 2: full
+	selection
 }
 
 // times picks a number of repetitions by how thorough the run is.
@@ -55,6 +56,7 @@ var measures = []measure{
 	{"many-1000", many, setup{version: 3, interval: 100 * time.Millisecond, instances: 1000}},
 	{"outage-1s", outages, setup{version: 2, interval: time.Second}},
 	{"pair", pairs, setup{version: 2, interval: time.Second, gateway: true}},
+	{"ordinary", ordinary, setup{}},
 	{"tenth", tenth, setup{version: 2, interval: time.Second}},
 	{"after-events", afterEvents, setup{version: 2, interval: time.Second, noPreempt: true}},
 	{"service-1s", serviceDies, setup{version: 2, interval: time.Second}},
@@ -103,10 +105,11 @@ func run() {
 	flag.StringVar(&o.out, "out", "bench.jsonl", "file for the rows, one JSON object a line")
 	flag.StringVar(&o.logs, "logs", "", "write the output of each daemon to a file in this directory")
 	only := flag.String("only", "", "run only the measures whose name matches this expression")
-	fault := flag.String("fault", "", "of outage-1s and balanced-1s, run only the faults whose name matches this expression")
+	fault := flag.String("fault", "", "of outage-1s, balanced-1s and ordinary, run only the faults whose name matches this expression")
 	quick := flag.Bool("quick", false, "take few samples: a rough check, not a measurement")
 	full := flag.Bool("full", false, "60 takeovers each instead of 20")
 	awake := flag.Bool("awake", false, "keep the processors from halting, if the hypervisor's stolen time spoils most samples")
+	o.defineFlags()
 	flag.Parse()
 	var err error
 	o.only, err = regexp.Compile(*only)
@@ -138,7 +141,9 @@ func run() {
 			b.part(m.name, func() { m.run(ctx, b, m.setup) })
 		}
 	}
-	table(os.Stdout, b.rows)
+	if len(b.rows) > 0 {
+		table(os.Stdout, b.rows)
+	}
 	check(errors.Join(append(b.failed, b.file.Close())...))
 }
 
