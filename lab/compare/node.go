@@ -38,6 +38,8 @@ func (s *site) newNode(ctx context.Context, name Node) *node {
 		s.add(ctx, n.machine.backend())
 		n.service.backend = n.machine.backend().address()
 	}
+	// keepalived resolves its host name at each start and reload, and would wait 10 s for DNS.
+	script.Check(n.host.WriteFile("/etc/hosts", 0o644, fmt.Appendf(nil, "127.0.0.1 localhost\n%s %s\n", n.machine.address(), name)))
 	script.Check(n.host.WriteFile(keyFile, 0o600, []byte(clusterKey)))
 	script.Check(n.host.WriteFile(checkScript, 0o755, []byte(checkScriptText)))
 	n.setScripts(scripts{})
