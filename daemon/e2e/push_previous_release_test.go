@@ -49,9 +49,15 @@ func TestPushBesideThePreviousRelease(t *testing.T) {
 	f.unbroken(prober, 0)
 }
 
-// A node of the previous release gets the version that its peer has pushed alone.
+// A node of an earlier release gets the version that its peer has pushed alone. b355b802 does not
+// know branches.
 func TestPreviousReleaseReturnsToASurvivor(t *testing.T) {
-	old := released(t)
+	t.Parallel()
+	t.Run("previous release", func(t *testing.T) { returnToASurvivor(t, released(t)) })
+	t.Run("b355b802", func(t *testing.T) { returnToASurvivor(t, released(t, "b355b802")) })
+}
+
+func returnToASurvivor(t *testing.T, old string) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{nodes: 2})
 	n1, n2 := f.node(1), f.node(2)

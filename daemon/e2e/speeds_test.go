@@ -103,13 +103,13 @@ func TestPlanWarnsOfASpeedThatDoesNotFit(t *testing.T) {
 }
 
 // Under random faults there is never a second holder, whatever speeds and releases are mixed. n3
-// runs the previous release.
+// runs b355b802, whose voter does not know failover speeds in seconds.
 func TestMixedSpeedsAndReleases(t *testing.T) {
 	limit, err := time.ParseDuration(os.Getenv("KEEPMESH_SOAK"))
 	if err != nil {
 		t.Skip("make soak runs this")
 	}
-	old := released(t)
+	old := released(t, "b355b802")
 	lab.Require(t, lab.Root, lab.RealTime)
 	for _, speeds := range [][3]string{{"0.1", "0.1", ""}, {"0.1", "quick", "quick"}, {"quick", "2", "quick"}} {
 		t.Run(strings.Join(speeds[:], ","), func(t *testing.T) {

@@ -25,12 +25,7 @@ func TestStoredDataOpens(t *testing.T) {
 			t.Parallel()
 			f := newFleet(t, fleetOptions{advert: fast, expect: 1})
 			m := f.node(1)
-			data, err := os.ReadFile(file)
-			if err != nil {
-				t.Fatal(err)
-			}
-			f.write(m.Host, "/var/lib/keepmesh.tgz", 0o600, string(data))
-			f.run(m.Host, "tar", "xzf", "/var/lib/keepmesh.tgz", "-C", "/var/lib")
+			f.unpackDataDir(m, file)
 			p := f.start(m)
 			f.holds(fleetVIP, "n1")
 			f.reads(m, "of", name)
@@ -75,15 +70,80 @@ func recordStored(t *testing.T, name string) {
 		f.holds(second, "n1")
 	}
 	f.stop(m.proc)
+	f.saveDataDir(m, "testdata/stored/"+name+".tgz")
+}
+
+// The versions that the survivor of a pair has pushed alone open too, and reach its peer. Each sample
+// is a directory with the data_dir of both nodes. The command above records it.
+func TestStoredDataOpensWithABranch(t *testing.T) {
+	if name := os.Getenv("KEEPMESH_RECORD"); name != "" {
+		recordStoredPair(t, name)
+	}
+	samples, err := filepath.Glob("testdata/stored/*-pair")
+	if err != nil || len(samples) == 0 {
+		t.Fatalf("%d samples, %v", len(samples), err)
+	}
+	for _, dir := range samples {
+		t.Run(filepath.Base(dir), func(t *testing.T) {
+			t.Parallel()
+			f := newFleet(t, fleetOptions{nodes: 2})
+			n1, n2 := f.node(1), f.node(2)
+			for _, m := range f.nodes {
+				f.unpackDataDir(m, filepath.Join(dir, m.Name()+".tgz"))
+			}
+			f.start(n2)
+			f.holds(second, "n2")
+			f.exits(n2, "config history", 0, "2 .* n2 .* active")
+			f.start(n1)
+			f.preemptsWith(n1, second)
+			f.withoutAlarms(n2)
+			f.exits(n1, "config history", 0, "2 .* n2 .* active.*a second address")
+		})
+	}
+}
+
+// recordStoredPair makes n2 of a pair push a version while n1 is down, and saves both as a sample.
+func recordStoredPair(t *testing.T, name string) {
+	old := released(t, name)
+	f := newFleet(t, fleetOptions{nodes: 2})
+	n1, n2 := f.node(1), f.node(2)
+	f.startRelease(n1, old)
+	f.startRelease(n2, old)
+	f.joined()
+	f.pushed(n2, pushText(""), "--now")
+	f.cluster(n1, "end the trial", func(s *statusOf) bool { return !s.Config.Trial })
+	f.stop(n1.proc)
+	f.pushed(n2, pushText("", second+"/24"), "--now", "--comment", "a second address")
+	f.cluster(n2, "end the trial", func(s *statusOf) bool { return !s.Config.Trial })
+	f.stop(n2.proc)
+	for _, m := range f.nodes {
+		f.saveDataDir(m, "testdata/stored/"+name+"-pair/"+m.Name()+".tgz")
+	}
+}
+
+// saveDataDir writes the data_dir of a stopped node to a tarball.
+func (f *fleet) saveDataDir(m *member, file string) {
+	f.t.Helper()
 	f.run(m.Host, "tar", "czf", "/var/lib/keepmesh.tgz", "-C", "/var/lib", "keepmesh")
 	data, err := m.ReadFile("/var/lib/keepmesh.tgz")
 	if err != nil {
-		t.Fatalf("%d bytes, %v", len(data), err)
+		f.t.Fatalf("%d bytes, %v", len(data), err)
 	}
-	if err := os.MkdirAll("testdata/stored", 0o755); err != nil {
-		t.Fatal(err)
+	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
+		f.t.Fatal(err)
 	}
-	if err := os.WriteFile("testdata/stored/"+name+".tgz", data, 0o644); err != nil {
-		t.Fatal(err)
+	if err := os.WriteFile(file, data, 0o644); err != nil {
+		f.t.Fatal(err)
 	}
+}
+
+// unpackDataDir gives a node the data_dir that saveDataDir has written.
+func (f *fleet) unpackDataDir(m *member, file string) {
+	f.t.Helper()
+	data, err := os.ReadFile(file)
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	f.write(m.Host, "/var/lib/keepmesh.tgz", 0o600, string(data))
+	f.run(m.Host, "tar", "xzf", "/var/lib/keepmesh.tgz", "-C", "/var/lib")
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/lab"
+	"github.com/keepmesh/keepmesh/mesh/capability"
 )
 
 // released builds a release from this repository's history, by default the one that nodes are
@@ -38,7 +39,7 @@ func released(t *testing.T, name ...string) string {
 // interoperate, stored data survives, and the address has one holder.
 func TestUpgradeNodeByNode(t *testing.T) {
 	t.Parallel()
-	t.Run("previous release", func(t *testing.T) { upgradeNodeByNode(t, released(t), 6, "168h") })
+	t.Run("previous release", func(t *testing.T) { upgradeNodeByNode(t, released(t), 7, "168h") })
 	t.Run("4c10602d", func(t *testing.T) { upgradeNodeByNode(t, released(t, "4c10602d"), 3, "720h") })
 }
 
@@ -64,7 +65,7 @@ func listsCapabilities(f *fleet, m *member, want map[string]int) {
 
 // upgradeNodeByNode starts from the binary old, which has the given capability and issues an
 // invitation for that long.
-func upgradeNodeByNode(t *testing.T, old string, capability int, invitation string) {
+func upgradeNodeByNode(t *testing.T, old string, oldCapability int, invitation string) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, mesh: func(_ int, text string) string {
 		return edit(t, text, "    data_dir", "    fencing {\n        policy quorum\n    }\n    data_dir")
@@ -91,7 +92,7 @@ func upgradeNodeByNode(t *testing.T, old string, capability int, invitation stri
 		}
 		f.holds(fleetVIP, "n1")
 		if n == 0 {
-			listsCapabilities(f, m, map[string]int{"n1": 7, "n2": capability, "n3": capability})
+			listsCapabilities(f, m, map[string]int{"n1": int(capability.Current), "n2": oldCapability, "n3": oldCapability})
 		}
 	}
 	for _, m := range f.nodes {

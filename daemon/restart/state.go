@@ -13,7 +13,8 @@ import (
 // Format is the version of the state that this release writes, and the highest that it reads.
 //
 //	1  commit 487fc8fb
-//	2  commit b355b802; adds Daemon.Loaded, Control.Resolved, running delays and scripts, and Daemon.Stopped
+//	2  commit b355b802; adds Daemon.Loaded, Control.Resolved, running delays and scripts, and Daemon.Stopped.
+//	   Commit 99a53bb9 adds Standing.Outdated, which earlier readers ignore
 const Format = 2
 
 // Variable is the environment variable that tells a new guardian the descriptor of its Daemon.

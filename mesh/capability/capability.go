@@ -35,7 +35,7 @@ const (
 	// servers that cover the whole cluster.
 	KeptConnections Version = 6
 
-	// Pairs adds support for clusters of two nodes.
+	// Pairs (commit 99a53bb9) adds support for clusters of two nodes.
 	// The survivor of a pair stores a branch of the configuration history and gossips that it has
 	// unshared changes. The history records conflicts, and nodes report whether they can vote.
 	// It also adds the polls of a quick pair, failover speeds in seconds, and the scope of a voter's memory.
