@@ -89,6 +89,7 @@ type network struct {
 	topology Topology
 	wiring   wiring
 	uplinks  map[string]string      // the port of each rack's uplink
+	client   *lab.Host              // added before the nodes
 	attached map[string][]*lab.Host // the hosts of each switch
 }
 
@@ -147,6 +148,9 @@ func (n *network) configure(ctx context.Context, h *lab.Host, m machine) {
 	}
 	if m.isNode {
 		commands = append(commands, "route add default via "+gatewayMachine.address().String())
+		// A node's ARP request for the client can come from the floating address. The measurement's
+		// own traffic would then repair the client's cache, and hide a missing announcement.
+		commands = append(commands, fmt.Sprintf("neighbour add %s lladdr %s dev %s", clientMachine.address(), n.client.MAC(0), iface))
 	}
 	if len(commands) == 0 {
 		return

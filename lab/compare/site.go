@@ -31,10 +31,10 @@ type site struct {
 	journal *journal
 	ends    *serverEnds
 
-	holder, backup  *node // by their roles before the event
-	gateway, client *lab.Host
-	witness         *lab.Proc      // nil unless the system has one
-	broadcasts      net.PacketConn // the client's socket for frames that a fault must drop
+	holder, backup *node // by their roles before the event
+	gateway        *lab.Host
+	witness        *lab.Proc      // nil unless the system has one
+	broadcasts     net.PacketConn // the client's socket for frames that a fault must drop
 
 	failoverTime time.Duration // as status promises it; 0 for keepalived
 	modified     bool          // an event has left a change that the journal does not show
