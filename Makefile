@@ -29,10 +29,10 @@ GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.10.0
 IN_GUEST := KEEPMESH_BIN=$(CURDIR)/$(BIN) $(GO) test -count=1 -timeout 40m -v -exec $(CURDIR)/bin/vmexec ./daemon/e2e/guest
 
 .DEFAULT_GOAL := help
-.PHONY: help build build32 package packages quick recipes test unprivileged check format apidiff lint vuln fmt demo bench fuzz arm soak cover clean
+.PHONY: help build build32 package packages quick recipes test unprivileged check format apidiff lint vuln fmt demo bench bench-vm fuzz arm soak cover clean
 
 help: ## print this list
-	@awk -F ':.*## ' '/^[a-z]+:.*## /{printf "  make %-8s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-8s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 build: ## bin/keepmesh, static
 	@.ci/need go
@@ -104,6 +104,11 @@ bench: build ## side by side with keepalived, ratios; JSON lines in bench.jsonl;
 	@.ci/need test
 	$(GO) run ./lab/bench -bin $(BIN) $(BENCHFLAGS)
 	KEEPMESH_BENCH=1 $(GO) test -count=1 -run TestAgainstKeepalived -v ./config
+
+bench-vm: build ## the ordinary events that need a virtual machine: bonds and VLANs; KEEPMESH_CASES=EXPRESSION selects
+	@.ci/need test vm
+	$(GO) build -o bin/vmexec ./lab/vm/vmexec
+	KEEPMESH_BENCH=1 $(IN_GUEST) -run TestOrdinaryEvents
 
 fuzz: ## each fuzz target for FUZZTIME (default 30s)
 	.ci/fuzz $(or $(FUZZTIME),30s)
