@@ -141,6 +141,17 @@ func scriptsAgree(entries []entry, holder Node) bool {
 	return false
 }
 
+// takeovers returns how often a MASTER script ran on another node than the previous one.
+func takeovers(entries []entry, holder Node) (count int) {
+	for _, e := range entries {
+		if e.action == stateMaster && e.node != holder {
+			holder = e.node
+			count++
+		}
+	}
+	return count
+}
+
 func countOf(entries []entry, a action) (count int) {
 	for _, e := range entries {
 		if e.action == a {

@@ -31,7 +31,7 @@ type Outcome struct {
 	Unserved    time.Duration
 	Connections Connections
 	Moves       int // changes of the node that served the client
-	Takeovers   int // MASTER scripts that ran
+	Takeovers   int // MASTER scripts on another node than the one that ran the previous one
 	// Settled says that in the end one node had the address, and had served without a change for a while.
 	Settled bool
 	// ScriptsAgree says that the final holder ran the last MASTER script, and that the other node's
@@ -86,7 +86,7 @@ func (x *sample) run(e Event) Outcome {
 	return Outcome{
 		Unserved:     unserved(stretches, end),
 		Moves:        moves(stretches),
-		Takeovers:    countOf(entries, stateMaster),
+		Takeovers:    takeovers(entries, x.holder.name),
 		Settled:      quiet && slices.Equal(x.holders(), []Node{holder}),
 		ScriptsAgree: scriptsAgree(x.journal.since(0), holder),
 		Connections:  x.connections.judge(x.ends, holder),
@@ -114,7 +114,7 @@ func (x *sample) prepare(e Event) {
 	if opened := len(x.connections.opened()); opened != batchSize {
 		script.Check(fmt.Errorf("only %d of %d connections opened before the event", opened, batchSize))
 	}
-	x.wait(listTime + rand.N(time.Second)) // any phase of the adverts
+	x.waitUntil(max(lab.Now()+listTime, x.settledAt) + rand.N(time.Second)) // any phase of the adverts
 }
 
 // awaitHolder checks that the holder serves the client's first request.

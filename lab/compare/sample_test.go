@@ -19,6 +19,13 @@ func TestClientCountsOutagesAndMoves(t *testing.T) {
 	}
 }
 
+func TestRepeatedMasterScriptIsNoTakeover(t *testing.T) {
+	entries := []entry{{0, LB1, stateMaster}, {1, LB2, stateMaster}, {2, LB1, stateBackup}, {3, LB2, stateMaster}, {4, LB1, stateMaster}}
+	if got := takeovers(entries, LB1); got != 2 {
+		t.Errorf("%d takeovers, want 2", got)
+	}
+}
+
 func TestScriptsAgreeWithTheHolder(t *testing.T) {
 	for reports, want := range map[string]bool{
 		"lb1 MASTER, lb2 BACKUP":                    true,

@@ -15,6 +15,10 @@ import (
 // setupTimeout bounds the start of a site. It is not part of any measurement.
 const setupTimeout = 2 * time.Minute
 
+// newHolderTime exceeds garp_master_delay. The announcements that a new holder repeats after that
+// delay must not fall into an event.
+const newHolderTime = 5500 * time.Millisecond
+
 // layout describes a site. Samples with the same layout can share one.
 type layout struct {
 	system   System
@@ -37,6 +41,7 @@ type site struct {
 	broadcasts     net.PacketConn // the client's socket for frames that a fault must drop
 
 	failoverTime time.Duration // as status promises it; 0 for keepalived
+	settledAt    time.Duration // by lab.Now; no event begins earlier
 	modified     bool          // an event has left a change that the journal does not show
 }
 
@@ -84,6 +89,7 @@ func (s *site) start(ctx context.Context) {
 	s.holder.startDaemon()
 	s.backup.startDaemon()
 	s.awaitState(ctx, s.holder, stateMaster)
+	s.settledAt = lab.Now() + newHolderTime
 	script.Check(s.backup.service.start())
 	s.awaitState(ctx, s.backup, stateBackup)
 	if s.layout.system != Keepalived {
