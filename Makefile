@@ -56,7 +56,7 @@ packages: ## dist/: packages for each of ARCH and FORMATS, and SHA256SUMS; the s
 quick: format ## the tests that need no root and no waiting; run them before each commit
 	@.ci/need go
 	$(GO) test . ./cmd/... ./deploy ./reasoncode/... ./vrrp ./vrrp/packet ./daemon/status/... ./daemon/control/diagnose ./daemon/translate/... ./daemon/versions/...
-	$(GO) test -short ./vrrp/lease ./vrrp/veto ./vrrp/heir ./vrrp/timing ./vrrp/succession ./vrrp/lanprobe
+	$(GO) test -short ./vrrp/lease ./vrrp/veto ./vrrp/heir ./vrrp/timing ./daemon/core/grace ./vrrp/succession ./vrrp/lanprobe
 	$(GO) test -short -run '^TestSearch$$' ./daemon/sim
 
 recipes: package ## run the tutorial, the recipes and the Ansible role on three systemd hosts in namespaces; needs root

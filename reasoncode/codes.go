@@ -305,6 +305,16 @@ const (
 	CheckPassed Code = "check_passed"
 	// CheckFailed: a script or health check started to fail.
 	CheckFailed Code = "check_failed"
+	// CheckDeferred: a check fails right after a takeover or a notify script, and gets a grace.
+	CheckDeferred Code = "check_deferred"
+	// GraceEnded: a check passes again within its grace.
+	GraceEnded Code = "grace_ended"
+	// GraceExpired: a check still fails at the end of its grace, and the failure counts.
+	GraceExpired Code = "grace_expired"
+	// DampingStarted: a check keeps failing right after takeovers, so failovers are damped.
+	DampingStarted Code = "damping_started"
+	// DampingEnded: failovers are no longer damped.
+	DampingEnded Code = "damping_ended"
 	// CheckShared: the result of a health check was compared with that of other nodes.
 	CheckShared Code = "check_shared"
 	// ChecksFailLocally: health checks fail on this node only.

@@ -56,7 +56,7 @@ var codesByKind = map[string][]Code{
 		MulticastOff, InterfaceFailed, ProbePortFailed, GateFailed, FirewallFailed, MeshOff,
 		ClusterRecovered, PeerLinkDown, PathDown, KeyUnusable, CertificateUnusable, CertificateExpiring,
 		DiskUnwritable, PushConfirmationDue, PushRolledBack, VersionUnusable, VersionUnconfirmed, Detached,
-		ChecksSkipped, IPVSUnavailable,
+		ChecksSkipped, IPVSUnavailable, DampingStarted,
 	},
 	KindKernel: {
 		KernelRejected, MonitoringUnavailable, AddressRestored, AddressYielded, Reannounced,
@@ -85,6 +85,7 @@ var codesByKind = map[string][]Code{
 	},
 	KindCheck: {
 		CheckPassed, CheckFailed, CheckShared, ChecksFailLocally, CheckCannotRun, CheckRunsAgain,
+		CheckDeferred, GraceEnded, GraceExpired, DampingEnded,
 	},
 	KindLVS: {
 		ChecksResumed, ChecksSuspended, RealServerUp, RealServerDown, VirtualServerUp, VirtualServerDown,

@@ -21,6 +21,7 @@ type notifyService struct {
 	p        *process
 	notifier *notify.Notifier
 	mail     *mailService
+	activity notify.Activity
 
 	shared          ipc.SharedStates // whose state table the notifier has; zero if none
 	statesRequested bool             // see requestStates
@@ -30,8 +31,8 @@ type notifyService struct {
 	repeatSeq uint64
 }
 
-func newNotify(p *process, mail *mailService) *notifyService {
-	return &notifyService{p: p, notifier: notify.New(p.exec, p.log, scriptObserver{p}), mail: mail}
+func newNotify(p *process, mail *mailService, activity notify.Activity) *notifyService {
+	return &notifyService{p: p, notifier: notify.New(p.exec, p.log, scriptObserver{p}), mail: mail, activity: activity}
 }
 
 func (s *notifyService) service() host.Service {
@@ -57,7 +58,7 @@ func (s *notifyService) handOver(left *host.Bequest) error {
 }
 
 func (s *notifyService) prepare(o *host.Offer) (apply func(), err error) {
-	cfg := notify.Config{Hooks: map[notify.Object]notify.Hooks{}, Mail: s.mail.sender(&o.Config.Mail)}
+	cfg := notify.Config{Hooks: map[notify.Object]notify.Hooks{}, Mail: s.mail.sender(&o.Config.Mail), Activity: s.activity}
 	resolve := func(c *settings.Command) *script.Command {
 		if c == nil {
 			return nil

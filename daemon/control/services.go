@@ -11,8 +11,11 @@ func (p *process) wire() {
 	h := hostAdapter{p}
 	memory := newMemory(p)
 	mail := newMail(p)
-	scripts := newNotify(p, mail)
-	trackers := newTrackers(p)
+	graces := newGrace(p)
+	scripts := newNotify(p, mail, graces)
+	trackers := newTrackers(p, graces)
+	graces.probe = trackers.probe
+	p.overrides.set(host.Grace, graces.override)
 	lvs := newLVS(p, scripts.notifier, mail, trackers, memory)
 	dumps := &dumpService{p: p, trackers: trackers, lvs: lvs}
 	lans := newLAN(p)
@@ -32,8 +35,10 @@ func (p *process) wire() {
 	p.services = []host.Service{
 		operator.service(),
 		clouds.service(), // before the scripts, because clients are waiting for the move
+		graces.service(), // before the scripts and the trackers, which report to it
 		scripts.service(),
 		(&crashService{p: p}).service(), // after the scripts, because it lets another node promote its own
+		graces.states(),
 		(&eventLogService{p: p}).service(),
 		mail.service(),
 		stalls.service(),

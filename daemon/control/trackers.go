@@ -9,6 +9,7 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/control/track"
+	"github.com/keepmesh/keepmesh/daemon/core/grace"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/xslices"
@@ -17,7 +18,8 @@ import (
 
 // trackerService runs the vrrp_scripts, and watches the tracked files and processes.
 type trackerService struct {
-	p *process
+	p      *process
+	graces *graceService
 	// onFileValue is told each value of a tracked file, on the loop.
 	onFileValue func(id string, value int)
 
@@ -30,9 +32,10 @@ type trackerService struct {
 	recorded map[string]string
 }
 
-func newTrackers(p *process) *trackerService {
-	t := &trackerService{p: p, recorded: map[string]string{}}
+func newTrackers(p *process, graces *graceService) *trackerService {
+	t := &trackerService{p: p, graces: graces, recorded: map[string]string{}}
 	t.scripts = track.NewTracker(p.exec, p.log, t.scriptChanged)
+	t.scripts.SetDeferrer(graces.defers)
 	return t
 }
 
@@ -53,6 +56,14 @@ func (t *trackerService) handOver(left *host.Bequest) error {
 	}
 	t.close()
 	return nil
+}
+
+// probe runs a script, or counts a process, out of turn.
+func (t *trackerService) probe(id string) {
+	t.scripts.Probe(id)
+	if t.procs != nil {
+		t.procs.Probe()
+	}
 }
 
 // fileStates returns the values of the tracked files.
@@ -106,6 +117,9 @@ func (t *trackerService) apply(o *host.Offer, scripts []track.ScriptConfig, brok
 	t.scripts.Apply(scripts)
 	t.applyProcessesAndFiles(o)
 	t.brokenScripts = broken
+	for _, s := range broken {
+		t.graces.defers(s.ID, grace.Result{Began: time.Now()}, s.Cause) // ends a grace
+	}
 	t.announceBrokenScripts()
 }
 
@@ -134,6 +148,7 @@ func (t *trackerService) close() {
 func (t *trackerService) applyProcessesAndFiles(o *host.Offer) {
 	if t.procs == nil && len(o.Config.Processes) > 0 {
 		t.procs = track.NewProcesses(0, t.p.log, t.scriptChanged)
+		t.procs.SetDeferrer(t.graces.defers)
 	}
 	if t.procs != nil {
 		t.procs.Enlarge(o.Config.ProcessBuffer)
@@ -192,6 +207,7 @@ func (t *trackerService) withScripts(instances []ipc.InstanceStatus) []ipc.Insta
 		for c := range xslices.Refs(i.Checks) {
 			s := states[c.Tracker]
 			c.PrimaryOnly, c.Output = s.PrimaryOnly, s.Output
+			c.GraceMS = t.graces.graceLeft(c.Tracker).Milliseconds()
 			if !s.Since.IsZero() {
 				c.AgeMS = time.Since(s.Since).Milliseconds()
 			}

@@ -13,6 +13,10 @@ type Check struct {
 	PrimaryOnly bool   `json:"PrimaryOnly,omitempty"` // meant to pass on exactly one node
 	Output      string `json:"Output,omitempty"`      // the last line of the last failed run, escaped; empty while it passes
 	AgeMS       int64  `json:"AgeMS,omitempty"`       // since it began to pass or to fail
+
+	// GraceMS is how much longer the failure of a script or process is deferred; 0 if it is not. The
+	// check counts as passing meanwhile.
+	GraceMS int64 `json:"GraceMS,omitempty"`
 }
 
 // Check returns the instance's check with this tracker ID, or nil.

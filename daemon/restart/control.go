@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/checks"
+	"github.com/keepmesh/keepmesh/daemon/core/grace"
 	"github.com/keepmesh/keepmesh/daemon/facts"
 	"github.com/keepmesh/keepmesh/lvs"
 )
@@ -16,6 +17,8 @@ type Control struct {
 	Scripts   []Script      `json:"scripts,omitempty"`
 	Processes []Process     `json:"processes,omitempty"`
 	Files     []TrackedFile `json:"files,omitempty"`
+	// Graces are the checks that have a grace or are damped.
+	Graces []grace.Saved `json:"graces,omitempty"`
 	// OwnFIFOs are the notify FIFOs that the daemon has created, and removes when it stops.
 	OwnFIFOs []string  `json:"own_fifos,omitempty"`
 	Notifier Notifier  `json:"notifier,omitzero"`

@@ -64,6 +64,7 @@ type Run struct {
 
 	mu       sync.Mutex // taken before the Executor's
 	pid      int        // 0 before the fork and from the moment of reaping
+	group    int        // the ID of its process group, also after the reaping; 0 if it is unknown
 	loaded   bool       // the execve has succeeded
 	over     bool       // the result has been decided
 	timer    *time.Timer
@@ -89,6 +90,14 @@ func (r *Run) Result() Result { return r.result }
 // LastLine is the last non-blank line that a script with Command.Capture printed, shortened and
 // with unprintable characters escaped. It is only valid once Ended is closed.
 func (r *Run) LastLine() string { return r.lastLine }
+
+// HasBackground reports whether a script that has ended has left processes in its group. Call it
+// only shortly after the end, since the group's ID may be reused later.
+func (r *Run) HasBackground() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.group != 0 && !errors.Is(syscall.Kill(-r.group, 0), syscall.ESRCH)
+}
 
 // finish delivers the result. The goroutine that sets over calls it, once.
 func (r *Run) finish(res Result) {
@@ -159,6 +168,7 @@ func (r *Run) fork(f *forker) {
 		return
 	}
 	r.pid, r.lifeline = p.pid, lifeline
+	r.group = p.pid
 	r.armLocked(r.limit())
 	var captured chan string
 	switch {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/core/grace"
 	"github.com/keepmesh/keepmesh/daemon/facts"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/netif"
@@ -240,7 +241,8 @@ type Control struct {
 	Scripts                 []Script // tracked ones only
 	Files                   []File
 	Processes               []Process
-	ProcessBuffer           int // process_monitor_rcv_bufs
+	ProcessBuffer           int              // process_monitor_rcv_bufs
+	Graces                  []grace.Instance // the instances with checks whose failure may be deferred
 	Hooks                   []Hooks
 	FIFOs                   []FIFO
 	SaveDir                 string // config_save_dir

@@ -47,13 +47,14 @@ const (
 	OfConnections = "connections" // end_connections or keep_connections does not work, in whole or in part
 	OfSecurity    = "security"    // a key file or the HTTP listener is open to others
 	OfFlapping    = "flapping"    // faults keep moving an address to or from the node
+	OfDamping     = "damping"     // a check keeps failing right after takeovers, so its failures count later
 	OfBalancer    = "balancer"    // a setting of the host or a failing path keeps a virtual server from working
 	OfConntrack   = "conntrack"   // the kernel's connection tracking table is full
 	OfLog         = "error"       // an error was logged recently
 )
 
 // Kinds lists the kinds of the alarms that a node raises itself.
-var Kinds = []string{OfReload, OfConfig, OfMesh, OfStore, OfCertificate, OfGate, OfProbe, OfLog, OfCloud, OfNotify, OfConnections, OfSecurity, OfFlapping, OfBalancer, OfConntrack, OfEdit}
+var Kinds = []string{OfReload, OfConfig, OfMesh, OfStore, OfCertificate, OfGate, OfProbe, OfLog, OfCloud, OfNotify, OfConnections, OfSecurity, OfFlapping, OfBalancer, OfConntrack, OfEdit, OfDamping}
 
 // Code returns the exit code of status --check: 2 with a critical alarm, 1 with a warning, else 0.
 func (s *Status) Code() int {

@@ -80,6 +80,9 @@ type CheckResult struct {
 	Output  string `json:"output,omitempty"` // the last line that a failing script printed
 	// Since is when a script began to pass or to fail, by the queried node's clock.
 	Since time.Time `json:"since,omitzero"`
+	// GraceMS is how much longer a failure is deferred after a takeover or a notify script; 0 if none
+	// is. State is up meanwhile.
+	GraceMS int64 `json:"grace_ms,omitempty"`
 }
 
 // Pace is the failover time that a node's stall history allows under failover_speed auto.

@@ -78,6 +78,7 @@ func Control(c *config.Config, mesh *config.Mesh, nodeID string) settings.Contro
 			})
 		}
 	}
+	out.Graces = t.graces(gracedChecks(&out))
 	for n, f := range []config.FIFO{c.Global.NotifyFIFO, c.Global.VRRPNotifyFIFO, c.Global.LVSNotifyFIFO} {
 		// The last FIFO belongs to keepalived's checker process, which runs only if there are
 		// virtual servers.

@@ -37,7 +37,7 @@ func checkResults(in *Input) (out []status.CheckResult) {
 
 func newCheckResult(node string, check ipc.Check, now time.Time) status.CheckResult {
 	kind, name, _ := strings.Cut(check.Tracker, ":")
-	c := status.CheckResult{Name: name, Kind: kind, Node: node, State: status.HealthUp, MayFail: true, Output: check.Output}
+	c := status.CheckResult{Name: name, Kind: kind, Node: node, State: status.HealthUp, MayFail: true, Output: check.Output, GraceMS: check.GraceMS}
 	if check.AgeMS > 0 {
 		c.Since = now.Add(-time.Duration(check.AgeMS) * time.Millisecond)
 	}

@@ -20,8 +20,19 @@ func (c *alarmList) checks(s *status.Status, i *status.Instance, in *Input, r *r
 			if v.current() && v.term(tracker).State == ipc.TrackerDown && !r.reversed(v, tracker) {
 				c.failedCheck(s, i, in, r, v, tracker)
 			}
+			c.deferredCheck(i, v, tracker)
 		}
 	}
+}
+
+// deferredCheck raises the alarm for a check that fails on one node during its grace.
+func (c *alarmList) deferredCheck(i *status.Instance, v *view, tracker string) {
+	check := v.inst.Check(tracker)
+	if !v.current() || check == nil || check.GraceMS == 0 {
+		return
+	}
+	c.add(status.OfCheck, status.Warning, i.Name, "%s: check %s fails on %s right after a takeover or a notify script. The service may be restarting, and has a grace of another %.1f s",
+		i.Name, checkName(tracker), v.node.Name, float64(check.GraceMS)/1000)
 }
 
 // failedCheck raises the alarm for a check that fails on one node.

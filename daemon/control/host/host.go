@@ -80,6 +80,7 @@ const (
 	Trial                  // the node has a version of the configuration on trial
 	Group                  // the node has only part of a sync group
 	Cloud                  // the node cannot reach the cloud provider that moves the addresses
+	Grace                  // a check of the node fails during its grace, or is damped
 	Spread                 // the node is the holder or the heir of a unit in a pool
 	Sources                // the number of sources
 )

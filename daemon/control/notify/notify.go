@@ -123,6 +123,8 @@ type Config struct {
 	// Mail is called, after scripts and FIFOs, for each transition of an object
 	// with Hooks.Mail. It must not wait. Nil sends nothing.
 	Mail func(Change)
+	// Activity may be nil.
+	Activity Activity
 }
 
 // Notifier reports changes. See the package comment.
@@ -138,6 +140,8 @@ type Notifier struct {
 	closed  bool
 	ending  bool
 	running map[*script.Run]started // notify scripts, not readers of FIFOs
+
+	activity Activity // may be nil
 
 	sequences map[Object]*sequence
 	problems  map[Object]string // as reported to the observer
@@ -204,6 +208,7 @@ func (n *Notifier) replace(cfg Config) (pending []<-chan struct{}, err error) {
 		n.awaitVRRP()
 	}
 	n.hooks, n.mail = n.keepRetired(cfg.Hooks), cfg.Mail
+	n.activity = cfg.Activity
 	for o := range n.problems {
 		n.report(o, "")
 	}
@@ -244,7 +249,7 @@ func (n *Notifier) Notify(c Change) {
 		return
 	}
 	if c.State == MasterRxLowerPri && h.MasterRxLowerPri != nil {
-		n.startReported(o, *h.MasterRxLowerPri)
+		n.noteScript(o, Master, n.startReported(o, *h.MasterRxLowerPri))
 	}
 	n.write(c.Line(), false)
 }
@@ -255,6 +260,7 @@ func (n *Notifier) publish(s *sequence, c Change) {
 	c = h.reported(c)
 	s.written, s.published = c.State, true
 	n.write(c.Line(), false)
+	n.noteLine(s.object, c.State)
 	if h.Mail && n.mail != nil {
 		n.mail(c)
 	}
@@ -314,7 +320,7 @@ func (n *Notifier) track(line string, last bool, ended func(script.Result), begi
 }
 
 // startReported runs a script that belongs to no sequence, and reports its failure.
-func (n *Notifier) startReported(o Object, cmd script.Command) {
+func (n *Notifier) startReported(o Object, cmd script.Command) *script.Run {
 	var process *script.Run
 	process = n.start(cmd, nil, false, func(res script.Result) {
 		switch {
@@ -324,6 +330,7 @@ func (n *Notifier) startReported(o Object, cmd script.Command) {
 			n.report(o, "")
 		}
 	})
+	return process
 }
 
 // serverKind is the Kind of an Object that stands for a virtual or real server.

@@ -185,6 +185,7 @@ func (n *Notifier) inheritScripts() {
 			r, x := &run{state: running.State, line: running.Line, started: true}, invocation{command: script.Command{Line: running.Line}}
 			if r.process = n.adoptNotifyScript(&running, func(res script.Result) { n.ended(s, r, x, res) }); r.process != nil {
 				s.runs = append(s.runs, r)
+				n.noteScript(s.object, r.state, r.process)
 				go n.watch(s, r, x, r.process)
 			}
 		}

@@ -114,6 +114,7 @@ func (n *Notifier) run(s *sequence, state string, scripts []invocation) {
 		s.runs = append(s.runs, r)
 		r.line = x.command.Line
 		r.process = n.start(x.command, x.extra, r.state == Stop, func(res script.Result) { n.ended(s, r, x, res) })
+		n.noteScript(s.object, state, r.process)
 		go n.watch(s, r, x, r.process)
 	}
 }

@@ -9,6 +9,7 @@
 // Invariants:
 //   - Each script reports up or down after its first run, regardless of rise and fall, and then
 //     only on a change. A built-in check also reports a new reason for its failure.
+//   - A failure that the [Deferrer] holds back leaves the state as it is, and is not reported.
 //   - A script never runs twice at once.
 //   - Apply leaves an unchanged script alone. A changed one runs at once, and keeps its state.
 //

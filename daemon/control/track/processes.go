@@ -69,6 +69,7 @@ type process struct {
 	count     int
 	changing  bool
 	due       time.Time // when the change counts
+	deferred  bool      // the change is due, but the Deferrer holds it back
 }
 
 func (p *process) matches(name, cmdline []byte) bool {
@@ -143,6 +144,7 @@ type Processes struct {
 	closed bool
 	procs  map[string]*process
 	census census
+	defers Deferrer
 	conn   *connector // nil while polling
 	buffer int        // the connector's receive buffer, in bytes
 
@@ -160,7 +162,7 @@ func NewProcesses(every time.Duration, log *slog.Logger, emit func(id string, up
 	}
 	p := &Processes{
 		log: log, every: every, census: newCensus("/proc"), procs: map[string]*process{},
-		emit: emit, wake: bell.New(), quit: make(chan struct{}), outbox: newOutbox(),
+		emit: emit, wake: bell.New(), quit: make(chan struct{}), outbox: newOutbox(), defers: neverDefer,
 	}
 	if connect {
 		go p.listen()
@@ -269,7 +271,7 @@ func (p *Processes) scan() (wait time.Duration, any bool) {
 	now := time.Now()
 	wait = p.every
 	for i, proc := range all {
-		changed := proc.step(now, counts[i])
+		changed := p.stepLocked(proc, now, counts[i])
 		if changed {
 			word := "lost"
 			if proc.up {
@@ -279,7 +281,10 @@ func (p *Processes) scan() (wait time.Duration, any bool) {
 		}
 		up, cause := proc.up, proc.cause()
 		p.put(proc.ID, func() { p.emit(proc.ID, up, cause) }, changed)
-		if proc.changing {
+		switch {
+		case proc.deferred:
+			wait = min(wait, recountEvery)
+		case proc.changing:
 			wait = min(wait, max(proc.due.Sub(now), time.Millisecond))
 		}
 	}

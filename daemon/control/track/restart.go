@@ -15,7 +15,7 @@ func (t *Tracker) Save() (saved []restart.Script) {
 			continue
 		}
 		x := restart.Script{ID: id, Counter: s.machine.r, Result: s.last, Output: s.output, Since: s.since}
-		if s.run == nil && (s.url == nil || !s.url.running) {
+		if !s.isRunning() {
 			x.NextIn = max(time.Until(s.due), 0)
 		}
 		if s.url != nil {

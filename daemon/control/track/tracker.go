@@ -47,6 +47,7 @@ type Tracker struct {
 	mu      sync.Mutex
 	closed  bool
 	scripts map[string]*tracked
+	defers  Deferrer
 }
 
 // tracked is one script. The Tracker's mutex guards it. Once it is removed or replaced, gone is
@@ -55,6 +56,7 @@ type tracked struct {
 	cfg     ScriptConfig
 	machine Script
 	due     time.Time
+	began   time.Time // of the last run
 	timer   *time.Timer
 	run     *script.Run // nil while none runs
 	gone    bool
@@ -87,7 +89,7 @@ type outcome struct {
 // log discards.
 func NewTracker(exec *script.Executor, log *slog.Logger, emit func(id string, up bool, cause string)) *Tracker {
 	log = cmp.Or(log, slog.New(slog.DiscardHandler))
-	return &Tracker{exec: exec, log: log, emit: emit, outbox: newOutbox(), scripts: map[string]*tracked{}}
+	return &Tracker{exec: exec, log: log, emit: emit, outbox: newOutbox(), scripts: map[string]*tracked{}, defers: neverDefer}
 }
 
 // Apply sets the scripts to run. New and changed ones start at once, and the runs of removed or
@@ -183,6 +185,7 @@ func (t *Tracker) startLocked(s *tracked) {
 		return
 	}
 	s.overran = false
+	s.began = time.Now()
 	cmd := s.cfg.Command
 	cmd.Capture = true
 	s.run = t.exec.Start(cmd, nil, s.cfg.timeout(), func(r script.Result) { t.finished(s, r) })
@@ -232,7 +235,7 @@ func (t *Tracker) recordLocked(s *tracked, o outcome) {
 		t.log.Debug(fmt.Sprintf("Script `%s` now returning %s", plainName(s.cfg.ID), o.status), "before", s.last)
 		s.last = o.text
 	}
-	tr := s.machine.Result(o.ok)
+	tr := t.countLocked(s, o)
 	if tr == None {
 		return
 	}

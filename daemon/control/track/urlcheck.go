@@ -93,6 +93,7 @@ func (t *Tracker) startURLLocked(s *tracked) {
 		return
 	}
 	u.running, u.overdue = true, false
+	s.began = time.Now()
 	go func() { t.urlFinished(s, u.run(s.cfg.timeout())) }()
 }
 
