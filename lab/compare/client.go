@@ -12,13 +12,20 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-const (
-	requestInterval = 20 * time.Millisecond
+// pace is the timing of a client's requests.
+type pace struct {
+	interval time.Duration
 	// connectTimeout is the time for the kernels' handshake. A SYN that has waited longer in the
 	// client's ARP queue counts as unserved.
-	connectTimeout = 60 * time.Millisecond
+	connectTimeout time.Duration
 	// replyTimeout is the time for the service's reply, which depends on this process being scheduled.
-	replyTimeout = 500 * time.Millisecond
+	replyTimeout time.Duration
+}
+
+var (
+	nativePace = pace{interval: 20 * ms, connectTimeout: 60 * ms, replyTimeout: 500 * ms}
+	// emulatedPace leaves a virtual machine's only CPU to the daemons.
+	emulatedPace = pace{interval: 100 * ms, connectTimeout: 150 * ms, replyTimeout: 2 * time.Second}
 )
 
 // stretch is a time in which one node, or nobody, served every request. It lasts until the next one.
@@ -29,6 +36,7 @@ type stretch struct {
 
 // client sends requests to the floating address, and records who serves them.
 type client struct {
+	pace   pace
 	onMove func() // called when another node starts to serve; must not block
 	quit   atomic.Bool
 	done   chan error
@@ -47,8 +55,8 @@ type request struct {
 	server   Node
 }
 
-func startClient(h *lab.Host, onMove func()) *client {
-	c := &client{onMove: onMove, done: make(chan error, 1)}
+func startClient(h *lab.Host, p pace, onMove func()) *client {
+	c := &client{pace: p, onMove: onMove, done: make(chan error, 1)}
 	go func() { c.done <- h.InNetwork(c.run) }()
 	return c
 }
@@ -73,11 +81,11 @@ func (c *client) run() error {
 			return err
 		}
 		pending = append(pending, r)
-		c.noteDelay(r.sent - previous - requestInterval)
+		c.noteDelay(r.sent - previous - c.pace.interval)
 		previous = r.sent
-		sleepThread(requestInterval)
+		sleepThread(c.pace.interval)
 		for _, r := range pending {
-			r.poll()
+			r.poll(c.pace)
 		}
 		for len(pending) > 0 && pending[0].finished {
 			c.record(pending[0])
@@ -114,7 +122,7 @@ func sendRequest() (*request, error) {
 }
 
 // poll finishes the request if it has a reply, has failed or has timed out.
-func (r *request) poll() {
+func (r *request) poll(p pace) {
 	if r.finished {
 		return
 	}
@@ -124,9 +132,9 @@ func (r *request) poll() {
 	switch {
 	case n > 0:
 		r.finish(Node(reply[:n]))
-	case !errors.Is(err, unix.EAGAIN), age > replyTimeout:
+	case !errors.Is(err, unix.EAGAIN), age > p.replyTimeout:
 		r.finish(Nobody)
-	case age > connectTimeout && tcpState(r.fd) == unix.BPF_TCP_SYN_SENT:
+	case age > p.connectTimeout && tcpState(r.fd) == unix.BPF_TCP_SYN_SENT:
 		r.finish(Nobody)
 	}
 }

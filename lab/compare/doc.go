@@ -9,11 +9,12 @@
 //	                                 core ── gateway, client, witness
 //	        lb2, backend2 ── rack2 ──┘
 //
-// The client sends a request to port 80 of the floating address every 20 ms, through its kernel's
-// ARP cache. It is an ordinary host and sends no ARP probes, so the measurement neither repairs a
-// stale cache nor reaches a node through a blocked port. It also opens idle connections to a second
-// port: before the event, during outages, and whenever another node starts to serve. They outlive a
-// restart of the service, so only the daemon or the event can end them.
+// The client sends a request to port 80 of the floating address every 20 ms (100 ms in a virtual
+// machine), through its kernel's ARP cache. It is an ordinary host and sends no ARP probes, so the
+// measurement neither repairs a stale cache nor reaches a node through a blocked port. It also
+// opens idle connections to a second port: before the event, during outages, and whenever another
+// node starts to serve. They outlive a restart of the service, so only the daemon or the event can
+// end them.
 //
 // Invariants:
 //   - A sample counts only if its fault was seen to take effect.

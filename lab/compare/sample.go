@@ -68,7 +68,11 @@ func (s *site) measure(ctx context.Context, e Event) (o Outcome, err error) {
 func (x *sample) run(e Event) Outcome {
 	x.prepare(e)
 	x.stall = 0
-	c := startClient(x.client, func() { x.connections.open(x.ctx) })
+	p := nativePace
+	if e.NeedsVM() {
+		p = emulatedPace
+	}
+	c := startClient(x.client, p, func() { x.connections.open(x.ctx) })
 	quiet := false
 	err := script.Attempt(func() {
 		x.awaitHolder(c)

@@ -28,21 +28,27 @@ func TestOrdinaryEvents(t *testing.T) {
 	if len(cases) == 0 {
 		t.Fatal("no case matches KEEPMESH_CASES")
 	}
-	rows, err := compare.Run(t.Context(), cases, compare.Options{
-		Bin: binary, Systems: compare.Systems(), Attempts: 2,
-		Progress: func(c compare.Case, system compare.System, r compare.Result) {
-			t.Logf("%s, %s: %s; %s %v", c, system, r, strings.Join(r.Timeline, ", "), r.Err)
-		},
-	})
-	err = errors.Join(err, compare.WriteJSON(os.Stdout, rows, compare.Systems()), compare.WriteTable(os.Stdout, rows, compare.Systems()))
+	var rows []compare.Row
+	for _, c := range cases {
+		rows = append(rows, compareInTurn(t, c))
+	}
+	err = errors.Join(compare.WriteJSON(os.Stdout, rows, compare.Systems()), compare.WriteTable(os.Stdout, rows, compare.Systems()))
 	if err != nil {
 		t.Error(err)
 	}
-	for _, row := range rows {
-		for system, result := range row.Results {
-			if result.Err != nil {
-				t.Errorf("%s, %s: %v", row.Case, system, result.Err)
-			}
+}
+
+// compareInTurn runs one system after the other, because the guest's only CPU cannot carry three labs.
+func compareInTurn(t *testing.T, c compare.Case) compare.Row {
+	row := compare.Row{Case: c, Results: map[compare.System]compare.Result{}}
+	for _, system := range compare.Systems() {
+		rows, err := compare.Run(t.Context(), []compare.Case{c}, compare.Options{Bin: binary, Systems: []compare.System{system}})
+		result := rows[0].Results[system]
+		row.Results[system] = result
+		t.Logf("%s, %s: %s; %s", c, system, result, strings.Join(result.Timeline, ", "))
+		if err := errors.Join(err, result.Err); err != nil {
+			t.Errorf("%s, %s: %v", c, system, err)
 		}
 	}
+	return row
 }
