@@ -34,7 +34,8 @@ func TestActivityIsToldOfScriptsAndLines(t *testing.T) {
 		n.Transition(Transition{Change: Change{Kind: ipc.Instance, Name: "VI", State: state}, At: time.Now()})
 		flush(t, n)
 	}
-	if want := (activities{"script of VI", "line of VI", "script of VI"}); !slices.Equal(got, want) {
+	n.Repeat(Change{Kind: ipc.Group, Name: "G", State: Master})
+	if want := (activities{"script of VI", "line of VI", "script of VI", "line of G"}); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -280,6 +280,7 @@ func (n *Notifier) Repeat(c Change) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.write(c.Line(), false)
+	n.noteLine(Object{c.Kind, c.Name}, c.State)
 }
 
 // start runs one notify script; the mutex is held, also when ended is called. A script that belongs

@@ -218,6 +218,42 @@ func TestGrace(t *testing.T) {
 			}
 			n.die(time.Second + interval)
 		},
+		"a slow script has only the rest of its grace after its end": func(n *node) {
+			n.takeOver()
+			id := n.start(vi)
+			n.pass(8 * time.Second)
+			n.ScriptEnded(n.now, id, Succeeded)
+			n.die(2 * time.Second)
+		},
+		"an expired grace is not given again": func(n *node) {
+			n.promote(Failed)
+			for !n.down {
+				n.step(false)
+			}
+			n.Defers(n.now, web, Result{OK: true})
+			n.down = false
+			n.die(interval)
+		},
+		"a hung script is forgotten": func(n *node) {
+			n.start(vi)
+			n.now = n.now.Add(MaxGrace)
+			n.Advance(n.now)
+			if saved := n.Save(n.now); len(saved) > 0 {
+				n.t.Errorf("the state is %+v", saved)
+			}
+		},
+		"a restart does not lengthen it": func(n *node) {
+			n.promote(Succeeded)
+			n.survive(5 * time.Second)
+			n.restart()
+			n.start(vi)
+			n.die(5*time.Second + interval)
+		},
+		"a restart keeps it short after a failed script": func(n *node) {
+			n.promote(Failed)
+			n.restart()
+			n.die(1500 * ms)
+		},
 		"a reload keeps it": func(n *node) {
 			n.promote(Succeeded)
 			n.survive(time.Second)
@@ -295,6 +331,21 @@ func TestDamping(t *testing.T) {
 			}
 			n.wantDamped(false)
 		},
+		"one takeover counts once": func(n *node) {
+			n.takeOver()
+			for range 5 {
+				n.step(false)
+				n.step(true)
+			}
+			n.wantDamped(false)
+		},
+		"a backup's grace after an expired one is no repetition": func(n *node) {
+			n.promote(Succeeded)
+			n.die(6 * time.Second)
+			n.start(vi)
+			n.survive(time.Second)
+			n.wantDamped(false)
+		},
 		"failures count from the end of a slow script": func(n *node) {
 			for range 3 {
 				n.takeOver()
@@ -367,7 +418,9 @@ func TestDamping(t *testing.T) {
 // Without the probe, a check with a long interval would blame a script for a later failure.
 func TestCheckIsProbedOnceAfterAScript(t *testing.T) {
 	n := newNode(t)
-	n.promote(Succeeded)
+	id := n.promote(Background)
+	n.pass(time.Second)
+	n.ScriptEnded(n.now, id, Succeeded)
 	at := n.Deadline()
 	if want := n.now.Add(settleTime); !at.Equal(want) {
 		t.Fatalf("the deadline is %v, want %v", at, want)
