@@ -8,11 +8,13 @@ import (
 	"slices"
 	"time"
 
+	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/control/lan"
 	"github.com/keepmesh/keepmesh/daemon/failover"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/netif"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
@@ -79,10 +81,20 @@ func (o *Operator) drill(ctx context.Context, want *client.Drill) (client.Drille
 	}
 	err = o.host.Call(ctx, first.To, "/v1/node/rehearse", rehearsal{want.Way, first.Instance, first.From, want.By}, &out)
 	out.Also = also
-	if i := s.Named(first.Instance); len(i) == 1 && i[0].Replaced != nil {
-		out.Within = time.Duration(i[0].Replaced.WithinMS) * time.Millisecond
+	if i := s.Named(first.Instance); len(i) == 1 {
+		out.Within = predictedTime(i[0], want.Way)
 	}
 	return out, err
+}
+
+// predictedTime returns the failover time for a kind of drill, or 0 if VRRP's timers apply. Without a
+// lease, the quick takeover needs a silent host, and the kernel of a frozen holder still replies.
+func predictedTime(i *status.Instance, way string) time.Duration {
+	isLeased := i.Fencing.Policy == config.PolicyQuorum
+	if i.Replaced == nil || (way == client.Frozen && !isLeased) {
+		return 0
+	}
+	return time.Duration(i.Replaced.WithinMS) * time.Millisecond
 }
 
 // breakDown is the holder's part. It stalls or kills the vrrp process.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/client"
+	"github.com/keepmesh/keepmesh/daemon/status"
 )
 
 func TestADrillMeasuresTheTakeoverAndTheReturn(t *testing.T) {
@@ -97,4 +98,13 @@ func TestReturningNodeDropsSupersededOverride(t *testing.T) {
 			t.Error(got)
 		}
 	})
+}
+
+func TestFrozenHolderWithoutALeaseIsReplacedByTheTimer(t *testing.T) {
+	for policy, want := range map[string]time.Duration{"availability": 0, "quorum": 250 * time.Millisecond} {
+		i := &status.Instance{Fencing: status.Fencing{Policy: policy}, Replaced: &status.Replaced{WithinMS: 250}}
+		if got := predictedTime(i, client.Frozen); got != want {
+			t.Errorf("%s: got a prediction of %s, want %s", policy, got, want)
+		}
+	}
 }
