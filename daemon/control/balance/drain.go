@@ -95,6 +95,7 @@ func noSuchServer(real, virtual string) error {
 func (b *Balancer) changeDrains(c change) error {
 	previous := b.drains
 	b.drains.list = b.afterChange(b.drains.list, &c)
+	c.KeepsAServer = c.Drain != nil && len(b.emptied(previous.list, b.drains.list)) == 0
 	b.drains.changes = append(slices.Clone(b.drains.changes), c)
 	if err := b.saver.save(b); err != nil {
 		b.drains = previous

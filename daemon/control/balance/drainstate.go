@@ -51,6 +51,8 @@ type change struct {
 	Real    string `json:"Real"`
 	Virtual string `json:"Virtual,omitempty"`
 	Drain   *drain `json:"Drain,omitempty"`
+	// KeepsAServer is set if the Drain took no virtual server's last real server on this node.
+	KeepsAServer bool `json:"KeepsAServer,omitempty"`
 }
 
 // drains holds the active drains.
@@ -138,10 +140,7 @@ func (b *Balancer) mergedWith(before []byte, now clock.Time) (list []drain, vers
 	var old agreedDrains
 	list = b.drains.list
 	if json.Unmarshal(before, &old) == nil { // an unreadable list is replaced
-		list = old.here(b.drains.list, now)
-		for n := range b.drains.changes {
-			list = b.afterChange(list, &b.drains.changes[n])
-		}
+		list = b.withLocalChanges(old.here(b.drains.list, now))
 	}
 	return list, max(now.Wall.UnixMicro(), old.Version+1, b.drains.agreed+1)
 }
@@ -173,9 +172,7 @@ func (b *Balancer) TakeDrains(list []byte) {
 			return
 		}
 		b.drains.list, b.drains.agreed, b.drains.ended = all.here(b.drains.list, b.opt.Clock()), all.Version, false
-		for n := range b.drains.changes {
-			b.drains.list = b.afterChange(b.drains.list, &b.drains.changes[n])
-		}
+		b.drains.list = b.withLocalChanges(b.drains.list)
 		b.applyDrains()
 		b.saver.check(b.saver.save(b))
 	})

@@ -73,14 +73,14 @@ func TestDrainsOfPreviousReleaseExpire(t *testing.T) {
 func TestUnsharedDrainsAreKept(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	a, b := newServer(t), newServer(t)
-	r.load(service(a.checked(), b.checked()))
+	a, b, c := newServer(t), newServer(t), newServer(t)
+	r.load(service(a.checked(), b.checked(), c.checked()))
 	if _, err := r.Drain(a.addr, "", 0); err != nil || !r.Unshared() {
 		t.Fatalf("%v", err)
 	}
 	others := forOthers([]drain{newDrain(b.addr, "", 0, clock.Now())}, time.Now().Add(time.Hour).UnixMicro(), clock.Now())
 	r.TakeDrains(others)
-	both := []string{a.addr + " 0", b.addr + " 0"}
+	both := []string{a.addr + " 0", b.addr + " 0", c.addr + " 1"}
 	slices.Sort(both)
 	r.table(both...)
 	next, changes := r.Drains(others)
@@ -93,6 +93,45 @@ func TestUnsharedDrainsAreKept(t *testing.T) {
 	}
 	if next, _ = r.Drains(next); strings.Contains(string(next), b.addr) {
 		t.Errorf("undrained: %s", next)
+	}
+}
+
+// Two survivors of a pair have each drained one of two servers. Only a forced drain takes the last one.
+func TestDrainsThatWereMadeApartLeaveAServer(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		othersAge time.Duration
+		isForced  bool
+		own, peer string // the weights of the server that each node has drained
+	}{
+		"the peer's is older": {time.Hour, false, "0", "1"},
+		"the own is older":    {-time.Hour, false, "1", "0"},
+		"both were forced":    {time.Hour, true, "0", "0"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t)
+			own, peer := newServer(t), newServer(t)
+			r.load(service(own.checked(), peer.checked()))
+			drained := []string{own.addr}
+			if c.isForced {
+				drained = append(drained, peer.addr)
+			}
+			for _, addr := range drained {
+				if _, err := r.Drain(addr, "", 0); err != nil {
+					t.Fatal(err)
+				}
+			}
+			others := forOthers([]drain{{Real: peer.addr, Since: time.Now().Add(-c.othersAge)}}, 1, clock.Now())
+			if c.isForced {
+				others = forOthers(nil, 1, clock.Now())
+			}
+			r.TakeDrains(others)
+			next, _ := r.Drains(others)
+			if text := string(next); strings.Contains(text, own.addr) != (c.own == "0") || strings.Contains(text, peer.addr) != (c.peer == "0") {
+				t.Errorf("the shared list is %s", text)
+			}
+			r.table(slices.Sorted(slices.Values([]string{own.addr + " " + c.own, peer.addr + " " + c.peer}))...)
+		})
 	}
 }
 

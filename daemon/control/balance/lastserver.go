@@ -2,6 +2,7 @@ package balance
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/status"
@@ -114,4 +115,57 @@ func keepsAServer(health *status.LVS, before, after map[serverName]bool) error {
 		return refusal
 	}
 	return nil
+}
+
+// withLocalChanges applies this node's unshared changes to the cluster's list. Drains that were made
+// apart from each other may add up to all servers of a virtual server. The oldest of them then ends.
+func (b *Balancer) withLocalChanges(list []drain) []drain {
+	for n := range b.drains.changes {
+		c := &b.drains.changes[n]
+		next := b.afterChange(list, c)
+		for c.KeepsAServer {
+			oldest := b.oldestDrainIn(b.emptied(list, next), next)
+			if oldest < 0 {
+				break
+			}
+			next = slices.Delete(next, oldest, oldest+1)
+		}
+		list = next
+	}
+	return list
+}
+
+// emptied returns the IDs of the virtual servers that have an undrained real server with the drains
+// before, and none with the drains after.
+func (b *Balancer) emptied(before, after []drain) (ids []string) {
+	if b.plan == nil {
+		return nil
+	}
+	was, is := b.drainedBy(before), b.drainedBy(after)
+	made := b.plan.made
+	for n := range made.Virtual {
+		v, vs := &made.Virtual[n], &made.Config.VirtualServers[n]
+		hadOne, hasOne := false, false
+		for i := range vs.Reals {
+			name := serverName{v.Name, v.RealName(&vs.Reals[i])}
+			hadOne = hadOne || !was[name]
+			hasOne = hasOne || !is[name]
+		}
+		if hadOne && !hasOne {
+			ids = append(ids, vs.ID)
+		}
+	}
+	return ids
+}
+
+// oldestDrainIn returns the index of the oldest drain that applies to one of the virtual servers, or -1.
+func (b *Balancer) oldestDrainIn(ids []string, list []drain) int {
+	oldest := -1
+	for n := range list {
+		applies := slices.ContainsFunc(b.matching(&list[n]), func(x Drained) bool { return slices.Contains(ids, x.VS) })
+		if applies && (oldest < 0 || list[n].Since.Before(list[oldest].Since)) {
+			oldest = n
+		}
+	}
+	return oldest
 }
