@@ -110,6 +110,9 @@ func noQuorumReason(s *consensus.Status) string {
 	case missing > 1:
 		which = fmt.Sprintf("%d of %s", missing, strings.Join(gone, ", "))
 	}
-	return fmt.Sprintf("there is no quorum, %d of %d voters can write and %d are needed; bring back %s, or, if they are lost permanently, continue without them with `keepmesh cluster recover`",
-		s.Able, s.Voters, s.Needed, which)
+	reason := fmt.Sprintf("there is no quorum, %d of %d voters can write and %d are needed; bring back %s", s.Able, s.Voters, s.Needed, which)
+	if s.Voters == 2 { // a recovery would lock the peer out; status names it if leases need one
+		return reason
+	}
+	return reason + ", or, if they are lost permanently, continue without them with `keepmesh cluster recover`"
 }

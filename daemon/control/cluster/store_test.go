@@ -52,3 +52,11 @@ func TestStoreErrorNamesMissingVoters(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestRecoveryIsNotSuggestedToAPair(t *testing.T) {
+	for voters, want := range map[int]bool{2: false, 3: true} {
+		if text := noQuorumReason(&consensus.Status{Voters: voters, Able: 1, Needed: 2}); strings.Contains(text, "cluster recover") != want {
+			t.Errorf("%d voters: %s", voters, text)
+		}
+	}
+}

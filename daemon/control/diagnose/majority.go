@@ -16,9 +16,10 @@ func (in *Input) majorityStaysLost() bool {
 	return !q.Have && q.Voters > 0 && q.Alive <= q.Voters/2 && in.Leaderless >= lease.MaxDuration && len(in.missingVoters()) > 0
 }
 
-// recoveryAdvice names the last resort after a lost majority, and its risk. It is empty at first.
-func (in *Input) recoveryAdvice() string {
-	if !in.majorityStaysLost() {
+// recoveryAdvice names the last resort after a lost majority, and its risk. It is empty at first, and
+// for a pair without leases. Its survivor works without a recovery, which would lock the peer out.
+func (in *Input) recoveryAdvice(isLeased bool) string {
+	if !in.majorityStaysLost() || (in.Quorum.Voters == 2 && !isLeased) {
 		return ""
 	}
 	missing := in.missingVoters()

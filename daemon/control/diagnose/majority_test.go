@@ -52,3 +52,15 @@ func TestStatusDoesNotContradictItselfAfterARecovery(t *testing.T) {
 		t.Error(text.String())
 	}
 }
+
+func TestRecoveryIsNamedOnAPairOnlyForLeases(t *testing.T) {
+	for policy, want := range map[string]bool{"availability": false, "quorum": true} {
+		in := silent(false, status.Signs{Port: status.Silent, LAN: status.Silent})
+		in.Quorum.Voters = 2
+		in.Leaderless = time.Minute
+		in.Self.Instances[0].Policy = policy
+		if text := strings.Join(Assemble(in).Warnings, "\n"); strings.Contains(text, "cluster recover") != want {
+			t.Errorf("%s:\n%s", policy, text)
+		}
+	}
+}

@@ -74,7 +74,7 @@ func (c *alarmList) quorum(in *Input, routers []*router, node string) {
 	case !q.Have && lossy:
 		c.add(status.OfQuorum, status.Warning, "", "No quorum: %s reaches only %d of %d voters, and many packets to the others are lost. %s the network is repaired", node, q.Alive, q.Voters, blocked)
 	case !q.Have:
-		c.add(status.OfQuorum, status.Warning, "", "No quorum. %s %d of %d voters run%s%s", blocked, q.Voters/2+1, q.Voters, missing, in.recoveryAdvice())
+		c.add(status.OfQuorum, status.Warning, "", "No quorum. %s %d of %d voters run%s%s", blocked, q.Voters/2+1, q.Voters, missing, in.recoveryAdvice(isLeased))
 	case q.FailureTolerance == 0 && q.Voters > 2 && q.Failing != "":
 		c.add(status.OfQuorum, status.Warning, "", "The disk of %s is not writable, so it cannot vote. One more failure loses quorum", q.Failing)
 	case q.FailureTolerance == 0 && q.Voters > 2 && q.Alive == q.Voters:
