@@ -68,6 +68,7 @@ var rules = map[string]rule{
 	"daemon/control/lanmon":         {[]string{"mesh", "netif", "internal", "daemon/clock", "daemon/ipc", "daemon/status", "daemon/control/host", "daemon/control/hostprobe", "daemon/control/lan"}, "a service knows the process through a narrow interface, and no other service"},
 	"daemon/control/mtu":            {[]string{"mesh", "internal", "daemon/clock", "daemon/status"}, "a service knows the process through a narrow interface, and no other service"},
 	"daemon/control/peerstatus":     {[]string{"mesh", "internal", "daemon/ipc", "daemon/status", "daemon/control/host", "daemon/control/hostprobe", "daemon/control/lan", "daemon/control/lanmon", "daemon/control/snapshot"}, "it collects reports and probes hosts, and changes nothing"},
+	"daemon/control/preemption":     {[]string{"mesh", "vrrp/outdated", "internal", "daemon/ipc", "daemon/control/host"}, "it decides from a snapshot and gossip, and knows no service"},
 	"daemon/control/snapshot":       {[]string{"internal", "daemon/ipc"}, "it only caches"},
 	"daemon/control/spreader":       {[]string{"mesh", "internal", "daemon/client", "daemon/clock", "daemon/control/host", "daemon/ipc", "daemon/core/spread", "daemon/status"}, "a service knows the process by its Host alone, and no other service"},
 	"daemon/core/lvsview":           {[]string{"stdlib", "daemon/status", "internal/phrase"}, "the view of the virtual servers only combines the reports that it is given"},

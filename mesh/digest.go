@@ -36,6 +36,8 @@ type Instance struct {
 	Vain  uint64 `json:"q,omitempty"`
 	Speed string `json:"z,omitempty"` // failover_speed; empty unless the instance needs a lease
 	Pool  Pool   `json:"g,omitzero"`
+	// CheckFails is set if a failing check lowers Effective. Nodes before capability 8 do not report it.
+	CheckFails bool `json:"w,omitempty"`
 }
 
 // Pool is the state of an instance in its pool (keyword spread) on one node. It is zero for an

@@ -14,7 +14,8 @@ import (
 func (r *Router) backupAdvert(now Instant, i *instance, ev *Advert, source netip.Addr, copied bool) {
 	r.reclaim(i, ev, source)
 	delaysPreemption := i.cfg.PreemptDelay > 0 && (i.preemptAt == 0 || i.preemptAt > now)
-	delaysPreemption = r.defersPreemption(now, i, ev) || r.preemptionBarred || delaysPreemption
+	isBarred := r.preemptionBarred && !i.exempt
+	delaysPreemption = r.defersPreemption(now, i, ev) || isBarred || delaysPreemption
 	switch {
 	// Priority zero: set the Active_Down_Timer to Skew_Time. The copy on the other wire must not
 	// delay the timer. It may shorten it, if older copies that were queued during a stall have

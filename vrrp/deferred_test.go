@@ -43,3 +43,19 @@ func TestDeferredPreemptionDelaysNoTakeover(t *testing.T) {
 	s := deferring(t)
 	s.run(time.Second).hear(50, topAddress).downAt(down100)
 }
+
+func TestBarredRouterPreemptsOnlyWhileExempt(t *testing.T) {
+	s := newSingle(t, nil)
+	s.n.step(&vrrp.PreemptionBarred{On: true})
+	s.follow(50, 10)
+	s.state(vrrp.Backup)
+	s.n.step(&vrrp.PreemptionExempt{On: true})
+	s.follow(200, 10)
+	s.state(vrrp.Backup)
+	s.n.step(&vrrp.PreemptionExempt{})
+	s.follow(50, 10)
+	s.state(vrrp.Backup)
+	s.n.step(&vrrp.PreemptionExempt{On: true})
+	s.follow(50, 4)
+	s.state(vrrp.Active)
+}

@@ -161,6 +161,13 @@ type PreemptionDeferred struct{ Limit time.Duration }
 // has an outdated configuration. A router that fails or resigns is replaced as usual.
 type PreemptionBarred struct{ On bool }
 
+// PreemptionExempt exempts an instance from PreemptionBarred while On is set, because a check of the
+// active router fails.
+type PreemptionExempt struct {
+	Instance InstanceID
+	On       bool
+}
+
 // Stop stops the Router. Active instances resign and release their addresses.
 type Stop struct{}
 
@@ -293,3 +300,5 @@ func (*StateChanged) action()    {}
 func (*GroupChanged) action()    {}
 func (*PriorityChanged) action() {}
 func (*Note) action()            {}
+
+func (ev *PreemptionExempt) instance() InstanceID { return ev.Instance }

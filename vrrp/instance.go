@@ -31,6 +31,7 @@ type instance struct {
 	due        Instant // Active_Down_Timer in Backup, Adver_Timer in Active
 	preemptAt  Instant // end of the preempt delay; zero: not running
 	deferredAt Instant // start of a deferred preemption; zero: none
+	exempt     bool    // see PreemptionExempt
 	announceAt Instant // second set after becoming Active
 	lowerAt    Instant // second set after a lower-priority advert
 	refreshAt  Instant

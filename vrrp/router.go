@@ -100,6 +100,8 @@ func (r *Router) stepInstance(now Instant, i *instance, event Event) {
 
 	case *Tentative:
 		r.stepTentative(i.group, ev.On)
+	case *PreemptionExempt:
+		i.exempt = ev.On
 	case *Doubted:
 		i.doubted = ev.Until
 	case *Succeed:

@@ -143,6 +143,11 @@ func wanted(cmd *cobra.Command, c *client.Client, args, skip []string, welcome f
 		b, err := c.ConfigText(cmd.Context(), now.Runs.Version)
 		return &pushInput{text: b}, err
 	}
+	// Another node may have added its restored version by itself.
+	if active, _ := now.Entry(now.Kept); active.Restored && len(args) == 0 && !now.OwnEdited {
+		b, err := c.ConfigText(cmd.Context(), now.Kept)
+		return &pushInput{text: b, over: now.Kept}, err
+	}
 	var own nodeFiles
 	if isFirstPush := now.Kept == 0 && !restored; isFirstPush && len(now.Members) > 1 {
 		if own, err = fetchNodeFiles(cmd.Context(), c, now.Node, skip); err != nil {

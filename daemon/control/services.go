@@ -60,6 +60,7 @@ func (p *process) wire() {
 		(&schedulingService{p: p, hasChecks: lvs.isRunning}).service(),
 		memory.service(),
 		pushes.service(),
+		(&preemptionService{p: p}).service(),
 		(&groupService{p}).service(),
 		lans.service(),
 		isolation.service(),

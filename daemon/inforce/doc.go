@@ -4,6 +4,7 @@
 //	DATA_DIR/config/journal.json     the active version, the rollback target and the deadline
 //	DATA_DIR/config/v12/...          a version as plain files, with version.json and a copy of the own file
 //	DATA_DIR/config/copies/...       a second copy of each version, in case one is damaged
+//	DATA_DIR/config/accepted_errors  the errors of the configuration that are not new on this node
 //	RUN_DIR/journal.json             a journal that could not be written to DATA_DIR yet
 //
 // Nothing here needs the mesh, the replicated store or another node. Before a version is applied,

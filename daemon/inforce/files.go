@@ -190,10 +190,13 @@ func (d Disk) plain(n uint64) (*config.Bundle, error) {
 // both the proven and the unproven ones. undone lists the versions that the cluster rolled back,
 // which a release before capability 3 did not mark.
 func (d Disk) Tidy(undone ...uint64) {
-	const spare = 3
 	j, err := d.Journal()
 	if err != nil {
 		return // it is unknown which versions are needed
+	}
+	spare := 3
+	if j.IsBranched() {
+		spare = 100 // after a restore, they show which of the peer's versions the active one builds on
 	}
 	needed := []uint64{j.Version}
 	if j.Trial != nil {

@@ -48,6 +48,7 @@ type Message struct {
 	Speeds            *Speeds
 	ConfigStanding    *ConfigStanding
 	ConfigUnconfirmed *ConfigUnconfirmed
+	FailingHolders    *FailingHolders
 	Probing           *Probing
 	SnapshotRequest   *SnapshotRequest
 	Faults            *Faults

@@ -1,6 +1,7 @@
 package ipc
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/keepmesh/keepmesh/vrrp"
@@ -38,4 +39,14 @@ type Term struct {
 	Amount  int    `json:"Amount"`
 	Fault   bool   `json:"Fault,omitempty"`
 	Cause   string `json:"Cause,omitempty"`
+}
+
+// HasFailingWeight reports whether a failing tracker with a weight lowers the instance's priority.
+func (i *InstanceStatus) HasFailingWeight() bool {
+	return slices.ContainsFunc(i.Terms, func(t Term) bool {
+		check := i.Check(t.Tracker)
+		isReversed := check != nil && check.Reverse
+		lacksBonus := t.State == TrackerDown && t.Amount == 0 && !t.Fault && !isReversed
+		return !t.IsOverride() && (t.Amount < 0 || lacksBonus)
+	})
 }

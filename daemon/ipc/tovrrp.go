@@ -87,6 +87,10 @@ type ConfigStanding struct{ Apart, Behind, Removed, Outdated bool }
 // version is still the newest.
 type ConfigUnconfirmed struct{ On bool }
 
+// FailingHolders names all instances whose holder has a failing check. They preempt it whatever the
+// ConfigStanding is.
+type FailingHolders struct{ Instances []string }
+
 // Probing says which ARP or (with Six) neighbour discovery probes an interface's LAN drops.
 type Probing struct {
 	Dev         string

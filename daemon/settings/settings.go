@@ -217,6 +217,13 @@ type Defect struct {
 	Interface string // if set, the defect lasts only while this interface is missing
 }
 
+// NewErrors are the errors of a pushed version for which this node would have refused its push. The
+// node has fetched that version afterwards, or its host has changed since.
+type NewErrors struct {
+	Keys      []string // config.Problem.Key of each
+	Instances []string // those that do not run as written
+}
+
 // Control is one generation of the control process's settings.
 type Control struct {
 	Gen    int
@@ -226,6 +233,7 @@ type Control struct {
 	Altered   config.Bundle
 	Unmade    []string // configured instances that this node cannot create
 	Defects   []Defect // status shows them until a reload removes them
+	NewErrors NewErrors
 	ForOthers []string // the IDs of the @id lines, if none of them matches this node
 	NodeID    string   // the ID that @id lines were matched against
 	// NodeName replaces NodeID as soon as a configuration mentions it. The two differ after a

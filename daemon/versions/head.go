@@ -37,6 +37,8 @@ type Entry struct {
 	Why     string    `json:"why,omitempty"` // why it was rolled back
 	// Push is the ID of the push that added it. Releases before capability 7 do not keep it.
 	Push string `json:"push_id,omitempty"`
+	// Restored is set for a version that a node has brought from its backup.
+	Restored bool `json:"restored,omitempty"`
 	// Text names the pieces, Pieces is their number, and Size their total in bytes
 	Text   string `json:"text"`
 	Pieces int    `json:"pieces"`
@@ -228,7 +230,7 @@ func (h *Head) Record(phase rollout.Phase, why string, now time.Time) bool {
 // Agreed returns what the head means for one node.
 func (h *Head) Agreed(node, cluster string, revision uint64) inforce.Agreed {
 	a := inforce.Agreed{Cluster: cluster, Revision: revision, Kept: h.Kept, Without: slices.Contains(h.Without, node)}
-	a.Never = h.Kept == 0 && !slices.ContainsFunc(h.History, func(e Entry) bool { return e.Outcome == Kept })
+	a.Never = h.IsUnused()
 	if h.Push != nil {
 		a.Push, a.Undoing = h.Push.ID, h.Push.State == Undoing
 	}

@@ -99,6 +99,9 @@ func Unpack(packed []byte) (*config.Bundle, error) {
 	return b, nil
 }
 
+// Pieces returns into how many pieces Store splits a packed configuration.
+func Pieces(packed []byte) int { return (len(packed) + pieceSize - 1) / pieceSize }
+
 // Store writes a packed configuration, which becomes a version once the head names it. If the store
 // is too full, the pieces that did fit are removed.
 func Store(ctx context.Context, log Log, text string, packed []byte) (pieces int, err error) {

@@ -1,6 +1,7 @@
 package versions
 
 import (
+	"slices"
 	"testing"
 )
 
@@ -34,6 +35,9 @@ func TestMerge(t *testing.T) {
 			if got := (outcome{h.Kept, h.Conflict, merged.Active}); got != c.want {
 				t.Errorf("%s, attempt %d: got %+v, want %+v", name, attempt, got, c.want)
 			}
+			if keepsItsOwn := slices.Equal(h.Without, []string{"lb2"}); keepsItsOwn != (c.want.conflict != 0) {
+				t.Errorf("%s: the nodes %q keep their version", name, h.Without)
+			}
 			if attempt > 0 && merged.Changed {
 				t.Errorf("%s: got a change from a repeated merge, want none", name)
 			}
@@ -49,5 +53,32 @@ func TestPushIsNotMistakenForAnotherWithItsNumber(t *testing.T) {
 	h.Merge(&branch, Base{Kept: 1, Last: 1}, "lb2")
 	if e, _ := h.EntryOfPush("c", 2); e.Version != 3 {
 		t.Errorf("after the merge: got version %d, want 3", e.Version)
+	}
+}
+
+func TestMergeEndsTheClustersPush(t *testing.T) {
+	for name, c := range map[string]struct {
+		branch, abandoned string
+		isEnded           bool
+	}{
+		"the branch has rolled it back":  {"", "p", true},
+		"the branch has another version": {"c", "", true},
+		"it began after the branch":      {"", "", false},
+	} {
+		common := pushing(Head{}, "a")
+		h, branch := common, pushing(common, c.branch)
+		h.Begin(Entry{Version: 2, Hash: "b"}, Push{ID: "p", Version: 2})
+		merged := h.Merge(&branch, Base{Kept: 1, Last: 1, Abandoned: c.abandoned}, "lb2")
+		if e, _ := h.Entry(2); (e.Outcome == Undone) != c.isEnded || merged.Changed != c.isEnded {
+			t.Errorf("%s: got the outcome %q and %+v", name, e.Outcome, merged)
+		}
+	}
+}
+
+func TestPushEndsAConflict(t *testing.T) {
+	h, branch := pushing(Head{}, "ab"), pushing(Head{}, "ac")
+	h.Merge(&branch, Base{Kept: 1, Last: 1}, "lb2")
+	if h = pushing(h, "d"); h.Conflict != 0 || len(h.Without) > 0 {
+		t.Errorf("got the conflict %d on %q, want none", h.Conflict, h.Without)
 	}
 }

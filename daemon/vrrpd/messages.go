@@ -92,6 +92,8 @@ func (p *process) readEvents() {
 			p.votes.receiveSpeeds(m.Speeds)
 		case m.ConfigUnconfirmed != nil:
 			p.speaker.SetUnconfirmed(m.ConfigUnconfirmed.On)
+		case m.FailingHolders != nil:
+			p.speaker.SetFailingHolders(m.FailingHolders.Instances)
 		case m.ConfigStanding != nil:
 			p.setStanding(m.ConfigStanding)
 		case m.Probing != nil:

@@ -39,10 +39,23 @@ func (s *Speaker) SetStanding(standing outdated.Standing) {
 // SetUnconfirmed records whether this node lacks a quorum that confirms its pushed version.
 func (s *Speaker) SetUnconfirmed(on bool) { s.node.SetUnconfirmed(on) }
 
+// SetFailingHolders names the instances whose holder has a failing check. They preempt it even if this
+// node is outdated.
+func (s *Speaker) SetFailingHolders(names []string) {
+	for _, in := range s.instances {
+		if in == nil {
+			continue
+		}
+		if fails := slices.Contains(names, in.Config.Name); in.outdated.SetHolderFails(fails) {
+			s.Enqueue(&vrrp.PreemptionExempt{Instance: in.ID, On: fails})
+		}
+	}
+	s.Settle(s.loop.Now())
+}
+
 // holdsBackPreemption reports whether a backup would preempt if this node were known to be current.
 func (s *Speaker) holdsBackPreemption(now vrrp.Instant, in *instance) bool {
-	isCurrent := s.node.MayPreempt() && !s.node.Unconfirmed()
-	if isCurrent || in.State != vrrp.Backup || in.Config.NoPreempt || len(in.lowerMasters(now)) == 0 {
+	if in.outdated.PreemptsFreely(&s.node) || in.State != vrrp.Backup || in.Config.NoPreempt || len(in.lowerMasters(now)) == 0 {
 		return false
 	}
 	if !s.node.MayPreempt() || s.mayHaveMissedChange(now, in) {

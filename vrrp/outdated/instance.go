@@ -36,6 +36,21 @@ type Instance struct {
 	downSince vrrp.Instant
 	// rejoinBy is RejoinTime after the link last returned; 0: it was never down.
 	rejoinBy vrrp.Instant
+	// holderFails is the last value of SetHolderFails.
+	holderFails bool
+}
+
+// SetHolderFails records the result of Holder.Fails, and reports whether it has changed.
+func (i *Instance) SetHolderFails(on bool) (changed bool) {
+	changed = i.holderFails != on
+	i.holderFails = on
+	return changed
+}
+
+// PreemptsFreely reports whether no doubt about the node's configuration holds a preemption back.
+func (i *Instance) PreemptsFreely(n *Node) bool {
+	isCurrent := n.MayPreempt() && !n.Unconfirmed()
+	return isCurrent || i.holderFails
 }
 
 // NodeChanged drops the suspicions that no longer apply after a change of the Node.

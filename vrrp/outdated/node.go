@@ -16,7 +16,8 @@
 //     their daemons have died, their kernels still reply to probes, and this node keeps serving.
 //
 // A node that knows it is outdated, removed or not admitted also does not preempt, because it could
-// drop addresses that it has never heard of. It still takes an address that nobody holds.
+// drop addresses that it has never heard of. It still takes an address that nobody holds, and
+// preempts a Holder whose weighted check fails.
 //
 // Node holds the state of the whole node, and Instance that of one VRRP instance. The caller sends
 // the probes. The package is pure: it does no I/O and reads no clock.

@@ -32,7 +32,7 @@ func (m *Member) PublishState(s *ipc.Snapshot, node mesh.Wire, unreachable func(
 		d.Instances = append(d.Instances, mesh.Instance{
 			Name: i.Name, Family: i.Family, VRID: i.VRID, Interface: i.Interface, State: i.State, Priority: i.Priority,
 			Effective: i.Effective, Owner: master, Source: source, Since: m.since[key], Verdict: i.Verdict, Reason: i.Reason, VIPs: i.VIPs,
-			AH: i.Protocol == packet.ProtocolAH, Vain: unreachable(i), Speed: i.Speed, Pool: pool(i),
+			AH: i.Protocol == packet.ProtocolAH, Vain: unreachable(i), Speed: i.Speed, Pool: pool(i), CheckFails: i.HasFailingWeight(),
 		})
 	}
 	if err := m.mesh.Publish(d); err != nil {

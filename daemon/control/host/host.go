@@ -78,6 +78,7 @@ type Source int
 const (
 	Operator Source = iota // a manual failover, or maintenance
 	Trial                  // the node has a version of the configuration on trial
+	Unfit                  // the node cannot run the cluster's version as written
 	Group                  // the node has only part of a sync group
 	Cloud                  // the node cannot reach the cloud provider that moves the addresses
 	Grace                  // a check of the node fails during its grace, or is damped

@@ -39,11 +39,11 @@ func (c *Pusher) follow() {
 				c.log.Debug("the active configuration is not recorded on disk yet", "err", err)
 			}
 		}
-		hadBranch := c.hasBranch()
-		unmerged := c.merge()
-		if hadBranch {
+		if c.hasUnshared() {
 			seen = 0
 		}
+		unmerged := c.merge()
+		c.host.Alarm("config restored", c.restoreAlarm(c.restore()))
 		h, revision, err := versions.Read(c.history())
 		if err != nil {
 			c.log.Error("cannot watch the cluster's configuration", "err", err)
@@ -57,6 +57,9 @@ func (c *Pusher) follow() {
 			if !c.hasBranch() {
 				continue // the log is older than the version that this node may have fetched from its peer
 			}
+		}
+		if c.restored.Load() {
+			continue
 		}
 		if revision == 0 && c.host.ActiveConfig().Alone != "" { // a new cluster has no newer version
 			if err := c.agree(&h, revision); err != nil {
@@ -120,6 +123,9 @@ func (c *Pusher) agree(h *versions.Head, revision uint64) error {
 			c.forgetEndedTrial()
 		}
 		return nil
+	}
+	if c.findNewerVersion(&j, h, a.Cluster) {
+		return errBehind
 	}
 	c.change.Lock()
 	defer c.change.Unlock()

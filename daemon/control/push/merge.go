@@ -30,6 +30,9 @@ func (c *Pusher) peerAnnounces(key string) bool {
 
 // isMergeDue reports whether two nodes have met again, and one of them still has a branch.
 func (c *Pusher) isMergeDue() bool {
+	if c.restored.Load() {
+		return c.set.Store.Status().Quorum || len(c.host.Members()) > 0
+	}
 	if !c.hasBranch() {
 		return c.peerAnnounces(host.UnsharedConfig)
 	}
@@ -101,30 +104,43 @@ func (c *Pusher) merge() error {
 func (c *Pusher) leaveBranch(ctx context.Context, b *branch, from, to uint64) error {
 	c.change.Lock()
 	defer c.change.Unlock()
-	isRenumbered := from != to
-	if isRenumbered {
-		text, err := c.text(from)
-		if err != nil {
-			return err
-		}
-		if err := c.disk.Save(to, text); err != nil {
-			return err
-		}
-	}
-	err := c.disk.Update(func(j *inforce.Journal) error {
-		if j.Version == from {
-			j.Version = to
-		}
-		return nil
-	})
-	if err != nil {
+	if err := c.renumber(from, to); err != nil {
 		return err
 	}
 	if err := b.remove(); err != nil {
 		return err
 	}
 	c.setBranch(nil)
-	if isRenumbered && c.host.ActiveConfig().Version == from {
+	return c.reloadRenumbered(ctx, from, to)
+}
+
+// renumber gives the active version the number that it has in the cluster's history. The caller holds
+// change.
+func (c *Pusher) renumber(from, to uint64) error {
+	if from == to {
+		return nil
+	}
+	read := c.text
+	if !c.hasBranch() {
+		read = c.disk.Bundle // in the log, the number of a restored version may belong to another text
+	}
+	text, err := read(from)
+	if err != nil {
+		return err
+	}
+	if err := c.disk.Save(to, text); err != nil {
+		return err
+	}
+	return c.disk.Update(func(j *inforce.Journal) error {
+		if j.Version == from {
+			j.Version = to
+		}
+		return nil
+	})
+}
+
+func (c *Pusher) reloadRenumbered(ctx context.Context, from, to uint64) error {
+	if from != to && c.host.ActiveConfig().Version == from {
 		return c.reload(ctx, to)
 	}
 	return nil

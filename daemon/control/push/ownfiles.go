@@ -134,9 +134,9 @@ func (c *Pusher) learnFiles() {
 	}
 }
 
-func (c *Pusher) lastFileOf(id string) string {
-	return filepath.Join(c.set.DataDir, "last", id+".json")
-}
+func (c *Pusher) lastFileOf(id string) string { return lastFilePath(c.set.DataDir, id) }
+
+func lastFilePath(dataDir, id string) string { return filepath.Join(dataDir, "last", id+".json") }
 
 // Learn fetches and caches a member's file, unless the cached copy is current.
 func (c *Pusher) Learn(n *mesh.Node) {

@@ -136,7 +136,7 @@ func (c *Pusher) news(node string, known *inforce.Agreed) (configNews, error) {
 			out.Agreed.Revision++
 		}
 	}
-	if e, ok := h.Entry(h.Kept); ok && h.Kept != known.Kept {
+	if e, ok := h.Entry(h.Kept); ok && (h.Kept != known.Kept || known.Cluster != out.Agreed.Cluster) { // numbers of two clusters are unrelated
 		out.Packed, err = versions.Packed(history, &e)
 	}
 	return out, err
@@ -146,7 +146,7 @@ func (c *Pusher) news(node string, known *inforce.Agreed) (configNews, error) {
 // run an outdated one.
 func CatchUp(ctx context.Context, disk inforce.Disk, nodes http.RoundTripper, addrs []string, log *slog.Logger) error {
 	j, err := disk.Journal()
-	if err != nil || len(addrs) == 0 {
+	if err != nil || len(addrs) == 0 || j.IsBranched() { // the members' version may be older than a branch's
 		return err
 	}
 	a := &peerClient{http: &http.Client{Transport: nodes}}
@@ -181,15 +181,18 @@ func CatchUp(ctx context.Context, disk inforce.Disk, nodes http.RoundTripper, ad
 	if best.Agreed.Never && j.Version == 0 {
 		return nil
 	}
-	return follow(disk, best, log)
+	return follow(disk, &j, best, log)
 }
 
-// follow stores a member's reply on disk.
-func follow(disk inforce.Disk, n *configNews, log *slog.Logger) error {
+// follow stores a member's reply on disk, unless the node was restored with a newer version.
+func follow(disk inforce.Disk, own *inforce.Journal, n *configNews, log *slog.Logger) error {
 	if len(n.Packed) > 0 {
 		b, err := versions.Unpack(n.Packed)
 		if err != nil {
 			return err
+		}
+		if disk.IsAheadOf(own, n.Agreed.Cluster, inforce.Hash(b)) {
+			return nil
 		}
 		if err := disk.Save(n.Agreed.Kept, b); err != nil {
 			return err

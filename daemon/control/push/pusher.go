@@ -109,6 +109,7 @@ type Text struct {
 	Policy, OwnPolicy string
 	DataDir           string       // empty without a mesh
 	Mesh              *config.Mesh // the active mesh.conf; nil without one
+	NewErrors         []string     // settings.NewErrors.Keys
 }
 
 // Reads returns the ID with which this node would read a new configuration. A short name that it
@@ -150,6 +151,7 @@ type Pusher struct {
 	standAgain  atomic.Bool
 
 	branch        atomic.Pointer[branch] // nil unless this node has continued the history alone
+	restored      atomic.Bool            // set while the log may lack the version from this node's backup
 	branchChanged bell.Watchers
 	commands      sync.RWMutex                  // read-locked by commands that write the history, and locked by a merge
 	followed      atomic.Pointer[versions.Head] // the head that follow has read last
@@ -181,6 +183,7 @@ func New(h host.Host, set Settings) *Pusher {
 	c.life, c.end = context.WithCancel(context.Background())
 	c.recheck = bell.New()
 	c.loadBranch()
+	c.findLostBranch()
 	return c
 }
 
@@ -191,10 +194,10 @@ func (c *Pusher) Start() {
 	if c.life.Err() != nil {
 		return
 	}
-	if c.hasBranch() {
+	if c.hasUnshared() {
 		c.publishBranch()
 	}
-	for _, run := range []func(){c.follow, c.watchOthers, c.lead, c.policies, c.learnFiles} {
+	for _, run := range []func(){c.follow, c.watchOthers, c.lead, c.policies, c.learnFiles, c.awaitRepair} {
 		c.all.Go(run)
 	}
 }
@@ -320,7 +323,7 @@ func Routes(mux *http.ServeMux, find Find, signed func(r *http.Request, own stri
 // NodeRoutes registers the API for other nodes, which are already authenticated.
 func NodeRoutes(mux *http.ServeMux, find Find) {
 	order(mux, find, "order", func(c *Pusher, r *http.Request, o *configOrder) (any, error) {
-		if c.hasBranch() && o.Do == "apply" {
+		if c.hasUnshared() && o.Do == "apply" {
 			return client.ConfigReport{Node: c.set.Name, Error: errHasBranch.Error()}, nil
 		}
 		return c.handleOrder(r.Context(), o), nil
@@ -331,7 +334,7 @@ func NodeRoutes(mux *http.ServeMux, find Find) {
 	})
 	order(mux, find, "reach", func(c *Pusher, r *http.Request, q *configReach) (any, error) { return c.reach(r.Context(), q), nil })
 	order(mux, find, "check", func(c *Pusher, _ *http.Request, q *validateRequest) (any, error) {
-		if c.hasBranch() {
+		if c.hasUnshared() {
 			return client.ConfigCheck{Node: c.set.Name, Error: errHasBranch.Error()}, nil
 		}
 		return c.check(q), nil

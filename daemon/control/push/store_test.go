@@ -1,6 +1,7 @@
 package push
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -64,7 +65,7 @@ func (s store) State() consensus.State {
 	s.n.w.mu.Lock()
 	defer s.n.w.mu.Unlock()
 	s.readLocked()
-	out := consensus.State{Cluster: consensus.Cluster{ID: "c"}, Revision: uint64(s.n.at), KV: map[string]consensus.Entry{}, Nodes: map[string]consensus.NodeRecord{}}
+	out := consensus.State{Cluster: consensus.Cluster{ID: cmp.Or(s.n.w.cluster, "c")}, Revision: uint64(s.n.at), KV: map[string]consensus.Entry{}, Nodes: map[string]consensus.NodeRecord{}}
 	for i, e := range s.n.w.log[:s.n.at] {
 		if out.KV[e.key] = (consensus.Entry{Value: e.data, Revision: uint64(i + 1)}); e.data == nil {
 			delete(out.KV, e.key)

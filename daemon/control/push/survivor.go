@@ -14,6 +14,7 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/rollout"
 	"github.com/keepmesh/keepmesh/daemon/versions"
 )
@@ -82,7 +83,7 @@ func (c *Pusher) newBranch() (*branch, error) {
 		return nil, err
 	}
 	b.branchRecord = branchRecord{
-		ID: "branch-" + rand.Text(), Node: c.set.UUID, Base: versions.Base{Kept: h.Kept, Last: h.Last},
+		ID: inforce.BranchPrefix + rand.Text(), Node: c.set.UUID, Base: versions.Base{Kept: h.Kept, Last: h.Last},
 		Cluster: state.Cluster.ID, BaseRevision: revision, Revision: revision,
 	}
 	if err := c.addFetchedVersion(b, &h); err != nil {
@@ -168,7 +169,7 @@ func (c *Pusher) loadBranch() {
 		c.branch.Store(&branch{logged: c.set.Store.Logged, path: path, notify: c.branchChanged.Notify, branchRecord: r})
 	default:
 		err = errors.Join(cmp.Or(err, errors.New("the node was reset since")), os.Rename(path, path+".unused"))
-		c.log.Error("the versions that this node pushed alone cannot be merged; check `keepmesh config show`, and push them again", "file", path, "err", err)
+		c.log.Warn("the history of the pushes to this node alone is lost; only its active version is shared", "file", path, "err", err)
 	}
 }
 
@@ -180,7 +181,7 @@ func (c *Pusher) setBranch(b *branch) {
 }
 
 func (c *Pusher) publishBranch() {
-	if err := host.PublishUnshared(c.host, host.UnsharedConfig, c.hasBranch()); err != nil {
+	if err := host.PublishUnshared(c.host, host.UnsharedConfig, c.hasUnshared()); err != nil {
 		c.log.Warn("cannot notify the other node of this node's versions", "err", err)
 	}
 }

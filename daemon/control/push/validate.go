@@ -1,6 +1,7 @@
 package push
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -76,14 +77,16 @@ func (c *Pusher) check(q *validateRequest) client.ConfigCheck {
 		out.Error = err.Error()
 		return out
 	}
-	if j, err := c.disk.Journal(); err != nil {
+	j, err := c.disk.Journal()
+	if err != nil {
 		out.Error = err.Error()
 		return out
-	} else if j.Detached != nil {
+	}
+	if j.Detached != nil {
 		out.Detached = true
 		return out
 	}
-	if err := c.set.Room(); err != nil {
+	if err := cmp.Or(c.set.Room(), c.refuseOlderBackup(&j, b)); err != nil {
 		out.Error = err.Error()
 		return out
 	}

@@ -37,12 +37,13 @@ import (
 // world is a cluster whose nodes have the service, a disk and one instance, but no processes or
 // network. It runs in a synctest bubble, so time is simulated.
 type world struct {
-	t     *testing.T
-	mu    sync.Mutex
-	nodes []*node
-	log   []entry
-	began time.Time
-	ended bool
+	t       *testing.T
+	mu      sync.Mutex
+	nodes   []*node
+	log     []entry
+	cluster string // its ID, if it was formed again
+	began   time.Time
+	ended   bool
 }
 
 // node is one member, and the Host of its service.

@@ -31,6 +31,7 @@ func (l *loader) build(in *input, p *parsed) (*guardian.Version, error) {
 	v.Control.Altered = p.altered
 	missing, causes := ignoredInstances(c, p.problems)
 	v.Control.Unmade = missing
+	v.Control.NewErrors = newErrors(in, p)
 	if !p.forWitness {
 		v.Mistakes = limited(slices.Concat(p.mistakes, causes, weakened(c)))
 	}

@@ -67,6 +67,7 @@ func (l *loader) load(running *guardian.Version) (*guardian.Version, error) {
 		l.awaitOwn()
 	}
 	initFiles(p.model.TrackFiles, reload, l.log)
+	l.acceptErrors(in, p, running)
 	v, err := l.build(in, p)
 	if err != nil {
 		return nil, err

@@ -80,6 +80,8 @@ func (l *loader) begin(disk inforce.Disk, mesh *config.Mesh) (alone string) {
 	if mesh.Fault != "" {
 		return ""
 	}
+	before, _ := disk.Journal() // CatchUp reports the error
+	defer l.acceptNothingFetched(disk, &before)
 	if err := cluster.CatchUp(mesh, disk, l.log); err != nil {
 		l.log.Warn("cannot reach the cluster, starting with this node's copy of the configuration", "err", err)
 		return err.Error()

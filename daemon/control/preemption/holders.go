@@ -1,0 +1,128 @@
+package preemption
+
+import (
+	"slices"
+
+	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/internal/xslices"
+	"github.com/keepmesh/keepmesh/mesh"
+	"github.com/keepmesh/keepmesh/vrrp/outdated"
+)
+
+// Holders follows the priorities of the routers that hold this node's addresses. The zero value is
+// ready for use.
+type Holders struct {
+	peaks map[string]peak // by instance
+}
+
+// peak is the highest priority that the current holder of an instance has advertised.
+type peak struct {
+	source   string
+	priority int
+}
+
+// Peers is what is known about the other nodes. Its functions are called only if needed.
+type Peers struct {
+	Members func() []mesh.Node // the live ones
+	// Priority returns the lowest priority that is configured for another node, or 0.
+	Priority func(instance string) int
+}
+
+// Failing returns the backups that outrank a holder with a failing check, and the other members of
+// their sync groups. It must see every snapshot.
+func (h *Holders) Failing(snap *ipc.Snapshot, peers Peers) (names []string) {
+	previous := h.peaks
+	h.peaks = make(map[string]peak, len(previous))
+	for i := range xslices.Refs(snap.Instances) {
+		advert := holderAdvert(i)
+		if advert == nil {
+			continue
+		}
+		highest := advert.Priority
+		if p := previous[i.Name]; p.source == advert.Source {
+			highest = max(highest, p.priority)
+		}
+		h.peaks[i.Name] = peak{advert.Source, highest}
+		if advert.Priority >= i.Effective || i.Patience == noPreempt {
+			continue
+		}
+		holder := outdated.Holder{Report: reportOf(peers.Members(), i, advert), Priority: advert.Priority, Highest: highest}
+		if holder.Report == outdated.NoReport {
+			holder.Expected = withBonuses(peers.Priority(i.Name), i)
+		}
+		if holder.Fails() {
+			names = append(names, i.Name)
+		}
+	}
+	return withGroups(names, snap.Groups)
+}
+
+// noPreempt is the ipc.InstanceStatus.Patience of an instance that never preempts.
+const noPreempt = "nopreempt"
+
+// holderAdvert returns the latest advert that keeps an instance in BACKUP, or nil.
+func holderAdvert(i *ipc.InstanceStatus) (latest *ipc.Heard) {
+	if !i.IsBackup() {
+		return nil
+	}
+	for h := range xslices.Refs(i.Heard) {
+		isCurrent := h.Priority > 0 && h.AgeMS < i.DownMS
+		if isCurrent && (latest == nil || h.AgeMS < latest.AgeMS) {
+			latest = h
+		}
+	}
+	return latest
+}
+
+// reportOf returns what the sender of an advert gossips about its checks.
+func reportOf(members []mesh.Node, i *ipc.InstanceStatus, advert *ipc.Heard) outdated.Report {
+	for _, x := range gossipOn(members, i) {
+		if x.Source.String() != advert.Source {
+			continue
+		}
+		// Nodes before capability 8 report only their priorities. Maintenance and pools lower those too.
+		isLowered := x.Effective < x.Priority && x.Effective > 1 && x.Pool.Name == ""
+		if x.CheckFails || isLowered {
+			return outdated.CheckFails
+		}
+		return outdated.ChecksPass
+	}
+	return outdated.NoReport
+}
+
+// withBonuses adds the positive weights that an instance has now to another node's priority, if that
+// is known.
+func withBonuses(priority int, i *ipc.InstanceStatus) int {
+	if priority == 0 {
+		return 0
+	}
+	for t := range xslices.Refs(i.Terms) {
+		if !t.IsOverride() {
+			priority += max(t.Amount, 0)
+		}
+	}
+	return priority
+}
+
+// gossipOn returns the members' instances of the same virtual router.
+func gossipOn(members []mesh.Node, i *ipc.InstanceStatus) (out []*mesh.Instance) {
+	for n := range xslices.Refs(members) {
+		for x := range xslices.Refs(n.Digest.Instances) {
+			if x.Family == i.Family && x.VRID == i.VRID && x.Name == i.Name {
+				out = append(out, x)
+			}
+		}
+	}
+	return out
+}
+
+// withGroups adds the other members of the instances' sync groups, which move only together.
+func withGroups(names []string, groups []ipc.GroupStatus) []string {
+	for g := range xslices.Refs(groups) {
+		if slices.ContainsFunc(g.Members, func(member string) bool { return slices.Contains(names, member) }) {
+			names = append(names, g.Members...)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
