@@ -51,7 +51,9 @@ func (p *process) wire() {
 		{Name: "restart", HandOver: host.Stateless, Routes: p.restartRoutes},
 		(&dbusService{p: p, dumps: dumps}).service(),
 		newSNMP(p, lvs, dumps).service(),
-		connections.New(h, connections.Settings{Log: p.log, Node: p.node, Cloud: clouds.Report}).Subscriptions(),
+		connections.New(h, connections.Settings{
+			Log: p.log, Node: p.node, Cloud: clouds.Report, Clustered: func() bool { return p.mesh() != nil },
+		}).Subscriptions(),
 		lvs.copies.Subscriptions(),
 		pools.Subscriptions(),
 		trackers.service(),

@@ -205,6 +205,46 @@ func (s *Service) chooseBackups() {
 	}
 }
 
+// spareOrphans keeps the sockets of the instances that no router will take over after a stop.
+func (s *Service) spareOrphans() {
+	if !s.opt.Clustered() {
+		return // any router may be a backup
+	}
+	routers := routersOf(s.host.Members())
+	mayTakeOver := func(p peer) bool { return p.node.Status == mesh.Alive && (p.IsBackup() || p.isMaster()) }
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, i := range s.instances {
+		if i.hasOutsider || slices.ContainsFunc(routers.peers(i), mayTakeOver) {
+			continue
+		}
+		for _, a := range i.addresses {
+			s.ledger.Spare(a.key)
+		}
+	}
+}
+
+// hasOutsider reports whether a router has advertised an instance on the LAN, but never on the peer link.
+func hasOutsider(x *ipc.InstanceStatus) bool {
+	return slices.ContainsFunc(x.Heard, func(onLAN ipc.Heard) bool {
+		isCopy := func(h ipc.Heard) bool { return h.Node != "" && h.Source == onLAN.Source }
+		return !onLAN.Foreign && !slices.ContainsFunc(x.Heard, isCopy)
+	})
+}
+
+// memberReturned lets a holder that gossip had given up get the lists of the addresses that this node
+// has lost to it.
+func (s *Service) memberReturned(*mesh.Node) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for key := range s.addresses {
+		if s.ledger.IsLost(key) {
+			s.lost.Ring()
+			return
+		}
+	}
+}
+
 func (s *Service) succeeded(i *instance) {
 	for _, a := range i.addresses {
 		if s.ledger.AwaitsSuccessor(a.key) {

@@ -38,6 +38,8 @@ type Settings struct {
 	Log *slog.Logger
 	// Node returns this node's name.
 	Node func() string
+	// Clustered reports whether this node is a member of a cluster.
+	Clustered func() bool
 	// Cloud returns the provider's state for an instance with cloud_address, or nil.
 	Cloud func(instance string) *ipc.Cloud
 }
@@ -84,6 +86,7 @@ type instance struct {
 	source       netip.Addr
 	unprobed     bool
 	downInterval time.Duration
+	hasOutsider  bool // a router outside the cluster has advertised it
 
 	closed, notified uint64 // since startup
 	notifyErr        error  // set if the last Notify sent nothing
@@ -193,6 +196,7 @@ func (s *Service) Observe(snap *ipc.Snapshot) {
 		if i := s.instances[x.Name]; i != nil {
 			i.silenced = i.Delivered && x.Silent
 			i.source, i.unprobed, i.downInterval = x.SourceAddr(), x.Unasked, time.Duration(x.DownMS)*time.Millisecond
+			i.hasOutsider = hasOutsider(x)
 			if hearsMaster(x, snap.At.Sub(i.lostAt)) {
 				s.succeeded(i)
 			}
@@ -250,6 +254,7 @@ func (s *Service) sync(a *address) {
 // lists. It returns within settings.ConnectionsStopTime.
 func (s *Service) Stop() {
 	defer s.cancel()
+	s.spareOrphans()
 	s.mu.Lock()
 	running := s.running
 	s.stopping = true

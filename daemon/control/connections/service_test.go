@@ -35,7 +35,7 @@ func member(name, state string, priority int, since time.Time) mesh.Node {
 
 // holder returns a Service that holds vip. Its goroutines do not run, so it never calls the kernel.
 func holder(members ...mesh.Node) *Service {
-	s := New(&fakeHost{members: members}, Settings{Log: slog.New(slog.DiscardHandler)})
+	s := New(&fakeHost{members: members}, Settings{Log: slog.New(slog.DiscardHandler), Clustered: func() bool { return true }})
 	s.running = true
 	s.Apply(&settings.Connections{Instances: []settings.EndConnections{
 		{Instance: "VI", Family: 4, VRID: 1, Addresses: []settings.ConnectionAddress{{IP: vip.IP}}},
@@ -53,6 +53,57 @@ func TestListRecipients(t *testing.T) {
 		member("faulty", "FAULT", 150, time.Time{}), member("holder", "MASTER", 10, time.Time{}))
 	if got := recipients(routersOf(s.host.Members()).peers(s.instances["VI"])); !slices.Equal(got, []string{"first", "renamed", "holder"}) {
 		t.Errorf("got %v", got)
+	}
+}
+
+// closes reports whether the ledger has a Close for now.
+func closes(s *Service) bool {
+	for action := s.ledger.Next(s.now()); action != nil; action = s.ledger.Next(s.now()) {
+		switch action.(type) {
+		case ledger.Close:
+			return true
+		case ledger.Poll:
+			s.ledger.PollFailed(s.now())
+		}
+	}
+	return false
+}
+
+func TestAStopClosesSocketsOnlyIfARouterMayTakeOver(t *testing.T) {
+	keepalived := []ipc.Heard{{Source: "10.0.0.9", Wire: ipc.WireLAN, AgeMS: 60_000}}
+	formerMember := append(slices.Clone(keepalived), ipc.Heard{Source: "10.0.0.9", Node: "01", Wire: ipc.WireMesh, AgeMS: 60_000})
+	for name, c := range map[string]struct {
+		members []mesh.Node
+		heard   []ipc.Heard
+		want    bool
+	}{
+		"a backup":           {[]mesh.Node{member("b", "BACKUP", 100, time.Time{})}, nil, true},
+		"a keepalived":       {nil, keepalived, true},
+		"a member in FAULT":  {[]mesh.Node{member("b", "FAULT", 100, time.Time{})}, nil, false},
+		"a member that died": {nil, formerMember, false},
+	} {
+		s := holder(c.members...)
+		s.instances["VI"].hasOutsider = hasOutsider(&ipc.InstanceStatus{Heard: c.heard})
+		s.Changed(&ipc.State{Kind: ipc.Instance, Name: "VI", To: ipc.Stopped})
+		s.spareOrphans()
+		s.ledger.Stop(s.now())
+		if got := closes(s); got != c.want {
+			t.Errorf("with %s: the sockets are closed: %t, want %t", name, got, c.want)
+		}
+	}
+}
+
+func TestAReturningMemberGetsTheListsOfLostAddresses(t *testing.T) {
+	s := holder()
+	s.memberReturned(nil)
+	if len(s.lost) > 0 {
+		t.Error("the recipients are chosen anew although no address is lost")
+	}
+	s.Changed(&ipc.State{Kind: ipc.Instance, Name: "VI", To: ipc.Backup})
+	<-s.lost
+	s.memberReturned(nil)
+	if len(s.lost) == 0 {
+		t.Error("the recipients are not chosen anew")
 	}
 }
 

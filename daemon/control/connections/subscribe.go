@@ -8,6 +8,6 @@ func (s *Service) Subscriptions() host.Service {
 		Name: "end_connections", HandOver: host.Rebuilt,
 		Apply: func(o *host.Offer) { s.Apply(&o.Config.Connections) }, Quiesce: s.Stop,
 		StateChanged: host.OnTransition(s.Changed), Snapshot: s.Observe,
-		Report: s.Report, PeerRoutes: s.PeerRoutes,
+		MemberAlive: s.memberReturned, Report: s.Report, PeerRoutes: s.PeerRoutes,
 	}
 }

@@ -217,6 +217,15 @@ func (l *Ledger) Succeeded(now time.Duration, a Address) {
 	}
 }
 
+// Spare keeps the sockets of a lost address open, unless a successor is known. It is for a stop after
+// which no node could notify the clients. They would hang, although their connections can continue when
+// this node starts again.
+func (l *Ledger) Spare(a Address) {
+	if l.AwaitsSuccessor(a) {
+		l.own[a].closeAt = Never
+	}
+}
+
 // Stop makes every pending Close due, because the daemon stops.
 func (l *Ledger) Stop(now time.Duration) {
 	l.stopping = true

@@ -82,6 +82,8 @@ func TestWhenSocketsAreClosed(t *testing.T) {
 		"with a successor":    {func(l *Ledger) { l.Lose(s, vip); l.Succeeded(s, vip) }, []time.Duration{s}},
 		"without a successor": {func(l *Ledger) { l.Lose(s, vip) }, []time.Duration{11 * s}},
 		"at a stop":           {func(l *Ledger) { l.Lose(s, vip); l.Stop(s) }, []time.Duration{s}},
+		"spared at a stop":    {func(l *Ledger) { l.Lose(s, vip); l.Spare(vip); l.Stop(s) }, nil},
+		"spared too late":     {func(l *Ledger) { l.Lose(s, vip); l.Succeeded(s, vip); l.Spare(vip); l.Stop(s) }, []time.Duration{s}},
 		"the address returns": {func(l *Ledger) { l.Lose(s, vip); l.Succeeded(s, vip); l.Gain(s, vip) }, nil},
 		"address removed":     {func(l *Ledger) { l.Configure(s, nil, func(Address) bool { return true }) }, []time.Duration{s}},
 		"keyword removed":     {func(l *Ledger) { l.Configure(s, nil, func(Address) bool { return false }); l.Lose(s, vip) }, nil},
