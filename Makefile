@@ -57,9 +57,10 @@ quick: format ## the tests that need no root and no waiting; run them before eac
 	@.ci/need go
 	$(GO) test . ./cmd/... ./deploy ./reasoncode/... ./vrrp ./vrrp/packet ./daemon/status/... ./daemon/control/diagnose ./daemon/translate/... ./daemon/versions/...
 	$(GO) test -short ./vrrp/lease ./vrrp/veto ./vrrp/heir ./vrrp/timing ./daemon/core/grace ./vrrp/succession ./vrrp/lanprobe
-	$(GO) test ./vrrp/outdated ./daemon/core/conntable ./daemon/inforce ./daemon/control/push ./daemon/control/preemption
+	$(GO) test ./vrrp/pair ./vrrp/dispute ./vrrp/vacancy ./vrrp/outdated ./daemon/core/conntable ./daemon/inforce ./daemon/control/push ./daemon/control/preemption
 	$(GO) test -run 'Error|MadeApart|FrozenHolder|ToAPair' ./daemon/guardian/node ./daemon/control/cluster ./daemon/control/balance ./daemon/control/operator
-	$(GO) test -short -run '^TestSearch$$' ./daemon/sim
+	$(GO) test -run 'Promote|FailedRun|AStop|Returning' ./daemon/control/notify ./daemon/control/track ./daemon/control/connections
+	$(GO) test -short -run '^TestSearch$$|Pair|Recovered|Holder|Priorities' ./daemon/sim
 
 recipes: package ## run the tutorial, the recipes and the Ansible role on three systemd hosts in namespaces; needs root
 	@.ci/need recipes

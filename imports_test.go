@@ -31,6 +31,8 @@ var rules = map[string]rule{
 	"vrrp/senders":                  {[]string{"stdlib", "vrrp"}, "the table of received adverts is pure"},
 	"vrrp/timing":                   {[]string{"stdlib", "vrrp"}, "the choice of a lease's duration is pure"},
 	"vrrp/pair":                     {[]string{"stdlib", "vrrp"}, "the polls of a pair are pure"},
+	"vrrp/dispute":                  {[]string{"stdlib", "vrrp"}, "the choice between two holders is pure"},
+	"vrrp/vacancy":                  {[]string{"stdlib", "vrrp"}, "the decision to take a free address is pure"},
 	"vrrp/heir":                     {[]string{"stdlib", "vrrp"}, "the decision to claim a silent holder's lease is pure"},
 	"vrrp/lanprobe":                 {[]string{"stdlib", "vrrp"}, "the probes of the LAN are a state machine that reaches the kernel only through its Host"},
 	"vrrp/succession":               {[]string{"stdlib", "vrrp"}, "the election after a resignation is pure"},

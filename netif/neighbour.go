@@ -32,6 +32,21 @@ func (k *Kernel) Neighbours(dev string) ([]netip.Addr, error) {
 	return out, nil
 }
 
+// Gateways returns the default gateways on dev, at most one for each family.
+func (k *Kernel) Gateways(dev string) ([]netip.Addr, error) {
+	index, err := k.names.index(dev)
+	if err != nil {
+		return nil, fmt.Errorf("looking up the gateway: %w", err)
+	}
+	var out []netip.Addr
+	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
+		if gw, ok := k.gateway(index, family); ok {
+			out = append(out, gw)
+		}
+	}
+	return out, nil
+}
+
 func appendNeighbours(out []netip.Addr, entries []netlink.Neigh) []netip.Addr {
 	for _, states := range []int{unix.NUD_REACHABLE, unix.NUD_DELAY | unix.NUD_PROBE, unix.NUD_STALE, unix.NUD_PERMANENT} {
 		for _, e := range entries {

@@ -39,6 +39,8 @@ const (
 	LANRestored Code = "lan_restored"
 	// HigherPriority: another router advertises a higher priority, or the same from a higher address.
 	HigherPriority Code = "higher_priority"
+	// Replaced: another node took over while this one was silent, and keeps serving the clients.
+	Replaced Code = "replaced"
 	// GroupMemberOutranked: another instance of the sync group heard a master.
 	GroupMemberOutranked Code = "group_member_outranked"
 	// Stalled: this node sent no advert for so long that another must have taken over.
@@ -126,6 +128,8 @@ const (
 	ReleaseDeclined Code = "release_declined"
 	// TwoHolders: two nodes hold the same instance.
 	TwoHolders Code = "two_holders"
+	// RivalReleased: a second holder has released the addresses, so the MASTER scripts run again here.
+	RivalReleased Code = "rival_released"
 	// InstanceMismatch: another node lacks the instance or has other addresses for it.
 	InstanceMismatch Code = "instance_mismatch"
 	// PeerLinkOneWay: the holder's adverts arrive on the peer link, but its replies do not.

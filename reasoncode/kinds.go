@@ -27,7 +27,7 @@ var codesByKind = map[string][]Code{
 	KindState: {
 		Startup, AddressOwner, AdvertTimeout, MasterResigned, Preempted, ReplacedOnReload, HolderStalled,
 		HolderUnfit, HolderReleased, HolderLacksInstance, HolderYielded, HolderSilentOnLAN,
-		HolderUnreachable, HolderLeaseExpired, HolderAcrossSplit, LANRestored, HigherPriority,
+		HolderUnreachable, HolderLeaseExpired, HolderAcrossSplit, LANRestored, HigherPriority, Replaced,
 		GroupMemberOutranked, Stalled, LeaseExpired, LeaseLost, ConfigOutdated, Handover, AddressDeleted,
 		TrackerFailed, NoSourceAddress, AddressRejected, Barred, FaultCleared, AwaitingTracker,
 		Reconfigured, Removed, Shutdown, NoticedLate,
@@ -40,7 +40,7 @@ var codesByKind = map[string][]Code{
 	},
 	KindVeto: {
 		VerdictLANSilent, VerdictAuthMismatch, VerdictAdvertsRejected, VerdictPreemptBlocked,
-		VerdictTwoHolders, VerdictUnheard, VerdictNoLease, VerdictOutdated, VerdictLifted,
+		VerdictTwoHolders, VerdictUnheard, VerdictNoLease, VerdictOutdated, VerdictLifted, RivalReleased,
 	},
 	KindVerified: {
 		TakeoverVerified,

@@ -84,6 +84,13 @@ type Revoke struct {
 	Code     reasoncode.Code // becomes the Cause of the state change
 }
 
+// Replaced says that another router has taken over from an Active instance, and stays. The instance and
+// its group release their addresses and enter Backup without resigning, whatever the priorities are.
+type Replaced struct {
+	Instance InstanceID
+	Reason   string
+}
+
 // Takeover makes a Backup instance act as if its Active_Down_Timer had expired and it had got a
 // Permit. The veto sends it when the holder cannot serve, or when a preemption may go ahead. In a
 // sync group all members must want to be Active, so send one for each. If Reason is empty, the
@@ -184,6 +191,7 @@ func (ev *SourceChanged) instance() InstanceID   { return ev.Instance }
 func (ev *Permit) instance() InstanceID          { return ev.Instance }
 func (ev *Refuse) instance() InstanceID          { return ev.Instance }
 func (ev *Revoke) instance() InstanceID          { return ev.Instance }
+func (ev *Replaced) instance() InstanceID        { return ev.Instance }
 func (ev *Takeover) instance() InstanceID        { return ev.Instance }
 func (ev *Tentative) instance() InstanceID       { return ev.Instance }
 func (ev *Doubted) instance() InstanceID         { return ev.Instance }

@@ -89,6 +89,10 @@ func (r *Router) stepInstance(now Instant, i *instance, event Event) {
 		r.stepRefuse(now, i.group, ev)
 	case *Revoke:
 		r.revoke(now, i, givenBy(ev.Code, ev.Reason))
+	case *Replaced:
+		if i.state == Active {
+			r.leave(now, i.group, i, Backup, silent, because(reasoncode.Replaced, ev.Reason))
+		}
 	case *Takeover:
 		if i.state == Backup && !r.delayed(now) {
 			reason := givenBy(ev.Code, ev.Reason)
@@ -308,7 +312,7 @@ func (r *Router) lapsed(now Instant, i *instance) bool {
 func (r *Router) stepTentative(g *group, on bool) {
 	reason := "the LAN works, and no other MASTER advertises"
 	if on {
-		reason = "no other host is visible on the LAN, so another node may be MASTER"
+		reason = "the gateway or the whole LAN is silent, so another node may be MASTER"
 	}
 	for _, m := range g.members {
 		if m.tentative != on {

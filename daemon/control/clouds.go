@@ -43,7 +43,7 @@ func (s *cloudService) handOver(left *host.Bequest) error {
 
 func (s *cloudService) stateChanged(state *ipc.State) {
 	switch {
-	case state.RxLowerPri:
+	case state.RxLowerPri, state.Repeated && state.Kind == ipc.Instance:
 		s.Challenged(state.Name)
 	case host.IsTransition(state):
 		s.Changed(state)

@@ -144,7 +144,9 @@ func (o scriptObserver) Demoted(c notify.Change, reason string) {
 // stateChanged passes a message of the vrrp process to scripts, FIFOs and mail.
 func (s *notifyService) stateChanged(state *ipc.State) {
 	change := notify.Change{Kind: state.Kind, Name: state.Name, State: string(state.To), Priority: state.Priority}
-	if state.RxLowerPri || state.NewPriority {
+	if state.Repeated {
+		s.notifier.Promote(change)
+	} else if state.RxLowerPri || state.NewPriority {
 		s.notifier.Notify(change)
 	} else if !s.notifier.Transition(notify.Transition{Change: change, From: string(state.From), Mark: state.Mark, At: state.At, Successor: notify.Object(state.Successor)}) {
 		s.p.requestSnapshot()

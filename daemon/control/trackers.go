@@ -36,6 +36,9 @@ func newTrackers(p *process, graces *graceService) *trackerService {
 	t := &trackerService{p: p, graces: graces, recorded: map[string]string{}}
 	t.scripts = track.NewTracker(p.exec, p.log, t.scriptChanged)
 	t.scripts.SetDeferrer(graces.defers)
+	t.scripts.OnFailing(func(id string, on bool) {
+		p.jobs <- func() { p.sendVRRP(&ipc.Message{Failing: &ipc.Failing{ID: id, On: on}}) }
+	})
 	return t
 }
 

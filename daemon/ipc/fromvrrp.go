@@ -38,12 +38,17 @@ type State struct {
 	// NewPriority marks MASTER_PRIORITY and BACKUP_PRIORITY: a new effective
 	// priority in an unchanged state.
 	NewPriority bool `json:"NewPriority,omitempty"`
-	Deleted     bool `json:"Deleted,omitempty"` // marks an object that a reload removed
+	// Repeated marks a MASTER that stays one after a second holder has gone. Its scripts run again.
+	Repeated bool `json:"Repeated,omitempty"`
+	Deleted  bool `json:"Deleted,omitempty"` // marks an object that a reload removed
 	// Successor keeps holding the addresses of a deleted MASTER on this node. It is zero for none.
 	Successor Successor `json:"Successor,omitzero"`
 	// Mark identifies the transition in the StateTable.
 	Mark Mark `json:"Mark,omitzero"`
 }
+
+// ChangesState reports whether s is a transition, and not a notification in an unchanged state.
+func (s *State) ChangesState() bool { return !s.RxLowerPri && !s.NewPriority && !s.Repeated }
 
 // Event is an entry for the event log.
 type Event struct {

@@ -42,6 +42,7 @@ type Message struct {
 	// From the control process to the vrrp process.
 	Hello             *Hello
 	Tracker           *Tracker
+	Failing           *Failing
 	Wire              *Wire
 	Voters            *Voters
 	AutoLease         *AutoLease

@@ -15,6 +15,12 @@ type Tracker struct {
 	Cause string
 }
 
+// Failing reports whether a script that still counts as up has failed its last run. A Tracker ends that.
+type Failing struct {
+	ID string
+	On bool
+}
+
 // Adjust sets priority overrides. If Seq is set, the reply is Adjusted.
 type Adjust struct {
 	Seq   uint64       `json:"Seq,omitempty"`

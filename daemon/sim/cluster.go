@@ -44,6 +44,10 @@ type Options struct {
 	Loss int
 	// Gateways puts a host on every LAN that replies to the probes of each node whose port works.
 	Gateways bool
+	// Unrouted makes that host an ordinary neighbour, through which no node has a default route.
+	Unrouted bool
+	// Backends gives each node an IPv4 neighbour on its own switch, which replies whatever is cut.
+	Backends bool
 	NoGate   bool // omit the gate that silences a stalled process
 	// HoldPools keeps the planners of pools from running until StartPools, so that Node.Overrides can
 	// reproduce the holders of a real cluster.
@@ -56,6 +60,10 @@ type Options struct {
 type Cluster struct {
 	// arp, if set, sees each probe and reply as it leaves a node, and reports whether it passes.
 	arp func(from *node, sender, target netip.Addr) bool
+	// announced, if set, sees each announcement that reaches the gateway.
+	announced func(from *node, address netip.Addr)
+	// promoted, if set, sees each run of an instance's MASTER scripts.
+	promoted func(on *node, instance string)
 
 	opt     Options
 	rnd     *rand.Rand

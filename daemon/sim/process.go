@@ -226,8 +226,18 @@ func (p *process) Report(a vrrp.Action) {
 		return
 	}
 	p.notify(s)
+	if s.To == vrrp.Active {
+		p.Promote(s.Instance)
+	}
 	if p.cluster.opt.Log != nil {
 		p.cluster.log("%s: %s %s -> %s: %s", p.Name, p.instance(s.Instance), s.From, s.To, s.Reason)
+	}
+}
+
+// Promote implements meshspeaker.Host.
+func (p *process) Promote(id vrrp.InstanceID) {
+	if p.cluster.promoted != nil {
+		p.cluster.promoted(p.node, p.instance(id))
 	}
 }
 
@@ -247,7 +257,8 @@ func (p *process) Probe(dev string, source, target netip.Addr) error {
 	if p.cluster.arp != nil && !p.cluster.arp(p.node, source, target) {
 		return nil
 	}
-	if p.unplugged == 0 && slices.Contains(p.gateways(), target) {
+	reachesGateway := p.unplugged == 0 && slices.Contains(p.gateways(), target)
+	if reachesGateway || p.cluster.opt.Backends && target == p.backend() {
 		reply := lanprobe.Packet{Dev: dev, Address: target, MAC: [6]byte{2, 1}, ToMe: true}
 		p.cluster.carry(p.node, func() { p.cluster.reply(p.node, p, reply) })
 	}
@@ -287,6 +298,17 @@ func (p *process) gateways() []netip.Addr {
 	return []netip.Addr{netip.AddrFrom4([4]byte{169, 254, 0, 254}), netip.MustParseAddr("fe80::fffe")}
 }
 
+// Gateways implements meshspeaker.Host.
+func (p *process) Gateways(string) []netip.Addr {
+	if p.cluster.opt.Unrouted {
+		return nil
+	}
+	return p.gateways()
+}
+
+// backend returns the address of the node's host of Options.Backends.
+func (p *process) backend() netip.Addr { return netip.AddrFrom4([4]byte{169, 254, 1, byte(p.id + 1)}) }
+
 // roughly how long a kernel probes a silent neighbour (DELAY and PROBE)
 const neighbourTimeout = 8 * time.Second
 
@@ -294,6 +316,9 @@ const neighbourTimeout = 8 * time.Second
 // has given up on.
 func (p *process) Neighbours(dev string) (out []netip.Addr) {
 	out = p.gateways()
+	if p.cluster.opt.Backends {
+		out = append(out, p.backend())
+	}
 	for _, n := range p.cluster.nodes {
 		since, missed := p.missed[n]
 		if r := p.cluster.routes.lan; !missed && r[p.id][n.id]+r[n.id][p.id] > 0 {
@@ -309,11 +334,14 @@ func (p *process) Neighbours(dev string) (out []netip.Addr) {
 	return out
 }
 
-// Announce implements meshspeaker.Host. Neighbour caches are not simulated, but other holders of
-// the address see the claim.
+// Announce implements meshspeaker.Host. The gateway's neighbour cache and other holders of the address
+// see the claim.
 func (p *process) Announce(list []vrrp.Announce) {
 	for _, x := range list {
 		for _, a := range addressesOf(p.VRRP.Instances[slices.Index(p.ids, x.Instance)]) {
+			if p.unplugged == 0 && p.cluster.announced != nil {
+				p.cluster.announced(p.node, a)
+			}
 			for _, to := range p.cluster.nodes {
 				if to != p.node && to.addresses[a] > 0 && p.cluster.routes.lan[p.id][to.id] == 0 {
 					p.cluster.carry(to, func() { to.do(func(o *process) { o.claimed(a) }) })

@@ -41,6 +41,7 @@ type scenario struct {
 	various   bool         // with quick: the holder also has a slower instance
 	scripts   bool         // a FIFO is notified of every transition
 	numbers   bool         // each instance has a random speed on each node
+	meetings  bool         // see dispute_test.go
 	pools     bool         // see pools_test.go
 	timed     timing.Speed // see failoversearch_test.go
 	imperfect bool         // with timed: see imperfect_test.go
@@ -68,6 +69,8 @@ var scenarios = []scenario{
 	{name: "plain", nodes: 3, kinds: onLAN, settled: time.Second},
 	{name: "availability", policy: "availability", nodes: 3, kinds: onMesh, settled: 2 * time.Second},
 	{name: "pair", policy: "pair", nodes: 2, opt: Options{Gateways: true}, kinds: withRestarts, settled: 2 * time.Second},
+	{name: "meetings", policy: "pair", nodes: 2, meetings: true, runs: 60},
+	{name: "meetings-three", policy: "availability", nodes: 3, meetings: true, runs: 60},
 	{name: "parts", policy: "availability", nodes: 5, kinds: onMesh, pairs: true, settled: 2 * time.Second},
 	{name: "quorum", policy: "quorum", nodes: 3, kinds: onMesh, settled: newVoters},
 	{name: "far", policy: "quorum", nodes: 2, away: 250 * time.Millisecond, opt: Options{Loss: 2}, kinds: onMesh, settled: newVoters},
@@ -137,6 +140,9 @@ func search(t testing.TB, s *scenario, seed uint64, log func(time.Duration, stri
 	t.Helper()
 	if s.pushes {
 		return searchPushes(t, s, seed, log)
+	}
+	if s.meetings {
+		return searchMeetings(t, s, seed, log)
 	}
 	if s.pools {
 		return searchPools(t, s, seed, log)

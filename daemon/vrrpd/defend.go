@@ -54,10 +54,12 @@ func (p *process) handleConflict(dev string, c netif.Claim) {
 		if p.gates.shut(i) {
 			continue // this node has stalled, so the other host may be its rightful successor
 		}
+		if at := p.speaker.RestrainedUntil(i.id); at > now {
+			p.defences.add(defence{of: i.id, dev: dev, vip: c.VIP, at: at})
+			continue
+		}
 		if gap := i.answerGap(); i.claimedAt != 0 && now.Sub(i.claimedAt) < gap {
-			if !slices.ContainsFunc(p.defences, func(r defence) bool { return r.vip == c.VIP && r.dev == dev }) {
-				p.defences = append(p.defences, defence{of: i.id, dev: dev, vip: c.VIP, at: max(now.Add(claimBurst), i.defendedAt.Add(gap))})
-			}
+			p.defences.add(defence{of: i.id, dev: dev, vip: c.VIP, at: max(now.Add(claimBurst), i.defendedAt.Add(gap))})
 			continue
 		}
 		if i.claimedBy != c.MAC {
@@ -82,6 +84,13 @@ type defence struct {
 
 // defences are the waiting ones.
 type defences []defence
+
+// add adds a defence, unless one for its address is waiting.
+func (d *defences) add(next defence) {
+	if !slices.ContainsFunc(*d, func(r defence) bool { return r.vip == next.vip && r.dev == next.dev }) {
+		*d = append(*d, next)
+	}
+}
 
 // deadline returns when the first one is due, or 0.
 func (d defences) deadline() (first vrrp.Instant) {

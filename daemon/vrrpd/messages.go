@@ -63,6 +63,8 @@ func (p *process) readEvents() {
 			p.backlog.snapshotSeq = m.SnapshotRequest.Seq
 		case m.Tracker != nil:
 			p.speaker.Inject(tracker(m.Tracker))
+		case m.Failing != nil:
+			p.speaker.SetFailing(vrrp.TrackerID(m.Failing.ID), m.Failing.On)
 		case m.Adjust != nil:
 			p.adjust(m.Adjust)
 		case m.Copying != nil:

@@ -18,22 +18,30 @@ const neighbourTimeout = 5 * time.Millisecond
 type neighbours struct {
 	log    *slog.Logger
 	worker *offload.Worker
-	kernel *netif.Kernel           // used by the worker alone; opened on first use
-	cache  map[string][]netip.Addr // by interface
+	kernel *netif.Kernel       // used by the worker alone; opened on first use
+	cache  map[string]lanHosts // by interface
 }
+
+// lanHosts are the hosts that the kernel knows on an interface. all includes the gateways.
+type lanHosts struct{ all, gateways []netip.Addr }
 
 // Neighbours implements meshspeaker.Host.
 func (p *process) Neighbours(dev string) []netip.Addr {
-	return p.neighbours.on(p.virtuals.base(dev))
+	return p.neighbours.on(p.virtuals.base(dev)).all
+}
+
+// Gateways implements meshspeaker.Host.
+func (p *process) Gateways(dev string) []netip.Addr {
+	return p.neighbours.cache[p.virtuals.base(dev)].gateways
 }
 
 // on returns the neighbours on an interface, or the previous list if the kernel is slow.
-func (n *neighbours) on(dev string) []netip.Addr {
+func (n *neighbours) on(dev string) lanHosts {
 	n.worker.Finish()
 	if n.worker.Busy() {
 		return n.cache[dev]
 	}
-	var found []netip.Addr
+	var found lanHosts
 	var err error
 	n.worker.Start(func() { found, err = n.read(dev) }, func() {
 		if err != nil {
@@ -46,11 +54,15 @@ func (n *neighbours) on(dev string) []netip.Addr {
 	return n.cache[dev]
 }
 
-func (n *neighbours) read(dev string) (found []netip.Addr, err error) {
+func (n *neighbours) read(dev string) (found lanHosts, err error) {
 	if n.kernel == nil {
 		if n.kernel, err = netif.New(n.log); err != nil {
-			return nil, err
+			return found, err
 		}
 	}
-	return n.kernel.Neighbours(dev)
+	if found.all, err = n.kernel.Neighbours(dev); err != nil {
+		return found, err
+	}
+	found.gateways, err = n.kernel.Gateways(dev)
+	return found, err
 }

@@ -202,7 +202,7 @@ func (p *process) assemble(announcer *netif.Announcer) {
 	p.virtuals = newVirtuals(&p.kernel)
 	p.virtuals.log, p.virtuals.event, p.virtuals.planner = p.log, p.event, p.planner
 	p.virtuals.backoff, p.virtuals.retry = &p.backoff, p.publishLinks
-	p.neighbours = neighbours{log: p.log, cache: map[string][]netip.Addr{}}
+	p.neighbours = neighbours{log: p.log, cache: map[string]lanHosts{}}
 	p.scheduling.log = p.log
 	p.firewall = firewall{log: p.log, event: p.event, kernel: &p.kernel, backoff: &p.backoff}
 	p.ports = ports{log: p.log, event: p.event, loop: p.loop, lookup: p.lookup}

@@ -124,7 +124,7 @@ func (p *process) logState(level slog.Level, s *ipc.State, format string) {
 }
 
 func (p *process) sendState(s *ipc.State) {
-	if !s.RxLowerPri && !s.NewPriority {
+	if s.ChangesState() {
 		s.Mark = p.states.table.Advance(p.states.slot(s.Kind, s.Name))
 	}
 	p.send(&ipc.Message{State: s})
@@ -151,6 +151,24 @@ func (p *process) rxLowerPriority(i *instance, a *vrrp.Note) {
 		Kind: ipc.Instance, Name: i.cfg.Name, From: ipc.Master, To: ipc.MasterRxLowerPri,
 		Priority: int(v.Effective), At: time.Now(), RxLowerPri: true,
 	})
+}
+
+// Promote implements meshspeaker.Host.
+func (p *process) Promote(id vrrp.InstanceID) {
+	v, _ := p.speaker.Instance(id)
+	s := ipc.State{Kind: ipc.Instance, Name: v.Name, From: ipc.Master, To: ipc.Master, Priority: int(v.Effective), At: time.Now(), Repeated: true}
+	p.sendState(&s)
+	if v.Group == vrrp.NoGroup {
+		return
+	}
+	for _, g := range p.speaker.Groups() {
+		if g.Members[len(g.Members)-1] == id {
+			group := s
+			group.Kind, group.Name = ipc.Group, g.Name
+			group.Priority = 0
+			p.sendState(&group)
+		}
+	}
 }
 
 // priorityChanged notifies the control process, which knows whether the instance has

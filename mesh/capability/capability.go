@@ -42,8 +42,12 @@ const (
 	// Directors withdraw IPVS connections, request full copies, and report what their kernels lack.
 	Pairs Version = 7
 
+	// Disputes adds the notice by which a successor makes a returning holder concede, and the age in
+	// the message that a holder has released its addresses.
+	Disputes Version = 8
+
 	// Current is the capability of this release.
-	Current = Pairs
+	Current = Disputes
 )
 
 // Evidence is what is known about a node. Nodes before capability 5 do not report their number, so

@@ -355,6 +355,9 @@ func (m *Machine) resultForVeto(now vrrp.Instant, in *Instance, p *lanCheck) *ve
 			r.Hosts = append(r.Hosts, a)
 		}
 	}
+	if gateway := m.gatewayOf(in); gateway.IsValid() {
+		r.WithoutGateway = !slices.Contains(r.Hosts, gateway)
+	}
 	return r
 }
 

@@ -11,7 +11,7 @@
 //	Does another node's takeover show on the LAN?    Verify           Verified
 //	Does another host have this node's addresses?    CheckDuplicates  DupChecked
 //	May an heir rely on its LAN?                     ProbeForHeir     LANWorks
-//	Is the silent holder of a pair gone?             CheckPair        PairCheck.Result
+//	Is a silent holder gone?                         CheckPair        PairCheck.Result
 //
 // A check is a series of steps with at most one probe in each:
 //

@@ -53,6 +53,7 @@ type Instance struct {
 	dup     dupCheck
 
 	thirdHost netip.Addr // the neighbour that the backup of a pair has probed last
+	prepared  bool       // it has looked for such a neighbour
 }
 
 // NewInstance returns an Instance that runs no check.

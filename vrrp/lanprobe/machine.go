@@ -18,6 +18,8 @@ type Host interface {
 	HasMAC(mac [6]byte) bool
 	// Neighbours returns addresses on dev that are worth probing, the gateway first.
 	Neighbours(dev string) []netip.Addr
+	// Gateways returns the default gateways on dev, as of the last call of Neighbours.
+	Gateways(dev string) []netip.Addr
 	// Send sends one probe, and returns when it left, or false if it could not. The zero source stands
 	// for 0.0.0.0, or for the link-local address with IPv6.
 	Send(dev string, source, target netip.Addr) (at vrrp.Instant, sent bool)

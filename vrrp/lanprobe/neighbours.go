@@ -33,6 +33,7 @@ type lanFamily struct {
 	recovered    vrrp.Instant    // the last reply of a host that had missed a probe before
 	queried      [2]vrrp.Instant // the last two times that a backup missed the adverts of this node
 	losses       [2]vrrp.Instant // the last two times that single adverts were lost, oldest first
+	gatewayTries int             // how often PreparePair has probed the gateway
 }
 
 const (

@@ -34,10 +34,11 @@ type rig struct {
 	member *Member
 	now    vrrp.Instant
 
-	links   map[string]Link
-	known   []netip.Addr           // the kernel's neighbours
-	hosts   map[netip.Addr][6]byte // those that reply
-	refuses bool                   // the kernel sends nothing
+	links    map[string]Link
+	known    []netip.Addr // the kernel's neighbours
+	gateways []netip.Addr
+	hosts    map[netip.Addr][6]byte // those that reply
+	refuses  bool                   // the kernel sends nothing
 
 	state   vrrp.State
 	source  netip.Addr
@@ -78,6 +79,7 @@ func (r *rig) Link(dev string) (Link, bool) {
 
 func (r *rig) HasMAC(mac [6]byte) bool        { return mac == ownMAC || isVirtualMAC(mac) }
 func (r *rig) Neighbours(string) []netip.Addr { return r.known }
+func (r *rig) Gateways(string) []netip.Addr   { return r.gateways }
 func (r *rig) State() vrrp.State              { return r.state }
 func (r *rig) Source() netip.Addr             { return r.source }
 func (r *rig) Senders() senders.Table         { return nil }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/vrrp"
+	"github.com/keepmesh/keepmesh/vrrp/dispute"
 	"github.com/keepmesh/keepmesh/vrrp/pair"
 	"github.com/keepmesh/keepmesh/vrrp/senders"
 	"github.com/keepmesh/keepmesh/vrrp/speaker"
@@ -46,6 +47,13 @@ func (s *Speaker) handleDatagram(pl *peerLink, path *udpPath, b []byte) {
 	}
 	s.absences.observeClock(now, p.Node, &pl.msg.Header)
 	s.leases.noteBoot(now, p, pl.msg.Boot)
+	p.lastSent = vrrp.Instant(pl.msg.Sent)
+	s.dispatchDatagram(now, pl, path, p)
+	s.remind(now, p)
+}
+
+// dispatchDatagram handles the authenticated message in pl.msg.
+func (s *Speaker) dispatchDatagram(now vrrp.Instant, pl *peerLink, path *udpPath, p *peer) {
 	switch pl.msg.Type {
 	case wire.TypeRequest:
 		s.leases.handleRequest(now, pl, p, &pl.msg.Request)
@@ -83,6 +91,10 @@ func (s *Speaker) handleDatagram(pl *peerLink, path *udpPath, b []byte) {
 
 // handleMessage dispatches a message about an instance that has a veto machine.
 func (s *Speaker) handleMessage(now vrrp.Instant, in *instance, p *peer, msg *wire.Message) {
+	isQueryOrAnswer := msg.Type == wire.TypeQuery || msg.Type == wire.TypeAnswer
+	if isQueryOrAnswer && dispute.Notice(msg.Nonce).IsValid() && s.handleNotice(now, in, p, msg) {
+		return
+	}
 	switch msg.Type {
 	case wire.TypeAdvert:
 		in.Stats.MeshReceived++
@@ -92,6 +104,7 @@ func (s *Speaker) handleMessage(now vrrp.Instant, in *instance, p *peer, msg *wi
 		s.Deliver(now, in.Instance, speaker.Advert{
 			Wire: in.peerLinkWire(), Node: p.Node, Source: msg.Advert.Source, Priority: msg.Advert.Priority, Interval: msg.Advert.Interval,
 		})
+		in.follow(p, msg.Advert.Source, msg.Advert.Priority)
 	case wire.TypePacket:
 		s.handlePacket(now, in, p, &msg.Packet)
 	case wire.TypeVerify:
@@ -111,7 +124,7 @@ func (s *Speaker) handleMessage(now vrrp.Instant, in *instance, p *peer, msg *wi
 	case wire.TypeYield:
 		s.vetoStep(now, in, &veto.Yield{From: p.Node, Nonce: msg.Nonce})
 	case wire.TypeReleased:
-		s.handleReleased(now, in, p)
+		s.handleReleased(now, in, p, time.Duration(msg.Nonce))
 	case wire.TypeDecline:
 		s.vetoStep(now, in, &veto.Decline{From: p.Node, Nonce: msg.Nonce})
 	default: // handleDatagram has dealt with the types that name no instance

@@ -14,11 +14,13 @@
 //   - veto: whether a master that has gone silent on the LAN may be replaced (vetoes.go)
 //   - lease: whether a majority of the voters agrees (leases.go, claim.go, voting.go, expiry.go)
 //   - timing: how long a lease lasts (duration.go)
-//   - heir: when a backup claims the lease of a silent holder, or a free one (heir.go, vacancy.go)
+//   - heir: when a backup claims the lease of a silent holder (heir.go)
+//   - vacancy: when a backup takes addresses that no node holds (vacancy.go, recovery.go)
+//   - dispute: which of two holders without a lease stays (dispute.go)
 //   - pair: when the only backup replaces a silent holder without a lease (pair.go, paircheck.go)
 //   - succession: which backup follows a member that resigns (succession.go)
 //   - outdated: when a node with an old configuration yields (outdated.go)
-//   - lanprobe: which ARP and ND probes are sent, and what they prove (probe.go, dupcheck.go, arrival.go)
+//   - lanprobe: which ARP and ND probes are sent, and what they prove (probe.go, survey.go, dupcheck.go, arrival.go)
 //
 // The peer link is in peerlink.go, paths.go, lanpath.go and datagram.go.
 //

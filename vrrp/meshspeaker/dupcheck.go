@@ -20,6 +20,11 @@ func (s *Speaker) checkDuplicates(now vrrp.Instant, in *instance) {
 // applyDupCheck acts on a finished check. Foreign routers are obeyed while one of them has an
 // address of the instance. Otherwise the waiting takeovers continue.
 func (s *Speaker) applyDupCheck(now vrrp.Instant, in *instance, result *lanprobe.DupChecked) {
+	for _, probes := range result.Waiters {
+		if waiter := s.probed(probes); waiter != nil && result.Taken {
+			waiter.wonVacancy = false
+		}
+	}
 	if result.Outdated {
 		s.yieldAsOutdated(in, result.Waiters)
 		return
@@ -44,7 +49,11 @@ func (s *Speaker) applyDupCheck(now vrrp.Instant, in *instance, result *lanprobe
 		return // an instance that still wants to hold will ask again
 	}
 	for _, probes := range result.Waiters {
-		if waiter := s.probed(probes); waiter != nil {
+		switch waiter := s.probed(probes); {
+		case waiter == nil:
+		case waiter.wonVacancy:
+			s.fillVacancy(now, waiter, waiter.found)
+		default:
 			s.wantHold(now, waiter, waiter.preempt)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 
 	"github.com/keepmesh/keepmesh/vrrp"
+	"github.com/keepmesh/keepmesh/vrrp/dispute"
 	"github.com/keepmesh/keepmesh/vrrp/packet"
 	"github.com/keepmesh/keepmesh/vrrp/speaker"
 	"github.com/keepmesh/keepmesh/vrrp/succession"
@@ -22,6 +23,8 @@ func (h hooks) Configured(now vrrp.Instant) {
 	h.s.assignLeases(now)
 	h.s.configureVetoes(now)
 	h.s.configurePairs(now)
+	h.s.trackLinks(now)
+	h.s.restartSurveys(now)
 }
 
 func (h hooks) InstanceChanged(now vrrp.Instant, in *speaker.Instance) {
@@ -31,6 +34,7 @@ func (h hooks) InstanceChanged(now vrrp.Instant, in *speaker.Instance) {
 func (h hooks) LinksChanged() {
 	h.s.trackOutages()
 	h.s.noteDownLinks()
+	h.s.trackLinks(h.s.loop.Now())
 }
 
 func (h hooks) SourceChanged(now vrrp.Instant, plain *speaker.Instance) {
@@ -98,6 +102,9 @@ func (h hooks) AdmitAdvert(now vrrp.Instant, plain *speaker.Instance, a speaker.
 			return false
 		}
 		in.resignation = succession.Resignation{Source: a.Source, At: now}
+		if in.State != vrrp.Active {
+			in.successor.Forget(func(held dispute.Advert) bool { return held.Source == a.Source })
+		}
 	} else if a.Wire == vrrp.LAN && s.precedesResignation(now, in, a.Source) {
 		return false
 	}
@@ -119,10 +126,12 @@ func (h hooks) AdmitAdvert(now vrrp.Instant, plain *speaker.Instance, a speaker.
 	if ignoredByVeto && !leasedMaster {
 		return false
 	}
-	if a.Priority > 0 {
-		s.yieldIfExpired(now, in, a.Source)
+	if a.Priority == 0 {
+		return true
 	}
-	return true
+	in.release.Succeeded()
+	s.yieldIfExpired(now, in, a.Source)
+	return s.admitRival(now, in, a)
 }
 
 func (h hooks) Resigned(now vrrp.Instant, in *speaker.Instance) {
@@ -130,7 +139,12 @@ func (h hooks) Resigned(now vrrp.Instant, in *speaker.Instance) {
 	h.s.startElection(now, h.s.lookup(in.ID))
 }
 
-func (h hooks) AdmitEvent(ev vrrp.Event) bool { return !h.s.refuseIfExpired(ev) }
+func (h hooks) AdmitEvent(ev vrrp.Event) bool {
+	if changed, is := ev.(*vrrp.TrackerChanged); is {
+		delete(h.s.failing, changed.ID)
+	}
+	return !h.s.refuseIfExpired(ev)
+}
 
 func (h hooks) FilterActions(actions []vrrp.Action) []vrrp.Action {
 	return h.s.dropUnleasedAdverts(actions)
@@ -145,15 +159,19 @@ func (h hooks) Observe(now vrrp.Instant, action vrrp.Action) {
 	switch a := action.(type) {
 	case *vrrp.StateChanged:
 		in := s.lookup(a.Instance)
+		in.hesitated = false
 		if a.To == vrrp.Active {
 			in.probes.TookOver()
+			s.beginTerm(now, in, a.Cause.Code)
+		} else if a.From == vrrp.Active {
+			s.endTerm(now, in, a.Inherited)
 		}
 		s.vetoSelf(now, in)
 		if a.From == vrrp.Active && !a.Inherited {
 			s.announceRelease(in)
 		}
 		if a.From == vrrp.Fault && a.To == vrrp.Backup {
-			s.faultCleared(now, in.leaseGroup)
+			s.faultCleared(now, in)
 		}
 	case *vrrp.PriorityChanged:
 		in := s.lookup(a.Instance)
@@ -169,12 +187,16 @@ func (h hooks) Observe(now vrrp.Instant, action vrrp.Action) {
 func (h hooks) Released(ids []vrrp.InstanceID) { h.s.leases.release(ids) }
 
 func (h hooks) Deadlines() (timers, flush vrrp.Instant) {
-	return vrrp.Earliest(h.s.timers.first(), h.s.pairs.deadline()), h.s.leases.deadline()
+	return vrrp.Earliest(h.s.timers.first(), h.s.pairs.deadline(), h.s.surveys.next), h.s.leases.deadline()
 }
 
 func (h hooks) RunTimers(now vrrp.Instant) {
+	if late := h.s.loop.Overdue(now); late >= dispute.MinStall {
+		h.s.stall = dispute.Stall{From: now.Add(-late), To: now}
+	}
 	h.s.runPairs(now)
 	h.s.runTimers(now)
+	h.s.runSurveys(now)
 }
 
 func (h hooks) Flush(now vrrp.Instant) bool { return h.s.leases.flush(now) }

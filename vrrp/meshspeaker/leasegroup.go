@@ -7,6 +7,7 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp"
 	"github.com/keepmesh/keepmesh/vrrp/lease"
 	"github.com/keepmesh/keepmesh/vrrp/timing"
+	"github.com/keepmesh/keepmesh/vrrp/vacancy"
 	"github.com/keepmesh/keepmesh/vrrp/veto"
 )
 
@@ -39,7 +40,7 @@ type leaseGroup struct {
 	heldUntil vrrp.Instant
 	resigned  bool
 	lapsed    bool // it is being demoted because its lease had expired
-	vacancy   vacancy
+	vacancy   vacancy.Lease
 
 	demotes  bool         // it has scripts for BACKUP or FAULT; see demotion.go
 	returnBy vrrp.Instant // when its lease is returned at the latest; 0 unless that is pending

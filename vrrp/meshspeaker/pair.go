@@ -6,7 +6,6 @@ import (
 
 	"github.com/keepmesh/keepmesh/vrrp"
 	"github.com/keepmesh/keepmesh/vrrp/heir"
-	"github.com/keepmesh/keepmesh/vrrp/lanprobe"
 	"github.com/keepmesh/keepmesh/vrrp/pair"
 	"github.com/keepmesh/keepmesh/vrrp/timing"
 	"github.com/keepmesh/keepmesh/vrrp/veto"
@@ -18,7 +17,7 @@ import (
 // pairing is an instance's part in them. It is zero unless the instance has a timed speed and no lease.
 type pairing struct {
 	speed    timing.Speed // on this node, for its whole sync group
-	unit     []*instance  // the instances that move together, including this one
+	timed    bool         // the other nodes have a timed speed too, as far as is known
 	watch    *pairWatch   // nil if brake is set
 	brake    timing.Brake
 	slowedBy string // the other node, if its speed applies
@@ -31,15 +30,8 @@ type pairWatch struct {
 	checks     []*portCheck  // nil unless the holder is suspected
 	probed     [][]*instance // the result of probedByPort at preparedAt
 	preparedAt vrrp.Instant
-	// taken are the instances that were taken over at takenAt, until the holder has been notified.
-	taken   []*instance
+	// takenAt is when instances were last taken over, until the replaced holder replies again.
 	takenAt vrrp.Instant
-}
-
-// portCheck is the check of one port, for which one instance is probed.
-type portCheck struct {
-	lanprobe.PairCheck
-	in *instance
 }
 
 // pairs is the state of both sides.
@@ -52,9 +44,7 @@ type pairs struct {
 const (
 	// prepareInterval is how often a backup may send a probe to prepare its checks.
 	prepareInterval = 1100 * time.Millisecond
-	// maxPreparedLANs bounds the LANs of a port on which it looks for a neighbour.
-	maxPreparedLANs = 4
-	// notifyFor is how long after a takeover the previous holder is still polled.
+	// notifyFor is how long after a takeover the previous holder is still polled, so that its return shows at once.
 	notifyFor = 10 * time.Second
 )
 
@@ -68,11 +58,14 @@ func (s *Speaker) configurePairs(now vrrp.Instant) {
 	for _, unit := range s.units() {
 		p := s.pairingOf(unit)
 		for _, in := range unit {
-			in.pairing = p
+			in.unit, in.pairing = unit, p
 		}
 		if p.watch != nil {
 			p.watch.instances = append(p.watch.instances, unit...)
 			p.watch.Start(now)
+		}
+		for _, in := range unit {
+			s.forgetFormerRivals(in)
 		}
 	}
 	s.pairs.watches = slices.DeleteFunc(s.pairs.watches, func(w *pairWatch) bool { return len(w.instances) == 0 })
@@ -98,7 +91,7 @@ func (s *Speaker) units() (out [][]*instance) {
 
 // pairingOf agrees on a unit's speed with the other node, and finds or adds its watch.
 func (s *Speaker) pairingOf(unit []*instance) pairing {
-	p := pairing{speed: configuredSpeed(unit), unit: unit}
+	p := pairing{speed: configuredSpeed(unit)}
 	if unit[0].leased || !p.speed.IsTimed() {
 		return pairing{}
 	}
@@ -106,14 +99,11 @@ func (s *Speaker) pairingOf(unit []*instance) pairing {
 	if other.Speed.Slower(agreed) {
 		agreed, p.slowedBy = other.Speed, other.Node
 	}
-	switch {
-	case len(s.peers()) > 1:
-		p.brake = timing.BrakeNoPair
-	case len(s.peers()) == 0 || !agreed.IsTimed():
-		p.brake = timing.BrakePeer
-	case slices.ContainsFunc(unit, func(in *instance) bool { return in.veto == nil }):
-		p.brake = timing.BrakeNoReply
-	default:
+	lacksVeto := slices.ContainsFunc(unit, func(in *instance) bool { return in.veto == nil })
+	othersAgree := !lacksVeto && (agreed.IsTimed() || other.Speed == "")
+	p.timed = othersAgree || len(s.peers()) == 0
+	p.brake = pair.Setup{Speed: agreed, Peers: len(s.peers()), UsesPeerLink: !lacksVeto}.Brake()
+	if p.brake == "" {
 		p.watch = s.pairs.watchFor(pair.Timeout(agreed.Time()))
 	}
 	return p
@@ -142,10 +132,25 @@ func (p *pairs) deadline() vrrp.Instant {
 func (s *Speaker) runPairs(now vrrp.Instant) {
 	if at := s.pairs.heartbeat.Deadline(); at != 0 && at <= now {
 		s.sendToPair(wire.TypeAnswer, s.pairs.tag, s.pairs.heartbeat.Beat(now))
+		if s.pairs.heartbeat.LostBackup(now) {
+			s.testOwnPorts(now)
+		}
 	}
 	for _, w := range s.pairs.watches {
 		if at := w.Deadline(); at != 0 && at <= now {
 			s.poll(now, w)
+		}
+	}
+}
+
+// testOwnPorts lets a holder whose backup is silent find out whether it is cut off itself. Without a
+// gateway, only that can confirm the backup's takeover afterwards.
+func (s *Speaker) testOwnPorts(now vrrp.Instant) {
+	for _, w := range s.pairs.watches {
+		for _, in := range w.instances {
+			if in.State == vrrp.Active && !s.prober.HasGateway(now, in.probes) {
+				s.vetoStep(now, in, &veto.LANSilent{Within: pair.ProbeTime * 3 / 4})
+			}
 		}
 	}
 }
@@ -164,22 +169,25 @@ func (s *Speaker) sendToPair(t wire.Type, tag wire.Tag, nonce pair.Nonce) {
 	pl.repeatOnLAN(p)
 }
 
-// followsPeer reports whether the instance is a backup of the other node.
-func (s *Speaker) followsPeer(in *instance) bool {
+// watchesPeer reports whether the other node holds the instance. It is polled during FAULT too, so that
+// its death is known when the fault clears.
+func (s *Speaker) watchesPeer(in *instance) bool {
 	peers := s.peers()
-	return in.State == vrrp.Backup && len(peers) == 1 && heir.AdvertisedLast(in.Senders, peers[0].Node, peers[0].Sources)
+	waits := in.State == vrrp.Backup || in.State == vrrp.Fault
+	return waits && len(peers) == 1 && heir.AdvertisedLast(in.Senders, peers[0].Node, peers[0].Sources)
 }
 
+// followsPeer reports whether the instance is a backup of the other node.
+func (s *Speaker) followsPeer(in *instance) bool { return in.State == vrrp.Backup && s.watchesPeer(in) }
+
 func (s *Speaker) poll(now vrrp.Instant, w *pairWatch) {
-	if now.Sub(w.takenAt) > notifyFor {
-		w.taken = nil
-	}
-	if len(w.taken) == 0 && !slices.ContainsFunc(w.instances, s.followsPeer) {
+	awaitsReplaced := w.takenAt != 0 && now.Sub(w.takenAt) <= notifyFor
+	if !awaitsReplaced && !slices.ContainsFunc(w.instances, s.watchesPeer) {
 		w.Stop()
 		return
 	}
 	s.sendToPair(wire.TypeQuery, w.instances[0].tag, w.Poll(now))
-	if !w.Suspects(now) {
+	if !w.Suspects(now) || !slices.ContainsFunc(w.instances, s.followsPeer) {
 		w.checks = nil
 	} else if s.checkPorts(now, w) {
 		s.replaceHolder(now, w)
@@ -210,7 +218,7 @@ func (s *Speaker) handlePoll(now vrrp.Instant, p *peer, msg *wire.Message) {
 		for _, w := range s.pairs.watches {
 			if w.Timeout == nonce.Timeout() {
 				w.Replied(now, nonce)
-				s.notifyReplaced(w)
+				w.takenAt = 0
 				s.prepareChecks(now, w)
 			}
 		}
@@ -239,19 +247,4 @@ func (s *Speaker) watchPairLAN(now vrrp.Instant, p *peer, timeout time.Duration)
 			}
 		}
 	}
-}
-
-// notifyReplaced resolves the conflict with a holder that was replaced and replies again. Either it
-// yields to an advert, or it announces its addresses again.
-func (s *Speaker) notifyReplaced(w *pairWatch) {
-	for _, in := range w.taken {
-		switch {
-		case s.lookup(in.ID) != in: // a reload has removed it
-		case in.State == vrrp.Active:
-			s.Enqueue(&vrrp.ExtraAdvert{Instance: in.ID})
-		default:
-			s.sendReleased(in)
-		}
-	}
-	w.taken = nil
 }

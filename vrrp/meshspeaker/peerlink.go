@@ -100,6 +100,10 @@ type peer struct {
 	holder heir.Holder
 	// heardBoot is the Boot of its last datagram; 0: it has not been heard.
 	heardBoot uint64
+	// lastSent is when it sent its last datagram, on its own clock.
+	lastSent vrrp.Instant
+	// remindedAt and resolvedAt limit the rates of remind and resolve.
+	remindedAt, resolvedAt vrrp.Instant
 
 	// See lanpath.go.
 	lanRoutes    []lanRoute

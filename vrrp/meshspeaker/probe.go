@@ -8,6 +8,7 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp/lanprobe"
 	"github.com/keepmesh/keepmesh/vrrp/senders"
 	"github.com/keepmesh/keepmesh/vrrp/speaker"
+	"github.com/keepmesh/keepmesh/vrrp/veto"
 )
 
 // This file connects package lanprobe to the interfaces and the instances, and carries out its actions.
@@ -30,6 +31,8 @@ func (h probeHost) HasMAC(mac [6]byte) bool {
 }
 
 func (h probeHost) Neighbours(dev string) []netip.Addr { return h.s.host.Neighbours(dev) }
+
+func (h probeHost) Gateways(dev string) []netip.Addr { return h.s.host.Gateways(dev) }
 
 func (h probeHost) Send(dev string, source, target netip.Addr) (vrrp.Instant, bool) {
 	if err := h.s.host.Probe(dev, source, target); err != nil {
@@ -119,6 +122,9 @@ func (s *Speaker) runProber(now vrrp.Instant) {
 		}
 		switch a := a.(type) {
 		case *lanprobe.Report:
+			if test, isTest := a.Event.(*veto.LANTested); isTest && test.Outcome == veto.TestFailed {
+				in.lanFailedAt = now
+			}
 			if in.veto != nil {
 				s.vetoStep(now, in, a.Event)
 			}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/vrrp"
+	"github.com/keepmesh/keepmesh/vrrp/dispute"
 	"github.com/keepmesh/keepmesh/vrrp/senders"
 )
 
@@ -16,24 +17,36 @@ const reannounceGap = time.Second
 
 // reannouncement is the state of those announcements.
 type reannouncement struct {
-	next vrrp.Instant // when the second one is due; 0: none is
+	next    vrrp.Instant // when one is due; 0: none is
+	isFirst bool         // that one is the first of the two
 }
 
+// reannounce starts the announcements, unless they are running.
 func (s *Speaker) reannounce(now vrrp.Instant, in *instance) {
-	if in.State != vrrp.Active || in.reannounce.next != 0 {
+	if in.reannounce.next == 0 || in.reannounce.isFirst {
+		s.announceAgain(now, in)
+	}
+}
+
+// announceAgain starts them anew, because another node has certainly announced the addresses.
+func (s *Speaker) announceAgain(now vrrp.Instant, in *instance) {
+	if in.State != vrrp.Active {
 		return
 	}
 	s.host.Announce([]vrrp.Announce{{Instance: in.ID, Repeat: 1}})
-	in.reannounce.next = now.Add(reannounceGap)
+	in.reannounce = reannouncement{next: now.Add(reannounceGap)}
 	s.schedule(in)
 }
 
 func (s *Speaker) reannounceDue(now vrrp.Instant, in *instance) {
-	if in.reannounce.next == 0 || in.reannounce.next > now {
+	due := in.reannounce
+	if due.next == 0 || due.next > now {
 		return
 	}
-	in.reannounce.next = 0
-	if in.State == vrrp.Active {
+	in.reannounce = reannouncement{}
+	if due.isFirst {
+		s.announceAgain(now, in)
+	} else if in.State == vrrp.Active {
 		s.host.Announce([]vrrp.Announce{{Instance: in.ID, Repeat: 1}})
 	}
 }
@@ -56,8 +69,13 @@ func (s *Speaker) endIsolation(now vrrp.Instant, pl *peerLink) {
 		return
 	}
 	for _, in := range s.instances {
-		if in != nil {
-			s.reannounce(now, in)
+		switch {
+		case in == nil || in.State != vrrp.Active || in.reannounce.next != 0:
+		case in.leased:
+			s.announceAgain(now, in)
+		default: // it may be about to learn that it was replaced
+			in.reannounce = reannouncement{next: now.Add(dispute.Restraint), isFirst: true}
+			s.schedule(in)
 		}
 	}
 }

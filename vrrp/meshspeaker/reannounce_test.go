@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/vrrp"
+	"github.com/keepmesh/keepmesh/vrrp/dispute"
 	"github.com/keepmesh/keepmesh/vrrp/senders"
 	"github.com/keepmesh/keepmesh/vrrp/speaker"
 	"github.com/keepmesh/keepmesh/vrrp/veto"
@@ -24,7 +25,11 @@ func TestHolderAnnouncesWhenItHearsItsPeersAgain(t *testing.T) {
 		holder.peerLink.unanswered, holder.peerLink.pingedAt = unanswered, speaker.Now().Add(time.Minute)
 		backup.sendVetoMessage(backup.lookup(0), &veto.SendDecline{To: holder.peerLink.Self})
 		exchange(t, "a datagram", func() bool { return holder.peerLink.heardAt != 0 }, holder)
-		holder.reannounceDue(speaker.Now().Add(reannounceGap), in)
+		if got := announcements(atHolder.log) - before; got != 0 {
+			t.Errorf("after %d unanswered pings: %d announcements before a successor could object", unanswered, got)
+		}
+		holder.reannounceDue(speaker.Now().Add(dispute.Restraint), in)
+		holder.reannounceDue(speaker.Now().Add(dispute.Restraint+reannounceGap), in)
 		if got := announcements(atHolder.log) - before; got != want {
 			t.Errorf("after %d unanswered pings: %d announcements, want %d", unanswered, got, want)
 		}

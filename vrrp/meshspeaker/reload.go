@@ -41,7 +41,8 @@ func (s *Speaker) configure(list []*speaker.Instance) {
 	for n, plain := range list {
 		in := s.lookup(plain.ID)
 		if in == nil || in.Instance != plain {
-			in = &instance{Instance: plain, heapPos: -1}
+			in = &instance{Instance: plain, heapPos: -1, createdAt: s.loop.Now()}
+			in.unit = []*instance{in}
 			in.probes = lanprobe.NewInstance(probedRouter{in}, &in.outdated)
 		}
 		for int(in.ID) >= len(s.instances) {

@@ -112,10 +112,11 @@ func (s *Speaker) sendVetoMessage(in *instance, action veto.Action) {
 }
 
 // sendReleased tells the members that this node has removed the instance's addresses. If this node
-// was cut off, a new master learns from it that ARP caches may point to the wrong host.
+// was cut off, a new master learns from it that ARP caches may point to the wrong host. The nonce
+// is the time since this node ran its MASTER scripts.
 func (s *Speaker) sendReleased(in *instance) {
 	if s.peerLink != nil && in.veto != nil {
-		s.peerLink.broadcast(in, wire.TypeReleased, 0)
+		s.peerLink.broadcast(in, wire.TypeReleased, uint64(in.release.Age(s.loop.Now())))
 	}
 }
 

@@ -5,8 +5,10 @@ import (
 	"net/netip"
 
 	"github.com/keepmesh/keepmesh/vrrp"
+	"github.com/keepmesh/keepmesh/vrrp/dispute"
 	"github.com/keepmesh/keepmesh/vrrp/lanprobe"
 	"github.com/keepmesh/keepmesh/vrrp/outdated"
+	"github.com/keepmesh/keepmesh/vrrp/pair"
 	"github.com/keepmesh/keepmesh/vrrp/speaker"
 	"github.com/keepmesh/keepmesh/vrrp/succession"
 	"github.com/keepmesh/keepmesh/vrrp/timing"
@@ -27,12 +29,16 @@ type Host interface {
 	// ScriptsStarted reports whether the notify scripts of the latest transition of an instance,
 	// and of its sync group, have started.
 	ScriptsStarted(id vrrp.InstanceID) bool
+	// Promote runs the MASTER scripts of an instance again, and those of its sync group with its last member.
+	Promote(id vrrp.InstanceID)
 	// Probe sends one ARP request or neighbour solicitation for target on dev. The zero source stands
 	// for 0.0.0.0, or for the link-local address with IPv6. Replies are passed to
 	// Speaker.HandleNeighbourPacket.
 	Probe(dev string, source, target netip.Addr) error
 	// Neighbours returns addresses on dev that are worth probing, the gateway first.
 	Neighbours(dev string) []netip.Addr
+	// Gateways returns the default gateways on dev, as of the last call of Neighbours.
+	Gateways(dev string) []netip.Addr
 }
 
 // Settings are what the Speaker needs for an instance, in addition to its vrrp.InstanceConfig.
@@ -78,9 +84,17 @@ type Speaker struct {
 
 	leases     *leases // nil before EnableLeases
 	pairs      pairs
+	surveys    surveys
 	peerSpeeds map[timing.Router]timing.PeerSpeed
 	node       outdated.Node
 	elections  uint64 // how many elections of a successor this node has started
+
+	// failing has the checks whose last run has failed, although they still count as up.
+	failing map[vrrp.TrackerID]bool
+
+	// disputed is set while an instance may have to react to a member's sign of life; see remind.
+	disputed bool
+	stall    dispute.Stall // the loop's latest
 
 	// Reused events, so that the steady state does not allocate.
 	vetoAdvert veto.Advert
@@ -91,7 +105,7 @@ type vridKey struct{ family, vrid uint8 }
 
 // New returns a Speaker without instances, peer link or leases.
 func New(loop *speaker.Loop, host Host, log *slog.Logger) *Speaker {
-	s := &Speaker{loop: loop, host: host, log: log}
+	s := &Speaker{loop: loop, host: host, log: log, failing: map[vrrp.TrackerID]bool{}}
 	s.prober = lanprobe.New(probeHost{s}, &s.node)
 	s.Speaker = speaker.New(loop, host, hooks{s}, log)
 	s.links = s.Links()
@@ -102,6 +116,9 @@ func New(loop *speaker.Loop, host Host, log *slog.Logger) *Speaker {
 type instance struct {
 	*speaker.Instance
 	settings *Settings
+	// unit are the instances that move together, including this one.
+	unit      []*instance
+	createdAt vrrp.Instant
 
 	// tag identifies the instance in datagrams. mark is a part of it, and is empty unless another
 	// instance has the same VRID and first address; see markTwins.
@@ -141,8 +158,27 @@ type instance struct {
 	outdated    outdated.Instance
 	election    succession.Election
 	resignation succession.Resignation
+	hesitated   bool // it has won the election, and waits for a failing check
 	// releaseHeardAt is when a member last said that it has released the addresses.
 	releaseHeardAt vrrp.Instant
+
+	// The facts for package vacancy. freedAt and heldUntil are those of vacancy.History.
+	freedAt, heldUntil vrrp.Instant
+	linkUpAt           vrrp.Instant // 0 while its link is down
+
+	// These are set on the first instance of a unit. wonVacancy means that a takeover waits for probes.
+	awaitsSurvey, wonVacancy bool
+	// found is the result of the survey that has allowed the takeover at foundAt.
+	found   pair.Finding
+	foundAt vrrp.Instant
+
+	// The state for package dispute.
+	successor   dispute.Successor
+	incumbent   dispute.Incumbent
+	release     dispute.Release
+	deferred    vrrp.Advert  // the advert that incumbent holds back
+	lanFailedAt vrrp.Instant // when a test of its LAN last failed
+	tentative   tentative
 }
 
 // dev returns the interface that carries the instance's adverts.

@@ -64,6 +64,8 @@ func (r *recorder) Probe(_ string, source, target netip.Addr) error {
 	r.probes, r.sources = append(r.probes, target), append(r.sources, source)
 	return nil
 }
+func (r *recorder) Promote(vrrp.InstanceID)      { r.log = append(r.log, "promote") }
+func (r *recorder) Gateways(string) []netip.Addr { return nil }
 func (r *recorder) Neighbours(string) []netip.Addr {
 	return []netip.Addr{netip.MustParseAddr("10.0.0.254")}
 }

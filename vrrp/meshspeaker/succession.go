@@ -3,8 +3,8 @@ package meshspeaker
 import (
 	"net/netip"
 	"slices"
+	"time"
 
-	"github.com/keepmesh/keepmesh/reasoncode"
 	"github.com/keepmesh/keepmesh/vrrp"
 	"github.com/keepmesh/keepmesh/vrrp/heir"
 	"github.com/keepmesh/keepmesh/vrrp/succession"
@@ -21,17 +21,26 @@ func (in *instance) self() succession.Self {
 	}
 }
 
-// handleReleased takes a member's message that it has removed the instance's addresses.
-func (s *Speaker) handleReleased(now vrrp.Instant, in *instance, p *peer) {
+// handleReleased takes a member's message that it has removed the instance's addresses, and ran its
+// MASTER scripts age ago.
+func (s *Speaker) handleReleased(now vrrp.Instant, in *instance, p *peer, age time.Duration) {
+	lacksResignation := heir.AdvertisedLast(in.Senders, p.Node, p.Sources)
+	if lacksResignation {
+		in.freedAt = now
+	}
 	if in.leaseGroup != nil {
 		s.leases.holder.RetryNow(in.leaseGroup.id)
 		s.leases.needsFlush = true
 		s.leases.noteFreed(now, in.leaseGroup, p)
 	}
+	hadTwoHolders := s.outlast(now, in, p, age)
 	in.releaseHeardAt = now
 	in.election.Released(now, succession.Member{Node: p.Node, Sources: p.Sources})
 	s.startElection(now, in)
-	if !s.justSucceeded(now, in, p) {
+	if first := in.unit[0]; lacksResignation && !first.election.IsRunning() && !first.wonVacancy {
+		s.seekVacancy(now, in)
+	}
+	if !hadTwoHolders && !s.justSucceeded(now, in, p) {
 		s.reannounce(now, in)
 	}
 }
@@ -44,33 +53,6 @@ func (s *Speaker) startElection(now vrrp.Instant, in *instance) {
 	}
 	s.elections++
 	query, won := in.election.Start(now, s.candidate(in), s.peerLink.peerIDs(), s.elections)
-	s.continueElection(now, in, &query, won)
-}
-
-// faultCleared lets a lease group that has left FAULT take over without waiting for VRRP's timer, if
-// its holder has fallen silent or it has none.
-func (s *Speaker) faultCleared(now vrrp.Instant, g *leaseGroup) {
-	if g == nil || s.peerLink == nil || len(g.addresses) == 0 || !g.isPlainBackup() {
-		return
-	}
-	l, in := s.leases, g.instances[0]
-	g.resigned = false
-	g.vacancy.recoveredAt = now
-	l.watchVacancies(now)
-	for _, p := range s.peerLink.peers {
-		if p.holder.Suspected {
-			l.becomeHeir(now, g, p)
-		}
-	}
-	// The lease proves nothing about a holder that needs none, and such a holder may not have been
-	// heard yet after the first start.
-	hasHistory := len(in.Senders) > 0 || l.voter.Epoch(g.addresses[0]) > 0
-	leaseDecides := hasHistory && !l.holdOnMeshLoss && !s.node.Suspect()
-	if !leaseDecides || !succession.IsVacant(now, in.self(), s.isMemberSource) {
-		return
-	}
-	s.elections++
-	query, won := in.election.StartAfterFault(now, s.candidate(in), s.peerLink.peerIDs(), s.elections)
 	s.continueElection(now, in, &query, won)
 }
 
@@ -88,9 +70,9 @@ func (s *Speaker) continueElection(now vrrp.Instant, in *instance, query *veto.A
 	case !won:
 		s.sendVetoMessage(in, query)
 	case !in.election.AfterFault():
-		s.Enqueue(&vrrp.Succeed{Instance: in.ID})
-	case in.leaseGroup != nil && in.leaseGroup.isPlainBackup():
-		s.permit(now, in, false, &veto.Takeover{Code: reasoncode.FaultCleared, Reason: "the fault has cleared, and no other node holds the lease"})
+		s.succeed(now, in)
+	default:
+		s.vacancyWon(now, in)
 	}
 	s.schedule(in)
 }
@@ -102,6 +84,9 @@ const replyRetries = 3
 func (s *Speaker) candidate(in *instance) succession.Self {
 	self := in.self()
 	self.Chance = s.chance(in)
+	if in.Config.NoPreempt {
+		self.LastHolder = s.lastHolder(in)
+	}
 	if in.leaseGroup != nil {
 		self.Retry = s.leases.holder.Retry()
 		for _, p := range s.peers() {
@@ -113,6 +98,20 @@ func (s *Speaker) candidate(in *instance) succession.Self {
 		}
 	}
 	return self
+}
+
+// lastHolder returns the node that has held an instance last, if that is this node or a member.
+func (s *Speaker) lastHolder(in *instance) succession.LastHolder {
+	history := in.history()
+	if history.HeldLast() {
+		return succession.LastHolder{IsSelf: true}
+	}
+	for _, p := range s.peers() {
+		if history.Last.Node == p.Node || slices.Contains(p.Sources, history.Last.Source) {
+			return succession.LastHolder{Member: p.Node}
+		}
+	}
+	return succession.LastHolder{}
 }
 
 // chance tells from an instance's priority override whether this node is meant to take over.

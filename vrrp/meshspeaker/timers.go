@@ -17,6 +17,7 @@ func (s *Speaker) runTimers(now vrrp.Instant) {
 		s.joinDue(now, in)
 		s.arrivalDue(now, in)
 		s.electionDue(now, in)
+		s.disputeDue(now, in)
 		s.reannounceDue(now, in)
 		s.prober.Due(now, in.probes)
 		s.runProber(now)
@@ -40,6 +41,7 @@ func (s *Speaker) nextDeadline(in *instance) vrrp.Instant {
 	if in.veto != nil {
 		at, _ = in.veto.Deadline()
 	}
+	at = vrrp.Earliest(at, in.disputeDeadline())
 	return vrrp.Earliest(at, s.prober.Deadline(in.probes), in.join.next, in.election.Deadline(), in.arrival.Deadline(), in.reannounce.next)
 }
 

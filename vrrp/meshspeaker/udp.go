@@ -68,6 +68,7 @@ func (s *Speaker) handlePacket(now vrrp.Instant, in *instance, p *peer, pkt *wir
 	s.Deliver(now, in.Instance, speaker.Advert{
 		Wire: in.peerLinkWire(), Node: p.Node, Source: pkt.Source, Priority: a.Priority, Interval: a.Interval,
 	})
+	in.follow(p, pkt.Source, a.Priority)
 }
 
 // joining keeps an instance with advert_transport udp from taking over before it could have heard

@@ -1,7 +1,6 @@
 package meshspeaker
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/keepmesh/keepmesh/reasoncode"
@@ -9,28 +8,11 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp/heir"
 	"github.com/keepmesh/keepmesh/vrrp/lanprobe"
 	"github.com/keepmesh/keepmesh/vrrp/lease"
-	"github.com/keepmesh/keepmesh/vrrp/succession"
+	"github.com/keepmesh/keepmesh/vrrp/vacancy"
 	"github.com/keepmesh/keepmesh/vrrp/veto"
 )
 
-// Heirs and elections each rely on certain datagrams, which an outage may have dropped. So whatever
-// happened before, a backup claims a short lease that has been free for a moment.
-
-// vacancy is what a backup knows about a lease that may be free.
-type vacancy struct {
-	freedAt     vrrp.Instant // when its last holder said that it has released it
-	since       vrrp.Instant // since when it is free and a majority is heard; 0: it is not
-	recoveredAt vrrp.Instant // when this node last left FAULT
-}
-
-// begin returns from when a backup's turn is counted. If the lease was free already when this node left
-// FAULT, a better member may be about to recover too.
-func (v *vacancy) begin(lastAdvert vrrp.Instant) vrrp.Instant {
-	if lastAdvert > v.recoveredAt {
-		return v.since
-	}
-	return max(v.since, v.recoveredAt.Add(succession.RecoveryGrace))
-}
+// This file gathers the evidence about free leases for package vacancy, and carries out its decisions.
 
 // idleRetries is how many retries apart the checks are while no majority is heard.
 const idleRetries = 3
@@ -61,7 +43,7 @@ func (l *leases) noteReleases(now vrrp.Instant, p *peer, released []lease.Addres
 // noteFreed records that a peer has given up a group, or its claim of it.
 func (l *leases) noteFreed(now vrrp.Instant, g *leaseGroup, p *peer) {
 	if heir.AdvertisedLast(g.instances[0].Senders, p.Node, p.Sources) {
-		g.vacancy.freedAt = now
+		g.instances[0].freedAt = now
 	}
 	l.watchVacancies(now)
 }
@@ -71,12 +53,9 @@ func (l *leases) lacksHolder(now vrrp.Instant, g *leaseGroup) bool {
 	if g.short == 0 || len(g.addresses) == 0 || !g.canInherit() {
 		return false
 	}
-	in := g.instances[0]
-	last, heard := in.Senders.Latest()
-	if last.At < g.heldUntil {
-		return !g.resigned // a node that resigns wants another one to take over
-	}
-	return heard && (last.Priority == 0 || last.At <= g.vacancy.freedAt || now.Sub(last.At) >= 2*in.Config.AdvertInterval)
+	history := g.instances[0].history()
+	history.HeldUntil = g.heldUntil
+	return history.LacksHolder(now, g.resigned)
 }
 
 // checkVacancies claims the leases that have been free for long enough.
@@ -91,15 +70,15 @@ func (l *leases) checkVacancies(now vrrp.Instant) {
 			continue
 		}
 		if l.speaker.peerLink == nil || !l.lacksHolder(now, g) {
-			g.vacancy.since = 0
+			g.vacancy.Reset()
 			continue
 		}
 		next := now.Add(idleRetries * retry)
 		switch owner, _, promised := l.voter.Owner(now, g.addresses[0]); {
 		case promised && owner != l.self, g.returning():
-			g.vacancy.since = 0
+			g.vacancy.Reset()
 		case !hears:
-			g.vacancy.since = 0
+			g.vacancy.Reset()
 			l.speaker.inferRelease(now, g)
 			l.holder.Seek(now.Add(retry))
 		default:
@@ -113,18 +92,17 @@ func (l *leases) checkVacancies(now vrrp.Instant) {
 // claimVacancy claims a free lease if this node's turn has come, and returns when to check again.
 func (l *leases) claimVacancy(now vrrp.Instant, g *leaseGroup) vrrp.Instant {
 	s, in := l.speaker, g.instances[0]
-	v, retry := &g.vacancy, l.holder.Retry()
-	v.since = cmp.Or(v.since, now)
+	retry := l.holder.Retry()
 	s.inferRelease(now, g)
 	last, _ := in.Senders.Latest()
-	turn := v.begin(last.At).Add(heir.VacancyDelay(retry, in.Priority))
-	needsProof := turn.Sub(now) < heir.MajorityHeardFor(retry)/2 // an election would have ended by now
+	turn, needsProof := g.vacancy.Free(now, last.At, retry, in.Priority)
 	canServe := needsProof && s.canServe(now, g)
 	if now < turn {
 		return min(turn, now.Add(retry))
 	}
-	if canServe && !l.holder.Has(g.id) {
-		v.since = 0
+	hesitates := func(in *instance) bool { return s.hesitates(now, in) }
+	if canServe && !l.holder.Has(g.id) && !slices.ContainsFunc(g.instances, hesitates) {
+		g.vacancy.Reset()
 		s.permit(now, in, false, freeLeaseTakeover())
 	}
 	return now.Add(retry)
@@ -136,7 +114,7 @@ func (s *Speaker) inferRelease(now vrrp.Instant, g *leaseGroup) {
 		r := in.resignation
 		at := slices.IndexFunc(s.peers(), func(p *peer) bool { return slices.Contains(p.Sources, r.Source) })
 		if at >= 0 && r.At.Sub(in.releaseHeardAt) > lease.RetryInterval {
-			s.handleReleased(now, in, s.peers()[at])
+			s.handleReleased(now, in, s.peers()[at], 0)
 		}
 	}
 }
@@ -153,11 +131,16 @@ func (s *Speaker) canServe(now vrrp.Instant, g *leaseGroup) bool {
 		}
 	}
 	in := g.instances[0]
-	silence := lanprobe.Silence{Holder: &lanprobe.Member{}, Since: g.vacancy.since, Retry: s.leases.holder.Retry()}
+	silence := lanprobe.Silence{Holder: &lanprobe.Member{}, Since: g.vacancy.Since(), Retry: s.leases.holder.Retry()}
 	port := s.Port(in.dev())
 	carriesAnswers := func(p *udpPath) bool { return p.dev == port && p.heardAt >= silence.Since }
-	outageExplainsMisses := s.prober.CannotConfirmLAN(now, in.probes) && slices.ContainsFunc(s.peerLink.lans, carriesAnswers)
-	if s.votersAreOn(s.links[in.dev()]) || outageExplainsMisses || s.prober.LANWorks(now, in.probes, silence) {
+	lan := vacancy.LAN{
+		HasVoters:     s.votersAreOn(s.links[in.dev()]),
+		Replied:       s.prober.LANWorks(now, in.probes, silence),
+		OutOfProbes:   s.prober.CannotConfirmLAN(now, in.probes),
+		CarriesLeases: slices.ContainsFunc(s.peerLink.lans, carriesAnswers),
+	}
+	if lan.Works() {
 		return true
 	}
 	s.prober.ProbeForHeir(now, in.probes, silence)

@@ -31,9 +31,7 @@ func (s *Speaker) configureVetoes(now vrrp.Instant) {
 		}
 		s.startJoining(now, in)
 		if len(peers) == 0 && !in.Config.NoPreempt {
-			if in.veto != nil { // end a tentative takeover, which only the machine could settle
-				s.Enqueue(&vrrp.Tentative{Instance: in.ID})
-			}
+			s.setTentative(in, &in.tentative.byVeto, false) // only the machine could end it
 			in.veto = nil
 			in.probes.StopChecks()
 			in.arrival.Stop()
@@ -127,11 +125,11 @@ func (s *Speaker) vetoStep(now vrrp.Instant, in *instance, ev veto.Event) {
 		switch a := a.(type) {
 		case *veto.Permit:
 			if a.Tentative && in.leaseGroup == nil {
-				s.Enqueue(&vrrp.Tentative{Instance: in.ID, On: true})
+				s.setTentative(in, &in.tentative.byVeto, true)
 			}
 			s.permit(now, in, in.preempt, nil)
 		case *veto.Settled:
-			s.Enqueue(&vrrp.Tentative{Instance: in.ID})
+			s.setTentative(in, &in.tentative.byVeto, false)
 		case *veto.Refuse:
 			s.Enqueue(&vrrp.Refuse{Instance: in.ID, Verdict: a.Verdict.String(), Retry: a.Retry})
 		case *veto.Takeover:

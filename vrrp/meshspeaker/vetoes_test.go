@@ -14,7 +14,11 @@ import (
 // not tell whether another node holds.
 func TestReloadEndsATentativeTakeover(t *testing.T) {
 	s := start(t, &recorder{}, 100, 1, func(c *vrrp.InstanceConfig, _ *Settings) { c.AskPermit, c.NoPreempt = true, true })
-	s.Inject(&vrrp.Tentative{On: true})
+	s.setTentative(s.lookup(0), &s.lookup(0).tentative.byVeto, true)
+	s.Settle(s.loop.Now())
+	if v, _ := s.Instance(0); v.Effective != 1 {
+		t.Fatalf("got the priority %d before the reload, want 1", v.Effective)
+	}
 	cfg, inst := testInstance("A", 1, 100)
 	cfg.AskPermit = true
 	plan, err := s.Prepare(vrrp.Config{Instances: []vrrp.InstanceConfig{cfg}}, []*Settings{&inst})

@@ -1,7 +1,8 @@
 // Package pair lets the only backup of a holder replace it before VRRP's timer expires, without a lease.
 //
 // The backup polls the holder's daemon on the peer link. When the replies stop, it probes the LAN
-// (package lanprobe), and takes over only if a third host replies and the holder's address does not:
+// (package lanprobe), and takes over only if a third host replies and the holder's address does not.
+// On a LAN with a gateway, no other third host counts:
 //
 //	poll ──▶ no reply: poll faster ──▶ probe a neighbour ──▶ probe the address ──▶ take over
 //	  ▲              │                        │                      │
@@ -162,6 +163,7 @@ type Heartbeat struct {
 	until    vrrp.Instant  // when the backup has stopped acting on a silence
 	interval time.Duration // of the fastest polls
 	polledAt vrrp.Instant  // the last of those
+	reported bool          // LostBackup has returned true since
 }
 
 // Polled records a poll. The backup may have several timeouts, of which the shortest sets the rate.
@@ -170,7 +172,7 @@ func (h *Heartbeat) Polled(now vrrp.Instant, poll Nonce) {
 	h.until = max(h.until, now.Add(2*poll.Timeout()+armedFor))
 	if at := now.Add(HeartbeatAfter(poll.Timeout())); h.next == 0 || interval <= h.interval {
 		h.next, h.interval = at, interval
-		h.polledAt = now
+		h.polledAt, h.reported = now, false
 	} else if now.Sub(h.polledAt) > poll.Timeout()+armedFor { // the faster polls have ended
 		h.interval = interval
 	}
@@ -178,6 +180,16 @@ func (h *Heartbeat) Polled(now vrrp.Instant, poll Nonce) {
 
 // Deadline returns when Beat must be called, or 0.
 func (h *Heartbeat) Deadline() vrrp.Instant { return h.next }
+
+// LostBackup reports, once for each silence, that the backup may be about to probe the LAN and take over.
+func (h *Heartbeat) LostBackup(now vrrp.Instant) bool {
+	timeout := h.interval * pollsPerTimeout
+	if h.next == 0 || h.reported || now.Sub(h.polledAt) < timeout-ProbeTime {
+		return false
+	}
+	h.reported = true
+	return true
+}
 
 // Beat returns the nonce of the heartbeat that is due.
 func (h *Heartbeat) Beat(now vrrp.Instant) Nonce {

@@ -160,6 +160,14 @@ func (l *Loop) release(fd int) {
 // Quiet reports whether no descriptor was readable at the last poll.
 func (l *Loop) Quiet() bool { return l.found == 0 }
 
+// Overdue returns how long ago the timers should have been served, or 0 if none was due.
+func (l *Loop) Overdue(now vrrp.Instant) time.Duration {
+	if !l.hasDeadline {
+		return 0
+	}
+	return max(now.Sub(l.deadline), 0)
+}
+
 // Stop makes Run return after the handlers of the current wake-up.
 func (l *Loop) Stop() {
 	l.done = true

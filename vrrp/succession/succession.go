@@ -16,9 +16,9 @@
 // backup queries them in batches of doubling size, and most backups give up after the first. In a
 // pool the successor is known in advance, and the other backups query nobody.
 //
-// Under the quorum policy the lease rules out a second holder, so an election may go further. It
-// skips members that do not reply in time, and it also runs when a node leaves FAULT while no other
-// node holds the addresses.
+// Under the quorum policy the lease rules out a second holder, so an election skips members that do
+// not reply in time. So does the election for addresses that no node holds, which package vacancy
+// concludes.
 //
 // The package is pure: it does no I/O and reads no clock.
 package succession
@@ -51,10 +51,19 @@ type Self struct {
 	Senders  senders.Table
 	Chance   Chance
 	Leased   bool // the instance needs a lease
+	// LastHolder goes first after FAULT, whatever the priorities are. It is set with nopreempt only.
+	LastHolder LastHolder
 	// ReplyTimeout is how long to wait for a member that does not reply; 0: the election then fails.
 	ReplyTimeout time.Duration
 	// Retry is how often such a member is queried; 0: lease.RetryInterval.
 	Retry time.Duration
+}
+
+// LastHolder is the node that has held the addresses last, and still has the clients' connections. The
+// zero value is no node.
+type LastHolder struct {
+	IsSelf bool
+	Member veto.NodeID
 }
 
 // Chance is what a backup knows in advance about the result of an election.
@@ -76,6 +85,9 @@ const firstBatch = 4
 // RecoveryGrace is how long a node that leaves FAULT waits for a better member that is still in
 // FAULT. Nodes often recover together, and their checks notice it one after the other.
 const RecoveryGrace = 250 * time.Millisecond
+
+// unleasedReplyTimeout is the ReplyTimeout after FAULT for an instance that has none.
+const unleasedReplyTimeout = 2 * lease.RetryInterval
 
 // nonceBit is set in the nonce of every query of an Election, and in none of the veto machine's.
 const nonceBit = 1 << 63
@@ -102,6 +114,32 @@ type Election struct {
 	retryAt, skipAt vrrp.Instant
 	// graceEnd is until when a better member in FAULT stays pending; 0 after a resignation.
 	graceEnd vrrp.Instant
+	// unknown are the members that have not said that they have the instance and do not hold it.
+	unknown []veto.NodeID
+}
+
+// IsRunning reports whether replies are awaited that could decide the election.
+func (e *Election) IsRunning() bool { return e.Deadline() != 0 }
+
+// Skipped returns the members that may hold the addresses although this node has won after FAULT.
+func (e *Election) Skipped() []veto.NodeID { return e.unknown }
+
+func (e *Election) replyTimeout(self Self) time.Duration {
+	if e.AfterFault() {
+		return cmp.Or(self.ReplyTimeout, unleasedReplyTimeout)
+	}
+	return self.ReplyTimeout
+}
+
+// goesFirst reports whether the member that has answered is a better successor than this node.
+func (e *Election) goesFirst(self Self, a *veto.Answer) bool {
+	switch {
+	case e.AfterFault() && self.LastHolder.IsSelf:
+		return false
+	case e.AfterFault() && self.LastHolder.Member == a.From:
+		return true
+	}
+	return veto.Outranks(a.Priority, a.Source, self.Priority, self.Source)
 }
 
 // AfterFault reports whether the latest election was started by StartAfterFault.
@@ -167,9 +205,9 @@ func IsVacant(now vrrp.Instant, self Self, isMember senders.IsMember) bool {
 	return !held && !self.Senders.HasOutsider(now, isMember)
 }
 
-// StartAfterFault is Start for a node that has left FAULT, after IsVacant has allowed it.
+// StartAfterFault is Start for addresses that seem to be free, as when this node has left FAULT.
 func (e *Election) StartAfterFault(now vrrp.Instant, self Self, members []veto.NodeID, serial uint64) (query veto.Ask, won bool) {
-	*e = Election{graceEnd: now.Add(RecoveryGrace)}
+	*e = Election{graceEnd: now.Add(RecoveryGrace), unknown: slices.Clone(members)}
 	self.Chance = Unknown // no successor is known in advance
 	return e.start(now, self, members, serial)
 }
@@ -190,7 +228,7 @@ func (e *Election) start(now vrrp.Instant, self Self, members []veto.NodeID, ser
 	if self.Chance == Favourite {
 		e.batch = len(e.unasked)
 	}
-	e.deadline = max(now, e.graceEnd).Add(self.Interval + self.ReplyTimeout)
+	e.deadline = max(now, e.graceEnd).Add(self.Interval + e.replyTimeout(self))
 	return e.Next(now, self), false
 }
 
@@ -203,8 +241,8 @@ func (e *Election) Next(now vrrp.Instant, self Self) veto.Ask {
 	size := min(e.batch, len(e.unasked))
 	to := e.unasked[:size]
 	e.pending, e.unasked, e.batch = slices.Clone(to), e.unasked[size:], 2*e.batch
-	if self.ReplyTimeout > 0 {
-		e.retryAt, e.skipAt = now.Add(cmp.Or(self.Retry, lease.RetryInterval)), now.Add(self.ReplyTimeout)
+	if timeout := e.replyTimeout(self); timeout > 0 {
+		e.retryAt, e.skipAt = now.Add(cmp.Or(self.Retry, lease.RetryInterval)), now.Add(timeout)
 	}
 	return veto.Ask{To: to, Nonce: e.nonce, About: e.about}
 }
@@ -243,13 +281,19 @@ func (e *Election) Reply(now vrrp.Instant, self Self, a *veto.Answer) (won bool)
 	if a.Nonce != e.nonce || now > e.deadline || self.State != vrrp.Backup {
 		return false
 	}
-	outranks := veto.Outranks(a.Priority, a.Source, self.Priority, self.Source)
-	betterCandidate := a.Kind == veto.NotHolding && a.Candidate && outranks
-	if a.Kind == veto.Holding || betterCandidate {
+	if a.Kind != veto.UnknownKind {
+		e.unknown = slices.DeleteFunc(e.unknown, func(id veto.NodeID) bool { return id == a.From })
+	}
+	goesFirst := e.goesFirst(self, a)
+	betterCandidate := a.Kind == veto.NotHolding && a.Candidate && goesFirst
+	// Without a lease nothing but this election takes a free address, so it outlasts an idle candidate.
+	outlasts := e.AfterFault() && !self.Leased
+	if a.Kind == veto.Holding || betterCandidate && !outlasts {
 		e.nonce = 0
 		return false
 	}
-	if mayRecover := a.Kind == veto.UnfitKind && outranks && now < e.graceEnd; mayRecover {
+	mayRecover := a.Kind == veto.UnfitKind && goesFirst
+	if (mayRecover || betterCandidate) && now < e.graceEnd {
 		e.skipAt = max(e.skipAt, e.graceEnd)
 		return false
 	}

@@ -67,7 +67,8 @@ const (
 	BrakePeer        Brake = "peer"         // the other node has no timed speed, or runs a release before capability 7
 	BrakeNoReply     Brake = "no-reply"     // the holder does not reply to polls
 	BrakeNoProbes    Brake = "no-probes"    // probes cannot tell whether the holder's address is alive
-	BrakeNoNeighbour Brake = "no-neighbour" // no third host replies on the LAN
+	BrakeNoNeighbour Brake = "no-neighbour" // the gateway, or without one any third host, does not reply
+	BrakePreparing   Brake = "preparing"    // the backup has not probed a third host yet
 )
 
 // Ability is what the vrrp process can guarantee. Short leases are safe only with both.

@@ -117,6 +117,8 @@ type ProbeResult struct {
 	VIP       bool // an address of the instance has replied
 	Neighbour bool // the gateway or another neighbour has replied
 	Nobody    bool // an address that nobody has has replied too, so the network proxies ARP
+	// WithoutGateway is set if the LAN has a gateway, and only other neighbours have replied.
+	WithoutGateway bool
 	// Hosts are the neighbours that have replied. They are set with Done only.
 	Hosts []netip.Addr
 }

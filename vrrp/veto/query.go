@@ -95,7 +95,10 @@ func (m *Machine) onProbe(now vrrp.Instant, e *ProbeResult) {
 	p.usable = p.usable || e.Usable
 	p.vip = p.vip || e.VIP
 	p.neighbour = p.neighbour || e.Neighbour
-	if len(e.Hosts) > 0 {
+	// Named hosts let the holder find a split LAN. This node's own uplink may be down, so such a
+	// takeover is left to VRRP's timer.
+	mayBeCutOff := b.round.early && e.WithoutGateway
+	if len(e.Hosts) > 0 && !mayBeCutOff {
 		p.hosts = e.Hosts[:min(len(e.Hosts), maxHosts)]
 	}
 	if p.vip && !m.lesserServes() {

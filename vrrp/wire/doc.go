@@ -26,7 +26,8 @@
 //	Query:   nonce (8), node asked about (16)
 //	Answer:  nonce (8), kind, flags, priority, age of its last advert (8),
 //	         age of the last advert it heard (8), source address
-//	Unheard, Yield, Decline, Verify, Released: nonce (8)
+//	Unheard, Yield, Decline, Verify: nonce (8)
+//	Released: nanoseconds since the sender ran its MASTER scripts (8); 0 before capability 8
 //	Packet:  source address, length (2), a VRRP message of that length
 //	Verified: nonce (8), outcome, address asked for, MAC address (6)
 //

@@ -64,7 +64,7 @@ func (s *Set) SetInstances(instances []ipc.InstanceStatus) {
 }
 
 func (f *flaps) observe(s *ipc.State) {
-	if s.Kind != ipc.Instance || s.RxLowerPri {
+	if s.Kind != ipc.Instance || s.RxLowerPri || s.Repeated {
 		return
 	}
 	lowered, wasLowered := f.lowered[s.Name]

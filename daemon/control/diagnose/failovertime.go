@@ -30,7 +30,8 @@ var brakeTexts = map[timing.Brake]string{
 	timing.BrakePeer:        "failover_speed must name a time on both nodes, and neither may run an earlier release",
 	timing.BrakeNoReply:     "HOLDER does not reply to its backup on the peer link",
 	timing.BrakeNoProbes:    "Probes on this LAN cannot tell whether HOLDER is alive, so VRRP's timer applies",
-	timing.BrakeNoNeighbour: "No gateway or other host replies on the LAN, so the backup cannot rule out its own fault",
+	timing.BrakeNoNeighbour: "The gateway does not reply, or the LAN has none and no other host replies, so the backup cannot rule out its own fault",
+	timing.BrakePreparing:   "The backup is still testing the LAN, which takes a few seconds",
 }
 
 // replaced returns the failover time of an instance with a lease or a timed speed, and what limits it.

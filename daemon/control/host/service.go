@@ -110,7 +110,7 @@ func OnTransition(handle func(*ipc.State)) func(*ipc.State) {
 // IsTransition reports whether OnTransition passes s on.
 func IsTransition(s *ipc.State) bool {
 	isRemovedGroup := s.Kind == ipc.Group && s.Deleted
-	return !s.RxLowerPri && !s.NewPriority && !isRemovedGroup
+	return s.ChangesState() && !isRemovedGroup
 }
 
 // BusyWith returns a Service.Busy that gives the description while isBusy is true.

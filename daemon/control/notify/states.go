@@ -95,6 +95,27 @@ func (n *Notifier) Transition(t Transition) (current bool) {
 	return true
 }
 
+// Promote gives the scripts and FIFOs of a MASTER their state again, because those of another node have
+// had it in the meantime. Scripts that are still running finish first.
+func (n *Notifier) Promote(c Change) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	s := n.sequenceOf(Object{c.Kind, c.Name})
+	if n.closed || s.change.State != Master || n.demotionFollows(s) {
+		return
+	}
+	n.write(c.Line(), false)
+	n.noteLine(s.object, c.State)
+	switch {
+	case s.waiting != nil: // they have not started yet
+	case s.running(false):
+		s.repeat = true
+		n.progressed(s)
+	default:
+		n.runScripts(s, c, s.mark)
+	}
+}
+
 // outdated reports whether the scripts of a transition are to be skipped. Without a table, any
 // transition may have been superseded.
 func (n *Notifier) outdated(s *sequence, t *Transition) bool {

@@ -160,6 +160,22 @@ func TestCurrentStateRunsAgainAfterASlowerPredecessor(t *testing.T) {
 	}
 }
 
+func TestPromoteRunsTheScriptsOfAMasterAgain(t *testing.T) {
+	d := newDatabase(t)
+	d.enter(Master)
+	d.ran("start MASTER", "end MASTER")
+	master := d.last.Change
+	d.set("hold-MASTER", true)
+	d.n.Promote(master)
+	d.logs("start MASTER")
+	d.n.Promote(master) // waits for the run that is under way
+	d.set("hold-MASTER", false)
+	d.ran("end MASTER", "start MASTER", "end MASTER")
+	d.enter(Backup)
+	d.n.Promote(master)
+	d.ran("start BACKUP", "end BACKUP")
+}
+
 // systemd's SIGTERM to all processes of the unit can hit a STOP script that has just started.
 func TestInterruptedStopScriptGetsASecondAttempt(t *testing.T) {
 	d := newDatabase(t)

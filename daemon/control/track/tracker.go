@@ -48,6 +48,7 @@ type Tracker struct {
 	closed  bool
 	scripts map[string]*tracked
 	defers  Deferrer
+	failing func(id string, on bool) // see OnFailing; may be nil
 }
 
 // tracked is one script. The Tracker's mutex guards it. Once it is removed or replaced, gone is
@@ -64,6 +65,7 @@ type tracked struct {
 	output  string    // the last line of the last failed run
 	since   time.Time // of the last transition
 	skipped int
+	failing bool // it is up, and its last run has failed
 	overran bool // the current run's overrun has been logged
 
 	url      *urlCheck // nil for a script
@@ -118,7 +120,7 @@ func (t *Tracker) Apply(cfgs []ScriptConfig) {
 		}
 		if old := t.scripts[cfg.ID]; old != nil && old.machine.known {
 			s.machine, s.last = old.machine.Under(cfg.Rise, cfg.Fall), old.last
-			s.since = old.since
+			s.since, s.failing = old.since, old.failing
 			s.reported.text = old.reported.text
 			if cfg.URL == nil {
 				s.output = old.output
@@ -132,6 +134,7 @@ func (t *Tracker) Apply(cfgs []ScriptConfig) {
 			t.retire(s)
 			if next[id] == nil {
 				t.drop(id)
+				t.drop(failingKey(id))
 			}
 		}
 	}
@@ -237,8 +240,11 @@ func (t *Tracker) recordLocked(s *tracked, o outcome) {
 	}
 	tr := t.countLocked(s, o)
 	if tr == None {
+		t.noteFailingLocked(s, o)
 		return
 	}
+	s.failing = false
+	t.drop(failingKey(s.cfg.ID))
 	s.since = time.Now()
 	s.reported = report{text: o.text, at: s.since}
 	up, reason := tr == Up, cause(s, o, known)
@@ -252,6 +258,26 @@ func (t *Tracker) recordLocked(s *tracked, o outcome) {
 	t.log.Info(fmt.Sprintf("VRRP_Script(%s) %s", plainName(s.cfg.ID), word), "reason", reason)
 	t.put(s.cfg.ID, func() { t.emit(s.cfg.ID, up, reason) }, true)
 }
+
+// OnFailing has report called when a script that stays up fails a run, and when it passes one again.
+func (t *Tracker) OnFailing(report func(id string, on bool)) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.failing = report
+}
+
+func (t *Tracker) noteFailingLocked(s *tracked, o outcome) {
+	up, _ := s.machine.State()
+	failing, report := up && !o.ok, t.failing
+	if failing == s.failing || report == nil {
+		return
+	}
+	s.failing = failing
+	t.put(failingKey(s.cfg.ID), func() { report(s.cfg.ID, failing) }, true)
+}
+
+// failingKey keeps those reports in the outbox apart from the script's transitions.
+func failingKey(id string) string { return "failing " + id }
 
 // Details returns the details of each script by its ID.
 func (t *Tracker) Details() map[string]ScriptDetails {

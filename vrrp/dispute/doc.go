@@ -1,0 +1,27 @@
+// Package dispute decides which of two holders without a lease stays when they meet again.
+//
+// VRRP keeps the higher priority. But the holder that has served the clients has their connections, and
+// its scripts have pointed everything else at it. The successor, which took over while the other node
+// was silent, probes its LAN to find out which one that is:
+//
+//	its probes find                              at the meeting
+//	the gateway replies, the address does not    it sends a Notice, and the previous holder concedes
+//	the same with another host, and no gateway   the same, if that holder has stalled or lost its LAN
+//	nothing, because probes are impossible       the same, if that holder has stalled
+//	no reply from the gateway or any host        it uses the lowest priority, and so loses
+//	anything else                                the priorities decide
+//
+// # Both sides reach the same verdict
+//
+//   - Of two holders, only the later one can have a valid Notice. It names an advert of the other's
+//     current term as MASTER, which it has received as a backup.
+//   - A node that has sent a Notice with proof ignores the other's adverts until the Notice has been
+//     answered or has expired. So it never yields while the other may still concede.
+//   - A Notice expires by the clock of its receiver, so a late one has no effect. A refusal is final.
+//   - Without an answer the priorities decide after contestTime, so two holders do not remain.
+//
+// A Notice travels as a query of the veto. Releases before capability 8 answer that they hold the
+// addresses, which leaves the decision to the priorities.
+//
+// The package is pure: it does no I/O and reads no clock.
+package dispute
