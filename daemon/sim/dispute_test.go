@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/keepmesh/keepmesh/vrrp/outdated"
 )
 
 // tracked is the instance one with a check, whose tracker is checkID.
@@ -207,6 +209,20 @@ func TestPrioritiesDecideWithoutEvidence(t *testing.T) {
 				t.Errorf("got the announcements of %v, want lb1's last", view.announcers)
 			}
 		})
+	}
+}
+
+// It may lack addresses that the holder has.
+func TestOutdatedSuccessorYieldsToTheHolder(t *testing.T) {
+	c := startedWith(t, nodes(t, 2, "pair", withLines(one, "nopreempt")), Options{}, "lb1")
+	c.nodes[1].do(func(p *process) { p.speaker.SetStanding(outdated.Standing{Behind: true, Outdated: true}) })
+	suffer(t, c, "lb1 cut off for 1s")
+	pass(t, c, 900*time.Millisecond)
+	since := c.now
+	pass(t, c, 5*time.Second)
+	wantHolder(t, c, "lb1")
+	if got := takeovers(c, since); len(got) > 0 {
+		t.Errorf("got the takeovers %v, want lb1 to stay", got)
 	}
 }
 

@@ -99,8 +99,12 @@ func (s *Speaker) setTentative(in *instance, reason *bool, on bool) {
 	s.Enqueue(&vrrp.Tentative{Instance: in.ID, On: on || slices.ContainsFunc(in.unit, hasReason)})
 }
 
-// isHealthy reports whether no failed check and no override lowers an instance's priority.
+// isHealthy reports whether an instance has the current configuration as far as is known, and no failed
+// check or override lowers its priority.
 func (s *Speaker) isHealthy(in *instance) bool {
+	if !s.node.MayPreempt() || in.outdated.Yields(&s.node) {
+		return false
+	}
 	v, _ := s.Instance(in.ID)
 	return !slices.ContainsFunc(v.Contributions, func(c vrrp.Contribution) bool {
 		lacksBonus := c.Weight > 0 && !c.Reverse && c.State == vrrp.Down
