@@ -111,7 +111,7 @@ bench: build ## side by side with keepalived, ratios; JSON lines in bench.jsonl;
 bench-vm: build ## the ordinary events that need a virtual machine: bonds and VLANs; KEEPMESH_CASES=EXPRESSION selects
 	@.ci/need test vm
 	$(GO) build -o bin/vmexec ./lab/vm/vmexec
-	KEEPMESH_BENCH=1 $(IN_GUEST) -run TestOrdinaryEvents
+	KEEPMESH_BENCH=1 $(IN_GUEST) -timeout 90m -run TestOrdinaryEvents
 
 fuzz: ## each fuzz target for FUZZTIME (default 30s)
 	.ci/fuzz $(or $(FUZZTIME),30s)
