@@ -98,10 +98,12 @@ type clientEnds struct {
 }
 
 // open starts to open a batch of connections. They fail if nobody has the address.
-func (c *clientEnds) open(ctx context.Context) {
+func (c *clientEnds) open(ctx context.Context) { c.openWithin(ctx, dialTimeout) }
+
+func (c *clientEnds) openWithin(ctx context.Context, timeout time.Duration) {
 	for range batchSize {
 		c.dialing.Go(func() {
-			ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+			ctx, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()
 			conn, err := c.host.DialContext(ctx, "tcp4", netip.AddrPortFrom(floating, idlePort).String())
 			if err != nil {

@@ -1,7 +1,6 @@
 package compare
 
 import (
-	"context"
 	"errors"
 	"net"
 	"net/netip"
@@ -25,9 +24,7 @@ const (
 // stopService stops the service, and checks that its port is closed.
 func (x *sample) stopService(n *node) {
 	n.service.stop()
-	ctx, cancel := context.WithTimeout(x.ctx, time.Second)
-	defer cancel()
-	c, err := n.host.DialContext(ctx, "tcp4", "127.0.0.1:80")
+	c, err := n.host.DialContext(x.ctx, "tcp4", "127.0.0.1:80")
 	if err == nil {
 		c.Close()
 	}

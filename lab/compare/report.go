@@ -44,6 +44,7 @@ func (v Verdict) String() string {
 
 const legend = `Each cell has the time unserved, the moves (mv), and the lost and opened connections.
 "script": the holder did not run the last MASTER script. "unsettled": no single node served steadily in the end.
+A verdict with "?" is unreliable, because the machine stalled in every attempt of one of its samples.
 `
 
 // WriteTable writes the rows in the order of the events, followed by the totals and the failures.
@@ -74,10 +75,14 @@ func WriteTable(out io.Writer, rows []Row, systems []System) error {
 }
 
 func (r Row) verdictText(system System) string {
-	if v, ok := r.Verdict(system); ok {
-		return v.String()
+	v, ok := r.Verdict(system)
+	switch {
+	case !ok:
+		return "none"
+	case r.Results[system].Stalled() || r.Results[Keepalived].Stalled():
+		return v.String() + "?"
 	}
-	return "none"
+	return v.String()
 }
 
 func inEventOrder(rows []Row) []Row {

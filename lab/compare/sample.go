@@ -114,7 +114,7 @@ func (x *sample) prepare(e Event) {
 		x.backup.powerOff()
 		x.wait(quietTime)
 	}
-	x.connections.open(x.ctx)
+	x.connections.openWithin(x.ctx, settleTimeout)
 	if opened := len(x.connections.opened()); opened != batchSize {
 		script.Check(fmt.Errorf("only %d of %d connections opened before the event", opened, batchSize))
 	}

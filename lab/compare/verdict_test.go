@@ -90,7 +90,7 @@ func TestTableMarksLossesStallsAndFailures(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{
-		"STALLED 1000 ms", "keepalived: 2 samples were discarded", "LOSES time", "pair: loses 1 of 1 ",
+		"STALLED 1000 ms", "keepalived: 2 samples were discarded", "LOSES time?", "pair: loses 1 of 1 ",
 		"witness: loses 0 of 0 ", `"median":4000`, `"losses":["time"]`, `"error":"no cluster"`,
 	} {
 		if !strings.Contains(out.String(), want) {
