@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"net"
+	"net/http"
 	"net/http/httptrace"
 	"net/netip"
 	"os"
@@ -26,12 +27,12 @@ const (
 	catchUpTimeout = 5 * time.Second
 	// firstCatchUpTimeout replaces it on a node that knows of no push.
 	firstCatchUpTimeout = time.Second
-	// connectTimeout ends it early if no member accepts a connection. The mesh keeps looking for them
+	// connectTimeout ends the wait for a member that accepts no connection. The mesh keeps looking for it
 	// while VRRP's timer runs.
 	connectTimeout = 250 * time.Millisecond
 )
 
-var errNoMember = errors.New("no member accepts a connection")
+var errNoConnection = errors.New("the member accepts no connection")
 
 // CatchUp fetches the cluster's active configuration version at startup, so that the node does not
 // start with an outdated one. It fails only on a node that knows of a push.
@@ -64,10 +65,19 @@ func CatchUp(cfg *config.Mesh, disk inforce.Disk, log *slog.Logger) error {
 	return nil
 }
 
+// impatient gives up each request that has no connection after connectTimeout. A dead member would
+// otherwise hold up the start whenever the others have no quorum without this node.
+type impatient struct{ http.RoundTripper }
+
+// RoundTrip implements http.RoundTripper.
+func (t impatient) RoundTrip(r *http.Request) (*http.Response, error) {
+	return t.RoundTripper.RoundTrip(r.WithContext(untilNoConnection(r.Context())))
+}
+
 // untilNoConnection returns a context that ends unless a dial with it succeeds within connectTimeout.
 func untilNoConnection(ctx context.Context) context.Context {
 	ctx, cancel := context.WithCancelCause(ctx)
-	timer := time.AfterFunc(connectTimeout, func() { cancel(errNoMember) })
+	timer := time.AfterFunc(connectTimeout, func() { cancel(errNoConnection) })
 	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{ConnectDone: func(_, _ string, err error) {
 		if err == nil {
 			timer.Stop()
@@ -93,10 +103,11 @@ func fetchVersion(ctx context.Context, cfg *config.Mesh, disk inforce.Disk, addr
 		return err
 	}
 	defer port.Close()
+	var members http.RoundTripper = port.HTTPTransport()
 	if j, err := disk.Journal(); err == nil && j.Trial == nil { // giving up would roll a trial back
-		ctx = untilNoConnection(ctx)
+		members = impatient{members}
 	}
-	return push.CatchUp(ctx, disk, port.HTTPTransport(), addrs, log)
+	return push.CatchUp(ctx, disk, members, addrs, log)
 }
 
 // seedsOf returns the seeds of mesh.conf as host:port, without this node's own addresses.
