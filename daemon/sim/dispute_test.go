@@ -15,17 +15,22 @@ import (
 // tracked is the instance one with a check, whose tracker is checkID.
 var tracked = "vrrp_script chk {\nscript /bin/true\n}\n" + withLines(one, "track_script {\nchk\n}")
 
+// onLink is the instance one in the subnet of the gateway and the backends, which a split LAN can separate.
+var onLink = strings.Replace(one, "10.0.0.100/24", "169.254.5.100/16", 1)
+
 const checkID = "script:chk"
 
 // clientView is what the gateway and the notify scripts have seen of the first address and instance.
 type clientView struct {
-	announcers []string // without repeats
-	promoted   []string // the nodes that have run their MASTER scripts, in order
+	announcements int
+	announcers    []string // without repeats
+	promoted      []string // the nodes that have run their MASTER scripts, in order
 }
 
 func watchClients(c *Cluster) *clientView {
 	v, vip := &clientView{}, c.Addresses()[0]
 	c.announced = func(from *node, a netip.Addr) {
+		v.announcements++
 		if a == vip && lastOf(v.announcers) != from.Name {
 			v.announcers = append(v.announcers, from.Name)
 		}
@@ -103,6 +108,7 @@ func TestSuccessorStaysWhenTheHolderReturns(t *testing.T) {
 		{"no gateway", "pair", one, 2, Options{Unrouted: true}, time.Second},
 		{"sync group and others", "pair", manyInstances(5), 2, Options{}, time.Second},
 		{"VRRP's timer", "availability", one, 2, Options{}, 6 * time.Second},
+		{"VRRP's timer, long", "availability", one, 2, Options{}, 30 * time.Second},
 		{"three nodes", "availability", one, 3, Options{Backends: true}, 6 * time.Second},
 	} {
 		for _, paused := range []bool{false, true} {
@@ -116,8 +122,13 @@ func TestSuccessorStaysWhenTheHolderReturns(t *testing.T) {
 					} else {
 						suffer(t, c, "lb1 cut off for "+x.length.String())
 					}
-					pass(t, c, x.length+1100*time.Millisecond)
+					pass(t, c, x.length)
+					announced := view.announcements
+					pass(t, c, 1100*time.Millisecond)
 					wantHolder(t, c, "lb2")
+					if view.announcements == announced {
+						t.Errorf("seed %d: the winner has not announced the address", seed)
+					}
 					pass(t, c, 10*time.Second)
 					wantHolder(t, c, "lb2")
 					if want := []string{"lb2"}; !slices.Equal(view.announcers, want) || !slices.Equal(view.promoted, want) {
@@ -144,10 +155,15 @@ func TestReplacedHolderPreemptsAsABackup(t *testing.T) {
 	pauseHost(t, c, "lb1", "1s")
 	pass(t, c, 2*time.Second)
 	wantHolder(t, c, "lb2")
-	pass(t, c, 5*time.Second)
+	pass(t, c, 500*time.Millisecond)
+	view.announcements = 0
+	pass(t, c, 2500*time.Millisecond)
 	wantHolder(t, c, "lb1")
 	if want := []string{"lb2", "lb1"}; !slices.Equal(view.promoted, want) || !slices.Equal(view.announcers, want) {
 		t.Errorf("got %+v, want one run of the scripts for each of the two moves", view)
+	}
+	if view.announcements != 1 {
+		t.Errorf("the preemption was announced %d times, want once", view.announcements)
 	}
 }
 
@@ -168,7 +184,7 @@ func TestHolderStaysWhenItsBackupWasCutOff(t *testing.T) {
 		t.Run(x.name, func(t *testing.T) {
 			for seed := range uint64(6) {
 				x.opt.Seed = seed
-				c := startedWith(t, nodes(t, x.count, x.policy, withLines(one, "nopreempt")), x.opt, x.holder)
+				c := startedWith(t, nodes(t, x.count, x.policy, withLines(onLink, "nopreempt")), x.opt, x.holder)
 				view, since := watchClients(c), c.now
 				length := 5*time.Second + c.upTo(10*time.Second)
 				suffer(t, c, x.fault+" for "+length.String())
@@ -224,6 +240,123 @@ func TestOutdatedSuccessorYieldsToTheHolder(t *testing.T) {
 	if got := takeovers(c, since); len(got) > 0 {
 		t.Errorf("got the takeovers %v, want lb1 to stay", got)
 	}
+}
+
+// Its port may return before it has a probe to spare.
+func TestSuccessorThatMissesItsGatewayHasTheLowestPriorityAtOnce(t *testing.T) {
+	c := startedWith(t, nodes(t, 2, "pair", withLines(one, "nopreempt")), Options{Backends: true}, "lb2")
+	suffer(t, c, "lb1 cut off")
+	for len(c.Holders(c.Addresses()[0])) < 2 && c.now < time.Minute {
+		pass(t, c, time.Millisecond)
+	}
+	if v, _ := c.nodes[0].process.speaker.Instance(0); v.Effective != 1 {
+		t.Errorf("got the priority %d, want 1", v.Effective)
+	}
+}
+
+func TestSuccessorWithoutAGatewayInvitesNoPreemption(t *testing.T) {
+	c := startedWith(t, nodes(t, 3, "availability", strings.Replace(one, "PRIORITY", "100", 1)), Options{}, "lb1")
+	c.nodes[1].unplugged, c.nodes[2].unplugged = 1, 1 // only from the gateway
+	suffer(t, c, "lb1 dies")
+	pass(t, c, 4*time.Second)
+	since := c.now
+	pass(t, c, 15*time.Second)
+	if got := takeovers(c, since); len(got) > 0 {
+		t.Errorf("got the further takeovers %v", got)
+	}
+}
+
+func TestHolderOfAnotherPartOfTheLANIsLeftAlone(t *testing.T) {
+	c := startedWith(t, nodes(t, 2, "availability", withLines(onLink, "nopreempt")), Options{Backends: true}, "lb1")
+	since := c.now
+	suffer(t, c, "lb1 cut from the lan for 20s")
+	pass(t, c, 19*time.Second)
+	if got := c.Holders(c.Addresses()[0]); len(got) != 2 || hasHeldSince(c, "lb1", since) {
+		t.Errorf("got the holders %v after the takeovers %v, want lb1 to keep serving its part", got, takeovers(c, since))
+	}
+	pass(t, c, 5*time.Second)
+	wantHolder(t, c, "lb2")
+}
+
+// The returning holder may hear first from the node in between, and run its scripts before it concedes.
+func TestSuccessorOfASuccessorStays(t *testing.T) {
+	for seed := range uint64(12) {
+		c := startedWith(t, nodes(t, 3, "availability", withLines(tracked, "nopreempt")), Options{Seed: seed}, "lb1")
+		view := watchClients(c)
+		suffer(t, c, []string{"lb1 cut off for 5500ms", "lb1 cut off for 8s"}[seed%2])
+		pass(t, c, 3500*time.Millisecond)
+		suffer(t, c, "lb2 loses "+checkID)
+		pass(t, c, 10*time.Second)
+		wantHolder(t, c, "lb3")
+		if lastOf(view.promoted) != "lb3" {
+			t.Errorf("seed %d: got the scripts of %v, want lb3's last", seed, view.promoted)
+		}
+	}
+}
+
+// besideKeepalived returns a pair in which lb1 holds, and a router outside the cluster has held before.
+func besideKeepalived(t *testing.T) *Cluster {
+	t.Helper()
+	conf := withLines(tracked, "nopreempt")
+	list := append(nodes(t, 2, "pair", conf), nodes(t, 3, "", conf)[2])
+	c := startedWith(t, list, Options{}, "lb3")
+	suffer(t, c, "lb3 stops")
+	pass(t, c, 8*time.Second)
+	wantHolder(t, c, "lb1")
+	return c
+}
+
+func TestPairBesideKeepalivedKeepsToVRRP(t *testing.T) {
+	c := besideKeepalived(t)
+	suffer(t, c, "lb1 cut off for 6s")
+	if got := timeToTakeOver(t, c); got < 2*time.Second {
+		t.Errorf("got a takeover after %v, want VRRP's timer", got)
+	}
+	pass(t, c, 6*time.Second)
+	wantHolder(t, c, "lb1")
+	suffer(t, c, "all lose "+checkID+" for 600ms")
+	pass(t, c, 600*time.Millisecond)
+	if got := timeToServe(t, c); got < 3*time.Second {
+		t.Errorf("served again after %v, want VRRP's timer", got)
+	}
+}
+
+func TestHolderLearnsOfATermThatEndedUnseen(t *testing.T) {
+	c := startedWith(t, nodes(t, 2, "availability", tracked), Options{}, "lb1")
+	view := watchClients(c)
+	suffer(t, c, "lb2 cut off for 6s")
+	pass(t, c, 5*time.Second)
+	suffer(t, c, "lb2 loses "+checkID)
+	pass(t, c, 5*time.Second)
+	if want := []string{"lb2", "lb1"}; !slices.Equal(view.promoted, want) {
+		t.Errorf("got the scripts of %v, want %v", view.promoted, want)
+	}
+}
+
+func TestHolderDoesNotDefendItsAddressRightAfterAStall(t *testing.T) {
+	c := startedWith(t, nodes(t, 2, "pair", one), Options{}, "lb1")
+	isRestrained := func() bool { return c.nodes[0].process.speaker.RestrainedUntil(0) > c.nodes[0].clock() }
+	suffer(t, c, "lb1 freezes for 300ms")
+	pass(t, c, 310*time.Millisecond)
+	first := isRestrained()
+	pass(t, c, 50*time.Millisecond)
+	if later := isRestrained(); !first || later {
+		t.Errorf("restrained after 10 ms: %t, after 60 ms: %t", first, later)
+	}
+}
+
+// Its announcements were lost, and the holder's port returns even later.
+func TestCutOffSuccessorAnnouncesOnceItReachesTheGateway(t *testing.T) {
+	c := startedWith(t, nodes(t, 2, "availability", withLines(one, "nopreempt\ngarp_master_delay 0")), Options{}, "lb2")
+	view := watchClients(c)
+	suffer(t, c, "lb1 cut off for 5s")
+	suffer(t, c, "lb2 cut off for 12s")
+	pass(t, c, 11*time.Second)
+	if !slices.Equal(view.announcers, []string{"lb1"}) {
+		t.Errorf("got the announcements of %v, want lb1's", view.announcers)
+	}
+	pass(t, c, 5*time.Second)
+	wantHolder(t, c, "lb1")
 }
 
 func TestRebootedHolderPreemptsItsSuccessor(t *testing.T) {

@@ -141,11 +141,23 @@ func TestPairPredictsFallbacks(t *testing.T) {
 	}
 }
 
+// Its heartbeats may be late, so its silence proves less.
+func TestPairLeavesAHolderWithoutRealTimeSchedulingToVRRP(t *testing.T) {
+	c := startedPair(t, nodes(t, 2, "pair", one), 1)
+	c.nodes[0].do(func(p *process) { p.speaker.SetAbility(timing.Ability{Gated: true}) })
+	pass(t, c, time.Second)
+	suffer(t, c, "lb1 dies")
+	if got := timeToTakeOver(t, c); got < 2*time.Second {
+		t.Errorf("got a takeover after %v, want VRRP's timer", got)
+	}
+}
+
 func TestReplacedHolderOfPairIsNotified(t *testing.T) {
 	for seed := range uint64(10) {
 		c := startedPair(t, nodes(t, 2, "pair", one), seed)
-		suffer(t, c, "lb1 cut off for 600ms")
-		pass(t, c, 650*time.Millisecond)
+		length := []time.Duration{600 * time.Millisecond, 5 * time.Second}[seed%2]
+		suffer(t, c, "lb1 cut off for "+length.String())
+		pass(t, c, length+50*time.Millisecond)
 		if got := c.Holders(c.Addresses()[0]); len(got) != 1 {
 			t.Errorf("seed %d: got the holders %v 50 ms after the outage, want one", seed, got)
 		}

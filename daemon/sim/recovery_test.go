@@ -149,6 +149,27 @@ func TestRecoveredNodeLeavesAHeldAddress(t *testing.T) {
 	}
 }
 
+// A keepalived that has never been heard has taken over while the link was down.
+func TestRecoveredLinkIsProbedBeforeATakeover(t *testing.T) {
+	conf := withLines(one, "nopreempt")
+	c := startedWith(t, append(nodes(t, 1, "pair", conf), nodes(t, 2, "", conf)[1]), Options{}, "lb1")
+	setLink := func(up bool) {
+		c.nodes[0].do(func(p *process) {
+			links, _ := p.interfaces()
+			links[0].Up = up
+			p.speaker.SetLinks(links)
+		})
+	}
+	suffer(t, c, "lb1 cut off for 5s")
+	setLink(false)
+	suffer(t, c, "lb1 loses link:eth0")
+	pass(t, c, 5*time.Second)
+	setLink(true)
+	suffer(t, c, "lb1 regains link:eth0")
+	pass(t, c, 5*time.Second)
+	wantHolder(t, c, "lb2")
+}
+
 func TestRecoveredNodeKeepsVRRPsTimerWithoutATimedSpeed(t *testing.T) {
 	c := startedWith(t, nodes(t, 2, "availability", tracked), Options{}, "lb1")
 	suffer(t, c, "all lose "+checkID+" for 600ms")
@@ -169,7 +190,7 @@ func TestPairOvercomesALostResignation(t *testing.T) {
 func TestPairNeedsTheGatewayForAQuickTakeover(t *testing.T) {
 	for _, fault := range []string{"lb2 cut off", "lb2 cut from the lan"} {
 		for seed := range uint64(10) {
-			c := startedWith(t, nodes(t, 2, "pair", one), Options{Seed: seed, Backends: true}, "lb1")
+			c := startedWith(t, nodes(t, 2, "pair", onLink), Options{Seed: seed, Backends: true}, "lb1")
 			since := c.now
 			suffer(t, c, fault+" for 2s")
 			pass(t, c, 8*time.Second)

@@ -94,7 +94,7 @@ const (
 	Stay Verdict = iota
 	// Concede releases them.
 	Concede
-	// Expired sends an advert in place of an answer, which the next Notice can echo.
+	// Expired sends a ping in place of an answer, which the next Notice can echo.
 	Expired
 )
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/vrrp/pair"
 	"github.com/keepmesh/keepmesh/vrrp/timing"
+	"github.com/keepmesh/keepmesh/vrrp/veto"
 )
 
 var backend = netip.MustParseAddr("10.0.0.7")
@@ -69,6 +70,18 @@ func TestAddressIsProbedOnlyAfterTheGatewayHasReplied(t *testing.T) {
 	}
 	if r.run(100 * time.Millisecond); !r.MissesGateway(r.now, r.in) {
 		t.Error("the gateway is not missed")
+	}
+}
+
+func TestVetoLearnsThatOnlyANeighbourReplies(t *testing.T) {
+	for _, host := range []netip.Addr{gateway, backend} {
+		r := pairRig(true, host)
+		r.SetMembers(veto.NodeID{2}, nil)
+		r.Probe(r.now, r.in, &veto.Probe{Within: time.Second})
+		r.run(1100 * time.Millisecond)
+		if got := last[*veto.ProbeResult](t, r); !got.Neighbour || got.WithoutGateway != (host == backend) {
+			t.Errorf("%s replies: got %+v after probes of %v", host, got, r.targets())
+		}
 	}
 }
 

@@ -227,8 +227,8 @@ func (s *Speaker) judgeNotice(now vrrp.Instant, in *instance, p *peer, notice di
 	switch in.incumbent.Judge(now, notice, term) {
 	case dispute.Stay:
 		return false
-	case dispute.Expired:
-		s.Enqueue(&vrrp.ExtraAdvert{Instance: in.ID})
+	case dispute.Expired: // a holder that has been cut off may send no adverts on the peer link
+		s.sendVetoMessage(in, &veto.Ask{To: []veto.NodeID{p.Node}})
 	case dispute.Concede:
 		s.Inject(&vrrp.Replaced{Instance: in.ID, Reason: p.Name + " took over while this node was silent, and serves the clients"})
 	}

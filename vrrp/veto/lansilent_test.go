@@ -1,6 +1,7 @@
 package veto
 
 import (
+	"net/netip"
 	"testing"
 	"time"
 
@@ -35,6 +36,22 @@ func TestBackupProbesEarlyIfTheLANIsSilent(t *testing.T) {
 		}
 		r.wantVerdict(Unneeded)
 		r.wantBackup()
+	}
+}
+
+// Named hosts would let the holder find a split LAN, and this node take over on the word of a neighbour.
+func TestEarlyComplaintNamesNoHostsWithoutTheGateway(t *testing.T) {
+	for _, lost := range []bool{false, true} {
+		r := newRig(t)
+		r.holds(lb1)
+		hosts := []netip.Addr{netip.MustParseAddr("10.0.0.7")}
+		r.probe, r.declines = &ProbeResult{Usable: true, Neighbour: true, Hosts: hosts, WithoutGateway: lost}, true
+		r.now = start.Add(300 * time.Millisecond)
+		r.step(&LANSilent{Of: lb1})
+		r.run(start.Add(interv))
+		if got := all[*SendUnheard](r); len(got) != 1 || (len(got[0].Reaches) == 0) != lost {
+			t.Errorf("the gateway is lost: %t; got the complaints %+v", lost, got)
+		}
 	}
 }
 
