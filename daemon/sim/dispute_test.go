@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmesh/keepmesh/vrrp"
 	"github.com/keepmesh/keepmesh/vrrp/outdated"
 )
 
@@ -404,11 +405,11 @@ func searchMeetings(t testing.TB, s *scenario, seed uint64, log func(time.Durati
 			continue
 		}
 		reliable := disturbMeeting(t, c, rnd)
-		pass(t, c, 10*time.Second)
+		lostItsLAN := entersFault(t, c, 10*time.Second) // lost probes can fail a holder's test of its LAN
 		holders := c.Holders(vip)
 		isGap := func(x Shift) bool { return len(x.Nodes) == 0 }
 		switch shifts := c.Shifts(since); {
-		case slices.ContainsFunc(shifts, isGap):
+		case !lostItsLAN && slices.ContainsFunc(shifts, isGap):
 			return "both yielded: " + shifts[slices.IndexFunc(shifts, isGap)].String()
 		case len(holders) != 1:
 			return fmt.Sprintf("not settled: held by %v at %v", holders, c.now)
@@ -420,6 +421,18 @@ func searchMeetings(t testing.TB, s *scenario, seed uint64, log func(time.Durati
 		view.promoted = holders
 	}
 	return ""
+}
+
+// entersFault lets time pass, and reports whether a node was seen in FAULT.
+func entersFault(t testing.TB, c *Cluster, d time.Duration) (seen bool) {
+	t.Helper()
+	for end := c.now + d; c.now < end; pass(t, c, 50*time.Millisecond) {
+		for _, n := range c.nodes {
+			v, _ := n.process.speaker.Instance(0)
+			seen = seen || v.State == vrrp.Fault
+		}
+	}
+	return seen
 }
 
 // disturbMeeting may disturb the next two seconds, and reports whether the peer link loses nothing.

@@ -226,6 +226,26 @@ func TestDeadHolderReturnsWithTheFirstAnswer(t *testing.T) {
 	}
 }
 
+// The LAN works again before anybody has taken over, and then another node does.
+func TestSuccessorCancelsTheReturnOfADeadHolder(t *testing.T) {
+	r := newHolder(t, func(c *Config) { c.NoPreempt = true })
+	test := wantOnly[*TestLAN](t, r.step(&Unheard{From: lb1, Nonce: 5}))
+	r.step(&LANTested{Round: test.Round, Outcome: TestFailed})
+	r.step(&Self{State: vrrp.Fault, Priority: 100, Source: addr3})
+	r.untilReopen(r.now.Add(2 * interv))
+	r.step(&Self{State: vrrp.Backup, Priority: 100, Source: addr3})
+	planned := r.m.holder.returnAt
+	if planned <= r.now {
+		t.Fatal("no later return is planned")
+	}
+	r.advert(vrrp.Mesh, lb2, 90)
+	r.now = planned
+	r.step(&Tick{})
+	if took := all[*Takeover](r); len(took) > 0 {
+		t.Errorf("got %+v despite nopreempt", took[0])
+	}
+}
+
 // A holder whose LAN works, but which the members still do not hear, becomes a backup after an
 // Active_Down_Interval. It does not preempt before the hold-off has expired.
 func TestHoldOffForbidsOnlyPreemption(t *testing.T) {

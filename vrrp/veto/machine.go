@@ -365,6 +365,9 @@ func (m *Machine) onAdvert(now vrrp.Instant, e *Advert) {
 	}
 	m.detectRival(now, p, e)
 	m.trackAdvert(now, p, e, newcomer)
+	if h := &m.holder; h.returnAt != 0 && m.returnAt(now) == 0 {
+		h.returnAt = 0 // another node has taken over in the meantime
+	}
 }
 
 // CanObserveLAN reports whether this node's LAN works well enough for its probes to mean something
