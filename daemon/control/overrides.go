@@ -172,7 +172,7 @@ func (p *process) giveBack(snap *ipc.Snapshot, now time.Time) {
 	}
 	var resign host.Resignation
 	for i := range xslices.Refs(snap.Instances) {
-		if !i.IsMaster() || now.Sub(i.Since) < giveBackInterval || p.overrides.routed.Moves(i.Name) { // a cloud address must be moved by its provider first
+		if !i.IsMaster() || !mayGiveBack(i, p.cfg.NewErrors.Instances, now) || p.overrides.routed.Moves(i.Name) { // a cloud address must be moved by its provider first
 			continue
 		}
 		if want := p.overrides.of(i); want.Leaves() && host.HasBackup(m.Alive(), i) {
@@ -183,4 +183,10 @@ func (p *process) giveBack(snap *ipc.Snapshot, now time.Time) {
 		p.overrides.gaveBack = now
 		p.adjust(snap, resign, make(chan error, 1)) // if this fails, a later snapshot tries again
 	}
+}
+
+// mayGiveBack reports whether a last resort has held an instance for long enough. An unfit instance does
+// not wait, because its service may be down without a check that notices.
+func mayGiveBack(i *ipc.InstanceStatus, unfit []string, now time.Time) bool {
+	return now.Sub(i.Since) >= giveBackInterval || slices.Contains(unfit, i.Name)
 }

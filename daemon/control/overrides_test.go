@@ -5,6 +5,7 @@ import (
 	"os"
 	"reflect"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -97,5 +98,16 @@ func TestAdjustIsRepeatedForANewVRRPProcess(t *testing.T) {
 	}
 	for _, f := range []*os.File{ours, its} { // stops the readers
 		_ = unix.Shutdown(int(f.Fd()), unix.SHUT_RDWR)
+	}
+}
+
+func TestInstanceWithANewErrorIsGivenBackAtOnce(t *testing.T) {
+	now := time.Now()
+	i := &ipc.InstanceStatus{Name: "VI_1", Since: now}
+	if !mayGiveBack(i, []string{"VI_1"}, now) {
+		t.Error("an unchecked instance waits")
+	}
+	if mayGiveBack(i, nil, now) || !mayGiveBack(i, nil, now.Add(giveBackInterval)) {
+		t.Errorf("another last resort does not wait for exactly %s", giveBackInterval)
 	}
 }
