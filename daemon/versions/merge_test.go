@@ -82,3 +82,17 @@ func TestPushEndsAConflict(t *testing.T) {
 		t.Errorf("got the conflict %d on %q, want none", h.Conflict, h.Without)
 	}
 }
+
+func TestFullHistoryKeepsBothVersionsOfAConflict(t *testing.T) {
+	h, branch := pushing(Head{}, "ab"), pushing(Head{}, "ac")
+	h.Merge(&branch, Base{Kept: 1, Last: 1}, "lb2")
+	for range remember {
+		h.Begin(Entry{Version: h.Last + 1}, Push{Version: h.Last + 1})
+		h.End(Undone, "it failed")
+	}
+	for _, version := range []uint64{h.Kept, h.Conflict} {
+		if _, ok := h.Entry(version); !ok {
+			t.Errorf("version %d has left the history", version)
+		}
+	}
+}

@@ -128,7 +128,7 @@ func TestDrainsThatWereMadeApartLeaveAServer(t *testing.T) {
 			r.TakeDrains(others)
 			next, _ := r.Drains(others)
 			if text := string(next); strings.Contains(text, own.addr) != (c.own == "0") || strings.Contains(text, peer.addr) != (c.peer == "0") {
-				t.Errorf("the shared list is %s", text)
+				t.Fatalf("the shared list is %s", text)
 			}
 			r.table(slices.Sorted(slices.Values([]string{own.addr + " " + c.own, peer.addr + " " + c.peer}))...)
 		})

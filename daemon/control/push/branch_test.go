@@ -1,6 +1,7 @@
 package push
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/versions"
@@ -24,6 +26,15 @@ func (n *node) pushAlone(addresses ...string) {
 	if runs := n.ActiveConfig(); err != nil || runs.Version != a.Version || runs.Trial != "" {
 		n.w.t.Fatalf("%s runs %+v after the push %+v (%v)", n.name, runs, a, err)
 	}
+}
+
+// beginTrial pushes additional addresses, and leaves the push waiting for its confirmation.
+func (n *node) beginTrial(addresses ...string) {
+	n.w.t.Helper()
+	if _, err := n.pushes(withMore(addresses...), versions.Options{Now: true, Confirm: time.Hour}); err != nil {
+		n.w.t.Fatal(err)
+	}
+	time.Sleep(10 * time.Second)
 }
 
 func (n *node) expectAddress(address string) {
@@ -98,6 +109,10 @@ func TestConflictLastsUntilTheNextPush(t *testing.T) {
 		if sum := lb1.ActiveConfig().Version + lb2.ActiveConfig().Version; sum != 2+3 {
 			t.Errorf("the nodes run %+v and %+v, want the versions 2 and 3", lb1.ActiveConfig(), lb2.ActiveConfig())
 		}
+		plan, err := lb1.push.plan(t.Context(), &client.ConfigPush{Packed: packed(t, withMore("10.0.0.103/24"))})
+		if err != nil || !strings.Contains(fmt.Sprint(plan.Checks), "replaces both") {
+			t.Errorf("got the plan %+v (%v), want a warning about both versions", plan, err)
+		}
 		w.inForce(withMore("10.0.0.103/24"))
 		lb1.expectStanding(inforce.Present)
 		lb2.expectStanding(inforce.Present)
@@ -169,9 +184,7 @@ func TestBranchRefusesThePeersPush(t *testing.T) {
 		survivor, peer := w.nodes[0], w.nodes[1]
 		w.inForce(withMore())
 		peer.power(false)
-		if _, err := survivor.pushes(withMore("10.0.0.101/24"), versions.Options{Now: true, Confirm: time.Hour}); err != nil {
-			t.Fatal(err)
-		}
+		survivor.beginTrial("10.0.0.101/24")
 		peer.power(true)
 		a, err := peer.pushes(withMore("10.0.0.102/24"), versions.Options{Now: true})
 		if err != nil || a.ID != "" || a.Checks[0].Error != errHasBranch.Error() {
@@ -195,5 +208,143 @@ func TestPeerWithUnsharedChangesIsNotPreempted(t *testing.T) {
 				w.nodes[0].expectStanding(want)
 			}
 		}
+	})
+}
+
+func TestBranchOfAnotherIdentityIsNotContinued(t *testing.T) {
+	play(t, 2, func(t *testing.T, w *world) {
+		n := w.nodes[0]
+		n.power(false)
+		record := branchRecord{Node: "before a reset"}
+		if err := record.write(filepath.Join(n.dir, branchFile)); err != nil {
+			t.Fatal(err)
+		}
+		w.nodes[1].power(false)
+		n.power(true)
+		if n.push.hasBranch() {
+			t.Error("the node continues the branch")
+		}
+	})
+}
+
+func TestSurvivorEndsAStuckPushByItself(t *testing.T) {
+	play(t, 2, func(t *testing.T, w *world) {
+		w.inForce(withMore())
+		w.nodes[0].beginTrial("10.0.0.101/24")
+		w.nodes[0].power(false)
+		time.Sleep(time.Minute)
+		if h, _ := w.nodes[1].push.Head(); h.Push != nil {
+			t.Errorf("the push %+v still runs", h.Push)
+		}
+	})
+}
+
+// Raft applies nothing on a node that has started alone.
+func TestSurvivorReadsTheHistoryFromItsLog(t *testing.T) {
+	play(t, 2, func(t *testing.T, w *world) {
+		n := w.nodes[0]
+		w.inForce(withMore())
+		w.nodes[1].power(false)
+		w.mu.Lock()
+		n.at, n.behind = 0, true
+		w.mu.Unlock()
+		var got client.Configs
+		if err := n.ask("GET", "/v1/config", nil, &got); err != nil || got.Kept != 1 {
+			t.Errorf("got version %d (%v), want 1", got.Kept, err)
+		}
+	})
+}
+
+func TestPeerKeepsAFetchedVersionUntilTheMerge(t *testing.T) {
+	play(t, 2, func(t *testing.T, w *world) {
+		survivor, peer := w.nodes[0], w.nodes[1]
+		w.inForce(withMore())
+		peer.power(false)
+		survivor.pushAlone("10.0.0.101/24")
+		survivor.beginTrial("10.0.0.102/24")
+		peer.catchUpWith(survivor)
+		peer.power(true)
+		for range 2 { // the log passes the revision of the fetched version
+			h, revision, _ := versions.Read(store{peer})
+			if _, err := versions.Write(t.Context(), store{peer}, &h, revision); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(time.Minute)
+		peer.expectAddress("10.0.0.101/24")
+	})
+}
+
+func TestBranchIsNotMergedDuringItsPush(t *testing.T) {
+	play(t, 2, func(t *testing.T, w *world) {
+		survivor, peer := w.nodes[0], w.nodes[1]
+		w.inForce(withMore())
+		peer.power(false)
+		survivor.beginTrial("10.0.0.101/24")
+		survivor.push.Close()
+		peer.power(true)
+		if err := survivor.push.merge(); err != nil || !survivor.push.hasBranch() {
+			t.Errorf("the branch is merged, with the error %v", err)
+		}
+	})
+}
+
+func TestCommandWaitsForThePeersMerge(t *testing.T) {
+	play(t, 2, func(t *testing.T, w *world) {
+		const delay = 3 * time.Second
+		announce := func(on bool) { _ = host.PublishUnshared(w.nodes[1], host.UnsharedConfig, on) } // the fake cannot fail
+		announce(true)
+		time.AfterFunc(delay, func() { announce(false) })
+		began := time.Now()
+		if _, err := w.nodes[0].pushes(withMore(), versions.Options{Now: true}); err != nil || time.Since(began) < delay {
+			t.Errorf("the push began after %s (%v), want at least %s", time.Since(began), err, delay)
+		}
+	})
+}
+
+func TestPeerWithAFullDiskIsOutdated(t *testing.T) {
+	play(t, 2, func(t *testing.T, w *world) {
+		n := w.nodes[0]
+		w.inForce(withMore())
+		n.push.followed.Store(&versions.Head{Kept: 2})
+		if !n.push.isOutdated(inforce.Present) {
+			t.Error("a node that cannot store the active version is not outdated")
+		}
+		n.push.followed.Store(&versions.Head{Kept: 2, Without: []string{n.name}})
+		if n.push.isOutdated(inforce.Present) {
+			t.Error("a skipped node is outdated")
+		}
+	})
+}
+
+func TestReinstalledPeerIsOutdatedUntilItIsAdmitted(t *testing.T) {
+	play(t, 2, func(t *testing.T, w *world) {
+		for _, want := range []inforce.Standing{inforce.Outdated, inforce.Present} {
+			w.mu.Lock()
+			w.nodes[1].isBlank = want == inforce.Outdated
+			w.mu.Unlock()
+			time.Sleep(10 * time.Second)
+			w.nodes[1].expectStanding(want)
+		}
+	})
+}
+
+func TestSurvivorIsUnconfirmedUntilItHasABranch(t *testing.T) {
+	play(t, 2, func(t *testing.T, w *world) {
+		n := w.nodes[0]
+		expect := func(step string, want bool) {
+			time.Sleep(5 * time.Second)
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			if n.unconfirmed != want {
+				t.Errorf("%s: it is unconfirmed: %t", step, n.unconfirmed)
+			}
+		}
+		w.inForce(withMore())
+		expect("with a quorum", false)
+		w.nodes[1].power(false)
+		expect("alone", true)
+		n.pushAlone("10.0.0.101/24")
+		expect("after its own push", false)
 	})
 }

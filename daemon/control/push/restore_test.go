@@ -81,9 +81,33 @@ func TestRestoredSurvivorMeetsAChangedPeer(t *testing.T) {
 		peer.power(true)
 		peer.pushAlone("10.0.0.102/24")
 		restore()
+		survivor.catchUpWith(peer)
+		survivor.block()
 		survivor.power(true)
 		time.Sleep(time.Minute)
+		survivor.expectAddress("10.0.0.101/24") // although it cannot share its version yet
+		if err := os.RemoveAll(filepath.Join(survivor.dir, "config/journal.former.json")); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute)
 		w.expectConflict("10.0.0.102/24", "10.0.0.101/24")
+	})
+}
+
+func TestRestoredTrialIsRolledBack(t *testing.T) {
+	play(t, 2, func(t *testing.T, w *world) {
+		peer, survivor := w.nodes[0], w.nodes[1]
+		w.inForce(withMore())
+		peer.power(false)
+		survivor.pushAlone("10.0.0.101/24")
+		survivor.beginTrial("10.0.0.102/24")
+		restore := survivor.backUp()
+		survivor.power(false)
+		restore()
+		peer.power(true)
+		survivor.power(true)
+		time.Sleep(time.Minute)
+		w.run(2)
 	})
 }
 

@@ -65,8 +65,12 @@ func (s store) State() consensus.State {
 	s.n.w.mu.Lock()
 	defer s.n.w.mu.Unlock()
 	s.readLocked()
-	out := consensus.State{Cluster: consensus.Cluster{ID: cmp.Or(s.n.w.cluster, "c")}, Revision: uint64(s.n.at), KV: map[string]consensus.Entry{}, Nodes: map[string]consensus.NodeRecord{}}
-	for i, e := range s.n.w.log[:s.n.at] {
+	return s.stateLocked(s.n.at)
+}
+
+func (s store) stateLocked(at int) consensus.State {
+	out := consensus.State{Cluster: consensus.Cluster{ID: cmp.Or(s.n.w.cluster, "c")}, Revision: uint64(at), KV: map[string]consensus.Entry{}, Nodes: map[string]consensus.NodeRecord{}}
+	for i, e := range s.n.w.log[:at] {
 		if out.KV[e.key] = (consensus.Entry{Value: e.data, Revision: uint64(i + 1)}); e.data == nil {
 			delete(out.KV, e.key)
 		}
@@ -137,7 +141,11 @@ func (s store) Status() consensus.Status {
 			}
 		}
 	}
+	if s.n.isBlank {
+		return consensus.Status{State: consensus.StateForming}
+	}
 	if s.n.off || s.n.cut || 2*on <= len(s.n.w.nodes) {
+		out.LastContact = -1
 		return out
 	}
 	out.Quorum, out.LeaderName, out.LeaderUUID = true, leader, "id-"+leader
@@ -149,5 +157,14 @@ func (s store) Led() bool                      { return s.Status().Quorum }
 func (s store) Leads() bool                    { return s.Status().LeaderName == s.n.name }
 func (s store) TakeLead(context.Context) error { return errNoQuorum }
 
-func (s store) Logged() (consensus.State, error) { return s.State(), nil }
-func (s store) CaughtUp() bool                   { return true }
+// Logged includes the entries that a lagging node has not applied.
+func (s store) Logged() (consensus.State, error) {
+	s.n.w.mu.Lock()
+	defer s.n.w.mu.Unlock()
+	if s.n.cut {
+		return s.stateLocked(s.n.at), nil
+	}
+	return s.stateLocked(len(s.n.w.log)), nil
+}
+
+func (s store) CaughtUp() bool { return true }

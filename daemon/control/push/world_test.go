@@ -59,15 +59,17 @@ type node struct {
 	people *http.ServeMux
 
 	// The rest is under the world's lock.
-	off    bool             // it has no power
-	cut    bool             // the mesh does not reach it; the LAN does
-	died   time.Time        // when its machine died; gossip notices seconds later
-	full   bool             // its disk is full
-	stands inforce.Standing // the standing last sent to its vrrp process
-	old    bool             // its release does not support pushes
-	at     int              // how much of the log it has read
-	behind bool             // it has stopped reading the log
-	elects bool             // the leader dies on the next linearizable read
+	off         bool             // it has no power
+	cut         bool             // the mesh does not reach it; the LAN does
+	died        time.Time        // when its machine died; gossip notices seconds later
+	full        bool             // its disk is full
+	stands      inforce.Standing // the standing last sent to its vrrp process
+	unconfirmed bool             // the value last sent to its vrrp process
+	isBlank     bool             // it has no Raft state yet
+	old         bool             // its release does not support pushes
+	at          int              // how much of the log it has read
+	behind      bool             // it has stopped reading the log
+	elects      bool             // the leader dies on the next linearizable read
 	// lost is 1 to drop the leader's reply to the next change, or 2 to lose the leader too.
 	lost         int
 	changed      []chan struct{}
@@ -221,11 +223,15 @@ func (n *node) start() {
 			}
 			return nil
 		},
-		Pause:       func() bool { return true },
-		Leased:      func(c *config.Config) map[netip.Addr]bool { return translate.LeasedAddresses(c, &config.Mesh{}) },
-		NotVoting:   func() string { return "" },
-		Peer:        n.peer,
-		Unconfirmed: func(bool) {},
+		Pause:     func() bool { return true },
+		Leased:    func(c *config.Config) map[netip.Addr]bool { return translate.LeasedAddresses(c, &config.Mesh{}) },
+		NotVoting: func() string { return "" },
+		Peer:      n.peer,
+		Unconfirmed: func(on bool) {
+			n.w.mu.Lock()
+			defer n.w.mu.Unlock()
+			n.unconfirmed = on
+		},
 		PeerIsDown: func(context.Context) bool {
 			peer, isPair := n.peer()
 			return isPair && !peer.Alive
@@ -336,7 +342,7 @@ func (n *node) view() mesh.View {
 	defer n.w.mu.Unlock()
 	out := mesh.View{Self: "id-" + n.name}
 	for _, x := range n.w.nodes {
-		m := mesh.Node{UUID: "id-" + x.name, Name: x.name, Addr: x.addr, Role: mesh.Voter, Status: mesh.Alive, Consensus: mesh.Consensus{Protocol: 1}}
+		m := mesh.Node{UUID: "id-" + x.name, Name: x.name, Addr: x.addr, Role: mesh.Voter, Status: mesh.Alive, Consensus: mesh.Consensus{Protocol: 1, Bootstrapped: !x.isBlank}}
 		if x.off || x != n && (x.cut || n.cut) || !x.died.IsZero() && time.Since(x.died) > 6*time.Second {
 			m.Status = mesh.Dead
 		}
