@@ -55,11 +55,8 @@ func (c *Pusher) follow() {
 		if c.isMergeDue() {
 			soon = time.After(pollInterval)
 			if !c.hasBranch() {
-				continue // the log is older than the version that this node may have fetched from its peer
+				continue // the log is older than the version that this node may have fetched or restored
 			}
-		}
-		if c.restored.Load() {
-			continue
 		}
 		if revision == 0 && c.host.ActiveConfig().Alone != "" { // a new cluster has no newer version
 			if err := c.agree(&h, revision); err != nil {

@@ -176,6 +176,7 @@ func (c *Pusher) loadBranch() {
 // setBranch switches to a branch, or with nil back to the replicated log, and notifies the peer.
 func (c *Pusher) setBranch(b *branch) {
 	c.branch.Store(b)
+	c.restored.Store(false) // a push in the branch replaces a restored version
 	c.publishBranch()
 	c.branchChanged.Notify()
 }
