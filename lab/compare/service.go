@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/keepmesh/keepmesh/lab"
@@ -77,10 +78,15 @@ func (s *service) start() (err error) {
 func (s *service) stop() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.web != nil {
-		s.web.Close()
-		s.web = nil
+	if s.web == nil {
+		return
 	}
+	// Close alone leaves the port open while a child of this process is between fork and exec.
+	if raw, err := s.web.(*net.TCPListener).SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { _ = syscall.Shutdown(int(fd), syscall.SHUT_RDWR) }) // stopService verifies the effect
+	}
+	s.web.Close()
+	s.web = nil
 }
 
 // shutDown closes all sockets of a host that is off.
