@@ -11,6 +11,8 @@ import (
 	"net/netip"
 	"slices"
 	"strconv"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/keepmesh/keepmesh/internal/backoff"
@@ -69,30 +71,36 @@ func (m *Mesh) maxJoinPause() time.Duration {
 	return m.cfg.RetryMax
 }
 
-// joinOnce tries each missing node once, and reports whether any is still missing.
+// joinOnce tries each missing node once, and reports whether any is still missing. All are dialled in
+// parallel, because an address of a terminated machine takes seconds to time out.
 func (m *Mesh) joinOnce() bool {
-	missing := false
+	var missing atomic.Bool
+	var tries sync.WaitGroup
 	for n, seed := range m.cfg.Seeds {
-		err := m.joinSeed(seed)
-		if m.ctx.Err() != nil {
-			return true
-		}
-		missing = missing || err != nil
-		m.noteSeed(n, seed, err)
+		tries.Go(func() {
+			err := m.joinSeed(seed)
+			if m.ctx.Err() != nil {
+				return
+			}
+			if errors.Is(err, errOnlySelf) {
+				missing.Store(true)
+				err = nil // the first machine of a cluster is in this state
+			} else if err != nil {
+				missing.Store(true)
+			}
+			m.noteSeed(n, seed, err)
+		})
 	}
-	for _, addr := range m.cfg.Known {
-		if m.ctx.Err() != nil {
-			return true
-		}
-		if m.alive.Load() > 1 {
-			break // one member is enough, as it knows the others
-		}
-		if err := m.joinAddr(addr); err != nil {
-			m.log.Debug("member from the previous run is unreachable", "addr", addr, "err", err)
-			missing = true
-		}
+	if m.alive.Load() <= 1 { // one member is enough, as it knows the others
+		tries.Go(func() {
+			if err := m.joinAny(slices.DeleteFunc(slices.Clone(m.cfg.Known), m.isOwn)); err != nil {
+				m.log.Debug("the members from the previous run are unreachable", "err", err)
+				missing.Store(true)
+			}
+		})
 	}
-	return m.rejoinDead() || missing
+	tries.Wait()
+	return m.ctx.Err() != nil || m.rejoinDead() || missing.Load()
 }
 
 // maxRejoins is how many dead members are rejoined in one round. Each costs an exchange of the whole
@@ -116,34 +124,61 @@ func (m *Mesh) rejoinDead() (missing bool) {
 	return missing
 }
 
-// joinSeed joins the node behind a seed unless it is already a member. That includes this node
-// itself, because all nodes usually have the same seed list.
+// errOnlySelf says that a node is alone, and a host name lists no other. Their records may follow.
+var errOnlySelf = errors.New("the seed lists only this node")
+
+// joinSeed joins the nodes behind a seed. This node's own addresses do not count, because all nodes
+// usually have the same seed list.
 func (m *Mesh) joinSeed(seed string) error {
 	addrs, err := m.resolve(seed)
 	if err != nil {
 		return err
 	}
-	var errs []error
-	for _, addr := range addrs {
-		if m.isMember(addr) {
-			return nil
-		}
-		err := m.joinAddr(addr)
-		if err == nil {
-			return nil
-		}
-		errs = append(errs, err)
+	others := slices.DeleteFunc(addrs, m.isOwn)
+	if len(others) == 0 && m.alive.Load() <= 1 && !isAddress(seed) {
+		return errOnlySelf
+	}
+	return m.joinAny(others)
+}
+
+// isAddress reports whether a seed is an IP address, with or without a port.
+func isAddress(seed string) bool {
+	_, err := netip.ParseAddr(seed)
+	_, withPort := netip.ParseAddrPort(seed)
+	return err == nil || withPort == nil
+}
+
+// joinAny joins the nodes at these addresses in parallel, and fails only if none is a member afterwards.
+func (m *Mesh) joinAny(addrs []netip.AddrPort) error {
+	errs := make([]error, len(addrs))
+	var tries sync.WaitGroup
+	for n, addr := range addrs {
+		tries.Go(func() { errs[n] = m.joinAddr(addr) })
+	}
+	tries.Wait()
+	if slices.Contains(errs, nil) {
+		return nil
 	}
 	return errors.Join(errs...)
 }
 
+// joinAddr joins the node at an address, unless it is already a member.
 func (m *Mesh) joinAddr(addr netip.AddrPort) error {
+	if m.isMember(addr) {
+		return nil
+	}
 	// Dial first, because this error says which side rejects the other, and why.
 	ctx, cancel := context.WithTimeout(m.ctx, 5*time.Second)
 	defer cancel()
 	conn, err := m.cfg.Link.Dial(ctx, link.Gossip, addr.String())
 	if err != nil {
 		return err
+	}
+	m.joining.Lock()
+	defer m.joining.Unlock()
+	if m.isMember(addr) { // another node has introduced it meanwhile
+		conn.Close()
+		return nil
 	}
 	s := &stream{Conn: conn, to: addr.String()} // memberlist reuses the connection
 	m.transport.ready.Store(s)
@@ -179,10 +214,9 @@ func (m *Mesh) resolve(seed string) ([]netip.AddrPort, error) {
 	return out, nil
 }
 
+func (m *Mesh) isOwn(addr netip.AddrPort) bool { return slices.Contains(m.cfg.Link.Addrs(), addr) }
+
 func (m *Mesh) isMember(addr netip.AddrPort) bool {
-	if slices.Contains(m.cfg.Link.Addrs(), addr) {
-		return true
-	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, mem := range m.members {

@@ -112,7 +112,8 @@ type Mesh struct {
 	ctx       context.Context
 	cancel    context.CancelFunc
 	wg        sync.WaitGroup
-	kick      bell.Bell // triggers a join attempt
+	kick      bell.Bell  // triggers a join attempt
+	joining   sync.Mutex // held during a join, because the transport has room for one dialled connection
 	datagrams chan Datagram
 	closeOnce sync.Once
 	alive     atomic.Int64 // number of Alive members, for the broadcast queue

@@ -1,0 +1,65 @@
+package mesh
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"net/netip"
+	"os"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+// withRecords gives a host the one seed lb.example, and retries so rarely that only a failure causes one.
+func withRecords(h *host, records func() []netip.Addr) *host {
+	h.seeds = []string{"lb.example"}
+	h.tune = func(c *Config) {
+		c.RetryMax = time.Hour
+		c.Resolve = func(context.Context, string) ([]netip.Addr, error) { return records(), nil }
+	}
+	return h
+}
+
+func TestOwnRecordDoesNotCountAsJoined(t *testing.T) {
+	t.Parallel()
+	l := newLAN()
+	b := newHost(t, l, 2).start(t)
+	var lookups atomic.Int32
+	a := withRecords(newHost(t, l, 1), func() []netip.Addr {
+		if lookups.Add(1) == 1 {
+			return []netip.Addr{l.addr(1)}
+		}
+		return []netip.Addr{l.addr(1), l.addr(2)}
+	}).start(t)
+	meet(t, a, b)
+}
+
+func TestSilentSeedsDoNotHoldUpTheOthers(t *testing.T) {
+	t.Parallel()
+	for _, byName := range []bool{false, true} {
+		l := newLAN()
+		silent, err := net.ListenTCP("tcp", net.TCPAddrFromAddrPort(netip.AddrPortFrom(l.addr(3), l.port)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { silent.Close() })
+		b, h := newHost(t, l, 2).start(t), newHost(t, l, 1, 3, 2)
+		if byName {
+			withRecords(h, func() []netip.Addr { return []netip.Addr{l.addr(3), l.addr(2)} })
+		}
+		meet(t, h.start(t), b)
+		conn, err := silent.Accept()
+		if err == nil {
+			t.Cleanup(func() { conn.Close() })
+			err = conn.SetReadDeadline(time.Now().Add(20 * time.Millisecond))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := io.ReadAll(conn); !errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Errorf("by name: %t; the nodes met only after the silent seed had timed out", byName)
+		}
+	}
+}
