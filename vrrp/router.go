@@ -94,14 +94,7 @@ func (r *Router) stepInstance(now Instant, i *instance, event Event) {
 			r.leave(now, i.group, i, Backup, silent, because(reasoncode.Replaced, ev.Reason))
 		}
 	case *Takeover:
-		if i.state == Backup && !r.delayed(now) {
-			reason := givenBy(ev.Code, ev.Reason)
-			if ev.Reason == "" {
-				reason = i.expiryReason(now)
-			}
-			r.downTimerExpired(now, i, true, reason)
-		}
-
+		r.stepTakeover(now, i, ev)
 	case *Tentative:
 		r.stepTentative(i.group, ev.On)
 	case *PreemptionExempt:
@@ -139,6 +132,17 @@ func (r *Router) stepInstance(now Instant, i *instance, event Event) {
 	case *Adjusted:
 		r.adjust(now, i, ev)
 	}
+}
+
+func (r *Router) stepTakeover(now Instant, i *instance, ev *Takeover) {
+	if i.state != Backup || r.delayed(now) {
+		return
+	}
+	reason := givenBy(ev.Code, ev.Reason)
+	if ev.Reason == "" {
+		reason = i.expiryReason(now)
+	}
+	r.downTimerExpired(now, i, true, reason)
 }
 
 // adjust applies a priority override.

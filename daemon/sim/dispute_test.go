@@ -255,6 +255,19 @@ func TestSuccessorThatMissesItsGatewayHasTheLowestPriorityAtOnce(t *testing.T) {
 	}
 }
 
+// Until then it answers beside the holder.
+func TestCutOffSuccessorOfAPairYieldsSoonAfterTheLANHeals(t *testing.T) {
+	for seed := range uint64(5) {
+		c := startedWith(t, nodes(t, 2, "pair", withLines(one, "nopreempt")), Options{Seed: seed, Backends: true}, "lb1")
+		c.closed = true
+		suffer(t, c, "lb2 cut from the mesh") // the kernels need up to a second to find each other
+		length := 5*time.Second + c.upTo(time.Second)
+		suffer(t, c, "lb2 cut off for "+length.String())
+		pass(t, c, length+30*time.Millisecond)
+		wantHolder(t, c, "lb1")
+	}
+}
+
 func TestSuccessorWithoutAGatewayInvitesNoPreemption(t *testing.T) {
 	c := startedWith(t, nodes(t, 3, "availability", strings.Replace(one, "PRIORITY", "100", 1)), Options{}, "lb1")
 	c.nodes[1].unplugged, c.nodes[2].unplugged = 1, 1 // only from the gateway

@@ -31,15 +31,16 @@ func TestRecoveredNodeTakesAFreeAddress(t *testing.T) {
 		most     time.Duration
 		noProbes bool
 	}{
-		"the holder recovers":            {2, []step{{"lb2" + fails, ms}, {"lb1" + fails, 400 * ms}}, "lb1", 5 * ms, false},
-		"the backup recovers":            {2, []step{{"lb2" + fails, ms}, {"lb1" + fails, 400 * ms}}, "lb2", 280 * ms, false},
-		"the peer has left":              {1, []step{{"lb1" + fails, 400 * ms}}, "lb1", 5 * ms, false},
-		"the peer has just died":         {2, []step{{"lb2 dies", 100 * ms}, {"lb1" + fails, 400 * ms}}, "lb1", 160 * ms, false},
-		"the peer is long gone":          {2, []step{{"lb2 dies", 6 * time.Second}, {"lb1" + fails, 400 * ms}}, "lb1", 160 * ms, true},
-		"the successor of a dead holder": {2, []step{{"lb1 dies", time.Second}, {"lb2" + fails, 400 * ms}}, "lb2", 160 * ms, false},
-		"the holder dies during FAULT":   {2, []step{{"lb2" + fails, 5 * time.Second}, {"lb1 dies", 400 * ms}}, "lb2", 120 * ms, false},
-		"the holder died long ago":       {2, []step{{"lb2" + fails, time.Second}, {"lb1 dies", 10 * time.Second}}, "lb2", 160 * ms, false},
-		"three nodes":                    {3, []step{{"all" + fails, 400 * ms}}, "lb3", 280 * ms, false},
+		"the holder recovers":                {2, []step{{"lb2" + fails, ms}, {"lb1" + fails, 400 * ms}}, "lb1", 5 * ms, false},
+		"the backup recovers":                {2, []step{{"lb2" + fails, ms}, {"lb1" + fails, 400 * ms}}, "lb2", 280 * ms, false},
+		"the peer has left":                  {1, []step{{"lb1" + fails, 400 * ms}}, "lb1", 5 * ms, false},
+		"the peer has just died":             {2, []step{{"lb2 dies", 100 * ms}, {"lb1" + fails, 400 * ms}}, "lb1", 160 * ms, false},
+		"the peer has been dead for a while": {2, []step{{"lb2 dies", 3 * time.Second}, {"lb1" + fails, 400 * ms}}, "lb1", 45 * ms, false},
+		"the peer is long gone":              {2, []step{{"lb2 dies", 6 * time.Second}, {"lb1" + fails, 400 * ms}}, "lb1", 160 * ms, true},
+		"the successor of a dead holder":     {2, []step{{"lb1 dies", time.Second}, {"lb2" + fails, 400 * ms}}, "lb2", 160 * ms, false},
+		"the holder dies during FAULT":       {2, []step{{"lb2" + fails, 5 * time.Second}, {"lb1 dies", 400 * ms}}, "lb2", 120 * ms, false},
+		"the holder died long ago":           {2, []step{{"lb2" + fails, time.Second}, {"lb1 dies", 10 * time.Second}}, "lb2", 160 * ms, false},
+		"three nodes":                        {3, []step{{"all" + fails, 400 * ms}}, "lb3", 280 * ms, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			for seed := range uint64(5) {

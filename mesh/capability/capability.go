@@ -43,7 +43,9 @@ const (
 	Pairs Version = 7
 
 	// Disputes adds the notice by which a successor makes a returning holder concede, and the age in
-	// the message that a holder has released its addresses.
+	// the message that a holder has released its addresses. Nodes gossip that a weighted check fails, and
+	// store which errors of a version they have accepted. The history marks restored versions, and an
+	// unshared drain records that it has left a real server.
 	Disputes Version = 8
 
 	// Current is the capability of this release.

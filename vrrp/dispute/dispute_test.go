@@ -210,6 +210,22 @@ func TestScriptsRunAgainOnceAfterALaterHolder(t *testing.T) {
 	}
 }
 
+func TestBeaconIsBounded(t *testing.T) {
+	for instances, gap := range map[int]time.Duration{1: minBeaconGap, 1000: time.Second} {
+		var b Beacon
+		b.Set(meeting, true, instances)
+		first, last := b.Deadline(), meeting
+		for b.Deadline() != 0 && last < meeting.Add(time.Hour) {
+			last = b.Deadline()
+			b.Sent(last)
+			b.Set(last, true, instances)
+		}
+		if first.Sub(meeting) != gap || last.Sub(meeting) != beaconTime {
+			t.Errorf("%d instances: adverts every %v for %v", instances, first.Sub(meeting), last.Sub(meeting))
+		}
+	}
+}
+
 func TestReleaseIsRepeatedAFewTimes(t *testing.T) {
 	var r Release
 	r.Promoted(lastAdvert)

@@ -154,6 +154,9 @@ func (s *Successor) Probed(now vrrp.Instant, found pair.Finding) (announce bool)
 	return wasCutOff && found.IsGone()
 }
 
+// IsCutOff reports whether this node is MASTER, and a rival may be serving clients that do not reach it.
+func (s *Successor) IsCutOff() bool { return s.IsOpen() && s.cutOff }
+
 // MustLose reports whether this node has to use the lowest priority, because a rival that may be serving
 // the clients would yield to its usual one.
 func (s *Successor) MustLose(priority uint8, source netip.Addr) bool {

@@ -48,7 +48,7 @@ func (s *Speaker) beginTerm(now vrrp.Instant, in *instance, cause reasoncode.Cod
 	if now.Sub(in.foundAt) < findingLifetime && in.found.IsGone() {
 		in.successor.Probed(now, in.found)
 	}
-	s.applyMustLose(in)
+	s.applyCutOff(now, in)
 }
 
 // endTerm is called when an instance has stopped being MASTER. inherited says that another instance of
@@ -60,7 +60,7 @@ func (s *Speaker) endTerm(now vrrp.Instant, in *instance, inherited bool) {
 	}
 	in.successor.Left()
 	in.incumbent = dispute.Incumbent{}
-	s.applyMustLose(in)
+	s.applyCutOff(now, in)
 }
 
 // takeProof takes the result of a successor's survey.
@@ -68,13 +68,14 @@ func (s *Speaker) takeProof(now vrrp.Instant, in *instance, found pair.Finding) 
 	if announce := in.successor.Probed(now, found); announce {
 		s.announceAgain(now, in)
 	}
-	s.applyMustLose(in)
-	s.schedule(in)
+	s.applyCutOff(now, in)
 }
 
-// applyMustLose gives a successor the lowest priority while it may be cut off. It does not where a
-// third node would then preempt it.
-func (s *Speaker) applyMustLose(in *instance) {
+// applyCutOff gives a successor that may be cut off its beacon and the lowest priority. It keeps its
+// priority where a third node would otherwise preempt it.
+func (s *Speaker) applyCutOff(now vrrp.Instant, in *instance) {
+	in.beacon.Set(now, in.pairing.timed && in.successor.IsCutOff(), len(s.instances))
+	s.schedule(in)
 	if !in.tentative.byDispute {
 		in.tentative.usual = in.Priority
 	}
@@ -241,7 +242,7 @@ func (s *Speaker) rivalReleased(now vrrp.Instant, in *instance, p *peer) (won bo
 	if !in.successor.Released(now, p.Node) {
 		return false
 	}
-	s.applyMustLose(in)
+	s.applyCutOff(now, in)
 	s.Enqueue(&vrrp.ExtraAdvert{Instance: in.ID})
 	s.announceAgain(now, in)
 	return true
@@ -268,7 +269,7 @@ func (s *Speaker) outlast(now vrrp.Instant, in *instance, p *peer, age time.Dura
 }
 
 func (in *instance) disputeDeadline() vrrp.Instant {
-	return vrrp.Earliest(in.successor.Deadline(), in.successor.ProbeAt(), in.incumbent.Deadline(), in.release.Deadline())
+	return vrrp.Earliest(in.successor.Deadline(), in.successor.ProbeAt(), in.incumbent.Deadline(), in.release.Deadline(), in.beacon.Deadline())
 }
 
 // disputeDue serves the timers of disputeDeadline.
@@ -285,6 +286,10 @@ func (s *Speaker) disputeDue(now vrrp.Instant, in *instance) {
 		in.release.Repeat(now)
 		s.sendReleased(in)
 	}
+	if isDue(in.beacon.Deadline()) {
+		in.beacon.Sent(now)
+		s.Enqueue(&vrrp.ExtraAdvert{Instance: in.ID})
+	}
 	rivals, unanswered := in.successor.Due(now)
 	for _, node := range rivals {
 		if p := s.peerLink.peer(node); p != nil {
@@ -298,7 +303,7 @@ func (s *Speaker) disputeDue(now vrrp.Instant, in *instance) {
 }
 
 // forgetFormerRivals drops the rivals that are no longer members, and all of an instance with a lease.
-func (s *Speaker) forgetFormerRivals(in *instance) {
+func (s *Speaker) forgetFormerRivals(now vrrp.Instant, in *instance) {
 	in.successor.Forget(func(a dispute.Advert) bool { return in.leased || s.peerLink.peer(a.Node) == nil })
-	s.applyMustLose(in)
+	s.applyCutOff(now, in)
 }

@@ -170,6 +170,9 @@ func (h hooks) Observe(now vrrp.Instant, action vrrp.Action) {
 		if a.From == vrrp.Active && !a.Inherited {
 			s.announceRelease(in)
 		}
+		if a.From == vrrp.Active && a.To == vrrp.Fault {
+			s.probeAhead(now, in)
+		}
 		if a.From == vrrp.Fault && a.To == vrrp.Backup {
 			s.faultCleared(now, in)
 		}

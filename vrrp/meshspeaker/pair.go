@@ -65,7 +65,7 @@ func (s *Speaker) configurePairs(now vrrp.Instant) {
 			p.watch.Start(now)
 		}
 		for _, in := range unit {
-			s.forgetFormerRivals(in)
+			s.forgetFormerRivals(now, in)
 		}
 	}
 	s.pairs.watches = slices.DeleteFunc(s.pairs.watches, func(w *pairWatch) bool { return len(w.instances) == 0 })

@@ -60,6 +60,15 @@ func (s *Speaker) seekVacancy(now vrrp.Instant, in *instance) {
 	s.startVacancyElection(now, in.unit[0])
 }
 
+// probeAhead lets a holder whose only peer is silent probe the LAN as it enters FAULT, so that a short
+// fault does not cost the time of those probes as well.
+func (s *Speaker) probeAhead(now vrrp.Instant, in *instance) {
+	peers := s.peers()
+	if in.pairing.timed && len(peers) == 1 && in.linkUpAt != 0 && vacancy.ProbesAhead(now, peers[0].onLAN.LastHeard) {
+		s.requestSurvey(now, in)
+	}
+}
+
 func (s *Speaker) startVacancyElection(now vrrp.Instant, in *instance) {
 	s.elections++
 	in.wonVacancy = false
@@ -71,7 +80,8 @@ func (s *Speaker) startVacancyElection(now vrrp.Instant, in *instance) {
 func (s *Speaker) vacancyWon(now vrrp.Instant, in *instance) {
 	switch g := in.leaseGroup; {
 	case g == nil:
-		s.fillVacancy(now, in, pair.Pending)
+		u := s.unleased(now, in)
+		s.fillVacancy(now, in, u.EarlierFinding(now, in.found, in.foundAt))
 	case g.isPlainBackup():
 		s.permit(now, in, false, &veto.Takeover{Code: reasoncode.FaultCleared, Reason: "the fault has cleared, and no other node holds the lease"})
 	}

@@ -168,7 +168,7 @@ type instance struct {
 
 	// These are set on the first instance of a unit. wonVacancy means that a takeover waits for probes.
 	awaitsSurvey, wonVacancy bool
-	// found is the result of the survey that has allowed the takeover at foundAt.
+	// found is the result of the last survey in FAULT, or of the one that has allowed a takeover, at foundAt.
 	found   pair.Finding
 	foundAt vrrp.Instant
 
@@ -176,6 +176,7 @@ type instance struct {
 	successor   dispute.Successor
 	incumbent   dispute.Incumbent
 	release     dispute.Release
+	beacon      dispute.Beacon
 	deferred    vrrp.Advert  // the advert that incumbent holds back
 	lanFailedAt vrrp.Instant // when a test of its LAN last failed
 	tentative   tentative

@@ -153,6 +153,9 @@ func (s *Speaker) surveyed(now vrrp.Instant, first *instance, found pair.Finding
 			s.takeProof(now, in, found)
 		}
 	}
+	if first.State == vrrp.Fault {
+		first.found, first.foundAt = found, now
+	}
 	if first.wonVacancy {
 		s.fillVacancy(now, first, found)
 	}

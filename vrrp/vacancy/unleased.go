@@ -33,6 +33,26 @@ func (u *Unleased) MayBeFree(now vrrp.Instant) bool {
 	return !u.HasOutsider && !u.showsHolder(now) && !isNew
 }
 
+const (
+	// missedPolls is a silence that the backup of a timed pair does not keep.
+	missedPolls = time.Second
+	// findingLifetime is how long the probes at the start of a fault count.
+	findingLifetime = 2 * time.Second
+)
+
+// ProbesAhead reports whether the holder of a pair probes the LAN when it enters FAULT, given when it last
+// heard its peer.
+func ProbesAhead(now, lastHeard vrrp.Instant) bool { return now.Sub(lastHeard) >= missedPolls }
+
+// EarlierFinding returns the result of those probes if it still shows the address free, or pair.Pending.
+func (u *Unleased) EarlierFinding(now vrrp.Instant, found pair.Finding, at vrrp.Instant) pair.Finding {
+	isCurrent := u.HeldLast() && at > u.HeldUntil && now.Sub(at) < findingLifetime && u.hasListened(now)
+	if isCurrent && found.IsGone() {
+		return found
+	}
+	return pair.Pending
+}
+
 // Silence says which members have not replied in an election.
 type Silence uint8
 

@@ -64,6 +64,30 @@ func TestWinnerWithoutALease(t *testing.T) {
 	}
 }
 
+func TestWhichEarlierFindingCounts(t *testing.T) {
+	longFault := History{Interval: time.Second, HeldUntil: ago(3)}
+	for name, x := range map[string]struct {
+		Unleased
+		found pair.Finding
+		at    vrrp.Instant
+		want  pair.Finding
+	}{
+		"from this fault":        {Unleased{heldHere, ago(60), false}, pair.Gone, ago(0.4), pair.Gone},
+		"a failed one":           {Unleased{heldHere, ago(60), false}, pair.GatewayLost, ago(0.4), pair.Pending},
+		"from before it":         {Unleased{heldHere, ago(60), false}, pair.Gone, ago(0.6), pair.Pending},
+		"an old one":             {Unleased{longFault, ago(60), false}, pair.Gone, ago(2), pair.Pending},
+		"the link has been down": {Unleased{heldHere, ago(0.1), false}, pair.Gone, ago(0.4), pair.Pending},
+		"another node has held":  {Unleased{resigned, ago(60), false}, pair.Gone, ago(0.4), pair.Pending},
+	} {
+		if got := x.EarlierFinding(now, x.found, x.at); got != x.want {
+			t.Errorf("%s: got the finding %d, want %d", name, got, x.want)
+		}
+	}
+	if ProbesAhead(now, ago(0.1)) {
+		t.Error("the LAN is probed although the peer polls")
+	}
+}
+
 func TestTheMemberThatWasHeardLastCounts(t *testing.T) {
 	for want, lastHeard := range map[Silence][]vrrp.Instant{AllReplied: nil, LongGone: {ago(5), ago(60)}, Recent: {ago(60), ago(4)}} {
 		if got := SilenceOf(now, lastHeard); got != want {
