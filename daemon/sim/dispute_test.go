@@ -347,6 +347,18 @@ func TestHolderLearnsOfATermThatEndedUnseen(t *testing.T) {
 	}
 }
 
+func TestRestartedHolderKeepsTheAgeOfItsScripts(t *testing.T) {
+	c := startedWith(t, nodes(t, 2, "availability", withLines(one, "nopreempt\nlan_probe off")), Options{}, "lb1")
+	view := watchClients(c)
+	suffer(t, c, "lb2 cut off for 9s")
+	pass(t, c, 6*time.Second)
+	suffer(t, c, "all restart")
+	pass(t, c, 8*time.Second)
+	if want := []string{"lb2", "lb1"}; !slices.Equal(view.promoted, want) {
+		t.Errorf("got the scripts of %v, want %v", view.promoted, want)
+	}
+}
+
 func TestHolderDoesNotDefendItsAddressRightAfterAStall(t *testing.T) {
 	c := startedWith(t, nodes(t, 2, "pair", one), Options{}, "lb1")
 	isRestrained := func() bool { return c.nodes[0].process.speaker.RestrainedUntil(0) > c.nodes[0].clock() }

@@ -51,6 +51,15 @@ func (s *Speaker) beginTerm(now vrrp.Instant, in *instance, cause reasoncode.Cod
 	s.applyCutOff(now, in)
 }
 
+// resumeTerm is beginTerm for a master that continues after a restart. Its rivals are not handed over.
+func (s *Speaker) resumeTerm(in *instance) {
+	if v, _ := s.Instance(in.ID); v.State == vrrp.Active {
+		in.incumbent.TookOver(v.Since)
+		in.release.Promoted(v.Since)
+		in.successor.TookOver(0, false)
+	}
+}
+
 // endTerm is called when an instance has stopped being MASTER. inherited says that another instance of
 // this node keeps the addresses.
 func (s *Speaker) endTerm(now vrrp.Instant, in *instance, inherited bool) {

@@ -71,6 +71,7 @@ func (s *Speaker) Resume() {
 	now := s.loop.Now()
 	for _, in := range s.instances {
 		if in != nil {
+			s.resumeTerm(in)
 			s.vetoTimers(now, in)
 			s.vetoSelf(now, in)
 		}
