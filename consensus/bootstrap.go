@@ -72,7 +72,7 @@ func decide(self Peer, peers []Peer, cluster string) decision {
 	for _, p := range peers {
 		switch {
 		case p.UUID == self.UUID || !p.Alive:
-		case p.Local.Bootstrapped && (p.Local.Proposal == "" || p.Local.Proposal != self.Local.Proposal):
+		case hasOtherCluster(&self, &p):
 			has = append(has, p.Name)
 		case !p.Role.votes():
 		case !p.Local.said():

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -162,6 +163,9 @@ func (n *Node) refreshLocal() {
 	s := n.State()
 	if inst.raft.LastIndex() > 0 {
 		n.noteStore()
+		if n.sawCluster.Swap(false) {
+			_ = ForgetCluster(n.cfg.DataDir) // the file has no effect on a node with state
+		}
 	}
 	id := s.Cluster.ID
 	if id != "" {
@@ -200,7 +204,8 @@ func (n *Node) caughtUp(inst *instance, s State) bool {
 }
 
 func (n *Node) form(inst *instance) {
-	d := decide(n.self(), n.members(), n.cfg.Cluster)
+	self := n.self()
+	d := n.rememberCluster(&self, decide(self, n.members(), n.cfg.Cluster))
 	if n.tellLocal(func(l *Local) { l.Proposal = d.proposal }) && len(d.servers) == 0 && n.cfg.BootstrapExpect == 1 {
 		n.Wake() // a single voter needs no agreement
 	}
@@ -247,7 +252,7 @@ func (n *Node) Bootstrap() error {
 	if inst.raft.LastIndex() > 0 {
 		return fmt.Errorf("cluster init: this node already has cluster state; `keepmesh cluster members` shows it")
 	}
-	if n.cfg.BootstrapExpect > 1 {
+	if n.cfg.BootstrapExpect > 1 && !n.sawCluster.Load() {
 		// Other nodes may have a cluster that this node cannot see yet.
 		return fmt.Errorf("cluster init: mesh.conf says bootstrap_expect %d, so the cluster forms automatically when that "+
 			"many voters have met, and a returning node rejoins it; remove that line to form a cluster of "+
@@ -301,12 +306,12 @@ func (n *Node) lead(inst *instance) {
 		n.propose(inst, Command{Version: 1, Op: OpCluster, Cluster: &Cluster{ID: id, Name: n.cfg.Cluster}})
 		return
 	}
-	peers := n.peersAndSelf()
-	now := inst.raft.GetConfiguration().Configuration()
-	p := planInput{now: now, state: s, peers: peers, leaseVoters: n.cfg.LeaseVoters(s), away: n.absent(now, peers), replaceAfter: n.cfg.Patience}
+	p := n.planInput(inst)
+	peers := p.peers
+	p.away = n.absent(p.now, peers)
 	next, foreign := p.next()
 	for next != nil && next.verb == admit && len(peers) > manyNodes && n.ctx.Err() == nil {
-		if !n.change(inst, *next) {
+		if !n.change(inst, &p.state, *next) {
 			return
 		}
 		p.now, p.state = inst.raft.GetConfiguration().Configuration(), n.State()
@@ -319,10 +324,11 @@ func (n *Node) lead(inst *instance) {
 			"node", p.Name, "theirs", p.Local.ClusterID, "ours", s.Cluster.ID)
 	}
 	if next != nil {
-		n.change(inst, *next)
+		n.change(inst, &p.state, *next)
 		return
 	}
 	n.due = false
+	n.tidyRoster(&p)
 	var all sync.WaitGroup // concurrent proposals are batched into one disk write
 	for _, p := range peers {
 		rec := NodeRecord{UUID: p.UUID, Name: p.Name, Addr: p.Addr, Role: p.Role}
@@ -331,6 +337,16 @@ func (n *Node) lead(inst *instance) {
 		}
 	}
 	all.Wait()
+}
+
+// planInput returns what this node knows, except for the absences that only a leader tracks.
+func (n *Node) planInput(inst *instance) planInput {
+	s := n.State()
+	_, leader := inst.raft.LeaderWithID()
+	return planInput{
+		now: inst.raft.GetConfiguration().Configuration(), state: s, roster: s.Roster(), peers: n.peersAndSelf(),
+		leader: string(leader), leased: n.cfg.Leased(), leaseVoters: n.cfg.LeaseVoters(s), replaceAfter: n.cfg.Patience,
+	}
 }
 
 func (n *Node) peersAndSelf() []Peer {
@@ -343,6 +359,9 @@ func (n *Node) absent(now raft.Configuration, peers []Peer) map[string]time.Dura
 	if n.seen == nil {
 		n.seen = map[string]time.Time{}
 	}
+	maps.DeleteFunc(n.seen, func(uuid string, _ time.Time) bool {
+		return !slices.ContainsFunc(now.Servers, func(srv raft.Server) bool { return string(srv.ID) == uuid })
+	})
 	out := map[string]time.Duration{}
 	for _, srv := range now.Servers {
 		uuid := string(srv.ID)
@@ -357,7 +376,7 @@ func (n *Node) absent(now raft.Configuration, peers []Peer) map[string]time.Dura
 }
 
 // change applies one configuration change and reports whether it was committed.
-func (n *Node) change(inst *instance, c change) bool {
+func (n *Node) change(inst *instance, s *State, c change) bool {
 	var f raft.IndexFuture
 	switch c.verb {
 	case admit, move: // AddNonvoter updates a voter's address without demoting it
@@ -365,12 +384,14 @@ func (n *Node) change(inst *instance, c change) bool {
 	case promote:
 		f = inst.raft.AddVoter(c.id, c.addr, 0, changeTimeout)
 	case demote:
+		if string(c.id) == n.cfg.ServerID && n.TransferLead(changeTimeout) == nil && inst.raft.State() != raft.Leader {
+			return false // the next leader demotes this node, which saves an election
+		}
 		f = inst.raft.DemoteVoter(c.id, 0, changeTimeout)
 	case drop:
 		f = inst.raft.RemoveServer(c.id, 0, changeTimeout)
-	case replace:
-		n.log.Info("new node replaces a dead one of the same name and address", "node", c.name, "gone", c.id)
-		n.propose(inst, Command{Version: 1, Op: OpRemove, Key: string(c.id)})
+	case replace, retire, bar, forget:
+		n.record(inst, s, c)
 		return false
 	}
 	_, addr := splitAddress(c.addr)

@@ -16,13 +16,14 @@
 // have no state and all propose the same N servers. Each node gossips a hash of its proposal first,
 // so nodes with different views do not act. All of them then write the same configuration.
 //
-// A node that finds an existing cluster never forms one; the leader admits it. State is never
+// A node that finds an existing cluster never forms one (seen.go); the leader admits it. State is never
 // overwritten, and state that belongs to another cluster name is rejected at startup.
 //
 // # Voters
 //
 // The leader changes the configuration one step at a time; see planInput.next. A new node starts as a
-// non-voter. An odd number of servers vote, up to MaxVoters, and the others are standbys.
+// non-voter. An odd number of servers vote, up to MaxVoters, and the others are standbys. A voter
+// that stops hands on its vote (stopping.go), and a node that was replaced expires (expire.go).
 //
 // # Size
 //

@@ -53,6 +53,10 @@ type Config struct {
 	// there are none. No fourth Raft voter is added until both sets are equal, and Status counts
 	// only failures that both sets survive.
 	LeaseVoters func(State) []string
+	// Leased reports whether some address needs a lease. It is optional, and must not block.
+	Leased func() bool
+	// Refound lets a node form a cluster although it has seen one, as after an operator's reset.
+	Refound bool
 	// Guarded selects keys that may only be changed by compare-and-swap. The leader enforces this,
 	// since a node of a release before capability 2 may forward any write. It is optional.
 	Guarded func(key string) bool
@@ -82,6 +86,9 @@ func (c *Config) fill() error {
 	c.StoreDeadline, c.Patience = cmp.Or(c.StoreDeadline, 2*time.Second), cmp.Or(c.Patience, 30*time.Second)
 	if c.Publish == nil {
 		c.Publish = func(Local) {}
+	}
+	if c.Leased == nil {
+		c.Leased = func() bool { return false }
 	}
 	if c.LeaseVoters == nil {
 		c.LeaseVoters = func(State) []string { return nil }
@@ -135,6 +142,7 @@ type Node struct {
 	leads      atomic.Uint64
 	noted      atomic.Bool // votedFile has been written
 	recovering atomic.Bool
+	sawCluster atomic.Bool // this node has no state and knows of a cluster; see seenFile
 
 	mu       sync.Mutex
 	inst     *instance // nil while the disk has failed
@@ -170,6 +178,7 @@ func Start(cfg Config) (*Node, error) {
 		ctx: ctx, cancel: cancel, wake: bell.New(), commit: bell.New(),
 	}
 	n.local = Local{Expect: cfg.BootstrapExpect, Protocol: Protocol}
+	n.sawCluster.Store(hasSeenCluster(cfg.DataDir))
 	first := make(chan struct{})
 	n.changed.Store(&first)
 	n.state.Store(new(newLedger(cfg.Bulk)))

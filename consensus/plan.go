@@ -21,6 +21,14 @@ const (
 	move    verb = "move"    // update a server's address
 	drop    verb = "remove"  // drop a server that was removed from the cluster
 	replace verb = "replace" // remove a server whose name and address a new node has taken
+	retire  verb = "retire"  // record that a server that has gone was replaced
+	bar     verb = "bar"     // remove a retired server
+	forget  verb = "forget"  // end the bar of a server that was retired long ago
+)
+
+const (
+	pairSize    = 2
+	minTolerant = 3 // the fewest voters that tolerate a failure
 )
 
 type change struct {
@@ -28,13 +36,18 @@ type change struct {
 	id   raft.ServerID
 	addr raft.ServerAddress
 	name string
+	// successor is the newcomer that replaces a retired server.
+	successor string
 }
 
 // planInput is the input from which the next configuration change is planned.
 type planInput struct {
 	now          raft.Configuration
 	state        State
+	roster       Roster // of state
 	peers        []Peer
+	leader       string                   // the leader's UUID, if it is known
+	leased       bool                     // some address needs a lease
 	leaseVoters  []string                 // the servers that grant leases; empty if none does yet
 	away         map[string]time.Duration // servers that are unable to vote, and for how long
 	replaceAfter time.Duration            // how long a voter may be away before a standby replaces it
@@ -44,16 +57,26 @@ type planInput struct {
 // of another cluster.
 //
 // A new node starts as a non-voter and is promoted when it has caught up. The cluster has two
-// voters or an odd number up to MaxVoters, and never reduces that number by itself. A dead voter is
-// demoted before its standby is promoted. That keeps the failure tolerance in between, whereas four
-// voters including a dead one would need all three others.
+// voters or an odd number up to MaxVoters, and voters that have gone reduce that number down to
+// minVoters. A dead voter is demoted before its standby is promoted. That keeps the failure tolerance
+// in between, whereas four voters including a dead one would need all three others.
 func (p *planInput) next() (next *change, foreign []Peer) {
 	for _, srv := range p.now.Servers {
 		if p.state.Removed[string(srv.ID)] {
 			return &change{verb: drop, id: srv.ID, name: string(srv.ID)}, nil
 		}
 	}
-	var ours []Peer
+	ours, foreign := p.split()
+	for _, step := range []func([]Peer) *change{p.admitAndUpdate, p.demoteAbsent, p.handOn, p.grow, p.expire} {
+		if c := step(ours); c != nil {
+			return c, foreign
+		}
+	}
+	return nil, foreign
+}
+
+// split returns the live peers that belong to this cluster or to none, and those of another cluster.
+func (p *planInput) split() (ours, foreign []Peer) {
 	for _, peer := range p.peers {
 		switch {
 		case !peer.Alive || p.state.Removed[peer.UUID]:
@@ -63,12 +86,59 @@ func (p *planInput) next() (next *change, foreign []Peer) {
 			ours = append(ours, peer)
 		}
 	}
-	for _, step := range []func([]Peer) *change{p.admitAndUpdate, p.demoteAbsent, p.grow} {
-		if c := step(ours); c != nil {
-			return c, foreign
+	return ours, foreign
+}
+
+// peer returns the node with a UUID, or nil if gossip does not know it.
+func (p *planInput) peer(uuid string) *Peer {
+	if at := slices.IndexFunc(p.peers, func(peer Peer) bool { return peer.UUID == uuid }); at >= 0 {
+		return &p.peers[at]
+	}
+	return nil
+}
+
+func (p *planInput) isAlive(uuid string) bool {
+	peer := p.peer(uuid)
+	return peer != nil && peer.Alive
+}
+
+func (p *planInput) isAble(uuid string) bool { return p.isAlive(uuid) && !p.peer(uuid).Local.Failing }
+
+func (p *planInput) votes(uuid string) bool {
+	at := p.at(uuid)
+	return at >= 0 && p.now.Servers[at].Suffrage == raft.Voter
+}
+
+// minVoters returns the number of voters that the cluster keeps although some have gone. That is its
+// bootstrap_expect, and at least three unless it is a pair that needs no third vote.
+func (p *planInput) minVoters() int {
+	expect := 0
+	for _, peer := range p.peers {
+		if peer.Alive {
+			expect = max(expect, peer.Local.Expect)
 		}
 	}
-	return nil, foreign
+	if expect != pairSize || p.leased {
+		return max(expect, minTolerant)
+	}
+	for _, n := range p.state.Nodes {
+		if n.Role == Witness {
+			return minTolerant
+		}
+	}
+	return pairSize
+}
+
+func majority(voters int) int { return voters/2 + 1 }
+
+func serverID(uuid string) raft.ServerID { return raft.ServerID(uuid) }
+
+func promotion(n *Peer) *change {
+	return &change{verb: promote, id: serverID(n.UUID), addr: serverAddress(n.UUID, n.Addr), name: n.Name}
+}
+
+func (p *planInput) demotion(uuid string) *change {
+	return &change{verb: demote, id: serverID(uuid), name: p.state.Nodes[uuid].Name}
 }
 
 func (p *planInput) at(uuid string) int {
@@ -126,7 +196,7 @@ func (p *planInput) standbys(ours []Peer) []Peer {
 		if at < 0 || p.now.Servers[at].Suffrage == raft.Voter || !peer.Role.votes() || peer.Local.Failing {
 			continue
 		}
-		if peer.Local.Ready || peer.Local.Protocol == 0 {
+		if (peer.Local.Ready || peer.Local.Protocol == 0) && !p.roster.hasAnnouncedStop(&peer) {
 			out = append(out, peer)
 		}
 	}
@@ -156,15 +226,20 @@ func (p *planInput) settled(voters []string) bool {
 	return len(p.leaseVoters) == 0 || len(p.leaseVoters) == len(voters) && !slices.ContainsFunc(voters, grantsNone)
 }
 
-// demoteAbsent demotes a voter that has been away too long, if a standby can replace it.
+// demoteAbsent demotes a voter that has stopped or has been away too long, if a standby can replace
+// it or the cluster has voters to spare. While a stopping voter waits, any absence is too long.
 func (p *planInput) demoteAbsent(ours []Peer) *change {
 	voters := p.voters()
-	if len(voters) < 3 || len(p.standbys(ours)) == 0 || !p.settled(voters) {
+	if len(voters) < minTolerant || !p.settled(voters) {
 		return nil
 	}
+	stopped, waiting := p.leavers(ours)
+	hasStandby, isSurplus := len(p.standbys(ours)) > 0, len(voters) > p.minVoters()
 	for _, uuid := range voters {
-		if p.away[uuid] >= p.replaceAfter {
-			return &change{verb: demote, id: raft.ServerID(uuid), name: p.state.Nodes[uuid].Name}
+		isGone := !p.isAlive(uuid)
+		isOverdue := p.away[uuid] >= p.replaceAfter || slices.Contains(stopped, uuid) || isGone && len(waiting) > 0
+		if isOverdue && (hasStandby || isSurplus && isGone) {
+			return p.demotion(uuid)
 		}
 	}
 	return nil
@@ -180,8 +255,7 @@ func (p *planInput) grow(ours []Peer) *change {
 	if len(ready) == 0 || len(voters) >= size(len(voters)+len(ready)) || waits {
 		return nil
 	}
-	n := ready[0]
-	return &change{verb: promote, id: raft.ServerID(n.UUID), addr: serverAddress(n.UUID, n.Addr), name: n.Name}
+	return promotion(&ready[0])
 }
 
 // VoterCount returns how many voters a cluster of these peers has once all promotions are done.

@@ -41,7 +41,21 @@ func (n *Node) Last() (Last, bool) {
 // Recover creates a new cluster of this node alone from all the state that it has. Use it when a
 // majority of the voters is permanently lost. All other nodes are removed, and the cluster gets a
 // new ID, so nodes that still have the old state are not admitted.
-func (n *Node) Recover(lost []string) error {
+func (n *Node) Recover(lost []string) error { return n.recover(lost, nil) }
+
+// Succeed is Recover for the survivor of a pair whose peer has a successor. The nodes that it removes
+// join again as new nodes if they return.
+func (n *Node) Succeed(lost string) error {
+	return n.recover([]string{lost}, func(r *Roster, uuid string) { r.retire(Retired{UUID: uuid, Rejoins: true}, "") })
+}
+
+// RecoverReinstalled is Recover for the survivor of a pair whose peer has lost its state.
+func (n *Node) RecoverReinstalled(lost string) error {
+	return n.recover([]string{lost}, func(r *Roster, uuid string) { r.retire(Retired{UUID: uuid, Rejoins: uuid != lost}, "") })
+}
+
+// recover implements Recover. retire, if not nil, records each removed node in the roster.
+func (n *Node) recover(lost []string, retire func(*Roster, string)) error {
 	if s := n.Status(); s.Quorum {
 		return fmt.Errorf("recover: the cluster has a quorum (leader %s); remove nodes instead", s.LeaderName)
 	}
@@ -60,7 +74,7 @@ func (n *Node) Recover(lost []string) error {
 	n.retry = time.Now().Add(time.Hour)
 	n.mu.Unlock()
 	n.close(inst)
-	id, err := n.rewrite(lost)
+	id, err := n.rewrite(lost, retire)
 	n.mu.Lock()
 	n.old, n.retry, n.pause = nil, time.Time{}, 0
 	n.mu.Unlock()
@@ -88,7 +102,7 @@ func (n *Node) awaitCluster(id string) {
 
 // rewrite replaces the log and the snapshots by one snapshot of everything, with this
 // node as the only server.
-func (n *Node) rewrite(lost []string) (id string, err error) {
+func (n *Node) rewrite(lost []string, retire func(*Roster, string)) (id string, err error) {
 	dir := filepath.Join(n.cfg.DataDir, "raft")
 	d, err := n.cfg.open(dir)
 	if err != nil {
@@ -105,7 +119,7 @@ func (n *Node) rewrite(lost []string) (id string, err error) {
 	id = hex.EncodeToString(raw)
 	self := raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(n.cfg.ServerID), Address: serverAddress(n.cfg.ServerID, n.cfg.Addr)}
 	_, trans := raft.NewInmemTransport(self.Address)
-	replay := &replay{ledger: newLedger(n.cfg.Bulk), cluster: Cluster{ID: id, Name: n.cfg.Cluster}, self: n.cfg.ServerID, lost: lost}
+	replay := &replay{ledger: newLedger(n.cfg.Bulk), cluster: Cluster{ID: id, Name: n.cfg.Cluster}, self: n.cfg.ServerID, lost: lost, retire: retire}
 	if err := raft.RecoverCluster(n.raftConfig(), replay, st, st, snaps, trans, raft.Configuration{Servers: []raft.Server{self}}); err != nil {
 		return "", err
 	}
@@ -119,6 +133,7 @@ type replay struct {
 	cluster Cluster
 	self    string
 	lost    []string
+	retire  func(*Roster, string) // nil if an operator recovers the cluster
 }
 
 func (r *replay) Apply(entry *raft.Log) any {
@@ -144,9 +159,16 @@ func (r *replay) Snapshot() (raft.FSMSnapshot, error) {
 	}
 	// The other survivors rejoin with new identities, so their old ones are removed too.
 	others := slices.DeleteFunc(slices.Collect(maps.Keys(p.State.Nodes)), func(uuid string) bool { return uuid == r.self })
+	roster := p.State.Roster()
 	for _, uuid := range append(others, r.lost...) {
+		if r.retire != nil && !p.State.Removed[uuid] {
+			r.retire(&roster, uuid)
+		}
 		delete(p.State.Nodes, uuid)
 		p.State.Removed[uuid] = true
+	}
+	if r.retire != nil {
+		p.State.KV[RosterKey] = Entry{Value: roster.encode(), Revision: p.State.Revision}
 	}
 	return p, nil
 }

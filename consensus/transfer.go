@@ -26,7 +26,7 @@ func (n *Node) TransferLead(timeout time.Duration) error {
 }
 
 // successor chooses the next leader among the voters that answer, at random as an election would. A
-// witness comes last, because it may be far away.
+// witness comes last, because it may be far away. A voter that stops is chosen only if all do.
 func (n *Node) successor(inst *instance) (next Peer, ok bool) {
 	s := n.Status()
 	able := slices.DeleteFunc(slices.Clone(n.members()), func(p Peer) bool {
@@ -36,6 +36,11 @@ func (n *Node) successor(inst *instance) (next Peer, ok bool) {
 	})
 	if len(able) == 0 || len(able) < s.Needed {
 		return Peer{}, false
+	}
+	state := n.State()
+	roster := state.Roster()
+	if staying := slices.DeleteFunc(slices.Clone(able), func(p Peer) bool { return roster.hasAnnouncedStop(&p) }); len(staying) > 0 {
+		able = staying
 	}
 	rand.Shuffle(len(able), func(a, b int) { able[a], able[b] = able[b], able[a] })
 	return able[max(slices.IndexFunc(able, func(p Peer) bool { return p.Role != Witness }), 0)], true

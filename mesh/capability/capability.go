@@ -46,6 +46,7 @@ const (
 	// the message that a holder has released its addresses. Nodes gossip that a weighted check fails, and
 	// store which errors of a version they have accepted. The history marks restored versions, and an
 	// unshared drain records that it has left a real server.
+	// It also adds the roster, by which voters hand on their votes and replaced nodes expire and rejoin.
 	Disputes Version = 8
 
 	// Current is the capability of this release.

@@ -1,0 +1,115 @@
+package consensus
+
+import (
+	"context"
+	"encoding/json"
+	"maps"
+	"slices"
+	"time"
+)
+
+// RosterKey holds the Roster. Releases before capability 8 replicate it and ignore it.
+const RosterKey = "cluster/roster"
+
+// Roster records the arrivals and departures of nodes. It is stored under RosterKey, changes only
+// by compare-and-swap, and does not grow with the number of replacements.
+type Roster struct {
+	// Stopping has the voters that have announced a stop, with the Peer.Boot that they stop.
+	Stopping map[string]uint64 `json:"stopping,omitempty"`
+	// Newcomers are the nodes that have joined lately and have not replaced a node yet, oldest first.
+	Newcomers []Newcomer `json:"newcomers,omitempty"`
+	// Retired are the last nodes that the cluster has removed by itself, oldest first.
+	Retired []Retired `json:"retired,omitempty"`
+}
+
+// Newcomer is a node that may be the replacement of another.
+type Newcomer struct {
+	UUID   string `json:"uuid"`
+	Joined int64  `json:"joined"` // Unix seconds, on the leader's clock
+}
+
+// Retired is an identity that was removed because another node has replaced it.
+type Retired struct {
+	UUID string `json:"uuid"`
+	// Rejoins is set if the machine may join again as a new node, without an operator.
+	Rejoins bool `json:"rejoins,omitempty"`
+}
+
+const (
+	// maxRetired is how many replaced identities stay barred. An older one that returns is admitted
+	// as a non-voter, or is left out if the cluster was recovered since.
+	maxRetired = 16
+	// newcomerTime is how long after joining a node counts as the replacement of one that goes.
+	newcomerTime = 24 * time.Hour
+)
+
+// Roster returns a copy of the roster. It is empty if there is none, or if it is unreadable.
+func (s *State) Roster() (r Roster) {
+	if json.Unmarshal(s.KV[RosterKey].Value, &r) != nil {
+		return Roster{}
+	}
+	return r
+}
+
+func (r *Roster) encode() []byte {
+	text, _ := json.Marshal(r) // strings and numbers cannot fail
+	return text
+}
+
+// Rejoins reports whether a removed node was replaced while it was away, and may join as a new node.
+func (r *Roster) Rejoins(uuid string) bool {
+	return slices.Contains(r.Retired, Retired{UUID: uuid, Rejoins: true})
+}
+
+func (r *Roster) isRetired(uuid string) bool {
+	return slices.ContainsFunc(r.Retired, func(x Retired) bool { return x.UUID == uuid })
+}
+
+// retire records that a node was replaced. successor is used up; it may be empty.
+func (r *Roster) retire(x Retired, successor string) {
+	r.Newcomers = slices.DeleteFunc(r.Newcomers, func(n Newcomer) bool { return n.UUID == successor })
+	if !r.isRetired(x.UUID) {
+		r.Retired = append(r.Retired, x)
+	}
+}
+
+// hasAnnouncedStop reports whether the latest start of a peer is stopping or has stopped.
+func (r *Roster) hasAnnouncedStop(p *Peer) bool {
+	boot, ok := r.Stopping[p.UUID]
+	return ok && boot >= p.Boot
+}
+
+// updateRoster edits the roster of a state, and fails with ErrConflict if that state is outdated.
+func (n *Node) updateRoster(ctx context.Context, s *State, edit func(*Roster)) error {
+	r := s.Roster()
+	edit(&r)
+	_, err := n.CompareAndSwap(ctx, RosterKey, s.KV[RosterKey].Revision, r.encode())
+	return err
+}
+
+// nextRoster returns the roster with the nodes that are about to be registered, and without the
+// entries that are obsolete. changed is false if it equals the stored one.
+func (p *planInput) nextRoster(now time.Time) (r Roster, changed bool) {
+	r = p.state.Roster()
+	before := string(r.encode())
+	maps.DeleteFunc(r.Stopping, func(uuid string, boot uint64) bool {
+		peer := p.peer(uuid)
+		return p.at(uuid) < 0 || peer != nil && peer.Alive && peer.Boot > boot
+	})
+	r.Newcomers = slices.DeleteFunc(r.Newcomers, func(n Newcomer) bool {
+		return now.Sub(time.Unix(n.Joined, 0)) > newcomerTime
+	})
+	for _, srv := range p.now.Servers {
+		uuid := string(srv.ID)
+		_, isRegistered := p.state.Nodes[uuid]
+		isListed := slices.ContainsFunc(r.Newcomers, func(n Newcomer) bool { return n.UUID == uuid })
+		if !isRegistered && !isListed && !p.votes(uuid) && p.isAlive(uuid) { // a founder votes from the start
+			r.Newcomers = append(r.Newcomers, Newcomer{UUID: uuid, Joined: now.Unix()})
+		}
+	}
+	r.Newcomers = r.Newcomers[max(len(r.Newcomers)-len(p.now.Servers), 0):]
+	for len(r.Retired) > maxRetired && !p.state.Removed[r.Retired[0].UUID] {
+		r.Retired = r.Retired[1:]
+	}
+	return r, string(r.encode()) != before
+}

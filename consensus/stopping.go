@@ -1,0 +1,186 @@
+package consensus
+
+import (
+	"context"
+	"slices"
+)
+
+// A node that stops announces that in the Roster. The log orders the announcements, so of several
+// nodes that stop together, the last one knows of all the others and stays until its vote is not needed.
+
+// Handover says how far the other nodes are from running the cluster without one that stops.
+type Handover int
+
+// The stages of a handover.
+const (
+	// HandoverNone means that there is no node to hand a vote to, as when the whole cluster stops.
+	HandoverNone Handover = iota
+	// HandoverNeeded means that the remaining nodes have no majority yet.
+	HandoverNeeded
+	// HandoverSufficient means that they have a majority, and will soon tolerate a failure too.
+	HandoverSufficient
+	// HandoverDone means that this node's vote adds nothing.
+	HandoverDone
+)
+
+// AnnounceStop records that this node stops, so that the leader gives its vote to another node.
+// After an error, call it again. The announcement ends with this node's next start.
+func (n *Node) AnnounceStop(ctx context.Context) error {
+	s, self := n.State(), n.self()
+	return n.updateRoster(ctx, &s, func(r *Roster) {
+		if r.Stopping == nil {
+			r.Stopping = map[string]uint64{}
+		}
+		r.Stopping[self.UUID] = self.Boot
+	})
+}
+
+// Handover returns the stage of this node's handover. It can be trusted once AnnounceStop has succeeded.
+func (n *Node) Handover() Handover {
+	inst, err := n.running()
+	if err != nil {
+		return HandoverNone
+	}
+	p := n.planInput(inst)
+	return p.handover(n.cfg.ServerID)
+}
+
+// Settling returns what has to happen before this node can stand in for one that stops, or "".
+func (n *Node) Settling() string {
+	inst, err := n.running()
+	if err != nil {
+		return ""
+	}
+	p := n.planInput(inst)
+	return p.settling(n.cfg.ServerID)
+}
+
+func (p *planInput) settling(self string) string {
+	ours, _ := p.split()
+	me := p.peer(self)
+	if len(p.now.Servers) == 0 {
+		return "" // there is no cluster to join yet
+	}
+	if p.at(self) < 0 || !p.votes(self) && !me.Local.Ready {
+		return me.Name + " has not caught up with the cluster yet"
+	}
+	voters, ready := p.voters(), p.standbys(ours)
+	isGrowing := len(ready) > 0 && len(voters) < size(len(voters)+len(ready))
+	if isGrowing || p.leased && !p.settled(voters) {
+		return "the set of voters is still changing"
+	}
+	return ""
+}
+
+func (p *planInput) handover(self string) Handover {
+	ours, _ := p.split()
+	others := slices.DeleteFunc(ours, func(peer Peer) bool { return peer.UUID == self })
+	remaining, voters := p.candidates(others), p.voters()
+	hasSpares := len(p.now.Servers) > p.minVoters() || len(p.leaseVoters) > p.minVoters()
+	if !hasSpares || !p.canCarry(remaining) || !p.peer(self).Role.votes() {
+		return HandoverNone
+	}
+	if remaining == 1 { // it continues as the survivor of a pair
+		if len(voters) == pairSize && p.staying(voters, self) == 1 {
+			return HandoverDone
+		}
+		return HandoverNeeded
+	}
+	stage := p.handoverOf(voters, self, remaining)
+	if len(p.leaseVoters) == 0 {
+		return stage
+	}
+	leases := p.handoverOf(p.leaseVoters, self, remaining)
+	if !p.leased && leases == HandoverSufficient {
+		return stage // the set only has to stay able to follow Raft's voters
+	}
+	return min(stage, leases)
+}
+
+// handoverOf returns the stage of the handover in one set of voters.
+func (p *planInput) handoverOf(voters []string, self string, remaining int) Handover {
+	tolerance := p.staying(voters, self) - majority(len(voters))
+	switch {
+	case tolerance > 0 || !slices.Contains(voters, self):
+		return HandoverDone
+	case tolerance < 0:
+		return HandoverNeeded
+	case remaining < minTolerant || remaining < p.minVoters():
+		return HandoverDone // waiting would gain no tolerance
+	}
+	return HandoverSufficient
+}
+
+// staying counts the voters other than self that can vote and do not stop.
+func (p *planInput) staying(voters []string, self string) (n int) {
+	for _, uuid := range voters {
+		if uuid != self && p.isAble(uuid) && !p.roster.hasAnnouncedStop(p.peer(uuid)) {
+			n++
+		}
+	}
+	return n
+}
+
+// candidates counts the admitted nodes that can vote, now or after a promotion, and do not stop.
+func (p *planInput) candidates(ours []Peer) (n int) {
+	for _, peer := range ours {
+		if p.at(peer.UUID) >= 0 && peer.Role.votes() && !peer.Local.Failing && !p.roster.hasAnnouncedStop(&peer) {
+			n++
+		}
+	}
+	return n
+}
+
+// canCarry reports whether so many nodes can keep the cluster working.
+func (p *planInput) canCarry(nodes int) bool {
+	if p.minVoters() == pairSize {
+		return nodes > 0
+	}
+	return nodes >= majority(p.minVoters())
+}
+
+// leavers returns the voters whose votes are to be handed on: those that have stopped, and those
+// that still wait for that. There are none if the remaining nodes cannot carry the cluster.
+func (p *planInput) leavers(ours []Peer) (stopped, waiting []string) {
+	if !p.canCarry(p.candidates(ours)) {
+		return nil, nil
+	}
+	for _, uuid := range p.voters() {
+		// Gossip does not know a node that stopped before the whole cluster did. It may be booting.
+		switch peer := p.peer(uuid); {
+		case peer == nil || !p.roster.hasAnnouncedStop(peer):
+		case peer.Alive:
+			waiting = append(waiting, uuid)
+		default:
+			stopped = append(stopped, uuid)
+		}
+	}
+	return stopped, waiting
+}
+
+// handOn takes the next step of moving the vote of a stopping voter. In a cluster of its usual size a
+// standby is promoted first, so that no tolerance is lost in between.
+func (p *planInput) handOn(ours []Peer) *change {
+	_, waiting := p.leavers(ours)
+	voters, ready := p.voters(), p.standbys(ours)
+	if len(waiting) == 0 || !p.settled(voters) {
+		return nil
+	}
+	isSurplus := len(voters) > p.minVoters()
+	if len(ready) > 0 && !isSurplus {
+		return promotion(&ready[0])
+	}
+	able := 0
+	for _, uuid := range voters {
+		if p.isAble(uuid) {
+			able++
+		}
+	}
+	keepsQuorum := able-1 >= majority(len(voters)-1)
+	if !isSurplus || !keepsQuorum {
+		return nil
+	}
+	// The leader goes last, because its demotion takes a new leader.
+	next := waiting[max(slices.IndexFunc(waiting, func(uuid string) bool { return uuid != p.leader }), 0)]
+	return p.demotion(next)
+}
