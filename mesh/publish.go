@@ -206,7 +206,7 @@ const (
 )
 
 // Dead nodes are kept for a long time, so that an operator can see their last state. Nodes that
-// left are dropped sooner.
+// left are dropped sooner, and removed ones at once.
 const (
 	forgetDead = 24 * time.Hour
 	forgetLeft = time.Hour
@@ -215,12 +215,13 @@ const (
 func (m *Mesh) forgetLocked(now time.Time) {
 	for uuid, mem := range m.members {
 		age := now.Sub(mem.since)
-		if mem.status == Dead && (age > forgetDead || age > forgetLeft && m.table.left(uuid, mem.Boot)) {
+		isOld := age > forgetDead || age > forgetLeft && m.table.left(uuid, mem.Boot)
+		if mem.status == Dead && (isOld || m.cfg.Removed(uuid)) {
 			delete(m.members, uuid)
 		}
 	}
 	for uuid := range m.table {
-		if m.members[uuid] == nil && now.Sub(m.heard[uuid]) > forgetLeft {
+		if m.members[uuid] == nil && (now.Sub(m.heard[uuid]) > forgetLeft || m.cfg.Removed(uuid)) {
 			delete(m.table, uuid)
 			delete(m.heard, uuid)
 		}

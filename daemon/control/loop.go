@@ -72,6 +72,9 @@ func (p *process) loop(fromGuardian, fromVRRP <-chan received, signals <-chan os
 				}
 				return p.stop()
 			}
+			if r.msg.Stopping != nil {
+				signals, signalDeadline = nil, nil // the guardian orders the stop
+			}
 			p.handleGuardian(r)
 		case r := <-vrrp:
 			if errors.Is(r.err, io.EOF) || errors.Is(r.err, syscall.ECONNRESET) {

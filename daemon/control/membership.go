@@ -10,6 +10,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/mtu"
 	"github.com/keepmesh/keepmesh/daemon/control/peerstatus"
 	"github.com/keepmesh/keepmesh/daemon/core/stallhistory"
+	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/restart"
 )
 
@@ -42,7 +43,7 @@ func (s *membershipService) service() host.Service {
 	mgr := s.p.cluster
 	return host.Service{
 		Name: name, HandOver: s.p.ends(name, mgr.HandOver), Resolved: func(r *restart.Resolved) { r.Mesh = mgr.Credentials() },
-		Apply: s.apply, Stop: mgr.Stop, StopInBackground: true, VRRPReady: s.vrrpReady,
+		Apply: s.apply, Stop: mgr.Stop, StopInBackground: true, VRRPReady: s.vrrpReady, FromGuardian: s.fromGuardian,
 		Routes: func(mux *http.ServeMux) { mgr.Routes(mux, func() string { return s.p.runDir }) }, PeerRoutes: mgr.PeerRoutes,
 	}
 }
@@ -58,6 +59,29 @@ func (s *membershipService) vrrpReady(_ uint64, isNew bool) {
 	if isNew {
 		s.p.cluster.VRRPRestarted()
 	}
+}
+
+// fromGuardian hands on this node's vote before the daemon stops.
+func (s *membershipService) fromGuardian(m *ipc.Message) {
+	if m.Stopping == nil {
+		return
+	}
+	reply := func() { s.p.sendGuardian(&ipc.Message{VoteHandedOn: &ipc.VoteHandedOn{}}) }
+	member := s.p.cluster.Member()
+	if !member.HasVoteToHandOn() {
+		reply()
+		return
+	}
+	s.p.sendGuardian(&ipc.Message{StopDelayed: &ipc.StopDelayed{}})
+	go func() {
+		ctx, cancel := context.WithTimeout(member.Context(), ipc.MaxVoteHandover)
+		defer cancel()
+		member.HandOnVote(ctx)
+		select {
+		case s.p.jobs <- reply:
+		case <-s.p.ctx.Done():
+		}
+	}()
 }
 
 func (s *membershipService) sessionCreated(member *cluster.Member) {

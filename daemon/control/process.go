@@ -115,8 +115,15 @@ func (p *process) run(control, eventsFD int) (err error) {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
 
-	stopping, requestStop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
+	stopping, requestStop := context.WithCancel(context.Background())
 	context.AfterFunc(stopping, p.onStopRequest)
+	signalled, _ := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT) // for the life of the process
+	context.AfterFunc(signalled, func() {
+		if p.cluster.Member() != nil { // the guardian's Stop follows the handover of the vote
+			time.Sleep(ipc.MaxVoteHandover)
+		}
+		requestStop()
+	})
 
 	fromGuardian, fromVRRP := make(chan received, guardianBacklog), make(chan received)
 	p.startServices()

@@ -39,6 +39,9 @@ func (g *Guardian) ending() time.Duration {
 	if g.clouds() {
 		all += handOverTime + prepareTime
 	}
+	if g.version.Control.Mesh != nil {
+		all += voteReplyTime + ipc.MaxVoteHandover + prepareTime
+	}
 	if g.version.VRRP.VotesFile != "" {
 		all += ipc.MaxStopDelay
 	}
@@ -57,6 +60,7 @@ func (g *Guardian) stop() {
 		_ = g.opt.Manager.Stopping(g.ending())
 	}
 	g.predecessors.dismiss()
+	g.handOnVote()
 	g.handOver()
 	if g.vrrp.running() {
 		g.end(g.vrrp, g.version.ChildWait)
@@ -73,6 +77,29 @@ func (g *Guardian) stop() {
 			return
 		}
 		g.log.Warn("process died during shutdown", "process", g.control.role, "how", g.control.cause)
+	}
+}
+
+// voteReplyTime is how long the control process may take to say whether it has a vote to hand on. A
+// hung one delays the stop no further.
+const voteReplyTime = time.Second
+
+// handOnVote keeps the node running until its cluster can do without its vote.
+func (g *Guardian) handOnVote() {
+	isFinal := g.wasTold() && !g.startsAgain
+	bothRun := func() bool { return g.control.running() && g.vrrp.running() }
+	if !isFinal || g.version.Control.Mesh == nil || !bothRun() || !g.control.ready {
+		return
+	}
+	g.vrrp.send(&ipc.Message{Stopping: &ipc.Stopping{}}, nil)
+	g.control.send(&ipc.Message{Stopping: &ipc.Stopping{}}, nil)
+	isDelayed := false
+	replied := func(m fromChild, _ error) bool {
+		isDelayed = m.msg != nil && m.msg.StopDelayed != nil
+		return isDelayed || m.msg != nil && m.msg.VoteHandedOn != nil
+	}
+	if g.listen(voteReplyTime, bothRun, replied) && isDelayed {
+		g.listen(ipc.MaxVoteHandover+prepareTime, bothRun, replied)
 	}
 }
 

@@ -55,8 +55,20 @@ type Left struct {
 	Gen int `json:"Gen,omitempty"`
 }
 
+// Stopping announces the orderly stop of a cluster member. A child then ignores SIGTERM, which a
+// service manager sends to all processes, and waits for Stop. The control process hands on the
+// node's vote, and replies with VoteHandedOn.
+type Stopping struct{}
+
+// VoteHandedOn is the reply to Stopping: the cluster does not need this node's vote, or cannot take it.
+type VoteHandedOn struct{}
+
+// MaxVoteHandover bounds the time from Stopping to VoteHandedOn. It covers the replacement of seven
+// voters at once.
+const MaxVoteHandover = time.Minute
+
 // StopDelayed is a reply to Stop. The vrrp process keeps running until other voters have started,
-// but for at most MaxStopDelay.
+// but for at most MaxStopDelay. The control process sends it if VoteHandedOn will take a while.
 type StopDelayed struct{}
 
 // MaxStopDelay covers the restart of a voter and its wait before it votes.

@@ -5,6 +5,7 @@ type Message struct {
 	// From the guardian to its children.
 	Prepare  *Prepare // with the configuration attached as a memory file
 	Commit   *Commit
+	Stopping *Stopping
 	Stop     *Stop
 	Dump     *Dump
 	Leave    *Leave
@@ -12,11 +13,12 @@ type Message struct {
 	Reloaded *Reloaded // to the control process
 
 	// From the children to the guardian.
-	Prepared    *Prepared
-	Committed   *Committed
-	Left        *Left
-	StopDelayed *StopDelayed
-	Reload      *Reload // from the control process
+	Prepared     *Prepared
+	Committed    *Committed
+	Left         *Left
+	VoteHandedOn *VoteHandedOn
+	StopDelayed  *StopDelayed
+	Reload       *Reload // from the control process
 
 	// Between the guardian and its children, for a restart.
 	RestartTrial  *RestartTrial

@@ -58,7 +58,11 @@ func (s *Status) Pending() (out []string) {
 			}
 		}
 	}
-	return append(out, s.MissingVotes()...)
+	out = append(out, s.MissingVotes()...)
+	if s.Quorum.Settling != "" && len(out) == 0 {
+		out = append(out, s.Quorum.Settling)
+	}
+	return out
 }
 
 // MissingVotes lists the voters that do not vote on leases yet. A failover may have to wait for them.

@@ -81,6 +81,8 @@ type process struct {
 	owners     []plan.ID               // reused
 	started    bool
 	stopping   bool
+	// stopAnnounced is set once the guardian has announced that it will order the stop.
+	stopAnnounced bool
 
 	planner       *plan.Planner       // the wanted and the actual addresses, routes and rules
 	links         map[int]*netif.Link // the planner's interfaces, by index
@@ -265,7 +267,10 @@ func (p *process) watchSignals() error {
 		one := [8]byte{7: 1}
 		_, _ = unix.Write(fd, one[:])
 	}()
-	p.loop.Watch(fd, p.leave) // if the whole daemon stops, the guardian removes the gate
+	p.loop.Watch(fd, func() {
+		p.loop.Unwatch(fd)
+		p.leaveAtSignal()
+	})
 	return nil
 }
 
@@ -291,6 +296,9 @@ func (p *process) readControl() {
 		case m.Stop != nil:
 			p.stopWhenSafe()
 			return
+		case m.Stopping != nil:
+			p.stopAnnounced = true
+			continue
 		case m.HandOver != nil:
 			p.beginHandOver()
 			continue

@@ -74,6 +74,27 @@ func newTicker(interval time.Duration) (int, error) {
 	return fd, nil
 }
 
+// signalGracePeriod is how long a cluster member waits after SIGTERM for the guardian to announce
+// that the whole daemon stops.
+const signalGracePeriod = 500 * time.Millisecond
+
+// leaveAtSignal stops the process after SIGTERM, unless the guardian orders the stop. In a cluster it
+// does, because the node must keep voting and serving until it has handed on its vote and addresses.
+func (p *process) leaveAtSignal() {
+	if p.cfg.Mesh {
+		isAnnounced := func() bool { return p.stopAnnounced }
+		err := p.when(isAnnounced, voterPollInterval, signalGracePeriod, func(timedOut bool) {
+			if timedOut {
+				p.leave()
+			}
+		})
+		if err == nil {
+			return
+		}
+	}
+	p.leave() // if the whole daemon stops, the guardian removes the gate
+}
+
 // leave stops the process when another one will follow. The gate stays, to keep leased addresses
 // that remain on the host silent until then.
 func (p *process) leave() {

@@ -91,6 +91,13 @@ func (r *Register) Note(node string, term uint64) bool {
 	return news
 }
 
+// Forget drops the nodes that are no longer members. Copies of the Register are not affected.
+func (r *Register) Forget(isGone func(node string) bool) {
+	r.Met = slices.DeleteFunc(slices.Clone(r.Met), isGone)
+	r.Terms = maps.Clone(r.Terms)
+	maps.DeleteFunc(r.Terms, func(node string, _ uint64) bool { return isGone(node) })
+}
+
 func (r *Register) raise(node string, term uint64) bool {
 	if term <= r.Terms[node] {
 		return false

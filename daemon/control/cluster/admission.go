@@ -40,7 +40,8 @@ type admission struct {
 	floor   tenure.Floor // what Raft must catch up to before it may vote
 	server  *http.Server // answers others while this node waits; nil until it has had to
 
-	removed atomic.Bool // a member has replied that this node was removed
+	removed  atomic.Bool // a member has replied that this node was removed
+	replaced atomic.Bool // the reply lets it join as a new node
 
 	mu        sync.Mutex
 	referrals []string // member addresses learned from replies, since others may have moved too
@@ -89,8 +90,8 @@ type notAdmittedError struct{ text string }
 
 func (e *notAdmittedError) Error() string { return e.text }
 
-// try queries the others once. It returns nil if this start is admitted, and errRemoved if the
-// node was removed while it was down.
+// try queries the others once. It returns nil if this start is admitted, and errRemoved or
+// errReplaced if the node was removed while it was down.
 func (a *admission) try() error {
 	v := tenure.Verdict{Next: tenure.Begin, Term: 1}
 	if !a.fresh {
@@ -103,6 +104,9 @@ func (a *admission) try() error {
 	}
 	if err := a.ctx.Err(); err != nil {
 		return err // the queries were cancelled, so the verdict means nothing
+	}
+	if a.replaced.Load() {
+		return errReplaced
 	}
 	if a.removed.Load() {
 		return errRemoved
@@ -263,6 +267,7 @@ func (a *admission) query(ctx context.Context, addr string, c tenure.Claim) (ten
 		return s.Word, err
 	}
 	if s.Removed {
+		a.replaced.Store(s.Rejoin)
 		a.removed.Store(true)
 		return tenure.Word{}, errRemoved
 	}

@@ -22,7 +22,10 @@ import (
 // claimReply is a node's reply to another node's claim of its identity. Releases before
 // capability 3 only fill in Removed.
 type claimReply struct {
-	Removed bool     `json:"removed"`
+	Removed bool `json:"removed"`
+	// Rejoin is set with Removed if the asking node was replaced, and may join as a new node. Releases
+	// before capability 8 ignore it.
+	Rejoin  bool     `json:"rejoin,omitempty"`
 	Members []string `json:"members,omitempty"` // addresses of the members that the replying node sees alive
 	tenure.Word
 }

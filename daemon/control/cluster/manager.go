@@ -52,6 +52,7 @@ type Manager struct {
 	reloaded      bool         // keys and certificates must be read again
 	running       bool         // the goroutine of run has been started
 	admission     *admission   // the one that waits for confirmation, or nil
+	refound       bool         // an operator has reset this node, so it may form a new cluster
 	expiryWarning string       // the last warning about the certificate's expiry
 	removed       atomic.Bool  // the other members continue without this node
 
@@ -243,6 +244,11 @@ func (mgr *Manager) reconcileLocked() error {
 		return nil
 	}
 	m, err := mgr.admit()
+	if errors.Is(err, errReplaced) {
+		if err = mgr.renewLocked(mgr.cfg.DataDir); err == nil {
+			m, err = mgr.admit()
+		}
+	}
 	if errors.Is(err, errRemoved) {
 		mgr.stayRemoved(mgr.recordRemoval(mgr.cfg))
 		return nil

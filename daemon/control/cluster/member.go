@@ -16,6 +16,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/restart"
+	"github.com/keepmesh/keepmesh/internal/bell"
 	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/mesh/link"
 	"github.com/keepmesh/keepmesh/mesh/tenure"
@@ -55,6 +56,9 @@ type Member struct {
 	invitesSeen atomic.Bool                       // invites has been filled at least once
 
 	pending pendingInvitations
+
+	recheck        bell.Bell // makes watch handle the current view again
+	successorSince time.Time // since when a successor waits for the lost peer's place; belongs to watch
 
 	rotating sync.Mutex               // held while this node leads a key rotation
 	keyMu    sync.Mutex               // guards change and writes of keys, and serialises the steps of a rotation
@@ -98,7 +102,7 @@ func startMember(mgr *Manager, a *admission) (*Member, error) {
 		manager: mgr, proc: mgr.proc, cfg: cfg, log: mgr.log,
 		id: id, tenure: a.tenure, machine: a.machine, began: time.Now(), fresh: a.fresh,
 		port: port, transport: port.HTTPTransport(),
-		pairKeys: map[string][32]byte{},
+		pairKeys: map[string][32]byte{}, recheck: bell.New(),
 	}
 	m.keys.Store(&a.keys)
 	m.ctx, m.cancel = context.WithCancel(context.Background())
@@ -126,7 +130,7 @@ func startMember(mgr *Manager, a *admission) (*Member, error) {
 		ServerID: id.UUID(), Name: cfg.NodeName, Cluster: cfg.ClusterName, Addr: port.Addrs()[0].String(), DataDir: cfg.DataDir,
 		Role: consensus.Role(cfg.Role), BootstrapExpect: cfg.BootstrapExpect, Link: port,
 		Members: m.peers, Publish: func(l consensus.Local) { m.mesh.SetConsensus(mesh.Consensus(l)) }, Logger: mgr.log,
-		Heartbeat: RaftHeartbeat, LeaseVoters: voterIDs,
+		Heartbeat: RaftHeartbeat, LeaseVoters: voterIDs, Leased: m.usesLeases, Refound: mgr.refound,
 		Guarded: func(key string) bool { return key == votersKey },
 		Bulk:    func(key string) bool { return host.CheckUserKey(key) == nil }, Essential: mgr.isEssential,
 		Floor: consensus.Floor{Term: a.floor.Term, Commit: consensus.Last(a.floor.Commit)},

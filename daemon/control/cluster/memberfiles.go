@@ -66,12 +66,16 @@ func readNames(dir string) map[string]string {
 	return names
 }
 
-// saveNames adds the members in view to the file. Removed ones stay, as their UUIDs do in the store.
+// saveNames adds the members in view to the file. Removed ones stay as long as the store bars them.
 func (m *Member) saveNames(view *mesh.View) {
 	names := maps.Clone(*m.names.Load())
 	for n := range xslices.Refs(view.Nodes) {
 		names[n.UUID] = n.Name
 	}
+	m.storeNames(names)
+}
+
+func (m *Member) storeNames(names map[string]string) {
 	if old := m.names.Swap(&names); maps.Equal(*old, names) {
 		return
 	}

@@ -66,8 +66,11 @@ func (m *Member) PeerIsDown(ctx context.Context) bool {
 func (m *Member) replies(ctx context.Context, s *consensus.Server) bool {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	n, _ := m.mesh.View().Find(s.UUID)
-	conn, err := m.port.DialNode(ctx, link.API, n.Addr.String(), s.UUID)
+	addr := s.Addr
+	if n, ok := m.mesh.View().Find(s.UUID); ok {
+		addr = n.Addr.String()
+	}
+	conn, err := m.port.DialNode(ctx, link.API, addr, s.UUID)
 	if err == nil {
 		conn.Close()
 	}
@@ -84,7 +87,7 @@ func (m *Member) replaceReinstalledPeer() {
 	if !isPair || !isReinstalled(&lost, m.id.UUID(), m.peers()) {
 		return
 	}
-	if err := m.raft.Recover([]string{lost.UUID}); err != nil {
+	if err := m.raft.RecoverReinstalled(lost.UUID); err != nil {
 		m.manager.quiet.Log(m.log, slog.LevelError, "reinstalled", "cannot admit the reinstalled node, will retry", "node", lost.Name, "err", err)
 		return
 	}

@@ -51,6 +51,9 @@ func (m *Member) sendPeerLink(view mesh.View) {
 		}
 	}
 	slices.SortFunc(w.Gone, func(a, b [16]byte) int { return bytes.Compare(a[:], b[:]) })
+	if len(m.pairKeys) > 2*len(view.Nodes) {
+		clear(m.pairKeys) // most belong to nodes that were replaced
+	}
 	next := followers(&view, m.voters.latest())
 	for _, n := range view.Nodes {
 		id, ok := nodeID(n.UUID)

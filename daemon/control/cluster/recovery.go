@@ -51,7 +51,7 @@ func (mgr *Manager) recoveryRoutes(mux *http.ServeMux) {
 		host.Reply(w, struct{}{})
 		// Delay the reset, which closes the port that the reply uses.
 		time.AfterFunc(resetDelay, func() {
-			if err := m.manager.reset(true); err != nil {
+			if err := m.manager.reset(true, false); err != nil {
 				m.log.Error("cannot reset this node after a recovery; run `keepmesh cluster reset`", "err", err)
 			}
 		})
@@ -208,7 +208,7 @@ func (m *Member) recoverWith(ctx context.Context, send func(ctx context.Context,
 		}
 	}
 	if x.Best != m.id.UUID() {
-		if err := m.manager.reset(true); err != nil {
+		if err := m.manager.reset(true, false); err != nil {
 			errs = append(errs, err)
 		}
 	}

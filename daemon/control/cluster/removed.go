@@ -89,20 +89,26 @@ func (m *Member) checkRemoved() {
 		}
 	}
 	hasLeader := s.State == consensus.StateLeader || s.State == consensus.StateForming || s.LastContact >= 0 && s.LastContact < 4*RaftHeartbeat
+	verdict := claimReply{Removed: true}
 	switch {
 	case s.Removed:
+		verdict.Rejoin = m.mayRejoin(m.id.UUID())
 	case hasLeader && rand.IntN(alive) >= 3*foreign: // sample, so that one foreign node does not make everybody ask
 		return
 	default:
-		if !m.removedElsewhere() {
-			return
-		}
+		verdict = m.removedElsewhere()
 	}
-	go m.manager.handleRemoval(m)
+	switch {
+	case !verdict.Removed:
+	case !verdict.Rejoin:
+		go m.manager.handleRemoval(m)
+	case s.Removed || !s.Quorum: // if both nodes of a pair have admitted a successor, an operator chooses
+		go m.manager.handleReplacement(m)
+	}
 }
 
 // removedElsewhere asks a random sample of members whether they have removed this node.
-func (m *Member) removedElsewhere() bool {
+func (m *Member) removedElsewhere() claimReply {
 	ctx, cancel := context.WithTimeout(context.Background(), queryTimeout)
 	defer cancel()
 	transport := m.port.HTTPTransport()
@@ -114,8 +120,8 @@ func (m *Member) removedElsewhere() bool {
 		return host.Get[claimReply](ctx, transport, n.Addr.String(), claimPath)
 	}) {
 		if err == nil && s.Removed {
-			return true
+			return s
 		}
 	}
-	return false
+	return claimReply{}
 }

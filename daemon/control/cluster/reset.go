@@ -11,13 +11,15 @@ import (
 
 	"github.com/keepmesh/keepmesh/consensus"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/mesh/link"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
 // reset makes this node a new one, with a new identity and no state. Its promises and votes stay
 // with the previous identity, which no longer exists.
-func (mgr *Manager) reset(force bool) error {
+// byOperator lets the node form a new cluster; otherwise it waits for the one that it has left.
+func (mgr *Manager) reset(force, byOperator bool) error {
 	mgr.mu.Lock()
 	defer mgr.mu.Unlock()
 	if mgr.cfg == nil {
@@ -34,14 +36,12 @@ func (mgr *Manager) reset(force bool) error {
 	}
 	mgr.continueAlone(false)
 	mgr.closeAdmission()
-	err := link.Forget(mgr.cfg.DataDir)
+	mgr.refound = byOperator
+	err := discardIdentity(mgr.cfg.DataDir)
 	if err == nil {
-		err = os.RemoveAll(filepath.Join(mgr.cfg.DataDir, "raft"))
+		err = phrase.Either(byOperator, consensus.ForgetCluster, consensus.NoteCluster)(mgr.cfg.DataDir)
 	}
-	if err == nil {
-		err = os.Remove(filepath.Join(mgr.cfg.DataDir, removedFile))
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err != nil {
 		mgr.kick()
 		return fmt.Errorf("cannot reset this node (%w); make data_dir writable, then run `keepmesh cluster reset` again", err)
 	}
@@ -51,6 +51,21 @@ func (mgr *Manager) reset(force bool) error {
 		return fmt.Errorf("this node was reset and will join as soon as it can: %w", err)
 	}
 	return nil
+}
+
+// discardIdentity deletes a node's identity, its Raft state and the record of its removal.
+func discardIdentity(dataDir string) error {
+	err := link.Forget(dataDir)
+	if err == nil {
+		err = os.RemoveAll(filepath.Join(dataDir, "raft"))
+	}
+	if err == nil {
+		err = os.Remove(filepath.Join(dataDir, removedFile))
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
 }
 
 // checkResetIsSafe returns an error if the cluster would lose its majority or its state without

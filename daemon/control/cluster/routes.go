@@ -94,7 +94,7 @@ func (mgr *Manager) Routes(mux *http.ServeMux, runDir func() string) {
 		if q.Refused(w) {
 			return
 		}
-		err := mgr.reset(force)
+		err := mgr.reset(force, true)
 		if err == nil {
 			mgr.hooks.Reset(r.Context())
 		}

@@ -35,7 +35,7 @@ func TestStoreErrorNamesMissingVoters(t *testing.T) {
 	none := fmt.Errorf("put config/head: %w", fmt.Errorf("%w: an election is in progress; try again", consensus.ErrNoLeader))
 	for want, s := range map[string]consensus.Status{
 		"x cannot be done: there is no quorum, 1 of 3 voters can write and 2 are needed; bring back lb2 or lb3, or":                            voters(true, false, false),
-		"x cannot be done: there is no quorum, 1 of 2 voters can write and 2 are needed; bring back lb2; or later":                                   voters(true, false),
+		"x cannot be done: there is no quorum, 1 of 2 voters can write and 2 are needed; bring back lb2; or later":                             voters(true, false),
 		"x cannot be done: there is no quorum, 1 of 5 voters can write and 3 are needed; bring back 2 of lb2, lb3, lb4, lb5, or":               voters(true, false, false, false, false),
 		"x cannot be done: there is no quorum, 1 of 3 voters can write and 2 are needed; bring back lb2 (its disk is not writable) or lb3, or": full,
 		"x cannot be done: the cluster has no leader: an election is in progress; try again; or later":                                         voters(true, true, true),

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"cmp"
+	"maps"
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/events"
@@ -24,6 +25,8 @@ func (m *Member) watch(viewChanged <-chan struct{}) {
 			return
 		case <-viewChanged:
 			m.handleView(statuses)
+		case <-m.recheck:
+			m.handleView(statuses)
 		case <-storeChanged:
 			m.cancelRemoved()
 			m.noteInvites()
@@ -37,6 +40,7 @@ func (m *Member) watch(viewChanged <-chan struct{}) {
 			m.checkRemoved()
 			view := m.mesh.View()
 			m.saveTenure(&view)
+			m.prune(&view)
 			m.handleView(statuses)
 		}
 		if !m.Throttle() {
@@ -61,11 +65,16 @@ func (m *Member) handleView(statuses map[string]mesh.Status) {
 			m.memberChanged(&n)
 		}
 	}
+	if len(statuses) > len(view.Nodes) {
+		isForgotten := m.forgotten(&view)
+		maps.DeleteFunc(statuses, func(uuid string, _ mesh.Status) bool { return isForgotten(uuid) })
+	}
 	m.proc.OnLoop(func() { m.sendPeerLink(view) })
 	m.saveAddresses(&view)
 	m.saveNames(&view)
 	m.manager.hooks.ViewChanged()
 	m.replaceReinstalledPeer()
+	m.admitSuccessor()
 }
 
 // memberChanged handles a new gossip status of another member.

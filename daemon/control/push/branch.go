@@ -36,7 +36,7 @@ type branch struct {
 type branchRecord struct {
 	// ID stands for the cluster's ID in the journal, because the revisions of the two logs are unrelated.
 	ID   string        `json:"id"`
-	Node string        `json:"node"` // UUID of this node
+	Node string        `json:"node"` // UUID of this node; empty while it waits for a new identity
 	Base versions.Base `json:"base"`
 	// Cluster and BaseRevision are the position of the replicated head from which the branch starts.
 	Cluster      string `json:"cluster"`
@@ -58,7 +58,20 @@ func readBranch(dataDir string) (r branchRecord, err error) {
 // be older.
 func HasBranch(dataDir, uuid string) bool {
 	r, err := readBranch(dataDir)
-	return err == nil && r.Node == uuid
+	return err == nil && r.belongsTo(uuid)
+}
+
+func (r *branchRecord) belongsTo(uuid string) bool { return r.Node == uuid || r.Node == "" }
+
+// BequeathBranch passes the branch of an identity, if it has one, to the node's next identity in the
+// same cluster.
+func BequeathBranch(dataDir, uuid string) error {
+	r, err := readBranch(dataDir)
+	if err != nil || r.Node != uuid {
+		return nil //nolint:nilerr // loadBranch reports a damaged file
+	}
+	r.Node = ""
+	return r.write(filepath.Join(dataDir, branchFile))
 }
 
 func (r *branchRecord) write(path string) error {

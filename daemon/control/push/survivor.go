@@ -165,7 +165,13 @@ func (c *Pusher) loadBranch() {
 	r, err := readBranch(c.set.DataDir)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-	case err == nil && r.Node == c.set.UUID:
+	case err == nil && r.belongsTo(c.set.UUID):
+		if r.Node == "" {
+			r.Node = c.set.UUID
+			if err := r.write(path); err != nil {
+				c.log.Warn("cannot record the new owner of the versions that this node has pushed alone", "err", err)
+			}
+		}
 		c.branch.Store(&branch{logged: c.set.Store.Logged, path: path, notify: c.branchChanged.Notify, branchRecord: r})
 	default:
 		err = errors.Join(cmp.Or(err, errors.New("the node was reset since")), os.Rename(path, path+".unused"))
