@@ -30,6 +30,7 @@ type Peer struct {
 	Addr  string // host:port of the shared port
 	Role  Role
 	Alive bool
+	Left  bool   // it has announced its departure
 	Boot  uint64 // its start time, on its own clock; 0 if unknown
 	Local Local  // what the node says about its own Raft state
 }

@@ -345,7 +345,7 @@ func (n *Node) planInput(inst *instance) planInput {
 	_, leader := inst.raft.LeaderWithID()
 	return planInput{
 		now: inst.raft.GetConfiguration().Configuration(), state: s, roster: s.Roster(), peers: n.peersAndSelf(),
-		leader: string(leader), leased: n.cfg.Leased(), leaseVoters: n.cfg.LeaseVoters(s), replaceAfter: n.cfg.Patience,
+		leader: string(leader), wall: time.Now(), leased: n.cfg.Leased(), leaseVoters: n.cfg.LeaseVoters(s), replaceAfter: n.cfg.Patience,
 	}
 }
 

@@ -28,7 +28,7 @@ func (p *planInput) expire(ours []Peer) *change {
 	for _, srv := range p.now.Servers {
 		uuid := string(srv.ID)
 		hasVote := p.votes(uuid) || slices.Contains(p.leaseVoters, uuid)
-		if hasVote || p.isAlive(uuid) || p.away[uuid] < expiryFactor*p.replaceAfter {
+		if hasVote || p.isAlive(uuid) || !p.isOverdue(uuid) {
 			continue
 		}
 		if successor := p.successorOf(uuid); successor != "" {
@@ -36,6 +36,16 @@ func (p *planInput) expire(ours []Peer) *change {
 		}
 	}
 	return nil
+}
+
+// isOverdue reports whether a node has been away for long enough to expire. A node that was already
+// gone when a newcomer joined is not taken for one that reboots.
+func (p *planInput) isOverdue(uuid string) bool {
+	away, peer := p.away[uuid], p.peer(uuid)
+	newest := p.roster.Newcomers[len(p.roster.Newcomers)-1]
+	wentFirst := away > p.wall.Sub(time.Unix(newest.Joined, 0))
+	isGone := away >= p.replaceAfter || peer != nil && peer.Left && away >= restartTime
+	return away >= expiryFactor*p.replaceAfter || wentFirst && isGone
 }
 
 // successorOf returns the first newcomer that has joined after a node, or "". It may have gone
@@ -81,7 +91,7 @@ func (n *Node) writeRoster(s *State, edit func(*Roster)) bool {
 
 // tidyRoster brings the roster up to date, before new nodes are registered.
 func (n *Node) tidyRoster(p *planInput) {
-	if next, changed := p.nextRoster(time.Now()); changed {
+	if next, changed := p.nextRoster(p.wall); changed {
 		n.writeRoster(&p.state, func(r *Roster) { *r = next })
 	}
 }

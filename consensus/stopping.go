@@ -3,6 +3,7 @@ package consensus
 import (
 	"context"
 	"slices"
+	"time"
 )
 
 // A node that stops announces that in the Roster. The log orders the announcements, so of several
@@ -139,6 +140,10 @@ func (p *planInput) canCarry(nodes int) bool {
 	return nodes >= majority(p.minVoters())
 }
 
+// restartTime is how long a voter keeps its vote after it has left without announcing a stop, as it
+// does for a restart or while the cluster has no spare node.
+const restartTime = 5 * time.Second
+
 // leavers returns the voters whose votes are to be handed on: those that have stopped, and those
 // that still wait for that. There are none if the remaining nodes cannot carry the cluster.
 func (p *planInput) leavers(ours []Peer) (stopped, waiting []string) {
@@ -148,7 +153,10 @@ func (p *planInput) leavers(ours []Peer) (stopped, waiting []string) {
 	for _, uuid := range p.voters() {
 		// Gossip does not know a node that stopped before the whole cluster did. It may be booting.
 		switch peer := p.peer(uuid); {
-		case peer == nil || !p.roster.hasAnnouncedStop(peer):
+		case peer == nil:
+		case peer.Left && p.away[uuid] >= restartTime:
+			stopped = append(stopped, uuid)
+		case !p.roster.hasAnnouncedStop(peer):
 		case peer.Alive:
 			waiting = append(waiting, uuid)
 		default:

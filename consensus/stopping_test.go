@@ -16,7 +16,7 @@ import (
 func scene(expect int, text string) *planInput {
 	p := &planInput{
 		state:  State{Cluster: Cluster{ID: "us"}, Nodes: map[string]NodeRecord{}, Removed: map[string]bool{}},
-		roster: Roster{Stopping: map[string]uint64{}}, away: map[string]time.Duration{}, replaceAfter: 30 * time.Second,
+		roster: Roster{Stopping: map[string]uint64{}}, away: map[string]time.Duration{}, replaceAfter: 30 * time.Second, wall: time.Unix(1000, 0),
 	}
 	for _, word := range strings.Fields(text) {
 		server := strings.TrimRight(word, "!-xX")
@@ -62,6 +62,14 @@ func (p *planInput) play() string {
 	return strings.Join(steps, ", ")
 }
 
+// leftFor makes a the node that has announced its departure by gossip only.
+func leftFor(d time.Duration) func(*planInput) {
+	return func(p *planInput) {
+		p.peers[0].Left = true
+		p.away["uuid-a"] = d
+	}
+}
+
 func TestVotesAreHandedOn(t *testing.T) {
 	for _, c := range []struct {
 		name, scene, want string
@@ -70,6 +78,8 @@ func TestVotesAreHandedOn(t *testing.T) {
 	}{
 		{"the standby votes first", "a! b c ~d", "promote d, demote a", 3, nil},
 		{"a voter has stopped", "a- b c ~d", "demote a, promote d", 3, nil},
+		{"it stopped before the standby came", "ax b c ~d", "demote a, promote d", 3, leftFor(restartTime)},
+		{"it restarts", "ax b c ~d", "", 3, leftFor(time.Second)},
 		{"all old nodes at once", "a! b! c! d e ~f", "demote a, demote b, promote f, demote c", 3, nil},
 		{"the leader goes last", "a! b! c d e", "demote b, demote a", 3, func(p *planInput) { p.leader = "uuid-a" }},
 		{"a crash during a stop", "a! bx c ~d ~e", "demote b, promote d, promote e, demote a", 3, nil},
@@ -149,6 +159,17 @@ func TestOnlyReplacedNodesExpire(t *testing.T) {
 		}
 		if got := p.play(); got != c.want {
 			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
+		}
+	}
+}
+
+func TestANodeThatWentBeforeItsSuccessorCameExpiresAtOnce(t *testing.T) {
+	for joinedAgo, expires := range map[int64]bool{5: true, 20: false} {
+		p := scene(3, "~ax b c d")
+		leftFor(10 * time.Second)(p)
+		p.roster.Newcomers = []Newcomer{{UUID: "uuid-d", Joined: p.wall.Unix() - joinedAgo}}
+		if got := p.play(); (got != "") != expires {
+			t.Errorf("the successor joined %d s ago: %q", joinedAgo, got)
 		}
 	}
 }

@@ -67,7 +67,7 @@ func (p *process) collectStatus(ctx context.Context) (in diagnose.Input) {
 		voting := m.Raft().Status()
 		m.NameServers(voting.Servers)
 		in.Quorum = quorumOf(&voting, anyLeased(&in))
-		in.Quorum.Settling = m.Raft().Settling()
+		in.Quorum.Settling = m.Settling()
 		if voting.State == consensus.StateForming {
 			in.Quorum.Expected = m.Config().BootstrapExpect
 		}

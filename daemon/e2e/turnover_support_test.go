@@ -15,7 +15,7 @@ import (
 )
 
 // turnoverTimeout bounds each wait of a turnover. It covers several changes of the voters.
-const turnoverTimeout = 3 * time.Minute
+const turnoverTimeout = 2 * time.Minute
 
 // scalingGroup is a cluster whose machines all boot from the same files, with a new name each. A
 // host that was terminated is used again, with an empty disk.
@@ -45,8 +45,12 @@ func newScalingGroup(t *testing.T, provider string, size int, seed uint64) *scal
 		g.cloudFleet, g.provider = c, "hetzner "+options(0, 80, "/v1")
 		metadata = func(n int) http.Handler { return h.Metadata(4711000 + n) }
 	}
+	services := map[string]http.Handler{} // by the address of the machine
+	for n, m := range g.nodes {
+		services[g.addr(m)] = metadata(n + 1)
+	}
 	g.listen(8000, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		metadata(int(netip.MustParseAddrPort(r.RemoteAddr).Addr().As4()[3])).ServeHTTP(w, r)
+		services[netip.MustParseAddrPort(r.RemoteAddr).Addr().String()].ServeHTTP(w, r)
 	}))
 	g.free = slices.Clone(g.nodes)
 	g.launch(size)

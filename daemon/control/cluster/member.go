@@ -218,7 +218,7 @@ func (m *Member) peers() (out []consensus.Peer) {
 	for _, n := range m.mesh.View().Nodes {
 		out = append(out, consensus.Peer{
 			UUID: n.UUID, Name: n.Name, Addr: n.Addr.String(), Role: consensus.Role(n.Role),
-			Alive: n.Status == mesh.Alive || n.Status == mesh.Suspect, Boot: n.Boot,
+			Alive: n.Status == mesh.Alive || n.Status == mesh.Suspect, Left: n.Status == mesh.Left, Boot: n.Boot,
 			Local: consensus.Local(n.Consensus),
 		})
 	}

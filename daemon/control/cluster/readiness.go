@@ -28,3 +28,19 @@ func (m *Member) NotVoting() string {
 
 // minTolerantVoters is the smallest number of voters that keeps a majority after a failure.
 const minTolerantVoters = 3
+
+// Settling returns what has to happen before this node can stand in for one that stops, or "". With
+// spare nodes the set of voters must be free to change, or a stop would have to wait for that too.
+func (m *Member) Settling() string {
+	if reason := m.raft.Settling(); reason != "" {
+		return reason
+	}
+	set, changeable := m.voters.set.Load(), m.voters.changeable.Load()
+	if set == nil || m.raft.Handover() == consensus.HandoverNone {
+		return ""
+	}
+	if len(set.Voters) != m.raft.Status().Voters || changeable == nil || time.Now().Before(*changeable) {
+		return "the set of voters is still changing"
+	}
+	return ""
+}

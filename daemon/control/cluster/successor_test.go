@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/keepmesh/keepmesh/consensus"
+	"github.com/keepmesh/keepmesh/mesh/link"
 )
 
 func TestWhichNodeSucceedsALostPeer(t *testing.T) {
@@ -25,5 +26,13 @@ func TestWhichNodeSucceedsALostPeer(t *testing.T) {
 		if got := successorOf("lost", "self", "us", append(c.peers, node("self", "us", consensus.Voter))); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
+	}
+}
+
+func TestLeaseVotersGainStayingNodesFirst(t *testing.T) {
+	uuid := func(n byte) string { return link.FormatUUID([16]byte{n}) }
+	servers := []consensus.Server{{UUID: uuid(1), Voter: true}, {UUID: uuid(2), Voter: true, Alive: true}, {UUID: uuid(3), Voter: true, Alive: true}}
+	if got := wantedVoters(servers, map[string]uint64{uuid(2): 1}); len(got) != 3 || got[0][0] != 3 {
+		t.Errorf("got %v", got)
 	}
 }

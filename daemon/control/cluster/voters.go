@@ -28,12 +28,14 @@ const (
 	ackKeyPrefix = "fencing/heard/" // plus a voter's ID: the version of the set that its vrrp process uses
 )
 
-// leaseVoters is this node's state of following the set. Except for set and saved, it
+// leaseVoters is this node's state of following the set. Except for set, saved and changeable, it
 // belongs to maintainVoters.
 type leaseVoters struct {
 	set atomic.Pointer[lease.Set] // nil until the store has caught up and has one
 	// saved is the set from votersFile at the start of the session; nil if there was none.
 	saved *lease.Set
+	// changeable is when the next set may follow set; nil until a majority uses set.
+	changeable atomic.Pointer[time.Time]
 	// current is true once this node's copy of the store has caught up, so that set cannot be older
 	// than the one it used before its restart.
 	current  bool
@@ -124,6 +126,7 @@ func (m *Member) syncVoters() bool {
 		m.log.Error("cannot read the set of voters, so no lease is granted", "key", votersKey, "err", err)
 	}
 	if old := v.set.Load(); set.Version != 0 && (old == nil || old.Version != set.Version) {
+		v.changeable.Store(nil)
 		v.set.Store(&set)
 		m.proc.OnLoop(m.sendVoters)
 		m.saveVoters(&set)
@@ -166,12 +169,8 @@ func voterIDs(s consensus.State) []string {
 // advanceVoters is the leader's part. It writes the first set, and each next one once the current
 // one is agreed. It reports whether the set differs from Raft's voters.
 func (m *Member) advanceVoters(ctx context.Context, set lease.Set, revision uint64, agreed bool) (changing bool) {
-	var wanted []lease.NodeID
-	for _, s := range m.raft.Status().Servers {
-		if id, ok := nodeID(s.UUID); ok && s.Voter {
-			wanted = append(wanted, id)
-		}
-	}
+	state := m.raft.State()
+	wanted := wantedVoters(m.raft.Status().Servers, state.Roster().Stopping)
 	next, change := set.Next(wanted)
 	switch {
 	case len(wanted) == 0 || !change:
@@ -191,6 +190,24 @@ func (m *Member) advanceVoters(ctx context.Context, set lease.Set, revision uint
 		m.log.Debug("cannot update the set of voters", "err", err)
 	}
 	return true
+}
+
+// wantedVoters returns Raft's voters in the order in which the set gains them. Those that are down or
+// stopping come last, or a small set could lose its majority and never change again.
+func wantedVoters(servers []consensus.Server, stopping map[string]uint64) []lease.NodeID {
+	var staying, going []lease.NodeID
+	for _, s := range servers {
+		id, ok := nodeID(s.UUID)
+		_, stops := stopping[s.UUID]
+		switch {
+		case !ok || !s.Voter:
+		case s.Alive && !stops:
+			staying = append(staying, id)
+		default:
+			going = append(going, id)
+		}
+	}
+	return append(staying, going...)
 }
 
 // isBeingSetUp reports whether more nodes are likely to join before any node needs a lease.
@@ -245,7 +262,9 @@ func (m *Member) isAgreed(set *lease.Set) bool {
 		}
 		v.version, v.agreedAt = set.Version, time.Now()
 	}
-	return time.Since(v.agreedAt) >= lease.Promise(lease.Promise(lease.MaxDuration))
+	changeable := v.agreedAt.Add(lease.Promise(lease.Promise(lease.MaxDuration)))
+	v.changeable.Store(&changeable)
+	return !time.Now().Before(changeable)
 }
 
 // votersScope returns ipc.Voters.Scope.
