@@ -46,7 +46,22 @@ func (n *Node) Recover(lost []string) error { return n.recover(lost, nil) }
 // Succeed is Recover for the survivor of a pair whose peer has a successor. The nodes that it removes
 // join again as new nodes if they return.
 func (n *Node) Succeed(lost string) error {
-	return n.recover([]string{lost}, func(r *Roster, uuid string) { r.retire(Retired{UUID: uuid, Rejoins: true}, "") })
+	others := othersWithState(n.cfg.ServerID, n.Status().Servers, n.members())
+	return n.recover(append(others, lost), func(r *Roster, uuid string) { r.retire(Retired{UUID: uuid, Rejoins: true}, "") })
+}
+
+// othersWithState returns the other nodes that may have a part of the log. The registry lacks a node
+// whose admission was under way when the quorum was lost.
+func othersWithState(self string, servers []Server, peers []Peer) (uuids []string) {
+	for _, s := range servers {
+		uuids = append(uuids, s.UUID)
+	}
+	for _, p := range peers {
+		if p.Alive && p.Local.Bootstrapped {
+			uuids = append(uuids, p.UUID)
+		}
+	}
+	return slices.DeleteFunc(uuids, func(uuid string) bool { return uuid == self })
 }
 
 // RecoverReinstalled is Recover for the survivor of a pair whose peer has lost its state.

@@ -209,3 +209,11 @@ func TestANodeThatHasSeenAClusterFormsNoOther(t *testing.T) {
 		}
 	}
 }
+
+func TestHalfAdmittedNodesStartAgainAfterASuccession(t *testing.T) {
+	known := []Server{{UUID: "uuid-a"}, {UUID: "uuid-b"}}
+	peers := []Peer{voter("a", 2, formed("us")), voter("c", 2, formed("")), voter("d", 2)}
+	if got := othersWithState("uuid-a", known, peers); !slices.Equal(got, []string{"uuid-b", "uuid-c"}) {
+		t.Errorf("got %v", got)
+	}
+}

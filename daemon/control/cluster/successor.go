@@ -64,7 +64,8 @@ func (m *Member) pendingSuccession() (lost consensus.Server, name string) {
 // while a node of another cluster is alive, since the lost voter may have continued there.
 func successorOf(lost, self, cluster string, peers []consensus.Peer) (name string) {
 	for _, p := range peers {
-		isOurs := p.Local.ClusterID == consensus.Blank || p.Local.ClusterID == cluster
+		isHalfAdmitted := p.Local.Bootstrapped && p.Local.ClusterID == ""
+		isOurs := p.Local.ClusterID == consensus.Blank || p.Local.ClusterID == cluster || isHalfAdmitted
 		switch {
 		case !p.Alive || p.UUID == self:
 		case p.UUID == lost || !isOurs:
