@@ -73,6 +73,7 @@ func (n *Node) record(inst *instance, s *State, c change) {
 		n.propose(inst, Command{Version: 1, Op: OpRemove, Key: uuid})
 	case forget:
 		n.propose(inst, Command{Version: 1, Op: OpReadmit, Key: uuid})
+	case admit, promote, demote, move, drop: // these change Raft's configuration; see Node.change
 	}
 }
 

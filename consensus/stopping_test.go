@@ -56,6 +56,7 @@ func (p *planInput) play() string {
 			p.now.Servers = slices.Delete(p.now.Servers, at, at+1)
 		case forget:
 			delete(p.state.Removed, uuid)
+		case admit, move, replace: // no scene has a new node
 		}
 		p.leaseVoters = p.voters()
 	}
