@@ -29,6 +29,13 @@ func TestPeerLinkContinuesOverTheSecondBindAddress(t *testing.T) {
 			return !slices.ContainsFunc(s.Members, func(m memberOf) bool { return len(m.Wire) != 2 })
 		})
 	}
+	for n := 2; n <= 3; n++ {
+		f.cluster(f.node(n), "hear the holder on the second path", func(s *statusOf) bool {
+			return slices.ContainsFunc(s.Paths, func(p pathOf) bool {
+				return p.Node == "n1" && p.Local == fmt.Sprint("10.7.0.", n) && p.HeardMS != nil
+			})
+		})
+	}
 	from := lab.Now()
 	var ports []string
 	for _, m := range f.nodes {

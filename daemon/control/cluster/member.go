@@ -186,6 +186,7 @@ func (m *Member) start() {
 	m.server.Store(m.port.ServeHTTP(m.membersOnly(m.manager.hooks.PeerHandler())))
 	m.port.Welcome(m.handleJoin)
 	go m.watch(m.mesh.Watch())
+	go m.maintainPeerLink(m.mesh.Watch())
 	go m.maintainVoters()
 	m.proc.Event(reasoncode.MeshStarted, "", fmt.Sprintf("%s joins %s on %s", m.cfg.NodeName, m.cfg.ClusterName, m.port.Addrs()[0]))
 	m.manager.hooks.Started(m)

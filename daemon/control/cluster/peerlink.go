@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
@@ -31,6 +32,25 @@ func (m *Member) resendPeerLink() {
 	m.sentPeerLink, m.sentSpeeds = nil, nil
 	m.sendPeerLink(m.mesh.View())
 	m.sendVoters()
+}
+
+// maintainPeerLink keeps the vrrp process informed of the members until the session ends. Unlike
+// watch, it never waits for the disk or the store, because failovers depend on it.
+func (m *Member) maintainPeerLink(viewChanged <-chan struct{}) {
+	check := time.Tick(checkInterval)
+	for {
+		select {
+		case <-m.ctx.Done():
+			return
+		case <-viewChanged:
+		case <-check:
+		}
+		view := m.mesh.View()
+		m.proc.OnLoop(func() { m.sendPeerLink(view) })
+		if !m.Throttle() {
+			return
+		}
+	}
 }
 
 // sendPeerLink tells the vrrp process which members are on the peer link. A member that gossip

@@ -2,9 +2,12 @@ package cluster
 
 import (
 	"fmt"
+	"net/netip"
+	"sync/atomic"
 	"testing"
 
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/mesh"
 )
 
 func TestNodeID(t *testing.T) {
@@ -55,4 +58,27 @@ func TestPeerLinkUpdateListsOnlyChangedPeers(t *testing.T) {
 			t.Errorf("%s: sent %s, want %s", x.what, got, x.want)
 		}
 	}
+}
+
+// A blocked hook stands for a write to a slow disk, which the same goroutine makes.
+func TestPeerLinkIsUpdatedWhileTheDiskIsSlow(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, "voter", "voter")
+	slow, other := w.nodes[0], w.nodes[1]
+	var isBlocked atomic.Bool
+	block := func() {
+		isBlocked.Store(true)
+		<-t.Context().Done()
+	}
+	slow.onView.Store(&block)
+	w.eventually("lb1 waits for its disk", isBlocked.Load)
+
+	second := netip.MustParseAddr("192.0.2.2")
+	if err := other.mgr.Member().mesh.Publish(mesh.Digest{Wire: mesh.Wire{More: []netip.Addr{second}}}); err != nil {
+		t.Fatal(err)
+	}
+	w.eventually("the vrrp process of lb1 has the second address of lb2", func() bool {
+		link := slow.link.Load()
+		return link != nil && len(link.Peers[0].Addrs) == 2
+	})
 }

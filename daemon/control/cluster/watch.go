@@ -49,7 +49,7 @@ func (m *Member) watch(viewChanged <-chan struct{}) {
 	}
 }
 
-// handleView passes the current gossip view to everything that depends on it.
+// handleView passes the current gossip view to everything that depends on it, except the peer link.
 func (m *Member) handleView(statuses map[string]mesh.Status) {
 	m.raft.Wake()
 	m.noteJoined()
@@ -69,7 +69,6 @@ func (m *Member) handleView(statuses map[string]mesh.Status) {
 		isForgotten := m.forgotten(&view)
 		maps.DeleteFunc(statuses, func(uuid string, _ mesh.Status) bool { return isForgotten(uuid) })
 	}
-	m.proc.OnLoop(func() { m.sendPeerLink(view) })
 	m.saveAddresses(&view)
 	m.saveNames(&view)
 	m.manager.hooks.ViewChanged()

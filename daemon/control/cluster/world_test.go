@@ -48,6 +48,8 @@ type peer struct {
 	loop   chan func()
 	voters atomic.Uint64              // the version of the set that the fake vrrp process uses
 	asks   atomic.Pointer[ipc.Voters] // the last set that it was sent
+	link   atomic.Pointer[ipc.Wire]   // the last update of the peer link with a peer in it
+	onView atomic.Pointer[func()]     // the hook ViewChanged, if set
 	api    *http.Server               // nil while the node is down
 	gone   chan struct{}              // closed when it dies
 }
@@ -58,7 +60,16 @@ func (x *peer) RecordEvent(events.Event)              {}
 func (x *peer) OnLoop(f func())                       { x.loop <- f }
 func (x *peer) LastSnapshot() ipc.Snapshot            { return ipc.Snapshot{Voters: x.voters.Load()} }
 
+func (x *peer) viewChanged() {
+	if hook := x.onView.Load(); hook != nil {
+		(*hook)()
+	}
+}
+
 func (x *peer) SendVRRP(m *ipc.Message) bool {
+	if m.Wire != nil && len(m.Wire.Peers) > 0 {
+		x.link.Store(m.Wire)
+	}
 	if m.Voters != nil {
 		x.asks.Store(m.Voters)
 	}
@@ -119,7 +130,7 @@ func (x *peer) start() {
 	x.mgr = NewManager(Options{
 		Process: x, Log: slog.New(slog.NewTextHandler(&x.logs, nil)), Alarms: alarms.NewSet(),
 		Hooks: Hooks{
-			Created: func(*Member) {}, Started: func(*Member) {}, MemberAlive: func(*mesh.Node) {}, ViewChanged: func() {},
+			Created: func(*Member) {}, Started: func(*Member) {}, MemberAlive: func(*mesh.Node) {}, ViewChanged: x.viewChanged,
 			Reset: func(context.Context) {}, PolicyDeclared: func() bool { return true },
 			PeerHandler: func() http.Handler { return peerRoutes },
 		},
