@@ -78,7 +78,8 @@ func TestMergeEndsTheClustersPush(t *testing.T) {
 func TestPushEndsAConflict(t *testing.T) {
 	h, branch := pushing(Head{}, "ab"), pushing(Head{}, "ac")
 	h.Merge(&branch, Base{Kept: 1, Last: 1}, "lb2")
-	if h = pushing(h, "d"); h.Conflict != 0 || len(h.Without) > 0 {
+	h = pushing(h, "d")
+	if h.Conflict != 0 || len(h.Without) > 0 {
 		t.Errorf("got the conflict %d on %q, want none", h.Conflict, h.Without)
 	}
 }

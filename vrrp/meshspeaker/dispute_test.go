@@ -15,7 +15,9 @@ import (
 // The kernel would hold the notices back until its own next request, up to a second later.
 func TestDisputeProbesTheRivalOnce(t *testing.T) {
 	holder, _, atHolder, _ := takenOver(t)
-	in, p, now := holder.lookup(0), holder.peerLink.peers[0], speaker.Now()
+	in := holder.lookup(0)
+	p := holder.peerLink.peers[0]
+	now := speaker.Now()
 	p.Addrs = []netip.AddrPort{netip.AddrPortFrom(other, 7947)}
 	in.successor = dispute.Successor{}
 	in.successor.Followed(dispute.Advert{Node: p.Node, Source: other, Priority: 200, Sent: now})

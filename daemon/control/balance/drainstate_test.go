@@ -73,7 +73,9 @@ func TestDrainsOfPreviousReleaseExpire(t *testing.T) {
 func TestUnsharedDrainsAreKept(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	a, b, c := newServer(t), newServer(t), newServer(t)
+	a := newServer(t)
+	b := newServer(t)
+	c := newServer(t)
 	r.load(service(a.checked(), b.checked(), c.checked()))
 	if _, err := r.Drain(a.addr, "", 0); err != nil || !r.Unshared() {
 		t.Fatalf("%v", err)
