@@ -90,12 +90,13 @@ func (x *sample) rebootTogether(first, second *node) {
 	second.powerOn(x.ctx)
 }
 
-// rebootGateway turns the gateway off, and runs meanwhile after a second.
+// rebootGateway turns the gateway off, and runs meanwhile after 1.5 s.
 func (x *sample) rebootGateway(meanwhile func()) {
 	x.modified = true
 	script.Check(x.gateway.Kill())
 	x.wait(time.Second)
 	x.connections.open(x.ctx)
+	x.wait(dialTimeout) // so that all systems have the same connections
 	meanwhile()
 	x.wait(2 * rebootTime)
 	script.Check(x.gateway.Boot(x.ctx))
