@@ -49,6 +49,7 @@ type Member struct {
 	voters        leaseVoters
 
 	names       atomic.Pointer[map[string]string] // the content of namesFile
+	saving      sync.Mutex                        // held by whileRunning
 	savedAddrs  string                            // the content of addressesFile, as written last
 	claimants   sync.Map                          // claimant by UUID
 	invites     sync.Map                          // by invitation ID, the time since boot at which it arrived here
@@ -265,6 +266,7 @@ func (m *Member) stop(announce bool) {
 		if s := m.server.Load(); s != nil {
 			s.Close() // also closes the connections that other members keep open
 		}
+		m.whileRunning(func() {}) // waits for a write in progress
 	})
 }
 

@@ -34,6 +34,24 @@ func readAddresses(dir string) (out []netip.AddrPort) {
 	return out
 }
 
+// whileRunning calls save unless the session has ended. stop waits for it, so that no file appears
+// in a data_dir that a reset has emptied.
+func (m *Member) whileRunning(save func()) {
+	m.saving.Lock()
+	defer m.saving.Unlock()
+	if m.ctx.Err() == nil {
+		save()
+	}
+}
+
+// saveView saves the addresses and names of the members.
+func (m *Member) saveView(view *mesh.View) {
+	m.whileRunning(func() {
+		m.saveAddresses(view)
+		m.saveNames(view)
+	})
+}
+
 // saveAddresses saves the addresses of the live members. While there are none, the file keeps the
 // previous ones.
 func (m *Member) saveAddresses(view *mesh.View) {

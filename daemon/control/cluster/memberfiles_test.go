@@ -41,3 +41,21 @@ func TestMemberAddressesAreReplacedAtomically(t *testing.T) {
 		t.Errorf("a new reader gets %v", now)
 	}
 }
+
+// A reset empties data_dir after the session has ended, while watch may still handle a view.
+func TestEndedSessionSavesNoView(t *testing.T) {
+	t.Parallel()
+	x := newWorld(t, "voter", "observer").nodes[0]
+	m := x.mgr.Member()
+	x.stop()
+	path := filepath.Join(m.cfg.DataDir, namesFile)
+	if err := os.RemoveAll(path); err != nil {
+		t.Fatal(err)
+	}
+	m.names.Store(&map[string]string{})
+	view := m.mesh.View()
+	m.saveView(&view)
+	if _, err := os.Stat(path); !os.IsNotExist(err) {
+		t.Errorf("got %v for %s, want that it does not exist", err, namesFile)
+	}
+}

@@ -31,10 +31,12 @@ func (m *Member) prune(view *mesh.View) {
 	isForgotten := m.forgotten(view)
 	names := maps.Clone(*m.names.Load())
 	maps.DeleteFunc(names, func(uuid, _ string) bool { return isForgotten(uuid) })
-	m.storeNames(names)
-	if err := m.tenure.update(func(r *tenureRecord) { r.Others.Forget(isForgotten) }); err != nil {
-		m.log.Debug("cannot forget replaced nodes", "err", err)
-	}
+	m.whileRunning(func() {
+		m.storeNames(names)
+		if err := m.tenure.update(func(r *tenureRecord) { r.Others.Forget(isForgotten) }); err != nil {
+			m.log.Debug("cannot forget replaced nodes", "err", err)
+		}
+	})
 	if m.raft.Leads() {
 		m.deleteStaleAck()
 	}

@@ -39,7 +39,7 @@ func (m *Member) watch(viewChanged <-chan struct{}) {
 		case <-check:
 			m.checkRemoved()
 			view := m.mesh.View()
-			m.saveTenure(&view)
+			m.whileRunning(func() { m.saveTenure(&view) })
 			m.prune(&view)
 			m.handleView(statuses)
 		}
@@ -56,7 +56,7 @@ func (m *Member) handleView(statuses map[string]mesh.Status) {
 	view := m.mesh.View()
 	if len(m.tenure.read().Voters) == 0 && len(m.raftVoters()) > 0 {
 		// Persist the voters now, or a clone of this disk could start unconfirmed.
-		m.saveTenure(&view)
+		m.whileRunning(func() { m.saveTenure(&view) })
 	}
 	m.port.SetPaths(secondPaths(view))
 	for _, n := range view.Nodes {
@@ -69,8 +69,7 @@ func (m *Member) handleView(statuses map[string]mesh.Status) {
 		isForgotten := m.forgotten(&view)
 		maps.DeleteFunc(statuses, func(uuid string, _ mesh.Status) bool { return isForgotten(uuid) })
 	}
-	m.saveAddresses(&view)
-	m.saveNames(&view)
+	m.saveView(&view)
 	m.manager.hooks.ViewChanged()
 	m.replaceReinstalledPeer()
 	m.admitSuccessor()
