@@ -60,7 +60,7 @@ quick: format ## the tests that need no root and no waiting; run them before eac
 	$(GO) test ./vrrp/pair ./vrrp/dispute ./vrrp/vacancy ./vrrp/outdated ./daemon/core/conntable ./daemon/inforce ./daemon/control/push ./daemon/control/preemption
 	$(GO) test -run 'Error|MadeApart|FrozenHolder|ToAPair' ./daemon/guardian/node ./daemon/control ./daemon/control/cluster ./daemon/control/balance ./daemon/control/operator
 	$(GO) test -run 'Promote|FailedRun|AStop|Returning|Dispute' ./vrrp/meshspeaker ./daemon/control/notify ./daemon/control/track ./daemon/control/connections
-	$(GO) test -short -run '^TestSearch$$|Pair|Recovered|Holder|Successor|Priorities' ./daemon/sim
+	$(GO) test -short -run '^TestSearch$$|Pair|Recovered|Holder|Successor|Priorities|Doubt|LosesTheMesh' ./daemon/sim
 
 recipes: package ## run the tutorial, the recipes and the Ansible role on three systemd hosts in namespaces; needs root
 	@.ci/need recipes
