@@ -353,6 +353,39 @@ const (
 	IPVSRestored Code = "ipvs_restored"
 )
 
+// Reasons of alarms and of the verdict in status. No event has them.
+const (
+	// NodeDown: a member is down, stopped or unreachable.
+	NodeDown Code = "node_down"
+	// NodeStarting: a node has just started and cannot take over yet.
+	NodeStarting Code = "node_starting"
+	// InMaintenance: a node is in maintenance.
+	InMaintenance Code = "in_maintenance"
+	// InstanceFault: an instance is in FAULT, and no failed check is the cause.
+	InstanceFault Code = "instance_fault"
+	// NoHolder: no node is known to hold an address.
+	NoHolder Code = "no_holder"
+	// NoBackup: no other node is known to have the instance.
+	NoBackup Code = "no_backup"
+	// NoAddress: no address is configured.
+	NoAddress Code = "no_address"
+	// TooFewVotes: the voters have no majority, or would lose it with one more failure.
+	TooFewVotes Code = "too_few_votes"
+	// TakeoverBlocked: a backup would not take over, because it is cut off from the LAN or its
+	// configuration may be outdated.
+	TakeoverBlocked Code = "takeover_blocked"
+	// CloudTrouble: the cloud provider does not route an address to its holder, or could not move it.
+	CloudTrouble Code = "cloud_trouble"
+	// BalancerTrouble: a virtual server does not work on a node, in whole or in part.
+	BalancerTrouble Code = "balancer_trouble"
+	// TrafficDropped: vrrp_strict drops all traffic to an address.
+	TrafficDropped Code = "traffic_dropped"
+	// WeightTooSmall: a failing check would lower the priority, but move no address.
+	WeightTooSmall Code = "weight_too_small"
+	// CheckIneffective: a tracked check is disabled or ignored, or tries to stop keepalived.
+	CheckIneffective Code = "check_ineffective"
+)
+
 // Events of end_connections.
 const (
 	// ConnectionsClosed: this node closed the TCP sockets of addresses that it has lost.

@@ -57,6 +57,8 @@ var codesByKind = map[string][]Code{
 		ClusterRecovered, PeerLinkDown, PathDown, KeyUnusable, CertificateUnusable, CertificateExpiring,
 		DiskUnwritable, PushConfirmationDue, PushRolledBack, VersionUnusable, VersionUnconfirmed, Detached,
 		ChecksSkipped, IPVSUnavailable, DampingStarted,
+		NodeDown, NodeStarting, InMaintenance, InstanceFault, NoHolder, NoBackup, NoAddress, TooFewVotes,
+		TakeoverBlocked, CloudTrouble, BalancerTrouble, TrafficDropped, WeightTooSmall, CheckIneffective,
 	},
 	KindKernel: {
 		KernelRejected, MonitoringUnavailable, AddressRestored, AddressYielded, Reannounced,

@@ -13,11 +13,14 @@ import (
 	"github.com/keepmesh/keepmesh/consensus"
 	"github.com/keepmesh/keepmesh/daemon/control/diagnose"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/control/peerstatus"
 	"github.com/keepmesh/keepmesh/daemon/control/syncgroups"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/daemon/versions"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/internal/xslices"
+	"github.com/keepmesh/keepmesh/mesh"
 )
 
 func (p *process) relayRoutes(mux *http.ServeMux) {
@@ -82,6 +85,7 @@ func (p *process) collectStatus(ctx context.Context) (in diagnose.Input) {
 			}
 		}
 		in.Absent = absentMembers(&in, voting.Servers, m.Raft().State())
+		addLastGossip(in.Absent, m.Gossip().View())
 		if head, ok := m.pusher.Head(); ok {
 			in.Push = runningPush(&head)
 		}
@@ -158,21 +162,35 @@ func quorumOf(s *consensus.Status, leased bool) status.Quorum {
 // Gossip forgets a stopped node, but Raft keeps it until it is removed.
 func absentMembers(in *diagnose.Input, servers []consensus.Server, state consensus.State) (out []diagnose.Absent) {
 	reports := append([]status.Node{in.Self}, in.Others...)
-	votes := map[string]bool{} // by name
-	add := func(uuid, name string, voter bool) {
-		reported := slices.ContainsFunc(reports, func(n status.Node) bool { return n.Name == name || n.UUID == host.PlainID(uuid) })
-		if name != "" && !reported && !state.Removed[uuid] {
-			votes[name] = votes[name] || voter
+	byName := map[string]diagnose.Absent{}
+	add := func(x diagnose.Absent) {
+		reported := slices.ContainsFunc(reports, func(n status.Node) bool { return n.Name == x.Name || n.UUID == host.PlainID(x.UUID) })
+		if x.Name != "" && !reported && !state.Removed[x.UUID] {
+			x.Voter = x.Voter || byName[x.Name].Voter
+			byName[x.Name] = x
 		}
 	}
 	for _, s := range servers {
-		add(s.UUID, s.Name, s.Voter)
+		role := phrase.Either(s.Voter, status.RoleVoter, status.RoleObserver)
+		add(diagnose.Absent{Name: s.Name, UUID: s.UUID, Addr: s.Addr, Role: role, Voter: s.Voter})
 	}
 	for _, n := range state.Nodes {
-		add(n.UUID, n.Name, false)
+		add(diagnose.Absent{Name: n.Name, UUID: n.UUID, Addr: n.Addr, Role: string(n.Role)})
 	}
-	for _, name := range slices.Sorted(maps.Keys(votes)) {
-		out = append(out, diagnose.Absent{Name: name, Voter: votes[name]})
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		out = append(out, byName[name])
 	}
 	return out
+}
+
+// addLastGossip adds what gossip remembers of the members that have stopped.
+func addLastGossip(absent []diagnose.Absent, view mesh.View) {
+	for a := range xslices.Refs(absent) {
+		for n := range xslices.Refs(view.Nodes) {
+			if n.UUID == a.UUID {
+				last := peerstatus.FromDigest(n)
+				a.Since, a.Maintenance = last.AsOf, last.Maintenance
+			}
+		}
+	}
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/daemon/translate"
 	"github.com/keepmesh/keepmesh/internal/xslices"
+	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
 // lvsService is load balancing, with its drains (drains.go), the check results that the members
@@ -243,7 +244,7 @@ func (s *lvsService) status(ctx context.Context) status.LVS {
 func (s *lvsService) setAlarms(list []string) {
 	all := map[string]status.Alarm{}
 	for n, text := range list {
-		all[fmt.Sprintf("lvs %04d", n)] = status.Alarm{Severity: status.Warning, Kind: status.OfLog, Text: text + "; see `keepmesh lvs`"}
+		all[fmt.Sprintf("lvs %04d", n)] = status.Alarm{Severity: status.Warning, Kind: status.OfLog, Reason: reasoncode.BalancerTrouble, Text: text + "; see `keepmesh lvs`"}
 	}
 	s.p.alarms.Replace("lvs ", all)
 }

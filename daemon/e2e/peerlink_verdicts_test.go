@@ -305,7 +305,7 @@ func TestPeerLinkLastNodeKeepsTheAddress(t *testing.T) {
 	}
 	f.alone(from, "n1", 5*f.down(3))
 	// Until gossip declares both dead, an election may still seem imminent.
-	f.shows(f.node(1), `no quorum .*addresses are not affected`)
+	f.shows(f.node(1), `Served .*no quorum`)
 	if code, text := f.cli(f.node(1), "status"); code != 0 {
 		t.Errorf("status exits with %d\n%s", code, text)
 	}

@@ -1,12 +1,18 @@
 package ipc
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // Check is a vrrp_script, vrrp_track_process or track_file that an instance tracks. Its state
 // is in the instance's Term of the same Tracker; without such a term it passes.
 type Check struct {
 	Tracker string `json:"Tracker"`
 	Reverse bool   `json:"Reverse,omitempty"` // tracked with reverse: failing is the wanted state
+	// Weight is added to the priority while the check passes if it is positive, and while it fails if
+	// it is negative. It is 0 if a failure causes FAULT, and from releases without the verdict.
+	Weight int `json:"Weight,omitempty"`
 
 	// The control process adds the rest, for scripts only.
 
@@ -18,6 +24,9 @@ type Check struct {
 	// check counts as passing meanwhile.
 	GraceMS int64 `json:"GraceMS,omitempty"`
 }
+
+// IsFile reports whether the check is a tracked file, which has a value and no result.
+func (c *Check) IsFile() bool { return strings.HasPrefix(c.Tracker, "file:") }
 
 // Check returns the instance's check with this tracker ID, or nil.
 func (i *InstanceStatus) Check(tracker string) *Check {

@@ -101,6 +101,8 @@ type InstanceStatus struct {
 	// NoHeir is set for a backup that would wait for its down timer even if the holder's lease is short.
 	// Releases before capability 6 do not report it.
 	NoHeir bool `json:"NoHeir,omitempty"`
+	// HoldsUnleased means that a holder keeps the addresses when it loses the majority (on_mesh_loss hold).
+	HoldsUnleased bool `json:"HoldsUnleased,omitempty"`
 	// the lease is so long that backups also wait for their down timers
 	ByTimer     bool            `json:"ByTimer,omitempty"`
 	Speed       string          `json:"Speed,omitempty"`    // its failover_speed on this node, if it uses a lease or names a time

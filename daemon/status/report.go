@@ -84,6 +84,7 @@ type Status struct {
 	Node           string          `json:"node"`
 	Cluster        string          `json:"cluster"`
 	AsOf           time.Time       `json:"as_of"`
+	Service        Service         `json:"service"` // the verdict on the worst instance
 	Quorum         Quorum          `json:"quorum"`
 	Voters         []Voter         `json:"voters,omitempty"` // on leases; empty if none is in use
 	Config         Config          `json:"config"`
@@ -106,6 +107,8 @@ type Status struct {
 	// Absent names the nodes that belong to the cluster but are missing from Members, because gossip
 	// has forgotten them.
 	Absent []string `json:"absent,omitempty"`
+	// AbsentMembers describes the same nodes, as far as the cluster has stored them.
+	AbsentMembers []Member `json:"absent_members,omitempty"`
 	// Maintenance and Holds are the current requests of operators.
 	Maintenance []Maintenance `json:"maintenance"`
 	Holds       []Hold        `json:"holds"`

@@ -1,6 +1,10 @@
 package status
 
-import "time"
+import (
+	"time"
+
+	"github.com/keepmesh/keepmesh/reasoncode"
+)
 
 // Severity says how urgent an alarm is.
 type Severity string
@@ -30,6 +34,16 @@ type Alarm struct {
 	Try      string    `json:"try,omitempty"`    // a command that fixes the problem or shows more
 	TryOn    string    `json:"try_on,omitempty"` // the nodes on which to run Try; empty if it works on any
 	At       time.Time `json:"at,omitzero"`      // when the problem was last seen; zero if it is current
+	// Reason is set on the alarms that can degrade the verdict. Unlike Kind, it stays the same while
+	// the diagnosis changes, as from a silent host to a stopped daemon. An alarm with
+	// reasoncode.InMaintenance describes something planned.
+	Reason reasoncode.Code `json:"reason,omitempty"`
+	// Incident is the same for all alarms that one fault causes, such as a dead node and the quorum
+	// that it takes along, or a check that many instances track. It is the same on every node, and
+	// stays so while the fault lasts. It is empty for an alarm that stands alone.
+	Incident string `json:"incident,omitempty"`
+	// Service is the cluster's verdict on the one alarm that states its cause, and empty on all others.
+	Service ServiceState `json:"service,omitempty"`
 }
 
 // Kinds of the alarms that a node raises itself.
@@ -85,5 +99,6 @@ const (
 	OfPort        = "port"        // a port is blocked between two nodes
 	OfDaemon      = "daemon"      // a host is up, but its daemon is not
 	OfNode        = "node"        // a node is unreachable
+	OfService     = "service"     // a cause of the verdict that no other kind covers
 	OfQuorum      = "quorum"      // quorum is lost or at risk
 )

@@ -4,6 +4,8 @@ package status
 type Director struct {
 	Obstacles  []Obstacle  `json:"obstacles,omitempty"`
 	OwnServers []OwnServer `json:"own_servers,omitempty"`
+	// Unserved lists the virtual servers without a real server that takes new clients.
+	Unserved []Obstacle `json:"unserved,omitempty"`
 }
 
 // Obstacle says why a node cannot serve a virtual server.

@@ -67,6 +67,7 @@ type Instance struct {
 	Owner     string   `json:"owner"`            // the current holder (not RFC 9568's address owner); empty if unknown
 	Owners    []string `json:"owners,omitempty"` // set only if there are several holders
 	Held      string   `json:"held"`             // ByOne, ByNobody, ByUnknown or ByTwo
+	Service   Service  `json:"service"`
 	// why the queried node, which claims to hold, may not be the holder that clients see
 	Doubt string `json:"doubt,omitempty"`
 	// OwnerSince is when the holder took over, by the queried node's clock, and OwnerReason is why.

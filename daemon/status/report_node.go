@@ -33,6 +33,7 @@ type Node struct {
 	Probes    []ipc.ProbePort     `json:"probes,omitempty"`   // its probe_listen ports
 	Networks  map[string][]string `json:"networks,omitempty"` // the prefixes of each interface, by its name
 	Alarms    []Alarm             `json:"alarms,omitempty"`   // the alarms that the node raises itself
+	Flaws     []Flaw              `json:"flaws,omitempty"`
 	// Maintenance and Holds are operators' requests. Their times are by the node's clock, which
 	// read Clock when it made the report.
 	Maintenance *Maintenance `json:"maintenance,omitempty"`

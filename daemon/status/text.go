@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/vrrp/lease"
@@ -212,41 +211,6 @@ func (s *Status) writeLoadBalancing(w io.Writer) {
 		fmt.Fprintf(w, "  ! %s\n", k)
 	}
 }
-
-func (s *Status) headline() string {
-	if s.Cluster == "" {
-		return s.Node + ": no cluster (plain VRRP)"
-	}
-	alive := 0
-	for _, m := range s.Members {
-		alive += phrase.Bit(m.Status == MemberAlive)
-	}
-	isLeased := slices.ContainsFunc(s.Instances, func(i Instance) bool { return i.Fencing.Policy == config.PolicyQuorum })
-	q := "no quorum"
-	switch {
-	case s.Quorum.Have:
-		alive = max(alive, s.Quorum.Voters/2+1) // a voter may reply before gossip lists it as alive
-		tolerance := "cannot tolerate another failure"
-		if n := s.Quorum.FailureTolerance; n > 0 {
-			tolerance = fmt.Sprintf("survives the loss of %d", n)
-		} else if s.Quorum.Voters == 2 && !isLeased {
-			tolerance = "either node can run alone"
-		}
-		q = fmt.Sprintf("quorum held (leader %s), %s", cmp.Or(s.Quorum.Leader, "to be elected"), tolerance)
-	case s.Quorum.State != "" && s.Quorum.Voters > 0:
-		q = fmt.Sprintf("no quorum (%d of %d voters)", s.Quorum.Alive, s.Quorum.Voters)
-		if !isLeased {
-			q += "; addresses are not affected"
-		}
-	case s.Quorum.State != "":
-		q += " (" + s.Quorum.State + ")"
-	}
-	return fmt.Sprintf("%s: %d of %d nodes, %s", s.Cluster, alive, s.nodeCount(), q)
-}
-
-// nodeCount returns how many nodes the cluster should have, including those that gossip has
-// forgotten or has not found yet.
-func (s *Status) nodeCount() int { return max(len(s.Members)+len(s.Absent), s.Quorum.Expected) }
 
 func (i *Instance) row(s *Status) []string {
 	vip := "-"

@@ -152,6 +152,7 @@ func (p *process) status(i *instance, v *vrrp.InstanceView, now vrrp.Instant, wa
 		timeout, brake := p.speaker.PairTimeout(i.id)
 		s.PairMS, s.Brake = timeout.Milliseconds(), string(brake)
 	}
+	s.HoldsUnleased = p.cfg.KeepUnleased
 	s.NoHeir = p.speaker.CannotInherit(i.id)
 	speed, slowedBy := p.speaker.Speed(i.id)
 	s.Speed, s.SlowedBy = string(speed), slowedBy
@@ -179,7 +180,7 @@ func (p *process) status(i *instance, v *vrrp.InstanceView, now vrrp.Instant, wa
 func listTrackers(s *ipc.InstanceStatus, v *vrrp.InstanceView) {
 	for _, c := range v.Contributions {
 		if kind, _, _ := strings.Cut(string(c.ID), ":"); kind == "script" || kind == "process" || kind == "file" {
-			s.Checks = append(s.Checks, ipc.Check{Tracker: string(c.ID), Reverse: c.Reverse})
+			s.Checks = append(s.Checks, ipc.Check{Tracker: string(c.ID), Reverse: c.Reverse, Weight: c.Weight})
 		}
 		if c.Amount != 0 || c.Fault || c.State != vrrp.Up {
 			s.Terms = append(s.Terms, ipc.Term{Tracker: string(c.ID), State: trackerStates[c.State], Amount: c.Amount, Fault: c.Fault, Cause: c.Cause})

@@ -78,5 +78,5 @@ func (x *cachedStatus) summaryFor(uuid string) status.Status {
 	for n := range now.Instances {
 		now.Instances[n].Peers = nil // large, and not needed for metrics
 	}
-	return status.Status{Node: now.Node, AsOf: now.AsOf, Quorum: now.Quorum, Instances: now.Instances, Alarms: now.Alarms}
+	return status.Status{Node: now.Node, AsOf: now.AsOf, Service: now.Service, Quorum: now.Quorum, Instances: now.Instances, Alarms: now.Alarms}
 }

@@ -94,6 +94,9 @@ func (x *inspector) checkResults() {
 		if reachesNone {
 			x.obstruct(i, "it reaches none of the real servers of "+v.Name)
 		}
+		if !v.Suspended && !slices.ContainsFunc(v.RealServers, func(r status.RealServer) bool { return r.TakesClients() }) {
+			x.Director.Unserved = append(x.Director.Unserved, status.Obstacle{Virtual: v.Name, Instances: v.Instances, Reason: "no real server takes new clients"})
+		}
 		switch {
 		case len(outvoted) == 0:
 		case v.Held:

@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -32,6 +33,7 @@ func alarms(s *status.Status, in *Input, routers []*router) []status.Alarm {
 	out := alarmList{}
 	for n := range s.Instances {
 		out.instance(s, &s.Instances[n], in, routers[n])
+		out.weights(&s.Instances[n], routers[n])
 		out.vridConflict(in, routers[n])
 		out.translatedAdverts(routers[n])
 	}
@@ -50,6 +52,7 @@ func alarms(s *status.Status, in *Input, routers []*router) []status.Alarm {
 	out.blockedFailovers(s, routers)
 	out.unreliableVoters(in)
 	out.speedMisfits(in)
+	out.explain(s, routers)
 	slices.SortStableFunc(out, func(a, b status.Alarm) int { return b.Severity.Code() - a.Severity.Code() })
 	return out
 }
@@ -71,6 +74,7 @@ func (c *alarmList) instance(s *status.Status, i *status.Instance, in *Input, r 
 			reason = ". " + listeningText
 		}
 		c.add(status.OfHolder, severity, i.Name, "nobody holds %s%s%s", i.Name, vipText(i), reason)
+		c.aboutOutage(r)
 	case status.ByUnknown:
 		reason := r.possibleHolders()
 		if r.isLeased() && in.majorityStaysLost() {
@@ -83,9 +87,11 @@ func (c *alarmList) instance(s *status.Status, i *status.Instance, in *Input, r 
 			reason += ". " + s.Node + " itself is in FAULT (" + i.Reason + ")"
 		}
 		c.add(status.OfHolder, severity, i.Name, "%s%s: holder unknown. %s", i.Name, vipText(i), reason)
+		c.aboutOutage(r)
 	}
 	if i.Doubt != "" {
 		c.add(status.OfHolder, status.Warning, i.Name, "%s%s: holder uncertain. %s", i.Name, vipText(i), i.Doubt)
+		c.follows(in.downNodes())
 	}
 	for n := range i.Strangers {
 		x := &i.Strangers[n]
@@ -104,6 +110,11 @@ func (c *alarmList) instance(s *status.Status, i *status.Instance, in *Input, r 
 		} else if text := r.verdict(v.inst); v.node.Live && text != "" && (i.Held != status.ByOne || !v.inst.IsFault()) {
 			lost := verdictCodeOf(v.inst) == reasoncode.VerdictLANSilent && r.authMismatch(v.inst) == nil
 			c.add(phrase.Either(lost, status.OfVerdict, status.OfWaiting), status.Warning, i.Name, "%s", phrase.VerdictAlarmText(i.Name, v.node.Name, text))
+			if slices.Contains(refusingVerdicts, v.inst.VerdictCode) {
+				c.about(reasoncode.TakeoverBlocked, v.node.Name)
+			} else if r.finding.cause.reason == reasoncode.NoHolder {
+				c.aboutOutage(r)
+			}
 		}
 	}
 	if i.Held == status.ByOne {
@@ -116,8 +127,10 @@ func (c *alarmList) instance(s *status.Status, i *status.Instance, in *Input, r 
 func (c *alarmList) arrival(i *status.Instance, r *router) {
 	if v := i.Verified; v != nil && v.Doubt != "" && i.Cloud != nil {
 		c.add(status.OfArrival, status.Warning, i.Name, "%s is held by %s, but %s. Clients cannot reach it", i.Name, i.Owner, v.Doubt)
+		c.about(reasoncode.TakeoverUnverified, "")
 	} else if v != nil && v.Doubt != "" {
 		c.add(status.OfArrival, phrase.Either(r.probesFail, status.Critical, status.Warning), i.Name, "%s is held by %s, but %s. Check the firewall of %[2]s and the switches between the nodes, and look for a duplicate IP", i.Name, i.Owner, v.Doubt)
+		c.about(reasoncode.TakeoverUnverified, "")
 	}
 }
 
@@ -156,23 +169,37 @@ func (c *alarmList) nodes(in *Input, routers []*router) {
 		if !x.Live {
 			silent += phrase.Bit(!x.Late)
 			c.unreachable(in, &x, routers)
+			c.about(silence(&x).reason, x.Name)
 		} else if x.VRRPSilent && !vrrpRepliedRecently(&x) {
 			c.daemonDown(status.Warning, x.Name, "The vrrp process on %s is not responding, so it is unknown which addresses it holds", x.Name)
+			c.about(silence(&x).reason, x.Name)
 		}
 	}
 	allSilent := silent > 0 && silent == len(in.Others) && in.Deserted()
 	holdsAny := slices.ContainsFunc(in.Self.Instances, func(i ipc.InstanceStatus) bool { return i.IsMaster() })
 	if allSilent && holdsAny && len(in.Deaf) == 0 { // with a silent LAN too, Instance.Doubt says it
-		c.add(status.OfNode, status.Warning, "", "%s cannot reach any other node. If it is cut off, another node also holds its addresses", in.Self.Name)
+		c.cutOff(in)
 	}
 	if in.Self.VRRPSilent && !vrrpRepliedRecently(&in.Self) {
 		report := phrase.Either(in.Self.AsOf.IsZero(), "it has sent no report yet", "showing its report from "+phrase.Age(in.Now.Sub(in.Self.AsOf))+" ago")
 		c.daemonDown(status.Warning, in.Self.Name, "The vrrp process on %s is not responding; %s", in.Self.Name, report)
+		c.about(silence(&in.Self).reason, in.Self.Name)
 	}
 	if in.Self.WireError != "" {
 		c.add(status.OfPort, status.Warning, "", "The peer link of %s is down: %s", in.Self.Name, in.Self.WireError)
 	}
 	c.reported(in)
+}
+
+// cutOff warns that a holder which reaches no other node may be the one that is cut off. In a pair
+// the last alarm, which is about the peer, says that.
+func (c *alarmList) cutOff(in *Input) {
+	if len(in.Others) == 1 {
+		(*c)[len(*c)-1].Text += ". If it is only cut off, both nodes hold the addresses"
+		return
+	}
+	c.add(status.OfNode, status.Warning, "", "%s cannot reach any other node. If it is cut off, another node also holds its addresses", in.Self.Name)
+	c.follows(in.downNodes())
 }
 
 // reported adds the alarms that the nodes raise themselves, merging identical texts.
@@ -186,9 +213,15 @@ func (c *alarmList) reported(in *Input) {
 		}
 		for _, a := range x.Alarms {
 			a.Node = x.Name
+			if a.Severity != status.Advice {
+				a.Reason = cmp.Or(a.Reason, reasonsByKind[a.Kind])
+			}
 			a.At = localTime(&x, a.At, in.Now)
 			if a.Try == releaseHere {
 				a.Try = status.Try(status.AboutDetached, "NODE", x.Name)
+			}
+			if a.Reason == reasoncode.TrafficDropped || a.Reason == reasoncode.CheckIneffective {
+				a.Incident = incident(a.Reason, "") // each line of the configuration has an alarm
 			}
 			k := key{a.Text, a.Try}
 			if from[k] == nil {

@@ -41,6 +41,7 @@ func Assemble(in Input) status.Status {
 	}
 	in.ballots = map[[2]*status.Node]*ballot{}
 	in.dropRetiredVerdicts()
+	in.dropExpiredMaintenance()
 	routers := matchRouters(&in)
 	in.nodesByMAC = in.duplicateMACs(routers)
 	in.addresses = sync.OnceValue(in.ownAddresses)
@@ -52,6 +53,7 @@ func Assemble(in Input) status.Status {
 		// Gossip lists a stopped node for a while, although it has no report.
 		if !slices.ContainsFunc(s.Members, func(m status.Member) bool { return m.Name == a.Name }) {
 			s.Absent = append(s.Absent, a.Name)
+			s.AbsentMembers = append(s.AbsentMembers, status.Member{Name: a.Name, Addr: a.Addr, Role: a.Role, Status: status.MemberDead, UUID: a.UUID})
 		}
 	}
 	for _, n := range in.directors() {
@@ -67,6 +69,7 @@ func Assemble(in Input) status.Status {
 	s.Probes = probes(&in)
 	s.Hears = hearings(&in, routers)
 	s.Push = pushWithProgress(in.Push, &in)
+	judgeService(&s, &in, routers)
 	s.Alarms = alarms(&s, &in, routers)
 	s.Warnings = make([]string, len(s.Alarms))
 	for n := range s.Alarms {
@@ -105,8 +108,15 @@ type router struct {
 	holders
 
 	// These results are set by assemble, for the alarms.
-	failover   *prediction // nil unless exactly one router holds
-	probesFail bool        // most probing members have failed for longer than a failover takes
+	failover        *prediction // nil unless exactly one router holds
+	probesFail      bool        // most probing members have failed for longer than a failover takes
+	hasForeignPeers bool        // a router outside the cluster has been heard, or is a unicast peer
+
+	// These results are set by judgeService.
+	finding     finding
+	verdictText string
+
+	trackerIDs []string // see trackers
 }
 
 // matchRouters works out which instances on different nodes form one virtual router.
@@ -227,6 +237,7 @@ func (r *router) assemble(in *Input) status.Instance {
 		out.Reason = "the vrrp process is not responding; " + phrase.Age(in.Now.Sub(localTime(&in.Self, in.Self.AsOf, in.Now))) + " ago it was " + own.State
 	}
 	out.Routers, out.SilentPeers = r.foreignRouters(in)
+	r.hasForeignPeers = len(out.Routers)+len(out.SilentPeers) > 0
 	out.Strangers = r.duplicateIPs(in)
 	r.failover = r.forecast(in)
 	if r.failover != nil {

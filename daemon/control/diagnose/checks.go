@@ -8,6 +8,8 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/reasoncode"
+	"github.com/keepmesh/keepmesh/vrrp"
 )
 
 // checks raises the alarms for the scripts and processes that an instance tracks.
@@ -33,6 +35,7 @@ func (c *alarmList) deferredCheck(i *status.Instance, v *view, tracker string) {
 	}
 	c.add(status.OfCheck, status.Warning, i.Name, "%s: check %s fails on %s right after a takeover or a notify script. The service may be restarting, and has a grace of another %.1f s",
 		i.Name, checkName(tracker), v.node.Name, float64(check.GraceMS)/1000)
+	c.about(reasoncode.CheckFailed, v.node.Name)
 }
 
 // failedCheck raises the alarm for a check that fails on one node.
@@ -41,7 +44,8 @@ func (c *alarmList) failedCheck(s *status.Status, i *status.Instance, in *Input,
 	if !v.holds() {
 		hasFaultAlarm := i.Held == status.ByOne && v.inst.IsFault()
 		if !hasFaultAlarm && !r.primaryOnly(tracker) {
-			c.add(status.OfCheck, status.Warning, i.Name, "%s: check %s fails on %s%s", i.Name, name, v.node.Name, detail)
+			c.add(status.OfCheck, status.Warning, i.Name, "%s: check %s fails on %s%s%s", i.Name, name, v.node.Name, detail, r.backupNote(v))
+			c.about(reasoncode.CheckFailed, v.node.Name)
 		}
 		return
 	}
@@ -54,10 +58,17 @@ func (c *alarmList) failedCheck(s *status.Status, i *status.Instance, in *Input,
 	}
 	if len(healthy) == 0 {
 		c.add(status.OfCheck, status.Warning, i.Name, "%s: check %s fails on the holder %s%s, and no healthy node can take over", i.Name, name, v.node.Name, detail)
+		c.about(reasoncode.CheckFailed, v.node.Name)
 		return
 	}
 	c.add(status.OfCheck, status.Critical, i.Name, "%s: check %s fails on the holder %s%s, but not on %s. A check without a weight makes the holder give the address up",
 		i.Name, name, v.node.Name, detail, phrase.Listed(healthy))
+	c.about(reasoncode.CheckFailed, v.node.Name)
+}
+
+// backupNote ends the alarm about a backup whose failure leaves the router without a spare.
+func (r *router) backupNote(v *view) string {
+	return phrase.Either(r.finding.effect == noBackup && r.finding.cause.node == v.node.Name, ". There is no backup", "")
 }
 
 // onePrimary reports whether a primary_only check passes on exactly one node, and raises an alarm
@@ -85,8 +96,10 @@ func (c *alarmList) onePrimary(i *status.Instance, r *router, tracker string) bo
 	case len(passing) == 1 || len(failing) == 0:
 	case len(unknown) > 0:
 		c.add(status.OfCheck, status.Warning, i.Name, "%s: no primary is known. Check %s fails on %s, and has no result from %s", i.Name, name, phrase.Listed(failing), phrase.Listed(unknown))
+		c.aboutOutage(r)
 	default:
 		c.add(status.OfCheck, severity, i.Name, "%s: no node is the primary. Check %s fails on %s", i.Name, name, phrase.Listed(failing))
+		c.aboutOutage(r)
 	}
 	return len(passing) == 1
 }
@@ -107,14 +120,25 @@ func (c *alarmList) faults(s *status.Status, i *status.Instance, r *router) {
 				output += "; " + checkName(x.Tracker) + ` printed "` + x.Output + `"`
 			}
 		}
-		c.add(status.OfFault, status.Warning, i.Name, "%s on %s is in FAULT: %s%s", i.Name, p.Node, p.Reason, output)
+		c.add(status.OfFault, status.Warning, i.Name, "%s on %s is in FAULT: %s%s%s", i.Name, p.Node, p.Reason, output, r.backupNote(v))
+		switch {
+		case r.failingCheck(v) != "":
+			c.about(reasoncode.CheckFailed, p.Node)
+		case v.node.Maintenance != nil && v.term(string(vrrp.OperatorTracker)).Fault:
+			c.about(reasoncode.InMaintenance, p.Node)
+		default:
+			c.about(reasoncode.InstanceFault, p.Node)
+		}
 	}
 }
 
 // trackers returns the IDs of the scripts and processes that any node tracks for the router.
 // Releases before capability 4 report terms but no checks.
 func (r *router) trackers() []string {
-	var ids []string
+	if r.trackerIDs != nil {
+		return r.trackerIDs
+	}
+	ids := []string{}
 	for _, v := range r.views {
 		for _, x := range v.inst.Checks {
 			ids = append(ids, x.Tracker)
@@ -126,7 +150,8 @@ func (r *router) trackers() []string {
 		}
 	}
 	slices.Sort(ids)
-	return slices.Compact(ids)
+	r.trackerIDs = slices.Compact(ids)
+	return r.trackerIDs
 }
 
 func (r *router) anyCheck(tracker string, is func(*ipc.Check) bool) bool {

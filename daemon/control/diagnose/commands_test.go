@@ -91,7 +91,7 @@ func TestRunningPushIsReported(t *testing.T) {
 	in.Others[1].Instances[0].VIPs = []string{"10.0.0.100/24", "10.0.0.102/24"}
 	s := Assemble(in)
 	want := "Version 13 of the configuration is being pushed from lb1 by root, started 1 min ago; 1 of 3 nodes run it (lb2)"
-	if len(s.Warnings) != 1 || s.Alarms[0].Text != want || s.Code() != 0 || s.Push == nil {
+	if slices.ContainsFunc(s.Alarms, func(a status.Alarm) bool { return a.Kind == status.OfDifference }) || s.Alarms[0].Text != want || s.Code() != 0 || s.Push == nil {
 		t.Errorf("code %d, %q", s.Code(), s.Warnings)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/reasoncode"
 	"github.com/keepmesh/keepmesh/vrrp/packet"
 )
 
@@ -17,6 +18,7 @@ import (
 func (c *alarmList) multipleHolders(severity status.Severity, i *status.Instance, r *router, in *Input) {
 	if len(r.rivals) == 0 {
 		c.add(status.OfConflict, severity, i.Name, "%s%s is held by %s at once: %s", i.Name, vipText(i), strings.Join(i.Owners, " and "), r.conflictCause(in))
+		c.about(reasoncode.TwoHolders, "")
 		return
 	}
 	for _, x := range r.rivals {
@@ -27,6 +29,7 @@ func (c *alarmList) multipleHolders(severity status.Severity, i *status.Instance
 		// Each of the two routers lists the other as a rival; report the pair once.
 		if x.of.node.Name < x.node.Name {
 			c.add(status.OfConflict, severity, i.Name, "%s is held by %s at once, as part of %s. Put the address in one vrrp_instance only", x.address, phrase.Listed([]string{x.of.node.Name, x.node.Name}), how)
+			c.about(reasoncode.TwoHolders, "")
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
 // differences warns of settings that differ between nodes. Otherwise they go unnoticed until the
@@ -56,6 +57,7 @@ func (c *alarmList) unreplicated(in *Input, r *router, known []*view) {
 	silent := slices.ContainsFunc(in.Others, func(n status.Node) bool { return !n.Live })
 	if i := known[0].inst; others > 0 && !silent {
 		c.add(status.OfDifference, status.Warning, i.Name, "%s (%s) is configured only on %s, so no other member can take over", i.Name, strings.Join(phrase.BareAddresses(i.VIPs), ", "), known[0].node.Name)
+		c.about(reasoncode.NoBackup, "")
 	}
 }
 
@@ -98,6 +100,7 @@ func (c *alarmList) differingAddresses(r *router, known []*view) {
 		}
 		c.add(status.OfDifference, status.Warning, name, "%s of %s is configured on %s but not on %s, %s. Use the same virtual_ipaddress on all nodes",
 			strings.Join(lists[k], ", "), name, k.has, k.lacks, effect)
+		c.about(reasoncode.InstanceMismatch, "")
 	}
 }
 

@@ -8,6 +8,7 @@
 //	reports ──▶ matchRouters: which instances form one virtual router
 //	        ──▶ findHolders: who holds it, by reports and by adverts heard
 //	        ──▶ forecast: which node would take over, and how soon
+//	        ──▶ judgeService: whether each address is served, and has a spare
 //	        ──▶ alarms: what an operator should look at, and what to do
 //
 // The package is pure. Package status defines the types of the result and renders them.

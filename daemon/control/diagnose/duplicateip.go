@@ -7,6 +7,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
 // duplicateIPs merges the nodes' sightings, and drops those of machines that turned out to be
@@ -90,6 +91,7 @@ func (c *alarmList) duplicateIP(i *status.Instance, x *status.Stranger, r *route
 		fix = "Find the machine in the switch's MAC table. " + hideAddressFix(x.Address)
 	}
 	c.add(status.OfStranger, severity, i.Name, "Duplicate IP: %s %s for %s (%s, %s). %s", machine, verb, x.Address, i.Name, holder, fix)
+	c.about(reasoncode.DuplicateIP, "")
 	if now.Sub(x.Last) > transient { // probes are infrequent, so it may be gone
 		(*c)[len(*c)-1].At = x.Last
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/reasoncode"
 	"github.com/keepmesh/keepmesh/vrrp/lease"
 	"github.com/keepmesh/keepmesh/vrrp/timing"
 )
@@ -179,5 +180,6 @@ func (c *alarmList) blockedFailovers(s *status.Status, routers []*router) {
 	for _, key := range causes {
 		names := affected[key]
 		c.add(status.OfPort, status.Warning, "", "If %s dies, no node takes over %s: %s", key.holder, phrase.Abridged(names), key.text)
+		c.about(reasoncode.TooFewVotes, "")
 	}
 }

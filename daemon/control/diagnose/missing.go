@@ -3,26 +3,41 @@ package diagnose
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
 // Absent is a member of the cluster that gossip does not list as running or dead: it was stopped,
 // or it has not been seen since the asked node started.
 type Absent struct {
-	Name  string
-	Voter bool
+	Name       string
+	Voter      bool
+	UUID, Addr string
+	Role       string // a value of Member.Role
+	// Since is when it stopped, and Maintenance what it gossiped last. Both are zero once gossip has
+	// forgotten it.
+	Since       time.Time
+	Maintenance *status.Maintenance
 }
 
 // absent names each such member. Members that are dead or unreachable are reported by silence.
-func (c *alarmList) absent(in *Input) {
+func (c *alarmList) absent(in *Input, routers []*router) {
 	for _, x := range in.Absent {
 		remove := ""
 		if in.Quorum.Have { // a removal needs a majority
 			remove = fmt.Sprintf(", or run `keepmesh cluster remove %s` if it is gone for good", x.Name)
 		}
-		c.daemonDown(phrase.Either(x.Voter, status.Warning, status.Advice), x.Name, "%s is missing: its daemon is stopped or cannot join the cluster. Check that node%s", x.Name, remove)
+		cause, effect := in.absence(&x), consequence(x.Name, routers)
+		text := x.Name + " is missing: its daemon"
+		if effect != "" {
+			text = effect + ". Its daemon"
+		}
+		matters := x.Voter || effect != "" && cause.reason != reasoncode.InMaintenance
+		c.daemonDown(phrase.Either(matters, status.Warning, status.Advice), x.Name, "%s is stopped or cannot join the cluster. Check that node%s", text, remove)
+		c.about(cause.reason, x.Name)
 	}
 }
 

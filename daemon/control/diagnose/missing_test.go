@@ -14,9 +14,9 @@ func TestMissingNodesAreNamed(t *testing.T) {
 		want string
 		code int
 	}{
-		"a stopped voter":    {Input{Absent: []Absent{{"lb3", true}}, Quorum: status.Quorum{Have: true, Voters: 5, Alive: 4, FailureTolerance: 1}}, "lb3 is missing", 1},
-		"a stopped observer": {Input{Absent: []Absent{{"lb4", false}}, Quorum: status.Quorum{Have: true, Voters: 3, Alive: 3, FailureTolerance: 1}}, "lb4 is missing", 0},
-		"a second failure":   {Input{Absent: []Absent{{"lb3", true}}, Others: []status.Node{{Name: "lb1"}}, Quorum: status.Quorum{Voters: 3, Alive: 1}}, "Bring back lb1 and lb3", 1},
+		"a stopped voter":    {Input{Absent: []Absent{{Name: "lb3", Voter: true}}, Quorum: status.Quorum{Have: true, Voters: 5, Alive: 4, FailureTolerance: 1}}, "lb3 is missing", 1},
+		"a stopped observer": {Input{Absent: []Absent{{Name: "lb4", Voter: false}}, Quorum: status.Quorum{Have: true, Voters: 3, Alive: 3, FailureTolerance: 1}}, "lb4 is missing", 0},
+		"a second failure":   {Input{Absent: []Absent{{Name: "lb3", Voter: true}}, Others: []status.Node{{Name: "lb1"}}, Quorum: status.Quorum{Voters: 3, Alive: 1}}, "Bring back lb1 and lb3", 1},
 	} {
 		c.in.Self = status.Node{Name: "lb2", Live: true}
 		s := Assemble(c.in)
@@ -44,8 +44,8 @@ func TestAdviceFitsTheCause(t *testing.T) {
 
 func TestHeadlineCountsMissingNodes(t *testing.T) {
 	for name, in := range map[string]Input{
-		"gossip has forgotten one": {Absent: []Absent{{"lb3", true}}, Quorum: status.Quorum{Have: true, Voters: 3, Alive: 2}},
-		"one has just stopped":     {Absent: []Absent{{"lb3", true}}, Members: []status.Member{{Name: "lb3", Status: status.MemberLeft}}},
+		"gossip has forgotten one": {Absent: []Absent{{Name: "lb3", Voter: true}}, Quorum: status.Quorum{Have: true, Voters: 3, Alive: 2}},
+		"one has just stopped":     {Absent: []Absent{{Name: "lb3", Voter: true}}, Members: []status.Member{{Name: "lb3", Status: status.MemberLeft}}},
 		"one has never started":    {Quorum: status.Quorum{State: "forming", Expected: 3}},
 	} {
 		in.Cluster, in.Self = "edge", status.Node{Name: "lb2", Live: true}
@@ -53,7 +53,7 @@ func TestHeadlineCountsMissingNodes(t *testing.T) {
 		s := Assemble(in)
 		var text strings.Builder
 		s.Write(&text)
-		if !strings.HasPrefix(text.String(), "edge: 2 of 3 nodes, ") {
+		if !strings.Contains(text.String(), ". edge: 2 of 3 nodes, ") {
 			t.Errorf("%s:\n%s", name, &text)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
 // needsMajority explains that fencing_policy quorum keeps the reachable nodes from holding, and
@@ -43,12 +44,28 @@ func (c *alarmList) quorum(in *Input, routers []*router, node string) {
 		c.discovering(in)
 		return
 	}
-	c.absent(in)
-	q := &in.Quorum
-	missing := ""
-	if names := in.missingVoters(); len(names) > 0 {
-		missing = ". Bring back " + phrase.Listed(names)
+	c.absent(in, routers)
+	isLeased := slices.ContainsFunc(routers, (*router).isLeased)
+	down := in.downVoters()
+	switch q := &in.Quorum; {
+	case q.Voters == 0:
+	case q.Voters == 2 && q.Alive == 1 && len(down) == 1 && !isLeased:
+		// The survivor of a pair needs no quorum, and its peer has an alarm.
+	case !q.Have:
+		c.noQuorum(in, routers, node, isLeased)
+		c.about(reasoncode.TooFewVotes, "")
+		c.follows(down)
+	case q.FailureTolerance == 0 && q.Voters > 2:
+		c.lastVote(in, node, down)
 	}
+	if isLeased {
+		c.quorumPair(in)
+	}
+}
+
+// noQuorum raises the alarm for a lost quorum.
+func (c *alarmList) noQuorum(in *Input, routers []*router, node string, isLeased bool) {
+	q := &in.Quorum
 	var behind []string
 	ports := ""
 	for _, x := range in.Others {
@@ -56,39 +73,65 @@ func (c *alarmList) quorum(in *Input, routers []*router, node string) {
 			behind, ports = append(behind, x.Name), blockedPorts(&x)
 		}
 	}
-	lossy := slices.ContainsFunc(in.Others, func(n status.Node) bool { return !n.Live && n.Signs.Lossy })
-	isLeased := slices.ContainsFunc(routers, (*router).isLeased)
 	blocked := "Configuration pushes and joins are blocked until"
 	if q.Voters == 2 && q.Alive == 1 && !isLeased {
 		blocked = "Pushes and drains apply only to " + node + " until"
 	}
 	switch {
-	case q.Voters == 0:
-	case !q.Have && slices.ContainsFunc(in.Others, func(n status.Node) bool { return n.Via != "" }):
+	case in.relaysReports():
 		c.add(status.OfQuorum, status.Warning, "", "%s cannot reach the cluster's leader, so it can make no cluster-wide change until the network is repaired", node)
-	case !q.Have && q.Alive > q.Voters/2:
+	case q.Alive > q.Voters/2:
 		c.add(status.OfQuorum, status.Warning, "", "%s knows of no leader, although %d of %d voters are up. %s one is elected", node, q.Alive, q.Voters, blocked)
-	case !q.Have && len(behind) > 0:
+	case len(behind) > 0:
 		c.add(status.OfPort, status.Warning, "", "No quorum: %s reaches only %d of %d voters, although %s up. %s %s can pass between them",
 			node, q.Alive, q.Voters, phrase.Listed(behind)+phrase.Either(len(behind) == 1, " is", " are"), blocked, ports)
-	case !q.Have && lossy:
+	case in.losesPackets():
 		c.add(status.OfQuorum, status.Warning, "", "No quorum: %s reaches only %d of %d voters, and many packets to the others are lost. %s the network is repaired", node, q.Alive, q.Voters, blocked)
-	case !q.Have:
-		c.add(status.OfQuorum, status.Warning, "", "No quorum. %s %d of %d voters run%s%s", blocked, q.Voters/2+1, q.Voters, missing, in.recoveryAdvice(isLeased))
-	case q.FailureTolerance == 0 && q.Voters > 2 && q.Failing != "":
+	default:
+		c.add(status.OfQuorum, status.Warning, "", "No quorum. %s %d of %d voters run%s%s", blocked, q.Voters/2+1, q.Voters, in.bringBack(), in.recoveryAdvice(isLeased))
+	}
+}
+
+// lastVote warns that one more failure loses quorum. If a voter is down, its alarm says that.
+func (c *alarmList) lastVote(in *Input, node string, down []obstacle) {
+	q := &in.Quorum
+	run := fmt.Sprintf("Only %d of %d voters are up", q.Alive, q.Voters)
+	if in.losesPackets() || in.relaysReports() {
+		run = fmt.Sprintf("%s reaches only %d of %d voters", node, q.Alive, q.Voters)
+	}
+	run += ", so one more failure loses quorum"
+	switch {
+	case q.Failing != "":
 		c.add(status.OfQuorum, status.Warning, "", "The disk of %s is not writable, so it cannot vote. One more failure loses quorum", q.Failing)
-	case q.FailureTolerance == 0 && q.Voters > 2 && q.Alive == q.Voters:
+	case q.Alive == q.Voters:
 		c.add(status.OfQuorum, status.Warning, "", "The set of voters is changing. Until all have agreed on it, one more failure loses quorum")
-	case q.FailureTolerance == 0 && q.Voters > 2:
-		run := fmt.Sprintf("Only %d of %d voters are up", q.Alive, q.Voters)
-		if lossy || slices.ContainsFunc(in.Others, func(n status.Node) bool { return n.Via != "" }) {
-			run = fmt.Sprintf("%s reaches only %d of %d voters", node, q.Alive, q.Voters)
-		}
-		c.add(status.OfQuorum, status.Warning, "", "%s, so one more failure loses quorum%s", run, missing)
+	case len(down) > 0 && c.find(&down[0], "") >= 0:
+		a := &(*c)[c.find(&down[0], "")]
+		a.Severity = status.Warning
+		a.Text += ". " + run
+		return
+	default:
+		c.add(status.OfQuorum, status.Warning, "", "%s%s", run, in.bringBack())
 	}
-	if isLeased {
-		c.quorumPair(in)
+	c.about(reasoncode.TooFewVotes, "")
+}
+
+// bringBack names the voters that are missing, in a sentence of its own.
+func (in *Input) bringBack() string {
+	if names := in.missingVoters(); len(names) > 0 {
+		return ". Bring back " + phrase.Listed(names)
 	}
+	return ""
+}
+
+// relaysReports reports whether a node can be reached only through another.
+func (in *Input) relaysReports() bool {
+	return slices.ContainsFunc(in.Others, func(n status.Node) bool { return n.Via != "" })
+}
+
+// losesPackets reports whether packet loss keeps a node from replying.
+func (in *Input) losesPackets() bool {
+	return slices.ContainsFunc(in.Others, func(n status.Node) bool { return !n.Live && n.Signs.Lossy })
 }
 
 // quorumPair warns that leases from two voters need both of them.
@@ -99,5 +142,6 @@ func (c *alarmList) quorumPair(in *Input) {
 	}
 	if in.Quorum.Voters == 2 && able < 3 {
 		c.add(status.OfPair, status.Warning, "", "%s", status.QuorumPairText)
+		c.about(reasoncode.TooFewVotes, "")
 	}
 }

@@ -21,6 +21,7 @@ func (c *alarmList) discovering(in *Input) {
 		names = append(names, x.Name)
 	}
 	c.add(status.OfQuorum, status.Warning, "", "%s has just started and is still looking for %s", in.Self.Name, phrase.Listed(names))
+	c.about(reasoncode.NodeStarting, in.Self.Name)
 }
 
 // isListening reports whether all backups have just started, and still wait for the adverts of a

@@ -28,7 +28,7 @@ func booted() Input {
 	own.Policy, own.Since, own.Cause.Code = config.PolicyQuorum, now.Add(-2*time.Second), reasoncode.Startup
 	return Input{
 		Self: node("lb1", "aa", true, own), Cluster: "edge", Now: now, JustStarted: true,
-		Quorum: status.Quorum{Voters: 3, Alive: 1}, Absent: []Absent{{"lb2", true}, {"lb3", true}},
+		Quorum: status.Quorum{Voters: 3, Alive: 1}, Absent: []Absent{{Name: "lb2", Voter: true}, {Name: "lb3", Voter: true}},
 	}
 }
 

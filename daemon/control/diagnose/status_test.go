@@ -178,7 +178,7 @@ func TestTextFitsATerminalAndAnswersFirst(t *testing.T) {
 	s := Assemble(three())
 	s.Write(&b)
 	first, _, _ := strings.Cut(b.String(), "\n")
-	if !strings.HasPrefix(first, "edge: 2 of 3 nodes, quorum held (leader lb3") {
+	if !strings.HasPrefix(first, "Served and redundant, with 1 alarm. edge: 2 of 3 nodes, quorum held (leader lb3") {
 		t.Errorf("first line %q", first)
 	}
 	if !strings.Contains(b.String(), "lb3 (unknown for 1.0 s)") || !strings.Contains(b.String(), "lb2 (100)") {
@@ -403,7 +403,7 @@ func TestTextFitsEightyColumns(t *testing.T) {
 		s := Assemble(in)
 		s.Write(&b)
 		head, below, _ := strings.Cut(b.String(), "\n")
-		if !strings.HasSuffix(head, "survives the loss of 1") {
+		if !strings.Contains(head, "the loss of 1") {
 			t.Errorf("the first line, which scripts read, is %q", head)
 		}
 		for line := range strings.Lines(below) {
@@ -436,7 +436,7 @@ func TestHeadlineCountsTheVotersOfAQuorum(t *testing.T) {
 	}
 	var got strings.Builder
 	s.Write(&got)
-	if want := "edge: 2 of 3 nodes, quorum held"; !strings.HasPrefix(got.String(), want) {
+	if want := "Served and redundant, with 1 alarm. edge: 2 of 3 nodes, quorum held"; !strings.HasPrefix(got.String(), want) {
 		t.Errorf("got %q, want the prefix %q", got.String(), want)
 	}
 }

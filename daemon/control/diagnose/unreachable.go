@@ -39,6 +39,9 @@ func blockedPorts(n *status.Node) string {
 func (c *alarmList) unreachable(in *Input, x *status.Node, routers []*router) {
 	heard := in.advertisesThoughDead(routers, x)
 	text := fmt.Sprintf("%s is unreachable (last report %s ago)", x.Name, phrase.Age(in.Now.Sub(x.AsOf)))
+	if effect := consequence(x.Name, routers); effect != "" {
+		text = effect + ". Its last report was " + phrase.Age(in.Now.Sub(x.AsOf)) + " ago"
+	}
 	switch {
 	case in.blockedByDuplicateMAC(x):
 		c.add(status.OfNode, status.Warning, "", "%s", text)

@@ -163,7 +163,7 @@ func (c *Collector) reportOfSilent(ctx context.Context, view *mesh.View, n *mesh
 			}
 		}
 		if !relayed {
-			report = fromDigest(n)
+			report = FromDigest(n)
 		}
 		indirect <- report
 	}()
@@ -245,9 +245,9 @@ func Members(view mesh.View) (out []status.Member) {
 	return out
 }
 
-// fromDigest builds the report of a silent member from what it gossiped last. Times are converted
+// FromDigest builds the report of a silent member from what it gossiped last. Times are converted
 // to this node's clock.
-func fromDigest(n *mesh.Node) status.Node {
+func FromDigest(n *mesh.Node) status.Node {
 	out := status.Node{
 		Name: n.Name, UUID: host.PlainID(n.UUID), AsOf: n.AsOf,
 		MACs: slices.Concat(n.Digest.Wire.MACs, n.Digest.Wire.OtherMACs), VirtualMACs: n.Digest.Wire.OtherMACs,

@@ -19,7 +19,7 @@ import (
 // The age of a digest counts from its arrival here, whatever the sender's clock says.
 func TestDigestHasThisNodesTime(t *testing.T) {
 	n := mesh.Node{Name: "lb1", Status: mesh.Dead, AsOf: time.Unix(1, 0), Heard: time.Unix(100, 0)}
-	if got := fromDigest(&n); got.Live || !got.AsOf.Equal(n.Heard) {
+	if got := FromDigest(&n); got.Live || !got.AsOf.Equal(n.Heard) {
 		t.Errorf("%+v", got)
 	}
 }

@@ -1,0 +1,244 @@
+package diagnose
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/reasoncode"
+)
+
+// finding is the verdict on one router, before it is put into words.
+type finding struct {
+	state     status.ServiceState
+	cause     obstacle // zero if the state is Redundant
+	effect    effect
+	dependsOn []string
+	// roots are the obstacles behind a missing holder, the latest first.
+	roots []obstacle
+}
+
+// effect is what an obstacle means for an instance. Its text has the instances at %s.
+type effect struct{ onAll, onSome string }
+
+var (
+	noBackup   = effect{"there is no backup", "there is no backup for %s"}
+	noMajority = effect{"one more failure stops the service", "one more failure stops %s"}
+	unguarded  = effect{"a dead service would keep its address", "a dead service would keep %s"}
+	unserved   = effect{"", "this affects %s"}
+)
+
+// judge returns the verdict on a router. i is the result of assemble.
+func (r *router) judge(i *status.Instance, in *Input) finding {
+	if f, isOutage := r.outage(i, in); isOutage {
+		return f
+	}
+	f := finding{state: status.NoSpare, effect: noBackup, dependsOn: r.dependsOn(in)}
+	if r.spare(in) == nil && !r.lacksOnlyVotes(in) {
+		f.cause = r.missingBackup(i, in)
+		return f
+	}
+	if len(f.dependsOn) > 0 || r.hasUnprovenVotes(in) {
+		f.cause, f.effect = r.missingVote(in), noMajority
+		return f
+	}
+	if o, found := r.ineffectiveCheck(); found {
+		f.cause, f.effect = o, unguarded
+		return f
+	}
+	return finding{state: status.Redundant}
+}
+
+// outage returns why clients are not served, or not reliably.
+func (r *router) outage(i *status.Instance, in *Input) (f finding, isOutage bool) {
+	f.state = status.NotServed
+	name := i.Name + vipText(i)
+	switch {
+	case i.Held == status.ByNobody:
+		f.cause, f.roots = obstacle{reason: reasoncode.NoHolder, one: "nobody holds " + name}, r.obstacles(in)
+	case i.Held == status.ByUnknown:
+		f.cause, f.roots = obstacle{reason: reasoncode.NoHolder, one: "no holder of " + name + " is known"}, r.obstacles(in)
+	case i.Held == status.ByTwo:
+		f.cause = obstacle{reason: reasoncode.TwoHolders, one: name + " is held by " + phrase.Listed(i.Owners) + " at once"}
+	case len(i.Strangers) > 0:
+		f.cause = obstacle{reason: reasoncode.DuplicateIP, one: "another machine also answers for " + i.Strangers[0].Address + " (" + i.Name + ")"}
+	case i.Verified != nil && i.Verified.Doubt != "" && (r.probesFail || i.Cloud != nil):
+		f.cause = obstacle{reason: reasoncode.TakeoverUnverified, one: name + " cannot be reached at its holder " + i.Owner}
+	case r.first == nil || !r.first.current():
+		return f, false
+	default:
+		f.effect = unserved
+		f.cause, isOutage = r.failsClients(r.first)
+		return f, isOutage
+	}
+	return f, true
+}
+
+// spare returns the node that would serve after the death of the holder, or nil. A node in
+// maintenance would, but must not be relied on.
+func (r *router) spare(in *Input) *view {
+	if v := r.heir(in); v != nil && v.node.Maintenance == nil {
+		return v
+	}
+	return nil
+}
+
+// heir returns the node that would serve after the death of the holder, or nil.
+func (r *router) heir(in *Input) *view {
+	if v := r.failover.successor; v != nil {
+		_, isUnfit := r.unfitBackup(v)
+		return phrase.Either(isUnfit, nil, v)
+	}
+	for _, v := range r.views { // a replica follows once its service has been promoted
+		if _, isUnfit := r.unfitBackup(v); v.isReplica() && !isUnfit && r.votesFor(v, in).passes() {
+			return v
+		}
+	}
+	return nil
+}
+
+// lacksOnlyVotes reports whether a fit backup stands by, but would get no lease.
+func (r *router) lacksOnlyVotes(in *Input) bool {
+	return r.failover.successor == nil && slices.ContainsFunc(r.views, func(v *view) bool {
+		_, isBlocked := r.obstacleOf(v, in)
+		return v != r.first && !isBlocked
+	})
+}
+
+// votesFor predicts the votes for a backup after the death of the holder.
+func (r *router) votesFor(v *view, in *Input) *ballot {
+	switch {
+	case !v.isLeased():
+		return &ballot{}
+	case r.first == nil:
+		return in.poll(v.node, nil)
+	}
+	return in.poll(v.node, r.first.node)
+}
+
+// hasUnprovenVotes reports whether a failover counts on a voter that has not been seen to vote.
+func (r *router) hasUnprovenVotes(in *Input) bool {
+	votes := r.votesFor(r.heir(in), in)
+	return len(votes.waits)-votes.unproven < votes.needed
+}
+
+// dependsOn returns the nodes whose loss would end the service: a holder that nobody would replace,
+// and each voter without which the holder's lease would expire.
+func (r *router) dependsOn(in *Input) (names []string) {
+	holder := r.first
+	if holder == nil {
+		return nil
+	}
+	heir := r.heir(in)
+	if heir == nil {
+		names = append(names, holder.node.Name)
+	}
+	if !holder.current() || !holder.isLeased() || holder.inst.HoldsUnleased {
+		return names
+	}
+	for _, name := range in.votersOf(holder.node) {
+		voter := in.node(name)
+		if isRunning(voter) && voter != holder.node && !in.poll(holder.node, voter).passes() {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// missingBackup returns why no backup would serve: the successor's own obstacle, or else the latest.
+func (r *router) missingBackup(i *status.Instance, in *Input) obstacle {
+	if v := r.failover.successor; v != nil && v.node.Maintenance == nil {
+		o, _ := r.unfitBackup(v)
+		return o
+	}
+	if list := r.backupObstacles(in); len(list) > 0 {
+		return list[0]
+	}
+	return obstacle{reason: reasoncode.NoBackup, one: "no backup is known for " + i.Name}
+}
+
+// missingVote returns why the voters cannot spare one of them.
+func (r *router) missingVote(in *Input) obstacle {
+	if list := in.downVoters(); len(list) > 0 {
+		return list[0]
+	}
+	text := cmp.Or(r.failover.Blocked, "too few voters are ready")
+	if in.Quorum.Voters == 2 {
+		text = "fencing_policy quorum needs both voters"
+	}
+	return obstacle{reason: reasoncode.TooFewVotes, one: text}
+}
+
+// judgeService gives each instance its verdict, and the cluster the worst of them.
+func judgeService(s *status.Status, in *Input, routers []*router) {
+	affected := map[obstacle][]string{}
+	for n, r := range routers {
+		r.finding = r.judge(&s.Instances[n], in)
+		affected[r.finding.cause] = append(affected[r.finding.cause], s.Instances[n].Name)
+	}
+	for n, r := range routers {
+		f := &r.finding
+		names := affected[f.cause]
+		r.verdictText = f.text(names, len(names) == len(routers))
+		s.Instances[n].Service = status.Service{State: f.state, Reason: f.cause.reason, Text: r.verdictText, DependsOn: f.dependsOn}
+	}
+	switch at := worst(routers); {
+	case at >= 0:
+		s.Service = s.Instances[at].Service
+		s.Service.DependsOn = nil
+		for _, r := range routers {
+			s.Service.DependsOn = append(s.Service.DependsOn, r.finding.dependsOn...)
+		}
+		s.Service.DependsOn = slices.Compact(slices.Sorted(slices.Values(s.Service.DependsOn)))
+	default:
+		s.Service = in.withoutInstances()
+	}
+}
+
+// withoutInstances is the verdict of a node that knows of no instance.
+func (in *Input) withoutInstances() status.Service {
+	if down := slices.IndexFunc(in.VirtualServers, func(v status.VirtualServer) bool { return v.State == status.HealthDown }); down >= 0 {
+		return status.Service{State: status.NotServed, Reason: reasoncode.BalancerTrouble, Text: in.VirtualServers[down].Name + " has too few real servers"}
+	}
+	if len(in.VirtualServers) > 0 {
+		return status.Service{State: status.NoSpare, Reason: reasoncode.NoBackup, Text: "no backup is known for the virtual servers"}
+	}
+	if list := in.absentBackups(); len(list) > 0 && in.Self.Config.Version > 0 && in.roleOf(in.Self.Name) == status.RoleWitness {
+		return status.Service{State: status.NotServed, Reason: list[0].reason, Text: describe(list)}
+	}
+	return status.Service{State: status.NotServed, Reason: reasoncode.NoAddress, Text: "no address is configured"}
+}
+
+// worst returns the index of the router with the worst verdict, or -1. A fault outranks a planned or
+// permanent condition. The name breaks ties, so that all nodes choose the same.
+func worst(routers []*router) int {
+	if len(routers) == 0 {
+		return -1
+	}
+	rank := func(r *router) int {
+		isFault := !slices.Contains([]reasoncode.Code{reasoncode.InMaintenance, reasoncode.NoBackup, reasoncode.NodeStarting}, r.finding.cause.reason)
+		return 2*slices.Index(status.ServiceStates, r.finding.state) + phrase.Bit(isFault)
+	}
+	return slices.Index(routers, slices.MinFunc(routers, func(a, b *router) int {
+		return cmp.Or(rank(b)-rank(a), strings.Compare(a.views[0].inst.Name, b.views[0].inst.Name))
+	}))
+}
+
+// text puts a finding into words. names are the instances that share its cause.
+func (f *finding) text(names []string, isAll bool) string {
+	parts := []string{describe([]obstacle{f.cause}), describe(f.roots), f.effectText(names, isAll)}
+	return strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" }), "; ")
+}
+
+func (f *finding) effectText(names []string, isAll bool) string {
+	switch {
+	case f.cause.reason == reasoncode.NoBackup:
+		return ""
+	case isAll:
+		return f.effect.onAll
+	}
+	return strings.Replace(f.effect.onSome, "%s", phrase.Abridged(slices.Sorted(slices.Values(names))), 1)
+}

@@ -1,0 +1,93 @@
+package diagnose
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/reasoncode"
+	"github.com/keepmesh/keepmesh/vrrp"
+)
+
+// ineffectiveCheck returns why the holder would keep the address if its service died.
+func (r *router) ineffectiveCheck() (o obstacle, found bool) {
+	v := r.first
+	if v == nil {
+		return o, false
+	}
+	if f := v.flaw(reasoncode.CheckIneffective); f != nil {
+		return on(reasoncode.CheckIneffective, v.node.Name, "check "+f.Check+" cannot work"), true
+	}
+	if r.uselessWeights(v) != "" {
+		return on(reasoncode.WeightTooSmall, v.node.Name, "the weight of "+phrase.Listed(v.weightedChecks())+" moves nothing"), true
+	}
+	return o, false
+}
+
+// weightedChecks returns the names of the checks that change the priority.
+func (v *view) weightedChecks() (names []string) {
+	for _, check := range v.inst.Checks {
+		if check.Weight != 0 {
+			names = append(names, checkName(check.Tracker))
+		}
+	}
+	return names
+}
+
+// priorityRange returns a node's priority while all its checks fail and while all pass, without the
+// overrides of operators.
+func (v *view) priorityRange() (failing, passing int) {
+	failing = v.inst.Priority
+	for _, t := range v.inst.Terms {
+		if !t.IsOverride() && v.inst.Check(t.Tracker) == nil { // such as an interface's bonus
+			failing += max(t.Amount, 0)
+		}
+	}
+	passing = failing
+	for _, check := range v.inst.Checks {
+		failing += min(check.Weight, 0)
+		passing += max(check.Weight, 0)
+	}
+	return min(max(failing, 1), int(vrrp.Owner)-1), min(passing, int(vrrp.Owner)-1)
+}
+
+// uselessWeights says why no other node would take the address from v if all its weighted checks
+// failed, and what to change. It is empty if one would, or if that cannot be known.
+func (r *router) uselessWeights(v *view) string {
+	// A tracked file may hold any number, and a reversed check has no failure.
+	isOpenEnded := slices.ContainsFunc(v.inst.Checks, func(c ipc.Check) bool { return c.Reverse || c.IsFile() })
+	isExempt := isOpenEnded || v.inst.Pool != nil || v.inst.Priority == int(vrrp.Owner)
+	if !v.current() || len(v.weightedChecks()) == 0 || isExempt || len(r.views) == 1 || r.hasForeignPeers {
+		return ""
+	}
+	best, preempts := 0, false
+	for _, other := range r.views {
+		// Gossip does not carry the preempt mode of an unreachable node, which is usually the same.
+		if mode := phrase.Either(other.node.Live, other, v).inst.Patience; other != v && mode != "nopreempt" {
+			_, passing := other.priorityRange()
+			best = max(best, passing, other.inst.Effective)
+			preempts = true
+		}
+	}
+	failing, passing := v.priorityRange()
+	switch {
+	case !preempts:
+		return "the other nodes have nopreempt and would not take over. Remove the weight, or use preempt_delay instead of nopreempt"
+	case failing >= best:
+		return fmt.Sprintf("its priority falls only to %d, and the best other node has %d. Remove the weight, or make it larger than %d", failing, best, passing-best)
+	}
+	return ""
+}
+
+// weights warns of weighted checks that cannot move an address. One node is named for each router.
+func (c *alarmList) weights(i *status.Instance, r *router) {
+	for _, v := range r.succession() {
+		if text := r.uselessWeights(v); text != "" {
+			c.add(status.OfService, status.Warning, i.Name, "%s stays on %s if check %s fails there, because %s", i.Name, v.node.Name, phrase.Listed(v.weightedChecks()), text)
+			c.about(reasoncode.WeightTooSmall, v.node.Name)
+			return
+		}
+	}
+}
