@@ -68,6 +68,8 @@ type Instance struct {
 	Owners    []string `json:"owners,omitempty"` // set only if there are several holders
 	Held      string   `json:"held"`             // ByOne, ByNobody, ByUnknown or ByTwo
 	Service   Service  `json:"service"`
+	// FitBackups names the nodes that could serve in place of the holder, given enough votes.
+	FitBackups []string `json:"fit_backups,omitempty"`
 	// why the queried node, which claims to hold, may not be the holder that clients see
 	Doubt string `json:"doubt,omitempty"`
 	// OwnerSince is when the holder took over, by the queried node's clock, and OwnerReason is why.

@@ -40,7 +40,7 @@ func (r *router) judge(i *status.Instance, in *Input) finding {
 		f.cause = r.missingBackup(i, in)
 		return f
 	}
-	if len(f.dependsOn) > 0 || r.hasUnprovenVotes(in) {
+	if r.spare(in) == nil || len(f.dependsOn) > 0 || r.hasUnprovenVotes(in) {
 		f.cause, f.effect = r.missingVote(in), noMajority
 		return f
 	}
@@ -101,10 +101,18 @@ func (r *router) heir(in *Input) *view {
 
 // lacksOnlyVotes reports whether a fit backup stands by, but would get no lease.
 func (r *router) lacksOnlyVotes(in *Input) bool {
-	return r.failover.successor == nil && slices.ContainsFunc(r.views, func(v *view) bool {
-		_, isBlocked := r.obstacleOf(v, in)
-		return v != r.first && !isBlocked
-	})
+	return r.failover.successor == nil && len(r.fitBackups(in)) > 0
+}
+
+// fitBackups returns the nodes that could serve in place of the holder if they got a lease, sorted.
+func (r *router) fitBackups(in *Input) (names []string) {
+	for _, v := range r.views {
+		if _, isBlocked := r.obstacleOf(v, in); v != r.first && !isBlocked {
+			names = append(names, v.node.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
 }
 
 // votesFor predicts the votes for a backup after the death of the holder.
@@ -131,8 +139,8 @@ func (r *router) dependsOn(in *Input) (names []string) {
 	if holder == nil {
 		return nil
 	}
-	heir := r.heir(in)
-	if heir == nil {
+	mayHaveForeignBackup := in.Cluster == "" || r.hasForeignPeers
+	if r.heir(in) == nil && !mayHaveForeignBackup {
 		names = append(names, holder.node.Name)
 	}
 	if !holder.current() || !holder.isLeased() || holder.inst.HoldsUnleased {
@@ -184,6 +192,7 @@ func judgeService(s *status.Status, in *Input, routers []*router) {
 		names := affected[f.cause]
 		r.verdictText = f.text(names, len(names) == len(routers))
 		s.Instances[n].Service = status.Service{State: f.state, Reason: f.cause.reason, Text: r.verdictText, DependsOn: f.dependsOn}
+		s.Instances[n].FitBackups = r.fitBackups(in)
 	}
 	switch at := worst(routers); {
 	case at >= 0:
