@@ -60,6 +60,8 @@ var rules = map[string]rule{
 	"daemon/control/connections":    {[]string{"daemon/core/ledger", "mesh", "netif", "internal", "daemon/clock", "daemon/control/host", "daemon/ipc", "daemon/settings", "daemon/status"}, "a service knows the process by its Host alone, and no other service"},
 	"daemon/control/connsync":       {[]string{"daemon/core/conntable", "lvs", "mesh", "netif", "internal", "daemon/clock", "daemon/control/host", "daemon/ipc", "daemon/settings", "daemon/status"}, "a service knows the process by its Host alone, and no other service"},
 	"daemon/core/conntable":         {[]string{"stdlib", "lvs"}, "the copy of the IPVS connections is pure, and tested by random search"},
+	"daemon/core/incident":          {[]string{"stdlib", "daemon/status", "internal/backoff", "internal/phrase"}, "the decision which alarms to announce is pure"},
+	"daemon/control/alerting":       {[]string{"daemon/core/incident", "internal", "daemon/clock", "daemon/control/host", "daemon/preflight", "daemon/script", "daemon/status", "daemon/termtext"}, "a service knows the process by its Host alone, and no other service"},
 	"daemon/core/grace":             {[]string{"stdlib"}, "the grace and the damping of checks are pure"},
 	"daemon/core/ledger":            {[]string{"stdlib"}, "the tracking of connections is pure, and tested by random search"},
 	"daemon/control/host":           {[]string{"config", "consensus", "mesh", "daemon/client", "daemon/facts", "daemon/restart", "daemon/inforce", "daemon/ipc", "daemon/script", "daemon/settings", "daemon/status", "daemon/control/diagnose"}, "the interface that services use must not depend on the process itself"},

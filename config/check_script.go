@@ -107,6 +107,8 @@ func (d *decoder) ofVRRP(u *scriptUse) bool {
 	switch {
 	case strings.HasPrefix(u.path, "virtual_server"), u.keyword == "startup_script", u.keyword == "shutdown_script", u.keyword == "lvs_notify_fifo_script":
 		return false
+	case u.keyword == "notify_alarm": // it also runs on a director without instances
+		return false
 	case u.keyword == "notify_fifo_script":
 		return len(d.cfg.VirtualServers) == 0
 	}

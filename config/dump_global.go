@@ -44,7 +44,7 @@ func (d *dumper) global(g *Global) {
 	}
 	d.some("smtp_alert", "smtp_alert_vrrp", "smtp_alert_checker", "no_email_faults", "no_checker_emails")
 
-	d.put("startup_script", "startup_script_timeout", "shutdown_script", "shutdown_script_timeout",
+	d.put("startup_script", "startup_script_timeout", "shutdown_script", "shutdown_script_timeout", "notify_alarm",
 		"notify_fifo", "notify_fifo_script", "vrrp_notify_fifo", "vrrp_notify_fifo_script", "lvs_notify_fifo", "lvs_notify_fifo_script",
 		"vrrp_notify_priority_changes", "fifo_write_vrrp_states_on_reload")
 	d.flag("rs_init_notifies", g.RSInitNotifies)

@@ -38,7 +38,7 @@ func complaints(k *Keyword, statement string) string {
 		if k.Name == "key" {
 			statement += "\n#keepmesh: certificate /client.pem"
 		}
-		if k.Section == "vrrp_script" && k.Args == "FILE" {
+		if k.Section == "vrrp_script" && k.Args == "FILE" || k.Name == "notify_alarm" {
 			opt.Scripts = nil // the example's file need not exist
 		}
 		_, problems = Load(bundleOf(strings.Replace(around[k.Section], "%s", "#keepmesh: "+statement, 1)), opt)

@@ -108,6 +108,7 @@ type Global struct {
 	NoEmailFaults, NoCheckerEmails             bool
 
 	// Scripts and FIFOs.
+	NotifyAlarm                                               *ScriptSpec
 	StartupScript, ShutdownScript                             *ScriptSpec
 	StartupTimeout, ShutdownTimeout                           time.Duration
 	NotifyFIFO, VRRPNotifyFIFO, LVSNotifyFIFO                 FIFO

@@ -113,6 +113,7 @@ TestLostAddressYieldEqualsKeepalived: i/lost_address
 TestLostAddressIsInheritedFromTheDaemon: d/lost_address
 TestWaitingClientsAreReset: i/end_connections
 TestEndConnectionsIsInherited: d/end_connections
+TestAlarmsReachTheChatAndMail: d/notify_alarm
 TestKeepConnections: d/keep_connections
 TestPoolSpreadsItself: i/spread
 TestPoolInAMesh: g/spread

@@ -36,6 +36,13 @@ func ourKeywords() []Keyword {
 		{Section: "vrrp_instance", Name: "fencing_policy", Ours: true, Args: "availability|quorum", value: fencingPolicy(func(d *decoder) *string { return &d.inst.FencingPolicy }), Doc: fencing},
 		{Section: "vrrp_sync_group", Name: "fencing_policy", Ours: true, Args: "availability|quorum", value: fencingPolicy(func(d *decoder) *string { return &d.group.FencingPolicy }), Doc: fencing},
 	}, sharingKeywords(), urlKeywords(), spreadKeywords(), []Keyword{
+		{Section: "global_defs", Name: "notify_alarm", Ours: true, Args: "PROGRAM [USER [GROUP]]", value: script(func(d *decoder) **ScriptSpec { return &d.cfg.Global.NotifyAlarm }), Doc: &Doc{
+			Meaning: "Runs a program on one node of the cluster when an [alarm starts or ends](monitoring.md#alarm-messages). Its arguments are " +
+				"`firing` or `resolved`, the severity, the reason code and the text. Standard input has the same as one JSON object.",
+			Values:  "a program, in quotes if it has arguments of its own, and the user to run it as",
+			Default: "alarms go to the journal, and by mail if `smtp_alert` is set",
+			Example: "notify_alarm /usr/local/bin/alarm-to-chat",
+		}},
 		{Section: "global_defs", Name: "gate_on_stall", Ours: true, Args: "on|off", value: choice(func(d *decoder) *string { return &d.cfg.Global.GateOnStall }, GateOn, GateOff), Doc: &Doc{
 			Meaning: "Whether the kernel silences the addresses of a [stalled " +
 				"daemon](policies.md#a-daemon-that-stalls) before another node takes them.",

@@ -17,6 +17,7 @@ import (
 
 func preflightCommand() *cobra.Command {
 	var wait time.Duration
+	var notify bool
 	cmd := &cobra.Command{
 		Use:   "preflight [OWN-ADDRESS PEER-ADDRESS [FLOATING-ADDRESS]]",
 		Short: "Test the network between all nodes, in both directions",
@@ -25,9 +26,14 @@ func preflightCommand() *cobra.Command {
 			"\n" +
 			"Before there is a cluster, run it on both hosts within the time of --for, each with its own address\n" +
 			"first. With a floating address, it also tests whether the switch or cloud lets that address pass.\n" +
-			"\nExit codes: 0 all paths work, 1 at least one does not.",
-		Example: "  keepmesh preflight\n  keepmesh preflight 10.0.0.11 10.0.0.12 10.0.0.100",
+			"\n" +
+			"With --notify, this node sends a test message through notify_alarm and smtp_alert instead.\n" +
+			"\nExit codes: 0 all paths work, or all test messages were sent; 1 otherwise.",
+		Example: "  keepmesh preflight\n  keepmesh preflight 10.0.0.11 10.0.0.12 10.0.0.100\n  keepmesh preflight --notify",
 		Args: func(_ *cobra.Command, args []string) error {
+			if notify && len(args) > 0 {
+				return errors.New("--notify takes no addresses")
+			}
 			if len(args) == 1 || len(args) > 3 {
 				return errors.New("give no address, two addresses, or three")
 			}
@@ -37,7 +43,11 @@ func preflightCommand() *cobra.Command {
 	runDirFlag(cmd)
 	cmd.Flags().Bool("json", false, "print as JSON")
 	cmd.Flags().DurationVar(&wait, "for", 20*time.Second, "how long to wait for the other host, if addresses are given")
+	cmd.Flags().BoolVar(&notify, "notify", false, "send a test message through notify_alarm and smtp_alert")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if notify {
+			return sendTestMessage(cmd)
+		}
 		var v preflight.Verdict
 		var err error
 		if len(args) == 0 {
@@ -58,6 +68,19 @@ func preflightCommand() *cobra.Command {
 		return err
 	}
 	return cmd
+}
+
+// notifyTimeout exceeds the daemon's limit for a delivery.
+const notifyTimeout = 30 * time.Second
+
+func sendTestMessage(cmd *cobra.Command) error {
+	ctx, cancel := context.WithTimeout(cmd.Context(), notifyTimeout)
+	defer cancel()
+	result, err := daemon(cmd).TestNotify(ctx)
+	if err = answer(cmd, result, err, result.Write); err == nil && !result.OK() {
+		return exitError{code: 1}
+	}
+	return err
 }
 
 // betweenTwo tests the path to another host that runs the same command.

@@ -147,6 +147,11 @@ func (c *Client) Preflight(ctx context.Context) (preflight.Verdict, error) {
 	return post[preflight.Verdict](ctx, c, "/v1/preflight", struct{}{})
 }
 
+// TestNotify makes the node send a test message through notify_alarm and smtp_alert.
+func (c *Client) TestNotify(ctx context.Context) (preflight.NotifyTest, error) {
+	return post[preflight.NotifyTest](ctx, c, "/v1/preflight/notify", struct{}{})
+}
+
 // LVS returns the virtual servers as their holders have them, with the kernel's connection counts.
 func (c *Client) LVS(ctx context.Context) (status.LVS, error) {
 	return get[status.LVS](ctx, c, "/v1/lvs", nil)

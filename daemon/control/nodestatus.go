@@ -43,15 +43,20 @@ const slowReplyTimeout = time.Second
 
 func (p *process) nodeStatusWithin(ctx context.Context, timeout time.Duration) status.Node {
 	snap, fresh := p.recentSnapshot(ctx, timeout)
+	p.alarms.SetInstances(snap.Instances)
+	return p.reportOf(&snap, fresh)
+}
+
+// reportOf returns this node's report with the given snapshot.
+func (p *process) reportOf(snap *ipc.Snapshot, fresh bool) status.Node {
 	m := p.mesh()
 	var view mesh.View
 	if m != nil {
 		view = m.Gossip().View()
 		p.alarms.ForgetResolved(view)
 	}
-	p.alarms.SetInstances(snap.Instances)
 	n := status.Node{
-		Name: p.node(), AsOf: snap.At, Live: true, Instances: slices.Clone(p.snapshots.Instances(&snap)), Groups: snap.Groups,
+		Name: p.node(), AsOf: snap.At, Live: true, Instances: slices.Clone(p.snapshots.Instances(snap)), Groups: snap.Groups,
 		VRRPSilent: !fresh, LateTimers: snap.LateTimers, WireError: snap.WireError,
 		Refused: snap.Refused, RefusedAt: snap.RefusedAt, Paths: snap.Paths, Probes: snap.Probes,
 		Config: p.configStatus(), Alarms: p.alarms.List(time.Now()), Release: p.version,
@@ -67,10 +72,10 @@ func (p *process) nodeStatusWithin(ctx context.Context, timeout time.Duration) s
 			n.Alarms = append(n.Alarms, status.Alarm{Severity: status.Warning, Kind: status.OfProbe, Text: x.Fault})
 		}
 	}
-	n.Alarms = slices.Concat(n.Alarms, p.defectAlarms(&snap), slowVoterAlarms(&snap), alarms.RunDir(p.runDir), alarms.NeighbourTables(), alarms.ConntrackTable(os.DirFS("/proc")))
+	n.Alarms = slices.Concat(n.Alarms, p.defectAlarms(snap), slowVoterAlarms(snap), alarms.RunDir(p.runDir), alarms.NeighbourTables(), alarms.ConntrackTable(os.DirFS("/proc")))
 	n.Clock = time.Now()
 	n.Ordinary = snap.Ordinary
-	n.Networks = networksOf(&snap)
+	n.Networks = networksOf(snap)
 	if m != nil {
 		n.UUID = host.PlainID(m.UUID())
 		n.KeyIDs = m.KeyIDs()

@@ -69,6 +69,7 @@ func (p *process) wire() {
 		newGate(p).service(),
 		(&preflightService{p: p, lans: lans, clouds: clouds, lvs: lvs}).service(),
 		(&vridService{p}).service(),
+		newAlerting(p).service(),
 		p.overrideService(), // after the services that change overrides for a snapshot
 		(&gossipService{p: p, clouds: clouds, operator: operator, pools: pools}).service(),
 		(&socketService{p: p}).service(),

@@ -37,6 +37,7 @@ type Command struct {
 	// receives the script's output instead; the caller keeps it open until the run ends
 	Output *os.File
 	Stderr *os.File // with Output, receives standard error separately
+	Input  []byte   // its standard input; nil for /dev/null
 	Whole  bool     // also kill the processes that the script leaves in the background
 	// NeedsHome sets HOME to the user's home directory if the daemon has no HOME, as under systemd.
 	NeedsHome bool

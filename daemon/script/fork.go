@@ -150,8 +150,16 @@ func (f *forker) fork(c Command, extra, env []string, umask int, lifeline *Lifel
 			fds = append(fds, int(c.Stderr.Fd()))
 		}
 	}
+	if c.Input != nil {
+		input, err := inputFile(c.Input)
+		if err != nil {
+			return p, fmt.Errorf("preparing its input: %w", err)
+		}
+		defer input.Close()
+		fds = append(fds, int(input.Fd()))
+	}
 	if err = unix.Sendmsg(f.send, []byte{0}, unix.UnixRights(fds...), nil, 0); err == nil {
-		f.thread.Do(func() { p.pid, err = f.forkOnThread(p.child, len(fds)) })
+		f.thread.Do(func() { p.pid, err = f.forkOnThread(p.child, len(fds), c.Input != nil) })
 	}
 	if err != nil {
 		return p, fmt.Errorf("creating a process: %w", err)
@@ -161,9 +169,24 @@ func (f *forker) fork(c Command, extra, env []string, umask int, lifeline *Lifel
 	return p, nil
 }
 
-// forkOnThread receives count descriptors, the status pipe, an eventfd and optionally the outputs, and
-// starts the child with them.
-func (f *forker) forkOnThread(c *child, count int) (pid int, err error) {
+// inputFile returns a file in memory with the given content. Unlike a pipe, it needs no writer that
+// a script could block.
+func inputFile(content []byte) (*os.File, error) {
+	fd, err := unix.MemfdCreate("input", unix.MFD_CLOEXEC)
+	if err != nil {
+		return nil, err
+	}
+	file := os.NewFile(uintptr(fd), "input")
+	if _, err := file.WriteAt(content, 0); err != nil {
+		file.Close()
+		return nil, err
+	}
+	return file, nil
+}
+
+// forkOnThread receives count descriptors, and starts the child with them. They are the status pipe,
+// an eventfd, and optionally the outputs and the input.
+func (f *forker) forkOnThread(c *child, count int, hasInput bool) (pid int, err error) {
 	control := make([]byte, unix.CmsgSpace(4*count))
 	_, n, _, _, err := unix.Recvmsg(f.receive, make([]byte, 1), control, unix.MSG_CMSG_CLOEXEC|unix.MSG_DONTWAIT)
 	if err != nil {
@@ -179,6 +202,11 @@ func (f *forker) forkOnThread(c *child, count int) (pid int, err error) {
 	if len(fds) != count {
 		return 0, unix.EMFILE // the kernel drops descriptors that it cannot install
 	}
+	in := f.null
+	if hasInput {
+		count--
+		in = fds[count]
+	}
 	out, stderr := f.null, f.null
 	if count > 2 {
 		out, stderr = fds[2], fds[count-1]
@@ -186,7 +214,7 @@ func (f *forker) forkOnThread(c *child, count int) (pid int, err error) {
 	beOrdinary()
 	// If the thread shares the process's table, that may have descriptors without O_CLOEXEC.
 	_ = unix.CloseRange(3, math.MaxUint32, unix.CLOSE_RANGE_CLOEXEC)
-	return c.start(f.null, out, stderr, fds[0], fds[1])
+	return c.start(in, out, stderr, fds[0], fds[1])
 }
 
 // awaitExec returns when the child has called execve or has died. The error says why the

@@ -257,6 +257,7 @@ type Control struct {
 	MaskedDumps             bool   // dumps show no passwords
 	StatesOnReload          bool   // fifo_write_vrrp_states_on_reload
 	Mail                    Mail
+	NotifyAlarm             *Command // nil if there is none
 	ScriptUser, ScriptGroup string
 	ScriptAllGroups         bool          // set_supplementary_groups
 	ScriptKeepLinks         bool          // use_symlink_paths
@@ -347,8 +348,10 @@ type Mail struct {
 	Helo     string // empty for the host name
 	From     string // empty for the daemon's user at the host
 	To       []string
-	RouterID string // empty for the host name
-	NoFaults bool   // no_email_faults
+	RouterID string   // empty for the host name
+	NoFaults bool     // no_email_faults
+	Alarms   bool     // smtp_alert is set anywhere, so alarms are mailed too
+	Muted    []string // the instances with smtp_alert off
 }
 
 // FIFO is a notify FIFO and the script that reads it.

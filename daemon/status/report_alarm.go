@@ -65,10 +65,13 @@ const (
 	OfBalancer    = "balancer"    // a setting of the host or a failing path keeps a virtual server from working
 	OfConntrack   = "conntrack"   // the kernel's connection tracking table is full
 	OfLog         = "error"       // an error was logged recently
+
+	OfAlarmProgram = "notify_alarm" // the program of notify_alarm fails, and messages wait
+	OfAlarmMail    = "smtp_alert"   // the mail relay does not accept the mails about alarms
 )
 
 // Kinds lists the kinds of the alarms that a node raises itself.
-var Kinds = []string{OfReload, OfConfig, OfMesh, OfStore, OfCertificate, OfGate, OfProbe, OfLog, OfCloud, OfNotify, OfConnections, OfSecurity, OfFlapping, OfBalancer, OfConntrack, OfEdit, OfDamping}
+var Kinds = []string{OfReload, OfConfig, OfMesh, OfStore, OfCertificate, OfGate, OfProbe, OfLog, OfCloud, OfNotify, OfConnections, OfSecurity, OfFlapping, OfBalancer, OfConntrack, OfEdit, OfDamping, OfAlarmProgram, OfAlarmMail}
 
 // Code returns the exit code of status --check: 2 with a critical alarm, 1 with a warning, else 0.
 func (s *Status) Code() int {

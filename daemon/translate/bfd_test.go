@@ -120,6 +120,7 @@ func TestMailAndStartupScriptSettings(t *testing.T) {
 	out := Control(c, nil, "")
 	want := settings.Mail{
 		Server: "192.0.2.1:2525", Timeout: 7 * time.Second, Helo: "h", From: "c@d", To: []string{"a@b"}, RouterID: "R", NoFaults: true,
+		Alarms: true, Muted: []string{"VI_2"},
 	}
 	if d := cmp.Diff(want, out.Mail); d != "" || !out.StatesOnReload {
 		t.Error(d, out.StatesOnReload)

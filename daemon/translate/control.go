@@ -17,7 +17,8 @@ func Control(c *config.Config, mesh *config.Mesh, nodeID string) settings.Contro
 		Bundle: c.Bundle, NodeID: nodeID, ScriptSecurity: c.Global.ScriptSecurity,
 		ScriptUser: c.Global.ScriptUser, ScriptGroup: c.Global.ScriptGroup,
 		ScriptAllGroups: c.Global.SupplementaryGroups, ScriptKeepLinks: c.Global.UseSymlinkPaths, Mesh: mesh, Checker: c.Global.Checker,
-		Umask: c.Global.FileMask(), SaveDir: c.Global.ConfigSaveDir, StatesOnReload: c.Global.FIFOStatesOnReload, Mail: mail(&c.Global),
+		Umask: c.Global.FileMask(), SaveDir: c.Global.ConfigSaveDir, StatesOnReload: c.Global.FIFOStatesOnReload, Mail: mail(c),
+		NotifyAlarm: command(c.Global.NotifyAlarm),
 		SNMP: settings.SNMP{
 			VRRP: c.Global.SNMPVRRP, Checker: c.Global.SNMPChecker, RFCv2: c.Global.SNMPRFCv2, RFCv3: c.Global.SNMPRFCv3,
 			Traps: c.Global.Traps, Socket: c.Global.SNMPSocket,
@@ -114,13 +115,24 @@ func Life(c *config.Config) (startup, shutdown *settings.Once) {
 	return once(c.Global.StartupScript, c.Global.StartupTimeout), once(c.Global.ShutdownScript, c.Global.ShutdownTimeout)
 }
 
-func mail(g *config.Global) settings.Mail {
+func mail(c *config.Config) settings.Mail {
+	g := &c.Global
 	out := settings.Mail{
 		Timeout: g.SMTPConnectTimeout, Helo: g.SMTPHelo, From: g.NotificationEmailFrom, To: g.NotificationEmail,
 		RouterID: g.RouterID, NoFaults: g.NoEmailFaults,
 	}
 	if s := g.SMTPServer; s != nil {
 		out.Server = net.JoinHostPort(s.Host, strconv.Itoa(s.Port))
+	}
+	isOn := func(setting *bool) bool { return setting != nil && *setting }
+	out.Alarms = isOn(g.SMTPAlert) || isOn(g.SMTPAlertVRRP) || isOn(g.SMTPAlertChecker) ||
+		slices.ContainsFunc(c.SyncGroups, func(x *config.SyncGroup) bool { return x.SMTPAlert }) ||
+		slices.ContainsFunc(c.VirtualServers, func(v *config.VirtualServer) bool { return v.SMTPAlert })
+	for _, i := range c.Instances {
+		out.Alarms = out.Alarms || i.SMTPAlert
+		if i.Has("smtp_alert") && !i.SMTPAlert {
+			out.Muted = append(out.Muted, i.Name)
+		}
 	}
 	return out
 }

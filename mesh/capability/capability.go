@@ -47,6 +47,7 @@ const (
 	// store which errors of a version they have accepted. The history marks restored versions, and an
 	// unshared drain records that it has left a real server.
 	// It also adds the roster, by which voters hand on their votes and replaced nodes expire and rejoin.
+	// Nodes share a ledger of the alarms that they have announced.
 	Disputes Version = 8
 
 	// Current is the capability of this release.

@@ -68,6 +68,7 @@ var auditTexts = map[string]string{
 	"POST /v1/maintenance":           "",
 	"POST /v1/rebalance":             "started to rebalance the pools",
 	"POST /v1/drill":                 "",
+	"POST /v1/preflight/notify":      "sent a test alarm message",
 	"POST /v1/preflight":             "",
 }
 

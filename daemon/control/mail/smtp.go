@@ -154,6 +154,8 @@ type Message struct {
 	Subject string // starts with [router_id]; an empty [] is filled with the host's full name
 	Text    string
 	At      time.Time // when it happened; Send sets it if it is zero
+
+	IsEncoded bool // Text is UTF-8 in quoted-printable
 }
 
 // alerts are keepalived's mail texts for each state.
@@ -193,6 +195,11 @@ func compose(c *Config, m *Message) []byte {
 	line("Subject: ", m.Subject)
 	line("X-Mailer: Keepalived")
 	line("To: ", strings.Join(c.To, ", "))
+	if m.IsEncoded {
+		line("MIME-Version: 1.0")
+		line("Content-Type: text/plain; charset=utf-8")
+		line("Content-Transfer-Encoding: quoted-printable")
+	}
 	line()
 	for l := range strings.Lines(m.Text) {
 		line(strings.TrimRight(l, "\r\n"))

@@ -43,6 +43,7 @@ var bodies = map[string]struct{ asks, answers any }{
 	"POST /v1/drill":                 {client.Drill{}, client.Drilled{}},
 	"POST /v1/maintenance":           {client.Maintenance{}, client.Maintained{}},
 	"POST /v1/preflight":             {nil, preflight.Verdict{}},
+	"POST /v1/preflight/notify":      {nil, preflight.NotifyTest{}},
 	"GET /v1/config":                 {nil, client.Configs{}},
 	"GET /v1/config/text":            {nil, config.Bundle{}},
 	"GET /v1/config/differences":     {nil, client.ConfigDifferences{}},

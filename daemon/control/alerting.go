@@ -1,0 +1,82 @@
+package control
+
+import (
+	"context"
+	"fmt"
+	"hash/fnv"
+	"slices"
+
+	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/control/alerting"
+	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/control/mail"
+	"github.com/keepmesh/keepmesh/daemon/core/incident"
+	"github.com/keepmesh/keepmesh/daemon/settings"
+)
+
+// alertingService connects the delivery of alarms to the scripts and to mail.
+type alertingService struct {
+	*alerting.Service
+	p *process
+}
+
+func newAlerting(p *process) *alertingService {
+	return &alertingService{alerting.New(hostAdapter{p}, alerting.Settings{Log: p.log, Node: p.node, Activity: p.activity}), p}
+}
+
+func (s *alertingService) service() host.Service {
+	subscriptions := s.Subscriptions()
+	subscriptions.Prepare = s.prepare
+	return subscriptions
+}
+
+func (s *alertingService) prepare(o *host.Offer) (apply func(), err error) {
+	set := &o.Config
+	cfg := alerting.Config{
+		Senders: map[incident.Channels]alerting.Sender{},
+		Filter:  incident.MailFilter{NoFaults: set.Mail.NoFaults, Instances: set.Mail.Muted},
+		Dirs:    slices.Compact([]string{localStateDir(set), set.RunDir}),
+	}
+	if set.Mesh != nil {
+		cfg.Cluster, cfg.IsWitness = set.Mesh.ClusterName, set.Mesh.Role == config.Witness
+	}
+	if set.Mail.Alarms && set.Mail.Server != "" && len(set.Mail.To) > 0 {
+		cfg.Senders[incident.Mail] = mailSender(&set.Mail)
+	}
+	if set.NotifyAlarm != nil {
+		cmd, err := o.Resolve(set.NotifyAlarm)
+		switch {
+		case err == nil:
+			cfg.Senders[incident.Program] = alerting.ProgramSender(s.p.exec, *cmd)
+		case !cfg.IsWitness: // a witness need not have the programs of the other nodes
+			o.Defect("notify_alarm is disabled", "err", err)
+		}
+	}
+	return func() { s.Apply(cfg) }, nil
+}
+
+// mailSender bypasses the queue of the other mails, because the ledger has the retries.
+func mailSender(set *settings.Mail) alerting.Sender {
+	cfg, routerID := queueConfig(set), set.RouterID
+	return func(ctx context.Context, n *alerting.Notice) error {
+		return mail.SendNow(ctx, cfg, mail.Alarm(routerID, n.Subject(), n.Body(), n.At.Local()))
+	}
+}
+
+// activity returns a hash of this node's event count and own alarms. It does not query the vrrp
+// process, and its cost does not depend on the number of instances.
+func (p *process) activity() uint64 {
+	snap := p.snapshots.Latest()
+	snap.Instances = nil
+	report := p.reportOf(&snap, true)
+	events := uint64(0)
+	for _, count := range p.eventLog.Kinds() {
+		events += count
+	}
+	h := fnv.New64a()
+	fmt.Fprintln(h, events, len(report.Strangers), len(report.Mute), report.WireError != "")
+	for i := range report.Alarms {
+		fmt.Fprintln(h, report.Alarms[i].Kind, report.Alarms[i].Severity)
+	}
+	return h.Sum64()
+}

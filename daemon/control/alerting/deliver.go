@@ -1,0 +1,231 @@
+package alerting
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/keepmesh/keepmesh/daemon/clock"
+	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/core/incident"
+	"github.com/keepmesh/keepmesh/daemon/preflight"
+	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/daemon/termtext"
+)
+
+const (
+	deliverPath = "/v1/node/alarms/deliver"
+	// Timeout is how long a Sender may take for one message.
+	Timeout = 20 * time.Second
+	// callTimeout lets another node report its own timeout.
+	callTimeout = Timeout + 5*time.Second
+	// stopWait is how long a stop or a restart waits for a delivery in progress. One that is cut short
+	// is repeated.
+	stopWait = 2 * time.Second
+	idlePoll = 20 * time.Millisecond
+)
+
+// Sender makes one attempt to deliver a message on a channel. It returns when ctx ends.
+type Sender func(ctx context.Context, n *Notice) error
+
+// channel is the state of one channel on this node.
+type channel struct {
+	keyword string // that configures it
+	kind    string // of the alarm about its failure
+
+	retries incident.Retries
+	isBusy  bool  // a delivery is in progress
+	err     error // of the last attempt on this node
+}
+
+func newChannels() map[incident.Channels]*channel {
+	return map[incident.Channels]*channel{
+		incident.Program: {keyword: "notify_alarm", kind: status.OfAlarmProgram},
+		incident.Mail:    {keyword: "smtp_alert", kind: status.OfAlarmMail},
+	}
+}
+
+// startDeliveries starts the next delivery of each idle channel, and reports whether messages wait.
+func (s *Service) startDeliveries() (hasWaiting bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for id, c := range s.channels {
+		senders := incident.Senders(s.members, id)
+		hasWaiting = hasWaiting || len(senders) > 0 && s.ledger.Waiting(id) > 0
+		if c.isBusy || s.isPaused || s.ctx.Err() != nil {
+			continue
+		}
+		if m, sender, ok := c.retries.Next(&s.ledger, id, senders, time.Now()); ok {
+			c.isBusy = true
+			go s.deliver(id, &m, sender)
+		}
+	}
+	return hasWaiting
+}
+
+// deliver makes one attempt. A success is passed on at once, since this node may die next.
+func (s *Service) deliver(id incident.Channels, m *incident.Message, sender string) {
+	err := s.sendFrom(sender, id, m)
+	if err == nil {
+		s.update(func(l *incident.Ledger) { l.Delivered(m.ID(), id) })
+		s.mu.Lock()
+		members := s.members
+		s.mu.Unlock()
+		s.exchange(members)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	c := s.channels[id]
+	c.isBusy = false
+	if err != nil {
+		c.retries.Failed(m.ID(), time.Now())
+	}
+	s.wake.Ring()
+}
+
+// deliveryRequest asks another node to deliver a message. Its reply is a deliveryReply.
+type deliveryRequest struct {
+	Channel incident.Channels `json:"channel"`
+	Message incident.Message  `json:"message"`
+}
+
+type deliveryReply struct {
+	Error string `json:"error,omitempty"` // why the attempt has failed
+}
+
+func (s *Service) sendFrom(node string, id incident.Channels, m *incident.Message) error {
+	if node == s.set.Node() {
+		return s.send(context.Background(), id, m)
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
+	defer cancel()
+	var reply deliveryReply
+	if err := s.host.Call(ctx, node, deliverPath, deliveryRequest{id, *m}, &reply); err != nil {
+		s.noteResult(id, err)
+		return err
+	}
+	if reply.Error != "" { // that node shows it in status
+		return fmt.Errorf("%s: %s", node, reply.Error)
+	}
+	return nil
+}
+
+func (s *Service) serveDelivery(w http.ResponseWriter, r *http.Request) {
+	var request deliveryRequest
+	if !host.ReadLenient(w, r, &request) {
+		return
+	}
+	var reply deliveryReply
+	if err := s.send(context.WithoutCancel(r.Context()), request.Channel, &request.Message); err != nil {
+		reply.Error = err.Error()
+	} else {
+		// Record it here too, in case the reporter dies before it gets the reply.
+		s.update(func(l *incident.Ledger) { l.Delivered(request.Message.ID(), request.Channel) })
+	}
+	host.ReplyCompact(w, http.StatusOK, reply)
+}
+
+// send delivers a message from this node.
+func (s *Service) send(ctx context.Context, id incident.Channels, m *incident.Message) error {
+	sender := s.config().Senders[id]
+	if sender == nil {
+		return fmt.Errorf("%s no longer has channel %d", s.set.Node(), id)
+	}
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	defer cancel()
+	err := sender(ctx, s.noticeOf(m))
+	s.noteResult(id, err)
+	return err
+}
+
+// noteResult keeps the result of an attempt for status, and logs a new error.
+func (s *Service) noteResult(id incident.Channels, err error) {
+	s.mu.Lock()
+	c := s.channels[id]
+	isNew := err != nil && (c.err == nil || c.err.Error() != err.Error())
+	c.err = err
+	s.mu.Unlock()
+	if isNew {
+		s.set.Log.Warn("cannot deliver an alarm message", "keyword", c.keyword, "err", err)
+	}
+}
+
+// report adds an alarm for each channel that fails on this node, until any node has delivered the
+// waiting messages.
+func (s *Service) report(n *status.Node) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, id := range slices.Sorted(maps.Keys(s.channels)) {
+		c := s.channels[id]
+		if s.ledger.Waiting(id) == 0 || s.cfg.Senders[id] == nil && len(incident.Senders(s.members, id)) == 0 {
+			c.err = nil
+		}
+		if c.err != nil {
+			n.Alarms = append(n.Alarms, status.Alarm{
+				Severity: status.Warning, Kind: c.kind, Try: "keepmesh preflight --notify",
+				Text: fmt.Sprintf("%s cannot deliver alarm messages (%s). They are retried for a day", c.keyword, termtext.Line(c.err.Error())),
+			})
+		}
+	}
+}
+
+// serveTest serves `keepmesh preflight --notify`. It sends one message on each channel of this node.
+func (s *Service) serveTest(w http.ResponseWriter, r *http.Request) {
+	now, node := time.Now(), s.set.Node()
+	m := incident.Message{
+		Version: uint64(now.UnixMilli()), Reporter: node, At: now.UTC(), State: incident.Firing, Severity: status.Advice, Reason: testReason,
+		Text: "This is a test message from keepmesh on " + node + ". No action is needed",
+	}
+	channels := slices.Sorted(maps.Keys(s.config().Senders))
+	host.Reply(w, preflight.NotifyTest{Node: node, Deliveries: host.Parallel(channels, func(id incident.Channels) preflight.Delivery {
+		d := preflight.Delivery{Keyword: s.channels[id].keyword}
+		if err := s.send(r.Context(), id, &m); err != nil {
+			d.Error = err.Error()
+		}
+		return d
+	})})
+}
+
+func (s *Service) isDelivering() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.ContainsFunc(slices.Collect(maps.Values(s.channels)), func(c *channel) bool { return c.isBusy })
+}
+
+// awaitIdle gives a delivery a moment to finish. A program that hangs must not block a restart.
+func (s *Service) awaitIdle(ctx context.Context) (busy string) {
+	ctx, cancel := context.WithTimeout(ctx, stopWait)
+	defer cancel()
+	for s.isDelivering() {
+		if !clock.Wait(ctx, idlePoll) {
+			break
+		}
+	}
+	return ""
+}
+
+func (s *Service) awaitDeliveries() {
+	s.awaitIdle(context.Background())
+	s.store.flush()
+}
+
+// pause starts no further delivery until resume is called.
+func (s *Service) pause() (resume func(), ok bool) {
+	set := func(isPaused bool) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.isPaused = isPaused
+	}
+	set(true)
+	return func() { set(false) }, true
+}
+
+// handOver leaves the ledger on disk for the successor.
+func (s *Service) handOver(*host.Bequest) error {
+	s.cancel()
+	s.store.flush()
+	return nil
+}

@@ -1,0 +1,209 @@
+// Package alerting delivers the cluster's alarms to the journal, to notify_alarm and by mail. Package
+// incident makes the decisions.
+//
+// Every node gossips an [incident.Member], keeps a copy of the ledger and logs its messages. The
+// reporter polls the status, exchanges the ledger with each node whose copy differs, and has one node
+// deliver each message. All of that runs outside the process's loop, so it never delays a failover.
+package alerting
+
+import (
+	"context"
+	"encoding/json"
+	"log/slog"
+	"maps"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/core/incident"
+	"github.com/keepmesh/keepmesh/internal/bell"
+)
+
+const (
+	gossipKey = "alarms"
+	// startDelay is how long a new process leaves the reporting to others. It has to find them first,
+	// or it would report them as down and repeat their messages.
+	startDelay = 8 * time.Second
+	// idleTick is how often an idle node checks for activity.
+	idleTick = 5 * time.Second
+	// pollTimeout allows for a second query with long timeouts.
+	pollTimeout = 10 * time.Second
+)
+
+// Settings connect a Service to its process. All fields are required.
+type Settings struct {
+	Log  *slog.Logger
+	Node func() string // returns this node's name
+	// Activity returns a value that changes when something happens on this node. It must be cheap.
+	Activity func() uint64
+}
+
+// Config is the part of the configuration that the Service uses.
+type Config struct {
+	Cluster   string // empty without a mesh
+	IsWitness bool
+	Senders   map[incident.Channels]Sender // by channel
+	Filter    incident.MailFilter
+	// Dirs are where the ledger is stored, in order of preference.
+	Dirs []string
+}
+
+// Service is the delivery of alarms on one node. It is safe for concurrent use.
+type Service struct {
+	host   host.Host
+	set    Settings
+	ctx    context.Context // ends when the node stops reporting
+	cancel context.CancelFunc
+	wake   bell.Bell
+	start  sync.Once
+	store  store
+
+	mu         sync.Mutex
+	cfg        Config
+	ledger     incident.Ledger
+	hash       uint64 // of ledger
+	channels   map[incident.Channels]*channel
+	members    []incident.Member // this node first
+	isReporter bool
+	isPaused   bool // for a restart
+
+	// Only run uses the remaining fields.
+	readyAt  time.Time
+	tracker  incident.Tracker
+	pacer    incident.Pacer
+	activity map[string]uint64 // of each member, at the last step
+}
+
+// New returns a Service, which starts at the first Apply.
+func New(h host.Host, set Settings) *Service {
+	s := &Service{host: h, set: set, wake: bell.New(), channels: newChannels()}
+	s.ctx, s.cancel = context.WithCancel(context.Background())
+	return s
+}
+
+// Subscriptions returns the service's part in the process. The caller adds Prepare, which calls Apply.
+func (s *Service) Subscriptions() host.Service {
+	return host.Service{
+		Name: "alarm delivery", Report: s.report,
+		Stopping: s.cancel, Quiesce: s.cancel, Stop: s.awaitDeliveries, StopInBackground: true,
+		AwaitIdle: s.awaitIdle, Pause: s.pause, HandOver: s.handOver, NodeReset: s.reset,
+		Routes:     func(mux *http.ServeMux) { mux.HandleFunc("POST /v1/preflight/notify", s.serveTest) },
+		PeerRoutes: s.peerRoutes,
+	}
+}
+
+// Apply activates a configuration, and retries waiting messages with it.
+func (s *Service) Apply(cfg Config) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.cfg = cfg
+	for _, c := range s.channels {
+		c.retries.Hurry()
+	}
+	s.start.Do(func() { go s.run() })
+	s.wake.Ring()
+}
+
+func (s *Service) config() Config {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.cfg
+}
+
+func (s *Service) run() {
+	s.readyAt = time.Now().Add(startDelay)
+	s.load()
+	for s.ctx.Err() == nil {
+		select {
+		case <-time.After(s.step()):
+		case <-s.wake:
+		case <-s.ctx.Done():
+		}
+	}
+	s.elect() // another node can take over before this one has left
+}
+
+// step does what is due, and returns the time until the next step.
+func (s *Service) step() time.Duration {
+	members, isReporter := s.elect()
+	if !isReporter {
+		s.tracker, s.pacer = incident.Tracker{}, incident.Pacer{}
+		return idleTick
+	}
+	s.exchange(members) // first, because a new reporter must know what its predecessor has sent
+	activity := map[string]uint64{}
+	for _, m := range members {
+		activity[m.Name] = m.Activity
+	}
+	if !maps.Equal(activity, s.activity) {
+		s.activity = activity
+		s.pacer.Stir()
+	}
+	if s.pacer.IsDue(time.Now()) {
+		s.poll(members)
+	}
+	if hasWaiting := s.startDeliveries(); hasWaiting || s.pacer.IsBusy() {
+		return incident.FastPoll
+	}
+	return idleTick
+}
+
+// elect reads the gossip of the other members, decides whether this node is the reporter, and gossips
+// the result.
+func (s *Service) elect() (members []incident.Member, isReporter bool) {
+	members = []incident.Member{{Name: s.set.Node(), Activity: s.set.Activity()}}
+	for name, value := range s.host.PeerValues(gossipKey) {
+		m := incident.Member{Name: name}
+		if json.Unmarshal(value, &m) == nil {
+			members = append(members, m)
+		}
+	}
+	s.mu.Lock()
+	self := &members[0]
+	self.IsReady = s.ctx.Err() == nil && time.Now().After(s.readyAt)
+	self.IsWitness = s.cfg.IsWitness
+	self.IsReporter = s.isReporter
+	self.Ledger = s.hash
+	for c := range s.cfg.Senders {
+		self.Channels |= c
+	}
+	self.IsReporter = incident.Reporter(members) == self.Name
+	s.members, s.isReporter = members, self.IsReporter
+	s.mu.Unlock()
+
+	value, _ := json.Marshal(self)       // its fields cannot fail
+	_ = s.host.Publish(gossipKey, value) // it fails without a mesh, where nobody needs it
+	return members, self.IsReporter
+}
+
+// poll queries the cluster's status, and records the incidents that have started or ended.
+func (s *Service) poll(members []incident.Member) {
+	ctx, cancel := context.WithTimeout(s.ctx, pollTimeout)
+	defer cancel()
+	began := time.Now()
+	now := host.StatusForDecision(ctx, s.host)
+	if ctx.Err() != nil {
+		return // it shows this node's shutdown or stall, and nothing about the others
+	}
+	in := incident.Input{Observation: incident.Observe(&now, s.config().Filter), Now: began, Reporter: members[0].Name}
+	for _, m := range members {
+		in.Channels |= m.Channels
+	}
+	var added, lost []incident.Message
+	poll := incident.Poll{Nodes: len(now.Members), Instances: len(now.Instances)}
+	hasChanged := s.update(func(l *incident.Ledger) {
+		added, lost = s.tracker.Step(l, &in)
+		poll.HasOpen = l.HasOpen()
+	})
+	poll.IsWatching = s.tracker.IsWatching()
+	s.pacer.Polled(began, poll)
+	s.journal(added)
+	for m := range slices.Values(lost) {
+		s.set.Log.Error("an alarm message could not be delivered and was dropped; run `keepmesh preflight --notify`", "reason", m.Text)
+	}
+	if hasChanged {
+		s.exchange(members)
+	}
+}

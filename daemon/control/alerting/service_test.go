@@ -1,0 +1,289 @@
+package alerting
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/core/incident"
+	"github.com/keepmesh/keepmesh/daemon/status"
+)
+
+// cluster runs Services in simulated time. Its status has only the alarms that a test sets.
+type cluster struct {
+	t *testing.T
+
+	mu        sync.Mutex
+	nodes     map[string]*node // those that run
+	dirs      map[string]string
+	alarms    []status.Alarm
+	activity  uint64
+	polls     int
+	isSplit   bool     // no node reaches another
+	broken    []string // the nodes on which the program fails
+	delivered []string
+}
+
+type node struct {
+	host.Host
+	*Service
+	c       *cluster
+	name    string
+	gossip  []byte
+	mux     *http.ServeMux
+	journal bytes.Buffer
+}
+
+func simulate(t *testing.T, names []string, run func(c *cluster)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		c := &cluster{t: t, nodes: map[string]*node{}, dirs: map[string]string{}}
+		for _, name := range names {
+			c.dirs[name] = t.TempDir()
+			c.start(name)
+		}
+		defer func() {
+			for _, name := range names {
+				c.kill(name)
+			}
+		}()
+		time.Sleep(time.Minute)
+		run(c)
+	})
+}
+
+func (c *cluster) with(do func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	do()
+}
+
+func (c *cluster) start(name string) {
+	n := &node{c: c, name: name, mux: http.NewServeMux()}
+	n.Service = New(n, Settings{Log: slog.New(slog.NewTextHandler(n, nil)), Node: func() string { return name }, Activity: func() (count uint64) {
+		c.with(func() { count = c.activity })
+		return count
+	}})
+	n.peerRoutes(n.mux)
+	c.with(func() { c.nodes[name] = n })
+	n.Apply(Config{Dirs: []string{c.dirs[name]}, Senders: map[incident.Channels]Sender{incident.Program: n.program}})
+}
+
+func (c *cluster) kill(name string) {
+	synctest.Wait()
+	c.with(func() {
+		if n := c.nodes[name]; n != nil {
+			n.cancel()
+			delete(c.nodes, name)
+		}
+	})
+	synctest.Wait()
+}
+
+// raise replaces the alarms by warnings of the given kinds.
+func (c *cluster) raise(kinds ...string) {
+	c.with(func() {
+		c.alarms = nil
+		c.activity++
+		for _, kind := range kinds {
+			c.alarms = append(c.alarms, status.Alarm{Severity: status.Warning, Kind: kind, Text: "it is\nbroken"})
+		}
+	})
+}
+
+// expect waits for a minute, and checks the messages that were delivered since its last call.
+func (c *cluster) expect(want ...string) {
+	c.t.Helper()
+	time.Sleep(time.Minute)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if diff := cmp.Diff(want, c.delivered); diff != "" {
+		c.t.Fatalf("messages (-want +got):\n%s", diff)
+	}
+	c.delivered = nil
+}
+
+func (n *node) Write(p []byte) (int, error) {
+	n.c.with(func() { n.journal.Write(p) })
+	return len(p), nil
+}
+
+func (n *node) program(_ context.Context, notice *Notice) (err error) {
+	n.c.with(func() {
+		if slices.Contains(n.c.broken, n.name) {
+			err = errors.New("exit 7")
+		} else {
+			n.c.delivered = append(n.c.delivered, fmt.Sprint(notice.State, " ", notice.Reason))
+		}
+	})
+	return err
+}
+
+func (n *node) Status(context.Context) (s status.Status) {
+	n.c.with(func() {
+		n.c.polls++
+		s.Alarms = n.c.alarms
+	})
+	return s
+}
+
+func (n *node) Publish(_ string, value []byte) error {
+	n.c.with(func() { n.gossip = value })
+	return nil
+}
+
+func (n *node) PeerValues(string) map[string][]byte {
+	values := map[string][]byte{}
+	n.c.with(func() {
+		for name, peer := range n.c.nodes {
+			if name != n.name && peer.gossip != nil && !n.c.isSplit {
+				values[name] = peer.gossip
+			}
+		}
+	})
+	return values
+}
+
+func (n *node) Call(ctx context.Context, name, path string, request, response any) error {
+	var peer *node
+	n.c.with(func() {
+		if !n.c.isSplit {
+			peer = n.c.nodes[name]
+		}
+	})
+	req, err := host.NewRequest(ctx, name, path, request)
+	if peer == nil || err != nil {
+		return errors.New(name + " is unreachable")
+	}
+	w := httptest.NewRecorder()
+	peer.mux.ServeHTTP(w, req)
+	return host.ReadJSON(w.Body, response)
+}
+
+var pair = []string{"lb1", "lb2"}
+
+func TestEveryNodeLogsAndOneDelivers(t *testing.T) {
+	simulate(t, pair, func(c *cluster) {
+		c.raise("node")
+		c.expect("firing node")
+		c.raise()
+		c.expect("resolved node")
+		for name, n := range c.nodes {
+			log := n.journal.String()
+			if strings.Count(log, "\n") != 2 || !strings.Contains(log, `level=WARN msg="alarm firing: it is\\nbroken"`) || !strings.Contains(log, `level=INFO msg="alarm resolved`) {
+				t.Errorf("the journal of %s:\n%s", name, log)
+			}
+		}
+	})
+}
+
+func TestIdleClusterIsRarelyPolled(t *testing.T) {
+	simulate(t, pair, func(c *cluster) {
+		c.with(func() { c.polls = 0 })
+		time.Sleep(time.Hour)
+		c.with(func() {
+			if c.polls > 181 {
+				t.Errorf("%d polls in an hour", c.polls)
+			}
+		})
+	})
+}
+
+func TestRestartOfAllNodesRepeatsNothing(t *testing.T) {
+	simulate(t, pair, func(c *cluster) {
+		c.raise("node")
+		c.expect("firing node")
+		c.kill("lb1")
+		c.kill("lb2")
+		c.start("lb2")
+		c.expect()
+		c.raise()
+		c.expect("resolved node")
+		c.start("lb1") // its disk still has the incident
+		c.expect()
+	})
+}
+
+func TestBothSidesOfAPartitionReport(t *testing.T) {
+	simulate(t, pair, func(c *cluster) {
+		c.with(func() { c.isSplit = true })
+		c.raise("node")
+		c.expect("firing node", "firing node")
+		c.with(func() { c.isSplit = false })
+		c.raise()
+		c.expect("resolved node")
+	})
+}
+
+func TestFailedDeliveryIsShownAndRetried(t *testing.T) {
+	simulate(t, pair, func(c *cluster) {
+		shown := func(name string) []status.Alarm {
+			var n status.Node
+			c.nodes[name].report(&n)
+			return n.Alarms
+		}
+		c.with(func() { c.broken = []string{"lb1"} })
+		c.raise("node")
+		c.expect("firing node")
+
+		c.with(func() { c.broken = pair })
+		c.raise()
+		c.expect()
+		for _, name := range pair {
+			if got := shown(name); len(got) != 1 || got[0].Kind != status.OfAlarmProgram || !strings.Contains(got[0].Text, "exit 7") {
+				t.Errorf("%s shows %v", name, got)
+			}
+		}
+		c.kill("lb1")
+		c.raise("node")
+		c.expect()
+		c.with(func() { c.broken = nil })
+		c.expect("resolved node", "firing node")
+		if got := shown("lb2"); len(got) > 0 {
+			t.Errorf("lb2 still shows %v", got)
+		}
+	})
+}
+
+// One node after another dies at a random moment, and returns with or without its disk.
+func TestMessagesSurviveChangesOfTheReporter(t *testing.T) {
+	names := []string{"lb1", "lb2", "lb3"}
+	for seed := range uint64(10) {
+		simulate(t, names, func(c *cluster) {
+			r := rand.New(rand.NewPCG(seed, 0))
+			churn := func() {
+				victim := names[r.IntN(len(names))]
+				time.Sleep(time.Duration(r.IntN(25_000)) * time.Millisecond)
+				c.kill(victim)
+				time.Sleep(time.Duration(r.IntN(25_000)) * time.Millisecond)
+				if r.IntN(2) == 0 {
+					c.dirs[victim] = c.t.TempDir()
+				}
+				c.start(victim)
+			}
+			for n := range 4 {
+				kind := fmt.Sprint("seed", seed, "-", n)
+				c.raise(kind)
+				churn()
+				c.expect("firing " + kind)
+				c.raise()
+				churn()
+				c.expect("resolved " + kind)
+			}
+		})
+	}
+}

@@ -1,0 +1,193 @@
+package incident
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/reasoncode"
+)
+
+// How long an alarm must last before it is announced.
+const (
+	// Settle outlasts a failover and a seamless restart. The end of an alarm must last as long.
+	Settle = 10 * time.Second
+	// restartSettle applies while a daemon is stopped in order, as for an upgrade.
+	restartSettle = 30 * time.Second
+	// editSettle leaves an operator time to push an edited file.
+	editSettle = 15 * time.Minute
+)
+
+// How long planned work excuses its alarms, so that forgotten work is reported in the end.
+const (
+	maxOpenMaintenance = 4 * time.Hour // applies to maintenance without an expiry
+	maxPush            = time.Hour
+)
+
+// pushKinds are the alarms that nodes with different versions of the configuration cause.
+var pushKinds = []string{
+	status.OfPush, status.OfConfig, status.OfEdit, status.OfReload, status.OfDifference, status.OfRefusal, status.OfVerdict, status.OfWaiting,
+}
+
+// absenceKinds are the alarms that the absence of a node causes, whether they name it or not.
+var absenceKinds = []string{status.OfNode, status.OfDaemon, status.OfPort, status.OfQuorum, status.OfPair, status.OfMesh}
+
+// Condition is the set of current alarms with one Key.
+type Condition struct {
+	Severity status.Severity // the worst
+	Reason   string
+	Node     string // the node that it is about, if known
+	Instance string
+	// Texts has those of the worst alarms. One fault that causes several alarms has a text for each
+	// instance that it affects, or else a single one.
+	Texts  []string
+	Settle time.Duration // how long it must last
+	Muted  Channels      // the channels that must not get it
+	// IsPlanned means that maintenance or a push explains it. It opens no incident then, and does not
+	// close one either.
+	IsPlanned bool
+}
+
+// Observation is one status of the cluster, reduced to what decides about messages.
+type Observation struct {
+	Conditions map[Key]*Condition
+	Silent     map[string]bool // the members that cannot report their own alarms, by name
+	Critical   map[string]bool // the instances with a critical alarm, by name
+}
+
+// MailFilter has the exceptions from smtp_alert.
+type MailFilter struct {
+	NoFaults  bool     // no_email_faults
+	Instances []string // those with smtp_alert off
+}
+
+// Observe reduces a status.
+func Observe(s *status.Status, filter MailFilter) Observation {
+	o := Observation{Conditions: map[Key]*Condition{}, Silent: silentMembers(s), Critical: map[string]bool{}}
+	unplanned := map[Key][]*status.Alarm{}
+	for i := range s.Alarms {
+		a := &s.Alarms[i]
+		if a.Severity == status.Critical && a.Instance != "" {
+			o.Critical[a.Instance] = true
+		}
+		if key := keyOf(a); o.isPlanned(s, a) {
+			o.Conditions[key] = &Condition{IsPlanned: true}
+		} else {
+			unplanned[key] = append(unplanned[key], a)
+		}
+	}
+	for key, alarms := range unplanned {
+		o.Conditions[key] = conditionOf(s, alarms, &filter)
+	}
+	return o
+}
+
+// conditionOf combines the alarms of one key. The worst leads, and among equals the one that states
+// the verdict.
+func conditionOf(s *status.Status, alarms []*status.Alarm, filter *MailFilter) *Condition {
+	slices.SortStableFunc(alarms, func(a, b *status.Alarm) int {
+		return cmp.Or(b.Severity.Code()-a.Severity.Code(), cmp.Compare(b.Service, a.Service))
+	})
+	lead := alarms[0]
+	c := &Condition{
+		Severity: lead.Severity, Reason: cmp.Or(string(lead.Reason), lead.Kind), Instance: lead.Instance,
+		Texts: []string{lead.String()}, Settle: settleTime(s, lead), Muted: filter.muted(lead),
+	}
+	if lead.Reason == reasoncode.InMaintenance && lead.Severity == status.Advice && lead.Service != "" {
+		c.Severity = status.Warning // it is overdue, and has cost the redundancy
+	}
+	seen := map[string]bool{"": true, lead.Instance: true}
+	for _, a := range alarms {
+		c.Node = cmp.Or(c.Node, a.Node)
+		addsNothing := a == lead || a.Severity != lead.Severity || a.Incident != "" && (seen[a.Instance] || lead.Instance == "")
+		if !addsNothing {
+			seen[a.Instance] = true
+			c.Texts = append(c.Texts, a.String())
+			c.Muted &= filter.muted(a)
+		}
+	}
+	return c
+}
+
+func silentMembers(s *status.Status) map[string]bool {
+	silent := map[string]bool{}
+	for i := range s.Members {
+		if m := &s.Members[i]; m.Status != status.MemberAlive {
+			silent[m.Name] = true
+		}
+	}
+	for _, name := range s.Absent {
+		silent[name] = true
+	}
+	return silent
+}
+
+func keyOf(a *status.Alarm) Key {
+	if a.Incident != "" {
+		return Key(a.Incident)
+	}
+	node := a.Node
+	if slices.Contains(status.Kinds, a.Kind) {
+		node = "" // equal alarms of several nodes are merged under the name of any of them
+	}
+	return Key(strings.Join([]string{a.Kind, node, a.Instance}, "/"))
+}
+
+// isPlanned reports whether a push or maintenance explains an alarm. Neither excuses an outage.
+func (o *Observation) isPlanned(s *status.Status, a *status.Alarm) bool {
+	isPushing := s.Push != nil && s.AsOf.Sub(s.Push.Since) < maxPush
+	switch {
+	case a.Severity == status.Critical:
+		return false
+	case isPushing && slices.Contains(pushKinds, a.Kind):
+		return true
+	case a.Kind == status.OfMaintenance:
+		return slices.ContainsFunc(s.Maintenance, func(m status.Maintenance) bool { return isMaintained(s, m.Node) })
+	case isMaintained(s, a.Node):
+		return true
+	case len(o.Silent) == 0 || !slices.Contains(absenceKinds, a.Kind):
+		return false
+	}
+	for name := range o.Silent {
+		if !isMaintained(s, name) {
+			return false
+		}
+	}
+	return true
+}
+
+func isMaintained(s *status.Status, node string) bool {
+	m := s.Maintained(node)
+	return m != nil && (!m.Until.IsZero() || s.AsOf.Sub(m.Since) < maxOpenMaintenance)
+}
+
+func settleTime(s *status.Status, a *status.Alarm) time.Duration {
+	hasLeft := func(m status.Member) bool { return m.Status == status.MemberLeft && (a.Node == "" || a.Node == m.Name) }
+	switch {
+	case a.Severity == status.Critical:
+		return Settle
+	case a.Kind == status.OfEdit:
+		return editSettle
+	case a.Kind == status.OfAlarmProgram, a.Kind == status.OfAlarmMail: // the next attempts may succeed
+		return restartSettle
+	case slices.ContainsFunc(s.Members, hasLeft):
+		return restartSettle
+	}
+	return Settle
+}
+
+// muted returns the channels that do not get an alarm. None gets the alarm about its own failure.
+func (f *MailFilter) muted(a *status.Alarm) Channels {
+	switch {
+	case a.Kind == status.OfAlarmProgram:
+		return Program
+	case a.Kind == status.OfAlarmMail, a.Kind == status.OfFault && f.NoFaults, slices.Contains(f.Instances, a.Instance):
+		return Mail
+	}
+	return 0
+}
+
+// hides reports whether a worse problem may hide the alarm of an open incident.
+func (o *Observation) hides(e *Entry) bool { return o.Silent[e.Node] || o.Critical[e.Instance] }

@@ -1,0 +1,59 @@
+package incident
+
+import (
+	"time"
+
+	"github.com/keepmesh/keepmesh/internal/backoff"
+)
+
+// FastPoll is the shortest time between two polls.
+const FastPoll = 2 * time.Second
+
+// Bounds of the other intervals, which grow with the size of the cluster.
+const (
+	maxBusyPoll = 15 * time.Second
+	minIdlePoll = 20 * time.Second
+	maxOpenPoll = 2 * time.Minute
+	maxIdlePoll = 30 * time.Minute
+)
+
+// Pacer decides when the reporter polls the status. A poll queries every node about every instance,
+// so it follows activity, and backs off to an interval at which its cost does not matter. The zero
+// value polls at once.
+type Pacer struct {
+	last     time.Time
+	interval time.Duration // from last until the next poll
+	busy     time.Duration // the shortest interval for a cluster of this size
+}
+
+// Poll describes a finished poll.
+type Poll struct {
+	Nodes, Instances int
+	IsWatching       bool // see Tracker.IsWatching
+	HasOpen          bool // see Ledger.HasOpen
+}
+
+// Stir brings the next poll forward, because a node has reported activity.
+func (p *Pacer) Stir() { p.interval = p.busy }
+
+// IsDue reports whether to poll now.
+func (p *Pacer) IsDue(now time.Time) bool { return !now.Before(p.last.Add(p.interval)) }
+
+// IsBusy reports whether polls follow each other as quickly as the cluster's size allows.
+func (p *Pacer) IsBusy() bool { return p.interval <= p.busy }
+
+// Polled schedules the next poll.
+func (p *Pacer) Polled(now time.Time, poll Poll) {
+	const instancesPerReport = 10 // so many instances cost as much as the rest of a node's report
+	reports := time.Duration(max(poll.Nodes, 1) * (1 + poll.Instances/instancesPerReport))
+	p.last = now
+	p.busy = min(max(reports*50*time.Millisecond, FastPoll), maxBusyPoll)
+	limit := min(max(reports*10*time.Second, minIdlePoll), maxIdlePoll)
+	switch {
+	case poll.IsWatching:
+		limit = p.busy
+	case poll.HasOpen:
+		limit = min(limit, maxOpenPoll)
+	}
+	p.interval = backoff.Next(p.interval, p.busy, limit)
+}

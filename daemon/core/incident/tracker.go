@@ -1,0 +1,215 @@
+package incident
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/keepmesh/keepmesh/daemon/status"
+)
+
+// An alarm flaps if, within flapWindow, it opens flapIncidents incidents, or starts flapStarts times
+// without settling and is seen in flapSightings polls. One message then stands for all repetitions.
+const (
+	flapWindow    = 10 * time.Minute
+	flapIncidents = 3
+	flapStarts    = 5
+	flapSightings = 8
+	// minFlapQuiet is the least time for which a flapping alarm must be gone to be resolved.
+	minFlapQuiet = time.Minute
+)
+
+// Tracker follows the alarms from one poll to the next. Its state is local to the reporter, and a
+// successor starts with the zero value.
+type Tracker struct {
+	tracks     map[Key]*track
+	isWatching bool
+}
+
+// track is the recent history of one key.
+type track struct {
+	isPresent bool
+	since     time.Time // when isPresent last changed
+	// differsSince is since when the condition has differed from its entry; zero if it does not.
+	differsSince time.Time
+
+	starts    []time.Time   // within flapWindow, oldest first
+	opened    []time.Time   // likewise
+	sightings int           // polls that have seen it since the last incident
+	maxGap    time.Duration // the longest absence between two of the starts
+}
+
+// Input is what one step works with.
+type Input struct {
+	Observation
+	Now      time.Time
+	Reporter string   // the name of this node
+	Channels Channels // those that any reachable node has
+}
+
+// Step updates the ledger. It returns the new messages, and the undelivered ones that it has given up.
+func (t *Tracker) Step(l *Ledger, in *Input) (added, lost []Message) {
+	t.record(l, in)
+	t.isWatching = false
+	var changes []change
+	for _, key := range slices.Sorted(maps.Keys(t.tracks)) {
+		x, entry, c := t.tracks[key], l.Entries[key], in.Conditions[key]
+		var next change
+		switch {
+		case c != nil && !c.IsPlanned:
+			next = x.present(&entry, c, in)
+		case c == nil && entry.IsOpen:
+			next = x.absent(&entry, in)
+		}
+		if next.isNeeded {
+			next.key = key
+			changes = append(changes, next)
+			t.isWatching = t.isWatching || next.wait > 0 && next.wait <= minFlapQuiet
+		}
+	}
+	for _, batch := range dueBatches(changes) {
+		version := l.nextVersion(in.Now)
+		for i := range batch {
+			t.apply(l, &batch[i], version, in.Now)
+		}
+		if batch[0].state != "" {
+			m := summarise(batch)
+			m.Version, m.Reporter = version, in.Reporter
+			m.At = in.Now.Round(0).UTC()
+			l.Messages = append(l.Messages, m)
+			added = append(added, m)
+		}
+	}
+	return added, append(l.expire(in.Now), l.trim()...)
+}
+
+// IsWatching reports whether the last step saw a change that will be announced soon if it lasts.
+func (t *Tracker) IsWatching() bool { return t.isWatching }
+
+// record adds an observation to the tracks, and forgets those that have nothing left to tell.
+func (t *Tracker) record(l *Ledger, in *Input) {
+	if t.tracks == nil {
+		t.tracks = map[Key]*track{}
+	}
+	follow := func(key Key) {
+		if t.tracks[key] == nil {
+			t.tracks[key] = &track{since: in.Now}
+		}
+	}
+	for key := range in.Conditions {
+		follow(key)
+	}
+	for key, e := range l.Entries {
+		if e.IsOpen {
+			follow(key)
+		}
+	}
+	for key, x := range t.tracks {
+		c := in.Conditions[key]
+		x.record(c != nil && !c.IsPlanned, in.Now)
+		if c != nil && c.IsPlanned {
+			x.since = in.Now
+		}
+		if !x.isPresent && !l.Entries[key].IsOpen && len(x.starts)+len(x.opened) == 0 {
+			delete(t.tracks, key)
+		}
+	}
+}
+
+func (x *track) record(isPresent bool, now time.Time) {
+	isOld := func(at time.Time) bool { return now.Sub(at) > flapWindow }
+	x.starts, x.opened = slices.DeleteFunc(x.starts, isOld), slices.DeleteFunc(x.opened, isOld)
+	if isPresent && !x.isPresent {
+		if len(x.starts) == 0 {
+			x.maxGap, x.sightings = 0, 0
+		} else {
+			x.maxGap = max(x.maxGap, now.Sub(x.since))
+		}
+		x.starts = append(x.starts, now)
+	}
+	if isPresent != x.isPresent {
+		x.isPresent, x.since = isPresent, now
+		x.differsSince = time.Time{}
+	}
+	if isPresent {
+		x.sightings++
+	}
+}
+
+// present compares a current condition with what was announced about it.
+func (x *track) present(old *Entry, c *Condition, in *Input) change {
+	channels := in.Channels &^ c.Muted
+	if c.Severity == status.Advice {
+		channels = 0
+	}
+	entry := Entry{
+		IsOpen: true, Severity: c.Severity, Reason: c.Reason, Node: c.Node, Instance: c.Instance,
+		Text: abridge(c.Texts), Count: len(c.Texts), Notified: old.Notified | channels, Flaps: old.Flaps,
+	}
+	next := change{isNeeded: true, state: Firing, entry: entry, announced: entry, channels: channels}
+	worsening := c.Severity.Code() - old.Severity.Code()
+	switch {
+	case !old.IsOpen:
+		isRestless := len(x.starts) >= flapStarts && x.sightings >= flapSightings
+		next.entry.Flaps = isRestless || len(x.opened)+1 >= flapIncidents
+		next.opens = true
+		if isRestless && c.Settle != editSettle {
+			return next
+		}
+	case worsening > 0, worsening == 0 && entry.Count > old.Count && !old.Flaps:
+	case worsening < 0 && c.Severity == status.Advice:
+		next.state, next.channels = Resolved, old.Notified
+		next.announced = *old
+		next.entry.Notified = 0
+	case entry.Notified != old.Notified: // a channel was added while the incident was open
+		next.channels &^= old.Notified
+	case worsening < 0 && !old.Flaps:
+		next.announced.Text = "No longer critical. " + entry.Text
+	case entry.Count < old.Count && !old.Flaps:
+		next.state = "" // recorded, so that a relapse is announced
+	default:
+		x.differsSince = time.Time{}
+		return change{}
+	}
+	if x.differsSince.IsZero() {
+		x.differsSince = in.Now
+	}
+	next.lasted = in.Now.Sub(x.differsSince)
+	next.wait = c.Settle - next.lasted
+	return next
+}
+
+// absent decides about an open incident whose alarm is gone.
+func (x *track) absent(old *Entry, in *Input) change {
+	if in.hides(old) {
+		x.since = in.Now
+		return change{}
+	}
+	quiet := Settle
+	if old.Flaps {
+		quiet = min(max(minFlapQuiet, 2*x.maxGap), flapWindow)
+	}
+	lasted := in.Now.Sub(x.since)
+	return change{isNeeded: true, state: Resolved, announced: *old, channels: old.Notified, lasted: lasted, wait: quiet - lasted}
+}
+
+func (t *Tracker) apply(l *Ledger, c *change, version uint64, now time.Time) {
+	c.entry.Version = version
+	l.put(c.key, c.entry)
+	x := t.tracks[c.key]
+	x.differsSince, x.sightings = time.Time{}, 0
+	if c.opens {
+		x.opened = append(x.opened, now)
+	}
+}
+
+// expire gives up the messages that are older than MaxAge, and returns them.
+func (l *Ledger) expire(now time.Time) (lost []Message) {
+	for i := range l.Messages {
+		if m := &l.Messages[i]; m.Pending != 0 && now.Sub(m.At) > MaxAge {
+			lost = append(lost, *m)
+			m.Pending = 0
+		}
+	}
+	return lost
+}
