@@ -91,3 +91,13 @@ func HasBackup(members []mesh.Node, i *ipc.InstanceStatus) bool {
 	}
 	return false
 }
+
+// MayHideBackup reports whether gossip shows no backup for an instance that this node holds, and may be
+// outdated: a member has not reported its instances, or reports this one as starting or held.
+func MayHideBackup(members []mesh.Node, i *ipc.InstanceStatus) bool {
+	isOutdated := func(x mesh.Instance) bool { return x.Name == i.Name && (x.State == string(ipc.Init) || x.IsMaster()) }
+	return !HasBackup(members, i) && slices.ContainsFunc(members, func(n mesh.Node) bool {
+		isMissing := len(n.Digest.Instances) == 0 && n.Role != mesh.Witness
+		return n.Status == mesh.Alive && (isMissing || slices.ContainsFunc(n.Digest.Instances, isOutdated))
+	})
+}

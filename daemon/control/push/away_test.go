@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/client"
+	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/versions"
+	"github.com/keepmesh/keepmesh/mesh"
 )
 
 // A node that joins or returns reads the versions in the log one by one, but runs only the last.
@@ -165,6 +167,35 @@ func TestNodeDiesDuringPush(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Right after a join, gossip may not show the backup yet.
+func TestHandOverWaitsForTheMembersGossip(t *testing.T) {
+	play(t, 2, func(t *testing.T, w *world) {
+		n := w.nodes[0]
+		snap := n.snapshot()
+		arrives := time.Now().Add(3 * time.Second)
+		late := &Pusher{host: lateGossip{n, arrives}}
+		if members := late.currentMembers(t.Context(), &snap); !host.HasBackup(members, &snap.Instances[0]) {
+			t.Errorf("no backup among %+v", members)
+		}
+	})
+}
+
+// lateGossip is a node that lacks the members' digests until they arrive.
+type lateGossip struct {
+	*node
+	arrives time.Time
+}
+
+func (l lateGossip) Members() []mesh.Node {
+	members := l.node.Members()
+	for n := range members {
+		if time.Now().Before(l.arrives) {
+			members[n].Digest = mesh.Digest{}
+		}
+	}
+	return members
 }
 
 func TestNodeHandsOverBeforeATrial(t *testing.T) {

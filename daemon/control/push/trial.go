@@ -16,6 +16,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/versions"
+	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
@@ -301,7 +302,7 @@ func (c *Pusher) handOver(ctx context.Context, cause string, limit time.Duration
 	if err != nil {
 		return
 	}
-	members, within := c.host.Members(), handOverTime
+	members, within := c.currentMembers(ctx, &snap), handOverTime
 	var left []string
 	for i := range snap.Instances {
 		if x := &snap.Instances[i]; x.IsMaster() && host.HasBackup(members, x) {
@@ -329,6 +330,22 @@ func (c *Pusher) handOver(ctx context.Context, cause string, limit time.Duration
 	for !c.taken(left) {
 		if !clock.Wait(ctx, 50*time.Millisecond) {
 			return
+		}
+	}
+}
+
+// gossipTime is how long a piece of gossip that a new member has missed takes to be sent again.
+const gossipTime = 6 * time.Second
+
+// currentMembers returns the members, once their gossip says which of them can take over each held instance.
+func (c *Pusher) currentMembers(ctx context.Context, snap *ipc.Snapshot) []mesh.Node {
+	ctx, cancel := context.WithTimeout(ctx, gossipTime)
+	defer cancel()
+	for {
+		members := c.host.Members()
+		isOpen := func(i ipc.InstanceStatus) bool { return i.IsMaster() && host.MayHideBackup(members, &i) }
+		if !slices.ContainsFunc(snap.Instances, isOpen) || !clock.Wait(ctx, 50*time.Millisecond) {
+			return members
 		}
 	}
 }
