@@ -21,6 +21,7 @@ import (
 
 const (
 	resolveTimeout = 3 * time.Second
+	dialTimeout    = 5 * time.Second
 	holdMost       = time.Second
 )
 
@@ -159,7 +160,15 @@ func (m *Mesh) joinAny(addrs []netip.AddrPort) error {
 	if slices.Contains(errs, nil) {
 		return nil
 	}
-	return errors.Join(errs...)
+	if at := slices.IndexFunc(errs, isRefusal); at >= 0 {
+		return errs[at] // it says more than the timeout of a terminated machine
+	}
+	return cmp.Or(errs...)
+}
+
+func isRefusal(err error) bool {
+	_, ok := errors.AsType[*link.RefusedError](err)
+	return ok
 }
 
 // joinAddr joins the node at an address, unless it is already a member.
@@ -168,9 +177,12 @@ func (m *Mesh) joinAddr(addr netip.AddrPort) error {
 		return nil
 	}
 	// Dial first, because this error says which side rejects the other, and why.
-	ctx, cancel := context.WithTimeout(m.ctx, 5*time.Second)
+	ctx, cancel := context.WithTimeout(m.ctx, dialTimeout)
 	defer cancel()
 	conn, err := m.cfg.Link.Dial(ctx, link.Gossip, addr.String())
+	if errors.Is(err, link.ErrOtherKey) {
+		m.refusedAt.Store(new(time.Now()))
+	}
 	if err != nil {
 		return err
 	}
@@ -187,6 +199,13 @@ func (m *Mesh) joinAddr(addr netip.AddrPort) error {
 		conn.Close()
 	}
 	return err
+}
+
+// IsRefused reports whether a running node of this cluster has lately been found to have another key.
+func (m *Mesh) IsRefused() bool {
+	at := m.refusedAt.Load()
+	longestRound := dialTimeout + m.maxJoinPause()*3/2
+	return at != nil && time.Since(*at) < longestRound+time.Second
 }
 
 func (m *Mesh) resolve(seed string) ([]netip.AddrPort, error) {

@@ -96,6 +96,8 @@ type member struct {
 
 // Mesh is this node's membership in the cluster. Create it with Start.
 type Mesh struct {
+	refusedAt atomic.Pointer[time.Time] // when a seed last turned out to have another key
+
 	cfg       Config
 	id        *link.Identity
 	log       *slog.Logger

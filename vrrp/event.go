@@ -106,6 +106,7 @@ type Takeover struct {
 type Tentative struct {
 	Instance InstanceID
 	On       bool
+	Reason   string // for the log; empty if the probes of the LAN have decided
 }
 
 // Doubted says that a router of another cluster uses the instance's VRID, and may have its

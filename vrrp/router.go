@@ -96,7 +96,7 @@ func (r *Router) stepInstance(now Instant, i *instance, event Event) {
 	case *Takeover:
 		r.stepTakeover(now, i, ev)
 	case *Tentative:
-		r.stepTentative(i.group, ev.On)
+		r.stepTentative(i.group, ev)
 	case *PreemptionExempt:
 		i.exempt = ev.On
 	case *Doubted:
@@ -313,15 +313,15 @@ func (r *Router) lapsed(now Instant, i *instance) bool {
 
 // stepTentative lowers or restores the priority of a whole group, because one member that wins
 // takes the others along.
-func (r *Router) stepTentative(g *group, on bool) {
+func (r *Router) stepTentative(g *group, ev *Tentative) {
 	reason := "the LAN works, and no other MASTER advertises"
-	if on {
+	if ev.On {
 		reason = "the gateway or the whole LAN is silent, so another node may be MASTER"
 	}
 	for _, m := range g.members {
-		if m.tentative != on {
-			m.tentative = on
-			r.applyPriority(m, reason)
+		if m.tentative != ev.On {
+			m.tentative = ev.On
+			r.applyPriority(m, cmp.Or(ev.Reason, reason))
 		}
 	}
 }

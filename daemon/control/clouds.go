@@ -22,6 +22,7 @@ func newClouds(p *process) *cloudService {
 	s := &cloudService{p: p}
 	s.Service = cloud.New(hostAdapter{p}, cloud.Settings{
 		Log: p.log, Last: p.snapshots.Last, Prolong: p.freshSnapshot, Scripts: p.exec, Overlap: s.overlap,
+		Assign: s.assign, Company: s.company,
 		Maintained: func() bool { return s.operator.inMaintenance() },
 	})
 	p.overrides.set(host.Cloud, s.Overrides())
@@ -79,15 +80,38 @@ func (s *cloudService) prepare(o *host.Offer) (apply func(), err error) {
 
 // overlap passes a request to the vrrp process, and returns when that has read it.
 func (s *cloudService) overlap(ctx context.Context, o *ipc.Overlap) error {
-	sent, err := await(ctx, s.p, func(done chan<- bool) { done <- s.p.sendVRRP(&ipc.Message{Overlap: o}) })
-	if err != nil {
+	if err := s.send(ctx, &ipc.Message{Overlap: o}); err != nil {
 		return err
 	}
-	if !sent {
+	_, err := s.p.freshSnapshot(ctx)
+	return err
+}
+
+func (s *cloudService) assign(ctx context.Context, a *ipc.Assignment) error {
+	return s.send(ctx, &ipc.Message{Assignment: a})
+}
+
+func (s *cloudService) send(ctx context.Context, m *ipc.Message) error {
+	sent, err := await(ctx, s.p, func(done chan<- bool) { done <- s.p.sendVRRP(m) })
+	if err == nil && !sent {
 		return errVRRPBusy
 	}
-	_, err = s.p.freshSnapshot(ctx)
 	return err
+}
+
+// company describes the other nodes. It relies on mesh.conf, because the mesh may have failed to start.
+func (s *cloudService) company() cloud.Company {
+	cfg := s.p.active.Load().Mesh
+	if cfg == nil {
+		return cloud.Company{}
+	}
+	c := cloud.Company{Expected: len(cfg.Join) > 0, Port: uint16(cfg.Port)}
+	if m := s.p.cluster.Member(); m != nil {
+		c.Expected = true
+		c.Quorum = m.Raft().Status().Quorum
+		c.KeyRefused = m.Gossip().IsRefused()
+	}
+	return c
 }
 
 // leave hands addresses over before the daemon stops, or before a reload removes their

@@ -60,6 +60,7 @@ type Message struct {
 	Override          *Override
 	Announce          *Announce
 	Overlap           *Overlap
+	Assignment        *Assignment
 	Fail              *Fail
 	Farewell          *Farewell
 }

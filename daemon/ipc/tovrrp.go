@@ -143,6 +143,13 @@ type Overlap struct {
 	For      time.Duration
 }
 
+// Assignment says where a cloud provider has the addresses of a master and its sync group. If neither field
+// is set, that is unknown.
+type Assignment struct {
+	Instance        string
+	Here, Elsewhere bool
+}
+
 // Announce requests another gratuitous ARP for an instance's addresses, if it holds them.
 type Announce struct{ Instance string }
 

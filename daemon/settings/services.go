@@ -17,8 +17,10 @@ type Cloud struct {
 	Dev       string   // the interface that receives the addresses, if it is another one
 	Addresses []netip.Addr
 	Prefixes  []netip.Prefix // the routes that move; the first address of each is in Addresses
-	Conflicts []string       // with other instances, for preflight
-	Priority  int
+	// IsTranslated is set if packets arrive at the machine's own address, as with an Elastic IP.
+	IsTranslated bool
+	Conflicts    []string // with other instances, for preflight
+	Priority     int
 	// NoPreempt and PreemptDelay are as configured. VRRP itself does not preempt here. Instead the
 	// holder hands the addresses over to a better node.
 	NoPreempt    bool

@@ -147,7 +147,7 @@ func (t *translator) clouds() (out []settings.Cloud) {
 		x := settings.Cloud{
 			Instance: i.Name, Group: i.SyncGroup, Provider: i.Cloud.Provider, Options: options, Program: command(i.Cloud.Program), Interface: i.Interface,
 			Priority: i.Priority, NoPreempt: i.NoPreempt, PreemptDelay: i.PreemptDelay, Quorum: t.policy(i) == config.PolicyQuorum,
-			Overlap: t.overlaps(i), Conflicts: i.Cloud.Conflicts,
+			Overlap: t.overlaps(i), Conflicts: i.Cloud.Conflicts, IsTranslated: slices.Contains(options, "eip"),
 			PollInterval: i.CloudPollInterval, ReadTimeout: i.CloudReadTimeout, MoveTimeout: i.CloudMoveTimeout,
 		}
 		if i.Pool != "" { // there the keywords only govern rebalancing

@@ -79,6 +79,8 @@ func (p *process) readEvents() {
 			}
 		case m.Overlap != nil:
 			p.tasks.Do(func() { p.overlap(m.Overlap) })
+		case m.Assignment != nil:
+			p.setAssignment(m.Assignment)
 		case m.Fail != nil:
 			fail(m.Fail)
 			p.stalls.excuse(speaker.Now())
@@ -109,6 +111,18 @@ func (p *process) readEvents() {
 func (p *process) setStanding(s *ipc.ConfigStanding) {
 	p.standing = s
 	p.speaker.SetStanding(outdated.Standing(*s))
+}
+
+func (p *process) setAssignment(a *ipc.Assignment) {
+	switch i := p.named(a.Instance); {
+	case i == nil:
+	case a.Here:
+		p.speaker.SetAssignment(i.id, meshspeaker.AssignedHere)
+	case a.Elsewhere:
+		p.speaker.SetAssignment(i.id, meshspeaker.AssignedElsewhere)
+	default:
+		p.speaker.SetAssignment(i.id, meshspeaker.Unassigned)
+	}
 }
 
 // fail simulates a failure for a drill. A sleeping process is as silent as a stopped one, and

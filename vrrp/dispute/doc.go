@@ -11,6 +11,8 @@
 //	no reply from the gateway or any host        it uses the lowest priority, and so loses
 //	anything else                                the priorities decide
 //
+// In a cloud, the provider's report that it has the addresses at the successor counts like the first row.
+//
 // # Both sides reach the same verdict
 //
 //   - Of two holders, only the later one can have a valid Notice. It names an advert of the other's

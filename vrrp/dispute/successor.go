@@ -154,6 +154,9 @@ func (s *Successor) Probed(now vrrp.Instant, found pair.Finding) (announce bool)
 	return wasCutOff && found.IsGone()
 }
 
+// Withdraw drops the proof, because clients may no longer reach this node.
+func (s *Successor) Withdraw() { s.proof = NoProof }
+
 // IsCutOff reports whether this node is MASTER, and a rival may be serving clients that do not reach it.
 func (s *Successor) IsCutOff() bool { return s.IsOpen() && s.cutOff }
 

@@ -68,12 +68,16 @@ func (s *Speaker) endTerm(now vrrp.Instant, in *instance, inherited bool) {
 		in.release.Left(now, in.pairing.timed, in.successor.IsOpen())
 	}
 	in.successor.Left()
+	in.assignment = Unassigned
 	in.incumbent = dispute.Incumbent{}
 	s.applyCutOff(now, in)
 }
 
 // takeProof takes the result of a successor's survey.
 func (s *Speaker) takeProof(now vrrp.Instant, in *instance, found pair.Finding) {
+	if in.assignment != Unassigned {
+		return
+	}
 	if announce := in.successor.Probed(now, found); announce {
 		s.announceAgain(now, in)
 	}
@@ -90,7 +94,7 @@ func (s *Speaker) applyCutOff(now vrrp.Instant, in *instance) {
 	}
 	staysMaster := in.Config.NoPreempt || len(s.peers()) == 1
 	usual := max(in.tentative.usual, in.Config.Priority)
-	s.setTentative(in, &in.tentative.byDispute, staysMaster && in.successor.MustLose(usual, in.Source))
+	s.setTentative(in, &in.tentative.byDispute, in.assignment == AssignedElsewhere || staysMaster && in.successor.MustLose(usual, in.Source))
 }
 
 // tentative has an instance's reasons to use the lowest priority.
@@ -106,7 +110,13 @@ func (s *Speaker) setTentative(in *instance, reason *bool, on bool) {
 	}
 	*reason = on
 	hasReason := func(m *instance) bool { return m.tentative.byVeto || m.tentative.byDispute }
-	s.Enqueue(&vrrp.Tentative{Instance: in.ID, On: on || slices.ContainsFunc(in.unit, hasReason)})
+	s.Enqueue(&vrrp.Tentative{Instance: in.ID, On: on || slices.ContainsFunc(in.unit, hasReason), Reason: in.assignment.reason()})
+}
+
+// mayInsist reports whether a successor may use its proof. Where a provider sends it the clients, it may even
+// if it is not healthy, because a planned move to a better node costs them less.
+func (s *Speaker) mayInsist(in *instance) bool {
+	return in.assignment == AssignedHere || s.isHealthy(in)
 }
 
 // isHealthy reports whether an instance has the current configuration as far as is known, and no failed
@@ -128,7 +138,7 @@ func (s *Speaker) admitRival(now vrrp.Instant, in *instance, a speaker.Advert) b
 		return true
 	}
 	if veto.Outranks(a.Priority, a.Source, in.Priority, in.Source) {
-		ignored := in.successor.Ignores(now, a.Source, in.Config.AdvertInterval, s.isHealthy(in))
+		ignored := in.successor.Ignores(now, a.Source, in.Config.AdvertInterval, s.mayInsist(in))
 		s.schedule(in)
 		return !ignored
 	}
@@ -192,7 +202,7 @@ func (s *Speaker) sendNotice(now vrrp.Instant, in *instance, p *peer) {
 	if in.veto == nil || !in.veto.Listens(p.Node) {
 		return
 	}
-	if notice, due := in.successor.Notice(now, p.Node, p.lastSent, s.isHealthy(in)); due {
+	if notice, due := in.successor.Notice(now, p.Node, p.lastSent, s.mayInsist(in)); due {
 		s.sendVetoMessage(in, &veto.Ask{To: []veto.NodeID{p.Node}, Nonce: uint64(notice)})
 	}
 }

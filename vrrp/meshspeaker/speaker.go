@@ -173,6 +173,7 @@ type instance struct {
 	foundAt vrrp.Instant
 
 	// The state for package dispute.
+	assignment  Assignment
 	successor   dispute.Successor
 	incumbent   dispute.Incumbent
 	release     dispute.Release

@@ -126,7 +126,7 @@ func (s *Service) write(ctx context.Context, u *unit, a *mover.Move) error {
 		s.beginOverlap(ctx, u, a.Member)
 	}
 	var lease time.Time // zero if no lease is needed
-	if !a.Sure || slices.ContainsFunc(u.parts, func(p part) bool { return p.Quorum }) {
+	if !a.Sure || u.isLeased() {
 		var err error
 		if lease, err = s.held(ctx, u); err != nil {
 			return err

@@ -13,12 +13,14 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"net/netip"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/cloud/provider"
+	"github.com/keepmesh/keepmesh/daemon/control/cloud/traffic"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/core/mover"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
@@ -39,6 +41,12 @@ type Settings struct {
 	Maintained func() bool
 	// Overlap passes a request to the vrrp process. If nil, this node accepts no traffic as a backup.
 	Overlap func(context.Context, *ipc.Overlap) error
+	// Assign tells the vrrp process where the provider has a master's addresses. It may be nil.
+	Assign  func(context.Context, *ipc.Assignment) error
+	Company func() Company // nil for a node without a cluster
+	// Arrives and Answers observe the network; nil for the functions of package traffic.
+	Arrives func(context.Context, traffic.Clients) (bool, error)
+	Answers func(ctx context.Context, to netip.AddrPort, dev string) bool
 	Scripts *script.Executor
 	Open    func(*Instance) (provider.Provider, error) // creates a provider; nil for the default
 }
@@ -60,6 +68,7 @@ type Service struct {
 	node     string
 	units    []*unit
 	backends []*backend
+	hasMet   bool // this process has met another node, or has been a cluster by itself
 
 	wake bell.Bell
 	life context.Context
@@ -76,6 +85,15 @@ func New(h host.Host, set Settings) *Service {
 	}
 	if set.Prolong == nil {
 		set.Prolong = func(ctx context.Context, _ ...string) (ipc.Snapshot, error) { return h.Snapshot(ctx) }
+	}
+	if set.Company == nil {
+		set.Company = func() Company { return Company{} }
+	}
+	if set.Arrives == nil {
+		set.Arrives = traffic.Arrives
+	}
+	if set.Answers == nil {
+		set.Answers = traffic.Answers
 	}
 	s := &Service{host: h, set: set, log: set.Log, began: time.Now(), wake: bell.New()}
 	if s.set.Open == nil {
@@ -143,6 +161,7 @@ func (s *Service) Apply(node string, all []Instance) {
 			previous = slices.Delete(slices.Clone(previous), at, at+1)
 		} else { // the previous unit may have been moving the addresses away
 			u.seen = slices.ContainsFunc(previous, func(o *unit) bool { return o.holds && o.name == u.name })
+			u.inherit(previous)
 			added = append(added, u)
 		}
 		s.units = append(s.units, u)
@@ -201,6 +220,7 @@ func (s *Service) Challenged(instance string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if u := s.unitOf(instance); u != nil {
+		u.challengedAt = time.Now()
 		u.machine.Recheck(s.now())
 		s.wakeUp()
 	}
@@ -239,14 +259,23 @@ func (s *Service) turn() (next time.Duration, news <-chan struct{}) {
 		return time.Hour, news
 	}
 	members, paused := s.host.Members(), s.set.Maintained()
+	company := s.set.Company()
+	s.hasMet = s.hasMet || len(members) > 0 || company.Quorum
 	next = idle
 	for _, u := range s.units {
 		now := s.now()
 		u.machine.Pause(paused)
-		if u.learn(members) {
+		u.machine.Standing(now, company.standing())
+		hasChanged := u.learn(members)
+		if u.hear(now, members) || hasChanged {
 			u.machine.Recheck(now)
 		}
-		u.watch(now, &snap)
+		u.forgetAbsent()
+		if i := snap.Named(u.parts[0].Instance.Instance); i != nil {
+			holds := u.state(&snap, i)
+			s.admit(u, now, i, holds, company)
+			u.watch(now, &snap, i, holds && u.newcomer.verdict == mover.Proceed)
+		}
 		if last, unable := u.leaves() != nil, u.unable() != nil; last != u.last || unable != u.wasUnable {
 			u.last, u.wasUnable = last, unable
 			s.busy.Go(s.publish)
@@ -255,6 +284,11 @@ func (s *Service) turn() (next time.Duration, news <-chan struct{}) {
 			s.do(u, a)
 		}
 		s.renewOverlap(u)
+		s.watchTraffic(u, now)
+		s.shareAssignment(u, now)
+		if u.holds && len(members) == 1 && !u.isLeased() {
+			next = min(next, pairTurn)
+		}
 		if at, ok := u.machine.Deadline(); ok {
 			next = min(next, max(at-now, time.Millisecond))
 		}

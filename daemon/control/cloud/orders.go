@@ -140,19 +140,21 @@ func (s *Service) await(ctx context.Context, u *unit, gone chan error) error {
 	return errors.New("the provider has not switched in time")
 }
 
-// Overrides lowers this node's priority if the addresses cannot be moved here but can to another
-// node. It never affects a holder.
+// Overrides bars a newcomer from addresses that another machine serves. It also lowers the priority of a
+// backup if the addresses cannot be moved here but can to another node.
 func (s *Service) Overrides() host.OverrideFunc {
 	return func(i *ipc.InstanceStatus) host.Override {
-		if i.IsMaster() {
-			return host.Override{}
-		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if u := s.unitOf(i.Name); u != nil {
-			if err := u.leaves(); err != nil {
-				return host.Leave(i, "provider: "+err.Error())
-			}
+		u := s.unitOf(i.Name)
+		if u == nil {
+			return host.Override{}
+		}
+		if u.newcomer.verdict == mover.Wait {
+			return host.Override{Barred: barred, Cause: barred}
+		}
+		if err := u.leaves(); err != nil && !i.IsMaster() {
+			return host.Leave(i, "provider: "+err.Error())
 		}
 		return host.Override{}
 	}

@@ -116,7 +116,8 @@ func (s *Service) updateAlarm(u *unit, now time.Duration) {
 			text += "; the address may be unreachable"
 		}
 	case v.Away > 0 && now-v.Away > alarmDelay && elsewhere != "":
-		text = u.name + " is held here, and " + elsewhere + "; clients do not reach this node until it is moved back"
+		text = u.name + " is held here, and " + elsewhere + "; clients do not reach this node. If that machine is down, assign the address " +
+			"to this node at the provider"
 	case !v.Seen && elsewhere == "" && now-v.Held > 2*alarmDelay:
 		if text = u.name + " is held here, but the provider does not confirm that it is assigned here"; v.Moving != "" {
 			text = u.name + " is held here, but the provider is still moving it"

@@ -46,6 +46,13 @@ type unit struct {
 	successor  string    // of the current or last planned move
 	overlapped bool      // that node has agreed to accept traffic before it takes over
 	renewed    time.Time // when it was last asked to
+
+	newcomer     newcomer
+	challengedAt time.Time          // when another node last advertised while this one held
+	endSample    context.CancelFunc // of the running sample of the traffic, or nil
+	sampleFailed bool
+	assignment   sentAssignment
+	isSharing    bool // assignment is on its way to the vrrp process
 }
 
 // how long a node is the last choice after a move to it failed
@@ -106,6 +113,7 @@ type member struct {
 	spare         bool              // it could take over, if only as the last choice
 	inMaintenance bool              // it is in maintenance
 	unnamed       bool              // it is in a pool but not the heir, whose priority may be rising just now
+	silence       silence
 }
 
 // leaves returns why other nodes should take over first, or nil if there is no reason or none can.
@@ -134,6 +142,7 @@ func newUnit(all []Instance, backendOf func(*Instance) *backend) *unit {
 		cfg.Addresses = append(cfg.Addresses, all[n].Addresses...)
 		cfg.Steady = max(cfg.Steady, all[n].PreemptDelay)
 	}
+	cfg.Leased = u.isLeased()
 	u.machine = mover.New(cfg)
 	return u
 }
@@ -152,19 +161,33 @@ func (u *unit) answer(err error) {
 	u.waiters = nil
 }
 
+// isReady reports whether each backend has this node's ID, or has failed to get it.
+func (u *unit) isReady() bool {
+	return !slices.ContainsFunc(u.parts, func(p part) bool { return p.backend.self == "" && !p.backend.tried })
+}
+
+// pace returns the interval between reads when all is well.
+func (u *unit) pace() (pace time.Duration) {
+	for _, p := range u.parts {
+		pace = max(pace, p.backend.timing().Interval)
+	}
+	return pace
+}
+
+// state records when the state of the unit's first instance began, and reports whether that is MASTER.
+func (u *unit) state(snap *ipc.Snapshot, i *ipc.InstanceStatus) (isMaster bool) {
+	if u.lastChange.At.After(snap.At) {
+		u.since = u.lastChange.At
+		return u.lastChange.To == ipc.Master
+	}
+	u.since = i.Since
+	return i.IsMaster()
+}
+
 // watch passes the vrrp process's state and the members to the Machine.
-func (u *unit) watch(now time.Duration, snap *ipc.Snapshot) {
-	i := snap.Named(u.parts[0].Instance.Instance)
-	if i == nil {
-		return
-	}
-	ready := !slices.ContainsFunc(u.parts, func(p part) bool { return p.backend.self == "" && !p.backend.tried })
-	if ready {
+func (u *unit) watch(now time.Duration, snap *ipc.Snapshot, i *ipc.InstanceStatus, holds bool) {
+	if u.isReady() {
 		u.machine.Self(here)
-	}
-	holds := i.IsMaster()
-	if u.since = i.Since; u.lastChange.At.After(snap.At) {
-		holds, u.since = u.lastChange.To == ipc.Master, u.lastChange.At
 	}
 	began := u.seen || snap.At.Sub(i.Since) < lately
 	if u.holds && !holds {
@@ -181,14 +204,14 @@ func (u *unit) watch(now time.Duration, snap *ipc.Snapshot) {
 		// With nopreempt the addresses stay, unless this node has lowered its priority to give them
 		// up.
 		m.Better = m.Rank > i.Effective && (!u.parts[0].NoPreempt || i.Effective <= 1)
+		if u.assignment.Assignment == mover.Elsewhere { // the low priority only lasts until the addresses are here
+			m.Better = false
+		}
 		all = append(all, m)
 	}
-	u.machine.Members(i.Effective, all)
-	pace := time.Duration(0)
-	for _, p := range u.parts {
-		pace = max(pace, p.backend.timing().Interval)
-	}
-	u.machine.Pace(pace)
+	u.machine.Members(all)
+	u.machine.Pace(u.pace())
+	u.machine.Confirms(!slices.ContainsFunc(u.parts, func(p part) bool { return !p.backend.timing().Confirms }))
 }
 
 const here provider.Target = "." // stands for this node; no real node can have this name
@@ -238,7 +261,10 @@ func (u *unit) learn(nodes []mesh.Node) (changed bool) {
 		if m != nil {
 			m.Able = m.Able && m.Ready
 			previous := u.members[node.Name]
-			changed = changed || previous != nil && !previous.since.Equal(m.since)
+			if previous != nil {
+				changed = changed || !previous.since.Equal(m.since)
+				m.silence, m.SilentSince = previous.silence, previous.SilentSince
+			}
 			u.members[node.Name] = m
 		}
 	}

@@ -9,9 +9,9 @@
 //   - A new holder moves the address at once, without a query.
 //   - An address is only moved again if it is known to be elsewhere. An error, or a read soon
 //     after a move, is no evidence.
-//   - An address is taken back at once from a member that does not hold it. With an unreachable
-//     member the pauses grow, so that two partitioned nodes do not fight over it. A foreign
-//     machine loses it three times in ten minutes, and then keeps it.
+//   - An address is taken back at once from a member that does not hold it. It stays with a
+//     member that holds, and with an unreachable one unless there is evidence that this node serves
+//     the clients better. A foreign machine loses it three times in ten minutes, and then keeps it.
 //   - In a handover the holder first moves the address to its successor. It keeps replying until
 //     the provider has switched, and keeps the address if that fails.
 //
@@ -72,6 +72,8 @@ type Member struct {
 	Ready  bool            // it has reached the provider recently
 	Able   bool            // it is Ready and could take the instance now
 	Better bool            // it would preempt this node under VRRP
+	// SilentSince is when it last replied, if it is unreachable and Holds may be outdated; otherwise 0.
+	SilentSince time.Duration
 }
 
 // View is a snapshot of the machine, for status.

@@ -15,7 +15,7 @@ const (
 	returned              // a planned move has failed
 	retried               // they are here, and the last write has failed
 	free                  // they are unassigned, or at a member that does not hold
-	silent                // they are at a member that is unreachable or also holds
+	silent                // they are at a member that is unreachable
 	foreign               // they are at a machine that is not a member
 )
 
@@ -38,14 +38,12 @@ const (
 
 	freeTime  = 10 * time.Minute
 	freeTries = 3 // immediate moves within freeTime
-
-	silentPause = 2 * time.Minute
-	longSilent  = 32 * time.Minute
 )
 
-func (m *Machine) lossesOf(c cause, since time.Duration) (n int) {
+// earlierLosses counts the losses since an instant, without the current one of s, whose move may be failing.
+func (m *Machine) earlierLosses(s *addressState, c cause, since time.Duration) (n int) {
 	for _, l := range m.losses {
-		if l.cause == c && l.at >= since {
+		if l.cause == c && l.at >= since && l.at < s.lost {
 			n++
 		}
 	}
@@ -69,15 +67,21 @@ func (m *Machine) judge(now time.Duration, places []provider.Place) (here bool) 
 		if found.Known && found.At != s.left {
 			s.left = ""
 		}
+		wasHere := m.isHere(*s)
 		s.place = found
 		if !found.Known {
 			continue
 		}
 		if all[found.At]++; found.At == m.self {
+			if !wasHere {
+				s.hereSince = now
+			}
+			s.hereUntil = now
 			s.due, s.lost, m.had, m.seen = never, never, true, true
 			continue
 		}
-		if now >= m.quiet && m.handover == nil && s.left == "" && (s.due == never || s.cause >= free) {
+		isCurrent := now >= m.quiet || m.confirms && s.hereUntil > m.wrote
+		if isCurrent && m.handover == nil && s.left == "" && (s.due == never || s.cause >= free) {
 			m.lose(now, s)
 		}
 	}
@@ -106,38 +110,24 @@ func (m *Machine) lose(now time.Duration, s *addressState) {
 	holder := m.memberAt(s.place.At)
 	wait := time.Duration(0)
 	switch {
-	case s.place.At == "" || holder != nil && holder.Heard && !holder.Holds:
+	case s.place.At == "" || holder != nil && (m.cfg.Leased || !holder.Holds && !holder.isSilent()):
 		s.cause = free
-		if n := m.lossesOf(free, now-freeTime); n >= freeTries {
+		if n := m.earlierLosses(s, free, now-freeTime); n >= freeTries {
 			wait = backoff.Delay(settling, 8*settling, n-freeTries)
 		}
-	case holder != nil:
-		s.cause = silent
-		wait = m.backoffFor(holder, m.lossesOf(silent, now-lossAge))
-		if !m.seen { // the provider accepted the move, but did not carry it out
-			wait = min(wait, max(m.wrote+m.cfg.Switch-s.lost, 0))
-		}
+	case holder != nil && !holder.isSilent(): // it holds too, and serves the clients
+		return
+	case holder != nil || m.standing == Apart:
+		s.due, s.cause = m.reclaimAt(now, s, holder), silent
+		return
 	default:
 		s.cause = foreign
-		if m.lossesOf(foreign, now-foreignWindow) >= foreignTries {
+		if m.earlierLosses(s, foreign, now-foreignWindow) >= foreignTries {
 			s.left = s.place.At
 			return
 		}
 	}
 	s.due = s.lost + wait
-}
-
-// backoffFor returns how long to leave the addresses with a member that may also hold, when both
-// reach the provider but not each other.
-func (m *Machine) backoffFor(o *Member, times int) time.Duration {
-	greater := m.rank > o.Rank || m.rank == o.Rank && m.self > o.Target
-	if greater && times == 0 {
-		return 0
-	}
-	if !greater {
-		times += 2
-	}
-	return backoff.Delay(silentPause, longSilent, times-1)
 }
 
 func (m *Machine) memberAt(t provider.Target) *Member {

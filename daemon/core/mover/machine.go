@@ -27,6 +27,8 @@ const (
 	// blind is how many reads may fail before a holder moves an address whose location it does not
 	// know.
 	blind = 3
+	// quickRetries is how often a locked move is retried without a backoff.
+	quickRetries = 10
 )
 
 // Config holds the addresses of one instance and the timing of provider calls.
@@ -35,6 +37,7 @@ type Config struct {
 	Pace      time.Duration // interval between reads when all is well
 	Steady    time.Duration // how long another member must be better before it gets the addresses
 	Switch    time.Duration // timeout for the provider to switch
+	Leased    bool          // a lease ensures that no other node holds
 }
 
 // Machine decides when to query the provider and when to move the addresses of one instance. It
@@ -42,9 +45,13 @@ type Config struct {
 type Machine struct {
 	cfg     Config
 	self    provider.Target
-	rank    int // this node's effective priority
 	members []Member
 	paused  bool
+
+	standing      Standing
+	standingSince time.Duration
+	confirms      bool          // the provider reports an accepted move that it does not carry out
+	servedAt      time.Duration // when a client last reached this node while a member was silent
 
 	holds     bool
 	since     time.Duration  // when holds last changed
@@ -88,6 +95,8 @@ type addressState struct {
 	due   time.Duration   // when to move it here
 	cause cause           // why it is due
 	left  provider.Target // the foreign machine that keeps it, or empty
+	// the first and the last read of its latest stay here; 0 if there was none in this term
+	hereSince, hereUntil time.Duration
 }
 
 // New returns a Machine that does not hold the instance and does not know where the addresses are.
@@ -114,8 +123,15 @@ func (m *Machine) paced(d time.Duration) time.Duration {
 	return min(max(d, d*(m.cfg.Pace/time.Second)/(usualPace/time.Second)), max(m.cfg.Pace, fastPoll))
 }
 
-// Members sets this node's effective priority and the state of the other nodes.
-func (m *Machine) Members(rank int, all []Member) { m.rank, m.members = rank, all }
+// Members sets the state of the other nodes.
+func (m *Machine) Members(all []Member) {
+	m.members = all
+	mayHold := func(o Member) bool { return o.Holds || o.isSilent() }
+	isReunited := slices.ContainsFunc(all, func(o Member) bool { return o.Heard && !mayHold(o) })
+	if isReunited && !slices.ContainsFunc(all, mayHold) { // the next partition starts without a backoff
+		m.losses = slices.DeleteFunc(m.losses, func(l loss) bool { return l.cause == silent })
+	}
+}
 
 // Pause keeps the Machine from taking addresses back during maintenance. Afterwards it tries again
 // for those that it left with a foreign machine.
@@ -242,6 +258,9 @@ func (m *Machine) Moved(now time.Duration, id int, err error) {
 		}
 		m.failed(now, e)
 		m.retry, m.unable = now+pause(e, m.misses), 0
+		if e.Kind == provider.Busy && m.confirms && m.misses <= quickRetries {
+			m.retry = now + pause(e, 1) // another node's move holds the lock, and clients may be waiting
+		}
 		// An uncertain write would have shown within the provider's switching time.
 		if e.Unable() || changed && now-m.missed >= m.cfg.Switch {
 			m.unable = now
@@ -342,6 +361,7 @@ func (m *Machine) Reassert(now time.Duration) {
 // Recheck polls the provider at once, and fast for a while. Another node may have held briefly and
 // moved the addresses.
 func (m *Machine) Recheck(now time.Duration) {
+	m.quiet = min(m.quiet, m.wrote+settling)               // that node, and not a slow provider, may explain the last reads
 	if m.wary = now + fastPollPeriod; m.failedReads == 0 { // otherwise keep the backoff
 		m.pollAt = min(m.pollAt, max(now, m.asked+m.paced(fastPoll)))
 	}

@@ -15,7 +15,7 @@ func TestAnInheritedDelayContinues(t *testing.T) {
 		m.InheritBetter(time.Second, "lb2", 40*time.Second)
 		m.Hold(time.Second, true, false)
 		m.Flush(time.Second)
-		m.Members(100, []Member{{Name: member, Target: "there", Rank: 200, Heard: true, Ready: true, Able: true, Better: true}})
+		m.Members([]Member{{Name: member, Target: "there", Rank: 200, Heard: true, Ready: true, Able: true, Better: true}})
 		m.Flush(3 * time.Second)
 		if name, lasted := m.Better(3 * time.Second); name != member || lasted != want {
 			t.Errorf("%s has been better for %s, want %s for %s", name, lasted, member, want)

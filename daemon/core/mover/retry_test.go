@@ -15,7 +15,7 @@ var vip = netip.MustParseAddr("10.0.0.100")
 func drive(pace, length time.Duration, give bool, moved func(*Move) error) (out []Action) {
 	m := New(Config{Addresses: []netip.Addr{vip}, Pace: pace, Steady: time.Second, Switch: 90 * time.Second})
 	m.Self("here")
-	m.Members(100, []Member{{Name: "lb2", Target: "there", Heard: true, Ready: true, Able: true}})
+	m.Members([]Member{{Name: "lb2", Target: "there", Heard: true, Ready: true, Able: true}})
 	m.Hold(time.Second, true, false)
 	if give {
 		m.Give(time.Second, "lb2")

@@ -162,12 +162,12 @@ var rules = map[string]func(injectBug func(*Machine)) error{
 		}
 		return nil
 	},
-	"two partitioned nodes do not make the address flap": func(injectBug func(*Machine)) error {
+	"without evidence a partition moves the address once": func(injectBug func(*Machine)) error {
 		w := begun(injectBug)
 		w.cut[[2]int{0, 1}] = true
 		before := w.changes
 		w.until(w.now + time.Hour)
-		if n := w.changes - before; n > 8 {
+		if n := w.changes - before; n != 1 {
 			return fmt.Errorf("it moved %d times in an hour", n)
 		}
 		w.cut[[2]int{0, 1}] = false
@@ -259,7 +259,7 @@ func TestFailedPlannedMoveIsRolledBack(t *testing.T) {
 	} {
 		m := New(Config{Addresses: all, Pace: time.Minute, Steady: time.Second, Switch: time.Minute})
 		m.Self("here")
-		m.Members(100, []Member{{Name: "lb2", Target: "there", Rank: 200, Heard: true, Ready: true, Able: true}})
+		m.Members([]Member{{Name: "lb2", Target: "there", Rank: 200, Heard: true, Ready: true, Able: true}})
 		m.Hold(time.Second, true, false)
 		if err := m.Give(time.Second, "lb2"); err != nil {
 			t.Fatal(err)
@@ -277,7 +277,7 @@ func TestFailedPlannedMoveIsRolledBack(t *testing.T) {
 			t.Fatalf("%s: the first moves are %+v", name, gift)
 		}
 		if c.dies {
-			m.Members(100, []Member{{Name: "lb2", Target: "there", Rank: 200}})
+			m.Members([]Member{{Name: "lb2", Target: "there", Rank: 200}})
 			if early := moves(); len(early) != 0 {
 				t.Errorf("%s: two writes at a time: %+v", name, early)
 			}
@@ -294,7 +294,7 @@ func TestFailedPlannedMoveIsRolledBack(t *testing.T) {
 func TestHungReadDelaysNothing(t *testing.T) {
 	m := New(Config{Addresses: []netip.Addr{netip.MustParseAddr("10.0.0.100")}, Pace: time.Minute, Steady: time.Second, Switch: time.Minute})
 	m.Self("here")
-	m.Members(100, []Member{{Name: "lb2", Target: "there", Rank: 200, Heard: true, Ready: true, Able: true}})
+	m.Members([]Member{{Name: "lb2", Target: "there", Rank: 200, Heard: true, Ready: true, Able: true}})
 	m.Hold(time.Second, true, false)
 	m.Flush(time.Second)
 	hangs := m.reading
@@ -315,7 +315,7 @@ func TestFailureReasonIsPerMember(t *testing.T) {
 	m.Self("here")
 	m.Hold(time.Second, true, false)
 	better := func(name string) {
-		m.Members(100, []Member{{Name: name, Target: "there", Rank: 200, Heard: true, Ready: true, Able: true, Better: true}})
+		m.Members([]Member{{Name: name, Target: "there", Rank: 200, Heard: true, Ready: true, Able: true, Better: true}})
 		m.Flush(time.Second)
 	}
 	better("lb2")
@@ -356,7 +356,7 @@ func TestAddressOnUnreachableNodeIsReportedAway(t *testing.T) {
 	a := netip.MustParseAddr("10.0.0.100")
 	m := New(Config{Addresses: []netip.Addr{a}, Pace: time.Minute, Steady: time.Second, Switch: time.Minute})
 	m.Self("here")
-	m.Members(100, []Member{{Name: "lb2", Target: "there", Rank: 200}})
+	m.Members([]Member{{Name: "lb2", Target: "there", Rank: 200, SilentSince: time.Second}})
 	m.Hold(time.Second, true, false)
 	m.Flush(time.Second)
 	m.Found(time.Second, m.reading, []provider.Place{{Address: a, At: "here", Known: true}}, nil)
@@ -380,7 +380,7 @@ func TestInjectedBugsAreFound(t *testing.T) {
 	for name, injectBug := range map[string]func(*Machine){
 		"an unreachable member counts as having released the address": func(m *Machine) {
 			for n := range m.members {
-				m.members[n].Heard, m.members[n].Holds = true, false
+				m.members[n].SilentSince, m.members[n].Holds = 0, false
 			}
 		},
 		"reclaims are forgotten": func(m *Machine) { m.losses = nil },

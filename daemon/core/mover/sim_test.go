@@ -50,6 +50,10 @@ type simNode struct {
 	control  bool // its control process runs
 	priority int
 	life     int
+	// silent has, by node, since when this one has not heard it.
+	silent [3]time.Duration
+	// hasClients means that client traffic arrives while the provider has the address here.
+	hasClients bool
 }
 
 // instance is one address, with the provider faults that affect only this address.
@@ -92,6 +96,7 @@ type cloud struct {
 	barred            map[int]bool // nodes that may only read
 	mute              map[int]bool // nodes whose moves get neither effect nor response
 	errors            int          // per cent of calls that fail
+	confirms          bool         // it reports a move that is not carried out
 	halves            bool         // it unassigns an address before it assigns it
 	reportsCompletion bool         // a move returns on completion, and the previous holder trusts that result for a while
 }
@@ -237,16 +242,36 @@ func (w *world) step() {
 
 func (w *world) run(i *instance, x *simNode) {
 	members := make([]Member, 0, len(w.nodes))
-	for _, o := range w.nodes {
-		if o != x {
-			able := w.reaches(o) && !w.cloud.barred[o.id]
-			members = append(members, Member{
-				Name: strconv.Itoa(o.id), Target: target(o.id), Heard: w.hears(x, o) && o.control, Holds: i.on[o.id].holds, Rank: o.priority, Ready: able, Able: able, Better: o.priority > x.priority,
-			})
-		}
-	}
 	m := i.on[x.id].machine
-	m.Members(x.priority, members)
+	alive := 1
+	for _, o := range w.nodes {
+		if o == x {
+			continue
+		}
+		heard := w.hears(x, o) && o.control
+		if heard {
+			alive++
+			x.silent[o.id] = 0
+		} else if x.silent[o.id] == 0 {
+			x.silent[o.id] = w.now
+			m.Recheck(w.now)
+		}
+		able := w.reaches(o) && !w.cloud.barred[o.id]
+		members = append(members, Member{
+			Name: strconv.Itoa(o.id), Target: target(o.id), Heard: heard, SilentSince: x.silent[o.id], Holds: i.on[o.id].holds,
+			Rank: o.priority, Ready: able, Able: able, Better: o.priority > x.priority,
+		})
+	}
+	m.Members(members)
+	standing := Apart
+	if 2*alive > max(len(w.nodes), 2) {
+		standing = InQuorum
+	}
+	m.Standing(w.now, standing)
+	m.Confirms(w.cloud.confirms)
+	if m.NeedsTraffic() && x.hasClients && i.at == target(x.id) {
+		m.Served(w.now)
+	}
 	if w.injectBug != nil {
 		w.injectBug(m)
 	}

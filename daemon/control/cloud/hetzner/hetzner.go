@@ -179,6 +179,9 @@ func (p *Provider) Move(ctx context.Context, addresses []netip.Addr, to provider
 	return provider.Join(results...)
 }
 
+// Timing implements provider.Timed. Each move is an action, whose failure is reported.
+func (p *Provider) Timing() provider.Timing { return provider.Timing{Confirms: true} }
+
 // moveFloating assigns floating IPs with one call each, in parallel. It waits for the actions until
 // ctx ends, because only they report a failure. An unknown address does not hold up the others.
 func (p *Provider) moveFloating(ctx context.Context, addresses []netip.Addr, to provider.Target, server int64) error {

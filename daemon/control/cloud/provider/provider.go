@@ -88,6 +88,9 @@ type Timed interface{ Timing() Timing }
 type Timing struct {
 	Interval time.Duration // between polls
 	Lag      time.Duration // how long traffic may reach the previous holder after Read shows a move
+	// Confirms means that Move or a later Read reports every accepted move that is not carried out, and that
+	// Read is never outdated.
+	Confirms bool
 }
 
 // A Prober runs further read-only checks for `keepmesh preflight`.

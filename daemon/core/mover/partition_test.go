@@ -1,0 +1,163 @@
+package mover
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+// partition separates a node from all others, and returns how often the address has moved so far.
+func (w *world) partition(id int) (changes int) {
+	for _, o := range w.nodes {
+		if o.id != id {
+			w.cut[[2]int{min(id, o.id), max(id, o.id)}] = true
+		}
+	}
+	return w.changes
+}
+
+func (w *world) mustBeAt(t *testing.T, node, changes int) {
+	t.Helper()
+	if w.at != target(node) || w.changes != changes {
+		t.Fatalf("the address is at %s after %d moves, want %s after %d\n%s", w.at, w.changes, target(node), changes, strings.Join(w.trace, "\n"))
+	}
+}
+
+func TestPartitionOfAPairEndsWhereTheClientsAre(t *testing.T) {
+	for name, c := range map[string]struct {
+		hasClients  [2]bool // the holder and the backup
+		node, moves int
+	}{
+		"the holder is cut off": {[2]bool{false, true}, 1, 1},
+		"the backup is cut off": {[2]bool{true, false}, 0, 2},
+		"clients reach both":    {[2]bool{true, true}, 0, 2},
+		"there is no traffic":   {[2]bool{false, false}, 1, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			for _, confirms := range []bool{false, true} {
+				w := begun(nil)
+				w.cloud.confirms = confirms
+				w.nodes[0].hasClients = true
+				w.until(w.now + time.Minute)
+				w.nodes[0].hasClients = c.hasClients[0]
+				w.nodes[1].hasClients = c.hasClients[1]
+				moves := w.partition(1) + c.moves
+				w.until(w.now + 15*time.Second)
+				w.mustBeAt(t, c.node, moves)
+				w.until(w.now + 3*time.Hour)
+				w.mustBeAt(t, c.node, moves)
+				winner := w.on[c.node].machine.Assignment(w.now)
+				loser := w.on[1-c.node].machine.Assignment(w.now)
+				if winner != Here || loser != Elsewhere {
+					t.Errorf("the assignments are %d and %d", winner, loser)
+				}
+			}
+		})
+	}
+}
+
+// The backup's slow move locks the address, so the holder's first attempts fail.
+func TestLockedReclaimIsRetried(t *testing.T) {
+	w := begun(nil)
+	w.cloud.confirms = true
+	w.nodes[0].hasClients = true
+	moves := w.partition(1) + 2
+	for w.at == target(0) {
+		w.step()
+	}
+	w.busy = w.now + 11*time.Second
+	w.until(w.busy + 3500*time.Millisecond)
+	w.mustBeAt(t, 0, moves)
+}
+
+func TestEachPartitionStartsWithoutABackoff(t *testing.T) {
+	w := begun(nil)
+	w.nodes[0].hasClients = true
+	for range 3 {
+		moves := w.partition(1) + 2
+		w.until(w.now + 15*time.Second)
+		w.mustBeAt(t, 0, moves)
+		clear(w.cut)
+		w.until(w.now + 20*time.Second)
+	}
+}
+
+// The survivor of a failover serves for a while, and the other node boots without a path to it.
+func TestEstablishedSuccessorTakesTheAddressBack(t *testing.T) {
+	w := begun(nil)
+	w.nodes[1].hasClients = true
+	w.die(w.nodes[0])
+	w.until(w.now + 5*time.Minute)
+	moves := w.partition(0) + 2
+	w.boot(w.nodes[0])
+	w.until(w.now + time.Hour)
+	w.mustBeAt(t, 1, moves)
+}
+
+// Clients reached the holder early in the partition, but no longer when it loses the address.
+func TestOldTrafficIsNoEvidence(t *testing.T) {
+	w := begun(nil)
+	w.nodes[0].hasClients = true
+	w.die(w.nodes[1])
+	w.until(w.now + 5*time.Minute)
+	w.nodes[0].hasClients = false
+	w.until(w.now + time.Minute)
+	moves := w.partition(1) + 1
+	w.boot(w.nodes[1])
+	w.until(w.now + time.Hour)
+	w.mustBeAt(t, 1, moves)
+}
+
+func TestQuorumIsEvidence(t *testing.T) {
+	for cutOff, c := range map[int]struct{ node, moves int }{0: {1, 1}, 2: {0, 2}} {
+		w := newWorld(1, 3, 1)
+		w.until(2 * time.Minute)
+		moves := w.partition(cutOff) + c.moves
+		w.until(w.now + 15*time.Second)
+		w.mustBeAt(t, c.node, moves)
+		w.until(w.now + time.Hour)
+		w.mustBeAt(t, c.node, moves)
+	}
+}
+
+// A node that has met no peer cannot tell one from a foreign machine.
+func TestLoneNodeDoesNotFightAnUnknownMachine(t *testing.T) {
+	w := newWorld(1, 1, 1)
+	w.until(20 * time.Second)
+	w.assign(w.instance, foreignHost)
+	w.until(time.Hour)
+	if w.at != foreignHost || w.writes != 1 {
+		t.Errorf("the address is at %s after %d writes", w.at, w.writes)
+	}
+}
+
+// The pause after unconfirmed moves doubles, but must not outlast the rival that explains them.
+func TestRecheckShortensTheQuietPeriod(t *testing.T) {
+	w := begun(nil)
+	m := w.on[0].machine
+	m.wrote = w.now
+	m.quiet = w.now + longSettling
+	w.assign(w.instance, target(1))
+	m.Recheck(w.now)
+	w.until(w.now + settling + 5*time.Second)
+	if err := w.settled(); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestAssignmentOfANewHolder(t *testing.T) {
+	w := begun(nil)
+	w.cloud.deaf[1] = true
+	w.partition(1)
+	m := w.on[1].machine
+	for m.write == nil {
+		w.step()
+	}
+	if got := m.Assignment(w.now); got != Here {
+		t.Errorf("during its first move the assignment is %d", got)
+	}
+	w.until(w.now + 10*time.Second)
+	if got := m.Assignment(w.now); got != Elsewhere {
+		t.Errorf("after failed moves the assignment is %d", got)
+	}
+}
