@@ -233,7 +233,7 @@ const (
 	KeyUnusable Code = "key_unusable"
 	// CertificateUnusable: the certificates of the tls block cannot be reloaded.
 	CertificateUnusable Code = "certificate_unusable"
-	// CertificateExpiring: this node's certificate expires soon.
+	// CertificateExpiring: this node's certificate or its CA expires soon.
 	CertificateExpiring Code = "certificate_expiring"
 	// DiskUnwritable: data_dir is not writable.
 	DiskUnwritable Code = "disk_unwritable"

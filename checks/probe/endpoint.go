@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
@@ -210,4 +211,13 @@ func printable(text string) string {
 	const maxLength = 200
 	quoted := strconv.QuoteToASCII(text[:min(len(text), maxLength)])
 	return strings.ReplaceAll(quoted[1:len(quoted)-1], `\"`, `"`)
+}
+
+// Certificates returns the client's chain in DER, and the verified chains of the server, as the last
+// checks have used them. It must not be called during a Check.
+func (e *Endpoint) Certificates() (client [][]byte, server [][]*x509.Certificate) {
+	if e.verifier == nil {
+		return nil, nil
+	}
+	return e.verifier.client.Certificate, e.verifier.chains
 }

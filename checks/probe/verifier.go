@@ -22,10 +22,11 @@ type verifier struct {
 	readFile          func(string) ([]byte, error)
 
 	roots     *x509.CertPool
-	pem       []byte          // the content of caFile that roots was parsed from
-	client    tls.Certificate // the zero value sends none
-	clientPEM [2][]byte       // the content of certFile and keyFile that client was parsed from
-	requested bool            // the server of the current connection has asked for a client certificate
+	pem       []byte                // the content of caFile that roots was parsed from
+	client    tls.Certificate       // the zero value sends none
+	clientPEM [2][]byte             // the content of certFile and keyFile that client was parsed from
+	chains    [][]*x509.Certificate // of the last server that was verified
+	requested bool                  // the server of the current connection has asked for a client certificate
 }
 
 // config returns the configuration for one connection, or nil for a nil verifier.
@@ -109,9 +110,11 @@ func (v *verifier) verify(state tls.ConnectionState) error {
 		opts.Intermediates.AddCert(c)
 	}
 	named := withCommonName(leaf)
-	if _, err := named.Verify(opts); err != nil {
+	chains, err := named.Verify(opts)
+	if err != nil {
 		return &tls.CertificateVerificationError{Err: err}
 	}
+	v.chains = chains
 	if named.VerifyHostname(v.urlHost) == nil {
 		return nil
 	}

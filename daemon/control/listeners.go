@@ -63,6 +63,7 @@ func (s *httpService) apply(o *host.Offer) {
 	}
 	s.p.alarms.Clear("http_tls")
 	if cfg == nil {
+		s.p.alarms.WatchCertificates("http_tls", nil)
 		return
 	}
 	if cfg.Fault == "" {
@@ -81,4 +82,5 @@ func (s *httpService) apply(o *host.Offer) {
 			Text: "http_tls of mesh.conf cannot be used until its files are fixed: " + err.Error(),
 		})
 	}
+	s.p.alarms.WatchCertificates("http_tls", s.listener.Certificates())
 }

@@ -171,6 +171,7 @@ func (s *lvsService) commit(plan *balance.Plan) {
 	b := s.current() // it may be new, so it is given the current states below
 	s.copies.Configure(plan.Services())
 	s.warnings.Store(&plan.Warnings)
+	s.p.alarms.WatchCertificates("the SSL block", plan.Certificates)
 	b.Commit(plan)
 	s.inspections.expire()
 	snap := s.p.snapshots.Latest()

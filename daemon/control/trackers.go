@@ -45,7 +45,14 @@ func newTrackers(p *process, graces *graceService) *trackerService {
 func (t *trackerService) service() host.Service {
 	return host.Service{
 		Name: "trackers", HandOver: t.handOver, Prepare: t.prepare, Quiesce: t.close, VRRPReady: t.announce,
-		Report: func(n *status.Node) { n.Instances = t.withScripts(n.Instances) },
+		Report: t.report,
+	}
+}
+
+func (t *trackerService) report(n *status.Node) {
+	n.Instances = t.withScripts(n.Instances)
+	for _, text := range t.scripts.ExpiryWarnings(time.Now()) {
+		n.Alarms = append(n.Alarms, status.Alarm{Severity: status.Warning, Kind: status.OfCertificate, Text: text + ". Renew it, or the check fails"})
 	}
 }
 

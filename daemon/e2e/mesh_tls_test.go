@@ -8,6 +8,7 @@ import (
 	"crypto/x509/pkix"
 	"encoding/pem"
 	"math/big"
+	"net"
 	"strings"
 	"syscall"
 	"testing"
@@ -23,10 +24,15 @@ type authority struct {
 
 func newAuthority(t *testing.T) *authority {
 	t.Helper()
+	return newAuthorityUntil(t, time.Now().Add(time.Hour))
+}
+
+func newAuthorityUntil(t *testing.T, end time.Time) *authority {
+	t.Helper()
 	a := &authority{t: t}
 	a.key, _ = ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	form := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "our own"}, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
+		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "our own"}, NotBefore: time.Now().Add(-time.Hour), NotAfter: end,
 		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
 	}
 	der, err := x509.CreateCertificate(rand.Reader, form, form, &a.key.PublicKey, a.key)
@@ -55,7 +61,8 @@ func (f *fleet) give(m *member, a *authority, until time.Time) {
 	}
 	form := &x509.Certificate{
 		SerialNumber: big.NewInt(until.UnixNano()), Subject: pkix.Name{CommonName: m.Name()}, NotBefore: time.Now().Add(-time.Minute), NotAfter: until,
-		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
+		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
+		KeyUsage:    x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
 	der, err := x509.CreateCertificate(rand.Reader, form, a.cert, &key.PublicKey, a.key)
 	if err != nil {
@@ -97,4 +104,35 @@ func TestRenewedCertificates(t *testing.T) {
 	f.start(m)
 	f.joined()
 	f.cluster(f.node(1), "drop the warning", func(s *statusOf) bool { return !strings.Contains(strings.Join(s.Warnings, "\n"), "certificate") })
+}
+
+// One CA is used by tls { }, http_tls, a url check and the SSL block. Its certificates outlive it.
+func TestEveryUseOfAnExpiringCAWarns(t *testing.T) {
+	t.Parallel()
+	const (
+		files = "cert /etc/keepmesh/cert.pem\n key /etc/keepmesh/key.pem\n"
+		check = "vrrp_script page {\n url https://127.0.0.1:7980/openapi.json\n tls_ca /etc/keepmesh/ca.pem\n interval 0.2\n}\n"
+		ssl   = "SSL {\n ca /etc/keepmesh/ca.pem\n certificate /etc/keepmesh/cert.pem\n key /etc/keepmesh/key.pem\n}\n" +
+			"virtual_server " + fleetVIP + " 80 {\n lb_kind DR\n protocol TCP\n real_server 10.7.0.31 80 {\n }\n}\n"
+	)
+	f := newFleet(t, fleetOptions{
+		nodes: 1, advert: fast, ipvs: true,
+		conf: func(_ int, text string) string {
+			return check + ssl + edit(t, text, "state BACKUP", "track_script {\n page weight 1\n }")
+		},
+		mesh: func(n int, text string) string {
+			return edit(t, withOwnCertificates(t)(n, text), "    data_dir", "http_tls {\n"+files+"client_ca /etc/keepmesh/ca.pem\n}\n data_dir")
+		},
+	})
+	m, nextYear := f.node(1), time.Now().AddDate(1, 0, 0)
+	f.give(m, newAuthorityUntil(t, time.Now().Add(5*time.Minute)), nextYear)
+	f.start(m)
+	for _, owner := range []string{"tls { }", "http_tls", "the server of check page", "the SSL block"} {
+		f.cluster(m, "warn about the CA of "+owner, func(s *statusOf) bool {
+			return strings.Contains(strings.Join(s.Warnings, "\n"), `the CA certificate "our own" of `+owner+" expires on")
+		})
+	}
+	f.give(m, newAuthorityUntil(t, nextYear), nextYear)
+	f.signal(m.proc, syscall.SIGHUP)
+	f.cluster(m, "drop the warnings", func(s *statusOf) bool { return !strings.Contains(strings.Join(s.Warnings, "\n"), "certificate") })
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/expiry"
 	"github.com/keepmesh/keepmesh/internal/logalarm"
 	"github.com/keepmesh/keepmesh/mesh"
 )
@@ -17,10 +18,11 @@ import (
 // Set holds conditions, which last until they are cleared, and logged errors and flapping instances,
 // which expire. It is safe for concurrent use.
 type Set struct {
-	mu         sync.Mutex
-	conditions map[string]status.Alarm // by name
-	logged     map[string]loggedAlarm  // by text
-	flaps      flaps
+	mu           sync.Mutex
+	conditions   map[string]status.Alarm // by name
+	logged       map[string]loggedAlarm  // by text
+	flaps        flaps
+	certificates map[string][]expiry.Watch // by owner
 }
 
 // loggedAlarm is an alarm that came from a log record.
@@ -32,9 +34,10 @@ type loggedAlarm struct {
 // NewSet returns an empty Set.
 func NewSet() *Set {
 	return &Set{
-		conditions: map[string]status.Alarm{},
-		logged:     map[string]loggedAlarm{},
-		flaps:      flaps{moves: map[string][]move{}, lowered: map[string]move{}},
+		conditions:   map[string]status.Alarm{},
+		logged:       map[string]loggedAlarm{},
+		certificates: map[string][]expiry.Watch{},
+		flaps:        flaps{moves: map[string][]move{}, lowered: map[string]move{}},
 	}
 }
 
@@ -64,6 +67,14 @@ func (s *Set) Replace(prefix string, by map[string]status.Alarm) {
 	defer s.mu.Unlock()
 	maps.DeleteFunc(s.conditions, func(k string, _ status.Alarm) bool { return strings.HasPrefix(k, prefix) })
 	maps.Copy(s.conditions, by)
+}
+
+// WatchCertificates replaces the certificates that an owner, such as a keyword, has loaded. Each raises
+// an alarm when it is about to expire.
+func (s *Set) WatchCertificates(owner string, list []expiry.Watch) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.certificates[owner] = list
 }
 
 // Note records an error that nothing will clear. It expires after a few minutes.
@@ -111,13 +122,18 @@ func isResolved(r *logalarm.Rejection, view mesh.View) bool {
 	})
 }
 
-// List returns the conditions, the flapping instances and then the logged errors, each sorted.
+// List returns the conditions, the expiring certificates, the flapping instances and then the logged errors, each sorted.
 func (s *Set) List(now time.Time) (out []status.Alarm) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.expireLocked(now)
 	for _, k := range slices.Sorted(maps.Keys(s.conditions)) {
 		out = append(out, s.conditions[k])
+	}
+	for _, owner := range slices.Sorted(maps.Keys(s.certificates)) {
+		for _, text := range expiry.Warnings(s.certificates[owner], owner, now) {
+			out = append(out, status.Alarm{Severity: status.Warning, Kind: status.OfCertificate, Text: text + ". Renew it and reload"})
+		}
 	}
 	out = append(out, s.flaps.alarms(now)...)
 	for _, k := range slices.Sorted(maps.Keys(s.logged)) {

@@ -14,14 +14,16 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/web"
+	"github.com/keepmesh/keepmesh/internal/expiry"
 )
 
 // Listener serves the page and the API at the http_listen address of mesh.conf.
 type Listener struct {
-	cfg    *config.Mesh
-	tls    atomic.Pointer[tls.Config] // nil until the certificate has been loaded
-	http   *http.Server
-	cancel context.CancelFunc
+	cfg     *config.Mesh
+	tls     atomic.Pointer[tls.Config] // nil until the certificate has been loaded
+	watched []expiry.Watch             // the certificates of tls
+	http    *http.Server
+	cancel  context.CancelFunc
 }
 
 // listenRetryInterval is how often an address that cannot be bound is tried again. It may appear
@@ -96,12 +98,16 @@ func (l *Listener) ReloadTLS(readFile func(string) ([]byte, error)) error {
 	if l.cfg.HTTPTLS == (config.HTTPTLSFiles{}) {
 		return nil
 	}
-	c, err := loadTLS(l.cfg.HTTPTLS, readFile)
+	c, watched, err := LoadTLS(l.cfg.HTTPTLS, readFile)
 	if err == nil {
 		l.tls.Store(c)
+		l.watched = watched
 	}
 	return err
 }
+
+// Certificates returns those that the Listener uses. It must not be called during ReloadTLS.
+func (l *Listener) Certificates() []expiry.Watch { return l.watched }
 
 func (l *Listener) withTLS(tcp net.Listener) net.Listener {
 	return tls.NewListener(noSHA1Listener{tcp}, &tls.Config{GetConfigForClient: l.tlsConfig})

@@ -6,9 +6,10 @@ import (
 	"crypto/x509"
 	"fmt"
 	"net"
-	"os"
+	"time"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/internal/expiry"
 	"github.com/keepmesh/keepmesh/internal/stricttls"
 )
 
@@ -21,37 +22,38 @@ var strongSignatures = []tls.SignatureScheme{
 	tls.ECDSAWithP256AndSHA256, tls.ECDSAWithP384AndSHA384, tls.ECDSAWithP521AndSHA512, tls.Ed25519,
 }
 
-// LoadTLS builds the server's TLS configuration from the files of http_tls.
-func LoadTLS(files config.HTTPTLSFiles) (*tls.Config, error) { return loadTLS(files, os.ReadFile) }
-
-func loadTLS(files config.HTTPTLSFiles, readFile func(string) ([]byte, error)) (*tls.Config, error) {
+// LoadTLS builds the server's TLS configuration from the files of http_tls. It also returns the
+// certificates that the configuration depends on.
+func LoadTLS(files config.HTTPTLSFiles, readFile func(string) ([]byte, error)) (*tls.Config, []expiry.Watch, error) {
 	cert, noCert := readFile(files.Cert)
 	key, noKey := readFile(files.Key)
 	if err := cmp.Or(noCert, noKey); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	own, err := tls.X509KeyPair(cert, key)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if err := stricttls.CheckKeySizes(own.Leaf); err != nil {
-		return nil, fmt.Errorf("%s: %w", files.Cert, err)
+		return nil, nil, fmt.Errorf("%s: %w", files.Cert, err)
 	}
 	own.SupportedSignatureAlgorithms = strongSignatures
 	c := &tls.Config{Certificates: []tls.Certificate{own}, MinVersion: tls.VersionTLS12, VerifyPeerCertificate: stricttls.CheckPeerKeySizes}
+	watched := expiry.Chain(expiry.ParseDER(own.Certificate...))
 	if files.ClientCA != "" {
 		text, err := readFile(files.ClientCA)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		c.ClientCAs = x509.NewCertPool()
 		if !c.ClientCAs.AppendCertsFromPEM(text) {
-			return nil, fmt.Errorf("%s has no certificate", files.ClientCA)
+			return nil, nil, fmt.Errorf("%s has no certificate", files.ClientCA)
 		}
+		watched = append(watched, expiry.Bundle(expiry.Parse(text), time.Now())...)
 		// A client certificate is optional, because load balancers and scrapers have none.
 		c.ClientAuth = tls.VerifyClientCertIfGiven
 	}
-	return c, nil
+	return c, watched, nil
 }
 
 // noSHA1Listener rejects clients that prove their certificate with a SHA-1 signature.

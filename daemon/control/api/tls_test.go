@@ -63,7 +63,7 @@ func TestHealthCheckSettingsDoNotWeakenHTTPTLS(t *testing.T) {
 	t.Parallel()
 	ca, weakCA := rsaCertificate(t, 1024, nil), rsaCertificate(t, 768, nil)
 	good := rsaCertificate(t, 1024, &ca)
-	if _, err := LoadTLS(tlsFiles(t, weakCA, ca)); err == nil {
+	if _, _, err := LoadTLS(tlsFiles(t, weakCA, ca), os.ReadFile); err == nil {
 		t.Error("the server accepts a weak key of its own")
 	}
 

@@ -14,6 +14,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/facts"
 	"github.com/keepmesh/keepmesh/daemon/script"
 	"github.com/keepmesh/keepmesh/daemon/translate"
+	"github.com/keepmesh/keepmesh/internal/expiry"
 	"github.com/keepmesh/keepmesh/internal/logalarm"
 	"github.com/keepmesh/keepmesh/lvs"
 )
@@ -32,8 +33,9 @@ type Setup struct {
 
 // Plan is a validated configuration, ready for Commit.
 type Plan struct {
-	Defects  []string // the parts of the configuration that do not run, each with its reason
-	Warnings []string // as from Balancer.Risks
+	Certificates []expiry.Watch // the chain that SSL_GET sends
+	Defects      []string       // the parts of the configuration that do not run, each with its reason
+	Warnings     []string       // as from Balancer.Risks
 
 	setup     Setup
 	made      *translate.Balancing
@@ -61,10 +63,16 @@ type realScripts struct{ up, down *script.Command }
 func (b *Balancer) Prepare(s Setup) (*Plan, error) {
 	p := &Plan{setup: s}
 	host := translate.Host{
-		FileValue:   func(path string) int { v, _ := track.ReadValue(path); return v },
-		Script:      b.misc,
-		Mark:        b.marks.allocator(s.Model),
-		Certificate: func(ssl *config.SSL) ([]tls.Certificate, error) { return clientCertificate(ssl, s.Facts) },
+		FileValue: func(path string) int { v, _ := track.ReadValue(path); return v },
+		Script:    b.misc,
+		Mark:      b.marks.allocator(s.Model),
+		Certificate: func(ssl *config.SSL) ([]tls.Certificate, error) {
+			list, err := clientCertificate(ssl, s.Facts)
+			for i := range list {
+				p.Certificates = expiry.Chain(expiry.ParseDER(list[i].Certificate...))
+			}
+			return list, err
+		},
 	}
 	p.made = translate.LVS(s.Model, host)
 	p.Defects = slices.Clone(p.made.Notes)

@@ -16,7 +16,7 @@ func (m *Member) Alarms() []status.Alarm {
 	raft := m.raft.Status()
 	out := append(raftAlarms(&raft, m.cfg.DataDir), m.claimantAlarms()...)
 	out = append(out, m.keyFileAlarms()...)
-	if text := m.expiryWarning(time.Now()); text != "" {
+	for _, text := range m.expiryWarnings(time.Now()) {
 		out = append(out, status.Alarm{Severity: status.Warning, Kind: status.OfCertificate, Text: text})
 	}
 	if old := outdatedMembers(m.id.UUID(), m.peers()); len(old) > 0 {

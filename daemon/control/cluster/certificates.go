@@ -1,9 +1,12 @@
 package cluster
 
 import (
-	"fmt"
+	"slices"
+	"strings"
 	"time"
 
+	"github.com/keepmesh/keepmesh/internal/expiry"
+	"github.com/keepmesh/keepmesh/mesh/link"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
@@ -30,41 +33,36 @@ func (mgr *Manager) reloadCredentialsLocked(m *Member) {
 		_, until, _ := m.id.Expiry()
 		mgr.log.Info("certificates read", "until", until)
 	}
-	if text := m.expiryWarning(time.Now()); text != "" && text != mgr.expiryWarning {
+	if text := strings.Join(m.expiryWarnings(time.Now()), "; "); text != "" && text != mgr.expiryWarning {
 		mgr.expiryWarning = text
-		mgr.log.Warn("the certificate of this node expires soon", "err", text)
+		mgr.log.Warn("a certificate of this node expires soon", "err", text)
 		mgr.proc.Event(reasoncode.CertificateExpiring, "", text)
 	}
 }
 
-const (
-	// expiryNotice is how long before its expiry a certificate causes a warning.
-	expiryNotice = 14 * 24 * time.Hour
-	// shortLived is the lifetime up to which the warning only comes when a third of it is left.
-	shortLived = 7 * 24 * time.Hour
-)
-
-// expiryWarning returns a warning if this node's certificate has expired or will soon, and
-// otherwise "".
-func (m *Member) expiryWarning(now time.Time) string {
-	from, until, expires := m.id.Expiry()
-	if !expires {
-		return ""
-	}
-	const advice = "renew the files of tls { } in its mesh.conf and reload"
-	switch {
-	case !now.Before(until):
-		return fmt.Sprintf("the certificate of %s expired on %s, and the other nodes reject its connections; %s", m.cfg.NodeName, until.Local().Format("2006-01-02 15:04"), advice)
-	case expiresSoon(from, until, now):
-		return fmt.Sprintf("the certificate of %s expires on %s; %s", m.cfg.NodeName, until.Local().Format("2006-01-02 15:04"), advice)
-	}
-	return ""
+// watchedChain caches the chain of the operator's certificates, because finding it verifies signatures.
+type watchedChain struct {
+	pem   *link.PEM
+	chain []expiry.Watch // this node's certificate first
 }
 
-func expiresSoon(from, until, now time.Time) bool {
-	notice := expiryNotice
-	if lifetime := until.Sub(from); lifetime <= shortLived {
-		notice = lifetime / 3
+// expiryWarnings returns a warning for each certificate of tls { } that has expired or will soon.
+func (m *Member) expiryWarnings(now time.Time) (texts []string) {
+	pem := m.id.PEM()
+	if pem == nil {
+		return nil
 	}
-	return until.Sub(now) <= notice
+	watched := m.certificates.Load()
+	if watched == nil || watched.pem != pem {
+		watched = &watchedChain{pem, expiry.Chain(slices.Concat(expiry.Parse(pem.Cert), expiry.Parse(pem.CA)))}
+		m.certificates.Store(watched)
+	}
+	own := min(len(watched.chain), 1)
+	for _, text := range expiry.Warnings(watched.chain[:own], m.cfg.NodeName, now) {
+		texts = append(texts, text+". The other nodes reject an expired one, so renew the files of tls { } in its mesh.conf and reload")
+	}
+	for _, text := range expiry.Warnings(watched.chain[own:], "tls { }", now) {
+		texts = append(texts, text+". Nodes cannot connect to each other with an expired one, so renew it on all nodes and reload")
+	}
+	return texts
 }

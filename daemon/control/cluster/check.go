@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"crypto/x509"
 	"errors"
 	"io/fs"
 	"maps"
@@ -17,6 +18,7 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/control/api"
 	"github.com/keepmesh/keepmesh/daemon/control/lan"
+	"github.com/keepmesh/keepmesh/internal/expiry"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/mesh/link"
 )
@@ -114,9 +116,11 @@ func (c *machineCheck) httpTLS() {
 	if f.Cert == "" || f.Key == "" {
 		return
 	}
-	if _, err := api.LoadTLS(f); err != nil {
+	_, watched, err := api.LoadTLS(f, os.ReadFile)
+	if err != nil {
 		c.report("http_tls", config.Error, err.Error(), "fix the files, or the page and the API are not served")
 	}
+	c.expiry("http_tls", "http_tls", watched)
 }
 
 // dataDir checks data_dir and returns this node's UUID, or "" if it has none yet.
@@ -167,12 +171,25 @@ func (c *machineCheck) certificates(uuid string) {
 	if !ca || !cert || !key {
 		return
 	}
-	leaf, err := (&link.TLSFiles{CA: t.CA, Cert: t.Cert, Key: t.Key}).Check(c.mesh.ClusterName, uuid)
-	switch {
-	case err != nil:
+	if _, err := (&link.TLSFiles{CA: t.CA, Cert: t.Cert, Key: t.Key}).Check(c.mesh.ClusterName, uuid); err != nil {
 		c.fail("tls", err)
-	case expiresSoon(leaf.NotBefore, leaf.NotAfter, time.Now()):
-		c.report("cert", config.Warning, "expires on "+leaf.NotAfter.Local().Format("2006-01-02 15:04"), "renew it, and reload")
+		return
+	}
+	chain := expiry.Chain(slices.Concat(certificatesIn(t.Cert), certificatesIn(t.CA)))
+	own := min(len(chain), 1)
+	c.expiry("cert", "this node", chain[:own])
+	c.expiry("ca", "tls { }", chain[own:])
+}
+
+// certificatesIn reads a PEM file that has just been validated.
+func certificatesIn(path string) []*x509.Certificate {
+	text, _ := os.ReadFile(path)
+	return expiry.Parse(text)
+}
+
+func (c *machineCheck) expiry(keyword, owner string, list []expiry.Watch) {
+	for _, text := range expiry.Warnings(list, owner, time.Now()) {
+		c.report(keyword, config.Warning, text, "renew it, and reload")
 	}
 }
 

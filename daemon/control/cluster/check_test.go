@@ -58,7 +58,7 @@ func TestCheckHereFindsLocalProblems(t *testing.T) {
 		"a port elsewhere":          {more: "probe_listen 192.0.2.77:61000 192.0.2.100", want: "warning 7: probe_listen: no interface has 192.0.2.77"},
 		"a port at its own address": {more: "probe_listen 192.0.2.100:61000 192.0.2.100"},
 		"certificates":              {more: tls("ok", -day, 365*day)},
-		"an expiring certificate":   {more: tls("soon", -100*day, 3*day), want: "warning 9: cert: expires on "},
+		"an expiring certificate":   {more: tls("soon", -100*day, 3*day), want: "warning 9: cert: the certificate of this node expires on "},
 		"an expired certificate":    {more: tls("old", -3*day, -day), want: `error 7: tls: cert old.pem has expired, the certificate of "lb1" ended on `},
 		"a future certificate":      {more: tls("new", day, 3*day), want: `error 7: tls: cert new.pem is not valid yet, the certificate of "lb1" starts on `},
 		"no certificate":            {more: "tls {\nca " + caFile + "\ncert /none.pem\nkey " + good + "\n}", want: "error 9: cert: /none.pem does not exist"},

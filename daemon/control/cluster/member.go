@@ -40,6 +40,8 @@ type Member struct {
 	began   time.Time
 	fresh   bool // the identity was created for this session
 
+	certificates atomic.Pointer[watchedChain] // see expiryWarnings
+
 	port          *link.Listener
 	transport     *http.Transport             // to the API of other members; keeps connections open for a while
 	server        atomic.Pointer[http.Server] // the API for other members

@@ -1,10 +1,13 @@
 package track
 
 import (
+	"bytes"
 	"context"
 	"io"
 	"net/netip"
 	"os"
+	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -12,6 +15,7 @@ import (
 	"github.com/keepmesh/keepmesh/checks/probe"
 	"github.com/keepmesh/keepmesh/daemon/control/timerfd"
 	"github.com/keepmesh/keepmesh/internal/backoff"
+	"github.com/keepmesh/keepmesh/internal/expiry"
 	"github.com/keepmesh/keepmesh/internal/fsguard"
 )
 
@@ -38,6 +42,9 @@ type urlCheck struct {
 	overdue bool // the next run was due while this one was running
 	// addresses are those that the endpoint has used last. A copy is needed while it is running.
 	addresses []netip.Addr
+	// client and server are the certificates that the endpoint has used last.
+	client, server []expiry.Watch
+	clientDER      []byte // the certificate from which client was made
 }
 
 func newURLCheck(cfg probe.EndpointConfig) *urlCheck {
@@ -53,6 +60,30 @@ func (u *urlCheck) inherit(addresses []netip.Addr) {
 		u.addresses = addresses
 		u.endpoint.SetAddresses(addresses)
 	}
+}
+
+// watchCertificates copies the endpoint's certificates after a run.
+func (u *urlCheck) watchCertificates() {
+	client, server := u.endpoint.Certificates()
+	u.server = expiry.Server(server)
+	if len(client) > 0 && !bytes.Equal(client[0], u.clientDER) {
+		u.client, u.clientDER = expiry.Chain(expiry.ParseDER(client...)), client[0]
+	}
+}
+
+// ExpiryWarnings describes the certificates of URL checks that expire soon or have expired.
+func (t *Tracker) ExpiryWarnings(now time.Time) (texts []string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for id, s := range t.scripts {
+		if s.url != nil && len(s.url.client)+len(s.url.server) > 0 {
+			_, name, _ := strings.Cut(id, ":")
+			texts = append(texts, expiry.Warnings(s.url.client, "check "+name, now)...)
+			texts = append(texts, expiry.Warnings(s.url.server, "the server of check "+name, now)...)
+		}
+	}
+	slices.Sort(texts)
+	return texts
 }
 
 // readPEMFile is not blocked by a hung file system or a FIFO, and reads no endless file.
@@ -107,6 +138,7 @@ func (t *Tracker) urlFinished(s *tracked, r checks.Result) {
 	}
 	if s.url.endpoint != nil {
 		s.url.addresses = s.url.endpoint.Addresses()
+		s.url.watchCertificates()
 	}
 	t.recordLocked(s, outcome{ok: r.OK, text: r.Reason, status: r.Reason})
 
