@@ -45,9 +45,9 @@ type Condition struct {
 	Texts  []string
 	Settle time.Duration // how long it must last
 	Muted  Channels      // the channels that must not get it
-	// IsPlanned means that maintenance or a push explains it. It opens no incident then, and does not
+	// IsExcused means that planned work or another incident explains it. It opens no incident then, and does not
 	// close one either.
-	IsPlanned bool
+	IsExcused bool
 }
 
 // Observation is one status of the cluster, reduced to what decides about messages.
@@ -66,19 +66,23 @@ type MailFilter struct {
 // Observe reduces a status.
 func Observe(s *status.Status, filter MailFilter) Observation {
 	o := Observation{Conditions: map[Key]*Condition{}, Silent: silentMembers(s), Critical: map[string]bool{}}
-	unplanned := map[Key][]*status.Alarm{}
+	outages := map[Key]bool{}
 	for i := range s.Alarms {
-		a := &s.Alarms[i]
-		if a.Severity == status.Critical && a.Instance != "" {
-			o.Critical[a.Instance] = true
-		}
-		if key := keyOf(a); o.isPlanned(s, a) {
-			o.Conditions[key] = &Condition{IsPlanned: true}
-		} else {
-			unplanned[key] = append(unplanned[key], a)
+		if a := &s.Alarms[i]; a.Severity == status.Critical {
+			o.Critical[a.Instance] = a.Instance != ""
+			outages[keyOf(a)] = true
 		}
 	}
-	for key, alarms := range unplanned {
+	unexcused := map[Key][]*status.Alarm{}
+	for i := range s.Alarms {
+		a := &s.Alarms[i]
+		if key := keyOf(a); !outages[key] && o.isExcused(s, a) {
+			o.Conditions[key] = &Condition{IsExcused: true}
+		} else {
+			unexcused[key] = append(unexcused[key], a)
+		}
+	}
+	for key, alarms := range unexcused {
 		o.Conditions[key] = conditionOf(s, alarms, &filter)
 	}
 	return o
@@ -108,6 +112,12 @@ func conditionOf(s *status.Status, alarms []*status.Alarm, filter *MailFilter) *
 			c.Muted &= filter.muted(a)
 		}
 	}
+	isCause := func(a *status.Alarm) bool { return a.Severity == status.Warning && a.Reason != lead.Reason }
+	if at := slices.IndexFunc(alarms, isCause); at >= 0 && lead.Reason == reasoncode.NoHolder {
+		explained := *lead
+		explained.Text += ". Cause: " + alarms[at].Text
+		c.Texts[0] = explained.String()
+	}
 	return c
 }
 
@@ -135,18 +145,23 @@ func keyOf(a *status.Alarm) Key {
 	return Key(strings.Join([]string{a.Kind, node, a.Instance}, "/"))
 }
 
-// isPlanned reports whether a push or maintenance explains an alarm. Neither excuses an outage.
-func (o *Observation) isPlanned(s *status.Status, a *status.Alarm) bool {
+// isExcused reports whether a push, maintenance or another incident explains an alarm that is no
+// part of an outage.
+func (o *Observation) isExcused(s *status.Status, a *status.Alarm) bool {
 	isPushing := s.Push != nil && s.AsOf.Sub(s.Push.Since) < maxPush
 	switch {
-	case a.Severity == status.Critical:
-		return false
+	case o.Critical[a.Instance]:
+		return true // the outage of its instance comes first
 	case isPushing && slices.Contains(pushKinds, a.Kind):
 		return true
 	case a.Kind == status.OfMaintenance:
 		return slices.ContainsFunc(s.Maintenance, func(m status.Maintenance) bool { return isMaintained(s, m.Node) })
 	case isMaintained(s, a.Node):
 		return true
+	case a.Kind == status.OfLog && hasBrokenDisk(s, a.Node):
+		return true // it makes many writes fail
+	case len(o.Silent) > 0 && a.Kind == status.OfMesh && a.TryOn != "":
+		return true // a seed is unreachable, which the alarm about its node has said already
 	case len(o.Silent) == 0 || !slices.Contains(absenceKinds, a.Kind):
 		return false
 	}
@@ -156,6 +171,12 @@ func (o *Observation) isPlanned(s *status.Status, a *status.Alarm) bool {
 		}
 	}
 	return true
+}
+
+func hasBrokenDisk(s *status.Status, node string) bool {
+	return slices.ContainsFunc(s.Alarms, func(a status.Alarm) bool {
+		return a.Kind == status.OfStore && a.Node == node && a.Severity != status.Advice
+	})
 }
 
 func isMaintained(s *status.Status, node string) bool {

@@ -56,7 +56,7 @@ func (t *Tracker) Step(l *Ledger, in *Input) (added, lost []Message) {
 		x, entry, c := t.tracks[key], l.Entries[key], in.Conditions[key]
 		var next change
 		switch {
-		case c != nil && !c.IsPlanned:
+		case c != nil && !c.IsExcused:
 			next = x.present(&entry, c, in)
 		case c == nil && entry.IsOpen:
 			next = x.absent(&entry, in)
@@ -106,8 +106,8 @@ func (t *Tracker) record(l *Ledger, in *Input) {
 	}
 	for key, x := range t.tracks {
 		c := in.Conditions[key]
-		x.record(c != nil && !c.IsPlanned, in.Now)
-		if c != nil && c.IsPlanned {
+		x.record(c != nil && !c.IsExcused, in.Now)
+		if c != nil && c.IsExcused {
 			x.since = in.Now
 		}
 		if !x.isPresent && !l.Entries[key].IsOpen && len(x.starts)+len(x.opened) == 0 {

@@ -144,11 +144,26 @@ func TestOneFaultIsOneMessage(t *testing.T) {
 	w := newWorld(t)
 	unserved := partOf(down.Incident, outage)
 	unserved.Reason = reasoncode.NoHolder
-	w.show(time.Hour, down, unserved, partOf(down.Incident, fault))
+	w.show(time.Hour, down, unserved, partOf(down.Incident, fault), warning(status.OfFault, "lb1", "VI_1"))
 	w.show(awhile)
-	if m := w.sent("firing critical no_holder", "resolved critical no_holder")[0]; m.Text != outage.Text || m.Node != "lb2" {
+	if m := w.sent("firing critical no_holder", "resolved critical no_holder")[0]; m.Text != outage.Text+". Cause: "+down.Text || m.Node != "lb2" {
 		t.Errorf("the message is %+v", m)
 	}
+}
+
+func TestDeadPeerIsNotReportedAgainAsASeed(t *testing.T) {
+	seed := warning(status.OfMesh, "lb1", "")
+	seed.TryOn = "10.0.0.12"
+	w := newWorld(t)
+	w.setLB2(status.MemberDead)
+	w.show(time.Hour, down, seed)
+	w.sent("firing warning node")
+}
+
+func TestFullDiskIsOneIncident(t *testing.T) {
+	w := newWorld(t)
+	w.show(time.Hour, warning(status.OfLog, "lb1", ""), warning(status.OfStore, "lb1", ""))
+	w.sent("firing warning store")
 }
 
 func TestForgottenMaintenanceIsReported(t *testing.T) {
