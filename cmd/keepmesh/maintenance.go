@@ -93,6 +93,9 @@ func maintenanceCommand() *cobra.Command {
 				if out.Warning != "" {
 					fmt.Fprintln(w, "! "+out.Warning)
 				}
+				if out.Unsaved != "" {
+					fmt.Fprintln(w, "! "+out.Unsaved)
+				}
 				switch m := out.Maintenance; {
 				case out.Deferred:
 					fmt.Fprintf(w, "%s is unreachable, and will %s maintenance when it returns\n", want.Node, phrase.Either(on, "enter", "leave"))

@@ -71,6 +71,8 @@ type Maintained struct {
 	Warning     string              `json:"warning,omitempty"`
 	Maintenance *status.Maintenance `json:"maintenance"` // null if it has ended
 	Done        []HandedOver        `json:"done"`
+	// Unsaved says that a reboot would undo the change, because the node's disk is not writable.
+	Unsaved string `json:"unsaved,omitempty"`
 	// Idle means that the node was not in maintenance.
 	Idle bool `json:"idle,omitempty"`
 	// Deferred means that the node is the unreachable one of a pair, and gets the order when it returns.

@@ -38,7 +38,7 @@ func (s *operatorService) service() host.Service {
 }
 
 func (s *operatorService) apply(o *host.Offer) {
-	if err := s.Open(s.p.node(), localStateDir(&o.Config)); err != nil {
+	if err := s.Open(s.p.node(), localStateDir(&o.Config), o.Config.RunDir); err != nil {
 		s.p.log.Error("cannot read maintenance and holds, ignoring them", "err", err)
 	}
 	if o.IsFirst {
@@ -49,6 +49,9 @@ func (s *operatorService) apply(o *host.Offer) {
 func (s *operatorService) report(n *status.Node) {
 	n.Maintenance, n.Holds = s.Now()
 	n.Alarms = append(n.Alarms, s.DeferredNotes()...)
+	if text := s.Unsaved(); text != "" { // the disk has an alarm of its own
+		n.Alarms = append(n.Alarms, status.Alarm{Severity: status.Advice, Kind: status.OfStore, Text: text})
+	}
 }
 
 func (s *operatorService) membersChanged() {

@@ -72,3 +72,33 @@ func TestStoppedNodeFreesItsName(t *testing.T) {
 	}
 	f.joined()
 }
+
+// With full disks on all voters, an operator can still move the address, and the nodes start again.
+func TestFullDisksLeaveAWayOut(t *testing.T) {
+	t.Parallel()
+	const data = "/var/lib/keepmesh"
+	f := newFleet(t, fleetOptions{conf: func(_ int, text string) string { return edit(t, text, "state BACKUP", "fencing_policy quorum") }})
+	for _, m := range f.nodes {
+		f.run(m.Host, "mkdir", "-p", data)
+		f.run(m.Host, "mount", "-t", "tmpfs", "-o", "size=8m", "tmpfs", data)
+	}
+	f.startAll()
+	fill := func() {
+		for _, m := range f.nodes {
+			f.run(m.Host, "sh", "-c", "cat /dev/zero >> "+data+"/fill; true")
+		}
+	}
+	f.exits(f.node(1), "status --wait 1m", 0)
+	fill()
+	f.exits(f.node(2), "maintenance on n1", 0, "n1 cannot save its maintenance")
+	f.holds(fleetVIP, "n2")
+	for _, m := range f.nodes[:2] {
+		f.stop(m.proc)
+	}
+	fill()
+	for _, m := range f.nodes[:2] {
+		f.start(m)
+	}
+	f.holds(fleetVIP, "n2")
+	f.exits(f.node(1), "maintenance", 0)
+}

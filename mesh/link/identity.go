@@ -315,7 +315,7 @@ func nextBoot(path string) (uint64, error) {
 }
 
 func writeBoot(path string, boot uint64) error {
-	if err := atomicfile.Write(path, []byte(strconv.FormatUint(boot, 10)+"\n")); err != nil {
+	if err := atomicfile.WriteEvenIfFull(path, []byte(strconv.FormatUint(boot, 10)+"\n")); err != nil {
 		return withRemedy(fmt.Errorf("boot counter: %w", err), "data_dir must be writable")
 	}
 	return nil

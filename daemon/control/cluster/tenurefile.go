@@ -87,7 +87,7 @@ func (f *tenureFile) update(edit func(*tenureRecord)) error {
 	}
 	text, err := json.Marshal(&f.record)
 	if err == nil {
-		err = atomicfile.Write(f.path, text)
+		err = atomicfile.WriteEvenIfFull(f.path, text)
 	}
 	if err != nil {
 		f.record = was

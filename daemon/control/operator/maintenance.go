@@ -27,7 +27,7 @@ func (o *Operator) maintain(ctx context.Context, want *client.Maintenance) (clie
 	defer cancel()
 	if !want.On {
 		over, err := o.endMaintenance(ctx, want.By)
-		return client.Maintained{Done: []client.HandedOver{}, Idle: !over}, err
+		return client.Maintained{Done: []client.HandedOver{}, Idle: !over, Unsaved: o.Unsaved()}, err
 	}
 	if err := checkMaintenance(want); err != nil {
 		return client.Maintained{}, err
@@ -110,7 +110,7 @@ func (o *Operator) beginMaintenance(ctx context.Context, want *client.Maintenanc
 		return out, o.undoMaintenance(&previous, drained, err)
 	}
 	o.host.Event(reasoncode.MaintenanceStarted, "", strings.TrimSuffix(fmt.Sprintf("in maintenance by %s: %s", want.By, want.Reason), ": "))
-	out.Maintenance = &m.Maintenance
+	out.Maintenance, out.Unsaved = &m.Maintenance, o.Unsaved()
 	if len(names) > 0 {
 		after := o.host.Status(ctx)
 		for n := range out.Done {
@@ -143,8 +143,8 @@ func (o *Operator) undoMaintenance(previous *state, drained []string, reason err
 	return reason
 }
 
-// endMaintenance ends the maintenance, and reports whether there was one. The end is final once it
-// is on disk, and steps that fail are retried.
+// endMaintenance ends the maintenance, and reports whether there was one. The end is final, and
+// steps that fail are retried.
 func (o *Operator) endMaintenance(ctx context.Context, by string) (over bool, err error) {
 	err = o.edit(func(s *state) {
 		if over = s.Maintenance != nil; over {

@@ -140,9 +140,8 @@ func TestTheLastNodeNeedsForceAndHoldsNothingIfStrict(t *testing.T) {
 
 // After any fault, the node is either fully in maintenance or not at all.
 func TestMaintenanceIsAtomic(t *testing.T) {
-	const before, during = "lb1 MASTER 200, lb2 BACKUP 100", "lb1 BACKUP 1 maintained drained [10.0.0.1], lb2 MASTER 100"
+	const before = "lb1 MASTER 200, lb2 BACKUP 100"
 	for name, fail := range map[string]func(*node) (undoFault func()){
-		"the disk":           func(n *node) func() { n.fill(); return n.room },
 		"load balancing":     func(n *node) func() { n.reals.err = errors.New("no room"); return func() { n.reals.err = nil } },
 		"the vrrp process":   func(n *node) func() { n.w.change(func() { n.hung = true }); return func() { n.hung = false } },
 		"the disk afterward": func(n *node) func() { n.reals.full = n.fill; n.reals.err = errors.New("no room"); return n.room },
@@ -160,16 +159,6 @@ func TestMaintenanceIsAtomic(t *testing.T) {
 			undoFault()
 			w.mu.Unlock()
 			lb1.reals.err, lb1.reals.full = nil, nil
-			if _, command, ok := strings.Cut(err.Error(), "`keepmesh maintenance off "); ok {
-				if !strings.HasPrefix(command, "lb1`") {
-					t.Errorf("%s: %v", name, err)
-				}
-				if _, err := lb1.maintenance(client.Maintenance{}); err != nil {
-					t.Errorf("%s: the suggested command fails: %v", name, err)
-				}
-			} else if name == "the disk afterward" {
-				t.Errorf("%s: %v", name, err)
-			}
 			w.calm()
 			if got := w.summary(); got != before {
 				t.Errorf("%s: %v\n%s", name, err, got)
@@ -191,15 +180,43 @@ func TestMaintenanceIsAtomic(t *testing.T) {
 			undoFault()
 			w.mu.Unlock()
 			w.calm()
-			want := before
-			if name == "the disk" {
-				want = during
-			}
-			if got := w.summary(); got != want || want == during && err == nil {
+			if got := w.summary(); got != before {
 				t.Errorf("ending, %s: %v\n%s", name, err, got)
 			}
 		})
 	}
+}
+
+func TestMaintenanceWorksWithoutTheDisk(t *testing.T) {
+	play(t, []int{200, 100}, func(w *world) {
+		lb1 := w.node("lb1")
+		restartsWith := func(want string) {
+			t.Helper()
+			lb1.op.Close()
+			lb1.start()
+			w.calm()
+			if got := w.summary(); got != want {
+				t.Errorf("after a restart: %s, want %s", got, want)
+			}
+		}
+		const during = "lb1 BACKUP 1 maintained, lb2 MASTER 100"
+		lb1.fill()
+		if out, err := lb1.maintenance(client.Maintenance{On: true}); err != nil || !strings.Contains(out.Unsaved, "reboot") {
+			t.Fatalf("%+v, %v", out, err)
+		}
+		restartsWith(during)
+		lb1.room()
+		time.Sleep(2 * retryDelay)
+		if _, err := os.Stat(filepath.Join(lb1.dir, spareFileName)); err == nil || lb1.op.Unsaved() != "" {
+			t.Errorf("the state is not saved: %s", lb1.op.Unsaved())
+		}
+		restartsWith(during)
+		lb1.fill()
+		if out, err := lb1.maintenance(client.Maintenance{}); err != nil || out.Unsaved == "" {
+			t.Fatalf("%+v, %v", out, err)
+		}
+		restartsWith("lb1 MASTER 200, lb2 BACKUP 100")
+	})
 }
 
 // Durations are unaffected by wall clock steps and by restarts of the process.
@@ -293,7 +310,7 @@ func TestTheStateMovesWithTheNode(t *testing.T) {
 			t.Fatal(err)
 		}
 		move := func(dir string) {
-			if err := lb1.op.Open("lb1", dir); err != nil {
+			if err := lb1.op.Open("lb1", dir, dir); err != nil {
 				t.Fatal(err)
 			}
 			w.calm()
@@ -317,7 +334,7 @@ func TestTheStateMovesWithTheNode(t *testing.T) {
 			t.Fatal(err)
 		}
 		o := New(lb1, Settings{Last: lb1.last})
-		if err := o.Open("lb1", data); err == nil || !strings.Contains(err.Error(), "remove the file") {
+		if err := o.Open("lb1", data, data); err == nil || !strings.Contains(err.Error(), "remove the file") {
 			t.Error(err)
 		}
 		lb1.op = o

@@ -86,14 +86,16 @@ type Operator struct {
 	// requests counts the commands and orders that are being carried out.
 	requests atomic.Int32
 
-	mu     sync.Mutex // never held while blocking
-	node   string
-	file   string           // empty before Open
-	state  state            // its maps are replaced, never modified
-	shown  state            // the state that Overrides uses
-	aside  map[string]aside // by instance
-	rivals rivals
-	plans  map[string]planned // the results of dry runs, by ID
+	mu        sync.Mutex // never held while blocking
+	node      string
+	file      string           // empty before Open
+	spareFile string           // see save
+	saveErr   error            // why file is outdated; nil if it is not
+	state     state            // its maps are replaced, never modified
+	shown     state            // the state that Overrides uses
+	aside     map[string]aside // by instance
+	rivals    rivals
+	plans     map[string]planned // the results of dry runs, by ID
 
 	wake bell.Bell
 	life context.Context
@@ -184,7 +186,11 @@ func (o *Operator) run() {
 	timer := time.NewTimer(maxSleep)
 	defer timer.Stop()
 	for {
-		timer.Reset(min(o.settle(), maxSleep))
+		sleep := min(o.settle(), maxSleep)
+		if !o.saveAgain() {
+			sleep = min(sleep, retryDelay)
+		}
+		timer.Reset(sleep)
 		select {
 		case <-o.life.Done():
 			return

@@ -201,22 +201,25 @@ func rivalsOf(holds map[string]hold, others map[string]mesh.Node) map[string]int
 // mesh, which a reboot empties.
 const fileName = "operator.json"
 
-// Open sets the node's name and the state directory. The first call loads the state of the previous
-// run. A later call, as after joining a mesh, moves the state.
-func (o *Operator) Open(node, dir string) error {
+// Open sets the node's name and the state directory. runDir takes the state while that directory is
+// not writable. The first call loads the state of the previous run. A later call, as after joining a
+// mesh, moves the state.
+func (o *Operator) Open(node, dir, runDir string) error {
 	file := filepath.Join(dir, fileName)
 	o.mu.Lock()
 	o.node = node
 	previous := o.file
 	if previous == "" {
-		o.file = file
+		o.file, o.spareFile = file, filepath.Join(runDir, spareFileName)
 	}
 	o.mu.Unlock()
 	switch previous {
 	case file:
 		return nil
 	case "":
-		err := o.read(file)
+		o.writing.Lock() // or a retry could save the empty state
+		err := o.read(o.newestCopy(file))
+		o.writing.Unlock()
 		o.waitCtx()
 		return err
 	}
@@ -292,13 +295,13 @@ func (o *Operator) setFile(file string) {
 
 func encode(s *state) ([]byte, error) { return json.MarshalIndent(s, "", "  ") }
 
-// edit changes the state, which takes effect once it is on disk. Nothing is written if nothing
-// changes.
+// edit changes the state. The change also takes effect if it cannot be saved, because maintenance and
+// failovers are how an operator gets away from a broken disk. Nothing is written if nothing changes.
 func (o *Operator) edit(f func(*state)) error {
 	o.writing.Lock()
 	defer o.writing.Unlock()
 	o.mu.Lock()
-	next, file := o.state.clone(), o.file
+	next := o.state.clone()
 	o.mu.Unlock()
 	before, err := encode(&next)
 	if err != nil {
@@ -309,9 +312,7 @@ func (o *Operator) edit(f func(*state)) error {
 	if err != nil || bytes.Equal(before, after) {
 		return err
 	}
-	if err := atomicfile.Write(file, after); err != nil {
-		return fmt.Errorf("it would be forgotten at the next restart: %w", err)
-	}
+	o.save(after)
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.state, o.rivals.best = next, nil

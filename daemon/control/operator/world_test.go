@@ -136,7 +136,7 @@ func (n *node) start() {
 		Refused: func(err error) bool { return errors.Is(err, errTargetRefused) }})
 	n.orders = http.NewServeMux()
 	n.op.Orders(n.orders)
-	if err := n.op.Open(n.name, n.dir); err != nil {
+	if err := n.op.Open(n.name, n.dir, n.dir); err != nil {
 		n.w.t.Errorf("%s: %v", n.name, err)
 	}
 	n.w.mu.Lock()
