@@ -46,6 +46,7 @@ type Endpoint struct {
 	expected URL
 	verifier *verifier  // nil unless the scheme is https
 	conn     *quietConn // nil before the first check
+	stealth  stealth
 }
 
 // NewEndpoint parses the URL, and does no I/O. Its errors do not quote the URL. Check reads the
@@ -139,11 +140,14 @@ func (e *Endpoint) Close() {
 func (e *Endpoint) connect(ctx context.Context, addrs []netip.Addr, deadline time.Time) (first error) {
 	for n, addr := range addrs {
 		share := time.Until(deadline) / time.Duration(len(addrs)-n)
-		err := e.conn.connect(ctx, netip.AddrPortFrom(addr, e.port), time.Now().Add(share))
+		to := netip.AddrPortFrom(addr, e.port)
+		e.conn.isUnseen = e.scheme == "tcp" && e.stealth.isUnseen(to, time.Now())
+		err := e.conn.connect(ctx, to, time.Now().Add(share))
 		if err == nil {
 			return nil
 		}
 		e.conn.Close()
+		e.stealth.inspected = time.Time{} // the service may return with another queue
 		if errors.Is(err, errOverloaded) {
 			return err
 		}

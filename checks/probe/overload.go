@@ -50,7 +50,7 @@ func isOverloaded(to netip.AddrPort) bool {
 	}
 	for _, family := range []uint8{unix.AF_INET, unix.AF_INET6} {
 		if !backlogged || !serving {
-			dumpPort(family, to.Port(), visit)
+			dumpPort(family, to.Port(), diagStates, visit)
 		}
 	}
 	return backlogged && serving
@@ -63,9 +63,9 @@ func diagAddr(message []byte, at int) netip.Addr {
 	return netip.AddrFrom16([16]byte(message[at:])).Unmap()
 }
 
-// dumpPort passes the TCP sockets with a local port to visit, until that returns false. After an
-// error some are missing, so the check is judged by its connection alone.
-func dumpPort(family uint8, port uint16, visit func(message []byte) (more bool)) {
+// dumpPort passes the TCP sockets with a local port and one of the states to visit, until that
+// returns false. After an error some are missing, so the check is judged by its connection alone.
+func dumpPort(family uint8, port uint16, states uint32, visit func(message []byte) (more bool)) {
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.NETLINK_SOCK_DIAG)
 	if err != nil {
 		return
@@ -77,7 +77,7 @@ func dumpPort(family uint8, port uint16, visit func(message []byte) (more bool))
 	binary.NativeEndian.PutUint16(request[6:], unix.NLM_F_REQUEST|unix.NLM_F_DUMP)
 	body := request[unix.NLMSG_HDRLEN:]
 	body[0], body[1] = family, unix.IPPROTO_TCP
-	binary.NativeEndian.PutUint32(body[4:], diagStates)
+	binary.NativeEndian.PutUint32(body[4:], states)
 	binary.BigEndian.PutUint16(body[8:], port)
 	if _, err := unix.Write(fd, request); err != nil {
 		return

@@ -24,6 +24,8 @@ type quietConn struct {
 
 	// sparesOverloaded makes connect return errOverloaded rather than wait for such a service.
 	sparesOverloaded bool
+	// isUnseen makes Close reset the connection before the handshake is complete.
+	isUnseen bool
 
 	ctx      context.Context // of the current connection
 	fd       int             // the socket, or -1
@@ -56,6 +58,10 @@ func (c *quietConn) connect(ctx context.Context, to netip.AddrPort, deadline tim
 			return err
 		}
 		c.fd, c.watched = fd, false
+		if c.isUnseen {
+			delayACK(fd)
+			resetOnClose(fd)
+		}
 		if err := c.establish(to); err != nil || !abortIfSelfConnected(fd, to) {
 			return err
 		}

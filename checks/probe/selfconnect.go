@@ -31,6 +31,6 @@ func abortIfSelfConnected(fd int, to netip.AddrPort) bool {
 	if own != target && !target.IsUnspecified() {
 		return false
 	}
-	_ = unix.SetsockoptLinger(fd, unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1}) // cannot fail for a socket
+	resetOnClose(fd)
 	return true
 }
