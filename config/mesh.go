@@ -53,6 +53,7 @@ type Mesh struct {
 	EncryptKeyFile  string
 	TLS             TLSFiles
 	HTTPListen      netip.AddrPort
+	MetricsListen   netip.AddrPort // invalid if there is no separate listener for metrics
 	HTTPTLS         HTTPTLSFiles
 	HTTPHosts       []string // further names for the Host header, in lower case and without a final dot
 	HTTPPageOff     bool     // the status page is not served
@@ -227,6 +228,12 @@ func meshListen(d *decoder, s *stmt, t Token) {
 	}
 }
 
+func meshMetricsListen(d *decoder, s *stmt, t Token) {
+	if at, ok := d.listenPort(s, t); ok {
+		d.mesh.MetricsListen = at
+	}
+}
+
 func meshHTTPHosts(d *decoder, s *stmt) {
 	if _, ok := d.need(s, 0); !ok {
 		return
@@ -287,13 +294,18 @@ func meshProbe(d *decoder, s *stmt, t Token) {
 
 // taken names the listener of this node that already uses the port, or returns "".
 func (m *Mesh) taken(at netip.AddrPort) string {
-	switch h := m.HTTPListen; {
+	switch {
 	case int(at.Port()) == m.Port:
 		return "the cluster"
-	case at.Port() == h.Port() && (h.Addr().IsUnspecified() || at.Addr().IsUnspecified() || h.Addr() == at.Addr()):
+	case overlap(at, m.HTTPListen):
 		return "http_listen"
 	}
 	return ""
+}
+
+// overlap reports whether two listeners cannot both be opened.
+func overlap(a, b netip.AddrPort) bool {
+	return a.Port() == b.Port() && (a.Addr().IsUnspecified() || b.Addr().IsUnspecified() || a.Addr() == b.Addr())
 }
 
 func (d *decoder) finishMesh() {
@@ -319,9 +331,16 @@ func (d *decoder) finishMesh() {
 				say("probe_listen", Error, OursOnly, a.String()+" is this node's own address (bind), which never moves", "use an address of virtual_ipaddress that is not a node's own")
 			}
 		}
-		if taken := m.taken(p.Listen); taken != "" {
+		taken := m.taken(p.Listen)
+		if overlap(p.Listen, m.MetricsListen) {
+			taken = "metrics_listen"
+		}
+		if taken != "" {
 			say("probe_listen", Error, OursOnly, fmt.Sprintf("port %d is already used by %s", p.Listen.Port(), taken), "choose another port for the load balancer to probe")
 		}
+	}
+	if taken := m.taken(m.MetricsListen); m.MetricsListen.IsValid() && taken != "" {
+		say("metrics_listen", Error, OursOnly, fmt.Sprintf("port %d is already used by %s", m.MetricsListen.Port(), taken), "give this node's own address instead of 0.0.0.0, or another port")
 	}
 	checkSpeed(say, &m.FailoverSpeed, defaultTimeout)
 	if m.BootstrapExpect > 0 && m.Role == Observer {

@@ -116,6 +116,7 @@ func TestMeshErrors(t *testing.T) {
 		{"unreachable probe port", "mesh {\n" + good + "probe_listen 127.0.0.1:61000\n}\n", "127.0.0.1 is not an address that a load balancer can reach"},
 		{"probe port twice", "mesh {\n" + good + "probe_listen 0.0.0.0:61000 10.0.0.100\nprobe_listen [::]:61000 10.0.0.101\n}\n", "port 61000 is given twice"},
 		{"probe port of the cluster", "mesh {\n" + good + "probe_listen 0.0.0.0:7946\n}\n", "port 7946 is already used by the cluster"},
+		{"metrics port of the page", "mesh {\n" + good + "metrics_listen 0.0.0.0:7980\n}\n", "port 7980 is already used by http_listen"},
 		{"probe port of the page", "mesh {\n" + good + "probe_listen 0.0.0.0:7980\n}\n", "port 7980 is already used by http_listen"},
 		{"probe of a network", "mesh {\n" + good + "probe_listen 0.0.0.0:61000 10.0.0.100/24\n}\n", `"10.0.0.100/24" is not an IP address`},
 		{"probe of the own address", "mesh {\n" + good + "probe_listen 0.0.0.0:61000 10.0.0.1\n}\n", "10.0.0.1 is this node's own address (bind)"},

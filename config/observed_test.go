@@ -218,6 +218,7 @@ TestBalancerFollowsTheHolder: mesh/probe_listen
 TestNodeRefusesPushedCommands: mesh/pushed_commands
 TestMetricsAreServedOnHTTPListen: mesh/http_listen
 TestHostHeaderIsChecked: mesh/http_hosts
+TestMonitoringAsDocumented: mesh/metrics_listen
 TestPageCanBeTurnedOff: mesh/http_page
 TestClientCertificatesGrantAPIAccess: mesh/http_tls mesh/http_tls/cert mesh/http_tls/key mesh/http_tls/client_ca
 TestQuickHolderIsReplacedWhenItsLeaseEnds: mesh/failover_speed

@@ -83,10 +83,18 @@ func meshKeywords() []Keyword {
 		pemFile("mesh/tls", "key", func(d *decoder) *string { return &d.mesh.TLS.Key }, "lb1.key", "The private key of that certificate.", ""),
 		{Section: "mesh", Name: "http_listen", Args: "ADDRESS:PORT", set: withValue(meshListen), Doc: &Doc{
 			Meaning: "Where this node serves [metrics](metrics.md), the web page, the API and health checks for load balancers. " +
-				"On an address other than loopback, `keepmesh check` and `keepmesh status` warn until it has TLS and tokens, or an empty `api_tokens`.",
+				"On an address other than loopback, `keepmesh check` and `keepmesh status` warn until it has TLS and tokens, or an empty `api_tokens`. " +
+				"To open only the metrics to other hosts, use `metrics_listen`.",
 			Values:  "an address of this host, or 0.0.0.0 for all, and a port from 1",
 			Default: "`" + DefaultHTTPListen + "`",
 			Example: "http_listen 10.0.0.11:7980",
+		}},
+		{Section: "mesh", Name: "metrics_listen", Args: "ADDRESS:PORT", set: withValue(meshMetricsListen), Doc: &Doc{
+			Meaning: "A second listener that serves only [metrics](metrics.md#scraping) and the health checks for load balancers, " +
+				"so that the page and the API can stay on loopback. It uses the certificate of `http_tls`, if there is one.",
+			Values:  "an address of this host and a port from 1; 0.0.0.0 needs another port than `http_listen`",
+			Default: "only `http_listen` serves metrics",
+			Example: "metrics_listen 10.0.0.11:7980",
 		}},
 		{Section: "mesh", Name: "http_hosts", Args: "NAME ...", set: meshHTTPHosts, Doc: &Doc{
 			Meaning: "The names that the page and the API accept in the Host header besides `localhost` and IP addresses, " +

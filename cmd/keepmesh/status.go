@@ -2,9 +2,14 @@ package main
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/keepmesh/keepmesh/daemon/client"
+	"github.com/keepmesh/keepmesh/daemon/status"
 )
 
 // requestTimeout bounds a question to the daemon.
@@ -33,7 +38,7 @@ func statusCommand() *cobra.Command {
 		}
 		ctx, cancel := context.WithTimeout(cmd.Context(), requestTimeout)
 		defer cancel()
-		s, err := daemon(cmd).Status(ctx)
+		s, err := readStatus(ctx, daemon(cmd))
 		if err != nil && check {
 			return exitError{code: 3, text: withRemedy(err).Error()}
 		}
@@ -44,4 +49,20 @@ func statusCommand() *cobra.Command {
 		return err
 	}
 	return cmd
+}
+
+// readStatus falls back to http_listen for a user who cannot open the socket, such as that of Nagios.
+func readStatus(ctx context.Context, c *client.Client) (status.Status, error) {
+	s, denied := c.Status(ctx)
+	if !errors.Is(denied, client.ErrPermission) {
+		return s, denied
+	}
+	listener, err := c.ViaListener()
+	if err != nil {
+		return s, denied
+	}
+	if s, err = listener.Status(ctx); err != nil && !errors.Is(err, client.ErrNoDaemon) {
+		err = fmt.Errorf("%w (http_listen refuses too: %w)", denied, err)
+	}
+	return s, err
 }

@@ -12,6 +12,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/netip"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -27,6 +28,13 @@ import (
 
 // SocketName is the API socket's name in the run directory.
 const SocketName = "api.sock"
+
+// ListenerName is the file in the run directory that has the address of http_listen. It is missing
+// without a cluster, and with http_tls.
+const ListenerName = "http_listen"
+
+// ErrPermission means that this user may not open the socket.
+var ErrPermission = errors.New("permission denied")
 
 // ErrNoDaemon means that no daemon is listening on the socket.
 var ErrNoDaemon = errors.New("no daemon answers")
@@ -77,6 +85,24 @@ func New(runDir string) *Client {
 	}}}
 }
 
+// ViaListener returns a client that uses the daemon's http_listen address instead of its socket. Any
+// user may read the status there, unless the daemon requires a token.
+func (c *Client) ViaListener() (*Client, error) {
+	text, err := os.ReadFile(filepath.Join(filepath.Dir(c.socket), ListenerName))
+	if err != nil {
+		return nil, err
+	}
+	at, err := netip.ParseAddrPort(string(bytes.TrimSpace(text)))
+	if err != nil {
+		return nil, err
+	}
+	return &Client{socket: at.String(), escape: c.escape, http: &http.Client{Transport: &http.Transport{
+		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return (&net.Dialer{}).DialContext(ctx, "tcp", at.String())
+		},
+	}}}, nil
+}
+
 // Escaping returns a client that escapes control characters in the strings of replies and in the
 // daemon's errors, so that they are safe to print. The content of values and configurations is not
 // changed.
@@ -87,7 +113,7 @@ func (c *Client) exact() *Client { return &Client{socket: c.socket, http: c.http
 
 // do sends a request, and turns an error response into an error with the daemon's message.
 func (c *Client) do(ctx context.Context, method, path string, query url.Values, body []byte) (io.ReadCloser, error) {
-	u := url.URL{Scheme: "http", Host: "keepmesh", Path: path, RawQuery: query.Encode()}
+	u := url.URL{Scheme: "http", Host: "localhost", Path: path, RawQuery: query.Encode()}
 	req, err := http.NewRequestWithContext(ctx, method, u.String(), bytes.NewReader(body))
 	if err != nil {
 		return nil, err
@@ -97,7 +123,7 @@ func (c *Client) do(ctx context.Context, method, path string, query url.Values, 
 	case errors.Is(err, os.ErrNotExist), errors.Is(err, syscall.ECONNREFUSED):
 		return nil, fmt.Errorf("%w at %s", ErrNoDaemon, c.socket)
 	case errors.Is(err, os.ErrPermission):
-		return nil, fmt.Errorf("permission denied for %s; run the command as root", c.socket)
+		return nil, fmt.Errorf("%w for %s; run the command as root", ErrPermission, c.socket)
 	case err != nil:
 		return nil, noReplyError{fmt.Errorf("request to the daemon at %s failed: %w", c.socket, err)}
 	}

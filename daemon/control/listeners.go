@@ -70,7 +70,7 @@ func (s *httpService) apply(o *host.Offer) {
 		s.pageURL.Store(new(api.PageURL(cfg)))
 	}
 	if s.listener == nil {
-		s.listener = s.p.api.Listen(cfg)
+		s.listener = s.p.api.Listen(cfg, o.Config.RunDir)
 	}
 	files := facts.New(o.Inherited.State.Resolved.HTTPTLS)
 	if err := s.listener.ReloadTLS(files.ReadFile); err == nil {

@@ -120,6 +120,7 @@ func (s *Server) authorize(next http.Handler, routes *http.ServeMux, a access) h
 			go a.cancelWhenRevoked(ctx, cancel, r.Clone(ctx), needed)
 		}
 		if client != nil {
+			s.warnOfClearToken(r, client)
 			ctx = context.WithValue(ctx, principalKey{}, client.name)
 			if client.right == mayWrite {
 				ctx = host.WithSecrets(ctx)

@@ -7,59 +7,99 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/netip"
+	"os"
+	"path/filepath"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/web"
 	"github.com/keepmesh/keepmesh/internal/expiry"
 )
 
-// Listener serves the page and the API at the http_listen address of mesh.conf.
+// Listener serves the page and the API at the http_listen address of mesh.conf, and the metrics at
+// metrics_listen.
 type Listener struct {
 	cfg     *config.Mesh
+	log     *slog.Logger
 	tls     atomic.Pointer[tls.Config] // nil until the certificate has been loaded
 	watched []expiry.Watch             // the certificates of tls
-	http    *http.Server
+	servers []*http.Server
 	cancel  context.CancelFunc
+
+	mu          sync.Mutex // orders the changes of the file
+	addressFile string     // see announce
 }
 
 // listenRetryInterval is how often an address that cannot be bound is tried again. It may appear
 // later.
 const listenRetryInterval = 10 * time.Second
 
-// Listen serves at http_listen in the background until Close. If the address cannot be bound, it
-// logs that once and retries. With http_tls, call ReloadTLS next.
-func (s *Server) Listen(cfg *config.Mesh) *Listener {
-	mux := http.NewServeMux()
-	s.networkRoutes(mux, cfg)
+// Listen serves in the background until Close. If an address cannot be bound, it logs that once and
+// retries. With http_tls, call ReloadTLS next.
+func (s *Server) Listen(cfg *config.Mesh, runDir string) *Listener {
 	ctx, cancel := context.WithCancel(context.Background())
-	listener := &Listener{cfg: cfg, cancel: cancel, http: &http.Server{
-		Handler: mux, ReadHeaderTimeout: 5 * time.Second, WriteTimeout: time.Minute, IdleTimeout: 2 * time.Minute,
-		ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),
-	}}
+	l := &Listener{cfg: cfg, log: s.log, addressFile: filepath.Join(runDir, client.ListenerName), cancel: cancel}
+	all := http.NewServeMux()
+	s.networkRoutes(all, cfg)
+	l.serve(ctx, "http_listen", cfg.HTTPListen, all, func() { l.announce(ctx) })
+	if cfg.MetricsListen.IsValid() {
+		open := http.NewServeMux()
+		s.addOpenRoutes(open)
+		s.healthRoutes(open)
+		l.serve(ctx, "metrics_listen", cfg.MetricsListen, open, func() {})
+	}
+	return l
+}
+
+func (l *Listener) serve(ctx context.Context, keyword string, at netip.AddrPort, routes http.Handler, opened func()) {
+	server := &http.Server{
+		Handler: routes, ReadHeaderTimeout: 5 * time.Second, WriteTimeout: time.Minute, IdleTimeout: 2 * time.Minute,
+		ErrorLog: slog.NewLogLogger(l.log.Handler(), slog.LevelDebug),
+	}
+	l.servers = append(l.servers, server)
 	go func() {
 		for logged := false; ; logged = true {
-			l, err := new(net.ListenConfig).Listen(ctx, "tcp", cfg.HTTPListen.String())
+			tcp, err := new(net.ListenConfig).Listen(ctx, "tcp", at.String())
 			if err == nil {
-				if cfg.HTTPTLS != (config.HTTPTLSFiles{}) {
-					l = listener.withTLS(l)
+				if l.cfg.HTTPTLS != (config.HTTPTLSFiles{}) {
+					tcp = l.withTLS(tcp)
 				}
-				if err = listener.http.Serve(l); errors.Is(err, http.ErrServerClosed) {
+				opened()
+				if err = server.Serve(tcp); errors.Is(err, http.ErrServerClosed) {
 					return
 				}
 			}
 			if !logged {
-				s.log.Warn("cannot listen on http_listen, will retry; free the address or change it in mesh.conf", "address", cfg.HTTPListen, "err", err)
+				l.log.Warn("cannot listen on "+keyword+", will retry; free the address or change it in mesh.conf", "address", at, "err", err)
 			}
 			if !clock.Wait(ctx, listenRetryInterval) {
 				return
 			}
 		}
 	}()
-	return listener
+}
+
+// announce stores where users who cannot open the socket find the API; see client.Client.ViaListener.
+func (l *Listener) announce(ctx context.Context) {
+	at := l.cfg.HTTPListen
+	if at.Addr().IsUnspecified() {
+		at = netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), at.Port())
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if ctx.Err() != nil || l.cfg.HTTPTLS != (config.HTTPTLSFiles{}) {
+		return
+	}
+	const mode = 0o644 // whatever the umask
+	if err := errors.Join(os.WriteFile(l.addressFile, []byte(at.String()+"\n"), mode), os.Chmod(l.addressFile, mode)); err != nil {
+		l.log.Warn("cannot record the address of http_listen, so only root can run `keepmesh status`", "err", err)
+	}
 }
 
 // networkRoutes adds the routes of http_listen: the page, and the API for the clients that
@@ -88,7 +128,8 @@ func (s *Server) networkRoutes(mux *http.ServeMux, cfg *config.Mesh) {
 
 // Serves reports whether the Listener matches a configuration, which may be nil.
 func (l *Listener) Serves(cfg *config.Mesh) bool {
-	return cfg != nil && l.cfg.HTTPListen == cfg.HTTPListen && l.cfg.HTTPTLS == cfg.HTTPTLS && l.cfg.DataDir == cfg.DataDir &&
+	return cfg != nil && l.cfg.HTTPListen == cfg.HTTPListen && l.cfg.MetricsListen == cfg.MetricsListen &&
+		l.cfg.HTTPTLS == cfg.HTTPTLS && l.cfg.DataDir == cfg.DataDir &&
 		slices.Equal(l.cfg.HTTPHosts, cfg.HTTPHosts) && l.cfg.HTTPPageOff == cfg.HTTPPageOff && (l.cfg.Fault == "") == (cfg.Fault == "")
 }
 
@@ -124,6 +165,11 @@ func (l *Listener) tlsConfig(*tls.ClientHelloInfo) (*tls.Config, error) {
 func (l *Listener) Close() {
 	if l != nil {
 		l.cancel()
-		_ = l.http.Close()
+		for _, server := range l.servers {
+			_ = server.Close()
+		}
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		_ = os.Remove(l.addressFile) // it may not exist
 	}
 }

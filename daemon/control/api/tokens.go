@@ -38,6 +38,9 @@ func readTokens(dir string) (list []apiToken, exists bool, err error) {
 	if err != nil {
 		return nil, true, err
 	}
+	if info.Mode().IsRegular() && info.Size() == 0 {
+		return nil, true, nil // it has no secret, so the mode of `touch` is fine
+	}
 	if info.Mode().Perm()&0o077 != 0 {
 		return nil, true, fmt.Errorf("%s can be read by other users; run chmod 0600 on it", name)
 	}

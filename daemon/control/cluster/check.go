@@ -19,6 +19,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/api"
 	"github.com/keepmesh/keepmesh/daemon/control/lan"
 	"github.com/keepmesh/keepmesh/internal/expiry"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/mesh/link"
 )
@@ -43,7 +44,7 @@ func CheckHere(m *config.Mesh) []config.Problem {
 		exposures = append(exposures, listenerExposures(m)...)
 	}
 	for _, x := range exposures {
-		c.report(x.keyword, config.Warning, x.problem, x.remedy)
+		c.report(x.keyword, phrase.Either(x.isMinor, config.Note, config.Warning), x.problem, x.remedy)
 	}
 	return c.problems
 }

@@ -7,10 +7,14 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/control/api"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 // exposure is a setting or file by which others may get access that they should not have.
-type exposure struct{ keyword, problem, remedy string }
+type exposure struct {
+	keyword, problem, remedy string
+	isMinor                  bool // it is only a note
+}
 
 // keyExposures finds the key files that other users can read or replace. A TLS key may be open to
 // its group, as with Debian's ssl-cert.
@@ -20,15 +24,15 @@ func keyExposures(cfg *config.Mesh) (out []exposure) {
 		forbidden     os.FileMode
 	}{{"encrypt_key_file", cfg.EncryptKeyFile, 0o066}, {"tls", cfg.TLS.Key, 0o006}, {"http_tls", cfg.HTTPTLS.Key, 0o006}} {
 		if info, err := os.Stat(f.path); err == nil && info.Mode().IsRegular() && info.Mode()&f.forbidden != 0 {
-			out = append(out, exposure{f.keyword, fmt.Sprintf("%s has mode %04o, so the key is open to other users", f.path, info.Mode().Perm()), "run chmod 0600 on it"})
+			out = append(out, exposure{f.keyword, fmt.Sprintf("%s has mode %04o, so the key is open to other users", f.path, info.Mode().Perm()), "run chmod 0600 on it", false})
 		}
 	}
 	return out
 }
 
 func listenerExposures(cfg *config.Mesh) []exposure {
-	if problem, remedy := api.Exposure(cfg); problem != "" {
-		return []exposure{{"http_listen", problem, remedy}}
+	if problem, remedy, isMinor := api.Exposure(cfg); problem != "" {
+		return []exposure{{"http_listen", problem, remedy, isMinor}}
 	}
 	return nil
 }
@@ -41,7 +45,7 @@ func (mgr *Manager) reportExposures(cfg *config.Mesh) {
 	if cfg != nil && cfg.Fault == "" {
 		for _, x := range append(keyExposures(cfg), listenerExposures(cfg)...) {
 			text := x.problem + "; " + x.remedy
-			now[prefix+x.keyword] = status.Alarm{Severity: status.Warning, Kind: status.OfSecurity, Text: text}
+			now[prefix+x.keyword] = status.Alarm{Severity: phrase.Either(x.isMinor, status.Advice, status.Warning), Kind: status.OfSecurity, Text: text}
 			if mgr.exposures[prefix+x.keyword].Text != text {
 				mgr.log.Warn(text)
 			}

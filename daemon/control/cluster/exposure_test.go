@@ -16,7 +16,7 @@ import (
 )
 
 func TestExposuresAreWarningsInCheckAndStatus(t *testing.T) {
-	const none, token = "-", "read 0123456789abcdef wall\n"
+	const none, token = "-", "operate 0123456789abcdef wall\n"
 	mgr := NewManager(Options{Log: slog.New(slog.DiscardHandler), Alarms: alarms.NewSet()})
 	for _, c := range []struct {
 		listen, tokens  string

@@ -327,7 +327,7 @@ func sameMesh(a, b *config.Mesh) bool {
 	x, y := *a, *b
 	for _, m := range []*config.Mesh{&x, &y} {
 		m.Block = config.Block{}
-		m.HTTPListen = netip.AddrPort{}
+		m.HTTPListen, m.MetricsListen = netip.AddrPort{}, netip.AddrPort{}
 		m.HTTPHosts, m.HTTPPageOff = nil, false
 		m.HTTPTLS = config.HTTPTLSFiles{}
 		m.Fencing = config.MeshFencing{}

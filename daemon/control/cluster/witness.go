@@ -92,6 +92,7 @@ func configuredPorts() map[uint16]bool {
 			ports[uint16(m.Port)] = true
 			ports[uint16(m.Port)+1] = true
 			ports[m.HTTPListen.Port()] = true
+			ports[m.MetricsListen.Port()] = true
 		}
 	}
 	return ports

@@ -167,7 +167,7 @@ Each ` + "`keepmesh_instance_*`" + ` metric is also exported as ` + "`keepmesh_v
 
 ## Scraping
 
-Each node exports only its own metrics, so scrape all of them. Set ` + "`http_listen 0.0.0.0:7980`" + ` in each node's mesh.conf, create an empty [` + "`api_tokens`" + `](security.md#api-tokens) to close the API, and reload. Give each cluster a job whose name starts with keepmesh; the alert rules and the dashboard tell clusters apart by it.
+Each node exports only its own metrics, so scrape all of them. Add ` + "`metrics_listen 10.0.0.11:7980`" + ` with the node's own address to each mesh.conf, and reload. Other hosts then get the metrics and the health checks, while the page and the API stay on 127.0.0.1:7980. Give each cluster a job whose name starts with keepmesh; the alert rules and the dashboard tell clusters apart by it.
 
 ` + "```yaml" + `
 rule_files:
