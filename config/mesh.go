@@ -44,7 +44,8 @@ type Mesh struct {
 	Block
 	ClusterName     string
 	NodeName        string
-	Bind            []netip.Addr // one or two
+	Bind            []netip.Addr // the arguments of bind that are addresses; two at most
+	BindTo          []BindTarget // all arguments of bind, if one is an interface or a subnet; otherwise nil
 	Port            int
 	Join            []string // HOST or HOST:PORT as written
 	BootstrapExpect int      // 0: not given
@@ -150,23 +151,6 @@ func IsMeshName(name string) bool {
 
 func meshName(f field[string]) setter {
 	return withValue(such(f, IsMeshName, "%q is not a name", "1 to 63 letters, digits, dots, dashes and underscores, a letter or digit first"))
-}
-
-func meshBind(d *decoder, s *stmt, _ Token) {
-	for _, t := range s.args {
-		a, ok := d.address(s, t, 0)
-		switch {
-		case !ok:
-		case a.IsUnspecified() || a.IsMulticast():
-			d.failAt(s, t, a.String()+" is not an address of this node", "use one address that the other nodes can reach")
-		case slices.Contains(d.mesh.Bind, a):
-			d.failAt(s, t, a.String()+" is given twice", "the second bind is for a second path")
-		case len(d.mesh.Bind) == 2:
-			d.failAt(s, t, "is a third address", "bind may be given twice, for two paths")
-		default:
-			d.mesh.Bind = append(d.mesh.Bind, a)
-		}
-	}
 }
 
 // isHostName reports whether each label consists of letters, digits and inner dashes. A trailing

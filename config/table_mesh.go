@@ -27,9 +27,11 @@ func meshKeywords() []Keyword {
 			Default: "the host name",
 			Example: "node_name lb1",
 		}},
-		{Section: "mesh", Name: "bind", Args: "ADDRESS", set: withValue(meshBind), Doc: &Doc{
-			Meaning: "The address at which the others reach this node. A second one adds a second path; the first identifies the node.",
-			Values:  "one or two IPv4 or IPv6 addresses of this host; never a floating address",
+		{Section: "mesh", Name: "bind", Args: "ADDRESS|INTERFACE|SUBNET", set: withValue(meshBind), Doc: &Doc{
+			Meaning: "The address at which the others reach this node. A second one adds a second path; the first identifies the node. " +
+				"With an interface or a subnet, all nodes can have the same file. The node uses the first address there that is not a virtual one, " +
+				"IPv4 before IPv6, and waits if there is none yet.",
+			Values:  "one or two of: an IPv4 or IPv6 address of this host, but never a floating one; an interface; a subnet such as 10.0.0.0/16",
 			Default: "required",
 			Example: "bind 10.0.0.11",
 		}},

@@ -31,7 +31,7 @@ func TestCloudExamplePrograms(t *testing.T) {
 	}
 	write("curl", strings.ReplaceAll(fakeCurl, "DIR", dir))
 	write("robot-ip", "192.0.2.1\n")
-	write("ovh", "key=K secret=S consumer=C\nself=ns1.example\n")
+	write("ovh", "key=K secret=S consumer=C\nself=ns1.example\nblocks=\"192.0.2.0/24 203.0.113.16/29\"\n")
 	const robot = `{"failover":{"ip":"203.0.113.7","server_ip":"192.0.2.1","active_server_ip":"192.0.2.2"}}`
 	for _, c := range []struct {
 		script, args, answer string
@@ -53,6 +53,9 @@ func TestCloudExamplePrograms(t *testing.T) {
 		{"ovh", "self", "", 0, "ns1.example", ""},
 		{"ovh", "read 203.0.113.7", `{"ip":"203.0.113.7/32","routedTo":{"serviceName":"ns2.example"}}` + "\n200", 0, "203.0.113.7 ns2.example", "X-Ovh-Signature: $1$"},
 		{"ovh", "read 203.0.113.7", `{"ip":"203.0.113.7/32","routedTo":null}` + "\n200", 0, "203.0.113.7 -", ""},
+		{"ovh", "read 203.0.113.23", `{"routedTo":{"serviceName":"ns2.example"}}` + "\n200", 0, "203.0.113.23 ns2.example", "/ip/203.0.113.16%2F29"},
+		{"ovh", "move ns1.example 203.0.113.17 203.0.113.18", "{}\n200", 0, "", "/ip/203.0.113.16%2F29/move"},
+		{"ovh", "move ns1.example 203.0.113.24", "{}\n200", 0, "", "/ip/203.0.113.24/move"},
 		{"ovh", "read 203.0.113.7", "{}\n200", 0, "", ""},
 		{"ovh", "move ns1.example 203.0.113.7 203.0.113.9", "{}\n200", 2, "not yours", ""},
 		{"ovh", "move ns1.example 203.0.113.7", "{}\n200", 0, "", `{"to":"ns1.example"}`},

@@ -64,6 +64,7 @@ func (p *pusher) flags(cmd *cobra.Command) {
 
 func pushCommand() *cobra.Command {
 	var p pusher
+	var wait time.Duration
 	cmd := &cobra.Command{
 		Use: "push [FILE]", Short: "Roll out a configuration node by node, and roll it back if something goes wrong",
 		Long: "The file and its includes become the next version of the cluster's configuration. Every node\n" +
@@ -72,6 +73,7 @@ func pushCommand() *cobra.Command {
 			"Without FILE, the first push merges the files of all nodes. Later pushes use the file that this\n" +
 			"node was started with; if that is older than the active version, --yes requires its name.\n" +
 			"In a cluster that was restored from a backup, the first push uses the restored version.\n" +
+			"Several nodes may push the same configuration at once: one push runs, and all report its outcome.\n" +
 			"\n" +
 			"Exit codes: 0 the version is active; 1 it was rejected, rolled back or cancelled, or the outcome\n" +
 			"is unknown, in which case the error says how to check.",
@@ -79,6 +81,7 @@ func pushCommand() *cobra.Command {
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, out := client.New(runDir(cmd)).Escaping(), progressOutput(cmd)
+			awaitPushable(cmd.Context(), c, wait)
 			w, err := wanted(cmd, c, args, p.options.Skip, func(x confmerge.Lacks) (bool, error) {
 				if p.yes || x.Bare {
 					return false, nil
@@ -115,7 +118,23 @@ func pushCommand() *cobra.Command {
 		},
 	}
 	p.flags(cmd)
+	cmd.Flags().DurationVar(&wait, "wait", 0, "first wait up to this long for the cluster to form and for another push to end, as at boot")
 	return cmd
+}
+
+// awaitPushable waits until this node is in a complete cluster in which no push runs. After the limit, the push
+// itself reports what is missing.
+func awaitPushable(ctx context.Context, c *client.Client, limit time.Duration) {
+	if limit <= 0 {
+		return
+	}
+	awaitStatus(ctx, c, limit, func(s *status.Status) bool {
+		if !s.Quorum.Have || s.Quorum.Settling != "" {
+			return false
+		}
+		now, err := c.Configs(ctx)
+		return err == nil && now.Push == nil
+	})
 }
 
 // pushInput is a configuration that is about to be pushed.
@@ -415,6 +434,10 @@ func (p *pusher) rollOut(cmd *cobra.Command, c *client.Client, w *pushInput) (pu
 	}
 	if answer.ID == "" {
 		return pushResult{}, cmp.Or(printPlan(out, &answer), errors.New("nothing was applied"))
+	}
+	if answer.Shared {
+		fmt.Fprintf(out, "push %s: version %d is identical, and is already being pushed\n", answer.ID, answer.Version)
+		return pushResult{Changed: true, Version: answer.Version}, watchPush(cmd.Context(), out, c, answer.ID, answer.Version, undo)
 	}
 	if p.yes {
 		printByNode(out, answer.Checks, problemLines)

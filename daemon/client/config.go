@@ -162,6 +162,8 @@ type ConfigAnswer struct {
 	Moves []effects.Move `json:"moves,omitempty"`
 	// Same means that this configuration is active already.
 	Same bool `json:"same,omitempty"`
+	// Shared means that ID is another request's push of the same configuration.
+	Shared bool `json:"shared,omitempty"`
 	// Away lists the unreachable members, which get the version when they return.
 	Away []string `json:"away,omitempty"`
 	// Blocked says why nothing can be pushed at the moment, and what to do.

@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/control/api"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/facts"
@@ -36,9 +37,9 @@ func (s *socketService) prepare(o *host.Offer) (apply func(), err error) {
 // httpService serves the API, the metrics and the page at http_listen.
 type httpService struct {
 	p        *process
-	listener *api.Listener          // nil without a mesh.conf
-	tlsFiles *facts.Set             // of the certificate that the listener uses
-	pageURL  atomic.Pointer[string] // may be read from any goroutine
+	listener *api.Listener               // nil without a mesh.conf
+	tlsFiles *facts.Set                  // of the certificate that the listener uses
+	valid    atomic.Pointer[config.Mesh] // the last mesh.conf without a fault
 }
 
 func (s *httpService) service() host.Service {
@@ -49,8 +50,8 @@ func (s *httpService) service() host.Service {
 }
 
 func (s *httpService) report(n *status.Node) {
-	if page := s.pageURL.Load(); page != nil && s.p.mesh() != nil {
-		n.Page = *page
+	if cfg, m := s.valid.Load(), s.p.mesh(); cfg != nil && m != nil {
+		n.Page = api.PageURL(cfg, m.Addr())
 	}
 }
 
@@ -67,7 +68,7 @@ func (s *httpService) apply(o *host.Offer) {
 		return
 	}
 	if cfg.Fault == "" {
-		s.pageURL.Store(new(api.PageURL(cfg)))
+		s.valid.Store(cfg)
 	}
 	if s.listener == nil {
 		s.listener = s.p.api.Listen(cfg, o.Config.RunDir)

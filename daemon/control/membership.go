@@ -51,6 +51,7 @@ func (s *membershipService) service() host.Service {
 func (s *membershipService) apply(o *host.Offer) {
 	mgr := s.p.cluster
 	mgr.SetFenced(o.Config.Fenced)
+	mgr.SetFloating(o.Config.Floating)
 	mgr.SetCredentials(o.Inherited.State.Resolved.Mesh)
 	mgr.Configure(o.Config.Mesh, o.Config.MeshFile)
 }

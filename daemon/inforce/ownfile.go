@@ -22,6 +22,8 @@ type OwnFile struct {
 	// Outdated means that the file differs from the version apart from its edits. Pushing it would
 	// undo other changes.
 	Outdated bool
+	// Differences are what the file would change in the version. An empty file has none.
+	Differences []config.Change
 	// Shared means that the file was the version's exact text, with the lines of all nodes.
 	Shared bool
 	// Inputs are the files and directories on which the comparison depends.
@@ -99,7 +101,11 @@ func (d Disk) CompareOwnFile(version uint64, path string, id NodeID) OwnFile {
 	if active == nil || active == own {
 		return out
 	}
-	switch differences := config.Diff(active, own); {
+	differences := config.Diff(active, own)
+	if len(own.Instances)+len(own.VirtualServers) > 0 {
+		out.Differences = differences
+	}
+	switch {
 	case len(differences) == 0:
 	case original == nil:
 		out.Edits, out.Outdated = differences, true
@@ -114,10 +120,18 @@ func (d Disk) CompareOwnFile(version uint64, path string, id NodeID) OwnFile {
 }
 
 // Summary names the first few edited settings. It has no values, which may be secret.
-func (f *OwnFile) Summary() string {
+func (f *OwnFile) Summary() string { return summarize(f.Edits) }
+
+// Unused says that a new node runs the version instead of its file, and how to change that.
+func (f *OwnFile) Unused() string {
+	return fmt.Sprintf("%s differs from the active version %d (%s), and is not used; if the file is right, run `keepmesh config push %[1]s` on that node, "+
+		"and otherwise update its source from `keepmesh config show`", f.Path, f.Version, summarize(f.Differences))
+}
+
+func summarize(changes []config.Change) string {
 	const maxListed = 3
 	var list []string
-	for _, change := range f.Edits {
+	for _, change := range changes {
 		setting := strings.TrimSpace(change.Path + " " + change.Keyword)
 		switch {
 		case slices.Contains(list, setting):

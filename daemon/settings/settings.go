@@ -272,9 +272,10 @@ type Control struct {
 	LVS         LVS
 	Checker     config.Sched // checker_priority and related keywords
 	Mesh        *config.Mesh
-	OwnPolicy   string // the fencing policy of mesh.conf; Mesh has that of the cluster
-	Fenced      bool   // some instance of this node needs a lease
-	MeshFile    string // the path of mesh.conf, whether it exists or not; empty if there is none
+	OwnPolicy   string       // the fencing policy of mesh.conf; Mesh has that of the cluster
+	Fenced      bool         // some instance of this node needs a lease
+	Floating    []netip.Addr // the virtual addresses, if bind names an interface or a subnet
+	MeshFile    string       // the path of mesh.conf, whether it exists or not; empty if there is none
 
 	// The control process runs the shutdown_script and removes the pid files if a signal ends the
 	// guardian in the middle of a restart.

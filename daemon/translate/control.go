@@ -2,6 +2,7 @@ package translate
 
 import (
 	"net"
+	"net/netip"
 	"slices"
 	"strconv"
 	"time"
@@ -30,6 +31,7 @@ func Control(c *config.Config, mesh *config.Mesh, nodeID string) settings.Contro
 	}
 	t, tracked := newTranslator(c, mesh, &Machine{}), map[string]bool{}
 	out.Clouds = t.clouds()
+	out.Floating = t.virtualAddresses()
 	mark := func(tr *config.Tracking) {
 		for _, x := range t.tracking(tr) {
 			tracked[string(x.ID)] = true
@@ -191,4 +193,17 @@ func (b *balancer) sync(s *config.LVSSync) *lvs.Sync {
 func Balances(c *config.Config) bool {
 	return len(c.VirtualServers) > 0 || c.Global.LVSSync != nil ||
 		slices.ContainsFunc(c.Instances, func(i *config.Instance) bool { return i.LVSSyncInterface != "" })
+}
+
+// virtualAddresses returns all virtual addresses if mesh.conf leaves the choice of its own address to the node.
+func (t *translator) virtualAddresses() (out []netip.Addr) {
+	if t.mesh == nil || len(t.mesh.BindTo) == 0 {
+		return nil
+	}
+	for _, i := range t.c.Instances {
+		for _, a := range i.Addresses() {
+			out = append(out, a.Prefix.Addr())
+		}
+	}
+	return out
 }

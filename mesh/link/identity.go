@@ -254,6 +254,15 @@ func KnownUUID(dir string) (string, error) {
 	return uuid, err
 }
 
+// CreatedAt returns when the identity in a directory was created.
+func CreatedAt(dir string) (time.Time, error) {
+	info, err := os.Stat(filepath.Join(dir, identityFile))
+	if err != nil {
+		return time.Time{}, err
+	}
+	return info.ModTime(), nil
+}
+
 func load(path string) (string, *ecdsa.PrivateKey, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {

@@ -195,7 +195,7 @@ func TestCrossSiteWritesAreRejected(t *testing.T) {
 func TestPageCanBeTurnedOff(t *testing.T) {
 	cfg := config.Mesh{DataDir: t.TempDir(), HTTPPageOff: meshWith(t, "http_page off").HTTPPageOff, HTTPListen: netip.MustParseAddrPort("10.0.0.11:7980")}
 	h := listening(newServer(new(fakeNode)), cfg)
-	if page, api := codeOf(h, "GET /", ""), codeOf(h, "GET /v1/vrids", ""); page != http.StatusNotFound || api != http.StatusOK || PageURL(&cfg) != "" {
+	if page, api := codeOf(h, "GET /", ""), codeOf(h, "GET /v1/vrids", ""); page != http.StatusNotFound || api != http.StatusOK || PageURL(&cfg, cfg.HTTPListen.Addr()) != "" {
 		t.Errorf("the page gives %d and the API %d", page, api)
 	}
 	staysOpen(t, h)

@@ -12,14 +12,14 @@ import (
 )
 
 // PageURL returns the URL at which other machines reach this node's page, or "" if it only listens
-// on loopback or has no page.
-func PageURL(cfg *config.Mesh) string {
+// on loopback or has no page. own is the address of its mesh.
+func PageURL(cfg *config.Mesh, own netip.Addr) string {
 	at := cfg.HTTPListen
 	if at.Addr().IsLoopback() || cfg.HTTPPageOff {
 		return ""
 	}
 	if at.Addr().IsUnspecified() {
-		at = netip.AddrPortFrom(cfg.Bind[0], at.Port())
+		at = netip.AddrPortFrom(own, at.Port())
 	}
 	scheme := "http://"
 	if cfg.HTTPTLS.Cert != "" {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/control/lan"
 	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/mesh/link"
@@ -49,7 +50,7 @@ type admission struct {
 
 // openAdmission does the steps that can fail locally: it reads the keys and the identity, and opens
 // the port.
-func openAdmission(ctx context.Context, cfg *config.Mesh, inherited *restart.Credentials, log *slog.Logger) (*admission, error) {
+func openAdmission(ctx context.Context, cfg *config.Mesh, floating []netip.Addr, inherited *restart.Credentials, log *slog.Logger) (*admission, error) {
 	knownUUID, err := link.KnownUUID(cfg.DataDir)
 	if err != nil {
 		return nil, err
@@ -58,7 +59,11 @@ func openAdmission(ctx context.Context, cfg *config.Mesh, inherited *restart.Cre
 	if err != nil {
 		return nil, err
 	}
-	port, err := link.Listen(link.Config{Bind: cfg.Bind, Port: uint16(cfg.Port), Identity: id, Logger: log})
+	bind, err := lan.BindAddresses(cfg, floating)
+	if err != nil {
+		return nil, err
+	}
+	port, err := link.Listen(link.Config{Bind: bind, Port: uint16(cfg.Port), Identity: id, Logger: log})
 	if err != nil {
 		return nil, err
 	}

@@ -17,7 +17,7 @@ import (
 func openTestAdmission(t *testing.T, dir, key, addr string, join ...string) *admission {
 	t.Helper()
 	cfg := &config.Mesh{ClusterName: "edge", NodeName: "lb" + addr[len(addr)-1:], Bind: []netip.Addr{netip.MustParseAddr(addr)}, Port: 7946, Join: join, DataDir: dir, EncryptKeyFile: key}
-	e, err := openAdmission(t.Context(), cfg, nil, slog.New(slog.DiscardHandler))
+	e, err := openAdmission(t.Context(), cfg, nil, nil, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}

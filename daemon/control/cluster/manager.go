@@ -60,9 +60,10 @@ type Manager struct {
 	// inherited replaces the key and certificate files until the mesh has started; nil without a restart.
 	inherited atomic.Pointer[restart.Credentials]
 
-	fenced     atomic.Bool             // some instance of this node needs a lease
-	keyProblem atomic.Pointer[string]  // why the running mesh's key file is unusable; nil if it is fine
-	exposures  map[string]status.Alarm // as reported last; belongs to the goroutine of run
+	floating   atomic.Pointer[[]netip.Addr] // addresses that bind must not choose
+	fenced     atomic.Bool                  // some instance of this node needs a lease
+	keyProblem atomic.Pointer[string]       // why the running mesh's key file is unusable; nil if it is fine
+	exposures  map[string]status.Alarm      // as reported last; belongs to the goroutine of run
 }
 
 // configuration is a mesh.conf and its path. cfg is nil for no mesh.
@@ -89,11 +90,15 @@ func NewManager(o Options) *Manager {
 	}
 	mgr.ctx, mgr.cancel = context.WithCancel(context.Background())
 	mgr.state.Store(noMeshState)
+	mgr.SetFloating(nil)
 	return mgr
 }
 
 // Member returns the running Member, or nil. The next call may return another one.
 func (mgr *Manager) Member() *Member { return mgr.member.Load() }
+
+// SetFloating sets the virtual addresses, which an interface or a subnet in bind never stands for.
+func (mgr *Manager) SetFloating(addresses []netip.Addr) { mgr.floating.Store(&addresses) }
 
 // SetFenced records whether any instance of this node needs a lease.
 func (mgr *Manager) SetFenced(fenced bool) { mgr.fenced.Store(fenced) }
@@ -281,7 +286,7 @@ func (mgr *Manager) reconcileLocked() error {
 // admit asks for admission once, and returns the new Member if it is granted.
 func (mgr *Manager) admit() (m *Member, err error) {
 	if mgr.admission == nil {
-		if mgr.admission, err = openAdmission(mgr.ctx, mgr.cfg, mgr.inherited.Load(), mgr.log); err != nil {
+		if mgr.admission, err = openAdmission(mgr.ctx, mgr.cfg, *mgr.floating.Load(), mgr.inherited.Load(), mgr.log); err != nil {
 			return nil, err
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -162,6 +163,9 @@ func (m *Member) UUID() string { return m.id.UUID() }
 
 // Machine identifies the machine that this node runs on.
 func (m *Member) Machine() tenure.Machine { return m.machine }
+
+// Addr returns the address that identifies this node.
+func (m *Member) Addr() netip.Addr { return m.port.Addrs()[0].Addr() }
 
 // Gossip returns the session's membership and gossip.
 func (m *Member) Gossip() *mesh.Mesh { return m.mesh }

@@ -1,7 +1,6 @@
 package diagnose
 
 import (
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -127,17 +126,6 @@ func (c *alarmList) differingSettings(known []*view) {
 	if p := by(func(v *view) string { return phrase.Either(len(v.inst.Unicast) > 0, single, group) }); len(p) > 1 {
 		c.add(status.OfDifference, status.Warning, name, "%s sends adverts %s on %s but %s on %s, so neither hears the other. Set unicast_peer on all nodes or on none",
 			name, single, phrase.Listed(p[single]), group, phrase.Listed(p[group]))
-	}
-	equal := map[int][]string{}
-	for _, v := range known {
-		if v.inst.Pool == nil { // in a pool the priority is a hash, and the heir decides the failover
-			equal[v.inst.Priority] = append(equal[v.inst.Priority], v.node.Name)
-		}
-	}
-	for _, priority := range slices.Sorted(maps.Keys(equal)) {
-		if nodes := equal[priority]; len(nodes) > 1 && priority < 255 {
-			c.add(status.OfDifference, status.Advice, name, "%s have the same priority %d for %s, so the higher address wins. Give each node its own priority", phrase.Listed(nodes), priority, name)
-		}
 	}
 }
 

@@ -44,8 +44,8 @@ func TestNopreemptStillAppliesAfterAPush(t *testing.T) {
 	}
 }
 
-func TestEqualHashesRaiseNoAlarm(t *testing.T) {
-	s := poolStatus(func(i *ipc.InstanceStatus) { i.Priority = 150 })
+func TestEqualPrioritiesRaiseNoAlarm(t *testing.T) {
+	s := poolStatus(func(i *ipc.InstanceStatus) { i.Priority, i.Pool = 150, nil })
 	if text := strings.Join(s.Warnings, "\n"); strings.Contains(text, "same priority") {
 		t.Error(text)
 	}

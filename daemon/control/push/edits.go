@@ -13,6 +13,8 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/daemon/versions"
+	"github.com/keepmesh/keepmesh/mesh/link"
 )
 
 // editCache has the last comparison of this node's own file with the version that it runs.
@@ -72,13 +74,28 @@ func stampOf(paths []string) string {
 	return stamp.String()
 }
 
-// EditAlarms reports an edit of this node's own file that is not active.
+// EditAlarms reports an edit of this node's own file that is not active, or a new node's file that differs
+// from the active version.
 func (c *Pusher) EditAlarms() []status.Alarm {
-	own := c.ownEdits()
-	if len(own.Edits) == 0 {
-		return nil
+	switch own := c.ownEdits(); {
+	case len(own.Edits) > 0:
+		return []status.Alarm{{Severity: status.Warning, Kind: status.OfEdit, Text: own.Problem()}}
+	case len(own.Differences) > 0 && c.isNewerThan(own.Version):
+		return []status.Alarm{{Severity: status.Advice, Kind: status.OfEdit, Text: own.Unused()}}
 	}
-	return []status.Alarm{{Severity: status.Warning, Kind: status.OfEdit, Text: own.Problem()}}
+	return nil
+}
+
+// isNewerThan reports whether this node was created after a version was pushed. The files of the older nodes
+// are expected to differ.
+func (c *Pusher) isNewerThan(version uint64) bool {
+	h, _, err := versions.Read(c.readableHistory())
+	if err != nil {
+		return false
+	}
+	entry, isKnown := h.Entry(version)
+	created, err := link.CreatedAt(c.set.DataDir)
+	return isKnown && err == nil && created.After(entry.At)
 }
 
 // editWarnings warns if the next version, which ends the alarm, lacks an edit of the own file.

@@ -63,7 +63,7 @@ func (c *Pusher) push(ctx context.Context, want *client.ConfigPush) (client.Conf
 			return out, err
 		}
 	}
-	return c.begin(ctx, want, b)
+	return c.beginOrShare(ctx, want, b)
 }
 
 // begin validates a configuration, and records the start of its push in the history.
