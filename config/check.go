@@ -309,6 +309,7 @@ func (d *decoder) checkMemberWeights(i *Instance) {
 			return false
 		}
 		d.report(t.Pos, lossy, General, i.path(), "track_script", fmt.Sprintf("%s has a weight and is ignored in vrrp_sync_group %s", t.Name, i.SyncGroup), hint)
+		d.cfg.IneffectiveChecks = append(d.cfg.IneffectiveChecks, IneffectiveCheck{Name: t.Name, Instances: []string{i.Name}, Pos: t.Pos})
 		return true
 	})
 }

@@ -25,13 +25,17 @@ func (d *decoder) checkDaemonControl(uses []scriptUse) {
 	reported := map[daemonControl]bool{}
 	for n := range uses {
 		u := &uses[n]
-		for _, c := range d.daemonControls(u.spec) {
+		controls := d.daemonControls(u.spec)
+		if u.tracked != nil && slices.ContainsFunc(controls, func(c daemonControl) bool { return c.Action == scriptscan.Stops }) {
+			d.noteIneffective(u)
+		}
+		for _, c := range controls {
 			if reported[c] {
 				continue
 			}
 			reported[c] = c.file != ""
 			message, hint := c.describe(u.tracked != nil)
-			d.out(Problem{Pos: u.spec.Pos, Severity: divergent, Code: OursOnly, Path: u.path, Keyword: u.keyword, Message: message, Hint: hint})
+			d.out(Problem{Pos: u.spec.Pos, Severity: divergent, Code: OursOnly, Kind: KindControlsKeepalived, Path: u.path, Keyword: u.keyword, Message: message, Hint: hint})
 		}
 	}
 }

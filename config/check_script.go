@@ -62,6 +62,7 @@ func (d *decoder) checkScripts() {
 		if !runs {
 			if u.tracked != nil && !redirection(u.spec.Args[0]) {
 				disabled[u.tracked.Name] = true
+				d.noteIneffective(u)
 			}
 			continue
 		}
@@ -86,6 +87,23 @@ func (d *decoder) checkScripts() {
 			code = General
 		}
 		d.report(violation.spec.Pos, Warning, code, violation.path, violation.keyword, message, "keepalived calls this a SECURITY VIOLATION; set enable_script_security and script_user in global_defs")
+	}
+}
+
+// noteIneffective records that a tracked script cannot move the instances that track it.
+func (d *decoder) noteIneffective(u *scriptUse) {
+	isTrack := func(t Track) bool { return t.Name == u.tracked.Name }
+	var names []string
+	for _, i := range d.cfg.Instances {
+		byGroup := slices.ContainsFunc(d.cfg.SyncGroups, func(g *SyncGroup) bool {
+			return g.Name == i.SyncGroup && slices.ContainsFunc(g.TrackScripts, isTrack)
+		})
+		if byGroup || slices.ContainsFunc(i.TrackScripts, isTrack) {
+			names = append(names, i.Name)
+		}
+	}
+	if len(names) > 0 {
+		d.cfg.IneffectiveChecks = append(d.cfg.IneffectiveChecks, IneffectiveCheck{Name: u.tracked.Name, Instances: names, Pos: u.spec.Pos})
 	}
 }
 

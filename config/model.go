@@ -27,8 +27,17 @@ type Config struct {
 	VirtualServers      []*VirtualServer
 	Bundle              Bundle
 	PassedOver          []PassedOver
+	IneffectiveChecks   []IneffectiveCheck
 	ForOthers           []string // the IDs of the @id lines, if none of them matches this node
 	NodeID              string   // the ID that @id lines were matched against; set only if there is a pool
+}
+
+// IneffectiveCheck is a tracked vrrp_script that cannot move an address: it is disabled or ignored, or
+// it tries to stop a keepalived that does not run.
+type IneffectiveCheck struct {
+	Name      string
+	Instances []string // those that track it, themselves or through their sync group
+	Pos       Pos      // of the Problem that says why
 }
 
 // Seen records the first position of a keyword in a block.

@@ -85,6 +85,8 @@ const (
 	KindPasswordTruncated ProblemKind = "password_truncated"
 	// KindPushRefused is a statement that is ignored because pushed_commands forbids it.
 	KindPushRefused ProblemKind = "push_refused"
+	// KindControlsKeepalived is a script that stops, starts or signals keepalived by its name.
+	KindControlsKeepalived ProblemKind = "controls_keepalived"
 	// KindExtension is the note that keepalived does not know a keyword.
 	KindExtension ProblemKind = "extension"
 )

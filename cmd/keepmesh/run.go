@@ -30,6 +30,7 @@ func runCommand() *cobra.Command {
 			}
 			defer sink.Close()
 			opt.Log, opt.MaskedDumps, opt.Origin.FlushLog = sink.Logger(), true, sink.Flush
+			opt.OwnName = true
 			if err := enterNamespace(startupGlobals(&opt, cmp.Or(opt.MeshFile, usualMesh())).NetNamespace); err != nil {
 				return exitError{code: node.ExitFatal, text: err.Error()}
 			}

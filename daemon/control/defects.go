@@ -3,7 +3,9 @@ package control
 import (
 	"fmt"
 	"log/slog"
+	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -13,6 +15,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/settings"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/logalarm"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 // maxDefects is how many defects of the configuration a node lists in status.
@@ -32,19 +35,49 @@ func (p *process) defectAlarms(snap *ipc.Snapshot) (out []status.Alarm) {
 	warn := func(text, file string) {
 		out = append(out, status.Alarm{Severity: status.Warning, Kind: status.OfReload, Text: text, Try: checkCommandFor(file)})
 	}
-	if list := p.defects.Load(); list != nil {
-		open := slices.DeleteFunc(slices.Clone(*list), func(d settings.Defect) bool { return hasInterface(d.Interface) })
-		for _, d := range open[:min(len(open), maxDefects)] {
-			warn(d.Text, d.File)
+	open := p.openDefects()
+	for _, d := range open[:min(len(open), maxDefects)] {
+		warn(d.Text, d.File)
+		if a := &out[len(out)-1]; d.Flaw != nil {
+			a.Reason, a.Kind = d.Flaw.Reason, phrase.Either(d.Flaw.Runs, status.OfService, a.Kind)
 		}
-		if more := len(open) - maxDefects; more > 0 {
-			warn(fmt.Sprintf("%d more errors in the configuration; see the log", more), "")
-		}
+	}
+	if more := len(open) - maxDefects; more > 0 {
+		warn(fmt.Sprintf("%d more errors in the configuration; see the log", more), "")
 	}
 	for _, text := range snap.Defects {
 		warn(text, "")
 	}
 	return out
+}
+
+// openDefects returns the defects of the current configuration that have an effect now.
+func (p *process) openDefects() []settings.Defect {
+	list := p.defects.Load()
+	if list == nil {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(*list), func(d settings.Defect) bool {
+		return hasInterface(d.Interface) || d.Flaw != nil && d.Flaw.MayBeGateway && forwardsPackets()
+	})
+}
+
+// flaws returns the defects that the verdict counts.
+func (p *process) flaws() (out []status.Flaw) {
+	for _, d := range p.openDefects() {
+		if f := d.Flaw; f != nil {
+			out = append(out, status.Flaw{Reason: f.Reason, Instances: f.Instances, Check: f.Check})
+		}
+	}
+	return out
+}
+
+// forwardsPackets reports whether this host is a router for either family.
+func forwardsPackets() bool {
+	return slices.ContainsFunc([]string{"ipv4/ip_forward", "ipv6/conf/all/forwarding"}, func(name string) bool {
+		value, err := os.ReadFile("/proc/sys/net/" + name)
+		return err == nil && strings.TrimSpace(string(value)) != "0"
+	})
 }
 
 // hasInterface asks the kernel, because the snapshot of a large host omits unused interfaces. The

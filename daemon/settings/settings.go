@@ -14,6 +14,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/facts"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/netif"
+	"github.com/keepmesh/keepmesh/reasoncode"
 	"github.com/keepmesh/keepmesh/vrrp"
 	"github.com/keepmesh/keepmesh/vrrp/speaker"
 	"github.com/keepmesh/keepmesh/vrrp/timing"
@@ -215,6 +216,20 @@ type Defect struct {
 	Text      string
 	File      string // the file with the error, if known
 	Interface string // if set, the defect lasts only while this interface is missing
+	// Flaw is set for a defect that the verdict in status counts.
+	Flaw *Flaw
+}
+
+// Flaw says how a Defect keeps instances from doing their job.
+type Flaw struct {
+	Reason    reasoncode.Code // reasoncode.TrafficDropped or reasoncode.CheckIneffective
+	Instances []string
+	Check     string // the name of the ineffective check
+	// Runs means that the configuration runs as written, so that the defect does not fail a deployment.
+	Runs bool
+	// MayBeGateway means that nothing suggests a service on the addresses. Dropping their traffic is
+	// then harmless on a host that forwards.
+	MayBeGateway bool
 }
 
 // NewErrors are the errors of a pushed version for which this node would have refused its push. The

@@ -35,7 +35,7 @@ func (l *loader) build(in *input, p *parsed) (*guardian.Version, error) {
 	if !p.forWitness {
 		v.Mistakes = limited(slices.Concat(p.mistakes, causes, weakened(c)))
 	}
-	v.Control.Defects = defects(v, p.problems, notes, halves{vrrp: l.runsVRRP(in.mesh), lvs: !l.opt.NoLVS})
+	v.Control.Defects = defects(v, c, p.problems, notes, halves{vrrp: l.runsVRRP(in.mesh), lvs: !l.opt.NoLVS})
 	if p.forWitness {
 		stripForWitness(v)
 	}

@@ -33,15 +33,19 @@ func (h halves) concerns(p *config.Problem) bool {
 // defects returns the errors by which a part of v does not run as written, except those that
 // v.Mistakes already reports. Unlike a mistake, a defect neither fails a reload nor rolls back a
 // push: keepalived runs with it too.
-func defects(v *guardian.Version, problems []config.Problem, notes []translate.Note, runs halves) (out []settings.Defect) {
+func defects(v *guardian.Version, c *config.Config, problems []config.Problem, notes []translate.Note, runs halves) (out []settings.Defect) {
 	for n := range problems {
 		p := &problems[n]
-		if !p.Degrades() || !runs.concerns(p) {
+		flaw := ineffectiveCheck(c, p)
+		if !p.Degrades() && flaw == nil || !runs.concerns(p) {
 			continue
 		}
 		if !slices.ContainsFunc(v.Mistakes, func(e ipc.ConfigError) bool { return e.Key == p.Key() }) {
-			out = append(out, settings.Defect{Text: p.String(), File: p.Pos.File, Interface: p.Interface})
+			out = append(out, settings.Defect{Text: p.String(), File: p.Pos.File, Interface: p.Interface, Flaw: flaw})
 		}
+	}
+	if runs.vrrp {
+		out = append(out, droppedTraffic(c)...)
 	}
 	for _, n := range notes {
 		if n.Dropped && runs.vrrp {

@@ -17,7 +17,7 @@ func TestAddressOfTheOtherFamilyKeepsThePriority(t *testing.T) {
 		t.Errorf("priority %d, want 150", got)
 	}
 	if d := v.Control.Defects; len(d) != 1 || !strings.Contains(d[0].Text, "k.conf:11:") {
-		t.Errorf("defects %q, want the line of the address", d)
+		t.Errorf("defects %+v, want the line of the address", d)
 	}
 }
 

@@ -105,7 +105,7 @@ func (l *loader) read(running *guardian.Version) (*input, error) {
 // parse reads the text of an input, and fails if it must not replace the running version.
 func (l *loader) parse(in *input, running *guardian.Version) (*parsed, error) {
 	machine := in.facts.Machine()
-	machine.Names = in.names.Names()
+	machine.Names, machine.OwnName = in.names.Names(), l.opt.OwnName
 	machine.NodeID, machine.Others, machine.PushedTo = in.readAs, in.node.others, in.text.Mark.PushedTo(in.mesh)
 	c, problems := config.Load(in.text.Source, machine)
 	forWitness := c != nil && isWitness(in.mesh) && in.text.Mark.Version != 0

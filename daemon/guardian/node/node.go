@@ -39,6 +39,8 @@ type Options struct {
 	// MaskedDumps omits passwords from the dumps. It is off in keepalived mode, where scripts
 	// expect the dumps of keepalived 2.2.7.
 	MaskedDumps bool
+	// OwnName means that the daemon does not run under keepalived's name; see config.Options.
+	OwnName bool
 	// Describe formats a problem for the log. The default is config.Problem.String.
 	Describe func(config.Problem) string
 	guardian.Surroundings
