@@ -288,7 +288,7 @@ func TestPageIsUsedDuringAFault(t *testing.T) {
 	b := f.browse(third.Host, "http://127.0.0.1:9100/")
 	b.shows("#held .good", "n1")
 	b.shows("#health.calm", "Healthy")
-	b.shows("#summary.calm", "Each address has one holder")
+	b.shows("#summary.calm", "Served and redundant")
 	b.shows("#members", "holds VI_1")
 	b.shows("#results", "chk_web for VI_1n1, n2, n3passing")
 	b.shows("#hears", "n1n2 hearsyesn3 hearsyes")
@@ -304,7 +304,7 @@ func TestPageIsUsedDuringAFault(t *testing.T) {
 	// A check fails on the holder, and its output stays text.
 	f.write(first.Host, "/run/cache", 0o600, "<b>cache is cold</b>\n")
 	b.shows("#results code", "<b>cache is cold</b>")
-	b.shows("#health.critical", "Critical")
+	b.shows("#h-alarms.bad", "Not served: check chk_cache fails on n1")
 	b.click("#held .more")
 	b.shows("#held .detail", "240 (base 250, -10 chk_cache)")
 	b.picture("check", 1200, 900, "light")
@@ -315,7 +315,7 @@ func TestPageIsUsedDuringAFault(t *testing.T) {
 	for _, m := range f.nodes {
 		f.write(m.Host, "/run/web", 0o600, "connection refused\n")
 	}
-	b.shows("#h-alarms", "Nobody holds VI_1")
+	b.shows("#h-alarms", "Not served: nobody holds VI_1")
 	b.shows("#health.critical", "Outage")
 	b.shows("#members .warn", "in FAULT")
 	b.satisfies("!document.querySelector('#members .good')")
@@ -332,7 +332,7 @@ func TestPageIsUsedDuringAFault(t *testing.T) {
 	f.powerOff(first)
 	b.shows("#held .good", "n2")
 	b.shows("#alarms", "Check whether n1 is powered off")
-	b.shows("#h-alarms.warn", "n1 is unreachable")
+	b.shows("#h-alarms.warn", "Served and redundant. n1 is unreachable")
 	b.satisfies(`/^as of \d\d:\d\d:\d\d$/.test($('age').textContent)`)
 	b.search("no answer")
 	b.shows("#events", "BACKUP -> MASTER: no answer from the holder")

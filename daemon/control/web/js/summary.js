@@ -14,11 +14,14 @@ function outages() {
   ].filter(([, names]) => names.length).map(([text, names]) => text + shortList(names));
 }
 
+const isUnserved = () => cluster.service.state == "not_served" && cluster.service.reason != "no_address";
+
 // health returns the level and the label for the whole cluster. It alone decides what is green.
 function health() {
   const hasAlarm = severity => cluster.alarms.some(a => a.severity == severity);
-  if (outages().length) return ["critical", "Outage"];
+  if (outages().length || isUnserved()) return ["critical", "Outage"];
   if (hasAlarm("critical")) return ["critical", "Critical"];
+  if (cluster.alarms.some(a => a.service == "no_spare")) return ["warning", "No spare"];
   if (cluster.cluster && !cluster.quorum.have) return ["warning", "No quorum"];
   if (hasAlarm("warning") || allNodes().some(m => m.status != "alive")) return ["warning", "Warning"];
   return ["calm", "Healthy"];
@@ -45,10 +48,12 @@ function renderFreshness() {
 function renderHeader() {
   const nodes = allNodes(), alive = nodes.filter(isUp).length, q = cluster.quorum;
   const isPlainPair = q.voters == 2 && !(cluster.instances || []).some(i => i.fencing.policy == "quorum");
-  const withoutSpare = isPlainPair ? "either node can run alone" : "cannot tolerate another failure";
-  const tolerance = q.failure_tolerance > 0 ? `survives the loss of ${q.failure_tolerance}` : withoutSpare;
+  const isDegraded = cluster.service.state == "no_spare" || isUnserved();
+  const lastVote = isPlainPair ? ", either node can run alone" : ", cannot tolerate another failure";
+  const tolerance = isDegraded ? "" : q.failure_tolerance > 0 ? `, survives the loss of ${q.failure_tolerance}` : lastVote;
+  const quorum = q.have ? ", quorum held" + tolerance : isPlainPair && q.alive == 1 ? "" : [", ", span("bad", "no quorum")];
   update($("name"), cluster.cluster || cluster.node);
-  update($("quorum"), cluster.cluster ? [`${alive} of ${Math.max(nodes.length, q.expected || 0)} nodes, `, q.have ? "quorum held, " + tolerance : span("bad", "no quorum")] : "no cluster");
+  update($("quorum"), cluster.cluster ? [`${alive} of ${Math.max(nodes.length, q.expected || 0)} nodes`, quorum] : "no cluster");
   update($("node"), cluster.node);
   update($("pages"), [...otherPages].map(([name, url], n) => [n ? ", " : "; other nodes: ", link(name, url)]));
 }
@@ -79,7 +84,7 @@ const firstSentence = alarm => alarm.text.split(/[.;] /)[0];
 
 // headlineAlarm returns the alarm that the headline states, if any. The alarms are sorted by severity.
 function headlineAlarm() {
-  return !outages().length && cluster.alarms.find(a => a.severity != "note");
+  return cluster.service.state != "no_spare" && !isUnserved() && !outages().length && cluster.alarms.find(a => a.severity != "note");
 }
 
 // alarmHeadline is the first sentence of an alarm. It counts the other instances with such an alarm.
@@ -89,17 +94,25 @@ function alarmHeadline(alarm) {
   return firstSentence(alarm).replaceAll("`", "") + (others ? ` (similar alarms for ${others} more)` : "");
 }
 
-// headline states the most severe problem.
+// verdict is the first sentence of `keepmesh status`.
+function verdict() {
+  const v = cluster.service;
+  if (v.reason == "no_address") return "No address is configured yet";
+  return {redundant: "Served and redundant", no_spare: "Served without a spare: " + v.text, not_served: "Not served: " + v.text}[v.state];
+}
+
+// headline states the verdict. A good one is followed by the most severe problem, if there is one.
 function headline() {
+  if (cluster.service.state == "no_spare" || isUnserved()) return verdict();
   const worst = headlineAlarm();
   const away = allNodes().filter(m => m.status != "alive").map(m => `${m.name} is ${nodeState(m)[1]}`);
-  return outages().join(". ") || worst && alarmHeadline(worst) ||
-    cluster.cluster && !cluster.quorum.have && "The cluster has no quorum" || shortList(away) ||
-    (cluster.instances.length ? "Each address has one holder" : "No address is configured yet");
+  const problem = outages().join(". ") || worst && alarmHeadline(worst) ||
+    cluster.cluster && !cluster.quorum.have && "The cluster has no quorum" || shortList(away);
+  return problem ? verdict() + ". " + problem : verdict();
 }
 
 function renderAlarms() {
-  const items = alarmItems(cluster.alarms.filter(a => a.kind != "push")); // a push has its own section
+  const items = alarmItems(cluster.alarms.filter(a => a.kind != "push" && a.text != cluster.service.text)); // those are shown elsewhere
   for (const m of cluster.maintenance) items.push(el("li", "", `${m.node} is in maintenance`, m.reason && ": " + m.reason));
   update($("alarms"), items.length ? items : el("li", "dim", "No alarms."));
   const level = health()[0];
