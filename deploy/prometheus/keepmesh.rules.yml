@@ -65,34 +65,6 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} refused a reload"
           description: "The previous configuration stays active and differs from the file. To see the error, run: keepmesh status"
-      - alert: KeepmeshAlarm
-        expr: max without (kind, severity) (increase(keepmesh_events_total{kind="ALARM"}[10m]) > 0 or keepmesh_alarms{severity=~"critical|warning"} > 0)
-        for: 30s
-        labels: {severity: warning}
-        annotations:
-          summary: '{{ $labels.instance }} has alarms{{ with query (printf "group by (kind, vrrp_instance) (keepmesh_alarms_of_instance{job=%q,instance=%q,severity!=''note''})" $labels.job $labels.instance) }}: {{ range $n, $x := sortByLabel "kind" . }}{{ if $n }}, {{ end }}{{ $x.Labels.kind }}{{ with $x.Labels.vrrp_instance }} of {{ . }}{{ range query (printf "group by (address) (keepmesh_vrrp_instance_conflict{job=%q,vrrp_instance=%q})" $labels.job .) | sortByLabel "address" }} {{ .Labels.address }}{{ end }}{{ end }}{{ end }}{{ end }}'
-          description: "Run keepmesh status and keepmesh events --since 15m"
-      - alert: KeepmeshNodeSilent
-        expr: up{job=~"keepmesh.*"} == 0
-        for: 30s
-        labels: {severity: warning}
-        annotations:
-          summary: "{{ $labels.instance }} is unreachable"
-          description: "It is powered off or disconnected, or its daemon is not running. On another node, run: keepmesh status"
-      - alert: KeepmeshNoQuorum
-        expr: keepmesh_mesh_quorum == 0
-        for: 1m
-        labels: {severity: warning}
-        annotations:
-          summary: '{{ $labels.instance }} sees no quorum{{ range $n, $x := query (printf "up{job=%q} == 0" $labels.job) | sortByLabel "instance" }}{{ if $n }}, {{ else }}: no reply from {{ end }}{{ $x.Labels.instance }}{{ end }}'
-          description: "Configuration pushes and joins are blocked. Under fencing_policy quorum, addresses need a majority of the voters too."
-      - alert: KeepmeshNoSpareVoter
-        expr: keepmesh_mesh_failure_tolerance == 0 and keepmesh_mesh_voters > 2
-        for: 5m
-        labels: {severity: warning}
-        annotations:
-          summary: 'One more voter failure loses quorum{{ range $n, $x := query (printf "up{job=%q} == 0" $labels.job) | sortByLabel "instance" }}{{ if $n }}, {{ else }}: no reply from {{ end }}{{ $x.Labels.instance }}{{ end }}'
-          description: "To see which voters are down, run: keepmesh cluster members"
       - alert: KeepmeshQuorumWithTwoVoters
         expr: max without (kind, severity, vrrp_instance) (keepmesh_alarms_of_instance{kind="pair"}) > 0
         for: 5m
@@ -107,3 +79,54 @@ groups:
         annotations:
           summary: "{{ $labels.virtual_server }} has too few real servers on {{ $labels.instance }}"
           description: "On that node, run: keepmesh lvs"
+      # The remaining rules stay silent if an earlier one reports the same incident, so keep their order.
+      - alert: KeepmeshNotServed
+        expr: >-
+          max by (job, reason) (keepmesh_service_cause{state="not_served",reason=~"check_failed|traffic_dropped|node_down"}
+          or (keepmesh_service_cause{state="not_served",reason="balancer_trouble"} unless on (job) ALERTS{alertname="KeepmeshVirtualServerDown"}))
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "An address of {{ $labels.job }} is not served ({{ $labels.reason }})"
+          description: "On any node, run: keepmesh status"
+      - alert: KeepmeshNoSpare
+        expr: >-
+          max by (job, reason) (keepmesh_service_cause{state="no_spare",reason!~"in_maintenance|no_backup|node_starting|check_failed|instance_fault|too_few_votes"}
+          or (keepmesh_service_cause{state="no_spare",reason=~"check_failed|instance_fault"} unless on (job) ALERTS{alertname="KeepmeshFault"})
+          or (keepmesh_service_cause{state="no_spare",reason="too_few_votes"} unless on (job) ALERTS{alertname="KeepmeshQuorumWithTwoVoters"}))
+        for: 30s
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.job }} is served without a spare ({{ $labels.reason }}){{ range $n, $x := query (printf "up{job=%q} == 0" $labels.job) | sortByLabel "instance" }}{{ if $n }}, {{ else }}: no reply from {{ end }}{{ $x.Labels.instance }}{{ end }}'
+          description: "One more failure ends the service. On any node, run: keepmesh status"
+      - alert: KeepmeshNodeSilent
+        expr: up{job=~"keepmesh.*"} == 0 unless on (job) ALERTS{alertname="KeepmeshNoSpare",reason="node_down"}
+        for: 30s
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is unreachable"
+          description: "It is powered off or disconnected, or its daemon is not running. On another node, run: keepmesh status"
+      - alert: KeepmeshNoQuorum
+        expr: keepmesh_mesh_quorum == 0 unless keepmesh_mesh_voters == 2
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} sees no quorum{{ range $n, $x := query (printf "up{job=%q} == 0" $labels.job) | sortByLabel "instance" }}{{ if $n }}, {{ else }}: no reply from {{ end }}{{ $x.Labels.instance }}{{ end }}'
+          description: "Configuration pushes and joins are blocked. Under fencing_policy quorum, addresses need a majority of the voters too."
+      - alert: KeepmeshNoSpareVoter
+        expr: keepmesh_mesh_failure_tolerance == 0 and keepmesh_mesh_voters > 2 unless on (job) ALERTS{alertname=~"KeepmeshNoSpare|KeepmeshNodeSilent|KeepmeshNoQuorum"}
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'One more voter failure loses quorum{{ range $n, $x := query (printf "up{job=%q} == 0" $labels.job) | sortByLabel "instance" }}{{ if $n }}, {{ else }}: no reply from {{ end }}{{ $x.Labels.instance }}{{ end }}'
+          description: "To see which voters are down, run: keepmesh cluster members"
+      - alert: KeepmeshAlarm
+        expr: >-
+          max by (job) (keepmesh_alarms_by_reason{reason="other"} > 0
+          or (keepmesh_alarms{severity=~"critical|warning"} > 0 unless on (job) ALERTS{alertname=~"Keepmesh.+",alertname!="KeepmeshAlarm"})
+          or (increase(keepmesh_events_total{kind="ALARM"}[10m]) > 0 unless on (job) count_over_time(ALERTS{alertname=~"Keepmesh.+",alertname!="KeepmeshAlarm",alertstate="firing"}[10m])))
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ or $labels.job "keepmesh" }} has alarms{{ with query (printf "group by (kind, vrrp_instance) (keepmesh_alarms_of_instance{job=%q,severity!=''note''})" $labels.job) }}: {{ range $n, $x := sortByLabel "kind" . }}{{ if $n }}, {{ end }}{{ $x.Labels.kind }}{{ with $x.Labels.vrrp_instance }} of {{ . }}{{ range query (printf "group by (address) (keepmesh_vrrp_instance_conflict{job=%q,vrrp_instance=%q})" $labels.job .) | sortByLabel "address" }} {{ .Labels.address }}{{ end }}{{ end }}{{ end }}{{ end }}'
+          description: 'Run keepmesh status and keepmesh events --since 15m{{ range $n, $x := query (printf "group by (instance) (keepmesh_alarms_by_kind{job=%q} > 0)" $labels.job) | sortByLabel "instance" }}{{ if $n }}, {{ else }} on {{ end }}{{ $x.Labels.instance }}{{ end }}'

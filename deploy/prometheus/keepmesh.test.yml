@@ -106,11 +106,15 @@ tests:
       - {series: 'keepmesh_alarms_of_instance{instance="lb1",kind="conflict",severity="critical",vrrp_instance="VI_1"}', values: '1x5'}
       - {series: 'keepmesh_vrrp_instance_became_master_total{vrrp_instance="VI_1",family="ipv4",instance="lb1"}', values: '0 2 4 6 8 10'}
       - {series: 'keepmesh_vrrp_instance_conflict{vrrp_instance="VI_1",family="ipv4",address="10.0.0.100/24",instance="lb1"}', values: '0x9'}
+      - {series: 'keepmesh_alarms_by_reason{instance="lb1",reason="other"}', values: '0 0 1 1 1 1'}
+      - {series: 'keepmesh_alarms_by_reason{instance="lb2",reason="other"}', values: '0 0 1 1 1 1'}
+      - {series: 'keepmesh_alarms_by_kind{instance="lb1",kind="gate"}', values: '0 0 1 1 1 1'}
       - {series: 'up{instance="lb3"}', values: '0x9'}
       - {series: 'up{instance="lb4"}', values: '0x9'}
       - {series: 'keepmesh_mesh_quorum{instance="lb1"}', values: '1 0 0 0 0 0'}
-      - {series: 'keepmesh_mesh_failure_tolerance{instance="lb2"}', values: '0x9'}
-      - {series: 'keepmesh_mesh_voters{instance="lb2"}', values: '3x9'}
+      - {series: 'keepmesh_mesh_failure_tolerance{job="b",instance="lb2"}', values: '0x9'}
+      - {series: 'keepmesh_mesh_voters{job="b",instance="lb2"}', values: '3x9'}
+      - {series: 'up{job="b",instance="lb5"}', values: '0x9'}
       - {series: 'keepmesh_vrrp_up{instance="lb1"}', values: '1 1 1 0 0 0'}
       - {series: 'keepmesh_virtual_server_up{instance="lb1",virtual_server="web"}', values: '1 0 0 0 0'}
     alert_rule_test:
@@ -120,7 +124,7 @@ tests:
         exp_alerts: [{exp_labels: {severity: warning, instance: lb1}, exp_annotations: {summary: "lb1 refused a reload", description: "The previous configuration stays active and differs from the file. To see the error, run: keepmesh status"}}]
       - eval_time: 4m
         alertname: KeepmeshAlarm
-        exp_alerts: [{exp_labels: {severity: warning, instance: lb1}, exp_annotations: {summary: "lb1 has alarms: conflict of VI_1 10.0.0.100/24, node", description: "Run keepmesh status and keepmesh events --since 15m"}}]
+        exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "keepmesh has alarms: conflict of VI_1 10.0.0.100/24, node", description: "Run keepmesh status and keepmesh events --since 15m on lb1"}}]
       - eval_time: 4m
         alertname: KeepmeshFlapping
         exp_alerts: [{exp_labels: {severity: warning, instance: lb1, vrrp_instance: VI_1, family: ipv4}, exp_annotations: {summary: "VI_1 is flapping on lb1: 10.0.0.100/24", description: "To see the causes, run: keepmesh events --since 10m"}}]
@@ -129,10 +133,27 @@ tests:
         exp_alerts: [{exp_labels: {severity: warning, instance: lb1}, exp_annotations: {summary: "lb1 sees no quorum: no reply from lb3, lb4", description: "Configuration pushes and joins are blocked. Under fencing_policy quorum, addresses need a majority of the voters too."}}]
       - eval_time: 6m
         alertname: KeepmeshNoSpareVoter
-        exp_alerts: [{exp_labels: {severity: warning, instance: lb2}, exp_annotations: {summary: "One more voter failure loses quorum: no reply from lb3, lb4", description: "To see which voters are down, run: keepmesh cluster members"}}]
+        exp_alerts: [{exp_labels: {severity: warning, job: b, instance: lb2}, exp_annotations: {summary: "One more voter failure loses quorum: no reply from lb5", description: "To see which voters are down, run: keepmesh cluster members"}}]
       - eval_time: 4m
         alertname: KeepmeshProcessDoesNotAnswer
         exp_alerts: [{exp_labels: {severity: critical, instance: lb1}, exp_annotations: {summary: "The vrrp process on lb1 has stalled", description: "The kernel has silenced 10.0.0.100/24 on that node, so that other nodes can take over. Check its load and its journal."}}]
       - eval_time: 4m
         alertname: KeepmeshVirtualServerDown
         exp_alerts: [{exp_labels: {severity: critical, instance: lb1, virtual_server: web}, exp_annotations: {summary: "web has too few real servers on lb1", description: "On that node, run: keepmesh lvs"}}]
+  - name: the peer of a pair dies, which is one alert
+    interval: 1m
+    input_series:
+      - {series: 'up{job="keepmesh",instance="lb2"}', values: '1 0x20'}
+      - {series: 'keepmesh_service_cause{job="keepmesh",instance="lb1",state="no_spare",reason="node_down"}', values: '_ 1x20'}
+      - {series: 'keepmesh_alarms{job="keepmesh",instance="lb1",severity="warning"}', values: '0 1x20'}
+      - {series: 'keepmesh_events_total{job="keepmesh",instance="lb1",kind="ALARM"}', values: '0 1x20'}
+      - {series: 'keepmesh_mesh_quorum{job="keepmesh",instance="lb1"}', values: '1 0x20'}
+      - {series: 'keepmesh_mesh_voters{job="keepmesh",instance="lb1"}', values: '2x21'}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: KeepmeshNoSpare
+        exp_alerts: [{exp_labels: {severity: warning, job: keepmesh, reason: node_down}, exp_annotations: {summary: "keepmesh is served without a spare (node_down): no reply from lb2", description: "One more failure ends the service. On any node, run: keepmesh status"}}]
+    promql_expr_test:
+      - expr: count(count_over_time(ALERTS{alertstate="firing"}[20m]))
+        eval_time: 20m
+        exp_samples: [{labels: '{}', value: 1}]

@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/keepmesh/keepmesh/daemon/status"
@@ -34,7 +35,8 @@ func (c *alarmList) about(reason reasoncode.Code, node string) {
 // such cause, because it must not hide an outage.
 func (c *alarmList) follows(causes []obstacle) {
 	if len(causes) > 0 && causes[0].reason != reasoncode.InMaintenance {
-		(*c)[len(*c)-1].Incident = incident(causes[0].reason, causes[0].node)
+		a := &(*c)[len(*c)-1]
+		a.Reason, a.Incident = cmp.Or(a.Reason, causes[0].reason), incident(causes[0].reason, causes[0].node)
 	}
 }
 

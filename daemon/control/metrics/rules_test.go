@@ -191,49 +191,69 @@ var faults = []struct {
 	{"the holder is gone and no node takes over", func(nodes []status.Node, _ []Input) {
 		nodes[0].Live, nodes[0].Instances[0].State = false, "BACKUP"
 		silence(nodes)
-	}, []string{"KeepmeshAlarm", "KeepmeshNobodyHolds", "KeepmeshNodeSilent"}},
-	{"two holders", func(nodes []status.Node, _ []Input) { nodes[1].Instances[0].State = "MASTER" }, []string{"KeepmeshAddressConflict", "KeepmeshAlarm", "KeepmeshTwoHolders"}},
+	}, []string{"KeepmeshNobodyHolds", "KeepmeshNodeSilent"}},
+	{"two holders", func(nodes []status.Node, _ []Input) { nodes[1].Instances[0].State = "MASTER" }, []string{"KeepmeshAddressConflict", "KeepmeshTwoHolders"}},
 	{"duplicate IP", func(nodes []status.Node, _ []Input) {
 		nodes[1].Strangers = []status.Stranger{{Address: "10.0.0.100", MAC: "02:00:00:00:00:77", Instance: "VI_1", First: nodes[1].AsOf, Last: nodes[1].AsOf}}
-	}, []string{"KeepmeshAddressConflict", "KeepmeshAlarm"}},
+	}, []string{"KeepmeshAddressConflict"}},
 	{"the address is silent", func(nodes []status.Node, _ []Input) {
 		nodes[0].Instances[0].Verified.Doubt = "lb2 gets no answer from 10.0.0.100"
-	}, []string{"KeepmeshAddressNotReached", "KeepmeshAlarm"}},
+	}, []string{"KeepmeshAddressNotReached"}},
 	{"no node is left to verify the address", func(nodes []status.Node, _ []Input) {
 		nodes[0].Instances[0].Verified, nodes[1].Live, nodes[2].Live = &ipc.Verified{}, false, false
-	}, []string{"KeepmeshAlarm", "KeepmeshNodeSilent"}},
+	}, []string{"KeepmeshNoSpare"}},
+	{"the peer of a pair is dead", func(nodes []status.Node, in []Input) {
+		nodes[1].Live = false
+		nodes[2].Instances, in[2].Version = nil, ""
+		*in[0].Quorum = status.Quorum{Voters: 2, Alive: 1}
+	}, []string{"KeepmeshNoSpare"}},
+	{"both backups are in maintenance", func(nodes []status.Node, _ []Input) {
+		nodes[1].Maintenance, nodes[2].Maintenance = &status.Maintenance{}, &status.Maintenance{}
+	}, nil},
+	{"both backups are in FAULT", func(nodes []status.Node, _ []Input) {
+		nodes[1].Instances[0].State, nodes[2].Instances[0].State = "FAULT", "FAULT"
+	}, []string{"KeepmeshFault"}},
+	{"the holder's check fails", func(nodes []status.Node, _ []Input) {
+		nodes[0].Instances[0].Terms = []ipc.Term{{Tracker: "script:web", State: "down"}}
+	}, []string{"KeepmeshNotServed"}},
+	{"a certificate expires while a backup is in FAULT", func(nodes []status.Node, _ []Input) {
+		nodes[2].Instances[0].State = "FAULT"
+		nodes[0].Alarms = []status.Alarm{{Severity: status.Warning, Kind: status.OfCertificate}}
+	}, []string{"KeepmeshAlarm", "KeepmeshFault"}},
 	{"a keepalived of the group holds", func(nodes []status.Node, _ []Input) {
 		for n := range nodes {
 			i := &nodes[n].Instances[0]
 			i.State, i.Verified, i.Heard = "BACKUP", nil, []ipc.Heard{{Source: "10.0.0.9", Wire: "lan", Priority: 250, Usual: 250, AgeMS: 400}}
 		}
 	}, nil},
-	{"a backup is in FAULT", func(nodes []status.Node, _ []Input) { nodes[2].Instances[0].State = "FAULT" }, []string{"KeepmeshAlarm", "KeepmeshFault"}},
+	{"a backup is in FAULT", func(nodes []status.Node, _ []Input) { nodes[2].Instances[0].State = "FAULT" }, []string{"KeepmeshFault"}},
 	{"the backups are replicas", func(nodes []status.Node, _ []Input) { followPrimary(nodes) }, nil},
 	{"a replica has another fault", func(nodes []status.Node, _ []Input) {
 		followPrimary(nodes)
 		i := &nodes[2].Instances[0]
 		i.Terms = append(i.Terms, ipc.Term{Tracker: "interface:eth1", State: "down", Fault: true})
-	}, []string{"KeepmeshAlarm", "KeepmeshFault"}},
+	}, []string{"KeepmeshFault"}},
 	{"the address flaps", func(nodes []status.Node, _ []Input) { nodes[0].Instances[0].Stats.BecameMaster = 1 }, []string{"KeepmeshFlapping"}},
-	{"a process stalls", func(nodes []status.Node, _ []Input) { nodes[2].VRRPSilent = true }, []string{"KeepmeshAlarm", "KeepmeshProcessDoesNotAnswer"}},
+	{"a process stalls", func(nodes []status.Node, _ []Input) { nodes[2].VRRPSilent = true }, []string{"KeepmeshProcessDoesNotAnswer"}},
 	{"the holder's process stalls", func(nodes []status.Node, _ []Input) {
 		stallHolder(nodes)
 		nodes[1].Instances[0].State = "MASTER"
-	}, []string{"KeepmeshAlarm", "KeepmeshProcessDoesNotAnswer"}},
+	}, []string{"KeepmeshProcessDoesNotAnswer"}},
 	{"the holder stalls and no node takes over", func(nodes []status.Node, _ []Input) {
 		stallHolder(nodes)
-	}, []string{"KeepmeshAlarm", "KeepmeshNobodyHolds", "KeepmeshProcessDoesNotAnswer"}},
+	}, []string{"KeepmeshNobodyHolds", "KeepmeshProcessDoesNotAnswer"}},
 	{"only Prometheus cannot reach the holder", func(_ []status.Node, in []Input) { in[0].Version = "" }, []string{"KeepmeshNodeSilent"}},
 	{"a machine is overloaded", func(nodes []status.Node, _ []Input) { nodes[0].LateTimers = 5 }, []string{"KeepmeshLateTimers"}},
 	{"a file is refused", func(_ []status.Node, in []Input) { in[0].Refusals = 1 }, []string{"KeepmeshReloadRefused"}},
 	{"something was wrong for a moment", func(_ []status.Node, in []Input) { in[0].Events["ALARM"]++ }, []string{"KeepmeshAlarm"}},
-	{"a voter is away", func(_ []status.Node, in []Input) { in[0].Quorum.FailureTolerance = 0 }, []string{"KeepmeshAlarm", "KeepmeshNoSpareVoter"}},
+	{"a voter is away", func(_ []status.Node, in []Input) { in[0].Quorum.FailureTolerance = 0 }, []string{"KeepmeshNoSpareVoter"}},
 	{"quorum has two voters", func(nodes []status.Node, in []Input) {
-		nodes[0].Instances[0].Policy = config.PolicyQuorum
+		for n := range nodes {
+			nodes[n].Instances[0].Policy = config.PolicyQuorum
+		}
 		in[0].Members = in[0].Members[:2]
 		*in[0].Quorum = status.Quorum{Have: true, Leader: "lb1", Voters: 2, Alive: 2}
-	}, []string{"KeepmeshAlarm", "KeepmeshQuorumWithTwoVoters"}},
-	{"the majority is away", func(_ []status.Node, in []Input) { in[0].Quorum.Have = false; in[0].Quorum.Alive = 1 }, []string{"KeepmeshAlarm", "KeepmeshNoQuorum"}},
+	}, []string{"KeepmeshQuorumWithTwoVoters"}},
+	{"the majority is away", func(_ []status.Node, in []Input) { in[0].Quorum.Have = false; in[0].Quorum.Alive = 1 }, []string{"KeepmeshNoQuorum"}},
 	{"the servers are down", func(_ []status.Node, in []Input) { in[0].LVS.VirtualServers[0].State = "down" }, []string{"KeepmeshVirtualServerDown"}},
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
 const (
@@ -41,6 +42,18 @@ var table = []metric{
 	perProcess("keepmesh_process_resident_memory_bytes", "Resident memory of the guardian, vrrp and control processes. Each includes the program's pages, which they share.", func(p Process) float64 { return float64(p.ResidentBytes) }),
 	perProcess("keepmesh_process_open_fds", "Open file descriptors of each process.", func(p Process) float64 { return float64(p.OpenFiles) }),
 	one("keepmesh_control_goroutines", gauge, "Goroutines of the control process.", func(in *Input) float64 { return float64(in.Goroutines) }),
+	{"keepmesh_service_state", gauge, "1 for the verdict on the worst address (redundant, no_spare or not_served), 0 for the others.", []string{"state"}, func(in *Input, emit emitter) {
+		for _, state := range status.ServiceStates {
+			if in.Cluster.Service.State != "" {
+				emit(yes(in.Cluster.Service.State == state), string(state))
+			}
+		}
+	}},
+	{"keepmesh_service_cause", gauge, "1 for the reason code of a verdict other than redundant.", []string{"state", "reason"}, func(in *Input, emit emitter) {
+		if v := &in.Cluster.Service; v.Reason != "" {
+			emit(1, string(v.State), reasonLabel(v.Reason))
+		}
+	}},
 	{"keepmesh_alarms", gauge, "Alarms (the lines with ! in status) on this node, by severity. In a large cluster the value may be up to 5 s old.", []string{"severity"}, func(in *Input, emit emitter) {
 		count := map[status.Severity]int{}
 		for _, a := range in.Cluster.Alarms {
@@ -68,6 +81,17 @@ var table = []metric{
 		}
 		for _, kind := range status.Kinds {
 			emit(float64(count[kind]), kind)
+		}
+	}},
+	{"keepmesh_alarms_by_reason", gauge, "Warnings and critical alarms by reason code. The reason is other for those that cannot affect the verdict.", []string{"reason"}, func(in *Input, emit emitter) {
+		count := map[string]int{otherReason: 0}
+		for _, a := range in.Cluster.Alarms {
+			if a.Severity.Code() > 0 {
+				count[reasonLabel(a.Reason)]++
+			}
+		}
+		for _, reason := range slices.Sorted(maps.Keys(count)) {
+			emit(float64(count[reason]), reason)
 		}
 	}},
 	{"keepmesh_events_total", counter, "Events since startup, by kind. ALARM events need attention.", []string{"kind"}, func(in *Input, emit emitter) {
@@ -166,6 +190,11 @@ var table = []metric{
 	each("keepmesh_instance_held", gauge, "1 while this node knows of a holder.", "", func(in *Input, i *ipc.InstanceStatus, emit emitter) {
 		emit(yes(in.shown(i, func(x *status.Instance) bool { return x.Held == status.ByOne || x.Held == status.ByTwo })))
 	}),
+	each("keepmesh_instance_service_state", gauge, "1 for the verdict on a vrrp_instance (redundant, no_spare or not_served), 0 for the others.", "state", func(in *Input, i *ipc.InstanceStatus, emit emitter) {
+		for _, state := range status.ServiceStates {
+			emit(yes(in.shown(i, func(x *status.Instance) bool { return x.Service.State == state })), string(state))
+		}
+	}),
 	each("keepmesh_instance_held_outside", gauge, "1 while a router outside the cluster, such as a keepalived, holds the addresses.", "", func(in *Input, i *ipc.InstanceStatus, emit emitter) {
 		emit(yes(in.shown(i, func(x *status.Instance) bool { return x.Held == status.ByOne && x.Master != "" })))
 	}),
@@ -251,6 +280,16 @@ var table = []metric{
 	quorum("keepmesh_mesh_voters", "Number of Raft voters.", func(q *status.Quorum) float64 { return float64(q.Voters) }),
 	quorum("keepmesh_mesh_failure_tolerance", "Number of voters that can fail without losing quorum.", func(q *status.Quorum) float64 { return float64(q.FailureTolerance) }),
 	quorum("keepmesh_mesh_applied_index", "Index of the last Raft log entry that this node has applied.", func(q *status.Quorum) float64 { return float64(q.AppliedIndex) }),
+}
+
+const otherReason = "other"
+
+// reasonLabel admits only the codes of this release, so that no other node can create series.
+func reasonLabel(code reasoncode.Code) string {
+	if code.Kind() == "" {
+		return otherReason
+	}
+	return string(code)
 }
 
 // states are the values of the state label.
