@@ -11,6 +11,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/control/mail"
 	"github.com/keepmesh/keepmesh/daemon/core/incident"
+	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/settings"
 )
 
@@ -21,7 +22,8 @@ type alertingService struct {
 }
 
 func newAlerting(p *process) *alertingService {
-	return &alertingService{alerting.New(hostAdapter{p}, alerting.Settings{Log: p.log, Node: p.node, Activity: p.activity}), p}
+	show := func(text string) { p.sendGuardian(&ipc.Message{Verdict: &ipc.Verdict{Text: text}}) }
+	return &alertingService{alerting.New(hostAdapter{p}, alerting.Settings{Log: p.log, Node: p.node, Activity: p.activity, ShowVerdict: show}), p}
 }
 
 func (s *alertingService) service() host.Service {

@@ -62,7 +62,8 @@ type Guardian struct {
 	lastGen  int      // the highest generation ever offered
 	stopping bool
 	ready    bool
-	crashed  bool // a vrrp process of this daemon or the previous one has crashed
+	verdict  string // the control process's latest; empty until it has one
+	crashed  bool   // a vrrp process of this daemon or the previous one has crashed
 	pidLock  *pidFile
 	planned  *scheduledReload
 	name     realtime.Name
@@ -355,6 +356,8 @@ func (g *Guardian) handle(m fromChild) error {
 	case m.msg.Reload != nil:
 		g.requests = append(g.requests, m.msg.Reload.ID)
 		g.reload()
+	case m.msg.Verdict != nil:
+		g.showVerdict(m.msg.Verdict.Text)
 	case m.msg.RestartTrial != nil:
 		g.beginTrial(m.msg.RestartTrial)
 	case m.msg.Restart != nil:
@@ -398,7 +401,22 @@ func (g *Guardian) announceReady() {
 
 // tellReady notifies the service manager after startup and after each reload.
 func (g *Guardian) tellReady() {
-	if err := errors.Join(g.opt.Manager.Status("running: "+g.version.Summary), g.opt.Manager.Ready()); err != nil {
+	if err := errors.Join(g.opt.Manager.Status(g.statusLine()), g.opt.Manager.Ready()); err != nil {
+		g.log.Warn("cannot notify the service manager", "err", err)
+	}
+}
+
+// statusLine returns the text for `systemctl status`.
+func (g *Guardian) statusLine() string { return cmp.Or(g.verdict, "running: "+g.version.Summary) }
+
+// showVerdict updates the status line. An empty text withdraws the verdict.
+func (g *Guardian) showVerdict(text string) {
+	isNew := text != g.verdict
+	g.verdict = text
+	if !isNew || !g.ready {
+		return
+	}
+	if err := g.opt.Manager.Status(g.statusLine()); err != nil {
 		g.log.Warn("cannot notify the service manager", "err", err)
 	}
 }
@@ -407,6 +425,9 @@ func (g *Guardian) tellReady() {
 func (g *Guardian) died(c *child, err error) error {
 	pid, delay := c.pid(), c.ended()
 	how := cmp.Or(err, errors.New("exit 0")).Error()
+	if c == g.control {
+		g.showVerdict("")
+	}
 	if c == g.vrrp && !g.predecessors.holdAddresses() {
 		tell := func(released bool) {
 			g.control.send(&ipc.Message{Notice: &ipc.Notice{Level: "error", Code: reasoncode.ProcessExited, Text: "the vrrp process ended (" + how + ")", Released: released}}, nil)

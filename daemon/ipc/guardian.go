@@ -67,6 +67,9 @@ type VoteHandedOn struct{}
 // voters at once.
 const MaxVoteHandover = time.Minute
 
+// Verdict is the verdict of status as a sentence, for the service manager.
+type Verdict struct{ Text string }
+
 // StopDelayed is a reply to Stop. The vrrp process keeps running until other voters have started,
 // but for at most MaxStopDelay. The control process sends it if VoteHandedOn will take a while.
 type StopDelayed struct{}

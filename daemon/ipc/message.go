@@ -18,7 +18,8 @@ type Message struct {
 	Left         *Left
 	VoteHandedOn *VoteHandedOn
 	StopDelayed  *StopDelayed
-	Reload       *Reload // from the control process
+	Reload       *Reload  // from the control process
+	Verdict      *Verdict // from the control process
 
 	// Between the guardian and its children, for a restart.
 	RestartTrial  *RestartTrial

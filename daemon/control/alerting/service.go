@@ -38,6 +38,8 @@ type Settings struct {
 	Node func() string // returns this node's name
 	// Activity returns a value that changes when something happens on this node. It must be cheap.
 	Activity func() uint64
+	// ShowVerdict gets each change of the verdict, as a sentence.
+	ShowVerdict func(string)
 }
 
 // Config is the part of the configuration that the Service uses.
@@ -74,6 +76,8 @@ type Service struct {
 	tracker  incident.Tracker
 	pacer    incident.Pacer
 	activity map[string]uint64 // of each member, at the last step
+
+	shownVerdict string
 }
 
 // New returns a Service, which starts at the first Apply.
@@ -130,6 +134,7 @@ func (s *Service) step() time.Duration {
 	members, isReporter := s.elect()
 	if !isReporter {
 		s.tracker, s.pacer = incident.Tracker{}, incident.Pacer{}
+		s.followVerdict(incident.Reporter(members))
 		return idleTick
 	}
 	s.exchange(members) // first, because a new reporter must know what its predecessor has sent
@@ -187,6 +192,7 @@ func (s *Service) poll(members []incident.Member) {
 	if ctx.Err() != nil {
 		return // it shows this node's shutdown or stall, and nothing about the others
 	}
+	s.shareVerdict(now.Summary())
 	in := incident.Input{Observation: incident.Observe(&now, s.config().Filter), Now: began, Reporter: members[0].Name}
 	for _, m := range members {
 		in.Channels |= m.Channels

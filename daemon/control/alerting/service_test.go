@@ -74,7 +74,7 @@ func (c *cluster) with(do func()) {
 
 func (c *cluster) start(name string) {
 	n := &node{c: c, name: name, mux: http.NewServeMux()}
-	n.Service = New(n, Settings{Log: slog.New(slog.NewTextHandler(n, nil)), Node: func() string { return name }, Activity: func() (count uint64) {
+	n.Service = New(n, Settings{ShowVerdict: func(string) {}, Log: slog.New(slog.NewTextHandler(n, nil)), Node: func() string { return name }, Activity: func() (count uint64) {
 		c.with(func() { count = c.activity })
 		return count
 	}})
