@@ -378,7 +378,15 @@ func (m *Mesh) Leave(timeout time.Duration) error {
 	left := piece{Node: m.id.UUID(), Key: leftKey, AsOf: time.Now().UnixMilli(), Body: []byte("true")}
 	m.mu.Lock()
 	left = m.putLocked(left)
+	var last piece
+	if doc := m.table[left.Node]; doc != nil {
+		last = doc.pieces["w"]
+	}
 	m.mu.Unlock()
+	if last.Key != "" { // gossip may not have sent it yet, and it says whether the node is in maintenance
+		raw, _ := json.Marshal(last)
+		m.send(m.others(), raw)
+	}
 	raw, _ := json.Marshal(left)
 	done := make(chan error, 1)
 	go func() { done <- m.list.Leave(timeout) }()
