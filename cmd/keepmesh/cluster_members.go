@@ -18,7 +18,7 @@ import (
 )
 
 func removeCommand() *cobra.Command {
-	var force bool
+	var force, yes bool
 	cmd := &cobra.Command{
 		Use: "remove NODE", Short: "Permanently remove a node from the cluster", Args: cobra.ExactArgs(1), SuggestFor: []string{"leave"},
 		Long: "NODE is a name, or a UUID from `keepmesh cluster members --json`. A running node first hands over\n" +
@@ -27,6 +27,9 @@ func removeCommand() *cobra.Command {
 			"\nIf the node is down, keep it off or reset it, because it may still honor a lease that it granted.",
 		Example: "  keepmesh cluster remove lb3",
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := confirmRemoval(cmd, args[0], force || yes); err != nil {
+				return err
+			}
 			r, err := daemon(cmd).Remove(cmd.Context(), args[0], force)
 			return answer(cmd, r, err, func(w io.Writer) {
 				handover := cmp.Or(r.Handover, &client.RemovalHandover{})
@@ -41,9 +44,22 @@ func removeCommand() *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&force, "force", false, "remove it even if the cluster loses its quorum or an address loses its holder")
+	cmd.Flags().BoolVar(&force, "force", false, "remove it even if the cluster loses its quorum or an address loses its holder; implies --yes")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation, even if an address loses its spare")
 	cmd.Flags().Bool("json", false, "print as JSON")
 	return cmd
+}
+
+// confirmRemoval warns, or asks, before a removal that ends a service or takes its spare.
+func confirmRemoval(cmd *cobra.Command, node string, isAccepted bool) error {
+	s, err := daemon(cmd).Status(cmd.Context())
+	if err != nil {
+		return err
+	}
+	if at := slices.IndexFunc(s.Members, func(m status.Member) bool { return m.UUID == node }); at >= 0 {
+		node = s.Members[at].Name
+	}
+	return guard(cmd, s.RemovalWarning(node), "Remove "+node+" anyway?", isAccepted)
 }
 
 func survives(losses int) string {

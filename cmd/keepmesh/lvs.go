@@ -44,14 +44,19 @@ func drainCommand() *cobra.Command {
 		Use: "drain REAL", Short: "Stop new connections to a real server by setting its weight to 0", Args: cobra.ExactArgs(1),
 		Long: "REAL is ADDRESS:PORT, or an address for all its ports. Established connections continue.\n" +
 			"In a cluster the drain applies to every node. It survives reloads and restarts, and also covers\n" +
-			"virtual servers that a reload adds. Draining the last healthy server needs --force.\n" +
+			"virtual servers that a reload adds. Draining the last healthy server needs --force, or a\n" +
+			"confirmation at a terminal.\n" +
 			"--wait counts the holder's open TCP connections and UDP flows, on whichever node it runs.",
 		Example: "  keepmesh lvs drain 10.0.0.2\n  keepmesh lvs drain 10.0.0.2:80 --for 10m --wait\n  keepmesh lvs drain '[2001:db8::2]:443' --vs 10.0.0.1:443",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c := daemon(cmd)
+			isForced, err := confirmDrain(cmd, args[0], virtual, force)
+			if err != nil {
+				return err
+			}
 			ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt)
 			defer stop()
-			d, err := phrase.Either(force, c.ForceDrain, c.Drain)(ctx, args[0], virtual, limit)
+			d, err := phrase.Either(isForced, c.ForceDrain, c.Drain)(ctx, args[0], virtual, limit)
 			if err != nil || !wait {
 				return answer(cmd, d, err, func(w io.Writer) { printDrained(w, &d, "drains") })
 			}
@@ -67,6 +72,22 @@ func drainCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&force, "force", false, "drain it even if it is the last healthy server")
 	cmd.Flags().Bool("json", false, "print as JSON")
 	return cmd
+}
+
+// confirmDrain warns, or asks, before the drain of a last healthy server, and reports whether to force
+// it. The daemon refuses that drain to a script without --force.
+func confirmDrain(cmd *cobra.Command, real, virtual string, force bool) (isForced bool, err error) {
+	if !force && !onTerminal(cmd) {
+		return false, nil
+	}
+	ctx, cancel := context.WithTimeout(cmd.Context(), requestTimeout)
+	defer cancel()
+	l, err := daemon(cmd).LVS(ctx)
+	if err != nil {
+		return false, err
+	}
+	warning := l.DrainWarning(real, virtual)
+	return force || warning != "", guard(cmd, warning, "Drain it anyway?", force)
 }
 
 func undrainCommand() *cobra.Command {

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keepmesh/keepmesh/daemon/client"
+	"github.com/keepmesh/keepmesh/daemon/failover"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/phrase"
 )
@@ -25,6 +26,7 @@ func maintenanceCommand() *cobra.Command {
 		Use: "maintenance [NODE]", Short: "Keep addresses off a node, for example during a reboot", Args: cobra.MaximumNArgs(1),
 		Long: "A node in maintenance hands over all its addresses, and takes one only if no other node can. It\n" +
 			"still votes. Maintenance survives restarts and reboots until you end it or --for expires.\n" +
+			"If stopping the node would end a service, `on` asks at a terminal and warns in a script.\n" +
 			"\n" +
 			"Without on or off, the command reports the state of the node (default: this one).\n" +
 			"Exit codes: 0 in maintenance, 3 not in maintenance, 1 unknown.",
@@ -45,9 +47,10 @@ func maintenanceCommand() *cobra.Command {
 			node = args[0]
 		}
 		m := s.Maintained(node)
-		if at := slices.IndexFunc(s.Members, func(m status.Member) bool { return m.Name == node }); node != s.Node && at < 0 {
-			return unknownNode(node, s.Members)
-		} else if node != s.Node && m == nil && s.Members[at].Status != status.MemberAlive {
+		members := s.AllMembers()
+		if at := slices.IndexFunc(members, func(m status.Member) bool { return m.Name == node }); node != s.Node && at < 0 {
+			return unknownNode(node, members)
+		} else if node != s.Node && m == nil && members[at].Status != status.MemberAlive {
 			return fmt.Errorf("%s is unreachable, so its maintenance state is unknown", node)
 		}
 		switch {
@@ -69,21 +72,28 @@ func maintenanceCommand() *cobra.Command {
 	}
 	order := func(on bool, word, short, example string) *cobra.Command {
 		want := client.Maintenance{On: on}
+		var yes bool
 		c := &cobra.Command{Use: word + " [NODE]", Short: short, Example: example, Args: cobra.MaximumNArgs(1)}
 		if on {
 			c.Flags().DurationVar(&want.For, "for", 0, "end maintenance automatically after this time")
 			c.Flags().StringVar(&want.Reason, "reason", "", "a reason to show in status")
 			c.Flags().BoolVar(&want.Strict, "strict", false, "hold nothing, even if no other node can")
 			c.Flags().BoolVar(&want.Drain, "drain", false, "also drain the real servers that run on the node")
-			c.Flags().BoolVar(&want.Force, "force", false, "proceed even if no other node can take an address, or no other real server is healthy")
+			c.Flags().BoolVar(&want.Force, "force", false, "proceed even if no other node can take an address, or no other real server is healthy; implies --yes")
+			c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation, even if stopping the node would end a service")
 		}
 		c.ValidArgsFunction = completeNodes
 		c.RunE = func(cmd *cobra.Command, args []string) error {
-			ctx, cancel := context.WithTimeout(cmd.Context(), orderTimeout)
-			defer cancel()
 			if len(args) > 0 {
 				want.Node = args[0]
 			}
+			if on && !yes && !want.Force && onTerminal(cmd) { // a script gets the warning from the daemon
+				if err := confirmMaintenance(cmd, want.Node); err != nil {
+					return err
+				}
+			}
+			ctx, cancel := context.WithTimeout(cmd.Context(), orderTimeout)
+			defer cancel()
 			out, err := daemon(cmd).Maintenance(ctx, want)
 			if errors.Is(err, client.ErrNoReply) {
 				err = fmt.Errorf("the outcome is unknown; check it with `%s`. Cause: %w", strings.TrimSpace("keepmesh maintenance "+want.Node), err)
@@ -120,6 +130,21 @@ func maintenanceCommand() *cobra.Command {
 	cmd.AddCommand(order(true, "on", "Hand over this node's addresses, and take none while another node can", "  keepmesh maintenance on --for 1h --reason 'new kernel'"),
 		order(false, "off", "End maintenance", "  keepmesh maintenance off lb2"))
 	return cmd
+}
+
+// confirmMaintenance asks before the maintenance of a node on which a service depends.
+func confirmMaintenance(cmd *cobra.Command, node string) error {
+	ctx, cancel := context.WithTimeout(cmd.Context(), requestTimeout)
+	defer cancel()
+	s, err := daemon(cmd).Status(ctx)
+	if err != nil {
+		return err
+	}
+	node = cmp.Or(node, s.Node)
+	if slices.ContainsFunc(s.Instances, func(i status.Instance) bool { return i.Owner == node && failover.Followed(&s, i.Name) != nil }) {
+		return nil // the daemon refuses it, and says why
+	}
+	return guard(cmd, s.StopWarning(node), "Put "+node+" into maintenance anyway?", false)
 }
 
 // printMaintenanceDrains says which real servers a maintenance drains, and how to wait for them.

@@ -9,6 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
+
+	"github.com/keepmesh/keepmesh/daemon/termtext"
 )
 
 // onTerminal reports whether the user can answer a prompt. It is true for input that is not a file,
@@ -50,6 +52,19 @@ func confirm(cmd *cobra.Command, question string, losesAddresses bool) error {
 		return errors.New("nothing was changed, because addresses would be lost and there is no terminal to ask for confirmation; add --yes to accept that")
 	}
 	return nil
+}
+
+// guard asks at a terminal whether to go ahead despite a warning, and returns an error if not. A
+// script, or a user who has accepted the risk with a flag, only gets the warning.
+func guard(cmd *cobra.Command, warning, question string, isAccepted bool) error {
+	if warning == "" {
+		return nil
+	}
+	fmt.Fprintln(cmd.ErrOrStderr(), "warning: "+termtext.Line(warning))
+	if isAccepted {
+		return nil
+	}
+	return confirm(cmd, question, false)
 }
 
 // maxListedAddresses limits the addresses that a plan names.

@@ -142,6 +142,9 @@ type Hold struct {
 	By       string    `json:"by,omitempty"`
 }
 
+// AllMembers returns Members, followed by AbsentMembers.
+func (s *Status) AllMembers() []Member { return append(slices.Clip(s.Members), s.AbsentMembers...) }
+
 // Maintained returns a node's maintenance, or nil.
 func (s *Status) Maintained(node string) *Maintenance {
 	for n := range s.Maintenance {

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
@@ -25,6 +26,7 @@ const maxReason = 300 // keeps the messages small that repeat it for each instan
 func (o *Operator) maintain(ctx context.Context, want *client.Maintenance) (client.Maintained, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), moveTime+switchTime)
 	defer cancel()
+	defer o.gossipNow(ctx)
 	if !want.On {
 		over, err := o.endMaintenance(ctx, want.By)
 		return client.Maintained{Done: []client.HandedOver{}, Idle: !over, Unsaved: o.Unsaved()}, err
@@ -33,6 +35,14 @@ func (o *Operator) maintain(ctx context.Context, want *client.Maintenance) (clie
 		return client.Maintained{}, err
 	}
 	return o.beginMaintenance(ctx, want)
+}
+
+// gossipNow takes a snapshot, because each one is gossiped. The other nodes must know of a change of
+// maintenance even if this one stops next.
+func (o *Operator) gossipNow(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	_, _ = o.host.Snapshot(ctx) // a late one is gossiped too
 }
 
 func checkMaintenance(want *client.Maintenance) error {
@@ -50,8 +60,9 @@ func checkMaintenance(want *client.Maintenance) error {
 func (o *Operator) beginMaintenance(ctx context.Context, want *client.Maintenance) (out client.Maintained, err error) {
 	out.Done = []client.HandedOver{}
 	s := host.StatusForDecision(ctx, o.host)
+	out.Warning = s.StopWarning(o.name())
 	if slices.ContainsFunc(s.Alarms, func(a status.Alarm) bool { return a.Kind == status.OfPair }) {
-		out.Warning = status.QuorumPairText
+		out.Warning = strings.TrimPrefix(out.Warning+". "+status.QuorumPairText, ". ")
 	}
 	names, err := heldHere(&s, want.Force)
 	if err != nil {
