@@ -51,8 +51,9 @@ func clusterCommand() *cobra.Command {
 			if err == nil && !inJSON(cmd) && len(s.Members) == 0 {
 				return errors.New("this node is not in a cluster; keepmesh status shows why, and keepmesh cluster invite forms one")
 			}
-			return answer(cmd, s.Members, err, func(w io.Writer) {
-				writeMembers(w, s.Members, wide || isTerminal(w))
+			all := s.AllMembers()
+			return answer(cmd, all, err, func(w io.Writer) {
+				writeMembers(w, all, wide || isTerminal(w))
 			})
 		},
 	}

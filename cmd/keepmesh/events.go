@@ -33,7 +33,8 @@ func eventsCommand() *cobra.Command {
 		Use: "events [NAME|ADDRESS|NODE]", Args: cobra.MaximumNArgs(1),
 		Short: "List the cluster's state changes, check results and alarms, with their causes",
 		Long: "NAME is a vrrp_instance, a sync group or a virtual server, and ADDRESS one of its addresses.\n" +
-			"Either limits the list to that object. NODE limits it to one node.",
+			"Either limits the list to that object. NODE limits it to the events of one node, and to what\n" +
+			"the others saw of it. The log of a node that is down cannot be read, and a note says so.",
 		Example: "  keepmesh events --since 1h\n" +
 			"  keepmesh events 10.0.0.100 --since 12h     # who held it last night\n  keepmesh events --follow --json",
 	}
@@ -49,6 +50,9 @@ func eventsCommand() *cobra.Command {
 		about, err := subjectOf(ctx, daemon(cmd), args)
 		if err != nil {
 			return err
+		}
+		if !local && !inJSON(cmd) {
+			noteMissingLogs(ctx, cmd, about)
 		}
 		var from time.Time
 		if since > 0 {
@@ -80,6 +84,23 @@ func eventsCommand() *cobra.Command {
 	return cmd
 }
 
+// noteMissingLogs names the nodes whose events the list lacks, because each node keeps its own.
+func noteMissingLogs(ctx context.Context, cmd *cobra.Command, about *subject) {
+	var now status.Status
+	if about != nil {
+		now = about.now
+	} else {
+		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+		defer cancel()
+		now, _ = daemon(cmd).Status(ctx) // reading the events reports a daemon that does not respond
+	}
+	for _, m := range now.AllMembers() {
+		if m.Status != status.MemberAlive {
+			fmt.Fprintf(cmd.ErrOrStderr(), "note: the log of %s is missing, because that node is down or unreachable\n", m.Name)
+		}
+	}
+}
+
 // subject selects the events to print. A nil subject selects all.
 type subject struct {
 	asked string
@@ -105,7 +126,7 @@ func subjectOf(ctx context.Context, c *client.Client, args []string) (*subject, 
 	for _, i := range out.found {
 		out.names = append(out.names, i.Name)
 	}
-	out.node = len(out.found) == 0 && slices.Contains(memberNames(out.now.Members), args[0])
+	out.node = len(out.found) == 0 && slices.Contains(memberNames(out.now.AllMembers()), args[0])
 	return out, nil
 }
 
@@ -113,7 +134,7 @@ func (s *subject) has(e *events.Event) bool {
 	if s == nil {
 		return true
 	}
-	own := slices.Contains(s.names, e.Instance) || s.node && e.Node == s.asked
+	own := slices.Contains(s.names, e.Instance) || len(s.found) == 0 && (e.Node == s.asked || e.Member == s.asked) // a removed node too
 	s.seen = s.seen || own
 	return own
 }
@@ -122,6 +143,10 @@ func (s *subject) has(e *events.Event) bool {
 func (s *subject) calm(w io.Writer) error {
 	if len(s.found) == 0 && !s.node {
 		return fmt.Errorf("there are no events for %q, and no instance has that name or address; %s", s.asked, s.now.Unknown(s.asked))
+	}
+	if s.node {
+		_, err := fmt.Fprintf(w, "no events for %s in that period\n", s.asked)
+		return err
 	}
 	for _, i := range s.found {
 		holder := "keepmesh explain " + i.Name + " shows its holder"

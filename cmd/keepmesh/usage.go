@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -13,6 +14,8 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
+	"github.com/keepmesh/keepmesh/daemon/control/cluster"
+	"github.com/keepmesh/keepmesh/daemon/status"
 )
 
 // answerMisuse adds the usage and examples to errors about arguments, and makes an unknown
@@ -104,13 +107,14 @@ func withRemedy(err error) error {
 	if !errors.Is(err, client.ErrNoDaemon) {
 		return err
 	}
+	if dirs := witnessRunDirs(); len(dirs) > 0 && !isConfigured(config.DefaultMeshFile) {
+		return fmt.Errorf("%w; this host is a witness, which has its own daemon. Select it with --run-dir %s, and check it with `%s`",
+			err, strings.Join(dirs, " or "), status.WitnessStatus)
+	}
 	unit := ownUnit()
 	cure := "start it with `systemctl start " + unit + "`"
 	_, unmanaged := os.Stat("/run/systemd/system")
-	configured := slices.ContainsFunc([]string{config.DefaultFile, config.DefaultMeshFile}, func(file string) bool {
-		_, err := os.Stat(file)
-		return err == nil
-	})
+	configured := slices.ContainsFunc([]string{config.DefaultFile, config.DefaultMeshFile}, isConfigured)
 	switch {
 	case unmanaged != nil:
 		cure = "start it with `keepmesh run`"
@@ -123,6 +127,23 @@ func withRemedy(err error) error {
 		cure = cmp.Or(unitTrouble(unit, strings.Fields(properties)), cure)
 	}
 	return fmt.Errorf("%w; %s, or select another daemon with --run-dir", err, cure)
+}
+
+func isConfigured(file string) bool {
+	_, err := os.Stat(file)
+	return err == nil
+}
+
+// witnessRoot has a directory for each witness on this host.
+var witnessRoot = filepath.Dir(filepath.Dir((&cluster.Witness{Name: "any"}).MeshFile()))
+
+// witnessRunDirs returns the run directories of the witnesses on this host.
+func witnessRunDirs() (dirs []string) {
+	files, _ := filepath.Glob(filepath.Join(witnessRoot, "*", "mesh.conf")) // the pattern is valid
+	for _, file := range files {
+		dirs = append(dirs, (&cluster.Witness{Name: filepath.Base(filepath.Dir(file))}).RunDir())
+	}
+	return dirs
 }
 
 // ownUnit returns the service that runs keepmesh on this host. With a drop-in, that is

@@ -3,7 +3,9 @@ package control
 import (
 	"context"
 	"maps"
+	"net"
 	"net/http"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -78,6 +80,9 @@ func (p *process) collectStatus(ctx context.Context) (in diagnose.Input) {
 			in.Leaderless = time.Since(p.started)
 		}
 		in.JustStarted = time.Since(p.started) < discoveryTime
+		if slices.ContainsFunc(in.Others, func(n status.Node) bool { return !n.Live }) {
+			in.LostBind = lostBind(m.Config().Bind)
+		}
 		discountSilentVoters(&in, voting.Servers)
 		for _, s := range voting.Servers {
 			if s.Voter {
@@ -97,6 +102,19 @@ func (p *process) collectStatus(ctx context.Context) (in diagnose.Input) {
 	}
 	in.Now = time.Now()
 	return in
+}
+
+// lostBind returns the first bind address if this host has none of them, as after it was renumbered.
+func lostBind(binds []netip.Addr) netip.Addr {
+	own, err := net.InterfaceAddrs()
+	isOwn := func(bind netip.Addr) bool {
+		return bind.IsUnspecified() || bind.IsLoopback() ||
+			slices.ContainsFunc(own, func(a net.Addr) bool { return phrase.BareAddress(a.String()) == bind.WithZone("").String() })
+	}
+	if err != nil || len(binds) == 0 || slices.ContainsFunc(binds, isOwn) {
+		return netip.Addr{}
+	}
+	return binds[0]
 }
 
 // discoveryTime is how long a node may need after its start to find the running members.

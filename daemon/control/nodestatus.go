@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net"
 	"net/http"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/keepmesh/keepmesh/consensus"
@@ -17,6 +19,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/snapshot"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/mesh"
 )
@@ -82,6 +85,7 @@ func (p *process) reportOf(snap *ipc.Snapshot, fresh bool) status.Node {
 		n.KeyIDs = m.KeyIDs()
 		n.Voters = namedVoters(m.Raft().Status().Servers, &view, snap.VoterStates)
 		n.Gateways = m.gateways.toPeers(&view, n.Name, n.Voters)
+		view.Seeds = withoutSilentMembers(view.Seeds, m.Raft().Status().Servers)
 		n.Alarms = append(n.Alarms, cluster.SeedAlarms(view, m.IsSoleSurvivor(), time.Now())...)
 		n.Alarms = append(n.Alarms, m.Alarms()...)
 		if s := m.Raft().Status(); s.Failure != "" {
@@ -93,6 +97,20 @@ func (p *process) reportOf(snap *ipc.Snapshot, fresh bool) status.Node {
 	}
 	p.reportServices(&n)
 	return n
+}
+
+// withoutSilentMembers drops the unreachable seeds that are members. Those have an alarm as members.
+func withoutSilentMembers(seeds []mesh.SeedStatus, servers []consensus.Server) []mesh.SeedStatus {
+	hostOf := func(address string) string {
+		name, _, err := net.SplitHostPort(address)
+		return phrase.Either(err == nil, name, strings.Trim(address, "[]"))
+	}
+	return slices.DeleteFunc(slices.Clone(seeds), func(seed mesh.SeedStatus) bool {
+		name := hostOf(seed.Seed)
+		return seed.Unreachable && slices.ContainsFunc(servers, func(s consensus.Server) bool {
+			return hostOf(s.Addr) == name || s.Name == name || strings.HasPrefix(name, s.Name+".") && net.ParseIP(name) == nil
+		})
+	})
 }
 
 // namedVoters adds the names to voters that the vrrp process knows by UUID. Gossip may have

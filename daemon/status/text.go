@@ -135,11 +135,11 @@ func (s *Status) writeTakeovers(w io.Writer) {
 		}
 		group := s.groupOf(i.Name)
 		at := slices.IndexFunc(moves, func(m *move) bool {
-			sameCause := m.cause == i.cause() || group != nil && slices.Contains(group.Members, m.instances[0])
+			sameCause := m.cause == i.cause(s) || group != nil && slices.Contains(group.Members, m.instances[0])
 			return m.owner == i.Owner && m.at.Sub(i.OwnerSince).Abs() < time.Second && sameCause
 		})
 		if at < 0 {
-			at, moves = len(moves), append(moves, &move{owner: i.Owner, cause: i.cause(), at: i.OwnerSince})
+			at, moves = len(moves), append(moves, &move{owner: i.Owner, cause: i.cause(s), at: i.OwnerSince})
 		}
 		moves[at].instances = append(moves[at].instances, i.Name)
 	}
@@ -159,7 +159,7 @@ func (s *Status) groupOf(instance string) *Group {
 }
 
 // cause returns the holder's reason for its takeover, and what is known of its predecessor.
-func (i *Instance) cause() string {
+func (i *Instance) cause(s *Status) string {
 	text := i.OwnerReason
 	explains := func(state ipc.RouterState, reason string, since time.Time) bool {
 		repeated := reason != "" && strings.Contains(text, reason)
@@ -169,7 +169,7 @@ func (i *Instance) cause() string {
 		switch {
 		case explains(p.RouterState(), p.Reason, p.Since):
 			text += "; " + p.Node + " is in FAULT: " + p.Reason
-		case p.IsUnknown() && !p.Late:
+		case p.IsUnknown() && !p.Late && i.mayHaveBeenReplaced(s.lastSeen(p.Node)):
 			text += "; " + p.Node + " is unreachable"
 		}
 	}
@@ -185,6 +185,21 @@ func (i *Instance) mayHaveCausedMove(at time.Time) bool {
 	longestFailover := time.Duration(i.DownMS)*time.Millisecond + lease.Promise(lease.MaxDuration)
 	lead := i.OwnerSince.Sub(at)
 	return at.IsZero() || i.OwnerSince.IsZero() || lead > -time.Second && lead < longestFailover
+}
+
+// mayHaveBeenReplaced reports whether a node fell silent around the last takeover, or at an unknown
+// time. Gossip dates that only roughly.
+func (i *Instance) mayHaveBeenReplaced(lastSeen time.Time) bool {
+	const gossipDelay, gossipAge = 2 * time.Second, time.Minute
+	lead := i.OwnerSince.Sub(lastSeen)
+	return i.mayHaveCausedMove(lastSeen) || lead > -gossipDelay && lead < gossipAge
+}
+
+func (s *Status) lastSeen(node string) time.Time {
+	if at := slices.IndexFunc(s.Members, func(m Member) bool { return m.Name == node }); at >= 0 {
+		return s.Members[at].LastSeen
+	}
+	return time.Time{}
 }
 
 // writeLoadBalancing prints a summary of the queried node's virtual servers, and a line for each

@@ -46,6 +46,9 @@ const (
 // daemonStatus names both units, because keepmesh may run under keepalived's name.
 const daemonStatus = "systemctl status keepmesh keepalived"
 
+// WitnessStatus replaces the command for OfDaemon on a witness, which may have a unit of its own.
+const WitnessStatus = "systemctl status keepmesh 'keepmesh-witness@*'"
+
 // Try returns the suggested command for a kind or topic, or "" if there is none. words are pairs of
 // a placeholder and its value, which is quoted for the shell if necessary.
 func Try(about string, words ...string) string {

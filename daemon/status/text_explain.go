@@ -100,7 +100,7 @@ func (i *Instance) writeHolder(w io.Writer, s *Status) {
 	case i.Owner != "":
 		fmt.Fprintf(w, "%s holds %s.\n", i.Owner, i.Name)
 		if i.OwnerReason != "" {
-			fmt.Fprintf(w, "It took over%s: %s.\n", phrase.Either(i.OwnerSince.IsZero(), "", " "+phrase.Age(s.AsOf.Sub(i.OwnerSince))+" ago"), i.cause())
+			fmt.Fprintf(w, "It took over%s: %s.\n", phrase.Either(i.OwnerSince.IsZero(), "", " "+phrase.Age(s.AsOf.Sub(i.OwnerSince))+" ago"), i.cause(s))
 		}
 	case i.Master != "" && len(s.Members) == 0:
 		fmt.Fprintf(w, "%s holds %s.\n", i.Master, i.Name)

@@ -47,8 +47,18 @@ func TestInstancesThatMovedTogetherShareALine(t *testing.T) {
 func TestOnlyAFaultAtTheTimeExplainsAMove(t *testing.T) {
 	for before, explains := range map[time.Duration]bool{time.Hour: false, 3 * time.Second: true, -10 * time.Second: false} {
 		i := Instance{OwnerSince: now, OwnerReason: "lb1 resigned", DownMS: 3600, Peers: []Peer{{Node: "lb3", State: "FAULT", Reason: "no carrier", Since: now.Add(-before)}}}
-		if strings.Contains(i.cause(), "FAULT") != explains {
-			t.Errorf("a fault %s before the move: %s", before, i.cause())
+		if strings.Contains(i.cause(&Status{}), "FAULT") != explains {
+			t.Errorf("a fault %s before the move: %s", before, i.cause(&Status{}))
+		}
+	}
+}
+
+func TestOnlyADeathAtTheTimeExplainsAMove(t *testing.T) {
+	for before, explains := range map[time.Duration]bool{time.Hour: false, 3 * time.Second: true, -10 * time.Second: false} {
+		s := Status{Members: []Member{{Name: "lb3", LastSeen: now.Add(-before)}}}
+		i := Instance{OwnerSince: now, OwnerReason: "no advert", DownMS: 3600, Peers: []Peer{{Node: "lb3", State: "UNKNOWN"}}}
+		if strings.Contains(i.cause(&s), "lb3 is unreachable") != explains {
+			t.Errorf("a death %s before the move: %s", before, i.cause(&s))
 		}
 	}
 }

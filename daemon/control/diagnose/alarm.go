@@ -10,6 +10,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
@@ -24,6 +25,17 @@ func (c *alarmList) add(kind string, severity status.Severity, instance, format 
 func (c *alarmList) daemonDown(severity status.Severity, node, format string, args ...any) {
 	c.add(status.OfDaemon, severity, "", format, args...)
 	c.runOn(node)
+}
+
+// nameWitnessUnits corrects the advice of daemonDown for witnesses.
+func (c *alarmList) nameWitnessUnits(s *status.Status) {
+	members := s.AllMembers()
+	for a := range xslices.Refs(*c) {
+		isWitness := func(m status.Member) bool { return m.Name == a.TryOn && m.Role == status.RoleWitness }
+		if a.Kind == status.OfDaemon && slices.ContainsFunc(members, isWitness) {
+			a.Try = status.WitnessStatus
+		}
+	}
 }
 
 // runOn names the node on which to run the command of the last alarm.
@@ -52,6 +64,7 @@ func alarms(s *status.Status, in *Input, routers []*router) []status.Alarm {
 	out.blockedFailovers(s, routers)
 	out.unreliableVoters(in)
 	out.speedMisfits(in)
+	out.nameWitnessUnits(s)
 	out.explain(s, routers)
 	slices.SortStableFunc(out, func(a, b status.Alarm) int { return b.Severity.Code() - a.Severity.Code() })
 	return out

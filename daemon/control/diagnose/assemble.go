@@ -53,7 +53,8 @@ func Assemble(in Input) status.Status {
 		// Gossip lists a stopped node for a while, although it has no report.
 		if !slices.ContainsFunc(s.Members, func(m status.Member) bool { return m.Name == a.Name }) {
 			s.Absent = append(s.Absent, a.Name)
-			s.AbsentMembers = append(s.AbsentMembers, status.Member{Name: a.Name, Addr: a.Addr, Role: a.Role, Status: status.MemberDead, UUID: a.UUID})
+			state := phrase.Either(in.isDiscovering(), status.MemberSuspect, status.MemberDead)
+			s.AbsentMembers = append(s.AbsentMembers, status.Member{Name: a.Name, Addr: a.Addr, Role: a.Role, Status: state, UUID: a.UUID})
 		}
 	}
 	for _, n := range in.directors() {

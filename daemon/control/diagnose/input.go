@@ -31,6 +31,8 @@ type Input struct {
 	Push           *status.Push // the push in progress, or nil
 	Deaf           []string     // interfaces on which no host replies to the queried node
 	ClosedFor      []string     // nodes that reach the queried node's host but cannot connect to its mesh port
+	// LostBind is the queried node's bind address, if no interface has it any more.
+	LostBind netip.Addr
 	// Leaderless is how long the queried node has not heard a Raft leader; 0 if it is the leader.
 	Leaderless time.Duration
 	// JustStarted means that the queried node has not had time to find the other members.

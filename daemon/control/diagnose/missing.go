@@ -35,6 +35,9 @@ func (c *alarmList) absent(in *Input, routers []*router) {
 		if effect != "" {
 			text = effect + ". Its daemon"
 		}
+		if cause.reason == reasoncode.InMaintenance {
+			remove = " if that is not expected"
+		}
 		matters := x.Voter || effect != "" && cause.reason != reasoncode.InMaintenance
 		c.daemonDown(phrase.Either(matters, status.Warning, status.Advice), x.Name, "%s is stopped or cannot join the cluster. Check that node%s", text, remove)
 		c.about(cause.reason, x.Name)

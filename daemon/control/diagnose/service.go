@@ -38,6 +38,11 @@ func (r *router) judge(i *status.Instance, in *Input) finding {
 	f := finding{state: status.NoSpare, effect: noBackup, dependsOn: r.dependsOn(in)}
 	if r.spare(in) == nil && !r.lacksOnlyVotes(in) {
 		f.cause = r.missingBackup(i, in)
+		if down := in.downVoters(); f.cause.reason == reasoncode.InMaintenance && len(f.dependsOn) > 0 && r.isLeased() {
+			if fault, found := firstFault(down); found {
+				f.cause, f.effect = fault, noMajority
+			}
+		}
 		return f
 	}
 	if r.spare(in) == nil || len(f.dependsOn) > 0 || r.hasUnprovenVotes(in) {
@@ -162,10 +167,22 @@ func (r *router) missingBackup(i *status.Instance, in *Input) obstacle {
 		o, _ := r.unfitBackup(v)
 		return o
 	}
-	if list := r.backupObstacles(in); len(list) > 0 {
+	list := r.backupObstacles(in)
+	if fault, found := firstFault(list); found {
+		return fault
+	}
+	if len(list) > 0 {
 		return list[0]
 	}
 	return obstacle{reason: reasoncode.NoBackup, one: "no backup is known for " + i.Name}
+}
+
+// firstFault returns the first obstacle that is not planned. Maintenance must not hide a fault.
+func firstFault(list []obstacle) (o obstacle, found bool) {
+	if at := slices.IndexFunc(list, func(o obstacle) bool { return o.reason != reasoncode.InMaintenance }); at >= 0 {
+		return list[at], true
+	}
+	return o, false
 }
 
 // missingVote returns why the voters cannot spare one of them.
@@ -215,7 +232,7 @@ func (in *Input) withoutInstances() status.Service {
 	if len(in.VirtualServers) > 0 {
 		return status.Service{State: status.NoSpare, Reason: reasoncode.NoBackup, Text: "no backup is known for the virtual servers"}
 	}
-	if list := in.absentBackups(); len(list) > 0 && in.Self.Config.Version > 0 && in.roleOf(in.Self.Name) == status.RoleWitness {
+	if list := in.absentBackups(); len(list) > 0 && in.roleOf(in.Self.Name) == status.RoleWitness {
 		return status.Service{State: status.NotServed, Reason: list[0].reason, Text: describe(list)}
 	}
 	return status.Service{State: status.NotServed, Reason: reasoncode.NoAddress, Text: "no address is configured"}

@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -123,6 +124,10 @@ func TestVerdict(t *testing.T) {
 		"a keepalived holds, and the witness is dead": {withWitness().dies("w", long).dies("lb2", recently).with(func(s *site) {
 			s.inst("lb1").State, s.inst("lb1").Heard = "BACKUP", []ipc.Heard{{Source: "10.0.0.77", Wire: "lan", Priority: 200}}
 		}), thin + "lb2 is down; one more failure stops the service", "", "node_down/lb2 node_down/w", 1},
+		"maintenance with a dead witness": {
+			withWitness().dies("w", long).with(func(s *site) { s.node("lb2").Maintenance = maintenance }),
+			thin + "w is down; one more failure stops the service", "lb1 lb2", "node_down/w", 1,
+		},
 		"on_mesh_loss hold":          {withWitness().dies("w", recently).with(func(s *site) { s.inst("lb1").HoldsUnleased = true }), thin + "w is down; one more failure stops the service", "lb1", "node_down/w", 1},
 		"a witness's backup dies":    {withWitness().dies("lb2", recently), thin + "lb2 is down; there is no backup", "lb1 w", "node_down/lb2", 1},
 		"a weight equal to the gap":  {pair().weighs(-50, ""), thin + "the weight of chk moves nothing on lb1; a dead service would keep its address", "", "weight_too_small", 1},
@@ -200,5 +205,22 @@ func TestVerdictIsThatOfTheWorstInstance(t *testing.T) {
 	got := Assemble(s.Input)
 	if got.Service.Text != "lb2 is in FAULT; there is no backup for VI_2" || got.Instances[0].Service.State != status.Redundant {
 		t.Errorf("%+v, and %+v for VI_1", got.Service, got.Instances[0].Service)
+	}
+}
+
+func TestAdviceForAWitnessNamesItsUnit(t *testing.T) {
+	s := withWitness().dies("w", time.Minute)
+	s.node("w").Signs = status.Signs{Port: status.Refuses}
+	if a := Assemble(s.Input).Alarms[0]; !strings.Contains(a.Try, "keepmesh-witness@") || a.TryOn != "w" {
+		t.Errorf("%+v", a)
+	}
+}
+
+func TestRenumberedNodeBlamesItself(t *testing.T) {
+	s := pair().dies("lb2", time.Minute)
+	s.node("lb2").Signs = status.Signs{Port: status.Answers}
+	s.LostBind = netip.MustParseAddr("10.0.0.1")
+	if got := Assemble(s.Input).Warnings; len(got) != 1 || !strings.Contains(got[0], "lb1, which no longer has its bind address 10.0.0.1") {
+		t.Errorf("%q", got)
 	}
 }

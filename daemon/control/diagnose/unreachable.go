@@ -14,7 +14,7 @@ import (
 // filtered reports whether the host is up and only the mesh's port is blocked.
 func (in *Input) filtered(n *status.Node, heard bool) bool {
 	hostUp := n.Signs.LAN == status.Answers || heard && n.Signs.LAN == status.Unasked
-	otherCause := in.blockedByDuplicateMAC(n) || n.Signs.Lossy
+	otherCause := in.blockedByDuplicateMAC(n) || n.Signs.Lossy || in.LostBind.IsValid()
 	return !n.Live && n.Signs.Port == status.Silent && hostUp && !otherCause
 }
 
@@ -43,6 +43,9 @@ func (c *alarmList) unreachable(in *Input, x *status.Node, routers []*router) {
 		text = effect + ". Its last report was " + phrase.Age(in.Now.Sub(x.AsOf)) + " ago"
 	}
 	switch {
+	case in.LostBind.IsValid():
+		c.add(status.OfNode, status.Warning, "", "%s. The cause is on %s, which no longer has its bind address %s. Restore that address, or correct bind in mesh.conf and reload",
+			text, in.Self.Name, in.LostBind)
 	case in.blockedByDuplicateMAC(x):
 		c.add(status.OfNode, status.Warning, "", "%s", text)
 	case x.Signs.Untrusted:
