@@ -138,6 +138,7 @@ soak: ## search for two holders and for gaps in simulated clusters, for SOAK (de
 	KEEPMESH_SOAK=$(or $(SOAK),1h) $(GO) test -count=1 -timeout 0 -run 'TestClusterUnderRandomFaults|TestScriptsOfTwoNodesAreNeverBothMaster' -v ./daemon/e2e
 	KEEPMESH_SOAK=$(or $(SOAK),1h) $(GO) test -count=1 -timeout 0 -run 'TestPoolWithNopreempt|TestPoolInTrouble|TestSurvivorsOfAPoolAreNotAlone|TestReportedHolderMatchesARP|TestAdvisedCommandsHelp' -v ./daemon/e2e
 	KEEPMESH_SOAK=$(or $(SOAK),1h) $(GO) test -count=1 -timeout 0 -run TestOverlappingOperations -v ./daemon/e2e
+	KEEPMESH_SOAK=$(or $(SOAK),1h) $(GO) test -count=1 -timeout 0 -parallel 4 -run TestVerdictMatchesWhatClientsSee -v ./daemon/e2e
 	KEEPMESH_SOAK=$(or $(SOAK),1h) $(GO) test -count=1 -timeout 0 -run TestCloudFaults -v ./daemon/e2e
 	KEEPMESH_SOAK=1 $(GO) test -count=1 -timeout 0 -run TestMachinesAreReplaced -v ./daemon/e2e
 	test -x $(MOTO)/bin/python || micromamba create -y -p $(MOTO) -c conda-forge --override-channels moto
