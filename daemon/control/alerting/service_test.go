@@ -43,7 +43,8 @@ type node struct {
 	*Service
 	c       *cluster
 	name    string
-	gossip  []byte
+	gossip  map[string][]byte
+	verdict string // the last one that it has shown
 	mux     *http.ServeMux
 	journal bytes.Buffer
 }
@@ -73,8 +74,9 @@ func (c *cluster) with(do func()) {
 }
 
 func (c *cluster) start(name string) {
-	n := &node{c: c, name: name, mux: http.NewServeMux()}
-	n.Service = New(n, Settings{ShowVerdict: func(string) {}, Log: slog.New(slog.NewTextHandler(n, nil)), Node: func() string { return name }, Activity: func() (count uint64) {
+	n := &node{c: c, name: name, gossip: map[string][]byte{}, mux: http.NewServeMux()}
+	show := func(text string) { c.with(func() { n.verdict = text }) }
+	n.Service = New(n, Settings{ShowVerdict: show, Log: slog.New(slog.NewTextHandler(n, nil)), Node: func() string { return name }, Activity: func() (count uint64) {
 		c.with(func() { count = c.activity })
 		return count
 	}})
@@ -136,22 +138,22 @@ func (n *node) program(_ context.Context, notice *Notice) (err error) {
 func (n *node) Status(context.Context) (s status.Status) {
 	n.c.with(func() {
 		n.c.polls++
-		s.Alarms = n.c.alarms
+		s.Alarms, s.Service.State = n.c.alarms, status.Redundant
 	})
 	return s
 }
 
-func (n *node) Publish(_ string, value []byte) error {
-	n.c.with(func() { n.gossip = value })
+func (n *node) Publish(key string, value []byte) error {
+	n.c.with(func() { n.gossip[key] = value })
 	return nil
 }
 
-func (n *node) PeerValues(string) map[string][]byte {
+func (n *node) PeerValues(key string) map[string][]byte {
 	values := map[string][]byte{}
 	n.c.with(func() {
 		for name, peer := range n.c.nodes {
-			if name != n.name && peer.gossip != nil && !n.c.isSplit {
-				values[name] = peer.gossip
+			if name != n.name && peer.gossip[key] != nil && !n.c.isSplit {
+				values[name] = peer.gossip[key]
 			}
 		}
 	})
@@ -286,4 +288,23 @@ func TestMessagesSurviveChangesOfTheReporter(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestEveryNodeShowsTheVerdictOfTheReporter(t *testing.T) {
+	simulate(t, []string{"lb1", "lb2", "lb3"}, func(c *cluster) {
+		expect := func(want string) {
+			time.Sleep(30 * time.Second)
+			c.with(func() {
+				for name, n := range c.nodes {
+					if n.verdict != want {
+						t.Errorf("%s shows %q, want %q", name, n.verdict, want)
+					}
+				}
+			})
+		}
+		expect("Served and redundant")
+		c.kill("lb1")
+		c.raise(status.OfNode)
+		expect("Served and redundant, with 1 alarm")
+	})
 }
