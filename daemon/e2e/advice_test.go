@@ -44,10 +44,11 @@ func (f *fleet) track(value string, nodes ...int) {
 
 // advisedElsewhere lists the rows that have a test of their own.
 var advisedElsewhere = map[string]string{
-	status.OfCheck:   "TestAddressFollowsThePrimary",
-	status.AboutDisk: "TestQuorumCountsDisksThatTakeWrites",
-	status.OfDaemon:  "TestStoppedDaemonGetsInspectionAdvice; TestUnit in deploy/vmtest runs it, since it needs systemd",
-	status.AboutSeed: "the same",
+	status.OfCheck:       "TestAddressFollowsThePrimary",
+	status.AboutDisk:     "TestQuorumCountsDisksThatTakeWrites",
+	status.OfDaemon:      "TestStoppedDaemonGetsInspectionAdvice; TestUnit in deploy/vmtest runs it, since it needs systemd",
+	status.AboutSeed:     "the same",
+	status.AboutDelivery: "TestAlarmsReachTheChatAndMail",
 }
 
 var advices = []advised{

@@ -28,6 +28,7 @@ var Ways = []Way{
 	{AboutWrong, "keepmesh config show VERSION"},
 	{AboutConfirm, "keepmesh config confirm"},
 	{AboutHTTPS, "keepmesh reload"},
+	{AboutDelivery, "keepmesh preflight --notify"},
 	{AboutDisk, "df -h DIRECTORY"},
 }
 
@@ -40,6 +41,7 @@ const (
 	AboutWrong    = OfConfig + " wrong"     // the node cannot run the cluster's version
 	AboutConfirm  = OfConfig + " confirm"   // a push awaits confirmation
 	AboutHTTPS    = OfCertificate + " http" // the files of http_tls are unusable
+	AboutDelivery = OfNotify + " alarm"     // alarm messages cannot be delivered
 	AboutDisk     = OfStore + " disk"       // data_dir is not writable
 )
 

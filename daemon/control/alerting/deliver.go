@@ -165,7 +165,7 @@ func (s *Service) report(n *status.Node) {
 		}
 		if c.err != nil {
 			n.Alarms = append(n.Alarms, status.Alarm{
-				Severity: status.Warning, Kind: c.kind, Try: "keepmesh preflight --notify",
+				Severity: status.Warning, Kind: c.kind, Try: status.Try(status.AboutDelivery),
 				Text: fmt.Sprintf("%s cannot deliver alarm messages (%s). They are retried for a day", c.keyword, termtext.Line(c.err.Error())),
 			})
 		}
