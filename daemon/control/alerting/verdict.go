@@ -4,16 +4,18 @@ import (
 	"strings"
 
 	"github.com/keepmesh/keepmesh/daemon/termtext"
-	"github.com/keepmesh/keepmesh/mesh"
 )
 
 // verdictKey is the gossip key of the reporter's last verdict. The other nodes show it without
 // polling the status themselves.
 const verdictKey = "verdict"
 
+// maxVerdictSize fits into a gossip value, in bytes.
+const maxVerdictSize = 500
+
 // shareVerdict gossips and shows the result of a poll.
 func (s *Service) shareVerdict(text string) {
-	text = strings.ToValidUTF8(text[:min(len(text), mesh.MaxValueSize)], "")
+	text = strings.ToValidUTF8(text[:min(len(text), maxVerdictSize)], "")
 	_ = s.host.Publish(verdictKey, []byte(text)) // it fails without a mesh, where nobody needs it
 	s.showVerdict(text)
 }
