@@ -161,3 +161,99 @@ func TestAssignmentOfANewHolder(t *testing.T) {
 		t.Errorf("after failed moves the assignment is %d", got)
 	}
 }
+
+// displaced returns a pair in which the provider has just given the holder's address to the backup. adjust
+// changes what the holder knows before each of its decisions.
+func displaced(adjust func(m *Machine)) *world {
+	w := begun(nil)
+	w.until(w.now + 2*established)
+	m := w.on[0].machine
+	w.injectBug = func(each *Machine) {
+		if each == m {
+			adjust(m)
+		}
+	}
+	w.assign(w.instance, target(1))
+	m.Recheck(w.now)
+	return w
+}
+
+func TestAddressStaysWithAReachableHolder(t *testing.T) {
+	w := displaced(func(m *Machine) {
+		m.members[0].Holds = true
+		m.Served(never)
+	})
+	moves := w.changes
+	w.until(w.now + time.Hour)
+	w.mustBeAt(t, 1, moves)
+}
+
+func TestLeaseIsEvidence(t *testing.T) {
+	w := displaced(func(m *Machine) {
+		m.cfg.Leased = true
+		m.members[0].SilentSince = time.Second
+	})
+	moves := w.changes + 1
+	w.until(w.now + 10*time.Second)
+	w.mustBeAt(t, 0, moves)
+}
+
+// Without another node that may hold, a low priority would only confuse.
+func TestSoleHolderKeepsItsPriority(t *testing.T) {
+	w := displaced(func(m *Machine) { m.Pause(true) })
+	w.until(w.now + 10*time.Second)
+	if got := w.on[0].machine.Assignment(w.now); got != Undecided {
+		t.Errorf("the assignment is %d", got)
+	}
+}
+
+// A node of an earlier release takes the address again and again.
+func TestRepeatedReclaimsBackOff(t *testing.T) {
+	w := begun(nil)
+	w.nodes[0].hasClients = true
+	w.partition(1)
+	before := w.writes
+	for range 30 {
+		w.until(w.now + time.Minute)
+		w.assign(w.instance, target(1))
+	}
+	if n := w.writes - before; n < 3 || n > 7 {
+		t.Errorf("%d writes in half an hour", n)
+	}
+}
+
+// The backup must not mistake the holder's reclaim for a move of its own that had no effect.
+func TestCutOffBackupDoesNotRepeatItsMove(t *testing.T) {
+	for _, confirms := range []bool{false, true} {
+		w := begun(nil)
+		w.cloud.confirms = confirms
+		w.cloud.switches = 0
+		w.nodes[0].hasClients = true
+		moves := w.partition(1) + 2
+		backup := w.on[1].machine
+		w.injectBug = func(m *Machine) {
+			isSlow := confirms || w.now < backup.wrote+readTime-time.Second
+			if m == backup && isSlow {
+				m.seen = false // its first reads come too late
+			}
+			if m != backup {
+				m.pollAt = min(m.pollAt, w.now)
+			}
+		}
+		w.until(w.now + time.Hour)
+		w.mustBeAt(t, 0, moves)
+	}
+}
+
+// A provider that confirms its moves has no outdated reads to wait for.
+func TestConfirmedMoveNeedsNoQuietPeriod(t *testing.T) {
+	w := newWorld(1, 2, 1)
+	w.cloud.confirms = true
+	for !w.on[0].machine.seen {
+		w.step()
+	}
+	w.assign(w.instance, target(1))
+	moves := w.changes + 1
+	w.until(w.now + settling/2)
+	w.mustBeAt(t, 0, moves)
+}
