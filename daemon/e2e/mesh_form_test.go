@@ -216,7 +216,7 @@ func TestMeshStatusWithoutQuorum(t *testing.T) {
 		t.Errorf("the status is as of %s", s.AsOf)
 	}
 	code, text := f.cli(f.node(3), "status")
-	if code != 0 || !strings.Contains(text, "no quorum") || !strings.Contains(text, "n1 is unreachable (last report") {
+	if code != 0 || !strings.Contains(text, "no quorum") || !strings.Contains(text, " is unreachable (last report") || !strings.Contains(text, " is down; there is no backup") {
 		t.Errorf("status prints, with code %d:\n%s", code, text)
 	}
 	if code, text := f.cli(f.node(3), "cluster", "put", "k", "v"); code == 0 || strings.Count(strings.TrimSpace(text), "\n") > 0 {

@@ -3,6 +3,7 @@ package e2e
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"net"
 	"slices"
@@ -43,7 +44,7 @@ func degradeAndKill(t *testing.T, seed uint64, hasWitness, isLong bool) {
 	s.awaitVerdict()
 	faults := 1
 	if isLong {
-		faults = rnd.IntN(3)
+		faults = []int{0, 1, 2, 2, 2}[rnd.IntN(5)]
 	}
 	for _, n := range rnd.Perm(len(s.nodes))[:faults] {
 		s.degrade(s.nodes[n], rnd, isLong)
@@ -228,7 +229,7 @@ func (s *watchedSite) expectClients(areServed bool) {
 	}
 }
 
-// repair undoes all faults, and expects the last message to be an all-clear.
+// repair undoes all faults, and expects every incident to be resolved.
 func (s *watchedSite) repair() {
 	s.t.Helper()
 	for _, m := range s.nodes {
@@ -242,12 +243,16 @@ func (s *watchedSite) repair() {
 		delete(s.maintained, m)
 	}
 	s.awaitVerdict()
-	// Incidents with the same reason that end together share a message, and an outage has that of its cause.
-	s.withinAMinute("the all-clear", func() bool {
-		all := s.hook.received()
-		return len(all) == 0 || strings.HasPrefix(all[len(all)-1], "resolved")
+	// Incidents with the same reason that end together share a message, so only the reasons are compared.
+	isOpen := map[string]bool{}
+	defer func() { s.t.Logf("messages: %q", s.hook.received()) }()
+	s.withinAMinute("the end of every incident", func() bool {
+		for _, message := range s.hook.received() {
+			words := strings.Fields(message)
+			isOpen[words[2]] = words[0] == "firing"
+		}
+		return !slices.Contains(slices.Collect(maps.Values(isOpen)), true)
 	})
-	s.t.Logf("messages: %q", s.hook.received())
 }
 
 // The verdict reaches systemd on both nodes, and counts what is wrong with the configuration. A reboot

@@ -25,8 +25,8 @@ type Service struct {
 	State  ServiceState    `json:"state"`
 	Reason reasoncode.Code `json:"reason,omitempty"` // the cause; empty if the state is Redundant
 	Text   string          `json:"text,omitempty"`   // the cause, for people
-	// DependsOn names the nodes whose loss is known to end the service, sorted. It is empty for an address
-	// that is not served.
+	// DependsOn names the nodes whose loss is known to end the service, sorted. An address that is not
+	// served depends on none. The cluster's list is the union of those of its instances.
 	DependsOn []string `json:"depends_on,omitempty"`
 }
 

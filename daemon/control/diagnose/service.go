@@ -204,6 +204,9 @@ func judgeService(s *status.Status, in *Input, routers []*router) {
 		r.finding = r.judge(&s.Instances[n], in)
 		affected[r.finding.cause] = append(affected[r.finding.cause], s.Instances[n].Name)
 	}
+	for _, names := range affected {
+		slices.Sort(names)
+	}
 	for n, r := range routers {
 		f := &r.finding
 		names := affected[f.cause]
@@ -211,17 +214,17 @@ func judgeService(s *status.Status, in *Input, routers []*router) {
 		s.Instances[n].Service = status.Service{State: f.state, Reason: f.cause.reason, Text: r.verdictText, DependsOn: f.dependsOn}
 		s.Instances[n].FitBackups = r.fitBackups(in)
 	}
-	switch at := worst(routers); {
-	case at >= 0:
-		s.Service = s.Instances[at].Service
-		s.Service.DependsOn = nil
-		for _, r := range routers {
-			s.Service.DependsOn = append(s.Service.DependsOn, r.finding.dependsOn...)
-		}
-		s.Service.DependsOn = slices.Compact(slices.Sorted(slices.Values(s.Service.DependsOn)))
-	default:
+	if len(routers) == 0 {
 		s.Service = in.withoutInstances()
+		return
 	}
+	var needed []string
+	for _, r := range routers {
+		needed = append(needed, r.finding.dependsOn...)
+	}
+	slices.Sort(needed)
+	s.Service = s.Instances[worst(routers)].Service
+	s.Service.DependsOn = slices.Compact(needed)
 }
 
 // withoutInstances is the verdict of a node that knows of no instance.
@@ -266,5 +269,5 @@ func (f *finding) effectText(names []string, isAll bool) string {
 	case isAll:
 		return f.effect.onAll
 	}
-	return strings.Replace(f.effect.onSome, "%s", phrase.Abridged(slices.Sorted(slices.Values(names))), 1)
+	return strings.Replace(f.effect.onSome, "%s", phrase.Abridged(names), 1)
 }

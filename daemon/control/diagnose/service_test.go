@@ -108,7 +108,10 @@ func TestVerdict(t *testing.T) {
 		"a pair and a witness": {withWitness(), good, "", "", 0},
 		"a replica":            {pair().with(primaryOnly).fails("lb2", "FAULT", long), good, "", "", 0},
 		"a weight that moves":  {pair().weighs(-51, ""), good, "", "", 0},
-		"a bonus that moves":   {pair().weighs(51, ""), good, "", "", 0},
+		"a preference beside a check that moves": {pair().weighs(-10, "").with(func(s *site) {
+			s.inst("lb1").Checks = append(s.inst("lb1").Checks, ipc.Check{Tracker: "script:web"})
+		}), good, "", "", 0},
+		"a bonus that moves": {pair().weighs(51, ""), good, "", "", 0},
 
 		"the backup dies":           {pair().dies("lb2", recently), thin + "lb2 is down; there is no backup", "lb1", "node_down/lb2", 1},
 		"the backup stops":          {pair().stops(nil), thin + "lb2 is down; there is no backup", "lb1", "node_down/lb2", 1},

@@ -56,33 +56,37 @@ func (v *view) priorityRange() (failing, passing int) {
 // uselessWeights says why no other node would take the address from v if all its weighted checks
 // failed, and what to change. It is empty if one would, or if that cannot be known.
 func (r *router) uselessWeights(v *view) string {
-	// A tracked file may hold any number, and a reversed check has no failure.
-	isOpenEnded := slices.ContainsFunc(v.inst.Checks, func(c ipc.Check) bool { return c.Reverse || c.IsFile() })
-	isExempt := isOpenEnded || v.inst.Pool != nil || v.inst.Priority == int(vrrp.Owner)
-	if !v.current() || len(v.weightedChecks()) == 0 || isExempt || len(r.views) == 1 || r.hasForeignPeers {
+	// Beside a check without a weight, which moves the address, a weight may be a mere preference. A
+	// tracked file may hold any number, and a reversed check has no failure.
+	mayMove := slices.ContainsFunc(v.inst.Checks, func(c ipc.Check) bool { return c.Weight == 0 || c.Reverse || c.IsFile() })
+	isExempt := mayMove || v.inst.Pool != nil || v.inst.Priority == int(vrrp.Owner)
+	if !v.current() || len(v.inst.Checks) == 0 || isExempt || len(r.views) == 1 || r.hasForeignPeers {
 		return ""
 	}
+	failing, passing := v.priorityRange()
 	best, preempts := 0, false
 	for _, other := range r.views {
 		// Gossip does not carry the preempt mode of an unreachable node, which is usually the same.
 		if mode := phrase.Either(other.node.Live, other, v).inst.Patience; other != v && mode != "nopreempt" {
-			_, passing := other.priorityRange()
-			best = max(best, passing, other.inst.Effective)
+			_, theirs := other.priorityRange()
+			best = max(best, theirs, other.inst.Effective)
 			preempts = true
 		}
+		if best > failing {
+			return ""
+		}
 	}
-	failing, passing := v.priorityRange()
-	switch {
-	case !preempts:
+	if !preempts {
 		return "the other nodes have nopreempt and would not take over. Remove the weight, or use preempt_delay instead of nopreempt"
-	case failing >= best:
-		return fmt.Sprintf("its priority falls only to %d, and the best other node has %d. Remove the weight, or make it larger than %d", failing, best, passing-best)
 	}
-	return ""
+	return fmt.Sprintf("its priority falls only to %d, and the best other node has %d. Remove the weight, or make it larger than %d", failing, best, passing-best)
 }
 
 // weights warns of weighted checks that cannot move an address. One node is named for each router.
 func (c *alarmList) weights(i *status.Instance, r *router) {
+	if !slices.ContainsFunc(r.views, func(v *view) bool { return r.uselessWeights(v) != "" }) {
+		return // without sorting the views
+	}
 	for _, v := range r.succession() {
 		if text := r.uselessWeights(v); text != "" {
 			c.add(status.OfService, status.Warning, i.Name, "%s stays on %s if check %s fails there, because %s", i.Name, v.node.Name, phrase.Listed(v.weightedChecks()), text)
