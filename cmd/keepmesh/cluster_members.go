@@ -27,11 +27,16 @@ func removeCommand() *cobra.Command {
 			"\nIf the node is down, keep it off or reset it, because it may still honor a lease that it granted.",
 		Example: "  keepmesh cluster remove lb3",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := confirmRemoval(cmd, args[0], force || yes); err != nil {
+			warning, err := confirmRemoval(cmd, args[0], force || yes)
+			if err != nil {
 				return err
 			}
 			r, err := daemon(cmd).Remove(cmd.Context(), args[0], force)
-			return answer(cmd, r, err, func(w io.Writer) {
+			reply := struct {
+				client.Removed
+				Warning string `json:"warning,omitempty"`
+			}{r, warning}
+			return answer(cmd, reply, err, func(w io.Writer) {
 				handover := cmp.Or(r.Handover, &client.RemovalHandover{})
 				printHandedOver(w, handover.Done)
 				if len(handover.Done) > 0 {
@@ -51,15 +56,16 @@ func removeCommand() *cobra.Command {
 }
 
 // confirmRemoval warns, or asks, before a removal that ends a service or takes its spare.
-func confirmRemoval(cmd *cobra.Command, node string, isAccepted bool) error {
+func confirmRemoval(cmd *cobra.Command, node string, isAccepted bool) (warning string, err error) {
 	s, err := daemon(cmd).Status(cmd.Context())
 	if err != nil {
-		return err
+		return "", err
 	}
 	if at := slices.IndexFunc(s.Members, func(m status.Member) bool { return m.UUID == node }); at >= 0 {
 		node = s.Members[at].Name
 	}
-	return guard(cmd, s.RemovalWarning(node), "Remove "+node+" anyway?", isAccepted)
+	warning = s.RemovalWarning(node)
+	return warning, guard(cmd, warning, "Remove "+node+" anyway?", isAccepted)
 }
 
 func survives(losses int) string {

@@ -50,20 +50,24 @@ func drainCommand() *cobra.Command {
 		Example: "  keepmesh lvs drain 10.0.0.2\n  keepmesh lvs drain 10.0.0.2:80 --for 10m --wait\n  keepmesh lvs drain '[2001:db8::2]:443' --vs 10.0.0.1:443",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c := daemon(cmd)
-			isForced, err := confirmDrain(cmd, args[0], virtual, force)
+			warning, err := confirmDrain(cmd, args[0], virtual, force)
 			if err != nil {
 				return err
 			}
 			ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt)
 			defer stop()
-			d, err := phrase.Either(isForced, c.ForceDrain, c.Drain)(ctx, args[0], virtual, limit)
+			d, err := phrase.Either(force || warning != "", c.ForceDrain, c.Drain)(ctx, args[0], virtual, limit)
+			reply := struct {
+				*client.Drained
+				Warning string `json:"warning,omitempty"`
+			}{&d, warning}
 			if err != nil || !wait {
-				return answer(cmd, d, err, func(w io.Writer) { printDrained(w, &d, "drains") })
+				return answer(cmd, reply, err, func(w io.Writer) { printDrained(w, &d, "drains") })
 			}
 			progress := phrase.Either(inJSON(cmd), cmd.ErrOrStderr(), cmd.OutOrStdout())
 			printDrained(progress, &d, "drains")
 			err = awaitDrained(ctx, progress, c, &d)
-			return answer(cmd, d, err, func(io.Writer) {})
+			return answer(cmd, reply, err, func(io.Writer) {})
 		},
 	}
 	cmd.Flags().StringVar(&virtual, "vs", "", "only in this virtual server (an address, ADDRESS:PORT, a group or 'fwmark N')")
@@ -74,20 +78,20 @@ func drainCommand() *cobra.Command {
 	return cmd
 }
 
-// confirmDrain warns, or asks, before the drain of a last healthy server, and reports whether to force
-// it. The daemon refuses that drain to a script without --force.
-func confirmDrain(cmd *cobra.Command, real, virtual string, force bool) (isForced bool, err error) {
+// confirmDrain warns, or asks, before the drain of a last healthy server, and returns the warning that
+// the user has accepted. The daemon refuses that drain to a script without --force.
+func confirmDrain(cmd *cobra.Command, real, virtual string, force bool) (warning string, err error) {
 	if !force && !onTerminal(cmd) {
-		return false, nil
+		return "", nil
 	}
 	ctx, cancel := context.WithTimeout(cmd.Context(), requestTimeout)
 	defer cancel()
 	l, err := daemon(cmd).LVS(ctx)
 	if err != nil {
-		return false, err
+		return "", err
 	}
-	warning := l.DrainWarning(real, virtual)
-	return force || warning != "", guard(cmd, warning, "Drain it anyway?", force)
+	warning = l.DrainWarning(real, virtual)
+	return warning, guard(cmd, warning, "Drain it anyway?", force)
 }
 
 func undrainCommand() *cobra.Command {

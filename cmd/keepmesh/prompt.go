@@ -55,13 +55,15 @@ func confirm(cmd *cobra.Command, question string, losesAddresses bool) error {
 }
 
 // guard asks at a terminal whether to go ahead despite a warning, and returns an error if not. A
-// script, or a user who has accepted the risk with a flag, only gets the warning.
+// script, or a user who has accepted the risk with a flag, only gets the warning. With --json the caller
+// puts it into the reply instead.
 func guard(cmd *cobra.Command, warning, question string, isAccepted bool) error {
-	if warning == "" {
+	asks := !isAccepted && onTerminal(cmd)
+	if warning == "" || inJSON(cmd) && !asks {
 		return nil
 	}
 	fmt.Fprintln(cmd.ErrOrStderr(), "warning: "+termtext.Line(warning))
-	if isAccepted {
+	if !asks {
 		return nil
 	}
 	return confirm(cmd, question, false)

@@ -109,6 +109,17 @@ func TestGuardsAskAtATerminalAndWarnInAScript(t *testing.T) {
 	}
 }
 
+func TestWarningsArePartOfTheJSON(t *testing.T) {
+	dir, _ := degradedDaemon(t)
+	for _, command := range []string{"cluster remove lb2", "lvs drain 10.0.0.2"} {
+		out, err := execute(command+" --force --json --run-dir "+dir, nil)
+		var reply struct{ Warning string }
+		if err != nil || json.Unmarshal([]byte(out), &reply) != nil || !strings.Contains(reply.Warning, "would stop being served") {
+			t.Errorf("%s: %v, %s", command, err, out)
+		}
+	}
+}
+
 func TestForgottenNodeStaysVisible(t *testing.T) {
 	dir, _ := degradedDaemon(t)
 	for command, want := range map[string]string{
