@@ -99,7 +99,7 @@ vuln: ## known vulnerabilities in code that the binary can reach; needs the inte
 fmt: ## gofumpt over everything
 	$(GO) run $(GOFUMPT) -w $$(.ci/files '*.go')
 
-demo: build ## three nodes on this machine: a failover and a blocked path to watch
+demo: build ## a failover and a blocked path to watch on this machine; the quick failover needs root
 	@.ci/need demo
 	$(BIN) demo
 

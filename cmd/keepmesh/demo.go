@@ -32,15 +32,15 @@ type demoOptions struct {
 func demoCommand() *cobra.Command {
 	var opt demoOptions
 	cmd := &cobra.Command{
-		Use: "demo", Short: "Watch a failover and a blocked path on three nodes in local network namespaces", Args: cobra.NoArgs,
-		Long: "Three nodes form a cluster. One loses power, VRRP is blocked between all of them, and a daemon is\n" +
+		Use: "demo", Short: "Watch a failover and a blocked path in local network namespaces", Args: cobra.NoArgs,
+		Long: "The holder of a pair loses power. Then VRRP is blocked between three nodes, and a daemon is\n" +
 			"stopped and then frozen. A client probes the address every millisecond. At the end a TCP client\n" +
 			"that waits for a reply is released when the holder dies.\n" +
 			"\n" +
-			"Needs root or user namespaces, and the programs nft and ip. Nothing outside the namespaces is\n" +
-			"changed, and nothing is left behind.\n" +
+			"Needs the programs nft and ip. The quick failover and the frozen daemon need root; the other scenes\n" +
+			"also run with user namespaces. Nothing outside the namespaces is changed, and nothing is left behind.\n" +
 			"\nExit codes: 0 every result was as expected, 1 one was not, 130 interrupted.",
-		Example: "  keepmesh demo\n  keepmesh demo --compare=false --plain",
+		Example: "  sudo keepmesh demo\n  keepmesh demo --compare=false --plain",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			lab.Main() // each host of the lab re-executes this command
 			if lab.Privileged() {
@@ -82,10 +82,13 @@ func runDemo(ctx context.Context, out io.Writer, opt demoOptions) (err error) {
 			fmt.Fprintln(out, "Cleaned up: all namespaces are removed.")
 		}
 	}()
-	fmt.Fprintf(out, "Three nodes, one client and the address %s, in network namespaces on this machine.\nPress Ctrl-C to stop and clean up.\n\n", demoVIP)
+	fmt.Fprintf(out, "A few nodes, one client and the address %s, in network namespaces on this machine.\nPress Ctrl-C to stop and clean up.\n\n", demoVIP)
+	if lab.Rootless() {
+		fmt.Fprintf(out, "%s\n\n", needsRoot())
+	}
 	err = script.Attempt(func() {
 		d.build(ctx, opt.compare)
-		for _, scene := range []func(context.Context){d.powerLoss, d.blockedPath, d.orderlyStop, d.stall, d.waitingClient} {
+		for _, scene := range []func(context.Context){d.powerLoss, d.buildThree, d.blockedPath, d.orderlyStop, d.stall, d.waitingClient} {
 			scene(ctx)
 			fmt.Fprintln(out)
 		}
@@ -99,6 +102,15 @@ func runDemo(ctx context.Context, out io.Writer, opt demoOptions) (err error) {
 		return exitError{code: 1, text: demoBusy}
 	}
 	return nil
+}
+
+// needsRoot tells an ordinary user how to see the quick failover.
+func needsRoot() string {
+	program, err := os.Executable()
+	if err != nil {
+		program = "keepmesh"
+	}
+	return "The quick failover needs real-time scheduling, and so root. To see it, run: sudo " + program + " demo"
 }
 
 // timing sets how long each part of a scene lasts.

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/lab"
 	"github.com/keepmesh/keepmesh/lab/script"
 )
@@ -50,7 +51,7 @@ type shot struct {
 // measure starts a scene and shows normal operation for a while.
 func (d *demo) measure(ctx context.Context, title string) *shot {
 	fmt.Fprintln(d.out, d.screen.bold(title))
-	s := &shot{strip: d.screen.strip()}
+	s := &shot{strip: d.screen.strip(d.nodes.members)}
 	s.Prober = script.Must(d.nodes.lab.Probe(ctx, lab.ProbeOptions{
 		Client: d.nodes.client, VIP: demoVIP, Live: s.strip.update, LiveEvery: liveTime,
 	}))
@@ -86,7 +87,7 @@ func (d *demo) holder(ctx context.Context, i int) {
 }
 
 func (d *demo) powerLoss(ctx context.Context) {
-	within := d.within(ctx)
+	within, limit := d.within(ctx)
 	s := d.measure(ctx, "1. lb1, the master, loses power")
 	defer s.end()
 	// Run it for keepalived's longest outage, plus the rest of the picture.
@@ -100,23 +101,17 @@ func (d *demo) powerLoss(ctx context.Context) {
 	cut := s.mark("power lost")
 	script.Check(d.nodes.hosts[0].Kill())
 	d.holder(ctx, 1)
-	// A real machine takes longer to boot than the others take to declare it dead.
-	d.await(ctx, "lb2 did not notice that lb1 is off", func() bool { return d.gone(ctx, demoNodes[0].name) })
-	back := s.mark("power is back")
-	script.Check(d.nodes.hosts[0].Boot(ctx))
-	d.start(0)
-	d.holder(ctx, 0)
 	r := script.Must(s.end())
 	skew := demoNodes[1].skew()
-	outage := r.Window(cut, back).LongestOutage
+	outage := r.Window(cut, r.To).LongestOutage
 	low, high, grant := 2*demoAdvert+skew, 3*demoAdvert+skew, slack+r.MaxLateness
 	if within > 0 && within < low {
 		d.promise(outage <= within+grant, r, "No holder for %s ms, then lb2.  (expected: at most %s ms; VRRP timers alone: %s to %s ms)", ms(outage), ms(within+grant), ms(low), ms(high))
 	} else {
 		d.promise(outage >= low-grant && outage <= high+grant, r,
-			"No holder for %s ms, then lb2. Quick failover is unavailable on this machine.  (VRRP timers: %s to %s ms)", ms(outage), ms(low), ms(high))
+			"No holder for %s ms, then lb2.  (VRRP timers: %s to %s ms)", ms(outage), ms(low), ms(high))
+		d.tell("%s", phrase.Either(lab.Rootless(), needsRoot(), "The quick failover is off: "+limit+"."))
 	}
-	d.returned(r, back)
 	if r2, ok := <-other; ok && len(r2.Marks) > 0 {
 		d.beside(r, cut, r2, r2.Marks[0].At)
 		waiting, cancel := context.WithTimeout(ctx, demoTimeout)
@@ -170,7 +165,7 @@ func (d *demo) returned(r lab.Report, since time.Duration) {
 
 // blockedPath drops VRRP between all nodes but leaves the mesh intact.
 func (d *demo) blockedPath(ctx context.Context) {
-	d.await(ctx, "the cluster did not recover", func() bool { return d.joined(ctx) })
+	d.await(ctx, "the backups did not hear lb1", func() bool { return d.hearsHolder(ctx, 1) && d.hearsHolder(ctx, 2) })
 	s := d.measure(ctx, fmt.Sprintf("2. protocol 112 (VRRP) is blocked between all nodes for %s s", seconds(d.timing.blocked)))
 	defer s.end()
 	other := d.startOther(ctx, d.timing.blocked, func(t *trio) (undo func()) {

@@ -94,6 +94,7 @@ type cell struct {
 // change.
 type strip struct {
 	*screen
+	nodes []demoNode // one for each row
 	mu    sync.Mutex
 	from  time.Duration // start of the first cell
 	cells []cell
@@ -111,7 +112,7 @@ type stripMark struct {
 	text string
 }
 
-func (s *screen) strip() *strip { return &strip{screen: s, from: -1} }
+func (s *screen) strip(nodes []demoNode) *strip { return &strip{screen: s, nodes: nodes, from: -1} }
 
 // update adds the prober's latest window.
 func (s *strip) update(l lab.Live) {
@@ -194,11 +195,11 @@ var nodeColours = []string{"32", "36", "33"}
 func (s *strip) draw() {
 	var b strings.Builder
 	if s.drawn {
-		fmt.Fprintf(&b, "\x1b[%dA", len(demoNodes)+1)
+		fmt.Fprintf(&b, "\x1b[%dA", len(s.nodes)+1)
 	}
 	s.drawn = true
 	first := max(0, len(s.cells)-(s.width-margin-1))
-	for i, n := range demoNodes {
+	for i, n := range s.nodes {
 		fmt.Fprintf(&b, "\r\x1b[K   %-*s", margin-3, n.name)
 		for _, c := range s.cells[first:] {
 			switch {

@@ -41,7 +41,7 @@ func TestDemoCountsBrokenPromises(t *testing.T) {
 
 func TestDemoStripPrintsOnlyLastingStates(t *testing.T) {
 	var out bytes.Buffer
-	s := newScreen(&out, false).strip()
+	s := newScreen(&out, false).strip(demoNodes)
 	for i, holders := range [][]string{{"lb1"}, {"lb1"}, {"lb1"}, {"lb1", "lb2"}, {"lb2"}, {"lb2"}, {}, {}, {}, {"lb2", "lb3"}, {"lb2", "lb3"}} {
 		s.update(lab.Live{At: time.Duration(i) * liveTime, Holders: holders})
 	}
@@ -58,7 +58,7 @@ func TestDemoStripDrawsARowForEachNode(t *testing.T) {
 	var out bytes.Buffer
 	screen := newScreen(&out, false)
 	screen.live, screen.width = true, 40
-	s := screen.strip()
+	s := screen.strip(demoNodes)
 	for i := range 80 {
 		holder := []string{"lb" + strconv.Itoa(1+i/40)}
 		s.update(lab.Live{At: time.Duration(i) * liveTime, Holders: holder})

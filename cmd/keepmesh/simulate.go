@@ -63,6 +63,9 @@ func simulateCommand() *cobra.Command {
 		if err != nil {
 			return exitError{code: 2, text: withRemedy(err).Error()}
 		}
+		if q.Mesh == nil && policy == "" {
+			steps[0].Given = append(steps[0].Given, "assuming plain VRRP without a cluster; add --policy availability to simulate one")
+		}
 		err = answer(cmd, steps, nil, func(w io.Writer) { writeSteps(w, steps) })
 		if last := steps[len(steps)-1].Instances; err == nil && slices.ContainsFunc(last, func(i whatif.Instance) bool { return i.Trouble() }) {
 			return exitError{code: 1}

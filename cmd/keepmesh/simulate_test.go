@@ -44,6 +44,7 @@ func TestSimulateShowsWhichNodeTakesOver(t *testing.T) {
 		{[]string{"-f", both, "--policy", "quorum", "--node", "lb1,lb2", "--witness", "w", "lb1 cut off"}, 0, "lb1 cut off|VI_web  lb2"},
 		{[]string{"-f", both, "--policy", "none", "lb3 dies"}, 0, "lb3 dies|1 of 1 instances stay where they are"}, // named by an @ line
 		{[]string{"-f", both, "--policy", "none", "lb9", "dies"}, 2, "unknown node"},                               // without the quotes
+		{[]string{"-f", both, "lb1 dies"}, 0, "initially|without a cluster; add --policy|lb1 dies"},
 		{[]string{"-f", both, "--policy", "maybe"}, 2, "availability, quorum or none"},
 		{[]string{"-f", both + ".gone"}, 2, "--node NAME=FILE"},
 		{[]string{"--json", "-f", both, "--policy", "none", "--node", "lb1,lb2", "lb2 dies"}, 0, `"fault": ""|"fault": "lb2 dies"|"holders": [|"lb1"`},

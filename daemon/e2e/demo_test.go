@@ -113,11 +113,14 @@ func TestDemo(t *testing.T) {
 				}
 			}
 			still := `The kernel silenced lb1 before lb2 took over\.  \(no holder \d+ ms, two holders 0 ms\)`
+			speed := `formed a pair (.*\n)*.*No holder for \d{1,3} ms, then lb2\.  \(expected`
 			if user != "root" {
-				still = `Skipped: only root can load the kernel`
+				still, speed = `Skipped: only root can load the kernel`, `To see it, run: sudo `+name+` demo`
 			}
-			if !regexp.MustCompile(still).MatchString(out) {
-				t.Errorf("the output does not match %q:\n%s", still, out)
+			for _, want := range []string{still, speed} {
+				if !regexp.MustCompile(want).MatchString(out) {
+					t.Errorf("the output does not match %q:\n%s", want, out)
+				}
 			}
 			if got := regexp.MustCompile(`keepalived for comparison, same block: two or more holders for [1-9]`).MatchString(out); got != compared {
 				t.Errorf("compared with keepalived: %v, want %v:\n%s", got, compared, out)
