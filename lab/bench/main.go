@@ -75,6 +75,8 @@ var measures = []measure{
 	{"pages-100", pages, setup{version: 3, interval: time.Second}},
 	{"simulate", simulated, setup{version: 3, interval: time.Second, instances: 100}},
 	{"begin", begin, setup{version: 3, interval: time.Second}},
+	{"alarms-1", alarmPolls(40 * time.Second), setup{version: 3, interval: time.Second}},
+	{"alarms-1000", alarmPolls(30 * time.Minute), setup{version: 3, interval: time.Second, instances: 1000}},
 	{"nodes-50", together(meshed), setup{version: 3, interval: time.Second}},
 	{"nodes-50-quick", together(speedQuick), setup{version: 3, interval: time.Second}},
 	{"pool-12", pooled(speedQuick, 3), setup{version: 3, interval: time.Second, instances: 12}},

@@ -12,6 +12,7 @@ import (
 	"log/slog"
 	"maps"
 	"net/http"
+	"runtime/debug"
 	"slices"
 	"sync"
 	"time"
@@ -30,6 +31,8 @@ const (
 	idleTick = 5 * time.Second
 	// pollTimeout allows for a second query with long timeouts.
 	pollTimeout = 10 * time.Second
+	// largePoll is the number of instances on all nodes from which a poll takes noticeable memory.
+	largePoll = 500
 )
 
 // Settings connect a Service to its process. All fields are required.
@@ -211,5 +214,8 @@ func (s *Service) poll(members []incident.Member) {
 	}
 	if hasChanged {
 		s.exchange(members)
+	}
+	if max(poll.Nodes, 1)*poll.Instances >= largePoll && !poll.IsWatching {
+		debug.FreeOSMemory() // an idle process would keep those megabytes for minutes
 	}
 }

@@ -198,7 +198,7 @@ func TestIdleClusterIsRarelyPolled(t *testing.T) {
 		c.with(func() { c.polls = 0 })
 		time.Sleep(time.Hour)
 		c.with(func() {
-			if c.polls > 181 {
+			if c.polls > 91 {
 				t.Errorf("%d polls in an hour", c.polls)
 			}
 		})

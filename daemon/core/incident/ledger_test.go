@@ -94,7 +94,7 @@ func TestPollsBackOffWithTheSize(t *testing.T) {
 		poll       Poll
 		busy, idle time.Duration
 	}{
-		{Poll{Nodes: 2, Instances: 1}, FastPoll, 20 * time.Second},
+		{Poll{Nodes: 2, Instances: 1}, FastPoll, 40 * time.Second},
 		{Poll{Nodes: 2, Instances: 1, IsWatching: true}, FastPoll, FastPoll},
 		{Poll{Nodes: 50, Instances: 1}, 2500 * time.Millisecond, 500 * time.Second},
 		{Poll{Nodes: 50, Instances: 1, HasOpen: true}, 2500 * time.Millisecond, maxOpenPoll},

@@ -1,10 +1,6 @@
 package incident
 
-import (
-	"time"
-
-	"github.com/keepmesh/keepmesh/internal/backoff"
-)
+import "time"
 
 // FastPoll is the shortest time between two polls.
 const FastPoll = 2 * time.Second
@@ -12,7 +8,7 @@ const FastPoll = 2 * time.Second
 // Bounds of the other intervals, which grow with the size of the cluster.
 const (
 	maxBusyPoll = 15 * time.Second
-	minIdlePoll = 20 * time.Second
+	minIdlePoll = 40 * time.Second
 	maxOpenPoll = 2 * time.Minute
 	maxIdlePoll = 30 * time.Minute
 )
@@ -53,7 +49,8 @@ func (p *Pacer) Polled(now time.Time, poll Poll) {
 	case poll.IsWatching:
 		limit = p.busy
 	case poll.HasOpen:
-		limit = min(limit, maxOpenPoll)
+		limit = min(limit/2, maxOpenPoll)
 	}
-	p.interval = backoff.Next(p.interval, p.busy, limit)
+	const growth = 4 // the first few polls find the alarms that follow an event with a delay
+	p.interval = min(max(growth*p.interval, p.busy), limit)
 }
