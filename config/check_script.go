@@ -147,6 +147,7 @@ type scriptFile struct {
 	file        string
 	err         error
 	bad, reason string  // the part of its path that other users than root can change, and how
+	interpreter string  // the program that would run it, if that is missing
 	bash        bashUse // bash syntax in it, if sh runs it
 }
 
@@ -159,7 +160,8 @@ func (d *decoder) scriptFile(command string) *scriptFile {
 		x := &scriptFile{}
 		if x.file, x.err = findCommand(files, command); x.err == nil {
 			x.bad, x.reason = insecurePath(files, x.file)
-			x.bash = bashIn(files, x.file)
+			head := scriptHead(files, x.file)
+			x.interpreter, x.bash = missingInterpreter(files, head), bashIn(head)
 		}
 		return x, nil
 	})
@@ -216,6 +218,11 @@ func (d *decoder) checkScriptFile(u *scriptUse) (x *scriptFile, runs bool) {
 		}
 		say(Error, code, fmt.Sprintf("%s %s, the script is disabled", x.bad, x.reason), "every part of the path must belong to root and be writable only by root")
 		return x, false
+	}
+	if x.interpreter != "" {
+		// It stays in the configuration, because a disabled check would make the node look healthy.
+		say(Warning, OursOnly, fmt.Sprintf("%s needs the interpreter %q, which is not installed, so it always fails", printable(x.file), x.interpreter),
+			"install it, or correct the #! line")
 	}
 	if b := x.bash; b.line > 0 {
 		say(divergent, OursOnly, fmt.Sprintf("%s:%d: %s is bash syntax; %s", x.file, b.line, b.name, b.runner), b.hint+"; or begin the file with #!/bin/bash")
@@ -346,9 +353,34 @@ func beginning(files fs.FS, name string, limit int64) (string, error) {
 	return string(text), err
 }
 
+// missingInterpreter returns the program that would run a script with this beginning, if that program
+// does not exist. Otherwise it returns "".
+func missingInterpreter(files fs.FS, head string) string {
+	if head == "" {
+		return ""
+	}
+	programs := []string{"/bin/sh"}
+	if line, found := strings.CutPrefix(head, "#!"); found {
+		line, _, _ = strings.Cut(line, "\n")
+		programs = strings.FieldsFunc(line, func(r rune) bool { return r == ' ' || r == '\t' }) // a carriage return is part of the name
+	}
+	if len(programs) == 0 {
+		return ""
+	}
+	needed := programs[:1]
+	if len(programs) == 2 && path.Base(programs[0]) == "env" && !strings.HasPrefix(programs[1], "-") {
+		needed = programs
+	}
+	for _, program := range needed {
+		if _, err := findCommand(files, program); errors.Is(err, fs.ErrNotExist) {
+			return program
+		}
+	}
+	return ""
+}
+
 // bashIn finds bash syntax in a file whose #! line names sh or is missing.
-func bashIn(files fs.FS, file string) (none bashUse) {
-	head := scriptHead(files, file)
+func bashIn(head string) (none bashUse) {
 	runner := "it has no #! line, so sh runs it"
 	if m := shebang().FindStringSubmatch(head); m != nil {
 		shell := path.Base(m[1])

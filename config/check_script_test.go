@@ -42,3 +42,23 @@ func TestProgramSharedByManyScriptsIsReadOnce(t *testing.T) {
 		t.Errorf("it was opened %d times", n)
 	}
 }
+
+func TestMissingInterpreterIsAWarning(t *testing.T) {
+	for text, want := range map[string]string{
+		"#!/bin/bash\ntrue\n": "", "#! /usr/bin/env bash\n": "", "\x7fELF\x00": "",
+		"#!/bin/sh -e\n": `"/bin/sh"`, "true\n": `"/bin/sh"`, "#!/usr/bin/env python3\n": `"python3"`, "#!/bin/bash\r\n": `"/bin/bash\r"`,
+	} {
+		files := fstest.MapFS{"check": {Mode: 0o755, Data: []byte(text)}, "bin/bash": {Mode: 0o755}, "usr/bin/env": {Mode: 0o755}}
+		c, problems := Load(bundleOf("vrrp_script c {\n script /check\n}\n"+
+			"vrrp_instance VI {\n interface eth0\n virtual_router_id 5\n track_script {\n c\n }\n}\n"), Options{Scripts: files})
+		got := ""
+		for _, p := range problems {
+			if _, rest, found := strings.Cut(p.Message, "needs the interpreter "); found {
+				got, _, _ = strings.Cut(rest, ",")
+			}
+		}
+		if got != want || len(c.Scripts) != 1 {
+			t.Errorf("%q: got %q and %d scripts, want %q and 1", text, got, len(c.Scripts), want)
+		}
+	}
+}

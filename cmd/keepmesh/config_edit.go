@@ -22,6 +22,9 @@ func editCommand() *cobra.Command {
 			"nothing is applied, and the error names a file that holds your edits.",
 		Example: "  EDITOR=nano keepmesh config edit --comment 'drop the old address'",
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if _, err := os.Stat("/bin/sh"); err != nil {
+				return errors.New("there is no shell to run an editor, as in the container image; save `keepmesh config show --secrets` to a file, edit that, and push it")
+			}
 			c := daemon(cmd)
 			now, err := c.Configs(cmd.Context())
 			if err != nil {

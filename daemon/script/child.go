@@ -9,6 +9,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 // This file replaces syscall.ForkExec, which uses vfork without releasing the goroutine's
@@ -87,7 +89,8 @@ func newChild(cmd Command, extra, env []string, umask int, setgroups, deathSigna
 	}
 	if os.Geteuid() == 0 {
 		if setgroups {
-			c.add(0, sysSetgroups, uintptr(len(cmd.Groups)), address(c, unsafe.SliceData(cmd.Groups)))
+			// Without CAP_SETGID, as in a container, root's scripts keep the daemon's groups.
+			c.add(phrase.Either[uintptr](cmd.UID == 0, anyResult, 0), sysSetgroups, uintptr(len(cmd.Groups)), address(c, unsafe.SliceData(cmd.Groups)))
 		}
 		c.add(0, sysSetgid, uintptr(cmd.GID))
 		c.add(0, sysSetuid, uintptr(cmd.UID))

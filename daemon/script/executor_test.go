@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -241,6 +242,11 @@ func ordinarySignals(t *testing.T, hex string) string {
 	mask, err := strconv.ParseUint(hex, 16, 64)
 	if err != nil {
 		t.Fatal(err)
+	}
+	for _, inherited := range []syscall.Signal{syscall.SIGHUP, syscall.SIGINT} { // as under nohup, or in the background
+		if signal.Ignored(inherited) {
+			mask &^= 1 << (inherited - 1)
+		}
 	}
 	return fmt.Sprintf("%016x", mask&^(3<<31))
 }

@@ -80,7 +80,9 @@ func (l *loader) buildVRRP(v *guardian.Version, in *input, c *config.Config) (no
 	if in.mesh != nil {
 		set.VotesFile = filepath.Join(l.opt.RunDir, "votes")
 	}
-	set.GateID = gateID(l.opt.RunDir)
+	if l.gate != nil {
+		set.GateID = l.gate.idFor(set)
+	}
 	set.Ungated = c.Global.GateOnStall == config.GateOff
 	set.GateInterfaces = c.Global.GateInterfaces
 	set.CommandBuffer = c.Global.ReceiveBuffer("vrrp_netlink_cmd")

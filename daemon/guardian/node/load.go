@@ -25,7 +25,8 @@ type loader struct {
 	expiry      *time.Timer   // fires when a trial or a detachment ends
 	stopWaiting chan struct{} // closing it stops the wait for an unusable file to be fixed
 	awaited     []restart.Awaited
-	keyLost     bool // the mesh has been off since startup because the key file is unusable
+	gate        *gateOwner // nil in the trial of a restart, which attaches no gate
+	keyLost     bool       // the mesh has been off since startup because the key file is unusable
 }
 
 // input is everything that a Version is built from. A startup or a reload reads it from the files

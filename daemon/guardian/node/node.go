@@ -101,6 +101,7 @@ func Run(opt Options) error {
 		opt.Log.Warn("cannot lock the run directory, so keepmesh purge cannot detect this daemon", "dir", opt.RunDir, "err", err)
 	}
 	l := newLoader(opt)
+	l.gate = &gateOwner{record: recordIn(opt.RunDir), runDir: opt.RunDir}
 	return guardian.Run(guardian.Options{
 		Surroundings: opt.Surroundings, TextSize: opt.textSize(), Again: l.again,
 		// Children run this process's binary even if an upgrade has replaced the file, because two
@@ -117,7 +118,7 @@ func Run(opt Options) error {
 		Resume:   l.resume,
 		Describe: opt.describe,
 		Unedited: l.unedited,
-		Record:   recordIn(opt.RunDir),
+		Record:   l.gate,
 		Purge: func(v *settings.VRRP) (int, error) {
 			h, wrongRecord := recordIn(opt.RunDir).read()
 			h.Virtuals = append(h.Virtuals, holdingsOf(v).Virtuals...)
@@ -129,7 +130,7 @@ func Run(opt Options) error {
 			if v != nil {
 				h = holdingsOf(v)
 			}
-			return h.silence(gateID(opt.RunDir), v != nil, silent)
+			return h.silence(l.gate.id, v != nil, silent)
 		},
 	})
 }
