@@ -22,7 +22,7 @@ func (d *decoder) checkInstance(i *Instance) bool {
 	ignore := d.sayKind(KindInstanceIgnored, &i.Block, i.path())
 	settle(say, i.Interface != "" && i.VRF != "", &i.VRF, "", "vrf", "conflicts with interface, it is ignored", "keep one of them")
 	if i.Interface == "" {
-		usable = i.checkRouted(say, ignore)
+		usable = d.checkRouted(i, say, ignore)
 	}
 	if i.Interface == "lo" {
 		ignore("interface", Error, General, "lo cannot carry VRRP, the instance is ignored", "name the interface that reaches the peers")
@@ -78,7 +78,7 @@ func (d *decoder) checkInstance(i *Instance) bool {
 
 // checkRouted validates an instance without an interface. If its adverts are routed to unicast
 // peers, a source address is enough.
-func (i *Instance) checkRouted(say, ignore sayFunc) bool {
+func (d *decoder) checkRouted(i *Instance, say, ignore sayFunc) bool {
 	switch {
 	case len(i.UnicastPeers) == 0:
 		ignore("interface", Error, General, "is missing, the instance is ignored", "interface IFNAME")
@@ -87,7 +87,7 @@ func (i *Instance) checkRouted(say, ignore sayFunc) bool {
 	case i.VMAC != nil || i.IPVlan != nil:
 		ignore("interface", Error, General, "is missing but required by use_vmac and use_ipvlan; the instance is ignored", "interface IFNAME")
 	default:
-		say("interface", divergent, General, "is missing, so keepalived 2.2.7 would ignore the instance", "keepmesh and keepalived 2.2.8 accept it; peers with 2.2.7 need interface IFNAME")
+		say("interface", d.divergentBefore(releaseWithoutInterface), General, "is missing, so keepalived 2.2.7 would ignore the instance", "keepmesh and keepalived 2.2.8 accept it; peers with 2.2.7 need interface IFNAME")
 		return true
 	}
 	return false

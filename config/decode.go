@@ -69,6 +69,7 @@ type decoder struct {
 	scripts       []scriptUse
 	noUser        map[*ScriptSpec]bool   // scripts that will not run
 	scriptFiles   map[string]*scriptFile // by command name
+	scriptEscapes string                 // the value of script_escapes so far; empty without the keyword
 	verdicts      map[verdictKey]string  // objections of pushed_commands; "" allows
 	badScriptUser bool
 	vrrp          bool // there is an instance, so scripts are checked

@@ -167,7 +167,8 @@ func scriptInterval(f field[time.Duration]) codec {
 		}
 		if v%time.Second != 0 || strings.Contains(t.Text, ".") {
 			d.unlessBuiltIn(func() {
-				d.warnOfDifference(s, t.Text+" is not a whole number of seconds, which keepalived up to 2.2.7 rejects", "newer versions and keepmesh accept it")
+				d.problemAt(s.key.Pos, d.divergentBefore(releaseWithFractions), d.code(s), s.kw.Name,
+					t.Text+" is not a whole number of seconds, which keepalived up to 2.3.1 rejects", "newer versions and keepmesh accept it")
 			})
 		}
 		*f(d) = v

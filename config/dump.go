@@ -13,9 +13,16 @@ import (
 // WriteEffective writes the model as a keepalived.conf, including every default that keepalived
 // 2.2.7 has a keyword for. Loading the result gives the same model. Rejected and unused parts are
 // omitted.
-func (c *Config) WriteEffective(w io.Writer) error {
+func (c *Config) WriteEffective(w io.Writer) error { return writeFile(w, c.entries()) }
+
+// WriteEffectiveFor is WriteEffective with script lines that the given keepalived reads as keepmesh does.
+func (c *Config) WriteEffectiveFor(w io.Writer, keepalived Release) error {
+	return writeFile(w, withScriptEscapes(c.entries(), keepalived.scriptEscapes()))
+}
+
+func writeFile(w io.Writer, entries []*entry) error {
 	b := bufio.NewWriter(w)
-	writeEntries(b, c.entries(), 0)
+	writeEntries(b, entries, 0)
 	return b.Flush()
 }
 

@@ -31,6 +31,9 @@ func TestEachValueIsWritten(t *testing.T) {
 		if k.value.read == nil || strings.HasSuffix(k.Section, "/host") { // a host is written as a separate checker
 			continue
 		}
+		if k.Name == "script_escapes" { // it says how the text is read, and is not part of the model
+			continue
+		}
 		count++
 		text := around[k.Section]
 		if k.Name == "vrf" { // vrf replaces the interface

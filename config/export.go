@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// ForKeepalived returns a copy of the model in which keepalived 2.2.7 can run every check: each
+// ForKeepalived returns a copy of the model in which keepalived 2.x can run every check: each
 // built-in check also has a script, and intervals are whole seconds. Each of the limits is a sentence
 // about something that keepalived cannot do.
 func (c *Config) ForKeepalived() (exported *Config, limits []string) {
@@ -23,7 +23,7 @@ func (c *Config) ForKeepalived() (exported *Config, limits []string) {
 		s.Interval = ceilSeconds(s.Interval)
 		s.Timeout = ceilSeconds(s.Timeout)
 		if s.Interval != original.Interval {
-			limits = append(limits, fmt.Sprintf("keepalived accepts only whole seconds, so %s runs every %s s instead of every %s s",
+			limits = append(limits, fmt.Sprintf("keepalived up to 2.3.1 accepts only whole seconds, so %s runs every %s s instead of every %s s",
 				printable(s.Name), secsText(s.Interval), secsText(original.Interval)))
 		}
 		if !s.BuiltIn() || len(s.Spec.Args) > 0 {
@@ -85,19 +85,28 @@ func (c *URLCheck) Programs() []string {
 	return []string{"bash", "curl"}
 }
 
+// inBash begins a command that bash interprets. keepalived 2.3.3 disables a program below a linked
+// directory, which /bin is on some systems, while others have no /usr/bin/bash.
+var inBash = []string{"/usr/bin/env", "bash", "-c"}
+
+// wholeWords makes bash expand parameters as if they were quoted. Double quotes would need escapes,
+// which keepalived's versions decode differently.
+const wholeWords = "set -f; IFS=; "
+
 // command returns a command that passes when the check does. Values from the configuration are
 // arguments, so the shell never interprets them.
 func (c *URLCheck) command() []string {
 	u, err := url.Parse(c.URL)
 	if err != nil {
-		return []string{"/bin/false"} // the parser accepts no such URL
+		return []string{"/usr/bin/env", "false"} // the parser accepts no such URL
 	}
 	if u.Scheme == "tcp" {
-		return []string{"/bin/bash", "-c", "exec 3<>/dev/tcp/$0/$1", u.Hostname(), u.Port()}
+		return slices.Concat(inBash, []string{"exec 3<>/dev/tcp/$0/$1", u.Hostname(), u.Port()})
 	}
 	passes := each(c.Status, func(r StatusRange) string { return fmt.Sprintf("code>=%d && code<=%d", r.First, r.Last) })
-	condition := cmp.Or(strings.Join(passes, " || "), "code>=200 && code<=299")
-	args := []string{"/bin/bash", "-c", `code=$("$0" "$@"); ((` + condition + "))", "curl", "-qgso", "/dev/null", "--noproxy", "*", "-w", "%{http_code}"}
+	verdict := "((" + cmp.Or(strings.Join(passes, " || "), "code>=200 && code<=299") + "))"
+	once := []string{wholeWords + "code=$($0 $@); " + verdict}
+	args := []string{"curl", "-qgso", "/dev/null", "--noproxy", "*", "-w", "%{http_code}"}
 	for _, option := range [][]string{{"--cacert", c.CAFile}, {"--cert", c.CertFile}, {"--key", c.KeyFile}} {
 		if option[1] != "" {
 			args = append(args, option...)
@@ -107,17 +116,17 @@ func (c *URLCheck) command() []string {
 		args = append(args, "--insecure")
 	}
 	if c.Host == "" {
-		return append(args, c.URL)
+		return slices.Concat(inBash, once, args, []string{c.URL})
 	}
 	args = append(args, "-H", "Host: "+c.Host)
 	if u.Scheme == "http" {
-		return append(args, c.URL)
+		return slices.Concat(inBash, once, args, []string{c.URL})
 	}
 	// The certificate may be for either name, so the URL's own host is tried if the other gets no reply.
-	args[2] = `for url in "$0" "$1"; do code=$("${@:2}" "$url"); ((code)) && break; done; ((` + condition + "))"
+	either := wholeWords + "own=$1; shift; for url in $0 $own; do code=$($@ $url); ((code)) && break; done; " + verdict
 	args = append(args, "--connect-to", "::"+net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "443")))
 	u.Host = c.Host
-	return slices.Insert(args, 3, u.String(), c.URL)
+	return slices.Concat(inBash, []string{either, u.String(), c.URL}, args)
 }
 
 // wordEscapes protects a word from SplitCommand, from the expansion of ${NAME} and ~SEQ, and from the

@@ -21,6 +21,9 @@ type Options struct {
 	// OwnName means that the daemon does not run under keepalived's name. Scripts that stop, start or
 	// signal keepalived then get a warning. It needs Scripts.
 	OwnName bool
+	// Keepalived is the version of the keepalived that the configuration is compared with. It affects
+	// only the problems. Without it, they describe the differences from 2.2.7.
+	Keepalived Release
 
 	Host       string                   // the host name; default: the kernel's current one
 	NodeID     string                   // matched against @id lines; default: Host up to its first dot

@@ -65,7 +65,7 @@ func manualEntry(w io.Writer, k *Keyword, place string) {
 	}
 	fmt.Fprintf(w, "- values: %s\n- default: %s\n", k.Doc.Values, k.Doc.Default)
 	switch {
-	case k.Section == "root":
+	case k.Section == "root" && k.block():
 		fmt.Fprintf(w, "\n```mesh\n%s\n```\n", k.Doc.Example)
 	case strings.Contains(k.Doc.Example, "\n"):
 		fmt.Fprintf(w, "\n```text\n%s\n```\n", k.Doc.Example)

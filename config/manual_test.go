@@ -28,7 +28,7 @@ var around = map[string]string{
 // is written as a "#keepmesh:" comment.
 func complaints(k *Keyword, statement string) string {
 	var problems []Problem
-	if strings.HasPrefix(around[k.Section], "mesh") || k.Section == "root" {
+	if strings.HasPrefix(around[k.Section], "mesh") || k.Section == "root" && k.Name == "mesh" {
 		_, problems = loadMesh(files("mesh.conf", strings.Replace(around[k.Section], "%s", statement, 1)), Options{})
 	} else {
 		opt := bench()

@@ -29,6 +29,7 @@ TestSilentRelayTimesOutAndIsRetried: d/smtp_connect_timeout
 TestIPv6MulticastGroup: d/vrrp_mcast_group6
 TestJSONVersion2HasProcesses: d/json_version
 TestDumpsUseTheConfiguredPaths: d/state_dump_file d/stats_dump_file d/json_dump_file
+TestExportedChecksWorkInKeepalived: /script_escapes
 TestChildWaitTimeReachesTheGuardian: /child_wait_time
 TestLateTimersRaiseTheProcessPriority: d/max_auto_priority d/min_auto_priority_delay
 TestConfigurationsAreSavedAcrossReloads: d/config_save_dir

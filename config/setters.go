@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"net/netip"
@@ -95,7 +96,7 @@ func looseBoolean(f field[bool]) codec {
 			return
 		}
 		if *f(d) = v; !v {
-			d.problemAt(s.key.Pos, divergent, OursOnly, s.kw.Name, "keepalived 2.2.7 treats any value as on", "remove the line, which means off in every version")
+			d.problemAt(s.key.Pos, d.divergentBefore(releaseWithGlobalOff), OursOnly, s.kw.Name, "keepalived 2.2.7 treats any value as on", "remove the line, which means off in every version")
 		}
 	})
 }
@@ -445,15 +446,12 @@ func (d *decoder) uncheckedScriptArg(s *stmt) (*ScriptSpec, bool) {
 	if !ok {
 		return nil, false
 	}
-	sp := &ScriptSpec{Line: t.Text, Pos: t.Pos}
-	words, quote := SplitCommand(s.raw)
-	if quote == 0 {
-		words = append(words, "", "", "")
-		sp.Line, sp.User, sp.Group = words[1], words[2], words[3]
-		sp.Args, quote = SplitCommand(sp.Line)
-		d.newerGroup(s, t, sp.Group)
-	}
+	line := d.readScriptLine(s)
+	sp, quote := &line.spec, line.open
+	sp.Pos = t.Pos
+	d.newerGroup(s, t, sp.Group)
 	if quote != 0 {
+		sp.Line = cmp.Or(sp.Line, t.Text)
 		return nil, d.failAt(s, t, fmt.Sprintf("%q has a quote that is not closed, it is ignored", printable(sp.Label())), fmt.Sprintf("a second %c, or \\\\%[1]c for the character", quote))
 	}
 	if len(sp.Args) == 0 {

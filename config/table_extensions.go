@@ -33,6 +33,7 @@ func ourKeywords() []Keyword {
 		Example: "end_connections",
 	}
 	return slices.Concat([]Keyword{
+		scriptEscapesKeyword(),
 		{Section: "vrrp_instance", Name: "fencing_policy", Ours: true, Args: "availability|quorum", value: fencingPolicy(func(d *decoder) *string { return &d.inst.FencingPolicy }), Doc: fencing},
 		{Section: "vrrp_sync_group", Name: "fencing_policy", Ours: true, Args: "availability|quorum", value: fencingPolicy(func(d *decoder) *string { return &d.group.FencingPolicy }), Doc: fencing},
 	}, sharingKeywords(), urlKeywords(), spreadKeywords(), []Keyword{
