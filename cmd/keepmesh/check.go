@@ -29,6 +29,7 @@ func checkCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			opt := machine(fileReadAs(args[0], usualMesh(), nodeID))
 			opt.AllowExecutable = isExecutableCopy(args[0])
+			opt.Keepalived = installedKeepalived()
 			opt.OwnName = ownUnit() == "keepmesh"
 			model, mesh, problems := config.LoadEither(args[0], opt)
 			if opt.AllowExecutable {

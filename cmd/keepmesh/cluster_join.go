@@ -19,6 +19,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/control/cluster"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 func inviteCommand() *cobra.Command {
@@ -224,6 +225,18 @@ func wake(cmd *cobra.Command, c *client.Client, member func() error) (written bo
 	if noManager == nil && unit == "keepmesh" && serves(keepalivedUnit) {
 		return false, errors.New("keepalived is running on this host; run `keepmesh takeover` first, then repeat this command")
 	}
+	start := []string{"enable", "--now"}
+	switch {
+	case noManager != nil:
+	case unit == "keepalived":
+		start = []string{"start"} // the operator has decided whether it starts at boot
+	case startsAtBoot(keepalivedUnit):
+		// With both units enabled, the next boot or upgrade could replace keepmesh with keepalived.
+		if err := takeOverStopped(cmd); err != nil {
+			return false, fmt.Errorf("keepalived.service is enabled, and `keepmesh takeover` refuses to switch it (%w). Or disable it, then repeat this command", err)
+		}
+		unit, start = "keepalived", []string{"start"}
+	}
 	if _, err := os.Stat(config.DefaultMeshFile); errors.Is(err, fs.ErrNotExist) {
 		if err := member(); err != nil {
 			return false, err
@@ -233,14 +246,29 @@ func wake(cmd *cobra.Command, c *client.Client, member func() error) (written bo
 	if noManager != nil {
 		return written, fmt.Errorf("%s is written, but there is no systemd to start the daemon; start `keepmesh run` to continue", config.DefaultMeshFile)
 	}
-	if said, err := systemctl("enable", "--now", unit+".service"); err != nil {
+	if said, err := systemctl(append(start, unit+".service")...); err != nil {
 		return written, fmt.Errorf("%s.service did not start (%w, %s); see journalctl -u %[1]s", unit, err, said)
 	}
-	fmt.Fprintf(cmd.ErrOrStderr(), "%s.service is started and enabled\n", unit)
+	fmt.Fprintf(cmd.ErrOrStderr(), "%s.service is %s\n", unit, phrase.Either(startsAtBoot(unit+".service") || start[0] == "enable", "started and enabled", "started, but not enabled at boot"))
 	if _, answers := awaitStatus(cmd.Context(), c, wakeTime, func(*status.Status) bool { return true }); !answers {
 		return written, fmt.Errorf("%s.service is running but does not respond; see journalctl -u %[1]s", unit)
 	}
 	return written, nil
+}
+
+// takeOverStopped makes a stopped keepalived.service run keepmesh.
+func takeOverStopped(cmd *cobra.Command) error {
+	t, err := newTakeover(cmd)
+	if err != nil {
+		return err
+	}
+	t.out = cmd.ErrOrStderr()
+	return t.forward()
+}
+
+func startsAtBoot(unit string) bool {
+	state, _ := systemctl("is-enabled", unit) // it fails for every state but a few
+	return state == "enabled"
 }
 
 // recovered offers to recover a cluster that has lost most of its voters, and reports whether it

@@ -111,7 +111,7 @@ func showCommand() *cobra.Command {
 			if effective {
 				exported, limits := cfg.ForKeepalived()
 				writeNotes(cmd.ErrOrStderr(), limits)
-				err = exported.WriteEffective(&text)
+				err = exported.WriteEffectiveFor(&text, installedKeepalived())
 			} else {
 				err = writeBundle(&text, cfg.Bundle)
 			}

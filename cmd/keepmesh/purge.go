@@ -35,6 +35,9 @@ func purgeCommand() *cobra.Command {
 				return fmt.Errorf("a daemon is running in %s, so nothing was removed; stop it, and it cleans up by itself", dir)
 			}
 			if node.Preceded() {
+				if os.Getenv("SERVICE_RESULT") == "success" {
+					return nil // the daemon was stopped while it waited, as in the trial of takeover
+				}
 				return errors.New("another daemon is still using the addresses; nothing was removed")
 			}
 			src, id := activeSource(mesh, file, nodeID)

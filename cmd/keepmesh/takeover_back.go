@@ -2,55 +2,68 @@ package main
 
 import (
 	"bytes"
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"os/exec"
+	"slices"
+	"strings"
 	"time"
 
+	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/internal/atomicfile"
-	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
-// back gives keepalived.service back to keepalived and starts it. It also works while keepmesh fails
-// to start.
+// back gives keepalived.service back to keepalived. It also works while keepmesh fails to start.
 func (t takeover) back() error {
-	running, isKeepmesh := t.runningUnit()
-	switch {
-	case running != "" && !isKeepmesh:
-		return errors.New("keepalived is already running")
-	case running == "" && !t.hasDropIn():
-		return errors.New("keepmesh is not running, so there is nothing to switch back; start keepalived with: systemctl enable --now keepalived")
+	h, err := t.readHost()
+	if err != nil {
+		return err
 	}
-	if err := t.checkKeepalivedInstalled(); err != nil {
+	switch {
+	case h.unit != "" && !h.isKeepmesh && t.isSwitched():
+		fmt.Fprintln(t.out, "keepalived is already running; removing the remaining files of keepmesh takeover")
+		return errors.Join(t.writeAndReload(t.filesForKeepalived()), t.unregisterPolicy())
+	case h.unit != "" && !h.isKeepmesh:
+		return errors.New("keepalived is already running")
+	case h.unit == "" && !t.isSwitched():
+		return errors.New("keepmesh is not running, so there is nothing to switch back; start keepalived with: systemctl enable --now keepalived")
+	case h.unit != "" && t.isMasked(keepalivedUnit):
+		return errMaskedAndRunning
+	}
+	if err := t.checkKeepalivedInstalled(h.service); err != nil {
 		return fmt.Errorf("nothing was done because %w; install its package first", err)
 	}
-	pushed, file, err := t.configuration(running)
+	pushed, err := t.configuration(h)
 	if err == nil && !t.anyway {
-		err = checkExported(t.out, pushed, file)
+		err = t.checkWayBack(h, pushed)
 	}
 	if err != nil && !t.anyway {
 		return err
 	}
-	if active := pushed.load(file); active != nil {
+	if active := pushed.load(t.root + h.options.node.ConfigFile); active != nil {
 		_, limits := active.ForKeepalived()
 		writeNotes(t.out, limits)
 	}
-	if err := t.replace(cmp.Or(running, keepalivedUnit), t.filesForKeepalived()); err != nil {
-		return err
+	files := t.filesForKeepalived()
+	result := "keepalived runs in place of keepmesh"
+	// A stopped unit is started only if a reboot would start it too.
+	if h.unit == "" && (!t.isEnabled() || t.isMasked(keepalivedUnit) || t.isMasked(keepmeshUnit)) {
+		result = "keepalived.service stays stopped, and will run keepalived; " + t.startAdvice()
+		err = t.stopAndWrite(files)
+	} else {
+		err = t.replace(h, files, t.current(files))
 	}
-	fmt.Fprintln(t.out, "keepalived runs in place of keepmesh")
-	return nil
-}
-
-func (t takeover) checkKeepalivedInstalled() error {
-	service, err := t.readService()
 	if err != nil {
 		return err
 	}
+	fmt.Fprintln(t.out, result)
+	return t.unregisterPolicy()
+}
+
+func (t takeover) checkKeepalivedInstalled(service keepalivedService) error {
 	start, _ := service.settings.start()
 	if _, err := exec.LookPath(t.root + start.program); err != nil {
 		return fmt.Errorf("%s is not installed", start.program)
@@ -58,54 +71,94 @@ func (t takeover) checkKeepalivedInstalled() error {
 	return nil
 }
 
-// configuration returns the version that keepmesh runs, and the file that keepalived would read.
-func (t takeover) configuration(running string) (pushedVersion, string, error) {
-	options, err := t.options(running)
-	if err != nil {
-		return pushedVersion{}, "", err
-	}
+// configuration returns the version that keepmesh runs, and what keepalived would read it with.
+func (t takeover) configuration(h hostState) (pushedVersion, error) {
 	pushed, err := t.pushed()
-	pushed.keepalivedID = options.node.NodeID
-	return pushed, options.node.ConfigFile, err
+	pushed.keepalivedID, pushed.keepalived = h.options.node.NodeID, t.keepalivedRelease(h.service)
+	return pushed, err
+}
+
+// checkWayBack fails if keepalived would not run what keepmesh runs.
+func (t takeover) checkWayBack(h hostState, pushed pushedVersion) error {
+	if err := t.checkNextStart(h, os.DevNull); err != nil {
+		return fmt.Errorf("nothing was done because %w", err)
+	}
+	if err := checkExported(t.out, pushed, t.root+h.options.node.ConfigFile); err != nil {
+		return err
+	}
+	return t.checkVerdict(h, pushed)
+}
+
+// checkVerdict has the installed keepalived validate its file. keepalived also objects to files that it
+// runs well, so its objections are final only for an export in which keepmesh expects none.
+func (t takeover) checkVerdict(h hostState, pushed pushedVersion) error {
+	file, nodeID := h.options.node.ConfigFile, h.options.node.NodeID
+	start, _ := h.service.settings.start()
+	args := []string{"--config-test", "--use-file", file}
+	if nodeID != "" {
+		args = append(args, "--config-id", nodeID)
+	}
+	said, err := t.command(start.program, args...)
+	if err == nil {
+		return nil
+	}
+	fmt.Fprintf(t.out, "warning: keepalived %s objects to %s (%v):\n  %s\n", pushed.keepalived, file, err, strings.ReplaceAll(said, "\n", "\n  "))
+	active := pushed.load(t.root + file)
+	isExport := pushed.number > 0 || active != nil && slices.ContainsFunc(active.Scripts, (*config.Script).BuiltIn)
+	isExpected := slices.ContainsFunc(t.inspect(file, nodeID, pushed.keepalived), func(p config.Problem) bool {
+		return p.Code != config.OursOnly && p.Severity != config.Note || p.Kind == config.KindExtension
+	})
+	if isExport && !isExpected {
+		return errors.New("nothing was done because keepalived would not run the whole file. Correct the lines above, or add --anyway")
+	}
+	return nil
 }
 
 // uninstall is back for the removal of the package, which nobody can repeat after a refusal. It exports
 // the active configuration itself. If keepalived cannot run that, both daemons end up stopped.
 func (t takeover) uninstall() error {
-	if !t.hasDropIn() {
+	if !t.isSwitched() {
 		return nil
 	}
 	if !t.exists("/run/systemd/system") { // in an image, no unit runs
-		return t.write(t.filesForKeepalived())
+		return errors.Join(t.write(t.filesForKeepalived()), t.unregisterPolicy())
 	}
-	running, _ := t.runningUnit()
-	wasEnabled := t.exists(bootLink) || t.run("is-enabled", keepalivedUnit) == nil
-	err := t.checkKeepalivedInstalled()
+	h, err := t.readHost()
+	if err == nil && h.unit != "" && !h.isKeepmesh {
+		return t.back()
+	}
+	wasEnabled := t.isEnabled()
 	if err == nil {
-		err = t.export(running)
+		err = t.checkKeepalivedInstalled(h.service)
 	}
-	if err == nil && running != "" {
+	if err == nil {
+		err = t.export(h)
+	}
+	if err == nil && h.unit != "" {
+		t.anyway = true // keepmesh will be gone, so a failing check is no reason to return to it
 		err = t.back()
 		if err == nil {
 			return nil
 		}
 	}
-	if err := t.stopAndWrite(t.filesForKeepalived()); err != nil {
-		return err
-	}
+	files := t.filesForKeepalived()
 	if err != nil {
 		fmt.Fprintf(t.out, "warning: this host no longer serves its addresses, because keepalived cannot take over (%v)\n", err)
-		_ = t.run("disable", keepalivedUnit) // the unit may not exist
+		files.remove(bootLink)
 	}
-	if !wasEnabled {
-		return nil
+	if err := errors.Join(t.stopAndWrite(files), t.unregisterPolicy()); err != nil {
+		return err
 	}
-	return t.run("enable", phrase.Either(err == nil, keepalivedUnit, keepmeshUnit)) // the latter for a reinstall
+	if err != nil && wasEnabled && !t.isMasked(keepmeshUnit) {
+		return t.run("enable", keepmeshUnit) // for a reinstall
+	}
+	return nil
 }
 
 // export writes the active configuration to keepalived's file if that differs, and keeps a copy.
-func (t takeover) export(running string) error {
-	pushed, file, err := t.configuration(running)
+func (t takeover) export(h hostState) error {
+	file := t.root + h.options.node.ConfigFile
+	pushed, err := t.configuration(h)
 	if err != nil {
 		return err
 	}
@@ -123,7 +176,7 @@ func (t takeover) export(running string) error {
 	}
 	var text bytes.Buffer
 	exported, _ := active.ForKeepalived()
-	if err := exported.WriteEffective(&text); err != nil {
+	if err := exported.WriteEffectiveFor(&text, pushed.keepalived); err != nil {
 		return err
 	}
 	backup := file + time.Now().Format(".20060102-150405")

@@ -1,34 +1,61 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/keepmesh/keepmesh/config"
 )
 
+// checkUnits fails in the states of the units that --anyway cannot overcome.
+func (t takeover) checkUnits(h hostState, isInPlace bool) error {
+	switch {
+	case isInPlace:
+	case h.unit == "" && h.service.file == "":
+		return errors.New("this host has no keepalived.service, so there is nothing to take over; start keepmesh with: systemctl enable --now keepmesh")
+	case t.isMasked(keepmeshUnit) && (h.unit != "" || !t.hasDropIn()):
+		return errors.New("nothing was done because keepmesh.service is masked; run `systemctl unmask keepmesh` first")
+	case h.unit == keepalivedUnit && t.isMasked(keepalivedUnit):
+		return errMaskedAndRunning
+	}
+	return nil
+}
+
+var errMaskedAndRunning = errors.New("nothing was done because keepalived.service is masked, and could not be started; unmask it, or stop the daemon first")
+
 // checkSwitch lists what would not work as before under keepmesh, and fails if there is anything.
-func (t takeover) checkSwitch(service keepalivedService, options *keepalivedFlags, running string, isKeepmesh bool) error {
-	file, nodeID := options.node.ConfigFile, options.node.NodeID
-	obstacles, err := t.unitObstacles(service)
+func (t takeover) checkSwitch(h hostState) error {
+	file, nodeID := h.options.node.ConfigFile, h.options.node.NodeID
+	obstacles, err := t.unitObstacles(h.service)
 	if err != nil {
 		return err
 	}
-	if running == keepmeshUnit && file != config.DefaultFile {
+	if h.unit == keepmeshUnit && file != config.DefaultFile {
 		obstacles = append(obstacles, "keepalived.service would run "+file+" instead of "+config.DefaultFile+"; remove its option -f")
+	}
+	if err := t.checkNextStart(h, optionsCopy); err != nil && !t.isInPlace(h) {
+		obstacles = append(obstacles, err.Error())
 	}
 	for _, text := range obstacles {
 		fmt.Fprintln(t.out, "warning: "+text)
 	}
-	differs := !isKeepmesh && writeConfigProblems(t.out, t.inspect(file, nodeID))
+	// A stopped host may have switched already, or have no configuration yet.
+	wasKeepalived := !h.isKeepmesh
+	if h.unit == "" {
+		info, err := os.Stat(t.root + file)
+		wasKeepalived = err == nil && info.Size() > 0 && !t.hasDropIn() && !t.exists(keepmeshBootLink)
+	}
+	differs := wasKeepalived && writeConfigProblems(t.out, t.inspect(file, nodeID, t.keepalivedRelease(h.service)))
 	if differs || len(obstacles) > 0 {
 		return errors.New("nothing was done; fix the errors and warnings above, or accept them with --anyway")
 	}
-	if isKeepmesh {
+	if !wasKeepalived {
 		return nil
 	}
 	pushed, err := t.pushed()
@@ -39,8 +66,23 @@ func (t takeover) checkSwitch(service keepalivedService, options *keepalivedFlag
 	if err := checkStoredVersion(t.out, pushed, file); err != nil {
 		return err
 	}
-	writeNotes(t.out, options.ignored)
+	writeNotes(t.out, h.options.ignored)
 	writeDivergences(t.out, file, machine(nodeID))
+	return nil
+}
+
+// checkNextStart fails if a restart of keepalived.service would change its configuration file.
+func (t takeover) checkNextStart(h hostState, fallback string) error {
+	next, err := keepalivedOptions(t.nextArguments(h.service.settings, fallback))
+	if err != nil || h.unit != keepalivedUnit {
+		return err
+	}
+	_, isKeepalived := h.service.settings.start()
+	file := next.node.ConfigFile
+	if isKeepalived && file != h.options.node.ConfigFile && !strings.Contains(file, "%") { // systemd expands specifiers
+		return fmt.Errorf("keepalived.service runs %s, but would start with %s; correct its option -f in %s",
+			h.options.node.ConfigFile, file, cmp.Or(h.service.settings.optionsFile(), "the unit"))
+	}
 	return nil
 }
 
@@ -77,6 +119,11 @@ func (t takeover) unitObstacles(service keepalivedService) ([]string, error) {
 			obstacles = append(obstacles, setting.String()+" is too low for keepmesh; raise it to at least "+limit.advice)
 		}
 	}
+	missing, err := t.missingCapabilities(service)
+	if err != nil {
+		return nil, err
+	}
+	obstacles = append(obstacles, missing...)
 	own, err := t.overrides(keepmeshUnit)
 	if s := own.last("ExecStart"); s.value != "" {
 		obstacles = append(obstacles, s.String()+" would be replaced; give its options to keepalived.service instead")
@@ -84,8 +131,26 @@ func (t takeover) unitObstacles(service keepalivedService) ([]string, error) {
 	return obstacles, err
 }
 
+// missingCapabilities names the capabilities that keepmesh needs beyond keepalived's, and that the unit drops.
+func (t takeover) missingCapabilities(service keepalivedService) (missing []string, err error) {
+	setting := service.settings.last("CapabilityBoundingSet")
+	if setting.value == "" {
+		return nil, nil
+	}
+	allowed, err := t.property(keepalivedUnit, setting.key) // systemd merges the lines
+	for _, need := range []struct{ capability, purpose string }{
+		{"CAP_SYS_NICE", "a quick failover"}, {"CAP_IPC_LOCK", "a quick failover"}, {"CAP_BPF", "silencing a stalled daemon"},
+	} {
+		if !slices.Contains(strings.Fields(strings.ToUpper(allowed)), need.capability) {
+			missing = append(missing, fmt.Sprintf("%s drops %s, which is needed for %s; allow it", setting, need.capability, need.purpose))
+		}
+	}
+	return missing, err
+}
+
 // writeHostNotes names what does not prevent the switch, but matters afterwards.
-func (t takeover) writeHostNotes(service keepalivedService) {
+func (t takeover) writeHostNotes(h hostState) {
+	service := h.service
 	var notes []string
 	start, _ := service.settings.start()
 	for _, key := range []string{"ExecCondition", "ExecStartPre", "ExecReload"} {
@@ -95,10 +160,16 @@ func (t takeover) writeHostNotes(service keepalivedService) {
 			}
 		}
 	}
-	if t.exists(policyFile) && !t.isGenerated(policyFile) {
-		notes = append(notes, "removing keepalived's package stops keepmesh, unless your "+policyFile+" forbids that")
+	if s, isBanned := service.settings.inheritedRealtimeBan(); isBanned {
+		notes = append(notes, s.String()+" would slow a quick failover to over 3 s, so it is turned off while the unit runs keepmesh")
 	}
-	if t.exists(manualUnit) {
+	if t.hasOwnPolicy() {
+		notes = append(notes, "removing keepalived's package stops keepmesh, unless your "+policyLink+" forbids that")
+	}
+	if t.isMaskObsolete(h) {
+		notes = append(notes, "keepalived.service is unmasked, because it becomes the unit that keepmesh.service is now")
+	}
+	if t.hasManualUnit() {
 		notes = append(notes, manualUnit+" no longer applies, and gets the suffix "+disabledSuffix)
 	}
 	writeNotes(t.out, notes)

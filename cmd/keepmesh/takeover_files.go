@@ -2,8 +2,6 @@ package main
 
 import (
 	"cmp"
-	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -15,26 +13,52 @@ import (
 	"github.com/keepmesh/keepmesh/internal/atomicfile"
 )
 
+// The directories of unit files, by falling precedence. `systemctl revert` and configuration management
+// clear only the first two, and a mask in them hides the files of takeover.
+const (
+	operatorUnits = "/etc/systemd/system/"
+	runtimeUnits  = "/run/systemd/system/"
+	takeoverUnits = "/usr/local/lib/systemd/system/"
+)
+
+var vendorUnits = []string{"/lib/systemd/system/" + keepalivedUnit, "/usr/lib/systemd/system/" + keepalivedUnit}
+
 // The files that make keepalived.service run keepmesh, and keepmesh.service its second name.
 const (
-	localUnits = "/etc/systemd/system/"
-	// unitCopy outlives keepalived's package. An operator's own file at this path stays.
-	unitCopy = localUnits + keepalivedUnit
-	// The operator's overrides sort between these two drop-ins.
+	// unitCopy outlives keepalived's package, and so does optionsCopy.
+	unitCopy    = takeoverUnits + keepalivedUnit
+	optionsCopy = "/etc/keepmesh/keepalived.options"
+	// The operator's overrides sort between these two drop-ins, whatever their directory.
 	defaultsFile = unitCopy + ".d/00-keepmesh.conf"
 	commandsFile = unitCopy + ".d/zz-keepmesh.conf"
-	// aliasLink is outside /etc, where `systemctl disable` would delete it and `enable` would refuse it.
-	aliasLink = "/usr/local/lib/systemd/system/" + keepmeshUnit
-	// bootLink has keepmesh's name, because a purge of keepalived's package deletes the other link.
-	bootLink   = localUnits + "multi-user.target.wants/" + keepmeshUnit
-	policyFile = "/usr/sbin/policy-rc.d"
+	aliasLink    = takeoverUnits + keepmeshUnit
+)
 
+// The links that start a daemon at boot.
+const (
+	bootLink = operatorUnits + "multi-user.target.wants/" + keepalivedUnit
+	// `systemctl enable` and `disable` also manage spareBootLink. A purge of keepalived's package deletes
+	// only bootLink.
+	spareTarget        = "basic.target"
+	spareBootLink      = operatorUnits + spareTarget + ".wants/" + keepalivedUnit
+	keepmeshBootLink   = operatorUnits + "multi-user.target.wants/" + keepmeshUnit
+	initScriptBootLink = "/run/systemd/generator.late/multi-user.target.wants/" + keepalivedUnit
+)
+
+// The files of operators, and those that 99a53bb9 wrote to their directory.
+const (
+	operatorUnit         = operatorUnits + keepalivedUnit
+	previousDefaultsFile = operatorUnit + ".d/00-keepmesh.conf"
+	previousCommandsFile = operatorUnit + ".d/zz-keepmesh.conf"
 	// manualDropIn is where operators install the example drop-in.
-	manualDropIn = unitCopy + ".d/keepmesh.conf"
+	manualDropIn = operatorUnit + ".d/keepmesh.conf"
 	// manualUnit is where operators install keepmesh.service without a package. It would hide aliasLink.
-	manualUnit     = localUnits + keepmeshUnit
+	manualUnit     = operatorUnits + keepmeshUnit
 	disabledSuffix = ".disabled"
 )
+
+// generatedFiles begin with generatedHeader. They are listed in the order of their removal.
+var generatedFiles = []string{previousCommandsFile, commandsFile, previousDefaultsFile, defaultsFile, operatorUnit, unitCopy}
 
 // fallbackUnit is the main file on a host that no longer has keepalived's package.
 const fallbackUnit = `[Unit]
@@ -48,13 +72,6 @@ ExecStart=/usr/sbin/keepalived
 WantedBy=multi-user.target
 `
 
-// policyScript answers Debian's maintainer scripts; see invoke-rc.d(8).
-const policyScript = "#!/bin/sh\n" + generatedHeader + `# keepalived.service runs keepmesh, so keepalived's package must not stop or restart it.
-[ "${DPKG_MAINTSCRIPT_PACKAGE-}" != keepalived ] || exit 101
-# As without this file, a disabled service is not started, and everything else is allowed.
-case "$*" in *"("*) exit 101 ;; esac
-`
-
 // hostFile is a regular file or a symbolic link. The zero value is a file that does not exist.
 type hostFile struct {
 	text string
@@ -62,8 +79,17 @@ type hostFile struct {
 	link string // the target of a link
 }
 
-// hostFiles are files by their absolute path.
-type hostFiles map[string]hostFile
+// hostFiles are changes in the order in which they are made. The unit can start after each of them.
+type hostFiles []fileChange
+
+type fileChange struct {
+	path string
+	file hostFile
+}
+
+func (f *hostFiles) set(path string, file hostFile) { *f = append(*f, fileChange{path, file}) }
+
+func (f *hostFiles) remove(path string) { f.set(path, hostFile{}) }
 
 // read returns a file of the host, or the zero value if it cannot be read.
 func (t takeover) read(name string) hostFile {
@@ -84,24 +110,32 @@ func (t takeover) isGenerated(name string) bool {
 	return strings.Contains(t.read(name).text, generatedHeader)
 }
 
+func (t takeover) isAlias(name string) bool {
+	return filepath.Base(t.read(name).link) == keepalivedUnit
+}
+
 // current returns the present state of the given files, with which write can undo a change.
-func (t takeover) current(files hostFiles) hostFiles {
-	state := hostFiles{}
-	for name := range files {
-		state[name] = t.read(name)
+func (t takeover) current(files hostFiles) (state hostFiles) {
+	for _, change := range slices.Backward(files) {
+		state.set(change.path, t.read(change.path))
 	}
 	return state
 }
 
-// write creates, replaces and deletes files.
-func (t takeover) write(files hostFiles) (err error) {
-	for name, file := range files {
-		if t.read(name) != file {
-			err = errors.Join(err, file.writeTo(t.root+name))
+// write creates, replaces and deletes files. It stops at the first error.
+func (t takeover) write(files hostFiles) error {
+	for _, change := range files {
+		if t.read(change.path) == change.file {
+			continue
+		}
+		if err := change.file.writeTo(t.root + change.path); err != nil {
+			return err
+		}
+		if dir := filepath.Dir(change.path); filepath.Base(dir) == keepalivedUnit+".d" {
+			_ = unix.Rmdir(t.root + dir) // succeeds only if it is empty
 		}
 	}
-	_ = unix.Rmdir(filepath.Dir(t.root + commandsFile)) // succeeds only if it is empty
-	return err
+	return nil
 }
 
 func (f hostFile) writeTo(path string) error {
@@ -114,94 +148,106 @@ func (f hostFile) writeTo(path string) error {
 	if f.link == "" {
 		return cmp.Or(atomicfile.Write(path, []byte(f.text)), os.Chmod(path, f.mode))
 	}
-	_ = os.Remove(path) // Symlink reports a file that is still there
-	return os.Symlink(f.link, path)
-}
-
-// keepalivedService is keepalived.service as the operator has set it up.
-type keepalivedService struct {
-	mainText string
-	main     unitSettings // of the main file
-	settings unitSettings // of the main file and the overrides
-}
-
-// readService reads keepalived.service without the drop-ins of takeover and those of keepmesh.service.
-func (t takeover) readService() (service keepalivedService, err error) {
-	fragment, err := t.property(keepalivedUnit, "FragmentPath")
-	if err != nil {
-		return service, err
+	next := path + ".new"
+	_ = os.Remove(next) // Symlink reports a file that is still there
+	if err := os.Symlink(f.link, next); err != nil {
+		return err
 	}
-	service.mainText = fallbackUnit
-	// A masked unit has no text. One that wraps an init script is generated, and has no [Install] section.
-	for _, name := range []string{fragment, "/usr/lib/systemd/system/" + keepalivedUnit, "/lib/systemd/system/" + keepalivedUnit} {
-		text, _ := os.ReadFile(t.root + name)
-		if len(text) > 0 && !strings.HasPrefix(name, "/run/systemd/generator") {
-			fragment, service.mainText = name, string(text)
-			break
-		}
-	}
-	service.main = parseUnit(fragment, service.mainText)
-	overrides, err := t.overrides(keepalivedUnit)
-	service.settings = slices.Concat(service.main, overrides)
-	return service, err
-}
-
-// overrides returns the settings of the drop-ins that the operator has given a unit under this name.
-func (t takeover) overrides(unit string) (settings unitSettings, err error) {
-	names, err := t.property(unit, "DropInPaths")
-	for name := range strings.FieldsSeq(names) {
-		if filepath.Base(filepath.Dir(name)) != unit+".d" || t.isGenerated(name) {
-			continue
-		}
-		text, err := os.ReadFile(t.root + name)
-		if err != nil {
-			return nil, fmt.Errorf("reading an override of %s: %w", unit, err)
-		}
-		settings = append(settings, parseUnit(name, string(text))...)
-	}
-	return settings, err
+	return os.Rename(next, path)
 }
 
 // filesForKeepmesh returns the changes that give keepalived.service to keepmesh.
-func (t takeover) filesForKeepmesh(service keepalivedService, options *keepalivedFlags) hostFiles {
-	files := hostFiles{
-		defaultsFile: {text: defaultsDropIn(service.main, options.node.ConfigFile), mode: 0o644},
-		commandsFile: {text: commandsDropIn(service.settings, t.binary, options), mode: 0o644},
-		aliasLink:    {link: unitCopy},
-		bootLink:     {link: unitCopy},
+func (t takeover) filesForKeepmesh(h hostState) (files hostFiles) {
+	service, main := h.service, unitCopy
+	text := service.mainText
+	if t.hasOperatorUnit() {
+		main, text = operatorUnit, t.vendorText()
 	}
-	if !t.exists(unitCopy) || t.read(unitCopy).link == os.DevNull {
-		files[unitCopy] = hostFile{text: generatedHeader + service.mainText, mode: 0o644}
+	files.set(unitCopy, hostFile{text: generatedHeader + strings.TrimPrefix(text, generatedHeader), mode: 0o644})
+	if options := service.main.optionsFile(); options != "" {
+		if text, err := os.ReadFile(t.root + options); err == nil {
+			files.set(optionsCopy, hostFile{text: string(text), mode: 0o600})
+		}
 	}
-	if t.exists(manualUnit) {
-		files[manualUnit+disabledSuffix] = t.read(manualUnit)
-		files[manualUnit] = hostFile{}
+	files.set(defaultsFile, hostFile{text: defaultsDropIn(service.main, h.options.node.ConfigFile), mode: 0o644})
+	files.set(commandsFile, hostFile{text: commandsDropIn(service.settings, t.binary, h.options), mode: 0o644})
+	if t.isMaskObsolete(h) {
+		files.remove(t.maskOf(keepalivedUnit))
 	}
-	if t.exists("/var/lib/dpkg/status") && !t.exists(policyFile) {
-		files[policyFile] = hostFile{text: policyScript, mode: 0o755}
+	files.set(aliasLink, hostFile{link: unitCopy})
+	if t.hasManualUnit() {
+		files.set(manualUnit+disabledSuffix, t.read(manualUnit))
+		files.remove(manualUnit)
+	}
+	if t.isEnabled() {
+		files.set(bootLink, hostFile{link: main})
+		files.set(spareBootLink, hostFile{link: main})
+		files.remove(keepmeshBootLink)
+	}
+	t.removeGenerated(&files, previousCommandsFile, previousDefaultsFile)
+	if !t.hasOperatorUnit() {
+		t.removeGenerated(&files, operatorUnit)
 	}
 	return files
 }
 
-// filesForKeepalived returns the changes that give keepalived.service back to keepalived.
-func (t takeover) filesForKeepalived() hostFiles {
-	files := hostFiles{bootLink: {}}
-	for _, name := range []string{unitCopy, defaultsFile, commandsFile, policyFile} {
+// hasOperatorUnit reports whether the operator has replaced the main file of keepalived.service. 99a53bb9
+// kept its copy at the same path, and `systemctl edit --full` copies the header of the present one there.
+func (t takeover) hasOperatorUnit() bool {
+	text, _ := os.ReadFile(t.root + operatorUnit) // a mask has no text
+	isEdited := t.exists(unitCopy) && string(text) != t.read(unitCopy).text
+	return len(text) > 0 && (isEdited || !t.isGenerated(operatorUnit))
+}
+
+// vendorText returns the main file that applies without the operator's.
+func (t takeover) vendorText() string {
+	for _, name := range append([]string{unitCopy}, vendorUnits...) {
+		if text := t.read(name).text; text != "" {
+			return text
+		}
+	}
+	return fallbackUnit
+}
+
+func (t takeover) hasManualUnit() bool {
+	return t.exists(manualUnit) && t.read(manualUnit).link != os.DevNull
+}
+
+func (t takeover) removeGenerated(files *hostFiles, names ...string) {
+	for _, name := range names {
 		if t.isGenerated(name) {
-			files[name] = hostFile{}
+			files.remove(name)
 		}
 	}
-	if t.read(aliasLink).link == unitCopy {
-		files[aliasLink] = hostFile{}
+}
+
+// filesForKeepalived returns the changes that give keepalived.service back to keepalived.
+func (t takeover) filesForKeepalived() (files hostFiles) {
+	var link hostFile
+	keepsOwn := t.hasOperatorUnit()
+	if at := slices.IndexFunc(vendorUnits, t.exists); at >= 0 && t.isEnabled() {
+		link.link = vendorUnits[at]
 	}
-	if enabled := filepath.Dir(bootLink) + "/" + keepalivedUnit; t.isGenerated(unitCopy) && t.read(enabled).link == unitCopy {
-		files[enabled] = hostFile{}
+	if keepsOwn && t.isEnabled() {
+		link.link = operatorUnit
 	}
-	for from, to := range map[string]string{manualDropIn: manualDropIn + disabledSuffix, manualUnit + disabledSuffix: manualUnit} {
-		if t.exists(from) {
-			files[to] = t.read(from)
-			files[from] = hostFile{}
+	files.set(bootLink, link)
+	files.remove(spareBootLink)
+	files.remove(keepmeshBootLink)
+	if t.isAlias(aliasLink) {
+		files.remove(aliasLink)
+	}
+	for _, move := range [][2]string{{manualDropIn, manualDropIn + disabledSuffix}, {manualUnit + disabledSuffix, manualUnit}} {
+		if from, to := move[0], move[1]; t.exists(from) {
+			files.set(to, t.read(from))
+			files.remove(from)
 		}
 	}
+	for _, name := range generatedFiles {
+		if name != operatorUnit || !keepsOwn {
+			t.removeGenerated(&files, name)
+		}
+	}
+	files.remove(optionsCopy)
 	return files
 }

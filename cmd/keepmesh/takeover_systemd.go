@@ -8,28 +8,26 @@ import (
 	"os/exec"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/guardian/node"
 )
 
 // alone keeps a job from spreading to the units that require or conflict with its unit.
 const alone = "--job-mode=ignore-dependencies"
 
-func systemctl(args ...string) (string, error) {
-	out, err := exec.Command("systemctl", args...).CombinedOutput()
+func systemctl(args ...string) (string, error) { return runProgram("systemctl", args...) }
+
+func runProgram(program string, args ...string) (string, error) {
+	out, err := exec.Command(program, args...).CombinedOutput()
 	return strings.TrimSpace(string(out)), err
 }
 
-func processArguments(pid string) ([]string, error) {
-	line, err := os.ReadFile("/proc/" + pid + "/cmdline")
-	if err != nil {
-		return nil, err
-	}
-	return strings.Split(strings.TrimSuffix(string(line), "\x00"), "\x00")[1:], nil
-}
+func (t takeover) systemctl(args ...string) (string, error) { return t.command("systemctl", args...) }
 
 // run runs systemctl for its effect.
 func (t takeover) run(args ...string) error {
@@ -48,53 +46,104 @@ func (t takeover) property(unit, names string) (string, error) {
 	return value, nil
 }
 
-// replace stops a unit, changes the files, and starts and enables keepalived.service. If that fails,
-// it restores the files and starts the first unit again.
-//
-// No unit may run while an alias is added or removed: on reloading, systemd would give one unit the
-// saved state of the other.
-func (t takeover) replace(running string, files hostFiles) error {
+// replace stops the running unit, changes the files, starts keepalived.service, and verifies that it
+// works as before. Otherwise it writes the files of undo, and starts the first unit again.
+func (t takeover) replace(h hostState, files, undo hostFiles) error {
+	running := cmp.Or(h.unit, keepalivedUnit)
 	bound, err := t.property(running, "BoundBy")
 	if err != nil {
 		return err
 	}
 	// systemd stops these together with the unit, whatever the job mode.
 	dependents := slices.DeleteFunc(strings.Fields(bound), func(unit string) bool { return !t.active(unit) })
-	previous := t.current(files)
-	err = t.restartWith(files, keepalivedUnit)
+	active := t.activeConfig(h)
+	before := t.baseline(h, active)
+	cancel, err := t.ifKilled(slices.Concat([]string{"start", running}, dependents)...)
 	if err != nil {
-		if again := t.restartWith(previous, running); again != nil {
-			return fmt.Errorf("%w; the previous daemon IS NO LONGER RUNNING EITHER, because %w", err, again)
+		return err
+	}
+	defer cancel()
+
+	advice := "`journalctl -u keepalived` has the cause"
+	err = t.restartWith(h, files, keepalivedUnit, dependents)
+	if err == nil {
+		err = t.verify(before, active)
+		if err == nil {
+			return nil
 		}
-		err = fmt.Errorf("%w; the previous daemon is running again, and `journalctl -u keepalived` has the cause", err)
-	} else {
-		err = t.run("enable", keepalivedUnit)
+		if t.anyway && t.active(keepalivedUnit) {
+			fmt.Fprintf(t.out, "warning: after the switch, %v; %s\n", err, advice)
+			return nil
+		}
+		err = fmt.Errorf("the switch was undone, because afterwards %w", err)
+		advice += ". If that is expected, as for a check that passes only on the holder, add --anyway"
 	}
-	for _, unit := range dependents {
-		err = errors.Join(err, t.run("start", unit))
+	if again := t.restartWith(h, undo, running, dependents); again != nil {
+		return fmt.Errorf("%w; the previous daemon IS NO LONGER RUNNING EITHER, because %w", err, again)
 	}
-	return err
+	return fmt.Errorf("%w; the previous daemon is running again, and %s", err, advice)
 }
 
-func (t takeover) restartWith(files hostFiles, unit string) error {
+// activeConfig returns the parts of the configuration that the unit runs, or nil if it cannot be read.
+func (t takeover) activeConfig(h hostState) *config.Config {
+	var version pushedVersion
+	if h.isKeepmesh {
+		version, _ = t.pushed() // the file is the next best source
+	}
+	version.keepalivedID = h.options.node.NodeID
+	c := version.load(t.root + h.options.node.ConfigFile)
+	if c != nil && h.options.node.NoVRRP {
+		c.Instances = nil
+	}
+	if c != nil && h.options.node.NoLVS {
+		c.VirtualServers = nil
+	}
+	return c
+}
+
+func (t takeover) restartWith(h hostState, files hostFiles, unit string, dependents []string) error {
 	if err := t.stopAndWrite(files); err != nil {
 		return err
 	}
+	t.removeStalePIDFiles(h.options)
 	if err := t.run("start", unit); err != nil {
 		return err
 	}
 	if !t.active(unit) { // systemctl reports success for a unit whose conditions are not met
 		return fmt.Errorf("%s exited right after starting", unit)
 	}
+	for _, dependent := range dependents {
+		if err := t.run("start", dependent); err != nil {
+			fmt.Fprintf(t.out, "warning: %v\n", err)
+		}
+	}
 	return nil
 }
 
+// removeStalePIDFiles deletes the files of a killed daemon, which SELinux may forbid the other one to open.
+func (t takeover) removeStalePIDFiles(options *keepalivedFlags) {
+	for _, name := range []string{
+		cmp.Or(options.node.PIDFile, "/run/keepalived.pid"), cmp.Or(options.node.VRRPPIDFile, "/run/vrrp.pid"),
+		cmp.Or(options.node.ControlPIDFile, "/run/checkers.pid"),
+	} {
+		if pid, err := strconv.Atoi(strings.TrimSpace(t.read(name).text)); err == nil && !t.exists("/proc/"+strconv.Itoa(pid)) {
+			_ = os.Remove(t.root + name) // the daemon reports a file that it cannot replace
+		}
+	}
+}
+
+// stopAndWrite stops both units first. No unit may run while it gains an alias: on reloading, systemd
+// would give one unit the saved state of the other.
 func (t takeover) stopAndWrite(files hostFiles) error {
 	// One of the units may not exist, which systemctl reports as an error.
 	err := t.run("stop", alone, keepalivedUnit, keepmeshUnit)
 	if err != nil && (t.active(keepalivedUnit) || t.active(keepmeshUnit)) {
 		return err
 	}
+	return t.writeAndReload(files)
+}
+
+func (t takeover) writeAndReload(files hostFiles) error {
 	return errors.Join(t.write(files), t.run("daemon-reload"))
 }
 
@@ -102,13 +151,17 @@ func (t takeover) stopAndWrite(files hostFiles) error {
 // systemd's DefaultTimeoutStartSec.
 const prepareTime = 90 * time.Second
 
-// trial starts keepmesh.service beside keepalived until it has loaded the configuration, and stops it
+// trial starts keepmesh.service beside keepalived until its processes run, and stops it
 // again. Meanwhile it waits for keepalived to exit, so it touches no address.
-func (t takeover) trial() error {
-	pid, err := t.property(keepalivedUnit, "MainPID")
-	if err != nil || pid == "0" {
+func (t takeover) trial(pid string) error {
+	if pid == "" {
+		return nil
+	}
+	cancel, err := t.ifKilled("stop", alone, keepmeshUnit)
+	if err != nil {
 		return err
 	}
+	defer cancel()
 	if err := t.after(pid); err != nil {
 		return fmt.Errorf("making keepmesh wait for keepalived to exit: %w; run this as root", err)
 	}

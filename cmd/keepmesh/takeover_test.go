@@ -2,74 +2,140 @@ package main
 
 import (
 	"errors"
+	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/guardian/node"
 	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
-const vendorUnit = "/usr/lib/systemd/system/" + keepalivedUnit
+const (
+	vendorUnit   = "/usr/lib/systemd/system/" + keepalivedUnit
+	vendorText   = "[Unit]\nConditionHost=lb*\n[Service]\nRestart=always\nEnvironmentFile=/etc/default/keepalived\nExecStart=/usr/sbin/keepalived $ARGS\nExecReload=/bin/kill -HUP $MAINPID\n"
+	overrideFile = operatorUnit + ".d/override.conf"
+)
 
 // host is a fake systemd whose unit files are in a temporary directory.
 type host struct {
 	takeover
 	output  strings.Builder
-	running string // the daemon: keepalived, keepmesh or none
-	broken  string // the daemon that fails when it begins to serve
-	unready bool   // keepmesh fails already in its trial
-	stops   int    // how often a running daemon was stopped
+	running string            // the daemon: keepalived, keepmesh or none
+	broken  string            // the daemon that fails when it begins to serve
+	unready bool              // keepmesh fails already in its trial
+	stops   int               // how often a running daemon was stopped
+	health  map[string]health // by daemon
+	verdict string            // the objection of keepalived -t
+	rescue  []string          // the arguments of the systemctl that would run after a kill
 }
 
 func newHost(t *testing.T, override string) *host {
 	t.Helper()
-	h := &host{running: "keepalived"}
+	h := &host{}
 	h.takeover = takeover{
-		out: &h.output, root: t.TempDir(), binary: packagedBinary, systemctl: h.handle,
-		arguments: func(string) ([]string, error) { return nil, nil },
-		inspect:   func(string, string) []config.Problem { return nil },
-		pushed:    func() (pushedVersion, error) { return pushedVersion{}, nil },
-		after:     func(string) error { return nil },
+		out: &h.output, root: t.TempDir(), binary: packagedBinary, command: h.handle,
+		inspect: func(string, string, config.Release) []config.Problem { return nil },
+		pushed:  func() (pushedVersion, error) { return pushedVersion{}, nil },
+		after:   func(string) error { return nil },
+		observe: func(string, *config.Config) (health, error) { return h.health[h.running], nil },
+		ifKilled: func(args ...string) (func(), error) {
+			h.rescue = args
+			return func() { h.rescue = nil }, nil
+		},
 	}
-	err := h.write(hostFiles{
-		vendorUnit:                    {text: "[Unit]\nConditionHost=lb*\n[Service]\nRestart=always\nExecStart=/usr/sbin/keepalived $ARGS\nExecReload=/bin/kill -HUP $MAINPID\n", mode: 0o644},
-		unitCopy + ".d/override.conf": {text: override, mode: 0o644},
-		"/usr/sbin/keepalived":        {mode: 0o755},
-		"/var/lib/dpkg/status":        {mode: 0o644},
-	})
-	if err != nil {
-		t.Fatal(err)
+	for name, text := range map[string]string{
+		vendorUnit: vendorText, overrideFile: override, "/usr/sbin/keepalived": "", "/var/lib/dpkg/status": "",
+		"/etc/default/keepalived": "ARGS=-D", config.DefaultFile: "global_defs {\n}\n", "/run/systemd/system/booted": "",
+	} {
+		h.put(name, hostFile{text: text, mode: phrase.Either[fs.FileMode](strings.Contains(name, "bin"), 0o755, 0o644)})
 	}
+	h.put(bootLink, hostFile{link: vendorUnit})
+	h.start("keepalived")
 	return h
 }
 
-func (h *host) handle(args ...string) (string, error) {
-	if args[0] == "show" && strings.Contains(args[1], "StatusText") && !h.unready {
+func (h *host) put(name string, file hostFile) {
+	if err := h.write(hostFiles{{name, file}}); err != nil {
+		panic(err)
+	}
+}
+
+func (h *host) start(daemon string) {
+	h.running = daemon
+	h.put("/proc/42/exe", hostFile{link: "/usr/bin/" + daemon})
+}
+
+func (h *host) handle(program string, args ...string) (string, error) {
+	switch {
+	case program == "update-alternatives":
+		h.put(policyLink, phrase.Either(args[1] == "--install", hostFile{link: policyAlternative}, hostFile{}))
+		h.put(policyAlternative, phrase.Either(args[1] == "--install", hostFile{link: policyScriptFile}, hostFile{}))
+		return "", nil
+	case args[0] == "--config-test" && h.verdict != "":
+		return h.verdict, errors.New("exit status 5")
+	case program != "systemctl":
+		return "Keepalived v2.3.3 (03/30,2025)", nil
+	case args[0] == "show" && strings.Contains(args[1], "StatusText") && !h.unready:
 		return "StatusText=" + node.Waits + "42", nil
 	}
-	isAboutTheUnit := slices.Contains(args, keepalivedUnit)
+	isAboutTheUnit := slices.Contains(args, keepalivedUnit) || h.exists(aliasLink) && slices.Contains(args, keepmeshUnit)
 	switch {
 	case args[0] == "is-active" && (!isAboutTheUnit || h.running == ""):
 		return "", errors.New("exit status 3")
 	case !isAboutTheUnit:
 	case args[0] == "show":
-		properties := map[string]string{"MainPID": "42", "FragmentPath": vendorUnit, "DropInPaths": unitCopy + ".d/override.conf", "TasksMax": "16"}
-		return properties[strings.TrimPrefix(args[1], "--property=")], nil
+		return h.property(strings.TrimPrefix(args[1], "--property=")), nil
 	case args[0] == "stop" && h.running != "":
+		if len(h.rescue) == 0 || h.rescue[0] != "start" {
+			return "a kill would now leave no daemon", errors.New("unprotected")
+		}
 		h.running = ""
 		h.stops++
 	case args[0] == "start":
-		daemon := phrase.Either(h.exists(commandsFile), "keepmesh", "keepalived")
+		daemon := phrase.Either(h.hasDropIn(), "keepmesh", "keepalived")
 		if daemon == h.broken {
 			return "Job failed.", errors.New("exit status 1")
 		}
-		h.running = daemon
+		h.start(daemon)
 	}
 	return "", nil
+}
+
+func (h *host) property(name string) string {
+	fragments := []string{operatorUnit, unitCopy, vendorUnit, ""}
+	return map[string]string{
+		"Id": keepalivedUnit, "MainPID": "42", "ActiveState": phrase.Either(h.running == "", "inactive", "active"),
+		"FragmentPath": fragments[slices.IndexFunc(fragments, h.exists)], "DropInPaths": overrideFile,
+		"TasksMax": "16", "CapabilityBoundingSet": "cap_net_admin cap_bpf cap_ipc_lock",
+	}[name]
+}
+
+// files returns all files of the host, except those of processes.
+func (h *host) files() map[string]hostFile {
+	all := map[string]hostFile{}
+	_ = filepath.WalkDir(h.root, func(path string, d fs.DirEntry, _ error) error {
+		if name := strings.TrimPrefix(path, h.root); !d.IsDir() && !strings.HasPrefix(name, "/proc/") {
+			all[name] = h.read(name)
+		}
+		return nil
+	})
+	return all
+}
+
+func (h *host) expectFiles(t *testing.T, want map[string]hostFile) {
+	t.Helper()
+	if diff := cmp.Diff(want, h.files(), cmp.AllowUnexported(hostFile{})); diff != "" {
+		t.Errorf("the files differ (-want +got):\n%s", diff)
+	}
 }
 
 // expect checks the result of a step. The files of takeover must exist exactly while keepmesh runs.
@@ -81,8 +147,8 @@ func (h *host) expect(t *testing.T, err error, problem, running string, stops in
 	if h.running != running || h.stops != stops {
 		t.Errorf("%q runs after %d stops, want %q after %d", h.running, h.stops, running, stops)
 	}
-	for _, name := range []string{unitCopy, defaultsFile, commandsFile, aliasLink, bootLink, policyFile} {
-		if got, want := h.exists(name), running == "keepmesh"; got != want {
+	for _, name := range []string{unitCopy, defaultsFile, commandsFile, aliasLink, optionsCopy, policyScriptFile} {
+		if got, want := h.exists(name), running == "keepmesh"; running != "" && got != want {
 			t.Errorf("%s exists: %t, want %t", name, got, want)
 		}
 	}
@@ -90,12 +156,13 @@ func (h *host) expect(t *testing.T, err error, problem, running string, stops in
 
 func TestTakeoverLeavesOneDaemonRunning(t *testing.T) {
 	h := newHost(t, "")
-	h.anyway = true
+	original := h.files()
 	h.unready = true
 	h.expect(t, h.forward(), "keeps running", "keepalived", 0)
 	h.unready = false
 	h.broken = "keepmesh"
 	h.expect(t, h.forward(), "is running again", "keepalived", 1)
+	h.expectFiles(t, original)
 	h.broken = "keepalived"
 	h.expect(t, h.forward(), "", "keepmesh", 2)
 	h.expect(t, h.forward(), "", "keepmesh", 2)
@@ -103,12 +170,220 @@ func TestTakeoverLeavesOneDaemonRunning(t *testing.T) {
 	h.broken = ""
 	h.expect(t, h.back(), "", "keepalived", 4)
 	h.expect(t, h.back(), "already running", "keepalived", 4)
+	h.expectFiles(t, original)
+}
+
+func TestTakeoverKeepsAUnitStoppedDisabledAndMasked(t *testing.T) {
+	h := newHost(t, "")
+	h.put(bootLink, hostFile{})
+	h.expect(t, h.forward(), "", "keepmesh", 1)
+	for name := range h.files() {
+		if strings.HasPrefix(name, operatorUnits) && name != overrideFile {
+			t.Errorf("%s is in the operator's directory", name)
+		}
+	}
+	h.expect(t, h.back(), "", "keepalived", 2)
+	h.put(operatorUnit, hostFile{link: os.DevNull})
+	original := h.files()
+	h.expect(t, h.forward(), "is masked", "keepalived", 2)
 	h.running = ""
-	h.expect(t, h.forward(), "nothing to take over", "", 4)
+	h.expect(t, h.forward(), "", "", 2)
+	if !h.hasDropIn() || !h.isMasked(keepalivedUnit) || h.isEnabled() {
+		t.Errorf("got %v, want a switched unit that is masked and disabled", slices.Collect(maps.Keys(h.files())))
+	}
+	h.expect(t, h.back(), "", "", 2)
+	h.expectFiles(t, original)
+}
+
+// switchAsPrevious makes the host look as 99a53bb9 left it.
+func (h *host) switchAsPrevious() {
+	h.put(operatorUnit, hostFile{text: generatedHeader + vendorText, mode: 0o644})
+	h.put(previousDefaultsFile, hostFile{text: generatedHeader, mode: 0o644})
+	h.put(previousCommandsFile, hostFile{text: generatedHeader, mode: 0o644})
+	h.put(policyLink, hostFile{text: policyScript, mode: 0o755})
+	for _, name := range []string{aliasLink, bootLink, keepmeshBootLink} {
+		h.put(name, hostFile{link: operatorUnit})
+	}
+	h.start("keepmesh")
+}
+
+// Whichever prefix of its changes a killed takeover has made, either direction ends in the usual state.
+func TestTakeoverRepairsEveryPartialState(t *testing.T) {
+	clean := newHost(t, "")
+	unswitched := clean.files()
+	clean.expect(t, clean.forward(), "", "keepmesh", 1)
+	switched := clean.files()
+	forth := func(h *host) hostFiles {
+		state, _ := h.readHost()
+		return h.filesForKeepmesh(state)
+	}
+	for name, c := range map[string]struct {
+		prepare func(*host)
+		changes func(*host) hostFiles
+	}{
+		"forward":    {func(*host) {}, forth},
+		"back":       {func(h *host) { _ = h.forward() }, (*host).filesForKeepalived},
+		"conversion": {(*host).switchAsPrevious, forth},
+	} {
+		for done, total := 0, 0; done <= total; done++ {
+			for _, goesBack := range []bool{false, true} {
+				h := newHost(t, "")
+				c.prepare(h)
+				changes := c.changes(h)
+				total = len(changes)
+				if err := h.write(changes[:done]); err != nil {
+					t.Fatal(err)
+				}
+				h.start(phrase.Either(h.hasDropIn(), "keepmesh", "keepalived"))
+				err := phrase.Either(goesBack, h.back, h.forward)()
+				h.expectFiles(t, phrase.Either(goesBack, unswitched, switched))
+				if h.running != phrase.Either(goesBack, "keepalived", "keepmesh") || t.Failed() {
+					t.Fatalf("%s, killed after %d changes, then back=%t: %q runs (%v)", name, done, goesBack, h.running, err)
+				}
+			}
+		}
+	}
+}
+
+func TestUpgradeConvertsAnEarlierSwitchWithoutAStop(t *testing.T) {
+	h := newHost(t, "")
+	h.expect(t, h.upgrade(), "", "keepalived", 0)
+	h.switchAsPrevious()
+	h.expect(t, h.upgrade(), "", "keepmesh", 0)
+	for _, name := range []string{operatorUnit, previousDefaultsFile, previousCommandsFile, keepmeshBootLink} {
+		if h.exists(name) {
+			t.Errorf("%s is still there", name)
+		}
+	}
+}
+
+func TestTakeoverKeepsTheOperatorsUnitAndPolicy(t *testing.T) {
+	h := newHost(t, "")
+	h.expect(t, h.forward(), "", "keepmesh", 1)
+	edited := hostFile{text: h.read(unitCopy).text + "Nice=-5\n", mode: 0o644}
+	policy := hostFile{text: "#!/bin/sh\nexit 101\n", mode: 0o755}
+	h.put(operatorUnit, edited)     // systemctl edit --full
+	h.put(policyScriptFile, policy) // written through the links
+	for _, step := range []func() error{h.forward, h.forward, h.back} {
+		if err := step(); err != nil || h.read(operatorUnit) != edited || h.read(policyLink) != policy {
+			t.Fatalf("got %v, the unit %v and the policy %v", err, h.read(operatorUnit), h.read(policyLink))
+		}
+	}
+}
+
+func TestTakeoverIsUndoneIfSomethingStopsWorking(t *testing.T) {
+	instance, script, server := healthSubject{kindInstance, "VI"}, healthSubject{kindScript, "web"}, healthSubject{kindRealServer, "a of b"}
+	before := health{instance: passing, script: passing, server: passing, {kindScript, "down"}: failing}
+	for _, c := range []struct {
+		subject   healthSubject
+		condition condition
+		problem   string
+	}{
+		{instance, failing, "vrrp_instance VI is in FAULT"},
+		{script, failing, "vrrp_script web fails"},
+		{script, absent, "vrrp_script web does not run"},
+		{script, pending, "vrrp_script web has no result"},
+		{server, failing, "real server a of b fails"},
+		{server, pending, ""},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			after := maps.Clone(before)
+			after[c.subject] = c.condition
+			h := newHost(t, "")
+			h.health = map[string]health{"keepalived": before, "keepmesh": after}
+			if c.problem == "" {
+				h.expect(t, h.forward(), "", "keepmesh", 1)
+				return
+			}
+			h.expect(t, h.forward(), c.problem, "keepalived", 2)
+			h.anyway = true
+			h.expect(t, h.forward(), "", "keepmesh", 3)
+			h.anyway = false
+			h.health = map[string]health{"keepalived": after, "keepmesh": before}
+			h.expect(t, h.back(), c.problem, "keepmesh", 5)
+		})
+	}
+}
+
+func TestTakeoverWaitsForACheckThatRecovers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHost(t, "")
+		recovery := time.Now().Add(failureGrace / 2)
+		h.observe = func(string, *config.Config) (health, error) {
+			isDown := h.running == "keepmesh" && time.Now().Before(recovery)
+			return health{{kindScript, "web"}: phrase.Either(isDown, failing, passing)}, nil
+		}
+		h.expect(t, h.forward(), "", "keepmesh", 1)
+	})
+}
+
+func TestDumpsOfKeepalivedAreRead(t *testing.T) {
+	const text = `------< VRRP Topology >------
+ VRRP Instance = a
+   State = BACKUP
+   Tracked interfaces :
+     State = UP
+ VRRP Instance = b
+   State = FAULT
+ VRRP Script = good
+   Init state = unknown
+   Status = GOOD
+   State = idle
+ VRRP Script = new
+   Init state = INIT
+   Status = BAD
+ VRRP Script = old
+   Status = INIT/FAILED
+ [10.0.0.1]:tcp:80 -> [10.0.0.2]:tcp:80
+   Enabled = yes
+   Up = no
+   Has run = yes
+ [10.0.0.1]:tcp:80 -> [10.0.0.2]:tcp:80
+   Enabled = yes
+   Up = yes
+   Has run = yes
+ [10.0.0.1]:tcp:80 -> [10.0.0.3]:tcp:80
+   Enabled = yes
+   Up = yes
+   Has run = yes
+   Retries iterations = 1
+`
+	want := health{
+		{kindInstance, "a"}: passing, {kindInstance, "b"}: failing,
+		{kindScript, "good"}: passing, {kindScript, "new"}: pending, {kindScript, "old"}: pending,
+		{kindRealServer, "[10.0.0.2]:tcp:80 of [10.0.0.1]:tcp:80"}: failing,
+		{kindRealServer, "[10.0.0.3]:tcp:80 of [10.0.0.1]:tcp:80"}: pending,
+	}
+	if got := parseDump(text); !maps.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestTakeoverBackObeysKeepalivedsVerdictOnAnExport(t *testing.T) {
+	h := newHost(t, "")
+	h.expect(t, h.forward(), "", "keepmesh", 1)
+	h.verdict = "Disabling track script web due to insecure"
+	plain := h.read(config.DefaultFile)
+	h.put(config.DefaultFile, hostFile{text: "vrrp_script web {\n script /bin/true\n#keepmesh: url tcp://127.0.0.1:80\n}\n", mode: 0o644})
+	h.expect(t, h.back(), "would not run the whole file", "keepmesh", 1)
+	h.put(config.DefaultFile, plain)
+	h.expect(t, h.back(), "", "keepalived", 2)
+	if got := strings.Count(h.output.String(), h.verdict); got != 2 {
+		t.Errorf("the verdict is shown %d times, want 2:\n%s", got, &h.output)
+	}
+}
+
+func TestTakeoverLiftsOnlyTheVendorsRealtimeBan(t *testing.T) {
+	h := newHost(t, "")
+	h.put(vendorUnit, hostFile{text: vendorText + "RestrictRealtime=true\n", mode: 0o644})
+	h.expect(t, h.forward(), "", "keepmesh", 1)
+	if !strings.Contains(h.read(defaultsFile).text, "RestrictRealtime=no") || !strings.Contains(h.output.String(), "RestrictRealtime=true") {
+		t.Errorf("got %q and the drop-in:\n%s", &h.output, h.read(defaultsFile).text)
+	}
 }
 
 func TestTakeoverNamesAnOverrideThatItCannotHonour(t *testing.T) {
-	for _, line := range []string{"ExecStart=/usr/local/bin/wrapper", "User=keepalived", "SystemCallFilter=@basic-io", "TasksMax=16"} {
+	for _, line := range []string{"ExecStart=/usr/local/bin/wrapper", "User=keepalived", "SystemCallFilter=@basic-io", "TasksMax=16", "RestrictRealtime=yes", "CapabilityBoundingSet=~CAP_SYS_NICE"} {
 		h := newHost(t, "[Service]\n"+line)
 		h.expect(t, h.forward(), "nothing was done", "keepalived", 0)
 		if want := "override.conf: " + line; !strings.Contains(h.output.String(), want) {
@@ -119,7 +394,7 @@ func TestTakeoverNamesAnOverrideThatItCannotHonour(t *testing.T) {
 
 func TestTakeoverKeepsTheSettingsOfTheUnit(t *testing.T) {
 	h := newHost(t, "[Service]\nExecStart=\nExecStart = -/opt/keepalived -x\\\n# a comment\n -f /srv/lb.conf\nExecReload=/bin/logger reloaded\n")
-	h.arguments = func(string) ([]string, error) { return []string{"-x", "-f", "/srv/lb.conf"}, nil }
+	h.put("/proc/42/cmdline", hostFile{text: "keepalived\x00-x\x00-f\x00/srv/lb.conf\x00", mode: 0o444})
 	h.expect(t, h.forward(), "", "keepmesh", 1)
 	dropIns := h.read(defaultsFile).text + h.read(commandsFile).text
 	for text, want := range map[string]bool{
@@ -145,19 +420,21 @@ func FuzzParseUnit(f *testing.F) {
 	})
 }
 
-func TestTakeoverBackFindsKeepalivedsFile(t *testing.T) {
+func TestTakeoverFindsTheFileOfAStoppedKeepalived(t *testing.T) {
 	for options, want := range map[string]string{
-		`DAEMON_ARGS=""`: config.DefaultFile,
-		"# --use-file -f /etc/x  another file\nKEEPALIVED_OPTIONS=\"-D\"": config.DefaultFile,
-		`DAEMON_ARGS="-D -f /etc/lb.conf"`:                                "/etc/lb.conf",
-		`KEEPALIVED_OPTIONS=--use-file=/etc/lb.conf`:                      "/etc/lb.conf",
+		`ARGS=""`: config.DefaultFile,
+		"# --use-file -f /etc/x  another file\nARGS=\"-D\"": config.DefaultFile,
+		`ARGS="-D -f /etc/lb.conf"`:                         "/etc/lb.conf",
+		`ARGS=--use-file=/etc/lb.conf`:                      "/etc/lb.conf",
+		`UNUSED="-f /etc/lb.conf"`:                          config.DefaultFile,
 	} {
-		name := filepath.Join(t.TempDir(), "keepalived")
-		if err := os.WriteFile(name, []byte(options), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		if got := (takeover{systemctl: (&host{}).handle}).keepalivedFile(name); got != want {
-			t.Errorf("with %s it reads %s", options, got)
+		h := newHost(t, "")
+		h.running = ""
+		h.put("/etc/default/keepalived", hostFile{text: options, mode: 0o644})
+		h.expect(t, h.forward(), "", "", 0)
+		h.put("/etc/default/keepalived", hostFile{}) // the package is purged
+		if state, err := h.readHost(); err != nil || state.options.node.ConfigFile != want {
+			t.Errorf("with %s: got %+v (%v), want %s", options, state.options, err, want)
 		}
 	}
 }

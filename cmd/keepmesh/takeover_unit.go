@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 // This file derives the drop-ins that make keepalived.service run keepmesh from the unit's own files.
@@ -62,6 +63,32 @@ func (u unitSettings) last(key string) unitSetting {
 	return unitSetting{}
 }
 
+// optionsFile returns the file of options that belongs to keepalived's package, or "" if the unit reads none.
+func (u unitSettings) optionsFile() string {
+	for _, s := range u.all("EnvironmentFile") {
+		if file := strings.TrimPrefix(s.value, "-"); file == "/etc/default/keepalived" || file == "/etc/sysconfig/keepalived" {
+			return file
+		}
+	}
+	return ""
+}
+
+// isTrue reports whether the setting is a boolean that is on.
+func (s unitSetting) isTrue() bool {
+	return slices.Contains([]string{"1", "yes", "y", "true", "t", "on"}, strings.ToLower(s.value))
+}
+
+// isOperators reports whether the setting is in one of the operator's own files.
+func (s unitSetting) isOperators() bool {
+	return strings.HasPrefix(s.file, "/etc/") || strings.HasPrefix(s.file, "/run/")
+}
+
+// inheritedRealtimeBan returns RestrictRealtime= if the unit has it from its vendor, as on openSUSE.
+func (u unitSettings) inheritedRealtimeBan() (unitSetting, bool) {
+	s := u.last("RestrictRealtime")
+	return s, s.isTrue() && !s.isOperators()
+}
+
 // execPrefixes may precede the program of a command; see systemd.service(5).
 const execPrefixes = "@-:+!"
 
@@ -102,6 +129,9 @@ func (u unitSettings) obstacles() (problems []string) {
 			problems = append(problems, s.String()+" may keep keepmesh from working; remove the line, and see hardening.md in the manual")
 		}
 	}
+	if s := u.last("RestrictRealtime"); s.isTrue() && s.isOperators() {
+		problems = append(problems, s.String()+" forbids real-time scheduling, which slows a quick failover to over 3 s; remove the line")
+	}
 	return problems
 }
 
@@ -120,6 +150,10 @@ func defaultsDropIn(main unitSettings, configFile string) string {
 	}
 	text.WriteString(generatedHeader + "[Unit]\nDescription=keepmesh in place of keepalived\nWants=keepmesh-leftovers.service\n")
 	setDefaults("StartLimitIntervalSec=0")
+	text.WriteString("# A mask hides the alias keepmesh.service. These lines make it apply to this unit too.\nPartOf=" + keepmeshUnit + "\n")
+	for _, dir := range []string{operatorUnits, runtimeUnits} {
+		text.WriteString("AssertPathIsSymbolicLink=!" + dir + keepmeshUnit + "\n")
+	}
 	text.WriteString("# A member of a cluster needs no keepalived.conf.\nConditionFileNotEmpty=\n")
 	fmt.Fprintf(&text, "ConditionFileNotEmpty=|%s\nConditionPathExists=|%s\n", strings.ReplaceAll(configFile, "%", "%%"), config.DefaultMeshFile)
 	for _, s := range main { // the empty assignment has reset conditions of every kind
@@ -131,6 +165,18 @@ func defaultsDropIn(main unitSettings, configFile string) string {
 	text.WriteString("# This is for journalctl -u keepmesh, which does not resolve aliases.\nLogExtraFields=OBJECT_SYSTEMD_UNIT=" + keepmeshUnit + "\n")
 	setDefaults("Restart=on-failure", "RestartSec=1", "OOMPolicy=continue", "OOMScoreAdjust=-900",
 		"RuntimeDirectoryPreserve=yes", "StateDirectoryMode=0700", "LimitMEMLOCK=infinity")
+	if _, isBanned := main.inheritedRealtimeBan(); isBanned {
+		text.WriteString("# A quick failover needs real-time scheduling.\nRestrictRealtime=no\n")
+	}
+	if options := main.optionsFile(); options != "" {
+		text.WriteString("# The copy keeps the options when keepalived's package is removed.\n")
+		fmt.Fprintf(&text, "ExecStartPre=-/bin/sh -c '[ ! -e %s ] || cp %[1]s %s'\n", options, optionsCopy)
+		text.WriteString("EnvironmentFile=\nEnvironmentFile=-" + optionsCopy + "\n")
+		for _, s := range main.all("EnvironmentFile") {
+			text.WriteString("EnvironmentFile=" + phrase.Either(s.value == options, "-", "") + s.value + "\n")
+		}
+	}
+	text.WriteString("\n[Install]\n# A purge of keepalived's package deletes the link in multi-user.target.wants.\nWantedBy=" + spareTarget + "\n")
 	return text.String()
 }
 

@@ -22,7 +22,8 @@ type pushedVersion struct {
 	text   config.Source
 	nodeID string // selects the @id lines
 
-	keepalivedID string // selects them in keepalived's file; empty for the host name
+	keepalivedID string         // selects them in keepalived's file; empty for the host name
+	keepalived   config.Release // the version that would read that file
 }
 
 // activeVersion asks the daemon for the pushed version, or reads data_dir if the daemon cannot tell.
@@ -56,13 +57,16 @@ func (v pushedVersion) worksAsWritten() bool {
 		return false
 	}
 	ours, _ := config.Load(v.text, config.Options{NodeID: v.nodeID})
-	theirs, _ := config.Load(v.text, config.Options{NodeID: v.keepalivedID})
-	if ours == nil || theirs == nil {
+	theirs, problems := config.Load(v.text, config.Options{NodeID: v.keepalivedID, Keepalived: v.keepalived})
+	if ours == nil || theirs == nil || slices.ContainsFunc(problems, changesArguments) {
 		return false
 	}
 	_, limits := ours.ForKeepalived()
 	return len(limits) == 0 && len(ours.Bundle.Files) == 1 && len(config.Diff(ours, theirs)) == 0
 }
+
+// changesArguments reports whether the problem is a script to which keepalived would give other arguments.
+func changesArguments(p config.Problem) bool { return p.Kind == config.KindScriptEscapes && p.Diverges }
 
 // load returns the configuration that keepmesh runs, which without a pushed version is the file. It
 // returns nil if that cannot be read.
@@ -89,11 +93,15 @@ func checkExported(w io.Writer, v pushedVersion, file string) error {
 	if st, err := os.Stat(file); err != nil || st.Size() == 0 {
 		return fmt.Errorf("keepalived has no configuration here; write it with `%s`, then run this again", export)
 	}
-	own, problems := config.Load(config.File(file), config.Options{NodeID: v.keepalivedID})
+	own, problems := config.Load(config.File(file), config.Options{NodeID: v.keepalivedID, Keepalived: v.keepalived})
 	if own == nil {
 		return fmt.Errorf("%s; write the file with `%s`", problems[0], export)
 	}
-	if err := checkBuiltIns(own); err != nil {
+	err := checkBuiltIns(own)
+	if at := slices.IndexFunc(problems, changesArguments); at >= 0 {
+		err = fmt.Errorf("keepalived %s would give the script at %s other arguments", v.keepalived, problems[at].Pos)
+	}
+	if err != nil {
 		return fmt.Errorf("nothing was done because %w. Export the configuration with `%s` and run this again, or add --anyway", err, export)
 	}
 	if v.number == 0 {
@@ -176,7 +184,7 @@ func checkStoredVersion(w io.Writer, v pushedVersion, file string) error {
 func writeSwitch(w io.Writer, name string, from, to *config.Config) bool {
 	keywords := config.Keywords() // keepalived does not need keepmesh's own keywords
 	changes := slices.DeleteFunc(config.Diff(from, to), func(c config.Change) bool {
-		return slices.ContainsFunc(keywords, func(k config.Keyword) bool { return k.Ours && k.Name == strings.TrimPrefix(c.Keyword, "#keepmesh: ") })
+		return c.IsRequoting() || slices.ContainsFunc(keywords, func(k config.Keyword) bool { return k.Ours && k.Name == strings.TrimPrefix(c.Keyword, "#keepmesh: ") })
 	})
 	if len(changes) == 0 {
 		return false

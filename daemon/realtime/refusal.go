@@ -32,11 +32,19 @@ func refusalRemedy(root string, mayRaise bool) string {
 		return budget
 	case file != "":
 		return budget + ", and " + privilege
+	case mayRaise && hasSeccompFilter(root):
+		return "the process has the privilege, so a system call filter such as RestrictRealtime= of its unit probably forbids it; " +
+			"otherwise its cgroup has no real-time budget (cpu.rt_runtime_us)"
 	case mayRaise:
 		return "the process has the privilege, so its cgroup probably has no real-time budget (cpu.rt_runtime_us); " +
 			"with cgroup v2, disable the cpu controller for the service"
 	}
 	return privilege
+}
+
+func hasSeccompFilter(root string) bool {
+	status, _ := os.ReadFile(filepath.Join(root, "proc/self/status"))
+	return strings.Contains(string(status), "\nSeccomp:\t2\n")
 }
 
 // emptyBudget returns the path of cpu.rt_runtime_us in the process's cgroup if it holds 0.

@@ -20,6 +20,7 @@ func TestARefusalNamesARemedyThatWorks(t *testing.T) {
 		"a container":             {top, "0", true, "/" + top, false},
 		"both are missing":        {service, "0", false, "/" + service, true},
 		"only the privilege":      {service, "50000", false, "LimitRTPRIO=", true},
+		"a system call filter":    {"proc/self/status", "Name:\tkeepmesh\nSeccomp:\t2", true, "RestrictRealtime=", false},
 		"the cgroup is not shown": {"other", "0", true, "cpu.rt_runtime_us", false},
 	} {
 		root := t.TempDir()

@@ -1,14 +1,15 @@
 #!/bin/sh
-# boot.sh DIR NAME: boots systemd as the first process of new namespaces. The root file system is a
+# boot.sh DIR NAME HAS_KEEPALIVED: boots systemd as the first process of new namespaces. The root file system is a
 # copy-on-write view of this machine's, kept in memory, so the host has the same packages and can
 # change nothing outside itself. If DIR is a mount point, the host keeps its files there between boots.
+# KEEPMESH_ROOT names another root than this machine's.
 set -eu
-dir=$1 name=$2
+dir=$1 name=$2 has_keepalived=$3
 
 mount --make-rprivate /
 mountpoint -q "$dir" || mount -t tmpfs disk "$dir"
 mkdir -p "$dir/upper" "$dir/work" "$dir/root"
-mount -t overlay -o "lowerdir=/,upperdir=$dir/upper,workdir=$dir/work" root "$dir/root"
+mount -t overlay -o "lowerdir=${KEEPMESH_ROOT:-/},upperdir=$dir/upper,workdir=$dir/work" root "$dir/root"
 cd "$dir/root"
 
 # Of the kernel's settings, only those of the host's own network are writable.
@@ -33,8 +34,8 @@ ln -s /proc/self/fd dev/fd
 
 first_boot() {
 	# A fresh host has no keepalived and no enabled service, and lets packages start theirs.
-	rm -rf etc/systemd/system etc/keepalived etc/keepmesh var/lib/keepmesh usr/sbin/policy-rc.d \
-		lib/systemd/system/keepalived.service etc/init.d/keepalived var/log/journal etc/rc?.d/*
+	rm -rf etc/systemd/system etc/keepmesh var/lib/keepmesh usr/sbin/policy-rc.d var/log/journal etc/rc?.d/*
+	$has_keepalived || rm -rf etc/keepalived lib/systemd/system/keepalived.service etc/init.d/keepalived
 	# Without package lists, apt keeps what is installed and needs no network.
 	rm -rf var/lib/apt/lists/* var/cache/apt/*.bin
 	# The real targets would set up devices, the clock and the kernel, which belong to the machine.

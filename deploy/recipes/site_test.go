@@ -44,7 +44,8 @@ type site struct {
 	hosts map[string]*host
 	nodes []string // the hosts that the prompt all# stands for
 
-	canReboot bool // hosts that are added keep their files
+	canReboot     bool // hosts that are added keep their files
+	hasKeepalived bool // hosts that are added have keepalived's unit and configuration directory
 }
 
 // host is one machine of a site.
@@ -123,7 +124,7 @@ func (s *site) boot(name string, network *lab.Host, disk string) {
 	s.must(err)
 	defer group.Close()
 	// The path of the namespace is resolved before boot.sh mounts a /proc of its own.
-	cmd := exec.Command("nsenter", "--net="+netns, "--", "./boot.sh", disk, name)
+	cmd := exec.Command("nsenter", "--net="+netns, "--", "./boot.sh", disk, name, strconv.FormatBool(s.hasKeepalived))
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{
 		Cloneflags:   syscall.CLONE_NEWPID | syscall.CLONE_NEWNS | syscall.CLONE_NEWIPC | syscall.CLONE_NEWUTS,

@@ -70,9 +70,14 @@ func tempDir() string {
 
 func permissions(g *config.Global) fs.FileMode { return fs.FileMode(mode &^ g.FileMask()) }
 
+// DataPath returns the path of a process's data dump. process is "_parent", "_check", or empty for VRRP.
+func DataPath(dir string, g *config.Global, process string) string {
+	return place(dir, g.StateDumpFile, "keepalived.data", process+suffix(g))
+}
+
 // WriteParent writes keepalived_parent.data, as Write does.
 func WriteParent(dir string, c *config.Config, env Env) error {
-	return save(place(dir, c.Global.StateDumpFile, "keepalived.data", "_parent"+suffix(&c.Global)), permissions(&c.Global),
+	return save(DataPath(dir, &c.Global, "_parent"), permissions(&c.Global),
 		func(w io.Writer) error { return Parent(w, c, env) })
 }
 
@@ -82,7 +87,7 @@ func WriteChecks(dir string, c *config.Config, servers []Server, env Env) error 
 	if len(c.VirtualServers) == 0 {
 		return nil
 	}
-	return save(place(dir, c.Global.StateDumpFile, "keepalived.data", "_check"+suffix(&c.Global)), permissions(&c.Global),
+	return save(DataPath(dir, &c.Global, "_check"), permissions(&c.Global),
 		func(w io.Writer) error { return Checks(w, c, servers, env) })
 }
 

@@ -56,6 +56,9 @@ upgrade() { # [OPTION...] for keepmesh restart
 ! booted || systemctl daemon-reload
 
 if [ $step = upgrade ]; then
+	if booted && [ -L /usr/local/lib/systemd/system/keepmesh.service ]; then
+		/usr/bin/keepmesh takeover --upgrade || echo "keepmesh: the unit's files are out of date; run: keepmesh takeover" >&2
+	fi
 	# A stopped daemon stays stopped, because another program may be serving the addresses.
 	for unit in keepmesh.service keepalived.service; do
 		if booted && systemctl --quiet is-active $unit && runs_keepmesh; then

@@ -5,7 +5,7 @@ set -e
 wanted=/etc/systemd/system/multi-user.target.wants
 case "$1" in
 purge)
-	rm -rf /etc/keepmesh /var/lib/keepmesh /run/keepmesh /run/keepmesh.after
+	rm -rf /etc/keepmesh /var/lib/keepmesh /run/keepmesh /run/keepmesh.after /run/keepmesh.lock
 	rm -f $wanted/keepmesh.service $wanted/keepmesh-witness@*.service
 	;;
 0) rm -f $wanted/keepmesh.service $wanted/keepmesh-witness@*.service ;;

@@ -7,10 +7,17 @@ remove | 0) ;;
 *) exit 0 ;;
 esac
 # If keepalived.service runs keepmesh, give the unit back to keepalived.
-dropins=/etc/systemd/system/keepalived.service.d
-if [ -e $dropins/zz-keepmesh.conf ] || [ -e $dropins/keepmesh.conf ]; then
+switched() {
+	for file in /usr/local/lib/systemd/system/keepalived.service /usr/local/lib/systemd/system/keepmesh.service \
+		/usr/local/sbin/keepmesh-policy-rc.d /etc/systemd/system/keepalived.service.d/*keepmesh.conf; do
+		[ ! -e "$file" ] && [ ! -L "$file" ] || return 0
+	done
+	return 1
+}
+if switched; then
 	/usr/bin/keepmesh takeover --uninstall
-elif [ -d /run/systemd/system ] && systemctl --quiet is-active keepmesh.service; then
+fi
+if [ -d /run/systemd/system ] && systemctl --quiet is-active keepmesh.service; then
 	echo "keepmesh: stopping the daemon; this host no longer serves its addresses"
 fi
 [ -d /run/systemd/system ] || exit 0

@@ -1,0 +1,286 @@
+package recipes
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+// These tests need only keepalived on their host, so `make platforms` also runs them on other systems.
+
+// previousPackageVariable names the deb of the previous release.
+const previousPackageVariable = "KEEPMESH_PREVIOUS_PACKAGE"
+
+const (
+	keepalivedConf = "/etc/keepalived/keepalived.conf"
+	// loneInstance takes its address at once, unless its check fails.
+	loneInstance = `global_defs {
+    script_user root
+    enable_script_security
+}
+vrrp_script ready {
+    script /usr/local/bin/check
+}
+vrrp_instance VI {
+    interface eth0
+    virtual_router_id 51
+    version 3
+    advert_int 0.1
+    virtual_ipaddress {
+        10.0.0.100/24
+    }
+    track_script {
+        ready
+    }
+}
+`
+)
+
+// loneHost is a site whose only host, lb1, has keepalived's package.
+type loneHost struct{ *site }
+
+// newLoneHost returns a host on which keepalived runs and is enabled.
+func newLoneHost(t *testing.T) loneHost {
+	t.Helper()
+	h := loneHost{newSite(t)}
+	h.canReboot, h.hasKeepalived = true, true
+	h.addNode("lb1", onLAN("10.0.0.11/24"))
+	h.write(keepalivedConf, loneInstance)
+	h.write("/usr/local/bin/check", "#!/bin/sh\ntrue\n")
+	h.do("systemctl enable --now keepalived")
+	h.runs("keepalived")
+	return h
+}
+
+func (h loneHost) do(command string) string {
+	h.t.Helper()
+	return h.run("lb1", command)
+}
+
+// fails runs a command that must fail with a text.
+func (h loneHost) fails(command, text string) {
+	h.t.Helper()
+	if out, err := h.try("lb1", command); err == nil || !strings.Contains(out, text) {
+		h.t.Fatalf("%s: got %v, want a failure with %q:\n%s", command, err, text, out)
+	}
+}
+
+// write creates a file, which is executable if it starts with #!.
+func (h loneHost) write(name, text string) {
+	h.t.Helper()
+	path, mode := fmt.Sprintf("/proc/%d/root%s", h.hosts["lb1"].systemd.Process.Pid, name), os.FileMode(0o644)
+	if strings.HasPrefix(text, "#!") {
+		mode = 0o755
+	}
+	h.must(os.MkdirAll(filepath.Dir(path), 0o755))
+	h.must(os.WriteFile(path, []byte(text), mode))
+}
+
+// runs waits until only the given daemon runs, and has the address. "" means that none runs.
+func (h loneHost) runs(daemon string) {
+	h.t.Helper()
+	h.eventually("only "+cmp.Or(daemon, "nothing")+" to run", func() (bool, string) {
+		out, _ := h.try("lb1", "for p in $(pidof keepalived keepmesh); do basename $(readlink /proc/$p/exe); done | sort -u")
+		return out == daemon, out
+	})
+	if daemon != "" {
+		h.holds(serviceAddress, "lb1")
+	}
+}
+
+const (
+	installPackage = "dpkg -i keepmesh_*.deb"
+	// unitFiles lists all that takeover may change.
+	unitFiles = "find /etc/systemd/system /usr/local/lib/systemd /usr/local/sbin /usr/sbin/policy-rc.d /etc/alternatives/policy-rc.d ! -type d 2>/dev/null | sort"
+)
+
+// The README's kinds of checks work after going back, whatever the version of keepalived.
+func TestTakeoverThereAndBack(t *testing.T) {
+	h := newLoneHost(t)
+	h.do(installPackage)
+	original := h.do(unitFiles)
+	h.do("keepmesh takeover")
+	h.runs("keepmesh")
+	h.do("systemctl daemon-reload && systemctl reload keepalived && systemctl restart keepmesh")
+	if out, _ := h.try("lb1", "systemctl --failed | grep keepmesh; systemd-analyze verify keepalived.service 2>&1 | grep -i keepmesh"); out != "" {
+		t.Errorf("systemd complains:\n%s", out)
+	}
+
+	h.write("/etc/haproxy/haproxy.cfg", "frontend web\n mode http\n timeout client 5s\n bind :80\n http-request return status 200\n")
+	builtIn := strings.NewReplacer("script /usr/local/bin/check", "url tcp://127.0.0.1:80\n}\nvrrp_script web {\nurl http://127.0.0.1/?~", "    ready\n", "ready\nweb\n")
+	h.write(keepalivedConf, builtIn.Replace(loneInstance))
+	h.do("systemctl start haproxy && keepmesh reload")
+	h.runs("keepmesh")
+	h.fails("keepmesh takeover --back", "keepalived would drop the check")
+	h.do("keepmesh config show --effective --secrets > exported.conf && cp exported.conf " + keepalivedConf)
+	h.do("keepmesh takeover --back")
+	h.runs("keepalived")
+	if got := h.do(unitFiles); got != original {
+		t.Errorf("got the files\n%s\nwant\n%s", got, original)
+	}
+	h.do("systemctl stop haproxy")
+	h.await("lb1", "ip -o address | grep -q 10.0.0.100 || echo released", "released")
+}
+
+func TestTakeoverUndoesItselfIfACheckFails(t *testing.T) {
+	h := newLoneHost(t)
+	h.do(installPackage)
+	failsUnder := func(daemon string) {
+		h.write("/usr/local/bin/check", "#!/bin/sh\n! readlink /proc/$(cat /run/keepalived.pid)/exe | grep "+daemon+"\n")
+	}
+	failsUnder("keepmesh")
+	h.fails("keepmesh takeover", "vrrp_script ready fails")
+	h.runs("keepalived")
+	h.do("systemctl stop keepalived && keepmesh takeover")
+	h.runs("")
+	failsUnder("keepalived")
+	h.do("systemctl start keepmesh")
+	h.runs("keepmesh")
+	h.fails("keepmesh takeover --back", "vrrp_instance VI is in FAULT")
+	h.runs("keepmesh")
+}
+
+// A script gets the same arguments from both daemons, at the latest with the line that a refusal names.
+func TestTakeoverKeepsTheArgumentsOfScripts(t *testing.T) {
+	h := newLoneHost(t)
+	h.write("/usr/local/bin/check", "#!/bin/sh\nprintf '[%s]' \"$@\" > /run/arguments.new && mv /run/arguments.new /run/arguments\n")
+	conf := strings.Replace(loneInstance, "/usr/local/bin/check", `"/usr/local/bin/check a\\|b \'c d\' '\":80\\b\"' \x414"`, 1)
+	h.write(keepalivedConf, conf)
+	arguments := func() string {
+		h.do("rm -f /run/arguments")
+		h.await("lb1", "cat /run/arguments", "[")
+		return h.do("cat /run/arguments")
+	}
+	h.do(installPackage + " && systemctl restart keepalived")
+	want := arguments()
+	if out, err := h.try("lb1", "keepmesh takeover"); err != nil {
+		_, line, _ := strings.Cut(out, "the line `")
+		line, _, _ = strings.Cut(line, "`")
+		h.write(keepalivedConf, line+"\n"+conf)
+		h.do("keepmesh takeover")
+	}
+	h.runs("keepmesh")
+	if got := arguments(); got != want {
+		t.Errorf("keepmesh passes %q, and keepalived %q", got, want)
+	}
+	h.do("keepmesh config show --effective > exported.conf && cp exported.conf " + keepalivedConf + " && keepmesh takeover --back")
+	if got := arguments(); got != want {
+		t.Errorf("the export passes %q, and the original %q", got, want)
+	}
+}
+
+func TestTakeoverSurvivesOrdinaryTools(t *testing.T) {
+	h := newLoneHost(t)
+	h.do("mv " + keepalivedConf + ` /etc/lb.conf && echo '# unused' > ` + keepalivedConf + ` && echo 'DAEMON_ARGS="-f /etc/lb.conf"' > /etc/default/keepalived`)
+	h.do("systemctl disable keepalived && systemctl restart keepalived && " + installPackage + " && keepmesh takeover")
+	h.reboot("lb1")
+	h.runs("")
+	h.do("systemctl enable --now keepalived && systemctl revert keepalived && systemctl restart keepalived")
+	h.runs("keepmesh")
+	for _, unit := range []string{"keepalived", "keepmesh"} {
+		h.do("systemctl mask --now " + unit)
+		h.runs("")
+		h.reboot("lb1")
+		h.runs("")
+		h.do("systemctl unmask " + unit + " && systemctl start " + unit)
+		h.runs("keepmesh")
+	}
+
+	// Without its alias, the unit still starts, and takeover repairs it.
+	h.do("systemctl stop keepalived && rm /usr/local/lib/systemd/system/keepmesh.service && systemctl daemon-reload && systemctl start keepalived")
+	h.runs("keepmesh")
+	h.do("keepmesh takeover && systemctl is-active keepmesh")
+
+	const mainPID = "systemctl show --property=MainPID --value keepmesh"
+	before := h.do(mainPID)
+	h.do("systemctl disable keepalived && systemctl enable keepalived && dpkg --purge keepalived")
+	if got := h.do(mainPID); got != before {
+		t.Errorf("the purge has changed the main pid from %s to %s", before, got)
+	}
+	h.reboot("lb1")
+	h.runs("keepmesh")
+}
+
+func TestTakeoverYieldsToTheHostsPolicy(t *testing.T) {
+	h := newLoneHost(t)
+	h.write("/usr/local/bin/deny", "#!/bin/sh\nexit 101\n")
+	h.do(installPackage)
+	for _, c := range []struct{ install, remove string }{
+		{"update-alternatives --install /usr/sbin/policy-rc.d policy-rc.d /usr/local/bin/deny 0", "update-alternatives --remove-all policy-rc.d"},
+		{"cat /usr/local/bin/deny > /usr/sbin/policy-rc.d", "rm /usr/sbin/policy-rc.d"},
+		{"ln -sf /usr/local/bin/deny /usr/sbin/policy-rc.d", "rm /usr/sbin/policy-rc.d"},
+	} {
+		const isDenied = "; /usr/sbin/policy-rc.d haproxy restart; [ $? = 101 ]"
+		h.do("set -e; keepmesh takeover; /usr/sbin/policy-rc.d haproxy restart; " + c.install + "; set +e" + isDenied)
+		h.do("keepmesh takeover --back || exit" + isDenied)
+		h.do(c.remove)
+	}
+}
+
+// The command is killed before each of its calls of systemctl. A daemon runs afterwards, and the same
+// command then completes the switch.
+func TestTakeoverSurvivesBeingKilled(t *testing.T) {
+	h := newLoneHost(t)
+	h.write("/usr/local/bin/systemctl", `#!/bin/sh
+case $1 in daemon-reload | start | stop)
+	left=$(cat /run/calls) && echo $((left - 1)) > /run/calls
+	[ "$left" != 1 ] || kill -KILL $PPID
+esac
+exec /bin/systemctl "$@"
+`)
+	h.do("echo 0 > /run/calls && " + installPackage)
+	for call, killed := 1, true; killed; call++ {
+		killed = false
+		for _, step := range []struct{ command, daemon string }{{"keepmesh takeover", "keepmesh"}, {"keepmesh takeover --back", "keepalived"}} {
+			h.do("systemctl reset-failed keepalived; echo " + strconv.Itoa(call) + " > /run/calls")
+			if _, err := h.try("lb1", step.command); err != nil {
+				killed = true
+				h.do("flock /run/keepmesh.lock systemctl is-active keepalived")
+				h.holds(serviceAddress, "lb1")
+				_, _ = h.try("lb1", step.command) // --back fails if nothing was left to do
+			}
+			h.runs(step.daemon)
+		}
+		if call == 1 && !killed {
+			t.Fatal("the command was not killed")
+		}
+	}
+}
+
+func TestTakeoverOfThePreviousReleaseIsConverted(t *testing.T) {
+	previous, err := os.ReadFile(os.Getenv(previousPackageVariable))
+	if err != nil {
+		t.Fatalf("%s: %v", previousPackageVariable, err)
+	}
+	h := newLoneHost(t)
+	h.write("/root/previous.deb", string(previous))
+	h.do("dpkg -i previous.deb && keepmesh takeover")
+	h.runs("keepmesh")
+	const state = "systemctl show --property=Id,MainPID,ActiveState,UnitFileState keepmesh; journalctl -u keepalived | grep -c Entering"
+	before := h.do(state)
+	h.do(installPackage)
+	if got := h.do(state); got != before {
+		t.Errorf("the upgrade has changed\n%s\nto\n%s", before, got)
+	}
+	h.do("! ls -d /etc/systemd/system/keepalived.service* && test -L /usr/sbin/policy-rc.d")
+	h.reboot("lb1")
+	h.runs("keepmesh")
+	h.do("dpkg --purge keepmesh")
+	h.reboot("lb1")
+	h.runs("keepalived")
+	if left := h.do(leftovers); left != "" {
+		t.Errorf("got leftovers, want none:\n%s", left)
+	}
+}
+
+// No documented command leaves both units enabled.
+func TestInviteTakesOverAStoppedKeepalived(t *testing.T) {
+	h := newLoneHost(t)
+	h.do(installPackage + " && systemctl stop keepalived && keepmesh cluster invite")
+	h.do("systemctl restart keepalived")
+	h.runs("keepmesh")
+}
