@@ -71,7 +71,8 @@ func pushCommand() *cobra.Command {
 			"validates it first.\n" +
 			"\n" +
 			"Without FILE, the first push merges the files of all nodes. Later pushes use the file that this\n" +
-			"node was started with; if that is older than the active version, --yes requires its name.\n" +
+			"node was started with; if that is older than the active version, or lacks settings that other nodes\n" +
+			"have of their own, --yes requires its name.\n" +
 			"In a cluster that was restored from a backup, the first push uses the restored version.\n" +
 			"Several nodes may push the same configuration at once: one push runs, and all report its outcome.\n" +
 			"\n" +
@@ -143,7 +144,7 @@ type pushInput struct {
 	over uint64 // the active version that the push expects to replace
 	made bool   // the configuration was merged or generated, so show it to the user
 	idle bool   // no running instance can be affected
-	old  string // a warning, if the default file has not changed since the last push
+	old  string // a warning, if the default file is outdated or lacks the other nodes' settings
 
 	sources []string // hashes of the merged files; see client.ConfigPush
 }
@@ -271,7 +272,14 @@ func fromFile(cmd *cobra.Command, c *client.Client, now *client.Configs, args []
 		fmt.Fprintf(cmd.ErrOrStderr(), "warning: %s lacks changes of the active version %d, and this push undoes them; "+
 			"`keepmesh config edit` keeps them\n", file, now.Kept)
 	}
-	warnOfLevelledPriorities(cmd, c, now, w.text)
+	// A damaged previous version must not block the push that replaces it.
+	if previous, err := c.ConfigText(cmd.Context(), now.Kept); err == nil {
+		warnOfLevelledPriorities(cmd.ErrOrStderr(), now, previous, w.text)
+		if lost := confmerge.LostDifferences(previous, w.text, now.Node, now.Members); len(args) == 0 && len(lost) > 0 {
+			w.old = cmp.Or(w.old, fmt.Sprintf("%s would replace the settings that other nodes have of their own (%s); keep them with lines such as `@NODE priority 90`",
+				file, listChanges(lost)))
+		}
+	}
 	return w, nil
 }
 
@@ -296,13 +304,9 @@ func warnOfUnknownIDs(w io.Writer, text *config.Bundle, members []string) {
 }
 
 // warnOfLevelledPriorities warns if a text gives all nodes the same priority where they now differ.
-func warnOfLevelledPriorities(cmd *cobra.Command, c *client.Client, now *client.Configs, text *config.Bundle) {
-	old, err := c.ConfigText(cmd.Context(), now.Kept)
-	if err != nil {
-		return // a damaged previous version must not block the push that replaces it
-	}
-	if all := confmerge.Levelled(old, text, now.Members); len(all) > 0 {
-		fmt.Fprintf(cmd.ErrOrStderr(), "warning: the nodes have different priorities for %s, but this file gives them all the same; "+
+func warnOfLevelledPriorities(w io.Writer, now *client.Configs, previous, text *config.Bundle) {
+	if all := confmerge.Levelled(previous, text, now.Members); len(all) > 0 {
+		fmt.Fprintf(w, "warning: the nodes have different priorities for %s, but this file gives them all the same; "+
 			"write lines such as `@%s priority 100`, or use `keepmesh config edit`\n", strings.Join(all, ", "), now.Node)
 	}
 }

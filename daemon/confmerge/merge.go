@@ -251,6 +251,27 @@ func Levelled(old, next *config.Bundle, nodes []string) []string {
 	return out
 }
 
+// LostDifferences lists the settings in which other nodes differ from the local one under previous,
+// and no longer under next, as in "lb2: vrrp_instance VI_1 priority". It omits their values, which may be secret.
+func LostDifferences(previous, next *config.Bundle, local string, nodes []string) (lost []string) {
+	differences := func(b *config.Bundle, node string) (found []string) {
+		here, _ := config.Load(b, config.Options{NodeID: config.ReadingID(b, local, "", nodes...)})
+		there, _ := config.Load(b, config.Options{NodeID: config.ReadingID(b, node, "", nodes...)})
+		if here == nil || there == nil || len(there.Instances)+len(there.VirtualServers) == 0 { // as on a witness
+			return nil
+		}
+		for _, c := range config.Diff(here, there) {
+			found = append(found, node+": "+strings.TrimSpace(c.Path+" "+c.Keyword))
+		}
+		return found
+	}
+	for _, node := range nodes {
+		kept := differences(next, node)
+		lost = append(lost, slices.DeleteFunc(differences(previous, node), func(d string) bool { return slices.Contains(kept, d) })...)
+	}
+	return slices.Compact(lost)
+}
+
 func priorities(b *config.Bundle, nodes []string) map[string][]int {
 	out := map[string][]int{}
 	for _, n := range nodes {
