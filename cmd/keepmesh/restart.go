@@ -33,7 +33,8 @@ func restartCommand() *cobra.Command {
 		Use: "restart", Short: "Replace the running daemon with the installed binary, without moving an address", Args: cobra.NoArgs,
 		Long: "The node keeps its addresses, states, check results and active configuration, and no notify\n" +
 			"script runs. The new binary is run on trial first; if it fails, nothing changes. Where the gap\n" +
-			"cannot be bridged (very short intervals, a downgrade), the daemon stops and starts instead.\n" +
+			"cannot be bridged (default BFD timers, very short intervals, a downgrade), the daemon stops and\n" +
+			"starts instead, and its addresses move.\n" +
 			"Exit codes: 0 restarted, 1 the daemon is unreachable, 2 the restart was refused or has lost\n" +
 			"state, 3 the running release has no such command.",
 		Example: "  install -m 755 keepmesh /usr/bin/keepmesh && keepmesh restart",
