@@ -11,6 +11,7 @@ import (
 	"encoding/json"
 	"log/slog"
 	"maps"
+	"math/rand/v2"
 	"net/http"
 	"runtime/debug"
 	"slices"
@@ -123,8 +124,9 @@ func (s *Service) run() {
 	s.readyAt = time.Now().Add(startDelay)
 	s.load()
 	for s.ctx.Err() == nil {
+		pause := s.step()
 		select {
-		case <-time.After(s.step()):
+		case <-time.After(pause + rand.N(pause/4)): // or polls could keep missing a periodic fault
 		case <-s.wake:
 		case <-s.ctx.Done():
 		}

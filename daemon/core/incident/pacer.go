@@ -29,11 +29,11 @@ type Poll struct {
 	HasOpen          bool // see Ledger.HasOpen
 }
 
-// Stir brings the next poll forward, because a node has reported activity.
-func (p *Pacer) Stir() { p.interval = p.busy }
+// Stir brings the next two polls forward, because a node has reported activity.
+func (p *Pacer) Stir() { p.interval = 0 }
 
 // IsDue reports whether to poll now.
-func (p *Pacer) IsDue(now time.Time) bool { return !now.Before(p.last.Add(p.interval)) }
+func (p *Pacer) IsDue(now time.Time) bool { return !now.Before(p.last.Add(max(p.interval, p.busy))) }
 
 // IsBusy reports whether polls follow each other as quickly as the cluster's size allows.
 func (p *Pacer) IsBusy() bool { return p.interval <= p.busy }

@@ -13,8 +13,10 @@ import (
 const (
 	flapWindow    = 10 * time.Minute
 	flapIncidents = 3
-	flapStarts    = 5
-	flapSightings = 8
+	flapStarts    = 4
+	flapSightings = 6
+	// flapWatch is how long polls stay frequent after a short alarm.
+	flapWatch = 2 * Settle
 	// minFlapQuiet is the least time for which a flapping alarm must be gone to be resolved.
 	minFlapQuiet = time.Minute
 )
@@ -61,6 +63,8 @@ func (t *Tracker) Step(l *Ledger, in *Input) (added, lost []Message) {
 		case c == nil && entry.IsOpen:
 			next = x.absent(&entry, in)
 		}
+		// An alarm that has just gone unannounced may be flapping, which only frequent polls can see.
+		t.isWatching = t.isWatching || !x.isPresent && x.sightings > 0 && !entry.IsOpen && in.Now.Sub(x.since) < flapWatch
 		if next.isNeeded {
 			next.key = key
 			changes = append(changes, next)
@@ -83,7 +87,7 @@ func (t *Tracker) Step(l *Ledger, in *Input) (added, lost []Message) {
 	return added, append(l.expire(in.Now), l.trim()...)
 }
 
-// IsWatching reports whether the last step saw a change that will be announced soon if it lasts.
+// IsWatching reports whether the last step saw a change that will be announced soon if it lasts or repeats.
 func (t *Tracker) IsWatching() bool { return t.isWatching }
 
 // record adds an observation to the tracks, and forgets those that have nothing left to tell.

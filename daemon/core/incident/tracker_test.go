@@ -109,6 +109,9 @@ func TestShortAlarmsAndNotesSendNothing(t *testing.T) {
 	for range 3 {
 		w.show(3*FastPoll, outage, down)
 		w.show(FastPoll)
+		if !w.tracker.IsWatching() {
+			t.Error("polls would be too rare to see an alarm flap")
+		}
 	}
 	w.show(time.Hour, withSeverity(expires, status.Advice))
 	if len(w.messages) != 1 {
