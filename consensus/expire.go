@@ -49,9 +49,12 @@ func (p *planInput) isOverdue(uuid string) bool {
 }
 
 // successorOf returns the first newcomer that has joined after a node, or "". It may have gone
-// itself since, and then needs a successor of its own.
+// itself since, and then needs a successor of its own. A node that has returned is its own.
 func (p *planInput) successorOf(uuid string) string {
 	own := slices.IndexFunc(p.roster.Newcomers, func(n Newcomer) bool { return n.UUID == uuid })
+	if own >= 0 && p.roster.Newcomers[own].Returned {
+		return uuid
+	}
 	if later := p.roster.Newcomers[own+1:]; len(later) > 0 {
 		return later[0].UUID
 	}
@@ -64,7 +67,7 @@ func (n *Node) record(inst *instance, s *State, c change) {
 	switch c.verb {
 	case retire:
 		n.log.Info("node was replaced and expires", "node", c.name, "by", n.nameOf(c.successor))
-		n.writeRoster(s, func(r *Roster) { r.retire(Retired{UUID: uuid, Rejoins: true}, c.successor) })
+		n.writeRoster(s, func(r *Roster) { r.retire(Retired{UUID: uuid, Name: c.name, Rejoins: true}, c.successor) })
 	case replace:
 		n.log.Info("new node replaces a dead one of the same name and address", "node", c.name, "gone", c.id)
 		n.writeRoster(s, func(r *Roster) { r.retire(Retired{UUID: uuid}, "") })

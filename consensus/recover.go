@@ -47,7 +47,7 @@ func (n *Node) Recover(lost []string) error { return n.recover(lost, nil) }
 // join again as new nodes if they return.
 func (n *Node) Succeed(lost string) error {
 	others := othersWithState(n.cfg.ServerID, n.Status().Servers, n.members())
-	return n.recover(append(others, lost), func(r *Roster, uuid string) { r.retire(Retired{UUID: uuid, Rejoins: true}, "") })
+	return n.recover(append(others, lost), func(string) bool { return true })
 }
 
 // othersWithState returns the other nodes that may have a part of the log. The registry lacks a node
@@ -66,11 +66,12 @@ func othersWithState(self string, servers []Server, peers []Peer) (uuids []strin
 
 // RecoverReinstalled is Recover for the survivor of a pair whose peer has lost its state.
 func (n *Node) RecoverReinstalled(lost string) error {
-	return n.recover([]string{lost}, func(r *Roster, uuid string) { r.retire(Retired{UUID: uuid, Rejoins: uuid != lost}, "") })
+	return n.recover([]string{lost}, func(uuid string) bool { return uuid != lost })
 }
 
-// recover implements Recover. retire, if not nil, records each removed node in the roster.
-func (n *Node) recover(lost []string, retire func(*Roster, string)) error {
+// recover implements Recover. Unless rejoins is nil, the roster records each removed node, and whether it
+// may join again.
+func (n *Node) recover(lost []string, rejoins func(uuid string) bool) error {
 	if s := n.Status(); s.Quorum {
 		return fmt.Errorf("recover: the cluster has a quorum (leader %s); remove nodes instead", s.LeaderName)
 	}
@@ -89,7 +90,7 @@ func (n *Node) recover(lost []string, retire func(*Roster, string)) error {
 	n.retry = time.Now().Add(time.Hour)
 	n.mu.Unlock()
 	n.close(inst)
-	id, err := n.rewrite(lost, retire)
+	id, err := n.rewrite(lost, rejoins)
 	n.mu.Lock()
 	n.old, n.retry, n.pause = nil, time.Time{}, 0
 	n.mu.Unlock()
@@ -117,7 +118,7 @@ func (n *Node) awaitCluster(id string) {
 
 // rewrite replaces the log and the snapshots by one snapshot of everything, with this
 // node as the only server.
-func (n *Node) rewrite(lost []string, retire func(*Roster, string)) (id string, err error) {
+func (n *Node) rewrite(lost []string, rejoins func(uuid string) bool) (id string, err error) {
 	dir := filepath.Join(n.cfg.DataDir, "raft")
 	d, err := n.cfg.open(dir)
 	if err != nil {
@@ -134,7 +135,7 @@ func (n *Node) rewrite(lost []string, retire func(*Roster, string)) (id string, 
 	id = hex.EncodeToString(raw)
 	self := raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(n.cfg.ServerID), Address: serverAddress(n.cfg.ServerID, n.cfg.Addr)}
 	_, trans := raft.NewInmemTransport(self.Address)
-	replay := &replay{ledger: newLedger(n.cfg.Bulk), cluster: Cluster{ID: id, Name: n.cfg.Cluster}, self: n.cfg.ServerID, lost: lost, retire: retire}
+	replay := &replay{ledger: newLedger(n.cfg.Bulk), cluster: Cluster{ID: id, Name: n.cfg.Cluster}, self: n.cfg.ServerID, lost: lost, rejoins: rejoins}
 	if err := raft.RecoverCluster(n.raftConfig(), replay, st, st, snaps, trans, raft.Configuration{Servers: []raft.Server{self}}); err != nil {
 		return "", err
 	}
@@ -148,7 +149,7 @@ type replay struct {
 	cluster Cluster
 	self    string
 	lost    []string
-	retire  func(*Roster, string) // nil if an operator recovers the cluster
+	rejoins func(uuid string) bool // nil if an operator recovers the cluster
 }
 
 func (r *replay) Apply(entry *raft.Log) any {
@@ -176,13 +177,13 @@ func (r *replay) Snapshot() (raft.FSMSnapshot, error) {
 	others := slices.DeleteFunc(slices.Collect(maps.Keys(p.State.Nodes)), func(uuid string) bool { return uuid == r.self })
 	roster := p.State.Roster()
 	for _, uuid := range append(others, r.lost...) {
-		if r.retire != nil && !p.State.Removed[uuid] {
-			r.retire(&roster, uuid)
+		if r.rejoins != nil && !p.State.Removed[uuid] {
+			roster.retire(Retired{UUID: uuid, Name: p.State.Nodes[uuid].Name, Rejoins: r.rejoins(uuid)}, "")
 		}
 		delete(p.State.Nodes, uuid)
 		p.State.Removed[uuid] = true
 	}
-	if r.retire != nil {
+	if r.rejoins != nil {
 		p.State.KV[RosterKey] = Entry{Value: roster.encode(), Revision: p.State.Revision}
 	}
 	return p, nil

@@ -26,11 +26,14 @@ type Roster struct {
 type Newcomer struct {
 	UUID   string `json:"uuid"`
 	Joined int64  `json:"joined"` // Unix seconds, on the leader's clock
+	// Returned is set for a machine that has joined again after it was replaced. It needs no successor.
+	Returned bool `json:"returned,omitempty"`
 }
 
 // Retired is an identity that was removed because another node has replaced it.
 type Retired struct {
 	UUID string `json:"uuid"`
+	Name string `json:"name,omitempty"`
 	// Rejoins is set if the machine may join again as a new node, without an operator.
 	Rejoins bool `json:"rejoins,omitempty"`
 }
@@ -58,7 +61,11 @@ func (r *Roster) encode() []byte {
 
 // Rejoins reports whether a removed node was replaced while it was away, and may join as a new node.
 func (r *Roster) Rejoins(uuid string) bool {
-	return slices.Contains(r.Retired, Retired{UUID: uuid, Rejoins: true})
+	return slices.ContainsFunc(r.Retired, func(x Retired) bool { return x.UUID == uuid && x.Rejoins })
+}
+
+func (r *Roster) hasReplaced(name string) bool {
+	return slices.ContainsFunc(r.Retired, func(x Retired) bool { return x.Name == name && x.Rejoins })
 }
 
 func (r *Roster) isRetired(uuid string) bool {
@@ -104,7 +111,7 @@ func (p *planInput) nextRoster(now time.Time) (r Roster, changed bool) {
 		_, isRegistered := p.state.Nodes[uuid]
 		isListed := slices.ContainsFunc(r.Newcomers, func(n Newcomer) bool { return n.UUID == uuid })
 		if !isRegistered && !isListed && !p.votes(uuid) && p.isAlive(uuid) { // a founder votes from the start
-			r.Newcomers = append(r.Newcomers, Newcomer{UUID: uuid, Joined: now.Unix()})
+			r.Newcomers = append(r.Newcomers, Newcomer{UUID: uuid, Joined: now.Unix(), Returned: r.hasReplaced(p.peer(uuid).Name)})
 		}
 	}
 	r.Newcomers = r.Newcomers[max(len(r.Newcomers)-len(p.now.Servers), 0):]

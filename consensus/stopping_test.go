@@ -175,6 +175,22 @@ func TestANodeThatWentBeforeItsSuccessorCameExpiresAtOnce(t *testing.T) {
 	}
 }
 
+// A machine that was cut off and replaced joins again, and is then terminated.
+func TestAReplacedNodeThatReturnsNeedsNoSecondSuccessor(t *testing.T) {
+	for retired, want := range map[string]string{"a": "retire a, bar a, remove a", "z": ""} {
+		p := scene(3, "~a b c d")
+		delete(p.state.Nodes, "uuid-a")
+		before := Roster{Retired: []Retired{{UUID: "previous", Name: retired, Rejoins: true}}}
+		p.state.KV = map[string]Entry{RosterKey: {Value: before.encode()}}
+		roster, _ := p.nextRoster(p.wall)
+		p = scene(3, "~aX b c d")
+		p.roster = roster
+		if got := p.play(); got != want {
+			t.Errorf("%s was replaced: got %q, want %q", retired, got, want)
+		}
+	}
+}
+
 func TestRosterIsBounded(t *testing.T) {
 	p := scene(3, "a b c")
 	p.state.Removed["by an operator"] = true
