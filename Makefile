@@ -149,6 +149,7 @@ soak: ## search for two holders and for gaps in simulated clusters, for SOAK (de
 	$(MAKE) build arm
 	KEEPMESH_SOAK=1 $(IN_GUEST) -run 'KeepConnections.|ConnectionLosses|CostOfKept|CostOfShort|DirectorsThatAreRealServers'
 	KEEPMESH_SOAK=1 $(IN_GUEST) -run TestBusyKernel
+	KEEPMESH_SOAK=1 KEEPMESH_VM_ACCEL=icount=2 $(IN_GUEST) -run TestBusyDirector
 	KEEPMESH_SOAK=20m $(IN_GUEST) -run TestDirectorsUnderRandomEvents
 	KEEPMESH_SOAK=1 $(GO) test -count=1 -run TestRateUnder -v ./daemon/control/connsync
 	$(MAKE) fuzz

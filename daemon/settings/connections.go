@@ -10,8 +10,9 @@ const ConnectionsStopTime = 2 * time.Second
 
 // Limits of keep_connections.
 const (
-	// LastCopyTime is how long a stop may spend on sending the last connections.
-	LastCopyTime = 3 * time.Second
+	// LastCopyTime is how long a stop may spend on sending the last connections. The new holder drops
+	// their packets for as long.
+	LastCopyTime = 10 * time.Second
 	// PreemptionDeferral is how long a node waits for a copy of the holder's connections before it
 	// preempts without one.
 	PreemptionDeferral = 30 * time.Second

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
@@ -63,10 +64,13 @@ func findPlatform(ctx context.Context, arch, cache string) platform {
 	qemu, err := exec.LookPath("qemu-system-x86_64")
 	script.Checkf(err, "no qemu on this machine, install qemu-system-x86")
 	hardware := []string{"-M", "pc", "-smp", "1", "-serial", "chardev:output", "-serial", "chardev:result"}
-	if accel := os.Getenv(AccelVariable); accel != "" && accel != "tcg" {
-		hardware = append(hardware, "-accel", accel, "-cpu", "max")
-	} else {
+	switch accel, shift, _ := strings.Cut(os.Getenv(AccelVariable), "="); accel {
+	case "", "tcg":
 		hardware = append(hardware, "-accel", "tcg", "-cpu", "Nehalem")
+	case "icount":
+		hardware = append(hardware, "-accel", "tcg", "-cpu", "Nehalem", "-icount", "sleep=off,shift="+cmp.Or(shift, "1"))
+	default:
+		hardware = append(hardware, "-accel", accel, "-cpu", "max")
 	}
 	return platform{qemu: qemu, kernel: script.Must(FindKernel(ctx, cache)), hardware: hardware}
 }
@@ -127,7 +131,8 @@ func runQemu(ctx context.Context, p *platform, initrd, result string, opts Optio
 }
 
 // AccelVariable selects qemu's accelerator. Emulation is the default, because a machine that is
-// itself virtual may have a /dev/kvm on which no guest ever starts.
+// itself virtual may have a /dev/kvm on which no guest ever starts. With "icount=N", the guest's
+// clock counts 2^N ns for each instruction and skips idle time, so it does not depend on the machine's load.
 const AccelVariable = "KEEPMESH_VM_ACCEL"
 
 // readResult reads the result that the guest's init wrote, and writes the files to be kept.

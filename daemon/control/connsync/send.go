@@ -25,7 +25,9 @@ const (
 	staleAfter      = 3 * heartbeatPeriod
 	// behindPeriod replaces heartbeatPeriod while the receiver verifies its copy.
 	behindPeriod = 200 * time.Millisecond
-	callTimeout  = 3 * time.Second
+	// A request may take twice as long as the last one, within these bounds. With a fixed timeout, a busy
+	// director would cancel each request, and pay for a new TLS handshake every time.
+	callTimeout, maxCallTimeout = 3 * time.Second, 24 * time.Second
 	// joinTime is how long after its start a director may not know the other members yet.
 	joinTime = 5 * time.Second
 )
@@ -40,7 +42,8 @@ type peer struct {
 	isReady     bool      // its last reply had that incarnation
 	problem     string    // why it does not receive entries, or its kernel does not
 	hasLostCopy bool      // the problem means that its kernel has none of them
-	confirmedAt time.Time // when it last had everything
+	askedAt     time.Time // when the current request was made
+	confirmedAt time.Time // it has everything that the table had at this time
 	neededSince time.Time // when it was found, its kernel last lacked nothing, or this node last held nothing
 	last        copyReply
 	// flushes counts the calls of requestFlush. sending is its value at the current request, and
@@ -122,6 +125,7 @@ func (d *director) addPeer(name string) {
 // send delivers the table and its changes to one member.
 func (d *director) send(ctx context.Context, p *peer) {
 	var retry time.Duration
+	timeout := callTimeout
 	for ctx.Err() == nil {
 		request, batch := d.nextRequest(p)
 		if request == nil {
@@ -129,9 +133,11 @@ func (d *director) send(ctx context.Context, p *peer) {
 			continue
 		}
 		var reply copyReply
-		callCtx, cancel := context.WithTimeout(ctx, callTimeout)
+		began := time.Now()
+		callCtx, cancel := context.WithTimeout(ctx, timeout)
 		err := d.service.host.Call(callCtx, p.name, copyPath, request, &reply)
 		cancel()
+		timeout = min(max(2*time.Since(began), callTimeout), maxCallTimeout)
 		switch hasMore := d.replied(p, request, batch, &reply, err); {
 		case err != nil || reply.Incarnation == "" && batch == nil:
 			retry = backoff.Next(retry, batchPause, heartbeatPeriod)
@@ -157,7 +163,7 @@ func (d *director) nextRequest(p *peer) (*copyRequest, *conntable.Batch) {
 	defer d.mu.Unlock()
 	h := d.holdings()
 	request := &copyRequest{From: d.service.opt.Node(), Holds: h.holdsAny, Claim: h.claim}
-	p.sending = p.flushes
+	p.sending, p.askedAt = p.flushes, time.Now()
 	isDue := request.Holds || !p.isFlushed() || p.knowsClaim
 	p.knowsClaim = p.knowsClaim || request.Holds
 	if p.incarnation == "" {
@@ -214,7 +220,7 @@ func (d *director) replied(p *peer, request *copyRequest, batch *conntable.Batch
 		return true
 	}
 	if request.IsComplete && p.isReady && p.problem == "" && !reply.IsBehind {
-		p.confirmedAt = time.Now()
+		p.confirmedAt = p.askedAt
 		if len(reply.Missing) == 0 && !reply.IsOverLimit {
 			p.neededSince = p.confirmedAt
 		}
@@ -263,7 +269,7 @@ func (d *director) hasSentAll() bool {
 		if p.incarnation != "" {
 			isDone = d.table.Next(d.now(), &p.stream, 1).IsEmpty()
 		}
-		if p.problem == "" && !isDone {
+		if !p.hasLostCopy && !isDone { // a member that has missed a request may only be busy
 			return false
 		}
 	}

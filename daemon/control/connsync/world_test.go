@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/core/conntable"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
@@ -59,7 +60,8 @@ type node struct {
 
 	state         ipc.RouterState
 	isUnreachable bool
-	isWaiting     bool // as last announced to the vrrp process
+	callTime      time.Duration // how long its requests take to arrive
+	isWaiting     bool          // as last announced to the vrrp process
 }
 
 func newWorld(t *testing.T) *world {
@@ -196,7 +198,12 @@ func (n *node) Members() (out []mesh.Node) {
 	return out
 }
 
-func (n *node) Call(_ context.Context, to, path string, request, response any) error {
+func (n *node) Call(ctx context.Context, to, path string, request, response any) error {
+	var callTime time.Duration
+	n.w.locked(func() { callTime = n.callTime })
+	if callTime > 0 && !clock.Wait(ctx, callTime) {
+		return host.Errorf(http.StatusGatewayTimeout, "%s is unreachable: %w", to, ctx.Err())
+	}
 	var other *node
 	isCut := false
 	n.w.locked(func() {

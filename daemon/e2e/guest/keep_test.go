@@ -114,8 +114,8 @@ func (c *directors) footprint(h *lab.Host) string {
 	return c.run(h, "sh", "-c", "grep -r . /proc/sys/net/ipv4/vs; ipvsadm -Ln --daemon; nft list tables")
 }
 
-// This test is not parallel. A planned move waits only 3 s for the last copies, and a share of the
-// guest's one emulated processor is not enough for that.
+// This test is not parallel. A planned move waits only 10 s for the last copies, and a share of the
+// guest's one emulated processor may not be enough for that.
 func TestKeepConnections(t *testing.T) {
 	c := newDirectors(t, keepmesh, "keep_connections", directRouting, masquerading)
 	c.losesNothing(orderlyStop, reboot, manualFailover)

@@ -358,16 +358,6 @@ func (x *trial) removeByReload() {
 
 // crash kills the control process of a director.
 func (x *trial) crash(h *lab.Host) {
-	processes, err := h.Processes()
-	at := slices.IndexFunc(processes, func(p lab.Process) bool {
-		line, _ := h.ReadFile(fmt.Sprintf("/proc/%d/cmdline", p.PID))
-		return slices.Contains(strings.Split(string(line), "\x00"), "cluster")
-	})
-	if at < 0 {
-		x.t.Fatalf("%s runs %v (%v), want a control process", h.Name(), processes, err)
-	}
-	if err := h.Signal(syscall.SIGKILL, processes[at].PID); err != nil {
-		x.t.Fatal(err)
-	}
+	x.signalControl(h, syscall.SIGKILL)
 	x.churn()
 }
