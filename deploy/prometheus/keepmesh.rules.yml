@@ -82,7 +82,8 @@ groups:
       # The remaining rules stay silent if an earlier one reports the same incident, so keep their order.
       - alert: KeepmeshNotServed
         expr: >-
-          max by (job, reason) (keepmesh_service_cause{state="not_served",reason=~"check_failed|traffic_dropped|node_down"}
+          max by (job, reason) (keepmesh_service_cause{state="not_served",reason=~"check_failed|traffic_dropped"}
+          or (keepmesh_service_cause{state="not_served",reason="no_holder"} unless on (job) keepmesh_vrrp_instance_held)
           or (keepmesh_service_cause{state="not_served",reason="balancer_trouble"} unless on (job) ALERTS{alertname="KeepmeshVirtualServerDown"}))
         for: 30s
         labels: {severity: critical}

@@ -65,7 +65,7 @@ func alarms(s *status.Status, in *Input, routers []*router) []status.Alarm {
 	out.unreliableVoters(in)
 	out.speedMisfits(in)
 	out.nameWitnessUnits(s)
-	out.explain(s, routers)
+	out.explain(s, in, routers)
 	slices.SortStableFunc(out, func(a, b status.Alarm) int { return b.Severity.Code() - a.Severity.Code() })
 	return out
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
@@ -50,7 +51,7 @@ func (c *alarmList) aboutOutage(r *router) {
 
 // explain makes sure that each cause of a degraded instance has an alarm, and marks the alarm that
 // states the cluster's verdict.
-func (c *alarmList) explain(s *status.Status, routers []*router) {
+func (c *alarmList) explain(s *status.Status, in *Input, routers []*router) {
 	type key struct {
 		reason reasoncode.Code
 		node   string
@@ -62,6 +63,11 @@ func (c *alarmList) explain(s *status.Status, routers []*router) {
 			done[k] = true
 			c.ensure(o, &s.Instances[n], s.Push != nil)
 		}
+	}
+	if len(routers) == 0 && s.Service.Reason == reasoncode.NoHolder {
+		c.add(status.OfService, phrase.Either(in.isDiscovering(), status.Warning, status.Critical), "", "%s", s.Service.String())
+		c.about(reasoncode.NoHolder, "")
+		c.follows(in.absentBackups())
 	}
 	cause, instance := &obstacle{reason: s.Service.Reason}, ""
 	if at := worst(routers); at >= 0 {

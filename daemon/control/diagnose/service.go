@@ -235,10 +235,16 @@ func (in *Input) withoutInstances() status.Service {
 	if len(in.VirtualServers) > 0 {
 		return status.Service{State: status.NoSpare, Reason: reasoncode.NoBackup, Text: "no backup is known for the virtual servers"}
 	}
-	if list := in.absentBackups(); len(list) > 0 && in.roleOf(in.Self.Name) == status.RoleWitness {
-		return status.Service{State: status.NotServed, Reason: list[0].reason, Text: describe(list)}
+	if list := in.absentBackups(); len(list) > 0 && in.hasOnlyWitnesses() {
+		return status.Service{State: status.NotServed, Reason: reasoncode.NoHolder, Text: "no node that can hold an address is running; " + describe(list)}
 	}
 	return status.Service{State: status.NotServed, Reason: reasoncode.NoAddress, Text: "no address is configured"}
+}
+
+// hasOnlyWitnesses reports whether all nodes with a report are witnesses.
+func (in *Input) hasOnlyWitnesses() bool {
+	mayHold := func(n status.Node) bool { return in.roleOf(n.Name) != status.RoleWitness }
+	return !mayHold(in.Self) && !slices.ContainsFunc(in.Others, mayHold)
 }
 
 // worst returns the index of the router with the worst verdict, or -1. A fault outranks a planned or

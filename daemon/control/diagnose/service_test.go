@@ -227,3 +227,14 @@ func TestRenumberedNodeBlamesItself(t *testing.T) {
 		t.Errorf("%q", got)
 	}
 }
+
+// A witness has no instances, and forgets those of the nodes that have stopped.
+func TestLoneWitnessReportsAnOutage(t *testing.T) {
+	s := Assemble(Input{
+		Self: node("w", "ww", true), Cluster: "edge", Now: now, Members: []status.Member{{Name: "w", Role: status.RoleWitness}},
+		Absent: []Absent{{Name: "lb1", Voter: true, Since: now.Add(-time.Hour)}, {Name: "lb2", Voter: true, Since: now.Add(-time.Minute)}},
+	})
+	if a := s.Alarms[0]; s.Service.State != status.NotServed || a.Severity != status.Critical || a.Service != status.NotServed || a.Incident != "node_down/lb2" {
+		t.Errorf("%+v, and the worst alarm is %+v", s.Service, a)
+	}
+}
