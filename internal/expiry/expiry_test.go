@@ -36,7 +36,8 @@ func issue(t *testing.T, name, issuer string, age, left time.Duration) *x509.Cer
 func TestWarnings(t *testing.T) {
 	const year = 365 * day
 	type certs = []*x509.Certificate
-	leaf, middle, root := issue(t, "leaf", "middle", day, year), issue(t, "middle", "root", day, year), issue(t, "root", "root", day, year)
+	leaf := issue(t, "leaf", "middle", day, year)
+	middle, root := issue(t, "middle", "root", day, year), issue(t, "root", "root", day, year)
 	oldRoot, oldOther := issue(t, "root", "root", 9*year, 80*day), issue(t, "other", "other", year, day)
 	expired := issue(t, "gone", "gone", year, -day)
 	for name, c := range map[string]struct {

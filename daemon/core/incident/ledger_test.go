@@ -23,7 +23,8 @@ func randomLedger(r *rand.Rand) (l Ledger) {
 func TestOrderOfMergesDoesNotMatter(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for range 50 {
-		a, b, c := randomLedger(r), randomLedger(r), randomLedger(r)
+		a, b := randomLedger(r), randomLedger(r)
+		c := randomLedger(r)
 		var left, right Ledger
 		for _, l := range []*Ledger{&a, &b, &c} {
 			left.Merge(l)

@@ -55,7 +55,8 @@ func (t *Tracker) Step(l *Ledger, in *Input) (added, lost []Message) {
 	t.isWatching = false
 	var changes []change
 	for _, key := range slices.Sorted(maps.Keys(t.tracks)) {
-		x, entry, c := t.tracks[key], l.Entries[key], in.Conditions[key]
+		x := t.tracks[key]
+		entry, c := l.Entries[key], in.Conditions[key]
 		var next change
 		switch {
 		case c != nil && !c.IsExcused:
