@@ -20,7 +20,8 @@ func leased(backups []string, voters ...string) *Status {
 func TestWarningsBeforeAStopOrARemoval(t *testing.T) {
 	const lost, unspared = "VI_web (10.0.0.100) would stop being served", "VI_web (10.0.0.100) would have no spare"
 	witnessed := func() *Status { return leased([]string{"lb2"}, "lb1", "lb2", "w") }
-	deadWitness, twoInMaintenance, plain := witnessed(), witnessed(), leased([]string{"lb2"})
+	deadWitness, twoInMaintenance := witnessed(), witnessed()
+	plain := leased([]string{"lb2"})
 	deadWitness.Voters[2].Running = false
 	deadWitness.Instances[0].Service = Service{State: NoSpare, Text: "w is down", DependsOn: []string{"lb1", "lb2"}}
 	twoInMaintenance.Maintenance = []Maintenance{{Node: "w"}}

@@ -29,7 +29,8 @@ func incident(reason reasoncode.Code, node string) string {
 // about gives the last alarm its reason, and the node that it concerns.
 func (c *alarmList) about(reason reasoncode.Code, node string) {
 	a := &(*c)[len(*c)-1]
-	a.Reason, a.Node, a.Incident = reason, node, incident(reason, node)
+	a.Reason, a.Node = reason, node
+	a.Incident = incident(reason, node)
 }
 
 // follows makes the last alarm a part of the incident of the latest of its causes. Maintenance is no
