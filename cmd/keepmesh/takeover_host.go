@@ -60,15 +60,18 @@ func (t takeover) readHost() (h hostState, err error) {
 // a wrapper, it returns no process and the given assumption.
 func (t takeover) daemonOf(unit string, assumeKeepmesh bool) (pid string, isKeepmesh bool) {
 	pid, _ = t.property(unit, "MainPID") // an error leaves no process
-	program, _ := os.Readlink(t.root + "/proc/" + cmp.Or(pid, "0") + "/exe")
-	// The name of a replaced file has a suffix.
-	switch name := filepath.Base(program); {
-	case strings.HasPrefix(name, "keepmesh"), strings.HasPrefix(program, t.binary):
-		return pid, true
-	case strings.HasPrefix(name, "keepalived"):
-		return pid, false
+	if isDaemon, isKeepmesh := t.identify(pid); isDaemon {
+		return pid, isKeepmesh
 	}
 	return "", assumeKeepmesh
+}
+
+// identify reports whether a process is one of the two daemons, and whether it is keepmesh.
+func (t takeover) identify(pid string) (isDaemon, isKeepmesh bool) {
+	program, _ := os.Readlink(t.root + "/proc/" + cmp.Or(pid, "0") + "/exe")
+	name := filepath.Base(program) // that of a replaced file has a suffix
+	isKeepmesh = strings.HasPrefix(name, "keepmesh") || strings.HasPrefix(program, t.binary)
+	return isKeepmesh || strings.HasPrefix(name, "keepalived"), isKeepmesh
 }
 
 func keepalivedOptions(args []string) (*keepalivedFlags, error) {

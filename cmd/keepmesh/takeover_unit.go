@@ -170,7 +170,7 @@ func defaultsDropIn(main unitSettings, configFile string) string {
 	}
 	if options := main.optionsFile(); options != "" {
 		text.WriteString("# The copy keeps the options when keepalived's package is removed.\n")
-		fmt.Fprintf(&text, "ExecStartPre=-/bin/sh -c '[ ! -e %s ] || cp %[1]s %s'\n", options, optionsCopy)
+		fmt.Fprintf(&text, "ExecStartPre=-/bin/sh -c '[ ! -e %s ] || exec cp %[1]s %s'\n", options, optionsCopy)
 		text.WriteString("EnvironmentFile=\nEnvironmentFile=-" + optionsCopy + "\n")
 		for _, s := range main.all("EnvironmentFile") {
 			text.WriteString("EnvironmentFile=" + phrase.Either(s.value == options, "-", "") + s.value + "\n")

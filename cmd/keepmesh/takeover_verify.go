@@ -101,9 +101,13 @@ func (t takeover) verify(before health, c *config.Config) error {
 	}
 	start := time.Now()
 	excused := start // the last time at which a failure had an explanation, or nothing failed
+	pid := ""
 	for confirmations := 0; confirmations < 2; {
 		time.Sleep(observeInterval)
-		now, err := t.observeUnit(c)
+		if isKnown, _ := t.identify(pid); !isKnown { // systemd may have restarted it
+			pid, _ = t.daemonOf(keepalivedUnit, false)
+		}
+		now, err := t.observeRunning(pid, c)
 		if failures := now.regressions(before); err == nil && len(failures) > 0 {
 			err = errors.New(listChanges(failures))
 		}
@@ -122,8 +126,7 @@ func (t takeover) verify(before health, c *config.Config) error {
 	return nil
 }
 
-func (t takeover) observeUnit(c *config.Config) (health, error) {
-	pid, _ := t.daemonOf(keepalivedUnit, false)
+func (t takeover) observeRunning(pid string, c *config.Config) (health, error) {
 	if pid == "" {
 		return nil, errors.New("the daemon has exited")
 	}
