@@ -3,9 +3,13 @@ package main
 import (
 	"bytes"
 	"cmp"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
+	"time"
 
 	"github.com/goreleaser/nfpm/v2"
 	nfpmdeb "github.com/goreleaser/nfpm/v2/deb"
@@ -15,8 +19,33 @@ import (
 // debArchitectures has the names that differ from GOARCH.
 var debArchitectures = map[string]string{"arm": "armhf"}
 
+// apacheTerms matches the terms of the Apache License.
+var apacheTerms = regexp.MustCompile(`(?s)Apache License\s+Version 2\.0, January 2004.*?such\s+warranty\s+or\s+additional\s+liability\.(\s+END OF TERMS AND CONDITIONS)?`)
+
+const (
+	apacheReference  = "Apache License, Version 2.0. Its text is in /usr/share/common-licenses/Apache-2.0."
+	lintianOverrides = "# One binary runs on every distribution, and in an image without libraries.\nkeepmesh: statically-linked-binary\n"
+)
+
+// withDebianFiles adapts the files to Debian's policy, which wants a changelog, and common licences
+// by reference.
+func (r release) withDebianFiles(list []file) []file {
+	list = slices.Clone(list)
+	for n, f := range list {
+		if f.path == licensesPath {
+			list[n].data = apacheTerms.ReplaceAll(f.data, []byte(apacheReference))
+		}
+	}
+	changelog := fmt.Sprintf("keepmesh (%s-1) unstable; urgency=medium\n\n  * See CHANGELOG.md in this directory.\n\n -- %s  %s\n",
+		r.version, maintainer, r.at.Format(time.RFC1123Z))
+	return append(list,
+		file{path: docs + "/changelog.Debian.gz", mode: 0o644, data: compress([]byte(changelog))},
+		file{path: "/usr/share/lintian/overrides/keepmesh", mode: 0o644, data: []byte(lintianOverrides)})
+}
+
 // deb returns the name and the content of the deb.
 func (r release) deb(arch string, list []file) (string, []byte, error) {
+	list = r.withDebianFiles(list)
 	stage, err := os.MkdirTemp("", "packages")
 	if err != nil {
 		return "", nil, err

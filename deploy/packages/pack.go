@@ -10,7 +10,7 @@ import (
 
 const (
 	homepage   = "https://github.com/keepmesh/keepmesh"
-	maintainer = "keepmesh <" + homepage + ">"
+	maintainer = "keepmesh <keepmesh@users.noreply.github.com>" // the format needs an address; see SECURITY.md for contact
 	license    = "Apache-2.0"
 )
 

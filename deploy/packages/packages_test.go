@@ -148,6 +148,20 @@ func installed(zsh string) map[string]int64 {
 	}
 }
 
+func TestDebRefersToTheApacheLicense(t *testing.T) {
+	licenses, err := release{root: "../..", architectures: architectures[:1]}.licenses()
+	if err != nil {
+		t.Fatal(err)
+	}
+	text := string(release{}.withDebianFiles([]file{licenses})[0].data)
+	if strings.Contains(text, "Grant of Patent License") || !strings.Contains(text, apacheReference) {
+		t.Error("the copyright file has the terms of the Apache License, or no reference to them")
+	}
+	if got, want := strings.Count(text, "\nSource: "), bytes.Count(licenses.data, []byte("\nSource: ")); got != want {
+		t.Errorf("it names %d modules, want %d", got, want)
+	}
+}
+
 func TestDebContents(t *testing.T) {
 	if _, err := exec.LookPath("dpkg-deb"); err != nil {
 		if os.Getenv("HA_REQUIRE") == "all" {

@@ -34,6 +34,8 @@ func (r release) rpm(arch string, list []file) (string, []byte, error) {
 		Name: "keepmesh", Version: r.version, Release: "1", Epoch: rpmpack.NoEpoch, Arch: machine, OS: "linux",
 		Summary: summary, Description: description, Group: "System Environment/Daemons",
 		Licence: license, URL: homepage, Packager: maintainer,
+		// The scripts need a shell. The daemon also runs without systemd, as in a container.
+		Requires: rpmpack.Relations{{Name: "/bin/sh"}}, Recommends: rpmpack.Relations{{Name: "systemd"}},
 		Compressor: "gzip", BuildTime: r.at, BuildHost: "localhost",
 	})
 	if err != nil {
@@ -102,7 +104,7 @@ func (r release) rpmFiles(list []file) (all []rpmpack.RPMFile) {
 	for _, f := range list {
 		kind := rpmpack.GenericFile
 		if f.isConfig() {
-			kind = rpmpack.ConfigFile
+			kind = rpmpack.ConfigFile | rpmpack.NoReplaceFile
 		}
 		add(f.path, uint(f.mode), kind, f.data)
 	}

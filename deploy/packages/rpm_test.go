@@ -82,6 +82,9 @@ func (s *system) write(path, text string, mode fs.FileMode) {
 func (s *system) rpm(args ...string) string {
 	s.t.Helper()
 	argv := append([]string{"rpm", "--root", s.root, "--dbpath", "/var/lib/rpm"}, args...)
+	if args[0] != "-q" {
+		argv = append(argv, "--nodeps") // no package owns the system's shell
+	}
 	if os.Getuid() != 0 {
 		argv = append([]string{"unshare", "--map-root-user"}, argv...)
 	}
@@ -137,6 +140,13 @@ func TestRPMIsInstalledUpgradedAndRemoved(t *testing.T) {
 		}
 	}
 	s.has(map[string]bool{nextBoot: true, lbConf: false}) // as the presets of this systemd say
+
+	if got := s.rpm("-q", "--requires", "keepmesh"); !strings.Contains(got, "/bin/sh") {
+		t.Errorf("it requires only %s", got)
+	}
+	if got := s.rpm("-q", "--qf", "[%{FILEFLAGS:fflags} %{FILENAMES}\n]", "keepmesh"); !strings.Contains(got, "cn /etc/ufw/") {
+		t.Errorf("an upgrade would replace an edited file:\n%s", got)
+	}
 
 	s.write(lbConf, "global_defs {\n}\n", 0o644)
 	s.write(meshConf, "mesh {\n}\n", 0o644)
