@@ -116,6 +116,7 @@ var tsharkFields = []string{
 func tshark(ctx context.Context, file []byte) ([]string, error) {
 	argv := []string{
 		"-n", "-r", "-", "-o", "ip.check_checksum:TRUE", "-T", "fields",
+		"-o", "vrrp.v3_checksum_as_in_v2:FALSE", // keepalived's checksum, which is not the default of newer versions
 		"-E", "separator=/t", "-E", "occurrence=a", "-E", "aggregator=|",
 	}
 	for _, f := range tsharkFields {

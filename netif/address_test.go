@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"os/exec"
+	"regexp"
 	"runtime"
 	"strings"
 	"testing"
@@ -17,6 +18,9 @@ import (
 func prefix(s string) netip.Prefix { return netip.MustParsePrefix(s) }
 func addr(s string) netip.Addr     { return netip.MustParseAddr(s) }
 
+// addressMark is the protocol of an added address, which only newer versions of ip show.
+var addressMark = regexp.MustCompile(` proto (0x12|keepalived)\b`)
+
 // inetLines returns the address lines of `ip addr show dev`, IPv4 and IPv6
 // without the automatic link-local one, each with its lifetimes.
 func inetLines(t *testing.T, dev string) []string {
@@ -25,7 +29,7 @@ func inetLines(t *testing.T, dev string) []string {
 	var out []string
 	lines := strings.Split(ip(t, "addr show dev "+dev), "\n")
 	for i, line := range lines {
-		line = strings.TrimSpace(line)
+		line = addressMark.ReplaceAllString(strings.TrimSpace(line), "")
 		if strings.HasPrefix(line, "inet") && !strings.HasPrefix(line, "inet6 fe80") {
 			out = append(out, line+" | "+strings.TrimSpace(lines[i+1]))
 		}

@@ -214,6 +214,7 @@ func TestTsharkFindsNothingWrong(t *testing.T) {
 	require(t, "needs a tshark that reads files", err)
 	var got []string
 	for _, line := range strings.Split(strings.TrimSpace(string(out)), "\n") {
+		line = strings.ReplaceAll(line, "True", "1") // as newer versions print a flag
 		got = append(got, strings.Join(strings.Fields(line), " "))
 	}
 	want := []string{"42 1 10.9.0.100 10.9.0.100", "86 1 fd00::10 1 255"}

@@ -132,6 +132,9 @@ func (w *world) kernelState(h *lab.Host) map[string][]string {
 		text := w.run(h, append([]string{"ip", "-d", "-N"}, strings.Fields(ask)...)...).Stdout
 		for _, line := range strings.Split(text, "\n") {
 			line = volatile.ReplaceAllString(strings.TrimSpace(line), "")
+			if strings.HasPrefix(ask, "addr") {
+				line = addressMark.ReplaceAllString(line, "")
+			}
 			keep := strings.HasPrefix(ask, "addr") && strings.HasPrefix(line, "inet") || strings.Contains(line, "proto 18") || strings.Contains(line, "proto 99") ||
 				strings.HasSuffix(ask, "rule") && line != "" && !usualRule.MatchString(line)
 			switch {
@@ -180,7 +183,7 @@ func TestKernelStateOfAllKeywordsMatchesKeepalived(t *testing.T) {
 				{Name: "eth0", Addr: mustPrefix("10.9.0.5/24"), Switch: switches[0]}, {Name: "eth1", Addr: mustPrefix("10.9.1.5/24"), Switch: switches[1]},
 			},
 		})
-		w.run(h, "sh", "-c", "mount -t tmpfs none /etc/iproute2 && printf '255 local\\n254 main\\n253 default\\n200 blue\\n' >/etc/iproute2/rt_tables")
+		w.run(h, "sh", "-c", "mkdir -p /etc/iproute2 && mount -t tmpfs none /etc/iproute2 && printf '255 local\\n254 main\\n253 default\\n200 blue\\n' >/etc/iproute2/rt_tables")
 		before := w.kernelState(h)
 		p := programs[program](w, h, everything)
 		w.eventually("the last rule of "+program, func() bool { return strings.Contains(w.run(h, "ip", "rule").Stdout, "521:") }, p.Output)
@@ -200,3 +203,7 @@ func TestKernelStateOfAllKeywordsMatchesKeepalived(t *testing.T) {
 		t.Errorf("only %d routes were seen", n)
 	}
 }
+
+// addressMark is the protocol of an address that keepmesh has added. Only newer versions of ip show it,
+// and keepalived 2.2.7 sets none.
+var addressMark = regexp.MustCompile(` proto (0x12|18|keepalived)\b`)

@@ -109,6 +109,9 @@ nft list ruleset`
 	part := "links"
 	for _, line := range strings.Split(w.run(h, "sh", "-c", script).Stdout, "\n") {
 		line = strings.TrimSpace(volatileFilter.ReplaceAllString(line, ""))
+		if part == "addresses" {
+			line = addressMark.ReplaceAllString(line, "")
+		}
 		switch {
 		case strings.HasPrefix(line, "="):
 			part = line[1:]

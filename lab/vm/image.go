@@ -87,6 +87,11 @@ func addMachinePrograms(ctx context.Context, a *archive, k Kernel, tools []strin
 	a.file("/init", self)
 	a.file("/usr/sbin/modprobe", k.Kmod) // kmod acts on the name that it is called by
 	a.symlink("/usr/bin/sh", "dash")
+	// The first keepalived in PATH may be the reference version from .ci/oracle.
+	if first, err := exec.LookPath("keepalived"); err == nil && !slices.Contains(strings.Split(systemPath, ":"), filepath.Dir(first)) {
+		a.file("/usr/sbin/keepalived", first)
+		a.libraries(ctx, first)
+	}
 	programs := requiredPrograms(tools)
 	for _, name := range optional {
 		if file := find(name); file != "" {

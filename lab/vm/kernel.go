@@ -116,23 +116,40 @@ func download(ctx context.Context, pkg, dir string) {
 func indexModules(ctx context.Context, temp, tree, kmod string) {
 	depmod := filepath.Join(temp, "depmod")
 	script.Check(os.Symlink(kmod, depmod))
+	if _, err := os.Stat(filepath.Join(tree, "lib")); err != nil { // depmod may look only there
+		script.Check(os.Symlink("usr/lib", filepath.Join(tree, "lib")))
+	}
 	tool(ctx, temp, depmod, "-b", tree, script.Must(openKernel(tree)).Version)
 }
 
 func openKernel(dir string) (Kernel, error) {
 	images, err := filepath.Glob(filepath.Join(dir, "boot", "vmlinuz-*"))
+	if len(images) == 0 { // a kernel that is split into several packages keeps it among its modules
+		images, err = filepath.Glob(filepath.Join(dir, "usr/lib/modules/*/vmlinuz"))
+	}
 	if err != nil || len(images) != 1 {
 		return Kernel{}, fmt.Errorf("%s has %d kernels; remove the directory", dir, len(images))
 	}
-	version := strings.TrimPrefix(filepath.Base(images[0]), "vmlinuz-")
+	version, isNamed := strings.CutPrefix(filepath.Base(images[0]), "vmlinuz-")
+	if !isNamed {
+		version = filepath.Base(filepath.Dir(images[0]))
+	}
 	k := Kernel{
 		Version: version, Image: images[0],
-		Modules: filepath.Join(dir, "lib", "modules", version), Kmod: filepath.Join(dir, "bin", "kmod"),
+		Modules: belowRootOrUsr(dir, "lib/modules/"+version), Kmod: belowRootOrUsr(dir, "bin/kmod"),
 	}
 	if _, err := os.Stat(k.Modules); err != nil {
 		return Kernel{}, fmt.Errorf("the kernel has no modules; remove the directory %s: %w", dir, err)
 	}
 	return k, nil
+}
+
+// belowRootOrUsr returns the path of a file in unpacked packages. Since Debian 13 it is below /usr.
+func belowRootOrUsr(dir, name string) string {
+	if _, err := os.Stat(filepath.Join(dir, "usr", name)); err == nil {
+		return filepath.Join(dir, "usr", name)
+	}
+	return filepath.Join(dir, name)
 }
 
 // tool runs a program on the machine in a directory, and returns its output.

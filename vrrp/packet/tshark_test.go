@@ -80,6 +80,7 @@ func TestTsharkAcceptsEveryChecksum(t *testing.T) {
 		}
 	}
 	out, err := exec.Command(tshark, "-n", "-r", capture(t, datagrams), "-Y", "vrrp", "-T", "fields",
+		"-o", "vrrp.v3_checksum_as_in_v2:FALSE", // keepalived's checksum, which is not the default of newer versions
 		"-e", "vrrp.version", "-e", "vrrp.virt_rtr_id", "-e", "vrrp.prio", "-e", "vrrp.checksum.status").Output()
 	if err != nil {
 		t.Fatalf("tshark: %v", err)
