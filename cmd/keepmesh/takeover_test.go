@@ -272,7 +272,8 @@ func TestTakeoverKeepsTheOperatorsUnitAndPolicy(t *testing.T) {
 }
 
 func TestTakeoverIsUndoneIfSomethingStopsWorking(t *testing.T) {
-	instance, script, server := healthSubject{kindInstance, "VI"}, healthSubject{kindScript, "web"}, healthSubject{kindRealServer, "a of b"}
+	instance, script := healthSubject{kindInstance, "VI"}, healthSubject{kindScript, "web"}
+	server := healthSubject{kindRealServer, "a of b"}
 	before := health{instance: passing, script: passing, server: passing, {kindScript, "down"}: failing}
 	for _, c := range []struct {
 		subject   healthSubject
