@@ -14,6 +14,9 @@ FORMATS ?= deb rpm oci
 # The binary, its tests and the linter are compiled alike, and so each package once.
 export CGO_ENABLED := 0
 
+# Where this machine's keepalived is not 2.2.7, .ci/need puts that version here for the tests.
+export PATH := $(CACHE)/oracle:$(PATH)
+
 LDFLAGS := -s -w -X main.version=$(VERSION)
 # What is packed carries the time of its commit.
 SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || echo 0)
@@ -29,7 +32,7 @@ GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.10.0
 IN_GUEST := KEEPMESH_BIN=$(CURDIR)/$(BIN) $(GO) test -count=1 -timeout 40m -v -exec $(CURDIR)/bin/vmexec ./daemon/e2e/guest
 
 .DEFAULT_GOAL := help
-.PHONY: help build build32 package packages quick recipes test unprivileged check format apidiff lint vuln fmt demo bench bench-vm fuzz arm soak cover clean
+.PHONY: help build build32 package packages quick recipes platforms test unprivileged check format apidiff lint vuln fmt demo bench bench-vm fuzz arm soak cover clean
 
 help: ## print this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-8s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -64,9 +67,15 @@ quick: format ## the tests that need no root and no waiting; run them before eac
 
 recipes: package ## run the tutorial, the recipes and the Ansible role on three systemd hosts in namespaces; needs root
 	@.ci/need recipes
-	KEEPMESH_PACKAGE=$$(ls $(CURDIR)/dist/*.deb) $(GO) test -count=1 -timeout 30m -v ./deploy/recipes $(RECIPEFLAGS)
+	.ci/debs bin/debs
+	KEEPMESH_PREVIOUS_PACKAGE=$(CURDIR)/bin/debs/former.deb KEEPMESH_PACKAGE=$$(ls $(CURDIR)/dist/*.deb) $(GO) test -count=1 -timeout 30m -v ./deploy/recipes $(RECIPEFLAGS)
 	$(GO) build -o bin/vmexec ./lab/vm/vmexec
 	KEEPMESH_RECIPES=1 $(IN_GUEST) -run TestRecipes $(RECIPEFLAGS)
+
+platforms: package ## switch hosts of Debian 11 and 13, try three kernels, and run lintian; PLATFORMS=ROW selects; needs root
+	@.ci/need platforms
+	.ci/debs bin/debs
+	KEEPMESH_PREVIOUS_PACKAGE=$(CURDIR)/bin/debs/former.deb .ci/platforms $(PLATFORMS)
 
 test: build ## all lanes that this user can run; LANE=unit|netns|interop|vm runs one
 	@.ci/need test $(LANE)

@@ -10,8 +10,22 @@ permissions:
 jobs:
   test:
     uses: ./.github/workflows/pull-request.yml
+  platforms:
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    container:
+      image: golang:bookworm
+      options: --privileged --init
+    env:
+      GOTOOLCHAIN: auto
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # one test starts from the previous release
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: apt-get -qq update && make platforms
   release:
-    needs: test
+    needs: [test, platforms]
     runs-on: ubuntu-latest
     steps:
       - uses: actions/checkout@v4

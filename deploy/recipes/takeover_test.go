@@ -126,6 +126,35 @@ func TestTakeoverThereAndBack(t *testing.T) {
 	h.await("lb1", "ip -o address | grep -q 10.0.0.100 || echo released", "released")
 }
 
+// The units have the settings of keepalived.service on RHEL 8, RHEL 9 and openSUSE.
+func TestTakeoverOfOtherVendorsUnits(t *testing.T) {
+	const common = "[Unit]\nAfter=network-online.target\n[Install]\nWantedBy=multi-user.target\n[Service]\nPIDFile=/run/keepalived.pid\nKillMode=process\n" +
+		"EnvironmentFile=-/etc/sysconfig/keepalived\nExecReload=/bin/kill -HUP $MAINPID\n"
+	const notify = "Type=notify\nExecStart=/usr/sbin/keepalived --dont-fork $KEEPALIVED_OPTIONS\n"
+	h := newLoneHost(t)
+	h.write("/etc/sysconfig/keepalived", "KEEPALIVED_OPTIONS=\"-D\"\n")
+	h.do(installPackage)
+	for _, settings := range []string{
+		"Type=forking\nExecStart=/usr/sbin/keepalived $KEEPALIVED_OPTIONS\n",
+		notify + "NotifyAccess=all\n",
+		notify + "ProtectSystem=full\nPrivateDevices=true\nRestrictRealtime=true\nProtectHome=true\nProtectHostname=true\nProtectClock=true\n" +
+			"ProtectControlGroups=true\nProtectKernelTunables=true\nProtectKernelModules=true\nProtectKernelLogs=true\n",
+	} {
+		if strings.Contains(settings, "Type=notify") && !strings.Contains(h.do("keepalived --version 2>&1"), "SYSTEMD_NOTIFY") {
+			settings = strings.Replace(settings, "Type=notify", "Type=simple", 1) // keepalived 2.1
+		}
+		h.do("systemctl stop keepalived && systemctl reset-failed")
+		h.write("/lib/systemd/system/keepalived.service", common+settings)
+		h.do("systemctl daemon-reload && systemctl start keepalived")
+		h.runs("keepalived")
+		h.do("keepmesh takeover && systemctl reload keepalived && grep -z -e -D /proc/$(cat /run/keepalived.pid)/cmdline")
+		h.runs("keepmesh")
+		h.await("lb1", "systemctl show --property=RestrictRealtime keepmesh", "=no")
+		h.do("keepmesh takeover --back")
+		h.runs("keepalived")
+	}
+}
+
 func TestTakeoverUndoesItselfIfACheckFails(t *testing.T) {
 	h := newLoneHost(t)
 	h.do(installPackage)

@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/keepmesh/keepmesh/lab/script"
@@ -55,20 +54,10 @@ func armPlatform(ctx context.Context, arch, cache string) platform {
 }
 
 // download unpacks the kernel and armPackages below dir, which appears only when it is complete.
-// apt gets a state of its own, so the machine's architectures stay as they are.
 func (b *armBoard) download(ctx context.Context, dir, kmod string) {
 	temp := script.Must(os.MkdirTemp(filepath.Dir(dir), "download-"))
 	defer os.RemoveAll(temp)
-	for _, name := range []string{"lists/partial", "archives/partial", "tree"} {
-		script.Check(os.MkdirAll(filepath.Join(temp, name), 0o755))
-	}
-	script.Check(os.WriteFile(filepath.Join(temp, "status"), nil, 0o644))
-	options := []string{
-		"-o", "APT::Architecture=" + b.debianArch, "-o", "APT::Architectures=" + b.debianArch, "-o", "APT::Sandbox::User=root",
-		"-o", "Dir::State=" + temp, "-o", "Dir::State::status=" + temp + "/status", "-o", "Dir::Cache=" + temp,
-	}
-	apt := func(argv ...string) string { return tool(ctx, temp, slices.Concat(argv, options)...) }
-	apt("apt-get", "-qq", "update")
+	apt := privateApt(ctx, temp, b.debianArch)
 	apt("apt-get", "-qq", "download", kernelDependency(b.kernelPackage, apt("apt-cache", "depends", b.kernelPackage)))
 	apt(append([]string{"apt-get", "-qq", "install", "--download-only", "--no-install-recommends"}, armPackages...)...)
 	for pattern, target := range map[string]string{"*.deb": "tree/kernel", "archives/*.deb": "tree/root"} {

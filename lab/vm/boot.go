@@ -72,7 +72,11 @@ func findPlatform(ctx context.Context, arch, cache string) platform {
 	default:
 		hardware = append(hardware, "-accel", accel, "-cpu", "max")
 	}
-	return platform{qemu: qemu, kernel: script.Must(FindKernel(ctx, cache)), hardware: hardware}
+	kernel := script.Must(FindKernel(ctx, cache))
+	if suite := os.Getenv(SuiteVariable); suite != "" {
+		kernel = suiteKernel(ctx, cache, suite, kernel)
+	}
+	return platform{qemu: qemu, kernel: kernel, hardware: hardware}
 }
 
 // Boot runs a program in its own guest and returns its exit code, or 128 plus the signal number. An
