@@ -65,10 +65,10 @@ quick: format ## the tests that need no root and no waiting; run them before eac
 	$(GO) test -run 'Promote|FailedRun|AStop|Returning|Dispute' ./vrrp/meshspeaker ./daemon/control/notify ./daemon/control/track ./daemon/control/connections
 	$(GO) test -short -run '^TestSearch$$|Pair|Recovered|Holder|Successor|Priorities|Doubt|LosesTheMesh' ./daemon/sim
 
-recipes: package ## run the tutorial, the recipes and the Ansible role on three systemd hosts in namespaces; needs root
+recipes: package ## run the tutorial, the recipes and the Ansible role on systemd hosts in namespaces; needs root
 	@.ci/need recipes
 	.ci/debs bin/debs
-	KEEPMESH_PREVIOUS_PACKAGE=$(CURDIR)/bin/debs/former.deb KEEPMESH_PACKAGE=$$(ls $(CURDIR)/dist/*.deb) $(GO) test -count=1 -timeout 30m -v ./deploy/recipes $(RECIPEFLAGS)
+	KEEPMESH_PREVIOUS_PACKAGE=$(CURDIR)/bin/debs/former.deb KEEPMESH_PACKAGE=$$(ls $(CURDIR)/dist/*.deb) $(GO) test -count=1 -timeout 45m -v ./deploy/recipes $(RECIPEFLAGS)
 	$(GO) build -o bin/vmexec ./lab/vm/vmexec
 	KEEPMESH_RECIPES=1 $(IN_GUEST) -run TestRecipes $(RECIPEFLAGS)
 

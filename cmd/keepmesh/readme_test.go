@@ -74,6 +74,7 @@ func checkLine(t *testing.T, where, line string) bool {
 	t.Helper()
 	line, _, _ = strings.Cut(line, " #")
 	line, _, _ = strings.Cut(line, " > ")
+	line, _, _ = strings.Cut(line, " | ")
 	words, open := config.SplitCommand(strings.NewReplacer("[", "", "]", "").Replace(line))
 	if open != 0 {
 		t.Errorf("%s: `%s`: a quote %c is open", where, line, open)

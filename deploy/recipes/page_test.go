@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/keepmesh/keepmesh/lab/console"
@@ -52,8 +53,17 @@ func (p *page) follow(sections ...string) {
 	}
 }
 
+// omit drops sections that another test runs.
+func (p *page) omit(sections ...string) {
+	p.steps = slices.DeleteFunc(p.steps, func(x console.Step) bool { return slices.Contains(sections, x.Section) })
+}
+
 func (p *page) perform(name string, x console.Step) {
 	p.t.Helper()
+	if x.Command == "reboot" {
+		p.reboot(name)
+		return
+	}
 	var out string
 	if x.IsReadOnly() {
 		p.eventually(name+"# "+x.Command+" to print what the page shows", func() (bool, string) {

@@ -66,11 +66,16 @@ func newSite(t *testing.T, switches ...string) *site {
 	return s
 }
 
-// threeNodes returns the usual site: PREFIX1 to PREFIX3 at 10.0.0.11 to 10.0.0.13, and a client.
+// threeNodes returns a site with PREFIX1 to PREFIX3 and a client.
 func threeNodes(t *testing.T, prefix string) *site {
 	t.Helper()
-	s := newSite(t)
-	for n := 1; n <= 3; n++ {
+	return newSite(t).withNodes(prefix, 3)
+}
+
+// withNodes adds PREFIX1 at 10.0.0.11 and the nodes after it, and a client.
+func (s *site) withNodes(prefix string, count int) *site {
+	s.t.Helper()
+	for n := 1; n <= count; n++ {
 		s.addNode(fmt.Sprint(prefix, n), onLAN(fmt.Sprintf("10.0.0.1%d/24", n)))
 	}
 	s.add("client", onLAN("10.0.0.200/24"))

@@ -2,12 +2,12 @@ package recipes
 
 import "testing"
 
-// TestTroubleshooting causes each symptom on the tutorial's cluster, and follows its section.
+// TestTroubleshooting causes each symptom on the tutorial's cluster of three, and follows its section.
 func TestTroubleshooting(t *testing.T) {
 	s := threeNodes(t, "lb")
 	tutorial := s.open("tutorial.md")
-	tutorial.follow("1. Install", "2. Join the nodes", "3. Push a configuration")
-	tutorial.steps = nil
+	tutorial.omit("4. Stop the service", "5. Pull the plug")
+	tutorial.follow("1. Install", "2. Join the nodes", "3. Push a configuration", tutorialThirdVote)
 	p := s.open("troubleshooting.md")
 	onAll := func(command string) {
 		for _, name := range s.nodes {

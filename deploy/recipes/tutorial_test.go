@@ -8,14 +8,17 @@ import (
 
 const serviceAddress = "10.0.0.100"
 
+const tutorialThirdVote = "6. Optional: add a third vote"
+
 func TestTutorial(t *testing.T) {
-	p := threeNodes(t, "lb").open("tutorial.md")
+	p := newSite(t).withNodes("lb", 2).open("tutorial.md")
+	p.omit(tutorialThirdVote)
 	p.follow("1. Install", "2. Join the nodes", "3. Push a configuration", "4. Stop the service")
-	p.await("lb2", "keepmesh status", "lb1 (150), lb3 (50)")
+	p.await("lb2", "keepmesh status", "lb1 (150)")
 	p.holds(serviceAddress, "lb2")
 	p.raisesNoAlert()
 	p.saturateNginx("lb2", serviceAddress+":80")
-	p.await("lb2", "keepmesh status", "Failover time: 0.4 s")
+	p.await("lb2", "keepmesh status", "Failover time: 0.3 s")
 	p.outage(serviceAddress, "power loss", func() {
 		p.powerOff("lb2")
 		p.holds(serviceAddress, "lb1")
@@ -24,7 +27,7 @@ func TestTutorial(t *testing.T) {
 }
 
 func TestHAProxy(t *testing.T) {
-	s := threeNodes(t, "lb")
+	s := newSite(t).withNodes("lb", 2)
 	for n := 1; n <= 2; n++ {
 		h, err := s.Host(t.Context(), fmt.Sprint("app", n), onLAN(fmt.Sprintf("10.0.0.2%d/24", n)))
 		s.must(err)
@@ -56,15 +59,20 @@ func TestHAProxy(t *testing.T) {
 		p.await("client", "curl -fsS -m 1 http://10.0.0.100/", "Hello from app")
 	})
 	p.follow("Try it")
-	p.await("lb2", "keepmesh status", "lb1 (150), lb3 (50)")
+	p.await("lb2", "keepmesh status", "lb1 (150)")
 	p.holds(serviceAddress, "lb2")
 	p.run("lb2", "kill -STOP $(pidof haproxy)")
 	p.holds(serviceAddress, "lb1")
 	p.await("client", "curl -fsS -m 1 http://10.0.0.100/", "Hello from app")
-	p.await("lb1", "keepmesh status", "Failover time: 0.4 s")
+	p.await("lb1", "keepmesh status", "Failover time: 0.3 s")
+	p.run("lb2", "kill -CONT $(pidof haproxy)")
+	p.add("w1", onLAN("10.0.0.13/24"))
+	p.run("w1", "dpkg --no-triggers -i keepmesh_*.deb")
+	p.costs("the third vote", 0, func() { p.follow("Optional: add a third vote") })
+	p.run("lb2", "keepmesh status --wait 80s")
 	p.outage(serviceAddress, "power loss", func() {
 		p.powerOff("lb1")
-		p.holds(serviceAddress, "lb3")
+		p.holds(serviceAddress, "lb2")
 	})
 	p.await("client", "curl -fsS -m 1 http://10.0.0.100/", "Hello from app")
 }

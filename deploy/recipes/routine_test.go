@@ -1,0 +1,47 @@
+package recipes
+
+import (
+	"fmt"
+	"os"
+	"testing"
+	"time"
+)
+
+// previousVariable names the deb of the previous release.
+const previousVariable = "KEEPMESH_PREVIOUS_PACKAGE"
+
+// Each task runs on the tutorial's pair, while a client probes the address.
+func TestRoutineWork(t *testing.T) {
+	const plannedMove = 500 * time.Millisecond
+	s := newSite(t)
+	s.canReboot = true
+	tutorial := s.withNodes("lb", 2).open("tutorial.md")
+	tutorial.follow("1. Install", "2. Join the nodes", "3. Push a configuration")
+	tutorial.steps = nil
+	p := s.open("routine.md")
+	section := func(name string, limit time.Duration) { p.costs(name, limit, func() { p.follow(name) }) }
+
+	section("Patch and reboot both hosts", plannedMove)
+	section("Add an IPv6 address", 0)
+	p.await("client", "ip address replace fd00::200/64 dev eth0 nodad && ping -c 1 -W 1 fd00::100", "1 received")
+
+	const bind = `python3 -c 'import socket; socket.socket().bind(("10.0.0.100", 8080))'`
+	if _, err := p.try("lb2", bind); err == nil {
+		t.Error("the backup can bind to the address without the setting")
+	}
+	section("Let a service bind to the floating address", 0)
+	p.run("lb2", bind)
+	section("Get debug logs", 0)
+
+	previous, err := os.ReadFile(os.Getenv(previousVariable))
+	s.must(err)
+	for _, name := range s.nodes {
+		s.must(os.WriteFile(fmt.Sprintf("/proc/%d/root/root/previous.deb", s.hosts[name].systemd.Process.Pid), previous, 0o644))
+	}
+	before := p.run("lb2", "keepmesh version")
+	p.outage(serviceAddress, "the downgrade", func() { p.follow("Downgrade") })
+	if p.run("lb2", "keepmesh version") == before {
+		t.Error("the version has not changed")
+	}
+	p.await("client", "ping -c 1 -W 1 fd00::100", "1 received")
+}
