@@ -187,6 +187,23 @@ func TestMaintenanceIsAtomic(t *testing.T) {
 	}
 }
 
+// Retrying cannot remove a directory from the place of the file.
+func TestMaintenanceIsRefusedIfItsFileIsBlocked(t *testing.T) {
+	play(t, []int{200, 100}, func(w *world) {
+		lb1 := w.node("lb1")
+		file := filepath.Join(lb1.dir, fileName)
+		_ = os.Remove(file)
+		if err := os.MkdirAll(filepath.Join(file, "other"), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		_, err := lb1.maintenance(client.Maintenance{On: true})
+		w.calm()
+		if got := w.summary(); err == nil || got != "lb1 MASTER 200, lb2 BACKUP 100" {
+			t.Errorf("%v: %s", err, got)
+		}
+	})
+}
+
 func TestMaintenanceWorksWithoutTheDisk(t *testing.T) {
 	play(t, []int{200, 100}, func(w *world) {
 		lb1 := w.node("lb1")

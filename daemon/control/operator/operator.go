@@ -34,6 +34,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/failover"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/atomicfile"
 	"github.com/keepmesh/keepmesh/internal/bell"
 	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/mesh/link"
@@ -42,8 +43,9 @@ import (
 
 // Settings are the Operator's dependencies. Log and Now may be nil.
 type Settings struct {
-	Log     *slog.Logger
-	Servers Servers // load balancing
+	WriteFile func(path string, text []byte) error // saves the state; nil for the real disk
+	Log       *slog.Logger
+	Servers   Servers // load balancing
 	// Give has the cloud providers move this node's instances to another node, or to any successor
 	// if to is empty. Each instance resigns once its provider has switched.
 	Give func(ctx context.Context, instances []string, to string) error
@@ -105,6 +107,9 @@ type Operator struct {
 
 // New returns an Operator without overrides. Open loads those of the previous run.
 func New(h host.Host, set Settings) *Operator {
+	if set.WriteFile == nil {
+		set.WriteFile = atomicfile.WriteEvenIfFull
+	}
 	set.Log = cmp.Or(set.Log, slog.New(slog.DiscardHandler))
 	if set.Peer == nil {
 		set.Peer = func() string { return "" }

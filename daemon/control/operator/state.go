@@ -295,7 +295,7 @@ func (o *Operator) setFile(file string) {
 
 func encode(s *state) ([]byte, error) { return json.MarshalIndent(s, "", "  ") }
 
-// edit changes the state. The change also takes effect if it cannot be saved, because maintenance and
+// edit changes the state. The change also takes effect if the disk cannot save it, because maintenance and
 // failovers are how an operator gets away from a broken disk. Nothing is written if nothing changes.
 func (o *Operator) edit(f func(*state)) error {
 	o.writing.Lock()
@@ -312,7 +312,9 @@ func (o *Operator) edit(f func(*state)) error {
 	if err != nil || bytes.Equal(before, after) {
 		return err
 	}
-	o.save(after)
+	if err := o.save(after); err != nil {
+		return err
+	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.state, o.rivals.best = next, nil

@@ -2,7 +2,10 @@ package operator
 
 import (
 	"errors"
+	"fmt"
 	"os"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/keepmesh/keepmesh/internal/atomicfile"
 )
@@ -13,13 +16,17 @@ const spareFileName = "operator.unsaved.json"
 // errSpareCopy stands for the error of the previous process, until the first retry.
 var errSpareCopy = errors.New("an earlier write has failed")
 
-// save writes the encoded state. If that fails, it leaves a copy that survives a restart of the
-// daemon, and run retries. The caller holds writing.
-func (o *Operator) save(encoded []byte) {
+// save writes the encoded state. If the disk fails, it leaves a copy that survives a restart of the
+// daemon, and run retries. It returns any other error, such as a directory in the file's place. The caller
+// holds writing.
+func (o *Operator) save(encoded []byte) error {
 	o.mu.Lock()
 	file, spare := o.file, o.spareFile
 	o.mu.Unlock()
-	err := atomicfile.WriteEvenIfFull(file, encoded)
+	err := o.set.WriteFile(file, encoded)
+	if err != nil && !isDiskFault(err) {
+		return fmt.Errorf("cannot save maintenance and holds: %w", err)
+	}
 	if err == nil || atomicfile.WriteEvenIfFull(spare, encoded) != nil {
 		_ = os.Remove(spare) // it is outdated, if it exists
 	}
@@ -30,6 +37,11 @@ func (o *Operator) save(encoded []byte) {
 		o.wake.Ring()
 	}
 	o.saveErr = err
+	return nil
+}
+
+func isDiskFault(err error) bool {
+	return atomicfile.IsFull(err) || errors.Is(err, unix.EROFS) || errors.Is(err, unix.EIO)
 }
 
 // saveAgain retries a failed save, and reports whether the state is on disk.
@@ -43,7 +55,7 @@ func (o *Operator) saveAgain() bool {
 	encoded, err := encode(&o.state)
 	o.mu.Unlock()
 	if err == nil {
-		o.save(encoded)
+		_ = o.save(encoded) // Unsaved keeps reporting the earlier error
 	}
 	return o.Unsaved() == ""
 }

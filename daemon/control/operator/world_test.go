@@ -18,6 +18,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/diagnose"
@@ -26,6 +28,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/atomicfile"
 	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/netif"
 	"github.com/keepmesh/keepmesh/reasoncode"
@@ -132,7 +135,7 @@ func play(t *testing.T, priorities []int, test func(w *world)) {
 
 // start starts the node's control process.
 func (n *node) start() {
-	n.op = New(n, Settings{Servers: &n.reals, Give: n.give, Last: n.last, Open: n.open, Now: n.w.clock, Fail: n.fail,
+	n.op = New(n, Settings{Servers: &n.reals, Give: n.give, Last: n.last, Open: n.open, Now: n.w.clock, Fail: n.fail, WriteFile: writeUnlessFilled,
 		Refused: func(err error) bool { return errors.Is(err, errTargetRefused) }})
 	n.orders = http.NewServeMux()
 	n.op.Orders(n.orders)
@@ -453,6 +456,15 @@ func (n *node) Call(ctx context.Context, to, path string, order, answer any) err
 		return nil
 	}
 	return json.Unmarshal(rec.Body.Bytes(), answer)
+}
+
+// writeUnlessFilled reports the obstacle that fill has created as a full disk.
+func writeUnlessFilled(path string, text []byte) error {
+	err := atomicfile.Write(path, text)
+	if _, missing := os.Stat(filepath.Join(path, "x")); err != nil && missing == nil {
+		return unix.ENOSPC
+	}
+	return err
 }
 
 // fill makes every write of the node's state file fail.
