@@ -74,11 +74,13 @@ func checkLine(t *testing.T, where, line string) bool {
 	t.Helper()
 	line, _, _ = strings.Cut(line, " #")
 	line, _, _ = strings.Cut(line, " > ")
-	line, _, _ = strings.Cut(line, " | ")
 	words, open := config.SplitCommand(strings.NewReplacer("[", "", "]", "").Replace(line))
 	if open != 0 {
 		t.Errorf("%s: `%s`: a quote %c is open", where, line, open)
 		return false
+	}
+	if pipe := slices.Index(words, "|"); pipe >= 0 {
+		words = words[:pipe]
 	}
 	if len(words) > 0 && words[0] == "sudo" {
 		words = words[1:]

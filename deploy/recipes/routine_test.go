@@ -7,9 +7,6 @@ import (
 	"time"
 )
 
-// previousVariable names the deb of the previous release.
-const previousVariable = "KEEPMESH_PREVIOUS_PACKAGE"
-
 // Each task runs on the tutorial's pair, while a client probes the address.
 func TestRoutineWork(t *testing.T) {
 	const plannedMove = 500 * time.Millisecond
@@ -33,7 +30,7 @@ func TestRoutineWork(t *testing.T) {
 	p.run("lb2", bind)
 	section("Get debug logs", 0)
 
-	previous, err := os.ReadFile(os.Getenv(previousVariable))
+	previous, err := os.ReadFile(os.Getenv(previousPackageVariable))
 	s.must(err)
 	for _, name := range s.nodes {
 		s.must(os.WriteFile(fmt.Sprintf("/proc/%d/root/root/previous.deb", s.hosts[name].systemd.Process.Pid), previous, 0o644))
