@@ -13,6 +13,8 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/core/incident"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/settings"
+	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
 // alertingService connects the delivery of alarms to the scripts and to mail.
@@ -23,7 +25,9 @@ type alertingService struct {
 
 func newAlerting(p *process) *alertingService {
 	show := func(text string) { p.sendGuardian(&ipc.Message{Verdict: &ipc.Verdict{Text: text}}) }
-	return &alertingService{alerting.New(hostAdapter{p}, alerting.Settings{Log: p.log, Node: p.node, Activity: p.activity, ShowVerdict: show}), p}
+	meshEvents := func() uint64 { return p.eventLog.Kinds()[reasoncode.KindMesh] }
+	set := alerting.Settings{Log: p.log, Node: p.node, Activity: p.activity, MeshActivity: meshEvents, ShowVerdict: show}
+	return &alertingService{alerting.New(hostAdapter{p}, set), p}
 }
 
 func (s *alertingService) service() host.Service {
@@ -72,13 +76,17 @@ func (p *process) activity() uint64 {
 	snap.Instances = nil
 	report := p.reportOf(&snap, true)
 	events := uint64(0)
-	for _, count := range p.eventLog.Kinds() {
-		events += count
+	for kind, count := range p.eventLog.Kinds() {
+		if kind != reasoncode.KindMesh {
+			events += count
+		}
 	}
 	h := fnv.New64a()
 	fmt.Fprintln(h, events, len(report.Strangers), len(report.Mute), report.WireError != "")
 	for i := range report.Alarms {
-		fmt.Fprintln(h, report.Alarms[i].Kind, report.Alarms[i].Severity)
+		if a := &report.Alarms[i]; a.Severity != status.Advice {
+			fmt.Fprintln(h, a.Kind, a.Severity)
+		}
 	}
 	return h.Sum64()
 }

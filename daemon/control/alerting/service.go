@@ -42,6 +42,9 @@ type Settings struct {
 	Node func() string // returns this node's name
 	// Activity returns a value that changes when something happens on this node. It must be cheap.
 	Activity func() uint64
+	// MeshActivity is the same for changes of the membership. Every node sees those itself, so it is not
+	// gossiped.
+	MeshActivity func() uint64
 	// ShowVerdict gets each change of the verdict, as a sentence.
 	ShowVerdict func(string)
 }
@@ -79,7 +82,7 @@ type Service struct {
 	readyAt  time.Time
 	tracker  incident.Tracker
 	pacer    incident.Pacer
-	activity map[string]uint64 // of each member, at the last step
+	activity map[string]uint64 // of each member, and of the mesh under "", at the last step
 
 	shownVerdict string
 }
@@ -143,7 +146,7 @@ func (s *Service) step() time.Duration {
 		return idleTick
 	}
 	s.exchange(members) // first, because a new reporter must know what its predecessor has sent
-	activity := map[string]uint64{}
+	activity := map[string]uint64{"": s.set.MeshActivity()}
 	for _, m := range members {
 		activity[m.Name] = m.Activity
 	}
@@ -183,8 +186,10 @@ func (s *Service) elect() (members []incident.Member, isReporter bool) {
 	s.members, s.isReporter = members, self.IsReporter
 	s.mu.Unlock()
 
-	value, _ := json.Marshal(self)       // its fields cannot fail
-	_ = s.host.Publish(gossipKey, value) // it fails without a mesh, where nobody needs it
+	if self.IsReady || s.ctx.Err() != nil { // nodes that start together have enough to gossip
+		value, _ := json.Marshal(self)       // its fields cannot fail
+		_ = s.host.Publish(gossipKey, value) // it fails without a mesh, where nobody needs it
+	}
 	return members, self.IsReporter
 }
 

@@ -76,7 +76,7 @@ func (c *cluster) with(do func()) {
 func (c *cluster) start(name string) {
 	n := &node{c: c, name: name, gossip: map[string][]byte{}, mux: http.NewServeMux()}
 	show := func(text string) { c.with(func() { n.verdict = text }) }
-	n.Service = New(n, Settings{ShowVerdict: show, Log: slog.New(slog.NewTextHandler(n, nil)), Node: func() string { return name }, Activity: func() (count uint64) {
+	n.Service = New(n, Settings{ShowVerdict: show, Log: slog.New(slog.NewTextHandler(n, nil)), Node: func() string { return name }, MeshActivity: func() uint64 { return 0 }, Activity: func() (count uint64) {
 		c.with(func() { count = c.activity })
 		return count
 	}})

@@ -97,8 +97,8 @@ func TestPollsBackOffWithTheSize(t *testing.T) {
 	}{
 		{Poll{Nodes: 2, Instances: 1}, FastPoll, 40 * time.Second},
 		{Poll{Nodes: 2, Instances: 1, IsWatching: true}, FastPoll, FastPoll},
-		{Poll{Nodes: 50, Instances: 1}, 2500 * time.Millisecond, 500 * time.Second},
-		{Poll{Nodes: 50, Instances: 1, HasOpen: true}, 2500 * time.Millisecond, maxOpenPoll},
+		{Poll{Nodes: 50, Instances: 1}, 5 * time.Second, 500 * time.Second},
+		{Poll{Nodes: 50, Instances: 1, HasOpen: true}, 5 * time.Second, maxOpenPoll},
 		{Poll{Nodes: 50, Instances: 1000}, maxBusyPoll, maxIdlePoll},
 	} {
 		var p Pacer

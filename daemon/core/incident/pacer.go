@@ -43,7 +43,7 @@ func (p *Pacer) Polled(now time.Time, poll Poll) {
 	const instancesPerReport = 10 // so many instances cost as much as the rest of a node's report
 	reports := time.Duration(max(poll.Nodes, 1) * (1 + poll.Instances/instancesPerReport))
 	p.last = now
-	p.busy = min(max(reports*50*time.Millisecond, FastPoll), maxBusyPoll)
+	p.busy = min(max(reports*100*time.Millisecond, FastPoll), maxBusyPoll)
 	limit := min(max(reports*10*time.Second, minIdlePoll), maxIdlePoll)
 	switch {
 	case poll.IsWatching:

@@ -31,6 +31,7 @@ type Tracker struct {
 // track is the recent history of one key.
 type track struct {
 	isPresent bool
+	isNote    bool      // it is not worth extra polls, which on a busy cluster would cause more notes
 	since     time.Time // when isPresent last changed
 	// differsSince is since when the condition has differed from its entry; zero if it does not.
 	differsSince time.Time
@@ -65,11 +66,11 @@ func (t *Tracker) Step(l *Ledger, in *Input) (added, lost []Message) {
 			next = x.absent(&entry, in)
 		}
 		// An alarm that has just gone unannounced may be flapping, which only frequent polls can see.
-		t.isWatching = t.isWatching || !x.isPresent && x.sightings > 0 && !entry.IsOpen && in.Now.Sub(x.since) < flapWatch
+		t.isWatching = t.isWatching || !x.isPresent && !x.isNote && x.sightings > 0 && !entry.IsOpen && in.Now.Sub(x.since) < flapWatch
 		if next.isNeeded {
 			next.key = key
 			changes = append(changes, next)
-			t.isWatching = t.isWatching || next.wait > 0 && next.wait <= minFlapQuiet
+			t.isWatching = t.isWatching || !x.isNote && next.wait > 0 && next.wait <= minFlapQuiet
 		}
 	}
 	for _, batch := range dueBatches(changes) {
@@ -114,6 +115,8 @@ func (t *Tracker) record(l *Ledger, in *Input) {
 		x.record(c != nil && !c.IsExcused, in.Now)
 		if c != nil && c.IsExcused {
 			x.since = in.Now
+		} else if c != nil {
+			x.isNote = c.Severity == status.Advice && l.Entries[key].Severity.Code() == 0
 		}
 		if !x.isPresent && !l.Entries[key].IsOpen && len(x.starts)+len(x.opened) == 0 {
 			delete(t.tracks, key)

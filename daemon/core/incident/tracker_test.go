@@ -113,6 +113,11 @@ func TestShortAlarmsAndNotesSendNothing(t *testing.T) {
 			t.Error("polls would be too rare to see an alarm flap")
 		}
 	}
+	w.show(time.Minute)
+	w.show(FastPoll, withSeverity(expires, status.Advice))
+	if w.tracker.IsWatching() {
+		t.Error("a note causes extra polls")
+	}
 	w.show(time.Hour, withSeverity(expires, status.Advice))
 	if len(w.messages) != 1 {
 		t.Errorf("the journal gets %v, want only the note", w.messages)
