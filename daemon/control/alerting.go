@@ -25,7 +25,7 @@ type alertingService struct {
 
 func newAlerting(p *process) *alertingService {
 	show := func(text string) { p.sendGuardian(&ipc.Message{Verdict: &ipc.Verdict{Text: text}}) }
-	meshEvents := func() uint64 { return p.eventLog.Kinds()[reasoncode.KindMesh] }
+	meshEvents := func() uint32 { return uint32(p.eventLog.Kinds()[reasoncode.KindMesh]) }
 	set := alerting.Settings{Log: p.log, Node: p.node, Activity: p.activity, MeshActivity: meshEvents, ShowVerdict: show}
 	return &alertingService{alerting.New(hostAdapter{p}, set), p}
 }
@@ -71,7 +71,7 @@ func mailSender(set *settings.Mail) alerting.Sender {
 
 // activity returns a hash of this node's event count and own alarms. It does not query the vrrp
 // process, and its cost does not depend on the number of instances.
-func (p *process) activity() uint64 {
+func (p *process) activity() uint32 {
 	snap := p.snapshots.Latest()
 	snap.Instances = nil
 	report := p.reportOf(&snap, true)
@@ -81,12 +81,12 @@ func (p *process) activity() uint64 {
 			events += count
 		}
 	}
-	h := fnv.New64a()
+	h := fnv.New32a()
 	fmt.Fprintln(h, events, len(report.Strangers), len(report.Mute), report.WireError != "")
 	for i := range report.Alarms {
 		if a := &report.Alarms[i]; a.Severity != status.Advice {
 			fmt.Fprintln(h, a.Kind, a.Severity)
 		}
 	}
-	return h.Sum64()
+	return h.Sum32()
 }

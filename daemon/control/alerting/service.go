@@ -30,7 +30,7 @@ const (
 	startDelay = 8 * time.Second
 	// idleTick is how often an idle node checks for activity.
 	idleTick = 5 * time.Second
-	// pollTimeout allows for a second query with long timeouts.
+	// pollTimeout exceeds the long timeouts of a query, and of its repeat after a failover.
 	pollTimeout = 10 * time.Second
 	// largePoll is the number of instances on all nodes from which a poll takes noticeable memory.
 	largePoll = 500
@@ -41,10 +41,10 @@ type Settings struct {
 	Log  *slog.Logger
 	Node func() string // returns this node's name
 	// Activity returns a value that changes when something happens on this node. It must be cheap.
-	Activity func() uint64
+	Activity func() uint32
 	// MeshActivity is the same for changes of the membership. Every node sees those itself, so it is not
 	// gossiped.
-	MeshActivity func() uint64
+	MeshActivity func() uint32
 	// ShowVerdict gets each change of the verdict, as a sentence.
 	ShowVerdict func(string)
 }
@@ -82,7 +82,7 @@ type Service struct {
 	readyAt  time.Time
 	tracker  incident.Tracker
 	pacer    incident.Pacer
-	activity map[string]uint64 // of each member, and of the mesh under "", at the last step
+	activity map[string]uint32 // of each member, and of the mesh under "", at the last step
 
 	shownVerdict string
 }
@@ -146,7 +146,7 @@ func (s *Service) step() time.Duration {
 		return idleTick
 	}
 	s.exchange(members) // first, because a new reporter must know what its predecessor has sent
-	activity := map[string]uint64{"": s.set.MeshActivity()}
+	activity := map[string]uint32{"": s.set.MeshActivity()}
 	for _, m := range members {
 		activity[m.Name] = m.Activity
 	}
@@ -198,7 +198,7 @@ func (s *Service) poll(members []incident.Member) {
 	ctx, cancel := context.WithTimeout(s.ctx, pollTimeout)
 	defer cancel()
 	began := time.Now()
-	now := host.StatusForDecision(ctx, s.host)
+	now := s.host.Status(host.WithLongTimeouts(ctx)) // or each busy node would be probed and reported
 	if ctx.Err() != nil {
 		return // it shows this node's shutdown or stall, and nothing about the others
 	}

@@ -31,7 +31,7 @@ type cluster struct {
 	nodes     map[string]*node // those that run
 	dirs      map[string]string
 	alarms    []status.Alarm
-	activity  uint64
+	activity  uint32
 	polls     int
 	isSplit   bool     // no node reaches another
 	broken    []string // the nodes on which the program fails
@@ -76,7 +76,7 @@ func (c *cluster) with(do func()) {
 func (c *cluster) start(name string) {
 	n := &node{c: c, name: name, gossip: map[string][]byte{}, mux: http.NewServeMux()}
 	show := func(text string) { c.with(func() { n.verdict = text }) }
-	n.Service = New(n, Settings{ShowVerdict: show, Log: slog.New(slog.NewTextHandler(n, nil)), Node: func() string { return name }, MeshActivity: func() uint64 { return 0 }, Activity: func() (count uint64) {
+	n.Service = New(n, Settings{ShowVerdict: show, Log: slog.New(slog.NewTextHandler(n, nil)), Node: func() string { return name }, MeshActivity: func() uint32 { return 0 }, Activity: func() (count uint32) {
 		c.with(func() { count = c.activity })
 		return count
 	}})

@@ -13,6 +13,11 @@ type longTimeoutsKey struct{}
 // it gives up within a fraction of a second, which suits a display but not a decision.
 func HasLongTimeouts(ctx context.Context) bool { return ctx.Value(longTimeoutsKey{}) != nil }
 
+// WithLongTimeouts makes HasLongTimeouts true, for a caller that is in no hurry.
+func WithLongTimeouts(ctx context.Context) context.Context {
+	return context.WithValue(ctx, longTimeoutsKey{}, true)
+}
+
 // StatusForDecision returns the status on which to plan or refuse an operation. If a node that may
 // be alive has missed the usual timeouts, all nodes are queried again with long ones.
 func StatusForDecision(ctx context.Context, h Host) status.Status {
@@ -20,7 +25,7 @@ func StatusForDecision(ctx context.Context, h Host) status.Status {
 	if !hasSlowNode(&s) {
 		return s
 	}
-	return h.Status(context.WithValue(ctx, longTimeoutsKey{}, true))
+	return h.Status(WithLongTimeouts(ctx))
 }
 
 // hasSlowNode reports whether the state of an instance is unknown on a node that is not known to be

@@ -18,7 +18,7 @@ type Member struct {
 	IsWitness  bool   `json:"w,omitempty"`
 	Ledger     uint64 `json:"l,omitempty"` // the hash of its ledger
 	// Activity changes whenever something happens on the node that may start or end an alarm.
-	Activity uint64 `json:"a,omitempty"`
+	Activity uint32 `json:"a,omitempty"`
 }
 
 // Reporter returns the name of the member that polls the status, or "" if none is ready. Each side
