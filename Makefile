@@ -62,7 +62,8 @@ quick: format ## the tests that need no root and no waiting; run them before eac
 	$(GO) test -short ./vrrp/lease ./vrrp/veto ./vrrp/heir ./vrrp/timing ./daemon/core/grace ./vrrp/succession ./vrrp/lanprobe
 	$(GO) test ./vrrp/pair ./vrrp/dispute ./vrrp/vacancy ./vrrp/outdated ./daemon/core/conntable ./daemon/inforce ./daemon/control/push ./daemon/control/preemption
 	$(GO) test -run 'Error|MadeApart|FrozenHolder|ToAPair' ./daemon/guardian/node ./daemon/control ./daemon/control/cluster ./daemon/control/balance ./daemon/control/operator
-	$(GO) test -run 'Promote|FailedRun|AStop|Returning|Dispute' ./vrrp/meshspeaker ./daemon/control/notify ./daemon/control/track ./daemon/control/connections
+	$(GO) test -run 'Promote|FailedRun|AStop|Returning|Dispute|SlowCopy' ./vrrp/meshspeaker ./daemon/control/notify ./daemon/control/track ./daemon/control/connections
+	$(GO) test -skip 'Converges|Injected' ./daemon/core/mover ./daemon/control/cloud/traffic
 	$(GO) test -short -run '^TestSearch$$|Pair|Recovered|Holder|Successor|Priorities|Doubt|LosesTheMesh' ./daemon/sim
 
 recipes: package ## run the tutorial, the recipes and the Ansible role on systemd hosts in namespaces; needs root
