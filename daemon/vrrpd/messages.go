@@ -89,22 +89,30 @@ func (p *process) readEvents() {
 			p.speaker.ResignForCrashed(m.Farewell.Instances)
 		case m.Override != nil:
 			p.override(m.Override)
-		case m.AutoLease != nil:
-			p.votes.autoDuration = m.AutoLease.Duration
-			p.votes.setPolicy(&p.cfg)
-		case m.Speeds != nil:
-			p.votes.receiveSpeeds(m.Speeds)
-		case m.ConfigUnconfirmed != nil:
-			p.speaker.SetUnconfirmed(m.ConfigUnconfirmed.On)
-		case m.FailingHolders != nil:
-			p.speaker.SetFailingHolders(m.FailingHolders.Instances)
-		case m.ConfigStanding != nil:
-			p.setStanding(m.ConfigStanding)
-		case m.Probing != nil:
-			p.setProbing(m.Probing)
-		case m.Voters != nil:
-			p.votes.receiveVoters(m.Voters, &p.cfg)
+		default:
+			p.learnOfCluster(m)
 		}
+	}
+}
+
+// learnOfCluster takes what the control process has found out about the other nodes and the LAN.
+func (p *process) learnOfCluster(m *ipc.Message) {
+	switch {
+	case m.AutoLease != nil:
+		p.votes.autoDuration = m.AutoLease.Duration
+		p.votes.setPolicy(&p.cfg)
+	case m.Speeds != nil:
+		p.votes.receiveSpeeds(m.Speeds)
+	case m.ConfigUnconfirmed != nil:
+		p.speaker.SetUnconfirmed(m.ConfigUnconfirmed.On)
+	case m.FailingHolders != nil:
+		p.speaker.SetFailingHolders(m.FailingHolders.Instances)
+	case m.ConfigStanding != nil:
+		p.setStanding(m.ConfigStanding)
+	case m.Probing != nil:
+		p.setProbing(m.Probing)
+	case m.Voters != nil:
+		p.votes.receiveVoters(m.Voters, &p.cfg)
 	}
 }
 
