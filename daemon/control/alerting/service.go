@@ -30,6 +30,9 @@ const (
 	startDelay = 8 * time.Second
 	// idleTick is how often an idle node checks for activity.
 	idleTick = 5 * time.Second
+	// A check reads the gossip of all members, so all but the reporter check less often in a large cluster.
+	tickPerMember = 400 * time.Millisecond
+	maxIdleTick   = 20 * time.Second
 	// pollTimeout exceeds the long timeouts of a query, and of its repeat after a failover.
 	pollTimeout = 10 * time.Second
 	// largePoll is the number of instances on all nodes from which a poll takes noticeable memory.
@@ -143,7 +146,10 @@ func (s *Service) step() time.Duration {
 	if !isReporter {
 		s.tracker, s.pacer = incident.Tracker{}, incident.Pacer{}
 		s.followVerdict(incident.Reporter(members))
-		return idleTick
+		if !members[0].IsReady {
+			return idleTick
+		}
+		return min(max(idleTick, time.Duration(len(members))*tickPerMember), maxIdleTick)
 	}
 	s.exchange(members) // first, because a new reporter must know what its predecessor has sent
 	activity := map[string]uint32{"": s.set.MeshActivity()}

@@ -8,6 +8,7 @@ const FastPoll = 2 * time.Second
 // Bounds of the other intervals, which grow with the size of the cluster.
 const (
 	maxBusyPoll = 15 * time.Second
+	followUp    = 15 * time.Second // after an interval this long, the cluster counts as idle
 	minIdlePoll = 40 * time.Second
 	maxOpenPoll = 2 * time.Minute
 	maxIdlePoll = 30 * time.Minute
@@ -50,6 +51,9 @@ func (p *Pacer) Polled(now time.Time, poll Poll) {
 		limit = p.busy
 	case poll.HasOpen:
 		limit = min(limit/2, maxOpenPoll)
+	}
+	if p.interval >= followUp {
+		p.interval = limit
 	}
 	const growth = 4 // the first few polls find the alarms that follow an event with a delay
 	p.interval = min(max(growth*p.interval, p.busy), limit)
