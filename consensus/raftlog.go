@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/keepmesh/keepmesh/internal/logalarm"
 	"github.com/keepmesh/keepmesh/internal/throttle"
 )
 
@@ -27,7 +28,7 @@ func (n *Node) raftLog(name string) hclog.Logger {
 }
 
 func (l *raftLogger) Log(raftLevel hclog.Level, msg string, args ...any) {
-	level := slog.LevelDebug
+	level := logalarm.LevelLibrary
 	if raftLevel >= hclog.Error && !isRoutine(msg, args) {
 		level = slog.LevelWarn
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/keepmesh/keepmesh/internal/logalarm"
 	"github.com/keepmesh/keepmesh/internal/throttle"
 )
 
@@ -31,8 +32,8 @@ func (w *logWriter) Write(line []byte) (int, error) {
 	case isError && !isRoutine(text):
 		kind, _, _ := strings.Cut(text, ":") // a sender can vary the rest
 		w.quiet.Log(w.log, slog.LevelWarn, withoutDigits(kind), "gossip error", "err", text)
-	case w.log.Enabled(context.Background(), slog.LevelDebug):
-		w.quiet.Log(w.log, slog.LevelDebug, withoutDigits(text), "gossip: "+text)
+	case w.log.Enabled(context.Background(), logalarm.LevelLibrary):
+		w.quiet.Log(w.log, logalarm.LevelLibrary, withoutDigits(text), "gossip: "+text)
 	}
 	return len(line), nil
 }

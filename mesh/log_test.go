@@ -7,11 +7,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmesh/keepmesh/internal/logalarm"
 	"github.com/keepmesh/keepmesh/internal/throttle"
 )
 
 func TestMemberlistIsLoggedOnlyAtDebugLevel(t *testing.T) {
-	for level, want := range map[slog.Level]int{slog.LevelInfo: 1, slog.LevelDebug: 2} {
+	for level, want := range map[slog.Level]int{slog.LevelInfo: 1, slog.LevelDebug: 1, logalarm.LevelLibrary: 2} {
 		var out strings.Builder
 		w := &logWriter{slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: level})), throttle.New(time.Minute)}
 		fmt.Fprintln(w, "[WARN] memberlist: Refuting an alive message for '5b043ffdde87'")

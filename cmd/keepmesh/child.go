@@ -13,6 +13,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/privileges"
 	"github.com/keepmesh/keepmesh/daemon/realtime"
 	"github.com/keepmesh/keepmesh/daemon/vrrpd"
+	"github.com/keepmesh/keepmesh/internal/logalarm"
 )
 
 // The descriptors that the guardian passes to a child.
@@ -157,8 +158,11 @@ func (o logOptions) open(process string) (*logsink.Sink, error) {
 		file = logsink.FileFor(file, process)
 	}
 	level := slog.LevelInfo
-	if o.Detail {
+	switch {
+	case o.Detail && o.Keepalived:
 		level = slog.LevelDebug
+	case o.Detail:
+		level = logalarm.LevelLibrary
 	}
 	sink, err := logsink.Open(logsink.Options{
 		Ident: ident, Level: level, Console: o.Console, Syslog: o.Syslog, Facility: o.Facility, File: file,

@@ -22,7 +22,7 @@ func (h *handler) Enabled(_ context.Context, l slog.Level) bool { return l >= h.
 // Handle implements slog.Handler. It never fails and never waits.
 func (h *handler) Handle(_ context.Context, r slog.Record) error {
 	e := h.sink.pool.Get().(*entry)
-	e.time, e.level = r.Time, r.Level
+	e.time, e.level = r.Time, max(r.Level, slog.LevelDebug) // lower levels have no name
 	e.body = appendOneLine(e.body[:0], r.Message)
 	e.body = append(e.body, h.attrs...)
 	r.Attrs(func(a slog.Attr) bool {
