@@ -129,7 +129,7 @@ func TestWhichAdvertsAreIgnored(t *testing.T) {
 func TestOvertakenAdvertOfAConcededRivalIsIgnored(t *testing.T) {
 	s := successor(pair.Gone)
 	s.Notice(meeting, holder, meeting, true)
-	if !s.Released(meeting, holder) || s.IsOpen() {
+	if !s.Released(meeting, holder, meeting) || s.IsOpen() {
 		t.Fatal("the concession has not ended the dispute")
 	}
 	if !s.Ignores(meeting.Add(5*ms), holderIP, time.Second, true) {

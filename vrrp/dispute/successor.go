@@ -53,8 +53,9 @@ type Successor struct {
 	probeAt    vrrp.Instant // when the LAN is probed next; 0: never
 	probePause time.Duration
 
-	conceded   netip.Addr // the source of the last rival that has conceded
-	concededAt vrrp.Instant
+	conceded     netip.Addr // the source of the last rival that has conceded
+	concededAt   vrrp.Instant
+	concededSent vrrp.Instant // the same moment on its own clock
 }
 
 func (s *Successor) find(node veto.NodeID) *rival {
@@ -82,18 +83,27 @@ func (s *Successor) Forget(gone func(Advert) bool) {
 	s.rivals = slices.DeleteFunc(s.rivals, func(r rival) bool { return gone(r.Advert) })
 }
 
-// Released records that a member does not hold the addresses. It reports whether that ends a time in
-// which both nodes may have held them.
-func (s *Successor) Released(now vrrp.Instant, node veto.NodeID) (won bool) {
+// Released records that a member does not hold the addresses, as of sent on its own clock. It reports
+// whether that ends a time in which both nodes may have held them.
+func (s *Successor) Released(now vrrp.Instant, node veto.NodeID, sent vrrp.Instant) (won bool) {
 	r := s.find(node)
 	if r == nil {
 		return false
 	}
 	if r.provenAt != 0 && now.Sub(r.provenAt) < contestTime {
 		s.conceded, s.concededAt = r.Source, now
+		s.concededSent = sent
 	}
 	s.Forget(func(a Advert) bool { return a.Node == node })
 	return s.holds
+}
+
+// Advertised takes the sender's time of an advert. One from after a concession is a preemption, as by a
+// node that has rebooted, and must not be mistaken for a late one.
+func (s *Successor) Advertised(source netip.Addr, sent vrrp.Instant) {
+	if source == s.conceded && sent > s.concededSent {
+		s.conceded = netip.Addr{}
+	}
 }
 
 // TookOver starts a term as MASTER, whose first probes are due at probeAt. cutOff says that the gateway

@@ -138,6 +138,9 @@ func (s *Speaker) admitRival(now vrrp.Instant, in *instance, a speaker.Advert) b
 		return true
 	}
 	if veto.Outranks(a.Priority, a.Source, in.Priority, in.Source) {
+		if p := s.peerLink.peer(a.Node); p != nil {
+			in.successor.Advertised(a.Source, p.lastSent)
+		}
 		ignored := in.successor.Ignores(now, a.Source, in.Config.AdvertInterval, s.mayInsist(in))
 		s.schedule(in)
 		return !ignored
@@ -258,7 +261,7 @@ func (s *Speaker) judgeNotice(now vrrp.Instant, in *instance, p *peer, notice di
 // rivalReleased records that a member does not hold. If both nodes may have held, this one announces
 // that it has stayed, and the result is true.
 func (s *Speaker) rivalReleased(now vrrp.Instant, in *instance, p *peer) (won bool) {
-	if !in.successor.Released(now, p.Node) {
+	if !in.successor.Released(now, p.Node, p.lastSent) {
 		return false
 	}
 	s.applyCutOff(now, in)

@@ -34,3 +34,27 @@ func TestDisputeProbesTheRivalOnce(t *testing.T) {
 		t.Errorf("got probes of %v, want one of the rival", atHolder.probes)
 	}
 }
+
+// A rebooted holder answers the notice as a backup, and preempts a moment later.
+func TestDisputeEndsBeforeAPreemption(t *testing.T) {
+	holder, _, _, _ := takenOver(t)
+	in := holder.lookup(0)
+	p := holder.peerLink.peers[0]
+	now := speaker.Now()
+	in.successor = dispute.Successor{}
+	in.successor.Followed(dispute.Advert{Node: p.Node, Source: other, Priority: 200, Sent: now})
+	in.successor.TookOver(now, false)
+	in.successor.Probed(now, pair.Gone)
+	in.successor.Notice(now, p.Node, now, true)
+	p.lastSent = now
+	holder.rivalReleased(now, in, p)
+	advert := speaker.Advert{Wire: vrrp.Mesh, Node: p.Node, Source: other, Priority: 200}
+	p.lastSent = now.Add(-time.Millisecond)
+	if holder.admitRival(now, in, advert) {
+		t.Error("an advert from before the release is obeyed")
+	}
+	p.lastSent = now.Add(time.Millisecond)
+	if !holder.admitRival(now, in, advert) {
+		t.Error("an advert from after the release is ignored")
+	}
+}
