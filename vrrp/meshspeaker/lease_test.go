@@ -226,7 +226,7 @@ func TestAddedAddressIsHeldWhenItIsLeased(t *testing.T) {
 
 func TestNodeWithoutThePolicyRespectsALease(t *testing.T) {
 	c := newCourt(t, 1, vip)
-	c.until("a holder", c.is(0, vrrp.Active), 0, 2, 1)
+	c.until("a holder", c.is(0, vrrp.Active), 0, 2) // after a stall, node 1 could claim the lease first
 	s := c.nodes[1]
 	in := s.lookup(0)
 	inst := *in.settings

@@ -142,9 +142,12 @@ func TestTheLastNodeNeedsForceAndHoldsNothingIfStrict(t *testing.T) {
 func TestMaintenanceIsAtomic(t *testing.T) {
 	const before = "lb1 MASTER 200, lb2 BACKUP 100"
 	for name, fail := range map[string]func(*node) (undoFault func()){
-		"load balancing":     func(n *node) func() { n.reals.err = errors.New("no room"); return func() { n.reals.err = nil } },
+		"load balancing": func(n *node) func() {
+			n.reals.fail(errors.New("no room"), nil)
+			return func() { n.reals.fail(nil, nil) }
+		},
 		"the vrrp process":   func(n *node) func() { n.w.change(func() { n.hung = true }); return func() { n.hung = false } },
-		"the disk afterward": func(n *node) func() { n.reals.full = n.fill; n.reals.err = errors.New("no room"); return n.room },
+		"the disk afterward": func(n *node) func() { n.reals.fail(errors.New("no room"), n.fill); return n.room },
 	} {
 		play(t, []int{200, 100}, func(w *world) {
 			lb1 := w.node("lb1")
@@ -158,7 +161,7 @@ func TestMaintenanceIsAtomic(t *testing.T) {
 			w.mu.Lock()
 			undoFault()
 			w.mu.Unlock()
-			lb1.reals.err, lb1.reals.full = nil, nil
+			lb1.reals.fail(nil, nil)
 			w.calm()
 			if got := w.summary(); got != before {
 				t.Errorf("%s: %v\n%s", name, err, got)

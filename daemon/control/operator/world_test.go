@@ -554,6 +554,13 @@ type servers struct {
 	full    func() // called at the start of Drain
 }
 
+// fail makes drains return err, after calling full unless that is nil.
+func (s *servers) fail(err error, full func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.err, s.full = err, full
+}
+
 func (s *servers) Has(a string) bool { return slices.Contains(s.has, a) }
 
 func (s *servers) CheckDrain(context.Context, []string) error { return nil }

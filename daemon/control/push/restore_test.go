@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/inforce"
@@ -20,7 +21,10 @@ func (n *node) backUp() (restore func()) {
 	if err := os.CopyFS(filepath.Join(dir, "config"), archive); err != nil {
 		n.w.t.Fatal(err)
 	}
-	return func() { n.dir = dir }
+	return func() {
+		synctest.Wait() // the world's guardian may be reading the old directory
+		n.dir = dir
+	}
 }
 
 // formAgain gives the nodes, which are off, a new cluster with an empty log.

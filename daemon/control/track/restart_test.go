@@ -19,7 +19,7 @@ func TestAnInheritedCheckKeepsItsScheduleAndAddresses(t *testing.T) {
 	}
 	defer server.Close()
 	port := netip.MustParseAddrPort(server.Addr().String()).Port()
-	cfgs := []ScriptConfig{{ID: "script:web", Interval: time.Hour, URL: &probe.EndpointConfig{URL: fmt.Sprintf("tcp://a..invalid:%d", port)}}}
+	cfgs := []ScriptConfig{{ID: "script:web", Interval: time.Hour, URL: &probe.EndpointConfig{URL: fmt.Sprintf("http://a..invalid:%d/", port)}}}
 	saved := restart.Script{ID: "script:web", Counter: 1, NextIn: time.Minute, Addresses: []netip.Addr{netip.MustParseAddr("127.0.0.1")}}
 	inherit := func(saved restart.Script) *Tracker {
 		tracker := NewTracker(nil, nil, func(string, bool, string) {})
