@@ -131,6 +131,8 @@ func (t takeover) forward() error {
 	case isInPlace:
 		result = "keepmesh already runs as keepalived.service; changes to the unit apply at its next start"
 		err = t.writeAndReload(files)
+	case h.unit == keepmeshUnit && h.pid != "":
+		err = t.renameOrRestart(h)
 	default:
 		err = t.restartAsKeepmesh(h, files)
 	}

@@ -173,12 +173,5 @@ func (t takeover) writeHostNotes(h hostState) {
 		notes = append(notes, manualUnit+" no longer applies, and gets the suffix "+disabledSuffix)
 	}
 	writeNotes(t.out, notes)
-	writeSELinuxNote(t.out, t.root+"/sys/fs/selinux/enforce")
-}
-
-// writeSELinuxNote prints a note if the given file of selinuxfs says that SELinux is enforcing.
-func writeSELinuxNote(w io.Writer, enforce string) {
-	if text, _ := os.ReadFile(enforce); strings.TrimSpace(string(text)) == "1" { // there is no file without SELinux
-		fmt.Fprintln(w, "note: keepmesh has no SELinux policy, so it runs unconfined where keepalived may be confined")
-	}
+	writeSELinuxNote(t.out, t.root+selinuxEnforceFile)
 }

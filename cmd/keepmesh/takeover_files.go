@@ -124,6 +124,9 @@ func (t takeover) current(files hostFiles) (state hostFiles) {
 
 // write creates, replaces and deletes files. It stops at the first error.
 func (t takeover) write(files hostFiles) error {
+	if err := t.labelUnitDirectory(files); err != nil {
+		return err
+	}
 	for _, change := range files {
 		if t.read(change.path) == change.file {
 			continue
@@ -188,7 +191,7 @@ func (t takeover) filesForKeepmesh(h hostState) (files hostFiles) {
 	if !t.hasOperatorUnit() {
 		t.removeGenerated(&files, operatorUnit)
 	}
-	return files
+	return append(files, t.withoutTemporaryUnits()...)
 }
 
 // hasOperatorUnit reports whether the operator has replaced the main file of keepalived.service. 99a53bb9
@@ -249,5 +252,5 @@ func (t takeover) filesForKeepalived() (files hostFiles) {
 		}
 	}
 	files.remove(optionsCopy)
-	return files
+	return append(files, t.withoutTemporaryUnits()...)
 }

@@ -49,11 +49,19 @@ func (t takeover) readHost() (h hostState, err error) {
 	if h.unit != "" {
 		h.pid, h.isKeepmesh = t.daemonOf(h.unit, h.isKeepmesh)
 	}
-	if line, _ := os.ReadFile(t.root + "/proc/" + h.pid + "/cmdline"); h.unit == keepalivedUnit && h.pid != "" && len(line) > 0 {
-		args = strings.Split(strings.TrimSuffix(string(line), "\x00"), "\x00")[1:]
+	if running, isKnown := t.keepalivedArguments(h.pid); isKnown && h.unit == keepalivedUnit {
+		args = running
 	}
 	h.options, err = keepalivedOptions(args)
 	return h, err
+}
+
+// keepalivedArguments returns the arguments of a process, unless it is gone or was started as `keepmesh run`.
+func (t takeover) keepalivedArguments(pid string) (args []string, isKnown bool) {
+	line, _ := os.ReadFile(t.root + "/proc/" + cmp.Or(pid, "0") + "/cmdline") // an error leaves no line
+	args = strings.Split(strings.TrimSuffix(string(line), "\x00"), "\x00")[1:]
+	isRun := len(args) > 0 && args[0] == "run"
+	return args, len(line) > 0 && !isRun
 }
 
 // daemonOf returns a unit's main process, and whether that is keepmesh. If it is neither daemon, such as

@@ -132,8 +132,8 @@ func (t takeover) removeStalePIDFiles(options *keepalivedFlags) {
 	}
 }
 
-// stopAndWrite stops both units first. No unit may run while it gains an alias: on reloading, systemd
-// would give one unit the saved state of the other.
+// stopAndWrite stops both units first. If two loaded units become one, systemd gives it the saved state
+// of either on reloading.
 func (t takeover) stopAndWrite(files hostFiles) error {
 	// One of the units may not exist, which systemctl reports as an error.
 	err := t.run("stop", alone, keepalivedUnit, keepmeshUnit)

@@ -257,6 +257,26 @@ func TestUpgradeConvertsAnEarlierSwitchWithoutAStop(t *testing.T) {
 	}
 }
 
+func TestTakeoverLabelsItsDirectoryBeforeItWritesAUnit(t *testing.T) {
+	h := newHost(t, "")
+	h.put(selinuxEnforceFile, hostFile{text: "1", mode: 0o644})
+	original := h.files()
+	relabel := errors.New("executable file not found")
+	h.command = func(program string, args ...string) (string, error) {
+		if program != "restorecon" {
+			return h.handle(program, args...)
+		}
+		if h.exists(unitCopy) {
+			t.Error("the unit was written before its directory had a label")
+		}
+		return "", relabel
+	}
+	h.expect(t, h.forward(), "install policycoreutils", "keepalived", 1)
+	h.expectFiles(t, original)
+	relabel = nil
+	h.expect(t, h.forward(), "", "keepmesh", 2)
+}
+
 func TestTakeoverKeepsTheOperatorsUnitAndPolicy(t *testing.T) {
 	h := newHost(t, "")
 	h.expect(t, h.forward(), "", "keepmesh", 1)

@@ -222,6 +222,18 @@ func (s *site) run(name, command string) string {
 	return out
 }
 
+// write creates a file on a host. It is executable if it starts with #!.
+func (s *site) write(name, path, text string) {
+	s.t.Helper()
+	path = fmt.Sprintf("/proc/%d/root%s", s.hosts[name].systemd.Process.Pid, path)
+	mode := os.FileMode(0o644)
+	if strings.HasPrefix(text, "#!") {
+		mode = 0o755
+	}
+	s.must(os.MkdirAll(filepath.Dir(path), 0o755))
+	s.must(os.WriteFile(path, []byte(text), mode))
+}
+
 // await repeats a command until it succeeds and prints a text.
 func (s *site) await(name, command, text string) {
 	s.t.Helper()

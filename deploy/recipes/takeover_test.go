@@ -2,9 +2,7 @@ package recipes
 
 import (
 	"cmp"
-	"fmt"
 	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -69,15 +67,9 @@ func (h loneHost) fails(command, text string) {
 	}
 }
 
-// write creates a file, which is executable if it starts with #!.
 func (h loneHost) write(name, text string) {
 	h.t.Helper()
-	path, mode := fmt.Sprintf("/proc/%d/root%s", h.hosts["lb1"].systemd.Process.Pid, name), os.FileMode(0o644)
-	if strings.HasPrefix(text, "#!") {
-		mode = 0o755
-	}
-	h.must(os.MkdirAll(filepath.Dir(path), 0o755))
-	h.must(os.WriteFile(path, []byte(text), mode))
+	h.site.write("lb1", name, text)
 }
 
 // runs waits until only the given daemon runs, and has the address. "" means that none runs.
@@ -304,6 +296,50 @@ func TestTakeoverOfThePreviousReleaseIsConverted(t *testing.T) {
 	if left := h.do(leftovers); left != "" {
 		t.Errorf("got leftovers, want none:\n%s", left)
 	}
+}
+
+// Releases up to b355b802 disabled keepalived.service, and enabled keepmesh.service as a unit of its own.
+func TestTakeoverOfAUnitOfItsOwnMovesNothing(t *testing.T) {
+	const mainPID = "systemctl show --property=MainPID --value keepmesh"
+	h := newLoneHost(t)
+	h.do(installPackage)
+	original := h.do(unitFiles)
+	switchAsEarlyBuilds := func() (pid string) {
+		h.do("systemctl reset-failed; systemctl disable keepalived && systemctl enable --now keepmesh")
+		h.runs("keepmesh")
+		return h.do(mainPID)
+	}
+	goBack := func() {
+		h.do("keepmesh takeover --back")
+		h.runs("keepalived")
+		if got := h.do(unitFiles + "; find /run/systemd/system -name 'keep*'"); got != original {
+			t.Errorf("got the files\n%s\nwant\n%s", got, original)
+		}
+	}
+
+	before := switchAsEarlyBuilds()
+	h.do("keepmesh takeover && systemctl daemon-reload && systemctl reload keepalived && keepmesh restart && keepmesh takeover")
+	if got := h.do("systemctl is-active keepalived && " + mainPID); got != "active\n"+before {
+		t.Errorf("got %q, want an active unit with the main pid %s", got, before)
+	}
+	h.do("systemctl stop keepalived")
+	h.runs("")
+	h.do("systemctl start keepalived && test -s /run/keepalived.pid")
+	h.reboot("lb1")
+	h.runs("keepmesh")
+	goBack()
+
+	switchAsEarlyBuilds()
+	h.do("keepmesh takeover")
+	goBack()
+
+	// Another unit's reference keeps keepalived.service loaded, so the daemon must restart.
+	h.write("/lib/systemd/system/app.service", "[Unit]\nAfter=keepalived.service\n[Service]\nExecStart=/bin/sleep infinity\n")
+	h.do("systemctl daemon-reload && systemctl start app")
+	switchAsEarlyBuilds()
+	h.do("keepmesh takeover | grep restarting && systemctl is-active keepalived")
+	h.runs("keepmesh")
+	goBack()
 }
 
 // No documented command leaves both units enabled.
