@@ -45,6 +45,16 @@ func TestHolderThatDoesNotReplyIsNotVerified(t *testing.T) {
 	}
 }
 
+// A backup with another configuration probes addresses that the holder was never meant to have.
+func TestAddressThatTheHolderLacksDoesNotRefuteIt(t *testing.T) {
+	in := three()
+	in.Others[1].Instances[0].Verified = &ipc.Verified{By: "lb2", At: now.Add(-time.Minute)}
+	in.Self.Mute = []status.Stranger{{Instance: "VI_1", Address: "10.0.0.101", First: now.Add(-30 * time.Second)}}
+	if got := Assemble(in).Instances[0].Verified; got.By != "lb2" || got.Doubt != "" {
+		t.Errorf("got %+v, want a holder that lb2 has verified", got)
+	}
+}
+
 // The alarm is critical once a majority of the nodes that hear the holder have had no reply from the
 // address for a while.
 func TestUnreachableAddressIsCritical(t *testing.T) {

@@ -3,7 +3,6 @@ package diagnose
 import (
 	"cmp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/keepmesh/keepmesh/config"
@@ -274,14 +273,22 @@ func (r *router) translatedSender(h ipc.Heard) *view {
 func (r *router) isFloating(address string) bool {
 	return address != "" && slices.ContainsFunc(r.views, func(v *view) bool {
 		for n := range v.node.Instances {
-			for floating := range v.node.Instances[n].Addresses {
-				if bare, _, _ := strings.Cut(floating, "/"); bare == address {
-					return true
-				}
+			if ownsAddress(&v.node.Instances[n], address) {
+				return true
 			}
 		}
 		return false
 	})
+}
+
+// ownsAddress reports whether an instance has an address, which is given without a prefix length.
+func ownsAddress(i *ipc.InstanceStatus, address string) bool {
+	for floating := range i.Addresses {
+		if phrase.BareAddress(floating) == address {
+			return true
+		}
+	}
+	return false
 }
 
 // state returns the current state of a view, and its reason.
@@ -315,7 +322,9 @@ func (r *router) verified(in *Input) (_ *status.Verified, broken bool) {
 		}
 		noticed = noticed || !x.inst.IsFault()
 		at := slices.IndexFunc(x.node.Mute, func(m status.Stranger) bool {
-			return m.Instance == x.inst.Name && localTime(x.node, m.First, in.Now).After(r.since)
+			// Only a node with another configuration probes an address that the holder lacks.
+			isHeld := m.Instance == x.inst.Name && ownsAddress(r.first.inst, m.Address)
+			return isHeld && localTime(x.node, m.First, in.Now).After(r.since)
 		})
 		if at >= 0 && !in.hasDuplicateMAC(x.node.Name) {
 			failed, address = append(failed, x.node.Name), x.node.Mute[at].Address
