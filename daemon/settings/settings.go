@@ -75,6 +75,7 @@ type VRRP struct {
 	ReportRefused             bool   // report rejected adverts to SNMP
 	GateID                    uint16 // distinguishes the daemons of one network namespace
 	Ungated                   bool   // gate_on_stall off
+	IsPushed                  bool   // the configuration is a pushed version, and not the node's own file
 	KeepOnStop                bool   // leave addresses in place on exit (-V)
 	// GateInterfaces limits the gate to the configured interfaces and those that match one of
 	// these patterns; empty means no limit.

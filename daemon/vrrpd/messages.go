@@ -104,6 +104,7 @@ func (p *process) learnOfCluster(m *ipc.Message) {
 	case m.Speeds != nil:
 		p.votes.receiveSpeeds(m.Speeds)
 	case m.ConfigUnconfirmed != nil:
+		p.knowsConfirmation = true
 		p.speaker.SetUnconfirmed(m.ConfigUnconfirmed.On)
 	case m.FailingHolders != nil:
 		p.speaker.SetFailingHolders(m.FailingHolders.Instances)

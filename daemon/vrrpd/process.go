@@ -98,6 +98,8 @@ type process struct {
 	wireError string
 	standing  *ipc.ConfigStanding // the last one; nil before that
 	inherited inheritance
+	// knowsConfirmation is set once the control process has said whether a quorum confirms the configuration.
+	knowsConfirmation bool
 
 	// lateBy is the longest stall that announceAfterStall has not handled yet. It does not announce
 	// again before lateUntil.

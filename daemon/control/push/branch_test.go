@@ -14,6 +14,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/versions"
+	"github.com/keepmesh/keepmesh/vrrp/outdated"
 )
 
 var withLeases = strings.Replace(withMore(), "priority 100", "fencing_policy quorum", 1)
@@ -346,5 +347,14 @@ func TestSurvivorIsUnconfirmedUntilItHasABranch(t *testing.T) {
 		expect("alone", true)
 		n.pushAlone("10.0.0.101/24")
 		expect("after its own push", false)
+		n.power(false)
+		n.power(true)
+		expect("after a reboot, before it can have met its peer", true)
+		time.Sleep(outdated.RejoinTime)
+		expect("long after the reboot", false)
+
+		n.push.set.Unconfirmed(true)
+		n.push.StandAgain()
+		expect("after a new vrrp process has started", false)
 	})
 }

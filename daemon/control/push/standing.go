@@ -10,13 +10,19 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/versions"
 	"github.com/keepmesh/keepmesh/mesh"
+	"github.com/keepmesh/keepmesh/vrrp/outdated"
 )
 
 // watchOthers notifies the vrrp process when the others may have changed the configuration without
 // this node, and again when this node is known to be current.
 func (c *Pusher) watchOthers() {
 	again := time.Tick(time.Second)
-	wasOutdated, wasUnconfirmed := false, true // an earlier session may have left the latter set
+	wasOutdated, wasUnconfirmed := false, true // the vrrp process starts unconfirmed
+	// While this node was down, its peer may have branched too.
+	var branchTrustedFrom time.Time
+	if c.hasBranch() {
+		branchTrustedFrom = time.Now().Add(outdated.RejoinTime)
+	}
 	for away := (inforce.Away{}); c.wait(c.recheck, again); {
 		notify := away.Look(c.set.Now().Since, c.set.Store.HearsLeader(), c.isCurrent, func() bool {
 			j, err := c.disk.Journal()
@@ -24,7 +30,8 @@ func (c *Pusher) watchOthers() {
 		})
 		notify = notify || c.standAgain.Swap(false)
 		c.lastPresent.Store(int64(away.Since()))
-		isUnconfirmed := c.host.ActiveConfig().Version > 0 && !c.hasBranch() && !c.set.Store.Status().Quorum
+		trustsBranch := c.hasBranch() && time.Now().After(branchTrustedFrom)
+		isUnconfirmed := c.host.ActiveConfig().Version > 0 && !trustsBranch && !c.set.Store.Status().Quorum
 		isOutdated := c.isOutdated(away.Standing)
 		switch {
 		case isOutdated:
@@ -35,7 +42,7 @@ func (c *Pusher) watchOthers() {
 		case wasOutdated:
 			c.set.Stands(inforce.Present)
 		}
-		if isUnconfirmed || wasUnconfirmed {
+		if isUnconfirmed || wasUnconfirmed || notify {
 			c.set.Unconfirmed(isUnconfirmed)
 		}
 		wasOutdated, wasUnconfirmed = isOutdated, isUnconfirmed

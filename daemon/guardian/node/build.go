@@ -74,6 +74,7 @@ func (l *loader) buildVRRP(v *guardian.Version, in *input, c *config.Config) (no
 	v.VRRP, notes = translate.VRRPOn(c, in.mesh, on)
 	set := &v.VRRP
 	set.Router.MayBeOld = in.text.Mark.Alone != ""
+	set.IsPushed = in.text.Mark.Version > 0
 	set.KeepOnStop = l.opt.KeepVIPs
 	set.KeepsConnections = translate.KeepsConnections(c, in.mesh) && !l.opt.NoLVS && !isWitness(in.mesh)
 	set.ReadKeys(in.facts)
