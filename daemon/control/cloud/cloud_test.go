@@ -195,6 +195,12 @@ func addr(text string) netip.Addr { return netip.MustParseAddr(text) }
 // begin starts a Service with two instances in one sync group, and a member that is their backup.
 func begin(t *testing.T) (*node, *Service) {
 	t.Helper()
+	return beginWith(t, false)
+}
+
+// beginWith is begin, with or without fencing_policy quorum.
+func beginWith(t *testing.T, quorum bool) (*node, *Service) {
+	t.Helper()
 	n := &node{news: make(chan struct{}), alarms: map[string]string{}, at: map[netip.Addr]provider.Target{addr("10.0.1.100"): "eni-9", addr("10.0.2.100"): "eni-9"}}
 	n.hold("BACKUP", 0)
 	n.members = []mesh.Node{{Name: "lb2", Status: mesh.Alive, Digest: mesh.Digest{
@@ -203,10 +209,14 @@ func begin(t *testing.T) (*node, *Service) {
 	}}}
 	s := New(n, Settings{Last: n.last, Open: func(*Instance) (provider.Provider, error) { return n, nil }})
 	t.Cleanup(s.Close)
-	s.Apply("lb1", []Instance{
+	instances := []Instance{
 		{Cloud: settings.Cloud{Instance: "out", Group: "G", Provider: "aws", Interface: "eth0", Addresses: []netip.Addr{addr("10.0.1.100")}}},
 		{Cloud: settings.Cloud{Instance: "in", Group: "G", Provider: "aws", Interface: "eth0", Addresses: []netip.Addr{addr("10.0.2.100")}}},
-	})
+	}
+	for k := range instances {
+		instances[k].Quorum = quorum
+	}
+	s.Apply("lb1", instances)
 	return n, s
 }
 
@@ -359,13 +369,13 @@ func TestStuckMoveDoesNotBlockOtherInstances(t *testing.T) {
 // it.
 func TestStalledNodeReclaimsNothing(t *testing.T) {
 	n, s := begin(t)
-	named(t, s, 1)
-	s.mu.Lock()
-	u := s.units[0]
-	s.mu.Unlock()
 	all := []netip.Addr{addr("10.0.1.100"), addr("10.0.2.100")}
 	try := func(sure bool, want string) {
 		t.Helper()
+		named(t, s, 1)
+		s.mu.Lock()
+		u := s.units[0]
+		s.mu.Unlock()
 		err := s.write(t.Context(), u, &mover.Move{Addresses: all, To: here, Sure: sure})
 		if err == nil && want != "" || err != nil && (want == "" || !strings.Contains(err.Error(), want)) {
 			t.Errorf("got %v, want %q", err, want)
@@ -376,17 +386,13 @@ func TestStalledNodeReclaimsNothing(t *testing.T) {
 	try(false, "does not confirm that")
 	try(true, "")
 	// The time that the second reply takes counts against the lease of the first.
+	n, s = beginWith(t, true)
 	n.change(func() {
-		n.mute, n.slow = false, 300*time.Millisecond
+		n.slow = 300 * time.Millisecond
 		for k := range n.snap.Instances {
 			n.snap.Instances[k].State, n.snap.Instances[k].LeaseMS = "MASTER", 900
 		}
 	})
-	s.mu.Lock()
-	for k := range u.parts {
-		u.parts[k].Quorum = true
-	}
-	s.mu.Unlock()
 	try(true, "the lease expires too soon")
 }
 
@@ -445,12 +451,7 @@ func givesWay(t *testing.T, refuses bool) {
 }
 
 func TestUnderQuorumNothingIsWrittenWithoutALease(t *testing.T) {
-	n, s := begin(t)
-	s.mu.Lock()
-	for k := range s.units[0].parts {
-		s.units[0].parts[k].Quorum = true
-	}
-	s.mu.Unlock()
+	n, _ := beginWith(t, true)
 	n.hold("MASTER", 300)
 	time.Sleep(50 * time.Millisecond)
 	n.mu.Lock()

@@ -2,6 +2,7 @@ package track
 
 import (
 	"encoding/binary"
+	"errors"
 	"math"
 	"os"
 	"os/exec"
@@ -14,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/keepmesh/keepmesh/daemon/settings"
+	"github.com/keepmesh/keepmesh/lab/testnet"
 )
 
 // message is one connector message as the kernel writes it.
@@ -102,17 +104,24 @@ func TestExitedProcessIsNoLongerCounted(t *testing.T) {
 	}
 }
 
+// requireConnector skips a test that cannot use the proc connector. The vm lane runs it too, so it is
+// covered even if all other lanes run in a container.
+func requireConnector(t *testing.T) {
+	t.Helper()
+	c, err := dialConnector()
+	if errors.Is(err, unix.ECONNREFUSED) {
+		t.Skip("only the machine's first network namespace has the proc connector")
+	}
+	if err != nil {
+		testnet.Missing(t, "no proc connector", err)
+	}
+	c.close()
+}
+
 // The connector reports a process's start and exit. The polling interval is far too long to see
 // either.
 func TestConnectorReportsProcesses(t *testing.T) {
-	c, err := dialConnector()
-	if err != nil {
-		if os.Getenv("HA_REQUIRE") == "all" {
-			t.Fatal(err)
-		}
-		t.Skip("no proc connector here: ", err)
-	}
-	c.close()
+	requireConnector(t)
 	name := filepath.Join(t.TempDir(), "kmtracked")
 	if out, err := exec.Command("cp", "/bin/sleep", name).CombinedOutput(); err != nil {
 		t.Fatal(err, string(out))
@@ -160,14 +169,7 @@ func TestConnectorReportsProcesses(t *testing.T) {
 }
 
 func TestConnectorBufferHasTheConfiguredSize(t *testing.T) {
-	c, err := dialConnector()
-	if err != nil {
-		if os.Getenv("HA_REQUIRE") == "all" {
-			t.Fatal(err)
-		}
-		t.Skip("no proc connector here: ", err)
-	}
-	c.close()
+	requireConnector(t)
 	p := NewProcesses(0, nil, func(string, bool, string) {})
 	defer p.Close()
 	p.Enlarge(3 << 20)

@@ -73,9 +73,9 @@ var (
 	// index matches the kernel's interface index, which depends on how many interfaces existed
 	// before.
 	index = regexp.MustCompile(`(?m)^\d+: `)
-	// noise matches bridge timers, and the addrgenmode of an IPVLAN, which has no link-local
-	// address anyway.
-	noise = regexp.MustCompile(`\w+_timer +[\d.]+|(ipvlan .*)addrgenmode \w+`)
+	// noise matches a bridge's timers and count of learned addresses, and the addrgenmode of an
+	// IPVLAN, which has no link-local address anyway.
+	noise = regexp.MustCompile(`\w+_timer +[\d.]+|fdb_n_learned \d+|(ipvlan .*)addrgenmode \w+`)
 )
 
 // links returns the kernel's view of a host's interfaces, addresses and routes.

@@ -7,6 +7,7 @@
 //
 //	copy ../../config/testdata   # a file or directory, relative to the package
 //	program snmpd                # a program of the machine, with its libraries
+//	optional /usr/bin/getent     # the same by its path, if the machine has it
 //	memory 1024                  # MiB
 //	run Kernel                   # only these tests, unless -run says otherwise
 //
@@ -148,6 +149,10 @@ func directive(dir string, words []string, opts *vm.Options) (err error) {
 		opts.Copy = append(opts.Copy, file)
 	case "program":
 		opts.Tools = append(opts.Tools, words[1])
+	case "optional":
+		if _, missing := os.Stat(words[1]); missing == nil {
+			opts.Tools = append(opts.Tools, words[1])
+		}
 	case "run":
 		if !slices.ContainsFunc(opts.Argv, func(a string) bool { return strings.HasPrefix(a, "-test.run=") }) {
 			opts.Argv = append(opts.Argv, "-test.run="+words[1])
@@ -155,7 +160,7 @@ func directive(dir string, words []string, opts *vm.Options) (err error) {
 	case "memory":
 		opts.Memory, err = strconv.Atoi(words[1])
 	default:
-		err = errors.New("want copy, program, run or memory")
+		err = errors.New("want copy, program, optional, run or memory")
 	}
 	return err
 }
