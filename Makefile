@@ -66,14 +66,15 @@ quick: format ## the tests that need no root and no waiting; run them before eac
 	$(GO) test -skip 'Converges|Injected' ./daemon/core/mover ./daemon/control/cloud/traffic
 	$(GO) test -short -run '^TestSearch$$|Pair|Recovered|Holder|Successor|Priorities|Doubt|LosesTheMesh' ./daemon/sim
 
-recipes: package ## run the tutorial, the recipes and the Ansible role on systemd hosts in namespaces; needs root
+recipes: ## run the tutorial, the recipes and the Ansible role on systemd hosts in namespaces; needs root
 	@.ci/need recipes
+	$(MAKE) packages ARCH=$$($(GO) env GOHOSTARCH) FORMATS="deb oci"
 	.ci/debs bin/debs
 	KEEPMESH_PREVIOUS_PACKAGE=$(CURDIR)/bin/debs/former.deb KEEPMESH_PACKAGE=$$(ls $(CURDIR)/dist/*.deb) $(GO) test -count=1 -timeout 45m -v ./deploy/recipes $(RECIPEFLAGS)
 	$(GO) build -o bin/vmexec ./lab/vm/vmexec
 	KEEPMESH_RECIPES=1 $(IN_GUEST) -run TestRecipes $(RECIPEFLAGS)
 
-platforms: package ## switch hosts of Debian 11 and 13, try three kernels, and run lintian; PLATFORMS=ROW selects; needs root
+platforms: package ## Debian 11 and 13, their keepalived as a peer, SELinux, three kernels, and lintian; PLATFORMS=ROW selects; needs root
 	@.ci/need platforms
 	.ci/debs bin/debs
 	KEEPMESH_PREVIOUS_PACKAGE=$(CURDIR)/bin/debs/former.deb .ci/platforms $(PLATFORMS)

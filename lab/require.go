@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -195,9 +196,13 @@ func probeRealTime(context.Context) error {
 	return <-done
 }
 
+// keepalivedVariable names the version of keepalived that the tests expect instead of 2.2.7.
+const keepalivedVariable = "KEEPMESH_KEEPALIVED"
+
 func probeKeepalived(ctx context.Context) error {
+	version := cmp.Or(os.Getenv(keepalivedVariable), "2.2.7")
 	out, err := output(ctx, "keepalived", "--version")
-	if err == nil && !strings.Contains(out, "Keepalived v2.2.7") {
+	if err == nil && !strings.Contains(out, "Keepalived v"+version) {
 		err = fmt.Errorf("another version: %s", strings.TrimSpace(out))
 	}
 	return err

@@ -21,9 +21,16 @@ var complaint = regexp.MustCompile(`(?i)^.*(invalid|mismatch|incorrect|wrong|bog
 // quiet checks that no process complained about a packet.
 func (w *world) quiet(procs ...*lab.Proc) {
 	w.t.Helper()
+	w.quietExcept("", procs...)
+}
+
+// quietExcept is quiet, but allows the lines that contain a text. "" allows none.
+func (w *world) quietExcept(allowed string, procs ...*lab.Proc) {
+	w.t.Helper()
 	for _, p := range procs {
 		for _, line := range strings.Split(p.Output(), "\n") {
-			if complaint.MatchString(line) {
+			isAllowed := allowed != "" && strings.Contains(line, allowed)
+			if complaint.MatchString(line) && !isAllowed {
 				w.t.Errorf("a complaint: %s", line)
 			}
 		}

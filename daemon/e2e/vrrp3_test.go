@@ -180,7 +180,7 @@ func TestIntervalIsLearntBesideKeepalived(t *testing.T) {
 		if at := w.from(t, gone, "n2", 51, 100).At; at-gone > 8*time.Second {
 			t.Errorf("the backup waited %s: it used its own interval", at-gone)
 		}
-		w.quiet(p, q)
+		w.quietExcept("interval mismatch ours = 300 centi-sec rcv'd=20", p, q) // keepalived 2.3 reports the difference
 	})
 }
 
