@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -44,10 +45,16 @@ func (l *lastLine) write(p []byte) {
 // minMasked is the length from which an argument is masked. Shorter ones are options and numbers.
 const minMasked = 6
 
+// takesNames lists programs whose arguments name a process or a unit, which any user of the host can see.
+var takesNames = []string{"killall", "pgrep", "pidof", "pkill", "service", "systemctl"}
+
 // Mask hides the command's arguments where its output repeats them, as error messages often do.
 // Status shows such output to readers who may not see the arguments.
 func (c Command) Mask(output string) string {
-	args := slices.Clone(c.Args[min(1, len(c.Args)):])
+	if len(c.Args) == 0 || slices.Contains(takesNames, filepath.Base(c.Args[0])) {
+		return output
+	}
+	args := slices.Clone(c.Args[1:])
 	slices.SortFunc(args, func(a, b string) int { return len(b) - len(a) }) // one may contain another
 	for _, arg := range args {
 		if len(arg) >= minMasked {

@@ -83,6 +83,14 @@ func TestArgumentsAreMaskedInOutput(t *testing.T) {
 	}
 }
 
+func TestNameOfAProcessIsNotMasked(t *testing.T) {
+	const output = "haproxy: no process found"
+	c := Command{Args: []string{"/usr/bin/killall", "-0", "haproxy"}}
+	if got := c.Mask(output); got != output {
+		t.Errorf("got %q, want %q", got, output)
+	}
+}
+
 func TestReleasedScriptCanStillPrint(t *testing.T) {
 	path := writeScript(t, "#!/bin/sh\nuntil [ -e $0.go ]; do sleep 0.05; done\necho output && echo survived > $0.out\n")
 	c := resolved(t, path)
