@@ -1,8 +1,10 @@
 package e2e
 
 import (
+	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/lab"
@@ -63,4 +65,36 @@ func TestOwnerAdvertisesFromItsOnlyAddress(t *testing.T) {
 			w.holds(pairVIP, "n2")
 		})
 	}
+}
+
+// An owner in a cluster runs only its MASTER script, as under keepalived, whether or not another node has the address.
+func TestOwnerInAClusterIsNotifiedOnce(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t, fleetOptions{nodes: 2, conf: func(n int, text string) string {
+		text = edit(t, text, "state BACKUP", "failover_speed quick\nnotify /etc/keepalived/note.sh root")
+		if n == 1 {
+			text = edit(t, text, fmt.Sprint("priority ", fleetPriority(1)), "state MASTER\npriority 255")
+		}
+		return text
+	}})
+	n1, n2 := f.node(1), f.node(2)
+	for _, m := range f.nodes {
+		f.write(m.Host, "/etc/keepalived/note.sh", 0o755, "#!/bin/sh\necho $3 >>/etc/notes\nsleep 0.3\n")
+	}
+	expectOneMaster := func(step string) {
+		f.holds(fleetVIP, "n1")
+		f.joined()
+		f.pass(3 * time.Second)
+		notes := f.text(n1.Host, "/etc/notes", "MASTER")
+		if notes != "MASTER\n" {
+			t.Errorf("%s: got the notifications %q, want only MASTER", step, notes)
+		}
+	}
+	f.startAll()
+	expectOneMaster("first start")
+	f.stop(n1.proc)
+	f.holds(fleetVIP, n2.Name())
+	f.write(n1.Host, "/etc/notes", 0o644, "")
+	f.start(n1)
+	expectOneMaster("beside a holder")
 }

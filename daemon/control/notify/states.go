@@ -71,7 +71,7 @@ func (n *Notifier) detach() {
 func (n *Notifier) Transition(t Transition) (current bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.closed {
+	if n.closed || n.isOwnersStartup(&t) {
 		return true
 	}
 	s := n.sequenceOf(Object{t.Kind, t.Name})
@@ -93,6 +93,13 @@ func (n *Notifier) Transition(t Transition) (current bool) {
 	}
 	n.runScripts(s, t.Change, t.Mark)
 	return true
+}
+
+// isOwnersStartup reports whether an address owner was BACKUP only while the cluster permitted its
+// takeover. keepalived's owner starts as MASTER, and its scripts expect no BACKUP beside that.
+func (n *Notifier) isOwnersStartup(t *Transition) bool {
+	isFirstBackup := t.From == Init && t.State == Backup
+	return isFirstBackup && t.Priority == vrrp.Owner && n.table != nil && n.table.Superseded(t.Mark)
 }
 
 // Promote gives the scripts and FIFOs of a MASTER their state again, because those of another node have
