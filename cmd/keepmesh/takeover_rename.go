@@ -23,10 +23,10 @@ var referringUnits = []string{keepmeshUnit, leftoversUnit}
 func (t takeover) renameOrRestart(h hostState) error {
 	isUnloaded, err := t.unloadKeepalived()
 	if err != nil {
-		return errors.Join(err, t.writeAndReload(t.withoutTemporaryUnits()))
+		return errors.Join(err, t.cancelUnload())
 	}
 	if !isUnloaded {
-		if err := t.writeAndReload(t.withoutTemporaryUnits()); err != nil {
+		if err := t.cancelUnload(); err != nil {
 			return err
 		}
 		fmt.Fprintln(t.out, "note: restarting keepmesh, because another unit refers to keepalived.service or it is enabled")
@@ -62,6 +62,15 @@ func (t takeover) unloadKeepalived() (bool, error) {
 	}
 	loaded, err := t.systemctl("list-units", "--all", "--no-legend", keepalivedUnit) // unlike show, it loads no unit
 	return err == nil && loaded == "", nil
+}
+
+// cancelUnload removes the copies of unloadKeepalived, unless they hide an alias that a killed takeover
+// has left. That alias may appear only after a stop.
+func (t takeover) cancelUnload() error {
+	if t.isAlias(aliasLink) {
+		return nil
+	}
+	return t.writeAndReload(t.withoutTemporaryUnits())
 }
 
 // withoutTemporaryUnits returns the changes that remove the copies of unloadKeepalived.

@@ -333,6 +333,15 @@ func TestTakeoverOfAUnitOfItsOwnMovesNothing(t *testing.T) {
 	h.do("keepmesh takeover")
 	goBack()
 
+	// A killed takeover has left the alias behind its temporary unit, and keepalived.service enabled.
+	switchAsEarlyBuilds()
+	h.write("/run/systemd/system/keepmesh.service", "# Written by `keepmesh takeover`, and removed by `keepmesh takeover --back`.\n"+
+		h.do("cat /lib/systemd/system/keepmesh.service"))
+	h.do("systemctl enable keepalived && ln -s /lib/systemd/system/keepalived.service /usr/local/lib/systemd/system/keepmesh.service")
+	h.do("keepmesh takeover && systemctl is-active keepalived keepmesh && ! ls /run/systemd/system/keepmesh*")
+	h.runs("keepmesh")
+	goBack()
+
 	// Another unit's reference keeps keepalived.service loaded, so the daemon must restart.
 	h.write("/lib/systemd/system/app.service", "[Unit]\nAfter=keepalived.service\n[Service]\nExecStart=/bin/sleep infinity\n")
 	h.do("systemctl daemon-reload && systemctl start app")
