@@ -323,8 +323,8 @@ func (r *router) verified(in *Input) (_ *status.Verified, broken bool) {
 		noticed = noticed || !x.inst.IsFault()
 		at := slices.IndexFunc(x.node.Mute, func(m status.Stranger) bool {
 			// Only a node with another configuration probes an address that the holder lacks.
-			isHeld := m.Instance == x.inst.Name && ownsAddress(r.first.inst, m.Address)
-			return isHeld && localTime(x.node, m.First, in.Now).After(r.since)
+			holderLacksIt := isTrusted(r.first.node) && !ownsAddress(r.first.inst, m.Address)
+			return m.Instance == x.inst.Name && !holderLacksIt && localTime(x.node, m.First, in.Now).After(r.since)
 		})
 		if at >= 0 && !in.hasDuplicateMAC(x.node.Name) {
 			failed, address = append(failed, x.node.Name), x.node.Mute[at].Address
