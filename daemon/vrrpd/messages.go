@@ -117,6 +117,13 @@ func (p *process) learnOfCluster(m *ipc.Message) {
 	}
 }
 
+// assumeUnconfirmed treats a pushed version as unconfirmed until the control process knows better.
+func (p *process) assumeUnconfirmed() {
+	if !p.knowsConfirmation {
+		p.speaker.SetUnconfirmed(p.cfg.IsPushed)
+	}
+}
+
 func (p *process) setStanding(s *ipc.ConfigStanding) {
 	p.standing = s
 	p.speaker.SetStanding(outdated.Standing(*s))

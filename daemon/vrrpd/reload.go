@@ -171,9 +171,7 @@ func (p *process) reconcile(o *preparedConfig) {
 		p.apply(p.planner.Configure(changed...))
 	}
 	p.cfg, p.packets = o.cfg, o.packets
-	if !p.knowsConfirmation {
-		p.speaker.SetUnconfirmed(p.cfg.IsPushed)
-	}
+	p.assumeUnconfirmed()
 	p.overridden = map[string]ipc.Override{}
 	p.kernel.netlink.Enlarge(p.cfg.CommandBuffer)
 	p.monitor.Enlarge(p.cfg.MonitorBuffer)
