@@ -9,16 +9,12 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/clock"
@@ -28,7 +24,6 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
-	"github.com/keepmesh/keepmesh/internal/atomicfile"
 	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/netif"
 	"github.com/keepmesh/keepmesh/reasoncode"
@@ -458,43 +453,6 @@ func (n *node) Call(ctx context.Context, to, path string, order, answer any) err
 	return json.Unmarshal(rec.Body.Bytes(), answer)
 }
 
-// writeUnlessFilled reports the obstacle that fill has created as a full disk.
-func writeUnlessFilled(path string, text []byte) error {
-	err := atomicfile.Write(path, text)
-	if _, missing := os.Stat(filepath.Join(path, "x")); err != nil && missing == nil {
-		return unix.ENOSPC
-	}
-	return err
-}
-
-// fill makes every write of the node's state file fail.
-func (n *node) fill() {
-	name := filepath.Join(n.dir, fileName)
-	if info, err := os.Stat(name); err == nil && info.IsDir() {
-		return
-	}
-	// The node may save, or remove what it saved, between the two steps.
-	var err error
-	for range 100 {
-		_ = os.Rename(name, name+".kept")
-		if err = os.MkdirAll(filepath.Join(name, "x"), 0o700); err == nil {
-			return
-		}
-	}
-	n.w.t.Error(err)
-}
-
-// room undoes fill.
-func (n *node) room() {
-	name := filepath.Join(n.dir, fileName)
-	if err := os.RemoveAll(name); err != nil {
-		n.w.t.Error(err)
-	}
-	// Keep a state file that the node has saved since then.
-	_ = os.Link(name+".kept", name)
-	_ = os.Remove(name + ".kept")
-}
-
 // Event implements host.Host.
 func (n *node) Event(code reasoncode.Code, instance, text string) {
 	kind := code.Kind()
@@ -543,47 +501,6 @@ func (s sight) Drain(f func(netif.Seen)) error {
 		f(netif.Seen{IsReply: true, Sender: netip.MustParseAddr(vip), MAC: netif.MAC{5: h.name[2]}})
 	}
 	return nil
-}
-
-// servers are the real servers on a node.
-type servers struct {
-	mu      sync.Mutex
-	has     []string
-	drained []string
-	err     error  // returned by every call
-	full    func() // called at the start of Drain
-}
-
-// fail makes drains return err, after calling full unless that is nil.
-func (s *servers) fail(err error, full func()) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.err, s.full = err, full
-}
-
-func (s *servers) Has(a string) bool { return slices.Contains(s.has, a) }
-
-func (s *servers) CheckDrain(context.Context, []string) error { return nil }
-
-func (s *servers) Drain(_ context.Context, list []string, _ time.Duration, _ bool) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.full != nil {
-		s.full()
-	}
-	if s.err == nil {
-		s.drained = append(s.drained, list...)
-	}
-	return s.err
-}
-
-func (s *servers) Undrain(_ context.Context, list []string) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.err == nil {
-		s.drained = slices.DeleteFunc(s.drained, func(a string) bool { return slices.Contains(list, a) })
-	}
-	return s.err
 }
 
 // summary summarizes each node's state, priority, maintenance, overrides and drains in one line.
