@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/client"
-	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/lab"
 )
 
@@ -231,23 +230,28 @@ func (c *directors) command(h *lab.Host, args ...string) string {
 // copied waits until the holder reports a complete copy of at least some connections on the backup.
 func (c *directors) copied(holder *lab.Host, atLeast int) {
 	c.t.Helper()
-	var open, complete int
+	var open int
 	var err error
-	c.eventually("a complete copy of the connections of "+holder.Name(), func() bool {
+	c.eventually("a complete copy of the connections of "+holder.Name(), func() (isComplete bool) {
 		time.Sleep(400 * time.Millisecond) // a status is expensive in the emulator
-		var s status.Status
-		s, err = c.api(holder).Status(deadline(c.t))
-		open, complete = 0, 0
-		for _, i := range s.Instances {
-			if i.Kept != nil && len(i.Kept.Copies) == 1 && i.Kept.Copies[0].Complete {
-				open += i.Kept.Open
-				complete++
-			}
-		}
-		return complete > 0 && open >= atLeast
+		open, isComplete, err = c.copyState(holder)
+		return isComplete && open >= atLeast
 	}, func() string {
-		return fmt.Sprintf("%d instances with %d connections have one; %v", complete, open, err)
+		return fmt.Sprintf("instances with %d connections have one; %v", open, err)
 	})
+}
+
+// copyState reports whether the holder calls the copy of any instance complete, and how many connections
+// those instances have.
+func (c *directors) copyState(holder *lab.Host) (open int, isComplete bool, err error) {
+	s, err := c.api(holder).Status(deadline(c.t))
+	for _, i := range s.Instances {
+		if i.Kept != nil && len(i.Kept.Copies) == 1 && i.Kept.Copies[0].Complete {
+			open += i.Kept.Open
+			isComplete = true
+		}
+	}
+	return open, isComplete, err
 }
 
 func (c *directors) powerOff(h *lab.Host) {
