@@ -72,7 +72,7 @@ recipes: ## run the tutorial, the recipes and the Ansible role on systemd hosts 
 	.ci/debs bin/debs
 	KEEPMESH_PREVIOUS_PACKAGE=$(CURDIR)/bin/debs/former.deb KEEPMESH_PACKAGE=$$(ls $(CURDIR)/dist/*.deb) $(GO) test -count=1 -timeout 45m -v ./deploy/recipes $(RECIPEFLAGS)
 	$(GO) build -o bin/vmexec ./lab/vm/vmexec
-	KEEPMESH_RECIPES=1 $(IN_GUEST) -run TestRecipes $(RECIPEFLAGS)
+	KEEPMESH_RECIPES=1 KEEPMESH_VM_ACCEL=icount=1 $(IN_GUEST) -run TestRecipes $(RECIPEFLAGS)
 
 platforms: package ## Debian 11 and 13, their keepalived as a peer, SELinux, three kernels, and lintian; PLATFORMS=ROW selects; needs root
 	@.ci/need platforms
@@ -161,7 +161,7 @@ soak: ## search for two holders and for gaps in simulated clusters, for SOAK (de
 	KEEPMESH_SOAK=1 $(IN_GUEST) -run 'KeepConnections.|ConnectionLosses|CostOfKept|CostOfShort|DirectorsThatAreRealServers'
 	KEEPMESH_SOAK=1 $(IN_GUEST) -run TestBusyKernel
 	KEEPMESH_SOAK=1 KEEPMESH_VM_ACCEL=icount=2 $(IN_GUEST) -run TestBusyDirector
-	KEEPMESH_SOAK=20m $(IN_GUEST) -run TestDirectorsUnderRandomEvents
+	KEEPMESH_SOAK=20m KEEPMESH_VM_ACCEL=icount=1 $(IN_GUEST) -run TestDirectorsUnderRandomEvents
 	KEEPMESH_SOAK=1 $(GO) test -count=1 -run TestRateUnder -v ./daemon/control/connsync
 	$(MAKE) fuzz
 	CGO_ENABLED=1 .ci/test races
