@@ -14,7 +14,6 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/versions"
-	"github.com/keepmesh/keepmesh/vrrp/outdated"
 )
 
 var withLeases = strings.Replace(withMore(), "priority 100", "fencing_policy quorum", 1)
@@ -350,7 +349,7 @@ func TestSurvivorIsUnconfirmedUntilItHasABranch(t *testing.T) {
 		n.power(false)
 		n.power(true)
 		expect("after a reboot, before it can have met its peer", true)
-		time.Sleep(outdated.RejoinTime)
+		time.Sleep(meetTime)
 		expect("long after the reboot", false)
 
 		n.push.set.Unconfirmed(true)

@@ -10,8 +10,10 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/versions"
 	"github.com/keepmesh/keepmesh/mesh"
-	"github.com/keepmesh/keepmesh/vrrp/outdated"
 )
+
+// meetTime is how long a starting node may need to find its peer.
+const meetTime = 15 * time.Second
 
 // watchOthers notifies the vrrp process when the others may have changed the configuration without
 // this node, and again when this node is known to be current.
@@ -21,7 +23,7 @@ func (c *Pusher) watchOthers() {
 	// While this node was down, its peer may have branched too.
 	var branchTrustedFrom time.Time
 	if c.hasBranch() {
-		branchTrustedFrom = time.Now().Add(outdated.RejoinTime)
+		branchTrustedFrom = time.Now().Add(meetTime)
 	}
 	for away := (inforce.Away{}); c.wait(c.recheck, again); {
 		notify := away.Look(c.set.Now().Since, c.set.Store.HearsLeader(), c.isCurrent, func() bool {
