@@ -158,7 +158,15 @@ func TestBalancerFollowsTheHolder(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.joined()
-	reach("it resumes", "n2") // the failover still prefers n2
+	// The successor stays if its probes have already shown that it serves. Otherwise n2 outranks it.
+	settled := f.cluster(f.node(2), "know the only holder", f.settled)
+	holder := found(&settled).Owner
+	reach("it resumes", holder)
+	f.onlyAt(holder)
+	if holder != "n2" {
+		f.moved(f.node(1), "failover", fleetName, "--to", "n2")
+		reach("another failover", "n2")
+	}
 
 	port, err := f.node(2).CarrierDown("eth0")
 	if err != nil {
