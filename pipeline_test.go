@@ -35,7 +35,7 @@ func steady(t *testing.T, dir, known, first, again string) (output string, passe
 	write("again", again)
 	program := write("go", `#!/bin/sh
 case "$*" in
-*-parallel=1*) file=again ;;
+*-parallel=4*) file=again ;;
 *) file=first ;;
 esac
 cat "$(dirname "$0")/$file"
