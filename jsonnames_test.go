@@ -15,6 +15,8 @@ import (
 	"testing"
 )
 
+//go:generate go test -vet=off -count=1 -run ^TestJSONNamesAreExplicitAndPinned$ -update .
+
 var update = flag.Bool("update", false, "record added JSON keys in "+jsonNamesFile)
 
 // jsonNamesFile has one line for each struct that is sent or stored as JSON: its keys with their
@@ -22,7 +24,7 @@ var update = flag.Bool("update", false, "record added JSON keys in "+jsonNamesFi
 const jsonNamesFile = "testdata/json-names.golden"
 
 // TestJSONNamesAreExplicitAndPinned protects the API, the node-to-node protocols and the stored
-// files from a rename in Go. Keys may be added with -update, but never changed or removed.
+// files from a rename in Go. Keys may be added (make generate), but never changed or removed.
 func TestJSONNamesAreExplicitAndPinned(t *testing.T) {
 	current := jsonStructs(t)
 	golden, err := os.ReadFile(jsonNamesFile)
@@ -50,7 +52,7 @@ func TestJSONNamesAreExplicitAndPinned(t *testing.T) {
 		return
 	}
 	for _, s := range added {
-		t.Errorf("%s has new JSON keys; pin them with: go test . -run JSONNames -update", s.name)
+		t.Errorf("%s has new JSON keys; run make generate to pin them", s.name)
 	}
 }
 

@@ -6,8 +6,6 @@ import (
 	"io"
 )
 
-//go:generate go test -count=1 -run TestGeneratedDocumentsAreUpToDate -update .
-
 // writeCompatibility writes docs/compat.md: the keywords of keepalived that have no effect
 // here, or that keepalived 2.2.7 does not know.
 func writeCompatibility(w io.Writer) error {
@@ -28,7 +26,7 @@ func writeCompatibility(w io.Writer) error {
 
 keepmesh reads and checks all %d keywords of keepalived up to 2.4, and %d of them work. `+"`keepmesh config keywords`"+` lists them all, and `+"`--markdown`"+` adds a description of each. [keywords.md](keywords.md) describes keepmesh's own keywords.
 
-Generated from the keyword tables by `+"`go generate ./config`"+`. Do not edit.
+Generated from the keyword tables by `+"`make generate`"+`. Do not edit.
 
 ## Keywords without an effect
 

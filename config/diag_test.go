@@ -15,7 +15,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-var update = flag.Bool("update", false, "write the expected problems from what was found")
+//go:generate go test -vet=off -count=1 -run ^(TestGeneratedDocumentsAreUpToDate|TestDiagnostics)$ -update .
+
+var update = flag.Bool("update", false, "rewrite the generated pages and the expected diagnostics")
 
 // bundleOf returns a source with one file.
 func bundleOf(text string) Bundle {
@@ -100,7 +102,7 @@ func TestDiagnostics(t *testing.T) {
 					t.Fatal(err)
 				}
 			} else if diff := cmp.Diff(want, got); diff != "" {
-				t.Errorf("problems differ (-want +got):\n%s", diff)
+				t.Errorf("problems differ; if that is intended, run make generate (-want +got):\n%s", diff)
 			}
 			rc, err := strconv.Atoi(code)
 			if err != nil {

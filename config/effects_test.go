@@ -89,7 +89,7 @@ func TestGeneratedDocumentsAreUpToDate(t *testing.T) {
 			t.Fatal(err)
 		}
 		if diff := cmp.Diff(string(got), want.String()); diff != "" {
-			t.Errorf("%s: run go generate ./config (-file +table):\n%s", file, diff)
+			t.Errorf("%s is out of date; run make generate (-file +table):\n%s", file, diff)
 		}
 	}
 }

@@ -5,7 +5,7 @@
 //
 // To add a code, declare it in codes.go, list it under its kind in kinds.go, and run
 //
-//	go test ./reasoncode -update
+//	make generate
 package reasoncode
 
 // Code says why an event happened. It is the value of the JSON key "reason". Later releases add

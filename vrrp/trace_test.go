@@ -17,6 +17,8 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
+//go:generate go test -vet=off -count=1 -run ^TestTraces$ -update .
+
 var update = flag.Bool("update", false, "rewrite the traces in testdata")
 
 // TestTraces runs the scenarios in testdata. A file is a series of blocks separated by blank lines.
@@ -40,7 +42,7 @@ func TestTraces(t *testing.T) {
 				return
 			}
 			if diff := cmp.Diff(strings.Split(string(want), "\n"), strings.Split(got, "\n")); diff != "" {
-				t.Errorf("trace differs (-want +got); -update accepts it:\n%s", diff)
+				t.Errorf("trace differs; if that is intended, run make generate (-want +got):\n%s", diff)
 			}
 		})
 	}

@@ -19,6 +19,8 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 )
 
+//go:generate go test -vet=off -count=1 -run ^TestDumpsMatchGoldenFiles$ -update .
+
 var update = flag.Bool("update", false, "rewrite the golden files")
 
 func load(t *testing.T, name string) *config.Config {
@@ -127,7 +129,7 @@ func TestDumpsMatchGoldenFiles(t *testing.T) {
 				t.Fatal(err)
 			}
 			if diff := cmp.Diff(strings.Split(string(want), "\n"), strings.Split(b.String(), "\n")); diff != "" {
-				t.Errorf("%s (-want +got):\n%s", golden, diff)
+				t.Errorf("%s differs; if that is intended, run make generate (-want +got):\n%s", golden, diff)
 			}
 		}
 	}

@@ -14,6 +14,8 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/status"
 )
 
+//go:generate go test -vet=off -count=1 -run ^TestReferenceIsUpToDate$ -update .
+
 var update = flag.Bool("update", false, "regenerate docs/metrics.md")
 
 func sample() *Input {
@@ -147,7 +149,7 @@ func TestReferenceIsUpToDate(t *testing.T) {
 		}
 	}
 	if b, err := os.ReadFile(path); err != nil || string(b) != markdown() {
-		t.Errorf("%s is out of date (%v); run go test ./daemon/control/metrics -update", path, err)
+		t.Errorf("%s is out of date (%v); run make generate", path, err)
 	}
 }
 
@@ -183,7 +185,7 @@ Scrape the nodes' own addresses, not a floating one. With [` + "`http_tls`" + `]
 
 ## Reference
 
-` + "`go test ./daemon/control/metrics -update`" + ` generates this page.
+` + "`make generate`" + ` generates this page.
 
 | metric | type | labels | description |
 |---|---|---|---|

@@ -3,6 +3,7 @@ package web
 import (
 	"bytes"
 	"encoding/json"
+	"flag"
 	"maps"
 	"os"
 	"reflect"
@@ -183,11 +184,12 @@ func (s *schemas) structure(t *testing.T, x reflect.Type) object {
 	return out
 }
 
-// The description of the API has every parameter, body and answer, as the code has them:
-// this writes it anew out of the code, and keeps what people have written into it. To take
-// over what has changed:
-//
-//	KEEPMESH_RECORD=1 go test ./daemon/control/web -run TestOpenAPIMatchesTheCode
+//go:generate go test -vet=off -count=1 -run ^TestOpenAPIMatchesTheCode$ -update .
+
+var update = flag.Bool("update", false, "rewrite openapi.json")
+
+// The parameters, bodies and responses in openapi.json are generated from the code. Its summaries
+// and descriptions are edited in the file, and are kept.
 func TestOpenAPIMatchesTheCode(t *testing.T) {
 	const file = "openapi.json"
 	text, err := os.ReadFile(file)
@@ -234,8 +236,8 @@ func TestOpenAPIMatchesTheCode(t *testing.T) {
 	if bytes.Equal(now, text) {
 		return
 	}
-	if os.Getenv("KEEPMESH_RECORD") == "" {
-		t.Fatalf("%s does not say what the code does: take it over as the comment above says, and look at the difference", file)
+	if !*update {
+		t.Fatalf("%s is out of date; run make generate", file)
 	}
 	if err := os.WriteFile(file, now, 0o644); err != nil {
 		t.Fatal(err)
