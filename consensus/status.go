@@ -68,13 +68,26 @@ func (n *Node) StoredClusterID() string {
 	return n.local.ClusterID
 }
 
+// leader returns the leader that this node knows. The ID is empty if there is none.
+//
+// A candidate knows none. Raft handles heartbeats concurrently with its main loop, so a late one can
+// set the leader of a node that has just become a candidate. Nothing clears it until an election
+// succeeds, which never happens without a quorum.
+func (inst *instance) leader() (raft.ServerAddress, raft.ServerID) {
+	addr, id := inst.raft.LeaderWithID()
+	if inst.raft.State() == raft.Candidate {
+		return "", ""
+	}
+	return addr, id
+}
+
 // Led reports whether a leader is known. Watch signals changes.
 func (n *Node) Led() bool {
 	inst, err := n.running()
 	if err != nil {
 		return false
 	}
-	_, leader := inst.raft.LeaderWithID()
+	_, leader := inst.leader()
 	return leader != ""
 }
 
@@ -134,7 +147,7 @@ func (n *Node) Status() Status {
 	}
 	r := inst.raft
 	s.Term, s.CommitIndex, s.AppliedIndex, s.LastIndex = r.CurrentTerm(), r.CommitIndex(), r.AppliedIndex(), r.LastIndex()
-	_, leader := r.LeaderWithID()
+	_, leader := inst.leader()
 	if leader != "" {
 		s.LeaderUUID, s.LeaderName = string(leader), n.nameOf(string(leader))
 	}

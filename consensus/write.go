@@ -225,7 +225,7 @@ func (n *Node) attempt(ctx context.Context, c *Command, raw []byte) (answer, err
 	if inst.raft.State() == raft.Leader {
 		return n.applyHere(ctx, inst, c, raw)
 	}
-	addr, id := inst.raft.LeaderWithID()
+	addr, id := inst.leader()
 	if id == "" {
 		return answer{Retry: true}, nil
 	}
