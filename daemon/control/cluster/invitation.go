@@ -227,7 +227,7 @@ func (m *Member) forgetGuest(ctx context.Context, name string) error {
 
 // checkJoin checks a request against the current members. It returns the node that has to be
 // removed for the new one, if there is any.
-func (m *Member) checkJoin(n *joinRequest) (replaced consensus.NodeRecord, err error) {
+func (m *Member) checkJoin(ctx context.Context, n *joinRequest) (replaced consensus.NodeRecord, err error) {
 	for _, p := range m.peers() {
 		if p.Name == n.Name && p.Alive {
 			return replaced, fmt.Errorf("the name %q is in use by the live node %s; choose another with --name", n.Name, p.Addr)
@@ -236,7 +236,7 @@ func (m *Member) checkJoin(n *joinRequest) (replaced consensus.NodeRecord, err e
 	if n.Replaces == "" {
 		return replaced, nil
 	}
-	if replaced, err = m.findNode(n.Replaces); err != nil && !m.hasReplaced(n) && !m.wasMember(n.Replaces) {
+	if replaced, err = m.findNode(ctx, n.Replaces, m.peers()); err != nil && !m.hasReplaced(n) && !m.wasMember(n.Replaces) {
 		return replaced, err
 	}
 	if slices.ContainsFunc(m.peers(), func(p consensus.Peer) bool { return p.UUID == replaced.UUID && p.Alive }) {
@@ -257,7 +257,7 @@ func (m *Member) handleJoin(ctx context.Context, request []byte) (any, error) {
 	}
 	var replaced consensus.NodeRecord
 	x, err := m.consumeInvitation(ctx, n, func(x *invitation) (err error) {
-		if replaced, err = m.checkJoin(n); err != nil {
+		if replaced, err = m.checkJoin(ctx, n); err != nil {
 			return err
 		}
 		return m.checkKeepsAddresses(ctx, n, config.Role(x.Role))

@@ -40,8 +40,7 @@ func (mgr *Manager) HasLeft(name string) bool {
 	if m == nil || !m.raft.Status().Quorum || !m.raft.CaughtUp() {
 		return false
 	}
-	_, err := m.findNode(name)
-	return err != nil
+	return len(withName(m.knownNodes(m.peers()), name)) == 0
 }
 
 // peerGrace is how long the peer may need to restart, or to be found after this node's start.

@@ -4,10 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/keepmesh/keepmesh/consensus"
@@ -15,50 +12,8 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/status"
-	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
-
-// findNode returns the node with a name or UUID. If a new node has the name of one that is gone, it
-// returns the one that is gone.
-func (m *Member) findNode(name string) (consensus.NodeRecord, error) {
-	state, peers := m.raft.State(), m.peers()
-	known := map[string]consensus.NodeRecord{}
-	maps.Copy(known, state.Nodes)
-	for _, p := range peers {
-		if _, ok := known[p.UUID]; !ok && !state.Removed[p.UUID] {
-			known[p.UUID] = consensus.NodeRecord{UUID: p.UUID, Name: p.Name, Addr: p.Addr, Role: p.Role}
-		}
-	}
-	// After a start without a quorum, neither the store nor gossip has the other node of a pair.
-	if peer, isPair := m.Peer(); isPair && known[peer.UUID].UUID == "" && !state.Removed[peer.UUID] {
-		known[peer.UUID] = consensus.NodeRecord{UUID: peer.UUID, Name: peer.Name, Addr: peer.Addr}
-	}
-	alive := func(n consensus.NodeRecord) bool {
-		return n.UUID == m.id.UUID() || slices.ContainsFunc(peers, func(p consensus.Peer) bool { return p.UUID == n.UUID && p.Alive })
-	}
-	var found []consensus.NodeRecord
-	var names []string
-	for _, n := range known {
-		names = append(names, n.Name)
-		if n.Name == name || n.UUID == name {
-			found = append(found, n)
-		}
-	}
-	if gone := slices.DeleteFunc(slices.Clone(found), alive); len(found) > 1 && len(gone) > 0 {
-		found = gone
-	}
-	switch len(found) {
-	case 0:
-		slices.Sort(names)
-		return consensus.NodeRecord{}, host.Errorf(http.StatusNotFound, "no node %q is in the cluster; its nodes are %s", name, strings.Join(slices.Compact(names), ", "))
-	case 1:
-		return found[0], nil
-	}
-	uuids := xslices.Map(found, func(n consensus.NodeRecord) string { return n.UUID + " (" + n.Addr + ")" })
-	slices.Sort(uuids)
-	return consensus.NodeRecord{}, fmt.Errorf("%d nodes have the name %q; give one of these UUIDs: %s", len(found), name, strings.Join(uuids, ", "))
-}
 
 // failureTolerance returns how many voters the cluster can lose with and without the given one.
 // Below zero, it has no majority. The voters are queried, because gossip still counts one that has
@@ -91,7 +46,7 @@ func (m *Member) remove(ctx context.Context, name string, force bool, before fun
 	if name == "" {
 		return client.Removed{}, errors.New("no node name was given")
 	}
-	n, err := m.findNode(name)
+	n, err := m.findNode(ctx, name, m.peers())
 	if err != nil {
 		return client.Removed{}, err
 	}
