@@ -33,6 +33,12 @@ var joins = trouble{name: "another one joins", most: maxClusterSize - 1, do: fun
 	f.start(m)
 }}
 
+// Every short run has these faults, whatever its seed.
+var (
+	essentialNames  = []string{"restart", "power loss", "partition"}
+	essentialFaults = slices.DeleteFunc(slices.Clone(troubles), func(x trouble) bool { return !slices.Contains(essentialNames, x.name) })
+)
+
 var troubles = []trouble{
 	{name: "restart", do: func(f *fleet, m *member, _ *rand.Rand) { f.stop(m.proc); f.start(m) }},
 	{name: "kill -9 in a write", do: func(f *fleet, m *member, rnd *rand.Rand) {

@@ -17,7 +17,6 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/lab"
-	"github.com/keepmesh/keepmesh/lab/safety"
 )
 
 // access is one read or write of the register.
@@ -101,8 +100,8 @@ func (h *history) judge(t *testing.T) {
 	if writes < 5 || len(h.ops) < 10 {
 		t.Errorf("%d accesses, %d of them writes, are too few", len(h.ops), writes)
 	}
-	if porcupine.CheckOperationsTimeout(register, h.ops, time.Minute) == porcupine.Illegal {
-		safety.Violated(t, "the history is not linearizable: %+v", h.ops)
+	if result := porcupine.CheckOperationsTimeout(register, h.ops, time.Minute); result != porcupine.Ok {
+		t.Errorf("the linearizability check returned %s, want %s: %+v", result, porcupine.Ok, h.ops)
 	}
 	end := int64(time.Since(h.began))
 	stale := append(h.ops, porcupine.Operation{ClientId: 9, Input: access{}, Call: end, Output: "", Return: end + 1})
@@ -165,12 +164,17 @@ func (f *fleet) whole() {
 // operations is the number of operations in a long run.
 const operations = 200
 
+// shortRunDraws is the number of random operations in a short run. The essential faults follow them.
+const shortRunDraws = 5
+
 // Under faults of one node at a time, the cluster keeps its quorum and every committed value, does
 // not split, and the address has a holder. KEEPMESH_SEED repeats a run. KEEPMESH_SOAK makes runs
 // long: first a fixed seed, then others until the time is up.
 func TestClusterUnderRandomFaults(t *testing.T) {
 	t.Parallel()
-	seed, count, until := uint64(11), 5, time.Time{}
+	seed := uint64(11)
+	count := shortRunDraws + len(essentialFaults)
+	var until time.Time // zero in a short run
 	if text := os.Getenv("KEEPMESH_SOAK"); text != "" {
 		d, err := time.ParseDuration(text)
 		if err != nil {
@@ -207,6 +211,7 @@ func troubled(t *testing.T, seed uint64, count int, until time.Time) {
 	from := lab.Now()
 	var order []trouble
 	var kept []string
+	done := map[string]bool{}
 	for n := 0; n < count && (until.IsZero() || time.Now().Before(until)); {
 		h := &history{key: fmt.Sprintf("register-%d", n), began: time.Now()}
 		where.follow(f)
@@ -223,6 +228,9 @@ func troubled(t *testing.T, seed uint64, count int, until time.Time) {
 			if len(order) == 0 {
 				order = slices.Clone(troubles)
 				rnd.Shuffle(len(order), func(a, b int) { order[a], order[b] = order[b], order[a] })
+				if until.IsZero() {
+					order = append(order[:shortRunDraws], essentialFaults...)
+				}
 				if n > 0 {
 					order = append(order, joins) // so that clusters grow
 				}
@@ -234,6 +242,7 @@ func troubled(t *testing.T, seed uint64, count int, until time.Time) {
 			}
 			t.Logf("%d: %s of %d: %s", n, m.Name(), len(f.nodes), x.name)
 			x.do(f, m, rnd)
+			done[x.name] = true
 			f.whole()
 			where.follow(f)
 		}
@@ -247,6 +256,11 @@ func troubled(t *testing.T, seed uint64, count int, until time.Time) {
 		}
 	}
 	f.neverAlone(from)
+	for _, name := range essentialNames {
+		if until.IsZero() && !done[name] {
+			t.Errorf("the run had no %s", name)
+		}
+	}
 }
 
 // neverAlone checks that some node always advertised the address, apart from VRRP's failure
