@@ -15,7 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"golang.org/x/sys/unix"
 
-	"github.com/keepmesh/keepmesh/lab/safety"
+	"github.com/keepmesh/keepmesh/lab/virtual"
 	"github.com/keepmesh/keepmesh/mesh/link"
 )
 
@@ -61,10 +61,10 @@ func alone(t *testing.T) (*Node, *faultyDisk) {
 
 func within(t *testing.T, n *Node, what string, ok func(Status) bool) {
 	t.Helper()
-	deadline := time.Now().Add(20 * time.Second)
+	deadline := time.Now().Add(time.Minute)
 	for !ok(n.Status()) {
 		if time.Now().After(deadline) {
-			t.Fatalf("not within 20 s: %s: %+v", what, n.Status())
+			t.Fatalf("not within a minute: %s: %+v", what, n.Status())
 		}
 		time.Sleep(5 * time.Millisecond)
 	}
@@ -91,8 +91,7 @@ func TestDiskThatHangsOrFailsStopsRaftNotTheProcess(t *testing.T) {
 		{"fails", false, errors.New("input/output error"), true},
 		{"is full", false, &fs.PathError{Op: "write", Path: "raft.db", Err: unix.ENOSPC}, false},
 	} {
-		t.Run(c.name, func(t *testing.T) {
-			t.Parallel()
+		virtual.Run(t, c.name, func(t *testing.T) {
 			n, d := alone(t)
 			settle(t, n)
 			if _, err := n.Put(t.Context(), "k", []byte("v")); err != nil {
@@ -131,8 +130,9 @@ func TestDiskThatHangsOrFailsStopsRaftNotTheProcess(t *testing.T) {
 	}
 }
 
-func TestWatchSignalsWrites(t *testing.T) {
-	t.Parallel()
+func TestWatchSignalsWrites(t *testing.T) { virtual.Test(t, testWatchSignalsWrites) }
+
+func testWatchSignalsWrites(t *testing.T) {
 	n, _ := alone(t)
 	settle(t, n)
 	watch := n.Watch()
@@ -150,7 +150,10 @@ func TestWatchSignalsWrites(t *testing.T) {
 }
 
 func TestCommandOfANewerReleaseStopsTheStateInsteadOfForkingIt(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testCommandOfANewerReleaseStopsTheStateInsteadOfForkingIt)
+}
+
+func testCommandOfANewerReleaseStopsTheStateInsteadOfForkingIt(t *testing.T) {
 	n, _ := alone(t)
 	settle(t, n)
 	inst, err := n.running()
@@ -171,7 +174,10 @@ func TestCommandOfANewerReleaseStopsTheStateInsteadOfForkingIt(t *testing.T) {
 }
 
 func TestConcurrentWritersEachCountOnce(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testConcurrentWritersEachCountOnce)
+}
+
+func testConcurrentWritersEachCountOnce(t *testing.T) {
 	n, _ := alone(t)
 	settle(t, n)
 	if _, err := n.CompareAndSwap(t.Context(), "count", 0, []byte{0}); err != nil {
@@ -195,13 +201,16 @@ func TestConcurrentWritersEachCountOnce(t *testing.T) {
 	}
 	wg.Wait()
 	if v, _ := n.Get("count"); v.Data[0] != 8 {
-		safety.Violated(t, "counted %d", v.Data[0])
+		t.Errorf("counted %d", v.Data[0])
 	}
 }
 
 // After a disk failure Raft replays its log, whose entries the state already contains.
 func TestStateIsTheSameAfterADiskFailure(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testStateIsTheSameAfterADiskFailure)
+}
+
+func testStateIsTheSameAfterADiskFailure(t *testing.T) {
 	n, d := alone(t)
 	settle(t, n)
 	if _, err := n.Put(t.Context(), "gone", []byte("v")); err != nil {
@@ -223,27 +232,30 @@ func TestStateIsTheSameAfterADiskFailure(t *testing.T) {
 	d.set(nil, nil)
 	within(t, n, "it leads again", func(s Status) bool { return s.State == "leader" && s.Quorum && s.Failure == "" })
 	if _, err := n.GetLinearizable(t.Context(), "k"); err == nil {
-		safety.Violated(t, "a removed key is back")
+		t.Error("a removed key is back")
 	} else if !errors.Is(err, ErrNotFound) {
 		t.Errorf("reading a removed key: %v", err)
 	}
 	if diff := cmp.Diff(before, n.State()); diff != "" {
-		safety.Violated(t, "the state differs from that of nodes whose disk has not failed (-before +after):\n%s", diff)
+		t.Errorf("the state differs from that of nodes whose disk has not failed (-before +after):\n%s", diff)
 	}
 }
 
 // A Raft instance that shuts down late, for example because a snapshot hangs, must not close the
-// port of the next instance.
+// port of the next instance. The test sleeps while it holds a sync.Mutex, so it runs in real time.
 func TestLateShutdownLeavesThePortOpen(t *testing.T) {
 	t.Parallel()
-	n, _ := alone(t)
+	n := single(t, t.TempDir(), time.Minute, nil)
 	settle(t, n)
 	inst, err := n.running()
 	if err != nil {
 		t.Fatal(err)
 	}
 	n.mu.Lock() // blocks the publication of a new state
-	n.inst, n.failure, n.retry = nil, errors.New("it ends"), time.Now().Add(time.Hour)
+	n.inst = nil
+	n.failure = errors.New("it ends")
+	n.retry = time.Now().Add(time.Hour)
+	n.cfg.StoreDeadline = 0 // shortens the wait of close
 	inst.raft.Apply([]byte(`{"v":1,"op":"put","k":"k"}`), time.Second)
 	time.Sleep(100 * time.Millisecond)
 	n.close(inst)

@@ -15,6 +15,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"pgregory.net/rapid"
+
+	"github.com/keepmesh/keepmesh/lab/virtual"
 )
 
 // Limit replaces MaxStore, unless it is 0.
@@ -32,7 +34,10 @@ func limitedNode(t *testing.T, dir string, limit int64) *Node {
 }
 
 func TestConcurrentWritersStayWithinTheLimit(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testConcurrentWritersStayWithinTheLimit)
+}
+
+func testConcurrentWritersStayWithinTheLimit(t *testing.T) {
 	value := make([]byte, 10_000)
 	n := limitedNode(t, t.TempDir(), 10*entrySize("k000", value))
 	var accepted atomic.Int32
@@ -59,8 +64,9 @@ func TestConcurrentWritersStayWithinTheLimit(t *testing.T) {
 }
 
 // A store that is larger than the limit opens from its snapshot and its log, and can shrink.
-func TestOversizedStoreOpens(t *testing.T) {
-	t.Parallel()
+func TestOversizedStoreOpens(t *testing.T) { virtual.Test(t, testOversizedStoreOpens) }
+
+func testOversizedStoreOpens(t *testing.T) {
 	dir, value := t.TempDir(), make([]byte, 10_000)
 	n := limitedNode(t, dir, MaxStore)
 	for i := range 6 {

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/keepmesh/keepmesh/lab/virtual"
 )
 
 func TestLargeBatchesAreCut(t *testing.T) {
@@ -29,7 +31,9 @@ func TestLargeBatchesAreCut(t *testing.T) {
 }
 
 // A message may take longer than its deadline as long as it makes progress. A stalled one fails.
-func TestDeadlineAppliesOnlyToStalls(t *testing.T) {
+func TestDeadlineAppliesOnlyToStalls(t *testing.T) { virtual.Test(t, testDeadlineAppliesOnlyToStalls) }
+
+func testDeadlineAppliesOnlyToStalls(t *testing.T) {
 	a, b := net.Pipe()
 	defer a.Close()
 	defer b.Close()

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/keepmesh/keepmesh/lab/safety"
+	"github.com/keepmesh/keepmesh/lab/virtual"
 )
 
 // startFrom starts a one-node cluster on the state in dir.
@@ -19,8 +19,9 @@ func startFrom(t *testing.T, dir string) *Node { return single(t, dir, 5*time.Se
 
 // An unreadable snapshot leaves an older one, or none, and a gap before the log starts. Without its
 // store, the node would vote a second time. In each case the node reports how to recover.
-func TestIncompleteStateIsReported(t *testing.T) {
-	t.Parallel()
+func TestIncompleteStateIsReported(t *testing.T) { virtual.Test(t, testIncompleteStateIsReported) }
+
+func testIncompleteStateIsReported(t *testing.T) {
 	whole := t.TempDir()
 	n := startFrom(t, whole)
 	within(t, n, "it leads", func(s Status) bool { return s.State == "leader" && s.Quorum })
@@ -82,7 +83,7 @@ func TestIncompleteStateIsReported(t *testing.T) {
 		if c.lost {
 			within(t, n, c.name+": it reports how to recover", func(s Status) bool { return strings.Contains(s.Failure, "keepmesh cluster reset") })
 			if r := n.State().Revision; r != 0 {
-				safety.Violated(t, "%s: it shows the state of revision %d", c.name, r)
+				t.Errorf("%s: it shows the state of revision %d", c.name, r)
 			}
 		} else {
 			within(t, n, c.name+": it leads again", func(s Status) bool { return s.State == "leader" && s.Quorum })

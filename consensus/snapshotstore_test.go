@@ -11,10 +11,14 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/lab/testlog"
+	"github.com/keepmesh/keepmesh/lab/virtual"
 )
 
 func TestFailedSnapshotIsReportedUntilOneSucceeds(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testFailedSnapshotIsReportedUntilOneSucceeds)
+}
+
+func testFailedSnapshotIsReportedUntilOneSucceeds(t *testing.T) {
 	dir := t.TempDir()
 	var log testlog.Log
 	n := single(t, dir, time.Minute, nil, func(c *Config) {

@@ -12,6 +12,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	"golang.org/x/sys/unix"
+
+	"github.com/keepmesh/keepmesh/lab/virtual"
 )
 
 // faultyDisk is a disk in memory that can be made to hang or to fail.
@@ -91,6 +93,10 @@ func (d *faultyDisk) Get(k []byte) ([]byte, error) {
 func (d *faultyDisk) Close() error { return nil }
 
 func TestHungDiskBecomesAPermanentError(t *testing.T) {
+	virtual.Test(t, testHungDiskBecomesAPermanentError)
+}
+
+func testHungDiskBecomesAPermanentError(t *testing.T) {
 	d := newFaultyDisk()
 	failed := make(chan error, 1)
 	s := newStore(d, 20*time.Millisecond, func(err error) { failed <- err })
@@ -151,7 +157,7 @@ func TestProcessStallIsNotAHungDisk(t *testing.T) {
 
 func TestDiskErrorEndsTheGoroutineThatRaftWouldPanicOn(t *testing.T) {
 	d := newFaultyDisk()
-	s := newStore(d, time.Second, func(error) {})
+	s := newStore(d, time.Minute, func(error) {})
 	d.set(nil, errors.New("no space left on device"))
 	if err := s.SetUint64([]byte("k"), 1); err == nil {
 		t.Fatal("no error before Raft runs")
@@ -174,7 +180,7 @@ func TestMissingKeyIsNotADiskFailure(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := newStore(d, time.Second, func(err error) { t.Errorf("failed: %v", err) })
+	s := newStore(d, time.Minute, func(err error) { t.Errorf("failed: %v", err) })
 	defer s.Close()
 	if _, err := s.Get([]byte("none")); err == nil {
 		t.Error("Get of a missing key succeeded")

@@ -8,6 +8,9 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/keepmesh/keepmesh/internal/sockets"
+	"github.com/keepmesh/keepmesh/lab/virtual"
 )
 
 // nobody is a network on which every dial fails.
@@ -20,7 +23,11 @@ func (nobody) Dial(raft.ServerAddress, time.Duration) (net.Conn, error) {
 // Heartbeats to a non-voter are skipped, except while it is unreachable. Raft retries its entries
 // only after up to ten seconds, and the server should learn of its leader sooner.
 func TestUnreachableObserverGetsHeartbeats(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	virtual.Test(t, testUnreachableObserverGetsHeartbeats)
+}
+
+func testUnreachableObserverGetsHeartbeats(t *testing.T) {
+	l, err := sockets.Listen(t.Context(), new(net.ListenConfig), "tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -2,6 +2,7 @@ package consensus
 
 import (
 	"bytes"
+	"context"
 	"os"
 	"path/filepath"
 	"testing"
@@ -19,7 +20,8 @@ func sizeOfLog(t *testing.T, dir string) int64 {
 	return info.Size()
 }
 
-// KEEPMESH_LARGE_WRITES=1 measures the real limits.
+// The writes must outrun the snapshots, which take no time in virtual time, so this test runs in real
+// time. KEEPMESH_LARGE_WRITES=1 measures the real limits.
 func TestRepeatedLargeWritesStayBounded(t *testing.T) {
 	t.Parallel()
 	scale, writes := int64(16), 250
@@ -33,9 +35,11 @@ func TestRepeatedLargeWritesStayBounded(t *testing.T) {
 		return n
 	}
 	n := start()
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute) // replaces the default timeout of a write
+	defer cancel()
 	for i := range writes {
 		value[0] = byte(i)
-		if _, err := n.Put(t.Context(), "key", value); err != nil {
+		if _, err := n.Put(ctx, "key", value); err != nil {
 			t.Fatal(err)
 		}
 	}

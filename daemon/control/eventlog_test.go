@@ -25,7 +25,7 @@ func TestEventsSurviveRestartAfterJoin(t *testing.T) {
 	p.event(reasoncode.MaintenanceStarted, "", "in maintenance")
 	offer.Config.Mesh = &config.Mesh{DataDir: data}
 	service.apply(offer)
-	for end := time.Now().Add(10 * time.Second); time.Now().Before(end); time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(time.Millisecond) {
 		if _, err := os.Stat(filepath.Join(data, "events.jsonl")); err == nil {
 			return
 		}

@@ -42,12 +42,16 @@ func TestSilentRelayTimesOutAndIsRetried(t *testing.T) {
 	}
 	c, _ := config.Load(config.File(file), config.Options{})
 	queue := mail.New(mail.Options{Retry: time.Millisecond})
-	queue.Apply(queueConfig(new(translate.Control(c, nil, "n").Mail)))
+	cfg := queueConfig(new(translate.Control(c, nil, "n").Mail))
+	if cfg.Timeout != time.Second {
+		t.Errorf("the queue's timeout is %s, want that of smtp_connect_timeout", cfg.Timeout)
+	}
+	queue.Apply(cfg)
 	queue.Send(mail.Message{Subject: "x"})
 	for n := range 2 {
 		select {
 		case <-calls:
-		case <-time.After(20 * time.Second): // the default timeout would be 30 s
+		case <-time.After(time.Minute):
 			t.Fatalf("no further connection after %d", n)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/lab/virtual"
 )
 
 func only(name string, w host.Override) host.OverrideFunc {
@@ -53,6 +54,10 @@ func TestTheOverrideOfTheFirstSourceWins(t *testing.T) {
 }
 
 func TestAdjustIsRepeatedForANewVRRPProcess(t *testing.T) {
+	virtual.TestProcesses(t, testAdjustIsRepeatedForANewVRRPProcess)
+}
+
+func testAdjustIsRepeatedForANewVRRPProcess(t *testing.T) {
 	ours, its, err := ipc.Pair()
 	if err != nil {
 		t.Fatal(err)

@@ -11,9 +11,15 @@ import (
 	"os"
 	"testing"
 	"time"
+
+	"github.com/keepmesh/keepmesh/lab/virtual"
 )
 
 func TestOwnCANeedsTheCertificateAndTheKey(t *testing.T) {
+	virtual.Test(t, testOwnCANeedsTheCertificateAndTheKey)
+}
+
+func testOwnCANeedsTheCertificateAndTheKey(t *testing.T) {
 	ca, caKey := operatorCA(t)
 	node := func(name string, key []byte, certified bool) *Listener {
 		cfg := IdentityConfig{Cluster: "edge", Name: name, DataDir: t.TempDir(), Key: key}

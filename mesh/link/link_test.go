@@ -23,7 +23,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmesh/keepmesh/internal/sockets"
 	"github.com/keepmesh/keepmesh/lab/testlog"
+	"github.com/keepmesh/keepmesh/lab/virtual"
 )
 
 var (
@@ -228,6 +230,10 @@ func TestAnnouncementCannotBeSwapped(t *testing.T) {
 }
 
 func TestStreamsReachTheirProtocolAndKnowTheirPeer(t *testing.T) {
+	virtual.Test(t, testStreamsReachTheirProtocolAndKnowTheirPeer)
+}
+
+func testStreamsReachTheirProtocolAndKnowTheirPeer(t *testing.T) {
 	a, _ := listen(t, identity(t, "edge", "lb1", keyA))
 	b, _ := listen(t, identity(t, "edge", "lb2", keyA))
 	echo(t, b, Gossip)
@@ -255,7 +261,9 @@ func TestStreamsReachTheirProtocolAndKnowTheirPeer(t *testing.T) {
 	}
 }
 
-func TestUnservedProtocolIsRefused(t *testing.T) {
+func TestUnservedProtocolIsRefused(t *testing.T) { virtual.Test(t, testUnservedProtocolIsRefused) }
+
+func testUnservedProtocolIsRefused(t *testing.T) {
 	a, _ := listen(t, identity(t, "edge", "lb1", keyA))
 	b, _ := listen(t, identity(t, "edge", "lb2", keyA))
 	if conn, err := a.Dial(t.Context(), Gossip, b.Addrs()[0].String()); err == nil {
@@ -276,26 +284,32 @@ func TestUnservedProtocolIsRefused(t *testing.T) {
 }
 
 func TestOtherClustersAreRefusedOnBothSidesByName(t *testing.T) {
-	mine := identity(t, "edge", "lb1", keyA)
+	t.Parallel()
 	for _, c := range []struct {
 		name         string
-		other        *Identity
+		cluster      string // of the other node; empty if it has the same identity
+		key          []byte
 		kind         error
 		here, theirs string
 	}{
-		{"other cluster name", identity(t, "prod", "lb2", keyA), ErrOtherCluster,
+		{"other cluster name", "prod", keyA, ErrOtherCluster,
 			`belongs to cluster "edge", this node to cluster "prod"; give both the same cluster_name`,
 			`belongs to cluster \"prod\", this node to cluster \"edge\"; give both the same cluster_name`},
-		{"other key", identity(t, "edge", "lb2", keyB), ErrOtherKey,
+		{"other key", "edge", keyB, ErrOtherKey,
 			`is in cluster "edge" too but has another cluster key; copy the same encrypt_key_file to both nodes`,
 			`is in cluster \"edge\" too but has another cluster key; copy the same encrypt_key_file to both nodes`},
-		{"copied data_dir", mine, ErrOwnIdentity,
+		{"copied data_dir", "", nil, ErrOwnIdentity,
 			"its data_dir was copied and `keepmesh cluster reset` must be run there", "its data_dir was copied and `keepmesh cluster reset` must be run there"},
 	} {
-		t.Run(c.name, func(t *testing.T) {
+		virtual.Run(t, c.name, func(t *testing.T) {
+			mine := identity(t, "edge", "lb1", keyA)
+			other := mine
+			if c.cluster != "" {
+				other = identity(t, c.cluster, "lb2", c.key)
+			}
 			server, out := listen(t, mine)
 			echo(t, server, Gossip)
-			client, _ := listen(t, c.other)
+			client, _ := listen(t, other)
 			_, err := client.Dial(t.Context(), Gossip, server.Addrs()[0].String())
 			if !errors.Is(err, c.kind) || !strings.Contains(err.Error(), c.here) {
 				t.Errorf("dialling side: %v", err)
@@ -313,10 +327,12 @@ func TestOtherClustersAreRefusedOnBothSidesByName(t *testing.T) {
 	}
 }
 
-func TestPlainTCPIsNoThreat(t *testing.T) {
+func TestPlainTCPIsNoThreat(t *testing.T) { virtual.Test(t, testPlainTCPIsNoThreat) }
+
+func testPlainTCPIsNoThreat(t *testing.T) {
 	l, _ := listen(t, identity(t, "edge", "lb1", keyA))
 	echo(t, l, Gossip)
-	raw, err := net.Dial("tcp", l.Addrs()[0].String())
+	raw, err := sockets.Dial(t.Context(), new(net.Dialer), "tcp", l.Addrs()[0].String())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -354,7 +370,9 @@ func TestBindErrorsSayWhatToDo(t *testing.T) {
 	}
 }
 
-func TestAPIHandlerKnowsItsPeer(t *testing.T) {
+func TestAPIHandlerKnowsItsPeer(t *testing.T) { virtual.Test(t, testAPIHandlerKnowsItsPeer) }
+
+func testAPIHandlerKnowsItsPeer(t *testing.T) {
 	a, _ := listen(t, identity(t, "edge", "lb1", keyA))
 	b, _ := listen(t, identity(t, "edge", "lb2", keyA))
 	server := b.ServeHTTP(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -382,14 +400,14 @@ func TestAPIHandlerKnowsItsPeer(t *testing.T) {
 	}
 }
 
-// After a stall, a process finds requests whose clients have given up.
+// After a stall, a process finds requests whose clients have given up. Waits needs real sockets.
 func TestWaitsDetectsAClientThatGaveUp(t *testing.T) {
 	a, _ := listen(t, identity(t, "edge", "lb1", keyA))
 	b, _ := listen(t, identity(t, "edge", "lb2", keyA))
 	came, gone := make(chan bool), make(chan bool)
 	server := b.ServeHTTP(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		came <- Waits(r.Context())
-		for end := time.Now().Add(10 * time.Second); Waits(r.Context()) && time.Now().Before(end); time.Sleep(time.Millisecond) {
+		for end := time.Now().Add(time.Minute); Waits(r.Context()) && time.Now().Before(end); time.Sleep(time.Millisecond) {
 		}
 		gone <- !Waits(r.Context())
 	}))
@@ -462,6 +480,10 @@ func operatorCA(t *testing.T) (*x509.Certificate, *ecdsa.PrivateKey) {
 }
 
 func TestOperatorCertificatesProveTheUUIDByGreeting(t *testing.T) {
+	virtual.Test(t, testOperatorCertificatesProveTheUUIDByGreeting)
+}
+
+func testOperatorCertificatesProveTheUUIDByGreeting(t *testing.T) {
 	ca, caKey := operatorCA(t)
 	open := func(name string, key []byte, files TLSFiles) *Identity {
 		id, err := OpenIdentity(IdentityConfig{Cluster: "edge", Name: name, DataDir: t.TempDir(), Key: key, TLS: &files})
@@ -496,9 +518,11 @@ func TestOperatorCertificatesProveTheUUIDByGreeting(t *testing.T) {
 	}
 }
 
-func TestDialEndsWithItsContext(t *testing.T) {
+func TestDialEndsWithItsContext(t *testing.T) { virtual.Test(t, testDialEndsWithItsContext) }
+
+func testDialEndsWithItsContext(t *testing.T) {
 	l, _ := listen(t, identity(t, "edge", "lb1", keyA))
-	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	silent, err := sockets.Listen(t.Context(), new(net.ListenConfig), "tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -515,8 +539,8 @@ func TestDialEndsWithItsContext(t *testing.T) {
 		if err == nil {
 			t.Error("no error")
 		}
-	case <-time.After(handshakeTimeout + 5*time.Second):
-		t.Fatal("Dial hangs")
+	case <-time.After(handshakeTimeout / 2):
+		t.Fatal("Dial outlives its context")
 	}
 }
 

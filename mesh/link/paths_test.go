@@ -6,12 +6,15 @@ import (
 	"net/netip"
 	"testing"
 	"time"
+
+	"github.com/keepmesh/keepmesh/internal/sockets"
+	"github.com/keepmesh/keepmesh/lab/virtual"
 )
 
 // accepting opens a listening port, and sends each accepted connection to the channel.
 func accepting(t *testing.T) (netip.AddrPort, chan net.Conn) {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := sockets.Listen(t.Context(), new(net.ListenConfig), "tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -31,7 +34,7 @@ func accepting(t *testing.T) (netip.AddrPort, chan net.Conn) {
 
 func refusing(t *testing.T) netip.AddrPort {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := sockets.Listen(t.Context(), new(net.ListenConfig), "tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -40,6 +43,10 @@ func refusing(t *testing.T) netip.AddrPort {
 }
 
 func TestSecondPathIsTakenWhereTheFirstFails(t *testing.T) {
+	virtual.Test(t, testSecondPathIsTakenWhereTheFirstFails)
+}
+
+func testSecondPathIsTakenWhereTheFirstFails(t *testing.T) {
 	first, atFirst := accepting(t)
 	second, atSecond := accepting(t)
 	dead := refusing(t)

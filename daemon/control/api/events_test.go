@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -15,19 +16,31 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/events"
+	"github.com/keepmesh/keepmesh/internal/sockets"
+	"github.com/keepmesh/keepmesh/lab/virtual"
 )
 
 // The server's write timeout does not end a stream, and a client that reconnects with its last
 // event ID gets the events that it missed.
 func TestEventStreamSurvivesWriteTimeoutAndResumes(t *testing.T) {
+	virtual.Test(t, testEventStreamSurvivesWriteTimeoutAndResumes)
+}
+
+func testEventStreamSurvivesWriteTimeoutAndResumes(t *testing.T) {
 	s := newServer(new(fakeNode))
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /v1/events", s.serveEvents)
 	mux.HandleFunc("GET /v1/cluster/events", s.serveClusterEvents)
-	served := httptest.NewUnstartedServer(mux)
-	served.Config.WriteTimeout = 50 * time.Millisecond
-	served.Start()
-	defer served.Close()
+	listener, err := sockets.Listen(t.Context(), new(net.ListenConfig), "tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := &http.Server{Handler: mux, WriteTimeout: 50 * time.Millisecond}
+	go server.Serve(listener)
+	defer server.Close()
+	transport := &http.Transport{DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
+		return sockets.Dial(ctx, new(net.Dialer), network, addr)
+	}}
 	add := func(text string) { s.events.Add(events.Event{At: time.Now(), Node: "n1", Text: text}) }
 	add("first")
 	for _, path := range []string{"/v1/events", "/v1/cluster/events"} {
@@ -36,12 +49,12 @@ func TestEventStreamSurvivesWriteTimeoutAndResumes(t *testing.T) {
 			t.Helper()
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 			defer cancel()
-			r, err := http.NewRequestWithContext(ctx, http.MethodGet, served.URL+path+"?follow=1", nil)
+			r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+listener.Addr().String()+path+"?follow=1", nil)
 			if err != nil {
 				t.Fatal(err)
 			}
 			r.Header.Set("Last-Event-ID", last)
-			res, err := http.DefaultClient.Do(r)
+			res, err := transport.RoundTrip(r)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -49,7 +62,7 @@ func TestEventStreamSurvivesWriteTimeoutAndResumes(t *testing.T) {
 			lines := bufio.NewScanner(res.Body)
 			for _, text := range want {
 				if text == "late" {
-					time.Sleep(3 * served.Config.WriteTimeout)
+					time.Sleep(3 * server.WriteTimeout)
 					add(text)
 				}
 				var e client.EventLine

@@ -38,7 +38,7 @@ func TestSlowStatusClientBlocksNoOther(t *testing.T) {
 		if got != "{}" {
 			t.Errorf("got %q", got)
 		}
-	case <-time.After(5 * time.Second):
+	case <-time.After(time.Minute):
 		t.Error("the next reader waits for the first")
 	}
 }
