@@ -56,7 +56,7 @@ func curlAccepts(t *testing.T, args ...string) bool {
 		}
 		t.Skip(err)
 	}
-	return exec.Command("curl", append([]string{"-q", "-fs", "--noproxy", "*", "-m", "20", "-o", "/dev/null"}, args...)...).Run() == nil
+	return exec.Command("curl", append([]string{"-q", "-fs", "--noproxy", "*", "-m", "60", "-o", "/dev/null"}, args...)...).Run() == nil
 }
 
 // oddReplies have the reason that a url check must give.
@@ -90,7 +90,7 @@ func TestRepliesAgreeWithCurl(t *testing.T) {
 	accepted := 0
 	for text, reason := range oddReplies {
 		url := replying(t, nil, text)
-		got := endpoint(t, EndpointConfig{URL: url}).Check(t.Context(), 20*time.Second)
+		got := endpoint(t, EndpointConfig{URL: url}).Check(t.Context(), longTimeout)
 		if got.Reason != reason || got.OK != (reason == "status 200") {
 			t.Errorf("%.60q: got %+v, want %q", text, got, reason)
 		}
@@ -180,7 +180,7 @@ func TestTLSServersAgreeWithCurl(t *testing.T) {
 	} {
 		cert, ca := selfSigned(t, key, c.commonName, c.ips...)
 		url := replying(t, &tls.Config{Certificates: []tls.Certificate{cert}, MinVersion: tls.VersionTLS10, MaxVersion: c.maxVersion, CipherSuites: c.ciphers}, okReply)
-		got := endpoint(t, EndpointConfig{URL: url, CAFile: ca}).Check(t.Context(), 20*time.Second)
+		got := endpoint(t, EndpointConfig{URL: url, CAFile: ca}).Check(t.Context(), longTimeout)
 		if curl := curlAccepts(t, "--cacert", ca, url); got.OK != c.ok || curl && !got.OK {
 			t.Errorf("%s: got %+v, want %v; curl accepts it: %v", c.name, got, c.ok, curl)
 		}
@@ -199,7 +199,7 @@ func TestURLCheckSendsAClientCertificate(t *testing.T) {
 		url := replying(t, &tls.Config{Certificates: []tls.Certificate{server}, ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: clients, MaxVersion: version}, okReply)
 		want := func(e *Endpoint, reason string) {
 			t.Helper()
-			if got := e.Check(t.Context(), 20*time.Second); !strings.Contains(got.Reason, reason) {
+			if got := e.Check(t.Context(), longTimeout); !strings.Contains(got.Reason, reason) {
 				t.Errorf("%s: got %+v, want %q", tls.VersionName(version), got, reason)
 			}
 		}

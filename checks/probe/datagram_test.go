@@ -15,6 +15,7 @@ import (
 	"golang.org/x/net/ipv4"
 
 	"github.com/keepmesh/keepmesh/checks"
+	"github.com/keepmesh/keepmesh/lab/slow"
 	"github.com/keepmesh/keepmesh/lab/testnet"
 )
 
@@ -37,7 +38,13 @@ func datagrams(t *testing.T, addr string, fn func(b []byte) [][]byte) Conn {
 			}
 		}
 	}()
-	return Conn{To: pc.LocalAddr().(*net.UDPAddr).AddrPort(), Timeout: 300 * time.Millisecond}
+	return Conn{To: pc.LocalAddr().(*net.UDPAddr).AddrPort(), Timeout: longTimeout}
+}
+
+// shortTimeout returns c with a timeout of 0.3 s, for a check that gets no valid reply.
+func shortTimeout(c Conn) Conn {
+	c.Timeout = 300 * time.Millisecond
+	return c
 }
 
 func echoes(b []byte) [][]byte { return [][]byte{b} }
@@ -47,16 +54,16 @@ func silent([]byte) [][]byte { return nil }
 func TestUDP(t *testing.T) {
 	d := newHarness(t)
 	for _, addr := range []string{"127.0.0.1:0", "[::1]:0"} {
-		d.want(&UDP{Conn: datagrams(t, addr, silent)}, "up: no ICMP error was returned")
+		d.want(&UDP{Conn: shortTimeout(datagrams(t, addr, silent))}, "up: no ICMP error was returned")
 		d.want(&UDP{Conn: datagrams(t, addr, echoes)}, "up: reply received")
 		d.want(&UDP{Conn: datagrams(t, addr, echoes), RequireReply: true}, "up: the reply is as expected")
 		d.want(&UDP{Conn: datagrams(t, addr, func([]byte) [][]byte { return [][]byte{nil} })}, "up: reply received")
-		d.want(&UDP{Conn: datagrams(t, addr, silent), RequireReply: true}, "down: no reply: timed out after 0.3 s")
+		d.want(&UDP{Conn: shortTimeout(datagrams(t, addr, silent)), RequireReply: true}, "down: no reply: timed out after 0.3 s")
 	}
-	d.want(&UDP{Conn: to("127.0.0.1:1", time.Second)}, "down: refused")
-	d.want(&UDP{Conn: to("[::1]:1", time.Second), RequireReply: true}, "down: refused")
-	d.want(&UDP{Conn: to("192.0.2.1:1", time.Second)}, "down: no route")
-	d.want(&UDP{Conn: to("10.9.0.79:1", 15*time.Second)}, "down: host unreachable")
+	d.want(&UDP{Conn: to("127.0.0.1:1", longTimeout)}, "down: refused")
+	d.want(&UDP{Conn: to("[::1]:1", longTimeout), RequireReply: true}, "down: refused")
+	d.want(&UDP{Conn: to("192.0.2.1:1", longTimeout)}, "down: no route")
+	d.want(&UDP{Conn: to("10.9.0.79:1", longTimeout)}, "down: host unreachable")
 }
 
 func TestUDPPayload(t *testing.T) {
@@ -135,7 +142,7 @@ func nameServer(t *testing.T, addr string) Conn {
 	})}
 	go s.ActivateAndServe()
 	t.Cleanup(func() { s.Shutdown() })
-	return Conn{To: pc.LocalAddr().(*net.UDPAddr).AddrPort(), Timeout: 2 * time.Second}
+	return Conn{To: pc.LocalAddr().(*net.UDPAddr).AddrPort(), Timeout: longTimeout}
 }
 
 func TestDNS(t *testing.T) {
@@ -150,7 +157,7 @@ func TestDNS(t *testing.T) {
 		d.want(&DNS{Conn: c, Type: dns.TypeA, Name: "refused.example.org"}, "down: the reply is REFUSED")
 		d.want(&DNS{Conn: c, Type: dns.TypeA, Name: "odd.example.org"}, "down: the reply has error code 15")
 	}
-	d.want(&DNS{Conn: to("127.0.0.1:1", time.Second)}, "down: refused")
+	d.want(&DNS{Conn: to("127.0.0.1:1", longTimeout)}, "down: refused")
 }
 
 func TestInvalidDNSNameIsRejected(t *testing.T) {
@@ -181,12 +188,20 @@ func TestDNSServersThatMisbehave(t *testing.T) {
 		"rubbish":      answer(func([]byte) []byte { return []byte("rubbish") }),
 		"many at once": func([]byte) [][]byte { return [][]byte{{1}, {2}, {3}, make([]byte, 60000)} },
 	} {
-		got := d.ask(&DNS{Conn: datagrams(t, "127.0.0.1:0", fn), Type: 1})
+		refusal := answer(func(b []byte) []byte { b[3] |= dns.RcodeRefused; return b })
+		thenRefuses := func(b []byte) [][]byte { return append(fn(b), refusal(b)...) }
+		if got := d.ask(&DNS{Conn: datagrams(t, "127.0.0.1:0", thenRefuses), Type: 1}); got != "down: the reply is REFUSED" {
+			t.Errorf("%s, then a valid reply: %q", name, got)
+		}
+		if !slow.Requested() {
+			continue // the datagrams are counted only if they arrive within 0.3 s
+		}
+		got := d.ask(&DNS{Conn: shortTimeout(datagrams(t, "127.0.0.1:0", fn)), Type: 1})
 		if !strings.HasPrefix(got, "down: timed out after 0.3 s: ") || !strings.HasSuffix(got, " unrelated datagrams") {
 			t.Errorf("%s: %q", name, got)
 		}
 	}
-	d.want(&DNS{Conn: datagrams(t, "127.0.0.1:0", silent)}, "down: timed out after 0.3 s")
+	d.want(&DNS{Conn: shortTimeout(datagrams(t, "127.0.0.1:0", silent))}, "down: timed out after 0.3 s")
 	// The right reply is found among unrelated datagrams.
 	c := datagrams(t, "127.0.0.1:0", func(b []byte) [][]byte {
 		good := append([]byte(nil), b...)
@@ -211,12 +226,12 @@ func TestPing(t *testing.T) {
 	d := newHarness(t)
 	for _, ranges := range []string{"0 0", "1 0"} { // an unprivileged ping socket, then a raw socket
 		setPingGroups(t, ranges)
-		d.want(&Ping{to("127.0.0.1:80", time.Second)}, "up: echoed")
-		d.want(&Ping{to("[::1]:0", time.Second)}, "up: echoed")
-		d.want(&Ping{to("192.0.2.1:0", time.Second)}, "down: no route")
-		d.want(&Ping{to("10.9.0.81:0", 200*time.Millisecond)}, "down: timed out after 0.2 s")
+		d.want(&Ping{to("127.0.0.1:80", longTimeout)}, "up: echoed")
+		d.want(&Ping{to("[::1]:0", longTimeout)}, "up: echoed")
+		d.want(&Ping{to("192.0.2.1:0", longTimeout)}, "down: no route")
+		d.want(&Ping{to("10.9.0.77:0", 200*time.Millisecond)}, "down: timed out after 0.2 s")
 	}
-	via := to("10.9.0.1:0", time.Second)
+	via := to("10.9.0.1:0", longTimeout)
 	via.Via = &Via{Source: netip.MustParseAddrPort("127.0.0.1:0"), Interface: "lo"}
 	d.want(&Ping{via}, "up: echoed")
 }
@@ -262,7 +277,7 @@ func TestPingWithAWrongReply(t *testing.T) {
 		}
 	}
 	answers <- func(b []byte) []byte { return b }
-	d.want(&Ping{to("127.0.0.7:0", time.Second)}, "up: echoed")
+	d.want(&Ping{to("127.0.0.7:0", longTimeout)}, "up: echoed")
 }
 
 func TestManyPingsAtOnce(t *testing.T) {
@@ -272,7 +287,7 @@ func TestManyPingsAtOnce(t *testing.T) {
 	for i := range n {
 		rs = append(rs, Request{
 			Checker: checks.Number(i), Run: 1,
-			Target: &Ping{to(fmt.Sprintf("127.0.1.%d:0", i+1), 5*time.Second)},
+			Target: &Ping{to(fmt.Sprintf("127.0.1.%d:0", i+1), longTimeout)},
 		})
 	}
 	d.Start(rs)

@@ -17,6 +17,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/keepmesh/keepmesh/checks"
@@ -34,7 +35,7 @@ func endpoint(t testing.TB, c EndpointConfig) *Endpoint {
 
 func wantCheck(t *testing.T, e *Endpoint, ok bool, reason string) {
 	t.Helper()
-	timeout := 20 * time.Second
+	timeout := longTimeout
 	if strings.Contains(reason, "timed out") {
 		timeout = 500 * time.Millisecond
 	}
@@ -93,7 +94,9 @@ func TestEndpointHTTP(t *testing.T) {
 		{EndpointConfig{URL: "/smtp"}, false, "not an HTTP response"},
 	} {
 		c.config.URL = server.URL + c.config.URL
-		wantCheck(t, endpoint(t, c.config), c.ok, c.reason)
+		// The clock of a bubble does not advance during real I/O, so connecting cannot time out.
+		// Only the wait for the response can, because a socket's deadline uses the real clock.
+		synctest.Test(t, func(t *testing.T) { wantCheck(t, endpoint(t, c.config), c.ok, c.reason) })
 	}
 
 	tcp := endpoint(t, EndpointConfig{URL: "tcp://" + server.Listener.Addr().String()})
@@ -179,6 +182,7 @@ func TestEndpointConnectTimeout(t *testing.T) {
 	addr, _ := syscall.Getsockname(fd)
 	e := endpoint(t, EndpointConfig{URL: fmt.Sprintf("tcp://[::1]:%d", addr.(*syscall.SockaddrInet6).Port)})
 	wantCheck(t, e, true, "connected")
+	awaitQueued(t, fd)
 	wantCheck(t, e, false, "connection timed out after 0.5 s")
 
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)

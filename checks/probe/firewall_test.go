@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os/exec"
 	"testing"
-	"time"
 )
 
 // A firewall rejects with an ICMP error that arrives after the connection attempt has started, and
@@ -24,7 +23,7 @@ func TestServerBehindAFirewallIsDown(t *testing.T) {
 			t.Fatalf("nft: %v: %s", err, out)
 		}
 		d := newHarness(t)
-		conn := to(c.address, 10*time.Second)
+		conn := to(c.address, longTimeout)
 		d.want(&TCP{conn}, "down: "+c.reason)
 		d.want(get(conn, URL{}), "down: "+c.reason)
 		d.want(&SMTP{Conn: conn}, "down: "+c.reason)

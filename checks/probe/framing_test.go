@@ -3,7 +3,6 @@ package probe
 import (
 	"io"
 	"net"
-	"regexp"
 	"testing"
 	"time"
 )
@@ -13,9 +12,6 @@ func hangUp(c net.Conn) {
 	time.Sleep(20 * time.Millisecond)
 	c.(*net.TCPConn).SetLinger(0)
 }
-
-// busy matches a timeout that fired late on a busy machine.
-var busy = regexp.MustCompile(`after 0\.[4-9] s`)
 
 // How a connection ends is irrelevant after a complete response, but decides the result after an
 // incomplete one.
@@ -36,12 +32,12 @@ func TestEndOfAResponse(t *testing.T) {
 		{chunked + "5\r\nhello0\r\n\r\n", "down: reset by the server, which had sent 13 bytes of the body", "down: timed out after 0.3 s: the response did not end within 66 bytes"},
 		{ok + "Content-Le", "down: reset by the server", "down: timed out after 0.3 s: the response did not end within 27 bytes"},
 	} {
-		for want, end := range map[*string]func(net.Conn){&row.reset: hangUp, &row.silent: hang} {
-			c := serve(t, func(c net.Conn, _ string) { io.WriteString(c, row.answer); end(c) })
-			c.Timeout = 300 * time.Millisecond
-			if got := busy.ReplaceAllString(d.ask(get(c, URL{})), "after 0.3 s"); got != *want {
-				t.Errorf("%q: %q, want %q", row.answer, got, *want)
-			}
+		c := serve(t, func(c net.Conn, _ string) { io.WriteString(c, row.answer); hangUp(c) })
+		if got := d.ask(get(c, URL{})); got != row.reset {
+			t.Errorf("%q, then a reset: %q, want %q", row.answer, got, row.reset)
+		}
+		if got := virtualHTTP(t, URL{}, func(c net.Conn) { io.WriteString(c, row.answer); hang(c) }); got != row.silent {
+			t.Errorf("%q, then silence: %q, want %q", row.answer, got, row.silent)
 		}
 	}
 }
@@ -61,7 +57,7 @@ func TestServersThatDoNotRead(t *testing.T) {
 		}
 	}()
 	for range 200 {
-		d.want(get(at(l, time.Second), URL{Digest: sum("hello")}), "up: status 200")
+		d.want(get(at(l, longTimeout), URL{Digest: sum("hello")}), "up: status 200")
 		if t.Failed() {
 			return
 		}
@@ -93,7 +89,7 @@ func TestConnectionResetAtOnceCountsAsConnected(t *testing.T) {
 		}
 	}()
 	for range 500 {
-		d.want(&TCP{at(l, time.Second)}, "up: ")
+		d.want(&TCP{at(l, longTimeout)}, "up: ")
 		if t.Failed() {
 			return
 		}

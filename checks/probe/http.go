@@ -47,20 +47,26 @@ func (p *Prober) fetch(t *HTTP, u *URL, watch Watch) (*answer, *outcome) {
 		return nil, o
 	}
 	defer s.end()
-	var conn net.Conn = s
+	return p.exchangeHTTP(s, began, t, u, watch)
+}
+
+// exchangeHTTP sends the request and reads the response. The timeout of a TLS handshake counts from
+// began, the start of the connection attempt.
+func (p *Prober) exchangeHTTP(conn net.Conn, began time.Time, t *HTTP, u *URL, watch Watch) (*answer, *outcome) {
 	if t.TLS != nil {
-		s.until(began.Add(t.Timeout))
-		conn, o = s.handshake(t, u)
+		p.setDeadline(conn, began.Add(t.Timeout))
+		var o *outcome
+		conn, o = handshake(conn, t, u)
 		if o != nil {
 			return nil, o
 		}
 	}
-	s.until(time.Now().Add(t.Timeout))
+	p.setDeadline(conn, time.Now().Add(t.Timeout))
 	_, unsent := conn.Write(request(t, u))
 	a := newAnswer(u, watch)
 	// A server that answers without reading may be gone, its answer is here.
 	if unsent == nil || isReset(unsent) {
-		if o := s.read(conn, a, t.Timeout); o != nil {
+		if o := p.read(conn, a, t.Timeout); o != nil {
 			return nil, o
 		}
 	}
@@ -77,7 +83,7 @@ func (p *Prober) fetch(t *HTTP, u *URL, watch Watch) (*answer, *outcome) {
 
 // handshake makes a TLS connection. The certificate is not verified: a check
 // asks whether the server works, not who it is.
-func (s *stream) handshake(t *HTTP, u *URL) (net.Conn, *outcome) {
+func handshake(plain net.Conn, t *HTTP, u *URL) (net.Conn, *outcome) {
 	cfg := &tls.Config{
 		InsecureSkipVerify:     true,
 		MinVersion:             tls.VersionTLS10,
@@ -88,7 +94,7 @@ func (s *stream) handshake(t *HTTP, u *URL) (net.Conn, *outcome) {
 	if t.TLS.SNI {
 		cfg.ServerName = u.ServerName
 	}
-	conn := tls.Client(s, cfg)
+	conn := tls.Client(plain, cfg)
 	if err := conn.Handshake(); err != nil {
 		return nil, new(tlsFailure(err, t.Timeout))
 	}
@@ -129,12 +135,12 @@ func request(t *HTTP, u *URL) []byte {
 // read reads the whole response. After a complete response it does not matter how the connection
 // ends. As in keepalived, a TLS connection or a response without a length may also end with an
 // error; what was received counts.
-func (s *stream) read(conn net.Conn, a *answer, limit time.Duration) *outcome {
+func (p *Prober) read(conn net.Conn, a *answer, limit time.Duration) *outcome {
 	buf := readBuffers.Get().(*[readSize]byte)
 	defer readBuffers.Put(buf)
 	began := time.Now()
 	last := began.Add(maxTimeouts * limit)
-	s.until(earlier(last, began.Add(limit)))
+	p.setDeadline(conn, earlier(last, began.Add(limit)))
 	var total, renewed int64
 	_, encrypted := conn.(*tls.Conn)
 	for {
@@ -146,16 +152,16 @@ func (s *stream) read(conn net.Conn, a *answer, limit time.Duration) *outcome {
 		switch {
 		case err == nil && a.whole():
 			last = earlier(last, time.Now().Add(lingering))
-			s.until(last)
+			p.setDeadline(conn, last)
 		case err == nil && total-renewed >= progress:
 			renewed = total
-			s.until(earlier(last, time.Now().Add(limit)))
+			p.setDeadline(conn, earlier(last, time.Now().Add(limit)))
 		case err == nil:
 		case a.whole():
 			return nil
-		case isTimeout(err) && s.p.stopped.Err() == nil && total == 0:
+		case isTimeout(err) && p.stopped.Err() == nil && total == 0:
 			return new(failed(timedOut(limit) + ": no response"))
-		case isTimeout(err) && s.p.stopped.Err() == nil:
+		case isTimeout(err) && p.stopped.Err() == nil:
 			return new(failed(fmt.Sprintf("%s: the response did not end within %d bytes", timedOut(time.Since(began)), total)))
 		case errors.Is(err, io.EOF) || a.body >= 0 && (encrypted || isReset(err) && !a.frame.declared):
 			return nil

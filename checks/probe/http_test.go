@@ -40,19 +40,22 @@ func serveOn(t *testing.T, l net.Listener, fn func(c net.Conn, header string)) C
 			}
 			go func() {
 				defer c.Close()
-				var header strings.Builder
-				for r := bufio.NewReader(c); ; {
-					line, err := r.ReadString('\n')
-					header.WriteString(line)
-					if err != nil || line == "\r\n" {
-						break
-					}
-				}
-				fn(c, header.String())
+				fn(c, readHeader(c))
 			}()
 		}
 	}()
-	return at(l, 2*time.Second)
+	return at(l, longTimeout)
+}
+
+func readHeader(c net.Conn) string {
+	var header strings.Builder
+	for r := bufio.NewReader(c); ; {
+		line, err := r.ReadString('\n')
+		header.WriteString(line)
+		if err != nil || line == "\r\n" {
+			return header.String()
+		}
+	}
 }
 
 // says starts a server that responds to each request with the same bytes.
@@ -84,7 +87,7 @@ func TestRequestMatchesKeepalivedByteForByte(t *testing.T) {
 		{"[2001:db8::1]:8080", "", HTTP10, "GET /a?b HTTP/1.0\r\nUser-Agent: KeepAliveClient\r\nHost: [2001:db8::1]:8080\r\n\r\n"},
 		{"[fe80::1%d0]:80", "", HTTP10, "GET /a?b HTTP/1.0\r\nUser-Agent: KeepAliveClient\r\nHost: [fe80::1]:80\r\n\r\n"},
 	} {
-		h := &HTTP{Conn: to(row.to, time.Second), Protocol: row.protocol}
+		h := &HTTP{Conn: to(row.to, longTimeout), Protocol: row.protocol}
 		if got := string(request(h, &URL{Path: "/a?b", Host: row.host})); got != row.want {
 			t.Errorf("to %s:\n%q, want\n%q", row.to, got, row.want)
 		}
@@ -193,53 +196,6 @@ func TestFragmentedResponse(t *testing.T) {
 
 func hang(c net.Conn) { io.Copy(io.Discard, c) }
 
-func TestServersThatNeverEnd(t *testing.T) {
-	d := newHarness(t)
-	limited := func(fn func(c net.Conn)) *HTTP {
-		c := serve(t, func(c net.Conn, _ string) { fn(c) })
-		c.Timeout = 200 * time.Millisecond
-		return get(c, URL{Digest: sum("")})
-	}
-	d.want(limited(hang), "down: timed out after 0.2 s: no response")
-	trickle := func(c net.Conn) {
-		for b := "HTTP/1.1 200 OK\r\n\r\n"; ; b = b[1:] + "x" {
-			if _, err := io.WriteString(c, b[:1]); err != nil {
-				return
-			}
-			time.Sleep(5 * time.Millisecond)
-		}
-	}
-	if got := d.ask(limited(trickle)); !strings.HasPrefix(got, "down: timed out after 0.2 s: the response did not end within ") {
-		t.Errorf("byte by byte: %q", got)
-	}
-	flood := func(c net.Conn) {
-		io.WriteString(c, "HTTP/1.1 200 OK\r\n\r\n")
-		for junk := make([]byte, 1<<20); ; {
-			if _, err := c.Write(junk); err != nil {
-				return
-			}
-		}
-	}
-	if got := d.ask(limited(flood)); !strings.HasPrefix(got, "down: timed out after 0.8 s: the response did not end within ") {
-		t.Errorf("endless response: %q", got)
-	}
-}
-
-// A long response may exceed the timeout as long as it makes progress.
-func TestLongResponseMayExceedTheTimeout(t *testing.T) {
-	d := newHarness(t)
-	c := serve(t, func(c net.Conn, _ string) {
-		io.WriteString(c, "HTTP/1.1 200 OK\r\n\r\n")
-		junk := make([]byte, 2*progress)
-		for range 5 {
-			c.Write(junk)
-			time.Sleep(100 * time.Millisecond)
-		}
-	})
-	c.Timeout = 300 * time.Millisecond
-	d.want(get(c, URL{}), "up: status 200")
-}
-
 func TestGigabyteIsDigestedInAStream(t *testing.T) {
 	slow.Test(t)
 	d := newHarness(t)
@@ -255,7 +211,7 @@ func TestGigabyteIsDigestedInAStream(t *testing.T) {
 			c.Write(piece)
 		}
 	})
-	c.Timeout = 30 * time.Second
+	c.Timeout = 10 * longTimeout
 	p, err := Compile("never there", nil)
 	if err != nil {
 		t.Fatal(err)
@@ -278,7 +234,7 @@ func TestRedirectIsNotFollowed(t *testing.T) {
 		http.Redirect(w, r, r.URL.Path, http.StatusFound)
 	}))
 	defer s.Close()
-	d.want(get(at(s.Listener, time.Second), URL{Path: "/circle"}), "down: status 302")
+	d.want(get(at(s.Listener, longTimeout), URL{Path: "/circle"}), "down: status 302")
 	if asked != 1 {
 		t.Errorf("got %d requests", asked)
 	}
@@ -286,8 +242,8 @@ func TestRedirectIsNotFollowed(t *testing.T) {
 
 func TestHTTPConnectionFailures(t *testing.T) {
 	d := newHarness(t)
-	d.want(get(to("127.0.0.1:1", time.Second), URL{}), "down: refused")
-	d.want(get(to("192.0.2.1:80", time.Second), URL{}), "down: no route")
+	d.want(get(to("127.0.0.1:1", longTimeout), URL{}), "down: refused")
+	d.want(get(to("192.0.2.1:80", longTimeout), URL{}), "down: no route")
 	d.want(get(full(t), URL{}), "down: timed out after 0.3 s")
 	d.want(get(serve(t, func(c net.Conn, _ string) { hangUp(c) }), URL{}), "down: reset by the server")
 }
@@ -417,7 +373,7 @@ func TestTLSCompliantClosesWithAnAlert(t *testing.T) {
 			c.Close()
 			last <- r.lastRecord()
 		}()
-		h := get(at(l, time.Second), URL{})
+		h := get(at(l, longTimeout), URL{})
 		h.TLS = &TLS{Compliant: compliant}
 		d.want(h, "up: status 200")
 		if got := <-last; got != want {
@@ -444,7 +400,7 @@ func TestBrokenTLS(t *testing.T) {
 				go func() { defer c.Close(); fn(c) }()
 			}
 		}()
-		return secure(at(l, 300*time.Millisecond))
+		return secure(at(l, longTimeout))
 	}
 	hello := make([]byte, 200)
 	d.want(raw(func(c net.Conn) { c.Read(hello); io.WriteString(c, "HTTP/1.0 400 Bad\r\n\r\n") }),
@@ -453,7 +409,6 @@ func TestBrokenTLS(t *testing.T) {
 		"down: TLS handshake: the server closed the connection")
 	d.want(raw(func(c net.Conn) { c.Read(hello); c.(*net.TCPConn).SetLinger(0) }),
 		"down: TLS handshake: reset by the server")
-	d.want(raw(hang), "down: TLS handshake timed out after 0.3 s")
 	d.want(raw(func(c net.Conn) {
 		for b := byte(0x16); ; b = 0 {
 			if _, err := c.Write([]byte{b}); err != nil {

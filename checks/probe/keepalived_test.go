@@ -16,6 +16,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/keepmesh/keepmesh/lab/slow"
 )
 
 // withoutIPVS answers keepalived's IPVS socket options with success, so that its
@@ -65,6 +67,7 @@ type sideCase struct {
 }
 
 func TestVerdictsMatchKeepalived(t *testing.T) {
+	slow.Test(t)
 	_, err := exec.LookPath("keepalived")
 	require(t, "needs the program keepalived", err)
 	_, err = exec.LookPath("cc")

@@ -3,6 +3,7 @@ package probe
 import (
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"strings"
@@ -17,6 +18,9 @@ import (
 
 // inside marks the process that runs in a network namespace of its own.
 const inside = "KEEPMESH_PROBE_TEST_INSIDE"
+
+// longTimeout is the timeout of a check that must not time out, and bounds every wait of a test.
+const longTimeout = time.Minute
 
 // TestMain re-executes the test binary in a new network namespace, because the tests talk to
 // servers on made-up addresses.
@@ -67,7 +71,8 @@ func TestMain(m *testing.M) {
 }
 
 // prepareNamespace sets up 127.0.0.0/8, ::1 and an interface "d0" with 10.9.0.1/24, on which no
-// other host replies.
+// other host replies. Packets to 10.9.0.77 are lost without an error. For other addresses,
+// neighbour resolution fails after three seconds.
 func prepareNamespace() error {
 	lo, err := netlink.LinkByName("lo")
 	if err != nil {
@@ -97,7 +102,13 @@ func prepareNamespace() error {
 	if err := netlink.AddrAdd(d0, addr); err != nil {
 		return err
 	}
-	return netlink.LinkSetUp(d0)
+	if err := netlink.LinkSetUp(d0); err != nil {
+		return err
+	}
+	return netlink.NeighAdd(&netlink.Neigh{
+		LinkIndex: d0.Attrs().Index, State: netlink.NUD_PERMANENT,
+		IP: net.IPv4(10, 9, 0, 77), HardwareAddr: net.HardwareAddr{2, 0, 0, 0, 0, 77},
+	})
 }
 
 // harness wraps a prober and collects its results.
@@ -133,8 +144,8 @@ func (d *harness) next() checks.Event {
 	select {
 	case ev := <-d.events:
 		return ev
-	case <-time.After(2 * time.Minute):
-		d.t.Fatal("no check result within two minutes")
+	case <-time.After(2 * longTimeout):
+		d.t.Fatal("timed out waiting for a check result")
 		return nil
 	}
 }

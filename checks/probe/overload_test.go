@@ -8,6 +8,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/keepmesh/keepmesh/lab/slow"
 )
 
 func TestOverloadIsNotDeath(t *testing.T) {
@@ -22,7 +24,7 @@ func TestOverloadIsNotDeath(t *testing.T) {
 		bound, _ := syscall.Getsockname(fd)
 		port := bound.(*syscall.SockaddrInet6).Port
 		address := net.JoinHostPort(host, strconv.Itoa(port))
-		client, err := net.DialTimeout("tcp", address, 20*time.Second)
+		client, err := net.DialTimeout("tcp", address, longTimeout)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -76,7 +78,11 @@ func TestTCPCheckStaysUnseenUntilTheServiceHangs(t *testing.T) {
 		}
 	}
 	run()
-	if got := accepted(); got > 1 { // a stall of this test lets the kernel complete a handshake
+	maxSeen := checks / 2 // each stall of this test lets the kernel complete a handshake
+	if slow.Requested() {
+		maxSeen = 1
+	}
+	if got := accepted(); got > maxSeen {
 		t.Errorf("the service saw %d of %d checks", got, checks)
 	}
 	e.stealth.seeded = time.Time{}

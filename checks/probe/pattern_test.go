@@ -109,6 +109,7 @@ var matchRows = []struct {
 
 func find(t *testing.T, p *Pattern, data string) int {
 	t.Helper()
+	p.full.MatchTimeout = longTimeout
 	from, _, err := p.find([]byte(data), 0)
 	if err != nil {
 		t.Error(err)
@@ -187,6 +188,7 @@ func TestInvalidAndUnsupportedExpressionsAreRejected(t *testing.T) {
 // scan feeds data to a pattern in chunks of the given size.
 func scan(t *testing.T, p *Pattern, data string, size int) bool {
 	t.Helper()
+	p.full.MatchTimeout = longTimeout
 	s := p.scanner()
 	for len(data) > 0 {
 		n := min(size, len(data))

@@ -5,7 +5,6 @@ import (
 	"net/netip"
 	"os"
 	"testing"
-	"time"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -33,7 +32,7 @@ func TestRoutesThatRefuseTakeTheTargetDown(t *testing.T) {
 			if err := netlink.RouteAdd(route); err != nil {
 				t.Fatalf("%s: %v", addr, err)
 			}
-			conn := to(netip.AddrPortFrom(netip.MustParseAddr(addr), 80).String(), time.Second)
+			conn := to(netip.AddrPortFrom(netip.MustParseAddr(addr), 80).String(), longTimeout)
 			for _, target := range []Target{&TCP{conn}, get(conn, URL{}), &SMTP{Conn: conn}, &DNS{Conn: conn}, &UDP{Conn: conn}, &Ping{conn}} {
 				d.want(target, c.reason)
 			}
@@ -49,13 +48,13 @@ func TestMissingSourceAddressSkipsTheCheck(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer os.WriteFile(knob, []byte("0"), 0o600)
-	conn := at(listen(t, "127.0.0.1:0"), time.Second)
+	conn := at(listen(t, "127.0.0.1:0"), longTimeout)
 	conn.Via = &Via{Source: netip.MustParseAddrPort("10.9.0.77:0")}
 	for _, target := range []Target{&TCP{conn}, get(conn, URL{}), &DNS{Conn: conn}, &Ping{conn}} {
 		d.want(target, "skipped: connecting: network is unreachable: 10.9.0.77 is not an address of this host")
 	}
 	conn.Via = &Via{Source: netip.MustParseAddrPort("127.0.0.9:0")}
 	d.want(&TCP{conn}, "up: ")
-	aimless := to("[fe80::1]:80", time.Second)
+	aimless := to("[fe80::1]:80", longTimeout)
 	d.want(&TCP{aimless}, "skipped: connecting: invalid argument: a link-local address needs an interface")
 }

@@ -6,7 +6,6 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"time"
 )
 
 func TestChecksDoNotConnectToThemselves(t *testing.T) {
@@ -22,7 +21,7 @@ func TestChecksDoNotConnectToThemselves(t *testing.T) {
 	d := newHarness(t)
 	for _, to := range []string{"127.0.0.1:8404", "[::1]:8404", "10.9.0.1:8404"} {
 		e := endpoint(t, EndpointConfig{URL: "tcp://" + to})
-		conn := Conn{To: netip.MustParseAddrPort(to), Timeout: 20 * time.Second}
+		conn := Conn{To: netip.MustParseAddrPort(to), Timeout: longTimeout}
 		for range 30 {
 			wantCheck(t, e, false, "connection refused")
 			for _, target := range []Target{&TCP{Conn: conn}, &UDP{Conn: conn}} {

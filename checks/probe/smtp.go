@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net"
 	"strconv"
 	"time"
 )
@@ -17,13 +18,18 @@ const (
 )
 
 func (p *Prober) smtp(t *SMTP) outcome {
-	c, helo := &t.Conn, cmp.Or(t.Helo, defaultHelo)
-	s, o := p.dial(c)
+	s, o := p.dial(&t.Conn)
 	if o != nil {
 		return *o
 	}
 	defer s.end()
-	r := bufio.NewReaderSize(s, longestLine)
+	return p.exchangeSMTP(s, t)
+}
+
+// exchangeSMTP reads the greeting, and sends HELO and QUIT.
+func (p *Prober) exchangeSMTP(conn net.Conn, t *SMTP) outcome {
+	helo := cmp.Or(t.Helo, defaultHelo)
+	r := bufio.NewReaderSize(conn, longestLine)
 	for _, step := range []struct {
 		send, name string
 		want       int // 0 takes any reply, and none where the server hangs up
@@ -32,20 +38,20 @@ func (p *Prober) smtp(t *SMTP) outcome {
 		{"HELO " + helo + "\r\n", "reply to HELO", 250},
 		{"QUIT\r\n", "reply to QUIT", 0},
 	} {
-		s.until(time.Now().Add(c.Timeout))
+		p.setDeadline(conn, time.Now().Add(t.Timeout))
 		var line []byte
 		var err error
 		if step.send != "" {
-			_, err = s.Write([]byte(step.send))
+			_, err = conn.Write([]byte(step.send))
 		}
 		if err == nil {
-			line, err = s.reply(r, c.Timeout)
+			line, err = p.readSMTPReply(conn, r, t.Timeout)
 		}
 		if step.want == 0 && (isEOF(err) || isReset(err)) {
 			break
 		}
 		if err != nil {
-			return notReplied(err, step.name, c.Timeout)
+			return notReplied(err, step.name, t.Timeout)
 		}
 		if code, _ := smtpStatus(line); step.want != 0 && code != step.want {
 			return failed(fmt.Sprintf("%s is %q, %d expected", step.name, cut(line), step.want))
@@ -70,10 +76,10 @@ func notReplied(err error, name string, limit time.Duration) outcome {
 	return o
 }
 
-// reply reads one reply and returns its last line. All earlier lines have a hyphen after the code
-// (RFC 5321, section 4.2.1). Each line gets the full timeout, and all together four times that,
+// readSMTPReply reads one reply and returns its last line. All earlier lines have a hyphen after the
+// code (RFC 5321, section 4.2.1). Each line gets the full timeout, and all together four times that,
 // since some servers pause between lines to detect spammers. Anything after the reply is discarded.
-func (s *stream) reply(r *bufio.Reader, limit time.Duration) ([]byte, error) {
+func (p *Prober) readSMTPReply(conn net.Conn, r *bufio.Reader, limit time.Duration) ([]byte, error) {
 	last := time.Now().Add(maxTimeouts * limit)
 	for range mostLines {
 		line, err := r.ReadSlice('\n')
@@ -88,7 +94,7 @@ func (s *stream) reply(r *bufio.Reader, limit time.Duration) ([]byte, error) {
 			_, err := r.Discard(r.Buffered())
 			return line, err
 		}
-		s.until(earlier(last, time.Now().Add(limit)))
+		p.setDeadline(conn, earlier(last, time.Now().Add(limit)))
 	}
 	return nil, errNoEnd
 }

@@ -6,7 +6,6 @@ import (
 	"net"
 	"strings"
 	"testing"
-	"time"
 )
 
 // mailServer speaks as much SMTP (RFC 5321) as a check needs. It sends the greeting and the given
@@ -22,26 +21,30 @@ func mailServer(t *testing.T, greeting string, answers map[string]string, heard 
 			}
 			go func() {
 				defer c.Close()
-				io.WriteString(c, greeting)
-				for r := bufio.NewReader(c); ; {
-					line, err := r.ReadString('\n')
-					if err != nil {
-						return
-					}
-					if heard != nil {
-						heard <- line
-					}
-					verb, _, _ := strings.Cut(strings.TrimSpace(line), " ")
-					answer, ok := answers[verb]
-					if !ok {
-						return
-					}
-					io.WriteString(c, answer)
-				}
+				speakSMTP(c, greeting, answers, heard)
 			}()
 		}
 	}()
-	return at(l, 300*time.Millisecond)
+	return at(l, longTimeout)
+}
+
+func speakSMTP(c net.Conn, greeting string, answers map[string]string, heard chan<- string) {
+	io.WriteString(c, greeting)
+	for r := bufio.NewReader(c); ; {
+		line, err := r.ReadString('\n')
+		if err != nil {
+			return
+		}
+		if heard != nil {
+			heard <- line
+		}
+		verb, _, _ := strings.Cut(strings.TrimSpace(line), " ")
+		answer, ok := answers[verb]
+		if !ok {
+			return
+		}
+		io.WriteString(c, answer)
+	}
 }
 
 var polite = map[string]string{"HELO": "250 pleased\r\n", "QUIT": "221 bye\r\n"}
@@ -59,7 +62,7 @@ func TestSMTP(t *testing.T) {
 		t.Errorf("sent %q", got)
 	}
 	d.want(&SMTP{Conn: mailServer(t, "554 go away\r\n", nil, nil)}, `down: greeting is "554 go away", 220 expected`)
-	d.want(&SMTP{Conn: to("127.0.0.1:1", time.Second)}, "down: refused")
+	d.want(&SMTP{Conn: to("127.0.0.1:1", longTimeout)}, "down: refused")
 }
 
 func TestSMTPServersThatMisbehave(t *testing.T) {
@@ -86,60 +89,16 @@ func TestSMTPServersThatMisbehave(t *testing.T) {
 		{"", nil, "down: no greeting: timed out after 0.3 s"},
 		{strings.Repeat("x", 5000), nil, "down: no greeting: no end of line in 4096 bytes"},
 	} {
-		if got := d.ask(&SMTP{Conn: mailServer(t, row.greeting, row.answers, nil)}); got != row.want {
+		var got string
+		if strings.Contains(row.want, "timed out") {
+			got = virtualSMTP(t, func(c net.Conn) { speakSMTP(c, row.greeting, row.answers, nil) })
+		} else {
+			got = d.ask(&SMTP{Conn: mailServer(t, row.greeting, row.answers, nil)})
+		}
+		if got != row.want {
 			t.Errorf("greeting %.20q: %q, want %q", row.greeting, got, row.want)
 		}
 	}
-}
-
-// Postfix's postscreen pauses between the lines of its greeting to catch clients that speak too
-// early.
-func TestSMTPWaitsForEachGreetingLine(t *testing.T) {
-	d := newHarness(t)
-	heard := make(chan string, 10)
-	l := listen(t, "127.0.0.1:0")
-	go func() {
-		c, err := l.Accept()
-		if err != nil {
-			return
-		}
-		defer c.Close()
-		for _, line := range []string{"220-one\r\n", "220-two\r\n", "220 three\r\n"} {
-			io.WriteString(c, line)
-			c.SetReadDeadline(time.Now().Add(200 * time.Millisecond))
-			if n, _ := c.Read(make([]byte, 10)); n > 0 {
-				heard <- line
-			}
-		}
-		io.WriteString(c, "250 ok\r\n")
-		c.SetReadDeadline(time.Time{})
-		io.Copy(io.Discard, c)
-	}()
-	c := at(l, 300*time.Millisecond)
-	d.want(&SMTP{Conn: c}, "down: no reply to QUIT: timed out after 0.3 s")
-	if got := <-heard; got != "220 three\r\n" {
-		t.Errorf("spoke after %q", got)
-	}
-}
-
-func TestSMTPByteByByte(t *testing.T) {
-	d := newHarness(t)
-	l := listen(t, "127.0.0.1:0")
-	go func() {
-		c, err := l.Accept()
-		if err != nil {
-			return
-		}
-		defer c.Close()
-		for {
-			if _, err := c.Write([]byte("2")); err != nil {
-				return
-			}
-			time.Sleep(5 * time.Millisecond)
-		}
-	}()
-	c := at(l, 200*time.Millisecond)
-	d.want(&SMTP{Conn: c}, "down: no greeting: timed out after 0.2 s")
 }
 
 func TestSMTPServerThatHangsUp(t *testing.T) {
@@ -156,5 +115,5 @@ func TestSMTPServerThatHangsUp(t *testing.T) {
 			c.Close()
 		}
 	}()
-	d.want(&SMTP{Conn: at(l, time.Second)}, "down: no greeting: the server closed the connection")
+	d.want(&SMTP{Conn: at(l, longTimeout)}, "down: no greeting: the server closed the connection")
 }

@@ -138,7 +138,6 @@ func broken(err error, limit time.Duration) outcome {
 // a goroutine and a context for each connection.
 type stream struct {
 	*socket
-	p  *Prober
 	to netip.AddrPort
 }
 
@@ -148,7 +147,7 @@ func (p *Prober) dial(c *Conn) (*stream, *outcome) {
 	if o != nil {
 		return nil, o
 	}
-	s := &stream{open, p, c.To}
+	s := &stream{open, c.To}
 	if err := s.connected(); err != nil {
 		s.end()
 		return nil, new(broken(err, c.Timeout))
@@ -181,11 +180,12 @@ func (s *stream) LocalAddr() net.Addr { return &net.TCPAddr{} }
 
 func (s *stream) RemoteAddr() net.Addr { return net.TCPAddrFromAddrPort(s.to) }
 
-// until lets reads and writes wait. A prober that is closing lets nothing wait.
-func (s *stream) until(t time.Time) {
-	s.SetDeadline(t)
-	if s.p.stopped.Err() != nil {
-		s.SetDeadline(time.Unix(1, 0))
+// setDeadline sets the deadline of a check's connection, which expires at once if the prober is
+// closing.
+func (p *Prober) setDeadline(conn net.Conn, t time.Time) {
+	conn.SetDeadline(t)
+	if p.stopped.Err() != nil {
+		conn.SetDeadline(time.Unix(1, 0))
 	}
 }
 

@@ -53,25 +53,37 @@ func full(t *testing.T) Conn {
 		t.Fatal(err)
 	}
 	c := to(fmt.Sprintf("127.0.0.1:%d", sa.(*unix.SockaddrInet4).Port), 300*time.Millisecond)
-	for range 8 {
-		conn, err := net.DialTimeout("tcp", c.To.String(), 100*time.Millisecond)
-		if err != nil {
-			return c // a connection had to wait: the queue is full
-		}
-		t.Cleanup(func() { conn.Close() })
+	conn, err := net.DialTimeout("tcp", c.To.String(), longTimeout)
+	if err != nil {
+		t.Fatal(err)
 	}
-	t.Fatal("the listener's queue never fills")
+	t.Cleanup(func() { conn.Close() })
+	awaitQueued(t, fd)
 	return c
+}
+
+// awaitQueued waits until a connection is in a listener's accept queue.
+func awaitQueued(t *testing.T, listener int) {
+	t.Helper()
+	for {
+		n, err := unix.Poll([]unix.PollFd{{Fd: int32(listener), Events: unix.POLLIN}}, int(longTimeout.Milliseconds()))
+		if n == 1 {
+			return
+		}
+		if !errors.Is(err, unix.EINTR) {
+			t.Fatalf("no connection is queued: %v", err)
+		}
+	}
 }
 
 func TestTCP(t *testing.T) {
 	d := newHarness(t)
 	v4, v6 := listen(t, "127.0.0.1:0"), listen(t, "[::1]:0")
-	d.want(&TCP{at(v4, time.Second)}, "up: ")
-	d.want(&TCP{at(v6, time.Second)}, "up: ")
-	d.want(&TCP{to("127.0.0.1:1", time.Second)}, "down: refused")
-	d.want(&TCP{to("[::1]:1", time.Second)}, "down: refused")
-	d.want(&TCP{to("192.0.2.1:80", time.Second)}, "down: no route")
+	d.want(&TCP{at(v4, longTimeout)}, "up: ")
+	d.want(&TCP{at(v6, longTimeout)}, "up: ")
+	d.want(&TCP{to("127.0.0.1:1", longTimeout)}, "down: refused")
+	d.want(&TCP{to("[::1]:1", longTimeout)}, "down: refused")
+	d.want(&TCP{to("192.0.2.1:80", longTimeout)}, "down: no route")
 	d.want(&TCP{full(t)}, "down: timed out after 0.3 s")
 	d.want(&TCP{to("10.9.0.77:80", 60*time.Millisecond)}, "down: timed out after 60 ms")
 }
@@ -79,13 +91,13 @@ func TestTCP(t *testing.T) {
 func TestTCPHostUnreachable(t *testing.T) {
 	d := newHarness(t)
 	// No host on d0 replies, so neighbour resolution fails after three solicitations.
-	d.want(&TCP{to("10.9.0.78:80", 15*time.Second)}, "down: host unreachable")
+	d.want(&TCP{to("10.9.0.78:80", longTimeout)}, "down: host unreachable")
 }
 
 // seen returns the source address of the next connection to l.
 func seen(t *testing.T, l net.Listener) netip.AddrPort {
 	t.Helper()
-	l.(*net.TCPListener).SetDeadline(time.Now().Add(10 * time.Second))
+	l.(*net.TCPListener).SetDeadline(time.Now().Add(longTimeout))
 	c, err := l.Accept()
 	if err != nil {
 		t.Fatal(err)
@@ -97,7 +109,7 @@ func seen(t *testing.T, l net.Listener) netip.AddrPort {
 func TestViaIsUsed(t *testing.T) {
 	d := newHarness(t)
 	l := listen(t, "127.0.0.1:0")
-	c := at(l, time.Second)
+	c := at(l, longTimeout)
 	c.Via = &Via{Source: netip.MustParseAddrPort("127.0.0.5:0")}
 	d.want(&TCP{c}, "up: ")
 	if from := seen(t, l); from.Addr() != c.Via.Source.Addr() {
@@ -142,7 +154,7 @@ func everyKindUsesVia(t *testing.T) {
 				c.Close()
 			}
 		}()
-		c := at(l, time.Second)
+		c := at(l, longTimeout)
 		c.Via = via
 		return c
 	}
@@ -163,7 +175,7 @@ func everyKindUsesVia(t *testing.T) {
 				pc.WriteTo(b[:n], from)
 			}
 		}()
-		return Conn{To: pc.LocalAddr().(*net.UDPAddr).AddrPort(), Timeout: time.Second, Via: via}
+		return Conn{To: pc.LocalAddr().(*net.UDPAddr).AddrPort(), Timeout: longTimeout, Via: via}
 	}
 	secure := get(stream(""), URL{})
 	secure.TLS = &TLS{}
@@ -180,7 +192,7 @@ func everyKindUsesVia(t *testing.T) {
 			if from != "127.0.0.7:4444" {
 				t.Errorf("%T came from %s, want %s", target, from, via.Source)
 			}
-		case <-time.After(10 * time.Second):
+		case <-time.After(longTimeout):
 			t.Errorf("%T never connected", target)
 		}
 	}
@@ -208,7 +220,7 @@ func TestCheckThatCannotRunIsSkipped(t *testing.T) {
 		"source":    {Source: netip.MustParseAddrPort("192.0.2.9:0")},
 		"interface": {Interface: "nosuch0"},
 	} {
-		c := at(l, time.Second)
+		c := at(l, longTimeout)
 		c.Via = via
 		for _, target := range []Target{
 			&TCP{c}, &HTTP{Conn: c, URLs: []URL{{Path: "/"}}}, &SMTP{Conn: c}, &UDP{Conn: c}, &DNS{Conn: c}, &Ping{c},
@@ -232,8 +244,8 @@ func TestTCPAnswersEveryRequestOnce(t *testing.T) {
 			c.Close()
 		}
 	}()
-	good, bad, late := &TCP{at(l, 5*time.Second)}, &TCP{to("127.0.0.1:1", time.Second)},
-		&TCP{to("10.9.0.99:80", 200*time.Millisecond)}
+	good, bad, late := &TCP{at(l, longTimeout)}, &TCP{to("127.0.0.1:1", longTimeout)},
+		&TCP{to("10.9.0.77:80", 200*time.Millisecond)}
 	const n = 600
 	var rs []Request
 	for i := range n {
@@ -257,7 +269,7 @@ func TestTCPAnswersEveryRequestOnce(t *testing.T) {
 
 func TestCloseSkipsRunningChecks(t *testing.T) {
 	d := newHarness(t)
-	slow := to("10.9.0.80:80", time.Hour)
+	slow := to("10.9.0.77:80", time.Hour)
 	d.Start([]Request{
 		{Checker: 1, Run: 1, Target: &TCP{slow}},
 		{Checker: 2, Run: 1, Target: &HTTP{Conn: slow, URLs: []URL{{Path: "/"}}}},
@@ -272,7 +284,7 @@ func TestCloseSkipsRunningChecks(t *testing.T) {
 	}
 	select {
 	case <-closed:
-	case <-time.After(10 * time.Second):
+	case <-time.After(longTimeout):
 		t.Error("Close does not return")
 	}
 }
@@ -281,7 +293,7 @@ func TestCloseSkipsRunningChecks(t *testing.T) {
 func TestDescriptorExhaustionRaisesAndClearsAnAlarm(t *testing.T) {
 	d := newHarness(t)
 	l := listen(t, "127.0.0.1:0")
-	d.want(&TCP{at(l, time.Second)}, "up: ")
+	d.want(&TCP{at(l, longTimeout)}, "up: ")
 	var old syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &old); err != nil {
 		t.Fatal(err)
@@ -291,7 +303,7 @@ func TestDescriptorExhaustionRaisesAndClearsAnAlarm(t *testing.T) {
 	}
 	restore := func() { syscall.Setrlimit(syscall.RLIMIT_NOFILE, &old) }
 	defer restore()
-	c := at(l, time.Second)
+	c := at(l, longTimeout)
 	for _, target := range []Target{
 		&TCP{c}, &TCP{c}, &HTTP{Conn: c, URLs: []URL{{Path: "/"}}}, &SMTP{Conn: c}, &UDP{Conn: c}, &DNS{Conn: c}, &Ping{c},
 	} {
@@ -305,14 +317,14 @@ func TestDescriptorExhaustionRaisesAndClearsAnAlarm(t *testing.T) {
 		if err == nil {
 			t.Error("the first alarm has no cause")
 		}
-	case <-time.After(10 * time.Second):
+	case <-time.After(longTimeout):
 		t.Error("no alarm")
 	}
 	if len(d.alarms) != 0 {
 		t.Errorf("%d more alarms for the same shortage", len(d.alarms))
 	}
 	d.want(&TCP{c}, "up: ")
-	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); {
+	for end := time.Now().Add(longTimeout); time.Now().Before(end); {
 		d.want(&TCP{c}, "up: ")
 		select {
 		case err := <-d.alarms:
@@ -372,7 +384,7 @@ func TestChecksLeaveDescriptorsToOthers(t *testing.T) {
 
 // The caller of Start may also be the goroutine that receives the alarm.
 func TestAlarmMayWaitForTheCallerOfStart(t *testing.T) {
-	c := at(listen(t, "127.0.0.1:0"), time.Second)
+	c := at(listen(t, "127.0.0.1:0"), longTimeout)
 	returned, told := make(chan struct{}), make(chan error, 1)
 	p, err := New(Options{
 		Done:  func([]checks.Event) {},
@@ -397,7 +409,7 @@ func TestAlarmMayWaitForTheCallerOfStart(t *testing.T) {
 		if err == nil {
 			t.Error("the alarm has no cause")
 		}
-	case <-time.After(10 * time.Second):
+	case <-time.After(longTimeout):
 		t.Error("no alarm")
 	}
 }
