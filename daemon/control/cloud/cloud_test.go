@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/control/cloud/program"
 	"github.com/keepmesh/keepmesh/daemon/control/cloud/provider"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/core/mover"
@@ -26,6 +27,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/settings"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/lab/testnet"
+	"github.com/keepmesh/keepmesh/lab/virtual"
 	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
@@ -79,11 +81,13 @@ func (n *node) last() (ipc.Snapshot, <-chan struct{}) {
 func (n *node) Snapshot(context.Context) (ipc.Snapshot, error) {
 	s, _ := n.last()
 	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.asked = time.Now(); n.mute {
+	n.asked = time.Now()
+	mute, delay := n.mute, n.slow
+	n.mu.Unlock()
+	if mute {
 		return s, context.DeadlineExceeded
 	}
-	time.Sleep(n.slow)
+	time.Sleep(delay)
 	return s, nil
 }
 
@@ -261,6 +265,10 @@ func (n *node) both(at provider.Target) func() bool {
 }
 
 func TestAGroupMovesInOneCallAndIsGivenAsAWhole(t *testing.T) {
+	virtual.Test(t, testAGroupMovesInOneCallAndIsGivenAsAWhole)
+}
+
+func testAGroupMovesInOneCallAndIsGivenAsAWhole(t *testing.T) {
 	n, s := begin(t)
 	n.hold("MASTER", 0)
 	n.eventually(t, "the new holder has both", n.both("eni-1"))
@@ -284,6 +292,10 @@ func TestAGroupMovesInOneCallAndIsGivenAsAWhole(t *testing.T) {
 
 // The client that requested a move may be gone by the time the provider has switched.
 func TestMoveCompletesAfterCallerTimesOut(t *testing.T) {
+	virtual.Test(t, testMoveCompletesAfterCallerTimesOut)
+}
+
+func testMoveCompletesAfterCallerTimesOut(t *testing.T) {
 	n, s := begin(t)
 	n.hold("MASTER", 0)
 	n.eventually(t, "the new holder has both", n.both("eni-1"))
@@ -301,6 +313,10 @@ func TestMoveCompletesAfterCallerTimesOut(t *testing.T) {
 
 // If a reload changes an instance during its handover, the address is moved back to this node.
 func TestAReloadEndsAPlannedMove(t *testing.T) {
+	virtual.Test(t, testAReloadEndsAPlannedMove)
+}
+
+func testAReloadEndsAPlannedMove(t *testing.T) {
 	n, s := begin(t)
 	n.hold("MASTER", 0)
 	n.eventually(t, "the new holder has both", n.both("eni-1"))
@@ -334,6 +350,10 @@ func TestAReloadEndsAPlannedMove(t *testing.T) {
 
 // A holder raises an alarm if its provider cannot be opened.
 func TestAHolderWithoutAProviderRaisesAnAlarm(t *testing.T) {
+	virtual.Test(t, testAHolderWithoutAProviderRaisesAnAlarm)
+}
+
+func testAHolderWithoutAProviderRaisesAnAlarm(t *testing.T) {
 	n := &node{news: make(chan struct{}), alarms: map[string]string{}}
 	n.hold("MASTER", 0)
 	s := New(n, Settings{Last: n.last, Open: func(*Instance) (provider.Provider, error) { return nil, errors.New("no metadata") }})
@@ -344,6 +364,10 @@ func TestAHolderWithoutAProviderRaisesAnAlarm(t *testing.T) {
 
 // Each instance is handed over as soon as its own address has moved.
 func TestStuckMoveDoesNotBlockOtherInstances(t *testing.T) {
+	virtual.Test(t, testStuckMoveDoesNotBlockOtherInstances)
+}
+
+func testStuckMoveDoesNotBlockOtherInstances(t *testing.T) {
 	n, s := begin(t)
 	s.Apply("lb1", []Instance{
 		{Cloud: settings.Cloud{Instance: "out", Provider: "aws", Interface: "eth0", Addresses: []netip.Addr{addr("10.0.1.100")}}},
@@ -368,6 +392,10 @@ func TestStuckMoveDoesNotBlockOtherInstances(t *testing.T) {
 // Reclaiming an address after the takeover requires the vrrp process to confirm that it still holds
 // it.
 func TestStalledNodeReclaimsNothing(t *testing.T) {
+	virtual.Test(t, testStalledNodeReclaimsNothing)
+}
+
+func testStalledNodeReclaimsNothing(t *testing.T) {
 	n, s := begin(t)
 	all := []netip.Addr{addr("10.0.1.100"), addr("10.0.2.100")}
 	try := func(sure bool, want string) {
@@ -388,7 +416,7 @@ func TestStalledNodeReclaimsNothing(t *testing.T) {
 	// The time that the second reply takes counts against the lease of the first.
 	n, s = beginWith(t, true)
 	n.change(func() {
-		n.slow = 300 * time.Millisecond
+		n.slow = 350 * time.Millisecond
 		for k := range n.snap.Instances {
 			n.snap.Instances[k].State, n.snap.Instances[k].LeaseMS = "MASTER", 900
 		}
@@ -398,6 +426,10 @@ func TestStalledNodeReclaimsNothing(t *testing.T) {
 
 // A state change from the vrrp process takes effect before the next snapshot.
 func TestStateChangeAppliesImmediately(t *testing.T) {
+	virtual.Test(t, testStateChangeAppliesImmediately)
+}
+
+func testStateChangeAppliesImmediately(t *testing.T) {
 	n, s := begin(t)
 	named(t, s, 1)
 	s.Changed(&ipc.State{Kind: ipc.Instance, Name: "out", From: "BACKUP", To: "MASTER", At: time.Now()})
@@ -408,7 +440,7 @@ func TestStateChangeAppliesImmediately(t *testing.T) {
 // alarm says why they stay.
 func TestHolderYieldsToBetterNode(t *testing.T) {
 	for _, refuses := range []bool{false, true} {
-		t.Run(fmt.Sprint(refuses), func(t *testing.T) { t.Parallel(); givesWay(t, refuses) })
+		virtual.Run(t, fmt.Sprint(refuses), func(t *testing.T) { givesWay(t, refuses) })
 	}
 }
 
@@ -451,6 +483,10 @@ func givesWay(t *testing.T, refuses bool) {
 }
 
 func TestUnderQuorumNothingIsWrittenWithoutALease(t *testing.T) {
+	virtual.Test(t, testUnderQuorumNothingIsWrittenWithoutALease)
+}
+
+func testUnderQuorumNothingIsWrittenWithoutALease(t *testing.T) {
 	n, _ := beginWith(t, true)
 	n.hold("MASTER", 300)
 	time.Sleep(50 * time.Millisecond)
@@ -468,9 +504,8 @@ func TestUnderQuorumNothingIsWrittenWithoutALease(t *testing.T) {
 
 // A program is killed at its deadline, and its child processes end with it.
 func TestAProgramEndsAtItsDeadline(t *testing.T) {
-	dir := t.TempDir()
-	path := filepath.Join(dir, "move")
-	if err := os.WriteFile(path, []byte("#!/bin/sh\necho waiting\n(trap '' TERM; sleep 2; touch "+dir+"/late) &\ntrap '' TERM\nwait\n"), 0o700); err != nil {
+	path := filepath.Join(t.TempDir(), "move")
+	if err := os.WriteFile(path, []byte("#!/bin/sh\necho waiting\ntrap '' TERM\nsleep 1000 &\necho $! >$0.late\nwait\n"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	exec, err := script.New(slog.New(slog.DiscardHandler))
@@ -479,20 +514,21 @@ func TestAProgramEndsAtItsDeadline(t *testing.T) {
 	}
 	cmd, err := script.Command{Line: path, Args: []string{path}, User: testnet.UserName(t)}.Resolve(script.Defaults{})
 	if err != nil {
-		if os.Getenv("HA_REQUIRE") == "all" {
-			t.Fatal(err)
-		}
-		t.Skip(err)
+		testnet.Missing(t, "this user cannot run a script", err)
 	}
 	s := New(&node{}, Settings{Scripts: exec})
 	defer s.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
+	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	e := s.runner(&cmd)(ctx, "move", "4711", "10.0.1.100")
-	if !e.Late || !strings.Contains(e.Text, "waiting") {
+	ended := make(chan program.Ended, 1)
+	go func() { ended <- s.runner(&cmd)(ctx, "move", "4711", "10.0.1.100") }()
+	awaitProcess(t, path+".late", true)
+	cancel()
+	awaitProcess(t, path+".late", false)
+	if e := <-ended; !e.Late || !strings.Contains(e.Text, "waiting") {
 		t.Errorf("result: %+v", e)
 	}
-	if err := os.WriteFile(path, []byte("#!/bin/sh\n(sleep 1; touch "+dir+"/left) &\necho vm-1\n"), 0o700); err != nil {
+	if err := os.WriteFile(path, []byte("#!/bin/sh\nsleep 1000 &\necho $! >$0.left\necho vm-1\n"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	if e := s.runner(&cmd)(t.Context(), "self"); e.Late || e.Text != "vm-1\n" {
@@ -503,10 +539,22 @@ func TestAProgramEndsAtItsDeadline(t *testing.T) {
 	if e := s.runner(&failing)(t.Context(), "self"); e.Text != "******\n" || e.Stderr != "******\n" {
 		t.Errorf("a failed program reveals its arguments: %+v", e)
 	}
-	time.Sleep(2 * time.Second)
-	if left, err := filepath.Glob(filepath.Join(dir, "l*")); err != nil || len(left) > 0 {
-		t.Errorf("child processes kept running: %v, %v", left, err)
+	awaitProcess(t, path+".left", false)
+}
+
+// awaitProcess waits until a file has the ID of a process that is running, or of one that has exited.
+func awaitProcess(t *testing.T, pidFile string, wantRunning bool) {
+	t.Helper()
+	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
+		text, _ := os.ReadFile(pidFile)
+		pid, isComplete := strings.CutSuffix(string(text), "\n")
+		stat, err := os.ReadFile("/proc/" + pid + "/stat")
+		isRunning := err == nil && !bytes.Contains(stat, []byte(") Z "))
+		if isComplete && isRunning == wantRunning {
+			return
+		}
 	}
+	t.Fatalf("timed out waiting for the process in %s; want it running: %t", pidFile, wantRunning)
 }
 
 // called is a provider that reports name as this node's ID, as an instance's program would.
@@ -520,6 +568,10 @@ func (n *called) Self(context.Context) (provider.Target, error) { return n.name,
 // Programs on one interface may use different IDs for a node, and the other nodes know which ID
 // belongs to which instance, even with many programs.
 func TestEachProgramHasItsOwnNodeID(t *testing.T) {
+	virtual.Test(t, testEachProgramHasItsOwnNodeID)
+}
+
+func testEachProgramHasItsOwnNodeID(t *testing.T) {
 	n := &node{news: make(chan struct{}), alarms: map[string]string{}, at: map[netip.Addr]provider.Target{}}
 	n.hold("BACKUP", 0)
 	s := New(n, Settings{Last: n.last, Open: func(i *Instance) (provider.Provider, error) {
@@ -545,6 +597,10 @@ func TestEachProgramHasItsOwnNodeID(t *testing.T) {
 
 // Two nodes with the same ID are indistinguishable: an address on the other node would look local.
 func TestDuplicateNodeIDRaisesAnAlarm(t *testing.T) {
+	virtual.Test(t, testDuplicateNodeIDRaisesAnAlarm)
+}
+
+func testDuplicateNodeIDRaisesAnAlarm(t *testing.T) {
 	n, s := begin(t)
 	named(t, s, 1)
 	n.change(func() {
@@ -565,6 +621,10 @@ func (late) Self(ctx context.Context) (provider.Target, error) {
 
 // After a restart, the provider has to be queried again. Missing data is not a fault until then.
 func TestAHolderHasTimeToAskTheProviderAfterARestart(t *testing.T) {
+	virtual.Test(t, testAHolderHasTimeToAskTheProviderAfterARestart)
+}
+
+func testAHolderHasTimeToAskTheProviderAfterARestart(t *testing.T) {
 	n := &node{news: make(chan struct{}), alarms: map[string]string{}}
 	n.hold("MASTER", 0)
 	n.change(func() { n.snap.Instances[0].Since = time.Now().Add(-time.Hour) })

@@ -5,10 +5,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmesh/keepmesh/lab/virtual"
 	"github.com/keepmesh/keepmesh/mesh"
 )
 
 func TestSilenceOfAMember(t *testing.T) {
+	virtual.Test(t, testSilenceOfAMember)
+}
+
+func testSilenceOfAMember(t *testing.T) {
 	suspect := func(contact time.Duration) *mesh.Node { return &mesh.Node{Status: mesh.Suspect, Contact: contact} }
 	alive := &mesh.Node{Status: mesh.Alive}
 	var s silence
@@ -32,6 +37,10 @@ func TestSilenceOfAMember(t *testing.T) {
 }
 
 func TestReplacedMembersAreForgotten(t *testing.T) {
+	virtual.Test(t, testReplacedMembersAreForgotten)
+}
+
+func testReplacedMembersAreForgotten(t *testing.T) {
 	n, s := begin(t)
 	first := n.Members()[0]
 	const machines = 50
@@ -40,6 +49,7 @@ func TestReplacedMembersAreForgotten(t *testing.T) {
 		next.Name = fmt.Sprint("m", k)
 		n.change(func() { n.members = []mesh.Node{next} })
 		s.turn()
+		time.Sleep(time.Millisecond) // so that the members are silent for different times
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -13,6 +13,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/core/mover"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/settings"
+	"github.com/keepmesh/keepmesh/lab/virtual"
 	"github.com/keepmesh/keepmesh/mesh"
 )
 
@@ -61,6 +62,10 @@ func TestSuccessorInAPoolIsUnsureWithoutAnHeir(t *testing.T) {
 
 // A holder that is stopped soon after startup waits for the other nodes' gossip.
 func TestGiveWaitsForFirstGossip(t *testing.T) {
+	virtual.Test(t, testGiveWaitsForFirstGossip)
+}
+
+func testGiveWaitsForFirstGossip(t *testing.T) {
 	n, s := begin(t)
 	all := n.members
 	n.change(func() { n.members = []mesh.Node{{Name: "lb2", Status: mesh.Alive}} })
@@ -75,6 +80,10 @@ func TestGiveWaitsForFirstGossip(t *testing.T) {
 // A holder that is stopped soon after its takeover waits until gossip shows another node as a
 // backup.
 func TestAnHeirIsWaitedFor(t *testing.T) {
+	virtual.Test(t, testAnHeirIsWaitedFor)
+}
+
+func testAnHeirIsWaitedFor(t *testing.T) {
 	n, s := begin(t)
 	state := func(state string, rank int) {
 		n.change(func() {
@@ -98,7 +107,10 @@ func TestAnHeirIsWaitedFor(t *testing.T) {
 
 // An unreachable member cannot take over, whatever gossip says.
 func TestADeadMemberIsNoHeir(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testADeadMemberIsNoHeir)
+}
+
+func testADeadMemberIsNoHeir(t *testing.T) {
 	n, s := begin(t)
 	n.hold("MASTER", 0)
 	n.eventually(t, "the new holder has both", n.both("eni-1"))
@@ -112,8 +124,7 @@ func TestADeadMemberIsNoHeir(t *testing.T) {
 // applies to a member whose vrrp process is stalled.
 func TestNothingIsGivenToADeadMember(t *testing.T) {
 	for _, silent := range []bool{false, true} {
-		t.Run(fmt.Sprint("silent ", silent), func(t *testing.T) {
-			t.Parallel()
+		virtual.Run(t, fmt.Sprint("silent ", silent), func(t *testing.T) {
 			n, s := begin(t)
 			n.hold("MASTER", 0)
 			n.eventually(t, "the new holder has both", n.both("eni-1"))
@@ -141,6 +152,10 @@ func TestNothingIsGivenToADeadMember(t *testing.T) {
 
 // A member that is only busy for a moment does get the addresses.
 func TestLateReplyDoesNotFailPlannedMove(t *testing.T) {
+	virtual.Test(t, testLateReplyDoesNotFailPlannedMove)
+}
+
+func testLateReplyDoesNotFailPlannedMove(t *testing.T) {
 	n, s := begin(t)
 	n.hold("MASTER", 0)
 	n.eventually(t, "the new holder has both", n.both("eni-1"))
@@ -153,7 +168,10 @@ func TestLateReplyDoesNotFailPlannedMove(t *testing.T) {
 
 // A dead member does not keep this node from querying another one.
 func TestDeadMemberDoesNotBlockQueries(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testDeadMemberDoesNotBlockQueries)
+}
+
+func testDeadMemberDoesNotBlockQueries(t *testing.T) {
 	n, s := begin(t)
 	_, other := begin(t)
 	named(t, other, 1)
@@ -171,6 +189,10 @@ func TestDeadMemberDoesNotBlockQueries(t *testing.T) {
 
 // A node that does not know its own provider ID must not mistake itself for a foreign host.
 func TestLocationIsUnknownWithoutOwnID(t *testing.T) {
+	virtual.Test(t, testLocationIsUnknownWithoutOwnID)
+}
+
+func testLocationIsUnknownWithoutOwnID(t *testing.T) {
 	n, _ := begin(t)
 	s := New(n, Settings{Last: n.last, Open: func(*Instance) (provider.Provider, error) { return &called{n, ""}, nil }})
 	t.Cleanup(s.Close)
@@ -186,6 +208,10 @@ func TestLocationIsUnknownWithoutOwnID(t *testing.T) {
 
 // Until this node is known to reach the provider, a node that does reach it takes over first.
 func TestANodeThatWaitsForTheProviderTakesOverLast(t *testing.T) {
+	virtual.Test(t, testANodeThatWaitsForTheProviderTakesOverLast)
+}
+
+func testANodeThatWaitsForTheProviderTakesOverLast(t *testing.T) {
 	n, _ := begin(t)
 	s := New(n, Settings{Last: n.last, Open: func(*Instance) (provider.Provider, error) { return late{n}, nil }})
 	t.Cleanup(s.Close)
@@ -201,6 +227,10 @@ func TestANodeThatWaitsForTheProviderTakesOverLast(t *testing.T) {
 
 // Only this node learns that a move failed after the provider had accepted it.
 func TestLateMoveFailureIsReported(t *testing.T) {
+	virtual.Test(t, testLateMoveFailureIsReported)
+}
+
+func testLateMoveFailureIsReported(t *testing.T) {
 	n, s := begin(t)
 	_, other := begin(t)
 	n.hold("MASTER", 0)
@@ -217,6 +247,10 @@ func TestLateMoveFailureIsReported(t *testing.T) {
 
 // A login that works again is detected automatically. A granted permission needs a reload.
 func TestFixedProviderErrorsAreCleared(t *testing.T) {
+	virtual.Test(t, testFixedProviderErrorsAreCleared)
+}
+
+func testFixedProviderErrorsAreCleared(t *testing.T) {
 	_, s := begin(t)
 	named(t, s, 1)
 	for kind, noticed := range map[provider.Kind]bool{provider.Expired: true, provider.Denied: false} {
@@ -239,6 +273,10 @@ func TestFixedProviderErrorsAreCleared(t *testing.T) {
 
 // A request that was cancelled because this node stopped holding says nothing about its permissions.
 func TestCancelledMoveIsNotAFault(t *testing.T) {
+	virtual.Test(t, testCancelledMoveIsNotAFault)
+}
+
+func testCancelledMoveIsNotAFault(t *testing.T) {
 	n, s := begin(t)
 	named(t, s, 1)
 	stuck := make(chan struct{})
@@ -258,6 +296,10 @@ func TestCancelledMoveIsNotAFault(t *testing.T) {
 // A new holder resigns if the provider refuses to move the addresses to it and another node confirms
 // that they are elsewhere. The other nodes learn that this node takes over last.
 func TestRefusedHolderResigns(t *testing.T) {
+	virtual.Test(t, testRefusedHolderResigns)
+}
+
+func testRefusedHolderResigns(t *testing.T) {
 	n, s := begin(t)
 	_, other := begin(t)
 	named(t, s, 1)

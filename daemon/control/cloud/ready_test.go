@@ -13,6 +13,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/script"
 	"github.com/keepmesh/keepmesh/daemon/settings"
+	"github.com/keepmesh/keepmesh/lab/virtual"
 	"github.com/keepmesh/keepmesh/mesh"
 )
 
@@ -72,6 +73,10 @@ func (n *node) alarmHas(text string) func() bool {
 }
 
 func TestAnUnfitNodeHasAnAlarmAsLongAsTheCause(t *testing.T) {
+	virtual.Test(t, testAnUnfitNodeHasAnAlarmAsLongAsTheCause)
+}
+
+func testAnUnfitNodeHasAnAlarmAsLongAsTheCause(t *testing.T) {
 	p := &faultyProvider{}
 	p.unfit.Store(true)
 	n, s := single(t, p, pollOften)
@@ -86,7 +91,10 @@ func TestAnUnfitNodeHasAnAlarmAsLongAsTheCause(t *testing.T) {
 }
 
 func TestADeniedHolderHasAnAlarmUntilACallSucceeds(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testADeniedHolderHasAnAlarmUntilACallSucceeds)
+}
+
+func testADeniedHolderHasAnAlarmUntilACallSucceeds(t *testing.T) {
 	n, s := single(t, &faultyProvider{}, pollOften)
 	n.change(func() { n.at[outVIP], n.refuse = "eni-1", &provider.Error{Kind: provider.Denied, Right: "ec2:Assign"} })
 	n.hold("MASTER", 0)
@@ -101,6 +109,10 @@ func TestADeniedHolderHasAnAlarmUntilACallSucceeds(t *testing.T) {
 }
 
 func TestARefusedPlannedMoveTriesTheNextNode(t *testing.T) {
+	virtual.Test(t, testARefusedPlannedMoveTriesTheNextNode)
+}
+
+func testARefusedPlannedMoveTriesTheNextNode(t *testing.T) {
 	p := &faultyProvider{rejects: "eni-2"}
 	n, s := single(t, p, func(*Instance) {})
 	n.hold("MASTER", 0)
@@ -120,6 +132,10 @@ func TestARefusedPlannedMoveTriesTheNextNode(t *testing.T) {
 }
 
 func TestConfiguredTimingApplies(t *testing.T) {
+	virtual.Test(t, testConfiguredTimingApplies)
+}
+
+func testConfiguredTimingApplies(t *testing.T) {
 	n, s := single(t, &faultyProvider{}, func(i *Instance) {
 		i.PollInterval, i.ReadTimeout, i.MoveTimeout = time.Hour, time.Minute, 10*time.Minute
 	})
@@ -133,7 +149,10 @@ func TestConfiguredTimingApplies(t *testing.T) {
 }
 
 func TestAProgramRunsAsLongAsTheLeaseIsRenewed(t *testing.T) {
-	t.Parallel()
+	virtual.Test(t, testAProgramRunsAsLongAsTheLeaseIsRenewed)
+}
+
+func testAProgramRunsAsLongAsTheLeaseIsRenewed(t *testing.T) {
 	n, s := single(t, &faultyProvider{}, func(i *Instance) { i.Quorum, i.Command = true, &script.Command{} })
 	n.hold("MASTER", 4500)
 	ctx, cancel := s.whileLeased(t.Context(), s.units[0], time.Now().Add(3*time.Second))
@@ -148,6 +167,10 @@ func TestAProgramRunsAsLongAsTheLeaseIsRenewed(t *testing.T) {
 }
 
 func TestEachInterfaceHasItsOwnID(t *testing.T) {
+	virtual.Test(t, testEachInterfaceHasItsOwnID)
+}
+
+func testEachInterfaceHasItsOwnID(t *testing.T) {
 	n := &node{news: make(chan struct{}), alarms: map[string]string{}, at: map[netip.Addr]provider.Target{}}
 	n.hold("BACKUP", 0)
 	s := New(n, Settings{Last: n.last, Open: func(i *Instance) (provider.Provider, error) { return &called{n, provider.Target("eni-" + i.Dev)}, nil }})

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"net/http/httptest"
 	"net/netip"
 	"os"
 	"slices"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/control/cloud/provider"
 	"github.com/keepmesh/keepmesh/lab/cloud"
+	"github.com/keepmesh/keepmesh/lab/virtual"
 )
 
 func TestMain(m *testing.M) { os.Exit(cloud.Trusting(m.Run)) }
@@ -34,11 +34,7 @@ func region() *cloud.EC2 {
 // node returns the Provider of node n.
 func node(t testing.TB, e *cloud.EC2, n int, secure bool, options ...string) *Provider {
 	t.Helper()
-	start := httptest.NewServer
-	if secure {
-		start = httptest.NewTLSServer
-	}
-	api, metadata := start(e), httptest.NewServer(e.Metadata(fmt.Sprintf("eni-0%d", n)))
+	api, metadata := virtual.NewServer(t, e, secure), virtual.NewServer(t, e.Metadata(fmt.Sprintf("eni-0%d", n)), false)
 	t.Cleanup(api.Close)
 	t.Cleanup(metadata.Close)
 	p, err := New(provider.Settings{
@@ -54,7 +50,7 @@ func node(t testing.TB, e *cloud.EC2, n int, secure bool, options ...string) *Pr
 
 func soon(t testing.TB) context.Context {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
 	return ctx
 }
@@ -83,6 +79,10 @@ func names(calls []cloud.Call) (out []string) {
 }
 
 func TestAddressesMove(t *testing.T) {
+	virtual.Test(t, testAddressesMove)
+}
+
+func testAddressesMove(t *testing.T) {
 	for _, secure := range []bool{false, true} {
 		e := region()
 		p, other := node(t, e, 1, secure), node(t, e, 2, secure)
@@ -111,6 +111,10 @@ func TestAddressesMove(t *testing.T) {
 
 // IPv4 addresses move in one call. IPv6 addresses take two, if their location was read before.
 func TestAMoveTakesFewCalls(t *testing.T) {
+	virtual.Test(t, testAMoveTakesFewCalls)
+}
+
+func testAMoveTakesFewCalls(t *testing.T) {
 	e := region()
 	p := node(t, e, 2, false)
 	v4, v6 := addresses("10.0.1.100", "10.0.1.101"), addresses("2001:db8:1::100", "2001:db8:1::101")
@@ -131,6 +135,10 @@ func TestAMoveTakesFewCalls(t *testing.T) {
 
 // Soon after a move, the location is unknown until EC2 and the instance metadata agree.
 func TestAStaleReadIsUnknown(t *testing.T) {
+	virtual.Test(t, testAStaleReadIsUnknown)
+}
+
+func testAStaleReadIsUnknown(t *testing.T) {
 	e := region()
 	vip := addresses("10.0.1.100")
 	e.Put(vip[0], "eni-01")
@@ -175,6 +183,10 @@ func TestAStaleReadIsUnknown(t *testing.T) {
 // A node that hands an address over learns from the instance metadata that it has left, however
 // stale EC2's responses are.
 func TestAnAddressThatHasLeftIsElsewhere(t *testing.T) {
+	virtual.Test(t, testAnAddressThatHasLeftIsElsewhere)
+}
+
+func testAnAddressThatHasLeftIsElsewhere(t *testing.T) {
 	e := region()
 	vip := addresses("10.0.1.100")
 	e.Put(vip[0], "eni-09")
@@ -198,6 +210,10 @@ func TestAnAddressThatHasLeftIsElsewhere(t *testing.T) {
 
 // If the address has moved again since, only EC2 knows where it is.
 func TestEC2LocatesAnAddressThatMovedAgain(t *testing.T) {
+	virtual.Test(t, testEC2LocatesAnAddressThatMovedAgain)
+}
+
+func testEC2LocatesAnAddressThatMovedAgain(t *testing.T) {
 	e := region()
 	vip := addresses("10.0.1.100")
 	e.Put(vip[0], "eni-01")
@@ -266,7 +282,7 @@ func TestEC2ErrorsAreClassified(t *testing.T) {
 		{"a primary address", func(*cloud.EC2) {}, addresses("10.0.1.11"), "eni-02", provider.Refused, []string{"10.0.1.11"}},
 		{"the role has new credentials", func(e *cloud.EC2) { e.Renew(time.Hour) }, vip, "eni-02", provider.Expired, []string{"validate the provided access credentials"}},
 	} {
-		t.Run(c.name, func(t *testing.T) {
+		virtual.Run(t, c.name, func(t *testing.T) {
 			e := region()
 			p := node(t, e, 2, false)
 			must(t, p.Ready(soon(t)))
@@ -298,6 +314,10 @@ func TestEC2ErrorsAreClassified(t *testing.T) {
 
 // AWS responds to a wrong signature with everything that it expected to be signed.
 func TestNoSecretInAnError(t *testing.T) {
+	virtual.Test(t, testNoSecretInAnError)
+}
+
+func testNoSecretInAnError(t *testing.T) {
 	e := region()
 	p := node(t, e, 2, false)
 	must(t, p.Ready(soon(t)))
@@ -316,6 +336,10 @@ func TestNoSecretInAnError(t *testing.T) {
 
 // The recipient of a planned move requests the address once more.
 func TestMoveToCurrentLocationSucceeds(t *testing.T) {
+	virtual.Test(t, testMoveToCurrentLocationSucceeds)
+}
+
+func testMoveToCurrentLocationSucceeds(t *testing.T) {
 	e := region()
 	vip := addresses("10.0.1.100")
 	p := node(t, e, 2, false)
@@ -330,6 +354,10 @@ func TestMoveToCurrentLocationSucceeds(t *testing.T) {
 
 // An IPv6 address has to be unassigned first. If the new assignment is refused, it is restored.
 func TestAnIPv6AddressIsNotLost(t *testing.T) {
+	virtual.Test(t, testAnIPv6AddressIsNotLost)
+}
+
+func testAnIPv6AddressIsNotLost(t *testing.T) {
 	e := region()
 	vip := addresses("2001:db8:1::100")
 	e.Put(vip[0], "eni-01")
@@ -364,6 +392,10 @@ func TestAnIPv6AddressIsNotLost(t *testing.T) {
 
 // The clock of a node may be wrong by hours just when it has to take over.
 func TestClockSkewIsLearned(t *testing.T) {
+	virtual.Test(t, testClockSkewIsLearned)
+}
+
+func testClockSkewIsLearned(t *testing.T) {
 	e := region()
 	p := node(t, e, 2, false)
 	p.skew = -3 * time.Hour
@@ -376,6 +408,10 @@ func TestClockSkewIsLearned(t *testing.T) {
 
 // A new holder does not wait for the next periodic check of its login.
 func TestRefusedCredentialsAreReplacedByTheNextCall(t *testing.T) {
+	virtual.Test(t, testRefusedCredentialsAreReplacedByTheNextCall)
+}
+
+func testRefusedCredentialsAreReplacedByTheNextCall(t *testing.T) {
 	e := region()
 	p := node(t, e, 2, false)
 	must(t, p.Ready(soon(t)))
@@ -388,6 +424,10 @@ func TestRefusedCredentialsAreReplacedByTheNextCall(t *testing.T) {
 }
 
 func TestCredentialsAreRenewed(t *testing.T) {
+	virtual.Test(t, testCredentialsAreRenewed)
+}
+
+func testCredentialsAreRenewed(t *testing.T) {
 	e := region()
 	p := node(t, e, 2, false)
 	e.Renew(renewal - time.Second) // so that the next credentials are already available
@@ -414,6 +454,10 @@ func TestCredentialsAreRenewed(t *testing.T) {
 }
 
 func TestWithoutARole(t *testing.T) {
+	virtual.Test(t, testWithoutARole)
+}
+
+func testWithoutARole(t *testing.T) {
 	e := region()
 	e.Role = ""
 	err := node(t, e, 2, false).Ready(soon(t))
@@ -424,6 +468,10 @@ func TestWithoutARole(t *testing.T) {
 
 // A metadata session may expire, or belong to the machine that this one was cloned from.
 func TestAnOldSessionIsRenewed(t *testing.T) {
+	virtual.Test(t, testAnOldSessionIsRenewed)
+}
+
+func testAnOldSessionIsRenewed(t *testing.T) {
 	e := region()
 	p := node(t, e, 2, false)
 	must(t, p.Ready(soon(t)))
@@ -434,6 +482,10 @@ func TestAnOldSessionIsRenewed(t *testing.T) {
 }
 
 func TestAnUnknownInterface(t *testing.T) {
+	virtual.Test(t, testAnUnknownInterface)
+}
+
+func testAnUnknownInterface(t *testing.T) {
 	e := region()
 	p := node(t, e, 2, false)
 	p.metadata.hardware = net.HardwareAddr{2, 0, 0, 0, 0, 9}
@@ -447,6 +499,10 @@ func TestAnUnknownInterface(t *testing.T) {
 }
 
 func TestProbe(t *testing.T) {
+	virtual.Test(t, testProbe)
+}
+
+func testProbe(t *testing.T) {
 	e := region()
 	e.Put(netip.MustParseAddr("10.0.1.100"), "eni-01")
 	p := node(t, e, 2, false)

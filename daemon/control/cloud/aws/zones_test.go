@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"net/netip"
 	"strings"
 	"sync"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/control/cloud/provider"
 	"github.com/keepmesh/keepmesh/lab/cloud"
+	"github.com/keepmesh/keepmesh/lab/virtual"
 )
 
 // vpc mocks the calls for routes and Elastic IPs. The test against moto in daemon/e2e checks the
@@ -83,7 +83,7 @@ func (v *vpc) node(t *testing.T, options ...string) *Provider {
 	mux := http.NewServeMux()
 	mux.Handle("/", region().Metadata("eni-01"))
 	mux.HandleFunc("/latest/meta-data/instance-type", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "t3.nano") })
-	api, metadata := httptest.NewServer(v), httptest.NewServer(mux)
+	api, metadata := virtual.NewServer(t, v, false), virtual.NewServer(t, mux, false)
 	t.Cleanup(api.Close)
 	t.Cleanup(metadata.Close)
 	// The instance's interface substitutes for one that EC2 does not know.
@@ -153,6 +153,10 @@ func TestCheckAcrossZones(t *testing.T) {
 }
 
 func TestCheckOfSecondaryAddresses(t *testing.T) {
+	virtual.Test(t, testCheckOfSecondaryAddresses)
+}
+
+func testCheckOfSecondaryAddresses(t *testing.T) {
 	p := (&vpc{slots: 2}).node(t)
 	expectCheck(t, p, addresses("10.0.1.100"), "")
 	expectCheck(t, p, addresses("10.0.1.100", "10.0.1.101"), "no free address slot")
@@ -175,6 +179,10 @@ func TestCheckOfSecondaryAddresses(t *testing.T) {
 }
 
 func TestAGrantedPermissionIsNoticed(t *testing.T) {
+	virtual.Test(t, testAGrantedPermissionIsNoticed)
+}
+
+func testAGrantedPermissionIsNoticed(t *testing.T) {
 	e := region()
 	p := node(t, e, 1, false)
 	must(t, p.Ready(soon(t)))

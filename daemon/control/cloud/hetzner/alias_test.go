@@ -4,16 +4,20 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/control/cloud/provider"
+	"github.com/keepmesh/keepmesh/lab/virtual"
 )
 
 func TestAliasIPsMove(t *testing.T) {
+	virtual.Test(t, testAliasIPsMove)
+}
+
+func testAliasIPsMove(t *testing.T) {
 	h := project()
 	var mu sync.Mutex
 	aliases, locked := map[string][]string{"42": {"10.0.0.50"}, "43": {"10.0.0.100", "10.0.0.60"}}, "42"
@@ -47,7 +51,7 @@ func TestAliasIPsMove(t *testing.T) {
 		aliases[r.PathValue("id")] = body.Aliases
 		fmt.Fprint(w, `{"action":{"id":1,"status":"success"}}`)
 	})
-	api := httptest.NewServer(mux)
+	api := virtual.NewServer(t, mux, false)
 	defer api.Close()
 	p := server(t, h, 42, false, h.Token)
 	p.endpoint, p.network = api.URL+"/v1", 7
@@ -80,6 +84,10 @@ func TestAliasIPsMove(t *testing.T) {
 }
 
 func TestUnknownAddressBlocksNoOther(t *testing.T) {
+	virtual.Test(t, testUnknownAddressBlocksNoOther)
+}
+
+func testUnknownAddressBlocksNoOther(t *testing.T) {
 	h := project()
 	p, ctx, all := server(t, h, 42, false, h.Token), within(t, time.Minute), addresses("192.0.2.1", "203.0.113.100")
 	if p.Move(ctx, all, "42") == nil || p.Check(ctx, all) == nil || h.Holder(all[1]) != "42" {

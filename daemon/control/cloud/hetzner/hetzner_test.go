@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"net/http/httptest"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -16,6 +15,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/cloud/outbound"
 	"github.com/keepmesh/keepmesh/daemon/control/cloud/provider"
 	"github.com/keepmesh/keepmesh/lab/cloud"
+	"github.com/keepmesh/keepmesh/lab/virtual"
 )
 
 func TestMain(m *testing.M) { os.Exit(cloud.Trusting(m.Run)) }
@@ -32,11 +32,7 @@ func project() *cloud.Hetzner {
 // server returns the Provider of one of the project's servers.
 func server(t testing.TB, h *cloud.Hetzner, number int, secure bool, token string) *Provider {
 	t.Helper()
-	start := httptest.NewServer
-	if secure {
-		start = httptest.NewTLSServer
-	}
-	api, metadata := start(h), httptest.NewServer(h.Metadata(number))
+	api, metadata := virtual.NewServer(t, h, secure), virtual.NewServer(t, h.Metadata(number), false)
 	t.Cleanup(api.Close)
 	t.Cleanup(metadata.Close)
 	file := filepath.Join(t.TempDir(), "token")
@@ -78,6 +74,10 @@ func count(h *cloud.Hetzner, call string) (n int) {
 }
 
 func TestAddressesMove(t *testing.T) {
+	virtual.Test(t, testAddressesMove)
+}
+
+func testAddressesMove(t *testing.T) {
 	for _, secure := range []bool{false, true} {
 		h := project()
 		p := server(t, h, 42, secure, h.Token)
@@ -111,6 +111,10 @@ func TestAddressesMove(t *testing.T) {
 
 // A completed action overrides a possibly stale list, until the list agrees with it.
 func TestCompletedActionOverridesStaleList(t *testing.T) {
+	virtual.Test(t, testCompletedActionOverridesStaleList)
+}
+
+func testCompletedActionOverridesStaleList(t *testing.T) {
 	h := project()
 	p := server(t, h, 42, false, h.Token)
 	vip := addresses("203.0.113.100")
@@ -137,6 +141,10 @@ func TestCompletedActionOverridesStaleList(t *testing.T) {
 
 // An action may outlast the caller's timeout, and fail after that.
 func TestASlowMove(t *testing.T) {
+	virtual.Test(t, testASlowMove)
+}
+
+func testASlowMove(t *testing.T) {
 	h := project()
 	p := server(t, h, 42, false, h.Token)
 	vip := addresses("203.0.113.100")
@@ -197,7 +205,7 @@ func TestAPIErrorsAreClassified(t *testing.T) {
 		}, nil, vip, "42", provider.Uncertain, "Bad Gateway"},
 		{"applied, then no response", func(h *cloud.Hetzner) { h.Break(cloud.Fault{Call: "POST assign", Made: true, Mute: true}) }, nil, vip, "42", provider.Uncertain, "no response"},
 	} {
-		t.Run(c.name, func(t *testing.T) {
+		virtual.Run(t, c.name, func(t *testing.T) {
 			h := project()
 			token := h.Token
 			if c.token != nil {
@@ -223,6 +231,10 @@ func TestAPIErrorsAreClassified(t *testing.T) {
 
 // A token file that other users can read is rejected.
 func TestATokenThatOthersCanRead(t *testing.T) {
+	virtual.Test(t, testATokenThatOthersCanRead)
+}
+
+func testATokenThatOthersCanRead(t *testing.T) {
 	h := project()
 	p := server(t, h, 42, false, h.Token)
 	must(t, os.Chmod(p.file, 0o644))
@@ -254,6 +266,10 @@ func TestRateLimitBackoff(t *testing.T) {
 }
 
 func TestProbe(t *testing.T) {
+	virtual.Test(t, testProbe)
+}
+
+func testProbe(t *testing.T) {
 	h := project()
 	h.Put(netip.MustParseAddr("203.0.113.100"), "43")
 	found := server(t, h, 42, false, h.Token).Probe(within(t, 10*time.Second), addresses("203.0.113.100", "203.0.113.101", "198.51.100.1"))

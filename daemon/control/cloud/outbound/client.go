@@ -21,6 +21,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/cloud/provider"
+	"github.com/keepmesh/keepmesh/internal/sockets"
 )
 
 const maxHeader = 64 << 10
@@ -43,7 +44,10 @@ type Client struct {
 func New(moves func(netip.Addr) bool) *Client {
 	h := &home{moves: moves, route: routeTo}
 	d := &net.Dialer{KeepAlive: -1, Control: h.control} // idle connections are soon closed anyway
-	return &Client{connect: guarded(d.DialContext), sessions: tls.NewLRUClientSessionCache(4), known: map[string]string{}}
+	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+		return sockets.Dial(ctx, d, network, address)
+	}
+	return &Client{connect: guarded(dial), sessions: tls.NewLRUClientSessionCache(4), known: map[string]string{}}
 }
 
 // Request is one HTTP request to a provider.

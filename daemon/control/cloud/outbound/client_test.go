@@ -20,7 +20,9 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/cloud/provider"
+	"github.com/keepmesh/keepmesh/internal/sockets"
 	"github.com/keepmesh/keepmesh/lab/cloud"
+	"github.com/keepmesh/keepmesh/lab/virtual"
 )
 
 func TestMain(m *testing.M) { os.Exit(cloud.Trusting(m.Run)) }
@@ -36,11 +38,7 @@ type server struct {
 func serve(t *testing.T, secure bool, answer http.HandlerFunc) *server {
 	t.Helper()
 	s := &server{lines: map[string]int{}}
-	start := httptest.NewServer
-	if secure {
-		start = httptest.NewTLSServer
-	}
-	s.Server = start(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	s.Server = virtual.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(r.Body)
 		if err != nil {
 			body = []byte(err.Error())
@@ -50,7 +48,7 @@ func serve(t *testing.T, secure bool, answer http.HandlerFunc) *server {
 		s.said = append(s.said, fmt.Sprintf("%s %s %s %s", r.Proto, r.Method, r.URL, body))
 		s.mu.Unlock()
 		answer(w, r)
-	}))
+	}), secure)
 	t.Cleanup(s.Close)
 	return s
 }
@@ -84,7 +82,7 @@ func TestChangeUsesIdleConnection(t *testing.T) {
 		defer c.Close()
 		do := func(changes bool) {
 			t.Helper()
-			answer, err := c.Do(within(t, 10*time.Second), Request{Method: "POST", URL: s.URL + "/x", Body: []byte("body"), Changes: changes, Limit: 3})
+			answer, err := c.Do(within(t, time.Minute), Request{Method: "POST", URL: s.URL + "/x", Body: []byte("body"), Changes: changes, Limit: 3})
 			if err != nil || answer.Status != 200 || string(answer.Body) != "yes" {
 				t.Fatalf("TLS %v: %+v, %v", secure, answer, err)
 			}
@@ -110,7 +108,7 @@ func TestClosedConnectionIsNotReused(t *testing.T) {
 	s := serve(t, true, func(http.ResponseWriter, *http.Request) {})
 	c := New(nil)
 	for i := range 3 {
-		if _, err := c.Do(within(t, 10*time.Second), Request{Method: "POST", URL: s.URL, Changes: i == 2}); err != nil {
+		if _, err := c.Do(within(t, time.Minute), Request{Method: "POST", URL: s.URL, Changes: i == 2}); err != nil {
 			t.Fatal(i, err)
 		}
 		s.CloseClientConnections()
@@ -121,7 +119,11 @@ func TestClosedConnectionIsNotReused(t *testing.T) {
 }
 
 func TestFailuresAreClassified(t *testing.T) {
-	gone := httptest.NewServer(http.NotFoundHandler())
+	virtual.Test(t, testFailuresAreClassified)
+}
+
+func testFailuresAreClassified(t *testing.T) {
+	gone := virtual.NewServer(t, http.NotFoundHandler(), false)
 	gone.Close()
 	hang := serve(t, false, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
 	tls := serve(t, true, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
@@ -134,7 +136,7 @@ func TestFailuresAreClassified(t *testing.T) {
 	untrusted := httptest.NewUnstartedServer(http.NotFoundHandler())
 	untrusted.Listener.Close()
 	var err error
-	if untrusted.Listener, err = net.Listen("tcp", "127.0.0.2:0"); err != nil {
+	if untrusted.Listener, err = sockets.Listen(t.Context(), new(net.ListenConfig), "tcp", "127.0.0.2:0"); err != nil {
 		t.Fatal(err)
 	}
 	untrusted.Config.ErrorLog = log.New(io.Discard, "", 0) // silences the error when the client hangs up
@@ -167,7 +169,7 @@ func TestFailuresAreClassified(t *testing.T) {
 func TestRequestRefusedByGuardIsNeverSent(t *testing.T) {
 	s := serve(t, false, func(http.ResponseWriter, *http.Request) {})
 	t.Setenv(GuardVariable, "typo")
-	_, err := New(nil).Do(within(t, 10*time.Second), Request{Method: "POST", URL: s.URL, Changes: true, Limit: 100})
+	_, err := New(nil).Do(within(t, time.Minute), Request{Method: "POST", URL: s.URL, Changes: true, Limit: 100})
 	if kind(t, err) != provider.Unreached || !strings.Contains(err.Error(), GuardVariable) {
 		t.Error(err)
 	}
@@ -178,7 +180,7 @@ func TestRequestRefusedByGuardIsNeverSent(t *testing.T) {
 
 func TestRedirectIsNotFollowed(t *testing.T) {
 	s := serve(t, false, func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, "/other", http.StatusFound) })
-	answer, err := New(nil).Do(within(t, 10*time.Second), Request{Method: "GET", URL: s.URL, Limit: 1000})
+	answer, err := New(nil).Do(within(t, time.Minute), Request{Method: "GET", URL: s.URL, Limit: 1000})
 	if err != nil || answer.Status != http.StatusFound {
 		t.Fatal(answer, err)
 	}
@@ -190,7 +192,7 @@ func TestRedirectIsNotFollowed(t *testing.T) {
 // A process that stalled may resume with a request whose deadline has passed.
 func TestALateRequestIsNotSent(t *testing.T) {
 	s := serve(t, false, func(http.ResponseWriter, *http.Request) {})
-	ctx := within(t, 10*time.Second)
+	ctx := within(t, time.Minute)
 	c := New(nil)
 	l, err := c.get(ctx, httptest.NewRequest(http.MethodGet, s.URL, nil))
 	if err != nil {
@@ -206,6 +208,10 @@ func TestALateRequestIsNotSent(t *testing.T) {
 
 // An API stays reachable while DNS is down.
 func TestLastAddressIsUsedWithoutDNS(t *testing.T) {
+	virtual.Test(t, testLastAddressIsUsedWithoutDNS)
+}
+
+func testLastAddressIsUsedWithoutDNS(t *testing.T) {
 	s := serve(t, false, func(http.ResponseWriter, *http.Request) {})
 	c := New(nil)
 	down, asked := false, 0
@@ -218,7 +224,7 @@ func TestLastAddressIsUsedWithoutDNS(t *testing.T) {
 			}
 			address = s.Listener.Addr().String()
 		}
-		return (&net.Dialer{}).DialContext(ctx, network, address)
+		return sockets.Dial(ctx, new(net.Dialer), network, address)
 	}
 	for range 2 {
 		if _, err := c.Do(within(t, time.Second), Request{Method: "POST", URL: "http://api.example/", Changes: true}); err != nil {
@@ -314,7 +320,7 @@ func TestVirtualAddressIsNeverTheSource(t *testing.T) {
 	}
 	c := New(nil)
 	c.connect = guarded((&net.Dialer{Control: h.control}).DialContext)
-	if _, err := c.Do(within(t, 10*time.Second), Request{Method: "GET", URL: s.URL, Limit: 1000}); err != nil {
+	if _, err := c.Do(within(t, time.Minute), Request{Method: "GET", URL: s.URL, Limit: 1000}); err != nil {
 		t.Fatal(err)
 	}
 	if a := netip.MustParseAddrPort(<-from); a.Addr() != stays {

@@ -41,7 +41,7 @@ func TestHTTPSGoesThroughTheProxy(t *testing.T) {
 			c.proxy = func(*http.Request) (*url.URL, error) {
 				return url.Parse(strings.Replace(proxy.URL, "//", "//u:"+password+"@", 1))
 			}
-			_, err := c.Do(within(t, 20*time.Second), Request{Method: http.MethodGet, URL: target, Limit: 100})
+			_, err := c.Do(within(t, time.Minute), Request{Method: http.MethodGet, URL: target, Limit: 100})
 			return err
 		}
 		if err := get("s3cret", api.URL); err != nil || requests.Load() != 1 {
