@@ -112,7 +112,7 @@ var damages = []damage{
 // compares verdicts and reported lines with keepalived's. The seeds are fixed, so each run
 // generates the same files. KEEPMESH_DAMAGE=N generates N files, starting at KEEPMESH_SEED.
 func TestDamagedFilesAgreeWithKeepalived(t *testing.T) {
-	count, seed := 400, 0
+	count, seed := sampleSize(400), 0
 	if n, err := strconv.Atoi(os.Getenv("KEEPMESH_DAMAGE")); err == nil {
 		count = n
 	}

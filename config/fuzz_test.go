@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/keepmesh/keepmesh/lab/slow"
 )
 
 // addSeeds gives a fuzz target the corpus, the tutorials and the diagnostics.
@@ -109,7 +111,7 @@ func FuzzDecoder(f *testing.F) {
 		}
 		start := time.Now()
 		cfg, problems := Load(bundleOf(text), bench())
-		if d := time.Since(start); d > 20*time.Second {
+		if d := time.Since(start); slow.Requested() && d > 20*time.Second {
 			t.Fatalf("took %v", d)
 		}
 		lines := strings.Count(text, "\n") + 1

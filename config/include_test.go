@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/keepmesh/keepmesh/lab/slow"
 )
 
 // scriptText is a block whose name shows that its file was read.
@@ -78,6 +80,9 @@ func TestIncludeLimits(t *testing.T) {
 		{"outside the directory", "include ../other/*.conf\n", numbered(2, "../other/%d.conf", scriptText), 2, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
+			if len(c.files) >= maxFiles-1 {
+				slow.Test(t)
+			}
 			scripts, problems := loadTree(t, c.main, c.files)
 			if len(scripts) != c.scripts {
 				t.Errorf("%d files were read, want %d", len(scripts), c.scripts)
@@ -110,6 +115,7 @@ func TestUnreadIncludesDegradeTheConfiguration(t *testing.T) {
 
 // Files that all include each other could be read in factorially many orders.
 func TestMutualIncludesTerminate(t *testing.T) {
+	slow.Test(t)
 	files := numbered(12, "d/%d.conf", func(int) string { return "include *.conf\n" })
 	if _, problems := loadTree(t, "include d/*.conf\n", files); len(problems) == 0 {
 		t.Error("no problem is reported")
@@ -119,11 +125,14 @@ func TestMutualIncludesTerminate(t *testing.T) {
 // A quadratic comparison takes minutes for these lists, and a linear one a fraction of a second.
 func TestDiffOfLongLists(t *testing.T) {
 	var old, now []string
-	for i := range 300_000 {
+	for i := range sampleSize(300_000) {
 		old, now = append(old, fmt.Sprint("a", i)), append(now, fmt.Sprint("b", i))
 	}
 	began := time.Now()
-	if got := diffList("", "list", old, now, nil); len(got) != 2*len(old) || time.Since(began) > 20*time.Second {
-		t.Errorf("%d changes in %v", len(got), time.Since(began))
+	if got := diffList("", "list", old, now, nil); len(got) != 2*len(old) {
+		t.Errorf("%d changes, want %d", len(got), 2*len(old))
+	}
+	if took := time.Since(began); slow.Requested() && took > 20*time.Second {
+		t.Errorf("the comparison took %v", took)
 	}
 }

@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/keepmesh/keepmesh/lab/slow"
 )
 
 // dumpScript creates the interfaces, then has keepalived load each file and write its dump to
@@ -82,6 +84,7 @@ func dumps(t *testing.T, interfaces []string, texts map[string]string) map[strin
 // and its WriteEffective output, and compares the two dumps. The checker process needs IPVS and is
 // left out. The number of equal fields is recorded for each pair.
 func TestKeepalivedDumpsTheEffectiveTextAsTheOriginal(t *testing.T) {
+	slow.Test(t)
 	texts := map[string]string{}
 	for _, pattern := range []string{"testdata/corpus/*.conf", "testdata/tutorials/*.conf", "testdata/effective/*.conf"} {
 		files, err := filepath.Glob(pattern)

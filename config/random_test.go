@@ -109,7 +109,7 @@ func grow(r *rand.Rand, name string) string {
 // compares verdicts and reported lines. KEEPMESH_RANDOM=N generates N configurations, starting at
 // KEEPMESH_SEED.
 func TestRandomConfigurationsAgreeWithKeepalived(t *testing.T) {
-	count, seed := 80, 0
+	count, seed := sampleSize(80), 0
 	if n, err := strconv.Atoi(os.Getenv("KEEPMESH_RANDOM")); err == nil {
 		count = n
 	}

@@ -13,7 +13,10 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
+
+	"github.com/keepmesh/keepmesh/lab/slow"
 )
 
 // record caches keepalived 2.2.7's results for the inputs of one test, by recordKey.
@@ -45,6 +48,15 @@ func openRecord(t *testing.T) *record {
 	return r
 }
 
+// sampleSize returns how many inputs a test generates: all of them in the second tier and for a new
+// recording, and otherwise an eighth.
+func sampleSize(all int) int {
+	if slow.Requested() || os.Getenv("KEEPMESH_RECORD") == "1" {
+		return all
+	}
+	return all / 8
+}
+
 func (r *record) add(key, answer string) { r.answers[key] = answer }
 
 func (r *record) close(t *testing.T) {
@@ -73,7 +85,7 @@ var (
 // also on the files, programs and users of this machine that they name.
 func recordKey(interfaces []string, texts ...string) string {
 	h := sha256.New()
-	fmt.Fprintln(h, interfaces, os.Getuid() == 0, lookupUser("keepalived_script", "") == nil)
+	fmt.Fprintln(h, interfaces, os.Getuid() == 0, meaningOfWord("keepalived_script").isUser)
 	for _, text := range texts {
 		fmt.Fprintf(h, "%d %s", len(text), text)
 		for _, path := range pathInText.FindAllString(text, -1) {
@@ -82,9 +94,25 @@ func recordKey(interfaces []string, texts ...string) string {
 			}
 		}
 		for _, word := range commandInText.FindAllStringSubmatch(text, -1) {
-			_, err := exec.LookPath(word[1])
-			fmt.Fprintln(h, err == nil, lookupUser(word[1], "") == nil)
+			meaning := meaningOfWord(word[1])
+			fmt.Fprintln(h, meaning.isProgram, meaning.isUser)
 		}
 	}
 	return hex.EncodeToString(h.Sum(nil)[:12])
+}
+
+// wordMeaning says what a word in a configuration may name on this machine.
+type wordMeaning struct{ isProgram, isUser bool }
+
+// wordMeanings caches meaningOfWord, because each lookup of an unknown user runs getent.
+var wordMeanings sync.Map
+
+func meaningOfWord(word string) wordMeaning {
+	if cached, ok := wordMeanings.Load(word); ok {
+		return cached.(wordMeaning)
+	}
+	_, err := exec.LookPath(word)
+	meaning := wordMeaning{isProgram: err == nil, isUser: lookupUser(word, "") == nil}
+	wordMeanings.Store(word, meaning)
+	return meaning
 }
