@@ -16,6 +16,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"golang.org/x/sys/unix"
+
+	"github.com/keepmesh/keepmesh/lab/slow"
 )
 
 // tap is a packet socket at the far end of the cable that captures everything.
@@ -57,7 +59,7 @@ func (tp *tap) announcements(n int) [][]byte {
 	tp.t.Helper()
 	var got [][]byte
 	buf := make([]byte, 2048)
-	for deadline := time.Now().Add(10 * time.Second); len(got) < n; {
+	for deadline := time.Now().Add(waitTimeout); len(got) < n; {
 		if !readable(tp.t, tp.fd, time.Until(deadline)) {
 			tp.t.Fatalf("%d frames of %d", len(got), n)
 		}
@@ -199,6 +201,7 @@ func TestAnnouncingOnARecreatedInterface(t *testing.T) {
 
 // TestTsharkFindsNothingWrong has tshark decode the frames, as the interop lane does.
 func TestTsharkFindsNothingWrong(t *testing.T) {
+	slow.Test(t)
 	requireProgram(t, "tshark")
 	l := newLAN(t)
 	a := newAnnouncer(t)

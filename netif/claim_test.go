@@ -3,7 +3,6 @@ package netif
 import (
 	"net/netip"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 )
@@ -35,7 +34,7 @@ func TestOnlyForeignClaimsOfHeldAddressesAreHeard(t *testing.T) {
 	want := []Claim{{vip4, mac}, {vip6, mac}}
 	var got []Claim
 	for _, w := range []*ClaimWatch{four, six} {
-		if !readable(t, w.FD(), 10*time.Second) {
+		if !readable(t, w.FD(), waitTimeout) {
 			t.Fatalf("nothing heard of protocol %#x", w.protocol)
 		}
 		if err := w.Drain(func(c Claim) { got = append(got, c) }); err != nil {

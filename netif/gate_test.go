@@ -85,14 +85,13 @@ func gates(t *testing.T, id uint16) (filters, programs int) {
 
 // answers pings an address from the peer twice: with neighbour resolution (asks), and with a static
 // neighbour entry (knows).
-func (l *lan) answers(address string) (asks, knows bool) {
+func (l *lan) answers(address string, isExpected bool) (asks, knows bool) {
 	l.t.Helper()
 	l.atPeer(func() {
-		ping := func() bool { return exec.Command("ping", "-n", "-c1", "-W0.3", address).Run() == nil }
 		ip(l.t, "neigh flush dev peer0")
-		asks = ping()
+		asks = ping(address, isExpected)
 		ip(l.t, "neigh replace "+address+" lladdr 02:00:00:00:00:01 dev peer0 nud permanent")
-		knows = ping()
+		knows = ping(address, isExpected)
 		ip(l.t, "neigh del "+address+" dev peer0")
 	})
 	return asks, knows
@@ -118,7 +117,7 @@ func shutsAddresses(t *testing.T, tcx bool) {
 	all := func(when string, list []string, want bool) {
 		t.Helper()
 		for _, a := range list {
-			if asks, knows := l.answers(a); knows != want || asks != want {
+			if asks, knows := l.answers(a, want); knows != want || asks != want {
 				t.Errorf("%s: %s replies with a static neighbour entry %t, with resolution %t; want %t", when, a, knows, asks, want)
 			}
 		}
@@ -193,12 +192,12 @@ func TestGateAsThisKernelHasIt(t *testing.T) {
 	if err := g.Put([]int{indexOf(t, "eth0")}); err != nil {
 		t.Fatal(err)
 	}
-	if asks, knows := l.answers("10.1.0.100"); !asks || !knows {
+	if asks, knows := l.answers("10.1.0.100", true); !asks || !knows {
 		t.Errorf("an open gate lets %t, %t pass", asks, knows)
 	}
 	g.Set(1, bootTime(t))
 	g.Settle()
-	if asks, knows := l.answers("10.1.0.100"); asks || knows {
+	if asks, knows := l.answers("10.1.0.100", false); asks || knows {
 		t.Errorf("a shut gate lets %t, %t pass", asks, knows)
 	}
 	filters, programs := gates(t, g.id)
@@ -271,7 +270,7 @@ func TestGateOnAnIngressQdisc(t *testing.T) {
 			g.Set(1, bootTime(t))
 			g.Settle()
 		}
-		if asks, knows := l.answers("10.1.0.100"); asks != open || knows != open {
+		if asks, knows := l.answers("10.1.0.100", open); asks != open || knows != open {
 			t.Errorf("open %t: it replies with a static neighbour entry %t, with resolution %t", open, knows, asks)
 		}
 	}
@@ -353,7 +352,7 @@ func TestGateIsRestored(t *testing.T) {
 			}
 			silent := func(when string, want bool) {
 				t.Helper()
-				if asks, knows := l.answers(address); asks == want || knows == want {
+				if asks, knows := l.answers(address, !want); asks == want || knows == want {
 					t.Errorf("%s: it replies with neighbour resolution %t, with a static entry %t; want %t", when, asks, knows, !want)
 				}
 			}
@@ -413,7 +412,7 @@ func inherits(t *testing.T, tcx bool) {
 	expect := func(when string, leasedAnswers, ownAnswers bool) {
 		t.Helper()
 		for address, want := range map[string]bool{leased: leasedAnswers, own: ownAnswers} {
-			if asks, knows := l.answers(address); asks != want || knows != want {
+			if asks, knows := l.answers(address, want); asks != want || knows != want {
 				t.Errorf("%s: %s replies with neighbour resolution %t, with a static entry %t; want %t", when, address, asks, knows, want)
 			}
 		}
@@ -557,7 +556,7 @@ func TestGateOnAnInterfaceWithoutMAC(t *testing.T) {
 				g.Settle()
 			}
 			for _, pair := range [][2]string{{"10.3.0.2", "10.3.0.100"}, {"fd03::2", "fd03::100"}} {
-				if got := tun.ping(t, addr(pair[0]), addr(pair[1])); got != open {
+				if got := tun.ping(t, addr(pair[0]), addr(pair[1]), open); got != open {
 					t.Errorf("%s answers %t, want %t", pair[1], got, open)
 				}
 			}

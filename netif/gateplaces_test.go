@@ -38,7 +38,7 @@ func TestGatesDropNothingThatIsSent(t *testing.T) {
 				var err error
 				for got := []byte{0}; err == nil && !over.Load(); {
 					_, err = from.Write(got)
-					err = errors.Join(err, at.SetReadDeadline(time.Now().Add(3*time.Second)))
+					err = errors.Join(err, at.SetReadDeadline(time.Now().Add(waitTimeout)))
 					if err == nil {
 						_, _, err = at.ReadFrom(got)
 					}

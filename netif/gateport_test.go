@@ -7,16 +7,15 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
 )
 
 // reaches returns the outcome of a connection from the peer: "" if it is established, "refused" or
 // "silent". The options are added to its IPv4 headers.
-func (l *lan) reaches(at string, options ...byte) (what string) {
+func (l *lan) reaches(at string, expectsReply bool, options ...byte) (what string) {
 	l.t.Helper()
-	d := net.Dialer{Timeout: 200 * time.Millisecond, Control: func(_, _ string, c syscall.RawConn) (err error) {
+	d := net.Dialer{Timeout: replyTimeout(expectsReply), Control: func(_, _ string, c syscall.RawConn) (err error) {
 		if len(options) > 0 {
 			_ = c.Control(func(fd uintptr) {
 				err = unix.SetsockoptString(int(fd), unix.IPPROTO_IP, unix.IP_OPTIONS, string(options))
@@ -70,7 +69,7 @@ func TestGateShutsPorts(t *testing.T) {
 		check := func(when string, want map[string]string) {
 			t.Helper()
 			for at, want := range want {
-				if got := l.reaches(at); got != want {
+				if got := l.reaches(at, want != "silent"); got != want {
 					t.Errorf("%s: %s is %q, want %q", when, at, got, want)
 				}
 			}
@@ -82,7 +81,7 @@ func TestGateShutsPorts(t *testing.T) {
 			"10.1.0.1:61000": "silent", "10.1.0.100:61000": "silent", "[fd00::1]:61000": "silent", "10.1.0.1:61002": "silent",
 			"10.1.0.1:61001": "", "10.1.0.100:61001": "", "[fd00::1]:61001": "",
 		})
-		if got := l.reaches("10.1.0.1:61000", 1, 1, 1, 1); got != "silent" {
+		if got := l.reaches("10.1.0.1:61000", false, 1, 1, 1, 1); got != "silent" {
 			t.Errorf("behind a longer header the port is %q", got)
 		}
 		g.Set(1, bootTime(t))

@@ -7,7 +7,6 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -22,14 +21,14 @@ func TestHoldBackSuppressesOnlyTheResetsOfItsServices(t *testing.T) {
 		Marks:      []uint32{7}, PrivateGroup: netip.MustParseAddr("224.0.0.81"),
 	}
 	require(t, "needs nf_tables in the kernel", SetHoldBack(h))
-	isReset := func(address string) bool {
-		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+	isReset := func(address string, isExpected bool) bool {
+		ctx, cancel := context.WithTimeout(t.Context(), replyTimeout(isExpected))
 		defer cancel()
 		_, err := new(net.Dialer).DialContext(ctx, "tcp", address)
 		return errors.Is(err, unix.ECONNREFUSED)
 	}
 	for address, want := range map[string]bool{"127.0.0.2:80": false, "127.0.0.2:81": true, "127.0.0.3:81": false, "127.0.0.4:80": true} {
-		if got := isReset(address); got != want {
+		if got := isReset(address, want); got != want {
 			t.Errorf("%s sends a reset: %t, want %t", address, got, want)
 		}
 	}
@@ -42,7 +41,7 @@ func TestHoldBackSuppressesOnlyTheResetsOfItsServices(t *testing.T) {
 	if err := RemoveTables(HoldBackTable); err != nil {
 		t.Fatal(err)
 	}
-	if exists, err := HasHoldBack(); exists || err != nil || !isReset("127.0.0.2:80") {
+	if exists, err := HasHoldBack(); exists || err != nil || !isReset("127.0.0.2:80", true) {
 		t.Errorf("the rules outlast their removal: %t, %v", exists, err)
 	}
 }

@@ -45,7 +45,7 @@ func (w *watcher) events() []Event {
 func (w *watcher) await(what string, fits func(Event) bool) Event {
 	w.t.Helper()
 	var seen []Event
-	for deadline := time.Now().Add(10 * time.Second); ; {
+	for deadline := time.Now().Add(waitTimeout); ; {
 		got := w.events()
 		for i, e := range got {
 			if fits(e) {

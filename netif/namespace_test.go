@@ -21,6 +21,22 @@ import (
 // namespace of its own.
 const reexecuted = "KEEPMESH_NETIF_USERNS"
 
+// waitTimeout bounds every wait for something that must happen.
+const waitTimeout = time.Minute
+
+// replyTimeout returns how long to wait for a reply. Only the wait for one that must not come is short.
+func replyTimeout(isExpected bool) time.Duration {
+	if isExpected {
+		return waitTimeout
+	}
+	return 300 * time.Millisecond
+}
+
+// ping reports whether an address replies to an echo request from the calling thread's namespace.
+func ping(address string, isExpected bool) bool {
+	return exec.Command("ping", "-n", "-c1", fmt.Sprint("-W", replyTimeout(isExpected).Seconds()), address).Run() == nil
+}
+
 // TestMain runs the tests in a user namespace if this user cannot create a network namespace
 // otherwise.
 func TestMain(m *testing.M) {
@@ -194,12 +210,12 @@ func ip(t *testing.T, args string) string {
 // eventually polls a condition of the kernel that has no event to wait for.
 func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(10 * time.Second); ; time.Sleep(5 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(5 * time.Millisecond) {
 		if ok() {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("not within 10 s: %s", what)
+			t.Fatalf("timed out waiting for %s", what)
 		}
 	}
 }

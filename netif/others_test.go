@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -130,7 +129,7 @@ func TestClaimsAreHeardWithLittleMemoryForFilters(t *testing.T) {
 		}
 		last := list[len(list)-1]
 		l.atPeer(func() { noErrors(t, newAnnouncer(t).GratuitousARP("peer0", []netip.Addr{last})) })
-		if !readable(t, w.FD(), 10*time.Second) {
+		if !readable(t, w.FD(), waitTimeout) {
 			t.Fatal("nothing is heard")
 		}
 		if err := w.Drain(func(c Claim) {

@@ -34,7 +34,7 @@ func listenBy(t *testing.T, dev string, six bool) *listener {
 func (l *listener) await(what string, fits func(Seen) bool) Seen {
 	l.t.Helper()
 	var found *Seen
-	for deadline := time.Now().Add(10 * time.Second); found == nil; {
+	for deadline := time.Now().Add(waitTimeout); found == nil; {
 		if !readable(l.t, l.FD(), time.Until(deadline)) {
 			l.t.Fatalf("not heard: %s", what)
 		}

@@ -18,7 +18,7 @@ func (l *lan) connected(to string) (server, client net.Conn) {
 	}
 	defer listener.Close()
 	_, port, _ := net.SplitHostPort(listener.Addr().String())
-	l.atPeer(func() { client, err = net.DialTimeout("tcp", net.JoinHostPort(to, port), 20*time.Second) })
+	l.atPeer(func() { client, err = net.DialTimeout("tcp", net.JoinHostPort(to, port), waitTimeout) })
 	if err == nil {
 		server, err = listener.Accept()
 	}
@@ -27,7 +27,7 @@ func (l *lan) connected(to string) (server, client net.Conn) {
 	}
 	for _, c := range []net.Conn{server, client} {
 		l.t.Cleanup(func() { c.Close() })
-		_ = c.SetDeadline(time.Now().Add(20 * time.Second))
+		_ = c.SetDeadline(time.Now().Add(waitTimeout))
 		_ = c.(*net.TCPConn).SetKeepAlive(false)
 	}
 	return server, client

@@ -28,7 +28,7 @@ func openTunnel(t *testing.T, name string) tunnel {
 
 // ping reports whether an address replies to an echo request from the tunnel. The first packet may
 // be lost, because IPv6 takes a moment on a new interface.
-func (u tunnel) ping(t *testing.T, from, to netip.Addr) bool {
+func (u tunnel) ping(t *testing.T, from, to netip.Addr, isExpected bool) bool {
 	t.Helper()
 	echo := []byte{8, 0, 0, 0, 0, 7, 0, 1}
 	var p []byte
@@ -46,7 +46,7 @@ func (u tunnel) ping(t *testing.T, from, to netip.Addr) bool {
 	reply := map[bool]byte{true: 0, false: 129}[to.Is4()]
 	at := map[bool]int{true: 20, false: 40}[to.Is4()]
 	buf := make([]byte, 1500)
-	for try := range 300 {
+	for try := range replyTimeout(isExpected).Milliseconds() {
 		if try%100 == 0 {
 			if _, err := unix.Write(int(u), append(p[:at:at], echo...)); err != nil {
 				t.Fatal(err)

@@ -250,8 +250,8 @@ func TestVirtualMACIsUsedOnlyForVirtualAddresses(t *testing.T) {
 		l.awaitIPv6()
 		l.atPeer(func() {
 			ip(t, "neigh flush all")
-			if out, err := exec.Command("ping", "-c", "1", "-W", "1", who).CombinedOutput(); err != nil {
-				t.Errorf("%s does not answer: %s", who, out)
+			if !ping(who, true) {
+				t.Errorf("%s does not reply", who)
 			}
 		})
 		return tp.sources()
@@ -366,15 +366,15 @@ func TestABlockedAddressAnswersNothing(t *testing.T) {
 		ip(t, "addr add fd00::2/64 dev peer0 nodad")
 	})
 	l.awaitIPv6()
-	answers := func(vip netip.Addr) (ok bool) {
-		l.atPeer(func() { ok = exec.Command("ping", "-c", "1", "-W", "1", vip.String()).Run() == nil })
+	answers := func(vip netip.Addr, isExpected bool) (ok bool) {
+		l.atPeer(func() { ok = ping(vip.String(), isExpected) })
 		return ok
 	}
 	if err := errors.Join(f.Set(nil, nil, true, true), f.Block(vips), f.Block(vips[:1]), f.Unblock(vips[:1])); err != nil {
 		t.Fatal(err)
 	}
 	for _, v := range vips {
-		if answers(v.Prefix.Addr()) {
+		if answers(v.Prefix.Addr(), false) {
 			t.Errorf("%s is blocked and answers", v)
 		}
 	}
@@ -382,7 +382,7 @@ func TestABlockedAddressAnswersNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, v := range vips {
-		if !answers(v.Prefix.Addr()) {
+		if !answers(v.Prefix.Addr(), true) {
 			t.Errorf("%s is not blocked and does not answer", v)
 		}
 	}
