@@ -8,6 +8,9 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/keepmesh/keepmesh/lab/slow"
+	"github.com/keepmesh/keepmesh/lab/testnet"
 )
 
 // promtool runs Prometheus's own checker, which is in Debian's package prometheus.
@@ -15,10 +18,7 @@ func promtool(t *testing.T, args ...string) {
 	t.Helper()
 	path, err := exec.LookPath("promtool")
 	if err != nil {
-		if os.Getenv("HA_REQUIRE") == "all" {
-			t.Fatal(err)
-		}
-		t.Skip(err)
+		testnet.Missing(t, "promtool is not installed", err)
 	}
 	cmd := exec.Command(path, args...)
 	cmd.Dir = "prometheus"
@@ -28,6 +28,7 @@ func promtool(t *testing.T, args ...string) {
 }
 
 func TestAlertRulesFireWhenTheyShould(t *testing.T) {
+	slow.Test(t)
 	promtool(t, "check", "rules", "keepmesh.rules.yml")
 	promtool(t, "test", "rules", "keepmesh.test.yml")
 }
@@ -87,10 +88,14 @@ func TestMonitoringUsesOnlyExistingMetrics(t *testing.T) {
 			t.Errorf("there is no metric %s", name)
 		}
 	}
-	promtool(t, "check", "rules", file)
+	t.Run("PromQL", func(t *testing.T) {
+		slow.Test(t)
+		promtool(t, "check", "rules", file)
+	})
 }
 
 func TestDocumentedScrapeConfigurationIsValid(t *testing.T) {
+	slow.Test(t)
 	page, err := os.ReadFile("../docs/metrics.md")
 	if err != nil {
 		t.Fatal(err)

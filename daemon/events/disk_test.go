@@ -33,7 +33,7 @@ func TestEventsOutliveTheProcess(t *testing.T) {
 	dir := t.TempDir()
 	l := kept(t, dir)
 	l.Add(Event{At: time.Unix(1001, 0), Text: "first life"})
-	l.Close()
+	closed(l)
 	// A crash in the middle of a line.
 	f, err := os.OpenFile(filepath.Join(dir, newerFile), os.O_APPEND|os.O_WRONLY, 0)
 	if err != nil {
@@ -45,9 +45,9 @@ func TestEventsOutliveTheProcess(t *testing.T) {
 	f.Close()
 	l = kept(t, dir)
 	l.Add(Event{At: time.Unix(1002, 0), Text: "second life"})
-	l.Close()
+	closed(l)
 	l = kept(t, dir)
-	defer l.Close()
+	defer closed(l)
 	got := since(l, 0, time.Time{})
 	var texts []string
 	last := uint64(0)
@@ -128,7 +128,7 @@ func TestDiskIsBoundedAndReadBehindMemory(t *testing.T) {
 	for len(l.disk.queue) > 0 {
 		time.Sleep(time.Millisecond)
 	}
-	l.Close()
+	closed(l)
 	var size int64
 	files, err := os.ReadDir(dir)
 	for _, f := range files {
@@ -142,7 +142,7 @@ func TestDiskIsBoundedAndReadBehindMemory(t *testing.T) {
 	if err := l.Keep(dir, func(err error) { t.Error(err) }); err != nil {
 		t.Fatal(err)
 	}
-	defer l.Close()
+	defer closed(l)
 	if got := since(l, 0, time.Time{}); len(got) != capacity || got[capacity-1].Text != strconv.Itoa(count-1)+long {
 		t.Errorf("%d events in memory", len(got))
 	}
@@ -160,7 +160,7 @@ func TestUnwritableDirectoryIsReportedOnce(t *testing.T) {
 	}
 	l.Add(Event{Text: "a"})
 	l.Add(Event{Text: "b"})
-	l.Close()
+	closed(l)
 	if len(failed) != 1 {
 		t.Errorf("reported %d times", len(failed))
 	}
@@ -177,7 +177,7 @@ func TestHugeTextHidesNoOtherEvent(t *testing.T) {
 	l.Add(Event{Text: "after it"})
 	closed(l)
 	l = kept(t, dir)
-	defer l.Close()
+	defer closed(l)
 	if got := since(l, 0, time.Time{}); len(got) != 4 || got[2].Text != "after it" {
 		t.Errorf("%d events were read", len(got))
 	}
@@ -201,7 +201,7 @@ func TestEventsMoveToAnotherDirectory(t *testing.T) {
 	if err := l.Keep(data, func(err error) { t.Error(err) }); err != nil {
 		t.Fatal(err)
 	}
-	defer l.Close()
+	defer closed(l)
 	if got := since(l, 0, time.Time{}); len(got) != 2 || got[1].Text != "after it" {
 		t.Errorf("got %v", got)
 	}
@@ -210,7 +210,7 @@ func TestEventsMoveToAnotherDirectory(t *testing.T) {
 // A slow reader gets every event, even while the files are rotated.
 func TestSlowReaderMissesNothing(t *testing.T) {
 	l := kept(t, t.TempDir())
-	defer l.Close()
+	defer closed(l)
 	long := strings.Repeat("x", 1000)
 	fill := func() {
 		for n := range fileSize/1000 + capacity {

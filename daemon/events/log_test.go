@@ -84,12 +84,12 @@ func TestEventTimesAreCorrectedWhenTheClockIsSet(t *testing.T) {
 		if got := timesOf(l, real.Add(-5*time.Minute)); len(got) != 1 || got[0].Sub(want).Abs() > 100*time.Millisecond {
 			t.Errorf("%s, want %s", got, want)
 		}
-		l.Close()
+		closed(l)
 		l = open()
 	}
 	now.Boot = "b"
 	if got := timesOf(l, time.Time{}); len(got) != 1 || got[0].Year() != 1970 {
 		t.Errorf("after a restart of the machine: %s", got)
 	}
-	l.Close()
+	closed(l)
 }

@@ -42,7 +42,7 @@ const answer = "HTTP/1.1 200 OK\r\nServer: x\r\nContent-Length: 28\r\n\r\nhello 
 
 func TestDigestAlone(t *testing.T) {
 	var out bytes.Buffer
-	q := Query{Server: page(t, answer), Path: "/index.html", Timeout: 5 * time.Second}
+	q := Query{Server: page(t, answer), Path: "/index.html", Timeout: time.Minute}
 	if err := Run(context.Background(), q, &out); err != nil {
 		t.Fatal(err)
 	}
@@ -77,7 +77,7 @@ Global response time for [/index.html] = N usecs
 
 func TestVerbose(t *testing.T) {
 	var out bytes.Buffer
-	q := Query{Server: page(t, answer), Path: "/index.html", Timeout: 5 * time.Second, Verbose: true}
+	q := Query{Server: page(t, answer), Path: "/index.html", Timeout: time.Minute, Verbose: true}
 	if err := Run(context.Background(), q, &out); err != nil {
 		t.Fatal(err)
 	}
@@ -96,7 +96,7 @@ func TestOverTLS(t *testing.T) {
 	var out bytes.Buffer
 	q := Query{
 		Server: netip.MustParseAddrPort(s.Listener.Addr().String()), Path: "/", VirtualHost: "www",
-		TLS: true, SNI: true, Timeout: 5 * time.Second,
+		TLS: true, SNI: true, Timeout: time.Minute,
 	}
 	if err := Run(context.Background(), q, &out); err != nil {
 		t.Fatal(err)
@@ -108,7 +108,7 @@ func TestOverTLS(t *testing.T) {
 
 func TestNoAnswer(t *testing.T) {
 	for answer, want := range map[string]string{"": "no data received", "rubbish": `not an HTTP response: "rubbish"`} {
-		err := Run(context.Background(), Query{Server: page(t, answer), Path: "/", Timeout: 5 * time.Second}, io.Discard)
+		err := Run(context.Background(), Query{Server: page(t, answer), Path: "/", Timeout: time.Minute}, io.Discard)
 		if err == nil || err.Error() != want {
 			t.Errorf("answer %q: error %v, want %q", answer, err, want)
 		}

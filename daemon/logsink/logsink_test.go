@@ -18,7 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-const waitTimeout = 20 * time.Second
+const waitTimeout = time.Minute
 
 type console struct {
 	mu   sync.Mutex
@@ -47,8 +47,14 @@ func open(t *testing.T, o Options) *Sink {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(s.Close)
+	t.Cleanup(func() { closeAndWait(s) })
 	return s
+}
+
+// closeAndWait closes a sink, and waits for its last line even if that takes longer than Close allows.
+func closeAndWait(s *Sink) {
+	s.Close()
+	<-s.done
 }
 
 // fakeSyslog listens as a syslog daemon does.
@@ -89,7 +95,7 @@ func TestConsoleLinesAreReadable(t *testing.T) {
 		"text", "two words", "empty", "", "quote", `"`, "err", errors.New("no route"), "d", 1500*time.Millisecond,
 		slog.Group("in", "f", 1.5), "none", nil, "nl", "a\nb")
 	log.Error("line one\nline two\x1b[31m")
-	s.Close()
+	closeAndWait(s)
 	want := `T INFO entering state instance=VI_1 to=MASTER priority=100
 T WARN odd values a=1 g.b=true g.text="two words" g.empty="" g.quote="\"" g.err="no route" g.d=1.5s g.in.f=1.5 g.none=<nil> g.nl="a\nb"
 T ERROR line one line two [31m
@@ -121,7 +127,7 @@ func TestSyslogLinesFollowRFC3164(t *testing.T) {
 	if got := daemon.next(t); len(got) != syslogMax {
 		t.Errorf("a long line came with %d bytes, want it cut to %d", len(got), syslogMax)
 	}
-	s.Close()
+	closeAndWait(s)
 	if out.String() != "" {
 		t.Errorf("stderr got %q although syslog took everything", out.String())
 	}
@@ -197,7 +203,7 @@ func TestRepeatsAreCounted(t *testing.T) {
 		time.Sleep(10 * time.Microsecond) // keeps the queue from filling
 	}
 	log.Error("bad checksum", "peer", "10.0.0.1")
-	s.Close()
+	closeAndWait(s)
 	if n := s.Dropped(); n != 0 {
 		t.Fatalf("%d lines found the queue full", n)
 	}
@@ -236,7 +242,7 @@ func TestManyDifferentLinesAreAllWritten(t *testing.T) {
 	for i := range n {
 		log.Info("line", "i", i)
 	}
-	s.Close()
+	closeAndWait(s)
 	if got := strings.Count(out.String(), "\n"); got != n {
 		t.Errorf("%d lines written, want %d", got, n)
 	}
@@ -255,7 +261,7 @@ func TestABlockedConsoleBlocksNobody(t *testing.T) {
 		t.Errorf("%d of %d lines dropped, the queue holds %d", dropped, n, queueLines)
 	}
 	close(out.hold)
-	s.Close()
+	closeAndWait(s)
 	if want := fmt.Sprintf("log lines dropped, outputs are too slow count=%d", dropped); !strings.Contains(out.String(), want) {
 		t.Errorf("the loss is not reported: want %q", want)
 	}
@@ -282,7 +288,7 @@ func TestFileIsAppendedToAndFollowedWhenRotated(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.Logger().Info("three")
-	s.Close()
+	closeAndWait(s)
 	old, _ := os.ReadFile(path + ".1")
 	fresh, err := os.ReadFile(path)
 	if err != nil {
@@ -325,7 +331,7 @@ func TestJournalLinesHavePriorityPrefix(t *testing.T) {
 		for _, l := range []slog.Level{slog.LevelError, slog.LevelWarn, slog.LevelInfo, slog.LevelDebug} {
 			s.Logger().Log(t.Context(), l, "x")
 		}
-		s.Close()
+		closeAndWait(s)
 	}
 	got, err := os.ReadFile(out.Name())
 	if err != nil {

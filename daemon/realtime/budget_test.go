@@ -1,6 +1,7 @@
 package realtime
 
 import (
+	"bytes"
 	"os"
 	"os/exec"
 	"runtime"
@@ -36,6 +37,9 @@ func TestExceedingTheBudgetSuspendsRealTime(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%v\n%s", err, out)
 		}
+		if bytes.Contains(out, []byte("--- SKIP")) {
+			t.Skipf("%s", out)
+		}
 		t.Logf("%s", out)
 		return
 	}
@@ -52,16 +56,16 @@ func TestExceedingTheBudgetSuspendsRealTime(t *testing.T) {
 		t.Fatalf("threads by policy: %v", p)
 	}
 	// A runaway loop keeps the runtime's only P busy.
-	began := time.Now()
+	began := cpuTime()
 	for n := 0; b.Now(); n++ {
-		if time.Since(began) > 4*time.Second {
+		if cpuTime()-began > 4*time.Second {
 			t.Fatal("the process is still real-time after 4 s of computing")
 		}
 	}
 	if on := <-changes; on || policies(t)[unix.SCHED_RR] > 0 {
 		t.Errorf("OnChange got %v; threads by policy: %v", on, policies(t))
 	}
-	t.Logf("normal scheduling after %s", time.Since(began))
+	t.Logf("normal scheduling after %s of computing", cpuTime()-began)
 	if err := b.End(); err != nil || b.Begun() {
 		t.Errorf("%v", err)
 	}
@@ -72,4 +76,11 @@ func TestExceedingTheBudgetSuspendsRealTime(t *testing.T) {
 	if err := b.End(); err != nil || b.Now() || policies(t)[unix.SCHED_RR] > 0 {
 		t.Errorf("%v; threads by policy: %v", err, policies(t))
 	}
+}
+
+// cpuTime returns the CPU time that this process has used.
+func cpuTime() time.Duration {
+	var usage unix.Rusage
+	_ = unix.Getrusage(unix.RUSAGE_SELF, &usage)
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }

@@ -18,7 +18,7 @@ func TestKillAfterEndsAProcessWhoseRuntimeIsBlocked(t *testing.T) {
 		if err := KillAfter(50 * time.Millisecond); err != nil {
 			t.Fatal(err)
 		}
-		for left := (unix.Timespec{Sec: 20}); ; {
+		for left := (unix.Timespec{Sec: 120}); ; {
 			if _, _, errno := unix.RawSyscall(unix.SYS_NANOSLEEP, uintptr(unsafe.Pointer(&left)), uintptr(unsafe.Pointer(&left)), 0); errno != unix.EINTR {
 				return
 			}

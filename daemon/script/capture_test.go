@@ -48,14 +48,14 @@ func TestLastLineIsCaptured(t *testing.T) {
 // A background child neither delays the result nor depends on the daemon to read its output.
 func TestBackgroundChildKeepsItsOutput(t *testing.T) {
 	e, dir := newExecutor(t, nil), t.TempDir()
-	child := `for i in $(seq 400); do [ -e "$1/go" ] && break; sleep 0.05; done; seq 100000 && touch "$1/done"`
+	child := `for i in $(seq 2400); do [ -e "$1/go" ] && break; sleep 0.05; done; seq 100000 && touch "$1/done"`
 	r := e.Start(capturing(t, "("+child+") &\nreadlink /proc/$$/fd/2; exit 3"), []string{dir}, waitTimeout, nil)
 	if res := await(t, r); res.Code != 3 || !strings.HasPrefix(r.LastLine(), "pipe:") {
 		t.Fatalf("%s with %q", res, r.LastLine())
 	}
 	until := func(what string, ok func() bool) {
 		t.Helper()
-		for end := time.Now().Add(waitTimeout / 2); !ok(); time.Sleep(10 * time.Millisecond) {
+		for end := time.Now().Add(waitTimeout); !ok(); time.Sleep(10 * time.Millisecond) {
 			if time.Now().After(end) {
 				t.Fatalf("timed out waiting until %s", what)
 			}

@@ -10,9 +10,9 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -24,7 +24,7 @@ import (
 	"github.com/keepmesh/keepmesh/lab/testnet"
 )
 
-const waitTimeout = 20 * time.Second
+const waitTimeout = time.Minute
 
 func newExecutor(t *testing.T, log *slog.Logger) *Executor {
 	t.Helper()
@@ -59,6 +59,14 @@ func await(t *testing.T, r *Run) Result {
 		t.Fatalf("script %s has not ended", r.cmd.Line)
 		panic("unreachable")
 	}
+}
+
+// expire runs the timer of a run now, as if its time had passed.
+func expire(r *Run) {
+	r.mu.Lock()
+	r.deadline = time.Now()
+	r.mu.Unlock()
+	r.timeUp()
 }
 
 func run(t *testing.T, e *Executor, line string, extra ...string) Result {
@@ -135,11 +143,12 @@ func TestTimeoutKillsTheGroupWithGrandchildren(t *testing.T) {
 	for name, trap := range map[string]string{"exits on SIGTERM": "", "ignores SIGTERM": "trap '' TERM\n"} {
 		t.Run(name, func(t *testing.T) {
 			path := writeScript(t, "#!/bin/sh\n"+trap+"sleep 1000 &\necho $! > $0.pid\nwait\nwait\n")
-			r := e.Start(resolved(t, path), nil, time.Second, nil)
+			r := e.Start(resolved(t, path), nil, time.Hour, nil)
 			pid, err := strconv.Atoi(awaitFile(t, path+".pid"))
 			if err != nil {
 				t.Fatal(err)
 			}
+			expire(r)
 			res := await(t, r)
 			if !res.TimedOut || res.OK() || res.String() != "timed out" {
 				t.Errorf("got %+v, want a timeout", res)
@@ -251,6 +260,26 @@ func ordinarySignals(t *testing.T, hex string) string {
 	return fmt.Sprintf("%016x", mask&^(3<<31))
 }
 
+// scriptNice returns the nice value that a script must have: 0, unless this process has a higher
+// one and no privilege to lower it.
+func scriptNice(t *testing.T) int {
+	t.Helper()
+	nice := make(chan int)
+	go func() {
+		runtime.LockOSThread() // never unlocked, so the thread ends with the goroutine
+		if syscall.Setpriority(syscall.PRIO_PROCESS, syscall.Gettid(), 0) == nil {
+			nice <- 0
+			return
+		}
+		priority, err := syscall.Getpriority(syscall.PRIO_PROCESS, syscall.Gettid())
+		if err != nil {
+			t.Error(err)
+		}
+		nice <- 20 - priority
+	}()
+	return <-nice
+}
+
 func TestChildHasACleanEnvironment(t *testing.T) {
 	e := newExecutor(t, nil)
 	e.env = cleanEnv([]string{"PATH=/usr/bin:/bin", "IFS=x", "LD_PRELOAD=/none.so", "KEEP=1"})
@@ -278,7 +307,7 @@ umask; nice; cut -d ' ' -f 5 /proc/$$/stat; echo $$; } > $0.out
 	pid := lines[len(lines)-1]
 	want := []string{
 		"PATH=/usr/bin:/bin", "KEEP=1", "0", "/dev/null", "/dev/null",
-		"SigBlk:\t0000000000000000", "SigIgn:\t0000000000000000", "0177", "0", pid, pid,
+		"SigBlk:\t0000000000000000", "SigIgn:\t0000000000000000", "0177", strconv.Itoa(scriptNice(t)), pid, pid,
 	}
 	if d := cmp.Diff(want, lines); d != "" {
 		t.Errorf("what the script sees (-want +got):\n%s", d)
@@ -294,16 +323,15 @@ func TestAnotherUserRunsTheScript(t *testing.T) {
 	needOtherUsers(t)
 	var log testlog.Log
 	e := newExecutor(t, slog.New(slog.NewTextHandler(&log, nil)))
-	path := writeScript(t, "#!/bin/sh\nid -u; id -g; id -G\n")
+	// The script stays until its output has been logged, because the pipe is closed a second after its exit.
+	path := writeScript(t, "#!/bin/sh\nid -u; id -g; id -G\nuntil [ -e $0.logged ]; do sleep 0.02; done\n")
 	c := Command{Line: path, Args: []string{path}}
 	c.User, c.Log = "nobody", true
 	c, err := c.Resolve(Defaults{User: "root"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r := await(t, e.Start(c, nil, 0, nil)); !r.OK() {
-		t.Fatal(r)
-	}
+	r := e.Start(c, nil, 0, nil)
 	want := fmt.Sprintf("text=%d\ntext=%d\ntext=%d\n", c.UID, c.GID, c.GID)
 	got := ""
 	for deadline := time.Now().Add(waitTimeout); time.Now().Before(deadline) && got != want; time.Sleep(2 * time.Millisecond) {
@@ -316,6 +344,12 @@ func TestAnotherUserRunsTheScript(t *testing.T) {
 	}
 	if c.UID == 0 || got != want {
 		t.Errorf("ids as the script printed them: %q, want %q", got, want)
+	}
+	if err := os.WriteFile(path+".logged", nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if res := await(t, r); !res.OK() {
+		t.Error(res)
 	}
 }
 
@@ -403,37 +437,21 @@ func needOtherUsers(t *testing.T) {
 // The OOM killer should pick a check before the daemon, but must not prefer a notify script or its
 // children to other processes.
 func TestOOMScoreOfScripts(t *testing.T) {
-	var log bytes.Buffer
-	var mu sync.Mutex
-	e := newExecutor(t, slog.New(slog.NewTextHandler(writerFunc(func(p []byte) (int, error) {
-		mu.Lock()
-		defer mu.Unlock()
-		return log.Write(p)
-	}), nil)))
-	c := resolved(t, writeScript(t, "#!/bin/sh\nsleep 0.2\ncat /proc/self/oom_score_adj\n"))
-	c.Log = true
+	e := newExecutor(t, nil)
+	// The score is set just after the start, so the script waits for it, and then checks that it lasts.
+	c := resolved(t, writeScript(t, `#!/bin/sh
+has() { [ "$(cat /proc/self/oom_score_adj)" = "$1" ]; }
+until has "$1"; do sleep 0.02; done
+sleep 0.2
+has "$1"
+`))
 	own := max(0, ownScore())
-	for timeout, want := range map[time.Duration]int{0: own, time.Minute: min(own+500, 1000)} {
-		if r := await(t, e.Start(c, nil, timeout, nil)); !r.OK() {
-			t.Fatal(r)
-		}
-		said := func() string {
-			mu.Lock()
-			defer mu.Unlock()
-			return log.String()
-		}
-		line := fmt.Sprintf("text=%d\n", want)
-		for end := time.Now().Add(waitTimeout); !strings.Contains(said(), line); time.Sleep(time.Millisecond) {
-			if time.Now().After(end) {
-				t.Fatalf("with timeout %v the output is %s, want %d", timeout, said(), want)
-			}
+	for timeout, want := range map[time.Duration]int{0: own, time.Hour: min(own+500, 1000)} {
+		if r := await(t, e.Start(c, []string{strconv.Itoa(want)}, timeout, nil)); !r.OK() {
+			t.Errorf("with timeout %v the score does not stay at %d: %v", timeout, want, r)
 		}
 	}
 }
-
-type writerFunc func([]byte) (int, error)
-
-func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
 // Running is the number of scripts that are running or waiting to start.
 func (e *Executor) Running() int {

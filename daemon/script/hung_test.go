@@ -55,7 +55,7 @@ func TestAHungProgramTimesOutAndBlocksNothingElse(t *testing.T) {
 			path := writeScript(t, "#!"+interpreter+"\n")
 			c := resolved(t, path)
 			resume := hang(t, map[string]string{"script": path, "interpreter": interpreter}[part])
-			var runs []*Run
+			runs := []*Run{e.Start(c, nil, time.Hour, nil)}
 			for range 50 {
 				runs = append(runs, e.Start(c, nil, 500*time.Millisecond, nil))
 			}
@@ -67,10 +67,14 @@ func TestAHungProgramTimesOutAndBlocksNothingElse(t *testing.T) {
 			if n := processes(runs); n > 1 {
 				t.Errorf("%d processes wait for one program", n)
 			}
-			for _, r := range runs {
+			for _, r := range runs[1:] {
 				if res := await(t, r); !res.TimedOut {
-					t.Fatalf("got %+v, want a timeout", res)
+					t.Fatalf("a queued run got %+v, want a timeout", res)
 				}
+			}
+			expire(runs[0])
+			if res := await(t, runs[0]); !res.TimedOut {
+				t.Fatalf("the run in execve got %+v, want a timeout", res)
 			}
 			select {
 			case <-runs[0].Started():
@@ -100,11 +104,16 @@ func TestNotifyScriptsWaitForAShortHangAndGiveUpOnALongOne(t *testing.T) {
 		t.Errorf("after a short hang: %v, %v", a, b)
 	}
 
+	long := e.Start(resolved(t, "/bin/sleep 1000"), nil, 0, nil)
+	<-long.Started()
+	expire(long)
+	long.Terminate()
+	if res := await(t, long); res.TimedOut {
+		t.Errorf("a script that runs for longer than the start timeout: %v", res)
+	}
+
 	e = newExecutor(t, nil)
 	e.startTimeout = 500 * time.Millisecond
-	if r := run(t, e, "/bin/sleep 0.7"); !r.OK() {
-		t.Errorf("a script that runs for longer than the start timeout: %v", r)
-	}
 	hang(t, c.Path)
 	for _, r := range []*Run{e.Start(c, nil, 0, nil), e.Start(c, nil, 0, nil)} {
 		if res := await(t, r); !errors.Is(res.Err, ErrNotStarted) {
@@ -150,24 +159,23 @@ func TestADeferredCommandIsCheckedBeforeItRuns(t *testing.T) {
 func TestWaitingForOtherScriptsIsNoTimeout(t *testing.T) {
 	e := newExecutor(t, nil)
 	c := resolved(t, "/bin/true")
-	const limit = time.Minute
+	const limit = time.Hour
 	e.mu.Lock()
 	ahead := &loading{run: &Run{timeout: limit}, since: time.Now().Add(-limit / 2)}
 	e.loading[c.Path] = ahead
 	e.mu.Unlock()
 	r := e.Start(c, nil, limit, nil)
-	expire := func() (givenUp bool) {
-		r.deadline = time.Now()
-		r.timeUp()
+	givesUp := func() bool {
+		expire(r)
 		return r.over
 	}
-	if expire() {
+	if givesUp() {
 		t.Error("given up although the program has stalled for less than the timeout")
 	}
 	e.mu.Lock()
 	ahead.since = time.Now().Add(-limit)
 	e.mu.Unlock()
-	if !expire() || !errors.Is(await(t, r).Err, ErrNotStarted) {
+	if !givesUp() || !errors.Is(await(t, r).Err, ErrNotStarted) {
 		t.Error("still waits for a program that hangs")
 	}
 }

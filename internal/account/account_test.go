@@ -12,7 +12,12 @@ import (
 	"github.com/keepmesh/keepmesh/internal/fsguard"
 )
 
+// The virtual clock does not advance while getent runs, so a slow start is no timeout.
 func TestLookupFindsDirectoryAccountsByNameOnly(t *testing.T) {
+	synctest.Test(t, testLookupFindsDirectoryAccountsByNameOnly)
+}
+
+func testLookupFindsDirectoryAccountsByNameOnly(t *testing.T) {
 	const program = `#!/bin/sh
 case "$*" in
 "passwd ldap-user" | "passwd 7001") echo ldap-user:x:7001:7002::/home/ldap-user:/bin/sh ;;

@@ -46,7 +46,7 @@ type received struct {
 func drain(t *testing.T, l *Listener) (got []received) {
 	t.Helper()
 	poll := []unix.PollFd{{Fd: int32(l.FD()), Events: unix.POLLIN}}
-	for end := time.Now().Add(10 * time.Second); time.Now().Before(end); {
+	for end := time.Now().Add(time.Minute); time.Now().Before(end); {
 		if n, err := unix.Poll(poll, 1000); n == 1 && err == nil {
 			break
 		}

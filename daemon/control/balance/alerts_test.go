@@ -13,7 +13,7 @@ import (
 func twice(alive, dead *server) string {
 	check := func(s *server) string {
 		host, port, _ := strings.Cut(s.addr, ":")
-		return "TCP_CHECK {\n connect_ip " + host + "\n connect_port " + port + "\n warmup 0\n delay_loop 0.1\n retry 2\n delay_before_retry 0.05\n log_all_failures\n}\n"
+		return "TCP_CHECK {\n connect_ip " + host + "\n connect_port " + port + "\n connect_timeout 60\n warmup 0\n delay_loop 0.1\n retry 2\n delay_before_retry 0.05\n log_all_failures\n}\n"
 	}
 	return "real_server " + alive.words() + " {\n" + check(alive) + check(dead) + "}\n"
 }

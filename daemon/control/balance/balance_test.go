@@ -83,7 +83,7 @@ func TestSMTPCheckHostsAreDistinguished(t *testing.T) {
 	silent, closed := newServer(t), newServer(t)
 	closed.end()
 	host := func(s *server) string {
-		return "host {\n connect_port " + strings.TrimPrefix(s.addr, "127.0.0.1:") + "\n connect_timeout 2\n}\n"
+		return "host {\n connect_port " + strings.TrimPrefix(s.addr, "127.0.0.1:") + "\n connect_timeout 60\n}\n"
 	}
 	r.load(service("real_server 127.0.0.1 25 {\n SMTP_CHECK {\n warmup 0\n retry 0\n" + host(silent) + host(closed) + "}\n}"))
 	r.says(&r.events, "SMTP_CHECK "+closed.addr+" of [10.0.0.1]:tcp:80 failed: refused")
@@ -358,6 +358,7 @@ func TestAScriptSetsTheWeight(t *testing.T) {
     MISC_CHECK {
         misc_path "/bin/sh ` + file + `"
         misc_dynamic
+        misc_timeout 60
         warmup 0
         delay_loop 0.1
     }

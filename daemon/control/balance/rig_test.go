@@ -25,7 +25,7 @@ import (
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
-const waitTimeout = 20 * time.Second
+const waitTimeout = time.Minute
 
 // rig is a Balancer with an in-memory table. It records all of the Balancer's output.
 type rig struct {
@@ -245,7 +245,7 @@ func (s *server) words() string { return strings.Replace(s.addr, ":", " ", 1) }
 func (s *server) checked(more ...string) string {
 	return "real_server " + s.words() + " {\n" + strings.Join(more, "\n") + `
     TCP_CHECK {
-        connect_timeout 2
+        connect_timeout 60
         warmup 0
         delay_loop 0.1
         retry 1

@@ -15,6 +15,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/settings"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/lab/virtual"
 	"github.com/keepmesh/keepmesh/mesh"
 )
 
@@ -108,6 +109,10 @@ func TestAReturningMemberGetsTheListsOfLostAddresses(t *testing.T) {
 }
 
 func TestSuccessorDetection(t *testing.T) {
+	virtual.Test(t, testSuccessorDetection)
+}
+
+func testSuccessorDetection(t *testing.T) {
 	heard := func(h ipc.Heard) []ipc.Heard { return []ipc.Heard{h} }
 	for name, c := range map[string]struct {
 		heard  []ipc.Heard
@@ -196,6 +201,10 @@ func TestAlarms(t *testing.T) {
 }
 
 func TestARestartedHolderFetchesListsOnlyAfterARecentTakeover(t *testing.T) {
+	virtual.Test(t, testARestartedHolderFetchesListsOnlyAfterARecentTakeover)
+}
+
+func testARestartedHolderFetchesListsOnlyAfterARecentTakeover(t *testing.T) {
 	for held, want := range map[time.Duration]bool{time.Second: true, time.Hour: false} {
 		s := holder()
 		s.Changed(&ipc.State{Kind: ipc.Instance, Name: "VI", To: ipc.Backup})

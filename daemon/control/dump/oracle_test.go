@@ -24,6 +24,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/lab/slow"
 )
 
 // waitTimeout bounds every wait for keepalived.
@@ -116,6 +117,7 @@ const maxAttempts = 4
 const retryInterval = 3 * time.Second
 
 func TestDumpsMatchKeepalivedLineByLine(t *testing.T) {
+	slow.Test(t)
 	needKeepalived(t)
 	for _, c := range oracleCases {
 		t.Run(c.name, func(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/netip"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/control/lan"
@@ -102,6 +103,10 @@ func TestHolderLearnsThatItsAddressIsUnreachable(t *testing.T) {
 func (p *fakeProcess) Snapshot(context.Context) (ipc.Snapshot, error) { return p.snap, nil }
 
 func TestRecentHolderIsNoDuplicate(t *testing.T) {
+	synctest.Test(t, testRecentHolderIsNoDuplicate)
+}
+
+func testRecentHolderIsNoDuplicate(t *testing.T) {
 	vip, source := netip.MustParseAddr("10.0.0.100"), netip.MustParseAddr("10.0.0.2")
 	member, stranger := netif.MAC{2, 5: 2}, netif.MAC{2, 5: 9}
 	g := &segment{instanceOf: map[netip.Addr]string{vip: "VI_1"}, members: map[netip.Addr]string{source: "lb2"}}

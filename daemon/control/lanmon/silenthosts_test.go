@@ -2,6 +2,7 @@ package lanmon
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/control/lan"
@@ -23,6 +24,10 @@ func TestLossScalesToTheProbesSent(t *testing.T) {
 
 // A member that was slow just before it died must not count as a host that is up.
 func TestReplyFromAnEarlierSilenceIsForgotten(t *testing.T) {
+	synctest.Test(t, testReplyFromAnEarlierSilenceIsForgotten)
+}
+
+func testReplyFromAnEarlierSilenceIsForgotten(t *testing.T) {
 	view := mesh.View{Self: "a", Nodes: []mesh.Node{{UUID: "a"}, {UUID: "b", Status: mesh.Alive, Contact: time.Minute}}}
 	var s silentHosts
 	s.due(&view)

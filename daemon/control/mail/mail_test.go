@@ -13,7 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-const waitTimeout = 20 * time.Second
+const waitTimeout = time.Minute
 
 // relay is an SMTP server. reply may override the reply to a command; "drop" closes the connection.
 type relay struct {
@@ -117,7 +117,7 @@ func (r *relay) next(t *testing.T) []string {
 
 func (r *relay) config() Config {
 	return Config{
-		Server: r.Addr().String(), Timeout: 5 * time.Second, Helo: "lb1.example",
+		Server: r.Addr().String(), Timeout: waitTimeout, Helo: "lb1.example",
 		From: "Boss <boss@example.org>", To: []string{"ops@example.org", "Second <two@example.org>"},
 	}
 }
@@ -257,7 +257,8 @@ func TestMailIsDeliveredInOrderAfterRelayOutage(t *testing.T) {
 	}
 }
 
-func TestDeferredMailDoesNotBlockOthers(t *testing.T) {
+// deferringRelay returns a relay that defers the first mail.
+func deferringRelay(t *testing.T) *relay {
 	r := newRelay(t)
 	var once sync.Once
 	r.answers(func(c string) (s string) {
@@ -266,11 +267,24 @@ func TestDeferredMailDoesNotBlockOthers(t *testing.T) {
 		}
 		return s
 	})
-	q := newQueue(t, r.config(), Options{Retry: 100 * time.Millisecond})
+	return r
+}
+
+func TestDeferredMailDoesNotBlockOthers(t *testing.T) {
+	r := deferringRelay(t)
+	q := newQueue(t, r.config(), Options{Retry: time.Hour})
 	q.Send(Message{Subject: "one"})
 	q.Send(Message{Subject: "two"})
-	if got := []string{subject(r.next(t)), subject(r.next(t))}; got[0] != "two" || got[1] != "one" {
-		t.Errorf("arrived in the order %q", got)
+	if got := subject(r.next(t)); got != "two" {
+		t.Errorf("%q arrived first, want two", got)
+	}
+}
+
+func TestDeferredMailIsRetried(t *testing.T) {
+	r := deferringRelay(t)
+	newQueue(t, r.config(), Options{Retry: time.Millisecond}).Send(Message{Subject: "one"})
+	if got := subject(r.next(t)); got != "one" {
+		t.Errorf("got %q, want one", got)
 	}
 }
 

@@ -2,13 +2,16 @@ package peerstatus
 
 import (
 	"context"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/diagnose"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
@@ -29,14 +32,40 @@ type fixedGossip mesh.View
 func (g fixedGossip) View() mesh.View       { return mesh.View{Self: g.Self, Nodes: slices.Clone(g.Nodes)} }
 func (g fixedGossip) Ping(*mesh.Node) error { return nil }
 
-func TestAMemberWithoutAReportIsDescribedFromGossip(t *testing.T) {
-	serve := func(h http.HandlerFunc) netip.AddrPort {
-		s := httptest.NewServer(h)
-		t.Cleanup(s.Close)
-		return netip.MustParseAddrPort(s.Listener.Addr().String())
+// memberAPIs is a transport that calls each member's handler directly, so that it works in virtual
+// time.
+type memberAPIs map[string]http.HandlerFunc
+
+// add returns the address of a new member. The address also accepts TCP connections, because the
+// collector probes the host with real sockets.
+func (m memberAPIs) add(t *testing.T, handler http.HandlerFunc) netip.AddrPort {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
 	}
-	healthy := serve(func(w http.ResponseWriter, _ *http.Request) { host.Reply(w, status.Node{Name: "lb2", Live: true}) })
-	broken := serve(http.NotFound)
+	t.Cleanup(func() { l.Close() })
+	m[l.Addr().String()] = handler
+	return netip.MustParseAddrPort(l.Addr().String())
+}
+
+func (m memberAPIs) RoundTrip(r *http.Request) (*http.Response, error) {
+	w := httptest.NewRecorder()
+	m[r.URL.Host](w, r)
+	if err := r.Context().Err(); err != nil {
+		return nil, err
+	}
+	return w.Result(), nil
+}
+
+func TestAMemberWithoutAReportIsDescribedFromGossip(t *testing.T) {
+	synctest.Test(t, testAMemberWithoutAReportIsDescribedFromGossip)
+}
+
+func testAMemberWithoutAReportIsDescribedFromGossip(t *testing.T) {
+	apis := memberAPIs{}
+	healthy := apis.add(t, func(w http.ResponseWriter, _ *http.Request) { host.Reply(w, status.Node{Name: "lb2", Live: true}) })
+	broken := apis.add(t, http.NotFound)
 	c := Collector{
 		Gossip: fixedGossip{Self: "1", Nodes: []mesh.Node{
 			{UUID: "1", Name: "lb1", Status: mesh.Alive},
@@ -44,7 +73,7 @@ func TestAMemberWithoutAReportIsDescribedFromGossip(t *testing.T) {
 			{UUID: "3", Name: "lb3", Status: mesh.Alive, Addr: broken, RTT: time.Second, Digest: mesh.Digest{Instances: []mesh.Instance{{Name: "VI_1"}}}},
 			{UUID: "4", Name: "lb4", Status: mesh.Left},
 		}},
-		Transport:    &http.Transport{DisableKeepAlives: true},
+		Transport:    apis,
 		LastSnapshot: func() ipc.Snapshot { return ipc.Snapshot{} },
 		SuspectMTU:   func(*mesh.Node, time.Time) int { return 1500 },
 	}
@@ -74,21 +103,25 @@ func (h *collectingHost) Status(ctx context.Context) status.Status {
 }
 
 func TestADecisionWaitsForASlowMember(t *testing.T) {
+	synctest.Test(t, testADecisionWaitsForASlowMember)
+}
+
+func testADecisionWaitsForASlowMember(t *testing.T) {
 	report := func(name string, state ipc.RouterState) status.Node {
 		return status.Node{Name: name, Live: true, Instances: []ipc.InstanceStatus{{Name: "VI_1", State: string(state)}}}
 	}
-	slow := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		time.Sleep(700 * time.Millisecond)
+	apis := memberAPIs{}
+	slow := apis.add(t, func(w http.ResponseWriter, r *http.Request) {
+		clock.Wait(r.Context(), 700*time.Millisecond)
 		host.Reply(w, report("lb2", ipc.Backup))
-	}))
-	defer slow.Close()
+	})
 	lb2 := mesh.Node{
-		UUID: "2", Name: "lb2", Status: mesh.Alive, Addr: netip.MustParseAddrPort(slow.Listener.Addr().String()), RTT: time.Second,
+		UUID: "2", Name: "lb2", Status: mesh.Alive, Addr: slow, RTT: time.Second,
 		Digest: mesh.Digest{Instances: []mesh.Instance{{Name: "VI_1"}}},
 	}
 	h := &collectingHost{self: report("lb1", ipc.Master), collector: &Collector{
 		Gossip:       fixedGossip{Self: "1", Nodes: []mesh.Node{{UUID: "1", Name: "lb1", Status: mesh.Alive}, lb2}},
-		Transport:    &http.Transport{DisableKeepAlives: true},
+		Transport:    apis,
 		LastSnapshot: func() ipc.Snapshot { return ipc.Snapshot{} },
 		SuspectMTU:   func(*mesh.Node, time.Time) int { return 0 },
 	}}

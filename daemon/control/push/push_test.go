@@ -9,6 +9,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/rollout"
 	"github.com/keepmesh/keepmesh/daemon/versions"
+	"github.com/keepmesh/keepmesh/lab/virtual"
 )
 
 // Pushing the same configuration again delivers the version to a node that was skipped.
@@ -33,6 +34,10 @@ func TestRepeatedPushIsNoOpOnlyIfAllNodesRunIt(t *testing.T) {
 
 // Operators were told the confirmation deadline, so a new leader must not restart it.
 func TestTimeToConfirmOutlivesALeader(t *testing.T) {
+	virtual.Test(t, testTimeToConfirmOutlivesALeader)
+}
+
+func testTimeToConfirmOutlivesALeader(t *testing.T) {
 	for name, c := range map[string]struct {
 		left   time.Duration // by the previous leader's clock
 		undone bool          // half a minute later

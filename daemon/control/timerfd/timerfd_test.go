@@ -21,7 +21,7 @@ func expectExpiries(t *testing.T, start func(time.Duration, func()) *Timer) {
 			if at.Before(due) {
 				t.Errorf("the timer expired %s early", due.Sub(at))
 			}
-		case <-time.After(10 * time.Second):
+		case <-time.After(time.Minute):
 			t.Fatal("the timer did not expire")
 		}
 	}

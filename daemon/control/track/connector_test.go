@@ -129,7 +129,7 @@ func TestConnectorReportsProcesses(t *testing.T) {
 	seen := make(chan bool, 10)
 	p := NewProcesses(0, nil, func(_ string, up bool, _ string) { seen <- up })
 	defer p.Close()
-	for end := time.Now().Add(20 * time.Second); ; time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); ; time.Sleep(time.Millisecond) {
 		p.mu.Lock()
 		ready := p.conn != nil
 		p.every = time.Hour
@@ -149,7 +149,7 @@ func TestConnectorReportsProcesses(t *testing.T) {
 			if got != want {
 				t.Fatalf("up is %v, want %v", got, want)
 			}
-		case <-time.After(20 * time.Second):
+		case <-time.After(waitTimeout):
 			t.Fatalf("no event, want %v", want)
 		}
 	}
@@ -185,7 +185,7 @@ func TestConnectorBufferHasTheConfiguredSize(t *testing.T) {
 		}
 		return n
 	}
-	for end := time.Now().Add(20 * time.Second); size() != 6<<20; time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); size() != 6<<20; time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatalf("the buffer has %d bytes", size())
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"golang.org/x/sys/unix"
 
+	"github.com/keepmesh/keepmesh/lab/slow"
 	"github.com/keepmesh/keepmesh/lab/testnet"
 )
 
@@ -22,6 +23,7 @@ import (
 // change on its FIFO. The bits of the priority must flip as often, and in the same order, as our
 // state machine predicts for the same results.
 func TestMachineAgreesWithKeepalived(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	netns := testnet.ForKeepalived(t)
 	dir := t.TempDir()

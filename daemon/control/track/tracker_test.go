@@ -20,7 +20,7 @@ import (
 	"github.com/keepmesh/keepmesh/lab/testnet"
 )
 
-const waitTimeout = 20 * time.Second
+const waitTimeout = time.Minute
 
 type fixture struct {
 	*Tracker
@@ -46,15 +46,21 @@ func newFixture(t *testing.T) fixture {
 	return fixture{tr, events}
 }
 
-func (f fixture) want(t *testing.T, want string) {
+func (f fixture) next(t *testing.T) string {
 	t.Helper()
 	select {
 	case got := <-f.events:
-		if got != want {
-			t.Fatalf("got event %q, want %q", got, want)
-		}
+		return got
 	case <-time.After(waitTimeout):
-		t.Fatalf("no event, want %q", want)
+		t.Fatal("timed out waiting for an event")
+		return ""
+	}
+}
+
+func (f fixture) want(t *testing.T, want string) {
+	t.Helper()
+	if got := f.next(t); got != want {
+		t.Fatalf("got event %q, want %q", got, want)
 	}
 }
 

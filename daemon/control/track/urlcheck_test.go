@@ -69,5 +69,9 @@ func TestURLCheckTimesOutAfterItsInterval(t *testing.T) {
 	url, _ := scripted(t)
 	f := newFixture(t)
 	f.Apply([]ScriptConfig{{ID: "a", URL: url, Interval: 300 * time.Millisecond}})
-	f.want(t, "a up=false timed out after 0.3 s without a response, first run")
+	got := f.next(t)
+	// On a busy machine, the time may already run out while the check connects.
+	if got != "a up=false timed out after 0.3 s without a response, first run" && got != "a up=false connection timed out after 0.3 s, first run" {
+		t.Errorf("got event %q, want a timeout after 0.3 s", got)
+	}
 }

@@ -64,7 +64,7 @@ func (m *master) accept() {
 
 func (m *master) expect(kind Kind) *PDU {
 	m.t.Helper()
-	m.s.conn.SetReadDeadline(time.Now().Add(20 * time.Second))
+	m.s.conn.SetReadDeadline(time.Now().Add(time.Minute))
 	p, err := m.s.read()
 	if err != nil || p.Kind != kind {
 		m.t.Fatalf("got %+v, %v; want type %d", p, err, kind)
