@@ -242,26 +242,41 @@ func testStateIsTheSameAfterADiskFailure(t *testing.T) {
 }
 
 // A Raft instance that shuts down late, for example because a snapshot hangs, must not close the
-// port of the next instance. The test sleeps while it holds a sync.Mutex, so it runs in real time.
+// port of the next instance.
 func TestLateShutdownLeavesThePortOpen(t *testing.T) {
-	t.Parallel()
-	n := single(t, t.TempDir(), time.Minute, nil)
+	virtual.Test(t, testLateShutdownLeavesThePortOpen)
+}
+
+func testLateShutdownLeavesThePortOpen(t *testing.T) {
+	hanging, release := make(chan struct{}), make(chan struct{})
+	hang := sync.OnceFunc(func() {
+		close(hanging)
+		<-release
+	})
+	n := single(t, t.TempDir(), 200*time.Millisecond, func(string) (disk, error) { return newFaultyDisk(), nil }, func(c *Config) {
+		c.Bulk = func(key string) bool { // the state machine calls it
+			if key == "hang" {
+				hang()
+			}
+			return false
+		}
+	})
 	settle(t, n)
 	inst, err := n.running()
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.mu.Lock() // blocks the publication of a new state
+	n.mu.Lock()
 	n.inst = nil
 	n.failure = errors.New("it ends")
 	n.retry = time.Now().Add(time.Hour)
-	n.cfg.StoreDeadline = 0 // shortens the wait of close
-	inst.raft.Apply([]byte(`{"v":1,"op":"put","k":"k"}`), time.Second)
-	time.Sleep(100 * time.Millisecond)
+	n.mu.Unlock()
+	inst.raft.Apply([]byte(`{"v":1,"op":"put","k":"hang"}`), time.Second)
+	<-hanging
 	n.close(inst)
 	next := n.cfg.Link.Protocol(link.Raft)
 	defer next.Close()
-	n.mu.Unlock()
+	close(release)
 	if err := inst.raft.Shutdown().Error(); err != nil {
 		t.Fatal(err)
 	}

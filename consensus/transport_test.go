@@ -71,3 +71,19 @@ func testUnreachableObserverGetsHeartbeats(t *testing.T) {
 		t.Error("no heartbeat was sent to an unreachable server")
 	}
 }
+
+// A pipeline can hang after a follower has rejected an entry. TestFollowerCatchesUpAfterARefusedEntry
+// provokes that hang, but reliably only in real time.
+func TestPipeliningIsOff(t *testing.T) { virtual.Test(t, testPipeliningIsOff) }
+
+func testPipeliningIsOff(t *testing.T) {
+	n, _ := alone(t)
+	inst, err := n.running()
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = inst.trans.AppendEntriesPipeline("other", serverAddress("other", "127.0.0.1:1"))
+	if !errors.Is(err, raft.ErrPipelineReplicationNotSupported) {
+		t.Errorf("opening a pipeline returned %v, want %v", err, raft.ErrPipelineReplicationNotSupported)
+	}
+}

@@ -8,10 +8,12 @@ import (
 	"crypto/x509"
 	"errors"
 	"math/big"
+	"net"
 	"os"
 	"testing"
 	"time"
 
+	"github.com/keepmesh/keepmesh/internal/sockets"
 	"github.com/keepmesh/keepmesh/lab/virtual"
 )
 
@@ -53,6 +55,10 @@ func testOwnCANeedsTheCertificateAndTheKey(t *testing.T) {
 
 // The godebug lines of go.mod apply to this test, as they do to the daemon.
 func TestHealthCheckSettingsDoNotWeakenTheMeshPort(t *testing.T) {
+	virtual.Test(t, testHealthCheckSettingsDoNotWeakenTheMeshPort)
+}
+
+func testHealthCheckSettingsDoNotWeakenTheMeshPort(t *testing.T) {
 	l, _ := listen(t, identity(t, "edge", "lb1", keyA))
 	l.Welcome(func(context.Context, []byte) (any, error) { return nil, os.ErrPermission })
 	for _, c := range []struct {
@@ -69,13 +75,15 @@ func TestHealthCheckSettingsDoNotWeakenTheMeshPort(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		conn, err := tls.Dial("tcp", l.Addrs()[0].String(), &tls.Config{
+		tcp, err := sockets.Dial(t.Context(), new(net.Dialer), "tcp", l.Addrs()[0].String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		conn := tls.Client(tcp, &tls.Config{
 			InsecureSkipVerify: true, MaxVersion: c.version, NextProtos: []string{Join}, Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}},
 		})
-		if err == nil {
-			_, err = ReadMessage(conn, maxMessage)
-			conn.Close()
-		}
+		_, err = ReadMessage(conn, maxMessage)
+		conn.Close()
 		if (err == nil) != c.accepted {
 			t.Errorf("%+v: %v", c, err)
 		}
