@@ -95,10 +95,16 @@ exec capsh --chroot="$1" --drop="${drop#,}" --shell=/usr/bin/keepmesh -- run
 
 // Containers on one host have the same run directory, and lose it when they are recreated. Each keeps
 // its own gate, also when it replaces a container of the previous release.
-func TestContainersOnOneHostHaveTheirOwnGates(t *testing.T) {
+func TestContainersOnOneHostHaveTheirOwnGates(t *testing.T) { separateGates(t, previousRelease(t)) }
+
+// Release 99a53bb9 derives the gate's ID from the run directory alone.
+func TestContainerOfAnOlderReleaseKeepsItsGate(t *testing.T) {
+	separateGates(t, olderRelease(t, "99a53bb9"))
+}
+
+func separateGates(t *testing.T, previous string) {
 	t.Parallel()
 	lab.Require(t, lab.Root)
-	previous := released(t)
 	w := newWorld(t)
 	h, client := w.host("n1", "eth0", "10.9.0.1/24"), w.host("client", "eth0", "10.9.0.200/24")
 	address := func(n int) string { return fmt.Sprint("10.9.0.10", n) }

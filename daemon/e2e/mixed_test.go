@@ -12,8 +12,8 @@ import (
 // With failover_speed quick, the address has at most one holder in a group with a member of a
 // release without short leases, or with a keepalived. The failover time is never shorter than all
 // of them support.
-func TestQuickBesideThePreviousReleaseAndKeepalived(t *testing.T) {
-	old := released(t, "6d93264")
+func TestQuickBesideAnOlderReleaseAndKeepalived(t *testing.T) {
+	old := olderRelease(t, "6d93264")
 	t.Parallel()
 	lab.Require(t, lab.Root, lab.RealTime, lab.Keepalived)
 	f := newFleet(t, fleetOptions{advert: fast, mesh: underQuorum(""), conf: func(n int, text string) string {

@@ -5,7 +5,7 @@ import "testing"
 // The configuration can be pushed during a rolling upgrade, even if a node of the previous release
 // leads the cluster and therefore the push.
 func TestPushBesideThePreviousRelease(t *testing.T) {
-	old := released(t)
+	old := previousRelease(t)
 	t.Parallel()
 	f := newFleet(t, fleetOptions{})
 	for _, m := range f.nodes {
@@ -49,12 +49,12 @@ func TestPushBesideThePreviousRelease(t *testing.T) {
 	f.unbroken(prober, 0)
 }
 
-// A node of an earlier release gets the version that its peer has pushed alone. b355b802 does not
-// know branches.
-func TestPreviousReleaseReturnsToASurvivor(t *testing.T) {
-	t.Parallel()
-	t.Run("previous release", func(t *testing.T) { returnToASurvivor(t, released(t)) })
-	t.Run("b355b802", func(t *testing.T) { returnToASurvivor(t, released(t, "b355b802")) })
+// A node of an earlier release gets the version that its peer has pushed alone.
+func TestPreviousReleaseReturnsToASurvivor(t *testing.T) { returnToASurvivor(t, previousRelease(t)) }
+
+// Release b355b802 does not know branches.
+func TestOlderReleaseReturnsToASurvivor(t *testing.T) {
+	returnToASurvivor(t, olderRelease(t, "b355b802"))
 }
 
 func returnToASurvivor(t *testing.T, old string) {

@@ -107,8 +107,8 @@ func TestRestartReadsNothingAgain(t *testing.T) {
 }
 
 // Release 487fc8fb hands over less, so the trial refuses each change that it would apply.
-func TestRestartFromFormat1RefusesChanges(t *testing.T) {
-	old := released(t, "487fc8fb")
+func TestRestartFromAnOlderReleaseRefusesChanges(t *testing.T) {
+	old := olderRelease(t, "487fc8fb")
 	t.Parallel()
 	for name, change := range hostChanges {
 		t.Run(name, func(t *testing.T) {
@@ -129,9 +129,15 @@ func TestRestartFromFormat1RefusesChanges(t *testing.T) {
 }
 
 // A cluster under quorum and quick is upgraded from the previous release, one restart at a time.
-func TestRestartFromThePreviousRelease(t *testing.T) { restartFromRelease(t, released(t)) }
+func TestRestartFromThePreviousRelease(t *testing.T) { restartFromRelease(t, previousRelease(t)) }
 
-func TestRestartFromFormat1(t *testing.T) { restartFromRelease(t, released(t, "487fc8fb")) }
+// Release 487fc8fb hands over format 1, and 99a53bb9 an earlier form of format 2.
+func TestRestartFromOlderReleases(t *testing.T) {
+	t.Parallel()
+	for _, commit := range []string{"487fc8fb", "99a53bb9"} {
+		t.Run(commit, func(t *testing.T) { restartFromRelease(t, olderRelease(t, commit)) })
+	}
+}
 
 func restartFromRelease(t *testing.T, old string) {
 	t.Parallel()
@@ -218,7 +224,7 @@ func TestRestartContinuesDelays(t *testing.T) {
 	t.Parallel()
 	conf := "vrrp_track_process P {\n process service\n terminate_delay 6\n weight -10\n}\ninterface_up_down_delays {\n x1 3.9 0\n}\n" +
 		edit(t, alertInstance(1, "track_process {\n P\n}\ntrack_interface {\n x1 weight -20\n}"), "advert_int 0.1", "advert_int 2\nstate MASTER")
-	for name, program := range map[string]string{"this release": binary, "previous release": released(t)} {
+	for name, program := range map[string]string{"this release": binary, "previous release": previousRelease(t)} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t)

@@ -63,8 +63,8 @@ func TestRestartKeepsTheFIFOReader(t *testing.T) {
 }
 
 // Release 487fc8fb terminates its reader, so the new one is told the current state.
-func TestRestartFromFormat1InformsTheFIFOReader(t *testing.T) {
-	old := released(t, "487fc8fb")
+func TestRestartFromAnOlderReleaseInformsTheFIFOReader(t *testing.T) {
+	old := olderRelease(t, "487fc8fb")
 	t.Parallel()
 	w := newWorld(t)
 	h := w.host("n1", "eth0", "10.9.0.1/24")

@@ -243,9 +243,7 @@ func TestRestartIsRefused(t *testing.T) {
 	w.restarted(h, p)
 }
 
-// With a very short advert interval, and for a downgrade, the daemon stops and starts under the same
-// pid. A downgrade would read the file, so it is refused while that is edited. Release 4c10602d cannot
-// be restarted at all.
+// With a very short advert interval, the daemon stops and starts under the same pid.
 func TestRestartWithAStopAndAStart(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -259,8 +257,18 @@ func TestRestartWithAStopAndAStart(t *testing.T) {
 		t.Errorf("it does not name the interval: %s", out)
 	}
 	w.text(h, "/run/notify.log", life+`INSTANCE VI_1 STOP 100\n`+life)
+}
 
-	w.run(h, "ln", "-sfn", released(t, "487fc8fb"), installed)
+// A downgrade stops and starts the daemon too. It would read the file, so it is refused while that is
+// edited. Release 4c10602d cannot be restarted at all.
+func TestRestartIntoOlderReleases(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	h := w.host("n1", "eth0", "10.9.0.1/24")
+	p := w.startInstalled(h, edit(t, alertInstance(1, ""), "advert_int 0.1", "advert_int 0.05"))
+	w.holds("10.9.0.101", "n1")
+
+	w.run(h, "ln", "-sfn", olderRelease(t, "487fc8fb"), installed)
 	w.shell(h, "sed -i s/10.9.0.101/10.9.0.150/ "+lab.KeepalivedConf)
 	if code, out := w.code(h, binary, "restart", "--run-dir", lab.RunDir); code != 2 || !strings.Contains(out, "run `keepmesh reload` first") {
 		t.Errorf("a downgrade with an edited file exits with %d: %s", code, out)
@@ -272,7 +280,7 @@ func TestRestartWithAStopAndAStart(t *testing.T) {
 	w.holds("10.9.0.101", "n1")
 	w.run(h, "ln", "-sfn", binary, installed)
 	w.restarted(h, p)
-	w.run(h, "ln", "-sfn", released(t, "4c10602d"), installed)
+	w.run(h, "ln", "-sfn", olderRelease(t, "4c10602d"), installed)
 	if out := w.restarted(h, p); !strings.Contains(out, "is older") {
 		t.Errorf("it does not name the downgrade: %s", out)
 	}

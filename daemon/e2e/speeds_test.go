@@ -33,8 +33,8 @@ func (f *fleet) startRelease(m *member, binary string) {
 }
 
 // A pair keeps VRRP's timing until both nodes support failover_speed under availability.
-func TestQuickPairAfterAnUpgrade(t *testing.T) {
-	old := released(t, "b355b802")
+func TestQuickPairAfterAnUpgradeFromAnOlderRelease(t *testing.T) {
+	old := olderRelease(t, "b355b802")
 	t.Parallel()
 	lab.Require(t, lab.Root, lab.RealTime)
 	f := newFleet(t, fleetOptions{nodes: 2, conf: func(_ int, text string) string { return withSpeed(text, "quick") }})
@@ -104,12 +104,12 @@ func TestPlanWarnsOfASpeedThatDoesNotFit(t *testing.T) {
 
 // Under random faults there is never a second holder, whatever speeds and releases are mixed. n3
 // runs b355b802, whose voter does not know failover speeds in seconds.
-func TestMixedSpeedsAndReleases(t *testing.T) {
+func TestMixedSpeedsAndAnOlderRelease(t *testing.T) {
 	limit, err := time.ParseDuration(os.Getenv("KEEPMESH_SOAK"))
 	if err != nil {
 		t.Skip("make soak runs this")
 	}
-	old := released(t, "b355b802")
+	old := olderRelease(t, "b355b802")
 	lab.Require(t, lab.Root, lab.RealTime)
 	for _, speeds := range [][3]string{{"0.1", "0.1", ""}, {"0.1", "quick", "quick"}, {"quick", "2", "quick"}} {
 		t.Run(strings.Join(speeds[:], ","), func(t *testing.T) {

@@ -5,6 +5,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/keepmesh/keepmesh/consensus"
 )
 
 // The data that any release has stored opens completely. Each sample is a tarball of the data_dir
@@ -15,6 +18,7 @@ func TestStoredDataOpens(t *testing.T) {
 	if name := os.Getenv("KEEPMESH_RECORD"); name != "" {
 		recordStored(t, name)
 	}
+	t.Parallel()
 	samples, err := filepath.Glob("testdata/stored/*.tgz")
 	if err != nil || len(samples) < 2 {
 		t.Fatalf("%d samples, %v", len(samples), err)
@@ -51,7 +55,7 @@ func TestStoredDataOpens(t *testing.T) {
 
 // recordStored makes a release store data of each kind, and saves it as a sample.
 func recordStored(t *testing.T, name string) {
-	old := released(t, name)
+	old := buildRelease(t, name)
 	f := newFleet(t, fleetOptions{advert: fast, expect: 1})
 	m := f.node(1)
 	p, err := m.Keepmesh(old, m.conf, m.mesh)
@@ -79,6 +83,7 @@ func TestStoredDataOpensWithABranch(t *testing.T) {
 	if name := os.Getenv("KEEPMESH_RECORD"); name != "" {
 		recordStoredPair(t, name)
 	}
+	t.Parallel()
 	samples, err := filepath.Glob("testdata/stored/*-pair")
 	if err != nil || len(samples) == 0 {
 		t.Fatalf("%d samples, %v", len(samples), err)
@@ -104,7 +109,7 @@ func TestStoredDataOpensWithABranch(t *testing.T) {
 
 // recordStoredPair makes n2 of a pair push a version while n1 is down, and saves both as a sample.
 func recordStoredPair(t *testing.T, name string) {
-	old := released(t, name)
+	old := buildRelease(t, name)
 	f := newFleet(t, fleetOptions{nodes: 2})
 	n1, n2 := f.node(1), f.node(2)
 	f.startRelease(n1, old)
@@ -118,6 +123,66 @@ func recordStoredPair(t *testing.T, name string) {
 	f.stop(n2.proc)
 	for _, m := range f.nodes {
 		f.saveDataDir(m, "testdata/stored/"+name+"-pair/"+m.Name()+".tgz")
+	}
+}
+
+// The roster and the alarm ledger open too. Each sample is a directory with the data_dir of n1, n2
+// and n4, which has replaced n3. The command above records it.
+func TestStoredDataOpensWithARosterAndAlarms(t *testing.T) {
+	if name := os.Getenv("KEEPMESH_RECORD"); name != "" {
+		recordStoredRoster(t, name)
+	}
+	t.Parallel()
+	samples, err := filepath.Glob("testdata/stored/*-roster")
+	if err != nil || len(samples) == 0 {
+		t.Fatalf("%d samples, %v", len(samples), err)
+	}
+	for _, dir := range samples {
+		t.Run(filepath.Base(dir), func(t *testing.T) {
+			t.Parallel()
+			f := newFleet(t, fleetOptions{nodes: 4, expect: 3})
+			n1 := f.node(1)
+			for _, m := range []*member{n1, f.node(2), f.node(4)} {
+				f.unpackDataDir(m, filepath.Join(dir, m.Name()+".tgz"))
+				f.start(m)
+			}
+			f.holds(fleetVIP, "n1")
+			f.joined()
+			f.exits(n1, "cluster get "+consensus.RosterKey, 0, `"retired":\[\{"uuid":"[^"]+","name":"n3","rejoins":true\}`)
+			// Only the stored ledger knows that this alarm has fired.
+			f.withinAMinute("the end of the stored alarm", func() bool {
+				return strings.Contains(n1.proc.Output(), "alarm resolved: n4 is")
+			})
+		})
+	}
+}
+
+// recordStoredRoster replaces n3 by n4, lets the alarm about the death of n4 fire, and saves the
+// remaining nodes as a sample.
+func recordStoredRoster(t *testing.T, name string) {
+	old := buildRelease(t, name)
+	f := newFleet(t, fleetOptions{nodes: 4, expect: 3})
+	n1, n2 := f.node(1), f.node(2)
+	n3, n4 := f.node(3), f.node(4)
+	for _, m := range []*member{n1, n2, n3} {
+		f.startRelease(m, old)
+	}
+	f.joined()
+	f.stop(n3.proc)
+	f.startRelease(n4, old)
+	f.pass(30 * time.Second)
+	f.withinAMinute("n3 to expire", func() bool {
+		s, err := f.ask(n1)
+		return err == nil && memberStatus(&s, "n3") == ""
+	})
+	f.joined()
+	f.powerOff(n4)
+	f.withinAMinute("the alarm about n4", func() bool { return strings.Contains(n1.proc.Output(), "alarm firing: n4 is") })
+	f.stop(n2.proc)
+	f.stop(n1.proc)
+	f.boot(n4)
+	for _, m := range []*member{n1, n2, n4} {
+		f.saveDataDir(m, "testdata/stored/"+name+"-roster/"+m.Name()+".tgz")
 	}
 }
 

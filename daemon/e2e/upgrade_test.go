@@ -2,12 +2,9 @@ package e2e
 
 import (
 	"encoding/json"
-	"errors"
 	"io"
 	"maps"
 	"net/http"
-	"os"
-	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -16,31 +13,14 @@ import (
 	"github.com/keepmesh/keepmesh/mesh/capability"
 )
 
-// released builds a release from this repository's history, by default the one that nodes are
-// upgraded from. A copy of the project without history has no releases.
-func released(t *testing.T, name ...string) string {
-	t.Helper()
-	out, err := exec.Command("../../.ci/released", name...).Output()
-	if err == nil {
-		return strings.TrimSpace(string(out)) + "/keepmesh"
-	}
-	said := new(exec.ExitError)
-	if !errors.As(err, &said) || !strings.Contains(string(said.Stderr), "not in this checkout") {
-		t.Fatalf("building the release: %v\n%s", err, said.Stderr)
-	}
-	if os.Getenv(lab.RequireVariable) == "all" {
-		t.Fatal("the previous release is not in this checkout's history: use a full clone")
-	}
-	t.Skip("this checkout has no history to build the previous release from")
-	return ""
-}
-
 // Nodes are upgraded one by one in a running mesh under the policy quorum. Old and new nodes
 // interoperate, stored data survives, and the address has one holder.
-func TestUpgradeNodeByNode(t *testing.T) {
+func TestUpgradeNodeByNode(t *testing.T) { upgradeNodeByNode(t, previousRelease(t), 8, "168h") }
+
+func TestUpgradeFromOlderReleases(t *testing.T) {
 	t.Parallel()
-	t.Run("previous release", func(t *testing.T) { upgradeNodeByNode(t, released(t), 7, "168h") })
-	t.Run("4c10602d", func(t *testing.T) { upgradeNodeByNode(t, released(t, "4c10602d"), 3, "720h") })
+	t.Run("99a53bb9", func(t *testing.T) { upgradeNodeByNode(t, olderRelease(t, "99a53bb9"), 7, "168h") })
+	t.Run("4c10602d", func(t *testing.T) { upgradeNodeByNode(t, olderRelease(t, "4c10602d"), 3, "720h") })
 }
 
 // listsCapabilities checks the capability of each node in the member list of m.

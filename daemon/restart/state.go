@@ -14,7 +14,7 @@ import (
 //
 //	1  commit 487fc8fb
 //	2  commit b355b802; adds Daemon.Loaded, Control.Resolved, running delays and scripts, and Daemon.Stopped.
-//	   Commit 99a53bb9 adds Standing.Outdated, which earlier readers ignore
+//	   Commit 99a53bb9 adds Standing.Outdated and 9a6f338b adds Control.Graces, which earlier readers ignore
 const Format = 2
 
 // Variable is the environment variable that tells a new guardian the descriptor of its Daemon.

@@ -13,6 +13,9 @@ import (
 // previousPackageVariable names the deb of the previous release.
 const previousPackageVariable = "KEEPMESH_PREVIOUS_PACKAGE"
 
+// olderPackageVariable names the deb of 99a53bb9, whose takeover wrote its files to /etc.
+const olderPackageVariable = "KEEPMESH_OLDER_PACKAGE"
+
 const (
 	keepalivedConf = "/etc/keepalived/keepalived.conf"
 	// loneInstance takes its address at once, unless its check fails.
@@ -272,10 +275,16 @@ exec /bin/systemctl "$@"
 	}
 }
 
-func TestTakeoverOfThePreviousReleaseIsConverted(t *testing.T) {
-	previous, err := os.ReadFile(os.Getenv(previousPackageVariable))
+func TestTakeoverOfEarlierReleasesIsConverted(t *testing.T) {
+	t.Run("previous release", func(t *testing.T) { upgradeSwitchedHost(t, previousPackageVariable) })
+	t.Run("99a53bb9", func(t *testing.T) { upgradeSwitchedHost(t, olderPackageVariable) })
+}
+
+// upgradeSwitchedHost switches a host with the deb that an environment variable names, and upgrades it.
+func upgradeSwitchedHost(t *testing.T, variable string) {
+	previous, err := os.ReadFile(os.Getenv(variable))
 	if err != nil {
-		t.Fatalf("%s: %v", previousPackageVariable, err)
+		t.Fatalf("%s: %v", variable, err)
 	}
 	h := newLoneHost(t)
 	h.write("/root/previous.deb", string(previous))

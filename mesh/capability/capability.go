@@ -42,10 +42,10 @@ const (
 	// Directors withdraw IPVS connections, request full copies, and report what their kernels lack.
 	Pairs Version = 7
 
-	// Disputes adds the notice by which a successor makes a returning holder concede, and the age in
-	// the message that a holder has released its addresses. Nodes gossip that a weighted check fails, and
-	// store which errors of a version they have accepted. The history marks restored versions, and an
-	// unshared drain records that it has left a real server.
+	// Disputes (commit 9a6f338b) adds the notice by which a successor makes a returning holder concede,
+	// and the age in the message that a holder has released its addresses. Nodes gossip that a weighted
+	// check fails, and store which errors of a version they have accepted. The history marks restored
+	// versions, and an unshared drain records that it has left a real server.
 	// It also adds the roster, by which voters hand on their votes and replaced nodes expire and rejoin.
 	// Nodes share a ledger of the alarms that they have announced.
 	Disputes Version = 8
