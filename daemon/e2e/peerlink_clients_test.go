@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/lab"
 )
 
@@ -99,35 +98,4 @@ func TestPeerLinkIsolatedBackupLetsTheOtherGoFirst(t *testing.T) {
 	}
 	f.undo(hole)
 	f.holds(fleetVIP, "n2")
-}
-
-// A node with nopreempt and a higher priority starts while its port drops everything.
-func TestPeerLinkNoPreemptHoldsAgainstAShutPort(t *testing.T) {
-	t.Parallel()
-	f := newFleet(t, fleetOptions{advert: fast, conf: func(_ int, text string) string {
-		return edit(t, text, "    advert_int", "    nopreempt\n    advert_int")
-	}})
-	f.start(f.node(2))
-	f.holds(fleetVIP, "n2")
-	f.start(f.node(3))
-	f.cluster(f.node(2), "have its own priority", func(s *status.Status) bool {
-		i := found(s)
-		return i != nil && i.EffectivePriority == int(fleetPriority(2))
-	})
-	from := lab.Now()
-	hole, err := f.node(1).Blackhole(deadline(t, waitTimeout), "eth0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	f.start(f.node(1))
-	f.inState(f.node(1).Host, fleetName, "MASTER") // it hears nobody
-	f.undo(hole)
-	f.inState(f.node(1).Host, fleetName, "BACKUP")
-	f.joined()
-	f.holds(fleetVIP, "n2")
-	for _, a := range f.between(from, 0, "n2", fleetVRID) {
-		if a.Priority != fleetPriority(2) {
-			t.Errorf("n2 released the address: it advertised priority %d", a.Priority)
-		}
-	}
 }

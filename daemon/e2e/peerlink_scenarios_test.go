@@ -79,57 +79,6 @@ func TestPeerLinkHolderUnheardByOneBackupStays(t *testing.T) {
 	f.alone(from, "n1", 0)
 }
 
-// The holder's port is dead and no query reaches it, but its adverts still arrive over the mesh. It
-// does not reply, so it is replaced.
-func TestPeerLinkUnheardHolderThatDoesNotReplyIsTakenOver(t *testing.T) {
-	t.Parallel()
-	f := newFleet(t, fleetOptions{advert: fast, apart: true})
-	f.startAll()
-	oneWay, err := f.DropPort(deadline(t, waitTimeout), 7947, append(lab.OneWay("n2", "n1"), lab.OneWay("n3", "n1")...)...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	from := lab.Now()
-	hole, err := f.node(1).Blackhole(deadline(t, waitTimeout), "eth0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	first := f.next(t, from, waitTimeout, "n2 takes over", func(a heard) bool { return a.Host == "n2" })
-	t.Logf("taken over %s after the port died, the Master_Down_Interval is %s", first.At-from, f.down(2))
-	f.heal(oneWay)
-	f.undo(hole)
-	f.holds(fleetVIP, "n1")
-	f.inState(f.node(2).Host, fleetName, "BACKUP")
-}
-
-// The same while the preferred backup is stalled. When it resumes, it hears n3 on the LAN and n1
-// only over the mesh.
-func TestPeerLinkPreferredBackupReplacesAFasterOne(t *testing.T) {
-	t.Parallel()
-	f := newFleet(t, fleetOptions{advert: fast, apart: true})
-	f.startAll()
-	pid := f.pid(f.node(2), pidVRRP)
-	f.freeze(f.node(2), pid)
-	oneWay, err := f.DropPort(deadline(t, waitTimeout), 7947, append(lab.OneWay("n2", "n1"), lab.OneWay("n3", "n1")...)...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	hole, err := f.node(1).Blackhole(deadline(t, waitTimeout), "eth0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	f.holds(fleetVIP, "n1", "n3") // n1 cannot know it
-	f.thaw(f.node(2), pid)
-	f.holds(fleetVIP, "n1", "n2")
-	f.inState(f.node(3).Host, fleetName, "BACKUP")
-	f.pass(5 * f.down(3))
-	f.still(fleetVIP, "n1", "n2")
-	f.heal(oneWay)
-	f.undo(hole)
-	f.holds(fleetVIP, "n1")
-	f.inState(f.node(2).Host, fleetName, "BACKUP")
-}
-
 // With lan_probe off, the holder's reply on the peer link is trusted even if the holder is silent
 // on the LAN.
 func TestPeerLinkReplyIsTrustedWithoutALANProbe(t *testing.T) {
@@ -168,61 +117,6 @@ func TestPeerLinkIsolatedHolderStays(t *testing.T) {
 	f.alone(from, "n1", 5*f.down(3))
 }
 
-// The holder's vrrp process stalls for less than the Master_Down_Interval, with and without VRRP
-// blocked. Nothing moves.
-func TestPeerLinkShortStallMovesNothing(t *testing.T) {
-	t.Parallel()
-	f := newFleet(t, fleetOptions{})
-	f.startAll()
-	stall := func() {
-		pid := f.pid(f.node(1), pidVRRP)
-		f.freeze(f.node(1), pid)
-		f.pass(2 * f.interval())
-		f.thaw(f.node(1), pid)
-		f.pass(f.down(3))
-	}
-	from := lab.Now()
-	stall()
-	block := f.drop(lab.ProtoVRRP)
-	f.verdict(f.node(2), "vetoed")
-	stall()
-	f.verdict(f.node(2), "vetoed")
-	f.heal(block)
-	f.verdict(f.node(2), "")
-	for _, a := range f.between(from, 0, "", fleetVRID) {
-		if a.Host != "n1" {
-			t.Errorf("%s advertised priority %d", a.Host, a.Priority)
-			break
-		}
-	}
-	f.still(fleetVIP, "n1")
-}
-
-// Both backups are restarted at once while VRRP is blocked: they come back as
-// backups of a holder that they hear on the peer link alone.
-func TestPeerLinkBackupsRestartedTogether(t *testing.T) {
-	t.Parallel()
-	f := newFleet(t, fleetOptions{})
-	f.startAll()
-	from := lab.Now()
-	block := f.drop(lab.ProtoVRRP)
-	f.verdict(f.node(2), "vetoed")
-	f.verdict(f.node(3), "vetoed")
-	for _, m := range f.nodes[1:] {
-		f.stop(m.proc)
-	}
-	for _, m := range f.nodes[1:] {
-		f.start(m)
-	}
-	f.verdict(f.node(2), "vetoed")
-	f.verdict(f.node(3), "vetoed")
-	f.alone(from, "n1", 0)
-	f.heal(block)
-	f.verdict(f.node(2), "")
-	f.verdict(f.node(3), "")
-	f.alone(from, "n1", 0)
-}
-
 // The holder's vrrp process is killed while VRRP is blocked. The mesh carries its resignation, and
 // the cluster returns to one holder.
 func TestPeerLinkVRRPProcessKilledWhileBlocked(t *testing.T) {
@@ -240,17 +134,6 @@ func TestPeerLinkVRRPProcessKilledWhileBlocked(t *testing.T) {
 	f.verdict(f.node(3), "vetoed")
 	f.heal(block)
 	f.verdict(f.node(2), "")
-}
-
-// One of three nodes starts alone. VRRP does not wait for the others.
-func TestPeerLinkColdStartOfOneNode(t *testing.T) {
-	t.Parallel()
-	f := newFleet(t, fleetOptions{advert: fast})
-	from := lab.Now()
-	f.start(f.node(3))
-	f.holds(fleetVIP, "n3")
-	t.Logf("took the address after %s, the Master_Down_Interval is %s", lab.Now()-from, f.down(3))
-	f.cluster(f.node(3), "hold without quorum", func(s *statusOf) bool { i := found(s); return !s.Quorum.Have && i != nil && i.Owner == "n3" })
 }
 
 // The mesh drops traffic in one direction between two nodes while the LAN works. Nothing moves.

@@ -13,49 +13,6 @@ import (
 // fast is the advert interval for tests that do not need whole seconds.
 const fast = "0.3"
 
-// One backup does not hear the holder, but the other does. The takeover is vetoed, and the event
-// names the direction of the loss.
-func TestPeerLinkVetoedOneBackupThatDoesNotHearTheHolder(t *testing.T) {
-	t.Parallel()
-	f := newFleet(t, fleetOptions{advert: fast})
-	f.startAll()
-	from := lab.Now()
-	loss := f.drop(lab.ProtoVRRP, lab.OneWay("n1", "n2")...)
-	i := f.verdict(f.node(2), "vetoed")
-	if i.State != "BACKUP" || i.Owner != "n1" {
-		t.Errorf("the vetoed backup reports %s, owner %q", i.State, i.Owner)
-	}
-	f.happened(f.node(2), `ALARM VI_1 one-way VRRP loss n1 -> n2: n2 does not receive the adverts of n1`)
-	f.reports(f.node(2).Host, fleetName, "to name the direction", func(i *instanceOf) bool {
-		return strings.Contains(i.Fencing.Text, "other nodes do receive its adverts")
-	})
-	f.verdict(f.node(3), "")
-	f.alone(from, "n1", 4*f.down(3))
-	f.heal(loss)
-	f.verdict(f.node(2), "")
-	f.happened(f.node(2), `again \(previous verdict: vetoed`)
-	f.alone(from, "n1", 0)
-}
-
-// The holder's adverts reach no node, so every backup is vetoed and nothing moves. When the holder
-// then dies, its successor detects that without VRRP.
-func TestPeerLinkVetoedHolderWhoseVRRPIsBlocked(t *testing.T) {
-	t.Parallel()
-	f := newFleet(t, fleetOptions{advert: fast})
-	f.startAll()
-	from := lab.Now()
-	loss := f.drop(lab.ProtoVRRP, lab.From("n1")...)
-	f.verdict(f.node(2), "vetoed")
-	f.verdict(f.node(3), "vetoed")
-	f.happened(f.node(2), `ALARM VI_1 n1 is MASTER, but no other node receives its adverts`)
-	f.alone(from, "n1", 4*f.down(3))
-	died := f.powerOff(f.node(1))
-	f.holds(fleetVIP, "n2")
-	t.Logf("takeover without VRRP: %s after its timer", f.takeover(died, "n1", 2))
-	f.heal(loss)
-	f.verdict(f.node(3), "")
-}
-
 // The holder's service port is dead while the mesh is on another switch: the
 // address moves, the holder goes to FAULT, and takes it back later.
 func TestPeerLinkUnheardServicePortBlackholed(t *testing.T) {
@@ -69,8 +26,9 @@ func TestPeerLinkUnheardServicePortBlackholed(t *testing.T) {
 	}
 	first := f.next(t, from, waitTimeout, "n2 takes over", func(a heard) bool { return a.Host == "n2" })
 	t.Logf("moved after %s, the Master_Down_Interval of n2 is %s", first.At-from, f.down(2))
-	if took := first.At - from; took > 3*f.down(2) {
-		t.Errorf("the address has moved after %s, about %s are allowed", took, 2*f.down(2))
+	limit := 3 * f.down(2)
+	if took := first.At - from; took > limit {
+		t.Errorf("the address moved after %s, want at most three down intervals (%s)", took, limit)
 	}
 	i := f.inState(f.node(1).Host, fleetName, "FAULT")
 	if !strings.Contains(i.Reason, "LAN test failed") {
@@ -79,43 +37,6 @@ func TestPeerLinkUnheardServicePortBlackholed(t *testing.T) {
 	f.holds(fleetVIP, "n2")
 	f.happened(f.node(1), `ALARM VI_1 n1 released the address and entered FAULT, because n[23] cannot reach it on the LAN`)
 	f.undo(hole)
-	f.holds(fleetVIP, "n1")
-	f.inState(f.node(1).Host, fleetName, "MASTER")
-	f.inState(f.node(2).Host, fleetName, "BACKUP")
-}
-
-// A backup that receives nothing at all does not take over.
-func TestPeerLinkIsolatedBackup(t *testing.T) {
-	t.Parallel()
-	f := newFleet(t, fleetOptions{advert: fast, apart: true})
-	f.startAll()
-	from := lab.Now()
-	undo := f.dropInput(f.node(2), "eth0")
-	f.verdict(f.node(2), "deaf")
-	f.happened(f.node(2), `ALARM VI_1 n2 is isolated: no host on its LAN replies to probes, while n1 is MASTER`)
-	f.verdict(f.node(3), "")
-	f.alone(from, "n1", 4*f.down(3))
-	undo()
-	f.verdict(f.node(2), "")
-	f.alone(from, "n1", 0)
-}
-
-// The holder's vrrp process stalls. It neither advertises nor replies, and is replaced after the
-// Master_Down_Interval. When it resumes, VRRP's rules resolve the conflict.
-func TestPeerLinkStalledHolder(t *testing.T) {
-	t.Parallel()
-	f := newFleet(t, fleetOptions{advert: fast, apart: true})
-	f.startAll()
-	pid := f.pid(f.node(1), pidVRRP)
-	f.freeze(f.node(1), pid)
-	at := lab.Now()
-	f.inState(f.node(2).Host, fleetName, "MASTER")
-	late := f.takeover(at, "n1", 2)
-	t.Logf("takeover from a frozen holder: %s after its timer", late)
-	if late > f.interval() {
-		t.Errorf("the takeover came %s after the Master_Down_Interval", late)
-	}
-	f.thaw(f.node(1), pid)
 	f.holds(fleetVIP, "n1")
 	f.inState(f.node(1).Host, fleetName, "MASTER")
 	f.inState(f.node(2).Host, fleetName, "BACKUP")
@@ -194,45 +115,6 @@ func TestPeerLinkUnknownInstanceWhereAddressesDiffer(t *testing.T) {
 	f.still(fleetVIP, "n1")
 }
 
-// The mesh is blocked while the LAN works. Nothing moves, and there is no verdict.
-func TestPeerLinkMeshBlockedMovesNothing(t *testing.T) {
-	t.Parallel()
-	f := newFleet(t, fleetOptions{advert: fast, apart: true})
-	f.startAll()
-	from := lab.Now()
-	cut := f.cutMesh()
-	f.alone(from, "n1", 5*f.down(3))
-	for _, m := range f.nodes[1:] {
-		if i := f.instance(m.Host, fleetName); i == nil || i.Fencing.Verdict != "" || i.State != "BACKUP" {
-			t.Errorf("%s reports %+v", m.Name(), i)
-		}
-	}
-	died := f.powerOff(f.node(1))
-	f.holds(fleetVIP, "n2")
-	t.Logf("takeover with the mesh blocked: %s after its timer", f.takeover(died, "n1", 2))
-	f.heal(cut...)
-	f.holds(fleetVIP, "n2")
-}
-
-// With no path at all, the nodes are plain VRRP routers. The first path that returns restores a
-// single holder.
-func TestPeerLinkBothBlockedIsPlainVRRP(t *testing.T) {
-	t.Parallel()
-	f := newFleet(t, fleetOptions{advert: fast})
-	f.startAll()
-	cut := f.cutMesh()
-	block := f.drop(lab.ProtoVRRP)
-	at := lab.Now()
-	f.holds(fleetVIP, f.names()...)
-	for n := 2; n <= 3; n++ {
-		t.Logf("n%d takes over %s after its timer", n, f.takeover(at, "n1", n))
-	}
-	f.heal(cut...) // the peer link alone settles it
-	f.holds(fleetVIP, "n1")
-	f.heal(block)
-	f.holds(fleetVIP, "n1")
-}
-
 // Two holders that formed before the nodes knew each other resolve over the
 // peer link alone.
 func TestPeerLinkTwoMastersResolveWhenTheMeshJoins(t *testing.T) {
@@ -289,24 +171,4 @@ func TestPeerLinkSurvivesTheLossOfRaftGossipAndDisk(t *testing.T) {
 	}
 	f.joined()
 	f.alone(from, "n1", 0)
-}
-
-// Without any other node the holder keeps the address.
-func TestPeerLinkLastNodeKeepsTheAddress(t *testing.T) {
-	t.Parallel()
-	f := newFleet(t, fleetOptions{advert: fast})
-	f.startAll()
-	from := lab.Now()
-	f.powerOff(f.node(2))
-	f.powerOff(f.node(3))
-	s := f.cluster(f.node(1), "have lost quorum", func(s *statusOf) bool { return !s.Quorum.Have })
-	if i := found(&s); i == nil || i.Owner != "n1" || i.State != "MASTER" {
-		t.Errorf("the last node reports %s", brief(&s))
-	}
-	f.alone(from, "n1", 5*f.down(3))
-	// Until gossip declares both dead, an election may still seem imminent.
-	f.shows(f.node(1), `Served .*no quorum`)
-	if code, text := f.cli(f.node(1), "status"); code != 0 {
-		t.Errorf("status exits with %d\n%s", code, text)
-	}
 }

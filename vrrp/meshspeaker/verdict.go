@@ -50,12 +50,17 @@ func (s *Speaker) Verdict(id vrrp.InstanceID) (word string, code reasoncode.Code
 	case cause != "":
 		return word, reasoncode.VerdictAuthMismatch, text + cause
 	}
-	text += "no advert on the LAN" // release 4c10602d searches for this phrase
+	return word, reasoncode.VerdictLANSilent, text + lanSilentText(&d, s.nodeName)
+}
+
+// lanSilentText explains a verdict whose cause is that no advert arrives on the LAN.
+func lanSilentText(d *veto.Detail, nodeName func(veto.NodeID) string) string {
+	text := "no advert on the LAN" // release 4c10602d searches for this phrase
 	if d.LANSilent > 0 {
 		text += " for " + d.LANSilent.Round(100*time.Millisecond).String()
 	}
 	if d.Holder != (veto.NodeID{}) {
-		text += ", " + s.nodeName(d.Holder) + " holds it"
+		text += ", " + nodeName(d.Holder) + " holds it"
 	}
 	text += " (" + d.Evidence.String() + ")"
 	text += [...]string{
@@ -66,7 +71,16 @@ func (s *Speaker) Verdict(id vrrp.InstanceID) (word string, code reasoncode.Code
 	if d.Declined {
 		text += "; it refuses to release the address, because its own LAN test passes"
 	}
-	return word, reasoncode.VerdictLANSilent, text
+	return text
+}
+
+// liftedText describes the end of a verdict, for an instance in the given state.
+func liftedText(previous veto.Verdict, state vrrp.State) string {
+	text := "this node no longer waits for the holder"
+	if state == vrrp.Backup {
+		text = "adverts arrive on the LAN again"
+	}
+	return text + " (previous verdict: " + veto.InWords(previous.String()) + ")"
 }
 
 // alarmText describes an alarm. If the adverts that seem lost are in fact rejected, or use another

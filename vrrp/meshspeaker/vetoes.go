@@ -153,11 +153,7 @@ func (s *Speaker) vetoStep(now vrrp.Instant, in *instance, ev veto.Event) {
 				code = reasoncode.VerdictLifted
 			}
 			if a.To == veto.Unneeded {
-				text = "this node no longer waits for the holder"
-				if in.State == vrrp.Backup {
-					text = "adverts arrive on the LAN again"
-				}
-				text += " (previous verdict: " + veto.InWords(a.From.String()) + ")"
+				text = liftedText(a.From, in.State)
 			}
 			s.host.Event(code, in.ID, text)
 		case *veto.Alarm:

@@ -61,9 +61,12 @@ func TestBusyDirectorDies(t *testing.T) {
 		c := newBusyDirectors(t, "")
 		before, meanwhile := c.crashAndStall()
 		_, isComplete, err := c.copyState(c.d1)
+		if err != nil {
+			t.Fatalf("cannot get the holder's status: %v", err)
+		}
 		death.run(c)
 		c.expectKept("before", before)
-		t.Logf("the holder's last status: complete %t, %v", isComplete, err)
+		t.Logf("the holder's last status calls the copy complete: %t", isComplete)
 		if isComplete {
 			c.expectKept("after", meanwhile)
 		} else {
