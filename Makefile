@@ -6,23 +6,30 @@ RELEASE := $(shell sed -n 's/^const release = "\(.*\)"/\1/p' cmd/keepmesh/versio
 # A commit that follows no tag is a pre-release, ordered by its time.
 COMMIT  := $(shell TZ=UTC git log -1 --date=format-local:%Y%m%d%H%M%S --abbrev=12 --format=%cd.%h 2>/dev/null || echo unknown)
 VERSION ?= $(shell git describe --tags --match 'v[0-9]*' --dirty 2>/dev/null || echo $(RELEASE)-$(COMMIT))
-LANE    ?= all
+PARTS   ?= slow race labs guests systems
 CACHE   := $(CURDIR)/.cache
 ARCH    ?= amd64 arm64 arm
 FORMATS ?= deb rpm oci
 
 # The binary, its tests and the linter are compiled alike, and so each package once.
+# -trimpath lets earlier releases share the build cache. The binary is stripped, so the compiler
+# need not write debug information.
 export CGO_ENABLED := 0
+COMPILER_FLAGS := -trimpath -gcflags=all=-dwarf=false
+export GOFLAGS := $(strip $(COMPILER_FLAGS) $(filter-out $(COMPILER_FLAGS),$(GOFLAGS)))
+# The compiler is faster if it collects less garbage.
+COMPILING := GOGC=400
 
-# Where this machine's keepalived is not 2.2.7, .ci/need puts that version here for the tests.
-export PATH := $(CACHE)/oracle:$(PATH)
+# .ci/need puts keepalived 2.2.7 into oracle if this machine has another version, and into tools what
+# it cannot install. Go's default location is not in the PATH that sudo sets.
+export PATH := $(CACHE)/oracle:$(PATH):$(CACHE)/tools/bin:/usr/local/go/bin
 
 LDFLAGS := -s -w -X main.version=$(VERSION)
 # What is packed carries the time of its commit.
 SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || echo 0)
 
 GOLANGCI := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.12.2
-LINTER ?= $(GO) run $(GOLANGCI)
+LINTER ?= .ci/linter $(GOLANGCI)
 # Statements of this commit are exempt from .ci/oneaction.
 STYLE_BASELINE := b355b802
 GOFUMPT  := mvdan.cc/gofumpt@v0.12.0
@@ -31,15 +38,19 @@ GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.10.0
 # Runs tests that need IPVS in the virtual machine.
 IN_GUEST := KEEPMESH_BIN=$(CURDIR)/$(BIN) $(GO) test -count=1 -timeout 40m -v -exec $(CURDIR)/bin/vmexec ./daemon/e2e/guest
 
+# The packages of earlier releases that the recipes upgrade from.
+OLDER_DEB := 99a53bb9
+EARLIER_DEBS := KEEPMESH_PREVIOUS_PACKAGE=$(CURDIR)/bin/debs/former.deb KEEPMESH_OLDER_PACKAGE=$(CURDIR)/bin/debs/$(OLDER_DEB).deb
+
 .DEFAULT_GOAL := help
-.PHONY: help build build32 package packages quick recipes platforms test unprivileged check format apidiff lint vuln fmt demo bench bench-vm fuzz arm soak cover clean
+.PHONY: help build build32 package packages generate recipes platforms test test-full older-releases unprivileged check format apidiff lint vuln fmt demo bench bench-vm fuzz arm soak cover clean
 
 help: ## print this list
-	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-8s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 build: ## bin/keepmesh, static
 	@.ci/need go
-	$(GO) build -ldflags "$(LDFLAGS)" -o $(BIN) ./cmd/keepmesh
+	$(COMPILING) $(GO) build -ldflags "$(LDFLAGS)" -o $(BIN) ./cmd/keepmesh
 
 package: ## dist/: only this host's package, a deb or an rpm
 	@.ci/need go
@@ -56,32 +67,34 @@ packages: ## dist/: packages for each of ARCH and FORMATS, and SHA256SUMS; the s
 		-arch $$(echo $(ARCH) | tr ' ' ,) -formats $$(echo $(FORMATS) | tr ' ' ,)
 	cd dist && sha256sum keepmesh[-_]* >SHA256SUMS
 
-quick: format ## the tests that need no root and no waiting; run them before each commit
+generate: ## rewrite every generated file
 	@.ci/need go
-	$(GO) test . ./cmd/... ./deploy ./reasoncode/... ./vrrp ./vrrp/packet ./daemon/status/... ./daemon/control/diagnose ./daemon/translate/... ./daemon/versions/...
-	$(GO) test -short ./vrrp/lease ./vrrp/veto ./vrrp/heir ./vrrp/timing ./daemon/core/grace ./vrrp/succession ./vrrp/lanprobe
-	$(GO) test ./vrrp/pair ./vrrp/dispute ./vrrp/vacancy ./vrrp/outdated ./daemon/core/conntable ./daemon/inforce ./daemon/control/push ./daemon/control/preemption
-	$(GO) test -run 'Error|MadeApart|FrozenHolder|ToAPair' ./daemon/guardian/node ./daemon/control ./daemon/control/cluster ./daemon/control/balance ./daemon/control/operator
-	$(GO) test -run 'Promote|FailedRun|AStop|Returning|Dispute|SlowCopy' ./vrrp/meshspeaker ./daemon/control/notify ./daemon/control/track ./daemon/control/connections
-	$(GO) test -skip 'Converges|Injected' ./daemon/core/mover ./daemon/control/cloud/traffic
-	$(GO) test -short -run '^TestSearch$$|Pair|Recovered|Holder|Successor|Priorities|Doubt|LosesTheMesh' ./daemon/sim
+	$(GO) generate ./...
 
 recipes: ## run the tutorial, the recipes and the Ansible role on systemd hosts in namespaces; needs root
 	@.ci/need recipes
 	$(MAKE) packages ARCH=$$($(GO) env GOHOSTARCH) FORMATS="deb oci"
-	.ci/debs bin/debs
-	KEEPMESH_PREVIOUS_PACKAGE=$(CURDIR)/bin/debs/former.deb KEEPMESH_PACKAGE=$$(ls $(CURDIR)/dist/*.deb) $(GO) test -count=1 -timeout 45m -v ./deploy/recipes $(RECIPEFLAGS)
+	.ci/debs bin/debs $(OLDER_DEB)
+	$(EARLIER_DEBS) KEEPMESH_PACKAGE=$$(ls $(CURDIR)/dist/*.deb) $(GO) test -count=1 -timeout 45m -v ./deploy/recipes $(RECIPEFLAGS)
 	$(GO) build -o bin/vmexec ./lab/vm/vmexec
 	KEEPMESH_RECIPES=1 KEEPMESH_VM_ACCEL=icount=1 $(IN_GUEST) -run TestRecipes $(RECIPEFLAGS)
 
 platforms: package ## Debian 11 and 13, their keepalived as a peer, SELinux, three kernels, and lintian; PLATFORMS=ROW selects; needs root
 	@.ci/need platforms
-	.ci/debs bin/debs
-	KEEPMESH_PREVIOUS_PACKAGE=$(CURDIR)/bin/debs/former.deb .ci/platforms $(PLATFORMS)
+	.ci/debs bin/debs $(OLDER_DEB)
+	$(EARLIER_DEBS) .ci/platforms $(PLATFORMS)
 
-test: build ## all lanes that this user can run; LANE=unit|netns|interop|vm runs one
-	@.ci/need test $(LANE)
-	.ci/test $(LANE)
+test: build ## the first tier: all packages, and some labs with the real binary; under ten minutes
+	@.ci/need test
+	.ci/test units smoke
+
+test-full: build ## the second tier: all other tests; PARTS=slow|race|labs|guests|systems selects
+	@.ci/need $(PARTS)
+	.ci/test $(PARTS)
+
+older-releases: build ## the labs with releases before the previous one; a part of soak
+	@.ci/need labs
+	.ci/test older-releases
 
 unprivileged: ## plain `go test ./...` as nobody, in a copy without git; needs root
 	.ci/unprivileged
@@ -93,16 +106,18 @@ format:
 
 build32:
 	@.ci/need go
-	GOARCH=arm $(GO) build -o /dev/null ./cmd/keepmesh
+	$(COMPILING) GOARCH=arm $(GO) build -o /dev/null ./cmd/keepmesh
 
 apidiff: ## compare the public Go API (see doc.go) with the previous release
-	previous=$$(.ci/released) && $(GO) -C .ci/apidiff run . "$$previous/src" "$(CURDIR)"
+	@.ci/need check
+	previous=$$(.ci/released --sources) && $(GO) -C .ci/apidiff run . "$$previous/src" "$(CURDIR)"
 
 # What golangci-lint 2.12 keeps names files by their full path, and is looked up without it:
 # checkouts that share its cache are told what is wrong in one that may be gone.
 lint: ## golangci-lint with this repository's settings, and one action per line in new code
-	GOLANGCI_LINT_CACHE=$(CACHE)/lint $(LINTER) run --allow-parallel-runners ./...
-	baseline=$$(.ci/released $(STYLE_BASELINE)) && $(GO) -C .ci/oneaction run . "$$baseline/src" "$(CURDIR)"
+	@.ci/need check
+	$(COMPILING) GOLANGCI_LINT_CACHE=$(CACHE)/lint $(LINTER) run --allow-parallel-runners ./...
+	baseline=$$(.ci/released --sources $(STYLE_BASELINE)) && $(GO) -C .ci/oneaction run . "$$baseline/src" "$(CURDIR)"
 
 vuln: ## known vulnerabilities in code that the binary can reach; needs the internet, so CI does not run it
 	$(GO) run $(GOVULNCHECK) ./cmd/keepmesh
@@ -110,17 +125,17 @@ vuln: ## known vulnerabilities in code that the binary can reach; needs the inte
 fmt: ## gofumpt over everything
 	$(GO) run $(GOFUMPT) -w $$(.ci/files '*.go')
 
-demo: build ## a failover and a blocked path to watch on this machine; the quick failover needs root
+demo: build ## a failover and a blocked path to watch on this machine; uses sudo where it can
 	@.ci/need demo
-	$(BIN) demo
+	@.ci/demo $(DEMOFLAGS)
 
 bench: build ## side by side with keepalived, ratios; JSON lines in bench.jsonl; BENCHFLAGS=-quick, -only NAME
-	@.ci/need test
+	@.ci/need labs
 	$(GO) run ./lab/bench -bin $(BIN) $(BENCHFLAGS)
 	KEEPMESH_BENCH=1 $(GO) test -count=1 -run TestAgainstKeepalived -v ./config
 
 bench-vm: build ## the ordinary events that need a virtual machine: bonds and VLANs; KEEPMESH_CASES=EXPRESSION selects
-	@.ci/need test vm
+	@.ci/need guests
 	$(GO) build -o bin/vmexec ./lab/vm/vmexec
 	KEEPMESH_BENCH=1 $(IN_GUEST) -timeout 90m -run TestOrdinaryEvents
 
@@ -139,12 +154,13 @@ arm: ## a failover with the gate on emulated arm64 and armhf machines; a part of
 # The environment with moto, an EC2 emulator.
 MOTO ?= $(CURDIR)/.cache/moto
 
-soak: ## search for two holders and for gaps in simulated clusters, for SOAK (default 1h), and trouble for real ones; the race detector everywhere; property tests with new seeds
-	@.ci/need test
+soak: ## search for two holders and for gaps in simulated clusters, for SOAK (default 1h), and trouble for real ones; the race detector everywhere; property tests with new seeds; older releases
+	@.ci/need labs guests
+	$(MAKE) older-releases
 	KEEPMESH_SOAK=$(or $(SOAK),1h) $(GO) test -count=1 -timeout 0 -run TestSoak -v ./daemon/sim
 	KEEPMESH_SOAK=$(or $(SOAK),1h) $(GO) test -count=1 -timeout 0 -run TestSoak -v ./mesh/tenure
 	KEEPMESH_SOAK=1 $(GO) test -count=1 -run TestFailoversUnderLoss -v ./daemon/sim
-	KEEPMESH_SOAK=$(or $(SOAK),1h) $(GO) test -count=1 -timeout 0 -parallel 3 -run TestMixedSpeedsAndReleases -v ./daemon/e2e
+	KEEPMESH_SOAK=$(or $(SOAK),1h) $(GO) test -count=1 -timeout 0 -parallel 3 -run TestMixedSpeedsAndAnOlderRelease -v ./daemon/e2e
 	KEEPMESH_SOAK=1 $(GO) test -count=1 -run TestSearch -v ./daemon/core/spread
 	KEEPMESH_SOAK=$(or $(SOAK),1h) $(GO) test -count=1 -timeout 0 -run 'TestClusterUnderRandomFaults|TestScriptsOfTwoNodesAreNeverBothMaster' -v ./daemon/e2e
 	KEEPMESH_SOAK=$(or $(SOAK),1h) $(GO) test -count=1 -timeout 0 -run 'TestPoolWithNopreempt|TestPoolInTrouble|TestSurvivorsOfAPoolAreNotAlone|TestReportedHolderMatchesARP|TestAdvisedCommandsHelp' -v ./daemon/e2e
@@ -164,10 +180,10 @@ soak: ## search for two holders and for gaps in simulated clusters, for SOAK (de
 	KEEPMESH_SOAK=20m KEEPMESH_VM_ACCEL=icount=1 $(IN_GUEST) -run TestDirectorsUnderRandomEvents
 	KEEPMESH_SOAK=1 $(GO) test -count=1 -run TestRateUnder -v ./daemon/control/connsync
 	$(MAKE) fuzz
-	CGO_ENABLED=1 .ci/test races
+	.ci/test race-all
 	RAPID_CHECKS=10000 $(GO) test -count=1 -timeout 0 $$(.ci/files '*_test.go' | xargs grep -l rapid.Check | sed 's|^|./|; s|/[^/]*$$||' | sort -u)
 
-cover: ## coverage of the unit lane, by package
+cover: ## coverage of plain go test, by package
 	$(GO) test -coverprofile=coverage.out $$($(GO) list ./... | grep -v /e2e) && $(GO) tool cover -func=coverage.out | tail -1
 
 clean: ## what building and testing left

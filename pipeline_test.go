@@ -5,133 +5,146 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
-
-	"github.com/keepmesh/keepmesh/lab/safety"
 )
 
-// failure is the output of go test for a package in which these tests fail with a message.
-func failure(pkg, message string, tests ...string) string {
-	var b strings.Builder
-	for _, name := range tests {
-		fmt.Fprintf(&b, "--- FAIL: %s (0.1s)\n    x_test.go:1: %s\n", name, message)
+// verbose returns the output of `go test -v` for a package. It fails if one of its tests does.
+func verbose(pkg string, tests ...string) string {
+	text := strings.Join(tests, "")
+	if strings.Contains(text, "--- FAIL") {
+		return text + "FAIL\nFAIL\t" + module + pkg + "\t1s\n"
 	}
-	return b.String() + "FAIL\nFAIL\t" + module + pkg + "\t1s\n"
+	return text + "PASS\nok  \t" + module + pkg + "\t1s\n"
 }
 
-// steady runs .ci/steady in dir against a fake go command, which prints first for the first
-// attempt and again for a retry. Calls with the same dir belong to one run.
-func steady(t *testing.T, dir, known, first, again string) (output string, passed bool) {
+// outcome returns the output of `go test -v` for one test. Each attribute is a key and a value.
+func outcome(result, test, message string, attributes ...string) string {
+	text := fmt.Sprintf("=== RUN   %s\n    x_test.go:1: %s\n", test, message)
+	for _, attribute := range attributes {
+		text += fmt.Sprintf("=== ATTR  %s %s\n", test, attribute)
+	}
+	return text + fmt.Sprintf("--- %s: %s (0.10s)\n", result, test)
+}
+
+// runParts runs .ci/test against a fake go command. Each `go test` prints the next of the outputs,
+// and the last one from then on.
+func runParts(t *testing.T, parts string, outputs ...string) (text string, passed bool) {
 	t.Helper()
-	write := func(name, text string) string {
-		name = filepath.Join(dir, name)
-		if err := os.WriteFile(name, []byte(text), 0o755); err != nil {
+	dir := t.TempDir()
+	files := map[string]string{"go": `#!/bin/sh
+[ "$1" = test ] || exit 0
+cd "$(dirname "$0")"
+next=$(ls output-* | head -n 1)
+text=$(cat "$next")
+[ "$(ls output-* | wc -l)" = 1 ] || rm "$next"
+printf '%s\n' "$text"
+case "$text" in *FAIL* | *exit*) exit 1 ;; esac
+`}
+	for n, output := range outputs {
+		files[fmt.Sprint("output-", n)] = output
+	}
+	for name, content := range files {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o755); err != nil {
 			t.Fatal(err)
 		}
-		return name
 	}
-	write("first", first)
-	write("again", again)
-	program := write("go", `#!/bin/sh
-case "$*" in
-*-parallel=4*) file=again ;;
-*) file=first ;;
-esac
-cat "$(dirname "$0")/$file"
-! grep -q FAIL "$(dirname "$0")/$file"
-`)
-	cmd := exec.Command(".ci/steady", "-count=1", "--", "./...")
-	cmd.Env = append(os.Environ(), "GO="+program, "UNSTEADY="+write("unsteady", known), "UNSTEADY_SEEN="+filepath.Join(dir, "seen"))
-	out, err := cmd.CombinedOutput()
-	return string(out), err == nil
+	// The output goes to a file, because the script's progress reporter would keep a pipe open.
+	cmd := exec.Command("sh", "-c", `.ci/test `+parts+` >"$0/printed" 2>&1`, dir)
+	cmd.Env = append(os.Environ(), "GO="+filepath.Join(dir, "go"), "KEEPMESH_LOGS="+dir, "GITHUB_STEP_SUMMARY=", "RUN=Test")
+	runErr := cmd.Run()
+	printed, err := os.ReadFile(filepath.Join(dir, "printed"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(printed), runErr == nil
 }
 
-const success = "ok  \t" + module + "mesh\t1s\n"
-
-// recorder keeps the message of a failure instead of failing the test.
-type recorder struct {
-	testing.TB
-	message string
-}
-
-func (r *recorder) Errorf(format string, args ...any) { r.message = fmt.Sprintf(format, args...) }
-
-func TestSteadyRetriesOnlyWhatLoadCanExplain(t *testing.T) {
-	t.Setenv("NO_RETRY", "")
-	late := failure("mesh", "too late", "TestA")
-	violation := &recorder{TB: t}
-	safety.Violated(violation, "two holders")
-	for _, c := range []struct {
-		name, known, first, again string
-		passes                    bool
-		says                      string
+func TestPipelineReportsEveryOutcome(t *testing.T) {
+	passing := verbose("mesh", outcome("PASS", "TestA", "chatter"))
+	for name, c := range map[string]struct {
+		outputs []string
+		passes  bool
+		says    string
 	}{
-		{"first time", "# mesh TestA\nmesh TestAB\n", late, success, true, "add this line to .ci/unsteady: mesh TestA\n"},
-		{"second time", "mesh TestA\n", late, success, false, "unsteady before"},
-		{"fails alone too", "", late, late, false, "again, alone"},
-		{"data race", "", "WARNING: DATA RACE\n" + late, success, false, "not retried"},
-		{"data race that fails no test", "", "WARNING: DATA RACE\n" + success, success, false, "not retried"},
-		{"safety violation", "", failure("mesh", violation.message, "TestA"), success, false, "not retried"},
-		{"simulated time", "", failure("daemon/sim", "seed 3", "TestA"), success, false, "simulated time"},
-		{"panic", "", "panic: x\n" + late, success, false, "did not run to its end"},
-		{"killed after a failure", "", strings.Replace(late, "FAIL\n", "signal: killed\n", 1), success, false, "did not run to its end"},
-		{"build error beside a failure", "", late + "FAIL\t" + module + "lvs [build failed]\nFAIL\n", success, false, "lvs did not run"},
-		{"three tests", "", late + failure("lvs", "too late", "TestB", "TestC"), success, true, "lvs TestC\n"},
-		{"four tests", "", late + failure("lvs", "too late", "TestB", "TestC", "TestD"), success, false, "at most 3"},
+		"all pass": {[]string{passing}, true, `2 passed, 0 failed, 0 skipped\n$`},
+		"a skip has its reason": {
+			[]string{verbose("lvs", outcome("SKIP", "TestB", "no IPVS"), outcome("SKIP", "TestC", "second tier: later")), passing},
+			true, `1 tests are left to .*\nNot run:\n  no IPVS\n +lvs TestB\n1 passed, 0 failed, 1 skipped`,
+		},
+		"a failure stops nothing": {
+			[]string{verbose("lvs", outcome("FAIL", "TestB", "got 1")), verbose("daemon/e2e", outcome("FAIL", "TestC", "got 2"))},
+			false, `(?s)got 1.*got 2.*Failed:\n  lvs TestB\n  daemon/e2e TestC\n0 passed, 2 failed`,
+		},
+		"the first tier repeats nothing": {
+			[]string{passing, verbose("daemon/e2e", outcome("FAIL", "TestC", "late", "stall 300 ms")), passing},
+			false, `Failed:\n  daemon/e2e TestC\n`,
+		},
+		"a panic":          {[]string{"=== RUN   TestB\npanic: oops\nFAIL\t" + module + "lvs\t1s\n", passing}, false, `(?s)panic: oops.*Failed:\n  lvs`},
+		"a build error":    {[]string{"# lvs\nlvs/a.go:1:2: undefined: x\nFAIL\t" + module + "lvs [build failed]\n", passing}, false, `undefined: x`},
+		"no test selected": {[]string{passing, verbose("daemon/e2e")}, false, `selected no test`},
+		"go itself fails":  {[]string{passing + "go: exit\n", passing}, false, `exited with 1`},
 	} {
-		t.Run(c.name, func(t *testing.T) {
-			if out, passed := steady(t, t.TempDir(), c.known, c.first, c.again); passed != c.passes || !strings.Contains(out, c.says) {
-				t.Errorf("passed: %t, want %t and %q:\n%s", passed, c.passes, c.says, out)
+		t.Run(name, func(t *testing.T) {
+			text, passed := runParts(t, "units smoke", c.outputs...)
+			if passed != c.passes || !regexp.MustCompile(c.says).MatchString(text) || strings.Contains(text, "chatter") {
+				t.Errorf("passed: %t, want %t and a match for %q, without the output of tests that pass:\n%s", passed, c.passes, c.says, text)
 			}
 		})
 	}
 }
 
-func TestReleaseRunRetriesNothing(t *testing.T) {
-	t.Setenv("NO_RETRY", "1")
-	if out, passed := steady(t, t.TempDir(), "", failure("mesh", "too late", "TestA"), success); passed {
-		t.Errorf("the run has passed, want a failure:\n%s", out)
+func TestLabIsRepeatedOnlyAfterAMeasuredStall(t *testing.T) {
+	const stall, violation = "stall 300 ms", "safety violated"
+	failure := func(attributes ...string) string {
+		return verbose("daemon/e2e", outcome("FAIL", "TestA", "late", attributes...))
+	}
+	// subtests returns two failed subtests, of which the first has measured a stall.
+	subtests := func(attributesOfSecond string) string {
+		return verbose("daemon/e2e", "=== RUN   TestA\n=== RUN   TestA/x\n=== ATTR  TestA/x "+stall+"\n=== RUN   TestA/y\n"+attributesOfSecond+
+			"--- FAIL: TestA (1s)\n    --- FAIL: TestA/x (1s)\n    --- FAIL: TestA/y (1s)\n")
+	}
+	success := verbose("daemon/e2e", outcome("PASS", "TestA", ""))
+	for name, c := range map[string]struct {
+		first, second   string
+		repeats, passes bool
+	}{
+		"a stall":                    {failure(stall), success, true, true},
+		"no stall":                   {failure(), success, false, false},
+		"two holders during a stall": {failure(violation, stall), success, false, false},
+		"a stall both times":         {failure(stall), failure(stall), true, false},
+		"a stall in each subtest":    {subtests("=== ATTR  TestA/y " + stall + "\n"), success, true, true},
+		"a stall in one subtest":     {subtests(""), success, false, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			text, passed := runParts(t, "peers", c.first, c.second, success)
+			repeated := strings.Contains(text, "Repeated:\n  daemon/e2e TestA: it failed while the machine stalled for 300 ms\n")
+			if passed != c.passes || repeated != c.repeats {
+				t.Errorf("passed: %t, repeated: %t; want %t and %t:\n%s", passed, repeated, c.passes, c.repeats, text)
+			}
+		})
 	}
 }
 
-func TestSteadyCountsRetriesOverTheWholeRun(t *testing.T) {
-	t.Setenv("NO_RETRY", "")
-	dir := t.TempDir()
-	for n := 1; n <= 4; n++ {
-		if out, passed := steady(t, dir, "", failure("mesh", "too late", fmt.Sprint("Test", n)), success); passed != (n <= 3) {
-			t.Errorf("call %d passed: %t\n%s", n, passed, out)
-		}
-	}
-}
-
-// A renamed test would silently drop out of the race run.
-func TestRacedTestsExist(t *testing.T) {
-	list, err := os.ReadFile(".ci/raced")
+// A renamed test would silently drop out of the first tier or the race run.
+func TestListedLabsExist(t *testing.T) {
+	list, err := os.ReadFile(".ci/labs")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name := range strings.Lines(string(list)) {
-		if name = strings.TrimSpace(name); strings.HasPrefix(name, "#") {
+	entry := regexp.MustCompile(`^(Test\w+) +(first|race|first race)\n$`)
+	for line := range strings.Lines(string(list)) {
+		if strings.HasPrefix(line, "#") {
 			continue
 		}
-		if err := exec.Command("grep", "-rqF", "func "+name+"(", "daemon/e2e").Run(); err != nil {
-			t.Errorf(".ci/raced lists %s, which is not in daemon/e2e: %v", name, err)
+		match := entry.FindStringSubmatch(line)
+		if match == nil {
+			t.Errorf(".ci/labs has the line %q, want a test and its tags", line)
+			continue
 		}
-	}
-}
-
-// A CI lane succeeds if and only if all its tests pass.
-func TestLaneFailsOnlyIfItsTestsFail(t *testing.T) {
-	for name, script := range map[string]string{"pass": "echo 'ok  example.org/p'", "fail": "exit 1", "do not exist": "echo 'ok  example.org/p [no tests to run]'"} {
-		program := filepath.Join(t.TempDir(), "go")
-		if err := os.WriteFile(program, []byte("#!/bin/sh\n[ \"$1\" = list ] && echo example.org/p && exit\n"+script+"\n"), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		cmd := exec.Command(".ci/test", "unit")
-		cmd.Env = append(os.Environ(), "GO="+program, "GITHUB_STEP_SUMMARY=")
-		if out, err := cmd.CombinedOutput(); (err == nil) != (name == "pass") {
-			t.Errorf("tests that %s: %v\n%s", name, err, out)
+		if err := exec.Command("grep", "-rqF", "func "+match[1]+"(", "daemon/e2e").Run(); err != nil {
+			t.Errorf(".ci/labs lists %s, which is not in daemon/e2e: %v", match[1], err)
 		}
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/keepmesh/keepmesh/lab/slow"
 )
 
 // sendFrame puts an Ethernet frame onto a host's first interface.
@@ -48,6 +50,7 @@ func advertFrame(ttl byte, damage func(vrrp []byte)) []byte {
 }
 
 func TestCaptureTellsGoodAdvertsFromBad(t *testing.T) {
+	slow.Test(t)
 	Require(t, Tcpdump, Tshark)
 	l := newTestLab(t, Options{})
 	a, b := lanHost(t, l, "a", 1), lanHost(t, l, "b", 2)
@@ -114,6 +117,7 @@ func TestCaptureTellsGoodAdvertsFromBad(t *testing.T) {
 }
 
 func TestCaptureRefusesABadFilterAndHandlesSilence(t *testing.T) {
+	slow.Test(t)
 	Require(t, Tcpdump)
 	l := newTestLab(t, Options{})
 	ctx := testContext(t, time.Minute)

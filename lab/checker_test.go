@@ -7,6 +7,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/keepmesh/keepmesh/lab/slow"
 )
 
 // keepalivedConf returns a typical configuration with one instance and the VIP.
@@ -71,8 +73,9 @@ func newTrio(t *testing.T) *trio {
 // inconclusive because the machine was too busy.
 func onTrio(t *testing.T, experiment func(x *trio) error) {
 	t.Helper()
+	slow.Test(t)
 	t.Parallel()
-	err := Repeat(3, func() error {
+	err := Repeat(3, t.Logf, func() error {
 		x := newTrio(t)
 		return errors.Join(experiment(x), x.lab.Close())
 	})

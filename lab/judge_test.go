@@ -34,8 +34,11 @@ func course(stretches ...string) Report {
 func TestJudge(t *testing.T) {
 	late := course("a 100")
 	late.MaxLateness = MaxProberLateness + 1
-	lossy := course("a+b 100")
+	lossy := course("- 100")
 	lossy.Lost = 1
+	disturbedPair := course("a+b 100")
+	disturbedPair.MaxLateness = late.MaxLateness
+	disturbedPair.Lost = 1
 	for name, c := range map[string]struct {
 		report  Report
 		bounds  Bounds
@@ -51,6 +54,7 @@ func TestJudge(t *testing.T) {
 		"absence does not matter":          {course("- 500", "a 1"), Bounds{MaxNoneMS: -1}, "acquit"},
 		"late prober":                      {late, Bounds{}, "unusable"},
 		"lost frames are not a conviction": {lossy, Bounds{}, "unusable"},
+		"no stall excuses two holders":     {disturbedPair, Bounds{}, "convict"},
 		"an empty report is not a pass":    {Report{}, Bounds{MaxDualMS: 9, MaxNoneMS: 9}, "unusable"},
 		"a window without any interval":    {course("a 100").Window(0, 1), Bounds{}, "unusable"},
 	} {
@@ -133,10 +137,10 @@ func TestInconclusiveExperimentsAreRepeated(t *testing.T) {
 		"busy, then a verdict":  {[]error{fmt.Errorf("x: %w", unusable), nil}, nil, 2},
 		"busy in every attempt": {[]error{unusable, unusable, unusable, nil}, unusable, 3},
 	} {
-		runs := 0
-		got := Repeat(3, func() error { runs++; return c.verdicts[runs-1] })
-		if !errors.Is(got, c.want) || runs != c.runs {
-			t.Errorf("%s: %v after %d runs", name, got, runs)
+		runs, reported := 0, 0
+		got := Repeat(3, func(string, ...any) { reported++ }, func() error { runs++; return c.verdicts[runs-1] })
+		if !errors.Is(got, c.want) || runs != c.runs || reported != runs-1 {
+			t.Errorf("%s: %v after %d runs and %d reported repetitions", name, got, runs, reported)
 		}
 	}
 }

@@ -44,11 +44,6 @@ func TestMain(m *testing.M) {
 			os.Exit(0)
 		}
 	}
-	Main()
-	if !slow.Requested() {
-		fmt.Println(slow.Advice)
-		return
-	}
 	os.Exit(RunTests(m))
 }
 
@@ -380,6 +375,7 @@ func TestRefusedUserNamespaceIsAnError(t *testing.T) {
 }
 
 func TestOrdinaryUserRunsALab(t *testing.T) {
+	slow.Test(t)
 	Require(t, Root, UserNS)
 	// A place that the user can read the program from.
 	dir := t.TempDir()

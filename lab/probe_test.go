@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/keepmesh/keepmesh/lab/slow"
 )
 
 // addVIP gives a host the address, without any announcement.
@@ -20,6 +22,7 @@ func addVIP(t *testing.T, h *Host) {
 }
 
 func TestProberSeesWhoHoldsAndWhoIsReached(t *testing.T) {
+	slow.Test(t)
 	Require(t, Nftables)
 	l := newTestLab(t, Options{})
 	client := lanHost(t, l, "client", 200)

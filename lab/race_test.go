@@ -6,10 +6,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/keepmesh/keepmesh/lab/slow"
 )
 
 // A data race in a program of a host fails the lab, even if nobody reads its output or exit code.
 func TestCloseReportsDataRaces(t *testing.T) {
+	slow.Test(t)
 	Require(t, Netns)
 	if _, err := exec.LookPath("cc"); err != nil && os.Getenv(RequireVariable) != "all" {
 		t.Skip("the race detector needs a C compiler")

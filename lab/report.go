@@ -159,30 +159,34 @@ type Unusable struct{ Reason string }
 func (u *Unusable) Error() string { return "the run is inconclusive: " + u.Reason }
 
 // Judge returns nil if a run is within the bounds, and *Conviction if it is not. It returns
-// *Unusable for an inconclusive run, since a late prober sees gaps that it caused itself.
+// *Unusable for an inconclusive run, since a late prober sees gaps that it caused itself. No prober
+// causes a second holder, so that is always a conviction.
 func Judge(r Report, b Bounds) error {
 	switch {
 	case r.Probes == 0 || len(r.Intervals) == 0:
 		return &Unusable{"no probe was sent"}
+	case r.DualMS > b.MaxDualMS:
+		return &Conviction{r, b}
 	case r.MaxLateness > MaxProberLateness:
 		return &Unusable{fmt.Sprintf("the prober was late by %d ms, at most %d are allowed",
 			r.MaxLateness.Milliseconds(), MaxProberLateness.Milliseconds())}
 	case r.Lost > 0:
 		return &Unusable{fmt.Sprintf("the sniffer lost %d frames", r.Lost)}
-	case r.DualMS > b.MaxDualMS || (b.MaxNoneMS >= 0 && r.NoneMS > b.MaxNoneMS):
+	case b.MaxNoneMS >= 0 && r.NoneMS > b.MaxNoneMS:
 		return &Conviction{r, b}
 	}
 	return nil
 }
 
-// Repeat runs an experiment up to tries times, as long as it returns *Unusable. It returns the last
-// result.
-func Repeat(tries int, experiment func() error) error {
+// Repeat runs an experiment up to tries times, as long as it returns *Unusable. It reports each
+// repetition with logf, and returns the last result.
+func Repeat(tries int, logf func(format string, args ...any), experiment func() error) error {
 	for {
 		err := experiment()
 		var unusable *Unusable
 		if tries--; tries <= 0 || !errors.As(err, &unusable) {
 			return err
 		}
+		logf("repeating the measurement, because %s", unusable.Reason)
 	}
 }

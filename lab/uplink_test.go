@@ -3,9 +3,12 @@ package lab
 import (
 	"testing"
 	"time"
+
+	"github.com/keepmesh/keepmesh/lab/slow"
 )
 
 func TestOutageOfAnUplinkSplitsTheSwitchesAndEndsByItself(t *testing.T) {
+	slow.Test(t)
 	const lasts = 5 * time.Second
 	Require(t, Nftables)
 	f := faultLab{newTestLab(t, Options{Name: "uplink", Switches: []string{"core", "rack"}}), map[string]*Host{}}

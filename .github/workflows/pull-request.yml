@@ -17,19 +17,23 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # Only `make test` installs the programs that tests need, so only there is a skip an error.
-        targets: [check quick, unprivileged, test HA_REQUIRE=all]
+        targets:
+          - test
+          - check
+          - test-full PARTS="slow race"
+          - test-full PARTS=labs
+          - test-full PARTS="guests systems"
     # The tests compare keepmesh with Debian 12's keepalived, and create namespaces.
     container:
       image: golang:bookworm
       options: --privileged --init
     env:
       GOTOOLCHAIN: auto
-      NO_RETRY: ${{ github.ref_type == 'tag' && '1' || '' }}
+      HA_REQUIRE: all
     steps:
       - uses: actions/checkout@v4
         with:
-          fetch-depth: 0 # the upgrade tests build earlier releases
+          fetch-depth: 0 # the upgrade tests build the previous release
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - name: Allow user namespaces, which Ubuntu's runners restrict
         run: |

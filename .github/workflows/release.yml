@@ -10,22 +10,28 @@ permissions:
 jobs:
   test:
     uses: ./.github/workflows/pull-request.yml
-  platforms:
+  more:
+    name: make ${{ matrix.target }}
     runs-on: ubuntu-latest
     timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix:
+        target: [platforms, older-releases]
     container:
       image: golang:bookworm
       options: --privileged --init
     env:
       GOTOOLCHAIN: auto
+      HA_REQUIRE: all
     steps:
       - uses: actions/checkout@v4
         with:
-          fetch-depth: 0 # one test starts from the previous release
+          fetch-depth: 0 # the tests build earlier releases
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: apt-get -qq update && make platforms
+      - run: apt-get -qq update && make ${{ matrix.target }}
   release:
-    needs: [test, platforms]
+    needs: [test, more]
     runs-on: ubuntu-latest
     steps:
       - uses: actions/checkout@v4

@@ -56,7 +56,7 @@ var cloudKinds = map[string]func(*testing.T, fleetOptions) *cloudFleet{
 // cloudFault is a fault of the fleet's holder, n1.
 type cloudFault struct {
 	name  string
-	quick string // the kind for which it is fast enough to run in every lane
+	quick string // the kind for which it is fast enough to run outside the soak
 	moves bool   // only where a provider moves the address
 	mesh  func(n int, text string) string
 	do    func(c *cloudFleet)

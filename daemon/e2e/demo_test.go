@@ -54,7 +54,7 @@ func asNobody(argv ...string) []string {
 func perform(t *testing.T, argv ...string) (string, error) {
 	t.Helper()
 	var out []byte
-	err := lab.Repeat(3, func() error {
+	err := lab.Repeat(3, t.Logf, func() error {
 		cmd := exec.CommandContext(t.Context(), argv[0], argv[1:]...)
 		cmd.Env = append(os.Environ(), "TMPDIR=/tmp")
 		cmd.Dir = "/"

@@ -80,7 +80,7 @@ func (s *short) ended(p *lab.Proc) {
 	s.t.Helper()
 	status, err := p.Wait(deadline(s.t, waitTimeout))
 	if err != nil || status.Code != 0 {
-		s.t.Errorf("the daemon exited with %v, %v:\n%s", status, err, p.Output())
+		s.t.Errorf("the daemon exited with %v, %v", status, err)
 	}
 	if got := s.addresses(s.h); !slices.Equal(got, []string{"eth0 10.9.0.1/24"}) {
 		s.t.Errorf("addresses are left: %v", got)
@@ -97,7 +97,7 @@ func (s *short) ended(p *lab.Proc) {
 		}
 	}
 	if err != nil || last["VI_1"] != "STOP" || last["G"] != "STOP" {
-		s.t.Errorf("the scripts received %q, %v\n%s", lines, err, p.Output())
+		s.t.Errorf("the scripts received %q, %v", lines, err)
 	}
 }
 

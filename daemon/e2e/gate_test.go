@@ -33,7 +33,7 @@ func TestAddressesOfAStoppedDaemonAreSilent(t *testing.T) {
 			if !c.plain {
 				f.joined()
 			}
-			if err := lab.Repeat(3, func() error { return f.stallAndCrash(f.node(1), !c.off) }); err != nil {
+			if err := lab.Repeat(3, t.Logf, func() error { return f.stallAndCrash(f.node(1), !c.off) }); err != nil {
 				t.Error(err)
 			}
 		})

@@ -6,15 +6,17 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
+	"strconv"
 	"testing"
 
 	"github.com/keepmesh/keepmesh/lab"
 	"github.com/keepmesh/keepmesh/lab/slow"
 )
 
-// labsAtOnce is how many labs run in parallel. The tests mostly wait for timers, so a lab uses
-// about a twentieth of a CPU.
-const labsAtOnce = "7"
+// labsPerCPU is how many labs run in parallel for each CPU. A lab uses about a fifth of a CPU, and
+// the rest is left for its bursts.
+const labsPerCPU = 2
 
 // binary is the path of the program under test.
 var binary string
@@ -32,7 +34,7 @@ func TestMain(m *testing.M) {
 	}
 	lab.Main()
 	if !slow.Requested() {
-		slow.PrintAdvice()
+		fmt.Println("the labs run in `make test` and `make test-full`, with KEEPMESH_SLOW=1, or by name with -run")
 		return
 	}
 	os.Exit(lab.RunTests(suite{m}))
@@ -43,7 +45,7 @@ func (s suite) Run() int {
 	chosen := false
 	flag.Visit(func(f *flag.Flag) { chosen = chosen || f.Name == "test.parallel" })
 	if !chosen {
-		if err := flag.Set("test.parallel", labsAtOnce); err != nil {
+		if err := flag.Set("test.parallel", strconv.Itoa(labsPerCPU*runtime.NumCPU())); err != nil {
 			panic(err) // the flag is the testing package's own
 		}
 	}

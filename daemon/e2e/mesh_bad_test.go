@@ -194,7 +194,7 @@ func TestMeshFailureAtStartup(t *testing.T) {
 		f.cluster(m, "have its mesh: "+c.name, func(s *statusOf) bool { return s.Quorum.Have })
 		f.alone(from, "n1", f.down(1)) // the address was not affected
 		if strings.Contains(p.Output(), "goroutine ") {
-			t.Errorf("%s: a panic\n%s", c.name, p.Output())
+			t.Errorf("%s: a panic", c.name)
 		}
 		f.stop(p)
 	}

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/lab"
-	"github.com/keepmesh/keepmesh/lab/safety"
 )
 
 // Three nodes find each other by their seed lists and form one cluster. A value written on one node
@@ -63,7 +62,7 @@ func (f *fleet) reads(m *member, key, want string) {
 	if code, text = f.cli(m, "cluster", "get", "--linearizable", key); code != 0 {
 		f.t.Errorf("the linearizable read on %s exits with %d: %q", m.Name(), code, text)
 	} else if text != want+"\n" {
-		safety.Violated(f.t, "the linearizable read on %s returns %q, want %q", m.Name(), text, want)
+		violated(f.t, "the linearizable read on %s returns %q, want %q", m.Name(), text, want)
 	}
 }
 

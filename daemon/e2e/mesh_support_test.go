@@ -17,7 +17,6 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/lab"
-	"github.com/keepmesh/keepmesh/lab/safety"
 )
 
 // What every fleet has in common.
@@ -504,7 +503,7 @@ func (f *fleet) alone(since time.Duration, host string, atLeast time.Duration) {
 	}
 	for _, a := range f.between(since, to, "", fleetVRID) {
 		if a.Host != host {
-			safety.Violated(f.t, "while %s was to hold, %s advertised priority %d", host, a.Host, a.Priority)
+			violated(f.t, "while %s was to hold, %s advertised priority %d", host, a.Host, a.Priority)
 			break
 		}
 	}

@@ -52,7 +52,7 @@ func TestOrdinaryEventsCostNoMoreThanWithKeepalived(t *testing.T) {
 			switch {
 			case len(problems) == 0:
 			case disturbed && round < rounds:
-				t.Logf("%s is repeated, because the machine disturbed it:\n%s", row.Case, strings.Join(problems, "\n"))
+				t.Logf("repeating the measurement, because the machine stalled in %s:\n%s", row.Case, strings.Join(problems, "\n"))
 				cases = append(cases, row.Case)
 			default:
 				t.Errorf("%s:\n%s", row.Case, strings.Join(problems, "\n"))
@@ -62,13 +62,14 @@ func TestOrdinaryEventsCostNoMoreThanWithKeepalived(t *testing.T) {
 }
 
 // countProblems describes what is wrong with a row's counts. It also reports whether each of the
-// problems comes from a sample that stalled or has no outcome.
+// problems comes from a sample in which the machine stalled.
 func countProblems(row compare.Row, maxMoves int) (problems []string, disturbed bool) {
 	disturbed = true
 	for _, system := range compare.Systems() {
 		result := row.Results[system]
 		if result.Err != nil {
 			problems = append(problems, fmt.Sprintf("%s: %v", system, result.Err))
+			disturbed = disturbed && result.Stalled()
 			continue
 		}
 		if system == compare.Keepalived {

@@ -16,7 +16,6 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/versions"
 	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/lab"
-	"github.com/keepmesh/keepmesh/lab/safety"
 )
 
 // pairOverlapper plays rounds of operations and faults on a pair under availability.
@@ -158,7 +157,7 @@ func (o *pairOverlapper) checkNothingLost(h *versions.Head) {
 	for _, x := range o.attempts {
 		isKept := func(e versions.Entry) bool { return e.Comment == strconv.Itoa(x.number) && e.Outcome == versions.Kept }
 		if x.acknowledged && (x.number > newest || !slices.ContainsFunc(h.History, isKept)) {
-			safety.Violated(o.t, "the acknowledged push %d from %s is lost: %+v", x.number, x.node.Name(), *h)
+			violated(o.t, "the acknowledged push %d from %s is lost: %+v", x.number, x.node.Name(), *h)
 		}
 	}
 	o.attempts = nil

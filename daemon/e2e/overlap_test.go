@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/lab"
-	"github.com/keepmesh/keepmesh/lab/safety"
 )
 
 // operation is one thing that an operator does during a round of overlapping operations.
@@ -192,7 +191,7 @@ func (o *overlapper) round(holder string) string {
 	})
 	notes := o.notes()
 	if _, overlap := primaries(notes); overlap > scriptJitter {
-		safety.Violated(o.t, "the scripts of two nodes were MASTER for %v: %v", overlap, notes[notesBefore:])
+		violated(o.t, "the scripts of two nodes were MASTER for %v: %v", overlap, notes[notesBefore:])
 	}
 	notified := slices.ContainsFunc(notes[notesBefore:], func(n note) bool { return n.node == holder || n.state == "MASTER" })
 	if !mayMove && (next != holder || notified || report.NoneMS > 50) {

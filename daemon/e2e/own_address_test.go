@@ -31,7 +31,7 @@ func ownAddress(t *testing.T) (f *fleet, m *member) {
 // each time, because its respawn backoff grows with each crash.
 func (f *fleet) onlyFirst(m *member, what string, do func()) {
 	f.t.Helper()
-	if err := lab.Repeat(3, func() error {
+	if err := lab.Repeat(3, f.t.Logf, func() error {
 		if m.running() {
 			f.stop(m.proc)
 		}

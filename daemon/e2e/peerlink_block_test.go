@@ -44,7 +44,7 @@ func TestPeerLinkKeepsOneHolderWhileProtocol112IsBlocked(t *testing.T) {
 	verdicts := make([]error, len(subjects))
 	// The subjects run concurrently, so that they see the same machine load. A run in which a
 	// prober was late is inconclusive and is repeated.
-	err := lab.Repeat(4, func() error {
+	err := lab.Repeat(4, t.Logf, func() error {
 		var wg sync.WaitGroup
 		for n, s := range subjects {
 			wg.Go(func() {
@@ -187,7 +187,7 @@ func TestPeerLinkTakesOverAndPreemptsWhileProtocol112IsBlocked(t *testing.T) {
 	block := f.drop(lab.ProtoVRRP)
 	f.verdict(f.node(2), "vetoed")
 	f.verdict(f.node(3), "vetoed")
-	err := lab.Repeat(4, func() error {
+	err := lab.Repeat(4, t.Logf, func() error {
 		p := f.prober()
 		f.pass(f.interval())
 		died := f.powerOff(f.node(1))

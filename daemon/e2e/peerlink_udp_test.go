@@ -57,7 +57,7 @@ func TestUDPCarriesAdvertsWhereProtocol112IsDropped(t *testing.T) {
 				f.run(f.Switch(), "nft", fmt.Sprintf("table bridge only { chain c { type filter hook forward priority 0; "+
 					"udp dport 7947 drop; udp dport %s counter; }; }", strings.TrimSpace(port)))
 			}
-			err := lab.Repeat(4, func() error {
+			err := lab.Repeat(4, t.Logf, func() error {
 				p := f.prober()
 				f.pass(f.down(3))
 				f.powerOff(f.node(1))

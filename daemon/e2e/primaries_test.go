@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/lab"
-	"github.com/keepmesh/keepmesh/lab/safety"
 )
 
 const (
@@ -149,7 +148,7 @@ func TestScriptsOfTwoNodesAreNeverBothMaster(t *testing.T) {
 					f.joined()
 					f.pass(time.Second + rand.N(500*time.Millisecond)) // the lease is short again
 					if _, overlap := primaries(f.notes()); overlap > scriptJitter {
-						safety.Violated(t, "%s: the scripts of two nodes were MASTER for %v: %v", name, overlap, f.notes())
+						violated(t, "%s: the scripts of two nodes were MASTER for %v: %v", name, overlap, f.notes())
 						return
 					}
 				}

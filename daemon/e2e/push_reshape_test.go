@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/lab"
-	"github.com/keepmesh/keepmesh/lab/safety"
 )
 
 // shaped returns an instance for all nodes of a fleet, of which n1 is the best.
@@ -123,7 +122,7 @@ func TestRemovedHolderIsDemotedFirst(t *testing.T) {
 			}
 		}
 		if _, overlap := primaries(append([]note{{node: "n1", state: "MASTER", at: notes[before].at}}, notes[before:]...)); overlap > scriptJitter {
-			safety.Violated(t, "%s: two primaries for %s: %v", c.name, overlap, notes[before:])
+			violated(t, "%s: two primaries for %s: %v", c.name, overlap, notes[before:])
 		}
 	}
 }

@@ -101,7 +101,7 @@ func (h *history) judge(t *testing.T) {
 		t.Errorf("%d accesses, %d of them writes, are too few", len(h.ops), writes)
 	}
 	if result := porcupine.CheckOperationsTimeout(register, h.ops, time.Minute); result != porcupine.Ok {
-		t.Errorf("the linearizability check returned %s, want %s: %+v", result, porcupine.Ok, h.ops)
+		violated(t, "the linearizability check returned %s, want %s: %+v", result, porcupine.Ok, h.ops)
 	}
 	end := int64(time.Since(h.began))
 	stale := append(h.ops, porcupine.Operation{ClientId: 9, Input: access{}, Call: end, Output: "", Return: end + 1})

@@ -2,16 +2,24 @@ package e2e
 
 import (
 	"errors"
+	"testing"
 
 	"github.com/keepmesh/keepmesh/lab"
-	"github.com/keepmesh/keepmesh/lab/safety"
 )
+
+// violated fails a test for a broken safety property, such as two holders. No stall of the machine
+// excuses that, so the attribute keeps .ci/test from repeating the test.
+func violated(t *testing.T, format string, args ...any) {
+	t.Helper()
+	t.Attr("safety", "violated")
+	t.Errorf(format, args...)
+}
 
 // singleHolder reports a safety violation if several hosts held the address for more than maxMS.
 func (w *world) singleHolder(r lab.Report, maxMS int) {
 	w.t.Helper()
 	if r.DualMS > maxMS {
-		safety.Violated(w.t, "two holders for %d ms (at most %d ms):\n%s", r.DualMS, maxMS, r)
+		violated(w.t, "two holders for %d ms (at most %d ms):\n%s", r.DualMS, maxMS, r)
 	}
 }
 
@@ -29,6 +37,6 @@ func (w *world) judge(r lab.Report, b lab.Bounds) error {
 func (w *world) noExtraHolder(vip string, got, want []string) {
 	w.t.Helper()
 	if len(got) > max(len(want), 1) {
-		safety.Violated(w.t, "%s is held by %v at once, want %v", vip, got, want)
+		violated(w.t, "%s is held by %v at once, want %v", vip, got, want)
 	}
 }

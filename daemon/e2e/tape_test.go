@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/lab"
+	"github.com/keepmesh/keepmesh/lab/testlog"
 )
 
 // heard is one advert on the tape.
@@ -50,7 +51,7 @@ func newTape(t *testing.T, l *lab.Lab) *tape {
 			t.Errorf("the tape has lost %d frames, %v", drops, err)
 		}
 		if t.Failed() {
-			t.Logf("the adverts of this lab:\n%s", strings.Join(p.sequence(0, 0), "\n"))
+			t.Logf("the adverts of this lab: %s", testlog.Excerpt(t, "adverts", strings.Join(p.sequence(0, 0), "\n")))
 		}
 	})
 	return p

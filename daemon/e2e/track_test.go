@@ -92,7 +92,7 @@ func TestTrackerWeightsMatchKeepalived(t *testing.T) {
 			w.write(a, "/etc/two", 0o644, "0\n")
 			body := "track_script {\n        plus\n        minus\n        plusrev\n        minusrev\n    }\n    track_file {\n        one\n        two\n    }\n" +
 				"    track_interface {\n        eth1 weight 5\n    }\n    track_process {\n        napper\n    }"
-			p := programs[program](w, a, fmt.Sprintf(trackedConf, scripts)+
+			programs[program](w, a, fmt.Sprintf(trackedConf, scripts)+
 				quick("VI_1", 51, 100, body, "10.9.0.100/24")+
 				quick("VI_2", 52, 100, "track_script {\n        zero\n    }", "10.9.0.102/24")+
 				quick("VI_3", 53, 100, "track_script {\n        zerorev\n    }", "10.9.0.103/24")+
@@ -164,7 +164,7 @@ func TestTrackerWeightsMatchKeepalived(t *testing.T) {
 				w.holds(x.vip, "n1")
 			}
 			if got := w.sequence(0, 52); len(got) == 0 || !strings.HasPrefix(got[0], "n1 100") {
-				t.Errorf("the adverts of VI_2 are %v\n%s", got, p.Output())
+				t.Errorf("the adverts of VI_2 are %v", got)
 			}
 		})
 	}

@@ -250,7 +250,7 @@ func TestOldUnicastChecksumOfKeepalivedIsAdopted(t *testing.T) {
 			}
 			w.quiet(q)
 			if strings.Contains(p.Output(), "refused") {
-				t.Errorf("an advert was refused:\n%s", p.Output())
+				t.Error("an advert was refused")
 			}
 		})
 	}

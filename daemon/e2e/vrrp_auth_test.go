@@ -143,7 +143,7 @@ func TestHMACKeysRotateWithoutATransition(t *testing.T) {
 	w.advertisesAlone(t, begin, lab.Now(), "n1", 51)
 	for _, x := range []*lab.Proc{p, q} {
 		if strings.Contains(x.Output(), "refused") {
-			t.Errorf("an advert was refused:\n%s", x.Output())
+			t.Error("an advert was refused")
 		}
 	}
 	// An instance that loses its key cannot sign, and must neither send nor accept adverts.

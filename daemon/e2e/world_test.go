@@ -15,6 +15,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/lab"
+	"github.com/keepmesh/keepmesh/lab/testlog"
 )
 
 // waitTimeout is the timeout for awaited events. It asserts only that the event happens, not how fast.
@@ -31,13 +32,14 @@ type world struct {
 func newWorld(t *testing.T, switches ...string) *world {
 	t.Helper()
 	lab.Require(t, lab.Netns)
+	noteStalls(t)
 	l, err := lab.New(deadline(t, time.Minute), lab.Options{Name: "e2e", Switches: switches})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if err := l.Close(); err != nil {
-			t.Error(err)
+		if err := l.Close(); err != nil { // it reports the daemons' data races
+			violated(t, "%v", err)
 		}
 	})
 	return &world{Lab: l, tape: newTape(t, l), t: t}
@@ -87,7 +89,7 @@ func (w *world) started(h *lab.Host, p *lab.Proc, err error) *lab.Proc {
 	}
 	w.t.Cleanup(func() {
 		if w.t.Failed() {
-			w.t.Logf("output of %s:\n%s", h.Name(), p.Output())
+			w.t.Logf("output of %s: %s", h.Name(), testlog.Excerpt(w.t, h.Name(), p.Output()))
 		}
 	})
 	return p
@@ -220,7 +222,7 @@ func (w *world) eventually(what string, ok func() bool, last func() string) {
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():
-			w.t.Fatalf("timed out waiting for %s; last seen: %s", what, last())
+			w.t.Fatalf("timed out waiting for %s; last seen: %s", what, testlog.Excerpt(w.t, "last-seen", last()))
 		}
 	}
 }

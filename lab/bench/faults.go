@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"log"
 	"maps"
 	"net/netip"
 	"slices"
@@ -104,7 +105,7 @@ type between func(ctx context.Context, y *system, client *lab.Host) (end func())
 
 // troubled injects a fault into a new system, and retries if the prober itself was late.
 func (b *bench) troubled(ctx context.Context, name string, s setup, t trouble, way between) (r lab.Report) {
-	check(lab.Repeat(3, func() error {
+	check(lab.Repeat(3, log.Printf, func() error {
 		return attempt(func() {
 			within(ctx, 2*time.Minute, func(ctx context.Context) {
 				b.with(ctx, name, s, []int{150, 100, 50}, func(y *system) { r = y.observeFault(ctx, t, way) })

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/keepmesh/keepmesh/lab/testnet"
+
+	"github.com/keepmesh/keepmesh/lab/slow"
 )
 
 // region is a subnet with two interfaces.
@@ -28,6 +30,7 @@ type call []any
 // botocore's service model validates the mock: the mock accepts its requests, and it parses the
 // mock's replies as expected.
 func TestBotocoreAcceptsTheEC2Mock(t *testing.T) {
+	slow.Test(t)
 	if !testnet.Alone(t) {
 		return
 	}

@@ -10,10 +10,13 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/lab/testnet"
+
+	"github.com/keepmesh/keepmesh/lab/slow"
 )
 
 // Hetzner's own clients validate the mock.
 func TestHetznersClientsAcceptTheMock(t *testing.T) {
+	slow.Test(t)
 	if !testnet.Alone(t) {
 		return
 	}

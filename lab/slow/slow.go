@@ -1,17 +1,17 @@
-// Package slow keeps long tests out of a plain `go test ./...`.
+// Package slow marks the tests of the second tier, which `make test` and a plain `go test ./...` leave
+// out. A test belongs there if it is long, bounds a real duration, compiles a program, or needs a
+// large package.
 package slow
 
 import (
 	"flag"
-	"fmt"
 	"os"
 	"slices"
-	"syscall"
 	"testing"
 )
 
 // Advice says how to run the tests that were left out.
-const Advice = "slow tests are left out; run them with `make test`, with KEEPMESH_SLOW=1, or by name with -run"
+const Advice = "second tier: run it with `make test-full`, with KEEPMESH_SLOW=1, or by name with -run"
 
 // Requested reports whether the slow tests should run.
 func Requested() bool {
@@ -19,8 +19,7 @@ func Requested() bool {
 		flag.Parse()
 	}
 	isSelected := func(name string) bool { return flag.Lookup(name).Value.String() != "" }
-	isRequired := os.Getenv("KEEPMESH_SLOW") != "" || os.Getenv("HA_REQUIRE") == "all"
-	return isRequired || slices.ContainsFunc([]string{"test.run", "test.list", "test.bench", "test.fuzz"}, isSelected)
+	return os.Getenv("KEEPMESH_SLOW") != "" || slices.ContainsFunc([]string{"test.run", "test.list", "test.bench", "test.fuzz"}, isSelected)
 }
 
 // Test skips a test unless the slow tests are requested.
@@ -29,18 +28,4 @@ func Test(t testing.TB) {
 	if !Requested() {
 		t.Skip(Advice)
 	}
-}
-
-// PrintAdvice prints Advice. The go command hides the output of a package that passes, so the text
-// goes to that command's own standard error if it is a terminal or a pipe.
-func PrintAdvice() {
-	out := os.Stdout
-	path := fmt.Sprintf("/proc/%d/fd/2", os.Getppid())
-	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
-		if parent, err := os.OpenFile(path, os.O_WRONLY|syscall.O_NONBLOCK|syscall.O_NOCTTY, 0); err == nil {
-			defer parent.Close()
-			out = parent
-		}
-	}
-	fmt.Fprintln(out, Advice)
 }

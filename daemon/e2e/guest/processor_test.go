@@ -33,7 +33,7 @@ const processorVIP = "10.1.0.100"
 // this test on other processors. A pair's holder first freezes, and later dies.
 func TestFailoverOnThisProcessor(t *testing.T) {
 	if runtime.GOARCH == "amd64" && os.Getenv("KEEPMESH_SOAK") == "" {
-		t.Skip("the netns lane covers amd64")
+		t.Skip("make arm runs this; the labs cover amd64")
 	}
 	t.Logf("%s with pages of %d bytes, in %d", runtime.GOARCH, os.Getpagesize(), time.Now().Year())
 	f := newFarmWith(t, lab.Netns)

@@ -1,0 +1,128 @@
+# Condenses the output of `go test -v`. It prints a line for each package, and the output of each
+# failed test. With each_test=1 it also prints a line for each test that passes.
+#
+# It appends one record with tab-separated fields to the file $results for each outcome:
+#
+#   pass    PACKAGE TEST
+#   skip    PACKAGE TEST REASON
+#   fail    PACKAGE TEST STALL   STALL is set if the test may be repeated
+#   broken  PACKAGE              it did not build, or did not run to its end
+#   repeat  PACKAGE TEST TEXT    the test has repeated a measurement by itself
+
+function say(line) {
+	print line
+	fflush()
+}
+
+function top_level(test) {
+	sub(/\/.*/, "", test)
+	return test
+}
+
+function record(kind, test, detail) {
+	kinds[++records] = kind
+	tests[records] = test
+	details[records] = detail
+}
+
+function last_message(test,    text) {
+	text = message[test]
+	sub(/^ *[^ ]+\.go:[0-9]+: /, "", text)
+	gsub(/\t/, " ", text)
+	return text
+}
+
+# Returns the stall that a test or one of its parents has measured.
+function stall_of(test) {
+	while (!(test in stall) && sub(/\/[^\/]*$/, "", test)) {}
+	return (test in stall) ? stall[test] : ""
+}
+
+# Returns a stall if each failure below a top-level test has one, and none has violated safety.
+function excuse(top,    test, found) {
+	if (top in violated) return ""
+	for (test in failed) {
+		if (top_level(test) != top || (test in has_failed_child)) continue
+		found = stall_of(test)
+		if (found == "") return ""
+	}
+	return found
+}
+
+function end_test(outcome, test, line,    parent) {
+	if (outcome == "SKIP") {
+		record("skip", test, last_message(test))
+	} else if (outcome == "FAIL") {
+		failed[test] = 1
+		parent = test
+		while (sub(/\/[^\/]*$/, "", parent)) has_failed_child[parent] = 1
+		if (test == top_level(test)) record("fail", test)
+		printf "%s\n%s", line, output[test]
+		fflush()
+	} else if (test == top_level(test)) {
+		record("pass", test)
+		if (each_test) say("ok  \t" test " " $4)
+	}
+	delete output[test]
+}
+
+function end_package(package, is_ok,    n, failures) {
+	for (n = 1; n <= records; n++) {
+		if (kinds[n] == "fail") {
+			failures++
+			details[n] = excuse(tests[n])
+		}
+		print kinds[n] "\t" package "\t" tests[n] "\t" details[n] >>results
+	}
+	if (!is_ok && (crashed || !finished || !failures)) {
+		printf "%s%s", output[current], outside
+		print "broken\t" package >>results
+	}
+	records = crashed = finished = 0
+	current = outside = ""
+	split("", output)
+	split("", message)
+	split("", failed)
+	split("", has_failed_child)
+	split("", stall)
+	split("", violated)
+}
+
+{ sub(/\r$/, "") } # a guest's console
+
+/^(ok  |FAIL|\?   )\t/ {
+	end_package($2, $1 != "FAIL")
+	if ($1 != "?") say($0)
+	next
+}
+/^(panic|fatal error): / { crashed = 1 }
+crashed {
+	if (crashed++ <= 60) say($0)
+	next
+}
+/^=== (RUN|CONT|NAME) / { current = $3; next }
+/^=== PAUSE / { next }
+/^=== ATTR / {
+	if ($4 == "stall") stall[$3] = $5 " " $6
+	if ($4 == "safety") violated[top_level($3)] = 1
+	next
+}
+# The results of subtests follow that of their top-level test. Elsewhere an indented one is quoted text.
+/^--- (PASS|FAIL|SKIP): / || (current == "" && /^ +--- (PASS|FAIL|SKIP): /) {
+	end_test(substr($2, 1, 4), $3, $0)
+	current = ""
+	next
+}
+/^(PASS|FAIL)$/ { finished = 1; next }
+current == "" {
+	# The compiler's errors arrive before any result.
+	if (/^# / || /^[^ ]+\.go:[0-9]+/ || /^go: /) say($0)
+	else outside = outside $0 "\n"
+	next
+}
+{
+	output[current] = output[current] $0 "\n"
+	if (/^ *[^ ]+\.go:[0-9]+: /) message[current] = $0
+	if (/^ *[^ ]+\.go:[0-9]+: repeating the measurement/) record("repeat", current, last_message(current))
+}
+END { printf "%s%s", output[current], outside }

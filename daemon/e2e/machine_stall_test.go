@@ -1,0 +1,128 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/keepmesh/keepmesh/lab"
+)
+
+// stallPoll is how often the machine is checked for a stall.
+const stallPoll = 20 * time.Millisecond
+
+// machineStall is a period of more than lab.MaxProberLateness in which this process or a processor
+// did not run.
+type machineStall struct {
+	end    time.Duration // on the lab's clock
+	length time.Duration
+}
+
+// stallMonitor records the stalls of this machine.
+type stallMonitor struct {
+	mu     sync.Mutex
+	stalls []machineStall
+}
+
+// machineStalls returns the monitor, which runs from the first call until the process exits.
+var machineStalls = sync.OnceValue(func() *stallMonitor {
+	m := &stallMonitor{}
+	go m.run()
+	return m
+})
+
+func (m *stallMonitor) run() {
+	last := lab.Now()
+	lastStolen := readStolenTimes()
+	for {
+		time.Sleep(stallPoll)
+		now := lab.Now()
+		stolen := readStolenTimes()
+		m.record(now, max(now-last-stallPoll, largestIncrease(lastStolen, stolen)))
+		last, lastStolen = now, stolen
+	}
+}
+
+// record notes a delay that has just ended, if it is long enough to count as a stall.
+func (m *stallMonitor) record(now, delay time.Duration) {
+	if delay <= lab.MaxProberLateness {
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.stalls = append(m.stalls, machineStall{end: now, length: delay})
+}
+
+// longestSince returns the longest stall that ended after the given time, or 0.
+func (m *stallMonitor) longestSince(begin time.Duration) (longest time.Duration) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, s := range m.stalls {
+		if s.end > begin {
+			longest = max(longest, s.length)
+		}
+	}
+	return longest
+}
+
+// noteStalls gives a test that fails an attribute with the machine's longest stall from now on.
+// `make test-full` repeats only such a test.
+func noteStalls(t *testing.T) {
+	monitor, begin := machineStalls(), lab.Now()
+	t.Cleanup(func() {
+		if stall := monitor.longestSince(begin); t.Failed() && stall > 0 {
+			t.Attr("stall", fmt.Sprintf("%d ms", stall.Milliseconds()))
+		}
+	})
+}
+
+func readStolenTimes() []time.Duration {
+	text, _ := os.ReadFile("/proc/stat") // without it, only the delays of this process count
+	return stolenTimes(string(text))
+}
+
+// stolenTimes returns how long a hypervisor has withheld each processor, from the text of /proc/stat.
+func stolenTimes(stat string) (times []time.Duration) {
+	const stealField = 8
+	const tick = 10 * time.Millisecond
+	for line := range strings.Lines(stat) {
+		if !strings.HasPrefix(line, "cpu") {
+			break
+		}
+		fields := strings.Fields(line)
+		if fields[0] == "cpu" || len(fields) <= stealField {
+			continue
+		}
+		ticks, _ := strconv.ParseInt(fields[stealField], 10, 64) // the kernel writes a number
+		times = append(times, time.Duration(ticks)*tick)
+	}
+	return times
+}
+
+func largestIncrease(before, after []time.Duration) (largest time.Duration) {
+	for n := range min(len(before), len(after)) {
+		largest = max(largest, after[n]-before[n])
+	}
+	return largest
+}
+
+func TestOnlyLongAndRecentDelaysAreStalls(t *testing.T) {
+	before := stolenTimes("cpu  9 0 9 9 0 0 0 30 0 0\ncpu0 9 0 9 9 0 0 0 10 0 0\ncpu1 9 0 9 9 0 0 0 20 0 0\nintr 1 2 3 4 5 6 7 8 9\n")
+	if want := []time.Duration{100 * time.Millisecond, 200 * time.Millisecond}; !slices.Equal(before, want) {
+		t.Fatalf("got the stolen times %v, want %v", before, want)
+	}
+	var m stallMonitor
+	m.record(1*time.Second, time.Second)
+	m.record(3*time.Second, largestIncrease(before, []time.Duration{110 * time.Millisecond, 350 * time.Millisecond}))
+	m.record(5*time.Second, lab.MaxProberLateness)
+	for begin, want := range map[time.Duration]time.Duration{0: time.Second, 2 * time.Second: 150 * time.Millisecond, 4 * time.Second: 0} {
+		if got := m.longestSince(begin); got != want {
+			t.Errorf("got a stall of %s since %s, want %s", got, begin, want)
+		}
+	}
+}
