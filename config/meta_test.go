@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/keepmesh/keepmesh/lab/slow"
 )
 
 // emails loads a notification_email block and returns its words, which show the effect of the
@@ -163,6 +165,9 @@ func TestRunawayTextsEndInAnError(t *testing.T) {
 		{"long line", bundleOf(strings.Repeat("x", 10<<20)), "line of 10485760 bytes ignored"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
+			if strings.Contains(c.name, "sequence") {
+				slow.Test(t) // each expands to the limit first
+			}
 			_, problems := Load(c.src, bench())
 			if got := problemLines(problems); !strings.Contains(got, c.want) {
 				t.Errorf("want a problem with %q, got\n%.2000s", c.want, got)

@@ -11,9 +11,10 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
+	"github.com/keepmesh/keepmesh/lab/slow"
 )
 
-var seeds = flag.Uint64("seeds", 1500, "how many orders of events to search")
+var seeds = flag.Uint64("seeds", 0, "how many orders of events to search instead of the default")
 var seed = flag.Uint64("seed", 0, "run only this seed and print its trace")
 
 // sim is an in-memory cluster: nodes with their journals, a log, changing leaders, and delayed or
@@ -370,8 +371,8 @@ func TestAnyOrderOfEvents(t *testing.T) {
 		t.Log(strings.Join(run(t, *seed), "\n"))
 		return
 	}
-	kept := 0
-	for n := uint64(1); n <= *seeds; n++ {
+	kept, count := 0, seedCount()
+	for n := uint64(1); n <= count; n++ {
 		t.Run(fmt.Sprintf("seed=%d", n), func(t *testing.T) {
 			trace := run(t, n)
 			if strings.HasSuffix(trace[len(trace)-1], fmt.Sprintf("version %d on all", newVersion)) {
@@ -382,8 +383,19 @@ func TestAnyOrderOfEvents(t *testing.T) {
 			t.Fatalf("seed %d fails; -seed %d prints its trace", n, n)
 		}
 	}
-	t.Logf("%d of %d pushes were kept", kept, *seeds)
-	if kept < int(*seeds)/20 || kept > int(*seeds)*19/20 {
-		t.Errorf("%d of %d pushes were kept: the search does not cover both outcomes", kept, *seeds)
+	t.Logf("%d of %d pushes were kept", kept, count)
+	if kept < int(count)/20 || kept > int(count)*19/20 {
+		t.Errorf("%d of %d pushes were kept: the search does not cover both outcomes", kept, count)
 	}
+}
+
+// seedCount returns the value of -seeds, or else the default of the tier.
+func seedCount() uint64 {
+	switch {
+	case *seeds != 0:
+		return *seeds
+	case slow.Requested():
+		return 1500
+	}
+	return 300
 }

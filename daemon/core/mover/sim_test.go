@@ -14,10 +14,11 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/control/cloud/provider"
+	"github.com/keepmesh/keepmesh/lab/slow"
 )
 
 var (
-	seeds = flag.Uint64("seeds", 200, "how many worlds to search")
+	seeds = flag.Uint64("seeds", 0, "how many worlds to search instead of the default")
 	seed  = flag.Uint64("seed", 0, "run only this seed and print its trace")
 )
 
@@ -550,7 +551,7 @@ func search(s uint64, injectBug func(*Machine)) (*world, error) {
 }
 
 func TestAddressConvergesOnItsHolder(t *testing.T) {
-	first, last := uint64(1), *seeds
+	first, last := uint64(1), seedCount()
 	if *seed != 0 {
 		first, last = *seed, *seed
 	}
@@ -563,4 +564,15 @@ func TestAddressConvergesOnItsHolder(t *testing.T) {
 			t.Logf("seed %d:\n%s", s, strings.Join(w.trace, "\n"))
 		}
 	}
+}
+
+// seedCount returns the value of -seeds, or else the default of the tier.
+func seedCount() uint64 {
+	switch {
+	case *seeds != 0:
+		return *seeds
+	case slow.Requested():
+		return 200
+	}
+	return 40
 }

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/keepmesh/keepmesh/lab/slow"
 )
 
 const (
@@ -251,9 +253,13 @@ func (w *world) uneven() string {
 	return ""
 }
 
-// seeds runs a search: a fixed sample, or new seeds for a minute if KEEPMESH_SOAK is set.
+// seeds runs a search: a fixed sample, or new seeds for a minute if KEEPMESH_SOAK is set. The first
+// tier uses a quarter of the sample.
 func seeds(t *testing.T, count uint64, run func(seed uint64) string) {
 	t.Parallel()
+	if !slow.Requested() {
+		count /= 4
+	}
 	first, until := uint64(1), time.Time{}
 	if os.Getenv("KEEPMESH_SOAK") != "" {
 		first, until = rand.Uint64N(1e9), time.Now().Add(time.Minute)
