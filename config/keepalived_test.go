@@ -2,6 +2,7 @@ package config
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -9,20 +10,21 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/keepmesh/keepmesh/lab/testnet"
 )
 
-// needKeepalived skips the test unless keepalived 2.2.7 can run in a new network namespace.
+// needKeepalived skips the test unless keepalived 2.2.7 can run as root in a new network namespace.
 func needKeepalived(t *testing.T) {
 	t.Helper()
+	if os.Geteuid() != 0 {
+		testnet.Missing(t, "in a user namespace keepalived rejects root's programs as insecure", errors.New("needs root"))
+	}
 	out, err := exec.Command("unshare", "-rn", "keepalived", "--version").CombinedOutput()
-	if err == nil && bytes.Contains(out, []byte("v2.2.7")) {
-		return
+	if err != nil || !bytes.Contains(out, []byte("v2.2.7")) {
+		testnet.Missing(t, "needs keepalived 2.2.7 in a network namespace", errors.Join(err, fmt.Errorf("%.100s", out)))
 	}
-	reason := fmt.Sprintf("keepalived 2.2.7 in a network namespace: %v: %.100s", err, out)
-	if os.Getenv("HA_REQUIRE") == "all" {
-		t.Fatal(reason)
-	}
-	t.Skip(reason)
 }
 
 // divergences lists the diagnostics on which keepmesh differs from 2.2.7, with the reason.
@@ -63,7 +65,7 @@ func TestDiagnosticsAgreeWithKeepalivedItself(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	got := rulings(t, dir, []string{"eth0", "eth1"})
+	got := rulings(t, dir, []string{"eth0", "eth1"}, time.Minute)
 	for name, rc := range want {
 		if got[name].code != rc {
 			t.Errorf("%s records exit code %d, keepalived gives %d", name, rc, got[name].code)
@@ -90,7 +92,7 @@ func TestTutorialsAgreeWithKeepalivedItself(t *testing.T) {
 	interfaces := []string{"eth0", "eth1", "ens33", "ens34", "ens192"}
 	opt := Machine()
 	opt.Interfaces = func() ([]string, error) { return append([]string{"lo"}, interfaces...), nil }
-	for name, r := range rulings(t, dir, interfaces) {
+	for name, r := range rulings(t, dir, interfaces, time.Minute) {
 		_, problems := Load(File(filepath.Join(dir, name)), opt)
 		if got := KeepalivedCode(problems); got != r.code {
 			t.Errorf("%s: ours %d, keepalived %d\n%s", name, got, r.code, problemLines(problems))

@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 	"unicode"
 	"unicode/utf8"
 )
@@ -23,11 +24,15 @@ type ruling struct {
 	lines map[int]string
 }
 
+// killedCode is the exit code of a run that has exceeded its timeout.
+const killedCode = 137
+
 var reported = regexp.MustCompile(`^\((?:([^()]*): )?Line (\d+)\) (.*)$`)
 
 // rulings returns keepalived's results for all *.conf files in dir, on a host with these
-// interfaces. It runs keepalived only for the files without a recorded result.
-func rulings(t *testing.T, dir string, interfaces []string) map[string]ruling {
+// interfaces. It runs keepalived only for the files without a recorded result, and kills a run
+// that exceeds the timeout.
+func rulings(t *testing.T, dir string, interfaces []string, timeout time.Duration) map[string]ruling {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(dir, "*.conf"))
 	if err != nil {
@@ -50,7 +55,7 @@ func rulings(t *testing.T, dir string, interfaces []string) map[string]ruling {
 	}
 	if len(ask) > 0 {
 		needKeepalived(t)
-		for name, answer := range askRulings(t, dir, interfaces, ask) {
+		for name, answer := range askRulings(t, dir, interfaces, ask, timeout) {
 			all[name] = answer
 			r.add(keys[name], answer.String())
 		}
@@ -61,11 +66,11 @@ func rulings(t *testing.T, dir string, interfaces []string) map[string]ruling {
 
 // askRulings runs `keepalived -t` on files of a directory, in one namespace that has
 // the interfaces.
-func askRulings(t *testing.T, dir string, interfaces, names []string) map[string]ruling {
+func askRulings(t *testing.T, dir string, interfaces, names []string, timeout time.Duration) map[string]ruling {
 	t.Helper()
 	script := `cd "$1"; shift; ip link set lo up; n=0
 for i in "$@"; do n=$((n+1)); ip link add "$i" type veth peer name "p$n" && ip link set "$i" up || exit 99; done
-while read -r f; do timeout -s KILL 5 keepalived -t -f "$f" >"$f.said" 2>&1 </dev/null; echo $? >"$f.code"; done`
+while read -r f; do timeout -s KILL ` + fmt.Sprint(timeout.Seconds()) + ` keepalived -t -f "$f" >"$f.said" 2>&1 </dev/null; echo $? >"$f.code"; done`
 	cmd := exec.Command("unshare", append([]string{"-rn", "sh", "-c", script, "sh", dir}, interfaces...)...)
 	cmd.Stdin = strings.NewReader(strings.Join(names, "\n") + "\n")
 	out, err := cmd.CombinedOutput()
@@ -193,7 +198,7 @@ func compare(t *testing.T, dir string, known map[string]string) {
 	opt := Machine()
 	opt.Interfaces = func() ([]string, error) { return append([]string{"lo"}, benchInterfaces...), nil }
 	opt.Resolve = func(host string) bool { return host == "localhost" } // in a namespace without a network
-	all := rulings(t, dir, benchInterfaces)
+	all := rulings(t, dir, benchInterfaces, 5*time.Second)              // keepalived hangs on a few inputs
 	var names []string
 	for name := range all {
 		names = append(names, name)
@@ -203,6 +208,9 @@ func compare(t *testing.T, dir string, known map[string]string) {
 	for _, name := range names {
 		_, problems := Load(File(filepath.Join(dir, name)), opt)
 		r := all[name]
+		if r.code == killedCode {
+			continue
+		}
 		if raw, err := os.ReadFile(filepath.Join(dir, name)); err == nil && !bytes.HasSuffix(raw, []byte("\n")) {
 			// keepalived counts a last line without a newline as the previous line, or as the first
 			// line of its next pass.

@@ -85,7 +85,8 @@ var (
 // also on the files, programs and users of this machine that they name.
 func recordKey(interfaces []string, texts ...string) string {
 	h := sha256.New()
-	fmt.Fprintln(h, interfaces, os.Getuid() == 0, meaningOfWord("keepalived_script").isUser)
+	const asRoot = true // whoever runs the test, the results are those that keepalived gives to root
+	fmt.Fprintln(h, interfaces, asRoot, meaningOfWord("keepalived_script").isUser)
 	for _, text := range texts {
 		fmt.Fprintf(h, "%d %s", len(text), text)
 		for _, path := range pathInText.FindAllString(text, -1) {

@@ -44,7 +44,6 @@ func wildTexts(t *testing.T) map[string]string {
 }
 
 func TestWildConfigurationsAgreeWithKeepalived(t *testing.T) {
-	needKeepalived(t)
 	dir := t.TempDir()
 	for name, text := range wildTexts(t) {
 		if err := os.WriteFile(filepath.Join(dir, name+".conf"), []byte(text), 0o644); err != nil {
@@ -62,7 +61,6 @@ func TestWildConfigurationsAgreeWithKeepalived(t *testing.T) {
 // keepmesh reports a problem on every line on which keepalived reports one, both with and without
 // the interfaces.
 func TestCorpusAgreesWithKeepalivedLineByLine(t *testing.T) {
-	needKeepalived(t)
 	dir := t.TempDir()
 	for _, pattern := range []string{"testdata/corpus/*.conf", "testdata/tutorials/*.conf"} {
 		names, err := filepath.Glob(pattern)
