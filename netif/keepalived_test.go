@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -139,7 +140,11 @@ func TestTheKernelLooksAsUnderKeepalived(t *testing.T) {
 	vipLines, vips := column(referenceVIPs)
 	vips = append([]Address{VIP(prefix("10.9.0.99/32"), "eth0")}, vips...)
 	routeLines, routes := column(referenceRoutes)
-	ruleLines, rules := column(referenceRules)
+	usableRules := slices.Clone(referenceRules)
+	if os.Getenv(reexecuted) != "" { // an ordinary user's namespace has only one user ID
+		usableRules = slices.DeleteFunc(usableRules, func(r reference[Rule]) bool { return r.ours.HasUIDs })
+	}
+	ruleLines, rules := column(usableRules)
 
 	twoInterfaces(t)
 	k := newKernel(t)
