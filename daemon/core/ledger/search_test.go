@@ -10,9 +10,11 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/keepmesh/keepmesh/lab/slow"
 )
 
-var seeds = flag.Uint64("seeds", 100, "how many seeds the search tries")
+var seeds = flag.Uint64("seeds", 0, "how many seeds the search tries instead of the default")
 
 var simAddresses = []Address{{IP: netip.MustParseAddr("10.0.0.1")}, {IP: netip.MustParseAddr("fe80::1"), Scope: "VI_6"}}
 
@@ -260,7 +262,7 @@ func (w *world) disturb() {
 // After any history of faults the copies become equal to the lists, and the next move notifies every
 // client. The promises about Close and Notify are checked at each action.
 func TestSearch(t *testing.T) {
-	for seed := range *seeds {
+	for seed := range seedCount() {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			w := newWorld(t, seed)
 			w.faulty = true
@@ -312,4 +314,15 @@ func TestSearch(t *testing.T) {
 			}
 		})
 	}
+}
+
+// seedCount returns the value of -seeds, or else the default of the tier.
+func seedCount() uint64 {
+	switch {
+	case *seeds != 0:
+		return *seeds
+	case slow.Requested():
+		return 100
+	}
+	return 25
 }
