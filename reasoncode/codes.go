@@ -255,6 +255,8 @@ const (
 	ProcessExited Code = "process_exited"
 	// ScriptsDemoted: notify scripts ran as a precaution because a lease may have expired.
 	ScriptsDemoted Code = "scripts_demoted"
+	// DemotionTimedOut: a holder returned its lease although its demotion scripts had not started.
+	DemotionTimedOut Code = "demotion_timed_out"
 	// PushStarted: a configuration push started.
 	PushStarted Code = "push_started"
 	// PushOnTrial: this node runs a pushed version on trial.

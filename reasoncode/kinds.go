@@ -71,6 +71,7 @@ var codesByKind = map[string][]Code{
 	},
 	KindProcess: {
 		Reloaded, Restarting, ReloadRefused, ReloadPartlyRefused, ProcessExited, ScriptsDemoted,
+		DemotionTimedOut,
 	},
 	KindConfig: {
 		PushStarted, PushOnTrial, PushUnconfirmed, PushCompleted, VersionAdopted, PolicyAdopted,

@@ -54,6 +54,8 @@ type ConfigReport struct {
 	Instances []ConfigInstance `json:"instances,omitempty"`
 	// Failing lists the checks that fail on the node.
 	Failing []string `json:"failing,omitempty"`
+	// HandingOver means that slow demotion scripts of the node delay a takeover, or did so a moment ago.
+	HandingOver bool `json:"handing_over,omitempty"`
 }
 
 // ConfirmLeft returns the time left to confirm the version on trial. Releases before capability 3

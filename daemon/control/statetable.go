@@ -7,11 +7,17 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
 func (s *notifyService) fromVRRP(m *ipc.Message, file *os.File) {
 	if m.States != nil {
 		s.attachStates(m.States, file)
+	}
+	if e := m.Event; e != nil && e.Code == reasoncode.DemotionTimedOut {
+		// The event may have waited for this process, so the alarm's lifetime begins now.
+		s.p.alarms.Note(status.Alarm{Severity: status.Warning, Kind: status.OfNotify, Instance: e.Instance, Text: e.Text, At: time.Now()})
 	}
 }
 

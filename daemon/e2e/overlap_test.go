@@ -220,7 +220,7 @@ func TestOverlappingOperations(t *testing.T) {
 	soak, seed := soakSettings(t)
 	f := newFleet(t, fleetOptions{mesh: underQuorum(""), conf: func(int, string) string { return overlapText(0) }})
 	for _, m := range f.nodes {
-		f.write(m.Host, noteScript, 0o755, "#!/bin/sh\necho $(date +%s%N) $3 >>"+notesFile+"\n")
+		f.write(m.Host, noteScript, 0o755, noteText)
 		f.write(m.Host, hmacKey, 0o600, strings.Repeat("a", 40))
 		f.start(m)
 	}

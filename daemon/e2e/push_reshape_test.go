@@ -30,7 +30,7 @@ func notingFleet(t *testing.T, opt fleetOptions) *fleet {
 	opt.advert = fast
 	f := newFleet(t, opt)
 	for _, m := range f.nodes {
-		f.write(m.Host, noteScript, 0o755, "#!/bin/sh\necho $(date +%s%N) $3 >>"+notesFile+"\n")
+		f.write(m.Host, noteScript, 0o755, noteText)
 	}
 	f.startAll()
 	return f
@@ -121,7 +121,7 @@ func TestRemovedHolderIsDemotedFirst(t *testing.T) {
 				t.Errorf("%s: the scripts of n1 did not get %s: %v", c.name, state, notes[before:])
 			}
 		}
-		if _, overlap := primaries(append([]note{{node: "n1", state: "MASTER", at: notes[before].at}}, notes[before:]...)); overlap > scriptJitter {
+		if overlap := f.overlapSince(before); overlap > 0 {
 			violated(t, "%s: two primaries for %s: %v", c.name, overlap, notes[before:])
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/settings"
 	"github.com/keepmesh/keepmesh/vrrp"
+	"github.com/keepmesh/keepmesh/vrrp/timing"
 )
 
 // afterScripts is the time that the control process gets at shutdown, beyond that of its scripts,
@@ -29,13 +30,29 @@ func (g *Guardian) controlStopTime() time.Duration {
 	return limit
 }
 
+// demotionTime is how long the vrrp process may keep its leases for scripts that have not started. It
+// is 0 if no instance under a lease has such scripts.
+func (g *Guardian) demotionTime() time.Duration {
+	waits := func(i *settings.Instance) bool { return i.Leases() && (i.Scripts.Demote || i.Scripts.End) }
+	if slices.ContainsFunc(g.version.VRRP.Instances, waits) {
+		return timing.DemotionTimeout
+	}
+	return 0
+}
+
+// vrrpStopTime is how long the vrrp process may take to exit.
+func (g *Guardian) vrrpStopTime() time.Duration { return g.version.ChildWait + g.demotionTime() }
+
 // how many times the control process may be started to complete its shutdown
 const endingLives = 2
 
 func (g *Guardian) ending() time.Duration {
-	vrrp := g.version.ChildWait + prepareTime
+	vrrp := g.vrrpStopTime() + prepareTime
 	control := prepareTime + g.controlStopTime()
 	all := vrrp + endingLives*control + prepareTime
+	if g.demotionTime() > 0 {
+		all += prepareTime // for bringUpScripts
+	}
 	if g.clouds() {
 		all += handOverTime + prepareTime
 	}
@@ -63,7 +80,10 @@ func (g *Guardian) stop() {
 	g.handOnVote()
 	g.handOver()
 	if g.vrrp.running() {
-		g.end(g.vrrp, g.version.ChildWait)
+		g.bringUpScripts()
+	}
+	if g.vrrp.running() {
+		g.end(g.vrrp, g.vrrpStopTime())
 	}
 	g.vrrp.hangUp()
 	if g.control.life == 0 {
@@ -77,6 +97,14 @@ func (g *Guardian) stop() {
 			return
 		}
 		g.log.Warn("process died during shutdown", "process", g.control.role, "how", g.control.cause)
+	}
+}
+
+// bringUpScripts starts a control process that has crashed, if the vrrp process would otherwise wait in
+// vain for the STOP scripts.
+func (g *Guardian) bringUpScripts() {
+	if g.wasTold() && g.control.life > 0 && g.demotionTime() > 0 {
+		g.bringUp(g.control)
 	}
 }
 

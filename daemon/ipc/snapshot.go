@@ -38,6 +38,8 @@ type Snapshot struct {
 	Probes   []ProbePort `json:"Probes,omitempty"` // the probe_listen ports
 	// parts of the configuration that the kernel currently rejects
 	Defects []string `json:"Defects,omitempty"`
+	// HandingOver means that slow demotion scripts delay a takeover, or did so a moment ago.
+	HandingOver bool `json:"HandingOver,omitempty"`
 }
 
 // ProbePort is the state of a probe_listen port. Why explains a closed port. Fault is set if it

@@ -19,6 +19,9 @@ type Seen struct {
 	Runs      bool // it runs the version on trial
 	Instances []Instance
 	Failing   []string // the checks that fail there
+	// HandingOver means that the node keeps a lease until its demotion scripts have started, or has just
+	// done so. The time without a holder does not count against the version then.
+	HandingOver bool
 }
 
 // Instance is the state of one VRRP instance on one node.
@@ -243,6 +246,7 @@ func (j *Judge) Look(now time.Duration, nodes []Seen, answered Answered) (Bad, b
 	var found []Bad
 	changed := slices.ContainsFunc(nodes, func(n Seen) bool { return n.Runs })
 	allRun := !slices.ContainsFunc(nodes, func(n Seen) bool { return !n.Runs })
+	handingOver := slices.ContainsFunc(nodes, func(n Seen) bool { return n.HandingOver })
 	holders, configured, written := holding(nodes)
 	var times []time.Duration
 	for _, n := range nodes {
@@ -253,6 +257,7 @@ func (j *Judge) Look(now time.Duration, nodes []Seen, answered Answered) (Bad, b
 		_, was := slices.BinarySearch(j.Baseline.Held, vip)
 		// Until all nodes have a new address, one that lacks it may take its instance over.
 		was = was || allRun && j.held[vip] != ""
+		isVacant := len(who) == 0 && was && !givenUp(nodes, vip)
 		switch {
 		case len(who) == 1:
 			j.held[vip] = who[0]
@@ -260,7 +265,9 @@ func (j *Judge) Look(now time.Duration, nodes []Seen, answered Answered) (Bad, b
 			if why := j.onLAN(vip, written[vip], who[0], said, &answered, lasts); why != "" {
 				found = append(found, Bad{Node: who[0], Why: why})
 			}
-		case len(who) == 0 && was && !givenUp(nodes, vip) && lasts("none "+vip, now, j.graceNone(downs[vip]), times...):
+		case isVacant && handingOver:
+			lasted = false
+		case isVacant && lasts("none "+vip, now, j.graceNone(downs[vip]), times...):
 			last := j.held[vip]
 			text := "no node holds " + written[vip] + " any more"
 			if last != "" {

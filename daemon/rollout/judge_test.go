@@ -238,3 +238,25 @@ func TestFinalWatchHasFullLengthInAnyOrder(t *testing.T) {
 	}
 	t.Error("it is never kept")
 }
+
+// A holder that waits for its demotion scripts leaves the address without a holder for longer than
+// the grace period.
+func TestSlowHandoverDoesNotCountAgainstAVersion(t *testing.T) {
+	j := Judge{Baseline: Before([]Seen{said("a", false, "MASTER"), said("b", false, "BACKUP")}, Answered{})}
+	judge := func(now time.Duration, handingOver bool) bool {
+		a, b := said("a", true, "BACKUP"), said("b", true, "BACKUP")
+		a.At, b.At = now, now
+		a.HandingOver = handingOver
+		_, bad := j.Look(now, []Seen{a, b}, Answered{})
+		return bad
+	}
+	const ended = 3 * time.Second
+	for now := time.Duration(0); now <= ended; now += 250 * time.Millisecond {
+		if judge(now, now > 0 && now < ended) || !j.Doubts {
+			t.Fatalf("after %v the version is rolled back, or the push continues without a holder", now)
+		}
+	}
+	if !judge(ended+graceNone, false) {
+		t.Error("the version stays although no node has taken over")
+	}
+}

@@ -82,6 +82,7 @@ func (p *process) assign(next *meshspeaker.Plan) (owners []plan.Owner) {
 			*h = gatedeadline.Holder{}
 		}
 		h.ID, h.Interval, h.Timeout, h.Leases = id, cfg.AdvertInterval, gatedeadline.Timeout(cfg), s.Leases()
+		p.assignScripts(id, cfg.Name, s)
 		owners = append(owners, plan.Owner{ID: plan.ID(id), Want: s.Want(cfg)})
 	}
 	return owners

@@ -78,12 +78,12 @@ var mutants = []struct {
 	},
 	{
 		"scripts stay MASTER while the lease has lapsed", "vrrp/meshspeaker/demotion.go",
-		"at == 0 || at > now {", "at == 0 || at > now {\nreturn\n} else if BROKEN {\nl.demotions.expiry = 0",
+		"at == 0 || at > now {", "at == 0 || at > now {\nreturn\n} else if BROKEN {\nl.demoteAt = 0",
 		"scripts-quick", "two primaries",
 	},
 	{
 		"the lease is returned before the scripts have started", "vrrp/meshspeaker/leases.go",
-		"case g.demotes:", "case g.demotes && !BROKEN:",
+		"if l.needsHandover(in) {", "if l.needsHandover(in) && !BROKEN {",
 		"scripts", "two primaries",
 	},
 	{

@@ -48,6 +48,8 @@ type node struct {
 	scripts   map[string]*scripts // by instance; they end with the vrrp process
 	stalled   time.Duration       // the end of the vrrp process's latest stall
 	lateUntil time.Duration       // until when the control process may be behind after a freeze
+	// scriptsStalled is until when the control process starts no script. Only tests set it.
+	scriptsStalled time.Duration
 }
 
 // network holds a node's addresses on one interface. They differ between nodes only in the host

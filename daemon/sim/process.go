@@ -33,6 +33,8 @@ type process struct {
 	resumes  *meshspeaker.Saved // the state of its predecessor; nil for a cold start
 	wire     meshspeaker.PeerLinkConfig
 	spreader *spreader // nil without a pool
+	// scriptsByID also has the scripts of removed instances, until their IDs are reused.
+	scriptsByID map[vrrp.InstanceID]*scripts
 }
 
 func (n *node) start() {
@@ -44,7 +46,7 @@ func (n *node) start() {
 	}
 	n.starts++
 	n.startedAt = n.cluster.now
-	p := &process{machine: machine{node: n}, picture: plan.New(), resumes: n.inherited}
+	p := &process{machine: machine{node: n}, picture: plan.New(), resumes: n.inherited, scriptsByID: map[vrrp.InstanceID]*scripts{}}
 	n.inherited = nil
 	n.process = p
 	p.spawn(p.main)

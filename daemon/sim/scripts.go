@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/settings"
 	"github.com/keepmesh/keepmesh/vrrp"
+	"github.com/keepmesh/keepmesh/vrrp/meshspeaker"
 )
 
 // The control process is not simulated. This file models what it does for notify scripts, to check
@@ -20,48 +22,51 @@ const (
 
 // scripts is the state of one instance's notify scripts on one node.
 type scripts struct {
+	name        string // of the instance
 	master      bool
 	leaseEnd    vrrp.Instant // as published to the control process
 	transitions int          // reported by the vrrp process
 	handled     int          // by the control process
 }
 
-// scriptsOf returns the scripts of an instance, or nil if it has none or needs no lease.
-func (p *process) scriptsOf(id vrrp.InstanceID) *scripts {
-	for n, other := range p.ids {
-		if s := p.VRRP.Instances[n]; other == id && s.Leases() && s.Scripts.Demote {
-			name := p.VRRP.Router.Instances[n].Name
-			if p.scripts[name] == nil {
-				p.scripts[name] = &scripts{}
-			}
-			return p.scripts[name]
-		}
+// assignScripts finds the scripts of a configured instance. It has none unless it needs a lease.
+func (p *process) assignScripts(id vrrp.InstanceID, name string, set *settings.Instance) {
+	delete(p.scriptsByID, id)
+	if !set.Leases() || !set.Scripts.Demote && !set.Scripts.End {
+		return
 	}
-	return nil
+	if p.scripts[name] == nil {
+		p.scripts[name] = &scripts{name: name}
+	}
+	p.scriptsByID[id] = p.scripts[name]
 }
 
-// ScriptsStarted implements meshspeaker.Host.
-func (p *process) ScriptsStarted(id vrrp.InstanceID) bool {
-	s := p.scriptsOf(id)
-	return s == nil || s.handled == s.transitions
-}
+// WatchScripts implements meshspeaker.Host.
+func (p *process) WatchScripts(id vrrp.InstanceID) meshspeaker.ScriptWatch { return p.scriptsByID[id] }
 
-func (p *process) publishLease(id vrrp.InstanceID, end vrrp.Instant) {
-	if s := p.scriptsOf(id); s != nil {
-		s.leaseEnd = end
+// Started implements meshspeaker.ScriptWatch. s is nil for an instance without scripts.
+func (s *scripts) Started() bool { return s == nil || s.handled == s.transitions }
+
+// Renewed implements meshspeaker.ScriptWatch.
+func (s *scripts) Renewed(until vrrp.Instant) {
+	if s != nil {
+		s.leaseEnd = until
 	}
 }
+
+func (p *process) publishLease(id vrrp.InstanceID, end vrrp.Instant) { p.scriptsByID[id].Renewed(end) }
 
 // notify passes a transition to the scripts after a delay. A MASTER that is superseded, or whose
 // lease has ended, is dropped.
 func (p *process) notify(change *vrrp.StateChanged) {
-	s, c := p.scriptsOf(change.Instance), p.cluster
+	s, c := p.scriptsByID[change.Instance], p.cluster
 	if s == nil {
 		return
 	}
 	s.transitions++
-	n, name, number, to := p.node, p.instance(change.Instance), s.transitions, change.To
-	c.after(c.upTo(maxNotifyDelay), func() {
+	n, name := p.node, s.name
+	number, to := s.transitions, change.To
+	c.at(max(c.now, n.scriptsStalled)+c.upTo(maxNotifyDelay), func() {
 		if number < s.handled || n.scripts[name] != s {
 			return
 		}

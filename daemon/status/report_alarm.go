@@ -57,7 +57,7 @@ const (
 	OfCertificate = "certificate" // a certificate expires soon or is unusable
 	OfGate        = "gate"        // the gate would not silence a stalled daemon
 	OfProbe       = "probe"       // a probe_listen port is closed on the holder
-	OfNotify      = "notify"      // a notify script has failed or does not finish
+	OfNotify      = "notify"      // a notify script has failed, does not finish, or has started too late
 	OfConnections = "connections" // end_connections or keep_connections does not work, in whole or in part
 	OfSecurity    = "security"    // a key file or the HTTP listener is open to others
 	OfFlapping    = "flapping"    // faults keep moving an address to or from the node

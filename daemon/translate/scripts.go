@@ -12,6 +12,7 @@ func (t *translator) scripts(i *config.Instance) timing.Scripts {
 	add := func(n *config.Notify) {
 		s.Promote = s.Promote || n.Any != nil || n.Master != nil
 		s.Demote = s.Demote || n.Any != nil || n.Backup != nil || n.Fault != nil
+		s.End = s.End || n.Stop != nil || n.Deleted != nil
 	}
 	add(&i.Notify)
 	if g := t.groupOf[i.Name]; g != nil {

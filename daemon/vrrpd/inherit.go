@@ -81,6 +81,7 @@ func (p *process) inheritProtocols() {
 		delete(p.inherited.files, restart.VotesFile)
 	}
 	p.inheritDelays(state)
+	p.states.inherit(state.Notified) // before an inherited handover looks at the table
 	p.speaker.Inherit(&state.Speaker)
 	if saved := state.Speaker.Leases; saved != nil {
 		p.votes.voters = lease.Set{Version: saved.Set}
@@ -95,7 +96,6 @@ func (p *process) inheritProtocols() {
 // resume starts the Router with the inherited state, once the interfaces are known.
 func (p *process) resume() {
 	state := p.inherited.state
-	p.states.inherit(state.Notified)
 	for _, o := range state.Overrides {
 		p.override(new(ipc.Override(o)))
 	}

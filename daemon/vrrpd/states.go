@@ -5,6 +5,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/vrrp"
+	"github.com/keepmesh/keepmesh/vrrp/meshspeaker"
 )
 
 // states publishes transitions and lease ends in the table that the control process reads before
@@ -75,11 +76,33 @@ func (p *process) shareStates() {
 	p.transmit(&ipc.Message{States: &ipc.SharedStates{Boot: p.boot, PID: os.Getpid()}}, p.states.file)
 }
 
-// ScriptsStarted implements meshspeaker.Host.
-func (p *process) ScriptsStarted(id vrrp.InstanceID) bool {
-	for len(p.backlog.messages) > 0 { // the transition may still be among them
-		p.sendSome()
+// WatchScripts implements meshspeaker.Host.
+func (p *process) WatchScripts(id vrrp.InstanceID) meshspeaker.ScriptWatch {
+	i := p.instances[id]
+	return scriptWatch{p: p, slots: [...]uint16{i.slot, i.groupSlot}}
+}
+
+// scriptWatch implements meshspeaker.ScriptWatch for the slots of an instance and of its sync group.
+type scriptWatch struct {
+	p     *process
+	slots [2]uint16
+}
+
+// Started implements meshspeaker.ScriptWatch.
+func (w scriptWatch) Started() bool {
+	for len(w.p.backlog.messages) > 0 { // the transition may still be among them
+		w.p.sendSome()
 	}
-	i, t := p.lookup(id), p.states.table
-	return i == nil || t.Started(t.Latest(i.slot)) && t.Started(t.Latest(i.groupSlot))
+	t := w.p.states.table
+	return t.Started(t.Latest(w.slots[0])) && t.Started(t.Latest(w.slots[1]))
+}
+
+// Renewed implements meshspeaker.ScriptWatch. A slot without a lease's end keeps none.
+func (w scriptWatch) Renewed(until vrrp.Instant) {
+	t := w.p.states.table
+	for _, slot := range w.slots {
+		if end := t.LeaseEnd(slot); end != 0 && end < until {
+			t.SetLeaseEnd(slot, until)
+		}
+	}
 }

@@ -102,6 +102,13 @@ func (p *process) leave() {
 	p.stop()
 }
 
+// serveControl replies to the control process while a stop waits for the scripts. One that has just
+// started needs the state table and a snapshot to report them.
+func (p *process) serveControl() {
+	p.readEvents()
+	p.catchUp(0, false)
+}
+
 // stop resigns, cleans the kernel and ends the loop.
 func (p *process) stop() {
 	if p.stopping {
@@ -111,8 +118,9 @@ func (p *process) stop() {
 	p.stopping = true
 	p.tasks.Stop()
 	p.speaker.Inject(&vrrp.Stop{})
-	p.apply(p.planner.Configure(staticOwner(&settings.Static{})))
 	p.bfd.stop()
+	p.speaker.AwaitHandovers(p.serveControl) // the peer link may need the static addresses and routes
+	p.apply(p.planner.Configure(staticOwner(&settings.Static{})))
 	p.speaker.Close()
 	if !p.cfg.KeepOnStop {
 		p.virtuals.close()

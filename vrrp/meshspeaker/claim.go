@@ -16,8 +16,8 @@ func (s *Speaker) permit(now vrrp.Instant, in *instance, preempt bool, takeover 
 	case taken:
 		s.host.Event(reasoncode.PolicyMismatch, in.ID, s.nodeName(owner)+" has a lease for the address, but this node would take it without one. Give both nodes the same fencing_policy.")
 		s.Enqueue(&vrrp.Refuse{Instance: in.ID, Verdict: verdictLeased, Retry: until.Sub(now)})
-	case g.returning():
-		s.Enqueue(&vrrp.Refuse{Instance: in.ID, Verdict: verdictLeased, Retry: demotionTimeout})
+	case g.claimDelay(now) > 0:
+		s.Enqueue(&vrrp.Refuse{Instance: in.ID, Verdict: verdictLeased, Retry: g.claimDelay(now)})
 	case g != nil:
 		if l.holder.Has(g.id) {
 			l.permitWithinGroup(now, in, g, preempt, takeover)

@@ -100,6 +100,9 @@ func (s *Speaker) handleMessage(now vrrp.Instant, in *instance, p *peer, msg *wi
 		in.Stats.MeshReceived++
 		s.prober.NoteAdvert(now, in.probes, msg.Advert.Interval, in.LANGap)
 		in.LANGap = 0
+		if msg.Advert.Priority == 0 {
+			s.leases.withdrawForElection(now, in.leaseGroup, p)
+		}
 		in.Record(senders.Advert{Wire: vrrp.Mesh, Source: msg.Advert.Source, Node: p.Node, Priority: msg.Advert.Priority, At: now})
 		s.Deliver(now, in.Instance, speaker.Advert{
 			Wire: in.peerLinkWire(), Node: p.Node, Source: msg.Advert.Source, Priority: msg.Advert.Priority, Interval: msg.Advert.Interval,

@@ -99,6 +99,11 @@ func (l *leases) chooseDurations(now vrrp.Instant) {
 		})
 		durations[g.id] = g.short
 	}
+	for _, h := range l.handovers.pending {
+		if h.isDetached() {
+			durations[h.id] = h.short
+		}
+	}
 	l.holder.SetShortDurations(l.self, durations)
 }
 

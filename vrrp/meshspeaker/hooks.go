@@ -70,7 +70,7 @@ func (h hooks) PacketReceived(now vrrp.Instant, dev string) {
 
 func (h hooks) Close() {
 	s := h.s
-	s.leases.awaitReturns()
+	s.AwaitHandovers(nil)
 	s.leases.repeatReleases()
 	s.leases.leave()
 	s.closePeerLink()
@@ -143,6 +143,9 @@ func (h hooks) AdmitEvent(ev vrrp.Event) bool {
 	if changed, is := ev.(*vrrp.TrackerChanged); is {
 		delete(h.s.failing, changed.ID)
 	}
+	if _, is := ev.(*vrrp.Stop); is && h.s.leases != nil {
+		h.s.leases.handovers.stopping = true
+	}
 	return !h.s.refuseIfExpired(ev)
 }
 
@@ -163,6 +166,7 @@ func (h hooks) Observe(now vrrp.Instant, action vrrp.Action) {
 		if a.To == vrrp.Active {
 			in.probes.TookOver()
 			s.beginTerm(now, in, a.Cause.Code)
+			s.warnOfOverdue(now, in)
 		} else if a.From == vrrp.Active {
 			s.endTerm(now, in, a.Inherited)
 		}

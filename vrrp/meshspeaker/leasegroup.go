@@ -42,9 +42,10 @@ type leaseGroup struct {
 	lapsed    bool // it is being demoted because its lease had expired
 	vacancy   vacancy.Lease
 
-	demotes  bool         // it has scripts for BACKUP or FAULT; see demotion.go
-	returnBy vrrp.Instant // when its lease is returned at the latest; 0 unless that is pending
-	released []*instance  // those whose Released message waits for the return
+	demotes     bool         // it has scripts for BACKUP or FAULT; see demotion.go
+	notifiesEnd bool         // it has scripts for STOP or DELETED
+	handovers   []*handover  // those that keep the lease of one of its addresses
+	yieldsUntil vrrp.Instant // it does not claim before this, so that a successor goes first
 
 	speed    timing.Speed  // the slowest speed that any node has for the group
 	slowedBy string        // the name of that node; empty: this one
@@ -103,8 +104,10 @@ func (l *leases) assignGroups(now vrrp.Instant) {
 		if old := in.leaseGroup; old != nil && in.Holds {
 			g.until = vrrp.Earliest(g.until, old.until) // a reload must not revive an expired lease
 		}
+		in.leaseAddresses = nil
 		for _, a := range in.settings.Leased {
 			number := lease.Number(a, in.Config.Key.VRID, in.mark)
+			in.leaseAddresses = append(in.leaseAddresses, number)
 			g.addresses = append(g.addresses, number)
 			belongs[number] = g.id
 		}
@@ -112,6 +115,7 @@ func (l *leases) assignGroups(now vrrp.Instant) {
 			shortest = in.Config.AdvertInterval
 		}
 	}
+	l.detachHandovers(now, next, belongs)
 	l.holder.Regroup(belongs)
 	for _, g := range l.groups {
 		if g != nil && l.holder.Has(g.id) && (int(g.id) >= len(next) || next[g.id] == nil) {
@@ -142,9 +146,12 @@ func (l *leases) assignGroups(now vrrp.Instant) {
 		if g == nil {
 			continue
 		}
-		g.demotes = g.scripts().Demote
+		scripts := g.scripts()
+		g.demotes, g.notifiesEnd = scripts.Demote, scripts.End
 		l.watchExpiry(g)
-		if g.holds() || l.holder.Has(g.id) {
+		if g.returning() {
+			l.holder.Release(now, g.id) // it claims all its addresses again after the handover
+		} else if g.holds() || l.holder.Has(g.id) {
 			l.holder.Claim(now, g.id, g.addresses, l.epoch(g), g.instances[0].Priority, false)
 		}
 	}

@@ -50,8 +50,9 @@ type leases struct {
 	lansStale      bool // addresses of this node or of its peers have changed
 
 	heirs     heirs
-	demotions demotions
+	handovers handovers
 
+	demoteAt       vrrp.Instant // see demotion.go; no lease of a group with scripts ends earlier; 0: none is held
 	vacancyCheckAt vrrp.Instant // see vacancy.go; 0: no lease seems free
 	lastHeartbeat  vrrp.Instant // when heartbeats were last sent; 0: they are off
 	lastPing       vrrp.Instant // when the voters were last pinged
@@ -156,11 +157,11 @@ func (l *leases) deadline() vrrp.Instant {
 	if l == nil {
 		return 0
 	}
-	return vrrp.Earliest(l.holder.Deadline(), l.heirDeadline(), l.vacancyCheckAt, l.greetAt, l.demotions.deadline())
+	return vrrp.Earliest(l.holder.Deadline(), l.heirDeadline(), l.vacancyCheckAt, l.greetAt, l.demoteAt, l.handovers.pollAt)
 }
 
-// flush carries out the holder's actions and serves the timers of heirs and demotions. It returns
-// false if nothing was due.
+// flush carries out the holder's actions and serves the timers of heirs, demotions and handovers.
+// It returns false if nothing was due.
 func (l *leases) flush(now vrrp.Instant) bool {
 	if l == nil {
 		return false
@@ -189,23 +190,21 @@ func (l *leases) flush(now vrrp.Instant) bool {
 			l.forwardGiveUp(&a.Request)
 			renews = renews || a.To != l.self && !a.Request.IsPing() && !a.Request.Shorten
 		case *lease.Won:
-			l.won(l.groups[a.ID], a)
+			l.won(l.group(a.ID), a)
 		case *lease.Renewed:
 			l.renewed(now, a)
 		case *lease.Lost:
-			l.replacedAt = now
-			reason := "this node was stalled or unreachable, and " + l.speaker.nodeName(a.Owner) + " has replaced it"
-			l.speaker.Enqueue(&vrrp.Revoke{Instance: l.groups[a.ID].instances[0].ID, Code: reasoncode.LeaseLost, Reason: reason})
+			l.lost(now, l.group(a.ID), a)
 		case *lease.Denied:
-			l.denied(l.groups[a.ID], a)
+			l.denied(l.group(a.ID), a)
 		case *lease.RequestHandover:
-			l.requestHandover(l.groups[a.ID], a.Owner)
+			l.requestHandover(l.group(a.ID), a.Owner)
 		}
 	}
 	l.sendHeartbeats(now, renews)
 	l.greet(now)
 	l.expire(now)
-	l.returnLeases(now)
+	l.pollHandovers(now)
 	return true
 }
 
@@ -233,7 +232,7 @@ func (l *leases) askVoter(now vrrp.Instant, a *lease.Ask) {
 
 // won passes a new or renewed lease on to the Host and the Router.
 func (l *leases) won(g *leaseGroup, a *lease.Won) {
-	if g.returning() {
+	if g == nil || g.returning() {
 		return
 	}
 	until, stay := l.ends(a)
@@ -253,8 +252,20 @@ func (l *leases) won(g *leaseGroup, a *lease.Won) {
 	}
 }
 
+// lost makes a group step down whose lease another node has taken.
+func (l *leases) lost(now vrrp.Instant, g *leaseGroup, a *lease.Lost) {
+	l.replacedAt = now
+	if g != nil {
+		reason := "this node was stalled or unreachable, and " + l.speaker.nodeName(a.Owner) + " has replaced it"
+		l.speaker.Enqueue(&vrrp.Revoke{Instance: g.instances[0].ID, Code: reasoncode.LeaseLost, Reason: reason})
+	}
+}
+
 // denied records why a claim has failed, and tells the Router when to try again.
 func (l *leases) denied(g *leaseGroup, a *lease.Denied) {
+	if g == nil {
+		return
+	}
 	in := g.instances[0]
 	g.verdict, g.text = verdictNoQuorum, fmt.Sprintf("no quorum: %d of %d voters answer", a.Answered, a.Voters)
 	switch {
@@ -286,6 +297,9 @@ func (l *leases) denied(g *leaseGroup, a *lease.Denied) {
 // requestHandover sends adverts to the owner of a lease, so that it yields to this node's higher
 // priority.
 func (l *leases) requestHandover(g *leaseGroup, owner lease.NodeID) {
+	if g == nil {
+		return
+	}
 	pl := l.speaker.peerLink
 	p := pl.peer(owner)
 	for _, in := range g.instances {
@@ -296,16 +310,24 @@ func (l *leases) requestHandover(g *leaseGroup, owner lease.NodeID) {
 	}
 }
 
-// release returns the leases of groups that no longer hold any address. It flushes at once, so that
-// the voters know before a successor asks them.
+// release returns the leases of groups that no longer hold any address, unless scripts have to start
+// first. It flushes at once, so that the voters know before a successor asks them.
 func (l *leases) release(released []vrrp.InstanceID) {
 	if l == nil {
 		return
 	}
 	now := l.loop.Now()
+	var idle []*leaseGroup
 	for _, id := range released {
-		g := l.speaker.lookup(id).leaseGroup
-		if g == nil || g.holds() || g.passedOn {
+		in := l.speaker.lookup(id)
+		g := in.leaseGroup
+		if g == nil {
+			continue
+		}
+		if l.needsHandover(in) {
+			l.beginHandover(now, in)
+		}
+		if g.holds() || g.passedOn {
 			continue
 		}
 		// A running Router gives up within the long duration. After a longer stall, its timer may fire
@@ -317,11 +339,10 @@ func (l *leases) release(released []vrrp.InstanceID) {
 		g.lapsed = false
 		l.watchVacancies(now)
 		g.until = 0
-		switch {
-		case !l.holder.Has(g.id):
-		case g.demotes:
-			l.deferReturn(now, g)
-		default:
+		idle = append(idle, g)
+	}
+	for _, g := range idle {
+		if l.holder.Has(g.id) && !g.returning() {
 			l.holder.Release(now, g.id)
 			l.needsFlush = true
 		}
@@ -354,7 +375,7 @@ func (l *leases) handlePromise(now vrrp.Instant, p *peer, a *lease.Answer) {
 	p.listensOnLAN = p.listensOnLAN || a.Consent != lease.Unsupported
 	l.holder.Answered(now, p.Node, a)
 	for _, d := range l.holder.YieldToVoter(now, l.self, p.Node, a.Refused) {
-		l.denied(l.groups[d.ID], d)
+		l.denied(l.group(d.ID), d)
 	}
 	l.needsFlush = true
 	answersRenewal := a.Session != 0 && a.Round != 0

@@ -77,8 +77,6 @@ func (s *Speaker) passLease(from, to *instance) {
 
 // retire drops the instances that s.plan does not have.
 func (s *Speaker) retire() {
-	s.awaitRemovedScripts()
-	s.leases.awaitReturns()
 	kept := make([]*instance, len(s.instances))
 	s.byVRID = map[vridKey][]*instance{}
 	for _, id := range s.plan.IDs {

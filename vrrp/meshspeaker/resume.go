@@ -14,6 +14,7 @@ type Saved struct {
 	Leases  *lease.Saved  `json:"leases,omitempty"` // nil without EnableLeases
 	// LeaseEnds has the end of each master's lease, by name; 0: it has none, or one without an end.
 	LeaseEnds map[string]vrrp.Instant `json:"lease_ends,omitempty"`
+	Handovers []SavedHandover         `json:"handovers,omitempty"`
 }
 
 // ProlongAll is Prolong for all instances.
@@ -29,9 +30,16 @@ func (s *Speaker) ProlongAll() {
 // possible duration.
 func (s *Speaker) HasLongLeases() bool {
 	enough := s.loop.Now().Add(lease.MaxDuration / 2)
-	return s.leases == nil || !slices.ContainsFunc(s.leases.groups, func(g *leaseGroup) bool {
-		return g != nil && g.holds() && g.until != 0 && g.until < enough
-	})
+	l := s.leases
+	if l == nil {
+		return true
+	}
+	holdsShort := func(g *leaseGroup) bool { return g != nil && g.holds() && g.until != 0 && g.until < enough }
+	keepsShort := func(h *handover) bool {
+		w, whole := l.holder.FullyHeld(s.loop.Now(), h.id)
+		return whole && w.Until < enough
+	}
+	return !slices.ContainsFunc(l.groups, holdsShort) && !slices.ContainsFunc(l.handovers.pending, keepsShort)
 }
 
 // HandOver returns the state for a successor, and frees the ports of the peer link for it. It
@@ -40,6 +48,7 @@ func (s *Speaker) HandOver() Saved {
 	saved := Saved{Speaker: s.Save()}
 	if s.leases != nil {
 		saved.Leases, saved.LeaseEnds = new(s.leases.holder.Save()), map[string]vrrp.Instant{}
+		saved.Handovers = s.leases.handovers.save()
 		if s.leases.voter.Set() == 0 {
 			saved.Leases.Set = 0 // the set may be old, and the successor would start to vote with it
 		}
@@ -79,7 +88,7 @@ func (s *Speaker) Resume() {
 	s.Settle(now)
 }
 
-// inherit continues the leases of the groups that hold their addresses.
+// inherit continues the leases of the groups that hold their addresses, and those of handovers.
 func (l *leases) inherit(now vrrp.Instant, saved *Saved) {
 	held := slices.DeleteFunc(slices.Clone(l.groups), func(g *leaseGroup) bool { return g == nil || !g.holds() })
 	groupOf := map[lease.Address]lease.ID{}
@@ -88,6 +97,7 @@ func (l *leases) inherit(now vrrp.Instant, saved *Saved) {
 			groupOf[a] = g.id
 		}
 	}
+	l.inheritHandovers(now, saved.Handovers, groupOf)
 	l.holder.Inherit(now, saved.Leases, groupOf)
 	for _, g := range held {
 		for _, in := range g.instances {

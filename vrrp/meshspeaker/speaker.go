@@ -7,6 +7,7 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp"
 	"github.com/keepmesh/keepmesh/vrrp/dispute"
 	"github.com/keepmesh/keepmesh/vrrp/lanprobe"
+	"github.com/keepmesh/keepmesh/vrrp/lease"
 	"github.com/keepmesh/keepmesh/vrrp/outdated"
 	"github.com/keepmesh/keepmesh/vrrp/pair"
 	"github.com/keepmesh/keepmesh/vrrp/speaker"
@@ -26,9 +27,8 @@ type Host interface {
 	Leased(id vrrp.InstanceID, until vrrp.Instant, grown bool)
 	// Renewed moves the end of the lease of every instance for which until does not return 0.
 	Renewed(until func(vrrp.InstanceID) vrrp.Instant)
-	// ScriptsStarted reports whether the notify scripts of the latest transition of an instance,
-	// and of its sync group, have started.
-	ScriptsStarted(id vrrp.InstanceID) bool
+	// WatchScripts begins to follow the notify scripts of an instance and of its sync group.
+	WatchScripts(id vrrp.InstanceID) ScriptWatch
 	// Promote runs the MASTER scripts of an instance again, and those of its sync group with its last member.
 	Promote(id vrrp.InstanceID)
 	// Probe sends one ARP request or neighbour solicitation for target on dev. The zero source stands
@@ -143,6 +143,9 @@ type instance struct {
 	leased     bool
 	leaseGroup *leaseGroup
 	pairing    pairing
+	// leaseAddresses is the instance's part of leaseGroup.addresses.
+	leaseAddresses []lease.Address
+	overdue        overdueScripts
 
 	probes *lanprobe.Instance
 

@@ -44,7 +44,14 @@ func (r *recorder) Leased(id vrrp.InstanceID, _ vrrp.Instant, grown bool) {
 		r.log = append(r.log, "leased "+string(rune('A'+id)))
 	}
 }
-func (*recorder) ScriptsStarted(vrrp.InstanceID) bool { return true }
+func (*recorder) WatchScripts(vrrp.InstanceID) ScriptWatch { return startedScripts{} }
+
+// startedScripts is a ScriptWatch for scripts that start at once.
+type startedScripts struct{}
+
+func (startedScripts) Started() bool        { return true }
+func (startedScripts) Renewed(vrrp.Instant) {}
+
 func (r *recorder) Boost() func() {
 	r.log = append(r.log, "boost")
 	return func() { r.log = append(r.log, "boosted") }
@@ -94,6 +101,12 @@ func start(t *testing.T, k Host, priority uint8, count int, edit func(*vrrp.Inst
 	if err != nil {
 		t.Fatal(err)
 	}
+	return startOn(t, loop, k, priority, count, edit)
+}
+
+// startOn is start with a given loop.
+func startOn(t *testing.T, loop *speaker.Loop, k Host, priority uint8, count int, edit func(*vrrp.InstanceConfig, *Settings)) *Speaker {
+	t.Helper()
 	s := New(loop, k, slog.New(slog.DiscardHandler))
 	var cfg vrrp.Config
 	var insts []*Settings
@@ -154,7 +167,7 @@ func TestAdvertOnThePeerLinkRestartsTheTimer(t *testing.T) {
 	before, _ := backup.Instance(0)
 	holder.lookup(0).SentOnLAN = true
 	holder.sendAdverts([]*vrrp.SendAdvert{{Instance: 0, Priority: 150}})
-	deadline := time.Now().Add(5 * time.Second)
+	deadline := time.Now().Add(time.Minute)
 	for backup.Stats(0).MeshReceived == 0 && time.Now().Before(deadline) {
 		backup.receiveDatagrams()
 	}

@@ -33,6 +33,9 @@ func (s *Speaker) handleReleased(now vrrp.Instant, in *instance, p *peer, age ti
 		s.leases.needsFlush = true
 		s.leases.noteFreed(now, in.leaseGroup, p)
 	}
+	if age == overdueAge {
+		s.noteOverdue(now, in, p)
+	}
 	hadTwoHolders := s.outlast(now, in, p, age)
 	in.releaseHeardAt = now
 	in.election.Released(now, succession.Member{Node: p.Node, Sources: p.Sources})

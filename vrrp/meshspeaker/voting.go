@@ -41,13 +41,14 @@ func (l *leases) handleRequest(now vrrp.Instant, pl *peerLink, p *peer, r *lease
 	yielded := l.holder.Yield(now, l.self, p.Node, r.Claims)
 	if !r.IsPing() {
 		holds := func(id lease.ID) bool {
-			return p.holder.Holds(r, l.groups[id].instances[0].Senders, p.Node, p.Sources, l.holder.Blocker(id))
+			g := l.group(id)
+			return g != nil && p.holder.Holds(r, g.instances[0].Senders, p.Node, p.Sources, l.holder.Blocker(id))
 		}
 		yielded = append(yielded, l.holder.Withdraw(now, p.Node, holds)...)
 	}
 	if len(yielded) > 0 {
 		for _, d := range yielded {
-			l.denied(l.groups[d.ID], d)
+			l.denied(l.group(d.ID), d)
 		}
 		l.needsFlush = true
 		l.flush(now) // withdraw the claim from this node's voter before it votes

@@ -63,10 +63,18 @@ func (s Speed) Combine(o Speed) Speed {
 
 func (s Speed) isExplicit() bool { return s == SpeedVRRP || s.IsTimed() }
 
+// DemotionTimeout is how long a holder that has released its addresses keeps their lease for scripts
+// that have not started. The addresses have no holder meanwhile.
+//
+// Invariant: it is shorter than the timeouts of the commands that wait for a successor, of which the
+// shortest is 5 s.
+const DemotionTimeout = 3 * time.Second
+
 // Scripts says which notifications an instance has, its sync group's and FIFOs included.
 type Scripts struct {
-	Promote bool // something is notified of MASTER
-	Demote  bool // something is notified of BACKUP or FAULT
+	Promote bool `json:"Promote"`       // something is notified of MASTER
+	Demote  bool `json:"Demote"`        // something is notified of BACKUP or FAULT
+	End     bool `json:"End,omitempty"` // a script runs for STOP or DELETED only
 }
 
 // With returns the speed of an instance or group that has these scripts. SpeedAuto means VRRP's

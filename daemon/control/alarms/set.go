@@ -3,6 +3,7 @@
 package alarms
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -77,7 +78,8 @@ func (s *Set) WatchCertificates(owner string, list []expiry.Watch) {
 	s.certificates[owner] = list
 }
 
-// Note records an error that nothing will clear. It expires after a few minutes.
+// Note records an error that nothing will clear. It expires after a few minutes. Its kind
+// defaults to status.OfLog.
 func (s *Set) Note(x status.Alarm) { s.note(loggedAlarm{Alarm: x}) }
 
 func (s *Set) note(x loggedAlarm) {
@@ -86,7 +88,7 @@ func (s *Set) note(x loggedAlarm) {
 	if len(s.logged) >= maxLogged {
 		s.expireLocked(x.At)
 	}
-	x.Kind = status.OfLog
+	x.Kind = cmp.Or(x.Kind, status.OfLog)
 	if len(s.logged) < maxLogged {
 		s.logged[x.Text] = x
 	}

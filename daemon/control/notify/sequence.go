@@ -180,7 +180,8 @@ func (n *Notifier) progressed(s *sequence) {
 	if n.table == nil || s.mark == (ipc.Mark{}) {
 		return
 	}
-	starting := slices.ContainsFunc(s.runs, func(r *run) bool { return r.state == s.change.State && !r.started })
+	// A demotion may still be starting when a state without scripts follows it.
+	starting := slices.ContainsFunc(s.runs, func(r *run) bool { return !r.started })
 	if s.waiting == nil && !starting {
 		n.table.SetStarted(s.mark)
 	}

@@ -302,3 +302,24 @@ func TestRemovedObjectIsDemotedAndForgotten(t *testing.T) {
 		}
 	}
 }
+
+// A fault may clear before its script has started, and BACKUP may have no script.
+func TestLaterStateDoesNotCountAsTheStartOfADemotion(t *testing.T) {
+	d := newDatabase(t)
+	db := Object{ipc.Instance, "db"}
+	if err := d.n.Apply(Config{Hooks: map[Object]Hooks{db: {Leased: true}}}); err != nil {
+		t.Fatal(err)
+	}
+	s := d.n.sequenceOf(db)
+	demotion := &run{state: Fault}
+	s.runs = append(s.runs, demotion)
+	d.enter(Backup)
+	if d.table.Started(d.last.Mark) {
+		t.Error("the lease may be returned although the FAULT script has not started")
+	}
+	demotion.started = true
+	d.n.progressed(s)
+	if !d.table.Started(d.last.Mark) {
+		t.Error("the start of the FAULT script was not recorded")
+	}
+}

@@ -222,6 +222,7 @@ func (l *leading) reach() {
 
 func seenOf(r *client.ConfigReport, asked time.Duration) rollout.Seen {
 	s := rollout.Seen{Node: r.Node, At: asked - time.Duration(r.AgeMS)*time.Millisecond, Runs: r.OnTrial, Failing: r.Failing}
+	s.HandingOver = r.HandingOver
 	for _, i := range r.Instances {
 		s.Instances = append(s.Instances, rollout.Instance(i))
 	}

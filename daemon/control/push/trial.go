@@ -236,6 +236,7 @@ func (c *Pusher) report(ctx context.Context, o *configOrder) client.ConfigReport
 	}
 	snap := c.snapshot(ctx)
 	r.AgeMS = max(time.Since(snap.At).Milliseconds(), 0)
+	r.HandingOver = snap.HandingOver
 	for i := range snap.Instances {
 		x := reportedInstance(&snap.Instances[i], &snap)
 		r.Instances = append(r.Instances, x)

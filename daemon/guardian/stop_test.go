@@ -1,0 +1,88 @@
+package guardian
+
+import (
+	"log/slog"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/daemon/settings"
+	"github.com/keepmesh/keepmesh/lab/testlog"
+	"github.com/keepmesh/keepmesh/vrrp/timing"
+)
+
+// withDemotionScripts returns a version whose instance has a lease and a BACKUP script.
+func withDemotionScripts() *Version {
+	v := &Version{ChildWait: time.Second}
+	v.VRRP.Instances = []*settings.Instance{{Policy: "quorum", Scripts: timing.Scripts{Demote: true}}}
+	return v
+}
+
+// The vrrp process may need longer than child_wait_time, because it keeps its lease for the scripts.
+func TestStopLetsTheVRRPProcessWaitForScripts(t *testing.T) {
+	ours, theirs, err := ipc.Pair()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer theirs.Close()
+	defer ours.Close()
+	socket, err := ipc.New(dup(t, ours), true)
+	if err != nil {
+		t.Fatal(err)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		log := new(testlog.Log)
+		g := &Guardian{log: slog.New(slog.NewTextHandler(log, nil)), messages: make(chan fromChild, 1), version: withDemotionScripts()}
+		g.vrrp = &child{role: "vrrp", cmd: &exec.Cmd{Process: &os.Process{}}, control: socket, log: g.log}
+		g.control = &child{role: "cluster"}
+		time.AfterFunc(timing.DemotionTimeout, func() { g.messages <- fromChild{child: g.vrrp} })
+		g.stop()
+		if strings.Contains(log.String(), "killing") {
+			t.Errorf("the guardian gave up:\n%s", log)
+		}
+	})
+}
+
+func dup(t *testing.T, file *os.File) int {
+	t.Helper()
+	fd, err := syscall.Dup(int(file.Fd()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return fd
+}
+
+// Only the control process can start the STOP scripts that the vrrp process waits for.
+func TestStopStartsACrashedControlProcessFirst(t *testing.T) {
+	program := filepath.Join(t.TempDir(), "control")
+	if err := os.WriteFile(program, []byte("#!/bin/sh\n"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	null, err := os.Open(os.DevNull)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer null.Close()
+	var g *Guardian
+	lives := make(chan int, 1)
+	g = talking(t, func(_ string, m *ipc.Message) []ipc.Message {
+		if m.Stop != nil {
+			lives <- g.control.life
+			g.messages <- fromChild{child: g.vrrp}
+		}
+		return nil
+	})
+	g.version, g.startsAgain = withDemotionScripts(), true
+	g.version.ChildWait = time.Hour
+	g.control = &child{role: "cluster", program: program, events: null, life: 1, log: g.log, out: g.messages}
+	g.stop()
+	if <-lives == 1 {
+		t.Error("the vrrp process was stopped while no control process was running")
+	}
+}
