@@ -62,7 +62,7 @@ func TestReloadTimeFileSchedulesAReload(t *testing.T) {
 	}
 	for _, repeat := range []bool{false, true} {
 		a := scheduleReload(file, repeat, slog.New(slog.DiscardHandler))
-		limit := time.After(20 * time.Second)
+		limit := time.After(time.Minute)
 		next := func(what string, ok func() bool) {
 			for !ok() {
 				select {
@@ -79,8 +79,11 @@ func TestReloadTimeFileSchedulesAReload(t *testing.T) {
 			t.Fatal(err)
 		}
 		next("its cancellation", func() bool { return a.at.IsZero() })
-		write(time.Now().Add(2 * time.Second))
-		next("the new schedule", func() bool { return !a.at.IsZero() })
+		for a.at.IsZero() || time.Until(a.at) > time.Hour { // after a stall, that time of day means tomorrow
+			previous := a.at
+			write(time.Now().Add(2 * time.Second))
+			next("the new schedule", func() bool { return !a.at.IsZero() && !a.at.Equal(previous) })
+		}
 		for rung := false; !rung; {
 			select {
 			case <-a.timer.C:

@@ -1,9 +1,11 @@
 package guardian
 
 import (
+	"os"
 	"os/exec"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/ipc"
@@ -34,25 +36,14 @@ func TestAStoppedProcessDoesNoWork(t *testing.T) {
 
 // The service manager gives the daemon only seconds to exit, which a reload must not use up.
 func TestShutdownDoesNotWaitForReplies(t *testing.T) {
-	cmd := exec.Command("sh", "-c", "while :; do :; done")
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = cmd.Process.Kill(); _ = cmd.Wait() }()
-	told := make(chan struct{})
-	close(told)
-	done := make(chan error, 1)
-	go func() {
-		g := &Guardian{told: told}
-		_, err := g.await(&child{role: "vrrp", cmd: cmd}, func(*ipc.Message) bool { return false })
-		done <- err
-	}()
-	select {
-	case err := <-done:
-		if err == nil {
-			t.Error("await succeeded although the process never replied")
+	synctest.Test(t, func(t *testing.T) {
+		told := make(chan struct{})
+		close(told)
+		g, began := &Guardian{told: told}, time.Now()
+		silent := &child{role: "vrrp", cmd: &exec.Cmd{Process: &os.Process{}}}
+		_, err := g.await(silent, func(*ipc.Message) bool { return false })
+		if waited := time.Since(began); err == nil || waited > 0 {
+			t.Errorf("await returned %v after %v, want an error at once", err, waited)
 		}
-	case <-time.After(prepareTime / 2):
-		t.Error("await still waits for the process")
-	}
+	})
 }

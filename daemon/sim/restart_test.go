@@ -5,12 +5,18 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/keepmesh/keepmesh/lab/slow"
 )
 
 // A quick holder is stopped and started again at once, twice, at varying instants. The address is
 // down only for the moment of each handover, also if packets are lost or overtake each other.
 func TestRestartOfAQuickHolderLeavesNoGap(t *testing.T) {
-	for seed := range uint64(120) {
+	seeds := uint64(20)
+	if slow.Requested() {
+		seeds = 120
+	}
+	for seed := range seeds {
 		s, err := New(nodes(t, 3, "quick", one), Options{Seed: seed, Loss: 1})
 		if err != nil {
 			t.Fatal(err)

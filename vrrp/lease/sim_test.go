@@ -455,7 +455,7 @@ var hostile = map[string]faults{
 func TestNoAddressHasTwoHolders(t *testing.T) {
 	seeds := uint64(40)
 	if testing.Short() || !slow.Requested() {
-		seeds = 10
+		seeds = 4
 	}
 	quick := map[string]faults{}
 	for name, f := range hostile {
@@ -501,6 +501,7 @@ func TestFarVoterIsWaitedFor(t *testing.T) {
 
 // The simulation finds two holders if any rule is broken.
 func TestBrokenRulesMakeTwoHolders(t *testing.T) {
+	slow.Test(t)
 	for name, change := range map[string]func(*faults){
 		"clocks too far apart":                func(f *faults) { f.skew = 0.2 },
 		"voting without memory":               func(f *faults) { f.amnesia = true },

@@ -16,8 +16,8 @@ func waitingHeir(t *testing.T) (*Speaker, *leaseGroup) {
 	t.Helper()
 	s := newCourt(t, 1, vip).nodes[1]
 	group, holder := s.lookup(0).leaseGroup, s.peerLink.peers[0]
-	holder.holder.LastRequest = speaker.Now()
-	group.predecessor, group.claimAt = holder, speaker.Now().Add(time.Millisecond)
+	holder.holder.LastRequest = s.loop.Now()
+	group.predecessor, group.claimAt = holder, s.loop.Now().Add(time.Millisecond)
 	s.leases.heirs.waiting = append(s.leases.heirs.waiting, group)
 	return s, group
 }
@@ -46,7 +46,7 @@ func TestHeirNeedsNoReplyOnALinkWithoutARP(t *testing.T) {
 	for _, noARP := range []bool{false, true} {
 		s, group := waitingHeir(t)
 		s.links["lo"] = speaker.Link{Name: "lo", Up: true, NoARP: noARP, Prefixes: []netip.Prefix{netip.PrefixFrom(other, 24)}}
-		if got := s.lanWorks(speaker.Now(), group); got != noARP {
+		if got := s.lanWorks(s.loop.Now(), group); got != noARP {
 			t.Errorf("NoARP %v: the heir may claim: %v", noARP, got)
 		}
 	}
@@ -55,7 +55,7 @@ func TestHeirNeedsNoReplyOnALinkWithoutARP(t *testing.T) {
 // A deaf holder sends the request that gives up its lease twice, and the two may arrive in any order.
 func TestHeirClaimsAgainWhenADeafHolderGivesUp(t *testing.T) {
 	s, group := waitingHeir(t)
-	holder, now := group.predecessor, speaker.Now()
+	holder, now := group.predecessor, s.loop.Now()
 	holder.holder.LastRequest = now.Add(-timing.QuickDuration)
 	holder.holder.Duration = timing.QuickDuration
 	holder.holder.Suspected = true

@@ -13,9 +13,10 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp/timing"
 )
 
-// court is a set of nodes on loopback that all vote. The last one has no instance. The others'
+// court is a set of nodes that all vote, in virtual time. The last one has no instance. The others'
 // adverts on the LAN reach no node.
 type court struct {
+	*network
 	t         *testing.T
 	nodes     []*Speaker
 	recorders []*recorder
@@ -23,10 +24,8 @@ type court struct {
 
 func newCourt(t *testing.T, instances int, vips ...netip.Addr) *court {
 	t.Helper()
-	c := &court{t: t}
-	a, b := freePorts(t)
-	d, _ := freePorts(t)
-	ports := []uint16{a, b, d}
+	c := &court{t: t, network: newNetwork()}
+	ports := []uint16{7001, 7002, 7003}
 	local := netip.MustParseAddr("127.0.0.1")
 	set := lease.Set{Version: 1}
 	for n := range ports {
@@ -36,7 +35,7 @@ func newCourt(t *testing.T, instances int, vips ...netip.Addr) *court {
 		if n == len(ports)-1 {
 			count = 0
 		}
-		s := start(t, k, uint8(200-50*n), count, func(cfg *vrrp.InstanceConfig, i *Settings) {
+		s := startOn(t, speaker.NewLoopOn(c.network), k, uint8(200-50*n), count, func(cfg *vrrp.InstanceConfig, i *Settings) {
 			cfg.AskPermit, cfg.Version, cfg.AdvertInterval = true, 3, 20*time.Millisecond
 			cfg.Source = netip.AddrFrom4([4]byte{10, 0, 0, byte(n + 1)})
 			at := int(cfg.Key.VRID - 1)
@@ -70,16 +69,17 @@ func newCourt(t *testing.T, instances int, vips ...netip.Addr) *court {
 // until runs the given nodes until ok returns true.
 func (c *court) until(kind string, ok func() bool, running ...int) {
 	c.t.Helper()
-	for limit := time.Now().Add(10 * time.Second); !ok(); {
-		if time.Now().After(limit) {
+	for limit := c.now.Add(10 * time.Second); !ok(); {
+		c.now = c.now.Add(200 * time.Microsecond)
+		if c.now > limit {
 			c.t.Fatalf("timed out waiting for %s; %v", kind, c.states())
 		}
 		for _, n := range running {
 			s := c.nodes[n]
 			s.receiveDatagrams()
-			s.Settle(speaker.Now())
-			if at, ok := s.Deadline(); ok && at <= speaker.Now() {
-				s.Due(speaker.Now())
+			s.Settle(c.now)
+			if at, ok := s.Deadline(); ok && at <= c.now {
+				s.Due(c.now)
 			}
 		}
 	}
@@ -100,12 +100,12 @@ func (c *court) is(n int, state vrrp.State) func() bool {
 // lasts checks that ok stays true for a while.
 func (c *court) lasts(kind string, ok func() bool, running ...int) {
 	c.t.Helper()
-	end := time.Now().Add(300 * time.Millisecond)
+	end := c.now.Add(300 * time.Millisecond)
 	c.until(kind, func() bool {
 		if !ok() {
 			c.t.Fatalf("no longer true: %s; %v", kind, c.states())
 		}
-		return time.Now().After(end)
+		return c.now > end
 	}, running...)
 }
 
@@ -121,14 +121,14 @@ func TestOnlyOneNodeHasTheLease(t *testing.T) {
 		return word == verdictLeased || word == "vetoed"
 	}, 0, 1, 2)
 	c.lasts("one holder", func() bool { return c.is(holder, vrrp.Active)() && c.is(backup, vrrp.Backup)() }, 0, 1, 2)
-	l, ok := c.nodes[holder].Lease(speaker.Now(), 0)
+	l, ok := c.nodes[holder].Lease(c.now, 0)
 	if !ok || l.Left <= 0 || l.Left > timing.MinLongDuration || l.Epoch == 0 {
 		t.Errorf("the lease is %+v", l)
 	}
 
 	// A stalled holder loses the lease without being involved.
 	c.until("a successor", c.is(backup, vrrp.Active), backup, 2)
-	next, _ := c.nodes[backup].Lease(speaker.Now(), 0)
+	next, _ := c.nodes[backup].Lease(c.now, 0)
 	if next.Epoch <= l.Epoch {
 		t.Errorf("epoch %d after %d", next.Epoch, l.Epoch)
 	}
@@ -152,7 +152,7 @@ func TestLeaseIsProlongedOnRequest(t *testing.T) {
 			s.SetPolicy(Policy{Voters: lease.Set{Version: 1, Voters: []lease.NodeID{{1}, {2}, {3}}}, HoldOnMeshLoss: true})
 		}
 		promised := func() time.Duration {
-			l, _ := s.Lease(speaker.Now(), 0)
+			l, _ := s.Lease(c.now, 0)
 			return l.Promised
 		}
 		c.lasts("a short lease", func() bool { return promised() > 0 && promised() <= timing.MinLongDuration }, 0, 1, 2)
@@ -162,13 +162,14 @@ func TestLeaseIsProlongedOnRequest(t *testing.T) {
 }
 
 func TestNodeWithoutAMeshReportsNoQuorum(t *testing.T) {
-	s := start(t, &recorder{}, 100, 1, func(cfg *vrrp.InstanceConfig, i *Settings) {
+	c := &court{t: t, network: newNetwork()}
+	s := startOn(t, speaker.NewLoopOn(c.network), &recorder{}, 100, 1, func(cfg *vrrp.InstanceConfig, i *Settings) {
 		cfg.AskPermit, cfg.Version, cfg.AdvertInterval = true, 3, 20*time.Millisecond
 		i.VIPs = []netip.Addr{vip}
 		i.Leased = i.VIPs
 	})
 	s.EnableLeases(make(lease.Memory, lease.MemoryWords), 7)
-	c := &court{t: t, nodes: []*Speaker{s, s}}
+	c.nodes = []*Speaker{s, s}
 	c.until("a refusal", func() bool { word, _, _ := s.Verdict(0); return word != "" }, 0)
 	if word, _, text := s.Verdict(0); word != verdictNoQuorum || text != "no quorum: the voters are not known yet" {
 		t.Errorf("got %q: %s", word, text)
@@ -216,7 +217,7 @@ func TestAddedAddressIsHeldWhenItIsLeased(t *testing.T) {
 	// Without the policy, no voter has to agree.
 	reload()
 	c.lasts("the holder", c.is(0, vrrp.Active), 0)
-	if _, ok := c.nodes[0].Lease(speaker.Now(), 0); ok {
+	if _, ok := c.nodes[0].Lease(c.now, 0); ok {
 		t.Error("it has a lease still")
 	}
 	// With the policy again, a majority has to agree.
@@ -226,7 +227,7 @@ func TestAddedAddressIsHeldWhenItIsLeased(t *testing.T) {
 
 func TestNodeWithoutThePolicyRespectsALease(t *testing.T) {
 	c := newCourt(t, 1, vip)
-	c.until("a holder", c.is(0, vrrp.Active), 0, 2) // after a stall, node 1 could claim the lease first
+	c.until("a holder", c.is(0, vrrp.Active), 0, 2)
 	s := c.nodes[1]
 	in := s.lookup(0)
 	inst := *in.settings
@@ -300,7 +301,7 @@ func TestHeldInstancesStayInANewGroup(t *testing.T) {
 	before := len(c.recorders[0].log)
 	for _, groups := range [][]vrrp.GroupConfig{{{Name: "G", Members: []string{"A", "B"}}}, nil} {
 		c.reload(func(cfg *vrrp.Config, _ []*Settings) { cfg.Groups = groups })
-		for end := time.Now().Add(2 * timing.MinLongDuration); time.Now().Before(end); {
+		for end := c.now.Add(2 * timing.MinLongDuration); c.now < end; {
 			c.lasts("the holder", both, 0, 2)
 		}
 	}
@@ -327,7 +328,7 @@ func TestHolderKeepsItsAddressesWhileItWaitsForMore(t *testing.T) {
 		all[1].VIPs, all[1].Leased = []netip.Addr{netip.MustParseAddr("10.0.0.102")}, nil
 	})
 	added := func() bool { return slices.Contains(c.recorders[0].log[before:], "leased A") }
-	for end := time.Now().Add(2 * timing.MinLongDuration); time.Now().Before(end); {
+	for end := c.now.Add(2 * timing.MinLongDuration); c.now < end; {
 		c.lasts("its previous addresses", func() bool { return of(0, 0) == vrrp.Active && of(1, 1) == vrrp.Active && !added() }, 0, 1, 2)
 	}
 	c.nodes[1].Inject(&vrrp.Revoke{Instance: 1, Reason: "the second one moves"})
@@ -340,7 +341,7 @@ func TestHolderKeepsItsAddressesWhileItWaitsForMore(t *testing.T) {
 // The process stalls between winning a lease and taking over, until the lease has expired.
 func TestExpiredLeaseAllowsNoTakeover(t *testing.T) {
 	s := newCourt(t, 1, vip).nodes[0]
-	s.lookup(0).leaseGroup.until = speaker.Now()
+	s.lookup(0).leaseGroup.until = s.loop.Now()
 	s.Inject(&vrrp.Takeover{})
 	if got := stateOf(s); got != vrrp.Backup {
 		t.Errorf("the state is %v", got)

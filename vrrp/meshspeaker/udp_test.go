@@ -48,7 +48,7 @@ func stateOf(s *Speaker) vrrp.State {
 // exchange has the speakers receive datagrams until ok returns true.
 func exchange(t *testing.T, kind string, ok func() bool, all ...*Speaker) {
 	t.Helper()
-	for limit := time.Now().Add(5 * time.Second); !ok(); {
+	for limit := time.Now().Add(time.Minute); !ok(); {
 		if time.Now().After(limit) {
 			t.Fatalf("timed out waiting for: %s", kind)
 		}

@@ -25,7 +25,7 @@ import (
 	"github.com/keepmesh/keepmesh/lab/testnet"
 )
 
-const waitTimeout = 20 * time.Second
+const waitTimeout = time.Minute
 
 func newNotifier(t *testing.T) (*Notifier, *testlog.Log) {
 	t.Helper()

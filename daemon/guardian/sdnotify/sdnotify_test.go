@@ -22,7 +22,7 @@ func listen(t *testing.T, addr string) func() string {
 	t.Cleanup(func() { c.Close() })
 	return func() string {
 		t.Helper()
-		c.SetReadDeadline(time.Now().Add(10 * time.Second))
+		c.SetReadDeadline(time.Now().Add(time.Minute))
 		b := make([]byte, 4096)
 		n, err := c.Read(b)
 		if err != nil {

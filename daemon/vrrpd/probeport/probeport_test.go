@@ -70,7 +70,7 @@ func open(t *testing.T, host string) (*Port, *turns, string) {
 func TestProbesAreAnswered(t *testing.T) {
 	p, l, at := open(t, "127.0.0.1")
 	l.run(t)
-	client := &http.Client{Timeout: 10 * time.Second}
+	client := &http.Client{Timeout: time.Minute}
 	for method, want := range map[string]struct {
 		code int
 		body string
@@ -127,12 +127,12 @@ func TestIdleConnectionsMakeRoom(t *testing.T) {
 		defer c.Close()
 		idle = append(idle, c)
 	}
-	a, err := (&http.Client{Timeout: 10 * time.Second}).Get("http://" + at)
+	a, err := (&http.Client{Timeout: time.Minute}).Get("http://" + at)
 	if err != nil || a.StatusCode != http.StatusOK {
 		t.Fatalf("%v, %v", a, err)
 	}
 	a.Body.Close()
-	_ = idle[0].SetReadDeadline(time.Now().Add(10 * time.Second))
+	_ = idle[0].SetReadDeadline(time.Now().Add(time.Minute))
 	if _, err := idle[0].Read(make([]byte, 1)); !errors.Is(err, io.EOF) && !errors.Is(err, unix.ECONNRESET) {
 		t.Errorf("the oldest connection: %v", err)
 	}
@@ -221,7 +221,7 @@ func TestPortBacksOffWithoutDescriptors(t *testing.T) {
 	// Run the loop without pausing for two backoff periods.
 	served := 0
 	limit(uint64(next))
-	for end := time.Now().Add(2 * rest); time.Now().Before(end); {
+	for end, polls := time.Now().Add(2*rest), 0; polls == 0 || time.Now().Before(end); polls++ {
 		if n, _ := unix.Poll([]unix.PollFd{{Fd: int32(l.fd), Events: unix.POLLIN}}, 10); n > 0 {
 			l.fn()
 			served++
