@@ -69,6 +69,8 @@ func TestPredictionsComeTrue(t *testing.T) {
 	lab.Require(t, lab.Root, lab.RealTime)
 	// latency allows for the poll of the addresses and for a busy machine.
 	const latency = 600 * time.Millisecond
+	// A shorter prediction would disappear in that margin. The simulator checks those times exactly.
+	const minTimed = 5 * latency
 	for _, c := range []struct {
 		name, speed string
 		nodes       int
@@ -122,8 +124,11 @@ func TestPredictionsComeTrue(t *testing.T) {
 			earliest, latest := time.Duration(predicted.AfterMS)*time.Millisecond, time.Duration(predicted.WithinMS)*time.Millisecond
 			// A lower backup whose timer ends just after the lease is first, and is preempted.
 			f.next(t, died, waitTimeout, "the predicted successor", func(a heard) bool { return a.Host == c.successor && a.VRID == fleetVRID })
-			if first.Host < c.successor || took < earliest-latency || took > latest+latency {
-				t.Errorf("%s took over after %s", first.Host, took)
+			if first.Host < c.successor {
+				t.Errorf("%s took over first", first.Host)
+			}
+			if isOff := took < earliest-latency || took > latest+latency; isOff && latest >= minTimed {
+				t.Errorf("%s took over after %s, want %s to %s", first.Host, took, earliest, latest)
 			}
 		})
 	}

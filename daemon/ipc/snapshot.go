@@ -66,6 +66,8 @@ type VoterState struct {
 	WaitMS int64            `json:"wait_ms,omitempty"` // until a starting voter votes; 0 if unknown
 	TripMS int64            `json:"trip_ms,omitempty"` // the round-trip time
 	Lossy  bool             `json:"lossy,omitempty"`   // many lease renewals get no answer
+	// NeedsSet means that a starting voter also waits for Raft's leader to confirm the set of voters.
+	NeedsSet bool `json:"needs_set,omitempty"`
 }
 
 // FarVoter is a voter whose latency may delay a takeover.

@@ -64,6 +64,8 @@ type Cluster struct {
 	announced func(from *node, address netip.Addr)
 	// promoted, if set, sees each run of an instance's MASTER scripts.
 	promoted func(on *node, instance string)
+	// raftDelay, if set, replaces usualRaftDelay.
+	raftDelay time.Duration
 
 	opt     Options
 	rnd     *rand.Rand

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"encoding/binary"
 	"hash/crc32"
 	"maps"
@@ -160,8 +161,8 @@ func (p *process) join() {
 	}
 }
 
-// raftDelay is how long after its boot a node may hear no Raft leader, if the leader has just died.
-const raftDelay = 4 * time.Second
+// usualRaftDelay is how long after its boot a node may hear no Raft leader, if the leader has just died.
+const usualRaftDelay = 4 * time.Second
 
 // learnVoters gives the process the voters. After a reboot it starts with its saved copy, and Raft
 // confirms that later. Until then it does not vote, because it has lost its memory.
@@ -171,7 +172,7 @@ func (p *process) learnVoters(voters lease.Set) {
 			Voters: voters, VotersMayBeOld: mayBeOld, HoldOnMeshLoss: p.VRRP.KeepUnleased, AutoDuration: p.node.LeaseDuration,
 		})
 	}
-	confirmAt := p.bootedAt + raftDelay
+	confirmAt := p.bootedAt + cmp.Or(p.cluster.raftDelay, usualRaftDelay)
 	mayBeOld := p.starts > 1 && p.cluster.now < confirmAt
 	set(mayBeOld)
 	if !mayBeOld {

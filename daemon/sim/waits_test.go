@@ -179,3 +179,31 @@ func TestBackupThatHasJustStartedTakesOver(t *testing.T) {
 		}
 	}
 }
+
+// The holder dies right after a voter's reboot. That voter votes once its forgotten promises have ended
+// and Raft has confirmed the set of voters. The successor reports both, so that status can predict them.
+func TestRebootedVoterWaitsForRaft(t *testing.T) {
+	const silence = 6 * time.Second
+	for _, c := range []struct{ raftDelay, earliest, latest time.Duration }{
+		{100 * time.Millisecond, silence, silence + 10*time.Millisecond},
+		{7 * time.Second, 7 * time.Second, 7*time.Second + 500*time.Millisecond},
+	} {
+		s := settled(t, nodes(t, 3, "quick", one), 1)
+		s.raftDelay = c.raftDelay
+		suffer(t, s, "lb3 dies")
+		suffer(t, s, "lb3 starts")
+		booted, successor := s.Now(), s.nodes[1]
+		pass(t, s, 300*time.Millisecond)
+		successor.do(func(p *process) { p.speaker.PingVoters() })
+		pass(t, s, 10*time.Millisecond)
+		if got := successor.process.speaker.VoterStates()[2]; got.Wait == 0 || got.NeedsSet != (c.raftDelay > silence) {
+			t.Errorf("Raft takes %v: the successor reports %+v", c.raftDelay, got)
+		}
+		suffer(t, s, "lb1 dies")
+		pass(t, s, 8*time.Second)
+		all := s.Tenures()
+		if last := all[len(all)-1]; last.Node != "lb2" || last.From-booted < c.earliest || last.From-booted > c.latest {
+			t.Errorf("Raft takes %v: %s took over %v after the reboot", c.raftDelay, last.Node, last.From-booted)
+		}
+	}
+}

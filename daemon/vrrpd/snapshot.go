@@ -61,6 +61,7 @@ func (p *process) snapshot(seq uint64) {
 			for _, v := range p.speaker.VoterStates() {
 				s.VoterStates = append(s.VoterStates, ipc.VoterState{
 					UUID: hex.EncodeToString(v.Voter[:]), State: v.State, WaitMS: v.Wait.Milliseconds(), TripMS: v.Trip.Milliseconds(), Lossy: v.Lossy,
+					NeedsSet: v.NeedsSet,
 				})
 			}
 			for _, v := range p.speaker.FarVoters() {

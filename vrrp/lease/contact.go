@@ -45,6 +45,9 @@ type Contact struct {
 	Wait  time.Duration // until a starting voter votes; 0 if it does not know
 	Trip  time.Duration // the round-trip time; 0: unknown
 	Lossy bool          // many of the renewals that it is sent get no answer
+	// NeedsSet is set for a starting voter that does not agree on the set of voters yet. It does not vote
+	// before it does, even after Wait.
+	NeedsSet bool
 }
 
 // contact tracks the requests to a voter and its answers, pings included.
@@ -108,6 +111,7 @@ func (v *voter) contactAt(now vrrp.Instant) Contact {
 		out.State = Refusing
 	case c.votesAt > now || !c.agrees:
 		out.State, out.Wait = Starting, max(c.votesAt.Sub(now), 0)
+		out.NeedsSet = !c.agrees
 	}
 	return out
 }

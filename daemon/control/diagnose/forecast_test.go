@@ -73,6 +73,13 @@ func TestForecast(t *testing.T) {
 			want: ": lb2 takes over within 5.3 s. lb3 has just started and does not vote yet.", tolerance: 1, pending: "votes in 5.0 s",
 		},
 		{
+			name: "a voter has just started, and Raft has not confirmed its set of voters",
+			degrade: func(_ *Input, _, _, lb3 *status.Node) {
+				lb3.Voters[2] = ipc.VoterState{Node: "lb3", State: lease.Starting, WaitMS: 5000, NeedsSet: true}
+			},
+			want: ": lb2 takes over within 12.3 s. lb3 has just started and does not vote yet.", tolerance: 1, pending: "votes in 5.0 s",
+		},
+		{
 			name: "the first lease has ended, but not the voters' promise", degrade: func(_ *Input, lb1, _, _ *status.Node) { lb1.Instances[0].ReservedMS = 800 },
 			want: ": lb2 takes over within 1.0 s. An earlier, longer lease is still in effect.", tolerance: 1,
 		},

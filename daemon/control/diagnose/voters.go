@@ -92,6 +92,12 @@ func startupWait(observer, voter *status.Node) (wait time.Duration) {
 	return wait
 }
 
+// confirmationTime is how long after the loss of a node a voter may wait for Raft to confirm the set of
+// voters. The lost node may have led Raft, whose heartbeat timeout is 2 s. The followers notice that
+// within three timeouts, and a failed election takes two more. The sixth covers the voter's next poll of
+// the store and the successor's next claim.
+const confirmationTime = 6 * 2 * time.Second
+
 // poll predicts the votes that a candidate gets after the node lost has died. lost may be nil.
 func (in *Input) poll(candidate, lost *status.Node) *ballot {
 	key := [2]*status.Node{candidate, lost}
@@ -119,9 +125,11 @@ func (in *Input) poll(candidate, lost *status.Node) *ballot {
 			b.obstacles = append(b.obstacles, fmt.Sprintf("%s reaches %s only through %s on %s", candidate.Name, name, gateway, lost.Name))
 			b.hidden = true
 		default:
-			wait := startupWait(candidate, voter)
+			wait, c := startupWait(candidate, voter), voterContact(candidate, name)
+			if lost != nil && (c.NeedsSet || voterContact(voter, name).NeedsSet) {
+				wait = max(wait, confirmationTime)
+			}
 			b.waits = append(b.waits, wait)
-			c := voterContact(candidate, name)
 			if c.State == lease.Unconfirmed || c.State == lease.Starting && c.WaitMS == 0 {
 				b.unproven++
 			}
