@@ -489,7 +489,7 @@ func TestUnderQuorumNothingIsWrittenWithoutALease(t *testing.T) {
 func testUnderQuorumNothingIsWrittenWithoutALease(t *testing.T) {
 	n, _ := beginWith(t, true)
 	n.hold("MASTER", 300)
-	time.Sleep(50 * time.Millisecond)
+	time.Sleep(2 * voterTime) // longer than a move waits for the lease to be extended
 	n.mu.Lock()
 	if n.calls != 0 {
 		t.Error("it called the provider under a lease that is about to expire")
