@@ -278,17 +278,7 @@ func (j *Judge) Look(now time.Duration, nodes []Seen, answered Answered) (Bad, b
 			found = append(found, Bad{Node: who[0], Why: strings.Join(who, " and ") + " both hold " + written[vip]})
 		}
 	}
-	for _, n := range nodes {
-		if !n.Runs {
-			continue
-		}
-		for _, w := range n.problems() {
-			caused := !j.known(w.key+" "+n.Node) && !elsewhere(nodes, w.key) && !j.expected(nodes, &n, w)
-			if caused && lasts(w.key+" "+n.Node, now, graceWrong, n.At) {
-				found = append(found, Bad{Node: n.Node, Why: w.text})
-			}
-		}
-	}
+	found = append(found, j.onNodes(now, nodes, lasts)...)
 	maps.DeleteFunc(j.since, func(key string, _ time.Duration) bool { return !current[key] })
 	pending := slices.ContainsFunc(answered.Pending, func(vip string) bool { return !j.known("unreachable " + plain(vip)) })
 	j.Doubts = changed && (!lasted || pending)
@@ -300,6 +290,22 @@ func (j *Judge) Look(now time.Duration, nodes []Seen, answered Answered) (Bad, b
 
 // lasting reports whether a problem has outlasted its grace period.
 type lasting func(key string, noticed, grace time.Duration, said ...time.Duration) bool
+
+// onNodes returns the faults and failing checks that the version has caused.
+func (j *Judge) onNodes(now time.Duration, nodes []Seen, lasts lasting) (found []Bad) {
+	for _, n := range nodes {
+		if !n.Runs {
+			continue
+		}
+		for _, w := range n.problems() {
+			caused := !j.known(w.key+" "+n.Node) && !elsewhere(nodes, w.key) && !j.expected(nodes, &n, w)
+			if caused && lasts(w.key+" "+n.Node, now, graceWrong, n.At) {
+				found = append(found, Bad{Node: n.Node, Why: w.text})
+			}
+		}
+	}
+	return found
+}
 
 // onLAN returns the problem that the probes show for an address with one holder, given the time of
 // that holder's last report.
