@@ -272,3 +272,16 @@ func TestPreviousHolderLetsItsSuccessorGoFirst(t *testing.T) {
 		}
 	}
 }
+
+// Reloads remove the database, add it to the group of a master, and remove that group, all before the
+// first demotion has started. The group's lease had taken over the address.
+func TestHandoverCoversTheBackupsOfAGroup(t *testing.T) {
+	r := newHandoverRun(t, "quorum", loneDB+bystander, 1)
+	resumed := r.stallScripts(2 * time.Second)
+	for _, conf := range []string{bystander, loneDB + bystander + dbGroup, ""} {
+		r.reload(0, conf)
+		pass(t, r.Cluster, 100*time.Millisecond)
+	}
+	pass(t, r.Cluster, 3*time.Second)
+	r.takenOver(resumed, resumed+time.Second)
+}

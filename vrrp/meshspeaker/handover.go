@@ -46,7 +46,7 @@ type handover struct {
 	returnAt  vrrp.Instant    // when the lease is returned; 0 while the scripts are awaited
 	overdue   bool            // the scripts had not started by then
 
-	instances []*instance   // the previous masters, which a reload may have removed
+	instances []*instance   // those that are demoted; a reload may have removed them
 	scripts   []ScriptWatch // parallel to instances
 	reported  bool          // the Host has been notified of their transitions
 	released  []*instance   // those whose Released message waits for the lease's return
@@ -84,7 +84,24 @@ func (l *leases) beginHandover(now vrrp.Instant, in *instance) {
 		g.handovers = []*handover{h}
 		l.handovers.add(now, h)
 	}
+	l.watchScripts(g.handovers[0], in)
+}
+
+// completeHandover adds the members that were not masters to the handover of a group that has released
+// everything. A reload may have given the group their leases while their scripts had not started.
+func (l *leases) completeHandover(g *leaseGroup) {
 	h := g.handovers[0]
+	if h.isDetached() || len(h.instances) == len(g.instances) {
+		return
+	}
+	for _, in := range g.instances {
+		if !slices.Contains(h.instances, in) {
+			l.watchScripts(h, in)
+		}
+	}
+}
+
+func (l *leases) watchScripts(h *handover, in *instance) {
 	h.addresses = append(h.addresses, in.leaseAddresses...)
 	h.instances = append(h.instances, in)
 	h.scripts = append(h.scripts, l.host.WatchScripts(in.ID))

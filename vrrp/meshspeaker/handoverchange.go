@@ -75,7 +75,7 @@ func (all *handovers) save() (saved []SavedHandover) {
 }
 
 // inheritHandovers continues the handovers of a predecessor, and adds their addresses to groupOf.
-// No process is left that knows the scripts of a removed instance, so its handover ends.
+// That of a removed instance ends, because a restart begins only after its scripts have run.
 func (l *leases) inheritHandovers(now vrrp.Instant, saved []SavedHandover, groupOf map[lease.Address]lease.ID) {
 	if len(saved) == 0 {
 		return

@@ -342,7 +342,9 @@ func (l *leases) release(released []vrrp.InstanceID) {
 		idle = append(idle, g)
 	}
 	for _, g := range idle {
-		if l.holder.Has(g.id) && !g.returning() {
+		if g.returning() {
+			l.completeHandover(g)
+		} else if l.holder.Has(g.id) {
 			l.holder.Release(now, g.id)
 			l.needsFlush = true
 		}
