@@ -30,7 +30,7 @@ Generated from the keyword tables by `+"`make generate`"+`. Do not edit.
 
 ## Keywords without an effect
 
-These keywords are parsed and validated, and `+"`keepmesh check`"+` notes each one ([why](adr/0008-needless-keywords.md)).
+These keywords are parsed and validated, and `+"`keepmesh check`"+` notes each one ([why](internals/adr/0008-needless-keywords.md)).
 
 | keyword | in | reason or alternative |
 |---|---|---|

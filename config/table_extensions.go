@@ -14,7 +14,7 @@ import (
 func ourKeywords() []Keyword {
 	fencing := &Doc{
 		Meaning: "Under `quorum` a node holds the addresses only while it has an exclusive lease from a majority " +
-			"of the voters, so there are [never two holders](policies.md#never-two-holders). If one member " +
+			"of the voters, so there are [never two holders](split-brain.md#never-two-holders). If one member " +
 			"of a sync group uses `quorum`, all do.",
 		Values:  "`availability` or `quorum`, the same on every node; `quorum` needs a cluster",
 		Default: "that of the sync group, else [policy](mesh-conf.md#policy) of mesh.conf, else `availability`",
@@ -46,7 +46,7 @@ func ourKeywords() []Keyword {
 		}},
 		{Section: "global_defs", Name: "gate_on_stall", Ours: true, Args: "on|off", value: choice(func(d *decoder) *string { return &d.cfg.Global.GateOnStall }, GateOn, GateOff), Doc: &Doc{
 			Meaning: "Whether the kernel silences the addresses of a [stalled " +
-				"daemon](policies.md#a-daemon-that-stalls) before another node takes them.",
+				"daemon](split-brain.md#a-daemon-that-stalls) before another node takes them.",
 			Values:  "`on` or `off`",
 			Default: "`on`",
 			Example: "gate_on_stall off",
@@ -60,7 +60,7 @@ func ourKeywords() []Keyword {
 		{Section: "vrrp_instance", Name: "advert_transport", Ours: true, Args: "lan|both|udp [PORT]", value: shown(func(d *decoder) **Instance { return &d.inst }, transportText, withValue(advertTransport)), Doc: &Doc{
 			Meaning: "Where adverts are sent: `lan` as in keepalived, `both` also to each member of the cluster, and " +
 				"`udp` only to the members, for clouds that drop VRRP. Except with `lan`, a backup [queries a " +
-				"silent master before it takes over](policies.md#where-adverts-go).",
+				"silent master before it takes over](split-brain.md#where-adverts-go).",
 			Values:  "`lan`, `both`, `udp` or `udp PORT` with a port from 1 to 65535, the same on every node; `udp` needs a cluster, and without a port that of the peer link is used",
 			Default: "`both` in a cluster, `lan` without one",
 			Example: "advert_transport udp",
@@ -74,7 +74,7 @@ func ourKeywords() []Keyword {
 			Example: "lan_probe off",
 		}},
 		{Section: "vrrp_instance", Name: "failover_speed", Ours: true, Args: "auto|quick|vrrp|SECONDS", value: failoverSpeed(func(d *decoder) *string { return &d.inst.FailoverSpeed }), Doc: &Doc{
-			Meaning: "[How soon another node replaces an unresponsive holder](policies.md#how-soon-a-silent-holder-is-replaced), " +
+			Meaning: "[How soon another node replaces an unresponsive holder](split-brain.md#how-soon-a-silent-holder-is-replaced), " +
 				"under [fencing_policy](#fencing_policy) `quorum` or on a pair. A number is the failover time, and `quick` " +
 				"means 0.4 under `quorum` and 0.25 on a pair, which `status` shows as 0.3. `vrrp` waits for three missed adverts. `auto` follows the node's stall history under `quorum`, " +
 				"and is `vrrp` otherwise. If nodes differ, the slowest setting applies. A sync group uses the slowest " +
@@ -209,7 +209,7 @@ func sharingKeywords() []Keyword {
 		return []Keyword{
 			{Name: "health_agreement", Ours: true, Args: "local|k_of_n K", value: healthAgreement(of), Doc: &Doc{
 				Meaning: "Which nodes decide a check's result. With `local` each node uses its own. With `k_of_n K` the " +
-					"check is [down on all nodes](policies.md#health-checks-in-a-cluster) once K of them have found it down.",
+					"check is [down on all nodes](split-brain.md#health-checks-in-a-cluster) once K of them have found it down.",
 				Values:  "`local`, or `k_of_n K` with K from 1 to 63",
 				Default: "`local`; in a `virtual_server` that of `global_defs`",
 				Example: "health_agreement k_of_n 2",

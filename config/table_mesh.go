@@ -133,7 +133,7 @@ func meshKeywords() []Keyword {
 			Meaning: "Whether nodes probe with ARP or neighbour discovery that a held address is reachable on the " +
 				"LAN. With `off` they trust its holder. `auto` stops probing if the network replies for unused " +
 				"addresses; `on` trusts every reply. If the network [drops the " +
-				"probes](policies.md#probes-on-the-lan), nodes stop them automatically. An instance can " +
+				"probes](split-brain.md#probes-on-the-lan), nodes stop them automatically. An instance can " +
 				"override this with its own [lan_probe](keywords.md#lan_probe).",
 			Values:  "`auto`, `on` or `off`",
 			Default: "`auto`",
@@ -169,7 +169,7 @@ func meshKeywords() []Keyword {
 		}},
 		{Section: "mesh", Name: "fencing", sub: "mesh/fencing", set: keepBlock, Doc: &Doc{
 			Meaning: "What matters more when nodes cannot reach each other: always having a holder, or [never having " +
-				"two](policies.md#never-two-holders).",
+				"two](split-brain.md#never-two-holders).",
 			Values:  "`policy` and `on_mesh_loss`",
 			Default: "the defaults of its two keywords",
 			Example: "fencing {\n    policy quorum\n}",

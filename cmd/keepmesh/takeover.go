@@ -22,7 +22,7 @@ const (
 
 // takeover switches keepalived.service between the two daemons. The unit keeps its name, options,
 // overrides and dependents; drop-ins replace only its program, and keepmesh.service becomes an alias.
-// docs/adr/0033-the-unit-stays-and-its-program-changes.md has the reasons.
+// docs/internals/adr/0033-the-unit-stays-and-its-program-changes.md has the reasons.
 type takeover struct {
 	out    io.Writer
 	anyway bool   // switch even if the behaviour changes
