@@ -125,7 +125,7 @@ vuln: ## known vulnerabilities in code that the binary can reach; needs the inte
 fmt: ## gofumpt over everything
 	$(GO) run $(GOFUMPT) -w $$(.ci/files '*.go')
 
-demo: build ## a failover and a blocked path to watch on this machine; uses sudo where it can
+demo: build ## a failover, a seed list, a push and a partition on this machine; uses sudo where it can
 	@.ci/need demo
 	@.ci/demo $(DEMOFLAGS)
 

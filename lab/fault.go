@@ -90,6 +90,11 @@ func (l *Lab) DropPort(ctx context.Context, number uint16, paths ...Path) (*Faul
 		fmt.Sprintf("meta l4proto { tcp, udp } th dport %d", number), fmt.Sprintf("meta l4proto { tcp, udp } th sport %d", number))
 }
 
+// DropMulticast drops all IP multicast, as the network of a cloud does.
+func (l *Lab) DropMulticast(ctx context.Context) (*Fault, error) {
+	return l.filter(ctx, "multicast dropped", nil, "ip daddr 224.0.0.0/4", "ip6 daddr ff00::/8")
+}
+
 // DropAll drops every frame, ARP too, on the given paths, or everywhere when none is given.
 func (l *Lab) DropAll(ctx context.Context, paths ...Path) (*Fault, error) {
 	return l.filter(ctx, "everything dropped", paths, "")

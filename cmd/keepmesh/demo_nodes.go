@@ -14,10 +14,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/status"
-	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/lab"
 	"github.com/keepmesh/keepmesh/lab/script"
 )
@@ -44,41 +42,48 @@ var demoNodes = []demoNode{{"lb1", "10.99.0.1", 150}, {"lb2", "10.99.0.2", 100},
 // skew returns Skew_Time for VRRP version 2 with one advert per second (RFC 3768, section 6.1).
 func (n demoNode) skew() time.Duration { return time.Duration(256-n.priority) * time.Second / 256 }
 
-func (n demoNode) vrrpConf() string {
+// demoConf returns a keepalived.conf with one instance, which has the given lines too.
+func demoConf(lines ...string) string {
 	return fmt.Sprintf(`vrrp_instance VI_demo {
     interface eth0
     virtual_router_id 51
-    priority %d
-    advert_int 1
-    #keepmesh: end_connections
+    %s
     virtual_ipaddress {
         %s/24
     }
 }
-`, n.priority, demoVIP)
+`, strings.Join(lines, "\n    "), demoVIP)
 }
 
-// meshConf returns the mesh.conf of a pair, or of three nodes under the policy quorum.
-func (n demoNode) meshConf(members []demoNode) string {
-	policy := phrase.Either(len(members) == pairSize, config.PolicyAvailability, config.PolicyQuorum)
+// pairConf returns the node's configuration in the first scene.
+func (n demoNode) pairConf() string {
+	return demoConf(fmt.Sprint("priority ", n.priority), "failover_speed quick")
+}
+
+// keepalivedConf returns the node's configuration for keepalived, which needs a list of its peers
+// where there is no multicast.
+func (n demoNode) keepalivedConf() string {
+	lines := []string{fmt.Sprint("priority ", n.priority), "unicast_src_ip " + n.addr, "unicast_peer {"}
+	for _, peer := range demoNodes {
+		if peer != n {
+			lines = append(lines, peer.addr)
+		}
+	}
+	return demoConf(append(lines, "}")...)
+}
+
+// seedLines returns the lines of mesh.conf by which the members find each other.
+func seedLines(members []demoNode) string {
 	var seeds []string
 	for _, m := range members {
 		seeds = append(seeds, m.addr)
 	}
-	return fmt.Sprintf(`mesh {
-    cluster_name     demo
-    node_name        %s
-    bind             %s
-    join             { %s }
-    bootstrap_expect %d
-    data_dir         /var/lib/keepmesh
-    encrypt_key_file %s
-    failover_speed   quick
-    fencing {
-        policy %s
-    }
+	return fmt.Sprintf("join { %s }\nbootstrap_expect %d\n", strings.Join(seeds, " "), len(members))
 }
-`, n.name, n.addr, strings.Join(seeds, " "), len(members), demoKeyFile, policy)
+
+func (n demoNode) meshConf(members []demoNode) string {
+	return fmt.Sprintf("mesh {\ncluster_name demo\nnode_name %s\nbind %s\n%sencrypt_key_file %s\n}\n",
+		n.name, n.addr, seedLines(members), demoKeyFile)
 }
 
 type demo struct {
@@ -95,7 +100,7 @@ type demo struct {
 	other   *trio // the same nodes running keepalived; nil if not compared
 }
 
-// trio is a LAN with up to three nodes and a client.
+// trio is a LAN with up to three nodes and a client. With three nodes, it drops multicast.
 type trio struct {
 	members []demoNode
 	lab     *lab.Lab
@@ -119,6 +124,9 @@ func newTrio(ctx context.Context, name string, members []demoNode) (*trio, error
 			t.hosts = append(t.hosts, add(n.name, n.addr))
 		}
 		t.client = add("client", demoClient)
+		if len(members) > pairSize {
+			script.Must(l.DropMulticast(ctx))
+		}
 	}); err != nil {
 		return nil, errors.Join(err, l.Close())
 	}
@@ -134,46 +142,59 @@ func (d *demo) build(ctx context.Context, compare bool) {
 	if compare {
 		d.buildOther(ctx)
 	}
-	took := d.form(ctx, demoNodes[:pairSize])
-	if d.other != nil { // keepalived needs VRRP's timeout for its first election
-		waiting, cancel := context.WithTimeout(ctx, 5*demoAdvert)
-		defer cancel()
-		_ = d.other.lab.WaitHolders(waiting, demoVIP, demoNodes[0].name) // or nothing is compared
-	}
-	fmt.Fprintf(d.out, "lb1 (priority 150) and lb2 (100) formed a pair in %.1f s. They use failover_speed quick.\n", took.Seconds())
-	fmt.Fprint(d.out, "The client probes the address 1000 times a second.")
+	took := d.form(ctx, demoNodes[:pairSize], demoNode.pairConf)
+	d.awaitHolder(ctx, 0)
+	d.awaitOther(ctx)
+	d.screen.say(fmt.Sprintf("lb1 and lb2 formed a pair in %.1f s. They use failover_speed quick.", took.Seconds()))
+	d.screen.say(fmt.Sprintf("The client probes %s 1000 times a second.", demoVIP))
 	if d.screen.live {
-		fmt.Fprintf(d.out, " One block is %s s.", seconds(cellTime))
+		d.screen.say(fmt.Sprintf("A node's row shows when it answers. One block is %s s.", seconds(cellTime)))
 	}
-	fmt.Fprint(d.out, "\n\n")
+	fmt.Fprintln(d.out)
 }
 
-// buildThree replaces the pair by three nodes, for the remaining scenes.
-func (d *demo) buildThree(ctx context.Context) {
-	pair := d.nodes
-	d.nodes = nil
-	script.Check(pair.lab.Close())
-	took := d.form(ctx, demoNodes)
-	fmt.Fprintf(d.out, "Now lb1, lb2 and lb3 (50) have formed a new cluster in %.1f s.\n", took.Seconds())
-	fmt.Fprintln(d.out, "They also use fencing_policy quorum, so the address needs two of the three.")
-}
-
-// form starts a cluster and waits until lb1 holds the address. It returns how long the nodes took to
+// form starts a cluster whose nodes have the given keepalived.conf. It returns how long they took to
 // join.
-func (d *demo) form(ctx context.Context, members []demoNode) (joined time.Duration) {
+func (d *demo) form(ctx context.Context, members []demoNode, conf func(demoNode) string) time.Duration {
 	ctx, cancel := context.WithTimeout(ctx, 2*demoTimeout)
 	defer cancel()
 	d.nodes = script.Must(newTrio(ctx, fmt.Sprint("demo", len(members)), members))
 	began := time.Now()
 	for i, h := range d.nodes.hosts {
 		script.Must(h.Run(ctx, "ip", "route", "add", "default", "via", demoClient))
-		d.start(i)
+		d.start(i, conf(members[i]))
 	}
-	d.await(ctx, "the nodes did not all join", func() bool { joined = time.Since(began); return d.joined(ctx) })
-	if err := d.nodes.lab.WaitHolders(ctx, demoVIP, demoNodes[0].name); err != nil {
-		d.fail("lb1 did not take the address", err)
+	d.await(ctx, "the nodes did not all join", func() bool { return d.joined(ctx) })
+	return time.Since(began)
+}
+
+// awaitHolder waits until a node is the only holder.
+func (d *demo) awaitHolder(ctx context.Context, i int) {
+	d.await(ctx, demoNodes[i].name+" should be the only holder", func() bool { return d.soleHolder() == i })
+}
+
+// soleHolder returns the index of the node that has the address, or -1 unless exactly one has it.
+func (d *demo) soleHolder() int {
+	names := script.Must(d.nodes.lab.Holders(demoVIP))
+	return slices.IndexFunc(demoNodes, func(n demoNode) bool { return slices.Equal(names, []string{n.name}) })
+}
+
+// awaitOther waits until keepalived's lb1 holds the address, which takes VRRP's timeout after a start.
+// If it does not, keepalived cannot run here, and nothing more is compared.
+func (d *demo) awaitOther(ctx context.Context) {
+	if d.other == nil {
+		return
 	}
-	return joined
+	waiting, cancel := context.WithTimeout(ctx, demoTimeout)
+	defer cancel()
+	if d.other.lab.WaitHolders(waiting, demoVIP, demoNodes[0].name) == nil {
+		return
+	}
+	script.Check(ctx.Err())
+	d.screen.say("keepalived did not take its address, so it is not compared.")
+	failed := d.other
+	d.other = nil
+	script.Check(failed.lab.Close())
 }
 
 // buildOther starts three nodes with keepalived, where it is installed.
@@ -183,6 +204,7 @@ func (d *demo) buildOther(ctx context.Context) {
 		_, err := exec.LookPath(name)
 		return err == nil
 	}) {
+		d.screen.say("keepalived is not installed, so it is not compared.")
 		return
 	}
 	t, err := newTrio(ctx, "demo-k", demoNodes)
@@ -190,7 +212,7 @@ func (d *demo) buildOther(ctx context.Context) {
 		return
 	}
 	for i, n := range demoNodes {
-		if t.daemons[i], err = t.hosts[i].Keepalived(n.vrrpConf()); err != nil {
+		if t.daemons[i], err = t.hosts[i].Keepalived(n.keepalivedConf()); err != nil {
 			_ = t.lab.Close()
 			return
 		}
@@ -198,10 +220,10 @@ func (d *demo) buildOther(ctx context.Context) {
 	d.other = t
 }
 
-func (d *demo) start(i int) {
+func (d *demo) start(i int, conf string) {
 	h, n := d.nodes.hosts[i], demoNodes[i]
 	script.Check(h.WriteFile(demoKeyFile, 0o600, []byte(d.key+"\n")))
-	d.nodes.daemons[i] = script.Must(h.Keepmesh(d.program, n.vrrpConf(), n.meshConf(d.nodes.members)))
+	d.nodes.daemons[i] = script.Must(h.Keepmesh(d.program, conf, n.meshConf(d.nodes.members)))
 	d.nodes.clients[i] = client.New(script.Must(h.Outside(lab.RunDir)))
 }
 
@@ -229,27 +251,20 @@ func (d *demo) joined(ctx context.Context) bool {
 	return true
 }
 
-// hearsHolder reports whether a backup receives lb1's adverts on the LAN and on the peer link.
-func (d *demo) hearsHolder(ctx context.Context, i int) bool {
-	s := d.ask(ctx, i)
-	return s != nil && len(s.Instances) == 1 && slices.ContainsFunc(s.Instances[0].Peers, func(p status.Peer) bool {
-		return p.Node == demoNodes[0].name && p.HeardMS != nil && p.MeshHeardMS != nil
-	})
+// command runs keepmesh on a node, and returns both of its output streams.
+func (d *demo) command(ctx context.Context, i int, args ...string) (output string, succeeded bool) {
+	running, cancel := context.WithTimeout(ctx, 4*demoTimeout)
+	defer cancel()
+	result, err := d.nodes.hosts[i].Run(running, slices.Concat([]string{d.program}, args, []string{"--run-dir", lab.RunDir})...)
+	script.Check(ctx.Err())
+	return result.Stdout + result.Stderr, err == nil
 }
 
-// verdict returns a node's fencing verdict for the address.
-func (d *demo) verdict(ctx context.Context, i int) string {
-	if s := d.ask(ctx, i); s != nil && len(s.Instances) == 1 {
-		return s.Instances[0].Fencing.Verdict
-	}
-	return ""
-}
-
-// within returns the predicted failover time if lb1 failed now. It takes a moment after startup to
+// within returns the predicted failover time as a backup sees it. It takes a moment after startup to
 // become short. If it does not, limit says why.
-func (d *demo) within(ctx context.Context) (within time.Duration, limit string) {
+func (d *demo) within(ctx context.Context, backup int) (within time.Duration, limit string) {
 	_ = d.wait(ctx, func() bool {
-		s := d.ask(ctx, 1)
+		s := d.ask(ctx, backup)
 		if s == nil || len(s.Instances) != 1 || s.Instances[0].Replaced == nil {
 			return false
 		}

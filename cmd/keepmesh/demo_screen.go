@@ -18,6 +18,7 @@ import (
 const (
 	liveTime = 100 * time.Millisecond
 	cellTime = 200 * time.Millisecond // the duration of one block
+	maxWidth = 80                     // columns of the output, also on a wider terminal
 	margin   = 8                      // columns of a row before its blocks
 )
 
@@ -34,7 +35,7 @@ type screen struct {
 }
 
 func newScreen(out io.Writer, plain bool) *screen {
-	s := &screen{out: out, width: 80, full: "#", empty: ".", under: "^", over: "^"}
+	s := &screen{out: out, width: maxWidth, full: "#", empty: ".", under: "^", over: "^"}
 	locale := strings.ToLower(cmp.Or(os.Getenv("LC_ALL"), os.Getenv("LC_CTYPE"), os.Getenv("LANG")))
 	if strings.Contains(locale, "utf-8") || strings.Contains(locale, "utf8") {
 		s.full, s.empty, s.under, s.over = "▇", "▁", "└", "┘"
@@ -50,7 +51,7 @@ func newScreen(out io.Writer, plain bool) *screen {
 	s.colours = os.Getenv("NO_COLOR") == ""
 	s.live = !plain
 	if size.Col >= 40 {
-		s.width = int(size.Col)
+		s.width = min(int(size.Col), maxWidth)
 	}
 	return s
 }
@@ -62,25 +63,43 @@ func (s *screen) paint(code, text string) string {
 	return "\x1b[" + code + "m" + text + "\x1b[0m"
 }
 
-func (s *screen) bold(text string) string { return s.paint("1", text) }
-func (s *screen) good(text string) string { return s.paint("32", text) }
-func (s *screen) bad(text string) string  { return s.paint("31", text) }
+// The colours of text, as parameters of the terminal's escape sequence.
+const (
+	styleBold = "1"
+	styleGood = "32"
+	styleBad  = "31"
+)
 
-// quote prints another command's output indented. Sentences are wrapped; tables are not.
-func (s *screen) quote(text string) {
-	for _, line := range strings.Split(strings.TrimRight(text, "\n"), "\n") {
-		const indent = "   | "
-		sentence := strings.HasPrefix(line, "! ")
-		for len(indent)+len(line) > s.width && sentence {
-			cut := strings.LastIndexByte(line[:s.width-len(indent)], ' ')
-			if cut <= 2 {
-				break
+// say prints a paragraph.
+func (s *screen) say(text string) { s.print("", "", text) }
+
+// quote prints a file or a command's output.
+func (s *screen) quote(text string) { s.print("   | ", "", strings.TrimRight(text, "\n")) }
+
+// print wraps text between words so that it fits the screen. It begins each line with indent, and
+// paints the rest in the style, if there is one.
+func (s *screen) print(indent, style, text string) {
+	for line := range strings.SplitSeq(text, "\n") {
+		for _, part := range wrapWords(line, s.width-len(indent)-1) {
+			if style != "" {
+				part = s.paint(style, part)
 			}
-			fmt.Fprintln(s.out, indent+line[:cut])
-			line = "  " + line[cut+1:]
+			fmt.Fprintln(s.out, strings.TrimRight(indent+part, " "))
 		}
-		fmt.Fprintln(s.out, strings.TrimRight(indent+line, " "))
 	}
+}
+
+// wrapWords splits a line at spaces into parts of at most width bytes. A longer word stays whole.
+func wrapWords(line string, width int) (parts []string) {
+	for len(line) > width {
+		cut := strings.LastIndexByte(line[:width+1], ' ')
+		if cut < 0 || strings.TrimSpace(line[:cut]) == "" {
+			break
+		}
+		parts = append(parts, strings.TrimRight(line[:cut], " "))
+		line = strings.TrimLeft(line[cut:], " ")
+	}
+	return append(parts, line)
 }
 
 // cell records which nodes replied during one cellTime.
@@ -193,14 +212,40 @@ var nodeColours = []string{"32", "36", "33"}
 
 // draw redraws all rows in place.
 func (s *strip) draw() {
-	var b strings.Builder
+	up := ""
 	if s.drawn {
-		fmt.Fprintf(&b, "\x1b[%dA", len(s.nodes)+1)
+		up = fmt.Sprintf("\x1b[%dA", len(s.nodes)+1)
 	}
 	s.drawn = true
+	_, _ = io.WriteString(s.out, up+s.rows("\r\x1b[K"))
+}
+
+// replay prints the part of a finished measurement from one time to another, with its marks.
+func (s *screen) replay(nodes []demoNode, r lab.Report, from, to time.Duration) {
+	rows := s.strip(nodes)
+	rows.from = from
+	for at := from; at+cellTime <= to; at += cellTime {
+		c := cell{windows: 1}
+		for _, i := range r.Window(at, at+cellTime).Intervals {
+			c.holders = append(c.holders, i.Hosts...)
+			if len(i.Hosts) > 1 {
+				c.dual = 1
+			}
+		}
+		rows.cells = append(rows.cells, c)
+	}
+	for _, m := range r.Marks {
+		rows.marks = append(rows.marks, stripMark{rows.column(m.At), m.What})
+	}
+	_, _ = io.WriteString(s.out, rows.rows(""))
+}
+
+// rows returns a row for each node and the ruler. Each line begins with prefix.
+func (s *strip) rows(prefix string) string {
+	var b strings.Builder
 	first := max(0, len(s.cells)-(s.width-margin-1))
 	for i, n := range s.nodes {
-		fmt.Fprintf(&b, "\r\x1b[K   %-*s", margin-3, n.name)
+		fmt.Fprintf(&b, "%s   %-*s", prefix, margin-3, n.name)
 		for _, c := range s.cells[first:] {
 			switch {
 			case !slices.Contains(c.holders, n.name):
@@ -213,8 +258,7 @@ func (s *strip) draw() {
 		}
 		b.WriteByte('\n')
 	}
-	fmt.Fprintf(&b, "\r\x1b[K%s\n", s.ruler(first))
-	_, _ = io.WriteString(s.out, b.String())
+	return b.String() + prefix + s.ruler(first) + "\n"
 }
 
 // ruler returns the row below the blocks, which marks the events.

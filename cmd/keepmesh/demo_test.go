@@ -77,3 +77,32 @@ func TestDemoStripDrawsARowForEachNode(t *testing.T) {
 		t.Error(diff)
 	}
 }
+
+func TestDemoWrapsBetweenWords(t *testing.T) {
+	var out bytes.Buffer
+	screen := newScreen(&out, true)
+	screen.width = 20
+	screen.quote("lb1 gave up the address\n  /a/path/that/does/not/fit\n")
+	want := "   | lb1 gave up\n   | the address\n   |   /a/path/that/does/not/fit\n"
+	if diff := cmp.Diff(want, out.String()); diff != "" {
+		t.Error(diff)
+	}
+}
+
+func TestDemoReplaysTwoHolders(t *testing.T) {
+	t.Setenv("LC_ALL", "C")
+	var out bytes.Buffer
+	r := lab.Report{To: 2 * time.Second, Marks: []lab.Mark{{At: 400 * time.Millisecond, What: "cut off"}}, Intervals: []lab.Interval{
+		{Hosts: []string{"lb1"}, To: 1100 * time.Millisecond},
+		{Hosts: []string{"lb1", "lb2"}, From: 1100 * time.Millisecond, To: 2 * time.Second},
+	}}
+	newScreen(&out, true).replay(demoNodes, r, r.From, r.To)
+	want := "" +
+		"   lb1  ##########\n" +
+		"   lb2  .....#####\n" +
+		"   lb3  ..........\n" +
+		"          ^ cut off\n"
+	if diff := cmp.Diff(want, out.String()); diff != "" {
+		t.Error(diff)
+	}
+}

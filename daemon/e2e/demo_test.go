@@ -101,32 +101,33 @@ func TestDemo(t *testing.T) {
 			}
 			for _, want := range []string{
 				`\n1\. .* loses power\n(.*\n)* +\+.* no reply\n.* lb2 answers\n`,
-				`No holder for [\d ]+ ms, then lb2.*\.  \((expected: at most [\d ]+ ms; )?VRRP timers( alone)?: 2 609 to 3 609 ms\)`,
-				`One holder throughout: lb1\.`,
-				`lb2 \(100: vetoed\),[\s|]+lb3 \(50: vetoed\)`,
-				`No holder for \d+ ms, then lb2\.  \(Skew_Time of lb2: 609 ms\)`,
-				`lb2 reset the waiting client [\d ]+ ms after the power loss`,
+				`No holder for [\d ]+ ms, then lb2\.`,
+				`VRRP.* timers.* 2 609 to 3 609 ms`,
+				`\n2\. .* seed list, in a network without multicast\n(.*\n)*.*found each other`,
+				`All three nodes run version 1, and lb\d holds the address\.`,
+				`It was rolled back after [\d.]+ s, and lb\d served throughout\.`,
+				`lb\d gave up the address before lb\d took it\.\n +Two holders for 0 ms`,
 				`Cleaned up`,
 			} {
 				if !regexp.MustCompile(want).MatchString(out) {
 					t.Errorf("the output does not match %q:\n%s", want, out)
 				}
 			}
-			still := `The kernel silenced lb1 before lb2 took over\.  \(no holder \d+ ms, two holders 0 ms\)`
 			speed := `formed a pair (.*\n)*.*No holder for \d{1,3} ms, then lb2\.  \(expected`
 			if user != "root" {
-				still, speed = `Skipped: only root can load the kernel`, `To see it, run: sudo `+name+` demo`
+				speed = `Without root, a failover takes about 3 s(.*\n)+ +sudo ` + name + ` demo\n`
 			}
-			for _, want := range []string{still, speed} {
-				if !regexp.MustCompile(want).MatchString(out) {
-					t.Errorf("the output does not match %q:\n%s", want, out)
-				}
+			if !regexp.MustCompile(speed).MatchString(out) {
+				t.Errorf("the output does not match %q:\n%s", speed, out)
 			}
-			if got := regexp.MustCompile(`keepalived for comparison, same block: two or more holders for [1-9]`).MatchString(out); got != compared {
+			if got := regexp.MustCompile(`keepalived with unicast_peer.*\n(.*\n){4} +Two holders for [1-9] \d{3} ms`).MatchString(out); got != compared {
 				t.Errorf("compared with keepalived: %v, want %v:\n%s", got, compared, out)
 			}
 			if got := regexp.MustCompile(`\n   keepalived  [#.▇▁]+  [23] \d{3} ms\n`).MatchString(out); got != compared {
 				t.Errorf("the clients are compared: %v, want %v:\n%s", got, compared, out)
+			}
+			if long := regexp.MustCompile(`.{81,}`).FindString(out); long != "" {
+				t.Errorf("a line has more than 80 columns: %s", long)
 			}
 			if strings.Contains(out, "\x1b") {
 				t.Error("escape sequences in output that is not a terminal")
