@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/keepmesh/keepmesh/lab"
+	"github.com/keepmesh/keepmesh/lab/console"
 )
 
 // systemctl fakes systemd on a lab host. It starts the daemon as the package's unit does, under the
@@ -39,12 +40,12 @@ func readme(t *testing.T, language, with string) string {
 	return ""
 }
 
-// The commands and the configuration under "Set up two nodes" in README.md are enough on hosts
-// that have only the package.
+// The first commands and the configuration of README.md are enough for two hosts that have only the
+// package.
 func TestJoiningAsInTheREADME(t *testing.T) {
 	t.Parallel()
-	lines := readme(t, "sh", "keepmesh cluster invite")
-	conf := readme(t, "conf", "@lb1 priority")
+	steps := console.Parse("```console\n" + readme(t, "console", "keepmesh cluster invite") + "```")
+	conf := strings.Replace(readme(t, "conf", "chk_web"), "nopreempt", "nopreempt\n@lb1 priority 150\n@lb2 priority 100", 1)
 	for name, c := range map[string]struct {
 		prefix, vip string
 		conf        func(string) string // transforms the pushed configuration
@@ -77,18 +78,16 @@ func TestJoiningAsInTheREADME(t *testing.T) {
 			}
 			w.write(hosts["lb1"], "/run/keepalived.conf", 0o644, c.conf(conf))
 			token := ""
-			for line := range strings.Lines(lines) {
-				command, _, _ := strings.Cut(strings.TrimSpace(line), " #")
-				on := []string{"lb1"}
-				if strings.HasPrefix(command, "keepmesh cluster join") {
-					on = []string{"lb2"}
+			for _, step := range steps {
+				if hosts[step.Host] == nil || step.IsReadOnly() {
+					continue
 				}
-				for _, name := range on {
-					// Answer yes to the confirmation prompt.
-					said := w.shell(hosts[name], `cd /run && echo y | script -qec "`+strings.ReplaceAll(command, "TOKEN", token)+`" /dev/null`)
-					if found := joining.FindString(said); found != "" {
-						token = strings.Fields(found)[3]
-					}
+				command, _, _ := strings.Cut(step.Command, " #")
+				// Without --yes, the push asks for confirmation.
+				command = strings.NewReplacer("km1.eyJh...", token, " --yes", "").Replace(command)
+				said := w.shell(hosts[step.Host], `cd /run && echo y | script -qec "`+command+`" /dev/null`)
+				if found := joining.FindString(said); found != "" {
+					token = strings.Fields(found)[3]
 				}
 			}
 			w.holds(c.vip, "lb1")

@@ -3,7 +3,6 @@ package recipes
 import (
 	"errors"
 	"fmt"
-	"net/http"
 	"net/netip"
 	"os"
 	"os/exec"
@@ -12,7 +11,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/keepmesh/keepmesh/lab/cloud"
 )
@@ -56,9 +54,8 @@ func newScalingGroup(t *testing.T) *scalingGroup {
 	g.userData = strings.NewReplacer(
 		"CLUSTER-KEY", strings.Repeat("k", 43)+"=",
 		"API-TOKEN", g.serveProvider(),
-		"cloud_address hetzner", fmt.Sprintf("cloud_address hetzner endpoint http://%s:8080/v1 metadata http://%[1]s:8081", providerAPI),
 		"https://packages.example/keepmesh.deb", "file:///root/"+filepath.Base(os.Getenv(packageVariable)),
-	).Replace(string(example))
+	).Replace(g.withMock(string(example), providerAPI))
 	return g
 }
 
@@ -73,16 +70,7 @@ func (g *scalingGroup) serveProvider() string {
 	api.Deliver(func(m cloud.Move) {
 		_, _ = g.try("client", "ip route replace "+floatingIP+" via 10.0.0."+m.To) // the pings show a failure
 	})
-	metadata := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		api.Metadata(int(netip.MustParseAddrPort(r.RemoteAddr).Addr().As4()[3])).ServeHTTP(w, r)
-	})
-	for port, handler := range map[string]http.Handler{":8080": api, ":8081": metadata} {
-		l, err := g.hosts["client"].network.Listen("tcp", providerAPI+port)
-		g.must(err)
-		server := &http.Server{Handler: handler, ReadHeaderTimeout: time.Minute}
-		go func() { _ = server.Serve(l) }()
-		g.t.Cleanup(func() { _ = server.Close() })
-	}
+	g.serveHetzner(providerAPI, api, func(machine netip.Addr) int { return int(machine.As4()[3]) })
 	return api.Token
 }
 
@@ -141,6 +129,7 @@ func (g *scalingGroup) terminate(name string) {
 // Both machines of a pair are replaced, with a push and a new key in between.
 func TestCloudInitPair(t *testing.T) {
 	g := newScalingGroup(t)
+	g.userData = strings.NewReplacer("bootstrap_expect 3", "bootstrap_expect 2", "fencing_policy quorum", "").Replace(g.userData)
 	p := g.open("recipes/cloud-init.md")
 	g.launch("old1", "old2")
 	g.run("old1", "cloud-init schema --config-file /var/lib/cloud/seed/nocloud/user-data")
@@ -162,7 +151,6 @@ func TestCloudInitPair(t *testing.T) {
 // Three machines push their file at boot. A fourth brings a change, and an old one stops.
 func TestCloudInitThreeNodes(t *testing.T) {
 	g := newScalingGroup(t)
-	g.userData = strings.NewReplacer("bootstrap_expect 2", "bootstrap_expect 3", "nopreempt", "nopreempt\n          fencing_policy quorum").Replace(g.userData)
 	g.userData += g.pushLine
 	g.launch("old1", "old2", "old3")
 	g.await("old3", "keepmesh status --json | tr -d ' \n'", `"config":{"version":1,`)

@@ -26,12 +26,18 @@ func newContainerHosts(t *testing.T) (p *page, create string) {
 		for path, text := range engineSettings {
 			s.write(name, path, text)
 		}
-		s.write(name, keepalivedConf, s.read("../examples/two-nodes.conf"))
+		s.write(name, keepalivedConf, s.pairConf())
 		s.run(name, "systemctl start nginx")
 	}
 	p = s.open("install.md")
 	at := slices.IndexFunc(p.steps, func(x console.Step) bool { return strings.HasPrefix(x.Command, "podman run") })
 	return p, p.steps[at].Command
+}
+
+// pairConf returns the recommended configuration for two nodes, with lb1 as the first holder.
+func (s *site) pairConf() string {
+	s.t.Helper()
+	return strings.Replace(s.read("../examples/two-nodes.conf"), "nopreempt", "nopreempt\n@lb1 priority 150", 1)
 }
 
 // read returns a file of the machine.

@@ -13,6 +13,7 @@ import (
 // page runs the commands of a document on a site.
 type page struct {
 	*site
+	text      string
 	steps     []console.Step // those that have not run yet
 	failsNext string         // a command that the page shows failing once
 	token     string         // the invitation that was printed last
@@ -25,7 +26,7 @@ func (s *site) open(name string) *page {
 	s.t.Helper()
 	text, err := os.ReadFile(filepath.Join("../../docs", name))
 	s.must(err)
-	p := &page{site: s, steps: console.Parse(string(text))}
+	p := &page{site: s, text: string(text), steps: console.Parse(string(text))}
 	s.t.Cleanup(func() {
 		if len(p.steps) > 0 && !s.t.Failed() {
 			s.t.Errorf("%s: the section %q was not run", name, p.steps[0].Section)
@@ -64,6 +65,10 @@ func (p *page) perform(name string, x console.Step) {
 		p.reboot(name)
 		return
 	}
+	if strings.HasPrefix(x.Command, "scp -p ") {
+		p.copyFiles(name, strings.Fields(x.Command)[2:])
+		return
+	}
 	var out string
 	if x.IsReadOnly() {
 		p.eventually(name+"# "+x.Command+" to print what the page shows", func() (bool, string) {
@@ -89,6 +94,34 @@ func (p *page) perform(name string, x console.Step) {
 	if token := invitation.FindString(out); token != "" {
 		p.token = token
 	}
+}
+
+// copyFiles stands in for `scp -p FILE... HOST:DIRECTORY`, because the hosts run no SSH server.
+func (p *page) copyFiles(from string, args []string) {
+	p.t.Helper()
+	to, directory, _ := strings.Cut(args[len(args)-1], ":")
+	for _, file := range args[:len(args)-1] {
+		target := filepath.Join(directory, filepath.Base(file))
+		p.run(to, "test -d "+directory)
+		p.write(to, target, p.run(from, "cat "+file)+"\n")
+		p.run(to, "chmod "+p.run(from, "stat -c %a "+file)+" "+target)
+	}
+}
+
+// block returns the page's first code block of a kind.
+func (p *page) block(kind string) string {
+	p.t.Helper()
+	_, rest, found := strings.Cut(p.text, "```"+kind+"\n")
+	if !found {
+		p.t.Fatalf("the page has no block of the kind %s", kind)
+	}
+	text, _, _ := strings.Cut(rest, "```")
+	return text
+}
+
+// only drops all sections but the given ones.
+func (p *page) only(sections ...string) {
+	p.steps = slices.DeleteFunc(p.steps, func(x console.Step) bool { return !slices.Contains(sections, x.Section) })
 }
 
 // formCluster does what the recipes assume: the first steps of the tutorial.

@@ -17,7 +17,8 @@ func TestWitness(t *testing.T) {
 	for _, pair := range []string{"lb", "db"} {
 		s.run(pair+"2", "keepmesh cluster join "+invitation.FindString(s.run(pair+"1", "keepmesh cluster invite")))
 	}
-	const example = "/usr/share/doc/keepmesh/examples/two-nodes.conf"
+	const example = "/root/keepalived.conf"
+	s.write("lb1", example, s.pairConf())
 	s.run("lb1", "keepmesh config push --yes "+example)
 	s.holds(serviceAddress, "lb1")
 	s.await("lb2", "keepmesh status --check", "")

@@ -47,7 +47,7 @@ func TestScriptsAgreeWithTheHolder(t *testing.T) {
 	}
 }
 
-// The comparison adds only notify scripts, and the user that runs them.
+// The comparison adds only priorities, notify scripts, and the user that runs them.
 func TestPairHasTheConfigurationOfTheREADME(t *testing.T) {
 	readme, err := os.ReadFile("../../README.md")
 	if err != nil {
@@ -55,7 +55,8 @@ func TestPairHasTheConfigurationOfTheREADME(t *testing.T) {
 	}
 	_, rest, _ := strings.Cut(string(readme), "```conf\n")
 	recommended, _, _ := strings.Cut(rest, "```")
-	added := regexp.MustCompile(`(?m)^global_defs \{[^}]*\}\n\n|^ *notify_.*\n`)
+	recommended = regexp.MustCompile(` +#.*`).ReplaceAllString(recommended, "")
+	added := regexp.MustCompile(`(?m)^global_defs \{[^}]*\}\n\n|^ *notify_.*\n|^@lb\d priority .*\n`)
 	if got := added.ReplaceAllString(Pair.conf("eth0"), ""); got != recommended {
 		t.Errorf("the comparison runs\n%s\nbut the README recommends\n%s", got, recommended)
 	}

@@ -15,7 +15,7 @@ write_files:
           cluster_name edge
           bind 10.0.0.0/16
           join { lb.internal.example }
-          bootstrap_expect 2
+          bootstrap_expect 3
           encrypt_key_file /etc/keepmesh/gossip.key
       }
   - path: /etc/keepalived/keepalived.conf
@@ -24,6 +24,7 @@ write_files:
           interface eth0
           virtual_router_id 51
           nopreempt
+          fencing_policy quorum
           advert_transport udp
           cloud_address hetzner
           virtual_ipaddress {

@@ -11,7 +11,7 @@ az network lb create --resource-group "$group" --name web --sku Standard \
 
 # The nodes' interfaces. In the pool of an internal Standard load balancer they lose default
 # outbound access, so give the subnet a NAT gateway first.
-for nic in lb1-nic lb2-nic; do
+for nic in lb1-nic lb2-nic lb3-nic; do
 	az network nic ip-config address-pool add --resource-group "$group" --nic-name "$nic" \
 		--ip-config-name ipconfig1 --lb-name web --address-pool nodes
 done

@@ -21,12 +21,15 @@ group() { # NODE ZONE
 }
 group lb1 "$region-b"
 group lb2 "$region-c"
+group lb3 "$region-d"
 
 # All groups but the first are added with --failover.
 gcloud compute backend-services add-backend web --region "$region" \
 	--instance-group lb1 --instance-group-zone "$region-b"
 gcloud compute backend-services add-backend web --region "$region" \
 	--instance-group lb2 --instance-group-zone "$region-c" --failover
+gcloud compute backend-services add-backend web --region "$region" \
+	--instance-group lb3 --instance-group-zone "$region-d" --failover
 
 gcloud compute forwarding-rules create web --region "$region" --load-balancing-scheme internal \
 	--network net --subnet nodes --address 10.0.0.100 --ip-protocol TCP --ports ALL --backend-service web
