@@ -3,6 +3,7 @@ package control
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"os"
 	"slices"
@@ -90,11 +91,37 @@ func (s *preflightService) onAllNodes(ctx context.Context, m *meshSession) prefl
 	}
 	slices.SortFunc(reports, func(a, b preflight.Report) int { return strings.Compare(a.Node, b.Node) })
 	verdict := preflight.Judge(reports, silent, time.Now())
+	now := host.StatusForDecision(context.WithoutCancel(ctx), hostAdapter{s.p})
 	if slices.ContainsFunc(reports, func(r preflight.Report) bool { return r.Director }) {
-		now := host.StatusForDecision(context.WithoutCancel(ctx), hostAdapter{s.p})
 		addBalancerAlarms(&verdict, now.Alarms)
 	}
+	addUntestedNodes(&verdict, &now, cluster.SeedAlarms(m.Gossip().View(), false, time.Now()), uint16(m.Config().Port))
+	for n := range now.Instances {
+		if text := now.Instances[n].Unrouted; text != "" && !slices.Contains(verdict.Notes, text) {
+			verdict.Notes = append(verdict.Notes, text)
+		}
+	}
 	return verdict
+}
+
+// addUntestedNodes adds a finding if no peer was tested, or if the cluster has fewer nodes than it
+// expects. seeds are the alarms about the seeds that are not members.
+func addUntestedNodes(v *preflight.Verdict, s *status.Status, seeds []status.Alarm, port uint16) {
+	known := len(v.Reports) + len(v.Silent)
+	text := ""
+	switch {
+	case known <= 1:
+		text = s.Node + " has found no other node, so no path was tested"
+	case known < s.Quorum.Expected:
+		text = fmt.Sprintf("only %d of %d nodes were found and tested", known, s.Quorum.Expected)
+	default:
+		return
+	}
+	causes := xslices.Map(seeds, func(a status.Alarm) string { return a.Text })
+	if len(causes) == 0 {
+		causes = []string{"start keepmesh on the other nodes with the same encrypt_key_file, and " + cluster.FirewallAdvice(port)}
+	}
+	v.Findings = append(v.Findings, preflight.Finding{From: s.Node, What: "members", Text: text + "; " + strings.Join(causes, "; ")})
 }
 
 // addBalancerAlarms adds what keeps virtual servers from working to the findings. That includes a
@@ -136,7 +163,7 @@ func (s *preflightService) onThisNode(ctx context.Context, request *preflightReq
 	var arp map[string]string
 	probed := snap
 	probed.Instances = slices.DeleteFunc(slices.Clone(snap.Instances), func(i ipc.InstanceStatus) bool { return i.Unasked })
-	out.NoARP = len(probed.Instances) == 0
+	out.NoARP = !slices.ContainsFunc(probed.Instances, func(i ipc.InstanceStatus) bool { return len(i.OffLAN) < len(view.Nodes) })
 	all.Go(func() { arp = lanmon.ProbeMembers(probing, s.lans.client, &view, &probed) })
 	var problems, unverified []string
 	all.Go(func() { problems, unverified = s.clouds.Probe(probing) })

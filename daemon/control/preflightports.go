@@ -68,7 +68,7 @@ func heldElsewhere(i *ipc.InstanceStatus, view mesh.View) bool {
 
 // floatingAddrs returns the addresses that an interface may have to hold. It leaves out those in
 // the subnet of another interface, those that are configured while not held, which the gate keeps
-// silent, and those that a cloud provider allows only at the node to which it has moved them.
+// silent, and those that a cloud provider or a router may allow only at their holder.
 func floatingAddrs(snap *ipc.Snapshot, name string, four bool) (out []netip.Addr) {
 	inSubnet := func(a netip.Addr, wanted func(p netip.Prefix, dev string) bool) bool {
 		return slices.ContainsFunc(snap.Links, func(l ipc.LinkStatus) bool {
@@ -80,7 +80,7 @@ func floatingAddrs(snap *ipc.Snapshot, name string, four bool) (out []netip.Addr
 	for i := range xslices.Refs(snap.Instances) {
 		for _, p := range i.VIPPrefixes() {
 			a := p.Addr()
-			if i.Routed || i.Interface != name || a.Is4() != four || a.IsLinkLocalUnicast() || slices.Contains(out, a) {
+			if i.Routed || len(i.OffLAN) > 0 || i.Interface != name || a.Is4() != four || a.IsLinkLocalUnicast() || slices.Contains(out, a) {
 				continue
 			}
 			here := inSubnet(a, func(_ netip.Prefix, dev string) bool { return dev == name })

@@ -124,7 +124,7 @@ func TestMeshStatusHasEveryKey(t *testing.T) {
 			t.Errorf("%s answers %s", m.Name(), brief(&s))
 		}
 		code, text = f.cli(m, "status")
-		if code != 0 || !regexp.MustCompile(`edge: 3 of 3 nodes, quorum held \(leader n\d\)`).MatchString(text) {
+		if code != 0 || !regexp.MustCompile(`Not fenced. edge: 3 of 3 nodes, quorum held`).MatchString(text) {
 			t.Errorf("status on %s prints, with code %d:\n%s", m.Name(), code, text)
 		}
 		code, text = f.cli(m, "explain", fleetName)

@@ -58,7 +58,7 @@ func TestStallIsRemembered(t *testing.T) {
 		}, func() string { return last })
 	}
 	reported("at once")
-	if _, text := f.cli(f.node(2), "explain", "VI_1"); !strings.Contains(text, "n1 stalled for at least ") {
+	if _, text := f.cli(f.node(2), "explain", "VI_1"); !strings.Contains(text, "n1 stalled or was cut off for at least ") {
 		t.Errorf("explain prints\n%s", text)
 	} else {
 		t.Log(text)

@@ -76,6 +76,10 @@ type InstanceStatus struct {
 	// a cloud provider routes the addresses, so ARP proves nothing
 	Routed  bool     `json:"Routed,omitempty"`
 	Unicast []string `json:"Unicast,omitempty"` // its unicast peers
+	// OffLAN names the members that have instances, but none in a subnet of this one's interface.
+	OffLAN []string `json:"OffLAN,omitempty"`
+	// HasMasterScript is set if a script or a FIFO is notified when the instance becomes MASTER.
+	HasMasterScript bool `json:"HasMasterScript,omitempty"`
 	// Protocol is the IP protocol of its adverts, which auth_type AH changes; 0 from releases
 	// before capability 3.
 	Protocol int          `json:"Protocol,omitempty"`

@@ -15,6 +15,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 // Report is the result of one node's tests. Nodes exchange it as JSON.
@@ -196,6 +198,9 @@ func Judge(reports []Report, silent map[string]string, now time.Time) Verdict {
 			}
 		}
 	}
+	if v.hasNoVRRP() {
+		v.Notes = append(v.Notes, noVRRPNote)
+	}
 	return v
 }
 
@@ -250,6 +255,8 @@ func (v *Verdict) checkVRRP(from, to *Report, add func(from, to, what, format st
 			}
 			add(from.Node, to.Node, "mtu", "%s -> %s: small packets pass, but those of %d bytes do not. %s", from.Node, to.Node, s.MTU, cause)
 		case s.Unused:
+		case at < 0 && small == "" && s.expected(to) && to.hearsOnlyUnicast(from, &s):
+			add(from.Node, to.Node, what, "%s", noMulticastText)
 		case at < 0 && small == "" && s.expected(to):
 			add(from.Node, to.Node, what, "%s -> %s, VRRP by %s: sent on %s but never arrived. Check switches, security groups and IGMP "+
 				"snooping between them for IP protocol 112%s", from.Node, to.Node, s.Kind, s.Interface, blockingRule(from, to, "vrrp frames"))
@@ -259,20 +266,53 @@ func (v *Verdict) checkVRRP(from, to *Report, add func(from, to, what, format st
 	}
 }
 
+// noMulticastText is the same for all directions, so that it is printed once.
+const noMulticastText = "VRRP by multicast does not arrive, although unicast does. Between subnets and in clouds, " +
+	"add `advert_transport udp` to each instance. On one LAN, check IGMP snooping on the switches"
+
+// noVRRPNote follows the findings if VRRP passes in no form.
+const noVRRPNote = "if this network cannot carry IP protocol 112, add `advert_transport udp` to each instance"
+
+// hearsOnlyUnicast reports whether the network, and not a known rule, loses the multicast of s but
+// passes the unicast of the same interface.
+func (r *Report) hearsOnlyUnicast(from *Report, s *Sent) bool {
+	f := familyOf(s.Source)
+	return s.Kind == f.multicast && r.heard(from, s, f.unicast) >= 0 && blockingRule(from, r, "vrrp frames") == ""
+}
+
+// hasNoVRRP reports whether the configuration needs VRRP packets, and none has arrived anywhere.
+func (v *Verdict) hasNoVRRP() bool {
+	isNeeded := slices.ContainsFunc(v.Reports, Report.needsVRRP)
+	return v.Pairs > 0 && isNeeded && !slices.ContainsFunc(v.Reports, func(r Report) bool { return len(r.Heard) > 0 })
+}
+
+func (r Report) needsVRRP() bool {
+	return slices.ContainsFunc(r.Sent, func(s Sent) bool { return !s.Unused })
+}
+
 // Write prints the findings and notes, or one line if all checks passed.
 func (v *Verdict) Write(w io.Writer) {
 	for node, reason := range v.Silent {
 		fmt.Fprintf(w, "! %s sent no report: %s\n", node, reason)
 	}
+	var lost []string // the directions without multicast
 	for _, f := range v.Findings {
-		fmt.Fprintf(w, "! %s\n", f.Text)
+		if f.Text == noMulticastText {
+			lost = append(lost, f.From+" -> "+f.To)
+		} else {
+			fmt.Fprintf(w, "! %s\n", f.Text)
+		}
+	}
+	if len(lost) > 0 {
+		const maxListed = 6
+		fmt.Fprintf(w, "! %s: %s\n", phrase.FirstOf(slices.Compact(lost), maxListed), noMulticastText)
 	}
 	for _, n := range v.Notes {
 		fmt.Fprintf(w, "note: %s\n", n)
 	}
 	if len(v.Findings)+len(v.Silent) == 0 {
 		lan := ""
-		if slices.ContainsFunc(v.Reports, func(r Report) bool { return slices.ContainsFunc(r.Sent, func(s Sent) bool { return !s.Unused }) }) {
+		if slices.ContainsFunc(v.Reports, Report.needsVRRP) {
 			lan = "VRRP, "
 		}
 		if slices.ContainsFunc(v.Reports, func(r Report) bool { return !r.NoARP }) {

@@ -19,6 +19,11 @@ type Fencing struct {
 	LeaseMS int64  `json:"lease_ms"`
 	Verdict string `json:"verdict"`
 	Text    string `json:"text,omitempty"`
+	// Fenced is set if leases rule out two holders, even while nodes cannot reach each other.
+	Fenced bool `json:"fenced"`
+	// Advice says how to fence the addresses. It is empty if they are fenced, and if that is unknown
+	// because no node with the instance is reachable.
+	Advice string `json:"advice,omitempty"`
 }
 
 // Peer is another node's view of an instance. If the node is unreachable, State is UNKNOWN and
@@ -96,6 +101,9 @@ type Instance struct {
 	Patience string     `json:"patience,omitempty"`
 	Terms    []ipc.Term `json:"terms,omitempty"`
 	Fencing  Fencing    `json:"fencing"`
+	// Unrouted says what to add if the nodes are in different subnets, and nothing that keepmesh knows of
+	// routes the addresses to their holder.
+	Unrouted string `json:"unrouted,omitempty"`
 	// Replaced is the failover time if leases decide it. It is null if VRRP's timers do, or if no
 	// node would take over.
 	Replaced *Replaced `json:"replaced,omitempty"`

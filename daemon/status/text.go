@@ -59,6 +59,8 @@ func (s *Status) Write(w io.Writer) {
 	}
 	s.writeTakeovers(w)
 	s.writeFailoverTimes(w)
+	s.writeFencing(w)
+	s.writeUnrouted(w)
 	s.writeKeptConnections(w)
 	for n := range s.Maintenance {
 		section(w, s.Maintenance[n].text(s.AsOf))
@@ -269,7 +271,7 @@ func (i *Instance) backupsCell(s *Status) string {
 		case p.IsBackup() && p.Unfit != "":
 			parts = append(parts, p.Node+" (unfit)")
 		default:
-			parts = append(parts, p.backupText())
+			parts = append(parts, p.backupText(s.explains(p.Reason)))
 		}
 	}
 	for n := range parts {
@@ -299,12 +301,17 @@ func (v *Verified) cell() string {
 	return "not yet"
 }
 
+// explains reports whether an alarm has a text, so that the table need not repeat it.
+func (s *Status) explains(text string) bool {
+	return text != "" && slices.ContainsFunc(s.Alarms, func(a Alarm) bool { return strings.Contains(a.Text, text) })
+}
+
 // backupText formats a node that does not hold: "lb3 (97: chk_nginx)".
-func (p *Peer) backupText() string {
+func (p *Peer) backupText(omitReason bool) string {
 	var notes []string
 	if !p.IsBackup() {
 		notes = append(notes, p.State)
-		if p.Reason != "" {
+		if p.Reason != "" && !omitReason {
 			notes = append(notes, p.Reason)
 		}
 	}

@@ -223,7 +223,8 @@ func (r Router) Ago() string { return phrase.Age(time.Duration(r.HeardMS) * time
 
 const notableStallMS = 300 // in ms; explain omits shorter stalls, which clients hardly notice
 
-// text returns "lb1 stalled for at least 1.2 s on Sunday 02:13".
+// text returns "lb1 stalled or was cut off for at least 1.2 s on Sunday 02:13". The stall history
+// also counts the time in which the voters did not hear a holder.
 func (x *Standstill) text(now time.Time) string {
-	return x.Node + " stalled for at least " + phrase.Stall(x.MS, x.At, now)
+	return x.Node + " stalled or was cut off for at least " + phrase.Stall(x.MS, x.At, now)
 }

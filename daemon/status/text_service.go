@@ -1,7 +1,6 @@
 package status
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
@@ -15,6 +14,8 @@ func (v *Service) String() string {
 	switch {
 	case v.Reason == reasoncode.NoAddress:
 		return "No address is configured"
+	case v.InMinority:
+		return v.Text
 	case v.State == NotServed:
 		return "Not served: " + v.Text
 	case v.State == NoSpare:
@@ -37,10 +38,13 @@ func (s *Status) Summary() string {
 	return s.Service.String()
 }
 
-// headline is the first line of status: the verdict, then the state of the cluster.
+// headline is the first line of status: the verdict, the fencing, and the state of the cluster.
 func (s *Status) headline() string {
 	if s.Service.State == "" {
 		return s.clusterLine()
+	}
+	if fencing := s.fencingSummary(); fencing != "" {
+		return s.Summary() + ". " + fencing + ". " + s.clusterLine()
 	}
 	return s.Summary() + ". " + s.clusterLine()
 }
@@ -65,7 +69,7 @@ func (s *Status) quorumText() string {
 	isLeased := slices.ContainsFunc(s.Instances, func(i Instance) bool { return i.Fencing.Policy == config.PolicyQuorum })
 	isPlainPair := q.Voters == 2 && !isLeased
 	isDegraded := s.Service.Reason != "" && s.Service.Reason != reasoncode.NoAddress
-	held := fmt.Sprintf(", quorum held (leader %s)", cmp.Or(q.Leader, "to be elected"))
+	held := ", quorum held" + phrase.Either(q.Leader == "", " (leader to be elected)", "")
 	switch {
 	case q.Have && q.FailureTolerance > 0 && isDegraded:
 		return held + " and would outlast the loss of " + phrase.Plural(q.FailureTolerance, "voter")

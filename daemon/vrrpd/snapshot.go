@@ -155,6 +155,8 @@ func (p *process) status(i *instance, v *vrrp.InstanceView, now vrrp.Instant, wa
 		s.PairMS, s.Brake = timeout.Milliseconds(), string(brake)
 	}
 	s.HoldsUnleased = p.cfg.KeepUnleased
+	s.OffLAN = p.speaker.MembersOffLAN(i.id)
+	s.HasMasterScript = i.settings.Scripts.Promote
 	s.NoHeir = p.speaker.CannotInherit(i.id)
 	speed, slowedBy := p.speaker.Speed(i.id)
 	s.Speed, s.SlowedBy = string(speed), slowedBy

@@ -109,15 +109,6 @@ func (m *Machine) canaryOf(in *Instance, link Link) netip.Addr {
 	return netip.Addr{}
 }
 
-// onLink reports whether all peers of the instance are in the subnets of link, so that probes can
-// reach them.
-func (m *Machine) onLink(in *Instance, link Link) bool {
-	if slices.ContainsFunc(in.Peers, func(a netip.Addr) bool { return !link.contains(a) }) {
-		return false
-	}
-	return !in.UDP || !slices.ContainsFunc(m.members, func(p *Member) bool { return len(p.Sources) > 0 && !p.isOn(link) })
-}
-
 // Targets returns the addresses that can be probed.
 func (in *Instance) Targets() []netip.Addr {
 	return in.OnLAN[:min(len(in.OnLAN), probedAddresses)]

@@ -47,14 +47,13 @@ type Member struct {
 	LastHeard vrrp.Instant // its last datagram on the peer link; 0: never
 }
 
-func (p *Member) isOn(link Link) bool { return slices.ContainsFunc(p.Sources, link.contains) }
-
 // Machine runs the probes of one node.
 type Machine struct {
 	host Host
 	node *outdated.Node
 
-	self      veto.NodeID // zero without a mesh
+	self      veto.NodeID  // zero without a mesh
+	binds     []netip.Addr // this node's addresses on the peer link
 	members   []*Member
 	instances []*Instance
 
@@ -73,6 +72,9 @@ func New(host Host, node *outdated.Node) *Machine {
 
 // SetMembers sets this node's ID and the other members.
 func (m *Machine) SetMembers(self veto.NodeID, members []*Member) { m.self, m.members = self, members }
+
+// SetBinds sets this node's addresses on the peer link.
+func (m *Machine) SetBinds(binds []netip.Addr) { m.binds = binds }
 
 // SetInstances sets all instances of the node.
 func (m *Machine) SetInstances(list []*Instance) { m.instances = list }

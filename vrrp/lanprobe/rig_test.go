@@ -43,6 +43,7 @@ type rig struct {
 	state   vrrp.State
 	source  netip.Addr
 	foreign []netip.Addr
+	heard   senders.Table
 
 	sent     []sentProbe
 	answered int // how many of sent have had their chance of a reply
@@ -82,7 +83,7 @@ func (r *rig) Neighbours(string) []netip.Addr { return r.known }
 func (r *rig) Gateways(string) []netip.Addr   { return r.gateways }
 func (r *rig) State() vrrp.State              { return r.state }
 func (r *rig) Source() netip.Addr             { return r.source }
-func (r *rig) Senders() senders.Table         { return nil }
+func (r *rig) Senders() senders.Table         { return r.heard }
 func (r *rig) Foreign() []netip.Addr          { return r.foreign }
 
 func (r *rig) Send(_ string, source, target netip.Addr) (vrrp.Instant, bool) {

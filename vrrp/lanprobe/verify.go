@@ -32,7 +32,7 @@ func (m *Machine) BookVerification(now vrrp.Instant, in *Instance, earliest vrrp
 // the live ones first. It returns nil if there is no member.
 func (m *Machine) Verifier(now vrrp.Instant, in *Instance, asked int) *Member {
 	ring := m.ring()
-	near := slices.DeleteFunc(slices.Clone(ring), func(p *Member) bool { return !p.isOn(m.link(in.Dev)) })
+	near := slices.DeleteFunc(slices.Clone(ring), func(p *Member) bool { return !m.isOn(p, m.link(in.Dev)) })
 	if len(near) > 0 {
 		ring = near
 	}
@@ -54,7 +54,7 @@ func (m *Machine) Verify(now vrrp.Instant, in *Instance, holder *Member, nonce u
 		return // a check is running, and the holder will ask again
 	}
 	mayProbe := in.router.State() != vrrp.Active && in.Mode != veto.ProbeOff
-	seesHolder := lanWorks && holder.isOn(m.link(in.Dev))
+	seesHolder := lanWorks && m.isOn(holder, m.link(in.Dev))
 	if !mayProbe || !seesHolder || !m.canProbeFloating(in) {
 		*p = lanCheck{kind: forOther, round: nonce, asker: holder.Node}
 		m.endCheck(now, in, p)

@@ -80,9 +80,14 @@ func (s *Speaker) configureProbes() {
 func (s *Speaker) updateProbedMembers() {
 	var self [16]byte
 	var members []*lanprobe.Member
+	var binds []netip.Addr
 	if s.peerLink != nil {
 		self = s.peerLink.Self
+		for _, bind := range s.peerLink.Binds {
+			binds = append(binds, bind.Addr())
+		}
 	}
+	s.prober.SetBinds(binds)
 	for _, p := range s.peers() {
 		p.onLAN.Node, p.onLAN.Sources = p.Node, p.Sources
 		p.onLAN.Binds = nil
@@ -92,6 +97,19 @@ func (s *Speaker) updateProbedMembers() {
 		members = append(members, &p.onLAN)
 	}
 	s.prober.SetMembers(self, members)
+}
+
+// MembersOffLAN returns the names of the members that have instances, but none on this instance's LAN.
+func (s *Speaker) MembersOffLAN(id vrrp.InstanceID) (names []string) {
+	in := s.lookup(id)
+	if in.Source.IsValid() { // without an address of its own, this node does not know its subnet
+		for _, p := range s.peers() {
+			if s.prober.IsOffLAN(in.probes, &p.onLAN) {
+				names = append(names, p.Name)
+			}
+		}
+	}
+	return names
 }
 
 // SetProbeSupport records which probes of a family the LAN of dev carries.

@@ -44,6 +44,8 @@ func TestRejectionAlarmEndsWithItsCause(t *testing.T) {
 		{nameTaken, at(now, uuid, mesh.Alive), true},
 		{otherKey, at(was, uuid, mesh.Alive), false},
 		{otherKey, at(now, uuid, mesh.Alive), true},
+		{otherKey, mesh.View{Seeds: []mesh.SeedStatus{{Seed: now, Err: "another cluster key"}}}, true},
+		{otherKey, mesh.View{Seeds: []mesh.SeedStatus{{Seed: now, Err: "i/o timeout", Unreachable: true}}}, false},
 		{logalarm.Raise(), at(now, uuid, mesh.Alive), false},
 	} {
 		a := NewSet()

@@ -5,6 +5,7 @@ package alarms
 import (
 	"cmp"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -106,11 +107,25 @@ func (s *Set) ForgetRefusals() {
 	maps.DeleteFunc(s.logged, func(_ string, x loggedAlarm) bool { return x.rejection != nil })
 }
 
-// ForgetResolved drops the alarms about rejected nodes whose cause has ended.
+// ForgetResolved drops the alarms about rejected nodes whose cause has ended, or that have an alarm
+// as a seed.
 func (s *Set) ForgetResolved(view mesh.View) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	maps.DeleteFunc(s.logged, func(_ string, x loggedAlarm) bool { return x.rejection != nil && isResolved(x.rejection, view) })
+	maps.DeleteFunc(s.logged, func(_ string, x loggedAlarm) bool {
+		return x.rejection != nil && (isResolved(x.rejection, view) || isRejectingSeed(x.rejection, view))
+	})
+}
+
+// isRejectingSeed reports whether a node with another key is a seed, and rejects this node in turn.
+func isRejectingSeed(r *logalarm.Rejection, view mesh.View) bool {
+	hasOtherKey := r.Addr.IsValid() && r.Addr.Port() == 0
+	isKnown := slices.ContainsFunc(view.Nodes, func(n mesh.Node) bool { return n.Addr.Addr() == r.Addr.Addr() })
+	return hasOtherKey && !isKnown && slices.ContainsFunc(view.Seeds, func(s mesh.SeedStatus) bool {
+		withPort, _ := netip.ParseAddrPort(s.Seed) // a seed may have none
+		isSame := s.Seed == r.Addr.Addr().String() || withPort.Addr() == r.Addr.Addr()
+		return isSame && s.Err != "" && !s.Unreachable
+	})
 }
 
 // isResolved reports whether the rejected node is a member now, or a node that it conflicted with

@@ -8,7 +8,6 @@ import (
 
 	"github.com/keepmesh/keepmesh/consensus"
 	"github.com/keepmesh/keepmesh/daemon/status"
-	"github.com/keepmesh/keepmesh/mesh"
 )
 
 // Alarms returns the current problems of this node's membership.
@@ -53,35 +52,6 @@ func raftAlarms(s *consensus.Status, dataDir string) (out []status.Alarm) {
 			a.Kind, a.Try = status.OfStore, status.Try(status.AboutDisk, "DIRECTORY", dataDir)
 		}
 		out = append(out, a)
-	}
-	return out
-}
-
-// seedGracePeriod is how long a node may take to reach a seed.
-const seedGracePeriod = 5 * time.Second
-
-// SeedAlarms reports the seeds that are not members, because of a wrong key, a wrong address or a
-// node that never existed. Seeds that once were members are reported as members instead. soleSurvivor is
-// the result of Member.IsSoleSurvivor.
-func SeedAlarms(view mesh.View, soleSurvivor bool, now time.Time) (out []status.Alarm) {
-	hasPeers := slices.ContainsFunc(view.Nodes, func(n mesh.Node) bool { return n.UUID != view.Self && n.Status == mesh.Alive })
-	for _, s := range view.Seeds {
-		host := hostOf(s.Seed)
-		known := slices.ContainsFunc(view.Nodes, func(n mesh.Node) bool {
-			return n.Status != mesh.Left && (n.Addr.Addr().String() == host || n.Name == host)
-		})
-		if !known && !s.OK && s.Err != "" && now.Sub(s.Since) > seedGracePeriod {
-			a := status.Alarm{Severity: status.Warning, Kind: status.OfMesh, Text: "no member of the cluster at " + s.Seed + ", which is listed in `join` in mesh.conf: " + s.Err}
-			switch {
-			case !s.Unreachable: // the seed replied, and its error says what to do
-			case hasPeers || soleSurvivor: // this node does not need the seed, as after its removal
-				a.Severity = status.Advice
-				a.Text += "; if that node is gone permanently, take it out of `join`"
-			default:
-				a.Try, a.TryOn = status.Try(status.AboutSeed), host
-			}
-			out = append(out, a)
-		}
 	}
 	return out
 }

@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -38,6 +40,25 @@ func TestUnreachableSeedIsOnlyAdviceWithOtherMembers(t *testing.T) {
 	view.Seeds[0].Err, view.Seeds[0].Unreachable = "it has another key", false
 	if a := SeedAlarms(view, false, now); len(a) != 1 || a[0].Severity != status.Warning {
 		t.Errorf("a seed that rejects this node: %+v", a)
+	}
+}
+
+func TestSeedsWithTheSameFaultShareAnAlarm(t *testing.T) {
+	now := time.Now()
+	view := mesh.View{Self: "aa", Nodes: []mesh.Node{{UUID: "aa", Status: mesh.Alive, Addr: netip.MustParseAddrPort("10.0.0.1:8000")}}}
+	for n := 2; n <= 254; n++ {
+		seed := mesh.SeedStatus{Seed: fmt.Sprint("10.0.0.", n), Err: "i/o timeout", Unreachable: n > 3, Since: now.Add(-time.Minute)}
+		if !seed.Unreachable {
+			seed.Err = "another cluster key"
+		}
+		view.Seeds = append(view.Seeds, seed)
+	}
+	got := SeedAlarms(view, false, now)
+	if len(got) != 2 || !strings.Contains(got[0].Text, "10.0.0.2, 10.0.0.3, which are") || !strings.HasSuffix(got[0].Text, "another cluster key") {
+		t.Fatalf("got %+v, want one alarm for the wrong keys, and one for the silent seeds", got)
+	}
+	if want := "allow TCP 8000 and UDP 8000 and 8001 in the firewalls"; !strings.Contains(got[1].Text, want) {
+		t.Errorf("got %q, want %q", got[1].Text, want)
 	}
 }
 

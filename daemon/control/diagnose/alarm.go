@@ -117,9 +117,13 @@ func (c *alarmList) instance(s *status.Status, i *status.Instance, in *Input, r 
 		c.add(status.OfMaintenance, status.Warning, i.Name, "%s is in maintenance but still holds %s, because no other node can take over", i.Owner, i.Name)
 	}
 	c.arrival(i, r)
+	withoutMulticast := r.withoutMulticast()
+	c.missingMulticast(i, r, withoutMulticast)
 	for _, v := range r.views { // the holder cannot see these problems itself
 		if text := r.rejectionText(v, in.Now); text != "" {
 			c.add(status.OfRefusal, status.Warning, i.Name, "%s", text)
+		} else if slices.Contains(withoutMulticast, v.node.Name) || r.finding.isInMinority {
+			continue // the alarm above, or that about the holder, has the cause
 		} else if text := r.verdict(v.inst); v.node.Live && text != "" && (i.Held != status.ByOne || !v.inst.IsFault()) {
 			lost := verdictCodeOf(v.inst) == reasoncode.VerdictLANSilent && r.authMismatch(v.inst) == nil
 			c.add(phrase.Either(lost, status.OfVerdict, status.OfWaiting), status.Warning, i.Name, "%s", phrase.VerdictAlarmText(i.Name, v.node.Name, text))
@@ -182,6 +186,7 @@ func (c *alarmList) nodes(in *Input, routers []*router) {
 		if !x.Live {
 			silent += phrase.Bit(!x.Late)
 			c.unreachable(in, &x, routers)
+			(*c)[len(*c)-1].Text += mayStillHold(&x, in, routers)
 			c.about(silence(&x).reason, x.Name)
 		} else if x.VRRPSilent && !vrrpRepliedRecently(&x) {
 			c.daemonDown(status.Warning, x.Name, "The vrrp process on %s is not responding, so it is unknown which addresses it holds", x.Name)

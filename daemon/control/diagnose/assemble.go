@@ -239,6 +239,8 @@ func (r *router) assemble(in *Input) status.Instance {
 	}
 	out.Routers, out.SilentPeers = r.foreignRouters(in)
 	r.hasForeignPeers = len(out.Routers)+len(out.SilentPeers) > 0
+	out.Fencing.Fenced, out.Fencing.Advice = r.fencing(in)
+	out.Unrouted = r.unroutedText()
 	out.Strangers = r.duplicateIPs(in)
 	r.failover = r.forecast(in)
 	if r.failover != nil {

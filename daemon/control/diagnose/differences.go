@@ -35,14 +35,23 @@ func (c *alarmList) differences(in *Input, routers []*router) {
 // orphanedIDLines warns if a node has no @id lines while some exist for a non-member, such as the
 // node that it replaced.
 func (c *alarmList) orphanedIDLines(in *Input) {
+	var orphans, omitted []string
 	for _, n := range append([]status.Node{in.Self}, in.Others...) {
 		gone := slices.DeleteFunc(slices.Clone(n.Config.ForOthers), func(id string) bool {
 			return slices.ContainsFunc(in.Members, func(m status.Member) bool { return m.Name == id || config.IsShort(id, m.Name) })
 		})
 		if n.Live && len(in.Members) > 0 && len(gone) > 0 && len(n.Instances) > 0 {
-			c.add(status.OfDifference, status.Advice, "", "The configuration has lines for @%s, which is not a member, and none for %s. Add them with `keepmesh config edit`", strings.Join(gone, " and @"), n.Name)
+			orphans = append(orphans, gone...)
+			omitted = append(omitted, n.Name)
 		}
 	}
+	if len(omitted) == 0 {
+		return
+	}
+	orphans = slices.Compact(slices.Sorted(slices.Values(orphans)))
+	slices.Sort(omitted)
+	c.add(status.OfDifference, status.Advice, "", "The configuration has lines for @%s, which %s, and none for %s. Correct them with `keepmesh config edit`",
+		strings.Join(orphans, " and @"), phrase.Either(len(orphans) == 1, "is not a member", "are not members"), phrase.Listed(omitted))
 }
 
 func (c *alarmList) unreplicated(in *Input, r *router, known []*view) {

@@ -18,6 +18,8 @@ type finding struct {
 	dependsOn []string
 	// roots are the obstacles behind a missing holder, the latest first.
 	roots []obstacle
+	// isInMinority is set if cause says that the queried node has fenced itself.
+	isInMinority bool
 }
 
 // effect is what an obstacle means for an instance. Its text has the instances at %s.
@@ -65,6 +67,9 @@ func (r *router) outage(i *status.Instance, in *Input) (f finding, isOutage bool
 		f.cause, f.roots = obstacle{reason: reasoncode.NoHolder, one: "nobody holds " + name}, r.obstacles(in)
 	case i.Held == status.ByUnknown:
 		f.cause, f.roots = obstacle{reason: reasoncode.NoHolder, one: "no holder of " + name + " is known"}, r.obstacles(in)
+		if text := r.minorityText(in); text != "" {
+			f.cause.one, f.isInMinority = text, true
+		}
 	case i.Held == status.ByTwo:
 		f.cause = obstacle{reason: reasoncode.TwoHolders, one: name + " is held by " + phrase.Listed(i.Owners) + " at once"}
 	case len(i.Strangers) > 0:
@@ -211,7 +216,7 @@ func judgeService(s *status.Status, in *Input, routers []*router) {
 		f := &r.finding
 		names := affected[f.cause]
 		r.verdictText = f.text(names, len(names) == len(routers))
-		s.Instances[n].Service = status.Service{State: f.state, Reason: f.cause.reason, Text: r.verdictText, DependsOn: f.dependsOn}
+		s.Instances[n].Service = status.Service{State: f.state, Reason: f.cause.reason, Text: r.verdictText, InMinority: f.isInMinority, DependsOn: f.dependsOn}
 		s.Instances[n].FitBackups = r.fitBackups(in)
 	}
 	if len(routers) == 0 {
@@ -264,6 +269,9 @@ func worst(routers []*router) int {
 
 // text puts a finding into words. names are the instances that share its cause.
 func (f *finding) text(names []string, isAll bool) string {
+	if f.isInMinority { // it cannot know that the other nodes are down
+		return f.cause.one
+	}
 	parts := []string{describe([]obstacle{f.cause}), describe(f.roots), f.effectText(names, isAll)}
 	return strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" }), "; ")
 }

@@ -178,7 +178,7 @@ func TestTextFitsATerminalAndAnswersFirst(t *testing.T) {
 	s := Assemble(three())
 	s.Write(&b)
 	first, _, _ := strings.Cut(b.String(), "\n")
-	if !strings.HasPrefix(first, "Served and redundant, with 1 alarm. edge: 2 of 3 nodes, quorum held (leader lb3") {
+	if !strings.HasPrefix(first, "Served and redundant, with 1 alarm. Not fenced. edge: 2 of 3 nodes, quorum held, survives") {
 		t.Errorf("first line %q", first)
 	}
 	if !strings.Contains(b.String(), "lb3 (unknown for 1.0 s)") || !strings.Contains(b.String(), "lb2 (100)") {
@@ -310,7 +310,7 @@ func TestBackupsAreListedInOrderOfSuccession(t *testing.T) {
 	in.Others = append(in.Others, node("lb4", "dd", true, at), node("lb0", "ee", false, inst("MASTER", 250, "10.0.0.5")))
 	s := Assemble(in)
 	row := backupsColumn(&s)
-	if want := "lb3 (120), lb2 (100), lb4 (240: FAULT, link:eth0 is down), lb0 (unknown for 1.0 s)"; row != want {
+	if want := "lb3 (120), lb2 (100), lb4 (240: FAULT), lb0 (unknown for 1.0 s)"; row != want {
 		t.Errorf("got  %s\nwant %s", row, want)
 	}
 	var b strings.Builder
@@ -436,7 +436,7 @@ func TestHeadlineCountsTheVotersOfAQuorum(t *testing.T) {
 	}
 	var got strings.Builder
 	s.Write(&got)
-	if want := "Served and redundant, with 1 alarm. edge: 2 of 3 nodes, quorum held"; !strings.HasPrefix(got.String(), want) {
+	if want := "Served and redundant, with 1 alarm. Not fenced. edge: 2 of 3 nodes, quorum held"; !strings.HasPrefix(got.String(), want) {
 		t.Errorf("got %q, want the prefix %q", got.String(), want)
 	}
 }

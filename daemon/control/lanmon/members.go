@@ -95,12 +95,13 @@ func ProbeMembers(ctx context.Context, client *lan.Client, view *mesh.View, snap
 const memberTries = 2
 
 // ownAddressOf returns the address of a member on the LAN of the first instance that both nodes have.
+// A member behind a router has none.
 func ownAddressOf(n *mesh.Node, snap *ipc.Snapshot) (lan.Target, bool) {
 	for own := range xslices.Refs(snap.Instances) {
 		at := slices.IndexFunc(n.Digest.Instances, func(x mesh.Instance) bool {
 			return x.Name == own.Name && x.Family == own.Family && x.Source.IsValid()
 		})
-		if at >= 0 {
+		if at >= 0 && !slices.Contains(own.OffLAN, n.Name) {
 			return lan.Target{Dev: lan.Outside(snap, own).Interface, Addr: n.Digest.Instances[at].Source}, true
 		}
 	}

@@ -58,7 +58,7 @@ function instanceDetail(i) {
     facts([
       ["Addresses", lines([...i.vips, ...(i.excluded_vips || [])])],
       ["Virtual router", `VRID ${i.vrid} on ${i.interface}` + (i.advert_ms ? `, advert every ${i.advert_ms / 1000} s` : "")],
-      ["Fencing policy", i.fencing.policy],
+      ["Fencing policy", i.fencing.policy + (i.fencing.fenced ? " (fenced)" : i.fencing.advice ? " (not fenced)" : "")],
       ["If the holder fails", failoverForecast(i)],
       ["Sync group", group?.name],
       ["Pool", i.pool?.name],

@@ -19,6 +19,7 @@ const isUnserved = () => cluster.service.state == "not_served" && cluster.servic
 // health returns the level and the label for the whole cluster. It alone decides what is green.
 function health() {
   const hasAlarm = severity => cluster.alarms.some(a => a.severity == severity);
+  if (cluster.service.in_minority) return ["critical", "In a minority"];
   if (outages().length || isUnserved()) return ["critical", "Outage"];
   if (hasAlarm("critical")) return ["critical", "Critical"];
   if (cluster.alarms.some(a => a.service == "no_spare")) return ["warning", "No spare"];
@@ -45,6 +46,25 @@ function renderFreshness() {
   document.title = (level == "calm" ? "" : `(${label}) `) + (cluster ? cluster.cluster || cluster.node : "keepmesh");
 }
 
+// fencingSummary is the word about fencing in the first line of `keepmesh status`.
+function fencingSummary() {
+  const instances = cluster.instances || [];
+  const anyFenced = instances.some(i => i.fencing.fenced), anyUnfenced = instances.some(i => i.fencing.advice);
+  if (anyFenced) return anyUnfenced ? "Partly fenced. " : "Fenced. ";
+  return anyUnfenced ? "Not fenced. " : "";
+}
+
+// withCode renders the parts of a text that are in backquotes as code.
+const withCode = text => text.split("`").map((part, n) => n % 2 ? el("code", "", part) : part);
+
+// adviceItems has one item for each different advice, with the instances that are in that state.
+function adviceItems(state, adviceOf) {
+  return unique(cluster.instances.map(adviceOf)).filter(Boolean).map(text => {
+    const names = cluster.instances.filter(i => adviceOf(i) == text).map(i => i.name);
+    return el("li", "dim", `${shortList(names)} ${names.length == 1 ? "is" : "are"} ${state}. `, withCode(text), ".");
+  });
+}
+
 function renderHeader() {
   const nodes = allNodes(), alive = nodes.filter(isUp).length, q = cluster.quorum;
   const isPlainPair = q.voters == 2 && !(cluster.instances || []).some(i => i.fencing.policy == "quorum");
@@ -53,7 +73,7 @@ function renderHeader() {
   const tolerance = isDegraded ? "" : q.failure_tolerance > 0 ? `, survives the loss of ${q.failure_tolerance}` : lastVote;
   const quorum = q.have ? ", quorum held" + tolerance : isPlainPair && q.alive == 1 ? "" : [", ", span("bad", "no quorum")];
   update($("name"), cluster.cluster || cluster.node);
-  update($("quorum"), cluster.cluster ? [`${alive} of ${Math.max(nodes.length, q.expected || 0)} nodes`, quorum] : "no cluster");
+  update($("quorum"), [fencingSummary(), cluster.cluster ? [`${alive} of ${Math.max(nodes.length, q.expected || 0)} nodes`, quorum] : "no cluster"]);
   update($("node"), cluster.node);
   update($("pages"), [...otherPages].map(([name, url], n) => [n ? ", " : "; other nodes: ", link(name, url)]));
 }
@@ -63,7 +83,7 @@ const severities = {critical: ["bad", "Critical: "], warning: ["warn", "Warning:
 function alarmItem(a) {
   const isHeadline = a == headlineAlarm();
   const rest = isHeadline ? a.text.slice(firstSentence(a).length + 2) : a.text;
-  const text = rest.split("`").map((part, n) => n % 2 ? el("code", "", part) : part);
+  const text = withCode(rest);
   return el("li", "", !isHeadline && span(...severities[a.severity]), text, a.at && ` (${age(a.at)} ago)`, a.try && [rest || a.at ? ". Try: " : "Try: ", el("code", "", a.try), a.try_on && " on " + a.try_on]);
 }
 
@@ -98,6 +118,7 @@ function alarmHeadline(alarm) {
 function verdict() {
   const v = cluster.service;
   if (v.reason == "no_address") return "No address is configured yet";
+  if (v.in_minority) return v.text;
   return {redundant: "Served and redundant", no_spare: "Served without a spare: " + v.text, not_served: "Not served: " + v.text}[v.state];
 }
 
@@ -114,7 +135,10 @@ function headline() {
 function renderAlarms() {
   const items = alarmItems(cluster.alarms.filter(a => a.kind != "push" && a.text != cluster.service.text)); // those are shown elsewhere
   for (const m of cluster.maintenance) items.push(el("li", "", `${m.node} is in maintenance`, m.reason && ": " + m.reason));
-  update($("alarms"), items.length ? items : el("li", "dim", "No alarms."));
+  update($("alarms"), [
+    items.length ? items : el("li", "dim", "No alarms."),
+    adviceItems("not fenced against split-brain", i => i.fencing.advice), adviceItems("spread over subnets", i => i.unrouted),
+  ]);
   const level = health()[0];
   update($("h-alarms"), headline());
   $("h-alarms").className = {critical: "bad", warning: "warn"}[level] || "";

@@ -1,0 +1,87 @@
+package cluster
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/internal/xslices"
+	"github.com/keepmesh/keepmesh/mesh"
+)
+
+const (
+	// seedGracePeriod is how long a node may take to reach a seed.
+	seedGracePeriod = 5 * time.Second
+	// maxNamedSeeds limits the seeds that one alarm names.
+	maxNamedSeeds = 3
+)
+
+// SeedAlarms reports the seeds that are not members: one alarm for those that reject this node, as with
+// a wrong key, and one for those that do not reply. Seeds that once were members are reported as members
+// instead. soleSurvivor is the result of Member.IsSoleSurvivor.
+func SeedAlarms(view mesh.View, soleSurvivor bool, now time.Time) (out []status.Alarm) {
+	var rejecting, silent []mesh.SeedStatus
+	for _, s := range view.Seeds {
+		hasFailed := !s.OK && s.Err != "" && now.Sub(s.Since) > seedGracePeriod
+		if !hasFailed || isMemberAt(&view, hostOf(s.Seed)) {
+			continue
+		}
+		if s.Unreachable {
+			silent = append(silent, s)
+		} else {
+			rejecting = append(rejecting, s)
+		}
+	}
+	if len(rejecting) > 0 {
+		out = append(out, seedAlarm(rejecting)) // the error says what to do
+	}
+	if len(silent) == 0 {
+		return out
+	}
+	a := seedAlarm(silent)
+	advice := FirewallAdvice(portOf(&view, silent[0].Seed))
+	hasPeers := slices.ContainsFunc(view.Nodes, func(n mesh.Node) bool { return n.UUID != view.Self && n.Status == mesh.Alive })
+	if hasPeers || soleSurvivor { // this node does not need the seed, as after its removal
+		a.Severity = status.Advice
+		a.Text += "; if a node is gone permanently, take it out of `join`, and otherwise " + advice
+	} else {
+		a.Text += ". Start keepmesh there, and " + advice
+		a.Try, a.TryOn = status.Try(status.AboutSeed), hostOf(silent[0].Seed)
+	}
+	return append(out, a)
+}
+
+// FirewallAdvice says which ports a cluster needs, as the end of a sentence.
+func FirewallAdvice(port uint16) string {
+	return fmt.Sprintf("allow TCP %d and UDP %[1]d and %d in the firewalls and security groups between the nodes", port, port+1)
+}
+
+// seedAlarm names seeds, with the error of the first.
+func seedAlarm(seeds []mesh.SeedStatus) status.Alarm {
+	names := xslices.Map(seeds, func(s mesh.SeedStatus) string { return s.Seed })
+	text := fmt.Sprintf("no member of the cluster at %s, which %s listed in `join` in mesh.conf: %s",
+		phrase.FirstOf(names, maxNamedSeeds), phrase.Either(len(seeds) == 1, "is", "are"), seeds[0].Err)
+	return status.Alarm{Severity: status.Warning, Kind: status.OfMesh, Text: text}
+}
+
+func isMemberAt(view *mesh.View, host string) bool {
+	return slices.ContainsFunc(view.Nodes, func(n mesh.Node) bool {
+		return n.Status != mesh.Left && (n.Addr.Addr().String() == host || n.Name == host)
+	})
+}
+
+// portOf returns the port of a seed, which by default is this node's own.
+func portOf(view *mesh.View, seed string) uint16 {
+	if a, err := netip.ParseAddrPort(seed); err == nil {
+		return a.Port()
+	}
+	for n := range xslices.Refs(view.Nodes) {
+		if n.UUID == view.Self {
+			return n.Addr.Port()
+		}
+	}
+	return 0
+}
