@@ -39,11 +39,15 @@ func checkCommand() *cobra.Command {
 				})
 			}
 			if model != nil {
+				problems = append(problems, translate.ClusterAdvice(model, meshOfThisHost())...)
 				problems = append(problems, translate.SpeedAdvice(model, meshOfThisHost())...)
 				problems = append(problems, translate.ConnectionsAdvice(model, meshOfThisHost())...)
 				problems = append(problems, translate.KeepConnectionsAdvice(model, meshOfThisHost())...)
 				problems = append(problems, translate.SourceAdvice(model)...)
 				problems = append(problems, translate.PoolAdvice(model, meshOfThisHost())...)
+			}
+			if meshOfThisHost() != nil { // keepalived does not read the files of a cluster
+				problems = slices.DeleteFunc(problems, func(p config.Problem) bool { return p.Kind == config.KindExtension })
 			}
 			if mesh != nil {
 				problems = append(problems, cluster.CheckHere(mesh)...)

@@ -247,6 +247,9 @@ func wake(cmd *cobra.Command, c *client.Client, member func() error) (written bo
 		return written, fmt.Errorf("%s is written, but there is no systemd to start the daemon; start `keepmesh run` to continue", config.DefaultMeshFile)
 	}
 	if said, err := systemctl(append(start, unit+".service")...); err != nil {
+		if state, _ := systemctl("show", "--property=LoadState", "--value", unit+".service"); strings.TrimSpace(state) == "not-found" {
+			return written, fmt.Errorf("%s is written, but %s.service is not installed; install the package, or start `keepmesh run` to continue", config.DefaultMeshFile, unit)
+		}
 		return written, fmt.Errorf("%s.service did not start (%w, %s); see journalctl -u %[1]s", unit, err, said)
 	}
 	fmt.Fprintf(cmd.ErrOrStderr(), "%s.service is %s\n", unit, phrase.Either(startsAtBoot(unit+".service") || start[0] == "enable", "started and enabled", "started, but not enabled at boot"))

@@ -8,6 +8,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -116,7 +117,7 @@ func maintenanceCommand() *cobra.Command {
 				default:
 					until := ""
 					if !m.Until.IsZero() {
-						until = " until " + m.Until.Local().Format("15:04:05")
+						until = " until " + m.Until.Local().Format(time.DateTime)
 					}
 					fmt.Fprintf(w, "%s is in maintenance%s; to end it, run keepmesh maintenance off %[1]s\n", m.Node, until)
 					if want.Drain {

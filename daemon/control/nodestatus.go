@@ -96,7 +96,18 @@ func (p *process) reportOf(snap *ipc.Snapshot, fresh bool) status.Node {
 		}
 	}
 	p.reportServices(&n)
+	n.Alarms = withoutRefusalOfEdit(n.Alarms)
 	return n
+}
+
+// withoutRefusalOfEdit drops the alarm about a refused reload if it only repeats the alarm about the edit.
+func withoutRefusalOfEdit(list []status.Alarm) []status.Alarm {
+	at := slices.IndexFunc(list, func(a status.Alarm) bool { return a.Kind == status.OfEdit })
+	if at < 0 {
+		return list
+	}
+	repeated := refusedText + list[at].Text
+	return slices.DeleteFunc(list, func(a status.Alarm) bool { return a.Kind == status.OfReload && a.Text == repeated })
 }
 
 // withoutSilentMembers drops the unreachable seeds that are members. Those have an alarm as members.

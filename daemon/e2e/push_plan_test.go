@@ -44,6 +44,9 @@ func TestOwnFileAfterAPush(t *testing.T) {
 	if out := f.exits(n1, "reload", 2, `preempt_delay\) is not active`, "config edit"); strings.Contains(out, "config push") {
 		t.Errorf("reload: got %q, want no advice to push the file", out)
 	}
+	if out := f.exits(n1, "status", 0); strings.Count(out, "is not active") != 1 {
+		t.Errorf("status: got %q, want one alarm about the edit", out)
+	}
 	f.exits(n1, "config plan", 0, "lacks changes of the active version 1")
 	f.exits(n2, "config plan "+pushFile, 0, "n1: warning: this push does not apply the edit")
 

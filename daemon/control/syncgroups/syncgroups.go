@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"hash/fnv"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/control/diagnose"
@@ -88,11 +89,12 @@ func (p *Publisher) Run(ctx context.Context) {
 			continue
 		}
 		if now := p.fingerprint(h.Kept); now != last {
-			if err := p.publish(ctx, store, h.Kept); err != nil {
+			isComplete, err := p.publish(ctx, store, h.Kept)
+			if err != nil {
 				p.Log.Debug("cannot publish the sync groups yet", "err", err)
-				continue
+			} else if isComplete {
+				last = now
 			}
-			last = now
 		}
 	}
 }
@@ -113,18 +115,25 @@ func (p *Publisher) fingerprint(version uint64) uint64 {
 	return h.Sum64()
 }
 
-// publish writes the groups if they have changed.
-func (p *Publisher) publish(ctx context.Context, store host.Store, version uint64) error {
+// publish writes the groups if they have changed. isComplete is false if the report of a live member
+// with instances is missing, so that the groups may omit it.
+func (p *Publisher) publish(ctx context.Context, store host.Store, version uint64) (isComplete bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, host.StoreTimeout)
 	defer cancel()
-	text, err := json.Marshal(diagnose.ShareGroups(p.Reports(ctx), version))
+	reports := p.Reports(ctx)
+	groups := diagnose.ShareGroups(reports, version)
+	isComplete = len(groups) == 0 || !slices.ContainsFunc(p.View().Nodes, func(n mesh.Node) bool {
+		hasReported := slices.ContainsFunc(reports, func(r status.Node) bool { return r.Name == n.Name })
+		return n.Status == mesh.Alive && len(n.Digest.Instances) > 0 && !hasReported
+	})
+	text, err := json.Marshal(groups)
 	if err != nil {
-		return err
+		return false, err
 	}
 	before, exists := store.Get(storeKey)
 	if bytes.Equal(before.Data, text) || !exists && string(text) == "null" {
-		return nil
+		return isComplete, nil
 	}
 	_, err = store.CompareAndSwap(ctx, storeKey, before.Revision, text)
-	return err
+	return isComplete, err
 }

@@ -54,6 +54,32 @@ func TestANodeWithPartOfAGroupLeavesItToOthers(t *testing.T) {
 	})
 }
 
+func TestMissingReportOfALiveMemberIsRequestedAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log, h := slog.New(slog.DiscardHandler), storeHost{hosttest.NewStore()}
+		var view mesh.View
+		var reports []status.Node
+		for _, name := range []string{"lb1", "lb2"} {
+			view.Nodes = append(view.Nodes, mesh.Node{Name: name, Status: mesh.Alive, Digest: mesh.Digest{Instances: []mesh.Instance{{Name: "in"}}}})
+			reports = append(reports, status.Node{Name: name, Instances: []ipc.InstanceStatus{{Name: "in"}}, Groups: []ipc.GroupStatus{{Name: "G", Members: []string{"in"}}}})
+		}
+		queries := 0
+		p := Publisher{
+			Host: h, Log: log, View: func() mesh.View { return view }, Throttle: func() bool { return true },
+			Reports: func(context.Context) []status.Node {
+				queries++
+				return reports[:min(queries, len(reports))]
+			},
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		p.Run(ctx)
+		if groups := Read(h, log); queries != 2 || len(groups) != 1 || len(groups[0].Nodes) != 2 {
+			t.Errorf("got %+v after %d queries, want a group on both nodes after 2", groups, queries)
+		}
+	})
+}
+
 func TestMoveOfAnUngroupedPoolInstanceQueriesNobody(t *testing.T) {
 	for _, c := range []struct {
 		pool        mesh.Pool
