@@ -128,7 +128,7 @@ func (d *demo) partition(ctx context.Context) {
 	if theirs, ok := <-other; ok {
 		fmt.Fprintln(d.out)
 		d.tell("keepalived with unicast_peer, when its holder is cut off in the same way:")
-		d.screen.replay(demoNodes, theirs, theirs.Marks[0].At-d.timing.before, theirs.To)
+		d.screen.replay(demoNodes, theirs, theirs.Marks[0].At-d.timing.before)
 		d.screen.print(sceneIndent, styleBad, fmt.Sprintf("Two holders for %s ms of the %s s that the partition lasted.",
 			ms(time.Duration(theirs.DualMS)*time.Millisecond), seconds(d.timing.blocked)))
 	}

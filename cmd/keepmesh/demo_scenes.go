@@ -74,7 +74,7 @@ func (s *shot) mark(what string) time.Duration {
 // end stops the measurement and completes the picture.
 func (s *shot) end() (lab.Report, error) {
 	r, err := s.Stop()
-	s.strip.end()
+	s.strip.end(r)
 	return r, err
 }
 

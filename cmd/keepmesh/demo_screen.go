@@ -166,18 +166,19 @@ func (s *strip) update(l lab.Live) {
 
 func (s *strip) column(at time.Duration) int { return int(max(0, at-s.from) / cellTime) }
 
-// line prints a change once it has lasted two windows, because the window in which the address
-// moves contains both nodes.
+// line prints new holders once they have lasted two windows, because the window in which the address
+// moves contains both nodes. It prints a window without a reply at once.
 func (s *strip) line(l lab.Live) {
 	changed := !s.began || !slices.Equal(l.Holders, s.latest)
 	s.latest, s.began = l.Holders, true
-	if changed || slices.Equal(l.Holders, s.said) {
+	unconfirmed := changed && len(l.Holders) > 0
+	if unconfirmed || slices.Equal(l.Holders, s.said) {
 		return
 	}
 	s.said = append([]string{}, l.Holders...)
 	switch len(l.Holders) {
 	case 0:
-		s.say(l.At-liveTime, "no reply")
+		s.say(l.At, "no reply")
 	case 1:
 		s.say(l.At-liveTime, l.Holders[0]+" answers")
 	default:
@@ -201,11 +202,36 @@ func (s *strip) mark(at time.Duration, text string) {
 	}
 }
 
-// end stops updating the display. Further calls do nothing.
-func (s *strip) end() {
+// end stops updating the display, and redraws it from the report. A live window cannot tell a
+// handover from two holders, but the report can. Further calls do nothing.
+func (s *strip) end(r lab.Report) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.drawn && !s.ended {
+		s.fill(r)
+		s.draw()
+	}
 	s.ended = true
+}
+
+// fill replaces the cells by those of a report. A cell shows two holders if there were two at any
+// moment, and otherwise the state that lasted longest.
+func (s *strip) fill(r lab.Report) {
+	s.cells = nil
+	for at := s.from; at+cellTime <= r.To; at += cellTime {
+		c := cell{windows: 1}
+		var longest time.Duration
+		for _, i := range r.Window(at, at+cellTime).Intervals {
+			if len(i.Hosts) > 1 {
+				c.holders, c.dual = i.Hosts, 1
+				break
+			}
+			if i.To-i.From > longest {
+				c.holders, longest = i.Hosts, i.To-i.From
+			}
+		}
+		s.cells = append(s.cells, c)
+	}
 }
 
 var nodeColours = []string{"32", "36", "33"}
@@ -220,20 +246,11 @@ func (s *strip) draw() {
 	_, _ = io.WriteString(s.out, up+s.rows("\r\x1b[K"))
 }
 
-// replay prints the part of a finished measurement from one time to another, with its marks.
-func (s *screen) replay(nodes []demoNode, r lab.Report, from, to time.Duration) {
+// replay prints a finished measurement from a time on, with its marks.
+func (s *screen) replay(nodes []demoNode, r lab.Report, from time.Duration) {
 	rows := s.strip(nodes)
 	rows.from = from
-	for at := from; at+cellTime <= to; at += cellTime {
-		c := cell{windows: 1}
-		for _, i := range r.Window(at, at+cellTime).Intervals {
-			c.holders = append(c.holders, i.Hosts...)
-			if len(i.Hosts) > 1 {
-				c.dual = 1
-			}
-		}
-		rows.cells = append(rows.cells, c)
-	}
+	rows.fill(r)
 	for _, m := range r.Marks {
 		rows.marks = append(rows.marks, stripMark{rows.column(m.At), m.What})
 	}

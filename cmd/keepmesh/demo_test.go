@@ -42,12 +42,12 @@ func TestDemoCountsBrokenPromises(t *testing.T) {
 func TestDemoStripPrintsOnlyLastingStates(t *testing.T) {
 	var out bytes.Buffer
 	s := newScreen(&out, false).strip(demoNodes)
-	for i, holders := range [][]string{{"lb1"}, {"lb1"}, {"lb1"}, {"lb1", "lb2"}, {"lb2"}, {"lb2"}, {}, {}, {}, {"lb2", "lb3"}, {"lb2", "lb3"}} {
+	for i, holders := range [][]string{{"lb1"}, {"lb1"}, {"lb1"}, {"lb1", "lb2"}, {"lb2"}, {"lb2"}, {}, {"lb2", "lb3"}, {"lb2", "lb3"}} {
 		s.update(lab.Live{At: time.Duration(i) * liveTime, Holders: holders})
 	}
 	s.mark(time.Second, "power lost")
 	want := "   +  0.0 s  lb1 answers\n   +  0.4 s  lb2 answers\n   +  0.6 s  no reply\n" +
-		"   +  0.9 s  lb2 and lb3 answer\n   +  1.0 s  * power lost\n"
+		"   +  0.7 s  lb2 and lb3 answer\n   +  1.0 s  * power lost\n"
 	if diff := cmp.Diff(want, out.String()); diff != "" {
 		t.Error(diff)
 	}
@@ -89,18 +89,19 @@ func TestDemoWrapsBetweenWords(t *testing.T) {
 	}
 }
 
-func TestDemoReplaysTwoHolders(t *testing.T) {
+func TestDemoReplayTellsAHandoverFromTwoHolders(t *testing.T) {
 	t.Setenv("LC_ALL", "C")
 	var out bytes.Buffer
 	r := lab.Report{To: 2 * time.Second, Marks: []lab.Mark{{At: 400 * time.Millisecond, What: "cut off"}}, Intervals: []lab.Interval{
-		{Hosts: []string{"lb1"}, To: 1100 * time.Millisecond},
-		{Hosts: []string{"lb1", "lb2"}, From: 1100 * time.Millisecond, To: 2 * time.Second},
+		{Hosts: []string{"lb3"}, To: 450 * time.Millisecond},
+		{Hosts: []string{"lb1"}, From: 450 * time.Millisecond, To: 1190 * time.Millisecond},
+		{Hosts: []string{"lb1", "lb2"}, From: 1190 * time.Millisecond, To: 2 * time.Second},
 	}}
-	newScreen(&out, true).replay(demoNodes, r, r.From, r.To)
+	newScreen(&out, true).replay(demoNodes, r, r.From)
 	want := "" +
-		"   lb1  ##########\n" +
+		"   lb1  ..########\n" +
 		"   lb2  .....#####\n" +
-		"   lb3  ..........\n" +
+		"   lb3  ##........\n" +
 		"          ^ cut off\n"
 	if diff := cmp.Diff(want, out.String()); diff != "" {
 		t.Error(diff)

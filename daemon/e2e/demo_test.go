@@ -100,7 +100,7 @@ func TestDemo(t *testing.T) {
 				t.Fatalf("the demo failed with %v:\n%s", err, out)
 			}
 			for _, want := range []string{
-				`\n1\. .* loses power\n(.*\n)* +\+.* no reply\n.* lb2 answers\n`,
+				`\n1\. .* loses power\n(.*\n)*.* power lost\n(.* no reply\n)?.* lb2 answers\n +No holder`,
 				`No holder for [\d ]+ ms, then lb2\.`,
 				`VRRP.* timers.* 2 609 to 3 609 ms`,
 				`\n2\. .* seed list, in a network without multicast\n(.*\n)*.*found each other`,
@@ -115,7 +115,7 @@ func TestDemo(t *testing.T) {
 			}
 			speed := `formed a pair (.*\n)*.*No holder for \d{1,3} ms, then lb2\.  \(expected`
 			if user != "root" {
-				speed = `Without root, a failover takes about 3 s(.*\n)+ +sudo ` + name + ` demo\n`
+				speed = `Without root, a failover takes about 3 s(.*\n)+ +sudo ` + name + ` demo\n(.*\n)*.* power lost\n.* no reply\n`
 			}
 			if !regexp.MustCompile(speed).MatchString(out) {
 				t.Errorf("the output does not match %q:\n%s", speed, out)
