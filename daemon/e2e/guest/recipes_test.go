@@ -81,7 +81,7 @@ func (f *farm) recipeHosts(clientPort, conf string) map[string][]*lab.Host {
 		}
 		hosts["web"], hosts["all"], hosts[lb.Name()] = append(hosts["web"], web), append(hosts["all"], lb), []*lab.Host{lb}
 	}
-	f.perform(hosts["lb1"][0], console.Step{Command: "keepmesh status", Output: []string{"... edge: 2 of 2 nodes, quorum held ..."}})
+	f.perform(hosts["lb1"][0], console.Step{Command: "keepmesh status", Output: []string{"... edge: 2 of 2 nodes, quorum held..."}})
 	return hosts
 }
 
