@@ -80,6 +80,9 @@ type InstanceStatus struct {
 	OffLAN []string `json:"OffLAN,omitempty"`
 	// HasMasterScript is set if a script or a FIFO is notified when the instance becomes MASTER.
 	HasMasterScript bool `json:"HasMasterScript,omitempty"`
+	// CloudSpeed is the configured failover_speed of an instance that moves with a cloud_address,
+	// even if that overrides it. Releases that always override it leave this empty.
+	CloudSpeed string `json:"CloudSpeed,omitempty"`
 	// Protocol is the IP protocol of its adverts, which auth_type AH changes; 0 from releases
 	// before capability 3.
 	Protocol int          `json:"Protocol,omitempty"`

@@ -171,7 +171,10 @@ type Instance struct {
 	// complaints that they are silent are ignored. See translate.delivered.
 	Delivered bool
 	Cloud     bool // the control process has a provider move the addresses (cloud_address)
-	Pool      Pool
+	// CloudSpeed is the configured failover_speed of an instance that moves with a cloud_address. It
+	// differs from Speed if cloud_address overrides it, and is empty for other instances.
+	CloudSpeed string
+	Pool       Pool
 }
 
 // Pool is an instance's place in a pool (spread). It is zero without the keyword or without a mesh.

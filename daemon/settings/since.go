@@ -73,7 +73,7 @@ func (i *Instance) equal(o *Instance) bool {
 		i.Base == o.Base && i.ExtraIf == o.ExtraIf && i.ExtraIfAll == o.ExtraIfAll && i.NoAccept == o.NoAccept &&
 		slices.Equal(i.Virtuals, o.Virtuals) && i.VirtualSource == o.VirtualSource && slices.Equal(i.WatchLinks, o.WatchLinks) &&
 		i.Loose.equal(&o.Loose) && i.YieldLost == o.YieldLost && i.TrackSrc == o.TrackSrc && i.LANProbe == o.LANProbe && i.Cloud == o.Cloud &&
-		i.Policy == o.Policy && i.Speed == o.Speed && i.Scripts == o.Scripts && i.Delivered == o.Delivered && i.Pool == o.Pool
+		i.Policy == o.Policy && i.Speed == o.Speed && i.CloudSpeed == o.CloudSpeed && i.Scripts == o.Scripts && i.Delivered == o.Delivered && i.Pool == o.Pool
 }
 
 func (p *Places) equal(o *Places) bool {

@@ -11,7 +11,22 @@ import (
 // SpeedAdvice returns a warning for each failover_speed that has no effect, and a note for each
 // instance that pays for its speed with its scripts. mesh is nil without a mesh.conf.
 func SpeedAdvice(c *config.Config, mesh *config.Mesh) []config.Problem {
-	return newTranslator(c, mesh, &Machine{}).speedAdvice()
+	t := newTranslator(c, mesh, &Machine{})
+	return append(t.speedAdvice(), t.cloudSpeedAdvice()...)
+}
+
+// cloudSpeedAdvice returns a warning for each failover_speed that cloud_address overrides.
+func (t *translator) cloudSpeedAdvice() (out []config.Problem) {
+	for _, i := range t.c.Instances {
+		if speed := timing.Speed(t.speed(i)); speed.IsTimed() && t.cloudOverridesSpeed(i) {
+			out = append(out, config.Problem{
+				Pos: i.Pos, Severity: config.Warning, Path: "vrrp_instance " + i.Name, Keyword: "failover_speed", Code: config.OursOnly,
+				Message: fmt.Sprintf("failover_speed %s has no effect with cloud_address unless fencing_policy is quorum", speed),
+				Hint:    "add fencing_policy quorum, which needs three voters, or set failover_speed auto",
+			})
+		}
+	}
+	return out
 }
 
 // SpeedWarnings returns each text of misfits as a warning, at the first instance that it applies to.
@@ -20,7 +35,7 @@ func SpeedWarnings(c *config.Config, mesh *config.Mesh, misfits func(speed timin
 	t := newTranslator(c, mesh, &Machine{})
 	for _, i := range c.Instances {
 		speed := timing.Speed(t.speed(i))
-		if !speed.IsTimed() {
+		if !speed.IsTimed() || t.cloudOverridesSpeed(i) {
 			continue
 		}
 		for _, text := range misfits(speed, t.policy(i) == config.PolicyQuorum) {

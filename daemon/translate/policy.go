@@ -119,20 +119,45 @@ func Weakened(c *config.Config) (out []Weakness) {
 //
 // Preemption is off and the control process hands over instead, because a holder that yielded at
 // once would leave the addresses unserved until the provider has switched. Without a mesh there is
-// no handover, so VRRP's preemption stays. Under quorum, short leases are off, because a provider
-// call must finish within the lease.
+// no handover, so VRRP's preemption stays.
 func (t *translator) moved(i *config.Instance, r *vrrp.InstanceConfig, s *settings.Instance) {
 	s.Cloud = i.Cloud != nil
-	if t.mesh == nil || !s.Cloud && !slices.ContainsFunc(t.c.Instances, func(o *config.Instance) bool {
-		return o.Cloud != nil && o.SyncGroup != "" && o.SyncGroup == i.SyncGroup
-	}) {
+	if t.mesh == nil || !t.inCloud(i) {
 		return
 	}
 	r.NoPreempt, r.PreemptDelay = true, 0
-	s.Speed = config.SpeedVRRP
-	if timing.Speed(i.FailoverSpeed).IsTimed() {
-		t.note(i.Pos, "vrrp_instance %s: cloud_address needs failover_speed vrrp, because a provider call takes longer than a quick lease lasts", i.Name)
+	s.CloudSpeed = s.Speed
+	if t.cloudOverridesSpeed(i) {
+		s.Speed = config.SpeedVRRP
 	}
+}
+
+// unit returns the members of an instance's sync group, or only the instance if it has none.
+func (t *translator) unit(i *config.Instance) (unit []*config.Instance) {
+	g := t.groupOf[i.Name]
+	if g == nil {
+		return []*config.Instance{i}
+	}
+	for _, n := range t.members(g) {
+		unit = append(unit, t.c.Instances[n])
+	}
+	return unit
+}
+
+// inCloud reports whether an instance or a member of its sync group has cloud_address.
+func (t *translator) inCloud(i *config.Instance) bool {
+	return slices.ContainsFunc(t.unit(i), func(m *config.Instance) bool { return m.Cloud != nil })
+}
+
+// cloudOverridesSpeed reports whether cloud_address makes an instance use VRRP's timing. A needless
+// failover costs two provider calls, so only an explicit time is used, and only under quorum, where
+// a lease covers each call.
+func (t *translator) cloudOverridesSpeed(i *config.Instance) bool {
+	if !t.inCloud(i) {
+		return false
+	}
+	isTimed := func(m *config.Instance) bool { return timing.Speed(t.speed(m)).IsTimed() }
+	return t.policy(i) != config.PolicyQuorum || !slices.ContainsFunc(t.unit(i), isTimed)
 }
 
 func (t *translator) clouds() (out []settings.Cloud) {

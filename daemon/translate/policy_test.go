@@ -65,11 +65,45 @@ func TestFailoverSpeedIsInheritedFromTheMesh(t *testing.T) {
 		want [3]string
 	}{
 		{nil, [3]string{"auto", "vrrp", "quick"}},
-		{&config.Mesh{FailoverSpeed: config.SpeedQuick}, [3]string{"quick", "vrrp", "vrrp"}}, // no provider call is that fast
+		{&config.Mesh{FailoverSpeed: config.SpeedQuick}, [3]string{"quick", "vrrp", "vrrp"}}, // cloud_address needs quorum for it
 	} {
 		v, _ := VRRP(c, x.mesh)
 		if got := [3]string{v.Instances[0].Speed, v.Instances[1].Speed, v.Instances[2].Speed}; got != x.want {
 			t.Errorf("mesh %+v: %v, want %v", x.mesh, got, x.want)
+		}
+	}
+}
+
+func TestSpeedWithCloudAddress(t *testing.T) {
+	const cloud, quorum, quick = "cloud_address aws", "fencing_policy quorum", "failover_speed quick"
+	const group = "vrrp_sync_group G {\ngroup {\nVI_1\nVI_2\n}\n}\n"
+	for name, c := range map[string]struct {
+		text, meshSpeed string
+		want            string // the speeds of the instances
+		warns           bool
+	}{
+		"explicit under quorum":   {plain("VI_1", "51", cloud, quorum, quick), "auto", "quick", false},
+		"a number":                {plain("VI_1", "51", cloud, quorum, "failover_speed 1.5"), "auto", "1.5", false},
+		"from mesh.conf":          {plain("VI_1", "51", cloud, quorum), "quick", "quick", false},
+		"auto":                    {plain("VI_1", "51", cloud, quorum), "auto", "vrrp", false},
+		"without quorum":          {plain("VI_1", "51", cloud, quick), "auto", "vrrp", true},
+		"mesh.conf without it":    {plain("VI_1", "51", cloud), "quick", "vrrp", true},
+		"from the sync group":     {plain("VI_1", "51", cloud) + plain("VI_2", "52", quorum, quick) + group, "auto", "auto quick", false},
+		"a group without quorum":  {plain("VI_1", "51", cloud) + plain("VI_2", "52", quick) + group, "auto", "vrrp vrrp", true},
+		"a group with auto":       {plain("VI_1", "51", cloud, quorum) + plain("VI_2", "52") + group, "auto", "vrrp vrrp", false},
+		"beside another instance": {plain("VI_1", "51", cloud, quorum) + plain("VI_2", "52", quorum, quick), "auto", "vrrp quick", false},
+	} {
+		model, mesh := load(t, c.text), &config.Mesh{FailoverSpeed: c.meshSpeed}
+		v, _ := VRRP(model, mesh)
+		var speeds []string
+		for _, i := range v.Instances {
+			speeds = append(speeds, i.Speed)
+		}
+		if got := strings.Join(speeds, " "); got != c.want {
+			t.Errorf("%s: got the speeds %q, want %q", name, got, c.want)
+		}
+		if advice := SpeedAdvice(model, mesh); (len(advice) > 0) != c.warns {
+			t.Errorf("%s: got the advice %v", name, advice)
 		}
 	}
 }

@@ -29,13 +29,7 @@ func (t *translator) spread(i *config.Instance, r *vrrp.InstanceConfig, s *setti
 		node = cmp.Or(t.mesh.NodeName, node)
 	}
 	r.Priority = spread.HashedPriority(node, unitName(i))
-	unit := []*config.Instance{i}
-	if g := t.groupOf[i.Name]; g != nil {
-		unit = nil
-		for _, n := range t.members(g) {
-			unit = append(unit, t.c.Instances[n])
-		}
-	}
+	unit := t.unit(i)
 	if t.mesh == nil || slices.ContainsFunc(unit, incomplete) { // a last resort is never raised
 		return
 	}

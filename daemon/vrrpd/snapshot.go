@@ -101,6 +101,7 @@ func (p *process) status(i *instance, v *vrrp.InstanceView, now vrrp.Instant, wa
 	if x := &i.settings.Pool; x.Name != "" {
 		s.Pool = &ipc.Pool{Name: x.Name, Unit: x.Unit, Weight: x.Weight, DelayMS: x.Delay.Milliseconds(), Manual: x.Manual}
 	}
+	s.CloudSpeed = i.settings.CloudSpeed
 	if i.settings.Cloud {
 		s.Routed = true
 		if i.cfg.NoPreempt {

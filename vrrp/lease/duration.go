@@ -78,7 +78,7 @@ func (h *Holder) chooseDurations(now vrrp.Instant) {
 		h.keepUntil = now.Add(Promise(MaxDuration))
 	}
 	urgent := rest
-	if w := &h.short; w.urgent != 0 && w.urgent != w.rest {
+	if w := &h.short; w.urgent != 0 && w.urgent != w.rest && !h.prolongUrgent {
 		urgent = h.choose(now, w.urgent)
 		urgent.duration = min(urgent.duration, rest.duration)
 	}
@@ -89,7 +89,8 @@ func (h *Holder) chooseDurations(now vrrp.Instant) {
 			v.lastRequest = 0
 		}
 	}
-	h.urgent, h.rest, h.prolongNext = urgent, rest, false
+	h.urgent, h.rest = urgent, rest
+	h.prolongNext, h.prolongUrgent = false, false
 }
 
 func (t choice) exceeds(before choice) bool {
@@ -97,8 +98,15 @@ func (t choice) exceeds(before choice) bool {
 }
 
 // Prolong makes the next Flush ask all voters for MaxDuration, once. Call it before an operation
-// during which the lease cannot be renewed. No part of that lease is given back.
+// during which the lease cannot be renewed. No part of that lease is given back. Urgent groups keep
+// their short duration.
 func (h *Holder) Prolong() { h.prolongNext = true }
+
+// ProlongGroup is like Prolong, but covers the group even if it is urgent.
+func (h *Holder) ProlongGroup(id ID) {
+	h.Prolong()
+	h.prolongUrgent = h.prolongUrgent || h.short.isUrgent(id)
+}
 
 // roundTripStep is the granularity with which round trips are added to a short duration. A duration
 // that seldom changes lets the wire format abbreviate requests.

@@ -69,11 +69,12 @@ type Holder struct {
 	giveBackAt  vrrp.Instant // when its urgent leases expire; 0 once they have been given back
 	stopping    bool         // the next Flush is the last chance to send the releases
 
-	longDuration time.Duration  // see SetDuration
-	short        shortDurations // see SetShortDurations
-	prolongNext  bool           // see Prolong
-	keepUntil    vrrp.Instant   // others may rely on the long leases until then; see giveBackTails
-	urgent, rest choice         // the durations of the next requests; urgent is never the longer
+	longDuration  time.Duration  // see SetDuration
+	short         shortDurations // see SetShortDurations
+	prolongNext   bool           // see Prolong
+	prolongUrgent bool           // see ProlongGroup
+	keepUntil     vrrp.Instant   // others may rely on the long leases until then; see giveBackTails
+	urgent, rest  choice         // the durations of the next requests; urgent is never the longer
 
 	// steady caches steadyMask. Anything that changes a group resets it to 0, so that the next Flush
 	// evaluates every group.

@@ -446,7 +446,7 @@ func (s *Speaker) Prolong(id vrrp.InstanceID) {
 	if s.leases == nil || in == nil || in.leaseGroup == nil || !in.leaseGroup.holds() {
 		return
 	}
-	s.leases.holder.Prolong()
+	s.leases.holder.ProlongGroup(in.leaseGroup.id)
 	s.leases.needsFlush = true
 	s.Settle(s.loop.Now())
 }

@@ -13,6 +13,8 @@ import (
 
 const scriptsBrakeText = "With a MASTER script or a notify FIFO, failover_speed auto uses VRRP's timing"
 
+const cloudAutoText = "With cloud_address, failover_speed auto uses VRRP's timing. To shorten it, set failover_speed quick"
+
 // brakeTexts explains the limits on the failover time that need no details. HOLDER stands for the
 // holder's name.
 var brakeTexts = map[timing.Brake]string{
@@ -34,14 +36,34 @@ var brakeTexts = map[timing.Brake]string{
 	timing.BrakePreparing:   "The backup is still testing the LAN, which takes a few seconds",
 }
 
+// providerTimeText is added to the failover time of an instance with cloud_address.
+const providerTimeText = "Clients also wait for the provider to move the address"
+
 // replaced returns the failover time of an instance with a lease or a timed speed, and what limits it.
 func (r *router) replaced(next *prediction, now time.Time) *status.Replaced {
+	out := r.takeoverTime(next, now)
+	if out == nil || !r.first.inst.Routed {
+		return out
+	}
+	if out.Text != "" {
+		out.Text += ". "
+	}
+	out.Text += providerTimeText
+	return out
+}
+
+// takeoverTime is replaced without the time that a cloud provider needs.
+func (r *router) takeoverTime(next *prediction, now time.Time) *status.Replaced {
 	f := r.first
 	if f == nil || !f.holds() || next == nil || next.Successor == "" {
 		return nil
 	}
 	brake := f.inst.Brake
 	if f.inst.TermMS == 0 { // without a lease the backup decides
+		if speed := timing.Speed(f.inst.CloudSpeed); speed.IsTimed() {
+			text := "With cloud_address, failover_speed " + string(speed) + " needs fencing_policy quorum"
+			return &status.Replaced{WithinMS: next.WithinMS, Why: string(timing.BrakeSpeed), Text: text}
+		}
 		backup := next.successor.inst
 		if !timing.Speed(f.inst.Speed).IsTimed() && !timing.Speed(backup.Speed).IsTimed() {
 			return nil
@@ -70,6 +92,9 @@ func (r *router) replaced(next *prediction, now time.Time) *status.Replaced {
 		}) {
 			out.Why, out.Text = string(timing.BrakeScripts), scriptsBrakeText+" (on "+f.inst.SlowedBy+")"
 		}
+		if text := r.cloudSpeedText(); text != "" {
+			out.Text = text
+		}
 	case timing.BrakeRecord:
 		out.Text = stallHistoryText(f.node, now) + ". To shorten it now, set failover_speed quick"
 		if f.inst.SlowedBy != "" {
@@ -84,6 +109,27 @@ func (r *router) replaced(next *prediction, now time.Time) *status.Replaced {
 		out.Text = cmp.Or(strings.ReplaceAll(brakeTexts[reason], "HOLDER", f.node.Name), out.Why) // a code from a later release
 	}
 	return out
+}
+
+// cloudSpeedText explains why cloud_address makes a leased instance use VRRP's timing. It returns ""
+// if there is another reason.
+func (r *router) cloudSpeedText() string {
+	slowedBy := r.first.inst.SlowedBy
+	name := cmp.Or(slowedBy, r.first.node.Name)
+	at := slices.IndexFunc(r.views, func(v *view) bool { return v.node.Name == name })
+	if at < 0 {
+		return ""
+	}
+	slow := r.views[at].inst
+	switch {
+	case slow.CloudSpeed == "" && slow.Routed:
+		return name + " runs an earlier release, which always uses VRRP's timing with cloud_address"
+	case timing.Speed(slow.CloudSpeed) != timing.SpeedAuto:
+		return ""
+	case slowedBy != "":
+		return cloudAutoText + " on all nodes (" + slowedBy + " has auto)"
+	}
+	return cloudAutoText
 }
 
 // stallHistoryText explains how a node's stall history limits its failover time.

@@ -69,3 +69,35 @@ func TestFailoverTimeAndItsReason(t *testing.T) {
 		}
 	}
 }
+
+func TestFailoverTimeWithCloudAddress(t *testing.T) {
+	for _, c := range []struct {
+		term                int64
+		brake, slowedBy     string
+		holder, otherSpeeds string // the configured speeds; empty on an earlier release
+		want                string
+	}{
+		{300, "", "", "quick", "quick", "0.4 s. Clients also wait for the provider to move the address"},
+		{0, "", "", "quick", "quick", "With cloud_address, failover_speed quick needs fencing_policy quorum. Clients also wait"},
+		{2500, "vrrp", "", "auto", "auto", "3.0 s. With cloud_address, failover_speed auto uses VRRP's timing. To shorten it, set failover_speed quick."},
+		{2500, "vrrp", "", "vrrp", "vrrp", "3.0 s. The configuration has failover_speed vrrp."},
+		{2500, "vrrp", "lb2", "quick", "auto", "set failover_speed quick on all nodes (lb2 has auto)"},
+		{2500, "vrrp", "lb2", "quick", "", "3.0 s. lb2 runs an earlier release"},
+		{2500, "vrrp", "", "", "quick", "3.0 s. lb1 runs an earlier release"},
+	} {
+		in := three()
+		holder, own := &in.Others[1].Instances[0], &in.Self.Instances[0]
+		holder.TermMS, holder.Brake, holder.SlowedBy = c.term, c.brake, c.slowedBy
+		holder.Routed, holder.CloudSpeed = true, c.holder
+		own.Routed, own.CloudSpeed = true, c.otherSpeeds
+		if c.term > 0 {
+			holder.Policy = "quorum"
+		}
+		var text strings.Builder
+		s := Assemble(in)
+		s.Write(&text)
+		if !strings.Contains(strings.Join(strings.Fields(text.String()), " "), c.want) {
+			t.Errorf("%+v: status says\n%s", c, text.String())
+		}
+	}
+}
