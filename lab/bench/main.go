@@ -68,6 +68,7 @@ var measures = []measure{
 	{"faults-100ms", faults, setup{version: 3, interval: 100 * time.Millisecond}},
 	{"balanced-1s", balanced, setup{version: 2, interval: time.Second}},
 	{"providers", provided, setup{version: 3, interval: 300 * time.Millisecond}},
+	{"fenced-cloud", fencedCloud, setup{version: 3, interval: time.Second, noPreempt: true}},
 	{"push", pushNow, setup{version: 3, interval: time.Second}},
 	{"push-1000", pushNow, setup{version: 3, interval: time.Second, instances: 1000}},
 	{"push-servers", pushNow, setup{version: 3, interval: time.Second, servers: 40000}},

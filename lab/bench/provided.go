@@ -64,6 +64,38 @@ func (y *system) sampleProvider(ctx context.Context, f *cloud.Fabric, row *serie
 	y.ready(ctx, old)
 }
 
+// fencedCloud measures the time from the death of a holder to its successor's first call to the
+// provider, under fencing_policy quorum with failover_speed quick.
+func fencedCloud(ctx context.Context, b *bench, s setup) {
+	row := b.row("holder's death to the successor's first provider call", "hetzner", speedQuick, "ms")
+	b.with(ctx, speedQuick, s, []int{100, 100, 50}, func(y *system) {
+		f := y.serveHetzner(y.beside(ctx, "provider", providerAddress))
+		y.settled(ctx)
+		want := b.times(3, 10, 20)
+		for n := 0; len(row.Samples) < want && n < 2*want; n++ {
+			within(ctx, 2*waitTimeout, func(ctx context.Context) { y.sampleFirstCall(ctx, f, row) })
+		}
+	})
+}
+
+// extendedLease outlasts the lease that a provider call needs, and the wait of a voter that has booted.
+const extendedLease = 8 * time.Second
+
+// sampleFirstCall kills the holder, takes one sample, and brings the host back as a backup.
+func (y *system) sampleFirstCall(ctx context.Context, f *cloud.Fabric, row *series) {
+	y.hasAll(ctx, f, y.steady(ctx))
+	sleep(ctx, extendedLease)
+	old := y.anyPhase(ctx)
+	earlier := len(f.Moves())
+	end := watch()
+	killed, since := time.Now(), lab.Now()
+	check(old.host.Kill())
+	y.hasAll(ctx, f, y.node(y.successor(ctx, old, since).host))
+	row.take(end(), ms(f.Moves()[earlier].At.Sub(killed)))
+	check(old.host.Boot(ctx))
+	y.ready(ctx, old)
+}
+
 // hasAll waits until the provider routes all addresses to a node. The provider's name for the node
 // ends with the node's number.
 func (y *system) hasAll(ctx context.Context, f *cloud.Fabric, n *node) {
