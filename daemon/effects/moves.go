@@ -86,8 +86,15 @@ type heldAddress struct {
 }
 
 // NewForecast returns the forecast for the routers of a push. It ignores those without states.
-func NewForecast(routers []Router, states States) *Forecast {
+func NewForecast(routers []Router, states States, translate Translator) *Forecast {
 	f := &Forecast{}
+	models := map[string]nodeModel{}
+	modelOf := func(node string, c *config.Config) *model {
+		if c == nil {
+			return nil
+		}
+		return newModel(translate(node, c), states[node])
+	}
 	for _, r := range routers {
 		known := slices.ContainsFunc(f.routers, func(o Router) bool { return o.Name == r.Name })
 		if _, reachable := states[r.Name]; known || !reachable {
@@ -97,12 +104,13 @@ func NewForecast(routers []Router, states States) *Forecast {
 			r.Next = r.Now
 		}
 		f.routers = append(f.routers, r)
+		models[r.Name] = nodeModel{now: modelOf(r.Name, r.Now), next: modelOf(r.Name, r.Next)}
 	}
 	shared := sharers(f.routers)
 	for _, a := range slices.SortedFunc(maps.Keys(shared), netip.Addr.Compare) {
 		x := heldAddress{address: a}
 		for _, s := range shared[a] {
-			c := newContender(s, states[s.of.Name])
+			c := newContender(s, models[s.of.Name], states[s.of.Name])
 			x.all = append(x.all, c)
 			if c.holds {
 				x.holder = c
@@ -330,5 +338,6 @@ func (f *Forecast) NeedsCanary() bool {
 			return true
 		}
 	}
-	return slices.ContainsFunc(f.held, func(x heldAddress) bool { return slices.ContainsFunc(x.all, (*contender).gainsTracker) })
+	gainsTracker := func(c *contender) bool { return c.gainsTracker }
+	return slices.ContainsFunc(f.held, func(x heldAddress) bool { return slices.ContainsFunc(x.all, gainsTracker) })
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/rollout"
+	"github.com/keepmesh/keepmesh/daemon/translate"
 )
 
 // router returns an instance for the nodes a, b and c with the address 10.0.0.VRID.
@@ -25,6 +26,7 @@ func TestRolloutMovesOnlyWhatItMust(t *testing.T) {
 		return fmt.Sprintf("vrrp_script chk {\nscript /bin/true\nweight %d\n}\n", weight)
 	}
 	const tracks = "track_script {\nchk\n}"
+	group := func(more string) string { return "vrrp_sync_group G {\ngroup {\nV1\n}\n" + more + "\n}\n" }
 	raised := func(more ...string) string {
 		return router(1, 250, 200, 160, more...) + router(2, 160, 250, 200) + router(3, 200, 160, 250)
 	}
@@ -45,6 +47,7 @@ func TestRolloutMovesOnlyWhatItMust(t *testing.T) {
 		"all priorities rise":      {one, router(1, 250, 200, 160), "[[a] [b] [c]]"},
 		"all priorities fall":      {one, router(1, 40, 30, 20), "[[c] [b] [a]]"},
 		"a weight outranks":        {one, script(60) + router(1, 150, 100, 50, tracks), "[[a] [b] [c]]"},
+		"a group's weight":         {one + group(""), script(60) + one + group(tracks), "[[a] [b] [c]]"},
 		"all rise, all hold":       {three, raised(), "[[a b c]]"},
 		"the same with a check":    {three, script(0) + raised(tracks), "[[c] [b] [a]] V1:a>c:order V2:b>c:order"},
 		"another node is the best": {one, router(1, 150, 200, 50), "[[c] [b] [a]] V1:a>b:priority"},
@@ -79,7 +82,7 @@ func TestRolloutMovesOnlyWhatItMust(t *testing.T) {
 				}
 				routers, nodes = append(routers, r), append(nodes, rollout.Candidate{Name: node, Holds: holds})
 			}
-			f := NewForecast(routers, states)
+			f := NewForecast(routers, states, translate.Router)
 			order := rollout.Choose(nodes, f)
 			got := fmt.Sprint(order.Steps)
 			for _, m := range f.Moves(order.Steps, order.HandOver) {

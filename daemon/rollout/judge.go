@@ -39,6 +39,9 @@ type Instance struct {
 	Failing     []string `json:"failing,omitempty"`
 	FaultChecks []string `json:"fault_checks,omitempty"`
 	PrimaryOnly []string `json:"primary_only,omitempty"`
+	// ReversedDown lists the checks that are down and tracked with reverse, which is no failure.
+	// Earlier releases report none.
+	ReversedDown []string `json:"reversed_down,omitempty"`
 }
 
 func (i *Instance) state() ipc.RouterState { return ipc.RouterState(i.State) }
@@ -51,6 +54,8 @@ type Baseline struct {
 	Wrong []string `json:"wrong,omitempty"` // keys of the existing problems, sorted
 
 	Instances []string `json:"instances,omitempty"` // the names of all instances, sorted; releases before capability 4 store none
+	// Unused lists the new addresses for which no other host or proxy is expected to reply, sorted.
+	Unused []string `json:"unused,omitempty"`
 }
 
 // Before returns the baseline of a push, so that problems that already exist do not roll it back.
@@ -88,7 +93,7 @@ func Before(nodes []Seen, answered Answered) Baseline {
 // plain returns the baseline without prefix lengths, which a leader of a release before capability
 // 3 includes.
 func (b *Baseline) plain() Baseline {
-	out := Baseline{Held: make([]string, len(b.Held)), Known: b.Known, Instances: b.Instances, Wrong: slices.Clone(b.Wrong)}
+	out := Baseline{Held: make([]string, len(b.Held)), Known: b.Known, Unused: b.Unused, Instances: b.Instances, Wrong: slices.Clone(b.Wrong)}
 	for n, vip := range b.Held {
 		out.Held[n] = plain(vip)
 	}
@@ -313,8 +318,9 @@ func (j *Judge) onLAN(vip, written, holder string, said time.Duration, answered 
 	among := func(list []string) bool {
 		return slices.ContainsFunc(list, func(x string) bool { return plain(x) == vip })
 	}
-	// A router with proxy ARP may already have answered for a new address.
+	// A router with proxy ARP may answer for a new address that is not listed as unused.
 	_, old := slices.BinarySearch(j.Baseline.Known, vip)
+	_, unused := slices.BinarySearch(j.Baseline.Unused, vip)
 	switch none := "unreachable " + vip; {
 	case among(answered.None) && !j.known(none):
 		switch lasted := lasts(none, answered.At, graceUnreachable, answered.At); {
@@ -323,7 +329,7 @@ func (j *Judge) onLAN(vip, written, holder string, said time.Duration, answered 
 		case lasted && answered.At-said >= graceMute:
 			return holder + " is unreachable, and no neighbour reaches " + written + ", which it held"
 		}
-	case old && among(answered.Several) && !j.known("beside "+vip) && lasts("beside "+vip, answered.At, graceBeside, answered.At):
+	case (old || unused) && among(answered.Several) && !j.known("beside "+vip) && lasts("beside "+vip, answered.At, graceBeside, answered.At):
 		if answered.Who == "" {
 			return "another host answers for " + written + " beside " + holder
 		}

@@ -18,3 +18,18 @@ func TestNewAddressNeedsAHolderOnlyOnceAllNodesHaveIt(t *testing.T) {
 		}
 	}
 }
+
+func TestReplyForANewAddressCountsOnlyIfItWasUnused(t *testing.T) {
+	const added = "10.0.0.101"
+	for _, unused := range [][]string{nil, {added}} {
+		j := Judge{Baseline: Baseline{Unused: unused}}
+		found := false
+		for at := time.Duration(0); at < 10*time.Second && !found; at += time.Second {
+			holder := Seen{Node: "a", At: at, Runs: true, Instances: []Instance{{Name: "VI_1", State: "MASTER", VIPs: []string{added + "/24"}}}}
+			_, found = j.Look(at, []Seen{holder}, Answered{At: at, Several: []string{added + "/24"}})
+		}
+		if want := unused != nil; found != want {
+			t.Errorf("unused addresses %v: got a rollback: %t, want %t", unused, found, want)
+		}
+	}
+}

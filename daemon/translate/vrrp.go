@@ -33,6 +33,13 @@ func VRRP(c *config.Config, mesh *config.Mesh) (settings.VRRP, []string) {
 	return out, texts
 }
 
+// Router returns the configuration of the vrrp.Router of a cluster member. It has the member's
+// priorities and trackers, which do not depend on its machine or on the rest of its mesh.conf.
+func Router(node string, c *config.Config) vrrp.Config {
+	out, _ := VRRP(c, &config.Mesh{NodeName: node})
+	return out.Router
+}
+
 // VRRPOn is like VRRP for a given machine.
 func VRRPOn(c *config.Config, mesh *config.Mesh, on *Machine) (settings.VRRP, []Note) {
 	t, run := newTranslator(c, mesh, on), sched(c)
@@ -72,6 +79,9 @@ func VRRPOn(c *config.Config, mesh *config.Mesh, on *Machine) (settings.VRRP, []
 		if p.Severity == config.Warning {
 			t.drop(p.Pos, "%s: %s", p.Path, p.Message)
 		}
+	}
+	for _, p := range t.cloudSpeedAdvice() {
+		t.note(p.Pos, "%s: %s", p.Path, p.Message)
 	}
 	for _, g := range c.SyncGroups {
 		t.dropWeightedBFD(g, out.Router.Instances)

@@ -9,6 +9,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/effects"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/rollout"
+	"github.com/keepmesh/keepmesh/daemon/translate"
 	"github.com/keepmesh/keepmesh/mesh"
 )
 
@@ -18,7 +19,7 @@ func (c *Pusher) schedule(ctx context.Context, routers []effects.Router, checks 
 	names := takers(checks)
 	// Skipped and detached nodes hold addresses too.
 	reports := c.reports(ctx, pollTime, c.present(nil), configOrder{})
-	forecast := effects.NewForecast(routers, statesOf(reports, c.set.View().Nodes))
+	forecast := effects.NewForecast(routers, statesOf(reports, c.set.View().Nodes), translate.Router)
 	order := rollout.Order{Steps: [][]string{slices.Sorted(slices.Values(names))}}
 	if !atOnce {
 		var nodes []rollout.Candidate
@@ -90,7 +91,7 @@ func statesOf(reports []client.ConfigReport, members []mesh.Node) effects.States
 			x := &r.Instances[i]
 			out[r.Node][x.Name] = effects.State{
 				Holds: ipc.RouterState(x.State) == ipc.Master, Fault: ipc.RouterState(x.State) == ipc.Fault,
-				Priority: priorities[key{r.Node, x.Name}], Failing: x.Failing, FaultChecks: x.FaultChecks,
+				Priority: priorities[key{r.Node, x.Name}], Failing: slices.Concat(x.Failing, x.ReversedDown), FaultChecks: x.FaultChecks,
 			}
 		}
 	}

@@ -253,7 +253,12 @@ func (c *Pusher) report(ctx context.Context, o *configOrder) client.ConfigReport
 func reportedInstance(i *ipc.InstanceStatus, snap *ipc.Snapshot) client.ConfigInstance {
 	out := client.ConfigInstance{Name: i.Name, VIPs: i.VIPs, State: i.State, Reason: i.Reason, DownMS: i.DownMS}
 	for _, t := range i.Terms {
-		if check := i.Check(t.Tracker); t.State == ipc.TrackerDown && (check == nil || !check.Reverse) {
+		if t.State != ipc.TrackerDown {
+			continue
+		}
+		if check := i.Check(t.Tracker); check != nil && check.Reverse {
+			out.ReversedDown = append(out.ReversedDown, t.Tracker)
+		} else {
 			out.Failing = append(out.Failing, t.Tracker)
 		}
 	}
