@@ -24,6 +24,8 @@ type Seen struct {
 	IsReply bool
 	ToMe    bool // sent to this interface's own MAC, not by broadcast
 	IsMine  bool // carries this interface's own MAC as sender
+	// IsProxy is set for an IPv6 reply without the Override flag, as a proxy sends it (RFC 4861, 7.2.8).
+	IsProxy bool
 }
 
 // Prober probes one LAN for addresses of one family and receives all requests and replies on it.
@@ -251,6 +253,7 @@ func readSeen(protocol uint16, frame []byte, kind uint8, own MAC, parse arpParse
 		s.Target = netip.AddrFrom16([16]byte(frame[ndTarget:claimCapture]))
 		if frame[icmpv6Type] == neighbourAdvert {
 			s.IsReply, s.Sender = frame[ndFlags]&ndFlagSolicited != 0, s.Target
+			s.IsProxy = s.IsReply && frame[ndFlags]&ndFlagOverride == 0
 		}
 	default:
 		return s, false

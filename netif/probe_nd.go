@@ -31,6 +31,7 @@ var ndFilter = []bpf.Instruction{
 const (
 	ndFlags         = icmpv6Type + 4
 	ndFlagSolicited = 0x40
+	ndFlagOverride  = 0x20
 )
 
 // errNoLinkLocal wraps EADDRNOTAVAIL: IPv6 is switched off on the interface, or

@@ -59,7 +59,7 @@ func (p *pusher) flags(cmd *cobra.Command) {
 	f.DurationVar(&p.options.Confirm, "confirm", 0, "roll back unless 'keepmesh config confirm' is run within this time")
 	f.StringSliceVar(&p.options.Skip, "skip", nil, "skip this node; it keeps its configuration until the next push")
 	f.Bool("json", false, "print the result as JSON, with the keys changed and version; progress goes to standard error")
-	f.BoolVar(&p.options.Force, "force", false, "push even if a router with the old configuration would also hold addresses")
+	f.BoolVar(&p.options.Force, "force", false, "push even if another host has a new address, or a router with the old configuration would also hold addresses")
 }
 
 func pushCommand() *cobra.Command {

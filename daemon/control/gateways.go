@@ -12,6 +12,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/mesh"
+	"github.com/keepmesh/keepmesh/netif"
 )
 
 // gatewayCacheTime is how long the gateways are reported without asking the kernel again.
@@ -59,4 +60,15 @@ func gatewayTo(to netip.AddrPort) netip.Addr {
 	}
 	gateway, _ := netip.AddrFromSlice(routes[0].Gw)
 	return gateway.Unmap()
+}
+
+// defaultGateways returns the default gateways on an interface, or none if they cannot be read.
+func (p *process) defaultGateways(dev string) []netip.Addr {
+	kernel, err := netif.New(p.log)
+	if err != nil {
+		return nil
+	}
+	defer kernel.Close()
+	list, _ := kernel.Gateways(dev)
+	return list
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/daemon/translate"
+	"github.com/keepmesh/keepmesh/daemon/vrids"
 	"github.com/keepmesh/keepmesh/mesh"
 )
 
@@ -73,6 +74,7 @@ func (s *pushService) newPusher(m *cluster.Member) *push.Pusher {
 	return push.New(hostAdapter{s.p}, push.Settings{
 		Name: m.Config().NodeName, UUID: m.UUID(), DataDir: m.Config().DataDir, RunDir: s.p.runDir, Log: s.p.log,
 		Store: m.Raft(), Nodes: m.Transport(), LAN: s.lans.client,
+		Gateways: s.p.defaultGateways, Listen: vrids.Listen,
 		View: func() mesh.View { return host.WithoutReplaced(m.Gossip().View()) },
 		Last: s.p.snapshots.Latest,
 		Text: func() push.Text { return s.p.active.Load().Text }, Kept: s.p.endTrial,

@@ -76,7 +76,8 @@ func (t Target) LAN() LAN { return LAN{t.Dev, t.Addr.Is6()} }
 type Request struct {
 	Target
 	// FromZero sends ARP from 0.0.0.0. It is only for floating addresses and for members that are
-	// known to be alive: a host that is booting would take the probe for a duplicate IP.
+	// known to be alive: a host that is booting would take the probe for a duplicate IP. A push also
+	// uses it to test for a proxy (ADR 20).
 	FromZero bool
 	// Urgent goes before the background scan.
 	Urgent bool
@@ -86,8 +87,9 @@ type Request struct {
 
 // Record is the result of the last probe of a Target. Its map must not be changed.
 type Record struct {
-	Sent time.Time         // zero: it was never probed
-	MACs map[netif.MAC]int // who replied, and how often
+	Sent    time.Time         // zero: it was never probed
+	MACs    map[netif.MAC]int // who replied, and how often
+	Proxies []netif.MAC       // those of MACs that replied as an IPv6 proxy
 	// Misses counts the last probes in a row that got no reply, and Repeats those that got replies
 	// from as many hosts as this one.
 	Misses, Repeats int
@@ -138,22 +140,27 @@ func (c *Client) Probe(ctx context.Context, r Request) (Record, error) {
 	if err := s.ProbeFrom(source, r.Addr); err != nil {
 		return Record{}, err
 	}
-	macs, err := collect(ctx, s, &r)
+	result, err := collect(ctx, s, &r)
 	if err != nil {
 		return Record{}, err
 	}
-	if len(macs) > 0 && !r.Held && (r.FromZero || r.Addr.Is6()) {
+	if result.Replied() && !r.Held && (r.FromZero || r.Addr.Is6()) {
 		c.SetSupport(r.LAN(), Works)
 	}
-	return c.record(r.Target, sent, macs), nil
+	result.Sent = sent
+	return c.record(r.Target, result), nil
 }
 
 // collect counts the replies to a probe that was just sent.
-func collect(ctx context.Context, s Socket, r *Request) (map[netif.MAC]int, error) {
+func collect(ctx context.Context, s Socket, r *Request) (Record, error) {
 	macs := map[netif.MAC]int{}
+	var proxies []netif.MAC
 	count := func(x netif.Seen) {
 		if x.IsReply && x.ToMe && !x.IsMine && x.Sender == r.Addr {
 			macs[x.MAC]++
+			if x.IsProxy {
+				proxies = append(proxies, x.MAC)
+			}
 		}
 	}
 	waits := []time.Duration{promptWait, replyWait - promptWait, slowWait - replyWait}
@@ -165,26 +172,27 @@ func collect(ctx context.Context, s Socket, r *Request) (map[netif.MAC]int, erro
 			break
 		}
 		if !clock.Wait(ctx, wait) {
-			return nil, ctx.Err()
+			return Record{}, ctx.Err()
 		}
 		if err := s.Drain(count); err != nil {
-			return nil, err
+			return Record{}, err
 		}
 	}
-	return macs, nil
+	return Record{MACs: macs, Proxies: proxies}, nil
 }
 
-func (c *Client) record(t Target, sent time.Time, macs map[netif.MAC]int) Record {
+func (c *Client) record(t Target, next Record) Record {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.records) > maxRecords && c.records[t].Sent.IsZero() {
 		maps.DeleteFunc(c.records, func(_ Target, r Record) bool { return !r.Newer(time.Hour) })
 	}
-	last, next := c.records[t], Record{Sent: sent, MACs: macs, Repeats: 1}
-	if last.Newer(seriesEnds) && len(last.MACs) == len(macs) {
+	last := c.records[t]
+	next.Repeats = 1
+	if last.Newer(seriesEnds) && len(last.MACs) == len(next.MACs) {
 		next.Repeats += last.Repeats
 	}
-	if len(macs) == 0 {
+	if !next.Replied() {
 		next.Misses = next.Repeats
 	}
 	c.records[t] = next

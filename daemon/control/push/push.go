@@ -106,6 +106,12 @@ func (c *Pusher) begin(ctx context.Context, want *client.ConfigPush, b *config.B
 	if verdict.Refusal != "" && !want.Options.Force {
 		return out, errors.New(verdict.Refusal)
 	}
+	var unused []string
+	if !want.Options.Force {
+		if unused, err = c.checkNewAddresses(ctx, routers); err != nil {
+			return out, err
+		}
+	}
 	if err := c.ensureLeader(ctx); err != nil {
 		return out, err
 	}
@@ -137,6 +143,7 @@ func (c *Pusher) begin(ctx context.Context, want *client.ConfigPush, b *config.B
 		onLAN = c.answered(ctx, seen, true)
 	}
 	push.Before = rollout.Before(seen, onLAN)
+	push.Before.Unused = unused
 	out.Steps, out.Moves = order.Steps, moves
 	entry := newEntry(push.Version, b, want, push.From)
 	ctx, cancel := context.WithTimeout(ctx, pushTime)

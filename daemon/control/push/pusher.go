@@ -30,6 +30,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/versions"
+	"github.com/keepmesh/keepmesh/daemon/vrids"
 	"github.com/keepmesh/keepmesh/internal/bell"
 	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/mesh/link"
@@ -70,6 +71,10 @@ type Settings struct {
 	Undecided func() string
 	Explain   func(err error, cannot, meanwhile string) error
 	LAN       *lan.Client // probes addresses
+	// Gateways returns the default gateways on an interface, and Listen captures adverts as
+	// vrids.Listen does. Each may be nil, and then finds nothing.
+	Gateways func(dev string) []netip.Addr
+	Listen   func(ctx context.Context, interfaces []string, each func(vrids.Row)) error
 	// Refuses reports whether a host refuses connections to its daemon. Room returns an error if
 	// the disk has no space for a configuration. Now reads the clocks. Each may be nil for the
 	// default.
@@ -333,6 +338,7 @@ func NodeRoutes(mux *http.ServeMux, find Find) {
 		return c.news(peer.Name, known)
 	})
 	order(mux, find, "reach", func(c *Pusher, r *http.Request, q *configReach) (any, error) { return c.reach(r.Context(), q), nil })
+	order(mux, find, "usage", func(c *Pusher, r *http.Request, q *usageRequest) (any, error) { return c.usage(r.Context(), q), nil })
 	order(mux, find, "check", func(c *Pusher, _ *http.Request, q *validateRequest) (any, error) {
 		if c.hasUnshared() {
 			return client.ConfigCheck{Node: c.set.Name, Error: errHasBranch.Error()}, nil

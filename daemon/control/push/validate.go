@@ -45,6 +45,11 @@ func (c *Pusher) plan(ctx context.Context, want *client.ConfigPush) (client.Conf
 	if !want.Options.Force {
 		out.Blocked = verdict.Refusal
 	}
+	if !want.Options.Force && out.Blocked == "" && !slices.ContainsFunc(out.Checks, func(x client.ConfigCheck) bool { return x.Refuses() }) {
+		if _, err := c.checkNewAddresses(ctx, routers); err != nil {
+			out.Blocked = err.Error()
+		}
+	}
 	if len(takers(out.Checks)) > 0 {
 		order, moves := c.schedule(ctx, routers, out.Checks, want.Options.Now || verdict.Together)
 		out.Steps, out.Moves = order.Steps, moves

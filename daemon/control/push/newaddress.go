@@ -1,0 +1,193 @@
+package push
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+
+	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/effects"
+	"github.com/keepmesh/keepmesh/daemon/translate"
+	"github.com/keepmesh/keepmesh/internal/xslices"
+	"github.com/keepmesh/keepmesh/mesh"
+)
+
+// newAddress is an address that a push gives to a node, and that no member is known to have.
+type newAddress struct {
+	Prefix netip.Prefix `json:"prefix"`
+	Dev    string       `json:"dev"`
+	// Instance is the name of its instance, and Family, VRID and AdvertMS describe that. All are zero
+	// for a static address.
+	Instance string `json:"instance,omitempty"`
+	Family   int    `json:"family,omitempty"`
+	VRID     int    `json:"vrid,omitempty"`
+	AdvertMS int64  `json:"advert_ms,omitempty"`
+	// Sharers are hosts that may have the address too: unicast peers and real servers.
+	Sharers []netip.Addr `json:"sharers,omitempty"`
+	// NoProbe means that probes prove nothing there (lan_probe off, or a cloud), except for a gateway.
+	NoProbe bool `json:"no_probe,omitempty"`
+}
+
+// maxSharers limits the unicast peers and real servers that are probed for one address.
+const maxSharers = 8
+
+// checkNewAddresses has the nodes probe the addresses that a push adds, and returns an error if
+// another host has one. Otherwise it returns those for which any later reply from another host is a
+// duplicate IP, sorted. Nodes of earlier releases probe nothing.
+func (c *Pusher) checkNewAddresses(ctx context.Context, routers []effects.Router) (unused []string, err error) {
+	requests := usageRequests(routers, c.gossipedAddresses(), cmp.Or(c.set.Text().Mesh, &config.Mesh{}))
+	names := slices.Sorted(maps.Keys(requests))
+	ctx, cancel := context.WithTimeout(ctx, usageTime+pollTime)
+	defer cancel()
+	replies := host.Parallel(names, func(name string) *usageReply {
+		if name == c.set.Name {
+			return c.usage(ctx, requests[name])
+		}
+		n, err := c.member(name)
+		if err != nil {
+			return nil
+		}
+		ctx, cancel := c.whileMember(ctx, n.UUID)
+		defer cancel()
+		var reply usageReply
+		if c.peers.call(ctx, n, "/v1/config/usage", requests[name], &reply) != nil {
+			return nil
+		}
+		return &reply
+	})
+	local := map[netip.Addr]bool{}
+	isShared := false
+	for _, reply := range replies {
+		if reply != nil {
+			isShared = isShared || reply.Shared
+			for _, a := range reply.Local {
+				local[a] = true
+			}
+		}
+	}
+	for n, reply := range replies {
+		if reply == nil {
+			continue
+		}
+		for _, x := range reply.Used {
+			if !local[x.Prefix.Addr()] {
+				return nil, x.refusal(names[n])
+			}
+		}
+		for _, a := range requests[names[n]].Addresses {
+			if !isShared && !local[a.Prefix.Addr()] && !a.NoProbe {
+				unused = append(unused, a.Prefix.Addr().String())
+			}
+		}
+	}
+	slices.Sort(unused)
+	return slices.Compact(unused), nil
+}
+
+// refusal returns the error with which a push is refused. node is the one that got the reply.
+func (x *usedAddress) refusal(node string) error {
+	subject := fmt.Sprintf("virtual address %s of %s", x.Prefix.Addr(), x.Instance)
+	if x.Instance == "" {
+		subject = "static address " + x.Prefix.Addr().String()
+	}
+	owner := "another host"
+	if x.IsGateway {
+		owner = "the gateway"
+	}
+	return fmt.Errorf("%s is already in use by %s (%s, seen by %s on %s). Taking it would make a duplicate IP and cut that host off. "+
+		"Choose an address that no host uses, or use --force to push anyway", subject, owner, x.MAC, node, x.Dev)
+}
+
+// gossipedAddresses returns the own and the virtual addresses of the live members. Their files would
+// not do, since those may have been edited without a reload.
+func (c *Pusher) gossipedAddresses() map[netip.Addr]bool {
+	known := map[netip.Addr]bool{}
+	for n := range xslices.Refs(c.set.View().Nodes) {
+		if n.Status != mesh.Alive && n.Status != mesh.Suspect {
+			continue
+		}
+		for _, a := range host.AdvertSources(n) {
+			known[a] = true
+		}
+		for _, a := range host.APIAddrs(n) {
+			known[a.Addr()] = true
+		}
+		for i := range xslices.Refs(n.Digest.Instances) {
+			for _, p := range i.VIPPrefixes() {
+				known[p.Addr()] = true
+			}
+		}
+	}
+	return known
+}
+
+// usageRequests returns the request for each node that gets unknown addresses, by name. The lists
+// begin at different addresses, so that the nodes together probe more of them in the same time.
+func usageRequests(routers []effects.Router, known map[netip.Addr]bool, meshConf *config.Mesh) map[string]*usageRequest {
+	requests := map[string]*usageRequest{}
+	for _, r := range routers {
+		if r.Keeps != effects.Reached || r.Next == nil || requests[r.Name] != nil {
+			continue
+		}
+		if list := newAddresses(r.Next, known, meshConf); len(list) > 0 {
+			requests[r.Name] = &usageRequest{Addresses: list}
+		}
+	}
+	for n, name := range slices.Sorted(maps.Keys(requests)) {
+		list := requests[name].Addresses
+		first := n * len(list) / len(requests)
+		requests[name].Addresses = slices.Concat(list[first:], list[:first])
+	}
+	return requests
+}
+
+// newAddresses returns the virtual and static addresses of a node's configuration that are not known.
+func newAddresses(c *config.Config, known map[netip.Addr]bool, meshConf *config.Mesh) (list []newAddress) {
+	translated, _ := translate.VRRP(c, meshConf)
+	for n, i := range c.Instances {
+		for _, a := range i.Addresses() {
+			if known[a.Prefix.Addr()] {
+				continue
+			}
+			list = append(list, newAddress{
+				Prefix: a.Prefix, Dev: cmp.Or(a.Dev, i.Interface, c.Global.DefaultInterface),
+				Instance: i.Name, Family: int(i.Family), VRID: i.VRID, AdvertMS: i.AdvertInterval.Milliseconds(),
+				Sharers: sharersOf(c, i, a.Prefix.Addr()), NoProbe: translated.Instances[n].LANProbe == config.Off,
+			})
+		}
+	}
+	for _, a := range c.StaticAddresses {
+		if !known[a.Prefix.Addr()] {
+			list = append(list, newAddress{Prefix: a.Prefix, Dev: cmp.Or(a.Dev, c.Global.DefaultInterface), NoProbe: meshConf.LANProbe == config.Off})
+		}
+	}
+	return list
+}
+
+// sharersOf returns the unicast peers of an instance, and the real servers behind one of its
+// addresses, which have that address too under direct routing.
+func sharersOf(c *config.Config, i *config.Instance, address netip.Addr) (hosts []netip.Addr) {
+	add := func(a netip.Addr) {
+		if len(hosts) < maxSharers && !slices.Contains(hosts, a) {
+			hosts = append(hosts, a)
+		}
+	}
+	for _, peer := range i.UnicastPeers {
+		add(peer.Addr)
+	}
+	for _, v := range c.VirtualServers {
+		if v.Addr != address {
+			continue
+		}
+		for _, server := range v.RealServers {
+			if server.Addr != address {
+				add(server.Addr)
+			}
+		}
+	}
+	return hosts
+}

@@ -1,0 +1,252 @@
+package push
+
+import (
+	"context"
+	"maps"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/keepmesh/keepmesh/daemon/control/lan"
+	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/daemon/vrids"
+	"github.com/keepmesh/keepmesh/internal/xslices"
+	"github.com/keepmesh/keepmesh/netif"
+)
+
+const (
+	// scanTime is how long a node begins probes of new addresses, at one a second. usageTime also
+	// covers the tests of a host that has replied.
+	scanTime, usageTime = 8 * time.Second, 25 * time.Second
+	// silenceFor is how long an unanswered probe counts, so that a push does not repeat its plan's.
+	silenceFor = 5 * time.Second
+	// proxyReplies is the number of unused addresses for which a host must reply to count as a proxy.
+	proxyReplies = 3
+	// maxListenTime limits the wait for the adverts of a virtual router.
+	maxListenTime = 10 * time.Second
+)
+
+// usageRequest asks a node whether other hosts on its LANs have some addresses.
+type usageRequest struct {
+	Addresses []newAddress `json:"addresses"`
+}
+
+// usageReply is the result of a usageRequest. A long list is probed only in part.
+type usageReply struct {
+	Local []netip.Addr  `json:"local,omitempty"` // this node has them already
+	Used  []usedAddress `json:"used,omitempty"`
+	// Shared means that a proxy or a host that may share an address has replied.
+	Shared bool `json:"shared,omitempty"`
+}
+
+// usedAddress is a new address that another host has.
+type usedAddress struct {
+	newAddress
+	MAC       string `json:"mac"`
+	IsGateway bool   `json:"is_gateway,omitempty"`
+}
+
+// usageProbe is a new address on the LAN where this node probes it.
+type usageProbe struct {
+	newAddress
+	request   lan.Request
+	isGateway bool
+	last      lan.Record // the result of an earlier probe, if any
+}
+
+// replier identifies a host that has replied for an address of a virtual router.
+type replier struct {
+	mac  netif.MAC
+	vrid int
+}
+
+// usage probes new addresses, and finds out who the hosts are that reply.
+func (c *Pusher) usage(ctx context.Context, q *usageRequest) *usageReply {
+	ctx, cancel := context.WithTimeout(ctx, usageTime)
+	defer cancel()
+	probes, local := c.usageProbes(q.Addresses)
+	reply := &usageReply{Local: local}
+	allowed := map[replier]bool{}
+	began := time.Now()
+	for x := range xslices.Refs(probes) {
+		if time.Since(began) > scanTime {
+			break
+		}
+		result, err := c.probeUsage(ctx, x.request)
+		if err != nil {
+			c.log.Debug("cannot probe a new address", "iface", x.Dev, "address", x.Prefix.Addr(), "err", err)
+			continue
+		}
+		for mac := range result.MACs {
+			who := replier{mac, x.VRID}
+			// A gateway has its address even if it is also a proxy for others.
+			isAllowed := !x.isGateway && (allowed[who] || slices.Contains(result.Proxies, mac))
+			isAllowed = isAllowed || c.mayReply(ctx, x, mac)
+			if isUndecided := ctx.Err() != nil && !x.isGateway; isAllowed || isUndecided {
+				allowed[who], reply.Shared = true, true
+				continue
+			}
+			reply.Used = append(reply.Used, usedAddress{newAddress: x.newAddress, MAC: mac.String(), IsGateway: x.isGateway})
+		}
+	}
+	return reply
+}
+
+// usageProbes returns the addresses that need a probe, with gateways first and then those that have
+// waited longest. It also returns the addresses that this node has.
+func (c *Pusher) usageProbes(addresses []newAddress) (probes []usageProbe, local []netip.Addr) {
+	snap := c.set.Last()
+	isLocal := localAddresses(&snap)
+	gateways := map[string][]netip.Addr{}
+	for _, a := range addresses {
+		address := a.Prefix.Addr()
+		if isLocal[address] {
+			local = append(local, address)
+			continue
+		}
+		if _, known := gateways[a.Dev]; !known && c.set.Gateways != nil {
+			gateways[a.Dev] = c.set.Gateways(a.Dev)
+		}
+		x := usageProbe{newAddress: a, isGateway: slices.Contains(gateways[a.Dev], address)}
+		x.request.Target = lan.Target{Dev: a.Dev, Addr: address, Held: true} // silence is the healthy result
+		support := c.set.LAN.Support(x.request.LAN())
+		// As in RFC 5227, the probe comes from 0.0.0.0. Most proxies ignore such probes.
+		x.request.FromZero = !x.isGateway && support != lan.ZeroDropped
+		x.last = c.set.LAN.Record(x.request.Target)
+		isSilent := x.last.Newer(silenceFor) && !x.last.Replied()
+		canProbe := x.isGateway || !a.NoProbe && support != lan.AllDropped
+		if canProbe && !isSilent {
+			probes = append(probes, x)
+		}
+	}
+	slices.SortStableFunc(probes, func(a, b usageProbe) int {
+		switch {
+		case a.isGateway == b.isGateway:
+			return a.last.Sent.Compare(b.last.Sent)
+		case a.isGateway:
+			return -1
+		}
+		return 1
+	})
+	return probes, local
+}
+
+// localAddresses returns the addresses of this node's interfaces and instances.
+func localAddresses(snap *ipc.Snapshot) map[netip.Addr]bool {
+	local := map[netip.Addr]bool{}
+	for l := range xslices.Refs(snap.Links) {
+		for _, p := range l.Prefixes() {
+			local[p.Addr()] = true
+		}
+	}
+	for i := range xslices.Refs(snap.Instances) {
+		for text := range i.Addresses {
+			if p, err := netip.ParsePrefix(text); err == nil {
+				local[p.Addr()] = true
+			}
+		}
+	}
+	return local
+}
+
+// probeUsage sends one urgent probe. It waits for a delayed reply if a proxy might send one.
+func (c *Pusher) probeUsage(ctx context.Context, r lan.Request) (lan.Record, error) {
+	r.Urgent = true
+	r.Slow = r.Addr.Is6() || !r.FromZero
+	return c.set.LAN.Probe(ctx, r)
+}
+
+// mayReply reports whether a host that has replied for a new address is no reason to refuse it,
+// because it is a member, a proxy, a router of the same virtual router or a real server.
+func (c *Pusher) mayReply(ctx context.Context, x *usageProbe, mac netif.MAC) bool {
+	virtualMAC := lan.VirtualMAC(&ipc.InstanceStatus{Family: x.Family, VRID: x.VRID})
+	if mac == netif.MAC(virtualMAC) || c.isMemberMAC(mac) || slices.Contains(ownMACs(), mac) {
+		return true
+	}
+	if !x.isGateway && c.isProxy(ctx, x, mac) {
+		return true
+	}
+	senders, isAdvertised := c.hearRouter(ctx, &x.newAddress)
+	if isAdvertised {
+		return true
+	}
+	return slices.ContainsFunc(slices.Concat(senders, x.Sharers), func(a netip.Addr) bool {
+		result, err := c.probeUsage(ctx, lan.Request{Target: lan.Target{Dev: x.Dev, Addr: a}})
+		// A gateway may reply as a proxy for hosts behind it.
+		isRouted := x.isGateway && !slices.Contains(senders, a)
+		return err == nil && result.MACs[mac] > 0 && !isRouted
+	})
+}
+
+// isMemberMAC reports whether a member has published a MAC address as its own.
+func (c *Pusher) isMemberMAC(mac netif.MAC) bool {
+	for n := range xslices.Refs(c.set.View().Nodes) {
+		if slices.Contains(n.Digest.Wire.MACs, mac.String()) || slices.Contains(n.Digest.Wire.OtherMACs, mac.String()) {
+			return true
+		}
+	}
+	return false
+}
+
+// isProxy reports whether a host also replies to the same probe for addresses that are probably
+// unused, as a router with proxy ARP or a cloud network does.
+func (c *Pusher) isProxy(ctx context.Context, x *usageProbe, mac netif.MAC) bool {
+	snap := c.set.Last()
+	unused := lan.UnusedNear(subnetOf(&snap, &x.newAddress), 0, slices.Collect(maps.Keys(c.gossipedAddresses())))
+	needed := min(proxyReplies, len(unused))
+	replies := 0
+	for n, a := range unused {
+		if canReach := replies+len(unused)-n >= needed; !canReach {
+			return false
+		}
+		request := x.request
+		request.Addr = a
+		if result, err := c.probeUsage(ctx, request); err == nil && result.MACs[mac] > 0 {
+			replies++
+		}
+		if replies == needed {
+			return true
+		}
+	}
+	return false
+}
+
+// subnetOf returns a new address with the prefix length of its subnet. For an address outside the
+// subnets of its interface, that is the 256 addresses around it.
+func subnetOf(snap *ipc.Snapshot, a *newAddress) netip.Prefix {
+	address := a.Prefix.Addr()
+	link := lan.Link(snap, a.Dev)
+	for _, p := range link.Prefixes() {
+		if p.Contains(address) {
+			return netip.PrefixFrom(address, p.Bits())
+		}
+	}
+	return netip.PrefixFrom(address, address.BitLen()-8)
+}
+
+// hearRouter listens for the adverts of an address's virtual router. It returns their senders, and
+// reports whether one lists the address.
+func (c *Pusher) hearRouter(ctx context.Context, a *newAddress) (senders []netip.Addr, isAdvertised bool) {
+	if a.VRID == 0 || c.set.Listen == nil {
+		return nil, false
+	}
+	interval := max(time.Duration(a.AdvertMS)*time.Millisecond, time.Second)
+	ctx, cancel := context.WithTimeout(ctx, min(interval*5/2, maxListenTime))
+	defer cancel()
+	err := c.set.Listen(ctx, []string{a.Dev}, func(advert vrids.Row) {
+		if advert.Own || advert.Family != a.Family || advert.VRID != a.VRID {
+			return
+		}
+		if slices.Contains(advert.Addresses, a.Prefix.Addr()) {
+			isAdvertised = true
+			cancel()
+		}
+		if len(senders) < maxSharers && !slices.Contains(senders, advert.Sender) {
+			senders = append(senders, advert.Sender)
+		}
+	})
+	if err != nil {
+		c.log.Debug("cannot listen for adverts", "iface", a.Dev, "err", err)
+	}
+	return senders, isAdvertised
+}
