@@ -16,7 +16,7 @@ import (
 
 // labsPerCPU is how many labs run in parallel for each CPU. A lab uses about a fifth of a CPU, and
 // the rest is left for its bursts.
-const labsPerCPU = 2
+const labsPerCPU = 3
 
 // binary is the path of the program under test.
 var binary string
