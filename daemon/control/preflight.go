@@ -104,8 +104,9 @@ func (s *preflightService) onAllNodes(ctx context.Context, m *meshSession) prefl
 	return verdict
 }
 
-// addUntestedNodes adds a finding if no peer was tested, or if the cluster has fewer nodes than it
-// expects. seeds are the alarms about the seeds that are not members.
+// addUntestedNodes reports the nodes that were not found. That is a finding if no peer was tested, or
+// if a seed rejects this node. Otherwise it is a note, since a node may not be set up yet. seeds are the
+// alarms about the seeds that are not members.
 func addUntestedNodes(v *preflight.Verdict, s *status.Status, seeds []status.Alarm, port uint16) {
 	known := len(v.Reports) + len(v.Silent)
 	text := ""
@@ -121,7 +122,12 @@ func addUntestedNodes(v *preflight.Verdict, s *status.Status, seeds []status.Ala
 	if len(causes) == 0 {
 		causes = []string{"start keepmesh on the other nodes with the same encrypt_key_file, and " + cluster.FirewallAdvice(port)}
 	}
-	v.Findings = append(v.Findings, preflight.Finding{From: s.Node, What: "members", Text: text + "; " + strings.Join(causes, "; ")})
+	text += "; " + strings.Join(causes, "; ")
+	if known > 1 && !slices.ContainsFunc(seeds, func(a status.Alarm) bool { return a.Severity == status.Warning }) {
+		v.Notes = append(v.Notes, text)
+		return
+	}
+	v.Findings = append(v.Findings, preflight.Finding{From: s.Node, What: "members", Text: text})
 }
 
 // addBalancerAlarms adds what keeps virtual servers from working to the findings. That includes a

@@ -105,7 +105,7 @@ func TestFailoverBesideKeepalivedWithoutAQuorum(t *testing.T) {
 	p := f.keepalived(f.node(3).Host, f.node(3).conf)
 	f.holds(fleetVIP, "n1")
 	f.cluster(f.node(1), "hear the other member", func(s *statusOf) bool { i := found(s); return i != nil && len(i.Peers) == 1 && i.Peers[0].Live })
-	if code, text := f.cli(f.node(1), "preflight"); code != 0 || !strings.Contains(text, "2 nodes, 2 directions") {
+	if code, text := f.cli(f.node(1), "preflight"); code != 0 || !strings.Contains(text, "2 nodes, 2 directions") || !strings.Contains(text, "note: only 2 of 3") {
 		t.Errorf("preflight exits with %d:\n%s", code, text)
 	}
 	// The keepalived, which the nodes have not seen yet, should win by a few milliseconds.
