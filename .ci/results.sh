@@ -11,11 +11,49 @@ begin_run() {
 	work=$(mktemp -d)
 	results="$work/results"
 	: >"$results"
-	trap 'rm -rf "$work"' EXIT
+	trap end_run EXIT
 	trap 'exit 1' HUP INT TERM
 	mkdir -p "$KEEPMESH_LOGS"
 	rm -f "$KEEPMESH_LOGS"/*.log
 	show_progress &
+}
+
+end_run() {
+	[ -z "${background:-}" ] || kill "$background" 2>/dev/null
+	[ ! -s "$work/session" ] || kill -- "-$(cat "$work/session")" 2>/dev/null
+	rm -rf "$work"
+}
+
+is_defined() { [ "$(type -t "$1")" = function ]; }
+
+# Runs a command at the lowest priority. It gets a session of its own, because the kernel shares the
+# CPUs among sessions before it looks at niceness.
+at_lowest_priority() {
+	# shellcheck disable=SC2016 # the inner shell expands them
+	setsid -w sh -c 'echo $$ >"$0"; echo 19 2>/dev/null >/proc/self/autogroup; exec nice -n 19 "$@"' "$work/session" "$@"
+	local status=$?
+	: >"$work/session"
+	return $status
+}
+
+start_background() { # PART...
+	: >"$work/background"
+	(
+		results="$work/background"
+		GO="at_lowest_priority $GO"
+		export -n GO
+		for part; do
+			! is_defined "background_$part" || "background_$part"
+		done
+	) &
+	background=$!
+}
+
+finish_background() {
+	! kill -0 "$background" 2>/dev/null || step "the tests in the background"
+	wait "$background" || note_broken "the tests in the background"
+	background=""
+	cat "$work/background" >>"$results"
 }
 
 step() { # NAME

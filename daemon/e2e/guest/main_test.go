@@ -22,8 +22,9 @@ func TestMain(m *testing.M) {
 	os.Exit(lab.RunTests(suite{m}))
 }
 
-// labsAtOnce is how many tests run in parallel. They mostly wait for timers.
-const labsAtOnce = "3"
+// labsAtOnce is how many tests run in parallel. Two keep the guest's only CPU busy, and more would
+// starve each other.
+const labsAtOnce = "2"
 
 type suite struct{ m *testing.M }
 
