@@ -44,6 +44,8 @@ type world struct {
 	cluster string // its ID, if it was formed again
 	began   time.Time
 	ended   bool
+	// foreign is the address of a host outside the cluster. If it is valid, no other address gets a reply.
+	foreign netip.Addr
 }
 
 // node is one member, and the Host of its service.
@@ -326,10 +328,13 @@ func (p *prober) ProbeFrom(_, a netip.Addr) error { p.asked = append(p.asked, a)
 func (p *prober) Close() error                    { return nil }
 func (p *prober) Drain(f func(netif.Seen)) error {
 	p.n.w.mu.Lock()
-	h := p.n.w.holder()
+	h, foreign := p.n.w.holder(), p.n.w.foreign
 	p.n.w.mu.Unlock()
 	for _, a := range p.asked {
-		if h != nil && h != p.n {
+		if a == foreign {
+			f(netif.Seen{IsReply: true, ToMe: true, Sender: a, MAC: netif.MAC{2, 5: 0x66}})
+		}
+		if h != nil && h != p.n && !foreign.IsValid() {
 			f(netif.Seen{IsReply: true, ToMe: true, Sender: a, MAC: netif.MAC{2, 0, 0, 0, 0, h.addr.Addr().As4()[3]}})
 		}
 	}
