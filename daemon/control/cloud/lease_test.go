@@ -61,11 +61,12 @@ type fencedNode struct {
 	holder  *lease.Holder
 	service *Service // nil on the node that only votes
 
-	isMaster   bool
-	since      time.Time
-	stay       vrrp.Instant // when an expired lease is lost
-	claimAfter time.Time
-	releases   int
+	isMaster     bool
+	since        time.Time
+	stay         vrrp.Instant // when an expired lease is lost
+	claimAfter   time.Time
+	resignations int
+	hasSlowGroup bool // it also holds a group with long leases, which makes the cloud's group urgent
 }
 
 func (w *fencedWorld) now() vrrp.Instant { return vrrp.Instant(time.Since(w.began) + time.Hour) }
@@ -104,11 +105,14 @@ func (n *fencedNode) target() provider.Target { return provider.Target(fmt.Sprin
 
 func (n *fencedNode) step() {
 	now := n.w.now()
-	if n.isMaster && now > n.stay {
+	if _, isValid := n.holder.FullyHeld(now, cloudGroup); n.isMaster && !isValid && now > n.stay {
 		n.release()
 	}
 	if !n.holder.Has(cloudGroup) && time.Now().After(n.claimAfter) {
 		n.holder.Claim(now, cloudGroup, []lease.Address{cloudAddress}, n.voter.Epoch(cloudAddress)+1, uint8(100+n.index), false)
+	}
+	if n.hasSlowGroup && !n.holder.Has(slowGroup) {
+		n.holder.Claim(now, slowGroup, []lease.Address{lease.Address(10 + n.index)}, 1, 100, false)
 	}
 	for _, action := range n.holder.Flush(now) {
 		switch a := action.(type) {
@@ -142,17 +146,23 @@ func (n *fencedNode) ask(to *fencedNode, r lease.Request) {
 
 func (n *fencedNode) release() {
 	n.holder.Release(n.w.now(), cloudGroup)
-	n.releases++
 	n.claimAfter = time.Now().Add(time.Second)
 	n.setMaster(false)
 }
 
 func (n *fencedNode) setMaster(isMaster bool) {
-	if isMaster != n.isMaster {
-		n.isMaster, n.since = isMaster, time.Now()
+	if isMaster == n.isMaster {
+		return
+	}
+	n.isMaster, n.since = isMaster, time.Now()
+	var late time.Duration // the Service may learn of a change only after a stall
+	if n.w.isFaulty && n.w.random.IntN(2) == 0 {
+		late = n.w.upTo(4 * time.Second)
+	}
+	n.w.inFlight = append(n.w.inFlight, datagram{time.Now().Add(late), func() {
 		snap := n.snapshot()
 		n.change(func() { n.snap = snap })
-	}
+	}})
 }
 
 func (n *fencedNode) snapshot() ipc.Snapshot {
@@ -189,6 +199,7 @@ func (n *fencedNode) Adjust(_ context.Context, _ host.Source, _ host.OverrideFun
 	defer n.w.mu.Unlock()
 	if len(r.Instances) > 0 && n.isMaster {
 		n.release()
+		n.resignations++
 	}
 	return nil
 }
@@ -224,7 +235,7 @@ func (n *fencedNode) Move(ctx context.Context, _ []netip.Addr, to provider.Targe
 	}
 	n.checkLease("starts")
 	w.writes++
-	releases := n.releases
+	resignations := n.resignations
 	arrival, reply := 100*time.Millisecond, 200*time.Millisecond
 	if w.isFaulty {
 		arrival = []time.Duration{arrival, w.upTo(3 * time.Second), w.upTo(10 * time.Second), time.Hour}[w.random.IntN(4)]
@@ -237,7 +248,7 @@ func (n *fencedNode) Move(ctx context.Context, _ []netip.Addr, to provider.Targe
 	case <-time.After(reply):
 	}
 	w.mu.Lock()
-	if n.releases == releases {
+	if n.resignations == resignations {
 		n.checkLease("ends")
 	}
 	return ctx.Err()
@@ -254,9 +265,9 @@ func newFencedWorld(t *testing.T, seed uint64) *fencedWorld {
 		n.holder.SetVoters(1, []lease.NodeID{{1}, {2}, {3}})
 		n.holder.SetDuration(2500 * time.Millisecond)
 		durations := map[lease.ID]time.Duration{cloudGroup: short}
-		if hasSlowGroup { // which makes the cloud's group urgent
+		n.hasSlowGroup = hasSlowGroup
+		if hasSlowGroup {
 			durations[slowGroup] = 0
-			n.holder.Claim(w.now(), slowGroup, []lease.Address{lease.Address(10 + k)}, 1, 100, false)
 		}
 		n.holder.SetShortDurations(n.id(), durations)
 		n.snap = n.snapshot()
@@ -342,6 +353,9 @@ func searchWrites(t *testing.T, seed uint64) (writes int) {
 	w.heal()
 	w.mu.Unlock()
 	w.run(15 * time.Second) // for late writes to arrive
+	w.mu.Lock()
+	w.assigned = "" // so that the holder needs another write
+	w.mu.Unlock()
 	isServed := func() bool {
 		w.mu.Lock()
 		defer w.mu.Unlock()
