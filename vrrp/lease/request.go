@@ -148,6 +148,10 @@ type Won struct {
 	New  bool // a claim has succeeded, including one that adds addresses to a held group
 }
 
+// KeptUntil returns how long the lease is valid and will not be given up. Renewed can move Until a
+// little beyond the Stay of the last Won, at which the holder steps down and releases the addresses.
+func (w *Won) KeptUntil() vrrp.Instant { return min(w.Until, w.Stay) }
+
 // Renewed reports the new expiry of all held groups at once, and is emitted more often than Won.
 // Urgent applies to the groups for which [Holder.Urgent] is true, and Until to the others.
 type Renewed struct{ Until, Urgent vrrp.Instant }

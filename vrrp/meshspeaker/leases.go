@@ -434,7 +434,7 @@ func (s *Speaker) Lease(now vrrp.Instant, id vrrp.InstanceID) (Lease, bool) {
 		x.Left = max(g.until.Sub(now), 0)
 		x.Reserved = max(s.leases.holder.ReservedUntil(now, g.id).Sub(now), 0)
 		if w, whole := s.leases.holder.FullyHeld(now, g.id); whole {
-			x.Promised = w.Until.Sub(now)
+			x.Promised = max(w.KeptUntil().Sub(now), 0)
 		}
 	}
 	return x, true

@@ -105,7 +105,7 @@ func (n *fencedNode) target() provider.Target { return provider.Target(fmt.Sprin
 
 func (n *fencedNode) step() {
 	now := n.w.now()
-	if _, isValid := n.holder.FullyHeld(now, cloudGroup); n.isMaster && !isValid && now > n.stay {
+	if n.isMaster && now > n.stay {
 		n.release()
 	}
 	if !n.holder.Has(cloudGroup) && time.Now().After(n.claimAfter) {
@@ -171,7 +171,7 @@ func (n *fencedNode) snapshot() ipc.Snapshot {
 		i.State = "MASTER"
 	}
 	if won, whole := n.holder.FullyHeld(n.w.now(), cloudGroup); whole {
-		i.PromisedMS = won.Until.Sub(n.w.now()).Milliseconds()
+		i.PromisedMS = won.KeptUntil().Sub(n.w.now()).Milliseconds()
 	}
 	return ipc.Snapshot{At: time.Now(), Instances: []ipc.InstanceStatus{i}}
 }
