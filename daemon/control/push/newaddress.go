@@ -37,8 +37,11 @@ const maxSharers = 8
 
 // checkNewAddresses has the nodes probe the addresses that a push adds, and returns an error if
 // another host has one. Otherwise it returns those for which any later reply from another host is a
-// duplicate IP, sorted. Nodes of earlier releases probe nothing.
-func (c *Pusher) checkNewAddresses(ctx context.Context, routers []effects.Router) (unused []string, err error) {
+// duplicate IP, sorted. Nodes of earlier releases probe nothing, and with force no node does.
+func (c *Pusher) checkNewAddresses(ctx context.Context, routers []effects.Router, force bool) (unused []string, err error) {
+	if force {
+		return nil, nil
+	}
 	requests := usageRequests(routers, c.gossipedAddresses(), cmp.Or(c.set.Text().Mesh, &config.Mesh{}))
 	names := slices.Sorted(maps.Keys(requests))
 	ctx, cancel := context.WithTimeout(ctx, usageTime+pollTime)

@@ -106,11 +106,9 @@ func (c *Pusher) begin(ctx context.Context, want *client.ConfigPush, b *config.B
 	if verdict.Refusal != "" && !want.Options.Force {
 		return out, errors.New(verdict.Refusal)
 	}
-	var unused []string
-	if !want.Options.Force {
-		if unused, err = c.checkNewAddresses(ctx, routers); err != nil {
-			return out, err
-		}
+	unused, err := c.checkNewAddresses(ctx, routers, want.Options.Force)
+	if err != nil {
+		return out, err
 	}
 	if err := c.ensureLeader(ctx); err != nil {
 		return out, err

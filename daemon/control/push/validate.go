@@ -45,8 +45,8 @@ func (c *Pusher) plan(ctx context.Context, want *client.ConfigPush) (client.Conf
 	if !want.Options.Force {
 		out.Blocked = verdict.Refusal
 	}
-	if !want.Options.Force && out.Blocked == "" && !slices.ContainsFunc(out.Checks, func(x client.ConfigCheck) bool { return x.Refuses() }) {
-		if _, err := c.checkNewAddresses(ctx, routers); err != nil {
+	if out.Blocked == "" && !slices.ContainsFunc(out.Checks, func(x client.ConfigCheck) bool { return x.Refuses() }) {
+		if _, err := c.checkNewAddresses(ctx, routers, want.Options.Force); err != nil {
 			out.Blocked = err.Error()
 		}
 	}
