@@ -109,7 +109,7 @@ func (s *preflightService) onAllNodes(ctx context.Context, m *meshSession) prefl
 // alarms about the seeds that are not members.
 func addUntestedNodes(v *preflight.Verdict, s *status.Status, seeds []status.Alarm, port uint16) {
 	known := len(v.Reports) + len(v.Silent)
-	text := ""
+	var text string
 	switch {
 	case known <= 1:
 		text = s.Node + " has found no other node, so no path was tested"

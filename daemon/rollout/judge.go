@@ -40,7 +40,7 @@ type Instance struct {
 	FaultChecks []string `json:"fault_checks,omitempty"`
 	PrimaryOnly []string `json:"primary_only,omitempty"`
 	// ReversedDown lists the checks that are down and tracked with reverse, which is no failure.
-	// Earlier releases report none.
+	// Nodes up to commit 9a6f338b report none.
 	ReversedDown []string `json:"reversed_down,omitempty"`
 }
 

@@ -11,7 +11,7 @@ func ClusterAdvice(c *config.Config, mesh *config.Mesh) (out []config.Problem) {
 	}
 	t := newTranslator(c, mesh, &Machine{})
 	for _, i := range c.Instances {
-		setting := ""
+		var setting string
 		switch {
 		case t.policy(i) == config.PolicyQuorum:
 			setting = "fencing_policy quorum"

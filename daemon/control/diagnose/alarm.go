@@ -117,6 +117,16 @@ func (c *alarmList) instance(s *status.Status, i *status.Instance, in *Input, r 
 		c.add(status.OfMaintenance, status.Warning, i.Name, "%s is in maintenance but still holds %s, because no other node can take over", i.Owner, i.Name)
 	}
 	c.arrival(i, r)
+	c.waitingBackups(i, r, in)
+	if i.Held == status.ByOne {
+		c.faults(s, i, r)
+	}
+	c.checks(s, i, in, r)
+}
+
+// waitingBackups adds alarms for the backups that reject adverts, or that do not take over although they
+// hear none.
+func (c *alarmList) waitingBackups(i *status.Instance, r *router, in *Input) {
 	withoutMulticast := r.withoutMulticast()
 	c.missingMulticast(i, r, withoutMulticast)
 	for _, v := range r.views { // the holder cannot see these problems itself
@@ -134,10 +144,6 @@ func (c *alarmList) instance(s *status.Status, i *status.Instance, in *Input, r 
 			}
 		}
 	}
-	if i.Held == status.ByOne {
-		c.faults(s, i, r)
-	}
-	c.checks(s, i, in, r)
 }
 
 // arrival adds an alarm if traffic does not reach the holder of an instance.

@@ -37,7 +37,8 @@ const maxSharers = 8
 
 // checkNewAddresses has the nodes probe the addresses that a push adds, and returns an error if
 // another host has one. Otherwise it returns those for which any later reply from another host is a
-// duplicate IP, sorted. Nodes of earlier releases probe nothing, and with force no node does.
+// duplicate IP, sorted. Nodes up to capability 8 may lack the route, and then probe nothing. With
+// force, no node probes.
 func (c *Pusher) checkNewAddresses(ctx context.Context, routers []effects.Router, force bool) (unused []string, err error) {
 	if force {
 		return nil, nil
