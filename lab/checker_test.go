@@ -153,6 +153,7 @@ func TestCheckerFailsKeepalivedWhenProtocol112IsDropped(t *testing.T) {
 }
 
 func TestCheckerPassesKeepalivedWhenItIsTerminated(t *testing.T) {
+	slow.Test(t)
 	Require(t, Tcpdump, Tshark)
 	onTrio(t, func(x *trio) error {
 		p := x.probe(t)

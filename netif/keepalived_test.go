@@ -137,6 +137,8 @@ func kernelState(t *testing.T) map[string][]string {
 // what keepalived left, as after a crash.
 func TestTheKernelLooksAsUnderKeepalived(t *testing.T) {
 	requireProgram(t, "keepalived")
+	_, missing := os.Stat("/etc/protocols")
+	require(t, "needs /etc/protocols, from the package netbase", missing)
 	vipLines, vips := column(referenceVIPs)
 	vips = append([]Address{VIP(prefix("10.9.0.99/32"), "eth0")}, vips...)
 	routeLines, routes := column(referenceRoutes)

@@ -44,6 +44,7 @@ func (w *world) second(a, b *lab.Host, name string, lan int) {
 // Linux answers for an address on every interface. With a stalled daemon the host must answer on
 // none, whether the interface existed at startup or appeared later.
 func TestStoppedHolderIsSilentOnEveryInterface(t *testing.T) {
+	lab.Require(t, lab.Root) // for the gate
 	t.Parallel()
 	w := newWorld(t)
 	h, client := w.host("n1", "eth0", "10.9.0.1/24"), w.host("client", "eth0", "10.9.0.200/24")

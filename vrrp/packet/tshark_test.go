@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/keepmesh/keepmesh/lab/slow"
 )
 
 // requireTool skips the test if a program is missing, or fails it if HA_REQUIRE is "all".
@@ -52,6 +54,7 @@ func capture(t *testing.T, datagrams [][]byte) string {
 }
 
 func TestTsharkAcceptsEveryChecksum(t *testing.T) {
+	slow.Test(t)
 	tshark := requireTool(t, "tshark")
 	six := Spec{
 		Family: FamilyIPv6, Version: 3, VRID: 9, Interval: time.Second,
