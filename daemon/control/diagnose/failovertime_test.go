@@ -87,7 +87,9 @@ func TestFailoverTimeWithCloudAddress(t *testing.T) {
 	} {
 		in := three()
 		holder, own := &in.Others[1].Instances[0], &in.Self.Instances[0]
-		holder.TermMS, holder.Brake, holder.SlowedBy = c.term, c.brake, c.slowedBy
+		holder.TermMS = c.term
+		holder.Brake = c.brake
+		holder.SlowedBy = c.slowedBy
 		holder.Routed, holder.CloudSpeed = true, c.holder
 		own.Routed, own.CloudSpeed = true, c.otherSpeeds
 		if c.term > 0 {
