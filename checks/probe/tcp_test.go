@@ -244,8 +244,9 @@ func TestTCPAnswersEveryRequestOnce(t *testing.T) {
 			c.Close()
 		}
 	}()
-	good, bad, late := &TCP{at(l, longTimeout)}, &TCP{to("127.0.0.1:1", longTimeout)},
-		&TCP{to("10.9.0.77:80", 200*time.Millisecond)}
+	good := &TCP{at(l, longTimeout)}
+	bad := &TCP{to("127.0.0.1:1", longTimeout)}
+	late := &TCP{to("10.9.0.77:80", 200*time.Millisecond)}
 	const n = 600
 	var rs []Request
 	for i := range n {
