@@ -148,7 +148,7 @@ func TestStoredDataOpensWithARosterAndAlarms(t *testing.T) {
 			}
 			f.holds(fleetVIP, "n1")
 			f.joined()
-			f.exits(n1, "cluster get "+consensus.RosterKey, 0, `"retired":\[\{"uuid":"[^"]+","name":"n3","rejoins":true\}`)
+			f.exits(n1, "cluster get --linearizable "+consensus.RosterKey, 0, `"retired":\[\{"uuid":"[^"]+","name":"n3","rejoins":true\}`)
 			// Only the stored ledger knows that this alarm has fired.
 			f.withinAMinute("the end of the stored alarm", func() bool {
 				return strings.Contains(n1.proc.Output(), "alarm resolved: n4 is")
