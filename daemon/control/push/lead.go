@@ -61,6 +61,10 @@ type leading struct {
 func (c *Pusher) leadPush(push *versions.Push) {
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
+	if push.Together && push.State == versions.Trying {
+		// A slow disk must not delay the switch of one node. An error shows again when the node applies.
+		c.reports(ctx, rollout.Silence/2, push.Names(), configOrder{Push: push.ID, Version: push.Version, Do: "prepare", Brief: true})
+	}
 	l := &leading{
 		c: c, push: push, names: push.Names(), began: time.Now(), ctx: ctx,
 		judge: rollout.Judge{Baseline: push.Before, Together: push.Together}, events: make(chan rollout.Event), polled: make(chan nodeReport), seen: map[string]rollout.Seen{},

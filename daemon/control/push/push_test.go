@@ -1,6 +1,7 @@
 package push
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -69,4 +70,32 @@ func TestTimeToConfirmIsElapsedTime(t *testing.T) {
 	if left := c.confirmLeft(&push); left != 0 {
 		t.Errorf("another push has %s left", left)
 	}
+}
+
+// Until the last node has switched, its old instance misses the holder's adverts.
+func TestNodesSwitchTogetherAlthoughOneIsSlow(t *testing.T) {
+	play(t, 3, func(t *testing.T, w *world) {
+		w.inForce(withMore())
+		slow := w.nodes[2]
+		w.mu.Lock()
+		slow.behind = true
+		w.mu.Unlock()
+		a, err := w.nodes[0].pushes(strings.Replace(withMore(), "id 51", "id 52", 1), versions.Options{Now: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(1500 * time.Millisecond)
+		for _, n := range w.nodes {
+			if n.ActiveConfig().Version == a.Version {
+				t.Errorf("%s has switched before %s has stored the version", n.name, slow.name)
+			}
+		}
+		w.mu.Lock()
+		slow.behind = false
+		w.mu.Unlock()
+		if e := w.nodes[0].end(a.Version); e.Outcome != versions.Kept {
+			t.Errorf("the push was rolled back: %s", e.Why)
+		}
+		w.run(a.Version)
+	})
 }

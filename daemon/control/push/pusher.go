@@ -146,6 +146,7 @@ type Pusher struct {
 	disk inforce.Disk
 
 	change   sync.Mutex                   // serialises changes of the active version
+	prepared string                       // the push for which this node has stored all but its journal; guarded by change
 	confirm  atomic.Pointer[confirmation] // the confirmation deadline that the leader last sent
 	declared atomic.Bool                  // the log has the fencing policy of this node's mesh.conf
 	leaves   atomic.Bool                  // this node has handed its addresses over for a trial

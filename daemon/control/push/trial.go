@@ -25,7 +25,7 @@ import (
 type configOrder struct {
 	Push    string        `json:"push"`
 	Version uint64        `json:"version"`
-	Do      string        `json:"do,omitempty"`   // "apply", "back" or nothing
+	Do      string        `json:"do,omitempty"`   // "prepare", "apply", "back" or nothing
 	Hold    time.Duration `json:"hold,omitempty"` // extends the deadline
 	Why     string        `json:"why,omitempty"`
 	Alone   bool          `json:"alone,omitempty"` // see rollout.ToGoBack
@@ -44,6 +44,10 @@ func (c *Pusher) handleOrder(ctx context.Context, o *configOrder) client.ConfigR
 	}
 	var err error
 	switch {
+	case o.Do == "prepare":
+		c.change.Lock()
+		err = c.prepare(ctx, o)
+		c.change.Unlock()
 	case o.Do == "apply":
 		err = c.apply(ctx, o)
 	case o.Do == "back":
@@ -74,10 +78,11 @@ func (c *Pusher) confirmLeft(push *versions.Push) time.Duration {
 	return min(max(left, 0), push.Options.Confirm)
 }
 
-// apply starts the trial of a version. The configuration and the deadline are stored first.
-func (c *Pusher) apply(ctx context.Context, o *configOrder) error {
-	c.change.Lock()
-	defer c.change.Unlock()
+// prepare stores all that a trial and its rollback need, once for each push. The caller holds change.
+func (c *Pusher) prepare(ctx context.Context, o *configOrder) error {
+	if c.prepared == o.Push {
+		return nil
+	}
 	if err := c.save(ctx, o.Version); err != nil {
 		return err
 	}
@@ -85,6 +90,17 @@ func (c *Pusher) apply(ctx context.Context, o *configOrder) error {
 		return err
 	}
 	if err := c.disk.Reserve(); err != nil {
+		return err
+	}
+	c.prepared = o.Push
+	return nil
+}
+
+// apply starts the trial of a version. The configuration and the deadline are stored first.
+func (c *Pusher) apply(ctx context.Context, o *configOrder) error {
+	c.change.Lock()
+	defer c.change.Unlock()
+	if err := c.prepare(ctx, o); err != nil {
 		return err
 	}
 	if o.Leave > 0 && c.announcesHandOver(o.Push) {
