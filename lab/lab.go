@@ -14,6 +14,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // LAN is the name of the switch that exists unless Options names others.
@@ -28,6 +30,9 @@ type Options struct {
 	Name     string       // used in messages and the lab's directory name; default "lab"
 	Switches []string     // switches, each a bridge of its own; default one, LAN
 	Log      *slog.Logger // default: discarded
+	// InMemory keeps the hosts' disks in /dev/shm if that has room. Hosts share the machine's disk
+	// otherwise, where each fsync waits for the writes of all other hosts and programs.
+	InMemory bool
 }
 
 // Lab is a set of hosts around one or more switches.
@@ -71,7 +76,7 @@ func New(ctx context.Context, opts Options) (*Lab, error) {
 	l := &Lab{name: opts.Name, switches: opts.Switches, log: opts.Log.With("lab", opts.Name)}
 	l.ports.Store(&map[int]port{})
 	var err error
-	if l.dir, l.dirLock, err = makeLabDir(opts.Name); err != nil {
+	if l.dir, l.dirLock, err = makeLabDir(opts.parentDir(), opts.Name); err != nil {
 		return nil, fmt.Errorf("lab %s: %w", opts.Name, err)
 	}
 	if err := l.buildSwitches(ctx); err != nil {
@@ -172,18 +177,33 @@ func (l *Lab) onEnd(ctx context.Context, stop func()) {
 	l.closers = append(l.closers, func() { forget(); stop() })
 }
 
+// parentDir returns the directory in which the lab's own is created.
+func (o *Options) parentDir() string {
+	const memory, minFree = "/dev/shm", 2 << 30
+	var fs unix.Statfs_t
+	if !o.InMemory || unix.Statfs(memory, &fs) != nil || unix.Access(memory, unix.W_OK) != nil {
+		return os.TempDir()
+	}
+	runsScripts := fs.Flags&unix.ST_NOEXEC == 0
+	hasRoom := fs.Bavail*uint64(fs.Bsize) >= minFree
+	if runsScripts && hasRoom {
+		return memory
+	}
+	return os.TempDir()
+}
+
 // staleAfter protects a new directory that its lab has not locked yet.
 const staleAfter = time.Minute
 
 // makeLabDir creates a directory that stays locked for the lifetime of the lab. It also removes the
 // directories of labs whose process died without closing them.
-func makeLabDir(name string) (string, *os.File, error) {
+func makeLabDir(parent, name string) (string, *os.File, error) {
 	const prefix = "keepmesh-lab-"
-	old, _ := filepath.Glob(filepath.Join(os.TempDir(), prefix+"*"))
+	old, _ := filepath.Glob(filepath.Join(parent, prefix+"*"))
 	for _, dir := range old {
 		removeIfStale(dir)
 	}
-	dir, err := os.MkdirTemp("", prefix+name+"-")
+	dir, err := os.MkdirTemp(parent, prefix+name+"-")
 	if err != nil {
 		return "", nil, fmt.Errorf("creating a directory for the lab's files: %w", err)
 	}

@@ -33,7 +33,7 @@ func newWorld(t *testing.T, switches ...string) *world {
 	t.Helper()
 	lab.Require(t, lab.Netns)
 	noteStalls(t)
-	l, err := lab.New(deadline(t, time.Minute), lab.Options{Name: "e2e", Switches: switches})
+	l, err := lab.New(deadline(t, time.Minute), lab.Options{Name: "e2e", Switches: switches, InMemory: true})
 	if err != nil {
 		t.Fatal(err)
 	}
