@@ -119,6 +119,7 @@ func hostEvents() []Event {
 	return []Event{
 		{Name: "holder dies", silent: forever, run: holderDies},
 		{Name: "backup dies", run: func(x *sample) { x.backup.powerOff() }},
+		{Name: "holder shuts down together with its service", silent: forever, run: func(x *sample) { x.shutDownWithService(x.holder) }},
 		{Name: "holder reboots", silent: rebootTime, run: func(x *sample) { x.rebootInTurn(x.holder) }},
 		{Name: "backup reboots", run: func(x *sample) { x.rebootInTurn(x.backup) }},
 		{Name: "holder reboots, then the backup", silent: rebootTime, run: func(x *sample) { x.rebootInTurn(x.holder, x.backup) }},
@@ -142,6 +143,7 @@ func rackEvents() []Event {
 		onBackup("backup's uplink fails for %g s", (*sample).blockUplink, 400*ms, 1000*ms, 6000*ms),
 		[]Event{
 			{Name: "holder's switch reboots", silent: rebootTime, run: func(x *sample) { x.rebootSwitch(x.holder.machine.rack) }},
+			{Name: "sites split for 10 s, and each has a gateway", run: func(x *sample) { x.splitSites(10 * time.Second) }},
 			{Name: "backup's switch reboots", run: func(x *sample) { x.rebootSwitch(x.backup.machine.rack) }},
 		},
 	)

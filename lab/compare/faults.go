@@ -69,6 +69,16 @@ func (x *sample) shutDown(nodes ...*node) {
 	}
 }
 
+// shutDownWithService shuts a node down whose units are not ordered, so that its daemon and its service
+// get SIGTERM at the same time.
+func (x *sample) shutDownWithService(n *node) {
+	x.modified = true
+	script.Check(n.daemon().Signal(syscall.SIGTERM))
+	x.stopService(n)
+	script.Must(n.daemon().Wait(x.ctx))
+	n.powerOff()
+}
+
 // rebootInTurn reboots one node after the other.
 func (x *sample) rebootInTurn(nodes ...*node) {
 	for i, n := range nodes {
@@ -101,6 +111,24 @@ func (x *sample) rebootGateway(meanwhile func()) {
 	x.wait(2 * rebootTime)
 	script.Check(x.gateway.Boot(x.ctx))
 	x.configure(x.ctx, x.gateway, gatewayMachine)
+}
+
+// splitSites cuts the backup's rack from the core. As with VRRP or HSRP between two routers, a second one
+// in that rack takes over the gateway's address and MAC after standbyDelay, until the link returns.
+func (x *sample) splitSites(d time.Duration) {
+	const standbyDelay = 3 * time.Second
+	x.modified = true
+	rack := x.backup.machine.rack
+	standby := script.Must(x.lab.Host(x.ctx, "standby", lab.HostOptions{Interfaces: []lab.Iface{{Name: "eth0", Switch: rack}}}))
+	running := x.beginOutage(lab.Outage{Ports: []string{x.uplinks[rack]}, Lasts: d})
+	x.wait(standbyDelay)
+	script.Must(standby.Run(x.ctx, "ip", "link", "set", "eth0", "address", x.gateway.MAC(0).String()))
+	script.Must(standby.Run(x.ctx, "ip", "address", "add", gatewayMachine.address().String()+"/24", "dev", "eth0"))
+	running.await()
+	hasTakenOver := script.Must(x.backup.host.Holds(floating))
+	script.Check(standby.Kill())
+	x.expect(hasTakenOver || x.layout.system == Witnessed, "the backup did not take over on its side")
+	running.verify()
 }
 
 // outage is a lab.Outage in progress.
