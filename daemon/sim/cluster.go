@@ -46,6 +46,8 @@ type Options struct {
 	Gateways bool
 	// Unrouted makes that host an ordinary neighbour, through which no node has a default route.
 	Unrouted bool
+	// DeadGateway keeps that host from ever replying.
+	DeadGateway bool
 	// Backends gives each node an IPv4 neighbour on its own switch, which replies whatever is cut.
 	Backends bool
 	NoGate   bool // omit the gate that silences a stalled process

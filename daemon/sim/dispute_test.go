@@ -107,6 +107,8 @@ func TestSuccessorStaysWhenTheHolderReturns(t *testing.T) {
 		{"pair", "pair", one, 2, Options{}, 600 * time.Millisecond},
 		{"pair, long", "pair", one, 2, Options{}, 12 * time.Second},
 		{"no gateway", "pair", one, 2, Options{Unrouted: true}, time.Second},
+		{"with a neighbour", "pair", onLink, 2, Options{Backends: true}, 400 * time.Millisecond},
+		{"with a neighbour, VRRP's timer", "availability", onLink, 2, Options{Backends: true}, 6 * time.Second},
 		{"sync group and others", "pair", manyInstances(5), 2, Options{}, time.Second},
 		{"VRRP's timer", "availability", one, 2, Options{}, 6 * time.Second},
 		{"VRRP's timer, long", "availability", one, 2, Options{}, 30 * time.Second},
@@ -138,6 +140,38 @@ func TestSuccessorStaysWhenTheHolderReturns(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// Each site has a router with the gateway's address, so neither node misses it.
+func TestHolderStaysWhenBothSidesHaveAGateway(t *testing.T) {
+	for _, policy := range []string{"pair", "availability"} {
+		for _, lines := range []string{"", "nopreempt"} {
+			c := startedWith(t, nodes(t, 2, policy, withLines(onLink, lines)), Options{}, "lb1")
+			view, since := watchClients(c), c.now
+			suffer(t, c, "lb1 cut from lb2 for 10s")
+			pass(t, c, 20*time.Second)
+			wantHolder(t, c, "lb1")
+			if moved := takeovers(c, since); !slices.Equal(moved, []string{"lb2"}) {
+				t.Errorf("%s %s: got the takeovers %v, want one by lb2 while lb1 keeps the address", policy, lines, moved)
+			}
+			if lastOf(view.announcers) != "lb1" || lastOf(view.promoted) != "lb1" {
+				t.Errorf("%s %s: got %+v, want lb1 to announce and to run its scripts last", policy, lines, view)
+			}
+		}
+	}
+}
+
+// The holder misses such a gateway too, which must not count as a fault of its own port.
+func TestHolderStaysWhenTheGatewayNeverReplies(t *testing.T) {
+	c := startedWith(t, nodes(t, 2, "pair", withLines(onLink, "nopreempt")), Options{Backends: true, DeadGateway: true}, "lb1")
+	pass(t, c, time.Minute)
+	since := c.now
+	suffer(t, c, "lb2 cut off for 2s")
+	pass(t, c, 10*time.Second)
+	wantHolder(t, c, "lb1")
+	if moved := takeovers(c, since); !slices.Equal(moved, []string{"lb2"}) {
+		t.Errorf("got the takeovers %v, want one by lb2 while lb1 keeps the address", moved)
 	}
 }
 

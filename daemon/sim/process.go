@@ -259,7 +259,7 @@ func (p *process) Probe(dev string, source, target netip.Addr) error {
 	if p.cluster.arp != nil && !p.cluster.arp(p.node, source, target) {
 		return nil
 	}
-	reachesGateway := p.unplugged == 0 && slices.Contains(p.gateways(), target)
+	reachesGateway := p.unplugged == 0 && !p.cluster.opt.DeadGateway && slices.Contains(p.gateways(), target)
 	if reachesGateway || p.cluster.opt.Backends && target == p.backend() {
 		reply := lanprobe.Packet{Dev: dev, Address: target, MAC: [6]byte{2, 1}, ToMe: true}
 		p.cluster.carry(p.node, func() { p.cluster.reply(p.node, p, reply) })

@@ -43,19 +43,20 @@ func TestVerdictOfThePreviousHolder(t *testing.T) {
 		edit  func(*Term)
 		want  Verdict
 	}{
-		"the gateway replied":          {pair.Gone, func(*Term) {}, Concede},
-		"the successor was cut off":    {pair.GatewayLost, func(t *Term) { t.Stall = pausedAfterItsLast }, Stay},
-		"the address replied":          {pair.Alive, func(t *Term) { t.Stall = pausedAfterItsLast }, Stay},
-		"it is the address owner":      {pair.Gone, func(t *Term) { t.IsOwner = true }, Stay},
-		"it has taken over anew":       {pair.Gone, func(t *Term) { t.Since = lastAdvert.Add(ms) }, Stay},
-		"only a neighbour replied":     {pair.GoneLocally, func(*Term) {}, Stay},
-		"and it has paused":            {pair.GoneLocally, func(t *Term) { t.Stall = pausedAfterItsLast }, Concede},
-		"and it has lost its LAN":      {pair.GoneLocally, func(t *Term) { t.LANFailedAt = meeting }, Concede},
-		"and it had lost it before":    {pair.GoneLocally, func(t *Term) { t.LANFailedAt = term.Since }, Stay},
-		"no probes, and a pause":       {pair.Unknown, func(t *Term) { t.Stall = pausedAfterItsLast }, Concede},
-		"no probes, and a late stall":  {pair.Unknown, func(t *Term) { t.Stall = Stall{meeting.Add(-time.Second), meeting} }, Stay},
-		"no probes, and an old stall":  {pair.Unknown, func(t *Term) { t.Stall = Stall{term.Since, lastAdvert.Add(-ms)} }, Stay},
-		"no probes, and a lonely test": {pair.Unknown, func(t *Term) { t.LANFailedAt = meeting }, Stay},
+		"the gateway replied":         {pair.Gone, func(*Term) {}, Stay},
+		"and the holder has lost it":  {pair.Gone, func(t *Term) { t.LANFailedAt = meeting }, Concede},
+		"the successor was cut off":   {pair.GatewayLost, func(t *Term) { t.Stall = pausedAfterItsLast }, Stay},
+		"the address replied":         {pair.Alive, func(t *Term) { t.Stall = pausedAfterItsLast }, Stay},
+		"it is the address owner":     {pair.Gone, func(t *Term) { t.IsOwner, t.Stall = true, pausedAfterItsLast }, Stay},
+		"it has taken over anew":      {pair.Gone, func(t *Term) { t.Since, t.Stall = lastAdvert.Add(ms), pausedAfterItsLast }, Stay},
+		"only a neighbour replied":    {pair.GoneLocally, func(*Term) {}, Stay},
+		"and it has paused":           {pair.GoneLocally, func(t *Term) { t.Stall = pausedAfterItsLast }, Concede},
+		"and it has lost its LAN":     {pair.GoneLocally, func(t *Term) { t.LANFailedAt = meeting }, Concede},
+		"and it had lost it before":   {pair.GoneLocally, func(t *Term) { t.LANFailedAt = term.Since }, Stay},
+		"no probes, and a pause":      {pair.Unknown, func(t *Term) { t.Stall = pausedAfterItsLast }, Concede},
+		"no probes, and a late stall": {pair.Unknown, func(t *Term) { t.Stall = Stall{meeting.Add(-time.Second), meeting} }, Stay},
+		"no probes, and an old stall": {pair.Unknown, func(t *Term) { t.Stall = Stall{term.Since, lastAdvert.Add(-ms)} }, Stay},
+		"no probes, and a lost LAN":   {pair.Unknown, func(t *Term) { t.LANFailedAt = meeting }, Stay},
 	} {
 		own := term
 		x.edit(&own)
@@ -66,9 +67,23 @@ func TestVerdictOfThePreviousHolder(t *testing.T) {
 	}
 }
 
+// assigned returns a successor to which a cloud provider sends the clients.
+func assigned() *Successor {
+	s := successor()
+	s.Assigned()
+	return s
+}
+
+func TestHolderConcedesToTheProvidersChoice(t *testing.T) {
+	notice, _ := assigned().Notice(meeting, holder, meeting, true)
+	if got := new(Incumbent).Judge(meeting, notice, term); got != Concede {
+		t.Errorf("got verdict %d, want %d", got, Concede)
+	}
+}
+
 func TestRebootedHolderStays(t *testing.T) {
 	booted := vrrp.Instant(20 * time.Second)
-	notice, _ := successor(pair.Gone).Notice(meeting, holder, booted, true)
+	notice, _ := assigned().Notice(meeting, holder, booted, true)
 	if got := new(Incumbent).Judge(booted, notice, Term{Since: booted}); got != Stay {
 		t.Errorf("got verdict %d on an advert from before the boot", got)
 	}
@@ -155,8 +170,10 @@ func TestNoNoticeCountsOnceTheSuccessorMayYield(t *testing.T) {
 	if got := now.Sub(meeting); got != contestTime || len(notices) < 5 {
 		t.Fatalf("got %d notices in %v, want several in %v", len(notices), got, contestTime)
 	}
+	paused := term
+	paused.Stall = pausedAfterItsLast
 	for _, notice := range notices {
-		if got := new(Incumbent).Judge(now, notice, term); got != Expired {
+		if got := new(Incumbent).Judge(now, notice, paused); got != Expired {
 			t.Errorf("got verdict %d on a notice that arrives when its sender may yield", got)
 		}
 	}

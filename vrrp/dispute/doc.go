@@ -2,16 +2,17 @@
 //
 // VRRP keeps the higher priority. But the holder that has served the clients has their connections, and
 // its scripts have pointed everything else at it. The successor, which took over while the other node
-// was silent, probes its LAN to find out which one that is:
+// was silent, probes its LAN and sends the result in a Notice. The previous holder concedes only if it
+// knows that it was away:
 //
-//	its probes find                              at the meeting
-//	the gateway replies, the address does not    it sends a Notice, and the previous holder concedes
-//	the same with another host, and no gateway   the same, if that holder has stalled or lost its LAN
-//	nothing, because probes are impossible       the same, if that holder has stalled
-//	no reply from the gateway or any host        it uses the lowest priority, and so loses
-//	anything else                                the priorities decide
+//	the successor's probes find               at the meeting
+//	the LAN replies, the address does not     the previous holder concedes if it has stalled or lost its LAN
+//	nothing, because probes prove nothing     the previous holder concedes if it has stalled
+//	the LAN does not reply                    the successor uses the lowest priority, and so loses
+//	anything else                             the priorities decide
 //
-// In a cloud, the provider's report that it has the addresses at the successor counts like the first row.
+// On both nodes, the gateway stands for the LAN, or any third host where there is no gateway. In a cloud,
+// the previous holder concedes if the provider reports the addresses at the successor.
 //
 // # Both sides reach the same verdict
 //

@@ -13,19 +13,21 @@ type Proof uint8
 const (
 	// NoProof only asks whether the previous holder still holds.
 	NoProof Proof = iota
-	// Unprobed means that the LAN cannot be probed, so that only the receiver can have evidence.
+	// Unprobed means that the sender's probes prove nothing, so it may have been cut off too.
 	Unprobed
-	// ByNeighbour rests on a host that may have been cut off together with the successor.
-	ByNeighbour
-	// ByGateway rests on the gateway, which stands for the clients.
-	ByGateway
+	// ByProbes means that the sender has reached its LAN, where the address was silent. That LAN may
+	// be one half of a split one, with a gateway of its own.
+	ByProbes
+	// ByProvider means that a cloud provider sends the clients to the sender. 9a6f338b also sends it
+	// after a reply from the gateway.
+	ByProvider
 )
 
 // Notice tells a holder that it has been replaced. It is the nonce of a query and of its answer:
 //
 //	bit 61       set, while bits 62 and 63 (polls and elections) are clear
 //	bits 59..60  the Proof
-//	bits 16..58  when the receiver sent the last advert that the sender has obeyed
+//	bits 16..58  when the receiver sent the last advert, or reply to a poll, before the sender took over
 //	bits 0..15   when the receiver sent the last datagram that the sender has read, modulo 65536
 //
 // Both times are milliseconds on the receiver's clock.
@@ -62,7 +64,7 @@ type Term struct {
 	Since    vrrp.Instant
 	Interval time.Duration // between adverts
 	Stall    Stall         // the latest one
-	// LANFailedAt is when it last found that nothing replied on its LAN; 0: never.
+	// LANFailedAt is when its gateway, or every host on a LAN without one, last failed to reply; 0: never.
 	LANFailedAt vrrp.Instant
 	// IsOwner is set for an address owner, which never yields.
 	IsOwner bool
@@ -77,9 +79,9 @@ func (t *Term) confirms(proof Proof, advertSent vrrp.Instant) bool {
 	case NoProof:
 	case Unprobed:
 		return stalled
-	case ByNeighbour:
+	case ByProbes:
 		return stalled || t.LANFailedAt > advertSent
-	case ByGateway:
+	case ByProvider:
 		return true
 	}
 	return false

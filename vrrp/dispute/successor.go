@@ -78,6 +78,14 @@ func (s *Successor) Followed(a Advert) {
 	}
 }
 
+// HeardUntil records when a rival sent its last datagram before a silence. That dates the silence better
+// than its last advert, after which others may have been lost.
+func (s *Successor) HeardUntil(node veto.NodeID, sent vrrp.Instant) {
+	if r := s.find(node); r != nil && !s.holds {
+		r.Sent = sent
+	}
+}
+
 // Forget drops the rivals for which gone is true.
 func (s *Successor) Forget(gone func(Advert) bool) {
 	s.rivals = slices.DeleteFunc(s.rivals, func(r rival) bool { return gone(r.Advert) })
@@ -150,10 +158,8 @@ func (s *Successor) Probed(now vrrp.Instant, found pair.Finding) (announce bool)
 	wasCutOff := s.cutOff
 	s.probeAt = 0
 	switch found {
-	case pair.Gone:
-		s.proof, s.cutOff = ByGateway, false
-	case pair.GoneLocally:
-		s.proof, s.cutOff = ByNeighbour, false
+	case pair.Gone, pair.GoneLocally:
+		s.proof, s.cutOff = ByProbes, false
 	case pair.Unknown:
 		s.proof, s.cutOff = Unprobed, false
 	case pair.Isolated, pair.GatewayLost, pair.Alive, pair.Pending:
@@ -162,6 +168,12 @@ func (s *Successor) Probed(now vrrp.Instant, found pair.Finding) (announce bool)
 		s.probeAt = now.Add(s.probePause)
 	}
 	return wasCutOff && found.IsGone()
+}
+
+// Assigned records that a cloud provider sends the clients to this node, which replaces the probes.
+func (s *Successor) Assigned() {
+	s.proof, s.cutOff = ByProvider, false
+	s.probeAt = 0
 }
 
 // Withdraw drops the proof, because clients may no longer reach this node.

@@ -53,7 +53,10 @@ func (m *Machine) HasGateway(now vrrp.Instant, in *Instance) bool {
 	return m.gatewayOf(in).IsValid()
 }
 
-// MissesGateway reports whether a recent probe of that gateway has had no reply.
+// HasDefaultRoute reports whether the instance's LAN has a gateway, even one that never replies.
+func (m *Machine) HasDefaultRoute(in *Instance) bool { return m.routedGateway(in).IsValid() }
+
+// MissesGateway reports whether a recent probe of a gateway that counts has had no reply.
 func (m *Machine) MissesGateway(now vrrp.Instant, in *Instance) bool {
 	t := m.lanOf(in.Dev).peek(m.gatewayOf(in))
 	return t.misses > 0 && now.Sub(t.sent) > pairStep && now.Sub(t.sent) < pairRetry

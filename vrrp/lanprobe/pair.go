@@ -27,6 +27,8 @@ const (
 // PairCheck is one check of a silent holder. Use NewPairCheck.
 type PairCheck struct {
 	Result pair.Finding
+	// SkipsAddress ends the check at the third host's reply, because this node holds the address itself.
+	SkipsAddress bool
 
 	gateway   netip.Addr   // the only third host that counts; invalid: any does
 	began     vrrp.Instant // the first probe of a third host
@@ -58,6 +60,8 @@ func (m *Machine) CheckPair(now vrrp.Instant, in *Instance, c *PairCheck) {
 	case c.began != 0 && in.address.replied >= c.began:
 		c.Result = pair.Alive
 	case c.addressAt != 0 && now.Sub(c.addressAt) >= pairReplyTime && !stalled:
+		c.Result = gone
+	case c.SkipsAddress && m.thirdHostReplied(in, c):
 		c.Result = gone
 	case m.thirdHostReplied(in, c):
 		if (due || c.addressAt == 0) && m.probeHeldAddress(now, in) {

@@ -2,7 +2,6 @@ package meshspeaker
 
 import (
 	"github.com/keepmesh/keepmesh/vrrp"
-	"github.com/keepmesh/keepmesh/vrrp/pair"
 )
 
 // Assignment says where a cloud provider sends the clients of a master. It replaces the probes of the LAN
@@ -35,7 +34,7 @@ func (s *Speaker) SetAssignment(id vrrp.InstanceID, a Assignment) {
 	for _, in := range first.unit {
 		in.assignment = a
 		if a == AssignedHere {
-			in.successor.Probed(now, pair.Gone)
+			in.successor.Assigned()
 		} else {
 			in.successor.Withdraw()
 		}

@@ -46,7 +46,7 @@ func (s *Speaker) beginTerm(now vrrp.Instant, in *instance, cause reasoncode.Cod
 	}
 	s.disputed = true
 	if now.Sub(in.foundAt) < findingLifetime && in.found.IsGone() {
-		in.successor.Probed(now, in.found)
+		in.successor.Probed(now, s.discount(in, in.found))
 	}
 	s.applyCutOff(now, in)
 }
@@ -73,12 +73,34 @@ func (s *Speaker) endTerm(now vrrp.Instant, in *instance, inherited bool) {
 	s.applyCutOff(now, in)
 }
 
+// surveyHeldPorts lets a holder whose backups are silent find out whether it is cut off itself. Only that
+// or a stall makes it concede to a successor afterwards.
+func (s *Speaker) surveyHeldPorts(now vrrp.Instant) {
+	for _, in := range s.instances {
+		if in != nil && in.isIncumbent() && !in.leased && in.veto != nil {
+			s.requestSurvey(now, in)
+		}
+	}
+}
+
+// isIncumbent reports whether the instance is MASTER, and has replaced no node that may still hold.
+func (in *instance) isIncumbent() bool { return in.State == vrrp.Active && !in.successor.IsOpen() }
+
+// discount weakens a successor's finding if its gateway has never replied. The previous holder cannot
+// know that, and takes the same gateway's silence for a fault of its own port.
+func (s *Speaker) discount(in *instance, found pair.Finding) pair.Finding {
+	if found == pair.GoneLocally && s.prober.HasDefaultRoute(in.probes) {
+		return pair.Unknown
+	}
+	return found
+}
+
 // takeProof takes the result of a successor's survey.
 func (s *Speaker) takeProof(now vrrp.Instant, in *instance, found pair.Finding) {
 	if in.assignment != Unassigned {
 		return
 	}
-	if announce := in.successor.Probed(now, found); announce {
+	if announce := in.successor.Probed(now, s.discount(in, found)); announce {
 		s.announceAgain(now, in)
 	}
 	s.applyCutOff(now, in)

@@ -133,24 +133,12 @@ func (s *Speaker) runPairs(now vrrp.Instant) {
 	if at := s.pairs.heartbeat.Deadline(); at != 0 && at <= now {
 		s.sendToPair(wire.TypeAnswer, s.pairs.tag, s.pairs.heartbeat.Beat(now))
 		if s.pairs.heartbeat.LostBackup(now) {
-			s.testOwnPorts(now)
+			s.surveyHeldPorts(now)
 		}
 	}
 	for _, w := range s.pairs.watches {
 		if at := w.Deadline(); at != 0 && at <= now {
 			s.poll(now, w)
-		}
-	}
-}
-
-// testOwnPorts lets a holder whose backup is silent find out whether it is cut off itself. Without a
-// gateway, only that can confirm the backup's takeover afterwards.
-func (s *Speaker) testOwnPorts(now vrrp.Instant) {
-	for _, w := range s.pairs.watches {
-		for _, in := range w.instances {
-			if in.State == vrrp.Active && !s.prober.HasGateway(now, in.probes) {
-				s.vetoStep(now, in, &veto.LANSilent{Within: pair.ProbeTime * 3 / 4})
-			}
 		}
 	}
 }

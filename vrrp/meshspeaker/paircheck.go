@@ -67,7 +67,11 @@ func (s *Speaker) replaceHolder(now vrrp.Instant, w *pairWatch) {
 		if !pair.TakesOver(s.backups(now, first.unit), ports) {
 			continue
 		}
-		reason := s.peers()[0].Name + " stopped responding, and its address is silent on the LAN"
+		holder := s.peers()[0]
+		for _, in := range first.unit {
+			in.successor.HeardUntil(holder.Node, holder.lastSent)
+		}
+		reason := holder.Name + " stopped responding, and its address is silent on the LAN"
 		s.takeOverUnit(now, first.unit, pair.Combine(ports), &veto.Takeover{Code: reasoncode.HolderUnreachable, Reason: reason})
 		w.takenAt = now
 	}

@@ -8,7 +8,6 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp/lanprobe"
 	"github.com/keepmesh/keepmesh/vrrp/senders"
 	"github.com/keepmesh/keepmesh/vrrp/speaker"
-	"github.com/keepmesh/keepmesh/vrrp/veto"
 )
 
 // This file connects package lanprobe to the interfaces and the instances, and carries out its actions.
@@ -140,9 +139,6 @@ func (s *Speaker) runProber(now vrrp.Instant) {
 		}
 		switch a := a.(type) {
 		case *lanprobe.Report:
-			if test, isTest := a.Event.(*veto.LANTested); isTest && test.Outcome == veto.TestFailed {
-				in.lanFailedAt = now
-			}
 			if in.veto != nil {
 				s.vetoStep(now, in, a.Event)
 			}

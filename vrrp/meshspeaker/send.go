@@ -60,6 +60,9 @@ func (s *Speaker) meshIsSilent(now vrrp.Instant, in *instance) bool {
 	if now.Sub(pl.pingedAt) >= meshQuiet/maxPings {
 		if pl.unanswered < maxPings {
 			pl.unanswered++
+			if missedAPing := pl.unanswered > 1; missedAPing {
+				s.surveyHeldPorts(now)
+			}
 		}
 		pl.pingedAt = now
 		s.sendVetoMessage(in, &veto.Ask{To: pl.peerIDs()})

@@ -182,7 +182,7 @@ type instance struct {
 	release     dispute.Release
 	beacon      dispute.Beacon
 	deferred    vrrp.Advert  // the advert that incumbent holds back
-	lanFailedAt vrrp.Instant // when a test of its LAN last failed
+	lanFailedAt vrrp.Instant // when a survey last found it cut off
 	tentative   tentative
 }
 

@@ -123,13 +123,7 @@ func (s *Speaker) runSurveys(now vrrp.Instant) {
 	}
 	if v.subjects == nil {
 		v.subjects, v.waiting = v.waiting, nil
-		var members []*instance
-		for _, first := range v.subjects {
-			members = append(members, first.unit...)
-		}
-		for _, list := range s.probedByPort(now, members) {
-			v.checks = append(v.checks, s.newPortCheck(now, list[0]))
-		}
+		v.checks = s.checksFor(now, v.subjects)
 	}
 	v.next = now.Add(surveyStep)
 	if !s.continueChecks(now, v.checks) {
@@ -146,9 +140,34 @@ func (s *Speaker) runSurveys(now vrrp.Instant) {
 	}
 }
 
+// checksFor returns a check for each port of the units that begin with subjects. A port on which this node
+// is the incumbent of all of them needs no probe of an address.
+func (s *Speaker) checksFor(now vrrp.Instant, subjects []*instance) (checks []*portCheck) {
+	var members []*instance
+	for _, first := range subjects {
+		members = append(members, first.unit...)
+	}
+	contested := keep(members, func(in *instance) bool { return !in.isIncumbent() })
+	for _, list := range s.probedByPort(now, contested) {
+		checks = append(checks, s.newPortCheck(now, list[0]))
+	}
+	for _, list := range s.probedByPort(now, keep(members, (*instance).isIncumbent)) {
+		if slices.ContainsFunc(checks, func(c *portCheck) bool { return s.sharePort(c.in, list[0]) }) {
+			continue
+		}
+		check := s.newPortCheck(now, list[0])
+		check.SkipsAddress = true
+		checks = append(checks, check)
+	}
+	return checks
+}
+
 // surveyed takes the result for the unit that begins with first.
 func (s *Speaker) surveyed(now vrrp.Instant, first *instance, found pair.Finding) {
 	for _, in := range first.unit {
+		if found.IsCutOff() {
+			in.lanFailedAt = now
+		}
 		if in.successor.IsOpen() {
 			s.takeProof(now, in, found)
 		}

@@ -161,8 +161,11 @@ func (s *Speaker) vetoStep(now vrrp.Instant, in *instance, ev veto.Event) {
 				continue // the gate has silenced this node, which will soon learn that it was replaced
 			}
 			s.host.Event(a.Kind.Code(), in.ID, s.alarmText(in, a))
-		case *veto.Ask, *veto.SendAnswer, *veto.SendUnheard, *veto.SendYield, *veto.SendDecline, *veto.SendApart:
+		case *veto.Ask, *veto.SendAnswer, *veto.SendUnheard, *veto.SendYield, *veto.SendDecline:
 			s.sendVetoMessage(in, a)
+		case *veto.SendApart:
+			s.sendVetoMessage(in, a)
+			s.requestSurvey(now, in) // to learn which part of the LAN has the gateway
 		}
 	}
 	s.schedule(in)
