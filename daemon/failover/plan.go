@@ -189,6 +189,9 @@ func move(s *status.Status, i *status.Instance, to string, force bool) (Move, er
 	case to == m.From:
 		return m, refuse("", "%s already holds %s", to, i.Name)
 	}
+	if i.Cloud != nil && i.NameOn(to) != i.NameOn(m.From) {
+		return m, refuse("give it one name on all nodes", "%s has a cloud_address, and is called %s on %s but %s on %s", i.Name, i.NameOn(m.From), m.From, i.NameOn(to), to)
+	}
 	if o := obstacleFor(s, i, to, force); o != nil {
 		return m, &Refusal{Why: fmt.Sprintf("%s cannot take %s (%s)", to, i.Name, o.text), Try: alternatives(fit, to, o), Code: o.httpStatus}
 	}

@@ -51,6 +51,18 @@ type Peer struct {
 	Lacks    []string  `json:"lacks,omitempty"`    // the holder's addresses that its instance does not have
 	// CannotBalance says why it would not serve a virtual server that the holder serves.
 	CannotBalance string `json:"cannot_balance,omitempty"`
+	// LocalName is the instance's name on that node, if it differs from Instance.Name.
+	LocalName string `json:"local_name,omitempty"`
+}
+
+// NameOn returns the name that a node uses for the instance.
+func (i *Instance) NameOn(node string) string {
+	for n := range i.Peers {
+		if p := &i.Peers[n]; p.Node == node && p.LocalName != "" {
+			return p.LocalName
+		}
+	}
+	return i.Name
 }
 
 // The values of Instance.Held.

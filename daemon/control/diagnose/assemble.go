@@ -404,6 +404,9 @@ func (r *router) peer(own *ipc.InstanceStatus, v *view, now time.Time) status.Pe
 		Node: v.node.Name, Priority: v.inst.Priority, EffectivePriority: v.inst.Effective, Verdict: v.inst.Verdict, VerdictText: r.verdict(v.inst),
 		Terms: v.inst.Terms, DownMS: v.inst.DownMS, Patience: v.inst.Patience, AsOf: v.node.AsOf, Live: v.node.Live && v.node.Via == "", Late: v.node.Late,
 	}
+	if v.inst.Name != own.Name {
+		p.LocalName = v.inst.Name
+	}
 	state, reason := r.state(v)
 	p.State, p.Reason = string(state), reason
 	p.Since = localTime(v.node, v.inst.Since, now)

@@ -84,12 +84,21 @@ func PlainID(uuid string) string { return strings.ReplaceAll(uuid, "-", "") }
 func HasBackup(members []mesh.Node, i *ipc.InstanceStatus) bool {
 	for _, n := range members {
 		for _, x := range n.Digest.Instances {
-			if x.Name == i.Name && x.Family == i.Family && x.VRID == i.VRID && x.IsBackup() && x.Effective > 1 && x.Verdict == "" {
+			if IsSameRouter(&x, i) && x.IsBackup() && x.Effective > 1 && x.Verdict == "" {
 				return true
 			}
 		}
 	}
 	return false
+}
+
+// IsSameRouter reports whether another node's instance is in the same virtual router as i. Its name may
+// differ.
+func IsSameRouter(x *mesh.Instance, i *ipc.InstanceStatus) bool {
+	if x.Family != i.Family || x.VRID != i.VRID {
+		return false
+	}
+	return x.Name == i.Name || slices.ContainsFunc(x.VIPs, func(vip string) bool { return slices.Contains(i.VIPs, vip) })
 }
 
 // MayHideBackup reports whether gossip shows no backup for an instance that this node holds, and may be

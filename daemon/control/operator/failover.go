@@ -17,6 +17,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/failover"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/xslices"
 )
 
 type planned struct {
@@ -163,6 +164,9 @@ type transfer struct {
 	out          *client.Moved
 	providerTime time.Duration // extra time for a cloud provider; 0 if none is involved
 
+	instances map[string]*status.Instance // by this node's name for them
+
+	// A hold has its node's name for the instance, and the lists have this node's.
 	holds    []status.Hold       // for the new holder
 	previous []status.Hold       // from earlier failovers, on nodes that no longer hold
 	held     []status.Hold       // on the current holders; they end with the resignation
@@ -172,8 +176,12 @@ type transfer struct {
 
 func (x *transfer) prepare(s *status.Status) {
 	x.holders, x.backups = map[string][]string{}, map[string][]string{}
+	x.instances = map[string]*status.Instance{}
+	for n := range s.Instances {
+		x.instances[s.Instances[n].Name] = &s.Instances[n]
+	}
 	for _, m := range x.out.Moves {
-		x.holds = append(x.holds, status.Hold{Node: x.to, Instance: m.Instance, Amount: m.Amount, By: x.by})
+		x.holds = append(x.holds, status.Hold{Node: x.to, Instance: x.nameOn(x.to, m.Instance), Amount: m.Amount, By: x.by})
 		if !m.Foreign {
 			x.holders[m.From] = append(x.holders[m.From], m.Instance)
 		}
@@ -186,7 +194,7 @@ func (x *transfer) prepare(s *status.Status) {
 		}
 	}
 	for _, h := range s.Holds {
-		at := slices.IndexFunc(x.out.Moves, func(m failover.Move) bool { return m.Instance == h.Instance })
+		at := slices.IndexFunc(x.out.Moves, func(m failover.Move) bool { return x.nameOn(h.Node, m.Instance) == h.Instance })
 		switch {
 		case at < 0 || h.Node == x.to:
 		case h.Node == x.out.Moves[at].From:
@@ -194,6 +202,31 @@ func (x *transfer) prepare(s *status.Status) {
 		default:
 			x.previous = append(x.previous, h)
 		}
+	}
+}
+
+// nameOn returns a node's name for an instance. As in keepalived, each node may use another one.
+func (x *transfer) nameOn(node, instance string) string { return x.instances[instance].NameOn(node) }
+
+func (x *transfer) namesOn(node string, instances []string) []string {
+	return xslices.Map(instances, func(instance string) string { return x.nameOn(node, instance) })
+}
+
+// ownName is the inverse of nameOn, for an instance that moves.
+func (x *transfer) ownName(node, name string) string {
+	for _, m := range x.out.Moves {
+		if x.nameOn(node, m.Instance) == name {
+			return m.Instance
+		}
+	}
+	return name
+}
+
+// resignation returns the order by which a node hands instances over to the new holder.
+func (x *transfer) resignation(node string, instances []string) resignOrder {
+	return resignOrder{
+		Instances: x.namesOn(node, instances), Cause: "failover to " + x.to + " by " + x.by,
+		To: x.to, NamesAtTarget: x.namesOn(x.to, instances),
 	}
 }
 
@@ -232,7 +265,7 @@ func (x *transfer) resign(ctx context.Context) error {
 			continue
 		}
 		for _, h := range done[n] {
-			h.To = x.to
+			h.Instance, h.To = x.ownName(node, h.Instance), x.to
 			x.out.Done = append(x.out.Done, h)
 		}
 		for _, h := range x.held {
@@ -248,14 +281,14 @@ func (x *transfer) resign(ctx context.Context) error {
 func (x *transfer) resignAt(ctx context.Context, node string) (done []client.HandedOver, err error) {
 	answer, cancel := context.WithTimeout(ctx, resignTime+x.providerTime)
 	defer cancel()
-	err = x.o.host.Call(answer, node, "/v1/node/resign", resignOrder{x.holders[node], "failover to " + x.to + " by " + x.by, x.to}, &done)
+	err = x.o.host.Call(answer, node, "/v1/node/resign", x.resignation(node, x.holders[node]), &done)
 	if reply, ok := errors.AsType[*host.Error](err); ok && (reply.Code == http.StatusGatewayTimeout || reply.Code == http.StatusConflict) {
 		waitCtx, cancel := context.WithTimeout(ctx, arriveTime)
 		defer cancel()
 		if x.arrived(waitCtx) != nil {
 			return nil, err
 		}
-		for _, name := range x.holders[node] {
+		for _, name := range x.namesOn(node, x.holders[node]) {
 			done = append(done, client.HandedOver{Instance: name, From: node, Problem: err.Error()})
 		}
 		return done, nil
@@ -282,6 +315,7 @@ func (x *transfer) arrived(ctx context.Context) error {
 		if missing == "" {
 			missing = order.Instances[0]
 		}
+		missing = x.ownName(x.to, missing)
 		if ctx.Err() != nil && unreachable {
 			return fmt.Errorf("%s became unreachable before it took %s; keepmesh status shows which node holds it now", x.to, missing)
 		}
@@ -302,7 +336,7 @@ func (x *transfer) moveOn(ctx context.Context, instance string) {
 	s := x.o.host.Status(ctx)
 	for _, i := range s.Named(instance) {
 		if i.Held == status.ByOne && slices.Contains(x.backups[i.Owner], instance) {
-			_ = x.o.host.Call(ctx, i.Owner, "/v1/node/resign", resignOrder{[]string{instance}, "failover to " + x.to + " by " + x.by, x.to}, nil)
+			_ = x.o.host.Call(ctx, i.Owner, "/v1/node/resign", x.resignation(i.Owner, []string{instance}), nil)
 			return
 		}
 	}
@@ -362,7 +396,7 @@ func (x *transfer) aside(ctx context.Context, limit time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, asideTime)
 	defer cancel()
 	host.Parallel(slices.Collect(maps.Keys(x.backups)), func(node string) error {
-		err := x.o.host.Call(ctx, node, "/v1/node/aside", asideOrder{Instances: x.backups[node], To: x.to, For: limit}, nil)
+		err := x.o.host.Call(ctx, node, "/v1/node/aside", asideOrder{Instances: x.namesOn(node, x.backups[node]), To: x.to, For: limit}, nil)
 		if err != nil {
 			x.o.log.Debug("a backup did not lower its priority", "node", node, "err", err)
 		}

@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -15,7 +16,7 @@ import (
 )
 
 func (n *node) failover(want client.Failover) (client.Moved, error) {
-	want.What, want.By = "VI_1", "root on "+n.name
+	want.What, want.By = cmp.Or(want.What, "VI_1"), "root on "+n.name
 	return n.op.failover(context.Background(), &want)
 }
 
@@ -254,4 +255,32 @@ func TestOverrideStillOutranksLostNode(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestFailoverBetweenNodesThatNameTheInstanceDifferently(t *testing.T) {
+	for _, caller := range []string{"lb1", "lb2", "lb3"} {
+		play(t, []int{200, 150, 100}, func(w *world) {
+			for _, n := range w.nodes {
+				w.change(func() { n.localName = "VI_" + n.name })
+			}
+			for _, step := range []struct{ to, want string }{
+				{"lb3", "lb1 BACKUP 200, lb2 BACKUP 150, lb3 MASTER 201 held"},
+				{"lb2", "lb1 BACKUP 200, lb2 MASTER 201 held, lb3 BACKUP 100"},
+			} {
+				out, err := w.node(caller).failover(client.Failover{What: vip, To: step.to})
+				if err != nil || len(out.Done) != 1 || out.Done[0].Instance != "VI_"+caller {
+					t.Fatalf("on %s, to %s: got %+v, %v", caller, step.to, out, err)
+				}
+				w.calm()
+				if got := w.summary(); got != step.want {
+					t.Errorf("on %s: got %s, want %s", caller, got, step.want)
+				}
+			}
+			w.change(func() { w.node("lb1").own = 220 })
+			time.Sleep(20 * time.Second)
+			if got, want := w.summary(), "lb1 BACKUP 220, lb2 MASTER 221 held, lb3 BACKUP 100"; got != want {
+				t.Errorf("on %s: got %s, want %s", caller, got, want)
+			}
+		})
+	}
 }

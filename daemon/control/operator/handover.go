@@ -25,6 +25,8 @@ type resignOrder struct {
 	// To is the new holder, so that a late order can be rejected once that node has stopped
 	// waiting. Releases before capability 3 do not know this field.
 	To string `json:"to,omitempty"`
+	// NamesAtTarget are the names that To has for the instances. Earlier releases send none.
+	NamesAtTarget []string `json:"names_at_target,omitempty"`
 }
 
 // targetRefused is the status of a resignOrder whose target a cloud provider has rejected.
@@ -70,7 +72,11 @@ func (o *Operator) awaited(ctx context.Context, order *resignOrder) error {
 	if err := o.host.Call(ctx, order.To, "/v1/node", nil, &there); err != nil {
 		return nil // it is unreachable, so trust the sender
 	}
-	for _, name := range order.Instances {
+	names := order.NamesAtTarget
+	if len(names) == 0 {
+		names = order.Instances
+	}
+	for _, name := range names {
 		if !slices.ContainsFunc(there.Holds, func(h status.Hold) bool { return h.Instance == name }) {
 			return host.Errorf(http.StatusConflict, "%s is no longer waiting for %s", order.To, name)
 		}

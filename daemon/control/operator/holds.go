@@ -13,6 +13,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
@@ -166,27 +167,33 @@ func (o *Operator) standsAside(i *ipc.InstanceStatus, now clock.Time) host.Overr
 	return host.Override{}
 }
 
-// rivals caches the highest priority of the other nodes for each instance that is kept here.
+// rivals caches the result of rivalsOf.
 type rivals struct {
-	best  map[string]int
-	at    clock.Time
-	nodes map[string]mesh.Node // last known state; a node that left the mesh may still be on the LAN
+	byVRID map[int][]*mesh.Instance
+	at     clock.Time
+	nodes  map[string]mesh.Node // last known state; a node that left the mesh may still be on the LAN
 }
 
 // lifetime of the cache, which a thousand instances may query at once
 const rivalsAge = 200 * time.Millisecond
 
-func (o *Operator) rivalOf(instance string) int {
+// rivalOf returns the highest priority that gossip knows among the other nodes of an instance.
+func (o *Operator) rivalOf(i *ipc.InstanceStatus) (best int) {
 	now := o.set.Now()
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.rivals.best == nil || now.Since-o.rivals.at.Since > rivalsAge {
+	if o.rivals.byVRID == nil || now.Since-o.rivals.at.Since > rivalsAge {
 		for _, n := range o.host.Members() {
 			o.rivals.nodes[n.Name] = n
 		}
-		o.rivals.best, o.rivals.at = rivalsOf(o.state.Holds, o.rivals.nodes), now
+		o.rivals.byVRID, o.rivals.at = rivalsOf(o.rivals.nodes), now
 	}
-	return o.rivals.best[instance]
+	for _, x := range o.rivals.byVRID[i.VRID] {
+		if host.IsSameRouter(x, i) {
+			best = max(best, x.Effective)
+		}
+	}
+	return best
 }
 
 // heldOrder asks a node to reply as soon as it holds the instances, or after Within with one that
@@ -285,11 +292,23 @@ func (o *Operator) Returned(node string) {
 		o.log.Warn("an earlier failover may still apply on a node that has returned", "node", node, "err", err)
 		return
 	}
+	snap, _ := o.set.Last()
 	for _, own := range holds {
+		name := nameAt(&there, snap.Named(own.Instance))
 		for _, h := range there.Holds {
-			if h.Instance == own.Instance && there.Clock.Sub(h.Since) > time.Since(own.Since) {
+			if h.Instance == cmp.Or(name, own.Instance) && there.Clock.Sub(h.Since) > time.Since(own.Since) {
 				o.outdate(node, status.Hold{Instance: h.Instance, Since: h.Since})
 			}
 		}
 	}
+}
+
+// nameAt returns another node's name for an instance of this node, or "" if either lacks it.
+func nameAt(there *status.Node, i *ipc.InstanceStatus) string {
+	for x := range xslices.Refs(there.Instances) {
+		if i != nil && host.IsSameRouter(&mesh.Instance{Name: x.Name, Family: x.Family, VRID: x.VRID, VIPs: x.VIPs}, i) {
+			return x.Name
+		}
+	}
+	return ""
 }

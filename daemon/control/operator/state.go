@@ -20,6 +20,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/atomicfile"
+	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/mesh"
 )
 
@@ -158,7 +159,7 @@ func (s *state) next(now clock.Time) (wait time.Duration, ok bool) {
 
 // override returns an instance's priority override. rivals returns the highest priority of the
 // other nodes for an instance.
-func (s *state) override(i *ipc.InstanceStatus, now clock.Time, rivals func(string) int) host.Override {
+func (s *state) override(i *ipc.InstanceStatus, now clock.Time, rivals func(*ipc.InstanceStatus) int) host.Override {
 	if m := s.Maintenance; m != nil && !m.over(now) {
 		reason := strings.TrimSuffix("maintenance: "+m.Reason, ": ")
 		if m.Strict || i.Priority == 255 { // the priority of an address owner never changes
@@ -174,7 +175,7 @@ func (s *state) override(i *ipc.InstanceStatus, now clock.Time, rivals func(stri
 	if h.Moving {
 		cause = "raised for a manual failover to this node"
 	}
-	return host.Override{Amount: outbid(i, h.Amount, rivals(i.Name)), Cause: cause}
+	return host.Override{Amount: outbid(i, h.Amount, rivals(i)), Cause: cause}
 }
 
 // outbid returns the priority bonus of a kept instance: the ordered amount, or more if a better
@@ -184,13 +185,13 @@ func outbid(i *ipc.InstanceStatus, amount, rival int) int {
 	return max(amount, min(rival+1, failover.Highest)-failover.Priority(i.Priority, i.Terms, true))
 }
 
-// rivalsOf returns the highest priority that gossip knows for each kept instance.
-func rivalsOf(holds map[string]hold, others map[string]mesh.Node) map[string]int {
-	out := map[string]int{}
+// rivalsOf returns the instances of other nodes that hold or could preempt, by VRID.
+func rivalsOf(others map[string]mesh.Node) map[int][]*mesh.Instance {
+	out := map[int][]*mesh.Instance{}
 	for _, n := range others {
-		for _, i := range n.Digest.Instances {
-			if _, ok := holds[i.Name]; ok && (i.IsBackup() || i.IsMaster()) {
-				out[i.Name] = max(out[i.Name], i.Effective)
+		for i := range xslices.Refs(n.Digest.Instances) {
+			if i.IsBackup() || i.IsMaster() {
+				out[i.VRID] = append(out[i.VRID], i)
 			}
 		}
 	}
@@ -317,6 +318,6 @@ func (o *Operator) edit(f func(*state)) error {
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.state, o.rivals.best = next, nil
+	o.state, o.rivals.byVRID = next, nil
 	return nil
 }

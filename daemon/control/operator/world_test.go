@@ -2,6 +2,7 @@ package operator
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -63,7 +64,8 @@ type node struct {
 
 	w         *world
 	name      string
-	own       int // priority
+	own       int    // priority
+	localName string // of its instance; empty for VI_1
 	nopreempt bool
 	slow      time.Duration // extra delay before it takes over
 	old       bool          // runs a previous release, without the newer requests
@@ -167,7 +169,7 @@ func (w *world) node(name string) *node {
 // instance returns the instance as the vrrp process reports it; mu is held.
 func (n *node) instance() ipc.InstanceStatus {
 	i := ipc.InstanceStatus{
-		Name: "VI_1", Family: 4, VRID: 51, Interface: "eth0", State: n.state, Since: n.since, Priority: n.own, Effective: n.effective(),
+		Name: cmp.Or(n.localName, "VI_1"), Family: 4, VRID: 51, Interface: "eth0", State: n.state, Since: n.since, Priority: n.own, Effective: n.effective(),
 		VIPs: []string{vip + "/24"}, Source: n.source(), AdvertMS: 1000, LearntMS: 1000, DownMS: 3000 + int64(256-n.effective())*1000/256,
 	}
 	i.Routed = n.w.cloud != nil
@@ -331,7 +333,7 @@ func (n *node) Adjust(ctx context.Context, from host.Source, want host.OverrideF
 	n.agree()
 	n.w.mu.Lock()
 	defer n.w.mu.Unlock()
-	if slices.Contains(resign.Instances, "VI_1") && n.state == "MASTER" {
+	if slices.Contains(resign.Instances, n.instance().Name) && n.state == "MASTER" {
 		n.become("BACKUP")
 		n.w.vacant()
 	}
@@ -388,7 +390,10 @@ func (n *node) Members() []mesh.Node {
 	var out []mesh.Node
 	for _, x := range n.w.nodes {
 		if x != n && !x.off {
-			i := mesh.Instance{Name: "VI_1", State: x.state, Effective: x.effective(), Source: netip.MustParseAddr(x.source())}
+			i := mesh.Instance{
+				Name: x.instance().Name, Family: 4, VRID: 51, VIPs: []string{vip + "/24"},
+				State: x.state, Effective: x.effective(), Source: netip.MustParseAddr(x.source()),
+			}
 			out = append(out, mesh.Node{Name: x.name, Status: mesh.Alive, Digest: mesh.Digest{Instances: []mesh.Instance{i}}})
 		}
 	}
