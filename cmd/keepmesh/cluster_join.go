@@ -57,6 +57,9 @@ func inviteCommand() *cobra.Command {
 				if x.Uses > 1 {
 					hosts = fmt.Sprintf("each new host, up to %d", x.Uses)
 				}
+				if port, isDefault := cluster.PortOfToken(x.Token); !isDefault {
+					fmt.Fprintf(cmd.ErrOrStderr(), "This cluster does not use the default ports. Allow TCP and UDP %d and UDP %d between its hosts.\n", port, port+1)
+				}
 				fmt.Fprintf(cmd.ErrOrStderr(), "run this on %s; it is valid until %s:\n", hosts, x.Until.Local().Format("15:04 on 2006-01-02"))
 				fmt.Fprintf(w, "keepmesh cluster join %s\n", x.Token)
 			})
@@ -68,10 +71,11 @@ func inviteCommand() *cobra.Command {
 	f.IntVar(&q.Uses, "uses", 10, fmt.Sprintf("how many hosts may use it, at most %d", cluster.MaxInviteUses))
 	f.StringVar(&q.Cluster, "cluster", "keepmesh", "cluster name, if this forms a new cluster")
 	f.StringVar(&q.Bind, "bind", "", "this host's cluster address, if this forms a new cluster (default: the source address of its routes)")
+	f.Uint16Var(&q.Port, "port", 0, "the cluster port, if this forms a new cluster; the next one is used too (default: the first free one from 7946)")
 	f.BoolVar(&list, "list", false, "list the open invitations instead of creating one")
 	f.StringVar(&revoke, "revoke", "", "cancel the invitation with this `ID`, which --list shows")
 	f.Bool("json", false, "print as JSON")
-	for _, name := range []string{"role", "for", "uses", "cluster", "bind"} {
+	for _, name := range []string{"role", "for", "uses", "cluster", "bind", "port"} {
 		cmd.MarkFlagsMutuallyExclusive("list", "revoke", name)
 	}
 	return cmd
@@ -125,7 +129,8 @@ func joinCommand() *cobra.Command {
 					return err
 				}
 			}
-			if cmd.Flags().Changed("witness") || witness.Port != 0 {
+			if cmd.Flags().Changed("witness") {
+				witness.Port = q.Port
 				return joinAsWitness(cmd, &witness, q)
 			}
 			c := daemon(cmd)
@@ -151,7 +156,7 @@ func joinCommand() *cobra.Command {
 	f.StringVar(&q.Cert, "cert", "", "this node's certificate from that CA")
 	f.StringVar(&q.Key, "key", "", "the private key of that certificate")
 	f.StringVar(&witness.Name, "witness", "", "join with a separate daemon, keepmesh-witness@`NAME`.service, so that this host can be a witness of several clusters")
-	f.Uint16Var(&witness.Port, "port", 0, "the cluster port of that daemon, which also uses the next one (default: the first free one from 7948)")
+	f.Uint16Var(&q.Port, "port", 0, "this node's cluster port; the next one is used too (default: that of the inviting node; with --witness, the first free one from 7948)")
 	f.BoolVarP(&yes, "yes", "y", false, "join even if an address of this host would be lost")
 	return cmd
 }

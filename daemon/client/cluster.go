@@ -58,6 +58,8 @@ type Invite struct {
 	Uses    int           `json:"uses"`
 	Cluster string        `json:"cluster,omitempty"`
 	Bind    string        `json:"bind,omitempty"`
+	// Port is this node's cluster port, if it forms a new cluster; 0: the first free one from 7946.
+	Port uint16 `json:"port,omitempty"`
 }
 
 // Invited is an invitation. Anybody with the token may join.
@@ -105,6 +107,8 @@ type Join struct {
 	Key     string `json:"key,omitempty"`
 	// KeepAddresses refuses the join if no node would have one of this node's addresses afterwards.
 	KeepAddresses bool `json:"keep_addresses,omitempty"`
+	// Port is this node's cluster port; 0: that of the member that issued the token.
+	Port uint16 `json:"port,omitempty"`
 }
 
 // LosesAddresses reports whether Join has failed because of KeepAddresses.

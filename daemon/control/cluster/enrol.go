@@ -42,7 +42,7 @@ func Found(path string, q client.Invite) error {
 	if err := checkInvite(&q); err != nil {
 		return err
 	}
-	return (&enrolment{path: path}).found(q.Cluster, q.Bind)
+	return (&enrolment{path: path}).found(q)
 }
 
 // Join makes a host without a running daemon a member of the cluster that an invitation names.
@@ -50,17 +50,24 @@ func Join(ctx context.Context, path string, q client.Join) error {
 	return (&enrolment{path: path}).join(ctx, q)
 }
 
-func (n *enrolment) found(name, bind string) error {
-	if err := checkNames(name, hostName()); err != nil {
+func (n *enrolment) found(q client.Invite) error {
+	if err := checkNames(q.Cluster, hostName()); err != nil {
 		return err
 	}
-	addr, err := n.bindAddress(bind)
+	addr, err := n.bindAddress(q.Bind)
 	if err != nil {
+		return err
+	}
+	port, err := choosePort(addr, q.Port, link.DefaultPort, nil)
+	if err != nil {
+		return err
+	}
+	if err := checkWritable(n.path, n.witness.dataDir()); err != nil {
 		return err
 	}
 	key := make([]byte, 32)
 	rand.Read(key)
-	own := joinResponse{Cluster: name, Keys: [][]byte{key}, Port: link.DefaultPort, Seeds: []string{addr.String()}, Role: string(config.Voter)}
+	own := joinResponse{Cluster: q.Cluster, Keys: [][]byte{key}, Port: int(port), Seeds: []string{addr.String()}, Role: string(config.Voter)}
 	return (&meshFile{joinResponse: own, Node: hostName(), Bind: addr}).write(n.path)
 }
 
@@ -75,6 +82,10 @@ func (n *enrolment) join(ctx context.Context, q client.Join) error {
 	}
 	// Check first, because redeeming the token changes the cluster.
 	if err := checkWritable(n.path, n.witness.dataDir()); err != nil {
+		return err
+	}
+	port, err := n.portFor(t, q)
+	if err != nil {
 		return err
 	}
 	var keep []netip.Addr
@@ -95,13 +106,31 @@ func (n *enrolment) join(ctx context.Context, q client.Join) error {
 	if err != nil {
 		return err
 	}
+	w.Port = int(port)
 	if n.witness != nil {
 		if w.Role == string(config.Observer) {
 			return errors.New("the invitation is for an observer; create one with `keepmesh cluster invite --role witness`")
 		}
-		w.Role, w.Port = string(config.Witness), int(n.witness.Port)
+		w.Role = string(config.Witness)
 	}
 	return (&meshFile{joinResponse: w, Node: name, Bind: bind, CA: q.CA, Cert: q.Cert, Key: q.Key, witness: n.witness}).write(n.path)
+}
+
+// portFor returns the tested cluster port of a joining host. It picks no other by itself, because the
+// members' firewalls may not allow that.
+func (n *enrolment) portFor(t *token, q client.Join) (uint16, error) {
+	if n.witness != nil {
+		return n.witness.Port, nil
+	}
+	var bind netip.Addr
+	if text := cmp.Or(q.Bind, sourceTo(t.Addrs[0])); text != "" {
+		var err error
+		if bind, err = n.bindAddress(text); err != nil {
+			return 0, err
+		}
+	}
+	port := cmp.Or(q.Port, t.port())
+	return port, checkPorts(bind, port, nil)
 }
 
 // checkWritable tests whether there is room for mesh.conf and for the state of a new member.
@@ -119,7 +148,7 @@ func checkWritable(path, dataDir string) error {
 			}
 		}
 		if err != nil {
-			return fmt.Errorf("this host cannot join because %s is not writable (%w); fix that and run the same command again", x.dir, err)
+			return fmt.Errorf("this host cannot become a member because %s is not writable (%w); fix that and run the same command again", x.dir, err)
 		}
 	}
 	return nil
@@ -228,6 +257,7 @@ type meshFile struct {
 	Bind          netip.Addr
 	CA, Cert, Key string
 	witness       *Witness // nil for the host's main daemon
+	movesHTTP     bool     // the default of http_listen is not available
 }
 
 func (f *meshFile) text(keyFile string) string {
@@ -245,8 +275,10 @@ func (f *meshFile) text(keyFile string) string {
 	line("encrypt_key_file", keyFile)
 	if f.witness != nil {
 		line("data_dir", f.witness.dataDir())
-		line("http_listen", f.witness.httpListen().String())
 		line("pushed_commands", "none") // no cluster may run programs on a host that has the keys of others
+	}
+	if f.movesHTTP {
+		line("http_listen", fmt.Sprint("127.0.0.1:", f.Port+1)) // the peer link only uses UDP
 	}
 	if f.CA != "" {
 		fmt.Fprintf(&b, "    tls {\n        ca   %s\n        cert %s\n        key  %s\n    }\n", f.CA, f.Cert, f.Key)
@@ -262,6 +294,7 @@ func (f *meshFile) text(keyFile string) string {
 // command can be repeated.
 func (f *meshFile) write(path string) error {
 	keyFile := filepath.Join(filepath.Dir(path), "gossip.key")
+	f.movesHTTP = f.witness != nil || errors.Is(tryPort(defaultHTTPListen), syscall.EADDRINUSE)
 	for _, step := range []func() error{
 		func() error { return archiveState(f.witness.dataDir()) },
 		func() error { return os.MkdirAll(filepath.Dir(path), 0o755) },

@@ -26,7 +26,7 @@ func (mgr *Manager) found(ctx context.Context, q client.Invite) (*Member, error)
 		}
 		return nil, err
 	}
-	if err := n.found(q.Cluster, q.Bind); err != nil {
+	if err := n.found(q); err != nil {
 		return nil, err
 	}
 	return mgr.awaitMember(ctx)

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/base64"
@@ -48,6 +49,21 @@ func parseToken(text string) (*token, error) {
 	return t, nil
 }
 
+// port returns the cluster port of the member that issued the token.
+func (t *token) port() uint16 {
+	at, _ := netip.ParseAddrPort(t.Addrs[0]) // redeem reports a damaged address
+	return cmp.Or(at.Port(), link.DefaultPort)
+}
+
+// PortOfToken returns the cluster port that a host uses if it joins with this token.
+func PortOfToken(text string) (port uint16, isDefault bool) {
+	t, err := parseToken(text)
+	if err != nil {
+		return link.DefaultPort, true
+	}
+	return t.port(), t.port() == link.DefaultPort
+}
+
 // redeem asks the cluster to admit this host. It also returns the address of the member that
 // replied. It fails with a lossError if one of the addresses in keep would be lost.
 func (t *token) redeem(ctx context.Context, name, replaces string, keep ...netip.Addr) (w joinResponse, member string, err error) {
@@ -70,7 +86,7 @@ func (t *token) redeem(ctx context.Context, name, replaces string, keep ...netip
 	if at := slices.IndexFunc(errs, func(err error) bool { return errors.Is(err, link.ErrOtherKey) }); at >= 0 {
 		return w, "", fmt.Errorf("this invitation is not valid at %s, because a key rotation has revoked it or that host is in another cluster; create another with `keepmesh cluster invite` on a member", t.Addrs[at])
 	}
-	return w, "", fmt.Errorf("%w; check that TCP port 7946 is open between the hosts, then run the same command again", errors.Join(errs...))
+	return w, "", fmt.Errorf("%w; check that TCP port %d is open between the hosts, then run the same command again", errors.Join(errs...), t.port())
 }
 
 // hostProof returns a value by which the cluster recognises this host when it retries. It changes

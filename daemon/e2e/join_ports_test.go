@@ -1,0 +1,36 @@
+package e2e
+
+import (
+	"strings"
+	"testing"
+)
+
+// Docker Swarm and MetalLB listen on 7946 too.
+func TestClusterFormsBesideAProgramOnItsPorts(t *testing.T) {
+	t.Parallel()
+	const meshConf = "/etc/keepmesh/mesh.conf"
+	f := newFleet(t, fleetOptions{nodes: 2, advert: fast, plain: true})
+	n1, n2 := f.node(1), f.node(2)
+	for m, addresses := range map[*member][]string{n1: {":7946", "127.0.0.1:7980"}, n2: {":7948"}} {
+		for _, address := range addresses {
+			other, err := m.Listen("tcp", address)
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { other.Close() })
+		}
+		f.start(m)
+	}
+	f.holds(fleetVIP, "n1")
+	f.exits(n1, "cluster invite --port 7945", 1, "port 7946 is in use", "--port")
+	f.exits(n1, "cluster invite --bind 10.7.0.77", 1, "10.7.0.77 is not an address of this host")
+	f.run(n1.Host, "test", "!", "-e", meshConf)
+
+	text := f.exits(n1, "cluster invite --uses 1", 0, "Allow TCP and UDP 7948 and UDP 7949")
+	join := strings.TrimPrefix(joining.FindString(text), "keepmesh ")
+	f.run(n1.Host, "grep", "-q", "http_listen *127.0.0.1:7949", meshConf)
+	f.exits(n2, join, 1, "port 7948 is in use", "--port")
+	f.run(n2.Host, "test", "!", "-e", meshConf)
+	f.exits(n2, join+" --port 7960", 0)
+	f.cluster(n1, "have two voters, and hear n2 on the peer link", f.settled)
+}
