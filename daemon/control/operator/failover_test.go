@@ -243,7 +243,7 @@ func TestOverridesApplyInAnyOrder(t *testing.T) {
 func TestOverrideStillOutranksLostNode(t *testing.T) {
 	play(t, []int{250, 200}, func(w *world) {
 		o := w.node("lb2").op
-		i := ipc.InstanceStatus{Name: "VI_1", Priority: 200}
+		i := ipc.InstanceStatus{Name: "VI_1", Family: 4, VRID: 51, Priority: 200}
 		for _, off := range []bool{false, true} {
 			w.change(func() { w.node("lb1").off = off })
 			if err := o.edit(func(s *state) { s.Holds["VI_1"] = hold{span: spanOf(w.clock(), time.Hour)} }); err != nil {
