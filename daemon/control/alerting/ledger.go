@@ -20,7 +20,7 @@ const ledgerPath = "/v1/node/alarms/ledger"
 const (
 	exchangeTimeout = 2 * time.Second
 	maxLedgerSize   = 32 << 20 // bytes
-	// maxJournalAge keeps a node that joins or returns from logging the cluster's history.
+	// maxJournalAge keeps a node that was cut off from logging the cluster's history.
 	maxJournalAge = 5 * time.Minute
 )
 
@@ -125,7 +125,8 @@ func (s *Service) merge(t *transfer) error {
 	if s.update(func(l *incident.Ledger) { added = l.Merge(&theirs) }) {
 		s.wake.Ring() // to gossip the new hash
 	}
-	s.journal(slices.DeleteFunc(added, func(m incident.Message) bool { return t.Clock.Sub(m.At) > maxJournalAge }))
+	maxAge := min(maxJournalAge, time.Since(s.began)) // earlier messages may be about this machine's predecessors
+	s.journal(slices.DeleteFunc(added, func(m incident.Message) bool { return t.Clock.Sub(m.At) > maxAge }))
 	return nil
 }
 

@@ -71,6 +71,7 @@ type Service struct {
 	wake   bell.Bell
 	start  sync.Once
 	store  store
+	began  time.Time
 
 	mu         sync.Mutex
 	cfg        Config
@@ -92,7 +93,7 @@ type Service struct {
 
 // New returns a Service, which starts at the first Apply.
 func New(h host.Host, set Settings) *Service {
-	s := &Service{host: h, set: set, wake: bell.New(), channels: newChannels()}
+	s := &Service{host: h, set: set, wake: bell.New(), channels: newChannels(), began: time.Now()}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s
 }

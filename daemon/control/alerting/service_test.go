@@ -193,6 +193,24 @@ func TestEveryNodeLogsAndOneDelivers(t *testing.T) {
 	})
 }
 
+func TestANewNodeLogsNoEarlierAlarms(t *testing.T) {
+	simulate(t, pair, func(c *cluster) {
+		c.raise("node")
+		c.expect("firing node")
+		c.dirs["lb3"] = t.TempDir()
+		c.start("lb3")
+		defer c.kill("lb3")
+		c.expect()
+		c.raise()
+		c.expect("resolved node")
+		c.with(func() {
+			if log := c.nodes["lb3"].journal.String(); strings.Contains(log, "firing") || !strings.Contains(log, "resolved") {
+				t.Errorf("the journal of lb3:\n%s", log)
+			}
+		})
+	})
+}
+
 func TestIdleClusterIsRarelyPolled(t *testing.T) {
 	simulate(t, pair, func(c *cluster) {
 		c.with(func() { c.polls = 0 })
