@@ -12,6 +12,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/core/stallhistory"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/restart"
+	"github.com/keepmesh/keepmesh/internal/xslices"
 )
 
 // membershipService keeps this node in its cluster, and creates the parts of each mesh session.
@@ -67,7 +68,9 @@ func (s *membershipService) fromGuardian(m *ipc.Message) {
 	if m.Stopping == nil {
 		return
 	}
-	reply := func() { s.p.sendGuardian(&ipc.Message{VoteHandedOn: &ipc.VoteHandedOn{}}) }
+	reply := func() {
+		s.p.sendGuardian(&ipc.Message{VoteHandedOn: &ipc.VoteHandedOn{IsLastHolder: s.isLastHolder()}})
+	}
 	member := s.p.cluster.Member()
 	if !member.HasVoteToHandOn() {
 		reply()
@@ -83,6 +86,18 @@ func (s *membershipService) fromGuardian(m *ipc.Message) {
 		case <-s.p.ctx.Done():
 		}
 	}()
+}
+
+// isLastHolder returns ipc.VoteHandedOn.IsLastHolder.
+func (s *membershipService) isLastHolder() (holds bool) {
+	snap, members := s.p.snapshots.Latest(), s.p.cluster.Member().Alive()
+	for i := range xslices.Refs(snap.Instances) {
+		if i.IsMaster() && host.HasBackup(members, i) {
+			return false
+		}
+		holds = holds || i.IsMaster()
+	}
+	return holds
 }
 
 func (s *membershipService) sessionCreated(member *cluster.Member) {

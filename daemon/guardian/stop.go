@@ -77,8 +77,7 @@ func (g *Guardian) stop() {
 		_ = g.opt.Manager.Stopping(g.ending())
 	}
 	g.predecessors.dismiss()
-	g.handOnVote()
-	g.handOver()
+	g.handOnAddressesAndVote()
 	if g.vrrp.running() {
 		g.bringUpScripts()
 	}
@@ -112,22 +111,32 @@ func (g *Guardian) bringUpScripts() {
 // hung one delays the stop no further.
 const voteReplyTime = time.Second
 
-// handOnVote keeps the node running until its cluster can do without its vote.
-func (g *Guardian) handOnVote() {
+// handOnAddressesAndVote gives up the addresses, and then keeps the node running until its cluster can
+// do without its vote. The addresses go first, because the service usually stops with the daemon.
+func (g *Guardian) handOnAddressesAndVote() {
 	isFinal := g.wasTold() && !g.startsAgain
 	bothRun := func() bool { return g.control.running() && g.vrrp.running() }
 	if !isFinal || g.version.Control.Mesh == nil || !bothRun() || !g.control.ready {
+		g.handOver()
 		return
 	}
 	g.vrrp.send(&ipc.Message{Stopping: &ipc.Stopping{}}, nil)
 	g.control.send(&ipc.Message{Stopping: &ipc.Stopping{}}, nil)
 	isDelayed := false
-	replied := func(m fromChild, _ error) bool {
+	needsVote := func() bool { return bothRun() && g.voteHandedOn == nil }
+	g.listen(voteReplyTime, needsVote, func(m fromChild, _ error) bool {
 		isDelayed = m.msg != nil && m.msg.StopDelayed != nil
-		return isDelayed || m.msg != nil && m.msg.VoteHandedOn != nil
+		return isDelayed
+	})
+	g.handOver()
+	// The vrrp process may still wait for voters that are starting, and one of them may be the successor.
+	isLastHolder := g.voteHandedOn != nil && g.voteHandedOn.IsLastHolder
+	if !bothRun() || isLastHolder {
+		return
 	}
-	if g.listen(voteReplyTime, bothRun, replied) && isDelayed {
-		g.listen(ipc.MaxVoteHandover+prepareTime, bothRun, replied)
+	g.vrrp.send(&ipc.Message{Resign: &ipc.Resign{}}, nil)
+	if isDelayed {
+		g.listen(ipc.MaxVoteHandover+prepareTime, needsVote, func(fromChild, error) bool { return false })
 	}
 }
 
@@ -248,6 +257,8 @@ func (g *Guardian) hear(m fromChild) error {
 		}
 		m.child.cause = m.err
 		m.child.ended()
+	case m.msg.VoteHandedOn != nil:
+		g.voteHandedOn = m.msg.VoteHandedOn
 	case m.child == g.control && (m.msg.Prepared != nil || m.msg.Committed != nil):
 		return g.handle(m)
 	}

@@ -61,7 +61,13 @@ type Left struct {
 type Stopping struct{}
 
 // VoteHandedOn is the reply to Stopping: the cluster does not need this node's vote, or cannot take it.
-type VoteHandedOn struct{}
+type VoteHandedOn struct {
+	// IsLastHolder is set if this node holds addresses, and no other node is ready for any of them.
+	IsLastHolder bool `json:"IsLastHolder,omitempty"`
+}
+
+// Resign makes the vrrp process stop its instances, as Stop does. It keeps voting until Stop.
+type Resign struct{}
 
 // MaxVoteHandover bounds the time from Stopping to VoteHandedOn. It covers the replacement of seven
 // voters at once.

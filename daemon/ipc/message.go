@@ -6,6 +6,7 @@ type Message struct {
 	Prepare  *Prepare // with the configuration attached as a memory file
 	Commit   *Commit
 	Stopping *Stopping
+	Resign   *Resign
 	Stop     *Stop
 	Dump     *Dump
 	Leave    *Leave

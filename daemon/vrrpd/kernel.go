@@ -71,7 +71,7 @@ func (p *process) release(ids []vrrp.InstanceID) {
 		i.holding, i.awaits, i.overlapEnd = false, nil, 0
 		i.claimedBy = netif.MAC{}
 		p.stopHearingOwner(i)
-		if p.stopping && p.cfg.KeepOnStop && !i.settings.Leases() {
+		if p.resigned && p.cfg.KeepOnStop && !i.settings.Leases() {
 			continue
 		}
 		owners = append(owners, plan.ID(id))

@@ -14,7 +14,7 @@ import (
 // is advertised, announced or notified, and the gate shuts by itself if this process stalls.
 func (p *process) overlap(o *ipc.Overlap) {
 	i := p.named(o.Instance)
-	if i == nil || i.holding || p.stopping || !i.settings.Cloud || i.settings.Leases() {
+	if i == nil || i.holding || p.resigned || !i.settings.Cloud || i.settings.Leases() {
 		return
 	}
 	renewal := i.overlapEnd != 0

@@ -81,6 +81,7 @@ type process struct {
 	owners     []plan.ID               // reused
 	started    bool
 	stopping   bool
+	resigned   bool // the instances have stopped for good
 	// stopAnnounced is set once the guardian has announced that it will order the stop.
 	stopAnnounced bool
 
@@ -300,6 +301,9 @@ func (p *process) readControl() {
 			return
 		case m.Stopping != nil:
 			p.stopAnnounced = true
+			continue
+		case m.Resign != nil:
+			p.resign()
 			continue
 		case m.HandOver != nil:
 			p.beginHandOver()

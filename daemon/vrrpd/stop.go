@@ -79,7 +79,7 @@ func newTicker(interval time.Duration) (int, error) {
 const signalGracePeriod = 500 * time.Millisecond
 
 // leaveAtSignal stops the process after SIGTERM, unless the guardian orders the stop. In a cluster it
-// does, because the node must keep voting and serving until it has handed on its vote and addresses.
+// does, because the node must hand on its addresses and then its vote.
 func (p *process) leaveAtSignal() {
 	if p.cfg.Mesh {
 		isAnnounced := func() bool { return p.stopAnnounced }
@@ -109,15 +109,21 @@ func (p *process) serveControl() {
 	p.catchUp(0, false)
 }
 
+// resign stops all instances for good. The process keeps voting on the leases of other nodes.
+func (p *process) resign() {
+	p.endOverlaps()
+	p.resigned = true
+	p.speaker.Inject(&vrrp.Stop{})
+}
+
 // stop resigns, cleans the kernel and ends the loop.
 func (p *process) stop() {
 	if p.stopping {
 		return
 	}
-	p.endOverlaps()
 	p.stopping = true
 	p.tasks.Stop()
-	p.speaker.Inject(&vrrp.Stop{})
+	p.resign()
 	p.bfd.stop()
 	p.speaker.AwaitHandovers(p.serveControl) // the peer link may need the static addresses and routes
 	p.apply(p.planner.Configure(staticOwner(&settings.Static{})))

@@ -16,6 +16,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/cloud/provider"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/core/mover"
+	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/backoff"
 	"github.com/keepmesh/keepmesh/reasoncode"
@@ -365,9 +366,10 @@ func (s *Service) report(ctx context.Context, node string) (there status.Node, e
 	return there, err
 }
 
-// takes reports whether a node can take over now, which it cannot if its vrrp process has stalled.
-// A slow one counts if its last snapshot is recent.
+// takes reports whether a node can take over now, which it cannot if it is stopping or its vrrp
+// process has stalled. A slow one counts if its last snapshot is recent.
 func (s *Service) takes(ctx context.Context, node string) bool {
 	there, err := s.report(ctx, node)
-	return err == nil && (!there.VRRPSilent || there.Clock.Sub(there.AsOf) < lateTime/2)
+	isStopping := slices.ContainsFunc(there.Instances, func(i ipc.InstanceStatus) bool { return i.RouterState() == ipc.Stopped })
+	return err == nil && !isStopping && (!there.VRRPSilent || there.Clock.Sub(there.AsOf) < lateTime/2)
 }
