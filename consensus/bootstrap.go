@@ -33,6 +33,9 @@ type Peer struct {
 	Left  bool   // it has announced its departure
 	Boot  uint64 // its start time, on its own clock; 0 if unknown
 	Local Local  // what the node says about its own Raft state
+	// MaintenanceEnd is when its maintenance ends, in Unix seconds on its own clock. It is 0 without
+	// maintenance, and math.MaxInt64 for one without an end.
+	MaintenanceEnd int64
 }
 
 // Local is what a node gossips about its Raft state.

@@ -22,8 +22,9 @@
 // # Voters
 //
 // The leader changes the configuration one step at a time; see planInput.next. A new node starts as a
-// non-voter. An odd number of servers vote, up to MaxVoters, and the others are standbys. A voter
-// that stops hands on its vote (stopping.go), and a node that was replaced expires (expire.go).
+// non-voter. An odd number of servers vote, up to MaxVoters, and the others are standbys. In a
+// cluster with more nodes than its bootstrap_expect, a voter that stops hands on its vote (stopping.go),
+// and a node that is gone expires (expire.go).
 //
 // # Size
 //

@@ -1,17 +1,17 @@
 package consensus
 
 import (
+	"cmp"
 	"context"
 	"slices"
-	"time"
 )
 
-// expiryFactor times Config.Patience is how long a replaced node stays a member after it has gone.
+// expiryFactor times Config.Patience is how long a node must be gone before it expires.
 const expiryFactor = 2
 
-// expire returns the next step of removing a node that has been replaced. That is a node that has
-// gone and has no vote, while the cluster has its full size and a newcomer that has replaced no
-// other node. A node that nothing replaces stays a member, so that status keeps reporting it.
+// expire returns the next step of removing a node that has been replaced. A node that is gone and has
+// no vote expires while the cluster has its stated size without it, unless it is in maintenance. Any
+// other node stays a member, so that status keeps reporting it.
 func (p *planInput) expire(ours []Peer) *change {
 	for n, x := range p.roster.Retired {
 		isForgotten := n < len(p.roster.Retired)-maxRetired
@@ -22,43 +22,18 @@ func (p *planInput) expire(ours []Peer) *change {
 			return &change{verb: bar, id: serverID(x.UUID), name: p.state.Nodes[x.UUID].Name}
 		}
 	}
-	if len(p.roster.Newcomers) == 0 || p.candidates(ours) < p.minVoters() {
+	if p.candidates(ours) < p.minVoters() {
 		return nil
 	}
 	for _, srv := range p.now.Servers {
 		uuid := string(srv.ID)
 		hasVote := p.votes(uuid) || slices.Contains(p.leaseVoters, uuid)
-		if hasVote || p.isAlive(uuid) || !p.isOverdue(uuid) {
-			continue
-		}
-		if successor := p.successorOf(uuid); successor != "" {
-			return &change{verb: retire, id: srv.ID, name: p.state.Nodes[uuid].Name, successor: successor}
+		isGone := !p.isAlive(uuid) && p.away[uuid] >= expiryFactor*p.replaceAfter
+		if isGone && !hasVote && p.roster.Maintained[uuid] == 0 {
+			return &change{verb: retire, id: srv.ID, name: p.state.Nodes[uuid].Name}
 		}
 	}
 	return nil
-}
-
-// isOverdue reports whether a node has been away for long enough to expire. A node that was already
-// gone when a newcomer joined is not taken for one that reboots.
-func (p *planInput) isOverdue(uuid string) bool {
-	away, peer := p.away[uuid], p.peer(uuid)
-	newest := p.roster.Newcomers[len(p.roster.Newcomers)-1]
-	wentFirst := away > p.wall.Sub(time.Unix(newest.Joined, 0))
-	isGone := away >= p.replaceAfter || peer != nil && peer.Left && away >= restartTime
-	return away >= expiryFactor*p.replaceAfter || wentFirst && isGone
-}
-
-// successorOf returns the first newcomer that has joined after a node, or "". It may have gone
-// itself since, and then needs a successor of its own. A node that has returned is its own.
-func (p *planInput) successorOf(uuid string) string {
-	own := slices.IndexFunc(p.roster.Newcomers, func(n Newcomer) bool { return n.UUID == uuid })
-	if own >= 0 && p.roster.Newcomers[own].Returned {
-		return uuid
-	}
-	if later := p.roster.Newcomers[own+1:]; len(later) > 0 {
-		return later[0].UUID
-	}
-	return ""
 }
 
 // record applies a change that is a write to the store. The next round retries it if it fails.
@@ -66,11 +41,13 @@ func (n *Node) record(inst *instance, s *State, c change) {
 	uuid := string(c.id)
 	switch c.verb {
 	case retire:
-		n.log.Info("node was replaced and expires", "node", c.name, "by", n.nameOf(c.successor))
-		n.writeRoster(s, func(r *Roster) { r.retire(Retired{UUID: uuid, Name: c.name, Rejoins: true}, c.successor) })
+		if n.writeRoster(s, func(r *Roster) { r.retire(Retired{UUID: uuid, Name: c.name, Rejoins: true}) }) {
+			n.log.Info("node was replaced and expires", "node", c.name)
+			n.cfg.Expired(cmp.Or(c.name, uuid))
+		}
 	case replace:
 		n.log.Info("new node replaces a dead one of the same name and address", "node", c.name, "gone", c.id)
-		n.writeRoster(s, func(r *Roster) { r.retire(Retired{UUID: uuid}, "") })
+		n.writeRoster(s, func(r *Roster) { r.retire(Retired{UUID: uuid}) })
 		n.propose(inst, Command{Version: 1, Op: OpRemove, Key: uuid})
 	case bar:
 		n.propose(inst, Command{Version: 1, Op: OpRemove, Key: uuid})
@@ -93,9 +70,24 @@ func (n *Node) writeRoster(s *State, edit func(*Roster)) bool {
 	return true
 }
 
-// tidyRoster brings the roster up to date, before new nodes are registered.
+// tidyRoster brings the roster up to date.
 func (n *Node) tidyRoster(p *planInput) {
-	if next, changed := p.nextRoster(p.wall); changed {
+	if next, changed := p.nextRoster(); changed {
 		n.writeRoster(&p.state, func(r *Roster) { *r = next })
 	}
+}
+
+// Oversize returns the cluster's bootstrap_expect and the number of its live nodes that can vote, if
+// that exceeds the number that the cluster keeps. Otherwise it returns zeros.
+func (n *Node) Oversize() (stated, live int) {
+	inst, err := n.running()
+	if err != nil {
+		return 0, 0
+	}
+	p := n.planInput(inst)
+	ours, _ := p.split()
+	if p.candidates(ours) <= p.minVoters() {
+		return 0, 0
+	}
+	return p.statedSize(), p.candidates(ours)
 }

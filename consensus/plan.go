@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -36,8 +37,6 @@ type change struct {
 	id   raft.ServerID
 	addr raft.ServerAddress
 	name string
-	// successor is the newcomer that replaces a retired server.
-	successor string
 }
 
 // planInput is the input from which the next configuration change is planned.
@@ -110,14 +109,23 @@ func (p *planInput) votes(uuid string) bool {
 	return at >= 0 && p.now.Servers[at].Suffrage == raft.Voter
 }
 
-// minVoters returns the number of voters that the cluster keeps although some have gone. That is its
-// bootstrap_expect, and at least three unless it is a pair that needs no third vote.
-func (p *planInput) minVoters() int {
-	expect := 0
+// statedSize returns the largest bootstrap_expect of the live nodes, or 0 if none has one.
+func (p *planInput) statedSize() (expect int) {
 	for _, peer := range p.peers {
 		if peer.Alive {
 			expect = max(expect, peer.Local.Expect)
 		}
+	}
+	return expect
+}
+
+// minVoters returns the number of nodes below which the cluster does not shrink. That is its stated
+// size, and at least three unless it is a pair that needs no third vote. A cluster that states no size
+// has permanent machines, and never shrinks.
+func (p *planInput) minVoters() int {
+	expect := p.statedSize()
+	if expect == 0 {
+		return math.MaxInt
 	}
 	if expect != pairSize || p.leased {
 		return max(expect, minTolerant)
@@ -239,11 +247,24 @@ func (p *planInput) demoteAbsent(ours []Peer) *change {
 	for _, uuid := range voters {
 		isGone := !p.isAlive(uuid)
 		isOverdue := p.away[uuid] >= p.replaceAfter || slices.Contains(stopped, uuid) || isGone && len(waiting) > 0
-		if isOverdue && (hasStandby || isSurplus && isGone) {
+		isReplaceable := hasStandby || (isSurplus && isGone)
+		if isOverdue && isReplaceable && !p.breaksTies(uuid, ours) {
 			return p.demotion(uuid)
 		}
 	}
 	return nil
+}
+
+// breaksTies reports whether a voter is a witness that no other witness can replace. It keeps its vote
+// while it is away, or one site would gain a majority of its own.
+func (p *planInput) breaksTies(uuid string, ours []Peer) bool {
+	if p.state.Nodes[uuid].Role != Witness {
+		return false
+	}
+	isWitness := func(peer Peer) bool { return peer.Role == Witness && peer.UUID != uuid }
+	isVotingWitness := func(peer Peer) bool { return isWitness(peer) && p.votes(peer.UUID) }
+	isSurplus := len(p.voters()) > p.minVoters() && slices.ContainsFunc(ours, isVotingWitness)
+	return !isSurplus && !slices.ContainsFunc(p.standbys(ours), isWitness)
 }
 
 // grow promotes the next standby while there are fewer voters than the cluster size allows. Two

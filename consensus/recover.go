@@ -69,8 +69,19 @@ func (n *Node) RecoverReinstalled(lost string) error {
 	return n.recover([]string{lost}, func(uuid string) bool { return uuid != lost })
 }
 
+// blankPeers returns the live nodes that have no state. Their admission may be in the log, but they
+// have never voted, so they keep their identities in a recovery.
+func blankPeers(peers []Peer) (uuids []string) {
+	for _, p := range peers {
+		if p.Alive && p.Local.ClusterID == Blank {
+			uuids = append(uuids, p.UUID)
+		}
+	}
+	return uuids
+}
+
 // recover implements Recover. Unless rejoins is nil, the roster records each removed node, and whether it
-// may join again.
+// may join again, and blank nodes are not removed.
 func (n *Node) recover(lost []string, rejoins func(uuid string) bool) error {
 	if s := n.Status(); s.Quorum {
 		return fmt.Errorf("recover: the cluster has a quorum (leader %s); remove nodes instead", s.LeaderName)
@@ -90,7 +101,7 @@ func (n *Node) recover(lost []string, rejoins func(uuid string) bool) error {
 	n.retry = time.Now().Add(time.Hour)
 	n.mu.Unlock()
 	n.close(inst)
-	id, err := n.rewrite(lost, rejoins)
+	id, err := n.rewrite(lost, rejoins, inst.raft.LastIndex())
 	n.mu.Lock()
 	n.old, n.retry, n.pause = nil, time.Time{}, 0
 	n.mu.Unlock()
@@ -118,7 +129,7 @@ func (n *Node) awaitCluster(id string) {
 
 // rewrite replaces the log and the snapshots by one snapshot of everything, with this
 // node as the only server.
-func (n *Node) rewrite(lost []string, rejoins func(uuid string) bool) (id string, err error) {
+func (n *Node) rewrite(lost []string, rejoins func(uuid string) bool, last uint64) (id string, err error) {
 	dir := filepath.Join(n.cfg.DataDir, "raft")
 	d, err := n.cfg.open(dir)
 	if err != nil {
@@ -135,7 +146,13 @@ func (n *Node) rewrite(lost []string, rejoins func(uuid string) bool) (id string
 	id = hex.EncodeToString(raw)
 	self := raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(n.cfg.ServerID), Address: serverAddress(n.cfg.ServerID, n.cfg.Addr)}
 	_, trans := raft.NewInmemTransport(self.Address)
-	replay := &replay{ledger: newLedger(n.cfg.Bulk), cluster: Cluster{ID: id, Name: n.cfg.Cluster}, self: n.cfg.ServerID, lost: lost, rejoins: rejoins}
+	replay := &replay{
+		ledger: newLedger(n.cfg.Bulk), cluster: Cluster{ID: id, Name: n.cfg.Cluster}, self: n.cfg.ServerID,
+		lost: lost, rejoins: rejoins, last: last,
+	}
+	if rejoins != nil {
+		replay.blank = blankPeers(n.members())
+	}
 	if err := raft.RecoverCluster(n.raftConfig(), replay, st, st, snaps, trans, raft.Configuration{Servers: []raft.Server{self}}); err != nil {
 		return "", err
 	}
@@ -150,6 +167,8 @@ type replay struct {
 	self    string
 	lost    []string
 	rejoins func(uuid string) bool // nil if an operator recovers the cluster
+	blank   []string               // the nodes that are not removed
+	last    uint64                 // the index of the last log entry
 }
 
 func (r *replay) Apply(entry *raft.Log) any {
@@ -177,8 +196,12 @@ func (r *replay) Snapshot() (raft.FSMSnapshot, error) {
 	others := slices.DeleteFunc(slices.Collect(maps.Keys(p.State.Nodes)), func(uuid string) bool { return uuid == r.self })
 	roster := p.State.Roster()
 	for _, uuid := range append(others, r.lost...) {
+		if slices.Contains(r.blank, uuid) {
+			delete(p.State.Nodes, uuid) // the leader admits it again
+			continue
+		}
 		if r.rejoins != nil && !p.State.Removed[uuid] {
-			roster.retire(Retired{UUID: uuid, Name: p.State.Nodes[uuid].Name, Rejoins: r.rejoins(uuid)}, "")
+			roster.retire(Retired{UUID: uuid, Name: p.State.Nodes[uuid].Name, Rejoins: r.rejoins(uuid), Index: r.last})
 		}
 		delete(p.State.Nodes, uuid)
 		p.State.Removed[uuid] = true

@@ -5,24 +5,29 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
-	"time"
 )
 
 // RosterKey holds the Roster. Releases before capability 8 replicate it and ignore it.
 const RosterKey = "cluster/roster"
 
-// Roster records the arrivals and departures of nodes. It is stored under RosterKey, changes only
+// Roster records the departures of nodes. It is stored under RosterKey, changes only
 // by compare-and-swap, and does not grow with the number of replacements.
 type Roster struct {
 	// Stopping has the voters that have announced a stop, with the Peer.Boot that they stop.
 	Stopping map[string]uint64 `json:"stopping,omitempty"`
-	// Newcomers are the nodes that have joined lately and have not replaced a node yet, oldest first.
+	// Maintained has Peer.MaintenanceEnd of the nodes in maintenance. Gossip forgets a node that is down.
+	Maintained map[string]int64 `json:"maintained,omitempty"`
+	// Newcomers are the nodes that have joined lately.
+	//
+	// Deprecated: Only a leader of capability 8 writes the list. A later one clears it.
 	Newcomers []Newcomer `json:"newcomers,omitempty"`
 	// Retired are the last nodes that the cluster has removed by itself, oldest first.
 	Retired []Retired `json:"retired,omitempty"`
 }
 
 // Newcomer is a node that may be the replacement of another.
+//
+// Deprecated: Expiry depends only on the cluster's size.
 type Newcomer struct {
 	UUID   string `json:"uuid"`
 	Joined int64  `json:"joined"` // Unix seconds, on the leader's clock
@@ -36,15 +41,14 @@ type Retired struct {
 	Name string `json:"name,omitempty"`
 	// Rejoins is set if the machine may join again as a new node, without an operator.
 	Rejoins bool `json:"rejoins,omitempty"`
+	// Index is the last log index of the survivor that recovered a pair without this node. It is 0 if a
+	// majority has removed the node.
+	Index uint64 `json:"index,omitempty"`
 }
 
-const (
-	// maxRetired is how many replaced identities stay barred. An older one that returns is admitted
-	// as a non-voter, or is left out if the cluster was recovered since.
-	maxRetired = 16
-	// newcomerTime is how long after joining a node counts as the replacement of one that goes.
-	newcomerTime = 24 * time.Hour
-)
+// maxRetired is how many replaced identities stay barred. An older one that returns is admitted
+// as a non-voter, or is left out if the cluster was recovered since.
+const maxRetired = 16
 
 // Roster returns a copy of the roster. It is empty if there is none, or if it is unreadable.
 func (s *State) Roster() (r Roster) {
@@ -64,17 +68,23 @@ func (r *Roster) Rejoins(uuid string) bool {
 	return slices.ContainsFunc(r.Retired, func(x Retired) bool { return x.UUID == uuid && x.Rejoins })
 }
 
-func (r *Roster) hasReplaced(name string) bool {
-	return slices.ContainsFunc(r.Retired, func(x Retired) bool { return x.Name == name && x.Rejoins })
+// RecoveredAt returns Retired.Index of a node, or 0. If the node has committed a later entry, the
+// survivor's disk was restored from a snapshot.
+func (r *Roster) RecoveredAt(uuid string) uint64 {
+	for _, x := range r.Retired {
+		if x.UUID == uuid {
+			return x.Index
+		}
+	}
+	return 0
 }
 
 func (r *Roster) isRetired(uuid string) bool {
 	return slices.ContainsFunc(r.Retired, func(x Retired) bool { return x.UUID == uuid })
 }
 
-// retire records that a node was replaced. successor is used up; it may be empty.
-func (r *Roster) retire(x Retired, successor string) {
-	r.Newcomers = slices.DeleteFunc(r.Newcomers, func(n Newcomer) bool { return n.UUID == successor })
+// retire records that a node was replaced.
+func (r *Roster) retire(x Retired) {
 	if !r.isRetired(x.UUID) {
 		r.Retired = append(r.Retired, x)
 	}
@@ -94,29 +104,35 @@ func (n *Node) updateRoster(ctx context.Context, s *State, edit func(*Roster)) e
 	return err
 }
 
-// nextRoster returns the roster with the nodes that are about to be registered, and without the
-// entries that are obsolete. changed is false if it equals the stored one.
-func (p *planInput) nextRoster(now time.Time) (r Roster, changed bool) {
+// nextRoster returns the roster with the nodes that are in maintenance, and without the entries that
+// are obsolete. changed is false if it equals the stored one.
+func (p *planInput) nextRoster() (r Roster, changed bool) {
 	r = p.state.Roster()
 	before := string(r.encode())
 	maps.DeleteFunc(r.Stopping, func(uuid string, boot uint64) bool {
 		peer := p.peer(uuid)
 		return p.at(uuid) < 0 || peer != nil && peer.Alive && peer.Boot > boot
 	})
-	r.Newcomers = slices.DeleteFunc(r.Newcomers, func(n Newcomer) bool {
-		return now.Sub(time.Unix(n.Joined, 0)) > newcomerTime
-	})
-	for _, srv := range p.now.Servers {
-		uuid := string(srv.ID)
-		_, isRegistered := p.state.Nodes[uuid]
-		isListed := slices.ContainsFunc(r.Newcomers, func(n Newcomer) bool { return n.UUID == uuid })
-		if !isRegistered && !isListed && !p.votes(uuid) && p.isAlive(uuid) { // a founder votes from the start
-			r.Newcomers = append(r.Newcomers, Newcomer{UUID: uuid, Joined: now.Unix(), Returned: r.hasReplaced(p.peer(uuid).Name)})
-		}
-	}
-	r.Newcomers = r.Newcomers[max(len(r.Newcomers)-len(p.now.Servers), 0):]
+	r.Newcomers = nil
+	r.Maintained = p.maintained(r.Maintained)
 	for len(r.Retired) > maxRetired && !p.state.Removed[r.Retired[0].UUID] {
 		r.Retired = r.Retired[1:]
 	}
 	return r, string(r.encode()) != before
+}
+
+// maintained returns the next value of Roster.Maintained. A node that is down keeps its entry.
+func (p *planInput) maintained(stored map[string]int64) map[string]int64 {
+	ends := map[string]int64{}
+	for _, srv := range p.now.Servers {
+		uuid := string(srv.ID)
+		end := stored[uuid]
+		if peer := p.peer(uuid); peer != nil && (peer.Alive || peer.MaintenanceEnd != 0) {
+			end = peer.MaintenanceEnd
+		}
+		if end > p.wall.Unix() {
+			ends[uuid] = end
+		}
+	}
+	return ends
 }

@@ -19,8 +19,10 @@ const (
 	// HandoverNeeded means that the remaining nodes have no majority yet.
 	HandoverNeeded
 	// HandoverSufficient means that they have a majority, and will soon tolerate a failure too.
+	//
+	// Deprecated: Node.Handover returns HandoverDone as soon as they have a majority.
 	HandoverSufficient
-	// HandoverDone means that this node's vote adds nothing.
+	// HandoverDone means that they have a majority.
 	HandoverDone
 )
 
@@ -77,8 +79,7 @@ func (p *planInput) handover(self string) Handover {
 	ours, _ := p.split()
 	others := slices.DeleteFunc(ours, func(peer Peer) bool { return peer.UUID == self })
 	remaining, voters := p.candidates(others), p.voters()
-	hasSpares := len(p.now.Servers) > p.minVoters() || len(p.leaseVoters) > p.minVoters()
-	if !hasSpares || !p.canCarry(remaining) || !p.peer(self).Role.votes() {
+	if !p.canHandOn(remaining) || !p.peer(self).Role.votes() || p.breaksTies(self, ours) {
 		return HandoverNone
 	}
 	if remaining == 1 { // it continues as the survivor of a pair
@@ -87,29 +88,12 @@ func (p *planInput) handover(self string) Handover {
 		}
 		return HandoverNeeded
 	}
-	stage := p.handoverOf(voters, self, remaining)
-	if len(p.leaseVoters) == 0 {
-		return stage
+	for _, set := range [][]string{voters, p.leaseVoters} {
+		if slices.Contains(set, self) && p.staying(set, self) < majority(len(set)) {
+			return HandoverNeeded
+		}
 	}
-	leases := p.handoverOf(p.leaseVoters, self, remaining)
-	if !p.leased && leases == HandoverSufficient {
-		return stage // the set only has to stay able to follow Raft's voters
-	}
-	return min(stage, leases)
-}
-
-// handoverOf returns the stage of the handover in one set of voters.
-func (p *planInput) handoverOf(voters []string, self string, remaining int) Handover {
-	tolerance := p.staying(voters, self) - majority(len(voters))
-	switch {
-	case tolerance > 0 || !slices.Contains(voters, self):
-		return HandoverDone
-	case tolerance < 0:
-		return HandoverNeeded
-	case remaining < minTolerant || remaining < p.minVoters():
-		return HandoverDone // waiting would gain no tolerance
-	}
-	return HandoverSufficient
+	return HandoverDone
 }
 
 // staying counts the voters other than self that can vote and do not stop.
@@ -132,12 +116,17 @@ func (p *planInput) candidates(ours []Peer) (n int) {
 	return n
 }
 
-// canCarry reports whether so many nodes can keep the cluster working.
-func (p *planInput) canCarry(nodes int) bool {
-	if p.minVoters() == pairSize {
-		return nodes > 0
+// canHandOn reports whether the cluster has more members than its size, and the remaining nodes can
+// keep it working.
+func (p *planInput) canHandOn(remaining int) bool {
+	size := p.minVoters()
+	if max(len(p.now.Servers), len(p.leaseVoters)) <= size {
+		return false
 	}
-	return nodes >= majority(p.minVoters())
+	if size == pairSize {
+		return remaining > 0
+	}
+	return remaining >= majority(size)
 }
 
 // restartTime is how long a voter keeps its vote after it has left without announcing a stop, as it
@@ -145,15 +134,15 @@ func (p *planInput) canCarry(nodes int) bool {
 const restartTime = 5 * time.Second
 
 // leavers returns the voters whose votes are to be handed on: those that have stopped, and those
-// that still wait for that. There are none if the remaining nodes cannot carry the cluster.
+// that still wait for that.
 func (p *planInput) leavers(ours []Peer) (stopped, waiting []string) {
-	if !p.canCarry(p.candidates(ours)) {
+	if !p.canHandOn(p.candidates(ours)) {
 		return nil, nil
 	}
 	for _, uuid := range p.voters() {
 		// Gossip does not know a node that stopped before the whole cluster did. It may be booting.
 		switch peer := p.peer(uuid); {
-		case peer == nil:
+		case peer == nil || p.breaksTies(uuid, ours):
 		case peer.Left && p.away[uuid] >= restartTime:
 			stopped = append(stopped, uuid)
 		case !p.roster.hasAnnouncedStop(peer):

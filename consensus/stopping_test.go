@@ -2,6 +2,7 @@ package consensus
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -12,7 +13,7 @@ import (
 
 // scene returns a cluster with the servers of text (see servers), whose lease voters are its voters.
 // After a name, ! marks a node that waits to stop, - one that has stopped, x one that has just
-// crashed, and X one that crashed long ago. Names are one letter.
+// crashed, and X one that crashed long ago. Names are one letter, and w and v are witnesses.
 func scene(expect int, text string) *planInput {
 	p := &planInput{
 		state:  State{Cluster: Cluster{ID: "us"}, Nodes: map[string]NodeRecord{}, Removed: map[string]bool{}},
@@ -21,6 +22,9 @@ func scene(expect int, text string) *planInput {
 	for _, word := range strings.Fields(text) {
 		server := strings.TrimRight(word, "!-xX")
 		peer := voter(strings.TrimPrefix(server, "~"), expect, formed("us"), ready, started(5))
+		if peer.Name == "w" || peer.Name == "v" {
+			peer.Role = Witness
+		}
 		mark := word[len(server):]
 		peer.Alive = mark == "" || mark == "!"
 		switch mark {
@@ -31,7 +35,7 @@ func scene(expect int, text string) *planInput {
 		}
 		p.now.Servers = append(p.now.Servers, servers(server).Servers...)
 		p.peers = append(p.peers, peer)
-		p.state.Nodes[peer.UUID] = NodeRecord{UUID: peer.UUID, Name: peer.Name, Addr: peer.Addr, Role: Voter}
+		p.state.Nodes[peer.UUID] = NodeRecord{UUID: peer.UUID, Name: peer.Name, Addr: peer.Addr, Role: peer.Role}
 	}
 	p.leaseVoters = p.voters()
 	return p
@@ -49,7 +53,7 @@ func (p *planInput) play() string {
 		case demote:
 			p.now.Servers[at].Suffrage = raft.Nonvoter
 		case retire:
-			p.roster.retire(Retired{UUID: uuid, Rejoins: true}, c.successor)
+			p.roster.retire(Retired{UUID: uuid, Rejoins: true})
 		case bar:
 			p.state.Removed[uuid] = true
 		case drop:
@@ -87,11 +91,33 @@ func TestVotesAreHandedOn(t *testing.T) {
 		{"a reboot in a cluster of three", "a- b c", "", 3, nil},
 		{"a reboot in a cluster that expects five", "a- b c d e", "", 5, nil},
 		{"the whole cluster stops", "a! b! c! d! e", "", 3, nil},
-		{"surplus voters have crashed", "aX bX c d e", "demote a, demote b", 3, nil},
+		{"surplus voters have crashed", "aX bX c d e", "demote a, demote b", 3, func(p *planInput) {
+			p.replaceAfter = time.Hour // so that they do not expire yet
+		}},
 		{"a crash is waited for", "ax b c d e", "", 3, nil},
 		{"a pair becomes a pair again", "a! b! c ~d", "demote a, promote d, demote b", 2, nil},
 		{"leases keep the third voter", "a- b c", "", 2, func(p *planInput) { p.leased = true }},
-		{"so does a witness", "a- b c", "", 2, func(p *planInput) { p.state.Nodes["uuid-c"] = NodeRecord{Role: Witness} }},
+		{"so does a witness", "a- b w", "", 2, nil},
+		{"a cluster that expects one keeps three", "a- b c", "", 1, nil},
+		{"a voter whose disk fails needs a standby", "aX b c d e", "", 3, func(p *planInput) { p.peers[0] = voter("a", 3, formed("us"), failing) }},
+		{"a handover never costs the quorum", "a! b c d e", "", 3, func(p *planInput) {
+			failing(&p.peers[1])
+			failing(&p.peers[2])
+		}},
+		{"a standby that stops gets no vote", "a- b c ~d!", "", 3, nil},
+		{"a reboot in a cluster that expects four", "ax b c ~d", "", 4, leftFor(20 * time.Second)},
+
+		{"a permanent machine stops", "a! b c d e", "", 0, nil},
+		{"it has stopped", "ax b c ~d", "", 0, leftFor(20 * time.Second)},
+		{"permanent machines have crashed", "aX bX c d e", "", 0, nil},
+		{"a standby still replaces one", "aX b c ~d", "demote a, promote d", 0, nil},
+
+		{"a witness stops", "w! a b c d", "", 3, nil},
+		{"a witness is down", "wX a b c d", "", 3, nil},
+		{"a standby does not replace it", "wX a b ~c", "", 0, nil},
+		{"not even beside a second witness", "wX v a b c ~d", "", 0, nil},
+		{"another witness replaces it", "wX a b ~v", "demote w, promote v", 0, nil},
+		{"another witness has a vote", "w! a b c v", "demote w", 3, nil},
 		{"the node has started again", "a! b c ~d", "", 3, func(p *planInput) { p.peers[0].Boot++ }},
 		{"the whole cluster boots", "a- b c ~d", "", 3, func(p *planInput) { p.peers = p.peers[1:] }},
 		{"the last change has not reached the leases", "a! b c d", "", 3, func(p *planInput) { p.leaseVoters = p.leaseVoters[:3] }},
@@ -116,8 +142,12 @@ func TestWhenAStoppingVoterMayGo(t *testing.T) {
 		{"a! b", "a b", 2, HandoverNone},
 		{"a! b! c! ~d", "a b c", 3, HandoverNone},
 		{"a! b c d e", "a b c d e", 3, HandoverDone},
-		{"a! b c ~d", "a b c", 3, HandoverSufficient},
-		{"~a! b c d", "a b c d", 3, HandoverSufficient},
+		{"a! b c ~d", "a b c", 3, HandoverDone},
+		{"~a! b c d", "a b c d", 3, HandoverDone},
+		{"a! b c ~d", "a b c", 0, HandoverNone},
+		{"a! b c ~d", "a b c", 4, HandoverNone},
+		{"w! a! b ~c ~d", "w a b", 3, HandoverNeeded},
+		{"~a! b! c! d e", "b c d e", 3, HandoverDone},
 		{"~a! b c d", "b c d", 3, HandoverDone},
 		{"a! b! c! d e ~f", "a b c d e", 3, HandoverNeeded},
 		{"a! d e ~b! ~c! ~f", "a b d e", 3, HandoverNeeded},
@@ -128,6 +158,18 @@ func TestWhenAStoppingVoterMayGo(t *testing.T) {
 		p.leaseVoters = strings.Fields("uuid-" + strings.ReplaceAll(c.leaseVoters, " ", " uuid-"))
 		if got := p.handover("uuid-a"); got != c.want {
 			t.Errorf("%s with the lease voters %s: stage %d, want %d", c.scene, c.leaseVoters, got, c.want)
+		}
+	}
+	if got := scene(3, "w! a! b ~c ~d").handover("uuid-w"); got != HandoverNone {
+		t.Errorf("a witness waits in stage %d, although it keeps its vote", got)
+	}
+}
+
+// The last old node of a pair waits until its successor has the only other vote.
+func TestWhenAStoppingNodeOfAPairMayGo(t *testing.T) {
+	for text, want := range map[string]Handover{"a! b! c": HandoverNeeded, "a! ~b! c": HandoverDone, "a! b! c!": HandoverNone} {
+		if got := scene(2, text).handover("uuid-a"); got != want {
+			t.Errorf("%s: stage %d, want %d", text, got, want)
 		}
 	}
 }
@@ -146,17 +188,28 @@ func TestANewNodeSettles(t *testing.T) {
 }
 
 func TestOnlyReplacedNodesExpire(t *testing.T) {
-	for _, c := range []struct{ name, scene, newcomers, want string }{
-		{"replaced", "~aX b c d", "d", "retire a, bar a, remove a"},
-		{"it may be rebooting", "~ax b c d", "d", ""},
-		{"nothing has replaced it", "~aX b c d", "", ""},
-		{"a newcomer replaces one node", "~aX ~eX b c d", "d", "retire a, bar a, remove a"},
-		{"a newcomer does not replace itself", "~aX b c d", "a", ""},
-		{"the cluster is too small", "~aX b c dx", "d", ""},
+	const expires = "retire a, bar a, remove a"
+	for _, c := range []struct {
+		name, scene, want string
+		expect            int
+		edit              func(*planInput)
+	}{
+		{"replaced", "~aX b c d", expires, 3, nil},
+		{"in a pair", "~aX b c", expires, 2, nil},
+		{"two are replaced", "~aX ~eX b c d", expires + ", retire e, bar e, remove e", 3, nil},
+		{"it may be rebooting", "~ax b c d", "", 3, leftFor(59 * time.Second)},
+		{"the machines are permanent", "~aX b c d", "", 0, nil},
+		{"the cluster is below its size", "~aX b c d", "", 4, nil},
+		{"another node is down", "~aX b c dx", "", 3, nil},
+		{"an observer replaces no node", "~aX b c ~d", "", 3, func(p *planInput) { p.peers[3].Role = Observer }},
+		{"it has a vote", "wX b c d e", "", 3, func(p *planInput) { p.leaseVoters = nil }},
+		{"it grants leases", "~aX b c d", "", 3, func(p *planInput) { p.leaseVoters = append(p.leaseVoters, "uuid-a") }},
+		{"only its disk fails", "~aX b c d", "", 3, func(p *planInput) { p.peers[0] = voter("a", 3, formed("us"), failing) }},
+		{"it is in maintenance", "~aX b c d", "", 3, func(p *planInput) { p.roster.Maintained = map[string]int64{"uuid-a": 2000} }},
 	} {
-		p := scene(3, c.scene)
-		for _, name := range strings.Fields(c.newcomers) {
-			p.roster.Newcomers = append(p.roster.Newcomers, Newcomer{UUID: "uuid-" + name})
+		p := scene(c.expect, c.scene)
+		if c.edit != nil {
+			c.edit(p)
 		}
 		if got := p.play(); got != c.want {
 			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
@@ -164,30 +217,26 @@ func TestOnlyReplacedNodesExpire(t *testing.T) {
 	}
 }
 
-func TestANodeThatWentBeforeItsSuccessorCameExpiresAtOnce(t *testing.T) {
-	for joinedAgo, expires := range map[int64]bool{5: true, 20: false} {
-		p := scene(3, "~ax b c d")
-		leftFor(10 * time.Second)(p)
-		p.roster.Newcomers = []Newcomer{{UUID: "uuid-d", Joined: p.wall.Unix() - joinedAgo}}
-		if got := p.play(); (got != "") != expires {
-			t.Errorf("the successor joined %d s ago: %q", joinedAgo, got)
-		}
+func TestTheRosterRemembersMaintenance(t *testing.T) {
+	p := scene(3, "a b ~cX ~dX ~eX ~fX")
+	p.peers[0].MaintenanceEnd = 2000
+	p.peers[2].MaintenanceEnd = 3000
+	p.peers = p.peers[:4] // gossip has forgotten e and f
+	stored := map[string]int64{"uuid-b": 2000, "uuid-d": 4000, "uuid-e": 5000, "uuid-f": p.wall.Unix(), "uuid-removed": 2000}
+	want := map[string]int64{"uuid-a": 2000, "uuid-c": 3000, "uuid-d": 4000, "uuid-e": 5000}
+	if got := p.maintained(stored); !maps.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }
 
-// A machine that was cut off and replaced joins again, and is then terminated.
-func TestAReplacedNodeThatReturnsNeedsNoSecondSuccessor(t *testing.T) {
-	for retired, want := range map[string]string{"a": "retire a, bar a, remove a", "z": ""} {
-		p := scene(3, "~a b c d")
-		delete(p.state.Nodes, "uuid-a")
-		before := Roster{Retired: []Retired{{UUID: "previous", Name: retired, Rejoins: true}}}
-		p.state.KV = map[string]Entry{RosterKey: {Value: before.encode()}}
-		roster, _ := p.nextRoster(p.wall)
-		p = scene(3, "~aX b c d")
-		p.roster = roster
-		if got := p.play(); got != want {
-			t.Errorf("%s was replaced: got %q, want %q", retired, got, want)
-		}
+func TestAStoredRosterLosesOnlyWhatIsObsolete(t *testing.T) {
+	const retired = `"retired":[{"uuid":"uuid-z","name":"z","rejoins":true}]}`
+	p := scene(3, "a b- c")
+	stored := `{"stopping":{"uuid-a":4,"uuid-b":5,"uuid-c":5},"newcomers":[{"uuid":"uuid-c","joined":999}],` + retired
+	p.state.KV = map[string]Entry{RosterKey: {Value: []byte(stored)}}
+	next, changed := p.nextRoster()
+	if got, want := string(next.encode()), `{"stopping":{"uuid-b":5,"uuid-c":5},`+retired; got != want || !changed {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }
 
@@ -198,14 +247,13 @@ func TestRosterIsBounded(t *testing.T) {
 		uuid := fmt.Sprint("old-", n)
 		p.state.Removed[uuid] = true
 		p.roster.Stopping = map[string]uint64{uuid: 1}
-		p.roster.Newcomers = append(p.roster.Newcomers, Newcomer{UUID: uuid, Joined: 1})
-		p.roster.retire(Retired{UUID: uuid, Rejoins: true}, "")
+		p.roster.retire(Retired{UUID: uuid, Rejoins: true})
 		p.play()
 		p.state.KV = map[string]Entry{RosterKey: {Value: p.roster.encode()}}
-		p.roster, _ = p.nextRoster(time.Unix(2, 0))
+		p.roster, _ = p.nextRoster()
 	}
 	r := p.roster
-	if len(r.Retired) != maxRetired || len(r.Stopping) > 0 || len(r.Newcomers) > 3 || len(p.state.Removed) != maxRetired+1 {
+	if len(r.Retired) != maxRetired || len(r.Stopping) > 0 || len(p.state.Removed) != maxRetired+1 {
 		t.Errorf("roster %+v, barred %v", r, p.state.Removed)
 	}
 	if !p.state.Removed["by an operator"] || r.Rejoins("by an operator") {

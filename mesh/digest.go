@@ -34,10 +34,12 @@ type Instance struct {
 	// Vain has bit n set if the instance's n-th address does not reply to this node's ARP or ND
 	// probes, although the master's adverts arrive.
 	Vain  uint64 `json:"q,omitempty"`
-	Speed string `json:"z,omitempty"` // failover_speed; empty unless the instance needs a lease
+	Speed string `json:"z,omitempty"` // failover_speed; empty unless the instance needs a lease or names a time
 	Pool  Pool   `json:"g,omitzero"`
 	// CheckFails is set if a failing check lowers Effective. Nodes before capability 8 do not report it.
 	CheckFails bool `json:"w,omitempty"`
+	// Leased is set if the instance needs a lease. Nodes up to commit 9a6f338b do not report it.
+	Leased bool `json:"l,omitempty"`
 }
 
 // Pool is the state of an instance in its pool (keyword spread) on one node. It is zero for an

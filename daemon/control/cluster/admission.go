@@ -271,6 +271,9 @@ func (a *admission) query(ctx context.Context, addr string, c tenure.Claim) (ten
 	if err != nil {
 		return s.Word, err
 	}
+	if record := a.tenure.read(); record.isAheadOf(&s) {
+		return tenure.Word{}, errReplaced // Member.checkRemoved reports it
+	}
 	if s.Removed {
 		a.replaced.Store(s.Rejoin)
 		a.removed.Store(true)

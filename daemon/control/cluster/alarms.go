@@ -15,6 +15,12 @@ func (m *Member) Alarms() []status.Alarm {
 	raft := m.raft.Status()
 	out := append(raftAlarms(&raft, m.cfg.DataDir), m.claimantAlarms()...)
 	out = append(out, m.keyFileAlarms()...)
+	if advice := m.sizeAdvice.Load(); advice != nil {
+		out = append(out, *advice)
+	}
+	if m.isAhead.Load() && !raft.Quorum {
+		out = append(out, status.Alarm{Severity: status.Warning, Kind: status.OfMesh, Text: m.cfg.NodeName + aheadText})
+	}
 	for _, text := range m.expiryWarnings(time.Now()) {
 		out = append(out, status.Alarm{Severity: status.Warning, Kind: status.OfCertificate, Text: text})
 	}

@@ -25,8 +25,11 @@ type claimReply struct {
 	Removed bool `json:"removed"`
 	// Rejoin is set with Removed if the asking node was replaced, and may join as a new node. Releases
 	// before capability 8 ignore it.
-	Rejoin  bool     `json:"rejoin,omitempty"`
-	Members []string `json:"members,omitempty"` // addresses of the members that the replying node sees alive
+	Rejoin bool `json:"rejoin,omitempty"`
+	// RecoveredAt is set with Rejoin if the survivor of a pair has replaced the asking node; see
+	// consensus.Roster.RecoveredAt.
+	RecoveredAt uint64   `json:"recovered_at,omitempty"`
+	Members     []string `json:"members,omitempty"` // addresses of the members that the replying node sees alive
 	tenure.Word
 }
 

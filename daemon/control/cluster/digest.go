@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/internal/logalarm"
 	"github.com/keepmesh/keepmesh/internal/xslices"
@@ -33,6 +34,7 @@ func (m *Member) PublishState(s *ipc.Snapshot, node mesh.Wire, unreachable func(
 			Name: i.Name, Family: i.Family, VRID: i.VRID, Interface: i.Interface, State: i.State, Priority: i.Priority,
 			Effective: i.Effective, Owner: master, Source: source, Since: m.since[key], Verdict: i.Verdict, Reason: i.Reason, VIPs: i.VIPs,
 			AH: i.Protocol == packet.ProtocolAH, Vain: unreachable(i), Speed: i.Speed, Pool: pool(i), CheckFails: i.HasFailingWeight(),
+			Leased: i.Policy == config.PolicyQuorum,
 		})
 	}
 	if err := m.mesh.Publish(d); err != nil {

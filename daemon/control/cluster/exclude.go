@@ -33,7 +33,7 @@ func (m *Member) membersOnly(next http.Handler) http.Handler {
 		case !m.isRemoved(peer.UUID):
 			next.ServeHTTP(w, r.WithContext(ctx))
 		case r.URL.Path == claimPath:
-			host.Reply(w, claimReply{Removed: true, Rejoin: m.mayRejoin(peer.UUID)})
+			host.Reply(w, m.removalReply(peer.UUID))
 		default:
 			host.Refuse(w, http.StatusForbidden, errRemoved)
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/restart"
+	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/bell"
 	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/mesh/link"
@@ -63,6 +64,10 @@ type Member struct {
 
 	recheck        bell.Bell // makes watch handle the current view again
 	successorSince time.Time // since when a successor waits for the lost peer's place; belongs to watch
+	oversizeSince  time.Time // since when this leader sees more nodes than the stated size; belongs to watch
+
+	sizeAdvice atomic.Pointer[status.Alarm] // nil unless the cluster stays larger than its stated size
+	isAhead    atomic.Bool                  // a node with an older log has replaced this one; see isAheadOf
 
 	rotating sync.Mutex               // held while this node leads a key rotation
 	keyMu    sync.Mutex               // guards change and writes of keys, and serialises the steps of a rotation
@@ -134,7 +139,7 @@ func startMember(mgr *Manager, a *admission) (*Member, error) {
 		ServerID: id.UUID(), Name: cfg.NodeName, Cluster: cfg.ClusterName, Addr: port.Addrs()[0].String(), DataDir: cfg.DataDir,
 		Role: consensus.Role(cfg.Role), BootstrapExpect: cfg.BootstrapExpect, Link: port,
 		Members: m.peers, Publish: func(l consensus.Local) { m.mesh.SetConsensus(mesh.Consensus(l)) }, Logger: mgr.log,
-		Heartbeat: RaftHeartbeat, LeaseVoters: voterIDs, Leased: m.usesLeases, Refound: mgr.refound,
+		Heartbeat: RaftHeartbeat, LeaseVoters: voterIDs, Leased: m.usesLeases, Expired: m.reportExpiry, Refound: mgr.refound,
 		Guarded: func(key string) bool { return key == votersKey },
 		Bulk:    func(key string) bool { return host.CheckUserKey(key) == nil }, Essential: mgr.isEssential,
 		Floor: consensus.Floor{Term: a.floor.Term, Commit: consensus.Last(a.floor.Commit)},
@@ -227,7 +232,7 @@ func (m *Member) peers() (out []consensus.Peer) {
 		out = append(out, consensus.Peer{
 			UUID: n.UUID, Name: n.Name, Addr: n.Addr.String(), Role: consensus.Role(n.Role),
 			Alive: n.Status == mesh.Alive || n.Status == mesh.Suspect, Left: n.Status == mesh.Left, Boot: n.Boot,
-			Local: consensus.Local(n.Consensus),
+			Local: consensus.Local(n.Consensus), MaintenanceEnd: maintenanceEnd(n.Digest.Wire.Maintenance),
 		})
 	}
 	return out

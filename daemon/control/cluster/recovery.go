@@ -30,7 +30,7 @@ import (
 // back find nobody to vote with.
 
 func (mgr *Manager) recoveryRoutes(mux *http.ServeMux) {
-	mux.HandleFunc("GET /v1/cluster/last", mgr.WithMember(func(w http.ResponseWriter, _ *http.Request, m *Member) {
+	mux.HandleFunc("GET "+lastEntryPath, mgr.WithMember(func(w http.ResponseWriter, _ *http.Request, m *Member) {
 		last, _ := m.raft.Last()
 		host.Reply(w, lastEntry{last, m.id.UUID(), m.raft.Status().ClusterID, m.raft.Recovering()})
 	}))
@@ -70,6 +70,8 @@ const recoverTimeout = 30 * time.Second
 
 const resetDelay = 100 * time.Millisecond
 
+const lastEntryPath = "/v1/cluster/last"
+
 // lastEntry is a node's last log entry, with its UUID and cluster ID. Releases before capability 3
 // send only the entry.
 type lastEntry struct {
@@ -105,7 +107,7 @@ func (m *Member) survey(ctx context.Context) (out client.Survey, previous earlie
 			x.Last, x.Answers = m.raft.Last()
 		} else if n, ok := view.Find(s.UUID); ok && n.Status != mesh.Left {
 			x.Addr = n.Addr.String()
-			x.Answers = host.Do(ctx, transport, x.Addr, "/v1/cluster/last", nil, &x.lastEntry) == nil && x.Last.Index > 0
+			x.Answers = host.Do(ctx, transport, x.Addr, lastEntryPath, nil, &x.lastEntry) == nil && x.Last.Index > 0
 			if x.Self != "" && x.Self != s.UUID { // another node has its address now
 				x.lastEntry, x.Answers = lastEntry{}, false
 			}

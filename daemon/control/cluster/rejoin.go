@@ -13,12 +13,22 @@ import (
 // errReplaced means that the cluster has replaced this node while it was away.
 var errReplaced = errors.New("this node was replaced while it was away")
 
-// mayRejoin reports whether a removed node was replaced by the cluster, and not removed by an operator.
-func (m *Member) mayRejoin(uuid string) bool {
+// removalReply returns the reply to a node that was removed.
+func (m *Member) removalReply(uuid string) claimReply {
 	state := m.raft.State()
 	roster := state.Roster()
-	return roster.Rejoins(uuid)
+	return claimReply{Removed: true, Rejoin: roster.Rejoins(uuid), RecoveredAt: roster.RecoveredAt(uuid)}
 }
+
+// isAheadOf reports whether this node has committed entries that its peer lacked when it replaced this
+// node. The peer's disk was restored from a snapshot then, so this node must keep its state.
+func (r *tenureRecord) isAheadOf(reply *claimReply) bool {
+	return reply.Rejoin && reply.RecoveredAt != 0 && r.MaxCommit > reply.RecoveredAt
+}
+
+const aheadText = " was replaced by a peer with an older state, as after a restored snapshot, and keeps its own; " +
+	"to continue with that, run `keepmesh cluster recover` on it and `keepmesh cluster reset --force` on the other nodes; " +
+	"to discard it, run `keepmesh cluster reset --force` on it"
 
 // handleReplacement ends the session of a node that was replaced, and lets it join as a new member.
 func (mgr *Manager) handleReplacement(m *Member) {

@@ -80,7 +80,9 @@ func (mgr *Manager) stayRemoved(d *removal) {
 func (m *Member) checkRemoved() {
 	s := m.raft.Status()
 	alive, foreign := 1, 0
+	knowsCluster := s.State != consensus.StateForming
 	for _, p := range m.peers() {
+		knowsCluster = knowsCluster || p.Local.Bootstrapped
 		if p.Alive {
 			alive++
 			if p.Local.Bootstrapped && s.ClusterID != "" && p.Local.ClusterID != "" && p.Local.ClusterID != s.ClusterID {
@@ -88,18 +90,22 @@ func (m *Member) checkRemoved() {
 			}
 		}
 	}
-	hasLeader := s.State == consensus.StateLeader || s.State == consensus.StateForming || s.LastContact >= 0 && s.LastContact < 4*RaftHeartbeat
-	verdict := claimReply{Removed: true}
+	hasLeader := s.State == consensus.StateLeader || (s.LastContact >= 0 && s.LastContact < 4*RaftHeartbeat)
+	var verdict claimReply
 	switch {
 	case s.Removed:
-		verdict.Rejoin = m.mayRejoin(m.id.UUID())
+		verdict = m.removalReply(m.id.UUID())
+	case !knowsCluster:
+		return
 	case hasLeader && rand.IntN(alive) >= 3*foreign: // sample, so that one foreign node does not make everybody ask
 		return
 	default:
 		verdict = m.removedElsewhere()
 	}
+	record := m.tenure.read()
+	m.isAhead.Store(record.isAheadOf(&verdict))
 	switch {
-	case !verdict.Removed:
+	case !verdict.Removed || m.isAhead.Load():
 	case !verdict.Rejoin:
 		go m.manager.handleRemoval(m)
 	case s.Removed || !s.Quorum: // if both nodes of a pair have admitted a successor, an operator chooses

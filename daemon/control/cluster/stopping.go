@@ -13,9 +13,6 @@ import (
 
 const (
 	handoverPoll = 50 * time.Millisecond
-	// toleranceWait is how long a stop waits for the remaining voters to tolerate a failure, once they
-	// have a majority. It covers one change of the lease voters.
-	toleranceWait = 9 * time.Second
 	// leaderlessWait is how long a stop waits for a leader. It covers one election.
 	leaderlessWait = 3 * RaftHeartbeat
 )
@@ -42,8 +39,7 @@ func (m *Member) HandOnVote(ctx context.Context) {
 	for m.HasVoteToHandOn() && time.Since(led) < leaderlessWait {
 		select {
 		case <-announced:
-			stage := m.raft.Handover()
-			if stage == consensus.HandoverDone || stage == consensus.HandoverSufficient && time.Since(began) > toleranceWait {
+			if m.raft.Handover() == consensus.HandoverDone {
 				m.log.Info("the other voters continue without this node", "took", time.Since(began).Round(time.Millisecond))
 				return
 			}

@@ -1,12 +1,14 @@
 package cluster
 
 import (
+	"context"
 	"log/slog"
 	"slices"
 	"time"
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/consensus"
+	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
@@ -20,7 +22,7 @@ func (m *Member) usesLeases() bool {
 	if m.manager.fenced.Load() || m.cfg.Fencing.Policy == config.PolicyQuorum {
 		return true
 	}
-	isLeased := func(i mesh.Instance) bool { return i.Speed != "" }
+	isLeased := func(i mesh.Instance) bool { return i.Leased }
 	return slices.ContainsFunc(m.mesh.View().Nodes, func(n mesh.Node) bool { return slices.ContainsFunc(n.Digest.Instances, isLeased) })
 }
 
@@ -36,7 +38,7 @@ func (m *Member) admitSuccessor() {
 		m.successorSince = time.Now()
 		time.AfterFunc(successorWait, m.recheck.Ring)
 		return
-	case time.Since(m.successorSince) < successorWait || m.replies(m.ctx, &lost):
+	case time.Since(m.successorSince) < successorWait || m.replies(m.ctx, &lost) || !m.hasNewestLog():
 		return
 	}
 	m.successorSince = time.Time{}
@@ -45,6 +47,20 @@ func (m *Member) admitSuccessor() {
 		return
 	}
 	m.proc.Event(reasoncode.ClusterRecovered, "", name+" replaces "+lost.Name+", which is unreachable; the cluster continues with the state of "+m.cfg.NodeName)
+}
+
+// hasNewestLog reports whether every live node with state has replied with a log that is not ahead
+// of this node's. One is ahead if this node's disk was restored from a snapshot.
+func (m *Member) hasNewestLog() bool {
+	ctx, cancel := context.WithTimeout(m.ctx, queryTimeout)
+	defer cancel()
+	own, _ := m.raft.Last()
+	others := slices.DeleteFunc(m.Alive(), func(n mesh.Node) bool { return !n.Consensus.Bootstrapped })
+	isNotAhead := host.Parallel(others, func(n mesh.Node) bool {
+		theirs, err := host.Get[lastEntry](ctx, m.transport, n.Addr.String(), lastEntryPath)
+		return err == nil && theirs.Index > 0 && !theirs.After(own)
+	})
+	return !slices.Contains(isNotAhead, false)
 }
 
 // pendingSuccession returns the lost peer and the name of its successor. The name is empty if there is none.

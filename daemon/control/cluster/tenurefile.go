@@ -37,7 +37,9 @@ type tenureRecord struct {
 	Machine *tenure.Machine `json:"machine,omitempty"` // that this identity last ran on
 	Voters  []savedVoter    `json:"voters,omitempty"`
 	Commit  tenure.Entry    `json:"commit,omitzero"` // the log position at which Voters was read
-	Others  tenure.Register `json:"others,omitzero"`
+	// MaxCommit is the highest log index that this node has known to be committed. Raft forgets it at a restart.
+	MaxCommit uint64          `json:"max_commit,omitempty"`
+	Others    tenure.Register `json:"others,omitzero"`
 	// Known and Copy are those of tenure.Application.
 	Known uint64 `json:"known,omitempty"`
 	Copy  bool   `json:"copy,omitempty"`
@@ -99,7 +101,7 @@ func (f *tenureFile) update(edit func(*tenureRecord)) error {
 func sameRecord(a, b *tenureRecord) bool {
 	sameClaim := a.Term == b.Term && a.Known == b.Known && a.Copy == b.Copy && a.Machine == b.Machine
 	sameOthers := reflect.DeepEqual(a.Others.Terms, b.Others.Terms) && slices.Equal(a.Others.Met, b.Others.Met)
-	return sameClaim && sameOthers && slices.Equal(a.Voters, b.Voters)
+	return sameClaim && sameOthers && a.MaxCommit == b.MaxCommit && slices.Equal(a.Voters, b.Voters)
 }
 
 // superseded reports whether a later start has replaced a member's start with the given term. It
@@ -128,6 +130,7 @@ func (m *Member) raftVoters() (out []savedVoter) {
 func (m *Member) saveTenure(view *mesh.View) {
 	voters, f := m.raftVoters(), m.raft.Committed()
 	err := m.tenure.update(func(r *tenureRecord) {
+		r.MaxCommit = max(r.MaxCommit, f.Commit.Index)
 		if len(voters) > 0 {
 			r.Voters, r.Commit = voters, tenure.Entry(f.Commit)
 		}

@@ -41,6 +41,7 @@ func (m *Member) watch(viewChanged <-chan struct{}) {
 			view := m.mesh.View()
 			m.whileRunning(func() { m.saveTenure(&view) })
 			m.prune(&view)
+			m.checkSize()
 			m.handleView(statuses)
 		}
 		if !m.Throttle() {
