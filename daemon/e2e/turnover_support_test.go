@@ -3,6 +3,7 @@ package e2e
 import (
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"net/http"
 	"net/netip"
 	"slices"
@@ -26,6 +27,7 @@ type scalingGroup struct {
 	provider string    // the arguments of cloud_address
 	live     []*member // oldest first
 	free     []*member
+	services map[*member]net.Listener // of the machines whose service runs
 	launched int
 	pushes   int    // attempts so far
 	active   string // the marker of the last acknowledged push
@@ -33,7 +35,7 @@ type scalingGroup struct {
 
 func newScalingGroup(t *testing.T, provider string, size int, seed uint64) *scalingGroup {
 	t.Helper()
-	g := &scalingGroup{rnd: rand.New(rand.NewPCG(seed, uint64(size))), size: size}
+	g := &scalingGroup{rnd: rand.New(rand.NewPCG(seed, uint64(size))), size: size, services: map[*member]net.Listener{}}
 	opt := fleetOptions{nodes: 2*size + 1, expect: size}
 	var metadata func(n int) http.Handler
 	if provider == "aws" {
@@ -45,12 +47,12 @@ func newScalingGroup(t *testing.T, provider string, size int, seed uint64) *scal
 		g.cloudFleet, g.provider = c, "hetzner "+options(0, 80, "/v1")
 		metadata = func(n int) http.Handler { return h.Metadata(4711000 + n) }
 	}
-	services := map[string]http.Handler{} // by the address of the machine
+	handlers := map[string]http.Handler{} // by the address of the machine
 	for n, m := range g.nodes {
-		services[g.addr(m)] = metadata(n + 1)
+		handlers[g.addr(m)] = metadata(n + 1)
 	}
 	g.listen(8000, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		services[netip.MustParseAddrPort(r.RemoteAddr).Addr().String()].ServeHTTP(w, r)
+		handlers[netip.MustParseAddrPort(r.RemoteAddr).Addr().String()].ServeHTTP(w, r)
 	}))
 	g.free = slices.Clone(g.nodes)
 	g.launch(size)
@@ -63,6 +65,9 @@ func newScalingGroup(t *testing.T, provider string, size int, seed uint64) *scal
 // configuration has an address in the cloud, and one on the LAN whose holders a prober can count.
 func (g *scalingGroup) configuration(marker string) string {
 	const instance = "vrrp_instance %s {\n    interface eth0\n    virtual_router_id %d\n    nopreempt\n    %s\n    virtual_ipaddress {\n        %s\n    }\n}\n"
+	if g.size == 2 {
+		marker += "\n    failover_speed quick" // as in the README
+	}
 	return fmt.Sprintf(instance, fleetName, fleetVRID, marker, fleetVIP+"/24") +
 		fmt.Sprintf(instance, "VI_cloud", fleetVRID+1, "cloud_address "+g.provider, cloudVIP+"/32")
 }
@@ -86,21 +91,23 @@ func (g *scalingGroup) launch(count int) *member {
 		if g.size > 2 {
 			m.mesh = underQuorum("")(0, m.mesh)
 		}
-		if m.Alive() {
-			g.start(m)
-		} else {
-			g.reinstall(m)
+		if !m.Alive() {
+			g.boot(m)
+			g.wipe(m)
 		}
+		g.startService(m)
+		g.start(m)
 	}
 	return added[count-1]
 }
 
-// signalStop signals all processes of a daemon, as systemd does.
+// signalStop signals all processes of a daemon and stops the service, as systemd does at a shutdown.
 func (g *scalingGroup) signalStop(m *member) {
 	g.t.Helper()
 	children := []int{g.pid(m, pidVRRP), g.pid(m, pidMesh)}
 	g.signal(m.proc, syscall.SIGTERM)
 	_ = m.Signal(syscall.SIGTERM, children...) // they may have ended already
+	g.stopService(m)
 }
 
 func stillRuns(m *member) string {
@@ -115,9 +122,10 @@ func (g *scalingGroup) other(m *member) *member {
 	return g.live[slices.IndexFunc(g.live, func(x *member) bool { return x != m })]
 }
 
-// terminate shuts machines down together.
+// terminate shuts machines down together. Clients must not have to wait for the votes to move.
 func (g *scalingGroup) terminate(machines ...*member) {
 	g.t.Helper()
+	defer g.watchClients()()
 	for _, m := range machines {
 		g.signalStop(m)
 	}
@@ -131,6 +139,7 @@ func (g *scalingGroup) terminate(machines ...*member) {
 
 func (g *scalingGroup) crash(m *member) {
 	g.t.Helper()
+	g.stopService(m)
 	g.powerOff(m)
 	g.live = slices.DeleteFunc(slices.Clone(g.live), func(x *member) bool { return x == m })
 	g.free = append(g.free, m)
@@ -212,7 +221,7 @@ func (g *scalingGroup) verify() {
 		})
 	}
 	g.await("the addresses to be served", func() string {
-		if holders, _ := g.Holders(vipOf(fleetVIP)); len(holders) != 1 || !g.reached() {
+		if holders, _ := g.Holders(vipOf(fleetVIP)); len(holders) != 1 || !g.isServed(fleetVIP) || !g.isServed(cloudVIP) {
 			return fmt.Sprint("holders ", holders, "; ", g.moved())
 		}
 		return ""

@@ -74,8 +74,8 @@ func (g *scalingGroup) replace(x turnover) {
 }
 
 // Machines with new names replace the old ones, without an operator. No push is lost, no second
-// cluster forms, and under quorum no address has two holders. KEEPMESH_SOAK replaces 100 machines in
-// the order of KEEPMESH_SEED.
+// cluster forms, a shutdown hardly interrupts the service, and under quorum no address has two holders.
+// KEEPMESH_SOAK replaces 100 machines in the order of KEEPMESH_SEED.
 func TestMachinesAreReplaced(t *testing.T) {
 	t.Parallel()
 	if os.Getenv("KEEPMESH_SOAK") != "" {
