@@ -49,9 +49,10 @@ func meshKeywords() []Keyword {
 			Example: "join { 10.0.0.11 10.0.0.12 lb3.example:7946 }",
 		}},
 		{Section: "mesh", Name: "bootstrap_expect", Args: "N", value: num(1, 99, func(d *decoder) *int { return &d.mesh.BootstrapExpect }), Doc: &Doc{
-			Meaning: "The cluster forms automatically when this many voters have met. After that the keyword has no effect.",
-			Values:  "1 to 99, the same on every voter; 3 for a cluster that starts with three nodes",
-			Default: "none: `keepmesh cluster invite` or `keepmesh cluster init` on one node forms the cluster",
+			Meaning: "The cluster's size. It forms automatically when this many voters have met. Afterwards, while this many other voters are alive, " +
+				"a node that stays down loses its vote and [expires](replacing-machines.md#replaced-nodes-expire).",
+			Values:  "1 to 99, the same on every voter; 3 for a cluster of three nodes",
+			Default: "none: `keepmesh cluster invite` or `keepmesh cluster init` on one node forms the cluster, and no node expires",
 			Example: "bootstrap_expect 3",
 		}},
 		{Section: "mesh", Name: "role", Args: "voter|observer|witness", set: named(func(d *decoder) *Role { return &d.mesh.Role }, "voter, observer or witness", map[string]Role{"voter": Voter, "observer": Observer, "witness": Witness}), Doc: &Doc{
