@@ -19,7 +19,7 @@ type Roster struct {
 	Maintained map[string]int64 `json:"maintained,omitempty"`
 	// Newcomers are the nodes that have joined lately.
 	//
-	// Deprecated: Only a leader of capability 8 writes the list. A later one clears it.
+	// Deprecated: Only a leader before capability 9 writes the list. A later one clears it.
 	Newcomers []Newcomer `json:"newcomers,omitempty"`
 	// Retired are the last nodes that the cluster has removed by itself, oldest first.
 	Retired []Retired `json:"retired,omitempty"`

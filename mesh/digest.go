@@ -38,7 +38,7 @@ type Instance struct {
 	Pool  Pool   `json:"g,omitzero"`
 	// CheckFails is set if a failing check lowers Effective. Nodes before capability 8 do not report it.
 	CheckFails bool `json:"w,omitempty"`
-	// Leased is set if the instance needs a lease. Nodes up to commit 9a6f338b do not report it.
+	// Leased is set if the instance needs a lease. Nodes before capability 9 do not report it.
 	Leased bool `json:"l,omitempty"`
 }
 

@@ -50,8 +50,13 @@ const (
 	// Nodes share a ledger of the alarms that they have announced.
 	Disputes Version = 8
 
+	// StatedSize adds nodes that hand on votes and expire others only with bootstrap_expect. They gossip
+	// which instances need a lease. The roster has the nodes in maintenance and the log index at which a
+	// pair was recovered, and no newcomers.
+	StatedSize Version = 9
+
 	// Current is the capability of this release.
-	Current = Disputes
+	Current = StatedSize
 )
 
 // Evidence is what is known about a node. Nodes before capability 5 do not report their number, so
