@@ -70,8 +70,8 @@ func preflightCommand() *cobra.Command {
 	return cmd
 }
 
-// notifyTimeout exceeds the daemon's limit for a delivery.
-const notifyTimeout = 30 * time.Second
+// notifyTimeout exceeds the ten minutes that a mail relay may take to accept a text.
+const notifyTimeout = 15 * time.Minute
 
 func sendTestMessage(cmd *cobra.Command) error {
 	ctx, cancel := context.WithTimeout(cmd.Context(), notifyTimeout)

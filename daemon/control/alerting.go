@@ -64,8 +64,10 @@ func (s *alertingService) prepare(o *host.Offer) (apply func(), err error) {
 // mailSender bypasses the queue of the other mails, because the ledger has the retries.
 func mailSender(set *settings.Mail) alerting.Sender {
 	cfg, routerID := queueConfig(set), set.RouterID
-	return func(ctx context.Context, n *alerting.Notice) error {
-		return mail.SendNow(ctx, cfg, mail.Alarm(routerID, n.Subject(), n.Body(), n.At.Local()))
+	return func(ctx context.Context, n *alerting.Notice) ([]string, error) {
+		m := mail.Alarm(routerID, n.Subject(), n.Body(), n.At.Local())
+		m.Key, m.Skip = n.Key(), n.Mailed
+		return mail.SendNow(ctx, cfg, m)
 	}
 }
 

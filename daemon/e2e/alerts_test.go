@@ -75,7 +75,9 @@ func (s *sink) serve(c net.Conn) {
 
 var dateHeader = regexp.MustCompile(`\r\nDate: [A-Z][a-z]{2}, [0-3][0-9] [A-Z][a-z]{2} 20[0-9]{2} [0-9:]{8} [-+][0-9]{4}\r\n`)
 
-// mails waits for count SMTP sessions and returns them sorted, without their Date headers.
+var idHeader = regexp.MustCompile(`\r\nMessage-ID: <[^<>]+>\r\n`)
+
+// mails waits for count SMTP sessions and returns them sorted, without their Date and Message-ID headers.
 func (w *world) mails(s *sink, count int) []string {
 	w.t.Helper()
 	var got []string
@@ -90,6 +92,7 @@ func (w *world) mails(s *sink, count int) []string {
 			w.t.Errorf("no date in %q", got[n])
 		}
 		got[n] = dateHeader.ReplaceAllString(got[n], "\r\n")
+		got[n] = idHeader.ReplaceAllString(got[n], "\r\n")
 	}
 	slices.Sort(got)
 	return got

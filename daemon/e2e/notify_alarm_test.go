@@ -38,6 +38,10 @@ func (w *world) webhook(h *lab.Host, address string) *webhook {
 func (h *webhook) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	if r.URL.Path == "/unknown" { // as Slack does
+		http.Redirect(w, r, "/hook", http.StatusFound)
+		return
+	}
 	var message struct{ Text string }
 	if err := json.NewDecoder(r.Body).Decode(&message); err != nil || h.isDown {
 		w.WriteHeader(http.StatusServiceUnavailable)
@@ -98,7 +102,10 @@ func TestAlarmsReachTheChatAndMail(t *testing.T) {
 	}
 	install(n1)
 	install(n2)
+	f.write(n1.Host, "/etc/keepmesh/chat-url", 0o600, "http://10.7.0.200:8080/unknown\n")
 	f.startAll()
+	f.exits(n1, "preflight --notify", 1, "notify_alarm: n1 could not send .*status 302")
+	install(n1)
 	f.exits(n2, "preflight --notify", 0, "notify_alarm: n2 sent", "smtp_alert: n2 sent")
 	hook.setDown(true)
 	f.exits(n2, "preflight --notify", 1, "notify_alarm: n2 could not send .*exit 22.*503", "smtp_alert: n2 sent")
@@ -119,7 +126,7 @@ func TestAlarmsReachTheChatAndMail(t *testing.T) {
 	})
 	f.says(n1.proc, "alarm resolved: n1 is")
 
-	chat, mails := strings.Join(hook.received(), "\n"), strings.Join(f.mails(relay, 4), "")
+	chat, mails := strings.Join(hook.received(), "\n"), strings.Join(f.mails(relay, 5), "")
 	for _, c := range []struct{ all, text string }{
 		{chat, "edge firing note: This is a test message"}, {chat, "edge firing warning: n1 is"}, {chat, "edge resolved warning: n1 is"},
 		{mails, "Subject: [edge] WARNING: n1 is"},

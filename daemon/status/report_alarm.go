@@ -67,7 +67,7 @@ const (
 	OfLog         = "error"       // an error was logged recently
 
 	OfAlarmProgram = "notify_alarm" // the program of notify_alarm fails, and messages wait
-	OfAlarmMail    = "smtp_alert"   // the mail relay does not accept the mails about alarms
+	OfAlarmMail    = "smtp_alert"   // the mail relay does not accept a mail, or one of its recipients
 )
 
 // Kinds lists the kinds of the alarms that a node raises itself.

@@ -17,6 +17,8 @@ type Mark struct {
 	// Tracked keeps an error from becoming an alarm, because status already reports its cause for
 	// exactly as long as that lasts.
 	Tracked bool
+	// Kind is the kind of the alarm; empty means that of a logged error.
+	Kind string
 	// Rejection is set if the record reports that another node was not admitted.
 	Rejection *Rejection
 }
@@ -35,6 +37,9 @@ func (m Mark) attr() slog.Attr { return slog.Any("", m) }
 
 // Raise marks a warning that status must show.
 func Raise() slog.Attr { return Mark{Raise: true}.attr() }
+
+// RaiseAs marks a warning or an error that status must show as an alarm of the given kind.
+func RaiseAs(kind string) slog.Attr { return Mark{Raise: true, Kind: kind}.attr() }
 
 // Tracked marks an error whose cause status reports by other means.
 func Tracked() slog.Attr { return Mark{Tracked: true}.attr() }

@@ -33,7 +33,7 @@ func (h logHandler) WithGroup(name string) slog.Handler {
 func (h logHandler) Handle(ctx context.Context, r slog.Record) error {
 	mark := logalarm.Of(&r)
 	if r.Level >= slog.LevelError && !mark.Tracked || r.Level == slog.LevelWarn && mark.Raise {
-		h.to.note(loggedAlarm{status.Alarm{Severity: status.Warning, Text: RecordText(&r), At: r.Time}, mark.Rejection})
+		h.to.note(loggedAlarm{status.Alarm{Severity: status.Warning, Kind: mark.Kind, Text: RecordText(&r), At: r.Time}, mark.Rejection})
 	}
 	if !h.Handler.Enabled(ctx, r.Level) {
 		return nil

@@ -17,19 +17,15 @@ import (
 )
 
 const (
-	deliverPath = "/v1/node/alarms/deliver"
-	// Timeout is how long a Sender may take for one message.
-	Timeout = 20 * time.Second
-	// callTimeout lets another node report its own timeout.
-	callTimeout = Timeout + 5*time.Second
 	// stopWait is how long a stop or a restart waits for a delivery in progress. One that is cut short
 	// is repeated.
 	stopWait = 2 * time.Second
 	idlePoll = 20 * time.Millisecond
 )
 
-// Sender makes one attempt to deliver a message on a channel. It returns when ctx ends.
-type Sender func(ctx context.Context, n *Notice) error
+// Sender makes one attempt to deliver a message on a channel. It has its own timeouts, and also
+// returns when ctx ends. mailed lists the recipients that have got a mail, also after an error.
+type Sender func(ctx context.Context, n *Notice) (mailed []string, err error)
 
 // channel is the state of one channel on this node.
 type channel struct {
@@ -68,9 +64,9 @@ func (s *Service) startDeliveries() (hasWaiting bool) {
 
 // deliver makes one attempt. A success is passed on at once, since this node may die next.
 func (s *Service) deliver(id incident.Channels, m *incident.Message, sender string) {
-	err := s.sendFrom(sender, id, m)
-	if err == nil {
-		s.update(func(l *incident.Ledger) { l.Delivered(m.ID(), id) })
+	mailed, err := s.sendFrom(sender, id, m)
+	if err == nil || len(mailed) > 0 {
+		s.record(id, m, mailed, err)
 		s.mu.Lock()
 		members := s.members
 		s.mu.Unlock()
@@ -86,59 +82,34 @@ func (s *Service) deliver(id incident.Channels, m *incident.Message, sender stri
 	s.wake.Ring()
 }
 
-// deliveryRequest asks another node to deliver a message. Its reply is a deliveryReply.
-type deliveryRequest struct {
-	Channel incident.Channels `json:"channel"`
-	Message incident.Message  `json:"message"`
-}
-
-type deliveryReply struct {
-	Error string `json:"error,omitempty"` // why the attempt has failed
-}
-
-func (s *Service) sendFrom(node string, id incident.Channels, m *incident.Message) error {
+// sendFrom has a node make one attempt.
+func (s *Service) sendFrom(node string, id incident.Channels, m *incident.Message) (mailed []string, err error) {
 	if node == s.set.Node() {
 		return s.send(context.Background(), id, m)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
-	defer cancel()
-	var reply deliveryReply
-	if err := s.host.Call(ctx, node, deliverPath, deliveryRequest{id, *m}, &reply); err != nil {
-		s.noteResult(id, err)
-		return err
-	}
-	if reply.Error != "" { // that node shows it in status
-		return fmt.Errorf("%s: %s", node, reply.Error)
-	}
-	return nil
-}
-
-func (s *Service) serveDelivery(w http.ResponseWriter, r *http.Request) {
-	var request deliveryRequest
-	if !host.ReadLenient(w, r, &request) {
-		return
-	}
-	var reply deliveryReply
-	if err := s.send(context.WithoutCancel(r.Context()), request.Channel, &request.Message); err != nil {
-		reply.Error = err.Error()
-	} else {
-		// Record it here too, in case the reporter dies before it gets the reply.
-		s.update(func(l *incident.Ledger) { l.Delivered(request.Message.ID(), request.Channel) })
-	}
-	host.ReplyCompact(w, http.StatusOK, reply)
+	return s.sendRemotely(node, id, m)
 }
 
 // send delivers a message from this node.
-func (s *Service) send(ctx context.Context, id incident.Channels, m *incident.Message) error {
+func (s *Service) send(ctx context.Context, id incident.Channels, m *incident.Message) (mailed []string, err error) {
 	sender := s.config().Senders[id]
 	if sender == nil {
-		return fmt.Errorf("%s no longer has channel %d", s.set.Node(), id)
+		return nil, fmt.Errorf("%s no longer has channel %d", s.set.Node(), id)
 	}
-	ctx, cancel := context.WithTimeout(ctx, Timeout)
-	defer cancel()
-	err := sender(ctx, s.noticeOf(m))
+	mailed, err = sender(ctx, s.noticeOf(m))
 	s.noteResult(id, err)
-	return err
+	return mailed, err
+}
+
+// record adds the result of an attempt to the ledger.
+func (s *Service) record(id incident.Channels, m *incident.Message, mailed []string, err error) {
+	s.update(func(l *incident.Ledger) {
+		if err == nil {
+			l.Delivered(m.ID(), id)
+		} else {
+			l.Mailed(m.ID(), mailed)
+		}
+	})
 }
 
 // noteResult keeps the result of an attempt for status, and logs a new error.
@@ -180,9 +151,10 @@ func (s *Service) serveTest(w http.ResponseWriter, r *http.Request) {
 		Text: "This is a test message from keepmesh on " + node + ". No action is needed",
 	}
 	channels := slices.Sorted(maps.Keys(s.config().Senders))
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Time{}) // a slow relay outlasts the listener's timeout
 	host.Reply(w, preflight.NotifyTest{Node: node, Deliveries: host.Parallel(channels, func(id incident.Channels) preflight.Delivery {
 		d := preflight.Delivery{Keyword: s.channels[id].keyword}
-		if err := s.send(r.Context(), id, &m); err != nil {
+		if _, err := s.send(r.Context(), id, &m); err != nil {
 			d.Error = err.Error()
 		}
 		return d

@@ -15,6 +15,9 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/termtext"
 )
 
+// programTimeout is how long notify_alarm may take for one message.
+const programTimeout = 20 * time.Second
+
 // testReason is the reason code of `keepmesh preflight --notify`.
 const testReason = "test"
 
@@ -32,6 +35,8 @@ type Notice struct {
 	Incident string          `json:"incident,omitempty"`
 	Node     string          `json:"node,omitempty"`
 	Instance string          `json:"instance,omitempty"`
+
+	Mailed []string `json:"-"` // the recipients that have its mail already
 }
 
 func (s *Service) noticeOf(m *incident.Message) *Notice {
@@ -40,8 +45,12 @@ func (s *Service) noticeOf(m *incident.Message) *Notice {
 		At: m.At, Cluster: s.config().Cluster, Reporter: m.Reporter, Incident: string(m.Key), Node: m.Node, Instance: m.Instance,
 	}
 	termtext.Fields(n)
+	n.Mailed = m.Mailed
 	return n
 }
+
+// Key identifies the message among those of all clusters.
+func (n *Notice) Key() string { return fmt.Sprintf("%s %s %d", n.Cluster, n.ID, n.At.UnixNano()) }
 
 // Subject returns the subject of its mail, without the router_id.
 func (n *Notice) Subject() string {
@@ -66,27 +75,30 @@ func (n *Notice) Body() string {
 // ProgramSender returns the Sender that runs a resolved notify_alarm command.
 func ProgramSender(exec *script.Executor, cmd script.Command) Sender {
 	cmd.Capture, cmd.NeedsHome = true, true
-	return func(ctx context.Context, n *Notice) error {
-		input, err := json.Marshal(n)
-		if err != nil {
-			return err
-		}
-		cmd := cmd
-		cmd.Input = append(input, '\n')
-		run := exec.Start(cmd, []string{string(n.State), string(n.Severity), n.Reason, n.Text}, Timeout, nil)
-		select {
-		case <-run.Ended():
-		case <-ctx.Done():
-			run.Terminate()
-			return fmt.Errorf("the program did not finish within %v", Timeout)
-		}
-		switch result := run.Result(); {
-		case result.OK():
-			return nil
-		case run.LastLine() != "":
-			return fmt.Errorf(`%s; it printed "%s"`, result, run.LastLine())
-		default:
-			return errors.New(result.String())
-		}
+	return func(ctx context.Context, n *Notice) ([]string, error) { return nil, runProgram(ctx, exec, cmd, n) }
+}
+
+func runProgram(ctx context.Context, exec *script.Executor, cmd script.Command, n *Notice) error {
+	ctx, cancel := context.WithTimeout(ctx, programTimeout)
+	defer cancel()
+	input, err := json.Marshal(n)
+	if err != nil {
+		return err
+	}
+	cmd.Input = append(input, '\n')
+	run := exec.Start(cmd, []string{string(n.State), string(n.Severity), n.Reason, n.Text}, programTimeout, nil)
+	select {
+	case <-run.Ended():
+	case <-ctx.Done():
+		run.Terminate()
+		return fmt.Errorf("the program did not finish within %v", programTimeout)
+	}
+	switch result := run.Result(); {
+	case result.OK():
+		return nil
+	case run.LastLine() != "":
+		return fmt.Errorf(`%s; it printed "%s"`, result, run.LastLine())
+	default:
+		return errors.New(result.String())
 	}
 }

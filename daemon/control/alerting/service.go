@@ -20,7 +20,10 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/core/incident"
+	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/bell"
+	"github.com/keepmesh/keepmesh/internal/logalarm"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 const (
@@ -80,7 +83,8 @@ type Service struct {
 	channels   map[incident.Channels]*channel
 	members    []incident.Member // this node first
 	isReporter bool
-	isPaused   bool // for a restart
+	isPaused   bool                    // for a restart
+	attempts   map[attemptKey]*attempt // those in progress for other nodes
 
 	// Only run uses the remaining fields.
 	readyAt  time.Time
@@ -93,7 +97,7 @@ type Service struct {
 
 // New returns a Service, which starts at the first Apply.
 func New(h host.Host, set Settings) *Service {
-	s := &Service{host: h, set: set, wake: bell.New(), channels: newChannels(), began: time.Now()}
+	s := &Service{host: h, set: set, wake: bell.New(), channels: newChannels(), began: time.Now(), attempts: map[attemptKey]*attempt{}}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s
 }
@@ -219,12 +223,16 @@ func (s *Service) poll(members []incident.Member) {
 	hasChanged := s.update(func(l *incident.Ledger) {
 		added, lost = s.tracker.Step(l, &in)
 		poll.HasOpen = l.HasOpen()
+		if len(added) > 0 {
+			s.channels[incident.Mail].retries.HurryPartial(l)
+		}
 	})
 	poll.IsWatching = s.tracker.IsWatching()
 	s.pacer.Polled(began, poll)
 	s.journal(added)
 	for m := range slices.Values(lost) {
-		s.set.Log.Error("an alarm message could not be delivered and was dropped; run `keepmesh preflight --notify`", "reason", m.Text)
+		kind := phrase.Either(m.Pending.Has(incident.Mail), status.OfAlarmMail, status.OfAlarmProgram)
+		s.set.Log.Error("an alarm message could not be delivered and was dropped; run `keepmesh preflight --notify`", logalarm.RaiseAs(kind), "reason", m.Text)
 	}
 	if hasChanged {
 		s.exchange(members)

@@ -124,7 +124,7 @@ func (n *node) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func (n *node) program(_ context.Context, notice *Notice) (err error) {
+func (n *node) program(_ context.Context, notice *Notice) (_ []string, err error) {
 	n.c.with(func() {
 		if slices.Contains(n.c.broken, n.name) {
 			err = errors.New("exit 7")
@@ -132,7 +132,7 @@ func (n *node) program(_ context.Context, notice *Notice) (err error) {
 			n.c.delivered = append(n.c.delivered, fmt.Sprint(notice.State, " ", notice.Reason))
 		}
 	})
-	return err
+	return nil, err
 }
 
 func (n *node) Status(context.Context) (s status.Status) {
@@ -173,6 +173,9 @@ func (n *node) Call(ctx context.Context, name, path string, request, response an
 	}
 	w := httptest.NewRecorder()
 	peer.mux.ServeHTTP(w, req)
+	if err := ctx.Err(); err != nil {
+		return err
+	}
 	return host.ReadJSON(w.Body, response)
 }
 

@@ -102,6 +102,9 @@ type statusRecorder struct {
 	code int
 }
 
+// Unwrap lets an http.ResponseController reach the connection.
+func (a *statusRecorder) Unwrap() http.ResponseWriter { return a.ResponseWriter }
+
 func (a *statusRecorder) WriteHeader(code int) {
 	a.code = code
 	a.ResponseWriter.WriteHeader(code)

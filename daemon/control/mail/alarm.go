@@ -7,6 +7,8 @@ import (
 	"mime/quotedprintable"
 	"strings"
 	"time"
+
+	"github.com/keepmesh/keepmesh/internal/xslices"
 )
 
 // Alarm returns the mail about an alarm. Its subject and text may have any UTF-8 and any length.
@@ -28,23 +30,29 @@ func isASCII(s string) bool { return !strings.ContainsFunc(s, func(r rune) bool 
 
 // alarmSubject encodes a subject. The output of a script must not pass for an encoded word.
 func alarmSubject(routerID, subject string) string {
-	return "[" + routerID + "] " + mime.QEncoding.Encode("utf-8", strings.ReplaceAll(subject, "=?", "= ?"))
+	prefix := "[" + routerID + "] "
+	subject = strings.ReplaceAll(subject, "=?", "= ?")
+	if !isASCII(prefix) {
+		return mime.QEncoding.Encode("utf-8", prefix+subject)
+	}
+	return prefix + mime.QEncoding.Encode("utf-8", subject)
 }
 
-// SendNow makes one attempt to deliver a mail, without a queue. It succeeds if the relay accepts any
-// recipient.
-func SendNow(ctx context.Context, c Config, m Message) error {
+// SendNow makes one attempt to deliver a mail, without a queue. It returns the recipients that the
+// relay has accepted, and an error unless those are all that were left.
+func SendNow(ctx context.Context, c Config, m Message) (accepted []string, err error) {
 	host := ""
 	if c.Helo == "" || strings.HasSuffix(c.From, "@") || strings.HasPrefix(m.Subject, "[] ") {
 		host, _ = fullName(ctx) // the short name is better than no mail
 	}
 	named, message := c.named(&m, host)
-	_, f := deliver(ctx, &named, &message)
-	switch {
-	case f == nil:
-		return nil
-	case ctx.Err() != nil:
-		return errors.New("the relay " + c.Server + " did not reply in time")
+	o := deliver(ctx, &named, &message)
+	failures := o.rejected
+	if o.failure != nil {
+		failures = append(failures, o.failure)
 	}
-	return f
+	if len(failures) == 0 {
+		return o.accepted, nil
+	}
+	return o.accepted, errors.New(strings.Join(xslices.Map(failures, (*failure).Error), "; "))
 }

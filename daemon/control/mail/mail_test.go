@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/keepmesh/keepmesh/internal/sockets"
 )
 
 const waitTimeout = time.Minute
@@ -20,12 +22,12 @@ type relay struct {
 	net.Listener
 	mu    sync.Mutex
 	reply func(command string) string
-	got   chan []string // the lines of each connection that sent DATA
+	got   chan []string // the lines of each connection that delivered a mail
 }
 
 func newRelay(t *testing.T) *relay {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := sockets.Listen(t.Context(), new(net.ListenConfig), "tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -70,7 +72,7 @@ func (r *relay) serve(c net.Conn) {
 	default:
 		say(s)
 	}
-	text := false
+	text, isAccepted := false, false
 	for in := bufio.NewReader(c); ; {
 		l, err := in.ReadString('\n')
 		if err != nil {
@@ -84,6 +86,7 @@ func (r *relay) serve(c net.Conn) {
 		if s := r.special(command); s == "drop" {
 			return
 		} else if s != "" {
+			text = false
 			say(s)
 			continue
 		}
@@ -92,10 +95,12 @@ func (r *relay) serve(c net.Conn) {
 			text = true
 			say("354 go on")
 		case ".":
-			text = false
+			text, isAccepted = false, true
 			say("250 taken")
 		case "QUIT":
-			r.got <- lines // before the client may begin the next one
+			if isAccepted {
+				r.got <- lines // before the client may begin the next one
+			}
 			say("221 bye")
 			return
 		default:
@@ -136,9 +141,11 @@ func closeNow(q *Queue) {
 	q.Close(ctx)
 }
 
-func subject(lines []string) string {
+func subject(lines []string) string { return header(lines, "Subject") }
+
+func header(lines []string, name string) string {
 	for _, l := range lines {
-		if s, ok := strings.CutPrefix(l, "Subject: "); ok {
+		if s, ok := strings.CutPrefix(l, name+": "); ok {
 			return strings.TrimSpace(s)
 		}
 	}
@@ -160,6 +167,7 @@ func TestSMTPDialogueMatchesKeepalived(t *testing.T) {
 	m, _ := VRRP("LVS_ONE", false, "VI_1", "MASTER")
 	m.At = time.Date(2026, 11, 5, 9, 8, 7, 0, time.FixedZone("", -3*3600-1800))
 	q.Send(m)
+	got := r.next(t)
 	want := []string{
 		"HELO lb1.example\r\n",
 		"MAIL FROM:<boss@example.org>\r\n",
@@ -167,6 +175,7 @@ func TestSMTPDialogueMatchesKeepalived(t *testing.T) {
 		"RCPT TO:<two@example.org>\r\n",
 		"DATA\r\n",
 		"Date: Thu, 05 Nov 2026 09:08:07 -0330\r\n",
+		"Message-ID: " + header(got, "Message-ID") + "\r\n",
 		"From: Boss <boss@example.org>\r\n",
 		"Subject: [LVS_ONE] VRRP Instance VI_1 - Entering MASTER state\r\n",
 		"X-Mailer: Keepalived\r\n",
@@ -177,7 +186,7 @@ func TestSMTPDialogueMatchesKeepalived(t *testing.T) {
 		".\r\n",
 		"QUIT\r\n",
 	}
-	if d := cmp.Diff(want, r.next(t)); d != "" {
+	if d := cmp.Diff(want, got); d != "" {
 		t.Error(d)
 	}
 }
@@ -216,7 +225,7 @@ func TestTextOfEachTransition(t *testing.T) {
 func TestNamesCannotForgeHeadersOrEndTheText(t *testing.T) {
 	c := Config{From: "a@b\r\nBcc: x@y", To: []string{"c@d\n.\n"}}
 	got := string(compose(&c, &Message{Subject: "s\r\n\r\nX: y", Text: "one\n.\nthree"}))
-	want := "Date: Mon, 01 Jan 0001 00:00:00 +0000\r\nFrom: a@bBcc: x@y\r\nSubject: sX: y\r\n" +
+	want := "Date: Mon, 01 Jan 0001 00:00:00 +0000\r\nMessage-ID: " + messageID("") + "\r\nFrom: a@bBcc: x@y\r\nSubject: sX: y\r\n" +
 		"X-Mailer: Keepalived\r\nTo: c@d.\r\n\r\none\r\n.\r\nthree\r\n\r\n"
 	if d := cmp.Diff(want, got); d != "" {
 		t.Error(d)

@@ -3,20 +3,23 @@ package mail
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"log/slog"
 	"reflect"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/backoff"
 	"github.com/keepmesh/keepmesh/internal/bell"
+	"github.com/keepmesh/keepmesh/internal/logalarm"
 )
 
 // Config says where mails go. Without a Server or recipients, none are sent.
 type Config struct {
 	Server  string        // host:port
-	Timeout time.Duration // for connecting and for each reply
+	Timeout time.Duration // for connecting and for each step, except the reply to the text
 	Helo    string        // empty: the host's full name
 	From    string        // may have a display name; one that ends with @ gets the host's full name
 	To      []string      // may have display names
@@ -71,6 +74,8 @@ type item struct {
 	pause  time.Duration
 	last   bool // Close has made its final attempt
 	trying bool // it is being delivered
+
+	isAccepted bool // the relay has taken it for at least one recipient
 }
 
 // New returns a Queue that sends nothing until Apply, and starts its goroutine.
@@ -109,6 +114,7 @@ func (q *Queue) Send(m Message) {
 	if m.At.IsZero() {
 		m.At = time.Now()
 	}
+	m.Key = rand.Text()
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.closing || !q.cfg.usable() {
@@ -207,7 +213,7 @@ func (q *Queue) expire(now time.Time) {
 	q.waiting = slices.DeleteFunc(q.waiting, func(it *item) bool {
 		old := now.Sub(it.queued) > q.opt.MaxAge
 		if old {
-			q.opt.Log.Error("alert mail dropped because it could not be sent in time", "subject", it.Subject, "limit", q.opt.MaxAge)
+			q.opt.Log.Error("alert mail dropped because it could not be sent in time", mailAlarm, "subject", it.Subject, "limit", q.opt.MaxAge)
 			q.stats.Dropped++
 		}
 		return old
@@ -217,10 +223,7 @@ func (q *Queue) expire(now time.Time) {
 // try makes one delivery attempt, and updates the queue.
 func (q *Queue) try(ctx context.Context, it *item, c *Config) {
 	named, message := c.named(&it.Message, q.hostName(ctx))
-	rejected, f := deliver(ctx, &named, &message)
-	for _, err := range rejected {
-		q.opt.Log.Warn("the relay refuses a recipient of an alert mail", "server", c.Server, "err", err)
-	}
+	f := q.noteRecipients(it, c, deliver(ctx, &named, &message))
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	it.trying = false
@@ -237,7 +240,7 @@ func (q *Queue) try(ctx context.Context, it *item, c *Config) {
 	switch f.verdict {
 	case refused:
 		q.opt.Log.Error("the relay refuses an alert mail; correct smtp_server, notification_email or notification_email_from",
-			"server", c.Server, "subject", it.Subject, "err", f)
+			mailAlarm, "server", c.Server, "subject", it.Subject, "err", f)
 		q.take(it)
 		q.lost(it)
 	case deferred:
@@ -258,6 +261,30 @@ func (q *Queue) try(ctx context.Context, it *item, c *Config) {
 		}
 	}
 }
+
+// noteRecipients records the recipients that need no further attempt. It returns the failure that
+// decides about the whole mail, or nil if the mail is sent.
+func (q *Queue) noteRecipients(it *item, c *Config, o outcome) *failure {
+	it.Skip = append(it.Skip, o.accepted...)
+	it.isAccepted = it.isAccepted || len(o.accepted) > 0
+	var deferral, refusal *failure
+	for _, f := range o.rejected {
+		if f.verdict == deferred {
+			deferral = f
+			continue
+		}
+		refusal = f
+		it.Skip = append(it.Skip, f.recipient)
+		q.opt.Log.Warn("the relay refuses a recipient of an alert mail", mailAlarm, "server", c.Server, "err", f)
+	}
+	if it.isAccepted {
+		refusal = nil
+	}
+	return cmp.Or(o.failure, deferral, refusal)
+}
+
+// mailAlarm marks the log records about lost mails, which say nothing about the node's health.
+var mailAlarm = logalarm.RaiseAs(status.OfAlarmMail)
 
 // lookupRetry is the pause after a failed lookup of the host's name. Without DNS each lookup is
 // slow, and would delay the mails of an incident.

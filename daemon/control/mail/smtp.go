@@ -1,18 +1,20 @@
 package mail
 
 import (
-	"bytes"
+	"bufio"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/textproto"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
-	"github.com/keepmesh/keepmesh/daemon/control/notify"
+	"github.com/keepmesh/keepmesh/internal/sockets"
 )
 
 // verdict classifies a failed attempt.
@@ -24,10 +26,11 @@ const (
 	refused                    // this mail is rejected (5xx)
 )
 
-// failure is an attempt that did not deliver.
+// failure is a step that has failed.
 type failure struct {
-	verdict verdict
-	err     error
+	verdict   verdict
+	recipient string // empty unless err is a reply to RCPT TO
+	err       error
 }
 
 func (f *failure) Error() string { return f.err.Error() }
@@ -48,174 +51,130 @@ func judge(step string, err error) *failure {
 	return f
 }
 
-// deliver runs one SMTP session. Config.Timeout applies to connecting and to each step, and ctx
-// aborts it. rejected has the recipients that the relay refused while it accepted others. A timeout
-// after the body is retried although the relay may have the mail, because a duplicate alert is
-// better than none.
-func deliver(ctx context.Context, c *Config, m *Message) (rejected []error, fail *failure) {
-	dialer := net.Dialer{Timeout: c.Timeout}
-	conn, err := dialer.DialContext(ctx, "tcp", c.Server)
+const (
+	// textTimeout is the minimum timeout for the reply to the text (RFC 5321 section 4.5.3.2.6). The
+	// relay may have the mail by then, so giving up early causes duplicates.
+	textTimeout = 10 * time.Minute
+	// maxReplyBytes limits all replies of one session.
+	maxReplyBytes = 1 << 20
+)
+
+// outcome is the result of one SMTP session.
+type outcome struct {
+	accepted []string   // the recipients for whom the relay has taken the mail
+	rejected []*failure // the negative replies to RCPT TO
+	failure  *failure   // nil unless another step has failed; accepted is empty then
+}
+
+// deliver runs one SMTP session for the recipients that are not in m.Skip. Config.Timeout applies to
+// connecting and to each step, and ctx aborts it. A timeout after the body is retried although the
+// relay may have the mail, because a duplicate alert is better than none.
+func deliver(ctx context.Context, c *Config, m *Message) outcome {
+	to := slices.DeleteFunc(slices.Clone(c.To), func(r string) bool { return slices.Contains(m.Skip, r) })
+	if len(to) == 0 {
+		return outcome{}
+	}
+	conn, err := sockets.Dial(ctx, &net.Dialer{Timeout: c.Timeout}, "tcp", c.Server)
 	if err != nil {
-		return nil, judge("connecting", err)
+		return outcome{failure: judge("connecting", err)}
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	d := dialogue{text: textproto.NewConn(conn), conn: conn, limit: c.Timeout}
-	d.extend()
+	d := dialogue{
+		conn: conn, timeout: c.Timeout,
+		in:  textproto.NewReader(bufio.NewReader(io.LimitReader(conn, maxReplyBytes))),
+		out: textproto.NewWriter(bufio.NewWriter(conn)),
+	}
+	o := d.transact(c, to, compose(c, m))
+	if o.failure == nil || o.failure.verdict != unreachable {
+		_ = d.command(221, "QUIT") // the outcome does not depend on it
+	}
+	return o
+}
 
-	step, err := "greeting", d.expect(220)
+// dialogue is an SMTP connection with a timeout for each step.
+type dialogue struct {
+	conn    net.Conn
+	in      *textproto.Reader
+	out     *textproto.Writer
+	timeout time.Duration
+}
+
+// transact runs the session from the greeting to the reply to the text.
+func (d *dialogue) transact(c *Config, to []string, text []byte) outcome {
+	step, err := "greeting", d.expect(220, d.timeout)
 	if err == nil {
 		step, err = "HELO", d.command(250, "HELO %s", oneLine(c.Helo))
 	}
 	if err != nil {
 		f := judge(step, err)
 		f.verdict = unreachable // a 554 here is about this host or the relay, not the mail
-		return nil, f
+		return outcome{failure: f}
 	}
 	if err := d.command(25, "MAIL FROM:<%s>", envelope(c.From)); err != nil {
-		return nil, judge("MAIL FROM", err)
+		return outcome{failure: judge("MAIL FROM", err)}
 	}
-	rejected, f := d.recipients(c.To)
-	if f != nil {
-		return nil, f
+	o := d.recipients(to)
+	if len(o.accepted) == 0 {
+		return o
 	}
 	if err := d.command(354, "DATA"); err != nil {
-		return nil, judge("DATA", err)
+		return outcome{rejected: o.rejected, failure: judge("DATA", err)}
 	}
-	if err := d.body(compose(c, m)); err != nil {
-		return nil, judge("end of the text", err)
+	if err := d.body(text); err != nil {
+		return outcome{rejected: o.rejected, failure: judge("end of the text", err)}
 	}
-	d.quit()
-	return rejected, nil
+	return o
 }
 
-// dialogue is an SMTP connection with a timeout for each step.
-type dialogue struct {
-	text  *textproto.Conn
-	conn  net.Conn
-	limit time.Duration
-}
-
-func (d *dialogue) expect(code int) error {
-	_, _, err := d.text.ReadResponse(code)
+// expect reads a reply, which must have the given code or begin with its digits.
+func (d *dialogue) expect(code int, timeout time.Duration) error {
+	_ = d.conn.SetReadDeadline(time.Now().Add(timeout))
+	_, _, err := d.in.ReadResponse(code)
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		return fmt.Errorf("the relay did not reply within %v", timeout)
+	}
 	return err
 }
 
-func (d *dialogue) extend() { _ = d.conn.SetDeadline(time.Now().Add(d.limit)) }
-
 // command sends a command, and expects a reply code or its first digits.
 func (d *dialogue) command(code int, format string, a ...any) error {
-	d.extend()
-	if err := d.text.PrintfLine(format, a...); err != nil {
+	_ = d.conn.SetWriteDeadline(time.Now().Add(d.timeout))
+	if err := d.out.PrintfLine(format, a...); err != nil {
 		return err
 	}
-	return d.expect(code)
+	return d.expect(code, d.timeout)
 }
 
 func (d *dialogue) body(b []byte) error {
-	d.extend()
-	w := d.text.DotWriter()
+	_ = d.conn.SetWriteDeadline(time.Now().Add(d.timeout))
+	w := d.out.DotWriter()
 	_, _ = w.Write(b) // Close returns the error too
 	if err := w.Close(); err != nil {
 		return err
 	}
-	return d.expect(250)
+	return d.expect(250, max(d.timeout, textTimeout))
 }
 
-// recipients sends RCPT TO for each recipient. It fails if none is accepted, and then prefers a
-// temporary error to a permanent one.
-func (d *dialogue) recipients(to []string) (rejected []error, fail *failure) {
+// recipients sends RCPT TO for each recipient.
+func (d *dialogue) recipients(to []string) (o outcome) {
 	for _, r := range to {
 		err := d.command(25, "RCPT TO:<%s>", envelope(r))
 		if err == nil {
+			o.accepted = append(o.accepted, r)
 			continue
 		}
 		f := judge("RCPT TO "+r, err)
 		if f.verdict == unreachable {
-			return nil, f
+			return outcome{failure: f}
 		}
-		if fail == nil || f.verdict == deferred {
-			fail = f
+		if reply, ok := errors.AsType[*textproto.Error](err); ok && reply.Code == 552 {
+			f.verdict = deferred // too many recipients (RFC 5321 section 4.5.3.1.10)
 		}
-		rejected = append(rejected, f)
+		f.recipient = r
+		o.rejected = append(o.rejected, f)
 	}
-	if len(rejected) < len(to) {
-		return rejected, nil
-	}
-	d.quit()
-	return nil, fail
-}
-
-// quit ends the session. Its result does not matter.
-func (d *dialogue) quit() { _ = d.command(221, "QUIT") }
-
-// Message is one alert mail.
-type Message struct {
-	Subject string // starts with [router_id]; an empty [] is filled with the host's full name
-	Text    string
-	At      time.Time // when it happened; Send sets it if it is zero
-
-	IsEncoded bool // Text is UTF-8 in quoted-printable
-}
-
-// alerts are keepalived's mail texts for each state.
-var alerts = map[string]struct{ subject, instance, group string }{
-	notify.Master:  {"Entering MASTER state", "VRRP Instance is now owning VRRP VIPs", "All VRRP group instances are now in MASTER state"},
-	notify.Backup:  {"Entering BACKUP state", "VRRP Instance is no longer owning VRRP VIPs", "All VRRP group instances are now in BACKUP state"},
-	notify.Fault:   {"Entering FAULT state", "VRRP Instance is no longer owning VRRP VIPs", "All VRRP group instances are now in FAULT state"},
-	notify.Stop:    {"Stopping", "VRRP Instance stopping", "All VRRP group instances are now stopping"},
-	notify.Deleted: {"Deleted", "VRRP Deleted at reload", "VRRP Deleted at reload"},
-}
-
-// VRRP returns keepalived's alert for a transition of an instance or sync group, and false if
-// keepalived sends none.
-func VRRP(routerID string, group bool, name, state string) (Message, bool) {
-	a, sent := alerts[state]
-	kind, text := "Instance", a.instance
-	if group {
-		kind, text = "Group", a.group
-	}
-	return Message{Subject: "[" + routerID + "] VRRP " + kind + " " + name + " - " + a.subject, Text: "=> " + text + " <="}, sent
-}
-
-// dateLayout is RFC 5322 section 3.3, as keepalived writes it.
-const dateLayout = "Mon, 02 Jan 2006 15:04:05 -0700"
-
-// compose returns the headers and body, with CRLF line endings.
-func compose(c *Config, m *Message) []byte {
-	var b bytes.Buffer
-	line := func(parts ...string) {
-		for _, p := range parts {
-			b.WriteString(oneLine(p))
-		}
-		b.WriteString("\r\n")
-	}
-	line("Date: ", m.At.Format(dateLayout))
-	line("From: ", c.From)
-	line("Subject: ", m.Subject)
-	line("X-Mailer: Keepalived")
-	line("To: ", strings.Join(c.To, ", "))
-	if m.IsEncoded {
-		line("MIME-Version: 1.0")
-		line("Content-Type: text/plain; charset=utf-8")
-		line("Content-Transfer-Encoding: quoted-printable")
-	}
-	line()
-	for l := range strings.Lines(m.Text) {
-		line(strings.TrimRight(l, "\r\n"))
-	}
-	line()
-	return b.Bytes()
-}
-
-// oneLine removes line breaks, which would start another header, and NUL, which RFC 5322 forbids.
-func oneLine(s string) string {
-	return strings.Map(func(r rune) rune {
-		if r == '\r' || r == '\n' || r == 0 {
-			return -1
-		}
-		return r
-	}, s)
+	return o
 }
 
 // envelope returns the bare address for MAIL FROM and RCPT TO. Relays reject a display name there,
@@ -225,26 +184,6 @@ func envelope(a string) string {
 		a = a[open+1 : end]
 	}
 	return strings.TrimSpace(oneLine(a))
-}
-
-// RealServer returns keepalived's alert for a real server that was added or removed, or whose
-// checker has changed. The names are keepalived's, such as "[10.0.0.2]:tcp:80". reason is the body
-// without its arrows, such as "TCP CHECK failed on service".
-func RealServer(routerID, real, virtual string, up bool, reason string) Message {
-	return server(routerID, "Realserver "+real+" of virtual server "+virtual, up, reason)
-}
-
-// VirtualServer is keepalived's alert for a quorum that was gained or lost.
-func VirtualServer(routerID, virtual string, up bool, reason string) Message {
-	return server(routerID, "Virtualserver "+virtual, up, reason)
-}
-
-func server(routerID, name string, up bool, reason string) Message {
-	state := "DOWN"
-	if up {
-		state = "UP"
-	}
-	return Message{Subject: "[" + routerID + "] " + name + " - " + state, Text: "=> " + reason + " <="}
 }
 
 // nameTime is the timeout for looking up the host's full name.

@@ -63,6 +63,19 @@ type Message struct {
 	Node     string   `json:"node,omitempty"`
 	Instance string   `json:"instance,omitempty"`
 	Pending  Channels `json:"pending,omitempty"` // the channels that have not accepted it yet; it only shrinks
+	// Mailed lists the recipients that have the mail while others still wait for it. It is sorted, and
+	// empty unless Pending has Mail.
+	Mailed []string `json:"mailed,omitempty"`
+}
+
+// record adds the progress of a delivery.
+func (m *Message) record(delivered Channels, mailed []string) {
+	m.Pending &^= delivered
+	if m.Pending.Has(Mail) {
+		m.Mailed = slices.Compact(slices.Sorted(slices.Values(slices.Concat(m.Mailed, mailed))))
+	} else {
+		m.Mailed = nil
+	}
 }
 
 // ID identifies a message.
@@ -97,7 +110,7 @@ func (l *Ledger) Merge(other *Ledger) (added []Message) {
 	}
 	for _, theirs := range other.Messages {
 		if ours := l.find(theirs.ID()); ours != nil {
-			ours.Pending &= theirs.Pending
+			ours.record(^theirs.Pending, theirs.Mailed)
 		} else {
 			l.Messages = append(l.Messages, theirs)
 			added = append(added, theirs)
@@ -163,8 +176,24 @@ func (l *Ledger) nextVersion(now time.Time) uint64 {
 // Delivered records that a channel has accepted a message.
 func (l *Ledger) Delivered(id ID, c Channels) {
 	if m := l.find(id); m != nil {
-		m.Pending &^= c
+		m.record(c, nil)
 	}
+}
+
+// Mailed records that the relay has accepted a message for some of its recipients.
+func (l *Ledger) Mailed(id ID, recipients []string) {
+	if m := l.find(id); m != nil {
+		m.record(0, recipients)
+	}
+}
+
+// WithProgress returns a message together with the progress of its delivery that the ledger knows.
+func (l *Ledger) WithProgress(m *Message) Message {
+	merged := *m
+	if ours := l.find(m.ID()); ours != nil {
+		merged.record(^ours.Pending, ours.Mailed)
+	}
+	return merged
 }
 
 // Waiting counts the messages that a channel has not accepted yet.

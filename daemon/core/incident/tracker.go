@@ -216,7 +216,7 @@ func (l *Ledger) expire(now time.Time) (lost []Message) {
 	for i := range l.Messages {
 		if m := &l.Messages[i]; m.Pending != 0 && now.Sub(m.At) > MaxAge {
 			lost = append(lost, *m)
-			m.Pending = 0
+			m.record(m.Pending, nil)
 		}
 	}
 	return lost

@@ -33,7 +33,7 @@ write_files:
       }
 runcmd:
   - set -e
-  - curl --fail --silent --show-error --retry 5 --output /root/keepmesh.deb https://packages.example/keepmesh.deb
+  - curl --fail --location --silent --show-error --retry 5 --output /root/keepmesh.deb https://packages.example/keepmesh.deb
   - dpkg --install /root/keepmesh.deb
   - systemctl enable --now keepmesh
   - keepmesh status --wait 10m

@@ -1,0 +1,118 @@
+package alerting
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/keepmesh/keepmesh/daemon/control/alarms"
+	"github.com/keepmesh/keepmesh/daemon/core/incident"
+	"github.com/keepmesh/keepmesh/daemon/status"
+)
+
+// useMail replaces a node's program by mail to ops and pager. Recipients in c.broken are rejected.
+func (c *cluster) useMail(name string, delay time.Duration) {
+	send := func(ctx context.Context, n *Notice) (mailed []string, err error) {
+		select {
+		case <-time.After(delay):
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+		c.with(func() {
+			for _, to := range []string{"ops", "pager"} {
+				switch {
+				case slices.Contains(n.Mailed, to):
+				case slices.Contains(c.broken, to):
+					err = errors.New("450 for " + to)
+				default:
+					mailed = append(mailed, to)
+					c.delivered = append(c.delivered, fmt.Sprint(n.State, " to ", to))
+				}
+			}
+		})
+		return mailed, err
+	}
+	c.nodes[name].Apply(Config{Dirs: []string{c.dirs[name]}, Senders: map[incident.Channels]Sender{incident.Mail: send}})
+}
+
+func TestRejectedRecipientIsRetriedAlone(t *testing.T) {
+	simulate(t, pair, func(c *cluster) {
+		c.useMail("lb1", 0)
+		c.useMail("lb2", 0)
+		c.with(func() { c.broken = []string{"pager"} })
+		c.raise("node")
+		c.expect("firing to ops")
+		var n status.Node
+		c.nodes["lb1"].report(&n)
+		s := status.Status{Alarms: n.Alarms}
+		if len(s.Alarms) != 1 || !strings.Contains(s.Alarms[0].Text, "450 for pager") || len(s.Pending()) > 0 {
+			t.Errorf("status shows %v, and waits for %q", s.Alarms, s.Pending())
+		}
+		c.kill("lb1")
+		c.expect()
+		c.raise()
+		c.expect("resolved to ops")
+		c.with(func() { c.broken = nil })
+		time.Sleep(time.Minute)
+		c.expect("firing to pager", "resolved to pager")
+	})
+}
+
+func TestNewMailDoesNotOvertakeADeferredOne(t *testing.T) {
+	for pause := time.Duration(0); pause < time.Minute; pause += 15 * time.Second {
+		simulate(t, []string{"lb1"}, func(c *cluster) {
+			c.useMail("lb1", 0)
+			c.with(func() { c.broken = []string{"pager"} })
+			c.raise("node")
+			c.expect("firing to ops")
+			time.Sleep(time.Minute + pause)
+			c.with(func() { c.broken = nil })
+			c.raise()
+			c.expect("firing to pager", "resolved to ops", "resolved to pager")
+		})
+	}
+}
+
+func TestSlowRelayGetsOneCopy(t *testing.T) {
+	const delay = 3 * time.Minute
+	for _, sender := range pair { // one of them is the reporter
+		simulate(t, pair, func(c *cluster) {
+			for _, n := range c.nodes {
+				n.Apply(Config{Dirs: []string{c.dirs[n.name]}})
+			}
+			c.useMail(sender, delay)
+			time.Sleep(time.Minute)
+			c.raise("node")
+			c.expect()
+			var n status.Node
+			for _, node := range c.nodes {
+				node.report(&n)
+			}
+			if len(n.Alarms) > 0 {
+				t.Errorf("status shows %v", n.Alarms)
+			}
+			time.Sleep(3 * delay)
+			c.expect("firing to ops", "firing to pager")
+		})
+	}
+}
+
+func TestDroppedMessageIsShownButNotAwaited(t *testing.T) {
+	simulate(t, []string{"lb1"}, func(c *cluster) {
+		shown := alarms.NewSet()
+		s := New(c.nodes["lb1"], c.nodes["lb1"].set)
+		s.set.Log = slog.New(shown.LogHandler(slog.DiscardHandler))
+		s.ledger.Messages = []incident.Message{{At: time.Now().Add(-2 * incident.MaxAge), Pending: incident.Program}}
+		s.poll([]incident.Member{{Name: "lb1"}})
+		s.store.flush()
+		got := status.Status{Alarms: shown.List(time.Now())}
+		if len(got.Alarms) != 1 || len(got.Pending()) > 0 {
+			t.Errorf("status shows %v, and waits for %q", got.Alarms, got.Pending())
+		}
+	})
+}
