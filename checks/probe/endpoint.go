@@ -46,7 +46,7 @@ type Endpoint struct {
 	expected URL
 	verifier *verifier  // nil unless the scheme is https
 	conn     *quietConn // nil before the first check
-	stealth  stealth
+	stealth  []stealth  // for each address of the host
 }
 
 // NewEndpoint parses the URL, and does no I/O. Its errors do not quote the URL. Check reads the
@@ -138,16 +138,19 @@ func (e *Endpoint) Close() {
 // connect tries the addresses in turn, each for an equal share of the remaining time. If none
 // accepts, it returns the error of the first.
 func (e *Endpoint) connect(ctx context.Context, addrs []netip.Addr, deadline time.Time) (first error) {
+	if len(e.stealth) != len(addrs) {
+		e.stealth = make([]stealth, len(addrs))
+	}
 	for n, addr := range addrs {
 		share := time.Until(deadline) / time.Duration(len(addrs)-n)
 		to := netip.AddrPortFrom(addr, e.port)
-		e.conn.isUnseen = e.scheme == "tcp" && e.stealth.isUnseen(to, time.Now())
+		e.conn.isUnseen = e.scheme == "tcp" && e.stealth[n].isUnseen(to, time.Now())
 		err := e.conn.connect(ctx, to, time.Now().Add(share))
 		if err == nil {
 			return nil
 		}
 		e.conn.Close()
-		e.stealth.inspected = time.Time{} // the service may return with another queue
+		e.stealth[n].inspected = time.Time{} // the service may return with another queue
 		if errors.Is(err, errOverloaded) {
 			return err
 		}

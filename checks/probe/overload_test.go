@@ -7,9 +7,6 @@ import (
 	"strconv"
 	"syscall"
 	"testing"
-	"time"
-
-	"github.com/keepmesh/keepmesh/lab/slow"
 )
 
 func TestOverloadIsNotDeath(t *testing.T) {
@@ -46,50 +43,5 @@ func TestOverloadIsNotDeath(t *testing.T) {
 		wantCheck(t, e, false, "connection timed out after 0.5 s") // it serves nobody, so it hangs
 		syscall.Close(fd)
 		wantCheck(t, e, false, "connection refused")
-	}
-}
-
-func TestTCPCheckStaysUnseenUntilTheServiceHangs(t *testing.T) {
-	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM|syscall.SOCK_NONBLOCK, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer syscall.Close(fd)
-	if err := errors.Join(syscall.Bind(fd, &syscall.SockaddrInet4{}), syscall.Listen(fd, minLongQueue)); err != nil {
-		t.Fatal(err)
-	}
-	bound, _ := syscall.Getsockname(fd)
-	e := endpoint(t, EndpointConfig{URL: fmt.Sprintf("tcp://127.0.0.1:%d", bound.(*syscall.SockaddrInet4).Port)})
-	const checks = 20
-	run := func() {
-		for range checks {
-			wantCheck(t, e, true, "connected")
-		}
-		e.stealth.inspected = time.Time{}
-	}
-	accepted := func() (count int) {
-		for {
-			conn, _, err := syscall.Accept(fd)
-			if err != nil {
-				return count
-			}
-			syscall.Close(conn)
-			count++
-		}
-	}
-	run()
-	maxSeen := checks / 2 // each stall of this test lets the kernel complete a handshake
-	if slow.Requested() {
-		maxSeen = 1
-	}
-	if got := accepted(); got > maxSeen {
-		t.Errorf("the service saw %d of %d checks", got, checks)
-	}
-	e.stealth.seeded = time.Time{}
-	for range 3 {
-		run()
-	}
-	if got := accepted(); got <= checks {
-		t.Errorf("only %d connections wait for a service that hangs", got)
 	}
 }
