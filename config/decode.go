@@ -20,6 +20,9 @@ type decoder struct {
 	lost     Pos    // where the first missing brace was noticed; keepalived misreads the rest
 	closed   Pos    // the last closing brace, for problems found at a block's end
 
+	seeds     map[string]bool // the valid entries of join
+	seedCount int             // all its entries, also invalid and repeated ones
+
 	// The objects that are open.
 	inst                *Instance
 	group               *SyncGroup

@@ -164,8 +164,19 @@ func isHostName(name string) bool {
 	return true
 }
 
+// maxSeeds limits the entries of join. A node dials all of them at once, and each address on its link
+// takes an entry of the kernel's neighbour table, which has 1,024 by default.
+const maxSeeds = 512
+
 func meshJoin(d *decoder, l *stmt) {
 	for _, t := range append([]Token{l.key}, l.args...) {
+		d.seedCount++
+		if d.seedCount == maxSeeds+1 {
+			d.failAt(l, t, fmt.Sprintf("has more than %d entries", maxSeeds), "list fewer addresses, or a DNS name with a record for each node")
+		}
+		if d.seedCount > maxSeeds {
+			return
+		}
 		host, port := t.Text, ""
 		if _, err := netip.ParseAddr(host); err != nil {
 			if i := strings.LastIndexByte(host, ':'); i >= 0 {
@@ -180,10 +191,14 @@ func meshJoin(d *decoder, l *stmt) {
 				continue
 			}
 		}
-		if slices.Contains(d.mesh.Join, t.Text) {
+		if d.seeds[t.Text] {
 			d.problemAt(t.Pos, Warning, OursOnly, "join", t.Text+" is given twice", "")
 			continue
 		}
+		if d.seeds == nil {
+			d.seeds = map[string]bool{}
+		}
+		d.seeds[t.Text] = true
 		d.mesh.Join = append(d.mesh.Join, t.Text)
 	}
 }

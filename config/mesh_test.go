@@ -91,6 +91,19 @@ func TestMeshDefaults(t *testing.T) {
 	}
 }
 
+func TestJoinIsLimited(t *testing.T) {
+	for count, want := range map[int]int{maxSeeds: 0, maxSeeds + 1: 1, 4 * maxSeeds: 1} {
+		var seeds strings.Builder
+		for n := range count {
+			seeds.WriteString(netip.AddrFrom4([4]byte{10, 1, byte(n >> 8), byte(n)}).String() + "\n")
+		}
+		_, problems := meshOf("mesh {\ncluster_name edge\nbind 10.0.0.1\nencrypt_key_file /k\njoin {\n" + seeds.String() + "}\n}\n")
+		if got := strings.Count(problems, "join: has more than 512 entries"); got != want {
+			t.Errorf("%d seeds give %d errors, want %d:\n%s", count, got, want, problems)
+		}
+	}
+}
+
 func TestMeshErrors(t *testing.T) {
 	good := "cluster_name edge\nbind 10.0.0.1\nencrypt_key_file /k\n"
 	for _, c := range []struct{ name, text, want string }{
