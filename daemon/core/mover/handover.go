@@ -12,16 +12,23 @@ import (
 
 // handover is a planned move from the holder to its successor.
 type handover struct {
-	to     string
-	target provider.Target
-	sent   bool          // the request may have reached the provider
-	partly bool          // an earlier attempt has moved some of the addresses
-	tries  int           // attempts that were throttled or locked out
-	retry  time.Duration // no attempt starts earlier
-	agreed bool          // the provider has accepted it
-	doubt  error         // the error of a request with an uncertain result
-	until  time.Duration // deadline for the switch, and then for the resignation
-	done   bool          // the provider has switched
+	to      string
+	target  provider.Target
+	sent    bool            // the request may have reached the provider
+	partly  bool            // an earlier attempt has moved some of the addresses
+	tries   int             // attempts that were throttled, locked out or got a server error
+	retry   time.Duration   // no attempt starts earlier
+	repeats bool            // it is sent again at retry, unless a read shows the switch first
+	agreed  bool            // the provider has accepted it
+	doubt   *provider.Error // the error of a request with an uncertain result
+	until   time.Duration   // deadline for the switch, and then for the resignation
+	done    bool            // the provider has switched
+}
+
+// mayRetryPartial reports whether another attempt may still complete a move that a server error has
+// left halfway.
+func (g *handover) mayRetryPartial() bool {
+	return g.doubt.IsServerError && g.tries < maxPartialTries
 }
 
 type rival struct {
@@ -37,6 +44,9 @@ const (
 	// resignTime is how long a node may keep holding after the provider has switched. It then takes
 	// the addresses back.
 	resignTime = 15 * time.Second
+
+	// maxPartialTries limits the attempts after server errors while an address may be unassigned.
+	maxPartialTries = 3
 
 	calmTime = time.Minute
 	longCalm = time.Hour
@@ -86,10 +96,7 @@ func (m *Machine) plan(now time.Duration) {
 	case !g.sent && g.retry > now:
 		m.sooner(g.retry)
 	case !g.sent:
-		if m.write == nil {
-			g.sent = true
-			m.send(&Move{Addresses: m.cfg.Addresses, To: g.target, Member: g.to, Why: "planned"})
-		}
+		m.request(g)
 	case g.agreed && !g.done && m.failedReads >= blind:
 		m.switched(now) // the provider accepted the move, but fails every read
 	case now >= g.until && g.done:
@@ -100,8 +107,20 @@ func (m *Machine) plan(now time.Duration) {
 		m.keep(now, fmt.Errorf("the provider has not switched within %s", m.cfg.Switch))
 	case !m.isHeard(g.to):
 		m.keep(now, errors.New("it has become unreachable"))
+	case g.repeats && g.retry <= now:
+		m.request(g)
+	case g.repeats:
+		m.sooner(min(g.retry, g.until))
 	default:
 		m.sooner(g.until)
+	}
+}
+
+// request sends the move to the successor, unless another write is running.
+func (m *Machine) request(g *handover) {
+	if m.write == nil {
+		g.sent, g.repeats = true, false
+		m.send(&Move{Addresses: m.cfg.Addresses, To: g.target, Member: g.to, Why: "planned"})
 	}
 }
 
@@ -113,7 +132,12 @@ func (m *Machine) given(now time.Duration, e *provider.Error) {
 	g := m.handover
 	m.pollAt, m.failedReads, g.agreed = now, 0, e == nil
 	switch {
-	case e == nil:
+	case e == nil, g.done:
+		g.doubt = nil
+	case e.IsServerError && !e.Transient() && (!e.Partly || g.tries+1 < maxPartialTries):
+		g.tries++
+		g.doubt, g.repeats, g.partly = e, true, true // it may have been carried out
+		g.retry = now + pause(e, g.tries)
 	case e.Kind == provider.Uncertain && !e.Partly:
 		g.doubt = e
 	default:
@@ -134,7 +158,7 @@ func (m *Machine) arrived(now time.Duration, there, lost bool) {
 	case !g.sent || g.done:
 	case there:
 		m.switched(now)
-	case lost && g.doubt != nil:
+	case lost && g.doubt != nil && !g.mayRetryPartial():
 		m.failed(now, g.doubt)
 		m.keep(now, fmt.Errorf("the provider unassigned it but did not assign it again: %w", g.doubt))
 		m.pollAt = now + fastPoll/2
@@ -148,6 +172,7 @@ func (m *Machine) arrived(now time.Duration, there, lost bool) {
 
 func (m *Machine) switched(now time.Duration) {
 	m.handover.done, m.handover.until = true, now+resignTime
+	m.handover.repeats = false
 	m.better.failed, m.better.reason = 0, nil
 	m.out = append(m.out, &Yield{To: m.handover.to, Why: "its provider has given it to " + m.handover.to, Planned: true})
 }

@@ -59,6 +59,12 @@ func TestAPlannedMoveRetriesUntilItsDeadline(t *testing.T) {
 		{provider.Error{Kind: provider.Busy, Partly: true}, 2, "3 moves, 0 back, 1 yields, 0 kept"},
 		{provider.Error{Kind: provider.Busy, Partly: true}, 999, "20 moves, 1 back, 0 yields, 1 kept"},
 		{provider.Error{Kind: provider.Throttled, Pause: 2 * time.Minute}, 1, "1 moves, 0 back, 0 yields, 1 kept"},
+		{provider.Error{Kind: provider.Uncertain, IsServerError: true}, 4, "5 moves, 0 back, 1 yields, 0 kept"},
+		{provider.Error{Kind: provider.Unreached, IsServerError: true}, 1, "2 moves, 0 back, 1 yields, 0 kept"},
+		{provider.Error{Kind: provider.Uncertain, IsServerError: true}, 999, "20 moves, 1 back, 0 yields, 1 kept"},
+		{provider.Error{Kind: provider.Uncertain, IsServerError: true, Partly: true}, 2, "3 moves, 0 back, 1 yields, 0 kept"},
+		{provider.Error{Kind: provider.Uncertain, IsServerError: true, Partly: true}, 999, "3 moves, 1 back, 0 yields, 1 kept"},
+		{provider.Error{Kind: provider.Uncertain}, 1, "1 moves, 1 back, 0 yields, 1 kept"},
 		{provider.Error{Kind: provider.Refused}, 1, "1 moves, 0 back, 0 yields, 1 kept"},
 	} {
 		moves, back := 0, 0
@@ -72,6 +78,34 @@ func TestAPlannedMoveRetriesUntilItsDeadline(t *testing.T) {
 		})
 		if got := fmt.Sprintf("%d moves, %d back, %d yields, %d kept", moves, back, count[Yield](actions), count[Kept](actions)); got != c.want {
 			t.Errorf("%s %d times: %s, want %s", c.err.Kind, c.failures, got, c.want)
+		}
+	}
+}
+
+func TestReadsDecideAfterAServerError(t *testing.T) {
+	for at, want := range map[provider.Target]string{"there": "1 moves, 1 yields, 0 kept", "": "3 moves, 0 yields, 1 kept"} {
+		m := New(Config{Addresses: []netip.Addr{vip}, Pace: usualPace, Switch: 90 * time.Second})
+		m.Self("here")
+		m.Members([]Member{{Name: "lb2", Target: "there", Heard: true, Ready: true, Able: true}})
+		m.Hold(time.Second, true, false)
+		m.Give(time.Second, "lb2")
+		var actions []Action
+		for now := time.Second; now < 10*time.Second && count[Kept](actions) == 0; now += tick {
+			for _, a := range m.Flush(now) {
+				switch a := a.(type) {
+				case *Move:
+					m.Moved(now, a.ID, &provider.Error{Kind: provider.Uncertain, IsServerError: true})
+					if a.Member == "" {
+						continue
+					}
+				case *Read:
+					m.Found(now, a.ID, []provider.Place{{Address: vip, At: at, Known: true}}, nil)
+				}
+				actions = append(actions, a)
+			}
+		}
+		if got := fmt.Sprintf("%d moves, %d yields, %d kept", count[Move](actions), count[Yield](actions), count[Kept](actions)); got != want {
+			t.Errorf("at %q: %s, want %s", at, got, want)
 		}
 	}
 }

@@ -351,7 +351,7 @@ func (w *world) move(i *instance, x *simNode, a *Move) {
 		w.assign(i, "")
 		if w.rand.IntN(100) < w.cloud.errors {
 			kinds := []provider.Kind{provider.Uncertain, provider.Throttled, provider.Busy}
-			err = &provider.Error{Kind: kinds[w.rand.IntN(len(kinds))], Partly: w.rand.IntN(2) == 0, Words: "it was taken away, and not assigned"}
+			err = &provider.Error{Kind: kinds[w.rand.IntN(len(kinds))], Partly: w.rand.IntN(2) == 0, IsServerError: w.now/time.Second%2 == 0, Words: "it was taken away, and not assigned"}
 			if e := provider.As(err, true); e.Kind != provider.Uncertain {
 				e.Partly = true
 			}
@@ -376,7 +376,7 @@ func (w *world) move(i *instance, x *simNode, a *Move) {
 			}
 		}
 		if late > 0 && !w.cloud.reportsCompletion || w.rand.IntN(100) < w.cloud.errors {
-			err = &provider.Error{Kind: provider.Uncertain, Words: "the answer was lost"}
+			err = &provider.Error{Kind: provider.Uncertain, IsServerError: w.now/time.Second%2 == 0, Words: "the answer was lost"}
 		}
 	}
 	m := i.on[x.id].machine

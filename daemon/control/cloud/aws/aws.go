@@ -35,7 +35,7 @@ type Provider struct {
 	slots      atomic.Pointer[slots]
 	allocation atomic.Pointer[string] // the ID of eip
 	fullAt     atomic.Int64           // a number of IPv4 addresses that EC2 has refused as too many
-	permitted  sync.Map               // the IDs of the tables whose dry run has passed
+	permitted  sync.Map               // the route tables and the Elastic IP whose dry run has passed
 	done       provider.Done
 
 	mu    sync.Mutex
@@ -45,6 +45,8 @@ type Provider struct {
 	moved map[netip.Addr]move
 	had   map[netip.Addr]bool      // what the metadata listed before the last move to another node
 	taken map[netip.Addr]time.Time // when a route or the Elastic IP was moved here
+	// partial has the routes that a failed move has replaced, until a move of their address succeeds.
+	partial map[routeKey]move
 }
 
 type identity struct {
@@ -65,7 +67,7 @@ func New(s provider.Settings) (provider.Provider, error) {
 		file: options["credentials"], api: outbound.NewProxied(s.Moves),
 		metadata: &metadata{hardware: s.Hardware, substitute: s.Substitute, client: outbound.New(s.Moves)},
 		seen:     map[netip.Addr]provider.Target{}, moved: map[netip.Addr]move{}, had: map[netip.Addr]bool{},
-		taken: map[netip.Addr]time.Time{}, tables: commaList(options["route"]),
+		taken: map[netip.Addr]time.Time{}, partial: map[routeKey]move{}, tables: commaList(options["route"]),
 	}
 	for _, text := range commaList(options["destination"]) {
 		d, err := netip.ParsePrefix(text)

@@ -134,6 +134,24 @@ func testAMoveTakesFewCalls(t *testing.T) {
 }
 
 // Soon after a move, the location is unknown until EC2 and the instance metadata agree.
+func TestSuccessorAcceptsIPv6DespiteStaleReads(t *testing.T) {
+	virtual.Test(t, testSuccessorAcceptsIPv6DespiteStaleReads)
+}
+
+func testSuccessorAcceptsIPv6DespiteStaleReads(t *testing.T) {
+	e, vip := region(), addresses("2001:db8:1::100")
+	holder, successor := node(t, e, 1, false), node(t, e, 2, false)
+	must(t, holder.Move(soon(t), vip, "eni-01"))
+	time.Sleep(time.Millisecond)
+	e.Freeze()
+	time.Sleep(time.Millisecond)
+	must(t, holder.Move(soon(t), vip, "eni-02"))
+	must(t, successor.Move(soon(t), vip, "eni-02"))
+	if at := e.Holder(vip[0]); at != "eni-02" {
+		t.Errorf("the address is at %q", at)
+	}
+}
+
 func TestAStaleReadIsUnknown(t *testing.T) {
 	virtual.Test(t, testAStaleReadIsUnknown)
 }

@@ -86,7 +86,7 @@ func refusal(status int, body []byte, changes bool, secrets ...string) *provider
 	var reply struct {
 		Errors []struct{ Code, Message string } `xml:"Errors>Error"`
 	}
-	e := &provider.Error{Kind: provider.Refused}
+	e := &provider.Error{Kind: provider.Refused, IsServerError: status >= 500}
 	if err := xml.Unmarshal(body, &reply); err != nil || len(reply.Errors) == 0 {
 		// Not an EC2 error, but perhaps the page of a proxy.
 		e.Words = "HTTP status " + http.StatusText(status)

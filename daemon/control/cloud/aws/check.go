@@ -43,7 +43,7 @@ func (p *Provider) Check(ctx context.Context, addresses []netip.Addr) error {
 		if _, err := p.elasticIP(ctx, self); err != nil {
 			return err
 		}
-		return denial(p.associate(ctx, self, self.network, true))
+		return p.checkPermission(p.eip.String(), func() error { return p.associate(ctx, self, self.network, true) })
 	}
 	return nil
 }
@@ -145,27 +145,33 @@ func (p *Provider) checkRoutes(ctx context.Context, self *identity, addresses []
 				return unfit("the route table %s has no route for %s; add it once with aws ec2 create-route", t.ID, p.destination(a))
 			}
 		}
-		if err := p.checkPermission(ctx, self, t.ID); err != nil {
+		if err := p.checkPermission(t.ID, func() error { return p.tryReplaceRoute(ctx, self, t.ID) }); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// checkPermission makes a dry run of ReplaceRoute, unless one has passed since the last Reset.
-// CloudTrail records dry runs, and the usual alarm about route changes matches them.
-func (p *Provider) checkPermission(ctx context.Context, self *identity, table string) error {
-	if _, passed := p.permitted.Load(table); passed {
-		return nil
-	}
+// tryReplaceRoute makes a dry run of ReplaceRoute.
+func (p *Provider) tryReplaceRoute(ctx context.Context, self *identity, table string) error {
 	form := routeForm(table, unusedRoute, self.network)
 	form.Set("DryRun", "true")
 	_, err := p.call(ctx, self, "ReplaceRoute", form)
+	return err
+}
+
+// checkPermission makes a dry run for a resource, unless one has passed since the last Reset.
+// CloudTrail records dry runs, and the usual alarms about changes match them.
+func (p *Provider) checkPermission(resource string, dryRun func() error) error {
+	if _, passed := p.permitted.Load(resource); passed {
+		return nil
+	}
+	err := dryRun()
 	e := provider.As(err, false)
 	if inconclusive := e != nil && (e.Transient() || e.Kind == provider.Unreached || e.Kind == provider.Expired); inconclusive || denial(err) != nil {
 		return denial(err)
 	}
-	p.permitted.Store(table, true)
+	p.permitted.Store(resource, true)
 	return nil
 }
 
@@ -177,10 +183,10 @@ func (p *Provider) Reset() { p.permitted.Clear() }
 func (p *Provider) Granted(ctx context.Context, denied *provider.Error) bool {
 	self, own := p.self.Load(), p.card.Load()
 	switch {
-	case denied.Call == "ReplaceRoute":
+	case denied.Call == "ReplaceRoute", denied.Call == "AssociateAddress":
 		p.Reset()
 		return true // Check tests it again
-	case denied.Call == "AssociateAddress", strings.HasPrefix(denied.Call, "Describe"):
+	case strings.HasPrefix(denied.Call, "Describe"):
 		return true // Ready and Check test these
 	case denied.Call != "AssignPrivateIpAddresses" || self == nil || own == nil || own.Primary == "":
 		return false

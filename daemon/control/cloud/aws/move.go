@@ -276,8 +276,27 @@ func (p *Provider) move6(ctx context.Context, self *identity, addresses []netip.
 			known = false // they have been moved since
 			continue
 		}
+		if !taken && refused(err) && to == self.network && p.hasArrived(ctx, self, missing) {
+			return nil // the previous holder has moved them here, and EC2's reads lag behind
+		}
 		return err
 	}
+}
+
+// hasArrived reports whether the metadata lists all the addresses. If so, it records them like a move.
+func (p *Provider) hasArrived(ctx context.Context, self *identity, addresses []netip.Addr) bool {
+	ctx, cancel := context.WithTimeout(ctx, heldTime)
+	defer cancel()
+	here, _ := p.metadata.here(ctx, self.hardware)
+	if slices.ContainsFunc(addresses, func(a netip.Addr) bool { return !here[a] }) {
+		return false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, a := range addresses {
+		p.seen[a], p.moved[a] = self.network, move{to: self.network, at: time.Now()}
+	}
+	return true
 }
 
 // lastSeen returns the cached holders. known is false if one is missing or is already the target,

@@ -96,7 +96,8 @@ func (p *Provider) routeTables(ctx context.Context, self *identity) ([]routeTabl
 }
 
 // readRoutes returns the target of each route. If the tables disagree, the target that is not this
-// node counts, so that the holder repairs the others.
+// node counts, so that the holder repairs the others. While a planned move has reached only some
+// tables, the target is unknown.
 func (p *Provider) readRoutes(ctx context.Context, self *identity, addresses []netip.Addr) ([]provider.Place, error) {
 	tables, err := p.routeTables(ctx, self)
 	if err != nil {
@@ -111,8 +112,43 @@ func (p *Provider) readRoutes(ctx context.Context, self *identity, addresses []n
 				break
 			}
 		}
+		if p.isPartlyGiven(a, places[n].At, self, tables) {
+			places[n] = provider.Place{Address: a}
+		}
 	}
 	return places, nil
+}
+
+type routeKey struct {
+	table   string
+	address netip.Addr
+}
+
+const (
+	// partialTime is how long a retry relies on the routes that an earlier attempt has replaced. Another
+	// node may have moved them since, which a later read then shows.
+	partialTime = 30 * time.Second
+	// finishTime is how long a planned move waits for its remaining tables. Then the successor takes
+	// over and moves them, because the clients of the other tables already reach it.
+	finishTime = 5 * time.Second
+)
+
+// isReplaced reports whether an unfinished move has pointed a route at a target within maxAge.
+func (p *Provider) isReplaced(key routeKey, to provider.Target, maxAge time.Duration) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	m, ok := p.partial[key]
+	return ok && m.to == to && time.Since(m.at) < maxAge
+}
+
+// isPartlyGiven reports whether this node has moved an address to another one in only some tables.
+func (p *Provider) isPartlyGiven(a netip.Addr, to provider.Target, self *identity, tables []routeTable) bool {
+	isReplaced := func(t routeTable) bool { return p.isReplaced(routeKey{t.ID, a}, to, finishTime) }
+	isBehind := func(t routeTable) bool {
+		at, _ := t.target(p.destination(a))
+		return at != to
+	}
+	return to != self.network && slices.ContainsFunc(tables, isReplaced) && slices.ContainsFunc(tables, isBehind)
 }
 
 func routeForm(table string, destination netip.Prefix, to provider.Target) url.Values {
@@ -126,17 +162,41 @@ func routeForm(table string, destination netip.Prefix, to provider.Target) url.V
 }
 
 // moveRoutes points the routes at an interface, with one call for each route and table, in
-// parallel.
+// parallel. A retry skips the routes that have moved, so that it gets through a rate limit.
 func (p *Provider) moveRoutes(ctx context.Context, self *identity, addresses []netip.Addr, to provider.Target) error {
-	results := make([]error, len(addresses)*len(p.tables))
+	var routes []routeKey
+	for _, a := range addresses {
+		for _, table := range p.tables {
+			routes = append(routes, routeKey{table, a})
+		}
+	}
+	results := make([]error, len(routes))
 	var all sync.WaitGroup
-	for n := range results {
-		all.Go(func() {
-			_, results[n] = p.call(ctx, self, "ReplaceRoute", routeForm(p.tables[n%len(p.tables)], p.destination(addresses[n/len(p.tables)]), to))
-		})
+	for n, r := range routes {
+		if !p.isReplaced(r, to, partialTime) {
+			all.Go(func() { results[n] = p.replaceRoute(ctx, self, r, to) })
+		}
 	}
 	all.Wait()
-	return provider.Join(results...)
+	err := provider.Join(results...)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for n, r := range routes {
+		if err == nil || results[n] != nil {
+			delete(p.partial, r)
+		}
+	}
+	return err
+}
+
+func (p *Provider) replaceRoute(ctx context.Context, self *identity, r routeKey, to provider.Target) error {
+	_, err := p.call(ctx, self, "ReplaceRoute", routeForm(r.table, p.destination(r.address), to))
+	if err == nil {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.partial[r] = move{to: to, at: time.Now()}
+	}
+	return err
 }
 
 type elasticIP struct {

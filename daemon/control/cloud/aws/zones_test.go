@@ -24,6 +24,8 @@ type vpc struct {
 	denied      string // an action
 	slots       int
 	dryRuns     map[string]int // by action, unless nil
+	unavailable string         // a table for which ReplaceRoute gets a 503
+	replaced    int            // counts the successful calls of ReplaceRoute
 }
 
 func (v *vpc) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -60,7 +62,12 @@ func (v *vpc) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			body += "</routeSet></item>"
 		}
 		body = "<routeTableSet>" + body + "</routeTableSet>"
+	case action == "ReplaceRoute" && r.FormValue("RouteTableId") == v.unavailable:
+		w.WriteHeader(http.StatusServiceUnavailable)
+		fmt.Fprint(w, "<Response><Errors><Error><Code>Unavailable</Code></Error></Errors></Response>")
+		return
 	case action == "ReplaceRoute":
+		v.replaced++
 		v.routes[r.FormValue("RouteTableId")+" "+r.FormValue("DestinationCidrBlock")] = r.FormValue("NetworkInterfaceId")
 	case action == "DescribeAddresses":
 		body = "<addressesSet><item><publicIp>198.51.100.7</publicIp><allocationId>eipalloc-1</allocationId><networkInterfaceId>" + v.eip + "</networkInterfaceId></item></addressesSet>"
@@ -122,6 +129,30 @@ func TestRoutesAndAnElasticIPMove(t *testing.T) {
 	})
 	if e := provider.As(p.Move(soon(t), all, "eni-01"), true); e == nil || e.Kind != provider.Denied || !e.Partly {
 		t.Errorf("a partial move returned %+v", e)
+	}
+}
+
+func TestPartialMoveOfRoutesIsContinued(t *testing.T) {
+	virtual.Test(t, testPartialMoveOfRoutesIsContinued)
+}
+
+func testPartialMoveOfRoutesIsContinued(t *testing.T) {
+	v := &vpc{routes: map[string]string{"rtb-a 0.0.0.0/0": "eni-01", "rtb-b 0.0.0.0/0": "eni-01"}, unavailable: "rtb-b"}
+	p, all := v.node(t, "route", "rtb-a,rtb-b", "destination", "0.0.0.0/0"), addresses("0.0.0.0")
+	if e := provider.As(p.Move(soon(t), all, "eni-02"), true); e == nil || !e.IsServerError {
+		t.Fatalf("a 503 gives %+v", e)
+	}
+	if places, err := p.Read(soon(t), all); err != nil || places[0].Known {
+		t.Errorf("after one of two tables, the place is %v (%v)", places, err)
+	}
+	v.change(func() { v.unavailable = "" })
+	for _, calls := range []int{2, 4} { // only a retry skips routes
+		must(t, p.Move(soon(t), all, "eni-02"))
+		v.change(func() {
+			if v.replaced != calls {
+				t.Errorf("%d routes were replaced, want %d", v.replaced, calls)
+			}
+		})
 	}
 }
 
@@ -197,7 +228,7 @@ func testAGrantedPermissionIsNoticed(t *testing.T) {
 }
 
 // CloudTrail records each dry run.
-func TestRoutineChecksMakeNoDryRunOfReplaceRoute(t *testing.T) {
+func TestRoutineChecksMakeNoDryRun(t *testing.T) {
 	v, p, all := natGateway(t)
 	v.change(func() { v.dryRuns = map[string]int{} })
 	for range 3 {
@@ -206,6 +237,9 @@ func TestRoutineChecksMakeNoDryRunOfReplaceRoute(t *testing.T) {
 	v.change(func() {
 		if n := v.dryRuns["ReplaceRoute"]; n != 2 {
 			t.Errorf("%d dry runs for two tables", n)
+		}
+		if n := v.dryRuns["AssociateAddress"]; n != 1 {
+			t.Errorf("%d dry runs for the Elastic IP", n)
 		}
 		v.denied = "ReplaceRoute"
 	})

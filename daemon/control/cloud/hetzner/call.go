@@ -84,7 +84,7 @@ func refusal(answer *outbound.Answer, changes bool, token string) *provider.Erro
 	case code == "not_found" || answer.Status == http.StatusNotFound:
 		e.Kind = provider.Misplaced
 	case answer.Status >= 500 || answer.Status < 400:
-		e.Kind = provider.Unclear(changes)
+		e.Kind, e.IsServerError = provider.Unclear(changes), answer.Status >= 500
 	}
 	return e
 }

@@ -225,6 +225,9 @@ func TestAPIErrorsAreClassified(t *testing.T) {
 			if got := provider.As(err, true); got.Kind != c.kind || !strings.Contains(err.Error(), c.says) || strings.Contains(err.Error(), token) {
 				t.Errorf("%v: %v; want %v with %q", got.Kind, err, c.kind, c.says)
 			}
+			if got := provider.As(err, true).IsServerError; got != (c.says == "Bad Gateway") {
+				t.Errorf("%v: IsServerError is %t", err, got)
+			}
 		})
 	}
 }

@@ -22,6 +22,8 @@ func TestExamples(t *testing.T) {
 		{"hetzner-robot", "robot", `printf '{"error":{"code":"UNAUTHORIZED"}}\n401'`, 77},
 		{"hetzner-robot", "robot", `printf '{"error":{"code":"FAILOVER_ALREADY_ROUTED"}}\n409'`, 0},
 		{"hetzner-robot", "robot", `printf '{"failover":{}}\n200'`, 0},
+		{"hetzner-robot", "robot", `printf 'Bad Gateway\n502'`, 75},
+		{"ovh", "ovh", `case $* in */auth/time) echo 1 ;; *) printf '{}\n503' ;; esac`, 75},
 		{"digitalocean", "digitalocean", `[ -n "$HOME" ] && echo 1 completed`, 0},
 		{"ovh", "", "exit 0", 77},
 		{"ovh", "ovh", `case $* in */auth/time) echo 1 ;; *) exit 7 ;; esac`, 1},

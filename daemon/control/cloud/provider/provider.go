@@ -155,6 +155,8 @@ type Error struct {
 	// Partly means that a part of a Move failed and the rest may have happened, so an address may
 	// be unassigned.
 	Partly bool
+	// IsServerError means that the provider has replied with a 5xx, so repeating the call may succeed.
+	IsServerError bool
 	// Undone, from a Read, means that a Move which the provider accepted has failed.
 	Undone bool
 	Err    error // the underlying error, if any
