@@ -171,6 +171,11 @@ func isRefusal(err error) bool {
 	return ok
 }
 
+// isConflict reports whether a rejected node claims to belong to this cluster.
+func isConflict(err error) bool {
+	return isRefusal(err) && !errors.Is(err, link.ErrOtherCluster) && !errors.Is(err, link.ErrNoIdentity)
+}
+
 // joinAddr joins the node at an address, unless it is already a member.
 func (m *Mesh) joinAddr(addr netip.AddrPort) error {
 	if m.isMember(addr) {
@@ -286,13 +291,18 @@ func (m *Mesh) noteSeed(n int, seed string, err error) {
 	was := s.OK
 	s.OK = err == nil
 	s.Err, s.Unreachable = describeJoinError(err)
+	s.Conflicts = isConflict(err)
+	level := slog.LevelWarn
+	if s.Unreachable && m.alive.Load() > 1 {
+		level = slog.LevelDebug // the list may cover a whole subnet
+	}
 	if was != s.OK {
 		s.Since = time.Now()
 	}
 	m.mu.Unlock()
 	switch {
 	case err != nil:
-		m.quiet.Log(m.log, slog.LevelWarn, "seed "+seed+err.Error(), "cannot join seed, will retry", "seed", seed, "err", err)
+		m.quiet.Log(m.log, level, "seed "+seed+err.Error(), "cannot join seed, will retry", "seed", seed, "err", err)
 	case !was:
 		m.log.Debug("joined a seed", "seed", seed)
 	}

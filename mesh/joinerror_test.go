@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net"
 	"testing"
+
+	"github.com/keepmesh/keepmesh/mesh/link"
 )
 
 // Status merges equal alarms, so a failure to join must read the same on every node.
@@ -19,5 +21,13 @@ func TestUnreachableSeedIsDescribedWithoutTheLocalPort(t *testing.T) {
 	}
 	if _, unreachable := describeJoinError(errors.New("another cluster key")); unreachable {
 		t.Error("a seed that rejects this node counts as unreachable")
+	}
+}
+
+func TestOnlyNodesOfThisClusterConflict(t *testing.T) {
+	for kind, want := range map[error]bool{link.ErrOtherKey: true, link.ErrOwnIdentity: true, link.ErrOtherCluster: false, link.ErrNoIdentity: false} {
+		if got := isConflict(fmt.Errorf("dialling: %w", &link.RefusedError{Kind: kind})); got != want {
+			t.Errorf("%v: got %t", kind, got)
+		}
 	}
 }

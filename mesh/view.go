@@ -63,6 +63,9 @@ type SeedStatus struct {
 	// Unreachable reports that the last attempt failed before a connection was established. Err then
 	// omits the local port, so it is the same for every attempt and on every node.
 	Unreachable bool
+	// Conflicts reports that the seed claims to belong to this cluster but was rejected, as with another
+	// key or a copied identity.
+	Conflicts bool
 }
 
 // View is a snapshot of everything this node knows about the mesh. Its digests are shared with

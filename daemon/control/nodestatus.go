@@ -85,8 +85,10 @@ func (p *process) reportOf(snap *ipc.Snapshot, fresh bool) status.Node {
 		n.KeyIDs = m.KeyIDs()
 		n.Voters = namedVoters(m.Raft().Status().Servers, &view, snap.VoterStates)
 		n.Gateways = m.gateways.toPeers(&view, n.Name, n.Voters)
-		view.Seeds = withoutSilentMembers(view.Seeds, m.Raft().Status().Servers)
-		n.Alarms = append(n.Alarms, cluster.SeedAlarms(view, m.IsSoleSurvivor(), time.Now())...)
+		servers := m.Raft().Status().Servers
+		view.Seeds = withoutSilentMembers(view.Seeds, servers)
+		isComplete := m.IsSoleSurvivor() || len(servers) == 1 && m.Config().BootstrapExpect == 1
+		n.Alarms = append(n.Alarms, cluster.StatusSeedAlarms(view, len(servers) > 0, isComplete, time.Now())...)
 		n.Alarms = append(n.Alarms, m.Alarms()...)
 		if s := m.Raft().Status(); s.Failure != "" {
 			n.Alarms = append(n.Alarms, status.Alarm{

@@ -53,6 +53,7 @@ const (
 	OfConfig      = "config"      // the node's configuration differs from the cluster's
 	OfEdit        = "edit"        // the node's own file was edited, but the node runs a pushed version
 	OfMesh        = "mesh"        // the mesh is off, or finds no other node
+	OfSeed        = "seed"        // a host in a `join` list is not a member, and the cluster does not depend on it
 	OfStore       = "store"       // replicated values cannot be stored
 	OfCertificate = "certificate" // a certificate expires soon or is unusable
 	OfGate        = "gate"        // the gate would not silence a stalled daemon
@@ -71,7 +72,7 @@ const (
 )
 
 // Kinds lists the kinds of the alarms that a node raises itself.
-var Kinds = []string{OfReload, OfConfig, OfMesh, OfStore, OfCertificate, OfGate, OfProbe, OfLog, OfCloud, OfNotify, OfConnections, OfSecurity, OfFlapping, OfBalancer, OfConntrack, OfEdit, OfDamping, OfAlarmProgram, OfAlarmMail}
+var Kinds = []string{OfReload, OfConfig, OfMesh, OfStore, OfCertificate, OfGate, OfProbe, OfLog, OfCloud, OfNotify, OfConnections, OfSecurity, OfFlapping, OfBalancer, OfConntrack, OfEdit, OfDamping, OfAlarmProgram, OfAlarmMail, OfSeed}
 
 // Code returns the exit code of status --check: 2 with a critical alarm, 1 with a warning, else 0.
 func (s *Status) Code() int {

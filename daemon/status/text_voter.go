@@ -85,7 +85,7 @@ func (s *Status) MissingVotes() (out []string) {
 }
 
 // notAwaited are the kinds of alarms that must not stop a rolling upgrade or a deployment.
-var notAwaited = []string{OfSecurity, OfFlapping, OfDamping, OfEdit, OfPair, OfService, OfAlarmProgram, OfAlarmMail}
+var notAwaited = []string{OfSecurity, OfFlapping, OfDamping, OfEdit, OfPair, OfService, OfAlarmProgram, OfAlarmMail, OfSeed}
 
 // QuorumPairText warns about fencing_policy quorum with two voters, and names both remedies.
 const QuorumPairText = "With fencing_policy quorum and only two voters, no node serves if either one stops. " +

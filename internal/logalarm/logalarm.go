@@ -28,6 +28,13 @@ type Mark struct {
 type Rejection struct {
 	Addr  netip.AddrPort // of the rejected node; port 0 matches any port, and the zero value nothing
 	UUIDs []string       // the identities that are in conflict
+
+	IsOtherCluster bool // the node has another cluster name
+}
+
+// HasOtherKey reports whether the node was rejected for its key, before it could name its port.
+func (r *Rejection) HasOtherKey() bool {
+	return !r.IsOtherCluster && r.Addr.IsValid() && r.Addr.Port() == 0
 }
 
 // LogValue returns an empty group, which handlers omit.
@@ -47,6 +54,11 @@ func Tracked() slog.Attr { return Mark{Tracked: true}.attr() }
 // Rejected marks the warning that the node at addr was not admitted.
 func Rejected(addr netip.AddrPort, uuids ...string) slog.Attr {
 	return Mark{Raise: true, Rejection: &Rejection{Addr: addr, UUIDs: uuids}}.attr()
+}
+
+// OtherCluster marks the warning that the node at addr was not admitted because of its cluster name.
+func OtherCluster(addr netip.AddrPort) slog.Attr {
+	return Mark{Raise: true, Rejection: &Rejection{Addr: addr, IsOtherCluster: true}}.attr()
 }
 
 // From returns the mark in an attribute, if it holds one.

@@ -33,12 +33,26 @@ func (h logHandler) WithGroup(name string) slog.Handler {
 func (h logHandler) Handle(ctx context.Context, r slog.Record) error {
 	mark := logalarm.Of(&r)
 	if r.Level >= slog.LevelError && !mark.Tracked || r.Level == slog.LevelWarn && mark.Raise {
-		h.to.note(loggedAlarm{status.Alarm{Severity: status.Warning, Kind: mark.Kind, Text: RecordText(&r), At: r.Time}, mark.Rejection})
+		h.to.note(alarmOf(&r, mark))
 	}
 	if !h.Handler.Enabled(ctx, r.Level) {
 		return nil
 	}
 	return h.Handler.Handle(ctx, r)
+}
+
+// alarmOf returns the alarm for a record. A node that fails authentication has this one in its seed
+// list, and says nothing about the cluster's health.
+func alarmOf(r *slog.Record, mark logalarm.Mark) loggedAlarm {
+	a := status.Alarm{Severity: status.Warning, Kind: mark.Kind, Text: RecordText(r), At: r.Time}
+	switch rejection := mark.Rejection; {
+	case rejection == nil:
+	case rejection.IsOtherCluster:
+		a.Kind, a.Severity = status.OfSeed, status.Advice
+	case rejection.HasOtherKey():
+		a.Kind = status.OfSeed
+	}
+	return loggedAlarm{a, mark.Rejection}
 }
 
 // RecordText renders a log record as one sentence, without the attributes that differ between

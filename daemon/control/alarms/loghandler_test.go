@@ -33,6 +33,7 @@ func TestRejectionAlarmEndsWithItsCause(t *testing.T) {
 	addr := netip.MustParseAddrPort(now)
 	nameTaken := logalarm.Rejected(addr, uuid, "old-uuid")
 	otherKey := logalarm.Rejected(netip.AddrPortFrom(addr.Addr(), 0))
+	otherCluster := logalarm.OtherCluster(netip.AddrPortFrom(addr.Addr(), 0))
 	for n, c := range []struct {
 		mark     slog.Attr
 		view     mesh.View
@@ -46,6 +47,8 @@ func TestRejectionAlarmEndsWithItsCause(t *testing.T) {
 		{otherKey, at(now, uuid, mesh.Alive), true},
 		{otherKey, mesh.View{Seeds: []mesh.SeedStatus{{Seed: now, Err: "another cluster key"}}}, true},
 		{otherKey, mesh.View{Seeds: []mesh.SeedStatus{{Seed: now, Err: "i/o timeout", Unreachable: true}}}, false},
+		{otherCluster, mesh.View{Seeds: []mesh.SeedStatus{{Seed: now}}}, true},
+		{otherCluster, mesh.View{Seeds: []mesh.SeedStatus{{Seed: was}}}, false},
 		{logalarm.Raise(), at(now, uuid, mesh.Alive), false},
 	} {
 		a := NewSet()
@@ -53,6 +56,25 @@ func TestRejectionAlarmEndsWithItsCause(t *testing.T) {
 		a.ForgetResolved(c.view)
 		if got := a.List(time.Now()); (len(got) == 0) != c.resolved {
 			t.Errorf("case %d: the alarms are %+v", n, got)
+		}
+	}
+}
+
+func TestOnlyConflictsAmongMembersAreAwaited(t *testing.T) {
+	for _, c := range []struct {
+		name          string
+		mark          slog.Attr
+		code, awaited int
+	}{
+		{"another cluster", logalarm.OtherCluster(netip.MustParseAddrPort("10.0.0.9:0")), 0, 0},
+		{"another key", logalarm.Rejected(netip.MustParseAddrPort("10.0.0.9:0")), 1, 0},
+		{"a name that is taken", logalarm.Rejected(netip.MustParseAddrPort("10.0.0.9:7946"), "uuid"), 1, 1},
+	} {
+		a := NewSet()
+		slog.New(logHandler{slog.DiscardHandler, a}).Warn("node refused", c.mark)
+		s := status.Status{Alarms: a.List(time.Now())}
+		if len(s.Alarms) != 1 || s.Code() != c.code || len(s.Pending()) != c.awaited {
+			t.Errorf("%s: status shows %+v, and waits for %q", c.name, s.Alarms, s.Pending())
 		}
 	}
 }

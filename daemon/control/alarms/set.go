@@ -107,8 +107,8 @@ func (s *Set) ForgetRefusals() {
 	maps.DeleteFunc(s.logged, func(_ string, x loggedAlarm) bool { return x.rejection != nil })
 }
 
-// ForgetResolved drops the alarms about rejected nodes whose cause has ended, or that have an alarm
-// as a seed.
+// ForgetResolved drops the alarms about rejected nodes whose cause has ended, or that are seeds,
+// which have their own alarm where one is needed.
 func (s *Set) ForgetResolved(view mesh.View) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -117,15 +117,19 @@ func (s *Set) ForgetResolved(view mesh.View) {
 	})
 }
 
-// isRejectingSeed reports whether a node with another key is a seed, and rejects this node in turn.
+// isRejectingSeed reports whether a node of another cluster is a seed, or one with another key is a
+// seed and rejects this node in turn.
 func isRejectingSeed(r *logalarm.Rejection, view mesh.View) bool {
-	hasOtherKey := r.Addr.IsValid() && r.Addr.Port() == 0
-	isKnown := slices.ContainsFunc(view.Nodes, func(n mesh.Node) bool { return n.Addr.Addr() == r.Addr.Addr() })
-	return hasOtherKey && !isKnown && slices.ContainsFunc(view.Seeds, func(s mesh.SeedStatus) bool {
+	at := slices.IndexFunc(view.Seeds, func(s mesh.SeedStatus) bool {
 		withPort, _ := netip.ParseAddrPort(s.Seed) // a seed may have none
-		isSame := s.Seed == r.Addr.Addr().String() || withPort.Addr() == r.Addr.Addr()
-		return isSame && s.Err != "" && !s.Unreachable
+		return s.Seed == r.Addr.Addr().String() || withPort.IsValid() && withPort.Addr() == r.Addr.Addr()
 	})
+	if at < 0 {
+		return false
+	}
+	isKnown := slices.ContainsFunc(view.Nodes, func(n mesh.Node) bool { return n.Addr.Addr() == r.Addr.Addr() })
+	rejects := view.Seeds[at].Err != "" && !view.Seeds[at].Unreachable
+	return r.IsOtherCluster || r.HasOtherKey() && !isKnown && rejects
 }
 
 // isResolved reports whether the rejected node is a member now, or a node that it conflicted with

@@ -27,18 +27,18 @@ func TestUnreachableSeedIsOnlyAdviceWithOtherMembers(t *testing.T) {
 		Nodes: []mesh.Node{{UUID: "aa", Status: mesh.Alive}},
 		Seeds: []mesh.SeedStatus{{Seed: "10.0.0.9:7946", Err: "reaching 10.0.0.9:7946: connect: no route to host", Unreachable: true, Since: now.Add(-time.Minute)}},
 	}
-	if a := SeedAlarms(view, false, now); len(a) != 1 || a[0].Severity != status.Warning || a[0].Try == "" {
+	if a := SeedAlarms(view, now); len(a) != 1 || a[0].Severity != status.Warning || a[0].Try == "" {
 		t.Errorf("alone: %+v", a)
 	}
-	if a := SeedAlarms(view, true, now); len(a) != 1 || a[0].Severity != status.Advice {
+	if a := StatusSeedAlarms(view, true, true, now); len(a) != 0 {
 		t.Errorf("alone after a recovery: %+v", a)
 	}
 	view.Nodes = append(view.Nodes, mesh.Node{UUID: "bb", Status: mesh.Alive})
-	if a := SeedAlarms(view, false, now); len(a) != 1 || a[0].Severity != status.Advice || !strings.Contains(a[0].Text, "take it out of `join`") {
+	if a := SeedAlarms(view, now); len(a) != 1 || a[0].Severity != status.Advice || !strings.Contains(a[0].Text, "take it out of `join`") {
 		t.Errorf("with another node: %+v", a)
 	}
 	view.Seeds[0].Err, view.Seeds[0].Unreachable = "it has another key", false
-	if a := SeedAlarms(view, false, now); len(a) != 1 || a[0].Severity != status.Warning {
+	if a := SeedAlarms(view, now); len(a) != 1 || a[0].Severity != status.Warning {
 		t.Errorf("a seed that rejects this node: %+v", a)
 	}
 }
@@ -53,12 +53,39 @@ func TestSeedsWithTheSameFaultShareAnAlarm(t *testing.T) {
 		}
 		view.Seeds = append(view.Seeds, seed)
 	}
-	got := SeedAlarms(view, false, now)
+	got := SeedAlarms(view, now)
 	if len(got) != 2 || !strings.Contains(got[0].Text, "10.0.0.2, 10.0.0.3, which are") || !strings.HasSuffix(got[0].Text, "another cluster key") {
 		t.Fatalf("got %+v, want one alarm for the wrong keys, and one for the silent seeds", got)
 	}
 	if want := "allow TCP 8000 and UDP 8000 and 8001 in the firewalls"; !strings.Contains(got[1].Text, want) {
 		t.Errorf("got %q, want %q", got[1].Text, want)
+	}
+}
+
+func TestStaleSeedsDoNotMakeAClusterUnhealthy(t *testing.T) {
+	silent := mesh.SeedStatus{Seed: "10.0.0.7", Err: "i/o timeout", Unreachable: true}
+	foreign := mesh.SeedStatus{Seed: "10.0.0.8", Err: "belongs to cluster db"}
+	wrongKey := mesh.SeedStatus{Seed: "10.0.0.9", Err: "another cluster key", Conflicts: true}
+	for name, c := range map[string]struct {
+		hasPeer, hasFormed, isComplete bool
+		seeds                          []mesh.SeedStatus
+		want                           string
+	}{
+		"another cluster":          {true, true, false, []mesh.SeedStatus{silent, foreign}, "0 alarms, code 0, 0 awaited"},
+		"a wrong key":              {true, true, false, []mesh.SeedStatus{silent, foreign, wrongKey}, "1 alarms, code 1, 0 awaited"},
+		"a cluster of one":         {false, true, true, []mesh.SeedStatus{silent, foreign}, "0 alarms, code 0, 0 awaited"},
+		"alone with a wrong key":   {false, true, true, []mesh.SeedStatus{wrongKey}, "1 alarms, code 1, 1 awaited"},
+		"waiting for a third node": {true, false, false, []mesh.SeedStatus{silent}, "1 alarms, code 0, 0 awaited"},
+		"looking for its cluster":  {false, true, false, []mesh.SeedStatus{silent, foreign}, "2 alarms, code 1, 2 awaited"},
+	} {
+		view := mesh.View{Self: "aa", Seeds: c.seeds}
+		if c.hasPeer {
+			view.Nodes = []mesh.Node{{UUID: "bb", Status: mesh.Alive}}
+		}
+		s := status.Status{Alarms: StatusSeedAlarms(view, c.hasFormed, c.isComplete, time.Now())}
+		if got := fmt.Sprintf("%d alarms, code %d, %d awaited", len(s.Alarms), s.Code(), len(s.Pending())); got != c.want {
+			t.Errorf("%s: got %s, want %s", name, got, c.want)
+		}
 	}
 }
 

@@ -20,15 +20,10 @@ const (
 )
 
 // SeedAlarms reports the seeds that are not members: one alarm for those that reject this node, as with
-// a wrong key, and one for those that do not reply. Seeds that once were members are reported as members
-// instead. soleSurvivor is the result of Member.IsSoleSurvivor.
-func SeedAlarms(view mesh.View, soleSurvivor bool, now time.Time) (out []status.Alarm) {
+// a wrong key, and one for those that do not reply.
+func SeedAlarms(view mesh.View, now time.Time) (out []status.Alarm) {
 	var rejecting, silent []mesh.SeedStatus
-	for _, s := range view.Seeds {
-		hasFailed := !s.OK && s.Err != "" && now.Sub(s.Since) > seedGracePeriod
-		if !hasFailed || isMemberAt(&view, hostOf(s.Seed)) {
-			continue
-		}
+	for _, s := range failedSeeds(&view, now) {
 		if s.Unreachable {
 			silent = append(silent, s)
 		} else {
@@ -43,8 +38,7 @@ func SeedAlarms(view mesh.View, soleSurvivor bool, now time.Time) (out []status.
 	}
 	a := seedAlarm(silent)
 	advice := FirewallAdvice(portOf(&view, silent[0].Seed))
-	hasPeers := slices.ContainsFunc(view.Nodes, func(n mesh.Node) bool { return n.UUID != view.Self && n.Status == mesh.Alive })
-	if hasPeers || soleSurvivor { // this node does not need the seed, as after its removal
+	if hasPeers(&view) { // this node may not need the seed
 		a.Severity = status.Advice
 		a.Text += "; if a node is gone permanently, take it out of `join`, and otherwise " + advice
 	} else {
@@ -52,6 +46,37 @@ func SeedAlarms(view mesh.View, soleSurvivor bool, now time.Time) (out []status.
 		a.Try, a.TryOn = status.Try(status.AboutSeed), hostOf(silent[0].Seed)
 	}
 	return append(out, a)
+}
+
+// StatusSeedAlarms is SeedAlarms for status. Once a node is a member of a cluster that has formed, it
+// reports only the seeds that conflict with it, as with a wrong key. isComplete means that this node is
+// the whole cluster.
+func StatusSeedAlarms(view mesh.View, hasFormed, isComplete bool, now time.Time) []status.Alarm {
+	conflicting := slices.DeleteFunc(failedSeeds(&view, now), func(s mesh.SeedStatus) bool { return !s.Conflicts })
+	if !isComplete && (!hasFormed || !hasPeers(&view)) {
+		return SeedAlarms(view, now)
+	}
+	if len(conflicting) == 0 {
+		return nil
+	}
+	a := seedAlarm(conflicting)
+	if hasPeers(&view) { // otherwise this node's key may be the wrong one
+		a.Kind = status.OfSeed
+	}
+	return []status.Alarm{a}
+}
+
+// failedSeeds returns the seeds that this node cannot join. Seeds that once were members are reported as
+// members instead.
+func failedSeeds(view *mesh.View, now time.Time) []mesh.SeedStatus {
+	return slices.DeleteFunc(slices.Clone(view.Seeds), func(s mesh.SeedStatus) bool {
+		hasFailed := !s.OK && s.Err != "" && now.Sub(s.Since) > seedGracePeriod
+		return !hasFailed || isMemberAt(view, hostOf(s.Seed))
+	})
+}
+
+func hasPeers(view *mesh.View) bool {
+	return slices.ContainsFunc(view.Nodes, func(n mesh.Node) bool { return n.UUID != view.Self && n.Status == mesh.Alive })
 }
 
 // FirewallAdvice says which ports a cluster needs, as the end of a sentence.

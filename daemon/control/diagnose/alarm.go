@@ -254,7 +254,7 @@ func (c *alarmList) reported(in *Input) {
 			from[k] = append(from[k], x.Name)
 		}
 	}
-	for _, a := range out {
+	for _, a := range withOneSeedAlarm(out) {
 		who := phrase.Listed(from[key{a.Text, a.Try}])
 		if a.Try != "" && slices.Contains(localKinds, a.Kind) {
 			a.TryOn = who
