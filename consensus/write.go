@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/keepmesh/keepmesh/internal/backoff"
 	"github.com/keepmesh/keepmesh/mesh/link"
 )
 
@@ -140,7 +141,7 @@ func (n *Node) write(ctx context.Context, c Command) (Result, error) {
 	defer cancel()
 	raw, _ := json.Marshal(c) // encoding a Command cannot fail
 	var last error
-	for {
+	for pause := leaderPoll; ; pause = n.nextRetry(pause) {
 		a, err := n.attempt(ctx, &c, raw)
 		switch {
 		case err == nil && a.Outcome == full:
@@ -163,9 +164,21 @@ func (n *Node) write(ctx context.Context, c Command) (Result, error) {
 			return Result{}, n.noLeader(c, last)
 		case <-n.ctx.Done():
 			return Result{}, n.noLeader(c, errors.New("this node is shutting down"))
-		case <-time.After(leaderPoll):
+		case <-time.After(pause):
 		}
 	}
+}
+
+// maxForwardPause is the longest pause between two attempts to forward a command.
+const maxForwardPause = 250 * time.Millisecond
+
+// nextRetry returns the pause after the next failed attempt. It grows while a leader is known, because each
+// attempt then costs a TLS handshake, and a non-voter remembers a deposed leader for many seconds.
+func (n *Node) nextRetry(pause time.Duration) time.Duration {
+	if !n.Led() {
+		return leaderPoll
+	}
+	return backoff.Double(pause, maxForwardPause)
 }
 
 // bounded adds the default timeout to a context that has no deadline.
