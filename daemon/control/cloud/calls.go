@@ -115,7 +115,7 @@ func (s *Service) write(ctx context.Context, u *unit, a *mover.Move) error {
 	if slices.ContainsFunc(calls, func(c call) bool { return c.target == "" }) {
 		return &provider.Error{Kind: provider.Unreached, Words: "the provider's ID is unknown for " + cmp.Or(a.Member, "this node")}
 	}
-	for until := time.Now().Add(lateTime); a.Member != "" && !s.takes(ctx, a.Member); {
+	for until := time.Now().Add(lateTime); a.Member != "" && s.availabilityOf(ctx, a.Member) != available; {
 		if time.Now().After(until) || !clock.Wait(ctx, lateTime/10) {
 			return &provider.Error{Kind: provider.Unreached, Words: a.Member + " is unreachable"}
 		}
@@ -366,10 +366,24 @@ func (s *Service) report(ctx context.Context, node string) (there status.Node, e
 	return there, err
 }
 
-// takes reports whether a node can take over now, which it cannot if it is stopping or its vrrp
-// process has stalled. A slow one counts if its last snapshot is recent.
-func (s *Service) takes(ctx context.Context, node string) bool {
+// availability says whether another node can take over now.
+type availability int
+
+const (
+	available   availability = iota
+	unreachable              // it or its vrrp process does not reply, which may pass
+	stopping                 // its daemon is shutting down
+)
+
+// availabilityOf queries a node. A slow vrrp process counts if its last snapshot is recent.
+func (s *Service) availabilityOf(ctx context.Context, node string) availability {
 	there, err := s.report(ctx, node)
-	isStopping := slices.ContainsFunc(there.Instances, func(i ipc.InstanceStatus) bool { return i.RouterState() == ipc.Stopped })
-	return err == nil && !isStopping && (!there.VRRPSilent || there.Clock.Sub(there.AsOf) < lateTime/2)
+	isStalled := there.VRRPSilent && there.Clock.Sub(there.AsOf) >= lateTime/2
+	switch {
+	case err != nil || isStalled:
+		return unreachable
+	case slices.ContainsFunc(there.Instances, func(i ipc.InstanceStatus) bool { return i.RouterState() == ipc.Stopped }):
+		return stopping
+	}
+	return available
 }

@@ -47,6 +47,7 @@ type node struct {
 	dead    []string // dead members that gossip still shows as alive
 	hangs   bool     // calls to them block
 	silent  bool     // the members' vrrp processes are stalled
+	stops   bool     // the members' instances have stopped
 	other   *Service // serves the requests to members; nil: they succeed without effect
 
 	at     map[netip.Addr]provider.Target
@@ -116,6 +117,9 @@ func (n *node) Call(ctx context.Context, name, path string, order, answer any) e
 	dead, hangs, other := slices.Contains(n.dead, name), n.hangs, n.other
 	if report, ok := answer.(*status.Node); ok {
 		report.VRRPSilent, report.Clock = n.silent, time.Now()
+		if n.stops {
+			report.Instances = []ipc.InstanceStatus{{State: string(ipc.Stopped)}}
+		}
 	}
 	n.mu.Unlock()
 	if dead && hangs {

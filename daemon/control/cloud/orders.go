@@ -99,10 +99,17 @@ func (s *Service) heir(ctx context.Context, u *unit, late bool, except []string)
 		if held && (name == "" || !sure && !late) {
 			return "", !sure, fmt.Errorf("the provider cannot move %s to any other node; see keepmesh explain %s", u.name, u.parts[0].Instance.Instance)
 		}
-		if !held || s.takes(ctx, name) {
+		if !held {
 			return name, false, nil
 		}
-		silent = append(silent, name)
+		switch s.availabilityOf(ctx, name) {
+		case available:
+			return name, false, nil
+		case unreachable:
+			silent = append(silent, name)
+		case stopping:
+			except = append(slices.Clip(except), name)
+		}
 	}
 }
 

@@ -120,6 +120,24 @@ func testADeadMemberIsNoHeir(t *testing.T) {
 	}
 }
 
+// A member that stops still replies while it hands on its vote. It is not worth waiting for.
+func TestAStoppingMemberIsNoHeir(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		n, s := begin(t)
+		n.hold("MASTER", 0)
+		n.eventually(t, "the new holder has both", n.both("eni-1"))
+		n.change(func() { n.stops = true })
+		began := time.Now()
+		err := s.Give(t.Context(), []string{"in"}, "")
+		if err == nil || !strings.Contains(err.Error(), "to any other node") {
+			t.Errorf("with a stopping successor: %v", err)
+		}
+		if took := time.Since(began); took >= lateTime && !virtual.Real() {
+			t.Errorf("the move gave up after %s", took)
+		}
+	})
+}
+
 // An unreachable member does not get addresses by preemption or as a named target either. The same
 // applies to a member whose vrrp process is stalled.
 func TestNothingIsGivenToADeadMember(t *testing.T) {
