@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/settings"
 	"github.com/keepmesh/keepmesh/lab/testlog"
@@ -84,5 +85,52 @@ func TestStopStartsACrashedControlProcessFirst(t *testing.T) {
 	g.stop()
 	if <-lives == 1 {
 		t.Error("the vrrp process was stopped while no control process was running")
+	}
+}
+
+// The service stops together with the daemon, so clients must not wait for the vote.
+func TestStopGivesUpTheAddressesBeforeTheVote(t *testing.T) {
+	for name, c := range map[string]struct {
+		reply ipc.Message // of the control process to Stopping
+		want  string
+	}{
+		"the vote takes long":         {ipc.Message{StopDelayed: &ipc.StopDelayed{}}, "cloud, resign, vote, stop"},
+		"there is no vote to hand on": {ipc.Message{VoteHandedOn: &ipc.VoteHandedOn{}}, "cloud, resign, stop"},
+		"no other node is ready":      {ipc.Message{VoteHandedOn: &ipc.VoteHandedOn{IsLastHolder: true}}, "cloud, stop"},
+	} {
+		var g *Guardian
+		steps := make(chan string, 8)
+		g = talking(t, func(_ string, m *ipc.Message) []ipc.Message {
+			switch {
+			case m.Leave != nil:
+				steps <- "cloud"
+				return []ipc.Message{{Left: &ipc.Left{}}}
+			case m.Resign != nil && c.reply.StopDelayed != nil:
+				steps <- "resign"
+				time.AfterFunc(50*time.Millisecond, func() {
+					steps <- "vote"
+					g.messages <- fromChild{child: g.control, msg: &ipc.Message{VoteHandedOn: &ipc.VoteHandedOn{}}}
+				})
+			case m.Resign != nil:
+				steps <- "resign"
+			case m.Stop != nil:
+				steps <- "stop"
+				g.messages <- fromChild{child: g.vrrp}
+			}
+			return nil
+		})
+		told := make(chan struct{})
+		close(told)
+		g.told, g.version.ChildWait = told, time.Hour
+		g.version.Control.Mesh = &config.Mesh{}
+		g.messages <- fromChild{child: g.control, msg: &c.reply}
+		g.stop()
+		var got []string
+		for len(steps) > 0 {
+			got = append(got, <-steps)
+		}
+		if strings.Join(got, ", ") != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
 	}
 }
