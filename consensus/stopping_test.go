@@ -160,6 +160,11 @@ func TestWhenAStoppingVoterMayGo(t *testing.T) {
 			t.Errorf("%s with the lease voters %s: stage %d, want %d", c.scene, c.leaseVoters, got, c.want)
 		}
 	}
+	p := scene(3, "~a! b c d")
+	p.peers[0].Role = Observer
+	if got := p.handover("uuid-a"); got != HandoverNone {
+		t.Errorf("an observer is in stage %d, although it has no vote", got)
+	}
 	if got := scene(3, "w! a! b ~c ~d").handover("uuid-w"); got != HandoverNone {
 		t.Errorf("a witness waits in stage %d, although it keeps its vote", got)
 	}
@@ -201,6 +206,7 @@ func TestOnlyReplacedNodesExpire(t *testing.T) {
 		{"the machines are permanent", "~aX b c d", "", 0, nil},
 		{"the cluster is below its size", "~aX b c d", "", 4, nil},
 		{"another node is down", "~aX b c dx", "", 3, nil},
+		{"another node's disk fails", "~aX b c d", "", 3, func(p *planInput) { failing(&p.peers[3]) }},
 		{"an observer replaces no node", "~aX b c ~d", "", 3, func(p *planInput) { p.peers[3].Role = Observer }},
 		{"it has a vote", "wX b c d e", "", 3, func(p *planInput) { p.leaseVoters = nil }},
 		{"it grants leases", "~aX b c d", "", 3, func(p *planInput) { p.leaseVoters = append(p.leaseVoters, "uuid-a") }},
