@@ -25,7 +25,7 @@ type resignOrder struct {
 	// To is the new holder, so that a late order can be rejected once that node has stopped
 	// waiting. Releases before capability 3 do not know this field.
 	To string `json:"to,omitempty"`
-	// NamesAtTarget are the names that To has for the instances. Earlier releases send none.
+	// NamesAtTarget are the names that To has for the instances. Releases before capability 9 send none.
 	NamesAtTarget []string `json:"names_at_target,omitempty"`
 }
 
