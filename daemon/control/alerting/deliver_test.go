@@ -13,6 +13,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/alarms"
 	"github.com/keepmesh/keepmesh/daemon/core/incident"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 // useMail replaces a node's program by mail to ops and pager. Recipients in c.broken are rejected.
@@ -78,28 +79,24 @@ func TestNewMailDoesNotOvertakeADeferredOne(t *testing.T) {
 	}
 }
 
+// The reporter's own attempt fails, and the relay is slow for the other node.
 func TestSlowRelayGetsOneCopy(t *testing.T) {
 	const delay = 3 * time.Minute
-	for _, sender := range pair { // one of them is the reporter
-		simulate(t, pair, func(c *cluster) {
-			for _, n := range c.nodes {
-				n.Apply(Config{Dirs: []string{c.dirs[n.name]}})
-			}
-			c.useMail(sender, delay)
-			time.Sleep(time.Minute)
-			c.raise("node")
-			c.expect()
-			var n status.Node
-			for _, node := range c.nodes {
-				node.report(&n)
-			}
-			if len(n.Alarms) > 0 {
-				t.Errorf("status shows %v", n.Alarms)
-			}
-			time.Sleep(3 * delay)
-			c.expect("firing to ops", "firing to pager")
-		})
-	}
+	simulate(t, pair, func(c *cluster) {
+		for name, n := range c.nodes {
+			n.mu.Lock()
+			isReporter := n.isReporter
+			n.mu.Unlock()
+			c.useMail(name, phrase.Either(isReporter, 0, delay))
+		}
+		c.with(func() { c.broken = []string{"ops", "pager"} })
+		time.Sleep(time.Minute)
+		c.raise("node")
+		c.expect()
+		c.with(func() { c.broken = nil })
+		time.Sleep(3 * delay)
+		c.expect("firing to ops", "firing to pager")
+	})
 }
 
 func TestDroppedMessageIsShownButNotAwaited(t *testing.T) {
