@@ -136,7 +136,8 @@ func (m *Machine) given(now time.Duration, e *provider.Error) {
 		g.doubt = nil
 	case e.IsServerError && !e.Transient() && (!e.Partly || g.tries+1 < maxPartialTries):
 		g.tries++
-		g.doubt, g.repeats, g.partly = e, true, true // it may have been carried out
+		g.doubt, g.repeats = e, true
+		g.partly = true // it may have been carried out
 		g.retry = now + pause(e, g.tries)
 	case e.Kind == provider.Uncertain && !e.Partly:
 		g.doubt = e
