@@ -111,7 +111,7 @@ func TestAWSMovesTheAddressOfAPair(t *testing.T) {
 }
 
 // With three nodes, the test covers a node failure while the API is rate-limited, and a slow
-// planned move.
+// planned move that first gets a server error.
 func TestHetznerMovesTheAddress(t *testing.T) {
 	t.Parallel()
 	c, h := newHetznerFleet(t, fleetOptions{advert: fast})
@@ -123,6 +123,7 @@ func TestHetznerMovesTheAddress(t *testing.T) {
 	c.powerOff(c.node(1))
 	c.served("n2")
 	h.Slow(2 * time.Second)
+	h.Break(cloud.Fault{Call: "POST assign", Times: 1, Status: 502, Code: "bad_gateway", Message: "bad gateway"})
 	if code, text := c.cli(c.node(2), "failover", fleetName, "--to", "n3"); code != 0 {
 		t.Errorf("a failover exits with %d: %s", code, text)
 	}
