@@ -162,6 +162,7 @@ soak: ## search for two holders and for gaps in simulated clusters, for SOAK (de
 	KEEPMESH_SOAK=1 $(GO) test -count=1 -run TestFailoversUnderLoss -v ./daemon/sim
 	KEEPMESH_SOAK=$(or $(SOAK),1h) $(GO) test -count=1 -timeout 0 -parallel 3 -run TestMixedSpeedsAndAnOlderRelease -v ./daemon/e2e
 	KEEPMESH_SOAK=1 $(GO) test -count=1 -run TestSearch -v ./daemon/core/spread
+	$(GO) test -count=1 -timeout 0 -run TestMembershipSearch ./daemon/control -seeds 240
 	KEEPMESH_SOAK=$(or $(SOAK),1h) $(GO) test -count=1 -timeout 0 -run 'TestClusterUnderRandomFaults|TestScriptsOfTwoNodesAreNeverBothMaster' -v ./daemon/e2e
 	KEEPMESH_SOAK=$(or $(SOAK),1h) $(GO) test -count=1 -timeout 0 -run 'TestPoolWithNopreempt|TestPoolInTrouble|TestSurvivorsOfAPoolAreNotAlone|TestReportedHolderMatchesARP|TestAdvisedCommandsHelp' -v ./daemon/e2e
 	KEEPMESH_SOAK=$(or $(SOAK),1h) $(GO) test -count=1 -timeout 0 -run TestOverlappingOperations -v ./daemon/e2e
