@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/netip"
 	"os"
 	"os/signal"
 	"syscall"
@@ -33,6 +34,7 @@ type takeover struct {
 	inspect func(file, nodeID string, keepalived config.Release) []config.Problem // checks the configuration
 	pushed  func() (pushedVersion, error)
 	after   func(pid string) error // makes keepmesh wait for a process to exit; "" cancels that
+	hasIP   func(netip.Addr) bool  // reports whether an interface of the host has the address
 	observe func(pid string, c *config.Config) (health, error)
 	// ifKilled has systemctl run with the given arguments if this process dies before it calls cancel.
 	ifKilled func(args ...string) (cancel func(), err error)
@@ -69,9 +71,9 @@ func takeoverCommand() *cobra.Command {
 			signal.Ignore(syscall.SIGHUP, syscall.SIGINT, syscall.SIGTERM, syscall.SIGQUIT, syscall.SIGPIPE)
 			switch {
 			case uninstall:
-				return t.uninstall()
+				return errors.Join(t.uninstall(), t.unregisterPolicy())
 			case upgrade:
-				return t.upgrade()
+				return errors.Join(t.upgrade(), t.registerPolicy())
 			case back:
 				return t.back()
 			}
@@ -81,7 +83,7 @@ func takeoverCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&back, "back", false, "switch from keepmesh to keepalived")
 	cmd.Flags().BoolVar(&anyway, "anyway", false, "switch even if the behavior would change, or a check fails afterwards")
 	cmd.Flags().BoolVar(&uninstall, "uninstall", false, "switch back before the package is removed")
-	cmd.Flags().BoolVar(&upgrade, "upgrade", false, "update the files of an earlier switch, without a restart")
+	cmd.Flags().BoolVar(&upgrade, "upgrade", false, "update the files of an earlier switch and the policy-rc.d, without moving an address")
 	cmd.Flags().Lookup("uninstall").Hidden = true // both are for the packages' scripts
 	cmd.Flags().Lookup("upgrade").Hidden = true
 	runDirFlag(cmd)
@@ -96,6 +98,7 @@ func newTakeover(cmd *cobra.Command) (takeover, error) {
 	}
 	return takeover{
 		out: cmd.OutOrStdout(), binary: binary, command: runProgram, after: node.StartAfter, observe: observeDaemon, ifKilled: systemctlIfKilled,
+		hasIP:  hostHasIP,
 		pushed: func() (pushedVersion, error) { return activeVersion(cmd.Context(), daemon(cmd)) },
 		inspect: func(file, nodeID string, keepalived config.Release) []config.Problem {
 			opt := machine(nodeID)
@@ -169,23 +172,6 @@ func (t takeover) startAdvice() string {
 		return "it is still masked"
 	}
 	return "start it with: systemctl start keepalived"
-}
-
-// upgrade rewrites the files after the package's upgrade, and moves those of 99a53bb9.
-// It never stops a daemon.
-func (t takeover) upgrade() error {
-	h, err := t.readHost()
-	if err != nil {
-		return err
-	}
-	isStopped := h.unit == "" && (t.exists(commandsFile) || t.exists(previousCommandsFile))
-	if !isStopped && !t.isInPlace(h) {
-		return nil
-	}
-	if err := t.writeAndReload(t.filesForKeepmesh(h)); err != nil {
-		return err
-	}
-	return t.registerPolicy()
 }
 
 func writeNotes(w io.Writer, notes []string) {

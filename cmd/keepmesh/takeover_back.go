@@ -25,7 +25,7 @@ func (t takeover) back() error {
 	switch {
 	case h.unit != "" && !h.isKeepmesh && t.isSwitched():
 		fmt.Fprintln(t.out, "keepalived is already running; removing the remaining files of keepmesh takeover")
-		return errors.Join(t.writeAndReload(t.filesForKeepalived()), t.unregisterPolicy())
+		return errors.Join(t.writeAndReload(t.filesForKeepalived()), t.releasePolicy())
 	case h.unit != "" && !h.isKeepmesh:
 		return errors.New("keepalived is already running")
 	case h.unit == "" && !t.isSwitched():
@@ -60,7 +60,7 @@ func (t takeover) back() error {
 		return err
 	}
 	fmt.Fprintln(t.out, result)
-	return t.unregisterPolicy()
+	return t.releasePolicy()
 }
 
 func (t takeover) checkKeepalivedInstalled(service keepalivedService) error {
@@ -121,7 +121,7 @@ func (t takeover) uninstall() error {
 		return nil
 	}
 	if !t.exists("/run/systemd/system") { // in an image, no unit runs
-		return errors.Join(t.write(t.filesForKeepalived()), t.unregisterPolicy())
+		return t.write(t.filesForKeepalived())
 	}
 	h, err := t.readHost()
 	if err == nil && h.unit != "" && !h.isKeepmesh {
@@ -146,7 +146,7 @@ func (t takeover) uninstall() error {
 		fmt.Fprintf(t.out, "warning: this host no longer serves its addresses, because keepalived cannot take over (%v)\n", err)
 		files.remove(bootLink)
 	}
-	if err := errors.Join(t.stopAndWrite(files), t.unregisterPolicy()); err != nil {
+	if err := t.stopAndWrite(files); err != nil {
 		return err
 	}
 	if err != nil && wasEnabled && !t.isMasked(keepmeshUnit) {

@@ -13,12 +13,15 @@ import (
 	"github.com/keepmesh/keepmesh/internal/atomicfile"
 )
 
-// The directories of unit files, by falling precedence. `systemctl revert` and configuration management
-// clear only the first two, and a mask in them hides the files of takeover.
+// The directories of unit files, by falling precedence.
 const (
 	operatorUnits = "/etc/systemd/system/"
+	// takeoverUnits is mounted whenever systemd reads its units. `systemctl revert` and configuration
+	// management leave it alone.
+	takeoverUnits = "/etc/systemd/system.attached/"
 	runtimeUnits  = "/run/systemd/system/"
-	takeoverUnits = "/usr/local/lib/systemd/system/"
+	// localUnits may be mounted too late for systemd.
+	localUnits = "/usr/local/lib/systemd/system/"
 )
 
 var vendorUnits = []string{"/lib/systemd/system/" + keepalivedUnit, "/usr/lib/systemd/system/" + keepalivedUnit}
@@ -57,8 +60,20 @@ const (
 	disabledSuffix = ".disabled"
 )
 
+// The files that 9a6f338b wrote. 99a53bb9 had the same alias.
+const (
+	localUnitCopy     = localUnits + keepalivedUnit
+	localDefaultsFile = localUnitCopy + ".d/00-keepmesh.conf"
+	localCommandsFile = localUnitCopy + ".d/zz-keepmesh.conf"
+	localAliasLink    = localUnits + keepmeshUnit
+)
+
 // generatedFiles begin with generatedHeader. They are listed in the order of their removal.
-var generatedFiles = []string{previousCommandsFile, commandsFile, previousDefaultsFile, defaultsFile, operatorUnit, unitCopy}
+var generatedFiles = []string{
+	previousCommandsFile, localCommandsFile, commandsFile,
+	previousDefaultsFile, localDefaultsFile, defaultsFile,
+	operatorUnit, localUnitCopy, unitCopy,
+}
 
 // fallbackUnit is the main file on a host that no longer has keepalived's package.
 const fallbackUnit = `[Unit]
@@ -124,17 +139,19 @@ func (t takeover) current(files hostFiles) (state hostFiles) {
 
 // write creates, replaces and deletes files. It stops at the first error.
 func (t takeover) write(files hostFiles) error {
-	if err := t.labelUnitDirectory(files); err != nil {
-		return err
-	}
 	for _, change := range files {
+		if change.path == unitCopy && change.file != (hostFile{}) {
+			if err := t.labelUnitDirectory(); err != nil {
+				return err
+			}
+		}
 		if t.read(change.path) == change.file {
 			continue
 		}
 		if err := change.file.writeTo(t.root + change.path); err != nil {
 			return err
 		}
-		if dir := filepath.Dir(change.path); filepath.Base(dir) == keepalivedUnit+".d" {
+		if dir := filepath.Dir(change.path); filepath.Base(dir) == keepalivedUnit+".d" || change.path == unitCopy {
 			_ = unix.Rmdir(t.root + dir) // succeeds only if it is empty
 		}
 	}
@@ -166,6 +183,7 @@ func (t takeover) filesForKeepmesh(h hostState) (files hostFiles) {
 	if t.hasOperatorUnit() {
 		main, text = operatorUnit, t.vendorText()
 	}
+	files = t.selinuxRules(true)
 	files.set(unitCopy, hostFile{text: generatedHeader + strings.TrimPrefix(text, generatedHeader), mode: 0o644})
 	if options := service.main.optionsFile(); options != "" {
 		if text, err := os.ReadFile(t.root + options); err == nil {
@@ -191,20 +209,24 @@ func (t takeover) filesForKeepmesh(h hostState) (files hostFiles) {
 	if !t.hasOperatorUnit() {
 		t.removeGenerated(&files, operatorUnit)
 	}
-	return append(files, t.withoutTemporaryUnits()...)
+	files = append(files, t.withoutTemporaryUnits()...)
+	t.removeAliases(&files, localAliasLink)
+	t.removeGenerated(&files, localCommandsFile, localDefaultsFile, localUnitCopy)
+	return files
 }
 
 // hasOperatorUnit reports whether the operator has replaced the main file of keepalived.service. 99a53bb9
 // kept its copy at the same path, and `systemctl edit --full` copies the header of the present one there.
 func (t takeover) hasOperatorUnit() bool {
 	text, _ := os.ReadFile(t.root + operatorUnit) // a mask has no text
-	isEdited := t.exists(unitCopy) && string(text) != t.read(unitCopy).text
+	copied := cmp.Or(t.read(unitCopy).text, t.read(localUnitCopy).text)
+	isEdited := copied != "" && string(text) != copied
 	return len(text) > 0 && (isEdited || !t.isGenerated(operatorUnit))
 }
 
 // vendorText returns the main file that applies without the operator's.
 func (t takeover) vendorText() string {
-	for _, name := range append([]string{unitCopy}, vendorUnits...) {
+	for _, name := range append([]string{unitCopy, localUnitCopy}, vendorUnits...) {
 		if text := t.read(name).text; text != "" {
 			return text
 		}
@@ -224,6 +246,14 @@ func (t takeover) removeGenerated(files *hostFiles, names ...string) {
 	}
 }
 
+func (t takeover) removeAliases(files *hostFiles, names ...string) {
+	for _, name := range names {
+		if t.isAlias(name) {
+			files.remove(name)
+		}
+	}
+}
+
 // filesForKeepalived returns the changes that give keepalived.service back to keepalived.
 func (t takeover) filesForKeepalived() (files hostFiles) {
 	var link hostFile
@@ -237,9 +267,7 @@ func (t takeover) filesForKeepalived() (files hostFiles) {
 	files.set(bootLink, link)
 	files.remove(spareBootLink)
 	files.remove(keepmeshBootLink)
-	if t.isAlias(aliasLink) {
-		files.remove(aliasLink)
-	}
+	t.removeAliases(&files, localAliasLink, aliasLink)
 	for _, move := range [][2]string{{manualDropIn, manualDropIn + disabledSuffix}, {manualUnit + disabledSuffix, manualUnit}} {
 		if from, to := move[0], move[1]; t.exists(from) {
 			files.set(to, t.read(from))
@@ -252,5 +280,5 @@ func (t takeover) filesForKeepalived() (files hostFiles) {
 		}
 	}
 	files.remove(optionsCopy)
-	return append(files, t.withoutTemporaryUnits()...)
+	return slices.Concat(files, t.withoutTemporaryUnits(), t.selinuxRules(false))
 }

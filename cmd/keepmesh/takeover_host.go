@@ -143,7 +143,7 @@ func (t takeover) readService() (service keepalivedService, err error) {
 	}
 	service.mainText = fallbackUnit
 	// A masked unit has no text. One that wraps an init script is generated, and has no [Install] section.
-	for _, name := range slices.Concat([]string{fragment, unitCopy}, vendorUnits) {
+	for _, name := range slices.Concat([]string{fragment, unitCopy, localUnitCopy}, vendorUnits) {
 		text, _ := os.ReadFile(t.root + name)
 		if len(text) == 0 {
 			continue
@@ -182,12 +182,19 @@ func (t takeover) overrides(unit string) (settings unitSettings, err error) {
 
 // hasDropIn reports whether keepalived.service is set up to run keepmesh.
 func (t takeover) hasDropIn() bool {
-	return slices.ContainsFunc([]string{commandsFile, previousCommandsFile, manualDropIn}, t.exists)
+	return t.hasCommandsFile() || t.exists(manualDropIn)
+}
+
+// hasCommandsFile reports whether the takeover of any release has written its drop-in.
+func (t takeover) hasCommandsFile() bool {
+	return slices.ContainsFunc([]string{commandsFile, localCommandsFile, previousCommandsFile}, t.exists)
 }
 
 // isSwitched reports whether any part of a switch is in place.
 func (t takeover) isSwitched() bool {
-	return t.hasDropIn() || t.isAlias(aliasLink) || slices.ContainsFunc(generatedFiles, t.isGenerated) || t.exists(policyScriptFile)
+	hasAlias := t.isAlias(aliasLink) || t.isAlias(localAliasLink)
+	hasUnownedPolicy := t.hasPolicyScript() && !t.exists(debFileList)
+	return t.hasDropIn() || hasAlias || slices.ContainsFunc(generatedFiles, t.isGenerated) || hasUnownedPolicy
 }
 
 // maskOf returns the link that masks a unit, or "".

@@ -65,9 +65,9 @@ func (t takeover) unloadKeepalived() (bool, error) {
 }
 
 // cancelUnload removes the copies of unloadKeepalived, unless they hide an alias that a killed takeover
-// has left. That alias may appear only after a stop.
+// of 9a6f338b has left. That alias may appear only after a stop.
 func (t takeover) cancelUnload() error {
-	if t.isAlias(aliasLink) {
+	if t.isAlias(localAliasLink) {
 		return nil
 	}
 	return t.writeAndReload(t.withoutTemporaryUnits())

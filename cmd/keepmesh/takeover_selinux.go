@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"slices"
+	"path/filepath"
 	"strings"
 )
 
@@ -19,11 +19,31 @@ func writeSELinuxNote(w io.Writer, enforce string) {
 	}
 }
 
+// selinuxRule labels takeover's directory like the vendor's, also when the whole disk is relabelled.
+// `semanage fcontext --add --equal` writes the same line, but many hosts lack that program.
+var selinuxRule = filepath.Clean(takeoverUnits) + " /usr/lib/systemd/system\n"
+
+// selinuxRules returns the changes that add selinuxRule to each installed policy, or remove it.
+func (t takeover) selinuxRules(isWanted bool) (files hostFiles) {
+	dirs, _ := filepath.Glob(t.root + "/etc/selinux/*/contexts/files") // the pattern is valid
+	for _, dir := range dirs {
+		name := strings.TrimPrefix(dir, t.root) + "/file_contexts.subs"
+		rules := t.read(name)
+		switch hasRule := strings.Contains(rules.text, selinuxRule); {
+		case hasRule == isWanted || rules.link != "":
+		case isWanted:
+			files.set(name, hostFile{text: selinuxRule + rules.text, mode: 0o644})
+		default:
+			files.set(name, hostFile{text: strings.Replace(rules.text, selinuxRule, "", 1), mode: rules.mode})
+		}
+	}
+	return files
+}
+
 // labelUnitDirectory gives the directory of takeover's units its SELinux label before any unit is written
 // there. New files inherit that label. With the parent's, nobody may start, stop or query the unit.
-func (t takeover) labelUnitDirectory(files hostFiles) error {
-	addsUnit := slices.ContainsFunc(files, func(c fileChange) bool { return c.path == unitCopy && c.file != hostFile{} })
-	if !addsUnit || !t.exists(selinuxEnforceFile) {
+func (t takeover) labelUnitDirectory() error {
+	if !t.exists(selinuxEnforceFile) {
 		return nil
 	}
 	if err := os.MkdirAll(t.root+takeoverUnits, 0o755); err != nil {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io/fs"
 	"maps"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -87,7 +88,7 @@ func (h *host) handle(program string, args ...string) (string, error) {
 	case args[0] == "show" && strings.Contains(args[1], "StatusText") && !h.unready:
 		return "StatusText=" + node.Waits + "42", nil
 	}
-	isAboutTheUnit := slices.Contains(args, keepalivedUnit) || h.exists(aliasLink) && slices.Contains(args, keepmeshUnit)
+	isAboutTheUnit := slices.Contains(args, keepalivedUnit) || (h.exists(aliasLink) || h.exists(localAliasLink)) && slices.Contains(args, keepmeshUnit)
 	switch {
 	case args[0] == "is-active" && (!isAboutTheUnit || h.running == ""):
 		return "", errors.New("exit status 3")
@@ -111,7 +112,7 @@ func (h *host) handle(program string, args ...string) (string, error) {
 }
 
 func (h *host) property(name string) string {
-	fragments := []string{operatorUnit, unitCopy, vendorUnit, ""}
+	fragments := []string{operatorUnit, unitCopy, localUnitCopy, vendorUnit, ""}
 	return map[string]string{
 		"Id": keepalivedUnit, "MainPID": "42", "ActiveState": phrase.Either(h.running == "", "inactive", "active"),
 		"FragmentPath": fragments[slices.IndexFunc(fragments, h.exists)], "DropInPaths": overrideFile,
@@ -201,8 +202,22 @@ func (h *host) switchAsPrevious() {
 	h.put(previousDefaultsFile, hostFile{text: generatedHeader, mode: 0o644})
 	h.put(previousCommandsFile, hostFile{text: generatedHeader, mode: 0o644})
 	h.put(policyLink, hostFile{text: policyScript, mode: 0o755})
-	for _, name := range []string{aliasLink, bootLink, keepmeshBootLink} {
+	for _, name := range []string{localAliasLink, bootLink, keepmeshBootLink} {
 		h.put(name, hostFile{link: operatorUnit})
+	}
+	h.start("keepmesh")
+}
+
+// switchInUsrLocal makes the host look as 9a6f338b left it.
+func (h *host) switchInUsrLocal() {
+	h.put(localUnitCopy, hostFile{text: generatedHeader + vendorText, mode: 0o644})
+	h.put(localDefaultsFile, hostFile{text: generatedHeader, mode: 0o644})
+	h.put(localCommandsFile, hostFile{text: generatedHeader, mode: 0o644})
+	h.put(localPolicyScriptFile, hostFile{text: policyScript, mode: 0o755})
+	h.put(policyAlternative, hostFile{link: localPolicyScriptFile})
+	h.put(policyLink, hostFile{link: policyAlternative})
+	for _, name := range []string{localAliasLink, bootLink, spareBootLink} {
+		h.put(name, hostFile{link: localUnitCopy})
 	}
 	h.start("keepmesh")
 }
@@ -224,6 +239,7 @@ func TestTakeoverRepairsEveryPartialState(t *testing.T) {
 		"forward":    {func(*host) {}, forth},
 		"back":       {func(h *host) { _ = h.forward() }, (*host).filesForKeepalived},
 		"conversion": {(*host).switchAsPrevious, forth},
+		"move":       {(*host).switchInUsrLocal, forth},
 	} {
 		for done, total := 0, 0; done <= total; done++ {
 			for _, goesBack := range []bool{false, true} {
@@ -246,20 +262,71 @@ func TestTakeoverRepairsEveryPartialState(t *testing.T) {
 }
 
 func TestUpgradeConvertsAnEarlierSwitchWithoutAStop(t *testing.T) {
-	h := newHost(t, "")
-	h.expect(t, h.upgrade(), "", "keepalived", 0)
-	h.switchAsPrevious()
-	h.expect(t, h.upgrade(), "", "keepmesh", 0)
-	for _, name := range []string{operatorUnit, previousDefaultsFile, previousCommandsFile, keepmeshBootLink} {
-		if h.exists(name) {
-			t.Errorf("%s is still there", name)
+	clean := newHost(t, "")
+	clean.expect(t, clean.forward(), "", "keepmesh", 1)
+	for name := range clean.files() {
+		if strings.HasPrefix(name, "/usr/local/") {
+			t.Errorf("%s may be mounted too late, or read-only", name)
+		}
+	}
+	for _, switchEarlier := range []func(*host){(*host).switchAsPrevious, (*host).switchInUsrLocal} {
+		h := newHost(t, "")
+		h.expect(t, h.upgrade(), "", "keepalived", 0)
+		switchEarlier(h)
+		h.expect(t, errors.Join(h.upgrade(), h.registerPolicy()), "", "keepmesh", 0)
+		h.expectFiles(t, clean.files())
+	}
+}
+
+func TestUpgradeRestartsKeepalivedOnlyIfNoServedAddressMoves(t *testing.T) {
+	const text = "vrrp_instance VI {\n interface eth0\n virtual_router_id 1\n virtual_ipaddress {\n 192.0.2.1\n }\n}\n"
+	newer := config.Bundle{Name: "k.conf", Files: []config.BundleFile{{Path: "k.conf", Text: strings.Replace(text, ".1", ".1\n 192.0.2.2", 1)}}}
+	for name, c := range map[string]struct {
+		isHolder bool
+		pushed   pushedVersion
+		want     string
+	}{
+		"backup":                  {false, pushedVersion{}, "keepmesh"},
+		"holder":                  {true, pushedVersion{}, "keepalived"},
+		"holder with an old file": {true, pushedVersion{number: 2, text: newer}, "keepmesh"},
+	} {
+		h := newHost(t, "")
+		h.put(config.DefaultFile, hostFile{text: text, mode: 0o644})
+		h.switchInUsrLocal()
+		h.start("keepalived") // as after a reboot with a separate /usr/local
+		h.hasIP = func(netip.Addr) bool { return c.isHolder }
+		h.pushed = func() (pushedVersion, error) { return c.pushed, nil }
+		if err := h.upgrade(); err != nil || h.running != c.want {
+			t.Errorf("%s: %s runs (%v), want %s", name, h.running, err, c.want)
+		}
+		if !h.exists(commandsFile) || h.exists(localCommandsFile) {
+			t.Errorf("%s: the drop-in was not moved", name)
 		}
 	}
 }
 
+func TestTakeoverRefusesASystemdThatWouldIgnoreItsFiles(t *testing.T) {
+	h := newHost(t, "")
+	h.command = func(program string, args ...string) (string, error) {
+		if slices.Contains(args, "--property=Version") {
+			return "239 (239-82.el8)", nil
+		}
+		return h.handle(program, args...)
+	}
+	h.expect(t, h.forward(), "systemd 239", "keepalived", 0)
+	h.switchInUsrLocal()
+	original := h.files()
+	if err := h.upgrade(); err == nil {
+		t.Error("the upgrade reports no error")
+	}
+	h.expectFiles(t, original)
+}
+
 func TestTakeoverLabelsItsDirectoryBeforeItWritesAUnit(t *testing.T) {
 	h := newHost(t, "")
+	const rules = "/etc/selinux/targeted/contexts/files/file_contexts.subs"
 	h.put(selinuxEnforceFile, hostFile{text: "1", mode: 0o644})
+	h.put(rules, hostFile{text: "/srv/www /var/www\n", mode: 0o644})
 	original := h.files()
 	relabel := errors.New("executable file not found")
 	h.command = func(program string, args ...string) (string, error) {
@@ -269,12 +336,17 @@ func TestTakeoverLabelsItsDirectoryBeforeItWritesAUnit(t *testing.T) {
 		if h.exists(unitCopy) {
 			t.Error("the unit was written before its directory had a label")
 		}
+		if !strings.Contains(h.read(rules).text, selinuxRule) {
+			t.Error("the policy has no rule for the directory")
+		}
 		return "", relabel
 	}
 	h.expect(t, h.forward(), "install policycoreutils", "keepalived", 1)
 	h.expectFiles(t, original)
 	relabel = nil
 	h.expect(t, h.forward(), "", "keepmesh", 2)
+	h.expect(t, h.back(), "", "keepalived", 3)
+	h.expectFiles(t, original)
 }
 
 func TestTakeoverKeepsTheOperatorsUnitAndPolicy(t *testing.T) {

@@ -80,7 +80,7 @@ func (s unitSetting) isTrue() bool {
 
 // isOperators reports whether the setting is in one of the operator's own files.
 func (s unitSetting) isOperators() bool {
-	return strings.HasPrefix(s.file, "/etc/") || strings.HasPrefix(s.file, "/run/")
+	return s.file != unitCopy && (strings.HasPrefix(s.file, "/etc/") || strings.HasPrefix(s.file, "/run/"))
 }
 
 // inheritedRealtimeBan returns RestrictRealtime= if the unit has it from its vendor, as on openSUSE.
@@ -154,6 +154,8 @@ func defaultsDropIn(main unitSettings, configFile string) string {
 	for _, dir := range []string{operatorUnits, runtimeUnits} {
 		text.WriteString("AssertPathIsSymbolicLink=!" + dir + keepmeshUnit + "\n")
 	}
+	text.WriteString("# This directory takes precedence over `systemctl mask --runtime`.\n")
+	text.WriteString("AssertPathIsSymbolicLink=!" + runtimeUnits + keepalivedUnit + "\n")
 	text.WriteString("# A member of a cluster needs no keepalived.conf.\nConditionFileNotEmpty=\n")
 	fmt.Fprintf(&text, "ConditionFileNotEmpty=|%s\nConditionPathExists=|%s\n", strings.ReplaceAll(configFile, "%", "%%"), config.DefaultMeshFile)
 	for _, s := range main { // the empty assignment has reset conditions of every kind

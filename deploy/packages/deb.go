@@ -83,6 +83,8 @@ func (r release) deb(arch string, list []file) (string, []byte, error) {
 		MTime: r.at, DisableGlobbing: true,
 		Overridables: nfpm.Overridables{
 			Contents: contents,
+			// postinstall.sh runs after keepalived's package has changed.
+			Deb: nfpm.Deb{Triggers: nfpm.DebTriggers{InterestNoAwait: []string{"/usr/sbin/keepalived"}}},
 			Scripts: nfpm.Scripts{
 				PreInstall:  filepath.Join(r.root, scripts, "preinstall.sh"),
 				PostInstall: filepath.Join(r.root, scripts, "postinstall.sh"),

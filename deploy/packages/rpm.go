@@ -68,16 +68,17 @@ func (r release) rpm(arch string, list []file) (string, []byte, error) {
 	return fmt.Sprintf("keepmesh-%s-1.%s.rpm", r.version, machine), out.Bytes(), err
 }
 
-// addTriggers adds the scripts that run before and after the removal of keepalived's package.
+// addTriggers adds the scripts that run before and after the installation and the removal of keepalived's package.
 // rpmpack has no triggers, so this sets the tags of rpmtag.h.
 func (r release) addTriggers(pkg *rpmpack.RPM) error {
 	const (
 		tagScripts, tagName, tagVersion = 1065, 1066, 1067
 		tagFlags, tagIndex, tagProgram  = 1068, 1069, 1092
+		sensePrein, senseIn             = 1 << 25, 1 << 16
 		senseUn, sensePostun            = 1 << 17, 1 << 18
 	)
 	var texts []string
-	for _, name := range []string{"triggerun.sh", "triggerpostun.sh"} {
+	for _, name := range []string{"triggerprein.sh", "triggerin.sh", "triggerun.sh", "triggerpostun.sh"} {
 		text, err := os.ReadFile(filepath.Join(r.root, scripts, name))
 		if err != nil {
 			return err
@@ -85,11 +86,11 @@ func (r release) addTriggers(pkg *rpmpack.RPM) error {
 		texts = append(texts, string(text))
 	}
 	pkg.AddCustomTag(tagScripts, rpmpack.EntryStringSlice(texts))
-	pkg.AddCustomTag(tagProgram, rpmpack.EntryStringSlice([]string{"/bin/sh", "/bin/sh"}))
-	pkg.AddCustomTag(tagName, rpmpack.EntryStringSlice([]string{"keepalived", "keepalived"}))
-	pkg.AddCustomTag(tagVersion, rpmpack.EntryStringSlice([]string{"", ""}))
-	pkg.AddCustomTag(tagFlags, rpmpack.EntryUint32([]uint32{senseUn, sensePostun}))
-	pkg.AddCustomTag(tagIndex, rpmpack.EntryUint32([]uint32{0, 1}))
+	pkg.AddCustomTag(tagProgram, rpmpack.EntryStringSlice(slices.Repeat([]string{"/bin/sh"}, len(texts))))
+	pkg.AddCustomTag(tagName, rpmpack.EntryStringSlice(slices.Repeat([]string{"keepalived"}, len(texts))))
+	pkg.AddCustomTag(tagVersion, rpmpack.EntryStringSlice(make([]string, len(texts))))
+	pkg.AddCustomTag(tagFlags, rpmpack.EntryUint32([]uint32{sensePrein, senseIn, senseUn, sensePostun}))
+	pkg.AddCustomTag(tagIndex, rpmpack.EntryUint32([]uint32{0, 1, 2, 3}))
 	return nil
 }
 

@@ -180,7 +180,8 @@ func keepalivedRPM(t *testing.T) string {
 		t.Fatal(err)
 	}
 	pkg.AddFile(rpmpack.RPMFile{Name: lbConf, Body: []byte("# sample\n"), Mode: 0o644, Owner: "root", Group: "root", Type: rpmpack.ConfigFile | rpmpack.NoReplaceFile})
-	pkg.AddPreun("systemctl --no-reload disable keepalived.service || :") // as %systemd_preun does
+	pkg.AddPostin("[ $1 != 1 ] || systemctl --no-reload preset keepalived.service || :") // as %systemd_post does
+	pkg.AddPreun("systemctl --no-reload disable keepalived.service || :")                // as %systemd_preun does
 	var data bytes.Buffer
 	name := filepath.Join(t.TempDir(), "keepalived.rpm")
 	if err := errors.Join(pkg.Write(&data), os.WriteFile(name, data.Bytes(), 0o600)); err != nil {
@@ -227,4 +228,30 @@ func TestRemovingKeepalivedKeepsTheSwitchedUnitEnabled(t *testing.T) {
 	}
 	s.rpm("-e", "keepalived")
 	s.has(map[string]bool{"/etc/systemd/system/multi-user.target.wants/keepalived.service": true, "/run/keepmesh.enabled": false})
+}
+
+// Installing keepalived applies the distribution's preset, which must not decide whether keepmesh starts.
+func TestInstallingKeepalivedKeepsTheBootStateOfTheSwitchedUnit(t *testing.T) {
+	if _, err := exec.LookPath("rpm"); err != nil {
+		(&system{t: t}).lacks(err)
+	}
+	const attached = "/etc/systemd/system.attached/"
+	s := newSystem(t)
+	s.write("/keepmesh.rpm", string(builtAs(t, "1.2.3", "rpm")["keepmesh-1.2.3-1.x86_64.rpm"]), 0o600)
+	s.rpm("-i", "--ignorearch", s.root+"/keepmesh.rpm")
+	s.write(attached+"keepalived.service", "[Install]\nWantedBy=multi-user.target\n", 0o644)
+	if err := os.Symlink(attached+"keepalived.service", s.root+attached+"keepmesh.service"); err != nil {
+		t.Fatal(err)
+	}
+	keepalived := keepalivedRPM(t)
+	for operator, preset := range map[string]string{"enable": "disable", "disable": "enable"} {
+		s.write("/usr/lib/systemd/system-preset/99-default.preset", preset+" *\n", 0o644)
+		if out, err := exec.Command("systemctl", "--root", s.root, operator, "keepalived").CombinedOutput(); err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+		for _, step := range [][]string{{"-i", keepalived}, {"-e", "keepalived"}} {
+			s.rpm(step...)
+			s.has(map[string]bool{"/etc/systemd/system/multi-user.target.wants/keepalived.service": operator == "enable", "/run/keepmesh.boot": false})
+		}
+	}
 }

@@ -70,7 +70,7 @@ func (s *site) unitRuns(unit, program string) {
 	}
 }
 
-const leftovers = "find /etc /run /var/lib /usr/local/lib/systemd /usr/local/sbin /usr/sbin -name '*keepmesh*' -o -name policy-rc.d"
+const leftovers = "find /etc /run /var/lib /usr/local/lib /usr/local/sbin /usr/sbin -name '*keepmesh*' -o -name policy-rc.d"
 
 func TestSwitching(t *testing.T) {
 	const move = time.Second

@@ -16,6 +16,9 @@ const previousPackageVariable = "KEEPMESH_PREVIOUS_PACKAGE"
 // olderPackageVariable names the deb of 99a53bb9, whose takeover wrote its files to /etc.
 const olderPackageVariable = "KEEPMESH_OLDER_PACKAGE"
 
+// separateUsrLocalVariable gives each host a separate /usr/local, unless it is empty.
+const separateUsrLocalVariable = "KEEPMESH_SEPARATE_USR_LOCAL"
+
 const (
 	keepalivedConf = "/etc/keepalived/keepalived.conf"
 	// loneInstance takes its address at once, unless its check fails.
@@ -50,11 +53,22 @@ func newLoneHost(t *testing.T) loneHost {
 	h := loneHost{newSite(t)}
 	h.canReboot, h.hasKeepalived = true, true
 	h.addNode("lb1", onLAN("10.0.0.11/24"))
+	if os.Getenv(separateUsrLocalVariable) != "" {
+		h.mountUsrLocal()
+	}
 	h.write(keepalivedConf, loneInstance)
 	h.write("/usr/local/bin/check", "#!/bin/sh\ntrue\n")
 	h.do("systemctl enable --now keepalived")
 	h.runs("keepalived")
 	return h
+}
+
+// mountUsrLocal makes /usr/local a mount, as on SUSE. At boot, systemd reads its units before it mounts that.
+func (h loneHost) mountUsrLocal() {
+	h.t.Helper()
+	h.write("/etc/systemd/system/usr-local.mount", "[Unit]\nDefaultDependencies=no\nBefore=sysinit.target\n"+
+		"[Mount]\nWhat=/srv/local\nWhere=/usr/local\nOptions=bind\n[Install]\nWantedBy=sysinit.target\n")
+	h.do("mkdir -p /srv/local/bin /srv/local/sbin /srv/local/lib && systemctl enable --now usr-local.mount")
 }
 
 func (h loneHost) do(command string) string {
@@ -90,7 +104,7 @@ func (h loneHost) runs(daemon string) {
 const (
 	installPackage = "dpkg -i keepmesh_*.deb"
 	// unitFiles lists all that takeover may change.
-	unitFiles = "find /etc/systemd/system /usr/local/lib/systemd /usr/local/sbin /usr/sbin/policy-rc.d /etc/alternatives/policy-rc.d ! -type d 2>/dev/null | sort"
+	unitFiles = "find /etc/systemd/system* /usr/local/lib/systemd /usr/local/sbin /usr/sbin/*policy-rc.d /etc/alternatives/policy-rc.d ! -type d 2>/dev/null | sort"
 )
 
 // The README's kinds of checks work after going back, whatever the version of keepalived.
@@ -206,6 +220,9 @@ func TestTakeoverSurvivesOrdinaryTools(t *testing.T) {
 	h.do("systemctl enable --now keepalived && systemctl revert keepalived && systemctl restart keepalived")
 	h.runs("keepmesh")
 	for _, unit := range []string{"keepalived", "keepmesh"} {
+		h.do("systemctl mask --runtime --now " + unit + " && ! systemctl start keepalived && ! systemctl start keepmesh")
+		h.runs("")
+		h.do("systemctl unmask --runtime " + unit + " && systemctl start " + unit)
 		h.do("systemctl mask --now " + unit)
 		h.runs("")
 		h.reboot("lb1")
@@ -215,7 +232,7 @@ func TestTakeoverSurvivesOrdinaryTools(t *testing.T) {
 	}
 
 	// Without its alias, the unit still starts, and takeover repairs it.
-	h.do("systemctl stop keepalived && rm /usr/local/lib/systemd/system/keepmesh.service && systemctl daemon-reload && systemctl start keepalived")
+	h.do("systemctl stop keepalived && rm /etc/systemd/system.attached/keepmesh.service && systemctl daemon-reload && systemctl start keepalived")
 	h.runs("keepmesh")
 	h.do("keepmesh takeover && systemctl is-active keepmesh")
 
@@ -280,15 +297,22 @@ func TestTakeoverOfEarlierReleasesIsConverted(t *testing.T) {
 	t.Run("99a53bb9", func(t *testing.T) { upgradeSwitchedHost(t, olderPackageVariable) })
 }
 
-// upgradeSwitchedHost switches a host with the deb that an environment variable names, and upgrades it.
-func upgradeSwitchedHost(t *testing.T, variable string) {
+// installEarlier installs the deb that an environment variable names.
+func (h loneHost) installEarlier(variable string) {
+	h.t.Helper()
 	previous, err := os.ReadFile(os.Getenv(variable))
 	if err != nil {
-		t.Fatalf("%s: %v", variable, err)
+		h.t.Fatalf("%s: %v", variable, err)
 	}
-	h := newLoneHost(t)
 	h.write("/root/previous.deb", string(previous))
-	h.do("dpkg -i previous.deb && keepmesh takeover")
+	h.do("dpkg -i previous.deb")
+}
+
+// upgradeSwitchedHost switches a host with an earlier deb, and upgrades it.
+func upgradeSwitchedHost(t *testing.T, variable string) {
+	h := newLoneHost(t)
+	h.installEarlier(variable)
+	h.do("keepmesh takeover")
 	h.runs("keepmesh")
 	const state = "systemctl show --property=Id,MainPID,ActiveState,UnitFileState keepmesh; journalctl -u keepalived | grep -c Entering"
 	before := h.do(state)
@@ -296,12 +320,79 @@ func upgradeSwitchedHost(t *testing.T, variable string) {
 	if got := h.do(state); got != before {
 		t.Errorf("the upgrade has changed\n%s\nto\n%s", before, got)
 	}
-	h.do("! ls -d /etc/systemd/system/keepalived.service* && test -L /usr/sbin/policy-rc.d")
+	h.do("! ls -d /etc/systemd/system/keepalived.service* && ! find /usr/local/lib /usr/local/sbin -name 'keep*' | grep . && test -x /usr/sbin/policy-rc.d")
 	h.reboot("lb1")
 	h.runs("keepmesh")
 	h.do("dpkg --purge keepmesh")
 	h.reboot("lb1")
 	h.runs("keepalived")
+	if left := h.do(leftovers); left != "" {
+		t.Errorf("got leftovers, want none:\n%s", left)
+	}
+}
+
+// 9a6f338b wrote its files to /usr/local. Where that is a mount, keepalived ran again after a reboot.
+func TestTakeoverThatARebootHasUndoneIsRepaired(t *testing.T) {
+	for name, isHolder := range map[string]bool{"holder": true, "no holder": false} {
+		t.Run(name, func(t *testing.T) {
+			t.Setenv(separateUsrLocalVariable, "yes")
+			h := newLoneHost(t)
+			h.installEarlier(previousPackageVariable)
+			h.do("keepmesh takeover")
+			h.reboot("lb1")
+			h.runs("keepalived")
+			if isHolder {
+				h.do(installPackage + " | grep 'keepmesh takeover'")
+				h.runs("keepalived")
+				h.reboot("lb1")
+			} else {
+				h.write("/usr/local/bin/check", "#!/bin/sh\nfalse\n")
+				h.await("lb1", "ip -o address | grep -q 10.0.0.100 || echo released", "released")
+				h.do(installPackage)
+				h.write("/usr/local/bin/check", "#!/bin/sh\ntrue\n")
+			}
+			h.runs("keepmesh")
+		})
+	}
+}
+
+// packKeepalived builds keepalived.deb from the installed files.
+const packKeepalived = `set -e; mkdir -p k/DEBIAN
+dpkg -L keepalived | while read -r f; do [ ! -f "$f" ] || cp -a --parents "$f" k; done
+for s in preinst postinst prerm postrm conffiles; do [ ! -e /var/lib/dpkg/info/keepalived.$s ] || cp /var/lib/dpkg/info/keepalived.$s k/DEBIAN/$s; done
+dpkg -s keepalived | grep -E '^(Package|Version|Architecture|Maintainer|Description):' > k/DEBIAN/control
+dpkg-deb -Znone -b k keepalived.deb`
+
+// No script of keepalived's package stops keepmesh, with or without a switch.
+func TestTakeoverIsNotNeededAgainstKeepalivedsPackage(t *testing.T) {
+	const mainPID = "systemctl show --property=MainPID --value keepmesh"
+	h := newLoneHost(t)
+	h.do(packKeepalived)
+	h.do(installPackage + " && dpkg --purge keepalived")
+	h.runs("") // the package still controls a real keepalived
+	survives := func() {
+		t.Helper()
+		h.runs("keepmesh")
+		before := h.do(mainPID)
+		for _, step := range []string{"-i keepalived.deb", "-i keepalived.deb", "--purge keepalived", "-i keepalived.deb", "--remove keepalived"} {
+			if got := h.do("dpkg " + step + " >/dev/null 2>&1 && " + mainPID); got != before {
+				t.Fatalf("dpkg %s has changed the main pid from %s to %s", step, before, got)
+			}
+		}
+		h.reboot("lb1")
+		h.runs("keepmesh")
+		h.do("dpkg -i keepalived.deb") // without a switch, both units are then enabled
+		h.reboot("lb1")
+		h.runs("keepmesh")
+	}
+	h.write(keepalivedConf, loneInstance)
+	h.do("systemctl enable --now keepmesh")
+	survives()
+	h.do("keepmesh takeover")
+	survives()
+	h.do("keepmesh takeover --back")
+	h.runs("keepalived")
+	h.do("dpkg --purge keepmesh")
 	if left := h.do(leftovers); left != "" {
 		t.Errorf("got leftovers, want none:\n%s", left)
 	}
@@ -345,7 +436,8 @@ func TestTakeoverOfAUnitOfItsOwnMovesNothing(t *testing.T) {
 	// A killed takeover has left the alias behind its temporary unit, and keepalived.service enabled.
 	switchAsEarlyBuilds()
 	h.write("/run/systemd/system/keepmesh.service", "# Written by `keepmesh takeover`, and removed by `keepmesh takeover --back`.\n"+
-		h.do("cat /lib/systemd/system/keepmesh.service"))
+		h.do("cat /usr/lib/systemd/system/keepmesh.service"))
+	h.do("mkdir -p /usr/local/lib/systemd/system")
 	h.do("systemctl enable keepalived && ln -s /lib/systemd/system/keepalived.service /usr/local/lib/systemd/system/keepmesh.service")
 	h.do("keepmesh takeover && systemctl is-active keepalived keepmesh && ! ls /run/systemd/system/keepmesh*")
 	h.runs("keepmesh")

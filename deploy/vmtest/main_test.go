@@ -63,7 +63,7 @@ func becomeSystemd() error {
 			return fmt.Errorf("mounting %s: %w", m.target, err)
 		}
 	}
-	env := []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "container=test", "SYSTEMD_UNIT_PATH=" + unitDir + ":/usr/local/lib/systemd/system:" + packageDir}
+	env := []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "container=test", "SYSTEMD_UNIT_PATH=" + unitDir + ":/etc/systemd/system.attached:" + packageDir}
 	return unix.Exec("/lib/systemd/systemd", []string{"systemd", "--unit=test.target", "--show-status=no", "--log-target=null"}, env)
 }
 

@@ -1,9 +1,24 @@
 #!/bin/sh
-# Arguments: "configure [OLD VERSION]" from dpkg, the number of installed versions from rpm.
+# Arguments: "configure [OLD VERSION]" or "triggered" from dpkg, the number of installed versions from rpm.
 set -e
 unit=keepmesh.service
 
+booted() { [ -d /run/systemd/system ]; }
+
+switched() { [ -L /etc/systemd/system.attached/keepmesh.service ] || [ -L /usr/local/lib/systemd/system/keepmesh.service ]; }
+
+# On Debian 11 and Ubuntu 22.04, removing keepalived's package masks its unit. The operator's mask stays.
+undo_mask_of_keepalived() {
+	switched && [ -e /var/lib/systemd/deb-systemd-helper-masked/keepalived.service ] || return 0
+	deb-systemd-helper unmask keepalived.service
+	! booted || systemctl daemon-reload
+}
+
 case "$1" in
+triggered)
+	undo_mask_of_keepalived
+	exit 0
+	;;
 configure)
 	if [ -z "$2" ]; then
 		step=install
@@ -13,6 +28,7 @@ configure)
 		step=upgrade
 	fi
 	rm -f /run/keepmesh.installed
+	undo_mask_of_keepalived
 	;;
 1) step=install ;;
 [2-9]*) step=upgrade ;;
@@ -22,8 +38,6 @@ esac
 # Containers have no systemctl. In an image that is being built, it only changes files.
 command -v systemctl >/dev/null 2>&1 || exit 0
 
-booted() { [ -d /run/systemd/system ]; }
-
 invoke() { # VERB: respects the host's policy-rc.d, if there is one
 	if command -v deb-systemd-invoke >/dev/null 2>&1; then
 		deb-systemd-invoke "$1" $unit
@@ -32,8 +46,11 @@ invoke() { # VERB: respects the host's policy-rc.d, if there is one
 	fi
 }
 
-# keepalived.service runs keepmesh if the drop-in is installed.
+# keepalived.service runs keepmesh if the drop-in is installed, unless it was started without it.
 runs_keepmesh() {
+	case "$(readlink "/proc/$(systemctl show --property=MainPID --value $unit)/exe")" in
+	*/keepalived | */keepalived\ *) return 1 ;;
+	esac
 	case "$unit $(systemctl show --property=ExecStart --value $unit)" in
 	keepmesh.service* | *path=/usr/bin/keepmesh\ *) return 0 ;;
 	esac
@@ -55,10 +72,14 @@ upgrade() { # [OPTION...] for keepmesh restart
 
 ! booted || systemctl daemon-reload
 
+! switched || step=upgrade # a binary may have switched the host before there was a package
+
+# With dpkg, this also adds the policy that keeps keepalived's package from stopping keepmesh.
+if [ "$1" = configure ] || { booted && switched; }; then
+	/usr/bin/keepmesh takeover --upgrade || echo "keepmesh: fix the error above, then run: keepmesh takeover --upgrade" >&2
+fi
+
 if [ $step = upgrade ]; then
-	if booted && [ -L /usr/local/lib/systemd/system/keepmesh.service ]; then
-		/usr/bin/keepmesh takeover --upgrade || echo "keepmesh: the unit's files are out of date; run: keepmesh takeover" >&2
-	fi
 	# A stopped daemon stays stopped, because another program may be serving the addresses.
 	for unit in keepmesh.service keepalived.service; do
 		if booted && systemctl --quiet is-active $unit && runs_keepmesh; then

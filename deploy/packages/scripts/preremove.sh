@@ -6,15 +6,15 @@ case "$1" in
 remove | 0) ;;
 *) exit 0 ;;
 esac
-# If keepalived.service runs keepmesh, give the unit back to keepalived.
-switched() {
-	for file in /usr/local/lib/systemd/system/keepalived.service /usr/local/lib/systemd/system/keepmesh.service \
-		/usr/local/sbin/keepmesh-policy-rc.d /etc/systemd/system/keepalived.service.d/*keepmesh.conf; do
+# If keepalived.service runs keepmesh, give the unit back to keepalived. Remove the policy-rc.d too.
+has_generated_files() {
+	for file in /etc/systemd/system.attached/keep*.service /usr/local/lib/systemd/system/keep*.service \
+		/usr/sbin/keepmesh-policy-rc.d /usr/local/sbin/keepmesh-policy-rc.d /etc/systemd/system/keepalived.service.d/*keepmesh.conf; do
 		[ ! -e "$file" ] && [ ! -L "$file" ] || return 0
 	done
 	return 1
 }
-if switched; then
+if has_generated_files; then
 	/usr/bin/keepmesh takeover --uninstall
 fi
 if [ -d /run/systemd/system ] && systemctl --quiet is-active keepmesh.service; then
