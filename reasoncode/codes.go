@@ -162,8 +162,8 @@ const (
 	MonitoringUnavailable Code = "monitoring_unavailable"
 	// AddressRestored: an address, route or rule that another program deleted was added again.
 	AddressRestored Code = "address_restored"
-	// AddressYielded: another program deleted an address, and this node hands over as lost_address
-	// yield asks.
+	// AddressYielded: another program deleted an address, and this node hands over because of
+	// lost_address yield, a MASTER script, or the order of its addresses.
 	AddressYielded Code = "address_yielded"
 	// AddressKeepsVanishing: another program keeps deleting an address, so this node hands over.
 	AddressKeepsVanishing Code = "address_keeps_vanishing"

@@ -3,6 +3,7 @@ package e2e
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -150,4 +151,76 @@ func TestRestartOfANetworkManagerMovesNothing(t *testing.T) {
 	w.holds(pairVIP, "n2")
 	w.run(a, "ip", "addr", "add", "10.9.0.1/24", "dev", "eth0")
 	w.holds(pairVIP, "n1")
+}
+
+// whilePaused runs ip commands while the vrrp process cannot read their notifications one by one.
+func (w *world) whilePaused(h *lab.Host, commands string) {
+	w.t.Helper()
+	pid, err := strconv.Atoi(strings.TrimSpace(w.shell(h, "cat /run/keepalived/vrrp.pid")))
+	if err == nil {
+		err = h.Freeze(deadline(w.t, waitTimeout), pid)
+	}
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	w.shell(h, commands)
+	if err := h.Thaw(deadline(w.t, waitTimeout), pid); err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+// The kernel deletes the routes of a MASTER script with an address or an interface. They come back
+// however short the outage was.
+func TestRoutesOfAMasterScriptComeBack(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ extra, route, change string }{
+		"virtual address": {"", "dev eth0 src 10.8.0.100", "ip addr del 10.8.0.100/24 dev eth0"},
+		"own address":     {"", "dev eth0 src 10.9.0.1", "ip addr del 10.9.0.1/24 dev eth0 && ip addr add 10.9.0.1/24 dev eth0"},
+		"interface":       {"", "dev eth0", "ip link set eth0 down && ip link set eth0 up && until ip link show eth0 | grep -q 'state UP'; do sleep 0.01; done"},
+		"deleted VMAC":    {"use_vmac", "dev vrrp.51", "ip link del vrrp.51"},
+		"VMAC down":       {"use_vmac", "dev vrrp.51", "ip link set vrrp.51 down"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := newWorld(t)
+			a := w.host("n1", "eth0", "10.9.0.1/24")
+			script := `notify_master "/bin/ip route replace 172.17.0.0/16 via 10.8.0.254 ` + c.route + `" root`
+			p := w.keepmesh(a, quick("VI_1", 51, 150, c.extra+"\n"+script, "10.8.0.100/24"))
+			hasRoute := func() bool { return w.sees(a, "ip route", "172.17.0.0/16") }
+			w.eventually("the script's route", hasRoute, p.Output)
+			w.whilePaused(a, c.change+" && ! ip route | grep 172.17")
+			w.eventually("the script's route to come back", hasRoute, p.Output)
+		})
+	}
+}
+
+// A virtual address never stays in front of the host's own, where it would be the source of all connections.
+func TestHostKeepsItsSourceAddress(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ subnet, remove string }{
+		"promoted":                   {"10.9.0", "ip addr del 10.9.0.1/24 dev eth0"},
+		"promoted in another subnet": {"10.8.0", "ip addr del 10.8.0.1/24 dev eth0"},
+		"restored first":             {"10.8.0", "ip addr flush dev eth0 to 10.8.0.0/24"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := newWorld(t)
+			a := w.host("n1", "eth0", "10.9.0.1/24")
+			w.shell(a, "echo 1 > /proc/sys/net/ipv4/conf/eth0/promote_secondaries && ip addr add 10.8.0.1/24 dev eth0")
+			p := w.keepmesh(a, quick("VI_1", 51, 150, "", c.subnet+".100/24"))
+			hasAddress := func() bool { return w.sees(a, "ip -o addr", c.subnet+".100/24") }
+			w.eventually("the address", hasAddress, p.Output)
+			add := "ip addr add " + c.subnet + ".1/24 dev eth0"
+			if name == "promoted" { // within sourceGrace
+				w.whilePaused(a, c.remove+" && "+add)
+			} else {
+				w.whilePaused(a, c.remove)
+				w.eventually("the address to stay or return", hasAddress, p.Output)
+				w.shell(a, add)
+			}
+			w.eventually("the address behind the host's own", func() bool {
+				return w.sees(a, "ip -o addr show secondary", c.subnet+".100/24")
+			}, p.Output)
+		})
+	}
 }

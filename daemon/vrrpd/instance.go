@@ -47,6 +47,7 @@ type instance struct {
 	defendedAt     vrrp.Instant // when a burst of conflicts was last answered
 	extraAt        vrrp.Instant // when garp_extra_if is due next
 	repairs        repairs
+	disruption     disruption
 }
 
 func (i *instance) configure(cfg vrrp.InstanceConfig, set *settings.Instance) {

@@ -25,6 +25,7 @@ func (p *process) hold(ids []vrrp.InstanceID, failed func(vrrp.HoldFailed)) {
 	for _, id := range ids {
 		i := p.instances[id]
 		i.holding, i.awaits, i.overlapEnd = true, nil, 0
+		i.disruption = disruption{}
 		p.firewall.block(i)
 		if !i.continues { // otherwise its lease may not cover all addresses, and gain adds the others
 			owners = append(owners, plan.ID(id))

@@ -51,12 +51,16 @@ func (p *process) readMonitor() {
 			if p.planner.See(ev) {
 				p.logLink(slog.LevelWarn, ev.Name, "interface deleted")
 				p.debounce.forget(ev.Index)
+				p.noteOutage(ev.Name)
 				dirty = true
 			}
 		case netif.AddrAdded:
 			dirty = p.planner.See(ev) && p.affectsSources(ev.Prefix.Addr()) || dirty
 		case netif.AddrRemoved:
-			dirty = p.planner.See(ev) && p.affectsSources(ev.Prefix.Addr()) || dirty
+			if p.planner.See(ev) && p.affectsSources(ev.Prefix.Addr()) {
+				p.noteAddressRemoved(ev)
+				dirty = true
+			}
 		case netif.RouteRemoved, netif.RuleRemoved:
 			p.planner.See(ev)
 		case netif.FilterChanged:
@@ -73,9 +77,13 @@ func (p *process) readMonitor() {
 	if err != nil {
 		p.log.Error("cannot read interface events", "err", err)
 	}
+	isDoubtful := p.planner.Doubtful() // a repair rereads the addresses, and later notifications are then no news
 	p.repair()
 	if dirty || p.sourcesMoved {
 		p.publishLinks()
+	}
+	if dirty || isDoubtful {
+		p.yieldDisrupted()
 	}
 }
 
@@ -101,6 +109,10 @@ func (p *process) linkChanged(l netif.Link) bool {
 	p.debounce.hold(old, &l, p.delayOf(l.Name, l.Up))
 	before := *old
 	p.planner.See(netif.LinkChanged{Link: l})
+	// The notifications of a new virtual interface may be stale, so repairVirtuals covers those.
+	if _, isVirtual := p.virtuals.wanted[l.Name]; before.AdminUp && !l.AdminUp && !l.Up && !isVirtual {
+		p.noteOutage(l.Name)
+	}
 	if isUp && !wasUp || before.Name != l.Name {
 		// The kernel has silently dropped the IPv4 routes when the link went down.
 		p.linksUp = append(p.linksUp, l.Name)

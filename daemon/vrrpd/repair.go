@@ -21,7 +21,8 @@ type repairs struct {
 	mass  time.Time // when the last mass deletion began
 }
 
-// A deletion by another program is repaired at once. The fourth deletion of the same object within
+// A deletion by another program is repaired at once, unless the instance has a yieldReason.
+// The fourth deletion of the same object within
 // a minute hands the instance over, because two programs that undo each other help nobody. A mass
 // deletion, as when a network manager restarts, counts once per object even if it takes several
 // rounds: `ip addr flush` retries for addresses that were restored meanwhile.
@@ -199,15 +200,15 @@ func (p *process) handleLoss(i *instance, what []string) {
 	}
 	all := strings.Join(what, ", ")
 	switch {
-	case i.settings.YieldLost:
-		p.event(reasoncode.AddressYielded, i.cfg.Name, all+" was deleted by another program: handing over (lost_address yield)")
-		p.speaker.Inject(&vrrp.AddressLost{Instance: i.id, What: all})
+	case i.yieldReason() != "":
+		p.yieldLost(i, all)
 	case often > repairLimit:
 		p.event(reasoncode.AddressKeepsVanishing, i.cfg.Name, fmt.Sprintf("%s was deleted by another program %d times within %s: handing over. Find the program that deletes it.", worst, often, repairWindow))
 		p.speaker.Inject(&vrrp.AddressLost{Instance: i.id, What: worst})
 	default:
 		p.log.Warn("deleted by another program: adding it again", "instance", i.cfg.Name, "what", all)
 		p.event(reasoncode.AddressRestored, i.cfg.Name, all+" was deleted by another program: added again")
+		i.disruption.isReordered = true
 		p.restore(i)
 	}
 }

@@ -163,7 +163,7 @@ func (p *process) waitsForSource(i *instance, has bool) bool {
 			p.restore(i)
 		}
 		return false
-	case has || !i.holding || i.settings.YieldLost:
+	case has || !i.holding || i.yieldReason() != "":
 		i.sourceLostAt = 0
 		return false
 	case i.sourceLostAt == 0:

@@ -135,6 +135,11 @@ func (x *virtuals) repair() (made bool) {
 
 // repairVirtuals creates the missing interfaces, and restores what was on them.
 func (p *process) repairVirtuals() {
+	for _, name := range p.virtuals.order {
+		if l := p.planner.Link(name); l != nil && !l.AdminUp {
+			p.noteOutage(name)
+		}
+	}
 	if !p.virtuals.repair() {
 		return
 	}
