@@ -59,6 +59,10 @@ func vip(list field[[]Address]) setter {
 			d.otherFamily[d.inst] = l.key.Pos
 			return
 		}
+		if a.Prefix.Addr().IsUnspecified() {
+			d.advise(l, fmt.Sprintf("%s cannot be added to an interface, so the holder raises an alarm", a.Prefix.Addr()),
+				"remove the line on all nodes; to announce a DHCP address, run arping in notify_master")
+		}
 		at := heldOn{a.Prefix.Addr(), a.Dev}
 		if first, twice := d.held[at]; twice {
 			d.advise(l, fmt.Sprintf("%s is given twice", a.Prefix.Addr()), "first at "+first.String())

@@ -41,6 +41,7 @@ func (c *Checker) connect() *Connection {
 
 func endChecker(d *decoder) {
 	c := d.chk
+	c.Name = nameOf(c.Name)
 	keyword, hint := "", ""
 	switch {
 	case c.HTTP != nil && len(c.HTTP.URLs) == 0:

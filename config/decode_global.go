@@ -113,7 +113,7 @@ func lvsSync(d *decoder, s *stmt, t Token) {
 			switch {
 			case !ok:
 			case word == "inst":
-				y.Instance = t.Text
+				y.Instance = nameOf(t.Text)
 			case word == "group":
 				if a, ok := d.address(s, t, 0); ok {
 					y.Group = a
@@ -125,7 +125,7 @@ func lvsSync(d *decoder, s *stmt, t Token) {
 		}
 		switch _, err := strconv.Atoi(word); {
 		case i == 1:
-			y.Instance = word
+			y.Instance = nameOf(word)
 		case i == 2 && err == nil:
 			if numberTo(d, s, s.args[i], 0, 255, &y.ID) {
 				d.warn(s, "has a number without a keyword", "lvs_sync_daemon "+y.Interface+" inst "+y.Instance+" id "+word)

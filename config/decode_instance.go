@@ -18,7 +18,7 @@ func beginInstance(d *decoder, s *stmt) {
 	if !d.ownName(s, "") {
 		return
 	}
-	d.inst.Name = s.args[0].Text
+	d.inst.Name = nameOf(s.args[0].Text)
 	d.opened = &d.inst.Block
 	d.cfg.Instances = append(d.cfg.Instances, d.inst)
 }
@@ -29,7 +29,7 @@ func (d *decoder) ownName(s *stmt, consequence string) bool {
 	d.skip = true
 	if len(s.args) != 1 {
 		d.fail(s, "must have one name, it is ignored", s.kw.Name+" NAME { ... }")
-	} else if first, ok := d.define(s.kw.Name, s.args[0]); !ok {
+	} else if first, ok := d.define(s.kw.Name, Token{Text: nameOf(s.args[0].Text), Pos: s.args[0].Pos}); !ok {
 		d.fail(s, s.args[0].Text+" is already defined"+consequence, "first defined at "+first.String())
 	} else {
 		d.skip = false
@@ -259,7 +259,7 @@ func beginSyncGroup(d *decoder, s *stmt) {
 	if !d.ownName(s, "") {
 		return
 	}
-	d.group = &SyncGroup{Block: Block{Pos: s.key.Pos}, Name: s.args[0].Text}
+	d.group = &SyncGroup{Block: Block{Pos: s.key.Pos}, Name: nameOf(s.args[0].Text)}
 	d.opened = &d.group.Block
 	d.cfg.SyncGroups = append(d.cfg.SyncGroups, d.group)
 }

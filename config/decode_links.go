@@ -185,7 +185,7 @@ func beginTrackGroup(d *decoder, s *stmt) {
 func refs(list field[[]Ref]) setter {
 	return func(d *decoder, l *stmt) {
 		for _, t := range append([]Token{l.key}, l.args...) {
-			*list(d) = append(*list(d), Ref{t.Text, t.Pos})
+			*list(d) = append(*list(d), Ref{nameOf(t.Text), t.Pos})
 		}
 	}
 }

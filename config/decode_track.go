@@ -41,6 +41,9 @@ func trackLine(kind trackKind) setter {
 			return
 		}
 		t := Track{Name: l.key.Text, Pos: l.key.Pos}
+		if kind.word != "interface" {
+			t.Name = nameOf(t.Name)
+		}
 		for _, o := range *list {
 			if o.Name == t.Name {
 				d.fail(l, fmt.Sprintf("%s is tracked twice, the second is ignored", t.Name), "first at "+o.Pos.String())
@@ -109,7 +112,7 @@ func (d *decoder) checkEarly() {
 
 func beginScript(d *decoder, s *stmt) {
 	d.scr = &Script{Block: Block{Pos: s.key.Pos}, Interval: time.Second, Rise: 1, Fall: 1}
-	d.scr.Name = d.begin(s, &d.scr.Block)
+	d.scr.Name = nameOf(d.begin(s, &d.scr.Block))
 }
 
 // begin opens a block and returns its name. A block without a name is skipped.
@@ -200,7 +203,7 @@ func keep[T any](d *decoder, list *[]*T, x *T, kind, name string, at Pos) {
 
 func beginProcess(d *decoder, s *stmt) {
 	d.proc = &TrackProcess{Block: Block{Pos: s.key.Pos}, Quorum: 1, QuorumMax: math.MaxInt}
-	d.proc.Name = d.begin(s, &d.proc.Block)
+	d.proc.Name = nameOf(d.begin(s, &d.proc.Block))
 }
 
 func processCommand(d *decoder, s *stmt, _ Token) {
@@ -271,7 +274,7 @@ func processQuorumMax(d *decoder, s *stmt, t Token) {
 
 func beginTrackFile(d *decoder, s *stmt) {
 	d.tf = &TrackFile{Block: Block{Pos: s.key.Pos}, Weight: 1}
-	d.tf.Name = d.begin(s, &d.tf.Block)
+	d.tf.Name = nameOf(d.begin(s, &d.tf.Block))
 }
 
 func trackedPath(d *decoder, s *stmt, t Token) {
@@ -314,7 +317,8 @@ func beginBFD(d *decoder, s *stmt) {
 		Block: Block{Pos: s.key.Pos}, MinRx: 10 * time.Millisecond, MinTx: 10 * time.Millisecond,
 		IdleTx: time.Second, Multiplier: 5,
 	}
-	if d.bfd.Name = d.begin(s, &d.bfd.Block); d.skip {
+	d.bfd.Name = nameOf(d.begin(s, &d.bfd.Block))
+	if d.skip {
 		return
 	}
 	if d.skip = len(d.bfd.Name) > 31; d.skip {

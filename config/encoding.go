@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"unicode/utf16"
+	"unicode/utf8"
 )
 
 // Text converts a file to UTF-8 if a Windows program saved it as UTF-16. That is recognized by a
@@ -144,4 +145,17 @@ func printable(s string) string {
 		}
 		return r
 	}, s)
+}
+
+// nameOf returns the name of an instance, a group or a check. One that is not UTF-8 is read as Latin-1,
+// because the processes and the nodes exchange names as JSON, which would alter it.
+func nameOf(word string) string {
+	if utf8.ValidString(word) {
+		return word
+	}
+	letters := make([]rune, len(word))
+	for n := range len(word) {
+		letters[n] = rune(word[n])
+	}
+	return string(letters)
 }

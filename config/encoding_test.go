@@ -69,3 +69,40 @@ func TestKeepalivedConfWithNULBytes(t *testing.T) {
 		}
 	}
 }
+
+func TestNamesInLatin1AreDecoded(t *testing.T) {
+	const text = `vrrp_script café {
+    script /bin/true
+}
+track_file é {
+    file /run/weight
+}
+vrrp_sync_group gré {
+    group {
+        VIé
+    }
+}
+vrrp_instance VIé {
+    interface eth0
+    virtual_router_id 5
+    virtual_ipaddress {
+        10.0.0.1
+    }
+    track_script {
+        café
+    }
+}
+virtual_server 10.0.0.1 80 {
+    real_server 10.0.0.2 80 {
+        FILE_CHECK {
+            track_file é
+        }
+    }
+}
+`
+	want, wantProblems := Load(bundleOf(text), Options{})
+	got, problems := Load(bundleOf(strings.ReplaceAll(text, "é", "\xe9")), Options{})
+	if changes := Diff(want, got); len(changes) > 0 || len(problems) != len(wantProblems) {
+		t.Errorf("got the changes %v and the problems %v, want none and %v", changes, problems, wantProblems)
+	}
+}

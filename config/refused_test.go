@@ -88,3 +88,14 @@ func TestEmptyNamesAreReported(t *testing.T) {
 		}
 	}
 }
+
+func TestUnspecifiedVirtualAddressGetsAWarning(t *testing.T) {
+	const text = "vrrp_instance VI {\n interface eth0\n virtual_router_id 5\n virtual_ipaddress {\n 10.0.0.1\n 0.0.0.0 dev wan\n }\n}\n"
+	cfg, problems := Load(bundleOf(text), Options{})
+	if len(problems) != 1 || problems[0].Code != OursOnly || problems[0].Pos.Line != 6 {
+		t.Errorf("got %v, want one warning for line 6", problems)
+	}
+	if got := len(cfg.Instances[0].VIPs); got != 2 {
+		t.Errorf("the adverts would have %d addresses, want 2 as in keepalived's", got)
+	}
+}
