@@ -358,7 +358,7 @@ func TestTakeoverThatARebootHasUndoneIsRepaired(t *testing.T) {
 
 // packKeepalived builds keepalived.deb from the installed files.
 const packKeepalived = `set -e; mkdir -p k/DEBIAN
-dpkg -L keepalived | while read -r f; do [ ! -f "$f" ] || cp -a --parents "$f" k; done
+dpkg -L keepalived | while read -r f; do [ ! -f "$f" ] || { mkdir -p "k${f%/*}"; cp -a "$f" "k$f"; }; done
 for s in preinst postinst prerm postrm conffiles; do [ ! -e /var/lib/dpkg/info/keepalived.$s ] || cp /var/lib/dpkg/info/keepalived.$s k/DEBIAN/$s; done
 dpkg -s keepalived | grep -E '^(Package|Version|Architecture|Maintainer|Description):' > k/DEBIAN/control
 dpkg-deb -Znone -b k keepalived.deb`
