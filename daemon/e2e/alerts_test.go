@@ -275,8 +275,10 @@ func TestStartupAndShutdownScripts(t *testing.T) {
 		// The number of addresses shows whether the vrrp process is running.
 		w.write(h, "/etc/keepalived/life.sh", 0o755, "#!/bin/sh\nsleep 0.3\necho $1 $(ip -o -4 addr show dev eth0 | wc -l) >>/etc/life\n")
 		w.write(h, "/etc/keepalived/note.sh", 0o755, "#!/bin/sh\necho $3 >>/etc/life\n")
+		// With a short interval the script of BACKUP could outlast that of MASTER, which is then repeated.
+		instance := edit(t, alertInstance(1, "notify /etc/keepalived/note.sh"), "advert_int 0.1", "advert_int 1")
 		p := programs[program](w, h, "global_defs {\n    script_user root\n    startup_script \"/etc/keepalived/life.sh up\"\n"+
-			"    shutdown_script \"/etc/keepalived/life.sh down\"\n}\n"+alertInstance(1, "notify /etc/keepalived/note.sh"))
+			"    shutdown_script \"/etc/keepalived/life.sh down\"\n}\n"+instance)
 		w.holds("10.9.0.101", "n1")
 		w.text(h, "/etc/life", "MASTER\n")
 		w.signal(p, sigHUP)

@@ -251,7 +251,8 @@ func TestRestartWithAStopAndAStart(t *testing.T) {
 	w.notifyLog(h)
 	conf := alertInstance(1, "notify /etc/keepalived/notify.sh")
 	p := w.startInstalled(h, edit(t, conf, "advert_int 0.1", "advert_int 0.05"))
-	const life = `INSTANCE VI_1 BACKUP 100\nINSTANCE VI_1 MASTER 100\n`
+	// The MASTER script is repeated if that of BACKUP outlasts it, which this interval makes possible.
+	const life = `INSTANCE VI_1 BACKUP 100\n(INSTANCE VI_1 MASTER 100\n){1,2}`
 	w.text(h, "/run/notify.log", life)
 	if out := w.restarted(h, p); !strings.Contains(out, "advert_int 0.05") {
 		t.Errorf("it does not name the interval: %s", out)
