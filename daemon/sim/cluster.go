@@ -56,6 +56,8 @@ type Options struct {
 	HoldPools bool
 	// Log, if set, receives a line for each event.
 	Log func(at time.Duration, text string)
+	// Wire, if set, receives each advert, datagram, probe, announcement and transition.
+	Wire func(Record)
 }
 
 // Cluster is one simulation run. It is not safe for concurrent use.

@@ -435,14 +435,14 @@ func TestRebootedHolderPreemptsItsSuccessor(t *testing.T) {
 
 // searchMeetings makes two holders meet many times, on a network that may lose, delay or block their
 // messages. They must never both release the address, and never both keep it.
-func searchMeetings(t testing.TB, s *scenario, seed uint64, log func(time.Duration, string)) string {
+func searchMeetings(t testing.TB, s *scenario, seed uint64, watch observers) string {
 	t.Helper()
 	rnd := rand.New(rand.NewPCG(seed, 2))
 	conf := withLines(one, "nopreempt")
 	if rnd.IntN(3) == 0 {
 		conf = strings.Replace(conf, "PRIORITY", "100", 1)
 	}
-	opt := Options{Seed: seed, Log: log, Gateways: true, Backends: rnd.IntN(2) == 0, Unrouted: rnd.IntN(3) == 0}
+	opt := Options{Seed: seed, Log: watch.log, Wire: watch.wire, Gateways: true, Backends: rnd.IntN(2) == 0, Unrouted: rnd.IntN(3) == 0}
 	c, err := New(nodes(t, s.nodes, s.policy, conf), opt)
 	if err != nil {
 		t.Fatal(err)

@@ -55,7 +55,7 @@ type failoverRun struct {
 	stoppedUnder *node
 }
 
-func newFailoverRun(t testing.TB, s *scenario, seed uint64, log func(time.Duration, string)) *failoverRun {
+func newFailoverRun(t testing.TB, s *scenario, seed uint64, watch observers) *failoverRun {
 	t.Helper()
 	speed := s.timed
 	r := &failoverRun{t: t, speed: speed, rnd: rand.New(rand.NewPCG(seed, 5)), met: map[string]int{}, restarted: map[*node]time.Duration{}}
@@ -80,7 +80,7 @@ func newFailoverRun(t testing.TB, s *scenario, seed uint64, log func(time.Durati
 	case 4:
 		list[r.rnd.IntN(count)].Observer = true
 	}
-	c, err := New(list, Options{Seed: seed, Skew: 0.01, Log: log})
+	c, err := New(list, Options{Seed: seed, Skew: 0.01, Log: watch.log, Wire: watch.wire})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -318,9 +318,9 @@ func (r *failoverRun) movesSince(began time.Duration, holder string) (moves int)
 }
 
 // searchFailovers performs one run and returns its finding, or "".
-func searchFailovers(t testing.TB, s *scenario, seed uint64, log func(time.Duration, string)) (found string) {
+func searchFailovers(t testing.TB, s *scenario, seed uint64, watch observers) (found string) {
 	t.Helper()
-	r := newFailoverRun(t, s, seed, log)
+	r := newFailoverRun(t, s, seed, watch)
 	defer r.Close()
 	defer met.add(r.met)
 	r.pass(newVoters + time.Second)

@@ -107,7 +107,7 @@ func TestFailoversUnderLoss(t *testing.T) {
 	for _, speed := range speeds {
 		var slow []string
 		for seed := range runs {
-			r := newFailoverRun(t, &scenario{timed: speed, imperfect: true}, seed, nil)
+			r := newFailoverRun(t, &scenario{timed: speed, imperfect: true}, seed, observers{})
 			for range failoverRounds {
 				holder := r.settledHolder()
 				r.drops = 15

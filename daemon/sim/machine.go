@@ -195,6 +195,7 @@ func (m *machine) Send(fd int, p speaker.Packet) error {
 		return errors.New("the socket is closed")
 	}
 	c := m.cluster
+	m.record(Advert, netip.AddrPort{}, p.Bytes)
 	p.Bytes = c.copyPacket(p.Bytes)
 	for _, to := range c.nodes {
 		l := to.links[from.lan]
@@ -211,6 +212,7 @@ func (m *machine) Send(fd int, p speaker.Packet) error {
 // SendUDP delivers a mesh datagram to the node that has the address.
 func (m *machine) SendUDP(_ int, datagram []byte, addr netip.AddrPort) error {
 	m.maybeStall()
+	m.record(Datagram, addr, datagram)
 	c, at, p := m.cluster, port{local: addr}, speaker.Packet{Bytes: m.cluster.copyPacket(datagram)}
 	for _, to := range c.nodes {
 		if to == m.node || !m.reaches(to) || !to.reaches(m.node) {

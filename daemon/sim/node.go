@@ -65,7 +65,7 @@ func newNode(c *Cluster, id int, of *Node) *node {
 	n.scripts = map[string]*scripts{}
 	maps.Copy(n.down, of.Down)
 	if s := c.opt.Skew; s > 0 {
-		n.rate = 1 + s*(2*c.rnd.Float64()-1)
+		n.rate = 1 + float64(s*(2*c.rnd.Float64()-1)) // the conversion rules out a fused operation, as on arm64
 	}
 	n.createInterfaces()
 	return n

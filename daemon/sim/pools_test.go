@@ -35,11 +35,12 @@ func (c *Cluster) loads() map[string]int {
 
 // searchPools is search for a cluster with a pool. Besides the faults, checks fail, and single nodes
 // switch between spread and fixed priorities.
-func searchPools(t testing.TB, s *scenario, seed uint64, log func(time.Duration, string)) string {
+func searchPools(t testing.TB, s *scenario, seed uint64, watch observers) string {
 	t.Helper()
 	rnd := rand.New(rand.NewPCG(seed, 1))
 	opt := s.opt
-	opt.Seed, opt.Log = seed, log
+	opt.Seed = seed
+	opt.Log, opt.Wire = watch.log, watch.wire
 	count, interval := 2+rnd.IntN(4), []time.Duration{300 * time.Millisecond, time.Second}[rnd.IntN(2)]
 	pooled := nodes(t, s.nodes, s.policy, poolText(count, interval, "spread", "preempt_delay 2", tracksScript))
 	fixed := nodes(t, s.nodes, s.policy, poolText(count, interval, "priority PRIORITY", tracksScript))

@@ -227,6 +227,7 @@ func (p *process) Report(a vrrp.Action) {
 	if !ok {
 		return
 	}
+	p.recordText(Transition, "%s %s %s", p.instance(s.Instance), s.To, s.Cause.Code)
 	p.notify(s)
 	if s.To == vrrp.Active {
 		p.Promote(s.Instance)
@@ -255,6 +256,7 @@ func (p *process) instance(id vrrp.InstanceID) string {
 // Probe implements meshspeaker.Host. Every node that has the address on the LAN replies.
 func (p *process) Probe(dev string, source, target netip.Addr) error {
 	p.maybeStall()
+	p.record(Probe, netip.AddrPortFrom(target, 0), source.AsSlice())
 	lan := p.lanOf(dev)
 	if p.cluster.arp != nil && !p.cluster.arp(p.node, source, target) {
 		return nil
@@ -340,6 +342,7 @@ func (p *process) Neighbours(dev string) (out []netip.Addr) {
 // see the claim.
 func (p *process) Announce(list []vrrp.Announce) {
 	for _, x := range list {
+		p.recordText(Announcement, "%s %d", p.instance(x.Instance), x.Repeat)
 		for _, a := range addressesOf(p.VRRP.Instances[slices.Index(p.ids, x.Instance)]) {
 			if p.unplugged == 0 && p.cluster.announced != nil {
 				p.cluster.announced(p.node, a)

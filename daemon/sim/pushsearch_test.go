@@ -39,7 +39,7 @@ type together struct{ since, allowed time.Duration }
 // slower one's next advert, or until the rollback of a push that a silent router does not obey.
 const longestBeside = 3500 * time.Millisecond
 
-func newTrial(t testing.TB, policy string, seed uint64, log func(time.Duration, string)) *trial {
+func newTrial(t testing.TB, policy string, seed uint64, watch observers) *trial {
 	t.Helper()
 	rnd := rand.New(rand.NewPCG(seed, 9))
 	first := newSheet(rnd, 3)
@@ -48,7 +48,7 @@ func newTrial(t testing.TB, policy string, seed uint64, log func(time.Duration, 
 		old = strings.Replace(first.instances[0].text(1, 3), "@lb1", fmt.Sprintf("@old priority %d\n@lb1", []int{20, 250}[rnd.IntN(2)]), 1)
 	}
 	x := &trial{rnd: rnd, policy: policy, sheets: map[uint64]*sheet{firstVersion: first}, beside: map[couple]*together{}}
-	x.pushed = newPushed(t, 3, policy, first.text(), old, Options{Seed: seed, Log: log})
+	x.pushed = newPushed(t, 3, policy, first.text(), old, Options{Seed: seed, Log: watch.log, Wire: watch.wire})
 	for _, m := range x.members {
 		m.saved = &image{m.journal, m.own}
 	}
@@ -311,8 +311,8 @@ func (n *node) has(a netip.Addr) bool {
 }
 
 // searchPushes performs one run and returns its finding, or "".
-func searchPushes(t testing.TB, s *scenario, seed uint64, log func(time.Duration, string)) string {
-	x := newTrial(t, s.policy, seed, log)
+func searchPushes(t testing.TB, s *scenario, seed uint64, watch observers) string {
+	x := newTrial(t, s.policy, seed, watch)
 	defer x.Close()
 	found := x.run()
 	met.add(x.met)

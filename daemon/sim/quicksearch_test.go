@@ -53,7 +53,7 @@ func pauseLength(rnd *rand.Rand) time.Duration {
 	return time.Duration(50*math.Exp(0.77*rnd.NormFloat64())) * time.Millisecond
 }
 
-func newQuickRun(t testing.TB, s *scenario, seed uint64, log func(time.Duration, string)) *quickRun {
+func newQuickRun(t testing.TB, s *scenario, seed uint64, watch observers) *quickRun {
 	t.Helper()
 	r := &quickRun{t: t, rnd: rand.New(rand.NewPCG(seed, 3)), met: map[string]int{}, various: s.various, of: s}
 	count := []int{3, 3, 3, 5, 2}[r.rnd.IntN(5)]
@@ -78,12 +78,12 @@ func newQuickRun(t testing.TB, s *scenario, seed uint64, log func(time.Duration,
 		}
 		r.away = time.Hour
 	}
-	c, err := New(list, Options{Seed: seed, Skew: 0.08, Loss: r.rnd.IntN(2), Log: func(at time.Duration, text string) {
+	c, err := New(list, Options{Seed: seed, Skew: 0.08, Loss: r.rnd.IntN(2), Wire: watch.wire, Log: func(at time.Duration, text string) {
 		if strings.Contains(text, " -> ") {
 			r.states++
 		}
-		if log != nil {
-			log(at, text)
+		if watch.log != nil {
+			watch.log(at, text)
 		}
 	}})
 	if err != nil {
@@ -272,9 +272,9 @@ func (r *quickRun) allowed(x *Shift) bool {
 const quickCycles = 5
 
 // searchQuick performs one run and returns its finding, or "".
-func searchQuick(t testing.TB, s *scenario, seed uint64, log func(time.Duration, string)) string {
+func searchQuick(t testing.TB, s *scenario, seed uint64, watch observers) string {
 	t.Helper()
-	r := newQuickRun(t, s, seed, log)
+	r := newQuickRun(t, s, seed, watch)
 	defer r.Close()
 	r.pass(quickQuiet)
 	for n := 0; n < quickCycles && r.cycle(); n++ {

@@ -40,6 +40,7 @@ type scenario struct {
 	quick     bool         // see quicksearch_test.go
 	various   bool         // with quick: the holder also has a slower instance
 	scripts   bool         // a FIFO is notified of every transition
+	checks    bool         // every instance tracks a check
 	numbers   bool         // each instance has a random speed on each node
 	meetings  bool         // see dispute_test.go
 	pools     bool         // see pools_test.go
@@ -53,7 +54,11 @@ var (
 	onMesh = append([]string{"cut from the mesh", "deaf on the mesh"}, onLAN...)
 	// withRestarts makes a third of the faults a restart.
 	withRestarts = append(slices.Repeat([]string{"restarts"}, len(onMesh)/2), onMesh...)
+	// withChecks makes half of the faults a check that fails and recovers.
+	withChecks = append(slices.Repeat([]string{checkFails}, len(withRestarts)), withRestarts...)
 )
+
+const checkFails = "loses " + checkID
 
 // newVoters is how long there may be no quorum after two machines have restarted together, because
 // they have forgotten their promises.
@@ -97,6 +102,9 @@ var scenarios = []scenario{
 	{name: "pools", pools: true, policy: "availability", nodes: 3, kinds: withRestarts, settled: 2 * time.Second, runs: 5},
 	{name: "pools-quorum", pools: true, policy: "quorum", nodes: 4, opt: Options{Stalls: 50, Skew: 0.05, Loss: 5}, kinds: withRestarts, settled: maxStall + 6*time.Second, runs: 5},
 	{name: "pools-quick", pools: true, policy: "quick", nodes: 3, opt: Options{Stalls: 20, Skew: 0.05, Loss: 2}, kinds: withRestarts, settled: maxStall + 6*time.Second, runs: 3},
+	{name: "checks", policy: "availability", checks: true, nodes: 3, opt: Options{Gateways: true}, kinds: withChecks, settled: 2 * time.Second, runs: 5},
+	{name: "checks-pair", policy: "pair", checks: true, nodes: 2, opt: Options{Gateways: true}, kinds: withChecks, settled: 2 * time.Second, runs: 5},
+	{name: "checks-quick", policy: "quick", checks: true, nodes: 3, opt: Options{Gateways: true}, kinds: withChecks, settled: newVoters, runs: 5},
 	{name: "pushes", policy: "availability", pushes: true, turns: 5},
 	{name: "pushes-quorum", policy: "quorum", pushes: true, turns: 5},
 }
@@ -107,6 +115,14 @@ func (s *scenario) withScripts(conf string) string {
 		return conf
 	}
 	return "global_defs {\n    notify_fifo /run/notify\n}\n" + conf
+}
+
+// withCheck makes all instances track a check if the scenario asks for one.
+func (s *scenario) withCheck(conf string) string {
+	if !s.checks {
+		return conf
+	}
+	return "vrrp_script chk {\nscript /bin/true\n}\n" + strings.ReplaceAll(conf, "state BACKUP\n", "state BACKUP\ntrack_script {\nchk\n}\n")
 }
 
 // draft returns a configuration with random intervals, addresses, groups and priorities.
@@ -135,29 +151,36 @@ const (
 	troubled  = 90 * time.Second
 )
 
+// observers watch one run. Both may be nil.
+type observers struct {
+	log  func(time.Duration, string)
+	wire func(Record)
+}
+
 // search performs one run and returns its finding, or "".
-func search(t testing.TB, s *scenario, seed uint64, log func(time.Duration, string)) string {
+func search(t testing.TB, s *scenario, seed uint64, watch observers) string {
 	t.Helper()
 	if s.pushes {
-		return searchPushes(t, s, seed, log)
+		return searchPushes(t, s, seed, watch)
 	}
 	if s.meetings {
-		return searchMeetings(t, s, seed, log)
+		return searchMeetings(t, s, seed, watch)
 	}
 	if s.pools {
-		return searchPools(t, s, seed, log)
+		return searchPools(t, s, seed, watch)
 	}
 	if s.timed != "" {
-		return searchFailovers(t, s, seed, log)
+		return searchFailovers(t, s, seed, watch)
 	}
 	if s.quick {
-		return searchQuick(t, s, seed, log)
+		return searchQuick(t, s, seed, watch)
 	}
 	rnd := rand.New(rand.NewPCG(seed, 1))
 	opt := s.opt
-	opt.Seed, opt.Log = seed, log
+	opt.Seed = seed
+	opt.Log, opt.Wire = watch.log, watch.wire
 	text, interval := draft(rnd)
-	text = s.withScripts(text)
+	text = s.withScripts(s.withCheck(text))
 	list := s.beside.join(t, nodes(t, s.nodes, s.policy, s.beside.own(text)), text)
 	if s.numbers {
 		mixSpeeds(rnd, list)
@@ -189,6 +212,10 @@ func search(t testing.TB, s *scenario, seed uint64, log func(time.Duration, stri
 		}
 		kind := s.kinds[rnd.IntN(len(s.kinds))]
 		faults[kind]++
+		if kind == checkFails { // its first failed run does not count yet
+			c.nodes[slices.IndexFunc(c.nodes, func(n *node) bool { return n.Name == who })].do(func(p *process) { p.speaker.SetFailing(checkID, true) })
+			run(c.Now() + 200*time.Millisecond)
+		}
 		f := Fault{Text: fmt.Sprintf("%s %s for %dms", who, kind, 1+rnd.IntN(longest))}
 		if kind == "restarts" && rnd.IntN(3) > 0 { // the new process is on time
 			f.Text = who + " restarts"
@@ -201,7 +228,11 @@ func search(t testing.TB, s *scenario, seed uint64, log func(time.Duration, stri
 		}
 		run(c.Now() + time.Duration(rnd.Int64N(int64(6*time.Second))))
 	}
-	for _, end := range []string{"all heals", "all thaws", "all starts"} {
+	ends := []string{"all heals", "all thaws", "all starts"}
+	if s.checks {
+		ends = append(ends, "all regain "+checkID)
+	}
+	for _, end := range ends {
 		f, err := ParseFault(end)
 		if err == nil {
 			err = c.Apply(f)
@@ -270,7 +301,7 @@ func TestSearch(t *testing.T) {
 				runs = max(runs/15, 1)
 			}
 			for seed := uint64(1); seed <= runs; seed++ {
-				if found := search(t, s, seed, nil); found != "" {
+				if found := search(t, s, seed, observers{}); found != "" {
 					t.Errorf("KEEPMESH_SCENARIO=%s KEEPMESH_SEED=%d: %s", s.name, seed, found)
 				}
 			}

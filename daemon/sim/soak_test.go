@@ -82,7 +82,7 @@ func (s *soak) run(t *testing.T) {
 		if x == nil {
 			return
 		}
-		if what := search(t, x, seed, nil); what != "" && strings.Contains(what, s.wanted) {
+		if what := search(t, x, seed, observers{}); what != "" && strings.Contains(what, s.wanted) {
 			s.Lock()
 			s.found[x]++
 			s.Unlock()
@@ -123,7 +123,7 @@ func TestSoak(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, x := range s.scenarios {
-			t.Log(x.name, search(t, x, seed, func(at time.Duration, text string) { fmt.Printf("%10.4f %s\n", at.Seconds(), text) }))
+			t.Log(x.name, search(t, x, seed, observers{log: func(at time.Duration, text string) { fmt.Printf("%10.4f %s\n", at.Seconds(), text) }}))
 		}
 		return
 	}
