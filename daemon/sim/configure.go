@@ -50,7 +50,7 @@ func (p *process) configure() error {
 	p.join()
 	p.inform(next)
 	p.speaker.Inject(&vrrp.Start{})
-	p.speaker.ReleaseForCrashed(p.leftBoot)
+	p.speaker.Quorum.ReleaseForCrashed(p.leftBoot)
 	p.speaker.ResignForCrashed(p.left)
 	p.left, p.leftBoot = nil, 0
 	for n, id := range next.IDs {
@@ -152,7 +152,7 @@ func (p *process) join() {
 	}
 	p.wire = cfg
 	p.speaker.SetPeerSpeeds(p.peerSpeeds())
-	p.speaker.EnableLeases(p.votes, p.life)
+	p.speaker.Quorum.EnableLeases(p.votes, p.life)
 	p.inherit()
 	p.learnVoters(voters)
 	p.speaker.SetAbility(timing.Ability{RealTime: true, Gated: !p.cluster.opt.NoGate})
@@ -168,7 +168,7 @@ const usualRaftDelay = 4 * time.Second
 // confirms that later. Until then it does not vote, because it has lost its memory.
 func (p *process) learnVoters(voters lease.Set) {
 	set := func(mayBeOld bool) {
-		p.speaker.SetPolicy(meshspeaker.Policy{
+		p.speaker.Quorum.SetPolicy(meshspeaker.Policy{
 			Voters: voters, VotersMayBeOld: mayBeOld, HoldOnMeshLoss: p.VRRP.KeepUnleased, AutoDuration: p.node.LeaseDuration,
 		})
 	}

@@ -395,7 +395,7 @@ func TestRestartedHolderKeepsTheAgeOfItsScripts(t *testing.T) {
 
 func TestHolderDoesNotDefendItsAddressRightAfterAStall(t *testing.T) {
 	c := startedWith(t, nodes(t, 2, "pair", one), Options{}, "lb1")
-	isRestrained := func() bool { return c.nodes[0].process.speaker.RestrainedUntil(0) > c.nodes[0].clock() }
+	isRestrained := func() bool { return c.nodes[0].process.speaker.Availability.RestrainedUntil(0) > c.nodes[0].clock() }
 	suffer(t, c, "lb1 freezes for 300ms")
 	pass(t, c, 310*time.Millisecond)
 	first := isRestrained()

@@ -212,8 +212,8 @@ func (r *failoverRun) mayDelay(n *node) bool {
 // forecast returns the failover time that the holder reports to status.
 func (r *failoverRun) forecast(holder *node) time.Duration {
 	p := holder.process
-	l, _ := p.speaker.Lease(holder.clock(), p.ids[0])
-	term, _ := p.speaker.LeaseDuration(p.ids[0])
+	l, _ := p.speaker.Quorum.Lease(holder.clock(), p.ids[0])
+	term, _ := p.speaker.Quorum.LeaseDuration(p.ids[0])
 	return max(l.Reserved, term+term/5)
 }
 
@@ -261,7 +261,7 @@ func (r *failoverRun) round() string {
 	}
 	best, forecast, began := r.bestBackup(), r.forecast(holder), r.now
 	excused := forecast > reportedPromise && slices.ContainsFunc(r.nodes, r.mayDelay)
-	if p := best.process; forecast <= reportedPromise && p.speaker.CannotInherit(p.ids[0]) {
+	if p := best.process; forecast <= reportedPromise && p.speaker.Quorum.CannotInherit(p.ids[0]) {
 		if isPreempted := r.awaitHolder(holder, recoveryTime) != nil; isPreempted {
 			return "" // the preempting node has advertised last, and would take over
 		}

@@ -246,11 +246,11 @@ func TestKeptLeaseStaysValidForTheControlProcess(t *testing.T) {
 	if left := n.scripts["DB"].leaseEnd.Sub(n.clock()); left <= 0 {
 		t.Errorf("the published lease expired %v ago", -left)
 	}
-	if !n.process.speaker.IsHandingOver(n.clock()) {
+	if !n.process.speaker.Quorum.IsHandingOver(n.clock()) {
 		t.Error("the node does not report the handover")
 	}
 	pass(t, r.Cluster, 4*time.Second)
-	if n.process.speaker.IsHandingOver(n.clock()) {
+	if n.process.speaker.Quorum.IsHandingOver(n.clock()) {
 		t.Error("the node still reports the handover")
 	}
 }

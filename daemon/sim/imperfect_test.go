@@ -139,7 +139,7 @@ func TestOnlyHighLossIsReported(t *testing.T) {
 		c.closed, c.drops = true, drops
 		suffer(t, c, "lb2 freezes for 2s")
 		pass(t, c, 10*time.Second)
-		if got := c.nodes[0].process.speaker.VoterStates()[1].Lossy; got != want {
+		if got := c.nodes[0].process.speaker.Quorum.VoterStates()[1].Lossy; got != want {
 			t.Errorf("%d %% loss: got lossy %t, want %t", drops, got, want)
 		}
 	}

@@ -30,7 +30,7 @@ func TestUnleasedHolderReleasesWhenHoldEnds(t *testing.T) {
 		pass(t, s, 10*time.Second)
 		since := s.Now()
 		s.nodes[0].do(func(p *process) {
-			p.speaker.SetPolicy(meshspeaker.Policy{Voters: lease.Set{Version: 1, Voters: []lease.NodeID{nodeID(0), nodeID(1), nodeID(2)}}})
+			p.speaker.Quorum.SetPolicy(meshspeaker.Policy{Voters: lease.Set{Version: 1, Voters: []lease.NodeID{nodeID(0), nodeID(1), nodeID(2)}}})
 		})
 		pass(t, s, 5*time.Second)
 		if got := s.Holders(s.Addresses()[0]); !slices.Equal(got, c.want) {

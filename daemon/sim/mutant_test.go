@@ -57,7 +57,7 @@ var mutants = []struct {
 		"failovers", "slow failover",
 	},
 	{
-		"a free lease waits for VRRP's timer", "vrrp/meshspeaker/vacancy.go",
+		"a free lease waits for VRRP's timer", "vrrp/meshspeaker/quorum_vacancy.go",
 		"if g.short == 0 ||", "if BROKEN || g.short == 0 ||",
 		"imperfect", "slow recovery",
 	},
@@ -77,13 +77,13 @@ var mutants = []struct {
 		"speeds", "two holders",
 	},
 	{
-		"scripts stay MASTER while the lease has lapsed", "vrrp/meshspeaker/demotion.go",
-		"at == 0 || at > now {", "at == 0 || at > now {\nreturn\n} else if BROKEN {\nl.demoteAt = 0",
+		"scripts stay MASTER while the lease has lapsed", "vrrp/meshspeaker/quorum_demotion.go",
+		"at == 0 || at > now {", "at == 0 || at > now {\nreturn\n} else if BROKEN {\nq.demoteAt = 0",
 		"scripts-quick", "two primaries",
 	},
 	{
-		"the lease is returned before the scripts have started", "vrrp/meshspeaker/leases.go",
-		"if l.needsHandover(in) {", "if l.needsHandover(in) && !BROKEN {",
+		"the lease is returned before the scripts have started", "vrrp/meshspeaker/quorum.go",
+		"if q.needsHandover(in) {", "if q.needsHandover(in) && !BROKEN {",
 		"scripts", "two primaries",
 	},
 	{
@@ -92,7 +92,7 @@ var mutants = []struct {
 		"plain", "not settled",
 	},
 	{
-		"another cluster's adverts are obeyed", "vrrp/meshspeaker/foreign.go",
+		"another cluster's adverts are obeyed", "vrrp/meshspeaker/guard_foreign.go",
 		"return x.Obey != Ignored", "return BROKEN || x.Obey != Ignored",
 		"strangers", "nobody",
 	},

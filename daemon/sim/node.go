@@ -222,7 +222,7 @@ func (n *node) respawn() {
 	for _, v := range p.speaker.Views() {
 		if v.State == vrrp.Active {
 			n.left = append(n.left, v.Name)
-			n.leftBoot = p.speaker.LeaseHolder().Boot
+			n.leftBoot = p.speaker.Quorum.LeaseHolder().Boot
 		}
 	}
 	n.kill()
@@ -259,14 +259,14 @@ func (p *process) resignations() []meshspeaker.Datagram {
 				continue
 			}
 			h := meshspeaker.Held{Family: cfg.Key.Family, VRID: cfg.Key.VRID, Interval: cfg.AdvertInterval, Source: v.Source}
-			h.Leased, h.Mark = p.speaker.LeasedAddresses(v.ID)
+			h.Leased, h.Mark = p.speaker.Quorum.LeasedAddresses(v.ID)
 			for _, a := range s.VIPs {
 				h.Addresses = append(h.Addresses, a.Prefix.Addr())
 			}
 			held = append(held, h)
 		}
 	}
-	words, err := meshspeaker.CrashResignations(p.wire, p.speaker.LeaseHolder(), held)
+	words, err := meshspeaker.CrashResignations(p.wire, p.speaker.Quorum.LeaseHolder(), held)
 	if err != nil {
 		p.cluster.failed = err
 	}

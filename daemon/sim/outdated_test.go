@@ -28,14 +28,14 @@ func TestDoubtHoldsBackPreemption(t *testing.T) {
 		return "vrrp_sync_group G {\ngroup {\nVI_1\nVI_2\n}\n}\n" + tracked + other
 	}
 	isOutdated := func(p *process) { p.speaker.SetStanding(outdated.Standing{Outdated: true}) }
-	isUnconfirmed := func(p *process) { p.speaker.SetUnconfirmed(true) }
+	isUnconfirmed := func(p *process) { p.speaker.Guard.SetUnconfirmed(true) }
 	isRejoining := func(p *process) {
 		isUnconfirmed(p)
 		flapLink(p)
 	}
 	holderFails := func(p *process) {
 		isOutdated(p)
-		p.speaker.SetFailingHolders([]string{"VI_1"})
+		p.speaker.Guard.SetFailingHolders([]string{"VI_1"})
 	}
 	for name, x := range map[string]struct {
 		own, holders string // the configurations

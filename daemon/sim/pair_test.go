@@ -133,7 +133,7 @@ func TestPairPredictsFallbacks(t *testing.T) {
 		}
 		t.Cleanup(c.Close)
 		pass(t, c, 12*time.Second)
-		_, got := c.nodes[1].process.speaker.PairTimeout(0)
+		_, got := c.nodes[1].process.speaker.Availability.PairTimeout(0)
 		suffer(t, c, "lb1 dies")
 		if took := timeToTakeOver(t, c); got != x.want || (took > 2*time.Second) != (got != "") {
 			t.Errorf("got the brake %q and a takeover after %v, want %q", got, took, x.want)

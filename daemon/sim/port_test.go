@@ -72,7 +72,7 @@ func TestHolderReportsBlockedLAN(t *testing.T) {
 	for _, closed := range []bool{false, true, false} {
 		s.closed = closed
 		pass(t, s, 15*time.Second)
-		if _, why := p.speaker.LeaseDuration(p.ids[0]); strings.Contains(string(why), "is blocked on its LAN") != closed {
+		if _, why := p.speaker.Quorum.LeaseDuration(p.ids[0]); strings.Contains(string(why), "is blocked on its LAN") != closed {
 			t.Errorf("blocked: %t; the reason is %q", closed, why)
 		}
 	}

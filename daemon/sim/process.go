@@ -202,7 +202,7 @@ func (p *process) Advertised(now vrrp.Instant, adverts []*vrrp.SendAdvert) {
 
 func (p *process) Leased(id vrrp.InstanceID, until vrrp.Instant, grown bool) {
 	h := &p.holders[id]
-	h.LeaseEnd, h.OnlyMembers = until, p.speaker.HasOnlyMembers(id)
+	h.LeaseEnd, h.OnlyMembers = until, p.speaker.Quorum.HasOnlyMembers(id)
 	p.publishLease(id, until)
 	p.keeper.Renewed(h)
 	p.keeper.Settle()
@@ -289,7 +289,7 @@ func (c *Cluster) reply(from *node, p *process, x lanprobe.Packet) {
 	c.carry(p.node, func() {
 		delete(p.missed, from)
 		if p.node.process == p {
-			p.do(func(p *process) { p.speaker.HandleNeighbourPacket(x) })
+			p.do(func(p *process) { p.speaker.LAN.HandleNeighbourPacket(x) })
 		}
 	})
 }
@@ -359,7 +359,7 @@ func (p *process) Announce(list []vrrp.Announce) {
 func (p *process) claimed(a netip.Addr) {
 	for n, id := range p.ids {
 		if p.holders[id].Holding && slices.Contains(addressesOf(p.VRRP.Instances[n]), a) {
-			p.speaker.HandleConflict(id, a)
+			p.speaker.Guard.HandleConflict(id, a)
 		}
 	}
 }

@@ -120,7 +120,7 @@ func (r *quickRun) stand(n *node, d time.Duration, clock bool) {
 		for k, a := range r.Addresses() {
 			rest := time.Duration(0)
 			if p := n.process; p != nil && len(p.ids) > 0 { // a reply that is queued for it has expired by then
-				term, _ := p.speaker.LeaseDuration(p.ids[k])
+				term, _ := p.speaker.Quorum.LeaseDuration(p.ids[k])
 				rest = term * 109 / 100
 			}
 			if until := n.answersUntil(a); until != forever {

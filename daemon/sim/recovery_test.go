@@ -94,7 +94,7 @@ func TestPairWaitsForTheBackupsFailingCheck(t *testing.T) {
 				list = append(list, Node{Name: "w", Mesh: true, Witness: true})
 			}
 			c := startedPair(t, list, 1)
-			setFailing := func(on bool) { c.nodes[1].do(func(p *process) { p.speaker.SetFailing(checkID, on) }) }
+			setFailing := func(on bool) { c.nodes[1].do(func(p *process) { p.speaker.Elections.SetFailing(checkID, on) }) }
 			since, want := c.now, "lb1"
 			setFailing(true)
 			suffer(t, c, "lb1 loses "+checkID+" for 400ms")

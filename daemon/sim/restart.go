@@ -30,14 +30,14 @@ func (n *node) restart(gap time.Duration) {
 	try = func(p *process) {
 		switch {
 		case p != old || p.stops:
-		case !p.speaker.HasLongLeases() && c.now < deadline:
+		case !p.speaker.Quorum.HasLongLeases() && c.now < deadline:
 			c.after(longLeasePoll, func() { n.do(try) })
 		default:
 			p.handOver(gap)
 		}
 	}
 	n.do(func(p *process) {
-		p.speaker.ProlongAll()
+		p.speaker.Quorum.ProlongAll()
 		try(p)
 	})
 }

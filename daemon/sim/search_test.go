@@ -213,7 +213,7 @@ func search(t testing.TB, s *scenario, seed uint64, watch observers) string {
 		kind := s.kinds[rnd.IntN(len(s.kinds))]
 		faults[kind]++
 		if kind == checkFails { // its first failed run does not count yet
-			c.nodes[slices.IndexFunc(c.nodes, func(n *node) bool { return n.Name == who })].do(func(p *process) { p.speaker.SetFailing(checkID, true) })
+			c.nodes[slices.IndexFunc(c.nodes, func(n *node) bool { return n.Name == who })].do(func(p *process) { p.speaker.Elections.SetFailing(checkID, true) })
 			run(c.Now() + 200*time.Millisecond)
 		}
 		f := Fault{Text: fmt.Sprintf("%s %s for %dms", who, kind, 1+rnd.IntN(longest))}

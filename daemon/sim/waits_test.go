@@ -194,9 +194,9 @@ func TestRebootedVoterWaitsForRaft(t *testing.T) {
 		suffer(t, s, "lb3 starts")
 		booted, successor := s.Now(), s.nodes[1]
 		pass(t, s, 300*time.Millisecond)
-		successor.do(func(p *process) { p.speaker.PingVoters() })
+		successor.do(func(p *process) { p.speaker.Quorum.PingVoters() })
 		pass(t, s, 10*time.Millisecond)
-		if got := successor.process.speaker.VoterStates()[2]; got.Wait == 0 || got.NeedsSet != (c.raftDelay > silence) {
+		if got := successor.process.speaker.Quorum.VoterStates()[2]; got.Wait == 0 || got.NeedsSet != (c.raftDelay > silence) {
 			t.Errorf("Raft takes %v: the successor reports %+v", c.raftDelay, got)
 		}
 		suffer(t, s, "lb1 dies")

@@ -123,8 +123,11 @@ func TestGateKnowsAddressesBeforeTheirLease(t *testing.T) {
 	p := &process{log: slog.New(slog.DiscardHandler), instances: []*instance{i}, planner: plan.New()}
 	p.gates = gates{log: p.log, event: p.event, send: p.send, pendingUpdate: pendingUpdate{stale: true}, shared: gateDeadlines{ports: &ports{}}}
 	p.cfg.GateID = 7
-	p.speaker = &meshspeaker.Speaker{}
-	var err error
+	loop, err := speaker.NewLoop()
+	if err != nil {
+		t.Fatal(err)
+	}
+	p.speaker = meshspeaker.New(loop, p, p.log)
 	if p.gates.worker, err = offload.NewWorker(); err != nil {
 		t.Fatal(err)
 	}

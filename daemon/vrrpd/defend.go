@@ -50,11 +50,11 @@ func (p *process) handleConflict(dev string, c netif.Claim) {
 			continue
 		}
 		i.noteConflict(now)
-		p.speaker.HandleConflict(i.id, c.VIP)
+		p.speaker.Guard.HandleConflict(i.id, c.VIP)
 		if p.gates.shut(i) {
 			continue // this node has stalled, so the other host may be its rightful successor
 		}
-		if at := p.speaker.RestrainedUntil(i.id); at > now {
+		if at := p.speaker.Availability.RestrainedUntil(i.id); at > now {
 			p.defences.add(defence{of: i.id, dev: dev, vip: c.VIP, at: at})
 			continue
 		}

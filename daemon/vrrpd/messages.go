@@ -56,15 +56,15 @@ func (p *process) readEvents() {
 			}
 			for _, name := range m.SnapshotRequest.Prolong {
 				if i := p.named(name); i != nil {
-					p.speaker.Prolong(i.id)
+					p.speaker.Quorum.Prolong(i.id)
 				}
 			}
-			p.speaker.PingVoters()
+			p.speaker.Quorum.PingVoters()
 			p.backlog.snapshotSeq = m.SnapshotRequest.Seq
 		case m.Tracker != nil:
 			p.speaker.Inject(tracker(m.Tracker))
 		case m.Failing != nil:
-			p.speaker.SetFailing(vrrp.TrackerID(m.Failing.ID), m.Failing.On)
+			p.speaker.Elections.SetFailing(vrrp.TrackerID(m.Failing.ID), m.Failing.On)
 		case m.Adjust != nil:
 			p.adjust(m.Adjust)
 		case m.Copying != nil:
@@ -85,7 +85,7 @@ func (p *process) readEvents() {
 			fail(m.Fail)
 			p.stalls.excuse(speaker.Now())
 		case m.Farewell != nil:
-			p.speaker.ReleaseForCrashed(m.Farewell.LeaseBoot)
+			p.speaker.Quorum.ReleaseForCrashed(m.Farewell.LeaseBoot)
 			p.speaker.ResignForCrashed(m.Farewell.Instances)
 		case m.Override != nil:
 			p.override(m.Override)
@@ -105,9 +105,9 @@ func (p *process) learnOfCluster(m *ipc.Message) {
 		p.votes.receiveSpeeds(m.Speeds)
 	case m.ConfigUnconfirmed != nil:
 		p.knowsConfirmation = true
-		p.speaker.SetUnconfirmed(m.ConfigUnconfirmed.On)
+		p.speaker.Guard.SetUnconfirmed(m.ConfigUnconfirmed.On)
 	case m.FailingHolders != nil:
-		p.speaker.SetFailingHolders(m.FailingHolders.Instances)
+		p.speaker.Guard.SetFailingHolders(m.FailingHolders.Instances)
 	case m.ConfigStanding != nil:
 		p.setStanding(m.ConfigStanding)
 	case m.Probing != nil:
@@ -120,7 +120,7 @@ func (p *process) learnOfCluster(m *ipc.Message) {
 // assumeUnconfirmed treats a pushed version as unconfirmed until the control process knows better.
 func (p *process) assumeUnconfirmed() {
 	if !p.knowsConfirmation {
-		p.speaker.SetUnconfirmed(p.cfg.IsPushed)
+		p.speaker.Guard.SetUnconfirmed(p.cfg.IsPushed)
 	}
 }
 
@@ -133,11 +133,11 @@ func (p *process) setAssignment(a *ipc.Assignment) {
 	switch i := p.named(a.Instance); {
 	case i == nil:
 	case a.Here:
-		p.speaker.SetAssignment(i.id, meshspeaker.AssignedHere)
+		p.speaker.Availability.SetAssignment(i.id, meshspeaker.AssignedHere)
 	case a.Elsewhere:
-		p.speaker.SetAssignment(i.id, meshspeaker.AssignedElsewhere)
+		p.speaker.Availability.SetAssignment(i.id, meshspeaker.AssignedElsewhere)
 	default:
-		p.speaker.SetAssignment(i.id, meshspeaker.Unassigned)
+		p.speaker.Availability.SetAssignment(i.id, meshspeaker.Unassigned)
 	}
 }
 

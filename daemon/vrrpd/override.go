@@ -73,9 +73,9 @@ func (p *process) adjust(a *ipc.Adjust) {
 // awaitConnections defers preemption while this node has no copy of the holder's connections.
 func (p *process) awaitConnections(isWaiting bool) {
 	if isWaiting {
-		p.speaker.DeferPreemption(settings.PreemptionDeferral)
+		p.speaker.Vetoes.DeferPreemption(settings.PreemptionDeferral)
 	} else {
-		p.speaker.DeferPreemption(0)
+		p.speaker.Vetoes.DeferPreemption(0)
 	}
 }
 

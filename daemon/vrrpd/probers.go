@@ -69,11 +69,11 @@ func (x *probers) read(key lan, pr *prober) {
 // neighbourPacket passes a packet to the instances on dev and on its virtual interfaces.
 func (p *process) neighbourPacket(dev string, seen *netif.Seen) {
 	x := lanprobe.Packet{Dev: dev, Address: seen.Sender, MAC: seen.MAC, ToMe: seen.ToMe && seen.IsReply, Mine: seen.IsMine}
-	p.speaker.HandleNeighbourPacket(x)
+	p.speaker.LAN.HandleNeighbourPacket(x)
 	for name, v := range p.virtuals.wanted {
 		if v.Parent == dev {
 			x.Dev = name
-			p.speaker.HandleNeighbourPacket(x)
+			p.speaker.LAN.HandleNeighbourPacket(x)
 		}
 	}
 }
@@ -88,5 +88,5 @@ func (p *process) setProbing(m *ipc.Probing) {
 	} else if m.ZeroDropped {
 		support = lanprobe.ZeroProbesDropped
 	}
-	p.speaker.SetProbeSupport(m.Dev, family, support)
+	p.speaker.LAN.SetProbeSupport(m.Dev, family, support)
 }

@@ -63,7 +63,7 @@ func (p *process) stateChanged(a *vrrp.StateChanged) {
 		p.announceSource(i)
 	}
 	if a.To == vrrp.Active {
-		p.states.setLeaseEnd(i, p.speaker.LeaseEnd(i.id))
+		p.states.setLeaseEnd(i, p.speaker.Quorum.LeaseEnd(i.id))
 	}
 	p.sendState(s)
 }

@@ -22,8 +22,8 @@ const (
 
 // beginHandOver hands over as soon as the leases are long enough to outlast the gap.
 func (p *process) beginHandOver() {
-	p.speaker.ProlongAll()
-	err := p.when(p.speaker.HasLongLeases, longLeasePoll, longLeaseWait, func(bool) {
+	p.speaker.Quorum.ProlongAll()
+	err := p.when(p.speaker.Quorum.HasLongLeases, longLeasePoll, longLeaseWait, func(bool) {
 		for _, i := range p.instances {
 			if i != nil {
 				p.stopHearingOwner(i)

@@ -57,18 +57,18 @@ func (p *process) snapshot(seq uint64) {
 			if last != 0 {
 				s.RefusedAt = wall.Add(-now.Sub(last))
 			}
-			s.Voters, s.Leases = p.speaker.VotersVersion(), ipc.LeaseHolder(p.speaker.LeaseHolder())
-			for _, v := range p.speaker.VoterStates() {
+			s.Voters, s.Leases = p.speaker.Quorum.VotersVersion(), ipc.LeaseHolder(p.speaker.Quorum.LeaseHolder())
+			for _, v := range p.speaker.Quorum.VoterStates() {
 				s.VoterStates = append(s.VoterStates, ipc.VoterState{
 					UUID: hex.EncodeToString(v.Voter[:]), State: v.State, WaitMS: v.Wait.Milliseconds(), TripMS: v.Trip.Milliseconds(), Lossy: v.Lossy,
 					NeedsSet: v.NeedsSet,
 				})
 			}
-			for _, v := range p.speaker.FarVoters() {
+			for _, v := range p.speaker.Quorum.FarVoters() {
 				s.Far = append(s.Far, ipc.FarVoter{Node: v.Name, MS: v.Trip.Milliseconds()})
 			}
 			s.Probes, s.Defects = p.ports.statuses(), p.defects()
-			s.HandingOver = p.speaker.IsHandingOver(now)
+			s.HandingOver = p.speaker.Quorum.IsHandingOver(now)
 			for _, x := range p.speaker.Paths() {
 				path := ipc.WirePath{Node: x.Name, Local: x.Local.String()}
 				if x.At != 0 {
@@ -108,7 +108,7 @@ func (p *process) status(i *instance, v *vrrp.InstanceView, now vrrp.Instant, wa
 			s.Patience = "cloud_address" // the master hands over by itself, and nobody preempts
 		}
 	}
-	if p.speaker.DefersPreemption() && s.Patience == "" && s.IsBackup() {
+	if p.speaker.Vetoes.DefersPreemption() && s.Patience == "" && s.IsBackup() {
 		s.Patience = "keep_connections"
 	}
 	if i.settings.AuthAH {
@@ -139,29 +139,29 @@ func (p *process) status(i *instance, v *vrrp.InstanceView, now vrrp.Instant, wa
 	}
 	s.Shut = v.State == vrrp.Active && p.gates.shut(i)
 	s.Silent = v.State != vrrp.Active && i.stays && i.overlapEnd == 0 && p.gates.gate != nil
-	s.Verdict, s.VerdictCode, s.VerdictText = p.speaker.Verdict(i.id)
-	leased, mark := p.speaker.LeasedAddresses(i.id)
+	s.Verdict, s.VerdictCode, s.VerdictText = p.speaker.Vetoes.Verdict(i.id)
+	leased, mark := p.speaker.Quorum.LeasedAddresses(i.id)
 	s.Mark = mark
-	if l, ok := p.speaker.Lease(now, i.id); ok {
+	if l, ok := p.speaker.Quorum.Lease(now, i.id); ok {
 		s.Epoch, s.LeaseMS, s.Leased = l.Epoch, l.Left.Milliseconds(), leased
 		s.PromisedMS, s.ReservedMS = l.Promised.Milliseconds(), l.Reserved.Milliseconds()
 		if s.PromisedMS == 0 {
 			s.PromisedMS = -1
 		}
 	}
-	term, brake := p.speaker.LeaseDuration(i.id)
-	s.TermMS, s.Brake, s.ByTimer = term.Milliseconds(), string(brake), p.speaker.WaitsForVRRPTimer(i.id)
+	term, brake := p.speaker.Quorum.LeaseDuration(i.id)
+	s.TermMS, s.Brake, s.ByTimer = term.Milliseconds(), string(brake), p.speaker.Quorum.WaitsForVRRPTimer(i.id)
 	if term == 0 {
-		timeout, brake := p.speaker.PairTimeout(i.id)
+		timeout, brake := p.speaker.Availability.PairTimeout(i.id)
 		s.PairMS, s.Brake = timeout.Milliseconds(), string(brake)
 	}
 	s.HoldsUnleased = p.cfg.KeepUnleased
-	s.OffLAN = p.speaker.MembersOffLAN(i.id)
+	s.OffLAN = p.speaker.LAN.MembersOffLAN(i.id)
 	s.HasMasterScript = i.settings.Scripts.Promote
-	s.NoHeir = p.speaker.CannotInherit(i.id)
+	s.NoHeir = p.speaker.Quorum.CannotInherit(i.id)
 	speed, slowedBy := p.speaker.Speed(i.id)
 	s.Speed, s.SlowedBy = string(speed), slowedBy
-	if x, ok := p.speaker.Verified(i.id); ok {
+	if x, ok := p.speaker.Announcer.Verified(i.id); ok {
 		s.Verified = &ipc.Verified{By: x.By, Doubt: x.Doubt}
 		if x.At != 0 {
 			s.Verified.At = wall.Add(-now.Sub(x.At))
@@ -210,7 +210,7 @@ func (i *instance) listAddresses(s *ipc.InstanceStatus) {
 }
 
 func (p *process) foreignRouters(i *instance, now vrrp.Instant) (out []ipc.Stranger) {
-	for _, x := range p.speaker.ForeignRouters(i.id) {
+	for _, x := range p.speaker.Guard.ForeignRouters(i.id) {
 		y := ipc.Stranger{Source: x.Source.String(), Priority: int(x.Priority), AgeMS: now.Sub(x.At).Milliseconds(), Obeyed: x.Obey != meshspeaker.Ignored}
 		for _, a := range x.Addresses {
 			y.Addresses = append(y.Addresses, a.String())

@@ -28,7 +28,7 @@ func (p *process) linkStatuses() (out []ipc.LinkStatus) {
 			continue
 		}
 		status := ipc.LinkStatus{Name: l.Name, Up: l.Up, NoARP: !l.Resolves()}
-		if port := p.speaker.Port(l.Name); port != l.Name {
+		if port := p.speaker.LAN.Port(l.Name); port != l.Name {
 			status.Port = port
 		}
 		status.GapMS, status.Announcing = p.limiterStatus(l.Name)

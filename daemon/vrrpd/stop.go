@@ -18,11 +18,11 @@ const voterPollInterval = 50 * time.Millisecond
 // stopWhenSafe stops the process. If that would leave no majority while other voters are still
 // starting, as in a hasty rolling restart, it keeps working until they vote, for a bounded time.
 func (p *process) stopWhenSafe() {
-	if !p.speaker.AwaitsVoters() {
+	if !p.speaker.Quorum.AwaitsVoters() {
 		p.stop()
 		return
 	}
-	haveMajority := func() bool { return !p.speaker.AwaitsVoters() }
+	haveMajority := func() bool { return !p.speaker.Quorum.AwaitsVoters() }
 	err := p.when(haveMajority, voterPollInterval, ipc.MaxStopDelay, func(timedOut bool) {
 		if timedOut {
 			p.log.Warn("stopping although the other voters have no majority: addresses may be down until they have one")
@@ -125,7 +125,7 @@ func (p *process) stop() {
 	p.tasks.Stop()
 	p.resign()
 	p.bfd.stop()
-	p.speaker.AwaitHandovers(p.serveControl) // the peer link may need the static addresses and routes
+	p.speaker.Quorum.AwaitHandovers(p.serveControl) // the peer link may need the static addresses and routes
 	p.apply(p.planner.Configure(staticOwner(&settings.Static{})))
 	p.speaker.Close()
 	if !p.cfg.KeepOnStop {

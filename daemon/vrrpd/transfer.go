@@ -133,7 +133,7 @@ func (p *process) contested(o *preparedConfig, givers map[onLAN]*instance) map[s
 	for n, id := range o.plan.IDs {
 		kept := p.lookup(id)
 		out[o.cfg.Router.Instances[n].Name] = kept != nil && !kept.holding || slices.ContainsFunc(addressesOf(o.cfg.Instances[n]), func(a onLAN) bool {
-			return givers[a] != nil && !givers[a].holding || p.speaker.LeasedElsewhere(a.address)
+			return givers[a] != nil && !givers[a].holding || p.speaker.Quorum.LeasedElsewhere(a.address)
 		})
 	}
 	for _, g := range o.cfg.Router.Groups {

@@ -85,11 +85,11 @@ func (v *votes) open(path string, inherited *os.File) {
 		v.memory = make(lease.Memory, lease.MemoryWords)
 	}
 	v.slept = asleep()
-	v.speaker.EnableLeases(v.memory, machineBootID())
+	v.speaker.Quorum.EnableLeases(v.memory, machineBootID())
 }
 
 func (v *votes) setPolicy(cfg *settings.VRRP) {
-	v.speaker.SetPolicy(meshspeaker.Policy{
+	v.speaker.Quorum.SetPolicy(meshspeaker.Policy{
 		Voters: v.voters, Scope: v.scope, VotersMayBeOld: v.votersMayBeOld, HoldOnMeshLoss: cfg.KeepUnleased, AutoDuration: v.autoDuration,
 	})
 }
@@ -140,7 +140,7 @@ func (p *process) Leased(id vrrp.InstanceID, until vrrp.Instant, grown bool) {
 		return
 	}
 	i.leased = until
-	p.gates.holder(i).OnlyMembers = p.speaker.HasOnlyMembers(id)
+	p.gates.holder(i).OnlyMembers = p.speaker.Quorum.HasOnlyMembers(id)
 	p.states.setLeaseEnd(i, until)
 	if p.gates.stale && p.gates.lacks(i) { // the gate must know the addresses before they are added
 		p.gates.update(&p.cfg, p.instances, p.planner)
@@ -188,6 +188,6 @@ func (v *votes) endAfterSuspend(asleep func() time.Duration) {
 	}
 	if slept := asleep(); slept-v.slept >= minDownInterval {
 		v.slept = slept
-		v.speaker.HandleSuspend()
+		v.speaker.Quorum.HandleSuspend()
 	}
 }

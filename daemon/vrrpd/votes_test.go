@@ -18,7 +18,7 @@ func TestVoterVotesOnlyWithAConfirmedSetOfItsCluster(t *testing.T) {
 	p := &process{log: slog.New(slog.DiscardHandler)}
 	p.speaker = meshspeaker.New(loop, p, p.log)
 	p.votes.speaker = p.speaker
-	p.speaker.EnableLeases(make(lease.Memory, lease.MemoryWords), 1)
+	p.speaker.Quorum.EnableLeases(make(lease.Memory, lease.MemoryWords), 1)
 	for _, step := range []struct {
 		name          string
 		message       ipc.Voters
@@ -31,7 +31,7 @@ func TestVoterVotesOnlyWithAConfirmedSetOfItsCluster(t *testing.T) {
 		{"a saved set of a third cluster", ipc.Voters{Version: 10, Scope: 3, MayBeOld: true}, 0, 10},
 	} {
 		p.votes.receiveVoters(&step.message, &p.cfg)
-		if votes, claims := p.speaker.VotersVersion(), p.speaker.LeaseHolder().Set; votes != step.votes || claims != step.claims {
+		if votes, claims := p.speaker.Quorum.VotersVersion(), p.speaker.Quorum.LeaseHolder().Set; votes != step.votes || claims != step.claims {
 			t.Errorf("%s: got votes with set %d and claims with %d, want %d and %d", step.name, votes, claims, step.votes, step.claims)
 		}
 	}

@@ -152,11 +152,3 @@ func (a *absences) replyReceived(now vrrp.Instant, from veto.NodeID, usual time.
 		a.since = 0
 	}
 }
-
-// TakeAbsences returns and forgets the lengths of the periods in which this node was unreachable
-// although its timers were on time.
-func (s *Speaker) TakeAbsences() []time.Duration {
-	out := s.absences.found
-	s.absences.found = nil
-	return out
-}

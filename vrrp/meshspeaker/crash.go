@@ -18,7 +18,7 @@ type Held struct {
 	Interval     time.Duration
 	Source       netip.Addr
 	UDPPort      uint16
-	Mark         string // see [Speaker.LeasedAddresses]
+	Mark         string // see [Quorum.LeasedAddresses]
 }
 
 // LeaseHolder identifies a process to the voters: its boot number, and the version of the set of
@@ -37,7 +37,7 @@ type Datagram struct {
 func CrashResignations(cfg PeerLinkConfig, by LeaseHolder, held []Held) (out []Datagram, err error) {
 	for n := range cfg.Peers {
 		p := &cfg.Peers[n]
-		sealer, err := cfg.sealer(p)
+		sealer, err := cfg.Sealer(p)
 		if err != nil {
 			return nil, err
 		}
@@ -77,24 +77,6 @@ func CrashResignations(cfg PeerLinkConfig, by LeaseHolder, held []Held) (out []D
 	return out, nil
 }
 
-// ReleaseForCrashed returns the leases of a dead predecessor to this node's own voter, which was not
-// running when CrashResignations went to the others. Its addresses must have been removed. boot is
-// that of its LeaseHolder.
-func (s *Speaker) ReleaseForCrashed(boot uint64) {
-	if l := s.leases; l != nil && boot != l.holder.Boot() {
-		l.crashedBoot = boot
-		l.releaseForCrashed()
-	}
-}
-
-// releaseForCrashed does that as soon as this node's ID is known.
-func (l *leases) releaseForCrashed() {
-	if l.crashedBoot != 0 && l.self != (lease.NodeID{}) {
-		l.voter.ReleaseAll(l.self, l.crashedBoot)
-		l.crashedBoot = 0
-	}
-}
-
 // lastRound is higher than any round that a running process reaches.
 const lastRound = 1 << 62
 
@@ -110,12 +92,4 @@ func leaseReleases(by LeaseHolder, held []Held) (out []lease.Request) {
 		}
 	}
 	return out
-}
-
-// LeaseHolder returns this process's identity, which CrashResignations needs if it dies.
-func (s *Speaker) LeaseHolder() LeaseHolder {
-	if s.leases == nil {
-		return LeaseHolder{}
-	}
-	return LeaseHolder{Boot: s.leases.holder.Boot(), Set: s.leases.holder.Set()}
 }

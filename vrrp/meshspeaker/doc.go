@@ -9,20 +9,20 @@
 //
 // Without a peer link it still protects an instance from other clusters that use its VRID.
 //
-// This package does the I/O and keeps the timers. The rules are in pure packages:
+// The Speaker has the hooks and the timers. Each of its parts owns its state, has the files that begin
+// with its name, and leaves the rules to pure packages:
 //
-//   - veto: whether a master that has gone silent on the LAN may be replaced (vetoes.go)
-//   - lease: whether a majority of the voters agrees (leases.go, claim.go, voting.go, expiry.go)
-//   - timing: how long a lease lasts (duration.go)
-//   - heir: when a backup claims the lease of a silent holder (heir.go)
-//   - vacancy: when a backup takes addresses that no node holds (vacancy.go, recovery.go)
-//   - dispute: which of two holders without a lease stays (dispute.go)
-//   - pair: when the only backup replaces a silent holder without a lease (pair.go, paircheck.go)
-//   - succession: which backup follows a member that resigns (succession.go)
-//   - outdated: when a node with an old configuration yields (outdated.go)
-//   - lanprobe: which ARP and ND probes are sent, and what they prove (probe.go, survey.go, dupcheck.go, arrival.go)
+//	Quorum        the policy quorum                     lease, timing, heir, vacancy
+//	Availability  the policy availability               pair, dispute, vacancy
+//	Vetoes        may a silent master be replaced?      veto
+//	Elections     which backup is next?                 succession
+//	Guard         does an outsider have the address?    outdated
+//	Announcer     does the LAN know who holds?          veto
+//	LAN           do clients reach this node?           lanprobe
 //
-// The peer link is in peerlink.go, paths.go, lanpath.go and datagram.go.
+// A part uses only parts that come later in this list, and the policy of an instance (policy.go).
+// Availability also asks Quorum for the leases of other nodes. Package internal/peerlink has the sockets
+// and the members.
 //
 // In this package a member or peer is always another node of the mesh, and an instance is a VRRP
 // instance. As in package speaker, everything runs on one loop, and sending and receiving adverts

@@ -1,236 +1,131 @@
 package meshspeaker
 
 import (
-	"bytes"
-	"cmp"
-	"encoding/hex"
-	"errors"
-	"fmt"
-	"hash"
 	"net/netip"
 	"slices"
 
-	"golang.org/x/sys/unix"
-
+	"github.com/keepmesh/keepmesh/reasoncode"
 	"github.com/keepmesh/keepmesh/vrrp"
-	"github.com/keepmesh/keepmesh/vrrp/heir"
 	"github.com/keepmesh/keepmesh/vrrp/lanprobe"
+	"github.com/keepmesh/keepmesh/vrrp/meshspeaker/internal/peerlink"
 	"github.com/keepmesh/keepmesh/vrrp/speaker"
-	"github.com/keepmesh/keepmesh/vrrp/veto"
 	"github.com/keepmesh/keepmesh/vrrp/wire"
 )
 
-// PeerLinkConfig describes the peer link: authenticated UDP between the vrrp processes of the mesh.
-type PeerLinkConfig struct {
-	Self     [16]byte
-	SelfName string
-	// Binds are the local addresses, one for each path. All have the same port.
-	Binds []netip.AddrPort
-	// Boot must increase whenever Self or Binds change or the process restarts, because sequence
-	// numbers start again with it.
-	Boot  uint64
-	Peers []Member
-	// MAC replaces the HMAC with the peers' keys, to make simulations faster. It is nil otherwise.
-	MAC hash.Hash
+// The types of the peer link that callers use.
+type (
+	// PeerLinkConfig describes the peer link: authenticated UDP between the vrrp processes of the mesh.
+	PeerLinkConfig = peerlink.Config
+	// Member is another node of the mesh.
+	Member = peerlink.Member
+	// PathStatus says when a member was last heard at one of this node's bind addresses.
+	PathStatus = peerlink.PathStatus
+)
+
+type (
+	peerLink = peerlink.Link[peerState]
+	peer     = peerlink.Peer[peerState]
+)
+
+// peerState is what the parts of the Speaker keep about a member.
+type peerState struct {
+	onLAN lanprobe.Member // of LAN
+	quorumPeer
+	availabilityPeer
 }
 
-func (c *PeerLinkConfig) sealer(p *Member) (*wire.Sealer, error) {
-	s, err := wire.NewSealer(p.Key, c.Self, p.Node, c.Boot)
-	if err == nil && c.MAC != nil {
-		s.Authenticate(c.MAC)
-	}
-	return s, err
+// linkHandler implements peerlink.Handler, where the methods are documented.
+type linkHandler struct{ s *Speaker }
+
+func (h linkHandler) BeginBatch() { h.s.BeginBatch() }
+
+func (h linkHandler) Settle(now vrrp.Instant) { h.s.Settle(now) }
+
+func (h linkHandler) Heard(now vrrp.Instant, p *peer) { p.State.onLAN.LastHeard = now }
+
+func (h linkHandler) Handle(now vrrp.Instant, p *peer, msg *wire.Message, port uint16) {
+	s := h.s
+	s.absences.observeClock(now, p.Node, &msg.Header)
+	s.Quorum.noteBoot(now, p, msg.Boot)
+	s.dispatchDatagram(now, p, msg, port)
+	s.Availability.remind(now, p)
 }
 
-// Member is another node of the mesh.
-type Member struct {
-	// Boot is the latest PeerLinkConfig.Boot that gossip knows for it; 0: none. Datagrams of earlier
-	// boots are dropped as replays.
-	Boot uint64
-	Node [16]byte
-	Name string
-	// Addrs are its own Binds, in the same order.
-	Addrs []netip.AddrPort
-	// Key is shared with it, and has wire.KeySize bytes.
-	Key []byte
+func (h linkHandler) IsolationEnded(now vrrp.Instant) { h.s.Announcer.endIsolation(now) }
 
-	// Sources are the addresses from which it sends adverts.
-	Sources []netip.Addr
-	// Witness is set if it only votes, and has no instances.
-	Witness bool
-	// Follows is set if it has no vote and is next in line for an instance that this node holds.
-	Follows bool
-	// AH lists the family and VRID of its instances with auth_type AH. It is nil if it does not say.
-	AH [][2]uint8
+func (h linkHandler) LANIsLossy(now vrrp.Instant, at netip.Addr) { h.s.LAN.noteLoss(now, at) }
+
+func (h linkHandler) LANResumed(now vrrp.Instant, port string, since vrrp.Instant) {
+	h.s.LAN.prober.PortResumed(now, port, since)
 }
 
-// peerLink is an open peer link.
-type peerLink struct {
-	PeerLinkConfig
-	loop  *speaker.Loop
-	links map[string]speaker.Link // for the zones of link-local addresses
-
-	paths []*udpPath // on the bind addresses
-	lans  []*udpPath // on the LANs of instances; see lanpath.go
-	peers []*peer    // the members that have instances
-	all   []*peer    // peers, followed by the witnesses
-
-	// Reused buffers. A sender fills in out and calls sendTo, which leaves the datagram in sealed.
-	msg, out wire.Message
-	rx, tx   []byte
-	sealed   []byte
-	to       unix.RawSockaddrInet6 // large enough for both families
-
-	rejected   uint64       // datagrams in a member's name that could not be opened
-	heardAt    vrrp.Instant // when any peer was last heard on a bind address
-	pingedAt   vrrp.Instant // when meshIsSilent last pinged the peers
-	unanswered int          // those pings since heardAt, up to maxPings
-	lanSilence lanSilence
-	wereDown   []string // see linkup.go
-}
-
-// peer is a member with the state of the link to it.
-type peer struct {
-	Member
-	sealer *wire.Sealer
-	paths  [maxPaths]pathState // by local bind address
-	// onLAN is what the prober knows of it.
-	onLAN lanprobe.Member
-	// holder tracks its lease requests.
-	holder heir.Holder
-	// heardBoot is the Boot of its last datagram; 0: it has not been heard.
-	heardBoot uint64
-	// lastSent is when it sent its last datagram, on its own clock.
-	lastSent vrrp.Instant
-	// remindedAt and resolvedAt limit the rates of remind and resolve.
-	remindedAt, resolvedAt vrrp.Instant
-
-	// See lanpath.go.
-	lanRoutes    []lanRoute
-	lanMonitors  []lanMonitor
-	listensOnLAN bool // it is known to run a release that receives datagrams on the LAN
-}
-
-func (pl *peerLink) peerIDs() []veto.NodeID {
-	ids := make([]veto.NodeID, len(pl.peers))
-	for n, p := range pl.peers {
-		ids[n] = p.Node
-	}
-	return ids
-}
-
-func (pl *peerLink) peer(id veto.NodeID) *peer { return pl.peerByPrefix(id[:]) }
-
-// peerByPrefix finds a member by the first bytes of its ID. It returns nil if there is none, or if
-// pl is nil.
-func (pl *peerLink) peerByPrefix(id []byte) *peer {
-	if pl != nil {
-		for _, p := range pl.all {
-			if bytes.HasPrefix(p.Node[:], id) {
-				return p
-			}
-		}
-	}
-	return nil
-}
+func (h linkHandler) PathChanged(code reasoncode.Code, text string) { h.s.host.Event(code, -1, text) }
 
 // SetPeerLink opens the peer link, or updates its members. If it fails, plain VRRP continues.
 func (s *Speaker) SetPeerLink(cfg PeerLinkConfig) error {
 	s.RemoveFilters()
 	now := s.loop.Now()
-	if !s.peerLink.hasLocalEnd(&cfg) {
+	if !s.link.HasLocalEnd(&cfg) {
 		s.closePeerLink()
-		pl := &peerLink{
-			PeerLinkConfig: cfg, loop: s.loop, links: s.links,
-			rx: make([]byte, wire.MaxSize+1), tx: make([]byte, 0, wire.MaxSize),
-		}
-		s.peerLinkErr = s.openPaths(pl)
-		if s.peerLinkErr == nil {
-			s.peerLink = pl
-		}
+		s.link.Open(cfg)
 	}
-	err := s.peerLinkErr
-	if s.peerLink != nil {
-		err = s.peerLink.setPeers(cfg)
-		s.updateProbedMembers()
+	err := s.link.Err()
+	if s.link.IsOpen() {
+		err = s.link.SetPeers(cfg)
+		s.LAN.updateMembers()
 	}
-	if l := s.leases; l != nil {
-		l.self = cfg.Self
-		l.releaseForCrashed()
-		l.durationsStale = true
-		l.needsFlush = true
-	}
-	s.configureVetoes(now)
-	s.configurePairs(now)
+	s.Quorum.setSelf(cfg.Self)
+	s.applyMembers(now)
 	s.Settle(now)
 	return err
 }
 
-// hasLocalEnd reports whether the link is open with the identity and addresses of cfg.
-func (pl *peerLink) hasLocalEnd(cfg *PeerLinkConfig) bool {
-	return pl != nil && slices.Equal(pl.Binds, cfg.Binds) && pl.Self == cfg.Self && pl.Boot == cfg.Boot
-}
-
 func (s *Speaker) closePeerLink() {
-	if s.peerLink != nil {
-		s.closePaths(slices.Concat(s.peerLink.paths, s.peerLink.lans), func(*udpPath) bool { return false })
-		s.peerLink = nil
-		s.updateProbedMembers()
+	if s.link.IsOpen() {
+		s.link.Close()
+		s.LAN.updateMembers()
 	}
-	if l := s.leases; l != nil {
-		l.heirs.waiting = nil // nothing can be claimed without a peer link
-	}
+	s.Quorum.dismissHeirs()
 }
 
-// setPeers replaces the members. Those that stay keep their sealers, and so their replay windows.
-func (pl *peerLink) setPeers(cfg PeerLinkConfig) error {
-	var errs []error
-	var next, witnesses []*peer
-	pl.PeerLinkConfig = cfg
-	for _, p := range cfg.Peers {
-		n := pl.peer(p.Node)
-		if n == nil || !slices.Equal(n.Key, p.Key) {
-			sealer, err := cfg.sealer(&p)
-			if err != nil {
-				errs = append(errs, fmt.Errorf("peer link to %s: %w", p.Name, err))
-				continue
-			}
-			n = &peer{sealer: sealer}
+// Paths returns the status of each path to each member.
+func (s *Speaker) Paths() []PathStatus { return s.link.Paths() }
+
+// Refused is like speaker.Speaker.Refused, but includes the datagrams of the peer link.
+func (s *Speaker) Refused() ([]speaker.Refusal, vrrp.Instant) {
+	onLAN, lastOnLAN := s.Speaker.Refused()
+	onLink, lastOnLink := s.link.Refused()
+	return append(onLAN, onLink...), max(lastOnLAN, lastOnLink)
+}
+
+// serveExtraPorts opens the ports that instances ask for and closes the others.
+func (s *Speaker) serveExtraPorts() {
+	var wanted []uint16
+	for _, in := range s.instances.all {
+		if in == nil || !in.settings.UDP || in.Config.Key.FaultOnly != "" {
+			continue
 		}
-		if !slices.Equal(n.Addrs, p.Addrs) {
-			n.paths = [maxPaths]pathState{}
-		}
-		n.Member = p
-		n.sealer.RequireBoot(p.Boot)
-		if p.Witness {
-			witnesses = append(witnesses, n)
-		} else {
-			next = append(next, n)
+		if port := in.settings.UDPPort; port != 0 && !slices.Contains(wanted, port) {
+			wanted = append(wanted, port)
 		}
 	}
-	pl.peers, pl.all = next, slices.Concat(next, witnesses)
-	return errors.Join(errs...)
+	s.link.ServePorts(wanted)
 }
 
-// peers returns the other members that have instances. It is empty while the peer link is closed.
-func (s *Speaker) peers() []*peer {
-	if s.peerLink == nil {
-		return nil
+// serveLANs makes the peer link listen on the LANs of the instances that may have short leases or polls.
+func (s *Speaker) serveLANs() {
+	var sources []peerlink.Source
+	for _, in := range s.instances.all {
+		if in != nil && in.usesLANPath() {
+			sources = append(sources, peerlink.Source{Port: s.LAN.Port(in.dev()), Addr: in.Source})
+		}
 	}
-	return s.peerLink.peers
+	s.link.ServeLANs(sources)
 }
 
-// isMemberSource reports whether a peer sends its adverts from this address.
-func (s *Speaker) isMemberSource(source netip.Addr) bool {
-	return slices.ContainsFunc(s.peers(), func(p *peer) bool { return slices.Contains(p.Sources, source) })
-}
-
-// nodeName returns a member's name, or the start of its ID if it is unknown.
-func (s *Speaker) nodeName(id veto.NodeID) (name string) {
-	if s.peerLink != nil && id == s.peerLink.Self {
-		name = s.peerLink.SelfName
-	} else if p := s.peerLink.peer(id); p != nil {
-		name = p.Name
-	}
-	return cmp.Or(name, hex.EncodeToString(id[:4]))
+// usesLANPath reports whether the instance has lease messages or polls for its LAN, and an address to send
+// them from.
+func (in *instance) usesLANPath() bool {
+	hasAddress := in.Source.IsValid() && !in.Source.IsLinkLocalUnicast()
+	return in.policy.hasHeartbeat(in) && hasAddress && !in.settings.UDP
 }

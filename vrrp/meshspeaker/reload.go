@@ -39,60 +39,41 @@ func (s *Speaker) configure(list []*speaker.Instance) {
 	s.node.MayBeOld = s.plan.mayBeOld
 	next := make([]*instance, len(list))
 	for n, plain := range list {
-		in := s.lookup(plain.ID)
+		in := s.instances.lookup(plain.ID)
 		if in == nil || in.Instance != plain {
-			in = &instance{Instance: plain, heapPos: -1, createdAt: s.loop.Now()}
+			// Its unit and its policy are known once the Router has applied the plan.
+			in = &instance{Instance: plain, policy: s.Availability, heapPos: -1, createdAt: s.loop.Now()}
 			in.unit = []*instance{in}
 			in.probes = lanprobe.NewInstance(probedRouter{in}, &in.outdated)
 		}
-		for int(in.ID) >= len(s.instances) {
-			s.instances = append(s.instances, nil)
-		}
 		in.settings = s.plan.settings[n]
-		s.instances[in.ID], next[n] = in, in
+		s.instances.put(in)
+		next[n] = in
 	}
-	s.configureProbes()
+	s.LAN.configure()
 	markTwins(next)
 	for _, t := range s.plan.Transfers {
 		if t.Stays {
-			s.passLease(s.lookup(t.From), s.lookup(t.To))
+			s.Quorum.passLease(s.instances.lookup(t.From), s.instances.lookup(t.To))
 		}
-	}
-}
-
-// passLease lets an instance continue under the lease of another, until assignGroups regroups the
-// addresses.
-func (s *Speaker) passLease(from, to *instance) {
-	g := from.leaseGroup
-	if g == nil {
-		return
-	}
-	g.passedOn = true
-	if to.leaseGroup != nil {
-		to.leaseGroup.until = vrrp.Earliest(to.leaseGroup.until, g.until)
-	} else if !to.Holds {
-		to.leaseGroup = g
 	}
 }
 
 // retire drops the instances that s.plan does not have.
 func (s *Speaker) retire() {
-	kept := make([]*instance, len(s.instances))
-	s.byVRID = map[vridKey][]*instance{}
+	for _, in := range s.instances.keepOnly(s.plan.IDs) {
+		s.timers.heap.set(in, 0)
+	}
 	for _, id := range s.plan.IDs {
-		in := s.instances[id]
-		kept[id] = in
-		in.outdated.NodeChanged(&s.node)
-		if in.Config.Key.FaultOnly == "" {
-			key := vridKey{in.family(), in.Config.Key.VRID}
-			s.byVRID[key] = append(s.byVRID[key], in)
-		}
+		s.instances.lookup(id).outdated.NodeChanged(&s.node)
 	}
-	for id, in := range s.instances {
-		if in != nil && kept[id] == nil {
-			s.timers.set(in, 0)
-		}
-	}
-	s.instances = kept
-	s.configureProbes()
+	s.LAN.configure()
+}
+
+// applyMembers is called after a change of the configuration or of the members.
+func (s *Speaker) applyMembers(now vrrp.Instant) {
+	s.serveExtraPorts()
+	s.lansStale = true
+	s.Vetoes.configure(now)
+	s.Availability.configure(now)
 }

@@ -3,18 +3,15 @@ package meshspeaker
 import (
 	"log/slog"
 	"net/netip"
+	"time"
 
 	"github.com/keepmesh/keepmesh/vrrp"
-	"github.com/keepmesh/keepmesh/vrrp/dispute"
 	"github.com/keepmesh/keepmesh/vrrp/lanprobe"
-	"github.com/keepmesh/keepmesh/vrrp/lease"
+	"github.com/keepmesh/keepmesh/vrrp/meshspeaker/internal/peerlink"
 	"github.com/keepmesh/keepmesh/vrrp/outdated"
-	"github.com/keepmesh/keepmesh/vrrp/pair"
 	"github.com/keepmesh/keepmesh/vrrp/speaker"
-	"github.com/keepmesh/keepmesh/vrrp/succession"
 	"github.com/keepmesh/keepmesh/vrrp/timing"
 	"github.com/keepmesh/keepmesh/vrrp/veto"
-	"github.com/keepmesh/keepmesh/vrrp/wire"
 )
 
 // Host does the work outside of the protocol. The rules of speaker.Host apply.
@@ -33,7 +30,7 @@ type Host interface {
 	Promote(id vrrp.InstanceID)
 	// Probe sends one ARP request or neighbour solicitation for target on dev. The zero source stands
 	// for 0.0.0.0, or for the link-local address with IPv6. Replies are passed to
-	// Speaker.HandleNeighbourPacket.
+	// LAN.HandleNeighbourPacket.
 	Probe(dev string, source, target netip.Addr) error
 	// Neighbours returns addresses on dev that are worth probing, the gateway first.
 	Neighbours(dev string) []netip.Addr
@@ -60,142 +57,106 @@ type Settings struct {
 	Pooled bool
 }
 
-// Speaker is a speaker.Speaker that takes part in a mesh.
+// Speaker is a speaker.Speaker that takes part in a mesh. It has the hooks and the timers, and passes
+// each event to the part that owns the state for it.
 type Speaker struct {
 	*speaker.Speaker
+	*shared
 
-	loop  *speaker.Loop
-	host  Host
-	log   *slog.Logger
-	links map[string]speaker.Link // the embedded Speaker's; read-only
+	Quorum       *Quorum
+	Availability *Availability
+	Vetoes       *Vetoes
+	Elections    *Elections
+	Announcer    *Announcer
+	Guard        *Guard
+	LAN          *LAN
 
-	instances []*instance             // by InstanceID; nil where an ID is unused
-	byVRID    map[vridKey][]*instance // without the instances that stay in FAULT
-	timers    timerHeap               // the instances that have a deadline
-	plan      *Plan                   // set during Commit only
-
-	peerLink    *peerLink // nil while it is closed
-	peerLinkErr error     // why it could not be opened
-	rejected    rejectedDatagrams
-	absences    absences
-
-	prober           *lanprobe.Machine
-	defersPreemption bool // see DeferPreemption
-
-	leases     *leases // nil before EnableLeases
-	pairs      pairs
-	surveys    surveys
-	peerSpeeds map[timing.Router]timing.PeerSpeed
-	node       outdated.Node
-	elections  uint64 // how many elections of a successor this node has started
-
-	// failing has the checks whose last run has failed, although they still count as up.
-	failing map[vrrp.TrackerID]bool
-
-	// disputed is set while an instance may have to react to a member's sign of life; see remind.
-	disputed bool
-	stall    dispute.Stall // the loop's latest
+	// lansStale is set when addresses of this node or of its peers have changed.
+	lansStale bool
 
 	// Reused events, so that the steady state does not allocate.
 	vetoAdvert veto.Advert
 	advertSent veto.AdvertSent
 }
 
-type vridKey struct{ family, vrid uint8 }
+// shared is what all parts of a Speaker work with. It has no rules.
+type shared struct {
+	router    *speaker.Speaker // plain VRRP
+	loop      *speaker.Loop
+	host      Host
+	log       *slog.Logger
+	links     map[string]speaker.Link // the router's; read-only
+	link      *peerLink
+	instances instanceTable
+	timers    timers
+
+	plan       *Plan // set during Commit only
+	node       outdated.Node
+	ability    timing.Ability
+	peerSpeeds map[timing.Router]timing.PeerSpeed
+	absences   absences
+}
 
 // New returns a Speaker without instances, peer link or leases.
 func New(loop *speaker.Loop, host Host, log *slog.Logger) *Speaker {
-	s := &Speaker{loop: loop, host: host, log: log, failing: map[vrrp.TrackerID]bool{}}
-	s.prober = lanprobe.New(probeHost{s}, &s.node)
+	sh := &shared{loop: loop, host: host, log: log}
+	s := &Speaker{shared: sh}
 	s.Speaker = speaker.New(loop, host, hooks{s}, log)
-	s.links = s.Links()
+	sh.router, sh.links = s.Speaker, s.Links()
+	sh.link = peerlink.New[peerState](loop, sh.links, linkHandler{s}, log)
+
+	s.LAN = newLAN(sh, s)
+	sh.timers = timers{loop: loop, prober: s.LAN.prober}
+	sh.instances.router = s.Speaker
+	s.Announcer = &Announcer{shared: sh, lan: s.LAN}
+	s.Guard = &Guard{shared: sh, lan: s.LAN}
+	s.Vetoes = &Vetoes{shared: sh, lan: s.LAN, announcer: s.Announcer, guard: s.Guard}
+	s.Elections = &Elections{shared: sh, announcer: s.Announcer, failing: map[vrrp.TrackerID]bool{}}
+	s.Quorum = &Quorum{shared: sh, lan: s.LAN, guard: s.Guard, vetoes: s.Vetoes, elections: s.Elections}
+	s.Quorum.endOf = s.Quorum.LeaseEnd
+	s.Availability = &Availability{
+		shared: sh, lan: s.LAN, guard: s.Guard, vetoes: s.Vetoes, elections: s.Elections,
+		announcer: s.Announcer, quorum: s.Quorum,
+	}
 	return s
 }
 
-// instance is the mesh's state for one VRRP instance.
-type instance struct {
-	*speaker.Instance
-	settings *Settings
-	// unit are the instances that move together, including this one.
-	unit      []*instance
-	createdAt vrrp.Instant
-
-	// tag identifies the instance in datagrams. mark is a part of it, and is empty unless another
-	// instance has the same VRID and first address; see markTwins.
-	tag  wire.Tag
-	mark string
-
-	// deadline is the instance's key in Speaker.timers, and heapPos its index there. They are 0 and -1
-	// while it has no deadline.
-	deadline vrrp.Instant
-	heapPos  int
-
-	// veto is nil if the instance needs nobody's permission.
-	veto *veto.Machine
-	// preempt is set if the Router's last WantHold was a preemption.
-	preempt bool
-	// muteTrackerName is the instance's name when its mute tracker was last initialised. A reload can
-	// rename the instance, and with it the tracker.
-	muteTrackerName string
-
-	// leased is set if the instance, or another one in its sync group, needs a lease. leaseGroup is nil
-	// if it does not, and before EnableLeases.
-	leased     bool
-	leaseGroup *leaseGroup
-	pairing    pairing
-	// leaseAddresses is the instance's part of leaseGroup.addresses.
-	leaseAddresses []lease.Address
-	overdue        overdueScripts
-
-	probes *lanprobe.Instance
-
-	// Verification of this node's takeover. verifiedBy is the name of the member that confirmed
-	// it, which may leave the mesh later.
-	arrival    veto.Arrival
-	verifying  verifying
-	verifiedBy string
-
-	reannounce  reannouncement
-	join        joining
-	foreign     []foreignRouter
-	outdated    outdated.Instance
-	election    succession.Election
-	resignation succession.Resignation
-	hesitated   bool // it has won the election, and waits for a failing check
-	// releaseHeardAt is when a member last said that it has released the addresses.
-	releaseHeardAt vrrp.Instant
-
-	// The facts for package vacancy. freedAt and heldUntil are those of vacancy.History.
-	freedAt, heldUntil vrrp.Instant
-	linkUpAt           vrrp.Instant // 0 while its link is down
-
-	// These are set on the first instance of a unit. wonVacancy means that a takeover waits for probes.
-	awaitsSurvey, wonVacancy bool
-	// found is the result of the last survey in FAULT, or of the one that has allowed a takeover, at foundAt.
-	found   pair.Finding
-	foundAt vrrp.Instant
-
-	// The state for package dispute.
-	assignment  Assignment
-	successor   dispute.Successor
-	incumbent   dispute.Incumbent
-	release     dispute.Release
-	beacon      dispute.Beacon
-	deferred    vrrp.Advert  // the advert that incumbent holds back
-	lanFailedAt vrrp.Instant // when a survey last found it cut off
-	tentative   tentative
+// SetAbility records what the process can currently guarantee. It is cheap if nothing has changed, and has
+// no effect before EnableLeases.
+func (s *Speaker) SetAbility(a timing.Ability) {
+	if !s.Quorum.isEnabled() || s.ability == a {
+		return
+	}
+	lostGate := s.ability.Gated && !a.Gated
+	s.ability = a
+	s.Quorum.reviewDurations()
+	if lostGate {
+		now := s.loop.Now()
+		s.Quorum.endWithLeases(now)
+		s.Settle(now)
+	}
 }
 
-// dev returns the interface that carries the instance's adverts.
-func (in *instance) dev() string { return in.Config.Key.Interface }
-
-// family returns 4 or 6.
-func (in *instance) family() uint8 { return in.Config.Key.Family }
-
-// lookup returns an instance, or nil if there is none with this ID.
-func (s *Speaker) lookup(id vrrp.InstanceID) *instance {
-	if id < 0 || int(id) >= len(s.instances) {
-		return nil
+// SetStanding records how this node relates to the configuration that the cluster has agreed on.
+func (s *Speaker) SetStanding(standing outdated.Standing) {
+	if !s.node.SetStanding(standing) {
+		return
 	}
-	return s.instances[id]
+	for _, in := range s.instances.all {
+		if in != nil {
+			in.outdated.NodeChanged(&s.node)
+			s.timers.schedule(in)
+		}
+	}
+	s.Vetoes.updateSlowPreempt()
+	s.Enqueue(&vrrp.PreemptionBarred{On: !s.node.MayPreempt()})
+	s.Settle(s.loop.Now())
+}
+
+// TakeAbsences returns and forgets the lengths of the periods in which this node was unreachable
+// although its timers were on time.
+func (s *Speaker) TakeAbsences() []time.Duration {
+	out := s.absences.found
+	s.absences.found = nil
+	return out
 }

@@ -165,11 +165,11 @@ func TestAdvertOnThePeerLinkRestartsTheTimer(t *testing.T) {
 	holder := wired(t, &recorder{}, 1, 2, 150, ownIP, a, b)
 	backup := wired(t, &recorder{}, 2, 1, 100, other, b, a)
 	before, _ := backup.Instance(0)
-	holder.lookup(0).SentOnLAN = true
+	holder.instances.lookup(0).SentOnLAN = true
 	holder.sendAdverts([]*vrrp.SendAdvert{{Instance: 0, Priority: 150}})
 	deadline := time.Now().Add(time.Minute)
 	for backup.Stats(0).MeshReceived == 0 && time.Now().Before(deadline) {
-		backup.receiveDatagrams()
+		backup.link.Receive()
 	}
 	after, _ := backup.Instance(0)
 	if after.Heard[vrrp.Mesh].Source != ownIP || after.DownAt <= before.DownAt {
@@ -183,7 +183,7 @@ func TestAdvertOnThePeerLinkRestartsTheTimer(t *testing.T) {
 func TestUnsentAdvertIsNotCopiedToThePeerLink(t *testing.T) {
 	a, b := freePorts(t)
 	s := wired(t, &recorder{}, 1, 2, 150, ownIP, a, b)
-	s.vetoStep(speaker.Now(), s.lookup(0), &veto.Self{State: vrrp.Active, Priority: 150, Source: ownIP})
+	s.Vetoes.step(speaker.Now(), s.instances.lookup(0), &veto.Self{State: vrrp.Active, Priority: 150, Source: ownIP})
 	s.sendAdverts([]*vrrp.SendAdvert{{Instance: 0, Priority: 150}})
 	if n := s.Stats(0).MeshSent; n != 0 {
 		t.Errorf("%d mesh adverts although the LAN copy did not leave", n)
@@ -202,14 +202,14 @@ func TestPeerLinkFailsOnAPortInUse(t *testing.T) {
 	defer c.Close()
 	s := start(t, &recorder{}, 100, 1, nil)
 	err = s.SetPeerLink(PeerLinkConfig{Self: [16]byte{1}, Binds: []netip.AddrPort{c.LocalAddr().(*net.UDPAddr).AddrPort()}})
-	if err == nil || s.peerLink != nil {
+	if err == nil || s.link.IsOpen() {
 		t.Fatalf("a taken port was bound: %v", err)
 	}
 }
 
 func TestOwnerThatIgnoresAdvertsIgnoresThePeerLink(t *testing.T) {
 	s := start(t, &recorder{}, vrrp.Owner, 1, func(_ *vrrp.InstanceConfig, i *Settings) { i.OwnerIgnore = true })
-	s.Deliver(speaker.Now(), s.lookup(0).Instance, speaker.Advert{
+	s.Deliver(speaker.Now(), s.instances.lookup(0).Instance, speaker.Advert{
 		Wire: vrrp.Mesh, Node: [16]byte{2}, Source: other, Priority: vrrp.Owner, Interval: time.Second,
 	})
 	if got := stateOf(s); got != vrrp.Active {
@@ -222,11 +222,11 @@ func TestAdvertsOnThePeerLinkDoNotAllocate(t *testing.T) {
 	a, b := freePorts(t)
 	holder := wired(t, &recorder{}, 1, 2, 150, ownIP, a, b)
 	backup := wired(t, &recorder{}, 2, 1, 100, other, b, a)
-	holder.lookup(0).SentOnLAN = true
+	holder.instances.lookup(0).SentOnLAN = true
 	adverts := []*vrrp.SendAdvert{{Instance: 0, Priority: 150}}
 	allocs := testing.AllocsPerRun(1000, func() {
 		holder.sendAdverts(adverts)
-		backup.receiveDatagrams()
+		backup.link.Receive()
 		backup.Settle(speaker.Now())
 		backup.Deadline()
 	})

@@ -8,11 +8,11 @@ import (
 
 // findByTag returns the local instance that a tag names. Among several on different interfaces it
 // picks the one with the most addresses in common, and none in case of a tie.
-func (s *Speaker) findByTag(t *wire.Tag) (best *instance, relation wire.Relation) {
+func (table *instanceTable) findByTag(t *wire.Tag) (best *instance, relation wire.Relation) {
 	maxCommon, tie := 0, false
-	for _, in := range s.byVRID[vridKey{t.Family, t.VRID}] {
+	for _, in := range table.byVRID[vridKey{t.Family, t.VRID}] {
 		switch r, common := in.tag.Compare(t); {
-		case r > relation || r == relation && common > maxCommon:
+		case r > relation || (r == relation && common > maxCommon):
 			best, relation, maxCommon = in, r, common
 			tie = false
 		case r == relation && common == maxCommon:

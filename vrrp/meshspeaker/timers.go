@@ -4,54 +4,63 @@ import (
 	"container/heap"
 
 	"github.com/keepmesh/keepmesh/vrrp"
+	"github.com/keepmesh/keepmesh/vrrp/lanprobe"
+	"github.com/keepmesh/keepmesh/vrrp/speaker"
 	"github.com/keepmesh/keepmesh/vrrp/veto"
 )
 
 // runTimers serves every instance whose deadline has passed.
 func (s *Speaker) runTimers(now vrrp.Instant) {
 	for {
-		if at := s.timers.first(); at == 0 || at > now {
+		if at := s.timers.heap.first(); at == 0 || at > now {
 			return
 		}
-		in := s.timers[0]
-		s.joinDue(now, in)
-		s.arrivalDue(now, in)
-		s.electionDue(now, in)
-		s.disputeDue(now, in)
-		s.reannounceDue(now, in)
-		s.prober.Due(now, in.probes)
-		s.runProber(now)
+		in := s.timers.heap[0]
+		s.Vetoes.joinDue(now, in)
+		s.Announcer.arrivalDue(now, in)
+		s.Elections.due(now, in)
+		s.Availability.disputeDue(now, in)
+		s.Announcer.reannounceDue(now, in)
+		s.LAN.prober.Due(now, in.probes)
+		s.LAN.runProber(now)
 		if in.veto != nil {
 			if at, ok := in.veto.Deadline(); ok && at <= now {
-				s.vetoStep(now, in, &veto.Tick{})
+				s.Vetoes.step(now, in, &veto.Tick{})
 			}
 		}
-		s.schedule(in)
+		s.timers.schedule(in)
 		if in.deadline != 0 && in.deadline <= now {
 			// A machine that stays due would spin; serve it with the next wake-up.
-			s.timers.set(in, now+1)
+			s.timers.heap.set(in, now+1)
 			return
 		}
 	}
 }
 
+// timers has the deadline of each instance.
+type timers struct {
+	loop   *speaker.Loop
+	prober *lanprobe.Machine
+	heap   timerHeap // the instances that have a deadline
+}
+
 // nextDeadline returns the earliest of all timers of an instance, or 0.
-func (s *Speaker) nextDeadline(in *instance) vrrp.Instant {
+func (ts *timers) nextDeadline(in *instance) vrrp.Instant {
 	var at vrrp.Instant
 	if in.veto != nil {
 		at, _ = in.veto.Deadline()
 	}
 	at = vrrp.Earliest(at, in.disputeDeadline())
-	return vrrp.Earliest(at, s.prober.Deadline(in.probes), in.join.next, in.election.Deadline(), in.arrival.Deadline(), in.reannounce.next)
+	return vrrp.Earliest(at, ts.prober.Deadline(in.probes), in.join.next, in.election.Deadline(), in.arrival.Deadline(), in.reannounce.next)
 }
 
 // schedule must be called after any timer of an instance has changed.
-func (s *Speaker) schedule(in *instance) {
-	at := s.nextDeadline(in)
+func (ts *timers) schedule(in *instance) {
+	at := ts.nextDeadline(in)
 	if at != 0 && at != in.deadline {
-		at = max(at, s.loop.Now()) // a new deadline in the past would be taken for a stall of the loop
+		at = max(at, ts.loop.Now()) // a new deadline in the past would be taken for a stall of the loop
 	}
-	s.timers.set(in, at)
+	ts.heap.set(in, at)
 }
 
 // timerHeap is a min-heap of instances, ordered by deadline.

@@ -6,177 +6,184 @@ import (
 	"github.com/keepmesh/keepmesh/reasoncode"
 	"github.com/keepmesh/keepmesh/vrrp"
 	"github.com/keepmesh/keepmesh/vrrp/veto"
+	"github.com/keepmesh/keepmesh/vrrp/wire"
 )
 
-// configureVetoes creates, updates or removes the veto machines after a change of the configuration
+// Vetoes runs each instance's machine of package veto, which decides under either policy whether a master
+// that is silent on the LAN may be replaced.
+type Vetoes struct {
+	*shared
+	lan       *LAN
+	guard     *Guard
+	announcer *Announcer
+
+	defersPreemption bool // see DeferPreemption
+}
+
+// vetoState is the part of an instance that belongs to Vetoes.
+type vetoState struct {
+	// veto is nil if the instance needs nobody's permission.
+	veto *veto.Machine
+	// preempt is set if the Router's last WantHold was a preemption.
+	preempt bool
+	// muteTrackerName is the instance's name when its mute tracker was last initialised. A reload can
+	// rename the instance, and with it the tracker.
+	muteTrackerName string
+	join            joining
+}
+
+// configure creates, updates or removes the veto machines after a change of the configuration
 // or of the members. An instance has one if it has peers or nopreempt.
-func (s *Speaker) configureVetoes(now vrrp.Instant) {
-	s.serveExtraPorts()
-	if s.leases != nil {
-		s.leases.lansStale = true
-		s.leases.needsFlush = true
-	}
-	var peers []veto.NodeID
-	var self veto.NodeID
-	if s.peerLink != nil {
-		self, peers = s.peerLink.Self, s.peerLink.peerIDs()
-	}
-	for _, in := range s.instances {
+func (vs *Vetoes) configure(now vrrp.Instant) {
+	self, peers := vs.link.Self, vs.link.RouterIDs()
+	for _, in := range vs.instances.all {
 		if in == nil || !in.Config.AskPermit {
 			continue
 		}
 		if in.muteTrackerName != in.Config.Name || len(peers) == 0 {
 			in.muteTrackerName = in.Config.Name
-			s.Enqueue(&vrrp.TrackerChanged{ID: muteTracker(in), State: vrrp.Up})
+			vs.router.Enqueue(&vrrp.TrackerChanged{ID: muteTracker(in), State: vrrp.Up})
 		}
-		s.startJoining(now, in)
+		vs.startJoining(now, in)
 		if len(peers) == 0 && !in.Config.NoPreempt {
-			s.setTentative(in, &in.tentative.byVeto, false) // only the machine could end it
+			in.policy.setTentativeByVeto(in, false) // only the machine could end it
 			in.veto = nil
 			in.probes.StopChecks()
 			in.arrival.Stop()
-			s.schedule(in)
+			vs.timers.schedule(in)
 			continue
 		}
 		cfg := veto.Config{
 			Self: self, Members: peers, Interval: in.Config.AdvertInterval, DownAdverts: in.Config.DownTimerAdverts,
 			Probe: in.settings.LANProbe, FirstNonce: uint64(now),
-			NoPreempt: in.Config.NoPreempt, SlowPreempt: s.delaysPreemption(in),
+			NoPreempt: in.Config.NoPreempt, SlowPreempt: vs.delaysPreemption(in),
 		}
 		if in.veto == nil {
 			in.veto = veto.New(cfg)
 		} else {
 			in.veto.Reconfigure(cfg)
 		}
-		s.vetoTimers(now, in)
-		s.vetoSelf(now, in)
+		vs.updateTimers(now, in)
+		vs.updateSelf(now, in)
 	}
 }
 
-func (s *Speaker) delaysPreemption(in *instance) bool {
-	return in.Config.PreemptDelay > 0 || s.defersPreemption || !s.node.MayPreempt()
+func (vs *Vetoes) delaysPreemption(in *instance) bool {
+	return in.Config.PreemptDelay > 0 || vs.defersPreemption || !vs.node.MayPreempt()
 }
 
 // DeferPreemption applies a vrrp.PreemptionDeferred, also to the vetoes, which otherwise preempt
 // without the Router when a LAN has recovered.
-func (s *Speaker) DeferPreemption(limit time.Duration) {
-	s.defersPreemption = limit > 0
-	s.updateSlowPreempt()
-	s.Inject(&vrrp.PreemptionDeferred{Limit: limit})
+func (vs *Vetoes) DeferPreemption(limit time.Duration) {
+	vs.defersPreemption = limit > 0
+	vs.updateSlowPreempt()
+	vs.router.Inject(&vrrp.PreemptionDeferred{Limit: limit})
 }
 
-func (s *Speaker) updateSlowPreempt() {
-	for _, in := range s.instances {
+func (vs *Vetoes) updateSlowPreempt() {
+	for _, in := range vs.instances.all {
 		if in != nil && in.veto != nil {
-			in.veto.SetSlowPreempt(s.delaysPreemption(in))
+			in.veto.SetSlowPreempt(vs.delaysPreemption(in))
 		}
 	}
 }
 
 // DefersPreemption reports whether the last DeferPreemption had a limit.
-func (s *Speaker) DefersPreemption() bool { return s.defersPreemption }
+func (vs *Vetoes) DefersPreemption() bool { return vs.defersPreemption }
 
 // muteTracker returns the tracker that puts an instance into FAULT while nobody hears it on the
 // LAN.
 func muteTracker(in *instance) vrrp.TrackerID { return vrrp.TrackerID("mute:" + in.Config.Name) }
 
-// vetoTimers passes the current advert interval and Skew_Time to the veto machine.
-func (s *Speaker) vetoTimers(now vrrp.Instant, in *instance) {
+// updateTimers passes the current advert interval and Skew_Time to the veto machine.
+func (vs *Vetoes) updateTimers(now vrrp.Instant, in *instance) {
 	if in.veto == nil {
 		return
 	}
-	if v, ok := s.Instance(in.ID); ok {
-		s.vetoStep(now, in, &veto.Timers{Interval: v.LearntInterval, Skew: v.SkewTime})
+	if v, ok := vs.router.Instance(in.ID); ok {
+		vs.step(now, in, &veto.Timers{Interval: v.LearntInterval, Skew: v.SkewTime})
 	}
 }
 
-// vetoSelf passes the instance's state, priority and source address to the veto machine.
-func (s *Speaker) vetoSelf(now vrrp.Instant, in *instance) {
+// updateSelf passes the instance's state, priority and source address to the veto machine.
+func (vs *Vetoes) updateSelf(now vrrp.Instant, in *instance) {
 	if in.veto != nil {
-		s.vetoStep(now, in, &veto.Self{State: in.State, Priority: in.Priority, Source: in.Source})
-		s.trackArrival(now, in)
+		vs.step(now, in, &veto.Self{State: in.State, Priority: in.Priority, Source: in.Source})
+		vs.announcer.trackArrival(now, in)
 	}
-	s.schedule(in)
+	vs.timers.schedule(in)
 }
 
-// wantHold handles the Router's request to take over. It permits at once if there is nobody to ask.
-func (s *Speaker) wantHold(now vrrp.Instant, in *instance, preempt bool) {
-	in.preempt = preempt
-	if preempt && s.refusesAsOutdated(now, in) {
-		return
-	}
-	if s.waitsForDupCheck(now, in) {
-		return
-	}
-	if preempt && s.leases.refusesWhileRecovering(now, in) {
-		return
-	}
-	if in.veto == nil {
-		s.permit(now, in, preempt, nil)
-		return
-	}
-	s.vetoStep(now, in, &veto.WantHold{Preempt: preempt})
-}
-
-// vetoStep passes an event to the instance's veto machine, and carries out its actions. Events for
+// step passes an event to the instance's veto machine, and carries out its actions. Events for
 // the Router are queued.
-func (s *Speaker) vetoStep(now vrrp.Instant, in *instance, ev veto.Event) {
+func (vs *Vetoes) step(now vrrp.Instant, in *instance, ev veto.Event) {
 	for _, a := range in.veto.Step(now, ev) {
 		switch a := a.(type) {
 		case *veto.Permit:
-			if a.Tentative && in.leaseGroup == nil {
-				s.setTentative(in, &in.tentative.byVeto, true)
+			if a.Tentative {
+				in.policy.setTentativeByVeto(in, true)
 			}
-			s.permit(now, in, in.preempt, nil)
+			in.policy.permit(now, in, in.preempt, nil)
 		case *veto.Settled:
-			s.setTentative(in, &in.tentative.byVeto, false)
+			in.policy.setTentativeByVeto(in, false)
 		case *veto.Refuse:
-			s.Enqueue(&vrrp.Refuse{Instance: in.ID, Verdict: a.Verdict.String(), Retry: a.Retry})
+			vs.router.Enqueue(&vrrp.Refuse{Instance: in.ID, Verdict: a.Verdict.String(), Retry: a.Retry})
 		case *veto.Takeover:
-			s.permit(now, in, a.Preempt, a)
+			in.policy.permit(now, in, a.Preempt, a)
 		case *veto.Shut:
-			s.Enqueue(&vrrp.TrackerChanged{ID: muteTracker(in), State: vrrp.Down, Cause: a.Reason})
+			vs.router.Enqueue(&vrrp.TrackerChanged{ID: muteTracker(in), State: vrrp.Down, Cause: a.Reason})
 		case *veto.Reopen:
-			in.outdated.LANWasDown(&s.node)
-			s.Enqueue(&vrrp.TrackerChanged{ID: muteTracker(in), State: vrrp.Up})
+			in.outdated.LANWasDown(&vs.node)
+			vs.router.Enqueue(&vrrp.TrackerChanged{ID: muteTracker(in), State: vrrp.Up})
 		case *veto.Probe:
-			s.prober.Probe(now, in.probes, a)
-			s.runProber(now)
+			vs.lan.prober.Probe(now, in.probes, a)
+			vs.lan.runProber(now)
 		case *veto.TestLAN:
-			s.prober.Test(now, in.probes, a)
-			s.runProber(now)
+			vs.lan.prober.Test(now, in.probes, a)
+			vs.lan.runProber(now)
 		case *veto.TestSend:
-			s.vetoStep(now, in, &veto.LANTested{Round: a.Round, Outcome: s.testSend(in)})
+			vs.step(now, in, &veto.LANTested{Round: a.Round, Outcome: vs.testSend(in)})
 		case *veto.VerdictChanged:
-			_, code, text := s.Verdict(in.ID)
+			_, code, text := vs.Verdict(in.ID)
 			if a.To == veto.Unneeded || code == "" {
 				code = reasoncode.VerdictLifted
 			}
 			if a.To == veto.Unneeded {
 				text = liftedText(a.From, in.State)
 			}
-			s.host.Event(code, in.ID, text)
+			vs.host.Event(code, in.ID, text)
 		case *veto.Alarm:
-			if a.Kind == veto.TwoHoldersAlarm && in.leaseExpired(s.loop.Now()) {
+			if a.Kind == veto.TwoHoldersAlarm && in.leaseExpired(vs.loop.Now()) {
 				continue // the gate has silenced this node, which will soon learn that it was replaced
 			}
-			s.host.Event(a.Kind.Code(), in.ID, s.alarmText(in, a))
+			vs.host.Event(a.Kind.Code(), in.ID, vs.alarmText(in, a))
 		case *veto.Ask, *veto.SendAnswer, *veto.SendUnheard, *veto.SendYield, *veto.SendDecline:
-			s.sendVetoMessage(in, a)
+			vs.sendMessage(in, a)
 		case *veto.SendApart:
-			s.sendVetoMessage(in, a)
-			s.requestSurvey(now, in) // to learn which part of the LAN has the gateway
+			vs.sendMessage(in, a)
+			vs.lan.requestSurvey(now, in) // to learn which part of the LAN has the gateway
 		}
 	}
-	s.schedule(in)
+	vs.timers.schedule(in)
+}
+
+// handleOtherHost takes a member's finding about a host other than this node. It belongs to an Unheard
+// complaint, or answers one.
+func (vs *Vetoes) handleOtherHost(now vrrp.Instant, in *instance, p *peer, nonce uint64, seen *wire.Seen) {
+	if seen.Outcome == veto.Answered {
+		vs.step(now, in, &veto.Reaches{From: p.Node, Nonce: nonce, Host: seen.Address})
+	}
+	if seen.Outcome == veto.Silent {
+		vs.step(now, in, &veto.Apart{From: p.Node, Nonce: nonce, Host: seen.Address})
+	}
 }
 
 // testSend checks whether the kernel would accept an advert of the instance.
-func (s *Speaker) testSend(in *instance) veto.TestOutcome {
+func (vs *Vetoes) testSend(in *instance) veto.TestOutcome {
 	if in.settings.UDP {
-		return s.testUDP(in)
+		return vs.testUDP(in)
 	}
-	accepted, possible := s.TestSend(in.Instance)
+	accepted, possible := vs.router.TestSend(in.Instance)
 	switch {
 	case !possible:
 		return veto.TestImpossible
@@ -184,4 +191,14 @@ func (s *Speaker) testSend(in *instance) veto.TestOutcome {
 		return veto.TestFailed
 	}
 	return veto.TestPassed
+}
+
+// testUDP is testSend for advert_transport udp. It sends a query in place of an advert.
+func (vs *Vetoes) testUDP(in *instance) veto.TestOutcome {
+	for _, p := range vs.link.Routers() {
+		if vs.link.SendQuery(p, in.settings.UDPPort, in.tag, uint64(vs.loop.Now()), veto.NodeID{}) == nil {
+			return veto.TestPassed
+		}
+	}
+	return veto.TestFailed
 }

@@ -14,7 +14,7 @@ import (
 // not tell whether another node holds.
 func TestReloadEndsATentativeTakeover(t *testing.T) {
 	s := start(t, &recorder{}, 100, 1, func(c *vrrp.InstanceConfig, _ *Settings) { c.AskPermit, c.NoPreempt = true, true })
-	s.setTentative(s.lookup(0), &s.lookup(0).tentative.byVeto, true)
+	s.Availability.setTentativeByVeto(s.instances.lookup(0), true)
 	s.Settle(s.loop.Now())
 	if v, _ := s.Instance(0); v.Effective != 1 {
 		t.Fatalf("got the priority %d before the reload, want 1", v.Effective)
@@ -36,7 +36,7 @@ func TestAlarmDistinguishesRefusedAdvertsFromLostOnes(t *testing.T) {
 	a, b := freePorts(t)
 	for from, want := range map[byte]string{0: "one-way VRRP loss", 1: "b refuses the adverts of c: " + packet.LengthWrong.String(), 2: "one-way VRRP loss"} {
 		s := wired(t, &recorder{}, 1, 2, 100, ownIP, a, b)
-		in := s.lookup(0)
+		in := s.instances.lookup(0)
 		in.Record(senders.Advert{Wire: vrrp.Mesh, Source: other, Node: veto.NodeID{2}, Priority: 150})
 		switch from {
 		case 1:
@@ -45,7 +45,7 @@ func TestAlarmDistinguishesRefusedAdvertsFromLostOnes(t *testing.T) {
 			s.Validate(in.Instance, &packet.Advert{}, &packet.Received{Source: other.Next()})
 		}
 		alarm := &veto.Alarm{Kind: veto.DirectionAlarm, Self: veto.NodeID{1}, Node: veto.NodeID{2}}
-		if got := s.alarmText(in, alarm); !strings.HasPrefix(got, want) {
+		if got := s.Vetoes.alarmText(in, alarm); !strings.HasPrefix(got, want) {
 			t.Errorf("it says %q, want %q", got, want)
 		}
 		s.closePeerLink()

@@ -23,6 +23,11 @@ type Link struct {
 	Base, Port string
 }
 
+// Contains reports whether an address is in one of the link's subnets.
+func (l Link) Contains(a netip.Addr) bool {
+	return slices.ContainsFunc(l.Prefixes, func(p netip.Prefix) bool { return p.Masked().Contains(a) })
+}
+
 // Links returns the interfaces by name. The map is read-only, and follows each SetLinks.
 func (s *Speaker) Links() map[string]Link { return s.links }
 

@@ -1,0 +1,40 @@
+package meshspeaker
+
+import (
+	"time"
+
+	"github.com/keepmesh/keepmesh/vrrp"
+)
+
+// A process that has just started learns from adverts which node holds an instance, and cannot be an
+// heir before that. So a holder that may have short leases greets it with an extra advert.
+
+// greetingGap is the least time between two greetings, since many members may start together.
+const greetingGap = 100 * time.Millisecond
+
+// noteBoot schedules a greeting if a datagram is the first of a peer's process.
+func (q *Quorum) noteBoot(now vrrp.Instant, p *peer, boot uint64) {
+	if !q.isEnabled() || p.State.heardBoot == boot {
+		return
+	}
+	p.State.heardBoot = boot
+	if !p.Witness && !q.holder.Idle() {
+		q.greetAt = max(now, q.greetedAt.Add(greetingGap))
+	}
+}
+
+// greet sends the greeting if it is due.
+func (q *Quorum) greet(now vrrp.Instant) {
+	if q.greetAt == 0 || q.greetAt > now {
+		return
+	}
+	q.greetAt, q.greetedAt = 0, now
+	for _, g := range q.groups {
+		if g == nil || g.short == 0 || !g.holds() {
+			continue
+		}
+		for _, in := range g.instances {
+			q.router.Enqueue(&vrrp.ExtraAdvert{Instance: in.ID})
+		}
+	}
+}

@@ -1,0 +1,79 @@
+package meshspeaker
+
+import (
+	"slices"
+	"time"
+
+	"github.com/keepmesh/keepmesh/vrrp"
+	"github.com/keepmesh/keepmesh/vrrp/lease"
+)
+
+const (
+	// pingInterval is the least time between two rounds of pings. It is below a second, so that a
+	// caller with a ticker of one second gets a round each time.
+	pingInterval = 900 * time.Millisecond
+	// pingIntervalPerPeer limits each voter to five pings a second in a large cluster.
+	pingIntervalPerPeer = 200 * time.Millisecond
+)
+
+// isInUse reports whether this node may claim a lease, or votes on those of others.
+func (q *Quorum) isInUse(now vrrp.Instant) bool {
+	return q.isEnabled() && (slices.ContainsFunc(q.groups, func(g *leaseGroup) bool { return g != nil }) || q.voter.InUse(now))
+}
+
+// PingVoters refreshes what VoterStates returns, at most about once a second.
+func (q *Quorum) PingVoters() {
+	now := q.loop.Now()
+	interval := max(pingInterval, time.Duration(len(q.link.Routers()))*pingIntervalPerPeer)
+	if q.isInUse(now) && now.Sub(q.lastPing) >= interval {
+		q.ping(now)
+	}
+}
+
+func (q *Quorum) ping(now vrrp.Instant) {
+	q.lastPing, q.needsFlush = now, true
+	q.holder.Ping()
+	q.router.Settle(now)
+}
+
+// VoterStates returns every voter, or nothing if no lease is in use.
+func (q *Quorum) VoterStates() []lease.Contact {
+	now := q.loop.Now()
+	if !q.isInUse(now) {
+		return nil
+	}
+	return q.holder.Contacts(now)
+}
+
+// AwaitsVoters reports whether stopping now would leave the cluster without a majority until other
+// voters have finished starting. If so it pings them, so that a later call sees their progress.
+func (q *Quorum) AwaitsVoters() bool {
+	now := q.loop.Now()
+	if !q.isInUse(now) || !q.holder.AwaitsVoters(now, q.self) {
+		return false
+	}
+	q.ping(now)
+	return true
+}
+
+// FarVoter is a voter whose round trip is so long that claims have to wait for it.
+type FarVoter struct {
+	Name string
+	Trip time.Duration // round-trip time
+}
+
+// farVoter is the round-trip time from which a voter is reported as far.
+const farVoter = 80 * time.Millisecond
+
+// FarVoters returns the voters with a long round trip. Instances of this node may depend on them.
+func (q *Quorum) FarVoters() (out []FarVoter) {
+	if !q.isEnabled() || !q.link.IsOpen() {
+		return nil
+	}
+	for _, p := range q.link.All() {
+		if d := q.holder.RoundTrip(p.Node); d >= farVoter {
+			out = append(out, FarVoter{Name: p.Name, Trip: d})
+		}
+	}
+	return out
+}
