@@ -31,7 +31,7 @@ SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || echo 0)
 GOLANGCI := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.12.2
 LINTER ?= .ci/linter $(GOLANGCI)
 # Statements of this commit are exempt from .ci/oneaction.
-STYLE_BASELINE := b355b802
+STYLE_BASELINE := 9a6f338b
 GOFUMPT  := mvdan.cc/gofumpt@v0.12.0
 GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.10.0
 

@@ -1,6 +1,11 @@
-// Command oneaction rejects new statements that do several things at once: an assignment to an
-// existing variable in an if header, unless it also assigns an error, and a parallel assignment of
-// three or more expressions.
+// Command oneaction rejects new statements that do several things at once, or that must be read twice:
+//
+//   - an assignment to an existing variable in an if header, unless it also assigns an error
+//   - a parallel assignment of three or more expressions
+//   - && and || in one expression without parentheses
+//   - an empty case in a switch of conditions, which only keeps the later cases from running
+//
+// Usage:
 //
 //	oneaction BASELINE TREE
 //
@@ -100,9 +105,30 @@ func scanFile(path string, source []byte) (found []finding, err error) {
 			if len(n.Rhs) >= 3 {
 				report(n, "give each assignment its own line")
 			}
+		case *ast.BinaryExpr:
+			for _, operand := range []ast.Expr{n.X, n.Y} {
+				if inner, is := operand.(*ast.BinaryExpr); is && n.Op == token.LOR && inner.Op == token.LAND {
+					report(inner, "name this part of the condition, or put it in parentheses")
+				}
+			}
+		case *ast.SwitchStmt:
+			for _, guard := range guardsOf(n) {
+				report(guard, "replace this empty case with an early return or continue")
+			}
 		}
 	}
 	return found, nil
+}
+
+// guardsOf returns the empty cases of a switch of conditions. In a switch on a value, they list the values
+// that need no action.
+func guardsOf(s *ast.SwitchStmt) (guards []*ast.CaseClause) {
+	for _, statement := range s.Body.List {
+		if c := statement.(*ast.CaseClause); s.Tag == nil && c.List != nil && len(c.Body) == 0 {
+			guards = append(guards, c)
+		}
+	}
+	return guards
 }
 
 func hidesAssignment(header ast.Stmt) bool {

@@ -32,7 +32,7 @@ type scripts struct {
 // assignScripts finds the scripts of a configured instance. It has none unless it needs a lease.
 func (p *process) assignScripts(id vrrp.InstanceID, name string, set *settings.Instance) {
 	delete(p.scriptsByID, id)
-	if !set.Leases() || !set.Scripts.Demote && !set.Scripts.End {
+	if !set.Leases() || (!set.Scripts.Demote && !set.Scripts.End) {
 		return
 	}
 	if p.scripts[name] == nil {

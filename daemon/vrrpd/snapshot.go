@@ -150,7 +150,8 @@ func (p *process) status(i *instance, v *vrrp.InstanceView, now vrrp.Instant, wa
 		}
 	}
 	term, brake := p.speaker.Quorum.LeaseDuration(i.id)
-	s.TermMS, s.Brake, s.ByTimer = term.Milliseconds(), string(brake), p.speaker.Quorum.WaitsForVRRPTimer(i.id)
+	s.TermMS, s.Brake = term.Milliseconds(), string(brake)
+	s.ByTimer = p.speaker.Quorum.WaitsForVRRPTimer(i.id)
 	if term == 0 {
 		timeout, brake := p.speaker.Availability.PairTimeout(i.id)
 		s.PairMS, s.Brake = timeout.Milliseconds(), string(brake)

@@ -42,12 +42,13 @@ func (lan *LAN) probedByPort(now vrrp.Instant, instances []*instance) (ports [][
 		sameLAN := func(other *instance) bool {
 			return other.family() == in.family() && lan.prober.ShareLAN(other.probes, in.probes)
 		}
-		switch {
-		case at >= 0 && (len(ports[at]) == maxProbedLANs || slices.ContainsFunc(ports[at], sameLAN)):
-		case !lan.prober.CanProbeHolder(in.probes):
-		case at < 0:
+		isCovered := at >= 0 && (len(ports[at]) == maxProbedLANs || slices.ContainsFunc(ports[at], sameLAN))
+		if isCovered || !lan.prober.CanProbeHolder(in.probes) {
+			continue
+		}
+		if at < 0 {
 			ports = append(ports, []*instance{in})
-		default:
+		} else {
 			ports[at] = append(ports[at], in)
 		}
 	}

@@ -194,7 +194,8 @@ func (q *Quorum) flush(now vrrp.Instant) bool {
 		case *lease.Ask:
 			q.askVoter(now, a)
 			q.forwardGiveUp(&a.Request)
-			renews = renews || a.To != q.self && !a.Request.IsPing() && !a.Request.Shorten
+			isRenewal := !a.Request.IsPing() && !a.Request.Shorten
+			renews = renews || (a.To != q.self && isRenewal)
 		case *lease.Won:
 			q.won(q.group(a.ID), a)
 		case *lease.Renewed:

@@ -83,7 +83,7 @@ func (q *Quorum) expiresFirst(g *leaseGroup, holder *peer) bool {
 		duration, _ := q.holder.Duration(g.id)
 		return duration <= q.holder.Shortest()
 	}
-	return !holder.State.holder.TwoDurations || len(g.addresses) > 0 && q.voter.Urgent(g.addresses[0])
+	return !holder.State.holder.TwoDurations || (len(g.addresses) > 0 && q.voter.Urgent(g.addresses[0]))
 }
 
 // LeaseDuration returns how long an instance may hold its addresses without hearing from the

@@ -72,8 +72,9 @@ func (q *Quorum) needsHandover(in *instance) bool {
 	if in.State != vrrp.Active || !q.holder.Has(g.id) {
 		return false
 	}
-	ends := q.handovers.stopping || plan != nil && slices.Contains(plan.Removed, in.ID)
-	return g.demotes || g.notifiesEnd && ends
+	isRemoved := plan != nil && slices.Contains(plan.Removed, in.ID)
+	ends := q.handovers.stopping || isRemoved
+	return g.demotes || (g.notifiesEnd && ends)
 }
 
 // beginHandover adds an instance to the handover of its group.

@@ -54,7 +54,7 @@ func (r *router) fencing(in *Input) (isFenced bool, advice string) {
 func (r *router) minorityText(in *Input) string {
 	q := &in.Quorum
 	isOutvoted := !q.Have && q.Alive <= q.Voters/2 && !in.isDiscovering()
-	isLeased := r.isLeased() || r.self == nil && in.Self.Config.Policy == config.PolicyQuorum
+	isLeased := r.isLeased() || (r.self == nil && in.Self.Config.Policy == config.PolicyQuorum)
 	if !isOutvoted || !isLeased {
 		return ""
 	}

@@ -114,7 +114,7 @@ func (c *Pusher) usageProbes(addresses []newAddress) (probes []usageProbe, local
 		x.request.FromZero = !x.isGateway && support != lan.ZeroDropped
 		x.last = c.set.LAN.Record(x.request.Target)
 		isSilent := x.last.Newer(silenceFor) && !x.last.Replied()
-		canProbe := x.isGateway || !a.NoProbe && support != lan.AllDropped
+		canProbe := x.isGateway || (!a.NoProbe && support != lan.AllDropped)
 		if canProbe && !isSilent {
 			probes = append(probes, x)
 		}
