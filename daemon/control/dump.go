@@ -12,6 +12,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/control/dump"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/control/internal/director"
 	"github.com/keepmesh/keepmesh/daemon/control/lan"
 	"github.com/keepmesh/keepmesh/daemon/control/track"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
@@ -24,7 +25,7 @@ import (
 type dumpService struct {
 	p        *process
 	trackers *trackerService
-	lvs      *lvsService
+	lvs      *director.Service
 	mu       sync.Mutex // serialises writing dumps
 }
 
@@ -64,9 +65,9 @@ func (s *dumpService) prepareDump(wanted *ipc.Dump, snap *ipc.Snapshot) (write f
 		s.p.sendVRRP(&ipc.Message{SnapshotRequest: &ipc.SnapshotRequest{Seq: s.p.snapshots.NextSeq(), Clear: true}})
 	}
 	var servers []dump.Server
-	checks := kind == ipc.DumpData && s.lvs.current() != nil && !s.p.cfg.LVS.Off
+	checks := kind == ipc.DumpData && s.lvs.Balancer() != nil && !s.p.cfg.LVS.Off
 	if checks {
-		servers = s.lvs.current().Dump()
+		servers = s.lvs.Balancer().Dump()
 	}
 	wrote := func(kind any, err error) {
 		if err != nil {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/control/cluster"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/control/internal/director"
 	"github.com/keepmesh/keepmesh/daemon/control/lanmon"
 	"github.com/keepmesh/keepmesh/daemon/control/mtu"
 	"github.com/keepmesh/keepmesh/daemon/control/peerstatus"
@@ -26,7 +27,7 @@ type membershipService struct {
 func (s *membershipService) newManager() *cluster.Manager {
 	p := s.p
 	return cluster.NewManager(cluster.Options{
-		Process: hostAdapter{p}, Log: p.log, Alarms: p.alarms, EssentialKeys: []string{downKey, drainsKey},
+		Process: hostAdapter{p}, Log: p.log, Alarms: p.alarms, EssentialKeys: director.StoreKeys,
 		Hooks: cluster.Hooks{
 			Created:        s.sessionCreated,
 			PeerHandler:    func() http.Handler { return p.api.PeerHandler() },

@@ -11,6 +11,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/control/api"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/control/internal/director"
 	"github.com/keepmesh/keepmesh/daemon/control/metrics"
 	"github.com/keepmesh/keepmesh/daemon/control/peerstatus"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
@@ -21,7 +22,7 @@ import (
 // metricsService serves the metrics for Prometheus.
 type metricsService struct {
 	p    *process
-	lvs  *lvsService
+	lvs  *director.Service
 	mail *mailService
 
 	vrrpPID atomic.Int64 // 0 until the vrrp process has reported it
@@ -53,10 +54,10 @@ func (s *metricsService) processes() (running []metrics.Process) {
 func (s *metricsService) routes(mux *http.ServeMux) {
 	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, r *http.Request) {
 		node := s.p.nodeStatusWithin(r.Context(), slowReplyTimeout) // a vrrp process that is merely late must not trigger an alert
-		ctx, cancel := context.WithTimeout(r.Context(), lvsQueryTimeout)
+		ctx, cancel := context.WithTimeout(r.Context(), director.QueryTimeout)
 		defer cancel()
 		in := &metrics.Input{
-			Version: s.p.version, Node: node, LVS: s.lvs.status(ctx), Reloads: int(s.p.reloads.Load()),
+			Version: s.p.version, Node: node, LVS: s.lvs.Status(ctx), Reloads: int(s.p.reloads.Load()),
 			Refusals: int(s.p.refusals.Load()), Started: s.p.started, Events: s.p.eventLog.Kinds(), Mails: s.mail.Stats(),
 			APIRejections: s.p.api.Rejections(), Processes: s.processes(), Goroutines: runtime.NumGoroutine(),
 			Cluster: s.clusterStatus(ctx), // last, since it may have to wait for another node

@@ -6,6 +6,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/cloud"
 	"github.com/keepmesh/keepmesh/daemon/control/cluster"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/control/internal/director"
 	"github.com/keepmesh/keepmesh/daemon/control/operator"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
@@ -18,9 +19,9 @@ type operatorService struct {
 	p *process
 }
 
-func newOperator(p *process, clouds *cloudService, lans *lanService, lvs *lvsService) *operatorService {
+func newOperator(p *process, clouds *cloudService, lans *lanService, lvs *director.Service) *operatorService {
 	return &operatorService{p: p, Operator: operator.New(hostAdapter{p}, operator.Settings{
-		Log: p.log, Last: p.snapshots.Last, Open: lans.client.Open, Servers: realServers{lvs}, Give: clouds.Give,
+		Log: p.log, Last: p.snapshots.Last, Open: lans.client.Open, Servers: lvs.RealServers(), Give: clouds.Give,
 		Refused: cloud.Refused, Overlapped: clouds.Overlapped, Peer: p.cluster.PeerName, IsRemoved: p.cluster.HasLeft,
 		Fail: func(f *ipc.Fail) { p.jobs <- func() { p.sendVRRP(&ipc.Message{Fail: f}) } },
 	})}

@@ -15,6 +15,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/cluster"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/control/internal/director"
 	"github.com/keepmesh/keepmesh/daemon/control/lanmon"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/preflight"
@@ -37,7 +38,7 @@ type preflightService struct {
 	p      *process
 	lans   *lanService
 	clouds *cloudService
-	lvs    *lvsService
+	lvs    *director.Service
 }
 
 func (s *preflightService) service() host.Service {
@@ -157,7 +158,7 @@ func (s *preflightService) onThisNode(ctx context.Context, request *preflightReq
 	defer cancel()
 	view := host.WithoutReplaced(m.Gossip().View())
 	view.Nodes = slices.DeleteFunc(view.Nodes, func(n mesh.Node) bool { return n.UUID == view.Self || n.Status == mesh.Left })
-	balance := s.lvs.status(ctx)
+	balance := s.lvs.Status(ctx)
 	var all sync.WaitGroup
 	rules, ports := preflight.ReadRules(ctx), preflightPorts(&snap, view)
 	all.Go(func() { out.Sent, out.Heard = preflight.Probe(ctx, s.p.node(), request.Run, ports) })
@@ -186,11 +187,10 @@ func (s *preflightService) onThisNode(ctx context.Context, request *preflightReq
 	}
 	out.Silences, out.Lacks = append(out.Silences, problems...), append(preflight.KernelLacks(), unverified...)
 	out.Agents = preflight.Agents(os.DirFS("/"))
-	if s.lvs.isRunning() && balance.Kernel != status.KernelOK {
+	if s.lvs.IsRunning() && balance.Kernel != status.KernelOK {
 		out.Lacks = append(out.Lacks, "its virtual servers are not balanced: "+balance.Kernel)
 	}
-	s.lvs.inspections.expire() // the operator may just have changed a setting
-	inspection := s.lvs.inspect(probing)
+	inspection := s.lvs.InspectAgain(probing)
 	out.Director, out.Lacks = inspection.Director != nil, append(out.Lacks, inspection.Notes...)
 	out.Clock = time.Now()
 	return out, nil

@@ -10,6 +10,7 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/control/cluster"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/control/internal/director"
 	"github.com/keepmesh/keepmesh/daemon/control/push"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
@@ -24,7 +25,7 @@ type pushService struct {
 	p        *process
 	lans     *lanService
 	trackers *trackerService
-	lvs      *lvsService
+	lvs      *director.Service
 }
 
 func (s *pushService) service() host.Service {
@@ -85,7 +86,7 @@ func (s *pushService) newPusher(m *cluster.Member) *push.Pusher {
 		},
 		Leased:    func(c *config.Config) map[netip.Addr]bool { return translate.LeasedAddresses(c, agreed()) },
 		NotVoting: m.NotVoting, Peer: m.Peer, PeerIsDown: m.PeerIsDown,
-		Risks: s.lvs.risks, Failing: s.lvs.failingChecks(), WithScripts: s.trackers.withScripts, Explain: m.ExplainError, Pause: m.Throttle,
+		Risks: s.lvs.Risks, Failing: s.lvs.FailingChecks(), WithScripts: s.trackers.withScripts, Explain: m.ExplainError, Pause: m.Throttle,
 		Undecided: m.CannotWrite,
 		Unconfirmed: func(on bool) {
 			s.p.jobs <- func() { s.p.sendVRRP(&ipc.Message{ConfigUnconfirmed: &ipc.ConfigUnconfirmed{On: on}}) }

@@ -16,8 +16,11 @@ func (p *process) wire() {
 	trackers := newTrackers(p, graces)
 	graces.probe = trackers.probe
 	p.overrides.set(host.Grace, graces.override)
-	lvs := newLVS(p, scripts.notifier, mail, trackers, memory)
+	copies := newConnectionSync(p)
+	agent := newSNMP(p)
+	lvs := newDirector(p, scripts, trackers, memory, copies, agent.serverChanged)
 	dumps := &dumpService{p: p, trackers: trackers, lvs: lvs}
+	agent.lvs, agent.dumps = lvs, dumps
 	lans := newLAN(p)
 	isolation := newIsolation(p, lans)
 	stalls := newStalls(p)
@@ -47,19 +50,19 @@ func (p *process) wire() {
 		{Name: "flapping", HandOver: host.Rebuilt, StateChanged: p.alarms.StateChanged}, // a successor counts anew
 		{Name: "status", HandOver: host.Stateless, NodeRoutes: p.statusRoutes, PeerRoutes: p.relayRoutes},
 		(&metricsService{p: p, lvs: lvs, mail: mail}).service(),
-		{Name: "reload", HandOver: host.Rebuilt, Routes: p.reloadRoutes(lvs.reloadWarnings)},
+		{Name: "reload", HandOver: host.Rebuilt, Routes: p.reloadRoutes(lvs.ReloadWarnings)},
 		{Name: "restart", HandOver: host.Stateless, Routes: p.restartRoutes},
 		(&dbusService{p: p, dumps: dumps}).service(),
-		newSNMP(p, lvs, dumps).service(),
+		agent.service(),
 		connections.New(h, connections.Settings{
 			Log: p.log, Node: p.node, Cloud: clouds.Report, Clustered: func() bool { return p.mesh() != nil },
 		}).Subscriptions(),
-		lvs.copies.Subscriptions(),
+		copies.Subscriptions(),
 		pools.Subscriptions(),
 		trackers.service(),
-		lvs.service(), // after the trackers, whose files it reads
+		lvs.Subscriptions(), // after the trackers, whose files it reads
 		dumps.service(),
-		(&schedulingService{p: p, hasChecks: lvs.isRunning}).service(),
+		(&schedulingService{p: p, hasChecks: lvs.IsRunning}).service(),
 		memory.service(),
 		pushes.service(),
 		(&preemptionService{p: p}).service(),

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/control/internal/director"
 	"github.com/keepmesh/keepmesh/daemon/control/notify"
 	"github.com/keepmesh/keepmesh/daemon/control/snmp"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
@@ -22,7 +23,7 @@ const (
 // current; the rest belongs to the loop.
 type snmpService struct {
 	p     *process
-	lvs   *lvsService
+	lvs   *director.Service
 	dumps *dumpService
 
 	current atomic.Pointer[snmp.Subagent] // nil while SNMP is off
@@ -30,9 +31,8 @@ type snmpService struct {
 	serves  settings.SNMP
 }
 
-func newSNMP(p *process, lvs *lvsService, dumps *dumpService) *snmpService {
-	s := &snmpService{p: p, lvs: lvs, dumps: dumps, history: snmp.NewHistory()}
-	lvs.onServerChange = s.serverChanged
+func newSNMP(p *process) *snmpService {
+	s := &snmpService{p: p, history: snmp.NewHistory()}
 	return s
 }
 
@@ -104,7 +104,7 @@ func (s *snmpService) view() *snmp.View {
 			Version: "Keepalived v2.2.7 (01/16,2022)",
 		}
 	})
-	if b := s.lvs.current(); b != nil && v != nil && v.Serves.Checker {
+	if b := s.lvs.Balancer(); b != nil && v != nil && v.Serves.Checker {
 		v.Servers, v.Counters = b.Counted(ctx)
 	}
 	return v

@@ -5,6 +5,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/control/balance"
+	"github.com/keepmesh/keepmesh/daemon/control/internal/director"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
@@ -13,7 +14,7 @@ import (
 // the effective values. The next reload restores those of the file.
 type snmpWriter struct {
 	p   *process
-	lvs *lvsService
+	lvs *director.Service
 }
 
 func (w snmpWriter) instance(name string, change func(i *config.Instance)) {
@@ -50,7 +51,7 @@ func (w snmpWriter) Preempt(instance string, on bool) {
 func (w snmpWriter) Weight(virtual *config.VirtualServer, real *config.RealServer, weight int) {
 	w.p.jobs <- func() {
 		model := w.p.parsed.get()
-		if model == nil || w.lvs.current() == nil {
+		if model == nil || w.lvs.Balancer() == nil {
 			return
 		}
 		v := slices.Index(model.VirtualServers, virtual)
@@ -64,13 +65,13 @@ func (w snmpWriter) Weight(virtual *config.VirtualServer, real *config.RealServe
 		service.RealServers[r] = &server
 		next.VirtualServers = slices.Clone(model.VirtualServers)
 		next.VirtualServers[v] = &service
-		plan, err := w.lvs.current().Prepare(balance.Setup{Model: &next, Facts: w.p.facts, RouterID: w.p.cfg.Mail.RouterID, NoMails: next.Global.NoCheckerEmails})
+		plan, err := w.lvs.Balancer().Prepare(balance.Setup{Model: &next, Facts: w.p.facts, RouterID: w.p.cfg.Mail.RouterID, NoMails: next.Global.NoCheckerEmails})
 		if err != nil {
 			w.p.log.Error("the weight cannot be changed", "err", err)
 			return
 		}
 		w.p.parsed.model = &next
-		w.lvs.commit(plan)
+		w.lvs.Commit(plan)
 		w.p.event(reasoncode.WeightChanged, "", "weight "+real.Addr.String()+" set by SNMP, until the next reload")
 	}
 }

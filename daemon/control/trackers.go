@@ -2,6 +2,7 @@ package control
 
 import (
 	"fmt"
+	"iter"
 	"slices"
 	"time"
 
@@ -224,4 +225,15 @@ func (t *trackerService) withScripts(instances []ipc.InstanceStatus) []ipc.Insta
 		}
 	}
 	return instances
+}
+
+// fileValues returns the value of each tracked file by its ID.
+func (t *trackerService) fileValues() iter.Seq2[string, int] {
+	return func(yield func(string, int) bool) {
+		for _, f := range t.fileStates() {
+			if !yield(f.ID, f.Value) {
+				return
+			}
+		}
+	}
 }

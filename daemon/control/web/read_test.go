@@ -55,7 +55,7 @@ func readParameters(t *testing.T) map[string]map[string]string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	dirs := []string{".."}
+	dirs := []string{"..", "../internal/director"}
 	for _, e := range entries {
 		if e.IsDir() {
 			dirs = append(dirs, filepath.Join("..", e.Name()))

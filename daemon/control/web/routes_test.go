@@ -36,10 +36,13 @@ func TestEveryRouteIsDescribed(t *testing.T) {
 			}
 		}
 	}
-	files, err := filepath.Glob("../*.go")
-	services, wrong := filepath.Glob("../*/*.go")
-	if files = append(files, services...); err != nil || wrong != nil || len(files) < 10 {
-		t.Fatalf("%d files, %v, %v", len(files), err, wrong)
+	var files []string
+	for _, pattern := range []string{"../*.go", "../*/*.go", "../internal/*/*.go"} {
+		names, err := filepath.Glob(pattern)
+		if len(names) == 0 {
+			t.Fatalf("no file matches %s: %v", pattern, err)
+		}
+		files = append(files, names...)
 	}
 	// Orders between nodes stand without their method, and so do paths with a name.
 	route := regexp.MustCompile(`"((?:GET|POST|PUT|DELETE) /[^"]*)"|"(/v1/node/[a-z]+)"|Path = "(/v1/[^"]*)"`)

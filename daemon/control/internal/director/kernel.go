@@ -1,4 +1,4 @@
-package control
+package director
 
 import (
 	"context"
@@ -9,8 +9,6 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/control/balance"
-	"github.com/keepmesh/keepmesh/daemon/control/connsync"
-	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/lvs/ipvs"
 )
 
@@ -39,28 +37,12 @@ func openIPVS(g *config.Global) (ipvs.Kernel, error) {
 	return ipvs.Open(ipvs.Options{NetNS: netns, LoadModule: true, ReceiveBuffer: g.ReceiveBuffer("lvs_netlink_cmd")}), nil
 }
 
-func openOwnIPVS() (ipvs.Kernel, error) { return openIPVS(&config.Global{}) }
+// OpenOwnIPVS opens the table of the daemon's own network namespace.
+func OpenOwnIPVS() (ipvs.Kernel, error) { return openIPVS(&config.Global{}) }
 
-func newConnectionSync(p *process) *connsync.Service {
-	return connsync.New(hostAdapter{p}, connsync.Settings{
-		Log: p.log, Node: p.node, OpenIPVS: openOwnIPVS,
-		SendVRRP: func(ctx context.Context, m *ipc.Message) {
-			select {
-			case p.jobs <- func() { p.sendVRRP(m) }:
-			case <-ctx.Done():
-			}
-		},
-	})
-}
-
-// PurgeConnectionSync undoes what keep_connections of a dead daemon has changed in the kernel.
-func PurgeConnectionSync(ctx context.Context, runDir string) error {
-	return connsync.Purge(ctx, openOwnIPVS, runDir)
-}
-
-// PurgeIPVS removes the virtual servers that a dead daemon with this configuration may have left,
+// Purge removes the virtual servers that a dead daemon with this configuration may have left,
 // and restores the sysctls of its drains; see balance.Purge.
-func PurgeIPVS(ctx context.Context, model *config.Config, runDir string) (services int, err error) {
+func Purge(ctx context.Context, model *config.Config, runDir string) (services int, err error) {
 	k, err := openIPVS(&model.Global)
 	if err != nil {
 		return 0, err

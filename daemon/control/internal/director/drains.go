@@ -1,4 +1,4 @@
-package control
+package director
 
 import (
 	"context"
@@ -29,7 +29,7 @@ type drainRequest struct {
 	End bool `json:"end,omitempty"`
 }
 
-func (s *lvsService) serveDrain(w http.ResponseWriter, r *http.Request) {
+func (s *Service) serveDrain(w http.ResponseWriter, r *http.Request) {
 	q := host.QueryOf(r)
 	request := drainRequest{DrainOrder: balance.DrainOrder{
 		Reals: []string{q.Text("real")}, Virtual: q.Text("virtual"), Limit: q.Duration("for"), Force: q.Flag("force"),
@@ -42,7 +42,7 @@ func (s *lvsService) serveDrain(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func (s *lvsService) serveUndrain(w http.ResponseWriter, r *http.Request) {
+func (s *Service) serveUndrain(w http.ResponseWriter, r *http.Request) {
 	q := host.QueryOf(r)
 	request := drainRequest{End: true, DrainOrder: balance.DrainOrder{Reals: []string{q.Text("real")}, Virtual: q.Text("virtual")}}
 	if !q.Refused(w) {
@@ -50,9 +50,9 @@ func (s *lvsService) serveUndrain(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func (s *lvsService) serveDrainRequest(w http.ResponseWriter, r *http.Request, request *drainRequest) {
+func (s *Service) serveDrainRequest(w http.ResponseWriter, r *http.Request, request *drainRequest) {
 	change := s.changeDrain
-	if s.current() == nil {
+	if s.Balancer() == nil {
 		change = s.forwardDrain
 	}
 	out, err := change(r.Context(), request)
@@ -62,25 +62,25 @@ func (s *lvsService) serveDrainRequest(w http.ResponseWriter, r *http.Request, r
 var errNoVirtualServer = host.Errorf(http.StatusConflict, "no virtual_server is configured on this node")
 
 // forwardDrain passes a request to a node that has virtual servers.
-func (s *lvsService) forwardDrain(ctx context.Context, request *drainRequest) (out client.Drained, err error) {
+func (s *Service) forwardDrain(ctx context.Context, request *drainRequest) (out client.Drained, err error) {
 	directors := s.collectReports(ctx).Nodes[1:]
 	if len(directors) == 0 {
 		return out, errNoVirtualServer
 	}
-	err = hostAdapter{s.p}.Call(ctx, directors[0].Node, nodeDrainPath, request, &out)
+	err = s.host.Call(ctx, directors[0].Node, nodeDrainPath, request, &out)
 	return out, err
 }
 
 // changeDrain carries out a request, and waits briefly until all directors have applied it.
-func (s *lvsService) changeDrain(ctx context.Context, request *drainRequest) (out client.Drained, err error) {
-	if s.current() == nil || len(request.Reals) == 0 {
+func (s *Service) changeDrain(ctx context.Context, request *drainRequest) (out client.Drained, err error) {
+	if s.Balancer() == nil || len(request.Reals) == 0 {
 		return out, errNoVirtualServer
 	}
 	var servers []balance.Drained
 	var unshared error
 	if !request.End {
 		servers, unshared, err = s.beginDrain(ctx, &request.DrainOrder)
-	} else if servers, err = s.current().Undrain(request.Reals[0], request.Virtual); err == nil {
+	} else if servers, err = s.Balancer().Undrain(request.Reals[0], request.Virtual); err == nil {
 		unshared = s.shareDrains(ctx)
 	}
 	if err != nil {
@@ -107,8 +107,8 @@ func (s *lvsService) changeDrain(ctx context.Context, request *drainRequest) (ou
 
 // beginDrain applies an order to the cluster. If the store cannot be written, it applies the order
 // to this node, and unshared says why.
-func (s *lvsService) beginDrain(ctx context.Context, order *balance.DrainOrder) (servers []balance.Drained, unshared, err error) {
-	b, health := s.current(), s.clusterView(ctx)
+func (s *Service) beginDrain(ctx context.Context, order *balance.DrainOrder) (servers []balance.Drained, unshared, err error) {
+	b, health := s.Balancer(), s.clusterView(ctx)
 	s.drainsMu.Lock()
 	defer s.drainsMu.Unlock()
 	var proposal balance.Proposal
@@ -116,7 +116,7 @@ func (s *lvsService) beginDrain(ctx context.Context, order *balance.DrainOrder) 
 		proposal, err = b.Propose(order, before, &health)
 		return proposal.List, proposal.Changes, err
 	}
-	if s.p.mesh() != nil {
+	if s.set.Cluster() != nil {
 		if unshared = s.storeDrains(ctx, propose); unshared == nil || err != nil {
 			return proposal.Servers, nil, withRefusalStatus(err)
 		}
@@ -151,7 +151,7 @@ const confirmTimeout = 2 * time.Second
 
 // awaitDirectors polls the reachable directors until the servers are drained on all of them, or on
 // none. It returns their last reports, and the directors that are still behind after the timeout.
-func (s *lvsService) awaitDirectors(ctx context.Context, servers []balance.Drained, isDrained bool, timeout time.Duration) (*lvsview.Reports, []string) {
+func (s *Service) awaitDirectors(ctx context.Context, servers []balance.Drained, isDrained bool, timeout time.Duration) (*lvsview.Reports, []string) {
 	for end := time.Now().Add(timeout); ; {
 		reports := s.collectReports(ctx)
 		var pending []string
@@ -169,31 +169,38 @@ func (s *lvsService) awaitDirectors(ctx context.Context, servers []balance.Drain
 	}
 }
 
-// realServers lets maintenance drain real servers.
-type realServers struct{ lvs *lvsService }
+// RealServers lets maintenance drain real servers.
+type RealServers struct{ lvs *Service }
 
-func (r realServers) Has(address string) bool {
-	return r.lvs.current() != nil && r.lvs.current().Has(address)
+// RealServers returns the real servers of all virtual servers.
+func (s *Service) RealServers() RealServers { return RealServers{s} }
+
+// Has reports whether a real server has this address.
+func (r RealServers) Has(address string) bool {
+	return r.lvs.Balancer() != nil && r.lvs.Balancer().Has(address)
 }
 
-func (r realServers) CheckDrain(ctx context.Context, addresses []string) error {
+// CheckDrain returns the error with which Drain would refuse.
+func (r RealServers) CheckDrain(ctx context.Context, addresses []string) error {
 	health := r.lvs.clusterView(ctx)
-	_, err := r.lvs.current().Propose(&balance.DrainOrder{Reals: addresses}, nil, &health)
+	_, err := r.lvs.Balancer().Propose(&balance.DrainOrder{Reals: addresses}, nil, &health)
 	return withRefusalStatus(err)
 }
 
-func (r realServers) Drain(ctx context.Context, addresses []string, limit time.Duration, force bool) error {
+// Drain drains the real servers with these addresses on all directors.
+func (r RealServers) Drain(ctx context.Context, addresses []string, limit time.Duration, force bool) error {
 	out, err := r.lvs.changeDrain(ctx, &drainRequest{DrainOrder: balance.DrainOrder{Reals: addresses, Limit: limit, Force: force}})
 	if out.Alone != "" {
-		r.lvs.p.log.Warn(unsharedWarning, "err", out.Alone)
+		r.lvs.log.Warn(unsharedWarning, "err", out.Alone)
 	}
 	return err
 }
 
 const unsharedWarning = "the drains of this node's real servers are not shared with the cluster yet"
 
-func (r realServers) Undrain(ctx context.Context, addresses []string) error {
-	b := r.lvs.current()
+// Undrain ends their drains.
+func (r RealServers) Undrain(ctx context.Context, addresses []string) error {
+	b := r.lvs.Balancer()
 	if b == nil {
 		return nil
 	}
@@ -203,7 +210,7 @@ func (r realServers) Undrain(ctx context.Context, addresses []string) error {
 		}
 	}
 	if err := r.lvs.shareDrains(ctx); err != nil {
-		r.lvs.p.log.Warn(unsharedWarning, "err", err)
+		r.lvs.log.Warn(unsharedWarning, "err", err)
 	}
 	return nil
 }
@@ -222,13 +229,13 @@ func drainFileOf(mesh *config.Mesh) string {
 
 // announceDrains gossips whether this node has drains that the store lacks, and shares them as soon
 // as there is a quorum. It takes and returns what was gossiped last.
-func (s *lvsService) announceDrains(m *meshSession, announced bool) bool {
-	hasLocal := s.current() != nil && s.current().HasLocalDrains()
+func (s *Service) announceDrains(m Cluster, announced bool) bool {
+	hasLocal := s.Balancer() != nil && s.Balancer().HasLocalDrains()
 	if hasLocal && s.drainsMu.TryLock() {
 		s.drainsMu.Unlock()
 		go s.retryDrains(m)
 	}
-	if hasLocal == announced || host.PublishUnshared(hostAdapter{s.p}, host.UnsharedDrains, hasLocal) != nil {
+	if hasLocal == announced || host.PublishUnshared(s.host, host.UnsharedDrains, hasLocal) != nil {
 		return announced
 	}
 	return hasLocal
@@ -236,7 +243,7 @@ func (s *lvsService) announceDrains(m *meshSession, announced bool) bool {
 
 // shareDrains writes this node's drains to the store, so that the other nodes apply them too. If
 // that fails, retryDrains does it later.
-func (s *lvsService) shareDrains(ctx context.Context) error {
+func (s *Service) shareDrains(ctx context.Context) error {
 	s.drainsMu.Lock()
 	defer s.drainsMu.Unlock()
 	return s.storeDrains(ctx, s.localDrains)
@@ -246,21 +253,21 @@ func (s *lvsService) shareDrains(ctx context.Context) error {
 type drainsUpdate func(before []byte) (next []byte, changes int, err error)
 
 // localDrains is the drainsUpdate that adds only this node's changes.
-func (s *lvsService) localDrains(before []byte) ([]byte, int, error) {
-	next, changes := s.current().Drains(before)
+func (s *Service) localDrains(before []byte) ([]byte, int, error) {
+	next, changes := s.Balancer().Drains(before)
 	return next, changes, nil
 }
 
 // storeDrains updates the cluster's list of drains, and applies the result here. The caller holds
 // drainsMu.
-func (s *lvsService) storeDrains(ctx context.Context, update drainsUpdate) error {
-	m := s.p.mesh()
+func (s *Service) storeDrains(ctx context.Context, update drainsUpdate) error {
+	m := s.set.Cluster()
 	if m == nil {
-		if name, _ := s.p.cluster.Off(); name == "" {
-			s.current().Shared(math.MaxInt)
-			return nil
+		if err := s.set.Unavailable(); err != nil {
+			return fmt.Errorf("cannot update the other nodes: %w; %s", err, retryNote)
 		}
-		return fmt.Errorf("cannot update the other nodes: %w; %s", s.p.cluster.Unavailable(), retryNote)
+		s.Balancer().Shared(math.MaxInt)
+		return nil
 	}
 	if !m.Raft().Status().Quorum {
 		return errors.New("cannot update the other nodes: " + m.NoLeaderReason() + "; " + retryNote)
@@ -275,8 +282,8 @@ func (s *lvsService) storeDrains(ctx context.Context, update drainsUpdate) error
 		}
 		_, err = m.Raft().CompareAndSwap(ctx, drainsKey, before.Revision, next)
 		if err == nil {
-			s.current().Shared(changes)
-			s.current().TakeDrains(next)
+			s.Balancer().Shared(changes)
+			s.Balancer().TakeDrains(next)
 			return nil
 		}
 		if !errors.Is(err, consensus.ErrConflict) || ctx.Err() != nil { // a conflict means that another node wrote at the same time
@@ -296,12 +303,12 @@ const replicationDelay = 20 * time.Millisecond
 const retryNote = "they will be updated as soon as possible"
 
 // retryDrains shares the drains that shareDrains could not.
-func (s *lvsService) retryDrains(m *meshSession) {
-	b := s.current()
+func (s *Service) retryDrains(m Cluster) {
+	b := s.Balancer()
 	if b == nil || !m.Raft().Status().Quorum || !b.Unshared() {
 		return
 	}
 	if err := s.shareDrains(context.Background()); err != nil {
-		s.p.log.Debug("cannot share which servers are drained yet", "err", err)
+		s.log.Debug("cannot share which servers are drained yet", "err", err)
 	}
 }

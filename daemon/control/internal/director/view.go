@@ -1,4 +1,4 @@
-package control
+package director
 
 import (
 	"context"
@@ -18,7 +18,7 @@ import (
 const nodeLVSPath = "/v1/node/lvs"
 
 // serveLVS replies with the cluster's view of the virtual servers, or with this node's own.
-func (s *lvsService) serveLVS(w http.ResponseWriter, r *http.Request) {
+func (s *Service) serveLVS(w http.ResponseWriter, r *http.Request) {
 	q := host.QueryOf(r)
 	isLocal := q.Flag("local")
 	if q.Refused(w) {
@@ -40,22 +40,22 @@ func (s *lvsService) serveLVS(w http.ResponseWriter, r *http.Request) {
 }
 
 // ownReport returns this node's virtual servers, once the kernel has the changes that they show.
-func (s *lvsService) ownReport(ctx context.Context) status.LVS {
-	ctx, cancel := context.WithTimeout(ctx, lvsQueryTimeout)
+func (s *Service) ownReport(ctx context.Context) status.LVS {
+	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
 	defer cancel()
-	l := s.status(ctx)
+	l := s.Status(ctx)
 	s.settle(ctx)
 	return l
 }
 
 // clusterView queries all directors, and returns what the holders serve.
-func (s *lvsService) clusterView(ctx context.Context) status.LVS {
+func (s *Service) clusterView(ctx context.Context) status.LVS {
 	return lvsview.Merge(s.collectReports(ctx))
 }
 
-func (s *lvsService) collectReports(ctx context.Context) *lvsview.Reports {
+func (s *Service) collectReports(ctx context.Context) *lvsview.Reports {
 	var others []mesh.Node
-	m := s.p.mesh()
+	m := s.set.Cluster()
 	if m != nil {
 		view := host.WithoutReplaced(m.Gossip().View())
 		others = host.Others(&view)
@@ -74,8 +74,7 @@ func (s *lvsService) collectReports(ctx context.Context) *lvsview.Reports {
 		r.arrived = time.Now()
 		return r
 	})
-	clusterName, _ := s.p.cluster.Off()
-	out := &lvsview.Reports{Nodes: []status.LVS{<-own}, InMesh: m != nil || clusterName != ""}
+	out := &lvsview.Reports{Nodes: []status.LVS{<-own}, InMesh: m != nil || s.set.Unavailable() != nil}
 	now := time.Now()
 	out.Nodes[0].Clock = now
 	for n := range replies {
@@ -92,7 +91,7 @@ func (s *lvsService) collectReports(ctx context.Context) *lvsview.Reports {
 
 // fetchReport requests a member's virtual servers, or returns why they are missing. It gives up
 // early if the member's host is silent.
-func (s *lvsService) fetchReport(ctx context.Context, n *mesh.Node, report *status.LVS) *status.MissingReport {
+func (s *Service) fetchReport(ctx context.Context, n *mesh.Node, report *status.LVS) *status.MissingReport {
 	unreachable := &status.MissingReport{Node: n.Name, Reason: "it is unreachable", Down: n.Status == mesh.Dead}
 	switch {
 	case unreachable.Down:
@@ -100,7 +99,7 @@ func (s *lvsService) fetchReport(ctx context.Context, n *mesh.Node, report *stat
 	case n.Capability < capability.KeptConnections:
 		return &status.MissingReport{Node: n.Name, Reason: "it runs an older release", Outdated: true}
 	}
-	ctx, cancel := context.WithTimeout(ctx, lvsQueryTimeout+time.Second)
+	ctx, cancel := context.WithTimeout(ctx, QueryTimeout+time.Second)
 	defer cancel()
 	hostCheck := time.AfterFunc(hostprobe.ReplyTimeout, func() {
 		if hostprobe.IsSilent(ctx, host.APIAddrs(n), 2*hostprobe.ReplyTimeout+n.RTT) {
@@ -108,8 +107,8 @@ func (s *lvsService) fetchReport(ctx context.Context, n *mesh.Node, report *stat
 		}
 	})
 	defer hostCheck.Stop()
-	if err := (hostAdapter{s.p}).Call(ctx, n.Name, nodeLVSPath, nil, report); err != nil {
-		s.p.log.Debug("no report on virtual servers", "node", n.Name, "err", err)
+	if err := s.host.Call(ctx, n.Name, nodeLVSPath, nil, report); err != nil {
+		s.log.Debug("no report on virtual servers", "node", n.Name, "err", err)
 		return unreachable
 	}
 	return nil

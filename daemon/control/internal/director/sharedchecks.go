@@ -1,4 +1,4 @@
-package control
+package director
 
 import (
 	"context"
@@ -28,8 +28,26 @@ const downKey = "checks/down"
 // drainRetryInterval is how often drains that could not be shared are tried again.
 const drainRetryInterval = 5 * time.Second
 
+// StoreKeys are the keys that the service writes to the store.
+var StoreKeys = []string{downKey, drainsKey}
+
+func (s *Service) meshStarted(session context.Context) {
+	if m := s.set.Cluster(); m != nil && m.Context() == session { // otherwise it has already ended
+		go s.shareChecksInMesh(m)
+	}
+}
+
+// publishResults replaces the results that wait to be gossiped. Only the Balancer calls it, so it never blocks.
+func (s *Service) publishResults(parts map[uint8][]byte) {
+	select {
+	case <-s.checkResults:
+	default:
+	}
+	s.checkResults <- parts
+}
+
 // shareChecksInMesh exchanges check results and drains between the Balancer and the other members.
-func (s *lvsService) shareChecksInMesh(m *meshSession) {
+func (s *Service) shareChecksInMesh(m Cluster) {
 	go s.receiveHeartbeats(m)
 	viewChanged, storeChanged := m.Gossip().Watch(), m.Raft().Watch()
 	everySecond, retry := time.Tick(time.Second), time.Tick(drainRetryInterval)
@@ -42,7 +60,7 @@ func (s *lvsService) shareChecksInMesh(m *meshSession) {
 			return
 		case results := <-s.checkResults:
 			if err := m.Gossip().PublishFound(results); err != nil {
-				s.p.log.Warn("cannot publish check results", "err", err)
+				s.log.Warn("cannot publish check results", "err", err)
 			}
 			continue
 		case <-retry:
@@ -63,8 +81,8 @@ func (s *lvsService) shareChecksInMesh(m *meshSession) {
 
 // updateBalancerView gives the Balancer the results of the other members, and what the store has
 // agreed on.
-func (s *lvsService) updateBalancerView(m *meshSession) {
-	b := s.current()
+func (s *Service) updateBalancerView(m Cluster) {
+	b := s.Balancer()
 	if b == nil {
 		return
 	}
@@ -78,7 +96,7 @@ func (s *lvsService) updateBalancerView(m *meshSession) {
 	if v, ok := m.Raft().Get(downKey); ok {
 		var err error
 		if c.Down, err = decodeDown(v.Data); err != nil {
-			s.p.log.Warn("cannot read the agreed check results", "key", downKey, "err", err)
+			s.log.Warn("cannot read the agreed check results", "key", downKey, "err", err)
 		}
 	}
 	b.Mesh(c)
@@ -86,36 +104,36 @@ func (s *lvsService) updateBalancerView(m *meshSession) {
 }
 
 // takeDrains gives the Balancer the cluster's list of drains.
-func (s *lvsService) takeDrains(m *meshSession) {
-	if v, ok := m.Raft().Get(drainsKey); ok && s.current() != nil {
-		s.current().TakeDrains(v.Data)
+func (s *Service) takeDrains(m Cluster) {
+	if v, ok := m.Raft().Get(drainsKey); ok && s.Balancer() != nil {
+		s.Balancer().TakeDrains(v.Data)
 	}
 }
 
 // receiveHeartbeats passes the heartbeats of the other nodes' checkers to the Balancer.
-func (s *lvsService) receiveHeartbeats(m *meshSession) {
+func (s *Service) receiveHeartbeats(m Cluster) {
 	for {
 		select {
 		case <-m.Context().Done():
 			return
 		case w := <-m.Gossip().Datagrams():
-			if b := s.current(); b != nil {
+			if b := s.Balancer(); b != nil {
 				b.Heard(w.From, w.Data)
 			}
 		}
 	}
 }
 
-func (s *lvsService) sendHeartbeat(data []byte) {
-	if m := s.p.mesh(); m != nil {
+func (s *Service) sendHeartbeat(data []byte) {
+	if m := s.set.Cluster(); m != nil {
 		m.Gossip().Broadcast(data)
 	}
 }
 
 // proposeDown writes the list of failed checks to the store in the background, and calls done with
 // the result.
-func (s *lvsService) proposeDown(down []share.ID, done func(error)) {
-	m := s.p.mesh()
+func (s *Service) proposeDown(down []share.ID, done func(error)) {
+	m := s.set.Cluster()
 	if m == nil {
 		go done(fmt.Errorf("this node is not in a cluster"))
 		return
@@ -155,10 +173,10 @@ func decodeDown(data []byte) ([]share.ID, error) {
 }
 
 // setLocalFailures takes the number of checks that fail on this node only, for track_checks.
-func (s *lvsService) setLocalFailures(checks int) {
+func (s *Service) setLocalFailures(checks int) {
 	s.localFailures.Store(int64(checks))
 	if checks > 0 {
-		s.p.event(reasoncode.ChecksFailLocally, "", localFailuresText(checks))
+		s.host.Event(reasoncode.ChecksFailLocally, "", localFailuresText(checks))
 	}
 	s.announceLocalFailures()
 }
@@ -167,17 +185,17 @@ func localFailuresText(checks int) string {
 	return phrase.Plural(checks, "check") + phrase.Either(checks == 1, " fails", " fail") + " on this node alone"
 }
 
-func (s *lvsService) announceLocalFailures() {
+func (s *Service) announceLocalFailures() {
 	t := &ipc.Tracker{ID: translate.ChecksTracker, State: ipc.TrackerUp}
 	if n := s.localFailures.Load(); n > 0 {
 		t.State, t.Cause = ipc.TrackerDown, localFailuresText(int(n))
 	}
-	s.p.sendVRRP(&ipc.Message{Tracker: t})
+	s.set.SendVRRP(&ipc.Message{Tracker: t})
 }
 
-// failingChecks returns a function that names the failing checks of real servers. It caches its
+// FailingChecks returns a function that names the failing checks of real servers. It caches its
 // result, which is expensive with tens of thousands of servers.
-func (s *lvsService) failingChecks() func(context.Context) []string {
+func (s *Service) FailingChecks() func(context.Context) []string {
 	var mu sync.Mutex
 	var until time.Time
 	var names []string
@@ -185,11 +203,11 @@ func (s *lvsService) failingChecks() func(context.Context) []string {
 		mu.Lock()
 		defer mu.Unlock()
 		began := time.Now()
-		if began.Before(until) || s.current() == nil {
+		if began.Before(until) || s.Balancer() == nil {
 			return names
 		}
 		names = nil
-		for _, v := range s.status(ctx).VirtualServers {
+		for _, v := range s.Status(ctx).VirtualServers {
 			for _, r := range v.RealServers {
 				for _, x := range r.Checks {
 					if x.State == status.HealthDown {

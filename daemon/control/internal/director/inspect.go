@@ -1,4 +1,4 @@
-package control
+package director
 
 import (
 	"context"
@@ -75,16 +75,22 @@ func (c *inspections) expire() {
 }
 
 // inspect returns what keeps this node's virtual servers from working.
-func (s *lvsService) inspect(ctx context.Context) balance.Inspection {
-	if b := s.current(); b != nil {
+func (s *Service) inspect(ctx context.Context) balance.Inspection {
+	if b := s.Balancer(); b != nil {
 		return s.inspections.get(ctx, b)
 	}
 	return balance.Inspection{}
 }
 
+// InspectAgain is inspect without the cached result, because an operator may just have changed a setting.
+func (s *Service) InspectAgain(ctx context.Context) balance.Inspection {
+	s.inspections.expire()
+	return s.inspect(ctx)
+}
+
 // refreshInspection starts a background inspection if one is due. Large configurations get fewer.
-func (s *lvsService) refreshInspection() {
-	if b := s.current(); b != nil {
+func (s *Service) refreshInspection() {
+	if b := s.Balancer(); b != nil {
 		s.inspections.start(b, max(inspectionInterval, time.Duration(s.planSize.Load())*inspectionPausePerServer))
 	}
 }
@@ -93,7 +99,7 @@ func (s *lvsService) refreshInspection() {
 const inspectionPausePerServer = time.Millisecond
 
 // report adds the inspection to this node's status.
-func (s *lvsService) report(n *status.Node) {
+func (s *Service) report(n *status.Node) {
 	ctx, cancel := context.WithTimeout(context.Background(), inspectionWait)
 	defer cancel()
 	found := s.inspect(ctx)
@@ -101,18 +107,18 @@ func (s *lvsService) report(n *status.Node) {
 	n.Alarms = append(n.Alarms, found.Alarms...)
 }
 
-// reloadWarnings returns how the configuration that was applied last harms this node's clients.
-func (s *lvsService) reloadWarnings() []string {
+// ReloadWarnings returns how the configuration that was applied last harms this node's clients.
+func (s *Service) ReloadWarnings() []string {
 	if list := s.warnings.Load(); list != nil {
-		return slices.Concat(*list, s.copies.Masquerading())
+		return slices.Concat(*list, s.set.Copies.Masquerading())
 	}
 	return nil
 }
 
-// risks returns how a configuration would harm this node's clients.
-func (s *lvsService) risks(ctx context.Context, next *config.Config) []string {
-	if b := s.current(); b != nil {
-		return append(b.Risks(ctx, next), s.copies.Masquerading()...)
+// Risks returns how a configuration would harm this node's clients.
+func (s *Service) Risks(ctx context.Context, next *config.Config) []string {
+	if b := s.Balancer(); b != nil {
+		return append(b.Risks(ctx, next), s.set.Copies.Masquerading()...)
 	}
 	return nil
 }
