@@ -65,14 +65,14 @@ func (p *process) reportOf(snap *ipc.Snapshot, fresh bool) status.Node {
 		Config: p.configStatus(), Alarms: p.alarms.List(time.Now()), Release: p.version,
 	}
 	if snap.GateError != "" {
-		n.Alarms = append(n.Alarms, status.Alarm{Severity: status.Warning, Kind: status.OfGate, Text: snap.GateError})
+		n.Alarms = append(n.Alarms, status.NewAlarm(status.OfGate, snap.GateError))
 	} else if snap.GateRefused != "" {
 		// keepalived has no gate either, so this is only advice.
 		n.Alarms = append(n.Alarms, status.Alarm{Severity: status.Advice, Kind: status.OfGate, Text: snap.GateRefused})
 	}
 	for _, x := range snap.Probes {
 		if x.Fault != "" {
-			n.Alarms = append(n.Alarms, status.Alarm{Severity: status.Warning, Kind: status.OfProbe, Text: x.Fault})
+			n.Alarms = append(n.Alarms, status.NewAlarm(status.OfProbe, x.Fault))
 		}
 	}
 	n.Alarms = slices.Concat(n.Alarms, p.defectAlarms(snap), slowVoterAlarms(snap), alarms.RunDir(p.runDir), alarms.NeighbourTables(), alarms.ConntrackTable(os.DirFS("/proc")))

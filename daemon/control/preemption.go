@@ -43,7 +43,7 @@ func (s *preemptionService) report(n *status.Node) {
 	if t := s.p.active.Load(); t != nil && len(t.NewErrors) > 0 {
 		text := fmt.Sprintf("cannot run version %d as written, so it holds the affected addresses only as a last resort; "+
 			"fix the error on this node, which then reloads by itself", t.Version)
-		n.Alarms = append(n.Alarms, status.Alarm{Severity: status.Warning, Kind: status.OfConfig, Text: text})
+		n.Alarms = append(n.Alarms, status.NewAlarm(status.OfConfig, text))
 	}
 }
 

@@ -53,7 +53,7 @@ func (t *trackerService) service() host.Service {
 func (t *trackerService) report(n *status.Node) {
 	n.Instances = t.withScripts(n.Instances)
 	for _, text := range t.scripts.ExpiryWarnings(time.Now()) {
-		n.Alarms = append(n.Alarms, status.Alarm{Severity: status.Warning, Kind: status.OfCertificate, Text: text + ". Renew it, or the check fails"})
+		n.Alarms = append(n.Alarms, status.NewAlarm(status.OfCertificate, text+". Renew it, or the check fails"))
 	}
 }
 

@@ -10,17 +10,7 @@ import (
 type Way struct{ About, Command string }
 
 // Ways lists all suggested commands. Words in capitals are placeholders, which Try fills in.
-var Ways = []Way{
-	{OfHolder, "keepmesh explain INSTANCE"},
-	{OfConflict, "keepmesh explain INSTANCE"},
-	{OfFault, "keepmesh explain INSTANCE"},
-	{OfCheck, "keepmesh explain INSTANCE"},
-	{OfMaintenance, "keepmesh explain INSTANCE"},
-	{OfVerdict, "keepmesh preflight"},
-	{OfPort, "keepmesh preflight"},
-	{OfNumber, "keepmesh vrids"},
-	{OfPush, "keepmesh config pending"},
-	{OfDaemon, daemonStatus},
+var Ways = append(waysOfKinds(), []Way{
 	{AboutSeed, daemonStatus},
 	{AboutFile, "keepmesh check FILE"},
 	{AboutDetached, "keepmesh config release NODE"},
@@ -30,6 +20,15 @@ var Ways = []Way{
 	{AboutHTTPS, "keepmesh reload"},
 	{AboutDelivery, "keepmesh preflight --notify"},
 	{AboutDisk, "df -h DIRECTORY"},
+}...)
+
+func waysOfKinds() (ways []Way) {
+	for _, kind := range AlarmKinds {
+		if kind.Try != "" {
+			ways = append(ways, Way{kind.Name, kind.Try})
+		}
+	}
+	return ways
 }
 
 // Topics of the alarms that a node raises itself and that have a suggested command.

@@ -35,7 +35,7 @@ func (s *Status) Tolerance(removed string) (before, after int, ok bool) {
 // every warning, and every voter that does not vote.
 func (s *Status) Pending() (out []string) {
 	for n := range s.Alarms {
-		if a := &s.Alarms[n]; a.Severity.Code() > 0 && !slices.Contains(notAwaited, a.Kind) {
+		if a := &s.Alarms[n]; a.Severity.Code() > 0 && !KindOf(a.Kind).AllowsUpgrade {
 			out = append(out, a.String())
 		}
 	}
@@ -83,9 +83,6 @@ func (s *Status) MissingVotes() (out []string) {
 	}
 	return out
 }
-
-// notAwaited are the kinds of alarms that must not stop a rolling upgrade or a deployment.
-var notAwaited = []string{OfSecurity, OfFlapping, OfDamping, OfEdit, OfPair, OfService, OfAlarmProgram, OfAlarmMail, OfSeed}
 
 // QuorumPairText warns about fencing_policy quorum with two voters, and names both remedies.
 const QuorumPairText = "With fencing_policy quorum and only two voters, no node serves if either one stops. " +

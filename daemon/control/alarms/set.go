@@ -153,7 +153,7 @@ func (s *Set) List(now time.Time) (out []status.Alarm) {
 	}
 	for _, owner := range slices.Sorted(maps.Keys(s.certificates)) {
 		for _, text := range expiry.Warnings(s.certificates[owner], owner, now) {
-			out = append(out, status.Alarm{Severity: status.Warning, Kind: status.OfCertificate, Text: text + ". Renew it and reload"})
+			out = append(out, status.NewAlarm(status.OfCertificate, text+". Renew it and reload"))
 		}
 	}
 	out = append(out, s.flaps.alarms(now)...)

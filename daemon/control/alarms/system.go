@@ -46,8 +46,8 @@ func NeighbourTables() (out []status.Alarm) {
 		table, _ := os.ReadFile("/proc/net/stat/" + file)
 		threshold, _ := os.ReadFile("/proc/sys/" + strings.ReplaceAll(limit, ".", "/"))
 		if isFull(string(table), string(threshold)) {
-			out = append(out, status.Alarm{Severity: status.Warning, Kind: status.OfLog, Text: fmt.Sprintf(
-				"the kernel's neighbour table is full, so new hosts cannot reach this node; raise %s", limit)})
+			out = append(out, status.NewAlarm(status.OfLog, fmt.Sprintf(
+				"the kernel's neighbour table is full, so new hosts cannot reach this node; raise %s", limit)))
 		}
 	}
 	return out
@@ -88,6 +88,6 @@ func ConntrackTable(proc fs.FS) []status.Alarm {
 	if limit == 0 || count < limit-limit/50 {
 		return nil
 	}
-	return []status.Alarm{{Severity: status.Warning, Kind: status.OfConntrack, Text: fmt.Sprintf(
-		"the kernel's conntrack table is full (limit %d), so new connections of clients, checks and the cluster are dropped; raise net.netfilter.nf_conntrack_max", limit)}}
+	return []status.Alarm{status.NewAlarm(status.OfConntrack, fmt.Sprintf(
+		"the kernel's conntrack table is full (limit %d), so new connections of clients, checks and the cluster are dropped; raise net.netfilter.nf_conntrack_max", limit))}
 }

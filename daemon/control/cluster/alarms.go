@@ -19,10 +19,10 @@ func (m *Member) Alarms() []status.Alarm {
 		out = append(out, *advice)
 	}
 	if m.isAhead.Load() && !raft.Quorum {
-		out = append(out, status.Alarm{Severity: status.Warning, Kind: status.OfMesh, Text: m.cfg.NodeName + aheadText})
+		out = append(out, status.NewAlarm(status.OfMesh, m.cfg.NodeName+aheadText))
 	}
 	for _, text := range m.expiryWarnings(time.Now()) {
-		out = append(out, status.Alarm{Severity: status.Warning, Kind: status.OfCertificate, Text: text})
+		out = append(out, status.NewAlarm(status.OfCertificate, text))
 	}
 	if old := outdatedMembers(m.id.UUID(), m.peers()); len(old) > 0 {
 		out = append(out, status.Alarm{Severity: status.Advice, Kind: status.OfMesh, Text: fmt.Sprintf(
@@ -53,7 +53,7 @@ func outdatedMembers(self string, peers []consensus.Peer) (names []string) {
 
 func raftAlarms(s *consensus.Status, dataDir string) (out []status.Alarm) {
 	for _, text := range s.Warnings {
-		a := status.Alarm{Severity: status.Warning, Kind: status.OfMesh, Text: text}
+		a := status.NewAlarm(status.OfMesh, text)
 		if s.DiskFull && text == s.DiskWarning {
 			a.Kind, a.Try = status.OfStore, status.Try(status.AboutDisk, "DIRECTORY", dataDir)
 		}

@@ -89,7 +89,7 @@ func seedAlarm(seeds []mesh.SeedStatus) status.Alarm {
 	names := xslices.Map(seeds, func(s mesh.SeedStatus) string { return s.Seed })
 	text := fmt.Sprintf("no member of the cluster at %s, which %s listed in `join` in mesh.conf: %s",
 		phrase.FirstOf(names, maxNamedSeeds), phrase.Either(len(seeds) == 1, "is", "are"), seeds[0].Err)
-	return status.Alarm{Severity: status.Warning, Kind: status.OfMesh, Text: text}
+	return status.NewAlarm(status.OfMesh, text)
 }
 
 func isMemberAt(view *mesh.View, host string) bool {

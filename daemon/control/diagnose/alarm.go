@@ -2,7 +2,6 @@ package diagnose
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -14,32 +13,16 @@ import (
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
-// alarmList collects the alarms of one Assemble.
-type alarmList []status.Alarm
-
-func (c *alarmList) add(kind string, severity status.Severity, instance, format string, args ...any) {
-	*c = append(*c, status.Alarm{Kind: kind, Severity: severity, Instance: instance, Try: status.Try(kind, "INSTANCE", instance), Text: fmt.Sprintf(format, args...)})
-}
-
-// daemonDown adds an alarm about the daemon of a node, whose service is to be inspected there.
-func (c *alarmList) daemonDown(severity status.Severity, node, format string, args ...any) {
-	c.add(status.OfDaemon, severity, "", format, args...)
-	c.runOn(node)
-}
-
 // nameWitnessUnits corrects the advice of daemonDown for witnesses.
 func (c *alarmList) nameWitnessUnits(s *status.Status) {
 	members := s.AllMembers()
-	for a := range xslices.Refs(*c) {
+	for _, a := range *c {
 		isWitness := func(m status.Member) bool { return m.Name == a.TryOn && m.Role == status.RoleWitness }
 		if a.Kind == status.OfDaemon && slices.ContainsFunc(members, isWitness) {
 			a.Try = status.WitnessStatus
 		}
 	}
 }
-
-// runOn names the node on which to run the command of the last alarm.
-func (c *alarmList) runOn(node string) { (*c)[len(*c)-1].TryOn = node }
 
 func alarms(s *status.Status, in *Input, routers []*router) []status.Alarm {
 	out := alarmList{}
@@ -54,7 +37,7 @@ func alarms(s *status.Status, in *Input, routers []*router) []status.Alarm {
 		out.differences(in, routers)
 	}
 	if len(s.Refused) > 0 && in.Now.Sub(s.RefusedAt) < transient {
-		out.add(status.OfRefusal, status.Warning, "", "%s dropped %s", s.Node, rejections(s.Refused, "packet"))
+		out.add(status.OfRefusal, "", "%s dropped %s", s.Node, rejections(s.Refused, "packet"))
 	}
 	out.duplicateMACs(in.nodesByMAC)
 	out.packetLoops(in)
@@ -66,8 +49,8 @@ func alarms(s *status.Status, in *Input, routers []*router) []status.Alarm {
 	out.speedMisfits(in)
 	out.nameWitnessUnits(s)
 	out.explain(s, in, routers)
-	slices.SortStableFunc(out, func(a, b status.Alarm) int { return b.Severity.Code() - a.Severity.Code() })
-	return out
+	slices.SortStableFunc(out, func(a, b *alarm) int { return b.Severity.Code() - a.Severity.Code() })
+	return orEmpty(xslices.Map(out, func(a *alarm) status.Alarm { return a.Alarm }))
 }
 
 func (c *alarmList) instance(s *status.Status, i *status.Instance, in *Input, r *router) {
@@ -86,8 +69,8 @@ func (c *alarmList) instance(s *status.Status, i *status.Instance, in *Input, r 
 		if reason == "" && r.isListening() {
 			reason = ". " + listeningText
 		}
-		c.add(status.OfHolder, severity, i.Name, "nobody holds %s%s%s", i.Name, vipText(i), reason)
-		c.aboutOutage(r)
+		c.add(status.OfHolder, i.Name, "nobody holds %s%s%s", i.Name, vipText(i), reason).as(severity).
+			aboutOutage(r)
 	case status.ByUnknown:
 		reason := r.possibleHolders()
 		if r.isLeased() && in.majorityStaysLost() {
@@ -99,12 +82,12 @@ func (c *alarmList) instance(s *status.Status, i *status.Instance, in *Input, r 
 		if i.IsFault() {
 			reason += ". " + s.Node + " itself is in FAULT (" + i.Reason + ")"
 		}
-		c.add(status.OfHolder, severity, i.Name, "%s%s: holder unknown. %s", i.Name, vipText(i), reason)
-		c.aboutOutage(r)
+		c.add(status.OfHolder, i.Name, "%s%s: holder unknown. %s", i.Name, vipText(i), reason).as(severity).
+			aboutOutage(r)
 	}
 	if i.Doubt != "" {
-		c.add(status.OfHolder, status.Warning, i.Name, "%s%s: holder uncertain. %s", i.Name, vipText(i), i.Doubt)
-		c.follows(in.downNodes())
+		c.add(status.OfHolder, i.Name, "%s%s: holder uncertain. %s", i.Name, vipText(i), i.Doubt).as(status.Warning).
+			follows(in.downNodes())
 	}
 	for n := range i.Strangers {
 		x := &i.Strangers[n]
@@ -114,7 +97,7 @@ func (c *alarmList) instance(s *status.Status, i *status.Instance, in *Input, r 
 		}
 	}
 	if s.Maintained(i.Owner) != nil && in.Now.Sub(i.OwnerSince) > transient {
-		c.add(status.OfMaintenance, status.Warning, i.Name, "%s is in maintenance but still holds %s, because no other node can take over", i.Owner, i.Name)
+		c.add(status.OfMaintenance, i.Name, "%s is in maintenance but still holds %s, because no other node can take over", i.Owner, i.Name)
 	}
 	c.arrival(i, r)
 	c.waitingBackups(i, r, in)
@@ -131,16 +114,16 @@ func (c *alarmList) waitingBackups(i *status.Instance, r *router, in *Input) {
 	c.missingMulticast(i, r, withoutMulticast)
 	for _, v := range r.views { // the holder cannot see these problems itself
 		if text := r.rejectionText(v, in.Now); text != "" {
-			c.add(status.OfRefusal, status.Warning, i.Name, "%s", text)
+			c.add(status.OfRefusal, i.Name, "%s", text)
 		} else if slices.Contains(withoutMulticast, v.node.Name) || r.finding.isInMinority {
 			continue // the alarm above, or that about the holder, has the cause
 		} else if text := r.verdict(v.inst); v.node.Live && text != "" && (i.Held != status.ByOne || !v.inst.IsFault()) {
 			lost := verdictCodeOf(v.inst) == reasoncode.VerdictLANSilent && r.authMismatch(v.inst) == nil
-			c.add(phrase.Either(lost, status.OfVerdict, status.OfWaiting), status.Warning, i.Name, "%s", phrase.VerdictAlarmText(i.Name, v.node.Name, text))
+			a := c.add(phrase.Either(lost, status.OfVerdict, status.OfWaiting), i.Name, "%s", phrase.VerdictAlarmText(i.Name, v.node.Name, text))
 			if slices.Contains(refusingVerdicts, v.inst.VerdictCode) {
-				c.about(reasoncode.TakeoverBlocked, v.node.Name)
+				a.about(reasoncode.TakeoverBlocked, v.node.Name)
 			} else if r.finding.cause.reason == reasoncode.NoHolder {
-				c.aboutOutage(r)
+				a.aboutOutage(r)
 			}
 		}
 	}
@@ -149,11 +132,11 @@ func (c *alarmList) waitingBackups(i *status.Instance, r *router, in *Input) {
 // arrival adds an alarm if traffic does not reach the holder of an instance.
 func (c *alarmList) arrival(i *status.Instance, r *router) {
 	if v := i.Verified; v != nil && v.Doubt != "" && i.Cloud != nil {
-		c.add(status.OfArrival, status.Warning, i.Name, "%s is held by %s, but %s. Clients cannot reach it", i.Name, i.Owner, v.Doubt)
-		c.about(reasoncode.TakeoverUnverified, "")
+		c.add(status.OfArrival, i.Name, "%s is held by %s, but %s. Clients cannot reach it", i.Name, i.Owner, v.Doubt).
+			about(reasoncode.TakeoverUnverified, "")
 	} else if v != nil && v.Doubt != "" {
-		c.add(status.OfArrival, phrase.Either(r.probesFail, status.Critical, status.Warning), i.Name, "%s is held by %s, but %s. Check the firewall of %[2]s and the switches between the nodes, and look for a duplicate IP", i.Name, i.Owner, v.Doubt)
-		c.about(reasoncode.TakeoverUnverified, "")
+		c.add(status.OfArrival, i.Name, "%s is held by %s, but %s. Check the firewall of %[2]s and the switches between the nodes, and look for a duplicate IP", i.Name, i.Owner, v.Doubt).as(phrase.Either(r.probesFail, status.Critical, status.Warning)).
+			about(reasoncode.TakeoverUnverified, "")
 	}
 }
 
@@ -188,47 +171,47 @@ func vipText(i *status.Instance) string {
 // nodes raises alarms for unreachable nodes, and adds the alarms that the nodes raise themselves.
 func (c *alarmList) nodes(in *Input, routers []*router) {
 	silent := 0
+	var last *alarm // about the last unreachable node
 	for _, x := range in.Others {
 		if !x.Live {
 			silent += phrase.Bit(!x.Late)
-			c.unreachable(in, &x, routers)
-			(*c)[len(*c)-1].Text += mayStillHold(&x, in, routers)
-			c.about(silence(&x).reason, x.Name)
+			last = c.unreachable(in, &x, routers).about(silence(&x).reason, x.Name)
+			last.Text += mayStillHold(&x, in, routers)
 		} else if x.VRRPSilent && !vrrpRepliedRecently(&x) {
-			c.daemonDown(status.Warning, x.Name, "The vrrp process on %s is not responding, so it is unknown which addresses it holds", x.Name)
-			c.about(silence(&x).reason, x.Name)
+			c.daemonDown(x.Name, "The vrrp process on %s is not responding, so it is unknown which addresses it holds", x.Name).
+				about(silence(&x).reason, x.Name)
 		}
 	}
 	allSilent := silent > 0 && silent == len(in.Others) && in.Deserted()
 	holdsAny := slices.ContainsFunc(in.Self.Instances, func(i ipc.InstanceStatus) bool { return i.IsMaster() })
 	if allSilent && holdsAny && len(in.Deaf) == 0 { // with a silent LAN too, Instance.Doubt says it
-		c.cutOff(in)
+		c.cutOff(in, last)
 	}
 	if in.Self.VRRPSilent && !vrrpRepliedRecently(&in.Self) {
 		report := phrase.Either(in.Self.AsOf.IsZero(), "it has sent no report yet", "showing its report from "+phrase.Age(in.Now.Sub(in.Self.AsOf))+" ago")
-		c.daemonDown(status.Warning, in.Self.Name, "The vrrp process on %s is not responding; %s", in.Self.Name, report)
-		c.about(silence(&in.Self).reason, in.Self.Name)
+		c.daemonDown(in.Self.Name, "The vrrp process on %s is not responding; %s", in.Self.Name, report).
+			about(silence(&in.Self).reason, in.Self.Name)
 	}
 	if in.Self.WireError != "" {
-		c.add(status.OfPort, status.Warning, "", "The peer link of %s is down: %s", in.Self.Name, in.Self.WireError)
+		c.add(status.OfPort, "", "The peer link of %s is down: %s", in.Self.Name, in.Self.WireError)
 	}
 	c.reported(in)
 }
 
 // cutOff warns that a holder which reaches no other node may be the one that is cut off. In a pair
-// the last alarm, which is about the peer, says that.
-func (c *alarmList) cutOff(in *Input) {
+// the alarm about the peer says that.
+func (c *alarmList) cutOff(in *Input, aboutPeer *alarm) {
 	if len(in.Others) == 1 {
-		(*c)[len(*c)-1].Text += ". If it is only cut off, both nodes hold the addresses"
+		aboutPeer.Text += ". If it is only cut off, both nodes hold the addresses"
 		return
 	}
-	c.add(status.OfNode, status.Warning, "", "%s cannot reach any other node. If it is cut off, another node also holds its addresses", in.Self.Name)
-	c.follows(in.downNodes())
+	c.add(status.OfNode, "", "%s cannot reach any other node. If it is cut off, another node also holds its addresses", in.Self.Name).
+		follows(in.downNodes())
 }
 
 // reported adds the alarms that the nodes raise themselves, merging identical texts.
 func (c *alarmList) reported(in *Input) {
-	var out alarmList
+	var out []status.Alarm
 	type key struct{ text, try string }
 	from := map[key][]string{}
 	for _, x := range append([]status.Node{in.Self}, in.Others...) {
@@ -238,7 +221,7 @@ func (c *alarmList) reported(in *Input) {
 		for _, a := range x.Alarms {
 			a.Node = x.Name
 			if a.Severity != status.Advice {
-				a.Reason = cmp.Or(a.Reason, reasonsByKind[a.Kind])
+				a.Reason = cmp.Or(a.Reason, status.KindOf(a.Kind).Reason)
 			}
 			a.At = localTime(&x, a.At, in.Now)
 			if a.Try == releaseHere {
@@ -256,14 +239,14 @@ func (c *alarmList) reported(in *Input) {
 	}
 	for _, a := range withOneSeedAlarm(out) {
 		who := phrase.Listed(from[key{a.Text, a.Try}])
-		if a.Try != "" && slices.Contains(localKinds, a.Kind) {
+		if a.Try != "" && status.KindOf(a.Kind).RunsLocally {
 			a.TryOn = who
 		}
 		// Name the nodes, unless that would repeat the subject of the sentence.
 		if !strings.HasPrefix(a.Text, who+" ") {
 			a.Text = who + ": " + a.Text
 		}
-		*c = append(*c, a)
+		*c = append(*c, &alarm{a})
 	}
 }
 

@@ -33,9 +33,9 @@ func (c *alarmList) deferredCheck(i *status.Instance, v *view, tracker string) {
 	if !v.current() || check == nil || check.GraceMS == 0 {
 		return
 	}
-	c.add(status.OfCheck, status.Warning, i.Name, "%s: check %s fails on %s right after a takeover or a notify script. The service may be restarting, and has a grace of another %.1f s",
-		i.Name, checkName(tracker), v.node.Name, float64(check.GraceMS)/1000)
-	c.about(reasoncode.CheckFailed, v.node.Name)
+	c.add(status.OfCheck, i.Name, "%s: check %s fails on %s right after a takeover or a notify script. The service may be restarting, and has a grace of another %.1f s",
+		i.Name, checkName(tracker), v.node.Name, float64(check.GraceMS)/1000).
+		about(reasoncode.CheckFailed, v.node.Name)
 }
 
 // failedCheck raises the alarm for a check that fails on one node.
@@ -44,8 +44,8 @@ func (c *alarmList) failedCheck(s *status.Status, i *status.Instance, in *Input,
 	if !v.holds() {
 		hasFaultAlarm := i.Held == status.ByOne && v.inst.IsFault()
 		if !hasFaultAlarm && !r.primaryOnly(tracker) {
-			c.add(status.OfCheck, status.Warning, i.Name, "%s: check %s fails on %s%s%s", i.Name, name, v.node.Name, detail, r.backupNote(v))
-			c.about(reasoncode.CheckFailed, v.node.Name)
+			c.add(status.OfCheck, i.Name, "%s: check %s fails on %s%s%s", i.Name, name, v.node.Name, detail, r.backupNote(v)).
+				about(reasoncode.CheckFailed, v.node.Name)
 		}
 		return
 	}
@@ -57,13 +57,13 @@ func (c *alarmList) failedCheck(s *status.Status, i *status.Instance, in *Input,
 		}
 	}
 	if len(healthy) == 0 {
-		c.add(status.OfCheck, status.Warning, i.Name, "%s: check %s fails on the holder %s%s, and no healthy node can take over", i.Name, name, v.node.Name, detail)
-		c.about(reasoncode.CheckFailed, v.node.Name)
+		c.add(status.OfCheck, i.Name, "%s: check %s fails on the holder %s%s, and no healthy node can take over", i.Name, name, v.node.Name, detail).
+			about(reasoncode.CheckFailed, v.node.Name)
 		return
 	}
-	c.add(status.OfCheck, status.Critical, i.Name, "%s: check %s fails on the holder %s%s, but not on %s. A check without a weight makes the holder give the address up",
-		i.Name, name, v.node.Name, detail, phrase.Listed(healthy))
-	c.about(reasoncode.CheckFailed, v.node.Name)
+	c.add(status.OfCheck, i.Name, "%s: check %s fails on the holder %s%s, but not on %s. A check without a weight makes the holder give the address up",
+		i.Name, name, v.node.Name, detail, phrase.Listed(healthy)).as(status.Critical).
+		about(reasoncode.CheckFailed, v.node.Name)
 }
 
 // backupNote ends the alarm about a backup whose failure leaves the router without a spare.
@@ -92,14 +92,14 @@ func (c *alarmList) onePrimary(i *status.Instance, r *router, tracker string) bo
 	name, severity := checkName(tracker), phrase.Either(settled, status.Critical, status.Warning)
 	switch {
 	case len(passing) > 1:
-		c.add(status.OfCheck, severity, i.Name, "%s: check %s is primary_only but passes on %s. Demote all but one", i.Name, name, phrase.Listed(passing))
+		c.add(status.OfCheck, i.Name, "%s: check %s is primary_only but passes on %s. Demote all but one", i.Name, name, phrase.Listed(passing)).as(severity)
 	case len(passing) == 1 || len(failing) == 0:
 	case len(unknown) > 0:
-		c.add(status.OfCheck, status.Warning, i.Name, "%s: no primary is known. Check %s fails on %s, and has no result from %s", i.Name, name, phrase.Listed(failing), phrase.Listed(unknown))
-		c.aboutOutage(r)
+		c.add(status.OfCheck, i.Name, "%s: no primary is known. Check %s fails on %s, and has no result from %s", i.Name, name, phrase.Listed(failing), phrase.Listed(unknown)).
+			aboutOutage(r)
 	default:
-		c.add(status.OfCheck, severity, i.Name, "%s: no node is the primary. Check %s fails on %s", i.Name, name, phrase.Listed(failing))
-		c.aboutOutage(r)
+		c.add(status.OfCheck, i.Name, "%s: no node is the primary. Check %s fails on %s", i.Name, name, phrase.Listed(failing)).as(severity).
+			aboutOutage(r)
 	}
 	return len(passing) == 1
 }
@@ -120,14 +120,14 @@ func (c *alarmList) faults(s *status.Status, i *status.Instance, r *router) {
 				output += "; " + checkName(x.Tracker) + ` printed "` + x.Output + `"`
 			}
 		}
-		c.add(status.OfFault, status.Warning, i.Name, "%s on %s is in FAULT: %s%s%s", i.Name, p.Node, p.Reason, output, r.backupNote(v))
+		a := c.add(status.OfFault, i.Name, "%s on %s is in FAULT: %s%s%s", i.Name, p.Node, p.Reason, output, r.backupNote(v))
 		switch {
 		case r.failingCheck(v) != "":
-			c.about(reasoncode.CheckFailed, p.Node)
+			a.about(reasoncode.CheckFailed, p.Node)
 		case v.node.Maintenance != nil && v.term(string(vrrp.OperatorTracker)).Fault:
-			c.about(reasoncode.InMaintenance, p.Node)
+			a.about(reasoncode.InMaintenance, p.Node)
 		default:
-			c.about(reasoncode.InstanceFault, p.Node)
+			a.about(reasoncode.InstanceFault, p.Node)
 		}
 	}
 }

@@ -90,9 +90,9 @@ func (c *alarmList) duplicateIP(i *status.Instance, x *status.Stranger, r *route
 	if in.hasDirectServers(i.Name, x.Address) {
 		fix = "Find the machine in the switch's MAC table. " + hideAddressFix(x.Address)
 	}
-	c.add(status.OfStranger, severity, i.Name, "Duplicate IP: %s %s for %s (%s, %s). %s", machine, verb, x.Address, i.Name, holder, fix)
-	c.about(reasoncode.DuplicateIP, "")
+	a := c.add(status.OfStranger, i.Name, "Duplicate IP: %s %s for %s (%s, %s). %s", machine, verb, x.Address, i.Name, holder, fix).as(severity).
+		about(reasoncode.DuplicateIP, "")
 	if now.Sub(x.Last) > transient { // probes are infrequent, so it may be gone
-		(*c)[len(*c)-1].At = x.Last
+		a.At = x.Last
 	}
 }

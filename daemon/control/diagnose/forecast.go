@@ -179,7 +179,7 @@ func (c *alarmList) blockedFailovers(s *status.Status, routers []*router) {
 	}
 	for _, key := range causes {
 		names := affected[key]
-		c.add(status.OfPort, status.Warning, "", "If %s dies, no node takes over %s: %s", key.holder, phrase.Abridged(names), key.text)
-		c.about(reasoncode.TooFewVotes, "")
+		c.add(status.OfPort, "", "If %s dies, no node takes over %s: %s", key.holder, phrase.Abridged(names), key.text).
+			about(reasoncode.TooFewVotes, "")
 	}
 }

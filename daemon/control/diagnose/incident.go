@@ -15,9 +15,6 @@ var nodeReasons = []reasoncode.Code{
 	reasoncode.NodeDown, reasoncode.InMaintenance, reasoncode.CheckFailed, reasoncode.InstanceFault, reasoncode.TakeoverBlocked,
 }
 
-// reasonsByKind gives a reason to the alarms that nodes raise themselves and that explain a verdict.
-var reasonsByKind = map[string]reasoncode.Code{status.OfCloud: reasoncode.CloudTrouble, status.OfBalancer: reasoncode.BalancerTrouble}
-
 // incident returns the value of Alarm.Incident for a cause.
 func incident(reason reasoncode.Code, node string) string {
 	if node != "" && slices.Contains(nodeReasons, reason) {
@@ -26,27 +23,25 @@ func incident(reason reasoncode.Code, node string) string {
 	return string(reason)
 }
 
-// about gives the last alarm its reason, and the node that it concerns.
-func (c *alarmList) about(reason reasoncode.Code, node string) {
-	a := &(*c)[len(*c)-1]
+// about gives the alarm its reason, and the node that it concerns.
+func (a *alarm) about(reason reasoncode.Code, node string) *alarm {
 	a.Reason, a.Node = reason, node
 	a.Incident = incident(reason, node)
+	return a
 }
 
-// follows makes the last alarm a part of the incident of the latest of its causes. Maintenance is no
+// follows makes the alarm a part of the incident of the latest of its causes. Maintenance is no
 // such cause, because it must not hide an outage.
-func (c *alarmList) follows(causes []obstacle) {
+func (a *alarm) follows(causes []obstacle) {
 	if len(causes) > 0 && causes[0].reason != reasoncode.InMaintenance {
-		a := &(*c)[len(*c)-1]
 		a.Reason, a.Incident = cmp.Or(a.Reason, causes[0].reason), incident(causes[0].reason, causes[0].node)
 	}
 }
 
-// aboutOutage makes the last alarm a part of the incident because of which a router is not served.
-func (c *alarmList) aboutOutage(r *router) {
+// aboutOutage makes the alarm a part of the incident because of which a router is not served.
+func (a *alarm) aboutOutage(r *router) {
 	if f := &r.finding; f.state == status.NotServed {
-		c.about(f.cause.reason, f.cause.node)
-		c.follows(f.roots)
+		a.about(f.cause.reason, f.cause.node).follows(f.roots)
 	}
 }
 
@@ -66,9 +61,9 @@ func (c *alarmList) explain(s *status.Status, in *Input, routers []*router) {
 		}
 	}
 	if len(routers) == 0 && s.Service.Reason == reasoncode.NoHolder {
-		c.add(status.OfService, phrase.Either(in.isDiscovering(), status.Warning, status.Critical), "", "%s", s.Service.String())
-		c.about(reasoncode.NoHolder, "")
-		c.follows(in.absentBackups())
+		c.add(status.OfService, "", "%s", s.Service.String()).as(phrase.Either(in.isDiscovering(), status.Warning, status.Critical)).
+			about(reasoncode.NoHolder, "").
+			follows(in.absentBackups())
 	}
 	cause, instance := &obstacle{reason: s.Service.Reason}, ""
 	if at := worst(routers); at >= 0 {
@@ -81,10 +76,10 @@ func (c *alarmList) explain(s *status.Status, in *Input, routers []*router) {
 
 // find returns the index of the alarm that states a cause, or -1. It prefers that of the instance.
 func (c *alarmList) find(cause *obstacle, instance string) int {
-	states := func(a status.Alarm) bool {
+	states := func(a *alarm) bool {
 		return a.Reason == cause.reason && (cause.node == "" || incident(a.Reason, a.Node) == incident(cause.reason, cause.node))
 	}
-	if at := slices.IndexFunc(*c, func(a status.Alarm) bool { return states(a) && a.Instance == instance }); at >= 0 {
+	if at := slices.IndexFunc(*c, func(a *alarm) bool { return states(a) && a.Instance == instance }); at >= 0 {
 		return at
 	}
 	return slices.IndexFunc(*c, states)
@@ -102,11 +97,11 @@ func (c *alarmList) ensure(cause *obstacle, i *status.Instance, isPushing bool) 
 		return
 	}
 	severity := status.Warning
-	if slices.Contains(passingReasons, cause.reason) || isPushing && cause.reason == reasoncode.InstanceMismatch {
+	if slices.Contains(passingReasons, cause.reason) || (isPushing && cause.reason == reasoncode.InstanceMismatch) {
 		severity = status.Advice
 	}
-	c.add(status.OfService, severity, "", "%s", i.Service.Text)
-	c.about(cause.reason, cause.node)
+	c.add(status.OfService, "", "%s", i.Service.Text).as(severity).
+		about(cause.reason, cause.node)
 }
 
 // consequence returns what the loss of a node means for the addresses, as in "lb2 is down; there is

@@ -14,10 +14,10 @@ func (c *alarmList) translatedAdverts(r *router) {
 			if from == nil || h.Wire != ipc.WireLAN || h.Source == from.inst.Source || !from.holds() {
 				continue
 			}
-			c.add(status.OfDifference, status.Advice, v.inst.Name,
+			c.add(status.OfDifference, v.inst.Name,
 				"Adverts of %s for %s arrive from the floating address %s, probably because of source NAT. "+
 					"Exempt VRRP (protocol 112) from that rule",
-				from.node.Name, v.inst.Name, h.Source)
+				from.node.Name, v.inst.Name, h.Source).as(status.Advice)
 			return
 		}
 	}

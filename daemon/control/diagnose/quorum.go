@@ -52,9 +52,7 @@ func (c *alarmList) quorum(in *Input, routers []*router, node string) {
 	case q.Voters == 2 && q.Alive == 1 && len(down) == 1 && !isLeased:
 		// The survivor of a pair needs no quorum, and its peer has an alarm.
 	case !q.Have:
-		c.noQuorum(in, routers, node, isLeased)
-		c.about(reasoncode.TooFewVotes, "")
-		c.follows(down)
+		c.noQuorum(in, routers, node, isLeased).about(reasoncode.TooFewVotes, "").follows(down)
 	case q.FailureTolerance == 0 && q.Voters > 2:
 		c.lastVote(in, node, down)
 	}
@@ -64,7 +62,7 @@ func (c *alarmList) quorum(in *Input, routers []*router, node string) {
 }
 
 // noQuorum raises the alarm for a lost quorum.
-func (c *alarmList) noQuorum(in *Input, routers []*router, node string, isLeased bool) {
+func (c *alarmList) noQuorum(in *Input, routers []*router, node string, isLeased bool) *alarm {
 	q := &in.Quorum
 	var behind []string
 	ports := ""
@@ -79,16 +77,16 @@ func (c *alarmList) noQuorum(in *Input, routers []*router, node string, isLeased
 	}
 	switch {
 	case in.relaysReports():
-		c.add(status.OfQuorum, status.Warning, "", "%s cannot reach the cluster's leader, so it can make no cluster-wide change until the network is repaired", node)
+		return c.add(status.OfQuorum, "", "%s cannot reach the cluster's leader, so it can make no cluster-wide change until the network is repaired", node)
 	case q.Alive > q.Voters/2:
-		c.add(status.OfQuorum, status.Warning, "", "%s knows of no leader, although %d of %d voters are up. %s one is elected", node, q.Alive, q.Voters, blocked)
+		return c.add(status.OfQuorum, "", "%s knows of no leader, although %d of %d voters are up. %s one is elected", node, q.Alive, q.Voters, blocked)
 	case len(behind) > 0:
-		c.add(status.OfPort, status.Warning, "", "No quorum: %s reaches only %d of %d voters, although %s up. %s %s can pass between them",
+		return c.add(status.OfPort, "", "No quorum: %s reaches only %d of %d voters, although %s up. %s %s can pass between them",
 			node, q.Alive, q.Voters, phrase.Listed(behind)+phrase.Either(len(behind) == 1, " is", " are"), blocked, ports)
 	case in.losesPackets():
-		c.add(status.OfQuorum, status.Warning, "", "No quorum: %s reaches only %d of %d voters, and many packets to the others are lost. %s the network is repaired", node, q.Alive, q.Voters, blocked)
+		return c.add(status.OfQuorum, "", "No quorum: %s reaches only %d of %d voters, and many packets to the others are lost. %s the network is repaired", node, q.Alive, q.Voters, blocked)
 	default:
-		c.add(status.OfQuorum, status.Warning, "", "No quorum. %s %d of %d voters run%s%s", blocked, q.Voters/2+1, q.Voters, in.bringBack(), in.recoveryAdvice(isLeased))
+		return c.add(status.OfQuorum, "", "No quorum. %s %d of %d voters run%s%s", blocked, q.Voters/2+1, q.Voters, in.bringBack(), in.recoveryAdvice(isLeased))
 	}
 }
 
@@ -100,20 +98,21 @@ func (c *alarmList) lastVote(in *Input, node string, down []obstacle) {
 		run = fmt.Sprintf("%s reaches only %d of %d voters", node, q.Alive, q.Voters)
 	}
 	run += ", so one more failure loses quorum"
+	var added *alarm
 	switch {
 	case q.Failing != "":
-		c.add(status.OfQuorum, status.Warning, "", "The disk of %s is not writable, so it cannot vote. One more failure loses quorum", q.Failing)
+		added = c.add(status.OfQuorum, "", "The disk of %s is not writable, so it cannot vote. One more failure loses quorum", q.Failing)
 	case q.Alive == q.Voters:
-		c.add(status.OfQuorum, status.Warning, "", "The set of voters is changing. Until all have agreed on it, one more failure loses quorum")
+		added = c.add(status.OfQuorum, "", "The set of voters is changing. Until all have agreed on it, one more failure loses quorum")
 	case len(down) > 0 && c.find(&down[0], "") >= 0:
-		a := &(*c)[c.find(&down[0], "")]
+		a := (*c)[c.find(&down[0], "")]
 		a.Severity = status.Warning
 		a.Text += ". " + run
 		return
 	default:
-		c.add(status.OfQuorum, status.Warning, "", "%s%s", run, in.bringBack())
+		added = c.add(status.OfQuorum, "", "%s%s", run, in.bringBack())
 	}
-	c.about(reasoncode.TooFewVotes, "")
+	added.about(reasoncode.TooFewVotes, "")
 }
 
 // bringBack names the voters that are missing, in a sentence of its own.
@@ -141,7 +140,7 @@ func (c *alarmList) quorumPair(in *Input) {
 		able += phrase.Bit(m.Role != status.RoleObserver && m.Status == status.MemberAlive)
 	}
 	if in.Quorum.Voters == 2 && able < 3 {
-		c.add(status.OfPair, status.Warning, "", "%s", status.QuorumPairText)
-		c.about(reasoncode.TooFewVotes, "")
+		c.add(status.OfPair, "", "%s", status.QuorumPairText).
+			about(reasoncode.TooFewVotes, "")
 	}
 }

@@ -9,7 +9,7 @@ import (
 
 // withOneSeedAlarm keeps only the worst alarm about seeds, and prefers a current one to a logged one.
 // All nodes usually have the same list, but their errors differ in detail.
-func withOneSeedAlarm(all alarmList) alarmList {
+func withOneSeedAlarm(all []status.Alarm) []status.Alarm {
 	isAboutSeed := func(a status.Alarm) bool { return a.Kind == status.OfSeed }
 	seeds := slices.DeleteFunc(slices.Clone(all), func(a status.Alarm) bool { return !isAboutSeed(a) })
 	if len(seeds) <= 1 {

@@ -22,9 +22,9 @@ func TestSeedAlarmsOfAllNodesTakeOneLine(t *testing.T) {
 		},
 	})
 	if len(got) != 1 || got[0].Text != "lb3: another key" {
-		t.Errorf("got %+v", got)
+		t.Fatalf("got %+v", got)
 	}
-	if pending := (&status.Status{Alarms: got}).Pending(); len(pending) > 0 {
+	if pending := (&status.Status{Alarms: []status.Alarm{got[0].Alarm}}).Pending(); len(pending) > 0 {
 		t.Errorf("status --wait waits for %q", pending)
 	}
 }

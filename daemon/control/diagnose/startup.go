@@ -20,8 +20,8 @@ func (c *alarmList) discovering(in *Input) {
 	for _, x := range in.Absent {
 		names = append(names, x.Name)
 	}
-	c.add(status.OfQuorum, status.Warning, "", "%s has just started and is still looking for %s", in.Self.Name, phrase.Listed(names))
-	c.about(reasoncode.NodeStarting, in.Self.Name)
+	c.add(status.OfQuorum, "", "%s has just started and is still looking for %s", in.Self.Name, phrase.Listed(names)).
+		about(reasoncode.NodeStarting, in.Self.Name)
 }
 
 // isListening reports whether all backups have just started, and still wait for the adverts of a

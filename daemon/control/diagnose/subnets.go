@@ -60,10 +60,10 @@ func (c *alarmList) missingMulticast(i *status.Instance, r *router, backups []st
 	}
 	const fact = "%s: no multicast advert of %s reaches %s"
 	if r.spansSubnets() {
-		c.add(status.OfVerdict, status.Warning, i.Name, fact+", because a router is between them. Add `advert_transport udp` to the instance",
+		c.add(status.OfVerdict, i.Name, fact+", because a router is between them. Add `advert_transport udp` to the instance",
 			i.Name, r.first.node.Name, phrase.Listed(backups))
 		return
 	}
-	c.add(status.OfVerdict, status.Warning, i.Name, fact+". Allow IP protocol 112 between them. If the network has no multicast, as in a cloud, "+
+	c.add(status.OfVerdict, i.Name, fact+". Allow IP protocol 112 between them. If the network has no multicast, as in a cloud, "+
 		"add `advert_transport udp` to the instance", i.Name, r.first.node.Name, phrase.Listed(backups))
 }

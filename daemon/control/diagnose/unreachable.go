@@ -36,7 +36,7 @@ func blockedPorts(n *status.Node) string {
 }
 
 // unreachable raises the alarm for an unreachable node, with the cause that the probes suggest.
-func (c *alarmList) unreachable(in *Input, x *status.Node, routers []*router) {
+func (c *alarmList) unreachable(in *Input, x *status.Node, routers []*router) *alarm {
 	heard := in.advertisesThoughDead(routers, x)
 	text := fmt.Sprintf("%s is unreachable (last report %s ago)", x.Name, phrase.Age(in.Now.Sub(x.AsOf)))
 	if effect := consequence(x.Name, routers); effect != "" {
@@ -44,48 +44,48 @@ func (c *alarmList) unreachable(in *Input, x *status.Node, routers []*router) {
 	}
 	switch {
 	case in.LostBind.IsValid():
-		c.add(status.OfNode, status.Warning, "", "%s. The cause is on %s, which no longer has its bind address %s. Restore that address, or correct bind in mesh.conf and reload",
+		return c.add(status.OfNode, "", "%s. The cause is on %s, which no longer has its bind address %s. Restore that address, or correct bind in mesh.conf and reload",
 			text, in.Self.Name, in.LostBind)
 	case in.blockedByDuplicateMAC(x):
-		c.add(status.OfNode, status.Warning, "", "%s", text)
+		return c.add(status.OfNode, "", "%s", text)
 	case x.Signs.Untrusted:
-		c.add(status.OfNode, status.Warning, "", "%s. %s", text, in.untrustedText(x))
+		return c.add(status.OfNode, "", "%s. %s", text, in.untrustedText(x))
 	case x.Signs.Port == status.Unrouted, x.Signs.DownLink != "" && x.Signs.Port.Nothing():
-		c.add(status.OfNode, status.Warning, "", "%s. %s", text, in.noRouteText(x))
+		return c.add(status.OfNode, "", "%s. %s", text, in.noRouteText(x))
 	case x.Signs.Lossy:
-		c.add(status.OfNode, status.Warning, "", "%s. Its host is up, but %s", text, in.packetLossText(x))
+		return c.add(status.OfNode, "", "%s. Its host is up, but %s", text, in.packetLossText(x))
 	case x.Signs.LAN == status.Unresolved:
-		c.add(status.OfNode, status.Warning, "", "%s. It replies on the LAN, but the kernel of %s does not receive the replies. Check the ARP "+
+		return c.add(status.OfNode, "", "%s. It replies on the LAN, but the kernel of %s does not receive the replies. Check the ARP "+
 			"and neighbour discovery filters on %[2]s, and whether its neighbour table is full (gc_thresh3)", text, in.Self.Name)
 	case x.Signs.Port == status.Silent && x.Signs.LAN == status.Silent && heard:
-		c.add(status.OfNode, status.Warning, "", "%s. Its adverts still arrive, but it does not reply to ARP or neighbour discovery. Check the filters for those on %s", text, x.Name)
+		return c.add(status.OfNode, "", "%s. Its adverts still arrive, but it does not reply to ARP or neighbour discovery. Check the filters for those on %s", text, x.Name)
 	case in.filtered(x, heard) && (hasFullConntrack(&in.Self) || hasFullConntrack(x)):
-		c.add(status.OfNode, status.Warning, "", "%s. Its host is up, but the conntrack table of %s is full", text, phrase.Either(hasFullConntrack(x), x.Name, in.Self.Name))
+		return c.add(status.OfNode, "", "%s. Its host is up, but the conntrack table of %s is full", text, phrase.Either(hasFullConntrack(x), x.Name, in.Self.Name))
 	case in.filtered(x, heard):
 		back := phrase.Either(x.Late, ". If no firewall blocks it, check whether the conntrack table of "+x.Name+" is full",
 			". If no firewall blocks them, check the routes of "+x.Name+", and whether its conntrack table is full")
-		c.add(status.OfPort, status.Warning, "", "%s. Its host is up. Allow %s between %s and %s%s", text, blockedPorts(x), in.Self.Name, x.Name, back)
+		return c.add(status.OfPort, "", "%s. Its host is up. Allow %s between %s and %s%s", text, blockedPorts(x), in.Self.Name, x.Name, back)
 	case x.Signs.LostSize > 0:
-		c.add(status.OfPort, status.Warning, "", "%s. Packets of %d bytes are lost between %s and %s, so check the MTU of both nodes and of the path", text, x.Signs.LostSize, in.Self.Name, x.Name)
+		return c.add(status.OfPort, "", "%s. Packets of %d bytes are lost between %s and %s, so check the MTU of both nodes and of the path", text, x.Signs.LostSize, in.Self.Name, x.Name)
 	case x.Late && x.Signs.Port == status.Refuses: // gossip needs a few seconds to notice a killed daemon
-		c.daemonDown(status.Warning, x.Name, "%s. Its host is up, but refuses connections to port %d. Check whether keepmesh is running there, "+
+		return c.daemonDown(x.Name, "%s. Its host is up, but refuses connections to port %d. Check whether keepmesh is running there, "+
 			"and whether a firewall rejects the port", text, probedPort(&x.Signs))
 	case x.Late && x.Signs.Port != status.Silent:
-		c.add(status.OfNode, status.Advice, "", "%s. It seems busy, since other nodes still hear its heartbeats. If this lasts, look for packet loss, and check the MTU with `keepmesh preflight`", text)
+		return c.add(status.OfNode, "", "%s. It seems busy, since other nodes still hear its heartbeats. If this lasts, look for packet loss, and check the MTU with `keepmesh preflight`", text).as(status.Advice)
 	case x.Signs.Port == status.Refuses:
-		c.daemonDown(status.Warning, x.Name, "%s. Its host is up, but nothing listens on port %d, so keepmesh is not running there", text, probedPort(&x.Signs))
+		return c.daemonDown(x.Name, "%s. Its host is up, but nothing listens on port %d, so keepmesh is not running there", text, probedPort(&x.Signs))
 	case x.Signs.Port == status.Answers && heard:
-		c.daemonDown(status.Warning, x.Name, "%s. Its adverts still arrive, but its control process is stalled", text)
+		return c.daemonDown(x.Name, "%s. Its adverts still arrive, but its control process is stalled", text)
 	case x.Signs.Port == status.Answers:
-		c.daemonDown(status.Warning, x.Name, "%s. Its host accepts connections, but the daemon does not respond", text)
+		return c.daemonDown(x.Name, "%s. Its host accepts connections, but the daemon does not respond", text)
 	case x.Signs.LAN == status.Silent && in.heardLately(routers, x):
-		c.add(status.OfNode, status.Warning, "", "%s. Its host is silent on the LAN too, but an advert arrived a moment ago, so it has just "+
+		return c.add(status.OfNode, "", "%s. Its host is silent on the LAN too, but an advert arrived a moment ago, so it has just "+
 			"failed or a filter blocks ARP and neighbour discovery. Check whether %s is powered off, paused "+
 			"or unplugged", text, x.Name)
 	case x.Signs.LAN == status.Silent:
-		c.add(status.OfNode, status.Warning, "", "%s. Its host is silent on the LAN too. Check whether %s is powered off, paused or unplugged", text, x.Name)
+		return c.add(status.OfNode, "", "%s. Its host is silent on the LAN too. Check whether %s is powered off, paused or unplugged", text, x.Name)
 	default:
-		c.add(status.OfNode, status.Warning, "", "%s. Check whether %s is powered off, paused or disconnected", text, x.Name)
+		return c.add(status.OfNode, "", "%s. Check whether %s is powered off, paused or disconnected", text, x.Name)
 	}
 }
 
@@ -122,7 +122,7 @@ func (c *alarmList) partlyReachable(in *Input, routers []*router) {
 		if x := &in.Others[n]; in.blockedByDuplicateMAC(x) {
 			continue
 		} else if x.Live && keysDiffer(&in.Self, x) {
-			c.add(status.OfNode, status.Warning, "", "%s and %s have different cluster keys. Copy the same encrypt_key_file to both and reload", in.Self.Name, x.Name)
+			c.add(status.OfNode, "", "%s and %s have different cluster keys. Copy the same encrypt_key_file to both and reload", in.Self.Name, x.Name)
 		} else if x.Live && x.Via != "" {
 			cause := "no traffic passes between them"
 			kind := status.OfPort
@@ -135,17 +135,17 @@ func (c *alarmList) partlyReachable(in *Input, routers []*router) {
 			} else if x.Signs.Port == status.Silent && x.Signs.LAN == status.Answers {
 				cause = "allow " + blockedPorts(x) + " between them"
 			}
-			c.add(kind, status.Warning, "", "%s is reachable from %s but not from %s: %s", x.Name, x.Via, in.Self.Name, cause)
+			c.add(kind, "", "%s is reachable from %s but not from %s: %s", x.Name, x.Via, in.Self.Name, cause)
 		} else if x.Live && x.Signs.UDP == status.Silent && x.Signs.Lossy {
-			c.add(status.OfNode, status.Warning, "", "Gossip has lost %s: %s", x.Name, in.packetLossText(x))
+			c.add(status.OfNode, "", "Gossip has lost %s: %s", x.Name, in.packetLossText(x))
 		} else if x.Live && x.Signs.UDP == status.Silent {
-			c.add(status.OfPort, status.Warning, "", "%s is reachable from %s by TCP but not by UDP, so its heartbeats do not arrive. Allow UDP %d and %d between them",
+			c.add(status.OfPort, "", "%s is reachable from %s by TCP but not by UDP, so its heartbeats do not arrive. Allow UDP %d and %d between them",
 				x.Name, in.Self.Name, probedPort(&x.Signs), probedPort(&x.Signs)+1)
 		}
 	}
 	if port := in.meshPort(); len(in.ClosedFor) > 0 && port != 0 && !hasFullConntrack(&in.Self) {
 		slices.Sort(in.ClosedFor)
-		c.add(status.OfPort, status.Warning, "", "%s replies to %s on the LAN but not on the cluster port. Allow TCP %d to %[1]s", in.Self.Name, phrase.Listed(in.ClosedFor), port)
+		c.add(status.OfPort, "", "%s replies to %s on the LAN but not on the cluster port. Allow TCP %d to %[1]s", in.Self.Name, phrase.Listed(in.ClosedFor), port)
 	}
 	reportedAlready := map[[2]string]bool{}
 	for _, r := range routers {
@@ -155,7 +155,7 @@ func (c *alarmList) partlyReachable(in *Input, routers []*router) {
 				continue
 			}
 			reportedAlready[[2]string{v.node.Name, from.node.Name}] = true
-			c.add(status.OfPort, status.Warning, v.inst.Name, "%s hears the adverts of %s on the LAN but not on the peer link. Allow %s from %s to %s",
+			c.add(status.OfPort, v.inst.Name, "%s hears the adverts of %s on the LAN but not on the peer link. Allow %s from %s to %s",
 				v.node.Name, from.node.Name, in.peerLink(), from.node.Name, v.node.Name)
 		}
 	}

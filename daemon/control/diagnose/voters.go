@@ -231,10 +231,10 @@ func (c *alarmList) unreliableVoters(in *Input) {
 			switch {
 			case !isTrusted(&n) || !isRunning(in.node(v.Node)):
 			case v.Lossy:
-				c.add(status.OfPort, status.Warning, "", "%s, so a failover may be slow. Check the cables and switch ports.", lossText(n.Name, v.Node))
+				c.add(status.OfPort, "", "%s, so a failover may be slow. Check the cables and switch ports.", lossText(n.Name, v.Node))
 			case v.State == lease.Refusing && !slices.Contains(refusing, v.Node):
 				refusing = append(refusing, v.Node)
-				c.add(status.OfMesh, status.Warning, "", "%s refuses to vote for %s, because it has no current set of voters or a different one. "+
+				c.add(status.OfMesh, "", "%s refuses to vote for %s, because it has no current set of voters or a different one. "+
 					"Check that it reaches the cluster's leader. If it was in another cluster, upgrade or reboot it.", v.Node, n.Name)
 			}
 		}

@@ -44,10 +44,10 @@ func (c *alarmList) vridConflict(in *Input, r *router) {
 	if both := slices.DeleteFunc(phrase.BareAddresses(i.VIPs), func(a string) bool { return !slices.Contains(has, a) }); len(both) > 0 {
 		also = ". Also replace " + strings.Join(both, ", ") + ", which both clusters use"
 	}
-	c.add(status.OfNumber, status.Warning, i.Name, "Another cluster uses virtual_router_id %d of %s on %s (%s, for %s). %s. Give %s its own "+
+	c.add(status.OfNumber, i.Name, "Another cluster uses virtual_router_id %d of %s on %s (%s, for %s). %s. Give %s its own "+
 		"virtual_router_id on all its nodes; %d is free%s",
-		i.VRID, i.Name, i.Interface, phrase.Listed(from), strings.Join(has, ", "), effect, i.Name, freeVRID(in, r), also)
-	c.runOn(hears) // the command listens on the LANs of its own host
+		i.VRID, i.Name, i.Interface, phrase.Listed(from), strings.Join(has, ", "), effect, i.Name, freeVRID(in, r), also).
+		runOn(hears) // the command listens on the LANs of its own host
 }
 
 // freeVRID returns a VRID that no node knows to be in use, or 0. The search starts at the last byte

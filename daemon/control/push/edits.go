@@ -79,7 +79,7 @@ func stampOf(paths []string) string {
 func (c *Pusher) EditAlarms() []status.Alarm {
 	switch own := c.ownEdits(); {
 	case len(own.Edits) > 0:
-		return []status.Alarm{{Severity: status.Warning, Kind: status.OfEdit, Text: own.Problem()}}
+		return []status.Alarm{status.NewAlarm(status.OfEdit, own.Problem())}
 	case len(own.Differences) > 0 && c.isNewerThan(own.Version):
 		return []status.Alarm{{Severity: status.Advice, Kind: status.OfEdit, Text: own.Unused()}}
 	}

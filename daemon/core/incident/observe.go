@@ -12,12 +12,10 @@ import (
 
 // How long an alarm must last before it is announced.
 const (
-	// Settle outlasts a failover and a seamless restart. The end of an alarm must last as long.
-	Settle = 10 * time.Second
+	// Settle applies unless the alarm's kind has another delay. The end of an alarm must last as long.
+	Settle = status.AlarmDelay
 	// restartSettle applies while a daemon is stopped in order, as for an upgrade.
 	restartSettle = 30 * time.Second
-	// editSettle leaves an operator time to push an edited file.
-	editSettle = 15 * time.Minute
 )
 
 // How long planned work excuses its alarms, so that forgotten work is reported in the end.
@@ -25,14 +23,6 @@ const (
 	maxOpenMaintenance = 4 * time.Hour // applies to maintenance without an expiry
 	maxPush            = time.Hour
 )
-
-// pushKinds are the alarms that nodes with different versions of the configuration cause.
-var pushKinds = []string{
-	status.OfPush, status.OfConfig, status.OfEdit, status.OfReload, status.OfDifference, status.OfRefusal, status.OfVerdict, status.OfWaiting,
-}
-
-// absenceKinds are the alarms that the absence of a node causes, whether they name it or not.
-var absenceKinds = []string{status.OfNode, status.OfDaemon, status.OfPort, status.OfQuorum, status.OfPair, status.OfMesh}
 
 // Condition is the set of current alarms with one Key.
 type Condition struct {
@@ -139,7 +129,7 @@ func keyOf(a *status.Alarm) Key {
 		return Key(a.Incident)
 	}
 	node := a.Node
-	if slices.Contains(status.Kinds, a.Kind) {
+	if status.KindOf(a.Kind).IsOwn {
 		node = "" // equal alarms of several nodes are merged under the name of any of them
 	}
 	return Key(strings.Join([]string{a.Kind, node, a.Instance}, "/"))
@@ -149,20 +139,21 @@ func keyOf(a *status.Alarm) Key {
 // part of an outage.
 func (o *Observation) isExcused(s *status.Status, a *status.Alarm) bool {
 	isPushing := s.Push != nil && s.AsOf.Sub(s.Push.Since) < maxPush
+	excuses := status.KindOf(a.Kind).Excuses
 	switch {
 	case o.Critical[a.Instance]:
 		return true // the outage of its instance comes first
-	case isPushing && slices.Contains(pushKinds, a.Kind):
+	case isPushing && excuses&status.ByPush != 0:
 		return true
-	case a.Kind == status.OfMaintenance:
+	case excuses&status.ByAnyMaintenance != 0:
 		return slices.ContainsFunc(s.Maintenance, func(m status.Maintenance) bool { return isMaintained(s, m.Node) })
 	case isMaintained(s, a.Node):
 		return true
-	case a.Kind == status.OfLog && hasBrokenDisk(s, a.Node):
-		return true // it makes many writes fail
+	case excuses&status.ByBrokenDisk != 0 && hasBrokenDisk(s, a.Node):
+		return true
 	case len(o.Silent) > 0 && a.Kind == status.OfMesh && a.TryOn != "":
 		return true // a seed is unreachable, which the alarm about its node has said already
-	case len(o.Silent) == 0 || !slices.Contains(absenceKinds, a.Kind):
+	case len(o.Silent) == 0 || excuses&status.ByAbsence == 0:
 		return false
 	}
 	for name := range o.Silent {
@@ -189,10 +180,8 @@ func settleTime(s *status.Status, a *status.Alarm) time.Duration {
 	switch {
 	case a.Severity == status.Critical:
 		return Settle
-	case a.Kind == status.OfEdit:
-		return editSettle
-	case a.Kind == status.OfAlarmProgram, a.Kind == status.OfAlarmMail: // the next attempts may succeed
-		return restartSettle
+	case status.KindOf(a.Kind).Delay != 0:
+		return status.KindOf(a.Kind).Delay
 	case slices.ContainsFunc(s.Members, hasLeft):
 		return restartSettle
 	}

@@ -161,7 +161,7 @@ func (x *track) present(old *Entry, c *Condition, in *Input) change {
 		isRestless := len(x.starts) >= flapStarts && x.sightings >= flapSightings
 		next.entry.Flaps = isRestless || len(x.opened)+1 >= flapIncidents
 		next.opens = true
-		if isRestless && c.Settle != editSettle {
+		if isRestless && c.Settle != status.KindOf(status.OfEdit).Delay {
 			return next
 		}
 	case worsening > 0, worsening == 0 && entry.Count > old.Count && !old.Flaps:
