@@ -103,9 +103,10 @@ type view struct {
 // router is one virtual router, with the view of each node that has it. The queried node comes
 // first.
 type router struct {
-	views  []*view
-	self   *ipc.InstanceStatus // the queried node's instance; nil if it has none
-	rivals []rival             // nodes that hold its addresses as part of another virtual router
+	views    []*view
+	self     *ipc.InstanceStatus // the queried node's instance; nil if it has none
+	rivals   []rival             // nodes that hold its addresses as part of another virtual router
+	floating floatingAddresses   // shared by all routers
 	holders
 
 	// These results are set by assemble, for the alarms.
@@ -124,7 +125,7 @@ type router struct {
 func matchRouters(in *Input) []*router {
 	type number struct{ family, vrid int }
 	var all []*router
-	by := map[number][]*router{}
+	by, floating := map[number][]*router{}, floatingAddresses{}
 	add := func(n *status.Node) {
 		taken := map[*router]bool{} // a node contributes at most one instance to a router
 		for how := likeness(0); how <= byName; how++ {
@@ -142,7 +143,7 @@ func matchRouters(in *Input) []*router {
 					r.views = append(r.views, v)
 					taken[r] = true
 				default:
-					r := &router{views: []*view{v}}
+					r := &router{views: []*view{v}, floating: floating}
 					all = append(all, r)
 					by[k] = append(by[k], r)
 					taken[r] = true

@@ -271,14 +271,23 @@ func (r *router) translatedSender(h ipc.Heard) *view {
 
 // isFloating reports whether an address belongs to any instance of the router's nodes.
 func (r *router) isFloating(address string) bool {
-	return address != "" && slices.ContainsFunc(r.views, func(v *view) bool {
-		for n := range v.node.Instances {
-			if ownsAddress(&v.node.Instances[n], address) {
-				return true
+	return address != "" && slices.ContainsFunc(r.views, func(v *view) bool { return r.floating.of(v.node)[address] })
+}
+
+// floatingAddresses caches the addresses of all instances of each node, without prefix lengths. Every
+// router of a backup looks its master up in them.
+type floatingAddresses map[*status.Node]map[string]bool
+
+func (f floatingAddresses) of(node *status.Node) map[string]bool {
+	if f[node] == nil {
+		f[node] = map[string]bool{}
+		for n := range node.Instances {
+			for address := range node.Instances[n].Addresses {
+				f[node][phrase.BareAddress(address)] = true
 			}
 		}
-		return false
-	})
+	}
+	return f[node]
 }
 
 // ownsAddress reports whether an instance has an address, which is given without a prefix length.
