@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/keepmesh/keepmesh/cmd/keepmesh/internal/takeover"
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/control/cluster"
 	"github.com/keepmesh/keepmesh/daemon/translate"
@@ -29,7 +30,7 @@ func checkCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			opt := machine(fileReadAs(args[0], usualMesh(), nodeID))
 			opt.AllowExecutable = isExecutableCopy(args[0])
-			opt.Keepalived = installedKeepalived()
+			opt.Keepalived = takeover.InstalledKeepalived()
 			opt.OwnName = ownUnit() == "keepmesh"
 			model, mesh, problems := config.LoadEither(args[0], opt)
 			if opt.AllowExecutable {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/keepmesh/keepmesh/cmd/keepmesh/internal/takeover"
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/control/cluster"
@@ -227,7 +228,7 @@ func wake(cmd *cobra.Command, c *client.Client, member func() error) (written bo
 	}
 	_, noManager := os.Stat("/run/systemd/system")
 	unit := ownUnit()
-	if noManager == nil && unit == "keepmesh" && serves(keepalivedUnit) {
+	if noManager == nil && unit == "keepmesh" && serves(takeover.KeepalivedUnit) {
 		return false, errors.New("keepalived is running on this host; run `keepmesh takeover` first, then repeat this command")
 	}
 	start := []string{"enable", "--now"}
@@ -235,7 +236,7 @@ func wake(cmd *cobra.Command, c *client.Client, member func() error) (written bo
 	case noManager != nil:
 	case unit == "keepalived":
 		start = []string{"start"} // the operator has decided whether it starts at boot
-	case startsAtBoot(keepalivedUnit):
+	case startsAtBoot(takeover.KeepalivedUnit):
 		// With both units enabled, the next boot or upgrade could replace keepmesh with keepalived.
 		if err := takeOverStopped(cmd); err != nil {
 			return false, fmt.Errorf("keepalived.service is enabled, and `keepmesh takeover` refuses to switch it (%w). Or disable it, then repeat this command", err)
@@ -266,12 +267,7 @@ func wake(cmd *cobra.Command, c *client.Client, member func() error) (written bo
 
 // takeOverStopped makes a stopped keepalived.service run keepmesh.
 func takeOverStopped(cmd *cobra.Command) error {
-	t, err := newTakeover(cmd)
-	if err != nil {
-		return err
-	}
-	t.out = cmd.ErrOrStderr()
-	return t.forward()
+	return takeover.Run(cmd.Context(), takeoverRequest(cmd, cmd.ErrOrStderr()))
 }
 
 func startsAtBoot(unit string) bool {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/keepmesh/keepmesh/cmd/keepmesh/internal/takeover"
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/effects"
 	"github.com/keepmesh/keepmesh/internal/phrase"
@@ -110,8 +111,10 @@ func showCommand() *cobra.Command {
 			var text bytes.Buffer
 			if effective {
 				exported, limits := cfg.ForKeepalived()
-				writeNotes(cmd.ErrOrStderr(), limits)
-				err = exported.WriteEffectiveFor(&text, installedKeepalived())
+				for _, limit := range limits {
+					fmt.Fprintln(cmd.ErrOrStderr(), "note: "+limit)
+				}
+				err = exported.WriteEffectiveFor(&text, takeover.InstalledKeepalived())
 			} else {
 				err = writeBundle(&text, cfg.Bundle)
 			}

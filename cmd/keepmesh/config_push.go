@@ -27,6 +27,9 @@ import (
 	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
+// maxListedChanges limits the changes that one sentence names.
+const maxListedChanges = 10
+
 // pusher holds what the commands push, edit and rollback share.
 type pusher struct {
 	yes     bool
@@ -277,7 +280,7 @@ func fromFile(cmd *cobra.Command, c *client.Client, now *client.Configs, args []
 		warnOfLevelledPriorities(cmd.ErrOrStderr(), now, previous, w.text)
 		if lost := confmerge.LostDifferences(previous, w.text, now.Node, now.Members); len(args) == 0 && len(lost) > 0 {
 			w.old = cmp.Or(w.old, fmt.Sprintf("%s would replace the settings that other nodes have of their own (%s); keep them with lines such as `@NODE priority 90`",
-				file, listChanges(lost)))
+				file, phrase.FirstOf(lost, maxListedChanges)))
 		}
 	}
 	return w, nil

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/keepmesh/keepmesh/cmd/keepmesh/internal/takeover"
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/control/cluster"
@@ -118,7 +120,7 @@ func withRemedy(err error) error {
 	switch {
 	case unmanaged != nil:
 		cure = "start it with `keepmesh run`"
-	case unit == "keepmesh" && serves(keepalivedUnit):
+	case unit == "keepmesh" && serves(takeover.KeepalivedUnit):
 		cure = "keepalived is running on this host; switch with `keepmesh takeover`"
 	case !configured:
 		cure = "this host has no configuration yet; `keepmesh cluster invite` forms a cluster and prints the command to join it"
@@ -149,8 +151,8 @@ func witnessRunDirs() (dirs []string) {
 // ownUnit returns the service that runs keepmesh on this host. With a drop-in, that is
 // keepalived.service.
 func ownUnit() string {
-	command, err := systemctl("show", "--property=ExecStart", "--value", keepalivedUnit)
-	if err == nil && strings.Contains(command, "keepmesh") && (serves(keepalivedUnit) || !serves(keepmeshUnit)) {
+	command, err := systemctl("show", "--property=ExecStart", "--value", takeover.KeepalivedUnit)
+	if err == nil && strings.Contains(command, "keepmesh") && (serves(takeover.KeepalivedUnit) || !serves(takeover.KeepmeshUnit)) {
 		return "keepalived"
 	}
 	return "keepmesh"
@@ -175,4 +177,9 @@ func unitTrouble(unit string, properties []string) string {
 		return "it is stopping"
 	}
 	return ""
+}
+
+func systemctl(args ...string) (string, error) {
+	out, err := exec.Command("systemctl", args...).CombinedOutput()
+	return strings.TrimSpace(string(out)), err
 }

@@ -1,4 +1,4 @@
-package main
+package takeover
 
 import (
 	"bytes"
@@ -30,7 +30,7 @@ func (t takeover) back() error {
 		return errors.New("keepalived is already running")
 	case h.unit == "" && !t.isSwitched():
 		return errors.New("keepmesh is not running, so there is nothing to switch back; start keepalived with: systemctl enable --now keepalived")
-	case h.unit != "" && t.isMasked(keepalivedUnit):
+	case h.unit != "" && t.isMasked(KeepalivedUnit):
 		return errMaskedAndRunning
 	}
 	if err := t.checkKeepalivedInstalled(h.service); err != nil {
@@ -43,14 +43,14 @@ func (t takeover) back() error {
 	if err != nil && !t.anyway {
 		return err
 	}
-	if active := pushed.load(t.root + h.options.node.ConfigFile); active != nil {
+	if active := pushed.load(t.root + h.options.Node.ConfigFile); active != nil {
 		_, limits := active.ForKeepalived()
 		writeNotes(t.out, limits)
 	}
 	files := t.filesForKeepalived()
 	result := "keepalived runs in place of keepmesh"
 	// A stopped unit is started only if a reboot would start it too.
-	if h.unit == "" && (!t.isEnabled() || t.isMasked(keepalivedUnit) || t.isMasked(keepmeshUnit)) {
+	if h.unit == "" && (!t.isEnabled() || t.isMasked(KeepalivedUnit) || t.isMasked(KeepmeshUnit)) {
 		result = "keepalived.service stays stopped, and will run keepalived; " + t.startAdvice()
 		err = t.stopAndWrite(files)
 	} else {
@@ -74,7 +74,7 @@ func (t takeover) checkKeepalivedInstalled(service keepalivedService) error {
 // configuration returns the version that keepmesh runs, and what keepalived would read it with.
 func (t takeover) configuration(h hostState) (pushedVersion, error) {
 	pushed, err := t.pushed()
-	pushed.keepalivedID, pushed.keepalived = h.options.node.NodeID, t.keepalivedRelease(h.service)
+	pushed.keepalivedID, pushed.keepalived = h.options.Node.NodeID, t.keepalivedRelease(h.service)
 	return pushed, err
 }
 
@@ -83,7 +83,7 @@ func (t takeover) checkWayBack(h hostState, pushed pushedVersion) error {
 	if err := t.checkNextStart(h, os.DevNull); err != nil {
 		return fmt.Errorf("nothing was done because %w", err)
 	}
-	if err := checkExported(t.out, pushed, t.root+h.options.node.ConfigFile); err != nil {
+	if err := checkExported(t.out, pushed, t.root+h.options.Node.ConfigFile); err != nil {
 		return err
 	}
 	return t.checkVerdict(h, pushed)
@@ -92,7 +92,7 @@ func (t takeover) checkWayBack(h hostState, pushed pushedVersion) error {
 // checkVerdict has the installed keepalived validate its file. keepalived also objects to files that it
 // runs well, so its objections are final only for an export in which keepmesh expects none.
 func (t takeover) checkVerdict(h hostState, pushed pushedVersion) error {
-	file, nodeID := h.options.node.ConfigFile, h.options.node.NodeID
+	file, nodeID := h.options.Node.ConfigFile, h.options.Node.NodeID
 	start, _ := h.service.settings.start()
 	args := []string{"--config-test", "--use-file", file}
 	if nodeID != "" {
@@ -149,15 +149,15 @@ func (t takeover) uninstall() error {
 	if err := t.stopAndWrite(files); err != nil {
 		return err
 	}
-	if err != nil && wasEnabled && !t.isMasked(keepmeshUnit) {
-		return t.run("enable", keepmeshUnit) // for a reinstall
+	if err != nil && wasEnabled && !t.isMasked(KeepmeshUnit) {
+		return t.run("enable", KeepmeshUnit) // for a reinstall
 	}
 	return nil
 }
 
 // export writes the active configuration to keepalived's file if that differs, and keeps a copy.
 func (t takeover) export(h hostState) error {
-	file := t.root + h.options.node.ConfigFile
+	file := t.root + h.options.Node.ConfigFile
 	pushed, err := t.configuration(h)
 	if err != nil {
 		return err

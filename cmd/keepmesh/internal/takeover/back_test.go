@@ -1,18 +1,15 @@
-package main
+package takeover
 
 import (
 	"bytes"
 	"errors"
 	"io"
-	"net"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/daemon/status"
 )
 
 func TestTakeoverBackNeedsThePushedVersion(t *testing.T) {
@@ -38,35 +35,6 @@ func TestTakeoverBackNeedsThePushedVersion(t *testing.T) {
 		if text == old && !strings.Contains(out.String(), "192.0.2.2") {
 			t.Errorf("the missing address is not named: %s", &out)
 		}
-	}
-}
-
-func TestMembersHaveVersionsOnlyInTheWideForm(t *testing.T) {
-	members := []status.Member{{Name: "lb1", Addr: "10.0.0.1:7946", Role: "voter", Status: "alive", Release: "1.2", Capability: 5}}
-	for wide, want := range map[bool]string{false: "lb1 10.0.0.1:7946 voter alive", true: "NAME ADDRESS ROLE STATUS VERSION CAPABILITY lb1 10.0.0.1:7946 voter alive 1.2 5"} {
-		var out strings.Builder
-		writeMembers(&out, members, wide)
-		if got := strings.Join(strings.Fields(out.String()), " "); got != want {
-			t.Errorf("got %q, want %q", got, want)
-		}
-	}
-}
-
-func TestMaintenanceSaysThatTheOutcomeIsUnknown(t *testing.T) {
-	dir := t.TempDir()
-	l, err := net.Listen("unix", filepath.Join(dir, "api.sock"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	dying := &http.Server{Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })}
-	go func() { _ = dying.Serve(l) }()
-	defer dying.Close()
-	cmd := maintenanceCommand()
-	cmd.SetOut(io.Discard)
-	cmd.SetErr(io.Discard)
-	cmd.SetArgs([]string{"on", "lb2", "--run-dir", dir})
-	if err := cmd.Execute(); err == nil || !strings.Contains(err.Error(), "unknown; check it with `keepmesh maintenance lb2`") {
-		t.Errorf("got %v", err)
 	}
 }
 
@@ -96,7 +64,7 @@ func TestTakeoverRefusesAnOlderPushedVersion(t *testing.T) {
 }
 
 func TestTakeoverBackNeedsAScriptForEachBuiltInCheck(t *testing.T) {
-	const example = "../../deploy/examples/three-nodes.conf"
+	const example = repository + "/deploy/examples/three-nodes.conf"
 	pushed := pushedVersion{number: 3, text: config.File(example), nodeID: "lb1"}
 	active := pushed.load("")
 	exported, _ := active.ForKeepalived()

@@ -1,4 +1,4 @@
-package main
+package takeover
 
 import (
 	"cmp"
@@ -31,9 +31,9 @@ func (t takeover) checkUnits(h hostState, isInPlace bool) error {
 	case isInPlace:
 	case h.unit == "" && h.service.file == "":
 		return errors.New("this host has no keepalived.service, so there is nothing to take over; start keepmesh with: systemctl enable --now keepmesh")
-	case t.isMasked(keepmeshUnit) && (h.unit != "" || !t.hasDropIn()):
+	case t.isMasked(KeepmeshUnit) && (h.unit != "" || !t.hasDropIn()):
 		return errors.New("nothing was done because keepmesh.service is masked; run `systemctl unmask keepmesh` first")
-	case h.unit == keepalivedUnit && t.isMasked(keepalivedUnit):
+	case h.unit == KeepalivedUnit && t.isMasked(KeepalivedUnit):
 		return errMaskedAndRunning
 	}
 	return t.checkSystemd()
@@ -43,12 +43,12 @@ var errMaskedAndRunning = errors.New("nothing was done because keepalived.servic
 
 // checkSwitch lists what would not work as before under keepmesh, and fails if there is anything.
 func (t takeover) checkSwitch(h hostState) error {
-	file, nodeID := h.options.node.ConfigFile, h.options.node.NodeID
+	file, nodeID := h.options.Node.ConfigFile, h.options.Node.NodeID
 	obstacles, err := t.unitObstacles(h.service)
 	if err != nil {
 		return err
 	}
-	if h.unit == keepmeshUnit && file != config.DefaultFile {
+	if h.unit == KeepmeshUnit && file != config.DefaultFile {
 		obstacles = append(obstacles, "keepalived.service would run "+file+" instead of "+config.DefaultFile+"; remove its option -f")
 	}
 	if err := t.checkNextStart(h, optionsCopy); err != nil && !t.isInPlace(h) {
@@ -78,22 +78,24 @@ func (t takeover) checkSwitch(h hostState) error {
 	if err := checkStoredVersion(t.out, pushed, file); err != nil {
 		return err
 	}
-	writeNotes(t.out, h.options.ignored)
-	writeDivergences(t.out, file, machine(nodeID))
+	writeNotes(t.out, h.options.Ignored)
+	for _, p := range t.divergences(file, nodeID) {
+		fmt.Fprintf(t.out, "unlike keepalived: %s\n", p)
+	}
 	return nil
 }
 
 // checkNextStart fails if a restart of keepalived.service would change its configuration file.
 func (t takeover) checkNextStart(h hostState, fallback string) error {
-	next, err := keepalivedOptions(t.nextArguments(h.service.settings, fallback))
-	if err != nil || h.unit != keepalivedUnit {
+	next, err := t.keepalivedOptions(t.nextArguments(h.service.settings, fallback))
+	if err != nil || h.unit != KeepalivedUnit {
 		return err
 	}
 	_, isKeepalived := h.service.settings.start()
-	file := next.node.ConfigFile
-	if isKeepalived && file != h.options.node.ConfigFile && !strings.Contains(file, "%") { // systemd expands specifiers
+	file := next.Node.ConfigFile
+	if isKeepalived && file != h.options.Node.ConfigFile && !strings.Contains(file, "%") { // systemd expands specifiers
 		return fmt.Errorf("keepalived.service runs %s, but would start with %s; correct its option -f in %s",
-			h.options.node.ConfigFile, file, cmp.Or(h.service.settings.optionsFile(), "the unit"))
+			h.options.Node.ConfigFile, file, cmp.Or(h.service.settings.optionsFile(), "the unit"))
 	}
 	return nil
 }
@@ -123,7 +125,7 @@ func (t takeover) unitObstacles(service keepalivedService) ([]string, error) {
 		if setting.value == "" {
 			continue
 		}
-		value, err := t.property(keepalivedUnit, limit.key) // systemd resolves suffixes and percentages
+		value, err := t.property(KeepalivedUnit, limit.key) // systemd resolves suffixes and percentages
 		if err != nil {
 			return nil, err
 		}
@@ -136,7 +138,7 @@ func (t takeover) unitObstacles(service keepalivedService) ([]string, error) {
 		return nil, err
 	}
 	obstacles = append(obstacles, missing...)
-	own, err := t.overrides(keepmeshUnit)
+	own, err := t.overrides(KeepmeshUnit)
 	if s := own.last("ExecStart"); s.value != "" {
 		obstacles = append(obstacles, s.String()+" would be replaced; give its options to keepalived.service instead")
 	}
@@ -149,7 +151,7 @@ func (t takeover) missingCapabilities(service keepalivedService) (missing []stri
 	if setting.value == "" {
 		return nil, nil
 	}
-	allowed, err := t.property(keepalivedUnit, setting.key) // systemd merges the lines
+	allowed, err := t.property(KeepalivedUnit, setting.key) // systemd merges the lines
 	for _, need := range []struct{ capability, purpose string }{
 		{"CAP_SYS_NICE", "a quick failover"}, {"CAP_IPC_LOCK", "a quick failover"}, {"CAP_BPF", "silencing a stalled daemon"},
 	} {

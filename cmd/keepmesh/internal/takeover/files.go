@@ -1,4 +1,4 @@
-package main
+package takeover
 
 import (
 	"cmp"
@@ -24,48 +24,48 @@ const (
 	localUnits = "/usr/local/lib/systemd/system/"
 )
 
-var vendorUnits = []string{"/lib/systemd/system/" + keepalivedUnit, "/usr/lib/systemd/system/" + keepalivedUnit}
+var vendorUnits = []string{"/lib/systemd/system/" + KeepalivedUnit, "/usr/lib/systemd/system/" + KeepalivedUnit}
 
 // The files that make keepalived.service run keepmesh, and keepmesh.service its second name.
 const (
 	// unitCopy outlives keepalived's package, and so does optionsCopy.
-	unitCopy    = takeoverUnits + keepalivedUnit
+	unitCopy    = takeoverUnits + KeepalivedUnit
 	optionsCopy = "/etc/keepmesh/keepalived.options"
 	// The operator's overrides sort between these two drop-ins, whatever their directory.
 	defaultsFile = unitCopy + ".d/00-keepmesh.conf"
 	commandsFile = unitCopy + ".d/zz-keepmesh.conf"
-	aliasLink    = takeoverUnits + keepmeshUnit
+	aliasLink    = takeoverUnits + KeepmeshUnit
 )
 
 // The links that start a daemon at boot.
 const (
-	bootLink = operatorUnits + "multi-user.target.wants/" + keepalivedUnit
+	bootLink = operatorUnits + "multi-user.target.wants/" + KeepalivedUnit
 	// `systemctl enable` and `disable` also manage spareBootLink. A purge of keepalived's package deletes
 	// only bootLink.
 	spareTarget        = "basic.target"
-	spareBootLink      = operatorUnits + spareTarget + ".wants/" + keepalivedUnit
-	keepmeshBootLink   = operatorUnits + "multi-user.target.wants/" + keepmeshUnit
-	initScriptBootLink = "/run/systemd/generator.late/multi-user.target.wants/" + keepalivedUnit
+	spareBootLink      = operatorUnits + spareTarget + ".wants/" + KeepalivedUnit
+	keepmeshBootLink   = operatorUnits + "multi-user.target.wants/" + KeepmeshUnit
+	initScriptBootLink = "/run/systemd/generator.late/multi-user.target.wants/" + KeepalivedUnit
 )
 
 // The files of operators, and those that 99a53bb9 wrote to their directory.
 const (
-	operatorUnit         = operatorUnits + keepalivedUnit
+	operatorUnit         = operatorUnits + KeepalivedUnit
 	previousDefaultsFile = operatorUnit + ".d/00-keepmesh.conf"
 	previousCommandsFile = operatorUnit + ".d/zz-keepmesh.conf"
 	// manualDropIn is where operators install the example drop-in.
 	manualDropIn = operatorUnit + ".d/keepmesh.conf"
 	// manualUnit is where operators install keepmesh.service without a package. It would hide aliasLink.
-	manualUnit     = operatorUnits + keepmeshUnit
+	manualUnit     = operatorUnits + KeepmeshUnit
 	disabledSuffix = ".disabled"
 )
 
 // The files that 9a6f338b wrote. 99a53bb9 had the same alias.
 const (
-	localUnitCopy     = localUnits + keepalivedUnit
+	localUnitCopy     = localUnits + KeepalivedUnit
 	localDefaultsFile = localUnitCopy + ".d/00-keepmesh.conf"
 	localCommandsFile = localUnitCopy + ".d/zz-keepmesh.conf"
-	localAliasLink    = localUnits + keepmeshUnit
+	localAliasLink    = localUnits + KeepmeshUnit
 )
 
 // generatedFiles begin with generatedHeader. They are listed in the order of their removal.
@@ -126,7 +126,7 @@ func (t takeover) isGenerated(name string) bool {
 }
 
 func (t takeover) isAlias(name string) bool {
-	return filepath.Base(t.read(name).link) == keepalivedUnit
+	return filepath.Base(t.read(name).link) == KeepalivedUnit
 }
 
 // current returns the present state of the given files, with which write can undo a change.
@@ -151,7 +151,7 @@ func (t takeover) write(files hostFiles) error {
 		if err := change.file.writeTo(t.root + change.path); err != nil {
 			return err
 		}
-		if dir := filepath.Dir(change.path); filepath.Base(dir) == keepalivedUnit+".d" || change.path == unitCopy {
+		if dir := filepath.Dir(change.path); filepath.Base(dir) == KeepalivedUnit+".d" || change.path == unitCopy {
 			_ = unix.Rmdir(t.root + dir) // succeeds only if it is empty
 		}
 	}
@@ -190,10 +190,10 @@ func (t takeover) filesForKeepmesh(h hostState) (files hostFiles) {
 			files.set(optionsCopy, hostFile{text: string(text), mode: 0o600})
 		}
 	}
-	files.set(defaultsFile, hostFile{text: defaultsDropIn(service.main, h.options.node.ConfigFile), mode: 0o644})
+	files.set(defaultsFile, hostFile{text: defaultsDropIn(service.main, h.options.Node.ConfigFile), mode: 0o644})
 	files.set(commandsFile, hostFile{text: commandsDropIn(service.settings, t.binary, h.options), mode: 0o644})
 	if t.isMaskObsolete(h) {
-		files.remove(t.maskOf(keepalivedUnit))
+		files.remove(t.maskOf(KeepalivedUnit))
 	}
 	files.set(aliasLink, hostFile{link: unitCopy})
 	if t.hasManualUnit() {

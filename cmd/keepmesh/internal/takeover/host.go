@@ -1,4 +1,4 @@
-package main
+package takeover
 
 import (
 	"cmp"
@@ -19,19 +19,19 @@ type hostState struct {
 	isKeepmesh bool   // the unit's daemon is keepmesh
 	isAliased  bool   // systemd knows keepmesh.service as a name of keepalived.service
 	service    keepalivedService
-	options    *keepalivedFlags // of the running keepalived.service, or else of its next start
+	options    *Options // of the running keepalived.service, or else of its next start
 }
 
 func (t takeover) readHost() (h hostState, err error) {
 	if err := t.run("daemon-reload"); err != nil { // an override may be new
 		return h, err
 	}
-	id, err := t.property(keepmeshUnit, "Id")
+	id, err := t.property(KeepmeshUnit, "Id")
 	if err != nil {
 		return h, err
 	}
-	h.isAliased = id == keepalivedUnit
-	for _, unit := range []string{keepalivedUnit, keepmeshUnit} {
+	h.isAliased = id == KeepalivedUnit
+	for _, unit := range []string{KeepalivedUnit, KeepmeshUnit} {
 		state, err := t.property(unit, "ActiveState")
 		if err != nil {
 			return h, err
@@ -45,14 +45,14 @@ func (t takeover) readHost() (h hostState, err error) {
 		return h, err
 	}
 	args := t.nextArguments(h.service.settings, optionsCopy)
-	h.isKeepmesh = h.unit == keepmeshUnit || h.unit == keepalivedUnit && t.hasDropIn()
+	h.isKeepmesh = h.unit == KeepmeshUnit || h.unit == KeepalivedUnit && t.hasDropIn()
 	if h.unit != "" {
 		h.pid, h.isKeepmesh = t.daemonOf(h.unit, h.isKeepmesh)
 	}
-	if running, isKnown := t.keepalivedArguments(h.pid); isKnown && h.unit == keepalivedUnit {
+	if running, isKnown := t.keepalivedArguments(h.pid); isKnown && h.unit == KeepalivedUnit {
 		args = running
 	}
-	h.options, err = keepalivedOptions(args)
+	h.options, err = t.keepalivedOptions(args)
 	return h, err
 }
 
@@ -82,12 +82,12 @@ func (t takeover) identify(pid string) (isDaemon, isKeepmesh bool) {
 	return isKeepmesh || strings.HasPrefix(name, "keepalived"), isKeepmesh
 }
 
-func keepalivedOptions(args []string) (*keepalivedFlags, error) {
-	options, _, err := parseKeepalived(args)
+func (t takeover) keepalivedOptions(args []string) (*Options, error) {
+	options, err := t.parseOptions(args)
 	if err != nil {
 		return nil, fmt.Errorf("keepalived.service has an option that keepmesh does not accept (%w); remove it and restart the unit first", err)
 	}
-	options.node.ConfigFile = filepath.Join("/", options.node.ConfigFile)
+	options.Node.ConfigFile = filepath.Join("/", options.Node.ConfigFile)
 	return options, nil
 }
 
@@ -137,7 +137,7 @@ type keepalivedService struct {
 
 // readService reads keepalived.service without the drop-ins of takeover and those of keepmesh.service.
 func (t takeover) readService() (service keepalivedService, err error) {
-	fragment, err := t.property(keepalivedUnit, "FragmentPath")
+	fragment, err := t.property(KeepalivedUnit, "FragmentPath")
 	if err != nil {
 		return service, err
 	}
@@ -159,7 +159,7 @@ func (t takeover) readService() (service keepalivedService, err error) {
 		origin = unitCopy // it is the copy that 99a53bb9 made, and its settings are the vendor's
 	}
 	service.main = parseUnit(origin, service.mainText)
-	overrides, err := t.overrides(keepalivedUnit)
+	overrides, err := t.overrides(KeepalivedUnit)
 	service.settings = slices.Concat(service.main, overrides)
 	return service, err
 }
@@ -217,7 +217,7 @@ func (t takeover) isEnabled() bool {
 // isMaskObsolete reports whether keepalived.service is masked only to keep it away from a keepmesh.service
 // that has replaced it. The mask must go when both become one unit.
 func (t takeover) isMaskObsolete(h hostState) bool {
-	return t.isMasked(keepalivedUnit) && !h.isAliased && (h.unit == keepmeshUnit || t.exists(keepmeshBootLink))
+	return t.isMasked(KeepalivedUnit) && !h.isAliased && (h.unit == KeepmeshUnit || t.exists(keepmeshBootLink))
 }
 
 // keepalivedRelease returns the version of the unit's keepalived, or the zero value if it has none.
@@ -234,8 +234,8 @@ func releaseOf(command func(string, ...string) (string, error), keepalived strin
 	return config.ParseRelease(banner)
 }
 
-// installedKeepalived returns the version of this host's keepalived, or the zero value.
-func installedKeepalived() config.Release {
+// InstalledKeepalived returns the version of this host's keepalived, or the zero value.
+func InstalledKeepalived() config.Release {
 	if release := releaseOf(runProgram, "keepalived"); release != (config.Release{}) {
 		return release
 	}

@@ -1,4 +1,4 @@
-package main
+package takeover
 
 import (
 	"fmt"
@@ -13,9 +13,9 @@ import (
 
 const takeoverLock = "/run/keepmesh.lock"
 
-// lockTakeover waits for any other takeover. Child processes inherit the lock, so it lasts until those of
+// Lock waits for any other takeover. Child processes inherit the lock, so it lasts until those of
 // a killed takeover have finished.
-func lockTakeover() (unlock func(), err error) {
+func Lock() (unlock func(), err error) {
 	fd, err := unix.Open(takeoverLock, unix.O_RDWR|unix.O_CREAT, 0o600)
 	if err == nil {
 		err = unix.Flock(fd, unix.LOCK_EX)

@@ -1,4 +1,4 @@
-package main
+package takeover
 
 import (
 	"errors"
@@ -16,7 +16,7 @@ import (
 const leftoversUnit = "keepmesh-leftovers.service"
 
 // referringUnits are keepmesh's units that refer to keepalived.service.
-var referringUnits = []string{keepmeshUnit, leftoversUnit}
+var referringUnits = []string{KeepmeshUnit, leftoversUnit}
 
 // renameOrRestart makes the running keepmesh.service a name of keepalived.service. It restarts the
 // daemon only if systemd keeps keepalived.service loaded.
@@ -35,7 +35,7 @@ func (t takeover) renameOrRestart(h hostState) error {
 	if err := t.writeAndReload(t.filesForKeepmesh(h)); err != nil {
 		return err
 	}
-	if pid, _ := t.daemonOf(keepalivedUnit, true); pid != h.pid {
+	if pid, _ := t.daemonOf(KeepalivedUnit, true); pid != h.pid {
 		return fmt.Errorf("systemd no longer knows keepmesh's process; run `kill %s`, and then `systemctl start keepmesh`", h.pid)
 	}
 	fmt.Fprintln(t.out, "note: the daemon was not restarted; it gets keepalived's options, process name and pid files at the unit's next start")
@@ -52,15 +52,15 @@ func (t takeover) unloadKeepalived() (bool, error) {
 			return false, err
 		}
 		if fragment != "" && !t.exists(runtimeUnits+unit) {
-			text := generatedHeader + withoutDependenciesOn(keepalivedUnit, t.read(fragment).text)
+			text := generatedHeader + withoutDependenciesOn(KeepalivedUnit, t.read(fragment).text)
 			copies.set(runtimeUnits+unit, hostFile{text: text, mode: 0o644})
 		}
 	}
-	_, _ = t.systemctl("reset-failed", keepalivedUnit) // it fails for a unit that is not loaded
+	_, _ = t.systemctl("reset-failed", KeepalivedUnit) // it fails for a unit that is not loaded
 	if err := t.writeAndReload(copies); err != nil {
 		return false, err
 	}
-	loaded, err := t.systemctl("list-units", "--all", "--no-legend", keepalivedUnit) // unlike show, it loads no unit
+	loaded, err := t.systemctl("list-units", "--all", "--no-legend", KeepalivedUnit) // unlike show, it loads no unit
 	return err == nil && loaded == "", nil
 }
 

@@ -1,4 +1,4 @@
-package main
+package takeover
 
 import (
 	"cmp"
@@ -19,8 +19,6 @@ import (
 
 // alone keeps a job from spreading to the units that require or conflict with its unit.
 const alone = "--job-mode=ignore-dependencies"
-
-func systemctl(args ...string) (string, error) { return runProgram("systemctl", args...) }
 
 func runProgram(program string, args ...string) (string, error) {
 	out, err := exec.Command(program, args...).CombinedOutput()
@@ -49,7 +47,7 @@ func (t takeover) property(unit, names string) (string, error) {
 // replace stops the running unit, changes the files, starts keepalived.service, and verifies that it
 // works as before. Otherwise it writes the files of undo, and starts the first unit again.
 func (t takeover) replace(h hostState, files, undo hostFiles) error {
-	running := cmp.Or(h.unit, keepalivedUnit)
+	running := cmp.Or(h.unit, KeepalivedUnit)
 	bound, err := t.property(running, "BoundBy")
 	if err != nil {
 		return err
@@ -65,13 +63,13 @@ func (t takeover) replace(h hostState, files, undo hostFiles) error {
 	defer cancel()
 
 	advice := "`journalctl -u keepalived` has the cause"
-	err = t.restartWith(h, files, keepalivedUnit, dependents)
+	err = t.restartWith(h, files, KeepalivedUnit, dependents)
 	if err == nil {
 		err = t.verify(before, active)
 		if err == nil {
 			return nil
 		}
-		if t.anyway && t.active(keepalivedUnit) {
+		if t.anyway && t.active(KeepalivedUnit) {
 			fmt.Fprintf(t.out, "warning: after the switch, %v; %s\n", err, advice)
 			return nil
 		}
@@ -90,12 +88,12 @@ func (t takeover) activeConfig(h hostState) *config.Config {
 	if h.isKeepmesh {
 		version, _ = t.pushed() // the file is the next best source
 	}
-	version.keepalivedID = h.options.node.NodeID
-	c := version.load(t.root + h.options.node.ConfigFile)
-	if c != nil && h.options.node.NoVRRP {
+	version.keepalivedID = h.options.Node.NodeID
+	c := version.load(t.root + h.options.Node.ConfigFile)
+	if c != nil && h.options.Node.NoVRRP {
 		c.Instances = nil
 	}
-	if c != nil && h.options.node.NoLVS {
+	if c != nil && h.options.Node.NoLVS {
 		c.VirtualServers = nil
 	}
 	return c
@@ -121,10 +119,10 @@ func (t takeover) restartWith(h hostState, files hostFiles, unit string, depende
 }
 
 // removeStalePIDFiles deletes the files of a killed daemon, which SELinux may forbid the other one to open.
-func (t takeover) removeStalePIDFiles(options *keepalivedFlags) {
+func (t takeover) removeStalePIDFiles(options *Options) {
 	for _, name := range []string{
-		cmp.Or(options.node.PIDFile, "/run/keepalived.pid"), cmp.Or(options.node.VRRPPIDFile, "/run/vrrp.pid"),
-		cmp.Or(options.node.ControlPIDFile, "/run/checkers.pid"),
+		cmp.Or(options.Node.PIDFile, "/run/keepalived.pid"), cmp.Or(options.Node.VRRPPIDFile, "/run/vrrp.pid"),
+		cmp.Or(options.Node.ControlPIDFile, "/run/checkers.pid"),
 	} {
 		if pid, err := strconv.Atoi(strings.TrimSpace(t.read(name).text)); err == nil && !t.exists("/proc/"+strconv.Itoa(pid)) {
 			_ = os.Remove(t.root + name) // the daemon reports a file that it cannot replace
@@ -136,8 +134,8 @@ func (t takeover) removeStalePIDFiles(options *keepalivedFlags) {
 // of either on reloading.
 func (t takeover) stopAndWrite(files hostFiles) error {
 	// One of the units may not exist, which systemctl reports as an error.
-	err := t.run("stop", alone, keepalivedUnit, keepmeshUnit)
-	if err != nil && (t.active(keepalivedUnit) || t.active(keepmeshUnit)) {
+	err := t.run("stop", alone, KeepalivedUnit, KeepmeshUnit)
+	if err != nil && (t.active(KeepalivedUnit) || t.active(KeepmeshUnit)) {
 		return err
 	}
 	return t.writeAndReload(files)
@@ -157,7 +155,7 @@ func (t takeover) trial(pid string) error {
 	if pid == "" {
 		return nil
 	}
-	cancel, err := t.ifKilled("stop", alone, keepmeshUnit)
+	cancel, err := t.ifKilled("stop", alone, KeepmeshUnit)
 	if err != nil {
 		return err
 	}
@@ -166,14 +164,14 @@ func (t takeover) trial(pid string) error {
 		return fmt.Errorf("making keepmesh wait for keepalived to exit: %w; run this as root", err)
 	}
 	defer func() {
-		_, _ = t.systemctl("stop", alone, keepmeshUnit) // after a failure, the switch stops it
-		_, _ = t.systemctl("reset-failed", keepmeshUnit)
+		_, _ = t.systemctl("stop", alone, KeepmeshUnit) // after a failure, the switch stops it
+		_, _ = t.systemctl("reset-failed", KeepmeshUnit)
 		_ = t.after("")
 	}()
 	// Ignore the dependencies: they would stop keepalived, and the network is already up.
-	said, err := t.systemctl("start", "--no-block", alone, keepmeshUnit)
+	said, err := t.systemctl("start", "--no-block", alone, KeepmeshUnit)
 	for end := time.Now().Add(prepareTime); err == nil; time.Sleep(5 * time.Millisecond) {
-		said, err = t.systemctl("show", "--property=ActiveState,SubState,StatusText,Job", keepmeshUnit)
+		said, err = t.systemctl("show", "--property=ActiveState,SubState,StatusText,Job", KeepmeshUnit)
 		switch {
 		case strings.Contains(said, node.Waits+pid):
 			return nil
@@ -181,7 +179,7 @@ func (t takeover) trial(pid string) error {
 			err = errors.New("it did not become ready")
 		}
 	}
-	return fmt.Errorf("%s did not start (%w, %s), and %s keeps running; see journalctl -u %[1]s", keepmeshUnit, err, strings.Join(strings.Fields(said), " "), keepalivedUnit)
+	return fmt.Errorf("%s did not start (%w, %s), and %s keeps running; see journalctl -u %[1]s", KeepmeshUnit, err, strings.Join(strings.Fields(said), " "), KeepalivedUnit)
 }
 
 // beginning matches the properties of a unit that is starting or about to start.

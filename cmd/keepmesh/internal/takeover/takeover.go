@@ -1,29 +1,94 @@
-package main
+// Package takeover switches keepalived.service between keepalived and keepmesh. The unit keeps its name,
+// options, overrides and dependents; drop-ins replace only its program, and keepmesh.service becomes an
+// alias. docs/internals/adr/0033-the-unit-stays-and-its-program-changes.md has the reasons.
+package takeover
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net/netip"
 	"os"
-	"os/signal"
-	"syscall"
-
-	"github.com/spf13/cobra"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/guardian/node"
 )
 
+// The units of the two daemons.
 const (
-	keepalivedUnit = "keepalived.service"
-	keepmeshUnit   = "keepmesh.service"
-	packagedBinary = "/usr/bin/keepmesh"
+	KeepalivedUnit = "keepalived.service"
+	KeepmeshUnit   = "keepmesh.service"
 )
 
-// takeover switches keepalived.service between the two daemons. The unit keeps its name, options,
-// overrides and dependents; drop-ins replace only its program, and keepmesh.service becomes an alias.
-// docs/internals/adr/0033-the-unit-stays-and-its-program-changes.md has the reasons.
+const packagedBinary = "/usr/bin/keepmesh"
+
+// Action is what a Request asks for.
+type Action int
+
+// The actions.
+const (
+	Forward   Action = iota // switch to keepmesh, or update the files of a switch
+	Back                    // switch to keepalived
+	Upgrade                 // update the files of a switch, without moving an address
+	Uninstall               // switch back before the package is removed
+)
+
+// Request describes one run.
+type Request struct {
+	Action Action
+	Anyway bool // switch even if the behavior changes
+	Out    io.Writer
+	Daemon *client.Client // of this host's keepmesh, which need not run
+	// ParseOptions parses keepalived's command line.
+	ParseOptions func(args []string) (*Options, error)
+	// Machine returns the options that check a configuration against this host.
+	Machine func(nodeID string) config.Options
+}
+
+// Options are the parts of keepalived's command line that matter for a switch.
+type Options struct {
+	Node      node.Options
+	Namespace string
+	Ignored   []string // a sentence for each option that has no effect
+}
+
+// Run carries out a request on this host.
+func Run(ctx context.Context, r Request) error {
+	binary, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	if _, missing := os.Stat(packagedBinary); missing == nil {
+		binary = packagedBinary // upgrades replace only this one
+	}
+	t := takeover{
+		out: r.Out, anyway: r.Anyway, binary: binary,
+		command: runProgram, parseOptions: r.ParseOptions,
+		after: node.StartAfter, hasIP: hostHasIP, observe: observeDaemon, ifKilled: systemctlIfKilled,
+		pushed: func() (pushedVersion, error) { return activeVersion(ctx, r.Daemon) },
+		inspect: func(file, nodeID string, keepalived config.Release) []config.Problem {
+			opt := r.Machine(nodeID)
+			opt.Keepalived = keepalived
+			_, problems := config.Inspect(file, opt)
+			return problems
+		},
+		divergences: func(file, nodeID string) []config.Problem { return config.Divergences(file, r.Machine(nodeID)) },
+	}
+	switch r.Action {
+	case Uninstall:
+		return errors.Join(t.uninstall(), t.unregisterPolicy())
+	case Upgrade:
+		return errors.Join(t.upgrade(), t.registerPolicy())
+	case Back:
+		return t.back()
+	default:
+		return t.forward()
+	}
+}
+
+// takeover is one run, with its access to the host.
 type takeover struct {
 	out    io.Writer
 	anyway bool   // switch even if the behaviour changes
@@ -36,77 +101,11 @@ type takeover struct {
 	after   func(pid string) error // makes keepmesh wait for a process to exit; "" cancels that
 	hasIP   func(netip.Addr) bool  // reports whether an interface of the host has the address
 	observe func(pid string, c *config.Config) (health, error)
+
+	parseOptions func(args []string) (*Options, error)
+	divergences  func(file, nodeID string) []config.Problem // where the file behaves unlike under keepalived
 	// ifKilled has systemctl run with the given arguments if this process dies before it calls cancel.
 	ifKilled func(args ...string) (cancel func(), err error)
-}
-
-func takeoverCommand() *cobra.Command {
-	var back, anyway, uninstall, upgrade bool
-	cmd := &cobra.Command{
-		Use: "takeover", Short: "Switch this host's keepalived.service to keepmesh, or back", Args: cobra.NoArgs,
-		Long: "Makes keepalived.service run keepmesh, with the same options, overrides and dependencies.\n" +
-			"keepmesh.service becomes a second name of that unit. The addresses move as during a restart of\n" +
-			"keepalived. A stopped, disabled or masked unit stays so.\n" +
-			"\n" +
-			"Nothing is changed if the configuration has errors, or if a part of it or of the unit would not\n" +
-			"work as before. Both directions refuse while keepalived's file differs from a pushed configuration\n" +
-			"on this host. A switch is undone if the new daemon does not start, if a check that passed before\n" +
-			"fails, or if an instance is newly in FAULT. Running the command again repairs a partial switch.",
-		Example: "  keepmesh takeover\n  keepmesh takeover --back     # to keepalived",
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if os.Geteuid() != 0 {
-				return errors.New("run this as root, because it stops one service and starts the other")
-			}
-			t, err := newTakeover(cmd)
-			if err != nil {
-				return err
-			}
-			t.anyway = anyway
-			unlock, err := lockTakeover()
-			if err != nil {
-				return err
-			}
-			defer unlock()
-			// The switch must complete even if it ends the operator's session at a floating address.
-			signal.Ignore(syscall.SIGHUP, syscall.SIGINT, syscall.SIGTERM, syscall.SIGQUIT, syscall.SIGPIPE)
-			switch {
-			case uninstall:
-				return errors.Join(t.uninstall(), t.unregisterPolicy())
-			case upgrade:
-				return errors.Join(t.upgrade(), t.registerPolicy())
-			case back:
-				return t.back()
-			}
-			return t.forward()
-		},
-	}
-	cmd.Flags().BoolVar(&back, "back", false, "switch from keepmesh to keepalived")
-	cmd.Flags().BoolVar(&anyway, "anyway", false, "switch even if the behavior would change, or a check fails afterwards")
-	cmd.Flags().BoolVar(&uninstall, "uninstall", false, "switch back before the package is removed")
-	cmd.Flags().BoolVar(&upgrade, "upgrade", false, "update the files of an earlier switch and the policy-rc.d, without moving an address")
-	cmd.Flags().Lookup("uninstall").Hidden = true // both are for the packages' scripts
-	cmd.Flags().Lookup("upgrade").Hidden = true
-	runDirFlag(cmd)
-	return cmd
-}
-
-// newTakeover returns a takeover that acts on this host.
-func newTakeover(cmd *cobra.Command) (takeover, error) {
-	binary, err := os.Executable()
-	if _, missing := os.Stat(packagedBinary); missing == nil {
-		binary = packagedBinary // upgrades replace only this one
-	}
-	return takeover{
-		out: cmd.OutOrStdout(), binary: binary, command: runProgram, after: node.StartAfter, observe: observeDaemon, ifKilled: systemctlIfKilled,
-		hasIP:  hostHasIP,
-		pushed: func() (pushedVersion, error) { return activeVersion(cmd.Context(), daemon(cmd)) },
-		inspect: func(file, nodeID string, keepalived config.Release) []config.Problem {
-			opt := machine(nodeID)
-			opt.Keepalived = keepalived
-			_, problems := config.Inspect(file, opt)
-			return problems
-		},
-	}, err
 }
 
 // forward gives keepalived.service to keepmesh. On a host that has switched, it updates the files.
@@ -134,7 +133,7 @@ func (t takeover) forward() error {
 	case isInPlace:
 		result = "keepmesh already runs as keepalived.service; changes to the unit apply at its next start"
 		err = t.writeAndReload(files)
-	case h.unit == keepmeshUnit && h.pid != "":
+	case h.unit == KeepmeshUnit && h.pid != "":
 		err = t.renameOrRestart(h)
 	default:
 		err = t.restartAsKeepmesh(h, files)
@@ -149,12 +148,12 @@ func (t takeover) forward() error {
 // isInPlace reports whether keepmesh runs as keepalived.service, and writing the files gives that unit
 // no new name. Only then may they be written without a stop.
 func (t takeover) isInPlace(h hostState) bool {
-	return h.unit == keepalivedUnit && h.isKeepmesh && (h.isAliased || t.isMasked(keepmeshUnit))
+	return h.unit == KeepalivedUnit && h.isKeepmesh && (h.isAliased || t.isMasked(KeepmeshUnit))
 }
 
 func (t takeover) restartAsKeepmesh(h hostState, files hostFiles) error {
 	// keepmesh.service has no options, so its trial says nothing about another configuration.
-	isUsual := h.options.node.ConfigFile == config.DefaultFile && h.options.node.NodeID == "" && h.options.namespace == ""
+	isUsual := h.options.Node.ConfigFile == config.DefaultFile && h.options.Node.NodeID == "" && h.options.Namespace == ""
 	if !h.isKeepmesh && !h.isAliased && isUsual {
 		if err := t.trial(h.pid); err != nil {
 			return err
@@ -168,7 +167,7 @@ func (t takeover) restartAsKeepmesh(h hostState, files hostFiles) error {
 }
 
 func (t takeover) startAdvice() string {
-	if t.isMasked(keepalivedUnit) {
+	if t.isMasked(KeepalivedUnit) {
 		return "it is still masked"
 	}
 	return "start it with: systemctl start keepalived"

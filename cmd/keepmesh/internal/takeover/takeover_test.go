@@ -1,4 +1,4 @@
-package main
+package takeover
 
 import (
 	"errors"
@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/spf13/pflag"
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/guardian/node"
@@ -21,7 +22,7 @@ import (
 )
 
 const (
-	vendorUnit   = "/usr/lib/systemd/system/" + keepalivedUnit
+	vendorUnit   = "/usr/lib/systemd/system/" + KeepalivedUnit
 	vendorText   = "[Unit]\nConditionHost=lb*\n[Service]\nRestart=always\nEnvironmentFile=/etc/default/keepalived\nExecStart=/usr/sbin/keepalived $ARGS\nExecReload=/bin/kill -HUP $MAINPID\n"
 	overrideFile = operatorUnit + ".d/override.conf"
 )
@@ -44,10 +45,12 @@ func newHost(t *testing.T, override string) *host {
 	h := &host{}
 	h.takeover = takeover{
 		out: &h.output, root: t.TempDir(), binary: packagedBinary, command: h.handle,
-		inspect: func(string, string, config.Release) []config.Problem { return nil },
-		pushed:  func() (pushedVersion, error) { return pushedVersion{}, nil },
-		after:   func(string) error { return nil },
-		observe: func(string, *config.Config) (health, error) { return h.health[h.running], nil },
+		inspect:      func(string, string, config.Release) []config.Problem { return nil },
+		pushed:       func() (pushedVersion, error) { return pushedVersion{}, nil },
+		parseOptions: parseFileOption,
+		divergences:  func(string, string) []config.Problem { return nil },
+		after:        func(string) error { return nil },
+		observe:      func(string, *config.Config) (health, error) { return h.health[h.running], nil },
 		ifKilled: func(args ...string) (func(), error) {
 			h.rescue = args
 			return func() { h.rescue = nil }, nil
@@ -62,6 +65,15 @@ func newHost(t *testing.T, override string) *host {
 	h.put(bootLink, hostFile{link: vendorUnit})
 	h.start("keepalived")
 	return h
+}
+
+// parseFileOption accepts the few options of keepalived that these tests use.
+func parseFileOption(args []string) (*Options, error) {
+	options := &Options{}
+	flags := pflag.NewFlagSet("keepalived", pflag.ContinueOnError)
+	flags.StringVarP(&options.Node.ConfigFile, "use-file", "f", config.DefaultFile, "")
+	flags.BoolP("log-detail", "D", false, "")
+	return options, flags.Parse(args)
 }
 
 func (h *host) put(name string, file hostFile) {
@@ -88,7 +100,7 @@ func (h *host) handle(program string, args ...string) (string, error) {
 	case args[0] == "show" && strings.Contains(args[1], "StatusText") && !h.unready:
 		return "StatusText=" + node.Waits + "42", nil
 	}
-	isAboutTheUnit := slices.Contains(args, keepalivedUnit) || (h.exists(aliasLink) || h.exists(localAliasLink)) && slices.Contains(args, keepmeshUnit)
+	isAboutTheUnit := slices.Contains(args, KeepalivedUnit) || (h.exists(aliasLink) || h.exists(localAliasLink)) && slices.Contains(args, KeepmeshUnit)
 	switch {
 	case args[0] == "is-active" && (!isAboutTheUnit || h.running == ""):
 		return "", errors.New("exit status 3")
@@ -114,7 +126,7 @@ func (h *host) handle(program string, args ...string) (string, error) {
 func (h *host) property(name string) string {
 	fragments := []string{operatorUnit, unitCopy, localUnitCopy, vendorUnit, ""}
 	return map[string]string{
-		"Id": keepalivedUnit, "MainPID": "42", "ActiveState": phrase.Either(h.running == "", "inactive", "active"),
+		"Id": KeepalivedUnit, "MainPID": "42", "ActiveState": phrase.Either(h.running == "", "inactive", "active"),
 		"FragmentPath": fragments[slices.IndexFunc(fragments, h.exists)], "DropInPaths": overrideFile,
 		"TasksMax": "16", "CapabilityBoundingSet": "cap_net_admin cap_bpf cap_ipc_lock",
 	}[name]
@@ -189,7 +201,7 @@ func TestTakeoverKeepsAUnitStoppedDisabledAndMasked(t *testing.T) {
 	h.expect(t, h.forward(), "is masked", "keepalived", 2)
 	h.running = ""
 	h.expect(t, h.forward(), "", "", 2)
-	if !h.hasDropIn() || !h.isMasked(keepalivedUnit) || h.isEnabled() {
+	if !h.hasDropIn() || !h.isMasked(KeepalivedUnit) || h.isEnabled() {
 		t.Errorf("got %v, want a switched unit that is masked and disabled", slices.Collect(maps.Keys(h.files())))
 	}
 	h.expect(t, h.back(), "", "", 2)
@@ -506,7 +518,7 @@ func TestTakeoverKeepsTheSettingsOfTheUnit(t *testing.T) {
 func FuzzParseUnit(f *testing.F) {
 	f.Add("[Service]\nExecStart=@/a \\\n /b/keepalived -n\n;x\nExecReload=kill -HUP $MAINPID")
 	f.Fuzz(func(t *testing.T, text string) {
-		dropIn := commandsDropIn(parseUnit("fuzz", text), packagedBinary, &keepalivedFlags{})
+		dropIn := commandsDropIn(parseUnit("fuzz", text), packagedBinary, &Options{})
 		if starts := parseUnit("drop-in", dropIn).all("ExecStart"); len(starts) != 1 || !strings.Contains(starts[0].value, packagedBinary) {
 			t.Errorf("got %v, want one command that runs keepmesh", starts)
 		}
@@ -526,7 +538,7 @@ func TestTakeoverFindsTheFileOfAStoppedKeepalived(t *testing.T) {
 		h.put("/etc/default/keepalived", hostFile{text: options, mode: 0o644})
 		h.expect(t, h.forward(), "", "", 0)
 		h.put("/etc/default/keepalived", hostFile{}) // the package is purged
-		if state, err := h.readHost(); err != nil || state.options.node.ConfigFile != want {
+		if state, err := h.readHost(); err != nil || state.options.Node.ConfigFile != want {
 			t.Errorf("with %s: got %+v (%v), want %s", options, state.options, err, want)
 		}
 	}

@@ -1,4 +1,4 @@
-package main
+package takeover
 
 import (
 	"fmt"
@@ -150,12 +150,12 @@ func defaultsDropIn(main unitSettings, configFile string) string {
 	}
 	text.WriteString(generatedHeader + "[Unit]\nDescription=keepmesh in place of keepalived\nWants=keepmesh-leftovers.service\n")
 	setDefaults("StartLimitIntervalSec=0")
-	text.WriteString("# A mask hides the alias keepmesh.service. These lines make it apply to this unit too.\nPartOf=" + keepmeshUnit + "\n")
+	text.WriteString("# A mask hides the alias keepmesh.service. These lines make it apply to this unit too.\nPartOf=" + KeepmeshUnit + "\n")
 	for _, dir := range []string{operatorUnits, runtimeUnits} {
-		text.WriteString("AssertPathIsSymbolicLink=!" + dir + keepmeshUnit + "\n")
+		text.WriteString("AssertPathIsSymbolicLink=!" + dir + KeepmeshUnit + "\n")
 	}
 	text.WriteString("# This directory takes precedence over `systemctl mask --runtime`.\n")
-	text.WriteString("AssertPathIsSymbolicLink=!" + runtimeUnits + keepalivedUnit + "\n")
+	text.WriteString("AssertPathIsSymbolicLink=!" + runtimeUnits + KeepalivedUnit + "\n")
 	text.WriteString("# A member of a cluster needs no keepalived.conf.\nConditionFileNotEmpty=\n")
 	fmt.Fprintf(&text, "ConditionFileNotEmpty=|%s\nConditionPathExists=|%s\n", strings.ReplaceAll(configFile, "%", "%%"), config.DefaultMeshFile)
 	for _, s := range main { // the empty assignment has reset conditions of every kind
@@ -164,7 +164,7 @@ func defaultsDropIn(main unitSettings, configFile string) string {
 		}
 	}
 	text.WriteString("\n[Service]\nRuntimeDirectory=keepmesh\nStateDirectory=keepmesh\nConfigurationDirectory=keepmesh\n")
-	text.WriteString("# This is for journalctl -u keepmesh, which does not resolve aliases.\nLogExtraFields=OBJECT_SYSTEMD_UNIT=" + keepmeshUnit + "\n")
+	text.WriteString("# This is for journalctl -u keepmesh, which does not resolve aliases.\nLogExtraFields=OBJECT_SYSTEMD_UNIT=" + KeepmeshUnit + "\n")
 	setDefaults("Restart=on-failure", "RestartSec=1", "OOMPolicy=continue", "OOMScoreAdjust=-900",
 		"RuntimeDirectoryPreserve=yes", "StateDirectoryMode=0700", "LimitMEMLOCK=infinity")
 	if _, isBanned := main.inheritedRealtimeBan(); isBanned {
@@ -183,7 +183,7 @@ func defaultsDropIn(main unitSettings, configFile string) string {
 }
 
 // commandsDropIn returns the commands that run the given binary with keepalived's name and options.
-func commandsDropIn(u unitSettings, binary string, options *keepalivedFlags) string {
+func commandsDropIn(u unitSettings, binary string, options *Options) string {
 	var text strings.Builder
 	start, _ := u.start()
 	if !slices.Contains(strings.Fields(start.arguments), "--dont-fork") {
@@ -192,7 +192,7 @@ func commandsDropIn(u unitSettings, binary string, options *keepalivedFlags) str
 	text.WriteString(generatedHeader + "# Run `keepmesh takeover` again after you change ExecStart= or ExecReload= in another file.\n")
 	text.WriteString("[Service]\nType=notify\nPIDFile=\nExecStart=\n")
 	fmt.Fprintf(&text, "ExecStart=%s@%s %s %s\n", start.prefixes, binary, start.program, start.arguments)
-	if options.namespace != "" {
+	if options.Namespace != "" {
 		return text.String() // the commands below would look for the daemon in the wrong network namespace
 	}
 	text.WriteString("ExecReload=\n")
@@ -207,8 +207,8 @@ func commandsDropIn(u unitSettings, binary string, options *keepalivedFlags) str
 		}
 		fmt.Fprintf(&text, "ExecReload=%s\n", s.value)
 	}
-	if !options.node.KeepVIPs {
-		fmt.Fprintf(&text, "ExecStopPost=%s purge -f %s --node %s\n", binary, unitWord(options.node.ConfigFile), unitWord(options.node.NodeID))
+	if !options.Node.KeepVIPs {
+		fmt.Fprintf(&text, "ExecStopPost=%s purge -f %s --node %s\n", binary, unitWord(options.Node.ConfigFile), unitWord(options.Node.NodeID))
 	}
 	return text.String()
 }

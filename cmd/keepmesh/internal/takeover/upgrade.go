@@ -1,4 +1,4 @@
-package main
+package takeover
 
 import (
 	"fmt"
@@ -19,7 +19,7 @@ func (t takeover) upgrade() error {
 		return err
 	}
 	// The host has booted with a separate /usr/local, where systemd did not find the drop-ins.
-	isUndone := h.unit == keepalivedUnit && !h.isKeepmesh && t.exists(localCommandsFile)
+	isUndone := h.unit == KeepalivedUnit && !h.isKeepmesh && t.exists(localCommandsFile)
 	if h.unit != "" && !isUndone && !t.isInPlace(h) {
 		return nil
 	}
@@ -42,16 +42,16 @@ func (t takeover) upgrade() error {
 // that the restart would move. With another configuration than the cluster's, it may be a second holder.
 func (t takeover) mayRestartKeepalived(h hostState) bool {
 	if t.hasOwnPolicy() {
-		if _, err := t.command(policyLink, keepalivedUnit, "restart"); err != nil {
+		if _, err := t.command(policyLink, KeepalivedUnit, "restart"); err != nil {
 			return false
 		}
 	}
 	pushed, err := t.configuration(h)
-	if err == nil && checkStoredVersion(io.Discard, pushed, t.root+h.options.node.ConfigFile) != nil {
+	if err == nil && checkStoredVersion(io.Discard, pushed, t.root+h.options.Node.ConfigFile) != nil {
 		return true
 	}
 	active := t.activeConfig(h)
-	if active == nil || len(active.Instances) == 0 || h.options.namespace != "" {
+	if active == nil || len(active.Instances) == 0 || h.options.Namespace != "" {
 		return false
 	}
 	for _, instance := range active.Instances {

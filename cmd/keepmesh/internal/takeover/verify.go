@@ -1,4 +1,4 @@
-package main
+package takeover
 
 import (
 	"errors"
@@ -105,7 +105,7 @@ func (t takeover) verify(before health, c *config.Config) error {
 	for confirmations := 0; confirmations < 2; {
 		time.Sleep(observeInterval)
 		if isKnown, _ := t.identify(pid); !isKnown { // systemd may have restarted it
-			pid, _ = t.daemonOf(keepalivedUnit, false)
+			pid, _ = t.daemonOf(KeepalivedUnit, false)
 		}
 		now, err := t.observeRunning(pid, c)
 		if failures := now.regressions(before); err == nil && len(failures) > 0 {

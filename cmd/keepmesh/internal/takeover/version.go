@@ -1,4 +1,4 @@
-package main
+package takeover
 
 import (
 	"context"
@@ -9,12 +9,16 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/effects"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 )
+
+// requestTimeout limits the wait for the daemon.
+const requestTimeout = 5 * time.Second
 
 // pushedVersion is the version of the cluster's configuration that this node runs.
 type pushedVersion struct {
