@@ -141,14 +141,17 @@ func (p *planInput) leavers(ours []Peer) (stopped, waiting []string) {
 	}
 	for _, uuid := range p.voters() {
 		// Gossip does not know a node that stopped before the whole cluster did. It may be booting.
-		switch peer := p.peer(uuid); {
-		case peer == nil || p.breaksTies(uuid, ours):
-		case peer.Left && p.away[uuid] >= restartTime:
-			stopped = append(stopped, uuid)
-		case !p.roster.hasAnnouncedStop(peer):
-		case peer.Alive:
+		peer := p.peer(uuid)
+		if peer == nil || p.breaksTies(uuid, ours) {
+			continue
+		}
+		hasLeft := peer.Left && p.away[uuid] >= restartTime
+		if !hasLeft && !p.roster.hasAnnouncedStop(peer) {
+			continue
+		}
+		if peer.Alive && !hasLeft {
 			waiting = append(waiting, uuid)
-		default:
+		} else {
 			stopped = append(stopped, uuid)
 		}
 	}

@@ -38,7 +38,8 @@ func (s *stealth) isUnseen(to netip.AddrPort, now time.Time) bool {
 	if to != s.to {
 		*s = stealth{to: to, seeded: now}
 	}
-	if now.Sub(s.inspected) >= queueInterval || s.isLong && !s.waitingSince.IsZero() {
+	hasWaiting := s.isLong && !s.waitingSince.IsZero()
+	if hasWaiting || now.Sub(s.inspected) >= queueInterval {
 		s.inspect(now)
 	}
 	if now.Sub(s.seeded) >= seedInterval {

@@ -87,7 +87,8 @@ func (p *process) reportOf(snap *ipc.Snapshot, fresh bool) status.Node {
 		n.Gateways = m.gateways.toPeers(&view, n.Name, n.Voters)
 		servers := m.Raft().Status().Servers
 		view.Seeds = withoutSilentMembers(view.Seeds, servers)
-		isComplete := m.IsSoleSurvivor() || len(servers) == 1 && m.Config().BootstrapExpect == 1
+		isSingle := len(servers) == 1 && m.Config().BootstrapExpect == 1
+		isComplete := isSingle || m.IsSoleSurvivor()
 		n.Alarms = append(n.Alarms, cluster.StatusSeedAlarms(view, len(servers) > 0, isComplete, time.Now())...)
 		n.Alarms = append(n.Alarms, m.Alarms()...)
 		if s := m.Raft().Status(); s.Failure != "" {

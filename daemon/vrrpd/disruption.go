@@ -122,8 +122,11 @@ func firstDisplaced(addrs []netip.Prefix, isOurs, isOwn func(netip.Prefix) bool)
 	oursLeads := map[netip.Prefix]bool{} // by subnet, once either kind has appeared
 	for _, a := range addrs {
 		leads, isDecided := oursLeads[a.Masked()]
+		ownLeads := isDecided && !leads
+		if !a.Addr().Is4() || a.IsSingleIP() || ownLeads {
+			continue
+		}
 		switch {
-		case !a.Addr().Is4() || a.IsSingleIP() || isDecided && !leads:
 		case isOwn(a) && leads:
 			return a
 		case isOwn(a):

@@ -45,11 +45,13 @@ func (h logHandler) Handle(ctx context.Context, r slog.Record) error {
 // list, and says nothing about the cluster's health.
 func alarmOf(r *slog.Record, mark logalarm.Mark) loggedAlarm {
 	a := status.Alarm{Severity: status.Warning, Kind: mark.Kind, Text: RecordText(r), At: r.Time}
-	switch rejection := mark.Rejection; {
-	case rejection == nil:
-	case rejection.IsOtherCluster:
+	if mark.Rejection == nil {
+		return loggedAlarm{a, nil}
+	}
+	switch {
+	case mark.Rejection.IsOtherCluster:
 		a.Kind, a.Severity = status.OfSeed, status.Advice
-	case rejection.HasOtherKey():
+	case mark.Rejection.HasOtherKey():
 		a.Kind = status.OfSeed
 	}
 	return loggedAlarm{a, mark.Rejection}

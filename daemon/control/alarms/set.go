@@ -122,14 +122,15 @@ func (s *Set) ForgetResolved(view mesh.View) {
 func isRejectingSeed(r *logalarm.Rejection, view mesh.View) bool {
 	at := slices.IndexFunc(view.Seeds, func(s mesh.SeedStatus) bool {
 		withPort, _ := netip.ParseAddrPort(s.Seed) // a seed may have none
-		return s.Seed == r.Addr.Addr().String() || withPort.IsValid() && withPort.Addr() == r.Addr.Addr()
+		return s.Seed == r.Addr.Addr().String() || (withPort.IsValid() && withPort.Addr() == r.Addr.Addr())
 	})
 	if at < 0 {
 		return false
 	}
 	isKnown := slices.ContainsFunc(view.Nodes, func(n mesh.Node) bool { return n.Addr.Addr() == r.Addr.Addr() })
 	rejects := view.Seeds[at].Err != "" && !view.Seeds[at].Unreachable
-	return r.IsOtherCluster || r.HasOtherKey() && !isKnown && rejects
+	hasOtherKey := r.HasOtherKey() && !isKnown && rejects
+	return r.IsOtherCluster || hasOtherKey
 }
 
 // isResolved reports whether the rejected node is a member now, or a node that it conflicted with

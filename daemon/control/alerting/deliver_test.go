@@ -26,11 +26,12 @@ func (c *cluster) useMail(name string, delay time.Duration) {
 		}
 		c.with(func() {
 			for _, to := range []string{"ops", "pager"} {
-				switch {
-				case slices.Contains(n.Mailed, to):
-				case slices.Contains(c.broken, to):
+				if slices.Contains(n.Mailed, to) {
+					continue
+				}
+				if slices.Contains(c.broken, to) {
 					err = errors.New("450 for " + to)
-				default:
+				} else {
 					mailed = append(mailed, to)
 					c.delivered = append(c.delivered, fmt.Sprint(n.State, " to ", to))
 				}

@@ -104,8 +104,10 @@ func (m *Member) checkRemoved() {
 	}
 	record := m.tenure.read()
 	m.isAhead.Store(record.isAheadOf(&verdict))
+	if !verdict.Removed || m.isAhead.Load() {
+		return
+	}
 	switch {
-	case !verdict.Removed || m.isAhead.Load():
 	case !verdict.Rejoin:
 		go m.manager.handleRemoval(m)
 	case s.Removed || !s.Quorum: // if both nodes of a pair have admitted a successor, an operator chooses

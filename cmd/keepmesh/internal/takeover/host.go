@@ -45,7 +45,7 @@ func (t takeover) readHost() (h hostState, err error) {
 		return h, err
 	}
 	args := t.nextArguments(h.service.settings, optionsCopy)
-	h.isKeepmesh = h.unit == KeepmeshUnit || h.unit == KeepalivedUnit && t.hasDropIn()
+	h.isKeepmesh = h.unit == KeepmeshUnit || (h.unit == KeepalivedUnit && t.hasDropIn())
 	if h.unit != "" {
 		h.pid, h.isKeepmesh = t.daemonOf(h.unit, h.isKeepmesh)
 	}

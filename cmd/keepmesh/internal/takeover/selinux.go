@@ -29,11 +29,12 @@ func (t takeover) selinuxRules(isWanted bool) (files hostFiles) {
 	for _, dir := range dirs {
 		name := strings.TrimPrefix(dir, t.root) + "/file_contexts.subs"
 		rules := t.read(name)
-		switch hasRule := strings.Contains(rules.text, selinuxRule); {
-		case hasRule == isWanted || rules.link != "":
-		case isWanted:
+		if hasRule := strings.Contains(rules.text, selinuxRule); hasRule == isWanted || rules.link != "" {
+			continue
+		}
+		if isWanted {
 			files.set(name, hostFile{text: selinuxRule + rules.text, mode: 0o644})
-		default:
+		} else {
 			files.set(name, hostFile{text: strings.Replace(rules.text, selinuxRule, "", 1), mode: rules.mode})
 		}
 	}

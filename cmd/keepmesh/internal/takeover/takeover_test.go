@@ -73,6 +73,8 @@ func parseFileOption(args []string) (*Options, error) {
 	flags := pflag.NewFlagSet("keepalived", pflag.ContinueOnError)
 	flags.StringVarP(&options.Node.ConfigFile, "use-file", "f", config.DefaultFile, "")
 	flags.BoolP("log-detail", "D", false, "")
+	flags.BoolP("dont-fork", "n", false, "")
+	flags.BoolP("snmp", "x", false, "")
 	return options, flags.Parse(args)
 }
 
@@ -100,7 +102,8 @@ func (h *host) handle(program string, args ...string) (string, error) {
 	case args[0] == "show" && strings.Contains(args[1], "StatusText") && !h.unready:
 		return "StatusText=" + node.Waits + "42", nil
 	}
-	isAboutTheUnit := slices.Contains(args, KeepalivedUnit) || (h.exists(aliasLink) || h.exists(localAliasLink)) && slices.Contains(args, KeepmeshUnit)
+	hasAlias := h.exists(aliasLink) || h.exists(localAliasLink)
+	isAboutTheUnit := slices.Contains(args, KeepalivedUnit) || (hasAlias && slices.Contains(args, KeepmeshUnit))
 	switch {
 	case args[0] == "is-active" && (!isAboutTheUnit || h.running == ""):
 		return "", errors.New("exit status 3")
