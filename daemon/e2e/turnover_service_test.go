@@ -14,7 +14,7 @@ const (
 	turnoverPort     = "8080"
 	turnoverGreeting = "hello"
 	// maxShutdownOutage is far more than a planned move takes, and less than one change of the lease voters.
-	maxShutdownOutage = 6 * time.Second
+	maxShutdownOutage = 5 * time.Second
 )
 
 // startService starts a TCP service that greets each client.
