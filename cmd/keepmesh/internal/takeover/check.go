@@ -13,18 +13,6 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 )
 
-// minSystemd is the first version that reads takeoverUnits.
-const minSystemd = 240
-
-func (t takeover) checkSystemd() error {
-	said, _ := t.systemctl("show", "--property=Version", "--value") // an unknown version passes
-	var version int
-	if _, err := fmt.Sscanf(said, "%d", &version); err == nil && version < minSystemd {
-		return fmt.Errorf("nothing was done because systemd %d does not read %s; use the drop-in keepalived.service.d/keepmesh.conf from the examples instead", version, takeoverUnits)
-	}
-	return nil
-}
-
 // checkUnits fails in the states of the units that --anyway cannot overcome.
 func (t takeover) checkUnits(h hostState, isInPlace bool) error {
 	switch {
@@ -36,7 +24,7 @@ func (t takeover) checkUnits(h hostState, isInPlace bool) error {
 	case h.unit == KeepalivedUnit && t.isMasked(KeepalivedUnit):
 		return errMaskedAndRunning
 	}
-	return t.checkSystemd()
+	return t.checkLayout()
 }
 
 var errMaskedAndRunning = errors.New("nothing was done because keepalived.service is masked, and could not be started; unmask it, or stop the daemon first")

@@ -60,7 +60,7 @@ const (
 	disabledSuffix = ".disabled"
 )
 
-// The files that 9a6f338b wrote. 99a53bb9 had the same alias.
+// The files for a systemd before minSystemd. 9a6f338b wrote them on every host, and 99a53bb9 the alias.
 const (
 	localUnitCopy     = localUnits + KeepalivedUnit
 	localDefaultsFile = localUnitCopy + ".d/00-keepmesh.conf"
@@ -140,8 +140,9 @@ func (t takeover) current(files hostFiles) (state hostFiles) {
 // write creates, replaces and deletes files. It stops at the first error.
 func (t takeover) write(files hostFiles) error {
 	for _, change := range files {
-		if change.path == unitCopy && change.file != (hostFile{}) {
-			if err := t.labelUnitDirectory(); err != nil {
+		isUnitCopy := change.path == unitCopy || change.path == localUnitCopy
+		if isUnitCopy && change.file != (hostFile{}) {
+			if err := t.labelUnitDirectory(filepath.Dir(change.path) + "/"); err != nil {
 				return err
 			}
 		}
@@ -178,24 +179,25 @@ func (f hostFile) writeTo(path string) error {
 
 // filesForKeepmesh returns the changes that give keepalived.service to keepmesh.
 func (t takeover) filesForKeepmesh(h hostState) (files hostFiles) {
-	service, main := h.service, unitCopy
+	own, other := t.layout()
+	service, main := h.service, own.unit
 	text := service.mainText
 	if t.hasOperatorUnit() {
 		main, text = operatorUnit, t.vendorText()
 	}
 	files = t.selinuxRules(true)
-	files.set(unitCopy, hostFile{text: generatedHeader + strings.TrimPrefix(text, generatedHeader), mode: 0o644})
+	files.set(own.unit, hostFile{text: generatedHeader + strings.TrimPrefix(text, generatedHeader), mode: 0o644})
 	if options := service.main.optionsFile(); options != "" {
 		if text, err := os.ReadFile(t.root + options); err == nil {
 			files.set(optionsCopy, hostFile{text: string(text), mode: 0o600})
 		}
 	}
-	files.set(defaultsFile, hostFile{text: defaultsDropIn(service.main, h.options.Node.ConfigFile), mode: 0o644})
-	files.set(commandsFile, hostFile{text: commandsDropIn(service.settings, t.binary, h.options), mode: 0o644})
+	files.set(own.defaults, hostFile{text: defaultsDropIn(service.main, h.options.Node.ConfigFile), mode: 0o644})
+	files.set(own.commands, hostFile{text: commandsDropIn(service.settings, t.binary, h.options), mode: 0o644})
 	if t.isMaskObsolete(h) {
 		files.remove(t.maskOf(KeepalivedUnit))
 	}
-	files.set(aliasLink, hostFile{link: unitCopy})
+	files.set(own.alias, hostFile{link: own.unit})
 	if t.hasManualUnit() {
 		files.set(manualUnit+disabledSuffix, t.read(manualUnit))
 		files.remove(manualUnit)
@@ -210,8 +212,8 @@ func (t takeover) filesForKeepmesh(h hostState) (files hostFiles) {
 		t.removeGenerated(&files, operatorUnit)
 	}
 	files = append(files, t.withoutTemporaryUnits()...)
-	t.removeAliases(&files, localAliasLink)
-	t.removeGenerated(&files, localCommandsFile, localDefaultsFile, localUnitCopy)
+	t.removeAliases(&files, other.alias)
+	t.removeGenerated(&files, other.commands, other.defaults, other.unit)
 	return files
 }
 

@@ -27,6 +27,7 @@ const policyScript = "#!/bin/sh\n" + generatedHeader + `# While keepmesh's deb i
 # keepalived's package must not start, stop or restart its unit on a host that uses keepmesh.
 if [ "${DPKG_MAINTSCRIPT_PACKAGE-}" = keepalived ]; then
 	[ ! -e ` + commandsFile + ` ] || exit 101
+	[ ! -e ` + localCommandsFile + ` ] || exit 101
 	[ ! -e ` + config.DefaultMeshFile + ` ] || [ ! -L ` + keepmeshBootLink + ` ] || exit 101
 	case $(systemctl is-active keepmesh.service 2>/dev/null) in active | activating | reloading) exit 101 ;; esac
 fi

@@ -65,7 +65,7 @@ func (t takeover) unloadKeepalived() (bool, error) {
 }
 
 // cancelUnload removes the copies of unloadKeepalived, unless they hide an alias that a killed takeover
-// of 9a6f338b has left. That alias may appear only after a stop.
+// has left in localUnits. That alias may appear only after a stop.
 func (t takeover) cancelUnload() error {
 	if t.isAlias(localAliasLink) {
 		return nil

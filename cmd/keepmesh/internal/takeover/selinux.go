@@ -43,15 +43,15 @@ func (t takeover) selinuxRules(isWanted bool) (files hostFiles) {
 
 // labelUnitDirectory gives the directory of takeover's units its SELinux label before any unit is written
 // there. New files inherit that label. With the parent's, nobody may start, stop or query the unit.
-func (t takeover) labelUnitDirectory() error {
+func (t takeover) labelUnitDirectory(dir string) error {
 	if !t.exists(selinuxEnforceFile) {
 		return nil
 	}
-	if err := os.MkdirAll(t.root+takeoverUnits, 0o755); err != nil {
+	if err := os.MkdirAll(t.root+dir, 0o755); err != nil {
 		return err
 	}
-	if said, err := t.command("restorecon", "-R", takeoverUnits); err != nil {
-		return fmt.Errorf("cannot set the SELinux label of %s (%s); install policycoreutils, which has restorecon", takeoverUnits, cmp.Or(said, err.Error()))
+	if said, err := t.command("restorecon", "-R", dir); err != nil {
+		return fmt.Errorf("cannot set the SELinux label of %s (%s); install policycoreutils, which has restorecon", dir, cmp.Or(said, err.Error()))
 	}
 	return nil
 }

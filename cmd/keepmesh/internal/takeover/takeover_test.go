@@ -320,7 +320,8 @@ func TestUpgradeRestartsKeepalivedOnlyIfNoServedAddressMoves(t *testing.T) {
 	}
 }
 
-func TestTakeoverRefusesASystemdThatWouldIgnoreItsFiles(t *testing.T) {
+func newHostWithOldSystemd(t *testing.T) *host {
+	t.Helper()
 	h := newHost(t, "")
 	h.command = func(program string, args ...string) (string, error) {
 		if slices.Contains(args, "--property=Version") {
@@ -328,7 +329,34 @@ func TestTakeoverRefusesASystemdThatWouldIgnoreItsFiles(t *testing.T) {
 		}
 		return h.handle(program, args...)
 	}
-	h.expect(t, h.forward(), "systemd 239", "keepalived", 0)
+	return h
+}
+
+func TestTakeoverUsesUsrLocalWithAnOldSystemd(t *testing.T) {
+	h := newHostWithOldSystemd(t)
+	h.put("/proc/self/mounts", hostFile{text: "/dev/sda1 / xfs rw 0 0\n/dev/sda2 /usr xfs rw 0 0\n/dev/sda3 /usr/loc xfs rw 0 0\n", mode: 0o444})
+	original := h.files()
+	if err := h.forward(); err != nil || h.running != "keepmesh" {
+		t.Fatalf("%s runs, and the error is %v", h.running, err)
+	}
+	switched := h.files()
+	if switched[bootLink].link != localUnitCopy || !h.exists(localCommandsFile) || h.exists(unitCopy) {
+		t.Errorf("the switch is not in %s: %v", localUnits, slices.Sorted(maps.Keys(switched)))
+	}
+	if err := h.upgrade(); err != nil {
+		t.Error(err)
+	}
+	h.expectFiles(t, switched)
+	if err := h.back(); err != nil {
+		t.Error(err)
+	}
+	h.expectFiles(t, original)
+}
+
+func TestTakeoverRefusesASystemdThatWouldIgnoreItsFiles(t *testing.T) {
+	h := newHostWithOldSystemd(t)
+	h.put("/proc/self/mounts", hostFile{text: "/dev/sda1 / xfs rw 0 0\n/dev/sda2 /usr/local xfs rw 0 0\n", mode: 0o444})
+	h.expect(t, h.forward(), "/usr/local is a separate mount", "keepalived", 0)
 	h.switchInUsrLocal()
 	original := h.files()
 	if err := h.upgrade(); err == nil {

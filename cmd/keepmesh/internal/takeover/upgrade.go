@@ -23,7 +23,7 @@ func (t takeover) upgrade() error {
 	if h.unit != "" && !isUndone && !t.isInPlace(h) {
 		return nil
 	}
-	if err := t.checkSystemd(); err != nil {
+	if err := t.checkLayout(); err != nil {
 		return err
 	}
 	files := t.filesForKeepmesh(h)
