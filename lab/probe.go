@@ -48,10 +48,10 @@ type Live struct {
 // echo uses the client's own neighbour cache, as a service's packets would.
 //
 //	sender (process in the client, SCHED_FIFO where allowed) ── probes ──> its interface
-//	sniffer  <── replies where they enter the switch: which host
-//	receiver <── echo replies where they reach the client
+//	receiver <── replies where they enter the switch: which host
+//	         <── echo replies where they reach the client
 //
-// The three share an in-memory table of probes with atomic cells. The sender is a separate process
+// The two share an in-memory table of probes with atomic cells. The sender is a separate process
 // with nothing else in its Go runtime. A real-time thread among ordinary ones would wait for locks
 // that they hold while waiting for a CPU, which would defeat its priority.
 type Prober struct {
@@ -62,8 +62,9 @@ type Prober struct {
 	table   *probeTable
 	memory  *os.File // backs table
 	sender  *Proc
-	sniffer *Sniffer
-	echoFD  int
+	frames  *frameReader
+	frameFD int // in the switch
+	echoFD  int // in the client
 	mac     net.HardwareAddr
 	id      uint16
 
@@ -93,9 +94,6 @@ func (l *Lab) Probe(ctx context.Context, opts ProbeOptions) (*Prober, error) {
 		return nil, fmt.Errorf("prober: %w", err)
 	}
 	if err := script.Attempt(func() { p.open(ctx) }); err != nil {
-		if p.sniffer != nil {
-			_, _ = p.sniffer.Stop()
-		}
 		p.release()
 		return nil, fmt.Errorf("prober: %w", err)
 	}
@@ -133,7 +131,7 @@ func newProber(l *Lab, opts ProbeOptions) (*Prober, error) {
 		return nil, err
 	}
 	p := &Prober{
-		opts: opts, lab: l, echoFD: -1, quit: make(chan struct{}),
+		opts: opts, lab: l, frameFD: -1, echoFD: -1, quit: make(chan struct{}),
 		mac: opts.Client.MAC(i), id: uint16(probeID.Add(1)), bit: map[string]uint64{},
 	}
 	p.stop = sync.OnceValues(p.finish)
@@ -151,7 +149,9 @@ func (p *Prober) open(ctx context.Context) {
 	script.Checkf(err, "opening the ICMP socket")
 	p.table, p.memory, err = newProbeTable()
 	script.Checkf(err, "creating the probe table")
-	p.sniffer = script.Must(p.lab.sniff(ctx, answersFrom(p.opts.VIP), p.answer))
+	p.frameFD, err = inNamespace(p.lab.sw, func() (int, error) { return openSniffer(answersFrom(p.opts.VIP)) })
+	script.Checkf(err, "opening the sniffer")
+	p.frames = newFrameReader(p.lab, p.answer)
 	p.startSender(ctx)
 }
 
@@ -160,14 +160,7 @@ func (p *Prober) openEcho() (int, error) {
 	if err != nil {
 		return -1, err
 	}
-	// The receiver checks this often whether it should stop.
-	timeout := unix.NsecToTimeval(int64(answerWithin))
-	err = errors.Join(
-		refuse(fd, ^1),
-		unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &timeout),
-		enlargeReceiveBuffer(fd),
-	)
-	if err != nil {
+	if err := errors.Join(refuse(fd, ^1), enlargeReceiveBuffer(fd)); err != nil {
 		unix.Close(fd)
 		return -1, err
 	}
@@ -191,14 +184,14 @@ func (p *Prober) finish() (Report, error) {
 	<-p.sender.Exited() // after the last reply is due, or with its host
 	close(p.quit)
 	p.wg.Wait()
-	lost, err := p.sniffer.Stop()
+	lost := droppedFrames(p.frameFD)
 	dropped, countErr := socketDrops(p.echoFD)
 	report := p.evaluate()
 	p.release()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	report.Lost, report.Marks = lost+dropped, slices.Clone(p.marks)
-	return report, errors.Join(err, countErr)
+	return report, errors.Join(p.frames.err, countErr)
 }
 
 // socketDrops returns how many packets the kernel has dropped because a socket's buffer was full.
@@ -214,8 +207,10 @@ func socketDrops(fd int) (uint32, error) {
 }
 
 func (p *Prober) release() {
-	if p.echoFD >= 0 {
-		unix.Close(p.echoFD)
+	for _, fd := range []int{p.frameFD, p.echoFD} {
+		if fd >= 0 {
+			unix.Close(fd)
+		}
 	}
 	if p.table != nil {
 		p.table.unmap()
@@ -223,7 +218,7 @@ func (p *Prober) release() {
 	}
 }
 
-// answer records which host a reply came from. It runs on the sniffer's goroutine.
+// answer records which host a reply came from.
 func (p *Prober) answer(f Frame) {
 	bit := p.bit[f.Host]
 	if bit == 0 {
@@ -247,23 +242,36 @@ func (p *Prober) answer(f Frame) {
 	}
 }
 
-// receive records which echo replies reached the client. On a busy machine it can lag seconds behind,
-// so after Stop it reads on until the socket is empty.
+// receiveInterval is how often the replies are read. Waking up for each one would cost more than the
+// daemons under test, and the kernel has noted their times.
+const receiveInterval = 20 * time.Millisecond
+
+// receive records the replies. On a busy machine it can lag seconds behind, so after Stop it reads on
+// until the sockets are empty.
 func (p *Prober) receive() {
+	tick := time.NewTicker(receiveInterval)
+	defer tick.Stop()
 	buf := make([]byte, 2048)
-	for {
-		flags := 0
+	for isStopped := false; !isStopped; {
 		select {
 		case <-p.quit:
-			flags = unix.MSG_DONTWAIT
-		default:
+			isStopped = true
+		case <-tick.C:
 		}
-		n, _, err := unix.Recvfrom(p.echoFD, buf, flags)
-		if flags != 0 && errors.Is(err, unix.EAGAIN) {
+		p.frames.drain(p.frameFD)
+		p.drainEchoes(buf)
+	}
+}
+
+// drainEchoes records which echo replies have reached the client.
+func (p *Prober) drainEchoes(buf []byte) {
+	for {
+		n, _, err := unix.Recvfrom(p.echoFD, buf, unix.MSG_DONTWAIT)
+		if errors.Is(err, unix.EAGAIN) {
 			return
 		}
 		if err != nil || n < 20 {
-			continue // EINTR, the timeout, or an unreachable host reported here
+			continue // EINTR, or an unreachable host reported here
 		}
 		if header := int(buf[0]&15) * 4; header < n {
 			if k, ok := p.echoNumber(buf[header:n]); ok {
@@ -286,7 +294,7 @@ func (p *Prober) live() {
 			return
 		case <-tick.C:
 		}
-		end := Now() - answerWithin
+		end := Now() - answerWithin - receiveInterval
 		var held, reached uint64
 		to := from
 		for ; to < p.table.sent.Load(); to++ {

@@ -70,7 +70,8 @@ func senderMain(spec string) int {
 		}
 	}
 	if err == nil {
-		debug.SetGCPercent(-1) // the loop allocates nothing
+		runtime.UnlockOSThread() // a locked thread is expensive to preempt
+		debug.SetGCPercent(-1)   // the loop allocates nothing
 		err = script.Attempt(c.run)
 	}
 	if err != nil {
@@ -140,9 +141,15 @@ func raisePriority() {
 // shortestSlice is the minimum that the kernel accepts.
 const shortestSlice = 100 * time.Microsecond
 
+// sleepUntil sleeps without telling the Go runtime. After each ordinary system call that blocks, the
+// runtime's monitor thread polls every 20 µs for a while, here at real-time priority.
 func sleepUntil(at time.Duration) {
 	ts := unix.NsecToTimespec(int64(at))
-	for unix.ClockNanosleep(unix.CLOCK_MONOTONIC, unix.TIMER_ABSTIME, &ts, nil) == unix.EINTR {
+	for {
+		_, _, errno := unix.RawSyscall6(unix.SYS_CLOCK_NANOSLEEP, unix.CLOCK_MONOTONIC, unix.TIMER_ABSTIME, uintptr(unsafe.Pointer(&ts)), 0, 0, 0)
+		if errno != unix.EINTR {
+			return
+		}
 	}
 }
 

@@ -9,7 +9,6 @@ import (
 	"sync"
 	"syscall"
 	"time"
-	"unsafe"
 
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
@@ -26,14 +25,12 @@ type Frame struct {
 // Sniffer sees frames where they enter a switch, so it knows the sender
 // without trusting any address in them, and sees what a fault drops later.
 type Sniffer struct {
-	lab     *Lab
-	file    *os.File
-	raw     syscall.RawConn
-	handler func(Frame)
-	stop    sync.Once
-	done    chan struct{}
-	drops   uint32 // valid when done is closed
-	err     error
+	file   *os.File
+	raw    syscall.RawConn
+	reader *frameReader
+	stop   sync.Once
+	done   chan struct{}
+	drops  uint32 // valid when done is closed
 }
 
 // Sniff calls the handler for each gratuitous ARP message and each VRRP advertisement (also IPsec
@@ -60,7 +57,7 @@ func (l *Lab) SniffARP(ctx context.Context, handler func(Frame)) (*Sniffer, erro
 }
 
 func (l *Lab) sniff(ctx context.Context, filter []bpf.RawInstruction, handler func(Frame)) (*Sniffer, error) {
-	s := &Sniffer{lab: l, handler: handler, done: make(chan struct{})}
+	s := &Sniffer{reader: newFrameReader(l, handler), done: make(chan struct{})}
 	fd, err := inNamespace(l.sw, func() (int, error) { return openSniffer(filter) })
 	if err != nil {
 		return nil, fmt.Errorf("opening the sniffer: %w", err)
@@ -83,7 +80,7 @@ func (s *Sniffer) Stop() (drops uint32, err error) {
 		_ = s.file.SetReadDeadline(time.Unix(1, 0))
 	})
 	<-s.done
-	return s.drops, s.err
+	return s.drops, s.reader.err
 }
 
 // sniffBuffer holds half a minute of a prober's replies, because the reader may be delayed on a
@@ -187,73 +184,13 @@ var sniffSYN = assemble(
 func (s *Sniffer) loop() {
 	defer close(s.done)
 	defer s.file.Close()
-	var (
-		buf  = make([]byte, maxFrame)
-		oob  = make([]byte, 256) // aligned, as any allocation of that size
-		from unix.RawSockaddrLinklayer
-	)
-	// read takes one frame and reports whether there may be another.
-	read := func(fd uintptr) bool {
-		n, oobn, errno := recvmsg(fd, buf, oob, &from)
-		switch errno {
-		case 0:
-			// A bridge's own copy of a frame has no known port.
-			if p, ok := (*s.lab.ports.Load())[int(from.Ifindex)]; ok {
-				s.handler(Frame{At: stamp(oob[:oobn]), Host: p.host, Iface: p.iface, Bytes: buf[:n]})
-			}
-			return true
-		case unix.EINTR, unix.ENETDOWN: // one port went down, but the others still work
-			return true
-		case unix.EAGAIN:
-		default:
-			s.err = fmt.Errorf("reading frames: %w", errno)
-		}
-		return false
-	}
-	drain := func(fd uintptr) bool {
-		for read(fd) {
-		}
-		return s.err != nil // false: wait for more
-	}
-	_ = s.raw.Read(drain) // returns on a read error or at the deadline
-	_ = s.raw.Control(func(fd uintptr) {
-		drain(fd)
-		if stats, err := unix.GetsockoptTpacketStats(int(fd), unix.SOL_PACKET, unix.PACKET_STATISTICS); err == nil {
-			s.drops = stats.Drops
-		}
+	// It returns on a read error or at the deadline.
+	_ = s.raw.Read(func(fd uintptr) (isDone bool) {
+		s.reader.drain(int(fd))
+		return s.reader.err != nil
 	})
-}
-
-// recvmsg is recvmsg(2) without the allocations of unix.Recvmsg, as thousands
-// of frames a second come in.
-func recvmsg(fd uintptr, buf, oob []byte, from *unix.RawSockaddrLinklayer) (n, oobn int, errno syscall.Errno) {
-	iov := unix.Iovec{Base: &buf[0]}
-	iov.SetLen(len(buf))
-	msg := unix.Msghdr{
-		Name: (*byte)(unsafe.Pointer(from)), Namelen: unix.SizeofSockaddrLinklayer,
-		Iov: &iov, Iovlen: 1, Control: &oob[0],
-	}
-	msg.SetControllen(len(oob))
-	r, _, errno := unix.Syscall(unix.SYS_RECVMSG, fd, uintptr(unsafe.Pointer(&msg)), 0)
-	if errno != 0 {
-		return 0, 0, errno
-	}
-	return int(r), int(msg.Controllen), 0
-}
-
-// stamp converts the kernel's wall-clock timestamp to the monotonic clock. The offset between the
-// clocks is measured for each frame, so that a step of the wall clock affects only the frames
-// around it.
-func stamp(oob []byte) time.Duration {
-	mono := Now()
-	if len(oob) < unix.CmsgSpace(int(unsafe.Sizeof(unix.Timespec{}))) {
-		return mono
-	}
-	header := (*unix.Cmsghdr)(unsafe.Pointer(&oob[0]))
-	if header.Level != unix.SOL_SOCKET || header.Type != unix.SCM_TIMESTAMPNS {
-		return mono
-	}
-	ts := (*unix.Timespec)(unsafe.Pointer(&oob[unix.CmsgLen(0)]))
-	at := time.Duration(ts.Nano())
-	return mono - (time.Duration(time.Now().UnixNano()) - at)
+	_ = s.raw.Control(func(fd uintptr) {
+		s.reader.drain(int(fd))
+		s.drops = droppedFrames(int(fd))
+	})
 }
