@@ -28,7 +28,8 @@ func Courses(s *status.Status, from time.Time, log []events.Event, incomplete []
 		c := timeline{
 			from: from, quorum: s.Instances[n].Fencing.Policy == config.PolicyQuorum, noMesh: len(s.Members) == 0, down: longestDown(&s.Instances[n]),
 			lost: map[string]time.Time{}, last: map[string]time.Time{}, backupSince: map[string]time.Time{},
-			lastHeld: s.Instances[n].LastHeld,
+			lastHeld:      s.Instances[n].LastHeld,
+			hasSilentPeer: slices.ContainsFunc(s.Instances[n].Peers, func(p status.Peer) bool { return !p.Live }),
 		}
 		for _, e := range log {
 			c.add(&e, s.Instances[n].Name)
@@ -54,6 +55,9 @@ type timeline struct {
 	down        time.Duration    // the longest Active_Down_Interval
 	isolated    string           // the node that was holding when it became isolated
 	lastHeld    []status.Stretch // replaces the events of unreachable nodes; see Instance.LastHeld
+
+	fenced        string // the last holder, if it released the address for lack of a lease
+	hasSilentPeer bool   // the events of a node with this instance may be missing
 }
 
 // lastHeld returns a stretch for each unreachable node whose last report says that it holds. The
@@ -124,6 +128,9 @@ func (c *timeline) stateChanged(e *events.Event) {
 		if c.open != nil && c.open.Node == e.Node {
 			c.close(e.At)
 		}
+		if e.Reason == reasoncode.LeaseExpired || e.Reason == reasoncode.LeaseLost {
+			c.fenced = e.Node
+		}
 	case c.open != nil && c.open.Node == e.Node:
 		// The node restarted without recording when it stopped.
 		c.close(later(c.last[e.Node], c.lost[e.Node]))
@@ -186,9 +193,12 @@ func (c *timeline) takeover(e *events.Event) {
 			c.done = append(c.done, status.Stretch{Node: previous, From: since, To: until, Why: reason})
 		}
 	}
-	if !unanswered {
+	// A node that was cut off does not know who held the address in the meantime.
+	isUnwitnessed := c.fenced == e.Node && c.hasSilentPeer
+	if !unanswered && !isUnwitnessed {
 		c.vacant(e.At)
 	}
+	c.fenced = ""
 	c.open = &status.Stretch{Node: e.Node, From: e.At, Why: e.Explanation()}
 }
 

@@ -179,3 +179,33 @@ func TestTimelineKeepsADeadHolder(t *testing.T) {
 		}
 	}
 }
+
+// A holder that was cut off and has the address again does not know who held it in between.
+func TestTimelineClaimsNoOutageBehindAPartition(t *testing.T) {
+	begin := now.Add(-time.Minute)
+	change := func(second int, from, to ipc.RouterState, reason reasoncode.Code) events.Event {
+		at := begin.Add(time.Duration(second) * time.Second)
+		return events.Event{At: at, Node: "lb1", Kind: reasoncode.KindState, Instance: "VI_1", From: from, To: to, Reason: reason}
+	}
+	for name, c := range map[string]struct {
+		released    reasoncode.Code
+		peerReplies bool
+		wantOutage  bool
+	}{
+		"its lease expired, and the peer is silent":  {released: reasoncode.LeaseExpired},
+		"its lease was lost, and the peer is silent": {released: reasoncode.LeaseLost},
+		"the peer has sent its events":               {released: reasoncode.LeaseExpired, peerReplies: true, wantOutage: true},
+		"it was not cut off":                         {released: reasoncode.TrackerFailed, wantOutage: true},
+	} {
+		history := []events.Event{
+			change(5, ipc.Backup, ipc.Master, reasoncode.HolderReleased),
+			change(20, ipc.Master, ipc.Backup, c.released),
+			change(40, ipc.Backup, ipc.Master, reasoncode.HolderReleased),
+		}
+		i := status.Instance{Name: "VI_1", Held: status.ByOne, Owner: "lb1", Peers: []status.Peer{{Node: "lb2", Live: c.peerReplies}}}
+		stretches := Courses(&status.Status{AsOf: now, Instances: []status.Instance{i}}, begin, history, nil)[0].Stretches
+		if hasOutage := slices.ContainsFunc(stretches, func(x status.Stretch) bool { return x.Node == "" }); hasOutage != c.wantOutage {
+			t.Errorf("%s: got %+v, want an outage: %v", name, stretches, c.wantOutage)
+		}
+	}
+}
