@@ -3,6 +3,8 @@ package e2e
 import (
 	"strings"
 	"testing"
+
+	"github.com/keepmesh/keepmesh/daemon/status"
 )
 
 // Docker Swarm and MetalLB listen on 7946 too.
@@ -32,5 +34,32 @@ func TestClusterFormsBesideAProgramOnItsPorts(t *testing.T) {
 	f.exits(n2, join, 1, "port 7948 is in use", "--port")
 	f.run(n2.Host, "test", "!", "-e", meshConf)
 	f.exits(n2, join+" --port 7960", 0)
+	f.cluster(n1, "have two voters, and hear n2 on the peer link", f.settled)
+}
+
+// The vrrp process keeps the peer link's port when the node leaves its cluster.
+func TestOwnPeerLinkIsNoObstacleToAnotherCluster(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t, fleetOptions{nodes: 2, advert: fast, plain: true})
+	n1, n2 := f.node(1), f.node(2)
+	leave := func(m *member) {
+		f.cluster(m, "have its peer link open", func(s *status.Status) bool { return s.Quorum.Have })
+		f.run(m.Host, "rm", "/etc/keepmesh/mesh.conf")
+		f.exits(m, "reload", 0)
+		f.cluster(m, "be in no cluster", func(s *status.Status) bool { return s.Cluster == "" })
+	}
+	for _, m := range f.nodes {
+		f.start(m)
+	}
+	f.holds(fleetVIP, "n1")
+	for _, m := range f.nodes {
+		f.exits(m, "cluster invite", 0)
+		leave(m)
+	}
+	text := f.exits(n1, "cluster invite --uses 1", 0)
+	if strings.Contains(text, "does not use the default ports") {
+		t.Fatalf("n1 has avoided its own port: %s", text)
+	}
+	f.exits(n2, strings.TrimPrefix(joining.FindString(text), "keepmesh "), 0)
 	f.cluster(n1, "have two voters, and hear n2 on the peer link", f.settled)
 }

@@ -20,6 +20,7 @@ type Snapshot struct {
 	Links     []LinkStatus     `json:"Links,omitempty"`
 	BFD       []BFDStatus      `json:"BFD,omitempty"`
 	WireError string           `json:"WireError,omitempty"`
+	WirePort  uint16           `json:"WirePort,omitempty"` // of the open peer link, which outlasts the mesh
 	// what the gate would fail to silence during a stall
 	GateError   string       `json:"GateError,omitempty"`
 	Refused     []Refusal    `json:"Refused,omitempty"`  // rejected packets that belong to no instance

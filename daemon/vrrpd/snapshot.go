@@ -41,7 +41,7 @@ func (p *process) snapshot(seq uint64) {
 		end := p.nextPart(views)
 		s := &ipc.Snapshot{
 			Seq: seq, Part: part, More: end < len(views), At: wall, Boot: p.boot,
-			WireError: p.wireError, GateError: p.gates.fault(p.instances), GateRefused: p.gates.refused, LateTimers: p.lateTimers,
+			WirePort: p.wirePort(), WireError: p.wireError, GateError: p.gates.fault(p.instances), GateRefused: p.gates.refused, LateTimers: p.lateTimers,
 		}
 		s.Instances = slices.Grow(s.Instances, end)
 		for n := range end {
@@ -259,4 +259,12 @@ func (p *process) groupStatus(now vrrp.Instant, wall time.Time) []ipc.GroupStatu
 		out = append(out, s)
 	}
 	return out
+}
+
+// wirePort returns the port on which the peer link is open, or 0.
+func (p *process) wirePort() uint16 {
+	if p.wire == nil || len(p.wire.Binds) == 0 || p.wireError != "" {
+		return 0
+	}
+	return p.wire.Binds[0].Port()
 }

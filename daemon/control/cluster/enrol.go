@@ -33,6 +33,7 @@ type enrolment struct {
 	path          string          // of mesh.conf
 	virtual       map[string]bool // the floating addresses, which cannot be bound to
 	advertSources []string        // addresses that adverts are sent from
+	peerLinkPort  uint16          // that the daemon has open; 0 if none
 	witness       *Witness        // nil for the host's main daemon
 }
 
@@ -58,7 +59,7 @@ func (n *enrolment) found(q client.Invite) error {
 	if err != nil {
 		return err
 	}
-	port, err := choosePort(addr, q.Port, link.DefaultPort, nil)
+	port, err := portTest{bind: addr, ownPeerLink: n.peerLinkPort}.choose(q.Port, link.DefaultPort)
 	if err != nil {
 		return err
 	}
@@ -130,7 +131,7 @@ func (n *enrolment) portFor(t *token, q client.Join) (uint16, error) {
 		}
 	}
 	port := cmp.Or(q.Port, t.port())
-	return port, checkPorts(bind, port, nil)
+	return port, portTest{bind: bind, ownPeerLink: n.peerLinkPort}.check(port)
 }
 
 // checkWritable tests whether there is room for mesh.conf and for the state of a new member.

@@ -61,8 +61,8 @@ func (mgr *Manager) newEnrolment() (*enrolment, error) {
 	case err == nil:
 		return nil, fmt.Errorf("%s exists but is not loaded; run `keepmesh reload` or move the file away", mgr.path)
 	}
-	n := &enrolment{path: mgr.path, virtual: map[string]bool{}}
 	snap := mgr.proc.LastSnapshot()
+	n := &enrolment{path: mgr.path, virtual: map[string]bool{}, peerLinkPort: snap.WirePort}
 	for i := range xslices.Refs(snap.Instances) {
 		for vip := range i.Addresses {
 			ip, _, _ := strings.Cut(vip, "/")

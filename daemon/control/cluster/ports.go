@@ -21,14 +21,20 @@ const lastChosenPort = 7978
 
 var defaultHTTPListen = netip.MustParseAddrPort(config.DefaultHTTPListen)
 
-// choosePort returns wanted or, if that is 0, the first usable cluster port from first on. An invalid
-// bind address stands for all addresses.
-func choosePort(bind netip.Addr, wanted, first uint16, reserved map[uint16]bool) (uint16, error) {
+// portTest finds out which ports a new member can use.
+type portTest struct {
+	bind        netip.Addr      // an invalid one stands for all addresses
+	reserved    map[uint16]bool // by other daemons, which may be stopped
+	ownPeerLink uint16          // still open in this daemon after it has left a cluster; 0 if none is
+}
+
+// choose returns wanted or, if that is 0, the first usable cluster port from first on.
+func (t portTest) choose(wanted, first uint16) (uint16, error) {
 	if wanted != 0 {
-		return wanted, checkPorts(bind, wanted, reserved)
+		return wanted, t.check(wanted)
 	}
 	for port := first; port <= lastChosenPort; port += 2 {
-		if err := checkPorts(bind, port, reserved); !errors.Is(err, errPortInUse) {
+		if err := t.check(port); !errors.Is(err, errPortInUse) {
 			return port, err
 		}
 	}
@@ -37,18 +43,22 @@ func choosePort(bind netip.Addr, wanted, first uint16, reserved map[uint16]bool)
 
 var errPortInUse = errors.New("is in use on this host")
 
-// checkPorts tests a cluster port and the next one, which the peer link uses.
-func checkPorts(bind netip.Addr, port uint16, reserved map[uint16]bool) error {
+// check tests a cluster port and the next one, which the peer link uses.
+func (t portTest) check(port uint16) error {
 	if port == math.MaxUint16 {
 		return fmt.Errorf("port %d has no next one for the peer link; choose another with --port", port)
 	}
-	for _, p := range []uint16{port, port + 1} {
-		err := tryPort(netip.AddrPortFrom(bind, p))
+	ports := []uint16{port}
+	if port+1 != t.ownPeerLink {
+		ports = append(ports, port+1)
+	}
+	for _, p := range ports {
+		err := tryPort(netip.AddrPortFrom(t.bind, p))
 		switch {
-		case reserved[p] || errors.Is(err, syscall.EADDRINUSE):
+		case t.reserved[p] || errors.Is(err, syscall.EADDRINUSE):
 			return fmt.Errorf("port %d %w; choose two other consecutive ports, and give the first with --port", p, errPortInUse)
 		case errors.Is(err, syscall.EADDRNOTAVAIL):
-			return fmt.Errorf("%s is not an address of this host; give one with --bind", bind)
+			return fmt.Errorf("%s is not an address of this host; give one with --bind", t.bind)
 		case err != nil:
 			return fmt.Errorf("cannot use port %d (%w); choose another with --port", p, err)
 		}

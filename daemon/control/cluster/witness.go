@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"net/netip"
 	"os"
 	"path/filepath"
 
@@ -50,7 +49,7 @@ func (w *Witness) Join(ctx context.Context, q client.Join) error {
 	if _, err := os.Stat(w.MeshFile()); err == nil {
 		return fmt.Errorf("%s exists already; start that witness with `systemctl enable --now %s`, or choose another name", w.MeshFile(), w.Unit())
 	}
-	port, err := choosePort(netip.Addr{}, w.Port, firstWitnessPort, configuredPorts())
+	port, err := portTest{reserved: configuredPorts()}.choose(w.Port, firstWitnessPort)
 	if err != nil {
 		return err
 	}
