@@ -57,7 +57,7 @@ func removeCommand() *cobra.Command {
 
 // confirmRemoval warns, or asks, before a removal that ends a service or takes its spare.
 func confirmRemoval(cmd *cobra.Command, node string, isAccepted bool) (warning string, err error) {
-	s, err := daemon(cmd).Status(cmd.Context())
+	s, err := daemon(cmd).StatusForDecision(cmd.Context())
 	if err != nil {
 		return "", err
 	}
@@ -119,7 +119,7 @@ func resetCommand() *cobra.Command {
 
 // confirmReset asks before a reset ends the leases under which this node holds addresses.
 func confirmReset(cmd *cobra.Command, c *client.Client) error {
-	s, err := c.Status(cmd.Context())
+	s, err := c.StatusForDecision(cmd.Context())
 	if err != nil {
 		return err
 	}

@@ -135,9 +135,7 @@ func maintenanceCommand() *cobra.Command {
 
 // confirmMaintenance asks before the maintenance of a node on which a service depends.
 func confirmMaintenance(cmd *cobra.Command, node string) error {
-	ctx, cancel := context.WithTimeout(cmd.Context(), requestTimeout)
-	defer cancel()
-	s, err := daemon(cmd).Status(ctx)
+	s, err := daemon(cmd).StatusForDecision(cmd.Context())
 	if err != nil {
 		return err
 	}

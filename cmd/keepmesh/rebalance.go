@@ -50,7 +50,7 @@ func startRebalance(ctx context.Context, c *client.Client, dryRun bool) (client.
 	if !dryRun {
 		return c.Rebalance(ctx)
 	}
-	s, err := c.Status(ctx)
+	s, err := c.StatusForDecision(ctx)
 	if err == nil && len(s.Pools) == 0 {
 		err = errors.New("there is no pool; it needs a cluster, and the keyword spread in a vrrp_instance")
 	}
@@ -87,9 +87,7 @@ func awaitEven(ctx context.Context, c *client.Client, left int) error {
 		if !clock.Wait(ctx, 500*time.Millisecond) {
 			return ctx.Err()
 		}
-		call, cancel := context.WithTimeout(ctx, requestTimeout)
-		s, err := c.Status(call)
-		cancel()
+		s, err := c.StatusForDecision(ctx)
 		now := pendingMoves(s.Pools)
 		switch {
 		case err != nil:

@@ -203,12 +203,12 @@ func lasting(ms int64) string {
 // running asks the daemon for the cluster's nodes, their configurations and their state. A daemon
 // without a mesh only names its file.
 func running(ctx context.Context, q *whatif.Question, c *client.Client, witnesses []string) (file string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	s, err := c.Status(ctx)
+	s, err := c.StatusForDecision(ctx)
 	if err != nil {
 		return "", err
 	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
 	if s.Cluster == "" {
 		return s.Config.File, nil
 	}

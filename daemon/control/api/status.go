@@ -11,13 +11,20 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/control/diagnose"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/mesh/link"
 )
 
-// serveStatus replies with a fresh status of the cluster.
+// serveStatus replies with a fresh status of the cluster. It waits for slow nodes if the client
+// prefers to wait; see client.Client.StatusForDecision.
 func (s *Server) serveStatus(w http.ResponseWriter, r *http.Request) {
-	now := s.node.Status(r.Context())
+	var now status.Status
+	if strings.HasPrefix(r.Header.Get("Prefer"), "wait=") {
+		now = host.StatusForDecision(r.Context(), s.node)
+	} else {
+		now = s.node.Status(r.Context())
+	}
 	if !notModified(w, r, stateTag(&now)) {
 		host.ReplyCompact(w, http.StatusOK, now)
 	}

@@ -60,7 +60,7 @@ func (m *Member) remove(ctx context.Context, name string, force bool, before fun
 		return out, m.removeLostPeer(ctx, n.Name, force)
 	}
 	out.Before, out.After = m.failureTolerance(ctx, n.UUID)
-	cluster := m.proc.Status(ctx)
+	cluster := host.StatusForDecision(ctx, m.proc)
 	leasesBefore, leasesAfter, leased := cluster.Tolerance(n.Name)
 	if leased {
 		out.Before, out.After = min(out.Before, leasesBefore), min(out.After, leasesAfter)

@@ -18,9 +18,14 @@ func WithLongTimeouts(ctx context.Context) context.Context {
 	return context.WithValue(ctx, longTimeoutsKey{}, true)
 }
 
+// StatusSource is the part of Host that collects the status of the cluster.
+type StatusSource interface {
+	Status(ctx context.Context) status.Status
+}
+
 // StatusForDecision returns the status on which to plan or refuse an operation. If a node that may
 // be alive has missed the usual timeouts, all nodes are queried again with long ones.
-func StatusForDecision(ctx context.Context, h Host) status.Status {
+func StatusForDecision(ctx context.Context, h StatusSource) status.Status {
 	s := h.Status(ctx)
 	if !hasSlowNode(&s) {
 		return s
