@@ -271,10 +271,7 @@ func TestReportedHolderMatchesARP(t *testing.T) {
 		faults = truthFaults[:2] // only make soak runs them all
 	}
 	for _, x := range faults {
-		t.Run(x.name, func(t *testing.T) {
-			t.Parallel()
-			x.held(t)
-		})
+		t.Run(x.name, x.held) // one at a time, because each needs the CPU time of several labs
 	}
 }
 
@@ -284,7 +281,7 @@ func (x *holderFault) held(t *testing.T) {
 	var probers []*lab.Prober
 	for k := range kinds {
 		f.holds(kindVIP(k), "n1")
-		p, err := f.Probe(t.Context(), lab.ProbeOptions{Client: f.hostNamed("client"), VIP: netip.MustParseAddr(kindVIP(k)), Interval: 5 * time.Millisecond})
+		p, err := f.Probe(t.Context(), lab.ProbeOptions{Client: f.hostNamed("client"), VIP: netip.MustParseAddr(kindVIP(k)), Interval: 10 * time.Millisecond})
 		if err != nil {
 			t.Fatal(err)
 		}
