@@ -75,7 +75,7 @@ func TestPipelineReportsEveryOutcome(t *testing.T) {
 		},
 		"a failure stops nothing": {
 			[]string{verbose("lvs", outcome("FAIL", "TestB", "got 1")), verbose("daemon/e2e", outcome("FAIL", "TestC", "got 2"))},
-			false, `(?s)got 1.*got 2.*Failed:\n  lvs TestB\n  daemon/e2e TestC\n0 passed, 2 failed`,
+			false, `(?s)got 1.*got 2.*Failed:\n  lvs TestB\n +x_test.go:1: got 1\n  daemon/e2e TestC\n +x_test.go:1: got 2\n0 passed, 2 failed`,
 		},
 		"the first tier repeats nothing": {
 			[]string{passing, verbose("daemon/e2e", outcome("FAIL", "TestC", "late", "stall 300 ms")), passing},

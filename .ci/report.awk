@@ -8,6 +8,7 @@
 #   fail    PACKAGE TEST STALL   STALL is set if the test may be repeated
 #   broken  PACKAGE              it did not build, or did not run to its end
 #   repeat  PACKAGE TEST TEXT    the test has repeated a measurement by itself
+#   message PACKAGE TEST TEXT    one of the last messages of a failed test or of its subtests
 
 function say(line) {
 	print line
@@ -30,6 +31,18 @@ function last_message(test,    text) {
 	sub(/^ *[^ ]+\.go:[0-9]+: /, "", text)
 	gsub(/\t/, " ", text)
 	return text
+}
+
+# Records the first lines of a failed test's last messages, without those that only introduce a log.
+function record_messages(test,    lines, count, n, kept, total) {
+	count = split(output[test], lines, "\n")
+	for (n = 1; n <= count; n++) {
+		if (lines[n] !~ /^ *[^ ]+\.go:[0-9]+: / || lines[n] ~ /, which ends with$/) continue
+		sub(/^ */, "", lines[n])
+		gsub(/\t/, " ", lines[n])
+		kept[++total] = substr(lines[n], 1, 400)
+	}
+	for (n = (total > 4) ? total - 3 : 1; n <= total; n++) record("message", top_level(test), kept[n])
 }
 
 # Returns the stall that a test or one of its parents has measured.
@@ -57,6 +70,7 @@ function end_test(outcome, test, line,    parent) {
 		parent = test
 		while (sub(/\/[^\/]*$/, "", parent)) has_failed_child[parent] = 1
 		if (test == top_level(test)) record("fail", test)
+		record_messages(test)
 		printf "%s\n%s", line, output[test]
 		fflush()
 	} else if (test == top_level(test)) {

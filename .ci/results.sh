@@ -148,13 +148,15 @@ summary() {
 			skips[$4] = skips[$4] "\n      " $2 " " $3
 		}
 		$1 == "repeat" { repeats = repeats "\n  " $2 " " $3 ": " $4 }
-		$1 == "fail" || $1 == "broken" { failed++; failures = failures "\n  " $2 " " $3 }
+		$1 == "message" { messages[$2 " " $3] = messages[$2 " " $3] "\n      " $4 }
+		$1 == "fail" || $1 == "broken" { failures[++failed] = $2 " " $3 }
 		END {
 			if (second) print second " tests are left to `make test-full`."
 			if (count) print "Not run:"
 			for (n = 1; n <= count; n++) print "  " reasons[n] skips[reasons[n]]
 			if (repeats) print "Repeated:" repeats
-			if (failures) print "Failed:" failures
+			if (failed) print "Failed:"
+			for (n = 1; n <= failed; n++) print "  " failures[n] messages[failures[n]]
 			printf "%d passed, %d failed, %d skipped\n", passed, failed, skipped
 			exit failed > 0
 		}' "$results" | tee -a "${GITHUB_STEP_SUMMARY:-/dev/null}"
