@@ -14,9 +14,9 @@ import (
 	"github.com/keepmesh/keepmesh/lab/slow"
 )
 
-// labsPerCPU is how many labs run in parallel for each CPU. A lab uses about a fifth of a CPU, and
-// the rest is left for its bursts.
-const labsPerCPU = 3
+// labsPerTwoCPUs is how many labs run in parallel for each two CPUs. A lab uses about a fifth of a CPU,
+// and the other half of the time is left for bursts.
+const labsPerTwoCPUs = 5
 
 // binary is the path of the program under test.
 var binary string
@@ -45,7 +45,7 @@ func (s suite) Run() int {
 	chosen := false
 	flag.Visit(func(f *flag.Flag) { chosen = chosen || f.Name == "test.parallel" })
 	if !chosen {
-		if err := flag.Set("test.parallel", strconv.Itoa(labsPerCPU*runtime.NumCPU())); err != nil {
+		if err := flag.Set("test.parallel", strconv.Itoa(labsPerTwoCPUs*runtime.NumCPU()/2)); err != nil {
 			panic(err) // the flag is the testing package's own
 		}
 	}
