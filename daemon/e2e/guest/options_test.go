@@ -108,6 +108,12 @@ func TestSamplesOfKeepalivedGiveTheSameTables(t *testing.T) {
 	for _, dev := range []string{"eth0", "eth1"} {
 		f.run(h, "sh", "-c", "echo 100 > /proc/sys/net/ipv4/neigh/"+dev+"/mcast_solicit")
 	}
+	// One real server is the director itself, which must not refuse the connection either.
+	silent, err := h.Listen("tcp", "192.168.200.1:1358")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer silent.Close()
 	patient := regexp.MustCompile(`connect_timeout +\d+`)
 	loaded := 0
 	for _, file := range files {
