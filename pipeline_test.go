@@ -81,6 +81,15 @@ func TestPipelineReportsEveryOutcome(t *testing.T) {
 			[]string{passing, verbose("daemon/e2e", outcome("FAIL", "TestC", "late", "stall 300 ms")), passing},
 			false, `Failed:\n  daemon/e2e TestC\n`,
 		},
+		"a timeout names the test and where it waits": {
+			[]string{"=== RUN   TestB\npanic: test timed out\n\trunning tests:\n\t\tTestB (9m)\n" + strings.Repeat("runtime\n", 100) +
+				"\t/lvs/b_test.go:7 +0x1\nFAIL\t" + module + "lvs\t1s\n", passing},
+			false, `(?s)Failed:\n  lvs \n.* TestB \(9m\)\n.* /lvs/b_test.go:7\n`,
+		},
+		"a guest that hangs shows its last lines": {
+			[]string{"=== RUN   TestB\nvmexec: the guest did not exit\nFAIL\t" + module + "lvs\t1s\n", passing},
+			false, `Failed:\n  lvs \n +=== RUN   TestB\n +vmexec: the guest did not exit\n`,
+		},
 		"a panic":          {[]string{"=== RUN   TestB\npanic: oops\nFAIL\t" + module + "lvs\t1s\n", passing}, false, `(?s)panic: oops.*Failed:\n  lvs`},
 		"a build error":    {[]string{"# lvs\nlvs/a.go:1:2: undefined: x\nFAIL\t" + module + "lvs [build failed]\n", passing}, false, `undefined: x`},
 		"no test selected": {[]string{passing, verbose("daemon/e2e")}, false, `selected no test`},

@@ -8,7 +8,8 @@
 #   fail    PACKAGE TEST STALL   STALL is set if the test may be repeated
 #   broken  PACKAGE              it did not build, or did not run to its end
 #   repeat  PACKAGE TEST TEXT    the test has repeated a measurement by itself
-#   message PACKAGE TEST TEXT    one of the last messages of a failed test or of its subtests
+#   message PACKAGE TEST TEXT    one of the last messages of a failed test or of its subtests, or,
+#                                without TEST, a line that shows where a broken package stopped
 
 function say(line) {
 	print line
@@ -43,6 +44,28 @@ function record_messages(test,    lines, count, n, kept, total) {
 		kept[++total] = substr(lines[n], 1, 400)
 	}
 	for (n = (total > 4) ? total - 3 : 1; n <= total; n++) record("message", top_level(test), kept[n])
+}
+
+function record_clue(line) {
+	gsub(/\t/, " ", line)
+	sub(/^ */, "", line)
+	if (line != "" && !(line in clues)) record("message", "", substr(line, 1, 400))
+	clues[line] = 1
+}
+
+# Records the last lines of a package that did not run to its end.
+function record_last_lines(    n) {
+	for (n = lines_read - kept_lines + 1; n <= lines_read; n++) record_clue(last_lines[n % kept_lines])
+}
+
+# Records the first lines of a crash, which name the running tests, and the first places in tests.
+function record_crash(line) {
+	if (crashed <= 6) {
+		record_clue(line)
+	} else if (line ~ /_test\.go:[0-9]+/ && places++ < 12) {
+		sub(/ \+0x.*/, "", line)
+		record_clue(line)
+	}
 }
 
 # Returns the stall that a test or one of its parents has measured.
@@ -81,6 +104,7 @@ function end_test(outcome, test, line,    parent) {
 }
 
 function end_package(package, is_ok,    n, failures) {
+	if (!is_ok && !crashed && !finished) record_last_lines()
 	for (n = 1; n <= records; n++) {
 		if (kinds[n] == "fail") {
 			failures++
@@ -92,7 +116,7 @@ function end_package(package, is_ok,    n, failures) {
 		printf "%s%s", output[current], outside
 		print "broken\t" package >>results
 	}
-	records = crashed = finished = 0
+	records = crashed = finished = places = 0
 	current = outside = ""
 	split("", output)
 	split("", message)
@@ -100,7 +124,11 @@ function end_package(package, is_ok,    n, failures) {
 	split("", has_failed_child)
 	split("", stall)
 	split("", violated)
+	split("", clues)
+	split("", last_lines)
 }
+
+BEGIN { kept_lines = 8 }
 
 { sub(/\r$/, "") } # a guest's console
 
@@ -109,11 +137,16 @@ function end_package(package, is_ok,    n, failures) {
 	if ($1 != "?") say($0)
 	next
 }
-/^(panic|fatal error): / { crashed = 1 }
+!crashed && /^(panic|fatal error): / {
+	record_last_lines()
+	crashed = 1
+}
 crashed {
+	record_crash($0)
 	if (crashed++ <= 60) say($0)
 	next
 }
+{ last_lines[++lines_read % kept_lines] = $0 }
 /^=== (RUN|CONT|NAME) / { current = $3; next }
 /^=== PAUSE / { next }
 /^=== ATTR / {
