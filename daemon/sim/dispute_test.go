@@ -143,6 +143,26 @@ func TestSuccessorStaysWhenTheHolderReturns(t *testing.T) {
 	}
 }
 
+// A holder reads its sockets before it serves the overdue timers. Here the successor's notice is already
+// waiting, as the reply to a datagram that was delayed.
+func TestHolderConcedesToANoticeThatArrivedDuringItsStall(t *testing.T) {
+	for seed := range uint64(4) {
+		c := startedWith(t, nodes(t, 2, "pair", withLines(one, "nopreempt")), Options{Seed: seed}, "lb1")
+		view := watchClients(c)
+		holder := c.nodes[0]
+		holder.lag = 600 * time.Millisecond
+		pass(t, c, 100*time.Millisecond)
+		holder.lag = 0
+		suffer(t, c, "lb1 cut off for 450ms")
+		suffer(t, c, "lb1 freezes for 610ms")
+		pass(t, c, 5*time.Second)
+		wantHolder(t, c, "lb2")
+		if !slices.Equal(view.announcers, []string{"lb2"}) {
+			t.Errorf("seed %d: %v have announced the address, want only lb2", seed, view.announcers)
+		}
+	}
+}
+
 // Each site has a router with the gateway's address, so neither node misses it.
 func TestHolderStaysWhenBothSidesHaveAGateway(t *testing.T) {
 	for _, policy := range []string{"pair", "availability"} {

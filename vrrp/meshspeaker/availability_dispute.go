@@ -298,6 +298,7 @@ func (av *Availability) handleNotice(now vrrp.Instant, in *instance, p *peer, ms
 
 // judgeNotice carries out a master's verdict, and returns false if that is the veto's usual answer.
 func (av *Availability) judgeNotice(now vrrp.Instant, in *instance, p *peer, notice dispute.Notice) bool {
+	av.noteStall(now) // the loop reads its sockets before it serves overdue timers
 	v, _ := av.router.Instance(in.ID)
 	term := dispute.Term{
 		Since: v.Since, Interval: in.Config.AdvertInterval, Stall: av.stall, LANFailedAt: in.lanFailedAt,
