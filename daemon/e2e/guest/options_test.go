@@ -126,7 +126,7 @@ func TestSamplesOfKeepalivedGiveTheSameTables(t *testing.T) {
 		}
 		loaded++
 		conf = patient.ReplaceAll(conf, []byte("connect_timeout 100"))
-		t.Run(strings.TrimPrefix(filepath.Base(file), "keepalived.conf."), func(t *testing.T) {
+		passed := t.Run(strings.TrimPrefix(filepath.Base(file), "keepalived.conf."), func(t *testing.T) {
 			f.during(t).asKeepalived(func(f *farm, p program, tape *tape) {
 				proc := f.start(p, h, string(conf))
 				f.settles(h, tape, 1)
@@ -138,6 +138,9 @@ func TestSamplesOfKeepalivedGiveTheSameTables(t *testing.T) {
 				f.table(h, tape, "")
 			})
 		})
+		if !passed {
+			return // what it has left in the table would make each later sample time out
+		}
 	}
 	if loaded < 10 {
 		t.Errorf("only %d samples have a virtual server: is %s complete?", loaded, samples)
