@@ -103,18 +103,9 @@ func TestSamplesOfKeepalivedGiveTheSameTables(t *testing.T) {
 	if err := h.WriteFile("/usr/local/bin/script.sh", 0o755, []byte("#!/bin/sh\nexit 0\n")); err != nil {
 		t.Fatal(err)
 	}
-	// Most real servers of the samples do not exist. The checks must not detect that before the
-	// table has been read, which takes seconds here.
-	for _, dev := range []string{"eth0", "eth1"} {
-		f.run(h, "sh", "-c", "echo 100 > /proc/sys/net/ipv4/neigh/"+dev+"/mcast_solicit")
-	}
-	// One real server is the director itself, which must not refuse the connection either.
-	silent, err := h.Listen("tcp", "192.168.200.1:1358")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer silent.Close()
-	patient := regexp.MustCompile(`connect_timeout +\d+`)
+	// The samples' real servers do not exist, and would leave the table before it has been read.
+	// The first check is spread over delay_loop, so a loop of 46 days postpones it.
+	delayLoop := regexp.MustCompile(`delay_loop +\d+`)
 	loaded := 0
 	for _, file := range files {
 		conf, err := os.ReadFile(file)
@@ -125,7 +116,7 @@ func TestSamplesOfKeepalivedGiveTheSameTables(t *testing.T) {
 			continue
 		}
 		loaded++
-		conf = patient.ReplaceAll(conf, []byte("connect_timeout 100"))
+		conf = delayLoop.ReplaceAll(conf, []byte("delay_loop 4000000"))
 		passed := t.Run(strings.TrimPrefix(filepath.Base(file), "keepalived.conf."), func(t *testing.T) {
 			f.during(t).asKeepalived(func(f *farm, p program, tape *tape) {
 				proc := f.start(p, h, string(conf))
