@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+
 	"github.com/keepmesh/keepmesh/lab"
 )
 
@@ -76,6 +78,9 @@ var (
 	// noise matches a bridge's timers and count of learned addresses, and the addrgenmode of an
 	// IPVLAN, which has no link-local address anyway.
 	noise = regexp.MustCompile(`\w+_timer +[\d.]+|fdb_n_learned \d+|(ipvlan .*)addrgenmode \w+`)
+	// fallbackTunnel matches a device such as tunl0 or gre0, which appears in every namespace when
+	// another test loads its module.
+	fallbackTunnel = regexp.MustCompile(`(?m)^\w+@NONE\b.*\n`)
 )
 
 // links returns the kernel's view of a host's interfaces, addresses and routes.
@@ -84,9 +89,36 @@ func (f *farm) links(h *lab.Host) string {
 	var out strings.Builder
 	for _, command := range []string{"ip -d -o link", "ip -br addr", "ip route show table all", "ip rule", "ip -6 rule"} {
 		text := index.ReplaceAllString(f.run(h, strings.Fields(command)...), "")
+		text = fallbackTunnel.ReplaceAllString(text, "")
 		fmt.Fprintf(&out, "# %s\n%s", command, noise.ReplaceAllString(text, "$1"))
 	}
 	return out.String()
+}
+
+// settledLinks returns links once the kernel has finished bringing up the host's interfaces. It sets
+// a bridge's operational state up to a second late (linkwatch), and shows UNKNOWN or DOWN until then.
+func (f *farm) settledLinks(h *lab.Host) string {
+	f.t.Helper()
+	var pending string
+	f.eventually("the interfaces of "+h.Name()+" to be up", func() bool {
+		pending = ""
+		for line := range strings.Lines(f.run(h, "ip", "-br", "link", "show", "up")) {
+			if fields := strings.Fields(line); fields[0] != "lo" && fields[1] != "UP" {
+				pending += line
+			}
+		}
+		pending += f.run(h, "ip", "-6", "-o", "addr", "show", "tentative")
+		return pending == ""
+	}, func() string { return pending })
+	return f.links(h)
+}
+
+// restored checks that a program has left the host's interfaces, addresses and routes as it found them.
+func (f *farm) restored(p program, h *lab.Host, before string) {
+	f.t.Helper()
+	if diff := cmp.Diff(before, f.links(h)); diff != "" {
+		f.t.Errorf("%s has left changes on %s (-before +after):\n%s", p.name, h.Name(), diff)
+	}
 }
 
 // TestVRRPOnVLANsVRFsAndVirtualInterfaces runs one daemon with the other as its backup on VLANs, in VRFs and on
@@ -111,11 +143,7 @@ func TestVRRPOnVLANsVRFsAndVirtualInterfaces(t *testing.T) {
 				if p.name == other.name {
 					other = keepmesh
 				}
-				before := ""
-				f.eventually("a carrier on every interface", func() bool {
-					before = f.links(hosts[0])
-					return !strings.Contains(before, "NO-CARRIER")
-				}, func() string { return before })
+				before := f.settledLinks(hosts[0])
 				first := f.start(p, hosts[0], at.conf(p, 1))
 				f.holder(address, hosts[0], hosts[1])
 				second := f.start(other, hosts[1], at.conf(other, 2))
@@ -125,9 +153,7 @@ func TestVRRPOnVLANsVRFsAndVirtualInterfaces(t *testing.T) {
 				f.stop(first)
 				f.holder(address, hosts[1], hosts[0])
 				f.stop(second)
-				if after := f.links(hosts[0]); after != before {
-					f.t.Errorf("%s leaves\n%s\nof\n%s", p.name, after, before)
-				}
+				f.restored(p, hosts[0], before)
 			})
 		})
 	}
@@ -180,7 +206,7 @@ func TestRoutesThatNeedModules(t *testing.T) {
 }
 `
 	f.asKeepalived(func(f *farm, p program, tape *tape) {
-		before := f.links(h)
+		before := f.settledLinks(h)
 		proc := f.start(p, h, conf)
 		f.holder("10.7.0.10", h)
 		var routes string
@@ -190,8 +216,6 @@ func TestRoutesThatNeedModules(t *testing.T) {
 		}, func() string { return routes })
 		*tape = append(*tape, routes)
 		f.stop(proc)
-		if after := f.links(h); after != before {
-			f.t.Errorf("%s leaves\n%s\nof\n%s", p.name, after, before)
-		}
+		f.restored(p, h, before)
 	})
 }
