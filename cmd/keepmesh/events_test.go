@@ -3,28 +3,19 @@ package main
 import (
 	"bytes"
 	"encoding/json"
-	"net"
 	"net/http"
-	"net/http/httptest"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/events"
 	"github.com/keepmesh/keepmesh/daemon/status"
 )
 
 // Filtering by an address shows the events of its instance, or a message if there are none.
 func TestEventsOfOneAddress(t *testing.T) {
-	dir := t.TempDir()
-	l, err := net.Listen("unix", filepath.Join(dir, client.SocketName))
-	if err != nil {
-		t.Fatal(err)
-	}
 	at := time.Now()
-	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	dir := fakeDaemon(t, func(w http.ResponseWriter, r *http.Request) {
 		out := json.NewEncoder(w)
 		if r.URL.Path == "/v1/status" {
 			_ = out.Encode(status.Status{Members: []status.Member{{Name: "lb1"}, {Name: "lb2"}}, Instances: []status.Instance{
@@ -41,11 +32,7 @@ func TestEventsOfOneAddress(t *testing.T) {
 		} {
 			_ = out.Encode(e)
 		}
-	}))
-	s.Listener.Close()
-	s.Listener = l
-	s.Start()
-	defer s.Close()
+	})
 	for _, c := range []struct{ what, want, without string }{
 		{"", "VI_web|VI_db|in maintenance|lb3 is suspect", "no events for"},
 		{"10.0.0.100", "VI_web: BACKUP -> MASTER", "VI_db|in maintenance|suspect|no events for"},

@@ -3,35 +3,22 @@ package main
 import (
 	"bytes"
 	"encoding/json"
-	"net"
 	"net/http"
-	"net/http/httptest"
-	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/status"
 )
 
 // An instance's address is usually also the address of virtual servers.
 func TestExplainAsJSONGivesTheVirtualServersOfAnAddress(t *testing.T) {
-	dir := t.TempDir()
-	l, err := net.Listen("unix", filepath.Join(dir, client.SocketName))
-	if err != nil {
-		t.Fatal(err)
-	}
 	answers := map[string]any{
 		"/v1/status": status.Status{Instances: []status.Instance{{Name: "VI_1", VIPs: []string{"10.0.0.100/24", "10.0.0.101/24"}}}},
 		"/v1/lvs":    status.LVS{VirtualServers: []status.VirtualServer{{Name: "10.0.0.100:80", Services: []string{"TCP 10.0.0.100:80"}}}},
 	}
-	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	dir := fakeDaemon(t, func(w http.ResponseWriter, r *http.Request) {
 		_ = json.NewEncoder(w).Encode(answers[r.URL.Path])
-	}))
-	s.Listener.Close()
-	s.Listener = l
-	s.Start()
-	defer s.Close()
+	})
 	for what, want := range map[string]string{"10.0.0.100": `[{"name":"10.0.0.100:80"`, "10.0.0.101": `{"name":"VI_1"`, "VI_1": `{"name":"VI_1"`} {
 		var out, compact bytes.Buffer
 		cmd := explainCommand()

@@ -2,22 +2,13 @@ package main
 
 import (
 	"io"
-	"net"
 	"net/http"
-	"path/filepath"
 	"strings"
 	"testing"
 )
 
 func TestMaintenanceSaysThatTheOutcomeIsUnknown(t *testing.T) {
-	dir := t.TempDir()
-	l, err := net.Listen("unix", filepath.Join(dir, "api.sock"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	dying := &http.Server{Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })}
-	go func() { _ = dying.Serve(l) }()
-	defer dying.Close()
+	dir := fakeDaemon(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
 	cmd := maintenanceCommand()
 	cmd.SetOut(io.Discard)
 	cmd.SetErr(io.Discard)

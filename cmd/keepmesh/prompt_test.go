@@ -4,11 +4,8 @@ import (
 	"bytes"
 	"encoding/json"
 	"io"
-	"net"
 	"net/http"
-	"net/http/httptest"
 	"os"
-	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -22,11 +19,7 @@ import (
 // degradedDaemon serves a cluster whose witness is dead, and whose virtual server has one real
 // server. lastOrder has the URL of the last POST.
 func degradedDaemon(t *testing.T) (runDir string, lastOrder *atomic.Value) {
-	runDir, lastOrder = t.TempDir(), new(atomic.Value)
-	l, err := net.Listen("unix", filepath.Join(runDir, client.SocketName))
-	if err != nil {
-		t.Fatal(err)
-	}
+	lastOrder = new(atomic.Value)
 	replies := map[string]any{
 		"/v1/status": status.Status{
 			Node: "lb2", Members: []status.Member{{Name: "lb2", Status: status.MemberAlive}},
@@ -41,16 +34,12 @@ func degradedDaemon(t *testing.T) (runDir string, lastOrder *atomic.Value) {
 		}},
 		"/v1/cluster/events": events.Event{Node: "lb2", Member: "w", Text: "w is dead"},
 	}
-	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	runDir = fakeDaemon(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodPost {
 			lastOrder.Store(r.URL.String())
 		}
 		_ = json.NewEncoder(w).Encode(replies[r.URL.Path])
-	}))
-	s.Listener.Close()
-	s.Listener = l
-	s.Start()
-	t.Cleanup(s.Close)
+	})
 	return runDir, lastOrder
 }
 

@@ -2,10 +2,7 @@ package main
 
 import (
 	"encoding/json"
-	"net"
 	"net/http"
-	"net/http/httptest"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -27,23 +24,14 @@ func TestRebalanceDoesNotCallAnUnheldPoolEven(t *testing.T) {
 
 // A pool looks even if the only other node is missing from the status.
 func TestRebalanceWaitsForABusyNode(t *testing.T) {
-	runDir := t.TempDir()
-	l, err := net.Listen("unix", filepath.Join(runDir, client.SocketName))
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	runDir := fakeDaemon(t, func(w http.ResponseWriter, r *http.Request) {
 		pool := status.Pool{Name: "spread", Units: 2, Nodes: []status.PoolNode{{Node: "n1", Held: 2, Share: 2}}}
 		if r.Header.Get("Prefer") != "" {
 			pool.Nodes = []status.PoolNode{{Node: "n1", Held: 2, Share: 1}, {Node: "n2", Share: 1}}
 			pool.Moves = 1
 		}
 		_ = json.NewEncoder(w).Encode(status.Status{Pools: []status.Pool{pool}})
-	}))
-	s.Listener.Close()
-	s.Listener = l
-	s.Start()
-	defer s.Close()
+	})
 
 	plan, err := startRebalance(t.Context(), client.New(runDir), true)
 	if err != nil {

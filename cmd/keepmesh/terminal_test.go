@@ -4,9 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"net"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -24,12 +22,7 @@ import (
 
 func TestTextFromTheDaemonIsEscaped(t *testing.T) {
 	const text = "kernel\x1b[2J\nforged"
-	dir := t.TempDir()
-	l, err := net.Listen("unix", filepath.Join(dir, client.SocketName))
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	dir := fakeDaemon(t, func(w http.ResponseWriter, r *http.Request) {
 		var reply any = client.Configs{Head: versions.Head{History: []versions.Entry{{Version: 1, Comment: text}}}}
 		switch {
 		case r.Method == http.MethodDelete:
@@ -45,11 +38,7 @@ func TestTextFromTheDaemonIsEscaped(t *testing.T) {
 			reply = client.Value{Key: text, Value: text}
 		}
 		_ = json.NewEncoder(w).Encode(reply)
-	}))
-	s.Listener.Close()
-	s.Listener = l
-	s.Start()
-	defer s.Close()
+	})
 	const escaped, asJSON = `kernel\x1b[2J\nforged`, `kernel\u001b[2J\nforged`
 	for args, want := range map[string]string{
 		"status": escaped, "events": escaped, "config history": escaped, "cluster put k v": escaped,
