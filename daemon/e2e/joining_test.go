@@ -24,6 +24,9 @@ case "$*" in
 esac
 `
 
+// fakesFirst begins a shell command that finds the test's systemctl and keepmesh before the machine's.
+const fakesFirst = "export PATH=/usr/local/bin:$PATH; "
+
 // readme returns the first code block in README.md that has the given language and contains with.
 func readme(t *testing.T, language, with string) string {
 	t.Helper()
@@ -74,7 +77,7 @@ func TestJoiningAsInTheREADME(t *testing.T) {
 			}
 			if c.own != "" {
 				w.write(hosts["lb2"], lab.KeepalivedConf, 0o644, c.own)
-				w.run(hosts["lb2"], "systemctl", "enable", "--now", "keepmesh.service")
+				w.shell(hosts["lb2"], fakesFirst+"systemctl enable --now keepmesh.service")
 			}
 			w.write(hosts["lb1"], "/run/keepalived.conf", 0o644, c.conf(conf))
 			token := ""
@@ -85,7 +88,7 @@ func TestJoiningAsInTheREADME(t *testing.T) {
 				command, _, _ := strings.Cut(step.Command, " #")
 				// Without --yes, the push asks for confirmation.
 				command = strings.NewReplacer("km1.eyJh...", token, " --yes", "").Replace(command)
-				said := w.shell(hosts[step.Host], `cd /run && echo y | script -qec "`+command+`" /dev/null`)
+				said := w.shell(hosts[step.Host], fakesFirst+`cd /run && echo y | script -qec "`+command+`" /dev/null`)
 				if found := joining.FindString(said); found != "" {
 					token = strings.Fields(found)[3]
 				}
@@ -94,7 +97,7 @@ func TestJoiningAsInTheREADME(t *testing.T) {
 			for n, want := range map[string]int{"lb1": 150, "lb2": 100} {
 				w.reports(hosts[n], "VI_web", "have its priority", func(i *instanceOf) bool { return i.Priority == want })
 			}
-			if said := w.shell(hosts["lb1"], `cd /run && sed 's/^@lb1//; /^@/d' keepalived.conf >own.conf && keepmesh config plan own.conf 2>&1`); !strings.Contains(said, "different priorities for VI_web") {
+			if said := w.shell(hosts["lb1"], fakesFirst+`cd /run && sed 's/^@lb1//; /^@/d' keepalived.conf >own.conf && keepmesh config plan own.conf 2>&1`); !strings.Contains(said, "different priorities for VI_web") {
 				t.Errorf("the plan of one node's own file does not warn: %s", said)
 			}
 		})
