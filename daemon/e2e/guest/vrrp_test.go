@@ -78,9 +78,9 @@ var (
 	// noise matches a bridge's timers and count of learned addresses, and the addrgenmode of an
 	// IPVLAN, which has no link-local address anyway.
 	noise = regexp.MustCompile(`\w+_timer +[\d.]+|fdb_n_learned \d+|(ipvlan .*)addrgenmode \w+`)
-	// fallbackTunnel matches a device such as tunl0 or gre0, which appears in every namespace when
-	// another test loads its module.
-	fallbackTunnel = regexp.MustCompile(`(?m)^\w+@NONE\b.*\n`)
+	// fallbackTunnel matches the devices that appear in every namespace when another test loads a
+	// tunnel module.
+	fallbackTunnel = regexp.MustCompile(`(?m)^(tunl0|gre0|gretap0|erspan0|ip6tnl0)@NONE\b.*\n`)
 )
 
 // links returns the kernel's view of a host's interfaces, addresses and routes.
@@ -95,7 +95,7 @@ func (f *farm) links(h *lab.Host) string {
 	return out.String()
 }
 
-// settledLinks returns links once the kernel has finished bringing up the host's interfaces. It sets
+// settledLinks is like links, but first waits until the interfaces are up. The kernel sets
 // a bridge's operational state up to a second late (linkwatch), and shows UNKNOWN or DOWN until then.
 func (f *farm) settledLinks(h *lab.Host) string {
 	f.t.Helper()
