@@ -28,6 +28,7 @@ func Courses(s *status.Status, from time.Time, log []events.Event, incomplete []
 		c := timeline{
 			from: from, quorum: s.Instances[n].Fencing.Policy == config.PolicyQuorum, noMesh: len(s.Members) == 0, down: longestDown(&s.Instances[n]),
 			lost: map[string]time.Time{}, last: map[string]time.Time{}, backupSince: map[string]time.Time{},
+			releasedAt:    map[string]time.Time{},
 			lastHeld:      s.Instances[n].LastHeld,
 			hasSilentPeer: slices.ContainsFunc(s.Instances[n].Peers, func(p status.Peer) bool { return !p.Live }),
 		}
@@ -50,6 +51,7 @@ type timeline struct {
 	// backupSince is when each node became a backup. Under fencing_policy quorum a node may be a
 	// backup although nobody holds.
 	backupSince map[string]time.Time
+	releasedAt  map[string]time.Time // when each node last stopped being MASTER
 	quorum      bool
 	noMesh      bool             // there is no mesh
 	down        time.Duration    // the longest Active_Down_Interval
@@ -122,6 +124,7 @@ func (c *timeline) stateChanged(e *events.Event) {
 	case e.To == ipc.Master:
 		c.takeover(e)
 	case e.From == ipc.Master:
+		c.releasedAt[e.Node] = e.At
 		if c.open == nil && len(c.done) == 0 {
 			c.open = &status.Stretch{Node: e.Node, From: c.from, Why: "held it already"}
 		}
@@ -243,7 +246,9 @@ func (c *timeline) end(i *status.Instance, now time.Time) {
 		c.close(now)
 	case holds:
 		since := i.OwnerSince
-		if since.IsZero() || c.isolated == i.Owner {
+		// The events are collected after the status, which may therefore be out of date.
+		hasReleased := c.releasedAt[i.Owner].After(since)
+		if since.IsZero() || c.isolated == i.Owner || hasReleased {
 			since = now
 		}
 		// A node that was cut off claims to have held since before its successor did.

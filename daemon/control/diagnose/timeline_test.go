@@ -45,6 +45,10 @@ func TestTimelineOfHolders(t *testing.T) {
 			"lb1 5-30, lb1 40-60"},
 		"another one held meanwhile": {"5 lb1 BACKUP -> MASTER: x\n30 lb2 BACKUP -> MASTER: no advert heard for 3s (after lb1)\n!33 lb1 lb1 is alone on eth0 and in the mesh: nobody heard for 3s" +
 			"\n40 lb2 MASTER -> BACKUP: x\n!41 lb1 lb1 is not alone any more", "lb1", 5, false, "lb1 5-27, nobody 27-30, lb2 30-40, lb1 40-60"},
+		"a holder that has released since the status": {"5 lb1 BACKUP -> MASTER: x\n59 lb1 MASTER -> BACKUP: x", "lb1", 5, false, "lb1 5-59"},
+		"an isolated holder that has released since the status": {"5 lb1 BACKUP -> MASTER: x\n!33 lb1 lb1 is alone on eth0 and in the mesh: nobody heard for 3s" +
+			"\n59 lb1 MASTER -> BACKUP: x", "lb1", 5, false, "lb1 5-30"},
+		"a holder that has taken over again since its events": {"5 lb1 BACKUP -> MASTER: x\n50 lb1 MASTER -> BACKUP: x", "lb1", 59, false, "lb1 5-50, lb1 59-60"},
 		"this node is cut off": {"5 lb1 BACKUP -> MASTER: x", "lb1?", 5, false, "lb1 5-50"},
 		"a dead holder without events": {"2 lb2 INIT -> BACKUP: startup\n30 lb2 BACKUP -> MASTER: no advert heard for 3.5s (after lb1)", "lb2", 30, false,
 			"lb1 2-26.5, nobody 26.5-30, lb2 30-60"},
