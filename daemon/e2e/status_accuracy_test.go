@@ -251,6 +251,16 @@ func (c *claim) is(r *lab.Report) bool {
 	return !slices.ContainsFunc(r.Window(from, to).Intervals, func(i lab.Interval) bool { return !match(i) && i.Length() > 100*time.Millisecond })
 }
 
+// period is a span on the lab's clock.
+type period struct{ from, to time.Duration }
+
+// seesBothMastersMeet reports whether a claim of two holders was made while the fault was undone. Without a
+// lease the previous holder is still MASTER then, and concedes sooner than the prober can resolve.
+func (c *claim) seesBothMastersMeet(healing period) bool {
+	isDuringHealing := c.from < healing.to && c.to > healing.from
+	return c.says == status.ByTwo && kinds[c.k].policy == "availability" && isDuringHealing
+}
+
 // holderChanges reports whether the address passes directly from one host to another. Both may have
 // been MASTER for less time than the prober can resolve.
 func holderChanges(seen []lab.Interval) bool {
@@ -310,8 +320,10 @@ func (x *holderFault) held(t *testing.T) {
 	f.pass(5 * time.Second)
 	x.named(f)
 	ended := lab.Now()
+	var healing period
 	if end != nil {
 		end()
+		healing = period{ended, lab.Now() + arpLag}
 		f.pass(6 * time.Second)
 	}
 	close(quit)
@@ -319,7 +331,7 @@ func (x *holderFault) held(t *testing.T) {
 	for k, r := range stopped(t, probers) {
 		t.Logf("%s: fault injected at %s, undone at %s: %v", kindName(k), injectedAt-r.From, ended-r.From, r.Intervals)
 		for _, w := range witnesses {
-			w.judge(k, &r, injectedAt)
+			w.judge(k, &r, injectedAt, healing)
 		}
 	}
 }
@@ -360,9 +372,12 @@ func (x *holderFault) named(f *fleet) {
 }
 
 // judge compares a node's claims about an instance with ARP, and reports each mismatch once.
-func (w *witness) judge(k int, r *lab.Report, injectedAt time.Duration) {
+func (w *witness) judge(k int, r *lab.Report, injectedAt time.Duration, healing period) {
 	reported := map[string]bool{}
 	for _, c := range w.claims {
+		if c.seesBothMastersMeet(healing) {
+			continue
+		}
 		if key := c.where + c.says + c.text; c.k == k && !c.is(r) && !reported[key] {
 			reported[key] = true
 			w.f.t.Errorf("%s to %s after the fault %s", c.from-injectedAt, c.to-injectedAt, c)

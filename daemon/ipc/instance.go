@@ -215,6 +215,8 @@ type Heard struct {
 	AgeMS    int64  `json:"AgeMS"`
 	// it has other addresses but is obeyed anyway; see Stranger
 	Foreign bool `json:"Foreign,omitempty"`
+	// Released is set if the sender has reported on the peer link since that it removed the addresses.
+	Released bool `json:"Released,omitempty"`
 }
 
 // Stranger is a foreign router, neither a member nor a peer, that uses an instance's VRID for other

@@ -143,6 +143,26 @@ func TestSuccessorStaysWhenTheHolderReturns(t *testing.T) {
 	}
 }
 
+// The returning holder may send an advert before it concedes, and it does not resign. Status must not take
+// that advert for a second holder.
+func TestSuccessorRecordsThatTheHolderHasConceded(t *testing.T) {
+	for _, count := range []int{2, 3} {
+		for seed := range uint64(8) {
+			c := startedWith(t, nodes(t, count, "availability", withLines(one, "nopreempt")), Options{Seed: seed}, "lb1")
+			successor := c.nodes[1].process.speaker
+			if last, _ := successor.Senders(0).Latest(); last.Released {
+				t.Errorf("%d nodes, seed %d: the holder counts as released", count, seed)
+			}
+			suffer(t, c, "lb1 cut off for 6s")
+			pass(t, c, 7100*time.Millisecond)
+			wantHolder(t, c, "lb2")
+			if last, _ := successor.Senders(0).Latest(); !last.Released {
+				t.Errorf("%d nodes, seed %d: got the last advert %+v, want it released", count, seed, last)
+			}
+		}
+	}
+}
+
 // A holder reads its sockets before it serves the overdue timers. Here the successor's notice is already
 // waiting, as the reply to a datagram that was delayed.
 func TestHolderConcedesToANoticeThatArrivedDuringItsStall(t *testing.T) {

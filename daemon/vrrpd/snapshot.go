@@ -169,7 +169,10 @@ func (p *process) status(i *instance, v *vrrp.InstanceView, now vrrp.Instant, wa
 		}
 	}
 	for _, h := range p.speaker.Senders(i.id) {
-		x := ipc.Heard{Wire: ipc.WireLAN, Priority: int(h.Priority), Usual: int(h.UsualPriority), AgeMS: now.Sub(h.At).Milliseconds(), Foreign: h.Foreign}
+		x := ipc.Heard{
+			Wire: ipc.WireLAN, Priority: int(h.Priority), Usual: int(h.UsualPriority),
+			AgeMS: now.Sub(h.At).Milliseconds(), Foreign: h.Foreign, Released: h.Released,
+		}
 		if h.Source.IsValid() {
 			x.Source = h.Source.String()
 		}

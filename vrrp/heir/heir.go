@@ -103,11 +103,7 @@ func (h *Holder) IsSilent(now vrrp.Instant) bool {
 // resignation.
 func AdvertisedLast(heard senders.Table, node lease.NodeID, sources []netip.Addr) bool {
 	last, ok := heard.Latest()
-	return ok && last.Priority > 0 && isFrom(&last, node, sources)
-}
-
-func isFrom(a *senders.Advert, node lease.NodeID, sources []netip.Addr) bool {
-	return a.Node == node || slices.Contains(sources, a.Source)
+	return ok && last.Priority > 0 && last.IsFrom(node, sources)
 }
 
 // Holds reports whether the peer, whose next request is r, holds an address that this node claims.
@@ -116,7 +112,7 @@ func isFrom(a *senders.Advert, node lease.NodeID, sources []netip.Addr) bool {
 // counts, unless the peer is only a rival that is still claiming.
 func (h *Holder) Holds(r *lease.Request, heard senders.Table, node lease.NodeID, sources []netip.Addr, blocker lease.NodeID) bool {
 	last, ok := heard.Latest()
-	resigned := ok && last.Priority == 0 && isFrom(&last, node, sources)
+	resigned := ok && last.Priority == 0 && last.IsFrom(node, sources)
 	isRival := h.claiming || len(r.Claims) > 0
 	return AdvertisedLast(heard, node, sources) || blocker == node && !isRival && !resigned
 }
@@ -125,7 +121,7 @@ func (h *Holder) Holds(r *lease.Request, heard senders.Table, node lease.NodeID,
 // advertised since its lease ended. node and sources identify the holder.
 func (h *Holder) Replaced(heard senders.Table, node lease.NodeID, sources []netip.Addr) bool {
 	return slices.ContainsFunc(heard, func(a senders.Advert) bool {
-		if isFrom(&a, node, sources) {
+		if a.IsFrom(node, sources) {
 			return a.Priority == 0 && a.At > h.LastRequest
 		}
 		return a.Priority > 0 && a.At > h.LastRequest.Add(h.Duration)

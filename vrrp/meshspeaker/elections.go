@@ -51,6 +51,7 @@ func (el *Elections) handleReleased(now vrrp.Instant, in *instance, p *peer, age
 	}
 	hadTwoHolders := in.policy.peerReleased(now, in, p, age)
 	in.releaseHeardAt = now
+	in.Senders.RecordRelease(p.Node, p.Sources)
 	in.election.Released(now, succession.Member{Node: p.Node, Sources: p.Sources})
 	el.start(now, in)
 	if lacksResignation && !in.unit[0].election.IsRunning() {

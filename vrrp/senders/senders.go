@@ -25,6 +25,9 @@ type Advert struct {
 	UsualPriority uint8
 	// At is when the advert arrived.
 	At vrrp.Instant
+	// Released is set if the sender, a member, has reported since that it removed the addresses. A
+	// holder that concedes to its successor sends no resignation.
+	Released bool
 	// Foreign is set for a router of another cluster that uses the same VRID and is obeyed anyway.
 	Foreign bool
 	// SameAddresses is set if the advert lists exactly the instance's addresses. A reload that
@@ -41,6 +44,11 @@ type Advert struct {
 	serial uint64
 	// heldAt is when the last advert other than a resignation arrived; 0: never.
 	heldAt vrrp.Instant
+}
+
+// IsFrom reports whether the sender is the member with the given ID and source addresses.
+func (a *Advert) IsFrom(node [16]byte, sources []netip.Addr) bool {
+	return a.Node == node || slices.Contains(sources, a.Source)
 }
 
 // Table has one Advert for each combination of wire, source and node, and at most Max in all.
@@ -82,6 +90,15 @@ func (t *Table) Record(a Advert) (previous vrrp.Instant) {
 		list[oldest] = a
 	}
 	return 0
+}
+
+// RecordRelease sets Advert.Released for a member, until its next advert.
+func (t Table) RecordRelease(node [16]byte, sources []netip.Addr) {
+	for n := range t {
+		if t[n].IsFrom(node, sources) {
+			t[n].Released = true
+		}
+	}
 }
 
 // ForgetAddresses drops the cached comparisons with the instance's addresses, which are stale once

@@ -39,6 +39,20 @@ func TestResignationKeepsWhatIsKnownOfTheSender(t *testing.T) {
 	}
 }
 
+func TestReleaseLastsUntilTheMembersNextAdvert(t *testing.T) {
+	var table Table
+	table.Record(Advert{Source: member, Priority: 150, At: 5})
+	table.Record(Advert{Source: outsider, Priority: 100, At: 6})
+	table.RecordRelease([16]byte{1}, []netip.Addr{member})
+	if !table[0].Released || table[1].Released {
+		t.Errorf("got %+v, want only the member released", table)
+	}
+	table.Record(Advert{Source: member, Priority: 150, At: 9})
+	if table[0].Released {
+		t.Error("the member counts as released after a new advert")
+	}
+}
+
 func TestOutsiders(t *testing.T) {
 	now := vrrp.Instant(48 * time.Hour)
 	lan := Advert{Wire: vrrp.LAN, Source: outsider, UsualPriority: 150, At: now}

@@ -49,6 +49,20 @@ func TestWhyTwoNodesHold(t *testing.T) {
 	}
 }
 
+// After a partition, the previous holder sends a last advert and concedes before its API is reachable.
+func TestRivalThatHasReleasedIsNoHolder(t *testing.T) {
+	for isReleased, want := range map[bool]string{false: status.ByTwo, true: status.ByOne} {
+		in := three()
+		in.Others[1].Live = false
+		own := &in.Self.Instances[0]
+		own.State = "MASTER"
+		own.Heard = []ipc.Heard{{Source: "10.0.0.1", Wire: ipc.WireLAN, Priority: 150, AgeMS: 1000, Released: isReleased}}
+		if got := Assemble(in).Instances[0].Held; got != want {
+			t.Errorf("released %v: got held by %s, want %s", isReleased, got, want)
+		}
+	}
+}
+
 // A keepalived in the group that does not hear the holder holds too. That one cause is reported
 // once.
 func TestKeepalivedThatHoldsToo(t *testing.T) {

@@ -211,7 +211,7 @@ const sameMoment = 50 * time.Millisecond
 
 // lastHeard returns the latest advert that a reachable node heard from a sender without a current
 // report, and the sender's view, which is nil for a foreign router. Adverts older than one and a
-// half intervals do not count.
+// half intervals do not count, nor do those of a sender that has released the addresses since.
 func (r *router) lastHeard() (last *ipc.Heard, from *view) {
 	for _, v := range r.views {
 		if !isTrusted(v.node) {
@@ -231,7 +231,7 @@ func (r *router) lastHeard() (last *ipc.Heard, from *view) {
 			maxAgeMS = r.gracePeriod().Milliseconds() // allow for lost adverts
 		}
 		switch {
-		case newest == nil || newest.Priority == 0 || newest.AgeMS > maxAgeMS:
+		case newest == nil || newest.Priority == 0 || newest.Released || newest.AgeMS > maxAgeMS:
 		case sender != nil && sender.current():
 		case sender == nil && newest.Wire == ipc.WireMesh: // a member that has left
 		case last == nil || newest.AgeMS < last.AgeMS:
