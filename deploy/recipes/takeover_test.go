@@ -365,7 +365,7 @@ dpkg-deb -Znone -b k keepalived.deb`
 
 // No script of keepalived's package stops keepmesh, with or without a switch.
 func TestTakeoverIsNotNeededAgainstKeepalivedsPackage(t *testing.T) {
-	const mainPID = "systemctl show --property=MainPID --value keepmesh"
+	const state = "systemctl show --property=MainPID,ActiveState keepmesh"
 	h := newLoneHost(t)
 	h.do(packKeepalived)
 	h.do(installPackage + " && dpkg --purge keepalived")
@@ -373,10 +373,10 @@ func TestTakeoverIsNotNeededAgainstKeepalivedsPackage(t *testing.T) {
 	survives := func() {
 		t.Helper()
 		h.runs("keepmesh")
-		before := h.do(mainPID)
+		before := h.do(state)
 		for _, step := range []string{"-i keepalived.deb", "-i keepalived.deb", "--purge keepalived", "-i keepalived.deb", "--remove keepalived"} {
-			if got := h.do("dpkg " + step + " >/dev/null 2>&1 && " + mainPID); got != before {
-				t.Fatalf("dpkg %s has changed the main pid from %s to %s", step, before, got)
+			if got := h.do("dpkg " + step + " >/dev/null 2>&1 && " + state); got != before {
+				t.Fatalf("dpkg %s has changed\n%s\nto\n%s", step, before, got)
 			}
 		}
 		h.reboot("lb1")
@@ -396,6 +396,37 @@ func TestTakeoverIsNotNeededAgainstKeepalivedsPackage(t *testing.T) {
 	if left := h.do(leftovers); left != "" {
 		t.Errorf("got leftovers, want none:\n%s", left)
 	}
+}
+
+// A mask gives the two names separate units. If the stopped one is still loaded when the mask goes, its
+// state may replace that of the running one. A purge of keepalived on Debian 11 sets such a mask.
+func TestTakeoverSurvivesAMaskOfTheRunningUnit(t *testing.T) {
+	const state = "systemctl show --property=MainPID,ActiveState keepmesh"
+	h := newLoneHost(t)
+	h.do(installPackage + " && keepmesh takeover")
+	before := h.do(state)
+	h.do("systemctl mask keepalived")
+	if loaded := h.do("systemctl list-units --all --no-legend keepmesh.service"); loaded != "" {
+		t.Errorf("got a second unit, want none: %s", loaded)
+	}
+	h.do("systemctl unmask keepalived && systemctl daemon-reload")
+	if got := h.do(state); got != before {
+		t.Errorf("got\n%s\nwant\n%s", got, before)
+	}
+}
+
+// An operator's main file hides the unit's copy, and may have been made from it by `systemctl edit --full`.
+func TestTakeoverWithTheOperatorsMainFile(t *testing.T) {
+	h := newLoneHost(t)
+	h.do(installPackage + " && keepmesh takeover")
+	h.do("cp /lib/systemd/system/keepalived.service /etc/systemd/system && systemctl daemon-reload && keepmesh takeover")
+	h.do("systemctl mask --now keepmesh")
+	h.runs("")
+	h.do("systemctl unmask keepmesh && systemctl start keepmesh")
+	h.runs("keepmesh")
+	h.write("/etc/systemd/system/keepalived.service", h.do("cat /etc/systemd/system.attached/keepalived.service")+"\n# edited\n")
+	h.do("systemctl daemon-reload && keepmesh takeover --back && dpkg --purge keepmesh")
+	h.runs("keepalived")
 }
 
 // Releases up to b355b802 disabled keepalived.service, and enabled keepmesh.service as a unit of its own.

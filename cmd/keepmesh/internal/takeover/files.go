@@ -182,17 +182,18 @@ func (t takeover) filesForKeepmesh(h hostState) (files hostFiles) {
 	own, other := t.layout()
 	service, main := h.service, own.unit
 	text := service.mainText
-	if t.hasOperatorUnit() {
+	hasOperatorUnit := t.hasOperatorUnit()
+	if hasOperatorUnit {
 		main, text = operatorUnit, t.vendorText()
 	}
 	files = t.selinuxRules(true)
-	files.set(own.unit, hostFile{text: generatedHeader + strings.TrimPrefix(text, generatedHeader), mode: 0o644})
+	files.set(own.unit, hostFile{text: copyOfUnit(text), mode: 0o644})
 	if options := service.main.optionsFile(); options != "" {
 		if text, err := os.ReadFile(t.root + options); err == nil {
 			files.set(optionsCopy, hostFile{text: string(text), mode: 0o600})
 		}
 	}
-	files.set(own.defaults, hostFile{text: defaultsDropIn(service.main, h.options.Node.ConfigFile), mode: 0o644})
+	files.set(own.defaults, hostFile{text: defaultsDropIn(service.main, h.options.Node.ConfigFile, hasOperatorUnit), mode: 0o644})
 	files.set(own.commands, hostFile{text: commandsDropIn(service.settings, t.binary, h.options), mode: 0o644})
 	if t.isMaskObsolete(h) {
 		files.remove(t.maskOf(KeepalivedUnit))
@@ -208,7 +209,7 @@ func (t takeover) filesForKeepmesh(h hostState) (files hostFiles) {
 		files.remove(keepmeshBootLink)
 	}
 	t.removeGenerated(&files, previousCommandsFile, previousDefaultsFile)
-	if !t.hasOperatorUnit() {
+	if !hasOperatorUnit {
 		t.removeGenerated(&files, operatorUnit)
 	}
 	files = append(files, t.withoutTemporaryUnits()...)
@@ -222,7 +223,7 @@ func (t takeover) filesForKeepmesh(h hostState) (files hostFiles) {
 func (t takeover) hasOperatorUnit() bool {
 	text, _ := os.ReadFile(t.root + operatorUnit) // a mask has no text
 	copied := cmp.Or(t.read(unitCopy).text, t.read(localUnitCopy).text)
-	isEdited := copied != "" && string(text) != copied
+	isEdited := copied != "" && originalOf(string(text)) != originalOf(copied)
 	return len(text) > 0 && (isEdited || !t.isGenerated(operatorUnit))
 }
 
@@ -265,6 +266,11 @@ func (t takeover) filesForKeepalived() (files hostFiles) {
 	}
 	if keepsOwn && t.isEnabled() {
 		link.link = operatorUnit
+	}
+	if keepsOwn {
+		own := t.read(operatorUnit)
+		own.text = withoutPartOfAlias(own.text)
+		files.set(operatorUnit, own)
 	}
 	files.set(bootLink, link)
 	files.remove(spareBootLink)

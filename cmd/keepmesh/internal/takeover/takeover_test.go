@@ -399,11 +399,17 @@ func TestTakeoverKeepsTheOperatorsUnitAndPolicy(t *testing.T) {
 	policy := hostFile{text: "#!/bin/sh\nexit 101\n", mode: 0o755}
 	h.put(operatorUnit, edited)     // systemctl edit --full
 	h.put(policyScriptFile, policy) // written through the links
-	for _, step := range []func() error{h.forward, h.forward, h.back} {
+	keepsBoth := func(step func() error) {
+		t.Helper()
 		if err := step(); err != nil || h.read(operatorUnit) != edited || h.read(policyLink) != policy {
 			t.Fatalf("got %v, the unit %v and the policy %v", err, h.read(operatorUnit), h.read(policyLink))
 		}
 	}
+	keepsBoth(h.forward)
+	keepsBoth(h.forward)
+	// With PartOf=keepmesh.service, removing keepmesh's package would stop keepalived.
+	edited.text = generatedHeader + "[Unit]\n\n" + vendorText + "Nice=-5\n"
+	keepsBoth(h.back)
 }
 
 func TestTakeoverIsUndoneIfSomethingStopsWorking(t *testing.T) {

@@ -138,8 +138,32 @@ func (u unitSettings) obstacles() (problems []string) {
 // generatedHeader begins each unit file that takeover writes.
 const generatedHeader = "# Written by `keepmesh takeover`, and removed by `keepmesh takeover --back`.\n"
 
+// partOfAlias is in the unit's copy, because systemd reads the drop-ins of a masked unit too. While
+// keepalived.service is masked, a reference would keep keepmesh.service loaded as a second, stopped unit.
+// Without the mask they are one unit again, and systemd may give it the state of the stopped one.
+const (
+	partOfAlias        = "[Unit]\n" + partOfAliasComment + partOfAliasSetting + "\n"
+	partOfAliasComment = "# For `systemctl mask --now keepmesh`. keepalived itself must not have this dependency.\n"
+	partOfAliasSetting = "PartOf=" + KeepmeshUnit + "\n"
+)
+
+// withoutPartOfAlias removes the dependency from a file that an operator has made from the unit's copy.
+// Otherwise removing keepmesh's package would stop keepalived.
+func withoutPartOfAlias(text string) string {
+	return strings.NewReplacer(partOfAliasComment, "", partOfAliasSetting, "").Replace(text)
+}
+
+// copyOfUnit returns the text of the unit's copy for a main file, which may be an earlier copy.
+func copyOfUnit(text string) string { return generatedHeader + partOfAlias + originalOf(text) }
+
+// originalOf returns a main file without the lines that takeover has added.
+func originalOf(text string) string {
+	return strings.TrimPrefix(strings.TrimPrefix(text, generatedHeader), partOfAlias)
+}
+
 // defaultsDropIn returns keepmesh's settings, as far as the unit's main file has none of its own.
-func defaultsDropIn(main unitSettings, configFile string) string {
+// hidesCopy says that the main file is the operator's, which leaves no place for a mask.
+func defaultsDropIn(main unitSettings, configFile string, hidesCopy bool) string {
 	var text strings.Builder
 	setDefaults := func(lines ...string) {
 		for _, line := range lines {
@@ -148,9 +172,13 @@ func defaultsDropIn(main unitSettings, configFile string) string {
 			}
 		}
 	}
-	text.WriteString(generatedHeader + "[Unit]\nDescription=keepmesh in place of keepalived\nWants=keepmesh-leftovers.service\n")
+	text.WriteString(generatedHeader)
+	if hidesCopy {
+		text.WriteString(partOfAlias)
+	}
+	text.WriteString("[Unit]\nDescription=keepmesh in place of keepalived\nWants=keepmesh-leftovers.service\n")
 	setDefaults("StartLimitIntervalSec=0")
-	text.WriteString("# A mask hides the alias keepmesh.service. These lines make it apply to this unit too.\nPartOf=" + KeepmeshUnit + "\n")
+	text.WriteString("# A mask hides the alias keepmesh.service. These lines make it apply to this unit too.\n")
 	for _, dir := range []string{operatorUnits, runtimeUnits} {
 		text.WriteString("AssertPathIsSymbolicLink=!" + dir + KeepmeshUnit + "\n")
 	}
