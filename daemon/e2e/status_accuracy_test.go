@@ -254,11 +254,12 @@ func (c *claim) is(r *lab.Report) bool {
 // period is a span on the lab's clock.
 type period struct{ from, to time.Duration }
 
-// seesBothMastersMeet reports whether a claim of two holders was made while the fault was undone. Without a
-// lease the previous holder is still MASTER then, and concedes sooner than the prober can resolve.
+// seesBothMastersMeet reports whether a claim that n1 holds was made while its fault was undone. Without a
+// lease n1 is still MASTER then, and concedes sooner than the prober can resolve.
 func (c *claim) seesBothMastersMeet(healing period) bool {
-	isDuringHealing := c.from < healing.to && c.to > healing.from
-	return c.says == status.ByTwo && kinds[c.k].policy == "availability" && isDuringHealing
+	isDuringHealing := !c.all && c.from < healing.to && c.to > healing.from
+	saysN1Holds := c.says == status.ByTwo || (c.says == "n1" && !c.not)
+	return saysN1Holds && isDuringHealing && kinds[c.k].policy == "availability"
 }
 
 // holderChanges reports whether the address passes directly from one host to another. Both may have
