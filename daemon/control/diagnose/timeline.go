@@ -33,7 +33,10 @@ func Courses(s *status.Status, from time.Time, log []events.Event, incomplete []
 			hasSilentPeer: slices.ContainsFunc(s.Instances[n].Peers, func(p status.Peer) bool { return !p.Live }),
 		}
 		for _, e := range log {
-			c.add(&e, s.Instances[n].Name)
+			// Each node's events were read at another time, so they are complete only up to the status.
+			if !e.At.After(s.AsOf) {
+				c.add(&e, s.Instances[n].Name)
+			}
 		}
 		c.end(&s.Instances[n], s.AsOf)
 		out = append(out, status.Course{Instance: s.Instances[n].Name, Stretches: c.within(s.AsOf)})
@@ -246,7 +249,7 @@ func (c *timeline) end(i *status.Instance, now time.Time) {
 		c.close(now)
 	case holds:
 		since := i.OwnerSince
-		// The events are collected after the status, which may therefore be out of date.
+		// The owner's report is from the start of the status's collection, and may be out of date.
 		hasReleased := c.releasedAt[i.Owner].After(since)
 		if since.IsZero() || c.isolated == i.Owner || hasReleased {
 			since = now
