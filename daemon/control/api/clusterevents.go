@@ -233,6 +233,7 @@ func (s *Server) nodeEvents(ctx context.Context, c *http.Client, n *mesh.Node, q
 	if err != nil {
 		return err
 	}
+	sent := time.Now()
 	res, err := c.Do(req)
 	if err != nil {
 		return err
@@ -241,7 +242,7 @@ func (s *Server) nodeEvents(ctx context.Context, c *http.Client, n *mesh.Node, q
 	if res.StatusCode != http.StatusOK {
 		return fmt.Errorf("%s replied %s", addr, res.Status)
 	}
-	offset := clockOffset(res.Header.Get(clockHeader), time.Now())
+	offset := clockOffset(res.Header.Get(clockHeader), sent, time.Now())
 	scan := bufio.NewScanner(res.Body)
 	scan.Buffer(nil, 1<<20)
 	for scan.Scan() {
@@ -261,14 +262,16 @@ func (s *Server) nodeEvents(ctx context.Context, c *http.Client, n *mesh.Node, q
 // clockHeader carries the wall clock of the responding node.
 const clockHeader = "Keepmesh-Clock"
 
-// clockTolerance is the clock difference that network latency alone can explain.
+// clockTolerance is the clock difference that is too small to measure reliably.
 const clockTolerance = 200 * time.Millisecond
 
 // clockOffset returns what to add to another node's times to convert them to this node's clock.
-func clockOffset(theirs string, now time.Time) time.Duration {
+// That node read its clock at some time between sent and received, so a slow reply proves no offset.
+func clockOffset(theirs string, sent, received time.Time) time.Duration {
 	t, err := time.Parse(time.RFC3339Nano, theirs)
-	if d := now.Sub(t); err == nil && d.Abs() > clockTolerance {
-		return d
+	isOff := sent.Sub(t) > clockTolerance || t.Sub(received) > clockTolerance
+	if err != nil || !isOff {
+		return 0
 	}
-	return 0
+	return received.Sub(t)
 }
