@@ -72,10 +72,11 @@ func StateChange(s *ipc.State, predecessor string, vacant time.Duration) Event {
 		e.Text += ": " + s.Reason
 	}
 	neverHeard := e.Reason == reasoncode.AdvertTimeout && !e.Peer.IsValid() // the reason names the silence already
+	heardHolder := e.Reason == reasoncode.Preempted                         // although the caller's snapshot may not show it yet
 	switch {
 	case predecessor != "":
 		e.Text += predecessorText(predecessor)
-	case vacant > 0 && !neverHeard:
+	case vacant > 0 && !neverHeard && !heardHolder:
 		vacant = vacant.Round(100 * time.Millisecond)
 		e.Text += fmt.Sprintf(" (nobody heard for %s)", vacant)
 		if e.SilenceMS == 0 {
