@@ -231,7 +231,9 @@ func (c *timeline) end(i *status.Instance, now time.Time) {
 				at = later(at, p.AsOf)
 			}
 		}
-		if holds && i.OwnerSince.Before(at) {
+		// An owner that was cut off may have held since before this stretch began.
+		isSuccessor := holds && i.OwnerSince.After(c.open.From)
+		if isSuccessor && i.OwnerSince.Before(at) {
 			at = i.OwnerSince
 		}
 		c.close(at)

@@ -51,6 +51,8 @@ func TestTimelineOfHolders(t *testing.T) {
 		"a holder that has taken over again since its events": {"5 lb1 BACKUP -> MASTER: x\n50 lb1 MASTER -> BACKUP: x", "lb1", 59, false, "lb1 5-50, lb1 59-60"},
 		"a takeover after the status, without its predecessor's release": {"5 lb2 BACKUP -> MASTER: x\n60.5 lb1 BACKUP -> MASTER: a majority (nobody heard for 57s)", "lb2", 5, true,
 			"lb2 5-60"},
+		"an interim holder whose release is missing": {"5 lb1 BACKUP -> MASTER: x\n30 lb2 BACKUP -> MASTER: no advert heard for 3s (after lb1)", "lb1", 5, false,
+			"lb1 5-27, nobody 27-30, lb2 30-60"},
 		"this node is cut off": {"5 lb1 BACKUP -> MASTER: x", "lb1?", 5, false, "lb1 5-50"},
 		"a dead holder without events": {"2 lb2 INIT -> BACKUP: startup\n30 lb2 BACKUP -> MASTER: no advert heard for 3.5s (after lb1)", "lb2", 30, false,
 			"lb1 2-26.5, nobody 26.5-30, lb2 30-60"},
