@@ -431,7 +431,7 @@ func (f *fleet) blackhole(m *member) func() {
 }
 
 const (
-	isGone   = `n2 holds VI_\d\. It took over .* ago: .*(no answer|no advert|priority 200 is above).*n1 is unreachable`
+	isGone   = `n2 holds VI_\d\. It took over .* ago: .*(no answer|no advert|n1 stopped responding|priority 200 is above).*n1 is unreachable`
 	isVetoed = `n1 holds VI_\d\. .*vetoed: no advert on the LAN`
 )
 
