@@ -226,12 +226,15 @@ func (r *router) lastHeard() (last *ipc.Heard, from *view) {
 				newest, sender = &h, r.sender(h)
 			}
 		}
+		if newest != nil && newest.Released {
+			continue
+		}
 		maxAgeMS := interval*3/2 + 100
 		if sender != nil && sender.node.Signs.Lossy {
 			maxAgeMS = r.gracePeriod().Milliseconds() // allow for lost adverts
 		}
 		switch {
-		case newest == nil || newest.Priority == 0 || newest.Released || newest.AgeMS > maxAgeMS:
+		case newest == nil || newest.Priority == 0 || newest.AgeMS > maxAgeMS:
 		case sender != nil && sender.current():
 		case sender == nil && newest.Wire == ipc.WireMesh: // a member that has left
 		case last == nil || newest.AgeMS < last.AgeMS:
