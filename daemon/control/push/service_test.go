@@ -5,7 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"strings"
+	"regexp"
 	"testing"
 	"time"
 
@@ -104,14 +104,16 @@ func TestPushReachesAllNodes(t *testing.T) {
 }
 
 func TestHarmfulPushIsRolledBack(t *testing.T) {
+	// The leader polls the node while its order is pending, and either reply may arrive first.
+	const refused = "lb2(: | rolled back by itself: this node could not apply it: )"
 	for name, c := range map[string]struct {
 		harm func(*node)
 		text string
-		want string
+		want string // a regular expression
 	}{
 		"an instance in FAULT":        {func(*node) {}, withMore() + "# bad on lb2\n", "VI_1 is in FAULT on lb2"},
-		"the reload is refused":       {func(n *node) { n.refuses = "eth7 is not there" }, withMore(), "lb2: eth7 is not there"},
-		"a part of it is refused":     {func(n *node) { n.mistakes = []string{"VI_2 stays"} }, withMore(), "lb2: VI_2 stays"},
+		"the reload is refused":       {func(n *node) { n.refuses = "eth7 is not there" }, withMore(), refused + "eth7 is not there"},
+		"a part of it is refused":     {func(n *node) { n.mistakes = []string{"VI_2 stays"} }, withMore(), refused + "VI_2 stays"},
 		"the journal is not writable": {func(n *node) { n.block() }, withMore(), "there is no space"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -124,7 +126,7 @@ func TestHarmfulPushIsRolledBack(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				if e := w.nodes[0].end(a.Version); e.Outcome != versions.Undone || !strings.Contains(e.Why, c.want) {
+				if e := w.nodes[0].end(a.Version); e.Outcome != versions.Undone || !regexp.MustCompile(c.want).MatchString(e.Why) {
 					t.Errorf("the outcome is %s: %s", e.Outcome, e.Why)
 				}
 				w.run(1)
