@@ -3,6 +3,10 @@ package events
 import (
 	"net/netip"
 	"testing"
+	"time"
+
+	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
 func TestDisplayNamesEachNodeOnce(t *testing.T) {
@@ -17,5 +21,13 @@ func TestDisplayNamesEachNodeOnce(t *testing.T) {
 		if got := e.Display(); got != c.want {
 			t.Errorf("%q is displayed as %q, want %q", c.text, got, c.want)
 		}
+	}
+}
+
+// The control process may not have seen the holder's adverts yet, as right after a partition.
+func TestPreemptionFollowsNoVacancy(t *testing.T) {
+	state := &ipc.State{Kind: ipc.Instance, From: ipc.Backup, To: ipc.Master, Cause: ipc.Cause{Code: reasoncode.Preempted}}
+	if e := StateChange(state, "", 21*time.Second); e.SilenceMS != 0 || e.Text != "BACKUP -> MASTER" {
+		t.Errorf("got %+v, want no silence", e)
 	}
 }

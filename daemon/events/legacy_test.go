@@ -39,14 +39,6 @@ func TestEarlierReleasesCanReadOurTexts(t *testing.T) {
 	}
 }
 
-// The control process may not have seen the holder's adverts yet, as right after a partition.
-func TestPreemptionFollowsNoVacancy(t *testing.T) {
-	state := &ipc.State{Kind: ipc.Instance, From: ipc.Backup, To: ipc.Master, Cause: ipc.Cause{Code: reasoncode.Preempted}}
-	if e := StateChange(state, "", 21*time.Second); e.SilenceMS != 0 || e.Text != "BACKUP -> MASTER" {
-		t.Errorf("got %+v, want no silence", e)
-	}
-}
-
 func TestUnknownLegacyTextHasAReason(t *testing.T) {
 	e := Event{Kind: reasoncode.KindState, Text: "MASTER -> FAULT: link:eth0 is down"}
 	e.FillLegacy()
