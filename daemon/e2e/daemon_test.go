@@ -355,6 +355,7 @@ func TestSecondDaemonInTheSameRunDirectory(t *testing.T) {
 		return w.started(h, p, err)
 	}
 	first := start(argv...)
+	w.says(first, `Startup complete`)
 	w.holds("10.9.0.100", "n1")
 	begin := w.from(t, 0, "n1", 51, 100).At
 	other := start(append([]string{"unshare", "-n"}, argv...)...)

@@ -151,9 +151,11 @@ func sortRuns(lines []string) {
 	}
 }
 
-// family returns the pids of the daemon's processes by role.
+// family returns the pids of the daemon's processes by role. It waits for the end of the startup,
+// which an address can precede.
 func (w *world) family(h *lab.Host) map[string]int {
 	w.t.Helper()
+	w.text(h, "/run/keepalived/keepalived.pid", `^\d+\n$`)
 	out := map[string]int{}
 	for role, file := range map[string]string{"vrrp": "/run/keepalived/vrrp.pid", "cluster": "/run/keepalived/checkers.pid", "guardian": "/run/keepalived/keepalived.pid"} {
 		b, err := h.ReadFile(file)

@@ -137,6 +137,7 @@ bfd_instance b {
     neighbor_ip 10.9.0.2
 }
 `+alertInstance(1, ""), "-p", "/run/k.pid", "-r", "/run/v.pid", "-c", "/run/c.pid")
+	w.says(p, "Startup complete")
 	w.holds("10.9.0.101", "n1")
 	// For each thread: nice value, priority, policy (2 is SCHED_RR) and allowed CPUs.
 	threads := func(file string) map[string]int {

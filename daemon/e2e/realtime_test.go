@@ -32,7 +32,7 @@ func TestRealTimePriorityOfEveryThread(t *testing.T) {
 	lab.Require(t, lab.Root, lab.RealTime)
 	w := newWorld(t)
 	h := w.host("n1", "eth0", "10.0.0.1/24")
-	w.keepmesh(h, realtimeConf)
+	w.says(w.keepmesh(h, realtimeConf), "Startup complete")
 	w.holds("10.0.0.100", "n1")
 	policies := func(pidFile string) []string {
 		res := w.run(h, "sh", "-c", fmt.Sprintf(
