@@ -128,6 +128,16 @@ func (h *Head) EntryOfPush(id string, version uint64) (Entry, bool) {
 	return Entry{}, false
 }
 
+// WhyUndone returns the reason for which the push of a version is being rolled back, or has been.
+// It returns false for any other push.
+func (h *Head) WhyUndone(id string, version uint64) (string, bool) {
+	if h.Push != nil && h.Push.ID == id {
+		return h.Push.Why, h.Push.State == Undoing
+	}
+	e, found := h.EntryOfPush(id, version)
+	return e.Why, found && e.Outcome == Undone
+}
+
 // Limits of the history. Every node keeps all versions in memory, and they count toward
 // consensus.MaxStore.
 const (

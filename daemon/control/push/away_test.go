@@ -86,6 +86,32 @@ func TestLaggingNodeQueriesBeforeRollingBack(t *testing.T) {
 	})
 }
 
+// A node learns of a rollback from the leader's order or from the log, whichever arrives first.
+// Either way it records the rollback once, with the reason.
+func TestRollbackIsRecordedWithoutTheLeadersOrder(t *testing.T) {
+	play(t, 3, func(t *testing.T, w *world) {
+		w.inForce(withMore())
+		a, err := w.nodes[0].pushes(withMore("10.0.0.101/24"), versions.Options{Now: true, Confirm: time.Hour})
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(10 * time.Second)
+		w.nodes[2].setDeaf(true)
+		if err := w.nodes[0].ask("POST", "/v1/config/abort", struct{}{}, nil); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		w.run(1)
+		w.nodes[2].setDeaf(false)
+		want := []string{"ALARM: rolled back to version 1 of the cluster's configuration: " + w.nodes[0].end(a.Version).Why}
+		for _, n := range w.nodes {
+			if got := n.eventsWith("rolled back to"); !slices.Equal(got, want) {
+				t.Errorf("%s has recorded %q, want %q", n.name, got, want)
+			}
+		}
+	})
+}
+
 // An unwritable disk does not leave a node on a version that was rolled back.
 func TestNodeWithFullDiskStillRollsBack(t *testing.T) {
 	play(t, 3, func(t *testing.T, w *world) {

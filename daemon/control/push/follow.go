@@ -167,6 +167,9 @@ func (c *Pusher) activate(ctx context.Context, a inforce.Agreed) error {
 	if !changed || after.Detached != nil {
 		return nil
 	}
+	if before.Trial != nil && after.Trial == nil {
+		c.recordIfUndone(before.Trial, before.Version)
+	}
 	if err := c.reload(ctx, after.Version); err != nil {
 		// Record the failure, so that the next startup does not fail on this version.
 		c.host.Event(reasoncode.VersionUnusable, "", fmt.Sprintf("%s is active in the cluster, but this node cannot run it: %s", versionName(after.Version), err))
@@ -177,6 +180,18 @@ func (c *Pusher) activate(ctx context.Context, a inforce.Agreed) error {
 	}
 	c.host.Event(reasoncode.VersionAdopted, "", "runs "+versionName(after.Version)+", as agreed by the cluster")
 	return nil
+}
+
+// recordIfUndone records the rollback of a trial that the log has ended before the leader's order
+// arrived. A trial also ends if its version was kept and replaced while this node was away.
+func (c *Pusher) recordIfUndone(trial *inforce.Trial, version uint64) {
+	h, _, err := versions.Read(c.history())
+	if err != nil {
+		return // follow reports this
+	}
+	if reason, isUndone := h.WhyUndone(trial.Push, version); isUndone {
+		c.recordRollback(trial.Former, reason)
+	}
 }
 
 // pollOutcome asks other nodes how the push ended if the trial's deadline has not been extended

@@ -153,8 +153,12 @@ func (c *Pusher) undo(ctx context.Context, push, reason string, alone bool) erro
 	if err != nil || !changed {
 		return err
 	}
-	c.host.Event(reasoncode.PushRolledBack, "", "rolled back to "+versionName(to)+": "+reason)
+	c.recordRollback(to, reason)
 	return c.reload(ctx, to)
+}
+
+func (c *Pusher) recordRollback(to uint64, reason string) {
+	c.host.Event(reasoncode.PushRolledBack, "", "rolled back to "+versionName(to)+": "+reason)
 }
 
 func versionName(n uint64) string {

@@ -63,6 +63,7 @@ type node struct {
 	// The rest is under the world's lock.
 	off         bool             // it has no power
 	cut         bool             // the mesh does not reach it; the LAN does
+	deaf        bool             // requests of other nodes do not reach it; the log does
 	died        time.Time        // when its machine died; gossip notices seconds later
 	full        bool             // its disk is full
 	stands      inforce.Standing // the standing last sent to its vrrp process
@@ -266,6 +267,12 @@ func (n *node) power(on bool) {
 	n.start()
 }
 
+func (n *node) setDeaf(deaf bool) {
+	n.w.mu.Lock()
+	defer n.w.mu.Unlock()
+	n.deaf = deaf
+}
+
 // holder returns the node that has the address; mu is held.
 func (w *world) holder() *node {
 	for _, n := range w.nodes {
@@ -299,7 +306,8 @@ func (n *node) ask(method, path string, body, answer any) error {
 func (n *node) RoundTrip(r *http.Request) (*http.Response, error) {
 	to := n.w.nodes[netip.MustParseAddrPort(r.URL.Host).Addr().As4()[3]-1]
 	n.w.mu.Lock()
-	off, old, died := to.off || n.off || to.cut || n.cut, to.old, !to.died.IsZero()
+	off := to.off || n.off || to.cut || n.cut || to.deaf
+	old, died := to.old, !to.died.IsZero()
 	n.w.mu.Unlock()
 	w := httptest.NewRecorder()
 	switch {
@@ -419,6 +427,13 @@ func (n *node) Event(code reasoncode.Code, _, text string) {
 	n.w.mu.Lock()
 	defer n.w.mu.Unlock()
 	n.events = append(n.events, kind+": "+text)
+}
+
+// eventsWith returns the node's events that contain the text.
+func (n *node) eventsWith(text string) []string {
+	n.w.mu.Lock()
+	defer n.w.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(n.events), func(e string) bool { return !strings.Contains(e, text) })
 }
 
 func (n *node) Alarm(name string, a *status.Alarm) {
