@@ -141,7 +141,7 @@ func (s *site) boot(name string, network *lab.Host, disk string) {
 	s.hosts[name] = &host{network: network, systemd: cmd, disk: disk}
 	s.t.Cleanup(func() {
 		if s.t.Failed() {
-			journal, _ := s.try(name, "journalctl --no-pager -n 10")
+			journal, _ := s.try(name, "journalctl --no-pager -o short-precise -n 40")
 			s.t.Logf("journal of %s:\n%s", name, journal)
 		}
 		_ = cmd.Process.Kill() // it may have lost power already
