@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math/bits"
 	"net"
 	"net/netip"
 	"os"
@@ -312,35 +313,42 @@ func (p *Prober) live() {
 	}
 }
 
-// evaluate merges the probes into intervals. A probe stands for the time until the next one.
+// evaluate merges the probes into a report.
 func (p *Prober) evaluate() Report {
 	count := p.table.sent.Load()
 	r := Report{Probes: int(count), MaxLateness: time.Duration(p.table.lateness.Load())}
 	if count == 0 {
 		return r
 	}
-	start := func(n uint32) time.Duration {
-		if n == count {
-			return time.Duration(p.table.find(n-1).sent.Load()) + p.opts.Interval
-		}
-		return time.Duration(p.table.find(n).sent.Load())
-	}
-	intervals := func(set func(*probe) uint64) (list []Interval) {
-		begin, current := uint32(0), set(p.table.find(0))
-		for n := uint32(1); n <= count; n++ {
-			if n < count && set(p.table.find(n)) == current {
-				continue
-			}
-			list = append(list, Interval{Hosts: names(p.order, current), From: start(begin), To: start(n)})
-			if n < count {
-				begin, current = n, set(p.table.find(n))
-			}
-		}
-		return list
-	}
-	r.From, r.To = start(0), start(count)
-	r.Intervals = intervals(func(c *probe) uint64 { return c.holders.Load() })
-	r.Reached = intervals((*probe).reached)
+	r.Intervals = p.intervals(count, func(c *probe) uint64 { return c.holders.Load() })
+	r.Reached = p.intervals(count, (*probe).reached)
+	r.From = r.Intervals[0].From
+	r.To = r.Intervals[len(r.Intervals)-1].To
 	r.count()
 	return r
+}
+
+// intervals merges the first count probes into periods with the same set of hosts.
+//
+// A probe stands for the time until the next one. Nothing is observed while the sender is late, so a
+// period without exactly one host ends when the probe that found a single host was due.
+func (p *Prober) intervals(count uint32, set func(*probe) uint64) (list []Interval) {
+	sent := func(n uint32) time.Duration { return time.Duration(p.table.find(n).sent.Load()) }
+	from := sent(0)
+	current := set(p.table.find(0))
+	for n := uint32(1); n < count; n++ {
+		next := set(p.table.find(n))
+		if next == current {
+			continue
+		}
+		to := sent(n)
+		hasRecovered := bits.OnesCount64(current) != 1 && bits.OnesCount64(next) == 1
+		if hasRecovered {
+			to = min(to, sent(n-1)+p.opts.Interval)
+		}
+		list = append(list, Interval{Hosts: names(p.order, current), From: from, To: to})
+		from = to
+		current = next
+	}
+	return append(list, Interval{Hosts: names(p.order, current), From: from, To: sent(count-1) + p.opts.Interval})
 }

@@ -149,3 +149,55 @@ func TestProbeTableKnowsWhatWasSent(t *testing.T) {
 		t.Error("the table does not end with its last probe")
 	}
 }
+
+// probed returns the report for probes that were sent at the given times in ms, with the hosts that
+// answered each as bits.
+func probed(t *testing.T, sent []int, holders []uint64) Report {
+	t.Helper()
+	table, file, err := newProbeTable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	defer table.unmap()
+	for n, ms := range sent {
+		cell := &table.cells[n]
+		cell.sent.Store(int64(time.Duration(ms) * time.Millisecond))
+		cell.holders.Store(holders[n])
+		cell.answered.Store(holders[n])
+		cell.delivered.Store(1)
+	}
+	table.sent.Store(uint32(len(sent)))
+	p := Prober{opts: ProbeOptions{Interval: time.Millisecond}, order: []string{"a", "b"}, table: table}
+	return p.evaluate()
+}
+
+// The sender stalls for 100 ms after its second probe.
+func TestStallOfTheProberDoesNotProlongAFault(t *testing.T) {
+	const nobody, a, b = 0, 1, 2
+	sent := []int{0, 1, 102, 103}
+	for name, c := range map[string]struct {
+		holders    []uint64
+		dual, none int
+	}{
+		"no holder before it":           {holders: []uint64{a, nobody, a, a}, none: 1},
+		"no holder after it":            {holders: []uint64{a, a, nobody, a}, none: 1},
+		"no holder on both sides":       {holders: []uint64{a, nobody, nobody, a}, none: 102},
+		"two holders before it":         {holders: []uint64{a, a | b, b, b}, dual: 1},
+		"two holders on both sides":     {holders: []uint64{a, a | b, a | b, b}, dual: 102},
+		"two holders, and then nobody":  {holders: []uint64{a, a | b, nobody, b}, dual: 101, none: 1},
+		"one holder, and then another":  {holders: []uint64{a, a, b, b}},
+		"no holder until the last ones": {holders: []uint64{a, a, nobody, nobody}, none: 2},
+	} {
+		r := probed(t, sent, c.holders)
+		outage := time.Duration(c.none) * time.Millisecond
+		if r.DualMS != c.dual || r.NoneMS != c.none || r.LongestOutage != outage {
+			t.Errorf("%s: want two holders for %d ms and none for %d ms, got %s", name, c.dual, c.none, r)
+		}
+		for n := 1; n < len(r.Intervals); n++ {
+			if r.Intervals[n].From != r.Intervals[n-1].To {
+				t.Errorf("%s: the timeline has a gap:\n%s", name, r)
+			}
+		}
+	}
+}
