@@ -16,8 +16,11 @@ import (
 // stallPoll is how often the machine is checked for a stall.
 const stallPoll = 20 * time.Millisecond
 
-// machineStall is a period of more than lab.MaxProberLateness in which this process or a processor
-// did not run.
+// timingMargin is the smallest margin that the labs allow on a duration. A longer delay of the machine
+// can fail a lab by itself.
+const timingMargin = 50 * time.Millisecond
+
+// machineStall is a period of more than timingMargin in which this process or a processor did not run.
 type machineStall struct {
 	end    time.Duration // on the lab's clock
 	length time.Duration
@@ -50,7 +53,7 @@ func (m *stallMonitor) run() {
 
 // record notes a delay that has just ended, if it is long enough to count as a stall.
 func (m *stallMonitor) record(now, delay time.Duration) {
-	if delay <= lab.MaxProberLateness {
+	if delay <= timingMargin {
 		return
 	}
 	m.mu.Lock()
@@ -119,7 +122,7 @@ func TestOnlyLongAndRecentDelaysAreStalls(t *testing.T) {
 	var m stallMonitor
 	m.record(1*time.Second, time.Second)
 	m.record(3*time.Second, largestIncrease(before, []time.Duration{110 * time.Millisecond, 350 * time.Millisecond}))
-	m.record(5*time.Second, lab.MaxProberLateness)
+	m.record(5*time.Second, timingMargin)
 	for begin, want := range map[time.Duration]time.Duration{0: time.Second, 2 * time.Second: 150 * time.Millisecond, 4 * time.Second: 0} {
 		if got := m.longestSince(begin); got != want {
 			t.Errorf("got a stall of %s since %s, want %s", got, begin, want)

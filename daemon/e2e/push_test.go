@@ -110,7 +110,7 @@ func (f *fleet) unbroken(p *lab.Prober, limit time.Duration) {
 		dual = handover
 	}
 	f.singleHolder(r, dual)
-	if r.LongestOutage > limit+50*time.Millisecond || time.Duration(r.NoneMS)*time.Millisecond > limit+50*time.Millisecond {
+	if max(r.LongestOutage, time.Duration(r.NoneMS)*time.Millisecond) > limit+timingMargin {
 		f.t.Errorf("the outage was too long: %s", r)
 	}
 }
