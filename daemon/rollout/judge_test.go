@@ -186,8 +186,25 @@ func TestKeptVersionIsNotUndoneOnOneNode(t *testing.T) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 	want = []Action{ToGoBack{Node: "b"}}
-	if got := tell(Recorded{Undoing}); !cmp.Equal(got, want) {
+	if got := tell(Recorded{Phase: Undoing}); !cmp.Equal(got, want) {
 		t.Errorf("once the log says so: got %v, want %v", got, want)
+	}
+}
+
+// An operator aborts a push through the log, so the leader learns the reason only there. Its orders
+// give the nodes the same reason that the history shows.
+func TestReasonInTheLogIsAdopted(t *testing.T) {
+	const reason = "aborted by root"
+	for name, earlier := range map[string]Event{
+		"a healthy push": Tick{},
+		"the leader's own reason is not recorded": Bad{Node: "a", Why: "a check fails"},
+	} {
+		m := New(Plan{Steps: [][]string{{"a", "b"}}}, Trying, "", 0)
+		m.Step(time.Second, earlier)
+		m.Step(time.Second, Recorded{Phase: Undoing, Why: reason})
+		if m.Why() != reason {
+			t.Errorf("%s: got the reason %q, want %q", name, m.Why(), reason)
+		}
 	}
 }
 

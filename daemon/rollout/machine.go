@@ -140,7 +140,10 @@ type (
 	// Confirmed reports that an operator has confirmed the version.
 	Confirmed struct{}
 	// Recorded reports the push's phase in the log. Over means that it has been closed there.
-	Recorded struct{ Phase Phase }
+	Recorded struct {
+		Phase Phase
+		Why   string // the recorded reason for the rollback, in the phase Undoing
+	}
 )
 
 func (Tick) event()      {}
@@ -199,7 +202,7 @@ func (m *Machine) Step(now time.Duration, e Event) []Action {
 	case Confirmed:
 		m.confirmed = true
 	case Recorded:
-		m.record(e.Phase)
+		m.record(e)
 	}
 	if n := m.silent(); n != nil && (m.phase == Trying || m.phase == Confirming) {
 		m.undo(n.name, n.name+" has become unreachable")
@@ -250,11 +253,14 @@ func (m *Machine) report(r Report) {
 	}
 }
 
-// record adopts the phase in the log, which overrides this machine's own.
-func (m *Machine) record(p Phase) {
-	m.recorded = p
-	if p == Over || p == Undoing {
-		m.enter(p)
+// record adopts the phase and the reason in the log, which override this machine's own.
+func (m *Machine) record(r Recorded) {
+	m.recorded = r.Phase
+	if r.Phase == Undoing {
+		m.reason = r.Why
+	}
+	if r.Phase == Over || r.Phase == Undoing {
+		m.enter(r.Phase)
 	}
 }
 

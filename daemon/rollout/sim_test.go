@@ -295,10 +295,10 @@ func run(t *testing.T, number uint64) []string {
 		}
 		if l := s.leader; l != nil {
 			if s.log.push == "" {
-				s.step(l, Recorded{Over})
+				s.step(l, Recorded{Phase: Over})
 				continue
 			}
-			s.step(l, Recorded{s.log.phase})
+			s.step(l, Recorded{Phase: s.log.phase, Why: s.log.why})
 			if s.log.word {
 				s.step(l, Confirmed{})
 			}

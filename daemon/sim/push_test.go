@@ -452,7 +452,7 @@ func (w *pushed) lead() {
 		l.machine = rollout.New(p.Plan(nodes, 0), p.State.Phase(), p.Why, w.now)
 		w.leader, w.led = l, w.led+1
 	}
-	w.step(rollout.Recorded{Phase: p.State.Phase()})
+	w.step(rollout.Recorded{Phase: p.State.Phase(), Why: p.Why})
 	for _, node := range p.Nodes {
 		if w.leader == nil || w.head.Push != p && w.head.Push == nil {
 			return

@@ -112,6 +112,44 @@ func TestRollbackIsRecordedWithoutTheLeadersOrder(t *testing.T) {
 	})
 }
 
+// The leader's order gives the operator's reason to a node whose log lags. That holds also if the
+// leader first hears from another node, which has followed the abort in the log.
+func TestOrderAfterAnAbortHasItsReason(t *testing.T) {
+	t.Parallel()
+	// The replies of the slow node arrive between the leader's ticks, and one of these delays puts
+	// the abort just before one.
+	for delay := time.Duration(0); delay < 2*pollInterval; delay += pollInterval / 5 {
+		t.Run(delay.String(), func(t *testing.T) {
+			play(t, 3, func(t *testing.T, w *world) { abortBesideALaggingNode(t, w, delay) })
+		})
+	}
+}
+
+func abortBesideALaggingNode(t *testing.T, w *world, delay time.Duration) {
+	leader := w.nodes[0]
+	slow := w.nodes[1]
+	lagging := w.nodes[2]
+	w.inForce(withMore())
+	w.mu.Lock()
+	slow.latency = pollInterval / 3
+	w.mu.Unlock()
+	a, err := leader.pushes(withMore("10.0.0.101/24"), versions.Options{Now: true, Confirm: time.Hour})
+	if err != nil {
+		t.Fatal(err)
+	}
+	time.Sleep(time.Second + delay)
+	w.mu.Lock()
+	lagging.behind = true
+	w.mu.Unlock()
+	if err := leader.ask("POST", "/v1/config/abort", struct{}{}, nil); err != nil {
+		t.Fatal(err)
+	}
+	want := []string{"ALARM: rolled back to version 1 of the cluster's configuration: " + leader.end(a.Version).Why}
+	if got := lagging.eventsWith("rolled back to"); !slices.Equal(got, want) {
+		t.Errorf("%s has recorded %q, want %q", lagging.name, got, want)
+	}
+}
+
 // An unwritable disk does not leave a node on a version that was rolled back.
 func TestNodeWithFullDiskStillRollsBack(t *testing.T) {
 	play(t, 3, func(t *testing.T, w *world) {

@@ -88,20 +88,30 @@ func (c *Pusher) leadPush(push *versions.Push) {
 		l.c.all.Go(func() { l.reach() })
 	}
 	tick := time.Tick(pollInterval)
-	for c.leadsPushes() && l.followLog() {
+	for {
+		var handle func()
 		select {
 		case <-c.life.Done():
 			return
 		case e := <-l.events:
-			l.step(e)
+			handle = func() { l.step(e) }
 		case a := <-l.polled:
-			l.take(a)
+			handle = func() { l.take(a) }
 		case <-tick:
-			l.step(rollout.Tick{})
-			l.check()
-			l.warnOfDeadline()
+			handle = l.tick
 		}
+		// The log comes first, because a node's reply may be the result of an abort that is recorded there.
+		if !c.leadsPushes() || !l.followLog() {
+			return
+		}
+		handle()
 	}
+}
+
+func (l *leading) tick() {
+	l.step(rollout.Tick{})
+	l.check()
+	l.warnOfDeadline()
 }
 
 func (l *leading) warnOfDeadline() {
@@ -143,7 +153,7 @@ func (l *leading) followLog() bool {
 	if h.Push.Confirmed != "" {
 		l.step(rollout.Confirmed{}) // it was in time, even if this leader sees it late
 	}
-	l.step(rollout.Recorded{Phase: h.Push.State.Phase()})
+	l.step(rollout.Recorded{Phase: h.Push.State.Phase(), Why: h.Push.Why})
 	return true
 }
 

@@ -64,6 +64,7 @@ type node struct {
 	off         bool             // it has no power
 	cut         bool             // the mesh does not reach it; the LAN does
 	deaf        bool             // requests of other nodes do not reach it; the log does
+	latency     time.Duration    // how long a request takes to reach it
 	died        time.Time        // when its machine died; gossip notices seconds later
 	full        bool             // its disk is full
 	stands      inforce.Standing // the standing last sent to its vrrp process
@@ -308,7 +309,9 @@ func (n *node) RoundTrip(r *http.Request) (*http.Response, error) {
 	n.w.mu.Lock()
 	off := to.off || n.off || to.cut || n.cut || to.deaf
 	old, died := to.old, !to.died.IsZero()
+	latency := to.latency
 	n.w.mu.Unlock()
+	time.Sleep(latency)
 	w := httptest.NewRecorder()
 	switch {
 	case died:
