@@ -44,13 +44,14 @@ func talking(t *testing.T, answer func(role string, m *ipc.Message) []ipc.Messag
 		t.Cleanup(func() { // stops the readers
 			for _, f := range []*os.File{ours, its} {
 				_ = unix.Shutdown(int(f.Fd()), unix.SHUT_RDWR)
+				f.Close()
 			}
 		})
-		control, err := ipc.New(int(ours.Fd()), false)
+		control, err := ipc.New(dup(t, ours), false)
 		if err != nil {
 			t.Fatal(err)
 		}
-		end, err := ipc.New(int(its.Fd()), false)
+		end, err := ipc.New(dup(t, its), false)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -61,7 +61,7 @@ func TestReloadTimeFileSchedulesAReload(t *testing.T) {
 		}
 	}
 	for _, repeat := range []bool{false, true} {
-		a := scheduleReload(file, repeat, slog.New(slog.DiscardHandler))
+		a := scheduleReload(file, repeat, slog.New(slog.NewTextHandler(t.Output(), nil)))
 		limit := time.After(time.Minute)
 		next := func(what string, ok func() bool) {
 			for !ok() {

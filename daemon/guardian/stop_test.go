@@ -6,7 +6,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/settings"
 	"github.com/keepmesh/keepmesh/lab/testlog"
 	"github.com/keepmesh/keepmesh/vrrp/timing"
+	"golang.org/x/sys/unix"
 )
 
 // withDemotionScripts returns a version whose instance has a lease and a BACKUP script.
@@ -50,9 +50,11 @@ func TestStopLetsTheVRRPProcessWaitForScripts(t *testing.T) {
 	})
 }
 
+// dup returns a descriptor that an ipc.Conn may own. The file's own would be closed twice, and the
+// second time its number may belong to another test.
 func dup(t *testing.T, file *os.File) int {
 	t.Helper()
-	fd, err := syscall.Dup(int(file.Fd()))
+	fd, err := unix.FcntlInt(file.Fd(), unix.F_DUPFD_CLOEXEC, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
