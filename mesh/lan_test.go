@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/lab/testlog"
+	"github.com/keepmesh/keepmesh/lab/virtual"
 	"github.com/keepmesh/keepmesh/mesh/link"
 )
 
@@ -105,6 +106,7 @@ func eventually(t *testing.T, what string, ok func() bool) {
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
+	virtual.Settle()
 }
 
 func (n *node) sees(status Status, names ...string) bool {

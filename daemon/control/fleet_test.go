@@ -201,6 +201,7 @@ func (f *fleet) await(what string, check func() error) {
 	for end := time.Now().Add(3 * time.Minute); ; time.Sleep(500 * time.Millisecond) {
 		err := check()
 		if err == nil {
+			virtual.Settle()
 			return
 		}
 		if time.Now().After(end) {

@@ -17,6 +17,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/settings"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/lab/virtual"
 	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
@@ -235,6 +236,7 @@ func (n *node) eventually(t *testing.T, what string, ok func() bool) {
 		done := ok()
 		n.mu.Unlock()
 		if done {
+			virtual.Settle()
 			return
 		}
 		if time.Now().After(end) {
