@@ -48,9 +48,11 @@ func TestStartedProcessHasInputOutputAndPID(t *testing.T) {
 	h := lanHost(t, newTestLab(t, Options{}), "a", 1)
 	ctx := testContext(t, 30*time.Second)
 	var tee bytes.Buffer
+	input, feeder := io.Pipe() // the process must live until Start has looked up its pid
+	defer feeder.Close()
 	p, err := h.Start(Cmd{
 		Argv:  []string{"sh", "-c", `echo "pid $$ in $PWD with $COLOUR on $(hostname 2>/dev/null || cat /proc/sys/kernel/hostname)"; cat`},
-		Stdin: strings.NewReader("fed\n"), Stdout: &tee, Env: []string{"COLOUR=blue"}, Dir: "/etc",
+		Stdin: input, Stdout: &tee, Env: []string{"COLOUR=blue"}, Dir: "/etc",
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -63,6 +65,10 @@ func TestStartedProcessHasInputOutputAndPID(t *testing.T) {
 	if strconv.Itoa(inside) != m[1] {
 		t.Errorf("the process reports the pid %s, the lab %d", m[1], inside)
 	}
+	if _, err := io.WriteString(feeder, "fed\n"); err != nil {
+		t.Fatal(err)
+	}
+	feeder.Close()
 	if status, err := p.Wait(ctx); err != nil || status != (ExitStatus{}) {
 		t.Fatalf("exited with %v, %v", status, err)
 	}

@@ -216,7 +216,7 @@ func (p *Proc) outputEnd(to io.Writer, extra *capture, theirs *[]*os.File) *os.F
 }
 
 // PID returns the process's pid as seen by this process, and as seen inside the host and in its pid
-// files.
+// files. The first is 0 for a process that had exited before Start returned.
 func (p *Proc) PID() (outside, inside int) { return p.outside, p.inside }
 
 // Output returns everything that the process has written so far, with both streams interleaved.
