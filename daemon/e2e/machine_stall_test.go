@@ -16,8 +16,8 @@ import (
 // stallPoll is how often the machine is checked for a stall.
 const stallPoll = 20 * time.Millisecond
 
-// timingMargin is the smallest margin that the labs allow on a duration. A longer delay of the machine
-// can fail a lab by itself.
+// timingMargin is how much longer than expected an outage may last in a lab. A longer delay of the
+// machine can fail that lab by itself.
 const timingMargin = 50 * time.Millisecond
 
 // machineStall is a period of more than timingMargin in which this process or a processor did not run.
