@@ -258,30 +258,6 @@ func clocks() (now vrrp.Instant, ahead int64) {
 
 var nothing = mustAssemble([]bpf.Instruction{bpf.RetConstant{Val: 0}})
 
-// repeatProgram builds a filter that passes only the listed adverts or, if listed is false, all
-// other adverts that onlyAdverts4 passes.
-func repeatProgram(list []repeatedAdvert, listed bool) []bpf.RawInstruction {
-	hit, miss := uint32(0xffff), uint32(0)
-	if !listed {
-		hit, miss = miss, hit
-	}
-	const block = 7 // instructions for each repeated advert
-	program := make([]bpf.Instruction, 0, len(list)*block+8)
-	program = append(program, adverts4[:len(adverts4)-1]...)
-	for _, r := range list {
-		program = append(program,
-			bpf.LoadAbsolute{Off: offsetHead, Size: 4},
-			bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: r.head, SkipTrue: 5},
-			bpf.LoadAbsolute{Off: offsetTail, Size: 4},
-			bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: r.tail, SkipTrue: 3},
-			bpf.LoadAbsolute{Off: offsetSource, Size: 4},
-			bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: r.source, SkipTrue: 1},
-			bpf.RetConstant{Val: hit},
-		)
-	}
-	return mustAssemble(append(program, bpf.RetConstant{Val: miss}))
-}
-
 func attach(fd int, program []bpf.RawInstruction) error {
 	return unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{
 		Len: uint16(len(program)), Filter: (*unix.SockFilter)(unsafe.Pointer(&program[0])),
