@@ -23,8 +23,8 @@ import (
 //	advert ── filter ──▶ new:      watched socket, at once
 //	                └──▶ repeated: quiet socket, before the timer ends
 //
-// This applies to IPv4 only. It is off with auth_type AH and auth_hmac, whose adverts all differ, and
-// in a mesh, whose datagrams wake the loop anyway.
+// This applies only to IPv4 without IP options. It is off with auth_type AH and auth_hmac, whose
+// adverts all differ, and in a mesh, whose datagrams wake the loop anyway.
 
 // repeatedAdvert identifies an advert by its source address and its first eight bytes, which
 // include the checksum over the rest.
@@ -71,7 +71,8 @@ func (s *Speaker) countRepeat(in *Instance, a *packet.Advert) {
 		return
 	}
 	restartsTimer := a.Priority != 0 && (a.Priority >= in.Priority || in.Config.NoPreempt)
-	if in.State != vrrp.Backup || !restartsTimer || len(b) < offsetTail+4 {
+	hasKnownOffsets := len(b) >= offsetTail+4 && len(s.rxIPv4.Header) == offsetHead
+	if in.State != vrrp.Backup || !restartsTimer || !hasKnownOffsets {
 		in.repeatCount = 0
 		return
 	}

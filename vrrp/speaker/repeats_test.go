@@ -1,6 +1,8 @@
 package speaker
 
 import (
+	"bytes"
+	"encoding/binary"
 	"net/netip"
 	"slices"
 	"testing"
@@ -63,6 +65,30 @@ func TestOnlyRepeatedAdvertsAreDeferred(t *testing.T) {
 		if got := passes(t, watched, c.bytes); got != (c.advert && !c.repeated) {
 			t.Errorf("%s: wakes the loop %t", c.name, got)
 		}
+	}
+}
+
+// IP options move the priority out of the bytes that the filter compares, so that it would take a
+// resignation for a repeat.
+func TestAdvertsWithIPOptionsAreNotDeferred(t *testing.T) {
+	const headerLength, noOperation = 20, 1
+	options := bytes.Repeat([]byte{noOperation}, 8)
+	advert := slices.Insert(heardAdvert(t, 150), headerLength, options...)
+	advert[0] += byte(len(options) / 4)
+	binary.BigEndian.PutUint16(advert[2:], uint16(len(advert)))
+
+	s := start(t, &recorder{}, 100, 1, nil)
+	s.rxSocket = hearing(s, socketKey{dev: "lo", family: 4})
+	s.rxNow = Now()
+	for range repeatsBeforeFilter {
+		s.rxPacket = rxPacket{bytes: advert}
+		s.receivedPacket(&s.rxPacket)
+	}
+	if got := s.Stats(0).AdvertsReceived; got != repeatsBeforeFilter {
+		t.Fatalf("%d adverts were accepted", got)
+	}
+	if s.rxSocket.repeats.outdated {
+		t.Error("the advert qualifies for the filter")
 	}
 }
 
