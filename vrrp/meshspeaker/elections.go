@@ -150,6 +150,9 @@ func (el *Elections) handleReply(now vrrp.Instant, in *instance, a *veto.Answer)
 
 // precedesResignation reports whether an advert on the LAN is older than its sender's resignation.
 func (el *Elections) precedesResignation(now vrrp.Instant, in *instance, source netip.Addr) bool {
+	if source != in.resignation.Source {
+		return false // the usual case, for which the rest would only cost cache misses
+	}
 	leased := in.State == vrrp.Active && in.policy.isExclusive(now, in)
 	return in.resignation.Overtook(now, in.self(), leased, source, el.link.IsMemberSource)
 }
