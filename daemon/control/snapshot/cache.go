@@ -17,11 +17,11 @@ import (
 type Cache struct {
 	lastSeq  atomic.Uint64 // of the last snapshot request
 	mu       sync.Mutex
-	snapshot ipc.Snapshot  // the newest complete one
-	parts    ipc.Snapshot  // the one being received
-	arrived  chan struct{} // closed and replaced when a snapshot is complete
-	partAt   time.Time     // when the last part arrived
-	released sync.Map      // by instance name, the time.Time when it stopped being MASTER
+	snapshot ipc.Snapshot           // the newest complete one
+	parts    [][]ipc.InstanceStatus // of the one being received
+	arrived  chan struct{}          // closed and replaced when a snapshot is complete
+	partAt   time.Time              // when the last part arrived
+	released sync.Map               // by instance name, the time.Time when it stopped being MASTER
 }
 
 // NewCache returns an empty Cache.
@@ -63,15 +63,22 @@ func (c *Cache) Add(p *ipc.Snapshot) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.partAt = time.Now()
-	whole := *p // the last part has every field, but only its own instances
-	if p.Part > 0 {
-		whole.Instances = append(c.parts.Instances, p.Instances...)
+	if p.Part == 0 {
+		c.parts = nil
 	}
-	c.parts = whole
+	if p.Part != len(c.parts) {
+		c.parts = nil // an earlier part was dropped
+		return false
+	}
+	c.parts = append(c.parts, p.Instances)
 	if p.More {
 		return false
 	}
-	c.snapshot = c.parts
+	c.snapshot = *p // the last part has every field, but only its own instances
+	if p.Part > 0 {
+		c.snapshot.Instances = slices.Concat(c.parts...)
+	}
+	c.parts = nil
 	close(c.arrived)
 	c.arrived = make(chan struct{})
 	return true

@@ -58,6 +58,23 @@ func TestTruncatedSnapshotIsDiscarded(t *testing.T) {
 	}
 }
 
+// The vrrp process drops messages while the channel is full.
+func TestSnapshotThatLacksAPartIsDiscarded(t *testing.T) {
+	for name, parts := range map[string][]*ipc.Snapshot{
+		"the first":  {part(1, true, "B"), part(2, false, "C")},
+		"the middle": {part(0, true, "A"), part(2, false, "C")},
+	} {
+		c := NewCache()
+		c.Add(part(0, false, "old"))
+		for _, p := range parts {
+			c.Add(p)
+		}
+		if got := names(c.Latest()); !cmp.Equal(got, []string{"old"}) {
+			t.Errorf("without %s part, the snapshot has %v", name, got)
+		}
+	}
+}
+
 // On a busy machine, a snapshot of many instances takes long. Refresh waits while parts keep
 // arriving.
 func TestRefreshWaitsWhilePartsArrive(t *testing.T) {
