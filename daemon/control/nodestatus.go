@@ -59,7 +59,7 @@ func (p *process) reportOf(snap *ipc.Snapshot, fresh bool) status.Node {
 		p.alarms.ForgetResolved(view)
 	}
 	n := status.Node{
-		Name: p.node(), AsOf: snap.At, Live: true, Instances: slices.Clone(p.snapshots.Instances(snap)), Groups: snap.Groups,
+		Name: p.node(), AsOf: snap.At, Live: true, Instances: p.snapshots.Instances(snap), Groups: snap.Groups,
 		VRRPSilent: !fresh, LateTimers: snap.LateTimers, WireError: snap.WireError,
 		Refused: snap.Refused, RefusedAt: snap.RefusedAt, Paths: snap.Paths, Probes: snap.Probes,
 		Config: p.configStatus(), Alarms: p.alarms.List(time.Now()), Release: p.version,

@@ -51,7 +51,7 @@ func (t *trackerService) service() host.Service {
 }
 
 func (t *trackerService) report(n *status.Node) {
-	n.Instances = t.withScripts(n.Instances)
+	t.addScriptDetails(n.Instances)
 	for _, text := range t.scripts.ExpiryWarnings(time.Now()) {
 		n.Alarms = append(n.Alarms, status.NewAlarm(status.OfCertificate, text+". Renew it, or the check fails"))
 	}
@@ -208,11 +208,17 @@ func (t *trackerService) scriptChanged(id string, up bool, cause string) {
 	}
 }
 
-// withScripts returns a copy of the instances, with the script details that only this process knows
-// added to their checks.
+// withScripts returns a copy of the instances, with the script details added.
 func (t *trackerService) withScripts(instances []ipc.InstanceStatus) []ipc.InstanceStatus {
-	states := t.scripts.Details()
 	instances = slices.Clone(instances)
+	t.addScriptDetails(instances)
+	return instances
+}
+
+// addScriptDetails adds what only this process knows to the checks of the instances. It replaces each
+// list of checks, which the instances may share with a snapshot.
+func (t *trackerService) addScriptDetails(instances []ipc.InstanceStatus) {
+	states := t.scripts.Details()
 	for i := range xslices.Refs(instances) {
 		i.Checks = slices.Clone(i.Checks)
 		for c := range xslices.Refs(i.Checks) {
@@ -224,7 +230,6 @@ func (t *trackerService) withScripts(instances []ipc.InstanceStatus) []ipc.Insta
 			}
 		}
 	}
-	return instances
 }
 
 // fileValues returns the value of each tracked file by its ID.

@@ -45,6 +45,7 @@ func Assemble(in Input) status.Status {
 	routers := matchRouters(&in)
 	in.nodesByMAC = in.duplicateMACs(routers)
 	in.addresses = sync.OnceValue(in.ownAddresses)
+	s.Instances = slices.Grow(s.Instances, len(routers))
 	for _, r := range routers {
 		s.Instances = append(s.Instances, r.assemble(&in))
 		s.Instances[len(s.Instances)-1].LastHeld = r.lastHeld(&in)

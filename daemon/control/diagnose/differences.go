@@ -25,8 +25,10 @@ func (c *alarmList) differences(in *Input, routers []*router) {
 			continue
 		}
 		c.unreplicated(in, r, known)
-		c.differingAddresses(r, known)
-		c.differingSettings(known)
+		if len(known) > 1 {
+			c.differingAddresses(r, known)
+			c.differingSettings(known)
+		}
 	}
 	c.differingVRIDs(in)
 	c.orphanedIDLines(in)
