@@ -294,6 +294,7 @@ func TestCloudFaults(t *testing.T) {
 				}
 				c.served("n1")
 				c.joined()
+				c.awaitSources()
 				f.do(c)
 			})
 		}

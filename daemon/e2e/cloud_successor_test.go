@@ -45,6 +45,7 @@ func TestADeadNodeGetsNoAddress(t *testing.T) {
 			}
 			c.served("n1")
 			c.joined()
+			c.awaitSources()
 			fail(c)
 			before := len(c.allMoves()) // n2 may have started first
 			c.sends("n2")
@@ -66,6 +67,7 @@ func TestPlannedMoveWithStaleAPIReplies(t *testing.T) {
 	}
 	c.served("n1")
 	c.joined()
+	c.awaitSources()
 	e.Freeze()
 	c.planned("failover", fleetName, "--to", "n2")
 }
@@ -86,6 +88,7 @@ func TestCanaryHandsItsAddressOver(t *testing.T) {
 		c.start(m)
 	}
 	c.joined()
+	c.awaitSources()
 	for k := range 3 {
 		c.holds(fmt.Sprint("10.9.0.", 100+k), fmt.Sprint("n", k+1))
 	}
@@ -113,6 +116,7 @@ func TestAReloadWithoutTheInstanceMovesItsAddress(t *testing.T) {
 	}
 	c.served("n1")
 	c.joined()
+	c.awaitSources()
 	c.slow(time.Second)
 	c.write(c.node(1).Host, "/etc/keepalived/keepalived.conf", 0o644, "global_defs {\n    vrrp_version 3\n}\n")
 	c.planned("reload")

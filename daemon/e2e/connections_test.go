@@ -42,6 +42,8 @@ func TestWaitingClientsAreReset(t *testing.T) {
 				f.start(m)
 			}
 			f.holds(fleetVIP, "n1")
+			f.joined()
+			f.awaitSources()
 			zone, _, _ := strings.Cut(f.run(client, "ip", "-o", "link", "show", "eth0").Stdout, ":")
 			connect := func(holder *member, backups ...string) []*waiters {
 				all := []*waiters{
@@ -206,6 +208,8 @@ func TestConnectionsEndAfterFaults(t *testing.T) {
 	f.holds(fleetVIP, "n1")
 	f.start(f.node(2))
 	f.start(f.node(3))
+	f.joined()
+	f.awaitSources()
 	n1, n2 := f.node(1), f.node(2)
 	fault := func(holder *member, backups []string, inject, afterTakeover func()) {
 		t.Helper()
@@ -238,6 +242,7 @@ func TestConnectionsEndInACloud(t *testing.T) {
 	}
 	c.sends("n1")
 	c.joined()
+	c.awaitSources()
 	clients, local := c.waiters(c.client, cloudVIP+":4000", 10), c.waiters(n1.Host, cloudVIP+":4000", 1)
 	c.shares(n1, fleetName, 12, "n2", "n3")
 	began := lab.Now()
