@@ -44,7 +44,8 @@ func TestRestartKeepsTheFIFOReader(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	h := w.host("n1", "eth0", "10.9.0.1/24")
-	w.write(h, "/etc/reader", 0o755, fifoReader)
+	// A crash also closes the FIFO. This reader gets no end of file, so only the signal can end it.
+	w.write(h, "/etc/reader", 0o755, edit(t, fifoReader, `cat "$1"`, `cat <>"$1"`))
 	p := w.startInstalled(h, readerGlobals+bridgeable(t, ""))
 	w.text(h, heardFile, heardStartup+"$")
 	for range 2 {
