@@ -2,7 +2,7 @@ module github.com/keepmesh/keepmesh
 
 go 1.26.0
 
-toolchain go1.26.8
+toolchain go1.26.12
 
 // An SSL_GET asks whether a server works, whatever its certificate is like. Our own listeners
 // and the cloud clients take these settings back: see internal/stricttls.
@@ -24,16 +24,16 @@ require (
 	github.com/hashicorp/memberlist v0.7.0
 	github.com/hashicorp/raft v1.8.0
 	github.com/mdlayher/arp v0.0.0-20260528070854-93566ba168e9
-	github.com/miekg/dns v1.1.73
+	github.com/miekg/dns v1.1.74
 	github.com/moby/ipvs v1.1.0
 	github.com/sirupsen/logrus v1.10.2
 	github.com/spf13/cobra v1.10.2
-	github.com/spf13/pflag v1.0.10
+	github.com/spf13/pflag v1.1.0
 	github.com/vishvananda/netlink v1.3.1
 	github.com/vishvananda/netns v0.0.5
-	go.etcd.io/bbolt v1.5.0
-	golang.org/x/net v0.62.0
-	golang.org/x/sys v0.49.0
+	go.etcd.io/bbolt v1.5.1
+	golang.org/x/net v0.65.0
+	golang.org/x/sys v0.51.0
 	pgregory.net/rapid v1.3.0
 )
 

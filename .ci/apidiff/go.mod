@@ -2,7 +2,7 @@ module github.com/keepmesh/keepmesh/ci/apidiff
 
 go 1.26.0
 
-toolchain go1.26.8
+toolchain go1.26.12
 
 require (
 	golang.org/x/exp v0.0.0-20261211212107-2c960c75c82f

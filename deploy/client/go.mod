@@ -3,7 +3,7 @@ module github.com/keepmesh/keepmesh/deploy/client
 
 go 1.26.0
 
-toolchain go1.26.8
+toolchain go1.26.12
 
 tool github.com/oapi-codegen/oapi-codegen/v2/cmd/oapi-codegen
 

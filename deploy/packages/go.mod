@@ -3,7 +3,7 @@ module github.com/keepmesh/keepmesh/deploy/packages
 
 go 1.26.0
 
-toolchain go1.26.8
+toolchain go1.26.12
 
 require (
 	github.com/google/go-containerregistry v0.20.3
