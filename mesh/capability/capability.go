@@ -50,9 +50,10 @@ const (
 	// Nodes share a ledger of the alarms that they have announced.
 	Disputes Version = 8
 
-	// StatedSize adds nodes that hand on votes and expire others only with bootstrap_expect. They gossip
-	// which instances need a lease. The roster has the nodes in maintenance and the log index at which a
-	// pair was recovered, and no newcomers. An order to resign names the instances as its target does.
+	// StatedSize (commit b27a3ccf) adds nodes that hand on votes and expire others only with
+	// bootstrap_expect. They gossip which instances need a lease. The roster has the nodes in maintenance
+	// and the log index at which a pair was recovered, and no newcomers. An order to resign names the
+	// instances as its target does.
 	StatedSize Version = 9
 
 	// Current is the capability of this release.
