@@ -98,7 +98,7 @@ func (n *Node) HearsLeader() bool {
 	if err != nil || !n.Led() {
 		return false
 	}
-	recent := inst.raft.State() == raft.Leader || time.Since(inst.raft.LastContact()) < n.cfg.Heartbeat
+	recent := inst.raft.State() == raft.Leader || time.Since(inst.lastContact()) < n.cfg.Heartbeat
 	return recent || suffrage(inst.raft, raft.ServerID(n.cfg.ServerID)) != raft.Voter // a non-voter hears less often
 }
 
@@ -156,7 +156,7 @@ func (n *Node) Status() Status {
 	if s.LastIndex == 0 {
 		s.State = StateForming
 	}
-	if contact := r.LastContact(); state == raft.Leader {
+	if contact := inst.lastContact(); state == raft.Leader {
 		s.LastContact = 0
 	} else if !contact.IsZero() {
 		s.LastContact = time.Since(contact)

@@ -5,7 +5,6 @@ import (
 	"net"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -14,11 +13,8 @@ import (
 // transport wraps Raft's network transport. It reduces traffic to non-voters, enforces the Floor,
 // and lets this node send an RPC to itself.
 type transport struct {
-	*raft.NetworkTransport
-	calls       chan raft.RPC
-	raft        atomic.Pointer[raft.Raft] // nil until Raft runs
-	unreachable sync.Map                  // IDs of the servers whose last RPC failed
-	done        <-chan struct{}
+	inbox
+	unreachable sync.Map // IDs of the servers whose last RPC failed
 	floor       Floor
 	lags        sync.Map // lag, by ID
 }
@@ -86,28 +82,13 @@ func suffrage(r *raft.Raft, id raft.ServerID) raft.ServerSuffrage {
 }
 
 func newTransport(t *raft.NetworkTransport, floor Floor, done <-chan struct{}) *transport {
-	x := &transport{NetworkTransport: t, calls: make(chan raft.RPC), done: done, floor: floor}
-	go func() {
-		for {
-			select {
-			case call := <-t.Consumer():
-				if x.guard(call) {
-					continue
-				}
-				select {
-				case x.calls <- call:
-				case <-done:
-					return
-				}
-			case <-done:
-				return
-			}
-		}
-	}()
+	x := &transport{
+		inbox: inbox{NetworkTransport: t, calls: make(chan raft.RPC), acknowledged: make(chan raft.RPC, 1), done: done},
+		floor: floor,
+	}
+	go x.run(x.guard)
 	return x
 }
-
-func (t *transport) Consumer() <-chan raft.RPC { return t.calls }
 
 // campaign starts an election at once, as a leadership transfer does. A cluster that was just
 // formed has no leader to wait for.

@@ -123,7 +123,7 @@ func (n *Node) asOf() time.Time {
 	if inst.raft.State() == raft.Leader {
 		return time.Now()
 	}
-	return inst.raft.LastContact()
+	return inst.lastContact()
 }
 
 type answer struct {
