@@ -13,6 +13,8 @@ import (
 	"github.com/hashicorp/raft"
 	"go.etcd.io/bbolt"
 	"golang.org/x/sys/unix"
+
+	"github.com/keepmesh/keepmesh/internal/safepath"
 )
 
 // The buckets of raft.db.
@@ -44,7 +46,7 @@ type boltStore struct {
 func openBolt(path string) (*boltStore, error) {
 	s := &boltStore{path: path}
 	open := func(name string, flag int, mode os.FileMode) (_ *os.File, err error) {
-		s.file, err = os.OpenFile(name, flag, mode)
+		s.file, err = safepath.OpenFile(name, flag, mode)
 		return s.file, err
 	}
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: time.Second, OpenFile: open})

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/keepmesh/keepmesh/internal/logalarm"
+	"github.com/keepmesh/keepmesh/internal/safepath"
 )
 
 const minFreeSpace = 512 << 10 // minimum free bytes; the store grows by less between two checks
@@ -58,7 +59,7 @@ func isFull(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(er
 // tryWrite tests a real write. After a failed write, a successful read would prove nothing.
 func tryWrite(dir string) error {
 	path := filepath.Join(dir, "raft", "probe")
-	f, err := os.Create(path)
+	f, err := safepath.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
 	}

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/keepmesh/keepmesh/internal/atomicfile"
+	"github.com/keepmesh/keepmesh/internal/safepath"
 )
 
 type disk interface {
@@ -26,7 +27,7 @@ type disk interface {
 }
 
 func openDisk(dir string) (d disk, err error) {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := safepath.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("raft directory: %w; data_dir must be writable", err)
 	}
 	path := filepath.Join(dir, "raft.db")

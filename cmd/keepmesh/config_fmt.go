@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/internal/safepath"
 )
 
 func formatCommand() *cobra.Command {
@@ -57,26 +58,28 @@ func readText(stdin io.Reader, name string) (string, error) {
 }
 
 // replaceFile atomically replaces a file's content. It keeps the mode and the owner, and follows a
-// symbolic link.
+// symbolic link unless another user controls it.
 func replaceFile(name, text string) error {
 	real, err := filepath.EvalSymlinks(name)
 	if err != nil {
 		return err
 	}
-	st, err := os.Stat(real)
+	old, err := safepath.OpenFile(name, os.O_RDONLY, 0)
 	if err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(filepath.Dir(real), "."+filepath.Base(real)+".*")
+	defer old.Close()
+	st, err := old.Stat()
 	if err != nil {
-		return fmt.Errorf("creating a temporary file next to %s: %w", real, err)
+		return err
 	}
-	defer os.Remove(f.Name())
-	_, err = io.WriteString(f, text)
-	if err = errors.Join(err, f.Chmod(st.Mode().Perm()), keepOwner(f, st), f.Sync(), f.Close()); err != nil {
-		return fmt.Errorf("writing %s: %w", f.Name(), err)
+	if target, err := os.Lstat(real); err != nil || !os.SameFile(st, target) {
+		return fmt.Errorf("%s was replaced meanwhile; run the command again", name)
 	}
-	return os.Rename(f.Name(), real)
+	return safepath.Replace(real, st.Mode().Perm(), func(f *os.File) error {
+		_, err := io.WriteString(f, text)
+		return errors.Join(err, keepOwner(f, st), f.Sync())
+	})
 }
 
 // keepOwner gives a new file the owner of the one it will replace.

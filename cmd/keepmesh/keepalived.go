@@ -19,6 +19,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/guardian/sdnotify"
 	"github.com/keepmesh/keepmesh/daemon/logsink"
 	"github.com/keepmesh/keepmesh/daemon/translate"
+	"github.com/keepmesh/keepmesh/internal/safepath"
 )
 
 type keepalivedFlags struct {
@@ -184,7 +185,7 @@ func (f *keepalivedFlags) pidFiles(g *config.Global) error {
 	if g.Instance != "" {
 		end = "_" + g.Instance + end
 	}
-	if err := os.MkdirAll(dir, 0o755); err != nil && f.node.PIDFile == "" {
+	if err := safepath.MkdirAll(dir, 0o755); err != nil && f.node.PIDFile == "" {
 		return fmt.Errorf("creating the directory for the pid files: %w; set their paths with -p, -r and -c", err)
 	}
 	for _, x := range []struct {
@@ -218,7 +219,7 @@ func runDirFor(usual, pidFile string) string {
 }
 
 func writable(dir string) bool {
-	return os.MkdirAll(dir, 0o755) == nil && unix.Access(dir, unix.W_OK) == nil
+	return safepath.MkdirAll(dir, 0o755) == nil && unix.Access(dir, unix.W_OK) == nil
 }
 
 var signals = map[string]int{"STOP": 15, "RELOAD": 1, "DATA": 10, "STATS": 12, "STATS_CLEAR": 63, "JSON": 36}
@@ -237,7 +238,7 @@ func printSignal(w io.Writer, name string) int {
 func testConfig(f *keepalivedFlags) int {
 	out := io.Writer(os.Stderr)
 	if f.test != "-" {
-		file, err := os.OpenFile(f.test, os.O_WRONLY|os.O_APPEND|os.O_CREATE|unix.O_NOFOLLOW, 0o644)
+		file, err := safepath.OpenFile(f.test, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o644)
 		if err != nil {
 			fmt.Fprintln(os.Stderr, "keepalived: "+err.Error())
 			return 1

@@ -3,13 +3,13 @@ package control
 import (
 	"cmp"
 	"net/netip"
-	"os"
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/events"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/settings"
+	"github.com/keepmesh/keepmesh/internal/safepath"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 )
 
@@ -42,7 +42,7 @@ func (l *eventLogService) apply(o *host.Offer) {
 		}
 	default:
 		go func() { // the disk may be slow
-			err := os.MkdirAll(dir, 0o700)
+			err := safepath.MkdirAll(dir, 0o700)
 			if err == nil {
 				err = p.eventLog.Move(dir)
 			}

@@ -12,6 +12,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/internal/fsguard"
+	"github.com/keepmesh/keepmesh/internal/safepath"
 )
 
 // prepareSaving keeps the new text and the current state, which are gone when the offer is applied.
@@ -42,10 +43,10 @@ func (s *dumpService) saveConfig(dir string, bundle *config.Bundle) {
 	}
 	path := filepath.Join(dir, fmt.Sprintf("keepalived.conf.%d.%d", os.Getpid(), s.p.reloads.Load()))
 	err := fsguard.Run(filepath.Dir(path), func() error {
-		if err := os.MkdirAll(dir, 0o700); err != nil {
+		if err := safepath.MkdirAll(dir, 0o700); err != nil {
 			return err
 		}
-		return os.WriteFile(path, []byte(b.String()), 0o600)
+		return safepath.ReplaceFile(path, []byte(b.String()), 0o600)
 	})
 	if err != nil {
 		s.p.log.Error("cannot save the configuration in config_save_dir", "err", err)

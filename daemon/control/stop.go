@@ -2,13 +2,13 @@ package control
 
 import (
 	"errors"
-	"os"
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/realtime"
 	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/internal/fsguard"
+	"github.com/keepmesh/keepmesh/internal/safepath"
 )
 
 // drainVRRP handles the messages of the vrrp process, including its STOP transitions, until it has
@@ -65,7 +65,7 @@ func (p *process) stopWithoutGuardian() error {
 	p.runShutdownScript()
 	for _, file := range p.cfg.PIDFiles {
 		if file != "" {
-			_ = fsguard.Run(file, func() error { return os.Remove(file) }) // it may not exist
+			_ = fsguard.Run(file, func() error { return safepath.Remove(file) }) // it may not exist
 		}
 	}
 	return err

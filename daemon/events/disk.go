@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 	"slices"
 	"time"
+
+	"github.com/keepmesh/keepmesh/internal/safepath"
 )
 
 // The log is stored in two files of JSON lines. When the newer one is full, it replaces the older.
@@ -91,7 +93,7 @@ func (l *Log) Move(dir string) error {
 	for _, name := range []string{olderFile, newerFile} {
 		text, err := os.ReadFile(filepath.Join(previous.dir, name))
 		if err == nil {
-			err = os.WriteFile(filepath.Join(dir, name), text, 0o600)
+			err = safepath.WriteFile(filepath.Join(dir, name), text, 0o600)
 		}
 		if !errors.Is(err, os.ErrNotExist) {
 			errs = append(errs, err)
@@ -217,7 +219,7 @@ func (d *disk) open(f *os.File, size int64) (*os.File, int64, error) {
 	if f != nil {
 		return f, size, nil
 	}
-	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o600)
+	f, err := safepath.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
 		return nil, 0, err
 	}

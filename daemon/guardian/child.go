@@ -19,6 +19,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/internal/backoff"
 	"github.com/keepmesh/keepmesh/internal/fsguard"
+	"github.com/keepmesh/keepmesh/internal/safepath"
 )
 
 // keepalived's respawn delays. A child that ran for less than a minute is restarted at once, then
@@ -169,7 +170,7 @@ func (c *child) start(env []string) (err error) {
 	c.life++
 	c.cmd, c.control, c.started, c.ready = l.cmd, l.control, l.at, false
 	if c.pidFile != "" {
-		if err := os.WriteFile(c.pidFile, []byte(strconv.Itoa(c.pid())+"\n"), 0o644); err != nil {
+		if err := safepath.WriteFile(c.pidFile, []byte(strconv.Itoa(c.pid())+"\n"), 0o644); err != nil {
 			c.log.Warn("cannot write a pid file", "file", c.pidFile, "err", err)
 		}
 	}
@@ -218,7 +219,7 @@ func (c *child) ended() time.Duration {
 	_ = c.control.Close()
 	c.control = nil
 	if c.pidFile != "" {
-		_ = os.Remove(c.pidFile)
+		_ = safepath.Remove(c.pidFile)
 	}
 	return c.nextDelay(time.Since(c.started))
 }

@@ -199,7 +199,7 @@ func (g *Guardian) run(told context.Context) error {
 func (g *Guardian) claimHost(seamless bool) (err error) {
 	restarted := g.opt.Inherited != nil
 	for end := time.Now().Add(pidLockTime); g.opt.PIDFile != ""; time.Sleep(time.Millisecond) {
-		g.pidLock, err = lockPIDFile(g.opt.PIDFile, seamless)
+		g.pidLock, err = lockPIDFile(g.opt.PIDFile, seamless, g.opt.Alone)
 		if !restarted || !errors.Is(err, ErrRunning) || time.Now().After(end) {
 			break
 		}

@@ -36,7 +36,7 @@ func TestPIDFileIsHeldByItsLock(t *testing.T) {
 	if err := os.WriteFile(path, []byte("1\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	p, err := lockPIDFile(path, false)
+	p, err := lockPIDFile(path, false, isAlone)
 	if err != nil {
 		t.Fatalf("a stale file keeps the daemon from starting: %v", err)
 	}
@@ -46,7 +46,7 @@ func TestPIDFileIsHeldByItsLock(t *testing.T) {
 	if err := p.write(4711); err != nil {
 		t.Fatal(err)
 	}
-	_, err = lockPIDFile(path, false)
+	_, err = lockPIDFile(path, false, isAlone)
 	if !errors.Is(err, ErrRunning) || !strings.Contains(err.Error(), "4711") {
 		t.Errorf("second daemon: %v", err)
 	}

@@ -1,10 +1,10 @@
 package guardian
 
 import (
-	"os"
 	"time"
 
 	"github.com/keepmesh/keepmesh/internal/fsguard"
+	"github.com/keepmesh/keepmesh/internal/safepath"
 )
 
 // load reads the configuration in another goroutine, because its files may be on a hung file
@@ -21,7 +21,7 @@ func (g *Guardian) load() (*Version, error) {
 	go func() {
 		defer close(done)
 		if mark != "" {
-			if err := fsguard.Run(mark, func() error { return os.WriteFile(mark, nil, 0o644) }); err != nil {
+			if err := fsguard.Run(mark, func() error { return safepath.WriteFile(mark, nil, 0o644) }); err != nil {
 				g.log.Warn("cannot create the reload_file", "err", err)
 			}
 			defer removeReloadFile(mark)
@@ -54,7 +54,7 @@ func (g *Guardian) load() (*Version, error) {
 }
 
 func removeReloadFile(path string) {
-	_ = fsguard.Run(path, func() error { return os.Remove(path) }) // it may not exist
+	_ = fsguard.Run(path, func() error { return safepath.Remove(path) }) // it may not exist
 }
 
 // postponed notes a request for a reload that arrives during one, which may have read the

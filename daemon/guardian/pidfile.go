@@ -9,6 +9,9 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/keepmesh/keepmesh/internal/lockowner"
+	"github.com/keepmesh/keepmesh/internal/safepath"
 )
 
 // ErrRunning means that another process holds the lock on the pid file.
@@ -24,19 +27,24 @@ type pidFile struct{ f *os.File }
 
 // lockPIDFile locks the file, or returns an error that names its holder. After a restart the file
 // keeps its content, since the pid is the same.
-func lockPIDFile(path string, restarted bool) (*pidFile, error) {
-	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|unix.O_CLOEXEC, 0o644)
+//
+// Any user can lock a pid file. If the holder is not known to be a daemon, the file is used without the
+// lock, unless alone finds another daemon in the run directory.
+func lockPIDFile(path string, restarted bool, alone func() error) (*pidFile, error) {
+	f, err := safepath.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o644)
 	if err != nil {
 		return nil, fmt.Errorf("opening the pid file: %w; choose another place with -p or --run-dir", err)
 	}
-	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
-		var b [32]byte
-		n, _ := f.ReadAt(b[:], 0)
+	err = unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
+	isHeld := errors.Is(err, unix.EWOULDBLOCK)
+	if isHeld && (lockowner.IsPrivileged(path) || alone() != nil) {
+		defer f.Close()
+		return nil, fmt.Errorf("%s is held by %s: %w; stop it, or give this one other files (-p, -r, -c, --run-dir)", path, processIn(f), ErrRunning)
+	}
+	if isHeld {
+		_ = unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB) // the holder may have exited
+	} else if err != nil {
 		f.Close()
-		if errors.Is(err, unix.EWOULDBLOCK) {
-			return nil, fmt.Errorf("%s is held by pid %s: %w; stop it, or give this one other files (-p, -r, -c, --run-dir)",
-				path, strings.TrimSpace(string(b[:n])), ErrRunning)
-		}
 		return nil, fmt.Errorf("locking %s: %w", path, err)
 	}
 	if restarted {
@@ -49,6 +57,17 @@ func lockPIDFile(path string, restarted bool) (*pidFile, error) {
 	return &pidFile{f}, nil
 }
 
+// processIn names the process of a pid file for a message, without quoting the file.
+func processIn(f *os.File) string {
+	var text [32]byte
+	n, _ := f.ReadAt(text[:], 0) // the file is shorter than the buffer
+	pid, err := strconv.Atoi(strings.TrimSpace(string(text[:n])))
+	if err != nil {
+		return "a process that is starting"
+	}
+	return fmt.Sprintf("pid %d", pid)
+}
+
 // write stores the pid, which readers take as a sign of readiness.
 func (p *pidFile) write(pid int) error {
 	_, err := p.f.WriteAt([]byte(strconv.Itoa(pid)+"\n"), 0)
@@ -56,6 +75,6 @@ func (p *pidFile) write(pid int) error {
 }
 
 func (p *pidFile) release() {
-	_ = os.Remove(p.f.Name())
+	_ = safepath.Remove(p.f.Name())
 	p.f.Close()
 }

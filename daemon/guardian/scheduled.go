@@ -3,7 +3,6 @@ package guardian
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"io/fs"
 	"log/slog"
 	"os"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/internal/bell"
 	"github.com/keepmesh/keepmesh/internal/fsguard"
+	"github.com/keepmesh/keepmesh/internal/safepath"
 	"golang.org/x/sys/unix"
 )
 
@@ -86,7 +86,8 @@ func (a *scheduledReload) close() {
 
 // read schedules the reload as the first line of the file says.
 func (a *scheduledReload) read() {
-	text, err := fsguard.ReadFile(a.file)
+	const maxBytes = 64 // more than any time needs
+	text, err := fsguard.ReadInput(a.file, maxBytes)
 	var at time.Time
 	var dated bool
 	line, _, _ := strings.Cut(string(text), "\n")
@@ -117,7 +118,7 @@ func (a *scheduledReload) due() bool {
 		return false
 	}
 	if !a.repeat || a.dated {
-		if err := fsguard.Run(a.file, func() error { return os.Remove(a.file) }); err != nil {
+		if err := fsguard.Run(a.file, func() error { return safepath.Remove(a.file) }); err != nil {
 			a.log.Warn("cannot remove the file of a scheduled reload", "err", err)
 		}
 	}
@@ -135,11 +136,11 @@ func parseTime(text string, now time.Time) (at time.Time, dated bool, err error)
 	layout := map[int]string{8: time.TimeOnly, 17: "06-01-02 15:04:05", 19: time.DateTime}[len(local)]
 	t, err := time.ParseInLocation(layout, local, zone)
 	if layout == "" || err != nil {
-		return time.Time{}, false, fmt.Errorf("%q is not a time; write HH:MM:SS or YYYY-MM-DD HH:MM:SS, followed by Z for UTC", text)
+		return time.Time{}, false, errors.New("the first line is not a time; write HH:MM:SS or YYYY-MM-DD HH:MM:SS, followed by Z for UTC")
 	}
 	if layout != time.TimeOnly {
 		if !t.After(now) {
-			return time.Time{}, true, fmt.Errorf("%s is in the past", text)
+			return time.Time{}, true, errors.New("the time is in the past")
 		}
 		return t, true, nil
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/internal/atomicfile"
+	"github.com/keepmesh/keepmesh/internal/safepath"
 )
 
 // Disk is one node's configuration directory. It keeps no state in memory.
@@ -130,7 +131,7 @@ const minFreeSpace = 512 << 10 // free bytes needed for a version and the Raft e
 
 // Room checks that the disk has enough free space for a push.
 func (d Disk) Room() error {
-	err := os.MkdirAll(d.dir, 0o700)
+	err := safepath.MkdirAll(d.dir, 0o700)
 	var f *os.File
 	if err == nil {
 		f, err = os.CreateTemp(d.dir, ".new-")
@@ -149,9 +150,9 @@ func (d Disk) Room() error {
 }
 
 func (d Disk) locked(op func() error) error {
-	wrong := os.MkdirAll(d.dir, 0o700)
+	wrong := safepath.MkdirAll(d.dir, 0o700)
 	name := filepath.Join(d.dir, "lock")
-	lock, err := os.OpenFile(name, os.O_CREATE|os.O_RDWR, 0o600)
+	lock, err := safepath.OpenFile(name, os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		wrong = errors.Join(wrong, err)
 		lock, err = os.Open(name) // the disk may have become read-only

@@ -17,6 +17,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/internal/atomicfile"
+	"github.com/keepmesh/keepmesh/internal/safepath"
 )
 
 // Hash identifies a configuration with all its included files.
@@ -87,7 +88,7 @@ func (d Disk) Save(n uint64, b *config.Bundle) error {
 			return nil
 		}
 	}
-	if err := os.MkdirAll(d.dir, 0o700); err != nil {
+	if err := safepath.MkdirAll(d.dir, 0o700); err != nil {
 		return fmt.Errorf("data_dir: %w", err)
 	}
 	tmp, err := os.MkdirTemp(d.dir, ".new-")
@@ -106,7 +107,7 @@ func (d Disk) Save(n uint64, b *config.Bundle) error {
 		for dir := filepath.Dir(file); !dirs[dir]; dir = filepath.Dir(dir) {
 			dirs[dir] = true
 		}
-		if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
+		if err := safepath.MkdirAll(filepath.Dir(file), 0o700); err != nil {
 			return fmt.Errorf("storing version %d: %w", n, err)
 		}
 		if err := writeAt(file, []byte(f.Text), 0, os.O_TRUNC); err != nil {
@@ -239,7 +240,7 @@ func (d Disk) versions() []uint64 {
 
 // writeAt writes into a file, which keeps its size unless the flag is O_TRUNC.
 func writeAt(name string, text []byte, at int64, flag int) error {
-	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|flag, 0o600)
+	f, err := safepath.OpenFile(name, os.O_WRONLY|os.O_CREATE|flag, 0o600)
 	if err != nil {
 		return err
 	}
@@ -273,7 +274,7 @@ func (d Disk) saveCopy(n uint64, b *config.Bundle) error {
 	if err := z.Close(); err != nil {
 		return err
 	}
-	if err := os.MkdirAll(d.copies(), 0o700); err != nil {
+	if err := safepath.MkdirAll(d.copies(), 0o700); err != nil {
 		return err
 	}
 	return atomicfile.Write(d.copyOf(n), text.Bytes())

@@ -12,6 +12,7 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/internal/atomicfile"
+	"github.com/keepmesh/keepmesh/internal/safepath"
 )
 
 // Mark identifies the configuration that a node runs.
@@ -217,7 +218,7 @@ func (d Disk) setNote(name, text string) error {
 	if d.note(name) == text {
 		return nil
 	}
-	err := os.MkdirAll(d.dir, 0o700)
+	err := safepath.MkdirAll(d.dir, 0o700)
 	if err == nil {
 		err = atomicfile.Write(filepath.Join(d.dir, name), []byte(text+"\n"))
 	}

@@ -1,6 +1,7 @@
 package logsink
 
 import (
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/keepmesh/keepmesh/internal/fsguard"
+	"github.com/keepmesh/keepmesh/internal/safepath"
 )
 
 // file writes the log file from its own goroutine, so that a hung file system delays no
@@ -40,11 +42,15 @@ func openFile(path string, stderr func([]byte)) (*file, error) {
 		close(opened)
 		f.run()
 	}()
-	if fsguard.Wait(opened, fsguard.Timeout) && err != nil {
-		f.close()
-		return nil, fmt.Errorf("log file: open %s: %w; correct the path of -g", path, err)
+	if !fsguard.Wait(opened, fsguard.Timeout) || err == nil {
+		return f, nil
 	}
-	return f, nil
+	if errors.Is(err, safepath.ErrUntrusted) { // that user must not be able to prevent a start
+		stderr(fmt.Appendf(nil, "cannot write the log file: %v\n", err))
+		return f, nil
+	}
+	f.close()
+	return nil, fmt.Errorf("log file: %w; correct the path of -g", err)
 }
 
 // put queues a line and reports whether there was room.
@@ -97,7 +103,7 @@ func (f *file) follow() error {
 	if unix.Fstat(f.fd, &open) == nil && unix.Stat(f.path, &there) == nil && open.Dev == there.Dev && open.Ino == there.Ino {
 		return nil
 	}
-	fd, err := unix.Open(f.path, unix.O_WRONLY|unix.O_APPEND|unix.O_CREAT|unix.O_CLOEXEC, 0o600)
+	fd, err := safepath.Open(f.path, unix.O_WRONLY|unix.O_APPEND|unix.O_CREAT, 0o600)
 	if err != nil {
 		return err
 	}

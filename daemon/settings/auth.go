@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"strings"
 	"time"
@@ -63,7 +64,7 @@ func (k *HMACKey) read(host *facts.Set) {
 	}
 	k.Text, k.Err = "", ""
 	k.Open = facts.Value(host, "key_exposure", path, func() string { return openTo(path) })
-	b, err := facts.Get(host, "file", path, func() ([]byte, error) { return os.ReadFile(path) })
+	b, err := facts.Get(host, "file", path, func() ([]byte, error) { return readKeyFile(path) })
 	switch {
 	case err != nil:
 		k.Err = fmt.Sprintf("reading the key: %v", err)
@@ -72,6 +73,16 @@ func (k *HMACKey) read(host *facts.Set) {
 	default:
 		k.Text = string(bytes.TrimRight(b, "\r\n"))
 	}
+}
+
+// readKeyFile reads only enough to tell that a file is too large, and does not wait for a FIFO's writer.
+func readKeyFile(path string) ([]byte, error) {
+	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_NONBLOCK, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return io.ReadAll(io.LimitReader(f, maxKeyFile+1))
 }
 
 // openTo returns a warning if users other than root and the current user can access a key file. It

@@ -10,25 +10,20 @@ import (
 	"slices"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/keepmesh/keepmesh/internal/safepath"
 )
 
 // Write atomically and durably replaces a file, with mode 0600.
-func Write(path string, content []byte) (err error) {
-	defer func() { // report the target path, not the temporary file
-		if p, ok := errors.AsType[*fs.PathError](err); ok {
-			err = &fs.PathError{Op: p.Op, Path: path, Err: p.Err}
-		}
-	}()
-	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".")
+func Write(path string, content []byte) error { return WriteWithMode(path, content, 0o600) }
+
+// WriteWithMode is Write for a file with another mode. The umask does not apply.
+func WriteWithMode(path string, content []byte, mode fs.FileMode) error {
+	err := safepath.Replace(path, mode, func(f *os.File) error {
+		_, err := f.Write(content)
+		return errors.Join(err, f.Sync())
+	})
 	if err != nil {
-		return err
-	}
-	defer os.Remove(f.Name())
-	_, err = f.Write(content)
-	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(f.Name(), path); err != nil {
 		return err
 	}
 	return SyncDir(filepath.Dir(path))
@@ -51,7 +46,7 @@ func IsFull(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(er
 // overwrite replaces the text of a file in place. It first extends the file with blanks, so that a
 // lack of space leaves the old text intact.
 func overwrite(path string, text []byte) error {
-	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	f, err := safepath.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {
 		return err
 	}

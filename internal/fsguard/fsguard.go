@@ -11,6 +11,8 @@ import (
 	"os"
 	"sync"
 	"time"
+
+	"github.com/keepmesh/keepmesh/internal/safepath"
 )
 
 // ErrHung means that a call has not returned in time. The call may still take effect later.
@@ -52,6 +54,11 @@ func Run(path string, call func() error) error {
 // ReadFile is os.ReadFile with the timeout of Run.
 func ReadFile(path string) ([]byte, error) {
 	return within(Timeout, path, func() ([]byte, error) { return os.ReadFile(path) })
+}
+
+// ReadInput is safepath.ReadInput with the timeout of Run.
+func ReadInput(path string, limit int64) ([]byte, error) {
+	return within(Timeout, path, func() ([]byte, error) { return safepath.ReadInput(path, limit) })
 }
 
 func within[T any](timeout time.Duration, path string, call func() (T, error)) (T, error) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/translate"
+	"github.com/keepmesh/keepmesh/internal/safepath"
 	"github.com/keepmesh/keepmesh/lvs"
 	"github.com/keepmesh/keepmesh/lvs/ipvs"
 )
@@ -313,7 +314,7 @@ func writeState(path string, state *saved) error {
 		return nil
 	}
 	temp := path + ".new"
-	if err := os.WriteFile(temp, text, 0o600); err != nil {
+	if err := safepath.WriteFile(temp, text, 0o600); err != nil {
 		return fmt.Errorf("saving %s: %w; check the free space in %s", filepath.Base(path), err, filepath.Dir(path))
 	}
 	return os.Rename(temp, path)

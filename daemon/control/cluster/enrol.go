@@ -23,6 +23,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/internal/atomicfile"
+	"github.com/keepmesh/keepmesh/internal/safepath"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/mesh/link"
 )
@@ -141,7 +142,7 @@ func checkWritable(path, dataDir string) error {
 		mode os.FileMode
 		size int
 	}{{filepath.Dir(path), 0o755, 4 << 10}, {dataDir, 0o700, 512 << 10}} {
-		err := os.MkdirAll(x.dir, x.mode)
+		err := safepath.MkdirAll(x.dir, x.mode)
 		if err == nil {
 			probe := filepath.Join(x.dir, ".room")
 			if err = atomicfile.Write(probe, make([]byte, x.size)); err == nil {
@@ -298,10 +299,9 @@ func (f *meshFile) write(path string) error {
 	f.movesHTTP = f.witness != nil || errors.Is(tryPort(defaultHTTPListen), syscall.EADDRINUSE)
 	for _, step := range []func() error{
 		func() error { return archiveState(f.witness.dataDir()) },
-		func() error { return os.MkdirAll(filepath.Dir(path), 0o755) },
+		func() error { return safepath.MkdirAll(filepath.Dir(path), 0o755) },
 		func() error { return link.WriteKeyFile(keyFile, f.Keys[0], f.Keys[1:]...) },
-		func() error { return atomicfile.Write(path, []byte(f.text(keyFile))) },
-		func() error { return os.Chmod(path, 0o644) },
+		func() error { return atomicfile.WriteWithMode(path, []byte(f.text(keyFile)), 0o644) },
 	} {
 		if err := step(); err != nil {
 			return fmt.Errorf("this host cannot become a member (%w); fix that and run the same command again", err)

@@ -13,6 +13,7 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/internal/fsguard"
+	"github.com/keepmesh/keepmesh/internal/safepath"
 )
 
 // mode is the mode of a dump before the umask. An exporter that runs as another user needs the
@@ -101,8 +102,7 @@ func suffix(g *config.Global) string {
 	return "." + g.NetNamespace + g.Instance
 }
 
-// save writes the output of write, if any, to a temporary file and renames it to path. CreateTemp
-// opens a random name exclusively, so no other process can have prepared that file.
+// save writes the output of write, if any, to a temporary file and renames it to path.
 func save(path string, perm fs.FileMode, write func(io.Writer) error) error {
 	var content bytes.Buffer
 	if err := write(&content); err != nil || content.Len() == 0 {
@@ -115,23 +115,8 @@ func replaceFile(path string, perm fs.FileMode, content []byte) error {
 	if st, err := os.Lstat(path); err == nil && st.IsDir() {
 		return fmt.Errorf("writing the dump %s: it is a directory; move it away", path)
 	}
-	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*")
-	if err != nil {
-		return fmt.Errorf("writing the dump %s: %w", path, err)
-	}
-	_, err = f.Write(content)
-	if err == nil {
-		err = f.Chmod(perm)
-	}
-	if e := f.Close(); err == nil {
-		err = e
-	}
-	if err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err != nil {
-		os.Remove(f.Name())
-		return fmt.Errorf("writing the dump %s: %w; is there room?", path, err)
+	if err := safepath.ReplaceFile(path, content, perm); err != nil {
+		return fmt.Errorf("writing the dump: %w", err)
 	}
 	return nil
 }

@@ -4,13 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/keepmesh/keepmesh/daemon/script"
 	"github.com/keepmesh/keepmesh/internal/fsguard"
 	"github.com/keepmesh/keepmesh/internal/logalarm"
+	"github.com/keepmesh/keepmesh/internal/safepath"
 )
 
 // FIFOConfig is one notify_fifo, vrrp_notify_fifo or lvs_notify_fifo.
@@ -103,7 +103,7 @@ func (n *Notifier) close(f *fifo) <-chan struct{} {
 		}
 		_ = unix.Close(f.file.fd)
 		if f.file.made {
-			_ = os.Remove(f.cfg.Path)
+			_ = safepath.Remove(f.cfg.Path)
 		}
 	})
 }
@@ -113,35 +113,37 @@ func (n *Notifier) close(f *fifo) <-chan struct{} {
 func openFIFO(cfg FIFOConfig) (*fifoFile, error) {
 	f := &fifoFile{}
 	mode := 0o644 &^ cfg.Umask
-	err := unix.Mknod(cfg.Path, unix.S_IFIFO|mode, 0)
+	err := safepath.InDir("mkfifo", cfg.Path, func(dir int, name string) error { return unix.Mknodat(dir, name, unix.S_IFIFO|mode, 0) })
 	switch {
 	case err == nil:
 		f.made = true
-	case err != unix.EEXIST:
-		return nil, fmt.Errorf("notify FIFO %s cannot be created: %w; create its directory or correct the path", cfg.Path, err)
+	case !errors.Is(err, unix.EEXIST):
+		return nil, fmt.Errorf("notify FIFO %s cannot be created: %w; create its directory or correct the path", cfg.Path, errors.Unwrap(err))
 	}
 	fail := func(format string, a ...any) (*fifoFile, error) {
 		if f.made {
-			_ = os.Remove(cfg.Path)
+			_ = safepath.Remove(cfg.Path)
 		}
 		return nil, fmt.Errorf("notify FIFO %s: %w", cfg.Path, fmt.Errorf(format, a...))
 	}
-	if f.made && (cfg.UID != nil || cfg.GID != nil) {
-		if err := os.Lchown(cfg.Path, idOr(cfg.UID), idOr(cfg.GID)); err != nil {
-			return fail("cannot be given to its owner: %w; run the daemon as root or remove the user", err)
-		}
-	}
-	f.fd, err = unix.Open(cfg.Path, unix.O_RDWR|unix.O_NONBLOCK|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	f.fd, err = safepath.Open(cfg.Path, unix.O_RDWR|unix.O_NONBLOCK|unix.O_NOFOLLOW, 0)
 	if err != nil {
-		return fail("cannot be opened: %w; remove what is there or correct the path", err)
-	}
-	if f.made {
-		_ = unix.Fchmod(f.fd, mode) // override the process's umask
+		return fail("cannot be opened: %w; remove what is there or correct the path", errors.Unwrap(err))
 	}
 	var st unix.Stat_t
 	if err := unix.Fstat(f.fd, &st); err == nil && st.Mode&unix.S_IFMT != unix.S_IFIFO {
 		_ = unix.Close(f.fd)
 		return fail("is not a FIFO: %w; remove it, and keepmesh creates one", unix.EINVAL)
+	}
+	if !f.made {
+		return f, nil
+	}
+	_ = unix.Fchmod(f.fd, mode) // override the process's umask
+	if cfg.UID != nil || cfg.GID != nil {
+		if err := unix.Fchown(f.fd, idOr(cfg.UID), idOr(cfg.GID)); err != nil {
+			_ = unix.Close(f.fd)
+			return fail("cannot be given to its owner: %w; run the daemon as root or remove the user", err)
+		}
 	}
 	return f, nil
 }

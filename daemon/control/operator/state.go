@@ -20,6 +20,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/atomicfile"
+	"github.com/keepmesh/keepmesh/internal/safepath"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/mesh"
 )
@@ -233,7 +234,7 @@ func (o *Operator) Open(node, dir, runDir string) error {
 }
 
 func (o *Operator) read(file string) error {
-	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
+	if err := safepath.MkdirAll(filepath.Dir(file), 0o700); err != nil {
 		return fmt.Errorf("maintenance and holds cannot be saved for the next start: %w", err)
 	}
 	b, err := os.ReadFile(file)
@@ -271,7 +272,7 @@ func (o *Operator) move(previous, file string) error {
 		defer cancel()
 		return o.apply(ctx, host.Resignation{})
 	}
-	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
+	if err := safepath.MkdirAll(filepath.Dir(file), 0o700); err != nil {
 		return err
 	}
 	b, err := encode(&s)

@@ -24,6 +24,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/daemon/versions"
 	"github.com/keepmesh/keepmesh/internal/atomicfile"
+	"github.com/keepmesh/keepmesh/internal/safepath"
 	"github.com/keepmesh/keepmesh/mesh"
 )
 
@@ -165,7 +166,7 @@ func (c *Pusher) Learn(n *mesh.Node) {
 		b, err = json.Marshal(&now)
 	}
 	if err == nil {
-		err = os.MkdirAll(filepath.Dir(name), 0o700)
+		err = safepath.MkdirAll(filepath.Dir(name), 0o700)
 	}
 	if err == nil {
 		err = atomicfile.Write(name, b)

@@ -25,6 +25,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/settings"
 	"github.com/keepmesh/keepmesh/internal/bell"
 	"github.com/keepmesh/keepmesh/internal/fsguard"
+	"github.com/keepmesh/keepmesh/internal/safepath"
 )
 
 // FileState is a file as status shows it.
@@ -369,7 +370,7 @@ func ReadValue(path string) (value int, cause string) {
 
 // readValue is ReadValue without a timeout. It also returns which file it has read.
 func readValue(path string) (value int, cause string, found identity) {
-	file, err := os.OpenFile(path, os.O_RDONLY|unix.O_NONBLOCK, 0)
+	file, err := safepath.OpenInput(path)
 	if err != nil {
 		if pe, ok := errors.AsType[*fs.PathError](err); ok {
 			err = pe.Err
@@ -390,7 +391,7 @@ func readValue(path string) (value int, cause string, found identity) {
 	case strings.TrimSpace(string(text)) == "":
 		return 0, causeEmpty, found
 	case problem != "":
-		return 0, fmt.Sprintf("%s: %q", problem, text), found
+		return 0, problem, found // without the text, which every reader of status would see
 	}
 	return value, fmt.Sprintf("holds %d", value), found
 }

@@ -78,7 +78,7 @@ func TestAFileIsFollowedThroughAllItsChanges(t *testing.T) {
 	}
 	f.want(t, "a=-7 holds -7")
 	put(t, path, "junk")
-	f.want(t, `a=0 not a number: "junk"`)
+	f.want(t, `a=0 not a number`)
 	put(t, path, "3")
 	f.want(t, "a=3 holds 3")
 	if err := os.Remove(path); err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/guardian"
 	"github.com/keepmesh/keepmesh/daemon/settings"
 	"github.com/keepmesh/keepmesh/internal/bell"
+	"github.com/keepmesh/keepmesh/internal/safepath"
 )
 
 // Waits starts the systemd status line of a daemon that waits for another one to exit.
@@ -93,7 +94,7 @@ func Run(opt Options) error {
 	}
 	opt.Inherit()
 	opt.RunDir = cmp.Or(opt.RunDir, DefaultRunDir())
-	if err := os.MkdirAll(opt.RunDir, 0o755); err != nil {
+	if err := safepath.MkdirAll(opt.RunDir, 0o755); err != nil {
 		return fmt.Errorf("creating the run directory: %w; choose another with --run-dir", err)
 	}
 	dir, err := claimRunDir(opt.RunDir)

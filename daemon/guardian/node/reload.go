@@ -16,6 +16,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/guardian"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/internal/fsguard"
+	"github.com/keepmesh/keepmesh/internal/safepath"
 )
 
 // reloading returns a configuration's settings for the next reload.
@@ -47,7 +48,7 @@ func (l *loader) valid(problems []config.Problem, log string) error {
 	}
 	see := ""
 	if log != "" {
-		if err := fsguard.Run(log, func() error { return os.WriteFile(log, b.Bytes(), 0o644) }); err != nil {
+		if err := fsguard.Run(log, func() error { return safepath.WriteFile(log, b.Bytes(), 0o644) }); err != nil {
 			l.log.Warn("cannot write the log of reload_check_config", "err", err)
 		} else {
 			see = ", see " + log
@@ -134,7 +135,7 @@ func initFiles(files []*config.TrackFile, reload bool, log *slog.Logger) {
 			if _, err := os.Stat(f.Path); !errors.Is(err, fs.ErrNotExist) && (reload || !f.Overwrite) {
 				return nil
 			}
-			return os.WriteFile(f.Path, fmt.Appendf(nil, "%d\n", f.InitValue), 0o666)
+			return safepath.WriteFile(f.Path, fmt.Appendf(nil, "%d\n", f.InitValue), 0o666)
 		})
 		if err != nil {
 			log.Error("cannot create a tracked file", "file", f.Path, "err", err)

@@ -1,13 +1,11 @@
 package node
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync"
-	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -52,60 +50,6 @@ func isHosts() bool {
 func sharesNetworkWithInit() bool {
 	var first, self unix.Stat_t
 	return unix.Stat("/proc/1/net/dev", &first) == nil && unix.Stat("/proc/self/net/dev", &self) == nil && first.Ino == self.Ino
-}
-
-// claim locks a run directory until this process exits for any reason. A daemon that waits for its
-// predecessor shares the lock with it.
-type claim struct {
-	dir string
-	fd  int
-}
-
-func claimRunDir(dir string) (claim, error) {
-	fd, err := unix.Open(dir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return claim{dir, -1}, err
-	}
-	c := claim{dir, fd}
-	return c, c.lock(unix.LOCK_SH, 2*time.Second)
-}
-
-// lock retries for a time, because Occupied holds an exclusive lock for an instant.
-func (c claim) lock(how int, limit time.Duration) (err error) {
-	for range limit / time.Millisecond {
-		if err = unix.Flock(c.fd, how|unix.LOCK_NB); err != unix.EWOULDBLOCK {
-			break
-		}
-		time.Sleep(time.Millisecond)
-	}
-	return err
-}
-
-// alone fails if another daemon uses the directory. This one would mistake its addresses for
-// leftovers.
-func (c claim) alone() error {
-	if errors.Is(c.lock(unix.LOCK_EX, 20*time.Millisecond), unix.EWOULDBLOCK) {
-		return fmt.Errorf("%s is the run directory of another daemon; give this one its own --run-dir", c.dir)
-	}
-	_ = c.lock(unix.LOCK_SH, time.Second) // downgrade the exclusive lock
-	return nil
-}
-
-// Occupied reports whether a running daemon uses a run directory. A release before capability 2
-// only locks its pid file.
-func Occupied(dir string) bool {
-	for _, name := range []string{dir, filepath.Join(dir, "keepmesh.pid")} {
-		fd, err := unix.Open(name, unix.O_RDONLY|unix.O_CLOEXEC, 0)
-		if err != nil {
-			continue
-		}
-		err = unix.Flock(fd, unix.LOCK_EX|unix.LOCK_NB)
-		unix.Close(fd)
-		if err == unix.EWOULDBLOCK {
-			return true
-		}
-	}
-	return false
 }
 
 func startAfter(file, pid string) error {

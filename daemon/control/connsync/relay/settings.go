@@ -13,6 +13,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/core/conntable"
 	"github.com/keepmesh/keepmesh/internal/atomicfile"
+	"github.com/keepmesh/keepmesh/internal/safepath"
 	"github.com/keepmesh/keepmesh/lvs"
 	"github.com/keepmesh/keepmesh/lvs/ipvs"
 	"github.com/keepmesh/keepmesh/netif"
@@ -101,7 +102,7 @@ func IsInUse(runDir string) bool {
 }
 
 func markInUse(runDir string) error {
-	file, err := os.OpenFile(filepath.Join(runDir, stateFile), os.O_CREATE|os.O_RDONLY, 0o600)
+	file, err := safepath.OpenFile(filepath.Join(runDir, stateFile), os.O_CREATE|os.O_RDONLY, 0o600)
 	if err != nil {
 		return err
 	}

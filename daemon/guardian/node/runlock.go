@@ -1,0 +1,110 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"path/filepath"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/keepmesh/keepmesh/daemon/client"
+	"github.com/keepmesh/keepmesh/internal/lockowner"
+	"github.com/keepmesh/keepmesh/internal/safepath"
+)
+
+// lockName is the file in the run directory whose lock says that a daemon runs. It has mode 0600,
+// because whoever can open a file can lock it.
+const lockName = "lock"
+
+// claim locks a run directory until this process exits for any reason. A daemon that waits for its
+// predecessor shares the lock with it.
+type claim struct {
+	dir  string
+	file flock // lockName
+	// legacy is the directory itself, which releases before capability 10 lock and test instead. Any user can
+	// lock it too.
+	legacy flock
+}
+
+func claimRunDir(dir string) (claim, error) {
+	legacy, _ := safepath.Open(dir, unix.O_RDONLY|unix.O_DIRECTORY, 0) // then the file fails too
+	file, err := safepath.Open(filepath.Join(dir, lockName), unix.O_RDWR|unix.O_CREAT, 0o600)
+	c := claim{dir: dir, file: flock(file), legacy: flock(legacy)}
+	_ = c.legacy.take(unix.LOCK_SH, briefLockTime) // another user may have it
+	if err != nil {
+		return c, err
+	}
+	return c, c.file.take(unix.LOCK_SH, 2*time.Second)
+}
+
+// flock is a descriptor that is only used for its lock.
+type flock int
+
+// briefLockTime outlasts the exclusive lock that Occupied holds for an instant.
+const briefLockTime = 20 * time.Millisecond
+
+// take retries for at most the time limit.
+func (fd flock) take(how int, limit time.Duration) (err error) {
+	for range limit / time.Millisecond {
+		if err = unix.Flock(int(fd), how|unix.LOCK_NB); err != unix.EWOULDBLOCK {
+			break
+		}
+		time.Sleep(time.Millisecond)
+	}
+	return err
+}
+
+// isHeldByOthers tries to make a shared lock exclusive. If that fails, the shared lock is gone too; see flock(2).
+func (fd flock) isHeldByOthers() bool {
+	return errors.Is(fd.take(unix.LOCK_EX, briefLockTime), unix.EWOULDBLOCK)
+}
+
+// alone fails if another daemon uses the directory. This one would mistake its addresses for
+// leftovers.
+func (c claim) alone() error {
+	isUsed := c.file.isHeldByOthers() || (c.legacy.isHeldByOthers() && isEarlierDaemon(c.dir, c.dir))
+	_ = c.file.take(unix.LOCK_SH, time.Second)
+	_ = c.legacy.take(unix.LOCK_SH, briefLockTime)
+	if isUsed {
+		return fmt.Errorf("%s is the run directory of another daemon; give this one its own --run-dir", c.dir)
+	}
+	return nil
+}
+
+// Occupied reports whether a running daemon uses a run directory. A release before capability 2
+// only locks its pid file.
+func Occupied(dir string) bool {
+	if isLocked(filepath.Join(dir, lockName)) {
+		return true
+	}
+	for _, path := range []string{dir, filepath.Join(dir, "keepmesh.pid")} {
+		if isLocked(path) && isEarlierDaemon(dir, path) {
+			return true
+		}
+	}
+	return false
+}
+
+func isLocked(path string) bool {
+	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return false
+	}
+	defer unix.Close(fd)
+	return unix.Flock(fd, unix.LOCK_EX|unix.LOCK_NB) == unix.EWOULDBLOCK
+}
+
+// isEarlierDaemon reports whether a lock that any user could take belongs to a daemon before
+// capability 10. A daemon in another pid namespace is recognized by its API socket.
+func isEarlierDaemon(dir, locked string) bool {
+	if lockowner.IsPrivileged(locked) {
+		return true
+	}
+	conn, err := net.DialTimeout("unix", filepath.Join(dir, client.SocketName), time.Second)
+	if err == nil {
+		conn.Close()
+	}
+	return err == nil
+}

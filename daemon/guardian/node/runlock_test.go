@@ -1,0 +1,92 @@
+package node
+
+import (
+	"errors"
+	"net"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/keepmesh/keepmesh/daemon/client"
+	"github.com/keepmesh/keepmesh/lab/otheruser"
+)
+
+// leftRunDir returns a run directory as a killed daemon leaves it.
+func leftRunDir(t *testing.T) (dir, pidFile string) {
+	t.Helper()
+	dir = t.TempDir()
+	pidFile = filepath.Join(dir, "keepmesh.pid")
+	if err := errors.Join(os.WriteFile(pidFile, nil, 0o644), os.Chmod(pidFile, 0o644), os.Chmod(dir, 0o755)); err != nil {
+		t.Fatal(err)
+	}
+	return dir, pidFile
+}
+
+// startIn claims a run directory until the test ends, and returns why a daemon could not start there.
+func startIn(t *testing.T, dir string) error {
+	t.Helper()
+	c, err := claimRunDir(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		unix.Close(int(c.file))
+		unix.Close(int(c.legacy))
+	})
+	return c.alone()
+}
+
+func TestLocalUserCannotClaimTheRunDirectory(t *testing.T) {
+	dir, pidFile := leftRunDir(t)
+	otheruser.Lock(t, dir)
+	otheruser.Lock(t, pidFile)
+	if Occupied(dir) {
+		t.Error("the user's locks prevent a purge")
+	}
+	if err := startIn(t, dir); err != nil {
+		t.Fatal(err)
+	}
+	if info, err := os.Stat(filepath.Join(dir, lockName)); err != nil || info.Mode() != 0o600 {
+		t.Errorf("others can open the lock: %v, %v", info, err)
+	}
+	if !Occupied(dir) || startIn(t, dir) == nil {
+		t.Error("the running daemon is not detected")
+	}
+}
+
+func TestEarlierDaemonIsDetected(t *testing.T) {
+	for name, start := range map[string]func(t *testing.T, dir string) (stop func() error, err error){
+		"visible": func(_ *testing.T, dir string) (func() error, error) {
+			f, err := os.Open(dir)
+			return f.Close, errors.Join(err, unix.Flock(int(f.Fd()), unix.LOCK_SH))
+		},
+		"by its socket": func(t *testing.T, dir string) (func() error, error) {
+			otheruser.Lock(t, dir)
+			l, err := net.ListenUnix("unix", &net.UnixAddr{Name: filepath.Join(dir, client.SocketName)})
+			return l.Close, err
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir, _ := leftRunDir(t)
+			stop, err := start(t, dir)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if !Occupied(dir) || startIn(t, dir) == nil {
+				t.Error("the daemon is not detected")
+			}
+			if err := stop(); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}
+
+func TestEarlierReleaseDetectsThisDaemon(t *testing.T) {
+	dir, _ := leftRunDir(t)
+	if err := startIn(t, dir); err != nil || !isLocked(dir) {
+		t.Errorf("the directory is not locked: %v", err)
+	}
+}
