@@ -28,7 +28,7 @@ func (w *logWriter) Write(line []byte) (int, error) {
 	switch {
 	case strings.HasPrefix(text, "Decrypt packet failed"):
 		_, sender, _ := strings.Cut(text, "from=")
-		w.quiet.Log(w.log, slog.LevelWarn, withoutDigits(text), "gossip packet cannot be decrypted; its sender has another encrypt_key_file", "peer", sender)
+		w.quiet.Log(w.log, slog.LevelWarn, "decrypt", "gossip packet cannot be decrypted; its sender has another encrypt_key_file", "peer", sender)
 	case isError && !isRoutine(text):
 		kind, _, _ := strings.Cut(text, ":") // a sender can vary the rest
 		w.quiet.Log(w.log, slog.LevelWarn, withoutDigits(kind), "gossip error", "err", text)

@@ -124,7 +124,7 @@ const discoveryTime = 5 * time.Second
 // gossip takes longer to notice. A voter that is merely late still counts.
 func discountSilentVoters(in *diagnose.Input, servers []consensus.Server) {
 	for _, s := range servers {
-		silent := slices.ContainsFunc(in.Others, func(n status.Node) bool { return (!n.Live && !n.Late || n.Via != "") && n.UUID == host.PlainID(s.UUID) })
+		silent := slices.ContainsFunc(in.Others, func(n status.Node) bool { return isBeyondRaft(&n) && n.UUID == host.PlainID(s.UUID) })
 		if s.Leader && silent {
 			in.Quorum.Leader = "" // the others will elect a new one
 		}
@@ -134,6 +134,13 @@ func discountSilentVoters(in *diagnose.Input, servers []consensus.Server) {
 		}
 	}
 	in.Quorum.Have = in.Quorum.Have && in.Quorum.Alive > in.Quorum.Voters/2
+}
+
+// isBeyondRaft reports whether this node cannot connect to another. Gossip needs no certificate, so it
+// still passes if the other node has one from the wrong CA.
+func isBeyondRaft(n *status.Node) bool {
+	isSilent := !n.Live && !n.Late
+	return isSilent || n.Via != "" || n.Signs.Untrusted
 }
 
 // runningPush returns the configuration push that is in progress, or nil.

@@ -60,11 +60,16 @@ func (id *Identity) VerifyAnnounce(blob []byte) (uuid, name string, pub *ecdh.Pu
 	if err := checkAnnounce(blob); err != nil {
 		return "", "", nil, err
 	}
-	text, sig := id.signedText(bodyOf(blob)), blob[len(blob)-ed25519.SignatureSize:]
-	if !slices.ContainsFunc(id.proof.Load().accepted, func(key ed25519.PublicKey) bool { return ed25519.Verify(key, text, sig) }) {
+	if !id.isSigned(blob) {
 		return "", "", nil, errors.New("announcement is not signed with this cluster's key")
 	}
 	return id.ReadAnnounce(blob)
+}
+
+// isSigned reports whether an announcement that has passed checkAnnounce is signed with an accepted key.
+func (id *Identity) isSigned(blob []byte) bool {
+	text, sig := id.signedText(bodyOf(blob)), blob[len(blob)-ed25519.SignatureSize:]
+	return slices.ContainsFunc(id.proof.Load().accepted, func(key ed25519.PublicKey) bool { return ed25519.Verify(key, text, sig) })
 }
 
 type announced struct {
@@ -115,11 +120,11 @@ const exporterLabel = "EXPORTER-keepmesh-node"
 // announced key.
 //
 // The signature covers the direction, so an end cannot echo what it received.
-func (id *Identity) greet(conn *tls.Conn, addr string, client bool) (Peer, error) {
+func (id *Identity) greet(conn *tls.Conn, addr string, client bool) (peer Peer, announcement []byte, err error) {
 	state := conn.ConnectionState()
 	secret, err := state.ExportKeyingMaterial(exporterLabel, nil, 32)
 	if err != nil {
-		return Peer{}, fmt.Errorf("greeting: %w", err)
+		return Peer{}, nil, fmt.Errorf("greeting: %w", err)
 	}
 	digest := func(fromClient bool) []byte {
 		side := byte(0)
@@ -131,27 +136,27 @@ func (id *Identity) greet(conn *tls.Conn, addr string, client bool) (Peer, error
 	}
 	proof, err := ecdsa.SignASN1(rand.Reader, id.private, digest(client))
 	if err != nil {
-		return Peer{}, fmt.Errorf("greeting: %w", err)
+		return Peer{}, nil, fmt.Errorf("greeting: %w", err)
 	}
 	if err := writeFrames(conn, id.Announce(), proof); err != nil {
-		return Peer{}, fmt.Errorf("greeting: %w", err)
+		return Peer{}, nil, fmt.Errorf("greeting: %w", err)
 	}
 	blob, err := readFrame(conn)
 	if err != nil {
-		return Peer{}, fmt.Errorf("greeting: %w", err)
+		return Peer{}, nil, fmt.Errorf("greeting: %w", err)
 	}
 	if proof, err = readFrame(conn); err != nil {
-		return Peer{}, fmt.Errorf("greeting: %w", err)
+		return Peer{}, nil, fmt.Errorf("greeting: %w", err)
 	}
 	uuid, name, pub, err := id.VerifyAnnounce(blob)
 	if err != nil {
-		return Peer{}, refused(ErrOtherKey, "%s has another cluster key or cluster name than %q (%v); use the same encrypt_key_file and cluster_name on both nodes", addr, id.cluster, err)
+		return Peer{}, nil, refused(ErrOtherKey, "%s has another cluster key or cluster name than %q (%v); use the same encrypt_key_file and cluster_name on both nodes", addr, id.cluster, err)
 	}
 	verifier, err := ecdsa.ParseUncompressedPublicKey(elliptic.P256(), pub.Bytes())
 	if err != nil || !ecdsa.VerifyASN1(verifier, digest(!client), proof) {
-		return Peer{}, refused(ErrNoIdentity, "%s cannot prove that it is node %q", addr, name)
+		return Peer{}, nil, refused(ErrNoIdentity, "%s cannot prove that it is node %q", addr, name)
 	}
-	return Peer{UUID: uuid, Name: name}, id.checkOwn(uuid, fmt.Sprintf("%s (node %q)", addr, name), addr)
+	return Peer{UUID: uuid, Name: name}, blob, id.checkOwn(uuid, fmt.Sprintf("%s (node %q)", addr, name), addr)
 }
 
 func writeFrames(w io.Writer, frames ...[]byte) error {

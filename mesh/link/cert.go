@@ -144,7 +144,7 @@ func (files *TLSFiles) parse(text *PEM, cluster, uuid string) (cert tls.Certific
 		return cert, nil, fmt.Errorf("tls cert %s is for keepmesh://%s/%s, but this node is keepmesh://%s/%s; use this node's certificate",
 			files.Cert, c, u, cluster, uuid)
 	}
-	err = verifyChain(roots, cert.Leaf, chainOf(cert))
+	err = verifyChain(roots, cert.Leaf, chainOf(cert), time.Now())
 	var invalid x509.CertificateInvalidError
 	switch now := time.Now(); {
 	case err == nil:
@@ -182,10 +182,10 @@ func poolOf(certs ...*x509.Certificate) *x509.CertPool {
 
 // verifyChain checks a certificate against the cluster's CA for both uses,
 // because every node is a client and a server.
-func verifyChain(roots *x509.CertPool, leaf *x509.Certificate, intermediates []*x509.Certificate) error {
+func verifyChain(roots *x509.CertPool, leaf *x509.Certificate, intermediates []*x509.Certificate, at time.Time) error {
 	pool := poolOf(intermediates...)
 	for _, use := range []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth} {
-		chains, err := leaf.Verify(x509.VerifyOptions{Roots: roots, Intermediates: pool, KeyUsages: []x509.ExtKeyUsage{use}})
+		chains, err := leaf.Verify(x509.VerifyOptions{Roots: roots, Intermediates: pool, CurrentTime: at, KeyUsages: []x509.ExtKeyUsage{use}})
 		if err == nil {
 			err = stricttls.CheckKeySizes(chains[0]...)
 		}
@@ -262,13 +262,13 @@ func (id *Identity) verifyPeer(state tls.ConnectionState, addr string) (Peer, er
 	cluster, uuid, hasURI := uriOf(leaf)
 	who := addr
 	if name := leaf.Subject.CommonName; name != "" {
-		who = fmt.Sprintf("%s (node %q)", addr, name)
+		who = fmt.Sprintf("%s (node %.*q)", addr, MaxName, name) // the names are not verified yet
 	}
 	if hasURI && cluster != id.cluster {
 		return Peer{}, refused(ErrOtherCluster,
-			"%s belongs to cluster %q, this node to cluster %q; give both the same cluster_name, or remove it from the join list", who, cluster, id.cluster)
+			"%s belongs to cluster %.*q, this node to cluster %q; give both the same cluster_name, or remove it from the join list", who, MaxName, cluster, id.cluster)
 	}
-	if err := verifyChain(id.proof.Load().roots, leaf, state.PeerCertificates[1:]); err != nil {
+	if err := verifyChain(id.proof.Load().roots, leaf, state.PeerCertificates[1:], time.Now()); err != nil {
 		var invalid x509.CertificateInvalidError
 		if id.files != nil && errors.As(err, &invalid) && invalid.Reason == x509.Expired {
 			return Peer{}, refused(ErrOtherKey,
@@ -276,7 +276,7 @@ func (id *Identity) verifyPeer(state tls.ConnectionState, addr string) (Peer, er
 		}
 		if id.files != nil {
 			return Peer{}, refused(ErrOtherKey,
-				"%s has a certificate that is not signed by the CA in tls { ca } (%v); use the same CA on both nodes", who, err)
+				"%s has a certificate that is not signed by the CA in tls { ca } (%.300v); use the same CA on both nodes", who, err)
 		}
 		return Peer{}, refused(ErrOtherKey,
 			"%s is in cluster %q too but has another cluster key; copy the same encrypt_key_file to both nodes", who, id.cluster)

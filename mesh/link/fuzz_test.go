@@ -33,10 +33,10 @@ func FuzzJoinProtocol(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	l := &Listener{identity: id, ctx: context.Background()}
+	l := &Listener{identity: id}
 	f.Fuzz(func(t *testing.T, in []byte) {
 		conn, requests := &recordedConn{in: bytes.NewReader(in)}, 0
-		l.welcome(conn, func(_ context.Context, request []byte) (any, error) {
+		l.welcome(t.Context(), conn, func(_ context.Context, request []byte) (any, error) {
 			if requests++; len(request) > maxMessage || !bytes.HasPrefix(in[4:], request) {
 				t.Errorf("the request is %q", request)
 			}

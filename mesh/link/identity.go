@@ -19,10 +19,12 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/keepmesh/keepmesh/internal/atomicfile"
+	"github.com/keepmesh/keepmesh/internal/safepath"
 )
 
 // MaxName is the maximum length of a node or cluster name, in bytes.
@@ -67,6 +69,8 @@ type Identity struct {
 	exchange *ecdh.PrivateKey
 	files    *TLSFiles // nil unless the operator supplies the certificates
 	proof    atomic.Pointer[credentials]
+	updating sync.Mutex // serializes SetKeys and Renew, or a renewal could restore a dropped key
+	streams  sync.Map   // the open streams with authenticated peers, as *Conn keys
 	// read caches announcements from gossip. Each arrives about a hundred times when fifty nodes
 	// start together.
 	read Memo[announced]
@@ -92,7 +96,7 @@ func OpenIdentity(cfg IdentityConfig) (*Identity, error) {
 	if n := len(cfg.Key); n != 16 && n != 24 && n != 32 {
 		return nil, withRemedy(fmt.Errorf("the cluster key has %d bytes instead of 16, 24 or 32", n), "set encrypt_key_file")
 	}
-	if err := os.MkdirAll(cfg.DataDir, 0o700); err != nil {
+	if err := safepath.MkdirAll(cfg.DataDir, 0o700); err != nil {
 		return nil, withRemedy(fmt.Errorf("data_dir: %w", err), "set data_dir to a directory that this user can write to")
 	}
 	path := filepath.Join(cfg.DataDir, identityFile)
@@ -128,8 +132,10 @@ func OpenIdentity(cfg IdentityConfig) (*Identity, error) {
 }
 
 // SetKeys changes the cluster key. From now on this node authenticates with key, and accepts peers
-// that use key or one of the others. Open streams are not affected.
+// that use key or one of the others. Streams that were opened with any other key are closed.
 func (id *Identity) SetKeys(key []byte, others ...[]byte) error {
+	id.updating.Lock()
+	defer id.updating.Unlock()
 	p := &credentials{announce: derive(key, id.cluster, "announce"), pem: id.PEM()}
 	for _, k := range append([][]byte{key}, others...) {
 		p.accepted = append(p.accepted, derive(k, id.cluster, "announce").Public().(ed25519.PublicKey))
@@ -141,7 +147,7 @@ func (id *Identity) SetKeys(key []byte, others ...[]byte) error {
 		err = id.issue(p, key, others)
 	}
 	if err == nil {
-		id.proof.Store(p)
+		id.setCredentials(p)
 	}
 	return err
 }
@@ -161,7 +167,8 @@ func (id *Identity) Enter(term, boot uint64) error {
 // Term returns the generation that Enter set. It is not a Raft term.
 func (id *Identity) Term() uint64 { return id.term.Load() }
 
-// Renew rereads the operator's certificates. If that fails, the current ones stay in use.
+// Renew rereads the operator's certificates. If that fails, the current ones stay in use. Streams
+// with peers whose CA is no longer listed are closed.
 func (id *Identity) Renew() error {
 	if id.files == nil {
 		return nil
@@ -172,9 +179,11 @@ func (id *Identity) Renew() error {
 	}
 	cert, roots, err := id.files.parse(text, id.cluster, id.uuid)
 	if err == nil {
+		id.updating.Lock()
+		defer id.updating.Unlock()
 		p := *id.proof.Load()
 		p.cert, p.roots, p.pem = cert, roots, text
-		id.proof.Store(&p)
+		id.setCredentials(&p)
 	}
 	return err
 }

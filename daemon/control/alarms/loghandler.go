@@ -41,18 +41,15 @@ func (h logHandler) Handle(ctx context.Context, r slog.Record) error {
 	return h.Handler.Handle(ctx, r)
 }
 
-// alarmOf returns the alarm for a record. A node that fails authentication has this one in its seed
-// list, and says nothing about the cluster's health.
+// alarmOf returns the alarm for a record. A host that fails authentication is only a note, because any
+// host can cause that. A seed or a member with a wrong key has an alarm of its own.
 func alarmOf(r *slog.Record, mark logalarm.Mark) loggedAlarm {
 	a := status.Alarm{Severity: status.Warning, Kind: mark.Kind, Text: RecordText(r), At: r.Time}
 	if mark.Rejection == nil {
 		return loggedAlarm{a, nil}
 	}
-	switch {
-	case mark.Rejection.IsOtherCluster:
+	if mark.Rejection.IsOtherCluster || mark.Rejection.HasOtherKey() {
 		a.Kind, a.Severity = status.OfSeed, status.Advice
-	case mark.Rejection.HasOtherKey():
-		a.Kind = status.OfSeed
 	}
 	return loggedAlarm{a, mark.Rejection}
 }

@@ -39,7 +39,7 @@ func CheckHere(m *config.Mesh) []config.Problem {
 	c.certificates(uuid)
 	c.addresses()
 	c.httpTLS()
-	exposures := keyExposures(m)
+	exposures := append(keyExposures(m), dataDirExposures(m)...)
 	if err := unix.Access(m.DataDir, unix.X_OK); err == nil || errors.Is(err, unix.ENOENT) { // otherwise this user cannot see api_tokens
 		exposures = append(exposures, listenerExposures(m)...)
 	}

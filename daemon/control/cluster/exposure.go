@@ -3,11 +3,15 @@ package cluster
 import (
 	"fmt"
 	"os"
+	"slices"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/control/api"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/internal/safepath"
 )
 
 // exposure is a setting or file by which others may get access that they should not have.
@@ -30,6 +34,24 @@ func keyExposures(cfg *config.Mesh) (out []exposure) {
 	return out
 }
 
+// dataDirExposures reports a data_dir in which another user could replace the tokens or a pushed
+// configuration. That of a witness belongs to the witness's own user.
+func dataDirExposures(cfg *config.Mesh) []exposure {
+	var st unix.Stat_t
+	if unix.Stat(cfg.DataDir, &st) != nil || st.Mode&unix.S_IFMT != unix.S_IFDIR {
+		return nil
+	}
+	hasOtherOwner := !safepath.IsTrusted(st.Uid) && cfg.Role != config.Witness
+	groupCanWrite := st.Mode&unix.S_IWGRP != 0 && int(st.Gid) != os.Getegid()
+	if !hasOtherOwner && !groupCanWrite && st.Mode&unix.S_IWOTH == 0 {
+		return nil
+	}
+	return []exposure{{
+		keyword: "data_dir", problem: fmt.Sprintf("other users can write to %s, and so take over this node", cfg.DataDir),
+		remedy: "make the daemon's user its owner, and run chmod 0700 on it",
+	}}
+}
+
 func listenerExposures(cfg *config.Mesh) []exposure {
 	if problem, remedy, isMinor := api.Exposure(cfg); problem != "" {
 		return []exposure{{"http_listen", problem, remedy, isMinor}}
@@ -43,7 +65,7 @@ func (mgr *Manager) reportExposures(cfg *config.Mesh) {
 	const prefix = status.OfSecurity + " "
 	now := map[string]status.Alarm{}
 	if cfg != nil && cfg.Fault == "" {
-		for _, x := range append(keyExposures(cfg), listenerExposures(cfg)...) {
+		for _, x := range slices.Concat(keyExposures(cfg), dataDirExposures(cfg), listenerExposures(cfg)) {
 			text := x.problem + "; " + x.remedy
 			now[prefix+x.keyword] = status.Alarm{Severity: phrase.Either(x.isMinor, status.Advice, status.Warning), Kind: status.OfSecurity, Text: text}
 			if mgr.exposures[prefix+x.keyword].Text != text {

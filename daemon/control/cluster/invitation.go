@@ -20,6 +20,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/mesh"
+	"github.com/keepmesh/keepmesh/mesh/link"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
@@ -319,22 +320,18 @@ func (m *Member) consumeInvitation(ctx context.Context, n *joinRequest, check fu
 	// The error for a missing quorum has to reach the host before its connection times out.
 	ctx, cancel := context.WithTimeout(ctx, host.StoreTimeout)
 	defer cancel()
-	decode := func(data []byte) (x *invitation, valid bool) {
-		x = new(invitation)
-		return x, json.Unmarshal(data, x) == nil && x.hasSecret(n.Secret) && m.isOpen(n.ID, x)
+	if err := m.checkInvitationLocally(ctx, n); err != nil {
+		return nil, err
 	}
+	link.MarkInvited(ctx)
 	for {
 		e, err := m.raft.GetLinearizable(ctx, invitesKeyPrefix+n.ID)
 		if err != nil && !errors.Is(err, consensus.ErrNotFound) {
-			local, _ := m.raft.Get(invitesKeyPrefix + n.ID)
-			if _, valid := decode(local.Data); !valid {
-				return nil, errors.New("the cluster cannot check invitations now; see `keepmesh status` on a member, then run the same command again or create another invitation")
-			}
 			return nil, m.ExplainError(err, "cannot admit a new node", "")
 		}
-		x, valid := decode(e.Data)
-		if !valid || !x.use(n) {
-			return nil, errUnknownInvitation
+		x, err := m.afterUse(e.Data, n)
+		if err != nil {
+			return nil, err
 		}
 		if err := check(x); err != nil {
 			return nil, err
@@ -350,4 +347,38 @@ func (m *Member) consumeInvitation(ctx context.Context, n *joinRequest, check fu
 			return nil, m.ExplainError(err, "cannot admit a new node", "")
 		}
 	}
+}
+
+// afterUse returns a stored invitation as it is after a host has used it, or errUnknownInvitation.
+func (m *Member) afterUse(stored []byte, n *joinRequest) (*invitation, error) {
+	x := new(invitation)
+	isValid := json.Unmarshal(stored, x) == nil && x.hasSecret(n.Secret) && m.isOpen(n.ID, x)
+	if !isValid || !x.use(n) {
+		return nil, errUnknownInvitation
+	}
+	return x, nil
+}
+
+const (
+	// inviteArrivalTime is how long a node that has a leader waits for an invitation that it does not know.
+	inviteArrivalTime  = 500 * time.Millisecond
+	invitePollInterval = 100 * time.Millisecond
+)
+
+// checkInvitationLocally validates a request against this node's copy of the store. A linearizable read
+// is an entry in the Raft log, which a host without an invitation must not cause.
+func (m *Member) checkInvitationLocally(ctx context.Context, n *joinRequest) error {
+	for waited := time.Duration(0); waited <= inviteArrivalTime; {
+		if stored, found := m.raft.Get(invitesKeyPrefix + n.ID); found {
+			_, err := m.afterUse(stored.Data, n)
+			return err
+		}
+		if m.raft.CaughtUp() && m.raft.HearsLeader() {
+			waited += invitePollInterval
+		}
+		if !clock.Wait(ctx, invitePollInterval) {
+			return errors.New("the cluster cannot check invitations now; see `keepmesh status` on a member, then run the same command again or create another invitation")
+		}
+	}
+	return errUnknownInvitation
 }

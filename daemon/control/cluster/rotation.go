@@ -95,6 +95,7 @@ func (r *rotation) run(ctx context.Context) (out client.Rotated, err error) {
 			if late, err = r.catchUp(ctx, r.members(), steps); err != nil {
 				return out, err
 			}
+			r.afterStep()
 		}
 		out = client.Rotated{}
 		all := r.members()

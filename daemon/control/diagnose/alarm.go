@@ -37,7 +37,8 @@ func alarms(s *status.Status, in *Input, routers []*router) []status.Alarm {
 		out.differences(in, routers)
 	}
 	if len(s.Refused) > 0 && in.Now.Sub(s.RefusedAt) < transient {
-		out.add(status.OfRefusal, "", "%s dropped %s", s.Node, rejections(s.Refused, "packet"))
+		// Any host can send such packets, and they affect no instance.
+		out.add(status.OfRefusal, "", "%s dropped %s", s.Node, rejections(s.Refused, "packet")).as(status.Advice)
 	}
 	out.duplicateMACs(in.nodesByMAC)
 	out.packetLoops(in)

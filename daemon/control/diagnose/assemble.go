@@ -29,7 +29,8 @@ func Assemble(in Input) status.Status {
 	for n := range s.Members {
 		// Gossip takes a while to declare an unreachable node dead.
 		m := &s.Members[n]
-		if m.Status == status.MemberAlive && slices.ContainsFunc(in.Others, func(x status.Node) bool { return !x.Live && !x.Late && x.Name == m.Name }) {
+		isUnreachable := func(x status.Node) bool { return x.Name == m.Name && !x.Live && (!x.Late || x.Signs.Untrusted) }
+		if m.Status == status.MemberAlive && slices.ContainsFunc(in.Others, isUnreachable) {
 			m.Status = status.MemberSuspect
 		}
 		for _, x := range append(in.Others, in.Self) {

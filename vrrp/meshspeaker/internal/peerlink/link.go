@@ -48,8 +48,10 @@ type Link[S any] struct {
 	handler Handler[S]
 	log     *slog.Logger
 
-	err      error // why it could not be opened
-	rejected rejectedDatagrams
+	err error // why it could not be opened
+	// unopenedLoggedAt is when one of them was last logged. Any host can send them.
+	unopenedLoggedAt vrrp.Instant
+	rejected         rejectedDatagrams
 
 	// Reused buffers. send seals out, and leaves the datagram in sealed.
 	msg, out wire.Message
@@ -83,6 +85,7 @@ type Peer[S any] struct {
 	ListensOnLAN bool
 
 	sealer      *wire.Sealer
+	openedAt    vrrp.Instant        // when its last new datagram arrived
 	paths       [maxPaths]pathState // by local bind address
 	lanRoutes   []lanRoute
 	lanMonitors []lanMonitor

@@ -40,7 +40,7 @@ type end struct {
 }
 
 // connected returns two ends that each bind all the addresses.
-func connected(t *testing.T, addresses ...string) (a, b end) {
+func connected(t testing.TB, addresses ...string) (a, b end) {
 	t.Helper()
 	var ends [2]end
 	for n := range ends {
@@ -68,7 +68,7 @@ func connected(t *testing.T, addresses ...string) (a, b end) {
 }
 
 // boundAddresses returns the addresses of the sockets, with the ports that the kernel has chosen.
-func (e end) boundAddresses(t *testing.T) (all []netip.AddrPort) {
+func (e end) boundAddresses(t testing.TB) (all []netip.AddrPort) {
 	t.Helper()
 	for _, path := range e.paths {
 		name, err := unix.Getsockname(path.fd)
@@ -81,7 +81,7 @@ func (e end) boundAddresses(t *testing.T) (all []netip.AddrPort) {
 }
 
 // deliver sends a message, and returns when it is queued on each path of the receiver.
-func deliver(t *testing.T, from, to end) {
+func deliver(t testing.TB, from, to end) {
 	t.Helper()
 	peer := from.Peer(to.Self)
 	if err := from.Send(peer, 0, wire.TypeDecline, wire.NewTag(4, 51, nil), 1); err != nil {

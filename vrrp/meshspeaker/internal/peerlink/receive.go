@@ -2,6 +2,7 @@ package peerlink
 
 import (
 	"errors"
+	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -54,6 +55,10 @@ func (l *Link[S]) receiveOne(path *udpPath) bool {
 	return true
 }
 
+// maxCopyDelay is how long after a peer's last new datagram a duplicate still shows that its path works.
+// A later one may be a replay by any host, and must not make a dead peer look alive.
+const maxCopyDelay = 5 * time.Second
+
 // handleDatagram authenticates one datagram, and passes it to the Handler.
 func (l *Link[S]) handleDatagram(path *udpPath, b []byte) {
 	sender, ok := wire.Peek(b)
@@ -71,14 +76,19 @@ func (l *Link[S]) handleDatagram(path *udpPath, b []byte) {
 	if errors.Is(err, wire.ErrBrief) {
 		return // this process has just started, and will soon get the full header
 	}
-	if err == nil || errors.Is(err, wire.ErrReplay) {
+	if err == nil {
+		p.openedAt = now
+	}
+	mayBeCopy := errors.Is(err, wire.ErrReplay) && now.Sub(p.openedAt) <= maxCopyDelay
+	if err == nil || mayBeCopy {
 		l.notePath(now, p, path)
 	}
 	if err != nil {
 		if errors.Is(err, wire.ErrReplay) && (l.hasTwoPaths(p) || p.ListensOnLAN) {
 			return // a duplicate that took the other path
 		}
-		if l.unopened == 0 || (errors.Is(err, wire.ErrMAC) && l.unopened%1000 == 0) {
+		if l.unopened == 0 || (errors.Is(err, wire.ErrMAC) && now.Sub(l.unopenedLoggedAt) >= time.Minute) {
+			l.unopenedLoggedAt = now
 			l.log.Warn("dropped a datagram on the peer link", "node", p.Name, "err", err, "count", l.unopened+1)
 		}
 		l.unopened++
