@@ -49,10 +49,10 @@ func listening(s *Server, cfg config.Mesh) http.Handler {
 	if !cfg.HTTPListen.IsValid() {
 		cfg.HTTPListen = netip.MustParseAddrPort(config.DefaultHTTPListen)
 	}
-	s.cache.last = &cachedStatus{at: time.Now().Add(time.Hour)}
+	s.cache.last = &cachedStatus{at: time.Now().Add(time.Hour), json: func() ([]byte, error) { return []byte("{}"), nil }}
 	s.addOpenRoutes = func(mux *http.ServeMux) { mux.HandleFunc("GET /metrics", func(http.ResponseWriter, *http.Request) {}) }
 	mux := http.NewServeMux()
-	s.networkRoutes(mux, &cfg)
+	s.networkRoutes(mux, &cfg, nil)
 	return mux
 }
 

@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"crypto/subtle"
+	"crypto/tls"
 	"errors"
 	"log/slog"
 	"net/http"
@@ -60,6 +61,18 @@ type principalKey struct{}
 type access struct {
 	dir         string // data_dir
 	requireAuth bool   // reject anonymous reads even without a tokensFile
+	// currentTLS returns the settings of http_tls, which a reload may have changed since a client's handshake.
+	currentTLS func() *tls.Config
+}
+
+// withCurrentTrust returns the request without its client certificate if that is no longer valid under client_ca.
+func (a access) withCurrentTrust(r *http.Request) *http.Request {
+	if r.TLS == nil || len(r.TLS.VerifiedChains) == 0 || isTrustedClient(r.TLS.PeerCertificates, a.currentTLS().ClientCAs) {
+		return r
+	}
+	anonymous := *r
+	anonymous.TLS = nil
+	return &anonymous
 }
 
 // decide returns the client of a request, which is nil for an anonymous one, and a *host.Error if
@@ -69,7 +82,7 @@ func (a access) decide(r *http.Request, needed right) (*principal, error) {
 	if err != nil {
 		return nil, &host.Error{Code: http.StatusInternalServerError, Err: err}
 	}
-	switch client := authenticate(r, list); {
+	switch client := authenticate(a.withCurrentTrust(r), list); {
 	case client != nil && client.right >= needed:
 		return client, nil
 	case client != nil:
@@ -116,15 +129,16 @@ func (s *Server) authorize(next http.Handler, routes *http.ServeMux, a access) h
 		}
 		ctx, cancel := context.WithCancel(r.Context())
 		defer cancel()
-		if isRead(r) {
-			go a.cancelWhenRevoked(ctx, cancel, r.Clone(ctx), needed)
-		}
 		if client != nil {
 			s.warnOfClearToken(r, client)
 			ctx = context.WithValue(ctx, principalKey{}, client.name)
 			if client.right == mayWrite {
 				ctx = host.WithSecrets(ctx)
+				needed = mayWrite // a stream with secrets ends with that right
 			}
+		}
+		if isRead(r) {
+			go a.cancelWhenRevoked(ctx, cancel, r.Clone(ctx), needed)
 		}
 		next.ServeHTTP(w, r.WithContext(ctx))
 	})

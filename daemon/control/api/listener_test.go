@@ -15,7 +15,7 @@ import (
 // Anonymous and malformed requests at http_listen get the right status code.
 func TestMethodsOverTheNetwork(t *testing.T) {
 	mux := http.NewServeMux()
-	newServer(new(fakeNode)).networkRoutes(mux, &config.Mesh{DataDir: t.TempDir()})
+	newServer(new(fakeNode)).networkRoutes(mux, &config.Mesh{DataDir: t.TempDir()}, nil)
 	for request, want := range map[string]int{
 		"POST /v1/status": http.StatusMethodNotAllowed, "GET /v1/nothing": http.StatusNotFound, "PUT /v1/kv?key=x": http.StatusForbidden,
 		"GET /v1/kv?key=x": http.StatusForbidden, "GET /v1/vrids": http.StatusOK, "GET /v1/events?age=30": http.StatusBadRequest,

@@ -56,6 +56,16 @@ func LoadTLS(files config.HTTPTLSFiles, readFile func(string) ([]byte, error)) (
 	return c, watched, nil
 }
 
+// isTrustedClient verifies a client's certificates as the handshake does.
+func isTrustedClient(chain []*x509.Certificate, roots *x509.CertPool) bool {
+	options := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}
+	for _, c := range chain[1:] {
+		options.Intermediates.AddCert(c)
+	}
+	_, err := chain[0].Verify(options)
+	return err == nil
+}
+
 // noSHA1Listener rejects clients that prove their certificate with a SHA-1 signature.
 type noSHA1Listener struct{ net.Listener }
 

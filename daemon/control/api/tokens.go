@@ -3,13 +3,16 @@ package api
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/internal/safepath"
 )
 
 // tokensFile in data_dir lists the clients that may use the API over the network, in lines of
@@ -34,7 +37,12 @@ func readTokens(dir string) (list []apiToken, exists bool, err error) {
 	if _, err := os.Lstat(name); errors.Is(err, fs.ErrNotExist) {
 		return nil, false, nil
 	}
-	info, err := os.Stat(name)
+	file, err := safepath.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	if err != nil {
+		return nil, true, err
+	}
+	defer file.Close()
+	info, err := file.Stat()
 	if err != nil {
 		return nil, true, err
 	}
@@ -44,7 +52,10 @@ func readTokens(dir string) (list []apiToken, exists bool, err error) {
 	if info.Mode().Perm()&0o077 != 0 {
 		return nil, true, fmt.Errorf("%s can be read by other users; run chmod 0600 on it", name)
 	}
-	text, err := os.ReadFile(name)
+	if owner := info.Sys().(*syscall.Stat_t).Uid; !safepath.IsTrusted(owner) {
+		return nil, true, fmt.Errorf("%s belongs to user %d, who can add tokens; check its lines, and run chown %d on it", name, owner, os.Geteuid())
+	}
+	text, err := io.ReadAll(file)
 	if err == nil {
 		list, err = parseTokens(name, string(text))
 	}
