@@ -186,6 +186,62 @@ func recordStoredRoster(t *testing.T, name string) {
 	}
 }
 
+// The roster still has a node that went down in maintenance. Each sample is a directory with the data_dir
+// of three nodes. The command above records it.
+func TestStoredDataOpensWithMaintenance(t *testing.T) {
+	if name := os.Getenv("KEEPMESH_RECORD"); name != "" {
+		recordStoredMaintenance(t, name)
+	}
+	t.Parallel()
+	samples, err := filepath.Glob("testdata/stored/*-maintenance")
+	if err != nil || len(samples) == 0 {
+		t.Fatalf("%d samples, %v", len(samples), err)
+	}
+	for _, dir := range samples {
+		t.Run(filepath.Base(dir), func(t *testing.T) {
+			t.Parallel()
+			f := newFleet(t, fleetOptions{})
+			for _, m := range f.nodes {
+				f.unpackDataDir(m, filepath.Join(dir, m.Name()+".tgz"))
+			}
+			f.start(f.node(2))
+			f.start(f.node(3))
+			f.awaitMaintenanceInRoster(f.node(2))
+			f.start(f.node(1))
+			f.shows(f.node(2), `n1 has been in maintenance`)
+			f.holds(fleetVIP, "n2")
+		})
+	}
+}
+
+// recordStoredMaintenance stops n1 in maintenance, and saves all nodes as a sample.
+func recordStoredMaintenance(t *testing.T, name string) {
+	old := buildRelease(t, name)
+	f := newFleet(t, fleetOptions{})
+	for _, m := range f.nodes {
+		f.startRelease(m, old)
+	}
+	f.joined()
+	f.holds(fleetVIP, "n1")
+	f.mustCLI(f.node(1), "maintenance", "on")
+	f.stop(f.node(1).proc)
+	f.awaitMaintenanceInRoster(f.node(2))
+	f.stop(f.node(2).proc)
+	f.stop(f.node(3).proc)
+	for _, m := range f.nodes {
+		f.saveDataDir(m, "testdata/stored/"+name+"-maintenance/"+m.Name()+".tgz")
+	}
+}
+
+func (f *fleet) awaitMaintenanceInRoster(m *member) {
+	f.t.Helper()
+	var roster string
+	f.eventually("a node in maintenance in the roster", func() bool {
+		_, roster = f.cli(m, "cluster", "get", "--linearizable", consensus.RosterKey)
+		return strings.Contains(roster, `"maintained":{"`)
+	}, func() string { return roster })
+}
+
 // saveDataDir writes the data_dir of a stopped node to a tarball.
 func (f *fleet) saveDataDir(m *member, file string) {
 	f.t.Helper()
