@@ -94,7 +94,7 @@ func (i *instance) settled(now Instant, to State, reason explanation) {
 }
 
 // repeated reports whether ev is a copy of an advert that has just arrived on the other wire. After
-// half an interval it counts as the next advert.
+// half an interval, or after a resignation on its own wire, it counts as the next advert.
 func (i *instance) repeated(now Instant, ev *Advert, source netip.Addr) bool {
 	other := &i.heard[LAN]
 	if ev.Wire == LAN {
@@ -103,6 +103,10 @@ func (i *instance) repeated(now Instant, ev *Advert, source netip.Addr) bool {
 	interval := i.cfg.AdvertInterval
 	if ev.Interval > 0 && ev.Interval < interval {
 		interval = ev.Interval
+	}
+	own := &i.heard[ev.Wire]
+	if hasResignedSince := own.Source == source && own.Priority == 0 && own.At >= other.At; hasResignedSince && ev.Priority != 0 {
+		return false
 	}
 	return other.At != 0 && other.Priority == ev.Priority && other.Source == source &&
 		now.Sub(other.At) < interval/2

@@ -62,3 +62,12 @@ func TestResignationOfAReplacedHolderCausesNoTakeover(t *testing.T) {
 	s.n.step(resigns)
 	s.downAt(skew100)
 }
+
+// A holder without a source address resigns only on the LAN, and takes the address back at once.
+func TestAdvertAfterAResignationIsNoCopy(t *testing.T) {
+	s := newSingle(t, nil).run(time.Second).hear(150, topAddress)
+	s.n.step(&vrrp.Advert{Wire: vrrp.Mesh, Source: topAddress, Priority: 150, Interval: time.Second})
+	s.run(50*time.Millisecond).hear(0, topAddress)
+	s.run(15*time.Millisecond).hear(150, topAddress)
+	s.downAt(down100)
+}
