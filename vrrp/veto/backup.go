@@ -115,6 +115,7 @@ func (m *Machine) trackHolder(now vrrp.Instant, p *member, e *Advert, newcomer b
 	b.resigned = false
 	b.anyAt = now
 	b.resignTestAt = 0
+	m.endTentative(now) // the advert cancels a takeover that was permitted
 	m.watchLAN(now)
 	b.lower = e.Priority < m.priority
 	if !b.lower {
