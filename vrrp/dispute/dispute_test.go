@@ -263,3 +263,26 @@ func TestReleaseIsRepeatedAFewTimes(t *testing.T) {
 		t.Error("it is repeated although a successor is known")
 	}
 }
+
+func TestOnlyAStallThatCanCauseATakeoverConcedes(t *testing.T) {
+	quick := Term{Interval: time.Second, Tolerance: 200 * ms}
+	timeout := pair.Timeout(400 * ms)
+	plain := Term{Interval: time.Second, Tolerance: time.Second}
+	for name, c := range map[string]struct {
+		term     Term
+		from, to time.Duration // after the last message that has arrived
+		want     bool
+	}{
+		"a short pause after a split":    {quick, 200 * ms, 380 * ms, false},
+		"a pause that ends in time":      {quick, pair.HeartbeatAfter(timeout), timeout - 10*ms, false},
+		"a pause just beyond the polls":  {quick, pair.HeartbeatAfter(timeout), timeout, true},
+		"a long pause":                   {quick, 200 * ms, 450 * ms, true},
+		"less than an interval":          {plain, time.Second, 1900 * ms, false},
+		"a pause beyond VRRP's own time": {plain, time.Second, 3600 * ms, true},
+	} {
+		c.term.Stall = Stall{From: lastAdvert.Add(c.from), To: lastAdvert.Add(c.to)}
+		if got := c.term.confirms(ByProbes, lastAdvert); got != c.want {
+			t.Errorf("%s: got %t, want %t", name, got, c.want)
+		}
+	}
+}

@@ -64,6 +64,8 @@ type Term struct {
 	Since    vrrp.Instant
 	Interval time.Duration // between adverts
 	Stall    Stall         // the latest one
+	// Tolerance is the length below which a stall moves no address.
+	Tolerance time.Duration
 	// LANFailedAt is when its gateway, or every host on a LAN without one, last failed to reply; 0: never.
 	LANFailedAt vrrp.Instant
 	// IsOwner is set for an address owner, which never yields.
@@ -73,8 +75,7 @@ type Term struct {
 // confirms reports whether the holder's own evidence completes a proof. advertSent is when it sent the
 // last advert that has arrived.
 func (t *Term) confirms(proof Proof, advertSent vrrp.Instant) bool {
-	// A later stall does not explain why the next advert was missed.
-	stalled := t.Stall.To > advertSent && t.Stall.From <= advertSent.Add(t.Interval*5/4)
+	stalled := t.stallExplains(advertSent)
 	switch proof {
 	case NoProof:
 	case Unprobed:
@@ -85,6 +86,13 @@ func (t *Term) confirms(proof Proof, advertSent vrrp.Instant) bool {
 		return true
 	}
 	return false
+}
+
+// stallExplains reports whether the latest stall can have caused the takeover.
+func (t *Term) stallExplains(advertSent vrrp.Instant) bool {
+	// A later stall does not explain why the next advert was missed.
+	isInTime := t.Stall.To > advertSent && t.Stall.From <= advertSent.Add(t.Interval*5/4)
+	return isInTime && t.Stall.To.Sub(t.Stall.From) >= t.Tolerance
 }
 
 // Verdict is what a holder does about a Notice.

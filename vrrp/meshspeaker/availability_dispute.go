@@ -304,6 +304,12 @@ func (av *Availability) judgeNotice(now vrrp.Instant, in *instance, p *peer, not
 		Since: v.Since, Interval: in.Config.AdvertInterval, Stall: av.stall, LANFailedAt: in.lanFailedAt,
 		IsOwner: in.Config.Priority == vrrp.Owner,
 	}
+	if in.Config.DownTimerAdverts != 1 { // otherwise one late advert is enough for a takeover
+		term.Tolerance = term.Interval
+	}
+	if in.pairing.watch != nil {
+		term.Tolerance = min(term.Tolerance, in.pairing.tolerance)
+	}
 	switch in.incumbent.Judge(now, notice, term) {
 	case dispute.Stay:
 		return false

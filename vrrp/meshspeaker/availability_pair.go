@@ -17,11 +17,12 @@ import (
 
 // pairing is an instance's part in them. It is zero unless the instance has a timed speed and no lease.
 type pairing struct {
-	speed    timing.Speed // on this node, for its whole sync group
-	timed    bool         // the other nodes have a timed speed too, as far as is known
-	watch    *pairWatch   // nil if brake is set
-	brake    timing.Brake
-	slowedBy string // the other node, if its speed applies
+	speed     timing.Speed  // on this node, for its whole sync group
+	timed     bool          // the other nodes have a timed speed too, as far as is known
+	watch     *pairWatch    // nil if brake is set
+	tolerance time.Duration // of the agreed speed; 0 without a watch
+	brake     timing.Brake
+	slowedBy  string // the other node, if its speed applies
 }
 
 // pairWatch watches the other node for all instances with the same timeout.
@@ -88,6 +89,7 @@ func (av *Availability) pairingOf(unit []*instance) pairing {
 	p.brake = pair.Setup{Speed: agreed, Peers: len(av.link.Routers()), UsesPeerLink: !lacksVeto}.Brake()
 	if p.brake == "" {
 		p.watch = av.pairs.watchFor(pair.Timeout(agreed.Time()))
+		p.tolerance = agreed.Tolerance()
 	}
 	return p
 }
