@@ -187,8 +187,11 @@ func Patience(nodes []Seen) time.Duration {
 		down = max(down, d)
 	}
 	// Skew_Time varies, but is less than one interval, and less than a second in version 2.
-	return down + max(down/3, time.Second) + graceBeside + time.Second
+	return down + max(down/3, time.Second) + noticeTime
 }
+
+// noticeTime is how long the probes usually need to confirm a second holder.
+const noticeTime = graceBeside + time.Second
 
 // downIntervals returns the longest Active_Down_Interval of each address.
 func downIntervals(nodes []Seen) map[string]time.Duration {

@@ -246,6 +246,7 @@ func TestFinalWatchHasFullLengthInAnyOrder(t *testing.T) {
 		for _, name := range []string{"a", "b", "c"} {
 			m.Step(now, Report{Node: name, Asked: now, Runs: name != "b" || now >= switched})
 		}
+		m.Step(now, Probed{Asked: now})
 		if m.phase != Trying {
 			if watched := now - switched; m.phase != Keeping || watched < 8*time.Second {
 				t.Errorf("%s after %s", m.phase, watched)
@@ -275,5 +276,26 @@ func TestSlowHandoverDoesNotCountAgainstAVersion(t *testing.T) {
 	}
 	if !judge(ended+graceNone, false) {
 		t.Error("the version stays although no node has taken over")
+	}
+}
+
+// The nodes stall for the whole final watch, so no probe could have found a keepalived that holds too.
+func TestFinalWatchCountsProbes(t *testing.T) {
+	for name, c := range map[string]struct{ doubtful, want int }{
+		"nothing is found": {0, clearRounds}, "a doubt ends": {3, 3 + clearRounds}, "a doubt stays": {100, maxRounds},
+	} {
+		m := New(Plan{Steps: [][]string{{"a"}}, AtEnd: 7 * time.Second}, Trying, "", 0)
+		m.Step(0, Report{Node: "a", Runs: true})
+		m.Step(time.Second, Probed{})
+		now, rounds := 8*time.Second, 0
+		m.Step(now, Probed{Asked: time.Second})
+		m.Step(now, Report{Node: "a", Asked: now, Runs: true})
+		for ; m.phase == Trying; rounds++ {
+			now += 250 * time.Millisecond
+			m.Step(now, Probed{Asked: now, IsDoubtful: rounds < c.doubtful})
+		}
+		if m.phase != Keeping || rounds != c.want {
+			t.Errorf("%s: %s after %d rounds, want keeping after %d", name, m.phase, rounds, c.want)
+		}
 	}
 }

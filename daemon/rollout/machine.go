@@ -25,7 +25,7 @@ const (
 type Plan struct {
 	Steps [][]string    // the nodes in order; those in one step switch together
 	Watch time.Duration // how long the canary is watched, and all nodes at the end
-	AtEnd time.Duration // minimum time for which all nodes are watched at the end
+	AtEnd time.Duration // minimum time for which all nodes are watched and the LAN is Probed at the end
 	// AtOnce means that all nodes of a step must switch at the same moment, so none does until all
 	// are reachable.
 	AtOnce  bool
@@ -84,6 +84,7 @@ type Machine struct {
 	doubt bool
 
 	doubted   time.Duration // when a possible problem was last reported
+	rounds    []Probed      // the last maxRounds, oldest first
 	written   time.Duration // when a write was last requested
 	entered   time.Duration // when the phase began
 	confirmed bool
@@ -135,6 +136,11 @@ type (
 	Bad struct{ Node, Why string }
 	// Doubt reports a problem that has not yet lasted long enough to count.
 	Doubt struct{}
+	// Probed reports that a round of probes on the LAN has been judged.
+	Probed struct {
+		Asked      time.Duration // when the round began
+		IsDoubtful bool          // as for Doubt
+	}
 	// Abort asks for a rollback, on an operator's request or because the push cannot continue.
 	Abort struct{ Why string }
 	// Confirmed reports that an operator has confirmed the version.
@@ -151,6 +157,7 @@ func (Report) event()    {}
 func (Refused) event()   {}
 func (Bad) event()       {}
 func (Doubt) event()     {}
+func (Probed) event()    {}
 func (Abort) event()     {}
 func (Confirmed) event() {}
 func (Recorded) event()  {}
@@ -197,6 +204,8 @@ func (m *Machine) Step(now time.Duration, e Event) []Action {
 		m.undo(e.Node, e.Why)
 	case Doubt:
 		m.doubted = m.now
+	case Probed:
+		m.rounds = append(m.rounds[max(len(m.rounds)+1-maxRounds, 0):], e)
 	case Abort:
 		m.undo("", e.Why)
 	case Confirmed:
@@ -339,6 +348,9 @@ func (m *Machine) try() []Action {
 			return nil
 		}
 	}
+	if m.plan.AtEnd > 0 && !m.isProbedSince(last+m.plan.AtEnd-noticeTime) {
+		return nil
+	}
 	if m.plan.Confirm > 0 && !m.confirmed {
 		m.enter(Confirming)
 		return m.confirm()
@@ -359,6 +371,30 @@ func (m *Machine) waits(names []string) bool {
 // is limited, so a flapping problem cannot delay the push forever.
 func (m *Machine) doubts(end time.Duration) bool {
 	return m.doubted != 0 && m.now-m.doubted < Repeat && m.now-end < Silence
+}
+
+const (
+	// clearRounds rounds of probes in a row must find nothing. The first may rely on a state from before a stall.
+	clearRounds = 2
+	// maxRounds ends the wait for them, so that a flapping problem cannot delay the push forever.
+	maxRounds = 12
+)
+
+// isProbedSince reports whether the probes since t would have found a router that holds beside a member. It
+// counts rounds, because time also passes while a busy node makes no probe.
+func (m *Machine) isProbedSince(t time.Duration) bool {
+	all, clearInARow := 0, 0
+	for _, round := range m.rounds {
+		if round.Asked < t {
+			continue
+		}
+		all++
+		clearInARow++
+		if round.IsDoubtful {
+			clearInARow = 0
+		}
+	}
+	return clearInARow >= clearRounds || all == maxRounds
 }
 
 // heardSince reports whether all nodes that run the version have replied since t.

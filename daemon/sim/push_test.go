@@ -499,6 +499,7 @@ func (w *pushed) look() {
 	} else if l.judge.Doubts {
 		w.step(rollout.Doubt{})
 	}
+	w.step(rollout.Probed{Asked: w.now, IsDoubtful: l.judge.Doubts})
 }
 
 func (w *pushed) step(e rollout.Event) {

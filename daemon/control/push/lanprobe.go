@@ -327,7 +327,7 @@ func (c *Pusher) answered(ctx context.Context, nodes []rollout.Seen, baseline bo
 			return c.reach(ctx, questions[name])
 		}
 		if n, err := c.member(name); err != nil || c.peers.call(ctx, n, "/v1/config/reach", questions[name], &answer) != nil {
-			return configReach{}
+			return configReach{Pending: slices.Concat(questions[name].Addresses, questions[name].Own)}
 		}
 		return answer
 	}) {

@@ -55,6 +55,8 @@ type leading struct {
 	events   chan rollout.Event
 	polled   chan nodeReport
 	ctx      context.Context
+
+	judgedRound time.Duration // Answered.At of the last round of probes that the machine has got
 }
 
 // leadPush drives the push until it ends or another node becomes the leader.
@@ -218,13 +220,19 @@ func (l *leading) check() {
 	} else if l.judge.Doubts {
 		l.step(rollout.Doubt{})
 	}
+	if answered.At > l.judgedRound {
+		l.judgedRound = answered.At
+		l.step(rollout.Probed{Asked: answered.At, IsDoubtful: l.judge.Doubts})
+	}
 }
 
 func (l *leading) reach() {
 	for {
 		if nodes := l.last.Load(); nodes != nil {
 			asked := l.now()
-			answered := l.c.answered(l.ctx, *nodes, false)
+			ctx, cancel := context.WithTimeout(l.ctx, rollout.Silence) // the end of a push waits for the rounds
+			answered := l.c.answered(ctx, *nodes, false)
+			cancel()
 			answered.At = asked
 			l.answered.Store(&answered)
 		}
