@@ -24,13 +24,14 @@ func meshKeywords() []Keyword {
 		{Section: "mesh", Name: "node_name", Args: "NAME", set: meshName(func(d *decoder) *string { return &d.mesh.NodeName }), Doc: &Doc{
 			Meaning: "This node's name in `keepmesh status`, in commands, and in the `@id` lines of keepalived.conf. It must be unique.",
 			Values:  "1 to 63 letters, digits, dots, dashes and underscores, a letter or digit first",
-			Default: "the host name",
+			Default: "the host name. Once the node is a member it keeps that name, whatever its host is called later, until `keepmesh cluster reset`. It never keeps `localhost`",
 			Example: "node_name lb1",
 		}},
 		{Section: "mesh", Name: "bind", Args: "ADDRESS|INTERFACE|SUBNET", set: withValue(meshBind), Doc: &Doc{
 			Meaning: "The address at which the others reach this node. A second one adds a second path; the first identifies the node. " +
-				"With an interface or a subnet, all nodes can have the same file. The node uses the first address there that is not a virtual one, " +
-				"IPv4 before IPv6, and waits if there is none yet.",
+				"With an interface or a subnet, all nodes can have the same file. The node uses an address there that is not a virtual one, " +
+				"and has the family of the seeds or members. It prefers IPv4, then an address that `join` lists, then one in another node's subnet. " +
+				"It waits if there is none yet, and follows within seconds when the address changes.",
 			Values:  "one or two of: an IPv4 or IPv6 address of this host, but never a floating one; an interface; a subnet such as 10.0.0.0/16",
 			Default: "required",
 			Example: "bind 10.0.0.11",

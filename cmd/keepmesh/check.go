@@ -97,7 +97,7 @@ func meshOfThisHost() *config.Mesh {
 	if file == "" {
 		return nil
 	}
-	mesh, _ := config.LoadMesh(file) // checking that file reports its problems
+	mesh, _ := cluster.LoadMesh(file) // checking that file reports its problems
 	return mesh
 }
 

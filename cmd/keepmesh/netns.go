@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/control/cluster"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 )
 
@@ -94,7 +95,7 @@ func activeSource(meshFile, file, nodeID string) (config.Source, string) {
 	if meshFile == "" {
 		return own, nodeID
 	}
-	mesh, _ := config.LoadMesh(meshFile)
+	mesh, _ := cluster.LoadMesh(meshFile)
 	if mesh == nil {
 		return own, nodeID
 	}
@@ -111,7 +112,7 @@ func readAs(src config.Source, meshFile, nodeID string) string {
 	if nodeID != "" || meshFile == "" {
 		return nodeID
 	}
-	mesh, _ := config.LoadMesh(meshFile)
+	mesh, _ := cluster.LoadMesh(meshFile)
 	if mesh == nil {
 		return ""
 	}

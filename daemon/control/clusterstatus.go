@@ -81,7 +81,7 @@ func (p *process) collectStatus(ctx context.Context) (in diagnose.Input) {
 		}
 		in.JustStarted = time.Since(p.started) < discoveryTime
 		if slices.ContainsFunc(in.Others, func(n status.Node) bool { return !n.Live }) {
-			in.LostBind = lostBind(m.Config().Bind)
+			in.LostBind = lostBind(m.Binds())
 		}
 		discountSilentVoters(&in, voting.Servers)
 		for _, s := range voting.Servers {

@@ -21,6 +21,7 @@ func (s *gossipService) service() host.Service {
 }
 
 func (s *gossipService) publish(snap *ipc.Snapshot) {
+	s.p.cluster.NoteSources(snap)
 	m := s.p.mesh()
 	if m == nil {
 		return

@@ -53,6 +53,8 @@ type Wire struct {
 	// Gone lists the members that left on purpose. A peer in neither list is kept, because a
 	// control process that has just started does not know it yet.
 	Gone [][16]byte `json:"Gone,omitempty"`
+	// PreviousSources are the addresses that members have advertised from, and no longer have.
+	PreviousSources []netip.Addr `json:"PreviousSources,omitempty"`
 }
 
 // WirePeer is a member on the peer link. Key is the pairwise key, of 32 bytes.

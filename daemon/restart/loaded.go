@@ -42,6 +42,8 @@ const (
 	MeshFile   Awaited = "mesh_file"
 	KeyFile    Awaited = "key_file"
 	ConfigFile Awaited = "config_file"
+	// HostName stands for a change of the host's name. Releases before capability 10 ignore it.
+	HostName Awaited = "host_name"
 )
 
 // Bundle is a config.Bundle whose JSON keeps every byte.

@@ -175,6 +175,11 @@ func (p *process) setWire(w *ipc.Wire) {
 		cfg.Peers = append(cfg.Peers, peer)
 	}
 	slices.SortFunc(cfg.Peers, func(a, b meshspeaker.Member) int { return bytes.Compare(a.Node[:], b.Node[:]) })
+	for _, source := range w.PreviousSources {
+		if p.wire == nil || !slices.Contains(p.wire.PreviousSources, source) { // another router may get the address later
+			p.speaker.ForgetOutsider(source)
+		}
+	}
 	p.wire, p.wireError = w, ""
 	p.raiseHeapLimit()
 	if err := p.speaker.SetPeerLink(cfg); err != nil {

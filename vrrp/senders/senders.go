@@ -152,6 +152,14 @@ func (t Table) IsOutsider(source netip.Addr, isMember IsMember) bool {
 	})
 }
 
+// ForgetOutsider drops a sender that was only heard on the LAN, because a member has turned out to have had
+// its address.
+func (t *Table) ForgetOutsider(source netip.Addr) {
+	if t.IsOutsider(source, func(netip.Addr) bool { return false }) {
+		*t = slices.DeleteFunc(*t, func(a Advert) bool { return a.Source == source })
+	}
+}
+
 // OutsiderOutranks reports whether an outsider has advertised a higher priority. It would preempt
 // this node right after a takeover.
 func (t Table) OutsiderOutranks(priority uint8, isMember IsMember) bool {

@@ -290,3 +290,12 @@ func (s *Speaker) GroupName(id vrrp.GroupID) string { return s.router.GroupName(
 
 // Senders returns the last advert of each router that speaks for an instance, which must exist.
 func (s *Speaker) Senders(id vrrp.InstanceID) senders.Table { return s.lookup(id).Senders }
+
+// ForgetOutsider applies senders.Table.ForgetOutsider to every instance.
+func (s *Speaker) ForgetOutsider(source netip.Addr) {
+	for _, in := range s.instances {
+		if in != nil {
+			in.Senders.ForgetOutsider(source)
+		}
+	}
+}

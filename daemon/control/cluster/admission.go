@@ -17,7 +17,6 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
-	"github.com/keepmesh/keepmesh/daemon/control/lan"
 	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/mesh/link"
@@ -32,6 +31,7 @@ type admission struct {
 	cfg     *config.Mesh
 	id      *link.Identity
 	keys    [][]byte // the cluster keys, the primary one first
+	binding *binding
 	port    *link.Listener
 	tenure  *tenureFile
 	machine tenure.Machine
@@ -55,22 +55,22 @@ func openAdmission(ctx context.Context, cfg *config.Mesh, floating []netip.Addr,
 	if err != nil {
 		return nil, err
 	}
+	bind, err := newBinding(ctx, cfg, floating)
+	if err != nil {
+		return nil, err
+	}
 	id, keys, err := openIdentity(cfg, inherited)
 	if err != nil {
 		return nil, err
 	}
-	bind, err := lan.BindAddresses(cfg, floating)
-	if err != nil {
-		return nil, err
-	}
-	port, err := link.Listen(link.Config{Bind: bind, Port: uint16(cfg.Port), Identity: id, Logger: log})
+	port, err := link.Listen(link.Config{Bind: bind.addrs, Port: uint16(cfg.Port), Identity: id, Logger: log})
 	if err != nil {
 		return nil, err
 	}
 	s := openTenureFile(cfg.DataDir, id.UUID())
 	port.TurnAway(s.superseded)
 	return &admission{
-		ctx: ctx, cfg: cfg, id: id, keys: keys, port: port, tenure: s,
+		ctx: ctx, cfg: cfg, id: id, keys: keys, binding: bind, port: port, tenure: s,
 		machine: thisMachine(cfg.DataDir), began: time.Now(), fresh: knownUUID == "",
 	}, nil
 }
@@ -227,7 +227,7 @@ func (a *admission) addressesToQuery(voters []savedVoter, timeout time.Duration)
 			add(v.Addr)
 		}
 	}
-	for _, addr := range a.resolveSeeds(timeout) {
+	for _, addr := range resolveSeeds(a.ctx, a.cfg, timeout) {
 		add(addr)
 	}
 	a.mu.Lock()
@@ -241,11 +241,11 @@ func (a *admission) addressesToQuery(voters []savedVoter, timeout time.Duration)
 	return out
 }
 
-func (a *admission) resolveSeeds(timeout time.Duration) []string {
-	ctx, cancel := context.WithTimeout(a.ctx, timeout)
+func resolveSeeds(ctx context.Context, cfg *config.Mesh, timeout time.Duration) []string {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return slices.Concat(host.Parallel(a.cfg.Join, func(seed string) []string {
-		name, port := splitSeed(a.cfg, seed)
+	return slices.Concat(host.Parallel(cfg.Join, func(seed string) []string {
+		name, port := splitSeed(cfg, seed)
 		ips, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", name) // an IP address resolves to itself
 		return xslices.Map(ips, func(ip netip.Addr) string { return net.JoinHostPort(ip.Unmap().String(), port) })
 	})...)

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/daemon/control/lan"
 	"github.com/keepmesh/keepmesh/daemon/control/push"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/internal/phrase"
@@ -44,7 +43,8 @@ func CatchUp(cfg *config.Mesh, disk inforce.Disk, log *slog.Logger) error {
 	}
 	uuid, _ := link.KnownUUID(cfg.DataDir) // opening the identity reports the error
 	resolved := *cfg
-	resolved.Bind, _ = lan.BindAddresses(cfg, nil) // without an address the query fails, and the mesh reports why
+	bind, _ := newBinding(context.Background(), cfg, nil) // without an address the query fails, and the mesh reports why
+	resolved.Bind = bind.addrs
 	cfg = &resolved
 	addrs := append(seedsOf(cfg), xslices.Map(readAddresses(cfg.DataDir), netip.AddrPort.String)...)
 	if len(addrs) == 0 || WasRemoved(cfg.DataDir) || push.HasBranch(cfg.DataDir, uuid) {

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"crypto/x509"
 	"errors"
 	"io/fs"
@@ -205,7 +206,7 @@ func (c *machineCheck) addresses() {
 			c.report("bind", config.Warning, "no interface has "+a.String()+", so clustering is off until one has it", "give an address of this host")
 		}
 	}
-	bind, err := lan.BindAddresses(c.mesh, nil)
+	bind, err := newBinding(context.Background(), c.mesh, nil)
 	if err != nil {
 		c.report("bind", config.Warning, err.Error(), "clustering is off until an address matches")
 	}
@@ -214,7 +215,7 @@ func (c *machineCheck) addresses() {
 		if !at.IsUnspecified() && !slices.Contains(have, at) && !slices.Contains(p.Of, at.String()) {
 			c.report("probe_listen", config.Warning, "no interface has "+at.String()+", so no load balancer can reach the port", "give an address of this host, or 0.0.0.0 for all")
 		}
-		for _, first := range firstAddresses(bind) {
+		for _, first := range firstAddresses(bind.addrs) {
 			if slices.Contains(p.Of, first.String()) {
 				c.report("probe_listen", config.Error, first.String()+" is the first address of this host, which would be unreachable without it", "give an address that is not a node's own")
 			}

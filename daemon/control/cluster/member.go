@@ -44,6 +44,7 @@ type Member struct {
 
 	certificates atomic.Pointer[watchedChain] // see expiryWarnings
 
+	binding       *binding
 	port          *link.Listener
 	transport     *http.Transport             // to the API of other members; keeps connections open for a while
 	server        atomic.Pointer[http.Server] // the API for other members
@@ -64,6 +65,7 @@ type Member struct {
 
 	recheck        bell.Bell // makes watch handle the current view again
 	successorSince time.Time // since when a successor waits for the lost peer's place; belongs to watch
+	isNameSaved    bool      // saveName has nothing left to do; belongs to watch
 	oversizeSince  time.Time // since when this leader sees more nodes than the stated size; belongs to watch
 
 	sizeAdvice atomic.Pointer[status.Alarm] // nil unless the cluster stays larger than its stated size
@@ -82,6 +84,7 @@ type Member struct {
 	// The remaining fields belong to the loop.
 	sentPeerLink *ipc.Wire            // what the vrrp process was sent last; nil if everything must be sent
 	sentSpeeds   *[]ipc.Speed         // the same for failover speeds
+	sentSources  []netip.Addr         // the previous source addresses, as published last
 	since        map[string]time.Time // by instance, the start of its state as published last
 	pairKeys     map[string][32]byte  // peer link keys by a member's UUID and public key
 }
@@ -110,7 +113,7 @@ func startMember(mgr *Manager, a *admission) (*Member, error) {
 	m := &Member{
 		manager: mgr, proc: mgr.proc, cfg: cfg, log: mgr.log,
 		id: id, tenure: a.tenure, machine: a.machine, began: time.Now(), fresh: a.fresh,
-		port: port, transport: port.HTTPTransport(),
+		binding: a.binding, port: port, transport: port.HTTPTransport(),
 		pairKeys: map[string][32]byte{}, recheck: bell.New(),
 	}
 	m.keys.Store(&a.keys)

@@ -60,7 +60,7 @@ func (m *Member) sendPeerLink(view mesh.View) {
 		return // the session has ended
 	}
 	m.sendSpeeds(&view)
-	w := &ipc.Wire{Boot: m.peerLinkBoot(), SelfName: m.cfg.NodeName, Binds: m.peerLinkBinds()}
+	w := &ipc.Wire{Boot: m.peerLinkBoot(), SelfName: m.cfg.NodeName, Binds: m.peerLinkBinds(), PreviousSources: m.previousSources()}
 	var ok bool
 	if w.Self, ok = nodeID(m.id.UUID()); !ok {
 		return
@@ -121,7 +121,7 @@ func peerLinkUpdate(had, now *ipc.Wire) *ipc.Wire {
 		}
 	}
 	sameSelf := had.Boot == now.Boot && had.SelfName == now.SelfName && slices.Equal(had.Binds, now.Binds)
-	if sameSelf && len(out.Peers) == 0 && slices.Equal(had.Gone, now.Gone) {
+	if sameSelf && len(out.Peers) == 0 && slices.Equal(had.Gone, now.Gone) && slices.Equal(had.PreviousSources, now.PreviousSources) {
 		return nil
 	}
 	return &out

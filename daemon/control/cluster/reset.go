@@ -45,6 +45,7 @@ func (mgr *Manager) reset(force, byOperator bool) error {
 		mgr.kick()
 		return fmt.Errorf("cannot reset this node (%w); make data_dir writable, then run `keepmesh cluster reset` again", err)
 	}
+	mgr.takeHostNameLocked()
 	mgr.proc.Event(reasoncode.NodeReset, "", "this node was reset and joins as a new member")
 	if err := mgr.reconcileLocked(); err != nil {
 		mgr.kick()

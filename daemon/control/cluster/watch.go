@@ -29,6 +29,7 @@ func (m *Member) watch(viewChanged <-chan struct{}) {
 			m.handleView(statuses)
 		case <-storeChanged:
 			m.cancelRemoved()
+			m.whileRunning(m.saveName)
 			m.noteInvites()
 			m.noteJoined()
 			now := m.raft.Status()
@@ -40,6 +41,7 @@ func (m *Member) watch(viewChanged <-chan struct{}) {
 			m.checkRemoved()
 			view := m.mesh.View()
 			m.whileRunning(func() { m.saveTenure(&view) })
+			m.whileRunning(m.saveName)
 			m.prune(&view)
 			m.checkSize()
 			m.handleView(statuses)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/control/cluster"
 	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/mesh/link"
 )
@@ -25,6 +26,9 @@ func (l *loader) await(file restart.Awaited, mesh *config.Mesh) {
 				return
 			case <-time.After(recheckInterval):
 			}
+			if file == restart.HostName && !followsHostName(mesh) {
+				return
+			}
 			if l.isUsable(file, mesh) {
 				l.reloadAgain()
 				return
@@ -41,7 +45,7 @@ func (l *loader) awaitNothing() {
 	l.stopWaiting, l.awaited = nil, nil
 }
 
-// isUsable checks a file. Only the key file needs the mesh.
+// isUsable checks a file. Only the key file and the host name need the mesh.
 func (l *loader) isUsable(file restart.Awaited, mesh *config.Mesh) bool {
 	switch file {
 	case restart.MeshFile:
@@ -50,11 +54,19 @@ func (l *loader) isUsable(file restart.Awaited, mesh *config.Mesh) bool {
 	case restart.KeyFile:
 		_, _, err := link.ReadKeyFile(mesh.EncryptKeyFile)
 		return err == nil
+	case restart.HostName:
+		name, err := os.Hostname()
+		return err == nil && name != mesh.NodeName
 	case restart.ConfigFile:
 		_, err := os.Stat(l.opt.ConfigFile)
 		return err == nil
 	}
 	return false
+}
+
+// followsHostName reports whether a node is renamed with its host, which lasts until it is a member.
+func followsHostName(mesh *config.Mesh) bool {
+	return !mesh.Has("node_name") && cluster.KeptName(mesh.DataDir) == ""
 }
 
 // awaitOwn lets a member of a mesh run without a configuration file until one appears.

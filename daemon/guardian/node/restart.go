@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/control/cluster"
 	"github.com/keepmesh/keepmesh/daemon/facts"
 	"github.com/keepmesh/keepmesh/daemon/guardian"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
@@ -236,7 +237,7 @@ func (l *loader) meshIsActive(running *guardian.Version) bool {
 	if l.opt.MeshFile == "" || active != nil && active.Fault != "" {
 		return true
 	}
-	onDisk, _ := config.LoadMesh(l.opt.MeshFile)
+	onDisk, _ := cluster.LoadMesh(l.opt.MeshFile)
 	if onDisk != nil && active != nil && onDisk.Fencing.Policy == running.Control.OwnPolicy {
 		onDisk.Fencing.Policy = active.Fencing.Policy // which the cluster has agreed on
 	}

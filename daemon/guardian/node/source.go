@@ -182,7 +182,7 @@ func (l *loader) mesh(running *guardian.Version) (*config.Mesh, error) {
 	var m *config.Mesh
 	var problems []config.Problem
 	if !missing {
-		m, problems = config.LoadMeshOn(l.host, l.opt.MeshFile)
+		m, problems = cluster.LoadMesh(l.opt.MeshFile)
 		l.report(problems)
 	}
 	fault := fmt.Sprintf("%s cannot be used (%s)", l.opt.MeshFile, first(problems))
@@ -199,6 +199,9 @@ func (l *loader) mesh(running *guardian.Version) (*config.Mesh, error) {
 		return nil, nil
 	case runTheFile:
 		l.allowStandalone(m, fence, running == nil)
+		if followsHostName(m) {
+			l.await(restart.HostName, m)
+		}
 		return m, nil
 	case keepRunning:
 		return nil, misconfigured("%s", fault)
