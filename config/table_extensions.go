@@ -22,7 +22,7 @@ func ourKeywords() []Keyword {
 	}
 	lost := &Doc{
 		Meaning: "What a holder does when another program deletes one of its addresses, routes or rules: `restore` adds it again, and hands over if that keeps happening; `yield` hands over at once, as keepalived does. " +
-			"An instance with a MASTER script or a notify FIFO always hands over, because the kernel may have deleted the script's routes too.",
+			"After `restore`, notify scripts and FIFOs get MASTER again, because the kernel may have deleted their routes too.",
 		Values:  "`restore` or `yield`",
 		Default: "`restore`; in a `vrrp_instance` that of `global_defs`",
 		Example: "lost_address yield",

@@ -163,7 +163,7 @@ const (
 	// AddressRestored: an address, route or rule that another program deleted was added again.
 	AddressRestored Code = "address_restored"
 	// AddressYielded: another program deleted an address, and this node hands over because of
-	// lost_address yield, a MASTER script, or the order of its addresses.
+	// lost_address yield, or an order of its addresses that it cannot restore.
 	AddressYielded Code = "address_yielded"
 	// AddressKeepsVanishing: another program keeps deleting an address, so this node hands over.
 	AddressKeepsVanishing Code = "address_keeps_vanishing"

@@ -97,6 +97,11 @@ func (h hostAdapter) NextSnapshot() <-chan struct{} {
 	return arrived
 }
 
+// Announce implements lanmon.Process.
+func (h hostAdapter) Announce(instance string) {
+	h.OnLoop(func() { h.p.sendVRRP(&ipc.Message{Announce: &ipc.Announce{Instance: instance}}) })
+}
+
 // Republish requests a snapshot, because each one is gossiped.
 func (h hostAdapter) Republish(ctx context.Context) {
 	select {

@@ -170,7 +170,7 @@ func (w *world) whilePaused(h *lab.Host, commands string) {
 }
 
 // The kernel deletes the routes of a MASTER script with an address or an interface. They come back
-// however short the outage was.
+// however short the outage was, and without a transition.
 func TestRoutesOfAMasterScriptComeBack(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ extra, route, change string }{
@@ -190,6 +190,7 @@ func TestRoutesOfAMasterScriptComeBack(t *testing.T) {
 			w.eventually("the script's route", hasRoute, p.Output)
 			w.whilePaused(a, c.change+" && ! ip route | grep 172.17")
 			w.eventually("the script's route to come back", hasRoute, p.Output)
+			w.stayedMaster(p)
 		})
 	}
 }
@@ -221,6 +222,34 @@ func TestHostKeepsItsSourceAddress(t *testing.T) {
 			w.eventually("the address behind the host's own", func() bool {
 				return w.sees(a, "ip -o addr show secondary", c.subnet+".100/24")
 			}, p.Output)
+			w.stayedMaster(p)
 		})
 	}
+}
+
+func (w *world) stayedMaster(p *lab.Proc) {
+	w.t.Helper()
+	if strings.Contains(p.Output(), "from=MASTER") {
+		w.t.Error("the holder has left MASTER")
+	}
+}
+
+// Each reload of a network manager runs the MASTER scripts of the sync group once, and never hands over.
+func TestNetworkReloadsRepeatTheScriptsOfAGroup(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	a := w.host("n1", "eth0", "10.9.0.1/24")
+	w.write(a, "/run/count", 0o700, "#!/bin/sh\necho MASTER >>/run/runs\n")
+	const group = "vrrp_sync_group G {\n group {\n VI_1\n VI_2\n }\n notify_master /run/count root\n}\n"
+	p := w.keepmesh(a, quick("VI_1", 51, 150, "", "10.9.0.100/24")+quick("VI_2", 52, 150, "", "10.9.0.101/24")+group)
+	hasRun := func(times int) { w.text(a, "/run/runs", fmt.Sprintf(`^(MASTER\n){%d}$`, times)) }
+	hasRun(1)
+	w.whilePaused(a, "ip addr del 10.9.0.100/24 dev eth0")
+	hasRun(2)
+	for n := range 4 {
+		w.whilePaused(a, "ip -4 addr flush dev eth0 && ip addr add 10.9.0.1/24 dev eth0")
+		hasRun(3 + n)
+	}
+	w.holds("10.9.0.100", "n1")
+	w.stayedMaster(p)
 }

@@ -156,7 +156,7 @@ type Instance struct {
 	// objects that others may delete (no_track), as indexes into Addresses, Routes and Rules
 	Loose Places
 	// YieldLost makes the instance go to BACKUP when another program deletes one of its objects, as
-	// keepalived does. Otherwise the object is added again, unless Scripts.Promote is set.
+	// keepalived does. Otherwise the object is added again.
 	YieldLost bool
 	// TrackSrc requires the configured source address to exist on this host. It is set with
 	// track_src_ip and when peers send to that address.

@@ -5,33 +5,24 @@ import (
 	"slices"
 
 	"github.com/keepmesh/keepmesh/netif"
+	"github.com/keepmesh/keepmesh/netif/plan"
 	"github.com/keepmesh/keepmesh/reasoncode"
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
-// This file hands an instance over if a repair would leave its holder worse off than a transition.
+// This file completes a repair, so that the holder is as well off as after a transition.
 //
-// The kernel deletes routes together with an address or an interface. Only a transition runs the scripts
-// that have added them, and only a transition puts the virtual addresses behind the host's own.
+// The kernel deletes routes together with an address or an interface, so the MASTER scripts, which may have
+// added some, run again. The virtual addresses are put behind the host's own.
 
 // disruption is what other programs have done to a master since it took its addresses.
 type disruption struct {
 	// cause names an outage of an interface or of the source address. It may have ended before the
-	// trackers were updated. It is empty if there was none, and for an instance that can be repaired.
+	// trackers were updated. It is empty if there was none.
 	cause string
 	// isReordered is set once an address was deleted from one of the instance's interfaces.
 	isReordered bool
-}
-
-// yieldReason says why a master hands over instead of being repaired, or returns "".
-func (i *instance) yieldReason() string {
-	switch {
-	case i.settings.YieldLost:
-		return "lost_address yield"
-	case i.settings.Scripts.Promote:
-		return "routes of its MASTER script may be lost too"
-	}
-	return ""
+	rerun       rerun
 }
 
 // yield makes a master resign because of another program's change.
@@ -41,9 +32,9 @@ func (p *process) yield(i *instance, what, event string) {
 	p.speaker.Inject(&vrrp.AddressLost{Instance: i.id, What: what})
 }
 
-// yieldLost hands over a master that has a yieldReason.
+// yieldLost hands over a master with lost_address yield.
 func (p *process) yieldLost(i *instance, what string) {
-	p.yield(i, what, what+" was deleted by another program: handing over ("+i.yieldReason()+")")
+	p.yield(i, what, what+" was deleted by another program: handing over (lost_address yield)")
 }
 
 // noteOutage records that an interface was switched off or deleted. It concerns the masters that it
@@ -54,7 +45,7 @@ func (p *process) noteOutage(dev string) {
 	}
 	link, virtual := vrrp.Track{ID: vrrp.TrackerID("link:" + dev)}, vrrp.Track{ID: vrrp.TrackerID("vmac:" + dev)}
 	for _, i := range p.instances {
-		if i == nil || !i.holding || i.yieldReason() == "" {
+		if i == nil || !i.holding {
 			continue
 		}
 		if slices.Contains(i.cfg.Trackers, link) || slices.Contains(i.cfg.Trackers, virtual) {
@@ -74,29 +65,54 @@ func (p *process) noteAddressRemoved(ev netif.AddrRemoved) {
 			continue
 		}
 		i.disruption.isReordered = i.disruption.isReordered || i.byIf.on(dev) >= 0
-		if !p.hasSource(i) && !p.waitsForSource(i, false) {
+		if p.hasSource(i) {
+			continue
+		}
+		i.repairs = repairs{} // a network manager reconfigures the interface, and does not fight for our objects
+		if !p.waitsForSource(i, false) {
 			i.disruption.cause = ev.Prefix.String()
 		}
 	}
 }
 
-// yieldDisrupted hands over the masters that no tracker has put into FAULT, and that need a transition.
-func (p *process) yieldDisrupted() {
+// completeRepairs handles the disruptions of the masters that no tracker has put into FAULT.
+func (p *process) completeRepairs() {
 	for _, i := range p.instances {
 		if i == nil || !i.holding {
 			continue
 		}
-		if cause := i.disruption.cause; cause != "" {
+		if cause := i.disruption.cause; cause != "" && i.settings.YieldLost {
 			p.yieldLost(i, cause)
-			continue
+		} else if cause != "" {
+			i.disruption.cause = ""
+			p.scheduleRerun(i)
 		}
-		if !i.disruption.isReordered || i.sparesAddresses() || !p.displacedAddress(i).IsValid() {
-			continue
+		if i.disruption.isReordered && !i.sparesAddresses() && p.displacedAddress(i).IsValid() {
+			p.restoreOrder(i)
 		}
+	}
+}
+
+// restoreOrder removes the virtual addresses that precede one of the host's own, and adds them again. It
+// hands over with lost_address yield, and if that does not help.
+func (p *process) restoreOrder(i *instance) {
+	const problem = " was added behind a virtual address, which has become the host's source address: "
+	var tried []netip.Prefix
+	for {
 		p.readAddresses() // notifications may have left another order than the kernel's
-		if own := p.displacedAddress(i); own.IsValid() && i.holding {
-			p.yield(i, own.String(), own.String()+" was added behind a virtual address, which has become the host's source address: handing over")
+		own := p.displacedAddress(i)
+		if !own.IsValid() || !i.holding {
+			return
 		}
+		if i.settings.YieldLost || slices.Contains(tried, own) {
+			p.yield(i, own.String(), own.String()+problem+"handing over")
+			return
+		}
+		tried = append(tried, own)
+		p.event(reasoncode.AddressRestored, i.cfg.Name, own.String()+problem+"restoring the order")
+		p.apply(p.planner.Withdraw(plan.ID(i.id), own.Masked()))
+		p.apply(p.planner.Restore(plan.Lost, plan.ID(i.id)))
+		p.scheduleRerun(i)
 	}
 }
 

@@ -83,7 +83,7 @@ func (p *process) readMonitor() {
 		p.publishLinks()
 	}
 	if dirty || isDoubtful {
-		p.yieldDisrupted()
+		p.completeRepairs()
 	}
 }
 

@@ -21,7 +21,7 @@ type repairs struct {
 	mass  time.Time // when the last mass deletion began
 }
 
-// A deletion by another program is repaired at once, unless the instance has a yieldReason.
+// A deletion by another program is repaired at once, unless the instance has lost_address yield.
 // The fourth deletion of the same object within
 // a minute hands the instance over, because two programs that undo each other help nobody. A mass
 // deletion, as when a network manager restarts, counts once per object even if it takes several
@@ -200,7 +200,7 @@ func (p *process) handleLoss(i *instance, what []string) {
 	}
 	all := strings.Join(what, ", ")
 	switch {
-	case i.yieldReason() != "":
+	case i.settings.YieldLost:
 		p.yieldLost(i, all)
 	case often > repairLimit:
 		p.event(reasoncode.AddressKeepsVanishing, i.cfg.Name, fmt.Sprintf("%s was deleted by another program %d times within %s: handing over. Find the program that deletes it.", worst, often, repairWindow))
@@ -210,6 +210,7 @@ func (p *process) handleLoss(i *instance, what []string) {
 		p.event(reasoncode.AddressRestored, i.cfg.Name, all+" was deleted by another program: added again")
 		i.disruption.isReordered = true
 		p.restore(i)
+		p.scheduleRerun(i)
 	}
 }
 

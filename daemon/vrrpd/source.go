@@ -161,9 +161,10 @@ func (p *process) waitsForSource(i *instance, has bool) bool {
 			p.log.Warn("the source address was missing: restoring what the kernel removed with it", "instance", i.cfg.Name)
 			p.event(reasoncode.AddressRestored, i.cfg.Name, "another program replaced the interface's addresses: restoring what the kernel removed with them")
 			p.restore(i)
+			p.scheduleRerun(i)
 		}
 		return false
-	case has || !i.holding || i.yieldReason() != "":
+	case has || !i.holding || i.settings.YieldLost:
 		i.sourceLostAt = 0
 		return false
 	case i.sourceLostAt == 0:

@@ -170,6 +170,22 @@ func (p *Planner) Restore(how Scope, ids ...ID) *Change {
 	return p.finish(c)
 }
 
+// Withdraw removes the addresses that a holder has added in one subnet. Restore then adds them behind all
+// others of the subnet.
+func (p *Planner) Withdraw(id ID, subnet netip.Prefix) *Change {
+	c := p.begin()
+	for _, a := range slices.Backward(p.owners[id].want.Addresses) {
+		st := p.addresses[a.Prefix.Addr()]
+		for n, s := range slices.Backward(st.copies) {
+			if s.ours && !s.gone && s.prefix.Masked() == subnet {
+				c.Del = append(c.Del, st.address(p.Links[s.index], s.prefix))
+				p.take(st, n)
+			}
+		}
+	}
+	return p.finish(c)
+}
+
 // Waits reports whether a holder's lease does not cover the address yet.
 func (p *Planner) Waits(id ID, a netip.Addr) bool {
 	o := p.owners[id]

@@ -163,3 +163,16 @@ func (s *portScan) noteAbsent(g *segment, a netip.Addr, x *addressState, r *lan.
 		return k.dev == g.dev && k.mac == gone && seen.Instance == g.instanceOf[a]
 	})
 }
+
+// announceAfterDuplicate announces an address of this node once its known duplicates have stopped replying.
+// Clients that have learnt one of those would otherwise keep sending there.
+func (s *portScan) announceAfterDuplicate(g *segment, a netip.Addr, x *addressState, r *lan.Record) {
+	wasShared := x.isShared
+	x.isShared = false
+	for mac := range r.MACs {
+		x.isShared = x.isShared || s.isKnownDuplicate(g, a, lan.Duplicate{MAC: mac})
+	}
+	if wasShared && !x.isShared && x.holder.here {
+		s.proc.Announce(g.instanceOf[a])
+	}
+}

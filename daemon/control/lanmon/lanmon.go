@@ -26,6 +26,8 @@ type Process interface {
 	Snapshot(ctx context.Context) (ipc.Snapshot, error)
 	// Republish gossips this node's state soon, because a finding has changed.
 	Republish(ctx context.Context)
+	// Announce sends gratuitous ARP for an instance, if this node holds it.
+	Announce(instance string)
 	// Event adds to the event log.
 	Event(code reasoncode.Code, instance, text string)
 }

@@ -53,6 +53,7 @@ type addressState struct {
 	misses   int         // probes in a row without a reply, under that holder
 	since    time.Time   // the first of them
 	absent   int         // probes in a row that a member recorded as a duplicate has not answered
+	isShared bool        // a known duplicate has replied to the last probe
 	followUp bool        // the result is inconclusive, so the address is probed again at once
 }
 
@@ -214,6 +215,7 @@ func (s *portScan) probe(ctx context.Context, g *segment, a netip.Addr) error {
 	}
 	x.probed = r.Sent
 	s.noteAbsent(g, a, x, &r)
+	defer s.announceAfterDuplicate(g, a, x, &r) // findDuplicates may record one first
 	snap := s.proc.LastSnapshot()
 	// An address with a dev of its own is on another LAN.
 	if !r.Replied() && h.onLAN && lan.OnLink(&snap, g.dev, a) {

@@ -103,7 +103,7 @@ func (n *Notifier) isOwnersStartup(t *Transition) bool {
 }
 
 // Promote gives the scripts and FIFOs of a MASTER their state again, because those of another node have
-// had it in the meantime. Scripts that are still running finish first.
+// had it in the meantime, or after a repair. Scripts that are still running finish first.
 func (n *Notifier) Promote(c Change) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
