@@ -264,7 +264,7 @@ func (d *decoder) adviseCloud(i *Instance) {
 		}
 		if call != "" {
 			d.report(s.Pos, divergent, OursOnly, i.path(), "cloud_address",
-				fmt.Sprintf("%s calls %s, and cloud_address moves the addresses as well", printable(s.Args[0]), printable(strings.Fields(call)[0])),
+				fmt.Sprintf("%s calls %s, and cloud_address moves the addresses as well", printable(ProgramLabel(s.Args[0])), printable(strings.Fields(call)[0])),
 				"remove the call from the script; two programs that move an address can undo each other")
 		}
 	}

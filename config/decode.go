@@ -13,6 +13,7 @@ type decoder struct {
 	stack []frame
 	out   func(Problem)
 
+	current  *stmt  // the statement or line of a list that is being read, or nil
 	opened   *Block // set when a block opens, to record its keywords
 	skip     bool   // set when a block opens, to skip it
 	unclosed bool   // a missing brace was reported
@@ -112,7 +113,17 @@ func (d *decoder) reportHere(p Problem) {
 		leave = 1
 	}
 	p.Path = d.path(leave)
+	for _, word := range d.current.secretWords() {
+		p = p.withoutWord(word)
+	}
 	d.out(p)
+}
+
+// readWith passes a statement to its reader, and keeps its secrets out of that reader's problems.
+func (d *decoder) readWith(read setter, s *stmt) {
+	d.current = s
+	read(d, s)
+	d.current = nil
 }
 
 func (d *decoder) report(pos Pos, sev Severity, code Code, path, keyword, message, hint string) {

@@ -132,7 +132,7 @@ func scriptCommand(d *decoder, s *stmt) { d.command(s, s.arg(1).Pos, &d.scr.Spec
 func (d *decoder) command(s *stmt, at Pos, to *ScriptSpec) {
 	if sp, ok := d.uncheckedScriptArg(s); ok {
 		if sp.User != "" {
-			d.problemAt(at, Warning, OursOnly, s.kw.Name, "everything after the first word is ignored", fmt.Sprintf("quote the whole command: %s \"%s ...\"", s.kw.Name, printable(sp.Args[0])))
+			d.problemAt(at, Warning, OursOnly, s.kw.Name, "everything after the first word is ignored", fmt.Sprintf("quote the whole command: %s \"%s ...\"", s.kw.Name, printable(ProgramLabel(sp.Args[0]))))
 		}
 		sp.User, sp.Group = to.User, to.Group
 		*to = *sp

@@ -140,7 +140,7 @@ func (d *dumper) write(keywords []string, zero bool) {
 		}
 		if text, ok := k.value.write(d.from, zero && k.value.always); ok {
 			if k.Ours {
-				word = "#keepmesh: " + word
+				word = extensionPrefix + word
 			}
 			d.add(&entry{key: word, text: joined(word, text)})
 		}

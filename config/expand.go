@@ -245,6 +245,8 @@ type loop struct {
 	rows          [][]string // of ~LST
 	at, step, end int64      // of ~SEQ
 	hex           bool
+
+	unread string // the values of ~LST after a syntax error, which may be passwords
 }
 
 // round defines the variables of the next iteration, and reports whether another follows.
@@ -300,7 +302,8 @@ func (r *reader) repeat(q queued) bool {
 		bad = fmt.Sprintf("~%s is none of ~SEQ, ~SEQx and ~LST", printable(kind))
 	}
 	if bad != "" {
-		r.problem(q.pos, Error, General, bad, form)
+		problem := Problem{Pos: q.pos, Severity: Error, Code: General, Message: bad, Hint: form}
+		r.report(problem.withoutWord(l.unread))
 		return true
 	}
 	q.text, q.loop, q.depth = strings.TrimLeft(q.text[end+1:], blanks), l, q.depth+1
@@ -356,6 +359,7 @@ func (l *loop) list(params string) (bad string) {
 		more = strings.HasPrefix(rest, ",")
 		switch {
 		case !more && rest != "":
+			l.unread = rest
 			return fmt.Sprintf("~LST: found %q where a comma was expected", printable(rest))
 		case l.names == nil:
 			l.names = row

@@ -263,7 +263,8 @@ type codec struct {
 	read setter
 	// ok is false if the field is zero and zero was not requested
 	write  func(d *decoder, zero bool) (text string, ok bool)
-	always bool // zero is an ordinary value
+	always bool       // zero is an ordinary value
+	secret secretKind // the part of the value that readers must not see
 }
 
 // optional returns the codec of a field that is zero if the keyword is absent.

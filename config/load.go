@@ -141,7 +141,7 @@ func parse(src Source, opt *Options, mesh bool) (*parser, *[]Problem, error) {
 		if len(p.Chain) == 0 {
 			p.Chain = r.chain(p.Pos)
 		}
-		*problems = append(*problems, p)
+		*problems = append(*problems, p.withoutStraySecrets())
 	}
 	r = newReader(src, opt, report)
 	r.mesh = mesh

@@ -162,7 +162,7 @@ func (p *parser) missing(before Token, brace Pos) {
 func (p *parser) opened(brace Pos) string {
 	title := "a block"
 	if f := p.d.top(); f != nil {
-		title = f.title()
+		title = titleLabel(f.title())
 	}
 	return title + " was opened at " + brace.String()
 }
@@ -266,7 +266,7 @@ func (p *parser) statement(section string, kw *Keyword, pc piece) {
 	}
 	if !kw.block() {
 		if kw.set != nil {
-			kw.set(d, s)
+			d.readWith(kw.set, s)
 		}
 		if pc, ok := p.r.peek(); ok && pc.kind == pieceOpen {
 			p.damaged = true
@@ -299,7 +299,7 @@ func (p *parser) block(s *stmt) {
 	d.skip, d.opened, d.lineCount = false, nil, 0
 	d.closed = s.key.Pos
 	if kw.set != nil {
-		kw.set(d, s)
+		d.readWith(kw.set, s)
 	}
 	skip := d.skip
 	if d.skip = false; skip {
@@ -381,7 +381,7 @@ func (p *parser) plainLines(s *stmt, brace Pos) {
 			}
 			p.d.lineCount++
 			p.listed = append(p.listed, listedLine{pc.pos, s.kw})
-			s.kw.lines(p.d, &stmt{kw: s.kw, key: pc.toks[0], args: pc.toks[1:], raw: pc.raw})
+			p.d.readWith(s.kw.lines, &stmt{kw: s.kw, key: pc.toks[0], args: pc.toks[1:], raw: pc.raw})
 		}
 	}
 }

@@ -116,7 +116,8 @@ type Problem struct {
 	// reload when the interface appears.
 	Interface string `json:"-"`
 
-	skipsBlock bool // with KindUnknownKeyword: a block follows the keyword and is ignored too
+	skipsBlock bool   // with KindUnknownKeyword: a block follows the keyword and is ignored too
+	key        string // the Key from before a secret was omitted; empty if none was
 }
 
 // These are reported in place of Warning to set Problem.Lossy and Problem.Diverges. No caller of the
@@ -133,7 +134,8 @@ func (p Problem) Degrades() bool { return p.Severity == Error || p.Lossy }
 func (p Problem) String() string { return p.text(p.Pos.String(), p.Path, p.Keyword, p.Message) }
 
 // Key identifies a problem regardless of its line, so that two versions of a file can be compared.
-func (p Problem) Key() string { return p.Path + "\n" + p.Keyword + "\n" + p.Message }
+// Nodes store it across upgrades. Unlike the problem's text, it may contain a secret.
+func (p Problem) Key() string { return cmp.Or(p.key, p.Path+"\n"+p.Keyword+"\n"+p.Message) }
 
 // ignoredPart ends the message about an unknown keyword.
 func (p Problem) ignoredPart() string {

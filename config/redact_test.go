@@ -28,7 +28,7 @@ func TestChangesHideTheArgumentsOfEveryCommand(t *testing.T) {
 		{Keyword: "path", New: `"/bin/x?token=secret"`},
 	}
 	for _, k := range Keywords() {
-		if strings.Contains(k.Args, "SCRIPT") && k.Support == Works {
+		if k.value.secret == secretCommand {
 			changes = append(changes, Change{Keyword: k.Name, New: `"/bin/x \"secret\"" nobody`})
 		}
 	}

@@ -115,7 +115,7 @@ func (d *decoder) readScriptLine(s *stmt) scriptLine {
 // scriptEntries returns the statements that name a script in one of keepalived's keywords.
 func scriptEntries(entries []*entry) (found []*entry) {
 	for _, e := range entries {
-		if e.kind == entryLine && slices.Contains(commandKeywords(), e.key) {
+		if e.kind == entryLine && isKeepalivedCommand(e.key) {
 			found = append(found, e)
 		}
 		found = append(found, scriptEntries(e.body)...)
@@ -146,7 +146,7 @@ func withScriptEscapes(entries []*entry, mode string) []*entry {
 // IsRequoting reports whether the change only writes the same command in another way.
 func (c Change) IsRequoting() bool {
 	read := func(value string) scriptLine { return splitScriptLine(c.Keyword+" "+value, escapesTwice) }
-	if c.Old == "" || c.New == "" || !slices.Contains(commandKeywords(), c.Keyword) {
+	if c.Old == "" || c.New == "" || !isKeepalivedCommand(c.Keyword) {
 		return false
 	}
 	before, after := read(c.Old), read(c.New)

@@ -122,7 +122,13 @@ func (d *decoder) checkScriptUsers() {
 				if u.keyword == "startup_script" || u.keyword == "shutdown_script" {
 					code = General
 				}
-				d.report(u.spec.Pos, Error, code, u.path, u.keyword, err.Error()+", the script will not be run", "the words after the command are its user and group; quote a command that has arguments")
+				problem := Problem{
+					Pos: u.spec.Pos, Severity: Error, Code: code, Path: u.path, Keyword: u.keyword,
+					Message: err.Error() + ", the script will not be run",
+					Hint:    "the words after the command are its user and group; quote a command that has arguments",
+				}
+				// The names may be the arguments of a command without quotes.
+				d.out(problem.replacing(err.Error(), "its user or group does not exist"))
 			}
 			continue
 		}

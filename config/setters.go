@@ -476,5 +476,10 @@ func script(f field[*ScriptSpec]) codec {
 		}
 		*f(d) = sp
 		d.scripts = append(d.scripts, scriptUse{spec: sp, keyword: s.kw.Name, path: d.path(0)})
-	})
+	}).holding(secretCommand)
+}
+
+// checkCommand is the codec of a check's command, whose user has its own keyword.
+func checkCommand(f field[ScriptSpec], read setter) codec {
+	return shown(f, commandText, read).holding(secretCommand)
 }

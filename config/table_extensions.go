@@ -101,7 +101,7 @@ func ourKeywords() []Keyword {
 			Default: "`off`",
 			Example: "keep_connections",
 		}},
-		{Section: "vrrp_instance", Name: "cloud_address", Ours: true, Args: "exec PROGRAM [USER [GROUP]] | aws [route TABLES [destination PREFIXES]] [eip ADDRESS] [credentials FILE] [endpoint URL] [metadata URL] | hetzner [network ID] [token FILE] [endpoint URL] [metadata URL]", value: optional(func(d *decoder) **CloudAddress { return &d.inst.Cloud }, (*CloudAddress).text, withValue(cloudAddress)), Doc: &Doc{
+		{Section: "vrrp_instance", Name: "cloud_address", Ours: true, Args: "exec PROGRAM [USER [GROUP]] | aws [route TABLES [destination PREFIXES]] [eip ADDRESS] [credentials FILE] [endpoint URL] [metadata URL] | hetzner [network ID] [token FILE] [endpoint URL] [metadata URL]", value: optional(func(d *decoder) **CloudAddress { return &d.inst.Cloud }, (*CloudAddress).text, withValue(cloudAddress)).holding(secretCloud), Doc: &Doc{
 			Meaning: "Makes the cloud provider move the instance's addresses to their holder, in " +
 				"networks where ARP cannot. See [setup and permissions](clouds.md).",
 			Values:  "`aws`, `hetzner`, or `exec PROGRAM`, which is run [as its contract says](clouds.md#a-program-of-your-own)",

@@ -180,7 +180,7 @@ func rootKeywords() []Keyword {
 		{Section: "root", Name: "track_file", Args: "NAME { statements }", does: "a file with a number in it, for instances to track", sub: "track_file", set: beginTrackFile, done: endTrackFile},
 		{Section: "root", Name: "vrrp_track_file", Args: "NAME { statements }", sub: "vrrp_track_file", set: outdated("track_file", beginTrackFile), done: endTrackFile},
 		{Section: "track_group", Name: "group", Args: "{ instance names }", does: "the instances of the group", repeats: firstCounts, lines: refs(func(d *decoder) *[]Ref { return &d.tg.Members })},
-		{Section: "SSL", Name: "password", bare: "report", Args: "STRING", does: "password of the private key", repeats: replaced, value: str(func(d *decoder) *string { return &d.cfg.SSL.Password })},
+		{Section: "SSL", Name: "password", bare: "report", Args: "STRING", does: "password of the private key", repeats: replaced, value: str(func(d *decoder) *string { return &d.cfg.SSL.Password }).holding(secretPassword)},
 		{Section: "SSL", Name: "ca", bare: "report", Args: "FILE", does: "CA certificates", repeats: replaced, value: str(func(d *decoder) *string { return &d.cfg.SSL.CA })},
 		{Section: "SSL", Name: "certificate", bare: "report", Args: "FILE", does: "client certificate", repeats: replaced, value: str(func(d *decoder) *string { return &d.cfg.SSL.Certificate })},
 		{Section: "SSL", Name: "key", bare: "report", Args: "FILE", does: "private key of the certificate", repeats: replaced, value: str(func(d *decoder) *string { return &d.cfg.SSL.Key })},
@@ -199,7 +199,7 @@ func trackerKeywords() []Keyword {
 	}
 	return slices.Concat(
 		section("vrrp_script", []Keyword{
-			{Name: "script", bare: "quiet", Args: "SCRIPT", does: "the command; it succeeds with exit code 0", value: shown(func(d *decoder) *ScriptSpec { return &d.scr.Spec }, commandText, scriptCommand)},
+			{Name: "script", bare: "quiet", Args: "SCRIPT", does: "the command; it succeeds with exit code 0", value: checkCommand(func(d *decoder) *ScriptSpec { return &d.scr.Spec }, scriptCommand)},
 			{Name: "interval", Args: "SECS (ms resolution)", does: "time between two runs", value: scriptInterval(func(d *decoder) *time.Duration { return &d.scr.Interval })},
 			{Name: "timeout", Args: "SECS (ms resolution)", does: "timeout of one run", value: scriptInterval(func(d *decoder) *time.Duration { return &d.scr.Timeout })},
 			{Name: "weight", Args: "-253..253 [reverse]", does: "added to the priority on success, or subtracted on failure; with 0, failure causes a FAULT", value: weightCodec(func(d *decoder) *int { return &d.scr.Weight }, func(d *decoder) *bool { return &d.scr.Reverse }, withValue(scriptWeight))},
@@ -210,7 +210,7 @@ func trackerKeywords() []Keyword {
 			{Name: "init_fail", does: "the script counts as failed until it has succeeded", value: setTrue(func(d *decoder) *bool { return &d.scr.InitFail })},
 		}),
 		section("vrrp_track_process", []Keyword{
-			{Name: "process", Args: "PATH [PARAMS]", does: "name or command line of the processes", value: shown(func(d *decoder) *[]string { return &d.proc.Process }, rawLine, withValue(processCommand))},
+			{Name: "process", Args: "PATH [PARAMS]", does: "name or command line of the processes", value: shown(func(d *decoder) *[]string { return &d.proc.Process }, rawLine, withValue(processCommand)).holding(secretProcess)},
 			{Name: "param_match", Args: "[initial|partial]", does: "how arguments are compared", set: paramMatch},
 			{Name: "weight", bare: "report", Args: "-254..254 [reverse]", does: "added to the priority with enough processes, or subtracted with too few; with 0, too few cause a FAULT", repeats: firstCounts, value: weight(254, func(d *decoder) *int { return &d.proc.Weight }, func(d *decoder) *bool { return &d.proc.Reverse })},
 			{Name: "quorum", Args: "1-65535", does: "minimum number of processes", value: optional(func(d *decoder) *int { return &d.proc.Quorum }, valueText, withValue(processQuorum))},

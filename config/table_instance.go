@@ -75,7 +75,7 @@ func instanceKeywords() []Keyword {
 			{Name: "notify_backup", Args: "SCRIPT [USER [GROUP]]", value: script(func(d *decoder) **ScriptSpec { return &d.inst.Notify.Backup })},
 			{Name: "notify_fault", Args: "SCRIPT [USER [GROUP]]", value: script(func(d *decoder) **ScriptSpec { return &d.inst.Notify.Fault })},
 			{Name: "notify_stop", Args: "SCRIPT [USER [GROUP]]", value: script(func(d *decoder) **ScriptSpec { return &d.inst.Notify.Stop })},
-			{Name: "notify_deleted", Args: "[SCRIPT [USER [GROUP]]]", does: "script that runs when a reload removes the instance, in place of notify_fault", set: notifyDeleted},
+			{Name: "notify_deleted", Args: "[SCRIPT [USER [GROUP]]]", does: "script that runs when a reload removes the instance, in place of notify_fault", set: notifyDeleted, value: codec{secret: secretCommand}},
 			{Name: "notify", Args: "SCRIPT [USER [GROUP]]", value: script(func(d *decoder) **ScriptSpec { return &d.inst.Notify.Any })},
 			{Name: "notify_master_rx_lower_pri", Args: "SCRIPT [USER [GROUP]]", does: "script that runs when a master hears a lower priority", value: script(func(d *decoder) **ScriptSpec { return &d.inst.Notify.MasterRxLowerPri })},
 			{Name: "smtp_alert", Args: "[BOOL]", does: "send mails about its state changes", value: boolean(func(d *decoder) *bool { return &d.inst.SMTPAlert })},
@@ -101,10 +101,10 @@ func instanceKeywords() []Keyword {
 		}),
 		section("vrrp_instance/authentication", []Keyword{
 			{Name: "auth_type", Args: "PASS|AH", does: "a plain-text password, or the IPsec authentication header", set: named(func(d *decoder) *AuthType { return &d.inst.Auth.Type }, "PASS or AH", map[string]AuthType{"PASS": AuthPass, "AH": AuthAH})},
-			{Name: "auth_pass", Args: "STRING", does: "the password; only its first eight characters are used", set: withValue(authPass)},
+			{Name: "auth_pass", Args: "STRING", does: "the password; only its first eight characters are used", set: withValue(authPass), value: codec{secret: secretPassword}},
 		}),
 		section("vrrp_instance/auth_hmac", []Keyword{
-			{Name: "key", Args: "ID 1-255 hex:HEX|file:PATH|ASCII", does: "a key and its number", set: withValue(hmacKey)},
+			{Name: "key", Args: "ID 1-255 hex:HEX|file:PATH|ASCII", does: "a key and its number", set: withValue(hmacKey), value: codec{secret: secretPassword}},
 			{Name: "active_key", Args: "ID 1-255", does: "the key that adverts are signed with", value: num(1, 255, func(d *decoder) *int { return &d.inst.HMAC.ActiveKey })},
 			{Name: "time_window", Args: "SECS 1-300", does: "allowed clock difference", value: secs(1, 300, func(d *decoder) *time.Duration { return &d.inst.HMAC.TimeWindow })},
 			{Name: "anti_replay", Args: "time|monotonic", does: "how replayed adverts are detected", value: choice(func(d *decoder) *string { return &d.inst.HMAC.AntiReplay }, "time", "monotonic")},

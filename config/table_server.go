@@ -84,7 +84,7 @@ func checkerKeywords() []Keyword {
 	}
 	return slices.Concat(
 		of("MISC_CHECK", []Keyword{
-			{Name: "misc_path", bare: "quiet", Args: "SCRIPT (quoted)", does: "the script", value: shown(func(d *decoder) *ScriptSpec { return &d.chk.Misc.Script }, commandText, miscPath)},
+			{Name: "misc_path", bare: "quiet", Args: "SCRIPT (quoted)", does: "the script", value: checkCommand(func(d *decoder) *ScriptSpec { return &d.chk.Misc.Script }, miscPath)},
 			{Name: "misc_timeout", Args: "SECS (integer)", does: "timeout of the script", value: wholeSecs(0, maxSeconds, func(d *decoder) *time.Duration { return &d.chk.Misc.Timeout })},
 			{Name: "misc_dynamic", does: "the script's exit code minus 2 sets the server's weight", value: setTrue(func(d *decoder) *bool { return &d.chk.Misc.Dynamic })},
 			{Name: "user", bare: "report", Args: "USER [GROUP]", value: runUser(
@@ -98,7 +98,7 @@ func checkerKeywords() []Keyword {
 		of("TCP_CHECK", connection(), timing()),
 		of("PING_CHECK", pingConnection(), timing()),
 		of("UDP_CHECK", []Keyword{
-			{Name: "payload", bare: "report", Args: "HEX", does: "payload to send", value: optional(func(d *decoder) *string { return &d.chk.UDP.Payload }, quote, withValue(udpPayload))},
+			{Name: "payload", bare: "report", Args: "HEX", does: "payload to send", value: optional(func(d *decoder) *string { return &d.chk.UDP.Payload }, quote, withValue(udpPayload)).holding(secretPayload)},
 			{Name: "require_reply", Args: "[HEX with X wildcards]", does: "a reply is required and must match this pattern", set: udpReply},
 			{Name: "min_reply_length", Args: "0-65535", does: "allowed length of the reply", exact: true, value: num(0, 65535, func(d *decoder) *int { return &d.chk.UDP.Min })},
 			{Name: "max_reply_length", Args: "0-65535", does: "allowed length of the reply", exact: true, value: num(0, 65535, func(d *decoder) *int { return &d.chk.UDP.Max })},
@@ -180,7 +180,7 @@ func webPages(checker string) []Keyword {
 
 func webPage() []Keyword {
 	return []Keyword{
-		{Name: "path", Args: "PATH", does: "path of the page", value: str(func(d *decoder) *string { return &d.url.Path })},
+		{Name: "path", Args: "PATH", does: "path of the page", value: str(func(d *decoder) *string { return &d.url.Path }).holding(secretURL)},
 		{Name: "digest", Args: "MD5HEX (32 chars)", does: "MD5 sum of the page", value: optional(func(d *decoder) *string { return &d.url.Digest }, quote, withValue(digest))},
 		{Name: "status_code", bare: "quiet", Args: "CODE|A-B ...", does: "status codes that count as success", value: shown(func(d *decoder) *[]StatusRange { return &d.url.Status }, statusText, withValue(statusCode))},
 		{Name: "virtualhost", bare: "report", Args: "STRING", value: str(func(d *decoder) *string { return &d.url.VirtualHost })},

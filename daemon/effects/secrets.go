@@ -19,7 +19,7 @@ var secret = sync.OnceValue(func() *regexp.Regexp {
 
 // Hidden returns c with its values masked if they are passwords or keys.
 func Hidden(c config.Change) config.Change {
-	if c.Keyword != "auth_pass" && c.Keyword != "password" && c.Keyword != "key" {
+	if !c.IsPassword() {
 		return c
 	}
 	if c.Old != "" {
