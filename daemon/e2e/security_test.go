@@ -6,10 +6,12 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/keepmesh/keepmesh/config"
 	apidoc "github.com/keepmesh/keepmesh/daemon/control/web"
 	"github.com/keepmesh/keepmesh/lab"
 )
@@ -26,9 +28,16 @@ global_defs {
     startup_script "/bin/false --password=MARK"
     notify_fifo /run/fifo
     notify_fifo_script "/bin/false MARK"
+    vrrp_notify_fifo /run/vrrp-fifo
+    vrrp_notify_fifo_script "/bin/missing MARK"
+    lvs_notify_fifo /run/lvs-fifo
+    lvs_notify_fifo_script /bin/false MARK
+    shutdown_script "/bin/true MARK"
+    #keepmesh: notify_alarm "/bin/ls /MARK"
 }
 SSL {
-    password MARK
+    password MARK MARK
+    password=MARK
 }
 vrrp_script repeats {
     script "/bin/ls /MARK"
@@ -76,6 +85,7 @@ vrrp_instance VI_pass {
         missing
         unquoted
         built_in
+        notify "/bin/misplaced MARK"
     }
     track_process {
         daemon
@@ -83,6 +93,35 @@ vrrp_instance VI_pass {
     notify "/bin/false MARK"
     notify_fault "/bin/missing MARK"
     notify_stop "PASSWORD=MARK /bin/true"
+    $TOKEN=MARK
+    @^other notify_master "/bin/ls /${TOKEN}" root MARK
+    notify_backup /bin/false MARK
+    notify_deleted https://127.0.0.1:9/MARK
+    notify_master_rx_lower_pri "URL=/MARK /bin/true"
+}
+vrrp_instance VI_exec {
+    interface eth0
+    virtual_router_id 71
+    cloud_address exec "/bin/echo MARK"
+    virtual_ipaddress {
+        10.7.2.1/24
+    }
+}
+vrrp_instance VI_endpoint {
+    interface eth0
+    virtual_router_id 72
+    cloud_address aws endpoint http://user:MARK@127.0.0.1:9 metadata http://127.0.0.1:9/?MARK
+    virtual_ipaddress {
+        10.7.2.2/24
+    }
+}
+vrrp_instance VI_token {
+    interface eth0
+    virtual_router_id 73
+    cloud_address hetzner token MARK endpoint http://127.0.0.1:9 metadata http://127.0.0.1:9
+    virtual_ipaddress {
+        10.7.2.3/24
+    }
 }
 vrrp_instance VI_hmac {
     interface eth0
@@ -101,9 +140,14 @@ virtual_server 10.7.0.100 80 {
     lvs_method NAT
     protocol TCP
     delay_loop 1
+    quorum_up /bin/false MARK
     quorum_down "/bin/false MARK"
     real_server 10.7.0.200 8001 {
         notify_down "/bin/false MARK"
+        notify_up "/bin/false MARK"
+        UDP_CHECK {
+            payload MARK
+        }
         MISC_CHECK {
             misc_path "/bin/ls /MARK"
         }
@@ -117,10 +161,23 @@ virtual_server 10.7.0.100 80 {
 `)
 }
 
+// expectEverySecretKeyword fails if secretsConf has no marker in a keyword that may have a secret.
+func expectEverySecretKeyword(t *testing.T) {
+	t.Helper()
+	for _, k := range config.Keywords() {
+		change := config.Change{Keyword: k.Name, New: "a b"}
+		isSecret := change.IsPassword() || change.WithoutArguments() != change
+		if isSecret && !regexp.MustCompile(" "+k.Name+" .*"+marker).MatchString(secretsConf(1)) {
+			t.Errorf("secretsConf has no secret in %s", k.Name)
+		}
+	}
+}
+
 // Every route is requested with each right below write, while each node runs its own file and again
 // after a push. The same cluster then shows what its witness and its local users can do.
 func TestSecretsReachOnlyAuthorizedClients(t *testing.T) {
 	t.Parallel()
+	expectEverySecretKeyword(t)
 	const read, operate, write = "r" + marker + "-0123456789", "o" + marker + "-0123456789", "w" + marker + "-0123456789"
 	f := newFleet(t, fleetOptions{advert: fast, mesh: func(n int, text string) string {
 		if n == 3 {
@@ -148,7 +205,7 @@ func TestSecretsReachOnlyAuthorizedClients(t *testing.T) {
 			return s.Quorum.Have && s.Quorum.Alive == 3
 		}
 	}
-	f.cluster(first, "report the scripts and the listeners", hasAlarms("cannot access", "/bin/false ...", "without TLS or tokens", "accepts tokens without TLS"))
+	f.cluster(first, "report the scripts and the listeners", hasAlarms("cannot access", "must print only", "the URL must be", "/bin/false ...", "without TLS or tokens", "accepts tokens without TLS"))
 	_, invited := f.cli(first, "cluster", "invite")
 	secrets := []string{marker, strings.TrimSpace(keyText), strings.Fields(joining.FindString(invited))[3]}
 
@@ -170,8 +227,10 @@ func TestSecretsReachOnlyAuthorizedClients(t *testing.T) {
 	if err := json.Unmarshal(apidoc.OpenAPI, &doc); err != nil {
 		t.Fatal(err)
 	}
+	doc.Paths["/"] = map[string]any{"get": nil} // the page
 	queries := map[string][]string{
-		"/v1/explain": {"?what=VI_pass", "?what=VI_hmac"}, "/v1/config/text": {"?version=1"}, "/v1/kv": {"?key=config/head"},
+		"/v1/explain": {"?what=VI_pass", "?what=VI_hmac", "?what=VI_exec", "?what=VI_endpoint", "?what=VI_token"},
+		"/v1/lvs":     {"?local=true"}, "/v1/config/text": {"?version=1"}, "/v1/kv": {"?key=config/head"},
 		"/v1/events": {"?age=1h"}, "/v1/cluster/events": {"?age=1h"},
 	}
 	crawl := func() {
@@ -195,6 +254,7 @@ func TestSecretsReachOnlyAuthorizedClients(t *testing.T) {
 		text := ""
 		f.eventually(path+" shows the arguments to a writer", func() bool { text = ask("GET", path, write); return strings.Contains(text, marker) }, func() string { return text })
 	}
+	f.cli(first, "reload") // its errors become events
 	crawl()
 
 	// A witness pushes a script that runs as root on the others, and reads the pushed secrets.

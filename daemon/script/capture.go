@@ -45,23 +45,43 @@ func (l *lastLine) write(p []byte) {
 // minMasked is the length from which an argument is masked. Shorter ones are options and numbers.
 const minMasked = 6
 
+// mask replaces an argument in a script's output.
+const mask = "******"
+
 // takesNames lists programs whose arguments name a process or a unit, which any user of the host can see.
 var takesNames = []string{"killall", "pgrep", "pidof", "pkill", "service", "systemctl"}
 
 // Mask hides the command's arguments where its output repeats them, as error messages often do.
 // Status shows such output to readers who may not see the arguments.
 func (c Command) Mask(output string) string {
-	if len(c.Args) == 0 || slices.Contains(takesNames, filepath.Base(c.Args[0])) {
-		return output
-	}
-	args := slices.Clone(c.Args[1:])
-	slices.SortFunc(args, func(a, b string) int { return len(b) - len(a) }) // one may contain another
-	for _, arg := range args {
-		if len(arg) >= minMasked {
-			output = strings.ReplaceAll(output, arg, strings.Repeat("*", minMasked))
-		}
+	for _, arg := range c.maskedArgs() {
+		output = strings.ReplaceAll(output, arg, mask)
 	}
 	return output
+}
+
+// maskLine is Mask for a line that may have been cut off in the middle of an argument.
+func (c Command) maskLine(line string) string {
+	if len(line) <= maxLine {
+		return c.Mask(line)
+	}
+	args := c.maskedArgs()
+	for at := range len(line) - minMasked + 1 {
+		if slices.ContainsFunc(args, func(arg string) bool { return strings.HasPrefix(arg, line[at:]) }) {
+			return c.Mask(line[:at]) + mask + "..."
+		}
+	}
+	return c.Mask(line)
+}
+
+// maskedArgs returns the arguments that may be secret, the longest first.
+func (c Command) maskedArgs() []string {
+	if len(c.Args) == 0 || slices.Contains(takesNames, filepath.Base(c.Args[0])) {
+		return nil
+	}
+	args := slices.DeleteFunc(slices.Clone(c.Args[1:]), func(arg string) bool { return len(arg) < minMasked })
+	slices.SortFunc(args, func(a, b string) int { return len(b) - len(a) }) // one may contain another
+	return args
 }
 
 // String returns the line with Go's escapes for invalid UTF-8 and unprintable characters.
@@ -97,7 +117,7 @@ func (r *Run) capture(result chan<- string) {
 		line.write(buf[:n])
 	}
 	open := errors.Is(err, os.ErrDeadlineExceeded) && readBuffered(pipe, buf, &line)
-	line.text = []byte(c.Mask(string(line.text)))
+	line.text = []byte(c.maskLine(string(line.text)))
 	if open && r.timeout == 0 { // a notify script, after whose result the daemon may exit
 		open = !r.detachOutput()
 	}

@@ -140,6 +140,10 @@ func (c Command) Resolve(d Defaults) (Command, error) {
 		return Command{}, errors.New("no script given; write the full path of a program")
 	}
 	err := c.resolveAccount(d)
+	if cause := errors.Unwrap(err); cause != nil && c.User != "" {
+		// The names may be the arguments of a command without quotes.
+		err = fmt.Errorf("its user or group %w", cause)
+	}
 	if errors.Is(err, account.ErrUnavailable) {
 		return Command{}, err
 	}
@@ -157,10 +161,8 @@ func (c Command) Resolve(d Defaults) (Command, error) {
 		if name, err = LookPath(name); errors.Is(err, fsguard.ErrHung) {
 			return Command{}, err
 		} else if err != nil {
-			// The value in NAME=VALUE may be a password.
-			name, _, _ := strings.Cut(c.Args[0], "=")
 			return fail("cannot find %s in the path; give its full path (it is run directly, so shell syntax such as "+
-				"`if` or VAR=1 needs /bin/sh -c '...')", name)
+				"`if` or VAR=1 needs /bin/sh -c '...')", missingName(c.Args[0]))
 		}
 	}
 	return fsguard.Do(name, func() (Command, error) {
@@ -184,6 +186,15 @@ func (c Command) Resolve(d Defaults) (Command, error) {
 		c.Shell = !recognised(path)
 		return c, nil
 	})
+}
+
+// missingName names a program that was not found. The word may really be NAME=VALUE, a URL or a whole
+// command line, whose rest may be a password.
+func missingName(word string) string {
+	if at := strings.IndexAny(word, "=: \t"); at >= 0 {
+		return word[:at]
+	}
+	return word
 }
 
 // LookPath is exec.LookPath with a timeout. It skips directories of PATH that hang, and
@@ -217,7 +228,7 @@ func locate(name string) (found, path string, err error) {
 	real, err := filepath.EvalSymlinks(found)
 	dir, above := filepath.EvalSymlinks(filepath.Dir(found))
 	if err = cmp.Or(err, above); err != nil {
-		return "", "", fmt.Errorf("%s cannot be accessed: %w; correct the path", name, rootCause(err))
+		return "", "", fmt.Errorf("%s cannot be accessed: %w; correct the path", missingName(name), rootCause(err))
 	}
 	if filepath.Dir(real) == dir {
 		return found, filepath.Join(dir, filepath.Base(found)), nil

@@ -102,7 +102,7 @@ func TestResolveSaysWhyAScriptCannotRun(t *testing.T) {
 		}
 	}
 	c := Command{Args: []string{"/bin/true"}, User: "no_such_user"}
-	if _, err := c.Resolve(Defaults{}); err == nil || !strings.Contains(err.Error(), `user "no_such_user" does not exist`) {
+	if _, err := c.Resolve(Defaults{}); err == nil || !strings.Contains(err.Error(), "its user or group does not exist") {
 		t.Errorf("unknown user: %v", err)
 	}
 }

@@ -204,8 +204,9 @@ func (s *Service) runner(c *script.Command) program.Runner {
 		}
 		result := run.Result()
 		out := program.Ended{Code: result.Code, Late: late, Err: result.Err, Text: stdout.finish(), Stderr: c.Mask(stderr.finish())}
+		out.Masked = c.Mask(out.Text)
 		if !result.OK() {
-			out.Text = c.Mask(out.Text) // the output of a successful run is parsed, not quoted
+			out.Text = out.Masked // the output of a successful run is parsed
 		}
 		if result.Signal != 0 && !late {
 			out.Code, out.Text = unknownCode, out.Text+"\n"+result.String()

@@ -1,10 +1,12 @@
 package outbound
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"net/url"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -45,7 +47,8 @@ func Endpoint(text, usual string, plain bool) (string, error) {
 	}
 	u, err := url.Parse(text)
 	if err != nil || u.Host == "" || u.User != nil || u.RawQuery != "" || u.Fragment != "" || u.Scheme != "https" && u.Scheme != "http" {
-		return "", fmt.Errorf("%q is not a URL such as https://api.example/v1", text)
+		// The text may contain a password, and status shows this error.
+		return "", errors.New("the URL must be like https://api.example/v1, without a user, password or query")
 	}
 	if _, guarded := os.LookupEnv(GuardVariable); u.Scheme == "http" && !plain && !guarded && !testing.Testing() {
 		return "", fmt.Errorf("%s would send credentials unencrypted; use https://", text)
@@ -59,6 +62,10 @@ const maxSecret = cloudsecret.MaxSize
 // that a new credential applies at once.
 func Secret(name string) (string, error) {
 	file, err := os.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0) // a FIFO would block
+	if failed, ok := errors.AsType[*os.PathError](err); ok && !filepath.IsAbs(name) {
+		// The name may be the credential itself.
+		return "", fmt.Errorf("cannot open the credentials file (%w); give its absolute path in cloud_address", failed.Err)
+	}
 	if err != nil {
 		return "", err
 	}

@@ -51,6 +51,7 @@ type Ended struct {
 	Late   bool   // it was killed at the deadline
 	Err    error  // why it did not run
 	Text   string // its standard output
+	Masked string // Text without the configured arguments, for messages; empty means Text
 	Stderr string
 }
 
@@ -108,7 +109,7 @@ func (p *program) Self(ctx context.Context) (provider.Target, error) {
 	name := strings.TrimSpace(e.Text)
 	if name == nobody || len(name) > maxName || len(strings.Fields(name)) != 1 {
 		return "", &provider.Error{Kind: provider.Refused, Call: "self", Words: fmt.Sprintf(
-			"it must print only this node's ID at the provider, as one word of at most %d bytes, but printed %.80q", maxName, name)}
+			"it must print only this node's ID at the provider, as one word of at most %d bytes, but printed %.80q", maxName, strings.TrimSpace(cmp.Or(e.Masked, name)))}
 	}
 	self := provider.Target(name)
 	p.self.Store(&self)
