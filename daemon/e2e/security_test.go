@@ -269,7 +269,7 @@ func TestSecretsReachOnlyAuthorizedClients(t *testing.T) {
 		t.Errorf("the witness shows %s", text)
 	}
 	crawl()
-	if text := ask("GET", "/metrics", ""); strings.Contains(text, `keepmesh_api_rejections_total{reason="insufficient_right"} 0`) || !strings.Contains(text, "keepmesh_api_rejections_total") {
+	if text := ask("GET", "/metrics", ""); strings.Contains(text, `keepmesh_api_rejections_total{reason="insufficient_right"} 0`) || !strings.Contains(text, "keepmesh_api_rejections_total{") {
 		t.Errorf("the rejections are not counted: %s", text)
 	}
 

@@ -71,7 +71,11 @@ func (c *Client) get(ctx context.Context, req *http.Request) (*timedConn, error)
 
 // tlsClient is tls.Client with Go's default limits, which the daemon lifts for its health checks.
 func tlsClient(conn net.Conn, name string, sessions tls.ClientSessionCache) *tls.Conn {
-	return tls.Client(stricttls.RefuseSHA1(conn), &tls.Config{ServerName: name, ClientSessionCache: sessions, VerifyPeerCertificate: stricttls.CheckPeerKeySizes})
+	return tls.Client(stricttls.RefuseSHA1(conn), tlsConfig(name, sessions))
+}
+
+func tlsConfig(name string, sessions tls.ClientSessionCache) *tls.Config {
+	return &tls.Config{ServerName: name, ClientSessionCache: sessions, VerifyPeerCertificate: stricttls.CheckPeerKeySizes}
 }
 
 // take returns the most recently used idle connection, and closes expired ones.

@@ -31,3 +31,25 @@ func TestAPIServersMayNotSignWithSHA1(t *testing.T) {
 		near.Close()
 	}
 }
+
+func TestAPIServersMayNotHaveWeakKeys(t *testing.T) {
+	for bits, isAccepted := range map[int]bool{768: false, 1024: true} {
+		key, _ := rsa.GenerateKey(rand.Reader, bits)
+		der, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{}, &x509.Certificate{}, key.Public(), key)
+		if err != nil {
+			t.Fatal(err)
+		}
+		near, far := net.Pipe()
+		server := &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}, MaxVersion: tls.VersionTLS12}
+		go func() {
+			defer far.Close()
+			tls.Server(far, server).Handshake()
+		}()
+		client := tlsConfig("api.test", nil)
+		client.InsecureSkipVerify = true // no CA of the system has signed the certificate
+		if err := tls.Client(near, client).Handshake(); (err == nil) != isAccepted {
+			t.Errorf("a key of %d bits: %v", bits, err)
+		}
+		near.Close()
+	}
+}
