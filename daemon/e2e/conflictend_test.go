@@ -52,3 +52,19 @@ func TestHolderAnnouncesAfterADuplicateIPHasGone(t *testing.T) {
 	})
 	f.misleadClient(rival, func() { f.shell(rival, "ip addr del "+fleetVIP+"/24 dev eth0") })
 }
+
+// Each advert that keepalived rejects restarts its timer, so that it holds without sending adverts of its own.
+func TestHolderAnnouncesAfterARivalWithoutAdvertsHasLetGo(t *testing.T) {
+	t.Parallel()
+	lab.Require(t, lab.Keepalived)
+	f := newFleet(t, fleetOptions{nodes: 2, plain: true, advert: fast, conf: withOneAnnouncement(t)})
+	holder, rival := f.node(1), f.node(2)
+	f.start(holder)
+	f.holds(fleetVIP, "n1")
+	f.shell(rival.Host, `nft 'add table ip mute; add chain ip mute in { type filter hook input priority 0; }; add rule ip mute in ip protocol 112 drop'`)
+	f.keepalived(rival.Host, rival.conf)
+	f.says(holder.proc, "address conflict")
+	f.shell(rival.Host, `nft 'add chain ip mute out { type filter hook output priority 0; }; add rule ip mute out ip protocol 112 drop'`)
+	f.pass(6 * time.Second) // the end of its adverts has been answered
+	f.misleadClient(rival.Host, func() { f.shell(rival.Host, "nft flush chain ip mute in") })
+}

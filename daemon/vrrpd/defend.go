@@ -51,7 +51,7 @@ func (p *process) handleConflict(dev string, c netif.Claim) {
 		}
 		i.noteConflict(now)
 		p.speaker.Guard.HandleConflict(i.id, c.VIP)
-		p.awaitConflictEnd(i, now)
+		p.awaitConflictEnd(i, c, now)
 		if p.gates.shut(i) {
 			continue // this node has stalled, so the other host may be its rightful successor
 		}

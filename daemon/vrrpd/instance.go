@@ -42,7 +42,7 @@ type instance struct {
 	claimedBy      netif.MAC    // the last host that announced one of its addresses
 	claimedAt      vrrp.Instant // when a conflict was last answered at once
 	conflictAt     vrrp.Instant // when the last conflicting announcement arrived
-	conflictBegan  vrrp.Instant // when the first one arrived; 0 once the conflict has ended
+	conflict       *conflict    // nil once the conflict has ended
 	answered       int          // answers since the conflict began
 	acceptsLocalOn string       // the interface on which hearOwner has set accept_local
 	defendedAt     vrrp.Instant // when a burst of conflicts was last answered

@@ -10,6 +10,7 @@
 //	Does this node's own LAN work?                   Test             Report of a veto.LANTested
 //	Does another node's takeover show on the LAN?    Verify           Verified
 //	Does another host have this node's addresses?    CheckDuplicates  DupChecked
+//	Has such a host released the address?            PollClaimant     its return value
 //	May an heir rely on its LAN?                     ProbeForHeir     LANWorks
 //	Is a silent holder gone?                         CheckPair        PairCheck.Result
 //

@@ -83,3 +83,9 @@ func (gd *Guard) HandleConflict(id vrrp.InstanceID, address netip.Addr) {
 	in.probes.Focus(address)
 	gd.checkDuplicates(now, in)
 }
+
+// PollClaimant reports whether a host that has announced an address of the instance may still have it.
+func (gd *Guard) PollClaimant(id vrrp.InstanceID, c *lanprobe.Claimant) bool {
+	in := gd.instances.lookup(id)
+	return in != nil && gd.lan.prober.PollClaimant(gd.loop.Now(), in.probes, c)
+}
