@@ -155,7 +155,7 @@ func (a *admission) explain(v *tenure.Verdict) string {
 	case v.Lives != nil && v.Copy:
 		return fmt.Sprintf("data_dir is a copy of the one on the node at %s, which keeps its vote; %s", v.Lives.Addr, reset)
 	case v.Lives != nil && v.Lives.Addr == "":
-		return "data_dir comes from another machine, and the other nodes have only just started listening; this node joins automatically once they have not heard from that machine for a few seconds"
+		return "the other nodes have only just started listening, and cannot yet rule out that another machine runs with this data_dir; this node joins automatically in a few seconds"
 	case v.Lives != nil:
 		return fmt.Sprintf("the node that owns this data_dir was heard at %s a few seconds ago; if that machine is off, this node joins automatically; if data_dir was copied from there, %s", v.Lives.Addr, reset)
 	case v.Copy:
