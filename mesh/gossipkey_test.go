@@ -14,8 +14,8 @@ import (
 	"github.com/keepmesh/keepmesh/lab/virtual"
 )
 
-// sealedPing returns a ping of memberlist that is encrypted with key, or in the clear if key is nil.
-func sealedPing(t *testing.T, key []byte, label string) []byte {
+// pingWithKey returns a ping of memberlist that is encrypted with key, or in the clear if key is nil.
+func pingWithKey(t *testing.T, key []byte, label string) []byte {
 	t.Helper()
 	ping := []byte("\x00\x81\xa5SeqNo\x01") // the type, and a map in MessagePack
 	if key != nil {
@@ -52,7 +52,7 @@ func TestGossipAnswersOnlyTheClusterKey(t *testing.T) {
 				_, _, err := socket.ReadFromUDPAddrPort(make([]byte, maxDatagram))
 				isAnswered.Store(err == nil)
 			}()
-			if _, err := socket.WriteToUDPAddrPort(sealedPing(t, key, member.id.Cluster()), netip.AddrPortFrom(l.addr(1), l.port)); err != nil {
+			if _, err := socket.WriteToUDPAddrPort(pingWithKey(t, key, member.id.Cluster()), netip.AddrPortFrom(l.addr(1), l.port)); err != nil {
 				t.Fatal(err)
 			}
 			return isAnswered
