@@ -87,6 +87,18 @@ func (s *search) shuffled() []*machine {
 
 func (s *search) majority() int { return len(s.machines)/2 + 1 }
 
+// recoveryBound is how long a majority may need to serve, while the other machines stay away.
+const recoveryBound = 30 * time.Second
+
+// recovers checks that machines accept a write and can grant leases within recoveryBound.
+func (s *search) recovers(machines []*machine) {
+	began := time.Now()
+	s.awaitService(machines)
+	if took := time.Since(began); took > recoveryBound {
+		s.t.Errorf("%s took %s to serve again", machines, took)
+	}
+}
+
 // keepsMembers returns a check that the cluster, its members and the vote of its witness are unchanged,
 // and that it has no fewer voters. The cluster must be healthy at both calls.
 func (s *search) keepsMembers() (verify func()) {
@@ -117,11 +129,12 @@ func (s *search) outage() {
 	s.linger()
 	for _, m := range s.shuffled() {
 		if !m.isUp && len(s.running()) < s.majority() {
+			s.sleepUpTo(20 * time.Second) // a late boot
 			s.boot(m)
 		}
 	}
 	up := s.running()
-	s.awaitService(up)
+	s.recovers(up)
 	down := without(s.machines, up...)
 	if len(down) > 0 {
 		s.linger()
@@ -147,7 +160,7 @@ func (s *search) partition() {
 		s.t.Fatal("both sides of a partition accept writes")
 	}
 	if len(large) >= s.majority() {
-		s.awaitService(large)
+		s.recovers(large)
 		s.verifyListed(large[0], small...)
 	}
 	heal()

@@ -16,9 +16,10 @@ import (
 	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
-// A pair, and a pair with a witness, get into random degraded states. Every node must give the same
-// verdict as a model, and each fault must cause one message. Then a node dies, and a client must see
-// what the verdict has predicted. KEEPMESH_SOAK repeats that with new seeds, and also repairs the
+// A pair, and a pair with a witness, boot late and get into random degraded states that last.
+// Every node must give the same verdict as a model, and each fault must cause one message. Then a node dies,
+// and a client must see what the verdict has predicted.
+// KEEPMESH_SOAK repeats that with new seeds, and also repairs the
 // faults. KEEPMESH_SEED gives the first seed.
 func TestVerdictMatchesWhatClientsSee(t *testing.T) {
 	t.Parallel()
@@ -42,6 +43,9 @@ func degradeAndKill(t *testing.T, seed uint64, hasWitness, isLong bool) {
 	rnd := rand.New(rand.NewPCG(seed, uint64(phrase.Bit(hasWitness))))
 	s := newWatchedSite(t, hasWitness)
 	s.awaitVerdict()
+	if !isLong || rnd.IntN(2) == 0 {
+		s.bootLate(rnd)
+	}
 	faults := 1
 	if isLong {
 		faults = []int{0, 1, 2, 2, 2}[rnd.IntN(5)]
@@ -77,6 +81,7 @@ func newWatchedSite(t *testing.T, hasWitness bool) *watchedSite {
 			return globals + phrase.Either(n == 3, "", check+edit(t, text, "state BACKUP", lines))
 		},
 		mesh: func(n int, text string) string {
+			text = sharedMeshConf(t)(n, text)
 			if !hasWitness {
 				return edit(t, text, " 10.7.0.3 }", " }")
 			}
@@ -135,6 +140,31 @@ func (s *watchedSite) stopService(m *member) {
 func (s *watchedSite) powerOff(m *member) {
 	s.fleet.powerOff(m)
 	s.stopService(m)
+}
+
+// bootLate cuts the power of all hosts. Each gets its name and its IPv4 address only after its daemon has
+// started. The site must be whole again within a minute of the last.
+func (s *watchedSite) bootLate(rnd *rand.Rand) {
+	s.t.Helper()
+	for _, m := range s.nodes {
+		s.powerOff(m)
+	}
+	for n, m := range s.nodes {
+		s.boot(m)
+		s.setHostName(m, "localhost")
+		s.keepOnlyIPv6(m, n+1)
+		s.bringUp(m)
+	}
+	for _, n := range rnd.Perm(len(s.nodes)) {
+		s.pass(time.Duration(500+rnd.IntN(1000)) * time.Millisecond)
+		s.setHostName(s.nodes[n], s.nodes[n].Name())
+		s.shell(s.nodes[n].Host, "ip addr add "+s.meshAddr(n+1)+"/24 dev eth0")
+	}
+	s.withinAMinute("the site to recover", func() bool {
+		now, err := s.ask(s.node(1))
+		return err == nil && now.Service.State == status.Redundant && len(now.Pending()) == 0
+	})
+	s.awaitVerdict()
 }
 
 // model returns the state that the faults so far must lead to.
@@ -225,6 +255,11 @@ func (s *watchedSite) expectClients(areServed bool) {
 	for began := time.Now(); time.Since(began) < watching; s.pass(250 * time.Millisecond) {
 		if s.isServed() != areServed {
 			s.t.Fatalf("the verdict predicted served=%t, but the client sees the opposite", areServed)
+		}
+	}
+	for _, m := range s.runningNodes() {
+		if _, text := s.cli(m, "status"); !areServed && strings.HasPrefix(text, "Served") {
+			s.t.Errorf("no client is served, but %s says:\n%s", m.Name(), text)
 		}
 	}
 }

@@ -519,7 +519,7 @@ func searchMeetings(t testing.TB, s *scenario, seed uint64, watch observers) str
 		}
 		view.promoted = holders
 	}
-	return ""
+	return searchRecovery(t, c, "")
 }
 
 // entersFault lets time pass, and reports whether a node was seen in FAULT.

@@ -337,5 +337,5 @@ func searchFailovers(t testing.TB, s *scenario, seed uint64, watch observers) (f
 	case len(r.twoPrimaries) > 0:
 		return "two primaries: " + r.twoPrimaries[0]
 	}
-	return found
+	return searchRecovery(t, r.Cluster, found)
 }

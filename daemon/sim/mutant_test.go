@@ -42,6 +42,11 @@ var mutants = []struct {
 		"quick", "two holders",
 	},
 	{
+		"a lease needs every voter", "vrrp/lease/holder.go",
+		"return len(h.voters)/2 + 1", "if BROKEN {\nreturn len(h.voters)\n}\nreturn len(h.voters)/2 + 1",
+		"quorum", "no recovery",
+	},
+	{
 		"a shorter promise ends a longer one", "vrrp/lease/voter.go",
 		"t[recordUntil] = max(t[recordUntil], uint64(now.Add(Promise(r.Duration))))", "if BROKEN {\nt[recordUntil] = 0\n}\nt[recordUntil] = max(t[recordUntil], uint64(now.Add(Promise(r.Duration))))",
 		"quick", "two holders",

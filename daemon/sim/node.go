@@ -215,7 +215,7 @@ const respawnTime = 500 * time.Millisecond // the longest time until a respawned
 // kernel, the control process resigns for the dead process, and a new one starts.
 func (n *node) respawn() {
 	p := n.process
-	if p == nil {
+	if p == nil || p.speaker == nil { // on a paused machine, a new process has not run yet
 		return
 	}
 	words := p.resignations()

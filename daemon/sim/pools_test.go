@@ -109,7 +109,7 @@ func searchPools(t testing.TB, s *scenario, seed uint64, watch observers) string
 	if !isEven() {
 		return fmt.Sprint("uneven: ", c.loads())
 	}
-	return ""
+	return searchRecovery(t, c, "")
 }
 
 // A node's units go straight to their heirs, whether it dies, stops or fails a check, and come back

@@ -298,12 +298,16 @@ func (x *trial) settled() string {
 		return ""
 	}
 	for _, late := range x.Shifts(x.now - 10*time.Second) {
-		// An address that only one node has is held only while that node holds the instance.
-		if !slices.ContainsFunc(x.members, func(m *member) bool { return !m.has(late.Address) }) {
+		if !x.isMissingOnAMember(late.Address) {
 			return "not settled: " + late.String()
 		}
 	}
 	return ""
+}
+
+// isMissingOnAMember reports whether an address is held only while certain nodes hold its instance.
+func (x *trial) isMissingOnAMember(a netip.Addr) bool {
+	return slices.ContainsFunc(x.members, func(m *member) bool { return !m.has(a) })
 }
 
 func (n *node) has(a netip.Addr) bool {
@@ -316,7 +320,10 @@ func searchPushes(t testing.TB, s *scenario, seed uint64, watch observers) strin
 	defer x.Close()
 	found := x.run()
 	met.add(x.met)
-	return found
+	if x.outsider != nil {
+		return found // it may hold one instance of a sync group, or have other addresses
+	}
+	return searchRecoveryOf(t, x.Cluster, slices.DeleteFunc(slices.Clone(x.Addresses()), x.isMissingOnAMember), found)
 }
 
 // Without faults, each change becomes active and causes no more downtime than a takeover.

@@ -282,5 +282,5 @@ func searchQuick(t testing.TB, s *scenario, seed uint64, watch observers) string
 	}
 	r.met["simulated minutes"], r.met["changes of state"] = int(r.Now().Round(time.Minute).Minutes()), r.states
 	met.add(r.met)
-	return r.found
+	return searchRecovery(t, r.Cluster, r.found)
 }

@@ -255,7 +255,10 @@ func search(t testing.TB, s *scenario, seed uint64, watch observers) string {
 	if late := withoutReturns(s.beside.wrong(c.Shifts(bound))); len(late) > 0 {
 		return "not settled: " + late[0].String()
 	}
-	return ""
+	if s.beside == hiddenInCommon {
+		return "" // one of the two clusters yields all its addresses
+	}
+	return searchRecovery(t, c, "")
 }
 
 // mixSpeeds gives each instance a random speed, mostly the same one on all nodes.
