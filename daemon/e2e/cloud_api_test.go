@@ -173,3 +173,24 @@ func TestMaintenanceFollowsEachProvider(t *testing.T) {
 	}
 	at("n2", cloudVIP, byAWS, byHetzner)
 }
+
+// AWS announces an address that it has moved, while the previous holder may still have it.
+func TestAProvidersAnnouncementIsNoConflict(t *testing.T) {
+	t.Parallel()
+	c := newCloudFleet(t, fleetOptions{advert: fast, plain: true, conf: func(_ int, text string) string {
+		return text + "vrrp_instance VI_lan {\n interface eth0\n virtual_router_id 52\n virtual_ipaddress {\n" + fleetVIP + "/24\n }\n}\n"
+	}})
+	p := c.start(c.node(1))
+	c.served("n1")
+	c.holds(fleetVIP, "n1")
+	for n, address := range []string{cloudVIP, fleetVIP} {
+		c.run(c.router, "ip", "addr", "add", address+"/32", "dev", "eth0")
+		_, _ = c.code(c.router, "ping", "-c1", "-W1", "-I", address, fmt.Sprint("10.7.0.", 71+n)) // its ARP request is a claim
+	}
+	c.says(p, "address conflict.*"+fleetVIP)
+	for line := range strings.Lines(p.Output()) {
+		if strings.Contains(line, "address conflict") && strings.Contains(line, cloudVIP) {
+			t.Error(line)
+		}
+	}
+}

@@ -49,6 +49,9 @@ func (p *process) handleConflict(dev string, c netif.Claim) {
 		if i == nil || !i.holding || !i.owns(c.VIP) || p.planner.Waits(plan.ID(i.id), c.VIP) {
 			continue
 		}
+		if i.settings.Cloud {
+			continue // the provider decides, and AWS announces an address that it has moved
+		}
 		i.noteConflict(now)
 		p.speaker.Guard.HandleConflict(i.id, c.VIP)
 		p.awaitConflictEnd(i, c, now)
