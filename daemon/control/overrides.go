@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -68,6 +69,9 @@ func (o *overrides) of(i *ipc.InstanceStatus) (out host.Override) {
 		if f != nil && out == (host.Override{}) {
 			out = f(i)
 		}
+	}
+	if raise := by[host.Successor]; raise != nil && out.Barred == "" {
+		return cmp.Or(raise(i), out) // the provider sends the clients here, even to a last resort
 	}
 	return out
 }

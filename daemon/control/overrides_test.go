@@ -53,6 +53,18 @@ func TestTheOverrideOfTheFirstSourceWins(t *testing.T) {
 	check("a bar is already applied", false)
 }
 
+func TestASuccessorIsRaisedUnlessItIsBarred(t *testing.T) {
+	raised, barred := host.Override{Amount: 253}, host.Override{Barred: "maintenance"}
+	for other, want := range map[host.Override]host.Override{{Amount: -254}: raised, barred: barred} {
+		w := newOverrides()
+		w.set(host.Operator, only("VI_1", other))
+		w.set(host.Successor, only("VI_1", raised))
+		if got := w.of(&ipc.InstanceStatus{Name: "VI_1"}); got != want {
+			t.Errorf("beside %+v the override is %+v", other, got)
+		}
+	}
+}
+
 func TestAdjustIsRepeatedForANewVRRPProcess(t *testing.T) {
 	virtual.TestProcesses(t, testAdjustIsRepeatedForANewVRRPProcess)
 }

@@ -71,19 +71,20 @@ type Reloaded struct {
 }
 
 // Source is the service behind a priority override. If several have one for an instance, the lowest
-// Source wins.
+// Source wins. Successor is the exception, and wins unless the instance is barred.
 type Source int
 
 // The sources, in order of precedence.
 const (
-	Operator Source = iota // a manual failover, or maintenance
-	Trial                  // the node has a version of the configuration on trial
-	Unfit                  // the node cannot run the cluster's version as written
-	Group                  // the node has only part of a sync group
-	Cloud                  // the node cannot reach the cloud provider that moves the addresses
-	Grace                  // a check of the node fails during its grace, or is damped
-	Spread                 // the node is the holder or the heir of a unit in a pool
-	Sources                // the number of sources
+	Operator  Source = iota // a manual failover, or maintenance
+	Trial                   // the node has a version of the configuration on trial
+	Unfit                   // the node cannot run the cluster's version as written
+	Group                   // the node has only part of a sync group
+	Cloud                   // the node cannot reach the cloud provider that moves the addresses
+	Grace                   // a check of the node fails during its grace, or is damped
+	Spread                  // the node is the holder or the heir of a unit in a pool
+	Successor               // the holder hands a cloud address over to the node
+	Sources                 // the number of sources
 )
 
 // OverrideFunc returns the current override of a source for an instance. It is called for every
