@@ -4,12 +4,15 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/keepmesh/keepmesh/daemon/client"
+	"github.com/keepmesh/keepmesh/daemon/failover"
+	"github.com/keepmesh/keepmesh/daemon/status"
 )
 
 // drillHold keeps an address away from its usual holder until it is moved back.
@@ -54,7 +57,7 @@ func drillCommand() *cobra.Command {
 			return err
 		}
 		if out.Back == nil && out.To != out.From {
-			back, err := c.Failover(ctx, client.Failover{What: args[0], To: out.From, Hold: drillHold, Force: true})
+			back, err := moveBack(ctx, c, args[0], out.From)
 			if err != nil {
 				return fmt.Errorf("%s has taken over from %s; %w", out.To, out.From, moveBackError(args[0], out.From, err))
 			}
@@ -72,7 +75,7 @@ func drillByResignation(ctx context.Context, cmd *cobra.Command, c *client.Clien
 	}
 	done := away.Done
 	if !away.Moves[0].Foreign {
-		back, err := c.Failover(ctx, client.Failover{What: what, To: away.Moves[0].From, Hold: drillHold, Force: true})
+		back, err := moveBack(ctx, c, what, away.Moves[0].From)
 		if err != nil {
 			printHandedOver(cmd.OutOrStdout(), done)
 			return moveBackError(what, away.Moves[0].From, err)
@@ -85,6 +88,27 @@ func drillByResignation(ctx context.Context, cmd *cobra.Command, c *client.Clien
 			fmt.Fprintf(w, "%s is not a member of the cluster and takes the address back by itself\n", away.Moves[0].From)
 		}
 	})
+}
+
+// moveBack returns an address to its first holder, even if that has a lowered priority.
+func moveBack(ctx context.Context, c *client.Client, what, to string) (client.Moved, error) {
+	s, err := c.Status(ctx)
+	force := err != nil || mayForceBack(&s, what, to)
+	return c.Failover(ctx, client.Failover{What: what, To: to, Hold: drillHold, Force: force})
+}
+
+// mayForceBack reports whether a drill forces its second move. Force also overrides a cloud provider
+// that fails, so in a cloud it is used only for another obstacle.
+func mayForceBack(s *status.Status, what, to string) bool {
+	inCloud := false
+	for _, i := range s.Instances {
+		inCloud = inCloud || i.Cloud != nil
+		if slices.ContainsFunc(i.Places(s), func(p status.Peer) bool { return p.Node == to && p.Unfit != "" }) {
+			return false
+		}
+	}
+	_, refusal := failover.New(s, what, to, false)
+	return !inCloud || refusal != nil
 }
 
 // moveBackError adds the command that moves the address back, since with nopreempt it stays.

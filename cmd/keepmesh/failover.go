@@ -32,7 +32,7 @@ func failoverCommand() *cobra.Command {
 	f := cmd.Flags()
 	f.StringVar(&want.To, "to", "", "the target node (default: the next in line)")
 	f.DurationVar(&want.Hold, "hold", time.Hour, "how long it stays there regardless of priorities")
-	f.BoolVar(&want.Force, "force", false, "move it even if a failing check has lowered the target's priority, or the target lacks an address")
+	f.BoolVar(&want.Force, "force", false, "move it even if a failing check has lowered the target's priority, the target lacks an address, or the cloud provider fails")
 	f.BoolVar(&dryRun, "dry-run", false, "only show what would move, and which router may take it back")
 	f.Bool("json", false, "print the result as JSON")
 	cmd.ValidArgsFunction = completeInstances

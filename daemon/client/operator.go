@@ -17,7 +17,7 @@ type Failover struct {
 	To   string `json:"to,omitempty"` // empty for the next node in the order of succession
 	// how long it stays there, in nanoseconds; 0 means an hour
 	Hold  time.Duration `json:"hold,omitempty"`
-	Force bool          `json:"force,omitempty"` // accept a node whose trackers lower its priority
+	Force bool          `json:"force,omitempty"` // accept a node whose trackers lower its priority, and a failing cloud provider
 	By    string        `json:"by,omitempty"`
 	// DryRun only returns a plan with an ID. Passing that ID as Plan carries the plan out, or fails
 	// if it no longer fits; What and To are then not needed.

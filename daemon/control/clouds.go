@@ -23,6 +23,9 @@ func newClouds(p *process) *cloudService {
 	s.Service = cloud.New(hostAdapter{p}, cloud.Settings{
 		Log: p.log, Last: p.snapshots.Last, Prolong: p.freshSnapshot, Scripts: p.exec, Overlap: s.overlap,
 		Assign: s.assign, Company: s.company,
+		Raise: func(ctx context.Context, node string, instances []string) error {
+			return s.operator.Raise(ctx, node, instances)
+		},
 		Maintained: func() bool { return s.operator.inMaintenance() },
 	})
 	p.overrides.set(host.Cloud, s.Overrides())
@@ -150,6 +153,9 @@ func (s *cloudService) addReports(all []ipc.InstanceStatus) {
 			case i.Verified.Doubt == "":
 				i.Verified.By, i.Verified.At = i.Cloud.Provider, i.Cloud.Read
 			}
+		}
+		if i.Verified.Doubt == "" && s.IsUnconfirmed(i.Name) {
+			i.Verified.Doubt = i.Cloud.Provider + " has not moved it there yet"
 		}
 		if i.Verified.Doubt != "" {
 			i.Verified.By = ""

@@ -21,7 +21,7 @@ type operatorService struct {
 
 func newOperator(p *process, clouds *cloudService, lans *lanService, lvs *director.Service) *operatorService {
 	return &operatorService{p: p, Operator: operator.New(hostAdapter{p}, operator.Settings{
-		Log: p.log, Last: p.snapshots.Last, Open: lans.client.Open, Servers: lvs.RealServers(), Give: clouds.Give,
+		Log: p.log, Last: p.snapshots.Last, Open: lans.client.Open, Servers: lvs.RealServers(), Give: clouds.Give, Force: clouds.Force,
 		Refused: cloud.Refused, Overlapped: clouds.Overlapped, Peer: p.cluster.PeerName, IsRemoved: p.cluster.HasLeft,
 		Fail: func(f *ipc.Fail) { p.jobs <- func() { p.sendVRRP(&ipc.Message{Fail: f}) } },
 	})}

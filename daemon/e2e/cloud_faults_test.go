@@ -59,6 +59,7 @@ type cloudFault struct {
 	quick string // the kind for which it is fast enough to run outside the soak
 	moves bool   // only where a provider moves the address
 	mesh  func(n int, text string) string
+	conf  func(n int, text string) string
 	do    func(c *cloudFleet)
 }
 
@@ -273,18 +274,18 @@ func fences(onLoss string) func(int, string) string {
 }
 
 // Every fault is combined with every cloud kind. That takes an hour, so only make soak runs them
-// all. Otherwise one fault runs per kind.
+// all. Otherwise a few faults run per kind.
 func TestCloudFaults(t *testing.T) {
 	t.Parallel()
 	all := os.Getenv("KEEPMESH_SOAK") != ""
 	for kind, open := range cloudKinds {
-		for _, f := range cloudFaults {
+		for _, f := range slices.Concat(cloudFaults, providerOutages) {
 			if !all && f.quick != kind || f.moves && kind == "probe port" {
 				continue
 			}
 			t.Run(fmt.Sprintf("%s/%s", kind, f.name), func(t *testing.T) {
 				t.Parallel()
-				opt := fleetOptions{advert: "1", mesh: f.mesh}
+				opt := fleetOptions{advert: "1", mesh: f.mesh, conf: f.conf}
 				if !all {
 					opt.advert = fast
 				}
@@ -294,7 +295,6 @@ func TestCloudFaults(t *testing.T) {
 				}
 				c.served("n1")
 				c.joined()
-				c.awaitSources()
 				f.do(c)
 			})
 		}

@@ -45,7 +45,6 @@ func TestADeadNodeGetsNoAddress(t *testing.T) {
 			}
 			c.served("n1")
 			c.joined()
-			c.awaitSources()
 			fail(c)
 			before := len(c.allMoves()) // n2 may have started first
 			c.sends("n2")
@@ -67,7 +66,6 @@ func TestPlannedMoveWithStaleAPIReplies(t *testing.T) {
 	}
 	c.served("n1")
 	c.joined()
-	c.awaitSources()
 	e.Freeze()
 	c.planned("failover", fleetName, "--to", "n2")
 }
@@ -88,7 +86,6 @@ func TestCanaryHandsItsAddressOver(t *testing.T) {
 		c.start(m)
 	}
 	c.joined()
-	c.awaitSources()
 	for k := range 3 {
 		c.holds(fmt.Sprint("10.9.0.", 100+k), fmt.Sprint("n", k+1))
 	}
@@ -116,7 +113,6 @@ func TestAReloadWithoutTheInstanceMovesItsAddress(t *testing.T) {
 	}
 	c.served("n1")
 	c.joined()
-	c.awaitSources()
 	c.slow(time.Second)
 	c.write(c.node(1).Host, "/etc/keepalived/keepalived.conf", 0o644, "global_defs {\n    vrrp_version 3\n}\n")
 	c.planned("reload")

@@ -242,7 +242,6 @@ func TestConnectionsEndInACloud(t *testing.T) {
 	}
 	c.sends("n1")
 	c.joined()
-	c.awaitSources()
 	clients, local := c.waiters(c.client, cloudVIP+":4000", 10), c.waiters(n1.Host, cloudVIP+":4000", 1)
 	c.shares(n1, fleetName, 12, "n2", "n3")
 	began := lab.Now()

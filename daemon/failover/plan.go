@@ -60,7 +60,8 @@ func refuse(try, format string, args ...any) error {
 
 // New plans to move the instance, address or sync group named by what. If to is empty, the next
 // node in the order of succession is the target. force accepts a target whose trackers lower its
-// priority, that lacks an address, or that cannot serve a virtual server.
+// priority, that lacks an address, that cannot serve a virtual server, or to which a cloud provider
+// cannot move the address.
 func New(s *status.Status, what, to string, force bool) (Plan, error) {
 	list, moves, err := choose(s, what, to, force)
 	if err != nil {
@@ -137,6 +138,9 @@ func choose(s *status.Status, what, to string, force bool) ([]*status.Instance, 
 			}
 		}
 	}
+	if to == "" && force {
+		to = unfitTarget(s, list)
+	}
 	var moves []Move
 	for _, i := range list {
 		m, err := move(s, i, to, force)
@@ -146,6 +150,20 @@ func choose(s *status.Status, what, to string, force bool) ([]*status.Instance, 
 		moves = append(moves, m)
 	}
 	return list, moves, nil
+}
+
+// unfitTarget returns the first node that a forced failover can use although its cloud provider fails,
+// or "".
+func unfitTarget(s *status.Status, list []*status.Instance) string {
+	for _, i := range list {
+		for _, p := range i.Places(s) {
+			isBlocked := slices.ContainsFunc(list, func(x *status.Instance) bool { return obstacleFor(s, x, p.Node, true) != nil })
+			if p.Unfit != "" && p.Node != i.Owner && !isBlocked {
+				return p.Node
+			}
+		}
+	}
+	return ""
 }
 
 // instances returns the named instances and the other members of their sync groups.
@@ -249,14 +267,14 @@ func obstacleFor(s *status.Status, i *status.Instance, node string, force bool) 
 		return nil // it holds this instance; others of the group may still have to move
 	case !p.IsBackup():
 		return &obstacle{text: cmp.Or(strings.Trim(p.State+": "+p.Reason, ": "), "not a backup")}
-	case p.Unfit != "":
-		return &obstacle{text: "the cloud provider cannot move it there: " + p.Unfit}
 	case p.NoLease != "":
 		return &obstacle{text: "it would get no lease: " + p.NoLease}
 	case slices.Contains(blockingVerdicts, p.Verdict):
 		return &obstacle{text: "verdict: " + veto.InWords(p.Verdict)}
 	case force:
 		return nil
+	case p.Unfit != "":
+		return &obstacle{text: "the cloud provider cannot move it there: " + p.Unfit, forceable: true}
 	case len(p.Lacks) > 0:
 		return &obstacle{text: "its configuration lacks " + someOf(p.Lacks), forceable: true}
 	case p.CannotBalance != "":

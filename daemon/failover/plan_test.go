@@ -158,3 +158,16 @@ func TestPlanNamesTheProblemsOfVirtualServers(t *testing.T) {
 		t.Errorf("got the notes %q and %v, want only the first alarm", p.Notes, err)
 	}
 }
+
+func TestForceOverridesAFailingProvider(t *testing.T) {
+	s := three()
+	s.Instances[2].Unfit = "no response"
+	s.Instances[2].Peers[1].Unfit = "no response"
+	for _, to := range []string{"", "lb2"} {
+		for _, force := range []bool{false, true} {
+			if _, err := New(s, "VI_3", to, force); (err == nil) != force {
+				t.Errorf("to %q with force %t: %v", to, force, err)
+			}
+		}
+	}
+}

@@ -56,8 +56,12 @@ const (
 	// instances as its target does.
 	StatedSize Version = 9
 
+	// NamedSuccessors adds the nomination of the successor of a cloud address, the query for a node's
+	// IDs at its providers and for the last confirmed locations, and the forced order to resign.
+	NamedSuccessors Version = 10
+
 	// Current is the capability of this release.
-	Current = StatedSize
+	Current = NamedSuccessors
 )
 
 // Evidence is what is known about a node. Nodes before capability 5 do not report their number, so

@@ -49,13 +49,6 @@ func (w *backend) serves(i *Instance) bool {
 // without a first response by then, this node becomes the last choice
 const slowTime = time.Second
 
-// close stops the backend. The caller holds the Service's mutex.
-func (w *backend) close() {
-	if w.end(); w.provider != nil {
-		w.provider.Close()
-	}
-}
-
 var errNotContacted error = &provider.Error{Kind: provider.Unreached, Words: "the provider has not been contacted yet"}
 
 // withProvider calls do with the backend's provider, and fails if there is none yet.

@@ -124,6 +124,9 @@ func (s *Service) write(ctx context.Context, u *unit, a *mover.Move) error {
 		if err := s.reachable(ctx, calls); err != nil {
 			return err
 		}
+		if err := s.nominate(ctx, u); hasStatus(err, http.StatusConflict) {
+			return &provider.Error{Kind: provider.Refused, Err: err}
+		}
 		s.beginOverlap(ctx, u, a.Member)
 	}
 	var lease time.Time // zero if no lease is needed
@@ -151,8 +154,8 @@ func (s *Service) write(ctx context.Context, u *unit, a *mover.Move) error {
 	})...)
 }
 
-// reachable verifies that the APIs reply before a planned move. A request that is lost on a dead
-// connection might have been carried out, and would leave the move in doubt until its deadline. A
+// reachable verifies that the APIs reply before a planned move. A request that gets no
+// reply might have been carried out, and would leave the move in doubt until its deadline. A
 // program may be too slow for an extra run, and reports by its exit code whether it sent anything.
 func (s *Service) reachable(ctx context.Context, calls []call) error {
 	return cmp.Or(host.Parallel(calls, func(c call) error {
@@ -162,10 +165,11 @@ func (s *Service) reachable(ctx context.Context, calls []call) error {
 		ctx, cancel := context.WithTimeout(ctx, c.backend.readTimeout())
 		defer cancel()
 		err := s.withProvider(c.backend, func(p provider.Provider) error { return p.Ready(ctx) })
-		if err == nil || provider.As(err, false).Kind != provider.Unreached {
+		e := provider.As(err, false)
+		if e == nil || e.Kind != provider.Unreached {
 			return nil
 		}
-		return &provider.Error{Kind: provider.Unreached, Words: "its API is unreachable from this node (" + err.Error() + ")", Err: err}
+		return &provider.Error{Kind: provider.Unreached, Words: "its API is unreachable from this node (" + err.Error() + ")", IsServerError: e.IsServerError, Err: err}
 	})...)
 }
 
@@ -286,6 +290,8 @@ type placesOrder struct {
 // Orders registers the routes that other nodes call.
 func (s *Service) Orders(mux *http.ServeMux) {
 	mux.HandleFunc("POST "+overlapPath, s.serveOverlap)
+	mux.HandleFunc("POST "+nominatePath, s.serveNomination)
+	mux.HandleFunc("GET "+statePath, s.serveState)
 	mux.HandleFunc("POST "+placesPath, func(w http.ResponseWriter, r *http.Request) {
 		var order placesOrder
 		if !host.ReadLenient(w, r, &order) {
@@ -360,7 +366,7 @@ func (s *Service) lives(ctx context.Context, node string) bool {
 }
 
 func (s *Service) report(ctx context.Context, node string) (there status.Node, err error) {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	ctx, cancel := context.WithTimeout(ctx, queryTime)
 	defer cancel()
 	err = s.host.Call(ctx, node, "/v1/node", nil, &there)
 	return there, err
@@ -375,9 +381,14 @@ const (
 	stopping                 // its daemon is shutting down
 )
 
-// availabilityOf queries a node. A slow vrrp process counts if its last snapshot is recent.
+// availabilityOf queries a node.
 func (s *Service) availabilityOf(ctx context.Context, node string) availability {
 	there, err := s.report(ctx, node)
+	return availabilityBy(&there, err)
+}
+
+// availabilityBy judges a node's reply. A slow vrrp process counts if its last snapshot is recent.
+func availabilityBy(there *status.Node, err error) availability {
 	isStalled := there.VRRPSilent && there.Clock.Sub(there.AsOf) >= lateTime/2
 	switch {
 	case err != nil || isStalled:

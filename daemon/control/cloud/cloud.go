@@ -42,7 +42,9 @@ type Settings struct {
 	// Overlap passes a request to the vrrp process. If nil, this node accepts no traffic as a backup.
 	Overlap func(context.Context, *ipc.Overlap) error
 	// Assign tells the vrrp process where the provider has a master's addresses. It may be nil.
-	Assign  func(context.Context, *ipc.Assignment) error
+	Assign func(context.Context, *ipc.Assignment) error
+	// Raise briefly gives a successor before capability 10 the highest priority.
+	Raise   func(ctx context.Context, node string, instances []string) error
 	Company func() Company // nil for a node without a cluster
 	// Arrives and Answers observe the network; nil for the functions of package traffic.
 	Arrives func(context.Context, traffic.Clients) (bool, error)
@@ -68,7 +70,8 @@ type Service struct {
 	node     string
 	units    []*unit
 	backends []*backend
-	hasMet   bool // this process has met another node, or has been a cluster by itself
+	surveyed map[string]bool // the members that have just been queried for locations
+	hasMet   bool            // this process has met another node, or has been a cluster by itself
 
 	wake bell.Bell
 	life context.Context
@@ -95,7 +98,7 @@ func New(h host.Host, set Settings) *Service {
 	if set.Answers == nil {
 		set.Answers = traffic.Answers
 	}
-	s := &Service{host: h, set: set, log: set.Log, began: time.Now(), wake: bell.New()}
+	s := &Service{host: h, set: set, log: set.Log, began: time.Now(), wake: bell.New(), surveyed: map[string]bool{}}
 	if s.set.Open == nil {
 		s.set.Open = s.open
 	}
@@ -112,11 +115,6 @@ func (s *Service) Close() {
 	if done != nil {
 		<-done
 	}
-	s.mu.Lock()
-	for _, w := range s.backends {
-		w.close()
-	}
-	s.mu.Unlock()
 	ended := make(chan struct{})
 	go func() {
 		s.busy.Wait()
@@ -173,7 +171,7 @@ func (s *Service) Apply(node string, all []Instance) {
 	}
 	for _, w := range s.backends {
 		if !slices.Contains(backends, w) {
-			w.close()
+			w.end()
 			continue
 		}
 		if r, ok := w.provider.(provider.Resetter); ok {
@@ -283,6 +281,8 @@ func (s *Service) turn() (next time.Duration, news <-chan struct{}) {
 		for _, a := range u.machine.Flush(now) {
 			s.do(u, a)
 		}
+		s.survey(u)
+		s.updateNominations(u)
 		s.renewOverlap(u)
 		s.watchTraffic(u, now)
 		s.shareAssignment(u, now)
@@ -310,10 +310,11 @@ func (s *Service) do(u *unit, a mover.Action) {
 	case *mover.Read:
 		s.busy.Go(func() { s.read(u, a.ID) })
 	case *mover.Yield:
+		u.overlapped = u.overlapped && a.Planned
 		lag := u.lag(a)
 		s.busy.Go(func() {
 			if lag == 0 || clock.Wait(s.life, lag) && s.handsOver(u, a.To) {
-				s.resign(u.parts[0].Instance.Instance, a)
+				s.resign(u, a)
 			}
 		})
 	case *mover.Kept:
@@ -321,14 +322,7 @@ func (s *Service) do(u *unit, a mover.Action) {
 		s.busy.Go(func() {
 			s.host.Event(reasoncode.CloudHandoverFailed, u.name, "stays here, and does not move to "+a.To+": "+a.Err.Error())
 		})
+		s.busy.Go(func() { _ = s.nominate(s.life, u) }) // withdraws the nomination
 		u.answer(a.Err)
-	}
-}
-
-func (s *Service) resign(instance string, a *mover.Yield) {
-	ctx, cancel := context.WithTimeout(s.life, 10*time.Second)
-	defer cancel()
-	if err := s.host.Adjust(ctx, host.Cloud, s.Overrides(), host.Resignation{Instances: []string{instance}, Cause: a.Why}); err != nil {
-		s.log.Warn("cannot hand over an address that the provider has moved away or does not move here", "instance", instance, "node", a.To, "err", err)
 	}
 }

@@ -103,8 +103,8 @@ func testAReloadEndsAPlannedMove(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
-	if err := s.give(ctx, previous, "lb2"); !errors.Is(err, errReplaced) {
-		t.Errorf("a request that was still waiting for gossip returned %v", err)
+	if err := s.give(ctx, previous, request{to: "lb2"}); !errors.Is(err, errReplaced) {
+		t.Errorf("a request that was still waiting for a successor returned %v", err)
 	}
 	n.eventually(t, "the address is moved back", func() bool { return n.calls > before })
 }
@@ -117,7 +117,7 @@ func TestAHolderWithoutAProviderRaisesAnAlarm(t *testing.T) {
 func testAHolderWithoutAProviderRaisesAnAlarm(t *testing.T) {
 	n := &node{news: make(chan struct{}), alarms: map[string]string{}}
 	n.hold("MASTER", 0)
-	s := New(n, Settings{Last: n.last, Open: func(*Instance) (provider.Provider, error) { return nil, errors.New("no metadata") }})
+	s := New(n, Settings{Last: n.last, Arrives: n.arrives, Open: func(*Instance) (provider.Provider, error) { return nil, errors.New("no metadata") }})
 	t.Cleanup(s.Close)
 	s.Apply("lb1", []Instance{{Cloud: settings.Cloud{Instance: "out", Provider: "aws", Interface: "eth0", Addresses: []netip.Addr{addr("10.0.1.100")}}}})
 	n.eventually(t, "status says so", func() bool { return strings.Contains(n.alarms[`cloud "out"`], "no metadata") })
@@ -335,7 +335,7 @@ func TestEachProgramHasItsOwnNodeID(t *testing.T) {
 func testEachProgramHasItsOwnNodeID(t *testing.T) {
 	n := &node{news: make(chan struct{}), alarms: map[string]string{}, at: map[netip.Addr]provider.Target{}}
 	n.hold("BACKUP", 0)
-	s := New(n, Settings{Last: n.last, Open: func(i *Instance) (provider.Provider, error) {
+	s := New(n, Settings{Last: n.last, Arrives: n.arrives, Open: func(i *Instance) (provider.Provider, error) {
 		return &called{n, provider.Target("vm-" + i.Options[0])}, nil
 	}})
 	t.Cleanup(s.Close)
@@ -389,7 +389,7 @@ func testAHolderHasTimeToAskTheProviderAfterARestart(t *testing.T) {
 	n := &node{news: make(chan struct{}), alarms: map[string]string{}}
 	n.hold("MASTER", 0)
 	n.change(func() { n.snap.Instances[0].Since = time.Now().Add(-time.Hour) })
-	s := New(n, Settings{Last: n.last, Open: func(*Instance) (provider.Provider, error) { return late{n}, nil }})
+	s := New(n, Settings{Last: n.last, Arrives: n.arrives, Open: func(*Instance) (provider.Provider, error) { return late{n}, nil }})
 	t.Cleanup(s.Close)
 	s.Apply("lb1", []Instance{{Cloud: settings.Cloud{Instance: "out", Provider: "aws", Interface: "eth0", Addresses: []netip.Addr{addr("10.0.1.100")}}}})
 	s.turn()

@@ -282,7 +282,7 @@ func newFencedWorld(t *testing.T, seed uint64) *fencedWorld {
 		if usesProgram {
 			i.Command = &script.Command{}
 		}
-		n.service = New(n, Settings{Last: n.last, Prolong: n.prolong, Open: func(*Instance) (provider.Provider, error) { return n, nil }})
+		n.service = New(n, Settings{Last: n.last, Arrives: n.arrives, Prolong: n.prolong, Open: func(*Instance) (provider.Provider, error) { return n, nil }})
 		n.service.Apply(fmt.Sprint("lb", k), []Instance{i})
 	}
 	return w

@@ -53,6 +53,13 @@ type newcomer struct {
 func (u *unit) inherit(previous []*unit) {
 	if at := slices.IndexFunc(previous, func(o *unit) bool { return o.name == u.name }); at >= 0 {
 		u.newcomer.Newcomer = previous[at].newcomer.Newcomer
+		u.nomination = previous[at].nomination
+	}
+	isShared := func(p provider.Place) bool { return u.partOf(p.Address) >= 0 }
+	for _, o := range previous {
+		if slices.ContainsFunc(o.machine.View().Places, isShared) {
+			u.machine.Confirm(o.machine.Confirmed())
+		}
 	}
 }
 

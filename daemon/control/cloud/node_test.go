@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/control/cloud/provider"
+	"github.com/keepmesh/keepmesh/daemon/control/cloud/traffic"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/settings"
@@ -39,6 +40,12 @@ type node struct {
 	silent  bool     // the members' vrrp processes are stalled
 	stops   bool     // the members' instances have stopped
 	other   *Service // serves the requests to members; nil: they succeed without effect
+
+	gossip     []mesh.Node // outdated gossip about members; nil if it is current
+	isOld      bool        // the members run a release before capability 10
+	locatedAt  string      // the member at which they have confirmed the addresses
+	nominees   []string    // the members whose priority is raised
+	hasClients bool
 
 	at     map[netip.Addr]provider.Target
 	refuse error
@@ -85,6 +92,9 @@ func (n *node) Snapshot(context.Context) (ipc.Snapshot, error) {
 func (n *node) Members() []mesh.Node {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	if n.gossip != nil {
+		return n.gossip
+	}
 	return n.members
 }
 
@@ -105,18 +115,21 @@ func (n *node) Alarm(name string, a *status.Alarm) {
 func (n *node) Call(ctx context.Context, name, path string, order, answer any) error {
 	n.mu.Lock()
 	dead, hangs, other := slices.Contains(n.dead, name), n.hangs, n.other
-	if report, ok := answer.(*status.Node); ok {
-		report.VRRPSilent, report.Clock = n.silent, time.Now()
-		if n.stops {
-			report.Instances = []ipc.InstanceStatus{{State: string(ipc.Stopped)}}
-		}
-	}
+	isOld := n.isOld
+	n.describe(name, answer)
 	n.mu.Unlock()
 	if dead && hangs {
 		<-ctx.Done()
 	}
 	if dead || ctx.Err() != nil {
 		return host.Errorf(http.StatusGatewayTimeout, "%s does not answer", name)
+	}
+	if isOld && (path == statePath || path == nominatePath) {
+		return host.Errorf(http.StatusBadGateway, "%s runs an older keepmesh", name)
+	}
+	if o, ok := order.(nominateOrder); ok {
+		n.setNominee(name, !o.Withdraw)
+		return nil
 	}
 	if other == nil || order == nil {
 		return nil
@@ -134,6 +147,52 @@ func (n *node) Call(ctx context.Context, name, path string, order, answer any) e
 	return json.Unmarshal(w.Body.Bytes(), answer)
 }
 
+// describe fills in a member's reply to a query.
+func (n *node) describe(name string, answer any) {
+	var digest mesh.Digest
+	if at := slices.IndexFunc(n.members, func(m mesh.Node) bool { return m.Name == name }); at >= 0 {
+		digest = n.members[at].Digest
+	}
+	switch reply := answer.(type) {
+	case *nodeState:
+		reply.Ends = digest.Wire.Cloud
+		if n.locatedAt != "" && !n.isOld {
+			reply.Locations = []location{{Instance: "out", Node: n.locatedAt}}
+		}
+	case *status.Node:
+		*reply = status.Node{Name: name, VRRPSilent: n.silent, Clock: time.Now()}
+		for _, i := range digest.Instances {
+			reply.Instances = append(reply.Instances, ipc.InstanceStatus{
+				Name: i.Name, Interface: i.Interface, State: i.State, Effective: i.Effective, Source: i.Source.String(), Verdict: i.Verdict,
+				Cloud: &ipc.Cloud{Read: reply.Clock, Places: []ipc.CloudPlace{{Here: n.locatedAt == name}}},
+			})
+		}
+		if n.stops {
+			reply.Instances = []ipc.InstanceStatus{{State: string(ipc.Stopped)}}
+		}
+	}
+}
+
+func (n *node) setNominee(name string, isRaised bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.nominees = slices.DeleteFunc(n.nominees, func(other string) bool { return other == name })
+	if isRaised {
+		n.nominees = append(n.nominees, name)
+	}
+}
+
+func (n *node) raise(_ context.Context, name string, _ []string) error {
+	n.setNominee(name, true)
+	return nil
+}
+
+func (n *node) arrives(context.Context, traffic.Clients) (bool, error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.hasClients, nil
+}
+
 func (n *node) Adjust(_ context.Context, _ host.Source, _ host.OverrideFunc, r host.Resignation) error {
 	n.change(func() {
 		n.resigns = append(n.resigns, r.Instances...)
@@ -148,7 +207,6 @@ func (n *node) Adjust(_ context.Context, _ host.Source, _ host.OverrideFunc, r h
 }
 
 func (n *node) Self(context.Context) (provider.Target, error) { return "eni-1", nil }
-func (n *node) Close()                                        {}
 
 func (n *node) Ready(context.Context) error { return nil }
 
@@ -205,7 +263,7 @@ func beginWith(t *testing.T, quorum bool) (*node, *Service) {
 		Instances: []mesh.Instance{{Name: "out", Interface: "ens5", State: "BACKUP", Effective: 100}, {Name: "in", Interface: "ens5", State: "BACKUP", Effective: 100}},
 		Wire:      mesh.Wire{Cloud: []mesh.CloudEnd{{Provider: "aws", Interface: "ens5", Target: "eni-2", Ready: true}}},
 	}}}
-	s := New(n, Settings{Last: n.last, Open: func(*Instance) (provider.Provider, error) { return n, nil }})
+	s := New(n, Settings{Last: n.last, Arrives: n.arrives, Open: func(*Instance) (provider.Provider, error) { return n, nil }})
 	t.Cleanup(s.Close)
 	instances := []Instance{
 		{Cloud: settings.Cloud{Instance: "out", Group: "G", Provider: "aws", Interface: "eth0", Addresses: []netip.Addr{addr("10.0.1.100")}}},

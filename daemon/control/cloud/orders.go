@@ -19,32 +19,48 @@ import (
 // as soon as its provider has switched. It returns when all have moved, or with the errors of those
 // that stay.
 func (s *Service) Give(ctx context.Context, instances []string, to string) error {
+	return s.giveAll(ctx, instances, request{to: to})
+}
+
+// Force is like Give with a named node, but the instances resign even if their provider fails.
+func (s *Service) Force(ctx context.Context, instances []string, to string) error {
+	return s.giveAll(ctx, instances, request{to: to, isForced: true})
+}
+
+// request describes a planned move.
+type request struct {
+	to       string // empty for the best member
+	isForced bool
+	refused  []string // the members that the provider has refused
+}
+
+func (s *Service) giveAll(ctx context.Context, instances []string, want request) error {
 	s.turn() // this node may have only just become the holder
 	s.mu.Lock()
 	units := slices.DeleteFunc(slices.Clone(s.units), func(u *unit) bool {
 		return !u.holds || !slices.ContainsFunc(u.parts, func(p part) bool { return slices.Contains(instances, p.Instance.Instance) })
 	})
 	s.mu.Unlock()
-	return errors.Join(host.Parallel(units, func(u *unit) error { return s.give(ctx, u, to) })...)
+	return errors.Join(host.Parallel(units, func(u *unit) error { return s.give(ctx, u, want) })...)
 }
 
-// how long gossip may take to show the backups after a startup or takeover
-const newsTime = 3 * time.Second
+// candidateTime is how long a planned move waits for a member that can get the addresses.
+const candidateTime = 3 * time.Second
 
 // give moves one unit. If the caller names no node and the provider refuses the successor, it tries
 // the next one.
-func (s *Service) give(ctx context.Context, u *unit, to string) error {
-	var refused []string
+func (s *Service) give(ctx context.Context, u *unit, want request) error {
 	var first error
 	for {
-		tried, err := s.giveOnce(ctx, u, to, refused)
+		tried, err := s.giveOnce(ctx, u, &want)
 		if err == nil {
 			return nil
 		}
-		if first = cmp.Or(first, err); to != "" || tried == "" || !Refused(err) {
+		first = cmp.Or(first, err)
+		if want.to != "" || tried == "" || !Refused(err) {
 			return first
 		}
-		refused = append(refused, tried)
+		want.refused = append(want.refused, tried)
 	}
 }
 
@@ -56,25 +72,25 @@ func Refused(err error) bool {
 }
 
 // giveOnce makes one attempt, and returns its target if it got as far as the provider.
-func (s *Service) giveOnce(ctx context.Context, u *unit, to string, except []string) (tried string, err error) {
+func (s *Service) giveOnce(ctx context.Context, u *unit, want *request) (tried string, err error) {
 	gone := make(chan error, 1)
-	for until := time.Now().Add(newsTime); ; s.turn() {
-		late := time.Now().After(until)
-		heir, wait, err := to, false, error(nil)
-		if to == "" {
-			heir, wait, err = s.heir(ctx, u, late, except)
+	for until := time.Now().Add(candidateTime); ; s.turn() {
+		isLate := time.Now().After(until)
+		to, mayWait, err := s.choose(ctx, u, want, isLate)
+		if err == nil {
+			err = s.begin(u, to, want, gone)
 		}
 		if err == nil {
-			wait, err = true, s.begin(u, heir, gone)
-		}
-		if err == nil {
-			tried = heir
+			tried = to.Name
 			break
 		}
-		if errors.Is(err, mover.ErrMoves) && to == "" {
-			late = false // wait for the running move, which may succeed or fail
+		if s.hasReleased(u) {
+			return "", nil
 		}
-		if late || !wait || errors.Is(err, errReplaced) || !clock.Wait(ctx, newsTime/30) {
+		if errors.Is(err, mover.ErrMoves) && want.to == "" {
+			isLate = false // wait for the running move, which may succeed or fail
+		}
+		if isLate || !mayWait || errors.Is(err, errReplaced) || !clock.Wait(ctx, candidateTime/30) {
 			return "", err
 		}
 	}
@@ -85,47 +101,26 @@ func (s *Service) giveOnce(ctx context.Context, u *unit, to string, except []str
 	return tried, nil
 }
 
-// heir returns the successor, or an error and whether waiting may help. It pings each candidate,
-// because gossip is slow to notice a death. One that does not reply may be busy, and is worth a
-// retry.
-func (s *Service) heir(ctx context.Context, u *unit, late bool, except []string) (name string, wait bool, err error) {
-	var silent []string
-	for {
-		s.mu.Lock()
-		name, sure := u.heir(slices.Concat(except, silent))
-		held := u.holds
-		s.mu.Unlock()
-		sure = sure && len(silent) == 0
-		if held && (name == "" || !sure && !late) {
-			return "", !sure, fmt.Errorf("the provider cannot move %s to any other node; see keepmesh explain %s", u.name, u.parts[0].Instance.Instance)
-		}
-		if !held {
-			return name, false, nil
-		}
-		switch s.availabilityOf(ctx, name) {
-		case available:
-			return name, false, nil
-		case unreachable:
-			silent = append(silent, name)
-		case stopping:
-			except = append(slices.Clip(except), name)
-		}
-	}
+func (s *Service) hasReleased(u *unit) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return !u.holds
 }
 
-func (s *Service) begin(u *unit, to string, gone chan error) error {
+func (s *Service) begin(u *unit, to *member, want *request, gone chan error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !slices.Contains(s.units, u) { // a replaced unit would never report the result
 		return fmt.Errorf("%s stays here: %w", u.name, errReplaced)
 	}
-	if !u.holds { // it has already moved
-		gone <- nil
-		return nil
+	give := u.machine.Give
+	if want.isForced {
+		give = u.machine.Force
 	}
-	if err := u.machine.Give(s.now(), to); err != nil {
+	if err := give(s.now(), &to.Member); err != nil {
 		return fmt.Errorf("the provider was not asked to move %s: %w", u.name, err)
 	}
+	u.members[to.Name] = to
 	u.waiters = append(u.waiters, gone)
 	return nil
 }

@@ -30,8 +30,9 @@ const (
 
 // silence tracks whether this node hears one member.
 type silence struct {
-	since time.Duration // of the current or last silence; 0 if there was none
-	until time.Duration // when it was last found silent
+	since   time.Duration // of the current or last silence; 0 if there was none
+	until   time.Duration // when it was last found silent
+	mayHide bool          // the member was running when the silence began, and may take over unnoticed
 }
 
 // update takes the member's gossip, or nil if it is dead or has left. It returns since when its gossip
@@ -70,7 +71,10 @@ func (u *unit) hear(now time.Duration, nodes []mesh.Node) (changed bool) {
 			node = &nodes[at]
 		}
 		since := m.silence.update(now, node)
-		changed = changed || (since == 0) != (m.SilentSince == 0)
+		if since != 0 && m.SilentSince == 0 {
+			m.silence.mayHide = !m.hasStopped
+		}
+		changed = changed || (m.silence.mayHide && (since == 0) != (m.SilentSince == 0))
 		m.SilentSince = since
 	}
 	return changed && !u.isLeased()
@@ -104,6 +108,9 @@ func (u *unit) isLeased() bool {
 // needsTraffic reports whether client traffic would be evidence now. Traffic from a time in which the
 // members reply says nothing about a partition.
 func (u *unit) needsTraffic(now time.Duration) bool {
+	if u.confirmsByTraffic() {
+		return true
+	}
 	if u.isLeased() || !u.machine.NeedsTraffic() {
 		return false
 	}
@@ -116,6 +123,10 @@ func (u *unit) needsTraffic(now time.Duration) bool {
 	}
 	return !hearsAny
 }
+
+// confirmsByTraffic reports whether client traffic has to stand in for the provider's confirmation. With
+// an Elastic IP it looks like any other traffic to this node.
+func (u *unit) confirmsByTraffic() bool { return u.machine.IsBlind() && !u.clients().Translated }
 
 // clients describes a unit's client traffic.
 func (u *unit) clients() traffic.Clients {
@@ -146,6 +157,9 @@ func (s *Service) sample(ctx context.Context, u *unit, clients traffic.Clients) 
 	s.mu.Lock()
 	if isOneWay := !clients.TwoWay && u.clients().TwoWay; arrives && !isOneWay {
 		u.machine.Served(s.now())
+	}
+	if arrives && u.confirmsByTraffic() {
+		u.machine.Confirm(mover.Confirmation{At: here, When: s.now()})
 	}
 	isNewError := err != nil && !u.sampleFailed
 	u.sampleFailed = err != nil

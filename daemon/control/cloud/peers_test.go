@@ -10,62 +10,18 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/control/cloud/provider"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
-	"github.com/keepmesh/keepmesh/daemon/core/mover"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/settings"
 	"github.com/keepmesh/keepmesh/lab/virtual"
 	"github.com/keepmesh/keepmesh/mesh"
 )
 
-// The successor is the node that VRRP would choose. A member that gossip still shows as the holder
-// has released the address, and may be a backup.
-func TestHeirIsTheNodeThatVRRPChooses(t *testing.T) {
-	u := &unit{members: map[string]*member{}}
-	if name, sure := u.heir(nil); name != "" || !sure {
-		t.Errorf("alone, the heir is %q, %t", name, sure)
-	}
-	for _, c := range []struct {
-		mover.Member
-		source string
-		want   string
-		sure   bool
-	}{
-		{mover.Member{Name: "lb0", Rank: 250}, "10.0.0.10", "", false},             // has not reported yet whether it reaches the provider
-		{mover.Member{Name: "lb0", Rank: 1}, "10.0.0.10", "", false},               // does not reach it
-		{mover.Member{Name: "lb1", Rank: 1, Ready: true}, "10.0.0.1", "lb1", true}, // in maintenance
-		{mover.Member{Name: "lb2", Rank: 200, Holds: true, Ready: true}, "10.0.0.2", "lb2", false},
-		{mover.Member{Name: "lb3", Rank: 100, Ready: true, Able: true}, "10.0.0.3", "lb3", false}, // lb2 may become a backup
-		{mover.Member{Name: "lb2", Rank: 200, Ready: true, Able: true}, "10.0.0.2", "lb2", true},
-		{mover.Member{Name: "lb2", Rank: 1}, "10.0.0.2", "lb3", true},
-		{mover.Member{Name: "lb4", Rank: 100, Ready: true, Able: true}, "10.0.0.14", "lb4", true},
-		{mover.Member{Name: "lb5", Rank: 100, Ready: true, Able: true}, "10.0.0.5", "lb4", true},
-		{mover.Member{Name: "lb6", Rank: 150, Ready: true, Able: true}, "10.0.0.6", "lb6", true},
-	} {
-		c.Heard = true
-		u.members[c.Name] = &member{Member: c.Member, source: addr(c.source), spare: true, inMaintenance: c.Name == "lb1"}
-		if got, sure := u.heir(nil); got != c.want || sure != c.sure {
-			t.Errorf("with %s the heir is %q, %t, want %q, %t", c.Name, got, sure, c.want, c.sure)
-		}
-	}
+// A holder that is stopped soon after startup waits for the other nodes' instances.
+func TestGiveWaitsForAStartingMember(t *testing.T) {
+	virtual.Test(t, testGiveWaitsForAStartingMember)
 }
 
-// Just after a takeover in a pool, gossip may not show yet which backup has become the heir.
-func TestSuccessorInAPoolIsUnsureWithoutAnHeir(t *testing.T) {
-	for _, unnamed := range []bool{true, false} {
-		m := &member{Member: mover.Member{Name: "lb2", Rank: 200, Heard: true, Ready: true, Able: true}, spare: true, unnamed: unnamed}
-		u := &unit{members: map[string]*member{"lb2": m}}
-		if name, sure := u.heir(nil); name != "lb2" || sure == unnamed {
-			t.Errorf("unnamed %t: the successor is %q, sure %t", unnamed, name, sure)
-		}
-	}
-}
-
-// A holder that is stopped soon after startup waits for the other nodes' gossip.
-func TestGiveWaitsForFirstGossip(t *testing.T) {
-	virtual.Test(t, testGiveWaitsForFirstGossip)
-}
-
-func testGiveWaitsForFirstGossip(t *testing.T) {
+func testGiveWaitsForAStartingMember(t *testing.T) {
 	n, s := begin(t)
 	all := n.members
 	n.change(func() { n.members = []mesh.Node{{Name: "lb2", Status: mesh.Alive}} })
@@ -77,8 +33,7 @@ func testGiveWaitsForFirstGossip(t *testing.T) {
 	}
 }
 
-// A holder that is stopped soon after its takeover waits until gossip shows another node as a
-// backup.
+// A holder that is stopped soon after its takeover waits until another node is a backup.
 func TestAnHeirIsWaitedFor(t *testing.T) {
 	virtual.Test(t, testAnHeirIsWaitedFor)
 }
@@ -212,7 +167,7 @@ func TestLocationIsUnknownWithoutOwnID(t *testing.T) {
 
 func testLocationIsUnknownWithoutOwnID(t *testing.T) {
 	n, _ := begin(t)
-	s := New(n, Settings{Last: n.last, Open: func(*Instance) (provider.Provider, error) { return &called{n, ""}, nil }})
+	s := New(n, Settings{Last: n.last, Arrives: n.arrives, Open: func(*Instance) (provider.Provider, error) { return &called{n, ""}, nil }})
 	t.Cleanup(s.Close)
 	s.Apply("lb1", []Instance{{Cloud: settings.Cloud{Instance: "out", Provider: "aws", Interface: "eth0", Addresses: []netip.Addr{addr("10.0.1.100")}}}})
 	places, err := s.readHere(s.units[0])
@@ -231,7 +186,7 @@ func TestANodeThatWaitsForTheProviderTakesOverLast(t *testing.T) {
 
 func testANodeThatWaitsForTheProviderTakesOverLast(t *testing.T) {
 	n, _ := begin(t)
-	s := New(n, Settings{Last: n.last, Open: func(*Instance) (provider.Provider, error) { return late{n}, nil }})
+	s := New(n, Settings{Last: n.last, Arrives: n.arrives, Open: func(*Instance) (provider.Provider, error) { return late{n}, nil }})
 	t.Cleanup(s.Close)
 	s.Apply("lb1", []Instance{{Cloud: settings.Cloud{Instance: "out", Provider: "aws", Interface: "eth0", Addresses: []netip.Addr{addr("10.0.1.100")}}}})
 	var gotOverride host.Override

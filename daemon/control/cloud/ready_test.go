@@ -21,6 +21,7 @@ import (
 type faultyProvider struct {
 	*node
 	unfit, down atomic.Bool
+	failsOnce   atomic.Bool // the next Ready gets a 502
 	rejects     provider.Target
 }
 
@@ -32,6 +33,9 @@ func (p *faultyProvider) Check(context.Context, []netip.Addr) error {
 }
 
 func (p *faultyProvider) Ready(context.Context) error {
+	if p.failsOnce.Swap(false) {
+		return &provider.Error{Kind: provider.Unreached, IsServerError: true}
+	}
 	if p.down.Load() {
 		return &provider.Error{Kind: provider.Unreached, Words: "no route"}
 	}
@@ -58,7 +62,7 @@ func single(t *testing.T, p *faultyProvider, change func(*Instance)) (*node, *Se
 		}})
 	}
 	p.node = n
-	s := New(n, Settings{Last: n.last, Open: func(*Instance) (provider.Provider, error) { return p, nil }})
+	s := New(n, Settings{Last: n.last, Raise: n.raise, Arrives: n.arrives, Open: func(*Instance) (provider.Provider, error) { return p, nil }})
 	t.Cleanup(s.Close)
 	i := Instance{Cloud: settings.Cloud{Instance: "out", Provider: "aws", Interface: "eth0", Addresses: []netip.Addr{outVIP}}}
 	change(&i)
@@ -173,7 +177,7 @@ func TestEachInterfaceHasItsOwnID(t *testing.T) {
 func testEachInterfaceHasItsOwnID(t *testing.T) {
 	n := &node{news: make(chan struct{}), alarms: map[string]string{}, at: map[netip.Addr]provider.Target{}}
 	n.hold("BACKUP", 0)
-	s := New(n, Settings{Last: n.last, Open: func(i *Instance) (provider.Provider, error) { return &called{n, provider.Target("eni-" + i.Dev)}, nil }})
+	s := New(n, Settings{Last: n.last, Arrives: n.arrives, Open: func(i *Instance) (provider.Provider, error) { return &called{n, provider.Target("eni-" + i.Dev)}, nil }})
 	t.Cleanup(s.Close)
 	s.Apply("lb1", []Instance{
 		{Cloud: settings.Cloud{Instance: "out", Provider: "aws", Interface: "eth0", Addresses: []netip.Addr{outVIP}}},

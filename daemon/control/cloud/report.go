@@ -55,6 +55,19 @@ func (s *Service) Report(instance string) *ipc.Cloud {
 	return out
 }
 
+// IsUnconfirmed reports whether an instance that is MASTER here lacks any evidence that its addresses have
+// arrived.
+func (s *Service) IsUnconfirmed(instance string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	u := s.unitOf(instance)
+	if u == nil {
+		return false
+	}
+	isTakingOver := u.seen && !u.holds // the Machine does not know of it yet
+	return u.machine.View().Unconfirmed || (isTakingOver && u.machine.Confirmed().At != here)
+}
+
 // displayName returns the name of a node or a foreign machine, and "" for no target.
 func (s *Service) displayName(t provider.Target) string {
 	if t == here {
@@ -105,13 +118,13 @@ func (s *Service) updateAlarm(u *unit, now time.Duration) {
 	case !u.holds && unready != nil:
 		text = u.name + " cannot be moved to this node, which is now the last choice: " + advice(unready) + retryHint
 	case !u.holds:
-	case nameless != nil:
+	case nameless != nil && u.machine.Confirmed().At != here:
 		text, severity = u.name+" is held here, but cannot be moved here because this node's ID at the provider is unknown: "+advice(nameless)+"; the address may be unreachable", status.Critical
 	case v.Left:
 		text, severity = u.name+" is held here, and "+elsewhere+", which keeps taking it, so it is left there. Find out what moves it; this node takes it back after a keepmesh maintenance", status.Critical
 	case v.Err != nil && now-v.Since > alarmDelay:
 		text = u.name + " is held here, but the provider returns errors: " + advice(v.Err)
-		if elsewhere != "" || len(v.Places) > 0 && !v.Places[0].Known {
+		if elsewhere != "" || u.machine.Confirmed().At != here {
 			severity = status.Critical
 			text += "; the address may be unreachable"
 		}

@@ -26,13 +26,12 @@ type unit struct {
 	seen    bool               // its state is known
 	holds   bool
 	// the last state change of its first instance, which may be newer than the snapshot
-	lastChange   ipc.State
-	since        time.Time // when its state began
-	members      map[string]*member
-	awaitsGossip bool         // a node has not gossiped its instances yet
-	waiters      []chan error // for the result of a requested move
-	alarmed      string
-	moveErr      error // the error of the last move
+	lastChange ipc.State
+	since      time.Time // when its state began
+	members    map[string]*member
+	waiters    []chan error // for the result of a requested move
+	alarmed    string
+	moveErr    error // the error of the last move
 
 	done, failed uint64 // numbers of moves
 	// denied is why the last move to this node failed. A missing permission counts until it is shown
@@ -46,6 +45,9 @@ type unit struct {
 	successor  string    // of the current or last planned move
 	overlapped bool      // that node has agreed to accept traffic before it takes over
 	renewed    time.Time // when it was last asked to
+
+	nominee    nominee
+	nomination nomination
 
 	newcomer     newcomer
 	challengedAt time.Time          // when another node last advertised while this one held
@@ -107,13 +109,13 @@ func (p *part) unfit() error { return p.backend.unfit[p.Instance.Instance] }
 // member is another node with the same instances. It is kept while it is unreachable.
 type member struct {
 	mover.Member
-	targets       []provider.Target // by part
-	since         time.Time         // when the state of its first instance began
-	source        netip.Addr        // of its adverts
-	spare         bool              // it could take over, if only as the last choice
-	inMaintenance bool              // it is in maintenance
-	unnamed       bool              // it is in a pool but not the heir, whose priority may be rising just now
-	silence       silence
+	targets    []provider.Target // by part
+	since      time.Time         // when the state of its first instance began
+	source     netip.Addr        // of its adverts
+	spare      bool              // it could take over, if only as the last choice
+	checkFails bool              // a failing check lowers its priority
+	hasStopped bool              // its daemon has shut down in order
+	silence    silence
 }
 
 // leaves returns why other nodes should take over first, or nil if there is no reason or none can.
@@ -207,6 +209,7 @@ func (u *unit) watch(now time.Duration, snap *ipc.Snapshot, i *ipc.InstanceStatu
 		if u.assignment.Assignment == mover.Elsewhere { // the low priority only lasts until the addresses are here
 			m.Better = false
 		}
+		m.Healthy = m.Healthy && (!o.checkFails || i.HasFailingWeight())
 		all = append(all, m)
 	}
 	u.machine.Members(all)
@@ -216,59 +219,66 @@ func (u *unit) watch(now time.Duration, snap *ipc.Snapshot, i *ipc.InstanceStatu
 
 const here provider.Target = "." // stands for this node; no real node can have this name
 
-// learn updates the members from gossip, and reports whether one has changed its state. A member
+// learn updates the members from gossip, and reports whether one has begun or ceased to hold. A member
 // that is gone keeps its targets.
 func (u *unit) learn(nodes []mesh.Node) (changed bool) {
+	successor := u.machine.View().Successor
 	for _, m := range u.members {
-		m.Heard, m.Ready, m.Able = false, false, false
+		m.Ready, m.Able = false, false
+		// A successor may be known from its reply alone.
+		m.Heard = m.Name == successor && slices.ContainsFunc(nodes, func(n mesh.Node) bool { return n.Name == successor })
 	}
-	u.awaitsGossip = false
 	for n := range nodes {
-		node := &nodes[n]
-		u.awaitsGossip = u.awaitsGossip || len(node.Digest.Instances) == 0 && node.Role != mesh.Witness
-		m := &member{targets: make([]provider.Target, len(u.parts))}
-		m.Name, m.Target, m.Heard, m.Ready, m.Able = node.Name, provider.Target(node.Name), true, true, node.Status == mesh.Alive
-		care := node.Digest.Wire.Maintenance
-		m.inMaintenance, m.spare = care != nil, care == nil || !care.Strict
-		for k := range u.parts {
-			p := &u.parts[k]
-			at := slices.IndexFunc(node.Digest.Instances, func(i mesh.Instance) bool { return i.Name == p.Instance.Instance })
-			if at < 0 {
-				m = nil
-				break
-			}
-			i := &node.Digest.Instances[at]
-			m.Holds = m.Holds || i.IsMaster()
-			m.Rank, m.unnamed = i.Effective, i.Pool.Name != "" && i.Pool.Level == 0
-			if k == 0 {
-				m.since, m.source = i.Since, i.Source
-			}
-			m.spare = m.spare && (i.IsBackup() || i.IsMaster())
-			m.Able = m.Able && i.IsBackup() && i.Effective > 1 && i.Verdict == ""
-			if end := p.endAt(node, i); end != nil {
-				m.targets[k], m.Ready = provider.Target(end.Target), m.Ready && end.Ready
-				continue
-			}
-			// Its control process has just started, or never learnt its ID. Keep the last one, so
-			// that it is not mistaken for a foreign machine.
-			if m.Ready = false; u.members[node.Name] != nil {
-				m.targets[k] = u.members[node.Name].targets[k]
-			}
-			if m.targets[k] == "" {
-				m.Target = ""
-			}
+		m := u.memberOf(&nodes[n])
+		if m == nil {
+			continue
 		}
-		if m != nil {
-			m.Able = m.Able && m.Ready
-			previous := u.members[node.Name]
-			if previous != nil {
-				changed = changed || !previous.since.Equal(m.since)
-				m.silence, m.SilentSince = previous.silence, previous.SilentSince
-			}
-			u.members[node.Name] = m
+		if previous := u.members[m.Name]; previous != nil && !previous.since.Equal(m.since) {
+			changed = changed || previous.Holds || m.Holds
 		}
+		u.members[m.Name] = m
 	}
 	return changed
+}
+
+// memberOf returns a node as a member, or nil if it lacks one of the instances.
+func (u *unit) memberOf(node *mesh.Node) *member {
+	m := &member{
+		Member:  mover.Member{Name: node.Name, Target: provider.Target(node.Name), Heard: true, Ready: true},
+		targets: make([]provider.Target, len(u.parts)), spare: true,
+	}
+	if previous := u.members[node.Name]; previous != nil {
+		// A node that has just started reports no ID yet, and must not be mistaken for a foreign machine.
+		copy(m.targets, previous.targets)
+		m.silence, m.SilentSince = previous.silence, previous.SilentSince
+	}
+	standsBy, isLastResort := node.Status == mesh.Alive, false
+	for k := range u.parts {
+		p := &u.parts[k]
+		at := slices.IndexFunc(node.Digest.Instances, func(i mesh.Instance) bool { return i.Name == p.Instance.Instance })
+		if at < 0 {
+			return nil
+		}
+		i := &node.Digest.Instances[at]
+		if k == 0 {
+			m.since, m.source = i.Since, i.Source
+		}
+		m.Rank = i.Effective
+		m.Holds = m.Holds || i.IsMaster()
+		m.spare = m.spare && (i.IsBackup() || i.IsMaster())
+		m.checkFails = m.checkFails || i.CheckFails
+		m.hasStopped = i.State == string(ipc.Stopped)
+		standsBy = standsBy && i.IsBackup() && i.Verdict == ""
+		isLastResort = isLastResort || i.Effective <= 1
+		end := p.endAt(node, i)
+		m.Ready = m.Ready && end != nil && end.Ready
+		if end != nil {
+			m.targets[k] = provider.Target(end.Target)
+		}
+	}
+	m.Able = standsBy && m.Ready && !isLastResort
+	m.Healthy = standsBy && node.Digest.Wire.Maintenance == nil
+	return m
 }
 
 // endAt returns a node's ID at the provider for the part, or nil if it has not gossiped one.
@@ -316,28 +326,6 @@ func (u *unit) twin() (member string, name provider.Target) {
 		}
 	}
 	return "", ""
-}
-
-// heir returns the member that takes over when this node resigns, except those in silent. sure is
-// false while stale gossip may hide a backup, or a better one.
-func (u *unit) heir(silent []string) (name string, sure bool) {
-	var best *member
-	heard, open := false, false
-	for _, m := range u.members {
-		if slices.Contains(silent, m.Name) {
-			continue
-		}
-		heard = heard || m.Heard
-		// A node that cannot reach the provider has lowered its priority.
-		open = open || m.Heard && m.spare && !m.Able && !m.inMaintenance && (m.Ready || m.Rank > 1)
-		if m.Ready && m.spare && (best == nil || m.goesBefore(best)) {
-			best = m
-		}
-	}
-	if best == nil {
-		return "", !heard && !u.awaitsGossip
-	}
-	return best.Name, !open && !best.unnamed
 }
 
 // goesBefore orders members as VRRP does, where the higher address wins a tie.

@@ -64,3 +64,28 @@ func TestABackupThatHadToTakeOverKeepsItsPriority(t *testing.T) {
 		}
 	})
 }
+
+func TestAForcedPlanNeedsNoProvider(t *testing.T) {
+	play(t, []int{200, 150, 100}, func(w *world) {
+		w.change(func() { w.cloud = func() error { return errors.New("the API is down") } })
+		lb2 := w.node("lb2")
+		plan, _ := lb2.failover(client.Failover{To: "lb3", Force: true, DryRun: true})
+		_, err := lb2.failover(client.Failover{Plan: plan.ID})
+		if w.calm(); err != nil || !strings.Contains(w.summary(), "lb3 MASTER") {
+			t.Errorf("%v; %s", err, w.summary())
+		}
+	})
+}
+
+func TestRaiseEndsByItself(t *testing.T) {
+	play(t, []int{200, 150, 100}, func(w *world) {
+		err := w.node("lb1").op.Raise(w.t.Context(), "lb3", []string{"VI_1"})
+		if _, holds := w.node("lb3").op.Now(); err != nil || len(holds) != 1 || holds[0].Amount != 154 {
+			t.Errorf("%+v, %v", holds, err)
+		}
+		time.Sleep(raiseTime + time.Second)
+		if _, holds := w.node("lb3").op.Now(); len(holds) > 0 {
+			t.Errorf("later: %+v", holds)
+		}
+	})
+}

@@ -100,6 +100,7 @@ func (o *Operator) failover(ctx context.Context, want *client.Failover) (client.
 		request = o.plans[want.Plan]
 		o.mu.Unlock()
 	}
+	want.Force = request.force
 	var refused []string
 	for {
 		err := o.transfer(ctx, &s, want, &out)
@@ -134,7 +135,7 @@ func nextPlan(s *status.Status, request *planned, instance string, refused []str
 
 // transfer carries out the plan in out, or reverts it.
 func (o *Operator) transfer(ctx context.Context, s *status.Status, want *client.Failover, out *client.Moved) error {
-	x := transfer{o: o, by: want.By, hold: want.Hold, to: out.Moves[0].To, out: out}
+	x := transfer{o: o, by: want.By, hold: want.Hold, force: want.Force, to: out.Moves[0].To, out: out}
 	for _, m := range out.Moves {
 		for _, i := range s.Named(m.Instance) {
 			if i.Cloud != nil {
@@ -160,6 +161,7 @@ type transfer struct {
 	o            *Operator
 	by           string
 	hold         time.Duration
+	force        bool
 	to           string
 	out          *client.Moved
 	providerTime time.Duration // extra time for a cloud provider; 0 if none is involved
@@ -226,7 +228,7 @@ func (x *transfer) ownName(node, name string) string {
 func (x *transfer) resignation(node string, instances []string) resignOrder {
 	return resignOrder{
 		Instances: x.namesOn(node, instances), Cause: "failover to " + x.to + " by " + x.by,
-		To: x.to, NamesAtTarget: x.namesOn(x.to, instances),
+		To: x.to, NamesAtTarget: x.namesOn(x.to, instances), Force: x.force,
 	}
 }
 

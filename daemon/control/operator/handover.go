@@ -27,6 +27,8 @@ type resignOrder struct {
 	To string `json:"to,omitempty"`
 	// NamesAtTarget are the names that To has for the instances. Releases before capability 9 send none.
 	NamesAtTarget []string `json:"names_at_target,omitempty"`
+	// Force hands over even if a cloud provider fails. Releases before capability 10 ignore it.
+	Force bool `json:"force,omitempty"`
 }
 
 // targetRefused is the status of a resignOrder whose target a cloud provider has rejected.
@@ -120,7 +122,11 @@ func (o *Operator) moveAtProviders(ctx context.Context, snap *ipc.Snapshot, orde
 	ctx, cancel := context.WithTimeout(ctx, switchTime)
 	defer cancel()
 	o.setAside(&asideOrder{Instances: routed, To: order.To, For: switchTime}, false)
-	err = o.set.Give(ctx, routed, order.To)
+	give := o.set.Give
+	if order.Force {
+		give = o.set.Force
+	}
+	err = give(ctx, routed, order.To)
 	now, unknown := o.snapshot(context.WithoutCancel(ctx))
 	if *snap = now; err == nil || unknown != nil {
 		return over, errors.Join(err, unknown)
@@ -203,6 +209,8 @@ func (o *Operator) release(ctx context.Context, snap *ipc.Snapshot, order *resig
 			h.Problem = "its provider has not moved it yet"
 		case o.set.Overlapped != nil && o.set.Overlapped(name):
 			h.Problem = "both nodes accepted traffic while the provider switched"
+		case order.Force:
+			h.Problem = "it was forced, and clients are only served if the provider has the address at the new holder"
 		default:
 			h.Problem = "clients were not served from the provider's switch until the takeover"
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/failover"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/xslices"
@@ -83,6 +84,31 @@ func (o *Operator) keep(ctx context.Context, order *keepOrder) error {
 		o.host.Event(reasoncode.HoldChanged, instance, text)
 	}
 	return nil
+}
+
+// raiseTime is how long the priority of Raise lasts. It covers the demotion scripts and the election.
+const raiseTime = 4 * time.Second
+
+// Raise gives a backup the highest priority for a moment, so that it follows this node. It serves the
+// successors of cloud addresses before capability 10. The hold of a manual failover stays as it is.
+func (o *Operator) Raise(ctx context.Context, node string, instances []string) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*asideTime)
+	defer cancel()
+	var there status.Node
+	if err := o.host.Call(ctx, node, "/v1/node", nil, &there); err != nil {
+		return err
+	}
+	order := keepOrder{For: raiseTime}
+	for i := range xslices.Refs(there.Instances) {
+		isKept := slices.ContainsFunc(there.Holds, func(h status.Hold) bool { return h.Instance == i.Name })
+		if slices.Contains(instances, i.Name) && !isKept {
+			order.Holds = append(order.Holds, status.Hold{Node: node, Instance: i.Name, Amount: max(failover.Highest-i.Priority, 0), By: o.name()})
+		}
+	}
+	if len(order.Holds) == 0 {
+		return nil
+	}
+	return o.host.Call(ctx, node, "/v1/node/keep", order, nil)
 }
 
 // isMoving returns an error if the order confirms a move that is no longer expected.

@@ -49,6 +49,8 @@ type Settings struct {
 	// Give has the cloud providers move this node's instances to another node, or to any successor
 	// if to is empty. Each instance resigns once its provider has switched.
 	Give func(ctx context.Context, instances []string, to string) error
+	// Force is like Give, but the instances resign even if their provider fails.
+	Force func(ctx context.Context, instances []string, to string) error
 	// Refused reports whether an error of Give may depend on the target. Overlapped reports whether
 	// the successor accepted traffic during an instance's last move. Both may be nil.
 	Refused    func(error) bool

@@ -132,7 +132,7 @@ func play(t *testing.T, priorities []int, test func(w *world)) {
 
 // start starts the node's control process.
 func (n *node) start() {
-	n.op = New(n, Settings{Servers: &n.reals, Give: n.give, Last: n.last, Open: n.open, Now: n.w.clock, Fail: n.fail, WriteFile: writeUnlessFilled,
+	n.op = New(n, Settings{Servers: &n.reals, Give: n.give, Force: n.force, Last: n.last, Open: n.open, Now: n.w.clock, Fail: n.fail, WriteFile: writeUnlessFilled,
 		Refused: func(err error) bool { return errors.Is(err, errTargetRefused) }})
 	n.orders = http.NewServeMux()
 	n.op.Orders(n.orders)
@@ -350,6 +350,15 @@ func (n *node) give(context.Context, []string, string) error {
 		n.w.vacant()
 	}
 	return err
+}
+
+// force fakes the cloud service's Force.
+func (n *node) force(context.Context, []string, string) error {
+	n.w.change(func() {
+		n.become("BACKUP")
+		n.w.vacant()
+	})
+	return nil
 }
 
 // report returns the node's own status.

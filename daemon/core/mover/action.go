@@ -14,6 +14,7 @@
 //     the clients better. A foreign machine loses it three times in ten minutes, and then keeps it.
 //   - In a handover the holder first moves the address to its successor. It keeps replying until
 //     the provider has switched, and keeps the address if that fails.
+//   - A holder whose moves fail yields to the healthy member at which the address was last confirmed.
 //
 // The Machine does no I/O, starts no goroutine, takes no lock and reads no clock. Instants are
 // monotonic durations since any origin.
@@ -49,11 +50,11 @@ type Stop struct{ ID int }
 // Read counts.
 type Read struct{ ID int }
 
-// Yield makes this node resign, because the provider has moved the addresses to a member, or only
-// that member can have them moved.
+// Yield makes this node resign in favour of a member. The provider has the addresses there, or only
+// that member can have them moved, or an operator has forced it.
 type Yield struct {
 	To, Why string
-	Planned bool // it completes a planned move
+	Planned bool // the provider has switched; otherwise the caller may reply with Declined
 }
 
 // Kept reports that a planned move has failed, and this node stays the holder.
@@ -72,6 +73,8 @@ type Member struct {
 	Ready  bool            // it has reached the provider recently
 	Able   bool            // it is Ready and could take the instance now
 	Better bool            // it would preempt this node under VRRP
+	// Healthy means that it could take the instance now, even if it does not reach the provider.
+	Healthy bool
 	// SilentSince is when it last replied, if it is unreachable and Holds may be outdated; otherwise 0.
 	SilentSince time.Duration
 }
@@ -88,6 +91,8 @@ type View struct {
 	Left  bool          // the addresses are left with a foreign machine
 	Held  time.Duration // when the Machine learnt that this node holds
 	Seen  bool          // a read has shown an address here since then
+	// Unconfirmed means that this node holds, but has neither moved the addresses here nor seen them here.
+	Unconfirmed bool
 	// Kept is why the addresses could not move to Better, the member that should have them.
 	Kept   error
 	Better string

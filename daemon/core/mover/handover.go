@@ -12,17 +12,18 @@ import (
 
 // handover is a planned move from the holder to its successor.
 type handover struct {
-	to      string
-	target  provider.Target
-	sent    bool            // the request may have reached the provider
-	partly  bool            // an earlier attempt has moved some of the addresses
-	tries   int             // attempts that were throttled, locked out or got a server error
-	retry   time.Duration   // no attempt starts earlier
-	repeats bool            // it is sent again at retry, unless a read shows the switch first
-	agreed  bool            // the provider has accepted it
-	doubt   *provider.Error // the error of a request with an uncertain result
-	until   time.Duration   // deadline for the switch, and then for the resignation
-	done    bool            // the provider has switched
+	to       string
+	target   provider.Target
+	sent     bool            // the request may have reached the provider
+	partly   bool            // an earlier attempt has moved some of the addresses
+	tries    int             // attempts that were throttled, locked out or got a server error
+	retry    time.Duration   // no attempt starts earlier
+	repeats  bool            // it is sent again at retry, unless a read shows the switch first
+	agreed   bool            // the provider has accepted it
+	doubt    *provider.Error // the error of a request with an uncertain result
+	until    time.Duration   // deadline for the switch, and then for the resignation
+	done     bool            // this node resigns
+	isForced bool            // this node resigns even if the provider fails
 }
 
 // mayRetryPartial reports whether another attempt may still complete a move that a server error has
@@ -56,25 +57,38 @@ const (
 var ErrMoves = errors.New("it moves")
 
 // Give starts a planned move to a member, which ends with Yield or Kept.
-func (m *Machine) Give(now time.Duration, to string) error {
-	at := slices.IndexFunc(m.members, func(o Member) bool { return o.Name == to })
+func (m *Machine) Give(now time.Duration, to *Member) error {
 	switch {
 	case !m.holds:
 		return errors.New("this node does not hold it")
-	case m.handover != nil && m.handover.to != to:
+	case m.handover == nil:
+		m.begin(now, to)
+	case m.handover.to != to.Name:
 		return fmt.Errorf("%w to %s", ErrMoves, m.handover.to)
-	case m.handover != nil:
-	case at < 0:
-		return fmt.Errorf("%s does not have this instance", to)
-	case m.members[at].Target == "":
-		return fmt.Errorf("%s has not reported its ID at the provider; it may be unable to reach the provider, or run an older keepmesh", to)
-	case !m.members[at].Ready:
-		return fmt.Errorf("%s could not keep it, because it cannot reach the provider or was refused a move; see keepmesh status", to)
-	default:
-		m.begin(now, &m.members[at])
 	}
 	return nil
 }
+
+// Force is like Give, but yields even if the provider fails. The provider is only asked if that could
+// spare the clients an outage.
+func (m *Machine) Force(now time.Duration, to *Member) error {
+	isStuck := m.handover != nil && m.handover.isFailing()
+	if err := m.Give(now, to); err != nil && !isStuck {
+		return err
+	}
+	m.handover.isForced = true
+	isPointless := isStuck || !to.Ready || m.isUnconfirmed()
+	if isPointless && !m.handover.done {
+		m.cancelWrite()
+		m.yield(now, to, forcedText)
+	}
+	return nil
+}
+
+const forcedText = "a failover was forced without its provider"
+
+// isFailing reports whether the provider has failed the move so far.
+func (g *handover) isFailing() bool { return !g.agreed && !g.done && (g.tries > 0 || g.doubt != nil) }
 
 func (m *Machine) begin(now time.Duration, to *Member) {
 	m.handover = &handover{to: to.Name, target: to.Target, until: now + m.cfg.Switch}
@@ -86,11 +100,17 @@ func (m *Machine) plan(now time.Duration) {
 	g := m.handover
 	switch {
 	case g == nil:
-		m.giveWay(now)
 		m.compare(now)
 		if m.handover != nil {
 			m.plan(now)
 		}
+	case g.done && now >= g.until:
+		m.keep(now, errors.New("this node still holds it"))
+	case g.done && !g.sent:
+		m.sooner(g.until)
+	case g.isForced && now >= g.until:
+		m.cancelWrite()
+		m.yield(now, &Member{Name: g.to, Target: g.target}, forcedText)
 	case !g.sent && g.tries > 0 && !m.isHeard(g.to):
 		m.keep(now, errors.New("it has become unreachable"))
 	case !g.sent && g.retry > now:
@@ -99,8 +119,6 @@ func (m *Machine) plan(now time.Duration) {
 		m.request(g)
 	case g.agreed && !g.done && m.failedReads >= blind:
 		m.switched(now) // the provider accepted the move, but fails every read
-	case now >= g.until && g.done:
-		m.keep(now, errors.New("this node still holds it"))
 	case now >= g.until && g.doubt != nil:
 		m.keep(now, fmt.Errorf("the provider has not switched within %s: %w", m.cfg.Switch, g.doubt))
 	case now >= g.until:
@@ -134,6 +152,8 @@ func (m *Machine) given(now time.Duration, e *provider.Error) {
 	switch {
 	case e == nil, g.done:
 		g.doubt = nil
+	case g.isForced && (g.tries > 0 || !isWorthRetry(e)):
+		m.yield(now, &Member{Name: g.to, Target: g.target}, forcedText)
 	case e.IsServerError && !e.Transient() && (!e.Partly || g.tries+1 < maxPartialTries):
 		g.tries++
 		g.doubt, g.repeats = e, true
@@ -150,6 +170,11 @@ func (m *Machine) given(now time.Duration, e *provider.Error) {
 		m.failed(now, e)
 		m.keep(now, e)
 	}
+}
+
+// isWorthRetry reports whether a forced move gives the provider a second chance.
+func isWorthRetry(e *provider.Error) bool {
+	return (e.Transient() || e.IsServerError) && e.Pause <= strandedTime
 }
 
 // arrived checks whether the provider has switched. One that unassigns before it assigns may have
@@ -174,6 +199,7 @@ func (m *Machine) arrived(now time.Duration, there, lost bool) {
 func (m *Machine) switched(now time.Duration) {
 	m.handover.done, m.handover.until = true, now+resignTime
 	m.handover.repeats = false
+	m.confirmed = Confirmation{At: m.handover.target, When: now}
 	m.better.failed, m.better.reason = 0, nil
 	m.out = append(m.out, &Yield{To: m.handover.to, Why: "its provider has given it to " + m.handover.to, Planned: true})
 }
@@ -190,21 +216,6 @@ func (m *Machine) keep(now time.Duration, reason error) {
 		m.want(now, returned)
 	}
 	m.out = append(m.out, &Kept{To: g.to, Err: reason})
-}
-
-// giveWay yields to a member that can have the addresses moved, if this node cannot. That breaks
-// nothing, because none of them is here.
-func (m *Machine) giveWay(now time.Duration) {
-	if m.unable == 0 || m.write != nil || m.asked < m.unable || m.read < m.asked {
-		return
-	}
-	if slices.ContainsFunc(m.addresses, func(s addressState) bool { return s.due == never || !s.place.Known || s.place.At == m.self }) {
-		return
-	}
-	if to := m.best(func(*Member) bool { return true }); to != nil {
-		m.unable, m.retry = 0, now+resignTime // a retry must not collide with the successor's move
-		m.out = append(m.out, &Yield{To: to.Name, Why: "its provider does not move it to this node, and " + to.Name + " can request it"})
-	}
 }
 
 // best returns the highest-ranking member that could take the addresses now.

@@ -85,6 +85,7 @@ func (m *Machine) judge(now time.Duration, places []provider.Place) (here bool) 
 			m.lose(now, s)
 		}
 	}
+	m.confirmByRead(now)
 	if m.handover != nil {
 		m.arrived(now, all[m.handover.target] == len(m.addresses), all[""] > 0)
 		return false

@@ -57,6 +57,10 @@ type Machine struct {
 	since     time.Duration  // when holds last changed
 	addresses []addressState // parallel to cfg.Addresses
 
+	confirmed Confirmation
+	attempted time.Duration // start of the first of the consecutive failed writes
+	failedAt  time.Duration // end of the last of them
+
 	serial  int
 	write   *Move
 	cut     bool          // write was cancelled
@@ -156,12 +160,16 @@ func (m *Machine) Hold(now time.Duration, holds, began bool) {
 	m.had, m.retry, m.misses, m.quiet, m.settles, m.failedReads = false, 0, 0, 0, settling, 0
 	m.err, m.pollAt, m.unable = nil, now, 0
 	m.forget()
+	m.cancelWrite()
+	if holds && began {
+		m.want(now, taken)
+	}
+}
+
+func (m *Machine) cancelWrite() {
 	if m.write != nil && !m.cut {
 		m.cut = true
 		m.out = append(m.out, &Stop{ID: m.write.ID})
-	}
-	if holds && began {
-		m.want(now, taken)
 	}
 }
 
@@ -175,6 +183,7 @@ func (m *Machine) want(at time.Duration, reason cause) {
 func (m *Machine) Flush(now time.Duration) []Action {
 	m.next = never
 	if m.holds && m.self != "" {
+		m.giveWay(now)
 		m.plan(now)
 		m.take(now)
 		m.poll(now)
@@ -211,6 +220,9 @@ func (m *Machine) take(now time.Duration) {
 		if reason != taken && reason != retried && m.misses == 0 {
 			m.losses = append(m.losses, loss{now, reason})
 		}
+		if m.misses == 0 {
+			m.attempted = now
+		}
 		m.send(w)
 	}
 }
@@ -246,6 +258,9 @@ func (m *Machine) Moved(now time.Duration, id int, err error) {
 	if changed {
 		m.wrote, m.reading = now, 0 // an earlier read is outdated, and may hang
 	}
+	if e == nil && !useless {
+		m.confirmed = Confirmation{At: w.To, When: now}
+	}
 	switch {
 	case useless:
 	case m.handover != nil && m.handover.sent:
@@ -256,6 +271,7 @@ func (m *Machine) Moved(now time.Duration, id int, err error) {
 		if m.misses++; m.misses == 1 {
 			m.missed = now
 		}
+		m.failedAt = now
 		m.failed(now, e)
 		m.retry, m.unable = now+pause(e, m.misses), 0
 		if e.Kind == provider.Busy && m.confirms && m.misses <= quickRetries {
@@ -308,7 +324,8 @@ func (m *Machine) Found(now time.Duration, id int, places []provider.Place, err 
 		if m.had && m.handover == nil && m.cfg.Pace > usualPace {
 			m.pollAt = max(m.pollAt, now+m.paced(slowPoll))
 		}
-		if m.failedReads == blind && !m.had && m.read <= m.since {
+		isDue := m.failedReads == blind || (m.misses == 0 && m.isConfirmedElsewhere())
+		if isDue && !m.had && m.read <= m.since {
 			m.want(now, unseen)
 		}
 		return
@@ -338,6 +355,7 @@ func (m *Machine) undone(now time.Duration, e *provider.Error) {
 		return
 	}
 	m.misses++
+	m.failedAt = now
 	m.failed(now, e)
 	m.want(now, taken)
 	m.retry = now + pause(e, m.misses)
@@ -369,7 +387,7 @@ func (m *Machine) Recheck(now time.Duration) {
 
 // View returns the current state, for status.
 func (m *Machine) View() View {
-	v := View{Read: m.read, Err: m.err, Since: m.errSince, Held: m.since, Seen: m.seen}
+	v := View{Read: m.read, Err: m.err, Since: m.errSince, Held: m.since, Seen: m.seen, Unconfirmed: m.isUnconfirmed()}
 	if v.Better = m.better.name; v.Better == m.better.tried {
 		v.Kept = m.better.reason
 	}

@@ -18,7 +18,7 @@ func drive(pace, length time.Duration, give bool, moved func(*Move) error) (out 
 	m.Members([]Member{{Name: "lb2", Target: "there", Heard: true, Ready: true, Able: true}})
 	m.Hold(time.Second, true, false)
 	if give {
-		m.Give(time.Second, "lb2")
+		m.Give(time.Second, &m.members[0])
 	}
 	at := provider.Target("here")
 	for now := time.Second; now < length; now += tick {
@@ -88,7 +88,7 @@ func TestReadsDecideAfterAServerError(t *testing.T) {
 		m.Self("here")
 		m.Members([]Member{{Name: "lb2", Target: "there", Heard: true, Ready: true, Able: true}})
 		m.Hold(time.Second, true, false)
-		m.Give(time.Second, "lb2")
+		m.Give(time.Second, &m.members[0])
 		var actions []Action
 		for now := time.Second; now < 10*time.Second && count[Kept](actions) == 0; now += tick {
 			for _, a := range m.Flush(now) {

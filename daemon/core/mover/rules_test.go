@@ -261,7 +261,7 @@ func TestFailedPlannedMoveIsRolledBack(t *testing.T) {
 		m.Self("here")
 		m.Members([]Member{{Name: "lb2", Target: "there", Rank: 200, Heard: true, Ready: true, Able: true}})
 		m.Hold(time.Second, true, false)
-		if err := m.Give(time.Second, "lb2"); err != nil {
+		if err := m.Give(time.Second, &m.members[0]); err != nil {
 			t.Fatal(err)
 		}
 		moves := func() (out []*Move) {
@@ -298,7 +298,7 @@ func TestHungReadDelaysNothing(t *testing.T) {
 	m.Hold(time.Second, true, false)
 	m.Flush(time.Second)
 	hangs := m.reading
-	if err := m.Give(time.Second, "lb2"); err != nil || hangs == 0 {
+	if err := m.Give(time.Second, &m.members[0]); err != nil || hangs == 0 {
 		t.Fatal(hangs, err)
 	}
 	m.Flush(time.Second)
@@ -319,7 +319,7 @@ func TestFailureReasonIsPerMember(t *testing.T) {
 		m.Flush(time.Second)
 	}
 	better("lb2")
-	if err := m.Give(time.Second, "lb2"); err != nil {
+	if err := m.Give(time.Second, &m.members[0]); err != nil {
 		t.Fatal(err)
 	}
 	m.Flush(time.Second)
@@ -400,6 +400,7 @@ func TestInjectedBugsAreFound(t *testing.T) {
 			for n := range m.addresses {
 				if s := &m.addresses[n]; s.place.At == m.self && m.unable > 0 {
 					s.place.At, s.due = "", 0
+					m.misses = 1
 				}
 			}
 		},

@@ -55,6 +55,7 @@ type simNode struct {
 	silent [3]time.Duration
 	// hasClients means that client traffic arrives while the provider has the address here.
 	hasClients bool
+	checkFails bool // it is in FAULT
 }
 
 // instance is one address, with the provider faults that affect only this address.
@@ -93,6 +94,8 @@ type cloud struct {
 	switches          time.Duration // how long a change takes
 	stale             time.Duration
 	down              bool
+	ignores           bool         // it accepts moves, and never carries them out
+	locked            bool         // it replies to every move with "try again"
 	deaf              map[int]bool // nodes that do not reach it
 	barred            map[int]bool // nodes that may only read
 	mute              map[int]bool // nodes whose moves get neither effect nor response
@@ -127,15 +130,21 @@ func newWorld(s uint64, nodes, instances int) *world {
 }
 
 func (w *world) boot(x *simNode) {
+	w.wake(x)
+	w.start(x)
+}
+
+// wake lets a node run, as a backup.
+func (w *world) wake(x *simNode) {
 	x.up = true
 	for _, i := range w.all {
 		i.on[x.id].heard, i.on[x.id].wait = w.now, w.down(x)
 	}
-	w.start(x)
 }
 
 func (w *world) die(x *simNode) {
 	x.up = false
+	x.life++
 	for _, i := range w.all {
 		i.on[x.id].holds = false
 	}
@@ -172,10 +181,11 @@ func (w *world) elect(i *instance) {
 	due := func(x *simNode) time.Duration { return i.on[x.id].heard + i.on[x.id].wait }
 	// Two nodes' timers may be less than a tick apart.
 	for _, x := range slices.SortedStableFunc(slices.Values(w.nodes), func(a, b *simNode) int { return cmp.Compare(due(a), due(b)) }) {
-		if !x.up {
+		s := i.on[x.id]
+		if !x.isHealthy() {
+			s.heard = w.now
 			continue
 		}
-		s := i.on[x.id]
 		for _, o := range w.nodes {
 			if o == x || !i.on[o.id].holds || !w.hears(x, o) {
 				continue
@@ -235,7 +245,7 @@ func (w *world) step() {
 				w.run(i, x)
 			}
 		}
-		if !slices.ContainsFunc(w.nodes, func(x *simNode) bool { return x.up && i.on[x.id].holds && target(x.id) == i.at }) {
+		if !w.isServed(i) {
 			i.dark += tick
 		}
 	}
@@ -257,10 +267,13 @@ func (w *world) run(i *instance, x *simNode) {
 			x.silent[o.id] = w.now
 			m.Recheck(w.now)
 		}
+		if surveys := i.on[o.id].holds || (i.on[x.id].holds && !m.seen); heard && surveys {
+			m.Confirm(i.on[o.id].machine.Confirmed())
+		}
 		able := w.reaches(o) && !w.cloud.barred[o.id]
 		members = append(members, Member{
 			Name: strconv.Itoa(o.id), Target: target(o.id), Heard: heard, SilentSince: x.silent[o.id], Holds: i.on[o.id].holds,
-			Rank: o.priority, Ready: able, Able: able, Better: o.priority > x.priority,
+			Rank: o.priority, Ready: able, Healthy: !o.checkFails, Able: able && !o.checkFails, Better: o.priority > x.priority,
 		})
 	}
 	m.Members(members)
@@ -286,6 +299,11 @@ func (w *world) run(i *instance, x *simNode) {
 		case *Yield:
 			w.say("node %d yields %s to %s", x.id+1, i.address, a.To)
 			w.resign(i, x)
+			nominee, _ := strconv.Atoi(a.To)
+			if w.hears(x, w.nodes[nominee]) {
+				i.on[nominee].wait = 0
+				i.on[nominee].machine.Confirm(m.Confirmed())
+			}
 		case *Kept:
 			w.say("node %d keeps %s: %v", x.id+1, i.address, a.Err)
 		case *Stop:
@@ -299,8 +317,8 @@ func (w *world) order(x, to *simNode) {
 		to.priority = max(to.priority, o.priority+1)
 	}
 	for _, i := range w.all {
-		if s := i.on[x.id]; x.up && x.control && s.holds {
-			w.say("node %d is to give %s to %d: %v", x.id+1, i.address, to.id+1, s.machine.Give(w.now, strconv.Itoa(to.id)))
+		if s := i.on[x.id]; x.up && x.control && s.holds && w.reaches(to) && !w.cloud.barred[to.id] {
+			w.say("node %d is to give %s to %d: %v", x.id+1, i.address, to.id+1, s.machine.Give(w.now, &Member{Name: strconv.Itoa(to.id), Target: target(to.id)}))
 		}
 	}
 }
@@ -323,7 +341,7 @@ func (w *world) fails(x *simNode) error {
 func (w *world) answer(x *simNode, after time.Duration, do func()) {
 	life := x.life
 	w.after(after+tick+time.Duration(w.rand.IntN(5))*tick, func() {
-		if x.up && x.control && x.life == life {
+		if x.control && x.life == life {
 			do()
 		}
 	})
@@ -334,7 +352,7 @@ func (w *world) move(i *instance, x *simNode, a *Move) {
 	late := time.Duration(0)
 	switch {
 	case err != nil:
-	case w.now < i.busy:
+	case w.now < i.busy || w.cloud.locked:
 		err = &provider.Error{Kind: provider.Busy, Words: "locked"}
 	case w.cloud.barred[x.id]:
 		err = &provider.Error{Kind: provider.Denied, Words: "only reads"}
@@ -359,6 +377,7 @@ func (w *world) move(i *instance, x *simNode, a *Move) {
 	}
 	if err == nil {
 		switch {
+		case w.cloud.ignores:
 		case i.breaks > 0:
 			i.breaks--
 			w.after(w.cloud.switches, func() { i.broken[x.id] = true })

@@ -94,12 +94,6 @@ func commaList(text string) []string {
 	return strings.FieldsFunc(text, func(r rune) bool { return r == ',' })
 }
 
-// Close closes the idle connections to the API and the metadata service.
-func (p *Provider) Close() {
-	p.api.Close()
-	p.metadata.client.Close()
-}
-
 // Self returns the ID of the network interface that has the MAC address of the settings.
 func (p *Provider) Self(ctx context.Context) (provider.Target, error) {
 	self, err := p.identity(ctx)

@@ -44,7 +44,6 @@ func node(t testing.TB, e *cloud.EC2, n int, secure bool, options ...string) *Pr
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(p.Close)
 	return p.(*Provider)
 }
 

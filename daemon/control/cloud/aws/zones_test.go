@@ -99,7 +99,6 @@ func (v *vpc) node(t *testing.T, options ...string) *Provider {
 		Hardware: net.HardwareAddr{2, 0, 0, 0, 9, 9}, Substitute: net.HardwareAddr{2, 0, 0, 0, 0, 1},
 	})
 	must(t, err)
-	t.Cleanup(p.Close)
 	return p.(*Provider)
 }
 

@@ -57,12 +57,6 @@ func New(s provider.Settings) (provider.Provider, error) {
 	return p, nil
 }
 
-// Close closes the idle connections to the API and the metadata service.
-func (p *Provider) Close() {
-	p.api.Close()
-	p.local.Close()
-}
-
 // Self returns this server's ID from the metadata service, and caches it.
 func (p *Provider) Self(ctx context.Context) (provider.Target, error) {
 	if self := p.self.Load(); self != nil {

@@ -39,7 +39,6 @@ func server(t testing.TB, h *cloud.Hetzner, number int, secure bool, token strin
 	must(t, os.WriteFile(file, []byte(token+"\n"), 0o600))
 	p, err := New(provider.Settings{Options: []string{"endpoint", api.URL + "/v1", "metadata", metadata.URL, "token", file}})
 	must(t, err)
-	t.Cleanup(p.Close)
 	return p.(*Provider)
 }
 

@@ -31,11 +31,11 @@ const maxHeader = 64 << 10
 // request's deadline.
 type Client struct {
 	connect  dialer
+	resolve  func(ctx context.Context, address string) []string
 	sessions tls.ClientSessionCache                // speeds up reconnecting
 	proxy    func(*http.Request) (*url.URL, error) // nil for direct connections only
 
 	mu    sync.Mutex
-	idle  []*timedConn      // reusable connections
 	known map[string]string // the last address of each host name
 }
 
@@ -43,11 +43,11 @@ type Client struct {
 // are never used as a source. It may be nil.
 func New(moves func(netip.Addr) bool) *Client {
 	h := &home{moves: moves, route: routeTo}
-	d := &net.Dialer{KeepAlive: -1, Control: h.control} // idle connections are soon closed anyway
+	d := &net.Dialer{KeepAlive: -1, Control: h.control} // a connection serves one request
 	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
 		return sockets.Dial(ctx, d, network, address)
 	}
-	return &Client{connect: guarded(dial), sessions: tls.NewLRUClientSessionCache(4), known: map[string]string{}}
+	return &Client{connect: guarded(dial), resolve: resolve, sessions: tls.NewLRUClientSessionCache(4), known: map[string]string{}}
 }
 
 // Request is one HTTP request to a provider.
@@ -55,7 +55,7 @@ type Request struct {
 	Method, URL string
 	Header      http.Header
 	Body        []byte
-	Changes     bool  // it has side effects, so its connection is not reused
+	Changes     bool  // it has side effects
 	Limit       int64 // maximum size of the response body in bytes
 }
 
@@ -81,44 +81,40 @@ func (c *Client) Do(ctx context.Context, r Request) (*Answer, error) {
 		req.Header[name] = values
 	}
 	req.Header.Set("User-Agent", "keepmesh")
-	req.Close = r.Changes
+	req.Close = true
 
 	failed := func(kind provider.Kind, err error) error {
-		// The route may have changed along with an address, so drop all connections.
-		c.Close()
 		return &provider.Error{Kind: kind, Words: reason(req.URL.Hostname(), cmp.Or(ctx.Err(), err)), Err: err}
 	}
-	l, err := c.get(ctx, req)
+	l, err := c.open(ctx, req)
 	if err != nil {
 		return nil, failed(provider.Unreached, err)
 	}
+	defer l.cut()
 	l.begin(until)
-	answer, again, err := l.exchange(ctx, req, r.Limit)
+	answer, err := l.exchange(ctx, req, r.Limit)
 	if err == nil && answer.Status == http.StatusOK && strings.HasPrefix(http.DetectContentType(answer.Body), "text/html") {
 		err = errPage
 	}
 	if err == nil {
-		c.put(l, again && !r.Changes)
 		return answer, nil
 	}
-	c.put(l, false)
 	if r.Changes && l.sent {
 		return nil, failed(provider.Uncertain, err)
 	}
 	return nil, failed(provider.Unreached, err)
 }
 
-// exchange sends a request and reads the response. again reports whether the connection can be
-// reused.
-func (l *timedConn) exchange(ctx context.Context, req *http.Request, limit int64) (answer *Answer, again bool, err error) {
+// exchange sends a request and reads the response.
+func (l *timedConn) exchange(ctx context.Context, req *http.Request, limit int64) (*Answer, error) {
 	stop := context.AfterFunc(ctx, l.cut)
 	defer stop()
 	out := bufio.NewWriterSize(l.stream, 16<<10) // most requests leave in one packet
 	if err := req.Write(out); err != nil {
-		return nil, false, err
+		return nil, err
 	}
 	if err := out.Flush(); err != nil {
-		return nil, false, err
+		return nil, err
 	}
 	in := &io.LimitedReader{R: l.stream, N: maxHeader + limit}
 	reader := bufio.NewReader(in)
@@ -127,18 +123,17 @@ func (l *timedConn) exchange(ctx context.Context, req *http.Request, limit int64
 		res, err = http.ReadResponse(reader, req)
 	}
 	if err != nil {
-		return nil, false, short(err, in)
+		return nil, short(err, in)
 	}
 	defer res.Body.Close()
 	body, err := io.ReadAll(io.LimitReader(res.Body, limit+1))
 	if err != nil {
-		return nil, false, short(err, in)
+		return nil, short(err, in)
 	}
 	if int64(len(body)) > limit {
-		return nil, false, errLong
+		return nil, errLong
 	}
-	answer = &Answer{Status: res.StatusCode, Header: res.Header, Body: body}
-	return answer, stop() && !res.Close && reader.Buffered() == 0, nil
+	return &Answer{Status: res.StatusCode, Header: res.Header, Body: body}, nil
 }
 
 var errPage = errors.New("the response is a web page, probably from a proxy or a login portal")

@@ -75,11 +75,11 @@ func kind(t *testing.T, err error) provider.Kind {
 	return failed.Kind
 }
 
-func TestChangeUsesIdleConnection(t *testing.T) {
+// An idle connection may have died unnoticed.
+func TestEachRequestHasItsOwnConnection(t *testing.T) {
 	for _, secure := range []bool{false, true} {
 		s := serve(t, secure, func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, "yes") })
 		c := New(nil)
-		defer c.Close()
 		do := func(changes bool) {
 			t.Helper()
 			answer, err := c.Do(within(t, time.Minute), Request{Method: "POST", URL: s.URL + "/x", Body: []byte("body"), Changes: changes, Limit: 3})
@@ -90,12 +90,8 @@ func TestChangeUsesIdleConnection(t *testing.T) {
 		do(false)
 		do(false)
 		do(true)
-		if lines, requests := s.seen(); lines != 1 || requests != 3 {
+		if lines, requests := s.seen(); lines != 3 || requests != 3 {
 			t.Errorf("TLS %v: %d connections for %d requests", secure, lines, requests)
-		}
-		do(false)
-		if lines, _ := s.seen(); lines != 2 {
-			t.Errorf("TLS %v: the connection of a change served another request", secure)
 		}
 		if s.said[0] != "HTTP/1.1 POST /x body" {
 			t.Errorf("the server got %q", s.said[0])
@@ -103,19 +99,24 @@ func TestChangeUsesIdleConnection(t *testing.T) {
 	}
 }
 
-// A server may close an idle connection, which must not fail the next request.
-func TestClosedConnectionIsNotReused(t *testing.T) {
-	s := serve(t, true, func(http.ResponseWriter, *http.Request) {})
-	c := New(nil)
-	for i := range 3 {
-		if _, err := c.Do(within(t, time.Minute), Request{Method: "POST", URL: s.URL, Changes: i == 2}); err != nil {
-			t.Fatal(i, err)
+// An endpoint has an address in each zone, and the first may have failed with the holder.
+func TestADeadAddressDelaysARequestBriefly(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		s := serve(t, false, func(http.ResponseWriter, *http.Request) {})
+		alive := s.Listener.Addr().String()
+		c := New(nil)
+		c.resolve = func(context.Context, string) []string { return []string{"127.0.0.9:80", alive} }
+		c.connect = func(ctx context.Context, network, address string) (net.Conn, error) {
+			if address != alive {
+				<-ctx.Done()
+				return nil, ctx.Err()
+			}
+			return sockets.Dial(ctx, new(net.Dialer), network, address)
 		}
-		s.CloseClientConnections()
-	}
-	if lines, _ := s.seen(); lines != 3 {
-		t.Errorf("%d connections", lines)
-	}
+		if _, err := c.Do(within(t, 500*time.Millisecond), Request{Method: "POST", URL: "http://api.example/", Changes: true}); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 func TestFailuresAreClassified(t *testing.T) {
@@ -194,11 +195,11 @@ func TestALateRequestIsNotSent(t *testing.T) {
 	s := serve(t, false, func(http.ResponseWriter, *http.Request) {})
 	ctx := within(t, time.Minute)
 	c := New(nil)
-	l, err := c.get(ctx, httptest.NewRequest(http.MethodGet, s.URL, nil))
+	l, err := c.open(ctx, httptest.NewRequest(http.MethodGet, s.URL, nil))
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer c.put(l, false)
+	defer l.cut()
 	l.begin(clock.Now().Since + 20*time.Millisecond)
 	time.Sleep(30 * time.Millisecond)
 	if _, err := l.Write([]byte("GET / HTTP/1.1\r\n\r\n")); !errors.Is(err, errLate) || l.sent {

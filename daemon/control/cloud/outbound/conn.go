@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"sync"
 	"syscall"
 	"time"
 
@@ -17,26 +18,13 @@ import (
 	"github.com/keepmesh/keepmesh/internal/stricttls"
 )
 
-const (
-	// idleTime is how long an idle connection is kept. Providers are polled twice a minute, so one
-	// is open when an address has to move.
-	idleTime = 45 * time.Second
-	maxIdle  = 2
-)
+// fallbackDelay is how long a host name may take to connect before its other addresses are tried too.
+const fallbackDelay = 250 * time.Millisecond
 
-// get returns an idle connection, or a new one.
-func (c *Client) get(ctx context.Context, req *http.Request) (*timedConn, error) {
+// open connects for one request. No connection is kept, because an idle one may die unnoticed, and a
+// move that is written to it would wait for its whole timeout.
+func (c *Client) open(ctx context.Context, req *http.Request) (*timedConn, error) {
 	secure, address := req.URL.Scheme == "https", hostPort(req.URL)
-	key := address
-	if secure {
-		key += "/tls"
-	}
-	for l := c.take(key); l != nil; l = c.take(key) {
-		if l.quiet() {
-			return l, nil
-		}
-		l.cut()
-	}
 	proxy, err := c.proxyFor(req)
 	if err != nil {
 		return nil, err
@@ -49,7 +37,7 @@ func (c *Client) get(ctx context.Context, req *http.Request) (*timedConn, error)
 	if err != nil {
 		return nil, err
 	}
-	l := &timedConn{Conn: conn, key: key}
+	l := &timedConn{Conn: conn}
 	l.stream = l
 	if tcp, ok := conn.(*net.TCPConn); ok {
 		// Discard unsent data on close.
@@ -78,74 +66,64 @@ func tlsConfig(name string, sessions tls.ClientSessionCache) *tls.Config {
 	return &tls.Config{ServerName: name, ClientSessionCache: sessions, VerifyPeerCertificate: stricttls.CheckPeerKeySizes}
 }
 
-// take returns the most recently used idle connection, and closes expired ones.
-func (c *Client) take(key string) *timedConn {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	now := clock.Now().Since
-	var found *timedConn
-	keep := c.idle[:0]
-	for _, l := range c.idle {
-		switch {
-		case now-l.idle > idleTime:
-			l.cut()
-		case l.key == key:
-			if found != nil {
-				keep = append(keep, found)
-			}
-			found = l
-		default:
-			keep = append(keep, l)
-		}
-	}
-	clear(c.idle[len(keep):])
-	c.idle = keep
-	return found
-}
-
-func (c *Client) put(l *timedConn, again bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if !again || len(c.idle) >= maxIdle {
-		l.cut()
-		return
-	}
-	l.idle = clock.Now().Since
-	c.idle = append(c.idle, l)
-}
-
-// Close closes the idle connections.
-func (c *Client) Close() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, l := range c.idle {
-		l.cut()
-	}
-	c.idle = nil
-}
-
-// dial connects. A failed name server must not make the API unreachable, so half of the time is
-// reserved for the name's last known address.
+// dial connects. Neither a failed name server nor a failed zone may delay it for long, so after
+// fallbackDelay it also tries the name's last known address, and all its current ones.
 func (c *Client) dial(ctx context.Context, address string) (net.Conn, error) {
+	if _, err := netip.ParseAddrPort(address); err == nil {
+		return c.connect(ctx, "tcp", address)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	c.mu.Lock()
 	known := c.known[address]
 	c.mu.Unlock()
-	first, cancel := context.WithCancel(ctx)
-	if deadline, ok := ctx.Deadline(); ok && known != "" && known != address {
-		first, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
+	first := make(chan net.Conn, 1)
+	try := func(to string) error {
+		conn, err := c.connect(ctx, "tcp", to)
+		if err != nil {
+			return err
+		}
+		select {
+		case first <- conn:
+			cancel()
+		default:
+			conn.Close()
+		}
+		return nil
 	}
-	conn, err := c.connect(first, "tcp", address)
-	cancel()
-	if err != nil && known != "" && known != address && ctx.Err() == nil {
-		conn, err = c.connect(ctx, "tcp", known)
+	var err error // of the name itself
+	var attempts sync.WaitGroup
+	attempts.Go(func() { err = try(address) })
+	if clock.Wait(ctx, fallbackDelay) {
+		if known != "" {
+			attempts.Go(func() { _ = try(known) })
+		}
+		for _, to := range c.resolve(ctx, address) {
+			attempts.Go(func() { _ = try(to) })
+		}
 	}
-	if err != nil {
+	attempts.Wait()
+	if len(first) == 0 {
 		return nil, err
 	}
+	conn := <-first
 	c.mu.Lock()
+	defer c.mu.Unlock()
 	c.known[address] = conn.RemoteAddr().String()
-	c.mu.Unlock()
 	return conn, nil
+}
+
+// resolve returns the addresses of host:port, or none if they are unknown or the guard forbids the name.
+func resolve(ctx context.Context, address string) (all []string) {
+	name, port, err := net.SplitHostPort(address)
+	if err != nil || guard(address) != nil {
+		return nil
+	}
+	hosts, _ := net.DefaultResolver.LookupHost(ctx, name) // dialling the name reports the error
+	for _, host := range hosts {
+		all = append(all, net.JoinHostPort(host, port))
+	}
+	return all
 }
 
 // errLate means that a request was not sent because its deadline had passed.
@@ -156,10 +134,8 @@ var errLate = errors.New("the deadline has passed")
 type timedConn struct {
 	net.Conn               // the TCP connection
 	stream   net.Conn      // the same, with TLS if that is used
-	key      string        // identifies the destination
 	until    time.Duration // time since boot; 0 for no limit
 	sent     bool          // a part of the request has been sent
-	idle     time.Duration // when it became idle
 }
 
 func (l *timedConn) begin(until time.Duration) {
@@ -183,16 +159,6 @@ func (l *timedConn) Write(b []byte) (int, error) {
 // cut closes the connection at once, and discards unsent data. It sends no TLS close_notify, which
 // could block on a peer that does not read.
 func (l *timedConn) cut() { _ = l.Conn.Close() }
-
-// quiet reports whether an idle connection is still open and has no unread data.
-func (l *timedConn) quiet() bool {
-	open := false
-	l.control(func(fd int) {
-		_, _, err := unix.Recvfrom(fd, make([]byte, 1), unix.MSG_PEEK|unix.MSG_DONTWAIT)
-		open = errors.Is(err, unix.EAGAIN)
-	})
-	return open
-}
 
 // control calls do with the socket, unless it is closed.
 func (l *timedConn) control(do func(fd int)) {

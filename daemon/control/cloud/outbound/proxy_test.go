@@ -37,7 +37,6 @@ func TestHTTPSGoesThroughTheProxy(t *testing.T) {
 		defer proxy.Close()
 		get := func(password, target string) error {
 			c := New(nil)
-			defer c.Close()
 			c.proxy = func(*http.Request) (*url.URL, error) {
 				return url.Parse(strings.Replace(proxy.URL, "//", "//u:"+password+"@", 1))
 			}

@@ -199,8 +199,6 @@ func (p *program) Move(ctx context.Context, addresses []netip.Addr, to provider.
 	return nil
 }
 
-func (p *program) Close() {}
-
 // failure returns the error of a run, or nil.
 func (e *Ended) failure(call string) *provider.Error {
 	out := &provider.Error{Call: call, Words: cmp.Or(lastWords(e.Text), lastWords(e.Stderr)), Pause: e.seconds(retryWord)}

@@ -40,7 +40,7 @@ type Provider interface {
 	// result.
 	Self(ctx context.Context) (Target, error)
 
-	// Ready prepares the credentials, the identity and an open connection. It changes nothing and
+	// Ready prepares the credentials and the identity. It changes nothing and
 	// must be cheap, since each node calls it twice a minute. nil means that a Move would reach the
 	// API with valid credentials.
 	Ready(ctx context.Context) error
@@ -52,8 +52,6 @@ type Provider interface {
 	// possible, ideally one atomic call. nil means that the provider has accepted the move, and
 	// Read shows when it is done. Nothing else about the target may change.
 	Move(ctx context.Context, addresses []netip.Addr, to Target) error
-
-	Close()
 }
 
 // Settings configure a provider for one instance.

@@ -1,0 +1,135 @@
+package cloud
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/keepmesh/keepmesh/daemon/clock"
+	"github.com/keepmesh/keepmesh/daemon/control/cloud/provider"
+	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/core/mover"
+	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/xslices"
+	"github.com/keepmesh/keepmesh/mesh"
+)
+
+// A node that does not know the addresses to be at their holder queries the other nodes for their last
+// confirmed location. That costs no request to the provider, and the location survives any one node.
+
+const (
+	statePath      = "/v1/node/cloud/state" // releases before capability 10 do not have it
+	queryTime      = time.Second            // the timeout of a request to a member
+	surveyInterval = time.Second            // the pause between two queries of the same member
+)
+
+// nodeState is the reply at statePath.
+type nodeState struct {
+	Ends      []mesh.CloudEnd `json:"ends"`
+	Locations []location      `json:"locations"`
+}
+
+// location is a mover.Confirmation as nodes exchange it.
+type location struct {
+	Instance string        `json:"instance"`
+	Node     string        `json:"node"` // empty if no single machine has the addresses
+	Age      time.Duration `json:"age"`  // relative, because clocks differ
+}
+
+func (s *Service) serveState(w http.ResponseWriter, _ *http.Request) {
+	state := nodeState{Ends: s.Ends()}
+	s.mu.Lock()
+	state.Locations = s.locations(s.units...)
+	s.mu.Unlock()
+	host.ReplyCompact(w, http.StatusOK, state)
+}
+
+// locations returns where the units were last confirmed. The caller holds the mutex.
+func (s *Service) locations(units ...*unit) (out []location) {
+	for _, u := range units {
+		c := u.machine.Confirmed()
+		if c.At == here {
+			c.At = provider.Target(s.node)
+		}
+		if c.When != 0 {
+			out = append(out, location{Instance: u.parts[0].Instance.Instance, Node: string(c.At), Age: s.now() - c.When})
+		}
+	}
+	return out
+}
+
+// adopt takes a member's locations, whose ages count from asOf. The caller holds the mutex.
+func (s *Service) adopt(locations []location, asOf time.Duration) {
+	for _, l := range locations {
+		c := mover.Confirmation{At: provider.Target(l.Node), When: asOf - max(l.Age, 0)}
+		if l.Node == s.node {
+			c.At = here
+		}
+		if u := s.unitOf(l.Instance); u != nil {
+			u.machine.Confirm(c)
+		}
+	}
+	s.wakeUp()
+}
+
+// survey queries the members that may know more about a unit's location. The caller holds the mutex.
+func (s *Service) survey(u *unit) {
+	isUnseen := u.holds && !u.machine.View().Seen
+	for name, m := range u.members {
+		isNewHolder := m.Holds && u.machine.Confirmed().At != m.Target
+		mayKnowMore := m.Heard && (isUnseen || isNewHolder)
+		if mayKnowMore && !s.surveyed[name] {
+			s.surveyed[name] = true
+			s.busy.Go(func() { s.surveyMember(name) })
+		}
+	}
+}
+
+func (s *Service) surveyMember(name string) {
+	asked := s.now() // so that a location never becomes younger by being passed on
+	state, err := s.stateOf(s.life, name)
+	if isUnknownRoute(err) {
+		var there status.Node
+		there, err = s.report(s.life, name)
+		state.Locations = reportedLocations(&there)
+	}
+	if err == nil {
+		s.mu.Lock()
+		s.adopt(state.Locations, asked)
+		s.mu.Unlock()
+	}
+	clock.Wait(s.life, surveyInterval)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.surveyed, name)
+	s.wakeUp()
+}
+
+func (s *Service) stateOf(ctx context.Context, node string) (state nodeState, err error) {
+	ctx, cancel := context.WithTimeout(ctx, queryTime)
+	defer cancel()
+	err = s.host.Call(ctx, node, statePath, nil, &state)
+	return state, err
+}
+
+// reportedLocations returns the addresses that a holder before capability 10 has seen arrive.
+func reportedLocations(there *status.Node) (out []location) {
+	isAway := func(p ipc.CloudPlace) bool { return !p.Here }
+	for i := range xslices.Refs(there.Instances) {
+		if c := i.Cloud; c != nil && len(c.Places) > 0 && !slices.ContainsFunc(c.Places, isAway) {
+			out = append(out, location{Instance: i.Name, Node: there.Name, Age: there.Clock.Sub(c.Read)})
+		}
+	}
+	return out
+}
+
+// isUnknownRoute reports whether a call has failed because the node's release lacks the route.
+func isUnknownRoute(err error) bool { return hasStatus(err, http.StatusBadGateway) }
+
+func hasStatus(err error, code int) bool {
+	reply, ok := errors.AsType[*host.Error](err)
+	return ok && reply.Code == code
+}

@@ -1,0 +1,87 @@
+package cloud
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/keepmesh/keepmesh/daemon/control/cloud/provider"
+	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/lab/virtual"
+	"github.com/keepmesh/keepmesh/mesh"
+)
+
+// lb3 has the address and the lowest priority. The API dies, lb3 forgets everything, and this node takes over.
+func TestAStrandedHolderYieldsToTheLastLocation(t *testing.T) {
+	for name, c := range map[string]struct {
+		change           func(*node, *Service)
+		isOld            bool
+		yields, isServed bool
+	}{
+		"it is healthy":                {yields: true},
+		"it runs the previous release": {yields: true, isOld: true},
+		"after a reload": {yields: true, change: func(_ *node, s *Service) {
+			i := s.units[0].parts[0].Instance
+			i.Priority++
+			s.Apply("lb1", []Instance{i})
+		}},
+		"it is in FAULT":  {change: func(n *node, _ *Service) { n.editMember(1, func(i *mesh.Instance) { i.State = "FAULT" }) }},
+		"its check fails": {change: func(n *node, _ *Service) { n.editMember(1, func(i *mesh.Instance) { i.CheckFails = true }) }},
+		"it has died":     {change: func(n *node, _ *Service) { n.change(func() { n.dead = []string{"lb3"} }) }},
+		"it is in maintenance": {change: func(n *node, _ *Service) {
+			n.change(func() {
+				n.members = slices.Clone(n.members)
+				n.members[1].Digest.Wire.Maintenance = &mesh.Maintenance{}
+			})
+		}},
+		"clients arrive here": {isServed: true, change: func(n *node, _ *Service) { n.change(func() { n.hasClients = true }) }},
+	} {
+		virtual.Run(t, name, func(t *testing.T) {
+			n, s := single(t, &faultyProvider{}, func(*Instance) {})
+			n.change(func() { n.isOld, n.locatedAt = c.isOld, "lb3" })
+			n.editMember(1, func(i *mesh.Instance) { i.State = "MASTER" })
+			time.Sleep(2 * surveyInterval)
+			n.change(func() {
+				n.locatedAt = ""
+				n.refuse = &provider.Error{Kind: provider.Unreached}
+				n.blind = n.refuse
+			})
+			n.editMember(1, func(i *mesh.Instance) { i.State = "BACKUP" })
+			if c.change != nil {
+				c.change(n, s)
+			}
+			n.hold("MASTER", 0)
+			time.Sleep(6 * time.Second)
+			if s.IsUnconfirmed("out") == c.isServed {
+				t.Errorf("unconfirmed: %t", c.isServed)
+			}
+			n.mu.Lock()
+			defer n.mu.Unlock()
+			if hasResigned := len(n.resigns) > 0; hasResigned != c.yields || slices.Contains(n.nominees, "lb3") != c.yields {
+				t.Errorf("it has resigned %q in favour of %q", n.resigns, n.nominees)
+			}
+		})
+	}
+}
+
+func TestOnlyAPossibleHolderCausesExtraReads(t *testing.T) {
+	for state, rechecks := range map[string]bool{"FAULT": false, string(ipc.Stopped): false, "MASTER": true} {
+		u := newUnit([]Instance{{}}, func(*Instance) *backend { return &backend{} })
+		now, got := time.Second, false
+		gossip := func(nodes ...mesh.Node) {
+			now += time.Minute
+			hasChanged := u.learn(nodes)
+			got = u.hear(now, nodes) || hasChanged || got
+		}
+		for _, next := range []string{"BACKUP", state, "BACKUP"} {
+			i := mesh.Instance{State: next, Since: time.Time{}.Add(now)}
+			gossip(mesh.Node{Name: "lb2", Status: mesh.Alive, Digest: mesh.Digest{Instances: []mesh.Instance{i}}})
+			if next == string(ipc.Stopped) {
+				gossip()
+			}
+		}
+		if got != rechecks {
+			t.Errorf("a backup that passes through %s causes reads: %t", state, got)
+		}
+	}
+}
