@@ -13,7 +13,8 @@ import (
 
 const scriptsBrakeText = "With a MASTER script or a notify FIFO, failover_speed auto uses VRRP's timing"
 
-const cloudAutoText = "With cloud_address, failover_speed auto uses VRRP's timing. To shorten it, set failover_speed quick"
+const cloudAutoText = "With cloud_address, failover_speed auto uses VRRP's timing, because a needless move costs the provider's time " +
+	"and all connections. To shorten it, set failover_speed 2"
 
 // brakeTexts explains the limits on the failover time that need no details. HOLDER stands for the
 // holder's name.

@@ -79,9 +79,9 @@ func TestFailoverTimeWithCloudAddress(t *testing.T) {
 	}{
 		{300, "", "", "quick", "quick", "0.4 s. Clients also wait for the provider to move the address"},
 		{0, "", "", "quick", "quick", "With cloud_address, failover_speed quick needs fencing_policy quorum. Clients also wait"},
-		{2500, "vrrp", "", "auto", "auto", "3.0 s. With cloud_address, failover_speed auto uses VRRP's timing. To shorten it, set failover_speed quick."},
+		{2500, "vrrp", "", "auto", "auto", "3.0 s. With cloud_address, failover_speed auto uses VRRP's timing, because a needless move costs the provider's time and all connections. To shorten it, set failover_speed 2."},
 		{2500, "vrrp", "", "vrrp", "vrrp", "3.0 s. The configuration has failover_speed vrrp."},
-		{2500, "vrrp", "lb2", "quick", "auto", "set failover_speed quick on all nodes (lb2 has auto)"},
+		{2500, "vrrp", "lb2", "quick", "auto", "set failover_speed 2 on all nodes (lb2 has auto)"},
 		{2500, "vrrp", "lb2", "quick", "", "3.0 s. lb2 runs an earlier release"},
 		{2500, "vrrp", "", "", "quick", "3.0 s. lb1 runs an earlier release"},
 	} {

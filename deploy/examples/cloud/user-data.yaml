@@ -25,6 +25,7 @@ write_files:
           virtual_router_id 51
           nopreempt
           fencing_policy quorum
+          failover_speed 2
           advert_transport udp
           cloud_address hetzner
           virtual_ipaddress {
