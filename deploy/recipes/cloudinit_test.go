@@ -129,7 +129,7 @@ func (g *scalingGroup) terminate(name string) {
 // Both machines of a pair are replaced, with a push and a new key in between.
 func TestCloudInitPair(t *testing.T) {
 	g := newScalingGroup(t)
-	g.userData = strings.NewReplacer("bootstrap_expect 3", "bootstrap_expect 2", "fencing_policy quorum", "").Replace(g.userData)
+	g.userData = strings.NewReplacer("bootstrap_expect 3", "bootstrap_expect 2", "fencing_policy quorum", "", "failover_speed 2", "").Replace(g.userData)
 	p := g.open("recipes/cloud-init.md")
 	g.launch("old1", "old2")
 	g.run("old1", "cloud-init schema --config-file /var/lib/cloud/seed/nocloud/user-data")

@@ -103,7 +103,7 @@ func (s *site) server(address, previous string) (name string) {
 func (z *zones) fencesPartition() {
 	z.t.Helper()
 	holder := z.server(floatingIP, "")
-	z.await(holder, "keepmesh status", "Failover time: 0.4 s")
+	z.await(holder, "keepmesh status", "Failover time: 1.8 s")
 	z.run("lb1", "keepmesh status --check")
 	moves := len(z.api.Moves())
 	z.run("client", fmt.Sprintf("nft 'add table ip cut; add chain ip cut between { type filter hook forward priority 0; }; "+
@@ -164,7 +164,7 @@ func TestReadmeInThreeSubnets(t *testing.T) {
 	for _, name := range z.nodes {
 		z.run(name, "umask 077; echo "+z.api.Token+" >/etc/keepmesh/hetzner.token")
 	}
-	conf := strings.NewReplacer("10.0.0.100/24", floatingIP+"/32", "nopreempt\n", "nopreempt\n"+p.block("text")).Replace(p.block("conf"))
+	conf := strings.NewReplacer("10.0.0.100/24", floatingIP+"/32", "    failover_speed quick\n", p.block("text")).Replace(p.block("conf"))
 	z.write("lb1", pushedConf, z.withMock(conf, routerAddress))
 	p.follow("Push a configuration")
 	z.fencesPartition()
