@@ -9,6 +9,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/xslices"
+	"github.com/keepmesh/keepmesh/mesh"
 )
 
 // cloudService has cloud providers move addresses.
@@ -113,6 +114,11 @@ func (s *cloudService) company() cloud.Company {
 		c.Expected = true
 		c.Quorum = m.Raft().Status().Quorum
 		c.KeyRefused = m.Gossip().IsRefused()
+		for n := range xslices.Refs(m.Gossip().View().Nodes) {
+			if n.Status == mesh.Left {
+				c.Left = append(c.Left, n.Name)
+			}
+		}
 	}
 	return c
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/lab"
 	"github.com/keepmesh/keepmesh/lab/cloud"
 )
 
@@ -45,6 +46,9 @@ var providerOutages = []cloudFault{
 	{name: "dead API, and a forced failover", quick: "hetzner", moves: true, do: func(c *cloudFleet) {
 		c.killAPI()
 		c.assign("n3")
+		// Only client traffic can confirm a move by the console now.
+		ping, err := c.client.Start(lab.Cmd{Argv: []string{"ping", "-q", "-i", "0.2", "-c", "300", c.vip}})
+		c.started(c.client, ping, err)
 		if code, text := c.cli(c.node(1), "failover", fleetName, "--to", "n3", "--force"); code != 0 {
 			c.t.Fatalf("the failover exits with %d: %s", code, text)
 		}

@@ -264,9 +264,11 @@ func (s *Service) turn() (next time.Duration, news <-chan struct{}) {
 		now := s.now()
 		u.machine.Pause(paused)
 		u.machine.Standing(now, company.standing())
-		hasChanged := u.learn(members)
-		if u.hear(now, members) || hasChanged {
+		if u.learn(members) {
 			u.machine.Recheck(now)
+		}
+		if u.hear(now, members, company.Left) {
+			u.machine.PollSoon(now)
 		}
 		u.forgetAbsent()
 		if i := snap.Named(u.parts[0].Instance.Instance); i != nil {

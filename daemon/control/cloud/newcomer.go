@@ -26,10 +26,11 @@ const (
 
 // Company is what this node knows about the other nodes of its cluster. The zero value has none.
 type Company struct {
-	Expected   bool   // it is configured to have some
-	Quorum     bool   // it belongs to a majority of the voters
-	KeyRefused bool   // a seed has lately refused it
-	Port       uint16 // the mesh's, which firewalls allow between the nodes
+	Expected   bool     // it is configured to have some
+	Quorum     bool     // it belongs to a majority of the voters
+	KeyRefused bool     // a seed has lately refused it
+	Left       []string // the members that have shut down in order
+	Port       uint16   // the mesh's, which firewalls allow between the nodes
 }
 
 func (c Company) standing() mover.Standing {

@@ -22,6 +22,8 @@ const (
 	minSilence, maxSuspicion = time.Second, 15 * time.Second
 	// returnTime is how long the gossip of a member that was silent may be outdated.
 	returnTime = 3 * time.Second
+	// watchTime is how long the holder polls fast while a member is silent.
+	watchTime = 30 * time.Second
 	// pairTurn is how often the holder of a pair checks whether its peer is silent.
 	pairTurn = 250 * time.Millisecond
 	// A sample of the traffic ends after sampleTime without a client, and the next follows after samplePause.
@@ -30,9 +32,9 @@ const (
 
 // silence tracks whether this node hears one member.
 type silence struct {
-	since   time.Duration // of the current or last silence; 0 if there was none
-	until   time.Duration // when it was last found silent
-	mayHide bool          // the member was running when the silence began, and may take over unnoticed
+	since     time.Duration // of the current or last silence; 0 if there was none
+	until     time.Duration // when it was last found silent
+	isOrderly bool          // the member has shut down during the current silence
 }
 
 // update takes the member's gossip, or nil if it is dead or has left. It returns since when its gossip
@@ -63,21 +65,27 @@ func unheardFor(node *mesh.Node) time.Duration {
 // isSilent reports whether the member was silent at the given update, and not just recently.
 func (s *silence) isSilent(now time.Duration) bool { return s.since != 0 && s.until == now }
 
-// hear updates the silences of a unit's members, and reports whether one has begun or ended.
-func (u *unit) hear(now time.Duration, nodes []mesh.Node) (changed bool) {
+// hear updates the silences of a unit's members. It reports whether one may be taking the addresses
+// unnoticed, or has returned after this node stopped watching. left names those that have shut down.
+func (u *unit) hear(now time.Duration, nodes []mesh.Node, left []string) (needsPoll bool) {
 	for name, m := range u.members {
 		var node *mesh.Node
 		if at := slices.IndexFunc(nodes, func(n mesh.Node) bool { return n.Name == name }); at >= 0 {
 			node = &nodes[at]
 		}
-		since := m.silence.update(now, node)
-		if since != 0 && m.SilentSince == 0 {
-			m.silence.mayHide = !m.hasStopped
+		m.SilentSince = m.silence.update(now, node)
+		m.silence.isOrderly = m.SilentSince != 0 && (m.silence.isOrderly || slices.Contains(left, name))
+		if m.SilentSince == 0 || m.silence.isOrderly {
+			continue
 		}
-		changed = changed || (m.silence.mayHide && (since == 0) != (m.SilentSince == 0))
-		m.SilentSince = since
+		isWatched := m.silence.until-m.SilentSince < watchTime
+		if m.silence.isSilent(now) {
+			needsPoll = needsPoll || isWatched
+		} else {
+			needsPoll = needsPoll || !isWatched
+		}
 	}
-	return changed && !u.isLeased()
+	return needsPoll && !u.isLeased()
 }
 
 // maxAbsent is how many absent members a unit remembers, so that replaced machines do not accumulate.
@@ -135,6 +143,11 @@ func (u *unit) clients() traffic.Clients {
 	for _, p := range u.parts {
 		c.Routes = append(c.Routes, p.Prefixes...)
 		c.Translated = c.Translated || p.IsTranslated
+	}
+	if u.machine.IsBlind() { // a starting member probes the addresses, and may bypass the provider
+		for _, m := range u.members {
+			c.Except = append(c.Except, m.source)
+		}
 	}
 	return c
 }

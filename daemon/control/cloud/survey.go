@@ -68,8 +68,8 @@ func (s *Service) adopt(locations []location, asOf time.Duration) {
 		if l.Node == s.node {
 			c.At = here
 		}
-		if u := s.unitOf(l.Instance); u != nil {
-			u.machine.Confirm(c)
+		if u := s.unitOf(l.Instance); u != nil && u.machine.Confirm(c) {
+			u.machine.Recheck(s.now())
 		}
 	}
 	s.wakeUp()
@@ -80,7 +80,8 @@ func (s *Service) survey(u *unit) {
 	isUnseen := u.holds && !u.machine.View().Seen
 	for name, m := range u.members {
 		isNewHolder := m.Holds && u.machine.Confirmed().At != m.Target
-		mayKnowMore := m.Heard && (isUnseen || isNewHolder)
+		mayHaveHeld := u.holds && m.SilentSince != 0
+		mayKnowMore := m.Heard && (isUnseen || isNewHolder || mayHaveHeld)
 		if mayKnowMore && !s.surveyed[name] {
 			s.surveyed[name] = true
 			s.busy.Go(func() { s.surveyMember(name) })

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/control/cloud/provider"
-	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/lab/virtual"
 	"github.com/keepmesh/keepmesh/mesh"
 )
@@ -64,24 +63,33 @@ func TestAStrandedHolderYieldsToTheLastLocation(t *testing.T) {
 	}
 }
 
+// A backup is in another state, or absent, for 3 s of a minute.
 func TestOnlyAPossibleHolderCausesExtraReads(t *testing.T) {
-	for state, rechecks := range map[string]bool{"FAULT": false, string(ipc.Stopped): false, "MASTER": true} {
+	for state, want := range map[string]struct{ rechecks, polls int }{"FAULT": {}, "left": {}, "silent": {polls: 3}, "MASTER": {rechecks: 2}} {
 		u := newUnit([]Instance{{}}, func(*Instance) *backend { return &backend{} })
-		now, got := time.Second, false
-		gossip := func(nodes ...mesh.Node) {
-			now += time.Minute
-			hasChanged := u.learn(nodes)
-			got = u.hear(now, nodes) || hasChanged || got
-		}
-		for _, next := range []string{"BACKUP", state, "BACKUP"} {
-			i := mesh.Instance{State: next, Since: time.Time{}.Add(now)}
-			gossip(mesh.Node{Name: "lb2", Status: mesh.Alive, Digest: mesh.Digest{Instances: []mesh.Instance{i}}})
-			if next == string(ipc.Stopped) {
-				gossip()
+		rechecks, polls := 0, 0
+		for second := range 60 {
+			i := mesh.Instance{State: "BACKUP", Since: time.Unix(int64(min(second/3, 2)), 0)}
+			if second/3 == 1 {
+				i.State = state
+			}
+			nodes := []mesh.Node{{Name: "lb2", Status: mesh.Alive, Digest: mesh.Digest{Instances: []mesh.Instance{i}}}}
+			var left []string
+			switch i.State {
+			case "left":
+				nodes, left = nil, []string{"lb2"}
+			case "silent":
+				nodes = nil
+			}
+			if u.learn(nodes) {
+				rechecks++
+			}
+			if u.hear(time.Duration(second)*time.Second, nodes, left) {
+				polls++
 			}
 		}
-		if got != rechecks {
-			t.Errorf("a backup that passes through %s causes reads: %t", state, got)
+		if rechecks != want.rechecks || polls != want.polls {
+			t.Errorf("%s: %d rechecks, and fast polls for %d s", state, rechecks, polls)
 		}
 	}
 }

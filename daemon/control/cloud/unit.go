@@ -114,7 +114,6 @@ type member struct {
 	source     netip.Addr        // of its adverts
 	spare      bool              // it could take over, if only as the last choice
 	checkFails bool              // a failing check lowers its priority
-	hasStopped bool              // its daemon has shut down in order
 	silence    silence
 }
 
@@ -250,6 +249,7 @@ func (u *unit) memberOf(node *mesh.Node) *member {
 	if previous := u.members[node.Name]; previous != nil {
 		// A node that has just started reports no ID yet, and must not be mistaken for a foreign machine.
 		copy(m.targets, previous.targets)
+		m.source = previous.source
 		m.silence, m.SilentSince = previous.silence, previous.SilentSince
 	}
 	standsBy, isLastResort := node.Status == mesh.Alive, false
@@ -261,13 +261,12 @@ func (u *unit) memberOf(node *mesh.Node) *member {
 		}
 		i := &node.Digest.Instances[at]
 		if k == 0 {
-			m.since, m.source = i.Since, i.Source
+			m.since, m.source = i.Since, cmp.Or(i.Source, m.source)
 		}
 		m.Rank = i.Effective
 		m.Holds = m.Holds || i.IsMaster()
 		m.spare = m.spare && (i.IsBackup() || i.IsMaster())
 		m.checkFails = m.checkFails || i.CheckFails
-		m.hasStopped = i.State == string(ipc.Stopped)
 		standsBy = standsBy && i.IsBackup() && i.Verdict == ""
 		isLastResort = isLastResort || i.Effective <= 1
 		end := p.endAt(node, i)

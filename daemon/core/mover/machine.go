@@ -379,8 +379,14 @@ func (m *Machine) Reassert(now time.Duration) {
 // Recheck polls the provider at once, and fast for a while. Another node may have held briefly and
 // moved the addresses.
 func (m *Machine) Recheck(now time.Duration) {
-	m.quiet = min(m.quiet, m.wrote+settling)               // that node, and not a slow provider, may explain the last reads
-	if m.wary = now + fastPollPeriod; m.failedReads == 0 { // otherwise keep the backoff
+	m.wary = now + fastPollPeriod
+	m.PollSoon(now)
+}
+
+// PollSoon brings the next read forward, because another node may be moving the addresses.
+func (m *Machine) PollSoon(now time.Duration) {
+	m.quiet = min(m.quiet, m.wrote+settling) // that node, and not a slow provider, may explain the last reads
+	if m.failedReads == 0 {                  // otherwise keep the backoff
 		m.pollAt = min(m.pollAt, max(now, m.asked+m.paced(fastPoll)))
 	}
 }

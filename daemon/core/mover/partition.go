@@ -106,13 +106,14 @@ func (m *Machine) Assignment(now time.Duration) Assignment {
 	isAway := func(s addressState) bool { return s.place.Known && s.place.At != m.self }
 	isConfirmed := m.seen || m.confirms || now >= m.quiet
 	isArriving := m.misses == 0 && (m.write != nil || m.had && (m.read <= m.wrote || !isConfirmed))
+	hasFailed := m.misses > 0 && !m.isConfirmedHere()
 	mayMeet := m.standing == Apart || slices.ContainsFunc(m.members, func(o Member) bool { return o.Holds || o.isSilent() })
 	switch {
 	case !m.holds || m.handover != nil:
 		return Undecided
 	case isArriving || slices.ContainsFunc(m.addresses, m.isHere):
 		return Here
-	case mayMeet && (m.misses > 0 || slices.ContainsFunc(m.addresses, isAway)):
+	case mayMeet && (hasFailed || slices.ContainsFunc(m.addresses, isAway)):
 		return Elsewhere
 	}
 	return Undecided

@@ -27,12 +27,16 @@ type Confirmation struct {
 // Confirmed returns the latest Confirmation, for the other members.
 func (m *Machine) Confirmed() Confirmation { return m.confirmed }
 
-// Confirm adopts a member's Confirmation, if it is newer than this node's.
-func (m *Machine) Confirm(c Confirmation) {
+// Confirm adopts a member's Confirmation, if it is newer than this node's. It reports whether the
+// addresses have left this node unnoticed.
+func (m *Machine) Confirm(c Confirmation) (hasLeft bool) {
 	isNewer := m.confirmed.When == 0 || c.When > m.confirmed.When
-	if c.When != 0 && isNewer {
-		m.confirmed = c
+	if c.When == 0 || !isNewer {
+		return false
 	}
+	wasHere := m.isConfirmedHere()
+	m.confirmed = c
+	return wasHere && !m.isConfirmedHere()
 }
 
 // confirmByRead updates the Confirmation after a read, unless that may show an earlier state.

@@ -60,3 +60,12 @@ func TestASlowMoveIsNoReasonToYield(t *testing.T) {
 		}
 	}
 }
+
+func TestAHolderThatGotTheAddressBackDoesNotConcede(t *testing.T) {
+	w := paused(func(w *world) { w.cloud.down = true })
+	w.die(w.nodes[2])
+	w.until(w.now + time.Minute)
+	if got := w.on[0].machine.Assignment(w.now); !w.on[0].holds || got == Elsewhere {
+		t.Errorf("it holds: %t; its assignment is %d", w.on[0].holds, got)
+	}
+}

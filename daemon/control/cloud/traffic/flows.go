@@ -21,6 +21,7 @@ type Clients struct {
 	Translated bool
 	// TwoWay counts only TCP, which shows that this machine's replies arrive.
 	TwoWay bool
+	Except []netip.Addr // senders that are no clients
 }
 
 // The layout of a TCP header.
@@ -91,6 +92,9 @@ func newDetector(clients Clients, own []netip.Addr) *detector {
 func (d *detector) incoming(b []byte) bool {
 	p, ok := parse(b)
 	if !ok {
+		return false
+	}
+	if slices.Contains(d.Except, p.from) {
 		return false
 	}
 	isOwn := slices.Contains(d.own, p.to)

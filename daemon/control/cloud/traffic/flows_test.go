@@ -45,6 +45,7 @@ func TestEvidenceOfClients(t *testing.T) {
 	const icmp4, icmp6, udp = unix.IPPROTO_ICMP, unix.IPPROTO_ICMPV6, unix.IPPROTO_UDP
 	plain := Clients{Addresses: []netip.Addr{netip.MustParseAddr(floating), netip.MustParseAddr("2001:db8::7")}}
 	twoWay := Clients{Addresses: plain.Addresses, TwoWay: true}
+	member := Clients{Addresses: plain.Addresses, Except: []netip.Addr{netip.MustParseAddr(client)}}
 	elastic := Clients{Translated: true}
 	nat := Clients{Routes: []netip.Prefix{netip.MustParsePrefix("0.0.0.0/0")}}
 	handshake := func(to string) []observed { return []observed{segment(to, tcpSYN, 0), segment(to, tcpACK, 7)} }
@@ -62,6 +63,7 @@ func TestEvidenceOfClients(t *testing.T) {
 		"retransmissions":                 {plain, []observed{segment(floating, tcpACK, 7), segment(floating, tcpACK, 7)}, false},
 		"a login to the machine":          {plain, handshake(primary), false},
 		"a ping":                          {plain, ping(floating), true},
+		"a ping from a member":            {member, ping(floating), false},
 		"a ping over IPv6":                {plain, []observed{in("2001:db8::1", "2001:db8::7", icmp6, 128), out("2001:db8::7", "2001:db8::1", icmp6, 129)}, true},
 		"a ping that the firewall drops":  {plain, ping(floating)[:1], false},
 		"a ping that it rejects":          {plain, []observed{in(client, floating, icmp4, 8), out(floating, client, icmp4, 3)}, false},
