@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/keepmesh/keepmesh/daemon/control/host"
-	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/mesh"
 )
 
@@ -31,7 +30,8 @@ func (s *Service) candidate(ctx context.Context, u *unit, node mesh.Node) candid
 	}
 	node.Status = mesh.Alive
 	node.Digest.Instances = nil
-	for i := range xslices.Refs(there.Instances) {
+	for n := range there.Instances {
+		i := &there.Instances[n]
 		source, _ := netip.ParseAddr(i.Source) // without one it loses a tie
 		node.Digest.Instances = append(node.Digest.Instances, mesh.Instance{
 			Name: i.Name, Interface: i.Interface, State: i.State, Since: i.Since, Effective: i.Effective, Source: source, Verdict: i.Verdict,

@@ -18,11 +18,13 @@ import (
 // The holder nominates its successor, which then has the highest priority and wins the election. The
 // holder renews the nomination until it has resigned. It ends with the takeover, or expires.
 
+// nominatePath takes a nominateOrder. Releases before capability 10 do not have it.
+const nominatePath = "/v1/node/cloud/nominate"
+
 const (
-	nominatePath       = "/v1/node/cloud/nominate" // releases before capability 10 do not have it
-	nominationTime     = 10 * time.Second          // covers the holder's demotion scripts and the election
-	nominationInterval = time.Second               // between renewals
-	nomineeBonus       = 253                       // raises any priority to the maximum
+	nominationTime     = 10 * time.Second // covers the holder's demotion scripts and the election
+	nominationInterval = time.Second      // between renewals
+	nomineeBonus       = 253              // raises any priority to the maximum
 )
 
 type nominateOrder struct {

@@ -13,17 +13,18 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/core/mover"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
-	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/mesh"
 )
 
 // A node that does not know the addresses to be at their holder queries the other nodes for their last
 // confirmed location. That costs no request to the provider, and the location survives any one node.
 
+// statePath returns a nodeState. Releases before capability 10 do not have it.
+const statePath = "/v1/node/cloud/state"
+
 const (
-	statePath      = "/v1/node/cloud/state" // releases before capability 10 do not have it
-	queryTime      = time.Second            // the timeout of a request to a member
-	surveyInterval = time.Second            // the pause between two queries of the same member
+	queryTime      = time.Second // the timeout of a request to a member
+	surveyInterval = time.Second // the pause between two queries of the same member
 )
 
 // nodeState is the reply at statePath.
@@ -119,7 +120,8 @@ func (s *Service) stateOf(ctx context.Context, node string) (state nodeState, er
 // reportedLocations returns the addresses that a holder before capability 10 has seen arrive.
 func reportedLocations(there *status.Node) (out []location) {
 	isAway := func(p ipc.CloudPlace) bool { return !p.Here }
-	for i := range xslices.Refs(there.Instances) {
+	for n := range there.Instances {
+		i := &there.Instances[n]
 		if c := i.Cloud; c != nil && len(c.Places) > 0 && !slices.ContainsFunc(c.Places, isAway) {
 			out = append(out, location{Instance: i.Name, Node: there.Name, Age: there.Clock.Sub(c.Read)})
 		}
