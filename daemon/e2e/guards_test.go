@@ -75,7 +75,7 @@ func TestDamagedTrafficOnEveryPortIsQuiet(t *testing.T) {
 	f.holds(fleetVIP, "n1")
 	f.withoutAlarms(holder)
 	countLines := func() int { return strings.Count(holder.proc.Output()+backup.proc.Output(), "\n") }
-	from, linesBefore := lab.Now(), countLines()
+	linesBefore := countLines()
 
 	other := f.hostNamed("client")
 	request := []byte("GET /healthz HTTP/1.0\r\n\r\n")
@@ -93,7 +93,11 @@ func TestDamagedTrafficOnEveryPortIsQuiet(t *testing.T) {
 	if s.Code() != 0 {
 		t.Errorf("status has the alarms %q", s.Warnings)
 	}
-	f.alone(from, "n1", f.down(2))
+	f.pass(f.down(2))
+	f.stayedMaster(holder.proc)
+	if strings.Contains(backup.proc.Output(), "Entering MASTER") {
+		t.Error("the backup has taken over")
+	}
 	if added := countLines() - linesBefore; added > 8 {
 		t.Errorf("the logs have %d more lines", added)
 	}
