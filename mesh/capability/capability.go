@@ -58,6 +58,8 @@ const (
 
 	// NamedSuccessors adds the nomination of the successor of a cloud address, the query for a node's
 	// IDs at its providers and for the last confirmed locations, and the forced order to resign.
+	// A node gossips its previous source addresses, keeps its name in data_dir, locks a private file in
+	// its run directory, and hands over its wait for a host name at a restart.
 	NamedSuccessors Version = 10
 
 	// Current is the capability of this release.
