@@ -21,7 +21,8 @@ func sealedPing(t testing.TB, sequence byte) []byte {
 	block, _ := aes.NewCipher(keyA)
 	gcm, _ := cipher.NewGCM(block)
 	header := append([]byte{encryptionVersion}, make([]byte, gcm.NonceSize())...)
-	ping := append([]byte("\x00\x81\xa5SeqNo"), sequence)
+	// Like every real ping, it is longer than one block of the cipher.
+	ping := append([]byte("\x00\x82\xaaSourceNode\xa1x\xa5SeqNo"), sequence)
 	packet, err := memberlist.AddLabelHeaderToPacket(gcm.Seal(header, header[1:], ping, []byte("edge")), "edge")
 	if err != nil {
 		t.Fatal(err)
