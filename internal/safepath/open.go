@@ -104,7 +104,7 @@ func (w *walk) open(flag int, perm fs.FileMode) (int, error) {
 // step opens one component. For a trusted link it returns the target instead.
 func (w *walk) step(name string, flag int, perm fs.FileMode) (fd int, target string, err error) {
 	fd, openErr := openAt(w.dir, name, flag|unix.O_NOFOLLOW, perm)
-	if openErr == nil || openErr == unix.EEXIST || flag&unix.O_NOFOLLOW != 0 {
+	if openErr == nil || errors.Is(openErr, unix.EEXIST) || flag&unix.O_NOFOLLOW != 0 {
 		return fd, "", openErr
 	}
 	link, err := openAt(w.dir, name, unix.O_PATH|unix.O_NOFOLLOW, 0)
