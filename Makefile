@@ -39,8 +39,8 @@ GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.10.0
 IN_GUEST := KEEPMESH_BIN=$(CURDIR)/$(BIN) $(GO) test -count=1 -timeout 40m -v -exec $(CURDIR)/bin/vmexec ./daemon/e2e/guest
 
 # The packages of earlier releases that the recipes upgrade from.
-OLDER_DEB := 99a53bb9
-EARLIER_DEBS := KEEPMESH_PREVIOUS_PACKAGE=$(CURDIR)/bin/debs/former.deb KEEPMESH_OLDER_PACKAGE=$(CURDIR)/bin/debs/$(OLDER_DEB).deb
+OLDER_DEBS := 99a53bb9 9a6f338b b27a3ccf
+EARLIER_DEBS := KEEPMESH_PREVIOUS_PACKAGE=$(CURDIR)/bin/debs/former.deb KEEPMESH_OLDER_PACKAGES=$(CURDIR)/bin/debs
 
 .DEFAULT_GOAL := help
 .PHONY: help build build32 package packages generate recipes platforms test test-full older-releases unprivileged check format apidiff lint vuln fmt demo bench bench-vm fuzz arm soak cover clean
@@ -74,14 +74,14 @@ generate: ## rewrite every generated file
 recipes: ## run the tutorial, the recipes and the Ansible role on systemd hosts in namespaces; needs root
 	@.ci/need recipes
 	$(MAKE) packages ARCH=$$($(GO) env GOHOSTARCH) FORMATS="deb oci"
-	.ci/debs bin/debs $(OLDER_DEB)
+	.ci/debs bin/debs $(OLDER_DEBS)
 	$(EARLIER_DEBS) KEEPMESH_PACKAGE=$$(ls $(CURDIR)/dist/*.deb) $(GO) test -count=1 -timeout 45m -v ./deploy/recipes $(RECIPEFLAGS)
 	$(GO) build -o bin/vmexec ./lab/vm/vmexec
 	KEEPMESH_RECIPES=1 KEEPMESH_VM_ACCEL=icount=1 $(IN_GUEST) -run TestRecipes $(RECIPEFLAGS)
 
 platforms: package ## Debian 11 and 13, their keepalived as a peer, SELinux, three kernels, and lintian; PLATFORMS=ROW selects; needs root
 	@.ci/need platforms
-	.ci/debs bin/debs $(OLDER_DEB)
+	.ci/debs bin/debs $(OLDER_DEBS)
 	$(EARLIER_DEBS) .ci/platforms $(PLATFORMS)
 
 test: build ## the first tier: all packages, and some labs with the real binary; under ten minutes

@@ -123,6 +123,9 @@ func (r release) files(ask func(args ...string) ([]byte, error)) ([]file, error)
 	for _, f := range []struct{ from, to, only string }{
 		{"deploy/systemd/keepmesh.service", "/usr/lib/systemd/system/", ""},
 		{"deploy/systemd/keepmesh-leftovers.service", "/usr/lib/systemd/system/", ""},
+		{"deploy/systemd/keepmesh-exclusive.service", "/usr/lib/systemd/system/", ""},
+		{"deploy/systemd/yield-to-keepmesh.conf", keepalivedDropIns + "/", ""},
+		{"deploy/systemd/keepmesh-keepalived-may-start", "/usr/libexec/", ""},
 		{"deploy/systemd/keepmesh-witness@.service", "/usr/lib/systemd/system/", ""},
 		{"deploy/firewall/keepmesh.xml", "/usr/lib/firewalld/services/", ""},
 		{"deploy/firewall/keepmesh.ufw", "/etc/ufw/applications.d/keepmesh", ""},

@@ -18,6 +18,8 @@ const (
 	docs        = "/usr/share/doc/keepmesh" // the package's documentation directory
 	scripts     = "deploy/packages/scripts" // the maintainer scripts, relative to the repository
 	meshExample = "/etc/keepmesh/mesh.conf.example"
+
+	keepalivedDropIns = "/usr/lib/systemd/system/keepalived.service.d"
 )
 
 const description = `High availability for floating addresses, compatible with keepalived
@@ -47,7 +49,7 @@ func (f file) isConfig() bool { return strings.HasPrefix(f.path, "/etc/") }
 func ownedDirectories(list []file) []string {
 	// /etc/keepalived is shared with keepalived's package. /etc/keepmesh is world-readable, because
 	// commands run by ordinary users look for mesh.conf. Key files have stricter modes.
-	owned := []string{"/etc/keepmesh", "/etc/keepalived"}
+	owned := []string{"/etc/keepmesh", "/etc/keepalived", keepalivedDropIns}
 	for _, f := range list {
 		for dir := filepath.Dir(f.path); strings.HasPrefix(dir, docs) && !slices.Contains(owned, dir); dir = filepath.Dir(dir) {
 			owned = append(owned, dir)

@@ -86,3 +86,17 @@ func TestAnsibleAddsAWitness(t *testing.T) {
 	s.holds(serviceAddress, "lb2")
 	s.await("lb2", "keepmesh cluster members | grep lb1", "witness")
 }
+
+// Ansible moves policy-rc.d to /tmp, which is another file system here, and back.
+func TestAnsibleBorrowsThePolicy(t *testing.T) {
+	const task = `ansible localhost -e ansible_python_interpreter=/usr/bin/python3 -m apt -a "name=haproxy state=absent policy_rc_d=101" </dev/null`
+	const mainPID = "systemctl show --property=MainPID keepmesh"
+	h := newLoneHost(t)
+	h.do(installPackage + " && keepmesh takeover")
+	before := h.do(mainPID)
+	h.do(task + " | grep CHANGED")
+	h.do("/usr/sbin/policy-rc.d nginx restart && dpkg --purge keepalived")
+	if got := h.do(mainPID); got != before {
+		t.Errorf("got %s, want %s", got, before)
+	}
+}

@@ -3,6 +3,7 @@ package recipes
 import (
 	"cmp"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -13,8 +14,10 @@ import (
 // previousPackageVariable names the deb of the previous release.
 const previousPackageVariable = "KEEPMESH_PREVIOUS_PACKAGE"
 
-// olderPackageVariable names the deb of 99a53bb9, whose takeover wrote its files to /etc.
-const olderPackageVariable = "KEEPMESH_OLDER_PACKAGE"
+// packageOf returns the deb of a release that the Makefile lists in OLDER_DEBS.
+func packageOf(commit string) string {
+	return filepath.Join(os.Getenv("KEEPMESH_OLDER_PACKAGES"), commit+".deb")
+}
 
 // separateUsrLocalVariable gives each host a separate /usr/local, unless it is empty.
 const separateUsrLocalVariable = "KEEPMESH_SEPARATE_USR_LOCAL"
@@ -103,6 +106,9 @@ func (h loneHost) runs(daemon string) {
 
 const (
 	installPackage = "dpkg -i keepmesh_*.deb"
+	// hasRegularPolicy fails for a link, which Ansible could not restore. hasNoPolicy fails for any part of a policy.
+	hasRegularPolicy = "test -x /usr/sbin/policy-rc.d && test ! -L /usr/sbin/policy-rc.d && test ! -L /etc/alternatives/policy-rc.d"
+	hasNoPolicy      = "! find /usr/sbin /etc/alternatives /var/lib/dpkg/alternatives -name '*policy-rc.d' | grep ."
 	// unitFiles lists all that takeover may change.
 	unitFiles = "find /etc/systemd/system* /usr/local/lib/systemd /usr/local/sbin /usr/sbin/*policy-rc.d /etc/alternatives/policy-rc.d ! -type d 2>/dev/null | sort"
 )
@@ -293,25 +299,26 @@ exec /bin/systemctl "$@"
 }
 
 func TestTakeoverOfEarlierReleasesIsConverted(t *testing.T) {
-	t.Run("previous release", func(t *testing.T) { upgradeSwitchedHost(t, previousPackageVariable) })
-	t.Run("99a53bb9", func(t *testing.T) { upgradeSwitchedHost(t, olderPackageVariable) })
+	t.Run("previous release", func(t *testing.T) { upgradeSwitchedHost(t, os.Getenv(previousPackageVariable)) })
+	// 9a6f338b wrote its files to /usr/local, and 99a53bb9 to /etc/systemd/system.
+	for _, commit := range []string{"9a6f338b", "99a53bb9"} {
+		t.Run(commit, func(t *testing.T) { upgradeSwitchedHost(t, packageOf(commit)) })
+	}
 }
 
-// installEarlier installs the deb that an environment variable names.
-func (h loneHost) installEarlier(variable string) {
-	h.t.Helper()
-	previous, err := os.ReadFile(os.Getenv(variable))
-	if err != nil {
-		h.t.Fatalf("%s: %v", variable, err)
-	}
-	h.write("/root/previous.deb", string(previous))
-	h.do("dpkg -i previous.deb")
+// installEarlier installs the deb of an earlier release on a host.
+func (s *site) installEarlier(name, deb string) {
+	s.t.Helper()
+	previous, err := os.ReadFile(deb)
+	s.must(err)
+	s.write(name, "/root/previous.deb", string(previous))
+	s.run(name, "dpkg -i previous.deb")
 }
 
 // upgradeSwitchedHost switches a host with an earlier deb, and upgrades it.
-func upgradeSwitchedHost(t *testing.T, variable string) {
+func upgradeSwitchedHost(t *testing.T, deb string) {
 	h := newLoneHost(t)
-	h.installEarlier(variable)
+	h.installEarlier("lb1", deb)
 	h.do("keepmesh takeover")
 	h.runs("keepmesh")
 	const state = "systemctl show --property=Id,MainPID,ActiveState,UnitFileState keepmesh; journalctl -u keepalived | grep -c Entering"
@@ -320,7 +327,8 @@ func upgradeSwitchedHost(t *testing.T, variable string) {
 	if got := h.do(state); got != before {
 		t.Errorf("the upgrade has changed\n%s\nto\n%s", before, got)
 	}
-	h.do("! ls -d /etc/systemd/system/keepalived.service* && ! find /usr/local/lib /usr/local/sbin -name 'keep*' | grep . && test -x /usr/sbin/policy-rc.d")
+	h.do("! ls -d /etc/systemd/system/keepalived.service* && ! find /usr/local/lib /usr/local/sbin -name 'keep*' | grep .")
+	h.do(hasRegularPolicy)
 	h.reboot("lb1")
 	h.runs("keepmesh")
 	h.do("dpkg --purge keepmesh")
@@ -337,7 +345,7 @@ func TestTakeoverThatARebootHasUndoneIsRepaired(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Setenv(separateUsrLocalVariable, "yes")
 			h := newLoneHost(t)
-			h.installEarlier(previousPackageVariable)
+			h.installEarlier("lb1", packageOf("9a6f338b"))
 			h.do("keepmesh takeover")
 			h.reboot("lb1")
 			h.runs("keepalived")
@@ -387,15 +395,44 @@ func TestTakeoverIsNotNeededAgainstKeepalivedsPackage(t *testing.T) {
 	}
 	h.write(keepalivedConf, loneInstance)
 	h.do("systemctl enable --now keepmesh")
+	h.do(hasNoPolicy)
 	survives()
 	h.do("keepmesh takeover")
+	h.do(hasRegularPolicy)
 	survives()
 	h.do("keepmesh takeover --back")
+	h.do(hasNoPolicy)
 	h.runs("keepalived")
 	h.do("dpkg --purge keepmesh")
 	if left := h.do(leftovers); left != "" {
 		t.Errorf("got leftovers, want none:\n%s", left)
 	}
+}
+
+// b27a3ccf gave every host a policy. Without it, the two units still exclude each other.
+func TestTakeoverIsNotNeededToKeepTheDaemonsApart(t *testing.T) {
+	const state = "systemctl show --property=MainPID,ActiveState keepmesh; journalctl -u keepmesh | grep -c Entering"
+	h := newLoneHost(t)
+	h.do(packKeepalived)
+	h.installEarlier("lb1", packageOf("b27a3ccf"))
+	h.do("systemctl enable --now keepmesh && keepmesh cluster invite")
+	h.runs("keepmesh")
+	before := h.do(state)
+	h.do(installPackage)
+	h.do(hasNoPolicy)
+	h.do("dpkg -i keepalived.deb && systemctl restart keepalived")
+	h.runs("keepmesh")
+	if got := h.do(state); got != before {
+		t.Errorf("got\n%s\nwant\n%s", got, before)
+	}
+
+	// On a stopped member, only the operator starts keepalived. Its package may then restart it.
+	h.do("systemctl stop keepmesh && dpkg -i keepalived.deb")
+	h.runs("")
+	h.do("systemctl reset-failed && systemctl start keepalived && dpkg -i keepalived.deb")
+	h.runs("keepalived")
+	h.do("systemctl start keepmesh")
+	h.runs("keepmesh")
 }
 
 // A mask gives the two names separate units. If the stopped one is still loaded when the mask goes, its

@@ -74,7 +74,7 @@ upgrade() { # [OPTION...] for keepmesh restart
 
 ! switched || step=upgrade # a binary may have switched the host before there was a package
 
-# With dpkg, this also adds the policy that keeps keepalived's package from stopping keepmesh.
+# With dpkg, this also removes the policy-rc.d that b27a3ccf gave to hosts without a switch.
 if [ "$1" = configure ] || { booted && switched; }; then
 	/usr/bin/keepmesh takeover --upgrade || echo "keepmesh: fix the error above, then run: keepmesh takeover --upgrade" >&2
 fi

@@ -12,7 +12,7 @@ has_generated_files() {
 		/usr/sbin/keepmesh-policy-rc.d /usr/local/sbin/keepmesh-policy-rc.d /etc/systemd/system/keepalived.service.d/*keepmesh.conf; do
 		[ ! -e "$file" ] && [ ! -L "$file" ] || return 0
 	done
-	return 1
+	grep -qs 'keepmesh takeover' /usr/sbin/policy-rc.d
 }
 if has_generated_files; then
 	/usr/bin/keepmesh takeover --uninstall

@@ -25,7 +25,7 @@ func (t takeover) back() error {
 	switch {
 	case h.unit != "" && !h.isKeepmesh && t.isSwitched():
 		fmt.Fprintln(t.out, "keepalived is already running; removing the remaining files of keepmesh takeover")
-		return errors.Join(t.writeAndReload(t.filesForKeepalived()), t.releasePolicy())
+		return errors.Join(t.writeAndReload(t.filesForKeepalived()), t.removePolicy())
 	case h.unit != "" && !h.isKeepmesh:
 		return errors.New("keepalived is already running")
 	case h.unit == "" && !t.isSwitched():
@@ -60,7 +60,7 @@ func (t takeover) back() error {
 		return err
 	}
 	fmt.Fprintln(t.out, result)
-	return t.releasePolicy()
+	return t.removePolicy()
 }
 
 func (t takeover) checkKeepalivedInstalled(service keepalivedService) error {

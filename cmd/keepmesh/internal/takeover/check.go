@@ -165,8 +165,8 @@ func (t takeover) writeHostNotes(h hostState) {
 	if s, isBanned := service.settings.inheritedRealtimeBan(); isBanned {
 		notes = append(notes, s.String()+" would slow a quick failover to over 3 s, so it is turned off while the unit runs keepmesh")
 	}
-	if t.hasOwnPolicy() {
-		notes = append(notes, "removing keepalived's package stops keepmesh, unless your "+policyLink+" forbids that")
+	if t.hasOwnPolicy() && !t.isGenerated(policyFile) {
+		notes = append(notes, "removing keepalived's package stops keepmesh, unless your "+policyFile+" forbids that")
 	}
 	if t.isMaskObsolete(h) {
 		notes = append(notes, "keepalived.service is unmasked, because it becomes the unit that keepmesh.service is now")

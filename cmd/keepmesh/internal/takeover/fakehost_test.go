@@ -87,8 +87,8 @@ func (h *host) start(daemon string) {
 func (h *host) handle(program string, args ...string) (string, error) {
 	switch {
 	case program == "update-alternatives":
-		h.put(policyLink, phrase.Either(args[1] == "--install", hostFile{link: policyAlternative}, hostFile{}))
-		h.put(policyAlternative, phrase.Either(args[1] == "--install", hostFile{link: policyScriptFile}, hostFile{}))
+		h.put(policyFile, hostFile{})
+		h.put(policyAlternative, hostFile{})
 		return "", nil
 	case args[0] == "--config-test" && h.verdict != "":
 		return h.verdict, errors.New("exit status 5")
@@ -158,7 +158,7 @@ func (h *host) expect(t *testing.T, err error, problem, running string, stops in
 	if h.running != running || h.stops != stops {
 		t.Errorf("%q runs after %d stops, want %q after %d", h.running, h.stops, running, stops)
 	}
-	for _, name := range []string{unitCopy, defaultsFile, commandsFile, aliasLink, optionsCopy, policyScriptFile} {
+	for _, name := range []string{unitCopy, defaultsFile, commandsFile, aliasLink, optionsCopy, policyFile} {
 		if got, want := h.exists(name), running == "keepmesh"; running != "" && got != want {
 			t.Errorf("%s exists: %t, want %t", name, got, want)
 		}

@@ -37,6 +37,10 @@ const (
 	aliasLink    = takeoverUnits + KeepmeshUnit
 )
 
+// packagedDropIn is the name of the drop-in with which keepmesh's package keeps keepalived from starting
+// beside keepmesh.service.
+const packagedDropIn = "yield-to-keepmesh.conf"
+
 // The links that start a daemon at boot.
 const (
 	bootLink = operatorUnits + "multi-user.target.wants/" + KeepalivedUnit

@@ -168,7 +168,7 @@ func (t takeover) readService() (service keepalivedService, err error) {
 func (t takeover) overrides(unit string) (settings unitSettings, err error) {
 	names, err := t.property(unit, "DropInPaths")
 	for name := range strings.FieldsSeq(names) {
-		if filepath.Base(filepath.Dir(name)) != unit+".d" || t.isGenerated(name) {
+		if filepath.Base(filepath.Dir(name)) != unit+".d" || t.isGenerated(name) || filepath.Base(name) == packagedDropIn {
 			continue
 		}
 		text, err := os.ReadFile(t.root + name)
@@ -193,8 +193,7 @@ func (t takeover) hasCommandsFile() bool {
 // isSwitched reports whether any part of a switch is in place.
 func (t takeover) isSwitched() bool {
 	hasAlias := t.isAlias(aliasLink) || t.isAlias(localAliasLink)
-	hasUnownedPolicy := t.hasPolicyScript() && !t.exists(debFileList)
-	return t.hasDropIn() || hasAlias || slices.ContainsFunc(generatedFiles, t.isGenerated) || hasUnownedPolicy
+	return t.hasDropIn() || hasAlias || slices.ContainsFunc(generatedFiles, t.isGenerated) || t.isGenerated(policyFile)
 }
 
 // maskOf returns the link that masks a unit, or "".

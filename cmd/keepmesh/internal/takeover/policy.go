@@ -3,106 +3,124 @@ package takeover
 import (
 	"errors"
 	"fmt"
-
-	"github.com/keepmesh/keepmesh/config"
 )
 
-// On Debian, keepalived's package starts, stops and restarts its unit unless policy-rc.d forbids that.
-// Each of these stops keepmesh, with or without a switch. keepmesh's deb and takeover add a policy as the
-// alternative of the lowest priority, so any policy of the host replaces it.
+// On Debian, keepalived's package stops and restarts its unit unless policy-rc.d forbids that. After a
+// switch, that unit runs keepmesh, so a switched host without a policy gets one. It is a regular file,
+// because tools such as Ansible move it aside, and cannot move a link back from another file system.
 const (
-	policyLink        = "/usr/sbin/policy-rc.d"
+	policyFile        = "/usr/sbin/policy-rc.d"
 	policyName        = "policy-rc.d"
 	policyAlternative = "/etc/alternatives/" + policyName
-	policyScriptFile  = "/usr/sbin/keepmesh-policy-rc.d"
-	policyPriority    = "-1000000"
-	// localPolicyScriptFile is where 9a6f338b wrote the script.
-	localPolicyScriptFile = "/usr/local/sbin/keepmesh-policy-rc.d"
-	// debFileList exists while keepmesh's deb is installed.
-	debFileList = "/var/lib/dpkg/info/keepmesh.list"
+)
+
+// The scripts that earlier releases registered as alternatives of policyFile.
+const (
+	policyScriptFile      = "/usr/sbin/keepmesh-policy-rc.d"       // b27a3ccf, also without a switch
+	localPolicyScriptFile = "/usr/local/sbin/keepmesh-policy-rc.d" // 9a6f338b
 )
 
 // policyScript answers Debian's maintainer scripts; see invoke-rc.d(8).
-const policyScript = "#!/bin/sh\n" + generatedHeader + `# While keepmesh's deb is installed, this file stays until that is removed.
-# keepalived's package must not start, stop or restart its unit on a host that uses keepmesh.
+const policyScript = "#!/bin/sh\n" + generatedHeader + `# keepalived's package must not start, stop or restart its unit while that runs keepmesh.
 if [ "${DPKG_MAINTSCRIPT_PACKAGE-}" = keepalived ]; then
 	[ ! -e ` + commandsFile + ` ] || exit 101
 	[ ! -e ` + localCommandsFile + ` ] || exit 101
-	[ ! -e ` + config.DefaultMeshFile + ` ] || [ ! -L ` + keepmeshBootLink + ` ] || exit 101
-	case $(systemctl is-active keepmesh.service 2>/dev/null) in active | activating | reloading) exit 101 ;; esac
+	[ ! -e ` + manualDropIn + ` ] || exit 101
+fi
+# update-alternatives does not replace this file with its link, so run the policy that it has selected.
+if [ -L ` + policyAlternative + ` ] && [ -x ` + policyAlternative + ` ]; then
+	exec ` + policyAlternative + ` "$@"
 fi
 # As without this file, a disabled service is not started, and everything else is allowed.
 case "$*" in *"("*) exit 101 ;; esac
 `
 
+// ansiblePolicy is the file that Ansible writes for `policy_rc_d: 101`.
+const ansiblePolicy = "#!/bin/sh\nexit 101\n"
+
 // hasOwnPolicy reports whether the host has a policy-rc.d that is not takeover's.
 func (t takeover) hasOwnPolicy() bool {
-	if t.read(policyLink).link == policyAlternative {
-		return !t.isGenerated(t.read(policyAlternative).link)
+	if t.read(policyFile).link == policyAlternative || t.isGenerated(policyFile) {
+		selected := t.read(policyAlternative).link
+		return selected != "" && !t.isGenerated(selected)
 	}
-	return t.exists(policyLink) && !t.isGenerated(policyLink)
+	return t.exists(policyFile)
 }
 
+// hasPolicyScript reports whether the alternative of an earlier release exists.
 func (t takeover) hasPolicyScript() bool {
 	return t.exists(policyScriptFile) || t.exists(localPolicyScriptFile)
 }
 
-// registerPolicy adds the alternative, unless the host has a policy.
-func (t takeover) registerPolicy() error {
+// updatePolicy gives a switched host takeover's policy unless it has its own, and removes that policy from
+// any other host.
+func (t takeover) updatePolicy() error {
 	if !t.exists("/var/lib/dpkg/status") {
 		return nil
 	}
-	if t.hasOwnPolicy() {
-		return t.unregisterPolicy()
+	mayBeBorrowed := t.hasPolicyScript() && t.read(policyFile).text == ansiblePolicy
+	if mayBeBorrowed {
+		fmt.Fprintf(t.out, "warning: %s keeps all packages from restarting their services; delete it if a failed Ansible task has left it\n", policyFile)
 	}
-	if t.exists(localPolicyScriptFile) {
-		if err := t.unregisterPolicy(); err != nil {
-			return err
-		}
+	if !t.hasDropIn() {
+		return t.removePolicy()
 	}
-	files := hostFiles{{policyScriptFile, hostFile{text: policyScript, mode: 0o755}}}
-	if t.isGenerated(policyLink) { // as 99a53bb9 wrote it
-		files.remove(policyLink)
-	}
-	if err := t.write(files); err != nil {
-		return err
-	}
-	return t.alternatives("--install", policyLink, policyName, policyScriptFile, policyPriority)
-}
-
-// releasePolicy removes the policy after a switch back, unless the deb still needs it.
-func (t takeover) releasePolicy() error {
-	if t.exists(debFileList) {
+	if mayBeBorrowed {
+		// A running task will put the link back, and that must still lead to a policy.
+		fmt.Fprintln(t.out, "note: when that file is gone, run `keepmesh takeover` to update keepmesh's policy")
 		return nil
 	}
-	return t.unregisterPolicy()
+	if err := t.removeAlternatives(); err != nil {
+		return err
+	}
+	if t.exists(policyFile) && !t.isGenerated(policyFile) {
+		return nil
+	}
+	return t.write(hostFiles{{policyFile, hostFile{text: policyScript, mode: 0o755}}})
 }
 
-// unregisterPolicy removes takeover's policy, and keeps the host's own.
-func (t takeover) unregisterPolicy() error {
+// removePolicy removes the policy of any release, and keeps the host's own.
+func (t takeover) removePolicy() error {
+	if err := t.removeAlternatives(); err != nil {
+		return err
+	}
+	if !t.isGenerated(policyFile) {
+		return nil
+	}
+	var successor hostFile
+	if t.hasOwnPolicy() {
+		successor.link = policyAlternative
+	}
+	return t.write(hostFiles{{policyFile, successor}})
+}
+
+// removeAlternatives removes the scripts of earlier releases and their links.
+func (t takeover) removeAlternatives() error {
 	var files hostFiles
-	link, script := t.read(policyLink), t.read(policyAlternative).link
+	policy := t.read(policyFile)
+	selected := t.read(policyAlternative).link
+	isOursSelected := selected == policyScriptFile || selected == localPolicyScriptFile
 	switch {
-	case t.isGenerated(policyLink):
-		files.remove(policyLink)
-	case link.link != policyAlternative:
-		files.set(policyLink, link) // update-alternatives may delete a link that is not its own
-	case (script == policyScriptFile || script == localPolicyScriptFile) && !t.isGenerated(script):
-		files.set(policyLink, t.read(script)) // the operator has written a policy through the links
+	case policy.link != policyAlternative:
+		files.set(policyFile, policy) // update-alternatives may delete a link that is not its own
+	case !t.exists(policyAlternative):
+		files.remove(policyFile) // a tool has put the link back after its alternative was removed
+	case isOursSelected && !t.isGenerated(selected):
+		files.set(policyFile, t.read(selected)) // the operator has written a policy through the links
 	}
 	var err error
 	for _, name := range []string{policyScriptFile, localPolicyScriptFile} {
-		if t.exists(name) {
-			err = errors.Join(err, t.alternatives("--remove", policyName, name))
+		if t.exists(name) || name == selected {
+			err = errors.Join(err, t.removeAlternative(name))
 			files.remove(name)
 		}
 	}
 	return errors.Join(err, t.write(files))
 }
 
-func (t takeover) alternatives(args ...string) error {
-	if said, err := t.command("update-alternatives", append([]string{"--quiet"}, args...)...); err != nil {
-		return fmt.Errorf("update-alternatives failed for %s (%w, %s); fix that, and run this command again", policyLink, err, said)
+func (t takeover) removeAlternative(script string) error {
+	if said, err := t.command("update-alternatives", "--quiet", "--remove", policyName, script); err != nil {
+		return fmt.Errorf("update-alternatives failed for %s (%w, %s); fix that, and run this command again", policyFile, err, said)
 	}
 	return nil
 }

@@ -13,10 +13,13 @@ import (
 // therefore become keepalived.service, but only while systemd has no state for that name. systemd keeps
 // a stopped unit loaded as long as another unit refers to it.
 
-const leftoversUnit = "keepmesh-leftovers.service"
+const (
+	leftoversUnit = "keepmesh-leftovers.service"
+	exclusiveUnit = "keepmesh-exclusive.service"
+)
 
 // referringUnits are keepmesh's units that refer to keepalived.service.
-var referringUnits = []string{KeepmeshUnit, leftoversUnit}
+var referringUnits = []string{KeepmeshUnit, leftoversUnit, exclusiveUnit}
 
 // renameOrRestart makes the running keepmesh.service a name of keepalived.service. It restarts the
 // daemon only if systemd keeps keepalived.service loaded.

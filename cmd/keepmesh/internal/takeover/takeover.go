@@ -78,9 +78,9 @@ func Run(ctx context.Context, r Request) error {
 	}
 	switch r.Action {
 	case Uninstall:
-		return errors.Join(t.uninstall(), t.unregisterPolicy())
+		return errors.Join(t.uninstall(), t.removePolicy())
 	case Upgrade:
-		return errors.Join(t.upgrade(), t.registerPolicy())
+		return errors.Join(t.upgrade(), t.updatePolicy())
 	case Back:
 		return t.back()
 	default:
@@ -142,7 +142,7 @@ func (t takeover) forward() error {
 		return err
 	}
 	fmt.Fprintln(t.out, result)
-	return t.registerPolicy()
+	return t.updatePolicy()
 }
 
 // isInPlace reports whether keepmesh runs as keepalived.service, and writing the files gives that unit

@@ -61,7 +61,7 @@ func (h *host) switchAsPrevious() {
 	h.put(operatorUnit, hostFile{text: generatedHeader + vendorText, mode: 0o644})
 	h.put(previousDefaultsFile, hostFile{text: generatedHeader, mode: 0o644})
 	h.put(previousCommandsFile, hostFile{text: generatedHeader, mode: 0o644})
-	h.put(policyLink, hostFile{text: policyScript, mode: 0o755})
+	h.put(policyFile, hostFile{text: policyScript, mode: 0o755})
 	for _, name := range []string{localAliasLink, bootLink, keepmeshBootLink} {
 		h.put(name, hostFile{link: operatorUnit})
 	}
@@ -75,7 +75,7 @@ func (h *host) switchInUsrLocal() {
 	h.put(localCommandsFile, hostFile{text: generatedHeader, mode: 0o644})
 	h.put(localPolicyScriptFile, hostFile{text: policyScript, mode: 0o755})
 	h.put(policyAlternative, hostFile{link: localPolicyScriptFile})
-	h.put(policyLink, hostFile{link: policyAlternative})
+	h.put(policyFile, hostFile{link: policyAlternative})
 	for _, name := range []string{localAliasLink, bootLink, spareBootLink} {
 		h.put(name, hostFile{link: localUnitCopy})
 	}
@@ -133,7 +133,7 @@ func TestUpgradeConvertsAnEarlierSwitchWithoutAStop(t *testing.T) {
 		h := newHost(t, "")
 		h.expect(t, h.upgrade(), "", "keepalived", 0)
 		switchEarlier(h)
-		h.expect(t, errors.Join(h.upgrade(), h.registerPolicy()), "", "keepmesh", 0)
+		h.expect(t, errors.Join(h.upgrade(), h.updatePolicy()), "", "keepmesh", 0)
 		h.expectFiles(t, clean.files())
 	}
 }
@@ -242,12 +242,13 @@ func TestTakeoverKeepsTheOperatorsUnitAndPolicy(t *testing.T) {
 	h.expect(t, h.forward(), "", "keepmesh", 1)
 	edited := hostFile{text: h.read(unitCopy).text + "Nice=-5\n", mode: 0o644}
 	policy := hostFile{text: "#!/bin/sh\nexit 101\n", mode: 0o755}
+	h.registerAlternative()
 	h.put(operatorUnit, edited)     // systemctl edit --full
 	h.put(policyScriptFile, policy) // written through the links
 	keepsBoth := func(step func() error) {
 		t.Helper()
-		if err := step(); err != nil || h.read(operatorUnit) != edited || h.read(policyLink) != policy {
-			t.Fatalf("got %v, the unit %v and the policy %v", err, h.read(operatorUnit), h.read(policyLink))
+		if err := step(); err != nil || h.read(operatorUnit) != edited || h.read(policyFile) != policy {
+			t.Fatalf("got %v, the unit %v and the policy %v", err, h.read(operatorUnit), h.read(policyFile))
 		}
 	}
 	keepsBoth(h.forward)

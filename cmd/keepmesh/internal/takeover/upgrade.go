@@ -42,7 +42,7 @@ func (t takeover) upgrade() error {
 // that the restart would move. With another configuration than the cluster's, it may be a second holder.
 func (t takeover) mayRestartKeepalived(h hostState) bool {
 	if t.hasOwnPolicy() {
-		if _, err := t.command(policyLink, KeepalivedUnit, "restart"); err != nil {
+		if _, err := t.command(policyFile, KeepalivedUnit, "restart"); err != nil {
 			return false
 		}
 	}
