@@ -204,7 +204,7 @@ func (d *decoder) checkCloud(i *Instance, say sayFunc) {
 		drop(moves[at].Prefix.Addr().String()+" is this node's own address; moving it would make the node unreachable", "give the interface a second private address, and move that")
 		return
 	}
-	if option, file := i.Cloud.Secret(); d.opt.Scripts != nil && path.IsAbs(file) {
+	if option, file := i.Cloud.Secret(); d.examinesFiles() && path.IsAbs(file) {
 		switch x, err := fsguard.Do(file, func() (fs.FileInfo, error) { return fs.Stat(d.opt.Scripts, path.Clean(file)[1:]) }); {
 		case errors.Is(err, fs.ErrNotExist):
 			say("cloud_address", divergent, OursOnly, file+" does not exist, the provider is not called", "write the "+option+" into it, mode 0600")

@@ -89,7 +89,7 @@ func (d *decoder) ipNumber(kind nameKind, word string) (string, bool) {
 	if err != nil {
 		named, ok := d.namesOf(kind)[word]
 		if !ok {
-			return word, d.opt.Names == nil
+			return word, !d.readsNames()
 		}
 		n = uint64(named)
 	}
@@ -99,7 +99,7 @@ func (d *decoder) ipNumber(kind nameKind, word string) (string, bool) {
 // namesOf returns the names of one kind, reading the files only once. For a duplicate name the
 // first number is used.
 func (d *decoder) namesOf(kind nameKind) map[string]uint32 {
-	if kind.file == "" || d.opt.Names == nil {
+	if kind.file == "" || !d.readsNames() {
 		return kind.known
 	}
 	if names, done := d.ipNames[kind.file]; done {

@@ -49,7 +49,8 @@ type Options struct {
 	Detach bool
 	// PushedTo is the mesh.conf of the node that the configuration was pushed to, or nil for a local
 	// file. Whatever its PushedCommands forbids is left out and reported as KindPushRefused. Paths
-	// are checked on this machine's file system.
+	// are checked on this machine's file system. For a witness, the checks, the files to write and
+	// all programs but notify_alarm are left out without a report, and no other path is examined.
 	PushedTo *Mesh
 }
 

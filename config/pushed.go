@@ -99,9 +99,22 @@ func accessOf(k *Keyword) access {
 	return readsOnly
 }
 
-// restricted reports whether pushed_commands limits the configuration that is being read.
+// forWitness reports whether the configuration was pushed to a witness. Its host may have the keys of other
+// clusters, so no path of the configuration is used or examined there. The exception is the program of
+// notify_alarm, for which pushed_commands decides.
+func (d *decoder) forWitness() bool {
+	return d.opt.PushedTo != nil && d.opt.PushedTo.Role == Witness
+}
+
+// examinesFiles reports whether the certificates and credentials that the configuration names are checked.
+func (d *decoder) examinesFiles() bool { return d.opt.Scripts != nil && !d.forWitness() }
+
+// readsNames reports whether iproute2's name files are read. The configuration can choose their directories.
+func (d *decoder) readsNames() bool { return d.opt.Names != nil && !d.forWitness() }
+
+// restricted reports whether pushed_commands or the node's role limits the configuration that is being read.
 func (d *decoder) restricted() bool {
-	return d.opt.PushedTo != nil && d.opt.PushedTo.PushedCommands.Restricted
+	return d.forWitness() || (d.opt.PushedTo != nil && d.opt.PushedTo.PushedCommands.Restricted)
 }
 
 // permits reports whether pushed_commands allows the path in a statement, and reports a refusal.
@@ -126,6 +139,12 @@ type verdictKey struct {
 // allowed checks one access, and reports a refusal at the given place.
 func (d *decoder) allowed(a access, name string, pos Pos, block, keyword string) bool {
 	if a == readsOnly || !d.restricted() {
+		return true
+	}
+	if d.forWitness() && keyword != "notify_alarm" {
+		return false
+	}
+	if !d.opt.PushedTo.PushedCommands.Restricted {
 		return true
 	}
 	m, key := d.opt.PushedTo, verdictKey{a, name}
@@ -255,12 +274,12 @@ func firstProgram(dir string) (found string, err error) {
 	return found, err
 }
 
-// dropRefusedScripts removes each vrrp_script that may not run. A script beside a url is only for
-// keepalived.
+// dropRefusedScripts removes each vrrp_script that may not run, and all of them for a witness. A script
+// beside a url is only for keepalived.
 func (d *decoder) dropRefusedScripts() {
 	refused := map[string]bool{}
 	for _, s := range d.cfg.Scripts {
-		if !s.BuiltIn() && !d.mayRun(&s.Spec, "vrrp_script "+s.Name, "script") {
+		if d.forWitness() || (!s.BuiltIn() && !d.mayRun(&s.Spec, "vrrp_script "+s.Name, "script")) {
 			refused[s.Name] = true
 		}
 	}

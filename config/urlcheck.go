@@ -251,7 +251,7 @@ func (d *decoder) raiseToMinimum(s *Script, keyword string, value *time.Duration
 
 // checkTLSFile only warns, because the file may be written after the daemon starts, as by kubeadm.
 func (d *decoder) checkTLSFile(s *Script, keyword, file, content string) {
-	if file == "" || d.opt.Scripts == nil {
+	if file == "" || !d.examinesFiles() {
 		return
 	}
 	pos, _ := s.At(keyword)

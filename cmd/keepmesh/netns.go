@@ -102,6 +102,9 @@ func activeSource(meshFile, file, nodeID string) (config.Source, string) {
 	src := own
 	if text, err := inforce.In(mesh.DataDir).Choose(file); err == nil {
 		src = text.Source
+		if mesh.Role == config.Witness && text.Mark.Version != 0 {
+			src = config.OwnFile(file) // it applies no namespace, address or path of a push
+		}
 	}
 	return src, readAs(src, meshFile, nodeID)
 }

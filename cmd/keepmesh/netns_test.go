@@ -1,6 +1,13 @@
 package main
 
-import "testing"
+import (
+	"errors"
+	"os"
+	"testing"
+
+	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/inforce"
+)
 
 func TestEarlyKeywordsAreDetected(t *testing.T) {
 	for text, want := range map[string]bool{
@@ -14,6 +21,25 @@ func TestEarlyKeywordsAreDetected(t *testing.T) {
 	} {
 		if got := mentions([]byte(text), earlyWords); got != want {
 			t.Errorf("%q: %t", text, got)
+		}
+	}
+}
+
+func TestWitnessEntersNoPushedNamespace(t *testing.T) {
+	pushed := &config.Bundle{Name: "k.conf", Files: []config.BundleFile{{Path: "k.conf", Text: "net_namespace blue\n"}}}
+	activate := func(j *inforce.Journal) error {
+		j.Version = 1
+		return nil
+	}
+	for role, want := range map[string]string{"voter": "blue", "witness": ""} {
+		dir := t.TempDir()
+		disk := inforce.In(dir)
+		mesh := "mesh {\n cluster_name web\n bind 192.0.2.1\n data_dir " + dir + "\n role " + role + "\n}\n"
+		if err := errors.Join(os.WriteFile(dir+"/mesh.conf", []byte(mesh), 0o600), disk.Save(1, pushed), disk.Update(activate)); err != nil {
+			t.Fatal(err)
+		}
+		if got := earlyGlobals(dir+"/mesh.conf", dir+"/keepalived.conf", "").NetNamespace; got != want {
+			t.Errorf("a %s enters the namespace %q, want %q", role, got, want)
 		}
 	}
 }

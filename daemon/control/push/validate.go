@@ -218,7 +218,11 @@ func (c *Pusher) running() (*config.Config, []config.Problem) {
 		return nil, nil
 	}
 	machine := config.Machine()
-	machine.NodeID = c.set.Text().NodeID
+	t := c.set.Text()
+	if t.Mesh != nil && t.Mesh.Role == config.Witness {
+		machine = config.Options{} // a witness examines no path that a push names
+	}
+	machine.NodeID = t.NodeID
 	return config.Load(text.Source, machine)
 }
 

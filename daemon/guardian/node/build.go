@@ -19,6 +19,9 @@ import (
 // nothing on the host, and whatever it reads there must go through in.facts.
 func (l *loader) build(in *input, p *parsed) (*guardian.Version, error) {
 	c := p.model
+	if p.forWitness {
+		stripGlobalsForWitness(&c.Global)
+	}
 	l.applyFlags(&c.Global)
 	v := &guardian.Version{Known: p.known, Errors: countErrors(p.problems), Facts: in.facts}
 	notes := append(l.buildVRRP(v, in, c), translate.KeepConnectionsNotes(c, in.mesh)...)
@@ -77,7 +80,9 @@ func (l *loader) buildVRRP(v *guardian.Version, in *input, c *config.Config) (no
 	set.IsPushed = in.text.Mark.Version > 0
 	set.KeepOnStop = l.opt.KeepVIPs
 	set.KeepsConnections = translate.KeepsConnections(c, in.mesh) && !l.opt.NoLVS && !isWitness(in.mesh)
-	set.ReadKeys(in.facts)
+	if !isWitness(in.mesh) {
+		set.ReadKeys(in.facts)
+	}
 	if in.mesh != nil {
 		set.VotesFile = filepath.Join(l.opt.RunDir, "votes")
 	}

@@ -49,10 +49,23 @@ func (l *loader) logWitnessRefusals(problems []config.Problem) {
 	}
 }
 
-// stripForWitness removes the static objects, virtual servers and check scripts of a pushed
-// version, which are meant for the nodes that hold addresses.
+// stripGlobalsForWitness removes the pushed settings that reach other programs of the host: their sockets
+// and their nftables tables.
+func stripGlobalsForWitness(g *config.Global) {
+	g.SNMPSocket = ""
+	g.SNMPVRRP, g.SNMPChecker = false, false
+	g.SNMPRFCv2, g.SNMPRFCv3 = false, false
+	g.DBus = false
+	g.NFTables.Table = ""
+}
+
+// stripForWitness removes the parts of a pushed version that are meant for the nodes that hold
+// addresses. The parser has already left out its scripts and the files to write.
 func stripForWitness(v *guardian.Version) {
 	v.VRRP.Static = settings.Static{}
+	v.VRRP.Promoted = nil
+	v.VRRP.SilentIGMP = false
 	v.Control.LVS = settings.LVS{Off: true}
-	v.Control.Scripts = nil
+	v.Control.Files = nil
+	v.Control.Processes = nil
 }
