@@ -14,7 +14,7 @@ const (
 	policyAlternative = "/etc/alternatives/" + policyName
 )
 
-// The scripts that earlier releases registered as alternatives of policyFile.
+// The scripts that two commits registered as alternatives of policyFile.
 const (
 	policyScriptFile      = "/usr/sbin/keepmesh-policy-rc.d"       // b27a3ccf, also without a switch
 	localPolicyScriptFile = "/usr/local/sbin/keepmesh-policy-rc.d" // 9a6f338b
@@ -47,7 +47,7 @@ func (t takeover) hasOwnPolicy() bool {
 	return t.exists(policyFile)
 }
 
-// hasPolicyScript reports whether the alternative of an earlier release exists.
+// hasPolicyScript reports whether the alternative of 9a6f338b or b27a3ccf exists.
 func (t takeover) hasPolicyScript() bool {
 	return t.exists(policyScriptFile) || t.exists(localPolicyScriptFile)
 }
@@ -94,7 +94,7 @@ func (t takeover) removePolicy() error {
 	return t.write(hostFiles{{policyFile, successor}})
 }
 
-// removeAlternatives removes the scripts of earlier releases and their links.
+// removeAlternatives removes the scripts of 9a6f338b and b27a3ccf, and their links.
 func (t takeover) removeAlternatives() error {
 	var files hostFiles
 	policy := t.read(policyFile)
