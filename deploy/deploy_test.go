@@ -156,3 +156,20 @@ func TestUnitsDoNotRestrictScripts(t *testing.T) {
 		}
 	}
 }
+
+// deploy/recipes tests the effect of these settings under systemd.
+func TestWitnessUnitIsConfined(t *testing.T) {
+	settings := unit(t, "systemd/keepmesh-witness@.service")
+	for key, want := range map[string]string{
+		"User":                  "keepmesh-w-%i",
+		"NoNewPrivileges":       "yes",
+		"CapabilityBoundingSet": "CAP_NET_ADMIN CAP_NET_RAW CAP_SYS_NICE CAP_IPC_LOCK",
+		"ProtectSystem":         "strict",
+		"TemporaryFileSystem":   "/etc/keepmesh:ro /var/lib/keepmesh:ro /run/keepmesh:ro",
+		"BindPaths":             "/etc/keepmesh/witness/%i /var/lib/keepmesh/witness/%i /run/keepmesh/witness/%i",
+	} {
+		if got := strings.Join(settings["Service."+key], " "); got != want {
+			t.Errorf("got %s=%s, want %s", key, got, want)
+		}
+	}
+}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/keepmesh/keepmesh/cmd/keepmesh/internal/confine"
 	"github.com/keepmesh/keepmesh/cmd/keepmesh/internal/takeover"
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
@@ -190,12 +191,26 @@ func joinAsWitness(cmd *cobra.Command, w *cluster.Witness, q client.Join) error 
 		return fmt.Errorf("%s is written, but there is no systemd to start the daemon; start `keepmesh run -f %s --mesh %[1]s --run-dir %[3]s` to continue",
 			w.MeshFile(), w.ConfigFile(), w.RunDir())
 	}
+	// An earlier witness of this name may still run, and would not read the new files.
+	_, _ = systemctl("stop", w.Unit()) // starting it reports a missing unit
+	if err := confine.Witness(w.Name, cmd.ErrOrStderr()); err != nil {
+		return fmt.Errorf("%w; then run `systemctl enable --now %s`", err, w.Unit())
+	}
 	if said, err := systemctl("enable", "--now", w.Unit()); err != nil {
 		return fmt.Errorf("%s did not start (%w, %s); see journalctl -u %[1]s", w.Unit(), err, said)
 	}
 	fmt.Fprintf(cmd.ErrOrStderr(), "%s is started and enabled, on TCP %d and UDP %[2]d and %d\n", w.Unit(), w.Port, w.Port+1)
 	fmt.Fprintf(cmd.ErrOrStderr(), "commands on this host reach it with --run-dir %s\n", w.RunDir())
 	return awaitJoin(cmd, client.New(w.RunDir()).Escaping())
+}
+
+// setupWitnessCommand is for keepmesh-setup-witness@.service and the packages' scripts.
+func setupWitnessCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "setup-witness NAME", Short: "Create the user of a witness, and give it the witness's files", Args: cobra.ExactArgs(1), Hidden: true,
+		Example: "  keepmesh cluster setup-witness web",
+		RunE:    func(cmd *cobra.Command, args []string) error { return confine.Witness(args[0], cmd.ErrOrStderr()) },
+	}
 }
 
 // joinKeepingAddresses joins the cluster, and asks first if that would lose an address.

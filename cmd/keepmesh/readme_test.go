@@ -209,8 +209,8 @@ func TestEveryCommandLineOfTheUnitsExists(t *testing.T) {
 			}
 		}
 	}
-	if found != 8 {
-		t.Errorf("%d command lines, want ExecStart, ExecReload and ExecStopPost of two units, and the first two of the witness", found)
+	if found != 9 {
+		t.Errorf("%d command lines, want ExecStart, ExecReload and ExecStopPost of two units, the first two of the witness, and its setup", found)
 	}
 }
 

@@ -127,6 +127,7 @@ func (r release) files(ask func(args ...string) ([]byte, error)) ([]file, error)
 		{"deploy/systemd/yield-to-keepmesh.conf", keepalivedDropIns + "/", ""},
 		{"deploy/systemd/keepmesh-keepalived-may-start", "/usr/libexec/", ""},
 		{"deploy/systemd/keepmesh-witness@.service", "/usr/lib/systemd/system/", ""},
+		{"deploy/systemd/keepmesh-setup-witness@.service", "/usr/lib/systemd/system/", ""},
 		{"deploy/firewall/keepmesh.xml", "/usr/lib/firewalld/services/", ""},
 		{"deploy/firewall/keepmesh.ufw", "/etc/ufw/applications.d/keepmesh", ""},
 		// Named after this package, so that it does not conflict with keepalived's file.

@@ -142,6 +142,7 @@ func installed(zsh string) map[string]int64 {
 		"/usr/share/doc/keepmesh/README.md":                                  0o644,
 		licensesPath:                                                         0o644,
 		"/usr/lib/systemd/system/keepmesh-witness@.service":                  0o644,
+		"/usr/lib/systemd/system/keepmesh-setup-witness@.service":            0o644,
 		"/usr/lib/firewalld/services/keepmesh.xml":                           0o644,
 		"/etc/ufw/applications.d/keepmesh":                                   0o644,
 		"/etc/needrestart/conf.d/keepmesh.conf":                              0o644,

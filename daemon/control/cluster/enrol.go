@@ -64,7 +64,7 @@ func (n *enrolment) found(q client.Invite) error {
 	if err != nil {
 		return err
 	}
-	if err := checkWritable(n.path, n.witness.dataDir()); err != nil {
+	if err := checkWritable(n.path, n.witness.DataDir()); err != nil {
 		return err
 	}
 	key := make([]byte, 32)
@@ -83,7 +83,7 @@ func (n *enrolment) join(ctx context.Context, q client.Join) error {
 		return err
 	}
 	// Check first, because redeeming the token changes the cluster.
-	if err := checkWritable(n.path, n.witness.dataDir()); err != nil {
+	if err := checkWritable(n.path, n.witness.DataDir()); err != nil {
 		return err
 	}
 	port, err := n.portFor(t, q)
@@ -276,7 +276,7 @@ func (f *meshFile) text(keyFile string) string {
 	line("role", f.Role)
 	line("encrypt_key_file", keyFile)
 	if f.witness != nil {
-		line("data_dir", f.witness.dataDir())
+		line("data_dir", f.witness.DataDir())
 		line("pushed_commands", "none") // no cluster may run programs on a host that has the keys of others
 	}
 	if f.movesHTTP {
@@ -298,7 +298,7 @@ func (f *meshFile) write(path string) error {
 	keyFile := filepath.Join(filepath.Dir(path), "gossip.key")
 	f.movesHTTP = f.witness != nil || errors.Is(tryPort(defaultHTTPListen), syscall.EADDRINUSE)
 	for _, step := range []func() error{
-		func() error { return archiveState(f.witness.dataDir()) },
+		func() error { return archiveState(f.witness.DataDir()) },
 		func() error { return safepath.MkdirAll(filepath.Dir(path), 0o755) },
 		func() error { return link.WriteKeyFile(keyFile, f.Keys[0], f.Keys[1:]...) },
 		func() error { return atomicfile.WriteWithMode(path, []byte(f.text(keyFile)), 0o644) },

@@ -2,12 +2,15 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
+	"github.com/keepmesh/keepmesh/internal/atomicfile"
 	"github.com/keepmesh/keepmesh/mesh/link"
 )
 
@@ -33,8 +36,8 @@ func (w *Witness) MeshFile() string { return "/etc/keepmesh/witness/" + w.Name +
 // ConfigFile returns the path of its keepalived.conf, which is empty.
 func (w *Witness) ConfigFile() string { return filepath.Dir(w.MeshFile()) + "/keepalived.conf" }
 
-// dataDir returns its data_dir, or for nil that of the main daemon.
-func (w *Witness) dataDir() string {
+// DataDir returns its data_dir, or for nil that of the main daemon.
+func (w *Witness) DataDir() string {
 	if w == nil {
 		return config.DefaultDataDir
 	}
@@ -54,8 +57,17 @@ func (w *Witness) Join(ctx context.Context, q client.Join) error {
 		return err
 	}
 	w.Port = port
+	// The user of an earlier witness of this name must not swap files while root writes them.
+	for _, dir := range []string{filepath.Dir(w.MeshFile()), w.DataDir()} {
+		if err := os.Chown(dir, os.Geteuid(), os.Getegid()); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
 	if err := (&enrolment{path: w.MeshFile(), witness: w}).join(ctx, q); err != nil {
 		return err
 	}
-	return os.WriteFile(w.ConfigFile(), []byte("# A witness runs no instance.\n"), 0o644)
+	if err := atomicfile.Write(w.ConfigFile(), []byte("# A witness runs no instance.\n")); err != nil {
+		return err
+	}
+	return os.Chmod(w.ConfigFile(), 0o644)
 }

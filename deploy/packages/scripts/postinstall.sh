@@ -70,6 +70,28 @@ upgrade() { # [OPTION...] for keepmesh restart
 	esac
 }
 
+runs_as_root() { grep -qs '^Uid:.0' "/proc/$(systemctl show --property=MainPID --value "$unit")/status"; }
+
+all_members_alive() { # NAME of a witness
+	members=$(/usr/bin/keepmesh cluster members --run-dir "/run/keepmesh/witness/$1") && ! echo "$members" | grep -qv ' alive$'
+}
+
+# b27a3ccf ran a witness as root, and only a stop and start changes that. The witness cannot vote
+# meanwhile, so this is left to the operator if the cluster may depend on its vote.
+upgrade_witness() { # NAME
+	if ! runs_as_root; then
+		upgrade --run-dir "/run/keepmesh/witness/$1"
+		return
+	fi
+	if /usr/bin/keepmesh cluster setup-witness "$1" && all_members_alive "$1" &&
+		/usr/bin/keepmesh check --allow-warnings "/etc/keepmesh/witness/$1/mesh.conf" >/dev/null; then
+		invoke restart || echo "keepmesh: a witness did not start; see journalctl -u $unit" >&2
+	else
+		upgrade --run-dir "/run/keepmesh/witness/$1"
+	fi
+	! runs_as_root || echo "keepmesh: the witness $1 still runs as root; when its cluster is healthy, run: systemctl restart $unit" >&2
+}
+
 ! booted || systemctl daemon-reload
 
 ! switched || step=upgrade # a binary may have switched the host before there was a package
@@ -93,7 +115,7 @@ for dir in /etc/keepmesh/witness/*; do
 	booted && [ -e "$dir/mesh.conf" ] || continue
 	unit="keepmesh-witness@${dir##*/}.service"
 	if systemctl --quiet is-active "$unit"; then
-		upgrade --run-dir "/run/keepmesh/witness/${dir##*/}"
+		upgrade_witness "${dir##*/}"
 	elif [ $step = return ]; then
 		invoke start || echo "keepmesh: a witness did not start; see journalctl -u $unit" >&2
 	fi

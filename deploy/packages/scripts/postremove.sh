@@ -12,4 +12,5 @@ purge)
 remove) ;;
 *) exit 0 ;;
 esac
+rm -f /run/systemd/system/keepmesh-witness@*.service.d/00-keepmesh.conf
 [ ! -d /run/systemd/system ] || systemctl daemon-reload
