@@ -66,8 +66,5 @@ func (w *Witness) Join(ctx context.Context, q client.Join) error {
 	if err := (&enrolment{path: w.MeshFile(), witness: w}).join(ctx, q); err != nil {
 		return err
 	}
-	if err := atomicfile.Write(w.ConfigFile(), []byte("# A witness runs no instance.\n")); err != nil {
-		return err
-	}
-	return os.Chmod(w.ConfigFile(), 0o644)
+	return atomicfile.WriteWithMode(w.ConfigFile(), []byte("# A witness runs no instance.\n"), 0o644)
 }

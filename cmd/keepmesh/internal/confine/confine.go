@@ -137,7 +137,7 @@ func writeDropIn(unit string, settings []string) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
 	}
-	if err := writeReadable(path, text); err != nil {
+	if err := atomicfile.WriteWithMode(path, []byte(text), 0o644); err != nil {
 		return err
 	}
 	_, err = run("systemctl", "daemon-reload")
@@ -186,14 +186,6 @@ func isInside(path string, dirs ...string) bool {
 		relative, err := filepath.Rel(dir, path)
 		return err == nil && filepath.IsLocal(relative)
 	})
-}
-
-// writeReadable replaces a file with one that all users can read.
-func writeReadable(path, text string) error {
-	if err := atomicfile.Write(path, []byte(text)); err != nil {
-		return err
-	}
-	return os.Chmod(path, 0o644)
 }
 
 // run returns the output of a program.

@@ -35,7 +35,7 @@ func TestOnlyRootChoosesTheKeysThatAreCopied(t *testing.T) {
 	outside := t.TempDir() + "/key"
 	must(os.WriteFile(outside, []byte("secret"), 0o600))
 	must(os.Symlink(outside, dir+"/link"))
-	must(writeReadable(path, "mesh {\n cluster_name web\n node_name w1\n bind 192.0.2.1\n encrypt_key_file "+outside+"\n}\n"))
+	must(os.WriteFile(path, []byte("mesh {\n cluster_name web\n node_name w1\n bind 192.0.2.1\n encrypt_key_file "+outside+"\n}\n"), 0o644))
 
 	rootUID = uint32(os.Geteuid()) + 1
 	if readTrusted(path) != nil || isExternal(dir+"/link", dirs) {

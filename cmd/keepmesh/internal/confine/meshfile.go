@@ -75,7 +75,7 @@ func (f *meshFile) importKeys(dirs []string, out io.Writer) error {
 	if f.text == original {
 		return nil
 	}
-	return writeReadable(f.path, f.text)
+	return atomicfile.WriteWithMode(f.path, []byte(f.text), 0o644)
 }
 
 // isExternal reports whether a file is outside dirs, or is root's link from the first of them to such a file.
