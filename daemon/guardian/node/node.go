@@ -101,6 +101,7 @@ func Run(opt Options) error {
 	if err != nil {
 		opt.Log.Warn("cannot lock the run directory, so keepmesh purge cannot detect this daemon", "dir", opt.RunDir, "err", err)
 	}
+	defer dir.release()
 	l := newLoader(opt)
 	l.gate = &gateOwner{record: recordIn(opt.RunDir), runDir: opt.RunDir}
 	return guardian.Run(guardian.Options{

@@ -28,15 +28,36 @@ type claim struct {
 	legacy flock
 }
 
-func claimRunDir(dir string) (claim, error) {
+func claimRunDir(dir string) (*claim, error) {
 	legacy, _ := safepath.Open(dir, unix.O_RDONLY|unix.O_DIRECTORY, 0) // then the file fails too
-	file, err := safepath.Open(filepath.Join(dir, lockName), unix.O_RDWR|unix.O_CREAT, 0o600)
-	c := claim{dir: dir, file: flock(file), legacy: flock(legacy)}
+	c := &claim{dir: dir, file: -1, legacy: flock(legacy)}
+	return c, c.share()
+}
+
+// share takes the shared locks. It creates the file again if a stopping daemon has just removed it.
+func (c *claim) share() error {
 	_ = c.legacy.take(unix.LOCK_SH, briefLockTime) // another user may have it
-	if err != nil {
-		return c, err
+	for {
+		err := c.file.take(unix.LOCK_SH, 2*time.Second)
+		if c.file.isLinked() {
+			return err
+		}
+		_ = unix.Close(int(c.file)) // at first it is not open
+		file, err := safepath.Open(filepath.Join(c.dir, lockName), unix.O_RDWR|unix.O_CREAT, 0o600)
+		c.file = flock(file)
+		if err != nil {
+			return err
+		}
 	}
-	return c, c.file.take(unix.LOCK_SH, 2*time.Second)
+}
+
+// release removes the file, unless another daemon has locked it.
+func (c *claim) release() {
+	if c.file.take(unix.LOCK_EX, briefLockTime) == nil && c.file.isLinked() {
+		_ = safepath.Remove(filepath.Join(c.dir, lockName)) // a file that is left does no harm
+	}
+	_ = unix.Close(int(c.file))
+	c.file = -1
 }
 
 // flock is a descriptor that is only used for its lock.
@@ -56,6 +77,12 @@ func (fd flock) take(how int, limit time.Duration) (err error) {
 	return err
 }
 
+// isLinked reports whether the descriptor is open, and its file still has a name.
+func (fd flock) isLinked() bool {
+	var st unix.Stat_t
+	return unix.Fstat(int(fd), &st) == nil && st.Nlink > 0
+}
+
 // isHeldByOthers tries to make a shared lock exclusive. If that fails, the shared lock is gone too; see flock(2).
 func (fd flock) isHeldByOthers() bool {
 	return errors.Is(fd.take(unix.LOCK_EX, briefLockTime), unix.EWOULDBLOCK)
@@ -63,10 +90,9 @@ func (fd flock) isHeldByOthers() bool {
 
 // alone fails if another daemon uses the directory. This one would mistake its addresses for
 // leftovers.
-func (c claim) alone() error {
+func (c *claim) alone() error {
 	isUsed := c.file.isHeldByOthers() || (c.legacy.isHeldByOthers() && isEarlierDaemon(c.dir, c.dir))
-	_ = c.file.take(unix.LOCK_SH, time.Second)
-	_ = c.legacy.take(unix.LOCK_SH, briefLockTime)
+	_ = c.share() // claimRunDir has returned any lasting error
 	if isUsed {
 		return fmt.Errorf("%s is the run directory of another daemon; give this one its own --run-dir", c.dir)
 	}

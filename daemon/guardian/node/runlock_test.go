@@ -27,6 +27,11 @@ func leftRunDir(t *testing.T) (dir, pidFile string) {
 // startIn claims a run directory until the test ends, and returns why a daemon could not start there.
 func startIn(t *testing.T, dir string) error {
 	t.Helper()
+	return claimed(t, dir).alone()
+}
+
+func claimed(t *testing.T, dir string) *claim {
+	t.Helper()
 	c, err := claimRunDir(dir)
 	if err != nil {
 		t.Fatal(err)
@@ -35,7 +40,7 @@ func startIn(t *testing.T, dir string) error {
 		unix.Close(int(c.file))
 		unix.Close(int(c.legacy))
 	})
-	return c.alone()
+	return c
 }
 
 func TestLocalUserCannotClaimTheRunDirectory(t *testing.T) {
@@ -88,5 +93,27 @@ func TestEarlierReleaseDetectsThisDaemon(t *testing.T) {
 	dir, _ := leftRunDir(t)
 	if err := startIn(t, dir); err != nil || !isLocked(dir) {
 		t.Errorf("the directory is not locked: %v", err)
+	}
+}
+
+func TestOnlyTheLastDaemonRemovesTheLock(t *testing.T) {
+	dir := t.TempDir()
+	file := filepath.Join(dir, lockName)
+	first, second := claimed(t, dir), claimed(t, dir)
+	first.release()
+	if !isLocked(file) {
+		t.Fatal("the second daemon has lost its lock")
+	}
+
+	third := claimed(t, dir)
+	third.file.isHeldByOthers() // drops its lock for a moment
+	second.release()
+	if err := third.share(); err != nil || !isLocked(file) {
+		t.Fatalf("the third daemon has locked a removed file: %v", err)
+	}
+
+	third.release()
+	if _, err := os.Stat(file); err == nil {
+		t.Error("the file is left behind")
 	}
 }
