@@ -70,7 +70,8 @@ func (n *node) reachesClients() bool { return n.up && n.unplugged == 0 && len(n.
 
 // hasMajority reports whether most voters run and can exchange datagrams with the node.
 func (n *node) hasMajority() bool {
-	c, voters, reached := n.cluster, 0, 0
+	c := n.cluster
+	var voters, reached int
 	for _, v := range c.nodes {
 		if !v.Mesh || v.Observer {
 			continue

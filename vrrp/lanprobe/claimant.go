@@ -44,12 +44,13 @@ func (m *Machine) PollClaimant(now vrrp.Instant, in *Instance, c *Claimant) (may
 }
 
 func (c *Claimant) takeResult(t *target) {
-	switch {
-	case c.probedAt == 0:
-	case t.replied >= c.probedAt && slices.Contains(t.macs, c.MAC):
+	if c.probedAt == 0 {
+		return
+	}
+	if t.replied >= c.probedAt && slices.Contains(t.macs, c.MAC) {
 		c.HasReplied = true
 		c.misses = 0
-	default:
+	} else {
 		c.misses++
 	}
 	c.probedAt = 0

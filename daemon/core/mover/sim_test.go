@@ -375,9 +375,8 @@ func (w *world) move(i *instance, x *simNode, a *Move) {
 			}
 		}
 	}
-	if err == nil {
+	if err == nil && !w.cloud.ignores {
 		switch {
-		case w.cloud.ignores:
 		case i.breaks > 0:
 			i.breaks--
 			w.after(w.cloud.switches, func() { i.broken[x.id] = true })
@@ -394,6 +393,8 @@ func (w *world) move(i *instance, x *simNode, a *Move) {
 				})
 			}
 		}
+	}
+	if err == nil {
 		if late > 0 && !w.cloud.reportsCompletion || w.rand.IntN(100) < w.cloud.errors {
 			err = &provider.Error{Kind: provider.Uncertain, IsServerError: w.now/time.Second%2 == 0, Words: "the answer was lost"}
 		}
