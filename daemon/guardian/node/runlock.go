@@ -37,9 +37,10 @@ func claimRunDir(dir string) (*claim, error) {
 // share takes the shared locks. It creates the file again if a stopping daemon has just removed it.
 func (c *claim) share() error {
 	_ = c.legacy.take(unix.LOCK_SH, briefLockTime) // another user may have it
-	for {
+	const maxOpens = 3                             // a file system may report no link counts
+	for opens := 0; ; opens++ {
 		err := c.file.take(unix.LOCK_SH, 2*time.Second)
-		if c.file.isLinked() {
+		if c.file.isLinked() || opens == maxOpens {
 			return err
 		}
 		_ = unix.Close(int(c.file)) // at first it is not open
