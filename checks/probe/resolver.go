@@ -44,11 +44,11 @@ func newResolver(host string) *resolver {
 
 // resolve returns the cached addresses. Only if there are none does it wait for a lookup.
 func (r *resolver) resolve(ctx context.Context, deadline time.Time) ([]netip.Addr, error) {
-	if r.lookup != nil && r.running == nil && !time.Now().Before(r.refreshAt) {
-		r.start(ctx)
-	}
 	if len(r.running) > 0 {
 		r.store(<-r.running)
+	}
+	if r.lookup != nil && r.running == nil && !time.Now().Before(r.refreshAt) {
+		r.start(ctx)
 	}
 	if len(r.addrs) == 0 && r.running != nil {
 		select {
