@@ -159,7 +159,10 @@ func TestQuorumWithHysteresis(t *testing.T) {
 		"weight 3", "weight 2\nnotify_up \"/etc/keepalived/note.sh s1 up\"\nnotify_down \"/etc/keepalived/note.sh s1 down\"")
 	c.asKeepalived(func(f *farm, p program, tape *tape) {
 		f.notes(c.director, "s1", "quorum")
+		s2.stop() // both programs would otherwise start quorum_up while quorum_down still runs
 		proc := f.start(p, c.director, conf)
+		f.noted(c.director, "quorum", "down")
+		s2.start()
 		f.table(c.director, tape, `
 			TCP 10.1.0.10:80 wrr
 			-> 10.2.0.11:80 Masq 2
