@@ -2,6 +2,7 @@ package recipes
 
 import (
 	"fmt"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -48,7 +49,7 @@ func TestAnsible(t *testing.T) {
 	}
 	play(true, "--check") // on hosts without the package
 	play(true, "--limit", "lb2,lb3")
-	s.holds(serviceAddress, "lb2")
+	s.awaitFirstHolder()
 	play(true) // the first host of the inventory joins, and founds no second cluster
 	s.run("lb1", "keepmesh status --wait 1m && keepmesh failover VI_web --to lb1")
 	s.holds(serviceAddress, "lb1")
@@ -71,6 +72,18 @@ func TestAnsible(t *testing.T) {
 	s.await("lb2", "keepmesh status --check", "")
 }
 
+// awaitFirstHolder waits until either lb2 or lb3 holds. Each loads its first file as soon as it finds it, so
+// under nopreempt the earlier one wins, whatever its priority.
+func (s *site) awaitFirstHolder() {
+	s.t.Helper()
+	s.eventually("one holder", func() (bool, string) {
+		names, err := s.Holders(netip.MustParseAddr(serviceAddress))
+		s.must(err)
+		holders := strings.Join(names, " ")
+		return holders == "lb2" || holders == "lb3", holders
+	})
+}
+
 func TestAnsibleAddsAWitness(t *testing.T) {
 	s := threeNodes(t, "lb")
 	inventory := filepath.Join(t.TempDir(), "witness.ini")
@@ -83,7 +96,7 @@ func TestAnsibleAddsAWitness(t *testing.T) {
 			t.Fatalf("got %v and the changes %s, want changes: %t\n%s", err, changed, wantChanges, out)
 		}
 	}
-	s.holds(serviceAddress, "lb2")
+	s.awaitFirstHolder()
 	s.await("lb2", "keepmesh cluster members | grep lb1", "witness")
 }
 
