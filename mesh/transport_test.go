@@ -18,12 +18,24 @@ import (
 // sealedPing returns memberlist's ping with a sequence number, as a member sends it.
 func sealedPing(t testing.TB, sequence byte) []byte {
 	t.Helper()
-	block, _ := aes.NewCipher(keyA)
-	gcm, _ := cipher.NewGCM(block)
-	header := append([]byte{encryptionVersion}, make([]byte, gcm.NonceSize())...)
+	return pingWithKey(t, keyA, "edge", sequence)
+}
+
+// pingWithKey returns a ping that is encrypted with key, or in the clear if key is nil.
+func pingWithKey(t testing.TB, key []byte, label string, sequence byte) []byte {
+	t.Helper()
 	// Like every real ping, it is longer than one block of the cipher.
 	ping := append([]byte("\x00\x82\xaaSourceNode\xa1x\xa5SeqNo"), sequence)
-	packet, err := memberlist.AddLabelHeaderToPacket(gcm.Seal(header, header[1:], ping, []byte("edge")), "edge")
+	if key != nil {
+		block, err := aes.NewCipher(key)
+		if err != nil {
+			t.Fatal(err)
+		}
+		gcm, _ := cipher.NewGCM(block) // cannot fail for AES
+		header := append([]byte{encryptionVersion}, make([]byte, gcm.NonceSize())...)
+		ping = gcm.Seal(header, header[1:], ping, []byte(label))
+	}
+	packet, err := memberlist.AddLabelHeaderToPacket(ping, label)
 	if err != nil {
 		t.Fatal(err)
 	}
