@@ -140,7 +140,7 @@ const (
 	ReleasedUnheard Code = "released_unheard"
 	// ReleasedUnableToSend: this node released the addresses because its kernel rejects its adverts.
 	ReleasedUnableToSend Code = "released_unable_to_send"
-	// LANSplit: the LAN is split, and each side has a holder.
+	// LANSplit: the LAN is split, and the nodes are on different sides.
 	LANSplit Code = "lan_split"
 	// HolderCutOff: this node is MASTER and hears no other node on any path.
 	HolderCutOff Code = "holder_cut_off"

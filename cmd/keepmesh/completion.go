@@ -30,6 +30,9 @@ var completeInstances = complete(func(s *status.Status, args []string) (out []st
 			out = append(out, address)
 		}
 	}
+	for _, g := range s.Groups {
+		out = append(out, g.Name)
+	}
 	return out
 })
 

@@ -16,10 +16,11 @@ import (
 func explainCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "explain NAME|ADDRESS", Args: cobra.ExactArgs(1),
-		Short: "Explain the state of an instance or a virtual server",
-		Long: "NAME is a vrrp_instance, one of its addresses, or a virtual server (an address, ADDRESS:PORT, a\n" +
-			"group or \"fwmark N\"). For an instance, it also shows what happens if the holder dies. For a\n" +
-			"virtual server, it shows why each real server is in or out, and what its quorum requires.\n" +
+		Short: "Explain the state of an instance, a sync group or a virtual server",
+		Long: "NAME is a vrrp_instance, one of its addresses, a vrrp_sync_group, or a virtual server (an address,\n" +
+			"ADDRESS:PORT, a group or \"fwmark N\"). For an instance, it also shows what happens if the holder dies.\n" +
+			"For a sync group, it shows each of its instances. For a virtual server, it shows why each real\n" +
+			"server is in or out, and what its quorum requires.\n" +
 			"With --json, an address selects its virtual servers, or its instance if it has none.",
 		Example: "  keepmesh explain VI_1\n  keepmesh explain 10.0.0.100\n  keepmesh explain 10.0.0.100:80",
 	}
@@ -34,7 +35,7 @@ func explainCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		found := s.Meant(args[0])
+		found := s.Explained(args[0])
 		if len(found) == 0 {
 			return explainVirtual(ctx, cmd, c, args[0], s.Unknown(args[0]))
 		}
@@ -44,19 +45,16 @@ func explainCommand() *cobra.Command {
 				return printJSON(cmd.OutOrStdout(), l.Named(args[0]))
 			}
 		}
-		for n, i := range found {
-			if inJSON(cmd) {
+		if inJSON(cmd) {
+			for _, i := range found {
 				if err := printJSON(cmd.OutOrStdout(), i); err != nil {
 					return err
 				}
-				continue
 			}
-			if n > 0 {
-				fmt.Fprintln(cmd.OutOrStdout())
-			}
-			s.Explain(cmd.OutOrStdout(), i)
+			return nil
 		}
-		if inJSON(cmd) || len(s.VirtualServers)+len(s.Directors) == 0 {
+		s.ExplainAll(cmd.OutOrStdout(), args[0])
+		if len(s.VirtualServers)+len(s.Directors) == 0 {
 			return nil
 		}
 		// The address may also belong to a virtual server.
@@ -78,7 +76,7 @@ func explainVirtual(ctx context.Context, cmd *cobra.Command, c *client.Client, n
 	}
 	found := l.Named(name)
 	if len(found) == 0 {
-		return fmt.Errorf("no instance and no virtual server %q is known here; %s", name, unknown)
+		return fmt.Errorf("no instance, sync group or virtual server %q is known here; %s", name, unknown)
 	}
 	return answer(cmd, found, nil, func(w io.Writer) {
 		for i := range found {

@@ -78,6 +78,9 @@ type InstanceStatus struct {
 	Unicast []string `json:"Unicast,omitempty"` // its unicast peers
 	// OffLAN names the members that have instances, but none in a subnet of this one's interface.
 	OffLAN []string `json:"OffLAN,omitempty"`
+	// Apart names the members that this backup has found to hold it on another part of a split LAN.
+	// Releases before capability 10 report none.
+	Apart []string `json:"Apart,omitempty"`
 	// HasMasterScript is set if a script or a FIFO is notified when the instance becomes MASTER.
 	HasMasterScript bool `json:"HasMasterScript,omitempty"`
 	// CloudSpeed is the configured failover_speed of an instance that moves with a cloud_address,

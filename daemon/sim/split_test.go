@@ -69,11 +69,34 @@ func split(t *testing.T, policy string, seed uint64, log func(time.Duration, str
 	if len(c.Forbidden()) > 0 {
 		return "two holders: " + c.Forbidden()[0].String()
 	}
+	if policy == "quorum" {
+		if found := unreportedSplit(c, away); found != "" {
+			return found
+		}
+	}
 	suffer(t, c, "all heals")
 	pass(t, c, settle)
+	if found := unreportedSplit(c, nil); found != "" {
+		return found
+	}
 	return steady(whole)
 }
 
 func among(c *Cluster, a netip.Addr, part []string) []string {
 	return slices.DeleteFunc(c.Holders(a), func(n string) bool { return !slices.Contains(part, n) })
+}
+
+// unreportedSplit describes a node that is wrong about whether the only holder is on its part of the LAN.
+func unreportedSplit(c *Cluster, away []string) string {
+	holder := c.Holders(c.Addresses()[0])[0]
+	for _, n := range c.nodes {
+		var want []string
+		if slices.Contains(away, n.Name) != slices.Contains(away, holder) {
+			want = []string{holder}
+		}
+		if got := n.process.speaker.Vetoes.HoldersApart(n.process.ids[0]); !slices.Equal(got, want) {
+			return fmt.Sprintf("%s reports %v across a split, want %v", n.Name, got, want)
+		}
+	}
+	return ""
 }

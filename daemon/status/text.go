@@ -338,9 +338,6 @@ func (s *Status) writeGroups(w io.Writer) {
 		}
 		lines = append(lines, fmt.Sprintf("Sync group %s (%s) is held by %s and fully configured on %s",
 			g.Name, strings.Join(g.Instances, ", "), cmp.Or(g.Holder, "no single node"), strings.Join(g.Nodes, ", ")))
-		for _, d := range g.Differs {
-			lines = append(lines, alarmPrefix+d.Node+" "+d.What)
-		}
 	}
 	section(w, lines...)
 }

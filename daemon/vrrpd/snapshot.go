@@ -140,6 +140,7 @@ func (p *process) status(i *instance, v *vrrp.InstanceView, now vrrp.Instant, wa
 	s.Shut = v.State == vrrp.Active && p.gates.shut(i)
 	s.Silent = v.State != vrrp.Active && i.stays && i.overlapEnd == 0 && p.gates.gate != nil
 	s.Verdict, s.VerdictCode, s.VerdictText = p.speaker.Vetoes.Verdict(i.id)
+	s.Apart = p.speaker.Vetoes.HoldersApart(i.id)
 	leased, mark := p.speaker.Quorum.LeasedAddresses(i.id)
 	s.Mark = mark
 	if l, ok := p.speaker.Quorum.Lease(now, i.id); ok {

@@ -53,6 +53,16 @@ func (vs *Vetoes) Verdict(id vrrp.InstanceID) (word string, code reasoncode.Code
 	return word, reasoncode.VerdictLANSilent, text + lanSilentText(&d, vs.link.Name)
 }
 
+// HoldersApart names the members that were found to hold an instance on another part of a split LAN.
+func (vs *Vetoes) HoldersApart(id vrrp.InstanceID) (names []string) {
+	if in := vs.instances.lookup(id); in.veto != nil {
+		for _, holder := range in.veto.HoldersApart() {
+			names = append(names, vs.link.Name(holder))
+		}
+	}
+	return names
+}
+
 // lanSilentText explains a verdict whose cause is that no advert arrives on the LAN.
 func lanSilentText(d *veto.Detail, nodeName func(veto.NodeID) string) string {
 	text := "no advert on the LAN" // release 4c10602d searches for this phrase

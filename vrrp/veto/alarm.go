@@ -79,7 +79,7 @@ func (a *Alarm) Text(name func(NodeID) string) string {
 	case ForeignRouter:
 		return fmt.Sprintf("advert from a non-member: %s", a.Address)
 	case SplitAlarm:
-		return fmt.Sprintf("the LAN is split: %s and %s are on different parts (only one of them reaches %s), so each part gets its own MASTER", self, node, a.Address)
+		return fmt.Sprintf("the LAN is split: %s and %s are on different parts (only one of them reaches %s)", self, node, a.Address)
 	case ShutAlarm:
 		return fmt.Sprintf("%s released the address and entered FAULT, because %s cannot reach it on the LAN", self, node)
 	case StalledAlarm:

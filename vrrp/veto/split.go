@@ -102,3 +102,18 @@ func (m *Machine) onApart(now vrrp.Instant, e *Apart) {
 	u.split = true
 	m.yielded(now)
 }
+
+// HoldersApart returns the members that this backup has found to be master beyond its part of the LAN,
+// and has not heard on the LAN since. One that did not confirm the split in time counts too, because it
+// is not asked again.
+func (m *Machine) HoldersApart() (holders []NodeID) {
+	if m.state != vrrp.Backup {
+		return nil // a master's marks outlast the split, because backups send no adverts
+	}
+	for _, p := range m.members {
+		if p.ignored {
+			holders = append(holders, p.id)
+		}
+	}
+	return holders
+}

@@ -65,18 +65,12 @@ func (s *Server) serveExplain(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	now := s.node.Status(r.Context())
-	found := now.Meant(what)
-	if len(found) == 0 {
-		host.Refuse(w, http.StatusNotFound, fmt.Errorf("no instance has the name or address %q", what))
+	if len(now.Explained(what)) == 0 {
+		host.Refuse(w, http.StatusNotFound, fmt.Errorf("no instance or sync group has the name or address %q", what))
 		return
 	}
 	var text strings.Builder
-	for n, i := range found {
-		if n > 0 {
-			text.WriteByte('\n')
-		}
-		now.Explain(&text, i)
-	}
+	now.ExplainAll(&text, what)
 	host.Reply(w, client.Explained{Text: text.String()})
 }
 

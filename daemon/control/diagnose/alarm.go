@@ -35,6 +35,7 @@ func alarms(s *status.Status, in *Input, routers []*router) []status.Alarm {
 	out.push(s.Push, in.Now)
 	if s.Push == nil {
 		out.differences(in, routers)
+		out.differingGroups(s.Groups)
 	}
 	if len(s.Refused) > 0 && in.Now.Sub(s.RefusedAt) < transient {
 		// Any host can send such packets, and they affect no instance.
@@ -100,8 +101,12 @@ func (c *alarmList) instance(s *status.Status, i *status.Instance, in *Input, r 
 	if s.Maintained(i.Owner) != nil && in.Now.Sub(i.OwnerSince) > transient {
 		c.add(status.OfMaintenance, i.Name, "%s is in maintenance but still holds %s, because no other node can take over", i.Owner, i.Name)
 	}
-	c.arrival(i, r)
-	c.waitingBackups(i, r, in)
+	if len(r.acrossSplit()) > 0 {
+		c.splitLAN(i, r)
+	} else {
+		c.arrival(i, r)
+		c.waitingBackups(i, r, in)
+	}
 	if i.Held == status.ByOne {
 		c.faults(s, i, r)
 	}

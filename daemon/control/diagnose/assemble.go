@@ -65,7 +65,7 @@ func Assemble(in Input) status.Status {
 	s.Checks = checkResults(&in)
 	s.Voters = in.voters()
 	limitTolerance(&s, &in, routers)
-	s.Groups = collectGroups(&s, &in)
+	s.Groups = collectGroups(&s, &in, routers)
 	collectPools(&s, &in)
 	collectMaintenance(&s, &in)
 	collectStalls(&s, &in)

@@ -59,6 +59,9 @@ func (r *router) takeoverTime(next *prediction, now time.Time) *status.Replaced 
 	if f == nil || !f.holds() || next == nil || next.Successor == "" {
 		return nil
 	}
+	if len(r.acrossSplit()) > 0 {
+		return nil // the holder takes the split for a firewall
+	}
 	brake := f.inst.Brake
 	if f.inst.TermMS == 0 { // without a lease the backup decides
 		if speed := timing.Speed(f.inst.CloudSpeed); speed.IsTimed() {

@@ -1,12 +1,14 @@
 package diagnose
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 // SharedGroup is the cluster-wide definition of a sync group, as stored in the replicated log.
@@ -21,30 +23,22 @@ type SharedGroup struct {
 }
 
 // ShareGroups derives the shared groups from the nodes' reports. If nodes disagree on a group's
-// members, the most common list wins.
+// members, the prevailing list wins.
 func ShareGroups(nodes []status.Node, version uint64) []SharedGroup {
 	var out []SharedGroup
-	votes := map[string]map[string]int{}
+	votes := map[string][][]string{}
 	for _, n := range nodes {
 		for _, g := range n.Groups {
 			if votes[g.Name] == nil {
-				votes[g.Name] = map[string]int{}
 				out = append(out, SharedGroup{Name: g.Name, Version: version})
 			}
-			members := strings.Join(slices.Sorted(slices.Values(g.Members)), "\n")
-			votes[g.Name][members]++
+			votes[g.Name] = append(votes[g.Name], slices.Sorted(slices.Values(g.Members)))
 		}
 	}
 	slices.SortFunc(out, func(a, b SharedGroup) int { return strings.Compare(a.Name, b.Name) })
 	for i := range out {
 		g := &out[i]
-		best := ""
-		for members, n := range votes[g.Name] {
-			if most := votes[g.Name][best]; n > most || n == most && members > best {
-				best = members
-			}
-		}
-		g.Instances = strings.Split(best, "\n")
+		g.Instances = prevailing(votes[g.Name])
 		for _, n := range nodes {
 			if missing, held := missingInstances(&n, g.Instances); len(missing) == 0 {
 				g.Nodes = append(g.Nodes, n.Name)
@@ -53,7 +47,7 @@ func ShareGroups(nodes []status.Node, version uint64) []SharedGroup {
 				}
 			}
 			for _, x := range n.Instances {
-				if x.Name == g.Instances[0] && g.Policy == "" {
+				if g.Policy == "" && slices.Contains(g.Instances, x.Name) {
 					g.Policy = x.Policy
 				}
 			}
@@ -61,6 +55,23 @@ func ShareGroups(nodes []status.Node, version uint64) []SharedGroup {
 		slices.Sort(g.Nodes)
 	}
 	return out
+}
+
+// prevailing returns the most common list of members, or nil. The longer one wins a tie, because a
+// member is more easily forgotten than added.
+func prevailing(lists [][]string) []string {
+	if len(lists) == 0 {
+		return nil
+	}
+	count := func(list []string) (n int) {
+		for _, other := range lists {
+			n += phrase.Bit(slices.Equal(list, other))
+		}
+		return n
+	}
+	return slices.MaxFunc(lists, func(a, b []string) int {
+		return cmp.Or(count(a)-count(b), len(a)-len(b), slices.Compare(a, b))
+	})
 }
 
 // missingInstances returns those of the named instances that the node lacks, and whether it holds all of them.
@@ -89,39 +100,57 @@ func holderOf(s *status.Status, names []string) string {
 	return holder
 }
 
-// collectGroups combines the shared groups with the current reports. The holder comes from the instances,
-// because the log may be stale.
-func collectGroups(s *status.Status, in *Input) []status.Group {
+// collectGroups combines the shared groups with the current reports. The members and the holder come
+// from the reports, because the log may be stale.
+func collectGroups(s *status.Status, in *Input, routers []*router) []status.Group {
 	out := []status.Group{}
 	own := map[string]bool{}
 	for _, g := range in.Self.Groups {
 		own[g.Name] = true
 		out = append(out, status.Group{Name: g.Name, State: g.State, Members: g.Members, Since: g.Since})
 	}
-	nodes := append([]status.Node{in.Self}, in.Others...)
-	for i := range in.Groups {
-		shared := &in.Groups[i]
+	all := slices.Concat(in.Groups, in.unpublishedGroups())
+	if len(all) == 0 {
+		return out
+	}
+	nodes := groupedNodes(s, in, routers)
+	for _, shared := range all {
+		if members := currentMembers(nodes, shared.Name); members != nil {
+			shared.Instances = members
+		}
 		if !own[shared.Name] {
 			out = append(out, status.Group{Name: shared.Name, Members: shared.Instances})
 		}
 		g := &out[slices.IndexFunc(out, func(g status.Group) bool { return g.Name == shared.Name })]
 		g.Instances, g.Nodes, g.Policy, g.Holder = shared.Instances, shared.Nodes, shared.Policy, holderOf(s, shared.Instances)
-		for _, n := range nodes {
-			if !n.Live {
-				continue
-			}
-			if what := differs(&n, shared); what != "" {
-				g.Differs = append(g.Differs, status.GroupDifference{Node: n.Name, What: what})
-			}
-		}
+		g.Differs = groupDifferences(nodes, &shared)
 	}
 	return out
 }
 
-// missingFromGroup returns the instances that a node is missing of a group of which it has a part. Instances
+// unpublishedGroups returns the groups of live members that the log lacks, as after a reload or without
+// a quorum.
+func (in *Input) unpublishedGroups() []SharedGroup {
+	if len(in.Others) == 0 {
+		return nil
+	}
+	isPublished := map[string]bool{}
+	for _, g := range in.Groups {
+		isPublished[g.Name] = true
+	}
+	var live []status.Node
+	for _, n := range append([]status.Node{in.Self}, in.Others...) {
+		if n.Live {
+			n.Groups = slices.DeleteFunc(slices.Clone(n.Groups), func(g ipc.GroupStatus) bool { return isPublished[g.Name] })
+			live = append(live, n)
+		}
+	}
+	return ShareGroups(live, in.Self.Config.Version)
+}
+
+// unintended returns which of its missing instances a node with a part of a group should have. Instances
 // that the cluster's version omits on purpose do not count, nor does a version on trial.
-func missingFromGroup(n *status.Node, shared *SharedGroup) []string {
-	missing, _ := missingInstances(n, shared.Instances)
+func unintended(n *status.Node, shared *SharedGroup, missing []string) []string {
 	if runsAgreedVersion(n, shared) {
 		missing = slices.DeleteFunc(missing, func(name string) bool { return !slices.Contains(n.Config.Unmade, name) })
 	}
@@ -142,7 +171,8 @@ func Yields(n *status.Node, groups []SharedGroup, others []string) map[string]st
 	out := map[string]string{}
 	for i := range groups {
 		g := &groups[i]
-		lacks := missingFromGroup(n, g)
+		missing, _ := missingInstances(n, g.Instances)
+		lacks := unintended(n, g, missing)
 		if len(lacks) == 0 || !slices.ContainsFunc(g.Nodes, func(name string) bool { return name != n.Name && slices.Contains(others, name) }) {
 			continue
 		}
@@ -151,22 +181,4 @@ func Yields(n *status.Node, groups []SharedGroup, others []string) map[string]st
 		}
 	}
 	return out
-}
-
-// differs describes how a node's definition of a group differs from the shared one, or returns "".
-func differs(n *status.Node, shared *SharedGroup) string {
-	if lacks := missingFromGroup(n, shared); len(lacks) > 0 {
-		return "lacks " + strings.Join(lacks, " and ")
-	}
-	if runsAgreedVersion(n, shared) || n.Config.Trial {
-		return ""
-	}
-	if at := slices.IndexFunc(n.Groups, func(g ipc.GroupStatus) bool { return g.Name == shared.Name }); at >= 0 {
-		if mine := slices.Sorted(slices.Values(n.Groups[at].Members)); !slices.Equal(mine, shared.Instances) {
-			return "has " + strings.Join(mine, ", ") + " as its members"
-		}
-	} else if missing, _ := missingInstances(n, shared.Instances); len(missing) == 0 {
-		return "has the instances but no such group"
-	}
-	return ""
 }
