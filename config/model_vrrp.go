@@ -179,7 +179,7 @@ type Instance struct {
 	FencingPolicy   string // "", availability or quorum
 	AdvertTransport string // "", lan, both or udp
 	AdvertPort      int    // of udp; 0: that of the peer link
-	TrackChecks     *int   // weight of checks that fail on this node alone; 0: FAULT; nil: not tracked
+	TrackChecks     *int   // weight of checks that fail on this node alone; 0: the best director holds; nil: not tracked
 	LANProbe        Toggle
 	FailoverSpeed   string // "", auto, quick, vrrp or a number of seconds
 	LostAddress     string // "", restore or yield

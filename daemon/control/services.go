@@ -3,6 +3,7 @@ package control
 import (
 	"github.com/keepmesh/keepmesh/daemon/control/connections"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/control/internal/director"
 	"github.com/keepmesh/keepmesh/daemon/control/spreader"
 )
 
@@ -31,6 +32,8 @@ func (p *process) wire() {
 	operator := newOperator(p, clouds, lans, lvs)
 	clouds.operator = operator
 	p.overrides.routed = clouds
+	lvs.Chooser.Movers = director.Movers{Raise: operator.Raise, Give: clouds.Give}
+	p.overrides.set(host.Director, lvs.Chooser.Override)
 	pools := spreader.New(h, spreader.Settings{Log: p.log, Node: p.node, Republish: h.Republish, Give: clouds.Give})
 	p.overrides.set(host.Spread, pools.Override)
 

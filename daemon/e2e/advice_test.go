@@ -48,6 +48,8 @@ var advisedElsewhere = map[string]string{
 	status.AboutDisk:     "TestQuorumCountsDisksThatTakeWrites",
 	status.OfDaemon:      "TestStoppedDaemonGetsInspectionAdvice; TestUnit in deploy/vmtest runs it, since it needs systemd",
 	status.AboutSeed:     "the same",
+	status.AboutDirector: "TestStatusNamesTheDirectorThatCouldServe",
+	status.AboutOwner:    "the same",
 	status.AboutDelivery: "TestAlarmsReachTheChatAndMail",
 }
 

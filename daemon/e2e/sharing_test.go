@@ -38,6 +38,9 @@ func (s *shop) open(t *testing.T) {
 	t.Cleanup(func() { l.Close() })
 }
 
+// weightedTracking is the line that the instance of shops has.
+const weightedTracking = "track_checks weight -20"
+
 // shops returns a fleet whose nodes balance over count services, with extra keywords in global_defs
 // and in the virtual server.
 func shops(t *testing.T, count int, global, words string) (*fleet, []*shop) {
@@ -45,7 +48,7 @@ func shops(t *testing.T, count int, global, words string) (*fleet, []*shop) {
 	return shopsWith(t, count, global, words, fleetOptions{})
 }
 
-// shopsWith is shops with further options. It replaces opt.conf.
+// shopsWith is shops with further options.
 func shopsWith(t *testing.T, count int, global, words string, opt fleetOptions) (*fleet, []*shop) {
 	t.Helper()
 	var b strings.Builder
@@ -57,8 +60,13 @@ func shopsWith(t *testing.T, count int, global, words string, opt fleetOptions) 
 		fmt.Fprintf(&b, "    real_server 10.7.0.200 %d {\n        TCP_CHECK {\n            connect_timeout 1\n        }\n    }\n", 8001+n)
 	}
 	b.WriteString("}\n")
-	opt.conf = func(_ int, text string) string {
-		return strings.Replace(text, "    virtual_ipaddress", "    track_checks weight -20\n    virtual_ipaddress", 1) + b.String()
+	edit := opt.conf
+	opt.conf = func(n int, text string) string {
+		text = strings.Replace(text, "    virtual_ipaddress", "    "+weightedTracking+"\n    virtual_ipaddress", 1) + b.String()
+		if edit != nil {
+			return edit(n, text)
+		}
+		return text
 	}
 	f := newFleet(t, opt)
 	for _, s := range list {

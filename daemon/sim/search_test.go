@@ -44,6 +44,7 @@ type scenario struct {
 	numbers   bool         // each instance has a random speed on each node
 	meetings  bool         // see dispute_test.go
 	pools     bool         // see pools_test.go
+	directors bool         // see directors_test.go
 	timed     timing.Speed // see failoversearch_test.go
 	imperfect bool         // with timed: see imperfect_test.go
 	runs      int          // the number of runs in TestSearch; 0: the default
@@ -105,6 +106,9 @@ var scenarios = []scenario{
 	{name: "checks", policy: "availability", checks: true, nodes: 3, opt: Options{Gateways: true}, kinds: withChecks, settled: 2 * time.Second, runs: 5},
 	{name: "checks-pair", policy: "pair", checks: true, nodes: 2, opt: Options{Gateways: true}, kinds: withChecks, settled: 2 * time.Second, runs: 5},
 	{name: "checks-quick", policy: "quick", checks: true, nodes: 3, opt: Options{Gateways: true}, kinds: withChecks, settled: newVoters, runs: 5},
+	{name: "directors", directors: true, policy: "availability", checks: true, nodes: 3, kinds: withRestarts, runs: 10},
+	{name: "directors-pair", directors: true, policy: "pair", checks: true, nodes: 2, kinds: withRestarts, runs: 5},
+	{name: "directors-quick", directors: true, policy: "quick", checks: true, nodes: 3, kinds: withRestarts, runs: 5},
 	{name: "pushes", policy: "availability", pushes: true, turns: 5},
 	{name: "pushes-quorum", policy: "quorum", pushes: true, turns: 5},
 }
@@ -168,6 +172,9 @@ func search(t testing.TB, s *scenario, seed uint64, watch observers) string {
 	}
 	if s.pools {
 		return searchPools(t, s, seed, watch)
+	}
+	if s.directors {
+		return searchDirectors(t, s, seed, watch)
 	}
 	if s.timed != "" {
 		return searchFailovers(t, s, seed, watch)

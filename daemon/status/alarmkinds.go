@@ -282,3 +282,9 @@ func KindOf(name string) *AlarmKind {
 func NewAlarm(kind, text string) Alarm {
 	return Alarm{Severity: KindOf(kind).Severity, Kind: kind, Text: text}
 }
+
+// As returns the alarm with another severity, for a case that is more or less urgent than its kind.
+func (a Alarm) As(severity Severity) Alarm {
+	a.Severity = severity
+	return a
+}

@@ -6,6 +6,17 @@ type Director struct {
 	OwnServers []OwnServer `json:"own_servers,omitempty"`
 	// Unserved lists the virtual servers without a real server that takes new clients.
 	Unserved []Obstacle `json:"unserved,omitempty"`
+	// Unchecked names the virtual servers for which the node has checked no real server, as under
+	// ha_suspend. Releases before capability 10 report neither this nor Better.
+	Unchecked []string `json:"unchecked,omitempty"`
+	// Better has an entry for each instance or sync group that the node holds although others serve better.
+	Better []BetterDirectors `json:"better,omitempty"`
+}
+
+// BetterDirectors names the backups that reach more real servers than the holder, the best first.
+type BetterDirectors struct {
+	Instance string   `json:"instance"`
+	Nodes    []string `json:"nodes"`
 }
 
 // Obstacle says why a node cannot serve a virtual server.

@@ -20,6 +20,8 @@ var Ways = append(waysOfKinds(), []Way{
 	{AboutHTTPS, "keepmesh reload"},
 	{AboutDelivery, "keepmesh preflight --notify"},
 	{AboutDisk, "df -h DIRECTORY"},
+	{AboutDirector, "keepmesh failover INSTANCE --to NODE"},
+	{AboutOwner, "keepmesh maintenance on NODE"},
 }...)
 
 func waysOfKinds() (ways []Way) {
@@ -42,6 +44,12 @@ const (
 	AboutHTTPS    = OfCertificate + " http" // the files of http_tls are unusable
 	AboutDelivery = OfNotify + " alarm"     // alarm messages cannot be delivered
 	AboutDisk     = OfStore + " disk"       // data_dir is not writable
+)
+
+// Topics of the alarms that compare the nodes.
+const (
+	AboutDirector = OfBalancer + " better" // another director would serve better than the holder
+	AboutOwner    = OfBalancer + " owner"  // the same, but the holder has priority 255
 )
 
 // daemonStatus names both units, because keepmesh may run under keepalived's name.

@@ -18,7 +18,7 @@ import (
 // tracker returns a tracker's ID. `status` shows it, so it must be readable.
 func tracker(kind, name string) vrrp.TrackerID { return vrrp.TrackerID(kind + ":" + name) }
 
-// ChecksTracker is the id of track_checks: up while no check of a virtual
+// ChecksTracker is the id of track_checks with a weight: up while no check of a virtual
 // server fails on this node alone.
 const ChecksTracker = "checks"
 
@@ -278,7 +278,7 @@ func (t *translator) conditions(i *config.Instance) []vrrp.Track {
 			out = append(out, vrrp.Track{ID: tracker("mesh", i.Name)})
 		}
 	}
-	if i.TrackChecks != nil {
+	if i.TrackChecks != nil && *i.TrackChecks != 0 { // without a weight, the control process compares the nodes
 		out = append(out, vrrp.Track{ID: ChecksTracker, Weight: *i.TrackChecks})
 	}
 	return imply(append(out, t.tracking(&i.Tracking)...), implied(i))

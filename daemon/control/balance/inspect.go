@@ -22,6 +22,8 @@ type Inspection struct {
 	Director *status.Director // nil without a virtual server
 	Alarms   []status.Alarm
 	Notes    []string // risks that are no problem at present, for preflight
+	// HasHostFault is set if the kernel or its settings keep a virtual server from working.
+	HasHostFault bool
 }
 
 // Inspect compares the virtual servers with the host's settings and this node's own check results.
@@ -34,6 +36,7 @@ func (b *Balancer) Inspect(ctx context.Context) Inspection {
 	x := inspector{survey: s, Inspection: Inspection{Director: &status.Director{}}}
 	x.checkResults()
 	if s.kernel == nil {
+		x.HasHostFault = true
 		for i := range s.VirtualServers {
 			x.obstruct(i, "IPVS is not available")
 		}
@@ -94,6 +97,9 @@ func (x *inspector) checkResults() {
 		if reachesNone {
 			x.obstruct(i, "it reaches none of the real servers of "+v.Name)
 		}
+		if v.Suspended || !slices.ContainsFunc(v.RealServers, hasResults) {
+			x.Director.Unchecked = append(x.Director.Unchecked, v.Name)
+		}
 		if !v.Suspended && !slices.ContainsFunc(v.RealServers, func(r status.RealServer) bool { return r.TakesClients() }) {
 			x.Director.Unserved = append(x.Director.Unserved, status.Obstacle{Virtual: v.Name, Instances: v.Instances, Reason: "no real server takes new clients"})
 		}
@@ -101,11 +107,16 @@ func (x *inspector) checkResults() {
 		case len(outvoted) == 0:
 		case v.Held:
 			x.alarm(status.Warning, "%s sends clients to %s although the checks fail on this node, because the other nodes outvote it (health_agreement). "+
-				"Repair the path from this node, or move the address with `keepmesh failover`; track_checks moves it automatically", v.Name, phrase.Abridged(outvoted))
+				"Repair the path from this node, or move the address with `keepmesh failover`; track_checks without a weight moves it to a better director", v.Name, phrase.Abridged(outvoted))
 		case reachesNone:
 			x.alarm(status.Warning, "all real servers of %s fail their checks on this node, so it could not serve after a failover. Repair the path from this node", v.Name)
 		}
 	}
+}
+
+// hasResults reports whether this node has run all checks of a real server.
+func hasResults(r status.RealServer) bool {
+	return !slices.ContainsFunc(r.Checks, func(c status.Check) bool { return c.State != status.HealthUp && c.State != status.HealthDown })
 }
 
 // maxRouteLookups bounds the servers whose interface is looked up. A farm has few interfaces.
@@ -130,6 +141,7 @@ func (x *inspector) checkForwarding() {
 			}
 		}
 	}
+	x.HasHostFault = len(affected) > 0
 	for _, name := range slices.Sorted(maps.Keys(affected)) {
 		severity, names := status.Warning, []string{}
 		for _, i := range affected[name] {

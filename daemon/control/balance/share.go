@@ -33,6 +33,7 @@ type ClusterNode struct {
 // sharing is this node's part in sharing results; board is nil without a mesh.
 type sharing struct {
 	board   *share.Board
+	self    string // this node's name on the board
 	numbers map[share.ID]checks.Number
 	nodes   map[string]map[uint8][]byte // the other nodes' results, as passed to the board
 	publish map[uint8][]byte            // this node's published results
@@ -47,6 +48,7 @@ func (b *Balancer) mesh(c *Cluster) {
 	s := &b.share
 	if s.board == nil {
 		s.board, s.nodes, s.publish = share.New(c.Self), map[string]map[uint8][]byte{}, map[uint8][]byte{}
+		s.self = c.Self
 		b.shareAll()
 	}
 	b.shared(s.board.Step(b.shareNow(), &share.Verdicts{Down: c.Down}))

@@ -29,6 +29,7 @@ func alarms(s *status.Status, in *Input, routers []*router) []status.Alarm {
 	for n := range s.Instances {
 		out.instance(s, &s.Instances[n], in, routers[n])
 		out.weights(&s.Instances[n], routers[n])
+		out.betterDirector(&s.Instances[n], routers[n], in)
 		out.vridConflict(in, routers[n])
 		out.translatedAdverts(routers[n])
 	}

@@ -222,12 +222,9 @@ func (r *router) failsClients(v *view) (o obstacle, found bool) {
 	if v.flaw(reasoncode.TrafficDropped) != nil {
 		return trafficDropped(v), true
 	}
-	if d := v.node.Director; d != nil {
-		for _, x := range slices.Concat(d.Obstacles, d.Unserved) {
-			if slices.Contains(x.Instances, v.inst.Name) {
-				return obstacle{reason: reasoncode.BalancerTrouble, node: v.node.Name, one: x.Virtual + " does not work on " + nodeMark + " (" + x.Reason + ")"}, true
-			}
-		}
+	if failed := v.failedVirtuals(); len(failed) > 0 {
+		x := failed[0]
+		return obstacle{reason: reasoncode.BalancerTrouble, node: v.node.Name, one: x.Virtual + " does not work on " + nodeMark + " (" + x.Reason + ")"}, true
 	}
 	return o, false
 }

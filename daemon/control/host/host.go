@@ -82,6 +82,7 @@ const (
 	Group                   // the node has only part of a sync group
 	Cloud                   // the node cannot reach the cloud provider that moves the addresses
 	Grace                   // a check of the node fails during its grace, or is damped
+	Director                // another node reaches more real servers (track_checks)
 	Spread                  // the node is the holder or the heir of a unit in a pool
 	Successor               // the holder hands a cloud address over to the node
 	Sources                 // the number of sources

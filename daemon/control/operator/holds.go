@@ -89,8 +89,9 @@ func (o *Operator) keep(ctx context.Context, order *keepOrder) error {
 // raiseTime is how long the priority of Raise lasts. It covers the demotion scripts and the election.
 const raiseTime = 4 * time.Second
 
-// Raise gives a backup the highest priority for a moment, so that it follows this node. It serves the
-// successors of cloud addresses before capability 10. The hold of a manual failover stays as it is.
+// Raise gives a backup the highest priority for a moment, so that it follows this node. It serves
+// track_checks, and the successors of cloud addresses before capability 10. The hold of a manual failover
+// stays as it is.
 func (o *Operator) Raise(ctx context.Context, node string, instances []string) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*asideTime)
 	defer cancel()

@@ -67,6 +67,13 @@ func (c *inspections) start(b *balance.Balancer, outdatedFor time.Duration) <-ch
 	return c.running
 }
 
+// hasHostFault reports whether the last inspection found that this host cannot balance.
+func (c *inspections) hasHostFault() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.last.HasHostFault
+}
+
 // expire makes the next get start a new inspection.
 func (c *inspections) expire() {
 	c.mu.Lock()
@@ -91,8 +98,12 @@ func (s *Service) InspectAgain(ctx context.Context) balance.Inspection {
 // refreshInspection starts a background inspection if one is due. Large configurations get fewer.
 func (s *Service) refreshInspection() {
 	if b := s.Balancer(); b != nil {
-		s.inspections.start(b, max(inspectionInterval, time.Duration(s.planSize.Load())*inspectionPausePerServer))
+		s.inspections.start(b, s.inspectionPause())
 	}
+}
+
+func (s *Service) inspectionPause() time.Duration {
+	return max(inspectionInterval, time.Duration(s.planSize.Load())*inspectionPausePerServer)
 }
 
 // inspectionPausePerServer keeps the background inspections below 1 % of a core.
@@ -103,8 +114,11 @@ func (s *Service) report(n *status.Node) {
 	ctx, cancel := context.WithTimeout(context.Background(), inspectionWait)
 	defer cancel()
 	found := s.inspect(ctx)
-	n.Director = found.Director
 	n.Alarms = append(n.Alarms, found.Alarms...)
+	if found.Director != nil {
+		n.Director = new(*found.Director) // other reports share the inspection
+		s.Chooser.report(n)
+	}
 }
 
 // ReloadWarnings returns how the configuration that was applied last harms this node's clients.

@@ -78,6 +78,9 @@ type Cluster interface {
 
 // Service is the load balancer of a node.
 type Service struct {
+	// Chooser moves the instances with track_checks to the best director.
+	Chooser *Chooser
+
 	host host.Host
 	set  Settings
 	log  *slog.Logger
@@ -95,7 +98,7 @@ type Service struct {
 
 // New returns a service without virtual servers.
 func New(h host.Host, set Settings) *Service {
-	return &Service{host: h, set: set, log: set.Log, checkResults: make(chan map[uint8][]byte, 1)}
+	return &Service{Chooser: newChooser(h, set.Log), host: h, set: set, log: set.Log, checkResults: make(chan map[uint8][]byte, 1)}
 }
 
 // Subscriptions returns the service's entry for the process.
@@ -184,6 +187,7 @@ func (s *Service) prepare(o *host.Offer) (apply func(), err error) {
 		o.Config.Defects = append(o.Config.Defects, settings.Defect{Text: text})
 	}
 	return func() {
+		s.Chooser.configure(model.Instances)
 		s.Commit(plan)
 		inherited := &o.Inherited.State
 		if hasLostReaders := inherited.Balancer != nil && len(inherited.Notifier.FIFOs) == 0; hasLostReaders && len(o.Config.FIFOs) > 0 {
@@ -218,7 +222,7 @@ func (s *Service) Commit(plan *balance.Plan) {
 	b.Commit(plan)
 	s.inspections.expire()
 	snap := s.set.Snapshot()
-	s.snapshot(&snap)
+	s.followInstances(&snap)
 	s.followSessions(snap.BFD)
 	for id, value := range s.set.TrackedFiles() {
 		b.Tracker(id, value)
@@ -227,6 +231,11 @@ func (s *Service) Commit(plan *balance.Plan) {
 }
 
 func (s *Service) snapshot(snap *ipc.Snapshot) {
+	s.followInstances(snap)
+	s.Chooser.step(snap)
+}
+
+func (s *Service) followInstances(snap *ipc.Snapshot) {
 	for i := range xslices.Refs(snap.Instances) {
 		s.followInstance(i.Name, i.RouterState())
 	}

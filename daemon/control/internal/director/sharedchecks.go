@@ -34,6 +34,7 @@ var StoreKeys = []string{downKey, drainsKey}
 func (s *Service) meshStarted(session context.Context) {
 	if m := s.set.Cluster(); m != nil && m.Context() == session { // otherwise it has already ended
 		go s.shareChecksInMesh(m)
+		go s.compareDirectors(session)
 	}
 }
 
@@ -172,7 +173,7 @@ func decodeDown(data []byte) ([]share.ID, error) {
 	return out, nil
 }
 
-// setLocalFailures takes the number of checks that fail on this node only, for track_checks.
+// setLocalFailures takes the number of checks that fail on this node only, for track_checks with a weight.
 func (s *Service) setLocalFailures(checks int) {
 	s.localFailures.Store(int64(checks))
 	if checks > 0 {
