@@ -3,6 +3,7 @@ package consensus
 import (
 	"context"
 	"net"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -18,6 +19,7 @@ type stream struct {
 	self   raft.ServerAddress
 	ctx    context.Context
 	cancel context.CancelFunc
+	open   sync.Map // the server's UUID, by *outgoingConn
 }
 
 func newStream(port *link.Listener, self raft.ServerAddress) *stream {
@@ -38,16 +40,30 @@ func (s *stream) Dial(to raft.ServerAddress, timeout time.Duration) (net.Conn, e
 	if err != nil {
 		return nil, err
 	}
-	return &outgoingConn{Conn: withIdleTimeout(conn), detach: context.AfterFunc(s.ctx, func() { conn.Close() })}, nil
+	out := &outgoingConn{Conn: withIdleTimeout(conn), stream: s, detach: context.AfterFunc(s.ctx, func() { conn.Close() })}
+	s.open.Store(out, uuid)
+	return out, nil
+}
+
+// isConnected reports whether an outgoing connection to a matching server is open.
+func (s *stream) isConnected(matches func(uuid string) bool) bool {
+	for _, value := range s.open.Range {
+		if uuid, _ := value.(string); matches(uuid) {
+			return true
+		}
+	}
+	return false
 }
 
 // outgoingConn is a connection that ends with its stream.
 type outgoingConn struct {
 	net.Conn
+	stream *stream
 	detach func() bool
 }
 
 func (c *outgoingConn) Close() error {
 	c.detach()
+	c.stream.open.Delete(c)
 	return c.Conn.Close()
 }
