@@ -7,6 +7,7 @@ RELEASE := $(shell sed -n 's/^const release = "\(.*\)"/\1/p' cmd/keepmesh/versio
 COMMIT  := $(shell TZ=UTC git log -1 --date=format-local:%Y%m%d%H%M%S --abbrev=12 --format=%cd.%h 2>/dev/null || echo unknown)
 VERSION ?= $(shell git describe --tags --match 'v[0-9]*' --dirty 2>/dev/null || echo $(RELEASE)-$(COMMIT))
 PARTS   ?= slow race labs guests systems
+SOAK_PARTS ?= older-releases soak-simulations soak-labs soak-clouds soak-guests fuzz race-all properties
 CACHE   := $(CURDIR)/.cache
 ARCH    ?= amd64 arm64 arm
 FORMATS ?= deb rpm oci
@@ -151,38 +152,9 @@ arm: ## a failover with the gate on emulated arm64 and armhf machines; a part of
 		HA_REQUIRE=all $(GO) test -count=1 -vet=off -v -exec $(CURDIR)/bin/vmexec -run OnThisProcessor ./daemon/e2e/guest || exit 1; \
 	done
 
-# The environment with moto, an EC2 emulator.
-MOTO ?= $(CURDIR)/.cache/moto
-
-soak: ## search for two holders and for gaps in simulated clusters, for SOAK (default 1h), and trouble for real ones; the race detector everywhere; property tests with new seeds; older releases
+soak: build ## long searches, each for SOAK (default 1h), older releases, fuzzing and the race detector; SOAK_PARTS selects
 	@.ci/need labs guests
-	$(MAKE) older-releases
-	KEEPMESH_SOAK=$(or $(SOAK),1h) $(GO) test -count=1 -timeout 0 -run TestSoak -v ./daemon/sim
-	KEEPMESH_SOAK=$(or $(SOAK),1h) $(GO) test -count=1 -timeout 0 -run TestSoak -v ./mesh/tenure
-	KEEPMESH_SOAK=1 $(GO) test -count=1 -run TestFailoversUnderLoss -v ./daemon/sim
-	KEEPMESH_SOAK=$(or $(SOAK),1h) $(GO) test -count=1 -timeout 0 -parallel 3 -run TestMixedSpeedsAndAnOlderRelease -v ./daemon/e2e
-	KEEPMESH_SOAK=1 $(GO) test -count=1 -run TestSearch -v ./daemon/core/spread
-	$(GO) test -count=1 -timeout 0 -run TestMembershipSearch ./daemon/control -seeds 240
-	KEEPMESH_SOAK=$(or $(SOAK),1h) $(GO) test -count=1 -timeout 0 -run 'TestClusterUnderRandomFaults|TestScriptsOfTwoNodesAreNeverBothMaster' -v ./daemon/e2e
-	KEEPMESH_SOAK=$(or $(SOAK),1h) $(GO) test -count=1 -timeout 0 -run 'TestPoolWithNopreempt|TestPoolInTrouble|TestSurvivorsOfAPoolAreNotAlone|TestReportedHolderMatchesARP|TestAdvisedCommandsHelp' -v ./daemon/e2e
-	KEEPMESH_SOAK=$(or $(SOAK),1h) $(GO) test -count=1 -timeout 0 -run TestOverlappingOperations -v ./daemon/e2e
-	KEEPMESH_SOAK=$(or $(SOAK),1h) $(GO) test -count=1 -timeout 0 -parallel 4 -run TestVerdictMatchesWhatClientsSee -v ./daemon/e2e
-	KEEPMESH_SOAK=$(or $(SOAK),1h) $(GO) test -count=1 -timeout 0 -run TestCloudFaults -v ./daemon/e2e
-	KEEPMESH_SOAK=1 $(GO) test -count=1 -timeout 0 -run TestMachinesAreReplaced -v ./daemon/e2e
-	test -x $(MOTO)/bin/python || micromamba create -y -p $(MOTO) -c conda-forge --override-channels moto
-	KEEPMESH_MOTO=$(MOTO)/bin/python $(GO) test -count=1 -timeout 0 -run TestAWSAcrossZones -v ./daemon/e2e
-	$(GO) test -count=1 -timeout 0 ./daemon/core/mover -seeds 100000
-	KEEPMESH_SOAK=$(or $(SOAK),1h) $(GO) test -count=1 -timeout 0 -run 'TestHealthyClusterFiresNoAlert|TestLoadMovesNothing' -v ./daemon/e2e
-	KEEPMESH_SOAK=$(or $(SOAK),1h) $(GO) test -count=1 -timeout 0 -run TestFarWitness -v ./consensus
-	$(MAKE) build arm
-	KEEPMESH_SOAK=1 $(IN_GUEST) -run 'KeepConnections.|ConnectionLosses|CostOfKept|CostOfShort|DirectorsThatAreRealServers'
-	KEEPMESH_SOAK=1 $(IN_GUEST) -run TestBusyKernel
-	KEEPMESH_SOAK=1 KEEPMESH_VM_ACCEL=icount=2 $(IN_GUEST) -run TestBusyDirector
-	KEEPMESH_SOAK=20m KEEPMESH_VM_ACCEL=icount=1 $(IN_GUEST) -run TestDirectorsUnderRandomEvents
-	KEEPMESH_SOAK=1 $(GO) test -count=1 -run TestRateUnder -v ./daemon/control/connsync
-	$(MAKE) fuzz
-	.ci/test race-all
-	RAPID_CHECKS=10000 $(GO) test -count=1 -timeout 0 $$(.ci/files '*_test.go' | xargs grep -l rapid.Check | sed 's|^|./|; s|/[^/]*$$||' | sort -u)
+	.ci/test $(SOAK_PARTS)
 
 cover: ## coverage of plain go test, by package
 	$(GO) test -coverprofile=coverage.out $$($(GO) list ./... | grep -v /e2e) && $(GO) tool cover -func=coverage.out | tail -1

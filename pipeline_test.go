@@ -104,6 +104,16 @@ func TestPipelineReportsEveryOutcome(t *testing.T) {
 	}
 }
 
+func TestSoakReportsAllFailuresAndUnknownNames(t *testing.T) {
+	text, passed := runParts(t, "soak-labs",
+		verbose("daemon/e2e", outcome("FAIL", "TestMixedSpeedsAndAnOlderRelease", "two holders")),
+		verbose("daemon/e2e", outcome("PASS", "TestClusterUnderRandomFaults", "")))
+	want := regexp.MustCompile(`Failed:\n  daemon/e2e TestMixedSpeeds.*\n.*two holders\n  TestScriptsOfTwoNodesAreNeverBothMaster has run no test`)
+	if passed || !want.MatchString(text) {
+		t.Errorf("passed: %t, want a failure that matches %q:\n%s", passed, want, text)
+	}
+}
+
 func TestLabIsRepeatedOnlyAfterAMeasuredStall(t *testing.T) {
 	const stall, violation = "stall 300 ms", "safety violated"
 	failure := func(attributes ...string) string {
