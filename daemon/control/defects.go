@@ -33,7 +33,7 @@ func (o *offer) defect(message string, args ...any) {
 // defectAlarms returns a warning for each part of the current configuration that does not run.
 func (p *process) defectAlarms(snap *ipc.Snapshot) (out []status.Alarm) {
 	warn := func(text, file string) {
-		out = append(out, status.Alarm{Severity: status.Warning, Kind: status.OfReload, Text: text, Try: checkCommandFor(file)})
+		out = append(out, status.NewAlarm(status.OfReload, text).WithTry(checkCommandFor(file)))
 	}
 	open := p.openDefects()
 	for _, d := range open[:min(len(open), maxDefects)] {

@@ -253,10 +253,10 @@ func dampingAlarm(id string, instances []string) status.Alarm {
 	if more := len(instances) - maxDampedNames; more > 0 {
 		subject += fmt.Sprintf(" and %d more", more)
 	}
-	a := status.Alarm{Severity: status.Warning, Text: fmt.Sprintf(
+	a := status.NewAlarm(status.OfDamping, fmt.Sprintf(
 		"Failovers of %s are damped, because %s keeps failing right after this node takes over. Such a failure now counts up to %.0f s later. "+
 			"Find out what stops the service after a takeover, such as a notify script. Damping ends %.0f s after the last such failure",
-		subject, id, grace.MaxGrace.Seconds(), grace.CalmTime.Seconds())}
+		subject, id, grace.MaxGrace.Seconds(), grace.CalmTime.Seconds()))
 	if len(instances) == 1 {
 		a.Instance = instances[0]
 	}

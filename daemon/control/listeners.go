@@ -78,10 +78,10 @@ func (s *httpService) apply(o *host.Offer) {
 		s.tlsFiles = files
 	} else {
 		s.p.log.Warn("http_tls cannot be used", "err", err)
-		s.p.alarms.Raise("http_tls", status.Alarm{
-			Severity: status.Warning, Kind: status.OfCertificate, At: time.Now(), Try: status.Try(status.AboutHTTPS),
-			Text: "http_tls of mesh.conf cannot be used until its files are fixed: " + err.Error(),
-		})
+		s.p.alarms.Raise("http_tls", status.NewAlarm(status.OfCertificate,
+			"http_tls of mesh.conf cannot be used until its files are fixed: "+err.Error()).
+			WithTime(time.Now()).
+			WithTry(status.Try(status.AboutHTTPS)))
 	}
 	s.p.alarms.WatchCertificates("http_tls", s.listener.Certificates())
 }

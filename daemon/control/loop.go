@@ -162,7 +162,7 @@ func (p *process) handleNotice(n *ipc.Notice) {
 	if n.Code == reasoncode.ReloadRefused || n.Code == reasoncode.ReloadPartlyRefused {
 		p.refusals.Add(1)
 	} else if n.Level == "error" {
-		p.alarms.Note(status.Alarm{Severity: status.Warning, Text: n.Text, At: time.Now()})
+		p.alarms.Note(status.NewAlarm(status.OfLog, n.Text).WithTime(time.Now()))
 	}
 }
 

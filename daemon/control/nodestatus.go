@@ -68,7 +68,7 @@ func (p *process) reportOf(snap *ipc.Snapshot, fresh bool) status.Node {
 		n.Alarms = append(n.Alarms, status.NewAlarm(status.OfGate, snap.GateError))
 	} else if snap.GateRefused != "" {
 		// keepalived has no gate either, so this is only advice.
-		n.Alarms = append(n.Alarms, status.Alarm{Severity: status.Advice, Kind: status.OfGate, Text: snap.GateRefused})
+		n.Alarms = append(n.Alarms, status.NewAlarm(status.OfGate, snap.GateRefused).As(status.Advice))
 	}
 	for _, x := range snap.Probes {
 		if x.Fault != "" {
@@ -92,10 +92,9 @@ func (p *process) reportOf(snap *ipc.Snapshot, fresh bool) status.Node {
 		n.Alarms = append(n.Alarms, cluster.StatusSeedAlarms(view, len(servers) > 0, isComplete, time.Now())...)
 		n.Alarms = append(n.Alarms, m.Alarms()...)
 		if s := m.Raft().Status(); s.Failure != "" {
-			n.Alarms = append(n.Alarms, status.Alarm{
-				Severity: status.Warning, Kind: status.OfStore, Try: status.Try(status.AboutDisk, "DIRECTORY", m.Config().DataDir),
-				Text: "replication to this node has stopped, addresses are not affected: " + s.Failure,
-			})
+			n.Alarms = append(n.Alarms, status.NewAlarm(status.OfStore,
+				"replication to this node has stopped, addresses are not affected: "+s.Failure).
+				WithTry(status.Try(status.AboutDisk, "DIRECTORY", m.Config().DataDir)))
 		}
 	}
 	p.reportServices(&n)
@@ -180,10 +179,9 @@ const latencyStep = 50 * time.Millisecond
 func slowVoterAlarms(s *ipc.Snapshot) (out []status.Alarm) {
 	for _, v := range s.Far {
 		latency := (time.Duration(v.MS)*time.Millisecond + latencyStep/2).Truncate(latencyStep)
-		out = append(out, status.Alarm{
-			Severity: status.Advice, Kind: status.OfMesh,
-			Text: fmt.Sprintf("%s takes %v to reply; under fencing_policy quorum, a failover that needs its vote takes that much longer", v.Node, latency),
-		})
+		out = append(out, status.NewAlarm(status.OfMesh,
+			fmt.Sprintf("%s takes %v to reply; under fencing_policy quorum, a failover that needs its vote takes that much longer", v.Node, latency)).
+			As(status.Advice))
 	}
 	return out
 }

@@ -130,7 +130,7 @@ func (o scriptObserver) ScriptProblem(of notify.Object, text string) {
 		o.p.alarms.Clear(condition)
 		return
 	}
-	o.p.alarms.Raise(condition, status.Alarm{Severity: status.Warning, Text: text + ". Fix the script and run it by hand; a reload clears this warning"})
+	o.p.alarms.Raise(condition, status.NewAlarm(status.OfNotify, text+". Fix the script and run it by hand; a reload clears this warning"))
 }
 
 // Demoted implements notify.Observer.

@@ -51,7 +51,7 @@ func (s *operatorService) report(n *status.Node) {
 	n.Maintenance, n.Holds = s.Now()
 	n.Alarms = append(n.Alarms, s.DeferredNotes()...)
 	if text := s.Unsaved(); text != "" { // the disk has an alarm of its own
-		n.Alarms = append(n.Alarms, status.Alarm{Severity: status.Advice, Kind: status.OfStore, Text: text})
+		n.Alarms = append(n.Alarms, status.NewAlarm(status.OfStore, text).As(status.Advice))
 	}
 }
 

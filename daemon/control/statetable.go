@@ -17,7 +17,7 @@ func (s *notifyService) fromVRRP(m *ipc.Message, file *os.File) {
 	}
 	if e := m.Event; e != nil && e.Code == reasoncode.DemotionTimedOut {
 		// The event may have waited for this process, so the alarm's lifetime begins now.
-		s.p.alarms.Note(status.Alarm{Severity: status.Warning, Kind: status.OfNotify, Instance: e.Instance, Text: e.Text, At: time.Now()})
+		s.p.alarms.Note(status.NewAlarm(status.OfNotify, e.Text).WithInstance(e.Instance).WithTime(time.Now()))
 	}
 }
 

@@ -127,7 +127,7 @@ var AlarmKinds = []AlarmKind{
 	},
 	{
 		Name: OfLog, Severity: Warning, IsOwn: true, Excuses: ByBrokenDisk,
-		Meaning: "an error was logged recently",
+		Meaning: "an error was logged recently, or a virtual server is down or cannot be set up",
 	},
 	{
 		Name: OfCloud, Severity: Warning, IsOwn: true, Reason: reasoncode.CloudTrouble,
@@ -276,15 +276,4 @@ func KindOf(name string) *AlarmKind {
 		return &AlarmKinds[at]
 	}
 	return &unknownKind
-}
-
-// NewAlarm returns an alarm with the usual severity of its kind.
-func NewAlarm(kind, text string) Alarm {
-	return Alarm{Severity: KindOf(kind).Severity, Kind: kind, Text: text}
-}
-
-// As returns the alarm with another severity, for a case that is more or less urgent than its kind.
-func (a Alarm) As(severity Severity) Alarm {
-	a.Severity = severity
-	return a
 }

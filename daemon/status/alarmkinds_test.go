@@ -7,7 +7,10 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"io/fs"
 	"os"
+	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -75,5 +78,23 @@ func TestManualListsEveryKindOfAlarm(t *testing.T) {
 		}
 	} else if string(page) != want {
 		t.Errorf("%s is outdated; run make generate", manual)
+	}
+}
+
+// A literal would bypass the severity in AlarmKinds.
+func TestDaemonBuildsAlarmsWithNewAlarm(t *testing.T) {
+	literal := regexp.MustCompile(`status\.Alarm\{[\s{]*[A-Z]\w*:`)
+	err := filepath.WalkDir("..", func(path string, _ fs.DirEntry, err error) error {
+		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
+			return err
+		}
+		text, err := os.ReadFile(path)
+		if literal.Match(text) {
+			t.Errorf("%s has a literal of status.Alarm; use status.NewAlarm", path)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
 }

@@ -140,7 +140,7 @@ func (f *flaps) alarms(now time.Time) (out []status.Alarm) {
 }
 
 func (f *flaps) alarm(names []string, usual move) status.Alarm {
-	a := status.Alarm{Severity: status.Warning, Kind: status.OfFlapping, At: usual.at}
+	a := status.NewAlarm(status.OfFlapping, "").WithTime(usual.at)
 	subject := strings.Join(names[:min(len(names), maxFlapNames)], ", ")
 	switch more := len(names) - maxFlapNames; {
 	case len(names) == 1:

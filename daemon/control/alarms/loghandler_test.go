@@ -85,7 +85,7 @@ func TestLoggedErrorIsShownForAWhile(t *testing.T) {
 	log.With("x", 1).Warn("node refused", logalarm.Raise(), "reason", "the key is wrong", "repeats", 3)
 	log.Warn("something else")
 	log.Error("the kernel refuses an address", "err", "permission denied")
-	a.Raise("reload", status.Alarm{Text: "reload refused"})
+	a.Raise("reload", status.NewAlarm(status.OfReload, "reload refused"))
 	got := a.List(time.Now())
 	var texts []string
 	for _, x := range got {

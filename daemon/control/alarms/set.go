@@ -3,7 +3,6 @@
 package alarms
 
 import (
-	"cmp"
 	"maps"
 	"net/netip"
 	"slices"
@@ -50,13 +49,10 @@ const (
 	maxLogged = 32
 )
 
-// Raise sets a condition. Unless the alarm has a kind, the first word of the name is used.
+// Raise sets a condition.
 func (s *Set) Raise(name string, x status.Alarm) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if x.Kind == "" {
-		x.Kind, _, _ = strings.Cut(name, " ")
-	}
 	s.conditions[name] = x
 }
 
@@ -79,8 +75,7 @@ func (s *Set) WatchCertificates(owner string, list []expiry.Watch) {
 	s.certificates[owner] = list
 }
 
-// Note records an error that nothing will clear. It expires after a few minutes. Its kind
-// defaults to status.OfLog.
+// Note records an error that nothing will clear. It expires after a few minutes.
 func (s *Set) Note(x status.Alarm) { s.note(loggedAlarm{Alarm: x}) }
 
 func (s *Set) note(x loggedAlarm) {
@@ -89,7 +84,6 @@ func (s *Set) note(x loggedAlarm) {
 	if len(s.logged) >= maxLogged {
 		s.expireLocked(x.At)
 	}
-	x.Kind = cmp.Or(x.Kind, status.OfLog)
 	if len(s.logged) < maxLogged {
 		s.logged[x.Text] = x
 	}

@@ -20,10 +20,9 @@ func RunDir(dir string) []status.Alarm {
 	if unix.Statfs(dir, &fs) != nil || unwritableReason(&fs) == "" {
 		return nil
 	}
-	return []status.Alarm{{
-		Severity: status.Warning, Kind: status.OfStore, Try: status.Try(status.AboutDisk, "DIRECTORY", dir),
-		Text: fmt.Sprintf("%s is not writable because it is %s; what a reload adds to the kernel is not recorded and may be left behind if the daemon is killed", dir, unwritableReason(&fs)),
-	}}
+	return []status.Alarm{status.NewAlarm(status.OfStore,
+		fmt.Sprintf("%s is not writable because it is %s; what a reload adds to the kernel is not recorded and may be left behind if the daemon is killed", dir, unwritableReason(&fs))).
+		WithTry(status.Try(status.AboutDisk, "DIRECTORY", dir))}
 }
 
 // unwritableReason returns "" if a file system accepts writes. One without a size limit reports

@@ -135,10 +135,9 @@ func (s *Service) report(n *status.Node) {
 			c.err = nil
 		}
 		if c.err != nil {
-			n.Alarms = append(n.Alarms, status.Alarm{
-				Severity: status.Warning, Kind: c.kind, Try: status.Try(status.AboutDelivery),
-				Text: fmt.Sprintf("%s cannot deliver alarm messages (%s). They are retried for a day", c.keyword, termtext.Line(c.err.Error())),
-			})
+			n.Alarms = append(n.Alarms, status.NewAlarm(c.kind,
+				fmt.Sprintf("%s cannot deliver alarm messages (%s). They are retried for a day", c.keyword, termtext.Line(c.err.Error()))).
+				WithTry(status.Try(status.AboutDelivery)))
 		}
 	}
 }

@@ -63,9 +63,13 @@ type inspector struct {
 	Inspection
 }
 
-func (x *inspector) alarm(severity status.Severity, format string, args ...any) {
+func (x *inspector) alarm(format string, args ...any) {
+	x.raise(status.NewAlarm(status.OfBalancer, fmt.Sprintf(format, args...)))
+}
+
+func (x *inspector) raise(a status.Alarm) {
 	if len(x.Alarms) < maxTroubles {
-		x.Alarms = append(x.Alarms, status.Alarm{Severity: severity, Kind: status.OfBalancer, Text: fmt.Sprintf(format, args...)})
+		x.Alarms = append(x.Alarms, a)
 	}
 }
 
@@ -106,10 +110,10 @@ func (x *inspector) checkResults() {
 		switch {
 		case len(outvoted) == 0:
 		case v.Held:
-			x.alarm(status.Warning, "%s sends clients to %s although the checks fail on this node, because the other nodes outvote it (health_agreement). "+
+			x.alarm("%s sends clients to %s although the checks fail on this node, because the other nodes outvote it (health_agreement). "+
 				"Repair the path from this node, or move the address with `keepmesh failover`; track_checks without a weight moves it to a better director", v.Name, phrase.Abridged(outvoted))
 		case reachesNone:
-			x.alarm(status.Warning, "all real servers of %s fail their checks on this node, so it could not serve after a failover. Repair the path from this node", v.Name)
+			x.alarm("all real servers of %s fail their checks on this node, so it could not serve after a failover. Repair the path from this node", v.Name)
 		}
 	}
 }
@@ -143,16 +147,17 @@ func (x *inspector) checkForwarding() {
 	}
 	x.HasHostFault = len(affected) > 0
 	for _, name := range slices.Sorted(maps.Keys(affected)) {
-		severity, names := status.Warning, []string{}
+		var names []string
+		isHeld := false
 		for _, i := range affected[name] {
 			x.obstruct(i, fmt.Sprintf("%s is 0, and %s uses NAT", name, x.VirtualServers[i].Name))
 			names = append(names, x.VirtualServers[i].Name)
-			if x.VirtualServers[i].Held {
-				severity = status.Critical
-			}
+			isHeld = isHeld || x.VirtualServers[i].Held
 		}
-		x.alarm(severity, "forwarding is off, so the NAT replies of %s cannot reach the clients. Run `sysctl -w %s=1`, and add it to /etc/sysctl.d",
-			phrase.Abridged(names), name)
+		a := status.NewAlarm(status.OfBalancer, fmt.Sprintf(
+			"forwarding is off, so the NAT replies of %s cannot reach the clients. Run `sysctl -w %s=1`, and add it to /etc/sysctl.d",
+			phrase.Abridged(names), name))
+		x.raise(phrase.Either(isHeld, a.As(status.Critical), a))
 	}
 }
 
@@ -240,7 +245,7 @@ func (x *inspector) checkDeadServers(flows func() map[ipvs.Flow]uint32) {
 	}
 	switch {
 	case hanging > 0:
-		x.alarm(status.Warning, "%s to the failed real server %s %s instead of being reset, because expire_nodest_conn is 0. %s",
+		x.alarm("%s to the failed real server %s %s instead of being reset, because expire_nodest_conn is 0. %s",
 			phrase.Plural(uint64(hanging), "connection"), phrase.Abridged(removed), phrase.Either(hanging == 1, "hangs", "hang"), fix)
 	case canRemove:
 		x.Notes = append(x.Notes, "when a real server fails, its connections will hang instead of being reset, because expire_nodest_conn is 0. "+fix)
@@ -269,7 +274,7 @@ func (x *inspector) checkRemovedServers(flows func() map[ipvs.Flow]uint32) (ende
 		}
 	}
 	if servers, open := sumRemovals(hanging); open > 0 {
-		x.alarm(status.Warning, "%s to the removed real server %s %s instead of being reset, because expire_nodest_conn is 0. %s. "+
+		x.alarm("%s to the removed real server %s %s instead of being reset, because expire_nodest_conn is 0. %s. "+
 			"Next time, run `keepmesh lvs drain` before the removal",
 			phrase.Plural(uint64(open), "connection"), servers, phrase.Either(open == 1, "hangs", "hang"), turnOnFix(ipvs.ExpireNodestConn))
 	}
@@ -300,7 +305,7 @@ func (x *inspector) checkPersistence(addConnections func()) {
 	}
 	switch {
 	case clients > 0:
-		x.alarm(status.Warning, "persistence still sends %s to the failed real server %s, because expire_quiescent_template is 0. %s",
+		x.alarm("persistence still sends %s to the failed real server %s, because expire_quiescent_template is 0. %s",
 			phrase.Plural(uint64(clients), "client"), phrase.Abridged(failed), turnOnFix(ipvs.ExpireQuiescentTemplate))
 	case isAtRisk:
 		x.Notes = append(x.Notes, persistenceNote)

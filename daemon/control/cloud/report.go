@@ -98,7 +98,7 @@ func (u *unit) unfit() error {
 // updateAlarm raises an alarm for as long as clients may not reach the holder.
 func (s *Service) updateAlarm(u *unit, now time.Duration) {
 	v := u.machine.View()
-	text, severity := "", status.Warning
+	text, severity := "", status.KindOf(status.OfCloud).Severity
 	elsewhere := s.assignedElsewhere(u)
 	var nameless error // why this node's ID is unknown
 	for _, p := range u.parts {
@@ -149,9 +149,11 @@ func (s *Service) updateAlarm(u *unit, now time.Duration) {
 		return
 	}
 	instance := u.parts[0].Instance.Instance
-	s.host.Alarm(u.alarm(), &status.Alarm{
-		Severity: severity, Kind: status.OfCloud, Instance: instance, Text: text, Try: status.Try(status.OfHolder, "INSTANCE", instance), At: time.Now(),
-	})
+	s.host.Alarm(u.alarm(), new(status.NewAlarm(status.OfCloud, text).
+		As(severity).
+		WithInstance(instance).
+		WithTry(status.Try(status.OfHolder, "INSTANCE", instance)).
+		WithTime(time.Now())))
 }
 
 // assignedElsewhere describes an address of u that the provider has at another node, or returns "".

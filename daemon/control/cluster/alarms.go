@@ -25,8 +25,9 @@ func (m *Member) Alarms() []status.Alarm {
 		out = append(out, status.NewAlarm(status.OfCertificate, text))
 	}
 	if old := outdatedMembers(m.id.UUID(), m.peers()); len(old) > 0 {
-		out = append(out, status.Alarm{Severity: status.Advice, Kind: status.OfMesh, Text: fmt.Sprintf(
-			"older release on %s; until that is upgraded, no configuration can be pushed there and the cluster's key cannot be rotated", strings.Join(old, ", "))})
+		out = append(out, status.NewAlarm(status.OfMesh, fmt.Sprintf(
+			"older release on %s; until that is upgraded, no configuration can be pushed there and the cluster's key cannot be rotated", strings.Join(old, ", "))).
+			As(status.Advice))
 	}
 	return out
 }

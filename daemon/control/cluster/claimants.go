@@ -52,11 +52,12 @@ func (m *Member) claimantAlarms() (out []status.Alarm) {
 		if known {
 			c.name = n.Name // the copy may have another name
 		}
-		a := status.Alarm{Severity: status.Advice, Kind: status.OfMesh, Text: fmt.Sprintf(
-			"%s runs at %s, and a host at %s has a copy of its data_dir and is kept out; run `keepmesh cluster reset` there to make it a separate node", c.name, c.original, c.from)}
+		a := status.NewAlarm(status.OfMesh, fmt.Sprintf(
+			"%s runs at %s, and a host at %s has a copy of its data_dir and is kept out; run `keepmesh cluster reset` there to make it a separate node", c.name, c.original, c.from)).
+			As(status.Advice)
 		if c.original == "" {
-			a.Severity, a.Text = status.Warning, fmt.Sprintf(
-				"%s was moved to the host %s and has no vote there yet; if its previous machine stays off permanently, run `keepmesh cluster vouch` on that host", c.name, c.from)
+			a = status.NewAlarm(status.OfMesh, fmt.Sprintf(
+				"%s was moved to the host %s and has no vote there yet; if its previous machine stays off permanently, run `keepmesh cluster vouch` on that host", c.name, c.from))
 		}
 		out = append(out, a)
 		return true

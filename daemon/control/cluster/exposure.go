@@ -67,7 +67,8 @@ func (mgr *Manager) reportExposures(cfg *config.Mesh) {
 	if cfg != nil && cfg.Fault == "" {
 		for _, x := range slices.Concat(keyExposures(cfg), dataDirExposures(cfg), listenerExposures(cfg)) {
 			text := x.problem + "; " + x.remedy
-			now[prefix+x.keyword] = status.Alarm{Severity: phrase.Either(x.isMinor, status.Advice, status.Warning), Kind: status.OfSecurity, Text: text}
+			a := status.NewAlarm(status.OfSecurity, text)
+			now[prefix+x.keyword] = phrase.Either(x.isMinor, a.As(status.Advice), a)
 			if mgr.exposures[prefix+x.keyword].Text != text {
 				mgr.log.Warn(text)
 			}

@@ -27,9 +27,10 @@ func (m *Member) checkSize() {
 	case m.oversizeSince.IsZero():
 		m.oversizeSince = time.Now()
 	case time.Since(m.oversizeSince) >= oversizeTime:
-		m.sizeAdvice.Store(&status.Alarm{Severity: status.Advice, Kind: status.OfMesh, Text: fmt.Sprintf(
+		m.sizeAdvice.Store(new(status.NewAlarm(status.OfMesh, fmt.Sprintf(
 			"the cluster has %d nodes, but bootstrap_expect is %d, so a node that is down for a minute is removed; "+
-				"if all nodes are meant to stay, raise bootstrap_expect to %[1]d in each mesh.conf", live, stated)})
+				"if all nodes are meant to stay, raise bootstrap_expect to %[1]d in each mesh.conf", live, stated)).
+			As(status.Advice)))
 	}
 }
 

@@ -52,22 +52,25 @@ func (s *Service) Report(n *status.Node) {
 	if len(s.instances) == 0 {
 		return
 	}
-	alarm := func(severity status.Severity, instance, format string, args ...any) {
-		n.Alarms = append(n.Alarms, status.Alarm{Severity: severity, Kind: status.OfConnections, Instance: instance, Text: fmt.Sprintf(format, args...)})
+	alarm := func(instance, format string, args ...any) {
+		n.Alarms = append(n.Alarms, status.NewAlarm(status.OfConnections, fmt.Sprintf(format, args...)).WithInstance(instance))
+	}
+	note := func(format string, args ...any) {
+		n.Alarms = append(n.Alarms, status.NewAlarm(status.OfConnections, fmt.Sprintf(format, args...)).As(status.Advice))
 	}
 	switch {
 	case s.listErr != nil:
-		alarm(status.Warning, "", "end_connections has no effect (%v). The kernel needs CONFIG_INET_TCP_DIAG", s.listErr)
+		alarm("", "end_connections has no effect (%v). The kernel needs CONFIG_INET_TCP_DIAG", s.listErr)
 	case errors.Is(s.closeErr, unix.EOPNOTSUPP):
-		alarm(status.Advice, "", "end_connections notifies clients but cannot close sockets, because the kernel lacks CONFIG_INET_DIAG_DESTROY")
+		note("end_connections notifies clients but cannot close sockets, because the kernel lacks CONFIG_INET_DIAG_DESTROY")
 	case s.closeErr != nil:
-		alarm(status.Warning, "", "end_connections cannot close sockets (%v). The daemon needs CAP_NET_ADMIN", s.closeErr)
+		alarm("", "end_connections cannot close sockets (%v). The daemon needs CAP_NET_ADMIN", s.closeErr)
 	}
 	switch {
 	case s.trackErr != nil && s.strictFirewall:
-		alarm(status.Warning, "", "end_connections cannot notify clients through this node's firewall (%v). Load nf_conntrack_netlink, or set net.netfilter.nf_conntrack_tcp_loose=1", s.trackErr)
+		alarm("", "end_connections cannot notify clients through this node's firewall (%v). Load nf_conntrack_netlink, or set net.netfilter.nf_conntrack_tcp_loose=1", s.trackErr)
 	case s.trackErr != nil:
-		alarm(status.Advice, "", "end_connections misses redirected and translated ports (%v). Load nf_conntrack_netlink", s.trackErr)
+		note("end_connections misses redirected and translated ports (%v). Load nf_conntrack_netlink", s.trackErr)
 	}
 	routers := routersOf(members)
 	for x := range xslices.Refs(n.Instances) {
@@ -78,15 +81,15 @@ func (s *Service) Report(n *status.Node) {
 		c, unshared := s.summarize(i)
 		x.Connections = c
 		if c.Unlisted > 0 {
-			alarm(status.Warning, x.Name, "%s has %s beyond the limit of %d on this node. Their clients will not be notified of a failover",
+			alarm(x.Name, "%s has %s beyond the limit of %d on this node. Their clients will not be notified of a failover",
 				x.Name, phrase.Plural(c.Unlisted, "TCP connection"), ledger.MaxConns)
 		}
 		if min(unshared, s.now()-i.aloneAt) >= unsharedAlarm && slices.ContainsFunc(routers.peers(i), peer.IsBackup) {
-			alarm(status.Warning, x.Name, "no backup has the connection list of %s, so its clients will not be notified of a failover. "+
+			alarm(x.Name, "no backup has the connection list of %s, so its clients will not be notified of a failover. "+
 				"Check that the backups are reachable, upgraded and have end_connections", x.Name)
 		}
 		if i.notifyErr != nil && x.IsMaster() {
-			alarm(status.Warning, x.Name, "the clients of %s were not notified of the takeover (%v). Check the firewall and CAP_NET_RAW", x.Name, i.notifyErr)
+			alarm(x.Name, "the clients of %s were not notified of the takeover (%v). Check the firewall and CAP_NET_RAW", x.Name, i.notifyErr)
 		}
 	}
 }

@@ -23,7 +23,7 @@ func (d *director) report(n *status.Node) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	alarm := func(instance, format string, args ...any) {
-		n.Alarms = append(n.Alarms, status.Alarm{Severity: status.Warning, Kind: status.OfConnections, Instance: instance, Text: fmt.Sprintf(format, args...)})
+		n.Alarms = append(n.Alarms, status.NewAlarm(status.OfConnections, fmt.Sprintf(format, args...)).WithInstance(instance))
 	}
 	if d.problem != nil && (!isStarting(d.problem) || d.now() > incompleteAlarm) {
 		alarm("", "keep_connections does not work, because %v", d.problem)
@@ -41,7 +41,7 @@ func (d *director) report(n *status.Node) {
 		}
 		x.Kept = &ipc.KeptConnections{Open: counts.open[x.Name], Copies: []ipc.ConnectionCopy{}}
 		if m := counts.masqueraded[x.Name]; m.open > 0 {
-			n.Alarms = append(n.Alarms, status.Alarm{Severity: status.Warning, Kind: status.OfBalancer, Instance: x.Name, Text: m.warning(x.Name)})
+			n.Alarms = append(n.Alarms, status.NewAlarm(status.OfBalancer, m.warning(x.Name)).WithInstance(x.Name))
 		}
 		for _, name := range membersWith(members, x) {
 			p := d.peers[name]

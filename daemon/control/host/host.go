@@ -52,7 +52,7 @@ type Host interface {
 
 	// Event adds to the event log. The instance may be empty.
 	Event(code reasoncode.Code, instance, text string)
-	// Alarm shows a condition in status until it is nil. The first word of the name is its kind.
+	// Alarm shows a condition in status until it is nil.
 	Alarm(name string, a *status.Alarm)
 
 	// Reload makes the guardian read the configuration again, and waits for the result.

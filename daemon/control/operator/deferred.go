@@ -120,5 +120,5 @@ func (o *Operator) DeferredNotes() []status.Alarm {
 		return nil
 	}
 	text := fmt.Sprintf("%s will %s maintenance when it returns", x.Node, phrase.Either(x.On, "enter", "leave"))
-	return []status.Alarm{{Severity: status.Advice, Kind: status.OfConfig, Text: text}}
+	return []status.Alarm{status.NewAlarm(status.OfConfig, text).As(status.Advice)}
 }

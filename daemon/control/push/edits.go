@@ -81,7 +81,7 @@ func (c *Pusher) EditAlarms() []status.Alarm {
 	case len(own.Edits) > 0:
 		return []status.Alarm{status.NewAlarm(status.OfEdit, own.Problem())}
 	case len(own.Differences) > 0 && c.isNewerThan(own.Version):
-		return []status.Alarm{{Severity: status.Advice, Kind: status.OfEdit, Text: own.Unused()}}
+		return []status.Alarm{status.NewAlarm(status.OfEdit, own.Unused()).As(status.Advice)}
 	}
 	return nil
 }

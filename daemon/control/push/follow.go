@@ -227,7 +227,7 @@ func (c *Pusher) alarm(h *versions.Head, problem error) {
 	}
 	all := map[string]*status.Alarm{"detached": nil, "without": nil, "wrong": nil, "confirm": nil, "conflict": nil}
 	say := func(what, text, try string) {
-		all[what] = &status.Alarm{Severity: status.Warning, Text: text, Try: try}
+		all[what] = new(status.NewAlarm(status.OfConfig, text).WithTry(try))
 	}
 	runs := versionName(c.host.ActiveConfig().Version)
 	if r := j.Refused; r != nil && r.Version == h.Kept && j.Trial == nil {

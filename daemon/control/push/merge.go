@@ -155,7 +155,7 @@ func (c *Pusher) branchAlarm(h *versions.Head, problem error) *status.Alarm {
 	if problem != nil {
 		text = fmt.Sprintf("version %d was pushed to this node alone, and cannot be shared yet: %s", h.Kept, problem)
 	}
-	return &status.Alarm{Severity: status.Warning, Text: text}
+	return new(status.NewAlarm(status.OfConfig, text))
 }
 
 // conflictText describes the two versions of a conflict, and how to choose.

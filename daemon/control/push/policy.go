@@ -99,10 +99,8 @@ func (b *oldReleaseAlarm) update(h host.Host, nodes []string) {
 	case b.since.IsZero():
 		b.since = time.Now()
 	case time.Since(b.since) > comingTime:
-		alarm = &status.Alarm{
-			Severity: status.Warning, Kind: status.OfConfig,
-			Text: "an older release without pushed configuration and cluster-wide fencing policy runs on " + strings.Join(nodes, ", "),
-		}
+		alarm = new(status.NewAlarm(status.OfConfig,
+			"an older release without pushed configuration and cluster-wide fencing policy runs on "+strings.Join(nodes, ", ")))
 	}
 }
 
@@ -130,10 +128,8 @@ func nextPolicy(agreed string, files []string) string {
 func (c *Pusher) alarmPolicy(own, agreed string) {
 	var alarm *status.Alarm
 	if own != agreed {
-		alarm = &status.Alarm{
-			Severity: status.Warning, Kind: status.OfConfig,
-			Text: fmt.Sprintf("its mesh.conf has the fencing policy %s, but it uses the cluster's policy %s until all reachable nodes have %[1]s", own, agreed),
-		}
+		alarm = new(status.NewAlarm(status.OfConfig,
+			fmt.Sprintf("its mesh.conf has the fencing policy %s, but it uses the cluster's policy %s until all reachable nodes have %[1]s", own, agreed)))
 	}
 	c.host.Alarm("policy", alarm)
 }

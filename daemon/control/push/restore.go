@@ -123,7 +123,7 @@ func (c *Pusher) restoreAlarm(problem error) *status.Alarm {
 	if problem != nil {
 		text += ": " + problem.Error()
 	}
-	return &status.Alarm{Severity: status.Warning, Text: text}
+	return new(status.NewAlarm(status.OfConfig, text))
 }
 
 // refuseOlderBackup fails if the first push of a restored cluster has a text that this node's own

@@ -292,7 +292,9 @@ func (s *Service) Status(ctx context.Context) status.LVS {
 func (s *Service) setAlarms(list []string) {
 	all := map[string]status.Alarm{}
 	for n, text := range list {
-		all[fmt.Sprintf("lvs %04d", n)] = status.Alarm{Severity: status.Warning, Kind: status.OfLog, Reason: reasoncode.BalancerTrouble, Text: text + "; see `keepmesh lvs`"}
+		a := status.NewAlarm(status.OfLog, text+"; see `keepmesh lvs`")
+		a.Reason = reasoncode.BalancerTrouble
+		all[fmt.Sprintf("lvs %04d", n)] = a
 	}
 	s.set.Alarms.Replace("lvs ", all)
 }
