@@ -71,9 +71,8 @@ func TestEachKeywordHasADescription(t *testing.T) {
 
 func TestGeneratedDocumentsAreUpToDate(t *testing.T) {
 	for file, write := range map[string]func(io.Writer) error{
-		"../docs/compat.md":    writeCompatibility,
-		"../docs/mesh-conf.md": func(w io.Writer) error { return WriteManual(w, "mesh.conf") },
-		"../docs/keywords.md":  func(w io.Writer) error { return WriteManual(w, "keepalived.conf") },
+		"../docs/reference/mesh-conf.md": func(w io.Writer) error { return WriteManual(w, "mesh.conf") },
+		"../docs/reference/keywords.md":  func(w io.Writer) error { return WriteManual(w, "keepalived.conf") },
 	} {
 		var want bytes.Buffer
 		if err := write(&want); err != nil {

@@ -43,7 +43,7 @@ vrrp_instance VI_web {
 
 Such a comment is preprocessed like any other line: a definition stores it, a loop repeats it, and an `+"`@id`"+` before it limits it to that node. It may use `+"`$NAME`"+` too.
 
-[mesh-conf.md](mesh-conf.md) lists the keywords of mesh.conf. [compat.md](compat.md) covers the support for keepalived's own keywords.
+[mesh-conf.md](mesh-conf.md) lists the keywords of mesh.conf. [keepalived-keywords.md](keepalived-keywords.md) covers the support for keepalived's own keywords.
 
 Generated from the keyword table by `+"`keepmesh config keywords --manual keepalived.conf`"+`. Do not edit.
 `)

@@ -19,7 +19,7 @@ func (g *Global) Weight() int { return *cmp.Or(g.SpreadWeight, new(1)) }
 
 func spreadKeywords() []Keyword {
 	spread := &Doc{
-		Meaning: "Makes the instance or sync group one unit of a pool. The nodes [share the units of each pool evenly](spread.md), " +
+		Meaning: "Makes the instance or sync group one unit of a pool. The nodes [share the units of each pool evenly](../spread.md), " +
 			"and choose the priorities themselves. `preempt_delay` (30 s by default) and `nopreempt` then say when a node gets its share back.",
 		Values:  "a pool name of up to 32 letters, digits and `_.-`; no value means the pool `spread`",
 		Default: "the configured priorities decide which node holds",
@@ -29,7 +29,7 @@ func spreadKeywords() []Keyword {
 		{Section: "vrrp_instance", Name: "spread", Ours: true, Args: "[POOL]", value: poolName(func(d *decoder) *string { return &d.inst.Spread }), Doc: spread},
 		{Section: "vrrp_sync_group", Name: "spread", Ours: true, Args: "[POOL]", value: poolName(func(d *decoder) *string { return &d.group.Spread }), Doc: spread},
 		{Section: "global_defs", Name: "spread_weight", Ours: true, Args: "0..100", value: optNum(0, maxSpreadWeight, func(d *decoder) **int { return &d.cfg.Global.SpreadWeight }), Doc: &Doc{
-			Meaning: "How many shares of each [pool](spread.md) the node takes. With 0 it holds only what no other node can. Use an `@id` line to set it for one node.",
+			Meaning: "How many shares of each [pool](../spread.md) the node takes. With 0 it holds only what no other node can. Use an `@id` line to set it for one node.",
 			Values:  "0 to 100",
 			Default: "1",
 			Example: "spread_weight 2",

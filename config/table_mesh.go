@@ -51,7 +51,7 @@ func meshKeywords() []Keyword {
 		}},
 		{Section: "mesh", Name: "bootstrap_expect", Args: "N", value: num(1, 99, func(d *decoder) *int { return &d.mesh.BootstrapExpect }), Doc: &Doc{
 			Meaning: "The cluster's size. It forms automatically when this many voters have met. Afterwards, while this many other voters are alive, " +
-				"a node that stays down loses its vote and [expires](replacing-machines.md#replaced-nodes-expire).",
+				"a node that stays down loses its vote and [expires](../cluster.md#replaced-nodes-expire).",
 			Values:  "1 to 99, the same on every voter; 3 for a cluster of three nodes",
 			Default: "none: `keepmesh cluster invite` or `keepmesh cluster init` on one node forms the cluster, and no node expires",
 			Example: "bootstrap_expect 3",
@@ -86,7 +86,7 @@ func meshKeywords() []Keyword {
 		pemFile("mesh/tls", "cert", func(d *decoder) *string { return &d.mesh.TLS.Cert }, "lb1.pem", "The certificate of this node, for use as a client and as a server. A reload reads a renewed one.", ", with intermediate certificates after the node's"),
 		pemFile("mesh/tls", "key", func(d *decoder) *string { return &d.mesh.TLS.Key }, "lb1.key", "The private key of that certificate.", ""),
 		{Section: "mesh", Name: "http_listen", Args: "ADDRESS:PORT", set: withValue(meshListen), Doc: &Doc{
-			Meaning: "Where this node serves [metrics](metrics.md), the web page, the API and health checks for load balancers. " +
+			Meaning: "Where this node serves [metrics](../metrics.md), the web page, the API and health checks for load balancers. " +
 				"On an address other than loopback, `keepmesh check` and `keepmesh status` warn until it has TLS and tokens, or an empty `api_tokens`. " +
 				"To open only the metrics to other hosts, use `metrics_listen`.",
 			Values:  "an address of this host, or 0.0.0.0 for all, and a port from 1",
@@ -94,7 +94,7 @@ func meshKeywords() []Keyword {
 			Example: "http_listen 10.0.0.11:7980",
 		}},
 		{Section: "mesh", Name: "metrics_listen", Args: "ADDRESS:PORT", set: withValue(meshMetricsListen), Doc: &Doc{
-			Meaning: "A second listener that serves only [metrics](metrics.md#scraping) and the health checks for load balancers, " +
+			Meaning: "A second listener that serves only [metrics](../metrics.md#scraping) and the health checks for load balancers, " +
 				"so that the page and the API can stay on loopback. It uses the certificate of `http_tls`, if there is one.",
 			Values:  "an address of this host and a port from 1; 0.0.0.0 needs another port than `http_listen`",
 			Default: "only `http_listen` serves metrics",
@@ -110,7 +110,7 @@ func meshKeywords() []Keyword {
 		}},
 		{Section: "mesh", Name: "http_page", Args: "on|off", set: named(func(d *decoder) *bool { return &d.mesh.HTTPPageOff }, "on or off", map[string]bool{"on": false, "off": true}), Doc: &Doc{
 			Meaning: "Whether `http_listen` serves the status page. The page only shows what the API returns, " +
-				"so use [`api_tokens`](security.md#api-tokens) to protect the data.",
+				"so use [`api_tokens`](../security.md#api-tokens) to protect the data.",
 			Values:  "`on` or `off`",
 			Default: "`on`",
 			Example: "http_page off",
@@ -125,7 +125,7 @@ func meshKeywords() []Keyword {
 		pemFile("mesh/http_tls", "key", func(d *decoder) *string { return &d.mesh.HTTPTLS.Key }, "page.key", "The private key of that certificate.", ""),
 		{Section: "mesh/http_tls", Name: "client_ca", Args: "PATH", set: absPath(func(d *decoder) *string { return &d.mesh.HTTPTLS.ClientCA }), Doc: &Doc{
 			Meaning: "Clients with a certificate from this CA may read, and may do more if [a line of " +
-				"`api_tokens`](security.md#api-tokens) allows it. All other clients then need a " +
+				"`api_tokens`](../security.md#api-tokens) allows it. All other clients then need a " +
 				"token, except for `/metrics`, `/healthz` and `/holder`.",
 			Values:  "an absolute path of a PEM file with one or more CAs",
 			Default: "none; client certificates are not accepted",
@@ -135,7 +135,7 @@ func meshKeywords() []Keyword {
 			Meaning: "Whether nodes probe with ARP or neighbour discovery that a held address is reachable on the " +
 				"LAN. With `off` they trust its holder. `auto` stops probing if the network replies for unused " +
 				"addresses; `on` trusts every reply. If the network [drops the " +
-				"probes](split-brain.md#probes-on-the-lan), nodes stop them automatically. An instance can " +
+				"probes](../failover-reference.md#probes-on-the-lan), nodes stop them automatically. An instance can " +
 				"override this with its own [lan_probe](keywords.md#lan_probe).",
 			Values:  "`auto`, `on` or `off`",
 			Default: "`auto`",
@@ -150,7 +150,7 @@ func meshKeywords() []Keyword {
 			Example: "failover_speed quick",
 		}},
 		{Section: "mesh", Name: "probe_listen", Args: "ADDRESS:PORT [VIP ...]", set: withValue(meshProbe), Doc: &Doc{
-			Meaning: "A port for the health probes of a [load balancer](clouds.md#any-load-balancer), open only " +
+			Meaning: "A port for the health probes of a [load balancer](../clouds.md#any-load-balancer), open only " +
 				"while this node holds the addresses. It serves plain TCP and HTTP (200 for GET, HEAD and " +
 				"OPTIONS on any path). Other nodes refuse the connection, and a stalled daemon does not " +
 				"respond. Instances with these addresses use `lan_probe off`. A node that does not hold an " +
@@ -163,7 +163,7 @@ func meshKeywords() []Keyword {
 		}},
 		{Section: "mesh", Name: "pushed_commands", Args: "any|none|DIR...", set: pushedCommands, Doc: &Doc{
 			Meaning: "Which programs a pushed configuration may run on this node, and where it may write files. The " +
-				"node [refuses a push](hardening.md#restrict-pushed-commands) that does anything else. Its own " +
+				"node [refuses a push](../hardening.md#restrict-pushed-commands) that does anything else. Its own " +
 				"keepalived.conf is not restricted.",
 			Values:  "`any`, `none`, or one or more absolute paths of directories. A list of directories may be repeated",
 			Default: "`any`",
@@ -171,7 +171,7 @@ func meshKeywords() []Keyword {
 		}},
 		{Section: "mesh", Name: "fencing", sub: "mesh/fencing", set: keepBlock, Doc: &Doc{
 			Meaning: "What matters more when nodes cannot reach each other: always having a holder, or [never having " +
-				"two](split-brain.md#never-two-holders).",
+				"two](../split-brain.md#never-two-holders).",
 			Values:  "`policy` and `on_mesh_loss`",
 			Default: "the defaults of its two keywords",
 			Example: "fencing {\n    policy quorum\n}",

@@ -42,7 +42,7 @@ func (s *Script) BuiltIn() bool { return s.Check.URL != "" }
 func urlKeywords() []Keyword {
 	return section("vrrp_script", []Keyword{
 		{Name: "url", Ours: true, Args: "URL", value: optional(func(d *decoder) *string { return &d.scr.Check.URL }, quote, withValue(checkURL)).holding(secretURL), Doc: &Doc{
-			Meaning: "Makes the block a [built-in check](scripts.md#built-in-checks), which starts no program. If the block also has `script`, keepmesh uses the URL.",
+			Meaning: "Makes the block a [built-in check](../checks.md#built-in-checks), which starts no program. If the block also has `script`, keepmesh uses the URL.",
 			Values:  "`http://HOST[:PORT][/PATH]`, `https://HOST[:PORT][/PATH]` or `tcp://HOST:PORT`, without a user or password",
 			Default: "the block runs its `script`",
 			Example: "url http://127.0.0.1:8008/primary",

@@ -1,7 +1,7 @@
 package reasoncode
 
 // The value of a code is part of the API and never changes. The comments have the form
-// "Name: meaning.", from which a test generates docs/events.md.
+// "Name: meaning.", from which a test generates docs/reference/events.md.
 
 // Reasons for a state change of an instance or a sync group.
 const (

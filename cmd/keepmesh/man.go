@@ -198,7 +198,7 @@ func plainTroff(s string) string {
 }
 
 // readOn rewrites links to the places where the packages install their targets.
-var readOn = strings.NewReplacer("[mesh-conf.md]", "[mesh.conf(5)]", "[keywords.md]", "[keepmesh-keywords(5)]", "[compat.md]", "[/usr/share/doc/keepmesh/compat.md]")
+var readOn = strings.NewReplacer("[mesh-conf.md]", "[mesh.conf(5)]", "[keywords.md]", "[keepmesh-keywords(5)]", "[keepalived-keywords.md]", "[/usr/share/doc/keepmesh/reference/keepalived-keywords.md]")
 
 // richTroff sets code in bold, and replaces a link by its text or by the page that it refers to.
 func richTroff(s string) string {

@@ -294,7 +294,7 @@ func TestEveryLinkInTheDocumentsResolves(t *testing.T) {
 // The code path tables in architecture.md are short, and the files that they list declare the names
 // that they mention.
 func TestDocumentedCodePathsMatchTheCode(t *testing.T) {
-	text, err := os.ReadFile(filepath.Join(repository, "docs/architecture.md"))
+	text, err := os.ReadFile(filepath.Join(repository, "docs/internals/architecture.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	footprintPage    = "../../docs/footprint.md"
+	footprintPage    = "../../docs/reference/footprint.md"
 	footprintVMAC    = "10.7.0.101"
 	footprintIPv6    = "fe80::100"
 	footprintGateway = "10.7.0.254"

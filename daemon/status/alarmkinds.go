@@ -7,7 +7,7 @@ import (
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
-// AlarmKind has all that is the same for the alarms of one kind. docs/alarms.md is generated from it.
+// AlarmKind has all that is the same for the alarms of one kind. docs/reference/alarms.md is generated from it.
 type AlarmKind struct {
 	Name    string // the value of Alarm.Kind, which stays the same while the counts and ages in the text change
 	Meaning string

@@ -137,7 +137,7 @@ func installed(zsh string) map[string]int64 {
 		"/usr/share/man/man8/keepmesh.8.gz":                                  0o644,
 		"/usr/share/man/man5/mesh.conf.5.gz":                                 0o644,
 		"/usr/share/doc/keepmesh/index.md":                                   0o644,
-		"/usr/share/doc/keepmesh/operating.md":                               0o644,
+		"/usr/share/doc/keepmesh/status.md":                                  0o644,
 		"/usr/share/doc/keepmesh/examples/keepmesh.service.d/hardening.conf": 0o644,
 		"/usr/share/doc/keepmesh/README.md":                                  0o644,
 		licensesPath:                                                         0o644,

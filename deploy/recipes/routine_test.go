@@ -15,7 +15,7 @@ func TestRoutineWork(t *testing.T) {
 	tutorial := s.withNodes("lb", 2).open("tutorial.md")
 	tutorial.follow("1. Install", "2. Join the nodes", "3. Push a configuration")
 	tutorial.steps = nil
-	p := s.open("routine.md")
+	p := s.open("maintenance.md")
 	section := func(name string, limit time.Duration) { p.costs(name, limit, func() { p.follow(name) }) }
 
 	section("Patch and reboot both hosts", plannedMove)

@@ -181,7 +181,7 @@ scrape_configs:
       - targets: ["10.0.0.11:7980", "10.0.0.12:7980", "10.0.0.13:7980"]
 ` + "```" + `
 
-Scrape the nodes' own addresses, not a floating one. With [` + "`http_tls`" + `](mesh-conf.md#http_tls), add ` + "`scheme: https`" + ` and a ` + "`tls_config`" + ` with your CA.
+Scrape the nodes' own addresses, not a floating one. With [` + "`http_tls`" + `](reference/mesh-conf.md#http_tls), add ` + "`scheme: https`" + ` and a ` + "`tls_config`" + ` with your CA.
 
 ## Reference
 
