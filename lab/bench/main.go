@@ -47,6 +47,7 @@ var measures = []measure{
 	{"idle-1s", idle, setup{version: 2, interval: time.Second}},
 	{"idle-100ms", idle, setup{version: 3, interval: 100 * time.Millisecond}},
 	{"idle-floor", idleFloor, setup{version: 3, interval: 100 * time.Millisecond}},
+	{"idle-pair", idlePair, setup{version: 2, interval: time.Second, gateway: true, noPreempt: true}},
 	{"changeover", changeover, setup{version: 2, interval: time.Second}},
 	{"reload-1000", change, setup{version: 3, interval: 100 * time.Millisecond, instances: 1000}},
 	{"memory-1", memoryOfOne, setup{version: 2, interval: time.Second}},

@@ -39,6 +39,8 @@ type setup struct {
 	servers   int                // real servers in a pushed configuration, without checkers
 	check     string             // a vrrp_script named chk, which every instance tracks; empty: none
 
+	alsoTracked []string // the names of further scripts in check
+
 	lines   string // more lines for every instance
 	gateway bool   // the nodes have a default route to the client
 
@@ -88,12 +90,15 @@ func (s setup) skew(priority int) time.Duration {
 // down returns the Master_Down_Interval.
 func (s setup) down(priority int) time.Duration { return 3*s.interval + s.skew(priority) }
 
+// tracked returns the names of the scripts in check.
+func (s setup) tracked() []string { return append([]string{"chk"}, s.alsoTracked...) }
+
 func (s setup) conf(priority int) string {
 	var b strings.Builder
 	b.WriteString(s.check)
 	track := ""
 	if s.check != "" {
-		track = " track_script {\n  chk\n }\n"
+		track = " track_script {\n  " + strings.Join(s.tracked(), "\n  ") + "\n }\n"
 	}
 	if s.endConnections {
 		b.WriteString("global_defs {\n #keepmesh: end_connections\n}\n")
@@ -288,6 +293,10 @@ func (s setup) forSystem(name string) setup {
 	case tunedForLoss:
 		s.version, s.interval = 3, 20*time.Millisecond
 		s.lines = " down_timer_adverts 12\n"
+	case equalTimers:
+		return s.withEqualTimers()
+	case recommendedPair:
+		return s.asRecommended()
 	case quickPair:
 		s.lines = " failover_speed quick\n"
 	}

@@ -110,7 +110,7 @@ func (y *system) rested(ctx context.Context) (holder *node) {
 			return false, fmt.Sprintf("the holders of %s are %v", y.name, names)
 		}
 		holder = y.node(names[0])
-		if y.name != quickPair && y.speed() == "" {
+		if y.name != quickPair && y.name != recommendedPair && y.speed() == "" {
 			return true, ""
 		}
 		s, err := holder.status(ctx)
