@@ -30,7 +30,9 @@ func TestReferencePagesAreUpToDate(t *testing.T) {
 			regexp.MustCompile(`(?s)# COMMANDS\n(.*)\n# FILES`).FindStringSubmatch(commands.String())[1],
 		"../../docs/reference/keepalived-keywords.md": strings.Replace(strings.ReplaceAll(keywords.String(), "](#", "](keywords.md#"), "\n", "\n\n"+
 			"[keepalived.conf(5)](https://www.keepalived.org/manpage.html) explains keepalived's keywords at length, "+
-			"and [keywords.md](keywords.md) those of keepmesh. "+generated, 1),
+			"and [keywords.md](keywords.md) those of keepmesh. A keyword in the state `accepted` is validated but has no effect, "+
+			"and `keepmesh check` notes it. The column `since` marks keywords that are newer than keepalived 2.2.7, "+
+			"which an older peer ignores in a shared file. "+generated, 1),
 	} {
 		if *update {
 			if err := os.WriteFile(file, []byte(want), 0o644); err != nil {

@@ -62,7 +62,7 @@ func runCommand() *cobra.Command {
 	f.StringVar(&opt.RunDir, "run-dir", "", "directory of the API socket and pid files (default "+node.DefaultRunDir()+")")
 	f.StringVar(&opt.NodeID, "node", "", "node name for @id lines (default: node_name in mesh.conf, or the host name)")
 	f.BoolVarP(&log.Detail, "detail", "D", false, "log at debug level")
-	f.StringVar(&log.File, "log-file", "", "also log to FILE")
+	f.StringVar(&log.File, "log-file", "", "also log to FILE, FILE_vrrp and FILE_cluster, one for each process; the suffix goes before an extension")
 	f.BoolVar(&foregroundSyslog, "syslog", false, "log to syslog instead of the terminal")
 	return cmd
 }
