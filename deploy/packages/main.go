@@ -120,6 +120,8 @@ var testNames = regexp.MustCompile(` ?<!-- Test[\w ]+ -->`)
 // files returns every file to install except the binary. ask runs keepmesh to generate some of them.
 func (r release) files(ask func(args ...string) ([]byte, error)) ([]file, error) {
 	var all []file
+	installed := map[string]string{} // by the path in the repository
+	pages := map[int]string{}        // that path, by the index of a page in all
 	for _, f := range []struct{ from, to, only string }{
 		{"deploy/systemd/keepmesh.service", "/usr/lib/systemd/system/", ""},
 		{"deploy/systemd/keepmesh-leftovers.service", "/usr/lib/systemd/system/", ""},
@@ -136,7 +138,7 @@ func (r release) files(ask func(args ...string) ([]byte, error)) ([]file, error)
 		{"README.md", docs + "/", ""},
 		{"CHANGELOG.md", docs + "/", ""},
 		{"docs", docs, ".md"},
-		{"docs", docs, ".svg"},
+		{"docs", docs, ".png"},
 		{"deploy/examples/mesh/lb1.conf", meshExample, ""},
 		{"deploy/examples", docs + "/examples", ""},
 		{"deploy/systemd/keepalived.service.d", docs + "/examples/keepalived.service.d", ""},
@@ -160,6 +162,14 @@ func (r release) files(ask func(args ...string) ([]byte, error)) ([]file, error)
 			if f.only == ".md" {
 				data = testNames.ReplaceAll(data, nil)
 			}
+			source := f.from + strings.TrimPrefix(path, from)
+			installed[source] = to
+			if path != from {
+				installed[filepath.Dir(source)] = filepath.Dir(to)
+			}
+			if filepath.Ext(path) == ".md" {
+				pages[len(all)] = source
+			}
 			mode := fs.FileMode(0o644)
 			if bytes.HasPrefix(data, []byte("#!")) {
 				mode = 0o755
@@ -170,6 +180,9 @@ func (r release) files(ask func(args ...string) ([]byte, error)) ([]file, error)
 		if err != nil {
 			return nil, err
 		}
+	}
+	for n, source := range pages {
+		all[n].data = relink(all[n].data, source, installed)
 	}
 	for _, f := range []struct {
 		args, to, only string
