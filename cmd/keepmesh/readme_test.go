@@ -33,7 +33,7 @@ type block struct {
 func documents(t *testing.T) []document {
 	t.Helper()
 	var all []document
-	for _, pattern := range []string{"README.md", "CHANGELOG.md", "SECURITY.md", "CONTRIBUTING.md", "docs/*.md", "docs/*/*.md", "docs/*/*/*.md"} {
+	for _, pattern := range []string{"README.md", "CHANGELOG.md", "SECURITY.md", "CONTRIBUTING.md", "docs/*.md", "docs/*/*.md", "docs/*/*/*.md", "lab/bench/README.md"} {
 		names, err := filepath.Glob(filepath.Join(repository, pattern))
 		if err != nil || len(names) == 0 {
 			t.Fatalf("%s: %v, %v", pattern, names, err)
@@ -298,10 +298,13 @@ func TestDocumentedCodePathsMatchTheCode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, ways, _ := strings.Cut(string(text), "## Three paths through the code\n")
+	_, ways, _ := strings.Cut(string(text), "## Paths through the code\n")
 	ways, _, _ = strings.Cut(ways, "\n## ")
 	advert, keyword, _ := strings.Cut(ways, "**A keyword")
 	keyword, command, _ := strings.Cut(keyword, "**A command")
+	command, join, _ := strings.Cut(command, "**A join")
+	join, push, _ := strings.Cut(join, "**A push")
+	push, lease, _ := strings.Cut(push, "**A lease")
 	declares := func(file, names string) {
 		code, err := os.ReadFile(filepath.Join(repository, file))
 		if err != nil {
@@ -313,8 +316,8 @@ func TestDocumentedCodePathsMatchTheCode(t *testing.T) {
 			}
 		}
 	}
-	row := regexp.MustCompile(`(?m)^\| \[.*\]\(\.\./(.*)\) \| (.*) \|$`)
-	for way, most := range map[string]int{advert: 10, keyword: 6, command: 8} {
+	row := regexp.MustCompile(`(?m)^\| \[.*\]\(\.\./\.\./(.*)\) \| (.*) \|$`)
+	for way, most := range map[string]int{advert: 10, keyword: 6, command: 8, join: 10, push: 10, lease: 11} {
 		rows := row.FindAllStringSubmatch(way, -1)
 		if len(rows) < 3 || len(rows) > most {
 			t.Errorf("%d files, want at most %d:\n%s", len(rows), most, way)
@@ -333,7 +336,7 @@ func TestDocumentedCodePathsMatchTheCode(t *testing.T) {
 			t.Errorf("%d files: %s", 1+len(steps), o[1])
 		}
 		for _, s := range steps {
-			link := regexp.MustCompile(`^\[.*\]\(\.\./(.*)\) (.*)$`).FindStringSubmatch(s)
+			link := regexp.MustCompile(`^\[.*\]\(\.\./\.\./(.*)\) (.*)$`).FindStringSubmatch(s)
 			if link == nil {
 				t.Errorf("no file and function: %s", s)
 				continue
@@ -393,13 +396,20 @@ func TestEveryCommandHasAnExample(t *testing.T) {
 
 // `make recipes` runs this example on hosts with systemd.
 func TestReadmeStartsWithTheRecommendedConfiguration(t *testing.T) {
-	example, err := os.ReadFile(filepath.Join(repository, "deploy/examples/two-nodes.conf"))
+	example, err := os.ReadFile(filepath.Join(repository, "deploy/examples/three-nodes.conf"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, want, _ := strings.Cut(string(example), "\n") // without its comment
 	blocks := documents(t)[0].blocks
 	if first := blocks[slices.IndexFunc(blocks, func(b block) bool { return b.kind == "conf" })]; first.text != want {
-		t.Errorf("README.md:%d differs from two-nodes.conf:\n%s", first.line, first.text)
+		t.Errorf("README.md:%d differs from three-nodes.conf:\n%s", first.line, first.text)
+	}
+	pair, err := os.ReadFile(filepath.Join(repository, "deploy/examples/two-nodes.conf"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, got, _ := strings.Cut(string(pair), "\n"); got != strings.Replace(want, "    fencing_policy quorum\n", "", 1) {
+		t.Errorf("the README tells a pair to remove one line, but two-nodes.conf is:\n%s", got)
 	}
 }

@@ -33,7 +33,7 @@ func TestManualBackupAndRestore(t *testing.T) {
 	old.write(old.node(1).Host, included, 0o600, "authentication {\n    auth_type PASS\n    auth_pass "+secret+"\n}\n")
 	old.pushed(old.node(1), pushText("include "+included, second+"/24"), "--now")
 	token, archives := "", map[string]string{}
-	for _, s := range manual(t, "Back up") {
+	for _, s := range stepsOf(t, "backup.md", "Back up") {
 		old.do(s, &token)
 	}
 	const archive = "/run/keepmesh.tar.gz"
@@ -58,7 +58,7 @@ func TestManualBackupAndRestore(t *testing.T) {
 	for _, m := range f.nodes {
 		empty(m)
 	}
-	steps := manual(t, "Restore")
+	steps := stepsOf(t, "backup.md", "Restore")
 	for _, s := range steps {
 		f.do(s, &token)
 	}

@@ -49,6 +49,7 @@ func TestJoiningAsInTheREADME(t *testing.T) {
 	t.Parallel()
 	steps := console.Parse("```console\n" + readme(t, "console", "keepmesh cluster invite") + "```")
 	conf := strings.Replace(readme(t, "conf", "chk_web"), "nopreempt", "nopreempt\n@lb1 priority 150\n@lb2 priority 100", 1)
+	conf = strings.Replace(conf, "    fencing_policy quorum\n", "", 1) // as it tells a pair to
 	for name, c := range map[string]struct {
 		prefix, vip string
 		conf        func(string) string // transforms the pushed configuration

@@ -6,10 +6,10 @@ import (
 	"testing"
 )
 
-// The tutorial's commands open a closed firewalld and ufw for all of the cluster's traffic.
-func TestFirewallsOfTheTutorial(t *testing.T) {
+// The manual's commands open a closed firewalld and ufw for all of the cluster's traffic.
+func TestFirewallsOfTheManual(t *testing.T) {
 	s := threeNodes(t, "lb")
-	tutorial, err := os.ReadFile("../../docs/tutorial.md")
+	manual, err := os.ReadFile("../../docs/ports.md")
 	s.must(err)
 	s.run("lb1", "systemctl start dbus.socket dbus firewalld")
 	s.run("lb2", "ufw logging off && ufw --force enable")
@@ -19,9 +19,9 @@ func TestFirewallsOfTheTutorial(t *testing.T) {
 		if out, err := s.try("client", request); err == nil {
 			t.Fatalf("the firewall of %s is not closed: %s", host, out)
 		}
-		block := regexp.MustCompile("```sh\n(" + x.program + " [^`]*)```").FindSubmatch(tutorial)
+		block := regexp.MustCompile("```sh\n(" + x.program + " [^`]*)```").FindSubmatch(manual)
 		if block == nil {
-			t.Fatalf("the tutorial has no commands for %s", x.program)
+			t.Fatalf("the manual has no commands for %s", x.program)
 		}
 		s.run(host, "set -e\n"+string(block[1]))
 		s.run("client", request)
@@ -29,5 +29,5 @@ func TestFirewallsOfTheTutorial(t *testing.T) {
 	s.formCluster()
 	s.run("lb3", "systemctl start nginx && keepmesh config push --yes --now /usr/share/doc/keepmesh/examples/three-nodes.conf")
 	s.await("lb3", "keepmesh status --check", "")
-	s.run("lb3", "keepmesh preflight")
+	s.open("ports.md").follow("Test the paths")
 }

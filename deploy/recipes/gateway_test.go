@@ -11,13 +11,30 @@ import (
 	"github.com/keepmesh/keepmesh/lab"
 )
 
-func TestNATGateway(t *testing.T) {
+// twoGateways returns a site with gw1 and gw2, which have eth0 inside and eth1 outside.
+func twoGateways(t *testing.T) *site {
+	t.Helper()
 	s := newSite(t, lab.LAN, "wan")
 	for _, n := range []string{"1", "2"} {
 		opts := onLAN("10.0.0.1" + n + "/24")
 		opts.Interfaces = append(opts.Interfaces, lab.Iface{Name: "eth1", Switch: "wan", Addr: netip.MustParsePrefix("203.0.113.1" + n + "/24")})
 		s.addNode("gw"+n, opts)
 	}
+	return s
+}
+
+func TestSyncGroup(t *testing.T) {
+	s := twoGateways(t)
+	s.formCluster()
+	p := s.open("sync-groups.md")
+	s.write("gw1", pushedConf, p.block("conf"))
+	p.follow("")
+	s.holds("10.0.0.1", "gw2")
+	s.holds("203.0.113.1", "gw2")
+}
+
+func TestNATGateway(t *testing.T) {
+	s := twoGateways(t)
 	inside := onLAN("10.0.0.200/24")
 	inside.Gateway = netip.MustParseAddr("10.0.0.1")
 	s.add("client", inside)

@@ -54,6 +54,17 @@ func (p *page) follow(sections ...string) {
 	}
 }
 
+// withAnyHolder ignores the names of nodes in the output, because any node may win an election
+// among equal priorities.
+func (p *page) withAnyHolder() {
+	node := regexp.MustCompile(`(by )?lb\d`)
+	for _, step := range p.steps {
+		for i, line := range step.Output {
+			step.Output[i] = node.ReplaceAllString(line, "...")
+		}
+	}
+}
+
 // omit drops sections that another test runs.
 func (p *page) omit(sections ...string) {
 	p.steps = slices.DeleteFunc(p.steps, func(x console.Step) bool { return slices.Contains(sections, x.Section) })

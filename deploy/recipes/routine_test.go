@@ -19,6 +19,7 @@ func TestRoutineWork(t *testing.T) {
 	section := func(name string, limit time.Duration) { p.costs(name, limit, func() { p.follow(name) }) }
 
 	section("Patch and reboot both hosts", plannedMove)
+	section("Rehearse a failover", plannedMove)
 	section("Add an IPv6 address", 0)
 	p.await("client", "ip address replace fd00::200/64 dev eth0 nodad && ping -c 1 -W 1 fd00::100", "1 received")
 
@@ -36,7 +37,7 @@ func TestRoutineWork(t *testing.T) {
 		s.must(os.WriteFile(fmt.Sprintf("/proc/%d/root/root/previous.deb", s.hosts[name].systemd.Process.Pid), previous, 0o644))
 	}
 	before := p.run("lb2", "keepmesh version")
-	p.outage(serviceAddress, "the downgrade", func() { p.follow("Downgrade") })
+	p.outage(serviceAddress, "the downgrade", func() { s.open("upgrading.md").follow("Downgrade") })
 	if p.run("lb2", "keepmesh version") == before {
 		t.Error("the version has not changed")
 	}

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/netip"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -16,6 +15,8 @@ import (
 const (
 	readmePage      = "../README.md"
 	seedListSection = "Join by a seed list"
+	pushSection     = "Push a configuration"
+	switchSection   = "Switch from keepalived"
 	meshConf        = "/etc/keepmesh/mesh.conf"
 	pushedConf      = "/root/keepalived.conf"
 	// routerAddress is where the hosts reach the mock of the provider.
@@ -154,37 +155,89 @@ func TestPush(t *testing.T) {
 	s.run(holder, "! ip -o address | grep 10.0.0.101")
 }
 
+func TestOneFileForEveryNode(t *testing.T) {
+	s := threeNodes(t, "lb")
+	s.run("lb2", "ip link set eth0 down && ip link set eth0 name ens18 && ip link set ens18 up")
+	s.installWithWebServer()
+	s.formCluster()
+	p := s.open("push.md")
+	p.only()
+	s.write("lb1", pushedConf, p.block("conf"))
+	s.run("lb1", "keepmesh config push --yes "+pushedConf)
+	s.server(serviceAddress, "")
+	s.await("lb2", "keepmesh status --check", "Served and redundant")
+}
+
 // The README alone leads through the three uses in three subnets.
 func TestReadmeInThreeSubnets(t *testing.T) {
 	z := newZones(t)
 	p := z.open(readmePage)
-	p.omit("")
-	z.write("lb1", meshConf, p.block("mesh"))
+	p.only(seedListSection, pushSection)
+	z.write("lb1", meshConf, strings.Replace(p.block("mesh"), "10.0.0.11 10.0.0.12 10.0.0.13", "10.0.1.10 10.0.2.10 10.0.3.10", 1))
 	p.follow(seedListSection)
 	for _, name := range z.nodes {
 		z.run(name, "umask 077; echo "+z.api.Token+" >/etc/keepmesh/hetzner.token")
 	}
 	conf := strings.NewReplacer("10.0.0.100/24", floatingIP+"/32", "    failover_speed quick\n", p.block("text")).Replace(p.block("conf"))
 	z.write("lb1", pushedConf, z.withMock(conf, routerAddress))
-	p.follow("Push a configuration")
+	p.follow(pushSection)
 	z.fencesPartition()
 }
 
-// The README's first commands work with the recommended file on a LAN.
+// The README's first commands print what it shows, with its own first file.
 func TestReadmeFirstScreen(t *testing.T) {
 	s := threeNodes(t, "lb")
 	s.installWithWebServer()
-	s.write("lb1", pushedConf, s.read("../examples/three-nodes.conf"))
 	p := s.open(readmePage)
-	p.only("")
-	for _, step := range p.steps {
-		for i, line := range step.Output { // any node may be the first holder
-			step.Output[i] = regexp.MustCompile(`(by )?lb\d`).ReplaceAllString(line, "...")
-		}
-	}
+	p.omit(seedListSection, pushSection, switchSection)
+	s.write("lb1", pushedConf, p.block("conf"))
+	p.withAnyHolder()
 	p.follow("")
+	s.run("lb1", "keepmesh check "+pushedConf) // a warning fails it
+	s.run("lb1", "keepmesh status --wait 1m")
+	p.follow("Everyday commands")
+	s.survivesPowerLoss("0.4 s")
+}
+
+// The seed list and the file fit each other, also as changed for a pair.
+func TestReadmeOnOneLAN(t *testing.T) {
+	for nodes, failoverTime := range map[int]string{2: "0.3 s", 3: "0.4 s"} {
+		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
+			s := newSite(t).withNodes("lb", nodes)
+			s.installWithWebServer()
+			p := s.open(readmePage)
+			conf := p.block("conf")
+			if nodes == 2 {
+				p.only(pushSection)
+				conf = strings.Replace(conf, "    fencing_policy quorum\n", "", 1)
+				s.formCluster()
+			} else {
+				p.only(seedListSection, pushSection)
+				s.write("lb1", meshConf, p.block("mesh"))
+				p.follow(seedListSection)
+			}
+			s.write("lb1", pushedConf, conf)
+			p.follow(pushSection)
+			s.survivesPowerLoss(failoverTime)
+		})
+	}
+}
+
+func TestReadmeSwitch(t *testing.T) {
+	p := keepalivedPair(t).open(readmePage)
+	p.only(switchSection)
+	for _, name := range p.nodes {
+		p.run(name, "dpkg --no-triggers -i keepmesh_*.deb")
+	}
+	p.follow(switchSection)
+	p.unitRuns("keepalived", "/usr/bin/keepmesh")
+}
+
+// survivesPowerLoss waits until status predicts a failover time, and switches the holder off.
+func (s *site) survivesPowerLoss(failoverTime string) {
+	s.t.Helper()
 	holder := s.server(serviceAddress, "")
-	s.await(holder, "keepmesh status", "Failover time: 0.4 s")
+	s.await(holder, "keepmesh status", "Failover time: "+failoverTime)
 	s.outage(serviceAddress, "power loss", func() {
 		s.powerOff(holder)
 		s.server(serviceAddress, holder)

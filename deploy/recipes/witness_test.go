@@ -24,8 +24,9 @@ func TestWitness(t *testing.T) {
 	s.holds(serviceAddress, "lb1")
 	s.await("lb2", "keepmesh status --check", "")
 	p := s.open("witness.md")
+	p.omit("Two nodes")
 	s.costs("adding a witness and quorum, and upgrading the witness", 0, func() {
-		p.follow("Add it", "Serve another pair")
+		p.follow("Add a witness", "Serve another pair")
 		s.run("lb1", `sed 's|nopreempt|&\nfencing_policy quorum\nnotify /bin/true|' `+example+" > new.conf && keepmesh config push --yes --now new.conf")
 		s.run("w1", "dpkg --no-triggers -i keepmesh_*.deb")
 	})
@@ -46,7 +47,7 @@ func TestWitness(t *testing.T) {
 		s.powerOff("lb1")
 		s.holds(serviceAddress, "lb2")
 	})
-	p.follow("Remove it")
+	p.follow("Remove a witness")
 	s.holds(serviceAddress, "lb2")
 }
 

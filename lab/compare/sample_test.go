@@ -56,6 +56,7 @@ func TestPairHasTheConfigurationOfTheREADME(t *testing.T) {
 	_, rest, _ := strings.Cut(string(readme), "```conf\n")
 	recommended, _, _ := strings.Cut(rest, "```")
 	recommended = regexp.MustCompile(` +#.*`).ReplaceAllString(recommended, "")
+	recommended = strings.Replace(recommended, "    fencing_policy quorum\n", "", 1) // as it tells a pair to
 	added := regexp.MustCompile(`(?m)^global_defs \{[^}]*\}\n\n|^ *notify_.*\n|^@lb\d priority .*\n`)
 	if got := added.ReplaceAllString(Pair.conf("eth0"), ""); got != recommended {
 		t.Errorf("the comparison runs\n%s\nbut the README recommends\n%s", got, recommended)

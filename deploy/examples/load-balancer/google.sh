@@ -9,7 +9,8 @@ gcloud compute health-checks create http holder --region "$region" --port 61000 
 	--check-interval 1s --timeout 1s --healthy-threshold 2 --unhealthy-threshold 2
 
 # When no node answers clients are to reach none: without --drop-traffic-if-unhealthy they are
-# spread over the first group. Connections of a former holder end at once.
+# spread over the first group. Connections to the previous holder end at once if the address moves
+# to or from lb1. Between lb2 and lb3 they may stay with the previous holder.
 gcloud compute backend-services create web --region "$region" --load-balancing-scheme internal \
 	--protocol TCP --health-checks holder --health-checks-region "$region" \
 	--drop-traffic-if-unhealthy --no-connection-drain-on-failover --failover-ratio 1.0

@@ -1,0 +1,72 @@
+package main
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// pageMentions match the ways in which a message, unit, alert or comment names a page below docs,
+// and its anchor.
+var pageMentions = []*regexp.Regexp{
+	regexp.MustCompile(`docs/([\w/-]+\.md)(#[\w-]+)?`),
+	regexp.MustCompile(`/usr/share/doc/keepmesh/([\w/-]+\.md)(#[\w-]+)?`),
+	regexp.MustCompile(`see ([\w/-]+\.md)(#[\w-]+)? in the manual`),
+}
+
+// releasedMentions are in the messages of earlier releases, and in the alert rules, drop-ins and
+// examples that operators have copied. These pages must keep their names and subjects.
+const releasedMentions = `docs/load-balancing.md#directors-that-are-also-real-servers docs/hardening.md
+	docs/metrics.md#scraping docs/spread.md docs/recipes/cloud-init.md`
+
+func TestEveryPageThatTheProductNamesExists(t *testing.T) {
+	headings := map[string]map[string]bool{}
+	for _, d := range documents(t) {
+		headings[d.name] = anchors(d.prose)
+	}
+	sources := productSources(t)
+	sources["an earlier release"] = releasedMentions
+	for _, mention := range pageMentions {
+		found := 0
+		for name, text := range sources {
+			for _, m := range mention.FindAllStringSubmatch(text, -1) {
+				found++
+				if !headings["docs/"+m[1]][m[2]] {
+					t.Errorf("%s names %s%s, which the manual lacks", name, m[1], m[2])
+				}
+			}
+		}
+		if found == 0 {
+			t.Errorf("nothing matches %s", mention)
+		}
+	}
+}
+
+// productSources returns the repository's files by name, without tests, documents and build results.
+func productSources(t *testing.T) map[string]string {
+	t.Helper()
+	sources := map[string]string{}
+	root := os.DirFS(repository)
+	err := fs.WalkDir(root, ".", func(name string, d fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		if d.IsDir() && slices.Contains([]string{".git", ".cache", "bin", "dist", "docs", "testdata"}, d.Name()) {
+			return fs.SkipDir
+		}
+		if !d.Type().IsRegular() || filepath.Ext(name) == ".md" || strings.HasSuffix(name, "_test.go") {
+			return nil
+		}
+		text, err := fs.ReadFile(root, name)
+		sources[name] = string(text)
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return sources
+}
