@@ -60,6 +60,9 @@ const (
 	// IDs at its providers and for the last confirmed locations, and the forced order to resign.
 	// A node gossips its previous source addresses, keeps its name in data_dir, locks a private file in
 	// its run directory, and hands over its wait for a host name at a restart.
+	// It also gossips its IPv6 addresses in unicast_peer and whether its host cannot balance, reports
+	// better directors and a split LAN, and lists its own addresses for a push, which the others cache in
+	// data_dir. A joining host offers a callback, and a restart hands over the interfaces of subnets.
 	NamedSuccessors Version = 10
 
 	// Current is the capability of this release.
