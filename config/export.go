@@ -82,6 +82,9 @@ func (c *URLCheck) Programs() []string {
 	if strings.HasPrefix(strings.ToLower(c.URL), "tcp:") {
 		return []string{"bash"}
 	}
+	if _, isDNS := c.DNSQuery(); isDNS {
+		return []string{"bash", "dig"}
+	}
 	return []string{"bash", "curl"}
 }
 
@@ -102,6 +105,14 @@ func (c *URLCheck) command() []string {
 	}
 	if u.Scheme == "tcp" {
 		return slices.Concat(inBash, []string{"exec 3<>/dev/tcp/$0/$1", u.Hostname(), u.Port()})
+	}
+	if query, isDNS := c.DNSQuery(); isDNS {
+		// dig exits with 0 whatever the reply's code is.
+		return slices.Concat(inBash, []string{
+			wholeWords + "[[ $($0 $@) = *status:?NOERROR* ]]",
+			"dig", "+noall", "+comments", "+noedns", "+ignore", "+tries=1",
+			"@" + u.Hostname(), "-p", cmp.Or(u.Port(), "53"), "-q", query.Name, "-t", query.Type,
+		})
 	}
 	passes := each(c.Status, func(r StatusRange) string { return fmt.Sprintf("code>=%d && code<=%d", r.First, r.Last) })
 	verdict := "((" + cmp.Or(strings.Join(passes, " || "), "code>=200 && code<=299") + "))"

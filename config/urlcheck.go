@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"path"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -21,7 +22,7 @@ const minURLInterval = 100 * time.Millisecond
 
 // URLCheck is the built-in check of a vrrp_script. The zero value means that there is none.
 type URLCheck struct {
-	URL      string        `json:"URL"`                // http, https or tcp; never has a user or password
+	URL      string        `json:"URL"`                // http, https, tcp or dns; never has a user or password
 	Status   []StatusRange `json:"Status,omitempty"`   // the codes that pass; empty means 200 to 299
 	Host     string        `json:"Host,omitempty"`     // the Host header; empty means the URL's host
 	CAFile   string        `json:"CAFile,omitempty"`   // PEM; empty means the system's CAs
@@ -43,7 +44,8 @@ func urlKeywords() []Keyword {
 	return section("vrrp_script", []Keyword{
 		{Name: "url", Ours: true, Args: "URL", value: optional(func(d *decoder) *string { return &d.scr.Check.URL }, quote, withValue(checkURL)).holding(secretURL), Doc: &Doc{
 			Meaning: "Makes the block a [built-in check](../checks.md#built-in-checks), which starts no program. If the block also has `script`, keepmesh uses the URL.",
-			Values:  "`http://HOST[:PORT][/PATH]`, `https://HOST[:PORT][/PATH]` or `tcp://HOST:PORT`, without a user or password",
+			Values: "`http://HOST[:PORT][/PATH]`, `https://HOST[:PORT][/PATH]`, `tcp://HOST:PORT` or `dns://SERVER[:PORT]/NAME[?type=TYPE]`, without a user or password. " +
+				"A DNS check passes on NOERROR, and its default type is A",
 			Default: "the block runs its `script`",
 			Example: "url http://127.0.0.1:8008/primary",
 		}},
@@ -101,21 +103,23 @@ func checkURL(d *decoder, s *stmt, t Token) {
 
 // urlProblem returns what is wrong with a check's URL and how to fix it, or two empty strings.
 func urlProblem(text string) (message, hint string) {
-	const forms = "write http://HOST:PORT/PATH, https://HOST:PORT/PATH or tcp://HOST:PORT"
+	const forms = "write http://HOST:PORT/PATH, https://HOST:PORT/PATH, tcp://HOST:PORT or dns://SERVER/NAME"
 	u, err := url.Parse(text)
 	switch {
 	case strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r > '~' }):
 		return "contains a space or a character that is not ASCII", "percent-encode it, such as %20 for a space"
 	case err != nil:
 		return "is not a valid URL", forms
-	case u.Scheme != "http" && u.Scheme != "https" && u.Scheme != "tcp":
-		return "does not start with http://, https:// or tcp://", forms
+	case !slices.Contains([]string{"http", "https", "tcp", "dns"}, u.Scheme):
+		return "does not start with http://, https://, tcp:// or dns://", forms
 	case u.User != nil:
 		return "contains a user or password, which is not supported", "use a health endpoint without authentication, or accept its refusal with status_code 401"
 	case u.Hostname() == "":
 		return "has no host", forms
 	case !validHost(u.Host):
 		return "has an invalid host or port", "use a name, an IPv4 address or an IPv6 address in brackets, and a port from 1 to 65535"
+	case u.Scheme == "dns":
+		return dnsURLProblem(u)
 	case u.Scheme == "tcp" && u.Port() == "":
 		return "has no port", "write tcp://HOST:PORT"
 	case u.Scheme == "tcp" && u.RequestURI() != "/":

@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -26,7 +27,7 @@ func filled(n int) []byte { return []byte(strings.Repeat(filler, n/len(filler)+1
 const defaultMaxReply = 255
 
 func (p *Prober) udp(t *UDP) outcome {
-	d, o := p.open(&t.Conn, unix.SOCK_DGRAM, unix.IPPROTO_UDP)
+	d, o := t.open(p.stopped, unix.SOCK_DGRAM, unix.IPPROTO_UDP)
 	if o != nil {
 		return *o
 	}
@@ -96,15 +97,15 @@ var rcodes = []string{
 	"YXDOMAIN", "YXRRSET", "NXRRSET", "NOTAUTH", "NOTZONE",
 }
 
-// dns sends one query. As in keepalived, the first reply with the query's ID and no error code is a
+// query sends one query. As in keepalived, the first reply with the query's ID and no error code is a
 // success, whatever it contains.
-func (p *Prober) dns(t *DNS) outcome {
+func (t *DNS) query(ctx context.Context) outcome {
 	id := uint16(rand.Uint32())
 	question, err := dnsQuestion(id, t.Name, t.Type)
 	if err != nil {
 		return failed(err.Error()) // what a server would say to such a question
 	}
-	d, o := p.open(&t.Conn, unix.SOCK_DGRAM, unix.IPPROTO_UDP)
+	d, o := t.open(ctx, unix.SOCK_DGRAM, unix.IPPROTO_UDP)
 	if o != nil {
 		return *o
 	}
@@ -188,10 +189,10 @@ func (p *Prober) ping(t *Ping) outcome {
 		e = echo{unix.IPPROTO_ICMPV6, ipv6.ICMPTypeEchoRequest, byte(ipv6.ICMPTypeEchoReply)}
 	}
 	raw := false
-	d, o := p.open(&c, unix.SOCK_DGRAM, e.proto)
+	d, o := c.open(p.stopped, unix.SOCK_DGRAM, e.proto)
 	if o != nil && errors.Is(o.skipped, os.ErrPermission) {
 		raw = true
-		d, o = p.open(&c, unix.SOCK_RAW, e.proto)
+		d, o = c.open(p.stopped, unix.SOCK_RAW, e.proto)
 	}
 	if o != nil {
 		if errors.Is(o.skipped, os.ErrPermission) {

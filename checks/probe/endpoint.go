@@ -26,13 +26,15 @@ const (
 
 // EndpointConfig describes a check of one URL.
 type EndpointConfig struct {
-	URL      string        // http://, https:// or tcp://
+	URL      string        // http://, https://, tcp:// or dns://
 	Status   []StatusRange // the codes that pass; empty means 200 to 299
 	Host     string        // the Host header and TLS server name; empty means the URL's host
 	CAFile   string        // PEM, read for every check; empty means the system's CAs
 	CertFile string        // the client certificate, PEM, read for every check; empty means none
 	KeyFile  string        // its key; empty means that CertFile has it
 	Insecure bool          // do not verify the certificate
+	DNSName  string        // the name that a dns:// URL queries
+	DNSType  uint16        // the number of its record type
 }
 
 // Endpoint checks one URL. Unlike a Target, it accepts host names, verifies certificates and has one
@@ -44,6 +46,7 @@ type Endpoint struct {
 	resolver *resolver
 	request  []byte
 	expected URL
+	dns      DNS        // without its Conn; used if the scheme is dns
 	verifier *verifier  // nil unless the scheme is https
 	conn     *quietConn // nil before the first check
 	stealth  []stealth  // for each address of the host
@@ -56,15 +59,16 @@ func NewEndpoint(c EndpointConfig, readFile func(path string) ([]byte, error)) (
 	if err != nil || u.Hostname() == "" {
 		return nil, errors.New("invalid URL")
 	}
-	defaultPort, known := map[string]string{"http": "80", "https": "443", "tcp": ""}[u.Scheme]
+	defaultPort, known := map[string]string{"http": "80", "https": "443", "tcp": "", "dns": "53"}[u.Scheme]
 	if !known {
-		return nil, errors.New("the URL's scheme is not http, https or tcp")
+		return nil, errors.New("the URL's scheme is not http, https, tcp or dns")
 	}
 	port, err := strconv.ParseUint(cmp.Or(u.Port(), defaultPort), 10, 16)
 	if err != nil {
 		return nil, errors.New("the URL has no valid port")
 	}
 	e := &Endpoint{scheme: u.Scheme, port: uint16(port), resolver: newResolver(u.Hostname()), expected: URL{Status: c.Status}}
+	e.dns = DNS{Name: c.DNSName, Type: c.DNSType}
 
 	name, zone, _ := strings.Cut(u.Hostname(), "%")
 	host := cmp.Or(c.Host, strings.Replace(u.Host, "%"+zone, "", 1))
@@ -90,6 +94,9 @@ func (e *Endpoint) Check(ctx context.Context, timeout time.Duration) checks.Resu
 	addrs, err := e.resolver.resolve(ctx, deadline)
 	if err != nil {
 		return failed(err.Error()).Result
+	}
+	if e.scheme == "dns" {
+		return e.query(ctx, addrs, timeout)
 	}
 	if e.conn == nil {
 		if e.conn, err = newQuietConn(); err != nil {
@@ -155,6 +162,26 @@ func (e *Endpoint) connect(ctx context.Context, addrs []netip.Addr, deadline tim
 			return err
 		}
 		first = cmp.Or(first, err)
+	}
+	return first
+}
+
+// query sends the DNS query to the addresses in turn, each with an equal share of the timeout. If none
+// passes, it returns the result of the first.
+func (e *Endpoint) query(ctx context.Context, addrs []netip.Addr, timeout time.Duration) (first checks.Result) {
+	for n, addr := range addrs {
+		target := e.dns
+		target.Conn = Conn{To: netip.AddrPortFrom(addr.Unmap(), e.port), Timeout: timeout / time.Duration(len(addrs))}
+		o := target.query(ctx)
+		if o.skipped != nil {
+			o = failed(o.skipped.Error())
+		}
+		if o.OK {
+			return o.Result
+		}
+		if n == 0 {
+			first = o.Result
+		}
 	}
 	return first
 }

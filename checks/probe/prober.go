@@ -148,7 +148,7 @@ func (p *Prober) check(r *Request) outcome {
 	case *SMTP:
 		return p.smtp(t)
 	case *DNS:
-		return p.dns(t)
+		return t.query(p.stopped)
 	case *UDP:
 		return p.udp(t)
 	case *Ping:

@@ -65,8 +65,8 @@ func notMade(fd int) syscall.Errno {
 	return syscall.Errno(code)
 }
 
-// open is begin for a socket whose time runs from now and ends with the prober.
-func (p *Prober) open(c *Conn, kind, proto int) (*socket, *outcome) {
+// open is begin for a socket whose time runs from now and ends with ctx.
+func (c *Conn) open(ctx context.Context, kind, proto int) (*socket, *outcome) {
 	fd, o := c.begin(kind, proto, func(fd int) {
 		if kind != unix.SOCK_STREAM {
 			reportErrors(fd)
@@ -83,7 +83,7 @@ func (p *Prober) open(c *Conn, kind, proto int) (*socket, *outcome) {
 		s.Close()
 		return nil, new(skipped(fmt.Errorf("watching a socket: %w", err)))
 	}
-	s.unwatch = context.AfterFunc(p.stopped, func() { s.SetDeadline(time.Unix(1, 0)) })
+	s.unwatch = context.AfterFunc(ctx, func() { s.SetDeadline(time.Unix(1, 0)) })
 	return s, nil
 }
 
@@ -143,7 +143,7 @@ type stream struct {
 
 // dial connects. On failure the outcome says what that means for the check.
 func (p *Prober) dial(c *Conn) (*stream, *outcome) {
-	open, o := p.open(c, unix.SOCK_STREAM, unix.IPPROTO_TCP)
+	open, o := c.open(p.stopped, unix.SOCK_STREAM, unix.IPPROTO_TCP)
 	if o != nil {
 		return nil, o
 	}

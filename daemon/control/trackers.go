@@ -111,6 +111,9 @@ func (t *trackerService) prepare(o *host.Offer) (apply func(), err error) {
 
 func endpointConfig(c *config.URLCheck) *probe.EndpointConfig {
 	out := &probe.EndpointConfig{URL: c.URL, Host: c.Host, CAFile: c.CAFile, CertFile: c.CertFile, KeyFile: c.KeyFile, Insecure: c.Insecure}
+	if query, isDNS := c.DNSQuery(); isDNS {
+		out.DNSName, out.DNSType = query.Name, query.TypeNumber()
+	}
 	for _, r := range c.Status {
 		out.Status = append(out.Status, probe.StatusRange(r))
 	}

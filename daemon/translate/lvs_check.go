@@ -101,7 +101,7 @@ func (b *balancer) checker(x *checkContext) (lvs.Checker, bool) {
 	case config.CheckDNS:
 		hash.text(x.c.DNS.Type)
 		hash.text(x.c.DNS.Name)
-		target = &probe.DNS{Conn: b.conn(x, &hash), Type: dnsTypes[x.c.DNS.Type], Name: x.c.DNS.Name}
+		target = &probe.DNS{Conn: b.conn(x, &hash), Type: x.c.DNS.TypeNumber(), Name: x.c.DNS.Name}
 	case config.CheckUDP:
 		target = b.udp(x, &hash)
 	case config.CheckMisc:
@@ -244,9 +244,6 @@ func (b *balancer) regex(x *checkContext, u *config.URL) *probe.Pattern {
 	b.regexes[key] = p
 	return p
 }
-
-// dnsTypes are the numbers of the record types (IANA).
-var dnsTypes = map[string]uint16{"A": 1, "NS": 2, "CNAME": 5, "SOA": 6, "MX": 15, "TXT": 16, "AAAA": 28, "RRSIG": 46, "DNSKEY": 48}
 
 func (b *balancer) udp(x *checkContext, hash *print) *probe.UDP {
 	u := x.c.UDP
