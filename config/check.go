@@ -32,14 +32,6 @@ func (d *decoder) iface(l *stmt, t Token) bool {
 	return true
 }
 
-func ifName(f field[string]) codec {
-	return optional(f, quote, oneValue(func(d *decoder, s *stmt, t Token) {
-		if d.iface(s, t) {
-			*f(d) = t.Text
-		}
-	}))
-}
-
 // checkInterfaces reports missing interfaces, unless they may appear later.
 func (d *decoder) checkInterfaces() {
 	if d.ifaces == nil || d.cfg.Global.DynamicInterfaces != DynamicOff {
@@ -47,7 +39,8 @@ func (d *decoder) checkInterfaces() {
 	}
 	made := MadeBy(d.cfg.Instances)
 	for _, i := range d.cfg.Instances {
-		if !d.ifaces[i.Interface] && !made[i.Interface] && i.Interface != "" {
+		hasName := i.Interface != "" && !i.AwaitsSubnet()
+		if hasName && !d.ifaces[i.Interface] && !made[i.Interface] {
 			i.Fault = noSuchInterface(i.Interface)
 		}
 	}
@@ -93,6 +86,7 @@ func (d *decoder) ifaceHint(name string) string {
 // check validates the whole configuration after parsing. It also resets the settings that
 // keepalived resets, so that the model is what will run.
 func (d *decoder) check() {
+	d.resolveSubnets()
 	d.checkInterfaces()
 	d.checkEarly()
 	d.checkScriptUsers()

@@ -153,7 +153,7 @@ func (d *decoder) checkUnicast(i *Instance, say sayFunc) {
 	atEnd := func(keyword, message, hint string) {
 		d.report(i.End, Warning, General, i.path(), keyword, message, hint)
 	}
-	if i.VMAC != nil && unicast && absent {
+	if i.VMAC != nil && unicast && absent && !i.AwaitsSubnet() {
 		atEnd("use_vmac", "conflicts with unicast if there is no interface; keepalived clears it", "interface IFNAME")
 	} else if i.VMAC != nil && unicast && !i.VMACXmitBase {
 		atEnd("use_vmac", "needs vmac_xmit_base with unicast peers, so that has been enabled", "add vmac_xmit_base")

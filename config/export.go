@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net"
+	"net/netip"
 	"net/url"
 	"slices"
 	"strings"
@@ -11,10 +12,11 @@ import (
 )
 
 // ForKeepalived returns a copy of the model in which keepalived 2.x can run every check: each
-// built-in check also has a script, and intervals are whole seconds. Each of the limits is a sentence
-// about something that keepalived cannot do.
+// built-in check also has a script, and intervals are whole seconds. Interfaces have their names in
+// place of subnets. Each of the limits is a sentence about something that keepalived cannot do.
 func (c *Config) ForKeepalived() (exported *Config, limits []string) {
 	exported = new(*c)
+	exported.Instances, limits = withInterfaceNames(c.Instances)
 	exported.Scripts = nil
 	keywords := usedKeywords(c.entries())
 	for _, original := range c.Scripts {
@@ -43,6 +45,26 @@ func (c *Config) ForKeepalived() (exported *Config, limits []string) {
 		limits = append(limits, "keepalived cannot do "+strings.Join(ignored, ", "))
 	}
 	return exported, limits
+}
+
+// withInterfaceNames returns the instances without the subnets whose interfaces are known.
+func withInterfaceNames(instances []*Instance) (named []*Instance, limits []string) {
+	named = slices.Clone(instances)
+	for n, i := range instances {
+		if !i.Subnet.IsValid() {
+			continue
+		}
+		limit := fmt.Sprintf("keepalived cannot find an interface by its subnet, so you must replace %s by the interface's name", i.Subnet)
+		if !i.AwaitsSubnet() {
+			named[n] = new(*i)
+			named[n].Subnet = netip.Prefix{}
+			limit = fmt.Sprintf("keepalived cannot find an interface by its subnet, so %s becomes this host's %s", i.Subnet, printable(i.Interface))
+		}
+		if !slices.Contains(limits, limit) {
+			limits = append(limits, limit)
+		}
+	}
+	return named, limits
 }
 
 func ceilSeconds(d time.Duration) time.Duration { return (d + time.Second - 1).Truncate(time.Second) }

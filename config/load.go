@@ -44,6 +44,11 @@ type Options struct {
 	CPUs    int                                       // number of processors; 0 disables the check of CPU numbers
 	Resolve func(host string) bool                    // whether a host name resolves
 	Regex   func(expr string, options []string) error // why an expression cannot be used with its regex_options
+	// Addresses lists the machine's addresses in a subnet, except those that it knows to be virtual.
+	Addresses func(subnet netip.Prefix) []HostAddress
+	// Chosen maps subnets, such as "10.0.0.0/24", to the interfaces that they already stand for. An entry
+	// applies unless Interfaces shows that its interface is gone.
+	Chosen map[string]string
 	// Detach copies the strings that the Config keeps, so that it does not pin tens of megabytes of
 	// source text in memory. It adds an eighth to the parsing time.
 	Detach bool

@@ -190,6 +190,9 @@ type Instance struct {
 	// Spread is the pool that the instance itself names. Pool is the one that it belongs to, by that
 	// keyword or through its sync group. Both are empty for none.
 	Spread, Pool string
+	// Subnet is valid if `interface` has a subnet. Interface is then the name that it stands for, or the
+	// subnet as text while none is known; see AwaitsSubnet.
+	Subnet netip.Prefix
 }
 
 // Addresses iterates over all addresses that the instance holds, the advertised ones first.

@@ -38,7 +38,7 @@ func instanceKeywords() []Keyword {
 			{Name: "old_unicast_checksum", Args: "[never]", does: "reads and sends the checksum of keepalived before 1.3.6", value: aloneOr(func(d *decoder) *ChecksumMode { return &d.inst.OldUnicastChecksum }, ChecksumAlways, "never", ChecksumNever)},
 			{Name: "native_ipv6", does: "the instance uses IPv6, whatever its first address is", value: optional(func(d *decoder) *bool { return &d.inst.NativeIPv6 }, bare, nativeIPv6)},
 			{Name: "state", Args: "MASTER|BACKUP", does: "initial state", value: always(func(d *decoder) *State { return &d.inst.State }, State.String, oneValue(state))},
-			{Name: "interface", Args: "IFNAME", does: "interface of the adverts", value: ifName(func(d *decoder) *string { return &d.inst.Interface })},
+			{Name: "interface", Args: "IFNAME", does: "interface of the adverts; keepmesh also takes a subnet, such as 10.0.0.0/24", value: instanceInterface()},
 			{Name: "vrf", Args: "IFNAME", does: "VRF of an instance without an interface", value: optional(func(d *decoder) *string { return &d.inst.VRF }, quote, withValue(vrfArg))},
 			{Name: "dont_track_primary", does: "losing the instance's own interface does not cause a FAULT", value: setTrue(func(d *decoder) *bool { return &d.inst.DontTrackPrimary })},
 			{Name: "track_interface", Args: "{ lines }", lines: trackLine(trackInterface)},

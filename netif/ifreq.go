@@ -70,3 +70,17 @@ func (t *interfaceTable) hardwareAddr(name string) (MAC, error) {
 	}
 	return MAC(r.data[2:8]), nil
 }
+
+// Exists reports whether there is an interface of that name. Its ioctl does not wait for the RTNL lock.
+func Exists(name string) bool {
+	request, err := unix.NewIfreq(name)
+	if name == "" || err != nil {
+		return false
+	}
+	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return false
+	}
+	defer unix.Close(fd)
+	return unix.IoctlIfreq(fd, unix.SIOCGIFINDEX, request) == nil
+}

@@ -16,6 +16,7 @@ import (
 	"github.com/keepmesh/keepmesh/cmd/keepmesh/internal/takeover"
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/effects"
+	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
@@ -90,7 +91,8 @@ func showCommand() *cobra.Command {
 			"\n" +
 			"--effective prints a single file with includes, conditions and definitions resolved and with\n" +
 			"the defaults filled in. Both daemons can run it: a url check gets a script for keepalived, and\n" +
-			"check intervals are rounded up to whole seconds. What keepalived cannot do is listed on stderr.",
+			"check intervals are rounded up to whole seconds. A subnet after `interface` becomes the name of\n" +
+			"this host's interface. What keepalived cannot do is listed on stderr.",
 		Example: "  keepmesh config show --effective\n  keepmesh config show --effective --node lb2 keepalived.conf > lb2.conf\n  keepmesh config show 12",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -110,6 +112,7 @@ func showCommand() *cobra.Command {
 			}
 			var text bytes.Buffer
 			if effective {
+				nameInterfaces(cmd, cfg, nodeID)
 				exported, limits := cfg.ForKeepalived()
 				for _, limit := range limits {
 					fmt.Fprintln(cmd.ErrOrStderr(), "note: "+limit)
@@ -134,6 +137,21 @@ func showCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&secrets, "secrets", false, "also print the passwords and keys of a pushed version")
 	cmd.Flags().StringVar(&nodeID, "node", "", "node name for @id lines (default: this node)")
 	return cmd
+}
+
+// nameInterfaces resolves the subnets of a configuration on this host, unless it is read as another
+// member. The choices of a running daemon come first.
+func nameInterfaces(cmd *cobra.Command, cfg *config.Config, nodeID string) {
+	if !cfg.HasSubnets() {
+		return
+	}
+	s, _ := daemon(cmd).Status(cmd.Context()) // empty without a daemon
+	isOtherMember := slices.ContainsFunc(s.Members, func(m status.Member) bool {
+		return m.Name != s.Node && (m.Name == nodeID || config.IsShort(nodeID, m.Name))
+	})
+	if !isOtherMember {
+		cfg.ResolveSubnets(s.Config.Interfaces, config.Machine().Addresses)
+	}
 }
 
 func writeBundle(w io.Writer, b config.Bundle) error {

@@ -92,6 +92,9 @@ type ConfigCheck struct {
 	FollowsOrder bool `json:"follows_order,omitempty"`
 	// StartsLeases means that an address of the node comes under fencing_policy quorum.
 	StartsLeases bool `json:"starts_leases,omitempty"`
+	// Interfaces has the interface that each `interface SUBNET` of the active and the new configuration
+	// stands for on the node, by subnet.
+	Interfaces map[string]string `json:"interfaces,omitempty"`
 }
 
 // ConfigOutsider is a router that a push cannot reach, such as a keepalived.

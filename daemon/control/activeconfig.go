@@ -21,7 +21,7 @@ type activeConfig struct {
 func newActiveConfig(cfg *settings.Control) *activeConfig {
 	c := &activeConfig{skipped: cfg.Unmade, forOthers: cfg.ForOthers, Text: push.Text{
 		Mark: cfg.InForce, Hash: cfg.InForce.Hash, NodeID: cfg.NodeID, Name: cfg.NodeName, OwnFile: cfg.OwnFile, OwnPolicy: cfg.OwnPolicy,
-		NewErrors: cfg.NewErrors.Keys,
+		NewErrors: cfg.NewErrors.Keys, Interfaces: cfg.Interfaces,
 	}}
 	if cfg.Mesh != nil {
 		c.Policy = cfg.Mesh.Fencing.Policy
@@ -49,6 +49,7 @@ func (p *process) endTrial() {
 func (p *process) configStatus() status.Config {
 	t := p.active.Load()
 	out := status.Config{Hash: t.Hash, Version: t.Version, Trial: t.Trial != "", Policy: t.Policy, Unmade: t.skipped, ForOthers: t.forOthers}
+	out.Interfaces = t.Interfaces
 	if t.DataDir == "" {
 		out.File = t.OwnFile
 	}
@@ -63,14 +64,17 @@ type parsedConfig struct {
 	umask  uint32 // the effective one, whatever the text says
 	// pushedTo restricts a pushed version, as it did when the guardian parsed it.
 	pushedTo *config.Mesh
-	names    facts.Record // iproute2's name files, as the guardian has read them
+	names    facts.Record      // iproute2's name files, as the guardian has read them
+	chosen   map[string]string // the interfaces that the guardian has chosen for subnets
 	model    *config.Config
 }
 
 // get returns the model, or nil if the text can no longer be parsed. Only the loop may call it.
 func (r *parsedConfig) get() *config.Config {
 	if r.model == nil {
-		r.model, _ = config.Load(*r.bundle, config.Options{NodeID: r.node, Env: os.Getenv, Names: facts.New(r.names).Names(), Detach: true, PushedTo: r.pushedTo})
+		r.model, _ = config.Load(*r.bundle, config.Options{
+			NodeID: r.node, Env: os.Getenv, Names: facts.New(r.names).Names(), Detach: true, PushedTo: r.pushedTo, Chosen: r.chosen,
+		})
 		if r.model != nil {
 			r.model.Global.Umask = &r.umask
 		}

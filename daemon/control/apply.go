@@ -40,7 +40,10 @@ func (p *process) prepare(gen int, file *os.File) (err error) {
 	if err := ipc.ReadMemfile(file, &o.Config); err != nil {
 		return err
 	}
-	o.parsed = &parsedConfig{bundle: o.Config.Effective(), node: o.Config.NodeID, umask: o.Config.Umask, names: o.Config.Names, pushedTo: o.Config.InForce.PushedTo(o.Config.Mesh)}
+	o.parsed = &parsedConfig{
+		bundle: o.Config.Effective(), node: o.Config.NodeID, umask: o.Config.Umask, names: o.Config.Names,
+		pushedTo: o.Config.InForce.PushedTo(o.Config.Mesh), chosen: o.Config.Interfaces,
+	}
 	o.Model = o.parsed.get
 	if o.IsFirst {
 		p.runDir = o.Config.RunDir

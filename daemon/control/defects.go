@@ -8,14 +8,13 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/keepmesh/keepmesh/daemon/control/alarms"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/settings"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/logalarm"
 	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/netif"
 )
 
 // maxDefects is how many defects of the configuration a node lists in status.
@@ -58,7 +57,8 @@ func (p *process) openDefects() []settings.Defect {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(*list), func(d settings.Defect) bool {
-		return hasInterface(d.Interface) || d.Flaw != nil && d.Flaw.MayBeGateway && forwardsPackets()
+		isGateway := d.Flaw != nil && d.Flaw.MayBeGateway && forwardsPackets()
+		return isGateway || netif.Exists(d.Interface) // the snapshot of a large host omits unused interfaces
 	})
 }
 
@@ -78,19 +78,4 @@ func forwardsPackets() bool {
 		value, err := os.ReadFile("/proc/sys/net/" + name)
 		return err == nil && strings.TrimSpace(string(value)) != "0"
 	})
-}
-
-// hasInterface asks the kernel, because the snapshot of a large host omits unused interfaces. The
-// ioctl does not wait for the RTNL lock.
-func hasInterface(name string) bool {
-	request, err := unix.NewIfreq(name)
-	if name == "" || err != nil {
-		return false
-	}
-	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
-	if err != nil {
-		return false
-	}
-	defer unix.Close(fd)
-	return unix.IoctlIfreq(fd, unix.SIOCGIFINDEX, request) == nil
 }

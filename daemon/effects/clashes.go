@@ -176,13 +176,10 @@ func allCompatible(all []*sharer) bool {
 // refuses names the change that makes s, with its old configuration, and other, with the new one,
 // ignore each other. It is empty if they are compatible.
 func (s *sharer) refuses(other *sharer) string {
-	// Interface names may differ between nodes. So a difference counts only if the name changes on
-	// the other node, or if this node has both interfaces.
-	to, was := other.next.Interface, other.now
-	if s.now.Interface != to && (was != nil && was.Interface != to || was == nil && uses(s.of.Now, to)) {
-		return fmt.Sprintf("interface %s -> %s", s.now.Interface, to)
+	if s.isOnOtherLAN(other) {
+		return fmt.Sprintf("interface %s -> %s", s.now.Interface, other.next.Interface)
 	}
-	if was != nil {
+	if was := other.now; was != nil {
 		for _, a := range s.of.Sources {
 			if was.Unicast && other.next.Unicast && hasPeer(was, a) && !hasPeer(other.next, a) {
 				return fmt.Sprintf("%s is no longer a unicast_peer", a)
@@ -190,6 +187,21 @@ func (s *sharer) refuses(other *sharer) string {
 		}
 	}
 	return refusal(s.now, other.next, s.of.Lists)
+}
+
+// isOnOtherLAN reports whether s, with its old configuration, seems to be on another LAN than other with the
+// new one. Interface names may differ between nodes. So a difference counts only if the name changes on
+// the other node, or if this node has both interfaces.
+func (s *sharer) isOnOtherLAN(other *sharer) bool {
+	to := other.next.Interface
+	isSame := s.now.Interface == to
+	if s.now.Subnet.IsValid() && other.next.Subnet.IsValid() {
+		isSame = s.now.Subnet.Overlaps(other.next.Subnet)
+	}
+	if other.now != nil {
+		return !isSame && other.now.Interface != to
+	}
+	return !isSame && s.now.Interface != to && uses(s.of.Now, to)
 }
 
 // clashesAnyway reports whether two routers clash before the change and would still do so after it.

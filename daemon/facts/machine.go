@@ -2,8 +2,11 @@ package facts
 
 import (
 	"io/fs"
+	"maps"
 	"net/netip"
 	"os"
+	"slices"
+	"strings"
 
 	"github.com/keepmesh/keepmesh/config"
 )
@@ -26,11 +29,22 @@ func (s *Set) Machine() config.Options {
 		First:      bySubject[[]netip.Addr](s, "first_addresses", host.First),
 		MTU:        bySubject(s, "mtu", host.MTU),
 		Scripts:    recordedFS{s, host.Scripts, maxScriptHead},
+		Addresses: func(subnet netip.Prefix) []config.HostAddress {
+			return Value(s, "addresses", subnet.String(), func() []config.HostAddress { return host.Addresses(subnet) })
+		},
 		User: func(user, group string) error {
 			_, err := Get(s, "user", user+":"+group, func() (struct{}, error) { return struct{}{}, host.User(user, group) })
 			return err
 		},
 	}
+}
+
+// ForgetInterfaces removes the facts about interfaces and their addresses, so that a Set reads them again.
+func (r Record) ForgetInterfaces() {
+	maps.DeleteFunc(r, func(key string, _ Fact) bool {
+		kind, _, _ := strings.Cut(key, " ")
+		return slices.Contains([]string{"interfaces", "link_kind", "first_addresses", "mtu", "addresses"}, kind)
+	})
 }
 
 // Names returns the file system for config.Options.Names. Give it a Set of its own, which both the

@@ -74,6 +74,7 @@ type Guardian struct {
 	requests []uint64        // IDs of the reload requests that await a reply
 	outcome  *ipc.Reloaded
 	tidier   *time.Timer
+	stale    staleWatch
 
 	// See restart.go and resume.go.
 	tried        chan *restartPlan // the result of a trial
@@ -94,6 +95,7 @@ func Run(opt Options) error {
 	defer forget()
 	// Generations start at 1, because a new process has generation 0.
 	g := &Guardian{opt: opt, log: opt.Log, messages: make(chan fromChild, 16), respawn: make(chan *child, 2), tried: make(chan *restartPlan), gen: 1, lastGen: 1}
+	defer g.stale.stop()
 	err := g.run(told)
 	if errors.Is(err, errStopAndStart) {
 		return g.startAfterStop()
@@ -136,7 +138,7 @@ func (g *Guardian) run(told context.Context) error {
 	}
 
 	debug.SetGCPercent(readingGC)
-	first := g.load
+	first := func() (*Version, error) { return g.load(g.opt.Load) }
 	if opt.Inherited != nil {
 		first = g.resume
 	}
@@ -280,8 +282,7 @@ func (g *Guardian) loop(told context.Context, signals chan os.Signal) error {
 			g.stop()
 			return nil
 		}
-		// A control process that is starting after a restart must first apply the inherited version.
-		if g.asked && (g.ready || g.control.isSettled()) {
+		if g.asked && g.canReload() {
 			g.asked = false
 			g.reload()
 			continue
@@ -300,6 +301,8 @@ func (g *Guardian) loop(told context.Context, signals chan os.Signal) error {
 		case <-told.Done():
 		case <-g.opt.Again:
 			g.asked = true
+		case <-g.stale.found:
+			g.refresh()
 		case <-g.planned.changed:
 			g.planned.read()
 		case <-g.planned.timer.C:

@@ -94,7 +94,7 @@ func TestRejectedReloadHandsNothingOver(t *testing.T) {
 			return nil
 		})
 		g.opt.Load = func(*Version) (*Version, error) { return with("VI_1"), nil }
-		if err := g.follow(); (err == nil) != (refusal == "") {
+		if err := g.follow(g.opt.Load); (err == nil) != (refusal == "") {
 			t.Errorf("with the rejection %q, follow returned %v", refusal, err)
 		}
 		g.planned.close()

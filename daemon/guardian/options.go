@@ -29,6 +29,9 @@ type Version struct {
 	// Loaded is what the version was built from, for a restart. Facts replaces the field of that name.
 	Loaded restart.Loaded
 	Facts  *facts.Set
+	// IsStale reports whether the interfaces have changed so that the version needs Options.Refresh. It
+	// is nil if they cannot. Any goroutine may call it.
+	IsStale func() bool
 }
 
 // Reload holds a configuration's settings for the next reload.
@@ -47,6 +50,9 @@ type Options struct {
 	// Load reads the configuration. running is the active one, or nil at startup. An error at
 	// startup ends the daemon; on a reload it keeps the running configuration.
 	Load func(running *Version) (*Version, error)
+	// Refresh builds a stale version again from its own text, with the current interfaces. It ignores
+	// edits of the files, since nobody has asked for a reload.
+	Refresh func(running *Version) (*Version, error)
 	// Purge removes the addresses of a version from the kernel, after its vrrp
 	// process died without doing so.
 	Purge func(*settings.VRRP) (int, error)

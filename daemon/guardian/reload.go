@@ -32,11 +32,15 @@ func (g *Guardian) tidyLater() {
 	g.tidier = time.AfterFunc(tidyDelay, debug.FreeOSMemory)
 }
 
+// canReload is false while a control process that is starting after a restart must first apply the
+// inherited version.
+func (g *Guardian) canReload() bool { return g.ready || g.control.isSettled() }
+
 // reload reads and applies the configuration, and reports the outcome to the requesters.
 func (g *Guardian) reload() {
 	requests := g.requests
 	g.requests = nil
-	err := g.follow()
+	err := g.follow(g.opt.Load)
 	g.outcome = &ipc.Reloaded{IDs: requests, Mistakes: g.version.Mistakes, Summary: g.version.Summary}
 	if err != nil {
 		g.outcome.Err = err.Error()
@@ -61,13 +65,13 @@ func (g *Guardian) tellOutcome() {
 
 // follow reads the configuration and applies it in two phases. On any failure the running
 // configuration stays, and the log says why.
-func (g *Guardian) follow() error {
+func (g *Guardian) follow(read func(running *Version) (*Version, error)) error {
 	g.log.Info("Reloading ...")
 	_ = g.opt.Manager.Reloading()
 	defer g.tellReady()
 	defer g.adopt()
 
-	next, err := g.load()
+	next, err := g.load(read)
 	g.tidyLater()
 	if err != nil {
 		g.keep(err)
@@ -110,7 +114,8 @@ func (g *Guardian) catchUp() {
 	}
 }
 
-// adopt applies the guardian's own settings, which are its process name and reload_time_file.
+// adopt applies the guardian's own settings, which are its process name, reload_time_file and the
+// interfaces to watch.
 func (g *Guardian) adopt() {
 	if err := g.name.Set(g.version.ProcessName); err != nil {
 		g.log.Warn("process_name has no effect", "err", err)
@@ -119,6 +124,7 @@ func (g *Guardian) adopt() {
 		g.planned.close()
 	}
 	g.planned = scheduleReload(g.version.Reload.TimeFile, g.version.Reload.Repeat, g.log)
+	g.stale.watch(g.version.IsStale, stalePoll)
 }
 
 func (g *Guardian) keep(err error) {

@@ -57,7 +57,7 @@ func (g *Guardian) resume() (*Version, error) {
 		g.predecessors = nil
 	}
 	if version == nil {
-		return g.load()
+		return g.load(g.opt.Load)
 	}
 	g.asked = outdated
 	if e := state.Refused; e != nil {

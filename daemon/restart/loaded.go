@@ -31,6 +31,9 @@ type Loaded struct {
 	Facts facts.Record `json:"facts,omitempty"`
 	Names facts.Record `json:"names,omitempty"` // iproute2's name files
 
+	// Interfaces has the interface that each subnet stands for; see config.Options.Chosen.
+	Interfaces map[string]string `json:"interfaces,omitempty"`
+
 	Awaited []Awaited `json:"awaited,omitempty"`
 }
 

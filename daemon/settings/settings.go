@@ -262,6 +262,8 @@ type Control struct {
 	OwnFile  string       // the keepalived.conf that this node was started with
 	Host     string       // the host name, as it was at startup
 	Names    facts.Record // iproute2's name files, as the guardian has read them
+	// Interfaces has the interface that each subnet stands for; see config.Options.Chosen.
+	Interfaces map[string]string
 
 	RunDir                  string
 	ProcessName             string   // empty to keep the name

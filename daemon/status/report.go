@@ -18,6 +18,8 @@ type Config struct {
 	Unmade  []string `json:"unmade,omitempty"` // configured instances that this node could not create
 	// the IDs of the @id lines, if none matches this node
 	ForOthers []string `json:"for_others,omitempty"`
+	// the interface that each `interface SUBNET` stands for on this node, by subnet
+	Interfaces map[string]string `json:"interfaces,omitempty"`
 }
 
 // The values of Member.Status.

@@ -58,6 +58,7 @@ func (c *Pusher) routers(ctx context.Context, text *config.Bundle, checks []clie
 		members[n].Skipped = !asked
 	}
 	out := effects.ByPush(members, func(name string) bool { return takes[name] }, func(name string) *config.Config { return c.readBy(name, text) })
+	nameInterfaces(out, checks)
 	return append(out, foreignRouters(checks, out)...)
 }
 

@@ -36,6 +36,7 @@ func (c *Pusher) fixedErrors() []string {
 	machine := config.Machine()
 	machine.NodeID = t.NodeID
 	machine.Others = t.Others()
+	machine.Chosen = t.Interfaces
 	machine.PushedTo = t.Mesh
 	_, problems := config.Load(text, machine)
 	return slices.DeleteFunc(slices.Clone(t.NewErrors), func(key string) bool {

@@ -98,6 +98,7 @@ func (c *Pusher) check(q *validateRequest) client.ConfigCheck {
 	machine := config.Machine()
 	t := c.set.Text()
 	machine.NodeID, machine.Others, machine.PushedTo = t.Reads(b), t.Others(), t.Mesh
+	machine.Chosen = t.Interfaces
 	if q.Own {
 		machine.PushedTo = nil
 	}
@@ -112,6 +113,7 @@ func (c *Pusher) check(q *validateRequest) client.ConfigCheck {
 		next, problems = config.Load(b, machine)
 	}
 	running, before := c.running()
+	out.Interfaces = chosenInterfaces(running, next)
 	out.Problems = compareProblems(c.withAdvice(running, before), c.withAdvice(next, problems))
 	switch {
 	case witness:
@@ -223,6 +225,7 @@ func (c *Pusher) running() (*config.Config, []config.Problem) {
 		machine = config.Options{} // a witness examines no path that a push names
 	}
 	machine.NodeID = t.NodeID
+	machine.Chosen = t.Interfaces
 	return config.Load(text.Source, machine)
 }
 

@@ -52,8 +52,9 @@ func (l *loader) build(in *input, p *parsed) (*guardian.Version, error) {
 	v.Loaded = restart.Loaded{
 		Host: l.host, NodeName: in.node.name, ReadAs: in.readAs, Others: in.node.others,
 		Mesh: in.mesh, OwnPolicy: in.ownPolicy, KeyLost: l.keyLost, Mark: in.text.Mark,
-		Names: v.Control.Names, Awaited: l.awaited,
+		Names: v.Control.Names, Awaited: l.awaited, Interfaces: v.Control.Interfaces,
 	}
+	v.IsStale = l.subnetWatch(in, c)
 	return v, nil
 }
 
@@ -115,6 +116,7 @@ func (l *loader) buildControl(v *guardian.Version, in *input, c *config.Config) 
 	set.Host, set.NodeName, set.ForOthers = l.host, in.node.name, c.ForOthers
 	set.InForce = in.text.Mark
 	set.Names = in.names.Record()
+	set.Interfaces = c.ChosenInterfaces()
 	set.Connections = translate.Connections(c, &v.VRRP)
 	set.RunDir = l.opt.RunDir
 	set.PIDFiles = []string{l.opt.PIDFile, l.opt.VRRPPIDFile, l.opt.ControlPIDFile}

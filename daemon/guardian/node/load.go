@@ -39,7 +39,8 @@ type input struct {
 	readAs    string // the ID for @id lines
 	// facts has what is found on the host, and names has iproute2's name files.
 	facts, names *facts.Set
-	made         []netif.Virtual // the interfaces that this daemon has created
+	made         []netif.Virtual   // the interfaces that this daemon has created
+	chosen       map[string]string // the interfaces that subnets have stood for so far
 }
 
 // parsed is the result of reading an input.
@@ -95,6 +96,7 @@ func (l *loader) read(running *guardian.Version) (*input, error) {
 	if running != nil {
 		meshIsNew = ownPolicy != running.Control.OwnPolicy || !sameMesh(mesh, running.Control.Mesh)
 		in.made = virtualsOf(&running.VRRP)
+		in.chosen = running.Control.Interfaces
 	}
 	if in.text, err = l.text(mesh, in.node, running, policyIsNew, meshIsNew); err != nil {
 		return nil, err
@@ -108,6 +110,7 @@ func (l *loader) parse(in *input, running *guardian.Version) (*parsed, error) {
 	machine := in.facts.Machine()
 	machine.Names, machine.OwnName = in.names.Names(), l.opt.OwnName
 	machine.NodeID, machine.Others, machine.PushedTo = in.readAs, in.node.others, in.text.Mark.PushedTo(in.mesh)
+	machine.Chosen, machine.Addresses = in.chosen, l.ownAddresses(in)
 	c, problems := config.Load(in.text.Source, machine)
 	forWitness := c != nil && isWitness(in.mesh) && in.text.Mark.Version != 0
 	if forWitness {

@@ -117,6 +117,7 @@ func Run(opt Options) error {
 		},
 		Alone:    dir.alone,
 		Load:     l.load,
+		Refresh:  l.refresh,
 		Resume:   l.resume,
 		Describe: opt.describe,
 		Unedited: l.unedited,

@@ -13,7 +13,7 @@ import (
 // everything in the given configuration. If another daemon will follow, the host's own addresses
 // that need a lease stay silent.
 func PurgeText(src config.Source, nodeID, runDir string, followed bool) (int, error) {
-	c, problems := config.Load(src, config.Options{NodeID: nodeID, Env: os.Getenv, Names: os.DirFS("/")})
+	c, problems := config.Load(src, config.Options{NodeID: nodeID, Env: os.Getenv, Names: os.DirFS("/"), Addresses: config.Machine().Addresses})
 	// The daemon's record can be purged without a configuration.
 	was := recordIn(runDir)
 	h, wrong := was.read()

@@ -91,7 +91,7 @@ func (l *loader) rebuild(state *restart.Daemon) (*guardian.Version, []config.Pro
 	in := &input{
 		mesh: loaded.Mesh, ownPolicy: loaded.OwnPolicy, node: nodeNames{name: loaded.NodeName, others: loaded.Others}, readAs: loaded.ReadAs,
 		text:  inforce.Text{Source: written, Name: "the active configuration", Mark: loaded.Mark},
-		facts: facts.New(loaded.Facts), names: facts.New(loaded.Names), made: recorded.Virtuals,
+		facts: facts.New(loaded.Facts), names: facts.New(loaded.Names), made: recorded.Virtuals, chosen: loaded.Interfaces,
 	}
 	if loaded.Mark.Version == 0 {
 		in.text.Source = withFullPaths(written)

@@ -2,6 +2,7 @@ package takeover
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -25,6 +26,8 @@ type pushedVersion struct {
 	number uint64 // 0 if the node runs its own file
 	text   config.Source
 	nodeID string // selects the @id lines
+	// chosen has the interfaces that the daemon has chosen for subnets; nil if it does not run.
+	chosen map[string]string
 
 	keepalivedID string         // selects them in keepalived's file; empty for the host name
 	keepalived   config.Release // the version that would read that file
@@ -39,7 +42,12 @@ func activeVersion(ctx context.Context, c *client.Client) (pushedVersion, error)
 			return pushedVersion{}, nil
 		}
 		if b, err := c.ConfigText(ctx, now.Runs.Version); err == nil {
-			return pushedVersion{number: now.Runs.Version, text: b, nodeID: config.ReadingID(b, now.Node, "", now.Members...)}, nil
+			v := pushedVersion{number: now.Runs.Version, text: b, nodeID: config.ReadingID(b, now.Node, "", now.Members...)}
+			if model := v.model(); model != nil && model.HasSubnets() {
+				s, _ := c.Status(ctx) // without it, the host's addresses decide
+				v.chosen = s.Config.Interfaces
+			}
+			return v, nil
 		}
 	}
 	m, _ := config.LoadMesh(config.DefaultMeshFile)
@@ -52,6 +60,12 @@ func activeVersion(ctx context.Context, c *client.Client) (pushedVersion, error)
 		return pushedVersion{}, fmt.Errorf("cannot read the active configuration (%w); --anyway switches without comparing it", err)
 	}
 	return pushedVersion{number: t.Mark.Version, text: t.Source, nodeID: config.ReadingID(t.Source, m.NodeName, disk.ReadAs(), disk.Others()...)}, nil
+}
+
+// model returns the version as this host runs it, or nil if it cannot be read.
+func (v pushedVersion) model() *config.Config {
+	c, _ := config.Load(v.text, config.Options{NodeID: v.nodeID, Chosen: v.chosen, Addresses: config.Machine().Addresses})
+	return c
 }
 
 // worksAsWritten reports whether the version is a single file that keepalived, which matches @id
@@ -79,7 +93,7 @@ func (v pushedVersion) load(file string) *config.Config {
 	if v.number == 0 {
 		source, nodeID = config.File(file), v.keepalivedID
 	}
-	c, _ := config.Load(source, config.Options{NodeID: nodeID})
+	c, _ := config.Load(source, config.Options{NodeID: nodeID, Chosen: v.chosen, Addresses: config.Machine().Addresses})
 	return c
 }
 
@@ -102,6 +116,9 @@ func checkExported(w io.Writer, v pushedVersion, file string) error {
 		return fmt.Errorf("%s; write the file with `%s`", problems[0], export)
 	}
 	err := checkBuiltIns(own)
+	if own.HasSubnets() {
+		err = errors.New("keepalived cannot find an interface by its subnet")
+	}
 	if at := slices.IndexFunc(problems, changesArguments); at >= 0 {
 		err = fmt.Errorf("keepalived %s would give the script at %s other arguments", v.keepalived, problems[at].Pos)
 	}
@@ -111,7 +128,7 @@ func checkExported(w io.Writer, v pushedVersion, file string) error {
 	if v.number == 0 {
 		return nil
 	}
-	pushed, _ := config.Load(v.text, config.Options{NodeID: v.nodeID})
+	pushed := v.model()
 	if pushed == nil {
 		return fmt.Errorf("cannot read version %d; --anyway switches without comparing it", v.number)
 	}
@@ -172,7 +189,7 @@ func checkStoredVersion(w io.Writer, v pushedVersion, file string) error {
 	if v.number == 0 {
 		return nil
 	}
-	pushed, _ := config.Load(v.text, config.Options{NodeID: v.nodeID})
+	pushed := v.model()
 	own, _ := config.Load(config.File(file), config.Options{NodeID: v.keepalivedID})
 	if pushed == nil || own == nil {
 		return fmt.Errorf("cannot compare %s with the pushed version %d; --anyway switches without comparing them", file, v.number)
