@@ -160,10 +160,8 @@ func (d *decoder) checkUnicast(i *Instance, say sayFunc) {
 		i.VMACXmitBase = true
 	}
 	if len(i.UnicastPeers) > 0 {
-		for _, p := range i.UnicastPeers {
-			if p.Addr == i.UnicastSrcIP {
-				d.report(p.Pos, Warning, OursOnly, i.path(), "unicast_peer", p.Addr.String()+" is this node's own unicast_src_ip", "list the other nodes only")
-			}
+		if p := i.UnicastPeers[0]; len(i.UnicastPeers) == 1 && p.Addr == i.UnicastSrcIP {
+			d.report(p.Pos, Warning, OursOnly, i.path(), "unicast_peer", "lists only this node's own unicast_src_ip, "+p.Addr.String(), "add the other nodes")
 		}
 		if i.Strict && i.Has("mcast_src_ip") {
 			say("mcast_src_ip", Warning, OursOnly, "has no effect with unicast peers", "unicast_src_ip")

@@ -132,6 +132,10 @@ const (
 	RivalReleased Code = "rival_released"
 	// InstanceMismatch: another node lacks the instance or has other addresses for it.
 	InstanceMismatch Code = "instance_mismatch"
+	// UnicastPeerMissing: a member has the instance, but another member's unicast_peer does not list it.
+	UnicastPeerMissing Code = "unicast_peer_missing"
+	// UnicastSourceLinkLocal: adverts have a link-local source, so they do not reach a peer in another subnet.
+	UnicastSourceLinkLocal Code = "unicast_source_link_local"
 	// PeerLinkOneWay: the holder's adverts arrive on the peer link, but its replies do not.
 	PeerLinkOneWay Code = "peer_link_one_way"
 	// ForeignAdvert: an advert came from a router that is not a member.

@@ -50,6 +50,7 @@ var codesByKind = map[string][]Code{
 	},
 	KindAlarm: {
 		UnknownVRID, VRIDConflict, DuplicateRouter, KeyFileExposed, OneWayLoss, IsolatedFromLAN,
+		UnicastPeerMissing, UnicastSourceLinkLocal,
 		ReleaseDeclined, TwoHolders, InstanceMismatch, PeerLinkOneWay, ForeignAdvert, ReleasedUnheard,
 		ReleasedUnableToSend, LANSplit, HolderCutOff, PolicyMismatch, AddressesPending, TakeoverUnverified,
 		AddressKeepsVanishing, AddressAddedElsewhere, RepairsThrottled, DuplicateIP, OnlyAddress,

@@ -96,6 +96,7 @@ func (s *preflightService) onAllNodes(ctx context.Context, m *meshSession) prefl
 	if slices.ContainsFunc(reports, func(r preflight.Report) bool { return r.Director }) {
 		addBalancerAlarms(&verdict, now.Alarms)
 	}
+	addUnicastAlarms(&verdict, now.Alarms)
 	addUntestedNodes(&verdict, &now, cluster.SeedAlarms(m.Gossip().View(), time.Now()), uint16(m.Config().Port))
 	for n := range now.Instances {
 		if text := now.Instances[n].Unrouted; text != "" && !slices.Contains(verdict.Notes, text) {

@@ -204,6 +204,16 @@ func Judge(reports []Report, silent map[string]string, now time.Time) Verdict {
 	return v
 }
 
+// DropLosses removes the findings about one kind of test packet between a node and the others, when their
+// cause is known.
+func (v *Verdict) DropLosses(kind Kind, node string) {
+	v.Findings = slices.DeleteFunc(v.Findings, func(f Finding) bool {
+		isBetweenNodes := f.To != "" && f.What == "vrrp "+string(kind)
+		return isBetweenNodes && (f.From == node || f.To == node)
+	})
+	v.Notes = slices.DeleteFunc(v.Notes, func(note string) bool { return note == noVRRPNote })
+}
+
 // rule names the node's rule that blocks some traffic, if one is known.
 func (r *Report) rule(what string) string {
 	if r.Rules[what] == "" {

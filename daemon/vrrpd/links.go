@@ -214,6 +214,11 @@ func (p *process) publishLinks() {
 		if below := p.planner.Link(p.virtuals.base(l.Name)); below != nil {
 			on.Prefixes, on.Base, on.NoARP = below.Addrs, below.Name, !below.Resolves() // the LAN is the parent's
 		}
+		for _, a := range on.Prefixes {
+			if !p.vips[a.Addr()] {
+				on.Own = append(on.Own, a.Addr())
+			}
+		}
 		usable = append(usable, on)
 	}
 	p.speaker.SetLinks(usable)

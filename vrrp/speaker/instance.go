@@ -64,8 +64,9 @@ type sending struct {
 	socket  *socket         // nil while none is open
 	hmac    *packet.HMAC    // the replay state of auth_hmac, which outlives a reload
 
-	group        netip.Addr // Settings.Group
-	udp, unicast bool       // Settings.UDP and Config.Key.Unicast
+	group        netip.Addr   // Settings.Group
+	udp, unicast bool         // Settings.UDP and Config.Key.Unicast
+	destinations []netip.Addr // Settings.Peers without this host
 
 	sentPriority uint8 // the priority in the last advert
 	sendErrors   int   // consecutive failures to send

@@ -15,6 +15,7 @@ type Link struct {
 	Up       bool
 	MTU      int
 	Prefixes []netip.Prefix // its addresses
+	Own      []netip.Addr   // those of them that are not virtual
 	MAC      [6]byte
 	// NoARP is set where neither ARP nor neighbour discovery exists, so nothing can be probed.
 	NoARP bool
@@ -36,6 +37,11 @@ func (s *Speaker) SetLinks(links []Link) {
 	clear(s.links)
 	for _, l := range links {
 		s.links[l.Name] = l
+	}
+	for _, in := range s.instances {
+		if in != nil {
+			s.selectDestinations(in)
+		}
 	}
 	s.mesh.LinksChanged()
 	s.openSockets()

@@ -79,6 +79,9 @@ func (s *Speaker) advertReceived(pdu []byte, rx *packet.Received) {
 		s.unknownRouter(&a, rx)
 		return
 	}
+	if in.isLoopedBack(rx) {
+		return
+	}
 	in.setHMACClock(s.loop)
 	warn, ok := s.check(in, &a, rx)
 	if !ok {

@@ -24,6 +24,7 @@ var (
 func (s *Speaker) encode(in *Instance) {
 	in.encoder, in.socket = nil, s.sockets[in.socketKey()]
 	in.group, in.udp, in.unicast = in.Settings.Group, in.Settings.UDP, in.Config.Key.Unicast
+	s.selectDestinations(in)
 	in.expect = packet.Expect{
 		Family: in.Config.Key.Family, Version: in.Config.Version, Unicast: in.Config.Key.Unicast, Interval: in.Config.AdvertInterval,
 		Addresses: packet.AppendAddresses(nil, in.Settings.VIPs), ChecksumAsV2: in.Settings.V3ChecksumAsV2,
@@ -92,8 +93,11 @@ func (s *Speaker) queueAdvert(in *Instance, priority uint8) {
 		s.queue(k, b, in.group, in)
 		return
 	}
-	for _, p := range in.Settings.Peers {
-		s.queue(k, in.encoder.EncodeTo(priority, p.Addr), p.Addr, in)
+	if len(in.destinations) == 0 {
+		s.SendResult(in, nil) // the list has only this node, and the peer link still carries the advert
+	}
+	for _, peer := range in.destinations {
+		s.queue(k, in.encoder.EncodeTo(priority, peer), peer, in)
 	}
 }
 

@@ -119,10 +119,11 @@ func (c *alarmList) instance(s *status.Status, i *status.Instance, in *Input, r 
 func (c *alarmList) waitingBackups(i *status.Instance, r *router, in *Input) {
 	withoutMulticast := r.withoutMulticast()
 	c.missingMulticast(i, r, withoutMulticast)
+	explained := slices.Concat(withoutMulticast, c.unicastPeers(i, r))
 	for _, v := range r.views { // the holder cannot see these problems itself
 		if text := r.rejectionText(v, in.Now); text != "" {
 			c.add(status.OfRefusal, i.Name, "%s", text)
-		} else if slices.Contains(withoutMulticast, v.node.Name) || r.finding.isInMinority {
+		} else if slices.Contains(explained, v.node.Name) || r.finding.isInMinority {
 			continue // the alarm above, or that about the holder, has the cause
 		} else if text := r.verdict(v.inst); v.node.Live && text != "" && (i.Held != status.ByOne || !v.inst.IsFault()) {
 			lost := verdictCodeOf(v.inst) == reasoncode.VerdictLANSilent && r.authMismatch(v.inst) == nil
