@@ -62,6 +62,7 @@ func (p *process) collectStatus(ctx context.Context) (in diagnose.Input) {
 		all.Go(func() { in.Members, in.Others = m.peers.Reports(ctx, true) })
 		all.Go(func() { in.ClosedFor = m.peers.ClosedFor(ctx) })
 		in.Cluster, in.Groups = m.Config().ClusterName, syncgroups.Read(hostAdapter{p}, p.log)
+		in.UnicastAddrs = m.UnicastAddresses()
 	} else if name, reason := p.cluster.Off(); name != "" {
 		in.Cluster, in.Quorum.State = name, "off: "+reason
 	}

@@ -77,7 +77,7 @@ func (s *pushService) newPusher(m *cluster.Member) *push.Pusher {
 		Store: m.Raft(), Nodes: m.Transport(), LAN: s.lans.client,
 		Gateways: s.p.defaultGateways, Listen: vrids.Listen,
 		View: func() mesh.View { return host.WithoutReplaced(m.Gossip().View()) },
-		Last: s.p.snapshots.Latest,
+		Last: s.p.snapshots.Latest, UnicastAddrs: m.UnicastAddresses,
 		Text: func() push.Text { return s.p.active.Load().Text }, Kept: s.p.endTrial,
 		Advise: func(c *config.Config) []config.Problem {
 			mesh := agreed()

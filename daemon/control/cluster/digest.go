@@ -37,6 +37,7 @@ func (m *Member) PublishState(s *ipc.Snapshot, node mesh.Wire, unreachable func(
 			Leased: i.Policy == config.PolicyQuorum,
 		})
 	}
+	m.publishUnicastAddresses(s)
 	if err := m.mesh.Publish(d); err != nil {
 		m.log.Warn("cannot publish this node's state", logalarm.Raise(), "err", err)
 	}

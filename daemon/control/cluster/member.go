@@ -85,6 +85,7 @@ type Member struct {
 	sentPeerLink *ipc.Wire            // what the vrrp process was sent last; nil if everything must be sent
 	sentSpeeds   *[]ipc.Speed         // the same for failover speeds
 	sentSources  []netip.Addr         // the previous source addresses, as published last
+	sentUnicast  []byte               // the value of unicastAddressesKey, as published last
 	since        map[string]time.Time // by instance, the start of its state as published last
 	pairKeys     map[string][32]byte  // peer link keys by a member's UUID and public key
 }

@@ -71,6 +71,9 @@ func (in *Input) ownAddresses() map[netip.Addr]bool {
 			}
 		}
 	}
+	for _, a := range in.UnicastAddrs {
+		out[a] = true
+	}
 	for _, m := range in.Members {
 		note(m.Addr)
 		note(m.Wire...)

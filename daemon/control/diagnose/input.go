@@ -27,6 +27,7 @@ type Input struct {
 	Quorum         status.Quorum
 	Voters         []string // names of the Raft voters, for nodes that do not report those on leases
 	Members        []status.Member
+	UnicastAddrs   []netip.Addr // the IPv6 addresses by which unicast_peer lists the members
 	Absent         []Absent
 	Push           *status.Push // the push in progress, or nil
 	Deaf           []string     // interfaces on which no host replies to the queried node

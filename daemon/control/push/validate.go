@@ -179,6 +179,11 @@ func (c *Pusher) outsiders(ctx context.Context) []client.ConfigOutsider {
 			members[a.Addr().String()] = true
 		}
 	}
+	if c.set.UnicastAddrs != nil {
+		for _, a := range c.set.UnicastAddrs() {
+			members[a.String()] = true
+		}
+	}
 	var out []client.ConfigOutsider
 	var doubtful configReach
 	snap := c.set.Last()
