@@ -160,6 +160,17 @@ func TestDNS(t *testing.T) {
 	d.want(&DNS{Conn: to("127.0.0.1:1", longTimeout)}, "down: refused")
 }
 
+func TestDNSEndpoint(t *testing.T) {
+	for _, addr := range []string{"127.0.0.1:0", "[::1]:0"} {
+		c := EndpointConfig{URL: "dns://" + nameServer(t, addr).To.String(), DNSName: "www.example.org", DNSType: dns.TypeAAAA}
+		wantCheck(t, endpoint(t, c), true, "answered")
+		c.DNSType = dns.TypeA
+		wantCheck(t, endpoint(t, c), false, "the reply is NXDOMAIN")
+	}
+	hung := endpoint(t, EndpointConfig{URL: "dns://" + datagrams(t, "127.0.0.1:0", silent).To.String()})
+	wantCheck(t, hung, false, "timed out after 0.5 s")
+}
+
 func TestInvalidDNSNameIsRejected(t *testing.T) {
 	for _, name := range []string{"a..b", strings.Repeat("x", 64) + ".org", strings.Repeat("abcdefg.", 40)} {
 		if q, err := dnsQuestion(1, name, 1); err == nil {

@@ -211,3 +211,19 @@ func TestSplittingASyncGroupSwitchesAllNodesTogether(t *testing.T) {
 		}
 	}
 }
+
+// Two hosts have their ports the other way round, so the names cannot show that the LAN changes.
+func TestChangeOfTheSubnetClashesWhateverTheNames(t *testing.T) {
+	on := func(subnet, name string) *config.Config {
+		c := readAs(t, "lb1", strings.ReplaceAll(two, "interface eth0", "interface "+subnet))
+		c.ResolveSubnets(map[string]string{subnet: name}, nil)
+		return c
+	}
+	all := []Router{
+		{Name: "lb1", Now: on("10.0.0.0/24", "eth0"), Next: on("10.1.0.0/24", "eth1")},
+		{Name: "lb2", Now: on("10.0.0.0/24", "eth1"), Next: on("10.1.0.0/24", "eth0")},
+	}
+	if !Judge(all).Together {
+		t.Error("the nodes would switch one at a time")
+	}
+}

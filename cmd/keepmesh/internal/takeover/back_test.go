@@ -82,3 +82,23 @@ func TestTakeoverBackNeedsAScriptForEachBuiltInCheck(t *testing.T) {
 		}
 	}
 }
+
+func TestTakeoverBackNeedsTheNameOfASubnetsInterface(t *testing.T) {
+	fileWith := func(dev string) string {
+		file := filepath.Join(t.TempDir(), "keepalived.conf")
+		if err := os.WriteFile(file, []byte("vrrp_instance VI {\n interface "+dev+"\n virtual_router_id 1\n}\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return file
+	}
+	const subnet = "192.0.2.0/24"
+	pushed := pushedVersion{number: 3, text: config.File(fileWith(subnet)), chosen: map[string]string{subnet: "ens18"}}
+	for dev, isRefused := range map[string]bool{subnet: true, "eth0": true, "ens18": false} {
+		if err := checkExported(io.Discard, pushed, fileWith(dev)); (err != nil) != isRefused {
+			t.Errorf("%s: got %v, want a refusal: %t", dev, err, isRefused)
+		}
+	}
+	if err := checkExported(io.Discard, pushedVersion{}, fileWith(subnet)); err == nil {
+		t.Error("an own file with a subnet is accepted")
+	}
+}
