@@ -7,6 +7,7 @@ import (
 	"iter"
 	"maps"
 	"net/netip"
+	"net/url"
 	"slices"
 	"strings"
 )
@@ -23,6 +24,7 @@ func (d *decoder) advice(others func() []*Config) {
 		d.adviseStrict(i)
 		d.adviseCloud(i)
 	}
+	forAll(d.cfg.Scripts, d.adviseCheckTarget)
 	d.adviseSyncDaemon()
 	d.adviseSameService()
 	forAll(d.cfg.SyncGroups, d.adviseMembers)
@@ -93,6 +95,44 @@ func (d *decoder) adviseWeights(i *Instance, peers []*Config) {
 		say(fmt.Sprintf("priority %d falls to %d, but a peer with nopreempt never preempts a live master, so the address will not move", up, down),
 			"use weight 0 to release the address at once, or preempt_delay instead of nopreempt")
 	}
+}
+
+// adviseCheckTarget reports a url that names an address of an instance that depends on the check.
+func (d *decoder) adviseCheckTarget(s *Script) {
+	u, err := url.Parse(s.Check.URL)
+	if err != nil {
+		return
+	}
+	target, err := netip.ParseAddr(u.Hostname())
+	if err != nil {
+		return
+	}
+	target = target.Unmap().WithZone("")
+	isTarget := func(a Address) bool { return a.Prefix.Addr() == target }
+	for _, i := range d.cfg.Instances {
+		if !slices.ContainsFunc(slices.Concat(i.VIPs, i.VIPsExcluded), isTarget) || !d.dependsOn(i, s) {
+			continue
+		}
+		pos, _ := s.At("url")
+		d.out(Problem{
+			Pos: pos, Severity: Warning, Code: OursOnly, Kind: KindChecksVirtualAddress, Path: "vrrp_script " + s.Name, Keyword: "url",
+			Message: fmt.Sprintf("names the virtual address %s of %s, so a backup tests the holder, and the check fails on all nodes while nobody holds the address", target, i.Name),
+			Hint:    "use localhost or the node's own address, and let the service listen there too",
+		})
+		return
+	}
+}
+
+// dependsOn reports whether an instance, its sync group or another member of that group tracks a script.
+func (d *decoder) dependsOn(i *Instance, s *Script) bool {
+	tracks := func(t *Tracking) bool {
+		return slices.ContainsFunc(t.TrackScripts, func(x Track) bool { return x.Name == s.Name })
+	}
+	if i.SyncGroup == "" {
+		return tracks(&i.Tracking)
+	}
+	return slices.ContainsFunc(d.cfg.SyncGroups, func(g *SyncGroup) bool { return g.Name == i.SyncGroup && tracks(&g.Tracking) }) ||
+		slices.ContainsFunc(d.cfg.Instances, func(m *Instance) bool { return m.SyncGroup == i.SyncGroup && tracks(&m.Tracking) })
 }
 
 // adviseStrict warns that vrrp_strict makes the addresses unreachable.

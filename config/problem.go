@@ -87,6 +87,8 @@ const (
 	KindPushRefused ProblemKind = "push_refused"
 	// KindControlsKeepalived is a script that stops, starts or signals keepalived by its name.
 	KindControlsKeepalived ProblemKind = "controls_keepalived"
+	// KindChecksVirtualAddress is a url that names a virtual address which depends on that check.
+	KindChecksVirtualAddress ProblemKind = "checks_virtual_address"
 	// KindScriptEscapes is a script line whose meaning depends on keepalived's version.
 	KindScriptEscapes ProblemKind = "script_escapes"
 	// KindExtension is the note that keepalived does not know a keyword.

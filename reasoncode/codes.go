@@ -388,7 +388,7 @@ const (
 	TrafficDropped Code = "traffic_dropped"
 	// WeightTooSmall: a failing check would lower the priority, but move no address.
 	WeightTooSmall Code = "weight_too_small"
-	// CheckIneffective: a tracked check is disabled or ignored, or tries to stop keepalived.
+	// CheckIneffective: a tracked check is disabled or ignored, tries to stop keepalived, or tests the virtual address.
 	CheckIneffective Code = "check_ineffective"
 )
 

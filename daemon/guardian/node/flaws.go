@@ -13,6 +13,10 @@ import (
 
 // ineffectiveCheck returns the flaw that a problem describes, or nil.
 func ineffectiveCheck(c *config.Config, p *config.Problem) *settings.Flaw {
+	if p.Kind == config.KindChecksVirtualAddress {
+		// The holder still notices a dead service, so the verdict of no instance changes.
+		return &settings.Flaw{Reason: reasoncode.CheckIneffective, Runs: true}
+	}
 	at := slices.IndexFunc(c.IneffectiveChecks, func(x config.IneffectiveCheck) bool { return x.Pos == p.Pos })
 	if at < 0 || !p.Degrades() && p.Kind != config.KindControlsKeepalived {
 		return nil

@@ -29,6 +29,7 @@ func TestFlawsOfAConfiguration(t *testing.T) {
 		"a weight in a group":     {text: script("script /bin/true\n weight -60") + group("") + with(tracked), want: "{check_ineffective [VI_1] chk false false}"},
 		"it stops keepalived":     {text: script("script "+stops) + with(tracked), want: "{check_ineffective [VI_1] chk true false}"},
 		"the same, as keepalived": {text: script("script "+stops) + with(tracked), asKeepalived: true},
+		"it tests the holder":     {text: script("url tcp://192.0.2.7:80") + with(tracked+"\nvirtual_ipaddress_excluded {\n192.0.2.7\n}"), want: "{check_ineffective []  true false}"},
 		"vrrp_strict":             {text: strict + with(""), want: "{traffic_dropped [VI_1]  true true}"},
 		"the same, with a check":  {text: strict + script("script /bin/true") + with(tracked), want: "{traffic_dropped [VI_1]  true false}"},
 		"the same, on purpose":    {text: strict + with("no_accept")},
