@@ -136,7 +136,7 @@ func (s *Service) report(n *status.Node) {
 		}
 		if c.err != nil {
 			n.Alarms = append(n.Alarms, status.NewAlarm(c.kind,
-				fmt.Sprintf("%s cannot deliver alarm messages (%s). They are retried for a day", c.keyword, termtext.Line(c.err.Error()))).
+				fmt.Sprintf("%s cannot deliver alarm messages (%s). They are retried until delivery works", c.keyword, termtext.Line(c.err.Error()))).
 				WithTry(status.Try(status.AboutDelivery)))
 		}
 	}

@@ -105,7 +105,9 @@ func TestDroppedMessageIsShownButNotAwaited(t *testing.T) {
 		shown := alarms.NewSet()
 		s := New(c.nodes["lb1"], c.nodes["lb1"].set)
 		s.set.Log = slog.New(shown.LogHandler(slog.DiscardHandler))
-		s.ledger.Messages = []incident.Message{{At: time.Now().Add(-2 * incident.MaxAge), Pending: incident.Program}}
+		for version := range uint64(101) { // one more than fits
+			s.ledger.Messages = append(s.ledger.Messages, incident.Message{Version: version, Pending: incident.Program})
+		}
 		s.poll([]incident.Member{{Name: "lb1"}})
 		s.store.flush()
 		got := status.Status{Alarms: shown.List(time.Now())}

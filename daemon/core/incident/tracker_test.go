@@ -299,12 +299,39 @@ func TestNewChannelGetsOpenIncidents(t *testing.T) {
 	}
 }
 
-func TestUndeliveredMessagesAreGivenUp(t *testing.T) {
+func TestUndeliveredMessageNeverExpires(t *testing.T) {
 	w := newWorld(t)
 	w.show(awhile, down)
-	_, lost := w.tracker.Step(&w.ledger, &Input{Observation: Observe(&w.status, w.filter), Now: w.status.AsOf.Add(MaxAge)})
-	if len(lost) != 1 || w.ledger.Waiting(Program) != 0 {
-		t.Errorf("lost %v, and %d still wait", lost, w.ledger.Waiting(Program))
+	w.status.AsOf = w.status.AsOf.AddDate(1, 0, 0)
+	w.show(awhile, down)
+	w.sent("firing warning node")
+	if got := w.ledger.Waiting(Program); got != 1 {
+		t.Errorf("%d messages wait", got)
+	}
+}
+
+func TestFullLedgerAnnouncesAnOpenIncidentAgain(t *testing.T) {
+	for _, isMerged := range []bool{false, true} {
+		for _, alarms := range [][]status.Alarm{{fault}, {fault, warning(status.OfFault, "lb2", "VI_2")}} {
+			w := newWorld(t)
+			w.show(awhile, alarms...)
+			first := w.sent("firing warning fault")[0]
+			w.ledger.Delivered(first.ID(), Program)
+			w.show(awhile, alarms...)
+			var later Ledger
+			for n := range uint64(maxMessages) {
+				later.Messages = append(later.Messages, Message{Version: first.Version + 1 + n, State: Resolved, Pending: Mail})
+			}
+			if isMerged {
+				w.ledger.Merge(&later)
+			} else {
+				w.ledger.Messages = append(w.ledger.Messages, later.Messages...)
+			}
+			w.show(time.Minute, alarms...)
+			if again := w.sent("firing warning fault")[0]; again.Pending != Mail || again.Text != first.Text {
+				t.Errorf("the second message is %+v", again)
+			}
+		}
 	}
 }
 
