@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/internal/xslices"
 )
 
 // Move is a change of holder that a push is expected to cause.
@@ -15,7 +16,7 @@ type Move struct {
 	Instance  string       `json:"instance"` // its name before the push
 	Addresses []netip.Addr `json:"addresses"`
 	From      string       `json:"from"`         // the holder
-	To        string       `json:"to,omitempty"` // the expected successor; empty if the pool or VRRP will choose
+	To        string       `json:"to,omitempty"` // the expected successor; empty if the pool or VRRP will choose, and the address may then stay
 	Reason    MoveReason   `json:"reason"`
 }
 
@@ -46,6 +47,9 @@ func (m *Move) String() string {
 	case MoveRemoved:
 		return moves + ", because it is removed from " + m.From
 	case MoveRegrouped:
+		if m.To == "" {
+			return fmt.Sprintf("%s may move from %s, because its sync group has several holders, and any of them may get all of it", subject, m.From)
+		}
 		return moves + ", which holds the instance or sync group that it joins"
 	case MovePool:
 		return fmt.Sprintf("%s may move from %s to another node, to even its pool", subject, m.From)
@@ -83,6 +87,9 @@ type heldAddress struct {
 	// joins is the holder of the instance or sync group that the address joins, if that is another
 	// node.
 	joins *contender
+	// isRaced means that the address gets into a sync group with several holders, of which none preempts
+	// the others. The first to hear another's advert then gives up its part.
+	isRaced bool
 }
 
 // NewForecast returns the forecast for the routers of a push. It ignores those without states.
@@ -121,6 +128,7 @@ func NewForecast(routers []Router, states States, translate Translator) *Forecas
 		}
 	}
 	f.regroup()
+	f.findRaces()
 	return f
 }
 
@@ -161,6 +169,31 @@ func (f *Forecast) regroup() {
 	}
 }
 
+// findRaces sets heldAddress.isRaced.
+func (f *Forecast) findRaces() {
+	groups := map[string][]*heldAddress{}
+	for x := range xslices.Refs(f.held) {
+		if c := x.holder; c.next != nil && c.next.SyncGroup != "" && c.keepsRouter() {
+			groups[c.next.SyncGroup] = append(groups[c.next.SyncGroup], x)
+		}
+	}
+	for _, group := range groups {
+		hasWinner := slices.ContainsFunc(f.routers, func(r Router) bool {
+			return !slices.ContainsFunc(group, func(x *heldAddress) bool { return !x.goesTo(r.Name) })
+		})
+		for _, x := range group {
+			x.isRaced = !hasWinner
+		}
+	}
+}
+
+// goesTo reports whether a node holds the address, or preempts its holder after the push.
+func (x *heldAddress) goesTo(node string) bool {
+	return slices.ContainsFunc(x.all, func(c *contender) bool {
+		return c.of.Name == node && (c == x.holder || c.after.preempts(x.holder.after))
+	})
+}
+
 // Moves returns the moves of a rollout whose nodes switch in these steps. With handOver, the node of
 // the first step gives up its addresses beforehand.
 func (f *Forecast) Moves(steps [][]string, handOver bool) []Move {
@@ -190,6 +223,8 @@ func (f *Forecast) Moves(steps [][]string, handOver bool) []Move {
 		}
 		switch {
 		case last == nil: // no node has the address any more
+		case x.isRaced:
+			add(MoveRegrouped, "")
 		case last == x.holder && uneven[last.next.Pool]:
 			add(MovePool, "")
 		case last == x.holder:
