@@ -32,6 +32,7 @@ func inviteCommand() *cobra.Command {
 		Use: "invite", Short: "Print the command that lets other hosts join", Args: cobra.NoArgs,
 		Long: "If this host is not in a cluster yet, it first forms a new cluster and writes mesh.conf and a key.\n" +
 			"No address is interrupted. keepmesh.service is started if it is not running.\n" +
+			"On a member, --cluster, --bind and --port must agree with the running cluster.\n" +
 			"\nAnyone who has the printed command can join and gets the cluster key. That ends when the\n" +
 			"invitation expires, is used up or is revoked, and when the key is rotated.",
 		Example: "  keepmesh cluster invite\n  keepmesh cluster invite --role witness --for 10m --uses 1\n  keepmesh cluster invite --list\n  keepmesh cluster invite --revoke 3f9a1c0b7d2e",
@@ -45,6 +46,7 @@ func inviteCommand() *cobra.Command {
 				err := c.RevokeInvitation(cmd.Context(), revoke)
 				return answer(cmd, struct{}{}, err, func(w io.Writer) { fmt.Fprintf(w, "invitation %s is revoked\n", revoke) })
 			}
+			q.ClusterGiven = cmd.Flags().Changed("cluster")
 			x, err := c.Invite(cmd.Context(), q)
 			if errors.Is(err, client.ErrNoDaemon) && !cmd.Flags().Changed("run-dir") {
 				if _, err = wake(cmd, c, func() error { return cluster.Found(config.DefaultMeshFile, q) }); err == nil {
@@ -58,6 +60,10 @@ func inviteCommand() *cobra.Command {
 				hosts := "the new host"
 				if x.Uses > 1 {
 					hosts = fmt.Sprintf("each new host, up to %d", x.Uses)
+				}
+				if x.Addr != "" {
+					fmt.Fprintf(cmd.ErrOrStderr(), "New hosts must reach this node at %s.\n"+
+						"--bind chooses that address when a cluster is formed. To change it now, edit `bind` and `join` in mesh.conf and reload.\n", x.Addr)
 				}
 				if port, isDefault := cluster.PortOfToken(x.Token); !isDefault {
 					fmt.Fprintf(cmd.ErrOrStderr(), "This cluster does not use the default ports. Allow TCP and UDP %d and UDP %d between its hosts.\n", port, port+1)
@@ -96,19 +102,33 @@ func writeInvitations(w io.Writer, list []client.Invitation) {
 	_ = table.Flush() // like the other output, a write error is not reported
 }
 
-// readToken returns the last word of the first line that is not blank, so that the input may be the
-// token or the whole line that invite prints.
+// oneToken accepts one argument, or pasted words that end with a token.
+func oneToken(cmd *cobra.Command, args []string) error {
+	for n := range args {
+		if _, found := cluster.FindToken(strings.Join(args[:n+1], " ")); found {
+			return cobra.ExactArgs(n+1)(cmd, args)
+		}
+	}
+	return cobra.ExactArgs(1)(cmd, args)
+}
+
+// maxPastedText is how many bytes of standard input are searched for a token.
+const maxPastedText = 32 << 10
+
+// readToken reads lines until they contain a token, so that a terminal needs no end of input.
 func readToken(in io.Reader) (string, error) {
-	lines := bufio.NewScanner(in)
+	var text strings.Builder
+	lines := bufio.NewScanner(io.LimitReader(in, maxPastedText))
 	for lines.Scan() {
-		if words := strings.Fields(lines.Text()); len(words) > 0 {
-			return words[len(words)-1], nil
+		text.WriteString(lines.Text()) // a line may also break within the token's prefix
+		if token, found := cluster.FindToken(text.String()); found {
+			return token, nil
 		}
 	}
 	if err := lines.Err(); err != nil {
 		return "", fmt.Errorf("cannot read the token from standard input: %w", err)
 	}
-	return "", errors.New("standard input has no token; pass the line that `keepmesh cluster invite` prints on a member")
+	return "", errors.New("standard input has no token; pass the whole line that `keepmesh cluster invite` prints on a member")
 }
 
 func joinCommand() *cobra.Command {
@@ -116,16 +136,18 @@ func joinCommand() *cobra.Command {
 	var witness cluster.Witness
 	var yes bool
 	cmd := &cobra.Command{
-		Use: "join TOKEN", Short: "Join the cluster that issued the token", Args: cobra.ExactArgs(1),
+		Use: "join TOKEN", Short: "Join the cluster that issued the token", Args: oneToken,
 		Long: "Writes mesh.conf and the cluster key on this host and applies them. keepmesh.service is\n" +
 			"started if it is not running. The token's secret is sent only after the cluster has proved that\n" +
 			"it issued the token.\n" +
 			"\nIf the cluster has a pushed configuration, this host runs that instead of its own file. The\n" +
 			"command asks first if an address would be lost that way. No other address is interrupted.\n" +
-			"\nWith - as TOKEN it is read from standard input, which keeps it out of ps and the shell history.",
+			"\nWith - as TOKEN it is read from standard input, which keeps it out of ps and the shell history.\n" +
+			"The token may be part of pasted text, also quoted or wrapped.",
 		Example: "  keepmesh cluster join km1.eyJhIjpb...\n  keepmesh cluster join --replace lb1 km1.eyJhIjpb...\n  keepmesh cluster join --witness web km1.eyJhIjpb...\n  cat token.txt | keepmesh cluster join -",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if q.Token = args[0]; q.Token == "-" {
+			q.Token, _ = cluster.FindToken(strings.Join(args, " "))
+			if q.Token == "-" {
 				var err error
 				if q.Token, err = readToken(cmd.InOrStdin()); err != nil {
 					return err

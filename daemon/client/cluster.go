@@ -51,7 +51,7 @@ func (c *Client) Standalone(ctx context.Context) error {
 }
 
 // Invite is a request for an invitation. Cluster and Bind are needed only on a node without a mesh,
-// which then forms one.
+// which then forms one. A member refuses a Cluster, Bind or Port that contradicts its own.
 type Invite struct {
 	Role    string        `json:"role"`
 	For     time.Duration `json:"for"`
@@ -60,11 +60,14 @@ type Invite struct {
 	Bind    string        `json:"bind,omitempty"`
 	// Port is this node's cluster port, if it forms a new cluster; 0: the first free one from 7946.
 	Port uint16 `json:"port,omitempty"`
+	// ClusterGiven means that the operator chose Cluster. Otherwise a member ignores that name as a default.
+	ClusterGiven bool `json:"cluster_given,omitempty"`
 }
 
 // Invited is an invitation. Anybody with the token may join.
 type Invited struct {
-	ID    string    `json:"id,omitempty"` // for RevokeInvitation; releases before capability 4 send none
+	ID    string    `json:"id,omitempty"`   // for RevokeInvitation; releases before capability 4 send none
+	Addr  string    `json:"addr,omitempty"` // the inviting node's cluster address; releases before capability 10 send none
 	Token string    `json:"token"`
 	Until time.Time `json:"until"`
 	Uses  int       `json:"uses"`

@@ -63,3 +63,22 @@ func TestOwnPeerLinkIsNoObstacleToAnotherCluster(t *testing.T) {
 	f.exits(n2, strings.TrimPrefix(joining.FindString(text), "keepmesh "), 0)
 	f.cluster(n1, "have two voters, and hear n2 on the peer link", f.settled)
 }
+
+func TestHostBehindNATJoinsOnceItIsReachable(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t, fleetOptions{nodes: 2, advert: fast, plain: true})
+	n1, n2 := f.node(1), f.node(2)
+	for _, m := range f.nodes {
+		f.start(m)
+	}
+	f.holds(fleetVIP, "n1")
+	join := strings.TrimPrefix(joining.FindString(f.exits(n1, "cluster invite --uses 1", 0, "--bind")), "keepmesh ")
+	f.exits(n1, "cluster invite --bind eth0", 0)
+	f.exits(n1, "cluster invite --cluster other", 1, "contradicts")
+	f.run(n1.Host, "nft", "add table ip t; add chain ip t in { type nat hook input priority 100; }; add rule ip t in tcp dport 7946 snat to 10.7.0.77")
+	f.run(n2.Host, "nft", "add table ip t; add chain ip t in { type filter hook input priority 0; }; add rule ip t in tcp dport 7946 reject with tcp reset")
+	f.exits(n2, join+" --name other", 1, "behind NAT", "10.7.0.77")
+	f.run(n2.Host, "test", "!", "-e", "/etc/keepmesh/mesh.conf")
+	f.run(n2.Host, "nft", "delete table ip t")
+	f.exits(n2, join, 0)
+}

@@ -86,15 +86,26 @@ func (n *enrolment) join(ctx context.Context, q client.Join) error {
 	if err := checkWritable(n.path, n.witness.DataDir()); err != nil {
 		return err
 	}
-	port, err := n.portFor(t, q)
+	own, err := n.addressFor(t, q)
 	if err != nil {
 		return err
 	}
-	var keep []netip.Addr
-	if q.KeepAddresses {
-		keep = xslices.Map(slices.Sorted(maps.Keys(n.virtual)), bareAddress)
+	t.Addrs = slices.DeleteFunc(t.Addrs, func(member string) bool { return member == own.String() })
+	if len(t.Addrs) == 0 {
+		return fmt.Errorf("the inviting node uses %s, which is also an address of this host; %s", own.Addr(), rebindAdvice)
 	}
-	w, member, err := t.redeem(ctx, name, q.Replace, keep...)
+	request := joinRequest{Name: name, Replaces: q.Replace}
+	if own.IsValid() {
+		var stop func()
+		if request.Callback, stop, err = listenForCallback(ctx, own); err != nil {
+			return err
+		}
+		defer stop()
+	}
+	if q.KeepAddresses {
+		request.Addresses = xslices.Map(slices.Sorted(maps.Keys(n.virtual)), bareAddress)
+	}
+	w, member, err := t.redeem(ctx, request)
 	if _, lost := errors.AsType[lossError](err); lost {
 		return &host.Error{Code: http.StatusPreconditionFailed, Err: err}
 	}
@@ -108,7 +119,7 @@ func (n *enrolment) join(ctx context.Context, q client.Join) error {
 	if err != nil {
 		return err
 	}
-	w.Port = int(port)
+	w.Port = int(own.Port())
 	if n.witness != nil {
 		if w.Role == string(config.Observer) {
 			return errors.New("the invitation is for an observer; create one with `keepmesh cluster invite --role witness`")
@@ -118,21 +129,21 @@ func (n *enrolment) join(ctx context.Context, q client.Join) error {
 	return (&meshFile{joinResponse: w, Node: name, Bind: bind, CA: q.CA, Cert: q.Cert, Key: q.Key, witness: n.witness}).write(n.path)
 }
 
-// portFor returns the tested cluster port of a joining host. It picks no other by itself, because the
-// members' firewalls may not allow that.
-func (n *enrolment) portFor(t *token, q client.Join) (uint16, error) {
-	if n.witness != nil {
-		return n.witness.Port, nil
-	}
+// addressFor returns the tested cluster address of a joining host, or only its port if no route leads to
+// the inviting node. It picks no other port by itself, because the members' firewalls may not allow that.
+func (n *enrolment) addressFor(t *token, q client.Join) (netip.AddrPort, error) {
 	var bind netip.Addr
 	if text := cmp.Or(q.Bind, sourceTo(t.Addrs[0])); text != "" {
 		var err error
 		if bind, err = n.bindAddress(text); err != nil {
-			return 0, err
+			return netip.AddrPort{}, err
 		}
 	}
 	port := cmp.Or(q.Port, t.port())
-	return port, portTest{bind: bind, ownPeerLink: n.peerLinkPort}.check(port)
+	if n.witness != nil {
+		port = n.witness.Port
+	}
+	return netip.AddrPortFrom(bind, port), portTest{bind: bind, ownPeerLink: n.peerLinkPort}.check(port)
 }
 
 // checkWritable tests whether there is room for mesh.conf and for the state of a new member.

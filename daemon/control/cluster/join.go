@@ -110,7 +110,7 @@ func (m *Member) awaitJoined(ctx context.Context) error {
 			return nil
 		}
 		if !clock.Wait(ctx, 20*time.Millisecond) {
-			return errors.New("this node was admitted and will join as soon as the cluster has a leader; see `keepmesh status`")
+			return fmt.Errorf("this node was admitted and will join as soon as the cluster has a leader that reaches it at %s; see `keepmesh status`", m.port.Addrs()[0])
 		}
 	}
 }

@@ -51,6 +51,8 @@ func (mgr *Manager) Routes(mux *http.ServeMux, runDir func() string) {
 		m := mgr.Member()
 		if m == nil {
 			m, err = mgr.found(r.Context(), q)
+		} else {
+			err = m.checkOptions(&q)
 		}
 		if err != nil {
 			host.Refuse(w, http.StatusConflict, err)

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
@@ -10,9 +11,11 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/clock"
@@ -39,8 +42,27 @@ func (t *token) String() string {
 	return tokenPrefix + base64.RawURLEncoding.EncodeToString(text)
 }
 
+// tokenInText matches what follows the prefix of a token, with the line breaks and quote marks that a
+// terminal, a shell or a mail program inserts. It may include some words after the token.
+var tokenInText = regexp.MustCompile(`^[\w\s\\>|-]+`)
+
+// FindToken returns the first token in pasted text, where it may be quoted or wrapped. If there is none, it
+// returns the text.
+func FindToken(text string) (found string, ok bool) {
+	for _, rest := range strings.Split(text, tokenPrefix)[1:] {
+		pieces := strings.FieldsFunc(tokenInText.FindString(rest), func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune(`\>|`, r) })
+		decoded, _ := base64.RawURLEncoding.DecodeString(strings.Join(pieces, "")) // the words after the token need not decode
+		var body json.RawMessage
+		if json.NewDecoder(bytes.NewReader(decoded)).Decode(&body) == nil && body[0] == '{' {
+			return tokenPrefix + base64.RawURLEncoding.EncodeToString(body), true
+		}
+	}
+	return text, false
+}
+
 func parseToken(text string) (*token, error) {
-	raw, marked := strings.CutPrefix(strings.TrimSpace(text), tokenPrefix)
+	text, _ = FindToken(text)
+	raw, marked := strings.CutPrefix(text, tokenPrefix)
 	body, err := base64.RawURLEncoding.DecodeString(raw)
 	t := new(token)
 	if !marked || err != nil || json.Unmarshal(body, t) != nil || len(t.Addrs) == 0 || len(t.Secret) == 0 {
@@ -65,12 +87,14 @@ func PortOfToken(text string) (port uint16, isDefault bool) {
 }
 
 // redeem asks the cluster to admit this host. It also returns the address of the member that
-// replied. It fails with a lossError if one of the addresses in keep would be lost.
-func (t *token) redeem(ctx context.Context, name, replaces string, keep ...netip.Addr) (w joinResponse, member string, err error) {
+// replied. It fails with a lossError if one of the addresses in the request would be lost.
+func (t *token) redeem(ctx context.Context, request joinRequest) (w joinResponse, member string, err error) {
+	request.ID, request.Secret = t.ID, t.Secret
+	request.HostProof = t.hostProof()
 	var errs []error
 	for _, member = range t.Addrs {
 		ctx, cancel := context.WithTimeout(ctx, redeemTimeout)
-		err = link.Ask(ctx, member, t.Pin, joinRequest{ID: t.ID, Secret: t.Secret, Name: name, Replaces: replaces, HostProof: t.hostProof(), Addresses: keep}, &w)
+		err = link.Ask(ctx, member, t.Pin, request, &w)
 		cancel()
 		if err == nil && len(w.Lost) > 0 {
 			return w, member, lossError(w.Lost)
@@ -86,8 +110,12 @@ func (t *token) redeem(ctx context.Context, name, replaces string, keep ...netip
 	if at := slices.IndexFunc(errs, func(err error) bool { return errors.Is(err, link.ErrOtherKey) }); at >= 0 {
 		return w, "", fmt.Errorf("this invitation is not valid at %s, because a key rotation has revoked it or that host is in another cluster; create another with `keepmesh cluster invite` on a member", t.Addrs[at])
 	}
-	return w, "", fmt.Errorf("%w; check that TCP port %d is open between the hosts, then run the same command again", errors.Join(errs...), t.port())
+	return w, "", fmt.Errorf("%w; check that TCP port %d is open between the hosts, then run the same command again. "+
+		"If the inviting node has chosen the wrong address, %s", errors.Join(errs...), t.port(), rebindAdvice)
 }
+
+// rebindAdvice says how to correct the address of the inviting node.
+const rebindAdvice = "change `bind` and `join` in its mesh.conf, reload it and create another invitation"
 
 // hostProof returns a value by which the cluster recognises this host when it retries. It changes
 // at a reboot.
@@ -108,6 +136,8 @@ type joinRequest struct {
 	HostProof []byte `json:"try,omitempty"` // the same each time this host asks
 	// Addresses are the host's virtual addresses, if it joins only on condition that none is lost.
 	Addresses []netip.Addr `json:"addresses,omitempty"`
+	// Callback is neither sent nor read before capability 10.
+	Callback *callback `json:"callback,omitempty"`
 }
 
 func parseJoinRequest(text []byte) (*joinRequest, error) {
