@@ -223,10 +223,9 @@ func checkPaths(ctx context.Context, m *cluster.Member, n *mesh.Node, snap *ipc.
 	if s := m.Raft().Status(); s.LeaderUUID == n.UUID && s.LastContact > raftSilent {
 		out.Raft = "no contact with the leader for " + s.LastContact.Round(time.Second).String()
 	}
-	// Only a holder sends on the peer link all the time.
-	holds := slices.ContainsFunc(n.Digest.Instances, func(i mesh.Instance) bool { return i.IsMaster() })
+	sends := m.ExpectsPeerLinkFrom(n)
 	for _, path := range snap.Paths {
-		if holds && path.Node == n.Name && (path.HeardMS == nil || time.Duration(*path.HeardMS)*time.Millisecond > peerLinkSilent) {
+		if sends && path.Node == n.Name && (path.HeardMS == nil || time.Duration(*path.HeardMS)*time.Millisecond > peerLinkSilent) {
 			out.Wire = append(out.Wire, path.Local)
 		}
 	}

@@ -1,9 +1,12 @@
 package cluster
 
 import (
+	"slices"
 	"time"
 
+	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/consensus"
+	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/vrrp/lease"
 )
 
@@ -43,4 +46,15 @@ func (m *Member) Settling() string {
 		return "the set of voters is still changing"
 	}
 	return ""
+}
+
+// ExpectsPeerLinkFrom reports whether another node sends to this one on the peer link all the time.
+func (m *Member) ExpectsPeerLinkFrom(n *mesh.Node) bool {
+	id, _ := nodeID(m.id.UUID())
+	set := m.voters.set.Load()
+	votes := set != nil && slices.Contains(set.Voters, id)
+	// Only a holder does. It sends no adverts to a witness, only the renewals of its leases.
+	return slices.ContainsFunc(n.Digest.Instances, func(i mesh.Instance) bool {
+		return i.IsMaster() && (m.cfg.Role != config.Witness || (i.Leased && votes))
+	})
 }
