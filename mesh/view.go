@@ -52,6 +52,9 @@ type Node struct {
 	AsOf    time.Time        `json:"AsOf"`  // when it last published, on its clock; zero if unknown
 	Heard   time.Time        `json:"Heard"` // when that arrived, on this node's clock
 	Found   map[uint8][]byte `json:"Found"` // parts from its PublishFound calls since it started
+	// Unheard marks a dead member that a caller has added from its own records, because gossip does not
+	// know it. Only its identity, address and role are set.
+	Unheard bool `json:"-"`
 }
 
 // SeedStatus is the outcome of the latest attempt to join one seed.

@@ -30,7 +30,7 @@ func (h hostAdapter) Call(ctx context.Context, node, path string, request, respo
 	if m == nil {
 		return host.Errorf(http.StatusNotFound, "there is no node %q: %w", node, host.ErrNoMesh)
 	}
-	n, err := memberNamed(m.Gossip().View(), node)
+	n, err := memberNamed(m.View(), node)
 	if err != nil {
 		return err
 	}

@@ -2,7 +2,6 @@ package control
 
 import (
 	"context"
-	"maps"
 	"net"
 	"net/http"
 	"net/netip"
@@ -58,8 +57,10 @@ func (p *process) collectStatus(ctx context.Context) (in diagnose.Input) {
 			all.Go(func() { s.Collect(ctx, &in) })
 		}
 	}
+	var view mesh.View
 	if m := p.mesh(); m != nil {
-		all.Go(func() { in.Members, in.Others = m.peers.Reports(ctx, true) })
+		view = m.View()
+		all.Go(func() { in.Members, in.Others = m.peers.ReportsOf(ctx, view, true) })
 		all.Go(func() { in.ClosedFor = m.peers.ClosedFor(ctx) })
 		in.Cluster, in.Groups = m.Config().ClusterName, syncgroups.Read(hostAdapter{p}, p.log)
 		in.UnicastAddrs = m.UnicastAddresses()
@@ -90,8 +91,7 @@ func (p *process) collectStatus(ctx context.Context) (in diagnose.Input) {
 				in.Voters = append(in.Voters, s.Name)
 			}
 		}
-		in.Absent = absentMembers(&in, voting.Servers, m.Raft().State())
-		addLastGossip(in.Absent, m.Gossip().View())
+		in.Absent = stoppedMembers(view, in.Voters)
 		if head, ok := m.pusher.Head(); ok {
 			in.Push = runningPush(&head)
 		}
@@ -140,7 +140,7 @@ func discountSilentVoters(in *diagnose.Input, servers []consensus.Server) {
 // isBeyondRaft reports whether this node cannot connect to another. Gossip needs no certificate, so it
 // still passes if the other node has one from the wrong CA.
 func isBeyondRaft(n *status.Node) bool {
-	isSilent := !n.Live && !n.Late
+	isSilent := !n.Live && !n.Late && !n.Unheard // after a start, Raft may find a node before gossip does
 	return isSilent || n.Via != "" || n.Signs.Untrusted
 }
 
@@ -184,39 +184,13 @@ func quorumOf(s *consensus.Status, leased bool) status.Quorum {
 	return q
 }
 
-// absentMembers returns the nodes that Raft knows and that have no report in in, sorted by name.
-// Gossip forgets a stopped node, but Raft keeps it until it is removed.
-func absentMembers(in *diagnose.Input, servers []consensus.Server, state consensus.State) (out []diagnose.Absent) {
-	reports := append([]status.Node{in.Self}, in.Others...)
-	byName := map[string]diagnose.Absent{}
-	add := func(x diagnose.Absent) {
-		reported := slices.ContainsFunc(reports, func(n status.Node) bool { return n.Name == x.Name || n.UUID == host.PlainID(x.UUID) })
-		if x.Name != "" && !reported && !state.Removed[x.UUID] {
-			x.Voter = x.Voter || byName[x.Name].Voter
-			byName[x.Name] = x
+// stoppedMembers returns the members that have announced their stop.
+func stoppedMembers(view mesh.View, voters []string) (out []diagnose.Absent) {
+	for n := range xslices.Refs(view.Nodes) {
+		if n.Status == mesh.Left && n.UUID != view.Self {
+			last := peerstatus.FromDigest(n)
+			out = append(out, diagnose.Absent{Name: n.Name, Role: string(n.Role), Voter: slices.Contains(voters, n.Name), Since: last.AsOf, Maintenance: last.Maintenance})
 		}
-	}
-	for _, s := range servers {
-		role := phrase.Either(s.Voter, status.RoleVoter, status.RoleObserver)
-		add(diagnose.Absent{Name: s.Name, UUID: s.UUID, Addr: s.Addr, Role: role, Voter: s.Voter})
-	}
-	for _, n := range state.Nodes {
-		add(diagnose.Absent{Name: n.Name, UUID: n.UUID, Addr: n.Addr, Role: string(n.Role)})
-	}
-	for _, name := range slices.Sorted(maps.Keys(byName)) {
-		out = append(out, byName[name])
 	}
 	return out
-}
-
-// addLastGossip adds what gossip remembers of the members that have stopped.
-func addLastGossip(absent []diagnose.Absent, view mesh.View) {
-	for a := range xslices.Refs(absent) {
-		for n := range xslices.Refs(view.Nodes) {
-			if n.UUID == a.UUID {
-				last := peerstatus.FromDigest(n)
-				a.Since, a.Maintenance = last.AsOf, last.Maintenance
-			}
-		}
-	}
 }

@@ -30,6 +30,7 @@ func (s *lanService) service() host.Service {
 		Name: "LAN and MTU probes", HandOver: host.Rebuilt,
 		MeshStarted: s.p.inMesh(func(m *meshSession) {
 			go m.mtu.Run(m.Context())
+			go m.scanner.ProbeSilentHosts(m.Context(), m.View)
 			m.scanner.Run(m.Context())
 		}),
 		StateChanged: host.OnTransition(s.transition), VRRPReady: s.vrrpReady, Report: s.report,

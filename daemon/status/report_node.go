@@ -49,6 +49,8 @@ type Node struct {
 	Mute    []Stranger `json:"mute,omitempty"`
 	Release string     `json:"release,omitempty"` // the version of keepmesh; empty for releases before capability 4
 	KeyIDs  []string   `json:"key_ids,omitempty"` // identify the cluster keys that it accepts, the primary key first
+	// Unheard marks a member that gossip has forgotten or not found yet. Only its identity and Signs are set.
+	Unheard bool `json:"-"`
 	// URL of its web page; empty if other machines cannot reach it
 	Page string `json:"page,omitempty"`
 	// Voters are the voters on leases as this node sees them; empty if it uses no leases or has a

@@ -77,8 +77,10 @@ func (s *Status) quorumText() string {
 		return fmt.Sprintf("%s, survives the loss of %d", held, q.FailureTolerance)
 	case q.Have && isDegraded:
 		return held
+	case q.Have && s.awaitsVoter():
+		return held + ", a node is still becoming a voter"
 	case q.Have && isPlainPair:
-		return held + ", either node can run alone"
+		return held + ", either " + phrase.Either(s.nodeCount() > 2, "voter", "node") + " can run alone"
 	case q.Have:
 		return held + ", cannot tolerate another failure"
 	case q.State != "" && isPlainPair && q.Alive == 1: // its survivor needs no quorum
@@ -89,6 +91,15 @@ func (s *Status) quorumText() string {
 		return ", no quorum (" + q.State + ")"
 	}
 	return ", no quorum"
+}
+
+// awaitsVoter reports whether the second or third voter has joined, but has no vote yet.
+func (s *Status) awaitsVoter() bool {
+	eligible := 0
+	for _, m := range s.Members {
+		eligible += phrase.Bit(m.Status == MemberAlive && m.Role != RoleObserver)
+	}
+	return s.Quorum.Voters < min(eligible, 3)
 }
 
 // nodeCount returns how many nodes the cluster should have, including those that gossip has

@@ -181,10 +181,19 @@ func (c *alarmList) nodes(in *Input, routers []*router) {
 	silent := 0
 	var last *alarm // about the last unreachable node
 	for _, x := range in.Others {
+		if in.isDiscovering() {
+			break
+		}
 		if !x.Live {
 			silent += phrase.Bit(!x.Late)
 			last = c.unreachable(in, &x, routers).about(silence(&x).reason, x.Name)
 			last.Text += mayStillHold(&x, in, routers)
+			if x.Unheard {
+				last.Text += in.removalAdvice(". Run", x.Name)
+				// It may have been stopped on purpose.
+				matters := slices.Contains(in.Voters, x.Name) || consequence(x.Name, routers) != ""
+				last.as(phrase.Either(matters, status.Warning, status.Advice))
+			}
 		} else if x.VRRPSilent && !vrrpRepliedRecently(&x) {
 			c.daemonDown(x.Name, "The vrrp process on %s is not responding, so it is unknown which addresses it holds", x.Name).
 				about(silence(&x).reason, x.Name)

@@ -51,14 +51,7 @@ func Assemble(in Input) status.Status {
 		s.Instances = append(s.Instances, r.assemble(&in))
 		s.Instances[len(s.Instances)-1].LastHeld = r.lastHeld(&in)
 	}
-	for _, a := range in.Absent {
-		// Gossip lists a stopped node for a while, although it has no report.
-		if !slices.ContainsFunc(s.Members, func(m status.Member) bool { return m.Name == a.Name }) {
-			s.Absent = append(s.Absent, a.Name)
-			state := phrase.Either(in.isDiscovering(), status.MemberSuspect, status.MemberDead)
-			s.AbsentMembers = append(s.AbsentMembers, status.Member{Name: a.Name, Addr: a.Addr, Role: a.Role, Status: state, UUID: a.UUID})
-		}
-	}
+	separateUnheard(&s, &in)
 	for _, n := range in.directors() {
 		s.Directors = append(s.Directors, n.Name)
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/daemon/status"
 )
 
 func TestCheckResults(t *testing.T) {
@@ -35,7 +36,8 @@ func TestMembersHaveLastSeenAndConfigVersion(t *testing.T) {
 	in.Self.Config.Version = 4
 	lost := now.Add(-time.Minute)
 	in.Others[1].Live, in.Others[1].AsOf, in.Others[1].Lost = false, lost.Add(-time.Hour), lost
-	in.Absent = []Absent{{Name: "lb4"}}
+	in.Members = append(in.Members, status.Member{Name: "lb4"})
+	in.Others = append(in.Others, status.Node{Name: "lb4", Unheard: true})
 	s := Assemble(in)
 	if m := s.Members; m[1].ConfigVersion != 4 || !m[1].LastSeen.IsZero() || !m[0].LastSeen.Equal(lost) || fmt.Sprint(s.Absent) != "[lb4]" {
 		t.Errorf("members %+v, absent %v", m, s.Absent)

@@ -29,7 +29,7 @@ func (r *router) fencing(in *Input) (isFenced bool, advice string) {
 		}
 	}
 	slices.Sort(unleased)
-	lacksVoters := max(in.Quorum.Voters, in.Quorum.Expected, len(in.Members)+len(in.Absent)) < minFencingVoters
+	lacksVoters := max(in.Quorum.Voters, in.Quorum.Expected, len(in.Members)) < minFencingVoters
 	switch {
 	case known == 0:
 		return false, ""
@@ -62,7 +62,7 @@ func (r *router) minorityText(in *Input) string {
 	for n := range in.Others {
 		votes += phrase.Bit(slices.Contains(missing, in.Others[n].Name) && mayBeCutOff(&in.Others[n]))
 	}
-	var candidates []string
+	candidates := in.unheardCandidates()
 	for _, v := range r.views {
 		if mayBeCutOff(v.node) {
 			candidates = append(candidates, v.node.Name)

@@ -51,7 +51,7 @@ func TestForecast(t *testing.T) {
 			degrade: func(_ *Input, _, lb2, lb3 *status.Node) {
 				lb2.Voters[2].State, lb3.Voters[2].State = lease.Refusing, lease.Refusing
 			},
-			want: ", no node takes over: lb3 refuses to vote", pending: "lb3 refuses to vote for lb2",
+			want: ", no node takes over: lb3 has not agreed on the set of voters", pending: "lb3 does not vote for lb2",
 		},
 		{
 			name: "a voter has not been seen to vote", degrade: func(_ *Input, _, lb2, _ *status.Node) { lb2.Voters[2].State = lease.Starting },

@@ -39,7 +39,7 @@ func (r *router) findHolders(in *Input) holders {
 		h.held, h.lasts = status.ByTwo, max(youngest, 0)
 	case len(h.names) == 1 || h.foreign != "":
 		h.held = status.ByOne
-	case slices.ContainsFunc(r.views, r.mayMissTheHolder), in.isDiscovering():
+	case slices.ContainsFunc(r.views, r.mayMissTheHolder), in.isDiscovering(), r.minorityText(in) != "":
 		h.held, h.lasts = status.ByUnknown, r.vacantFor(in.Now)
 	default:
 		h.lasts = r.vacantFor(in.Now)

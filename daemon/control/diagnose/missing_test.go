@@ -4,8 +4,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/vrrp/lease"
 )
 
 func TestMissingNodesAreNamed(t *testing.T) {
@@ -44,7 +46,7 @@ func TestAdviceFitsTheCause(t *testing.T) {
 
 func TestHeadlineCountsMissingNodes(t *testing.T) {
 	for name, in := range map[string]Input{
-		"gossip has forgotten one": {Absent: []Absent{{Name: "lb3", Voter: true}}, Quorum: status.Quorum{Have: true, Voters: 3, Alive: 2}},
+		"gossip has forgotten one": {Others: []status.Node{{Name: "lb3", Unheard: true}}, Members: []status.Member{{Name: "lb3"}}, Quorum: status.Quorum{Have: true, Voters: 3, Alive: 2}},
 		"one has just stopped":     {Absent: []Absent{{Name: "lb3", Voter: true}}, Members: []status.Member{{Name: "lb3", Status: status.MemberLeft}}},
 		"one has never started":    {Quorum: status.Quorum{State: "forming", Expected: 3}},
 	} {
@@ -57,4 +59,56 @@ func TestHeadlineCountsMissingNodes(t *testing.T) {
 			t.Errorf("%s:\n%s", name, &text)
 		}
 	}
+}
+
+func TestForgottenMemberIsDiagnosedLikeADeadOne(t *testing.T) {
+	s := pair().dies("lb2", time.Hour)
+	s.Self.Config.ForOthers = []string{"lb2"}
+	s.Others[0] = status.Node{Name: "lb2", Unheard: true, Signs: s.Others[0].Signs}
+	says(t, s.Input, "lb2 is down; there is no backup", "silent on the LAN", "both nodes hold", "!not a member", "!last report", "!daemon")
+	if got := Assemble(s.Input); len(got.Members) != 1 || len(got.AbsentMembers) != 1 || got.Code() != 1 {
+		t.Errorf("members %v, absent %v, code %d", got.Members, got.AbsentMembers, got.Code())
+	}
+	s.Others[0].Signs.Port = status.Refuses
+	says(t, s.Input, "keepmesh is not running there", "!both nodes hold")
+}
+
+func TestBlockedWitnessIsNamedWithItsOwnPort(t *testing.T) {
+	s := withWitness()
+	s.Members[0].Wire = []string{"10.0.0.1:7947"}
+	s.Members[2].Addr = "10.0.0.3:7948"
+	s.node("lb2").Voters[2].State = lease.Unreachable
+	says(t, s.Input, "from w on UDP 7949")
+}
+
+func TestHeadlineWhileANodeBecomesAVoter(t *testing.T) {
+	third := func(role string) func(*site) {
+		return func(s *site) {
+			s.Members = append(slices.Clone(s.Members), status.Member{Name: "lb3", Status: status.MemberAlive, Role: role})
+		}
+	}
+	for want, s := range map[string]*site{
+		"2 nodes, quorum held, a node is still becoming a voter": pair().with(func(s *site) { s.Quorum.Voters = 1 }),
+		"3 nodes, quorum held, a node is still becoming a voter": pair().with(third(status.RoleVoter)),
+		"either voter can run alone":                             pair().with(third(status.RoleObserver)),
+		"either node can run alone":                              pair(),
+	} {
+		var text strings.Builder
+		new(Assemble(s.Input)).Write(&text)
+		if !strings.Contains(text.String(), want) {
+			t.Errorf("want %q in:\n%s", want, &text)
+		}
+	}
+}
+
+func TestMinorityAllowsForForgottenMembers(t *testing.T) {
+	in := booted()
+	in.JustStarted = false
+	in.Leaderless = time.Minute
+	says(t, in, "Nobody holds it if lb2 and lb3 are down")
+	if got := Assemble(in).Service; !got.InMinority || !strings.Contains(got.Text, "lb2 or lb3 may be serving") {
+		t.Errorf("got %+v", got)
+	}
+	in.Others[0].Signs.Port = status.Refuses
+	says(t, in, "nobody holds VI_1")
 }

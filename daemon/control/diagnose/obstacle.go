@@ -87,7 +87,7 @@ func (r *router) obstacles(in *Input) []obstacle {
 func (r *router) backupObstacles(in *Input) []obstacle { return latestFirst(r.datedObstacles(in)) }
 
 func (r *router) datedObstacles(in *Input) []datedObstacle {
-	list := in.datedAbsent(func(a *Absent) bool { return a.Role != status.RoleWitness })
+	list := in.datedAbsentBackups()
 	for _, v := range r.views {
 		if o, found := r.obstacleOf(v, in); found && v != r.first {
 			list = append(list, o)
@@ -98,7 +98,11 @@ func (r *router) datedObstacles(in *Input) []datedObstacle {
 
 // absentBackups returns the members that could hold an address if they ran.
 func (in *Input) absentBackups() []obstacle {
-	return latestFirst(in.datedAbsent(func(a *Absent) bool { return a.Role != status.RoleWitness }))
+	return latestFirst(in.datedAbsentBackups())
+}
+
+func (in *Input) datedAbsentBackups() []datedObstacle {
+	return append(in.unheardBackups(), in.datedAbsent(func(a *Absent) bool { return a.Role != status.RoleWitness })...)
 }
 
 // downNodes returns the members that do not run, the latest first.
@@ -106,7 +110,7 @@ func (in *Input) downNodes() []obstacle {
 	list := in.datedAbsent(func(*Absent) bool { return true })
 	for n := range in.Others {
 		if x := &in.Others[n]; !x.Live {
-			list = append(list, silence(x))
+			list = append(list, in.silence(x))
 		}
 	}
 	return latestFirst(list)
@@ -122,7 +126,7 @@ func (in *Input) datedDownVoters() []datedObstacle {
 	list := in.datedAbsent(func(a *Absent) bool { return a.Voter || isVoter(a.Name) })
 	for n := range in.Others {
 		if x := &in.Others[n]; !isRunning(x) && isVoter(x.Name) {
-			list = append(list, silence(x))
+			list = append(list, in.silence(x))
 		}
 	}
 	return list
@@ -137,12 +141,9 @@ func (in *Input) datedAbsent(counts func(*Absent) bool) (list []datedObstacle) {
 	return list
 }
 
-// absence describes a member that gossip does not list as running or dead.
+// absence describes a member that has stopped.
 func (in *Input) absence(a *Absent) obstacle {
-	switch {
-	case in.isDiscovering():
-		return being(reasoncode.NodeStarting, in.Self.Name, "still starting")
-	case isCurrent(a.Maintenance, in.Now):
+	if isCurrent(a.Maintenance, in.Now) {
 		return being(reasoncode.InMaintenance, a.Name, "down for maintenance")
 	}
 	return being(reasoncode.NodeDown, a.Name, "down")

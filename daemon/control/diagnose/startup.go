@@ -11,13 +11,21 @@ import (
 // isDiscovering reports whether the queried node has just started and has found no other member
 // yet. It then knows nothing about them, and must not report them as down.
 func (in *Input) isDiscovering() bool {
-	return in.JustStarted && len(in.Others) == 0 && len(in.Absent) > 0
+	return in.JustStarted && len(in.Others) > 0 && !slices.ContainsFunc(in.Others, func(n status.Node) bool { return !n.Unheard })
+}
+
+// silence describes a node without a current report, unless the queried node is still looking for it.
+func (in *Input) silence(x *status.Node) datedObstacle {
+	if in.isDiscovering() {
+		return datedObstacle{obstacle: being(reasoncode.NodeStarting, in.Self.Name, "still starting")}
+	}
+	return silence(x)
 }
 
 // discovering adds the alarm that replaces those about missing members and the quorum.
 func (c *alarmList) discovering(in *Input) {
 	var names []string
-	for _, x := range in.Absent {
+	for _, x := range in.Others {
 		names = append(names, x.Name)
 	}
 	c.add(status.OfQuorum, "", "%s has just started and is still looking for %s", in.Self.Name, phrase.Listed(names)).

@@ -28,7 +28,7 @@ func booted() Input {
 	own.Policy, own.Since, own.Cause.Code = config.PolicyQuorum, now.Add(-2*time.Second), reasoncode.Startup
 	return Input{
 		Self: node("lb1", "aa", true, own), Cluster: "edge", Now: now, JustStarted: true,
-		Quorum: status.Quorum{Voters: 3, Alive: 1}, Absent: []Absent{{Name: "lb2", Voter: true}, {Name: "lb3", Voter: true}},
+		Quorum: status.Quorum{Voters: 3, Alive: 1}, Others: []status.Node{{Name: "lb2", Unheard: true}, {Name: "lb3", Unheard: true}},
 	}
 }
 
@@ -37,7 +37,7 @@ func TestABootingNodeSaysWhatItWaitsFor(t *testing.T) {
 	says(t, in, "holder unknown", "lb1 has just started and is still looking for lb2 and lb3", "!nobody", "!Bring back", "!missing")
 	in.Quorum.Alive = 3
 	says(t, in, "!Bring back", "!only 3 of 3")
-	in.JustStarted, in.Absent = false, nil
+	in.JustStarted, in.Others = false, nil
 	says(t, in, "listen for a holder", "!only 3 of 3")
 	in = booted()
 	in.JustStarted = false

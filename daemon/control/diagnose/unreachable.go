@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -35,13 +36,22 @@ func blockedPorts(n *status.Node) string {
 	return fmt.Sprintf("TCP %d and UDP %d and %d", probedPort(s), probedPort(s), probedPort(s)+1)
 }
 
+// unreachableText begins the alarm for an unreachable node.
+func (in *Input) unreachableText(x *status.Node, routers []*router) string {
+	effect, age := consequence(x.Name, routers), phrase.Age(in.Now.Sub(x.AsOf))
+	switch {
+	case x.Unheard:
+		return cmp.Or(effect, x.Name+" is missing")
+	case effect != "":
+		return effect + ". Its last report was " + age + " ago"
+	}
+	return fmt.Sprintf("%s is unreachable (last report %s ago)", x.Name, age)
+}
+
 // unreachable raises the alarm for an unreachable node, with the cause that the probes suggest.
 func (c *alarmList) unreachable(in *Input, x *status.Node, routers []*router) *alarm {
 	heard := in.advertisesThoughDead(routers, x)
-	text := fmt.Sprintf("%s is unreachable (last report %s ago)", x.Name, phrase.Age(in.Now.Sub(x.AsOf)))
-	if effect := consequence(x.Name, routers); effect != "" {
-		text = effect + ". Its last report was " + phrase.Age(in.Now.Sub(x.AsOf)) + " ago"
-	}
+	text := in.unreachableText(x, routers)
 	switch {
 	case in.LostBind.IsValid():
 		return c.add(status.OfNode, "", "%s. The cause is on %s, which no longer has its bind address %s. Restore that address, or correct bind in mesh.conf and reload",
@@ -74,6 +84,8 @@ func (c *alarmList) unreachable(in *Input, x *status.Node, routers []*router) *a
 		return c.add(status.OfNode, "", "%s. It seems busy, since other nodes still hear its heartbeats. If this lasts, look for packet loss, and check the MTU with `keepmesh preflight`", text).as(status.Advice)
 	case x.Signs.Port == status.Refuses:
 		return c.daemonDown(x.Name, "%s. Its host is up, but nothing listens on port %d, so keepmesh is not running there", text, probedPort(&x.Signs))
+	case x.Signs.Port == status.Answers && x.Unheard:
+		return c.daemonDown(x.Name, "%s. Its host accepts connections, but its daemon has not joined the cluster. Check that node", text)
 	case x.Signs.Port == status.Answers && heard:
 		return c.daemonDown(x.Name, "%s. Its adverts still arrive, but its control process is stalled", text)
 	case x.Signs.Port == status.Answers:
@@ -156,7 +168,7 @@ func (c *alarmList) partlyReachable(in *Input, routers []*router) {
 			}
 			reportedAlready[[2]string{v.node.Name, from.node.Name}] = true
 			c.add(status.OfPort, v.inst.Name, "%s hears the adverts of %s on the LAN but not on the peer link. Allow %s from %s to %s",
-				v.node.Name, from.node.Name, in.peerLink(), from.node.Name, v.node.Name)
+				v.node.Name, from.node.Name, in.peerLinkOf(v.node.Name), from.node.Name, v.node.Name)
 		}
 	}
 }
@@ -200,13 +212,22 @@ func (in *Input) meshPort() int {
 	return probedPort((&status.Signs{Address: in.Members[at].Addr}))
 }
 
-// peerLink names the port of the peer link for messages.
-func (in *Input) peerLink() string {
+// peerLink names the port of the queried node's peer link for messages.
+func (in *Input) peerLink() string { return in.peerLinkOf(in.Self.Name) }
+
+// peerLinkOf names the port of a member's peer link for messages.
+func (in *Input) peerLinkOf(name string) string {
 	for _, m := range in.Members {
+		if m.Name != name {
+			continue
+		}
 		for _, text := range m.Wire {
 			if a, err := netip.ParseAddrPort(text); err == nil {
 				return fmt.Sprintf("UDP %d", a.Port())
 			}
+		}
+		if a, err := netip.ParseAddrPort(m.Addr); err == nil { // a witness has no Wire
+			return fmt.Sprintf("UDP %d", a.Port()+1)
 		}
 	}
 	return "UDP to the cluster port plus one"

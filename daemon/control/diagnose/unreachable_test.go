@@ -231,7 +231,8 @@ func TestClosedPortsAreNamed(t *testing.T) {
 		t.Errorf("where many packets are lost:\n%s", text)
 	}
 	in = three()
-	in.Members[0].Wire = []string{"10.0.0.1:7947"}
+	in.Members[0].Wire = []string{"10.0.0.1:7951"}
+	in.Members[1].Wire = []string{"10.0.0.2:7947"}
 	holder, backup := &in.Others[1].Instances[0], &in.Self.Instances[0]
 	holder.Stats.MeshSent = 100
 	want = "lb2 hears the adverts of lb1 on the LAN but not on the peer link. Allow UDP 7947 from lb1 to lb2"

@@ -117,10 +117,10 @@ func (in *Input) poll(candidate, lost *status.Node) *ballot {
 		case !isRunning(voter) && !votesDespiteLoss(candidate, voter):
 			b.obstacles = append(b.obstacles, name+" is down")
 		case voterContact(candidate, name).State == lease.Unreachable:
-			b.obstacles = append(b.obstacles, fmt.Sprintf("%s gets no reply from %s on %s", candidate.Name, name, in.peerLink()))
+			b.obstacles = append(b.obstacles, fmt.Sprintf("%s gets no reply from %s on %s", candidate.Name, name, in.peerLinkOf(name)))
 			b.hidden = b.hidden || voterContact(voter, name).State != lease.Starting // else the peer link may not be up yet
 		case voterContact(candidate, name).State == lease.Refusing:
-			b.obstacles = append(b.obstacles, name+" refuses to vote")
+			b.obstacles = append(b.obstacles, name+" has not agreed on the set of voters")
 		case gateway.IsValid():
 			b.obstacles = append(b.obstacles, fmt.Sprintf("%s reaches %s only through %s on %s", candidate.Name, name, gateway, lost.Name))
 			b.hidden = true
@@ -234,8 +234,8 @@ func (c *alarmList) unreliableVoters(in *Input) {
 				c.add(status.OfPort, "", "%s, so a failover may be slow. Check the cables and switch ports.", lossText(n.Name, v.Node))
 			case v.State == lease.Refusing && !slices.Contains(refusing, v.Node):
 				refusing = append(refusing, v.Node)
-				c.add(status.OfMesh, "", "%s refuses to vote for %s, because it has no current set of voters or a different one. "+
-					"Check that it reaches the cluster's leader. If it was in another cluster, upgrade or reboot it.", v.Node, n.Name)
+				c.add(status.OfMesh, "", "%s does not vote for %s until both have the same set of voters. After a start, that can take some seconds. "+
+					"If it lasts for minutes, check that both reach the cluster's leader, and reboot a node that came from another cluster.", v.Node, n.Name)
 			}
 		}
 	}

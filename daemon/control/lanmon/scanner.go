@@ -87,7 +87,6 @@ func (s *Scanner) StateChanged(change *ipc.State) {
 
 // Run keeps the segments up to date and a scan running on each port, until ctx ends.
 func (s *Scanner) Run(ctx context.Context) {
-	go s.probeSilentHosts(ctx)
 	scans := map[string]context.CancelFunc{}
 	var listed time.Time // when the interfaces of this host were last read
 	for ctx.Err() == nil {

@@ -40,11 +40,11 @@ type silentHost struct {
 	sent, replied int
 }
 
-// probeSilentHosts probes until ctx ends. In a large cluster it probes less often, because the host
+// ProbeSilentHosts probes the silent members until ctx ends. In a large cluster it probes less often, because the host
 // has to reply to every member.
-func (s *Scanner) probeSilentHosts(ctx context.Context) {
+func (s *Scanner) ProbeSilentHosts(ctx context.Context, members func() mesh.View) {
 	for pause := time.Second; clock.Wait(ctx, pause); {
-		view := s.gossip.View()
+		view := members()
 		pause = time.Second * time.Duration(1+len(view.Nodes)/host.MaxFanOut)
 		for _, n := range s.silent.due(&view) {
 			snap := s.proc.LastSnapshot()

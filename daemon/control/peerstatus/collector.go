@@ -50,11 +50,15 @@ type Collector struct {
 	Log        *slog.Logger
 }
 
-// Reports returns the members, and one report for each member except this node. A member that does
+// Reports is ReportsOf for the members that gossip knows.
+func (c *Collector) Reports(ctx context.Context, relay bool) ([]status.Member, []status.Node) {
+	return c.ReportsOf(ctx, host.WithoutReplaced(c.Gossip.View()), relay)
+}
+
+// ReportsOf returns the members of a view, and one report for each member except this node. A member that does
 // not reply in time is described from gossip. With relay, other members are first asked to fetch
 // its report.
-func (c *Collector) Reports(ctx context.Context, relay bool) ([]status.Member, []status.Node) {
-	view := host.WithoutReplaced(c.Gossip.View())
+func (c *Collector) ReportsOf(ctx context.Context, view mesh.View, relay bool) ([]status.Member, []status.Node) {
 	longestRTT := maxRTT(&view)
 	others := host.Others(&view)
 	reports := make([]status.Node, len(others))
@@ -99,6 +103,9 @@ var errSilentHost = errors.New("the host is silent")
 
 // report fetches the report of one member. It gives up early if the member's host is silent.
 func (c *Collector) report(ctx context.Context, view *mesh.View, n *mesh.Node, rtt time.Duration, relay bool) status.Node {
+	if n.Unheard { // no report is requested, because another node may have its address by now
+		return status.Node{Name: n.Name, UUID: host.PlainID(n.UUID), Unheard: true, Signs: c.diagnose(ctx, n, shortDiagnosis(0, rtt)).signs}
+	}
 	began := time.Now()
 	timeout, silence := replyTimeout(n), hostprobe.QuickWait
 	isPatient := host.HasLongTimeouts(ctx) && (n.Status == mesh.Alive || n.Status == mesh.Suspect)

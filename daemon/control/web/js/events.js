@@ -8,6 +8,7 @@ let allEventsShown = false;
 
 // displayText is events.Event.Display: it names a member instead of its address, and only once.
 function displayText(e) {
+  if (e.reason == "member_dead" && e.member) return e.member + " is unreachable"; // it may only be cut off
   const text = e.peer_name ? e.text.replace(e.peer, () => e.peer_name) : e.text;
   const suffix = ` (after ${e.predecessor})`, short = text.endsWith(suffix) ? text.slice(0, -suffix.length) : text;
   return short.split(" ").includes(e.predecessor) ? short : text;

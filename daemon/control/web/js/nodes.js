@@ -11,6 +11,9 @@ function nodeState(m) {
   const faults = routers.filter(r => r.state == "FAULT").length;
   if (m.status == "alive" && faults) return ["warn", faults == routers.length ? "in FAULT" : `in FAULT for ${faults} of ${routers.length} instances`];
   if (isUp(m) && (m.status == "suspect" || routers.some(r => r.late))) return ["warn", "slow to reply"];
+  // A minority cannot tell whether the others are down, or only cut off from it.
+  const isOutvoted = cluster.service.in_minority || (!cluster.quorum.have && cluster.quorum.voters > 2);
+  if (isOutvoted && ["dead", "absent"].includes(m.status)) return memberStates.suspect;
   return memberStates[m.status] || ["warn", m.status];
 }
 

@@ -69,7 +69,9 @@ function renderHeader() {
   const nodes = allNodes(), alive = nodes.filter(isUp).length, q = cluster.quorum;
   const isPlainPair = q.voters == 2 && !(cluster.instances || []).some(i => i.fencing.policy == "quorum");
   const isDegraded = cluster.service.state == "no_spare" || isUnserved();
-  const lastVote = isPlainPair ? ", either node can run alone" : ", cannot tolerate another failure";
+  const awaitsVoter = q.voters < 3 && nodes.filter(m => m.status == "alive" && m.role != "observer").length > q.voters;
+  const lastVote = awaitsVoter ? ", a node is still becoming a voter" :
+    isPlainPair ? `, either ${nodes.length > 2 ? "voter" : "node"} can run alone` : ", cannot tolerate another failure";
   const tolerance = isDegraded ? "" : q.failure_tolerance > 0 ? `, survives the loss of ${q.failure_tolerance}` : lastVote;
   const quorum = q.have ? ", quorum held" + tolerance : isPlainPair && q.alive == 1 ? "" : [", ", span("bad", "no quorum")];
   update($("name"), cluster.cluster || cluster.node);
