@@ -11,6 +11,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/cluster"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/control/internal/director"
+	"github.com/keepmesh/keepmesh/daemon/control/lan"
 	"github.com/keepmesh/keepmesh/daemon/control/push"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
@@ -76,7 +77,7 @@ func (s *pushService) newPusher(m *cluster.Member) *push.Pusher {
 		Name: m.Config().NodeName, UUID: m.UUID(), DataDir: m.Config().DataDir, RunDir: s.p.runDir, Log: s.p.log,
 		Store: m.Raft(), Nodes: m.Transport(), LAN: s.lans.client,
 		Gateways: s.p.defaultGateways, Listen: vrids.Listen,
-		View: func() mesh.View { return host.WithoutReplaced(m.Gossip().View()) },
+		View: m.View, HostAddresses: lan.OwnAddresses,
 		Last: s.p.snapshots.Latest, UnicastAddrs: m.UnicastAddresses,
 		Text: func() push.Text { return s.p.active.Load().Text }, Kept: s.p.endTrial,
 		Advise: func(c *config.Config) []config.Problem {

@@ -24,9 +24,15 @@ func TestPushedWhileANodeWasAway(t *testing.T) {
 		}
 	}
 	f.holds("10.7.0.102", "n1")
+	f.exits(f.node(2), "restart", 0)
+	f.cluster(f.node(2), "probe the member that its gossip has forgotten", func(s *statusOf) bool {
+		return s.Quorum.Have && len(s.Absent) == 1 && contains(s.Warnings, "keepmesh is not running there")
+	})
+	f.pushed(f.node(2), strings.Replace(pushText("", "10.7.0.102/24", "10.7.0.103/24"), "virtual_router_id 51", "virtual_router_id 77", 1), "--now", "--skip", "n3")
+	f.exits(f.node(2), "config rollback 4 --yes --now", 0, "unreachable: n3")
 	p := f.prober()
 	f.start(away)
-	f.version(away, 4)
+	f.version(away, 6)
 	f.joined()
 	if out := away.proc.Output(); strings.Contains(out, "reload") {
 		t.Errorf("it started with another version first:\n%s", out)

@@ -83,6 +83,8 @@ type Request struct {
 	Urgent bool
 	// Slow waits long enough for the reply of a proxy.
 	Slow bool
+	// AnyClaim also counts a broadcast reply and any other packet from the address (RFC 5227, 2.1.1).
+	AnyClaim bool
 }
 
 // Record is the result of the last probe of a Target. Its map must not be changed.
@@ -156,7 +158,8 @@ func collect(ctx context.Context, s Socket, r *Request) (Record, error) {
 	macs := map[netif.MAC]int{}
 	var proxies []netif.MAC
 	count := func(x netif.Seen) {
-		if x.IsReply && x.ToMe && !x.IsMine && x.Sender == r.Addr {
+		isReply := x.IsReply && x.ToMe
+		if (isReply || r.AnyClaim) && !x.IsMine && x.Sender == r.Addr {
 			macs[x.MAC]++
 			if x.IsProxy {
 				proxies = append(proxies, x.MAC)

@@ -30,11 +30,7 @@ func (c *Pusher) judgeClashes(routers []effects.Router) effects.Verdict {
 // ownAddresses maps the members' API and advert source addresses to their names.
 func (c *Pusher) ownAddresses() map[netip.Addr]string {
 	out := map[netip.Addr]string{}
-	state := c.set.Store.State()
 	for _, n := range c.set.View().Nodes {
-		if isGone(&state, &n) {
-			continue
-		}
 		for _, a := range host.AdvertSources(&n) {
 			out[a] = n.Name
 		}
@@ -65,8 +61,7 @@ func (c *Pusher) routers(ctx context.Context, text *config.Bundle, checks []clie
 // members returns the members that can hold an address, with their configurations. If one is
 // unknown, next stands in for it, corrected by what gossip knows.
 func (c *Pusher) members(ctx context.Context, next *config.Bundle) []effects.Member {
-	state := c.set.Store.State()
-	nodes := slices.DeleteFunc(c.set.View().Nodes, func(n mesh.Node) bool { return n.Role == mesh.Witness || isGone(&state, &n) })
+	nodes := slices.DeleteFunc(c.set.View().Nodes, func(n mesh.Node) bool { return n.Role == mesh.Witness })
 	texts := c.activeConfigs(ctx, nodes)
 	h, _, _ := versions.Read(c.readableHistory()) // if this fails, so does the push
 	kept, _ := c.text(h.Kept)

@@ -13,7 +13,6 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/effects"
 	"github.com/keepmesh/keepmesh/daemon/translate"
 	"github.com/keepmesh/keepmesh/internal/xslices"
-	"github.com/keepmesh/keepmesh/mesh"
 )
 
 // newAddress is an address that a push gives to a node, and that no member is known to have.
@@ -43,7 +42,11 @@ func (c *Pusher) checkNewAddresses(ctx context.Context, routers []effects.Router
 	if force {
 		return nil, nil
 	}
-	requests := usageRequests(routers, c.gossipedAddresses(), cmp.Or(c.set.Text().Mesh, &config.Mesh{}))
+	meshConf := cmp.Or(c.set.Text().Mesh, &config.Mesh{})
+	if err := c.checkHostAddresses(ctx, routers, meshConf); err != nil {
+		return nil, err
+	}
+	requests := usageRequests(routers, c.gossipedAddresses(), meshConf)
 	names := slices.Sorted(maps.Keys(requests))
 	ctx, cancel := context.WithTimeout(ctx, usageTime+pollTime)
 	defer cancel()
@@ -64,10 +67,8 @@ func (c *Pusher) checkNewAddresses(ctx context.Context, routers []effects.Router
 		return &reply
 	})
 	local := map[netip.Addr]bool{}
-	isShared := false
 	for _, reply := range replies {
 		if reply != nil {
-			isShared = isShared || reply.Shared
 			for _, a := range reply.Local {
 				local[a] = true
 			}
@@ -83,6 +84,7 @@ func (c *Pusher) checkNewAddresses(ctx context.Context, routers []effects.Router
 			}
 		}
 		for _, a := range requests[names[n]].Addresses {
+			isShared := slices.ContainsFunc(replies, func(r *usageReply) bool { return r != nil && r.mayBeShared(a.Prefix.Addr()) })
 			if !isShared && !local[a.Prefix.Addr()] && !a.NoProbe {
 				unused = append(unused, a.Prefix.Addr().String())
 			}
@@ -92,18 +94,22 @@ func (c *Pusher) checkNewAddresses(ctx context.Context, routers []effects.Router
 	return slices.Compact(unused), nil
 }
 
+// subject names the address in a message.
+func (a *newAddress) subject() string {
+	if a.Instance == "" {
+		return "static address " + a.Prefix.Addr().String()
+	}
+	return fmt.Sprintf("virtual address %s of %s", a.Prefix.Addr(), a.Instance)
+}
+
 // refusal returns the error with which a push is refused. node is the one that got the reply.
 func (x *usedAddress) refusal(node string) error {
-	subject := fmt.Sprintf("virtual address %s of %s", x.Prefix.Addr(), x.Instance)
-	if x.Instance == "" {
-		subject = "static address " + x.Prefix.Addr().String()
-	}
 	owner := "another host"
 	if x.IsGateway {
 		owner = "the gateway"
 	}
 	return fmt.Errorf("%s is already in use by %s (%s, seen by %s on %s). Taking it would make a duplicate IP and cut that host off. "+
-		"Choose an address that no host uses, or use --force to push anyway", subject, owner, x.MAC, node, x.Dev)
+		"Choose an address that no host uses, or use --force to push anyway", x.subject(), owner, x.MAC, node, x.Dev)
 }
 
 // gossipedAddresses returns the own and the virtual addresses of the live members. Their files would
@@ -111,7 +117,7 @@ func (x *usedAddress) refusal(node string) error {
 func (c *Pusher) gossipedAddresses() map[netip.Addr]bool {
 	known := map[netip.Addr]bool{}
 	for n := range xslices.Refs(c.set.View().Nodes) {
-		if n.Status != mesh.Alive && n.Status != mesh.Suspect {
+		if !isPresent(n) {
 			continue
 		}
 		for _, a := range host.AdvertSources(n) {

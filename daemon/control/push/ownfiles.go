@@ -117,11 +117,13 @@ func (c *Pusher) learnFiles() {
 			last = time.Now()
 			for uuid := range c.set.Store.State().Removed {
 				_ = os.Remove(c.lastFileOf(host.PlainID(uuid))) // usually there is none
+				_ = os.Remove(c.addressFileOf(uuid))
 			}
 		}
 		members := c.host.Members()
 		rand.Shuffle(len(members), func(i, j int) { members[i], members[j] = members[j], members[i] })
 		many := len(members) >= manyNodes
+		c.refreshAddresses(members, all)
 		for _, n := range members {
 			_, err := os.Stat(c.lastFileOf(host.PlainID(n.UUID)))
 			if err == nil && !all && (!many || rand.IntN(len(members)) > 0) {
@@ -203,28 +205,16 @@ func (c *Pusher) allFiles(ctx context.Context) ([]client.ConfigFile, error) {
 
 // awayFiles returns the cached files of the members that are not in here.
 func (c *Pusher) awayFiles(here map[string]bool) ([]client.ConfigFile, error) {
-	view, state := c.set.View(), c.set.Store.State()
-	names := map[string]string{} // by plain ID
-	for _, r := range state.Nodes {
-		if !state.Removed[r.UUID] && string(r.Role) != string(mesh.Witness) {
-			names[host.PlainID(r.UUID)] = r.Name
-		}
-	}
-	for _, n := range view.Nodes {
-		if n.Status != mesh.Left && n.Role != mesh.Witness && !state.Removed[n.UUID] {
-			names[host.PlainID(n.UUID)] = n.Name
-		}
-	}
 	var out []client.ConfigFile
-	for id, name := range names {
-		if here[name] {
+	for _, n := range c.set.View().Nodes {
+		if here[n.Name] || n.Role == mesh.Witness {
 			continue
 		}
-		f, err := readLastFile(c.lastFileOf(id))
+		f, err := readLastFile(c.lastFileOf(host.PlainID(n.UUID)))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, err
 		}
-		f.Node, f.Away = name, true
+		f.Node, f.Away = n.Name, true
 		out = append(out, f.ConfigFile)
 	}
 	slices.SortFunc(out, func(a, b client.ConfigFile) int {

@@ -30,7 +30,7 @@ const (
 // capability 2 may be the leader during an upgrade.
 func (c *Pusher) ensureLeader(ctx context.Context) error {
 	s := c.set.Store.Status()
-	if !slices.ContainsFunc(c.set.View().Nodes, func(n mesh.Node) bool { return n.UUID == s.LeaderUUID && n.Consensus.Protocol == 0 }) {
+	if !slices.ContainsFunc(c.set.View().Nodes, func(n mesh.Node) bool { return n.UUID == s.LeaderUUID && !n.Unheard && n.Consensus.Protocol == 0 }) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, proposeTime)

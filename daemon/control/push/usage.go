@@ -2,7 +2,7 @@ package push
 
 import (
 	"context"
-	"maps"
+	"fmt"
 	"net/netip"
 	"slices"
 	"time"
@@ -20,8 +20,6 @@ const (
 	scanTime, usageTime = 8 * time.Second, 25 * time.Second
 	// silenceFor is how long an unanswered probe counts, so that a push does not repeat its plan's.
 	silenceFor = 5 * time.Second
-	// proxyReplies is the number of unused addresses for which a host must reply to count as a proxy.
-	proxyReplies = 3
 	// maxListenTime limits the wait for the adverts of a virtual router.
 	maxListenTime = 10 * time.Second
 )
@@ -37,7 +35,12 @@ type usageReply struct {
 	Used  []usedAddress `json:"used,omitempty"`
 	// Shared means that a proxy or a host that may share an address has replied.
 	Shared bool `json:"shared,omitempty"`
+	// Silent are the addresses whose probe got no reply. Nodes before capability 10 list none.
+	Silent []netip.Addr `json:"silent,omitempty"`
 }
+
+// mayBeShared reports whether a later reply for an address may be harmless.
+func (r *usageReply) mayBeShared(a netip.Addr) bool { return r.Shared && !slices.Contains(r.Silent, a) }
 
 // usedAddress is a new address that another host has.
 type usedAddress struct {
@@ -56,20 +59,21 @@ type usageProbe struct {
 
 // replier identifies a host that has replied for an address of a virtual router.
 type replier struct {
-	mac  netif.MAC
-	vrid int
+	mac     netif.MAC
+	vrid    int
+	sharers string // newAddress.Sharers, which differ between its addresses
 }
 
 // usage probes new addresses, and finds out who the hosts are that reply.
 func (c *Pusher) usage(ctx context.Context, q *usageRequest) *usageReply {
 	ctx, cancel := context.WithTimeout(ctx, usageTime)
 	defer cancel()
-	probes, local := c.usageProbes(q.Addresses)
-	reply := &usageReply{Local: local}
+	probes, reply := c.usageProbes(q.Addresses)
+	proxies := map[netif.MAC]bool{}
 	allowed := map[replier]bool{}
-	began := time.Now()
+	scanEnd := time.Now().Add(scanTime)
 	for x := range xslices.Refs(probes) {
-		if time.Since(began) > scanTime {
+		if time.Now().After(scanEnd) {
 			break
 		}
 		result, err := c.probeUsage(ctx, x.request)
@@ -77,13 +81,21 @@ func (c *Pusher) usage(ctx context.Context, q *usageRequest) *usageReply {
 			c.log.Debug("cannot probe a new address", "iface", x.Dev, "address", x.Prefix.Addr(), "err", err)
 			continue
 		}
+		if !result.Replied() {
+			reply.Silent = append(reply.Silent, x.Prefix.Addr())
+		}
 		for mac := range result.MACs {
-			who := replier{mac, x.VRID}
+			who := replier{mac, x.VRID, fmt.Sprint(x.Sharers)}
 			// A gateway has its address even if it is also a proxy for others.
-			isAllowed := !x.isGateway && (allowed[who] || slices.Contains(result.Proxies, mac))
-			isAllowed = isAllowed || c.mayReply(ctx, x, mac)
+			if !x.isGateway && (allowed[who] || slices.Contains(result.Proxies, mac)) {
+				reply.Shared = true
+				continue
+			}
+			began := time.Now()
+			isAllowed := c.mayReply(ctx, x, mac, proxies)
 			if isUndecided := ctx.Err() != nil && !x.isGateway; isAllowed || isUndecided {
 				allowed[who], reply.Shared = true, true
+				scanEnd = scanEnd.Add(time.Since(began)) // the other addresses keep their time
 				continue
 			}
 			reply.Used = append(reply.Used, usedAddress{newAddress: x.newAddress, MAC: mac.String(), IsGateway: x.isGateway})
@@ -93,15 +105,16 @@ func (c *Pusher) usage(ctx context.Context, q *usageRequest) *usageReply {
 }
 
 // usageProbes returns the addresses that need a probe, with gateways first and then those that have
-// waited longest. It also returns the addresses that this node has.
-func (c *Pusher) usageProbes(addresses []newAddress) (probes []usageProbe, local []netip.Addr) {
+// waited longest. It also returns the reply for the other addresses.
+func (c *Pusher) usageProbes(addresses []newAddress) (probes []usageProbe, reply *usageReply) {
+	reply = &usageReply{}
 	snap := c.set.Last()
 	isLocal := localAddresses(&snap)
 	gateways := map[string][]netip.Addr{}
 	for _, a := range addresses {
 		address := a.Prefix.Addr()
 		if isLocal[address] {
-			local = append(local, address)
+			reply.Local = append(reply.Local, address)
 			continue
 		}
 		if _, known := gateways[a.Dev]; !known && c.set.Gateways != nil {
@@ -115,7 +128,9 @@ func (c *Pusher) usageProbes(addresses []newAddress) (probes []usageProbe, local
 		x.last = c.set.LAN.Record(x.request.Target)
 		isSilent := x.last.Newer(silenceFor) && !x.last.Replied()
 		canProbe := x.isGateway || (!a.NoProbe && support != lan.AllDropped)
-		if canProbe && !isSilent {
+		if isSilent {
+			reply.Silent = append(reply.Silent, address)
+		} else if canProbe {
 			probes = append(probes, x)
 		}
 	}
@@ -128,17 +143,23 @@ func (c *Pusher) usageProbes(addresses []newAddress) (probes []usageProbe, local
 		}
 		return 1
 	})
-	return probes, local
+	return probes, reply
 }
 
 // localAddresses returns the addresses of this node's interfaces and instances.
 func localAddresses(snap *ipc.Snapshot) map[netip.Addr]bool {
-	local := map[netip.Addr]bool{}
+	local := virtualAddresses(snap)
 	for l := range xslices.Refs(snap.Links) {
 		for _, p := range l.Prefixes() {
 			local[p.Addr()] = true
 		}
 	}
+	return local
+}
+
+// virtualAddresses returns the addresses of this node's instances.
+func virtualAddresses(snap *ipc.Snapshot) map[netip.Addr]bool {
+	local := map[netip.Addr]bool{}
 	for i := range xslices.Refs(snap.Instances) {
 		for text := range i.Addresses {
 			if p, err := netip.ParsePrefix(text); err == nil {
@@ -149,21 +170,24 @@ func localAddresses(snap *ipc.Snapshot) map[netip.Addr]bool {
 	return local
 }
 
-// probeUsage sends one urgent probe. It waits for a delayed reply if a proxy might send one.
+// probeUsage sends one urgent probe. It also accepts a reply that is delayed or broadcast.
 func (c *Pusher) probeUsage(ctx context.Context, r lan.Request) (lan.Record, error) {
 	r.Urgent = true
-	r.Slow = r.Addr.Is6() || !r.FromZero
+	r.Slow = true
+	r.AnyClaim = true
 	return c.set.LAN.Probe(ctx, r)
 }
 
 // mayReply reports whether a host that has replied for a new address is no reason to refuse it,
-// because it is a member, a proxy, a router of the same virtual router or a real server.
-func (c *Pusher) mayReply(ctx context.Context, x *usageProbe, mac netif.MAC) bool {
+// because it is a member, a proxy, a router of the same virtual router or a real server. proxies
+// caches the hosts that have proved to be one.
+func (c *Pusher) mayReply(ctx context.Context, x *usageProbe, mac netif.MAC, proxies map[netif.MAC]bool) bool {
 	virtualMAC := lan.VirtualMAC(&ipc.InstanceStatus{Family: x.Family, VRID: x.VRID})
 	if mac == netif.MAC(virtualMAC) || c.isMemberMAC(mac) || slices.Contains(ownMACs(), mac) {
 		return true
 	}
-	if !x.isGateway && c.isProxy(ctx, x, mac) {
+	if !x.isGateway && (proxies[mac] || c.isProxy(ctx, x, mac)) {
+		proxies[mac] = true
 		return true
 	}
 	senders, isAdvertised := c.hearRouter(ctx, &x.newAddress)
@@ -178,50 +202,15 @@ func (c *Pusher) mayReply(ctx context.Context, x *usageProbe, mac netif.MAC) boo
 	})
 }
 
-// isMemberMAC reports whether a member has published a MAC address as its own.
+// isMemberMAC reports whether a running member has published a MAC address as its own. Such a member
+// reports its host addresses itself.
 func (c *Pusher) isMemberMAC(mac netif.MAC) bool {
 	for n := range xslices.Refs(c.set.View().Nodes) {
-		if slices.Contains(n.Digest.Wire.MACs, mac.String()) || slices.Contains(n.Digest.Wire.OtherMACs, mac.String()) {
+		if isPresent(n) && slices.Contains(slices.Concat(n.Digest.Wire.MACs, n.Digest.Wire.OtherMACs), mac.String()) {
 			return true
 		}
 	}
 	return false
-}
-
-// isProxy reports whether a host also replies to the same probe for addresses that are probably
-// unused, as a router with proxy ARP or a cloud network does.
-func (c *Pusher) isProxy(ctx context.Context, x *usageProbe, mac netif.MAC) bool {
-	snap := c.set.Last()
-	unused := lan.UnusedNear(subnetOf(&snap, &x.newAddress), 0, slices.Collect(maps.Keys(c.gossipedAddresses())))
-	needed := min(proxyReplies, len(unused))
-	replies := 0
-	for n, a := range unused {
-		if canReach := replies+len(unused)-n >= needed; !canReach {
-			return false
-		}
-		request := x.request
-		request.Addr = a
-		if result, err := c.probeUsage(ctx, request); err == nil && result.MACs[mac] > 0 {
-			replies++
-		}
-		if replies == needed {
-			return true
-		}
-	}
-	return false
-}
-
-// subnetOf returns a new address with the prefix length of its subnet. For an address outside the
-// subnets of its interface, that is the 256 addresses around it.
-func subnetOf(snap *ipc.Snapshot, a *newAddress) netip.Prefix {
-	address := a.Prefix.Addr()
-	link := lan.Link(snap, a.Dev)
-	for _, p := range link.Prefixes() {
-		if p.Contains(address) {
-			return netip.PrefixFrom(address, p.Bits())
-		}
-	}
-	return netip.PrefixFrom(address, address.BitLen()-8)
 }
 
 // hearRouter listens for the adverts of an address's virtual router. It returns their senders, and
@@ -234,14 +223,14 @@ func (c *Pusher) hearRouter(ctx context.Context, a *newAddress) (senders []netip
 	ctx, cancel := context.WithTimeout(ctx, min(interval*5/2, maxListenTime))
 	defer cancel()
 	err := c.set.Listen(ctx, []string{a.Dev}, func(advert vrids.Row) {
-		if advert.Own || advert.Family != a.Family || advert.VRID != a.VRID {
+		if advert.Family != a.Family || advert.VRID != a.VRID {
 			return
 		}
 		if slices.Contains(advert.Addresses, a.Prefix.Addr()) {
 			isAdvertised = true
 			cancel()
 		}
-		if len(senders) < maxSharers && !slices.Contains(senders, advert.Sender) {
+		if !advert.Own && len(senders) < maxSharers && !slices.Contains(senders, advert.Sender) {
 			senders = append(senders, advert.Sender)
 		}
 	})

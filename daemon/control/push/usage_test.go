@@ -14,36 +14,45 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/lan"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/vrids"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/netif"
 )
 
 // neighbour is a LAN with one other host.
 type neighbour struct {
-	mac       netif.MAC
-	has       []string // its addresses
-	isProxy   bool     // it replies for every address
-	proxiesND bool     // its replies lack the Override flag
-	isGateway bool     // its first address is the default gateway
-	isMember  bool
-	advert    *vrids.Row
+	mac        netif.MAC
+	has        []string // its addresses
+	isProxy    bool     // it replies for every address
+	proxiesND  bool     // its replies lack the Override flag
+	isGateway  bool     // its first address is the default gateway
+	isMember   bool
+	isStopped  bool          // as a member
+	broadcasts bool          // its replies
+	delay      time.Duration // of its replies
+	advert     *vrids.Row
 
 	pending []netip.Addr
 	probes  int
+	sent    time.Time
 }
 
 func (n *neighbour) Close() error { return nil }
 
 func (n *neighbour) ProbeFrom(_, target netip.Addr) error {
 	n.probes++
+	n.sent = time.Now()
 	n.pending = append(n.pending, target)
 	return nil
 }
 
 func (n *neighbour) Drain(f func(netif.Seen)) error {
+	if time.Since(n.sent) < n.delay {
+		return nil
+	}
 	for _, a := range n.pending {
 		if n.isProxy || slices.Contains(n.has, a.String()) {
-			f(netif.Seen{Sender: a, MAC: n.mac, IsReply: true, ToMe: true, IsProxy: n.proxiesND})
+			f(netif.Seen{Sender: a, MAC: n.mac, IsReply: true, ToMe: !n.broadcasts, IsProxy: n.proxiesND})
 		}
 	}
 	n.pending = nil
@@ -60,7 +69,7 @@ func (n *neighbour) pusher() *Pusher {
 	}
 	var view mesh.View
 	if n.isMember {
-		view.Nodes = []mesh.Node{{Digest: mesh.Digest{Wire: mesh.Wire{MACs: []string{n.mac.String()}}}}}
+		view.Nodes = []mesh.Node{{Status: phrase.Either(n.isStopped, mesh.Left, mesh.Alive), Digest: mesh.Digest{Wire: mesh.Wire{MACs: []string{n.mac.String()}}}}}
 	}
 	return &Pusher{log: slog.New(slog.DiscardHandler), set: Settings{
 		Last: last, View: func() mesh.View { return view },
@@ -108,6 +117,12 @@ func TestWhoMayReplyForANewAddress(t *testing.T) {
 	}{
 		"nobody":                       {address: vip},
 		"a host":                       {address: vip, lan: neighbour{has: []string{vip}}, owner: host},
+		"a slow host":                  {address: vip, lan: neighbour{has: []string{vip}, delay: 600 * time.Millisecond}, owner: host},
+		"a broadcast reply":            {address: vip, lan: neighbour{has: []string{vip}, broadcasts: true}, owner: host},
+		"a stopped member":             {address: vip, lan: neighbour{has: []string{vip}, isMember: true, isStopped: true}, owner: host},
+		"a block":                      {address: "10.0.0.120", lan: neighbour{has: block(101, 130)}, owner: host},
+		"all but the lowest addresses": {address: vip, lan: neighbour{has: block(5, 254)}, owner: host},
+		"all but the highest":          {address: vip, lan: neighbour{has: block(1, 250)}, owner: host},
 		"an IPv6 host":                 {address: "fd00::10", lan: neighbour{has: []string{"fd00::10"}}, owner: host},
 		"a static address":             {address: "10.0.0.100", blocks: "static_ipaddress {\n" + vip + "/24 dev eth0\n}\n", lan: neighbour{has: []string{vip}}, owner: host},
 		"the gateway":                  {address: vip, lan: neighbour{has: []string{vip}, isGateway: true}, owner: "the gateway"},
@@ -161,6 +176,26 @@ func TestLongListIsProbedInPartWithTheGatewayFirst(t *testing.T) {
 		}
 		if took := time.Since(began); took > scanTime+2*lan.Gap {
 			t.Errorf("%d probes took %s", n.probes, took)
+		}
+	})
+}
+
+func block(first, last int) (list []string) {
+	for n := first; n <= last; n++ {
+		list = append(list, address(n).String())
+	}
+	return list
+}
+
+func TestProxyExcusesOnlyItsOwnAddresses(t *testing.T) {
+	q := requestFor(t, "fd00::10\nfd00::11", "", "")
+	synctest.Test(t, func(t *testing.T) {
+		c := (&neighbour{mac: netif.MAC{2, 5: 0x66}, has: []string{"fd00::10"}, proxiesND: true}).pusher()
+		for _, step := range []string{"plan", "push"} {
+			got := c.usage(t.Context(), q)
+			if !got.mayBeShared(q.Addresses[0].Prefix.Addr()) || got.mayBeShared(q.Addresses[1].Prefix.Addr()) {
+				t.Errorf("%s: got %+v", step, got)
+			}
 		}
 	})
 }

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/consensus"
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/effects"
@@ -284,13 +283,9 @@ func (c *Pusher) checkAll(ctx context.Context, want *client.ConfigPush, isAlone 
 	return out, away, nil
 }
 
-func isGone(state *consensus.State, n *mesh.Node) bool {
-	return n.Status == mesh.Left && (state.Removed[n.UUID] || state.Nodes[n.UUID].Name == "")
-}
-
 // participants returns the members that are present, and the names of the absent ones.
 func (c *Pusher) participants(skip []string) (present []mesh.Node, away []string, err error) {
-	view, state := c.set.View(), c.set.Store.State()
+	view := c.set.View()
 	for _, name := range skip {
 		if !slices.ContainsFunc(view.Nodes, func(n mesh.Node) bool { return n.Name == name }) {
 			return nil, nil, fmt.Errorf("--skip %s: no member has that name; `keepmesh cluster members` lists them", name)
@@ -299,7 +294,6 @@ func (c *Pusher) participants(skip []string) (present []mesh.Node, away []string
 	for _, n := range view.Nodes {
 		switch {
 		case slices.Contains(skip, n.Name):
-		case isGone(&state, &n):
 		case n.Status == mesh.Alive || n.Status == mesh.Suspect: // a suspect may just be busy
 			present = append(present, n)
 		default:

@@ -30,6 +30,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/daemon/translate"
 	"github.com/keepmesh/keepmesh/mesh"
+	"github.com/keepmesh/keepmesh/mesh/capability"
 	"github.com/keepmesh/keepmesh/netif"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
@@ -50,6 +51,8 @@ type world struct {
 
 // node is one member, and the Host of its service.
 type node struct {
+	own []lan.OwnAddress // further addresses of its host; guarded by w.mu
+
 	host.Host // the methods that are not needed here panic
 
 	w      *world
@@ -183,7 +186,7 @@ func (n *node) start() {
 	}
 	n.push = New(n, Settings{
 		Name: n.name, UUID: "id-" + n.name, DataDir: n.dir, RunDir: filepath.Join(n.dir, "run"), Log: slog.New(slog.DiscardHandler),
-		Store: store{n}, Nodes: n, View: n.view, Last: n.snapshot, Now: n.w.clock,
+		Store: store{n}, Nodes: n, View: n.view, HostAddresses: n.hostAddresses, Last: n.snapshot, Now: n.w.clock,
 		Text: func() Text {
 			n.w.mu.Lock()
 			defer n.w.mu.Unlock()
@@ -364,6 +367,8 @@ func (n *node) view() mesh.View {
 		}
 		if x.old {
 			m.Consensus.Protocol = 0
+		} else {
+			m.Capability = capability.Current
 		}
 		m.Digest.Instances = []mesh.Instance{{Name: "VI_1", Family: 4, VRID: 51, Interface: "eth0", State: x.state(), Effective: 100, Source: x.addr.Addr(), VIPs: []string{vip}}}
 		out.Nodes = append(out.Nodes, m)

@@ -1,0 +1,185 @@
+package push
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/control/lan"
+	"github.com/keepmesh/keepmesh/daemon/effects"
+	"github.com/keepmesh/keepmesh/internal/atomicfile"
+	"github.com/keepmesh/keepmesh/internal/safepath"
+	"github.com/keepmesh/keepmesh/internal/xslices"
+	"github.com/keepmesh/keepmesh/mesh"
+	"github.com/keepmesh/keepmesh/mesh/capability"
+)
+
+// ownerPriority marks the router whose own address is the virtual one (RFC 9568).
+const ownerPriority = 255
+
+// memberAddresses are the addresses that a member has.
+type memberAddresses struct {
+	Own     []lan.OwnAddress `json:"own,omitempty"`     // of its host, except the virtual ones
+	Virtual []netip.Addr     `json:"virtual,omitempty"` // of its running instances, held or not
+}
+
+// addresses returns those of this node.
+func (c *Pusher) addresses() (memberAddresses, error) {
+	snap := c.set.Last()
+	isVirtual := virtualAddresses(&snap)
+	own, err := c.set.HostAddresses(isVirtual)
+	return memberAddresses{Own: own, Virtual: slices.Collect(maps.Keys(isVirtual))}, err
+}
+
+// addressFileOf returns the file that caches a member's own addresses for the time when it is off.
+func (c *Pusher) addressFileOf(uuid string) string {
+	return filepath.Join(c.set.DataDir, "addresses", host.PlainID(uuid)+".json")
+}
+
+// addressesOf queries a member for its addresses and caches them. Without a reply it returns the cached
+// ones. Nodes before capability 10 lack the route.
+func (c *Pusher) addressesOf(ctx context.Context, n *mesh.Node) (out memberAddresses) {
+	if n.UUID == c.set.UUID {
+		own, err := c.addresses()
+		if err != nil {
+			c.log.Warn("cannot list the addresses of this host", "err", err)
+		}
+		return own
+	}
+	ctx, cancel := context.WithTimeout(ctx, filesTime)
+	defer cancel()
+	file := c.addressFileOf(n.UUID)
+	cached, _ := os.ReadFile(file) // there may be none yet
+	if !isPresent(n) || c.peers.call(ctx, n, "/v1/config/addresses", struct{}{}, &out) != nil {
+		_ = json.Unmarshal(cached, &out) // a damaged cache counts as none
+		return out
+	}
+	text, _ := json.Marshal(memberAddresses{Own: out.Own}) // addresses cannot fail
+	if bytes.Equal(text, cached) {
+		return out
+	}
+	if err := errors.Join(safepath.MkdirAll(filepath.Dir(file), 0o700), atomicfile.Write(file, text)); err != nil {
+		c.log.Debug("cannot store the addresses of a member", "node", n.Name, "err", err)
+	}
+	return out
+}
+
+func isPresent(n *mesh.Node) bool { return n.Status == mesh.Alive || n.Status == mesh.Suspect }
+
+// refreshAddresses caches the addresses that are missing, or all. A large cluster takes one member at a time.
+func (c *Pusher) refreshAddresses(members []mesh.Node, all bool) {
+	for n := range xslices.Refs(members) {
+		_, err := os.Stat(c.addressFileOf(n.UUID))
+		if isDue := all || err != nil; !isDue || n.Capability < capability.NamedSuccessors {
+			continue
+		}
+		c.addressesOf(c.life, n)
+		if len(members) >= manyNodes {
+			return
+		}
+	}
+}
+
+// hostAddress is an address of a member's host.
+type hostAddress struct {
+	lan.OwnAddress
+	member *mesh.Node
+}
+
+// hostAddresses returns the members' own addresses, except those that some member runs as virtual ones already.
+func (c *Pusher) hostAddresses(ctx context.Context) map[netip.Addr][]hostAddress {
+	members := c.set.View().Nodes
+	replies := host.Parallel(members, func(n mesh.Node) memberAddresses { return c.addressesOf(ctx, &n) })
+	owners := map[netip.Addr][]hostAddress{}
+	for n, reply := range replies {
+		for _, a := range reply.Own {
+			owners[a.Addr] = append(owners[a.Addr], hostAddress{a, &members[n]})
+		}
+	}
+	for _, reply := range replies {
+		for _, a := range reply.Virtual {
+			delete(owners, a)
+		}
+	}
+	return owners
+}
+
+// checkHostAddresses returns an error if a push gives one member's own address to another.
+func (c *Pusher) checkHostAddresses(ctx context.Context, routers []effects.Router, meshConf *config.Mesh) error {
+	owners := c.hostAddresses(ctx)
+	for _, r := range routers {
+		if r.Next == nil || !usesAny(r.Next, owners) {
+			continue
+		}
+		for _, a := range newAddresses(r.Next, nil, meshConf) {
+			address := a.Prefix.Addr()
+			hasIt := slices.ContainsFunc(owners[address], func(h hostAddress) bool { return h.member.Name == r.Name })
+			if a.Instance == "" && (hasIt || r.Keeps != effects.Reached || hasStatic(r.Now, address)) {
+				continue
+			}
+			at := slices.IndexFunc(owners[address], func(h hostAddress) bool { return h.member.Name != r.Name && !h.mayBecome(&a, routers) })
+			if at < 0 {
+				continue
+			}
+			if _, isAdvertised := c.hearRouter(ctx, &a); !isAdvertised {
+				return owners[address][at].refusal(&a)
+			}
+			delete(owners, address) // a keepalived still runs on that host
+		}
+	}
+	return nil
+}
+
+// mayBecome reports whether a member's address may become the virtual or static address a of another node.
+func (h *hostAddress) mayBecome(a *newAddress, routers []effects.Router) bool {
+	if h.Addr.IsLinkLocalUnicast() && h.Dev != a.Dev {
+		return true
+	}
+	at := slices.IndexFunc(routers, func(r effects.Router) bool { return r.Name == h.member.Name && r.Next != nil })
+	if at < 0 {
+		return false // a witness
+	}
+	owner := &routers[at]
+	if hasStatic(owner.Now, h.Addr) && !hasStatic(owner.Next, h.Addr) {
+		return true // the push itself takes it away
+	}
+	for _, i := range owner.Next.Instances {
+		if hasAddress(i.VIPs, h.Addr) || hasAddress(i.VIPsExcluded, h.Addr) {
+			// keepalived can only have left the address of a virtual router that keepmesh does not run yet.
+			isRunning := slices.ContainsFunc(h.member.Digest.Instances, func(x mesh.Instance) bool { return x.Family == int(i.Family) && x.VRID == i.VRID })
+			return i.Priority == ownerPriority || (h.MayBeLeftover && !isRunning && !h.member.Unheard)
+		}
+	}
+	return false
+}
+
+func (h *hostAddress) refusal(a *newAddress) error {
+	return fmt.Errorf("%s is the host address of %s, on %s. That host would lose it, or have a duplicate IP. "+
+		"Choose an address that no host uses, or use --force to push anyway", a.subject(), h.member.Name, h.Dev)
+}
+
+// usesAny reports whether a configuration has any of the addresses. That is much cheaper than newAddresses.
+func usesAny(c *config.Config, owners map[netip.Addr][]hostAddress) bool {
+	isOwned := func(a config.Address) bool { return len(owners[a.Prefix.Addr()]) > 0 }
+	return slices.ContainsFunc(c.StaticAddresses, isOwned) || slices.ContainsFunc(c.Instances, func(i *config.Instance) bool {
+		return slices.ContainsFunc(i.VIPs, isOwned) || slices.ContainsFunc(i.VIPsExcluded, isOwned)
+	})
+}
+
+// hasStatic reports whether a configuration, which may be nil, has a static address.
+func hasStatic(c *config.Config, a netip.Addr) bool {
+	return c != nil && hasAddress(c.StaticAddresses, a)
+}
+
+func hasAddress(list []config.Address, a netip.Addr) bool {
+	return slices.ContainsFunc(list, func(x config.Address) bool { return x.Prefix.Addr() == a })
+}
