@@ -23,7 +23,7 @@ func newClouds(p *process) *cloudService {
 	s := &cloudService{p: p}
 	s.Service = cloud.New(hostAdapter{p}, cloud.Settings{
 		Log: p.log, Last: p.snapshots.Last, Prolong: p.freshSnapshot, Scripts: p.exec, Overlap: s.overlap,
-		Assign: s.assign, Company: s.company,
+		Assign: s.assign, Company: s.company, Ping: s.ping,
 		Raise: func(ctx context.Context, node string, instances []string) error {
 			return s.operator.Raise(ctx, node, instances)
 		},
@@ -121,6 +121,11 @@ func (s *cloudService) company() cloud.Company {
 		}
 	}
 	return c
+}
+
+func (s *cloudService) ping(peer *mesh.Node) bool {
+	m := s.p.cluster.Member()
+	return m != nil && m.Gossip().Ping(peer) == nil
 }
 
 // leave hands addresses over before the daemon stops, or before a reload removes their

@@ -27,6 +27,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/script"
 	"github.com/keepmesh/keepmesh/daemon/settings"
 	"github.com/keepmesh/keepmesh/internal/bell"
+	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
@@ -46,6 +47,8 @@ type Settings struct {
 	// Raise briefly gives a successor before capability 10 the highest priority.
 	Raise   func(ctx context.Context, node string, instances []string) error
 	Company func() Company // nil for a node without a cluster
+	// Ping reports whether a member replies to a direct probe. It may be nil.
+	Ping func(*mesh.Node) bool
 	// Arrives and Answers observe the network; nil for the functions of package traffic.
 	Arrives func(context.Context, traffic.Clients) (bool, error)
 	Answers func(ctx context.Context, to netip.AddrPort, dev string) bool
@@ -72,6 +75,7 @@ type Service struct {
 	backends []*backend
 	surveyed map[string]bool // the members that have just been queried for locations
 	hasMet   bool            // this process has met another node, or has been a cluster by itself
+	ping     pairPing
 
 	wake bell.Bell
 	life context.Context
@@ -259,6 +263,7 @@ func (s *Service) turn() (next time.Duration, news <-chan struct{}) {
 	members, paused := s.host.Members(), s.set.Maintained()
 	company := s.set.Company()
 	s.hasMet = s.hasMet || len(members) > 0 || company.Quorum
+	isPeerOverdue := s.pingPeer(members)
 	next = idle
 	for _, u := range s.units {
 		now := s.now()
@@ -286,7 +291,7 @@ func (s *Service) turn() (next time.Duration, news <-chan struct{}) {
 		s.survey(u)
 		s.updateNominations(u)
 		s.renewOverlap(u)
-		s.watchTraffic(u, now)
+		s.watchTraffic(u, now, isPeerOverdue)
 		s.shareAssignment(u, now)
 		if u.holds && len(members) == 1 && !u.isLeased() {
 			next = min(next, pairTurn)

@@ -115,11 +115,17 @@ func (u *unit) isLeased() bool {
 
 // needsTraffic reports whether client traffic would be evidence now. Traffic from a time in which the
 // members reply says nothing about a partition.
-func (u *unit) needsTraffic(now time.Duration) bool {
+func (u *unit) needsTraffic(now time.Duration, isPeerOverdue bool) bool {
 	if u.confirmsByTraffic() {
 		return true
 	}
-	if u.isLeased() || !u.machine.NeedsTraffic() {
+	if u.isLeased() {
+		return false
+	}
+	if isPeerOverdue {
+		return u.machine.HasAddress()
+	}
+	if !u.machine.NeedsTraffic() {
 		return false
 	}
 	hearsAny := false
@@ -153,8 +159,8 @@ func (u *unit) clients() traffic.Clients {
 }
 
 // watchTraffic starts or ends a sample of a unit's traffic. The caller holds the mutex.
-func (s *Service) watchTraffic(u *unit, now time.Duration) {
-	switch needed := u.needsTraffic(now); {
+func (s *Service) watchTraffic(u *unit, now time.Duration, isPeerOverdue bool) {
+	switch needed := u.needsTraffic(now, isPeerOverdue); {
 	case needed && u.endSample == nil:
 		ctx, cancel := context.WithTimeout(s.life, sampleTime)
 		u.endSample = cancel

@@ -47,9 +47,10 @@ func (m *Machine) Standing(now time.Duration, s Standing) {
 func (m *Machine) Confirms(on bool) { m.confirms = on }
 
 // NeedsTraffic reports whether the caller should look for client traffic, and pass it to Served.
-func (m *Machine) NeedsTraffic() bool {
-	return m.holds && m.standing == Apart && slices.ContainsFunc(m.addresses, m.isHere)
-}
+func (m *Machine) NeedsTraffic() bool { return m.standing == Apart && m.HasAddress() }
+
+// HasAddress reports whether this node holds, and the provider last showed an address here.
+func (m *Machine) HasAddress() bool { return m.holds && slices.ContainsFunc(m.addresses, m.isHere) }
 
 // Served records that a client has reached this node.
 func (m *Machine) Served(now time.Duration) { m.servedAt = now }
