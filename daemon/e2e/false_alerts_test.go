@@ -112,14 +112,16 @@ func TestHealthyClusterFiresNoAlert(t *testing.T) {
 		}
 	}
 	f.stop(f.node(3).proc)
-	const silent = "KeepmeshNodeSilent 10.7.0.3:9100 "
+	// The fenced instance now needs both remaining voters. That alert replaces KeepmeshNodeSilent.
+	isNoSpare := func(alert string) bool { return strings.HasPrefix(alert, "KeepmeshNoSpare ") }
 	for tries := 0; ; tries++ { // a scrape, the rule's 30 s and an evaluation
 		f.pass(5 * time.Second)
-		if now, err := fired(); err == nil && slices.Contains(now, silent) {
+		now, err := fired()
+		if slices.ContainsFunc(now, isNoSpare) {
 			return
 		}
 		if tries == 36 {
-			t.Fatalf("no alert about the stopped node:\n%s", p.Output())
+			t.Fatalf("no alert about the stopped node among %q (%v):\n%s", now, err, p.Output())
 		}
 	}
 }
