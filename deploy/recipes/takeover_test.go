@@ -442,13 +442,21 @@ func TestTakeoverSurvivesAMaskOfTheRunningUnit(t *testing.T) {
 	h := newLoneHost(t)
 	h.do(installPackage + " && keepmesh takeover")
 	before := h.do(state)
-	h.do("systemctl mask keepalived")
-	if loaded := h.do("systemctl list-units --all --no-legend keepmesh.service"); loaded != "" {
-		t.Errorf("got a second unit, want none: %s", loaded)
+	names := []string{"keepalived"}
+	version, err := strconv.Atoi(strings.Fields(h.do("systemctl --version"))[1])
+	h.must(err)
+	if version >= 249 { // switching.md states the limit of older versions
+		names = append(names, "keepmesh")
 	}
-	h.do("systemctl unmask keepalived && systemctl daemon-reload")
-	if got := h.do(state); got != before {
-		t.Errorf("got\n%s\nwant\n%s", got, before)
+	for _, name := range names {
+		h.do("systemctl mask " + name)
+		if loaded := h.do("systemctl list-units --all --no-legend keepmesh.service"); loaded != "" {
+			t.Errorf("mask of %s: got a second unit, want none: %s", name, loaded)
+		}
+		h.do("systemctl unmask " + name + " && systemctl daemon-reload")
+		if got := h.do(state); got != before {
+			t.Errorf("mask of %s: got\n%s\nwant\n%s", name, got, before)
+		}
 	}
 }
 

@@ -35,6 +35,7 @@ const (
 	defaultsFile = unitCopy + ".d/00-keepmesh.conf"
 	commandsFile = unitCopy + ".d/zz-keepmesh.conf"
 	aliasLink    = takeoverUnits + KeepmeshUnit
+	stopFile     = aliasLink + ".d/00-stop-keepalived.conf"
 )
 
 // packagedDropIn is the name of the drop-in with which keepmesh's package keeps keepalived from starting
@@ -74,6 +75,7 @@ const (
 
 // generatedFiles begin with generatedHeader. They are listed in the order of their removal.
 var generatedFiles = []string{
+	stopFile,
 	previousCommandsFile, localCommandsFile, commandsFile,
 	previousDefaultsFile, localDefaultsFile, defaultsFile,
 	operatorUnit, localUnitCopy, unitCopy,
@@ -156,7 +158,7 @@ func (t takeover) write(files hostFiles) error {
 		if err := change.file.writeTo(t.root + change.path); err != nil {
 			return err
 		}
-		if dir := filepath.Dir(change.path); filepath.Base(dir) == KeepalivedUnit+".d" || change.path == unitCopy {
+		if dir := filepath.Dir(change.path); strings.HasSuffix(dir, ".service.d") || change.path == unitCopy {
 			_ = unix.Rmdir(t.root + dir) // succeeds only if it is empty
 		}
 	}
@@ -190,19 +192,23 @@ func (t takeover) filesForKeepmesh(h hostState) (files hostFiles) {
 	if hasOperatorUnit {
 		main, text = operatorUnit, t.vendorText()
 	}
+	needsPartOf := !t.canPropagateStops()
 	files = t.selinuxRules(true)
-	files.set(own.unit, hostFile{text: copyOfUnit(text), mode: 0o644})
+	files.set(own.unit, hostFile{text: copyOfUnit(text, needsPartOf), mode: 0o644})
 	if options := service.main.optionsFile(); options != "" {
 		if text, err := os.ReadFile(t.root + options); err == nil {
 			files.set(optionsCopy, hostFile{text: string(text), mode: 0o600})
 		}
 	}
-	files.set(own.defaults, hostFile{text: defaultsDropIn(service.main, h.options.Node.ConfigFile, hasOperatorUnit), mode: 0o644})
+	files.set(own.defaults, hostFile{text: defaultsDropIn(service.main, h.options.Node.ConfigFile, needsPartOf && hasOperatorUnit), mode: 0o644})
 	files.set(own.commands, hostFile{text: commandsDropIn(service.settings, t.binary, h.options), mode: 0o644})
 	if t.isMaskObsolete(h) {
 		files.remove(t.maskOf(KeepalivedUnit))
 	}
 	files.set(own.alias, hostFile{link: own.unit})
+	if !needsPartOf {
+		files.set(stopFile, hostFile{text: stopDropIn, mode: 0o644})
+	}
 	if t.hasManualUnit() {
 		files.set(manualUnit+disabledSuffix, t.read(manualUnit))
 		files.remove(manualUnit)

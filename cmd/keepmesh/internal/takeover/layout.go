@@ -27,10 +27,21 @@ func (t takeover) layout() (own, other unitFiles) {
 
 // hasOldSystemd reports whether systemd is known to be older than minSystemd.
 func (t takeover) hasOldSystemd() bool {
+	version, isKnown := t.systemdVersion()
+	return isKnown && version < minSystemd
+}
+
+// canPropagateStops reports whether systemd is known to have PropagatesStopTo=.
+func (t takeover) canPropagateStops() bool {
+	const firstVersion = 249
+	version, isKnown := t.systemdVersion()
+	return isKnown && version >= firstVersion
+}
+
+func (t takeover) systemdVersion() (version int, isKnown bool) {
 	said, _ := t.systemctl("show", "--property=Version", "--value") // an error leaves no version
-	var version int
 	_, err := fmt.Sscanf(said, "%d", &version)
-	return err == nil && version < minSystemd
+	return version, err == nil
 }
 
 // checkLayout fails if systemd would find the files of a switch in neither directory at boot.

@@ -258,6 +258,33 @@ func TestTakeoverKeepsTheOperatorsUnitAndPolicy(t *testing.T) {
 	keepsBoth(h.back)
 }
 
+// The host's systemd is upgraded between two runs.
+func TestTakeoverRefersToTheAliasOnlyOnAnOldSystemd(t *testing.T) {
+	h := newHost(t, "")
+	command := h.command
+	for _, step := range []struct {
+		version     string
+		wantsPartOf bool
+	}{{"247.3-7", true}, {"249.11-0ubuntu3", false}} {
+		h.command = func(program string, args ...string) (string, error) {
+			if slices.Contains(args, "--property=Version") {
+				return step.version, nil
+			}
+			return command(program, args...)
+		}
+		if err := h.forward(); err != nil {
+			t.Fatal(err)
+		}
+		hasPartOf := strings.Contains(h.read(unitCopy).text, partOfAliasSetting)
+		if hasPartOf != step.wantsPartOf || h.exists(stopFile) == step.wantsPartOf {
+			t.Errorf("systemd %s: got PartOf %t, and the drop-in %v", step.version, hasPartOf, h.read(stopFile))
+		}
+	}
+	if err := h.back(); err != nil || h.exists(takeoverUnits) {
+		t.Errorf("going back returned %v, and left %s: %t", err, takeoverUnits, h.exists(takeoverUnits))
+	}
+}
+
 func TestTakeoverIsUndoneIfSomethingStopsWorking(t *testing.T) {
 	instance, script := healthSubject{kindInstance, "VI"}, healthSubject{kindScript, "web"}
 	server := healthSubject{kindRealServer, "a of b"}

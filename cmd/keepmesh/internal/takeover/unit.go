@@ -138,9 +138,13 @@ func (u unitSettings) obstacles() (problems []string) {
 // generatedHeader begins each unit file that takeover writes.
 const generatedHeader = "# Written by `keepmesh takeover`, and removed by `keepmesh takeover --back`.\n"
 
-// partOfAlias is in the unit's copy, because systemd reads the drop-ins of a masked unit too. While
-// keepalived.service is masked, a reference would keep keepmesh.service loaded as a second, stopped unit.
-// Without the mask they are one unit again, and systemd may give it the state of the stopped one.
+// stopDropIn stops the daemon while a mask makes keepmesh.service a second unit. A reference from
+// keepalived.service would keep that stopped unit loaded. Without the mask they are one unit again, which
+// may get the state of the stopped one. systemd then aborts when the daemon exits.
+const stopDropIn = generatedHeader + "[Unit]\n# For `systemctl mask --now keepmesh`.\nPropagatesStopTo=" + KeepalivedUnit + "\n"
+
+// partOfAlias replaces stopDropIn on an older systemd. It is in the unit's copy, so that at least a mask
+// of keepalived.service hides the reference: systemd reads the drop-ins of a masked unit too.
 const (
 	partOfAlias        = "[Unit]\n" + partOfAliasComment + partOfAliasSetting + "\n"
 	partOfAliasComment = "# For `systemctl mask --now keepmesh`. keepalived itself must not have this dependency.\n"
@@ -154,7 +158,12 @@ func withoutPartOfAlias(text string) string {
 }
 
 // copyOfUnit returns the text of the unit's copy for a main file, which may be an earlier copy.
-func copyOfUnit(text string) string { return generatedHeader + partOfAlias + originalOf(text) }
+func copyOfUnit(text string, needsPartOf bool) string {
+	if needsPartOf {
+		return generatedHeader + partOfAlias + originalOf(text)
+	}
+	return generatedHeader + originalOf(text)
+}
 
 // originalOf returns a main file without the lines that takeover has added.
 func originalOf(text string) string {
@@ -162,8 +171,8 @@ func originalOf(text string) string {
 }
 
 // defaultsDropIn returns keepmesh's settings, as far as the unit's main file has none of its own.
-// hidesCopy says that the main file is the operator's, which leaves no place for a mask.
-func defaultsDropIn(main unitSettings, configFile string, hidesCopy bool) string {
+// needsPartOf adds partOfAlias, for a host on which the operator's main file hides the unit's copy.
+func defaultsDropIn(main unitSettings, configFile string, needsPartOf bool) string {
 	var text strings.Builder
 	setDefaults := func(lines ...string) {
 		for _, line := range lines {
@@ -173,7 +182,7 @@ func defaultsDropIn(main unitSettings, configFile string, hidesCopy bool) string
 		}
 	}
 	text.WriteString(generatedHeader)
-	if hidesCopy {
+	if needsPartOf {
 		text.WriteString(partOfAlias)
 	}
 	text.WriteString("[Unit]\nDescription=keepmesh in place of keepalived\nWants=keepmesh-leftovers.service\n")
