@@ -149,7 +149,7 @@ arm: ## a failover with the gate on emulated arm64 and armhf machines; a part of
 	for arch in $(filter arm%,$(ARCH)); do \
 		export GOARCH=$$arch GOARM=6 KEEPMESH_BIN=$(CURDIR)/$(BIN)-$$arch; \
 		$(GO) build -ldflags "$(LDFLAGS)" -o $$KEEPMESH_BIN ./cmd/keepmesh && \
-		HA_REQUIRE=all $(GO) test -count=1 -vet=off -v -exec $(CURDIR)/bin/vmexec -run OnThisProcessor ./daemon/e2e/guest || exit 1; \
+		KEEPMESH_VM_ACCEL=icount=1 HA_REQUIRE=all $(GO) test -count=1 -vet=off -v -exec $(CURDIR)/bin/vmexec -run OnThisProcessor ./daemon/e2e/guest || exit 1; \
 	done
 
 soak: build ## long searches, each for SOAK (default 1h), older releases, fuzzing and the race detector; SOAK_PARTS selects

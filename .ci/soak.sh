@@ -56,7 +56,9 @@ soak_guest() { # DURATION "PATTERN..."
 
 part_soak-guests() {
 	command_test arm make arm
-	soak_guest 1 "KeepConnections. ConnectionLosses CostOfKept CostOfShort DirectorsThatAreRealServers"
+	# As in the second tier, the speed of this machine must not reach the clock of a cluster.
+	KEEPMESH_VM_ACCEL=icount=1 soak_guest 1 "KeepConnections. ConnectionLosses DirectorsThatAreRealServers"
+	soak_guest 1 "CostOfKept CostOfShort"
 	soak_guest 1 TestBusyKernel
 	KEEPMESH_VM_ACCEL=icount=2 soak_guest 1 TestBusyDirector
 	KEEPMESH_VM_ACCEL=icount=1 soak_guest 20m TestDirectorsUnderRandomEvents

@@ -41,14 +41,19 @@ func armPlatform(ctx context.Context, arch, cache string) platform {
 	if _, err := os.Stat(dir); err != nil {
 		board.download(ctx, dir, script.Must(FindKernel(ctx, cache)).Kmod)
 	}
+	clock := clockArguments()
+	processors := "2"
+	if clock != nil {
+		processors = "1" // with two processors and that clock, the armhf guest does not finish booting
+	}
 	return platform{
 		qemu:   qemu,
 		kernel: script.Must(openKernel(filepath.Join(dir, "kernel"))),
 		// The board has only one serial port of its own.
-		hardware: []string{
-			"-M", board.machine, "-cpu", board.cpu, "-smp", "2", "-rtc", "base=1970-01-01T00:00:10",
+		hardware: append(clock,
+			"-M", board.machine, "-cpu", board.cpu, "-smp", processors, "-rtc", "base=1970-01-01T00:00:10",
 			"-device", "pci-serial-2x,chardev1=output,chardev2=result",
-		},
+		),
 		root: filepath.Join(dir, "root"),
 	}
 }

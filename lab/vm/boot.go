@@ -64,11 +64,10 @@ func findPlatform(ctx context.Context, arch, cache string) platform {
 	qemu, err := exec.LookPath("qemu-system-x86_64")
 	script.Checkf(err, "no qemu on this machine, install qemu-system-x86")
 	hardware := []string{"-M", "pc", "-smp", "1", "-serial", "chardev:output", "-serial", "chardev:result"}
-	switch accel, shift, _ := strings.Cut(os.Getenv(AccelVariable), "="); accel {
-	case "", "tcg":
+	switch accel, _, _ := strings.Cut(os.Getenv(AccelVariable), "="); accel {
+	case "", "tcg", "icount":
 		hardware = append(hardware, "-accel", "tcg", "-cpu", "Nehalem")
-	case "icount":
-		hardware = append(hardware, "-accel", "tcg", "-cpu", "Nehalem", "-icount", "sleep=off,shift="+cmp.Or(shift, "1"))
+		hardware = append(hardware, clockArguments()...)
 	default:
 		hardware = append(hardware, "-accel", accel, "-cpu", "max")
 	}
@@ -77,6 +76,15 @@ func findPlatform(ctx context.Context, arch, cache string) platform {
 		kernel = suiteKernel(ctx, cache, suite, kernel)
 	}
 	return platform{qemu: qemu, kernel: kernel, hardware: hardware}
+}
+
+// clockArguments returns qemu's arguments for a clock that counts instructions, if AccelVariable selects it.
+func clockArguments() []string {
+	accel, shift, _ := strings.Cut(os.Getenv(AccelVariable), "=")
+	if accel != "icount" {
+		return nil
+	}
+	return []string{"-icount", "sleep=off,shift=" + cmp.Or(shift, "1")}
 }
 
 // Boot runs a program in its own guest and returns its exit code, or 128 plus the signal number. An
