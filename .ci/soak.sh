@@ -2,6 +2,7 @@
 # The parts of .ci/test that `make soak` runs. SOAK is the duration of each search.
 # shellcheck disable=SC2046,SC2154 # lists of packages are split, and .ci/test sets e2e
 
+guest_soak="${SOAK:-20m}" # by the guest's clock, which can be much slower
 SOAK="${SOAK:-1h}"
 
 # Runs the tests whose names contain one of some patterns. It fails for each pattern that runs no test.
@@ -50,18 +51,18 @@ part_soak-clouds() {
 
 compile_soak-guests() { $GO build -o bin/vmexec ./lab/vm/vmexec; }
 
-soak_guest() { # DURATION "PATTERN..."
-	soak_tests "$1" "$e2e/guest" "$2" -timeout 40m -exec "$PWD/bin/vmexec"
+soak_guest() { # DURATION "PATTERN..." [TIMEOUT]
+	soak_tests "$1" "$e2e/guest" "$2" -timeout "${3:-40m}" -exec "$PWD/bin/vmexec"
 }
 
 part_soak-guests() {
 	command_test arm make arm
 	# As in the second tier, the speed of this machine must not reach the clock of a cluster.
 	KEEPMESH_VM_ACCEL=icount=1 soak_guest 1 "KeepConnections. ConnectionLosses DirectorsThatAreRealServers"
-	soak_guest 1 "CostOfKept CostOfShort"
+	KEEPMESH_VM_ACCEL=icount=1 soak_guest 1 "CostOfKept CostOfShort"
 	soak_guest 1 TestBusyKernel
 	KEEPMESH_VM_ACCEL=icount=2 soak_guest 1 TestBusyDirector
-	KEEPMESH_VM_ACCEL=icount=1 soak_guest 20m TestDirectorsUnderRandomEvents
+	KEEPMESH_VM_ACCEL=icount=1 soak_guest "$guest_soak" TestDirectorsUnderRandomEvents 0
 }
 
 part_fuzz() { command_test fuzz .ci/fuzz "${FUZZTIME:-30s}"; }

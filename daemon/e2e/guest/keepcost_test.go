@@ -21,7 +21,7 @@ import (
 
 const manyConnections = 100_000
 
-// TestCostOfKeptConnections prints the figures of docs/performance.md, with the keyword on and off.
+// TestCostOfKeptConnections prints the figures of lab/bench/README.md, with the keyword on and off.
 func TestCostOfKeptConnections(t *testing.T) {
 	soak(t)
 	for _, keyword := range []string{"keep_connections off", "keep_connections on"} {
@@ -33,6 +33,7 @@ func TestCostOfKeptConnections(t *testing.T) {
 					c.copied(c.d1, connections)
 				}
 			}
+			c.awaitTable(c.d1)
 			awaitCopy(0)
 			c.cost("opening the connections", func() {
 				c.establish(manyConnections)
@@ -41,7 +42,7 @@ func TestCostOfKeptConnections(t *testing.T) {
 			c.cost("at rest", func() { time.Sleep(30 * time.Second) })
 			c.powerOff(c.d2)
 			c.powerOn(c.d2)
-			c.eventually("the table of d2", func() bool { return c.activeConnections(c.d2) >= 0 }, func() string { return "" })
+			c.awaitTable(c.d2)
 			c.cost("the backup has rebooted", func() {
 				if !isOn {
 					time.Sleep(15 * time.Second)
@@ -91,6 +92,12 @@ const fin, ack = 0x01, 0x10
 // sendBuffer limits the segments in flight to about a hundred. All hosts share the guest's one receive
 // queue, which drops packets beyond a thousand.
 const sendBuffer = 16 << 10
+
+// awaitTable waits until a director's kernel has a real server, which can be after it has the address.
+func (c *directors) awaitTable(h *lab.Host) {
+	c.t.Helper()
+	c.eventually("the table of "+h.Name(), func() bool { return c.activeConnections(h) >= 0 }, func() string { return "" })
+}
 
 // establish makes d1 count connections as established, with one segment each.
 func (c *directors) establish(count int) {
