@@ -445,7 +445,7 @@ func TestTakeoverSurvivesAMaskOfTheRunningUnit(t *testing.T) {
 	names := []string{"keepalived"}
 	version, err := strconv.Atoi(strings.Fields(h.do("systemctl --version"))[1])
 	h.must(err)
-	if version >= 249 { // switching.md states the limit of older versions
+	if 249 <= version && version <= 255 { // switching.md states the limit of other versions
 		names = append(names, "keepmesh")
 	}
 	for _, name := range names {

@@ -206,7 +206,9 @@ func (t takeover) filesForKeepmesh(h hostState) (files hostFiles) {
 		files.remove(t.maskOf(KeepalivedUnit))
 	}
 	files.set(own.alias, hostFile{link: own.unit})
-	if !needsPartOf {
+	if needsPartOf {
+		t.removeGenerated(&files, stopFile)
+	} else {
 		files.set(stopFile, hostFile{text: stopDropIn, mode: 0o644})
 	}
 	if t.hasManualUnit() {

@@ -31,11 +31,12 @@ func (t takeover) hasOldSystemd() bool {
 	return isKnown && version < minSystemd
 }
 
-// canPropagateStops reports whether systemd is known to have PropagatesStopTo=.
+// canPropagateStops reports whether systemd is known to apply PropagatesStopTo= to a masked unit.
+// Earlier versions lack the setting, and later ones may ignore the drop-ins of such a unit.
 func (t takeover) canPropagateStops() bool {
-	const firstVersion = 249
+	const first, last = 249, 255
 	version, isKnown := t.systemdVersion()
-	return isKnown && version >= firstVersion
+	return isKnown && first <= version && version <= last
 }
 
 func (t takeover) systemdVersion() (version int, isKnown bool) {

@@ -258,14 +258,14 @@ func TestTakeoverKeepsTheOperatorsUnitAndPolicy(t *testing.T) {
 	keepsBoth(h.back)
 }
 
-// The host's systemd is upgraded between two runs.
-func TestTakeoverRefersToTheAliasOnlyOnAnOldSystemd(t *testing.T) {
+// The host's systemd changes between the runs.
+func TestTakeoverRefersToTheAliasOnlyIfSystemdNeedsIt(t *testing.T) {
 	h := newHost(t, "")
 	command := h.command
 	for _, step := range []struct {
 		version     string
 		wantsPartOf bool
-	}{{"247.3-7", true}, {"249.11-0ubuntu3", false}} {
+	}{{"247.3-7", true}, {"249.11-0ubuntu3", false}, {"257.9-1", true}, {"255.4-1ubuntu8", false}} {
 		h.command = func(program string, args ...string) (string, error) {
 			if slices.Contains(args, "--property=Version") {
 				return step.version, nil

@@ -143,8 +143,8 @@ const generatedHeader = "# Written by `keepmesh takeover`, and removed by `keepm
 // may get the state of the stopped one. systemd then aborts when the daemon exits.
 const stopDropIn = generatedHeader + "[Unit]\n# For `systemctl mask --now keepmesh`.\nPropagatesStopTo=" + KeepalivedUnit + "\n"
 
-// partOfAlias replaces stopDropIn on an older systemd. It is in the unit's copy, so that at least a mask
-// of keepalived.service hides the reference: systemd reads the drop-ins of a masked unit too.
+// partOfAlias replaces stopDropIn on other versions of systemd. It is in the unit's copy, so that at least
+// a mask of keepalived.service hides the reference: systemd may read the drop-ins of a masked unit too.
 const (
 	partOfAlias        = "[Unit]\n" + partOfAliasComment + partOfAliasSetting + "\n"
 	partOfAliasComment = "# For `systemctl mask --now keepmesh`. keepalived itself must not have this dependency.\n"
