@@ -60,7 +60,7 @@ part_soak-guests() {
 	# As in the second tier, the speed of this machine must not reach the clock of a cluster.
 	KEEPMESH_VM_ACCEL=icount=1 soak_guest 1 "KeepConnections. ConnectionLosses DirectorsThatAreRealServers"
 	KEEPMESH_VM_ACCEL=icount=1 soak_guest 1 "CostOfKept CostOfShort"
-	soak_guest 1 TestBusyKernel
+	KEEPMESH_VM_ACCEL=icount=2 soak_guest 1 TestBusyKernel
 	KEEPMESH_VM_ACCEL=icount=2 soak_guest 1 TestBusyDirector
 	KEEPMESH_VM_ACCEL=icount=1 soak_guest "$guest_soak" TestDirectorsUnderRandomEvents 0
 }
