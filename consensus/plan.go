@@ -45,7 +45,6 @@ type planInput struct {
 	state        State
 	roster       Roster // of state
 	peers        []Peer
-	leader       string // the leader's UUID, if it is known
 	wall         time.Time
 	leased       bool                     // some address needs a lease
 	leaseVoters  []string                 // the servers that grant leases; empty if none does yet

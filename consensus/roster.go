@@ -15,6 +15,9 @@ const RosterKey = "cluster/roster"
 type Roster struct {
 	// Stopping has the voters that have announced a stop, with the Peer.Boot that they stop.
 	Stopping map[string]uint64 `json:"stopping,omitempty"`
+	// StopOrder has the nodes of Stopping in the order of their announcements. A release before
+	// capability 10 drops the list when it writes the roster, so a missing node has announced earlier.
+	StopOrder []string `json:"stop_order,omitempty"`
 	// Maintained has Peer.MaintenanceEnd of the nodes in maintenance. Gossip forgets a node that is down.
 	Maintained map[string]int64 `json:"maintained,omitempty"`
 	// Newcomers are the nodes that have joined lately.
@@ -90,6 +93,21 @@ func (r *Roster) retire(x Retired) {
 	}
 }
 
+// announceStop records that the latest start of a peer is stopping.
+func (r *Roster) announceStop(p *Peer) {
+	if r.Stopping == nil {
+		r.Stopping = map[string]uint64{}
+	}
+	r.Stopping[p.UUID] = p.Boot
+	r.StopOrder = slices.DeleteFunc(r.StopOrder, func(uuid string) bool { return uuid == p.UUID })
+	r.StopOrder = append(r.StopOrder, p.UUID)
+}
+
+// firstToStop returns the node that has announced its stop first. uuids must not be empty.
+func (r *Roster) firstToStop(uuids []string) string {
+	return slices.MinFunc(uuids, func(a, b string) int { return slices.Index(r.StopOrder, a) - slices.Index(r.StopOrder, b) })
+}
+
 // hasAnnouncedStop reports whether the latest start of a peer is stopping or has stopped.
 func (r *Roster) hasAnnouncedStop(p *Peer) bool {
 	boot, ok := r.Stopping[p.UUID]
@@ -112,6 +130,10 @@ func (p *planInput) nextRoster() (r Roster, changed bool) {
 	maps.DeleteFunc(r.Stopping, func(uuid string, boot uint64) bool {
 		peer := p.peer(uuid)
 		return p.at(uuid) < 0 || peer != nil && peer.Alive && peer.Boot > boot
+	})
+	r.StopOrder = slices.DeleteFunc(r.StopOrder, func(uuid string) bool {
+		_, isStopping := r.Stopping[uuid]
+		return !isStopping
 	})
 	r.Newcomers = nil
 	r.Maintained = p.maintained(r.Maintained)

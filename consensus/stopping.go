@@ -30,12 +30,7 @@ const (
 // After an error, call it again. The announcement ends with this node's next start.
 func (n *Node) AnnounceStop(ctx context.Context) error {
 	s, self := n.State(), n.self()
-	return n.updateRoster(ctx, &s, func(r *Roster) {
-		if r.Stopping == nil {
-			r.Stopping = map[string]uint64{}
-		}
-		r.Stopping[self.UUID] = self.Boot
-	})
+	return n.updateRoster(ctx, &s, func(r *Roster) { r.announceStop(&self) })
 }
 
 // Handover returns the stage of this node's handover. It can be trusted once AnnounceStop has succeeded.
@@ -180,7 +175,6 @@ func (p *planInput) handOn(ours []Peer) *change {
 	if !isSurplus || !keepsQuorum {
 		return nil
 	}
-	// The leader goes last, because its demotion takes a new leader.
-	next := waiting[max(slices.IndexFunc(waiting, func(uuid string) bool { return uuid != p.leader }), 0)]
-	return p.demotion(next)
+	// An earlier node may be about to go because it counts on the votes of the later ones.
+	return p.demotion(p.roster.firstToStop(waiting))
 }

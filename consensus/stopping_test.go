@@ -75,6 +75,15 @@ func leftFor(d time.Duration) func(*planInput) {
 	}
 }
 
+// announcedBy lets nodes announce their stops in this order.
+func announcedBy(names ...string) func(*planInput) {
+	return func(p *planInput) {
+		for _, name := range names {
+			p.roster.announceStop(p.peer("uuid-" + name))
+		}
+	}
+}
+
 func TestVotesAreHandedOn(t *testing.T) {
 	for _, c := range []struct {
 		name, scene, want string
@@ -86,7 +95,9 @@ func TestVotesAreHandedOn(t *testing.T) {
 		{"it stopped before the standby came", "ax b c ~d", "demote a, promote d", 3, leftFor(restartTime)},
 		{"it restarts", "ax b c ~d", "", 3, leftFor(time.Second)},
 		{"all old nodes at once", "a! b! c! d e ~f", "demote a, demote b, promote f, demote c", 3, nil},
-		{"the leader goes last", "a! b! c d e", "demote b, demote a", 3, func(p *planInput) { p.leader = "uuid-a" }},
+		{"in the order of the announcements", "a b c d e", "demote b, demote a", 3, announcedBy("b", "a")},
+		{"only the latest announcement counts", "a b c d e", "demote b, demote a", 3, announcedBy("a", "b", "a")},
+		{"an earlier release has announced first", "a b! c d e", "demote b, demote a", 3, announcedBy("a")},
 		{"a crash during a stop", "a! bx c ~d ~e", "demote b, promote d, promote e, demote a", 3, nil},
 		{"a reboot in a cluster of three", "a- b c", "", 3, nil},
 		{"a reboot in a cluster that expects five", "a- b c d e", "", 5, nil},
@@ -252,14 +263,14 @@ func TestRosterIsBounded(t *testing.T) {
 	for n := range 100 {
 		uuid := fmt.Sprint("old-", n)
 		p.state.Removed[uuid] = true
-		p.roster.Stopping = map[string]uint64{uuid: 1}
+		p.roster.announceStop(&Peer{UUID: uuid, Boot: 1})
 		p.roster.retire(Retired{UUID: uuid, Rejoins: true})
 		p.play()
 		p.state.KV = map[string]Entry{RosterKey: {Value: p.roster.encode()}}
 		p.roster, _ = p.nextRoster()
 	}
 	r := p.roster
-	if len(r.Retired) != maxRetired || len(r.Stopping) > 0 || len(p.state.Removed) != maxRetired+1 {
+	if len(r.Retired) != maxRetired || len(r.Stopping)+len(r.StopOrder) > 0 || len(p.state.Removed) != maxRetired+1 {
 		t.Errorf("roster %+v, barred %v", r, p.state.Removed)
 	}
 	if !p.state.Removed["by an operator"] || r.Rejoins("by an operator") {

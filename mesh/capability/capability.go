@@ -63,6 +63,7 @@ const (
 	// It also gossips its IPv6 addresses in unicast_peer and whether its host cannot balance, reports
 	// better directors and a split LAN, and lists its own addresses for a push, which the others cache in
 	// data_dir. A joining host offers a callback, and a restart hands over the interfaces of subnets.
+	// The roster has the order in which voters have announced their stops.
 	NamedSuccessors Version = 10
 
 	// Current is the capability of this release.
