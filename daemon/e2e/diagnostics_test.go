@@ -17,7 +17,7 @@ func TestProfilesAndProcessMetrics(t *testing.T) {
 	f.cluster(m, "be a cluster of one", func(s *statusOf) bool { return s.Quorum.Have })
 	const socket = "curl -si --noproxy localhost --unix-socket " + lab.RunDir + "/api.sock http://localhost"
 	for command, want := range map[string]string{
-		socket + "/debug/pprof/heap?debug=1":                                  `heap profile: [1-9]`,
+		socket + "/debug/pprof/heap?debug=1":                                  `heap profile: .* @ heap/[1-9]`, // the sampling rate; a small heap may have no sample
 		socket + "/debug/pprof/goroutine?debug=2":                             `goroutine 1 `,
 		socket + "/debug/pprof/cmdline":                                       `404 Not Found`,
 		socket + "/metrics":                                                   `(?s)(process_resident_memory_bytes.process="\w+". [1-9].*){3}(process_open_fds.process="\w+". [1-9].*){3}`,
