@@ -86,7 +86,9 @@ func (g *gates) repair(faults []netif.GateFault, links map[int]*netif.Link) {
 	now, on := speaker.Now(), g.attached.On
 	for _, f := range faults {
 		l := links[f.Index]
-		if l == nil || !slices.Contains(on, f.Index) {
+		// While the worker removes the gate from an interface, that is still listed as attached.
+		needsGate := slices.Contains(on, f.Index) && slices.Contains(g.wanted, f.Index)
+		if l == nil || !needsGate {
 			continue // the interface is gone, or no longer needs the gate
 		}
 		text := fmt.Sprintf("another program removed the gate from %s, restoring it; until then a frozen daemon would keep answering there", l.Name)
