@@ -17,12 +17,9 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"runtime"
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/keepmesh/keepmesh/lab/slow"
 )
 
 // serve starts a server that calls fn with each connection and its request header.
@@ -195,36 +192,6 @@ func TestFragmentedResponse(t *testing.T) {
 }
 
 func hang(c net.Conn) { io.Copy(io.Discard, c) }
-
-func TestGigabyteIsDigestedInAStream(t *testing.T) {
-	slow.Test(t)
-	d := newHarness(t)
-	const size = 1 << 30
-	piece := make([]byte, 1<<20)
-	want := md5.New()
-	for range size / len(piece) {
-		want.Write(piece)
-	}
-	c := serve(t, func(c net.Conn, _ string) {
-		fmt.Fprintf(c, "HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n", size)
-		for range size / len(piece) {
-			c.Write(piece)
-		}
-	})
-	c.Timeout = 10 * longTimeout
-	p, err := Compile("never there", nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	p.NoMatch = true
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	d.want(get(c, URL{Digest: want.Sum(nil), Regex: p}), "up: status 200")
-	runtime.ReadMemStats(&after)
-	if grown := int64(after.HeapSys) - int64(before.HeapSys); grown > 32<<20 {
-		t.Errorf("the heap grew by %d MB", grown>>20)
-	}
-}
 
 func TestRedirectIsNotFollowed(t *testing.T) {
 	d := newHarness(t)
