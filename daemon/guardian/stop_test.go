@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -64,7 +65,8 @@ func dup(t *testing.T, file *os.File) int {
 // Only the control process can start the STOP scripts that the vrrp process waits for.
 func TestStopStartsACrashedControlProcessFirst(t *testing.T) {
 	program := filepath.Join(t.TempDir(), "control")
-	if err := os.WriteFile(program, []byte("#!/bin/sh\n"), 0o755); err != nil {
+	marker := program + ".started"
+	if err := os.WriteFile(program, []byte("#!/bin/sh\n: >'"+marker+"'\n"), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	null, err := os.Open(os.DevNull)
@@ -72,11 +74,13 @@ func TestStopStartsACrashedControlProcessFirst(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer null.Close()
-	var g *Guardian
-	lives := make(chan int, 1)
-	g = talking(t, func(_ string, m *ipc.Message) []ipc.Message {
+	var stopping atomic.Pointer[Guardian]
+	hasStarted := make(chan bool, 1)
+	g := talking(t, func(_ string, m *ipc.Message) []ipc.Message {
 		if m.Stop != nil {
-			lives <- g.control.life
+			_, err := os.Stat(marker)
+			hasStarted <- err == nil
+			g := stopping.Load()
 			g.messages <- fromChild{child: g.vrrp}
 		}
 		return nil
@@ -84,8 +88,9 @@ func TestStopStartsACrashedControlProcessFirst(t *testing.T) {
 	g.version, g.startsAgain = withDemotionScripts(), true
 	g.version.ChildWait = time.Hour
 	g.control = &child{role: "cluster", program: program, events: null, life: 1, log: g.log, out: g.messages}
+	stopping.Store(g)
 	g.stop()
-	if <-lives == 1 {
+	if !<-hasStarted {
 		t.Error("the vrrp process was stopped while no control process was running")
 	}
 }
@@ -100,9 +105,10 @@ func TestStopGivesUpTheAddressesBeforeTheVote(t *testing.T) {
 		"there is no vote to hand on": {ipc.Message{VoteHandedOn: &ipc.VoteHandedOn{}}, "cloud, resign, stop"},
 		"no other node is ready":      {ipc.Message{VoteHandedOn: &ipc.VoteHandedOn{IsLastHolder: true}}, "cloud, stop"},
 	} {
-		var g *Guardian
+		var stopping atomic.Pointer[Guardian]
 		steps := make(chan string, 8)
-		g = talking(t, func(_ string, m *ipc.Message) []ipc.Message {
+		g := talking(t, func(_ string, m *ipc.Message) []ipc.Message {
+			g := stopping.Load()
 			switch {
 			case m.Leave != nil:
 				steps <- "cloud"
@@ -126,6 +132,7 @@ func TestStopGivesUpTheAddressesBeforeTheVote(t *testing.T) {
 		g.told, g.version.ChildWait = told, time.Hour
 		g.version.Control.Mesh = &config.Mesh{}
 		g.messages <- fromChild{child: g.control, msg: &c.reply}
+		stopping.Store(g)
 		g.stop()
 		var got []string
 		for len(steps) > 0 {
