@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/keepmesh/keepmesh/lab/detector"
 )
 
 // faults returns the number of minor page faults of this process.
@@ -63,6 +65,7 @@ func TestMain(m *testing.M) {
 }
 
 func TestPagesArePrefaulted(t *testing.T) {
+	detector.SkipPageFaultCount(t)
 	measure := func(how string) int {
 		cmd := exec.Command(os.Args[0])
 		cmd.Env = append(os.Environ(), "MEMORY_TEST="+how)

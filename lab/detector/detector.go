@@ -13,3 +13,11 @@ func SkipRaftAddressChange(t testing.TB) {
 		t.Skip("hashicorp/raft has a harmless data race when a server's address changes")
 	}
 }
+
+// SkipPageFaultCount skips a test that counts page faults if the race detector is on.
+func SkipPageFaultCount(t testing.TB) {
+	t.Helper()
+	if enabled {
+		t.Skip("the race detector's shadow memory causes page faults of its own")
+	}
+}
