@@ -13,6 +13,7 @@ type interfaceTable struct{ fd int }
 
 // ifreq is struct ifreq of netdevice(7).
 type ifreq struct {
+	_    [0]uintptr // aligns data, which may hold a pointer
 	name [unix.IFNAMSIZ]byte
 	data [24]byte
 }
