@@ -116,7 +116,7 @@ func TestProbesAreAnswered(t *testing.T) {
 // New connections evict idle ones, so that no probe is refused.
 func TestIdleConnectionsMakeRoom(t *testing.T) {
 	p, l, at := open(t, "127.0.0.1")
-	defer p.Close()
+	t.Cleanup(p.Close)
 	l.run(t)
 	var idle []net.Conn
 	for range 2 * most {
@@ -140,7 +140,7 @@ func TestIdleConnectionsMakeRoom(t *testing.T) {
 
 func TestPortsOfBothFamilies(t *testing.T) {
 	p, l, at := open(t, "[::]")
-	defer p.Close()
+	t.Cleanup(p.Close)
 	l.run(t)
 	_, port, err := net.SplitHostPort(at)
 	if err != nil {
@@ -168,7 +168,7 @@ func TestPortsOfBothFamilies(t *testing.T) {
 // The loop's process does not run the garbage collector while it is idle.
 func TestProbesDoNotAllocate(t *testing.T) {
 	p, l, at := open(t, "127.0.0.1")
-	defer p.Close()
+	t.Cleanup(p.Close)
 	address := unix.SockaddrInet4{Port: int(netip.MustParseAddrPort(at).Port()), Addr: [4]byte{127, 0, 0, 1}}
 	request := []byte("GET / HTTP/1.1\r\n\r\n")
 	probe := func(serve bool) func() {
@@ -197,7 +197,7 @@ func TestProbesDoNotAllocate(t *testing.T) {
 // A process without descriptors neither spins nor stops for good.
 func TestPortBacksOffWithoutDescriptors(t *testing.T) {
 	p, l, at := open(t, "127.0.0.1")
-	defer p.Close()
+	t.Cleanup(p.Close)
 	c, err := net.Dial("tcp", at)
 	if err != nil {
 		t.Fatal(err)
