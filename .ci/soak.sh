@@ -24,7 +24,7 @@ part_soak-simulations() {
 	soak_tests 1 ./daemon/sim TestFailoversUnderLoss
 	soak_tests 1 ./daemon/core/spread TestSearch
 	soak_tests "" ./daemon/control TestMembershipSearch -seeds 240
-	soak_tests "" ./daemon/core/mover Test -seeds 100000
+	soak_tests "" ./daemon/core/mover Test -duration "$SOAK"
 	soak_tests "$SOAK" ./consensus TestFarWitness
 }
 

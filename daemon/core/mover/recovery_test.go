@@ -163,11 +163,7 @@ func (w *world) checkRecovery(lastChange time.Duration) error {
 }
 
 func TestServiceRecoversUnderLastingFaults(t *testing.T) {
-	first, last := uint64(1), 5*seedCount()
-	if *seed != 0 {
-		first, last = *seed, *seed
-	}
-	for s := first; s <= last; s++ {
+	for s := range searchSeeds(t, 5) {
 		w, err := searchRecovery(s)
 		if err != nil {
 			t.Errorf("seed %d: %v", s, err)

@@ -3,7 +3,6 @@ package mover
 import (
 	"cmp"
 	"errors"
-	"flag"
 	"fmt"
 	"math/rand/v2"
 	"net/netip"
@@ -14,12 +13,6 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/control/cloud/provider"
-	"github.com/keepmesh/keepmesh/lab/slow"
-)
-
-var (
-	seeds = flag.Uint64("seeds", 0, "how many worlds to search instead of the default")
-	seed  = flag.Uint64("seed", 0, "run only this seed and print its trace")
 )
 
 // tick is the resolution of simulated time.
@@ -571,11 +564,7 @@ func search(s uint64, injectBug func(*Machine)) (*world, error) {
 }
 
 func TestAddressConvergesOnItsHolder(t *testing.T) {
-	first, last := uint64(1), seedCount()
-	if *seed != 0 {
-		first, last = *seed, *seed
-	}
-	for s := first; s <= last; s++ {
+	for s := range searchSeeds(t, 1) {
 		w, err := search(s, nil)
 		if err != nil {
 			t.Fatalf("seed %d: %v\n%s", s, err, strings.Join(w.trace, "\n"))
@@ -584,15 +573,4 @@ func TestAddressConvergesOnItsHolder(t *testing.T) {
 			t.Logf("seed %d:\n%s", s, strings.Join(w.trace, "\n"))
 		}
 	}
-}
-
-// seedCount returns the value of -seeds, or else the default of the tier.
-func seedCount() uint64 {
-	switch {
-	case *seeds != 0:
-		return *seeds
-	case slow.Requested():
-		return 200
-	}
-	return 40
 }
