@@ -48,6 +48,8 @@ type Verdict struct {
 	// Anew reports that no member is running yet because the whole cluster has moved. This node's
 	// record of the members that it has met is then obsolete.
 	Anew bool
+	// Stayed reports that the node has neither moved nor been replaced, and so needs no attestation.
+	Stayed bool
 }
 
 // Judge decides from the replies so far whether the node may start.
@@ -62,6 +64,7 @@ func (a *Application) Judge() Verdict {
 	}
 	replaced := v.Known > a.Claim.Term
 	v.Place = a.Machine.Compare(a.Former, shared)
+	v.Stayed = v.Place != Elsewhere && !replaced
 	for n := range a.Words {
 		if w := &a.Words[n]; replaced || !a.isPrevious(w, v.Place) {
 			v.Copy = v.Copy || w.Both
@@ -81,7 +84,7 @@ func (a *Application) Judge() Verdict {
 			v.Absent++
 		}
 	}
-	if v.Place != Elsewhere && !replaced {
+	if v.Stayed {
 		if v.Have > len(others)/2 || a.Complete {
 			v.Next = Begin
 		}
@@ -139,10 +142,13 @@ func (a *Application) consent(others []string) []*Word {
 	return out
 }
 
-// isMet reports whether a running member has met the given waiting node, which must then run, or
-// have run, somewhere else.
+// isMet reports whether a member that runs or has stayed has met the given waiting node, which must
+// then run, or have run, somewhere else.
 func (a *Application) isMet(node string) bool {
-	return slices.ContainsFunc(a.Words, func(w Word) bool { return !w.Waits && slices.Contains(w.Met, node) })
+	return slices.ContainsFunc(a.Words, func(w Word) bool {
+		isOriginal := !w.Waits || w.Stayed
+		return isOriginal && slices.Contains(w.Met, node)
+	})
 }
 
 // and returns the floor that satisfies both f and o.

@@ -35,8 +35,11 @@ type Word struct {
 	Boot uint64 `json:"boot,omitempty"` // the boot number that the identity last used
 
 	// Waits reports that the member is itself still waiting to start. Its reply counts unless a
-	// running member has met another copy of it, because copies must not vouch for each other.
-	Waits   bool     `json:"waits,omitempty"`
+	// member that runs or has stayed has met another copy of it, because copies must not vouch for
+	// each other.
+	Waits bool `json:"waits,omitempty"`
+	// Stayed is Verdict.Stayed of a waiting member. A release before capability 10 does not send it.
+	Stayed  bool     `json:"stayed,omitempty"`
 	Met     []string `json:"met,omitempty"`
 	Product string   `json:"product,omitempty"` // product UUID of the member's machine
 	Voters  []string `json:"voters,omitempty"`  // the voters in its committed log

@@ -140,9 +140,16 @@ func (w *world) ask(h *host, next uint64) Application {
 		word := w.rules.answer(&o.register, w.now, h.identity, a.Claim, l)
 		o.save()
 		word.Node, word.Waits = o.identity, !o.runs
+		word.Stayed = word.Waits && o.hasStayed()
 		a.Words = append(a.Words, word)
 	}
 	return a
+}
+
+// hasStayed returns Verdict.Stayed for what the host knows so far.
+func (h *host) hasStayed() bool {
+	a := Application{Claim: Claim{Term: h.disk.term}, Known: h.disk.known, Machine: h.machine, Former: h.disk.machine}
+	return a.Judge().Stayed
 }
 
 // save writes the persistent part of the register to the disk.

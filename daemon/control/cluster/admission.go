@@ -43,6 +43,7 @@ type admission struct {
 
 	removed  atomic.Bool // a member has replied that this node was removed
 	replaced atomic.Bool // the reply lets it join as a new node
+	stayed   atomic.Bool // see tenure.Verdict.Stayed
 
 	mu        sync.Mutex
 	referrals []string // member addresses learned from replies, since others may have moved too
@@ -120,6 +121,7 @@ func (a *admission) try() error {
 		a.vouched = false // or the copy would replace the original when that restarts
 	}
 	if v.Next != tenure.Begin {
+		a.stayed.Store(v.Stayed)
 		if err := a.tenure.update(func(r *tenureRecord) { r.Known, r.Copy = v.Known, v.Copy }); err != nil {
 			return err
 		}
@@ -304,6 +306,7 @@ func (a *admission) handler() http.Handler {
 		word.Node = a.id.UUID()
 		word.Product = a.machine.Product
 		word.Waits = true
+		word.Stayed = a.stayed.Load()
 		host.Reply(w, claimReply{Word: word})
 	})
 	return mux
