@@ -223,7 +223,7 @@ func (p *Planner) nameHeirs() {
 		pools[u.Pool] = append(pools[u.Pool], placement{name, at, fit})
 	}
 	for pool, units := range pools {
-		loads := slices.Clone(c.loads[pool])
+		loads := p.expectedLoads(pool)
 		for _, u := range units {
 			if u.at >= 0 {
 				loads[u.at]++
@@ -234,4 +234,26 @@ func (p *Planner) nameHeirs() {
 			p.units[u.unit].Heir = c.nodes[u.at].Name
 		}
 	}
+}
+
+// expectedLoads returns the loads in a pool. A unit that this node has lost to fitter ones counts
+// for its heir until gossip shows the new holder.
+func (p *Planner) expectedLoads(pool string) []int {
+	c := p.cluster
+	loads := slices.Clone(c.loads[pool])
+	for _, name := range p.names {
+		if p.view.Self.Units[name].Pool != pool {
+			continue
+		}
+		isHeld := slices.ContainsFunc(c.nodes, func(n Node) bool { return n.Units[name].Holds })
+		if isHeld {
+			continue
+		}
+		fit := c.fittest(pool, name, (*Unit).available)
+		heir := slices.IndexFunc(fit, func(n int) bool { return c.nodes[n].Units[name].Level == Heir })
+		if heir >= 0 && !slices.Contains(fit, self) {
+			loads[fit[heir]]++
+		}
+	}
+	return loads
 }
