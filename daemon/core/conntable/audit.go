@@ -47,6 +47,8 @@ func (t *Table) Audit(now time.Duration, l *Listing) (feed []Entry, again bool) 
 			a.compare(e, r)
 		case e.isTemplate() && r.differsFrom(e):
 			t.needsAudit = true
+		case r.isWithdrawn && e.isLive(): // the counters omit an entry that was fed while its server was absent
+			t.needsAudit = true
 		}
 		seen[r] = true
 	}

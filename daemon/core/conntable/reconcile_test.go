@@ -69,3 +69,30 @@ func TestFullCopyRemovesOnlyItsSendersEntries(t *testing.T) {
 		t.Errorf("from the holder: the kernel gets %x, want a withdrawal", fed)
 	}
 }
+
+// The kernel neither flushes nor counts a connection that was copied while its server was absent. A
+// holder withdraws it when the server returns, and only an audit can show that it is still there.
+func TestAuditRestoresAConnectionThatWasJustWithdrawn(t *testing.T) {
+	table := newTable(10, Holder)
+	inKernel := conn(1, TCPEstablished)
+	table.Report(0, inKernel)
+	now := time.Second
+	added := map[Server]time.Duration{}
+	for server := range table.services.destinations {
+		added[server] = now
+	}
+	needsAudit := table.Reconcile(now, &Observation{At: now, Added: added, Flushes: true}).NeedsAudit
+	if open := table.Open(); len(open) != 0 {
+		t.Fatalf("the table has %v after the server's return, want a withdrawal", open)
+	}
+	for audits := 0; needsAudit; audits++ {
+		if audits == 2 {
+			t.Fatal("the audits do not end")
+		}
+		_, needsAudit = table.Audit(now, &Listing{Began: now, Entries: inKernel, IsMirrored: never})
+		now += settleTime
+	}
+	if open := table.Open(); open[service.Addr()] != 1 {
+		t.Errorf("the table has %v after the audits, want the kernel's connection", open)
+	}
+}
