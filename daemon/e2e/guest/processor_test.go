@@ -95,9 +95,24 @@ func (f *farm) sharedConnection(client, holder, backup *lab.Host) net.Conn {
 	}
 	f.t.Cleanup(func() { conn.Close() })
 	opened := time.Now()
+	// The holder's status shows a list while it is still being sent, so wait for the next one too.
+	f.awaitNewList(holder, backup)
+	f.awaitNewList(holder, backup)
+	f.t.Logf("the backup had the connection after %v", time.Since(opened))
+	// A keep-alive probe would cause a reset too.
+	if err := conn.(*net.TCPConn).SetKeepAlive(false); err != nil {
+		f.t.Fatal(err)
+	}
+	return conn
+}
+
+// awaitNewList waits until the holder has listed its connections again, and the backup receives its lists.
+func (f *farm) awaitNewList(holder, backup *lab.Host) {
+	f.t.Helper()
+	began := time.Now()
 	var text string
 	f.eventually("a copy of the connection", func() bool {
-		age := time.Since(opened)
+		age := time.Since(began)
 		text = f.run(holder, binary, "status", "--json", "--run-dir", lab.RunDir)
 		var report status.Status
 		if json.Unmarshal([]byte(text), &report) != nil || len(report.Instances) == 0 {
@@ -106,12 +121,6 @@ func (f *farm) sharedConnection(client, holder, backup *lab.Host) net.Conn {
 		c := report.Instances[0].Connections
 		return c != nil && c.Listed > 0 && c.AgeMS < age.Milliseconds() && slices.Contains(c.Backups, backup.Name())
 	}, func() string { return text })
-	f.t.Logf("the backup had the connection after %v", time.Since(opened))
-	// A keep-alive probe would cause a reset too.
-	if err := conn.(*net.TCPConn).SetKeepAlive(false); err != nil {
-		f.t.Fatal(err)
-	}
-	return conn
 }
 
 func (f *farm) awaitReset(conn net.Conn) {
