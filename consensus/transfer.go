@@ -22,7 +22,7 @@ func (n *Node) TransferLead(timeout time.Duration) error {
 		return nil
 	}
 	transfer := inst.raft.LeadershipTransferToServer(raft.ServerID(next.UUID), serverAddress(next.UUID, next.Addr))
-	return await(context.Background(), transfer, timeout)
+	return inst.await(context.Background(), transfer, timeout)
 }
 
 // successor chooses the next leader among the voters that answer, at random as an election would. A

@@ -280,7 +280,7 @@ func (n *Node) applyHere(ctx context.Context, inst *instance, c *Command, raw []
 	if f == nil {
 		return refusal, nil
 	}
-	if err := await(ctx, f, timeout); err != nil {
+	if err := inst.await(ctx, f, timeout); err != nil {
 		if errors.Is(err, raft.ErrNotLeader) || errors.Is(err, raft.ErrEnqueueTimeout) || errors.Is(err, raft.ErrLeadershipTransferInProgress) || failedOnFullDisk(err) {
 			return answer{Retry: true}, nil
 		}
@@ -303,20 +303,6 @@ func (n *Node) propose(inst *instance, c Command) {
 		n.log.Debug("write of the leader failed, will retry", "op", c.Op, "err", err)
 	}
 	n.Wake()
-}
-
-// await waits for a future with a timeout, because it may never complete while the disk hangs.
-func await(ctx context.Context, f raft.Future, timeout time.Duration) error {
-	done := make(chan error, 1)
-	go func() { done <- f.Error() }()
-	select {
-	case err := <-done:
-		return err
-	case <-time.After(timeout):
-		return errors.New("timed out")
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }
 
 // awaitApplied waits until this node has applied an index, so that a writer reads its own write. If
