@@ -301,7 +301,7 @@ func (q *Quorum) denied(g *leaseGroup, a *lease.Denied) {
 }
 
 // requestHandover sends adverts to the owner of a lease, so that it yields to this node's higher
-// priority.
+// priority. They also cross the LAN, because the owner may be renewing its lease only there.
 func (q *Quorum) requestHandover(g *leaseGroup, owner lease.NodeID) {
 	if g == nil {
 		return
@@ -311,6 +311,7 @@ func (q *Quorum) requestHandover(g *leaseGroup, owner lease.NodeID) {
 	for _, in := range g.instances {
 		if p != nil && in.Source.IsValid() {
 			_ = pl.SendAdvert(p, in.settings.UDPPort, in.tag, in.advert(in.Priority))
+			pl.RepeatOnLAN(p)
 		}
 	}
 }
