@@ -119,6 +119,9 @@ func (c *Cluster) Apply(f Fault) error {
 	if len(f.From) == 0 {
 		others = slices.DeleteFunc(slices.Clone(c.nodes), func(n *node) bool { return slices.Contains(nodes, n) })
 	}
+	if len(others) == 0 { // the fault names every node, so a cut separates each from the rest
+		others = nodes
+	}
 	if id := vrrp.TrackerID(f.What); f.Kind == Breaks || f.Kind == Mends {
 		if !slices.ContainsFunc(nodes, func(n *node) bool { return n.conditions()[id] }) {
 			return fmt.Errorf("%q: no instance on that node tracks %q (tracked: %s)", f.Text, f.What, conditionsOf(nodes))
@@ -269,7 +272,9 @@ func block(from, to []*node, by int, ways ...[][]int) {
 	for _, way := range ways {
 		for _, a := range from {
 			for _, b := range to {
-				way[a.id][b.id] = max(way[a.id][b.id]+by, 0)
+				if a != b {
+					way[a.id][b.id] = max(way[a.id][b.id]+by, 0)
+				}
 			}
 		}
 	}

@@ -15,7 +15,7 @@ func TestPreemptionWithoutTheMesh(t *testing.T) {
 		"priorities": strings.Replace(poolText(1, time.Second, "priority PRIORITY", tracksScript), "weight 20", "weight -60", 1),
 		"a pool":     poolText(3, time.Second, "spread", "preempt_delay 2", tracksScript),
 	}
-	faults := []string{"lb1 cut from the mesh", "lb1 deaf on the mesh", "lb2 cut from the mesh"}
+	faults := []string{"lb1 cut from the mesh", "lb1 deaf on the mesh", "lb2 cut from the mesh", "all cut from the mesh"}
 	for name, text := range configs {
 		for _, fault := range faults {
 			for _, delay := range []time.Duration{time.Second, 20 * time.Second} {

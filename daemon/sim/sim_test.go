@@ -110,7 +110,8 @@ func TestTakeovers(t *testing.T) {
 		{"", "lb1 loses link:eth0", []string{"lb2"}, 0, skew2 + 10*time.Millisecond},
 		{"", "lb2 dies", []string{"lb1"}, 0, 0},
 		// Without a mesh each side of a filter has its holder; with it nothing moves.
-		{"", "all adverts filtered", []string{"lb1"}, 0, 0},
+		{"", "all adverts filtered", []string{"lb1", "lb2", "lb3"}, 0, 0},
+		{"availability", "all adverts filtered", []string{"lb1"}, 0, 0},
 		{"", "lb1 adverts filtered", []string{"lb1", "lb2"}, 0, 0},
 		{"availability", "lb1 adverts filtered", []string{"lb1"}, 0, 0},
 		{"quorum", "lb1 adverts filtered", []string{"lb1"}, 0, 0},
