@@ -24,7 +24,7 @@ func (inst *instance) await(ctx context.Context, f raft.Future, timeout time.Dur
 // setShutdownChannel makes a future fail with raft.ErrRaftShutdown when the channel closes.
 //
 // Raft never completes the futures that are still in its queues when it stops, so their Error would
-// block forever. The field that prevents this is exported, but its type is not, and Raft sets it
+// block forever. The field that prevents this is exported, but its struct is not, and Raft sets it
 // only for internal futures. A future without the field has already failed.
 func setShutdownChannel(f raft.Future, shutdown chan struct{}) {
 	if wrapper, ok := f.(reserving); ok {
