@@ -262,8 +262,10 @@ func (p *planInput) breaksTies(uuid string, ours []Peer) bool {
 	}
 	isWitness := func(peer Peer) bool { return peer.Role == Witness && peer.UUID != uuid }
 	isVotingWitness := func(peer Peer) bool { return isWitness(peer) && p.votes(peer.UUID) }
-	isSurplus := len(p.voters()) > p.minVoters() && slices.ContainsFunc(ours, isVotingWitness)
-	return !isSurplus && !slices.ContainsFunc(p.standbys(ours), isWitness)
+	standbys := p.standbys(ours)
+	hasSpareNode := len(p.voters())+len(standbys) > p.minVoters()
+	isSurplus := hasSpareNode && slices.ContainsFunc(ours, isVotingWitness)
+	return !isSurplus && !slices.ContainsFunc(standbys, isWitness)
 }
 
 // grow promotes the next standby while there are fewer voters than the cluster size allows. Two

@@ -19,19 +19,21 @@ type shutdown struct {
 }
 
 // stepNode takes the next step of a stopping node: it announces its stop, is released, or leaves.
+// As in the daemon, a node that has no vote to hand on announces nothing.
 func (s *shutdown) stepNode(name string) {
 	peer := s.peer("uuid-" + name)
 	if !peer.Alive {
 		return
 	}
+	stage := s.handover(peer.UUID)
 	switch {
-	case !s.roster.hasAnnouncedStop(peer):
-		s.roster.announceStop(peer)
-		s.history = append(s.history, name+" announces")
 	case slices.Contains(s.released, peer.UUID):
 		peer.Alive = false
 		s.history = append(s.history, name+" leaves")
-	case s.handover(peer.UUID) != HandoverNeeded:
+	case stage != HandoverNone && !s.roster.hasAnnouncedStop(peer):
+		s.roster.announceStop(peer)
+		s.history = append(s.history, name+" announces")
+	case stage != HandoverNeeded:
 		s.released = append(s.released, peer.UUID)
 		s.history = append(s.history, name+" may go")
 	}
@@ -92,6 +94,10 @@ func TestNodesThatStopTogetherLeaveAMajority(t *testing.T) {
 		{"a b c d e ~f", "a b c f", 3},
 		{"a b cx d e ~f", "a b", 3},
 		{"wx a b c d", "a b", 3},
+		{"w a b ~c", "w a", 3},
+		{"w a b c d ~e", "w a b", 3},
+		{"w a b v c", "w a b", 3},
+		{"w a b v c ~d", "w a b", 3},
 		{"a b c d e f g ~h ~i ~j", "a b c d e", 5},
 	} {
 		for seed := range uint64(seeds) {

@@ -74,7 +74,7 @@ func (p *planInput) handover(self string) Handover {
 	ours, _ := p.split()
 	others := slices.DeleteFunc(ours, func(peer Peer) bool { return peer.UUID == self })
 	remaining, voters := p.candidates(others), p.voters()
-	if !p.canHandOn(remaining) || !p.peer(self).Role.votes() || p.breaksTies(self, ours) {
+	if !p.canHandOn(remaining) || !p.peer(self).Role.votes() {
 		return HandoverNone
 	}
 	if remaining == 1 { // it continues as the survivor of a pair

@@ -129,6 +129,9 @@ func TestVotesAreHandedOn(t *testing.T) {
 		{"not even beside a second witness", "wX v a b c ~d", "", 0, nil},
 		{"another witness replaces it", "wX a b ~v", "demote w, promote v", 0, nil},
 		{"another witness has a vote", "w! a b c v", "demote w", 3, nil},
+		{"the old witness stops last", "w a b v c ~d", "demote a, demote b, promote d, demote w", 3, announcedBy("a", "b", "w")},
+		{"it has stopped beside its successor", "w- v c ~d", "demote w, promote d", 3, nil},
+		{"the size includes both witnesses", "wX v a ~b", "", 4, nil},
 		{"the node has started again", "a! b c ~d", "", 3, func(p *planInput) { p.peers[0].Boot++ }},
 		{"the whole cluster boots", "a- b c ~d", "", 3, func(p *planInput) { p.peers = p.peers[1:] }},
 		{"the last change has not reached the leases", "a! b c d", "", 3, func(p *planInput) { p.leaseVoters = p.leaseVoters[:3] }},
@@ -176,8 +179,19 @@ func TestWhenAStoppingVoterMayGo(t *testing.T) {
 	if got := p.handover("uuid-a"); got != HandoverNone {
 		t.Errorf("an observer is in stage %d, although it has no vote", got)
 	}
-	if got := scene(3, "w! a! b ~c ~d").handover("uuid-w"); got != HandoverNone {
-		t.Errorf("a witness waits in stage %d, although it keeps its vote", got)
+}
+
+// A witness may keep its vote, but the nodes that stop before it count on that vote.
+func TestWhenAStoppingWitnessMayGo(t *testing.T) {
+	for text, want := range map[string]Handover{
+		"w! a b":        HandoverNone,
+		"w! a b ~c":     HandoverDone,
+		"w! a! b ~c ~d": HandoverNeeded,
+		"w! ~a- b c ~d": HandoverDone,
+	} {
+		if got := scene(3, text).handover("uuid-w"); got != want {
+			t.Errorf("%s: stage %d, want %d", text, got, want)
+		}
 	}
 }
 

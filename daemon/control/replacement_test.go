@@ -181,6 +181,24 @@ func membershipAlarms(m *machine) string {
 	return ""
 }
 
+func TestAReplacedWitnessLosesItsVote(t *testing.T) {
+	runFleet(t, "it stops last", shape{nodes: 3, expect: 3, hasWitness: true, isLeased: true}, func(f *fleet) {
+		f.form()
+		witness := f.machines[1]
+		old := append(without(f.machines, witness), witness)
+		f.launch(config.Witness)
+		f.launch(config.Voter)
+		f.awaitReady(f.machines...)
+		for _, m := range old {
+			f.shutDown(m)
+		}
+		f.giveUp(old...)
+		f.awaitService(f.machines)
+		f.launch(config.Voter)
+		f.awaitHealth()
+	})
+}
+
 func TestAClusterIsLargerThanItsSize(t *testing.T) {
 	runFleet(t, "two observers fail", shape{nodes: 2, expect: 2}, func(f *fleet) {
 		f.form()
