@@ -171,7 +171,7 @@ func (i *Instance) cause(s *Status) string {
 		switch {
 		case explains(p.RouterState(), p.Reason, p.Since):
 			text += "; " + p.Node + " is in FAULT: " + p.Reason
-		case p.IsUnknown() && !p.Late && i.mayHaveBeenReplaced(s.lastSeen(p.Node)):
+		case p.IsUnknown() && !p.Late && i.mayHaveBeenReplaced(s, &p):
 			text += "; " + p.Node + " is unreachable"
 		}
 	}
@@ -190,11 +190,18 @@ func (i *Instance) mayHaveCausedMove(at time.Time) bool {
 }
 
 // mayHaveBeenReplaced reports whether a node fell silent around the last takeover, or at an unknown
-// time. Gossip dates that only roughly.
-func (i *Instance) mayHaveBeenReplaced(lastSeen time.Time) bool {
+// time. Gossip dates that only roughly, because a third node may relay the last report as late as its
+// next full exchange. Such a late date counts if the node's adverts ended just before the takeover.
+func (i *Instance) mayHaveBeenReplaced(s *Status, p *Peer) bool {
 	const gossipDelay, gossipAge = 2 * time.Second, time.Minute
+	maxDelay := gossipDelay
+	wasHolder := p.HeardMS != nil && i.mayHaveCausedMove(s.AsOf.Add(-time.Duration(*p.HeardMS)*time.Millisecond))
+	if wasHolder {
+		maxDelay = gossipAge
+	}
+	lastSeen := s.lastSeen(p.Node)
 	lead := i.OwnerSince.Sub(lastSeen)
-	return i.mayHaveCausedMove(lastSeen) || lead > -gossipDelay && lead < gossipAge
+	return i.mayHaveCausedMove(lastSeen) || lead > -maxDelay && lead < gossipAge
 }
 
 func (s *Status) lastSeen(node string) time.Time {

@@ -62,3 +62,23 @@ func TestOnlyADeathAtTheTimeExplainsAMove(t *testing.T) {
 		}
 	}
 }
+
+// The last report of a dead holder can arrive from a third node after the takeover.
+func TestTheLastAdvertDatesTheDeathOfAHolder(t *testing.T) {
+	const moveAge = 2 * time.Hour
+	for name, c := range map[string]struct {
+		advertBefore, reportAfter time.Duration
+		explains                  bool
+	}{
+		"its report was relayed": {time.Second, 10 * time.Second, true},
+		"it died much later":     {time.Second, time.Hour, false},
+		"it held long before":    {time.Hour, 10 * time.Second, false},
+	} {
+		heardMS := (moveAge + c.advertBefore).Milliseconds()
+		s := Status{AsOf: now.Add(moveAge), Members: []Member{{Name: "lb1", LastSeen: now.Add(c.reportAfter)}}}
+		i := Instance{OwnerSince: now, OwnerReason: "no advert", DownMS: 3600, Peers: []Peer{{Node: "lb1", State: "UNKNOWN", HeardMS: &heardMS}}}
+		if strings.Contains(i.cause(&s), "lb1 is unreachable") != c.explains {
+			t.Errorf("%s: %s", name, i.cause(&s))
+		}
+	}
+}
