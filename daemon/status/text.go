@@ -201,7 +201,7 @@ func (i *Instance) mayHaveBeenReplaced(s *Status, p *Peer) bool {
 	}
 	lastSeen := s.lastSeen(p.Node)
 	lead := i.OwnerSince.Sub(lastSeen)
-	return i.mayHaveCausedMove(lastSeen) || lead > -maxDelay && lead < gossipAge
+	return i.mayHaveCausedMove(lastSeen) || (lead > -maxDelay && lead < gossipAge)
 }
 
 func (s *Status) lastSeen(node string) time.Time {
