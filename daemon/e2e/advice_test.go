@@ -60,7 +60,10 @@ var advices = []advised{
 	}},
 	{about: status.OfPort, on: 2, says: `n2 -> n1, tcp: no reply from port 7946`, injectFault: func(f *fleet) func() {
 		all := f.cutMesh()
-		return func() { f.heal(all...) }
+		return func() {
+			f.heal(all...)
+			f.joined() // the next case is about a fault in a cluster that is otherwise healthy
+		}
 	}},
 	{about: status.OfFault, on: 2, says: `n1 FAULT .*maker`, injectFault: func(f *fleet) func() { f.track("1", 1); return nil }},
 	{about: status.OfHolder, on: 3, says: `(?s)nobody holds VI_2.*n\d FAULT .*maker.*n\d FAULT .*maker.*n\d FAULT .*maker`, injectFault: func(f *fleet) func() {

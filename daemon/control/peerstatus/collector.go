@@ -201,9 +201,10 @@ func isHeardRecently(n *mesh.Node) bool {
 	return n.Status == mesh.Alive && n.Contact >= 0 && n.Contact < 2*host.GossipProbeInterval
 }
 
-// replyTimeout returns how long a member may take to reply.
+// replyTimeout returns how long a member may take to reply. The age of its last probe does not count:
+// gossip probes the members in turn, and learns of a member's return before it probes it again.
 func replyTimeout(n *mesh.Node) time.Duration {
-	if isHeardRecently(n) {
+	if n.Status == mesh.Alive {
 		return 4 * snapshot.ReplyTimeout
 	}
 	return snapshot.ReplyTimeout + 50*time.Millisecond

@@ -132,3 +132,41 @@ func testADecisionWaitsForASlowMember(t *testing.T) {
 		t.Errorf("a decision would be made without the report of lb2: %+v", p)
 	}
 }
+
+// Gossip probes one member per interval, so the last probe of a healthy member can be old.
+func TestStatusWaitsForEveryMemberThatIsAlive(t *testing.T) {
+	for _, tc := range []struct {
+		name     string
+		status   mesh.Status
+		contact  time.Duration
+		wantLive bool
+	}{
+		{"just probed", mesh.Alive, 0, true},
+		{"just joined", mesh.Alive, -1, true},
+		{"one of five", mesh.Alive, 3 * time.Second, true},
+		{"back from a partition", mesh.Alive, time.Minute, true},
+		{"suspect", mesh.Suspect, time.Minute, false},
+		{"dead", mesh.Dead, time.Minute, false},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				apis := memberAPIs{}
+				busy := apis.add(t, func(w http.ResponseWriter, r *http.Request) {
+					clock.Wait(r.Context(), 300*time.Millisecond)
+					host.Reply(w, status.Node{Name: "lb2", Live: true})
+				})
+				lb2 := mesh.Node{UUID: "2", Name: "lb2", Status: tc.status, Contact: tc.contact, Addr: busy, RTT: time.Second}
+				c := Collector{
+					Gossip:       fixedGossip{Self: "1", Nodes: []mesh.Node{{UUID: "1", Name: "lb1", Status: mesh.Alive}, lb2}},
+					Transport:    apis,
+					LastSnapshot: func() ipc.Snapshot { return ipc.Snapshot{} },
+					SuspectMTU:   func(*mesh.Node, time.Time) int { return 0 },
+				}
+				_, reports := c.Reports(t.Context(), false)
+				if got := reports[0].Live; got != tc.wantLive {
+					t.Errorf("has the report of lb2: %v, want %v", got, tc.wantLive)
+				}
+			})
+		})
+	}
+}
