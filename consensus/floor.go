@@ -2,7 +2,6 @@ package consensus
 
 import (
 	"errors"
-	"strconv"
 
 	"github.com/hashicorp/raft"
 )
@@ -62,9 +61,9 @@ func (n *Node) Committed() Floor {
 		f.Commit.Term = entry.Term
 		return f
 	}
-	s := inst.raft.Stats() // the entry has been compacted into a snapshot
-	at, _ := strconv.ParseUint(s["last_snapshot_index"], 10, 64)
-	if f.Commit.Term, _ = strconv.ParseUint(s["last_snapshot_term"], 10, 64); at != f.Commit.Index {
+	snapshot := entryInStats(inst.raft.Stats(), "last_snapshot") // the entry has been compacted
+	f.Commit.Term = snapshot.Term
+	if snapshot.Index != f.Commit.Index {
 		f.Commit = Last{}
 	}
 	return f

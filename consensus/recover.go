@@ -25,17 +25,30 @@ type Last struct {
 // After reports whether l is more up to date than o.
 func (l Last) After(o Last) bool { return l.Term > o.Term || l.Term == o.Term && l.Index > o.Index }
 
-// Last returns this node's last log entry. It returns false if there is none or the store is
-// unavailable.
+// Last returns this node's last entry, in its log or its snapshot. It returns false if there is none or
+// the store is unavailable.
 func (n *Node) Last() (Last, bool) {
 	inst, err := n.running()
 	if err != nil {
 		return Last{}, false
 	}
-	s := inst.raft.Stats()
-	index, err1 := strconv.ParseUint(s["last_log_index"], 10, 64)
-	term, err2 := strconv.ParseUint(s["last_log_term"], 10, 64)
-	return Last{Term: term, Index: index}, err1 == nil && err2 == nil && index > 0
+	stats := inst.raft.Stats()
+	last := entryInStats(stats, "last_log")
+	// A snapshot from the leader does not advance the log. Raft's elections use the same rule.
+	if snapshot := entryInStats(stats, "last_snapshot"); snapshot.Index > last.Index {
+		last = snapshot
+	}
+	return last, last.Index > 0
+}
+
+// entryInStats returns the entry that Raft's statistics give under a prefix, or the zero value.
+func entryInStats(stats map[string]string, prefix string) Last {
+	index, indexErr := strconv.ParseUint(stats[prefix+"_index"], 10, 64)
+	term, termErr := strconv.ParseUint(stats[prefix+"_term"], 10, 64)
+	if indexErr != nil || termErr != nil {
+		return Last{}
+	}
+	return Last{Term: term, Index: index}
 }
 
 // Recover creates a new cluster of this node alone from all the state that it has. Use it when a

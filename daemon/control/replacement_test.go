@@ -3,6 +3,8 @@ package control
 import (
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -77,19 +79,22 @@ func TestASuccessorIsNotEnoughForARecovery(t *testing.T) {
 	})
 }
 
-// admitWithoutLog crashes the follower of a pair, and lets the leader append the admission of a new
-// machine that never receives it.
-func (f *fleet) admitWithoutLog() (survivor, successor *machine) {
-	f.form()
+// loseFollower crashes the follower of a pair for good, and returns the leader.
+func (f *fleet) loseFollower() *machine {
 	at := slices.IndexFunc(f.machines, func(m *machine) bool { return m.raft().State == consensus.StateLeader })
 	survivor, lost := f.machines[at], f.machines[1-at]
 	f.crash(lost)
 	f.giveUp(lost)
-	successor = f.prepare(config.Voter, "")
+	return survivor
+}
+
+// interruptAdmission boots a new machine, and cuts it off as soon as isFarEnough is true. The partition
+// lasts until the survivor has stepped down.
+func (f *fleet) interruptAdmission(survivor, successor *machine, isFarEnough func() bool) {
 	addr := successor.addr()
 	var partition sync.WaitGroup
 	partition.Go(func() {
-		for s := survivor.raft(); len(s.Servers) == 2 && s.State == consensus.StateLeader; s = survivor.raft() {
+		for !isFarEnough() && survivor.raft().State == consensus.StateLeader {
 			time.Sleep(50 * time.Microsecond) // less than the latency of the network
 		}
 		defer virtual.Cut(addr)()
@@ -97,8 +102,36 @@ func (f *fleet) admitWithoutLog() (survivor, successor *machine) {
 	})
 	f.boot(successor)
 	partition.Wait()
+}
+
+// admitWithoutLog crashes the follower of a pair, and lets the leader append the admission of a new
+// machine that never receives it.
+func (f *fleet) admitWithoutLog() (survivor, successor *machine) {
+	f.form()
+	survivor = f.loseFollower()
+	successor = f.prepare(config.Voter, "")
+	f.interruptAdmission(survivor, successor, func() bool { return len(survivor.raft().Servers) != 2 })
 	if len(survivor.raft().Servers) != 3 || successor.raft().LastIndex != 0 {
 		f.t.Fatalf("the survivor has %+v, and the successor %+v", survivor.raft(), successor.raft())
+	}
+	return survivor, successor
+}
+
+// admitWithSnapshotOnly is like admitWithoutLog, but the new machine receives a Raft snapshot.
+func (f *fleet) admitWithSnapshotOnly() (survivor, successor *machine) {
+	f.form()
+	f.loseFollower()
+	f.launch(config.Voter)
+	f.awaitHealth() // the recovery has replaced the log with a snapshot
+	survivor = f.loseFollower()
+	successor = f.prepare(config.Voter, "")
+	snapshots := filepath.Join(successor.mesh.DataDir, "raft", "snapshots")
+	f.interruptAdmission(survivor, successor, func() bool {
+		found, err := os.ReadDir(snapshots)
+		return err == nil && len(found) > 0 && !strings.HasSuffix(found[0].Name(), ".tmp")
+	})
+	if s := successor.raft(); s.LastIndex == 0 || s.CommitIndex != 0 {
+		f.t.Fatalf("the survivor has %+v, and the successor %+v", survivor.raft(), s)
 	}
 	return survivor, successor
 }
@@ -118,6 +151,23 @@ func TestASuccessorArrivesJustAfterACrash(t *testing.T) {
 		f.awaitReady(f.launch(config.Voter))
 		heal()
 		f.awaitReady(first)
+	})
+	runFleet(t, "it has received only a snapshot", pair, func(f *fleet) {
+		f.admitWithSnapshotOnly()
+		f.awaitHealth()
+	})
+}
+
+// A recovery picks the node with the last entry, which may be in a Raft snapshot.
+func TestARecoveryCountsTheEntriesOfASnapshot(t *testing.T) {
+	runFleet(t, "a node has no log", pair, func(f *fleet) {
+		survivor, successor := f.admitWithSnapshotOnly()
+		survey, err := survivor.client.Survey(f.t.Context())
+		must(f.t, err)
+		want := successor.raft().LastIndex
+		if got := survey.Find(successor.uuid()); !got.Answers || got.Index != want {
+			f.t.Errorf("got %+v, want %s at index %d", survey, successor, want)
+		}
 	})
 }
 
