@@ -165,7 +165,9 @@ func quoted(r rune) string {
 	switch {
 	case r < 0x20 || r == 0x7f || r == ' ':
 		return fmt.Sprintf(`\x%02x`, r)
-	case strings.ContainsRune(`\.+*?()|[]{}^$-#&~`, r):
+	case r == '-': // the backtracking engine never reads \- as an end of a range
+		return `\x2d`
+	case strings.ContainsRune(`\.+*?()|[]{}^$#&~`, r):
 		return `\` + string(r)
 	}
 	return string(r)

@@ -42,7 +42,7 @@ func (t *translation) member() error {
 	if isSet {
 		t.out = append(t.out, set...)
 		if strings.HasPrefix(t.rest(), "-") {
-			t.out = append(t.out, `\-`...)
+			t.out = append(t.out, quoted('-')...)
 			t.at++
 		}
 		return nil
@@ -60,7 +60,7 @@ func (t *translation) member() error {
 	at := t.at
 	if _, isSet, _ = t.set(); isSet {
 		t.at = at
-		t.out = append(t.out, `\-`...)
+		t.out = append(t.out, quoted('-')...)
 		return nil
 	}
 	to, err := t.memberChar()
