@@ -56,6 +56,7 @@ func Compile(expr string, options []string) (*Pattern, error) {
 			return nil, fmt.Errorf("regex option %q is not available", o)
 		}
 	}
+	t.caseless = caseless
 	t.linear = !t.unicode
 	if err := t.run(); err != nil {
 		return nil, fmt.Errorf("regex %q: %w", expr, err)

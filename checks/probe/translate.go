@@ -20,6 +20,7 @@ type translation struct {
 	in        string
 	at        int
 	out       []byte
+	caseless  bool // for the whole expression, or for a part that has begun
 	dotAll    bool
 	multiline bool
 	extended  bool
@@ -45,12 +46,27 @@ var classes = map[byte]string{
 	'h': `\x09\x20`,
 	'v': `\x0a-\x0d`,
 	'D': `\x00-/:-` + last,
-	'W': `\x00-/:-@\[-\^` + "`" + `\{-` + last,
+	'W': asciiNonWord + "\u0080-" + last,
 	'S': `\x00-\x08\x0e-\x1f!-` + last,
 	'N': `\x00-\x09\x0b-` + last,
 }
 
 const last = "\U0010ffff"
+
+const (
+	asciiNonWord = `\x00-/:-@\[-\^` + "`" + `\{-\x7f`
+	// caselessNonWord is \W without U+0130, U+017F and U+212A, which the engines fold to i, s and k.
+	caselessNonWord = asciiNonWord + "\u0080-\u012f\u0131-\u017e\u0180-\u2129\u212b-" + last
+)
+
+// class returns the set behind an escape such as \d, and false if there is none.
+func (t *translation) class(c byte) (string, bool) {
+	if c == 'W' && t.caseless {
+		return caselessNonWord, true
+	}
+	set, ok := classes[c]
+	return set, ok
+}
 
 var posix = map[string]string{
 	"alnum": `0-9A-Za-z`, "alpha": `A-Za-z`, "ascii": `\x00-\x7f`, "blank": `\x09\x20`,
@@ -179,7 +195,7 @@ func (t *translation) escape() error {
 		return errEnd
 	}
 	c := t.in[t.at+1]
-	if set, ok := classes[c]; ok && !t.unicode {
+	if set, ok := t.class(c); ok && !t.unicode {
 		t.at += 2
 		t.put(len(t.out), "["+set+t.highBlank(c)+"]")
 		return nil

@@ -92,7 +92,7 @@ func (t *translation) set() (string, bool, error) {
 		return "", false, nil
 	}
 	c := rest[1]
-	s, known := classes[c]
+	s, known := t.class(c)
 	switch {
 	case t.unicode && strings.IndexByte("dDwWsS", c) >= 0:
 		t.at += 2
@@ -200,6 +200,7 @@ func (t *translation) flags(m []string) error {
 	if strings.Contains(on, "n") {
 		return errors.New("the flag n is not supported; use regex_options no_auto_capture")
 	}
+	t.caseless = t.caseless || strings.Contains(on, "i")
 	t.multiline = t.multiline || strings.Contains(on, "m")
 	t.dotAll = t.dotAll || strings.Contains(on, "s")
 	t.extended = t.extended || strings.Contains(on, "x")
