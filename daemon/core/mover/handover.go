@@ -116,7 +116,7 @@ func (m *Machine) plan(now time.Duration) {
 	case !g.sent && g.retry > now:
 		m.sooner(g.retry)
 	case !g.sent:
-		m.request(g)
+		m.request(now, g)
 	case g.agreed && !g.done && m.failedReads >= blind:
 		m.switched(now) // the provider accepted the move, but fails every read
 	case now >= g.until && g.doubt != nil:
@@ -126,7 +126,7 @@ func (m *Machine) plan(now time.Duration) {
 	case !m.isHeard(g.to):
 		m.keep(now, errors.New("it has become unreachable"))
 	case g.repeats && g.retry <= now:
-		m.request(g)
+		m.request(now, g)
 	case g.repeats:
 		m.sooner(min(g.retry, g.until))
 	default:
@@ -135,10 +135,10 @@ func (m *Machine) plan(now time.Duration) {
 }
 
 // request sends the move to the successor, unless another write is running.
-func (m *Machine) request(g *handover) {
+func (m *Machine) request(now time.Duration, g *handover) {
 	if m.write == nil {
 		g.sent, g.repeats = true, false
-		m.send(&Move{Addresses: m.cfg.Addresses, To: g.target, Member: g.to, Why: "planned"})
+		m.send(now, &Move{Addresses: m.cfg.Addresses, To: g.target, Member: g.to, Why: "planned"})
 	}
 }
 

@@ -63,6 +63,7 @@ type Machine struct {
 
 	serial  int
 	write   *Move
+	sent    time.Duration // when write began
 	cut     bool          // write was cancelled
 	wrote   time.Duration // end of the last write that may have changed something
 	had     bool          // since this node holds, an address was here or a write succeeded
@@ -223,13 +224,14 @@ func (m *Machine) take(now time.Duration) {
 		if m.misses == 0 {
 			m.attempted = now
 		}
-		m.send(w)
+		m.send(now, w)
 	}
 }
 
-func (m *Machine) send(w *Move) {
+func (m *Machine) send(now time.Duration, w *Move) {
 	m.serial++
 	w.ID, m.write = m.serial, w
+	m.sent = now
 	m.out = append(m.out, w)
 }
 
@@ -258,8 +260,8 @@ func (m *Machine) Moved(now time.Duration, id int, err error) {
 	if changed {
 		m.wrote, m.reading = now, 0 // an earlier read is outdated, and may hang
 	}
-	if e == nil && !useless {
-		m.confirmed = Confirmation{At: w.To, When: now}
+	if e == nil {
+		m.confirmByMove(now, w.To, useless)
 	}
 	switch {
 	case useless:

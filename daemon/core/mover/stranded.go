@@ -39,6 +39,18 @@ func (m *Machine) Confirm(c Confirmation) (hasLeft bool) {
 	return wasHere && !m.isConfirmedHere()
 }
 
+// confirmByMove updates the Confirmation after the provider has accepted a move. A cancelled move counts
+// from its start, because another holder may have moved the addresses since.
+func (m *Machine) confirmByMove(now time.Duration, to provider.Target, wasCancelled bool) {
+	when := now
+	if wasCancelled {
+		when = max(m.sent, m.read) // a read that ends during a move began before it
+	}
+	if when >= m.confirmed.When {
+		m.confirmed = Confirmation{At: to, When: when}
+	}
+}
+
 // confirmByRead updates the Confirmation after a read, unless that may show an earlier state.
 func (m *Machine) confirmByRead(now time.Duration) {
 	if slices.ContainsFunc(m.addresses, func(s addressState) bool { return !s.place.Known }) {

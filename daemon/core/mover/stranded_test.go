@@ -1,8 +1,11 @@
 package mover
 
 import (
+	"net/netip"
 	"testing"
 	"time"
+
+	"github.com/keepmesh/keepmesh/daemon/control/cloud/provider"
 )
 
 // paused returns three nodes, of which the worst had the address until it paused during a fault.
@@ -67,5 +70,69 @@ func TestAHolderThatGotTheAddressBackDoesNotConcede(t *testing.T) {
 	w.until(w.now + time.Minute)
 	if got := w.on[0].machine.Assignment(w.now); !w.on[0].holds || got == Elsewhere {
 		t.Errorf("it holds: %t; its assignment is %d", w.on[0].holds, got)
+	}
+}
+
+func TestAMoveThatOutlastsItsHolderConfirmsTheLocation(t *testing.T) {
+	w := newWorld(1, 2, 1)
+	w.until(time.Minute)
+	old := w.nodes[0]
+	w.order(old, w.nodes[1])
+	w.step() // sends the move
+	w.pause(old)
+	w.cloud.down = true
+	w.until(w.now + 15*time.Second)
+	w.wake(old)
+	w.dark = 0
+	w.until(w.now + 5*time.Minute)
+	if err := w.settled(); err != nil || w.dark > 0 {
+		t.Errorf("the address was down for %s: %v", w.dark, err)
+	}
+}
+
+func TestALateReplyToAMoveYieldsOnlyToLaterEvidence(t *testing.T) {
+	const sent = time.Minute
+	for name, c := range map[string]struct {
+		successorAt time.Duration // when the successor has confirmed the address
+		want        provider.Target
+	}{
+		"evidence from before the move": {sent - time.Second, target(0)},
+		"evidence from after the move":  {sent + time.Second, target(1)},
+	} {
+		m := New(Config{Addresses: []netip.Addr{netip.MustParseAddr("10.0.1.100")}})
+		m.Self(target(0))
+		m.Hold(sent, true, true)
+		move, ok := m.Flush(sent)[0].(*Move)
+		if !ok {
+			t.Fatal("the new holder does not move the address")
+		}
+		m.Hold(sent+10*time.Second, false, true)
+		m.Confirm(Confirmation{At: target(1), When: c.successorAt})
+		m.Moved(sent+11*time.Second, move.ID, nil)
+		if got := m.Confirmed().At; got != c.want {
+			t.Errorf("%s: the address is confirmed at %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestAReadThatOverlapsALateMoveDoesNotOutdateIt(t *testing.T) {
+	address := netip.MustParseAddr("10.0.1.100")
+	m := New(Config{Addresses: []netip.Addr{address}, Switch: time.Minute})
+	m.Self(target(0))
+	m.Members([]Member{{Name: "1", Target: target(1), Heard: true}})
+	m.Hold(time.Second, true, false)
+	read, isRead := m.Flush(time.Second)[0].(*Read)
+	if err := m.Give(2*time.Second, &Member{Name: "1", Target: target(1)}); err != nil {
+		t.Fatal(err)
+	}
+	move, isMove := m.Flush(2 * time.Second)[0].(*Move)
+	if !isRead || !isMove {
+		t.Fatal("want a read, and then a move")
+	}
+	m.Found(3*time.Second, read.ID, []provider.Place{{Address: address, At: target(0), Known: true}}, nil)
+	m.Hold(4*time.Second, false, true)
+	m.Moved(5*time.Second, move.ID, nil)
+	if got := m.Confirmed().At; got != target(1) {
+		t.Errorf("the address is confirmed at %q, want %q", got, target(1))
 	}
 }
