@@ -124,7 +124,7 @@ func (s *Service) updateAlarm(u *unit, now time.Duration) {
 		text, severity = u.name+" is held here, and "+elsewhere+", which keeps taking it, so it is left there. Find out what moves it; this node takes it back after a keepmesh maintenance", status.Critical
 	case v.Err != nil && now-v.Since > alarmDelay:
 		text = u.name + " is held here, but the provider returns errors: " + advice(v.Err)
-		if elsewhere != "" || u.machine.Confirmed().At != here {
+		if elsewhere != "" || v.Unconfirmed || u.machine.Confirmed().At != here {
 			severity = status.Critical
 			text += "; the address may be unreachable"
 		}

@@ -32,6 +32,17 @@ func (g *handover) mayRetryPartial() bool {
 	return g.doubt.IsServerError && g.tries < maxPartialTries
 }
 
+// abortedMove is a planned move that this node has given up, and that the provider may still carry out.
+type abortedMove struct {
+	target provider.Target
+	until  time.Duration // a read that shows the address here after this instant proves that it had no effect
+}
+
+// wasGivenAway reports whether this node's own aborted move explains where the address is.
+func (s *addressState) wasGivenAway() bool {
+	return s.place.At == s.aborted.target && s.hereUntil < s.aborted.until
+}
+
 type rival struct {
 	name   string
 	since  time.Duration
@@ -214,6 +225,9 @@ func (m *Machine) keep(now time.Duration, reason error) {
 	m.better.calm = now + backoff.Delay(calmTime, longCalm, m.better.failed-1)
 	if g.sent || g.partly {
 		m.want(now, returned)
+		for n := range m.addresses {
+			m.addresses[n].aborted = abortedMove{target: g.target, until: now + m.cfg.Switch}
+		}
 	}
 	m.out = append(m.out, &Kept{To: g.to, Err: reason})
 }

@@ -118,6 +118,8 @@ func (m *Machine) lose(now time.Duration, s *addressState) {
 		}
 	case holder != nil && !holder.isSilent(): // it holds too, and serves the clients
 		return
+	case s.wasGivenAway():
+		s.cause = returned
 	case holder != nil || m.standing == Apart:
 		s.due, s.cause = m.reclaimAt(now, s, holder), silent
 		return

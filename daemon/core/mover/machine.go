@@ -102,6 +102,8 @@ type addressState struct {
 	left  provider.Target // the foreign machine that keeps it, or empty
 	// the first and the last read of its latest stay here; 0 if there was none in this term
 	hereSince, hereUntil time.Duration
+	// aborted is the last planned move that has not been undone; zero if there is none.
+	aborted abortedMove
 }
 
 // New returns a Machine that does not hold the instance and does not know where the addresses are.
@@ -294,6 +296,7 @@ func (m *Machine) Moved(now time.Duration, id int, err error) {
 		for n := range m.addresses {
 			if s := &m.addresses[n]; slices.Contains(w.Addresses, s.place.Address) {
 				s.due, s.lost, s.left = never, never, ""
+				s.aborted = abortedMove{}
 			}
 		}
 	}

@@ -12,6 +12,8 @@ import (
 //
 //   - this node belongs to the quorum, and gossip has given up on the other, or
 //   - this node is the established holder, and clients reached it until it lost the address.
+//
+// An address that this node's own aborted move has sent there needs no evidence.
 
 const (
 	// established is how long an address must have been here, if the term began after the silence. The

@@ -257,3 +257,56 @@ func TestConfirmedMoveNeedsNoQuietPeriod(t *testing.T) {
 	w.until(w.now + settling/2)
 	w.mustBeAt(t, 0, moves)
 }
+
+// successorDied returns a pair whose backup has died while the provider was switching the address to it.
+func successorDied() *world {
+	w := begun(nil)
+	w.cloud.switches = 10 * time.Second
+	w.order(w.nodes[0], w.nodes[1])
+	w.until(w.now + 2*time.Second)
+	w.die(w.nodes[1])
+	return w
+}
+
+func TestAnAbortedMoveThatCompletesLaterIsUndone(t *testing.T) {
+	for _, outage := range []time.Duration{0, 5 * time.Minute} {
+		w := successorDied()
+		w.until(w.now + 7*time.Second)
+		w.cloud.down = true
+		w.until(w.now + outage)
+		w.cloud.down = false
+		w.until(w.now + 30*time.Second)
+		if err := w.settled(); err != nil {
+			t.Errorf("after an API outage of %s: %v", outage, err)
+		}
+	}
+}
+
+func TestAnAbortedMoveGivesNoClaimInALaterPartition(t *testing.T) {
+	for name, abort := range map[string]func() *world{
+		"it was undone": func() *world {
+			w := successorDied()
+			w.until(w.now + 30*time.Second)
+			return w
+		},
+		"it had no effect": func() *world {
+			w := begun(nil)
+			w.cloud.mute[0] = true
+			w.order(w.nodes[0], w.nodes[1])
+			w.until(w.now + 2*time.Second)
+			w.die(w.nodes[1])
+			w.until(w.now + 3*time.Minute)
+			delete(w.cloud.mute, 0)
+			return w
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := abort()
+			w.cloud.switches = time.Second
+			before := w.partition(0)
+			w.boot(w.nodes[1])
+			w.until(w.now + 5*time.Minute)
+			w.mustBeAt(t, 1, before+1)
+		})
+	}
+}

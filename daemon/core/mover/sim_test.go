@@ -76,6 +76,8 @@ type side struct {
 	holds   bool
 	heard   time.Duration // when the last advert arrived
 	wait    time.Duration // the time from the last advert to a takeover
+	// reportsHolding has, by node, whether its last report to this one said that it holds.
+	reportsHolding [3]bool
 }
 
 func target(id int) provider.Target { return [...]provider.Target{"eni-1", "eni-2", "eni-3"}[id] }
@@ -256,6 +258,7 @@ func (w *world) run(i *instance, x *simNode) {
 		if heard {
 			alive++
 			x.silent[o.id] = 0
+			i.on[x.id].reportsHolding[o.id] = i.on[o.id].holds
 		} else if x.silent[o.id] == 0 {
 			x.silent[o.id] = w.now
 			m.Recheck(w.now)
@@ -265,7 +268,7 @@ func (w *world) run(i *instance, x *simNode) {
 		}
 		able := w.reaches(o) && !w.cloud.barred[o.id]
 		members = append(members, Member{
-			Name: strconv.Itoa(o.id), Target: target(o.id), Heard: heard, SilentSince: x.silent[o.id], Holds: i.on[o.id].holds,
+			Name: strconv.Itoa(o.id), Target: target(o.id), Heard: heard, SilentSince: x.silent[o.id], Holds: i.on[x.id].reportsHolding[o.id],
 			Rank: o.priority, Ready: able, Healthy: !o.checkFails, Able: able && !o.checkFails, Better: o.priority > x.priority,
 		})
 	}

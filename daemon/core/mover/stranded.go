@@ -82,7 +82,13 @@ func (m *Machine) isUnconfirmed() bool {
 	isWanted := slices.ContainsFunc(m.addresses, func(s addressState) bool { return s.due != never })
 	isPlanned := m.handover != nil && m.had
 	hasReason := isWanted || m.isConfirmedElsewhere()
-	return m.holds && !m.isConfirmedHere() && hasReason && !isPlanned
+	isConfirmed := m.isConfirmedHere() && !slices.ContainsFunc(m.members, m.mayHaveMovedUnnoticed)
+	return m.holds && !isConfirmed && hasReason && !isPlanned
+}
+
+// mayHaveMovedUnnoticed reports whether a member became unreachable as a holder after the latest Confirmation.
+func (m *Machine) mayHaveMovedUnnoticed(o Member) bool {
+	return o.Holds && o.isSilent() && o.SilentSince > m.confirmed.When
 }
 
 // IsBlind reports whether only client traffic can show that the addresses are at this holder. The caller

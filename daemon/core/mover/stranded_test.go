@@ -136,3 +136,38 @@ func TestAReadThatOverlapsALateMoveDoesNotOutdateIt(t *testing.T) {
 		t.Errorf("the address is confirmed at %q, want %q", got, target(1))
 	}
 }
+
+func TestADeadHolderOutdatesAnEarlierConfirmation(t *testing.T) {
+	w := newWorld(1, 2, 1)
+	w.until(time.Minute)
+	first := w.nodes[0]
+	w.failCheck(first)
+	for !w.on[1].holds {
+		w.step()
+	}
+	w.die(w.nodes[1]) // its move is under way
+	w.cloud.down = true
+	first.checkFails = false
+	w.until(w.now + 30*time.Second)
+	m := w.on[0].machine
+	if w.at != target(1) || !w.on[0].holds {
+		t.Fatalf("the address is at %s; the first node holds: %t", w.at, w.on[0].holds)
+	}
+	if w.claimsService() || !m.IsBlind() {
+		t.Errorf("status calls it served: %t; the holder looks for clients: %t", w.claimsService(), m.IsBlind())
+	}
+	m.Confirm(Confirmation{At: target(0), When: w.now})
+	if !w.claimsService() {
+		t.Error("client traffic does not confirm the address")
+	}
+}
+
+func TestADeadBackupOutdatesNoConfirmation(t *testing.T) {
+	w := paused(func(w *world) { w.cloud.down = true })
+	w.until(w.now + time.Minute)
+	w.die(w.nodes[1])
+	w.until(w.now + time.Minute)
+	if !w.isServed(w.instance) || !w.claimsService() {
+		t.Errorf("the address is served: %t; status calls it served: %t", w.isServed(w.instance), w.claimsService())
+	}
+}
