@@ -3,6 +3,7 @@ package e2e
 import (
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -42,6 +43,16 @@ func (f *fleet) track(value string, nodes ...int) {
 	}
 }
 
+// awaitPreemption waits until n1 is the only holder of both instances again. A later case could otherwise
+// mistake the brief overlap of the two holders for its own conflict.
+func (f *fleet) awaitPreemption() {
+	f.t.Helper()
+	isElsewhere := func(i status.Instance) bool { return i.Owner != "n1" || len(i.Owners) > 1 }
+	f.cluster(f.node(2), "see n1 hold both instances", func(s *statusOf) bool {
+		return len(s.Instances) == 2 && !slices.ContainsFunc(s.Instances, isElsewhere)
+	})
+}
+
 // advisedElsewhere lists the rows that have a test of their own.
 var advisedElsewhere = map[string]string{
 	status.OfCheck:       "TestAddressFollowsThePrimary",
@@ -78,6 +89,7 @@ var advices = []advised{
 		return func() {
 			f.track("0", 1, 2, 3)
 			f.cli(f.node(1), "maintenance", "off")
+			f.awaitPreemption()
 		}
 	}},
 	{about: status.AboutFile, on: 1, at: 3, says: `virtual_ipadress`, injectFault: func(f *fleet) func() {
