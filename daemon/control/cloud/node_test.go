@@ -46,6 +46,7 @@ type node struct {
 	locatedAt  string      // the member at which they have confirmed the addresses
 	nominees   []string    // the members whose priority is raised
 	hasClients bool
+	severity   status.Severity // of the latest alarm
 
 	at     map[netip.Addr]provider.Target
 	refuse error
@@ -109,6 +110,7 @@ func (n *node) Alarm(name string, a *status.Alarm) {
 	defer n.mu.Unlock()
 	if delete(n.alarms, name); a != nil {
 		n.alarms[name] = a.Text
+		n.severity = a.Severity
 	}
 }
 

@@ -1,0 +1,38 @@
+package cloud
+
+import (
+	"testing"
+	"time"
+
+	"github.com/keepmesh/keepmesh/daemon/control/cloud/provider"
+	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/lab/virtual"
+	"github.com/keepmesh/keepmesh/mesh"
+)
+
+// The provider confirms the address here, and then its API fails. This node becomes a backup, lb2 dies, and
+// this node holds again. Only a dead holder can have moved the address in between.
+func TestAlarmIsCriticalIfADeadHolderMayHaveMovedTheAddress(t *testing.T) {
+	for lastState, want := range map[string]status.Severity{"MASTER": status.Critical, "BACKUP": status.Warning} {
+		virtual.Run(t, "lb2 dies as "+lastState, func(t *testing.T) {
+			n, _ := holding(t, &faultyProvider{})
+			n.change(func() {
+				n.refuse = &provider.Error{Kind: provider.Unreached}
+				n.blind = n.refuse
+			})
+			n.hold("BACKUP", 0)
+			n.editMember(0, func(i *mesh.Instance) { i.State = lastState })
+			time.Sleep(2 * surveyInterval)
+
+			n.change(func() { n.members = n.members[1:] })
+			n.hold("MASTER", 0)
+			n.eventually(t, "the alarm", n.alarmHas("the provider returns errors"))
+
+			n.mu.Lock()
+			defer n.mu.Unlock()
+			if n.severity != want {
+				t.Errorf("the severity is %s, want %s: %q", n.severity, want, n.alarms)
+			}
+		})
+	}
+}
