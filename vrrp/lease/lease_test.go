@@ -455,3 +455,27 @@ func TestVoterKeepsItsPromisesInAnotherScope(t *testing.T) {
 		t.Errorf("got %+v, want a refusal", a)
 	}
 }
+
+// A holder that stops hands on its vote, so the voters may learn of the next set just before its release.
+func TestVoterAcceptsAReleaseFromAnOlderVoterSet(t *testing.T) {
+	v := voting()
+	v.Answer(begin, one, asks(1, Claim{Address: 5, Epoch: 1}, Claim{Address: 6, Epoch: 1}))
+	v.Heard(2)
+	release := asks(2)
+	release.Releases = []Address{5}
+	v.Answer(begin, one, release)
+	if _, _, isPromised := v.Owner(begin, 5); isPromised {
+		t.Error("the released address is still promised")
+	}
+	if _, _, isPromised := v.Owner(begin, 6); !isPromised {
+		t.Error("the holder has lost its other address")
+	}
+
+	claim := asks(3, Claim{Address: 5, Epoch: 2})
+	claim.Set = 2
+	v.Answer(begin, one, claim)
+	v.Answer(begin, one, release)
+	if _, _, isPromised := v.Owner(begin, 5); !isPromised {
+		t.Error("a late copy of the release has ended a newer promise")
+	}
+}

@@ -134,6 +134,17 @@ func (v *Voter) release(t holderRecord, a Address) {
 	}
 }
 
+// applyReleases applies only the releases of a request, unless a later request has been applied.
+func (v *Voter) applyReleases(from NodeID, r *Request) {
+	t, known := v.records[process{from, r.Boot}]
+	if !known || r.Round <= t.round() {
+		return
+	}
+	for _, address := range r.Releases {
+		v.release(t, address)
+	}
+}
+
 // Epoch returns the highest epoch in which this voter has granted the address, or 0 if unknown.
 func (v *Voter) Epoch(a Address) uint64 {
 	if g, ok := v.grants[a]; ok {
@@ -153,7 +164,11 @@ func (v *Voter) Answer(now vrrp.Instant, from NodeID, r *Request) (Answer, bool)
 		}
 		return a, true
 	}
-	if r.Set < v.Set() || r.Shortest() <= 0 || r.Shortest() > r.Duration || r.Duration > MaxDuration {
+	if r.Set < v.Set() {
+		v.applyReleases(from, r) // a holder that stops does not repeat them with the newer set
+		return a, true
+	}
+	if r.Shortest() <= 0 || r.Shortest() > r.Duration || r.Duration > MaxDuration {
 		return a, true
 	}
 	v.Heard(r.Set)
