@@ -54,7 +54,7 @@ func (l *Lead) add(other Lead, weight int64) {
 
 // Comparison confirms the differences between this node and its peers. The zero value is ready.
 type Comparison struct {
-	differences map[subject]difference // only those that are not 0
+	differences map[subject]difference // only those that are not 0, or lack a result
 }
 
 // subject is a real server or a whole virtual server, as compared with one peer.
@@ -68,6 +68,10 @@ type subject struct {
 type difference struct {
 	confirmed, current int64
 	since              time.Duration // when current last changed
+	// lacksResult is set if this node misses the subject and the peer has no result, as after its restart.
+	// Gossip does not say whether one will follow.
+	lacksResult bool
+	lacksSince  time.Duration
 }
 
 // Step takes the current results, and returns the leads of the peers.
@@ -76,11 +80,14 @@ func (c *Comparison) Step(now time.Duration, peers []string, services []Service)
 	c.differences = map[subject]difference{}
 	compare := func(of subject, own, theirs Result, confirm time.Duration) Lead {
 		d := previous[of].next(now, sign(own, theirs), confirm)
-		if d.confirmed != 0 || d.current != 0 {
+		d = d.noteMissingResult(now, own, theirs)
+		if d.confirmed != 0 || d.current != 0 || d.lacksResult {
 			c.differences[of] = d
 		}
 		lead := Lead{Min: min(d.confirmed, d.current), Max: max(d.confirmed, d.current)}
-		if own == Pending && theirs != Missed {
+		awaitsOwn := own == Pending && theirs != Missed
+		awaitsTheirs := d.lacksResult && now-d.lacksSince < confirm
+		if awaitsOwn || awaitsTheirs {
 			lead.Max = 1
 		}
 		return lead
@@ -120,6 +127,14 @@ func (d difference) next(now time.Duration, current int64, confirm time.Duration
 	if now-d.since >= confirm {
 		d.confirmed = current
 	}
+	return d
+}
+
+func (d difference) noteMissingResult(now time.Duration, own, theirs Result) difference {
+	if !d.lacksResult {
+		d.lacksSince = now
+	}
+	d.lacksResult = own == Missed && (theirs == Unchecked || theirs == Pending)
 	return d
 }
 

@@ -37,7 +37,13 @@ func TestLeadCoversUnconfirmedChanges(t *testing.T) {
 			{9, "-+", "++", Lead{0, 1}}, {12, "++", "++", Lead{-1, 1}}, {17, "++", "++", Lead{}},
 		},
 		"a pending check is never confirmed": {{0, "+?", "++", Lead{0, 1}}, {60, "+?", "++", Lead{0, 1}}},
-		"only one node runs each check":      {{0, "-.", ".+", Lead{}}, {60, "-.", ".+", Lead{}}},
+		"only one node runs each check":      {{0, "-.", ".+", Lead{0, 1}}, {5, "-.", ".+", Lead{}}},
+		"the peer restarts before the difference is confirmed": {
+			{0, "+-", "++", Lead{0, 1}}, {3, "+-", "+.", Lead{0, 1}}, {7, "+-", "+.", Lead{0, 1}},
+			{7, "+-", "++", Lead{0, 1}}, {12, "+-", "++", Lead{1, 1}},
+		},
+		"both restart together":                         {{0, "+?", "+.", Lead{0, 1}}, {2, "+-", "+.", Lead{0, 1}}, {3, "+-", "+-", Lead{}}},
+		"the peer restarts while this node reaches all": {{0, "++", "++", Lead{}}, {3, "++", "..", Lead{}}},
 	} {
 		var c Comparison
 		for _, s := range steps {
