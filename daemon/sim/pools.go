@@ -127,6 +127,9 @@ func (p *process) spread() {
 			continue
 		}
 		c.after(c.upTo(gossipDelay), func() {
+			if !to.calls(p.node) {
+				return // only a member that replies to probes counts as alive
+			}
 			if q := to.process; q != nil && q.spreader != nil && q.spreader.heard[p.node].sent < news.sent {
 				q.spreader.heard[p.node] = news
 			}
