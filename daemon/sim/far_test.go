@@ -2,6 +2,7 @@ package sim
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 )
@@ -36,6 +37,30 @@ func TestFarWitness(t *testing.T) {
 			}
 			if len(s.Forbidden()) > 0 {
 				t.Errorf("a witness %v away, seed %d: %v", away, seed, s.Forbidden()[0])
+			}
+		}
+	}
+}
+
+// A deaf node claims and gives up several times in one round trip to the witness.
+func TestDeafNodeDoesNotBlockAClaimAtAFarWitness(t *testing.T) {
+	for _, interval := range []string{"0.1", "0.3", "1"} {
+		text := strings.Replace(one, "advert_int 1", "version 3\nadvert_int "+interval, 1)
+		for seed := range uint64(5) {
+			list := append(nodes(t, 2, "quorum", text), Node{Name: "w", Mesh: true, Witness: true, Away: 250 * time.Millisecond})
+			s, err := New(list, Options{Seed: seed})
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(s.Close)
+			pass(t, s, 15*time.Second)
+			suffer(t, s, "lb2 deaf on the mesh")
+			suffer(t, s, "lb2 crashes for 100ms") // it forgets the round trip to the witness
+			pass(t, s, time.Second)
+			suffer(t, s, "lb1 stops for 4000ms")
+			pass(t, s, 10*time.Second) // the stop, VRRP's timer and a few round trips
+			if got := s.Holders(s.Addresses()[0]); !slices.Equal(got, []string{"lb1"}) {
+				t.Errorf("advert_int %s, seed %d: held by %v", interval, seed, got)
 			}
 		}
 	}

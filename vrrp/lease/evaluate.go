@@ -197,8 +197,8 @@ func (h *Holder) Regroup(of map[Address]ID) {
 	})
 }
 
-// Freed tells the Holder that another node has released addresses. Pending claims for them are
-// repeated at once. It reports whether there are any.
+// Freed tells the Holder that another node has released addresses. Refused claims for them are
+// repeated at once. It reports whether any claim for them is pending.
 func (h *Holder) Freed(now vrrp.Instant, addresses []Address) (wanted bool) {
 	soon := ClaimTimeout
 	for _, v := range h.voters {
@@ -206,7 +206,10 @@ func (h *Holder) Freed(now vrrp.Instant, addresses []Address) (wanted bool) {
 	}
 	for _, a := range addresses {
 		if p := h.parts[a]; p != nil && p.group != nil && !p.held {
-			p.since, p.retryUntil = h.round+1, now.Add(soon)
+			if p.refused != 0 { // otherwise a new round would only discard the grants that are on their way
+				p.since = h.round + 1
+			}
+			p.retryUntil = now.Add(soon)
 			wanted = true
 		}
 	}
