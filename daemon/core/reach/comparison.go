@@ -16,6 +16,8 @@ const (
 	Missed           // a check fails, or the node does not have the server
 )
 
+func (r Result) isKnown() bool { return r == Reached || r == Missed }
+
 // Server is a real server that could take new clients.
 type Server struct {
 	ID      uint64        // unique in its Service, and the same after a reload
@@ -68,7 +70,7 @@ type subject struct {
 type difference struct {
 	confirmed, current int64
 	since              time.Duration // when current last changed
-	// lacksResult is set if this node misses the subject and the peer has no result, as after its restart.
+	// lacksResult is set if this node has a result and the peer has none, as after its restart.
 	// Gossip does not say whether one will follow.
 	lacksResult bool
 	lacksSince  time.Duration
@@ -87,8 +89,11 @@ func (c *Comparison) Step(now time.Duration, peers []string, services []Service)
 		lead := Lead{Min: min(d.confirmed, d.current), Max: max(d.confirmed, d.current)}
 		awaitsOwn := own == Pending && theirs != Missed
 		awaitsTheirs := d.lacksResult && now-d.lacksSince < confirm
-		if awaitsOwn || awaitsTheirs {
+		switch {
+		case awaitsOwn, awaitsTheirs && own == Missed:
 			lead.Max = 1
+		case awaitsTheirs:
+			lead.Min = -1
 		}
 		return lead
 	}
@@ -134,7 +139,7 @@ func (d difference) noteMissingResult(now time.Duration, own, theirs Result) dif
 	if !d.lacksResult {
 		d.lacksSince = now
 	}
-	d.lacksResult = own == Missed && (theirs == Unchecked || theirs == Pending)
+	d.lacksResult = own.isKnown() && !theirs.isKnown()
 	return d
 }
 

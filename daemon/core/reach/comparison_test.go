@@ -42,8 +42,12 @@ func TestLeadCoversUnconfirmedChanges(t *testing.T) {
 			{0, "+-", "++", Lead{0, 1}}, {3, "+-", "+.", Lead{0, 1}}, {7, "+-", "+.", Lead{0, 1}},
 			{7, "+-", "++", Lead{0, 1}}, {12, "+-", "++", Lead{1, 1}},
 		},
-		"both restart together":                         {{0, "+?", "+.", Lead{0, 1}}, {2, "+-", "+.", Lead{0, 1}}, {3, "+-", "+-", Lead{}}},
-		"the peer restarts while this node reaches all": {{0, "++", "++", Lead{}}, {3, "++", "..", Lead{}}},
+		"both restart together": {{0, "+?", "+.", Lead{0, 1}}, {2, "+-", "+.", Lead{0, 1}}, {3, "+-", "+-", Lead{}}},
+		"each misses another, and the peer restarts": {
+			{0, "+-+", "+++", Lead{0, 1}}, {3, "+-+", "++-", Lead{-1, 1}}, {5, "+-+", "++.", Lead{0, 1}},
+			{10, "+-+", "++.", Lead{1, 1}},
+		},
+		"a check that only this node runs begins to fail": {{0, "++", "+.", Lead{-1, 0}}, {60, "+-", "+.", Lead{}}},
 	} {
 		var c Comparison
 		for _, s := range steps {
