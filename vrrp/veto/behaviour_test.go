@@ -471,3 +471,18 @@ func TestResumedNodeQueriesBeforeItTakesOver(t *testing.T) {
 	r.wantBackup()
 	r.wantVerdict(Vetoed)
 }
+
+// The holder's adverts are lost on the peer link, but its answers show that it would hear this node and yield.
+func TestIsolatedNodeDoesNotPreemptAHolderThatOnlyAnswers(t *testing.T) {
+	r := newRig(t)
+	r.answers[lb1] = Answer{Kind: Holding, AdvertAge: interv / 2, Priority: 50, Source: addr1, LANHeard: Never}
+	r.preempt = true
+	r.probe, r.lan = &ProbeResult{Usable: true}, TestFailed
+	for n := 1; n <= 8; n++ {
+		r.run(start.Add(time.Duration(n) * interv))
+		r.advert(vrrp.Mesh, lb1, 50)
+	}
+	r.run(start.Add(16 * interv))
+	r.wantBackup()
+	r.wantVerdict(Isolated)
+}

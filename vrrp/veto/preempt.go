@@ -13,7 +13,8 @@ func (m *Machine) onPreempt(now vrrp.Instant) {
 	block := NotBlocked
 	works, known := m.ownLAN(now)
 	sendTested := m.sending.tested != 0 && now.Sub(m.sending.tested) < m.interval
-	holderOnMesh := b.holder != nil && b.holder.meshAt != 0 && now.Sub(b.holder.meshAt) <= 2*m.interval
+	advertisesOnMesh := b.holder != nil && b.holder.meshAt != 0 && now.Sub(b.holder.meshAt) <= 2*m.interval
+	holderOnMesh := advertisesOnMesh || m.anyHolderConfirmed(now)
 	switch {
 	case now < m.holder.holdOffUntil:
 		block = HoldOffRuns
