@@ -37,7 +37,7 @@ func TestLeadCoversUnconfirmedChanges(t *testing.T) {
 			{9, "-+", "++", Lead{0, 1}}, {12, "++", "++", Lead{-1, 1}}, {17, "++", "++", Lead{}},
 		},
 		"a pending check is never confirmed": {{0, "+?", "++", Lead{0, 1}}, {60, "+?", "++", Lead{0, 1}}},
-		"only one node runs each check":      {{0, "-.", ".+", Lead{0, 1}}, {5, "-.", ".+", Lead{}}},
+		"only one node runs each check":      {{0, "-.", ".+", Lead{0, 1}}, {5, "-.", ".+", Lead{}}, {60, "-.", ".+", Lead{}}},
 		"the peer restarts before the difference is confirmed": {
 			{0, "+-", "++", Lead{0, 1}}, {3, "+-", "+.", Lead{0, 1}}, {7, "+-", "+.", Lead{0, 1}},
 			{7, "+-", "++", Lead{0, 1}}, {12, "+-", "++", Lead{1, 1}},
