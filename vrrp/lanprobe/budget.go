@@ -61,6 +61,8 @@ type probeHistory struct {
 	sent, replied vrrp.Instant // the last probe and the last reply; 0: none
 	misses        int          // probes in the current series that have no reply yet
 	firstMiss     vrrp.Instant // when that series began
+	// maxGap is the longest pause within a series, if that is more than silenceLasts.
+	maxGap time.Duration
 }
 
 func (h *probeHistory) probed(now vrrp.Instant) {
@@ -75,7 +77,7 @@ func (h *probeHistory) reply(now vrrp.Instant) { h.replied, h.misses = now, 0 }
 
 // missing reports whether a recent probe has no reply yet.
 func (h *probeHistory) missing(now vrrp.Instant) bool {
-	return h.misses > 0 && now.Sub(h.sent) <= silenceLasts
+	return h.misses > 0 && now.Sub(h.sent) <= max(silenceLasts, h.maxGap)
 }
 
 // unanswered counts the probes of the current series that have waited for at least timeout.

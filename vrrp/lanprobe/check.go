@@ -210,6 +210,7 @@ func (m *Machine) probeAddress(now vrrp.Instant, in *Instance, p *lanCheck) {
 	}
 	if len(list) > 0 && m.sendProbe(now, in.Dev, fromZero, list[in.address.unanswered(now, 0)%len(list)]) {
 		in.address.probed(now)
+		in.address.maxGap = in.Interval // the next round continues the series
 		p.addressProbes++
 	}
 }

@@ -197,3 +197,20 @@ func TestVerify(t *testing.T) {
 		}
 	}
 }
+
+// A lossy LAN needs more misses than one round can send, so they must add up over the rounds.
+func TestSilenceIsFoundOnALossyLANWithAnyInterval(t *testing.T) {
+	for _, interval := range []time.Duration{time.Second, 3 * time.Second, 5 * time.Second} {
+		r := newRig()
+		r.in.Interval = interval
+		r.hosts[gateway] = otherMAC
+		r.NoteLoss(r.now, r.in)
+		for range 4 {
+			r.Probe(r.now, r.in, &veto.Probe{Within: interval * 3 / 8})
+			r.run(interval)
+		}
+		if got := last[*veto.ProbeResult](t, r); !got.Usable || got.VIP || !got.Neighbour {
+			t.Errorf("interval %v: got %+v, want a silent address and a neighbour that replies", interval, got)
+		}
+	}
+}
