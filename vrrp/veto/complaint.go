@@ -79,8 +79,14 @@ func (m *Machine) complain(now vrrp.Instant, weak bool) {
 		return
 	}
 	if u.to == nil {
+		// A reply of the address withdraws a complaint, but does not end the pause.
+		last := b.confirmed.complainedAt
+		if isPausing := last > b.lanAt && now < last.Add(pause); weak && isPausing {
+			return
+		}
 		*u = unheardNotice{to: b.confirmed}
 	}
+	u.to.complainedAt = now
 	if !u.early {
 		u.previousNonce, u.nonce = u.nonce, m.nextNonce()
 	}

@@ -69,6 +69,9 @@ type member struct {
 	ignored bool
 	apart   bool
 
+	// complainedAt is when this backup last complained to it, even if it has withdrawn that since.
+	complainedAt vrrp.Instant
+
 	complaint complaint
 	// fitAt is when it last told this master that it could take over.
 	fitAt vrrp.Instant
