@@ -24,7 +24,7 @@ type Pool struct {
 func (i *InstanceStatus) Unit() spread.Unit {
 	u := spread.Unit{
 		Name: i.Pool.Unit, Pool: i.Pool.Name, Instance: i.Name, Source: i.SourceAddr(), Master: i.MasterAddr(),
-		Holds: i.IsMaster(), Standby: i.IsBackup() && i.Verdict == "",
+		Holds: i.IsMaster(), Standby: i.IsBackup() && i.Verdict == "", MasterPriority: i.MasterPriority,
 		Decision: spread.Decision{Heir: i.Pool.Heir, Ready: i.Pool.Ready},
 		Policy: spread.Policy{
 			Delay: time.Duration(i.Pool.DelayMS) * time.Millisecond, Manual: i.Pool.Manual, Failover: time.Duration(i.DownMS) * time.Millisecond,

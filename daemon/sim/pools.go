@@ -88,6 +88,7 @@ func (p *process) poolState() spread.Node {
 		}
 		if v.State == vrrp.Backup {
 			u.Master = v.Heard[vrrp.LAN].Source
+			u.MasterPriority = int(v.Heard[vrrp.LAN].Priority)
 		}
 		for _, x := range v.Contributions {
 			switch x.ID {

@@ -201,3 +201,24 @@ func TestPoolAfterANodeWasCutOff(t *testing.T) {
 		}
 	}
 }
+
+// The holder's check fails while it cannot name the only healthy node as its heir.
+func TestPoolLeavesAFailedHolderWithoutAnHeir(t *testing.T) {
+	t.Parallel()
+	for _, fault := range []string{"lb3 adverts filtered", "lb3 cut from the mesh", "lb3 deaf on the mesh"} {
+		c, err := New(nodes(t, 3, "availability", poolText(6, time.Second, "spread", "preempt_delay 5", tracksScript)), Options{Seed: 1})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(c.Close)
+		pass(t, c, 30*time.Second)
+		suffer(t, c, fault)
+		pass(t, c, 10*time.Second)
+		suffer(t, c, "lb1 loses script:chk")
+		suffer(t, c, "lb2 loses script:chk")
+		pass(t, c, 20*time.Second)
+		if got := c.loads(); !maps.Equal(got, map[string]int{"lb3": 6}) {
+			t.Errorf("%s: got the loads %v, want all units on lb3", fault, got)
+		}
+	}
+}

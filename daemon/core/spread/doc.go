@@ -8,6 +8,7 @@
 //  1. A holder rises to the level [Heir] at once, and to [Holder] when another member hears it.
 //  2. A holder at that level names an heir for each unit, so that its death leaves the loads even.
 //  3. A named node rises to the level [Heir]. It stays there until a holder names another node.
+//     A healthy node also rises if no heir replaces a holder whose check has failed.
 //  4. An emptiest node requests a unit from a fullest one. It rises to [Holder] first. The holder
 //     checks the request against its own true load, and resigns or refuses.
 //

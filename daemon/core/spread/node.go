@@ -62,6 +62,8 @@ type Unit struct {
 	// that it heard. In a sync group, Instance is the member with the lowest name.
 	Instance       string
 	Source, Master netip.Addr
+	// MasterPriority is the priority in that advert, or 0. Only the node itself knows it.
+	MasterPriority int
 	Decision
 	Policy
 }
@@ -92,6 +94,7 @@ func (n *Node) Add(u Unit) {
 		first.Failover = max(first.Failover, u.Failover)
 		if u.Instance < first.Instance { // all nodes must pick the same member
 			first.Instance, first.Source, first.Master = u.Instance, u.Source, u.Master
+			first.MasterPriority = u.MasterPriority
 		}
 		u = first
 	}

@@ -49,6 +49,8 @@ type unitState struct {
 	forced  bool  // Rebalance has waived the Policy
 	// outranks runs while this node is the heir and has a lower penalty than the holder.
 	outranks timer
+	// heirless runs while the holder has a failed check, and no healthier heir replaces it.
+	heirless timer
 	// newUntil is until when a unit that a reload has added counts as new. It is 0 for the others.
 	newUntil time.Duration
 }
@@ -136,7 +138,7 @@ func (p *Planner) Step(now time.Duration, v View) (request *Request, changed boo
 	p.finishMove(now)
 	for _, name := range p.names {
 		p.updateHealth(now, name)
-		p.updateLevel(name)
+		p.updateLevel(now, name)
 	}
 	if p.lasted(now, p.company, warmUp) {
 		p.nameHeirs()
@@ -171,7 +173,7 @@ func (p *Planner) wasReady(now time.Duration, pool string) bool {
 }
 
 // updateLevel applies rules 1 and 3.
-func (p *Planner) updateLevel(name string) {
+func (p *Planner) updateLevel(now time.Duration, name string) {
 	s, u := p.units[name], p.view.Self.Units[name]
 	var heard, decided, named bool
 	for n := range p.view.Others {
@@ -184,6 +186,7 @@ func (p *Planner) updateLevel(name string) {
 	if !u.Holds {
 		s.Heir = ""
 	}
+	s.heirless.set(now, p.lacksHeir(name))
 	switch {
 	case u.Holds && heard, p.taking != nil && p.taking.Unit == name:
 		s.Level = Holder
@@ -193,11 +196,30 @@ func (p *Planner) updateLevel(name string) {
 		if u.Penalty <= 0 {
 			s.Level = max(s.Level, Heir)
 		}
-	case named:
+	case named, p.lasted(now, s.heirless, 2*(u.Failover+gossipTime)):
 		s.Level = Heir
 	case decided || s.Level == Holder:
 		s.Level = Hashed
 	}
+}
+
+// lacksHeir reports whether this node should replace an impaired holder without being named. The holder
+// names no node that it cannot reach or that misses its adverts, and outranks every hashed priority.
+func (p *Planner) lacksHeir(name string) bool {
+	u := p.view.Self.Units[name]
+	if u.Holds || u.Overridden || u.Penalty > 0 || p.view.Paused {
+		return false
+	}
+	// Without gossip the adverts show a failed check. They are current only if fencing has no objection.
+	isImpaired := u.Standby && u.MasterPriority > 0 && u.MasterPriority < int(Heir)
+	hasHeir := false
+	for n := range p.view.Others {
+		o := p.view.Others[n].Units[name]
+		isImpaired = isImpaired || (o.Holds && o.Penalty > 0 && !o.Overridden)
+		hasHeir = hasHeir || (o.available() && o.Level >= Heir && o.Penalty <= 0)
+	}
+	// Two nodes that have risen together must not both give way.
+	return isImpaired && (!hasHeir || p.units[name].Level == Heir)
 }
 
 // nameHeirs applies rule 2. It changes as few heirs as possible.

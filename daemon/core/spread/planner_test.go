@@ -1,6 +1,10 @@
 package spread
 
-import "testing"
+import (
+	"fmt"
+	"testing"
+	"time"
+)
 
 // A node's units reach their heirs one by one, and gossip reports each arrival late. The last unit
 // must keep its heir meanwhile, or it has to move a second time.
@@ -39,6 +43,57 @@ func TestLastUnitOfAnUnfitNodeKeepsItsHeir(t *testing.T) {
 			planner.Step(warmUp, view)
 			if got, _ := planner.Decision("last"); got.Heir != test.want {
 				t.Errorf("the heir is %q, want %q", got.Heir, test.want)
+			}
+		})
+	}
+}
+
+func TestOnlyAnImpairedHolderWithoutAnHeirMakesABackupRise(t *testing.T) {
+	holder := Unit{Holds: true, Decision: Decision{Level: Holder, Heir: "lb3"}}
+	impaired := Unit{Holds: true, Penalty: 20, Decision: holder.Decision}
+	held := Unit{Holds: true, Penalty: 20, Overridden: true}
+	heir := Unit{Standby: true, Decision: Decision{Level: Heir}}
+	impairedHeir := Unit{Standby: true, Penalty: 20, Decision: heir.Decision}
+	tests := map[string]struct {
+		own    Unit
+		others []Unit
+		paused bool
+		want   Level
+	}{
+		"only the adverts show it":     {own: Unit{Standby: true, MasterPriority: 220}, want: Heir},
+		"only gossip shows it":         {others: []Unit{impaired}, want: Heir},
+		"the heir is impaired too":     {own: Unit{Standby: true}, others: []Unit{impaired, impairedHeir}, want: Heir},
+		"the heir is healthy":          {own: Unit{Standby: true, MasterPriority: 220}, others: []Unit{impaired, heir}},
+		"the holder is healthy":        {own: Unit{Standby: true, MasterPriority: 239}, others: []Unit{holder}},
+		"the last advert is old":       {own: Unit{MasterPriority: 150}, others: []Unit{holder}},
+		"this node is impaired too":    {own: Unit{Standby: true, Penalty: 20}, others: []Unit{impaired}},
+		"this node is in maintenance":  {own: Unit{Standby: true, Overridden: true}, others: []Unit{impaired}},
+		"an operator has placed it":    {own: Unit{Standby: true}, others: []Unit{held}},
+		"a configuration is on trial":  {own: Unit{Standby: true, MasterPriority: 150}, paused: true},
+		"no advert has been heard yet": {own: Unit{Standby: true}},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			test.own.Failover = 3 * time.Second
+			view := View{Paused: test.paused}
+			for n, state := range append([]Unit{test.own}, test.others...) {
+				state.Name = "VI_1"
+				state.Pool = "p"
+				node := Node{Name: fmt.Sprint("lb", n+1), Weight: 1}
+				node.Add(state)
+				view.Others = append(view.Others, node)
+			}
+			view.Self, view.Others = view.Others[0], view.Others[1:]
+
+			var planner Planner
+			planner.Step(0, view)
+			planner.Step(7*time.Second, view)
+			if got, _ := planner.Decision("VI_1"); got.Level != Hashed {
+				t.Errorf("got the level %v before an heir had time to preempt", got.Level)
+			}
+			planner.Step(8*time.Second, view)
+			if got, _ := planner.Decision("VI_1"); got.Level != test.want {
+				t.Errorf("got the level %v, want %v", got.Level, test.want)
 			}
 		})
 	}
