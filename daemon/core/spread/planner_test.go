@@ -98,3 +98,23 @@ func TestOnlyAnImpairedHolderWithoutAnHeirMakesABackupRise(t *testing.T) {
 		})
 	}
 }
+
+// If both gave way to the other, neither would stay high for long enough to preempt.
+func TestBackupThatHasRisenStaysBesideAnotherHeir(t *testing.T) {
+	node := func(name string, state Unit) Node {
+		state.Name = "VI_1"
+		state.Pool = "p"
+		return Node{Name: name, Weight: 1, Units: map[string]Unit{state.Name: state}}
+	}
+	holder := node("lb2", Unit{Holds: true, Penalty: 20, Decision: Decision{Level: Holder, Heir: "lb4"}})
+	view := View{Self: node("lb1", Unit{Standby: true}), Others: []Node{holder}}
+	var planner Planner
+	planner.Step(0, view)
+	planner.Step(time.Minute, view)
+
+	view.Others = append(view.Others, node("lb3", Unit{Standby: true, Decision: Decision{Level: Heir}}))
+	planner.Step(time.Minute+time.Second, view)
+	if got, _ := planner.Decision("VI_1"); got.Level != Heir {
+		t.Errorf("got the level %v, want %v", got.Level, Heir)
+	}
+}
