@@ -3,14 +3,11 @@ package compare
 import (
 	"context"
 	"net"
-	"net/netip"
 	"slices"
 	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/keepmesh/keepmesh/lab"
 )
 
 const (
@@ -90,7 +87,7 @@ func keepSilent(c net.Conn) {
 
 // clientEnds are the idle connections that the client has opened in one sample.
 type clientEnds struct {
-	host    *lab.Host
+	dialer  *idleDialer
 	dialing sync.WaitGroup
 
 	mu   sync.Mutex
@@ -105,7 +102,7 @@ func (c *clientEnds) openWithin(ctx context.Context, timeout time.Duration) {
 		c.dialing.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()
-			conn, err := c.host.DialContext(ctx, "tcp4", netip.AddrPortFrom(floating, idlePort).String())
+			conn, err := c.dialer.dial(ctx)
 			if err != nil {
 				return
 			}

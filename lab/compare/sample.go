@@ -58,7 +58,7 @@ type sample struct {
 func (s *site) measure(ctx context.Context, e Event) (o Outcome, err error) {
 	ctx, cancel := context.WithTimeout(ctx, sampleTimeout)
 	defer cancel()
-	x := &sample{site: s, ctx: ctx, connections: &clientEnds{host: s.client}}
+	x := &sample{site: s, ctx: ctx, connections: &clientEnds{dialer: s.dialer}}
 	defer s.ends.closeOn(Nodes()...)
 	defer x.connections.close()
 	err = script.Attempt(func() { o = x.run(e) })

@@ -34,6 +34,7 @@ type site struct {
 	bin     string
 	journal *journal
 	ends    *serverEnds
+	dialer  *idleDialer
 
 	holder, backup *node // by their roles before the event
 	gateway        *lab.Host
@@ -65,6 +66,7 @@ func (s *site) build(ctx context.Context) {
 	s.cable(ctx)
 	s.gateway = s.add(ctx, gatewayMachine)
 	s.client = s.add(ctx, clientMachine)
+	s.dialer = &idleDialer{inNetwork: s.client.InNetwork}
 	s.broadcasts = script.Must(s.client.ListenPacket("udp4", "0.0.0.0:0"))
 	s.journal = openJournal(s.lab.Dir())
 	for _, name := range Nodes() {
