@@ -1,7 +1,6 @@
 package control
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/core/override"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 )
@@ -19,14 +19,15 @@ import (
 // snapshot and resent if they differ, so they survive a restart of either process.
 type overrides struct {
 	mu       sync.Mutex
-	bySource [host.Sources]host.OverrideFunc
+	bySource [override.Sources]host.OverrideFunc
 
 	// sent has the instances that were last sent an override. It and pending belong to the loop.
 	sent    map[string]bool
 	pending pendingRequests[error] // Adjust messages that await their acknowledgement
 
-	routed   routedAddresses // set before the process runs
-	gaveBack time.Time       // when giveBack last handed addresses over; belongs to the loop
+	routed   routedAddresses   // set before the process runs
+	giveBack override.GiveBack // belongs to the loop
+	began    time.Time         // the start of giveBack's clock
 }
 
 // routedAddresses are addresses that a provider has to move before their instance resigns.
@@ -52,7 +53,7 @@ func (p *process) overrideService() host.Service {
 	}
 }
 
-func newOverrides() *overrides { return &overrides{sent: map[string]bool{}} }
+func newOverrides() *overrides { return &overrides{sent: map[string]bool{}, began: time.Now()} }
 
 func (o *overrides) set(from host.Source, want host.OverrideFunc) {
 	o.mu.Lock()
@@ -60,18 +61,15 @@ func (o *overrides) set(from host.Source, want host.OverrideFunc) {
 	o.bySource[from] = want
 }
 
-// of returns the effective override of an instance, which is that of the first source that has one.
-func (o *overrides) of(i *ipc.InstanceStatus) (out host.Override) {
+// requests returns the override of each source for an instance.
+func (o *overrides) requests(i *ipc.InstanceStatus) (out override.Requests) {
 	o.mu.Lock()
 	by := o.bySource
 	o.mu.Unlock()
-	for _, f := range by {
-		if f != nil && out == (host.Override{}) {
-			out = f(i)
+	for source, f := range by {
+		if f != nil {
+			out[source] = f(i)
 		}
-	}
-	if raise := by[host.Successor]; raise != nil && out.Barred == "" {
-		return cmp.Or(raise(i), out) // the provider sends the clients here, even to a last resort
 	}
 	return out
 }
@@ -93,7 +91,8 @@ func reportedOverride(i *ipc.InstanceStatus) (out host.Override) {
 // that were sent before, since the snapshot may be older.
 func (o *overrides) changes(snap *ipc.Snapshot, force bool) (out []ipc.Adjustment) {
 	for i := range xslices.Refs(snap.Instances) {
-		want, reported := o.of(i), reportedOverride(i)
+		requests := o.requests(i)
+		want, reported := requests.Combine(), reportedOverride(i)
 		none := want == (host.Override{})
 		if want == reported && !(force && (o.sent[i.Name] || !none)) {
 			continue
@@ -132,7 +131,7 @@ func (p *process) adjust(snap *ipc.Snapshot, resign host.Resignation, done chan<
 func (h hostAdapter) Adjust(ctx context.Context, from host.Source, want host.OverrideFunc, resign host.Resignation) error {
 	requested := resign.Instances
 	// Cloud addresses are handed over below, once their provider has moved them.
-	if from == host.Trial {
+	if resign.MoveFirst {
 		resign.Instances = slices.DeleteFunc(slices.Clone(requested), h.p.overrides.routed.Moves)
 	}
 	for {
@@ -147,7 +146,7 @@ func (h hostAdapter) Adjust(ctx context.Context, from host.Source, want host.Ove
 		}
 		switch {
 		case errors.Is(outcome, errVRRPEnded):
-		case outcome == nil && from == host.Trial:
+		case outcome == nil && resign.MoveFirst:
 			return h.p.overrides.routed.Give(ctx, requested, "")
 		default:
 			return outcome
@@ -164,33 +163,21 @@ func (p *process) syncOverrides(snap *ipc.Snapshot) {
 	p.giveBack(snap, time.Now())
 }
 
-// giveBackInterval is how often a holder of last resort checks whether another node can take over.
-const giveBackInterval = 10 * time.Second
-
-// giveBack hands over the instances that this node holds only as a last resort, as soon as another
-// node can take them. With nopreempt that node would never take them by itself.
+// giveBack hands over the instances that override.GiveBack names.
 func (p *process) giveBack(snap *ipc.Snapshot, now time.Time) {
 	m := p.mesh()
-	if m == nil || now.Sub(p.overrides.gaveBack) < giveBackInterval {
+	if m == nil {
 		return
 	}
-	var resign host.Resignation
+	o := p.overrides
+	var held []override.Held
 	for i := range xslices.Refs(snap.Instances) {
-		if !i.IsMaster() || !mayGiveBack(i, p.cfg.NewErrors.Instances, now) || p.overrides.routed.Moves(i.Name) { // a cloud address must be moved by its provider first
-			continue
-		}
-		if want := p.overrides.of(i); want.Leaves() && host.HasBackup(m.Alive(), i) {
-			resign.Instances, resign.Cause = append(resign.Instances, i.Name), want.Cause
+		if i.IsMaster() {
+			held = append(held, override.Held{Name: i.Name, For: now.Sub(i.Since), IsRouted: o.routed.Moves(i.Name), Requests: o.requests(i)})
 		}
 	}
-	if len(resign.Instances) > 0 {
-		p.overrides.gaveBack = now
-		p.adjust(snap, resign, make(chan error, 1)) // if this fails, a later snapshot tries again
+	hasBackup := func(name string) bool { return host.HasBackup(m.Alive(), snap.Named(name)) }
+	if names, cause := o.giveBack.Step(now.Sub(o.began), held, hasBackup); len(names) > 0 {
+		p.adjust(snap, host.Resignation{Instances: names, Cause: cause}, make(chan error, 1))
 	}
-}
-
-// mayGiveBack reports whether a last resort has held an instance for long enough. An unfit instance does
-// not wait, because its service may be down without a check that notices.
-func mayGiveBack(i *ipc.InstanceStatus, unfit []string, now time.Time) bool {
-	return now.Sub(i.Since) >= giveBackInterval || slices.Contains(unfit, i.Name)
 }

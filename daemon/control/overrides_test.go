@@ -5,7 +5,6 @@ import (
 	"os"
 	"reflect"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -51,18 +50,6 @@ func TestTheOverrideOfTheFirstSourceWins(t *testing.T) {
 	w.set(host.Operator, only("VI_2", host.Override{Barred: "maintenance", Cause: "maintenance"}))
 	snap.Instances[1].Terms = []ipc.Term{{Tracker: "operator", Fault: true, Cause: "maintenance"}}
 	check("a bar is already applied", false)
-}
-
-func TestASuccessorIsRaisedUnlessItIsBarred(t *testing.T) {
-	raised, barred := host.Override{Amount: 253}, host.Override{Barred: "maintenance"}
-	for other, want := range map[host.Override]host.Override{{Amount: -254}: raised, barred: barred} {
-		w := newOverrides()
-		w.set(host.Operator, only("VI_1", other))
-		w.set(host.Successor, only("VI_1", raised))
-		if got := w.of(&ipc.InstanceStatus{Name: "VI_1"}); got != want {
-			t.Errorf("beside %+v the override is %+v", other, got)
-		}
-	}
 }
 
 func TestAdjustIsRepeatedForANewVRRPProcess(t *testing.T) {
@@ -115,16 +102,5 @@ func testAdjustIsRepeatedForANewVRRPProcess(t *testing.T) {
 	}
 	for _, f := range []*os.File{ours, its} { // stops the readers
 		_ = unix.Shutdown(int(f.Fd()), unix.SHUT_RDWR)
-	}
-}
-
-func TestInstanceWithANewErrorIsGivenBackAtOnce(t *testing.T) {
-	now := time.Now()
-	i := &ipc.InstanceStatus{Name: "VI_1", Since: now}
-	if !mayGiveBack(i, []string{"VI_1"}, now) {
-		t.Error("an unchecked instance waits")
-	}
-	if mayGiveBack(i, nil, now) || !mayGiveBack(i, nil, now.Add(giveBackInterval)) {
-		t.Errorf("another last resort does not wait for exactly %s", giveBackInterval)
 	}
 }

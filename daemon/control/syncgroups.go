@@ -37,5 +37,5 @@ func (s *groupService) yieldPartial(snap *ipc.Snapshot) {
 		return
 	}
 	self := status.Node{Name: m.Config().NodeName, Instances: snap.Instances, Groups: snap.Groups, Config: s.p.configStatus()}
-	s.p.overrides.set(host.Group, syncgroups.Overrides(&self, syncgroups.Read(hostAdapter{s.p}, s.p.log), m.Alive()))
+	s.p.overrides.set(host.Group, syncgroups.Overrides(&self, syncgroups.Read(hostAdapter{s.p}, s.p.log), m.Gossip().View()))
 }

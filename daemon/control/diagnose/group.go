@@ -2,13 +2,14 @@ package diagnose
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/keepmesh/keepmesh/daemon/core/override"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/internal/xslices"
 )
 
 // SharedGroup is the cluster-wide definition of a sync group, as stored in the replicated log.
@@ -148,37 +149,16 @@ func (in *Input) unpublishedGroups() []SharedGroup {
 	return ShareGroups(live, in.Self.Config.Version)
 }
 
-// unintended returns which of its missing instances a node with a part of a group should have. Instances
-// that the cluster's version omits on purpose do not count, nor does a version on trial.
-func unintended(n *status.Node, shared *SharedGroup, missing []string) []string {
-	if runsAgreedVersion(n, shared) {
-		missing = slices.DeleteFunc(missing, func(name string) bool { return !slices.Contains(n.Config.Unmade, name) })
-	}
-	if n.Config.Trial || len(missing) == len(shared.Instances) {
-		return nil
-	}
-	return missing
+// Definition returns the part of the group that package override decides on.
+func (g *SharedGroup) Definition() override.SyncGroup {
+	return override.SyncGroup{Name: g.Name, Instances: g.Instances, Nodes: g.Nodes, Version: g.Version}
 }
 
-// runsAgreedVersion reports whether the node runs the version that defines the group, or a later one.
-func runsAgreedVersion(n *status.Node, shared *SharedGroup) bool {
-	return n.Config.Version > 0 && n.Config.Version >= shared.Version
-}
-
-// Yields returns, by instance, why a node should leave it to others: the node has only a part of
-// its sync group, and one of the live nodes in others has all of it.
-func Yields(n *status.Node, groups []SharedGroup, others []string) map[string]string {
-	out := map[string]string{}
-	for i := range groups {
-		g := &groups[i]
-		missing, _ := missingInstances(n, g.Instances)
-		lacks := unintended(n, g, missing)
-		if len(lacks) == 0 || !slices.ContainsFunc(g.Nodes, func(name string) bool { return name != n.Name && slices.Contains(others, name) }) {
-			continue
-		}
-		for _, name := range g.Instances {
-			out[name] = fmt.Sprintf("this node lacks %s of the sync group %s", strings.Join(lacks, " and "), g.Name)
-		}
+// GroupNode returns the part of a live node's report that package override decides on.
+func GroupNode(n *status.Node) override.Node {
+	out := override.Node{Name: n.Name, IsLive: true, Config: override.Config{Version: n.Config.Version, IsOnTrial: n.Config.Trial, Unmade: n.Config.Unmade}}
+	for i := range xslices.Refs(n.Instances) {
+		out.Instances = append(out.Instances, override.Instance{Name: i.Name, Family: i.Family, VRID: i.VRID, VIPs: i.VIPs, IsMaster: i.IsMaster()})
 	}
 	return out
 }

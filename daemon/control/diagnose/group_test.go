@@ -29,22 +29,6 @@ func TestSyncGroupsAreOneForAllNodes(t *testing.T) {
 	if len(got) != 1 || got[0].Holder != "a" || got[0].Policy != "availability" || len(got[0].Differs) != 1 || got[0].Differs[0] != (status.GroupDifference{Node: "c", What: "lacks out"}) {
 		t.Errorf("from a witness it is %+v", got)
 	}
-	if got := Yields(&c, shared, []string{"b"}); len(got) != 2 || got["in"] != "this node lacks out of the sync group G" {
-		t.Errorf("c yields %q", got)
-	}
-	if got := Yields(&c, shared, []string{"w"}); len(got) != 0 {
-		t.Errorf("no reachable node has the whole group, but c yields %q", got)
-	}
-	// The version may omit the instance on that node, be on trial, or have failed to create it.
-	for _, own := range []struct {
-		config status.Config
-		yields int
-	}{{status.Config{Version: 3}, 0}, {status.Config{Version: 4}, 0}, {status.Config{Version: 2, Trial: true}, 0}, {status.Config{Version: 2}, 2}, {status.Config{Version: 3, Unmade: []string{"out"}}, 2}} {
-		c.Config = own.config
-		if got := Yields(&c, shared, []string{"a"}); len(got) != own.yields {
-			t.Errorf("with %+v c yields %q", own.config, got)
-		}
-	}
 }
 
 // The holder recorded in the log is as old as the last quorum.

@@ -88,12 +88,13 @@ func groupDifferences(nodes []groupedNode, g *SharedGroup) []status.GroupDiffere
 // difference describes how the node's group differs from g, or returns "".
 func (n *groupedNode) difference(g *SharedGroup, nodes []groupedNode) string {
 	missing := slices.DeleteFunc(slices.Clone(g.Instances), func(name string) bool { return n.runs[name] })
-	if lacks := unintended(n.Node, g, missing); len(lacks) > 0 {
+	config, definition := GroupNode(n.Node).Config, g.Definition()
+	if lacks := config.Unintended(&definition, missing); len(lacks) > 0 {
 		return "lacks " + strings.Join(lacks, " and ")
 	}
 	// A pushed version may give an instance to some nodes only.
 	isOptional := func(name string) bool {
-		return runsAgreedVersion(n.Node, g) && slices.ContainsFunc(nodes, func(x groupedNode) bool { return !x.runs[name] })
+		return config.Runs(&definition) && slices.ContainsFunc(nodes, func(x groupedNode) bool { return !x.runs[name] })
 	}
 	want := slices.DeleteFunc(slices.Clone(g.Instances), isOptional)
 	own := n.members[g.Name]

@@ -14,6 +14,7 @@ package host
 import (
 	"context"
 
+	"github.com/keepmesh/keepmesh/daemon/core/override"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
@@ -70,22 +71,20 @@ type Reloaded struct {
 	Mistakes []string
 }
 
-// Source is the service behind a priority override. If several have one for an instance, the lowest
-// Source wins. Successor is the exception, and wins unless the instance is barred.
-type Source int
+// Source is the service behind a priority override. override.Precedence describes and ranks the sources.
+type Source = override.Source
 
-// The sources, in order of precedence.
+// The sources.
 const (
-	Operator  Source = iota // a manual failover, or maintenance
-	Trial                   // the node has a version of the configuration on trial
-	Unfit                   // the node cannot run the cluster's version as written
-	Group                   // the node has only part of a sync group
-	Cloud                   // the node cannot reach the cloud provider that moves the addresses
-	Grace                   // a check of the node fails during its grace, or is damped
-	Director                // another node reaches more real servers (track_checks)
-	Spread                  // the node is the holder or the heir of a unit in a pool
-	Successor               // the holder hands a cloud address over to the node
-	Sources                 // the number of sources
+	Operator  = override.Operator
+	Trial     = override.Trial
+	Unfit     = override.Unfit
+	Group     = override.Group
+	Cloud     = override.Cloud
+	Grace     = override.Grace
+	Director  = override.Director
+	Spread    = override.Spread
+	Successor = override.Successor
 )
 
 // OverrideFunc returns the current override of a source for an instance. It is called for every
@@ -94,30 +93,16 @@ const (
 type OverrideFunc func(i *ipc.InstanceStatus) Override
 
 // Override temporarily changes the priority of one instance. The zero value changes nothing.
-type Override struct {
-	Amount int    // added to the priority
-	Barred string // if set, why the instance must not be held here, even as a last resort
-	Cause  string // shown to operators
-	Spread bool   // it is a level in a pool, whose changes are routine and not reported
-}
+type Override = override.Override
 
-const lowest = -254 // lowers any priority to the minimum
-
-// Leave returns the override that leaves an instance to other nodes. This node takes it only as a
-// last resort, and gives it back when another one can. The priority of an address owner (255)
-// cannot be overridden.
-func Leave(i *ipc.InstanceStatus, cause string) Override {
-	if i.Priority == 255 {
-		return Override{}
-	}
-	return Override{Amount: lowest, Cause: cause}
-}
-
-// Leaves reports whether the override was made by Leave.
-func (w *Override) Leaves() bool { return w.Amount == lowest }
+// Leave returns the override that leaves an instance to other nodes; see override.Leave.
+func Leave(i *ipc.InstanceStatus, cause string) Override { return override.Leave(i.Priority, cause) }
 
 // Resignation names instances that this node holds and should hand over.
 type Resignation struct {
 	Instances []string
 	Cause     string
+	// MoveFirst makes instances with a cloud address resign only after their provider has moved it. A
+	// caller that arranges such moves itself leaves it unset.
+	MoveFirst bool
 }

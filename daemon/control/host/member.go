@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/keepmesh/keepmesh/daemon/core/override"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/mesh"
 )
@@ -84,7 +85,8 @@ func PlainID(uuid string) string { return strings.ReplaceAll(uuid, "-", "") }
 func HasBackup(members []mesh.Node, i *ipc.InstanceStatus) bool {
 	for _, n := range members {
 		for _, x := range n.Digest.Instances {
-			if IsSameRouter(&x, i) && x.IsBackup() && x.Effective > 1 && x.Verdict == "" {
+			peer := override.Peer{IsBackup: x.IsBackup(), Priority: x.Effective, HasVerdict: x.Verdict != ""}
+			if IsSameRouter(&x, i) && peer.CanTakeOver() {
 				return true
 			}
 		}

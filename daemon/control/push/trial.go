@@ -348,7 +348,7 @@ func (c *Pusher) handOver(ctx context.Context, cause string, limit time.Duration
 			return host.Override{}
 		}
 		return host.Leave(i, cause)
-	}, host.Resignation{Instances: left, Cause: cause})
+	}, host.Resignation{Instances: left, Cause: cause, MoveFirst: true})
 	if err != nil {
 		c.log.Warn("this node could not hand over its addresses before trying a version", "err", err)
 		return

@@ -14,6 +14,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/control/diagnose"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/core/override"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/daemon/versions"
@@ -46,15 +47,34 @@ func Read(h Host, log *slog.Logger) (groups []diagnose.SharedGroup) {
 }
 
 // Overrides returns the priority overrides for the instances of the groups that this node has only
-// part of. members are the other live nodes.
-func Overrides(self *status.Node, groups []diagnose.SharedGroup, members []mesh.Node) host.OverrideFunc {
-	reasons := diagnose.Yields(self, groups, xslices.Map(members, func(n mesh.Node) string { return n.Name }))
+// part of, or nil if the cluster has no groups.
+func Overrides(self *status.Node, groups []diagnose.SharedGroup, view mesh.View) host.OverrideFunc {
+	if len(groups) == 0 {
+		return nil
+	}
+	definitions := xslices.Map(groups, func(g diagnose.SharedGroup) override.SyncGroup { return g.Definition() })
+	reasons := override.Yields(new(diagnose.GroupNode(self)), definitions, peersOf(view))
 	return func(i *ipc.InstanceStatus) host.Override {
 		if reason, ok := reasons[i.Name]; ok {
 			return host.Leave(i, reason)
 		}
 		return host.Override{}
 	}
+}
+
+// peersOf returns the other nodes with their gossiped instances.
+func peersOf(view mesh.View) (peers []override.Node) {
+	for n := range xslices.Refs(view.Nodes) {
+		if n.UUID == view.Self {
+			continue
+		}
+		peer := override.Node{Name: n.Name, IsLive: n.Status == mesh.Alive || n.Status == mesh.Suspect}
+		for i := range xslices.Refs(n.Digest.Instances) {
+			peer.Instances = append(peer.Instances, override.Instance{Name: i.Name, Family: i.Family, VRID: i.VRID, VIPs: i.VIPs, IsMaster: i.IsMaster()})
+		}
+		peers = append(peers, peer)
+	}
+	return peers
 }
 
 // Publisher writes the groups to the store while this node leads the cluster. All fields are

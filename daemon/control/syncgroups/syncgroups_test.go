@@ -23,6 +23,15 @@ func (h storeHost) Store() (host.Store, error) {
 	return h.store, nil
 }
 
+// viewOf returns a view with one live peer.
+func viewOf(peer string, instances ...ipc.InstanceStatus) mesh.View {
+	n := mesh.Node{UUID: peer, Name: peer, Status: mesh.Alive}
+	for _, i := range instances {
+		n.Digest.Instances = append(n.Digest.Instances, mesh.Instance{Name: i.Name, Family: i.Family, VRID: i.VRID, VIPs: i.VIPs})
+	}
+	return mesh.View{Nodes: []mesh.Node{n}}
+}
+
 func TestANodeWithPartOfAGroupLeavesItToOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log, h := slog.New(slog.DiscardHandler), storeHost{hosttest.NewStore()}
@@ -41,11 +50,11 @@ func TestANodeWithPartOfAGroupLeavesItToOthers(t *testing.T) {
 			t.Errorf("the members were queried %d times although nothing changed", queries)
 		}
 		groups := Read(h, log)
-		if o := Overrides(&whole, groups, []mesh.Node{{Name: "lb2"}})(&inside); o.Leaves() {
+		if o := Overrides(&whole, groups, viewOf("lb2", inside))(&inside); o.Leaves() {
 			t.Errorf("the node with the whole group has the override %+v", o)
 		}
 		partial := status.Node{Name: "lb2", Instances: []ipc.InstanceStatus{inside}}
-		if o := Overrides(&partial, groups, []mesh.Node{{Name: "lb1"}})(&inside); !o.Leaves() {
+		if o := Overrides(&partial, groups, viewOf("lb1", inside, outside))(&inside); !o.Leaves() {
 			t.Errorf("the node with half of the group keeps its priority; the groups are %+v", groups)
 		}
 		if got := Read(storeHost{}, log); got != nil {
