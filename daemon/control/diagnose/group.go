@@ -37,13 +37,15 @@ func ShareGroups(nodes []status.Node, version uint64) []SharedGroup {
 		}
 	}
 	slices.SortFunc(out, func(a, b SharedGroup) int { return strings.Compare(a.Name, b.Name) })
+	current := xslices.Map(nodes, func(n status.Node) override.Node { return GroupNode(&n) })
 	for i := range out {
 		g := &out[i]
 		g.Instances = prevailing(votes[g.Name])
-		for _, n := range nodes {
-			if missing, held := missingInstances(&n, g.Instances); len(missing) == 0 {
+		routers := routersOf(current, g.Instances)
+		for at, n := range nodes {
+			if own, missing := current[at].Match(routers); len(missing) == 0 {
 				g.Nodes = append(g.Nodes, n.Name)
-				if held {
+				if !slices.ContainsFunc(own, func(x override.Instance) bool { return !x.IsMaster }) {
 					g.Holder = n.Name
 				}
 			}
@@ -75,17 +77,15 @@ func prevailing(lists [][]string) []string {
 	})
 }
 
-// missingInstances returns those of the named instances that the node lacks, and whether it holds all of them.
-func missingInstances(n *status.Node, names []string) (missing []string, held bool) {
-	held = true
-	for _, name := range names {
-		at := slices.IndexFunc(n.Instances, func(i ipc.InstanceStatus) bool { return i.Name == name })
-		if at < 0 {
-			missing = append(missing, name)
+// routersOf returns the virtual routers with the given names. It prefers a node that has all the names,
+// since another node may use one of them for something else.
+func routersOf(nodes []override.Node, names []string) []override.Instance {
+	for n := range nodes {
+		if routers := nodes[n].Named(names); routers != nil {
+			return routers
 		}
-		held = held && at >= 0 && n.Instances[at].IsMaster()
 	}
-	return missing, held
+	return xslices.Map(names, func(name string) override.Instance { return override.Instance{Name: name} })
 }
 
 // holderOf returns the node that holds all the named instances, or "".

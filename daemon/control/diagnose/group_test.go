@@ -52,3 +52,18 @@ func TestGroupHolderComesFromCurrentReports(t *testing.T) {
 		}
 	}
 }
+
+func TestGroupIsCompleteOnANodeWithOtherInstanceNames(t *testing.T) {
+	a, b := grouping("a", "MASTER", 0, "in", "out"), grouping("b", "BACKUP", 0, "lan", "out")
+	for _, n := range []status.Node{a, b} {
+		n.Instances[0].VRID, n.Instances[0].VIPs = 1, []string{"10.0.0.1/24"}
+		n.Instances[1].VRID, n.Instances[1].VIPs = 2, []string{"10.1.0.1/24"}
+	}
+	shared := ShareGroups([]status.Node{a, b}, 0)
+	if len(shared[0].Nodes) != 2 || shared[0].Holder != "a" {
+		t.Errorf("the shared group is %+v", shared[0])
+	}
+	if got := Assemble(Input{Self: b, Others: []status.Node{a}, Groups: shared}).Groups[0]; got.Holder != "a" || len(got.Differs) > 0 {
+		t.Errorf("status has %+v", got)
+	}
+}

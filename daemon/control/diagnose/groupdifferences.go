@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/keepmesh/keepmesh/daemon/core/override"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/internal/xslices"
@@ -14,6 +15,7 @@ import (
 // which may differ from the node's own.
 type groupedNode struct {
 	*status.Node
+	renamed override.Node
 	runs    map[string]bool
 	members map[string][]string // by group, sorted
 	groupOf map[string]string   // by instance
@@ -32,8 +34,10 @@ func groupedNodes(s *status.Status, in *Input, routers []*router) (out []grouped
 		}
 		rename := func(own string) string { return cmp.Or(nameOf[[2]string{node.Name, own}], own) }
 		x := groupedNode{Node: node, runs: map[string]bool{}, members: map[string][]string{}, groupOf: map[string]string{}}
-		for i := range xslices.Refs(node.Instances) {
-			x.runs[rename(i.Name)] = true
+		x.renamed = GroupNode(node)
+		for i := range xslices.Refs(x.renamed.Instances) {
+			i.Name = rename(i.Name)
+			x.runs[i.Name] = true
 		}
 		for _, g := range node.Groups {
 			x.members[g.Name] = slices.Sorted(slices.Values(xslices.Map(g.Members, rename)))
@@ -66,10 +70,11 @@ func groupDifferences(nodes []groupedNode, g *SharedGroup) []status.GroupDiffere
 		runsAny := slices.ContainsFunc(g.Instances, func(name string) bool { return n.runs[name] })
 		return n.Config.Trial || (!runsAny && n.members[g.Name] == nil)
 	})
+	routers := routersOf(xslices.Map(nodes, func(n groupedNode) override.Node { return n.renamed }), g.Instances)
 	var odd, definers []status.GroupDifference
 	strangers := 0 // the nodes that differ and have no group of this name
 	for _, n := range nodes {
-		what := n.difference(g, nodes)
+		what := n.difference(g, routers, nodes)
 		if what != "" {
 			odd = append(odd, status.GroupDifference{Node: n.Name, What: what})
 		}
@@ -85,10 +90,10 @@ func groupDifferences(nodes []groupedNode, g *SharedGroup) []status.GroupDiffere
 	return odd
 }
 
-// difference describes how the node's group differs from g, or returns "".
-func (n *groupedNode) difference(g *SharedGroup, nodes []groupedNode) string {
-	missing := slices.DeleteFunc(slices.Clone(g.Instances), func(name string) bool { return n.runs[name] })
-	config, definition := GroupNode(n.Node).Config, g.Definition()
+// difference describes how the node's group differs from g, which has these routers, or returns "".
+func (n *groupedNode) difference(g *SharedGroup, routers []override.Instance, nodes []groupedNode) string {
+	_, missing := n.renamed.Match(routers)
+	config, definition := &n.renamed.Config, g.Definition()
 	if lacks := config.Unintended(&definition, missing); len(lacks) > 0 {
 		return "lacks " + strings.Join(lacks, " and ")
 	}

@@ -54,22 +54,41 @@ func (c *Config) Unintended(g *SyncGroup, missing []string) []string {
 	return missing
 }
 
-// Yields returns, by instance, why a node should leave it to others: the node has only a part of
-// its sync group, and a live peer has all of it. peers are all other known nodes.
+// routers returns the group's virtual routers as one of its nodes has them now, or nil if none has them
+// all. The definition has only the names that they have on one node, which may be dead by now.
+func (g *SyncGroup) routers(nodes []Node) []Instance {
+	for n := range nodes {
+		if !slices.Contains(g.Nodes, nodes[n].Name) {
+			continue
+		}
+		if routers := nodes[n].Named(g.Instances); routers != nil {
+			return routers
+		}
+	}
+	return nil
+}
+
+// Yields returns, by instance, why a node should leave it to others: the node has only some of the
+// virtual routers of its sync group, and a live peer has all of them now. peers are all other known nodes.
 func Yields(self *Node, groups []SyncGroup, peers []Node) map[string]string {
 	out := map[string]string{}
 	for n := range groups {
 		g := &groups[n]
-		missing := slices.DeleteFunc(slices.Clone(g.Instances), func(name string) bool {
-			return slices.ContainsFunc(self.Instances, func(i Instance) bool { return i.Name == name })
-		})
+		if self.Named(g.Instances) != nil {
+			continue
+		}
+		routers := g.routers(peers)
+		own, missing := self.Match(routers)
 		lacks := self.Config.Unintended(g, missing)
-		hasAll := func(peer Node) bool { return peer.IsLive && slices.Contains(g.Nodes, peer.Name) }
+		hasAll := func(peer Node) bool {
+			_, gaps := peer.Match(routers)
+			return peer.IsLive && len(gaps) == 0
+		}
 		if len(lacks) == 0 || !slices.ContainsFunc(peers, hasAll) {
 			continue
 		}
-		for _, name := range g.Instances {
-			out[name] = fmt.Sprintf("this node lacks %s of the sync group %s", strings.Join(lacks, " and "), g.Name)
+		for _, i := range own {
+			out[i.Name] = fmt.Sprintf("this node lacks %s of the sync group %s", strings.Join(lacks, " and "), g.Name)
 		}
 	}
 	return out
