@@ -69,7 +69,7 @@ func (p *process) wire() {
 		memory.service(),
 		pushes.service(),
 		(&preemptionService{p: p}).service(),
-		(&groupService{p}).service(),
+		(&groupService{p: p}).service(),
 		lans.service(),
 		isolation.service(),
 		newGate(p).service(),

@@ -11,7 +11,10 @@ import (
 )
 
 // groupService keeps the sync groups of all nodes consistent.
-type groupService struct{ p *process }
+type groupService struct {
+	p       *process
+	yielder syncgroups.Yielder // belongs to the loop
+}
 
 func (s *groupService) service() host.Service {
 	return host.Service{Name: "sync groups", HandOver: host.Rebuilt, MeshStarted: s.p.inMesh(s.publish), Snapshot: s.yieldPartial}
@@ -37,5 +40,7 @@ func (s *groupService) yieldPartial(snap *ipc.Snapshot) {
 		return
 	}
 	self := status.Node{Name: m.Config().NodeName, Instances: snap.Instances, Groups: snap.Groups, Config: s.p.configStatus()}
-	s.p.overrides.set(host.Group, syncgroups.Overrides(&self, syncgroups.Read(hostAdapter{s.p}, s.p.log), m.Gossip().View()))
+	groups := syncgroups.Read(hostAdapter{s.p}, s.p.log)
+	hasQuorum := m.Raft().Status().Quorum
+	s.p.overrides.set(host.Group, s.yielder.Overrides(&self, groups, m.Gossip().View(), hasQuorum))
 }

@@ -46,14 +46,25 @@ func Read(h Host, log *slog.Logger) (groups []diagnose.SharedGroup) {
 	return groups
 }
 
-// Overrides returns the priority overrides for the instances of the groups that this node has only
-// part of, or nil if the cluster has no groups.
-func Overrides(self *status.Node, groups []diagnose.SharedGroup, view mesh.View) host.OverrideFunc {
-	if len(groups) == 0 {
-		return nil
+// Yielder makes this node leave the groups that it has only part of. The zero value is ready. It is
+// not safe for concurrent use.
+type Yielder struct {
+	began time.Time
+	delay override.Yielder
+}
+
+// Overrides returns the priority overrides for the current state of this node and of the cluster.
+func (y *Yielder) Overrides(self *status.Node, groups []diagnose.SharedGroup, view mesh.View, hasQuorum bool) host.OverrideFunc {
+	if y.began.IsZero() {
+		y.began = time.Now()
 	}
+	node := diagnose.GroupNode(self)
 	definitions := xslices.Map(groups, func(g diagnose.SharedGroup) override.SyncGroup { return g.Definition() })
-	reasons := override.Yields(new(diagnose.GroupNode(self)), definitions, peersOf(view))
+	var reasons map[string]string
+	if len(definitions) > 0 {
+		reasons = override.Yields(&node, definitions, peersOf(view))
+	}
+	reasons = y.delay.Step(time.Since(y.began), &node, reasons, hasQuorum)
 	return func(i *ipc.InstanceStatus) host.Override {
 		if reason, ok := reasons[i.Name]; ok {
 			return host.Leave(i, reason)

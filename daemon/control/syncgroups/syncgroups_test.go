@@ -9,6 +9,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/control/host/hosttest"
+	"github.com/keepmesh/keepmesh/daemon/core/override"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/mesh"
@@ -50,12 +51,20 @@ func TestANodeWithPartOfAGroupLeavesItToOthers(t *testing.T) {
 			t.Errorf("the members were queried %d times although nothing changed", queries)
 		}
 		groups := Read(h, log)
-		if o := Overrides(&whole, groups, viewOf("lb2", inside))(&inside); o.Leaves() {
+		if o := new(Yielder).Overrides(&whole, groups, viewOf("lb2", inside), true)(&inside); o.Leaves() {
 			t.Errorf("the node with the whole group has the override %+v", o)
 		}
 		partial := status.Node{Name: "lb2", Instances: []ipc.InstanceStatus{inside}}
-		if o := Overrides(&partial, groups, viewOf("lb1", inside, outside))(&inside); !o.Leaves() {
+		if o := new(Yielder).Overrides(&partial, groups, viewOf("lb1", inside, outside), true)(&inside); !o.Leaves() {
 			t.Errorf("the node with half of the group keeps its priority; the groups are %+v", groups)
+		}
+		partial.Instances[0].State = string(ipc.Master)
+		var holder Yielder
+		for _, want := range []bool{false, true} {
+			if o := holder.Overrides(&partial, groups, viewOf("lb1", inside, outside), true)(&inside); o.Leaves() != want {
+				t.Errorf("the holder leaves its half: %v, want %v", !want, want)
+			}
+			time.Sleep(override.SettleTime)
 		}
 		if got := Read(storeHost{}, log); got != nil {
 			t.Errorf("without a cluster there are the groups %+v", got)
