@@ -36,6 +36,7 @@ type Peer struct {
 type Demotion struct {
 	Priority int
 	Behind   string // the peer that is certainly ahead; empty while that is open
+	IsPaused bool   // the node waits until it could hand the unit over again
 }
 
 // Move proposes that the holder hands a Unit to the first of some nodes that can take it.
@@ -70,6 +71,7 @@ type unitState struct {
 	demotion   Demotion
 	keepUntil  time.Duration // the demotion lasts this long if no holder is known
 	leaveUntil time.Duration // it lasts this long in any case
+	pauseUntil time.Duration // the end of the pause after the last handover
 	nextMove   time.Duration
 	lastMove   time.Duration
 	moves      int // handovers since the last calmTime without one
@@ -112,7 +114,9 @@ func resumed(now time.Duration, u *Unit) *unitState {
 
 // standBy sets the demotion of a node that does not hold the unit.
 func (s *unitState) standBy(now time.Duration, u *Unit) {
-	if d, ok := u.demotion(); ok {
+	// An address owner would be barred, and could then not replace a holder that dies.
+	isPaused := now < s.pauseUntil && u.Priority != ownerPriority
+	if d, ok := u.demotion(isPaused); ok {
 		s.demotion, s.keepUntil = d, now+gossipGap
 		return
 	}
@@ -124,8 +128,9 @@ func (s *unitState) standBy(now time.Duration, u *Unit) {
 }
 
 // demotion returns the priority of a backup that has a better peer. It grows with the number of worse
-// peers, so that the second best follows the best.
-func (u *Unit) demotion() (d Demotion, ok bool) {
+// peers, so that the second best follows the best. A node that pauses between handovers also lets an equal
+// holder go first, because it could not leave again if its own path failed once more.
+func (u *Unit) demotion(isPaused bool) (d Demotion, ok bool) {
 	rank, limit := lowPriority, u.Priority
 	for _, p := range u.Peers {
 		if p.Lead.isBehind() {
@@ -133,9 +138,11 @@ func (u *Unit) demotion() (d Demotion, ok bool) {
 		}
 		wouldPreempt := p.Holds && u.Preempts && u.Priority > p.Priority
 		goesFirst := p.Lead.IsAhead() || (wouldPreempt && p.Lead.mayBeAhead())
-		if !goesFirst || !u.accepts(p) {
+		waits := isPaused && p.Holds && u.Preempts && !p.Lead.isBehind()
+		if (!goesFirst && !waits) || !u.accepts(p) {
 			continue
 		}
+		d.IsPaused = d.IsPaused || !goesFirst
 		ok = true
 		limit = min(limit, p.Priority-1)
 		if p.Lead.IsAhead() && (d.Behind == "" || p.Holds) {
@@ -173,6 +180,7 @@ func (p *Planner) Leave(now time.Duration, unit, to string) {
 	s.demotion = Demotion{Priority: 1, Behind: to}
 	s.leaveUntil, s.keepUntil = now+leaveTime, now+gossipGap
 	s.lastMove, s.nextMove = now, now+backoff.Delay(minPause, maxPause, s.moves)
+	s.pauseUntil = s.nextMove
 	s.moves++
 }
 

@@ -50,9 +50,9 @@ func TestBackupLetsBetterPeersGoFirst(t *testing.T) {
 		want     Demotion
 	}{
 		"equal":                         {true, []Peer{holder(Lead{}, 50)}, Demotion{}},
-		"worse":                         {false, []Peer{holder(ahead, 150)}, Demotion{2, "h"}},
-		"second best":                   {false, []Peer{holder(ahead, 150), {Lead: behind}}, Demotion{3, "h"}},
-		"the holder has a low priority": {true, []Peer{holder(ahead, 2)}, Demotion{1, "h"}},
+		"worse":                         {false, []Peer{holder(ahead, 150)}, Demotion{Priority: 2, Behind: "h"}},
+		"second best":                   {false, []Peer{holder(ahead, 150), {Lead: behind}}, Demotion{Priority: 3, Behind: "h"}},
+		"the holder has a low priority": {true, []Peer{holder(ahead, 2)}, Demotion{Priority: 1, Behind: "h"}},
 		"unsure, and it would preempt":  {true, []Peer{holder(unsure, 50)}, Demotion{Priority: 2}},
 		"unsure, with nopreempt":        {false, []Peer{holder(unsure, 50)}, Demotion{}},
 		"unsure, with a lower priority": {true, []Peer{holder(unsure, 150)}, Demotion{}},
@@ -111,5 +111,31 @@ func TestRepeatedHandoversAreDamped(t *testing.T) {
 	}
 	if want := []int{0, 10, 30, 70, 130, 190, 1000, 1010}; !slices.Equal(seconds, want) {
 		t.Errorf("handovers at %v, want %v", seconds, want)
+	}
+}
+
+func TestDirectorDoesNotPreemptWhileItCouldNotLeave(t *testing.T) {
+	for name, c := range map[string]struct {
+		priority int
+		holder   Peer
+		after    time.Duration
+		want     Demotion
+	}{
+		"during the pause":          {150, Peer{Priority: 100}, minPause - 1, Demotion{Priority: lowPriority, IsPaused: true}},
+		"the holder is raised":      {150, Peer{Priority: 200}, minPause - 1, Demotion{Priority: lowPriority, IsPaused: true}},
+		"after the pause":           {150, Peer{Priority: 100}, minPause, Demotion{}},
+		"the holder is worse":       {150, Peer{Priority: 100, Lead: behind}, leaveTime, Demotion{}},
+		"the holder's check fails":  {150, Peer{Priority: 100, IsImpaired: true}, leaveTime, Demotion{}},
+		"the holder is last resort": {150, Peer{Priority: 1, IsLastResort: true}, leaveTime, Demotion{}},
+		"an address owner":          {ownerPriority, Peer{Priority: 100}, leaveTime, Demotion{}},
+	} {
+		var p Planner
+		p.Step(0, []Unit{{Holds: true}})
+		p.Leave(0, "", "b")
+		c.holder.Holds = true
+		p.Step(c.after, []Unit{{Priority: c.priority, Preempts: true, Peers: []Peer{c.holder}}})
+		if got, _ := p.Demotion(""); got != c.want {
+			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
+		}
 	}
 }

@@ -124,6 +124,9 @@ func (c *Chooser) Override(i *ipc.InstanceStatus) host.Override {
 		return host.Override{}
 	}
 	cause := causeOf(d.Behind)
+	if d.IsPaused && d.Behind == "" {
+		cause = "track_checks: this node has just handed the address over, and waits before it preempts"
+	}
 	if isOwner(i) {
 		return host.Override{Barred: cause, Cause: cause}
 	}
