@@ -2,7 +2,7 @@
 // the parts of RFC 5883 that keepalived's bfd_instance has): asynchronous mode
 // without authentication and without the echo function.
 //
-//	Start, Received, Tick, ──▶ Session ──▶ Send, Changed
+//	Start, Received, Tick, ──▶ Session ──▶ Send, Changed, Suspended
 //	Configure, Disable         Step()
 //	                           Deadline()
 //

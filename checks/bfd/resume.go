@@ -16,6 +16,8 @@ type Saved struct {
 	Polling       bool          `json:"polling,omitempty"`
 	// Detecting is set while the detection time runs.
 	Detecting bool `json:"detecting,omitempty"`
+	// Suspended is Session.IsSuspended. It is nil in the state of releases up to 81c69e18.
+	Suspended *bool `json:"suspended,omitempty"`
 
 	RemoteState         State         `json:"remote_state"`
 	RemoteDiscriminator uint32        `json:"remote_discriminator"`
@@ -32,7 +34,7 @@ func (s *Set) Save() (out []Saved) {
 		out = append(out, Saved{
 			Name: m.peer.Name, State: x.state, Diag: x.diag, Discriminator: x.cfg.Discriminator,
 			DesiredMinTx: x.desiredMinTx, RequiredMinRx: x.requiredMinRx, UsedMinTx: x.usedMinTx, UsedMinRx: x.usedMinRx,
-			Polling: x.polling, Detecting: x.late != 0,
+			Polling: x.polling, Detecting: x.late != 0, Suspended: new(x.suspended),
 			RemoteState: x.remote, RemoteDiscriminator: x.remoteDiscr, RemoteMinRx: x.remoteMinRx, RemoteMinTx: x.remoteMinTx,
 			RemoteMultiplier: x.remoteMult, RemoteDemand: x.remoteDemand,
 		})
@@ -61,6 +63,31 @@ func (s *Set) Inherit(now Instant, peers []Peer, saved []Saved) {
 		if was.Detecting {
 			x.heard, x.late = now, now.Add(x.detection())
 		}
+		x.suspended = was.isSuspended()
+		if isEnabledAgain := x.suspended && x.remote != AdminDown && was.Detecting; isEnabledAgain {
+			x.upBy = now.Add(x.handshakeTime())
+		}
 		s.members = append(s.members, &member{peer: p, session: x})
 	}
 }
+
+func (s *Saved) isSuspended() bool {
+	if s.Suspended != nil {
+		return *s.Suspended
+	}
+	return s.RemoteState == AdminDown && s.Diag != TimeExpired
+}
+
+// Suspended lists the suspended sessions, for Restore.
+func (s *Set) Suspended() (ids []ID) {
+	for _, m := range s.members {
+		if m.session.suspended {
+			ids = append(ids, m.peer.id())
+		}
+	}
+	return ids
+}
+
+// Restore makes the next Configure start these sessions as suspended. A neighbour may send AdminDown only
+// once, as FRR does, so a process that starts later cannot learn it from the network.
+func (s *Set) Restore(suspended []ID) { s.restored = suspended }

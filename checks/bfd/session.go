@@ -60,8 +60,12 @@ type Changed struct {
 	Diag     Diag
 }
 
-func (*Send) action()    {}
-func (*Changed) action() {}
+// Suspended reports that Session.IsSuspended has changed.
+type Suspended struct{ Is bool }
+
+func (*Send) action()      {}
+func (*Changed) action()   {}
+func (*Suspended) action() {}
 
 // Session is the state of RFC 5880 section 6.8.1.
 type Session struct {
@@ -75,6 +79,10 @@ type Session struct {
 	remoteMinTx  time.Duration
 	remoteMult   uint8
 	remoteDemand bool
+
+	suspended bool // see IsSuspended; never set while the session is Up
+	// upBy is when a suspended session must be Up, after the neighbour has enabled it again; 0 before that.
+	upBy Instant
 
 	// The intervals that are advertised, and those in use. They differ during a Poll Sequence.
 	desiredMinTx, usedMinTx   time.Duration
@@ -100,11 +108,17 @@ func New(cfg Config) *Session {
 // State is the session's state, and why it was left last.
 func (s *Session) State() (State, Diag) { return s.state, s.diag }
 
+// IsSuspended reports whether the session is not Up only because the neighbour has disabled it with
+// AdminDown. That is no failure of the path (RFC 5882 sections 3.2 and 4.1).
+func (s *Session) IsSuspended() bool { return s.suspended }
+
 // Deadline is when the next Tick is wanted; false: nothing waits for time.
 func (s *Session) Deadline() (Instant, bool) {
 	at := s.sendAt
-	if s.late != 0 && (at == 0 || s.late < at) {
-		at = s.late
+	for _, other := range [...]Instant{s.late, s.upBy} {
+		if other != 0 && (at == 0 || other < at) {
+			at = other
+		}
 	}
 	return at, at != 0
 }
@@ -125,6 +139,7 @@ func (s *Session) Step(now Instant, ev Event) []Action {
 		s.configure(now, ev.Config)
 	case *Disable:
 		if s.state != AdminDown {
+			s.suspend(false)
 			s.become(now, AdminDown, AdminDownDiag)
 			s.polling, s.late, s.sendAt = false, 0, 0
 		}
@@ -148,6 +163,7 @@ func (s *Session) received(now Instant, p *Packet) {
 		s.usedMinTx, s.usedMinRx = s.desiredMinTx, s.requiredMinRx
 	}
 	s.heard = now
+	s.followSuspension(now, p.State)
 	s.react(now, p.State)
 	// Section 6.8.4: the time is that of the packet just taken.
 	s.late = now.Add(s.detection())
@@ -173,6 +189,33 @@ func (s *Session) react(now Instant, theirs State) {
 	}
 }
 
+// followSuspension handles a neighbour that disables or enables the session. It must precede react.
+func (s *Session) followSuspension(now Instant, theirs State) {
+	if theirs == AdminDown {
+		// AdminDown says nothing about the path, so a failure that was detected before it still counts.
+		hasFailed := s.diag != NoDiag && !s.suspended
+		s.suspend(!hasFailed)
+	} else if s.suspended && s.upBy == 0 {
+		// A path that works in one direction only must not stay hidden.
+		s.upBy = now.Add(s.handshakeTime())
+	}
+}
+
+func (s *Session) suspend(is bool) {
+	s.upBy = 0
+	if s.suspended != is {
+		s.suspended = is
+		s.out = append(s.out, &Suspended{Is: is})
+	}
+}
+
+// handshakeTime is how long a session may take to come Up, with lost packets in both directions.
+func (s *Session) handshakeTime() time.Duration {
+	const minPackets = 3
+	interval := max(time.Second, s.interval(), s.usedMinRx, s.remoteMinTx)
+	return time.Duration(max(minPackets, s.remoteMult)) * interval
+}
+
 // detection is the detection time of asynchronous mode (section 6.8.4).
 func (s *Session) detection() time.Duration {
 	return time.Duration(s.remoteMult) * max(s.usedMinRx, s.remoteMinTx)
@@ -193,6 +236,9 @@ func (s *Session) tick(now Instant) {
 			s.sendAt = 0
 		}
 	}
+	if s.upBy != 0 && now >= s.upBy {
+		s.suspend(false)
+	}
 	if s.sendAt != 0 && now >= s.sendAt {
 		s.send(now, false)
 	}
@@ -208,6 +254,7 @@ func (s *Session) become(now Instant, to State, diag Diag) {
 	s.state, s.diag = to, diag
 	s.out = append(s.out, &Changed{From: from, To: to, Diag: diag})
 	if to == Up {
+		s.suspend(false)
 		s.want(s.cfg.MinTx, s.cfg.MinRx)
 	} else if from == Up {
 		// Section 6.8.3: "When bfd.SessionState is not Up, the system MUST set

@@ -18,9 +18,16 @@ type Peer struct {
 	Session Config
 }
 
-// same reports whether a session can continue under q's configuration.
-func (p *Peer) same(q *Peer) bool {
-	return p.Name == q.Name && p.Neighbor == q.Neighbor && p.Source == q.Source && p.Multihop == q.Multihop
+// ID identifies a session. It continues under any configuration with the same ID.
+type ID struct {
+	Name     string     `json:"name"`
+	Neighbor netip.Addr `json:"neighbor"`
+	Source   netip.Addr `json:"source,omitzero"`
+	Multihop bool       `json:"multihop,omitempty"`
+}
+
+func (p *Peer) id() ID {
+	return ID{Name: p.Name, Neighbor: p.Neighbor, Source: p.Source, Multihop: p.Multihop}
 }
 
 // Directed is an action of one of a Set's sessions.
@@ -33,8 +40,10 @@ type Directed struct {
 // until the next call.
 type Set struct {
 	members []*member
-	out     []Directed
-	rx      Received // reused: a packet costs no allocation
+	// restored has the sessions that the next Configure starts as suspended.
+	restored []ID
+	out      []Directed
+	rx       Received // reused: a packet costs no allocation
 }
 
 type member struct {
@@ -50,9 +59,10 @@ func (s *Set) Configure(now Instant, peers []Peer) []Directed {
 	s.members = nil
 	for n := range peers {
 		p := peers[n]
-		at := slices.IndexFunc(old, func(m *member) bool { return m.peer.same(&p) })
+		at := slices.IndexFunc(old, func(m *member) bool { return m.peer.id() == p.id() })
 		if at < 0 {
 			m := &member{peer: p, session: New(p.Session)}
+			m.session.suspended = slices.Contains(s.restored, p.id())
 			s.members = append(s.members, m)
 			continue
 		}
@@ -63,6 +73,7 @@ func (s *Set) Configure(now Instant, peers []Peer) []Directed {
 		s.members = append(s.members, m)
 		s.step(now, m, &Configure{Config: p.Session})
 	}
+	s.restored = nil
 	for _, m := range old {
 		s.step(now, m, &Disable{})
 	}
@@ -74,38 +85,57 @@ func (s *Set) Configure(now Instant, peers []Peer) []Directed {
 	return s.out
 }
 
+// Envelope is what the IP and UDP headers say about a received packet.
+type Envelope struct {
+	From, To netip.Addr
+	Multihop bool // it came to the port of RFC 5883
+	TTL      int  // 0 if it is unknown
+}
+
 // Receive takes a packet from the network. An error is ErrDiscarded: the packet
 // changed nothing.
-func (s *Set) Receive(now Instant, from netip.Addr, multihop bool, ttl int, b []byte) ([]Directed, error) {
+func (s *Set) Receive(now Instant, e Envelope, b []byte) ([]Directed, error) {
 	s.out = s.out[:0]
 	p, err := Parse(b)
 	if err != nil {
 		return nil, err
 	}
-	m := s.find(from, multihop, p.Yours)
+	m := s.find(e, p.Yours)
 	if m == nil {
 		// "If the Your Discriminator field is nonzero, it MUST be used to select
 		// the session with which this BFD packet is associated. If no session is
 		// found, the packet MUST be discarded." (RFC 5880 section 6.8.6)
-		return nil, discarded("no session with %s and discriminator %08x", from, p.Yours)
+		return nil, discarded("no session from %s to %s with discriminator %08x", e.From, e.To, p.Yours)
 	}
-	if ttl < m.peer.MinTTL {
-		return nil, discarded("TTL %d, at least %d is expected", ttl, m.peer.MinTTL)
+	if e.TTL < m.peer.MinTTL {
+		return nil, discarded("TTL %d, at least %d is expected", e.TTL, m.peer.MinTTL)
 	}
 	s.rx.Packet = p
 	s.step(now, m, &s.rx)
 	return s.out, nil
 }
 
-// find selects by discriminator, or by source where there is none yet. The
-// source is checked in both cases: knowing the number is not enough.
-func (s *Set) find(from netip.Addr, multihop bool, discr uint32) *member {
+// find selects by the discriminator alone (RFC 5880 section 6.3). Without one it selects by both
+// addresses, and a session without a Source takes the packets that no other session matches.
+func (s *Set) find(e Envelope, discr uint32) (found *member) {
 	for _, m := range s.members {
-		if m.peer.Multihop == multihop && m.peer.Neighbor == from && (discr == 0 || m.peer.Session.Discriminator == discr) {
+		if m.peer.Multihop != e.Multihop {
+			continue
+		}
+		if m.peer.Session.Discriminator == discr {
 			return m
 		}
+		if discr != 0 || m.peer.Neighbor != e.From {
+			continue
+		}
+		if m.peer.Source == e.To {
+			return m
+		}
+		if hasAnySource := !m.peer.Source.IsValid() || m.peer.Source.IsUnspecified(); hasAnySource && found == nil {
+			found = m
+		}
 	}
-	return nil
+	return found
 }
 
 // Tick advances every session whose deadline has passed. The result is valid until the next call.
@@ -147,6 +177,11 @@ func (s *Set) State(name string) (State, Diag, bool) {
 		}
 	}
 	return AdminDown, NoDiag, false
+}
+
+// IsSuspended is Session.IsSuspended; false where there is no such session.
+func (s *Set) IsSuspended(name string) bool {
+	return slices.ContainsFunc(s.members, func(m *member) bool { return m.peer.Name == name && m.session.suspended })
 }
 
 func (s *Set) step(now Instant, m *member, ev Event) {

@@ -65,7 +65,7 @@ func (w *wire) run(d time.Duration) {
 			if w.sets[f.to] == nil || w.drop(f.from) {
 				continue
 			}
-			list, err := w.sets[f.to].Receive(w.now, f.from, false, 255, f.b)
+			list, err := w.sets[f.to].Receive(w.now, Envelope{From: f.from, To: f.to, TTL: 255}, f.b)
 			if err != nil && !errors.Is(err, ErrDiscarded) {
 				w.t.Fatal(err)
 			}
@@ -168,19 +168,19 @@ func TestPacketsOfUnknownPeersAreDiscarded(t *testing.T) {
 		ttl  int
 		p    Packet
 	}{
-		"another source":          {netip.MustParseAddr("10.0.0.3"), false, 255, good},
+		"another source":          {netip.MustParseAddr("10.0.0.3"), false, 255, Packet{State: Down, Multiplier: 1, Mine: 2}},
 		"from beyond a router":    {right, false, 254, good},
 		"another discriminator":   {right, false, 255, Packet{State: Down, Multiplier: 1, Mine: 2, Yours: 77}},
 		"on the port of multihop": {right, true, 255, good},
 	} {
-		if list, err := s.Receive(w.now, c.from, c.hop, c.ttl, Append(nil, &c.p)); !errors.Is(err, ErrDiscarded) || len(list) > 0 {
+		if list, err := s.Receive(w.now, Envelope{From: c.from, To: left, Multihop: c.hop, TTL: c.ttl}, Append(nil, &c.p)); !errors.Is(err, ErrDiscarded) || len(list) > 0 {
 			t.Errorf("%s: %v, %v", name, list, err)
 		}
 	}
 	if w.states() != "Up Up" {
 		t.Errorf("states %s", w.states())
 	}
-	if _, err := s.Receive(w.now, right, false, 255, Append(nil, &good)); err != nil {
+	if _, err := s.Receive(w.now, Envelope{From: right, To: left, TTL: 255}, Append(nil, &good)); err != nil {
 		t.Errorf("the good one: %v", err)
 	}
 	if w.states() != "Down Up" {
@@ -210,5 +210,33 @@ func TestReloadKeepsSessionsAndEndsTheOthers(t *testing.T) {
 	}
 	if _, any := w.sets[left].Deadline(); any {
 		t.Error("an empty set has a deadline")
+	}
+}
+
+func TestSessionIsSelectedByDiscriminatorOrElseByBothAddresses(t *testing.T) {
+	second, other := netip.MustParseAddr("10.0.0.5"), netip.MustParseAddr("10.0.0.9")
+	peers := []Peer{peer("any", right, 1), peer("first", right, 2), peer("second", right, 3)}
+	peers[1].Source, peers[2].Source = left, second
+	for name, c := range map[string]struct {
+		peers    []Peer
+		from, to netip.Addr
+		yours    uint32
+		want     string
+	}{
+		"a reply from another address": {peers, other, left, 3, "second"},
+		"the destination":              {peers, right, second, 0, "second"},
+		"a session without a source":   {peers, right, other, 0, "any"},
+		"another session of the peer":  {peers[1:], right, other, 0, ""},
+	} {
+		var s Set
+		s.Configure(1, c.peers)
+		list, _ := s.Receive(2, Envelope{From: c.from, To: c.to, TTL: 255}, Append(nil, &Packet{State: Down, Multiplier: 1, Mine: 7, Yours: c.yours}))
+		got := ""
+		if len(list) > 0 {
+			got = list[0].Peer.Name
+		}
+		if got != c.want {
+			t.Errorf("%s: got the session %q, want %q", name, got, c.want)
+		}
 	}
 }

@@ -89,8 +89,10 @@ func (s *Snapshot) Named(name string) *InstanceStatus {
 // BFDStatus is the state of one BFD session.
 type BFDStatus struct {
 	Name  string `json:"Name"`
-	Up    bool   `json:"Up"`
+	Up    bool   `json:"Up"` // also while it is suspended
 	Cause string `json:"Cause"`
+	// Suspended means that the neighbour has shut the session down, so that it cannot detect a failure.
+	Suspended bool `json:"Suspended,omitempty"`
 }
 
 // Refusal counts the packets that were rejected for one cause.

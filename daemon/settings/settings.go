@@ -83,6 +83,7 @@ type VRRP struct {
 	// VotesFile is the memory-backed file in which the process keeps its promises to other nodes
 	// across restarts.
 	VotesFile    string
+	BFDFile      string      // the record of the BFD sessions that their neighbours have shut down
 	KeepUnleased bool        // on_mesh_loss hold
 	Probes       []ProbePort // the ports for load balancers
 }

@@ -74,6 +74,7 @@ const (
 	OfAlarmProgram = "notify_alarm"
 	OfAlarmMail    = "smtp_alert"
 	OfSeed         = "seed"
+	OfBFD          = "bfd"
 	OfHolder       = "holder"
 	OfConflict     = "conflict"
 	OfPair         = "pair"
@@ -176,6 +177,10 @@ var AlarmKinds = []AlarmKind{
 	{
 		Name: OfSeed, Severity: Warning, IsOwn: true, AllowsUpgrade: true,
 		Meaning: "a host in a `join` list is not a member, and the cluster does not depend on it",
+	},
+	{
+		Name: OfBFD, Severity: Warning, IsOwn: true, AllowsUpgrade: true,
+		Meaning: "a neighbour has shut its BFD session down, so a failure of that path is not detected",
 	},
 	{
 		Name: OfHolder, Severity: Critical, Try: "keepmesh explain INSTANCE",

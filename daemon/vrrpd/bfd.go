@@ -25,6 +25,7 @@ type sessions struct {
 	speaker *meshspeaker.Speaker
 
 	set       bfd.Set
+	record    suspensionRecord
 	listeners map[port]*listener
 	senders   map[path]*sender
 	causes    map[string]string // why a session cannot work, by name
@@ -77,7 +78,10 @@ func (b *sessions) due(now vrrp.Instant) {
 
 // configure applies the sessions of a new configuration, and reports all of them to the Router,
 // which may have new trackers.
-func (b *sessions) configure(list []settings.BFD) {
+func (b *sessions) configure(list []settings.BFD, recordFile string) {
+	if b.record.path == "" {
+		b.set.Restore(b.record.open(recordFile, b.log))
+	}
 	b.causes = map[string]string{}
 	peers := peersOf(list)
 	b.names = b.names[:0]
@@ -110,6 +114,7 @@ func (b *sessions) configure(list []settings.BFD) {
 		state, diag, _ := b.set.State(peers[n].Name)
 		b.report(&peers[n], state, diag)
 	}
+	b.record.update(b.set.Suspended())
 }
 
 func peersOf(list []settings.BFD) []bfd.Peer {
@@ -147,10 +152,10 @@ func (b *sessions) listen(at port) error {
 }
 
 // receive handles one packet from the network.
-func (b *sessions) receive(from netip.Addr, multihop bool, ttl int, packet []byte) {
-	todo, err := b.set.Receive(bfd.Instant(speaker.Now()), from, multihop, ttl, packet)
+func (b *sessions) receive(e bfd.Envelope, packet []byte) {
+	todo, err := b.set.Receive(bfd.Instant(speaker.Now()), e, packet)
 	if err != nil {
-		b.log.Debug("BFD", "peer", from, "err", err)
+		b.log.Debug("BFD", "peer", e.From, "err", err)
 		return
 	}
 	b.carryOut(todo)
@@ -164,6 +169,8 @@ func (b *sessions) carryOut(todo []bfd.Directed) {
 			b.transmit(d.Peer, &a.Packet)
 		case *bfd.Changed:
 			b.changed(d.Peer, a)
+		case *bfd.Suspended:
+			b.suspended(d.Peer, a.Is)
 		}
 	}
 }
@@ -178,12 +185,27 @@ func (b *sessions) changed(peer *bfd.Peer, a *bfd.Changed) {
 	b.report(peer, a.To, a.Diag)
 }
 
-// report updates a session's tracker, for which every state but Up is down. It also notifies the
-// control process, for BFD_CHECK.
+// suspended handles the start or the end of a suspension.
+func (b *sessions) suspended(peer *bfd.Peer, is bool) {
+	b.record.update(b.set.Suspended())
+	state, diag, exists := b.set.State(peer.Name)
+	if is {
+		b.log.Warn("the neighbour has shut the BFD session down, which does not count as a failure", "bfd", peer.Name, "peer", peer.Neighbor)
+		b.event(reasoncode.BFDChanged, "", peer.Name+" was shut down by its neighbour (AdminDown), which does not count as a failure")
+	}
+	if exists {
+		b.report(peer, state, diag)
+	}
+}
+
+// report updates a session's tracker, which is down unless the session is Up or suspended. It also
+// notifies the control process, for BFD_CHECK.
 func (b *sessions) report(peer *bfd.Peer, state bfd.State, diag bfd.Diag) {
+	isSuspended := b.set.IsSuspended(peer.Name)
+	countsAsUp := state == bfd.Up || isSuspended
 	reason := b.causes[peer.Name]
 	switch {
-	case state == bfd.Up:
+	case countsAsUp:
 		reason = ""
 	case reason != "":
 		reason = "BFD " + peer.Name + ": " + reason
@@ -193,7 +215,7 @@ func (b *sessions) report(peer *bfd.Peer, state bfd.State, diag bfd.Diag) {
 		reason = fmt.Sprintf("BFD %s to %s is %s", peer.Name, peer.Neighbor, state)
 	}
 	b.speaker.Inject(trackerOf("bfd:"+peer.Name, reason))
-	b.send(&ipc.Message{BFD: &ipc.BFDStatus{Name: peer.Name, Up: state == bfd.Up, Cause: reason}})
+	b.send(&ipc.Message{BFD: &ipc.BFDStatus{Name: peer.Name, Up: countsAsUp, Suspended: isSuspended, Cause: reason}})
 }
 
 // statuses returns the state of all sessions for the snapshot.
@@ -201,7 +223,8 @@ func (b *sessions) statuses() []ipc.BFDStatus {
 	var out []ipc.BFDStatus
 	for _, name := range b.names {
 		if state, diag, ok := b.set.State(name); ok {
-			s := ipc.BFDStatus{Name: name, Up: state == bfd.Up, Cause: b.causes[name]}
+			isSuspended := b.set.IsSuspended(name)
+			s := ipc.BFDStatus{Name: name, Up: state == bfd.Up || isSuspended, Suspended: isSuspended, Cause: b.causes[name]}
 			if s.Cause == "" && diag != bfd.NoDiag {
 				s.Cause = diag.String()
 			}
@@ -251,6 +274,7 @@ func (s *sender) close() {
 
 // stop tells the neighbours that the sessions end, and closes the sockets.
 func (b *sessions) stop() {
+	b.record.flush()
 	for _, d := range b.set.Stop(bfd.Instant(speaker.Now())) {
 		if a, ok := d.Action.(*bfd.Send); ok {
 			b.transmit(d.Peer, &a.Packet)

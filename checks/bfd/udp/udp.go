@@ -16,6 +16,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/keepmesh/keepmesh/checks/bfd"
 )
 
 // The UDP ports of RFC 5881 and RFC 5883.
@@ -33,7 +35,7 @@ type Listener struct {
 	multihop bool
 
 	buf  [256]byte
-	oob  [64]byte
+	oob  [128]byte
 	name unix.RawSockaddrAny
 	iov  unix.Iovec
 	hdr  unix.Msghdr
@@ -52,9 +54,12 @@ func Listen(v6, multihop bool) (*Listener, error) {
 	if v6 {
 		err = errors.Join(
 			unix.SetsockoptInt(fd, unix.IPPROTO_IPV6, unix.IPV6_V6ONLY, 1),
-			unix.SetsockoptInt(fd, unix.IPPROTO_IPV6, unix.IPV6_RECVHOPLIMIT, 1))
+			unix.SetsockoptInt(fd, unix.IPPROTO_IPV6, unix.IPV6_RECVHOPLIMIT, 1),
+			unix.SetsockoptInt(fd, unix.IPPROTO_IPV6, unix.IPV6_RECVPKTINFO, 1))
 	} else {
-		err = unix.SetsockoptInt(fd, unix.IPPROTO_IP, unix.IP_RECVTTL, 1)
+		err = errors.Join(
+			unix.SetsockoptInt(fd, unix.IPPROTO_IP, unix.IP_RECVTTL, 1),
+			unix.SetsockoptInt(fd, unix.IPPROTO_IP, unix.IP_PKTINFO, 1))
 	}
 	if err == nil {
 		err = unix.Bind(fd, local)
@@ -84,8 +89,8 @@ func (l *Listener) Close() { unix.Close(l.fd) }
 const burst = 64
 
 // Drain gives the packets that have come to take; b is valid until it returns.
-// A TTL that the kernel did not tell is 0. It does not allocate.
-func (l *Listener) Drain(take func(from netip.Addr, multihop bool, ttl int, b []byte)) error {
+// It does not allocate.
+func (l *Listener) Drain(take func(e bfd.Envelope, b []byte)) error {
 	for range burst {
 		n, errno := l.receive()
 		switch errno {
@@ -97,8 +102,8 @@ func (l *Listener) Drain(take func(from netip.Addr, multihop bool, ttl int, b []
 		default:
 			return fmt.Errorf("receiving BFD: %w", errno)
 		}
-		if a := l.source(); a.IsValid() {
-			take(a, l.multihop, hops(l.oob[:l.hdr.Controllen]), l.buf[:n])
+		if e := l.envelope(); e.From.IsValid() {
+			take(e, l.buf[:n])
 		}
 	}
 	return nil
@@ -125,20 +130,28 @@ func (l *Listener) source() netip.Addr {
 	return netip.Addr{}
 }
 
-func hops(oob []byte) int {
-	for len(oob) >= unix.SizeofCmsghdr {
+// envelope describes the packet that receive has read.
+func (l *Listener) envelope() bfd.Envelope {
+	e := bfd.Envelope{From: l.source(), Multihop: l.multihop}
+	for oob := l.oob[:l.hdr.Controllen]; len(oob) >= unix.SizeofCmsghdr; {
 		header, data, rest, err := unix.ParseOneSocketControlMessage(oob)
 		if err != nil {
-			return 0
+			break
 		}
-		ttl := header.Level == unix.IPPROTO_IP && header.Type == unix.IP_TTL ||
-			header.Level == unix.IPPROTO_IPV6 && header.Type == unix.IPV6_HOPLIMIT
-		if ttl && len(data) >= 4 {
-			return int(binary.NativeEndian.Uint32(data))
+		is := func(level, kind int32, size int) bool {
+			return header.Level == level && header.Type == kind && len(data) >= size
+		}
+		switch {
+		case is(unix.IPPROTO_IP, unix.IP_TTL, 4), is(unix.IPPROTO_IPV6, unix.IPV6_HOPLIMIT, 4):
+			e.TTL = int(binary.NativeEndian.Uint32(data))
+		case is(unix.IPPROTO_IP, unix.IP_PKTINFO, unix.SizeofInet4Pktinfo):
+			e.To = netip.AddrFrom4([4]byte(data[unsafe.Offsetof(unix.Inet4Pktinfo{}.Addr):]))
+		case is(unix.IPPROTO_IPV6, unix.IPV6_PKTINFO, unix.SizeofInet6Pktinfo):
+			e.To = netip.AddrFrom16([16]byte(data))
 		}
 		oob = rest
 	}
-	return 0
+	return e
 }
 
 // Sender sends the packets of one session from a fixed source port.

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/keepmesh/keepmesh/checks/bfd"
 )
 
 // namespace runs fn in a new network namespace with lo up. The thread exits afterwards.
@@ -38,9 +40,9 @@ func namespace(t *testing.T, fn func(t *testing.T)) {
 }
 
 type received struct {
-	from netip.Addr
-	ttl  int
-	text string
+	from, to netip.Addr
+	ttl      int
+	text     string
 }
 
 func drain(t *testing.T, l *Listener) (got []received) {
@@ -51,8 +53,8 @@ func drain(t *testing.T, l *Listener) (got []received) {
 			break
 		}
 	}
-	if err := l.Drain(func(from netip.Addr, _ bool, ttl int, b []byte) {
-		got = append(got, received{from, ttl, string(b)})
+	if err := l.Drain(func(e bfd.Envelope, b []byte) {
+		got = append(got, received{e.From, e.To, e.TTL, string(b)})
 	}); err != nil {
 		t.Error(err)
 	}
@@ -81,7 +83,7 @@ func TestPacketsArriveWithSourceAndTTL(t *testing.T) {
 				t.Error(err)
 			}
 			got := drain(t, l)
-			if want := (received{source, c.ttl, "hello"}); len(got) != 1 || got[0] != want {
+			if want := (received{source, neighbor, c.ttl, "hello"}); len(got) != 1 || got[0] != want {
 				t.Errorf("got %+v, want %+v", got, want)
 			}
 			local, err := unix.Getsockname(s.fd)
@@ -142,8 +144,8 @@ func TestReceivingDoesNotAllocate(t *testing.T) {
 		}
 		defer s.Close()
 		packet, count := make([]byte, 24), 0
-		take := func(_ netip.Addr, _ bool, ttl int, b []byte) {
-			if ttl == 255 && len(b) == 24 {
+		take := func(e bfd.Envelope, b []byte) {
+			if e.TTL == 255 && len(b) == 24 {
 				count++
 			}
 		}
