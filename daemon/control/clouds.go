@@ -166,7 +166,7 @@ func (s *cloudService) addReports(all []ipc.InstanceStatus) {
 			}
 		}
 		if i.Verified.Doubt == "" && s.IsUnconfirmed(i.Name) {
-			i.Verified.Doubt = i.Cloud.Provider + " has not moved it there yet"
+			i.Verified.Doubt = i.Cloud.Provider + " has not confirmed that it is there"
 		}
 		if i.Verified.Doubt != "" {
 			i.Verified.By = ""

@@ -38,6 +38,9 @@ type location struct {
 	Instance string        `json:"instance"`
 	Node     string        `json:"node"` // empty if no single machine has the addresses
 	Age      time.Duration `json:"age"`  // relative, because clocks differ
+	// DoubtAge is the age of the latest move with an unknown result, or 0 if there was none. Releases up to
+	// capability 10 neither send nor read it.
+	DoubtAge time.Duration `json:"doubt_age,omitempty"`
 }
 
 func (s *Service) serveState(w http.ResponseWriter, _ *http.Request) {
@@ -55,9 +58,14 @@ func (s *Service) locations(units ...*unit) (out []location) {
 		if c.At == here {
 			c.At = provider.Target(s.node)
 		}
-		if c.When != 0 {
-			out = append(out, location{Instance: u.parts[0].Instance.Instance, Node: string(c.At), Age: s.now() - c.When})
+		if c.When == 0 {
+			continue
 		}
+		l := location{Instance: u.parts[0].Instance.Instance, Node: string(c.At), Age: s.now() - c.When}
+		if c.Doubted != 0 {
+			l.DoubtAge = max(s.now()-c.Doubted, 1)
+		}
+		out = append(out, l)
 	}
 	return out
 }
@@ -68,6 +76,9 @@ func (s *Service) adopt(locations []location, asOf time.Duration) {
 		c := mover.Confirmation{At: provider.Target(l.Node), When: asOf - max(l.Age, 0)}
 		if l.Node == s.node {
 			c.At = here
+		}
+		if l.DoubtAge > 0 {
+			c.Doubted = asOf - l.DoubtAge
 		}
 		if u := s.unitOf(l.Instance); u != nil && u.machine.Confirm(c) {
 			u.machine.Recheck(s.now())

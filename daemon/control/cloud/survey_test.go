@@ -63,6 +63,32 @@ func TestAStrandedHolderYieldsToTheLastLocation(t *testing.T) {
 	}
 }
 
+func TestAMembersUnknownMoveOutdatesTheLocation(t *testing.T) {
+	for doubtAge, want := range map[time.Duration]bool{0: false, time.Second: true} {
+		virtual.Run(t, doubtAge.String(), func(t *testing.T) {
+			n, s := single(t, &faultyProvider{}, func(*Instance) {})
+			n.change(func() {
+				n.refuse = &provider.Error{Kind: provider.Unreached}
+				n.blind = n.refuse
+			})
+			time.Sleep(10 * time.Second)
+			s.mu.Lock()
+			sent := location{Instance: "out", Node: "lb1", Age: 5 * time.Second, DoubtAge: doubtAge}
+			s.adopt([]location{sent}, s.now())
+			relayed := s.locations(s.units...)
+			s.mu.Unlock()
+			if len(relayed) != 1 || relayed[0] != sent {
+				t.Errorf("the node relays %+v, want %+v", relayed, sent)
+			}
+			n.hold("MASTER", 0)
+			time.Sleep(2 * time.Second)
+			if s.IsUnconfirmed("out") != want {
+				t.Errorf("unconfirmed: %t", !want)
+			}
+		})
+	}
+}
+
 // A backup is in another state, or absent, for 3 s of a minute.
 func TestOnlyAPossibleHolderCausesExtraReads(t *testing.T) {
 	for state, want := range map[string]struct{ rechecks, polls int }{"FAULT": {}, "left": {}, "silent": {polls: 3}, "MASTER": {rechecks: 2}} {

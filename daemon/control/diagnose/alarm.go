@@ -140,7 +140,7 @@ func (c *alarmList) waitingBackups(i *status.Instance, r *router, in *Input) {
 // arrival adds an alarm if traffic does not reach the holder of an instance.
 func (c *alarmList) arrival(i *status.Instance, r *router) {
 	if v := i.Verified; v != nil && v.Doubt != "" && i.Cloud != nil {
-		c.add(status.OfArrival, i.Name, "%s is held by %s, but %s. Clients cannot reach it", i.Name, i.Owner, v.Doubt).
+		c.add(status.OfArrival, i.Name, "%s is held by %s, but %s. Clients may not reach it", i.Name, i.Owner, v.Doubt).
 			about(reasoncode.TakeoverUnverified, "")
 	} else if v != nil && v.Doubt != "" {
 		c.add(status.OfArrival, i.Name, "%s is held by %s, but %s. Check the firewall of %[2]s and the switches between the nodes, and look for a duplicate IP", i.Name, i.Owner, v.Doubt).as(phrase.Either(r.probesFail, status.Critical, status.Warning)).

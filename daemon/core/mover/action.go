@@ -15,6 +15,7 @@
 //   - In a handover the holder first moves the address to its successor. It keeps replying until
 //     the provider has switched, and keeps the address if that fails.
 //   - A holder whose moves fail yields to the healthy member at which the address was last confirmed.
+//     If the addresses were here when it took over, it first waits for its moves with an unknown result.
 //
 // The Machine does no I/O, starts no goroutine, takes no lock and reads no clock. Instants are
 // monotonic durations since any origin.

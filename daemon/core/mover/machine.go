@@ -58,6 +58,12 @@ type Machine struct {
 	addresses []addressState // parallel to cfg.Addresses
 
 	confirmed Confirmation
+	overdue   int           // how often this node has handed back after waiting for its move in vain
+	overdueAt time.Duration // when it last did
+	doubt     doubt
+	// beganHere is set if the addresses were confirmed here when this node became the holder, and no
+	// member has reported them elsewhere since.
+	beganHere bool
 	attempted time.Duration // start of the first of the consecutive failed writes
 	failedAt  time.Duration // end of the last of them
 
@@ -159,7 +165,7 @@ func (m *Machine) Hold(now time.Duration, holds, began bool) {
 		return
 	}
 	m.holds, m.since, m.handover, m.better.name = holds, now, nil, ""
-	m.seen = false
+	m.seen, m.beganHere = false, m.isConfirmedHere()
 	m.had, m.retry, m.misses, m.quiet, m.settles, m.failedReads = false, 0, 0, 0, settling, 0
 	m.err, m.pollAt, m.unable = nil, now, 0
 	m.forget()
@@ -186,6 +192,7 @@ func (m *Machine) want(at time.Duration, reason cause) {
 func (m *Machine) Flush(now time.Duration) []Action {
 	m.next = never
 	if m.holds && m.self != "" {
+		m.expire(now)
 		m.giveWay(now)
 		m.plan(now)
 		m.take(now)
@@ -261,6 +268,7 @@ func (m *Machine) Moved(now time.Duration, id int, err error) {
 	changed := e == nil || e.Kind == provider.Uncertain || e.Partly
 	if changed {
 		m.wrote, m.reading = now, 0 // an earlier read is outdated, and may hang
+		m.noteResult(now, w, e == nil)
 	}
 	if e == nil {
 		m.confirmByMove(now, w.To, useless)
@@ -342,7 +350,7 @@ func (m *Machine) Found(now time.Duration, id int, places []provider.Place, err 
 	m.pollAt = now + m.paced(fastPoll)
 	here := m.judge(now, places)
 	switch {
-	case m.handover != nil || now < m.quiet || now < m.wary || now-m.since <= fastPollPeriod:
+	case m.handover != nil || now < m.quiet || now < max(m.wary, m.doubtEnd()) || now-m.since <= fastPollPeriod:
 	case here:
 		m.pollAt = now + m.cfg.Pace
 	case now-m.wrote > fastPollPeriod:

@@ -28,6 +28,7 @@ type world struct {
 	all       []*instance
 	cloud     cloud
 	cut       map[[2]int]bool // pairs of nodes that cannot reach each other
+	nopreempt bool
 	trace     []string
 	later     []job
 	injectBug func(*Machine) // injects a bug into each Machine before it decides
@@ -65,9 +66,11 @@ type instance struct {
 	broken    map[int]bool  // nodes whose next read reports such a failure
 	completed map[int]past  // completed moves, by requesting node
 
-	dark    time.Duration // total time that the address was not assigned to a holder
-	changes int           // how often the address was reassigned
-	writes  int
+	dark      time.Duration // total time that the address was not assigned to a holder
+	changes   int           // how often the address was reassigned
+	writes    int
+	terms     int // how often a node became the holder
+	handbacks int // how often a holder yielded without the provider
 }
 
 // side is an instance on one node.
@@ -94,10 +97,12 @@ type cloud struct {
 	deaf              map[int]bool // nodes that do not reach it
 	barred            map[int]bool // nodes that may only read
 	mute              map[int]bool // nodes whose moves get neither effect nor response
+	timesOut          [3]bool      // nodes whose moves have an unknown result while it is down
 	errors            int          // per cent of calls that fail
 	confirms          bool         // it reports a move that is not carried out
 	halves            bool         // it unassigns an address before it assigns it
 	reportsCompletion bool         // a move returns on completion, and the previous holder trusts that result for a while
+	slow              *slowness    // if set, it decides about every move that reaches the provider
 }
 
 type past struct {
@@ -150,7 +155,7 @@ func (w *world) start(x *simNode) {
 	x.life++
 	x.control = true
 	for _, i := range w.all {
-		m := New(Config{Addresses: []netip.Addr{i.address}, Pace: 30 * time.Second, Steady: 3 * time.Second, Switch: 90 * time.Second})
+		m := New(Config{Addresses: []netip.Addr{i.address}, Pace: 30 * time.Second, Steady: 3 * time.Second, Switch: switchTime})
 		m.Self(target(x.id))
 		m.Hold(w.now, i.on[x.id].holds, false)
 		i.on[x.id].machine = m
@@ -201,6 +206,9 @@ func (w *world) hold(i *instance, x *simNode, on bool) {
 		return
 	}
 	s.holds, s.heard = on, w.now
+	if on {
+		i.terms++
+	}
 	w.say("node %d holds %s: %v", x.id+1, i.address, on)
 	if x.control {
 		s.machine.Hold(w.now, on, true)
@@ -269,7 +277,7 @@ func (w *world) run(i *instance, x *simNode) {
 		able := w.reaches(o) && !w.cloud.barred[o.id]
 		members = append(members, Member{
 			Name: strconv.Itoa(o.id), Target: target(o.id), Heard: heard, SilentSince: x.silent[o.id], Holds: i.on[x.id].reportsHolding[o.id],
-			Rank: o.priority, Ready: able, Healthy: !o.checkFails, Able: able && !o.checkFails, Better: o.priority > x.priority,
+			Rank: o.priority, Ready: able, Healthy: !o.checkFails, Able: able && !o.checkFails, Better: o.priority > x.priority && !w.nopreempt,
 		})
 	}
 	m.Members(members)
@@ -281,6 +289,9 @@ func (w *world) run(i *instance, x *simNode) {
 	m.Confirms(w.cloud.confirms)
 	if m.NeedsTraffic() && x.hasClients && i.at == target(x.id) {
 		m.Served(w.now)
+	}
+	if m.IsBlind() && x.hasClients && i.at == target(x.id) {
+		m.Confirm(Confirmation{At: target(x.id), When: w.now})
 	}
 	if w.injectBug != nil {
 		w.injectBug(m)
@@ -294,6 +305,9 @@ func (w *world) run(i *instance, x *simNode) {
 			w.read(i, x, a)
 		case *Yield:
 			w.say("node %d yields %s to %s", x.id+1, i.address, a.To)
+			if !a.Planned {
+				i.handbacks++
+			}
 			w.resign(i, x)
 			nominee, _ := strconv.Atoi(a.To)
 			if w.hears(x, w.nodes[nominee]) {
@@ -345,6 +359,13 @@ func (w *world) answer(x *simNode, after time.Duration, do func()) {
 
 func (w *world) move(i *instance, x *simNode, a *Move) {
 	err := w.fails(x)
+	if err == nil && w.cloud.slow != nil {
+		w.moveSlowly(i, x, a)
+		return
+	}
+	if w.cloud.down && w.cloud.timesOut[x.id] {
+		err = &provider.Error{Kind: provider.Uncertain, Words: "504"}
+	}
 	late := time.Duration(0)
 	switch {
 	case err != nil:

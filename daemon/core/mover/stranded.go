@@ -22,20 +22,27 @@ const (
 type Confirmation struct {
 	At   provider.Target // the machine with all addresses; empty if they are unassigned or divided
 	When time.Duration   // 0 if there is no evidence; negative if it predates the origin of the clock
+	// Doubted is when the latest move with an unknown result ended; 0 if there was none. Only Confirmed
+	// and Confirm use it.
+	Doubted time.Duration
 }
 
 // Confirmed returns the latest Confirmation, for the other members.
-func (m *Machine) Confirmed() Confirmation { return m.confirmed }
+func (m *Machine) Confirmed() Confirmation {
+	return Confirmation{At: m.confirmed.At, When: m.confirmed.When, Doubted: m.doubt.last}
+}
 
 // Confirm adopts a member's Confirmation, if it is newer than this node's. It reports whether the
 // addresses have left this node unnoticed.
 func (m *Machine) Confirm(c Confirmation) (hasLeft bool) {
+	m.noteUnknown(c.Doubted)
 	isNewer := m.confirmed.When == 0 || c.When > m.confirmed.When
 	if c.When == 0 || !isNewer {
 		return false
 	}
 	wasHere := m.isConfirmedHere()
-	m.confirmed = c
+	m.confirmed = Confirmation{At: c.At, When: c.When}
+	m.beganHere = m.beganHere && m.isConfirmedHere()
 	return wasHere && !m.isConfirmedHere()
 }
 
@@ -81,8 +88,8 @@ func (m *Machine) isConfirmedElsewhere() bool { return m.confirmed.When != 0 && 
 func (m *Machine) isUnconfirmed() bool {
 	isWanted := slices.ContainsFunc(m.addresses, func(s addressState) bool { return s.due != never })
 	isPlanned := m.handover != nil && m.had
-	hasReason := isWanted || m.isConfirmedElsewhere()
-	isConfirmed := m.isConfirmedHere() && !slices.ContainsFunc(m.members, m.mayHaveMovedUnnoticed)
+	hasReason := isWanted || m.isConfirmedElsewhere() || m.isOutdated()
+	isConfirmed := m.isConfirmedHere() && !m.isOutdated() && !slices.ContainsFunc(m.members, m.mayHaveMovedUnnoticed)
 	return m.holds && !isConfirmed && hasReason && !isPlanned
 }
 
@@ -95,7 +102,8 @@ func (m *Machine) mayHaveMovedUnnoticed(o Member) bool {
 // should then look for it, and pass it to Confirm.
 func (m *Machine) IsBlind() bool {
 	hasRead := m.failedReads == 0 && m.read > m.failedAt
-	return m.isUnconfirmed() && m.misses > 0 && !hasRead
+	needsFreshClients := m.holds && m.failedReads > 0 && m.isInDoubt()
+	return needsFreshClients || (m.isUnconfirmed() && m.misses > 0 && !hasRead)
 }
 
 // giveWay yields to a member that can serve the clients, if this node cannot. The member that has the
@@ -108,9 +116,14 @@ func (m *Machine) giveWay(now time.Duration) {
 		return
 	}
 	if to := m.memberAt(m.confirmed.At); to != nil && to.Heard && to.Healthy && !to.Holds {
-		if at := max(m.attempted+strandedTime, m.failedAt+evidenceTime); at > now {
+		awaited := m.awaitOwnMove(now)
+		if at := max(m.attempted+strandedTime, m.failedAt+evidenceTime, awaited); at > now {
 			m.sooner(at)
 			return
+		}
+		if awaited != 0 {
+			m.overdue++
+			m.overdueAt = now
 		}
 		m.yield(now, to, "its provider does not move it to this node, and "+to.Name+" still has it")
 		return
