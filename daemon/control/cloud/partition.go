@@ -148,6 +148,7 @@ func (u *unit) clients() traffic.Clients {
 	c := traffic.Clients{Addresses: u.hostAddresses(), TwoWay: time.Since(u.challengedAt) < sampleTime}
 	for _, p := range u.parts {
 		c.Routes = append(c.Routes, p.Prefixes...)
+		c.Links = append(c.Links, traffic.Link{Interface: p.Interface, Dev: p.Dev})
 		c.Translated = c.Translated || p.IsTranslated
 	}
 	if u.machine.IsBlind() { // a starting member probes the addresses, and may bypass the provider

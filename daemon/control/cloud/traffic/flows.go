@@ -16,6 +16,7 @@ import (
 type Clients struct {
 	Addresses []netip.Addr   // the floating addresses
 	Routes    []netip.Prefix // destinations that this machine forwards to
+	Links     []Link         // where the addresses are configured
 	// Translated means that the provider rewrites the destination to an address of the machine, as with
 	// an Elastic IP. Only connections and pings that another host begins count there.
 	Translated bool

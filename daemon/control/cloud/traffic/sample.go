@@ -20,10 +20,14 @@ const (
 	headerSize = 80
 )
 
-// Arrives watches the packets of all interfaces, and reports whether this machine serves clients. It
+// Arrives reports whether this machine serves clients whose packets come through the provider. It
 // returns at the first evidence, after maxPackets, or when ctx ends.
 func Arrives(ctx context.Context, clients Clients) (bool, error) {
 	own, err := ownAddresses()
+	if err != nil {
+		return false, err
+	}
+	isUplink, err := uplinks(&clients)
 	if err != nil {
 		return false, err
 	}
@@ -45,7 +49,7 @@ func Arrives(ctx context.Context, clients Clients) (bool, error) {
 		}
 		switch {
 		case link == nil || link.Hatype == unix.ARPHRD_LOOPBACK:
-		case link.Pkttype == unix.PACKET_HOST && d.incoming(header[:n]):
+		case link.Pkttype == unix.PACKET_HOST && isUplink[link.Ifindex] && d.incoming(header[:n]):
 			return true, nil
 		case link.Pkttype == unix.PACKET_OUTGOING && d.outgoing(header[:n]):
 			return true, nil
