@@ -20,7 +20,8 @@ func hostWith(addresses string) Options {
 	var all []HostAddress
 	for word := range strings.FieldsSeq(addresses) {
 		name, address, _ := strings.Cut(word, "=")
-		all = append(all, HostAddress{name, netip.MustParseAddr(address)})
+		address, isSingle := strings.CutSuffix(address, "/32")
+		all = append(all, HostAddress{Interface: name, Addr: netip.MustParseAddr(address), IsSingle: isSingle})
 	}
 	return Options{
 		NodeID:     "lb1",
@@ -36,6 +37,9 @@ func TestSubnetSelectsTheInterface(t *testing.T) {
 		"one":                   {host: "eth0=10.1.0.1 eth1=10.0.0.1 eth1=10.0.0.2", want: "eth1"},
 		"none":                  {host: "eth0=10.1.0.1", fault: none},
 		"two":                   {host: "eth1=10.0.0.1 eth0=10.0.0.2", fault: "10.0.0.0/24 matches the interfaces eth0 and eth1"},
+		"a /32 beside another":  {host: "eth0=10.0.0.2/32 eth1=10.0.0.1", want: "eth1"},
+		"only a /32":            {host: "eth1=10.0.0.1/32", want: "eth1"},
+		"a /32 beside an owner": {host: "eth0=10.0.0.100 eth1=10.0.0.1/32", lines: "priority 255", want: "eth0"},
 		"a virtual address":     {host: "eth0=10.0.0.100", fault: none},
 		"another instance's":    {host: "eth0=10.0.0.7 eth1=10.0.0.1", blocks: second, want: "eth1"},
 		"the loopback":          {host: "lo=10.0.0.9 eth1=10.0.0.1", want: "eth1"},
@@ -97,7 +101,7 @@ func TestMarkedAddressesAndVMACsAreNotTheHosts(t *testing.T) {
 	}
 	links := []net.Interface{{Index: 1, Name: "eth0"}, {Index: 2, Name: "eth1"}, {Index: 3, Name: "vrrp.1", HardwareAddr: net.HardwareAddr{0, 0, 0x5e, 0, 1, 1}}}
 	got := addressesIn(netip.MustParsePrefix("10.0.0.0/24"), []syscall.NetlinkMessage{entry(1, 0), entry(2, 18), entry(3, 0)}, links)
-	if want := []HostAddress{{"eth0", netip.MustParseAddr("10.0.0.1")}}; !slices.Equal(got, want) {
+	if want := []HostAddress{{Interface: "eth0", Addr: netip.MustParseAddr("10.0.0.1")}}; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }

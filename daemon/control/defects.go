@@ -29,7 +29,8 @@ func (o *offer) defect(message string, args ...any) {
 	o.Config.Defects = append(o.Config.Defects, settings.Defect{Text: alarms.RecordText(&r)})
 }
 
-// defectAlarms returns a warning for each part of the current configuration that does not run.
+// defectAlarms returns a warning for each part of the current configuration that does not run, or would
+// not run after a restart.
 func (p *process) defectAlarms(snap *ipc.Snapshot) (out []status.Alarm) {
 	warn := func(text, file string) {
 		out = append(out, status.NewAlarm(status.OfReload, text).WithTry(checkCommandFor(file)))
@@ -46,6 +47,11 @@ func (p *process) defectAlarms(snap *ipc.Snapshot) (out []status.Alarm) {
 	}
 	for _, text := range snap.Defects {
 		warn(text, "")
+	}
+	if subnets := p.subnetWarnings.Load(); subnets != nil {
+		for _, text := range subnets.Texts {
+			out = append(out, status.NewAlarm(status.OfInterface, text))
+		}
 	}
 	return out
 }

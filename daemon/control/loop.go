@@ -135,6 +135,8 @@ func (p *process) handleGuardian(r received) {
 		p.commit(m.Commit.Gen)
 	case m.Reloaded != nil:
 		p.handleReloaded(m.Reloaded)
+	case m.SubnetWarnings != nil:
+		p.subnetWarnings.Store(m.SubnetWarnings)
 	case m.Notice != nil:
 		p.handleNotice(m.Notice)
 	case m.RestartPlan != nil:

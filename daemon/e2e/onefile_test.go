@@ -22,13 +22,16 @@ func TestInterfaceIsChosenByItsSubnet(t *testing.T) {
 	text := edit(t, pushText(""), "interface eth0", "interface 10.7.0.0/24")
 	f.pushed(m, text, "--now")
 	f.run(m.Host, "ip", "link", "add", "spare", "type", "veth", "peer", "name", "spare-peer")
-	f.run(m.Host, "ip", "address", "add", "10.7.0.77/32", "dev", "spare")
+	f.run(m.Host, "ip", "address", "add", "10.7.0.77/24", "dev", "spare")
+	warns := func(s *statusOf) bool { return contains(s.Warnings, "would be in FAULT after a restart") }
+	f.cluster(m, "warn of the second match", warns)
 
 	// The choice outlasts a second match.
 	f.printsOnce(m, "0 problems", "reload")
 	f.printsOnce(m, "Restarted", "restart")
 	f.printsOnce(m, "interface eth0", "config", "show", "--effective")
 	f.joined()
+	f.cluster(m, "warn after the restart", warns)
 	f.pushed(m, edit(t, text, "priority 200", "priority 201"), "--now")
 
 	f.run(m.Host, "sh", "-c", "ip link set eth0 down && ip link set eth0 name ens18 && ip link set ens18 up")
@@ -39,6 +42,12 @@ func TestInterfaceIsChosenByItsSubnet(t *testing.T) {
 	f.cluster(m, "use ens18", func(s *statusOf) bool {
 		i := found(s)
 		return i != nil && i.Interface == "ens18" && i.State == "BACKUP"
+	})
+
+	f.run(m.Host, "sh", "-c", "ip link add br0 up type bridge && ip address flush dev ens18 && ip link set ens18 master br0 && ip address add 10.7.0.2/24 dev br0")
+	f.cluster(m, "follow the address into a bridge", func(s *statusOf) bool {
+		i := found(s)
+		return i != nil && i.Interface == "br0" && i.State == "BACKUP" && !warns(s)
 	})
 }
 

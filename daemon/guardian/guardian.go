@@ -74,7 +74,9 @@ type Guardian struct {
 	requests []uint64        // IDs of the reload requests that await a reply
 	outcome  *ipc.Reloaded
 	tidier   *time.Timer
-	stale    staleWatch
+
+	subnets        subnetWatch
+	subnetWarnings []string // of the last poll
 
 	// See restart.go and resume.go.
 	tried        chan *restartPlan // the result of a trial
@@ -95,7 +97,7 @@ func Run(opt Options) error {
 	defer forget()
 	// Generations start at 1, because a new process has generation 0.
 	g := &Guardian{opt: opt, log: opt.Log, messages: make(chan fromChild, 16), respawn: make(chan *child, 2), tried: make(chan *restartPlan), gen: 1, lastGen: 1}
-	defer g.stale.stop()
+	defer g.subnets.stop()
 	err := g.run(told)
 	if errors.Is(err, errStopAndStart) {
 		return g.startAfterStop()
@@ -301,8 +303,8 @@ func (g *Guardian) loop(told context.Context, signals chan os.Signal) error {
 		case <-told.Done():
 		case <-g.opt.Again:
 			g.asked = true
-		case <-g.stale.found:
-			g.refresh()
+		case result := <-g.subnets.results:
+			g.subnetsChecked(result)
 		case <-g.planned.changed:
 			g.planned.read()
 		case <-g.planned.timer.C:
@@ -352,6 +354,9 @@ func (g *Guardian) handle(m fromChild) error {
 		g.announceReady()
 		if m.child == g.control {
 			g.tellOutcome()
+			if len(g.subnetWarnings) > 0 {
+				g.sendSubnetWarnings()
+			}
 		}
 	case m.msg.Committed != nil && m.msg.Committed.Gen > g.gen:
 		// It was paused during the reload, and continued after the guardian gave up.

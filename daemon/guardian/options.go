@@ -29,9 +29,17 @@ type Version struct {
 	// Loaded is what the version was built from, for a restart. Facts replaces the field of that name.
 	Loaded restart.Loaded
 	Facts  *facts.Set
-	// IsStale reports whether the interfaces have changed so that the version needs Options.Refresh. It
-	// is nil if they cannot. Any goroutine may call it.
-	IsStale func() bool
+	// CheckSubnets compares the interfaces that subnets stand for with the host. It is nil if no instance
+	// has a subnet. Any goroutine may call it.
+	CheckSubnets func() SubnetCheck
+}
+
+// SubnetCheck is the result of Version.CheckSubnets.
+type SubnetCheck struct {
+	IsStale bool              // the version needs Options.Refresh
+	Chosen  map[string]string // the interface that each subnet should stand for now
+	// Warnings has a sentence for each subnet whose interface a new start of the daemon would not choose.
+	Warnings []string
 }
 
 // Reload holds a configuration's settings for the next reload.

@@ -2,29 +2,32 @@ package guardian
 
 import (
 	"context"
+	"slices"
 	"time"
+
+	"github.com/keepmesh/keepmesh/daemon/ipc"
 )
 
 const (
-	stalePoll    = time.Second      // how often Version.IsStale is called
+	subnetPoll   = time.Second      // how often Version.CheckSubnets is called
 	refreshRetry = 15 * time.Second // the same after a failed refresh
 )
 
-// staleWatch polls Version.IsStale outside the guardian's loop, because it may wait for a kernel lock.
-type staleWatch struct {
-	found  chan struct{} // closed when the version is stale; nil if none is watched
-	cancel context.CancelFunc
+// subnetWatch polls Version.CheckSubnets outside the guardian's loop, because it may wait for a kernel lock.
+type subnetWatch struct {
+	results chan SubnetCheck // nil if no version is watched
+	cancel  context.CancelFunc
 }
 
-// watch replaces the function that is polled. isStale may be nil.
-func (w *staleWatch) watch(isStale func() bool, interval time.Duration) {
+// watch replaces the function that is polled. check may be nil.
+func (w *subnetWatch) watch(check func() SubnetCheck, interval time.Duration) {
 	w.stop()
-	if isStale == nil {
+	if check == nil {
 		return
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	found := make(chan struct{})
-	w.found, w.cancel = found, cancel
+	results := make(chan SubnetCheck)
+	w.results, w.cancel = results, cancel
 	go func() {
 		for poll := time.Tick(interval); ; {
 			select {
@@ -32,30 +35,54 @@ func (w *staleWatch) watch(isStale func() bool, interval time.Duration) {
 				return
 			case <-poll:
 			}
-			if isStale() {
-				close(found)
+			select {
+			case <-ctx.Done():
 				return
+			case results <- check():
 			}
 		}
 	}()
 }
 
-func (w *staleWatch) stop() {
+func (w *subnetWatch) stop() {
 	if w.cancel != nil {
 		w.cancel()
 	}
-	*w = staleWatch{}
+	*w = subnetWatch{}
+}
+
+// subnetsChecked acts on the result of a poll.
+func (g *Guardian) subnetsChecked(result SubnetCheck) {
+	g.setSubnetWarnings(result.Warnings)
+	if result.IsStale && g.canReload() {
+		g.refresh()
+	}
+}
+
+func (g *Guardian) setSubnetWarnings(warnings []string) {
+	if slices.Equal(warnings, g.subnetWarnings) {
+		return
+	}
+	for _, text := range warnings {
+		if !slices.Contains(g.subnetWarnings, text) {
+			g.log.Warn(text)
+		}
+	}
+	g.subnetWarnings = warnings
+	g.sendSubnetWarnings()
+}
+
+func (g *Guardian) sendSubnetWarnings() {
+	if g.control.ready {
+		g.control.send(&ipc.Message{SubnetWarnings: &ipc.SubnetWarnings{Texts: g.subnetWarnings}}, nil)
+	}
 }
 
 // refresh applies the active text to the current interfaces. Status keeps the outcome of the last reload,
 // which is about the files.
 func (g *Guardian) refresh() {
-	if !g.canReload() {
-		g.stale.watch(g.version.IsStale, stalePoll)
-		return
-	}
 	g.log.Info("the interfaces in the subnet of an instance have changed, applying the active configuration again")
 	if g.follow(g.opt.Refresh) != nil {
-		g.stale.watch(g.version.IsStale, refreshRetry)
+		g.subnets.watch(g.version.CheckSubnets, refreshRetry)
 	}
 }

@@ -124,7 +124,10 @@ func (g *Guardian) adopt() {
 		g.planned.close()
 	}
 	g.planned = scheduleReload(g.version.Reload.TimeFile, g.version.Reload.Repeat, g.log)
-	g.stale.watch(g.version.IsStale, stalePoll)
+	g.subnets.watch(g.version.CheckSubnets, subnetPoll)
+	if g.version.CheckSubnets == nil {
+		g.setSubnetWarnings(nil)
+	}
 }
 
 func (g *Guardian) keep(err error) {

@@ -3,15 +3,16 @@ package ipc
 // Message is the union of all messages. Exactly one field is set.
 type Message struct {
 	// From the guardian to its children.
-	Prepare  *Prepare // with the configuration attached as a memory file
-	Commit   *Commit
-	Stopping *Stopping
-	Resign   *Resign
-	Stop     *Stop
-	Dump     *Dump
-	Leave    *Leave
-	Notice   *Notice   // to the control process
-	Reloaded *Reloaded // to the control process
+	Prepare        *Prepare // with the configuration attached as a memory file
+	Commit         *Commit
+	Stopping       *Stopping
+	Resign         *Resign
+	Stop           *Stop
+	Dump           *Dump
+	Leave          *Leave
+	Notice         *Notice   // to the control process
+	Reloaded       *Reloaded // to the control process
+	SubnetWarnings *SubnetWarnings
 
 	// From the children to the guardian.
 	Prepared     *Prepared
@@ -70,3 +71,6 @@ type Message struct {
 // Hello announces that a process has just started and has no state. The vrrp process replies with a
 // Snapshot.
 type Hello struct{ Boot uint64 }
+
+// SubnetWarnings replaces the guardian's warnings about `interface SUBNET`, which status shows.
+type SubnetWarnings struct{ Texts []string }

@@ -75,6 +75,7 @@ const (
 	OfAlarmMail    = "smtp_alert"
 	OfSeed         = "seed"
 	OfBFD          = "bfd"
+	OfInterface    = "interface"
 	OfHolder       = "holder"
 	OfConflict     = "conflict"
 	OfPair         = "pair"
@@ -181,6 +182,10 @@ var AlarmKinds = []AlarmKind{
 	{
 		Name: OfBFD, Severity: Warning, IsOwn: true, AllowsUpgrade: true,
 		Meaning: "a neighbour has shut its BFD session down, so a failure of that path is not detected",
+	},
+	{
+		Name: OfInterface, Severity: Warning, IsOwn: true,
+		Meaning: "after a restart, the subnet in `interface` would not select the interface that is in use",
 	},
 	{
 		Name: OfHolder, Severity: Critical, Try: "keepmesh explain INSTANCE",

@@ -65,6 +65,9 @@ func chooseBinds(cfg *config.Mesh, own []hostAddress, hints BindHints) (chosen [
 		if len(candidates) == 0 {
 			return nil, fmt.Errorf("%w `bind %s` in mesh.conf; compare it with `ip address`", ErrNoAddress, target)
 		}
+		if target.Subnet.IsValid() {
+			candidates = hints.withoutSingles(candidates)
+		}
 		best := slices.MaxFunc(candidates, func(a, b hostAddress) int { return slices.Compare(hints.rank(a), hints.rank(b)) }).prefix.Addr()
 		if target.Interface != "" && !hints.canReach(best) {
 			return nil, fmt.Errorf("%w `bind %s` in mesh.conf, because the other nodes use %s; compare it with `ip address`",
@@ -73,6 +76,17 @@ func chooseBinds(cfg *config.Mesh, own []hostAddress, hints BindHints) (chosen [
 		chosen = append(chosen, best)
 	}
 	return chosen, nil
+}
+
+// withoutSingles leaves out each /32 and /128 that the peers do not know, unless no other address remains.
+func (p *Peers) withoutSingles(candidates []hostAddress) []hostAddress {
+	others := slices.DeleteFunc(slices.Clone(candidates), func(a hostAddress) bool {
+		return a.prefix.IsSingleIP() && !slices.Contains(p.Seeds, a.prefix.Addr()) && !slices.Contains(p.Members, a.prefix.Addr())
+	})
+	if len(others) == 0 {
+		return candidates
+	}
+	return others
 }
 
 // rank lists what speaks for an address, the most important first. The seeds' family comes before the

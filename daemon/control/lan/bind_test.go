@@ -16,6 +16,7 @@ func TestBindTakesAnInterfaceOrASubnet(t *testing.T) {
 	floating := netip.MustParseAddr("10.0.1.100")
 	own := []hostAddress{
 		{netip.PrefixFrom(floating, 24), "eth0"},
+		{netip.MustParsePrefix("10.0.3.11/32"), "shim"},
 		{netip.MustParsePrefix("10.0.1.11/24"), "eth0"},
 		{netip.MustParsePrefix("10.0.2.11/24"), "eth1.7"},
 		{netip.MustParsePrefix("fd00::11/24"), "eth0"},
@@ -25,6 +26,7 @@ func TestBindTakesAnInterfaceOrASubnet(t *testing.T) {
 		"eth1.7":                "[10.0.2.11]",
 		"10.0.0.0/16":           "[10.0.1.11]",
 		"10.0.2.11/24":          "the length is ignored",
+		"10.0.3.0/24":           "[10.0.3.11]",
 		"fd00::/16":             "[fd00::11]",
 		"10.0.2.11 eth0":        "[10.0.2.11 10.0.1.11]",
 		"10.0.0.0/16 10.0.1.11": "[10.0.2.11 10.0.1.11]",

@@ -54,7 +54,7 @@ func (l *loader) build(in *input, p *parsed) (*guardian.Version, error) {
 		Mesh: in.mesh, OwnPolicy: in.ownPolicy, KeyLost: l.keyLost, Mark: in.text.Mark,
 		Names: v.Control.Names, Awaited: l.awaited, Interfaces: v.Control.Interfaces,
 	}
-	v.IsStale = l.subnetWatch(in, c)
+	v.CheckSubnets = l.subnetWatch(in, c)
 	return v, nil
 }
 

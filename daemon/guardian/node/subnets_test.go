@@ -16,7 +16,7 @@ func TestRefreshIgnoresAnEditedFile(t *testing.T) {
 	text := strings.Replace(fmt.Sprintf(instance, "priority 77"), "lo9", "2001:db8:77::/64", 1)
 	l := loaderFor(t, "global_defs {\n reload_check_config\n}\n"+text, "")
 	running, err := l.load(nil)
-	if err != nil || running.IsStale() {
+	if err != nil || running.CheckSubnets().IsStale {
 		t.Fatalf("the version is stale at once, or fails with %v", err)
 	}
 	if err := os.WriteFile(l.opt.ConfigFile, fmt.Appendf(nil, instance, "priority 88"), 0o644); err != nil {
