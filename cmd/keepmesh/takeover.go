@@ -65,9 +65,9 @@ func takeoverRequest(cmd *cobra.Command, out io.Writer) takeover.Request {
 }
 
 func takeoverOptions(args []string) (*takeover.Options, error) {
-	flags, _, err := parseKeepalived(args)
+	flags, set, err := parseKeepalived(args)
 	if err != nil {
 		return nil, err
 	}
-	return &takeover.Options{Node: flags.node, Namespace: flags.namespace, Ignored: flags.ignored}, nil
+	return &takeover.Options{Node: flags.node, NamesFile: set.Changed("use-file"), Namespace: flags.namespace, Ignored: flags.ignored}, nil
 }

@@ -32,6 +32,7 @@ type host struct {
 	stops   int               // how often a running daemon was stopped
 	health  map[string]health // by daemon
 	verdict string            // the objection of keepalived -t
+	usage   map[string]string // what keepalived prints for --help and --version, if it is not the usual
 	rescue  []string          // the arguments of the systemctl that would run after a kill
 }
 
@@ -70,7 +71,9 @@ func parseFileOption(args []string) (*Options, error) {
 	flags.BoolP("log-detail", "D", false, "")
 	flags.BoolP("dont-fork", "n", false, "")
 	flags.BoolP("snmp", "x", false, "")
-	return options, flags.Parse(args)
+	err := flags.Parse(args)
+	options.NamesFile = flags.Changed("use-file")
+	return options, err
 }
 
 func (h *host) put(name string, file hostFile) {
@@ -92,6 +95,8 @@ func (h *host) handle(program string, args ...string) (string, error) {
 		return "", nil
 	case args[0] == "--config-test" && h.verdict != "":
 		return h.verdict, errors.New("exit status 5")
+	case h.usage[args[0]] != "":
+		return h.usage[args[0]], nil
 	case program != "systemctl":
 		return "Keepalived v2.3.3 (03/30,2025)", nil
 	case args[0] == "show" && strings.Contains(args[1], "StatusText") && !h.unready:

@@ -20,6 +20,8 @@ type hostState struct {
 	isAliased  bool   // systemd knows keepmesh.service as a name of keepalived.service
 	service    keepalivedService
 	options    *Options // of the running keepalived.service, or else of its next start
+	// builtInFile is the file in options if that is a default of keepalived's build which keepmesh lacks.
+	builtInFile string
 }
 
 func (t takeover) readHost() (h hostState, err error) {
@@ -52,8 +54,14 @@ func (t takeover) readHost() (h hostState, err error) {
 	if running, isKnown := t.keepalivedArguments(h.pid); isKnown && h.unit == KeepalivedUnit {
 		args = running
 	}
-	h.options, err = t.keepalivedOptions(args)
-	return h, err
+	if h.options, err = t.keepalivedOptions(args); err != nil {
+		return h, err
+	}
+	if !h.options.NamesFile {
+		h.builtInFile = t.builtInFile(h)
+		h.options.Node.ConfigFile = cmp.Or(h.builtInFile, h.options.Node.ConfigFile)
+	}
+	return h, nil
 }
 
 // keepalivedArguments returns the arguments of a process, unless it is gone or was started as `keepmesh run`.

@@ -50,6 +50,7 @@ type Request struct {
 // Options are the parts of keepalived's command line that matter for a switch.
 type Options struct {
 	Node      node.Options
+	NamesFile bool // -f is given
 	Namespace string
 	Ignored   []string // a sentence for each option that has no effect
 }
@@ -116,6 +117,9 @@ func (t takeover) forward() error {
 	}
 	isInPlace := t.isInPlace(h)
 	if err := t.checkUnits(h, isInPlace); err != nil {
+		return err
+	}
+	if err := t.checkBuiltInFile(h); err != nil {
 		return err
 	}
 	if !t.anyway {
