@@ -92,6 +92,14 @@ upgrade_witness() { # NAME
 	! runs_as_root || echo "keepmesh: the witness $1 still runs as root; when its cluster is healthy, run: systemctl restart $unit" >&2
 }
 
+# Up to 81c69e18, a witness failed with status 226 where systemd cannot create a mount namespace.
+keeps_failing() {
+	case "$(systemctl is-active "$unit") $(systemctl show --property=ExecMainStatus --value "$unit")" in
+	activating\ * | failed\ 226) return 0 ;;
+	esac
+	return 1
+}
+
 ! booted || systemctl daemon-reload
 
 ! switched || step=upgrade # a binary may have switched the host before there was a package
@@ -116,6 +124,9 @@ for dir in /etc/keepmesh/witness/*; do
 	unit="keepmesh-witness@${dir##*/}.service"
 	if systemctl --quiet is-active "$unit"; then
 		upgrade_witness "${dir##*/}"
+	elif keeps_failing; then
+		/usr/bin/keepmesh cluster setup-witness "${dir##*/}" || true # the restart reports a failure
+		invoke restart || echo "keepmesh: a witness did not start; see journalctl -u $unit" >&2
 	elif [ $step = return ]; then
 		invoke start || echo "keepmesh: a witness did not start; see journalctl -u $unit" >&2
 	fi

@@ -46,7 +46,8 @@ func Witness(name string, out io.Writer) error {
 	if isRunning && !belongsToRoot(configDir+"/.") {
 		return nil
 	}
-	dirs := []string{configDir, w.DataDir(), w.RunDir()}
+	usualDirs := []string{configDir, w.DataDir(), w.RunDir()}
+	dirs := slices.Clone(usualDirs)
 	var settings []string
 	user := userName(name)
 	if user != userPrefix+name {
@@ -70,6 +71,19 @@ func Witness(name string, out io.Writer) error {
 	uid, gid, err := ensureUser(user, name)
 	if err != nil {
 		return err
+	}
+	hasMounts, err := hasMountNamespaces(run)
+	if err != nil && isRunning {
+		return err // it must not be stopped for a unit that may not start
+	}
+	if err != nil {
+		fmt.Fprintf(out, "warning: %v\n", err)
+	} else if !hasMounts {
+		fmt.Fprintf(out, "warning: %s\n", unconfinedNote(name, user))
+		settings = append(settings, settingsWithoutMounts(name, user)...)
+		if err := openParents(usualDirs); err != nil {
+			return err
+		}
 	}
 	if err := writeDropIn(w.Unit(), settings); err != nil {
 		return err
