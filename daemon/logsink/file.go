@@ -3,6 +3,7 @@ package logsink
 import (
 	"errors"
 	"fmt"
+	"os"
 	"sync/atomic"
 	"time"
 
@@ -37,7 +38,10 @@ func openFile(path string, stderr func([]byte)) (*file, error) {
 	var err error
 	opened := make(chan struct{})
 	go func() {
-		f.thread, _ = fsguard.NewThread() // the script executor reports this error
+		var shared error // the script executor reports it
+		if f.thread, shared = fsguard.NewThread(); shared == nil {
+			f.thread.Do(detachOutput)
+		}
 		f.thread.Do(func() { err = f.follow() })
 		close(opened)
 		f.run()
@@ -51,6 +55,18 @@ func openFile(path string, stderr func([]byte)) (*file, error) {
 	}
 	f.close()
 	return nil, fmt.Errorf("log file: %w; correct the path of -g", err)
+}
+
+// detachOutput points the standard output and error of a thread with its own descriptors at /dev/null.
+// Whoever has started a daemon in the background may wait until all their copies are closed.
+func detachOutput() {
+	null, err := unix.Open(os.DevNull, unix.O_WRONLY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return
+	}
+	_ = unix.Dup3(null, unix.Stdout, 0)
+	_ = unix.Dup3(null, unix.Stderr, 0)
+	_ = unix.Close(null)
 }
 
 // put queues a line and reports whether there was room.
