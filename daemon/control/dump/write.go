@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/internal/fsguard"
@@ -115,7 +117,19 @@ func replaceFile(path string, perm fs.FileMode, content []byte) error {
 	if st, err := os.Lstat(path); err == nil && st.IsDir() {
 		return fmt.Errorf("writing the dump %s: it is a directory; move it away", path)
 	}
-	if err := safepath.ReplaceFile(path, content, perm); err != nil {
+	// Readers wait for IN_CLOSE_WRITE under the final name. It comes when the last descriptor is closed,
+	// so a second one stays open across the rename.
+	last := -1
+	err := safepath.Replace(path, perm, func(f *os.File) (err error) {
+		if _, err = f.Write(content); err == nil {
+			last, err = unix.FcntlInt(f.Fd(), unix.F_DUPFD_CLOEXEC, 0)
+		}
+		return err
+	})
+	if last >= 0 {
+		_ = unix.Close(last) // closing the first one has reported any error
+	}
+	if err != nil {
 		return fmt.Errorf("writing the dump: %w", err)
 	}
 	return nil
