@@ -131,10 +131,10 @@ func TestRestartFromAnOlderReleaseRefusesChanges(t *testing.T) {
 // A cluster under quorum and quick is upgraded from the previous release, one restart at a time.
 func TestRestartFromThePreviousRelease(t *testing.T) { restartFromRelease(t, previousRelease(t)) }
 
-// Release 487fc8fb hands over format 1, 99a53bb9 an earlier form of format 2, and 9a6f338b the current one.
+// Release 487fc8fb hands over format 1, 99a53bb9 an earlier form of format 2, and the later ones the current one.
 func TestRestartFromOlderReleases(t *testing.T) {
 	t.Parallel()
-	for _, commit := range []string{"487fc8fb", "99a53bb9", "9a6f338b"} {
+	for _, commit := range []string{"487fc8fb", "99a53bb9", "9a6f338b", "b27a3ccf"} {
 		t.Run(commit, func(t *testing.T) { restartFromRelease(t, olderRelease(t, commit)) })
 	}
 }

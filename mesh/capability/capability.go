@@ -56,8 +56,8 @@ const (
 	// instances as its target does.
 	StatedSize Version = 9
 
-	// NamedSuccessors adds the nomination of the successor of a cloud address, the query for a node's
-	// IDs at its providers and for the last confirmed locations, and the forced order to resign.
+	// NamedSuccessors (commit 81c69e18) adds the nomination of the successor of a cloud address, the query
+	// for a node's IDs at its providers and for the last confirmed locations, and the forced order to resign.
 	// A node gossips its previous source addresses, keeps its name in data_dir, locks a private file in
 	// its run directory, and hands over its wait for a host name at a restart.
 	// It also gossips its IPv6 addresses in unicast_peer and whether its host cannot balance, reports
