@@ -36,6 +36,7 @@ const (
 	Bindfs                    // bindfs mounts a FUSE file system, which hangs while bindfs is stopped
 	PostgreSQL                // the server and psql, as Debian installs them
 	HAProxy                   // haproxy is installed
+	Strace                    // strace can trace a child
 )
 
 // String returns the name of the ability.
@@ -101,6 +102,7 @@ var abilities = [...]struct {
 	Bindfs:     {"bindfs", once(runs("bindfs", "bindfs --version", "test -w /dev/fuse"))},
 	PostgreSQL: {"PostgreSQL", once(runs("postgresql", "psql --version", "pg_lsclusters --no-header"))},
 	HAProxy:    {"HAProxy", once(runs("haproxy", "haproxy -v"))},
+	Strace:     {"strace", once(runs("strace", "strace -z -e trace=none true"))},
 }
 
 func once(probe func(context.Context) error) func() error {

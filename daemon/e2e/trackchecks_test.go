@@ -38,7 +38,7 @@ func TestAddressGoesToTheDirectorThatReachesMost(t *testing.T) {
 	f.blockShops(n1, "{ 8001, 8003 }")
 	f.blockShops(n2, "{ 8002, 8003 }")
 	f.blockShops(n3, "8001")
-	f.alone(since, "n1", confirmationOfDirectors)
+	f.alone(since, "n1", 2*confirmationOfDirectors) // the checks must fail first
 
 	f.mustCLI(n1, "lvs", "undrain", "10.7.0.200:8003")
 	f.holds(fleetVIP, "n3")

@@ -94,6 +94,28 @@ func (d *database) restartControl() {
 	}
 }
 
+// addFIFO adds a FIFO to the configuration. The function that it returns closes the Notifier, and
+// checks the states that the FIFO has got.
+func (d *database) addFIFO() (heard func(states ...string)) {
+	d.t.Helper()
+	path := filepath.Join(d.dir, "fifo")
+	if err := d.n.Apply(Config{Hooks: d.n.hooks, FIFOs: []FIFOConfig{{Path: path}}}); err != nil {
+		d.t.Fatal(err)
+	}
+	read := readAll(d.t, path)
+	return func(states ...string) {
+		d.t.Helper()
+		d.n.Close(d.t.Context())
+		var want strings.Builder
+		for _, state := range states {
+			want.WriteString(Change{ipc.Instance, "db", state, 100}.Line())
+		}
+		if got := read(); got != want.String() {
+			d.t.Errorf("the FIFO got %q, want %q", got, want.String())
+		}
+	}
+}
+
 func (d *database) attach() {
 	d.t.Helper()
 	table, err := ipc.OpenStateTable(d.file)
@@ -174,6 +196,20 @@ func TestPromoteRunsTheScriptsOfAMasterAgain(t *testing.T) {
 	d.enter(Backup)
 	d.n.Promote(master)
 	d.ran("start BACKUP", "end BACKUP")
+}
+
+// Another node may be primary by now. The vrrp process has stalled, so no transition says that.
+func TestPromoteDoesNothingAfterTheLeaseHasEnded(t *testing.T) {
+	d := newDatabase(t)
+	fifo := d.addFIFO()
+	d.enter(Master)
+	d.ran("start MASTER", "end MASTER")
+	d.table.SetLeaseEnd(slot, speaker.Now())
+	d.n.Promote(d.last.Change)
+	d.ran()
+	d.enter(Backup)
+	d.ran("start BACKUP", "end BACKUP")
+	fifo(Master, Backup)
 }
 
 // systemd's SIGTERM to all processes of the unit can hit a STOP script that has just started.
