@@ -37,11 +37,13 @@ GOFUMPT  := mvdan.cc/gofumpt@v0.12.0
 GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.10.0
 
 # Runs tests that need IPVS in the virtual machine.
-IN_GUEST := KEEPMESH_BIN=$(CURDIR)/$(BIN) $(GO) test -count=1 -timeout 40m -v -exec $(CURDIR)/bin/vmexec ./daemon/e2e/guest
+# go splits the argument of -exec at spaces, so the path has quotes of its own.
+VMEXEC   := -exec "'$(CURDIR)/bin/vmexec'"
+IN_GUEST := KEEPMESH_BIN="$(CURDIR)/$(BIN)" $(GO) test -count=1 -timeout 40m -v $(VMEXEC) ./daemon/e2e/guest
 
 # The packages of earlier releases that the recipes upgrade from.
-OLDER_DEBS := 99a53bb9 9a6f338b b27a3ccf
-EARLIER_DEBS := KEEPMESH_PREVIOUS_PACKAGE=$(CURDIR)/bin/debs/former.deb KEEPMESH_OLDER_PACKAGES=$(CURDIR)/bin/debs
+OLDER_DEBS := 99a53bb9 9a6f338b b27a3ccf 81c69e18
+EARLIER_DEBS := KEEPMESH_PREVIOUS_PACKAGE="$(CURDIR)/bin/debs/former.deb" KEEPMESH_OLDER_PACKAGES="$(CURDIR)/bin/debs"
 
 .DEFAULT_GOAL := help
 .PHONY: help build build32 package packages generate recipes platforms test test-full older-releases unprivileged check format apidiff lint vuln fmt demo bench bench-vm fuzz arm soak cover clean
@@ -76,7 +78,7 @@ recipes: ## run the tutorial, the recipes and the Ansible role on systemd hosts 
 	@.ci/need recipes
 	$(MAKE) packages ARCH=$$($(GO) env GOHOSTARCH) FORMATS="deb oci"
 	.ci/debs bin/debs $(OLDER_DEBS)
-	$(EARLIER_DEBS) KEEPMESH_PACKAGE=$$(ls $(CURDIR)/dist/*.deb) $(GO) test -count=1 -timeout 45m -v ./deploy/recipes $(RECIPEFLAGS)
+	$(EARLIER_DEBS) KEEPMESH_PACKAGE="$$(ls "$(CURDIR)"/dist/*.deb)" $(GO) test -count=1 -timeout 45m -v ./deploy/recipes $(RECIPEFLAGS)
 	$(GO) build -o bin/vmexec ./lab/vm/vmexec
 	KEEPMESH_RECIPES=1 KEEPMESH_VM_ACCEL=icount=1 $(IN_GUEST) -run TestRecipes $(RECIPEFLAGS)
 
@@ -117,7 +119,7 @@ apidiff: ## compare the public Go API (see doc.go) with the previous release
 # checkouts that share its cache are told what is wrong in one that may be gone.
 lint: ## golangci-lint with this repository's settings, and one action per line in new code
 	@.ci/need check
-	$(COMPILING) GOLANGCI_LINT_CACHE=$(CACHE)/lint $(LINTER) run --allow-parallel-runners ./...
+	$(COMPILING) GOLANGCI_LINT_CACHE="$(CACHE)/lint" $(LINTER) run --allow-parallel-runners ./...
 	baseline=$$(.ci/released --sources $(STYLE_BASELINE)) && $(GO) -C .ci/oneaction run . "$$baseline/src" "$(CURDIR)"
 
 vuln: ## known vulnerabilities in code that the binary can reach; needs the internet, so CI does not run it
@@ -147,9 +149,9 @@ arm: ## a failover with the gate on emulated arm64 and armhf machines; a part of
 	@.ci/need arm
 	$(GO) build -o bin/vmexec ./lab/vm/vmexec
 	for arch in $(filter arm%,$(ARCH)); do \
-		export GOARCH=$$arch GOARM=6 KEEPMESH_BIN=$(CURDIR)/$(BIN)-$$arch; \
-		$(GO) build -ldflags "$(LDFLAGS)" -o $$KEEPMESH_BIN ./cmd/keepmesh && \
-		KEEPMESH_VM_ACCEL=icount=1 HA_REQUIRE=all $(GO) test -count=1 -vet=off -v -exec $(CURDIR)/bin/vmexec -run OnThisProcessor ./daemon/e2e/guest || exit 1; \
+		export GOARCH=$$arch GOARM=6 KEEPMESH_BIN="$(CURDIR)/$(BIN)-$$arch"; \
+		$(GO) build -ldflags "$(LDFLAGS)" -o "$$KEEPMESH_BIN" ./cmd/keepmesh && \
+		KEEPMESH_VM_ACCEL=icount=1 HA_REQUIRE=all $(GO) test -count=1 -vet=off -v $(VMEXEC) -run OnThisProcessor ./daemon/e2e/guest || exit 1; \
 	done
 
 soak: build ## long searches, each for SOAK (default 1h), older releases, fuzzing and the race detector; SOAK_PARTS selects
@@ -160,4 +162,4 @@ cover: ## coverage of plain go test, by package
 	$(GO) test -coverprofile=coverage.out $$($(GO) list ./... | grep -v /e2e) && $(GO) tool cover -func=coverage.out | tail -1
 
 clean: ## what building and testing left
-	rm -rf bin dist coverage.out bench.jsonl $(CACHE)
+	rm -rf bin dist coverage.out bench.jsonl "$(CACHE)"

@@ -52,7 +52,7 @@ part_soak-clouds() {
 compile_soak-guests() { $GO build -o bin/vmexec ./lab/vm/vmexec; }
 
 soak_guest() { # DURATION "PATTERN..." [TIMEOUT]
-	soak_tests "$1" "$e2e/guest" "$2" -timeout "${3:-40m}" -exec "$PWD/bin/vmexec"
+	soak_tests "$1" "$e2e/guest" "$2" -timeout "${3:-40m}" -exec "'$PWD/bin/vmexec'"
 }
 
 part_soak-guests() {

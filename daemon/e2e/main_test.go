@@ -18,7 +18,8 @@ import (
 // and the other half of the time is left for bursts.
 const labsPerTwoCPUs = 5
 
-// binary is the path of the program under test.
+// binary is the path of the program under test. It is in a temporary directory, so that scripts can
+// name it without quotes and any user can run it, whatever the checkout's path and mode are.
 var binary string
 
 // suite builds the program before the tests run.
@@ -67,15 +68,16 @@ func (s suite) Run() int {
 	return s.m.Run()
 }
 
+// build puts the program into dir. It copies the one that KEEPMESH_BIN names, or compiles it.
 func build(dir string) (string, error) {
-	if given := os.Getenv("KEEPMESH_BIN"); given != "" {
-		return filepath.Abs(given)
-	}
 	out := filepath.Join(dir, "keepmesh")
 	cmd := exec.Command("go", "build", "-o", out, "../../cmd/keepmesh")
+	if given := os.Getenv("KEEPMESH_BIN"); given != "" {
+		cmd = exec.Command("cp", given, out)
+	}
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if text, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("%w\n%s", err, text)
 	}
-	return out, nil
+	return out, os.Chmod(out, 0o755)
 }

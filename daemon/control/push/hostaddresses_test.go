@@ -22,7 +22,8 @@ func (n *node) hostAddresses(map[netip.Addr]bool) ([]lan.OwnAddress, error) {
 func TestPushTakesNoAddressOfAMember(t *testing.T) {
 	const address = "10.0.9.3"
 	second := func(lines string) string {
-		return withMore() + "\nvrrp_instance VI_2 {\ninterface eth0\nvirtual_router_id 52\n" + lines + "\nvirtual_ipaddress {\n" + address + "\n}\n}\n"
+		return "global_defs {\ndynamic_interfaces\n}\n" + withMore() +
+			"\nvrrp_instance VI_2 {\ninterface absent0\nvirtual_router_id 52\n" + lines + "\nvirtual_ipaddress {\n" + address + "\n}\n}\n"
 	}
 	static := func(id string) string { return withMore() + "\nstatic_ipaddress {\n" + id + address + " dev lo\n}\n" }
 	for name, c := range map[string]struct {
