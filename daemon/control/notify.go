@@ -98,6 +98,7 @@ func (s *notifyService) prepare(o *host.Offer) (apply func(), err error) {
 
 // stop gives the last notify scripts child_wait_time to finish.
 func (s *notifyService) stop() {
+	s.notifier.AwaitStops()
 	scripts, cancel := context.WithTimeout(context.Background(), s.p.cfg.StopTime)
 	defer cancel()
 	if err := s.notifier.FlushLast(scripts); err != nil {

@@ -201,7 +201,7 @@ var stalledHandovers = []struct {
 		func(f *fleet, _ *member) { f.reload(f.node(2).Host, f.node(2).proc, f.node(2).conf) },
 	},
 	{
-		"stop", "STOP",
+		"stop", "BACKUP",
 		func(f *fleet, n1 *member) {
 			_, guardian := n1.proc.PID()
 			f.run(n1.Host, "kill", "-TERM", fmt.Sprint(guardian))

@@ -20,7 +20,7 @@ const afterScripts = 3 * time.Second
 
 // controlStopTime is how long the control process may take to exit.
 func (g *Guardian) controlStopTime() time.Duration {
-	limit := g.version.ChildWait + afterScripts
+	limit := g.demotionTime() + g.version.ChildWait + afterScripts
 	if len(g.version.Control.Connections.Instances) > 0 {
 		limit += settings.ConnectionsStopTime
 	}
@@ -30,8 +30,8 @@ func (g *Guardian) controlStopTime() time.Duration {
 	return limit
 }
 
-// demotionTime is how long the vrrp process may keep its leases for scripts that have not started. It
-// is 0 if no instance under a lease has such scripts.
+// demotionTime is how long the vrrp process may keep its leases for scripts that have not started, and
+// how long STOP may wait for a demotion. It is 0 if no instance under a lease has such scripts.
 func (g *Guardian) demotionTime() time.Duration {
 	waits := func(i *settings.Instance) bool { return i.Leases() && (i.Scripts.Demote || i.Scripts.End) }
 	if slices.ContainsFunc(g.version.VRRP.Instances, waits) {

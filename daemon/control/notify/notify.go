@@ -94,7 +94,7 @@ func (h *Hooks) generic(c Change) []invocation {
 	if h.Any == nil {
 		return nil
 	}
-	return []invocation{{*h.Any, []string{string(c.Kind), c.Name, h.reported(c).State, strconv.Itoa(c.Priority)}}}
+	return []invocation{{command: *h.Any, extra: []string{string(c.Kind), c.Name, h.reported(c).State, strconv.Itoa(c.Priority)}}}
 }
 
 // reported returns a change as scripts and FIFOs get it. Without notify_deleted, a deletion is a

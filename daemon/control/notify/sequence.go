@@ -22,6 +22,8 @@ const (
 type invocation struct {
 	command script.Command
 	extra   []string
+	// precedesStop marks the demotion of a stop. It belongs to the shutdown, and does not repeat STOP.
+	precedesStop bool
 }
 
 // sequence runs the scripts of one instance or group. It starts them in the order of the states,
@@ -41,6 +43,8 @@ type sequence struct {
 	waiting *wait  // set while the scripts wait for their predecessors
 	runs    []*run // not ended yet, of any state
 	repeat  bool   // the scripts have to run again
+
+	stop *pendingStop // set while STOP waits for the demotion
 }
 
 // wait is the time for which scripts wait for their predecessors.
@@ -79,6 +83,7 @@ func (n *Notifier) enter(s *sequence, c Change, scripts []invocation, mark ipc.M
 		}
 	}
 	s.change, s.scripts, s.mark, s.assumed, s.repeat = c, scripts, mark, false, false
+	s.stop = nil
 	n.report(s.object, "")
 	if urgent || len(scripts) == 0 || !s.running(true) {
 		n.launch(s)
@@ -113,7 +118,7 @@ func (n *Notifier) run(s *sequence, state string, scripts []invocation) {
 		r := &run{state: state}
 		s.runs = append(s.runs, r)
 		r.line = x.command.Line
-		r.process = n.start(x.command, x.extra, r.state == Stop, func(res script.Result) { n.ended(s, r, x, res) })
+		r.process = n.start(x.command, x.extra, r.state == Stop || x.precedesStop, func(res script.Result) { n.ended(s, r, x, res) })
 		n.noteScript(s.object, state, r.process)
 		go n.watch(s, r, x, r.process)
 	}
@@ -152,7 +157,8 @@ func (n *Notifier) ended(s *sequence, r *run, x invocation, res script.Result) {
 		if !res.OK() {
 			n.log.Warn("the notify script of a previous state failed", "script", x.command.Line, "result", res.String())
 		}
-		s.repeat = s.repeat || s.waiting == nil // it may have undone the current state's work
+		mayHaveUndone := s.waiting == nil && !x.precedesStop // the current state's work
+		s.repeat = s.repeat || mayHaveUndone
 	case !res.OK():
 		n.reportFailure(s.object, describe(s.change, x)+" failed ("+res.String()+")", r.process)
 	case r.slow:
@@ -168,6 +174,7 @@ func (n *Notifier) ended(s *sequence, r *run, x invocation, res script.Result) {
 		n.report(s.object, "")
 		n.launch(s)
 	}
+	n.continueStop(s)
 	n.progressed(s)
 }
 

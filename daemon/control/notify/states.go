@@ -62,6 +62,9 @@ func (n *Notifier) detach() {
 	}
 	for _, s := range n.sequences {
 		s.mark, s.slot = ipc.Mark{}, 0
+		if s.stop != nil {
+			s.stop.mark = ipc.Mark{}
+		}
 	}
 }
 
@@ -85,6 +88,10 @@ func (n *Notifier) Transition(t Transition) (current bool) {
 	}
 	if t.State == Deleted {
 		n.removed(s, &t)
+		return true
+	}
+	if n.needsDemotion(s, &t) {
+		n.demoteAndStop(s, &t)
 		return true
 	}
 	n.publish(s, t.Change)
@@ -171,6 +178,9 @@ func (n *Notifier) Reconcile(states []Transition) {
 		present[s.object], s.slot = true, t.Mark.Slot
 		switch {
 		case t.State == Init || n.table.Superseded(t.Mark): // a message is on its way
+		case t.State == Stop && s.stop != nil: // its scripts follow the demotion
+		case n.needsDemotion(s, &t):
+			n.demoteAndStop(s, &t)
 		case s.change.State == t.State:
 			s.mark, s.assumed = t.Mark, false
 			n.progressed(s)

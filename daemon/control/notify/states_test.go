@@ -169,6 +169,7 @@ func TestCurrentStateRunsAgainAfterASlowerPredecessor(t *testing.T) {
 	for _, states := range [][2]string{{Master, Backup}, {Backup, Master}, {Master, Stop}} {
 		older, newer := states[0], states[1]
 		d := newDatabase(t)
+		d.use(Hooks{Any: resolve(t, filepath.Join(d.dir, "db")), Leased: newer != Stop}) // see stop_test.go
 		d.set("hold-"+older, true)
 		d.enter(older)
 		d.logs("start " + older)
@@ -219,8 +220,8 @@ func TestInterruptedStopScriptGetsASecondAttempt(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(d.dir, "db"), []byte(text), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	d.enter(Master)
-	d.ran("start MASTER")
+	d.enter(Backup)
+	d.ran("start BACKUP")
 	d.enter(Stop)
 	d.ran("start STOP", "start STOP")
 }
