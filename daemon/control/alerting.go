@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"hash/fnv"
 	"slices"
@@ -67,7 +68,11 @@ func mailSender(set *settings.Mail) alerting.Sender {
 	return func(ctx context.Context, n *alerting.Notice) ([]string, error) {
 		m := mail.Alarm(routerID, n.Subject(), n.Body(), n.At.Local())
 		m.Key, m.Skip = n.Key(), n.Mailed
-		return mail.SendNow(ctx, cfg, m)
+		mailed, err := mail.SendNow(ctx, cfg, m)
+		if errors.As(err, new(*mail.RefusedError)) {
+			err = alerting.Refusal{Reason: err}
+		}
+		return mailed, err
 	}
 }
 

@@ -1,7 +1,9 @@
 package alerting
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -27,6 +29,15 @@ const (
 // returns when ctx ends. mailed lists the recipients that have got a mail, also after an error.
 type Sender func(ctx context.Context, n *Notice) (mailed []string, err error)
 
+// Refusal is the error of a Sender whose message was rejected for good, so that repeating it from the same
+// node is useless.
+type Refusal struct{ Reason error }
+
+// Error returns the text of the reason.
+func (r Refusal) Error() string { return r.Reason.Error() }
+
+func isRefusal(err error) bool { return errors.As(err, new(Refusal)) }
+
 // channel is the state of one channel on this node.
 type channel struct {
 	keyword string // that configures it
@@ -35,6 +46,7 @@ type channel struct {
 	retries incident.Retries
 	isBusy  bool  // a delivery is in progress
 	err     error // of the last attempt on this node
+	refusal error // for which this node has given up a message; nil after a delivery or a reload
 }
 
 func newChannels() map[incident.Channels]*channel {
@@ -65,6 +77,9 @@ func (s *Service) startDeliveries() (hasWaiting bool) {
 // deliver makes one attempt. A success is passed on at once, since this node may die next.
 func (s *Service) deliver(id incident.Channels, m *incident.Message, sender string) {
 	mailed, err := s.sendFrom(sender, id, m)
+	if s.settle(id, m, err) {
+		err = nil
+	}
 	if err == nil || len(mailed) > 0 {
 		s.record(id, m, mailed, err)
 		s.mu.Lock()
@@ -74,12 +89,26 @@ func (s *Service) deliver(id incident.Channels, m *incident.Message, sender stri
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	c := s.channels[id]
-	c.isBusy = false
-	if err != nil {
-		c.retries.Failed(m.ID(), time.Now())
-	}
+	s.channels[id].isBusy = false
 	s.wake.Ring()
+}
+
+// settle schedules the retry of a failed attempt. It reports whether the message needs none, because it
+// was delivered or is given up.
+func (s *Service) settle(id incident.Channels, m *incident.Message, err error) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	c := s.channels[id]
+	if err == nil {
+		c.refusal = nil
+		return true
+	}
+	c.retries.Failed(m.ID(), time.Now())
+	if !isRefusal(err) || !c.retries.Refused(m.ID(), len(incident.Senders(s.members, id))) {
+		return false
+	}
+	c.refusal = err
+	return true
 }
 
 // sendFrom has a node make one attempt.
@@ -118,6 +147,9 @@ func (s *Service) noteResult(id incident.Channels, err error) {
 	c := s.channels[id]
 	isNew := err != nil && (c.err == nil || c.err.Error() != err.Error())
 	c.err = err
+	if err == nil {
+		c.refusal = nil
+	}
 	s.mu.Unlock()
 	if isNew {
 		s.set.Log.Warn("cannot deliver an alarm message", "keyword", c.keyword, "err", err)
@@ -125,7 +157,7 @@ func (s *Service) noteResult(id incident.Channels, err error) {
 }
 
 // report adds an alarm for each channel that fails on this node, until any node has delivered the
-// waiting messages.
+// waiting messages. The alarm about a message that was given up stays until a later one is delivered.
 func (s *Service) report(n *status.Node) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -134,10 +166,14 @@ func (s *Service) report(n *status.Node) {
 		if s.ledger.Waiting(id) == 0 || s.cfg.Senders[id] == nil && len(incident.Senders(s.members, id)) == 0 {
 			c.err = nil
 		}
-		if c.err != nil {
-			n.Alarms = append(n.Alarms, status.NewAlarm(c.kind,
-				fmt.Sprintf("%s cannot deliver alarm messages (%s). They are retried until delivery works", c.keyword, termtext.Line(c.err.Error()))).
-				WithTry(status.Try(status.AboutDelivery)))
+		err, outlook := c.err, "They are retried until delivery works"
+		if err == nil || isRefusal(err) {
+			err = cmp.Or(err, c.refusal)
+			outlook = "Refused messages are dropped. Correct the recipients or the relay, and reload"
+		}
+		if err != nil {
+			text := fmt.Sprintf("%s cannot deliver alarm messages (%s). %s", c.keyword, termtext.Line(err.Error()), outlook)
+			n.Alarms = append(n.Alarms, status.NewAlarm(c.kind, text).WithTry(status.Try(status.AboutDelivery)))
 		}
 	}
 }

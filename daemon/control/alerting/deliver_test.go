@@ -65,6 +65,42 @@ func TestRejectedRecipientIsRetriedAlone(t *testing.T) {
 	})
 }
 
+// The relay may accept the mail from another node, so each has one attempt.
+func TestRefusedMailIsTriedOnceByEachNode(t *testing.T) {
+	simulate(t, pair, func(c *cluster) {
+		isRefused := true
+		for _, name := range pair {
+			send := func(_ context.Context, n *Notice) (mailed []string, err error) {
+				c.with(func() {
+					c.delivered = append(c.delivered, fmt.Sprint(n.State, " from ", name))
+					if isRefused {
+						err = Refusal{Reason: errors.New("550 for pager")}
+					}
+				})
+				return []string{"ops"}, err
+			}
+			c.nodes[name].Apply(Config{Dirs: []string{c.dirs[name]}, Senders: map[incident.Channels]Sender{incident.Mail: send}})
+		}
+		alarms := func() []status.Alarm {
+			var n status.Node
+			c.nodes["lb1"].report(&n)
+			return n.Alarms
+		}
+		c.raise("node")
+		time.Sleep(time.Hour)
+		c.expect("firing from lb1", "firing from lb2")
+		if got := alarms(); len(got) != 1 || !strings.Contains(got[0].Text, "550 for pager") {
+			t.Errorf("after the refusals, status shows %v", got)
+		}
+		c.with(func() { isRefused = false })
+		c.raise()
+		c.expect("resolved from lb1")
+		if got := alarms(); len(got) > 0 {
+			t.Errorf("after a delivery, status shows %v", got)
+		}
+	})
+}
+
 func TestNewMailDoesNotOvertakeADeferredOne(t *testing.T) {
 	for pause := time.Duration(0); pause < time.Minute; pause += 15 * time.Second {
 		simulate(t, []string{"lb1"}, func(c *cluster) {

@@ -30,6 +30,7 @@ type deliveryReply struct {
 	Error     string   `json:"error,omitempty"`   // why the attempt has failed; an older reporter also needs it with IsRunning
 	Mailed    []string `json:"mailed,omitempty"`  // the recipients that have got the mail
 	IsRunning bool     `json:"running,omitempty"` // the attempt has not ended yet
+	IsRefused bool     `json:"refused,omitempty"` // the error is a Refusal; nodes of capability 10 and before may not say so
 }
 
 type attemptKey struct {
@@ -56,6 +57,8 @@ func (s *Service) sendRemotely(node string, id incident.Channels, m *incident.Me
 			return nil, err
 		case reply.Error == "":
 			return reply.Mailed, nil
+		case reply.IsRefused:
+			return reply.Mailed, Refusal{Reason: fmt.Errorf("%s: %s", node, reply.Error)}
 		case !reply.IsRunning || s.ctx.Err() != nil:
 			return reply.Mailed, fmt.Errorf("%s: %s", node, reply.Error) // that node shows it in status
 		}
@@ -102,6 +105,7 @@ func (s *Service) runAttempt(key attemptKey, a *attempt, m *incident.Message) {
 	a.reply.Mailed = append(mailed, m.Mailed...)
 	if err != nil {
 		a.reply.Error = err.Error()
+		a.reply.IsRefused = isRefusal(err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -120,6 +120,7 @@ func (s *Service) Apply(cfg Config) {
 	s.cfg = cfg
 	for _, c := range s.channels {
 		c.retries.Hurry()
+		c.refusal = nil
 	}
 	s.start.Do(func() { go s.run() })
 	s.wake.Ring()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"mime"
 	"mime/quotedprintable"
+	"slices"
 	"strings"
 	"time"
 
@@ -54,5 +55,17 @@ func SendNow(ctx context.Context, c Config, m Message) (accepted []string, err e
 	if len(failures) == 0 {
 		return o.accepted, nil
 	}
-	return o.accepted, errors.New(strings.Join(xslices.Map(failures, (*failure).Error), "; "))
+	text := strings.Join(xslices.Map(failures, (*failure).Error), "; ")
+	if slices.ContainsFunc(failures, func(f *failure) bool { return f.verdict != refused }) {
+		return o.accepted, errors.New(text)
+	}
+	return o.accepted, &RefusedError{Replies: text}
 }
+
+// RefusedError means that the relay has refused a mail for good (5xx), for all recipients that lack it.
+type RefusedError struct {
+	Replies string // of the relay, each with its command
+}
+
+// Error returns the relay's replies.
+func (e *RefusedError) Error() string { return e.Replies }

@@ -2,6 +2,7 @@ package mail
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/mail"
@@ -90,6 +91,27 @@ func TestSendNowReportsEachRecipient(t *testing.T) {
 			accepted, err := SendNow(t.Context(), r.config(), Message{})
 			if fmt.Sprint(accepted) != c.accepted || !strings.Contains(fmt.Sprint(err), c.err) {
 				t.Errorf("got %v, %v; want %s and an error with %q", accepted, err, c.accepted, c.err)
+			}
+		})
+	}
+}
+
+func TestSendNowTellsARefusalFromADeferral(t *testing.T) {
+	for _, c := range []struct {
+		command, reply string
+		isRefused      bool
+	}{
+		{toSecond, "550 unknown", true},
+		{"DATA", "554 denied", true},
+		{toSecond, "552 too many recipients", false},
+		{toSecond, "450 later", false},
+	} {
+		virtual.Run(t, c.reply, func(t *testing.T) {
+			r := newRelay(t)
+			r.replyOnce(c.command, c.reply)
+			_, err := SendNow(t.Context(), r.config(), Message{})
+			if err == nil || errors.As(err, new(*RefusedError)) != c.isRefused {
+				t.Errorf("got %#v", err)
 			}
 		})
 	}

@@ -20,9 +20,10 @@ type Retries struct {
 }
 
 type failure struct {
-	count  int
-	next   time.Time
-	serial int // Retries.serial at the last attempt
+	count    int
+	next     time.Time
+	serial   int // Retries.serial at the last attempt
+	refusals int // how many of the attempts were refused for good
 }
 
 // Next returns the oldest message that is due on a channel, and the node that should deliver it.
@@ -58,9 +59,21 @@ func (r *Retries) Failed(id ID, now time.Time) {
 	if r.failures == nil {
 		r.failures = map[ID]failure{}
 	}
-	count := r.failures[id].count
+	f := r.failures[id]
 	r.serial++
-	r.failures[id] = failure{count: count + 1, next: now.Add(backoff.Delay(firstRetry, maxRetry, count)), serial: r.serial}
+	r.failures[id] = failure{count: f.count + 1, next: now.Add(backoff.Delay(firstRetry, maxRetry, f.count)), serial: r.serial, refusals: f.refusals}
+}
+
+// Refused records that a failed attempt was refused for good. It reports whether the message is to be given
+// up, because it has had as many refusals as there are senders. A relay may accept mail from only some.
+func (r *Retries) Refused(id ID, senders int) (isFinal bool) {
+	f, hasFailed := r.failures[id]
+	if !hasFailed {
+		return false
+	}
+	f.refusals++
+	r.failures[id] = f
+	return f.refusals >= senders
 }
 
 // HurryPartial makes the messages due that only some recipients have. Call it when a message is
@@ -68,7 +81,7 @@ func (r *Retries) Failed(id ID, now time.Time) {
 func (r *Retries) HurryPartial(l *Ledger) {
 	for id, f := range r.failures {
 		if m := l.find(id); m != nil && len(m.Mailed) > 0 {
-			r.failures[id] = failure{count: f.count}
+			r.failures[id] = failure{count: f.count, refusals: f.refusals}
 		}
 	}
 }
