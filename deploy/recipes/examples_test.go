@@ -1,6 +1,9 @@
 package recipes
 
-import "testing"
+import (
+	"regexp"
+	"testing"
+)
 
 // Each of these pages begins with a whole configuration, and the commands that try it.
 func TestFirstExamples(t *testing.T) {
@@ -22,6 +25,10 @@ func TestFirstExamples(t *testing.T) {
 			s.installWithWebServer()
 			s.formCluster()
 			p := s.open(name)
+			if name == "notify-scripts.md" { // its scripts are added to an instance that is served
+				s.write("lb1", pushedConf, regexp.MustCompile(` +notify_.*\n`).ReplaceAllString(p.block("conf"), ""))
+				s.run("lb1", "keepmesh config push --yes --now "+pushedConf+" && keepmesh status --wait 1m")
+			}
 			s.write("lb1", pushedConf, p.block("conf"))
 			p.withAnyHolder()
 			p.follow("")
