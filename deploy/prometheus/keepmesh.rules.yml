@@ -1,6 +1,8 @@
 # Alert rules for keepmesh. Scrape every node (see docs/metrics.md).
 # Give each cluster its own job, because different clusters often use the same instance names.
 # KeepmeshNodeSilent expects job names that start with "keepmesh". Raise the `for` times as you like.
+# The `for` of KeepmeshNobodyHolds and KeepmeshTwoHolders must exceed the scrape interval plus its timeout.
+# Otherwise a clean move can fire them, because the nodes are scraped at different times.
 # Test with: promtool test rules keepmesh.test.yml
 groups:
   - name: keepmesh
