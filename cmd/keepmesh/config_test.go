@@ -62,6 +62,9 @@ func TestConfigFmtPrintsOrWritesBack(t *testing.T) {
 	if err := os.Symlink(name, link); err != nil {
 		t.Fatal(err)
 	}
+	if err := os.Chmod(name, 0o640); err != nil { // whatever the umask is
+		t.Fatal(err)
+	}
 	if code, out, _ = configRun(t, "fmt", "-w", link); code != 0 || out != "" {
 		t.Errorf("-w exits with %d and prints %q", code, out)
 	}

@@ -6,29 +6,26 @@ import (
 	"time"
 )
 
-// Without a gate, only the Router can silence the addresses. So it may not stay master after its lease
-// in the hope of a renewal, as it does behind a gate.
+// Without a gate, the Router has to release the addresses at the moment when a gate would close.
 func TestHolderThatNeverHadAGateReleasesWithItsLease(t *testing.T) {
-	for _, policy := range []string{"quorum", "quick"} {
-		t.Run(policy, func(t *testing.T) {
-			s, err := New(nodes(t, 3, policy, one), Options{Seed: 1, NoGate: true})
-			if err != nil {
-				t.Fatal(err)
-			}
-			t.Cleanup(s.Close)
-			address := s.Addresses()[0]
-			pass(t, s, 20*time.Second)
-			if got := s.Holders(address); !slices.Equal(got, []string{"lb1"}) {
-				t.Fatalf("before the fault, the holders are %v", got)
-			}
-			suffer(t, s, "lb1 cut off")
-			pass(t, s, 10*time.Second)
-			if f := s.Forbidden(); len(f) > 0 {
-				t.Error(f[0])
-			}
-			if got := s.Holders(address); !slices.Equal(got, []string{"lb2"}) {
-				t.Errorf("after the fault, the holders are %v", got)
-			}
-		})
+	// answersFor returns how long a holder that is cut off keeps answering.
+	answersFor := func(options Options) time.Duration {
+		s, err := New(nodes(t, 3, "quorum", one), options)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(s.Close)
+		pass(t, s, 20*time.Second)
+		cut := s.Now()
+		suffer(t, s, "lb1 cut off")
+		for slices.Contains(s.Holders(s.Addresses()[0]), "lb1") && s.Now()-cut < time.Minute {
+			pass(t, s, time.Millisecond)
+		}
+		return s.Now() - cut
+	}
+	leaseLeft := answersFor(Options{Seed: 1}) // the gate closes when the lease ends
+	got := answersFor(Options{Seed: 1, NoGate: true})
+	if leaseLeft == 0 || (got-leaseLeft).Abs() > 10*time.Millisecond {
+		t.Errorf("the holder answers for %v after the cut, but its lease lasts %v", got, leaseLeft)
 	}
 }
