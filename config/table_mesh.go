@@ -83,7 +83,7 @@ func meshKeywords() []Keyword {
 			Example: "tls {\n    ca   /etc/keepmesh/ca.pem\n    cert /etc/keepmesh/lb1.pem\n    key  /etc/keepmesh/lb1.key\n}",
 		}},
 		pemFile("mesh/tls", "ca", func(d *decoder) *string { return &d.mesh.TLS.CA }, "ca.pem", "The CA that signs the certificate of every node.", ""),
-		pemFile("mesh/tls", "cert", func(d *decoder) *string { return &d.mesh.TLS.Cert }, "lb1.pem", "The certificate of this node, for use as a client and as a server. A reload reads a renewed one.", ", with intermediate certificates after the node's"),
+		pemFile("mesh/tls", "cert", func(d *decoder) *string { return &d.mesh.TLS.Cert }, "lb1.pem", "The certificate of this node, for use as a client and as a server. A renewed file is read within seconds, without a reload.", ", with intermediate certificates after the node's"),
 		pemFile("mesh/tls", "key", func(d *decoder) *string { return &d.mesh.TLS.Key }, "lb1.key", "The private key of that certificate.", ""),
 		{Section: "mesh", Name: "http_listen", Args: "ADDRESS:PORT", set: withValue(meshListen), Doc: &Doc{
 			Meaning: "Where this node serves [metrics](../metrics.md), the web page, the API and health checks for load balancers. " +
@@ -121,7 +121,7 @@ func meshKeywords() []Keyword {
 			Default: "without the block it is plain HTTP",
 			Example: "http_tls {\n    cert      /etc/keepmesh/page.pem\n    key       /etc/keepmesh/page.key\n    client_ca /etc/keepmesh/people.pem\n}",
 		}},
-		pemFile("mesh/http_tls", "cert", func(d *decoder) *string { return &d.mesh.HTTPTLS.Cert }, "page.pem", "The certificate that browsers and scrapers see. A reload reads a renewed one.", ", with intermediate certificates after the node's"),
+		pemFile("mesh/http_tls", "cert", func(d *decoder) *string { return &d.mesh.HTTPTLS.Cert }, "page.pem", "The certificate that browsers and scrapers see. A renewed file is read within seconds, without a reload.", ", with intermediate certificates after the node's"),
 		pemFile("mesh/http_tls", "key", func(d *decoder) *string { return &d.mesh.HTTPTLS.Key }, "page.key", "The private key of that certificate.", ""),
 		{Section: "mesh/http_tls", Name: "client_ca", Args: "PATH", set: absPath(func(d *decoder) *string { return &d.mesh.HTTPTLS.ClientCA }), Doc: &Doc{
 			Meaning: "Clients with a certificate from this CA may read, and may do more if [a line of " +

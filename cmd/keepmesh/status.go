@@ -26,7 +26,8 @@ func statusCommand() *cobra.Command {
 			"\n" +
 			"--wait returns 0 as soon as there is no warning and every voter votes. Until then it prints what\n" +
 			"it is waiting for. After a timeout the exit code is that of --check, and at least 1.\n" +
-			"It ignores warnings that waiting cannot fix, such as stale seeds and undelivered messages.",
+			"It ignores warnings that waiting cannot fix, such as stale seeds, undelivered messages and a\n" +
+			"certificate that expires soon.",
 		Example: "  keepmesh status\n  keepmesh status --json | jq '.instances[].owner'\n  keepmesh status --check\n  keepmesh status --wait 2m",
 	}
 	runDirFlag(cmd)

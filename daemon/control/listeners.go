@@ -62,8 +62,8 @@ func (s *httpService) apply(o *host.Offer) {
 		s.listener.Close()
 		s.listener = nil
 	}
-	s.p.alarms.Clear("http_tls")
 	if cfg == nil {
+		s.p.alarms.Clear("http_tls")
 		s.p.alarms.WatchCertificates("http_tls", nil)
 		return
 	}
@@ -72,8 +72,25 @@ func (s *httpService) apply(o *host.Offer) {
 	}
 	if s.listener == nil {
 		s.listener = s.p.api.Listen(cfg, o.Config.RunDir)
+		s.watchRenewals(s.listener)
 	}
-	files := facts.New(o.Inherited.State.Resolved.HTTPTLS)
+	s.loadTLS(facts.New(o.Inherited.State.Resolved.HTTPTLS))
+}
+
+// watchRenewals loads the files of http_tls whenever they are replaced, until the listener is closed.
+func (s *httpService) watchRenewals(listener *api.Listener) {
+	listener.OnRenewal(func() {
+		hostAdapter{p: s.p}.OnLoop(func() {
+			if s.listener == listener {
+				s.loadTLS(facts.New(nil))
+			}
+		})
+	})
+}
+
+// loadTLS gives the listener its certificate. After an error the previous one stays in use.
+func (s *httpService) loadTLS(files *facts.Set) {
+	s.p.alarms.Clear("http_tls")
 	if err := s.listener.ReloadTLS(files.ReadFile); err == nil {
 		s.tlsFiles = files
 	} else {

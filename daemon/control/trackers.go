@@ -8,6 +8,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/checks/probe"
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/control/alarms"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/control/track"
 	"github.com/keepmesh/keepmesh/daemon/core/grace"
@@ -52,8 +53,8 @@ func (t *trackerService) service() host.Service {
 
 func (t *trackerService) report(n *status.Node) {
 	t.addScriptDetails(n.Instances)
-	for _, text := range t.scripts.ExpiryWarnings(time.Now()) {
-		n.Alarms = append(n.Alarms, status.NewAlarm(status.OfCertificate, text+". Renew it, or the check fails"))
+	for _, w := range t.scripts.ExpiryWarnings(time.Now()) {
+		n.Alarms = append(n.Alarms, alarms.OfExpiry(w, "Renew it, or the check fails"))
 	}
 }
 

@@ -60,7 +60,7 @@ func (f *fleet) give(m *member, a *authority, until time.Time) {
 		f.t.Fatal(err)
 	}
 	form := &x509.Certificate{
-		SerialNumber: big.NewInt(until.UnixNano()), Subject: pkix.Name{CommonName: m.Name()}, NotBefore: time.Now().Add(-time.Minute), NotAfter: until,
+		SerialNumber: big.NewInt(until.UnixNano()), Subject: pkix.Name{CommonName: m.Name()}, NotBefore: time.Now().Add(-time.Hour), NotAfter: until,
 		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
 		KeyUsage:    x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
@@ -77,8 +77,8 @@ func (f *fleet) give(m *member, a *authority, until time.Time) {
 	f.write(m.Host, "/etc/keepmesh/key.pem", 0o600, string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private})))
 }
 
-// Certificates that expire soon cause a warning. Renewed ones are read on reload, and the nodes
-// still connect after the old ones have expired.
+// Certificates that expire soon cause a warning, which does not fail `status --wait`. Renewed ones are
+// read with or without a reload, and the nodes still connect after the old ones have expired.
 func TestRenewedCertificates(t *testing.T) {
 	t.Parallel()
 	ca := newAuthority(t)
@@ -91,9 +91,12 @@ func TestRenewedCertificates(t *testing.T) {
 	f.cluster(f.node(1), "warn about an expiring certificate", func(s *statusOf) bool {
 		return strings.Contains(strings.Join(s.Warnings, "\n"), "the certificate of n2 expires on")
 	})
+	f.mustCLI(f.node(1), "status", "--wait", "10s")
 	for _, m := range f.nodes {
 		f.give(m, ca, time.Now().Add(time.Hour))
-		f.signal(m.proc, syscall.SIGHUP)
+	}
+	f.signal(f.node(1).proc, syscall.SIGHUP)
+	for _, m := range f.nodes {
 		f.says(m.proc, "certificates read")
 	}
 	if left := time.Until(end); left > 0 {
@@ -104,6 +107,21 @@ func TestRenewedCertificates(t *testing.T) {
 	f.start(m)
 	f.joined()
 	f.cluster(f.node(1), "drop the warning", func(s *statusOf) bool { return !strings.Contains(strings.Join(s.Warnings, "\n"), "certificate") })
+}
+
+func TestRenewedCertificateOfThePageNeedsNoReload(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t, fleetOptions{nodes: 1, advert: fast, mesh: func(_ int, text string) string {
+		return edit(t, text, "    data_dir", "http_tls {\n cert /etc/keepmesh/cert.pem\n key /etc/keepmesh/key.pem\n}\n data_dir")
+	}})
+	m, ca := f.node(1), newAuthority(t)
+	f.give(m, ca, time.Now().Add(-time.Second))
+	f.startAll()
+	warns := func(s *statusOf) bool { return strings.Contains(strings.Join(s.Warnings, "\n"), "http_tls expired") }
+	f.cluster(m, "warn about the expired certificate", warns)
+	f.give(m, ca, time.Now().Add(time.Hour))
+	f.cluster(m, "drop the warning", func(s *statusOf) bool { return !warns(s) })
+	f.run(m.Host, "curl", "-sf", "--cacert", "/etc/keepmesh/ca.pem", "https://127.0.0.1:7980/openapi.json")
 }
 
 // One CA is used by tls { }, http_tls, a url check and the SSL block. Its certificates outlive it.

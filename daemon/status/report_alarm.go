@@ -44,6 +44,8 @@ type Alarm struct {
 	Incident string `json:"incident,omitempty"`
 	// Service is the cluster's verdict on the one alarm that states its cause, and empty on all others.
 	Service ServiceState `json:"service,omitempty"`
+	// IsUpcoming marks a warning about a problem that has not begun, such as a certificate that is still valid.
+	IsUpcoming bool `json:"upcoming,omitempty"`
 }
 
 // Code returns the exit code of status --check: 2 with a critical alarm, 1 with a warning, else 0.

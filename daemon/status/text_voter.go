@@ -35,7 +35,7 @@ func (s *Status) Tolerance(removed string) (before, after int, ok bool) {
 // every warning, and every voter that does not vote.
 func (s *Status) Pending() (out []string) {
 	for n := range s.Alarms {
-		if a := &s.Alarms[n]; a.Severity.Code() > 0 && !KindOf(a.Kind).AllowsUpgrade {
+		if a := &s.Alarms[n]; a.Severity.Code() > 0 && !a.IsUpcoming && !KindOf(a.Kind).AllowsUpgrade {
 			out = append(out, a.String())
 		}
 	}

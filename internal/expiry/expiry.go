@@ -12,10 +12,8 @@ import (
 
 const (
 	day = 24 * time.Hour
-	// leafNotice is how long before its expiry a certificate causes a warning.
-	leafNotice = 14 * day
-	// shortLived is the lifetime up to which the warning only comes when a third of it is left.
-	shortLived = 7 * day
+	// maxLeafNotice is how long before its expiry a certificate causes a warning at most.
+	maxLeafNotice = 14 * day
 	// The notice of a CA is longer, because all its certificates have to be replaced too.
 	minCANotice = 10 * time.Minute
 	maxCANotice = 90 * day
@@ -30,15 +28,17 @@ type Watch struct {
 }
 
 func watch(c *x509.Certificate, isCA bool) Watch {
-	w := Watch{name: c.Subject.CommonName, isCA: isCA, until: c.NotAfter, notice: leafNotice}
-	lifetime := c.NotAfter.Sub(c.NotBefore)
-	if lifetime <= shortLived {
-		w.notice = lifetime / 3
-	}
+	w := Watch{name: c.Subject.CommonName, isCA: isCA, until: c.NotAfter, notice: renewalNotice(c)}
 	if isCA {
-		w.notice = max(w.notice, minCANotice, min(lifetime/3, maxCANotice))
+		w.notice = max(minCANotice, min(c.NotAfter.Sub(c.NotBefore)/3, maxCANotice))
 	}
 	return w
+}
+
+// renewalNotice returns how long before its expiry the renewal of a certificate is overdue. Automatic
+// renewals come after two thirds to nine tenths of the lifetime.
+func renewalNotice(c *x509.Certificate) time.Duration {
+	return min(maxLeafNotice, c.NotAfter.Sub(c.NotBefore)/10)
 }
 
 // Parse returns the valid certificates of a PEM text.
@@ -100,7 +100,7 @@ func Server(chains [][]*x509.Certificate) (list []Watch) {
 	for n, c := range chain {
 		w := watch(c, n > 0)
 		if n < len(chain)-1 {
-			w.notice = min(leafNotice, c.NotAfter.Sub(c.NotBefore)/10)
+			w.notice = renewalNotice(c)
 		}
 		list = append(list, w)
 	}
@@ -123,9 +123,14 @@ func Bundle(certs []*x509.Certificate, now time.Time) (list []Watch) {
 	return list
 }
 
-// Warnings returns a sentence for each certificate that expires soon or has expired. owner says whose
-// they are, such as "http_tls".
-func Warnings(list []Watch, owner string, now time.Time) (texts []string) {
+// Warning is about a certificate that expires soon or has expired.
+type Warning struct {
+	Text    string // a sentence without advice
+	IsValid bool   // the certificate has not expired yet
+}
+
+// Warnings returns those of the certificates. owner says whose they are, such as "http_tls".
+func Warnings(list []Watch, owner string, now time.Time) (warnings []Warning) {
 	for _, w := range list {
 		if w.until.Sub(now) > w.notice {
 			continue
@@ -137,7 +142,8 @@ func Warnings(list []Watch, owner string, now time.Time) (texts []string) {
 		if !now.Before(w.until) {
 			verb = "expired"
 		}
-		texts = append(texts, fmt.Sprintf("%s of %s %s on %s", subject, owner, verb, w.until.UTC().Format("2006-01-02 15:04 MST")))
+		text := fmt.Sprintf("%s of %s %s on %s", subject, owner, verb, w.until.UTC().Format("2006-01-02 15:04 MST"))
+		warnings = append(warnings, Warning{Text: text, IsValid: now.Before(w.until)})
 	}
-	return texts
+	return warnings
 }

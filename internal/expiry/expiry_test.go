@@ -61,8 +61,27 @@ func TestWarnings(t *testing.T) {
 		"server's root":        {Server([]certs{{leaf, middle, oldRoot}}), `"root"`},
 		"server's other chain": {Server([]certs{{leaf, middle, oldRoot}, {leaf, middle, root}}), "^$"},
 	} {
-		if got := strings.Join(Warnings(c.list, "x", now), "; "); !regexp.MustCompile(c.want).MatchString(got) {
+		var texts []string
+		for _, w := range Warnings(c.list, "x", now) {
+			texts = append(texts, w.Text)
+			if w.IsValid != strings.Contains(w.Text, " expires ") {
+				t.Errorf("%s: got %+v", name, w)
+			}
+		}
+		if got := strings.Join(texts, "; "); !regexp.MustCompile(c.want).MatchString(got) {
 			t.Errorf("%s: got %q, want %s", name, got, c.want)
+		}
+	}
+}
+
+func TestWarningComesOnlyWhenTheRenewalIsOverdue(t *testing.T) {
+	for _, lifetime := range []time.Duration{time.Hour, day, 7*day + 30*time.Second, 14 * day, 30 * day, 90 * day, 365 * day} {
+		for percent, warns := range map[time.Duration]bool{0: false, 67: false, 89: false, 97: true} {
+			age := lifetime / 100 * percent
+			list := Chain([]*x509.Certificate{issue(t, "leaf", "root", age, lifetime-age)})
+			if got := Warnings(list, "x", now); (len(got) > 0) != warns {
+				t.Errorf("after %d %% of %v, the warnings are %v", percent, lifetime, got)
+			}
 		}
 	}
 }

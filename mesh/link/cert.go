@@ -12,6 +12,7 @@ import (
 	"math/big"
 	"net/url"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -149,6 +150,9 @@ func (files *TLSFiles) parse(text *PEM, cluster, uuid string) (cert tls.Certific
 	switch now := time.Now(); {
 	case err == nil:
 		return cert, roots, nil
+	case errors.As(err, &invalid) && invalid.Reason == x509.IncompatibleUsage:
+		return cert, nil, withRemedy(fmt.Errorf("tls cert %s lacks the extended key usage %s", files.Cert, missingUsages(cert.Leaf)),
+			"issue it for both serverAuth and clientAuth, because every node is a server and a client")
 	case !errors.As(err, &invalid) || invalid.Reason != x509.Expired:
 		return cert, nil, withRemedy(fmt.Errorf("tls cert %s is not valid under ca %s (%w)", files.Cert, files.CA, err),
 			"use a certificate from that CA, or peers will reject this node")
@@ -160,6 +164,19 @@ func (files *TLSFiles) parse(text *PEM, cluster, uuid string) (cert tls.Certific
 	err = fmt.Errorf("tls cert %s has expired, the certificate of %q ended on %s",
 		files.Cert, invalid.Cert.Subject.CommonName, day(invalid.Cert.NotAfter))
 	return cert, nil, withRemedy(err, "renew it")
+}
+
+// missingUsages names the extended key usages that keep a certificate from being accepted.
+func missingUsages(leaf *x509.Certificate) string {
+	isServer := slices.Contains(leaf.ExtKeyUsage, x509.ExtKeyUsageServerAuth)
+	isClient := slices.Contains(leaf.ExtKeyUsage, x509.ExtKeyUsageClientAuth)
+	switch {
+	case isServer && !isClient:
+		return "clientAuth"
+	case isClient && !isServer:
+		return "serverAuth"
+	}
+	return "serverAuth or clientAuth, or its CA does"
 }
 
 func chainOf(cert tls.Certificate) []*x509.Certificate {
@@ -272,7 +289,7 @@ func (id *Identity) verifyPeer(state tls.ConnectionState, addr string) (Peer, er
 		var invalid x509.CertificateInvalidError
 		if id.files != nil && errors.As(err, &invalid) && invalid.Reason == x509.Expired {
 			return Peer{}, refused(ErrOtherKey,
-				"%s has a certificate that is valid from %s to %s; renew it on that node and reload, or check the clocks", who, day(leaf.NotBefore), day(leaf.NotAfter))
+				"%s has a certificate that is valid from %s to %s; renew it on that node, or check the clocks", who, day(leaf.NotBefore), day(leaf.NotAfter))
 		}
 		if id.files != nil {
 			return Peer{}, refused(ErrOtherKey,

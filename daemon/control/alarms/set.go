@@ -75,6 +75,13 @@ func (s *Set) WatchCertificates(owner string, list []expiry.Watch) {
 	s.certificates[owner] = list
 }
 
+// OfExpiry returns the alarm about a certificate that expires soon or has expired.
+func OfExpiry(w expiry.Warning, advice string) status.Alarm {
+	a := status.NewAlarm(status.OfCertificate, w.Text+". "+advice)
+	a.IsUpcoming = w.IsValid
+	return a
+}
+
 // Note records an error that nothing will clear. It expires after a few minutes.
 func (s *Set) Note(x status.Alarm) { s.note(loggedAlarm{Alarm: x}) }
 
@@ -147,8 +154,8 @@ func (s *Set) List(now time.Time) (out []status.Alarm) {
 		out = append(out, s.conditions[k])
 	}
 	for _, owner := range slices.Sorted(maps.Keys(s.certificates)) {
-		for _, text := range expiry.Warnings(s.certificates[owner], owner, now) {
-			out = append(out, status.NewAlarm(status.OfCertificate, text+". Renew it and reload"))
+		for _, w := range expiry.Warnings(s.certificates[owner], owner, now) {
+			out = append(out, OfExpiry(w, "Renew it and reload"))
 		}
 	}
 	out = append(out, s.flaps.alarms(now)...)

@@ -21,9 +21,7 @@ func (m *Member) Alarms() []status.Alarm {
 	if m.isAhead.Load() && !raft.Quorum {
 		out = append(out, status.NewAlarm(status.OfMesh, m.cfg.NodeName+aheadText))
 	}
-	for _, text := range m.expiryWarnings(time.Now()) {
-		out = append(out, status.NewAlarm(status.OfCertificate, text))
-	}
+	out = append(out, m.expiryAlarms(time.Now())...)
 	if old := outdatedMembers(m.id.UUID(), m.peers()); len(old) > 0 {
 		out = append(out, status.NewAlarm(status.OfMesh, fmt.Sprintf(
 			"older release on %s; until that is upgraded, no configuration can be pushed there and the cluster's key cannot be rotated", strings.Join(old, ", "))).

@@ -1,11 +1,15 @@
 package cluster
 
 import (
+	"bytes"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/control/alarms"
+	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/expiry"
+	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/mesh/link"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
@@ -26,14 +30,16 @@ func (mgr *Manager) reloadCredentialsLocked(m *Member) {
 	if m.cfg.TLS.CA == "" {
 		return
 	}
+	previous := m.id.PEM()
 	if err := m.id.Renew(); err != nil {
 		mgr.log.Error("cannot reload the certificates of tls { }, keeping the current ones", "err", err)
 		mgr.proc.Event(reasoncode.CertificateUnusable, "", "cannot reload the certificates of tls { }, keeping the current ones: "+err.Error())
-	} else if reloaded {
+	} else if reloaded || !bytes.Equal(m.id.PEM().Cert, previous.Cert) {
 		_, until, _ := m.id.Expiry()
 		mgr.log.Info("certificates read", "until", until)
 	}
-	if text := strings.Join(m.expiryWarnings(time.Now()), "; "); text != "" && text != mgr.expiryWarning {
+	texts := xslices.Map(m.expiryAlarms(time.Now()), func(a status.Alarm) string { return a.Text })
+	if text := strings.Join(texts, "; "); text != "" && text != mgr.expiryWarning {
 		mgr.expiryWarning = text
 		mgr.log.Warn("a certificate of this node expires soon", "err", text)
 		mgr.proc.Event(reasoncode.CertificateExpiring, "", text)
@@ -46,8 +52,8 @@ type watchedChain struct {
 	chain []expiry.Watch // this node's certificate first
 }
 
-// expiryWarnings returns a warning for each certificate of tls { } that has expired or will soon.
-func (m *Member) expiryWarnings(now time.Time) (texts []string) {
+// expiryAlarms returns an alarm for each certificate of tls { } that has expired or will soon.
+func (m *Member) expiryAlarms(now time.Time) (out []status.Alarm) {
 	pem := m.id.PEM()
 	if pem == nil {
 		return nil
@@ -58,11 +64,17 @@ func (m *Member) expiryWarnings(now time.Time) (texts []string) {
 		m.certificates.Store(watched)
 	}
 	own := min(len(watched.chain), 1)
-	for _, text := range expiry.Warnings(watched.chain[:own], m.cfg.NodeName, now) {
-		texts = append(texts, text+". The other nodes reject an expired one, so renew the files of tls { } in its mesh.conf and reload")
+	for _, w := range expiry.Warnings(watched.chain[:own], m.cfg.NodeName, now) {
+		out = append(out, alarms.OfExpiry(w, "The other nodes reject an expired one, so renew the files of tls { } in its mesh.conf"))
 	}
-	for _, text := range expiry.Warnings(watched.chain[own:], "tls { }", now) {
-		texts = append(texts, text+". Nodes cannot connect to each other with an expired one, so renew it on all nodes and reload")
+	for _, w := range expiry.Warnings(watched.chain[own:], "tls { }", now) {
+		out = append(out, alarms.OfExpiry(w, "Nodes cannot connect to each other with an expired one, so renew it on all nodes"))
 	}
-	return texts
+	return out
+}
+
+// hasNewCertificates polls the files of tls { }. Only the goroutine of run may call it.
+func (mgr *Manager) hasNewCertificates(m *Member) bool {
+	files := &m.cfg.TLS
+	return files.CA != "" && mgr.renewal.Poll(files.CA, files.Cert, files.Key)
 }

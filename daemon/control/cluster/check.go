@@ -190,8 +190,8 @@ func certificatesIn(path string) []*x509.Certificate {
 }
 
 func (c *machineCheck) expiry(keyword, owner string, list []expiry.Watch) {
-	for _, text := range expiry.Warnings(list, owner, time.Now()) {
-		c.report(keyword, config.Warning, text, "renew it, and reload")
+	for _, w := range expiry.Warnings(list, owner, time.Now()) {
+		c.report(keyword, config.Warning, w.Text, "renew it")
 	}
 }
 

@@ -42,7 +42,7 @@ type Member struct {
 	began   time.Time
 	fresh   bool // the identity was created for this session
 
-	certificates atomic.Pointer[watchedChain] // see expiryWarnings
+	certificates atomic.Pointer[watchedChain] // see expiryAlarms
 
 	binding       *binding
 	port          *link.Listener

@@ -72,18 +72,18 @@ func (u *urlCheck) watchCertificates() {
 }
 
 // ExpiryWarnings describes the certificates of URL checks that expire soon or have expired.
-func (t *Tracker) ExpiryWarnings(now time.Time) (texts []string) {
+func (t *Tracker) ExpiryWarnings(now time.Time) (warnings []expiry.Warning) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for id, s := range t.scripts {
 		if s.url != nil && len(s.url.client)+len(s.url.server) > 0 {
 			_, name, _ := strings.Cut(id, ":")
-			texts = append(texts, expiry.Warnings(s.url.client, "check "+name, now)...)
-			texts = append(texts, expiry.Warnings(s.url.server, "the server of check "+name, now)...)
+			warnings = append(warnings, expiry.Warnings(s.url.client, "check "+name, now)...)
+			warnings = append(warnings, expiry.Warnings(s.url.server, "the server of check "+name, now)...)
 		}
 	}
-	slices.Sort(texts)
-	return texts
+	slices.SortFunc(warnings, func(a, b expiry.Warning) int { return strings.Compare(a.Text, b.Text) })
+	return warnings
 }
 
 // readPEMFile is not blocked by a hung file system or a FIFO, and reads no endless file.
