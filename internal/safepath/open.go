@@ -116,7 +116,7 @@ func (w *walk) step(name string, flag int, perm fs.FileMode) (fd int, target str
 	if err != nil || st.Mode&unix.S_IFMT != unix.S_IFLNK {
 		return -1, "", openErr
 	}
-	if !IsTrusted(st.Uid) || !IsTrusted(dir.Uid) {
+	if !isTrustedLink(link, name, st.Uid, dir.Uid) {
 		return -1, "", untrusted(name)
 	}
 	w.links++
@@ -130,6 +130,13 @@ func (w *walk) step(name string, flag int, perm fs.FileMode) (fd int, target str
 	text := make([]byte, unix.PathMax)
 	n, err := unix.Readlinkat(link, "", text)
 	return -1, string(text[:max(n, 0)]), err
+}
+
+// isTrustedLink reports whether no other user can have chosen the target of a symbolic link. /proc/self
+// is the kernel's, although it belongs to an unmapped user in a user namespace.
+func isTrustedLink(link int, name string, owner, ownerOfDir uint32) bool {
+	isProcSelf := name == "self" && isInProc(link)
+	return isProcSelf || (IsTrusted(owner) && IsTrusted(ownerOfDir))
 }
 
 // finish refuses a hard link that another user may have made, and then applies O_TRUNC.
