@@ -6,7 +6,8 @@ RELEASE := $(shell sed -n 's/^const release = "\(.*\)"/\1/p' cmd/keepmesh/versio
 # A commit that follows no tag is a pre-release, ordered by its time.
 COMMIT  := $(shell TZ=UTC git log -1 --date=format-local:%Y%m%d%H%M%S --abbrev=12 --format=%cd.%h 2>/dev/null || echo unknown)
 VERSION ?= $(shell git describe --tags --match 'v[0-9]*' --dirty 2>/dev/null || echo $(RELEASE)-$(COMMIT))
-PARTS   ?= slow race labs guests systems
+PARTS   ?= slow race labs kernel
+RELEASE_PARTS ?= searches race-clusters guests systems
 SOAK_PARTS ?= older-releases soak-simulations soak-labs soak-clouds soak-guests fuzz race-all properties
 CACHE   := $(CURDIR)/.cache
 ARCH    ?= amd64 arm64 arm
@@ -46,7 +47,7 @@ OLDER_DEBS := 99a53bb9 9a6f338b b27a3ccf 81c69e18
 EARLIER_DEBS := KEEPMESH_PREVIOUS_PACKAGE="$(CURDIR)/bin/debs/former.deb" KEEPMESH_OLDER_PACKAGES="$(CURDIR)/bin/debs"
 
 .DEFAULT_GOAL := help
-.PHONY: help build build32 package packages generate recipes platforms test test-full older-releases unprivileged check format apidiff lint vuln fmt demo bench bench-vm fuzz arm soak cover clean
+.PHONY: help build build32 package packages generate recipes platforms test test-full test-release older-releases unprivileged check format apidiff lint vuln fmt demo bench bench-vm fuzz arm soak cover clean
 
 help: ## print this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -91,9 +92,13 @@ test: build ## the first tier: all packages, and some labs with the real binary;
 	@.ci/need test
 	.ci/test units smoke
 
-test-full: build ## the second tier: all other tests; PARTS=slow|race|labs|guests|systems selects
+test-full: build ## the second tier: the other tests of CI; PARTS=slow|race|labs|kernel selects
 	@.ci/need $(PARTS)
 	.ci/test $(PARTS)
+
+test-release: build build32 ## the third tier: for a release, and after a change to IPVS, the kernel's state or the packages; RELEASE_PARTS selects
+	@.ci/need $(RELEASE_PARTS)
+	.ci/test $(RELEASE_PARTS)
 
 older-releases: build ## the labs with releases before the previous one; a part of soak
 	@.ci/need labs
@@ -102,7 +107,7 @@ older-releases: build ## the labs with releases before the previous one; a part 
 unprivileged: ## plain `go test ./...` as nobody, in a copy without git; needs root
 	.ci/unprivileged
 
-check: format build32 build apidiff lint ## what a commit has to pass: format, build, also for 32 bits, API compatibility, lint (go vet is a part of it)
+check: format build apidiff lint ## what a commit has to pass: format, build, API compatibility, lint (go vet is a part of it)
 
 format:
 	@files=$$(.ci/files '*.go') && changed=$$(gofmt -l $$files) && test -z "$$changed" || { echo "gofmt would change:" $$changed; exit 1; }

@@ -152,7 +152,7 @@ func TestListedLabsExist(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	entry := regexp.MustCompile(`^(Test\w+) +(first|race|first race)\n$`)
+	entry := regexp.MustCompile(`^(Test\w+) +(first|race|first race|browser)\n$`)
 	for line := range strings.Lines(string(list)) {
 		if strings.HasPrefix(line, "#") {
 			continue

@@ -85,8 +85,8 @@ func hostInit(spec string) int {
 }
 
 // hostEnviron returns the environment for processes inside a host. It is this process's environment
-// without the lab's variables, in the C locale, and with the system directories in PATH even for an
-// unprivileged user.
+// without the lab's variables and proxies, in the C locale, and with the system directories in PATH even
+// for an unprivileged user.
 func hostEnviron(extra []string) []string {
 	var env []string
 	path := "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -94,6 +94,7 @@ func hostEnviron(extra []string) []string {
 		switch {
 		case strings.HasPrefix(kv, envPrefix), strings.HasPrefix(kv, "LC_"), strings.HasPrefix(kv, "LANG"):
 		case strings.HasPrefix(kv, CloudVariable+"="), strings.HasPrefix(kv, "GORACE="):
+		case isProxyVariable(kv): // a host cannot reach this machine's proxy
 		case strings.HasPrefix(kv, "PATH="):
 			path = kv[len("PATH="):] + ":" + path
 		default:
@@ -106,6 +107,11 @@ func hostEnviron(extra []string) []string {
 		env = append(env, CloudVariable+"="+labCloudNetworks)
 	}
 	return append(env, extra...)
+}
+
+func isProxyVariable(assignment string) bool {
+	name, _, _ := strings.Cut(assignment, "=")
+	return strings.HasSuffix(strings.ToLower(name), "_proxy")
 }
 
 // initConfig is the configuration that a lab passes to a host's init.

@@ -11,18 +11,17 @@ permissions:
 
 jobs:
   test:
-    name: make ${{ matrix.targets }}
+    name: ${{ matrix.command }}
     runs-on: ubuntu-latest
     timeout-minutes: 90
     strategy:
       fail-fast: false
       matrix:
-        targets:
-          - test
-          - check
-          - test-full PARTS="slow race"
-          - test-full PARTS=labs
-          - test-full PARTS="guests systems"
+        command:
+          - .ci/foreign make test
+          - make check
+          - make test-full PARTS="slow race kernel"
+          - make test-full PARTS=labs
     # The tests compare keepmesh with Debian 12's keepalived, and create namespaces.
     container:
       image: golang:bookworm
@@ -39,4 +38,4 @@ jobs:
         run: |
           setting=/proc/sys/kernel/apparmor_restrict_unprivileged_userns
           [ ! -e $setting ] || echo 0 >$setting
-      - run: make ${{ matrix.targets }}
+      - run: ${{ matrix.command }}

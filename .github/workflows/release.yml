@@ -17,7 +17,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [platforms, older-releases]
+        target: [test-release, platforms, older-releases]
     container:
       image: golang:bookworm
       options: --privileged --init

@@ -14,9 +14,14 @@ import (
 	"github.com/keepmesh/keepmesh/lab/slow"
 )
 
-// labsPerTwoCPUs is how many labs run in parallel for each two CPUs. A lab uses about a fifth of a CPU,
-// and the other half of the time is left for bursts.
-const labsPerTwoCPUs = 5
+const (
+	// labsPerCPU is how many labs run in parallel for each CPU. A lab uses about a sixth of a CPU, and the
+	// rest of the time is left for bursts.
+	labsPerCPU = 4
+	// maxLabs keeps a large machine within the limits that all namespaces share, such as that of inotify
+	// instances.
+	maxLabs = 16
+)
 
 // binary is the path of the program under test. It is in a temporary directory, so that scripts can
 // name it without quotes and any user can run it, whatever the checkout's path and mode are.
@@ -46,7 +51,7 @@ func (s suite) Run() int {
 	chosen := false
 	flag.Visit(func(f *flag.Flag) { chosen = chosen || f.Name == "test.parallel" })
 	if !chosen {
-		if err := flag.Set("test.parallel", strconv.Itoa(labsPerTwoCPUs*runtime.NumCPU()/2)); err != nil {
+		if err := flag.Set("test.parallel", strconv.Itoa(min(labsPerCPU*runtime.GOMAXPROCS(0), maxLabs))); err != nil {
 			panic(err) // the flag is the testing package's own
 		}
 	}

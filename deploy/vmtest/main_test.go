@@ -26,7 +26,7 @@ func TestMain(m *testing.M) {
 		os.Exit(1)
 	}
 	if os.Getenv("KEEPMESH_VM") == "" {
-		fmt.Println("no test runs here: these need a virtual machine: make test-full PARTS=guests")
+		fmt.Println("no test runs here: these need a virtual machine: make test-release RELEASE_PARTS=guests")
 		os.Exit(0)
 	}
 	os.Exit(m.Run())

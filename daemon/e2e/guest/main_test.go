@@ -31,7 +31,7 @@ type suite struct{ m *testing.M }
 func (s suite) Run() int {
 	flag.Parse()
 	if os.Getenv("KEEPMESH_VM") == "" {
-		fmt.Println("no test runs here: these need a virtual machine: make test-full PARTS=guests")
+		fmt.Println("no test runs here: these need a virtual machine: make test-release RELEASE_PARTS=guests")
 		return 0
 	}
 	binary = os.Getenv("KEEPMESH_BIN")

@@ -22,7 +22,7 @@ import (
 // TestMain first tests the freshly booted kernel without the module, which is possible only once.
 func TestMain(m *testing.M) {
 	if os.Getenv("KEEPMESH_VM") != "1" {
-		fmt.Println("no test runs here: these need a virtual machine: make test-full PARTS=guests")
+		fmt.Println("no test runs here: these need a virtual machine: make test-release RELEASE_PARTS=guests")
 		os.Exit(0)
 	}
 	firstOpen = moduleFromNothing()
