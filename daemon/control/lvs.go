@@ -7,6 +7,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/connsync"
 	"github.com/keepmesh/keepmesh/daemon/control/internal/director"
 	"github.com/keepmesh/keepmesh/daemon/control/notify"
+	"github.com/keepmesh/keepmesh/daemon/control/push"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 )
 
@@ -19,6 +20,10 @@ func newDirector(p *process, scripts *notifyService, trackers *trackerService, m
 		TrackedFiles: trackers.fileValues, SetLarge: memory.setLongLived,
 		ConfigErrors:     func() []string { return errorTexts(p.reloading.currentErrors()) },
 		KeepsTableOnStop: func() bool { return p.cfg.LVS.KeepOnStop },
+		ModelOf: func(node string) *config.Config {
+			text := p.active.Load().Text
+			return push.OtherModel(&text, node)
+		},
 		ServerChanged: func(server notify.Server) {
 			scripts.notifier.NotifyServer(server)
 			serverChanged(&server)

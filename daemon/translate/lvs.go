@@ -22,13 +22,14 @@ import (
 type Balancing struct {
 	Config  lvs.Config
 	Virtual []Virtual // parallel to Config.VirtualServers
-	// Checks, Targets and Owners are parallel slices. A checker whose result comes from elsewhere
-	// (FILE_CHECK, BFD_CHECK) has no target.
-	Checks  []checks.Config
-	Targets []probe.Target
-	Owners  []CheckOwner
-	Marks   []netif.ServiceMark // for nftables, of the groups that Host.Mark gave a firewall mark
-	Notes   []string            // settings that cannot be applied as written
+	// Checks, SharedIDs, Targets and Owners are parallel slices. A checker whose result comes from
+	// elsewhere (FILE_CHECK, BFD_CHECK) has no target.
+	Checks    []checks.Config
+	SharedIDs []string // name the checks in the cluster; unlike their IDs, they ignore bindto and bind_if
+	Targets   []probe.Target
+	Owners    []CheckOwner
+	Marks     []netif.ServiceMark // for nftables, of the groups that Host.Mark gave a firewall mark
+	Notes     []string            // settings that cannot be applied as written
 }
 
 // Virtual is a virtual server as operators and scripts see it. The real servers of its Model are
@@ -76,6 +77,8 @@ type balancer struct {
 	prints  map[uint64]int
 	host    Host
 	shown   []tls.Certificate
+
+	sharedPrints map[uint64]int // like prints, for the shared IDs
 }
 
 // LVS translates the virtual servers of a configuration into the planner's and the checkers'
@@ -84,7 +87,7 @@ func LVS(c *config.Config, host Host) *Balancing {
 	b := &balancer{
 		c: c, groups: map[string]*config.VirtualServerGroup{}, nth: map[string]int{}, members: map[string]int{},
 		vias: map[probe.Via]*probe.Via{}, regexes: map[string]*probe.Pattern{}, files: map[string]*config.TrackFile{},
-		prints: map[uint64]int{}, host: host,
+		prints: map[uint64]int{}, sharedPrints: map[uint64]int{}, host: host,
 	}
 	for _, g := range c.VirtualServerGroups {
 		b.groups[g.Name] = g
@@ -100,6 +103,7 @@ func LVS(c *config.Config, host Host) *Balancing {
 	}
 	b.out.Config.VirtualServers, b.out.Virtual = make([]lvs.VirtualServer, 0, len(c.VirtualServers)), make([]Virtual, 0, len(c.VirtualServers))
 	b.out.Checks, b.out.Targets, b.out.Owners = make([]checks.Config, 0, checkers), make([]probe.Target, 0, checkers), make([]CheckOwner, 0, checkers)
+	b.out.SharedIDs = make([]string, 0, checkers)
 	b.globals()
 	b.certificate()
 	for _, v := range c.VirtualServers {

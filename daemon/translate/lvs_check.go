@@ -28,6 +28,7 @@ type checkContext struct {
 	real  netip.AddrPort
 	alpha bool
 	owner CheckOwner
+	route *routeSpan // set by conn
 }
 
 // print is an FNV-1a hash of a check's identity, with the fields that keepalived compares. A
@@ -54,13 +55,20 @@ func (p *print) addr(a netip.AddrPort) {
 	p.number(uint64(a.Port()))
 }
 
-func (p *print) conn(c *probe.Conn) {
+func (p *print) conn(c *probe.Conn) *routeSpan {
 	p.addr(c.To)
 	p.number(uint64(c.Timeout))
-	if c.Via != nil {
-		p.addr(c.Via.Source)
-		p.text(c.Via.Interface)
-		p.number(uint64(c.Via.Mark))
+	span := &routeSpan{start: len(*p), via: deref(c.Via, probe.Via{})}
+	p.via(span.via)
+	span.end = len(*p)
+	return span
+}
+
+func (p *print) via(v probe.Via) {
+	if v != (probe.Via{}) {
+		p.addr(v.Source)
+		p.text(v.Interface)
+		p.number(uint64(v.Mark))
 	}
 }
 
@@ -122,18 +130,22 @@ func (b *balancer) checker(x *checkContext) (lvs.Checker, bool) {
 	cfg.ID = b.id(cfg.Print)
 	out.ID = cfg.ID
 	b.out.Checks = append(b.out.Checks, cfg)
+	b.out.SharedIDs = append(b.out.SharedIDs, b.sharedID(cfg.ID, hash, x.route))
 	b.out.Targets = append(b.out.Targets, target)
 	b.out.Owners = append(b.out.Owners, x.owner)
 	return out, true
 }
 
 // id names a checker by its print, and by a number where several have the same.
-func (b *balancer) id(hash uint64) string {
+func (b *balancer) id(hash uint64) string { return numbered(b.prints, hash) }
+
+// numbered names a print, and counts it in seen.
+func numbered(seen map[uint64]int, hash uint64) string {
 	id := strconv.FormatUint(hash, 16)
-	if n := b.prints[hash]; n > 0 {
+	if n := seen[hash]; n > 0 {
 		id += "#" + strconv.Itoa(n)
 	}
-	b.prints[hash]++
+	seen[hash]++
 	return id
 }
 
@@ -157,7 +169,7 @@ func (b *balancer) conn(x *checkContext, hash *print) probe.Conn {
 		}
 	}
 	out := probe.Conn{To: netip.AddrPortFrom(to, uint16(port)), Via: via, Timeout: deref(x.c.Timing.ConnectTimeout, 5*time.Second)}
-	hash.conn(&out)
+	x.route = hash.conn(&out)
 	return out
 }
 

@@ -66,8 +66,12 @@ const (
 	// The roster has the order in which voters have announced their stops.
 	NamedSuccessors Version = 10
 
+	// PortableChecks leaves bindto and bind_if out of the IDs under which nodes share check results. The
+	// location of a cloud address has the age of the latest move with an unknown result.
+	PortableChecks Version = 11
+
 	// Current is the capability of this release.
-	Current = NamedSuccessors
+	Current = PortableChecks
 )
 
 // Evidence is what is known about a node. Nodes before capability 5 do not report their number, so

@@ -107,6 +107,7 @@ type Balancer struct {
 // slot is the loop's state for one active checker.
 type slot struct {
 	id        string
+	sharedID  string // see translate.Balancing.SharedIDs
 	target    probe.Target
 	owner     owner
 	elsewhere bool // other nodes of the mesh run it (check_sharding)

@@ -204,6 +204,7 @@ func (b *Balancer) commit(p *Plan) {
 // slim frees the data that only the commit needed.
 func (p *Plan) slim() {
 	p.made.Checks, p.made.Targets, p.made.Owners = nil, nil, nil
+	p.made.SharedIDs = nil
 	p.checks = &checks.Plan{Numbers: p.checks.Numbers}
 	p.lvs, p.have = nil, nil
 }
@@ -227,7 +228,7 @@ func (b *Balancer) install(p *Plan) {
 	clear(b.slots)
 	for i, n := range p.checks.Numbers {
 		o := p.made.Owners[i]
-		b.slots[n] = slot{id: p.made.Checks[i].ID, target: p.made.Targets[i], owner: owner{o.Virtual, o.Real, o.Checker}}
+		b.slots[n] = slot{id: p.made.Checks[i].ID, sharedID: p.made.SharedIDs[i], target: p.made.Targets[i], owner: owner{o.Virtual, o.Real, o.Checker}}
 	}
 }
 

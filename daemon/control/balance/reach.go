@@ -57,7 +57,7 @@ func couldTakeClients(r *lvs.RealStatus) bool { return !r.Draining && r.Config.W
 // addResults adds the nodes' results for one of a server's checks. The first node is this one.
 func (b *Balancer) addResults(server *reach.Server, n checks.Number, nodes []string) {
 	id := b.share.ids[n]
-	server.ID = max(server.ID, uint64(id))
+	server.ID = max(server.ID, uint64(share.IDOf(b.slots[n].id))) // unlike id, it does not depend on the peers
 	if state, ok := b.machine.State(n); ok {
 		server.Confirm = max(server.Confirm, confirmTime(&state, b.slots[n].target))
 	}

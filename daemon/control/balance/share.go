@@ -1,6 +1,7 @@
 package balance
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -22,6 +23,9 @@ type Cluster struct {
 	Quorum bool          // the replicated log can be written
 	Leader bool          // this node is the Raft leader
 	Down   []share.ID    // the checks that the log has as down
+	// OldIDs is nil unless a member is from before capability 11. It then has that member's IDs for the checks,
+	// by shared ID, and this node uses them too. A check that it omits uses its local ID.
+	OldIDs map[string]string
 }
 
 // ClusterNode is another node and what it published last.
@@ -38,6 +42,7 @@ type sharing struct {
 	nodes   map[string]map[uint8][]byte // the other nodes' results, as passed to the board
 	publish map[uint8][]byte            // this node's published results
 	ids     []share.ID                  // by checks.Number
+	oldIDs  map[string]string           // see Cluster.OldIDs
 	result  *checks.Changed             // the change that settle is processing, or nil
 }
 
@@ -46,10 +51,15 @@ func (b *Balancer) Mesh(c *Cluster) { b.later(func() { b.mesh(c) }) }
 
 func (b *Balancer) mesh(c *Cluster) {
 	s := &b.share
+	isRenamed := (s.oldIDs == nil) != (c.OldIDs == nil) || !maps.Equal(s.oldIDs, c.OldIDs)
+	s.oldIDs = c.OldIDs
 	if s.board == nil {
 		s.board, s.nodes, s.publish = share.New(c.Self), map[string]map[uint8][]byte{}, map[uint8][]byte{}
 		s.self = c.Self
 		b.shareAll()
+	} else if isRenamed {
+		b.shareAll()
+		b.suspendAll()
 	}
 	b.shared(s.board.Step(b.shareNow(), &share.Verdicts{Down: c.Down}))
 	members := &share.Members{Quorum: c.Quorum, Leader: c.Leader}
@@ -100,7 +110,7 @@ func (b *Balancer) shareAll() {
 			reals[key] = int32(len(reals))
 		}
 		k, sharded := b.plan.setup.Model.SharingOf(b.plan.made.Virtual[o.vs].Model)
-		id, target := share.IDOf(b.slots[n].id), b.slots[n].target
+		id, target := s.idOf(&b.slots[n]), b.slots[n].target
 		list[i] = share.Check{ID: id, Service: o.vs, Real: reals[key], K: uint8(k), Sharded: sharded && canShard(target)}
 		if st, ok := b.machine.State(n); ok {
 			list[i].Every, list[i].Confirm = st.Delay, confirmTime(&st, target)
@@ -114,6 +124,14 @@ func (b *Balancer) shareAll() {
 		}
 		b.found(n)
 	}
+}
+
+// idOf returns the ID under which the nodes share a check.
+func (s *sharing) idOf(c *slot) share.ID {
+	if s.oldIDs == nil {
+		return share.IDOf(c.sharedID)
+	}
+	return share.IDOf(cmp.Or(s.oldIDs[c.sharedID], c.id))
 }
 
 // canShard reports whether another node may run a check for this one. The weight from a

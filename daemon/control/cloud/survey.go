@@ -38,8 +38,8 @@ type location struct {
 	Instance string        `json:"instance"`
 	Node     string        `json:"node"` // empty if no single machine has the addresses
 	Age      time.Duration `json:"age"`  // relative, because clocks differ
-	// DoubtAge is the age of the latest move with an unknown result, or 0 if there was none. Releases up to
-	// capability 10 neither send nor read it.
+	// DoubtAge is the age of the latest move with an unknown result, or 0 if there was none. Releases before
+	// capability 11 neither send nor read it.
 	DoubtAge time.Duration `json:"doubt_age,omitempty"`
 }
 

@@ -13,9 +13,8 @@ import (
 // needs only this node's disk, and leaves out the nodes whose configuration is not there.
 func OtherPriorities(t *Text) map[string]int {
 	lowest := map[string]int{}
-	others := t.Others()
 	for node, text := range storedTexts(t) {
-		model, _ := config.Load(text, config.Options{NodeID: config.ReadingID(text, node, "", append(others, t.Name)...)})
+		model := readAs(t, text, node)
 		if model == nil {
 			continue
 		}
@@ -24,6 +23,20 @@ func OtherPriorities(t *Text) map[string]int {
 		}
 	}
 	return lowest
+}
+
+// OtherModel returns the configuration of another node, or nil if it is not on this node's disk.
+func OtherModel(t *Text, node string) *config.Config {
+	if text := storedTexts(t)[node]; text != nil {
+		return readAs(t, text, node)
+	}
+	return nil
+}
+
+// readAs parses a text as another node does, and returns nil if that fails.
+func readAs(t *Text, text *config.Bundle, node string) *config.Config {
+	model, _ := config.Load(text, config.Options{NodeID: config.ReadingID(text, node, "", append(t.Others(), t.Name)...)})
+	return model
 }
 
 // storedTexts returns the configurations of the other nodes, by name: the active version, or else
