@@ -41,6 +41,6 @@ func (s *groupService) yieldPartial(snap *ipc.Snapshot) {
 	}
 	self := status.Node{Name: m.Config().NodeName, Instances: snap.Instances, Groups: snap.Groups, Config: s.p.configStatus()}
 	groups := syncgroups.Read(hostAdapter{s.p}, s.p.log)
-	hasQuorum := m.Raft().Status().Quorum
+	hasQuorum := len(groups) > 0 && m.Raft().Status().Quorum // the status is too costly for every snapshot
 	s.p.overrides.set(host.Group, s.yielder.Overrides(&self, groups, m.Gossip().View(), hasQuorum))
 }
