@@ -23,9 +23,7 @@ const (
 	// minMisses unanswered probes in a row count as silence. After maxMisses the silence is certain,
 	// and is checked only every silentGap, which leaves half of the reserve for other faults.
 	minMisses, maxMisses = 2, 8
-	// lossyMisses replaces minMisses for a floating address on a LAN that loses packets.
-	lossyMisses = 6
-	silentGap   = budgetWindow / 2
+	silentGap            = budgetWindow / 2
 	// silenceLasts is how long silence counts after the last probe.
 	silenceLasts = 1500 * time.Millisecond
 	// turnTimeout removes a waiter from the queue of routine probes that has stopped asking.
@@ -61,8 +59,6 @@ type probeHistory struct {
 	sent, replied vrrp.Instant // the last probe and the last reply; 0: none
 	misses        int          // probes in the current series that have no reply yet
 	firstMiss     vrrp.Instant // when that series began
-	// maxGap is the longest pause within a series, if that is more than silenceLasts.
-	maxGap time.Duration
 }
 
 func (h *probeHistory) probed(now vrrp.Instant) {
@@ -77,7 +73,7 @@ func (h *probeHistory) reply(now vrrp.Instant) { h.replied, h.misses = now, 0 }
 
 // missing reports whether a recent probe has no reply yet.
 func (h *probeHistory) missing(now vrrp.Instant) bool {
-	return h.misses > 0 && now.Sub(h.sent) <= max(silenceLasts, h.maxGap)
+	return h.misses > 0 && now.Sub(h.sent) <= silenceLasts
 }
 
 // unanswered counts the probes of the current series that have waited for at least timeout.

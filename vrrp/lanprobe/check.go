@@ -210,7 +210,6 @@ func (m *Machine) probeAddress(now vrrp.Instant, in *Instance, p *lanCheck) {
 	}
 	if len(list) > 0 && m.sendProbe(now, in.Dev, fromZero, list[in.address.unanswered(now, 0)%len(list)]) {
 		in.address.probed(now)
-		in.address.maxGap = in.Interval // the next round continues the series
 		p.addressProbes++
 	}
 }
@@ -302,11 +301,7 @@ func (m *Machine) endCheck(now vrrp.Instant, in *Instance, p *lanCheck) {
 	p.next = 0
 	switch p.kind {
 	case forVeto:
-		// Any result but a reply makes the holder test its LAN, and loss could fail that test too.
-		misses := in.address.unanswered(now, p.replyTimeout())
-		if undecided := misses > 0 && misses < lossyMisses && m.lossy(now, in); !undecided {
-			m.report(in, m.resultForVeto(now, in, p))
-		}
+		m.report(in, m.resultForVeto(now, in, p))
 	case forTest:
 		m.report(in, m.resultForTest(now, in, p))
 	case forOther:
