@@ -238,7 +238,10 @@ func (m *Machine) stepForTest(now vrrp.Instant, in *Instance, p *lanCheck) {
 	open := slices.DeleteFunc(slices.Clone(p.hosts), func(a netip.Addr) bool {
 		return m.hostReached(now, in, p, a) || l.peek(a).unanswered(now, 0) >= reserve-1
 	})
-	others := slices.DeleteFunc(slices.Clone(p.targets), func(a netip.Addr) bool { return slices.Contains(p.hosts, a) })
+	// A named host outside of the subnets, such as an on-link gateway, is never open, and stays a neighbour.
+	others := slices.DeleteFunc(slices.Clone(p.targets), func(a netip.Addr) bool {
+		return slices.Contains(p.hosts, a) && m.link(dev).contains(a)
+	})
 	if len(others) == 0 {
 		others = p.targets
 	}

@@ -85,6 +85,17 @@ func TestLANTest(t *testing.T) {
 	}
 }
 
+// A backup has named the gateway as a host that it reaches, and the gateway is in none of the subnets.
+func TestNamedHostOutsideTheSubnetsStaysANeighbour(t *testing.T) {
+	r, onLink := newRig(), netip.MustParseAddr("172.31.1.1")
+	r.known, r.hosts = []netip.Addr{onLink}, hosts{onLink: otherMAC}
+	r.Test(r.now, r.in, &veto.TestLAN{Within: 500 * time.Millisecond, Hosts: []netip.Addr{onLink}})
+	r.run(time.Second)
+	if got := last[*veto.LANTested](t, r); got.Outcome != veto.TestPassed {
+		t.Errorf("got the outcome %v after probes of %v, want a pass", got.Outcome, r.targets())
+	}
+}
+
 func TestIPv6ProbeUsesItsOwnFamily(t *testing.T) {
 	r, vip6 := newRig(), netip.MustParseAddr("fd00::100")
 	r.source = netip.MustParseAddr("fe80::1")
