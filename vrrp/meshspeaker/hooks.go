@@ -162,6 +162,7 @@ func (h hooks) Observe(now vrrp.Instant, action vrrp.Action) {
 		} else if a.From == vrrp.Active {
 			s.Availability.endTerm(now, in, a.Inherited)
 		}
+		s.Vetoes.updateTimers(now, in) // a change of state can reset the learnt interval
 		s.Vetoes.updateSelf(now, in)
 		if a.From == vrrp.Active && !a.Inherited {
 			in.policy.announceRelease(in)
