@@ -53,8 +53,10 @@ func (m *Machine) onTested(now vrrp.Instant, e *LANTested) {
 func (m *Machine) tested(now vrrp.Instant, e *LANTested) {
 	l, o := &m.lan, e.Outcome
 	l.running = false
+	// A test without probes, as when the budget is used up, does not refute those that found this node isolated.
+	staysIsolated := o == TestImpossible && m.backup.verdict == Isolated
 	switch {
-	case o == TestFailed:
+	case o == TestFailed, staysIsolated:
 		l.failed = now
 	case o == TestImpossible && m.holder.shut && m.holder.lanDead && now.Sub(l.failed) < m.downInterval()+2*resultTimeout:
 		// The neighbours have expired from the kernel's cache, which does not mean that the LAN
