@@ -85,6 +85,9 @@ func (m *Machine) startCheck(now vrrp.Instant, in *Instance, request lanCheck, w
 	if p.usable && p.kind != forOther {
 		p.targets = m.candidates(now, in)
 	}
+	if p.kind == forTest && m.hasLostLink(in) {
+		p.next = p.end // the link gets as long to come back as a neighbour gets to reply
+	}
 	if canary {
 		p.canary = m.canaryOf(in, link)
 	}
@@ -354,10 +357,11 @@ func (m *Machine) resultForVeto(now vrrp.Instant, in *Instance, p *lanCheck) *ve
 func (m *Machine) resultForTest(now vrrp.Instant, in *Instance, p *lanCheck) *veto.LANTested {
 	t := &veto.LANTested{Round: p.round, Outcome: veto.TestImpossible}
 	switch {
-	case !p.usable:
-	case m.neighbourReplied(now, in, p.start), m.portReplied(now, in):
+	case m.hasLostLink(in):
+		t.Outcome = veto.TestFailed
+	case p.usable && (m.neighbourReplied(now, in, p.start) || m.portReplied(now, in)):
 		t.Outcome = veto.TestPassed
-	case len(p.targets)+len(p.hosts) > 0 && m.lanIsSilent(now, in, p.replyTimeout()):
+	case p.usable && len(p.targets)+len(p.hosts) > 0 && m.lanIsSilent(now, in, p.replyTimeout()):
 		t.Outcome = veto.TestFailed
 	}
 	l := m.lanOf(in.Dev)

@@ -67,12 +67,17 @@ func TestLANTest(t *testing.T) {
 		edit func(*rig)
 		want veto.TestOutcome
 	}{
-		"the gateway replies":      {func(r *rig) { r.hosts[gateway] = otherMAC }, veto.TestPassed},
-		"only a member replies":    {func(r *rig) { r.hosts[memberIP] = memberMAC }, veto.TestPassed},
-		"nobody replies":           {func(*rig) {}, veto.TestFailed},
-		"no probe can be sent":     {func(r *rig) { r.refuses = true }, veto.TestImpossible},
-		"the network drops them":   {func(r *rig) { r.SetProbeSupport("eth0", 4, AllProbesDropped) }, veto.TestImpossible},
-		"no other host is known":   {func(r *rig) { r.known, r.member.Sources = nil, nil }, veto.TestImpossible},
+		"the gateway replies":    {func(r *rig) { r.hosts[gateway] = otherMAC }, veto.TestPassed},
+		"only a member replies":  {func(r *rig) { r.hosts[memberIP] = memberMAC }, veto.TestPassed},
+		"nobody replies":         {func(*rig) {}, veto.TestFailed},
+		"no probe can be sent":   {func(r *rig) { r.refuses = true }, veto.TestImpossible},
+		"the network drops them": {func(r *rig) { r.SetProbeSupport("eth0", 4, AllProbesDropped) }, veto.TestImpossible},
+		"no other host is known": {func(r *rig) { r.known, r.member.Sources = nil, nil }, veto.TestImpossible},
+		"the link is down":       {func(r *rig) { r.links["eth0"] = Link{} }, veto.TestFailed},
+		"only the adverts' link is down": {func(r *rig) {
+			r.links["eth0"], r.links["eth1"] = Link{}, Link{Up: true}
+			r.in.Own = []OwnAddress{{Dev: "eth1", Addr: vip}}
+		}, veto.TestImpossible},
 		"the interface has no ARP": {func(r *rig) { r.links["eth0"] = Link{Up: true, NoARP: true} }, veto.TestImpossible},
 	} {
 		r := newRig()
@@ -82,6 +87,19 @@ func TestLANTest(t *testing.T) {
 		if got := last[*veto.LANTested](t, r); got.Round != 3 || got.Outcome != c.want {
 			t.Errorf("%s: %+v, want outcome %v", name, got, c.want)
 		}
+	}
+}
+
+func TestLinkMayReturnDuringATest(t *testing.T) {
+	r := newRig()
+	working := r.links["eth0"]
+	r.links["eth0"] = Link{}
+	r.Test(r.now, r.in, &veto.TestLAN{Within: 500 * time.Millisecond})
+	r.run(400 * time.Millisecond)
+	r.links["eth0"] = working
+	r.run(time.Second)
+	if got := last[*veto.LANTested](t, r); got.Outcome == veto.TestFailed {
+		t.Error("the test has failed before its time was up")
 	}
 }
 

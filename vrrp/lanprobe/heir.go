@@ -49,6 +49,9 @@ func (m *Machine) ProbeForHeir(now vrrp.Instant, in *Instance, silence Silence) 
 // LANWorks reports whether a neighbour has replied since the holder fell silent, or none can be
 // probed. If no other host is known on the LAN, the holder's last advert or renewal has to do.
 func (m *Machine) LANWorks(now vrrp.Instant, in *Instance, silence Silence) bool {
+	if m.hasLostLink(in) {
+		return false
+	}
 	if !m.heirProbes(in) || m.neighbourReplied(now, in, silence.Since) || m.portReplied(now, in) {
 		return true
 	}

@@ -53,8 +53,11 @@ const (
 	trustedFor = time.Minute
 )
 
+// lanName returns the interface that probes for dev.
+func (m *Machine) lanName(dev string) string { return cmp.Or(m.link(dev).Base, dev) }
+
 func (m *Machine) lanOf(dev string) *lan {
-	dev = cmp.Or(m.link(dev).Base, dev)
+	dev = m.lanName(dev)
 	if m.lans[dev] == nil {
 		m.lans[dev] = &lan{targets: map[netip.Addr]*target{}}
 	}

@@ -40,6 +40,7 @@ func (h hooks) LinksChanged() {
 	h.s.Guard.trackOutages()
 	h.s.link.NoteDownLinks()
 	h.s.LAN.trackLinks(h.s.loop.Now())
+	h.s.Vetoes.updateLinks()
 }
 
 func (h hooks) SourceChanged(now vrrp.Instant, plain *speaker.Instance) {
@@ -106,7 +107,7 @@ func (h hooks) AdmitAdvert(now vrrp.Instant, plain *speaker.Instance, a speaker.
 	}
 	s.Availability.noteAdvert(now, in)
 	if in.veto != nil {
-		s.vetoAdvert = veto.Advert{Wire: a.Wire, From: a.Node, Source: a.Source, Priority: a.Priority}
+		s.vetoAdvert = veto.Advert{Wire: a.Wire, From: a.Node, Source: a.Source, Priority: a.Priority, Interval: a.Interval}
 		s.Vetoes.step(now, in, &s.vetoAdvert)
 	}
 	if in.settings.OwnerIgnore {

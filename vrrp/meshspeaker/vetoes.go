@@ -66,6 +66,16 @@ func (vs *Vetoes) configure(now vrrp.Instant) {
 		vs.updateTimers(now, in)
 		vs.updateSelf(now, in)
 	}
+	vs.updateLinks()
+}
+
+// updateLinks passes the state of each instance's interfaces to its veto machine.
+func (vs *Vetoes) updateLinks() {
+	for _, in := range vs.instances.all {
+		if in != nil && in.veto != nil {
+			in.veto.SetLinks(vs.lan.prober.Links(in.probes))
+		}
+	}
 }
 
 func (vs *Vetoes) delaysPreemption(in *instance) bool {

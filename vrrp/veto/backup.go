@@ -20,6 +20,8 @@ type backupState struct {
 	resumedAt vrrp.Instant
 	// anyAt is like lanAt, but for both wires. It is never before lanAt.
 	anyAt vrrp.Instant
+	// anyInterval is the interval in the last advert. The Router adopts it only as a backup.
+	anyInterval time.Duration
 	// wokeAt is when this node last resumed after a stall in which a query was due; 0: never.
 	wokeAt vrrp.Instant
 	// frameAt is when the LAN last carried any frame of another host.
@@ -113,7 +115,7 @@ func (m *Machine) trackResignation(now vrrp.Instant, p *member, e *Advert) {
 func (m *Machine) trackHolder(now vrrp.Instant, p *member, e *Advert, newcomer bool) {
 	b := &m.backup
 	b.resigned = false
-	b.anyAt = now
+	b.anyAt, b.anyInterval = now, e.Interval
 	b.resignTestAt = 0
 	m.endTentative(now) // the advert cancels a takeover that was permitted
 	m.watchLAN(now)

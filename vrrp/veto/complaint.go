@@ -44,10 +44,13 @@ func (m *Machine) endNotice(now vrrp.Instant) Verdict {
 }
 
 // shouldComplain reports whether the holder should test its LAN because its address does not reply
-// here. The complaint is weak if no other host replies either.
+// here. The complaint is weak if no other host replies either. A node that has lost its link does not
+// complain, because it could not serve in the holder's place.
 func (m *Machine) shouldComplain(v Verdict) (complains, weak bool) {
+	if m.cfg.Probe == ProbeOff || m.backup.confirmed == nil || m.links.Lost {
+		return false, false
+	}
 	switch {
-	case m.cfg.Probe == ProbeOff || m.backup.confirmed == nil:
 	case v == NotHeard:
 		return true, false
 	case v == TwoHolders && m.lesserServes():

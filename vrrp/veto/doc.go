@@ -51,6 +51,8 @@
 //   - A holder whose kernel refuses its adverts is replaced only by a node that can send. If there is
 //     none, its adverts on the peer link stand in for those on the LAN (sending.go).
 //   - A holder that receives nothing at all also stops advertising on the peer link (silence.go).
+//   - A node whose link is down gives way to one that has a link, and a node with addresses on another
+//     LAN holds them as a last resort although its LAN test fails (links.go).
 //   - With nopreempt, a node that takes over without having heard anybody uses the lowest priority
 //     (tentative.go).
 //

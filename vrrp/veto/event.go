@@ -47,7 +47,8 @@ type Advert struct {
 	Wire     vrrp.Wire
 	From     NodeID
 	Source   netip.Addr
-	Priority uint8 // 0: the sender resigns
+	Priority uint8         // 0: the sender resigns
+	Interval time.Duration // the sender's advert interval
 }
 
 // FrameHeard says that another host's ARP or neighbour discovery packet arrived on the LAN. An

@@ -13,6 +13,8 @@ type holderState struct {
 	shut    bool
 	lanDead bool
 	shutAt  vrrp.Instant
+	// linkLost is set if Links.Lost was the cause of that failure.
+	linkLost bool
 	// testAt is when the LAN is tested next while shut.
 	testAt vrrp.Instant
 
@@ -76,6 +78,9 @@ func (m *Machine) onQuery(now vrrp.Instant, e *Query) {
 	if p == nil {
 		return
 	}
+	if m.state == vrrp.Active && m.links.Lost {
+		m.queryCandidates(now) // a backup that does not probe sends no complaint; see onAnswer
+	}
 	if m.state == vrrp.Active && m.hasMembers() && now.Sub(m.sentAt) > m.interval+m.interval/4 {
 		p.query, p.queried = *e, true
 		if m.holder.answerBy == 0 {
@@ -111,7 +116,8 @@ func (m *Machine) answer(now vrrp.Instant, e *Query) {
 		a.Kind = Holding
 	case vrrp.Backup:
 		a.Kind = NotHolding
-		a.Candidate = m.backup.verdict != Isolated && !m.holder.shut && (e.About != e.From || m.sending.works(now, m.interval))
+		reachesLAN := m.backup.verdict != Isolated && !m.holder.shut && !m.links.Lost
+		a.Candidate = reachesLAN && (e.About != e.From || m.sending.works(now, m.interval))
 	case vrrp.Initialize, vrrp.Fault, vrrp.Stopped:
 		a.Kind = UnfitKind
 	}

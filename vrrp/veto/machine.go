@@ -95,6 +95,7 @@ type Machine struct {
 	activeAt vrrp.Instant // when it last became Active
 	sentAt   vrrp.Instant // when its last advert was sent on the LAN, or vouched for
 
+	links     Links
 	backup    backupState
 	holder    holderState
 	lan       lanTest

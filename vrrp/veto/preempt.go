@@ -18,6 +18,8 @@ func (m *Machine) onPreempt(now vrrp.Instant) {
 	switch {
 	case now < m.holder.holdOffUntil:
 		block = HoldOffRuns
+	case m.links.Lost && holderOnMesh:
+		block = Unanswered
 	case m.cfg.Probe == ProbeOff || !holderOnMesh:
 	case sendTested && m.sending.outcome == TestFailed:
 		block = CannotSend

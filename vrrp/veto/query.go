@@ -133,6 +133,9 @@ func (m *Machine) onAnswer(now vrrp.Instant, e *Answer) {
 	if m.state == vrrp.Active {
 		if p != nil && e.Candidate {
 			p.fitAt = now
+			if m.links.Lost && !m.holder.shut {
+				m.testForComplaint(now)
+			}
 		}
 		m.onSendAnswer(now, e)
 		return

@@ -76,10 +76,18 @@ func (m *Machine) tested(now vrrp.Instant, e *LANTested) {
 	case m.state != vrrp.Active || !l.complaint:
 		m.countFailedTest(e)
 	case l.failed != 0:
-		m.shut(now, m.find(func(p *member) bool { return p.complaint.pending }), true, lanFailed)
+		m.shut(now, m.complainant(), true, lanFailed)
 	default:
 		m.replyToComplaints(now, e)
 	}
+}
+
+// complainant returns the member for whose sake a master has tested its LAN, or nil.
+func (m *Machine) complainant() *member {
+	if p := m.find(func(p *member) bool { return p.complaint.pending }); p != nil || !m.links.Lost {
+		return p
+	}
+	return m.find(func(p *member) bool { return p.fitAt >= m.holder.fitAskedAt })
 }
 
 func (m *Machine) shut(now vrrp.Instant, by *member, dead bool, reason string) {
@@ -94,6 +102,7 @@ func (m *Machine) shut(now vrrp.Instant, by *member, dead bool, reason string) {
 func (m *Machine) releaseAndFault(now vrrp.Instant, dead bool, reason string) {
 	h := &m.holder
 	h.shut, h.lanDead = true, dead
+	h.linkLost = dead && m.links.Lost
 	h.testAt, h.shutAt = now, now
 	if !dead {
 		base := m.cfg.HoldOff
@@ -118,7 +127,7 @@ func (m *Machine) releaseAndFault(now vrrp.Instant, dead bool, reason string) {
 
 func (m *Machine) reopen(now vrrp.Instant) {
 	h := &m.holder
-	if m.lan.failed != 0 {
+	if m.lan.failed != 0 && !m.isLastResort(now) {
 		h.testAt = max(now, m.lan.end)
 		return
 	}
@@ -174,7 +183,13 @@ func (m *Machine) serveHolder(now vrrp.Instant) {
 	if h.answerBy != 0 && now >= h.answerBy {
 		m.answerDeferred(now)
 	}
-	if h.shut && !m.lan.running && now >= h.testAt {
-		m.startTest(now, max(m.interval/2, minShutTest))
+	if !h.shut || m.lan.running || now < h.testAt {
+		return
 	}
+	if m.linkIsBack() {
+		m.lan.failed = 0
+		m.reopen(now)
+		return
+	}
+	m.startTest(now, max(m.interval/2, minShutTest))
 }
