@@ -70,6 +70,9 @@ type Cluster struct {
 	promoted func(on *node, instance string)
 	// raftDelay, if set, replaces usualRaftDelay.
 	raftDelay time.Duration
+	// inOrder keeps the packets of one instant in order, as a switch does. The peer link drops an advert
+	// that a later one has overtaken, also of another instance.
+	inOrder bool
 
 	opt     Options
 	rnd     *rand.Rand

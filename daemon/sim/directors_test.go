@@ -69,13 +69,13 @@ func newFarm(t testing.TB, c *Cluster, dice *rand.Rand) *farm {
 	return f
 }
 
-func (f *farm) every(interval time.Duration, do func()) {
+func (c *Cluster) every(interval time.Duration, do func()) {
 	var run func()
 	run = func() {
 		do()
-		f.after(interval, run)
+		c.after(interval, run)
 	}
-	f.after(f.upTo(interval), run)
+	c.after(c.upTo(interval), run)
 }
 
 func (f *farm) check(d *director, server int) reach.Result {
@@ -269,6 +269,29 @@ func (f *farm) movesWithoutReason() string {
 	return ""
 }
 
+// flakyPath lets the paths of the preferred director fail now and then, while the others reach all servers.
+// It describes a failure that the clients felt for longer than it takes to confirm it.
+func (f *farm) flakyPath() string {
+	const bound = checkDelay + confirmTime + 3*directorTick + gossipDelay
+	for _, d := range f.directors {
+		d.isBlocked = [realServers]bool{}
+	}
+	pass(f.t, f.Cluster, choiceBound)
+	flaky := f.directors[0]
+	isStranded := func() bool { return slices.Contains(f.Holders(f.Addresses()[0]), flaky.Name) }
+	for round := range 4 {
+		flaky.isBlocked = [realServers]bool{true, true, true}
+		f.log("-- %s is blocked from all servers", flaky.Name)
+		pass(f.t, f.Cluster, bound)
+		if isStranded() {
+			return fmt.Sprintf("slow escape: %s still holds %v after failure %d of its paths", flaky.Name, bound, round+1)
+		}
+		flaky.isBlocked = [realServers]bool{}
+		pass(f.t, f.Cluster, 3*confirmTime+f.upTo(confirmTime)) // long enough to preempt
+	}
+	return ""
+}
+
 func searchDirectors(t testing.TB, s *scenario, seed uint64, watch observers) string {
 	dice := rand.New(rand.NewPCG(seed, 13))
 	text, _ := draft(dice)
@@ -289,6 +312,9 @@ func searchDirectors(t testing.TB, s *scenario, seed uint64, watch observers) st
 	if found := f.worseHolder() + f.movesWithoutReason(); found != "" || watch.wire != nil {
 		return found
 	}
+	if found := f.flakyPath(); found != "" {
+		return found
+	}
 	for range 5 {
 		f.blockPaths(false)
 		suffer(t, c, fmt.Sprintf("lb%d %s for %dms", 1+dice.IntN(s.nodes), s.kinds[dice.IntN(len(s.kinds))], 1+dice.IntN(5000)))
@@ -301,6 +327,10 @@ func searchDirectors(t testing.TB, s *scenario, seed uint64, watch observers) st
 	if found := searchRecovery(t, c, ""); found != "" {
 		return found
 	}
+	since := c.now
 	pass(t, c, choiceBound)
+	if moved := takeovers(c, since); len(moved) > maxMoves {
+		return fmt.Sprintf("no rest: the address moves to %v", moved)
+	}
 	return f.worseHolder()
 }

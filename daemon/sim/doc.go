@@ -13,7 +13,8 @@
 //
 // The tests also reload running nodes and push configuration versions to them, using the daemon's
 // packages effects, rollout, versions and inforce. A node can stand in for keepalived by rejecting the
-// adverts that keepalived rejects.
+// adverts that keepalived rejects. They break single ports, apply priority overrides by the rules of package
+// override, and compare a cluster with the same nodes under plain VRRP.
 //
 // Each process is a coroutine that yields where the daemon would wait. Everything runs in the
 // goroutine that calls Run, and clusters share no state. The same seed gives the same run.

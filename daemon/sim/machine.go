@@ -199,7 +199,10 @@ func (m *machine) Send(fd int, p speaker.Packet) error {
 	p.Bytes = c.copyPacket(p.Bytes)
 	for _, to := range c.nodes {
 		l := to.links[from.lan]
-		if to == m.node || l == nil || c.routes.lan[m.id][to.id]+c.routes.adverts[m.id][to.id] > 0 || !p.To.IsMulticast() && !l.has(p.To) {
+		if to == m.node || l == nil || (!p.To.IsMulticast() && !l.has(p.To)) {
+			continue
+		}
+		if !m.framesReach(to, from.lan) || c.routes.adverts[m.id][to.id] > 0 {
 			continue
 		}
 		if to.Refuses == nil || !to.Refuses(&to.VRRP, from.six, p.Bytes) {
@@ -218,7 +221,7 @@ func (m *machine) SendUDP(_ int, datagram []byte, addr netip.AddrPort) error {
 		if to == m.node || !m.reaches(to) || !to.reaches(m.node) {
 			continue
 		}
-		if !c.closed && c.routes.lan[m.id][to.id] == 0 && slices.Contains(to.local, addr.Addr()) {
+		if lan, ok := to.lanWith(addr.Addr()); ok && !c.closed && m.framesReach(to, lan) {
 			c.postAfter(m.lag, to, at, p)
 		}
 		if meshAddress(to.id) == addr.Addr() && c.routes.mesh[m.id][to.id] == 0 {
@@ -278,7 +281,12 @@ func (c *Cluster) fate() (copies int, late time.Duration) {
 }
 
 // latency picks a packet's transit time on the LAN.
-func (c *Cluster) latency() time.Duration { return 50*time.Microsecond + c.upTo(200*time.Microsecond) }
+func (c *Cluster) latency() time.Duration {
+	if c.inOrder {
+		return 150 * time.Microsecond
+	}
+	return 50*time.Microsecond + c.upTo(200*time.Microsecond)
+}
 
 // carry runs put on another node after the transit time, unless the packet is lost.
 func (c *Cluster) carry(to *node, put func()) {

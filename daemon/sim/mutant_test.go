@@ -107,6 +107,21 @@ var mutants = []struct {
 		"hidden", "not settled",
 	},
 	{
+		"a link that is down passes its LAN test", "vrrp/lanprobe/carrier.go",
+		"!known || link.Up {", "!known || link.Up || BROKEN {",
+		"sites", "worse than plain VRRP",
+	},
+	{
+		"a holder yields a sync group that is being edited", "daemon/core/override/yielder.go",
+		"case !i.IsMaster:", "case !i.IsMaster || BROKEN:",
+		"sites", "no rest",
+	},
+	{
+		"a director preempts while it could not leave", "daemon/core/reach/planner.go",
+		"u.demotion(isPaused); ok", "u.demotion(isPaused && !BROKEN); ok",
+		"directors", "slow escape",
+	},
+	{
 		"a push ignores the nodes that it does not reach", "daemon/effects/clashes.go",
 		"v := Verdict{Refusal: Refusal(routers, clashes)}", "v := Verdict{}\nif !BROKEN {\nv.Refusal = Refusal(routers, clashes)\n}",
 		"pushes", "two holders",

@@ -58,6 +58,41 @@ type network struct {
 	index int
 	name  string
 	own   []netip.Prefix
+	fault portFault // only tests set it
+}
+
+// portFault is the state of one interface's cable and switch port. The zero value works.
+type portFault struct {
+	mute      bool // the frames that the node sends are lost
+	deaf      bool // the frames for the node are lost
+	noCarrier bool // the node sees that the link is down
+}
+
+// portOn returns the fault of the node's port on a LAN.
+func (n *node) portOn(lan string) portFault {
+	if l := n.links[lan]; l != nil {
+		return l.fault
+	}
+	return portFault{}
+}
+
+// framesReach reports whether a LAN carries the node's frames to another node.
+func (n *node) framesReach(to *node, lan string) bool {
+	return n.cluster.routes.lan[n.id][to.id] == 0 && !n.portOn(lan).mute && !to.portOn(lan).deaf
+}
+
+// lanWith returns the LAN on which an address is the node's own, and whether there is one.
+func (n *node) lanWith(a netip.Addr) (lan string, ok bool) {
+	if !slices.Contains(n.local, a) {
+		return "", false
+	}
+	for name, l := range n.links {
+		isFirst := !ok || name < lan // link-local addresses are on all LANs
+		if isFirst && l.has(a) {
+			lan, ok = name, true
+		}
+	}
+	return lan, ok
 }
 
 func newNode(c *Cluster, id int, of *Node) *node {

@@ -82,14 +82,14 @@ func (p *process) interfaces() (links []speaker.Link, known []netif.Link) {
 	for _, name := range slices.Sorted(maps.Keys(p.links)) {
 		l := p.links[name]
 		mac := [6]byte{2, 0, 0, 0, byte(l.index), byte(p.id + 1)}
-		links = append(links, speaker.Link{Index: l.index, Name: l.name, Up: true, MTU: 1500, Prefixes: l.own, MAC: mac})
+		links = append(links, speaker.Link{Index: l.index, Name: l.name, Up: !l.fault.noCarrier, MTU: 1500, Prefixes: l.own, MAC: mac})
 		known = append(known, netif.Link{Index: l.index, Name: l.name, Up: true, AdminUp: true, Multicast: true, MTU: 1500, HardwareAddr: mac, Addrs: slices.Clone(l.own)})
 	}
 	for n, s := range p.VRRP.Instances { // interfaces with a virtual MAC
 		key := &p.VRRP.Router.Instances[n].Key
 		if dev := key.Interface; p.links[dev] == nil && s.Base != "" {
 			below, index := p.links[s.Base], 1000*int(key.Family)+int(key.VRID)
-			links = append(links, speaker.Link{Index: index, Name: dev, Up: true, MTU: 1500, Prefixes: below.own, Base: s.Base, MAC: [6]byte{0, 0, 0x5e, 0, 1, key.VRID}})
+			links = append(links, speaker.Link{Index: index, Name: dev, Up: !below.fault.noCarrier, MTU: 1500, Prefixes: below.own, Base: s.Base, MAC: [6]byte{0, 0, 0x5e, 0, 1, key.VRID}})
 			known = append(known, netif.Link{Index: index, Name: dev, Up: true, AdminUp: true, Multicast: true, MTU: 1500})
 		}
 	}
@@ -261,14 +261,14 @@ func (p *process) Probe(dev string, source, target netip.Addr) error {
 	if p.cluster.arp != nil && !p.cluster.arp(p.node, source, target) {
 		return nil
 	}
-	reachesGateway := p.unplugged == 0 && !p.cluster.opt.DeadGateway && slices.Contains(p.gateways(), target)
+	reachesGateway := p.unplugged == 0 && p.portOn(lan) == portFault{} && !p.cluster.opt.DeadGateway && slices.Contains(p.gateways(), target)
 	if reachesGateway || p.cluster.opt.Backends && target == p.backend() {
 		reply := lanprobe.Packet{Dev: dev, Address: target, MAC: [6]byte{2, 1}, ToMe: true}
 		p.cluster.carry(p.node, func() { p.cluster.reply(p.node, p, reply) })
 	}
 	for _, to := range p.cluster.nodes {
 		l := to.links[lan]
-		if to == p.node || l == nil || p.cluster.routes.lan[p.id][to.id] > 0 {
+		if to == p.node || l == nil || !p.framesReach(to, lan) {
 			continue
 		}
 		p.cluster.carry(to, func() {
@@ -283,7 +283,7 @@ func (p *process) Probe(dev string, source, target netip.Addr) error {
 
 // reply delivers a reply to the probing process.
 func (c *Cluster) reply(from *node, p *process, x lanprobe.Packet) {
-	if c.routes.lan[from.id][p.id] > 0 {
+	if !from.framesReach(p.node, p.lanOf(x.Dev)) {
 		return
 	}
 	c.carry(p.node, func() {
@@ -320,16 +320,17 @@ const neighbourTimeout = 8 * time.Second
 // has given up on.
 func (p *process) Neighbours(dev string) (out []netip.Addr) {
 	out = p.gateways()
+	lan := p.lanOf(dev)
 	if p.cluster.opt.Backends {
 		out = append(out, p.backend())
 	}
 	for _, n := range p.cluster.nodes {
 		since, missed := p.missed[n]
-		if r := p.cluster.routes.lan; !missed && r[p.id][n.id]+r[n.id][p.id] > 0 {
+		if replies := p.framesReach(n, lan) && n.framesReach(p.node, lan); !missed && !replies {
 			since, missed = p.cluster.now, true
 			p.missed[n] = since
 		}
-		if l := n.links[p.lanOf(dev)]; n != p.node && l != nil && (!missed || p.cluster.now-since < neighbourTimeout) {
+		if l := n.links[lan]; n != p.node && l != nil && (!missed || p.cluster.now-since < neighbourTimeout) {
 			for _, own := range l.own {
 				out = append(out, own.Addr())
 			}
@@ -343,12 +344,13 @@ func (p *process) Neighbours(dev string) (out []netip.Addr) {
 func (p *process) Announce(list []vrrp.Announce) {
 	for _, x := range list {
 		p.recordText(Announcement, "%s %d", p.instance(x.Instance), x.Repeat)
-		for _, a := range addressesOf(p.VRRP.Instances[slices.Index(p.ids, x.Instance)]) {
-			if p.unplugged == 0 && p.cluster.announced != nil {
+		for _, vip := range p.VRRP.Instances[slices.Index(p.ids, x.Instance)].VIPs {
+			a, lan := vip.Prefix.Addr(), p.lanOf(vip.Dev)
+			if p.unplugged == 0 && !p.portOn(lan).mute && p.cluster.announced != nil {
 				p.cluster.announced(p.node, a)
 			}
 			for _, to := range p.cluster.nodes {
-				if to != p.node && to.addresses[a] > 0 && p.cluster.routes.lan[p.id][to.id] == 0 {
+				if to != p.node && to.addresses[a] > 0 && p.framesReach(to, lan) {
 					p.cluster.carry(to, func() { to.do(func(o *process) { o.claimed(a) }) })
 				}
 			}

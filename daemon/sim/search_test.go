@@ -45,6 +45,7 @@ type scenario struct {
 	meetings  bool         // see dispute_test.go
 	pools     bool         // see pools_test.go
 	directors bool         // see directors_test.go
+	sites     bool         // see site_test.go
 	timed     timing.Speed // see failoversearch_test.go
 	imperfect bool         // with timed: see imperfect_test.go
 	runs      int          // the number of runs in TestSearch; 0: the default
@@ -109,6 +110,7 @@ var scenarios = []scenario{
 	{name: "directors", directors: true, policy: "availability", checks: true, nodes: 3, kinds: withRestarts, runs: 10},
 	{name: "directors-pair", directors: true, policy: "pair", checks: true, nodes: 2, kinds: withRestarts, runs: 5},
 	{name: "directors-quick", directors: true, policy: "quick", checks: true, nodes: 3, kinds: withRestarts, runs: 5},
+	{name: "sites", sites: true, runs: 300, turns: 5},
 	{name: "pushes", policy: "availability", pushes: true, turns: 5},
 	{name: "pushes-quorum", policy: "quorum", pushes: true, turns: 5},
 }
@@ -166,6 +168,9 @@ func search(t testing.TB, s *scenario, seed uint64, watch observers) string {
 	t.Helper()
 	if s.pushes {
 		return searchPushes(t, s, seed, watch)
+	}
+	if s.sites {
+		return searchSites(t, s, seed, watch)
 	}
 	if s.meetings {
 		return searchMeetings(t, s, seed, watch)
