@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -26,13 +25,23 @@ func purgeCommand() *cobra.Command {
 			"  keepmesh purge --ipvs      # also its virtual servers, which ends their connections",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			// The daemon ran in that namespace, and its run directory is named after it.
-			mesh := cmp.Or(mesh, usualMesh())
+			var membership node.Membership
+			if mesh == "" {
+				mesh, membership = defaultMeshFor(cmd, file, nodeID)
+			}
 			if err := enterNamespace(earlyGlobals(mesh, file, nodeID).NetNamespace); err != nil {
 				return err
 			}
+			if err := membership.Err(); err != nil {
+				return err
+			}
+			selectDaemon(cmd, file)
 			dir := runDir(cmd)
 			if node.Occupied(dir) {
 				return fmt.Errorf("a daemon is running in %s, so nothing was removed; stop it, and it cleans up by itself", dir)
+			}
+			if node.IsMeshInUse(mesh) {
+				return fmt.Errorf("a running daemon uses the data_dir of %s, so nothing was removed; stop it, and it cleans up by itself", mesh)
 			}
 			if node.Preceded() {
 				if os.Getenv("SERVICE_RESULT") == "success" {

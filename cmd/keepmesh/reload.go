@@ -28,13 +28,15 @@ func reloadCommand() *cobra.Command {
 	}
 	runDirFlag(cmd)
 	cmd.Flags().Bool("json", false, "print as JSON")
-	cmd.Flags().StringVarP(&file, "file", "f", config.DefaultFile, "the daemon's keepalived.conf, for its net_namespace")
+	cmd.Flags().StringVarP(&file, "file", "f", config.DefaultFile, "the daemon's keepalived.conf, which selects it among several and gives its net_namespace")
 	cmd.Flags().StringVar(&nodeID, "node", "", "node name for @id lines (default: the host name)")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		// The daemon runs in that namespace, and its run directory is named after it.
-		if err := enterNamespace(earlyGlobals(usualMesh(), file, nodeID).NetNamespace); err != nil {
+		mesh, _ := defaultMeshFor(cmd, file, nodeID)
+		if err := enterNamespace(earlyGlobals(mesh, file, nodeID).NetNamespace); err != nil {
 			return err
 		}
+		selectDaemon(cmd, file)
 		r, err := reloadThere(cmd.Context(), runDir(cmd))
 		err = answer(cmd, r, err, func(w io.Writer) {
 			for _, m := range r.Mistakes {

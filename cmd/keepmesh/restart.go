@@ -42,12 +42,14 @@ func restartCommand() *cobra.Command {
 	runDirFlag(cmd)
 	cmd.Flags().Bool("json", false, "print as JSON")
 	cmd.Flags().DurationVar(&wait, "wait", 2*time.Minute, "how long to wait for running notify scripts, and for a push or a move in progress")
-	cmd.Flags().StringVarP(&file, "file", "f", config.DefaultFile, "the daemon's keepalived.conf, for its net_namespace")
+	cmd.Flags().StringVarP(&file, "file", "f", config.DefaultFile, "the daemon's keepalived.conf, which selects it among several and gives its net_namespace")
 	cmd.Flags().StringVar(&nodeID, "node", "", "node name for @id lines (default: the host name)")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if err := enterNamespace(earlyGlobals(usualMesh(), file, nodeID).NetNamespace); err != nil {
+		mesh, _ := defaultMeshFor(cmd, file, nodeID)
+		if err := enterNamespace(earlyGlobals(mesh, file, nodeID).NetNamespace); err != nil {
 			return err
 		}
+		selectDaemon(cmd, file)
 		c := daemon(cmd)
 		r, err := c.Restart(cmd.Context(), wait)
 		switch {

@@ -103,6 +103,9 @@ func runDirFlag(cmd *cobra.Command) {
 
 func runDir(cmd *cobra.Command) string {
 	dir, _ := cmd.Flags().GetString("run-dir")
+	if dir != "" && !cmd.Flags().Changed("run-dir") {
+		return node.MainRunDir(dir) // another daemon may have started before the main one
+	}
 	return dir
 }
 

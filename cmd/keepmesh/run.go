@@ -31,21 +31,26 @@ func runCommand() *cobra.Command {
 			defer sink.Close()
 			opt.Log, opt.MaskedDumps, opt.Origin.FlushLog = sink.Logger(), true, sink.Flush
 			opt.OwnName = true
-			if err := enterNamespace(startupGlobals(&opt, cmp.Or(opt.MeshFile, usualMesh())).NetNamespace); err != nil {
+			if opt.MeshFile == "" && opt.Inherited == nil {
+				opt.MeshFile, opt.MeshLater = config.DefaultMeshFile, true
+			}
+			membership := takeRole(&opt, false)
+			if err = enterNamespace(startupGlobals(&opt, opt.MeshFile).NetNamespace); err == nil {
+				err = reportRole(membership, opt.Log)
+			}
+			if err != nil {
 				return exitError{code: node.ExitFatal, text: err.Error()}
 			}
 			if opt.Manager, err = sdnotify.FromEnv(); err != nil {
 				opt.Log.Warn("cannot reach the service manager", "err", err)
 			}
 			if opt.RunDir == "" {
-				opt.RunDir = node.DefaultRunDir()
+				opt.PIDFile = node.DefaultRunDir() + "/keepmesh.pid"
+				opt.ChooseRunDir(node.DefaultRunDir(), membership.Role)
 			}
 			opt.Env = log.environ(opt.RunDir)
 			opt.PIDFile, opt.VRRPPIDFile, opt.ControlPIDFile = opt.RunDir+"/keepmesh.pid", opt.RunDir+"/vrrp.pid", opt.RunDir+"/cluster.pid"
-			if opt.MeshFile == "" {
-				opt.MeshFile, opt.MeshLater = config.DefaultMeshFile, true
-			}
-			meshFile := opt.MeshFile
+			meshFile := cmp.Or(opt.MeshFile, "none")
 			if _, err := os.Stat(meshFile); opt.MeshLater && err != nil {
 				meshFile = "none"
 			}

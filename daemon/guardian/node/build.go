@@ -84,6 +84,7 @@ func (l *loader) buildVRRP(v *guardian.Version, in *input, c *config.Config) (no
 	if !isWitness(in.mesh) {
 		set.ReadKeys(in.facts)
 	}
+	set.Firewall.Name = tableName(set.Firewall.Name, l.opt.RunDir)
 	set.BFDFile = filepath.Join(l.opt.RunDir, "bfd")
 	if in.mesh != nil {
 		set.VotesFile = filepath.Join(l.opt.RunDir, "votes")

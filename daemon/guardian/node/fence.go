@@ -61,6 +61,7 @@ func (l *loader) recordFence(m *config.Mesh, v *guardian.Version) {
 	var err error
 	switch {
 	case l.opt.MeshFile == "", m != nil && m.Fault != "":
+	case m == nil && l.leavesMeshToOther(): // the record is the member's
 	case m == nil, !v.Control.Fenced && m.Fencing.Policy != config.PolicyQuorum:
 		err = l.fences().Remove()
 	case m.Fencing.Policy == config.PolicyQuorum && lostDataDir(m, l.fences().Read()) && l.journalPolicy(m) == "":

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -172,5 +173,10 @@ func (o *gateOwner) idFor(v *settings.VRRP) uint16 {
 
 // Write records a configuration that becomes active, and removes the gates that are in its way.
 func (o *gateOwner) Write(v *settings.VRRP) error {
-	return errors.Join(o.record.Write(v), removeAbandonedGates(o.runDir, o.id, guardedBy(v, &holdings{})))
+	own := guardedBy(v, &holdings{})
+	err := errors.Join(o.record.Write(v), removeAbandonedGates(o.runDir, o.id, own))
+	if isSiblingDir(o.runDir) { // it may have been killed while it had the usual directory
+		err = errors.Join(err, removeAbandonedGates(filepath.Dir(o.runDir), o.id, own))
+	}
+	return err
 }

@@ -25,8 +25,9 @@ type loader struct {
 	expiry      *time.Timer   // fires when a trial or a detachment ends
 	stopWaiting chan struct{} // closing it stops the wait for an unusable file to be fixed
 	awaited     []restart.Awaited
-	gate        *gateOwner // nil in the trial of a restart, which attaches no gate
-	keyLost     bool       // the mesh has been off since startup because the key file is unusable
+	gate        *gateOwner    // nil in the trial of a restart, which attaches no gate
+	dataDirs    *dataDirLocks // nil in that trial too
+	keyLost     bool          // the mesh has been off since startup because the key file is unusable
 }
 
 // input is everything that a Version is built from. A startup or a reload reads it from the files
@@ -87,6 +88,9 @@ func (l *loader) load(running *guardian.Version) (*guardian.Version, error) {
 func (l *loader) read(running *guardian.Version) (*input, error) {
 	mesh, err := l.mesh(running)
 	if err != nil {
+		return nil, err
+	}
+	if err := l.claimDataDir(mesh); err != nil {
 		return nil, err
 	}
 	l.keepPushedCommands(mesh)

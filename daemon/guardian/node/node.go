@@ -45,6 +45,8 @@ type Options struct {
 	// Describe formats a problem for the log. The default is config.Problem.String.
 	Describe func(config.Problem) string
 	guardian.Surroundings
+
+	claim *claim // of RunDir, if ChooseRunDir has made it
 }
 
 // keepalived's exit codes.
@@ -97,12 +99,19 @@ func Run(opt Options) error {
 	if err := safepath.MkdirAll(opt.RunDir, 0o755); err != nil {
 		return fmt.Errorf("creating the run directory: %w; choose another with --run-dir", err)
 	}
-	dir, err := claimRunDir(opt.RunDir)
-	if err != nil {
-		opt.Log.Warn("cannot lock the run directory, so keepmesh purge cannot detect this daemon", "dir", opt.RunDir, "err", err)
-	}
+	dir := opt.lockRunDir()
+	defer vacate(opt.RunDir)
 	defer dir.release()
+	recordIdentity := func() {
+		if err := opt.identity().recordIn(opt.RunDir, 0o644); err != nil {
+			opt.Log.Debug("cannot record which daemon uses the run directory", "err", err)
+		}
+	}
+	if opt.Inherited != nil {
+		go recordIdentity() // the configuration file may be on a hung file system
+	}
 	l := newLoader(opt)
+	l.dataDirs = &dataDirLocks{}
 	l.gate = &gateOwner{record: recordIn(opt.RunDir), runDir: opt.RunDir}
 	return guardian.Run(guardian.Options{
 		Surroundings: opt.Surroundings, TextSize: opt.textSize(), Again: l.again,
@@ -115,7 +124,13 @@ func Run(opt Options) error {
 				_ = opt.Manager.Status(Waits + pid)
 			})
 		},
-		Alone:    dir.alone,
+		Alone: func() error {
+			err := dir.alone()
+			if err == nil {
+				recordIdentity()
+			}
+			return err
+		},
 		Load:     l.load,
 		Refresh:  l.refresh,
 		Resume:   l.resume,
@@ -136,6 +151,23 @@ func Run(opt Options) error {
 			return h.silence(l.gate.id, v != nil, silent)
 		},
 	})
+}
+
+// lockRunDir takes the shared lock of the run directory.
+func (opt *Options) lockRunDir() (dir *claim) {
+	var err error
+	if dir = opt.claim; dir != nil {
+		err = dir.share()
+	} else {
+		dir, err = claimRunDir(opt.RunDir)
+	}
+	if err != nil {
+		opt.Log.Warn("cannot lock the run directory, so keepmesh purge cannot detect this daemon", "dir", opt.RunDir, "err", err)
+	}
+	if isSiblingDir(opt.RunDir) {
+		opt.Log.Info("this is not the host's main daemon, so commands reach it with --run-dir", "dir", opt.RunDir)
+	}
+	return dir
 }
 
 // newLoader returns the loader of a daemon, and reads the host name unless that is inherited.

@@ -36,6 +36,7 @@ func PurgeText(src config.Source, nodeID, runDir string, followed bool) (int, er
 	err = errors.Join(err, h.silence(id, followed, func() {}), removeAbandonedGates(runDir, id, own))
 	if wrong != nil || err == nil && len(h.Leasing) == 0 {
 		was.Remove()
+		vacate(runDir)
 	}
 	return n, err
 }

@@ -63,6 +63,7 @@ func (l *loader) resume() (v *guardian.Version, outdated bool, err error) {
 		}
 		v.Loaded.Awaited = l.awaited
 	}
+	l.reclaimDataDir(v.Control.Mesh)
 	outdated = l.watchJournal(&v.Loaded)
 	if !state.Stopped {
 		err = continues(state, v)
@@ -235,6 +236,9 @@ func (l *loader) unedited(running *guardian.Version) error {
 func (l *loader) meshIsActive(running *guardian.Version) bool {
 	active := running.Control.Mesh
 	if l.opt.MeshFile == "" || active != nil && active.Fault != "" {
+		return true
+	}
+	if active == nil && l.leavesMeshToOther() {
 		return true
 	}
 	onDisk, _ := cluster.LoadMesh(l.opt.MeshFile)

@@ -10,10 +10,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// hostRunDir is the run directory in the host's own network namespace.
+const hostRunDir = "/run/keepmesh"
+
 // DefaultRunDir is /run/keepmesh. A daemon in another network namespace than the host's, or than
 // process 1 of its container, gets its own subdirectory, so that several can share /run.
 var DefaultRunDir = sync.OnceValue(func() string {
-	const base = "/run/keepmesh"
+	const base = hostRunDir
 	self, err := os.Readlink("/proc/self/ns/net")
 	if err != nil {
 		return base

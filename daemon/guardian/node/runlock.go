@@ -58,7 +58,8 @@ func (c *claim) release() {
 		_ = safepath.Remove(filepath.Join(c.dir, lockName)) // a file that is left does no harm
 	}
 	_ = unix.Close(int(c.file))
-	c.file = -1
+	_ = unix.Close(int(c.legacy))
+	c.file, c.legacy = -1, -1
 }
 
 // flock is a descriptor that is only used for its lock.
@@ -126,9 +127,11 @@ func isLocked(path string) bool {
 // isEarlierDaemon reports whether a lock that any user could take belongs to a daemon before
 // capability 10. A daemon in another pid namespace is recognized by its API socket.
 func isEarlierDaemon(dir, locked string) bool {
-	if lockowner.IsPrivileged(locked) {
-		return true
-	}
+	return lockowner.IsPrivileged(locked) || hasAPI(dir)
+}
+
+// hasAPI reports whether a daemon listens on the API socket of a run directory.
+func hasAPI(dir string) bool {
 	conn, err := net.DialTimeout("unix", filepath.Join(dir, client.SocketName), time.Second)
 	if err == nil {
 		conn.Close()

@@ -176,6 +176,10 @@ func (l *loader) mesh(running *guardian.Version) (*config.Mesh, error) {
 	if l.opt.MeshFile == "" {
 		return nil, nil
 	}
+	if running != nil && running.Control.Mesh == nil && l.leavesMeshToOther() {
+		l.log.Info("another daemon is this host's member of the cluster, so this one ignores mesh.conf", "mesh", l.opt.MeshFile)
+		return nil, nil
+	}
 	fence := l.fences().Read()
 	_, err := os.Stat(l.opt.MeshFile)
 	missing := l.opt.MeshLater && errors.Is(err, fs.ErrNotExist)

@@ -61,6 +61,6 @@ func (t takeover) checkBuiltInFile(h hostState) error {
 	if err != nil || next.NamesFile {
 		return err
 	}
-	return fmt.Errorf("nothing was done because this keepalived reads %s by default, and keepmesh would read %s; add `-f %[1]s` to its options in %[3]s",
-		h.builtInFile, config.DefaultFile, cmp.Or(h.service.settings.optionsFile(), "the unit"))
+	return fmt.Errorf("nothing was done because this keepalived reads %s by default, and keepmesh would read %s; add `-f %[1]s` to the options of keepalived.service",
+		h.builtInFile, config.DefaultFile)
 }

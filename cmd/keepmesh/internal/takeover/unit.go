@@ -233,14 +233,18 @@ func commandsDropIn(u unitSettings, binary string, options *Options) string {
 		return text.String() // the commands below would look for the daemon in the wrong network namespace
 	}
 	text.WriteString("ExecReload=\n")
+	reload := binary + " reload"
+	if options.Node.ConfigFile != config.DefaultFile { // another daemon may run the default file
+		reload += " -f " + unitWord(options.Node.ConfigFile)
+	}
 	reloads := u.all("ExecReload")
 	if len(reloads) == 0 {
-		fmt.Fprintf(&text, "ExecReload=%s reload\n", binary)
+		fmt.Fprintf(&text, "ExecReload=%s\n", reload)
 	}
 	for _, s := range reloads {
 		program, _, _ := strings.Cut(strings.TrimLeft(s.value, execPrefixes), " ")
 		if path.Base(program) == "kill" && strings.Contains(s.value, "HUP") && strings.Contains(s.value, "MAINPID") {
-			s.value = binary + " reload" // unlike a signal, it reports a rejected configuration
+			s.value = reload // unlike a signal, it reports a rejected configuration
 		}
 		fmt.Fprintf(&text, "ExecReload=%s\n", s.value)
 	}

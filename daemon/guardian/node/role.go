@@ -1,0 +1,169 @@
+package node
+
+import (
+	"fmt"
+	"net/netip"
+	"os"
+	"slices"
+
+	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/inforce"
+)
+
+// A host has one default mesh.conf, and may have several daemons that name none. Only one of them is the
+// cluster's member, whichever starts first. Its data_dir records which.
+
+// Role is what the default mesh.conf means for a daemon.
+type Role int
+
+// The roles.
+const (
+	// Member is the daemon that uses mesh.conf, or would use it if there were one.
+	Member Role = iota
+	// Standalone is a daemon for another file, which runs without the cluster.
+	Standalone
+	// Conflicting is a daemon for another file that has an address of the cluster. It must not run.
+	Conflicting
+)
+
+// Membership is a daemon's role, with the facts for a message.
+type Membership struct {
+	Role       Role
+	MemberFile string // the configuration file of the member
+	shared     netip.Addr
+	file, mesh string
+}
+
+// Err returns why a Conflicting daemon must not run, and nil for any other.
+func (m Membership) Err() error {
+	if m.Role != Conflicting {
+		return nil
+	}
+	return fmt.Errorf("%s has the address %s, which belongs to this host's cluster and its daemon for %s; "+
+		"remove the address, or add `--mesh %s` if this daemon replaces that one", m.file, m.shared, m.MemberFile, m.mesh)
+}
+
+// Membership returns the role of a daemon with these options. isApart means that its command line sets it
+// apart from other daemons, as by its own pid file.
+func (opt *Options) Membership(isApart bool) Membership {
+	dataDir := opt.defaultDataDir()
+	if dataDir == "" {
+		return Membership{}
+	}
+	own := opt.identity()
+	member, isRecorded := readIdentity(dataDir)
+	if !isRecorded {
+		member = identity{ConfigFile: config.DefaultFile, Network: hostRunDir}
+	}
+	m := Membership{MemberFile: member.ConfigFile, file: own.ConfigFile, mesh: opt.MeshFile}
+	if isSameFile(own.ConfigFile, member.ConfigFile) {
+		return m
+	}
+	var active config.Source = config.File(member.ConfigFile)
+	if text, err := inforce.In(dataDir).Choose(member.ConfigFile); err == nil {
+		active = text.Source
+	}
+	ours, theirs := servedBy(config.File(own.ConfigFile), opt.NodeID), servedBy(active, member.NodeID)
+	if at := slices.IndexFunc(ours.addresses, func(a netip.Addr) bool { return slices.Contains(theirs.addresses, a) }); at >= 0 {
+		m.shared = ours.addresses[at]
+	}
+	isElsewhere := own.Network != member.Network
+	m.Role = roleFinding{
+		isRecorded: isRecorded, hasMoved: member.HasFile && !exists(member.ConfigFile),
+		isApart: isApart || ours.isApart || isElsewhere, isElsewhere: isElsewhere, hasItsPIDFile: own.PIDFile == member.PIDFile,
+		servesNothing: ours.isEmpty, memberServesNothing: theirs.isEmpty, sharesAddress: m.shared.IsValid(),
+	}.role()
+	return m
+}
+
+// defaultDataDir returns the data_dir of the default mesh.conf. It returns "" if the daemon does not use that
+// file, or the host is in no cluster.
+func (opt *Options) defaultDataDir() string {
+	if !opt.MeshLater {
+		return ""
+	}
+	return dataDirOf(opt.MeshFile)
+}
+
+// dataDirOf returns the data_dir of a mesh.conf that may be damaged or lost, or "".
+func dataDirOf(meshFile string) string {
+	m, problems := config.LoadMesh(meshFile)
+	if m != nil && config.Worst(problems) != config.Error {
+		return m.DataDir
+	}
+	if fence := (inforce.FenceStore{MeshFile: meshFile, RunDir: DefaultRunDir()}).Read(); fence != nil {
+		return fence.DataDir
+	}
+	if m != nil {
+		return m.DataDir
+	}
+	return ""
+}
+
+// roleFinding compares a daemon with the member, which has another file.
+type roleFinding struct {
+	isRecorded    bool // the member is known, and not assumed to run the default file
+	hasMoved      bool // the member's file is gone
+	isApart       bool // the daemon has its own pid file, run directory, instance name or network namespace
+	isElsewhere   bool // it is in another network namespace
+	hasItsPIDFile bool // it has the member's pid file
+
+	servesNothing, memberServesNothing, sharesAddress bool
+}
+
+// role errs towards Member, because a member that ran without its cluster would hold addresses without a
+// lease. The lock of data_dir still refuses a second member.
+func (f roleFinding) role() Role {
+	replacesMember := !f.isApart || f.hasItsPIDFile
+	switch {
+	case !f.isRecorded:
+		if f.isApart && !f.servesNothing && !f.memberServesNothing && !f.sharesAddress {
+			return Standalone
+		}
+		return Member
+	case replacesMember && (f.servesNothing || f.sharesAddress || f.hasMoved), f.hasMoved && f.sharesAddress:
+		return Member
+	case f.sharesAddress && !f.isElsewhere:
+		return Conflicting
+	}
+	return Standalone
+}
+
+// served is what Membership needs to know about a configuration.
+type served struct {
+	addresses []netip.Addr // the virtual addresses, except the link-local ones
+	isEmpty   bool         // it has no instance and no virtual server
+	isApart   bool         // it names an instance of the daemon, or a network namespace
+}
+
+func servedBy(src config.Source, nodeID string) served {
+	c, _ := config.Load(src, config.Options{NodeID: nodeID, Env: os.Getenv})
+	if c == nil {
+		return served{isEmpty: true}
+	}
+	s := served{isEmpty: len(c.Instances)+len(c.VirtualServers) == 0, isApart: c.Global.Instance != "" || c.Global.NetNamespace != ""}
+	for _, i := range c.Instances {
+		for _, a := range i.Addresses() {
+			if addr := a.Prefix.Addr(); !addr.Is6() || !addr.IsLinkLocalUnicast() {
+				s.addresses = append(s.addresses, addr)
+			}
+		}
+	}
+	return s
+}
+
+// leavesMeshToOther reports whether a running daemon without a mesh must ignore the default mesh.conf,
+// which has appeared since its start. The daemon in the usual run directory is the one that commands reach,
+// so it joins unless another has.
+func (l *loader) leavesMeshToOther() bool {
+	dataDir := l.opt.defaultDataDir()
+	if dataDir == "" || l.dataDirs.has(dataDir) {
+		return false
+	}
+	if isDataDirInUse(dataDir) {
+		return true
+	}
+	member, isRecorded := readIdentity(dataDir)
+	isUsual := l.opt.RunDir == DefaultRunDir() && (!isRecorded || member.Network == DefaultRunDir())
+	return !isUsual && l.opt.Membership(true).Role != Member
+}
