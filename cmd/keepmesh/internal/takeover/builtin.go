@@ -13,7 +13,7 @@ import (
 var (
 	// defaultInHelp follows the option -f since keepalived 2.2.5, whose default depends on --prefix.
 	defaultInHelp = regexp.MustCompile(`--use-file.*\n\s*default '([^']+)'`)
-	// defaultInVersion is among the configure options, and is the only way to change it in earlier releases.
+	// defaultInVersion is among the configure options, and is the only way to change it before 2.2.5.
 	defaultInVersion = regexp.MustCompile(`--with-default-config-file=([^\s']+)`)
 )
 

@@ -413,8 +413,8 @@ func TestTakeoverKeepsTheSettingsOfTheUnit(t *testing.T) {
 	h.expect(t, h.forward(), "", "keepmesh", 1)
 	dropIns := h.read(defaultsFile).text + h.read(commandsFile).text
 	for text, want := range map[string]bool{
-		"ExecStart=-@/usr/bin/keepmesh /opt/keepalived --dont-fork -x -f /srv/lb.conf\n": true,
-		"ExecReload=/usr/bin/keepmesh reload\nExecReload=/bin/logger reloaded\n":         true,
+		"ExecStart=-@/usr/bin/keepmesh /opt/keepalived --dont-fork -x -f /srv/lb.conf\n":             true,
+		"ExecReload=/usr/bin/keepmesh reload -f \"/srv/lb.conf\"\nExecReload=/bin/logger reloaded\n": true,
 		`purge -f "/srv/lb.conf"`: true,
 		"ConditionHost=lb*":       true,
 		"Restart=":                false,
