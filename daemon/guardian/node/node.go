@@ -15,7 +15,6 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/guardian"
 	"github.com/keepmesh/keepmesh/daemon/settings"
 	"github.com/keepmesh/keepmesh/internal/bell"
-	"github.com/keepmesh/keepmesh/internal/safepath"
 )
 
 // Waits starts the systemd status line of a daemon that waits for another one to exit.
@@ -96,7 +95,7 @@ func Run(opt Options) error {
 	}
 	opt.Inherit()
 	opt.RunDir = cmp.Or(opt.RunDir, DefaultRunDir())
-	if err := safepath.MkdirAll(opt.RunDir, 0o755); err != nil {
+	if err := MakeRunDir(opt.RunDir); err != nil {
 		return fmt.Errorf("creating the run directory: %w; choose another with --run-dir", err)
 	}
 	dir := opt.lockRunDir()

@@ -8,6 +8,8 @@ import (
 	"sync"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/keepmesh/keepmesh/internal/safepath"
 )
 
 // hostRunDir is the run directory in the host's own network namespace.
@@ -38,6 +40,13 @@ var DefaultRunDir = sync.OnceValue(func() string {
 	}
 	return own
 })
+
+// MakeRunDir creates a directory and its missing parents with mode 0755, whatever the umask is. Other users
+// must reach the API socket and the pid files. Call it only at startup, since it changes the umask meanwhile.
+func MakeRunDir(dir string) error {
+	defer unix.Umask(unix.Umask(0o022))
+	return safepath.MkdirAll(dir, 0o755)
+}
 
 // isHosts reports whether this is the initial network namespace. Only that one has the global
 // sysctls (net_core_table in net/core/sysctl_net_core.c), while every namespace has somaxconn. Its

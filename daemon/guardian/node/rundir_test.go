@@ -35,3 +35,16 @@ func TestEachNetworkNamespaceHasItsRunDirectory(t *testing.T) {
 		t.Errorf("%s there, %s here", dir, DefaultRunDir())
 	}
 }
+
+func TestRunDirIgnoresTheUmask(t *testing.T) {
+	parent := t.TempDir() + "/keepmesh"
+	defer syscall.Umask(syscall.Umask(0o077))
+	if err := MakeRunDir(parent + "/ns-1"); err != nil {
+		t.Fatal(err)
+	}
+	for _, dir := range []string{parent, parent + "/ns-1"} {
+		if info, err := os.Stat(dir); err != nil || info.Mode().Perm() != 0o755 {
+			t.Errorf("%s: got %v (%v), want mode 0755", dir, info, err)
+		}
+	}
+}

@@ -36,7 +36,7 @@ func (opt *Options) ChooseRunDir(usual string, role Role) {
 		return
 	}
 	opt.RunDir = usual
-	if safepath.MkdirAll(usual, 0o755) != nil {
+	if MakeRunDir(usual) != nil {
 		return // Run reports it
 	}
 	if fd, err := safepath.Open(filepath.Join(usual, choiceLockName), unix.O_RDWR|unix.O_CREAT, 0o600); err == nil {
