@@ -269,6 +269,7 @@ func TestSuccessorWaitsForAStalledControlProcess(t *testing.T) {
 				for _, n := range f.notes()[before:] {
 					got = append(got, n.node+" "+n.state)
 				}
+				got = slices.DeleteFunc(got, func(note string) bool { return note == "n1 STOP" }) // it follows the demotion
 				slices.Sort(got)
 				if want := []string{"n1 " + c.state, "n2 MASTER"}; !slices.Equal(got, want) || f.overlapSince(before) > 0 {
 					t.Errorf("%s: the scripts got %v, want %v in this order", c.name, f.notes()[before:], want)
