@@ -101,7 +101,8 @@ func detachCommand() *cobra.Command {
 		Long:    asksFirst,
 		Example: "  keepmesh config detach --for 1h",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, when, node := daemon(cmd), "", ""
+			c := daemon(cmd)
+			when, node := "", "NODE"
 			plan, err := s.agree(cmd, c, client.ConfigSwitch{Kind: client.SwitchDetach})
 			if errors.Is(err, client.ErrNoDaemon) {
 				err, when = detachOffline(cmp.Or(mesh, usualMesh()), limit), " from its next start"
@@ -114,9 +115,9 @@ func detachCommand() *cobra.Command {
 				return err
 			}
 			if len(plan.Checks) > 0 {
-				node = " " + plan.Checks[0].Node
+				node = plan.Checks[0].Node
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "this node runs its own file%s; reattach it with `keepmesh config release%s`\n", when, node)
+			fmt.Fprintf(cmd.OutOrStdout(), "this node runs its own file%s; reattach it with `keepmesh config release %s`\n", when, node)
 			return nil
 		},
 	}
@@ -137,35 +138,67 @@ func detachOffline(meshFile string, limit time.Duration) error {
 
 func releaseCommand() *cobra.Command {
 	var s switcher
+	var all bool
 	cmd := &cobra.Command{
-		Use: "release [NODE]", Short: "Reattach a detached node, or return all nodes to their own files", Args: cobra.MaximumNArgs(1),
-		Long: "With NODE, that node runs the cluster's version again; this works from any node. Without NODE,\n" +
-			"this node is reattached if it is detached, and otherwise all nodes return to their own files.\n\n" + asksFirst,
-		Example:           "  keepmesh config release lb2\n  keepmesh config release",
+		Use: "release NODE|--all", Short: "Reattach a detached node, or return all nodes to their own files", Args: cobra.MaximumNArgs(1),
+		Long: "With NODE, that node runs the cluster's version again; this works from any node. With --all,\n" +
+			"all nodes return to their own files. With neither, this node is reattached if it is detached,\n" +
+			"and otherwise the command acts like --all.\n\n" + asksFirst,
+		Example:           "  keepmesh config release lb2\n  keepmesh config release --all",
 		ValidArgsFunction: completeNodes,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, q := daemon(cmd), client.ConfigSwitch{Kind: client.SwitchRelease}
-			if len(args) > 0 {
-				q = client.ConfigSwitch{Kind: client.SwitchReattach, Node: args[0]}
-			}
-			plan, err := s.agree(cmd, c, q)
 			switch {
-			case err != nil:
-			case plan.Kind == client.SwitchReattach:
-				err = c.Reattach(cmd.Context(), q.Node)
-			default:
-				if err = c.SayConfig(cmd.Context(), "release", s.query()); err == nil {
-					err = awaitOwnFiles(cmd, c, plan.Version)
-				}
+			case len(args) == 0:
+				return s.release(cmd, client.ConfigSwitch{Kind: client.SwitchRelease, All: all})
+			case all:
+				return errors.New("a node and --all exclude each other; name the node to reattach, or return all nodes to their own files with --all")
 			}
-			if err == nil {
-				fmt.Fprintln(cmd.OutOrStdout(), "released")
-			}
-			return err
+			return s.release(cmd, client.ConfigSwitch{Kind: client.SwitchReattach, Node: args[0]})
 		},
 	}
 	s.flags(cmd)
+	cmd.Flags().BoolVar(&all, "all", false, "return all nodes to their own files")
 	return cmd
+}
+
+// release reattaches a node or releases the cluster's version, and says which it has done.
+func (s *switcher) release(cmd *cobra.Command, q client.ConfigSwitch) error {
+	c, out := daemon(cmd), cmd.OutOrStdout()
+	if q.All {
+		// Only a detached node needs it, and a daemon before capability 11 refuses it.
+		plain, err := c.PreviewConfig(cmd.Context(), client.ConfigSwitch{Kind: client.SwitchRelease, Force: true})
+		q.All = err != nil || plain.Kind != client.SwitchRelease
+	}
+	plan, err := s.agree(cmd, c, q)
+	if err != nil {
+		return err
+	}
+	if plan.Kind == client.SwitchReattach {
+		if q.All {
+			return errors.New("this node is detached, and its daemon does not know --all; run the command on another node, or `keepmesh restart` first")
+		}
+		if err := c.Reattach(cmd.Context(), q.Node); err != nil {
+			return err
+		}
+		fmt.Fprintf(out, "released: %s follows the cluster's configuration again\n", cmp.Or(q.Node, "this node"))
+		return nil
+	}
+	query := s.query()
+	if q.All {
+		query.Set("all", "true")
+	}
+	if err := c.SayConfig(cmd.Context(), "release", query); err != nil {
+		return err
+	}
+	if err := awaitOwnFiles(cmd, c, plan.Version); err != nil {
+		return err
+	}
+	if plan.Kind != client.SwitchRelease { // the daemon is too old to say what it does
+		fmt.Fprintln(out, "released")
+		return nil
+	}
+	fmt.Fprintf(out, "released: all nodes run their own files. Undo: keepmesh config rollback %d\n", plan.Version)
+	return nil
 }
 
 // releaseTime is how long the nodes may take to load their own files.

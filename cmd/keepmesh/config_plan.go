@@ -16,13 +16,19 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/versions"
 )
 
+// planResult is the output of a plan with --json.
+type planResult struct {
+	client.ConfigAnswer
+	Changed bool `json:"changed"` // false if the cluster already runs this configuration
+}
+
 func planCommand() *cobra.Command {
 	var skip []string
 	var secrets bool
 	cmd := &cobra.Command{
 		Use: "plan [FILE]", Short: "Show what a configuration would change on every node; nothing is applied", Args: cobra.MaximumNArgs(1),
 		Long: "Every node validates what `keepmesh config push [FILE]` would push. Passwords and keys are hidden\n" +
-			"unless --secrets is given.\n" +
+			"unless --secrets is given. If FILE is -, it is read from standard input.\n" +
 			"Exit codes: 0 every node accepts it, 1 a node rejects it or no push is possible at present.",
 		Example: "  keepmesh config plan keepalived.conf",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -40,7 +46,7 @@ func planCommand() *cobra.Command {
 				return err
 			}
 			if inJSON(cmd) {
-				err = errors.Join(printJSON(cmd.OutOrStdout(), plan), refusedBy(&plan))
+				err = errors.Join(printJSON(cmd.OutOrStdout(), planResult{plan, !plan.Same}), refusedBy(&plan))
 			} else {
 				err = printPlan(cmd.OutOrStdout(), &plan)
 			}
@@ -52,7 +58,7 @@ func planCommand() *cobra.Command {
 	}
 	runDirFlag(cmd)
 	cmd.Flags().StringSliceVar(&skip, "skip", nil, "skip this node")
-	cmd.Flags().Bool("json", false, "print as JSON")
+	cmd.Flags().Bool("json", false, "print as JSON; the key changed says whether a push would add a version")
 	cmd.Flags().BoolVar(&secrets, "secrets", false, "also print changed passwords and keys")
 	return cmd
 }
@@ -60,13 +66,33 @@ func planCommand() *cobra.Command {
 // printPlan prints each node's result for a configuration. It returns an error if a node rejects
 // it.
 func printPlan(out io.Writer, a *client.ConfigAnswer) error {
-	printChanges(out, a.Checks)
-	printByNode(out, a.Checks, func(n *client.ConfigCheck) []string { return nodeLines(n, len(a.Moves) > 0) })
+	printEffects(out, a)
 	printMoves(out, a.Moves)
-	if len(a.Away) > 0 {
-		fmt.Fprintf(out, "unreachable: %s; they get it when they return\n", strings.Join(a.Away, ", "))
+	printAway(out, a.Away)
+	if a.Same {
+		fmt.Fprintf(out, "version %d is identical; nothing to do\n", a.Version)
 	}
 	return refusedBy(a)
+}
+
+// printEffects prints what changes on each node, and last the addresses that go away.
+func printEffects(out io.Writer, a *client.ConfigAnswer) {
+	printChanges(out, a.Checks)
+	printByNode(out, a.Checks, func(n *client.ConfigCheck) []string { return nodeLines(n, len(a.Moves) > 0) })
+	removed, on := together(a.Checks, func(n *client.ConfigCheck) []string { return n.Effects.Vanish })
+	for n, address := range removed {
+		if n == maxChanges {
+			fmt.Fprintf(out, "WARNING: %d more addresses go away; `keepmesh config plan --json` lists all\n", len(removed)-n)
+			return
+		}
+		fmt.Fprintf(out, "WARNING: %s will no longer have %s\n", strings.Join(slices.Sorted(slices.Values(on[address])), ", "), address)
+	}
+}
+
+func printAway(out io.Writer, nodes []string) {
+	if len(nodes) > 0 {
+		fmt.Fprintf(out, "unreachable: %s; they get it when they return\n", strings.Join(nodes, ", "))
+	}
 }
 
 // printByNode prints each distinct line once, after the nodes that report it.

@@ -163,5 +163,5 @@ func undoOfFirstPush(ctx context.Context, c *client.Client, skip []string) strin
 	if len(edited) > 0 {
 		return "It cannot be undone, because the previous configuration was overwritten in the file of " + strings.Join(edited, ", ") + "."
 	}
-	return "Undo: keepmesh config release"
+	return "Undo: keepmesh config release --all"
 }

@@ -62,7 +62,7 @@ func (p *pusher) flags(cmd *cobra.Command) {
 	f.DurationVar(&p.options.Confirm, "confirm", 0, "roll back unless 'keepmesh config confirm' is run within this time")
 	f.StringSliceVar(&p.options.Skip, "skip", nil, "skip this node; it keeps its configuration until the next push")
 	f.Bool("json", false, "print the result as JSON, with the keys changed and version; progress goes to standard error")
-	f.BoolVar(&p.options.Force, "force", false, "push even if another host has a new address, or a router with the old configuration would also hold addresses")
+	f.BoolVar(&p.options.Force, "force", false, "push even if that ends all service, another host has a new address, or a router with the old configuration would also hold addresses")
 }
 
 func pushCommand() *cobra.Command {
@@ -71,7 +71,7 @@ func pushCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "push [FILE]", Short: "Roll out a configuration node by node, and roll it back if something goes wrong",
 		Long: "The file and its includes become the next version of the cluster's configuration. Every node\n" +
-			"validates it first.\n" +
+			"validates it first. If FILE is -, it is read from standard input, which requires --yes.\n" +
 			"\n" +
 			"Without FILE, the first push merges the files of all nodes. Later pushes use the file that this\n" +
 			"node was started with; if that is older than the active version, or lacks settings that other nodes\n" +
@@ -85,6 +85,9 @@ func pushCommand() *cobra.Command {
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, out := client.New(runDir(cmd)).Escaping(), progressOutput(cmd)
+			if slices.Contains(args, stdinArgument) && !p.yes {
+				return errors.New("standard input has the configuration, so no confirmation can be read; add --yes")
+			}
 			awaitPushable(cmd.Context(), c, wait)
 			w, err := wanted(cmd, c, args, p.options.Skip, func(x confmerge.Lacks) (bool, error) {
 				if p.yes || x.Bare {
@@ -240,7 +243,11 @@ func fromFile(cmd *cobra.Command, c *client.Client, now *client.Configs, args []
 	} else if _, err := os.Stat(file); err != nil {
 		return nil, fmt.Errorf("this node has no %s; name the file to push, or change the active version with `keepmesh config edit`", file)
 	}
-	b, err := gather(file, now.Members)
+	source, err := sourceOf(cmd, file)
+	if err != nil {
+		return nil, err
+	}
+	b, err := gather(source, now.Members)
 	if err != nil {
 		return nil, err
 	}
@@ -254,16 +261,17 @@ func fromFile(cmd *cobra.Command, c *client.Client, now *client.Configs, args []
 		}
 		w.made, w.idle = w.text != b, !own.serving
 		if w.made {
-			w.sources = append(keptBy(w.text, own.files), inforce.Hash(b))
+			w.sources = append(keptBy(w.text, own.files), inforce.Hash(b), inforce.TextHash(b))
 		}
 	}
 	warnOfUnknownIDs(cmd.ErrOrStderr(), w.text, now.Members)
 	active, ok := now.Entry(now.Kept)
+	wasMerged := slices.Contains(active.Sources, inforce.Hash(b)) || slices.Contains(active.Sources, inforce.TextHash(b))
 	isOutdated := now.OwnOutdated && filepath.Join(b.Dir, b.Name) == now.OwnFile
 	switch {
 	case !ok:
 		return w, nil
-	case slices.Contains(active.Sources, inforce.Hash(b)): // the file is unchanged since it was pushed
+	case wasMerged: // the file is unchanged since it was pushed
 		if w.text, err = c.ConfigText(cmd.Context(), now.Kept); err != nil {
 			return nil, err
 		}
@@ -336,7 +344,7 @@ func keptBy(text *config.Bundle, files []confmerge.File) []string {
 
 func sourcesOf(files []confmerge.File) (out []string) {
 	for _, f := range files {
-		out = append(out, inforce.Hash(f.Bundle))
+		out = append(out, inforce.Hash(f.Bundle), inforce.TextHash(f.Bundle))
 	}
 	return out
 }
@@ -367,10 +375,10 @@ func withSecrets(b *config.Bundle) error {
 }
 
 // gather reads a file with everything that it includes on any of the nodes.
-func gather(file string, nodes []string) (*config.Bundle, error) {
+func gather(file config.Source, nodes []string) (*config.Bundle, error) {
 	var out *config.Bundle
 	for _, node := range append([]string{""}, nodes...) {
-		c, problems := config.Load(config.File(file), config.Options{NodeID: config.ReadingID(config.File(file), node, "", nodes...)})
+		c, problems := config.Load(file, config.Options{NodeID: config.ReadingID(file, node, "", nodes...)})
 		if c == nil {
 			return nil, errors.New(problems[0].Message)
 		}
@@ -413,8 +421,8 @@ func (p *pusher) rollOut(cmd *cobra.Command, c *client.Client, w *pushInput) (pu
 		if err != nil {
 			return pushResult{}, err
 		}
-		if err := printPlan(out, &plan); err != nil {
-			return pushResult{}, err
+		if err := printPlan(out, &plan); err != nil || plan.Same {
+			return pushResult{Version: plan.Version}, err
 		}
 		accepted = plan.Moves
 		if plan.Blocked != "" {
@@ -436,8 +444,7 @@ func (p *pusher) rollOut(cmd *cobra.Command, c *client.Client, w *pushInput) (pu
 		return pushResult{}, err
 	}
 	if answer.Same {
-		fmt.Fprintf(out, "version %d is identical; nothing to do\n", answer.Version)
-		return pushResult{Version: answer.Version}, nil
+		return pushResult{Version: answer.Version}, printPlan(out, &answer)
 	}
 	if answer.ID == "" {
 		return pushResult{}, cmp.Or(printPlan(out, &answer), errors.New("nothing was applied"))
@@ -447,8 +454,12 @@ func (p *pusher) rollOut(cmd *cobra.Command, c *client.Client, w *pushInput) (pu
 		return pushResult{Changed: true, Version: answer.Version}, watchPush(cmd.Context(), out, c, answer.ID, answer.Version, undo)
 	}
 	if p.yes {
-		printByNode(out, answer.Checks, problemLines)
+		printEffects(out, &answer)
 	}
+	if !reflect.DeepEqual(answer.Moves, accepted) {
+		printMoves(out, answer.Moves)
+	}
+	printAway(out, answer.Away)
 	var steps []string
 	for _, s := range answer.Steps {
 		step := strings.Join(s, ", ")
@@ -460,12 +471,6 @@ func (p *pusher) rollOut(cmd *cobra.Command, c *client.Client, w *pushInput) (pu
 	fmt.Fprintf(out, "push %s: version %d to %s\n", answer.ID, answer.Version, strings.Join(steps, ", then "))
 	if !p.options.Now && len(answer.Steps) > 0 {
 		fmt.Fprintf(out, "  Canary: %s on %s, then at least %[1]s on all nodes. Skip with --now.\n", p.options.Watch, strings.Join(answer.Steps[0], ", "))
-	}
-	if !reflect.DeepEqual(answer.Moves, accepted) {
-		printMoves(out, answer.Moves)
-	}
-	if len(answer.Away) > 0 {
-		fmt.Fprintf(out, "unreachable: %s; they get it when they return\n", strings.Join(answer.Away, ", "))
 	}
 	return pushResult{Changed: true, Version: answer.Version}, watchPush(cmd.Context(), out, c, answer.ID, answer.Version, undo)
 }

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/keepmesh/keepmesh/config"
 )
 
 func TestAPushNamesTheIDsThatMatchNoNode(t *testing.T) {
@@ -17,7 +19,7 @@ func TestAPushNamesTheIDsThatMatchNoNode(t *testing.T) {
 		"lb1 n2":                  "the lines for @lb2 match no node, and n2 has no lines",
 		"lb1 lb2.example witness": "",
 	} {
-		text, err := gather(file, strings.Fields(members))
+		text, err := gather(config.File(file), strings.Fields(members))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -22,6 +22,8 @@ type ConfigSwitch struct {
 	Kind  SwitchKind `json:"kind"`
 	Node  string     `json:"node,omitempty"`  // the node to reattach; empty for the queried one
 	Force bool       `json:"force,omitempty"` // as for the switch itself
+	// All makes SwitchRelease apply to all nodes, even if the queried one is detached.
+	All bool `json:"all,omitempty"`
 }
 
 // ConfigPreview is what a switch would do.

@@ -29,6 +29,17 @@ func Hash(b *config.Bundle) string {
 	return hex.EncodeToString(h.Sum(nil))[:12]
 }
 
+// TextHash is like Hash, but does not depend on the name of the main file.
+func TextHash(b *config.Bundle) string {
+	unnamed := config.Bundle{Files: slices.Clone(b.Files)}
+	for n := range unnamed.Files {
+		if unnamed.Files[n].Path == b.Name {
+			unnamed.Files[n].Path = ""
+		}
+	}
+	return Hash(&unnamed)
+}
+
 // about is the content of version.json, the metadata of a stored version.
 type about struct {
 	Hash  string   `json:"hash"`

@@ -28,7 +28,7 @@ type Agreed struct {
 func (j *Journal) Try(push string, version uint64, until clock.Deadline) error {
 	switch {
 	case j.Detached != nil:
-		return fmt.Errorf("this node is detached and runs its own file; run `keepmesh config release` on it to reattach it")
+		return fmt.Errorf("this node is detached and runs its own file; reattach it with `keepmesh config release NODE`")
 	case j.WentBack != nil && j.WentBack.Push == push:
 		return fmt.Errorf("this node has already rolled back: %s", j.WentBack.Why)
 	case j.Trial != nil && j.Trial.Push != push:

@@ -153,6 +153,8 @@ func TestPush(t *testing.T) {
 	p.follow("Undo a change")
 	s.holds(serviceAddress, holder)
 	s.run(holder, "! ip -o address | grep 10.0.0.101")
+	p.follow("Push from CI")
+	s.holds("10.0.0.101", holder)
 }
 
 func TestOneFileForEveryNode(t *testing.T) {

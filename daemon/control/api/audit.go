@@ -63,7 +63,7 @@ var auditTexts = map[string]string{
 	"POST /v1/config/confirm":        "confirmed the configuration version on trial",
 	"POST /v1/config/abort":          "aborted the running push",
 	"POST /v1/config/detach":         "detached this node to run its own file",
-	"POST /v1/config/release":        "returned this node, or all nodes, to the cluster's configuration",
+	"POST /v1/config/release":        "returned all nodes to their own files, or reattached this node if it was detached",
 	"POST /v1/failover":              "",
 	"POST /v1/maintenance":           "",
 	"POST /v1/rebalance":             "started to rebalance the pools",

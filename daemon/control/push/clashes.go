@@ -20,10 +20,11 @@ import (
 	"github.com/keepmesh/keepmesh/mesh"
 )
 
-// judgeClashes reports whether a push would give an address two holders, or take a member's own.
+// judgeClashes reports whether a push would give an address two holders, take a member's own, or end
+// all service.
 func (c *Pusher) judgeClashes(routers []effects.Router) effects.Verdict {
 	v := effects.Judge(routers)
-	v.Refusal = cmp.Or(effects.TakesOwn(routers, c.ownAddresses()), v.Refusal)
+	v.Refusal = cmp.Or(effects.TakesOwn(routers, c.ownAddresses()), v.Refusal, endOfService(routers))
 	return v
 }
 

@@ -99,14 +99,14 @@ func notDetached(name string) error {
 
 const cannotRelease = "the version of the cluster cannot be released"
 
-// release reattaches this node if it is detached. Otherwise it makes all nodes run their own files
-// again.
-func (c *Pusher) release(ctx context.Context, force bool) error {
+// release makes all nodes run their own files again. Without all, a detached node reattaches itself
+// instead.
+func (c *Pusher) release(ctx context.Context, all, force bool) error {
 	j, err := c.disk.Journal()
 	if err != nil {
 		return err
 	}
-	if j.Detached != nil {
+	if j.Detached != nil && !all {
 		return c.reattach(ctx)
 	}
 	h, revision, err := c.releasable(ctx)

@@ -29,7 +29,7 @@ func (c *Pusher) preview(ctx context.Context, q *client.ConfigSwitch) (client.Co
 		return client.ConfigPreview{}, err
 	}
 	out := client.ConfigPreview{Kind: q.Kind, Version: j.Version}
-	if q.Kind == client.SwitchRelease && j.Detached != nil {
+	if q.Kind == client.SwitchRelease && j.Detached != nil && !q.All {
 		out.Kind = client.SwitchReattach
 	}
 	var plan switchPlan

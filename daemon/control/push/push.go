@@ -75,9 +75,7 @@ func (c *Pusher) begin(ctx context.Context, want *client.ConfigPush, b *config.B
 	if err := free(&h, want); err != nil {
 		return out, err
 	}
-	active, _ := h.Entry(h.Kept)
-	isActive := active.Hash == inforce.Hash(b) && h.Conflict == 0
-	if isActive && !lacks(c.reports(ctx, pollTime, c.present(want.Options.Skip), configOrder{Brief: true}), h.Kept) {
+	if c.isActive(ctx, &h, b, want) {
 		out.Version, out.Same = h.Kept, true
 		return out, nil
 	}

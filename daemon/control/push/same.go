@@ -21,21 +21,42 @@ func (c *Pusher) beginOrShare(ctx context.Context, want *client.ConfigPush, b *c
 	if readErr != nil {
 		return out, err
 	}
-	if shared, ok := sharedPush(&h, want, inforce.Hash(b)); ok {
+	if shared, ok := sharedPush(&h, want, func(e *versions.Entry) bool { return c.hasText(e, b) }); ok {
 		return shared, nil
 	}
 	return out, err
 }
 
 // sharedPush finds another push of the same configuration that is running, or has ended since want was made.
-func sharedPush(h *versions.Head, want *client.ConfigPush, hash string) (client.ConfigAnswer, bool) {
+func sharedPush(h *versions.Head, want *client.ConfigPush, isSame func(*versions.Entry) bool) (client.ConfigAnswer, bool) {
 	p := h.Push
 	if p == nil {
 		active, _ := h.Entry(h.Kept)
-		hasOvertaken := want.Base != nil && *want.Base < h.Kept && active.Hash == hash && h.Conflict == 0
+		hasOvertaken := want.Base != nil && *want.Base < h.Kept && isSame(&active) && h.Conflict == 0
 		return client.ConfigAnswer{Version: h.Kept, Same: true}, hasOvertaken
 	}
 	running, _ := h.Entry(p.Version)
 	isAsSafe := p.Options.Confirm == want.Options.Confirm && slices.Equal(p.Options.Skip, want.Options.Skip)
-	return client.ConfigAnswer{ID: p.ID, Version: p.Version, Shared: true}, running.Hash == hash && p.State != versions.Undoing && isAsSafe
+	return client.ConfigAnswer{ID: p.ID, Version: p.Version, Shared: true}, isSame(&running) && p.State != versions.Undoing && isAsSafe
+}
+
+// isActive reports whether pushing a configuration would change nothing, because all nodes run it.
+func (c *Pusher) isActive(ctx context.Context, h *versions.Head, b *config.Bundle, want *client.ConfigPush) bool {
+	active, _ := h.Entry(h.Kept)
+	if h.Conflict != 0 || !c.hasText(&active, b) {
+		return false
+	}
+	return !lacks(c.reports(ctx, pollTime, c.present(want.Options.Skip), configOrder{Brief: true}), h.Kept)
+}
+
+// hasText reports whether a version has the given configuration, whatever its main file is called.
+func (c *Pusher) hasText(e *versions.Entry, b *config.Bundle) bool {
+	if e.Hash == inforce.Hash(b) {
+		return true
+	}
+	if e.Version == 0 {
+		return false
+	}
+	stored, err := c.text(e.Version)
+	return err == nil && inforce.TextHash(stored) == inforce.TextHash(b)
 }

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/versions"
 )
@@ -28,8 +29,33 @@ func TestPushOfTheSameTextIsShared(t *testing.T) {
 		"it skips a node":             {running(versions.Push{Options: versions.Options{Skip: []string{"lb2"}}}), "new", false},
 		"a repeated push has failed":  {versions.Head{History: history, Kept: 1}, "old", false},
 	} {
-		if _, got := sharedPush(&c.head, &client.ConfigPush{Base: new(uint64(1))}, c.hash); got != c.want {
+		if _, got := sharedPush(&c.head, &client.ConfigPush{Base: new(uint64(1))}, func(e *versions.Entry) bool { return e.Hash == c.hash }); got != c.want {
 			t.Errorf("%s: got %t, want %t", name, got, c.want)
 		}
 	}
+}
+
+func TestSameTextUnderAnotherNameIsNoChange(t *testing.T) {
+	play(t, 2, func(t *testing.T, w *world) {
+		send := func(route, name, text string) (answer client.ConfigAnswer) {
+			bundle, err := versions.Pack(&config.Bundle{Name: name, Files: []config.BundleFile{{Path: name, Text: text}}})
+			if err == nil {
+				err = w.nodes[0].ask("POST", route, &client.ConfigPush{Packed: bundle, Options: versions.Options{Now: true}}, &answer)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			return answer
+		}
+		send("/v1/config/push", "tmp.first", withMore())
+		time.Sleep(time.Minute)
+		for _, route := range []string{"/v1/config/plan", "/v1/config/push"} {
+			if got := send(route, "tmp.second", withMore()); !got.Same || got.Version != 1 {
+				t.Errorf("%s of the same text returns %+v", route, got)
+			}
+		}
+		if got := send("/v1/config/plan", "tmp.first", withMore()+"# a comment\n"); got.Same {
+			t.Errorf("the plan of another text is %+v", got)
+		}
+	})
 }

@@ -39,6 +39,10 @@ func (c *Pusher) plan(ctx context.Context, want *client.ConfigPush) (client.Conf
 	if out.Blocked != "" {
 		return out, nil
 	}
+	if h, _ := c.Head(); c.isActive(ctx, &h, text, want) {
+		out.Version, out.Same = h.Kept, true
+		return out, nil
+	}
 	routers := c.routers(ctx, text, out.Checks)
 	verdict := c.judgeClashes(routers)
 	if !want.Options.Force {
@@ -69,6 +73,8 @@ type validateRequest struct {
 	Packed  []byte `json:"packed"`
 	Secrets bool   `json:"secrets,omitempty"` // show passwords and keys in the reply
 	Own     bool   `json:"own,omitempty"`     // it is the node's own file, to which pushed_commands does not apply
+	// JudgesEmpty means that the sender refuses an end of all service itself. Before capability 11 it did not.
+	JudgesEmpty bool `json:"judges_empty,omitempty"`
 }
 
 // check validates a configuration against this node's interfaces, users, scripts and release.
@@ -120,6 +126,8 @@ func (c *Pusher) check(q *validateRequest) client.ConfigCheck {
 		if len(out.Problems) == 0 {
 			out.Error = "cannot read it"
 		}
+	case b.Empty() && !q.Own && !q.JudgesEmpty && len(servicesOf(running)) > 0:
+		out.Error = "the configuration is empty, and would end all service; to do that, push it from an upgraded node with --force"
 	case running != nil:
 		out.Effects = effects.Between(running, next, q.Secrets)
 		out.Outsiders = c.outsiders(c.life)
@@ -251,7 +259,7 @@ func (c *Pusher) checkAll(ctx context.Context, want *client.ConfigPush, isAlone 
 	}
 	checks = make([]client.ConfigCheck, len(present))
 	silent := make([]bool, len(present))
-	q := &validateRequest{Packed: want.Packed, Secrets: want.Secrets}
+	q := &validateRequest{Packed: want.Packed, Secrets: want.Secrets, JudgesEmpty: true}
 	var all sync.WaitGroup
 	for n := range present {
 		all.Go(func() {
