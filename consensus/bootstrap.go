@@ -40,7 +40,7 @@ type Peer struct {
 
 // Local is what a node gossips about its Raft state.
 type Local struct {
-	Expect       int
+	Expect       int    // its bootstrap_expect; see Node.sizeToForm
 	Bootstrapped bool   // it has Raft state
 	ClusterID    string // Blank if it has no state; empty while unknown
 	Proposal     string // hash of the servers that it would form a cluster with

@@ -65,3 +65,23 @@ func TestWhenAClusterIsFormed(t *testing.T) {
 		}
 	}
 }
+
+func TestWhichSizeANodeAdopts(t *testing.T) {
+	for name, c := range map[string]struct {
+		self  Peer
+		peers []Peer
+		want  int
+	}{
+		"none if they are enough": {voter("a", 0), []Peer{voter("b", 2), voter("c", 2)}, 0},
+		"the largest":             {voter("a", 0), []Peer{voter("b", 3), voter("c", 2), voter("d", 0)}, 3},
+		"never 1":                 {voter("a", 0), []Peer{voter("b", 1)}, 0},
+		"not of a dead node":      {voter("a", 0), []Peer{voter("b", 3, dead)}, 0},
+		"not of a cluster":        {voter("a", 0), []Peer{voter("b", 3, formed("x"))}, 0},
+		"not what it has adopted": {voter("a", 0), []Peer{voter("a", 3)}, 0},
+		"none as an observer":     {voter("a", 0, role(Observer)), []Peer{voter("b", 3)}, 0},
+	} {
+		if got := unreachedSize(&c.self, c.peers); got != c.want {
+			t.Errorf("%s: got %d, want %d", name, got, c.want)
+		}
+	}
+}

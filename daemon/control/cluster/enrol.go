@@ -284,6 +284,10 @@ func (f *meshFile) text(keyFile string) string {
 		line("port", fmt.Sprint(f.Port))
 	}
 	line("join", "{ "+strings.Join(f.Seeds, " ")+" }")
+	// With a size of 1, the host would form a cluster of its own before it has reached a seed.
+	if f.Size > 1 && f.Role != string(config.Observer) {
+		line("bootstrap_expect", fmt.Sprint(f.Size))
+	}
 	line("role", f.Role)
 	line("encrypt_key_file", keyFile)
 	if f.witness != nil {
@@ -296,8 +300,16 @@ func (f *meshFile) text(keyFile string) string {
 	if f.CA != "" {
 		fmt.Fprintf(&b, "    tls {\n        ca   %s\n        cert %s\n        key  %s\n    }\n", f.CA, f.Cert, f.Key)
 	}
-	if f.Policy != "" {
-		fmt.Fprintf(&b, "    fencing {\n        policy       %s\n        on_mesh_loss %s\n    }\n", f.Policy, f.OnLoss)
+	// The default policy is left out, because a pushed fencing_policy may say otherwise.
+	var fencing string
+	if f.Policy == config.PolicyQuorum {
+		fencing += "        policy       quorum\n"
+	}
+	if f.OnLoss == "hold" {
+		fencing += "        on_mesh_loss hold\n"
+	}
+	if fencing != "" {
+		b.WriteString("    fencing {\n" + fencing + "    }\n")
 	}
 	b.WriteString("}\n")
 	return b.String()

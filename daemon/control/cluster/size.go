@@ -34,6 +34,17 @@ func (m *Member) checkSize() {
 	}
 }
 
+// statedSize returns the largest bootstrap_expect of the members, or 0 if none has one.
+func (m *Member) statedSize() int {
+	size := m.cfg.BootstrapExpect
+	for _, n := range m.mesh.View().Nodes {
+		if n.Status == mesh.Alive {
+			size = max(size, n.Consensus.Expect)
+		}
+	}
+	return size
+}
+
 func (m *Member) reportExpiry(name string) {
 	m.proc.Event(reasoncode.MemberRemoved, "",
 		name+" has expired and was removed from the cluster, because it is gone and the other nodes are enough for bootstrap_expect")

@@ -161,10 +161,15 @@ type joinResponse struct {
 	Policy   string   `json:"policy"`
 	OnLoss   string   `json:"on_loss"`
 	Operator bool     `json:"operator"` // the certificates come from the operator's CA
+	// Size is the cluster's bootstrap_expect. It is 0 if no node has one, and before capability 11.
+	Size int `json:"size,omitempty"`
 	// Lost lists those of joinRequest.Addresses that would be lost. If there are any, the host is not
 	// admitted and the other fields are empty.
 	Lost []netip.Addr `json:"lost,omitempty"`
 }
+
+// maxSize is the largest bootstrap_expect that mesh.conf accepts.
+const maxSize = 99
 
 // check rejects a response from which no valid mesh.conf and key file can be written.
 func (w *joinResponse) check() error {
@@ -179,6 +184,7 @@ func (w *joinResponse) check() error {
 	fencing := w.Policy == "" ||
 		slices.Contains([]string{config.PolicyAvailability, config.PolicyQuorum}, w.Policy) && slices.Contains([]string{"release", "hold"}, w.OnLoss)
 	if checkNames(w.Cluster) != nil || link.CheckCluster(w.Cluster) != nil || !isRole(w.Role) || !fencing || w.Port < 1 || w.Port > 65534 ||
+		w.Size < 0 || w.Size > maxSize ||
 		len(w.Keys) == 0 || slices.ContainsFunc(w.Keys, badKey) || len(w.Seeds) == 0 || slices.ContainsFunc(w.Seeds, badSeed) {
 		return errors.New("cannot use the cluster's reply; run the same release on every node")
 	}
