@@ -20,7 +20,8 @@ func (m *Machine) hasLostLink(in *Instance) bool {
 		return false
 	}
 	for _, own := range in.Own {
-		if !m.link(own.Dev).Up {
+		// Clients reach an address on lo or on a dummy interface through some other link.
+		if link := m.link(own.Dev); !link.Up || link.NoARP {
 			return true
 		}
 	}

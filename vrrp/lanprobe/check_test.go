@@ -78,6 +78,10 @@ func TestLANTest(t *testing.T) {
 			r.links["eth0"], r.links["eth1"] = Link{}, Link{Up: true}
 			r.in.Own = []OwnAddress{{Dev: "eth1", Addr: vip}}
 		}, veto.TestImpossible},
+		"the link is down, and the address is on lo": {func(r *rig) {
+			r.links["eth0"], r.links["lo"] = Link{}, Link{Up: true, NoARP: true}
+			r.in.Own = []OwnAddress{{Dev: "lo", Addr: vip}}
+		}, veto.TestFailed},
 		"the interface has no ARP": {func(r *rig) { r.links["eth0"] = Link{Up: true, NoARP: true} }, veto.TestImpossible},
 	} {
 		r := newRig()
