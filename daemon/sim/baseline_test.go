@@ -26,7 +26,7 @@ var exceptions = []struct {
 	until func(*story) time.Duration // the end of the situation; 0: it does not apply
 }{
 	{"no majority", (*story).lacksMajority},
-	{"barred nodes", (*story).isBarred},
+	{"priority overrides", (*story).isOverridden},
 	{"no probes", (*story).cannotProbe},
 	{"a port that only sends", (*story).hasDeafPort},
 	{"a dead port for adverts", (*story).hasDeadAdvertPort},
@@ -52,9 +52,12 @@ func (x *story) lacksMajority() (until time.Duration) {
 	return max(until, foreverIf(!slices.ContainsFunc(x.candidates(), (*node).hasMajority)))
 }
 
-func (x *story) isBarred() time.Duration {
+func (x *story) isOverridden() (until time.Duration) {
+	if x.control.gaveBack != 0 { // perhaps to a node whose fault was not known yet
+		until = x.control.gaveBack + x.site.timeout()
+	}
 	isBarred := func(k *controller) bool { return k.requests.Combine().Barred != "" }
-	return foreverIf(len(x.candidates()) == 0 && slices.ContainsFunc(x.control.controllers, isBarred))
+	return max(until, foreverIf(len(x.candidates()) == 0 && slices.ContainsFunc(x.control.controllers, isBarred)))
 }
 
 func (x *story) cannotProbe() time.Duration {
@@ -69,24 +72,42 @@ func (x *story) hasDeadPort(lan string) bool {
 	})
 }
 
-func (x *story) hasDeafPort() time.Duration {
-	isFiltered := slices.Max(slices.Concat(x.cluster.routes.adverts...)) > 0
-	return foreverIf(slices.ContainsFunc(x.cluster.nodes, func(n *node) bool {
-		return n.portOn(clientLAN) == portFault{deaf: true} && (len(n.addresses) > 0 || isFiltered)
-	}))
+func (x *story) hasDeafPort() (until time.Duration) {
+	for _, n := range x.cluster.nodes {
+		if n.portOn(clientLAN) == (portFault{deaf: true}) {
+			until = max(until, x.heldUntil(n), foreverIf(isCut(x.cluster.routes.adverts)))
+		}
+	}
+	return until
+}
+
+// isCut reports whether a fault blocks any of the paths.
+func isCut(paths [][]int) bool { return slices.Max(slices.Concat(paths...)) > 0 }
+
+// heldUntil returns when a node has last answered for an address, or 0.
+func (x *story) heldUntil(n *node) (until time.Duration) {
+	for _, t := range x.cluster.Tenures() {
+		if t.Node == n.Name {
+			until = max(until, t.To)
+		}
+	}
+	return until
 }
 
 func (x *story) hasDeadAdvertPort() time.Duration {
 	if !x.hasDeadPort(syncLAN) {
 		return 0
 	}
-	return x.changes[len(x.changes)-1].at + 2*x.site.timeout()
+	return max(x.changes[len(x.changes)-1].at+2*x.site.timeout(), foreverIf(isCut(x.cluster.routes.mesh) && !x.site.hasLeases()))
 }
 
 func (x *story) hasPartialHolder() time.Duration {
 	hasOverride := func(k *controller) bool { return k.requests != override.Requests{} }
 	isTroubled := len(x.lasting) > 0 || slices.ContainsFunc(x.control.controllers, hasOverride)
-	return foreverIf(isTroubled && x.site.missingOn >= 0 && len(x.cluster.nodes[x.site.missingOn].addresses) > 0)
+	if !isTroubled || x.site.missingOn < 0 {
+		return 0
+	}
+	return x.heldUntil(x.cluster.nodes[x.site.missingOn])
 }
 
 func TestManualListsTheExceptionsToPlainVRRP(t *testing.T) {

@@ -25,6 +25,7 @@ type control struct {
 	*Cluster
 	controllers []*controller
 	groups      []override.SyncGroup // in the store
+	gaveBack    time.Duration        // when a last resort has last resigned; 0: never
 }
 
 type controller struct {
@@ -162,6 +163,7 @@ func (ctl *control) step(k *controller, p *process) {
 		})
 	})
 	for _, name := range resign {
+		ctl.gaveBack = ctl.now
 		p.speaker.Inject(&vrrp.Revoke{Instance: views[name].ID, Code: reasoncode.Handover, Reason: cause})
 	}
 }
