@@ -129,7 +129,9 @@ func (m *Machine) trackHolder(now vrrp.Instant, p *member, e *Advert, newcomer b
 	if newcomer && !justHeardOnLAN {
 		b.newHolderQueryAt = now.Add(m.interval / 8)
 	}
-	isLesserHolder := m.wouldPreempt(p, e) && (m.awaitsHolder() || m.lesserServes())
+	// An isolated node must not replace a new holder on the strength of its complaint about the previous one.
+	staysIsolated := b.verdict == Isolated && e.Wire == vrrp.Mesh
+	isLesserHolder := m.wouldPreempt(p, e) && !staysIsolated && (m.awaitsHolder() || m.lesserServes())
 	if p != b.holder && p != b.notice.to && !isLesserHolder {
 		b.notice = unheardNotice{}
 		b.waited = false

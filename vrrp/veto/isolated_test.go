@@ -20,3 +20,22 @@ func TestIsolatedNodeDoesNotPreemptWithoutAProbe(t *testing.T) {
 	}
 	r.wantBackup()
 }
+
+// The holder yields to this node's weak complaint, and a lower priority with a working port takes over first.
+func TestIsolatedNodeLeavesAYieldedAddressToTheNewHolder(t *testing.T) {
+	r := newRig(t)
+	r.holds(lb1)
+	r.probe, r.lan, r.meshFrom = &ProbeResult{Usable: true}, TestFailed, []NodeID{lb1}
+	r.run(start.Add(10 * interv))
+	r.wantVerdict(Isolated)
+	complaints := all[*SendUnheard](r)
+	r.step(&Yield{From: lb1, Nonce: complaints[len(complaints)-1].Nonce})
+	r.meshFrom, r.preempt = nil, true
+	r.answers[lb1] = Answer{Kind: UnfitKind}
+	r.answers[lb2] = Answer{Kind: Holding, AdvertAge: interv / 2, Priority: 50, Source: addr2, LANHeard: Never}
+	for range 10 {
+		r.advert(vrrp.Mesh, lb2, 50)
+		r.run(r.now.Add(interv))
+	}
+	r.wantBackup()
+}
