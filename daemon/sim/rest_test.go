@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -28,6 +29,15 @@ func (x *story) movesByEdit(c *Cluster) (moves int) {
 	return moves
 }
 
+// hasBlindLastResort reports the one exception to rest. A last resort whose port only sends, and that is cut from
+// the holder in the cluster too, takes itself for the only holder. It gives the address back again and again.
+func (x *story) hasBlindLastResort() bool {
+	return !x.site.hasLeases() && isCut(x.cluster.routes.mesh) && slices.ContainsFunc(x.control.controllers, func(k *controller) bool {
+		winner := k.requests.Combine()
+		return k.portOn(x.site.advertLAN) == portFault{deaf: true} && (winner.Leaves() || len(k.yields) > 0)
+	})
+}
+
 // checkYields records a router that yields its sync group at rest although it has all of it.
 func (x *story) checkYields() {
 	for router, k := range x.control.controllers {
@@ -46,6 +56,9 @@ func (x *story) restless(plain *Cluster) (findings []string) {
 	}
 	tenures := x.cluster.Tenures()
 	for _, l := range x.lulls {
+		if l.mayNotRest {
+			continue
+		}
 		for _, a := range l.addresses {
 			var holders []string
 			var last time.Duration

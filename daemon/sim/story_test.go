@@ -42,11 +42,12 @@ type trouble struct {
 
 // lull is a period in which no fault changes and no packet is lost at random.
 type lull struct {
-	from, to  time.Duration
-	addresses []netip.Addr
-	faults    string        // for findings
-	connected []string      // the nodes whose port to the clients works
-	excused   time.Duration // until when one of the exceptions applies
+	from, to   time.Duration
+	addresses  []netip.Addr
+	faults     string        // for findings
+	connected  []string      // the nodes whose port to the clients works
+	excused    time.Duration // until when one of the exceptions applies
+	mayNotRest bool          // see hasBlindLastResort
 }
 
 const episodes = 5
@@ -267,6 +268,7 @@ func (x *story) wait(d time.Duration) {
 		}
 	}
 	l.excused = x.excusedUntil(&l)
+	l.mayNotRest = x.hasBlindLastResort()
 	x.lulls = append(x.lulls, l)
 }
 
