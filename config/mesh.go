@@ -66,8 +66,8 @@ type Mesh struct {
 	// Fault says why the file is unusable. The mesh is then off, and the other fields hold what
 	// could be read, or defaults.
 	Fault string
-	// Standalone is set together with Fault if the operator lets the node hold addresses without
-	// leases meanwhile, whatever their fencing policy.
+	// Standalone is set if the operator lets the node hold addresses without leases, whatever their
+	// fencing policy. That lasts until Fault is fixed or, without a Fault, until a majority is back.
 	Standalone bool
 }
 

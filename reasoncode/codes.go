@@ -221,6 +221,8 @@ const (
 	NodeReconnected Code = "node_reconnected"
 	// StandaloneAllowed: an operator allowed this node to hold addresses without a majority.
 	StandaloneAllowed Code = "standalone_allowed"
+	// StandaloneEnded: this node needs a majority again to hold addresses.
+	StandaloneEnded Code = "standalone_ended"
 	// ClusterRecovered: the cluster was recovered after it lost its majority.
 	ClusterRecovered Code = "cluster_recovered"
 	// PeerLinkDown: the peer link cannot be opened.

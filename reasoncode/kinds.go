@@ -67,7 +67,7 @@ var codesByKind = map[string][]Code{
 	},
 	KindMesh: {
 		MeshStarted, MemberAlive, MemberSuspect, MemberDead, MemberLeft, MemberInvited, MemberRemoved,
-		NodeReset, NodeIsolated, NodeReconnected, StandaloneAllowed, PathRestored, ProbesUnusable,
+		NodeReset, NodeIsolated, NodeReconnected, StandaloneAllowed, StandaloneEnded, PathRestored, ProbesUnusable,
 		KeyRotated, DiskWritable,
 	},
 	KindProcess: {

@@ -167,23 +167,6 @@ func vouchCommand() *cobra.Command {
 	}
 }
 
-func standaloneCommand() *cobra.Command {
-	return &cobra.Command{
-		Use: "standalone", Short: "If this node's mesh.conf or key is damaged, let it hold addresses without a majority", Args: cobra.NoArgs,
-		Long: "Under fencing_policy quorum, a node whose mesh.conf or key is unusable holds nothing. After this command it runs\n" +
-			"as a plain VRRP router, so two holders are possible during a partition. The policy applies again as soon as\n" +
-			"both files are usable.",
-		Example: "  keepmesh cluster standalone",
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := daemon(cmd).Standalone(cmd.Context()); err != nil {
-				return err
-			}
-			_, err := fmt.Fprintln(cmd.OutOrStdout(), "This node runs as a plain VRRP router until its mesh.conf and key are fixed. Two holders are possible.")
-			return err
-		},
-	}
-}
-
 // findTime is how long the command waits for a reset node to find its cluster. A node reports
 // unreachable seeds after five seconds.
 const findTime = 10 * time.Second

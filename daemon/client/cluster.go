@@ -45,11 +45,6 @@ func (c *Client) Vouch(ctx context.Context) error {
 	return c.send(ctx, http.MethodPost, "/v1/cluster/vouch", nil, nil)
 }
 
-// Standalone lets a node whose mesh.conf or key is unusable hold addresses without leases.
-func (c *Client) Standalone(ctx context.Context) error {
-	return c.send(ctx, http.MethodPost, "/v1/cluster/standalone", nil, nil)
-}
-
 // Invite is a request for an invitation. Cluster and Bind are needed only on a node without a mesh,
 // which then forms one. A member refuses a Cluster, Bind or Port that contradicts its own.
 type Invite struct {

@@ -46,13 +46,13 @@ func (s *membershipService) service() host.Service {
 	return host.Service{
 		Name: name, HandOver: s.p.ends(name, mgr.HandOver), Resolved: func(r *restart.Resolved) { r.Mesh = mgr.Credentials() },
 		Apply: s.apply, Stop: mgr.Stop, StopInBackground: true, VRRPReady: s.vrrpReady, FromGuardian: s.fromGuardian,
-		Routes: func(mux *http.ServeMux) { mgr.Routes(mux, func() string { return s.p.runDir }) }, PeerRoutes: mgr.PeerRoutes,
+		Routes: mgr.Routes, PeerRoutes: mgr.PeerRoutes,
 	}
 }
 
 func (s *membershipService) apply(o *host.Offer) {
 	mgr := s.p.cluster
-	mgr.SetFenced(o.Config.Fenced)
+	mgr.SetFenced(o.Config.Fenced || cluster.IsWaivedUntilMajority(o.Config.Mesh))
 	mgr.SetFloating(o.Config.Floating)
 	mgr.SetCredentials(o.Inherited.State.Resolved.Mesh)
 	mgr.Configure(o.Config.Mesh, o.Config.MeshFile)

@@ -72,6 +72,7 @@ func (p *process) wire() {
 		(&groupService{p: p}).service(),
 		lans.service(),
 		isolation.service(),
+		newStandalone(p, lans).service(),
 		newGate(p).service(),
 		(&preflightService{p: p, lans: lans, clouds: clouds, lvs: lvs}).service(),
 		(&vridService{p}).service(),

@@ -22,6 +22,9 @@ type Fence struct {
 	Fencing     config.MeshFencing `json:"fencing"`
 	// Waived is set by `keepmesh cluster standalone`, until mesh.conf and the key are usable again.
 	Waived bool `json:"waived,omitempty"`
+	// WaivedUntilMajority is set by that command if both files are usable. The mesh keeps running, and the
+	// control process clears the field when a majority of the voters is back.
+	WaivedUntilMajority bool `json:"waived_until_majority,omitempty"`
 }
 
 // FenceStore keeps a Fence where it can be found without mesh.conf, which rules out data_dir. One
@@ -56,7 +59,7 @@ func readFence(path string) *Fence {
 // Write updates each copy that differs from f. It tries all copies even if one fails.
 func (s FenceStore) Write(f Fence) (err error) {
 	f.MeshFile = s.MeshFile
-	text, _ := json.Marshal(f) // strings and a bool cannot fail
+	text, _ := json.Marshal(f) // strings and bools cannot fail
 	for _, path := range s.paths() {
 		if old := readFence(path); old == nil || *old != f {
 			err = errors.Join(err, atomicfile.Write(path, append(text, '\n')))

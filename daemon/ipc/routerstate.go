@@ -74,3 +74,13 @@ func ParsePrefixes(texts []string) []netip.Prefix {
 	}
 	return out
 }
+
+// Advertiser returns the source address of another router that is MASTER according to its adverts, or "".
+func (i *InstanceStatus) Advertiser() string {
+	for _, h := range i.Heard {
+		if h.Priority > 0 && !h.Released && h.AgeMS < i.DownMS {
+			return h.Source
+		}
+	}
+	return ""
+}

@@ -85,6 +85,7 @@ type VRRP struct {
 	VotesFile    string
 	BFDFile      string      // the record of the BFD sessions that their neighbours have shut down
 	KeepUnleased bool        // on_mesh_loss hold
+	Standalone   bool        // the operator has lifted the policy quorum; see config.Mesh
 	Probes       []ProbePort // the ports for load balancers
 }
 

@@ -8,6 +8,11 @@ import (
 
 // LeasedAddresses returns all virtual addresses of a configuration, and whether each needs a lease.
 func LeasedAddresses(c *config.Config, mesh *config.Mesh) map[netip.Addr]bool {
+	if mesh != nil && mesh.Standalone { // the mode is this node's alone, and the others still rely on leases
+		fenced := *mesh
+		fenced.Standalone = false
+		mesh = &fenced
+	}
 	t := newTranslator(c, mesh, &Machine{})
 	out := map[netip.Addr]bool{}
 	for _, i := range c.Instances {

@@ -48,7 +48,7 @@ func VRRPOn(c *config.Config, mesh *config.Mesh, on *Machine) (settings.VRRP, []
 		NoRealTimeReason: ordinary(&run, mesh),
 		Firewall:         netif.Tables{Name: "keepalived", Priority: -1, Counters: c.Global.NFTablesCounters},
 		Mesh:             mesh != nil, LogUnknown: c.Global.LogUnknownVRIDs,
-		KeepUnleased: mesh != nil && mesh.Fencing.OnMeshLoss == "hold", Probes: t.probes,
+		KeepUnleased: mesh != nil && mesh.Fencing.OnMeshLoss == "hold", Standalone: mesh != nil && mesh.Standalone, Probes: t.probes,
 		MaxAutoPriority: c.Global.MaxAutoPriority, AutoPriorityDelay: time.Duration(c.Global.MinAutoPriorityDelay) * time.Microsecond,
 		GARPInterval: c.Global.GARPInterval, GNAInterval: c.Global.GNAInterval, GARPGroups: garpGroups(c), BFD: bfds(c.BFDs),
 		Promoted: promoted(c), SilentIGMP: c.Global.DisableLocalIGMP, DelayAfterBoot: c.Global.DelayAfterBoot,

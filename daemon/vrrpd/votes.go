@@ -92,6 +92,7 @@ func (v *votes) open(path string, inherited *os.File) {
 func (v *votes) setPolicy(cfg *settings.VRRP) {
 	v.speaker.Quorum.SetPolicy(meshspeaker.Policy{
 		Voters: v.voters, Scope: v.scope, VotersMayBeOld: v.votersMayBeOld, HoldOnMeshLoss: cfg.KeepUnleased, AutoDuration: v.autoDuration,
+		Standalone: cfg.Standalone,
 	})
 }
 

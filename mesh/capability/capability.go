@@ -68,6 +68,7 @@ const (
 
 	// PortableChecks leaves bindto and bind_if out of the IDs under which nodes share check results. The
 	// location of a cloud address has the age of the latest move with an unknown result.
+	// The record of the fencing policy has a waiver that lasts until a majority is back.
 	PortableChecks Version = 11
 
 	// Current is the capability of this release.

@@ -38,6 +38,7 @@ type Quorum struct {
 	long           time.Duration
 	autoDuration   time.Duration // Policy.AutoDuration
 	holdOnMeshLoss bool          // Policy.HoldOnMeshLoss
+	standalone     bool          // Policy.Standalone
 
 	needsFlush     bool // the holder may have actions to return
 	durationsStale bool // the next flush has to choose the short durations again
@@ -96,6 +97,9 @@ type Policy struct {
 	VotersMayBeOld bool
 	// HoldOnMeshLoss lets a holder keep its addresses without a majority (on_mesh_loss hold).
 	HoldOnMeshLoss bool
+	// Standalone is set while an operator has lifted the policy quorum on this node. It claims no leases
+	// then, but keeps pinging the voters to learn when a majority is back.
+	Standalone bool
 	// AutoDuration is the lease duration that this node's stall history allows for failover_speed
 	// auto; 0: as long as VRRP's timers take.
 	AutoDuration time.Duration
@@ -121,6 +125,7 @@ func (q *Quorum) SetPolicy(p Policy) {
 	}
 	wasHolding := q.holdOnMeshLoss
 	q.holdOnMeshLoss = p.HoldOnMeshLoss
+	q.standalone = p.Standalone
 	q.autoDuration = p.AutoDuration
 	if wasHolding && !p.HoldOnMeshLoss {
 		q.endHoldOnMeshLoss(q.loop.Now())

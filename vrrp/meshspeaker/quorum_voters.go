@@ -18,7 +18,8 @@ const (
 
 // isInUse reports whether this node may claim a lease, or votes on those of others.
 func (q *Quorum) isInUse(now vrrp.Instant) bool {
-	return q.isEnabled() && (slices.ContainsFunc(q.groups, func(g *leaseGroup) bool { return g != nil }) || q.voter.InUse(now))
+	isLeased := func(g *leaseGroup) bool { return g != nil }
+	return q.isEnabled() && (q.standalone || slices.ContainsFunc(q.groups, isLeased) || q.voter.InUse(now))
 }
 
 // PingVoters refreshes what VoterStates returns, at most about once a second.

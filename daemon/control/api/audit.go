@@ -53,6 +53,7 @@ var auditTexts = map[string]string{
 	"POST /v1/cluster/remove":        "removed {node} from the cluster",
 	"POST /v1/cluster/reset":         "reset this node's cluster membership",
 	"POST /v1/cluster/standalone":    "allowed this node to hold addresses without a majority",
+	"DELETE /v1/cluster/standalone":  "ended standalone mode on this node",
 	"POST /v1/cluster/vouch":         "confirmed that this node's previous machine stays off",
 	"POST /v1/cluster/keys":          "rotated the cluster's key",
 	"POST /v1/cluster/recover":       "recovered the cluster with the remaining nodes",

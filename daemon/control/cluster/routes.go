@@ -7,8 +7,8 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 )
 
-// Routes serves the `keepmesh cluster` commands. runDir returns the daemon's run directory.
-func (mgr *Manager) Routes(mux *http.ServeMux, runDir func() string) {
+// Routes serves the `keepmesh cluster` commands.
+func (mgr *Manager) Routes(mux *http.ServeMux) {
 	mux.HandleFunc("POST /v1/cluster/init", mgr.WithMember(func(w http.ResponseWriter, _ *http.Request, m *Member) {
 		host.Respond(w, struct{}{}, http.StatusConflict, m.raft.Bootstrap())
 	}))
@@ -86,9 +86,6 @@ func (mgr *Manager) Routes(mux *http.ServeMux, runDir func() string) {
 	})
 	mux.HandleFunc("POST /v1/cluster/vouch", func(w http.ResponseWriter, _ *http.Request) {
 		host.Respond(w, struct{}{}, http.StatusConflict, mgr.vouch())
-	})
-	mux.HandleFunc("POST /v1/cluster/standalone", func(w http.ResponseWriter, r *http.Request) {
-		host.Respond(w, struct{}{}, http.StatusConflict, mgr.standalone(r.Context(), runDir()))
 	})
 	mux.HandleFunc("POST /v1/cluster/reset", func(w http.ResponseWriter, r *http.Request) {
 		q := host.QueryOf(r)

@@ -1,16 +1,30 @@
 package cluster
 
 import (
-	"context"
-	"errors"
 	"fmt"
-	"time"
 
-	"github.com/keepmesh/keepmesh/daemon/clock"
+	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
-	"github.com/keepmesh/keepmesh/reasoncode"
 )
+
+// IsWaivedUntilMajority reports whether a node runs standalone with a usable mesh.conf. cfg may be nil.
+func IsWaivedUntilMajority(cfg *config.Mesh) bool {
+	return cfg != nil && cfg.Standalone && cfg.Fault == ""
+}
+
+// IsWaivedUntilRepair reports whether a node with a damaged mesh.conf or key runs standalone by a
+// command, and not by on_mesh_loss hold. cfg may be nil.
+func IsWaivedUntilRepair(cfg *config.Mesh) bool {
+	return cfg != nil && cfg.Standalone && cfg.Fault != "" && cfg.Fencing.OnMeshLoss != "hold"
+}
+
+// IsDamaged reports whether the mesh is off because mesh.conf or the key file is unusable.
+func (mgr *Manager) IsDamaged() bool {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	return mgr.cfg != nil && mgr.member.Load() == nil && mgr.damagedLocked()
+}
 
 // damagedLocked reports whether mesh.conf or the key file is unusable.
 func (mgr *Manager) damagedLocked() bool {
@@ -24,52 +38,48 @@ func (mgr *Manager) impactLocked() (impact, advice string) {
 		return "clustering is off, and this node runs as a plain VRRP router, so two holders are possible", ""
 	case !mgr.fenced.Load():
 		return "clustering is off, addresses are not affected", ""
-	case mgr.damagedLocked():
+	}
+	if mgr.damagedLocked() {
 		advice = ". To hold addresses without a majority until that is fixed, at the risk of two holders, run `keepmesh cluster standalone` on " + mgr.cfg.NodeName
 	}
 	return "clustering is off, and under fencing_policy quorum this node holds nothing", advice
 }
 
-const standaloneTimeout = 10 * time.Second // for the reload that lifts the policy
+// Waiver says until when an operator has lifted the fencing policy of this node.
+type Waiver int
 
-// standalone lets this node hold addresses without leases until its mesh.conf and key are usable.
-func (mgr *Manager) standalone(ctx context.Context, runDir string) error {
-	if err := mgr.waiveFencing(runDir); err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, standaloneTimeout)
-	defer cancel()
-	mgr.proc.RequestReload()
-	for mgr.fenced.Load() {
-		if !clock.Wait(ctx, 20*time.Millisecond) {
-			return errors.New("the request is recorded but not active yet; `keepmesh reload` applies it or reports why it cannot")
-		}
-	}
-	return nil
-}
+// The values of Waiver.
+const (
+	NotWaived     Waiver = iota
+	UntilRepair          // until mesh.conf and the key are usable
+	UntilMajority        // until a majority of the voters is back
+)
 
-// waiveFencing records on disk that the operator has lifted the fencing policy.
-func (mgr *Manager) waiveFencing(runDir string) error {
+// RecordWaiver writes a waiver to disk, where the next reload or startup finds it. isDurable is false if
+// only the run directory could be written, so that a reboot undoes the change.
+func (mgr *Manager) RecordWaiver(runDir string, w Waiver) (isDurable bool, err error) {
 	mgr.mu.Lock()
 	defer mgr.mu.Unlock()
-	switch {
-	case mgr.cfg == nil:
-		return host.ErrNoMesh
-	case mgr.member.Load() != nil || !mgr.damagedLocked():
-		return errors.New("this command is only for a node on which clustering is off because its mesh.conf or key is unusable; see `keepmesh status`")
+	if mgr.cfg == nil {
+		return false, host.ErrNoMesh
 	}
 	store := inforce.FenceStore{MeshFile: mgr.path, RunDir: runDir}
 	f := store.Read()
+	if f == nil && w == NotWaived {
+		return true, nil
+	}
 	if f == nil {
-		f = &inforce.Fence{ClusterName: mgr.cfg.ClusterName, NodeName: mgr.cfg.NodeName, Role: mgr.cfg.Role, DataDir: mgr.cfg.DataDir, Fencing: mgr.cfg.Fencing}
-	}
-	f.Waived = true
-	if err := store.Write(*f); err != nil {
-		if now := store.Read(); now == nil || !now.Waived {
-			return fmt.Errorf("cannot record the request: %w", err)
+		f = &inforce.Fence{
+			MeshFile: mgr.path, ClusterName: mgr.cfg.ClusterName, NodeName: mgr.cfg.NodeName, Role: mgr.cfg.Role, DataDir: mgr.cfg.DataDir, Fencing: mgr.cfg.Fencing,
 		}
-		mgr.log.Warn("standalone mode ends at the next reboot", "err", err)
 	}
-	mgr.proc.Event(reasoncode.StandaloneAllowed, "", "an operator allowed this node to hold addresses without a majority")
-	return nil
+	f.Waived, f.WaivedUntilMajority = w == UntilRepair, w == UntilMajority
+	if err := store.Write(*f); err != nil {
+		if now := store.Read(); now == nil || *now != *f {
+			return false, fmt.Errorf("cannot record the request: %w", err)
+		}
+		mgr.log.Warn("cannot record the change of standalone mode next to mesh.conf, so a reboot may undo it", "err", err)
+		return false, nil
+	}
+	return true, nil
 }

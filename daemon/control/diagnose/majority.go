@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/vrrp/lease"
@@ -16,16 +18,54 @@ func (in *Input) majorityStaysLost() bool {
 	return !q.Have && q.Voters > 0 && q.Alive <= q.Voters/2 && in.Leaderless >= lease.MaxDuration && len(in.missingVoters()) > 0
 }
 
-// recoveryAdvice names the last resort after a lost majority, and its risk. It is empty at first, and
-// for a pair without leases. Its survivor works without a recovery, which would lock the peer out.
-func (in *Input) recoveryAdvice(isLeased bool) string {
-	if !in.majorityStaysLost() || (in.Quorum.Voters == 2 && !isLeased) {
+// standaloneAdvice names the reversible way to serve without a majority. It is empty at first, and
+// unless the queried node waits for a lease on an address that no other router advertises.
+func (in *Input) standaloneAdvice() string {
+	isUnserved := func(i ipc.InstanceStatus) bool {
+		return i.Policy == config.PolicyQuorum && i.IsBackup() && i.Advertiser() == ""
+	}
+	if !in.majorityStaysLost() || !slices.ContainsFunc(in.Self.Instances, isUnserved) {
 		return ""
+	}
+	return ". To serve until a majority is back, at the risk of two holders, run `keepmesh cluster standalone` on one node"
+}
+
+// othersMayBeGone reports whether nothing shows that a missing voter still runs, or that the fault is the
+// queried node's own.
+func (in *Input) othersMayBeGone() bool {
+	missing := in.missingVoters()
+	runs := func(n status.Node) bool {
+		replies := n.Via != "" || n.Late || n.Signs.Port == status.Answers || n.Signs.UDP == status.Answers || n.Signs.Untrusted
+		isBeyondFault := n.Signs.DownLink != "" || n.Signs.Lossy || in.filtered(&n, false)
+		return slices.Contains(missing, n.Name) && (replies || isBeyondFault)
+	}
+	hearsHolder := func(i ipc.InstanceStatus) bool { return i.Policy == config.PolicyQuorum && i.Advertiser() != "" }
+	return !in.LostBind.IsValid() && !slices.ContainsFunc(in.Others, runs) && !in.hearsMissingVoter(missing) &&
+		!slices.ContainsFunc(in.Self.Instances, hearsHolder)
+}
+
+// hearsMissingVoter reports whether adverts arrive from the last known source address of a missing voter.
+func (in *Input) hearsMissingVoter(missing []string) bool {
+	return slices.ContainsFunc(in.Self.Instances, func(own ipc.InstanceStatus) bool {
+		source := own.Advertiser()
+		hasSource := func(i ipc.InstanceStatus) bool { return source != "" && i.Source == source }
+		return slices.ContainsFunc(in.Others, func(n status.Node) bool {
+			return slices.Contains(missing, n.Name) && slices.ContainsFunc(n.Instances, hasSource)
+		})
+	})
+}
+
+// recoveryAdvice names the ways out after a lost majority, with their risks: first the reversible one, and
+// then the last resort. That is omitted for a pair without leases, whose survivor works without a recovery,
+// which would lock the peer out.
+func (in *Input) recoveryAdvice(isLeased bool) string {
+	if !in.majorityStaysLost() || (in.Quorum.Voters == 2 && !isLeased) || !in.othersMayBeGone() {
+		return in.standaloneAdvice()
 	}
 	missing := in.missingVoters()
 	// Either of two voters has every committed write.
 	lostWrites := phrase.Either(in.Quorum.Voters == 2, "", "the latest writes may be lost, and ")
-	return fmt.Sprintf(". If %s permanently lost, run `keepmesh cluster recover` on %s. Risk: %s"+
+	return in.standaloneAdvice() + fmt.Sprintf(". If %s permanently lost, run `keepmesh cluster recover` on %s. Risk: %s"+
 		"if a lost node is still running, the cluster splits and an address can have two holders",
 		phrase.Listed(missing)+phrase.Either(len(missing) == 1, " is", " are"), in.Self.Name, lostWrites)
 }

@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"net/netip"
 	"strings"
 	"testing"
 	"time"
@@ -61,6 +62,36 @@ func TestRecoveryIsNamedOnAPairOnlyForLeases(t *testing.T) {
 		in.Self.Instances[0].Policy = policy
 		if text := strings.Join(Assemble(in).Warnings, "\n"); strings.Contains(text, "cluster recover") != want {
 			t.Errorf("%s:\n%s", policy, text)
+		}
+	}
+}
+
+func TestLostQuorumNamesStandaloneFirstAndRecoveryOnlyIfTheOthersMayBeGone(t *testing.T) {
+	hearsHolder := func(in *Input) {
+		in.Self.Instances[0].Heard = []ipc.Heard{{Source: "10.0.0.1", Wire: ipc.WireLAN, Priority: 150, AgeMS: 2000}}
+	}
+	for name, c := range map[string]struct {
+		change               func(*Input)
+		standalone, recovery bool
+	}{
+		"the hosts are off":        {func(*Input) {}, true, true},
+		"a daemon is down":         {func(in *Input) { in.Others[0].Signs.Port = status.Refuses }, true, true},
+		"a daemon replies":         {func(in *Input) { in.Others[0].Signs.Port = status.Answers }, true, false},
+		"the bind address is lost": {func(in *Input) { in.LostBind = netip.MustParseAddr("10.0.0.2") }, true, false},
+		"the holder advertises":    {hearsHolder, false, false},
+		"no address needs a lease": {func(in *Input) { in.Self.Instances[0].Policy = "availability" }, false, true},
+		"a holder without a lease advertises": {func(in *Input) {
+			hearsHolder(in)
+			in.Self.Instances[0].Policy = "availability"
+		}, false, false},
+	} {
+		in := silent(false, status.Signs{Port: status.Silent, LAN: status.Silent})
+		in.Leaderless, in.Self.Instances[0].Policy = time.Minute, "quorum"
+		c.change(&in)
+		text := strings.Join(Assemble(in).Warnings, "\n")
+		standalone, recovery := strings.Index(text, "cluster standalone"), strings.Index(text, "cluster recover")
+		if (standalone >= 0) != c.standalone || (recovery >= 0) != c.recovery || (c.recovery && standalone > recovery) {
+			t.Errorf("%s:\n%s", name, text)
 		}
 	}
 }

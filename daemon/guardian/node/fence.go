@@ -34,10 +34,10 @@ func restore(m *config.Mesh, f *inforce.Fence) {
 	}
 }
 
-// allowStandalone lets the node hold without leases while mesh.conf or the key is damaged, if the
-// operator has chosen that. The mesh then stays off until a reload restores the policy.
+// allowStandalone lets the node hold without leases if the operator has chosen that. While mesh.conf or
+// the key is damaged, the mesh then stays off until a reload restores the policy.
 func (l *loader) allowStandalone(m *config.Mesh, f *inforce.Fence, starting bool) {
-	waived := f != nil && f.Waived
+	waived, untilMajority := f != nil && f.Waived, f != nil && f.WaivedUntilMajority
 	chosen := waived || m.Fencing.OnMeshLoss == holdOnMeshLoss
 	if m.Fault == "" && m.EncryptKeyFile != "" {
 		_, _, err := link.ReadKeyFile(m.EncryptKeyFile)
@@ -47,7 +47,16 @@ func (l *loader) allowStandalone(m *config.Mesh, f *inforce.Fence, starting bool
 			l.await(restart.KeyFile, m)
 		}
 	}
-	m.Standalone = m.Fault != "" && chosen
+	m.Standalone = untilMajority || (m.Fault != "" && chosen)
+}
+
+// togglesStandalone reports whether a reload begins or ends standalone mode on a node with a usable mesh.conf.
+func togglesStandalone(m *config.Mesh, running *guardian.Version) bool {
+	if m == nil || running == nil || running.Control.Mesh == nil {
+		return false
+	}
+	active := running.Control.Mesh
+	return m.Fault == "" && active.Fault == "" && m.Standalone != active.Standalone
 }
 
 // lostDataDir reports whether a valid mesh.conf points away from the data_dir that has the policy
@@ -62,11 +71,16 @@ func (l *loader) recordFence(m *config.Mesh, v *guardian.Version) {
 	switch {
 	case l.opt.MeshFile == "", m != nil && m.Fault != "":
 	case m == nil && l.leavesMeshToOther(): // the record is the member's
+	case m != nil && m.Standalone: // the record has the waiver, which only the control process ends
 	case m == nil, !v.Control.Fenced && m.Fencing.Policy != config.PolicyQuorum:
 		err = l.fences().Remove()
 	case m.Fencing.Policy == config.PolicyQuorum && lostDataDir(m, l.fences().Read()) && l.journalPolicy(m) == "":
 	default:
-		err = l.fences().Write(inforce.Fence{ClusterName: m.ClusterName, NodeName: m.NodeName, Role: m.Role, DataDir: m.DataDir, Fencing: m.Fencing})
+		f := inforce.Fence{ClusterName: m.ClusterName, NodeName: m.NodeName, Role: m.Role, DataDir: m.DataDir, Fencing: m.Fencing}
+		if old := l.fences().Read(); old != nil {
+			f.WaivedUntilMajority = old.WaivedUntilMajority // it may have been set during this reload
+		}
+		err = l.fences().Write(f)
 	}
 	if err != nil {
 		l.log.Warn("cannot record the fencing policy, so this node may forget it if it reboots with a damaged mesh.conf", "err", err)

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/keepmesh/keepmesh/daemon/guardian"
+	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/internal/bell"
 )
 
@@ -135,4 +136,48 @@ func TestRemovedNodeMayDeleteMeshFile(t *testing.T) {
 	if n.start().Control.Mesh != nil {
 		t.Error("the node still expects a mesh")
 	}
+}
+
+// waiveUntilMajority changes the record as the control process does.
+func (n *fencedNode) waiveUntilMajority(store inforce.FenceStore, on bool) {
+	f := store.Read()
+	f.WaivedUntilMajority = on
+	if err := store.Write(*f); err != nil {
+		n.t.Fatal(err)
+	}
+}
+
+func TestStandaloneWithUsableFilesSurvivesReboots(t *testing.T) {
+	n := newFencedNode(t, "policy quorum")
+	// With the keyword alone, a standalone node has nothing else that needs the record.
+	n.write("mesh.conf", strings.Replace(n.meshText, "policy quorum", "", 1))
+	n.write("keepalived.conf", "vrrp_instance A {\n interface eth7\n virtual_router_id 5\n fencing_policy quorum\n virtual_ipaddress {\n 192.0.2.1\n }\n}\n")
+	n.waiveUntilMajority(n.loader().fences(), true)
+	for boot := range 2 {
+		if v := n.start(); v.Control.Fenced || !v.VRRP.Standalone || v.Control.Mesh.Fault != "" {
+			t.Fatalf("boot %d: the node is not a standalone member", boot)
+		}
+	}
+	n.waiveUntilMajority(n.loader().fences(), false)
+	if !n.start().Control.Fenced {
+		t.Error("the policy does not apply again")
+	}
+}
+
+func TestStandaloneAppliesNoEditOfTheOwnFile(t *testing.T) {
+	n := newFencedNode(t, "policy quorum")
+	running, l := n.start(), n.loader()
+	n.write("keepalived.conf", "vrrp_instance B {\n interface eth7\n virtual_router_id 6\n virtual_ipaddress {\n 192.0.2.2\n }\n}\n")
+	for _, on := range []bool{true, false} {
+		n.waiveUntilMajority(l.fences(), on)
+		next, err := l.load(running)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if next.Control.Fenced == on || next.VRRP.Router.Instances[0].Name != "A" {
+			t.Errorf("standalone %v: runs %s, fenced %v", on, next.VRRP.Router.Instances[0].Name, next.Control.Fenced)
+		}
+		running = next
+	}
+	l.awaitNothing()
 }

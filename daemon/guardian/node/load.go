@@ -102,7 +102,7 @@ func (l *loader) read(running *guardian.Version) (*input, error) {
 		in.made = virtualsOf(&running.VRRP)
 		in.chosen = running.Control.Interfaces
 	}
-	if in.text, err = l.text(mesh, in.node, running, policyIsNew, meshIsNew); err != nil {
+	if in.text, err = l.text(mesh, in.node, running, policyIsNew || togglesStandalone(mesh, running), meshIsNew); err != nil {
 		return nil, err
 	}
 	in.readAs = in.node.in(in.text.Source)

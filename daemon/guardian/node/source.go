@@ -229,6 +229,9 @@ func sameMesh(a, b *config.Mesh) bool {
 	}
 	x, y := *a, *b
 	x.Block, y.Block = config.Block{}, config.Block{}
+	if x.Fault == "" { // the mode is not a setting of the file
+		x.Standalone = y.Standalone
+	}
 	return reflect.DeepEqual(x, y)
 }
 
