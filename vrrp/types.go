@@ -100,6 +100,9 @@ type Config struct {
 	MayBeOld bool
 }
 
+// DefaultDownTimerAdverts is the InstanceConfig.DownTimerAdverts of RFC 9568.
+const DefaultDownTimerAdverts = 3
+
 // InstanceConfig is one virtual router. Durations have microsecond resolution
 // at most on the wire side; priorities are 1 to 255.
 type InstanceConfig struct {

@@ -132,15 +132,8 @@ func (p *process) join() {
 	cfg := meshspeaker.PeerLinkConfig{
 		MAC: &checksum{}, Self: nodeID(p.id), SelfName: p.Name, Boot: uint64(p.cluster.now) + p.starts, Binds: []netip.AddrPort{netip.AddrPortFrom(meshAddress(p.id), meshPort)},
 	}
-	voters := lease.Set{Version: 1}
 	for _, n := range p.cluster.nodes {
-		if !n.Mesh {
-			continue
-		}
-		if !n.Observer {
-			voters.Voters = append(voters.Voters, nodeID(n.id))
-		}
-		if n == p.node {
+		if !n.Mesh || n == p.node {
 			continue
 		}
 		peer := meshspeaker.Member{
@@ -154,11 +147,21 @@ func (p *process) join() {
 	p.speaker.SetPeerSpeeds(p.peerSpeeds())
 	p.speaker.Quorum.EnableLeases(p.votes, p.life)
 	p.inherit()
-	p.learnVoters(voters)
+	p.learnVoters(p.cluster.voters())
 	p.speaker.SetAbility(timing.Ability{RealTime: true, Gated: !p.cluster.opt.NoGate})
 	if err := p.speaker.SetPeerLink(cfg); err != nil {
 		p.cluster.failed = err
 	}
+}
+
+func (c *Cluster) voters() lease.Set {
+	set := lease.Set{Version: 1}
+	for _, n := range c.nodes {
+		if n.Mesh && !n.Observer {
+			set.Voters = append(set.Voters, nodeID(n.id))
+		}
+	}
+	return set
 }
 
 // usualRaftDelay is how long after its boot a node may hear no Raft leader, if the leader has just died.
@@ -170,6 +173,7 @@ func (p *process) learnVoters(voters lease.Set) {
 	set := func(mayBeOld bool) {
 		p.speaker.Quorum.SetPolicy(meshspeaker.Policy{
 			Voters: voters, VotersMayBeOld: mayBeOld, HoldOnMeshLoss: p.VRRP.KeepUnleased, AutoDuration: p.node.LeaseDuration,
+			Standalone: p.VRRP.Standalone,
 		})
 	}
 	confirmAt := p.bootedAt + cmp.Or(p.cluster.raftDelay, usualRaftDelay)

@@ -30,12 +30,10 @@ const (
 	// forecastMargin is how much longer than the forecast a failover may take. It allows for the
 	// renewals that a deaf holder still sends.
 	forecastMargin = 140 * time.Millisecond
-	// claimTime is what status adds to an earlier promise, for a claim that has to be repeated.
-	claimTime = 200 * time.Millisecond
 )
 
 // reportedPromise is the length above which status reports an earlier promise as a delay.
-var reportedPromise = lease.Promise(timing.QuickDuration) + timing.QuickDuration/lease.Renewals
+var reportedPromise = lease.Promise(timing.QuickDuration) + lease.RenewEvery(timing.QuickDuration)
 
 // failoverRun is one run of the search.
 type failoverRun struct {
@@ -209,12 +207,12 @@ func (r *failoverRun) mayDelay(n *node) bool {
 	return r.mayHaveOldPromise(n) || diedAfterStop || diedAfterRestart && n.startedAt > r.restarted[n]+restartTime
 }
 
-// forecast returns the failover time that the holder reports to status.
-func (r *failoverRun) forecast(holder *node) time.Duration {
+// hasShortLease reports whether the holder's lease, and all that the voters have promised it, is as short as its speed.
+func (r *failoverRun) hasShortLease(holder *node) bool {
 	p := holder.process
 	l, _ := p.speaker.Quorum.Lease(holder.clock(), p.ids[0])
 	term, _ := p.speaker.Quorum.LeaseDuration(p.ids[0])
-	return max(l.Reserved, term+term/5)
+	return max(l.Reserved, lease.Promise(term)) <= r.scaled(reportedPromise)
 }
 
 // fail injects one fault that keeps the holder from serving, and returns its name.
@@ -241,7 +239,7 @@ func (r *failoverRun) isReady(holder *node) bool {
 
 // round plays a history and a fault, and returns its finding, or "".
 func (r *failoverRun) round() string {
-	maxFailover, reportedPromise := r.scaled(maxFailover), r.scaled(reportedPromise)
+	maxFailover := r.scaled(maxFailover)
 	recoveryTime, forecastMargin := max(recoveryTime, r.scaled(recoveryTime)), r.scaled(forecastMargin)
 	r.history = nil
 	for range r.rnd.IntN(4) {
@@ -260,8 +258,8 @@ func (r *failoverRun) round() string {
 		}
 	}
 	best, forecast, began := r.bestBackup(), r.forecast(holder), r.now
-	excused := forecast > reportedPromise && slices.ContainsFunc(r.nodes, r.mayDelay)
-	if p := best.process; forecast <= reportedPromise && p.speaker.Quorum.CannotInherit(p.ids[0]) {
+	excused := !r.hasShortLease(holder) && slices.ContainsFunc(r.nodes, r.mayDelay)
+	if p := best.process; r.hasShortLease(holder) && p.speaker.Quorum.CannotInherit(p.ids[0]) {
 		if isPreempted := r.awaitHolder(holder, recoveryTime) != nil; isPreempted {
 			return "" // the preempting node has advertised last, and would take over
 		}
@@ -273,7 +271,7 @@ func (r *failoverRun) round() string {
 	r.pass(time.Second)
 	what := fmt.Sprintf("%s %s at %v, after %q", holder.Name, fault, began, r.history)
 	switch moves := r.movesSince(began, holder.Name); {
-	case excused && took > maxFailover && took <= forecast+claimTime:
+	case excused && took > maxFailover && took <= forecast:
 		r.met["failovers that were forecast to be slow"]++
 	case took > maxFailover:
 		return fmt.Sprintf("slow failover of %v (forecast %v): %s", took, forecast, what)

@@ -37,9 +37,11 @@ const (
 	CutAdverts // VRRP is filtered, all else passes
 	Breaks     // a tracked condition fails, until Mends
 	Mends
-	Heals    // ends all cuts
-	Respawns // its vrrp process dies, and the guardian starts another one
-	Restarts // `keepmesh restart`; Fault.For is the time without a vrrp process
+	Heals          // ends all cuts
+	Respawns       // its vrrp process dies, and the guardian starts another one
+	Restarts       // `keepmesh restart`; Fault.For is the time without a vrrp process
+	GoesStandalone // `keepmesh cluster standalone --force`, until EndsStandalone or a majority is back
+	EndsStandalone
 )
 
 // verbs are the phrases that follow the nodes in a fault, longest first.
@@ -57,6 +59,8 @@ var verbs = []struct {
 	{"loses", Breaks, true}, {"lose", Breaks, true}, {"regains", Mends, true}, {"regain", Mends, true},
 	{"heals", Heals, false}, {"heal", Heals, false},
 	{"loses its vrrp process", Respawns, false}, {"restarts", Restarts, false}, {"restart", Restarts, false},
+	{"goes standalone", GoesStandalone, false}, {"go standalone", GoesStandalone, false},
+	{"ends standalone", EndsStandalone, false}, {"end standalone", EndsStandalone, false},
 }
 
 // Grammar describes the syntax of a fault, for help texts and errors.
@@ -65,6 +69,7 @@ const Grammar = `NODE[,NODE...] WHAT [for TIME]
   freezes | thaws                      the daemon is suspended or resumed
   loses its vrrp process               and the daemon starts another one
   restarts                             keepmesh restart; with TIME, the new process is that late
+  goes standalone | ends standalone    keepmesh cluster standalone with --force, or with --off
   cut off | cut from NODE[,NODE...]    nothing passes, on the LAN or on the mesh
   cut from the lan | cut from the mesh | adverts filtered
   deaf on the mesh                     the node can send on the mesh but not receive
@@ -196,6 +201,7 @@ func (c *Cluster) inject(f *Fault, nodes, others []*node) (undo func()) {
 		blockBoth(nodes, others, 1, ways...)
 		return func() { blockBoth(nodes, others, -1, ways...) }
 	}
+	endsStandalone := each(func(n *node) { n.do((*process).endStandalone) })
 	r := &c.routes
 	switch f.Kind {
 	case Dies:
@@ -213,6 +219,11 @@ func (c *Cluster) inject(f *Fault, nodes, others []*node) (undo func()) {
 		each((*node).respawn)()
 	case Restarts:
 		each(func(n *node) { n.restart(f.For) })()
+	case GoesStandalone:
+		each((*node).beginStandalone)()
+		return endsStandalone
+	case EndsStandalone:
+		endsStandalone()
 	case Freezes:
 		each(func(n *node) {
 			if n.process != nil {

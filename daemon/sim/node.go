@@ -40,6 +40,7 @@ type node struct {
 	startedAt time.Duration           // of the latest vrrp process
 	respawns  uint64                  // restarts of the vrrp process alone
 	latest    *settings.VRRP          // applied at the next reload or start
+	fenced    *settings.VRRP          // the configuration after standalone mode; nil outside that mode
 	left      []string                // the instances of a process that has died
 	leftBoot  uint64                  // identifies that process to the voters
 	paused    time.Duration           // the whole machine is paused until then

@@ -115,7 +115,7 @@ func New(cfg Config) *Machine {
 // Reconfigure replaces the configuration. It keeps what is known about the members that remain.
 func (m *Machine) Reconfigure(cfg Config) {
 	if cfg.DownAdverts < 1 {
-		cfg.DownAdverts = 3
+		cfg.DownAdverts = vrrp.DefaultDownTimerAdverts
 	}
 	old := m.members
 	m.members = nil

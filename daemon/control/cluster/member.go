@@ -193,9 +193,8 @@ func (m *Member) isRemoved(uuid string) bool {
 	return raft != nil && raft.State().Removed[uuid]
 }
 
-// RaftHeartbeat is Raft's heartbeat and election timeout. Under the policy availability no address
-// waits for Raft, and every exchange wakes an idle node; two seconds keep that under 1 % of a core.
-const RaftHeartbeat = 2 * time.Second
+// RaftHeartbeat is Raft's heartbeat and election timeout.
+const RaftHeartbeat = ipc.RaftHeartbeat
 
 // start serves the other members and starts the background work. It runs on the loop.
 func (m *Member) start() {

@@ -9,6 +9,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/reasoncode"
+	"github.com/keepmesh/keepmesh/vrrp"
 	"github.com/keepmesh/keepmesh/vrrp/lease"
 	"github.com/keepmesh/keepmesh/vrrp/timing"
 )
@@ -26,7 +27,18 @@ type delay struct{ reason, text string }
 
 // claimTime allows for a claim that has to be repeated once the voters vote, or once their
 // earlier promises have ended.
-const claimTime = 200 * time.Millisecond
+const claimTime = 2 * lease.ClaimTimeout
+
+// timerRaceFrom returns from which delay of a takeover the forecast allows for the backup's VRRP timer.
+// It is a margin of the forecast, and no timer of the protocol.
+func timerRaceFrom(down time.Duration) time.Duration { return down * 2 / 3 }
+
+// queueMargin returns what the forecast allows for the order of backups whose claims wait for a starting
+// voter. It is a margin too, and grows with the Skew_Time so that a lower priority is predicted later.
+func queueMargin(down, advert time.Duration) time.Duration {
+	skew := max(down-vrrp.DefaultDownTimerAdverts*advert, 0)
+	return skew / 8
+}
 
 // forecast predicts the failover of r. It returns nil unless exactly one router holds.
 //
@@ -103,21 +115,21 @@ func (r *router) takeoverBy(in *Input, v *view, votes *ballot) *prediction {
 		}
 		// A longer lease from before may still be in effect. The voters keep their promise for a
 		// fifth of its term beyond its end, and backups that have waited that long use their timer.
-		if reserved == 0 && left > term+term/8 { // a release before capability 4 reports only the lease
+		if reserved == 0 && left > term+lease.RenewEvery(term) { // a release before capability 4 reports only the lease
 			longest := min(max(left, down), lease.MaxDuration)
 			reserved = left + lease.Promise(longest) - longest
 		}
-		if reserved > lease.Promise(term)+term/8 {
+		if reserved > lease.Promise(term)+lease.RenewEvery(term) {
 			if reserved > within {
 				within, out.delay = reserved+claimTime, delay{"lease", "An earlier, longer lease is still in effect"}
 			}
-			if within > down*2/3 {
+			if within > timerRaceFrom(down) {
 				within = max(within, down)
 			}
 		}
 	}
-	// A refused backup claims again after the voters' wait and an eighth of its skew time.
-	if ready := votes.wait() + max(down-3*advert, 0)/8 + claimTime; votes.wait() > 0 && ready > within {
+	// A refused backup claims again after the voters' wait.
+	if ready := votes.wait() + queueMargin(down, advert) + claimTime; votes.wait() > 0 && ready > within {
 		within, out.delay = ready, delay{"starting", phrase.Listed(votes.starting) + phrase.Either(len(votes.starting) == 1, " has just started and does", " have just started and do") + " not vote yet"}
 	}
 	out.WithinMS = within.Milliseconds()

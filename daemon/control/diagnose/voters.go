@@ -93,10 +93,10 @@ func startupWait(observer, voter *status.Node) (wait time.Duration) {
 }
 
 // confirmationTime is how long after the loss of a node a voter may wait for Raft to confirm the set of
-// voters. The lost node may have led Raft, whose heartbeat timeout is 2 s. The followers notice that
-// within three timeouts, and a failed election takes two more. The sixth covers the voter's next poll of
+// voters. The lost node may have led Raft. The followers notice that within three heartbeat
+// timeouts, and a failed election takes two more. The sixth covers the voter's next poll of
 // the store and the successor's next claim.
-const confirmationTime = 6 * 2 * time.Second
+const confirmationTime = 6 * ipc.RaftHeartbeat
 
 // poll predicts the votes that a candidate gets after the node lost has died. lost may be nil.
 func (in *Input) poll(candidate, lost *status.Node) *ballot {
