@@ -98,7 +98,7 @@ func meshKeywords() []Keyword {
 				"so that the page and the API can stay on loopback. It uses the certificate of `http_tls`, if there is one.",
 			Values:  "an address of this host and a port from 1; 0.0.0.0 needs another port than `http_listen`",
 			Default: "only `http_listen` serves metrics",
-			Example: "metrics_listen 10.0.0.11:7980",
+			Example: "metrics_listen 0.0.0.0:7981",
 		}},
 		{Section: "mesh", Name: "http_hosts", Args: "NAME ...", set: meshHTTPHosts, Doc: &Doc{
 			Meaning: "The names that the page and the API accept in the Host header besides `localhost` and IP addresses, " +

@@ -169,7 +169,8 @@ func printChanges(out io.Writer, nodes []client.ConfigCheck) {
 		if len(on[c]) < len(nodes) {
 			where = "   (" + strings.Join(on[c], ", ") + ")"
 		}
-		fmt.Fprintf(out, "  %s%s\n", c, where)
+		// Nodes send an extension in its form for keepalived, which would look commented out.
+		fmt.Fprintf(out, "  %s%s\n", strings.Replace(c, ": #keepmesh: ", ": ", 1), where)
 	}
 }
 
@@ -192,7 +193,7 @@ func nodeLines(n *client.ConfigCheck, moves bool) []string {
 		what string
 		list []string
 	}{
-		{"new", e.Appear}, {"removed", e.Vanish}, {"moved", e.Move}, {"restarts", e.Restart}, {"checks", e.Checks},
+		{"new", e.Appear}, {"removed", e.Vanish}, {"in another instance or on another interface", e.Move}, {"restarts", e.Restart}, {"checks", e.Checks},
 		{"may move to another node", e.Pools},
 		{"all nodes switch at once, because the old and new versions reject each other's adverts", e.Strange},
 	} {

@@ -33,6 +33,7 @@ func eventsCommand() *cobra.Command {
 		Use: "events [NAME|ADDRESS|NODE]", Args: cobra.MaximumNArgs(1),
 		Short: "List the cluster's state changes, check results and alarms, with their causes",
 		Long: "NAME is a vrrp_instance, a sync group or a virtual server, and ADDRESS one of its addresses.\n" +
+			"Events from before an instance was renamed are under its previous name.\n" +
 			"Either limits the list to that object. NODE limits it to the events of one node, and to what\n" +
 			"the others saw of it. The log of a node that is down cannot be read, and a note says so.",
 		Example: "  keepmesh events --since 1h\n" +

@@ -56,12 +56,19 @@ func simulateCommand() *cobra.Command {
 		if err == nil && (q.Mesh == nil || mesh != "" || policy != "") {
 			err = policyOf(q, cmp.Or(mesh, usualMesh()), policy)
 		}
+		assumesCluster := err == nil && q.Mesh == nil && policy == "" && asksForLeases(q.Nodes)
+		if assumesCluster {
+			err = policyOf(q, "", config.PolicyAvailability)
+		}
 		var steps []whatif.Step
 		if err == nil {
 			steps, err = whatif.Ask(q)
 		}
 		if err != nil {
 			return exitError{code: 2, text: withRemedy(err).Error()}
+		}
+		if assumesCluster {
+			steps[0].Given = append(steps[0].Given, "assuming a cluster, because the configuration has fencing_policy quorum")
 		}
 		if q.Mesh == nil && policy == "" {
 			steps[0].Given = append(steps[0].Given, "assuming plain VRRP without a cluster; add --policy availability to simulate one")
@@ -73,6 +80,19 @@ func simulateCommand() *cobra.Command {
 		return err
 	}
 	return cmd
+}
+
+// asksForLeases reports whether a node's configuration has fencing_policy quorum, which needs a cluster.
+func asksForLeases(nodes []whatif.Node) bool {
+	isLeased := func(i *config.Instance) bool { return i.FencingPolicy == config.PolicyQuorum }
+	isLeasedGroup := func(g *config.SyncGroup) bool { return g.FencingPolicy == config.PolicyQuorum }
+	return slices.ContainsFunc(nodes, func(n whatif.Node) bool {
+		if n.Text == nil {
+			return false
+		}
+		c, _ := config.Load(n.Text, config.Options{NodeID: n.Name}) // the simulation reports its errors
+		return c != nil && (slices.ContainsFunc(c.Instances, isLeased) || slices.ContainsFunc(c.SyncGroups, isLeasedGroup))
+	})
 }
 
 // policyOf determines whether there is a mesh, and its fencing policy.

@@ -64,3 +64,10 @@ func TestSimulateShowsWhichNodeTakesOver(t *testing.T) {
 		}
 	}
 }
+
+func TestSimulateAssumesAClusterForAFencedFile(t *testing.T) {
+	code, out, _ := simulateRun(t, "-f", "../../deploy/examples/three-nodes.conf", "--node", "lb1,lb2,lb3", "lb1 dies")
+	if code != 0 || strings.Contains(out, " AND ") {
+		t.Errorf("simulate exits with %d, and prints\n%s", code, out)
+	}
+}

@@ -182,6 +182,7 @@ func slowVoterAlarms(s *ipc.Snapshot) (out []status.Alarm) {
 		latency := (time.Duration(v.MS)*time.Millisecond + latencyStep/2).Truncate(latencyStep)
 		out = append(out, status.NewAlarm(status.OfMesh,
 			fmt.Sprintf("%s takes %v to reply; under fencing_policy quorum, a failover that needs its vote takes that much longer", v.Node, latency)).
+			Because(status.CauseSlowVoter).
 			As(status.Advice))
 	}
 	return out

@@ -77,7 +77,7 @@ func (s *standaloneService) apply(o *host.Offer) {
 	}
 	text := "standalone mode is on, so its addresses are not fenced and two holders are possible. " +
 		"The mode ends when a majority of the voters is back, or with `keepmesh cluster standalone --off`"
-	s.p.alarms.Raise("standalone", status.NewAlarm(status.OfMesh, text).As(status.Critical))
+	s.p.alarms.Raise("standalone", status.NewAlarm(status.OfMesh, text).Because(status.CauseStandalone).As(status.Critical))
 	s.applied.Ring()
 }
 

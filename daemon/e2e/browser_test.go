@@ -292,6 +292,7 @@ func TestPageIsUsedDuringAFault(t *testing.T) {
 	b.shows("#members", "holds VI_1")
 	b.shows("#results", "chk_web for VI_1n1, n2, n3passing")
 	b.shows("#hears", "n1n2 hearsyesn3 hearsyes")
+	b.satisfies("$('hearing-section').hidden && !$('members').textContent.includes('Version')")
 	b.shows("#differences", "priority 150 here, 200 there")
 
 	// The @ lines of one pushed version are not differences.
@@ -318,6 +319,8 @@ func TestPageIsUsedDuringAFault(t *testing.T) {
 	b.shows("#h-alarms", "Not served: nobody holds VI_1")
 	b.shows("#health.critical", "Outage")
 	b.shows("#members .warn", "in FAULT")
+	b.shows("#alarms", "n2 and n3 have the same problem")
+	b.picture("outage-phone", 390, 1500, "light")
 	b.satisfies("!document.querySelector('#members .good')")
 	b.satisfies("!document.querySelector('header .good, .calm')")
 	for _, m := range f.nodes {
@@ -334,6 +337,7 @@ func TestPageIsUsedDuringAFault(t *testing.T) {
 	b.shows("#alarms", "Check whether n1 is powered off")
 	b.shows("#h-alarms.warn", "Served and redundant. n1 is unreachable")
 	b.satisfies(`/^as of \d\d:\d\d:\d\d$/.test($('age').textContent)`)
+	b.shows("#events li:first-child", "BACKUP -> MASTER")
 	b.search("no answer")
 	b.shows("#events", "BACKUP -> MASTER: no answer from the holder")
 	b.search("")

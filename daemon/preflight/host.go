@@ -33,7 +33,7 @@ func (p *Port) Settings() (drops string, silences []string) {
 	}
 	if effectiveSysctl("arp_ignore", p.Interface) == 8 {
 		silences = append(silences, fmt.Sprintf("arp_ignore is 8 for %s, so it ignores ARP and a floating address there is unreachable. Run "+
-			"`sysctl -w net.ipv4.conf.%[1]s.arp_ignore=0`", p.Interface))
+			"`sysctl -w net.ipv4.conf.%[1]s.arp_ignore=0 net.ipv4.conf.all.arp_ignore=0`", p.Interface))
 	}
 	for _, peer := range p.Peers {
 		other := p.otherRouteTo(peer)

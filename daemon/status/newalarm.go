@@ -13,6 +13,12 @@ func (a Alarm) As(severity Severity) Alarm {
 	return a
 }
 
+// Because returns the alarm with a cause that is finer than its kind.
+func (a Alarm) Because(cause Cause) Alarm {
+	a.Cause = cause
+	return a
+}
+
 // WithInstance returns the alarm with the instance that it concerns.
 func (a Alarm) WithInstance(name string) Alarm {
 	a.Instance = name

@@ -44,6 +44,10 @@ type Alarm struct {
 	Incident string `json:"incident,omitempty"`
 	// Service is the cluster's verdict on the one alarm that states its cause, and empty on all others.
 	Service ServiceState `json:"service,omitempty"`
+	// Cause and Subject identify the alarm while its text changes. Subject is a node, a topic such as an
+	// instance with one of its checks, or both as TOPIC@NODE. It is empty for the cluster as a whole.
+	Cause   Cause  `json:"cause,omitempty"`
+	Subject string `json:"subject,omitempty"`
 	// IsUpcoming marks a warning about a problem that has not begun, such as a certificate that is still valid.
 	IsUpcoming bool `json:"upcoming,omitempty"`
 }

@@ -19,6 +19,8 @@ type Fencing struct {
 	LeaseMS int64  `json:"lease_ms"`
 	Verdict string `json:"verdict"`
 	Text    string `json:"text,omitempty"`
+	// TermMS is how long each renewal of the holder's lease lasts; 0 without a lease, or if that is unknown.
+	TermMS int64 `json:"term_ms,omitempty"`
 	// Fenced is set if leases rule out two holders, even while nodes cannot reach each other.
 	Fenced bool `json:"fenced"`
 	// Advice says how to fence the addresses. It is empty if they are fenced, and if that is unknown

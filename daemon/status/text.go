@@ -59,6 +59,7 @@ func (s *Status) Write(w io.Writer) {
 	}
 	s.writeTakeovers(w)
 	s.writeFailoverTimes(w)
+	s.writeLeaseTerms(w)
 	s.writeFencing(w)
 	s.writeUnrouted(w)
 	s.writeKeptConnections(w)
@@ -94,7 +95,7 @@ func (s *Status) foldedAlarms() (out []Alarm) {
 		about    []string
 	}
 	folds := map[string]*fold{}
-	for _, a := range s.Alarms {
+	for _, a := range s.shownAlarms() {
 		key := a.Kind + " " + string(a.Severity)
 		if folds[key] == nil {
 			folds[key] = &fold{more: -maxSimilarAlarms}
@@ -238,11 +239,12 @@ func (s *Status) writeLoadBalancing(w io.Writer) {
 
 func (i *Instance) row(s *Status) []string {
 	vip := "-"
-	if len(i.VIPs) > 0 {
-		vip = i.VIPs[0]
+	addresses := i.Addresses()
+	if len(addresses) > 0 {
+		vip = addresses[0]
 	}
-	if len(i.VIPs) > 1 {
-		vip += fmt.Sprintf(" +%d", len(i.VIPs)-1)
+	if len(addresses) > 1 {
+		vip += fmt.Sprintf(" +%d", len(addresses)-1)
 	}
 	since := phrase.Either(i.OwnerSince.IsZero(), "-", phrase.Age(s.AsOf.Sub(i.OwnerSince)))
 	return []string{vip, i.Name, i.holderCell(), i.Verified.cell(), since, i.backupsCell(s)}
@@ -262,7 +264,7 @@ func (i *Instance) holderCell() string {
 	return "nobody"
 }
 
-// backupsCell lists the nodes that do not hold, in the order of succession, and the holder's lease.
+// backupsCell lists the nodes that do not hold, in the order of succession.
 func (i *Instance) backupsCell(s *Status) string {
 	var parts []string
 	for _, p := range i.Places(s) {
@@ -286,11 +288,7 @@ func (i *Instance) backupsCell(s *Status) string {
 			parts[n] = strings.ReplaceAll(parts[n], " ", phrase.NoBreak)
 		}
 	}
-	text := strings.Join(parts, ", ")
-	if i.Fencing.Epoch > 0 {
-		text += fmt.Sprintf("\nlease for %.1f s more", float64(i.Fencing.LeaseMS)/1000)
-	}
-	return text
+	return strings.Join(parts, ", ")
 }
 
 // cell returns the text for the VERIFIED column.

@@ -1,20 +1,25 @@
 package status
 
 import (
+	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
-// fencingSummary says in a word or two whether the addresses are fenced. It is empty if that is unknown.
+// fencingSummary says in a word or two whether the addresses are fenced. It is empty if that is
+// unknown. It is also empty during an outage of fenced addresses, where it would read as if a node had been shot.
 func (s *Status) fencingSummary() string {
 	anyFenced := slices.ContainsFunc(s.Instances, func(i Instance) bool { return i.Fencing.Fenced })
 	anyUnfenced := slices.ContainsFunc(s.Instances, func(i Instance) bool { return i.Fencing.Advice != "" })
 	switch {
 	case anyFenced && anyUnfenced:
 		return "Partly fenced"
+	case anyFenced && s.Service.State == NotServed:
+		return ""
 	case anyFenced:
 		return "Fenced"
 	case anyUnfenced:
@@ -30,6 +35,21 @@ func (s *Status) writeFencing(w io.Writer) {
 		return
 	}
 	s.writeAdvice(w, "not fenced against split-brain", func(i *Instance) string { return i.Fencing.Advice })
+}
+
+// writeLeaseTerms prints how long the shortest and the longest lease last.
+func (s *Status) writeLeaseTerms(w io.Writer) {
+	var terms []string
+	for n := range s.Instances {
+		if f := &s.Instances[n].Fencing; f.Epoch > 0 && f.TermMS > 0 {
+			terms = append(terms, fmt.Sprintf("%.1f", float64(f.TermMS)/1000))
+		}
+	}
+	if len(terms) > 0 {
+		slices.Sort(terms) // no lease lasts 10 s
+		terms = slices.Compact([]string{terms[0], terms[len(terms)-1]})
+		section(w, "A holder renews its lease for "+strings.Join(terms, " to ")+" s at a time.")
+	}
 }
 
 // writeUnrouted prints the instances whose addresses nothing is known to route.

@@ -42,6 +42,9 @@ func (s *Status) Pending() (out []string) {
 	if q := &s.Quorum; s.Cluster != "" && (!q.Have || q.Leader == "") && len(out) == 0 {
 		out = append(out, "the cluster has no leader yet")
 	}
+	if text := s.missingSeeds(); text != "" && !s.Quorum.Have {
+		out = slices.Insert(slices.DeleteFunc(out, func(other string) bool { return other == text }), 0, text) // the cause comes first
+	}
 	for _, m := range s.Members {
 		if m.Status == MemberSuspect && len(out) == 0 {
 			out = append(out, m.Name+" is unreachable")
@@ -63,6 +66,14 @@ func (s *Status) Pending() (out []string) {
 		out = append(out, s.Quorum.Settling)
 	}
 	return out
+}
+
+// missingSeeds returns the alarm about seeds that have not joined, or "".
+func (s *Status) missingSeeds() string {
+	if at := slices.IndexFunc(s.Alarms, func(a Alarm) bool { return a.Cause == CauseSeedMissing }); at >= 0 {
+		return s.Alarms[at].String()
+	}
+	return ""
 }
 
 // MissingVotes lists the voters that do not vote on leases yet. A failover may have to wait for them.

@@ -30,8 +30,7 @@ func TestWitness(t *testing.T) {
 		s.run("lb1", `sed 's|nopreempt|&\nfencing_policy quorum\nnotify /bin/true|' `+example+" > new.conf && keepmesh config push --yes --now new.conf")
 		s.run("w1", "dpkg --no-triggers -i keepmesh_*.deb")
 	})
-	s.isConfined("web", "db")
-	s.isConfined("db", "web")
+	s.isConfined("db", "/etc/keepmesh")
 	const onWitness = " --run-dir /run/keepmesh/witness/db"
 	for _, command := range []string{"status --wait 1m", "preflight", "cluster invite", "cluster keys rotate", "reload", "restart"} {
 		s.run("w1", "keepmesh "+command+onWitness)
@@ -51,8 +50,8 @@ func TestWitness(t *testing.T) {
 	s.holds(serviceAddress, "lb2")
 }
 
-// isConfined checks that a witness on w1 is unprivileged, and reads its own key but not that of another.
-func (s *site) isConfined(witness, other string) {
+// isConfined checks that a witness on w1 is unprivileged, and reads its own key but not the one in otherDir.
+func (s *site) isConfined(witness, otherDir string) {
 	s.t.Helper()
 	pid := s.run("w1", "systemctl show --property=MainPID --value keepmesh-witness@"+witness)
 	uid := s.run("w1", "ps -o uid= "+pid)
@@ -61,7 +60,7 @@ func (s *site) isConfined(witness, other string) {
 	}
 	asUser := "nsenter --setuid " + uid + " --setgid " + s.run("w1", "ps -o gid= "+pid) + " --mount --target "
 	s.run("w1", asUser+pid+" test -r /etc/keepmesh/witness/"+witness+"/gossip.key")
-	s.run("w1", asUser+"1 test ! -r /etc/keepmesh/witness/"+other+"/gossip.key")
+	s.run("w1", "test -e "+otherDir+"/gossip.key && "+asUser+"1 test ! -r "+otherDir+"/gossip.key")
 	for _, dir := range []string{"/etc", "/var/lib", "/run"} {
 		if got := s.run("w1", asUser+pid+" ls "+dir+"/keepmesh/witness"); got != witness {
 			s.t.Errorf("the witness %s sees %q below %s", witness, got, dir)
@@ -103,20 +102,20 @@ func TestWitnessThatRanAsRootIsConfined(t *testing.T) {
 	s.costs("an upgrade while the holder depends on the witness", 0, func() {
 		s.run("w1", installPackage+" >said 2>&1 && cat said && grep 'witness web still runs as root' said")
 	})
-	s.isConfined(db, "web")
+	s.isConfined(db, "/etc/keepmesh/witness/web")
 	s.run("lb2", "systemctl start keepmesh")
 	s.await("w1", "keepmesh cluster members --run-dir /run/keepmesh/witness/web | grep -c alive", "3")
 	s.run("lb1", "keepmesh maintenance off lb2 && keepmesh status --wait 1m")
 	s.costs("an upgrade in a healthy cluster", 0, func() { s.run("w1", installPackage) })
-	s.isConfined("web", db)
+	s.isConfined("web", "/etc/keepmesh/witness/"+db)
 
 	s.installEarlier("w1", packageOf("b27a3ccf")) // a downgrade
 	s.reboot("w1")
 	s.run("lb1", "keepmesh status --wait 1m")
 	s.run("w1", installPackage)
 	s.reboot("w1")
-	s.isConfined("web", db)
-	s.isConfined(db, "web")
+	s.isConfined("web", "/etc/keepmesh/witness/"+db)
+	s.isConfined(db, "/etc/keepmesh/witness/web")
 	if got := s.run("w1", identity); got != before {
 		t.Errorf("the identities have changed from %s to %s", before, got)
 	}

@@ -21,7 +21,7 @@ import (
 type Set struct {
 	mu           sync.Mutex
 	conditions   map[string]status.Alarm // by name
-	logged       map[string]loggedAlarm  // by text
+	logged       map[string]loggedAlarm  // by text, since errors with one subject can concern different scripts or files
 	flaps        flaps
 	certificates map[string][]expiry.Watch // by owner
 }
@@ -75,9 +75,14 @@ func (s *Set) WatchCertificates(owner string, list []expiry.Watch) {
 	s.certificates[owner] = list
 }
 
+func withSubject(a status.Alarm, subject string) status.Alarm {
+	a.Subject = subject
+	return a
+}
+
 // OfExpiry returns the alarm about a certificate that expires soon or has expired.
 func OfExpiry(w expiry.Warning, advice string) status.Alarm {
-	a := status.NewAlarm(status.OfCertificate, w.Text+". "+advice)
+	a := status.NewAlarm(status.OfCertificate, w.Text+". "+advice).Because(status.CauseCertificateExpiry)
 	a.IsUpcoming = w.IsValid
 	return a
 }
@@ -151,11 +156,11 @@ func (s *Set) List(now time.Time) (out []status.Alarm) {
 	defer s.mu.Unlock()
 	s.expireLocked(now)
 	for _, k := range slices.Sorted(maps.Keys(s.conditions)) {
-		out = append(out, s.conditions[k])
+		out = append(out, withSubject(s.conditions[k], k))
 	}
 	for _, owner := range slices.Sorted(maps.Keys(s.certificates)) {
 		for _, w := range expiry.Warnings(s.certificates[owner], owner, now) {
-			out = append(out, OfExpiry(w, "Renew it and reload"))
+			out = append(out, withSubject(OfExpiry(w, "Renew it and reload"), owner))
 		}
 	}
 	out = append(out, s.flaps.alarms(now)...)

@@ -46,7 +46,8 @@ func NeighbourTables() (out []status.Alarm) {
 		threshold, _ := os.ReadFile("/proc/sys/" + strings.ReplaceAll(limit, ".", "/"))
 		if isFull(string(table), string(threshold)) {
 			out = append(out, status.NewAlarm(status.OfLog, fmt.Sprintf(
-				"the kernel's neighbour table is full, so new hosts cannot reach this node; raise %s", limit)))
+				"the kernel's neighbour table is full, so new hosts cannot reach this node; raise %s", limit)).
+				Because(status.CauseHostLimit))
 		}
 	}
 	return out

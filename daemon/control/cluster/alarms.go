@@ -19,7 +19,7 @@ func (m *Member) Alarms() []status.Alarm {
 		out = append(out, *advice)
 	}
 	if m.isAhead.Load() && !raft.Quorum {
-		out = append(out, status.NewAlarm(status.OfMesh, m.cfg.NodeName+aheadText))
+		out = append(out, status.NewAlarm(status.OfMesh, m.cfg.NodeName+aheadText).Because(status.CauseNewerRelease))
 	}
 	out = append(out, m.expiryAlarms(time.Now())...)
 	if old := outdatedMembers(m.id.UUID(), m.peers()); len(old) > 0 {

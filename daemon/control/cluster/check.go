@@ -206,6 +206,9 @@ func (c *machineCheck) addresses() {
 			c.report("bind", config.Warning, "no interface has "+a.String()+", so clustering is off until one has it", "give an address of this host")
 		}
 	}
+	if at := c.mesh.MetricsListen.Addr(); at.IsValid() && !at.IsUnspecified() && !at.IsLoopback() && !slices.Contains(have, at) {
+		c.report("metrics_listen", config.Warning, "no interface has "+at.String()+", so the metrics cannot be scraped", "use 0.0.0.0:7981, which works on every host")
+	}
 	bind, err := newBinding(context.Background(), c.mesh, nil)
 	if err != nil {
 		c.report("bind", config.Warning, err.Error(), "clustering is off until an address matches")

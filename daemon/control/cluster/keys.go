@@ -112,5 +112,5 @@ func (m *Member) keyFileAlarms() []status.Alarm {
 	if text == nil {
 		return nil
 	}
-	return []status.Alarm{status.NewAlarm(status.OfMesh, *text)}
+	return []status.Alarm{status.NewAlarm(status.OfMesh, *text).Because(status.CauseKeyUnusable)}
 }

@@ -40,7 +40,7 @@ func SeedAlarms(view mesh.View, now time.Time) (out []status.Alarm) {
 	advice := FirewallAdvice(portOf(&view, silent[0].Seed))
 	if hasPeers(&view) { // this node may not need the seed
 		a.Severity = status.Advice
-		a.Text += "; if a node is gone permanently, take it out of `join`, and otherwise " + advice
+		a.Text += "; if a node is gone permanently, take it out of `join`, and otherwise start keepmesh there and " + advice
 	} else {
 		a.Text += ". Start keepmesh there, and " + advice
 		a.Try, a.TryOn = status.Try(status.AboutSeed), hostOf(silent[0].Seed)
@@ -89,7 +89,7 @@ func seedAlarm(seeds []mesh.SeedStatus) status.Alarm {
 	names := xslices.Map(seeds, func(s mesh.SeedStatus) string { return s.Seed })
 	text := fmt.Sprintf("no member of the cluster at %s, which %s listed in `join` in mesh.conf: %s",
 		phrase.FirstOf(names, maxNamedSeeds), phrase.Either(len(seeds) == 1, "is", "are"), seeds[0].Err)
-	return status.NewAlarm(status.OfMesh, text)
+	return status.NewAlarm(status.OfMesh, text).Because(status.CauseSeedMissing)
 }
 
 func isMemberAt(view *mesh.View, host string) bool {

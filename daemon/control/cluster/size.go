@@ -30,6 +30,7 @@ func (m *Member) checkSize() {
 		m.sizeAdvice.Store(new(status.NewAlarm(status.OfMesh, fmt.Sprintf(
 			"the cluster has %d nodes, but bootstrap_expect is %d, so a node that is down for a minute is removed; "+
 				"if all nodes are meant to stay, raise bootstrap_expect to %[1]d in each mesh.conf", live, stated)).
+			Because(status.CauseOversize).
 			As(status.Advice)))
 	}
 }

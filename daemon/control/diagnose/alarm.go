@@ -40,7 +40,7 @@ func alarms(s *status.Status, in *Input, routers []*router) []status.Alarm {
 	}
 	if len(s.Refused) > 0 && in.Now.Sub(s.RefusedAt) < transient {
 		// Any host can send such packets, and they affect no instance.
-		out.add(status.OfRefusal, "", "%s dropped %s", s.Node, rejections(s.Refused, "packet")).as(status.Advice)
+		out.add(status.OfRefusal, "", "%s dropped %s", s.Node, rejections(s.Refused, "packet")).because(status.CausePacketsRejected).on(s.Node).as(status.Advice)
 	}
 	out.duplicateMACs(in.nodesByMAC)
 	out.packetLoops(in)
@@ -53,7 +53,7 @@ func alarms(s *status.Status, in *Input, routers []*router) []status.Alarm {
 	out.nameWitnessUnits(s)
 	out.explain(s, in, routers)
 	slices.SortStableFunc(out, func(a, b *alarm) int { return b.Severity.Code() - a.Severity.Code() })
-	return orEmpty(xslices.Map(out, func(a *alarm) status.Alarm { return a.Alarm }))
+	return orEmpty(xslices.Map(out, (*alarm).identified))
 }
 
 func (c *alarmList) instance(s *status.Status, i *status.Instance, in *Input, r *router) {
@@ -72,7 +72,7 @@ func (c *alarmList) instance(s *status.Status, i *status.Instance, in *Input, r 
 		if reason == "" && r.isListening() {
 			reason = ". " + listeningText
 		}
-		c.add(status.OfHolder, i.Name, "nobody holds %s%s%s", i.Name, vipText(i), reason).as(severity).
+		c.add(status.OfHolder, i.Name, "nobody holds %s%s%s", i.Name, vipText(i), reason).because(status.CauseNoHolder).as(severity).
 			aboutOutage(r)
 	case status.ByUnknown:
 		reason := r.possibleHolders()
@@ -85,11 +85,11 @@ func (c *alarmList) instance(s *status.Status, i *status.Instance, in *Input, r 
 		if i.IsFault() {
 			reason += ". " + s.Node + " itself is in FAULT (" + i.Reason + ")"
 		}
-		c.add(status.OfHolder, i.Name, "%s%s: holder unknown. %s", i.Name, vipText(i), reason).as(severity).
+		c.add(status.OfHolder, i.Name, "%s%s: holder unknown. %s", i.Name, vipText(i), reason).because(status.CauseHolderUnknown).as(severity).
 			aboutOutage(r)
 	}
 	if i.Doubt != "" {
-		c.add(status.OfHolder, i.Name, "%s%s: holder uncertain. %s", i.Name, vipText(i), i.Doubt).as(status.Warning).
+		c.add(status.OfHolder, i.Name, "%s%s: holder uncertain. %s", i.Name, vipText(i), i.Doubt).because(status.CauseHolderUncertain).as(status.Warning).
 			follows(in.downNodes())
 	}
 	for n := range i.Strangers {
@@ -100,7 +100,8 @@ func (c *alarmList) instance(s *status.Status, i *status.Instance, in *Input, r 
 		}
 	}
 	if s.Maintained(i.Owner) != nil && in.Now.Sub(i.OwnerSince) > transient {
-		c.add(status.OfMaintenance, i.Name, "%s is in maintenance but still holds %s, because no other node can take over", i.Owner, i.Name)
+		c.add(status.OfMaintenance, i.Name, "%s is in maintenance but still holds %s, because no other node can take over", i.Owner, i.Name).
+			because(status.CauseHoldsInMaintenance).on(i.Owner)
 	}
 	if len(r.acrossSplit()) > 0 {
 		c.splitLAN(i, r)
@@ -122,12 +123,13 @@ func (c *alarmList) waitingBackups(i *status.Instance, r *router, in *Input) {
 	explained := slices.Concat(withoutMulticast, c.unicastPeers(i, r))
 	for _, v := range r.views { // the holder cannot see these problems itself
 		if text := r.rejectionText(v, in.Now); text != "" {
-			c.add(status.OfRefusal, i.Name, "%s", text)
+			c.add(status.OfRefusal, i.Name, "%s", text).because(status.CauseAdvertsRejected).on(v.node.Name)
 		} else if slices.Contains(explained, v.node.Name) || r.finding.isInMinority {
 			continue // the alarm above, or that about the holder, has the cause
 		} else if text := r.verdict(v.inst); v.node.Live && text != "" && (i.Held != status.ByOne || !v.inst.IsFault()) {
 			lost := verdictCodeOf(v.inst) == reasoncode.VerdictLANSilent && r.authMismatch(v.inst) == nil
-			a := c.add(phrase.Either(lost, status.OfVerdict, status.OfWaiting), i.Name, "%s", phrase.VerdictAlarmText(i.Name, v.node.Name, text))
+			a := c.add(phrase.Either(lost, status.OfVerdict, status.OfWaiting), i.Name, "%s", phrase.VerdictAlarmText(i.Name, v.node.Name, text)).
+				because(status.CauseBackupWaits).on(v.node.Name)
 			if slices.Contains(refusingVerdicts, v.inst.VerdictCode) {
 				a.about(reasoncode.TakeoverBlocked, v.node.Name)
 			} else if r.finding.cause.reason == reasoncode.NoHolder {
@@ -141,9 +143,11 @@ func (c *alarmList) waitingBackups(i *status.Instance, r *router, in *Input) {
 func (c *alarmList) arrival(i *status.Instance, r *router) {
 	if v := i.Verified; v != nil && v.Doubt != "" && i.Cloud != nil {
 		c.add(status.OfArrival, i.Name, "%s is held by %s, but %s. Clients may not reach it", i.Name, i.Owner, v.Doubt).
+			because(status.CauseCloudUnconfirmed).
 			about(reasoncode.TakeoverUnverified, "")
 	} else if v != nil && v.Doubt != "" {
-		c.add(status.OfArrival, i.Name, "%s is held by %s, but %s. Check the firewall of %[2]s and the switches between the nodes, and look for a duplicate IP", i.Name, i.Owner, v.Doubt).as(phrase.Either(r.probesFail, status.Critical, status.Warning)).
+		c.add(status.OfArrival, i.Name, "%s is held by %s, but %s. Check the firewall of %[2]s and the switches between the nodes, and look for a duplicate IP", i.Name, i.Owner, v.Doubt).
+			because(status.CauseHolderUnverified).as(phrase.Either(r.probesFail, status.Critical, status.Warning)).
 			about(reasoncode.TakeoverUnverified, "")
 	}
 }
@@ -196,6 +200,7 @@ func (c *alarmList) nodes(in *Input, routers []*router) {
 			}
 		} else if x.VRRPSilent && !vrrpRepliedRecently(&x) {
 			c.daemonDown(x.Name, "The vrrp process on %s is not responding, so it is unknown which addresses it holds", x.Name).
+				because(status.CauseVRRPStalled).
 				about(silence(&x).reason, x.Name)
 		}
 	}
@@ -207,10 +212,11 @@ func (c *alarmList) nodes(in *Input, routers []*router) {
 	if in.Self.VRRPSilent && !vrrpRepliedRecently(&in.Self) {
 		report := phrase.Either(in.Self.AsOf.IsZero(), "it has sent no report yet", "showing its report from "+phrase.Age(in.Now.Sub(in.Self.AsOf))+" ago")
 		c.daemonDown(in.Self.Name, "The vrrp process on %s is not responding; %s", in.Self.Name, report).
+			because(status.CauseVRRPStalled).
 			about(silence(&in.Self).reason, in.Self.Name)
 	}
 	if in.Self.WireError != "" {
-		c.add(status.OfPort, "", "The peer link of %s is down: %s", in.Self.Name, in.Self.WireError)
+		c.add(status.OfPort, "", "The peer link of %s is down: %s", in.Self.Name, in.Self.WireError).because(status.CausePeerLinkDown).on(in.Self.Name)
 	}
 	c.reported(in)
 }
@@ -223,12 +229,14 @@ func (c *alarmList) cutOff(in *Input, aboutPeer *alarm) {
 		return
 	}
 	c.add(status.OfNode, "", "%s cannot reach any other node. If it is cut off, another node also holds its addresses", in.Self.Name).
+		because(status.CauseCutOff).on(in.Self.Name).
 		follows(in.downNodes())
 }
 
 // reported adds the alarms that the nodes raise themselves, merging identical texts.
 func (c *alarmList) reported(in *Input) {
 	var out []status.Alarm
+	// An older node sends no cause and no subject, and an entry can have only one text.
 	type key struct{ text, try string }
 	from := map[key][]string{}
 	for _, x := range append([]status.Node{in.Self}, in.Others...) {
@@ -263,7 +271,7 @@ func (c *alarmList) reported(in *Input) {
 		if !strings.HasPrefix(a.Text, who+" ") {
 			a.Text = who + ": " + a.Text
 		}
-		*c = append(*c, &alarm{a})
+		*c = append(*c, &alarm{Alarm: a, detail: a.Subject, where: a.Node})
 	}
 }
 

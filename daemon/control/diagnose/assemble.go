@@ -269,6 +269,7 @@ func (r *router) assemble(in *Input) status.Instance {
 		out.Cloud = f.inst.Cloud
 		if f.inst.Epoch > out.Fencing.Epoch {
 			out.Fencing.Epoch, out.Fencing.LeaseMS = f.inst.Epoch, f.inst.LeaseMS
+			out.Fencing.TermMS = f.inst.TermMS
 		}
 	}
 	for n, v := range r.succession() {

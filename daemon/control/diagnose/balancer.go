@@ -59,10 +59,12 @@ func (c *alarmList) packetLoops(in *Input) {
 	for _, nodes := range slices.Sorted(maps.Keys(affected)) {
 		virtuals := phrase.Abridged(affected[nodes])
 		if in.Cluster == "" { // the other directors are unknown
-			c.add(status.OfBalancer, "", "%s is both a director and a real server of %s. If another director is too, packets loop between them. %s", nodes, virtuals, loopFix).as(status.Advice)
+			c.add(status.OfBalancer, "", "%s is both a director and a real server of %s. If another director is too, packets loop between them. %s", nodes, virtuals, loopFix).
+				because(status.CauseMayLoop).as(status.Advice)
 			continue
 		}
-		c.add(status.OfBalancer, "", "%s are both directors and real servers of %s, so packets loop between them and clients hang. %s", nodes, virtuals, loopFix)
+		c.add(status.OfBalancer, "", "%s are both directors and real servers of %s, so packets loop between them and clients hang. %s", nodes, virtuals, loopFix).
+			because(status.CausePacketLoop)
 	}
 }
 

@@ -34,7 +34,7 @@ func (c *alarmList) deferredCheck(i *status.Instance, v *view, tracker string) {
 		return
 	}
 	c.add(status.OfCheck, i.Name, "%s: check %s fails on %s right after a takeover or a notify script. The service may be restarting, and has a grace of another %.1f s",
-		i.Name, checkName(tracker), v.node.Name, float64(check.GraceMS)/1000).
+		i.Name, checkName(tracker), v.node.Name, float64(check.GraceMS)/1000).because(status.CauseCheckInGrace).of(checkName(tracker)).on(v.node.Name).
 		about(reasoncode.CheckFailed, v.node.Name)
 }
 
@@ -45,6 +45,7 @@ func (c *alarmList) failedCheck(s *status.Status, i *status.Instance, in *Input,
 		hasFaultAlarm := i.Held == status.ByOne && v.inst.IsFault()
 		if !hasFaultAlarm && !r.primaryOnly(tracker) {
 			c.add(status.OfCheck, i.Name, "%s: check %s fails on %s%s%s", i.Name, name, v.node.Name, detail, r.backupNote(v)).
+				because(status.CauseCheckFails).of(name).on(v.node.Name).
 				about(reasoncode.CheckFailed, v.node.Name)
 		}
 		return
@@ -58,11 +59,12 @@ func (c *alarmList) failedCheck(s *status.Status, i *status.Instance, in *Input,
 	}
 	if len(healthy) == 0 {
 		c.add(status.OfCheck, i.Name, "%s: check %s fails on the holder %s%s, and no healthy node can take over", i.Name, name, v.node.Name, detail).
+			because(status.CauseCheckFailsOnHolder).of(name).on(v.node.Name).
 			about(reasoncode.CheckFailed, v.node.Name)
 		return
 	}
 	c.add(status.OfCheck, i.Name, "%s: check %s fails on the holder %s%s, but not on %s. A check without a weight makes the holder give the address up",
-		i.Name, name, v.node.Name, detail, phrase.Listed(healthy)).as(status.Critical).
+		i.Name, name, v.node.Name, detail, phrase.Listed(healthy)).because(status.CauseCheckFailsOnHolder).of(name).on(v.node.Name).as(status.Critical).
 		about(reasoncode.CheckFailed, v.node.Name)
 }
 
@@ -92,13 +94,16 @@ func (c *alarmList) onePrimary(i *status.Instance, r *router, tracker string) bo
 	name, severity := checkName(tracker), phrase.Either(settled, status.Critical, status.Warning)
 	switch {
 	case len(passing) > 1:
-		c.add(status.OfCheck, i.Name, "%s: check %s is primary_only but passes on %s. Demote all but one", i.Name, name, phrase.Listed(passing)).as(severity)
+		c.add(status.OfCheck, i.Name, "%s: check %s is primary_only but passes on %s. Demote all but one", i.Name, name, phrase.Listed(passing)).
+			because(status.CauseSeveralPrimaries).of(name).as(severity)
 	case len(passing) == 1 || len(failing) == 0:
 	case len(unknown) > 0:
 		c.add(status.OfCheck, i.Name, "%s: no primary is known. Check %s fails on %s, and has no result from %s", i.Name, name, phrase.Listed(failing), phrase.Listed(unknown)).
+			because(status.CauseNoPrimary).of(name).
 			aboutOutage(r)
 	default:
-		c.add(status.OfCheck, i.Name, "%s: no node is the primary. Check %s fails on %s", i.Name, name, phrase.Listed(failing)).as(severity).
+		c.add(status.OfCheck, i.Name, "%s: no node is the primary. Check %s fails on %s", i.Name, name, phrase.Listed(failing)).
+			because(status.CauseNoPrimary).of(name).as(severity).
 			aboutOutage(r)
 	}
 	return len(passing) == 1
@@ -120,7 +125,8 @@ func (c *alarmList) faults(s *status.Status, i *status.Instance, r *router) {
 				output += "; " + checkName(x.Tracker) + ` printed "` + x.Output + `"`
 			}
 		}
-		a := c.add(status.OfFault, i.Name, "%s on %s is in FAULT: %s%s%s", i.Name, p.Node, p.Reason, output, r.backupNote(v))
+		a := c.add(status.OfFault, i.Name, "%s on %s is in FAULT: %s%s%s", i.Name, p.Node, p.Reason, output, r.backupNote(v)).
+			because(status.CauseInstanceFault).on(p.Node)
 		switch {
 		case r.failingCheck(v) != "":
 			a.about(reasoncode.CheckFailed, p.Node)

@@ -17,7 +17,8 @@ import (
 // multipleHolders raises the alarm for an address with more than one holder, and names the cause.
 func (c *alarmList) multipleHolders(severity status.Severity, i *status.Instance, r *router, in *Input) {
 	if len(r.rivals) == 0 {
-		c.add(status.OfConflict, i.Name, "%s%s is held by %s at once: %s", i.Name, vipText(i), strings.Join(i.Owners, " and "), r.conflictCause(in)).as(severity).
+		c.add(status.OfConflict, i.Name, "%s%s is held by %s at once: %s", i.Name, vipText(i), strings.Join(i.Owners, " and "), r.conflictCause(in)).
+			because(status.CauseTwoHolders).as(severity).
 			about(reasoncode.TwoHolders, "")
 		return
 	}
@@ -28,7 +29,8 @@ func (c *alarmList) multipleHolders(severity status.Severity, i *status.Instance
 		}
 		// Each of the two routers lists the other as a rival; report the pair once.
 		if x.of.node.Name < x.node.Name {
-			c.add(status.OfConflict, i.Name, "%s is held by %s at once, as part of %s. Put the address in one vrrp_instance only", x.address, phrase.Listed([]string{x.of.node.Name, x.node.Name}), how).as(severity).
+			c.add(status.OfConflict, i.Name, "%s is held by %s at once, as part of %s. Put the address in one vrrp_instance only", x.address, phrase.Listed([]string{x.of.node.Name, x.node.Name}), how).
+				because(status.CauseAddressInTwoInstances).of(fmt.Sprint(x.address)).as(severity).
 				about(reasoncode.TwoHolders, "")
 		}
 	}

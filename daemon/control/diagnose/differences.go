@@ -53,7 +53,8 @@ func (c *alarmList) orphanedIDLines(in *Input) {
 	orphans = slices.Compact(slices.Sorted(slices.Values(orphans)))
 	slices.Sort(omitted)
 	c.add(status.OfDifference, "", "The configuration has lines for @%s, which %s, and none for %s. Correct them with `keepmesh config edit`",
-		strings.Join(orphans, " and @"), phrase.Either(len(orphans) == 1, "is not a member", "are not members"), phrase.Listed(omitted)).as(status.Advice)
+		strings.Join(orphans, " and @"), phrase.Either(len(orphans) == 1, "is not a member", "are not members"), phrase.Listed(omitted)).
+		because(status.CauseUnknownID).as(status.Advice)
 }
 
 func (c *alarmList) unreplicated(in *Input, r *router, known []*view) {
@@ -67,6 +68,7 @@ func (c *alarmList) unreplicated(in *Input, r *router, known []*view) {
 	silent := slices.ContainsFunc(in.Others, func(n status.Node) bool { return !n.Live })
 	if i := known[0].inst; others > 0 && !silent {
 		c.add(status.OfDifference, i.Name, "%s (%s) is configured only on %s, so no other member can take over", i.Name, strings.Join(phrase.BareAddresses(i.VIPs), ", "), known[0].node.Name).
+			because(status.CauseNoBackup).
 			about(reasoncode.NoBackup, "")
 	}
 }
@@ -109,7 +111,7 @@ func (c *alarmList) differingAddresses(r *router, known []*view) {
 			effect = "so it is unreachable while " + r.names[0] + " holds " + name
 		}
 		c.add(status.OfDifference, name, "%s of %s is configured on %s but not on %s, %s. Use the same virtual_ipaddress on all nodes",
-			strings.Join(lists[k], ", "), name, k.has, k.lacks, effect).
+			strings.Join(lists[k], ", "), name, k.has, k.lacks, effect).because(status.CauseAddressesDiffer).
 			about(reasoncode.InstanceMismatch, "")
 	}
 }
@@ -128,15 +130,16 @@ func (c *alarmList) differingSettings(known []*view) {
 	}
 	if p := by(func(v *view) string { return v.inst.Policy }); len(p) > 1 {
 		c.add(status.OfDifference, name, "The fencing_policy of %s is quorum on %s but availability on %s. Two holders are ruled out only if all nodes use quorum",
-			name, phrase.Listed(p[config.PolicyQuorum]), phrase.Listed(p[config.PolicyAvailability]))
+			name, phrase.Listed(p[config.PolicyQuorum]), phrase.Listed(p[config.PolicyAvailability])).because(status.CausePoliciesDiffer)
 	}
 	if p := by(func(v *view) string { return (time.Duration(v.inst.AdvertMS) * time.Millisecond).String() }); len(p) > 1 {
-		c.add(status.OfDifference, name, "The advert_int of %s is %s. Use the same on all nodes", name, valuesByNode(p))
+		c.add(status.OfDifference, name, "The advert_int of %s is %s. Use the same on all nodes", name, valuesByNode(p)).
+			because(status.CauseIntervalsDiffer)
 	}
 	const single, group = "by unicast", "by multicast"
 	if p := by(func(v *view) string { return phrase.Either(len(v.inst.Unicast) > 0, single, group) }); len(p) > 1 {
 		c.add(status.OfDifference, name, "%s sends adverts %s on %s but %s on %s, so neither hears the other. Set unicast_peer on all nodes or on none",
-			name, single, phrase.Listed(p[single]), group, phrase.Listed(p[group]))
+			name, single, phrase.Listed(p[single]), group, phrase.Listed(p[group])).because(status.CauseTransportsDiffer)
 	}
 }
 
@@ -158,7 +161,7 @@ func (c *alarmList) differingVRIDs(in *Input) {
 			case x.inst.VRID != v.inst.VRID && x.inst.Family == v.inst.Family && !reportedAlready[v.inst.Name] && x.mayReach(v) && v.mayReach(x):
 				reportedAlready[v.inst.Name] = true
 				c.add(status.OfDifference, v.inst.Name, "%s has virtual_router_id %d on %s but %d on %s, so neither takes over from the other",
-					v.inst.Name, x.inst.VRID, x.node.Name, v.inst.VRID, v.node.Name)
+					v.inst.Name, x.inst.VRID, x.node.Name, v.inst.VRID, v.node.Name).because(status.CauseRouterIDsDiffer)
 			}
 		}
 	}

@@ -17,6 +17,7 @@ func (c *alarmList) betterDirector(i *status.Instance, r *router, in *Input) {
 	}
 	if v, virtual := r.rescuingDirector(in); v != nil {
 		c.add(status.OfBalancer, i.Name, "%s does not work on its holder %s, but %s could serve it", virtual, i.Owner, v.node.Name).
+			because(status.CauseDirectorFails).of(virtual).on(v.node.Name).
 			about(reasoncode.BalancerTrouble, i.Owner).
 			suggestMove(holder, v)
 		return
@@ -24,6 +25,7 @@ func (c *alarmList) betterDirector(i *status.Instance, r *router, in *Input) {
 	for _, v := range r.betterBackups() {
 		if r.couldTakeOver(v, in) {
 			c.add(status.OfBalancer, i.Name, "%s reaches more real servers of %s than its holder %s", v.node.Name, i.Name, i.Owner).
+				because(status.CauseBetterDirector).on(v.node.Name).
 				as(status.Advice).
 				suggestMove(holder, v)
 			return

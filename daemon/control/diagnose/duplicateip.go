@@ -90,7 +90,8 @@ func (c *alarmList) duplicateIP(i *status.Instance, x *status.Stranger, r *route
 	if in.hasDirectServers(i.Name, x.Address) {
 		fix = "Find the machine in the switch's MAC table. " + hideAddressFix(x.Address)
 	}
-	a := c.add(status.OfStranger, i.Name, "Duplicate IP: %s %s for %s (%s, %s). %s", machine, verb, x.Address, i.Name, holder, fix).as(severity).
+	a := c.add(status.OfStranger, i.Name, "Duplicate IP: %s %s for %s (%s, %s). %s", machine, verb, x.Address, i.Name, holder, fix).
+		because(status.CauseDuplicateIP).of(x.Address).as(severity).
 		about(reasoncode.DuplicateIP, "")
 	if now.Sub(x.Last) > transient { // probes are infrequent, so it may be gone
 		a.At = x.Last

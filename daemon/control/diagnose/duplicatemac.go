@@ -43,7 +43,8 @@ const longGone = time.Minute // less than it takes to reinstall a host
 
 func (c *alarmList) duplicateMACs(by map[string][]string) {
 	for _, mac := range slices.Sorted(maps.Keys(by)) {
-		c.add(status.OfDifference, "", "%s have the same MAC address %s, so the switch reaches only one of them. Give each node its own", phrase.Listed(by[mac]), mac)
+		c.add(status.OfDifference, "", "%s have the same MAC address %s, so the switch reaches only one of them. Give each node its own", phrase.Listed(by[mac]), mac).
+			because(status.CauseDuplicateMAC)
 	}
 }
 

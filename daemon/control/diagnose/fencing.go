@@ -76,7 +76,7 @@ func (r *router) minorityText(in *Input) string {
 	if in.hasGivenUpAddresses() {
 		subject = in.Self.Name + " has given up its " + phrase.Either(in.holdsAny(), "fenced addresses", "addresses")
 	}
-	return fmt.Sprintf("%s, because it reaches only %d of %d voters; %s may be serving", subject, q.Alive, q.Voters, phrase.Joined(candidates, "or"))
+	return fmt.Sprintf("%s, because it reaches only %d of %d voters; %s may be serving if the others still reach each other", subject, q.Alive, q.Voters, phrase.Joined(candidates, "or"))
 }
 
 // mayBeCutOff reports whether an unreachable node's daemon may still be running.

@@ -66,7 +66,7 @@ func TestNodeInAMinoritySaysThatItHasFencedItself(t *testing.T) {
 		site *site
 		want string
 	}{
-		"it has left MASTER": {cutOff(), "lb1 has given up its addresses, because it reaches only 1 of 3 voters; lb2 may be serving. Fenced. "},
+		"it has left MASTER": {cutOff(), "lb1 has given up its addresses, because it reaches only 1 of 3 voters; lb2 may be serving if the others still reach each other. edge"},
 		"its gate is shut": {cutOff().with(func(s *site) {
 			s.inst("lb1").State, s.inst("lb1").Shut = "MASTER", true
 		}), "lb1 has given up its addresses"},

@@ -192,6 +192,7 @@ func (c *alarmList) blockedFailovers(s *status.Status, routers []*router) {
 	for _, key := range causes {
 		names := affected[key]
 		c.add(status.OfPort, "", "If %s dies, no node takes over %s: %s", key.holder, phrase.Abridged(names), key.text).
+			because(status.CauseTakeoverBlocked).on(key.holder).
 			about(reasoncode.TooFewVotes, "")
 	}
 }

@@ -121,7 +121,7 @@ func (c *alarmList) differingGroups(groups []status.Group) {
 	for _, g := range groups {
 		for _, d := range g.Differs {
 			a := c.add(status.OfDifference, g.Instances[0], "Sync group %s (%s) differs on %s, which %s. Its addresses may not move together. Give all nodes the same group",
-				g.Name, phrase.Abridged(g.Instances), d.Node, d.What)
+				g.Name, phrase.Abridged(g.Instances), d.Node, d.What).because(status.CauseGroupsDiffer).of(g.Name)
 			a.Node = d.Node
 		}
 	}

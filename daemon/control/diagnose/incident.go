@@ -61,7 +61,7 @@ func (c *alarmList) explain(s *status.Status, in *Input, routers []*router) {
 		}
 	}
 	if len(routers) == 0 && s.Service.Reason == reasoncode.NoHolder {
-		c.add(status.OfService, "", "%s", s.Service.String()).as(phrase.Either(in.isDiscovering(), status.Warning, status.Critical)).
+		c.add(status.OfService, "", "%s", s.Service.String()).because(status.CauseNoHolder).as(phrase.Either(in.isDiscovering(), status.Warning, status.Critical)).
 			about(reasoncode.NoHolder, "").
 			follows(in.absentBackups())
 	}
@@ -100,7 +100,7 @@ func (c *alarmList) ensure(cause *obstacle, i *status.Instance, isPushing bool) 
 	if slices.Contains(passingReasons, cause.reason) || (isPushing && cause.reason == reasoncode.InstanceMismatch) {
 		severity = status.Advice
 	}
-	c.add(status.OfService, "", "%s", i.Service.Text).as(severity).
+	c.add(status.OfService, "", "%s", i.Service.Text).because(status.CauseDegraded).of(string(cause.reason)).as(severity).
 		about(cause.reason, cause.node)
 }
 

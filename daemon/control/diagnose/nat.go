@@ -17,7 +17,7 @@ func (c *alarmList) translatedAdverts(r *router) {
 			c.add(status.OfDifference, v.inst.Name,
 				"Adverts of %s for %s arrive from the floating address %s, probably because of source NAT. "+
 					"Exempt VRRP (protocol 112) from that rule",
-				from.node.Name, v.inst.Name, h.Source).as(status.Advice)
+				from.node.Name, v.inst.Name, h.Source).because(status.CauseAdvertsTranslated).on(v.node.Name).as(status.Advice)
 			return
 		}
 	}

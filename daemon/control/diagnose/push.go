@@ -38,5 +38,5 @@ func (c *alarmList) push(p *status.Push, now time.Time) {
 	case "undoing":
 		text = fmt.Sprintf("Version %d is being rolled back: %s", p.Version, p.Why)
 	}
-	c.add(status.OfPush, "", "%s; %s", text, step)
+	c.add(status.OfPush, "", "%s; %s", text, step).because(status.CausePushRunning)
 }

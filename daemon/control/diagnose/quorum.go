@@ -77,16 +77,22 @@ func (c *alarmList) noQuorum(in *Input, routers []*router, node string, isLeased
 	}
 	switch {
 	case in.relaysReports():
-		return c.add(status.OfQuorum, "", "%s cannot reach the cluster's leader, so it can make no cluster-wide change until the network is repaired", node)
+		return c.add(status.OfQuorum, "", "%s cannot reach the cluster's leader, so it can make no cluster-wide change until the network is repaired", node).
+			because(status.CauseNoLeader)
 	case q.Alive > q.Voters/2:
-		return c.add(status.OfQuorum, "", "%s knows of no leader, although %d of %d voters are up. %s one is elected", node, q.Alive, q.Voters, blocked)
+		return c.add(status.OfQuorum, "", "%s knows of no leader, although %d of %d voters are up. %s one is elected", node, q.Alive, q.Voters, blocked).
+			because(status.CauseNoLeader)
 	case len(behind) > 0:
-		return c.add(status.OfPort, "", "No quorum: %s reaches only %d of %d voters, although %s up. %s %s can pass between them",
-			node, q.Alive, q.Voters, phrase.Listed(behind)+phrase.Either(len(behind) == 1, " is", " are"), blocked, ports)
+		return c.add(status.OfPort, "", "No quorum: %s reaches only %d of %d voters, although %s up. %s %s can pass between them%s",
+			node, q.Alive, q.Voters, phrase.Listed(behind)+phrase.Either(len(behind) == 1, " is", " are"), blocked, ports, in.standaloneAdvice()).
+			because(status.CauseNoQuorum)
 	case in.losesPackets():
-		return c.add(status.OfQuorum, "", "No quorum: %s reaches only %d of %d voters, and many packets to the others are lost. %s the network is repaired", node, q.Alive, q.Voters, blocked)
+		return c.add(status.OfQuorum, "", "No quorum: %s reaches only %d of %d voters, and many packets to the others are lost. %s the network is repaired%s",
+			node, q.Alive, q.Voters, blocked, in.standaloneAdvice()).
+			because(status.CauseNoQuorum)
 	default:
-		return c.add(status.OfQuorum, "", "No quorum. %s %d of %d voters run%s%s", blocked, q.Voters/2+1, q.Voters, in.bringBack(), in.recoveryAdvice(isLeased))
+		return c.add(status.OfQuorum, "", "No quorum. %s %d of %d voters run%s%s", blocked, q.Voters/2+1, q.Voters, in.bringBack(), in.recoveryAdvice(isLeased)).
+			because(status.CauseNoQuorum)
 	}
 }
 
@@ -101,16 +107,18 @@ func (c *alarmList) lastVote(in *Input, node string, down []obstacle) {
 	var added *alarm
 	switch {
 	case q.Failing != "":
-		added = c.add(status.OfQuorum, "", "The disk of %s is not writable, so it cannot vote. One more failure loses quorum", q.Failing)
+		added = c.add(status.OfQuorum, "", "The disk of %s is not writable, so it cannot vote. One more failure loses quorum", q.Failing).
+			because(status.CauseLastVote)
 	case q.Alive == q.Voters:
-		added = c.add(status.OfQuorum, "", "The set of voters is changing. Until all have agreed on it, one more failure loses quorum")
+		added = c.add(status.OfQuorum, "", "The set of voters is changing. Until all have agreed on it, one more failure loses quorum").
+			because(status.CauseLastVote)
 	case len(down) > 0 && c.find(&down[0], "") >= 0:
 		a := (*c)[c.find(&down[0], "")]
 		a.Severity = status.Warning
 		a.Text += ". " + run
 		return
 	default:
-		added = c.add(status.OfQuorum, "", "%s%s", run, in.bringBack())
+		added = c.add(status.OfQuorum, "", "%s%s", run, in.bringBack()).because(status.CauseLastVote)
 	}
 	added.about(reasoncode.TooFewVotes, "")
 }
@@ -140,7 +148,7 @@ func (c *alarmList) quorumPair(in *Input) {
 		able += phrase.Bit(m.Role != status.RoleObserver && m.Status == status.MemberAlive)
 	}
 	if in.Quorum.Voters == 2 && able < 3 {
-		c.add(status.OfPair, "", "%s", status.QuorumPairText).
+		c.add(status.OfPair, "", "%s", status.QuorumPairText).because(status.CauseFencedPair).
 			about(reasoncode.TooFewVotes, "")
 	}
 }

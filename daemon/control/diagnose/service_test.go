@@ -143,7 +143,7 @@ func TestVerdict(t *testing.T) {
 		"the survivor's service too": {pair().dies("lb2", long).fails("lb1", "FAULT", recently), out + "no holder of VI_1 (10.0.0.100) is known; check chk fails on lb1; lb2 is down", "", "check_failed/lb1 node_down/lb2", 2},
 		"the second voter dies": {
 			withWitness().dies("w", long).dies("lb2", recently).with(func(s *site) { s.inst("lb1").State = "BACKUP" }),
-			"lb1 cannot hold a fenced address, because it reaches only 1 of 3 voters; lb2 may be serving", "", "node_down/lb2 node_down/w", 2,
+			"lb1 cannot hold a fenced address, because it reaches only 1 of 3 voters; lb2 may be serving if the others still reach each other", "", "node_down/lb2 node_down/w", 2,
 		},
 	} {
 		s := Assemble(c.site.Input)

@@ -43,7 +43,7 @@ func (c *alarmList) speedMisfits(in *Input) {
 		}
 		slices.Sort(texts)
 		for _, text := range slices.Compact(texts) {
-			c.add(status.OfMesh, "", "%s", text).as(status.Advice)
+			c.add(status.OfMesh, "", "%s", text).because(status.CauseSpeedMisfit).as(status.Advice)
 		}
 	}
 }

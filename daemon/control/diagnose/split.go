@@ -29,7 +29,7 @@ func (r *router) splitText(i *status.Instance) string {
 
 // splitLAN adds the alarm for a split LAN with one holder. multipleHolders covers the other case.
 func (c *alarmList) splitLAN(i *status.Instance, r *router) {
-	c.add(status.OfArrival, i.Name, "%s. Check the switches between these nodes", r.splitText(i)).
+	c.add(status.OfArrival, i.Name, "%s. Check the switches between these nodes", r.splitText(i)).because(status.CauseLANSplit).
 		as(status.Critical).
 		about(reasoncode.LANSplit, "")
 }

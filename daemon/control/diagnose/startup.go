@@ -29,6 +29,7 @@ func (c *alarmList) discovering(in *Input) {
 		names = append(names, x.Name)
 	}
 	c.add(status.OfQuorum, "", "%s has just started and is still looking for %s", in.Self.Name, phrase.Listed(names)).
+		because(status.CauseDiscovering).
 		about(reasoncode.NodeStarting, in.Self.Name)
 }
 

@@ -61,9 +61,10 @@ func (c *alarmList) missingMulticast(i *status.Instance, r *router, backups []st
 	const fact = "%s: no multicast advert of %s reaches %s"
 	if r.spansSubnets() {
 		c.add(status.OfVerdict, i.Name, fact+", because a router is between them. Add `advert_transport udp` to the instance",
-			i.Name, r.first.node.Name, phrase.Listed(backups))
+			i.Name, r.first.node.Name, phrase.Listed(backups)).because(status.CauseNoMulticast)
 		return
 	}
 	c.add(status.OfVerdict, i.Name, fact+". Allow IP protocol 112 between them. If the network has no multicast, as in a cloud, "+
-		"add `advert_transport udp` to the instance", i.Name, r.first.node.Name, phrase.Listed(backups))
+		"add `advert_transport udp` to the instance", i.Name, r.first.node.Name, phrase.Listed(backups)).
+		because(status.CauseNoMulticast)
 }

@@ -108,6 +108,7 @@ func (c *alarmList) unicastPeers(i *status.Instance, r *router) (explained []str
 			case n.isBeyondLinkOf(sender):
 				c.add(status.OfDifference, i.Name, "%s: the adverts of %s have a link-local source, so they do not reach %s in another subnet. "+
 					"Set unicast_src_ip on each node, or replace unicast_peer by `advert_transport udp`", i.Name, sender.node.Name, name).
+					because(status.CauseLinkLocalSource).
 					about(reasoncode.UnicastSourceLinkLocal, name)
 			default:
 				continue
@@ -119,7 +120,7 @@ func (c *alarmList) unicastPeers(i *status.Instance, r *router) (explained []str
 		if len(omitting) > 0 {
 			slices.Sort(omitting)
 			c.add(status.OfDifference, i.Name, "%s: %s is missing from unicast_peer, so it gets no adverts from %s. Add %s to the list",
-				i.Name, name, phrase.Listed(omitting), n.addressToList()).about(reasoncode.UnicastPeerMissing, name)
+				i.Name, name, phrase.Listed(omitting), n.addressToList()).because(status.CauseMissingPeer).about(reasoncode.UnicastPeerMissing, name)
 		}
 	}
 	return explained

@@ -55,49 +55,61 @@ func (c *alarmList) unreachable(in *Input, x *status.Node, routers []*router) *a
 	switch {
 	case in.LostBind.IsValid():
 		return c.add(status.OfNode, "", "%s. The cause is on %s, which no longer has its bind address %s. Restore that address, or correct bind in mesh.conf and reload",
-			text, in.Self.Name, in.LostBind)
+			text, in.Self.Name, in.LostBind).because(status.CauseBindLost)
 	case in.blockedByDuplicateMAC(x):
-		return c.add(status.OfNode, "", "%s", text)
+		return c.add(status.OfNode, "", "%s", text).because(status.CauseDuplicateMAC)
 	case x.Signs.Untrusted:
-		return c.add(status.OfNode, "", "%s. %s", text, in.untrustedText(x))
+		return c.add(status.OfNode, "", "%s. %s", text, in.untrustedText(x)).because(status.CauseUntrusted)
 	case x.Signs.Port == status.Unrouted, x.Signs.DownLink != "" && x.Signs.Port.Nothing():
-		return c.add(status.OfNode, "", "%s. %s", text, in.noRouteText(x))
+		return c.add(status.OfNode, "", "%s. %s", text, in.noRouteText(x)).because(status.CauseNoRoute)
 	case x.Signs.Lossy:
-		return c.add(status.OfNode, "", "%s. Its host is up, but %s", text, in.packetLossText(x))
+		return c.add(status.OfNode, "", "%s. Its host is up, but %s", text, in.packetLossText(x)).because(status.CausePacketLoss)
 	case x.Signs.LAN == status.Unresolved:
 		return c.add(status.OfNode, "", "%s. It replies on the LAN, but the kernel of %s does not receive the replies. Check the ARP "+
-			"and neighbour discovery filters on %[2]s, and whether its neighbour table is full (gc_thresh3)", text, in.Self.Name)
+			"and neighbour discovery filters on %[2]s, and whether its neighbour table is full (gc_thresh3)", text, in.Self.Name).
+			because(status.CauseARPFiltered)
 	case x.Signs.Port == status.Silent && x.Signs.LAN == status.Silent && heard:
-		return c.add(status.OfNode, "", "%s. Its adverts still arrive, but it does not reply to ARP or neighbour discovery. Check the filters for those on %s", text, x.Name)
+		return c.add(status.OfNode, "", "%s. Its adverts still arrive, but it does not reply to ARP or neighbour discovery. Check the filters for those on %s", text, x.Name).
+			because(status.CauseARPFiltered)
 	case in.filtered(x, heard) && (hasFullConntrack(&in.Self) || hasFullConntrack(x)):
-		return c.add(status.OfNode, "", "%s. Its host is up, but the conntrack table of %s is full", text, phrase.Either(hasFullConntrack(x), x.Name, in.Self.Name))
+		return c.add(status.OfNode, "", "%s. Its host is up, but the conntrack table of %s is full", text, phrase.Either(hasFullConntrack(x), x.Name, in.Self.Name)).
+			because(status.CauseConntrackFull)
 	case in.filtered(x, heard):
 		back := phrase.Either(x.Late, ". If no firewall blocks it, check whether the conntrack table of "+x.Name+" is full",
 			". If no firewall blocks them, check the routes of "+x.Name+", and whether its conntrack table is full")
-		return c.add(status.OfPort, "", "%s. Its host is up. Allow %s between %s and %s%s", text, blockedPorts(x), in.Self.Name, x.Name, back)
+		return c.add(status.OfPort, "", "%s. Its host is up. Allow %s between %s and %s%s", text, blockedPorts(x), in.Self.Name, x.Name, back).
+			because(status.CausePortBlocked)
 	case x.Signs.LostSize > 0:
-		return c.add(status.OfPort, "", "%s. Packets of %d bytes are lost between %s and %s, so check the MTU of both nodes and of the path", text, x.Signs.LostSize, in.Self.Name, x.Name)
+		return c.add(status.OfPort, "", "%s. Packets of %d bytes are lost between %s and %s, so check the MTU of both nodes and of the path", text, x.Signs.LostSize, in.Self.Name, x.Name).
+			because(status.CauseLargePacketsLost)
 	case x.Late && x.Signs.Port == status.Refuses: // gossip needs a few seconds to notice a killed daemon
 		return c.daemonDown(x.Name, "%s. Its host is up, but refuses connections to port %d. Check whether keepmesh is running there, "+
-			"and whether a firewall rejects the port", text, probedPort(&x.Signs))
+			"and whether a firewall rejects the port", text, probedPort(&x.Signs)).because(status.CauseDaemonDown)
 	case x.Late && x.Signs.Port != status.Silent:
-		return c.add(status.OfNode, "", "%s. It seems busy, since other nodes still hear its heartbeats. If this lasts, look for packet loss, and check the MTU with `keepmesh preflight`", text).as(status.Advice)
+		return c.add(status.OfNode, "", "%s. It seems busy, since other nodes still hear its heartbeats. If this lasts, look for packet loss, and check the MTU with `keepmesh preflight`", text).
+			because(status.CauseNodeBusy).as(status.Advice)
 	case x.Signs.Port == status.Refuses:
-		return c.daemonDown(x.Name, "%s. Its host is up, but nothing listens on port %d, so keepmesh is not running there", text, probedPort(&x.Signs))
+		return c.daemonDown(x.Name, "%s. Its host is up, but nothing listens on port %d, so keepmesh is not running there", text, probedPort(&x.Signs)).
+			because(status.CauseDaemonDown)
 	case x.Signs.Port == status.Answers && x.Unheard:
-		return c.daemonDown(x.Name, "%s. Its host accepts connections, but its daemon has not joined the cluster. Check that node", text)
+		return c.daemonDown(x.Name, "%s. Its host accepts connections, but its daemon has not joined the cluster. Check that node", text).
+			because(status.CauseDaemonOutside)
 	case x.Signs.Port == status.Answers && heard:
-		return c.daemonDown(x.Name, "%s. Its adverts still arrive, but its control process is stalled", text)
+		return c.daemonDown(x.Name, "%s. Its adverts still arrive, but its control process is stalled", text).
+			because(status.CauseDaemonStalled)
 	case x.Signs.Port == status.Answers:
-		return c.daemonDown(x.Name, "%s. Its host accepts connections, but the daemon does not respond", text)
+		return c.daemonDown(x.Name, "%s. Its host accepts connections, but the daemon does not respond", text).
+			because(status.CauseDaemonStalled)
 	case x.Signs.LAN == status.Silent && in.heardLately(routers, x):
 		return c.add(status.OfNode, "", "%s. Its host is silent on the LAN too, but an advert arrived a moment ago, so it has just "+
 			"failed or a filter blocks ARP and neighbour discovery. Check whether %s is powered off, paused "+
-			"or unplugged", text, x.Name)
+			"or unplugged", text, x.Name).because(status.CauseHostSilent)
 	case x.Signs.LAN == status.Silent:
-		return c.add(status.OfNode, "", "%s. Its host is silent on the LAN too. Check whether %s is powered off, paused or unplugged", text, x.Name)
+		return c.add(status.OfNode, "", "%s. Its host is silent on the LAN too. Check whether %s is powered off, paused or unplugged", text, x.Name).
+			because(status.CauseHostSilent)
 	default:
-		return c.add(status.OfNode, "", "%s. Check whether %s is powered off, paused or disconnected", text, x.Name)
+		return c.add(status.OfNode, "", "%s. Check whether %s is powered off, paused or disconnected", text, x.Name).
+			because(status.CauseHostSilent)
 	}
 }
 
@@ -134,7 +146,8 @@ func (c *alarmList) partlyReachable(in *Input, routers []*router) {
 		if x := &in.Others[n]; in.blockedByDuplicateMAC(x) {
 			continue
 		} else if x.Live && keysDiffer(&in.Self, x) {
-			c.add(status.OfNode, "", "%s and %s have different cluster keys. Copy the same encrypt_key_file to both and reload", in.Self.Name, x.Name)
+			c.add(status.OfNode, "", "%s and %s have different cluster keys. Copy the same encrypt_key_file to both and reload", in.Self.Name, x.Name).
+				because(status.CauseUntrusted).on(x.Name)
 		} else if x.Live && x.Via != "" {
 			cause := "no traffic passes between them"
 			kind := status.OfPort
@@ -147,17 +160,19 @@ func (c *alarmList) partlyReachable(in *Input, routers []*router) {
 			} else if x.Signs.Port == status.Silent && x.Signs.LAN == status.Answers {
 				cause = "allow " + blockedPorts(x) + " between them"
 			}
-			c.add(kind, "", "%s is reachable from %s but not from %s: %s", x.Name, x.Via, in.Self.Name, cause)
+			c.add(kind, "", "%s is reachable from %s but not from %s: %s", x.Name, x.Via, in.Self.Name, cause).
+				because(status.CausePathBlocked).on(x.Name)
 		} else if x.Live && x.Signs.UDP == status.Silent && x.Signs.Lossy {
-			c.add(status.OfNode, "", "Gossip has lost %s: %s", x.Name, in.packetLossText(x))
+			c.add(status.OfNode, "", "Gossip has lost %s: %s", x.Name, in.packetLossText(x)).because(status.CausePacketLoss).on(x.Name)
 		} else if x.Live && x.Signs.UDP == status.Silent {
 			c.add(status.OfPort, "", "%s is reachable from %s by TCP but not by UDP, so its heartbeats do not arrive. Allow UDP %d and %d between them",
-				x.Name, in.Self.Name, probedPort(&x.Signs), probedPort(&x.Signs)+1)
+				x.Name, in.Self.Name, probedPort(&x.Signs), probedPort(&x.Signs)+1).because(status.CauseUDPBlocked).on(x.Name)
 		}
 	}
 	if port := in.meshPort(); len(in.ClosedFor) > 0 && port != 0 && !hasFullConntrack(&in.Self) {
 		slices.Sort(in.ClosedFor)
-		c.add(status.OfPort, "", "%s replies to %s on the LAN but not on the cluster port. Allow TCP %d to %[1]s", in.Self.Name, phrase.Listed(in.ClosedFor), port)
+		c.add(status.OfPort, "", "%s replies to %s on the LAN but not on the cluster port. Allow TCP %d to %[1]s", in.Self.Name, phrase.Listed(in.ClosedFor), port).
+			because(status.CauseOwnPortBlocked).on(in.Self.Name)
 	}
 	reportedAlready := map[[2]string]bool{}
 	for _, r := range routers {
@@ -168,7 +183,7 @@ func (c *alarmList) partlyReachable(in *Input, routers []*router) {
 			}
 			reportedAlready[[2]string{v.node.Name, from.node.Name}] = true
 			c.add(status.OfPort, v.inst.Name, "%s hears the adverts of %s on the LAN but not on the peer link. Allow %s from %s to %s",
-				v.node.Name, from.node.Name, in.peerLinkOf(v.node.Name), from.node.Name, v.node.Name)
+				v.node.Name, from.node.Name, in.peerLinkOf(v.node.Name), from.node.Name, v.node.Name).because(status.CausePeerLinkBlocked).on(v.node.Name)
 		}
 	}
 }

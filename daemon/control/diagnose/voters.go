@@ -38,9 +38,16 @@ func (b *ballot) wait() time.Duration {
 
 // failure is "lb3 is down, and 2 of 3 voters are needed".
 func (b *ballot) failure() string {
+	if b.voters == 0 {
+		return strings.Join(b.obstacles, ", ")
+	}
 	return strings.Join(append(slices.Clone(b.obstacles), fmt.Sprintf("%s%d of %d voters are needed",
 		phrase.Either(len(b.obstacles) > 0, "and ", ""), b.needed, b.voters)), ", ")
 }
+
+// isOutsideTheCluster reports whether the queried node has a mesh.conf, but knows no voters, as after
+// its removal or without its key.
+func (in *Input) isOutsideTheCluster() bool { return in.Cluster != "" && in.Quorum.Voters == 0 }
 
 // node returns the report of the named node, or nil.
 func (in *Input) node(name string) *status.Node {
@@ -108,6 +115,9 @@ func (in *Input) poll(candidate, lost *status.Node) *ballot {
 	b := &ballot{voters: len(names)}
 	if len(names) > 0 {
 		b.needed = len(names)/2 + 1
+	} else if in.isOutsideTheCluster() && candidate == &in.Self {
+		b.needed = 1
+		b.obstacles = []string{candidate.Name + " is not part of a running cluster, so it gets no lease"}
 	}
 	for _, name := range names {
 		voter := in.node(name)
@@ -231,11 +241,13 @@ func (c *alarmList) unreliableVoters(in *Input) {
 			switch {
 			case !isTrusted(&n) || !isRunning(in.node(v.Node)):
 			case v.Lossy:
-				c.add(status.OfPort, "", "%s, so a failover may be slow. Check the cables and switch ports.", lossText(n.Name, v.Node))
-			case v.State == lease.Refusing && !slices.Contains(refusing, v.Node):
+				c.add(status.OfPort, "", "%s, so a failover may be slow. Check the cables and switch ports.", lossText(n.Name, v.Node)).
+					because(status.CausePacketLoss).of(v.Node).on(n.Name)
+			case v.State == lease.Refusing && v.Node != n.Name && !slices.Contains(refusing, v.Node):
 				refusing = append(refusing, v.Node)
 				c.add(status.OfMesh, "", "%s does not vote for %s until both have the same set of voters. After a start, that can take some seconds. "+
-					"If it lasts for minutes, check that both reach the cluster's leader, and reboot a node that came from another cluster.", v.Node, n.Name)
+					"If it lasts for minutes, check that both reach the cluster's leader, and reboot a node that came from another cluster.", v.Node, n.Name).
+					because(status.CauseVotersDiffer).of(v.Node).on(n.Name)
 			}
 		}
 	}

@@ -47,6 +47,7 @@ func (c *alarmList) vridConflict(in *Input, r *router) {
 	c.add(status.OfNumber, i.Name, "Another cluster uses virtual_router_id %d of %s on %s (%s, for %s). %s. Give %s its own "+
 		"virtual_router_id on all its nodes; %d is free%s",
 		i.VRID, i.Name, i.Interface, phrase.Listed(from), strings.Join(has, ", "), effect, i.Name, freeVRID(in, r), also).
+		because(status.CauseRouterIDTaken).
 		runOn(hears) // the command listens on the LANs of its own host
 }
 

@@ -90,6 +90,7 @@ func (c *alarmList) weights(i *status.Instance, r *router) {
 	for _, v := range r.succession() {
 		if text := r.uselessWeights(v); text != "" {
 			c.add(status.OfService, i.Name, "%s stays on %s if check %s fails there, because %s", i.Name, v.node.Name, phrase.Listed(v.weightedChecks()), text).
+				because(status.CauseWeightTooSmall).on(v.node.Name).
 				about(reasoncode.WeightTooSmall, v.node.Name)
 			return
 		}

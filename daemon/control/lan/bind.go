@@ -63,14 +63,14 @@ func chooseBinds(cfg *config.Mesh, own []hostAddress, hints BindHints) (chosen [
 			return !matches || slices.Contains(hints.Floating, addr) || slices.Contains(cfg.Bind, addr) || slices.Contains(chosen, addr)
 		})
 		if len(candidates) == 0 {
-			return nil, fmt.Errorf("%w `bind %s` in mesh.conf; compare it with `ip address`", ErrNoAddress, target)
+			return nil, fmt.Errorf("%w `bind %s` in mesh.conf; compare it with `ip address`, and reload if you correct it", ErrNoAddress, target)
 		}
 		if target.Subnet.IsValid() {
 			candidates = hints.withoutSingles(candidates)
 		}
 		best := slices.MaxFunc(candidates, func(a, b hostAddress) int { return slices.Compare(hints.rank(a), hints.rank(b)) }).prefix.Addr()
 		if target.Interface != "" && !hints.canReach(best) {
-			return nil, fmt.Errorf("%w `bind %s` in mesh.conf, because the other nodes use %s; compare it with `ip address`",
+			return nil, fmt.Errorf("%w `bind %s` in mesh.conf, because the other nodes use %s; compare it with `ip address`, and reload if you correct it",
 				ErrNoAddress, target, phrase.Either(best.Is4(), "IPv6", "IPv4"))
 		}
 		chosen = append(chosen, best)

@@ -169,7 +169,7 @@ Each ` + "`keepmesh_instance_*`" + ` metric is also exported as ` + "`keepmesh_v
 
 ## Scraping
 
-Each node exports only its own metrics, so scrape all of them. Add ` + "`metrics_listen 10.0.0.11:7980`" + ` with the node's own address to each mesh.conf, and reload. Other hosts then get the metrics and the health checks, while the page and the API stay on 127.0.0.1:7980. Give each cluster a job whose name starts with keepmesh; the alert rules and the dashboard tell clusters apart by it.
+Each node exports only its own metrics, so scrape all of them. Add ` + "`metrics_listen 0.0.0.0:7981`" + ` to each mesh.conf, and reload. Other hosts then get the metrics and the health checks, while the page and the API stay on 127.0.0.1:7980. Give each cluster a job whose name starts with keepmesh; the alert rules and the dashboard tell clusters apart by it.
 
 ` + "```yaml" + `
 rule_files:
@@ -178,7 +178,7 @@ scrape_configs:
   - job_name: keepmesh-edge
     scrape_interval: 5s
     static_configs:
-      - targets: ["10.0.0.11:7980", "10.0.0.12:7980", "10.0.0.13:7980"]
+      - targets: ["10.0.0.11:7981", "10.0.0.12:7981", "10.0.0.13:7981"]
 ` + "```" + `
 
 Scrape the nodes' own addresses, not a floating one. With [` + "`http_tls`" + `](reference/mesh-conf.md#http_tls), add ` + "`scheme: https`" + ` and a ` + "`tls_config`" + ` with your CA.

@@ -179,7 +179,7 @@ func (m *Monitor) Alarms() (out []status.Alarm) {
 		slices.Sort(names)
 		out = append(out, status.NewAlarm(status.OfPort, fmt.Sprintf(
 			"large packets are lost between %s and %s: packets of %d bytes are dropped, but smaller ones pass. The cluster uses smaller packets and is not affected. Set the MTU of the interfaces to the path MTU",
-			m.self, strings.Join(names, ", "), size)).
+			m.self, strings.Join(names, ", "), size)).Because(status.CauseLargePacketsLost).
 			As(status.Advice))
 	}
 	slices.SortFunc(out, func(a, b status.Alarm) int { return strings.Compare(a.Text, b.Text) })

@@ -1,6 +1,6 @@
 // Recent events of all nodes.
 
-const maxEvents = 200, collapsedEvents = 8;
+const maxEvents = 200, collapsedEvents = 8, collapsedMoves = 4;
 
 // recentEvents is sorted newest first, and null before the first reply.
 let recentEvents = null;
@@ -40,11 +40,17 @@ function eventItem(e) {
   return el("li", "", time, span("", e.nodes.length > 3 ? e.nodes.length + " nodes" : e.nodes.sort().join(", ")), span(className, e.instance && !e.text.startsWith(e.instance) && e.instance + ": ", e.text));
 }
 
+// firstEvents returns the events of the collapsed list. The moves come first, so that gossip cannot hide them.
+function firstEvents(events) {
+  const moves = events.filter(e => e.to == "MASTER").slice(0, collapsedMoves);
+  return [...moves, ...events.filter(e => !moves.includes(e))].slice(0, collapsedEvents);
+}
+
 function renderEvents() {
   const query = $("find").value.trim().toLowerCase();
   const found = groupEvents(recentEvents || []).filter(e => [...e.nodes, e.instance, e.text].join(" ").toLowerCase().includes(query));
   const empty = !recentEvents ? "Not loaded yet." : query ? "No matching events." : "No events in the last hour.";
-  update($("events"), found.length ? found.slice(0, allEventsShown ? maxEvents : collapsedEvents).map(eventItem) : el("li", "dim", empty));
+  update($("events"), found.length ? (allEventsShown ? found : firstEvents(found)).map(eventItem) : el("li", "dim", empty));
   update($("more-events"), found.length > collapsedEvents && disclosure("events", allEventsShown ? "Show fewer" : `Show all ${found.length}`, allEventsShown, () => {
     allEventsShown = !allEventsShown;
     renderEvents();

@@ -8,11 +8,11 @@ function urgency(i) {
 }
 
 function holderLabel(i) {
-  if (i.held != "one") return span("bad", holdersOf(i).join(" and ") || i.held);
+  if (i.held != "one") return span("bad lead", holdersOf(i).join(" and ") || i.held);
   const name = holdersOf(i)[0], v = i.verified;
-  if (i.strangers?.length) return [name, span("bad", " and another machine")];
-  if (doubtOf(i)) return [name, span("bad", " in doubt")];
-  return [span("good", name), v && span("dim", v.by ? " verified by " + v.by : v.at ? " not verified now" : " not verified yet")];
+  if (i.strangers?.length) return [span("lead", name), span("bad", " and another machine")];
+  if (doubtOf(i)) return [span("lead", name), span("bad", " in doubt")];
+  return [span("good lead", name), v && span("dim", v.by ? " verified by " + v.by : v.at ? " not verified now" : " not verified yet")];
 }
 
 function sinceAndReason(i) {
@@ -95,7 +95,8 @@ function renderInstances() {
   $("instances").hidden = $("keys").hidden = !found.length;
   $("instances").classList.toggle("many", found.length > 12);
   update($("held"), ranked.map(i => {
-    const open = selected.instance == i.name, address = (i.vips[0] || "-") + (i.vips.length > 1 ? ` +${i.vips.length - 1}` : "");
+    const open = selected.instance == i.name, all = [...i.vips, ...(i.excluded_vips || [])];
+    const address = [span("lead", (all[0] || "-").split("/")[0]), span("dim", all[0]?.includes("/") && "/" + all[0].split("/")[1], all.length > 1 && ` +${all.length - 1}`)];
     const name = disclosure("instance " + i.name, i.name, open, () => toggle("instance", i.name));
     const tr = row(headings, [address, name, holderLabel(i), sinceAndReason(i), timelineBar(i), backups(i)]);
     for (const td of tr.cells) if (!td.querySelector("button")) td.title = td.textContent;

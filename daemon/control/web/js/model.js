@@ -38,7 +38,7 @@ function routersOf(i) {
 const stateClasses = {MASTER: "good", FAULT: "bad", UNKNOWN: "warn"};
 const stateLabel = state => span(stateClasses[state], state);
 
-const nodeColors = ["#2563eb", "#0f766e", "#9333ea", "#a16207", "#be185d", "#4d7c0f", "#475569"];
+const nodeColors = ["#2563eb", "#a16207", "#9333ea", "#312e81", "#be185d", "#0e7490", "#475569"];
 function colorOf(node) {
   const n = allNodes().findIndex(m => m.name == node);
   return n < 0 ? nodeColors.at(-1) : nodeColors[n % nodeColors.length];

@@ -52,18 +52,18 @@ function nodeDetail(m) {
 }
 
 function renderNodes() {
-  const headings = ["Node", "State", "Role", "Version", "Maintenance", "Last seen"];
+  for (const m of cluster.members) if (m.release) knownReleases.set(m.name, m.release);
+  const versionsDiffer = unique(allNodes().map(m => knownReleases.get(m.name)).filter(Boolean)).length > 1;
+  const headings = ["Node", "State", "Role", "Maintenance", "Last seen", ...(versionsDiffer ? ["Version"] : [])];
   $("nodes").hidden = !cluster.members.length;
   update($("members"), table(headings, allNodes().map(m => {
-    if (m.release) knownReleases.set(m.name, m.release);
     const open = selected.node == m.name, name = disclosure("node " + m.name, m.name, open, () => toggle("node", m.name));
     const seen = m.last_seen ? age(m.last_seen) + " ago" : isUp(m) ? "now" : "unknown";
     const state = span(...nodeState(m));
-    const tr = row(headings, [name, state, nodeRole(m), knownReleases.get(m.name), maintenanceLabel(m.name), seen]);
+    const tr = row(headings, [name, state, nodeRole(m), maintenanceLabel(m.name), seen, knownReleases.get(m.name)].slice(0, headings.length));
     // A phone shows each node in one line, without the cells that have their usual value.
-    tr.cells[3].className = "usual";
-    tr.cells[4].className = cluster.maintenance.some(x => x.node == m.name) ? "labelled" : "usual";
-    tr.cells[5].className = isUp(m) ? "usual" : "labelled";
+    tr.cells[3].className = cluster.maintenance.some(x => x.node == m.name) ? "labelled" : "usual";
+    tr.cells[4].className = isUp(m) ? "usual" : "labelled";
     return [tr, open && detailRow(headings.length, nodeDetail(m))];
   })));
 }
@@ -78,11 +78,13 @@ function renderHearing() {
     for (const holder of holdersOf(i)) expected.set(holder, new Set([...(expected.get(holder) || []), ...listeners]));
   }
   const senders = [...expected.keys()].sort(), listeners = unique([...expected.values()].flatMap(set => [...set])).sort();
-  let note = listeners.length ? "Only holders send adverts. Click a cell for its paths." : "No node is receiving adverts.";
+  let note = "Only holders send adverts. Click a cell for its paths.";
+  let hasGap = false;
   const cell = (node, from) => {
     if (node == from || !expected.get(from).has(node)) return el("td");
     const pair = paths.filter(h => h.node == node && h.from == from), key = `${node} hears ${from}`;
     const [className, label] = !pair.length ? ["warn", "no"] : pair.some(h => h.late) ? ["warn", "late"] : ["good", "yes"];
+    hasGap ||= label != "yes";
     if (selected.hearing == key) note = `${key}: ` + (pair.map(h => `${h.path.replace(/^mesh,/, "peer link,")}, ${duration(h.heard_ms)} ago${h.late ? " (late)" : ""}`).join("; ") || "no recent advert") + ".";
     const b = button(className, key, label, () => toggle("hearing", key));
     b.ariaLabel = `${key}: ${label}`;
@@ -93,4 +95,5 @@ function renderHearing() {
     el("tbody", "", listeners.map(node => el("tr", "", el("th", "", node + " hears"), senders.map(from => cell(node, from))))),
   ]);
   update($("hearing"), note);
+  $("hearing-section").hidden = !hasGap; // on a good day it would only say yes
 }

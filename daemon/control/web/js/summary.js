@@ -50,7 +50,7 @@ function renderFreshness() {
 function fencingSummary() {
   const instances = cluster.instances || [];
   const anyFenced = instances.some(i => i.fencing.fenced), anyUnfenced = instances.some(i => i.fencing.advice);
-  if (anyFenced) return anyUnfenced ? "Partly fenced. " : "Fenced. ";
+  if (anyFenced) return anyUnfenced ? "Partly fenced. " : isUnserved() ? "" : "Fenced. ";
   return anyUnfenced ? "Not fenced. " : "";
 }
 
@@ -83,7 +83,7 @@ function renderHeader() {
 const severities = {critical: ["bad", "Critical: "], warning: ["warn", "Warning: "], note: ["dim", "Note: "]};
 
 function alarmItem(a) {
-  const isHeadline = a == headlineAlarm();
+  const worst = headlineAlarm(), isHeadline = worst && a.text.startsWith(worst.text);
   const rest = isHeadline ? a.text.slice(firstSentence(a).length + 2) : a.text;
   const text = withCode(rest);
   return el("li", "", !isHeadline && span(...severities[a.severity]), text, a.at && ` (${age(a.at)} ago)`, a.try && [rest || a.at ? ". Try: " : "Try: ", el("code", "", a.try), a.try_on && " on " + a.try_on]);
@@ -135,7 +135,7 @@ function headline() {
 }
 
 function renderAlarms() {
-  const items = alarmItems(cluster.alarms.filter(a => a.kind != "push" && a.text != cluster.service.text)); // those are shown elsewhere
+  const items = alarmItems(shownAlarms().filter(a => a.kind != "push" && a.text != cluster.service.text)); // those are shown elsewhere
   for (const m of cluster.maintenance) items.push(el("li", "", `${m.node} is in maintenance`, m.reason && ": " + m.reason));
   update($("alarms"), [
     items.length ? items : el("li", "dim", "No alarms."),

@@ -1,0 +1,56 @@
+package cluster
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/mesh"
+)
+
+// arrivalTime is how long a host that an invitation has admitted is expected to appear.
+const arrivalTime = time.Minute
+
+// AwaitedVoter says which voter a cluster that is too small to survive a failure is still waiting for,
+// or returns "". isLeased is set if an address needs a majority.
+func (m *Member) AwaitedVoter(isLeased bool) string {
+	raft := m.raft.Status()
+	if raft.Voters == 0 || raft.Voters >= minTolerantVoters {
+		return ""
+	}
+	votes := map[string]bool{}
+	for _, s := range raft.Servers {
+		votes[s.UUID] = s.Voter
+	}
+	voterNames := map[string]bool{}
+	for _, n := range m.mesh.View().Nodes {
+		if n.Status == mesh.Alive && n.Role != mesh.Observer && !votes[n.UUID] {
+			return n.Name + " is still becoming a voter"
+		}
+		voterNames[n.Name] = voterNames[n.Name] || votes[n.UUID]
+	}
+	for _, name := range m.recentGuests() {
+		if !voterNames[name] {
+			return name + " has used an invitation, but has not joined yet"
+		}
+	}
+	if size := m.statedSize(); isLeased && size > raft.Voters {
+		return fmt.Sprintf("the cluster has only %d voters, but bootstrap_expect is %d; add a node, or lower it in each mesh.conf", raft.Voters, size)
+	}
+	return ""
+}
+
+// recentGuests returns the sorted names of the future voters that were admitted within arrivalTime.
+func (m *Member) recentGuests() []string {
+	names := map[string]bool{}
+	for _, x := range m.storedInvitations() {
+		for _, g := range x.Guests {
+			if x.Role != string(config.Observer) && time.Since(g.At).Abs() < arrivalTime {
+				names[g.Name] = true
+			}
+		}
+	}
+	return slices.Sorted(maps.Keys(names))
+}
