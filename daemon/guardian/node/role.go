@@ -60,18 +60,20 @@ func (opt *Options) Membership(isApart bool) Membership {
 		return m
 	}
 	var active config.Source = config.File(member.ConfigFile)
+	isPushed := false
 	if text, err := inforce.In(dataDir).Choose(member.ConfigFile); err == nil {
-		active = text.Source
+		active, isPushed = text.Source, text.Mark.Version != 0
 	}
 	ours, theirs := servedBy(config.File(own.ConfigFile), opt.NodeID), servedBy(active, member.NodeID)
-	if at := slices.IndexFunc(ours.addresses, func(a netip.Addr) bool { return slices.Contains(theirs.addresses, a) }); at >= 0 {
-		m.shared = ours.addresses[at]
-	}
+	m.shared = ours.sharedWith(theirs)
+	stored, _ := os.ReadDir(dataDir) // it may not exist
 	isElsewhere := own.Network != member.Network
 	m.Role = roleFinding{
 		isRecorded: isRecorded, hasMoved: member.HasFile && !exists(member.ConfigFile),
 		isApart: isApart || ours.isApart || isElsewhere, isElsewhere: isElsewhere, hasItsPIDFile: own.PIDFile == member.PIDFile,
 		servesNothing: ours.isEmpty, memberServesNothing: theirs.isEmpty, sharesAddress: m.shared.IsValid(),
+		hadMember:   len(stored) > 0,
+		matchesPush: isPushed && servedBy(config.File(member.ConfigFile), member.NodeID).sharedWith(theirs).IsValid(),
 	}.role()
 	return m
 }
@@ -107,6 +109,8 @@ type roleFinding struct {
 	isApart       bool // the daemon has its own pid file, run directory, instance name or network namespace
 	isElsewhere   bool // it is in another network namespace
 	hasItsPIDFile bool // it has the member's pid file
+	hadMember     bool // data_dir is not empty
+	matchesPush   bool // a pushed version is active, and the member's file has one of its addresses
 
 	servesNothing, memberServesNothing, sharesAddress bool
 }
@@ -117,7 +121,10 @@ func (f roleFinding) role() Role {
 	replacesMember := !f.isApart || f.hasItsPIDFile
 	switch {
 	case !f.isRecorded:
-		if f.isApart && !f.servesNothing && !f.memberServesNothing && !f.sharesAddress {
+		// Releases up to 81c69e18 record no member. This daemon may have been it, beside an unused default file.
+		mayHaveBeenMember := f.hadMember && !f.matchesPush
+		hasOtherWork := !f.servesNothing && !f.memberServesNothing && !f.sharesAddress
+		if f.isApart && hasOtherWork && !mayHaveBeenMember {
 			return Standalone
 		}
 		return Member
@@ -134,6 +141,16 @@ type served struct {
 	addresses []netip.Addr // the virtual addresses, except the link-local ones
 	isEmpty   bool         // it has no instance and no virtual server
 	isApart   bool         // it names an instance of the daemon, or a network namespace
+}
+
+// sharedWith returns the first address that both have, or the zero Addr.
+func (s served) sharedWith(other served) netip.Addr {
+	for _, a := range s.addresses {
+		if slices.Contains(other.addresses, a) {
+			return a
+		}
+	}
+	return netip.Addr{}
 }
 
 func servedBy(src config.Source, nodeID string) served {

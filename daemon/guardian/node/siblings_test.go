@@ -103,6 +103,22 @@ func TestDaemonForAnotherFileIsNotTheMember(t *testing.T) {
 	}
 }
 
+func TestUnrecordedMemberStaysAMember(t *testing.T) {
+	for name, c := range map[string]struct {
+		finding roleFinding
+		want    Role
+	}{
+		"upgraded beside an unused default file": {roleFinding{isApart: true, hadMember: true}, Member},
+		"the default file matches the push":      {roleFinding{isApart: true, hadMember: true, matchesPush: true}, Standalone},
+		"both files match the push":              {roleFinding{isApart: true, hadMember: true, matchesPush: true, sharesAddress: true}, Member},
+		"no member has run yet":                  {roleFinding{isApart: true}, Standalone},
+	} {
+		if got := c.finding.role(); got != c.want {
+			t.Errorf("%s: got the role %d, want %d", name, got, c.want)
+		}
+	}
+}
+
 func TestOnlyOneDaemonUsesADataDir(t *testing.T) {
 	l := memberHost(t)
 	dir := l.opt.defaultDataDir()
