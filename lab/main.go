@@ -90,11 +90,10 @@ func hostInit(spec string) int {
 func hostEnviron(extra []string) []string {
 	var env []string
 	path := "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-	for _, kv := range os.Environ() {
+	for _, kv := range slices.DeleteFunc(os.Environ(), isProxyVariable) { // a host cannot reach this machine's proxy
 		switch {
 		case strings.HasPrefix(kv, envPrefix), strings.HasPrefix(kv, "LC_"), strings.HasPrefix(kv, "LANG"):
 		case strings.HasPrefix(kv, CloudVariable+"="), strings.HasPrefix(kv, "GORACE="):
-		case isProxyVariable(kv): // a host cannot reach this machine's proxy
 		case strings.HasPrefix(kv, "PATH="):
 			path = kv[len("PATH="):] + ":" + path
 		default:

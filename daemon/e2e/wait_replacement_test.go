@@ -3,8 +3,6 @@ package e2e
 import (
 	"strings"
 	"testing"
-
-	"github.com/keepmesh/keepmesh/lab"
 )
 
 // Between the removal of a voter and the arrival of its successor, the cluster looks like a fenced pair.
@@ -12,6 +10,12 @@ func TestWaitLastsUntilAMissingVoterCounts(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{nodes: 4, expect: 3, advert: fast, mesh: underQuorum("")})
 	n1, n3 := f.node(1), f.node(3)
+	awaitHealth := func() { // new voters take longer than a single command may
+		f.withinAMinute("status --wait to succeed", func() bool {
+			code, _ := f.cli(n1, "status", "--wait", "0s")
+			return code == 0
+		})
+	}
 	f.start(n1)
 	f.start(f.node(2))
 	f.eventually("status --wait to name the missing seed", func() bool {
@@ -19,19 +23,23 @@ func TestWaitLastsUntilAMissingVoterCounts(t *testing.T) {
 		return code != 0 && strings.Contains(text, "no member of the cluster at 10.7.0.3")
 	}, n1.proc.Output)
 	f.start(n3)
-	f.mustCLI(n1, "status", "--wait", "1m")
+	awaitHealth()
 
-	f.stop(n3.proc)
+	f.powerOff(n3)
+	f.withinAMinute("n3 to be dead", func() bool {
+		s, err := f.ask(n1)
+		return err == nil && memberStatus(&s, "n3") == "dead"
+	})
 	f.mustCLI(n1, "cluster", "remove", "--yes", "--force", "n3")
 	f.withinAMinute("status --wait to miss only the third voter", func() bool {
-		code, text := f.code(n1.Host, binary, "status", "--wait", "0s", "--run-dir", lab.RunDir)
+		code, text := f.cli(n1, "status", "--wait", "0s")
 		if code == 0 {
 			t.Fatalf("status --wait succeeds with two voters:\n%s", text)
 		}
 		return strings.Contains(text, "only 2 voters, but bootstrap_expect is 3")
 	})
 	f.start(f.node(4))
-	f.mustCLI(n1, "status", "--wait", "1m")
+	awaitHealth()
 	f.powerOff(n1)
 	f.holds(fleetVIP, "n2")
 }

@@ -39,7 +39,8 @@ func openFile(path string, stderr func([]byte)) (*file, error) {
 	opened := make(chan struct{})
 	go func() {
 		var shared error // the script executor reports it
-		if f.thread, shared = fsguard.NewThread(); shared == nil {
+		f.thread, shared = fsguard.NewThread()
+		if shared == nil {
 			f.thread.Do(detachOutput)
 		}
 		f.thread.Do(func() { err = f.follow() })

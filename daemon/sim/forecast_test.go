@@ -36,7 +36,9 @@ func (n *node) report(now time.Time) status.Node {
 	if p == nil || n.Witness {
 		return out
 	}
-	id, set, quorum := p.ids[0], p.VRRP.Instances[0], p.speaker.Quorum
+	id := p.ids[0]
+	set := p.VRRP.Instances[0]
+	quorum := p.speaker.Quorum
 	cfg := &p.VRRP.Router.Instances[0]
 	v, _ := p.speaker.Instance(id)
 	term, brake := quorum.LeaseDuration(id)
@@ -48,7 +50,9 @@ func (n *node) report(now time.Time) status.Node {
 		Policy: set.Policy, TermMS: term.Milliseconds(), Brake: string(brake), ByTimer: quorum.WaitsForVRRPTimer(id), NoHeir: quorum.CannotInherit(id),
 	}
 	if l, ok := quorum.Lease(n.clock(), id); ok {
-		i.Epoch, i.LeaseMS, i.ReservedMS = l.Epoch, l.Left.Milliseconds(), l.Reserved.Milliseconds()
+		i.Epoch = l.Epoch
+		i.LeaseMS = l.Left.Milliseconds()
+		i.ReservedMS = l.Reserved.Milliseconds()
 	}
 	out.Instances = []ipc.InstanceStatus{i}
 	return out

@@ -187,6 +187,12 @@ func search(t testing.TB, s *scenario, seed uint64, watch observers) string {
 	if s.quick {
 		return searchQuick(t, s, seed, watch)
 	}
+	return searchFaults(t, s, seed, watch)
+}
+
+// searchFaults is search for the scenarios that have no search of their own.
+func searchFaults(t testing.TB, s *scenario, seed uint64, watch observers) string {
+	t.Helper()
 	rnd := rand.New(rand.NewPCG(seed, 1))
 	opt := s.opt
 	opt.Seed = seed

@@ -10,7 +10,9 @@ import (
 func TestIsolatedNodeDoesNotPreemptWithoutAProbe(t *testing.T) {
 	r := newRig(t)
 	r.holds(lb1)
-	r.probe, r.lan, r.meshFrom = &ProbeResult{Usable: true}, TestImpossible, []NodeID{lb1}
+	r.probe = &ProbeResult{Usable: true}
+	r.lan = TestImpossible
+	r.meshFrom = []NodeID{lb1}
 	r.run(start.Add(10 * interv))
 	r.wantVerdict(Isolated)
 	r.meshFrom, r.preempt = nil, true
@@ -25,7 +27,9 @@ func TestIsolatedNodeDoesNotPreemptWithoutAProbe(t *testing.T) {
 func TestIsolatedNodeLeavesAYieldedAddressToTheNewHolder(t *testing.T) {
 	r := newRig(t)
 	r.holds(lb1)
-	r.probe, r.lan, r.meshFrom = &ProbeResult{Usable: true}, TestFailed, []NodeID{lb1}
+	r.probe = &ProbeResult{Usable: true}
+	r.lan = TestFailed
+	r.meshFrom = []NodeID{lb1}
 	r.run(start.Add(10 * interv))
 	r.wantVerdict(Isolated)
 	complaints := all[*SendUnheard](r)

@@ -176,9 +176,11 @@ func (n *Notifier) Reconcile(states []Transition) {
 	for _, t := range states {
 		s := n.sequenceOf(Object{t.Kind, t.Name})
 		present[s.object], s.slot = true, t.Mark.Slot
+		if t.State == Stop && s.stop != nil {
+			continue // its scripts follow the demotion
+		}
 		switch {
 		case t.State == Init || n.table.Superseded(t.Mark): // a message is on its way
-		case t.State == Stop && s.stop != nil: // its scripts follow the demotion
 		case n.needsDemotion(s, &t):
 			n.demoteAndStop(s, &t)
 		case s.change.State == t.State:

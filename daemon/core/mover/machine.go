@@ -349,8 +349,11 @@ func (m *Machine) Found(now time.Duration, id int, places []provider.Place, err 
 	}
 	m.pollAt = now + m.paced(fastPoll)
 	here := m.judge(now, places)
+	keepsPollingFast := m.handover != nil || now < m.quiet || now < max(m.wary, m.doubtEnd()) || now-m.since <= fastPollPeriod
+	if keepsPollingFast {
+		return
+	}
 	switch {
-	case m.handover != nil || now < m.quiet || now < max(m.wary, m.doubtEnd()) || now-m.since <= fastPollPeriod:
 	case here:
 		m.pollAt = now + m.cfg.Pace
 	case now-m.wrote > fastPollPeriod:

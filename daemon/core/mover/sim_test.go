@@ -363,6 +363,11 @@ func (w *world) move(i *instance, x *simNode, a *Move) {
 		w.moveSlowly(i, x, a)
 		return
 	}
+	w.moveAtOnce(i, x, a, err)
+}
+
+// moveAtOnce is move for a provider without a constant delay. err is set if the request has already failed.
+func (w *world) moveAtOnce(i *instance, x *simNode, a *Move, err error) {
 	if w.cloud.down && w.cloud.timesOut[x.id] {
 		err = &provider.Error{Kind: provider.Uncertain, Words: "504"}
 	}

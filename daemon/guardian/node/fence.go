@@ -67,11 +67,15 @@ func lostDataDir(m *config.Mesh, f *inforce.Fence) bool {
 
 // recordFence updates the record for a configuration that is about to run.
 func (l *loader) recordFence(m *config.Mesh, v *guardian.Version) {
+	if m == nil && l.leavesMeshToOther() {
+		return // the record is the member's
+	}
+	if m != nil && m.Standalone {
+		return // the record has the waiver, which only the control process ends
+	}
 	var err error
 	switch {
 	case l.opt.MeshFile == "", m != nil && m.Fault != "":
-	case m == nil && l.leavesMeshToOther(): // the record is the member's
-	case m != nil && m.Standalone: // the record has the waiver, which only the control process ends
 	case m == nil, !v.Control.Fenced && m.Fencing.Policy != config.PolicyQuorum:
 		err = l.fences().Remove()
 	case m.Fencing.Policy == config.PolicyQuorum && lostDataDir(m, l.fences().Read()) && l.journalPolicy(m) == "":

@@ -155,7 +155,8 @@ func Run(opt Options) error {
 // lockRunDir takes the shared lock of the run directory.
 func (opt *Options) lockRunDir() (dir *claim) {
 	var err error
-	if dir = opt.claim; dir != nil {
+	dir = opt.claim
+	if dir != nil {
 		err = dir.share()
 	} else {
 		dir, err = claimRunDir(opt.RunDir)

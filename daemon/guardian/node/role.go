@@ -59,7 +59,7 @@ func (opt *Options) Membership(isApart bool) Membership {
 	if isSameFile(own.ConfigFile, member.ConfigFile) {
 		return m
 	}
-	var active config.Source = config.File(member.ConfigFile)
+	active := config.File(member.ConfigFile)
 	isPushed := false
 	if text, err := inforce.In(dataDir).Choose(member.ConfigFile); err == nil {
 		active, isPushed = text.Source, text.Mark.Version != 0

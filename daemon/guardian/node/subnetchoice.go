@@ -62,7 +62,9 @@ func (s *subnetChoices) check(now config.Options, withoutVirtual func([]config.H
 			continue
 		}
 		if hasChanged || !choice.isPolled {
-			choice.found, choice.own, choice.isPolled = found, withoutVirtual(found), true
+			choice.found = found
+			choice.own = withoutVirtual(found)
+			choice.isPolled = true
 		}
 		matches := s.matcher.Match(choice.subnet, choice.own)
 		name := choice.next(matches)
