@@ -59,7 +59,7 @@ func reloadSteps(t *testing.T, file, function string) (steps []string) {
 
 func TestReloadHasTheOrderOfTheDaemon(t *testing.T) {
 	for ours, theirs := range map[string]string{"reload": "reconcile", "gain": "gain"} {
-		got, want := reloadSteps(t, "reload_test.go", ours), reloadSteps(t, "../vrrpd/reload.go", theirs)
+		got, want := reloadSteps(t, "reload.go", ours), reloadSteps(t, "../vrrpd/reload.go", theirs)
 		if len(want) == 0 || !slices.Equal(got, want) {
 			t.Errorf("%s: got the steps %q, want the daemon's %q", ours, got, want)
 		}

@@ -42,7 +42,7 @@ func (s *Status) Pending() (out []string) {
 	if q := &s.Quorum; s.Cluster != "" && (!q.Have || q.Leader == "") && len(out) == 0 {
 		out = append(out, "the cluster has no leader yet")
 	}
-	if text := s.missingSeeds(); text != "" && !s.Quorum.Have {
+	if text := s.missingSeeds(); text != "" && s.Quorum.Expected > 0 {
 		out = slices.Insert(slices.DeleteFunc(out, func(other string) bool { return other == text }), 0, text) // the cause comes first
 	}
 	for _, m := range s.Members {

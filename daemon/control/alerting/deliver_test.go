@@ -68,11 +68,12 @@ func TestRejectedRecipientIsRetriedAlone(t *testing.T) {
 // The relay may accept the mail from another node, so each has one attempt.
 func TestRefusedMailIsTriedOnceByEachNode(t *testing.T) {
 	simulate(t, pair, func(c *cluster) {
-		isRefused := true
+		isRefused, attempts := true, map[string]int{} // either node may be the reporter
 		for _, name := range pair {
 			send := func(_ context.Context, n *Notice) (mailed []string, err error) {
 				c.with(func() {
-					c.delivered = append(c.delivered, fmt.Sprint(n.State, " from ", name))
+					c.delivered = append(c.delivered, string(n.State))
+					attempts[name]++
 					if isRefused {
 						err = Refusal{Reason: errors.New("550 for pager")}
 					}
@@ -83,18 +84,25 @@ func TestRefusedMailIsTriedOnceByEachNode(t *testing.T) {
 		}
 		alarms := func() []status.Alarm {
 			var n status.Node
-			c.nodes["lb1"].report(&n)
+			for _, name := range pair {
+				c.nodes[name].report(&n)
+			}
 			return n.Alarms
 		}
 		c.raise("node")
 		time.Sleep(time.Hour)
-		c.expect("firing from lb1", "firing from lb2")
+		c.expect("firing", "firing")
+		c.with(func() {
+			if attempts["lb1"] != 1 || attempts["lb2"] != 1 {
+				t.Errorf("the attempts by node are %v", attempts)
+			}
+		})
 		if got := alarms(); len(got) != 1 || !strings.Contains(got[0].Text, "550 for pager") {
 			t.Errorf("after the refusals, status shows %v", got)
 		}
 		c.with(func() { isRefused = false })
 		c.raise()
-		c.expect("resolved from lb1")
+		c.expect("resolved")
 		if got := alarms(); len(got) > 0 {
 			t.Errorf("after a delivery, status shows %v", got)
 		}
