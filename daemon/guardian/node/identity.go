@@ -5,7 +5,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/keepmesh/keepmesh/internal/safepath"
+	"github.com/keepmesh/keepmesh/internal/atomicfile"
 )
 
 // identityName is the file in a run directory or a data_dir that names the daemon which uses it.
@@ -53,7 +53,7 @@ func (id identity) recordIn(dir string, perm os.FileMode) error {
 		return nil
 	}
 	text, _ := json.Marshal(id) // strings and bools cannot fail
-	return safepath.ReplaceFile(filepath.Join(dir, identityName), append(text, '\n'), perm)
+	return atomicfile.WriteWithMode(filepath.Join(dir, identityName), append(text, '\n'), perm)
 }
 
 func absolute(path string) string {

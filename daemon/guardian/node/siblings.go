@@ -39,10 +39,8 @@ func (opt *Options) ChooseRunDir(usual string, role Role) {
 	if MakeRunDir(usual) != nil {
 		return // Run reports it
 	}
-	if fd, err := safepath.Open(filepath.Join(usual, choiceLockName), unix.O_RDWR|unix.O_CREAT, 0o600); err == nil {
-		defer unix.Close(fd)
-		_ = flock(fd).take(unix.LOCK_EX, choiceLockTime) // without it, claim.alone still refuses a second daemon
-	}
+	unlock := lockChoice(usual)
+	defer unlock()
 	if !Occupied(usual) && !hasAPI(usual) { // a restart in place releases the lock for a moment
 		opt.claim, _ = claimRunDir(usual) // Run tries again and reports an error
 		_ = id.recordIn(usual, 0o644)     // the same
@@ -55,6 +53,30 @@ func (opt *Options) ChooseRunDir(usual string, role Role) {
 	if !id.duplicates(first) { // a duplicate is refused in the usual directory
 		opt.RunDir = own
 	}
+}
+
+// lockChoice lets one daemon choose at a time. Without the lock, claim.alone still refuses a second daemon.
+func lockChoice(usual string) (unlock func()) {
+	const maxOpens = 20 // each daemon that was faster has removed the file
+	path := filepath.Join(usual, choiceLockName)
+	for range maxOpens {
+		fd, err := safepath.Open(path, unix.O_RDWR|unix.O_CREAT, 0o600)
+		if err != nil {
+			break
+		}
+		err = flock(fd).take(unix.LOCK_EX, choiceLockTime)
+		if err == nil && flock(fd).isLinked() {
+			return func() {
+				_ = safepath.Remove(path) // a file that is left does no harm
+				_ = unix.Close(fd)
+			}
+		}
+		_ = unix.Close(fd)
+		if err != nil {
+			break
+		}
+	}
+	return func() {}
 }
 
 func siblingDir(usual, pidFile string) string {
