@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	// labsPerCPU is how many labs run in parallel for each CPU. A lab uses about a sixth of a CPU, and the
-	// rest of the time is left for bursts.
-	labsPerCPU = 4
+	// labsPerTwoCPUs is how many labs run in parallel for each two CPUs. A lab uses about a sixth of a
+	// CPU, and the rest of the time is left for bursts.
+	labsPerTwoCPUs = 9
 	// maxLabs keeps a large machine within the limits that all namespaces share, such as that of inotify
 	// instances.
 	maxLabs = 16
@@ -51,7 +51,7 @@ func (s suite) Run() int {
 	chosen := false
 	flag.Visit(func(f *flag.Flag) { chosen = chosen || f.Name == "test.parallel" })
 	if !chosen {
-		if err := flag.Set("test.parallel", strconv.Itoa(min(labsPerCPU*runtime.GOMAXPROCS(0), maxLabs))); err != nil {
+		if err := flag.Set("test.parallel", strconv.Itoa(min(labsPerTwoCPUs*runtime.GOMAXPROCS(0)/2, maxLabs))); err != nil {
 			panic(err) // the flag is the testing package's own
 		}
 	}
