@@ -215,7 +215,10 @@ func TestMeshStatusWithoutQuorum(t *testing.T) {
 		t.Errorf("the status is as of %s", s.AsOf)
 	}
 	code, text := f.cli(f.node(3), "status")
-	if code != 0 || !strings.Contains(text, "no quorum") || !strings.Contains(text, " is unreachable (last report") || !strings.Contains(text, " is down; there is no backup") {
+	// The alarms of the two nodes are merged once their probes have the same result.
+	words := strings.Join(strings.Fields(text), " ")
+	namesBoth := strings.Contains(words, " has the same problem") || strings.Contains(words, " is unreachable (last report")
+	if code != 0 || !strings.Contains(text, "no quorum") || !namesBoth || !strings.Contains(text, " is down; there is no backup") {
 		t.Errorf("status prints, with code %d:\n%s", code, text)
 	}
 	if code, text := f.cli(f.node(3), "cluster", "put", "k", "v"); code == 0 || strings.Count(strings.TrimSpace(text), "\n") > 0 {
