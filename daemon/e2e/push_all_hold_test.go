@@ -31,7 +31,7 @@ func TestPushWhereEveryNodeHoldsSomething(t *testing.T) {
 	good := order("n3", "n1", "n2") + text
 	raised := strings.NewReplacer("priority 250", "priority 254", "priority 200", "priority 253", "priority 150", "priority 252").Replace(good)
 	for _, next := range []string{"# a comment\n" + good, raised} {
-		if out := f.pushed(f.node(1), next, "--watch", "1s"); strings.Contains(strings.ReplaceAll(out, "nothing moves", ""), "move") {
+		if out := f.pushed(f.node(1), next, "--watch", "1s"); announcesMove(out) {
 			t.Errorf("the push announces a move:\n%s", out)
 		}
 	}

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -61,7 +62,7 @@ func TestAddressStaysWhenItsInstanceChanges(t *testing.T) {
 			} {
 				t.Log(step.name)
 				before, p := len(f.notes()), f.prober()
-				if out := f.pushed(f.node(2), step.text, "--now"); strings.Contains(out, "move") {
+				if out := f.pushed(f.node(2), step.text, "--now"); announcesMove(out) {
 					t.Errorf("%s: the push announces a move:\n%s", step.name, out)
 				}
 				f.pass(f.down(2) + 100*time.Millisecond)
@@ -125,4 +126,9 @@ func TestRemovedHolderIsDemotedFirst(t *testing.T) {
 			violated(t, "%s: two primaries for %s: %v", c.name, overlap, notes[before:])
 		}
 	}
+}
+
+// announcesMove reports whether the output of a push says that an address moves or may move.
+func announcesMove(out string) bool {
+	return regexp.MustCompile(`\bmove`).MatchString(strings.ReplaceAll(out, "nothing moves", ""))
 }
