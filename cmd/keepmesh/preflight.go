@@ -13,6 +13,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/control/lan"
 	"github.com/keepmesh/keepmesh/daemon/preflight"
+	"github.com/keepmesh/keepmesh/daemon/preflight/kernel"
 )
 
 func preflightCommand() *cobra.Command {
@@ -106,7 +107,7 @@ func betweenTwo(ctx context.Context, own, other string, floating []string) (pref
 		}
 		port.VIPs = append(port.VIPs, vip)
 	}
-	return preflight.Pair(ctx, port)
+	return preflight.Pair(ctx, port, kernel.Lacks)
 }
 
 func interfaceOf(a netip.Addr) (string, error) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/netif"
 )
 
@@ -30,7 +31,7 @@ func (s *gateService) service() host.Service {
 
 func (s *gateService) fromVRRP(m *ipc.Message, _ *os.File) {
 	if m.Gate != nil {
-		replaceValue(s.places, m.Gate.GatePlaces)
+		replaceValue(s.places, netif.GatePlaces(*m.Gate))
 	}
 }
 
@@ -61,7 +62,8 @@ func (s *gateService) watch() {
 		checks++
 		if !slices.Equal(faults, last) || len(faults) > 0 && checks%gateRepeatChecks == 0 {
 			last = faults
-			s.p.jobs <- func() { s.p.sendVRRP(&ipc.Message{Faults: &ipc.Faults{Gate: faults}}) }
+			report := xslices.Map(faults, func(f netif.GateFault) ipc.GateFault { return ipc.GateFault(f) })
+			s.p.jobs <- func() { s.p.sendVRRP(&ipc.Message{Faults: &ipc.Faults{Gate: report}}) }
 		}
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/lanmon"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/preflight"
+	"github.com/keepmesh/keepmesh/daemon/preflight/kernel"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/mesh"
@@ -186,7 +187,7 @@ func (s *preflightService) onThisNode(ctx context.Context, request *preflightReq
 			problems = append(problems, x.Fault)
 		}
 	}
-	out.Silences, out.Lacks = append(out.Silences, problems...), append(preflight.KernelLacks(), unverified...)
+	out.Silences, out.Lacks = append(out.Silences, problems...), append(kernel.Lacks(), unverified...)
 	out.Agents = preflight.Agents(os.DirFS("/"))
 	if s.lvs.IsRunning() && balance.Kernel != status.KernelOK {
 		out.Lacks = append(out.Lacks, "its virtual servers are not balanced: "+balance.Kernel)

@@ -4,7 +4,6 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/keepmesh/keepmesh/netif"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
@@ -81,7 +80,13 @@ type Adjusted struct{ Seq uint64 }
 
 // Gate lists the interfaces to which the gate is attached; if there are none, there is no gate. The
 // control process checks that other programs do not disturb it.
-type Gate struct{ netif.GatePlaces }
+//
+// It converts to netif.GatePlaces, which this package cannot import without linking eBPF into clients.
+type Gate struct {
+	ID  uint16 `json:"ID"`
+	TCX bool   `json:"TCX,omitempty"`
+	On  []int  `json:"On,omitempty"` // indexes of interfaces
+}
 
 // Stall reports a period in which the vrrp process did not run or was not heard. It is measured by
 // late timers and by peers, so For is a lower bound.

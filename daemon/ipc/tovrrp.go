@@ -3,8 +3,6 @@ package ipc
 import (
 	"net/netip"
 	"time"
-
-	"github.com/keepmesh/keepmesh/netif"
 )
 
 // Tracker reports the state of a script, file, process or other condition that instances track.
@@ -136,7 +134,14 @@ type SnapshotRequest struct {
 
 // Faults lists the interfaces on which the gate does not work. It is sent whenever the list
 // changes, and repeatedly while it is not empty.
-type Faults struct{ Gate []netif.GateFault }
+type Faults struct{ Gate []GateFault }
+
+// GateFault converts to netif.GateFault, which describes the fields.
+type GateFault struct {
+	Index    int    `json:"Index"`
+	Before   string `json:"Before,omitempty"`
+	NeedsTCX bool   `json:"NeedsTCX,omitempty"`
+}
 
 // Overlap makes a backup accept traffic for an instance's addresses for a while, because a cloud
 // provider is moving them to this node. A takeover, a reload or a stop ends it.

@@ -9,20 +9,7 @@ import (
 	"strings"
 
 	"github.com/vishvananda/netlink"
-
-	"github.com/keepmesh/keepmesh/netif"
 )
-
-// KernelLacks describes the kernel features that this host lacks, and the consequences. None of
-// them prevents a cluster.
-func KernelLacks() []string {
-	g, err := netif.OpenGate(0, 1, nil, nil)
-	if err != nil {
-		return []string{"a frozen or killed daemon would keep answering for its addresses, as with keepalived: " + err.Error()}
-	}
-	_ = g.Close() // it was never attached
-	return nil
-}
 
 // Settings checks the interface's sysctls (see Documentation/networking/ip-sysctl.rst). drops names
 // a setting that drops the peers' packets, and silences lists those that make a floating address

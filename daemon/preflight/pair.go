@@ -26,7 +26,8 @@ const pairRun = 1 // the run ID for two hosts that cannot agree on one
 
 // Pair tests the path between this host and another that runs Pair at the same time, until ctx
 // ends. Each packet echoes what its sender has received, so both hosts learn both directions.
-func Pair(ctx context.Context, p Port) (Verdict, error) {
+// kernelLacks is kernel.Lacks, which this package must not import.
+func Pair(ctx context.Context, p Port, kernelLacks func() []string) (Verdict, error) {
 	own, other := p.Source.String(), p.Peers[0].String()
 	if p.Source.Is4() != p.Peers[0].Is4() {
 		return Verdict{}, errors.New("the two addresses are of different families")
@@ -50,7 +51,7 @@ func Pair(ctx context.Context, p Port) (Verdict, error) {
 	}
 	rules.Again(ctx)
 	us.Rules, us.Silences = InTheWay(rules, meshPort, []Port{p})
-	us.Lacks, us.Agents = KernelLacks(), Agents(os.DirFS("/"))
+	us.Lacks, us.Agents = kernelLacks(), Agents(os.DirFS("/"))
 	us.Reached, us.Clock, them.Clock = []Reached{reached}, time.Now(), time.Now()
 	if len(us.Heard) > 0 {
 		them.Clock = them.Clock.Add(us.Heard[0].Ahead)

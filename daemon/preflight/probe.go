@@ -16,7 +16,7 @@ import (
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 
-	"github.com/keepmesh/keepmesh/netif"
+	"github.com/keepmesh/keepmesh/netif/sockfilter"
 )
 
 // Port is an interface that runs VRRP, with the peers' addresses on its LAN and the floating
@@ -327,7 +327,7 @@ func packetSocket(dev *net.Interface, six bool) (int, error) {
 	if err != nil {
 		return -1, fmt.Errorf("opening a packet socket: %w", err)
 	}
-	err = netif.AttachFilter(fd, []bpf.Instruction{
+	err = sockfilter.Attach(fd, []bpf.Instruction{
 		bpf.LoadExtension{Num: bpf.ExtVLANTagPresent}, // those are for another interface
 		bpf.JumpIf{Cond: bpf.JumpEqual, Val: 0, SkipFalse: 5},
 		bpf.LoadExtension{Num: bpf.ExtProto},

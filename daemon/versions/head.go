@@ -142,7 +142,7 @@ func (h *Head) WhyUndone(id string, version uint64) (string, bool) {
 // consensus.MaxStore.
 const (
 	remember       = 100 // versions
-	rememberPieces = 64 << 20 / pieceSize
+	rememberPieces = 64 << 20 / PieceSize
 )
 
 // Begin adds a version and the push that tries it.

@@ -72,13 +72,13 @@ func (g *gates) fault(instances []*instance) string {
 }
 
 // sendPlaces sends the gate's interfaces to the control process, which checks them once a second.
-func (g *gates) sendPlaces() { g.send(&ipc.Message{Gate: &ipc.Gate{GatePlaces: g.attached}}) }
+func (g *gates) sendPlaces() { g.send(&ipc.Message{Gate: new(ipc.Gate(g.attached))}) }
 
 // gateFaultRepeat is how long the same fault is not reported again.
 const gateFaultRepeat = 10 * time.Minute
 
 // repair reattaches the gate where another program has removed it or runs before it.
-func (g *gates) repair(faults []netif.GateFault, links map[int]*netif.Link) {
+func (g *gates) repair(faults []ipc.GateFault, links map[int]*netif.Link) {
 	g.faults = nil
 	if g.gate == nil {
 		return

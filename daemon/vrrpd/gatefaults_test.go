@@ -3,6 +3,7 @@ package vrrpd
 import (
 	"testing"
 
+	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/netif"
 )
 
@@ -23,7 +24,7 @@ func TestOwnRemovalOfTheGateIsNoFault(t *testing.T) {
 			g.backoff = &p.backoff
 			g.attached.On = []int{index}
 			g.wanted = c.wanted
-			g.repair([]netif.GateFault{{Index: index}}, links)
+			g.repair([]ipc.GateFault{{Index: index}}, links)
 			if len(g.faults) != c.faults {
 				t.Errorf("got the faults %q, want %d", g.faults, c.faults)
 			}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/control/versionlog"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/daemon/versions"
 	"github.com/keepmesh/keepmesh/internal/xslices"
@@ -131,7 +132,7 @@ func (s *Server) changedSince(ctx context.Context, tag string) (*client.Changed,
 		if err != nil {
 			return nil, err
 		}
-		h, _, err := versions.Read(store)
+		h, _, err := versionlog.Read(store)
 		if err != nil || h.Kept == seen {
 			return nil, err
 		}

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/daemon/versions"
+	"github.com/keepmesh/keepmesh/daemon/control/versionlog"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 )
 
@@ -30,7 +30,7 @@ func (m *Member) checkKeepsAddresses(ctx context.Context, n *joinRequest, role c
 	if len(n.Addresses) == 0 {
 		return nil
 	}
-	h, _, err := versions.Read(m.raft)
+	h, _, err := versionlog.Read(m.raft)
 	if err != nil {
 		return err
 	}
@@ -46,7 +46,7 @@ func (m *Member) checkKeepsAddresses(ctx context.Context, n *joinRequest, role c
 		}
 	}
 	if role != config.Witness {
-		text, err := versions.Text(m.raft, &entry)
+		text, err := versionlog.Text(m.raft, &entry)
 		if err != nil {
 			return err
 		}

@@ -20,7 +20,7 @@ import (
 // branchFile is the file in data_dir that holds the branch.
 const branchFile = "config_branch.json"
 
-// branch is a versions.Log on this node's disk. It continues the replicated log while the other
+// branch is a versionlog.Log on this node's disk. It continues the replicated log while the other
 // voter of a pair is down.
 type branch struct {
 	// logged returns the replicated state, which has the keys that the branch has not written.

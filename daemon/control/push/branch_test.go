@@ -12,6 +12,7 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/control/versionlog"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/versions"
 )
@@ -265,8 +266,8 @@ func TestPeerKeepsAFetchedVersionUntilTheMerge(t *testing.T) {
 		peer.catchUpWith(survivor)
 		peer.power(true)
 		for range 2 { // the log passes the revision of the fetched version
-			h, revision, _ := versions.Read(store{peer})
-			if _, err := versions.Write(t.Context(), store{peer}, &h, revision); err != nil {
+			h, revision, _ := versionlog.Read(store{peer})
+			if _, err := versionlog.Write(t.Context(), store{peer}, &h, revision); err != nil {
 				t.Fatal(err)
 			}
 		}

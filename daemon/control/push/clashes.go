@@ -14,6 +14,7 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/control/versionlog"
 	"github.com/keepmesh/keepmesh/daemon/effects"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/versions"
@@ -64,7 +65,7 @@ func (c *Pusher) routers(ctx context.Context, text *config.Bundle, checks []clie
 func (c *Pusher) members(ctx context.Context, next *config.Bundle) []effects.Member {
 	nodes := slices.DeleteFunc(c.set.View().Nodes, func(n mesh.Node) bool { return n.Role == mesh.Witness })
 	texts := c.activeConfigs(ctx, nodes)
-	h, _, _ := versions.Read(c.readableHistory()) // if this fails, so does the push
+	h, _, _ := versionlog.Read(c.readableHistory()) // if this fails, so does the push
 	kept, _ := c.text(h.Kept)
 	return host.Parallel(nodes, func(n mesh.Node) effects.Member {
 		runs := texts[n.Name]
@@ -133,7 +134,7 @@ type running struct {
 func (c *Pusher) activeConfigs(ctx context.Context, members []mesh.Node) map[string]running {
 	ctx, cancel := context.WithTimeout(ctx, checkTime)
 	defer cancel()
-	h, _, _ := versions.Read(c.readableHistory()) // if this fails, so does the push
+	h, _, _ := versionlog.Read(c.readableHistory()) // if this fails, so does the push
 	list := host.Parallel(members, func(n mesh.Node) running {
 		r := client.ConfigReport{Silent: true}
 		if n.Status == mesh.Alive || n.Status == mesh.Suspect {
@@ -173,12 +174,12 @@ func (c *Pusher) activeConfigs(ctx context.Context, members []mesh.Node) map[str
 // text returns a version from the log, or from the disk if the log no longer has it.
 func (c *Pusher) text(n uint64) (*config.Bundle, error) {
 	history := c.readableHistory()
-	h, _, err := versions.Read(history)
+	h, _, err := versionlog.Read(history)
 	if err != nil {
 		return nil, err
 	}
 	if e, ok := h.Entry(n); ok {
-		return versions.Text(history, &e)
+		return versionlog.Text(history, &e)
 	}
 	if b, err := c.disk.Bundle(n); err == nil {
 		return b, nil

@@ -11,9 +11,9 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
+	"github.com/keepmesh/keepmesh/daemon/control/versionlog"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/status"
-	"github.com/keepmesh/keepmesh/daemon/versions"
 	"github.com/keepmesh/keepmesh/mesh/link"
 )
 
@@ -89,7 +89,7 @@ func (c *Pusher) EditAlarms() []status.Alarm {
 // isNewerThan reports whether this node was created after a version was pushed. The files of the older nodes
 // are expected to differ.
 func (c *Pusher) isNewerThan(version uint64) bool {
-	h, _, err := versions.Read(c.readableHistory())
+	h, _, err := versionlog.Read(c.readableHistory())
 	if err != nil {
 		return false
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/control/versionlog"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/rollout"
 	"github.com/keepmesh/keepmesh/daemon/status"
@@ -44,7 +45,7 @@ func (c *Pusher) follow() {
 		}
 		unmerged := c.merge()
 		c.host.Alarm("config restored", c.restoreAlarm(c.restore()))
-		h, revision, err := versions.Read(c.history())
+		h, revision, err := versionlog.Read(c.history())
 		if err != nil {
 			c.log.Error("cannot watch the cluster's configuration", "err", err)
 			continue
@@ -185,7 +186,7 @@ func (c *Pusher) activate(ctx context.Context, a inforce.Agreed) error {
 // recordIfUndone records the rollback of a trial that the log has ended before the leader's order
 // arrived. A trial also ends if its version was kept and replaced while this node was away.
 func (c *Pusher) recordIfUndone(trial *inforce.Trial, version uint64) {
-	h, _, err := versions.Read(c.history())
+	h, _, err := versionlog.Read(c.history())
 	if err != nil {
 		return // follow reports this
 	}
@@ -260,7 +261,7 @@ func (c *Pusher) alarm(h *versions.Head, problem error) {
 }
 
 func (c *Pusher) alarmNow() {
-	if h, _, err := versions.Read(c.history()); err == nil {
+	if h, _, err := versionlog.Read(c.history()); err == nil {
 		c.alarm(&h, nil)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/keepmesh/keepmesh/consensus"
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/clock"
+	"github.com/keepmesh/keepmesh/daemon/control/versionlog"
 	"github.com/keepmesh/keepmesh/daemon/rollout"
 	"github.com/keepmesh/keepmesh/daemon/versions"
 	"github.com/keepmesh/keepmesh/internal/phrase"
@@ -21,7 +22,7 @@ func (c *Pusher) lead() {
 	changed, branched := c.set.Store.Watch(), c.branchChanged.Watch()
 	again := time.Tick(2 * time.Second) // an election does not change the log
 	for c.set.Pause() && c.waitEither(changed, branched, again) {
-		switch h, _, err := versions.Read(c.history()); {
+		switch h, _, err := versionlog.Read(c.history()); {
 		case err != nil || h.Push == nil:
 		case c.leadsPushes():
 			c.leadPush(h.Push)
@@ -147,7 +148,7 @@ func planOf(push *versions.Push, reports []client.ConfigReport, left time.Durati
 // followLog feeds the push's recorded state to the machine. It returns false once the push has
 // ended.
 func (l *leading) followLog() bool {
-	h, _, err := versions.Read(l.c.history())
+	h, _, err := versionlog.Read(l.c.history())
 	if err != nil || h.Push == nil || h.Push.ID != l.push.ID {
 		return false
 	}
@@ -314,7 +315,7 @@ func (l *leading) write(id string, phase rollout.Phase, reason string) {
 	ctx, cancel := context.WithTimeout(context.Background(), proposeTime)
 	defer cancel()
 	history := l.c.history()
-	h, revision, err := versions.Read(history)
+	h, revision, err := versionlog.Read(history)
 	if err != nil || h.Push == nil || h.Push.ID != id {
 		return
 	}
@@ -325,7 +326,7 @@ func (l *leading) write(id string, phase rollout.Phase, reason string) {
 	if h.Push != nil {
 		push = *h.Push
 	}
-	_, err = versions.Write(ctx, history, &h, revision)
+	_, err = versionlog.Write(ctx, history, &h, revision)
 	if err != nil {
 		if !errors.Is(err, consensus.ErrConflict) {
 			l.c.log.Warn("cannot record the progress of the push", "err", err)
@@ -334,7 +335,7 @@ func (l *leading) write(id string, phase rollout.Phase, reason string) {
 	}
 	l.c.written(phase, &push)
 	if phase == rollout.Over || phase == rollout.Keeping {
-		versions.Tidy(ctx, history, &h, time.Now())
+		versionlog.Tidy(ctx, history, &h, time.Now())
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/control/versionlog"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/daemon/versions"
@@ -59,7 +60,7 @@ func (c *Pusher) merge() error {
 		return nil
 	}
 	defer c.commands.Unlock()
-	own, ownRevision, err := versions.Read(b)
+	own, ownRevision, err := versionlog.Read(b)
 	if err != nil || own.Push != nil {
 		return err
 	}
@@ -68,25 +69,25 @@ func (c *Pusher) merge() error {
 	}
 	ctx, cancel := context.WithTimeout(c.life, pushTime)
 	defer cancel()
-	if err := versions.Sync(ctx, c.set.Store); err != nil {
+	if err := versionlog.Sync(ctx, c.set.Store); err != nil {
 		return err
 	}
-	h, revision, err := versions.Read(c.set.Store)
+	h, revision, err := versionlog.Read(c.set.Store)
 	if err != nil {
 		return err
 	}
 	merged := h.Merge(&own, b.Base, c.set.Name)
 	for _, e := range merged.Added {
-		packed, err := versions.Packed(b, &e)
+		packed, err := versionlog.Packed(b, &e)
 		if err != nil {
 			return err
 		}
-		if _, err := versions.Store(ctx, c.set.Store, e.Text, packed); err != nil {
+		if _, err := versionlog.Store(ctx, c.set.Store, e.Text, packed); err != nil {
 			return err
 		}
 	}
 	if merged.Changed {
-		if _, err := versions.Write(ctx, c.set.Store, &h, revision); err != nil {
+		if _, err := versionlog.Write(ctx, c.set.Store, &h, revision); err != nil {
 			return err
 		}
 	}

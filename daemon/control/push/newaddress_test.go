@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/keepmesh/keepmesh/daemon/client"
+	"github.com/keepmesh/keepmesh/daemon/control/versionlog"
 	"github.com/keepmesh/keepmesh/daemon/versions"
 )
 
@@ -46,7 +47,7 @@ func TestUnusedAddressIsWatchedForDuplicates(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		head, _, err := versions.Read(store{n})
+		head, _, err := versionlog.Read(store{n})
 		if err != nil || head.Push == nil || !slices.Equal(head.Push.Before.Unused, []string{"10.0.0.101"}) {
 			t.Errorf("got the push %+v, with the error %v", head.Push, err)
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/control/versionlog"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/versions"
 	"github.com/keepmesh/keepmesh/mesh"
@@ -123,7 +124,7 @@ type configNews struct {
 
 func (c *Pusher) news(node string, known *inforce.Agreed) (configNews, error) {
 	history := c.readableHistory()
-	h, revision, err := versions.Read(history)
+	h, revision, err := versionlog.Read(history)
 	if err != nil {
 		return configNews{}, err
 	}
@@ -137,7 +138,7 @@ func (c *Pusher) news(node string, known *inforce.Agreed) (configNews, error) {
 		}
 	}
 	if e, ok := h.Entry(h.Kept); ok && (h.Kept != known.Kept || known.Cluster != out.Agreed.Cluster) { // numbers of two clusters are unrelated
-		out.Packed, err = versions.Packed(history, &e)
+		out.Packed, err = versionlog.Packed(history, &e)
 	}
 	return out, err
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/keepmesh/keepmesh/consensus"
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/clock"
+	"github.com/keepmesh/keepmesh/daemon/control/versionlog"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/rollout"
 	"github.com/keepmesh/keepmesh/daemon/versions"
@@ -144,10 +145,10 @@ func (c *Pusher) begin(ctx context.Context, want *client.ConfigPush, b *config.B
 	entry := newEntry(push.Version, b, want, push.From)
 	ctx, cancel := context.WithTimeout(ctx, pushTime)
 	defer cancel()
-	versions.Tidy(ctx, c.history(), &h, now) // abandoned texts may take the space that this one needs
-	if same, ok := versions.Stored(c.history(), &h, b); ok {
+	versionlog.Tidy(ctx, c.history(), &h, now) // abandoned texts may take the space that this one needs
+	if same, ok := versionlog.Stored(c.history(), &h, b); ok {
 		entry.Text, entry.Pieces = same.Text, same.Pieces
-	} else if entry.Pieces, err = versions.Store(ctx, c.history(), entry.Text, want.Packed); err != nil {
+	} else if entry.Pieces, err = versionlog.Store(ctx, c.history(), entry.Text, want.Packed); err != nil {
 		return out, c.unwritten(err, "the configuration cannot be pushed")
 	}
 	h.Begin(entry, push)
@@ -172,7 +173,7 @@ func newEntry(version uint64, b *config.Bundle, want *client.ConfigPush, from st
 	return versions.Entry{
 		Version: version, Hash: inforce.Hash(b), Sources: want.Sources[:min(len(want.Sources), maxSources)],
 		Who: want.Who, From: from, At: now, Comment: want.Comment, Outcome: versions.Pending,
-		Text: versions.NewText(now, rand.Text()[:8]), Size: textSize(b),
+		Text: versionlog.NewText(now, rand.Text()[:8]), Size: textSize(b),
 	}
 }
 
@@ -187,7 +188,7 @@ func textSize(b *config.Bundle) int {
 
 // explainConflict says what got in the way of a push whose record could not be written.
 func (c *Pusher) explainConflict(conflict error, want *client.ConfigPush) error {
-	now, _, err := versions.Read(c.history())
+	now, _, err := versionlog.Read(c.history())
 	if err != nil {
 		return conflict
 	}
@@ -214,7 +215,7 @@ func (c *Pusher) fresh(ctx context.Context, what string) (versions.Head, uint64,
 	sync := func() error {
 		ctx, cancel := context.WithTimeout(ctx, proposeTime)
 		defer cancel()
-		return versions.Sync(ctx, c.history())
+		return versionlog.Sync(ctx, c.history())
 	}
 	err := sync()
 	if err != nil && c.set.Undecided() == "" {
@@ -223,7 +224,7 @@ func (c *Pusher) fresh(ctx context.Context, what string) (versions.Head, uint64,
 	if err != nil {
 		return versions.Head{}, 0, c.unwritten(err, what)
 	}
-	return versions.Read(c.history())
+	return versionlog.Read(c.history())
 }
 
 // write changes the head exactly once, even if the leader's reply is lost. Only one write to a
@@ -233,7 +234,7 @@ func (c *Pusher) write(ctx context.Context, h *versions.Head, revision uint64, i
 	defer cancel()
 	var lost error
 	for {
-		_, err := versions.Write(ctx, c.history(), h, revision)
+		_, err := versionlog.Write(ctx, c.history(), h, revision)
 		switch {
 		case errors.Is(err, consensus.ErrUnknownOutcome):
 			lost = err
@@ -242,10 +243,10 @@ func (c *Pusher) write(ctx context.Context, h *versions.Head, revision uint64, i
 		case !errors.Is(err, consensus.ErrConflict):
 			return lost
 		default:
-			if versions.Sync(ctx, c.history()) != nil {
+			if versionlog.Sync(ctx, c.history()) != nil {
 				return lost
 			}
-			now, _, problem := versions.Read(c.history())
+			now, _, problem := versionlog.Read(c.history())
 			if problem == nil && isIn(&now) {
 				return nil
 			}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
+	"github.com/keepmesh/keepmesh/daemon/control/versionlog"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/daemon/versions"
@@ -49,10 +50,10 @@ func (c *Pusher) restore() error {
 	}
 	ctx, cancel := context.WithTimeout(c.life, pushTime)
 	defer cancel()
-	if err := versions.Sync(ctx, c.set.Store); err != nil {
+	if err := versionlog.Sync(ctx, c.set.Store); err != nil {
 		return err
 	}
-	h, revision, err := versions.Read(c.set.Store)
+	h, revision, err := versionlog.Read(c.set.Store)
 	if err != nil || h.Push != nil {
 		return err
 	}
@@ -103,10 +104,10 @@ func (c *Pusher) addRestored(ctx context.Context, h *versions.Head, revision uin
 	if !merged.Changed {
 		return from, merged.Active, nil
 	}
-	if _, err := versions.Store(ctx, c.set.Store, e.Text, packed); err != nil {
+	if _, err := versionlog.Store(ctx, c.set.Store, e.Text, packed); err != nil {
 		return 0, 0, err
 	}
-	if _, err := versions.Write(ctx, c.set.Store, h, revision); err != nil {
+	if _, err := versionlog.Write(ctx, c.set.Store, h, revision); err != nil {
 		return 0, 0, err
 	}
 	c.host.Event(reasoncode.VersionAdopted, "", fmt.Sprintf("version %d, which this node has restored, is version %d in the cluster's history", from, merged.Active))

@@ -11,6 +11,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
+	"github.com/keepmesh/keepmesh/daemon/control/versionlog"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/versions"
 )
@@ -48,7 +49,7 @@ func (n *node) block() {
 func (n *node) end(version uint64) versions.Entry {
 	n.w.t.Helper()
 	for range 600 {
-		h, _, err := versions.Read(store{n})
+		h, _, err := versionlog.Read(store{n})
 		if err != nil {
 			n.w.t.Fatal(err)
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/consensus"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/control/versionlog"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/versions"
 	"github.com/keepmesh/keepmesh/mesh"
@@ -90,7 +91,7 @@ func (c *Pusher) isCurrent() bool {
 		j, problem := c.disk.Journal()
 		return err == nil && problem == nil && (revision == 0 || j.IsCurrent(c.agreed(&h, revision), c.host.ActiveConfig().Version))
 	}
-	if !check(versions.Read(c.history())) {
+	if !check(versionlog.Read(c.history())) {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(c.life, proposeTime)

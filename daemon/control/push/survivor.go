@@ -14,6 +14,7 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/control/versionlog"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/rollout"
 	"github.com/keepmesh/keepmesh/daemon/versions"
@@ -23,7 +24,7 @@ import (
 // continues the history in a branch, and leads its own pushes there. See merge.go for the way back.
 
 // history returns the log that has this node's versions: its branch, or else the replicated log.
-func (c *Pusher) history() versions.Log {
+func (c *Pusher) history() versionlog.Log {
 	if b := c.branch.Load(); b != nil {
 		return b
 	}
@@ -33,7 +34,7 @@ func (c *Pusher) history() versions.Log {
 // Head returns the active version and the running push. It returns false while the replicated log
 // is being replayed, which passes through pushes that have ended.
 func (c *Pusher) Head() (versions.Head, bool) {
-	h, _, err := versions.Read(c.history())
+	h, _, err := versionlog.Read(c.history())
 	return h, err == nil && (c.hasBranch() || c.set.Store.CaughtUp())
 }
 
@@ -41,7 +42,7 @@ func (c *Pusher) hasBranch() bool { return c.branch.Load() != nil }
 
 // readableHistory is history for reading only. It also works on a survivor that has started alone,
 // where Raft applies nothing.
-func (c *Pusher) readableHistory() versions.Log {
+func (c *Pusher) readableHistory() versionlog.Log {
 	if _, isPair := c.set.Peer(); isPair && !c.hasBranch() && c.behind() {
 		if b, err := c.newBranch(); err == nil {
 			return b
@@ -78,7 +79,7 @@ func (c *Pusher) newBranch() (*branch, error) {
 	if err != nil {
 		return nil, err
 	}
-	h, revision, err := versions.Read(b)
+	h, revision, err := versionlog.Read(b)
 	if err != nil {
 		return nil, err
 	}
@@ -89,7 +90,7 @@ func (c *Pusher) newBranch() (*branch, error) {
 	if err := c.addFetchedVersion(b, &h); err != nil {
 		return nil, err
 	}
-	_, err = versions.Write(c.life, b, &h, revision)
+	_, err = versionlog.Write(c.life, b, &h, revision)
 	return b, err
 }
 
@@ -110,7 +111,7 @@ func (c *Pusher) addFetchedVersion(b *branch, h *versions.Head) error {
 	}
 	peer, _ := c.set.Peer()
 	e := newEntry(j.Version, text, &client.ConfigPush{Who: "unknown"}, peer.Name)
-	if e.Pieces, err = versions.Store(c.life, b, e.Text, packed); err != nil {
+	if e.Pieces, err = versionlog.Store(c.life, b, e.Text, packed); err != nil {
 		return err
 	}
 	b.abandonPush(h, peer.Name)
@@ -141,14 +142,14 @@ func (c *Pusher) branchIfSurvivor(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	h, revision, err := versions.Read(b)
+	h, revision, err := versionlog.Read(b)
 	if err != nil {
 		return err
 	}
 	peer, _ := c.set.Peer()
 	b.abandonPush(&h, peer.Name)
 	b.path = filepath.Join(c.set.DataDir, branchFile)
-	if revision, err = versions.Write(ctx, b, &h, revision); err != nil {
+	if revision, err = versionlog.Write(ctx, b, &h, revision); err != nil {
 		return err
 	}
 	c.setBranch(b)

@@ -13,6 +13,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/control/versionlog"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/versions"
@@ -124,7 +125,7 @@ func (c *Pusher) apply(ctx context.Context, o *configOrder) error {
 // announcesHandOver reports whether the plan of a push has the canary hand its addresses over. A
 // leader of a release before capability 5 asks for that whenever every node holds an address.
 func (c *Pusher) announcesHandOver(push string) bool {
-	h, _, err := versions.Read(c.history())
+	h, _, err := versionlog.Read(c.history())
 	return err == nil && h.Push != nil && h.Push.ID == push && h.Push.HandOver
 }
 
@@ -186,18 +187,18 @@ func (c *Pusher) save(ctx context.Context, version uint64) error {
 		return nil
 	}
 	for check := time.Now().Add(time.Second); ; {
-		h, _, err := versions.Read(c.history())
+		h, _, err := versionlog.Read(c.history())
 		if err != nil {
 			return err
 		}
-		err = versions.ErrNotHere
+		err = versionlog.ErrNotHere
 		if e, ok := h.Entry(version); ok {
-			b, problem := versions.Text(c.history(), &e)
+			b, problem := versionlog.Text(c.history(), &e)
 			if err = problem; err == nil {
 				return c.disk.Save(version, b)
 			}
 		}
-		if !errors.Is(err, versions.ErrNotHere) {
+		if !errors.Is(err, versionlog.ErrNotHere) {
 			return err
 		}
 		if time.Now().After(check) {

@@ -14,10 +14,10 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/control/diagnose"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/control/versionlog"
 	"github.com/keepmesh/keepmesh/daemon/core/override"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
-	"github.com/keepmesh/keepmesh/daemon/versions"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/mesh"
 )
@@ -115,7 +115,7 @@ func (p *Publisher) Run(ctx context.Context) {
 		case <-changed:
 		case <-poll:
 		}
-		h, _, err := versions.Read(store)
+		h, _, err := versionlog.Read(store)
 		if err != nil || h.Push != nil || !store.Leads() || !store.Status().Quorum {
 			continue
 		}

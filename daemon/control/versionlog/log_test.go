@@ -1,4 +1,4 @@
-package versions
+package versionlog
 
 import (
 	"context"
@@ -12,6 +12,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/consensus"
+	"github.com/keepmesh/keepmesh/daemon/versions"
 )
 
 // memory is the replicated store's own state machine without a cluster.
@@ -76,11 +77,11 @@ func noise(size int) string {
 func TestLargeConfigurationIsStoredInPieces(t *testing.T) {
 	m := &memory{}
 	want := &config.Bundle{Name: "k.conf", Files: []config.BundleFile{{Path: "k.conf", Text: noise(2 << 20)}}}
-	packed, err := Pack(want)
+	packed, err := versions.Pack(want)
 	if err != nil {
 		t.Fatal(err)
 	}
-	e := Entry{Version: 1, Text: NewText(time.Now(), "x")}
+	e := versions.Entry{Version: 1, Text: NewText(time.Now(), "x")}
 	if e.Pieces, err = Store(t.Context(), m, e.Text, packed); err != nil {
 		t.Fatal(err)
 	}
@@ -102,24 +103,24 @@ func TestLargeConfigurationIsStoredInPieces(t *testing.T) {
 }
 
 func TestConfigurationBeyondTheLimitIsRejected(t *testing.T) {
-	b := &config.Bundle{Files: []config.BundleFile{{Text: noise(2*MaxText + MaxText/2)}}}
-	if _, err := Pack(b); err == nil || !strings.Contains(err.Error(), "the limit is 8 MiB") {
+	b := &config.Bundle{Files: []config.BundleFile{{Text: noise(2*versions.MaxText + versions.MaxText/2)}}}
+	if _, err := versions.Pack(b); err == nil || !strings.Contains(err.Error(), "the limit is 8 MiB") {
 		t.Errorf("got %v", err)
 	}
 }
 
 func TestHeadWriteNeedsTheCurrentRevision(t *testing.T) {
 	m := &memory{}
-	h := &Head{}
+	h := &versions.Head{}
 	revision, err := Write(t.Context(), m, h, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	h.Begin(Entry{Version: 1}, Push{ID: "a", Version: 1})
+	h.Begin(versions.Entry{Version: 1}, versions.Push{ID: "a", Version: 1})
 	if _, err := Write(t.Context(), m, h, revision); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Write(t.Context(), m, &Head{}, revision); !errors.Is(err, consensus.ErrConflict) {
+	if _, err := Write(t.Context(), m, &versions.Head{}, revision); !errors.Is(err, consensus.ErrConflict) {
 		t.Errorf("a concurrent push returned %v", err)
 	}
 }
@@ -127,17 +128,17 @@ func TestHeadWriteNeedsTheCurrentRevision(t *testing.T) {
 // The history keeps the active version however old it is, and at least 50 versions.
 func TestHistoryAndTexts(t *testing.T) {
 	m := &memory{}
-	h := &Head{}
+	h := &versions.Head{}
 	old := time.Now().Add(-2 * abandoned)
 	for n := uint64(1); n <= 130; n++ {
-		e := Entry{Version: n, Text: NewText(old, string(rune('a'+n))), Pieces: 1}
+		e := versions.Entry{Version: n, Text: NewText(old, string(rune('a'+n))), Pieces: 1}
 		if _, err := Store(t.Context(), m, e.Text, []byte("x")); err != nil {
 			t.Fatal(err)
 		}
-		h.Begin(e, Push{ID: "p", Version: n})
-		outcome := Undone
+		h.Begin(e, versions.Push{ID: "p", Version: n})
+		outcome := versions.Undone
 		if n == 2 {
-			outcome = Kept
+			outcome = versions.Kept
 		}
 		h.End(outcome, "")
 	}
@@ -159,43 +160,5 @@ func TestHistoryAndTexts(t *testing.T) {
 	}
 	if len(m.state.KV) != len(h.History)+1 {
 		t.Errorf("%d texts for %d versions", len(m.state.KV)-1, len(h.History))
-	}
-}
-
-// Snapshots of the log stay readable, however large the configurations are.
-func TestHistoryOfLargeTextsIsShorter(t *testing.T) {
-	const largest = MaxText / pieceSize
-	var h Head
-	for n := uint64(1); n <= 40; n++ {
-		h.Begin(Entry{Version: n, Pieces: largest}, Push{Version: n})
-		if n == 1 {
-			h.End(Kept, "")
-		}
-	}
-	if _, there := h.Entry(1); !there || h.History[len(h.History)-1].Version != 40 || len(h.History) != 8 {
-		t.Errorf("%d versions are left, including the active one: %v", len(h.History), there)
-	}
-}
-
-func TestWhyUndone(t *testing.T) {
-	t.Parallel()
-	ended := []Entry{{Version: 1, Push: "a", Outcome: Undone, Why: "a check failed"}, {Version: 2, Push: "b", Outcome: Kept}}
-	for _, x := range []struct {
-		name    string
-		running *Push
-		id      string
-		version uint64
-		want    string // empty if it is no rollback
-	}{
-		{"being rolled back", &Push{ID: "c", State: Undoing, Why: "aborted"}, "c", 3, "aborted"},
-		{"still on trial", &Push{ID: "c", State: Trying}, "c", 3, ""},
-		{"rolled back earlier", &Push{ID: "c", State: Trying}, "a", 1, "a check failed"},
-		{"kept, and its successor is rolled back", &Push{ID: "c", State: Undoing, Why: "aborted"}, "b", 2, ""},
-		{"not in the history", nil, "z", 9, ""},
-	} {
-		h := Head{Push: x.running, History: ended}
-		if got, isUndone := h.WhyUndone(x.id, x.version); got != x.want || isUndone != (x.want != "") {
-			t.Errorf("%s: got %q, %v, want %q", x.name, got, isUndone, x.want)
-		}
 	}
 }

@@ -1,13 +1,19 @@
-package versions
+// Package versionlog stores the versions of the cluster's configuration in the replicated key-value
+// store. Package versions defines their types.
+//
+//	config/head            the active version, the running push and the history
+//	config/text/TEXT/0...  the files of one version, compressed, in pieces
+//
+// The head is only changed by compare-and-swap. It refers to a version only after all its pieces
+// are written, so a reader of the head can read everything that it names. A node of a release
+// without this package still replicates the keys.
+package versionlog
 
 import (
-	"bytes"
-	"compress/gzip"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,17 +22,12 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/consensus"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
+	"github.com/keepmesh/keepmesh/daemon/versions"
 )
 
 const (
 	headKey    = "config/head"
 	textPrefix = "config/text/"
-	// pieceSize keeps a log entry, which encodes bytes in base64, below Raft's SuggestedMaxDataSize
-	// of 512 KiB. Larger entries delay heartbeats.
-	pieceSize = 256 << 10
-	// MaxText is the largest compressed text in bytes. Every node keeps all
-	// versions in memory and on disk.
-	MaxText = 8 << 20
 )
 
 // Log is the replicated store, which consensus.Node implements.
@@ -40,8 +41,8 @@ type Log interface {
 }
 
 // Read returns the local copy of the head and its revision, which is 0 if there is no head.
-func Read(log Log) (Head, uint64, error) {
-	var h Head
+func Read(log Log) (versions.Head, uint64, error) {
+	var h versions.Head
 	v, ok := log.Get(headKey)
 	if !ok {
 		return h, 0, nil
@@ -63,7 +64,7 @@ func Sync(ctx context.Context, log Log) error {
 
 // Write replaces the head if it has the given revision, and otherwise fails with
 // consensus.ErrConflict.
-func Write(ctx context.Context, log Log, h *Head, revision uint64) (uint64, error) {
+func Write(ctx context.Context, log Log, h *versions.Head, revision uint64) (uint64, error) {
 	text, err := json.Marshal(h)
 	if err != nil {
 		return 0, err
@@ -71,41 +72,10 @@ func Write(ctx context.Context, log Log, h *Head, revision uint64) (uint64, erro
 	return log.CompareAndSwap(ctx, headKey, revision, text)
 }
 
-// Pack encodes and compresses a configuration for the log. It fails beyond MaxText.
-func Pack(b *config.Bundle) ([]byte, error) {
-	var out bytes.Buffer
-	z, _ := gzip.NewWriterLevel(&out, gzip.BestSpeed) // fails only for an invalid level
-	if err := errors.Join(json.NewEncoder(z).Encode(b), z.Close()); err != nil {
-		return nil, err
-	}
-	if out.Len() > MaxText {
-		return nil, fmt.Errorf("the configuration has %d MiB when compressed, but the limit is %d MiB", out.Len()>>20, MaxText>>20)
-	}
-	return out.Bytes(), nil
-}
-
-const maxUnpacked = 160 << 20 // limit on decompressed bytes; package config reads no more
-
-// Unpack reverses Pack.
-func Unpack(packed []byte) (*config.Bundle, error) {
-	b := new(config.Bundle)
-	z, err := gzip.NewReader(bytes.NewReader(packed))
-	if err == nil {
-		err = json.NewDecoder(io.LimitReader(z, maxUnpacked)).Decode(b)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("unpacking the configuration: %w", err)
-	}
-	return b, nil
-}
-
-// Pieces returns into how many pieces Store splits a packed configuration.
-func Pieces(packed []byte) int { return (len(packed) + pieceSize - 1) / pieceSize }
-
 // Store writes a packed configuration, which becomes a version once the head names it. If the store
 // is too full, the pieces that did fit are removed.
 func Store(ctx context.Context, log Log, text string, packed []byte) (pieces int, err error) {
-	for piece := range slices.Chunk(packed, pieceSize) {
+	for piece := range slices.Chunk(packed, versions.PieceSize) {
 		_, err := log.Put(ctx, key(text, pieces), piece)
 		if errors.Is(err, consensus.ErrFull) {
 			for n := range pieces {
@@ -123,7 +93,7 @@ func Store(ctx context.Context, log Log, text string, packed []byte) (pieces int
 
 // Stored returns an entry of the history that has exactly this text. A new version can share its
 // pieces, so a rollback needs no space in the store.
-func Stored(log Log, h *Head, b *config.Bundle) (Entry, bool) {
+func Stored(log Log, h *versions.Head, b *config.Bundle) (versions.Entry, bool) {
 	hash := inforce.Hash(b)
 	for _, e := range slices.Backward(h.History) {
 		if e.Hash != hash {
@@ -133,7 +103,7 @@ func Stored(log Log, h *Head, b *config.Bundle) (Entry, bool) {
 			return e, true
 		}
 	}
-	return Entry{}, false
+	return versions.Entry{}, false
 }
 
 // IsText reports whether a key of the store holds a piece of a text.
@@ -145,7 +115,7 @@ func key(text string, piece int) string { return textPrefix + text + "/" + strco
 var ErrNotHere = errors.New("has not arrived on this node")
 
 // Packed reads the compressed configuration of a version from the log.
-func Packed(log Log, e *Entry) ([]byte, error) {
+func Packed(log Log, e *versions.Entry) ([]byte, error) {
 	var out []byte
 	for n := range e.Pieces {
 		v, ok := log.Get(key(e.Text, n))
@@ -158,12 +128,12 @@ func Packed(log Log, e *Entry) ([]byte, error) {
 }
 
 // Text reads and unpacks the configuration of a version.
-func Text(log Log, e *Entry) (*config.Bundle, error) {
+func Text(log Log, e *versions.Entry) (*config.Bundle, error) {
 	packed, err := Packed(log, e)
 	if err != nil {
 		return nil, err
 	}
-	return Unpack(packed)
+	return versions.Unpack(packed)
 }
 
 // NewText returns a name for the pieces of a version. It starts with the time, so that Tidy can
@@ -175,7 +145,7 @@ func NewText(at time.Time, random string) string {
 const abandoned = time.Hour // age at which pieces that no head names are removed
 
 // Tidy removes the pieces that the history no longer names.
-func Tidy(ctx context.Context, log Log, h *Head, now time.Time) {
+func Tidy(ctx context.Context, log Log, h *versions.Head, now time.Time) {
 	named := map[string]bool{}
 	for _, e := range h.History {
 		named[e.Text] = true
