@@ -45,6 +45,9 @@ func (i *InstanceStatus) Place(address string) int {
 
 // InstanceStatus is the state of one instance on one node. Nodes exchange it, and the public API
 // exposes it, so its names and types are fixed. State and the addresses have typed accessors.
+//
+// It is closed: a field added here, or to a type in it, is public for ever. A fact that only the
+// control process needs belongs in Snapshot, in a list by instance name.
 type InstanceStatus struct {
 	Name           string    `json:"Name"`
 	Family         int       `json:"Family"`
