@@ -1,7 +1,8 @@
 // Package stricttls restores Go's default limits for a TLS connection.
 //
 // Health checks need SHA-1 signatures and RSA keys of unusual sizes, which Go allows only for a whole
-// process (the godebug lines of go.mod). Every other user of TLS takes them away again.
+// process (the godebug lines of go.mod). Every other user of TLS takes them away again, which
+// tls_test.go in the root of the repository checks.
 package stricttls
 
 import (
@@ -14,6 +15,18 @@ import (
 // fails if the peer signs its handshake with SHA-1. crypto/tls has no setting or callback for that, but
 // TLS 1.2 sends the signature in the clear. TLS 1.3 has no SHA-1.
 func RefuseSHA1(conn net.Conn) net.Conn { return &filter{Conn: conn} }
+
+// Listener applies RefuseSHA1 to each connection that it accepts.
+type Listener struct{ net.Listener }
+
+// Accept implements net.Listener.
+func (l Listener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	return RefuseSHA1(conn), nil
+}
 
 // Values from RFC 5246, sections 6.2.1, 7.4 and 7.4.1.4.1.
 const (

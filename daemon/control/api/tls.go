@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
-	"net"
 	"time"
 
 	"github.com/keepmesh/keepmesh/config"
@@ -64,15 +63,4 @@ func isTrustedClient(chain []*x509.Certificate, roots *x509.CertPool) bool {
 	}
 	_, err := chain[0].Verify(options)
 	return err == nil
-}
-
-// noSHA1Listener rejects clients that prove their certificate with a SHA-1 signature.
-type noSHA1Listener struct{ net.Listener }
-
-func (l noSHA1Listener) Accept() (net.Conn, error) {
-	conn, err := l.Listener.Accept()
-	if err != nil {
-		return nil, err
-	}
-	return stricttls.RefuseSHA1(conn), nil
 }
