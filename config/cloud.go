@@ -6,15 +6,14 @@ import (
 	"fmt"
 	"io/fs"
 	"net/netip"
-	"net/url"
 	"path"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/keepmesh/keepmesh/internal/cloudoptions"
 	"github.com/keepmesh/keepmesh/internal/cloudsecret"
 	"github.com/keepmesh/keepmesh/internal/fsguard"
 )
@@ -56,70 +55,12 @@ func (c *CloudAddress) option(name string) string {
 // CloudExec is the provider that calls the operator's own program.
 const CloudExec = "exec"
 
-var cloudProviders = []string{CloudExec, "aws", "hetzner"}
+var cloudProviders = []string{CloudExec, cloudoptions.AWS, cloudoptions.Hetzner}
 
-// cloudOptions lists the options of each provider. Each takes a value.
-var cloudOptions = map[string][]string{
-	"aws":     {"route", "destination", "eip", "credentials", "endpoint", "metadata"},
-	"hetzner": {"network", "token", "endpoint", "metadata"},
-}
-
-// wrongOption describes the first invalid option, or returns "".
-func (c *CloudAddress) wrongOption() string {
-	for n := 0; n < len(c.Options); n += 2 {
-		switch {
-		case !slices.Contains(cloudOptions[c.Provider], c.Options[n]):
-			return "has an unknown option" // it may be a token, so do not echo it
-		case n+1 == len(c.Options):
-			return c.Options[n] + " has no value"
-		case c.option(c.Options[n]) != c.Options[n+1]:
-			return c.Options[n] + " is given twice"
-		}
-		if want := wantedCloudValue(c.Options[n], c.Options[n+1]); want != "" {
-			return c.Options[n] + " needs " + want
-		}
-	}
-	if c.option("destination") != "" && c.option("route") == "" {
-		return "destination needs route"
-	}
-	return ""
-}
-
-// wantedCloudValue says what an option needs if its value is invalid, and is empty otherwise.
-func wantedCloudValue(option, value string) string {
-	switch option {
-	case "route":
-		for table := range strings.SplitSeq(value, ",") {
-			if id, ok := strings.CutPrefix(table, "rtb-"); !ok || id == "" {
-				return "route table IDs separated by commas, such as rtb-0a1b,rtb-0c2d"
-			}
-		}
-	case "destination":
-		seen := map[netip.Addr]bool{}
-		for text := range strings.SplitSeq(value, ",") {
-			p, err := netip.ParsePrefix(text)
-			if err != nil || p != p.Masked() {
-				return "prefixes without host bits, separated by commas, such as 0.0.0.0/0"
-			}
-			if seen[p.Addr()] {
-				return "prefixes that begin at different addresses"
-			}
-			seen[p.Addr()] = true
-		}
-	case "eip":
-		if a, err := netip.ParseAddr(value); err != nil || !a.Is4() {
-			return "the public IPv4 address of an Elastic IP"
-		}
-	case "network":
-		if id, err := strconv.ParseInt(value, 10, 64); err != nil || id <= 0 {
-			return "the numeric ID of a private network"
-		}
-	case "endpoint", "metadata":
-		if u, err := url.Parse(value); err != nil || u.Host == "" || u.Scheme != "https" && u.Scheme != "http" {
-			return "a URL, such as https://api.example/v1"
-		}
-	}
-	return ""
+// validate returns the first error in the options. A *cloudoptions.UnusableError is only a warning.
+func (c *CloudAddress) validate() error {
+	_, err := cloudoptions.Parse(c.Provider, c.Options, cloudoptions.IsGuarded())
+	return err
 }
 
 // cloudSecs is a number of seconds that is left out of dumps if it is not set.
@@ -150,8 +91,8 @@ func cloudAddress(d *decoder, s *stmt, t Token) {
 		for _, a := range s.args[1:] {
 			c.Options = append(c.Options, a.Text)
 		}
-		if wrong := c.wrongOption(); wrong != "" {
-			d.fail(s, wrong, "usage: "+s.kw.Name+" "+s.kw.Args)
+		if err := c.validate(); err != nil && !errors.As(err, new(*cloudoptions.UnusableError)) {
+			d.fail(s, err.Error(), "usage: "+s.kw.Name+" "+s.kw.Args)
 			return
 		}
 	}
@@ -203,6 +144,9 @@ func (d *decoder) checkCloud(i *Instance, say sayFunc) {
 	case at >= 0:
 		drop(moves[at].Prefix.Addr().String()+" is this node's own address; moving it would make the node unreachable", "give the interface a second private address, and move that")
 		return
+	}
+	if unusable, ok := errors.AsType[*cloudoptions.UnusableError](i.Cloud.validate()); ok {
+		say("cloud_address", divergent, OursOnly, unusable.Problem+", the provider is not called", unusable.Remedy)
 	}
 	if option, file := i.Cloud.Secret(); d.examinesFiles() && path.IsAbs(file) {
 		switch x, err := fsguard.Do(file, func() (fs.FileInfo, error) { return fs.Stat(d.opt.Scripts, path.Clean(file)[1:]) }); {

@@ -4,9 +4,10 @@ import (
 	"cmp"
 	"path"
 	"regexp"
-	"slices"
 	"strings"
 	"sync"
+
+	"github.com/keepmesh/keepmesh/internal/cloudoptions"
 )
 
 // omitted stands for the part of a command or URL that may contain a secret.
@@ -170,7 +171,7 @@ func cloudLabel(value string) string {
 	}
 	words := strings.Fields(value)
 	for n := 1; n < len(words); n += 2 {
-		if n+1 == len(words) || !slices.Contains(cloudOptions[words[0]], words[n]) {
+		if n+1 == len(words) || !cloudoptions.IsOption(words[0], words[n]) {
 			return joined(joined(words[:n]...), omitted) // the previous value has a space
 		}
 		words[n+1] = urlLabel(words[n+1])

@@ -9,13 +9,13 @@ import (
 	"cmp"
 	"context"
 	"net/netip"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/control/cloud/outbound"
 	"github.com/keepmesh/keepmesh/daemon/control/cloud/provider"
+	"github.com/keepmesh/keepmesh/internal/cloudoptions"
 )
 
 // Provider is the EC2 client for one interface of this machine.
@@ -59,39 +59,17 @@ type identity struct {
 // New validates the options: route TABLES, destination PREFIXES, eip ADDRESS, credentials FILE,
 // endpoint URL and metadata URL.
 func New(s provider.Settings) (provider.Provider, error) {
-	options, err := outbound.Options(s.Options, "route", "destination", "eip", "credentials", "endpoint", "metadata")
+	options, err := outbound.Options(cloudoptions.AWS, s.Options)
 	if err != nil {
 		return nil, err
 	}
-	p := &Provider{
-		file: options["credentials"], api: outbound.NewProxied(s.Moves),
-		metadata: &metadata{hardware: s.Hardware, substitute: s.Substitute, client: outbound.New(s.Moves)},
-		seen:     map[netip.Addr]provider.Target{}, moved: map[netip.Addr]move{}, had: map[netip.Addr]bool{},
-		taken: map[netip.Addr]time.Time{}, partial: map[routeKey]move{}, tables: commaList(options["route"]),
-	}
-	for _, text := range commaList(options["destination"]) {
-		d, err := netip.ParsePrefix(text)
-		if err != nil {
-			return nil, err
-		}
-		p.destinations = append(p.destinations, d)
-	}
-	if text := options["eip"]; text != "" {
-		if p.eip, err = netip.ParseAddr(text); err != nil {
-			return nil, err
-		}
-	}
-	if p.endpoint, err = outbound.Endpoint(options["endpoint"], "", false); err != nil {
-		return nil, err
-	}
-	if p.metadata.url, err = outbound.Endpoint(options["metadata"], outbound.Metadata, true); err != nil {
-		return nil, err
-	}
-	return p, nil
-}
-
-func commaList(text string) []string {
-	return strings.FieldsFunc(text, func(r rune) bool { return r == ',' })
+	return &Provider{
+		endpoint: options.Endpoint, file: options.SecretFile, api: outbound.NewProxied(s.Moves),
+		metadata: &metadata{url: options.Metadata, hardware: s.Hardware, substitute: s.Substitute, client: outbound.New(s.Moves)},
+		tables:   options.RouteTables, destinations: options.Destinations, eip: options.ElasticIP,
+		seen: map[netip.Addr]provider.Target{}, moved: map[netip.Addr]move{}, had: map[netip.Addr]bool{},
+		taken: map[netip.Addr]time.Time{}, partial: map[routeKey]move{},
+	}, nil
 }
 
 // Self returns the ID of the network interface that has the MAC address of the settings.

@@ -3,6 +3,7 @@
 package hetzner
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -18,6 +19,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/cloud/outbound"
 	"github.com/keepmesh/keepmesh/daemon/control/cloud/provider"
 	"github.com/keepmesh/keepmesh/internal/backoff"
+	"github.com/keepmesh/keepmesh/internal/cloudoptions"
 )
 
 // Provider is this server's client for the API of a project.
@@ -38,23 +40,14 @@ type Provider struct {
 
 // New validates the options: network ID, token FILE, endpoint URL and metadata URL.
 func New(s provider.Settings) (provider.Provider, error) {
-	options, err := outbound.Options(s.Options, "network", "token", "endpoint", "metadata")
+	options, err := outbound.Options(cloudoptions.Hetzner, s.Options)
 	if err != nil {
 		return nil, err
 	}
-	p := &Provider{file: options["token"], api: outbound.NewProxied(s.Moves), local: outbound.New(s.Moves), actions: map[int64]int64{}, editing: make(chan struct{}, 1)}
-	if text := options["network"]; text != "" {
-		if p.network, err = strconv.ParseInt(text, 10, 64); err != nil {
-			return nil, err
-		}
-	}
-	if p.endpoint, err = outbound.Endpoint(options["endpoint"], "https://api.hetzner.cloud/v1", false); err != nil {
-		return nil, err
-	}
-	if p.metadata, err = outbound.Endpoint(options["metadata"], outbound.Metadata, true); err != nil {
-		return nil, err
-	}
-	return p, nil
+	return &Provider{
+		endpoint: cmp.Or(options.Endpoint, "https://api.hetzner.cloud/v1"), metadata: options.Metadata, file: options.SecretFile, network: options.Network,
+		api: outbound.NewProxied(s.Moves), local: outbound.New(s.Moves), actions: map[int64]int64{}, editing: make(chan struct{}, 1),
+	}, nil
 }
 
 // Self returns this server's ID from the metadata service, and caches it.

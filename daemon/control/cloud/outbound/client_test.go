@@ -281,32 +281,6 @@ func TestSecretFileMustBePrivate(t *testing.T) {
 	}
 }
 
-func TestOptions(t *testing.T) {
-	got, err := Options([]string{"region", "eu-west-1", "endpoint", "x"}, "region", "endpoint")
-	if err != nil || got["region"] != "eu-west-1" || got["endpoint"] != "x" {
-		t.Error(got, err)
-	}
-	for text, want := range map[string]string{
-		"regoin x":            "unknown option \"regoin\"; the options are region, endpoint",
-		"region":              "region needs a value",
-		"region a region b":   "region is given twice",
-		"region a endpoint":   "endpoint needs a value",
-		"region a endpoint  ": "endpoint is empty",
-	} {
-		if _, err := Options(strings.Split(text, " ")[:len(strings.Fields(text))+strings.Count(text, "  ")], "region", "endpoint"); err == nil || err.Error() != want {
-			t.Errorf("%q: %v", text, err)
-		}
-	}
-	for text, fine := range map[string]bool{
-		"https://api.example/v1/": true, "http://127.0.0.1:80": true, "api.example": false, "ftp://x": false,
-		"https://user:pw@x": false, "https://x/?a=b": false, "https://": false,
-	} {
-		if _, err := Endpoint(text, "", false); (err == nil) != fine {
-			t.Errorf("%s: %v", text, err)
-		}
-	}
-}
-
 // The kernel may pick a virtual address as the source before the provider routes it to this node, so
 // that no reply would arrive.
 func TestVirtualAddressIsNeverTheSource(t *testing.T) {

@@ -8,13 +8,15 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/keepmesh/keepmesh/internal/cloudoptions"
 )
 
 // GuardVariable names an environment variable for tests and trials. It is a comma-separated list of
 // the addresses and networks that requests may go to, besides loopback. Any other destination is
 // refused before anything is sent, even to a name server. If it is unset, only tests are
 // restricted.
-const GuardVariable = "KEEPMESH_CLOUD_ONLY"
+const GuardVariable = cloudoptions.GuardVariable
 
 // dialer connects to host:port, as net.Dialer does.
 type dialer func(ctx context.Context, network, address string) (net.Conn, error)

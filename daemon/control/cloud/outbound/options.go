@@ -1,59 +1,30 @@
 package outbound
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
-	"net/url"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"unicode"
 
+	"github.com/keepmesh/keepmesh/internal/cloudoptions"
 	"github.com/keepmesh/keepmesh/internal/cloudsecret"
 )
-
-// Options parses the name and value pairs that follow a provider's name in the configuration.
-func Options(words []string, known ...string) (map[string]string, error) {
-	found := map[string]string{}
-	for i := 0; i < len(words); i += 2 {
-		name := words[i]
-		switch {
-		case !slices.Contains(known, name):
-			return nil, fmt.Errorf("unknown option %q; the options are %s", name, strings.Join(known, ", "))
-		case i+1 == len(words):
-			return nil, fmt.Errorf("%s needs a value", name)
-		case found[name] != "":
-			return nil, fmt.Errorf("%s is given twice", name)
-		case words[i+1] == "":
-			return nil, fmt.Errorf("%s is empty", name)
-		}
-		found[name] = words[i+1]
-	}
-	return found, nil
-}
 
 // Metadata is the link-local URL of the providers' metadata services.
 const Metadata = "http://169.254.169.254"
 
-// Endpoint validates a base URL, and returns usual if text is empty. Credentials need TLS, so plain
-// HTTP is allowed only for the metadata service and in tests.
-func Endpoint(text, usual string, plain bool) (string, error) {
-	if text == "" {
-		return usual, nil
-	}
-	u, err := url.Parse(text)
-	if err != nil || u.Host == "" || u.User != nil || u.RawQuery != "" || u.Fragment != "" || u.Scheme != "https" && u.Scheme != "http" {
-		// The text may contain a password, and status shows this error.
-		return "", errors.New("the URL must be like https://api.example/v1, without a user, password or query")
-	}
-	if _, guarded := os.LookupEnv(GuardVariable); u.Scheme == "http" && !plain && !guarded && !testing.Testing() {
-		return "", fmt.Errorf("%s would send credentials unencrypted; use https://", text)
-	}
-	return strings.TrimSuffix(text, "/"), nil
+// Options parses the words that follow a provider's name in the configuration. Metadata gets its
+// default. Credentials need TLS, so only tests and trials may have an endpoint with plain HTTP.
+func Options(provider string, words []string) (cloudoptions.Options, error) {
+	options, err := cloudoptions.Parse(provider, words, cloudoptions.IsGuarded() || testing.Testing())
+	options.Metadata = cmp.Or(options.Metadata, Metadata)
+	return options, err
 }
 
 const maxSecret = cloudsecret.MaxSize
