@@ -14,7 +14,7 @@ import (
 func (m *Member) Alarms() []status.Alarm {
 	raft := m.raft.Status()
 	out := append(raftAlarms(&raft, m.cfg.DataDir), m.claimantAlarms()...)
-	out = append(out, m.keyFileAlarms()...)
+	out = append(out, m.manager.keyFileAlarms()...)
 	if advice := m.sizeAdvice.Load(); advice != nil {
 		out = append(out, *advice)
 	}

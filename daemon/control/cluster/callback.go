@@ -77,10 +77,10 @@ func (m *Member) checkReachable(ctx context.Context, n *joinRequest) error {
 		return nil
 	}
 	// Only an invited host may make this node open a connection.
-	if m.pendingFor(n) == nil {
+	if m.invitations.pendingFor(n) == nil {
 		lookup, cancel := context.WithTimeout(ctx, host.StoreTimeout)
 		defer cancel()
-		if err := m.checkInvitationLocally(lookup, n); err != nil {
+		if err := m.invitations.checkLocally(lookup, n); err != nil {
 			return err
 		}
 	}

@@ -20,7 +20,7 @@ func (mgr *Manager) reloadCredentialsLocked(m *Member) {
 	reloaded := mgr.reloaded
 	mgr.reloaded = false
 	if reloaded {
-		if changed, err := m.rereadKeys(); err != nil {
+		if changed, err := m.keys.reread(); err != nil {
 			mgr.log.Error("cannot reload the cluster's key, keeping the current one", "err", err)
 			mgr.proc.Event(reasoncode.KeyUnusable, "", "cannot reload the cluster's key, keeping the current one: "+err.Error())
 		} else if changed {

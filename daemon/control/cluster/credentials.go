@@ -1,6 +1,7 @@
 package cluster
 
 import (
+
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/internal/xslices"
@@ -14,7 +15,7 @@ func (mgr *Manager) Credentials() *restart.Credentials {
 	if m == nil {
 		return mgr.inherited.Load()
 	}
-	saved := &restart.Credentials{Keys: *m.keys.Load()}
+	saved := &restart.Credentials{Keys: m.keys.all()}
 	if pem := m.id.PEM(); pem != nil {
 		saved.CA, saved.Cert, saved.Key = pem.CA, pem.Cert, pem.Key
 	}

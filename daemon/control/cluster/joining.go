@@ -2,11 +2,10 @@ package cluster
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
-	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/consensus"
 	"github.com/keepmesh/keepmesh/mesh"
 )
 
@@ -31,7 +30,7 @@ func (m *Member) AwaitedVoter(isLeased bool) string {
 		}
 		voterNames[n.Name] = voterNames[n.Name] || votes[n.UUID]
 	}
-	for _, name := range m.recentGuests() {
+	for _, name := range m.invitations.recentGuests() {
 		if !voterNames[name] {
 			return name + " has used an invitation, but has not joined yet"
 		}
@@ -42,15 +41,8 @@ func (m *Member) AwaitedVoter(isLeased bool) string {
 	return ""
 }
 
-// recentGuests returns the sorted names of the future voters that were admitted within arrivalTime.
-func (m *Member) recentGuests() []string {
-	names := map[string]bool{}
-	for _, x := range m.storedInvitations() {
-		for _, g := range x.Guests {
-			if x.Role != string(config.Observer) && time.Since(g.At).Abs() < arrivalTime {
-				names[g.Name] = true
-			}
-		}
-	}
-	return slices.Sorted(maps.Keys(names))
+// hasJoined reports whether a live node of this name is listed in the store.
+func (m *Member) hasJoined(name string) bool {
+	state := m.raft.State()
+	return slices.ContainsFunc(m.peers(), func(p consensus.Peer) bool { return p.Name == name && p.Alive && state.Nodes[p.UUID].UUID != "" })
 }

@@ -11,7 +11,6 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
-	"github.com/keepmesh/keepmesh/mesh/link"
 )
 
 // keyStep is one of the three steps of a key rotation. Each is done on every node before the next
@@ -83,24 +82,24 @@ func (mgr *Manager) rotationRoutes(mux *http.ServeMux) {
 		if !host.ReadLenient(w, r, &q) {
 			return
 		}
-		host.Respond(w, struct{}{}, http.StatusConflict, m.applyKeyStep(r.Context(), q))
+		host.Respond(w, struct{}{}, http.StatusConflict, m.rotator.handleStep(r.Context(), q))
 	}))
 }
 
-// applyKeyStep does one step on this node. It forwards the first step to the nodes that it has
+// handleStep does one step on this node. It forwards the first step to the nodes that it has
 // recently admitted: they have only the previous key, and no other member knows them yet.
-func (m *Member) applyKeyStep(ctx context.Context, q keyStep) error {
-	if err := m.applyKeyStepLocally(&q); err != nil || q.Step != "accept" {
+func (r *keyRotator) handleStep(ctx context.Context, q keyStep) error {
+	if err := r.keys.applyStep(&q); err != nil || q.Step != "accept" {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, keyStepTimeout*4/5)
 	defer cancel()
-	for name, since := range m.joining.Range {
+	for name, since := range r.keys.joiningNodes {
 		err := errors.New("it has not joined yet")
-		for err != nil && time.Since(since.(time.Time)) < joinTimeout {
-			for _, p := range m.peers() {
+		for err != nil && time.Since(since) < joinTimeout {
+			for _, p := range r.peers() {
 				if p.Name == name && p.Alive {
-					err = host.Do(ctx, m.transport, p.Addr, keyPath, q, nil)
+					err = host.Do(ctx, r.transport, p.Addr, keyPath, q, nil)
 				}
 			}
 			if err != nil && !clock.Wait(ctx, 50*time.Millisecond) {
@@ -109,24 +108,4 @@ func (m *Member) applyKeyStep(ctx context.Context, q keyStep) error {
 		}
 	}
 	return nil
-}
-
-func (m *Member) applyKeyStepLocally(q *keyStep) error {
-	m.keyMu.Lock()
-	defer m.keyMu.Unlock()
-	if err := m.change.admit(q, time.Now()); err != nil {
-		return err
-	}
-	previous, err := readKeys(m.cfg.EncryptKeyFile)
-	if err != nil {
-		return err
-	}
-	all := q.apply(previous)
-	if all == nil {
-		return fmt.Errorf("unknown rotation step %q; run the same release on every node", q.Step)
-	}
-	if err := link.WriteKeyFile(m.cfg.EncryptKeyFile, all[0], all[1:]...); err != nil {
-		return err
-	}
-	return m.useKeysLocked(all)
 }

@@ -53,15 +53,15 @@ type Member struct {
 	raftForGossip atomic.Pointer[consensus.Node] // raft, for callbacks of gossip, which starts earlier
 	voters        leaseVoters
 
-	names       atomic.Pointer[map[string]string] // the content of namesFile
-	saving      sync.Mutex                        // held by whileRunning
-	savedAddrs  string                            // the content of addressesFile, as written last
-	claimants   sync.Map                          // claimant by UUID
-	invites     sync.Map                          // by invitation ID, the time since boot at which it arrived here
-	requests    sync.Map                          // the running requests of other nodes, as *peerRequest keys
-	invitesSeen atomic.Bool                       // invites has been filled at least once
+	names      atomic.Pointer[map[string]string] // the content of namesFile
+	saving     sync.Mutex                        // held by whileRunning
+	savedAddrs string                            // the content of addressesFile, as written last
+	claimants  sync.Map                          // claimant by UUID
+	requests   sync.Map                          // the running requests of other nodes, as *peerRequest keys
 
-	pending pendingInvitations
+	keys        *keyring
+	rotator     *keyRotator
+	invitations *invitationStore
 
 	recheck        bell.Bell // makes watch handle the current view again
 	successorSince time.Time // since when a successor waits for the lost peer's place; belongs to watch
@@ -70,14 +70,6 @@ type Member struct {
 
 	sizeAdvice atomic.Pointer[status.Alarm] // nil unless the cluster stays larger than its stated size
 	isAhead    atomic.Bool                  // a node with an older log has replaced this one; see isAheadOf
-
-	rotating sync.Mutex               // held while this node leads a key rotation
-	keyMu    sync.Mutex               // guards change and writes of keys, and serialises the steps of a rotation
-	keys     atomic.Pointer[[][]byte] // the cluster keys in use, the primary one first
-	change   keyChange                // the last rotation that this node took part in
-	// joining has, by name, the time.Time at which an invited node was given the keys, until the
-	// store lists that node. Entries are added under keyMu.
-	joining sync.Map
 
 	vrrpStarts atomic.Uint64 // restarts of the vrrp process in this session
 
@@ -117,7 +109,6 @@ func startMember(mgr *Manager, a *admission) (*Member, error) {
 		binding: a.binding, port: port, transport: port.HTTPTransport(),
 		pairKeys: map[string][32]byte{}, recheck: bell.New(),
 	}
-	m.keys.Store(&a.keys)
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	known := readAddresses(cfg.DataDir)
 	var raftStarted chan struct{}
@@ -154,6 +145,12 @@ func startMember(mgr *Manager, a *admission) (*Member, error) {
 		return nil, err
 	}
 	m.raft = raft
+	m.keys = newKeyring(cfg.EncryptKeyFile, a.keys, id, m.mesh)
+	m.invitations = &invitationStore{raft: raft, primaryKeyID: m.keys.primaryID, explain: m.ExplainError}
+	m.rotator = &keyRotator{
+		name: cfg.NodeName, uuid: id.UUID(), keys: m.keys, peers: m.peers, state: raft.State,
+		transport: m.transport, newTransport: port.HTTPTransport, revokeInvitations: m.invitations.revokeAll, event: m.proc.Event,
+	}
 	m.voters.saved = readVoters(cfg.DataDir, id.UUID(), raft.StoredClusterID())
 	m.raftForGossip.Store(raft)
 	port.Exclude(m.isExcluded)

@@ -102,7 +102,7 @@ func (m *Member) removeLostPeer(ctx context.Context, name string, force bool) er
 	if _, err := m.recover(ctx); err != nil {
 		return err
 	}
-	return m.forgetGuest(ctx, name)
+	return m.invitations.forgetGuest(ctx, name)
 }
 
 // isReinstalled reports whether a node without state has the name and address of a lost voter, while

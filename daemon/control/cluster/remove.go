@@ -93,7 +93,7 @@ func (m *Member) remove(ctx context.Context, name string, force bool, before fun
 		}
 		return out, m.ExplainError(err, n.Name+" cannot be removed", "")
 	}
-	m.joining.Delete(n.Name)
+	m.keys.noteRemoved(n.Name)
 	m.proc.Event(reasoncode.MemberRemoved, "", n.Name+" was removed from the cluster")
 	for {
 		s := m.raft.Status()

@@ -18,12 +18,12 @@ import (
 	"github.com/keepmesh/keepmesh/internal/xslices"
 )
 
-// storedInvitations returns the invitations in this node's copy of the store and its pending ones, by
+// all returns the invitations in this node's copy of the store and its pending ones, by
 // ID. A damaged one is zero, and so has expired.
-func (m *Member) storedInvitations() map[string]*invitation {
+func (s *invitationStore) all() map[string]*invitation {
 	out := map[string]*invitation{}
-	maps.Copy(out, m.pending.all())
-	for key, e := range m.raft.State().KV {
+	maps.Copy(out, s.pending.all())
+	for key, e := range s.raft.State().KV {
 		if id, ok := strings.CutPrefix(key, invitesKeyPrefix); ok {
 			x := new(invitation)
 			if json.Unmarshal(e.Value, x) != nil {
@@ -36,28 +36,28 @@ func (m *Member) storedInvitations() map[string]*invitation {
 }
 
 // isOpen reports whether an invitation still admits a new host, or one that has used it before.
-func (m *Member) isOpen(id string, x *invitation) bool {
+func (s *invitationStore) isOpen(id string, x *invitation) bool {
 	usedUp := x.Uses < 1 && len(x.Guests) == 0
-	return !usedUp && m.inviteRemaining(id, x) >= 0 && (x.KeyID == "" || x.KeyID == m.primaryKeyID())
+	return !usedUp && s.remaining(id, x) >= 0 && (x.KeyID == "" || x.KeyID == s.primaryKeyID())
 }
 
-// syncInvitations brings this node's copy of the store up to date, if the cluster has a quorum.
-func (m *Member) syncInvitations(ctx context.Context) {
-	if m.raft.Status().Quorum {
+// sync brings this node's copy of the store up to date, if the cluster has a quorum.
+func (s *invitationStore) sync(ctx context.Context) {
+	if s.raft.Status().Quorum {
 		ctx, cancel := context.WithTimeout(ctx, host.StoreTimeout)
 		defer cancel()
-		_, _ = m.raft.GetLinearizable(ctx, invitesKeyPrefix) // without a leader, the local copy is all there is
+		_, _ = s.raft.GetLinearizable(ctx, invitesKeyPrefix) // without a leader, the local copy is all there is
 	}
 }
 
-// invitations lists the open invitations, the next one to expire first.
-func (m *Member) invitations(ctx context.Context) []client.Invitation {
-	m.syncInvitations(ctx)
+// list returns the open invitations, the next one to expire first.
+func (s *invitationStore) list(ctx context.Context) []client.Invitation {
+	s.sync(ctx)
 	out := []client.Invitation{}
-	for id, x := range m.storedInvitations() {
-		if m.isOpen(id, x) {
+	for id, x := range s.all() {
+		if s.isOpen(id, x) {
 			out = append(out, client.Invitation{
-				ID: id, Role: x.Role, Uses: x.Uses, By: x.By, Until: time.Now().Add(m.inviteRemaining(id, x)).Round(time.Second),
+				ID: id, Role: x.Role, Uses: x.Uses, By: x.By, Until: time.Now().Add(s.remaining(id, x)).Round(time.Second),
 				UsedBy: xslices.Map(x.Guests, func(g guest) string { return g.Name }),
 			})
 		}
@@ -67,28 +67,28 @@ func (m *Member) invitations(ctx context.Context) []client.Invitation {
 }
 
 // revoke deletes an invitation. Hosts that have joined with it stay members.
-func (m *Member) revoke(ctx context.Context, id string) error {
-	if m.revokePending(id) {
+func (s *invitationStore) revoke(ctx context.Context, id string) error {
+	if s.revokePending(id) {
 		return nil
 	}
-	_, err := m.raft.GetLinearizable(ctx, invitesKeyPrefix+id)
+	_, err := s.raft.GetLinearizable(ctx, invitesKeyPrefix+id)
 	if errors.Is(err, consensus.ErrNotFound) {
 		return host.Errorf(http.StatusNotFound, "no invitation has this ID; `keepmesh cluster invite --list` shows the IDs")
 	}
 	if err == nil {
-		err = m.deleteInvitation(ctx, id)
+		err = s.delete(ctx, id)
 	}
 	if err != nil {
-		return m.ExplainError(err, "the invitation may still be valid", "")
+		return s.explain(err, "the invitation may still be valid", "")
 	}
 	return nil
 }
 
-func (m *Member) deleteInvitation(ctx context.Context, id string) error {
-	if m.revokePending(id) {
+func (s *invitationStore) delete(ctx context.Context, id string) error {
+	if s.revokePending(id) {
 		return nil
 	}
-	if err := m.raft.Delete(ctx, invitesKeyPrefix+id); !errors.Is(err, consensus.ErrNotFound) {
+	if err := s.raft.Delete(ctx, invitesKeyPrefix+id); !errors.Is(err, consensus.ErrNotFound) {
 		return err
 	}
 	return nil
@@ -97,27 +97,27 @@ func (m *Member) deleteInvitation(ctx context.Context, id string) error {
 // revokeAll deletes all invitations before a key rotation, which they would otherwise get the new
 // key from. Without a quorum nothing can be deleted. That only matters for the invitations of
 // releases before capability 4, since all others end with the key.
-func (m *Member) revokeAll(ctx context.Context) error {
-	m.syncInvitations(ctx)
+func (s *invitationStore) revokeAll(ctx context.Context) error {
+	s.sync(ctx)
 	var err error
-	for id, x := range m.storedInvitations() {
+	for id, x := range s.all() {
 		if err == nil {
 			ctx, cancel := context.WithTimeout(ctx, host.StoreTimeout)
-			err = m.deleteInvitation(ctx, id)
+			err = s.delete(ctx, id)
 			cancel()
 		}
-		if err != nil && x.KeyID == "" && m.isOpen(id, x) {
-			return m.ExplainError(err, fmt.Sprintf("the key was not changed, because invitation %s cannot be revoked and would give away the new key", id), "")
+		if err != nil && x.KeyID == "" && s.isOpen(id, x) {
+			return s.explain(err, fmt.Sprintf("the key was not changed, because invitation %s cannot be revoked and would give away the new key", id), "")
 		}
 	}
 	return nil
 }
 
-func (m *Member) deleteSpentInvites(ctx context.Context) {
-	for id, x := range m.storedInvitations() {
+func (s *invitationStore) deleteSpent(ctx context.Context) {
+	for id, x := range s.all() {
 		// Only time and uses count here: during a rotation, another node may have another key.
-		if x.Uses < 1 && len(x.Guests) == 0 || m.inviteRemaining(id, x) < 0 {
-			_ = m.deleteInvitation(ctx, id) // the next invitation tries again
+		if (x.Uses < 1 && len(x.Guests) == 0) || s.remaining(id, x) < 0 {
+			_ = s.delete(ctx, id) // the next invitation tries again
 		}
 	}
 }

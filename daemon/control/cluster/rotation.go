@@ -5,8 +5,10 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/keepmesh/keepmesh/consensus"
@@ -21,24 +23,39 @@ const keySettleTime = 3 * time.Second
 // keyStepTimeout bounds one step on one node, which writes a small file.
 const keyStepTimeout = 10 * time.Second
 
+// keyRotator leads this node's key rotations, and handles the steps of all rotations.
+type keyRotator struct {
+	name, uuid string // of this node
+	keys       *keyring
+	peers      func() []consensus.Peer // the gossip view, this node included
+	state      func() consensus.State  // this node's copy of the store
+	// transport reaches the other members. newTransport returns one with its own connections.
+	transport         http.RoundTripper
+	newTransport      func() *http.Transport
+	revokeInvitations func(context.Context) error
+	event             func(code reasoncode.Code, instance, text string)
+
+	rotating sync.Mutex // held while this node leads a rotation; taken before the locks of invitations and keys
+}
+
 // rotate leads a key rotation. With force, members that are down are left without the new key.
-func (m *Member) rotate(ctx context.Context, force bool) (client.Rotated, error) {
-	if !m.rotating.TryLock() {
+func (r *keyRotator) rotate(ctx context.Context, force bool) (client.Rotated, error) {
+	if !r.rotating.TryLock() {
 		return client.Rotated{}, errors.New("this node is already rotating the cluster's key")
 	}
-	defer m.rotating.Unlock()
-	for _, p := range m.peers() {
-		if p.Alive && p.UUID != m.id.UUID() && p.Local.Protocol < consensus.Protocol { // before capability 2
+	defer r.rotating.Unlock()
+	for _, p := range r.peers() {
+		if p.Alive && p.UUID != r.uuid && p.Local.Protocol < consensus.Protocol { // before capability 2
 			return client.Rotated{}, fmt.Errorf("%s runs a release that cannot rotate its key; upgrade it first", p.Name)
 		}
 	}
-	transport := m.port.HTTPTransport()
+	transport := r.newTransport()
 	defer transport.CloseIdleConnections()
 	round := rotation{
-		from: m.cfg.NodeName, force: force, settle: keySettleTime, members: m.keyHolders, begin: m.revokeAll,
+		from: r.name, force: force, settle: keySettleTime, members: r.keyHolders, begin: r.revokeInvitations,
 		send: func(ctx context.Context, n *consensus.Peer, q keyStep) error {
-			if n.UUID == m.id.UUID() {
-				return m.applyKeyStep(ctx, q)
+			if n.UUID == r.uuid {
+				return r.handleStep(ctx, q)
 			}
 			return host.Do(ctx, transport, n.Addr, keyPath, q, nil)
 		},
@@ -47,21 +64,21 @@ func (m *Member) rotate(ctx context.Context, force bool) (client.Rotated, error)
 	// Finish the rotation even if the caller goes away.
 	out, err := round.run(context.WithoutCancel(ctx))
 	if err == nil {
-		m.proc.Event(reasoncode.KeyRotated, "", "the cluster's key was changed on "+strings.Join(out.Nodes, ", "))
+		r.event(reasoncode.KeyRotated, "", "the cluster's key was changed on "+strings.Join(out.Nodes, ", "))
 	}
 	return out, err
 }
 
 // keyHolders returns all nodes of the cluster. The live ones come in the order of the view, which
 // is the same on all nodes, so the first one decides between two rotations that start together.
-func (m *Member) keyHolders() (out []consensus.Peer) {
-	for _, p := range m.peers() {
-		p.Alive = p.Alive || p.UUID == m.id.UUID()
+func (r *keyRotator) keyHolders() (out []consensus.Peer) {
+	for _, p := range r.peers() {
+		p.Alive = p.Alive || p.UUID == r.uuid
 		if p.Alive {
 			out = append(out, p)
 		}
 	}
-	for uuid, n := range m.raft.State().Nodes {
+	for uuid, n := range r.state().Nodes {
 		if !slices.ContainsFunc(out, func(p consensus.Peer) bool { return p.UUID == uuid }) {
 			out = append(out, consensus.Peer{UUID: uuid, Name: n.Name})
 		}

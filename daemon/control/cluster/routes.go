@@ -26,7 +26,7 @@ func (mgr *Manager) Routes(mux *http.ServeMux) {
 		if q.Refused(w) {
 			return
 		}
-		out, err := m.rotate(r.Context(), force)
+		out, err := m.rotator.rotate(r.Context(), force)
 		host.Respond(w, out, http.StatusConflict, err)
 	}))
 	mux.HandleFunc("POST /v1/cluster/remove", mgr.WithMember(func(w http.ResponseWriter, r *http.Request, m *Member) {
@@ -35,7 +35,7 @@ func (mgr *Manager) Routes(mux *http.ServeMux) {
 		if q.Refused(w) {
 			return
 		}
-		out, err := m.remove(r.Context(), node, force, m.forgetGuest)
+		out, err := m.remove(r.Context(), node, force, m.invitations.forgetGuest)
 		host.Respond(w, out, host.StoreStatusCode(err), err)
 	}))
 	mux.HandleFunc("POST /v1/cluster/invite", func(w http.ResponseWriter, r *http.Request) {
@@ -62,7 +62,7 @@ func (mgr *Manager) Routes(mux *http.ServeMux) {
 		host.Respond(w, out, host.StoreStatusCode(err), err)
 	})
 	mux.HandleFunc("GET /v1/cluster/invitations", mgr.WithMember(func(w http.ResponseWriter, r *http.Request, m *Member) {
-		host.Reply(w, m.invitations(r.Context()))
+		host.Reply(w, m.invitations.list(r.Context()))
 	}))
 	mux.HandleFunc("DELETE /v1/cluster/invitations", mgr.WithMember(func(w http.ResponseWriter, r *http.Request, m *Member) {
 		q := host.QueryOf(r)
@@ -70,7 +70,7 @@ func (mgr *Manager) Routes(mux *http.ServeMux) {
 		if q.Refused(w) {
 			return
 		}
-		err := m.revoke(r.Context(), id)
+		err := m.invitations.revoke(r.Context(), id)
 		host.Respond(w, struct{}{}, host.StoreStatusCode(err), err)
 	}))
 	mux.HandleFunc("POST /v1/cluster/join", func(w http.ResponseWriter, r *http.Request) {

@@ -30,8 +30,8 @@ func (m *Member) watch(viewChanged <-chan struct{}) {
 		case <-storeChanged:
 			m.cancelRemoved()
 			m.whileRunning(m.saveName)
-			m.noteInvites()
-			m.noteJoined()
+			m.invitations.noteArrivals()
+			m.keys.noteJoined(m.hasJoined)
 			now := m.raft.Status()
 			if now.Removed {
 				m.checkRemoved()
@@ -55,7 +55,7 @@ func (m *Member) watch(viewChanged <-chan struct{}) {
 // handleView passes the current gossip view to everything that depends on it, except the peer link.
 func (m *Member) handleView(statuses map[string]mesh.Status) {
 	m.raft.Wake()
-	m.noteJoined()
+	m.keys.noteJoined(m.hasJoined)
 	view := m.mesh.View()
 	if len(m.tenure.read().Voters) == 0 && len(m.raftVoters()) > 0 {
 		// Persist the voters now, or a clone of this disk could start unconfirmed.
