@@ -3,12 +3,9 @@ package push
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"net"
 	"net/netip"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/keepmesh/keepmesh/config"
@@ -16,7 +13,6 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/control/versionlog"
 	"github.com/keepmesh/keepmesh/daemon/effects"
-	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/versions"
 	"github.com/keepmesh/keepmesh/mesh"
 )
@@ -25,14 +21,14 @@ import (
 // all service.
 func (c *Pusher) judgeClashes(routers []effects.Router) effects.Verdict {
 	v := effects.Judge(routers)
-	v.Refusal = cmp.Or(effects.TakesOwn(routers, c.ownAddresses()), v.Refusal, endOfService(routers))
+	v.Refusal = cmp.Or(effects.TakesOwn(routers, ownAddresses(c.set.View())), v.Refusal, endOfService(routers))
 	return v
 }
 
 // ownAddresses maps the members' API and advert source addresses to their names.
-func (c *Pusher) ownAddresses() map[netip.Addr]string {
+func ownAddresses(view mesh.View) map[netip.Addr]string {
 	out := map[netip.Addr]string{}
-	for _, n := range c.set.View().Nodes {
+	for _, n := range view.Nodes {
 		for _, a := range host.AdvertSources(&n) {
 			out[a] = n.Name
 		}
@@ -72,7 +68,7 @@ func (c *Pusher) members(ctx context.Context, next *config.Bundle) []effects.Mem
 		m := effects.Member{Name: n.Name, Runs: c.readBy(n.Name, runs.text), Sources: host.AdvertSources(&n), Answers: runs.replied, Detached: runs.detached}
 		switch {
 		case !m.Answers:
-			m.Due, m.OnLAN = m.Runs, c.onLAN(ctx, &n)
+			m.Due, m.OnLAN = m.Runs, c.prober.onLAN(ctx, &n)
 		case runs.version != h.Kept: // a push may be rolled back
 			m.Due = c.readBy(n.Name, kept)
 		}
@@ -224,72 +220,4 @@ func asGossiped(known, next *config.Config, n *mesh.Node) *config.Config {
 		out.Instances = append(out.Instances, &x)
 	}
 	return out
-}
-
-// maxAdvertAge is the age beyond which an advert no longer proves that its sender is present.
-func maxAdvertAge(i *ipc.InstanceStatus) time.Duration {
-	return time.Duration(max(i.DownMS, i.AdvertMS*3))*time.Millisecond + time.Second
-}
-
-// onLAN reports whether a member that the mesh cannot reach is still on the LAN: its adverts
-// arrive, or its host replies to probes. A host that refuses connections runs no daemon, and does
-// not count.
-func (c *Pusher) onLAN(ctx context.Context, n *mesh.Node) bool {
-	snap := c.set.Last()
-	own := host.AdvertSources(n)
-	var ask configReach
-	for i := range snap.Instances {
-		x := &snap.Instances[i]
-		for _, h := range x.Heard {
-			a := h.SourceAddr()
-			if a.IsValid() && h.Wire == ipc.WireLAN && h.Priority > 0 && slices.Contains(own, a) && time.Duration(h.AgeMS)*time.Millisecond < maxAdvertAge(x) {
-				return true
-			}
-		}
-	}
-	for i := range n.Digest.Instances {
-		ask.add(n.Digest.Instances[i].Name, n.Digest.Instances[i].Source.String())
-	}
-	if len(ask.Addresses) == 0 || c.closed(ctx, n) {
-		return false
-	}
-	answer, asked := c.reachBy(ctx, &ask, n)
-	return asked && slices.ContainsFunc(ask.Addresses, answer.isThere)
-}
-
-const refuseTime = 300 * time.Millisecond // enough for a host's kernel to refuse a connection
-
-// closed reports whether a member's host refuses connections to the daemon.
-func (c *Pusher) closed(ctx context.Context, n *mesh.Node) bool {
-	ctx, cancel := context.WithTimeout(ctx, refuseTime)
-	defer cancel()
-	return slices.ContainsFunc(host.APIAddrs(n), func(a netip.AddrPort) bool { return c.set.Refuses(ctx, a) })
-}
-
-func refuses(ctx context.Context, a netip.AddrPort) bool {
-	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", a.String())
-	if err == nil {
-		conn.Close()
-	}
-	return errors.Is(err, syscall.ECONNREFUSED)
-}
-
-// reachBy probes the addresses of a member from a node on the same LAN, preferably this one.
-func (c *Pusher) reachBy(ctx context.Context, q *configReach, of *mesh.Node) (silent configReach, asked bool) {
-	has := func(name string) bool {
-		return slices.ContainsFunc(q.Addresses, func(a configAddress) bool { return a.Instance == name })
-	}
-	snap := c.set.Last()
-	if slices.ContainsFunc(snap.Instances, func(x ipc.InstanceStatus) bool { return has(x.Name) }) {
-		return c.reach(ctx, q), true
-	}
-	ctx, cancel := context.WithTimeout(ctx, pollTime)
-	defer cancel()
-	for _, n := range c.host.Members() { // the unreachable member may still be listed
-		if n.UUID != of.UUID && slices.ContainsFunc(n.Digest.Instances, func(x mesh.Instance) bool { return has(x.Name) }) &&
-			c.peers.call(ctx, &n, "/v1/config/reach", q, &silent) == nil {
-			return silent, true
-		}
-	}
-	return silent, false
 }

@@ -82,7 +82,7 @@ func (c *Pusher) reattachNode(ctx context.Context, name string) error {
 		}
 		return c.reattach(ctx)
 	}
-	n, err := c.member(name)
+	n, err := memberNamed(c.set.View(), name)
 	if err != nil {
 		return err
 	}

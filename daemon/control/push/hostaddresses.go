@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"net/netip"
 	"os"
@@ -16,6 +17,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/control/lan"
 	"github.com/keepmesh/keepmesh/daemon/effects"
+	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/internal/atomicfile"
 	"github.com/keepmesh/keepmesh/internal/safepath"
 	"github.com/keepmesh/keepmesh/internal/xslices"
@@ -32,34 +34,53 @@ type memberAddresses struct {
 	Virtual []netip.Addr     `json:"virtual,omitempty"` // of its running instances, held or not
 }
 
-// addresses returns those of this node.
-func (c *Pusher) addresses() (memberAddresses, error) {
-	snap := c.set.Last()
+// hostAddressCache knows the addresses of each member's host. It owns the directory addresses in
+// data_dir, which has them for the time when a member is off.
+type hostAddressCache struct {
+	uuid    string // of this node
+	dataDir string
+	log     *slog.Logger
+	peers   *peerClient
+
+	// The functions are Last, View and HostAddresses of Settings.
+	last    func() ipc.Snapshot
+	view    func() mesh.View
+	listOwn func(isVirtual map[netip.Addr]bool) ([]lan.OwnAddress, error)
+}
+
+// own returns the addresses of this node.
+func (h *hostAddressCache) own() (memberAddresses, error) {
+	snap := h.last()
 	isVirtual := virtualAddresses(&snap)
-	own, err := c.set.HostAddresses(isVirtual)
+	own, err := h.listOwn(isVirtual)
 	return memberAddresses{Own: own, Virtual: slices.Collect(maps.Keys(isVirtual))}, err
 }
 
-// addressFileOf returns the file that caches a member's own addresses for the time when it is off.
-func (c *Pusher) addressFileOf(uuid string) string {
-	return filepath.Join(c.set.DataDir, "addresses", host.PlainID(uuid)+".json")
+// fileOf returns the file that caches a member's own addresses for the time when it is off.
+func (h *hostAddressCache) fileOf(uuid string) string {
+	return filepath.Join(h.dataDir, "addresses", host.PlainID(uuid)+".json")
+}
+
+// forget deletes the cached addresses of a removed member.
+func (h *hostAddressCache) forget(uuid string) {
+	_ = os.Remove(h.fileOf(uuid)) // usually there is none
 }
 
 // addressesOf queries a member for its addresses and caches them. Without a reply it returns the cached
 // ones. Nodes before capability 10 lack the route.
-func (c *Pusher) addressesOf(ctx context.Context, n *mesh.Node) (out memberAddresses) {
-	if n.UUID == c.set.UUID {
-		own, err := c.addresses()
+func (h *hostAddressCache) addressesOf(ctx context.Context, n *mesh.Node) (out memberAddresses) {
+	if n.UUID == h.uuid {
+		own, err := h.own()
 		if err != nil {
-			c.log.Warn("cannot list the addresses of this host", "err", err)
+			h.log.Warn("cannot list the addresses of this host", "err", err)
 		}
 		return own
 	}
 	ctx, cancel := context.WithTimeout(ctx, filesTime)
 	defer cancel()
-	file := c.addressFileOf(n.UUID)
+	file := h.fileOf(n.UUID)
 	cached, _ := os.ReadFile(file) // there may be none yet
-	if !isPresent(n) || c.peers.call(ctx, n, "/v1/config/addresses", struct{}{}, &out) != nil {
+	if !isPresent(n) || h.peers.call(ctx, n, "/v1/config/addresses", struct{}{}, &out) != nil {
 		_ = json.Unmarshal(cached, &out) // a damaged cache counts as none
 		return out
 	}
@@ -68,21 +89,21 @@ func (c *Pusher) addressesOf(ctx context.Context, n *mesh.Node) (out memberAddre
 		return out
 	}
 	if err := errors.Join(safepath.MkdirAll(filepath.Dir(file), 0o700), atomicfile.Write(file, text)); err != nil {
-		c.log.Debug("cannot store the addresses of a member", "node", n.Name, "err", err)
+		h.log.Debug("cannot store the addresses of a member", "node", n.Name, "err", err)
 	}
 	return out
 }
 
 func isPresent(n *mesh.Node) bool { return n.Status == mesh.Alive || n.Status == mesh.Suspect }
 
-// refreshAddresses caches the addresses that are missing, or all. A large cluster takes one member at a time.
-func (c *Pusher) refreshAddresses(members []mesh.Node, all bool) {
+// refresh caches the addresses that are missing, or all. A large cluster takes one member at a time.
+func (h *hostAddressCache) refresh(ctx context.Context, members []mesh.Node, all bool) {
 	for n := range xslices.Refs(members) {
-		_, err := os.Stat(c.addressFileOf(n.UUID))
+		_, err := os.Stat(h.fileOf(n.UUID))
 		if isDue := all || err != nil; !isDue || n.Capability < capability.NamedSuccessors {
 			continue
 		}
-		c.addressesOf(c.life, n)
+		h.addressesOf(ctx, n)
 		if len(members) >= manyNodes {
 			return
 		}
@@ -95,10 +116,10 @@ type hostAddress struct {
 	member *mesh.Node
 }
 
-// hostAddresses returns the members' own addresses, except those that some member runs as virtual ones already.
-func (c *Pusher) hostAddresses(ctx context.Context) map[netip.Addr][]hostAddress {
-	members := c.set.View().Nodes
-	replies := host.Parallel(members, func(n mesh.Node) memberAddresses { return c.addressesOf(ctx, &n) })
+// owners returns the members' own addresses, except those that some member runs as virtual ones already.
+func (h *hostAddressCache) owners(ctx context.Context) map[netip.Addr][]hostAddress {
+	members := h.view().Nodes
+	replies := host.Parallel(members, func(n mesh.Node) memberAddresses { return h.addressesOf(ctx, &n) })
 	owners := map[netip.Addr][]hostAddress{}
 	for n, reply := range replies {
 		for _, a := range reply.Own {
@@ -114,8 +135,8 @@ func (c *Pusher) hostAddresses(ctx context.Context) map[netip.Addr][]hostAddress
 }
 
 // checkHostAddresses returns an error if a push gives one member's own address to another.
-func (c *Pusher) checkHostAddresses(ctx context.Context, routers []effects.Router, meshConf *config.Mesh) error {
-	owners := c.hostAddresses(ctx)
+func (k *addressChecker) checkHostAddresses(ctx context.Context, routers []effects.Router, meshConf *config.Mesh) error {
+	owners := k.hosts.owners(ctx)
 	for _, r := range routers {
 		if r.Next == nil || !usesAny(r.Next, owners) {
 			continue
@@ -130,7 +151,7 @@ func (c *Pusher) checkHostAddresses(ctx context.Context, routers []effects.Route
 			if at < 0 {
 				continue
 			}
-			if _, isAdvertised := c.hearRouter(ctx, &a); !isAdvertised {
+			if _, isAdvertised := k.detector.hearRouter(ctx, &a); !isAdvertised {
 				return owners[address][at].refusal(&a)
 			}
 			delete(owners, address) // a keepalived still runs on that host

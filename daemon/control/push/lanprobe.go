@@ -3,6 +3,7 @@ package push
 import (
 	"bytes"
 	"context"
+	"log/slog"
 	"maps"
 	"net"
 	"net/netip"
@@ -15,6 +16,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/lan"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/rollout"
+	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/netif"
 )
 
@@ -93,32 +95,48 @@ type sample struct {
 	contested bool // another router than the holder has just sent adverts for its instance
 }
 
+// reachProber finds out by probes whether addresses have exactly one holder, and which routers are
+// present on the LAN. It has no state of its own, since lan.Client keeps the results.
+type reachProber struct {
+	name   string // of this node
+	log    *slog.Logger
+	probes *lan.Client
+	peers  *peerClient
+
+	members func() []mesh.Node // as host.Host.Members
+	// The remaining functions are those of Settings.
+	last         func() ipc.Snapshot
+	view         func() mesh.View
+	unicastAddrs func() []netip.Addr
+	refuses      func(context.Context, netip.AddrPort) bool
+}
+
 // reach probes addresses by ARP or neighbour discovery. The budget allows one probe a second, so a
 // call probes one floating address on each port, and reports the recent results of all. It says
 // nothing about an address that could not be probed.
-func (c *Pusher) reach(ctx context.Context, q *configReach) (out configReach) {
+func (p *reachProber) reach(ctx context.Context, q *configReach) (out configReach) {
 	out.Validated = true
-	snap := c.set.Last()
+	snap := p.last()
 	floating, hosts := map[string][]sample{}, []sample(nil)
 	for _, x := range slices.Concat(samplesOf(&snap, q.Addresses, false), samplesOf(&snap, q.Own, true)) {
 		link := lan.Link(&snap, x.Dev)
 		switch {
 		case !x.Floating && !x.Held && !lan.IsFloating(&snap, x.Addr):
 			hosts = append(hosts, x)
-		case !link.NoARP && !snap.Named(x.Instance).Unasked && !c.set.LAN.Support(x.LAN()).Unusable():
+		case !link.NoARP && !snap.Named(x.Instance).Unasked && !p.probes.Support(x.LAN()).Unusable():
 			floating[lan.PortOf(&link)] = append(floating[lan.PortOf(&link)], x)
 		}
 	}
-	out.Addresses = c.absentHosts(ctx, hosts)
+	out.Addresses = p.absentHosts(ctx, hosts)
 	var all sync.WaitGroup
 	for _, list := range floating {
-		all.Go(func() { c.probeSample(ctx, list, q.Baseline) })
+		all.Go(func() { p.probeSample(ctx, list, q.Baseline) })
 	}
 	all.Wait()
 	own := ownMACs()
 	for _, list := range floating {
 		for _, x := range list {
-			c.addResult(&out, &x, q.Baseline, own)
+			p.addResult(&out, &x, q.Baseline, own)
 		}
 	}
 	return out
@@ -156,15 +174,15 @@ func isContested(i *ipc.InstanceStatus) bool {
 }
 
 // absentHosts returns the hosts that do not reply for their own addresses.
-func (c *Pusher) absentHosts(ctx context.Context, hosts []sample) (absent []configAddress) {
+func (p *reachProber) absentHosts(ctx context.Context, hosts []sample) (absent []configAddress) {
 	ctx, cancel := context.WithTimeout(ctx, hostTime)
 	defer cancel()
 	for _, x := range hosts {
-		r, err := c.set.LAN.Record(x.Target), error(nil)
+		r, err := p.probes.Record(x.Target), error(nil)
 		for tries := 0; err == nil && tries < hostMisses && (!r.Newer(currentFor) || !r.Replied() && r.Misses < hostMisses); tries++ {
-			r, err = c.set.LAN.Probe(ctx, lan.Request{Target: x.Target, Urgent: true})
+			r, err = p.probes.Probe(ctx, lan.Request{Target: x.Target, Urgent: true})
 		}
-		if err == nil && !r.Replied() && c.set.LAN.Support(x.LAN()) != lan.AllDropped {
+		if err == nil && !r.Replied() && p.probes.Support(x.LAN()) != lan.AllDropped {
 			absent = append(absent, x.configAddress)
 		}
 	}
@@ -187,11 +205,11 @@ func (x *sample) known(r *lan.Record) bool {
 // nextSample returns the address that needs a probe most: one with a suspicious result, then the
 // first of a contested instance, or else the one that has waited longest, which puts new ones first. It
 // returns nil for a complete baseline.
-func (c *Pusher) nextSample(list []sample, baseline bool) (best *sample) {
+func (p *reachProber) nextSample(list []sample, baseline bool) (best *sample) {
 	var bestSent time.Time
 	bestUrgent := false
 	for n := range list {
-		x, r := &list[n], c.set.LAN.Record(list[n].Target)
+		x, r := &list[n], p.probes.Record(list[n].Target)
 		urgent := x.contested && !r.Newer(2*lan.Gap)
 		switch {
 		case baseline && x.known(&r):
@@ -205,21 +223,21 @@ func (c *Pusher) nextSample(list []sample, baseline bool) (best *sample) {
 }
 
 // probeSample probes one address of a port, or a few for a baseline.
-func (c *Pusher) probeSample(ctx context.Context, list []sample, baseline bool) {
+func (p *reachProber) probeSample(ctx context.Context, list []sample, baseline bool) {
 	left := 1
 	if baseline {
 		left = baselineProbes
 	} else {
-		c.set.LAN.AwaitSlot(ctx, list[0].Dev)
-		snap := c.set.Last()
+		p.probes.AwaitSlot(ctx, list[0].Dev)
+		snap := p.last()
 		for n := range list {
 			i := snap.Named(list[n].Instance)
 			list[n].contested = i != nil && isContested(i)
 		}
 	}
-	for x := c.nextSample(list, baseline); x != nil && left > 0; x = c.nextSample(list, baseline) {
-		if _, err := c.set.LAN.Probe(ctx, lan.Request{Target: x.Target, FromZero: true, Urgent: true}); err != nil {
-			c.log.Debug("cannot probe an address", "iface", x.Dev, "address", x.Addr, "err", err)
+	for x := p.nextSample(list, baseline); x != nil && left > 0; x = p.nextSample(list, baseline) {
+		if _, err := p.probes.Probe(ctx, lan.Request{Target: x.Target, FromZero: true, Urgent: true}); err != nil {
+			p.log.Debug("cannot probe an address", "iface", x.Dev, "address", x.Addr, "err", err)
 			list = slices.DeleteFunc(slices.Clone(list), func(other sample) bool { return other.LAN() == x.LAN() })
 			continue
 		}
@@ -229,8 +247,8 @@ func (c *Pusher) probeSample(ctx context.Context, list []sample, baseline bool) 
 
 // addResult adds the recent result of an address to an answer. own are this host's MAC addresses:
 // a second interface on the LAN replies too.
-func (c *Pusher) addResult(out *configReach, x *sample, baseline bool, own []netif.MAC) {
-	r := c.set.LAN.Record(x.Target)
+func (p *reachProber) addResult(out *configReach, x *sample, baseline bool, own []netif.MAC) {
+	r := p.probes.Record(x.Target)
 	others := slices.DeleteFunc(slices.Collect(maps.Keys(r.MACs)), func(mac netif.MAC) bool { return x.Held && slices.Contains(own, mac) })
 	isDuplicate := len(others) > 1 || x.Held && len(others) > 0
 	switch {
@@ -239,12 +257,12 @@ func (c *Pusher) addResult(out *configReach, x *sample, baseline bool, own []net
 	case !baseline && x.contested && !x.suspicious(&r):
 		out.Pending = append(out.Pending, x.configAddress) // the result may be from before
 	case !baseline && !r.Newer(currentFor):
-	case isDuplicate && !baseline && r.Repeats < handoverProbes && c.areMembers(others):
+	case isDuplicate && !baseline && r.Repeats < handoverProbes && p.areMembers(others):
 		out.Pending = append(out.Pending, x.configAddress)
 	case isDuplicate:
 		out.Twice = append(out.Twice, x.configAddress)
 	case x.Held || r.Replied():
-	case !baseline && c.set.LAN.Support(x.LAN()) != lan.Works: // silence means nothing
+	case !baseline && p.probes.Support(x.LAN()) != lan.Works: // silence means nothing
 	case r.Misses >= reachMisses:
 		out.Addresses = append(out.Addresses, x.configAddress)
 	default:
@@ -256,9 +274,9 @@ func (c *Pusher) addResult(out *configReach, x *sample, baseline bool, own []net
 var virtualPrefix = []byte{0, 0, 0x5e, 0}
 
 // areMembers reports whether each MAC address is a member's, or a virtual one that a member may use.
-func (c *Pusher) areMembers(macs []netif.MAC) bool {
+func (p *reachProber) areMembers(macs []netif.MAC) bool {
 	var published []string
-	for _, n := range c.set.View().Nodes {
+	for _, n := range p.view().Nodes {
 		published = slices.Concat(published, n.Digest.Wire.MACs, n.Digest.Wire.OtherMACs)
 	}
 	return !slices.ContainsFunc(macs, func(mac netif.MAC) bool {
@@ -308,7 +326,7 @@ func ownMACs() (out []netif.MAC) {
 
 // answered has the nodes probe the held addresses on their LANs. An address that no node can probe
 // is not reported.
-func (c *Pusher) answered(ctx context.Context, nodes []rollout.Seen, baseline bool) rollout.Answered {
+func (p *reachProber) answered(ctx context.Context, nodes []rollout.Seen, baseline bool) rollout.Answered {
 	questions := map[string]*configReach{}
 	for _, q := range rollout.Questions(nodes) {
 		if questions[q.Asker] == nil {
@@ -321,12 +339,12 @@ func (c *Pusher) answered(ctx context.Context, nodes []rollout.Seen, baseline bo
 		*to = append(*to, configAddress{Instance: q.Instance, VIP: q.VIP, Floating: true})
 	}
 	var out rollout.Answered
-	snap := c.set.Last()
+	snap := p.last()
 	for _, answer := range host.Parallel(slices.Collect(maps.Keys(questions)), func(name string) (answer configReach) {
-		if name == c.set.Name {
-			return c.reach(ctx, questions[name])
+		if name == p.name {
+			return p.reach(ctx, questions[name])
 		}
-		if n, err := c.member(name); err != nil || c.peers.call(ctx, n, "/v1/config/reach", questions[name], &answer) != nil {
+		if n, err := memberNamed(p.view(), name); err != nil || p.peers.call(ctx, n, "/v1/config/reach", questions[name], &answer) != nil {
 			return configReach{Pending: slices.Concat(questions[name].Addresses, questions[name].Own)}
 		}
 		return answer
@@ -350,7 +368,7 @@ func (c *Pusher) answered(ctx context.Context, nodes []rollout.Seen, baseline bo
 		var who []string
 		unprobed, cancel := context.WithCancel(ctx)
 		cancel() // naming them must not delay a rollback
-		for _, o := range c.outsiders(unprobed) {
+		for _, o := range p.outsiders(unprobed) {
 			if !slices.Contains(who, o.Address) {
 				who = append(who, o.Address)
 			}

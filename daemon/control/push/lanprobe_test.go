@@ -83,7 +83,7 @@ func (s *segment) Drain(f func(netif.Seen)) error {
 func address(n int) netip.Addr { return netip.AddrFrom4([4]byte{10, 0, 0, byte(n)}) }
 
 // sampling returns a node on a LAN where count floating addresses reply, and a request for them.
-func sampling(count int) (*Pusher, *segment, *configReach) {
+func sampling(count int) (*reachProber, *segment, *configReach) {
 	wire, q := &segment{hosts: map[netip.Addr][]netif.MAC{}}, &configReach{}
 	for n := range count {
 		wire.hosts[address(100+n)] = []netif.MAC{{2, 5: 1}}
@@ -96,7 +96,7 @@ func sampling(count int) (*Pusher, *segment, *configReach) {
 		}
 	}
 	client := lan.NewClient(func(string, bool) (lan.Socket, error) { return wire, nil }, last, nil)
-	return &Pusher{set: Settings{Last: last, LAN: client, View: func() mesh.View { return mesh.View{} }}}, wire, q
+	return &reachProber{last: last, probes: client, view: func() mesh.View { return mesh.View{} }}, wire, q
 }
 
 func TestPushSamplesAddressesAndFollowsUpASilentOne(t *testing.T) {
@@ -193,7 +193,7 @@ func TestProbeDuringAHandoverFindsNoDuplicate(t *testing.T) {
 		for n, mac := range wire.hosts[address(100)] {
 			members[n].Digest.Wire.MACs = []string{mac.String()}
 		}
-		c.set.View = func() mesh.View { return mesh.View{Nodes: members} }
+		c.view = func() mesh.View { return mesh.View{Nodes: members} }
 		for probe := 1; probe <= handoverProbes; probe++ {
 			if got, want := len(c.reach(t.Context(), q).Twice) > 0, probe == handoverProbes; got != want {
 				t.Errorf("a duplicate after %d probes: got %v, want %v", probe, got, want)

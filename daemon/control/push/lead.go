@@ -232,7 +232,7 @@ func (l *leading) reach() {
 		if nodes := l.last.Load(); nodes != nil {
 			asked := l.now()
 			ctx, cancel := context.WithTimeout(l.ctx, rollout.Silence) // the end of a push waits for the rounds
-			answered := l.c.answered(ctx, *nodes, false)
+			answered := l.c.prober.answered(ctx, *nodes, false)
 			cancel()
 			answered.At = asked
 			l.answered.Store(&answered)

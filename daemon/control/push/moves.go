@@ -41,7 +41,7 @@ func (c *Pusher) schedule(ctx context.Context, routers []effects.Router, checks 
 func (c *Pusher) splitCanaries(checks []client.ConfigCheck) (canaries, others []string) {
 	var changed, unchanged, witnesses []string
 	for _, name := range takers(checks) {
-		n, err := c.member(name)
+		n, err := memberNamed(c.set.View(), name)
 		switch {
 		case err == nil && n.Role == mesh.Witness:
 			witnesses = append(witnesses, name)

@@ -13,6 +13,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/effects"
 	"github.com/keepmesh/keepmesh/daemon/translate"
 	"github.com/keepmesh/keepmesh/internal/xslices"
+	"github.com/keepmesh/keepmesh/mesh"
 )
 
 // newAddress is an address that a push gives to a node, and that no member is known to have.
@@ -34,34 +35,46 @@ type newAddress struct {
 // maxSharers limits the unicast peers and real servers that are probed for one address.
 const maxSharers = 8
 
+// addressChecker decides for the whole cluster whether the addresses that a push adds are free.
+type addressChecker struct {
+	name     string // of this node
+	hosts    *hostAddressCache
+	detector *duplicateDetector
+	peers    *peerClient
+
+	// The functions are those of Settings.
+	view func() mesh.View
+	text func() Text
+}
+
 // checkNewAddresses has the nodes probe the addresses that a push adds, and returns an error if
 // another host has one. Otherwise it returns those for which any later reply from another host is a
 // duplicate IP, sorted. Nodes up to capability 8 may lack the route, and then probe nothing. With
 // force, no node probes.
-func (c *Pusher) checkNewAddresses(ctx context.Context, routers []effects.Router, force bool) (unused []string, err error) {
+func (k *addressChecker) checkNewAddresses(ctx context.Context, routers []effects.Router, force bool) (unused []string, err error) {
 	if force {
 		return nil, nil
 	}
-	meshConf := cmp.Or(c.set.Text().Mesh, &config.Mesh{})
-	if err := c.checkHostAddresses(ctx, routers, meshConf); err != nil {
+	meshConf := cmp.Or(k.text().Mesh, &config.Mesh{})
+	if err := k.checkHostAddresses(ctx, routers, meshConf); err != nil {
 		return nil, err
 	}
-	requests := usageRequests(routers, c.gossipedAddresses(), meshConf)
+	requests := usageRequests(routers, gossipedAddresses(k.view()), meshConf)
 	names := slices.Sorted(maps.Keys(requests))
 	ctx, cancel := context.WithTimeout(ctx, usageTime+pollTime)
 	defer cancel()
 	replies := host.Parallel(names, func(name string) *usageReply {
-		if name == c.set.Name {
-			return c.usage(ctx, requests[name])
+		if name == k.name {
+			return k.detector.usage(ctx, requests[name])
 		}
-		n, err := c.member(name)
+		n, err := memberNamed(k.view(), name)
 		if err != nil {
 			return nil
 		}
-		ctx, cancel := c.whileMember(ctx, n.UUID)
+		ctx, cancel := whileMember(ctx, k.view, n.UUID)
 		defer cancel()
 		var reply usageReply
-		if c.peers.call(ctx, n, "/v1/config/usage", requests[name], &reply) != nil {
+		if k.peers.call(ctx, n, "/v1/config/usage", requests[name], &reply) != nil {
 			return nil
 		}
 		return &reply
@@ -114,9 +127,9 @@ func (x *usedAddress) refusal(node string) error {
 
 // gossipedAddresses returns the own and the virtual addresses of the live members. Their files would
 // not do, since those may have been edited without a reload.
-func (c *Pusher) gossipedAddresses() map[netip.Addr]bool {
+func gossipedAddresses(view mesh.View) map[netip.Addr]bool {
 	known := map[netip.Addr]bool{}
-	for n := range xslices.Refs(c.set.View().Nodes) {
+	for n := range xslices.Refs(view.Nodes) {
 		if !isPresent(n) {
 			continue
 		}

@@ -117,13 +117,13 @@ func (c *Pusher) learnFiles() {
 			last = time.Now()
 			for uuid := range c.set.Store.State().Removed {
 				_ = os.Remove(c.lastFileOf(host.PlainID(uuid))) // usually there is none
-				_ = os.Remove(c.addressFileOf(uuid))
+				c.hosts.forget(uuid)
 			}
 		}
 		members := c.host.Members()
 		rand.Shuffle(len(members), func(i, j int) { members[i], members[j] = members[j], members[i] })
 		many := len(members) >= manyNodes
-		c.refreshAddresses(members, all)
+		c.hosts.refresh(c.life, members, all)
 		for _, n := range members {
 			_, err := os.Stat(c.lastFileOf(host.PlainID(n.UUID)))
 			if err == nil && !all && (!many || rand.IntN(len(members)) > 0) {

@@ -66,8 +66,8 @@ func (a *peerClient) post(ctx context.Context, url string, body []byte, answer a
 	return host.ReadJSON(res.Body, answer)
 }
 
-func (c *Pusher) member(name string) (*mesh.Node, error) {
-	view := c.set.View()
+// memberNamed returns the member of a view that has this name.
+func memberNamed(view mesh.View, name string) (*mesh.Node, error) {
 	for i := range view.Nodes {
 		if view.Nodes[i].Name == name {
 			return &view.Nodes[i], nil
@@ -78,11 +78,11 @@ func (c *Pusher) member(name string) (*mesh.Node, error) {
 
 // whileMember returns a context that ends when gossip reports the node as dead. A TCP connection
 // alone would take minutes to notice.
-func (c *Pusher) whileMember(ctx context.Context, uuid string) (context.Context, context.CancelFunc) {
+func whileMember(ctx context.Context, view func() mesh.View, uuid string) (context.Context, context.CancelFunc) {
 	ctx, end := context.WithCancelCause(ctx)
 	go func() {
 		for clock.Wait(ctx, time.Second) {
-			if n, _ := c.set.View().Find(uuid); n.Status != mesh.Alive && n.Status != mesh.Suspect {
+			if n, _ := view().Find(uuid); n.Status != mesh.Alive && n.Status != mesh.Suspect {
 				end(errors.New("gossip reports it as dead"))
 			}
 		}
@@ -96,7 +96,7 @@ func (c *Pusher) order(ctx context.Context, name string, o *configOrder) client.
 		return c.handleOrder(ctx, o)
 	}
 	var r client.ConfigReport
-	n, err := c.member(name)
+	n, err := memberNamed(c.set.View(), name)
 	if err == nil {
 		err = c.peers.call(ctx, n, "/v1/config/order", o, &r)
 	}

@@ -90,7 +90,7 @@ func (c *Pusher) planDetach(ctx context.Context, force bool) (switchPlan, error)
 // planReattach fails unless the named node is reachable and detached.
 func (c *Pusher) planReattach(ctx context.Context, name string, version uint64) (switchPlan, error) {
 	plan := switchPlan{members: c.members(ctx, nil)}
-	if _, err := c.member(name); err != nil {
+	if _, err := memberNamed(c.set.View(), name); err != nil {
 		return plan, fmt.Errorf("no member has the name %q; `keepmesh cluster members` lists them", name)
 	}
 	switch r := c.reports(ctx, pollTime, []string{name}, configOrder{Brief: true})[0]; {

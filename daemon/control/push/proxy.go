@@ -21,11 +21,11 @@ const (
 
 // isProxy reports whether a host replies for unused addresses all over the subnet, as a router with
 // proxy ARP or a cloud network does. A host with a block of addresses is silent outside that block.
-func (c *Pusher) isProxy(ctx context.Context, x *usageProbe, mac netif.MAC) bool {
-	snap := c.set.Last()
-	used := c.gossipedAddresses()
+func (d *duplicateDetector) isProxy(ctx context.Context, x *usageProbe, mac netif.MAC) bool {
+	snap := d.last()
+	used := gossipedAddresses(d.view())
 	maps.Copy(used, localAddresses(&snap))
-	for a := range c.ownAddresses() {
+	for a := range ownAddresses(d.view()) {
 		used[a] = true
 	}
 	used[x.Prefix.Addr()] = true
@@ -40,9 +40,9 @@ func (c *Pusher) isProxy(ctx context.Context, x *usageProbe, mac netif.MAC) bool
 		request := x.request
 		request.Addr = free[at]
 		free = slices.Delete(free, at, at+1)
-		result, err := c.probeUsage(ctx, request)
+		result, err := d.probeUsage(ctx, request)
 		if err == nil && !result.Replied() {
-			result, err = c.probeUsage(ctx, request) // a packet may be lost
+			result, err = d.probeUsage(ctx, request) // a packet may be lost
 		}
 		if err != nil || !result.Replied() {
 			return false

@@ -105,7 +105,7 @@ func (c *Pusher) begin(ctx context.Context, want *client.ConfigPush, b *config.B
 	if verdict.Refusal != "" && !want.Options.Force {
 		return out, errors.New(verdict.Refusal)
 	}
-	unused, err := c.checkNewAddresses(ctx, routers, want.Options.Force)
+	unused, err := c.addresses.checkNewAddresses(ctx, routers, want.Options.Force)
 	if err != nil {
 		return out, err
 	}
@@ -137,7 +137,7 @@ func (c *Pusher) begin(ctx context.Context, want *client.ConfigPush, b *config.B
 	}
 	var onLAN rollout.Answered
 	if !want.Options.Now { // --now judges nothing
-		onLAN = c.answered(ctx, seen, true)
+		onLAN = c.prober.answered(ctx, seen, true)
 	}
 	push.Before = rollout.Before(seen, onLAN)
 	push.Before.Unused = unused

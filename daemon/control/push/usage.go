@@ -3,6 +3,7 @@ package push
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"net/netip"
 	"slices"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/vrids"
 	"github.com/keepmesh/keepmesh/internal/xslices"
+	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/netif"
 )
 
@@ -64,11 +66,24 @@ type replier struct {
 	sharers string // newAddress.Sharers, which differ between its addresses
 }
 
+// duplicateDetector finds other hosts on this node's LANs that have a new address, and tells them from
+// members, proxies and real servers. It has no state of its own, since lan.Client keeps the results.
+type duplicateDetector struct {
+	log    *slog.Logger
+	probes *lan.Client
+
+	// The functions are those of Settings.
+	last     func() ipc.Snapshot
+	view     func() mesh.View
+	gateways func(dev string) []netip.Addr
+	listen   func(ctx context.Context, interfaces []string, each func(vrids.Row)) error
+}
+
 // usage probes new addresses, and finds out who the hosts are that reply.
-func (c *Pusher) usage(ctx context.Context, q *usageRequest) *usageReply {
+func (d *duplicateDetector) usage(ctx context.Context, q *usageRequest) *usageReply {
 	ctx, cancel := context.WithTimeout(ctx, usageTime)
 	defer cancel()
-	probes, reply := c.usageProbes(q.Addresses)
+	probes, reply := d.usageProbes(q.Addresses)
 	proxies := map[netif.MAC]bool{}
 	allowed := map[replier]bool{}
 	scanEnd := time.Now().Add(scanTime)
@@ -76,9 +91,9 @@ func (c *Pusher) usage(ctx context.Context, q *usageRequest) *usageReply {
 		if time.Now().After(scanEnd) {
 			break
 		}
-		result, err := c.probeUsage(ctx, x.request)
+		result, err := d.probeUsage(ctx, x.request)
 		if err != nil {
-			c.log.Debug("cannot probe a new address", "iface", x.Dev, "address", x.Prefix.Addr(), "err", err)
+			d.log.Debug("cannot probe a new address", "iface", x.Dev, "address", x.Prefix.Addr(), "err", err)
 			continue
 		}
 		if !result.Replied() {
@@ -92,7 +107,7 @@ func (c *Pusher) usage(ctx context.Context, q *usageRequest) *usageReply {
 				continue
 			}
 			began := time.Now()
-			isAllowed := c.mayReply(ctx, x, mac, proxies)
+			isAllowed := d.mayReply(ctx, x, mac, proxies)
 			if isUndecided := ctx.Err() != nil && !x.isGateway; isAllowed || isUndecided {
 				allowed[who], reply.Shared = true, true
 				scanEnd = scanEnd.Add(time.Since(began)) // the other addresses keep their time
@@ -106,9 +121,9 @@ func (c *Pusher) usage(ctx context.Context, q *usageRequest) *usageReply {
 
 // usageProbes returns the addresses that need a probe, with gateways first and then those that have
 // waited longest. It also returns the reply for the other addresses.
-func (c *Pusher) usageProbes(addresses []newAddress) (probes []usageProbe, reply *usageReply) {
+func (d *duplicateDetector) usageProbes(addresses []newAddress) (probes []usageProbe, reply *usageReply) {
 	reply = &usageReply{}
-	snap := c.set.Last()
+	snap := d.last()
 	isLocal := localAddresses(&snap)
 	gateways := map[string][]netip.Addr{}
 	for _, a := range addresses {
@@ -117,15 +132,15 @@ func (c *Pusher) usageProbes(addresses []newAddress) (probes []usageProbe, reply
 			reply.Local = append(reply.Local, address)
 			continue
 		}
-		if _, known := gateways[a.Dev]; !known && c.set.Gateways != nil {
-			gateways[a.Dev] = c.set.Gateways(a.Dev)
+		if _, known := gateways[a.Dev]; !known && d.gateways != nil {
+			gateways[a.Dev] = d.gateways(a.Dev)
 		}
 		x := usageProbe{newAddress: a, isGateway: slices.Contains(gateways[a.Dev], address)}
 		x.request.Target = lan.Target{Dev: a.Dev, Addr: address, Held: true} // silence is the healthy result
-		support := c.set.LAN.Support(x.request.LAN())
+		support := d.probes.Support(x.request.LAN())
 		// As in RFC 5227, the probe comes from 0.0.0.0. Most proxies ignore such probes.
 		x.request.FromZero = !x.isGateway && support != lan.ZeroDropped
-		x.last = c.set.LAN.Record(x.request.Target)
+		x.last = d.probes.Record(x.request.Target)
 		isSilent := x.last.Newer(silenceFor) && !x.last.Replied()
 		canProbe := x.isGateway || (!a.NoProbe && support != lan.AllDropped)
 		if isSilent {
@@ -171,31 +186,31 @@ func virtualAddresses(snap *ipc.Snapshot) map[netip.Addr]bool {
 }
 
 // probeUsage sends one urgent probe. It also accepts a reply that is delayed or broadcast.
-func (c *Pusher) probeUsage(ctx context.Context, r lan.Request) (lan.Record, error) {
+func (d *duplicateDetector) probeUsage(ctx context.Context, r lan.Request) (lan.Record, error) {
 	r.Urgent = true
 	r.Slow = true
 	r.AnyClaim = true
-	return c.set.LAN.Probe(ctx, r)
+	return d.probes.Probe(ctx, r)
 }
 
 // mayReply reports whether a host that has replied for a new address is no reason to refuse it,
 // because it is a member, a proxy, a router of the same virtual router or a real server. proxies
 // caches the hosts that have proved to be one.
-func (c *Pusher) mayReply(ctx context.Context, x *usageProbe, mac netif.MAC, proxies map[netif.MAC]bool) bool {
+func (d *duplicateDetector) mayReply(ctx context.Context, x *usageProbe, mac netif.MAC, proxies map[netif.MAC]bool) bool {
 	virtualMAC := lan.VirtualMAC(&ipc.InstanceStatus{Family: x.Family, VRID: x.VRID})
-	if mac == netif.MAC(virtualMAC) || c.isMemberMAC(mac) || slices.Contains(ownMACs(), mac) {
+	if mac == netif.MAC(virtualMAC) || d.isMemberMAC(mac) || slices.Contains(ownMACs(), mac) {
 		return true
 	}
-	if !x.isGateway && (proxies[mac] || c.isProxy(ctx, x, mac)) {
+	if !x.isGateway && (proxies[mac] || d.isProxy(ctx, x, mac)) {
 		proxies[mac] = true
 		return true
 	}
-	senders, isAdvertised := c.hearRouter(ctx, &x.newAddress)
+	senders, isAdvertised := d.hearRouter(ctx, &x.newAddress)
 	if isAdvertised {
 		return true
 	}
 	return slices.ContainsFunc(slices.Concat(senders, x.Sharers), func(a netip.Addr) bool {
-		result, err := c.probeUsage(ctx, lan.Request{Target: lan.Target{Dev: x.Dev, Addr: a}})
+		result, err := d.probeUsage(ctx, lan.Request{Target: lan.Target{Dev: x.Dev, Addr: a}})
 		// A gateway may reply as a proxy for hosts behind it.
 		isRouted := x.isGateway && !slices.Contains(senders, a)
 		return err == nil && result.MACs[mac] > 0 && !isRouted
@@ -204,8 +219,8 @@ func (c *Pusher) mayReply(ctx context.Context, x *usageProbe, mac netif.MAC, pro
 
 // isMemberMAC reports whether a running member has published a MAC address as its own. Such a member
 // reports its host addresses itself.
-func (c *Pusher) isMemberMAC(mac netif.MAC) bool {
-	for n := range xslices.Refs(c.set.View().Nodes) {
+func (d *duplicateDetector) isMemberMAC(mac netif.MAC) bool {
+	for n := range xslices.Refs(d.view().Nodes) {
 		if isPresent(n) && slices.Contains(slices.Concat(n.Digest.Wire.MACs, n.Digest.Wire.OtherMACs), mac.String()) {
 			return true
 		}
@@ -215,14 +230,14 @@ func (c *Pusher) isMemberMAC(mac netif.MAC) bool {
 
 // hearRouter listens for the adverts of an address's virtual router. It returns their senders, and
 // reports whether one lists the address.
-func (c *Pusher) hearRouter(ctx context.Context, a *newAddress) (senders []netip.Addr, isAdvertised bool) {
-	if a.VRID == 0 || c.set.Listen == nil {
+func (d *duplicateDetector) hearRouter(ctx context.Context, a *newAddress) (senders []netip.Addr, isAdvertised bool) {
+	if a.VRID == 0 || d.listen == nil {
 		return nil, false
 	}
 	interval := max(time.Duration(a.AdvertMS)*time.Millisecond, time.Second)
 	ctx, cancel := context.WithTimeout(ctx, min(interval*5/2, maxListenTime))
 	defer cancel()
-	err := c.set.Listen(ctx, []string{a.Dev}, func(advert vrids.Row) {
+	err := d.listen(ctx, []string{a.Dev}, func(advert vrids.Row) {
 		if advert.Family != a.Family || advert.VRID != a.VRID {
 			return
 		}
@@ -235,7 +250,7 @@ func (c *Pusher) hearRouter(ctx context.Context, a *newAddress) (senders []netip
 		}
 	})
 	if err != nil {
-		c.log.Debug("cannot listen for adverts", "iface", a.Dev, "err", err)
+		d.log.Debug("cannot listen for adverts", "iface", a.Dev, "err", err)
 	}
 	return senders, isAdvertised
 }

@@ -59,8 +59,8 @@ func (n *neighbour) Drain(f func(netif.Seen)) error {
 	return nil
 }
 
-// pusher returns a node on the neighbour's LAN that runs an instance with 10.0.0.100.
-func (n *neighbour) pusher() *Pusher {
+// detector returns a node on the neighbour's LAN that runs an instance with 10.0.0.100.
+func (n *neighbour) detector() *duplicateDetector {
 	last := func() ipc.Snapshot {
 		return ipc.Snapshot{
 			Links:     []ipc.LinkStatus{{Name: "eth0", Addrs: []string{"10.0.0.2/24", "fd00::2/64"}}},
@@ -71,23 +71,24 @@ func (n *neighbour) pusher() *Pusher {
 	if n.isMember {
 		view.Nodes = []mesh.Node{{Status: phrase.Either(n.isStopped, mesh.Left, mesh.Alive), Digest: mesh.Digest{Wire: mesh.Wire{MACs: []string{n.mac.String()}}}}}
 	}
-	return &Pusher{log: slog.New(slog.DiscardHandler), set: Settings{
-		Last: last, View: func() mesh.View { return view },
-		LAN: lan.NewClient(func(string, bool) (lan.Socket, error) { return n, nil }, last, nil),
-		Gateways: func(string) []netip.Addr {
+	return &duplicateDetector{
+		log:  slog.New(slog.DiscardHandler),
+		last: last, view: func() mesh.View { return view },
+		probes: lan.NewClient(func(string, bool) (lan.Socket, error) { return n, nil }, last, nil),
+		gateways: func(string) []netip.Addr {
 			if !n.isGateway {
 				return nil
 			}
 			return []netip.Addr{netip.MustParseAddr(n.has[0])}
 		},
-		Listen: func(ctx context.Context, _ []string, each func(vrids.Row)) error {
+		listen: func(ctx context.Context, _ []string, each func(vrids.Row)) error {
 			if n.advert != nil {
 				each(*n.advert)
 			}
 			<-ctx.Done()
 			return nil
 		},
-	}}
+	}
 }
 
 // requestFor returns the request for an instance with some addresses and further lines, followed by
@@ -151,7 +152,7 @@ func TestWhoMayReplyForANewAddress(t *testing.T) {
 					c.lan.mac = netif.MAC{2, 5: 0x66}
 				}
 				got := ""
-				for _, x := range c.lan.pusher().usage(t.Context(), q).Used {
+				for _, x := range c.lan.detector().usage(t.Context(), q).Used {
 					got += x.refusal("lb1").Error()
 				}
 				if (got == "") != (c.owner == "") || !strings.Contains(got, c.owner) {
@@ -171,7 +172,7 @@ func TestLongListIsProbedInPartWithTheGatewayFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &neighbour{mac: netif.MAC{2, 5: 0x66}, has: []string{"10.0.0.249"}, isGateway: true}
 		began := time.Now()
-		if got := n.pusher().usage(t.Context(), q); len(got.Used) != 1 {
+		if got := n.detector().usage(t.Context(), q); len(got.Used) != 1 {
 			t.Errorf("got %+v, want the gateway", got)
 		}
 		if took := time.Since(began); took > scanTime+2*lan.Gap {
@@ -190,7 +191,7 @@ func block(first, last int) (list []string) {
 func TestProxyExcusesOnlyItsOwnAddresses(t *testing.T) {
 	q := requestFor(t, "fd00::10\nfd00::11", "", "")
 	synctest.Test(t, func(t *testing.T) {
-		c := (&neighbour{mac: netif.MAC{2, 5: 0x66}, has: []string{"fd00::10"}, proxiesND: true}).pusher()
+		c := (&neighbour{mac: netif.MAC{2, 5: 0x66}, has: []string{"fd00::10"}, proxiesND: true}).detector()
 		for _, step := range []string{"plan", "push"} {
 			got := c.usage(t.Context(), q)
 			if !got.mayBeShared(q.Addresses[0].Prefix.Addr()) || got.mayBeShared(q.Addresses[1].Prefix.Addr()) {

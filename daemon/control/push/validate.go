@@ -5,16 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/netip"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
-	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/effects"
-	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/versions"
 	"github.com/keepmesh/keepmesh/mesh"
 )
@@ -49,7 +46,7 @@ func (c *Pusher) plan(ctx context.Context, want *client.ConfigPush) (client.Conf
 		out.Blocked = verdict.Refusal
 	}
 	if out.Blocked == "" && !slices.ContainsFunc(out.Checks, func(x client.ConfigCheck) bool { return x.Refuses() }) {
-		if _, err := c.checkNewAddresses(ctx, routers, want.Options.Force); err != nil {
+		if _, err := c.addresses.checkNewAddresses(ctx, routers, want.Options.Force); err != nil {
 			out.Blocked = err.Error()
 		}
 	}
@@ -130,7 +127,7 @@ func (c *Pusher) check(q *validateRequest) client.ConfigCheck {
 		out.Error = "the configuration is empty, and would end all service; to do that, push it from an upgraded node with --force"
 	case running != nil:
 		out.Effects = effects.Between(running, next, q.Secrets)
-		out.Outsiders = c.outsiders(c.life)
+		out.Outsiders = c.prober.outsiders(c.life)
 		if c.set.Risks != nil {
 			out.Warnings = c.set.Risks(c.life, next)
 		}
@@ -172,56 +169,6 @@ func compareProblems(before, next []config.Problem) (out []client.ConfigProblem)
 
 func warning(format string, args ...any) client.ConfigProblem {
 	return client.ConfigProblem{Severity: config.Warning.String(), Text: fmt.Sprintf(format, args...)}
-}
-
-// outsiders returns the advert senders and unicast peers of this node's instances that are not
-// members. One that has not been heard lately counts only if it replies to a probe.
-func (c *Pusher) outsiders(ctx context.Context) []client.ConfigOutsider {
-	members := map[string]bool{}
-	for _, n := range c.set.View().Nodes {
-		for _, a := range host.AdvertSources(&n) {
-			members[a.String()] = true
-		}
-		for _, a := range host.PeerLinkAddrs(&n) {
-			members[a.Addr().String()] = true
-		}
-	}
-	if c.set.UnicastAddrs != nil {
-		for _, a := range c.set.UnicastAddrs() {
-			members[a.String()] = true
-		}
-	}
-	var out []client.ConfigOutsider
-	var doubtful configReach
-	snap := c.set.Last()
-	for i := range snap.Instances {
-		x := &snap.Instances[i]
-		heard := map[string]bool{}
-		for _, h := range x.Heard {
-			if h.Wire != ipc.WireLAN || h.Foreign || members[h.Source] || h.Priority == 0 {
-				// priority 0 means that it has resigned
-				continue
-			}
-			if time.Duration(h.AgeMS)*time.Millisecond < maxAdvertAge(x) {
-				heard[h.Source] = true
-				out = append(out, client.ConfigOutsider{Instance: x.Name, Address: h.Source})
-			} else {
-				doubtful.add(x.Name, h.Source)
-			}
-		}
-		for _, peer := range x.Unicast {
-			if !members[peer] && !heard[peer] {
-				doubtful.add(x.Name, peer)
-			}
-		}
-	}
-	answer := c.reach(ctx, &doubtful)
-	for _, a := range doubtful.Addresses {
-		if answer.isThere(a) {
-			out = append(out, client.ConfigOutsider{Instance: a.Instance, Address: netip.MustParsePrefix(a.VIP).Addr().String()})
-		}
-	}
-	return out
 }
 
 // running parses the active configuration again. It does not apply pushed_commands, so a refusal
@@ -267,7 +214,7 @@ func (c *Pusher) checkAll(ctx context.Context, want *client.ConfigPush, isAlone 
 				checks[n] = c.check(q)
 				return
 			}
-			ctx, over := c.whileMember(ctx, present[n].UUID)
+			ctx, over := whileMember(ctx, c.set.View, present[n].UUID)
 			defer over()
 			if err := c.peers.call(ctx, &present[n], "/v1/config/check", q, &checks[n]); err != nil {
 				checks[n] = client.ConfigCheck{Node: present[n].Name, Error: err.Error()}
