@@ -8,8 +8,13 @@ const (
 	UnsharedMaintenance = "unshared/maintenance"
 )
 
+// Publisher is the part of Host that gossips a value.
+type Publisher interface {
+	Publish(key string, value []byte) error
+}
+
 // PublishUnshared sets or withdraws one of the Unshared keys.
-func PublishUnshared(h Host, key string, isSet bool) error {
+func PublishUnshared(h Publisher, key string, isSet bool) error {
 	if isSet {
 		return h.Publish(key, []byte{1})
 	}

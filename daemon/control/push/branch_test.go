@@ -151,7 +151,7 @@ func TestNoBranchWhileLeasesAreUsed(t *testing.T) {
 				w.inForce(withMore())
 				useLeases(w)
 				w.nodes[1].power(false)
-				if _, err := w.nodes[0].pushes(withMore("10.0.0.101/24"), versions.Options{Now: true}); err == nil || w.nodes[0].push.hasBranch() {
+				if _, err := w.nodes[0].pushes(withMore("10.0.0.101/24"), versions.Options{Now: true}); err == nil || w.nodes[0].push.history.hasBranch() {
 					t.Errorf("got the error %v, want a refusal and no branch", err)
 				}
 			})
@@ -222,7 +222,7 @@ func TestBranchOfAnotherIdentityIsNotContinued(t *testing.T) {
 		}
 		w.nodes[1].power(false)
 		n.power(true)
-		if n.push.hasBranch() {
+		if n.push.history.hasBranch() {
 			t.Error("the node continues the branch")
 		}
 	})
@@ -284,7 +284,7 @@ func TestBranchIsNotMergedDuringItsPush(t *testing.T) {
 		survivor.beginTrial("10.0.0.101/24")
 		survivor.push.Close()
 		peer.power(true)
-		if err := survivor.push.merge(); err != nil || !survivor.push.hasBranch() {
+		if err := survivor.push.merge(); err != nil || !survivor.push.history.hasBranch() {
 			t.Errorf("the branch is merged, with the error %v", err)
 		}
 	})

@@ -3,7 +3,6 @@ package push
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"net/netip"
 	"slices"
 	"time"
@@ -61,8 +60,8 @@ func (c *Pusher) routers(ctx context.Context, text *config.Bundle, checks []clie
 func (c *Pusher) members(ctx context.Context, next *config.Bundle) []effects.Member {
 	nodes := slices.DeleteFunc(c.set.View().Nodes, func(n mesh.Node) bool { return n.Role == mesh.Witness })
 	texts := c.activeConfigs(ctx, nodes)
-	h, _, _ := versionlog.Read(c.readableHistory()) // if this fails, so does the push
-	kept, _ := c.text(h.Kept)
+	h, _, _ := versionlog.Read(c.history.readable()) // if this fails, so does the push
+	kept, _ := c.history.text(h.Kept)
 	return host.Parallel(nodes, func(n mesh.Node) effects.Member {
 		runs := texts[n.Name]
 		m := effects.Member{Name: n.Name, Runs: c.readBy(n.Name, runs.text), Sources: host.AdvertSources(&n), Answers: runs.replied, Detached: runs.detached}
@@ -130,7 +129,7 @@ type running struct {
 func (c *Pusher) activeConfigs(ctx context.Context, members []mesh.Node) map[string]running {
 	ctx, cancel := context.WithTimeout(ctx, checkTime)
 	defer cancel()
-	h, _, _ := versionlog.Read(c.readableHistory()) // if this fails, so does the push
+	h, _, _ := versionlog.Read(c.history.readable()) // if this fails, so does the push
 	list := host.Parallel(members, func(n mesh.Node) running {
 		r := client.ConfigReport{Silent: true}
 		if n.Status == mesh.Alive || n.Status == mesh.Suspect {
@@ -158,29 +157,13 @@ func (c *Pusher) activeConfigs(ctx context.Context, members []mesh.Node) map[str
 	for i, runs := range list {
 		if runs.version > 0 && !runs.detached {
 			if _, known := texts[runs.version]; !known {
-				texts[runs.version], _ = c.text(runs.version)
+				texts[runs.version], _ = c.history.text(runs.version)
 			}
 			runs.text = texts[runs.version]
 		}
 		out[members[i].Name] = runs
 	}
 	return out
-}
-
-// text returns a version from the log, or from the disk if the log no longer has it.
-func (c *Pusher) text(n uint64) (*config.Bundle, error) {
-	history := c.readableHistory()
-	h, _, err := versionlog.Read(history)
-	if err != nil {
-		return nil, err
-	}
-	if e, ok := h.Entry(n); ok {
-		return versionlog.Text(history, &e)
-	}
-	if b, err := c.disk.Bundle(n); err == nil {
-		return b, nil
-	}
-	return nil, fmt.Errorf("there is no version %d; `keepmesh config history` lists them", n)
 }
 
 // ownOf returns a member's own file, or nil if it cannot be fetched.

@@ -43,7 +43,7 @@ func (c *Pusher) detach(ctx context.Context, limit time.Duration, force bool) er
 // and leaves its addresses to any other node that holds them.
 func (c *Pusher) reattach(ctx context.Context) error {
 	h, revision, unsure := c.fresh(ctx, "the active version is unknown")
-	a := h.Agreed(c.set.Name, c.history().State().Cluster.ID, revision)
+	a := h.Agreed(c.set.Name, c.history.current().State().Cluster.ID, revision)
 	a.Whole = true
 	c.change.Lock()
 	defer c.change.Unlock()
@@ -126,7 +126,7 @@ func (c *Pusher) releasable(ctx context.Context) (versions.Head, uint64, error) 
 	h, revision, err := c.fresh(ctx, cannotRelease)
 	switch {
 	case err != nil:
-	case c.hasBranch():
+	case c.history.hasBranch():
 		err = errors.New(cannotRelease + " without the other node; " + c.meanwhile())
 	case h.Push != nil:
 		err = errors.New("a push is running; end it first with `keepmesh config abort`")

@@ -89,7 +89,7 @@ func (c *Pusher) EditAlarms() []status.Alarm {
 // isNewerThan reports whether this node was created after a version was pushed. The files of the older nodes
 // are expected to differ.
 func (c *Pusher) isNewerThan(version uint64) bool {
-	h, _, err := versionlog.Read(c.readableHistory())
+	h, _, err := versionlog.Read(c.history.readable())
 	if err != nil {
 		return false
 	}

@@ -19,7 +19,7 @@ import (
 // follow activates the version that the cluster kept or rolled back to while this node was away. A
 // running push is left to the leader.
 func (c *Pusher) follow() {
-	changed, branched := c.set.Store.Watch(), c.branchChanged.Watch()
+	changed, branched := c.set.Store.Watch(), c.history.watch()
 	// Retry, in case the log could not be applied or the local deadline passed first.
 	again := time.Tick(5 * time.Second)
 	var soon <-chan time.Time // set while a merge is due
@@ -40,22 +40,22 @@ func (c *Pusher) follow() {
 				c.log.Debug("the active configuration is not recorded on disk yet", "err", err)
 			}
 		}
-		if c.hasUnshared() {
+		if c.history.hasUnshared() {
 			seen = 0
 		}
 		unmerged := c.merge()
-		c.host.Alarm("config restored", c.restoreAlarm(c.restore()))
-		h, revision, err := versionlog.Read(c.history())
+		c.host.Alarm("config restored", c.history.restoreAlarm(c.restore()))
+		h, revision, err := versionlog.Read(c.history.current())
 		if err != nil {
 			c.log.Error("cannot watch the cluster's configuration", "err", err)
 			continue
 		}
 		c.followed.Store(new(h))
-		c.host.Alarm("config branch", c.branchAlarm(&h, unmerged))
+		c.host.Alarm("config branch", c.history.branchAlarm(&h, unmerged))
 		soon = nil
-		if c.isMergeDue() {
+		if c.history.isMergeDue() {
 			soon = time.After(pollInterval)
-			if !c.hasBranch() {
+			if !c.history.hasBranch() {
 				continue // the log is older than the version that this node may have fetched or restored
 			}
 		}
@@ -86,7 +86,7 @@ var errBehind = errors.New("this node may not have read the whole log yet")
 
 // agreed returns the state of the log as it applies to this node.
 func (c *Pusher) agreed(h *versions.Head, revision uint64) inforce.Agreed {
-	a := h.Agreed(c.set.Name, c.history().State().Cluster.ID, revision)
+	a := h.Agreed(c.set.Name, c.history.current().State().Cluster.ID, revision)
 	if inforce.Attends(time.Duration(c.lastPresent.Load()), c.set.Now().Since) {
 		c.attended.Store(h.Last)
 	}
@@ -104,7 +104,7 @@ func (c *Pusher) agree(h *versions.Head, revision uint64) error {
 	defer cancel()
 	course := j.Course(a, c.host.ActiveConfig().Version)
 	if course == inforce.ReadOn {
-		if !c.hasBranch() && !c.set.Store.Led() {
+		if !c.history.hasBranch() && !c.set.Store.Led() {
 			return errBehind
 		}
 		newest, at, err := c.fresh(ctx, "the active version is unknown")
@@ -122,12 +122,12 @@ func (c *Pusher) agree(h *versions.Head, revision uint64) error {
 		}
 		return nil
 	}
-	if c.findNewerVersion(&j, h, a.Cluster) {
+	if c.history.findNewerVersion(&j, h, a.Cluster) {
 		return errBehind
 	}
 	c.change.Lock()
 	defer c.change.Unlock()
-	if a.Cluster != c.history().State().Cluster.ID {
+	if a.Cluster != c.history.current().State().Cluster.ID {
 		return errBehind // a branch has begun meanwhile
 	}
 	if err := c.save(ctx, a.Kept); err != nil {
@@ -186,7 +186,7 @@ func (c *Pusher) activate(ctx context.Context, a inforce.Agreed) error {
 // recordIfUndone records the rollback of a trial that the log has ended before the leader's order
 // arrived. A trial also ends if its version was kept and replaced while this node was away.
 func (c *Pusher) recordIfUndone(trial *inforce.Trial, version uint64) {
-	h, _, err := versionlog.Read(c.history())
+	h, _, err := versionlog.Read(c.history.current())
 	if err != nil {
 		return // follow reports this
 	}
@@ -200,7 +200,7 @@ func (c *Pusher) recordIfUndone(trial *inforce.Trial, version uint64) {
 // and this node alone would roll back.
 func (c *Pusher) pollOutcome() {
 	j, err := c.disk.Journal()
-	if err != nil || c.hasBranch() || j.Trial == nil || j.Trial.Until.Left(c.set.Now()) > rollout.Hold/2 {
+	if err != nil || c.history.hasBranch() || j.Trial == nil || j.Trial.Until.Left(c.set.Now()) > rollout.Hold/2 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), pollTime)
@@ -261,7 +261,7 @@ func (c *Pusher) alarm(h *versions.Head, problem error) {
 }
 
 func (c *Pusher) alarmNow() {
-	if h, _, err := versionlog.Read(c.history()); err == nil {
+	if h, _, err := versionlog.Read(c.history.current()); err == nil {
 		c.alarm(&h, nil)
 	}
 }

@@ -19,10 +19,10 @@ import (
 
 // lead drives the running push whenever this node is the Raft leader.
 func (c *Pusher) lead() {
-	changed, branched := c.set.Store.Watch(), c.branchChanged.Watch()
+	changed, branched := c.set.Store.Watch(), c.history.watch()
 	again := time.Tick(2 * time.Second) // an election does not change the log
 	for c.set.Pause() && c.waitEither(changed, branched, again) {
-		switch h, _, err := versionlog.Read(c.history()); {
+		switch h, _, err := versionlog.Read(c.history.current()); {
 		case err != nil || h.Push == nil:
 		case c.leadsPushes():
 			c.leadPush(h.Push)
@@ -32,7 +32,7 @@ func (c *Pusher) lead() {
 	}
 }
 
-func (c *Pusher) leadsPushes() bool { return c.hasBranch() || c.leads() }
+func (c *Pusher) leadsPushes() bool { return c.history.hasBranch() || c.leads() }
 
 func (c *Pusher) leads() bool { return c.set.Store.Leads() && c.set.Store.Status().Quorum }
 
@@ -148,7 +148,7 @@ func planOf(push *versions.Push, reports []client.ConfigReport, left time.Durati
 // followLog feeds the push's recorded state to the machine. It returns false once the push has
 // ended.
 func (l *leading) followLog() bool {
-	h, _, err := versionlog.Read(l.c.history())
+	h, _, err := versionlog.Read(l.c.history.current())
 	if err != nil || h.Push == nil || h.Push.ID != l.push.ID {
 		return false
 	}
@@ -314,7 +314,7 @@ func (l *leading) write(id string, phase rollout.Phase, reason string) {
 	// Not l.ctx, which ends as soon as the loop reads this write.
 	ctx, cancel := context.WithTimeout(context.Background(), proposeTime)
 	defer cancel()
-	history := l.c.history()
+	history := l.c.history.current()
 	h, revision, err := versionlog.Read(history)
 	if err != nil || h.Push == nil || h.Push.ID != id {
 		return
@@ -343,7 +343,7 @@ func (c *Pusher) written(phase rollout.Phase, push *versions.Push) {
 	name := fmt.Sprintf("version %d (push %s by %s)", push.Version, push.ID, push.Who)
 	switch phase {
 	case rollout.Keeping:
-		c.host.Event(reasoncode.PushCompleted, "", name+" is active on "+phrase.Either(c.hasBranch(), "this node", "all nodes"))
+		c.host.Event(reasoncode.PushCompleted, "", name+" is active on "+phrase.Either(c.history.hasBranch(), "this node", "all nodes"))
 	case rollout.Confirming:
 		c.host.Event(reasoncode.PushUnconfirmed, "", name+" runs on all nodes and must be confirmed by "+push.Deadline.Local().Format(time.TimeOnly))
 	case rollout.Undoing:

@@ -14,7 +14,6 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/daemon/versions"
-	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
 // mergeTimeout is how long a command waits for a merge, which follows the election of a leader.
@@ -25,114 +24,90 @@ var errHasBranch = errors.New("has not yet shared the versions that it pushed al
 
 // peerAnnounces reports whether a node of a pair has published one of the host.Unshared keys. This
 // node need not be a voter, since it may just be replacing one.
-func (c *Pusher) peerAnnounces(key string) bool {
-	return c.set.Store.Status().Voters <= 2 && len(c.host.PeerValues(key)) > 0
+func (v *versionHistory) peerAnnounces(key string) bool {
+	return v.raft.Status().Voters <= 2 && len(v.host.PeerValues(key)) > 0
 }
 
 // isMergeDue reports whether two nodes have met again, and one of them still has a branch.
-func (c *Pusher) isMergeDue() bool {
-	if c.restored.Load() {
-		return c.set.Store.Status().Quorum || len(c.host.Members()) > 0
+func (v *versionHistory) isMergeDue() bool {
+	if v.restored.Load() {
+		return v.raft.Status().Quorum || len(v.host.Members()) > 0
 	}
-	if !c.hasBranch() {
-		return c.peerAnnounces(host.UnsharedConfig)
+	if !v.hasBranch() {
+		return v.peerAnnounces(host.UnsharedConfig)
 	}
-	peer, isPair := c.set.Peer()
+	peer, isPair := v.peer()
 	return peer.Alive || !isPair // a recovery ends the pair
 }
 
 // awaitMerge gives a pair that has just met again the time to merge its branches.
-func (c *Pusher) awaitMerge(ctx context.Context) {
+func (v *versionHistory) awaitMerge(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, mergeTimeout)
 	defer cancel()
-	for c.isMergeDue() {
+	for v.isMergeDue() {
 		if !clock.Wait(ctx, logPoll) {
 			return
 		}
 	}
 }
 
-// merge moves the versions of this node's branch into the replicated log, once that has a quorum and
-// the branch is idle. Every step can be repeated after a failure.
-func (c *Pusher) merge() error {
-	b := c.branch.Load()
-	if b == nil || !c.set.Store.Status().Quorum || !c.commands.TryLock() {
-		return nil
+// mergeBranch writes the versions of a branch, whose head is own, to the replicated log.
+func (v *versionHistory) mergeBranch(ctx context.Context, b *branch, own *versions.Head) (versions.Merged, error) {
+	if err := versionlog.Sync(ctx, v.raft); err != nil {
+		return versions.Merged{}, err
 	}
-	defer c.commands.Unlock()
-	own, ownRevision, err := versionlog.Read(b)
-	if err != nil || own.Push != nil {
-		return err
-	}
-	if err := c.agree(&own, ownRevision); err != nil { // ends the last trial
-		return err
-	}
-	ctx, cancel := context.WithTimeout(c.life, pushTime)
-	defer cancel()
-	if err := versionlog.Sync(ctx, c.set.Store); err != nil {
-		return err
-	}
-	h, revision, err := versionlog.Read(c.set.Store)
+	h, revision, err := versionlog.Read(v.raft)
 	if err != nil {
-		return err
+		return versions.Merged{}, err
 	}
-	merged := h.Merge(&own, b.Base, c.set.Name)
+	merged := h.Merge(own, b.Base, v.name)
 	for _, e := range merged.Added {
 		packed, err := versionlog.Packed(b, &e)
 		if err != nil {
-			return err
+			return versions.Merged{}, err
 		}
-		if _, err := versionlog.Store(ctx, c.set.Store, e.Text, packed); err != nil {
-			return err
+		if _, err := versionlog.Store(ctx, v.raft, e.Text, packed); err != nil {
+			return versions.Merged{}, err
 		}
 	}
 	if merged.Changed {
-		if _, err := versionlog.Write(ctx, c.set.Store, &h, revision); err != nil {
-			return err
+		if _, err := versionlog.Write(ctx, v.raft, &h, revision); err != nil {
+			return versions.Merged{}, err
 		}
 	}
-	if err := c.leaveBranch(ctx, b, own.Kept, merged.Active); err != nil {
-		return err
-	}
-	if len(merged.Added) > 0 {
-		c.host.Event(reasoncode.VersionAdopted, "", fmt.Sprintf("version %d, which was pushed to this node alone, is version %d in the cluster's history", own.Kept, merged.Active))
-	}
-	return nil
+	return merged, nil
 }
 
-// leaveBranch removes a merged branch. The merge has renumbered its active version if from and to
-// differ.
-func (c *Pusher) leaveBranch(ctx context.Context, b *branch, from, to uint64) error {
-	c.change.Lock()
-	defer c.change.Unlock()
-	if err := c.renumber(from, to); err != nil {
+// endBranch removes a merged branch, and switches back to the replicated log. The caller holds Pusher.change.
+func (v *versionHistory) endBranch(b *branch, from, to uint64) error {
+	if err := v.renumber(from, to); err != nil {
 		return err
 	}
 	if err := b.remove(); err != nil {
 		return err
 	}
-	c.setBranch(nil)
-	return c.reloadRenumbered(ctx, from, to)
+	v.setBranch(nil)
+	return nil
 }
 
 // renumber gives the active version the number that it has in the cluster's history. The caller holds
-// change.
-func (c *Pusher) renumber(from, to uint64) error {
+// Pusher.change.
+func (v *versionHistory) renumber(from, to uint64) error {
 	if from == to {
 		return nil
 	}
-	read := c.text
-	if !c.hasBranch() {
-		read = c.disk.Bundle // in the log, the number of a restored version may belong to another text
+	read := v.text
+	if !v.hasBranch() {
+		read = v.disk.Bundle // in the log, the number of a restored version may belong to another text
 	}
 	text, err := read(from)
 	if err != nil {
 		return err
 	}
-	if err := c.disk.Save(to, text); err != nil {
+	if err := v.disk.Save(to, text); err != nil {
 		return err
 	}
-	return c.disk.Update(func(j *inforce.Journal) error {
+	return v.disk.Update(func(j *inforce.Journal) error {
 		if j.Version == from {
 			j.Version = to
 		}
@@ -140,16 +115,9 @@ func (c *Pusher) renumber(from, to uint64) error {
 	})
 }
 
-func (c *Pusher) reloadRenumbered(ctx context.Context, from, to uint64) error {
-	if from != to && c.host.ActiveConfig().Version == from {
-		return c.reload(ctx, to)
-	}
-	return nil
-}
-
 // branchAlarm reports a version that only this node has. problem is why the last merge failed, or nil.
-func (c *Pusher) branchAlarm(h *versions.Head, problem error) *status.Alarm {
-	if b := c.branch.Load(); b == nil || b.Base.Kept == h.Kept {
+func (v *versionHistory) branchAlarm(h *versions.Head, problem error) *status.Alarm {
+	if b := v.branch.Load(); b == nil || b.Base.Kept == h.Kept {
 		return nil
 	}
 	text := fmt.Sprintf("version %d was pushed to this node alone; the other node gets it when it returns", h.Kept)
@@ -171,8 +139,8 @@ func conflictText(h *versions.Head) string {
 }
 
 // conflictWarnings warns if a push ends a conflict with neither of its versions.
-func (c *Pusher) conflictWarnings(text *config.Bundle) []client.ConfigProblem {
-	h, _ := c.Head()
+func (v *versionHistory) conflictWarnings(text *config.Bundle) []client.ConfigProblem {
+	h, _ := v.head()
 	isChosen := func(version uint64) bool {
 		e, _ := h.Entry(version)
 		return e.Hash == inforce.Hash(text)

@@ -122,13 +122,13 @@ type configNews struct {
 	Sure   bool           `json:"sure"`             // the member has a quorum, so its state is the newest
 }
 
-func (c *Pusher) news(node string, known *inforce.Agreed) (configNews, error) {
-	history := c.readableHistory()
+func (v *versionHistory) news(node string, known *inforce.Agreed) (configNews, error) {
+	history := v.readable()
 	h, revision, err := versionlog.Read(history)
 	if err != nil {
 		return configNews{}, err
 	}
-	out := configNews{Agreed: h.Agreed(node, history.State().Cluster.ID, revision), Sure: c.set.Store.Status().Quorum}
+	out := configNews{Agreed: h.Agreed(node, history.State().Cluster.ID, revision), Sure: v.raft.Status().Quorum}
 	if b, ok := history.(*branch); ok {
 		// The caller follows the replicated log. A new version gets a revision after the branch's base,
 		// and before the merge, which writes a text first.

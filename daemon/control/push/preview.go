@@ -101,7 +101,7 @@ func (c *Pusher) planReattach(ctx context.Context, name string, version uint64) 
 	case version == 0:
 		return plan, nil // it keeps its own file
 	}
-	text, err := c.text(version)
+	text, err := c.history.text(version)
 	plan.next = map[string]*config.Config{name: c.readBy(name, text)}
 	return plan, err
 }

@@ -53,13 +53,13 @@ func (c *Pusher) push(ctx context.Context, want *client.ConfigPush) (client.Conf
 	if len(want.Packed) > versions.MaxText {
 		return out, fmt.Errorf("the configuration exceeds %d MiB when compressed", versions.MaxText>>20)
 	}
-	c.awaitMerge(ctx)
+	c.history.awaitMerge(ctx)
 	c.commands.RLock()
 	defer c.commands.RUnlock()
 	if err := c.branchIfSurvivor(ctx); err != nil {
 		return out, err
 	}
-	if c.hasBranch() {
+	if c.history.hasBranch() {
 		if err := c.refuseLeases(b); err != nil {
 			return out, err
 		}
@@ -80,7 +80,7 @@ func (c *Pusher) begin(ctx context.Context, want *client.ConfigPush, b *config.B
 		out.Version, out.Same = h.Kept, true
 		return out, nil
 	}
-	if out.Checks, out.Away, err = c.checkAll(ctx, want, c.hasBranch()); err != nil {
+	if out.Checks, out.Away, err = c.checkAll(ctx, want, c.history.hasBranch()); err != nil {
 		return out, err
 	}
 	var names []string
@@ -145,10 +145,10 @@ func (c *Pusher) begin(ctx context.Context, want *client.ConfigPush, b *config.B
 	entry := newEntry(push.Version, b, want, push.From)
 	ctx, cancel := context.WithTimeout(ctx, pushTime)
 	defer cancel()
-	versionlog.Tidy(ctx, c.history(), &h, now) // abandoned texts may take the space that this one needs
-	if same, ok := versionlog.Stored(c.history(), &h, b); ok {
+	versionlog.Tidy(ctx, c.history.current(), &h, now) // abandoned texts may take the space that this one needs
+	if same, ok := versionlog.Stored(c.history.current(), &h, b); ok {
 		entry.Text, entry.Pieces = same.Text, same.Pieces
-	} else if entry.Pieces, err = versionlog.Store(ctx, c.history(), entry.Text, want.Packed); err != nil {
+	} else if entry.Pieces, err = versionlog.Store(ctx, c.history.current(), entry.Text, want.Packed); err != nil {
 		return out, c.unwritten(err, "the configuration cannot be pushed")
 	}
 	h.Begin(entry, push)
@@ -188,7 +188,7 @@ func textSize(b *config.Bundle) int {
 
 // explainConflict says what got in the way of a push whose record could not be written.
 func (c *Pusher) explainConflict(conflict error, want *client.ConfigPush) error {
-	now, _, err := versionlog.Read(c.history())
+	now, _, err := versionlog.Read(c.history.current())
 	if err != nil {
 		return conflict
 	}
@@ -215,7 +215,7 @@ func (c *Pusher) fresh(ctx context.Context, what string) (versions.Head, uint64,
 	sync := func() error {
 		ctx, cancel := context.WithTimeout(ctx, proposeTime)
 		defer cancel()
-		return versionlog.Sync(ctx, c.history())
+		return versionlog.Sync(ctx, c.history.current())
 	}
 	err := sync()
 	if err != nil && c.set.Undecided() == "" {
@@ -224,7 +224,7 @@ func (c *Pusher) fresh(ctx context.Context, what string) (versions.Head, uint64,
 	if err != nil {
 		return versions.Head{}, 0, c.unwritten(err, what)
 	}
-	return versionlog.Read(c.history())
+	return versionlog.Read(c.history.current())
 }
 
 // write changes the head exactly once, even if the leader's reply is lost. Only one write to a
@@ -234,7 +234,7 @@ func (c *Pusher) write(ctx context.Context, h *versions.Head, revision uint64, i
 	defer cancel()
 	var lost error
 	for {
-		_, err := versionlog.Write(ctx, c.history(), h, revision)
+		_, err := versionlog.Write(ctx, c.history.current(), h, revision)
 		switch {
 		case errors.Is(err, consensus.ErrUnknownOutcome):
 			lost = err
@@ -243,10 +243,10 @@ func (c *Pusher) write(ctx context.Context, h *versions.Head, revision uint64, i
 		case !errors.Is(err, consensus.ErrConflict):
 			return lost
 		default:
-			if versionlog.Sync(ctx, c.history()) != nil {
+			if versionlog.Sync(ctx, c.history.current()) != nil {
 				return lost
 			}
-			now, _, problem := versionlog.Read(c.history())
+			now, _, problem := versionlog.Read(c.history.current())
 			if problem == nil && isIn(&now) {
 				return nil
 			}
@@ -304,9 +304,9 @@ func (c *Pusher) decide(ctx context.Context, word, who string) error {
 	}
 	c.commands.RLock()
 	defer c.commands.RUnlock()
-	if before, _ := c.Head(); before.Push != nil && !c.hasBranch() {
+	if before, _ := c.Head(); before.Push != nil && !c.history.hasBranch() {
 		// A new branch rolls the push back.
-		if err := c.branchIfSurvivor(ctx); err != nil || c.hasBranch() && word == "abort" {
+		if err := c.branchIfSurvivor(ctx); err != nil || c.history.hasBranch() && word == "abort" {
 			return err
 		}
 	}

@@ -6,7 +6,6 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
-	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/versions"
 )
 
@@ -21,7 +20,7 @@ func (c *Pusher) beginOrShare(ctx context.Context, want *client.ConfigPush, b *c
 	if readErr != nil {
 		return out, err
 	}
-	if shared, ok := sharedPush(&h, want, func(e *versions.Entry) bool { return c.hasText(e, b) }); ok {
+	if shared, ok := sharedPush(&h, want, func(e *versions.Entry) bool { return c.history.hasText(e, b) }); ok {
 		return shared, nil
 	}
 	return out, err
@@ -43,20 +42,8 @@ func sharedPush(h *versions.Head, want *client.ConfigPush, isSame func(*versions
 // isActive reports whether pushing a configuration would change nothing, because all nodes run it.
 func (c *Pusher) isActive(ctx context.Context, h *versions.Head, b *config.Bundle, want *client.ConfigPush) bool {
 	active, _ := h.Entry(h.Kept)
-	if h.Conflict != 0 || !c.hasText(&active, b) {
+	if h.Conflict != 0 || !c.history.hasText(&active, b) {
 		return false
 	}
 	return !lacks(c.reports(ctx, pollTime, c.present(want.Options.Skip), configOrder{Brief: true}), h.Kept)
-}
-
-// hasText reports whether a version has the given configuration, whatever its main file is called.
-func (c *Pusher) hasText(e *versions.Entry, b *config.Bundle) bool {
-	if e.Hash == inforce.Hash(b) {
-		return true
-	}
-	if e.Version == 0 {
-		return false
-	}
-	stored, err := c.text(e.Version)
-	return err == nil && inforce.TextHash(stored) == inforce.TextHash(b)
 }

@@ -23,7 +23,7 @@ func (c *Pusher) watchOthers() {
 	wasOutdated, wasUnconfirmed := false, true // the vrrp process starts unconfirmed
 	// While this node was down, its peer may have branched too.
 	var branchTrustedFrom time.Time
-	if c.hasBranch() {
+	if c.history.hasBranch() {
 		branchTrustedFrom = time.Now().Add(meetTime)
 	}
 	for away := (inforce.Away{}); c.wait(c.recheck, again); {
@@ -33,7 +33,7 @@ func (c *Pusher) watchOthers() {
 		})
 		notify = notify || c.standAgain.Swap(false)
 		c.lastPresent.Store(int64(away.Since()))
-		trustsBranch := c.hasBranch() && time.Now().After(branchTrustedFrom)
+		trustsBranch := c.history.hasBranch() && time.Now().After(branchTrustedFrom)
 		isUnconfirmed := c.host.ActiveConfig().Version > 0 && !trustsBranch && !c.set.Store.Status().Quorum
 		isOutdated := c.isOutdated(away.Standing)
 		switch {
@@ -57,7 +57,7 @@ func (c *Pusher) isOutdated(standing inforce.Standing) bool {
 	if h := c.followed.Load(); h != nil && (h.Conflict != 0 || c.lacksActive(h)) {
 		return true
 	}
-	if slices.ContainsFunc([]string{host.UnsharedConfig, host.UnsharedDrains, host.UnsharedMaintenance}, c.peerAnnounces) {
+	if slices.ContainsFunc([]string{host.UnsharedConfig, host.UnsharedDrains, host.UnsharedMaintenance}, c.history.peerAnnounces) {
 		return true
 	}
 	return standing != inforce.Present && c.awaitsAdmission()
@@ -91,7 +91,7 @@ func (c *Pusher) isCurrent() bool {
 		j, problem := c.disk.Journal()
 		return err == nil && problem == nil && (revision == 0 || j.IsCurrent(c.agreed(&h, revision), c.host.ActiveConfig().Version))
 	}
-	if !check(versionlog.Read(c.history())) {
+	if !check(versionlog.Read(c.history.current())) {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(c.life, proposeTime)

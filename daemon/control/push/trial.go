@@ -125,7 +125,7 @@ func (c *Pusher) apply(ctx context.Context, o *configOrder) error {
 // announcesHandOver reports whether the plan of a push has the canary hand its addresses over. A
 // leader of a release before capability 5 asks for that whenever every node holds an address.
 func (c *Pusher) announcesHandOver(push string) bool {
-	h, _, err := versionlog.Read(c.history())
+	h, _, err := versionlog.Read(c.history.current())
 	return err == nil && h.Push != nil && h.Push.ID == push && h.Push.HandOver
 }
 
@@ -187,13 +187,13 @@ func (c *Pusher) save(ctx context.Context, version uint64) error {
 		return nil
 	}
 	for check := time.Now().Add(time.Second); ; {
-		h, _, err := versionlog.Read(c.history())
+		h, _, err := versionlog.Read(c.history.current())
 		if err != nil {
 			return err
 		}
 		err = versionlog.ErrNotHere
 		if e, ok := h.Entry(version); ok {
-			b, problem := versionlog.Text(c.history(), &e)
+			b, problem := versionlog.Text(c.history.current(), &e)
 			if err = problem; err == nil {
 				return c.disk.Save(version, b)
 			}

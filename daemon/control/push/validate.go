@@ -23,7 +23,7 @@ func (c *Pusher) plan(ctx context.Context, want *client.ConfigPush) (client.Conf
 	if err != nil {
 		return out, err
 	}
-	c.awaitMerge(ctx)
+	c.history.awaitMerge(ctx)
 	isAlone := c.isSurvivor(ctx)
 	if out.Checks, out.Away, err = c.checkAll(ctx, want, isAlone); err != nil {
 		return out, err
@@ -93,7 +93,7 @@ func (c *Pusher) check(q *validateRequest) client.ConfigCheck {
 		out.Detached = true
 		return out
 	}
-	if err := cmp.Or(c.set.Room(), c.refuseOlderBackup(&j, b)); err != nil {
+	if err := cmp.Or(c.set.Room(), c.history.refuseOlderBackup(&j, b)); err != nil {
 		out.Error = err.Error()
 		return out
 	}
@@ -132,7 +132,7 @@ func (c *Pusher) check(q *validateRequest) client.ConfigCheck {
 			out.Warnings = c.set.Risks(c.life, next)
 		}
 		out.StartsLeases = c.startsLeases(running, next)
-		out.Problems = slices.Concat(out.Problems, c.pairWarnings(next), c.editWarnings(running, next), c.conflictWarnings(b))
+		out.Problems = slices.Concat(out.Problems, c.pairWarnings(next), c.editWarnings(running, next), c.history.conflictWarnings(b))
 	}
 	return out
 }
