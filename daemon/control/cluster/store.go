@@ -16,7 +16,7 @@ import (
 // isEssential reports whether a key may be written to a full store. That is true of the cluster's
 // own keys, such as the voters and the progress of a push, but not of the text of a new version.
 func (mgr *Manager) isEssential(key string) bool {
-	return host.CheckUserKey(key) != nil && !versionlog.IsText(key) || slices.Contains(mgr.essentialKeys, key)
+	return (host.CheckUserKey(key) != nil && !versionlog.IsText(key)) || slices.Contains(mgr.essentialKeys, key)
 }
 
 // ExplainError rewords an error of the store for operators: what failed, which voters are missing,

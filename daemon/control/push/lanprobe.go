@@ -262,7 +262,8 @@ func (p *reachProber) addResult(out *configReach, x *sample, baseline bool, own 
 	case isDuplicate:
 		out.Twice = append(out.Twice, x.configAddress)
 	case x.Held || r.Replied():
-	case !baseline && p.probes.Support(x.LAN()) != lan.Works: // silence means nothing
+	case !baseline && p.probes.Support(x.LAN()) != lan.Works:
+		return // silence means nothing
 	case r.Misses >= reachMisses:
 		out.Addresses = append(out.Addresses, x.configAddress)
 	default:

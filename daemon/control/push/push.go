@@ -306,7 +306,7 @@ func (c *Pusher) decide(ctx context.Context, word, who string) error {
 	defer c.commands.RUnlock()
 	if before, _ := c.Head(); before.Push != nil && !c.history.hasBranch() {
 		// A new branch rolls the push back.
-		if err := c.branchIfSurvivor(ctx); err != nil || c.history.hasBranch() && word == "abort" {
+		if err := c.branchIfSurvivor(ctx); err != nil || (c.history.hasBranch() && word == "abort") {
 			return err
 		}
 	}
