@@ -23,3 +23,15 @@ func TestHostsContactNoRealCloud(t *testing.T) {
 		}
 	}
 }
+
+// A program may use the first of two values, so a test's own variable must be the only one.
+func TestVariableOfATestReplacesTheInheritedOne(t *testing.T) {
+	t.Setenv("TMPDIR", "/outside")
+	for _, own := range []string{"TMPDIR=/own", "PATH=/own"} {
+		name, _, _ := strings.Cut(own, "=")
+		env := slices.DeleteFunc(hostEnviron([]string{own}), func(kv string) bool { return !strings.HasPrefix(kv, name+"=") })
+		if !slices.Equal(env, []string{own}) {
+			t.Errorf("the environment has %v, want only %s", env, own)
+		}
+	}
+}

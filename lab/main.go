@@ -86,7 +86,7 @@ func hostInit(spec string) int {
 
 // hostEnviron returns the environment for processes inside a host. It is this process's environment
 // without the lab's variables and proxies, in the C locale, and with the system directories in PATH even
-// for an unprivileged user.
+// for an unprivileged user. The assignments in extra replace inherited ones.
 func hostEnviron(extra []string) []string {
 	var env []string
 	path := "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -100,12 +100,14 @@ func hostEnviron(extra []string) []string {
 			env = append(env, kv)
 		}
 	}
-	env = append(env, "PATH="+path, "LC_ALL=C")
-	// Do not set it twice, since a program may use the first value.
-	if !slices.ContainsFunc(extra, func(kv string) bool { return strings.HasPrefix(kv, CloudVariable+"=") }) {
-		env = append(env, CloudVariable+"="+labCloudNetworks)
+	env = append(env, "PATH="+path, "LC_ALL=C", CloudVariable+"="+labCloudNetworks)
+	for _, assignment := range extra {
+		// No variable is set twice, since a program may use the first value.
+		name, _, _ := strings.Cut(assignment, "=")
+		env = slices.DeleteFunc(env, func(kv string) bool { return strings.HasPrefix(kv, name+"=") })
+		env = append(env, assignment)
 	}
-	return append(env, extra...)
+	return env
 }
 
 func isProxyVariable(assignment string) bool {
