@@ -14,15 +14,16 @@ type standaloneStory struct {
 	name          string
 	outage, after []string // before and after the command
 	repair        string
-	moves         bool // a backup may win the free lease before it hears the holder's adverts
+	moves         bool // the others may form a majority before they hear the holder's adverts
 }
 
 var standaloneStories = []standaloneStory{
 	{name: "the others are off", outage: []string{"REST die"}, repair: "all start"},
-	{name: "the others have stopped", outage: []string{"REST stop"}, repair: "all start", moves: true},
+	{name: "the others have stopped", outage: []string{"REST stop"}, repair: "all start"},
 	{name: "it restarts", outage: []string{"REST die"}, after: []string{"WHO restarts"}, repair: "all start"},
 	{name: "it reboots", outage: []string{"REST die"}, after: []string{"WHO dies for 2s"}, repair: "all start"},
 	{name: "the mesh is cut", outage: []string{"all cut from the mesh"}, repair: "all heal"},
+	{name: "a firewall opens here first", outage: []string{"all cut from the mesh", "all adverts filtered"}, repair: "WHO heals"},
 	{name: "a firewall", outage: []string{"all cut from the mesh", "all adverts filtered"}, repair: "all heal", moves: true},
 	{name: "two at once", outage: []string{"all cut off"}, after: []string{"all goes standalone"}, repair: "all heal", moves: true},
 }

@@ -7,7 +7,8 @@ import (
 )
 
 // A process that has just started learns from adverts which node holds an instance, and cannot be an
-// heir before that. So a holder that may have short leases greets it with an extra advert.
+// heir before that. So a holder that may have short leases greets it with an extra advert. So does a
+// holder in standalone mode, whose leases the new process would claim as free.
 
 // greetingGap is the least time between two greetings, since many members may start together.
 const greetingGap = 100 * time.Millisecond
@@ -18,7 +19,8 @@ func (q *Quorum) noteBoot(now vrrp.Instant, p *peer, boot uint64) {
 		return
 	}
 	p.State.heardBoot = boot
-	if !p.Witness && !q.holder.Idle() {
+	mayHold := q.standalone || !q.holder.Idle()
+	if !p.Witness && mayHold {
 		q.greetAt = max(now, q.greetedAt.Add(greetingGap))
 	}
 }
@@ -29,6 +31,9 @@ func (q *Quorum) greet(now vrrp.Instant) {
 		return
 	}
 	q.greetAt, q.greetedAt = 0, now
+	if q.standalone {
+		q.greetStandalone()
+	}
 	for _, g := range q.groups {
 		if g == nil || g.short == 0 || !g.holds() {
 			continue

@@ -54,7 +54,7 @@ func (q *Quorum) handleRequest(now vrrp.Instant, p *peer, r *lease.Request) {
 		q.needsFlush = true
 		q.flush(now) // withdraw the claim from this node's voter before it votes
 	}
-	if answer, ok := q.voter.Answer(now, p.Node, r); ok {
+	if answer, ok := q.vote(now, p.Node, r); ok {
 		answer.Consent = lease.Agrees
 		p.State.holder.Boot = r.Boot
 		if !r.IsPing() {
