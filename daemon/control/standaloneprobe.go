@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/cloud/traffic"
 	"github.com/keepmesh/keepmesh/daemon/control/lan"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
@@ -21,6 +22,10 @@ const (
 	// holderSearchTime limits the probes, of which a port allows about one a second.
 	holderSearchTime = 15 * time.Second
 	routedProbeTime  = time.Second // the timeout for an address that a cloud provider routes
+	// advertWaitTime is how long the last advert of a host that has just died may take to expire.
+	advertWaitTime = 5 * time.Second
+
+	holderRemedy = "; stop that host, or add --force to accept two holders"
 )
 
 // holderProbe is an address that another host may answer for.
@@ -33,11 +38,8 @@ type holderProbe struct {
 // findHolders returns an error if another host answers for an address that needs a lease, and a warning
 // about the addresses that it could not probe.
 func (s *standaloneService) findHolders(ctx context.Context, snap *ipc.Snapshot) (warnings []string, err error) {
-	const remedy = "; stop that host, or add --force to accept two holders"
-	for i := range xslices.Refs(snap.Instances) {
-		if source := i.Advertiser(); source != "" && needsLease(*i) {
-			return nil, fmt.Errorf("another host answers for %s, because %s sends its adverts"+remedy, i.Name, source)
-		}
+	if err := s.findAdvertiser(ctx, snap); err != nil {
+		return nil, err
 	}
 	search, cancel := context.WithTimeout(ctx, holderSearchTime)
 	defer cancel()
@@ -45,7 +47,7 @@ func (s *standaloneService) findHolders(ctx context.Context, snap *ipc.Snapshot)
 	for _, x := range holderProbes(snap) {
 		switch holder, isKnown := s.probe(search, snap, &x); {
 		case holder != "":
-			return nil, fmt.Errorf("%s answers for %s (%s)"+remedy, holder, x.Addr, x.instance.Name)
+			return nil, fmt.Errorf("%s answers for %s (%s)"+holderRemedy, holder, x.Addr, x.instance.Name)
 		case !isKnown:
 			skipped = append(skipped, x.Addr.String())
 		}
@@ -54,6 +56,26 @@ func (s *standaloneService) findHolders(ctx context.Context, snap *ipc.Snapshot)
 		warnings = append(warnings, "could not probe whether another host answers for "+phrase.Abridged(skipped))
 	}
 	return warnings, ctx.Err()
+}
+
+// findAdvertiser returns an error if another router keeps advertising an instance that needs a lease.
+func (s *standaloneService) findAdvertiser(ctx context.Context, snap *ipc.Snapshot) error {
+	isAdvertised := func(i ipc.InstanceStatus) bool { return needsLease(i) && i.Advertiser() != "" }
+	for end := time.Now().Add(advertWaitTime); ; {
+		at := slices.IndexFunc(snap.Instances, isAdvertised)
+		if at < 0 {
+			return nil
+		}
+		if time.Now().After(end) || !clock.Wait(ctx, standalonePoll) {
+			i := &snap.Instances[at]
+			return fmt.Errorf("another host answers for %s, because %s sends its adverts"+holderRemedy, i.Name, i.Advertiser())
+		}
+		next, err := s.p.freshSnapshot(ctx)
+		if err != nil {
+			return err
+		}
+		snap = &next
+	}
 }
 
 // holderProbes lists the addresses that need a lease. The first of each instance goes first, in case the time runs out.
