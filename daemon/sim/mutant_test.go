@@ -37,13 +37,13 @@ var mutants = []struct {
 		"quick", "two holders",
 	},
 	{
-		"a node claims without the voters", "vrrp/lease/holder.go",
-		"return len(h.voters)/2 + 1", "if BROKEN {\nreturn 1\n}\nreturn len(h.voters)/2 + 1",
+		"a node claims without the voters", "vrrp/lease/internal/grants/tracker.go",
+		"return len(t.voters)/2 + 1", "if BROKEN {\nreturn 1\n}\nreturn len(t.voters)/2 + 1",
 		"quick", "two holders",
 	},
 	{
-		"a lease needs every voter", "vrrp/lease/holder.go",
-		"return len(h.voters)/2 + 1", "if BROKEN {\nreturn len(h.voters)\n}\nreturn len(h.voters)/2 + 1",
+		"a lease needs every voter", "vrrp/lease/internal/grants/tracker.go",
+		"return len(t.voters)/2 + 1", "if BROKEN {\nreturn len(t.voters)\n}\nreturn len(t.voters)/2 + 1",
 		"quorum", "no recovery",
 	},
 	{
@@ -52,8 +52,8 @@ var mutants = []struct {
 		"quick", "two holders",
 	},
 	{
-		"the tail is given back before the lease is lowered", "vrrp/lease/shorten.go",
-		"v.relyUntil(limit, h.round+1)", "if !BROKEN {\nv.relyUntil(limit, h.round+1)\n}",
+		"the tail is given back before the lease is lowered", "vrrp/lease/internal/grants/tracker.go",
+		"limit Expiry) {\n", "limit Expiry) {\nif BROKEN {\nreturn\n}\n",
 		"quick", "two holders",
 	},
 	{
@@ -77,8 +77,8 @@ var mutants = []struct {
 		"speeds", "two holders",
 	},
 	{
-		"urgent addresses use the lease duration of the others", "vrrp/lease/urgent.go",
-		"if e.urgent {\n\t\treturn x.urgent", "if e.urgent && !BROKEN {\nreturn x.urgent",
+		"urgent addresses use the lease duration of the others", "vrrp/lease/internal/grants/state.go",
+		"if urgent {", "if urgent && !BROKEN {",
 		"speeds", "two holders",
 	},
 	{

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/vrrp"
+	"github.com/keepmesh/keepmesh/vrrp/lease/internal/grants"
 )
 
 // This file decides what a Holder sends to each voter, and when.
@@ -24,7 +25,7 @@ func (u *unconfirmed) datagrams() int {
 // dropSent removes what was sent in round last or before, and reports whether there was any.
 func (u *unconfirmed) dropSent(last uint64) bool {
 	before := len(u.claims) + len(u.freed)
-	wasSent := func(p *part) bool { return p.since <= last }
+	wasSent := func(p *part) bool { return p.since() <= last }
 	u.claims, u.freed = slices.DeleteFunc(u.claims, wasSent), slices.DeleteFunc(u.freed, wasSent)
 	return len(u.claims)+len(u.freed) < before
 }
@@ -38,9 +39,9 @@ func (h *Holder) unconfirmedBy(now vrrp.Instant, n int, last uint64) (u unconfir
 		}
 		u.unsent = u.unsent || e.reclaimed && e.since > last
 		for _, p := range e.parts {
-			if p.granted&bit == 0 {
+			if p.claim.Granted()&bit == 0 {
 				u.claims = append(u.claims, p)
-				u.unsent = u.unsent || p.since > last
+				u.unsent = u.unsent || p.since() > last
 				u.awaited = u.awaited || !e.held || p.retryUntil > now
 			}
 		}
@@ -48,7 +49,7 @@ func (h *Holder) unconfirmedBy(now vrrp.Instant, n int, last uint64) (u unconfir
 	for _, p := range h.freed {
 		if p.pending&bit != 0 {
 			u.freed = append(u.freed, p)
-			u.unsent = u.unsent || p.since > last
+			u.unsent = u.unsent || p.since() > last
 		}
 	}
 	return u
@@ -84,7 +85,7 @@ func (h *Holder) renewalInterval(now vrrp.Instant, v *voter) time.Duration {
 // nextTick returns the first instant after last on a schedule that all voters share, so that one
 // wake-up serves their renewals. Its phase differs between processes.
 func (h *Holder) nextTick(last vrrp.Instant, interval time.Duration) vrrp.Instant {
-	sinceTick := (uint64(last) + h.boot) % uint64(interval)
+	sinceTick := (uint64(last) + h.Boot()) % uint64(interval)
 	return last.Add(interval - time.Duration(sinceTick))
 }
 
@@ -94,9 +95,7 @@ func (h *Holder) nextTick(last vrrp.Instant, interval time.Duration) vrrp.Instan
 // are, so that hundreds of claims do not overload a voter that is already slow to answer.
 func (h *Holder) ask(now vrrp.Instant, n int) {
 	v := h.voters[n]
-	// Keep requests for at least the long duration. A late answer renews nothing, but shows that
-	// the voter is reachable.
-	v.open = slices.DeleteFunc(v.open, func(b batch) bool { return now.Sub(b.at) >= max(b.duration, h.longDuration) })
+	h.forgetOldRequests(now, n)
 	last := v.round
 	if len(v.open) > 0 {
 		last = max(last, v.open[len(v.open)-1].round)
@@ -141,13 +140,27 @@ func (h *Holder) ask(now vrrp.Instant, n int) {
 		if repeatDue || !u.dropSent(last) {
 			v.lastRepeat = now
 		}
-		h.send(now, v, u.claims, u.freed)
+		h.send(now, n, u.claims, u.freed)
 	}
 	h.wakeAt(next())
 }
 
-// send asks a voter for claims and releases, in as many requests as they need but at least one.
-func (h *Holder) send(now vrrp.Instant, v *voter, claims, freed []*part) {
+// forgetOldRequests keeps the requests to voter n for at least the long duration. A late answer
+// renews nothing, but shows that the voter is reachable.
+func (h *Holder) forgetOldRequests(now vrrp.Instant, n int) {
+	v := h.voters[n]
+	v.open = slices.DeleteFunc(v.open, func(b batch) bool {
+		isOld := now.Sub(b.at) >= max(b.duration, h.longDuration)
+		if isOld {
+			h.grants.Forget(n, b.round)
+		}
+		return isOld
+	})
+}
+
+// send asks voter n for claims and releases, in as many requests as they need but at least one.
+func (h *Holder) send(now vrrp.Instant, n int, claims, freed []*part) {
+	v := h.voters[n]
 	urgent, rest := h.urgent.duration, h.rest.duration
 	switch { // a release before capability 3 cannot parse a request with two durations
 	case v.id == h.self:
@@ -162,9 +175,7 @@ func (h *Holder) send(now vrrp.Instant, v *voter, claims, freed []*part) {
 		v.waitingSince = now
 	}
 	for first := true; first || len(claims)+len(freed) > 0; first = false {
-		h.round++
-		b := batch{round: h.round, at: now, duration: rest, urgent: urgent}
-		b.until = expiryAfter(now, b.urgent, b.duration)
+		b := batch{at: now, duration: rest, urgent: urgent}
 		b.shorten = first && v.shortenNext
 		room := MaxClaims
 		if b.shorten {
@@ -172,16 +183,15 @@ func (h *Holder) send(now vrrp.Instant, v *voter, claims, freed []*part) {
 		}
 		b.claims, claims = cut(claims, room)
 		b.freed, freed = cut(freed, room-len(b.claims))
+		b.round = h.emitRequest(n, &b)
 		v.open = append(v.open, b)
-		h.out = append(h.out, &Ask{To: v.id, Request: h.request(&b)})
 	}
 }
 
 // Heartbeat returns a request for a peer that is not a voter. It claims nothing and only announces
 // the lease durations.
 func (h *Holder) Heartbeat() Request {
-	h.round++
-	return h.request(&batch{round: h.round, duration: h.rest.duration, urgent: h.urgent.duration})
+	return wireRequest(h.grants, h.grants.NextRound(), &grants.Request{Urgent: h.urgent.duration, Rest: h.rest.duration})
 }
 
 func cut(list []*part, n int) (head, tail []*part) {
@@ -189,16 +199,21 @@ func cut(list []*part, n int) (head, tail []*part) {
 	return list[:n:n], list[n:]
 }
 
-func (h *Holder) request(b *batch) Request {
-	r := Request{Boot: h.boot, Round: b.round, Duration: b.duration, Set: h.set, Shorten: b.shorten}
-	if b.urgent < b.duration {
-		r.UrgentDuration = b.urgent
-	}
+// emitRequest emits Ask for voter n, and returns the round of the request.
+func (h *Holder) emitRequest(n int, b *batch) (round uint64) {
+	r := grants.Request{Urgent: b.urgent, Rest: b.duration, Shorten: b.shorten}
 	for _, p := range b.claims {
-		r.Claims = append(r.Claims, Claim{Address: p.address, Epoch: p.group.epoch, Held: p.held, Urgent: p.urgent, Rank: p.group.effectiveRank()})
+		r.Claims = append(r.Claims, p.claim)
 	}
 	for _, p := range b.freed {
-		r.Releases = append(r.Releases, p.address)
+		r.Releases = append(r.Releases, uint64(p.address))
 	}
-	return r
+	wire := trackRequest(h.grants, b.at, n, &r)
+	for i, p := range b.claims {
+		c := &wire.Claims[i]
+		c.Epoch, c.Rank = p.group.epoch, p.group.effectiveRank()
+		c.Held = p.held
+	}
+	h.out = append(h.out, &Ask{To: h.voters[n].id, Request: wire})
+	return wire.Round
 }

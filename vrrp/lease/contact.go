@@ -149,9 +149,8 @@ func (h *Holder) ping(now vrrp.Instant, requested bool) {
 
 // sendPing pings a voter. A short duration makes the ping take the paths of short leases.
 func (h *Holder) sendPing(now vrrp.Instant, v *voter, duration time.Duration) {
-	h.round++
 	v.contact.noteRequest(now)
-	h.out = append(h.out, &Ask{To: v.id, Request: Request{Boot: h.boot, Round: h.round, Duration: duration}})
+	h.out = append(h.out, &Ask{To: v.id, Request: Request{Boot: h.Boot(), Round: h.grants.NextRound(), Duration: duration}})
 }
 
 // AwaitsVoters reports whether the other voters have no majority now but will have one once those

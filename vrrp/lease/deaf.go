@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/vrrp"
+	"github.com/keepmesh/keepmesh/vrrp/lease/internal/grants"
 )
 
 // A holder that can send but not receive loses its lease, yet its requests would keep renewing the
@@ -24,7 +25,7 @@ func (h *Holder) updateDeaf(now vrrp.Instant) {
 	h.deaf = h.missesMajority(now, DeafAfter(h.urgent.duration))
 	if h.deaf && !wasDeaf {
 		h.promisesEnd = now.Add(Promise(h.urgent.duration) + headStart)
-		h.giveBackAt = max(h.until(^uint32(0)).urgent, h.keepUntil, now)
+		h.giveBackAt = max(h.grants.Support(nil).Urgent, h.keepUntil, now)
 	}
 	switch {
 	case !h.deaf || h.giveBackAt == 0:
@@ -44,20 +45,28 @@ func (h *Holder) giveBackRenewals(now vrrp.Instant) {
 	if rest == h.urgent.duration {
 		rest = urgent
 	}
-	limit := expiryAfter(now, urgent, rest)
-	if slices.ContainsFunc(h.groups, func(e *group) bool { return max(e.until, h.reportedEnd.of(e)) > limit.of(e) }) {
+	limit := grants.ExpiryAfter(now, urgent, rest)
+	if slices.ContainsFunc(h.groups, func(e *group) bool { return h.outlasts(e, limit) }) {
 		return
 	}
-	for _, v := range h.voters {
+	for n, v := range h.voters {
 		if v.id == h.self || v.consent != Agrees {
 			continue
 		}
-		v.relyUntil(limit, h.round+1)
 		for range 2 { // no answer will tell whether one was lost
-			h.round++
-			h.out = append(h.out, &Ask{To: v.id, Request: h.request(&batch{round: h.round, duration: rest, urgent: urgent, shorten: true})})
+			round := h.emitRequest(n, &batch{at: now, duration: rest, urgent: urgent, shorten: true})
+			h.grants.Forget(n, round)
 		}
 	}
+}
+
+// outlasts reports whether a request with Shorten could cut the promises below a group's reported lease.
+func (h *Holder) outlasts(e *group, limit grants.Expiry) bool {
+	end := limit.Of(e.urgent)
+	for _, p := range e.parts {
+		end = min(end, p.claim.LimitedTo(limit))
+	}
+	return h.reportedUntil(e) > end
 }
 
 // mayBeDeaf reports whether no majority has answered the last renewals. A longer lease must not be

@@ -23,6 +23,12 @@
 // trip to the nearest voters. Of the nodes that wait for the same promise to end, the voters let the
 // highest rank go first. If two nodes claim a free address at once, the lower rank yields.
 //
+// # Safety and policy
+//
+// Safety depends on [Voter] and on the Tracker in internal/grants, which owns the grants that a
+// holder relies on. docs/internals/adr/0011-leases-from-a-majority.md specifies both. The rest of
+// [Holder] is policy, which docs/internals/leases.md describes.
+//
 // # Voter sets
 //
 // The set of voters has a version. A voter promises nothing to a holder that uses an older set than

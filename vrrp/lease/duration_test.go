@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/vrrp"
+	"github.com/keepmesh/keepmesh/vrrp/lease/internal/grants"
 )
 
 // quietly runs a holder whose voters all agree to short leases. After a warm-up, it counts the
@@ -117,7 +118,7 @@ func TestVoterThatLeftDuringASuspendPromisesNothing(t *testing.T) {
 		t.Fatal("nothing was promised")
 	}
 	j.Invalidate()
-	if j.Answered(begin, two, &a); j.Holder.voters[1].until != (expiry{}) {
-		t.Errorf("the voter's extension counts for %v", j.Holder.voters[1].until.rest.Sub(begin))
+	if j.Answered(begin, two, &a); j.grants.Until(1) != (grants.Expiry{}) {
+		t.Errorf("the voter's extension counts for %v", j.grants.Until(1).Rest.Sub(begin))
 	}
 }

@@ -8,52 +8,46 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
-// evaluate emits Won, Lost or Denied for a group as needed. It returns false if the group must be
+// evaluate decides whether a group is won, lost or denied. It returns false if the group must be
 // released.
 func (h *Holder) evaluate(now vrrp.Instant, e *group) bool {
-	// The voters that have granted all held parts, and all parts.
-	grantedHeld, grantedAll := e.grantedHeld(), ^uint32(0)
-	whole := !e.clash
-	for _, p := range e.parts {
-		grantedAll &= p.granted
-		whole = whole && p.held
+	if h.hasWon(now, e) {
+		h.win(e)
+		return true
 	}
-	// A repeated claim of held addresses cannot fail, but the voters must hear of it first.
-	confirmed := !e.reclaimed || h.majorityIs(func(v *voter) bool { return v.round >= e.since })
-	claiming := !whole || e.reclaimed
-	won := claiming && !e.clash && h.until(grantedAll).of(e) > now && confirmed
-	cannotGrow := e.held && !whole && !won && h.cannotWin(e)
-	if cannotGrow && !e.denied {
+	if !e.held {
+		return !h.failed(now, e)
+	}
+	if cannotGrow := !e.isWhole() && h.cannotWin(e); cannotGrow && !e.denied {
 		e.denied = true
 		h.deny(now, e)
 	}
-	if won {
-		for _, p := range e.parts {
-			p.held = true
-		}
-		grantedHeld, e.denied = grantedAll, false
-	}
-	until, stay := h.until(grantedHeld).of(e), h.stay(grantedHeld)
-	expired := max(until, e.until, h.reportedEnd.of(e)) <= now
-	extended := worthReporting(until, e.until, h.choiceFor(e.urgent).duration) || worthReporting(stay, e.stay, h.longDuration)
-	switch {
-	case e.held && expired && h.taken(e):
+	if h.taken(e) && max(h.support(e, false), h.reportedUntil(e)) <= now {
 		h.out = append(h.out, &Lost{ID: e.id, Owner: e.owner})
 		return false
-	case !e.held && !won:
-		return !h.failed(now, e)
-	case won || until > now && extended:
-		h.out = append(h.out, &Won{ID: e.id, Epoch: e.epoch, Until: until, Stay: stay, New: won})
-		e.held, e.until, e.stay = true, until, stay
-		e.reclaimed = e.reclaimed && !won
 	}
+	h.reportExtension(now, e)
 	return true
 }
 
-// worthReporting reports whether an expiry has advanced by a quarter of a renewal interval since it
-// was last reported.
-func worthReporting(current, reported vrrp.Instant, duration time.Duration) bool {
-	return current.Sub(reported) >= duration/(4*Renewals)
+// hasWon reports whether a group has an open claim, and a majority grants all its addresses.
+func (h *Holder) hasWon(now vrrp.Instant, e *group) bool {
+	claiming := !e.isWhole() || e.reclaimed
+	// A repeated claim of held addresses cannot fail, but the voters must hear of it first.
+	confirmed := !e.reclaimed || h.majorityIs(func(v *voter) bool { return v.round >= e.since })
+	return claiming && confirmed && !e.clash && h.support(e, true) > now
+}
+
+// win ends the claim of a group and emits Won with New.
+func (h *Holder) win(e *group) {
+	for _, p := range e.parts {
+		p.held = true
+	}
+	e.held = true
+	e.denied, e.reclaimed = false, false
+	w := h.currentLease(e)
+	w.New = true
+	h.report(e, w)
 }
 
 // failed emits Denied and returns true if a claim has timed out or can no longer succeed.
@@ -140,33 +134,6 @@ func (h *Holder) deny(now vrrp.Instant, e *group) {
 // baseTimeout returns how long a claim waits for nearby voters.
 func (h *Holder) baseTimeout() time.Duration { return min(h.longDuration/4, ClaimTimeout) }
 
-// until returns when the voters in mask stop forming a majority of valid grants.
-func (h *Holder) until(mask uint32) expiry {
-	rest := h.majorityOf(mask, func(v *voter) vrrp.Instant { return v.until.rest })
-	if !slices.ContainsFunc(h.voters, func(v *voter) bool { return v.until.urgent != v.until.rest }) {
-		return expiry{rest, rest}
-	}
-	return expiry{h.majorityOf(mask, func(v *voter) vrrp.Instant { return v.until.urgent }), rest}
-}
-
-// majorityOf returns the latest instant that a majority of all voters reaches, counting only those
-// in mask. It returns 0 if mask is not a majority.
-func (h *Holder) majorityOf(mask uint32, of func(*voter) vrrp.Instant) vrrp.Instant {
-	var ends [MaxVoters]vrrp.Instant
-	count := 0
-	for n, v := range h.voters {
-		if mask&(1<<n) != 0 {
-			ends[count] = of(v)
-			count++
-		}
-	}
-	if count < h.majority() {
-		return 0
-	}
-	slices.Sort(ends[:count])
-	return ends[count-h.majority()]
-}
-
 // Regroup moves addresses to other groups. Held addresses stay held, because the voters have
 // promised them to the process and know nothing of groups. Addresses that are not in the map stay
 // in their group until it is claimed again or released.
@@ -207,7 +174,7 @@ func (h *Holder) Freed(now vrrp.Instant, addresses []Address) (wanted bool) {
 	for _, a := range addresses {
 		if p := h.parts[a]; p != nil && p.group != nil && !p.held {
 			if p.refused != 0 { // otherwise a new round would only discard the grants that are on their way
-				p.since = h.round + 1
+				h.grants.Retry(p.claim)
 			}
 			p.retryUntil = now.Add(soon)
 			wanted = true
@@ -226,10 +193,10 @@ func (h *Holder) FullyHeld(now vrrp.Instant, id ID) (w Won, whole bool) {
 	e := h.groups[at]
 	w = Won{ID: id, Epoch: e.epoch, Until: e.until, Stay: e.stay}
 	if h.steady != 0 {
-		w.Until = max(e.until, h.reportedEnd.of(e))
+		w.Until = h.reportedUntil(e)
 	}
-	missing := slices.ContainsFunc(e.parts, func(p *part) bool { return !p.held })
-	return w, e.held && !e.clash && !missing && w.Until > now
+	w.Until = h.capLease(e, w.Until)
+	return w, e.held && e.isWhole() && w.Until > now
 }
 
 // ReservedUntil returns when a majority of the voters would grant a held group to another node if
@@ -248,9 +215,9 @@ func (h *Holder) ReservedUntil(now vrrp.Instant, id ID) vrrp.Instant {
 		case v.id == h.self || v.contactAt(now).State == Unreachable:
 		case h.urgent.reason == Short && v.isOverdue(now, h.urgent.duration):
 		case granted&(1<<n) == 0 || v.votesAt > now:
-			ends = append(ends, max(v.reserved.of(e), v.refusedUntil, v.votesAt))
+			ends = append(ends, max(v.reserved.Of(e.urgent), v.refusedUntil, v.votesAt))
 		default:
-			ends = append(ends, v.reserved.of(e))
+			ends = append(ends, v.reserved.Of(e.urgent))
 		}
 	}
 	if len(ends) == 0 {
@@ -277,53 +244,4 @@ func (h *Holder) Blocker(id ID) NodeID {
 		return NodeID{}
 	}
 	return h.groups[at].owner
-}
-
-// steadyMask returns the voters that have granted every address, if they are a majority, all groups
-// are held and no claim or release is pending. Otherwise it returns 0. In the steady state,
-// renewals skip the groups.
-func (h *Holder) steadyMask() uint32 {
-	if len(h.freed) > 0 || len(h.groups) == 0 {
-		return 0
-	}
-	all := uint32(1)<<len(h.voters) - 1
-	for _, e := range h.groups {
-		if !e.held || e.reclaimed || e.clash {
-			return 0
-		}
-		for _, p := range e.parts {
-			if !p.held {
-				return 0
-			}
-			all &= p.granted
-		}
-	}
-	if bits.OnesCount32(all) < h.majority() {
-		return 0
-	}
-	return all
-}
-
-// stay returns when a majority will not have answered for the long duration. Until then an expired
-// lease may still be renewed.
-func (h *Holder) stay(mask uint32) vrrp.Instant {
-	return h.majorityOf(mask, func(v *voter) vrrp.Instant { return max(v.until.rest, v.roundAt.Add(h.longDuration)) })
-}
-
-// reportRenewal emits Renewed in the steady state if the leases were extended. It returns false if
-// the groups must be evaluated instead.
-func (h *Holder) reportRenewal() bool {
-	if h.steady == 0 {
-		return false
-	}
-	until := h.until(h.steady)
-	if h.stay(h.steady).Sub(h.reportedStay) >= h.longDuration/Renewals || until.rest.Sub(h.reportedEnd.rest) >= h.longDuration/Renewals {
-		return false // time for another Won for each group
-	}
-	if worthReporting(until.urgent, h.reportedEnd.urgent, h.urgent.duration) ||
-		worthReporting(until.rest, h.reportedEnd.rest, h.rest.duration) {
-		h.reportedEnd = until
-		h.out = append(h.out, &Renewed{Until: until.rest, Urgent: until.urgent})
-	}
-	return true
 }

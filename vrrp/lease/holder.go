@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/vrrp"
+	"github.com/keepmesh/keepmesh/vrrp/lease/internal/grants"
 )
 
 // ID identifies a group, which is the addresses of an instance or sync group. They are held
@@ -13,7 +14,7 @@ import (
 type ID int32
 
 // MaxVoters is the maximum size of a voter set.
-const MaxVoters = 32
+const MaxVoters = grants.MaxVoters
 
 // Timing of claims and renewals.
 const (
@@ -45,12 +46,15 @@ func (h *Holder) Retry() time.Duration { return Retry(h.short.shortest) }
 
 // Holder claims groups and renews their leases. Its methods only change its state. Flush returns the
 // resulting actions.
+//
+// A Holder is policy: it decides what to request, when to repeat it and what to report. The end of
+// every lease that it reports comes from its grants.Tracker.
 type Holder struct {
-	boot   uint64 // identifies this process
+	grants  *grants.Tracker
+	scratch []*grants.Claim // reused by support
+
 	self   NodeID
-	set    uint64   // the version of voters
-	voters []*voter // a voter's index is its bit in every mask
-	round  uint64   // of the last request, to any voter
+	voters []*voter // in the Tracker's order; a voter's index is its bit in every mask
 
 	groups []*group          // sorted by ID
 	parts  map[Address]*part // the parts of all groups, and those in freed
@@ -81,18 +85,14 @@ type Holder struct {
 	steady uint32
 	// While steady, these are the Stay last reported by Won and the expiry last reported by Renewed.
 	reportedStay vrrp.Instant
-	reportedEnd  expiry
+	reportedEnd  grants.Expiry
 }
 
-// voter is what a Holder knows about one voter.
+// voter is what a Holder knows about one voter, apart from its grants.
 type voter struct {
-	id      NodeID
-	session uint64 // from its latest answer; grants from other sessions are void
-	// until is how long its grants may be relied on. It is measured from when the requests were
-	// sent, so it is earlier than the expiry of the voter's promise.
-	until expiry
-	// reserved is when its promises expire, which is later than until. It is only reported.
-	reserved expiry
+	id NodeID
+	// reserved is when its promises expire, which is later than its grants. It is only reported.
+	reserved grants.Expiry
 	// refusedUntil is when the last promise to another node ends that it has named. It is only reported.
 	refusedUntil vrrp.Instant
 	votesAt      vrrp.Instant // it has said that it does not vote before this; 0 if it votes
@@ -106,9 +106,7 @@ type voter struct {
 	consent  Consent
 	tail     Tail
 
-	// See shorten.go.
-	shortenNext bool   // the request of the current Flush has Shorten
-	limitedAt   uint64 // promises from before this round may have been shortened
+	shortenNext bool // the request of the current Flush has Shorten; see shorten.go
 
 	lastRequest    vrrp.Instant // 0 makes the next Flush send a request
 	lastRepeat     vrrp.Instant // when it was last sent everything that it has not confirmed
@@ -127,7 +125,6 @@ type batch struct {
 	at       vrrp.Instant // when it was sent
 	duration time.Duration
 	urgent   time.Duration // the duration for urgent addresses
-	until    expiry        // how long an answer may be relied on
 	shorten  bool
 	claims   []*part
 	freed    []*part
@@ -136,20 +133,25 @@ type batch struct {
 // part is one address of a group. The masks have one bit for each voter.
 type part struct {
 	address Address
-	group   *group // nil once released
-	// since is the first round of the current claim or release. Answers to earlier rounds do not
-	// count for this address.
-	since   uint64
-	granted uint32 // the voters that have granted it in their current session
-	refused uint32 // the voters that have promised it to another node
-	held    bool   // a majority has granted it at some time
-	urgent  bool   // it is claimed as urgent
+	group   *group        // nil once released
+	claim   *grants.Claim // nil once released
+	refused uint32        // the voters that have promised it to another node
+	held    bool          // a majority has granted it at some time
 
-	pending  uint32       // the voters that have not confirmed its release
-	forgetAt vrrp.Instant // after a release, when every promise must have expired
+	releasedIn uint64       // the first round of its release
+	pending    uint32       // the voters that have not confirmed its release
+	forgetAt   vrrp.Instant // after a release, when every promise must have expired
 
 	retryUntil vrrp.Instant // its owner has released it, so it is claimed more often until then
 	seen       bool         // scratch flag of Claim
+}
+
+// since returns the first round of the current claim or release.
+func (p *part) since() uint64 {
+	if p.claim == nil {
+		return p.releasedIn
+	}
+	return p.claim.Since()
 }
 
 // group is a set of addresses that are claimed and held together.
@@ -188,24 +190,29 @@ func (e *group) grantedHeld() uint32 {
 	granted := ^uint32(0)
 	for _, p := range e.parts {
 		if p.held {
-			granted &= p.granted
+			granted &= p.claim.Granted()
 		}
 	}
 	return granted
+}
+
+// isWhole reports whether every address of the group is held.
+func (e *group) isWhole() bool {
+	return !e.clash && !slices.ContainsFunc(e.parts, func(p *part) bool { return !p.held })
 }
 
 // NewHolder returns a Holder that holds nothing. The value of boot must differ from that of every
 // other process that this node has run.
 func NewHolder(boot uint64) *Holder {
 	long := choice{MaxDuration, NotRequested}
-	return &Holder{boot: boot, longDuration: MaxDuration, urgent: long, rest: long, parts: map[Address]*part{}}
+	return &Holder{grants: grants.New(boot), longDuration: MaxDuration, urgent: long, rest: long, parts: map[Address]*part{}}
 }
 
 // Boot returns the process identifier in the Holder's requests.
-func (h *Holder) Boot() uint64 { return h.boot }
+func (h *Holder) Boot() uint64 { return h.grants.Boot() }
 
 // Set returns the version of the voter set in use.
-func (h *Holder) Set() uint64 { return h.set }
+func (h *Holder) Set() uint64 { return h.grants.Set() }
 
 // SetDuration sets the long lease duration, which applies whenever a short one does not. It is capped
 // at MaxDuration.
@@ -214,7 +221,7 @@ func (h *Holder) SetDuration(d time.Duration) { h.longDuration = min(d, MaxDurat
 // SetVoters sets the voters to ask. It ignores a set that is older than the current one or too
 // large.
 func (h *Holder) SetVoters(set uint64, ids []NodeID) {
-	if set < h.set || len(ids) > MaxVoters {
+	if !h.grants.SetVoters(set, ids) {
 		return
 	}
 	next := make([]*voter, len(ids))
@@ -227,26 +234,16 @@ func (h *Holder) SetVoters(set uint64, ids []NodeID) {
 		}
 	}
 	for _, p := range h.parts {
-		p.granted, p.refused, p.pending = permute(p.granted, moved), permute(p.refused, moved), permute(p.pending, moved)
+		p.refused, p.pending = grants.Permute(p.refused, moved), grants.Permute(p.pending, moved)
 	}
 	for _, e := range h.groups {
-		e.refused = permute(e.refused, moved)
+		e.refused = grants.Permute(e.refused, moved)
 	}
-	h.set, h.voters, h.steady = set, next, 0
+	h.voters, h.steady = next, 0
 }
 
 // ForgetSet makes SetVoters accept any version, because this node has joined another cluster.
-func (h *Holder) ForgetSet() { h.set = 0 }
-
-// permute moves the bits of a mask to the new indexes of their voters.
-func permute(mask uint32, moved map[int]int) (out uint32) {
-	for from, to := range moved {
-		if mask&(1<<from) != 0 {
-			out |= 1 << to
-		}
-	}
-	return out
-}
+func (h *Holder) ForgetSet() { h.grants.ForgetSet() }
 
 func (h *Holder) index(id NodeID) int {
 	return slices.IndexFunc(h.voters, func(v *voter) bool { return v.id == id })
@@ -255,7 +252,7 @@ func (h *Holder) index(id NodeID) int {
 // IsVoter reports whether a node is in the voter set.
 func (h *Holder) IsVoter(id NodeID) bool { return h.index(id) >= 0 }
 
-func (h *Holder) majority() int { return len(h.voters)/2 + 1 }
+func (h *Holder) majority() int { return h.grants.Majority() }
 
 // majorityIs reports whether a condition holds for a majority of the voters.
 func (h *Holder) majorityIs(is func(*voter) bool) bool {
@@ -300,7 +297,7 @@ func (h *Holder) Claim(now vrrp.Instant, id ID, addresses []Address, epoch uint6
 	e.clash = false
 	e.rank = rank
 	e.hopeless = !h.reachesMajority(now)
-	e.reclaimed, e.since = e.held, h.round+1
+	e.reclaimed, e.since = e.held, h.nextRound()
 	for _, a := range addresses {
 		p := h.parts[a]
 		switch {
@@ -309,7 +306,7 @@ func (h *Holder) Claim(now vrrp.Instant, id ID, addresses []Address, epoch uint6
 			e.clash = true
 			continue
 		default:
-			p = &part{address: a, group: e, since: h.round + 1}
+			p = &part{address: a, group: e, claim: h.grants.Claim(uint64(a))}
 			if old := h.parts[a]; old != nil {
 				h.freed = slices.DeleteFunc(h.freed, func(p *part) bool { return p == old })
 			}
@@ -341,8 +338,10 @@ func (h *Holder) Release(now vrrp.Instant, id ID) {
 
 func (h *Holder) free(now vrrp.Instant, p *part) {
 	h.steady = 0
-	p.group, p.held, p.granted = nil, false, 0
-	p.since = h.round + 1
+	h.grants.Release(uint64(p.address))
+	p.group, p.claim = nil, nil
+	p.held = false
+	p.releasedIn = h.nextRound()
 	p.pending = 1<<len(h.voters) - 1
 	p.forgetAt = now.Add(Promise(MaxDuration))
 	h.freed = append(h.freed, p)
@@ -352,26 +351,33 @@ func (h *Holder) free(now vrrp.Instant, p *part) {
 // must have been released first.
 func (h *Holder) Invalidate() {
 	h.steady = 0
+	h.grants.Invalidate()
 	for _, v := range h.voters {
-		v.until, v.open, v.session = expiry{}, nil, 0 // without a session, a Leaving answer is ignored too
+		v.open = nil
 	}
 }
 
 // Answered processes a voter's answer.
 func (h *Holder) Answered(now vrrp.Instant, from NodeID, a *Answer) {
 	n := h.index(from)
-	if n < 0 || a.Boot != h.boot {
+	if n < 0 || a.Boot != h.Boot() {
 		return
 	}
 	v := h.voters[n]
 	v.loss.Replied(v.contact.unanswered)
-	v.contact.noteAnswer(now, a, h.set)
+	v.contact.noteAnswer(now, a, h.Set())
 	if a.Consent == Leaving {
-		v.noteLeaving(a)
+		if sentAt, counts := h.grants.ReceiveLeaving(n, a.reply()); counts {
+			v.noteLeaving(sentAt)
+		}
 		return
 	}
 	at := slices.IndexFunc(v.open, func(b batch) bool { return b.round == a.Round })
-	if at < 0 || a.Round < v.round && a.Session != v.session {
+	if at < 0 {
+		return
+	}
+	outcome := h.grants.Receive(n, a.reply())
+	if outcome == grants.Ignored {
 		return
 	}
 	b := v.open[at]
@@ -380,34 +386,26 @@ func (h *Holder) Answered(now vrrp.Instant, from NodeID, a *Answer) {
 		v.answeringSince = now
 	}
 	v.noteAnswer(now, &b, a)
-	if a.Session == 0 {
+	if outcome == grants.Declined {
 		v.votesAt = now.Add(max(a.Wait, RetryInterval))
 		return
 	}
 	bit := uint32(1) << n
-	if a.Session != v.session || len(b.claims)+len(b.freed) > 0 {
+	if outcome == grants.NewSession || len(b.claims)+len(b.freed) > 0 {
 		h.steady = 0
 	}
-	if a.Session != v.session {
-		for _, p := range h.parts {
-			p.granted &^= bit
-		}
-		v.session, v.until = a.Session, expiry{}
-	}
 	v.votesAt = 0
-	v.until.raise(b.until)
 	if a.Tail == NoTail && a.Round == v.round {
-		v.reserved = expiry{}
+		v.reserved = grants.Expiry{}
 	}
-	v.reserved.raise(expiryAfter(b.at, Promise(b.urgent), Promise(b.duration)))
+	v.reserved.Raise(grants.ExpiryAfter(b.at, Promise(b.urgent), Promise(b.duration)))
 	for _, p := range b.freed {
 		if p.group == nil {
 			p.pending &^= bit
 		}
 	}
-	claims := slices.DeleteFunc(b.claims, func(p *part) bool { return p.group == nil || p.since > a.Round })
+	claims := slices.DeleteFunc(b.claims, func(p *part) bool { return p.group == nil || p.since() > a.Round })
 	for _, p := range claims {
-		p.granted |= bit
 		p.refused &^= bit
 		p.group.refused &^= bit
 	}
@@ -415,7 +413,6 @@ func (h *Holder) Answered(now vrrp.Instant, from NodeID, a *Answer) {
 		r := &a.Refused[i]
 		for _, p := range claims {
 			if p.address == r.Address {
-				p.granted &^= bit
 				if r.Left > 0 {
 					p.refused |= bit
 					v.freeAt = nextEnd(now, v.freeAt, r)
@@ -451,22 +448,11 @@ func (v *voter) noteAnswer(now vrrp.Instant, b *batch, a *Answer) {
 	}
 }
 
-// noteLeaving processes the answer of a voter that has extended its promises before stopping. The
-// regular answer to the same round may have been lost.
-func (v *voter) noteLeaving(a *Answer) {
-	at := v.roundAt
-	if a.Round != v.round {
-		n := slices.IndexFunc(v.open, func(b batch) bool { return b.round == a.Round && len(b.claims) == 0 })
-		if n < 0 || a.Round < v.round {
-			return
-		}
-		at = v.open[n].at
-	}
-	if a.Session == v.session && a.Session != 0 && a.Round >= v.limitedAt {
-		v.consent, v.tail = Leaving, TailUnknown
-		v.until.raise(expiryAfter(at, MaxDuration, MaxDuration))
-		v.reserved.raise(expiryAfter(at, Promise(MaxDuration), Promise(MaxDuration)))
-	}
+// noteLeaving records that a voter has extended its promises before stopping. sentAt is the time of
+// the last request that it has applied.
+func (v *voter) noteLeaving(sentAt vrrp.Instant) {
+	v.consent, v.tail = Leaving, TailUnknown
+	v.reserved.Raise(grants.ExpiryAfter(sentAt, Promise(MaxDuration), Promise(MaxDuration)))
 }
 
 // nextEnd returns the end of the promise in a refusal, or known if that is sooner and has not passed.
@@ -491,7 +477,7 @@ func (h *Holder) noteRefusal(now vrrp.Instant, e *group, bit uint32, r *Refusal)
 	if r.Epoch >= e.epoch {
 		e.epoch = r.Epoch + 1
 		for _, p := range e.parts {
-			p.granted, p.since = 0, h.round+1
+			h.grants.Reset(p.claim)
 		}
 	}
 }
@@ -551,7 +537,7 @@ func (h *Holder) evaluateGroups(now vrrp.Instant) {
 		}
 	}
 	if h.steady = h.steadyMask(); h.steady != 0 {
-		h.reportedStay, h.reportedEnd = h.stay(h.steady), h.until(h.steady)
+		h.reportedStay, h.reportedEnd = h.stay(h.steady), h.grants.CommonSupport()
 	}
 }
 
@@ -565,7 +551,7 @@ func (h *Holder) wakeAt(at vrrp.Instant) { h.next = vrrp.Earliest(h.next, at) }
 func (h *Holder) RetryNow(id ID) {
 	if at, ok := h.find(id); ok && !h.groups[at].held {
 		for _, p := range h.groups[at].parts {
-			p.since = h.round + 1
+			h.grants.Retry(p.claim)
 		}
 	}
 }
@@ -575,7 +561,7 @@ func (h *Holder) RetryNow(id ID) {
 func (h *Holder) RepeatReleases() (pending bool) {
 	for _, p := range h.freed {
 		if p.pending != 0 {
-			p.since, pending = h.round+1, true
+			p.releasedIn, pending = h.nextRound(), true
 		}
 	}
 	h.stopping = pending

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/keepmesh/keepmesh/vrrp"
+	"github.com/keepmesh/keepmesh/vrrp/lease/internal/grants"
 )
 
 // Saved is the state with which a Holder in another process continues. The voters have promised the
@@ -38,33 +39,46 @@ type SavedAddress struct {
 
 // Save returns the state for a successor. The caller must not use the Holder afterwards.
 func (h *Holder) Save() Saved {
-	saved := Saved{Boot: h.boot, Round: h.round, Set: h.set}
-	for _, v := range h.voters {
-		saved.Voters = append(saved.Voters, SavedVoter{ID: v.id, Session: v.session, Until: v.until.rest, UrgentUntil: v.until.urgent})
+	state := h.grants.Save()
+	saved := Saved{Boot: state.Boot, Round: state.Round, Set: state.Set}
+	for _, v := range state.Voters {
+		saved.Voters = append(saved.Voters, SavedVoter{ID: v.ID, Session: v.Session, Until: v.Until.Rest, UrgentUntil: v.Until.Urgent})
 	}
 	for _, address := range slices.Sorted(maps.Keys(h.parts)) {
 		a := SavedAddress{Address: address}
 		if p := h.parts[address]; p.held {
-			a.Held, a.Urgent, a.Granted = true, p.urgent, p.granted
-			a.Epoch, a.Until = p.group.epoch, max(p.group.until, h.reportedEnd.of(p.group))
+			a.Held, a.Epoch = true, p.group.epoch
+			a.Urgent, a.Granted = p.claim.Urgent(), p.claim.Granted()
+			a.Until = min(h.reportedUntil(p.group), h.grants.Lease(p.claim))
 		}
 		saved.Addresses = append(saved.Addresses, a)
 	}
 	return saved
 }
 
+// tracker returns a Tracker that continues with the saved grants.
+func (s *Saved) tracker() *grants.Tracker {
+	state := grants.State{Boot: s.Boot, Round: s.Round, Set: s.Set}
+	for _, v := range s.Voters {
+		state.Voters = append(state.Voters, grants.Voter{ID: v.ID, Session: v.Session, Until: grants.Expiry{Urgent: v.UrgentUntil, Rest: v.Until}})
+	}
+	for _, a := range s.Addresses {
+		// The format does not say whether the urgency has changed, so a voter may have it as urgent.
+		kept := grants.Expiry{Urgent: a.Until}
+		state.Claims = append(state.Claims, grants.ClaimState{Address: uint64(a.Address), Urgent: a.Urgent, Granted: a.Granted, Kept: kept})
+	}
+	return grants.Restore(state)
+}
+
 // Inherit makes a Holder that has claimed nothing continue a saved one. groupOf names the group of
 // each address that stays in use. All other addresses are released, since every renewal would
 // otherwise extend their promises.
 func (h *Holder) Inherit(now vrrp.Instant, saved *Saved, groupOf map[Address]ID) {
-	h.boot, h.round, h.set, h.voters = saved.Boot, saved.Round, saved.Set, nil
+	h.grants, h.voters = saved.tracker(), nil
 	for _, v := range saved.Voters[:min(len(saved.Voters), MaxVoters)] {
 		margin := Promise(MaxDuration) - MaxDuration // the most by which a promise outlasts a lease
-		h.voters = append(h.voters, &voter{
-			id: v.ID, session: v.Session,
-			until:    expiry{urgent: v.UrgentUntil, rest: v.Until},
-			reserved: expiry{urgent: v.UrgentUntil.Add(margin), rest: v.Until.Add(margin)},
-		})
+		reserved := grants.Expiry{Urgent: v.UrgentUntil.Add(margin), Rest: v.Until.Add(margin)}
+		h.voters = append(h.voters, &voter{id: v.ID, reserved: reserved})
 	}
 	h.steady, h.short.classified = 0, false
 	h.keepUntil = now.Add(inheritedFor)
@@ -83,6 +97,7 @@ func (h *Holder) Inherit(now vrrp.Instant, saved *Saved, groupOf map[Address]ID)
 		e := h.groups[at]
 		e.epoch, e.until = max(e.epoch, a.Epoch), min(e.until, a.Until)
 		e.parts = append(e.parts, p)
-		p.group, p.held, p.urgent, p.granted = e, true, a.Urgent, a.Granted
+		p.group, p.held = e, true
+		p.claim = h.grants.Claim(uint64(a.Address))
 	}
 }

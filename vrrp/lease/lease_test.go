@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/keepmesh/keepmesh/vrrp"
+	"github.com/keepmesh/keepmesh/vrrp/lease/internal/grants"
 )
 
 const (
@@ -423,9 +424,13 @@ func TestAVoterThatLeavesKeepsItsPromises(t *testing.T) {
 	// The request that the voter answers again had a claim, and the refusal was lost.
 	other := newJury(two, map[NodeID]*Voter{})
 	other.hold(now)
-	for n := range other.Holder.voters {
-		v := other.Holder.voters[n]
-		v.session = 7
+	state := other.grants.Save()
+	for n := range state.Voters {
+		state.Voters[n].Session = 7
+	}
+	other.grants = grants.Restore(state)
+	other.parts[5].claim = other.grants.Claim(5)
+	for _, v := range other.Holder.voters {
 		other.Answered(now, v.id, &Answer{Boot: other.Boot(), Round: v.open[0].round, Session: 7, Consent: Leaving})
 	}
 	if other.flush(now); len(other.actions) > 0 {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/vrrp"
+	"github.com/keepmesh/keepmesh/vrrp/lease/internal/grants"
 )
 
 // NodeID is a node's UUID.
@@ -32,7 +33,7 @@ func Number(a netip.Addr, vrid uint8, mark string) Address {
 }
 
 // MaxDuration is the longest lease that may be requested.
-const MaxDuration = 5 * time.Second
+const MaxDuration = grants.MaxDuration
 
 // Promise returns how long a voter reserves an address for a lease of duration d. The margin allows
 // for clocks that run at different rates.

@@ -82,7 +82,7 @@ func (h *Holder) Distance(id NodeID) time.Duration {
 func (h *Holder) claimTimeout(e *group) time.Duration {
 	granted := ^uint32(0)
 	for _, p := range e.parts {
-		granted &= p.granted
+		granted &= p.claim.Granted()
 	}
 	var trips [MaxVoters]time.Duration
 	asked, missing := 0, h.majority()

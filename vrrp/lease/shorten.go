@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/vrrp"
+	"github.com/keepmesh/keepmesh/vrrp/lease/internal/grants"
 )
 
 // After a period of long leases, a voter's promise outlasts the short lease that is requested now.
@@ -69,44 +70,32 @@ func (h *Holder) giveBackTails(now vrrp.Instant) {
 	if h.urgent.reason != Short || now < h.keepUntil || !slices.ContainsFunc(h.voters, hasTail) {
 		return
 	}
-	limit := expiryAfter(now, h.urgent.duration, h.rest.duration)
+	limit := grants.ExpiryAfter(now, h.urgent.duration, h.rest.duration)
 	if !h.leasesReach(now, limit) {
 		return
 	}
-	for _, v := range h.voters {
-		v.relyUntil(limit, h.round+1)
+	for n, v := range h.voters {
+		h.grants.Limit(n, limit)
 		if hasTail(v) {
 			v.tail, v.shortenNext, v.lastRequest = TailUnknown, true, 0
 		}
 	}
 	for _, e := range h.groups {
 		if e.held {
-			granted := e.grantedHeld()
-			e.until, e.stay = h.until(granted).of(e), h.stay(granted)
-			h.out = append(h.out, &Won{ID: e.id, Epoch: e.epoch, Until: e.until, Stay: e.stay})
+			h.report(e, h.currentLease(e))
 		}
 	}
-	h.steady, h.reportedEnd = 0, expiry{}
+	h.steady, h.reportedEnd = 0, grants.Expiry{}
 }
 
 // leasesReach reports whether the current grants support every lease up to its end or the limit. They
 // do not while an address is claimed again, and lowering its lease would then end it early.
-func (h *Holder) leasesReach(now vrrp.Instant, limit expiry) bool {
+func (h *Holder) leasesReach(now vrrp.Instant, limit grants.Expiry) bool {
 	return !slices.ContainsFunc(h.groups, func(e *group) bool {
 		if !e.held {
 			return false
 		}
-		supported, reported := h.until(e.grantedHeld()).of(e), max(e.until, h.reportedEnd.of(e))
-		return supported <= now || supported < min(reported, limit.of(e))
+		supported, reported := h.support(e, false), h.reportedUntil(e)
+		return supported <= now || supported < min(reported, limit.Of(e.urgent))
 	})
-}
-
-// relyUntil limits what the holder relies on, from past answers and from answers yet to come. round
-// is that of the next request.
-func (v *voter) relyUntil(limit expiry, round uint64) {
-	v.until.lower(limit)
-	v.limitedAt = round
-	for n := range v.open {
-		v.open[n].until.lower(limit)
-	}
 }

@@ -273,6 +273,7 @@ func (s *sim) flush(n *simNode) {
 		case *RequestHandover:
 		}
 	}
+	s.checkTracker(n)
 	if at := n.holder.Deadline(); at != 0 {
 		boot := n.boot
 		var wake func()
@@ -282,6 +283,15 @@ func (s *sim) flush(n *simNode) {
 			}
 		}
 		s.after(max(s.real(n, at)-s.now, 0)+time.Microsecond, wake)
+	}
+}
+
+// checkTracker fails if the Holder has reported more than its Tracker allows.
+func (s *sim) checkTracker(n *simNode) {
+	for _, e := range n.holder.groups {
+		if allowed := n.holder.capLease(e, n.has[e.id]); n.has[e.id] > max(allowed, s.clock(n)) {
+			s.t.Fatalf("node %d uses group %d for %v longer than its Tracker allows", n.id[0], e.id, n.has[e.id].Sub(allowed))
+		}
 	}
 }
 

@@ -9,11 +9,9 @@ import (
 // A holder may have addresses that must fail over faster than its others. It claims them as urgent,
 // and the UrgentDuration of its requests applies to them.
 //
-//
 // Urgency is not stored in a voter's Memory, where everything is promised for the longer Duration.
 // A voter that restarts with that memory, even in a release before capability 3, therefore promises
 // too much at worst.
-//
 //
 // A holder learns from a new session that it may have lost addresses. When only its urgent
 // addresses expire, the session in the Memory continues. So a holder with urgent addresses is given
@@ -122,9 +120,8 @@ func (h *Holder) classifyGroups() {
 			w.rest = max(w.rest, w.byGroup[e.id])
 		}
 		for _, p := range e.parts {
-			if p.urgent != e.urgent {
-				p.urgent = e.urgent
-				p.granted, p.since = 0, h.round+1
+			if p.claim.Urgent() != e.urgent {
+				h.grants.SetUrgent(p.claim, e.urgent)
 				h.steady = 0
 			}
 		}
@@ -136,21 +133,3 @@ func (h *Holder) Urgent(id ID) bool {
 	at, ok := h.find(id)
 	return ok && h.groups[at].urgent
 }
-
-// expiry is when grants or leases expire, for urgent addresses and for the rest.
-type expiry struct{ urgent, rest vrrp.Instant }
-
-func (x expiry) of(e *group) vrrp.Instant {
-	if e.urgent {
-		return x.urgent
-	}
-	return x.rest
-}
-
-func expiryAfter(at vrrp.Instant, urgent, rest time.Duration) expiry {
-	return expiry{urgent: at.Add(urgent), rest: at.Add(rest)}
-}
-
-func (x *expiry) raise(to expiry) { *x = expiry{max(x.urgent, to.urgent), max(x.rest, to.rest)} }
-
-func (x *expiry) lower(to expiry) { *x = expiry{min(x.urgent, to.urgent), min(x.rest, to.rest)} }
