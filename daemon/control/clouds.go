@@ -35,7 +35,7 @@ func newClouds(p *process) *cloudService {
 
 func (s *cloudService) service() host.Service {
 	return host.Service{
-		Name: "clouds", HandOver: s.handOver, Busy: host.BusyWith("a cloud provider is moving an address", s.Busy),
+		Name: host.CloudService, HandOver: s.handOver, Busy: host.BusyWith("a cloud provider is moving an address", s.Busy),
 		Prepare: s.prepare, Quiesce: s.Close, StateChanged: s.stateChanged, FromGuardian: s.fromGuardian,
 		Report: func(n *status.Node) { s.addReports(n.Instances) }, NodeRoutes: s.Orders,
 	}

@@ -25,7 +25,10 @@ type crashService struct {
 }
 
 func (s *crashService) service() host.Service {
-	return host.Service{Name: "resignation after a crash", HandOver: host.Rebuilt, VRRPCrashed: s.resignForCrashed, VRRPReady: s.resignOrphansOnLAN}
+	return host.Service{
+		Name: "resignation after a crash", HandOver: host.Rebuilt, VRRPCrashed: s.resignForCrashed, VRRPReady: s.resignOrphansOnLAN,
+		After: []host.Predecessor{{Name: host.NotifyService, Reason: "this node's scripts must be demoted before another node promotes its own"}},
+	}
 }
 
 // orphanTimeout is how long resigning for them is useful. After that, the backups have taken over

@@ -40,15 +40,17 @@ type graceService struct {
 
 func newGrace(p *process) *graceService { return &graceService{p: p, damped: map[string]bool{}} }
 
-// service is the part that has to precede the scripts and the trackers, which report to it as soon
-// as they have their configuration.
+// service is the part that gets the configuration.
 func (g *graceService) service() host.Service {
-	return host.Service{Name: "grace", HandOver: g.handOver, Apply: g.apply}
+	return host.Service{Name: host.GraceService, HandOver: g.handOver, Apply: g.apply}
 }
 
-// states is the part that follows the transitions, for which the scripts must not wait.
+// states is the part that follows the transitions.
 func (g *graceService) states() host.Service {
-	return host.Service{Name: "states for the grace", HandOver: host.Rebuilt, StateChanged: host.OnTransition(g.transition), Snapshot: g.snapshot}
+	return host.Service{
+		Name: host.GraceStatesService, HandOver: host.Rebuilt, StateChanged: host.OnTransition(g.transition), Snapshot: g.snapshot,
+		After: []host.Predecessor{{Name: host.NotifyService, Reason: "the scripts of a transition must not wait for the grace"}},
+	}
 }
 
 func (g *graceService) handOver(left *host.Bequest) error {

@@ -13,14 +13,15 @@ import (
 	"github.com/keepmesh/keepmesh/mesh"
 )
 
-// checkServices fails if a service does not declare what it hands over in a restart.
+// checkServices fails if a service does not declare what it hands over in a restart, or
+// precedes a service that it must run after.
 func checkServices(list []host.Service) error {
 	for s := range xslices.Refs(list) {
 		if s.HandOver == nil {
 			return fmt.Errorf("the service %q has no HandOver", s.Name)
 		}
 	}
-	return nil
+	return host.CheckOrder(list)
 }
 
 // each calls the function that pick selects of every service that has one.

@@ -59,6 +59,27 @@ func TestAServiceMustDeclareItsHandOver(t *testing.T) {
 	}
 }
 
+func TestAServiceMustFollowItsPredecessors(t *testing.T) {
+	named := func(name string, after ...host.Predecessor) host.Service {
+		return host.Service{Name: name, HandOver: host.Stateless, After: after}
+	}
+	files, reader := named("files"), named("reader", host.Predecessor{Name: "files", Reason: "it reads them"})
+	must(t, checkServices([]host.Service{files, named("other"), reader}))
+	for _, c := range []struct {
+		list []host.Service
+		want string
+	}{
+		{[]host.Service{reader, files}, `"reader" must run after "files", because it reads them`},
+		{[]host.Service{reader}, `"reader" must run after "files"`},
+		{[]host.Service{files, reader, files}, `two services have the name "files"`},
+		{[]host.Service{files, named("reader", host.Predecessor{Name: "files"})}, "gives no reason"},
+	} {
+		if err := checkServices(c.list); err == nil || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("got %v, want %s", err, c.want)
+		}
+	}
+}
+
 // Clients wait for a cloud provider, so it hears of a transition before the scripts. After a crash,
 // the scripts are demoted before the resignation lets another node promote its own.
 func TestTheOrderOfSubscribers(t *testing.T) {

@@ -37,9 +37,13 @@ func newNotify(p *process, mail *mailService, activity notify.Activity) *notifyS
 
 func (s *notifyService) service() host.Service {
 	return host.Service{
-		Name: "notify scripts", HandOver: s.handOver, AwaitIdle: s.awaitIdle,
+		Name: host.NotifyService, HandOver: s.handOver, AwaitIdle: s.awaitIdle,
 		Prepare: s.prepare, Stopping: s.notifier.Last, Stop: s.stop,
 		StateChanged: s.stateChanged, Snapshot: s.snapshot, VRRPReady: s.vrrpReady, VRRPCrashed: s.vrrpCrashed, FromVRRP: s.fromVRRP,
+		After: []host.Predecessor{
+			{Name: host.CloudService, Reason: "clients are waiting for the provider to move the address"},
+			{Name: host.GraceService, Reason: "the scripts report to the grace as soon as they have their configuration"},
+		},
 	}
 }
 

@@ -38,8 +38,16 @@ type routedAddresses interface {
 
 // overrideService keeps the overrides of the vrrp process in line with those of the services.
 func (p *process) overrideService() host.Service {
+	const reason = "that service changes its overrides for a snapshot"
 	return host.Service{
 		Name: "priority overrides", HandOver: host.Rebuilt, Snapshot: p.syncOverrides,
+		After: []host.Predecessor{
+			{Name: host.GraceStatesService, Reason: reason},
+			{Name: host.PoolService, Reason: reason},
+			{Name: host.LoadBalancingService, Reason: reason},
+			{Name: host.PreemptionService, Reason: reason},
+			{Name: host.SyncGroupService, Reason: reason},
+		},
 		VRRPReady: func(_ uint64, isNew bool) {
 			if isNew {
 				p.overrides.pending.complete(errVRRPEnded, func(uint64) bool { return true })

@@ -32,7 +32,7 @@ type preemptionService struct {
 
 func (s *preemptionService) service() host.Service {
 	return host.Service{
-		Name: "preemption", HandOver: host.Rebuilt, Snapshot: s.snapshot, Report: s.report,
+		Name: host.PreemptionService, HandOver: host.Rebuilt, Snapshot: s.snapshot, Report: s.report,
 		Apply:     func(*host.Offer) { s.priorities = nil },
 		VRRPReady: func(uint64, bool) { s.isSent = false },
 	}

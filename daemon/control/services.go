@@ -37,13 +37,14 @@ func (p *process) wire() {
 	pools := spreader.New(h, spreader.Settings{Log: p.log, Node: p.node, Republish: h.Republish, Give: clouds.Give})
 	p.overrides.set(host.Spread, pools.Override)
 
-	// Every event goes through this list from top to bottom, and a stop from bottom to top.
+	// Every event goes through this list from top to bottom, and a stop from bottom to top. Where
+	// the order matters, the later service says so in its After.
 	p.services = []host.Service{
 		operator.service(),
-		clouds.service(), // before the scripts, because clients are waiting for the move
-		graces.service(), // before the scripts and the trackers, which report to it
+		clouds.service(),
+		graces.service(),
 		scripts.service(),
-		(&crashService{p: p}).service(), // after the scripts, because it lets another node promote its own
+		(&crashService{p: p}).service(),
 		graces.states(),
 		(&eventLogService{p: p}).service(),
 		mail.service(),
@@ -63,7 +64,7 @@ func (p *process) wire() {
 		copies.Subscriptions(),
 		pools.Subscriptions(),
 		trackers.service(),
-		lvs.Subscriptions(), // after the trackers, whose files it reads
+		lvs.Subscriptions(),
 		dumps.service(),
 		(&schedulingService{p: p, hasChecks: lvs.IsRunning}).service(),
 		memory.service(),
@@ -77,7 +78,7 @@ func (p *process) wire() {
 		(&preflightService{p: p, lans: lans, clouds: clouds, lvs: lvs}).service(),
 		(&vridService{p}).service(),
 		newAlerting(p).service(),
-		p.overrideService(), // after the services that change overrides for a snapshot
+		p.overrideService(),
 		(&gossipService{p: p, clouds: clouds, operator: operator, pools: pools}).service(),
 		(&socketService{p: p}).service(),
 	}

@@ -17,7 +17,7 @@ type groupService struct {
 }
 
 func (s *groupService) service() host.Service {
-	return host.Service{Name: "sync groups", HandOver: host.Rebuilt, MeshStarted: s.p.inMesh(s.publish), Snapshot: s.yieldPartial}
+	return host.Service{Name: host.SyncGroupService, HandOver: host.Rebuilt, MeshStarted: s.p.inMesh(s.publish), Snapshot: s.yieldPartial}
 }
 
 // publish shares the sync groups of all nodes while this node leads the cluster.

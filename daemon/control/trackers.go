@@ -46,8 +46,9 @@ func newTrackers(p *process, graces *graceService) *trackerService {
 
 func (t *trackerService) service() host.Service {
 	return host.Service{
-		Name: "trackers", HandOver: t.handOver, Prepare: t.prepare, Quiesce: t.close, VRRPReady: t.announce,
+		Name: host.TrackerService, HandOver: t.handOver, Prepare: t.prepare, Quiesce: t.close, VRRPReady: t.announce,
 		Report: t.report,
+		After:  []host.Predecessor{{Name: host.GraceService, Reason: "the checks report to the grace as soon as they have their configuration"}},
 	}
 }
 

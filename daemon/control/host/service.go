@@ -23,6 +23,9 @@ import (
 // state without a lock, and must not block or call a Host method that takes a context.
 type Service struct {
 	Name string
+	// After lists the services that must get each event before this one. The process does not start
+	// if its list has another order.
+	After []Predecessor
 
 	// Run is started in a goroutine with the process, before there is a configuration.
 	Run func()

@@ -8,7 +8,7 @@ import (
 // Subscriptions returns the Service's entry in the list of the control process.
 func (s *Service) Subscriptions() host.Service {
 	return host.Service{
-		Name: "pools", HandOver: s.handOver, Busy: host.BusyWith("an address of a pool is moving", s.isMoving),
+		Name: host.PoolService, HandOver: s.handOver, Busy: host.BusyWith("an address of a pool is moving", s.isMoving),
 		Run: s.Run, Apply: s.inherit, Quiesce: s.Close,
 		StateChanged: s.stateChanged, Snapshot: s.Observe, MembersChanged: s.MembersChanged,
 		Report: s.Report, Routes: s.Routes, NodeRoutes: s.NodeRoutes,

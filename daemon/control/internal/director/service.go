@@ -107,12 +107,13 @@ func New(h host.Host, set Settings) *Service {
 // Subscriptions returns the service's entry for the process.
 func (s *Service) Subscriptions() host.Service {
 	return host.Service{
-		Name: "load balancing", HandOver: s.handOver, Settle: s.settle, Prepare: s.prepare, Stop: s.stop,
+		Name: host.LoadBalancingService, HandOver: s.handOver, Settle: s.settle, Prepare: s.prepare, Stop: s.stop,
 		StateChanged: host.OnTransition(s.transition), Snapshot: s.snapshot, FromVRRP: s.fromVRRP,
 		VRRPReady:   func(uint64, bool) { s.announceLocalFailures() },
 		MeshStarted: s.meshStarted,
 		Collect:     func(ctx context.Context, in *diagnose.Input) { in.VirtualServers = s.Status(ctx).VirtualServers },
 		Tick:        s.refreshInspection, Report: s.report, Routes: s.routes, PeerRoutes: s.peerRoutes,
+		After: []host.Predecessor{{Name: host.TrackerService, Reason: "a new plan starts with the values of the tracked files"}},
 	}
 }
 
