@@ -3,8 +3,10 @@ package control
 import (
 	"context"
 
+	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/cloud"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/control/operator"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/daemon/status"
@@ -15,19 +17,15 @@ import (
 // cloudService has cloud providers move addresses.
 type cloudService struct {
 	*cloud.Service
-	p        *process
-	operator *operatorService // set before the process runs
+	p *process
 }
 
-func newClouds(p *process) *cloudService {
+func newClouds(p *process, raiser operator.Raiser, maintenance *operator.MaintenanceFlag) *cloudService {
 	s := &cloudService{p: p}
 	s.Service = cloud.New(hostAdapter{p}, cloud.Settings{
 		Log: p.log, Last: p.snapshots.Last, Prolong: p.freshSnapshot, Scripts: p.exec, Overlap: s.overlap,
 		Assign: s.assign, Company: s.company, Ping: s.ping,
-		Raise: func(ctx context.Context, node string, instances []string) error {
-			return s.operator.Raise(ctx, node, instances)
-		},
-		Maintained: func() bool { return s.operator.inMaintenance() },
+		Raise: raiser.Raise, Maintained: func() bool { return maintenance.IsOn(clock.Now()) },
 	})
 	p.overrides.set(host.Cloud, s.Overrides())
 	return s
@@ -36,7 +34,7 @@ func newClouds(p *process) *cloudService {
 func (s *cloudService) service() host.Service {
 	return host.Service{
 		Name: host.CloudService, HandOver: s.handOver, Busy: host.BusyWith("a cloud provider is moving an address", s.Busy),
-		Prepare: s.prepare, Quiesce: s.Close, StateChanged: s.stateChanged, FromGuardian: s.fromGuardian,
+		Prepare: s.prepare, Quiesce: s.Close, StateChanged: s.stateChanged,
 		Report: func(n *status.Node) { s.addReports(n.Instances) }, NodeRoutes: s.Orders,
 	}
 }
@@ -55,12 +53,6 @@ func (s *cloudService) stateChanged(state *ipc.State) {
 		if s.Moves(state.Name) {
 			s.p.requestSnapshot() // so that the cloud provider learns of it at once
 		}
-	}
-}
-
-func (s *cloudService) fromGuardian(m *ipc.Message) {
-	if m.Leave != nil {
-		go s.leave(m.Leave)
 	}
 }
 
@@ -126,24 +118,6 @@ func (s *cloudService) company() cloud.Company {
 func (s *cloudService) ping(peer *mesh.Node) bool {
 	m := s.p.cluster.Member()
 	return m != nil && m.Gossip().Ping(peer) == nil
-}
-
-// leave hands addresses over before the daemon stops, or before a reload removes their
-// instances.
-func (s *cloudService) leave(request *ipc.Leave) {
-	ctx, cancel := context.WithTimeout(s.p.ctx, request.Within)
-	defer cancel()
-	give := s.operator.Leave
-	if len(request.Instances) > 0 {
-		give = func(ctx context.Context) error { return s.Give(ctx, request.Instances, "") }
-	}
-	if err := give(ctx); err != nil {
-		s.p.log.Warn("releasing addresses before their cloud provider has moved them", "err", err)
-	}
-	select {
-	case s.p.jobs <- func() { s.p.sendGuardian(&ipc.Message{Left: &ipc.Left{Gen: request.Gen}}) }:
-	case <-s.p.ctx.Done():
-	}
 }
 
 // addReports adds where the providers have the addresses. For such addresses only the provider

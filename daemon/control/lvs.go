@@ -11,13 +11,23 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 )
 
-// newDirector connects load balancing to the process. serverChanged is told each change of a real or
-// virtual server.
-func newDirector(p *process, scripts *notifyService, trackers *trackerService, memory *memoryService, copies *connsync.Service, serverChanged func(*notify.Server)) *director.Service {
-	s := director.New(hostAdapter{p}, director.Settings{
-		Log: p.log, Node: p.node, Exec: p.exec, Alarms: p.alarms, Copies: copies,
-		Notifier: scripts.notifier, Mail: scripts.mail.Send, SendVRRP: p.sendVRRP, Snapshot: p.snapshots.Latest,
-		TrackedFiles: trackers.fileValues, SetLarge: memory.setLongLived,
+// directorNeeds are the services that load balancing calls.
+type directorNeeds struct {
+	scripts *notifyService
+	mail    *mailService
+	traps   *snmpTraps
+	files   director.TrackedFiles
+	memory  *memoryService
+	copies  *connsync.Service
+	movers  director.Movers
+}
+
+// newDirector connects load balancing to the process.
+func newDirector(p *process, needs *directorNeeds) *director.Service {
+	return director.New(hostAdapter{p}, director.Settings{
+		Log: p.log, Node: p.node, Exec: p.exec, Alarms: p.alarms, Copies: needs.copies, Movers: needs.movers,
+		Notifier: needs.scripts.notifier, Mail: needs.mail.Send, SendVRRP: p.sendVRRP, Snapshot: p.snapshots.Latest,
+		Files: needs.files, SetLarge: needs.memory.setLongLived,
 		ConfigErrors:     func() []string { return errorTexts(p.reloading.currentErrors()) },
 		KeepsTableOnStop: func() bool { return p.cfg.LVS.KeepOnStop },
 		ModelOf: func(node string) *config.Config {
@@ -25,8 +35,8 @@ func newDirector(p *process, scripts *notifyService, trackers *trackerService, m
 			return push.OtherModel(&text, node)
 		},
 		ServerChanged: func(server notify.Server) {
-			scripts.notifier.NotifyServer(server)
-			serverChanged(&server)
+			needs.scripts.notifier.NotifyServer(server)
+			needs.traps.serverChanged(&server)
 		},
 		Cluster: func() director.Cluster {
 			if m := p.cluster.Member(); m != nil {
@@ -41,8 +51,6 @@ func newDirector(p *process, scripts *notifyService, trackers *trackerService, m
 			return nil
 		},
 	})
-	trackers.onFileValue = s.FollowFile
-	return s
 }
 
 func newConnectionSync(p *process) *connsync.Service {

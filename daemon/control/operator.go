@@ -16,13 +16,14 @@ import (
 // operatorService carries out failovers, drills and maintenance.
 type operatorService struct {
 	*operator.Operator
-	p *process
+	p      *process
+	clouds host.Mover
 }
 
-func newOperator(p *process, clouds *cloudService, lans *lanService, lvs *director.Service) *operatorService {
-	return &operatorService{p: p, Operator: operator.New(hostAdapter{p}, operator.Settings{
+func newOperator(p *process, clouds *cloudService, lans *lanService, lvs *director.Service, maintenance *operator.MaintenanceFlag) *operatorService {
+	return &operatorService{p: p, clouds: clouds, Operator: operator.New(hostAdapter{p}, operator.Settings{
 		Log: p.log, Last: p.snapshots.Last, Open: lans.client.Open, Servers: lvs.RealServers(), Give: clouds.Give, Force: clouds.Force,
-		Refused: cloud.Refused, Overlapped: clouds.Overlapped, Peer: p.cluster.PeerName, IsRemoved: p.cluster.HasLeft,
+		Refused: cloud.Refused, Overlapped: clouds.Overlapped, Peer: p.cluster.PeerName, IsRemoved: p.cluster.HasLeft, Maintenance: maintenance,
 		Fail: func(f *ipc.Fail) { p.jobs <- func() { p.sendVRRP(&ipc.Message{Fail: f}) } },
 	})}
 }
@@ -33,7 +34,7 @@ func (s *operatorService) service() host.Service {
 		Name: name, HandOver: s.p.ends(name, s.Close), Busy: host.BusyWith("a failover, drill or change of maintenance is in progress", s.Busy),
 		Apply: s.apply, Quiesce: func() { s.p.inBackground("saving "+name, s.Close)() },
 		MemberAlive: func(n *mesh.Node) { go s.Returned(n.Name) }, MembersChanged: s.membersChanged, NodeReset: s.nodeReset,
-		Report: s.report,
+		Report: s.report, FromGuardian: s.fromGuardian,
 		Routes: s.Routes, NodeRoutes: s.Orders,
 	}
 }
@@ -69,7 +70,26 @@ func (s *operatorService) nodeReset(ctx context.Context) {
 	}
 }
 
-func (s *operatorService) inMaintenance() bool {
-	maintenance, _ := s.Now()
-	return maintenance != nil
+func (s *operatorService) fromGuardian(m *ipc.Message) {
+	if m.Leave != nil {
+		go s.leave(m.Leave)
+	}
+}
+
+// leave hands cloud addresses over before the daemon stops, or before a reload removes their
+// instances.
+func (s *operatorService) leave(request *ipc.Leave) {
+	ctx, cancel := context.WithTimeout(s.p.ctx, request.Within)
+	defer cancel()
+	give := s.Leave
+	if len(request.Instances) > 0 {
+		give = func(ctx context.Context) error { return s.clouds.Give(ctx, request.Instances, "") }
+	}
+	if err := give(ctx); err != nil {
+		s.p.log.Warn("releasing addresses before their cloud provider has moved them", "err", err)
+	}
+	select {
+	case s.p.jobs <- func() { s.p.sendGuardian(&ipc.Message{Left: &ipc.Left{Gen: request.Gen}}) }:
+	case <-s.p.ctx.Done():
+	}
 }

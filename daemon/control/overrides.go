@@ -25,22 +25,19 @@ type overrides struct {
 	sent    map[string]bool
 	pending pendingRequests[error] // Adjust messages that await their acknowledgement
 
-	routed   routedAddresses   // set before the process runs
 	giveBack override.GiveBack // belongs to the loop
 	began    time.Time         // the start of giveBack's clock
 }
 
-// routedAddresses are addresses that a provider has to move before their instance resigns.
-type routedAddresses interface {
-	Moves(instance string) bool
-	Give(ctx context.Context, instances []string, to string) error
-}
-
 // overrideService keeps the overrides of the vrrp process in line with those of the services.
-func (p *process) overrideService() host.Service {
+func (p *process) overrideService(clouds host.Mover) host.Service {
 	const reason = "that service changes its overrides for a snapshot"
 	return host.Service{
-		Name: "priority overrides", HandOver: host.Rebuilt, Snapshot: p.syncOverrides,
+		Name: "priority overrides", HandOver: host.Rebuilt,
+		Snapshot: func(snap *ipc.Snapshot) {
+			p.syncOverrides(snap)
+			p.giveBack(snap, clouds, time.Now())
+		},
 		After: []host.Predecessor{
 			{Name: host.GraceStatesService, Reason: reason},
 			{Name: host.PoolService, Reason: reason},
@@ -137,11 +134,6 @@ func (p *process) adjust(snap *ipc.Snapshot, resign host.Resignation, done chan<
 
 // Adjust implements host.Host. It starts again if the vrrp process ends meanwhile.
 func (h hostAdapter) Adjust(ctx context.Context, from host.Source, want host.OverrideFunc, resign host.Resignation) error {
-	requested := resign.Instances
-	// Cloud addresses are handed over below, once their provider has moved them.
-	if resign.MoveFirst {
-		resign.Instances = slices.DeleteFunc(slices.Clone(requested), h.p.overrides.routed.Moves)
-	}
 	for {
 		snap, err := h.p.freshSnapshot(ctx)
 		h.p.overrides.set(from, want)
@@ -152,11 +144,7 @@ func (h hostAdapter) Adjust(ctx context.Context, from host.Source, want host.Ove
 		if err != nil {
 			return fmt.Errorf("the vrrp process of %s does not reply: %w", h.p.node(), err)
 		}
-		switch {
-		case errors.Is(outcome, errVRRPEnded):
-		case outcome == nil && resign.MoveFirst:
-			return h.p.overrides.routed.Give(ctx, requested, "")
-		default:
+		if !errors.Is(outcome, errVRRPEnded) {
 			return outcome
 		}
 	}
@@ -168,11 +156,10 @@ func (p *process) syncOverrides(snap *ipc.Snapshot) {
 	for all := range slices.Chunk(p.overrides.changes(snap, false), overridesPerMessage) {
 		p.sendVRRP(&ipc.Message{Adjust: &ipc.Adjust{Of: all}})
 	}
-	p.giveBack(snap, time.Now())
 }
 
 // giveBack hands over the instances that override.GiveBack names.
-func (p *process) giveBack(snap *ipc.Snapshot, now time.Time) {
+func (p *process) giveBack(snap *ipc.Snapshot, clouds host.Mover, now time.Time) {
 	m := p.mesh()
 	if m == nil {
 		return
@@ -181,7 +168,7 @@ func (p *process) giveBack(snap *ipc.Snapshot, now time.Time) {
 	var held []override.Held
 	for i := range xslices.Refs(snap.Instances) {
 		if i.IsMaster() {
-			held = append(held, override.Held{Name: i.Name, For: now.Sub(i.Since), IsRouted: o.routed.Moves(i.Name), Requests: o.requests(i)})
+			held = append(held, override.Held{Name: i.Name, For: now.Sub(i.Since), IsRouted: clouds.Moves(i.Name), Requests: o.requests(i)})
 		}
 	}
 	hasBackup := func(name string) bool { return host.HasBackup(m.Alive(), snap.Named(name)) }

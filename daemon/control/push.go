@@ -27,6 +27,7 @@ type pushService struct {
 	lans     *lanService
 	trackers *trackerService
 	lvs      *director.Service
+	clouds   host.Mover
 }
 
 func (s *pushService) service() host.Service {
@@ -75,7 +76,7 @@ func (s *pushService) newPusher(m *cluster.Member) *push.Pusher {
 	agreed := func() *config.Mesh { return cmp.Or(s.p.active.Load().Mesh, m.Config()) }
 	return push.New(hostAdapter{s.p}, push.Settings{
 		Name: m.Config().NodeName, UUID: m.UUID(), DataDir: m.Config().DataDir, RunDir: s.p.runDir, Log: s.p.log,
-		Store: m.Raft(), Nodes: m.Transport(), LAN: s.lans.client,
+		Store: m.Raft(), Nodes: m.Transport(), LAN: s.lans.client, Clouds: s.clouds,
 		Gateways: s.p.defaultGateways, Listen: vrids.Listen,
 		View: m.View, HostAddresses: lan.OwnAddresses,
 		Last: s.p.snapshots.Latest, UnicastAddrs: m.UnicastAddresses,

@@ -4,6 +4,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/connections"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/control/internal/director"
+	"github.com/keepmesh/keepmesh/daemon/control/operator"
 	"github.com/keepmesh/keepmesh/daemon/control/spreader"
 )
 
@@ -18,29 +19,30 @@ func (p *process) wire() {
 	graces.probe = trackers.probe
 	p.overrides.set(host.Grace, graces.override)
 	copies := newConnectionSync(p)
-	agent := newSNMP(p)
-	lvs := newDirector(p, scripts, trackers, memory, copies, agent.serverChanged)
+	raiser := operator.Raiser{Host: h, Node: p.node}
+	maintenance := new(operator.MaintenanceFlag)
+	clouds := newClouds(p, raiser, maintenance)
+	traps := &snmpTraps{ctx: p.ctx}
+	lvs := newDirector(p, &directorNeeds{
+		scripts: scripts, mail: mail, traps: traps, files: trackers, memory: memory, copies: copies,
+		movers: director.Movers{Raise: raiser.Raise, Give: clouds.Give},
+	})
+	p.overrides.set(host.Director, lvs.Chooser.Override)
 	dumps := &dumpService{p: p, trackers: trackers, lvs: lvs}
-	agent.lvs, agent.dumps = lvs, dumps
 	lans := newLAN(p)
 	isolation := newIsolation(p, lans)
 	stalls := newStalls(p)
-	pushes := &pushService{p: p, lans: lans, trackers: trackers, lvs: lvs}
+	pushes := &pushService{p: p, lans: lans, trackers: trackers, lvs: lvs, clouds: clouds}
 	membership := &membershipService{p: p, lans: lans, stalls: stalls, push: pushes}
 	p.cluster = membership.newManager()
-	clouds := newClouds(p)
-	operator := newOperator(p, clouds, lans, lvs)
-	clouds.operator = operator
-	p.overrides.routed = clouds
-	lvs.Chooser.Movers = director.Movers{Raise: operator.Raise, Give: clouds.Give}
-	p.overrides.set(host.Director, lvs.Chooser.Override)
+	commands := newOperator(p, clouds, lans, lvs, maintenance)
 	pools := spreader.New(h, spreader.Settings{Log: p.log, Node: p.node, Republish: h.Republish, Give: clouds.Give})
 	p.overrides.set(host.Spread, pools.Override)
 
 	// Every event goes through this list from top to bottom, and a stop from bottom to top. Where
 	// the order matters, the later service says so in its After.
 	p.services = []host.Service{
-		operator.service(),
+		commands.service(),
 		clouds.service(),
 		graces.service(),
 		scripts.service(),
@@ -57,7 +59,7 @@ func (p *process) wire() {
 		{Name: "reload", HandOver: host.Rebuilt, Routes: p.reloadRoutes(lvs.ReloadWarnings)},
 		{Name: "restart", HandOver: host.Stateless, Routes: p.restartRoutes},
 		(&dbusService{p: p, dumps: dumps}).service(),
-		agent.service(),
+		newSNMP(p, traps, lvs, dumps).service(),
 		connections.New(h, connections.Settings{
 			Log: p.log, Node: p.node, Cloud: clouds.Report, Clustered: func() bool { return p.mesh() != nil },
 		}).Subscriptions(),
@@ -78,8 +80,8 @@ func (p *process) wire() {
 		(&preflightService{p: p, lans: lans, clouds: clouds, lvs: lvs}).service(),
 		(&vridService{p}).service(),
 		newAlerting(p).service(),
-		p.overrideService(),
-		(&gossipService{p: p, clouds: clouds, operator: operator, pools: pools}).service(),
+		p.overrideService(clouds),
+		(&gossipService{p: p, clouds: clouds, operator: commands, pools: pools}).service(),
 		(&socketService{p: p}).service(),
 	}
 	p.initAPI(isolation)

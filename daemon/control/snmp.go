@@ -19,33 +19,46 @@ const (
 	snmpStopTimeout = 500 * time.Millisecond // for sending the last traps
 )
 
-// snmpService is the SNMP subagent and the state that survives its restarts. Any goroutine may read
-// current; the rest belongs to the loop.
+// snmpTraps lets load balancing send traps without knowing the SNMP service, which reads its state.
+type snmpTraps struct {
+	ctx     context.Context               // ends at shutdown
+	current atomic.Pointer[snmp.Subagent] // nil while SNMP is off
+}
+
+// serverChanged sends the trap for a real or virtual server.
+func (s *snmpTraps) serverChanged(server *notify.Server) {
+	if server.Real == "" && s.ctx.Err() != nil {
+		return // at shutdown, stop sends keepalived's traps for the virtual servers
+	}
+	s.current.Load().ServerChanged(server)
+}
+
+// snmpService is the SNMP subagent and the state that survives its restarts. Any goroutine may use
+// traps; the rest belongs to the loop.
 type snmpService struct {
 	p     *process
 	lvs   *director.Service
 	dumps *dumpService
+	traps *snmpTraps
 
-	current atomic.Pointer[snmp.Subagent] // nil while SNMP is off
 	history *snmp.History
 	serves  settings.SNMP
 }
 
-func newSNMP(p *process) *snmpService {
-	s := &snmpService{p: p, history: snmp.NewHistory()}
-	return s
+func newSNMP(p *process, traps *snmpTraps, lvs *director.Service, dumps *dumpService) *snmpService {
+	return &snmpService{p: p, lvs: lvs, dumps: dumps, traps: traps, history: snmp.NewHistory()}
 }
 
 func (s *snmpService) service() host.Service {
 	return host.Service{
 		Name: "SNMP", HandOver: host.Rebuilt, Apply: s.apply, Stop: s.stop, FromVRRP: s.fromVRRP,
-		StateChanged: host.OnTransition(func(state *ipc.State) { s.current.Load().Changed(state) }),
+		StateChanged: host.OnTransition(func(state *ipc.State) { s.traps.current.Load().Changed(state) }),
 	}
 }
 
 func (s *snmpService) fromVRRP(m *ipc.Message, _ *os.File) {
 	if m.Refused != nil {
-		s.current.Load().Refused(m.Refused)
+		s.traps.current.Load().Refused(m.Refused)
 	}
 }
 
@@ -54,13 +67,13 @@ func (s *snmpService) fromVRRP(m *ipc.Message, _ *os.File) {
 func (s *snmpService) apply(*host.Offer) {
 	now, was := s.p.cfg.SNMP, s.serves
 	was.Traps = now.Traps
-	running := s.current.Load()
+	running := s.traps.current.Load()
 	s.serves = now
 	if running != nil && now == was {
 		return
 	}
 	running.Stop(snmpStopTimeout)
-	s.current.Store(nil)
+	s.traps.current.Store(nil)
 	if !now.Wanted() {
 		return
 	}
@@ -69,21 +82,13 @@ func (s *snmpService) apply(*host.Offer) {
 		s.p.log.Error("SNMP is off", "err", err)
 		return
 	}
-	s.current.Store(started)
+	s.traps.current.Store(started)
 }
 
 func (s *snmpService) stop() {
-	agent := s.current.Load()
+	agent := s.traps.current.Load()
 	agent.ServersStopped()
 	agent.Stop(snmpStopTimeout)
-}
-
-// serverChanged sends the trap for a real or virtual server.
-func (s *snmpService) serverChanged(server *notify.Server) {
-	if server.Real == "" && s.p.ctx.Err() != nil {
-		return // at shutdown, stop sends keepalived's traps for the virtual servers
-	}
-	s.current.Load().ServerChanged(server)
 }
 
 // view collects the node's state. It returns nil if the loop does not reply in time or has

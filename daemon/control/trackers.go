@@ -20,10 +20,9 @@ import (
 
 // trackerService runs the vrrp_scripts, and watches the tracked files and processes.
 type trackerService struct {
-	p      *process
-	graces *graceService
-	// onFileValue is told each value of a tracked file, on the loop.
-	onFileValue func(id string, value int)
+	p               *process
+	graces          *graceService
+	fileSubscribers []func(id string, value int)
 
 	scripts       *track.Tracker   // may be used from any goroutine
 	files         *track.Files     // nil until a file is tracked
@@ -178,7 +177,9 @@ func (t *trackerService) applyProcessesAndFiles(o *host.Offer) {
 		files, err := track.NewFiles(t.p.log, func(id string, value int, cause string) {
 			t.p.jobs <- func() {
 				t.p.sendVRRP(&ipc.Message{Tracker: &ipc.Tracker{ID: id, State: ipc.TrackerUp, Value: value, Cause: cause}})
-				t.onFileValue(id, value)
+				for _, subscriber := range t.fileSubscribers {
+					subscriber(id, value)
+				}
 			}
 		})
 		if err != nil {
@@ -237,8 +238,8 @@ func (t *trackerService) addScriptDetails(instances []ipc.InstanceStatus) {
 	}
 }
 
-// fileValues returns the value of each tracked file by its ID.
-func (t *trackerService) fileValues() iter.Seq2[string, int] {
+// FileValues returns the value of each tracked file by its ID.
+func (t *trackerService) FileValues() iter.Seq2[string, int] {
 	return func(yield func(string, int) bool) {
 		for _, f := range t.fileStates() {
 			if !yield(f.ID, f.Value) {
@@ -246,4 +247,9 @@ func (t *trackerService) fileValues() iter.Seq2[string, int] {
 			}
 		}
 	}
+}
+
+// SubscribeFiles has each new value of a tracked file passed to subscriber, on the loop.
+func (t *trackerService) SubscribeFiles(subscriber func(id string, value int)) {
+	t.fileSubscribers = append(t.fileSubscribers, subscriber)
 }

@@ -98,11 +98,9 @@ type Override = override.Override
 // Leave returns the override that leaves an instance to other nodes; see override.Leave.
 func Leave(i *ipc.InstanceStatus, cause string) Override { return override.Leave(i.Priority, cause) }
 
-// Resignation names instances that this node holds and should hand over.
+// Resignation names instances that this node holds and should hand over. They resign at once; see
+// AdjustAndMove for cloud addresses.
 type Resignation struct {
 	Instances []string
 	Cause     string
-	// MoveFirst makes instances with a cloud address resign only after their provider has moved it. A
-	// caller that arranges such moves itself leaves it unset.
-	MoveFirst bool
 }

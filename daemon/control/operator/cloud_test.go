@@ -79,7 +79,8 @@ func TestAForcedPlanNeedsNoProvider(t *testing.T) {
 
 func TestRaiseEndsByItself(t *testing.T) {
 	play(t, []int{200, 150, 100}, func(w *world) {
-		err := w.node("lb1").op.Raise(w.t.Context(), "lb3", []string{"VI_1"})
+		op := w.node("lb1").op
+		err := Raiser{Host: op.host, Node: op.name}.Raise(w.t.Context(), "lb3", []string{"VI_1"})
 		if _, holds := w.node("lb3").op.Now(); err != nil || len(holds) != 1 || holds[0].Amount != 154 {
 			t.Errorf("%+v, %v", holds, err)
 		}

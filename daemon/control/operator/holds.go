@@ -89,27 +89,34 @@ func (o *Operator) keep(ctx context.Context, order *keepOrder) error {
 // raiseTime is how long the priority of Raise lasts. It covers the demotion scripts and the election.
 const raiseTime = 4 * time.Second
 
+// Raiser sends orders to the Operators of other nodes. It needs no Operator on this one, so the
+// services that the Operator calls can use it.
+type Raiser struct {
+	Host host.Host
+	Node func() string // returns this node's name
+}
+
 // Raise gives a backup the highest priority for a moment, so that it follows this node. It serves
 // track_checks, and the successors of cloud addresses before capability 10. The hold of a manual failover
 // stays as it is.
-func (o *Operator) Raise(ctx context.Context, node string, instances []string) error {
+func (r Raiser) Raise(ctx context.Context, node string, instances []string) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*asideTime)
 	defer cancel()
 	var there status.Node
-	if err := o.host.Call(ctx, node, "/v1/node", nil, &there); err != nil {
+	if err := r.Host.Call(ctx, node, "/v1/node", nil, &there); err != nil {
 		return err
 	}
 	order := keepOrder{For: raiseTime}
 	for i := range xslices.Refs(there.Instances) {
 		isKept := slices.ContainsFunc(there.Holds, func(h status.Hold) bool { return h.Instance == i.Name })
 		if slices.Contains(instances, i.Name) && !isKept {
-			order.Holds = append(order.Holds, status.Hold{Node: node, Instance: i.Name, Amount: max(failover.Highest-i.Priority, 0), By: o.name()})
+			order.Holds = append(order.Holds, status.Hold{Node: node, Instance: i.Name, Amount: max(failover.Highest-i.Priority, 0), By: r.Node()})
 		}
 	}
 	if len(order.Holds) == 0 {
 		return nil
 	}
-	return o.host.Call(ctx, node, "/v1/node/keep", order, nil)
+	return r.Host.Call(ctx, node, "/v1/node/keep", order, nil)
 }
 
 // isMoving returns an error if the order confirms a move that is no longer expected.

@@ -46,6 +46,8 @@ type Settings struct {
 	WriteFile func(path string, text []byte) error // saves the state; nil for the real disk
 	Log       *slog.Logger
 	Servers   Servers // load balancing
+	// Maintenance is kept current for other services. It may be nil.
+	Maintenance *MaintenanceFlag
 	// Give has the cloud providers move this node's instances to another node, or to any successor
 	// if to is empty. Each instance resigns once its provider has switched.
 	Give func(ctx context.Context, instances []string, to string) error
@@ -113,6 +115,7 @@ func New(h host.Host, set Settings) *Operator {
 		set.WriteFile = atomicfile.WriteEvenIfFull
 	}
 	set.Log = cmp.Or(set.Log, slog.New(slog.DiscardHandler))
+	set.Maintenance = cmp.Or(set.Maintenance, new(MaintenanceFlag))
 	if set.Peer == nil {
 		set.Peer = func() string { return "" }
 		set.IsRemoved = func(string) bool { return false }

@@ -251,7 +251,7 @@ func (o *Operator) read(file string) error {
 	s.read()
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.state = s
+	o.setStateLocked(s)
 	return nil
 }
 
@@ -319,6 +319,7 @@ func (o *Operator) edit(f func(*state)) error {
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.state, o.rivals.byVRID = next, nil
+	o.setStateLocked(next)
+	o.rivals.byVRID = nil
 	return nil
 }

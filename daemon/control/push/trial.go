@@ -344,12 +344,12 @@ func (c *Pusher) handOver(ctx context.Context, cause string, limit time.Duration
 	var end atomic.Pointer[time.Time]
 	end.Store(new(time.Now().Add(within + limit)))
 	defer func() { end.Store(new(time.Now().Add(handOverTime + limit))) }()
-	err = c.host.Adjust(ctx, host.Trial, func(i *ipc.InstanceStatus) host.Override {
+	err = host.AdjustAndMove(ctx, c.host, c.set.Clouds, host.Trial, func(i *ipc.InstanceStatus) host.Override {
 		if time.Now().After(*end.Load()) {
 			return host.Override{}
 		}
 		return host.Leave(i, cause)
-	}, host.Resignation{Instances: left, Cause: cause, MoveFirst: true})
+	}, host.Resignation{Instances: left, Cause: cause})
 	if err != nil {
 		c.log.Warn("this node could not hand over its addresses before trying a version", "err", err)
 		return

@@ -35,12 +35,10 @@ type Movers struct {
 // Chooser carries out the decisions of a reach.Planner, for track_checks without a weight. It is safe
 // for concurrent use.
 type Chooser struct {
-	// Movers must be set before the process runs.
-	Movers Movers
-
-	host  host.Host
-	log   *slog.Logger
-	began time.Time
+	movers Movers
+	host   host.Host
+	log    *slog.Logger
+	began  time.Time
 
 	mu           sync.Mutex
 	tracked      map[string]bool // the instances that have track_checks without a weight
@@ -52,8 +50,8 @@ type Chooser struct {
 	isMoving     bool
 }
 
-func newChooser(h host.Host, log *slog.Logger) *Chooser {
-	return &Chooser{host: h, log: log, began: time.Now(), leads: &reach.Leads{}}
+func newChooser(h host.Host, log *slog.Logger, movers Movers) *Chooser {
+	return &Chooser{host: h, log: log, movers: movers, began: time.Now(), leads: &reach.Leads{}}
 }
 
 func (c *Chooser) now() time.Duration { return time.Since(c.began) }
@@ -174,7 +172,7 @@ func (c *Chooser) handOver(ctx context.Context, instances []*status.Instance, to
 	}
 	if len(raised) > 0 {
 		// Worse directors have lowered their priorities, so the election rarely depends on this.
-		if err := c.Movers.Raise(ctx, to, raised); err != nil {
+		if err := c.movers.Raise(ctx, to, raised); err != nil {
 			c.log.Warn("cannot raise the priority of the better director", "node", to, "err", err)
 		}
 	}
@@ -185,7 +183,7 @@ func (c *Chooser) handOver(ctx context.Context, instances []*status.Instance, to
 	if len(routed) == 0 {
 		return nil
 	}
-	return c.Movers.Give(ctx, routed, to)
+	return c.movers.Give(ctx, routed, to)
 }
 
 // leave demotes the units of some instances. routed has the instances of the units with a cloud address.

@@ -54,12 +54,12 @@ func (p *pair) Adjust(_ context.Context, _ host.Source, want host.OverrideFunc, 
 }
 
 func (p *pair) chooser() *Chooser {
-	c := newChooser(p, slog.New(slog.DiscardHandler))
-	c.Movers.Raise = func(_ context.Context, node string, instances []string) error {
+	c := newChooser(p, slog.New(slog.DiscardHandler), Movers{})
+	c.movers.Raise = func(_ context.Context, node string, instances []string) error {
 		p.calls = append(p.calls, fmt.Sprint("raise ", node, instances))
 		return nil
 	}
-	c.Movers.Give = func(_ context.Context, instances []string, to string) error {
+	c.movers.Give = func(_ context.Context, instances []string, to string) error {
 		p.calls = append(p.calls, fmt.Sprint("give ", to, instances))
 		return nil
 	}

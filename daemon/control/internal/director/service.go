@@ -49,8 +49,8 @@ type Settings struct {
 	Snapshot func() ipc.Snapshot
 	// Copies is keep_connections.
 	Copies *connsync.Service
-	// TrackedFiles returns the value of each tracked file by its ID. It is called on the loop.
-	TrackedFiles func() iter.Seq2[string, int]
+	Files  TrackedFiles
+	Movers Movers
 
 	// ServerChanged is told each change of a real or virtual server.
 	ServerChanged func(notify.Server)
@@ -65,6 +65,14 @@ type Settings struct {
 	KeepsTableOnStop func() bool
 	// SetLarge says whether the plan is so large that saving memory is worth more garbage collection.
 	SetLarge func(bool)
+}
+
+// TrackedFiles are the files of vrrp_track_file. Its methods and subscribers run on the loop.
+type TrackedFiles interface {
+	// FileValues returns the value of each file by its ID.
+	FileValues() iter.Seq2[string, int]
+	// SubscribeFiles has each new value passed to a function.
+	SubscribeFiles(func(id string, value int))
 }
 
 // Cluster is a running mesh session. *cluster.Member implements it.
@@ -101,7 +109,9 @@ type Service struct {
 
 // New returns a service without virtual servers.
 func New(h host.Host, set Settings) *Service {
-	return &Service{Chooser: newChooser(h, set.Log), host: h, set: set, log: set.Log, checkResults: make(chan map[uint8][]byte, 1)}
+	s := &Service{Chooser: newChooser(h, set.Log, set.Movers), host: h, set: set, log: set.Log, checkResults: make(chan map[uint8][]byte, 1)}
+	set.Files.SubscribeFiles(s.followFile)
+	return s
 }
 
 // Subscriptions returns the service's entry for the process.
@@ -229,7 +239,7 @@ func (s *Service) Commit(plan *balance.Plan) {
 	snap := s.set.Snapshot()
 	s.followInstances(&snap)
 	s.followSessions(snap.BFD)
-	for id, value := range s.set.TrackedFiles() {
+	for id, value := range s.set.Files.FileValues() {
 		b.Tracker(id, value)
 	}
 	s.set.SetLarge(large)
@@ -261,8 +271,8 @@ func (s *Service) fromVRRP(m *ipc.Message, _ *os.File) {
 	}
 }
 
-// FollowFile passes on the value of a tracked file.
-func (s *Service) FollowFile(id string, value int) {
+// followFile passes on the value of a tracked file.
+func (s *Service) followFile(id string, value int) {
 	if b := s.Balancer(); b != nil {
 		b.Tracker(id, value)
 	}
