@@ -7,9 +7,9 @@
 //	guardian ──Prepare, Commit, Dump, Stop──▶
 //
 // The features live in the packages below this one. This package starts, wires and stops them:
-// services.go has the list, and most other files have one type that owns a feature's state and
-// subscribes it to the process's events with a [host.Service]. A new feature is a package that uses
-// host.Host and returns such a Service, and one entry in that list.
+// services.go has the list. A new feature is a package that uses host.Host, or a narrower interface
+// of its own, and returns a [host.Service], and one entry in that list. Several files here still have
+// an adapter that subscribes a feature and holds the whole process.
 //
 // One goroutine, the loop, owns the mutable state; other goroutines send it jobs. The loop never
 // waits for the vrrp process. If that does not reply in time, its last snapshot is used.

@@ -13,18 +13,20 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/dump"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/control/internal/director"
+	"github.com/keepmesh/keepmesh/daemon/control/internal/tracking"
 	"github.com/keepmesh/keepmesh/daemon/control/lan"
 	"github.com/keepmesh/keepmesh/daemon/control/track"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/script"
 	"github.com/keepmesh/keepmesh/daemon/translate"
+	"github.com/keepmesh/keepmesh/internal/account"
 	"github.com/keepmesh/keepmesh/internal/fsguard"
 )
 
 // dumpService writes keepalived's dump files, and the copies for config_save_dir (savedir.go).
 type dumpService struct {
 	p        *process
-	trackers *trackerService
+	trackers *tracking.Service
 	lvs      *director.Service
 	mu       sync.Mutex // serialises writing dumps
 }
@@ -90,16 +92,16 @@ func (s *dumpService) prepareDump(wanted *ipc.Dump, snap *ipc.Snapshot) (write f
 // env collects the facts about this host that dumps and SNMP show.
 func (s *dumpService) env() dump.Env {
 	env := dump.Env{User: lookupIDs, Executable: executable}
-	if s.trackers.files != nil {
+	if files := s.trackers.FileStates(); files != nil {
 		values := map[string]int64{}
-		for _, f := range s.trackers.files.States() {
+		for _, f := range files {
 			values[f.ID] = int64(f.Value)
 		}
 		env.FileValue = func(name string) int64 { return values[translate.FileTracker(name)] }
 	}
-	if s.trackers.procs != nil {
+	if procs := s.trackers.ProcessStates(); procs != nil {
 		states := map[string]track.ProcessState{}
-		for _, state := range s.trackers.procs.States() {
+		for _, state := range procs {
 			states[state.ID] = state
 		}
 		env.Process = func(name string) (int, bool) {
@@ -150,9 +152,12 @@ func executable(word string) string {
 }
 
 func lookupIDs(name, group string) (uid, gid uint32, ok bool) {
-	u, g, err := lookupAccount(name, group)
-	if err != nil || u == nil || g == nil {
+	if name == "" {
 		return 0, 0, false
 	}
-	return *u, *g, true
+	found, err := account.Lookup(name, group)
+	if err != nil {
+		return 0, 0, false
+	}
+	return found.UID, found.GID, true
 }

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"log/slog"
 	"os"
 	"slices"
 	"time"
@@ -19,11 +20,14 @@ const (
 
 // gateService is the watchdog of the gate.
 type gateService struct {
-	p      *process
+	loop   host.Loop
+	log    *slog.Logger
 	places chan netif.GatePlaces // what is to be watched
 }
 
-func newGate(p *process) *gateService { return &gateService{p, make(chan netif.GatePlaces, 1)} }
+func newGate(loop host.Loop, log *slog.Logger) *gateService {
+	return &gateService{loop: loop, log: log, places: make(chan netif.GatePlaces, 1)}
+}
 
 func (s *gateService) service() host.Service {
 	return host.Service{Name: "gate watchdog", HandOver: host.Rebuilt, Run: s.watch, FromVRRP: s.fromVRRP}
@@ -57,13 +61,13 @@ func (s *gateService) watch() {
 		next.Reset(max(gateCheckInterval, gateShare*time.Since(began)))
 		if err != nil && err.Error() != lastError {
 			lastError = err.Error()
-			s.p.log.Warn("cannot check the gate in the kernel", "err", err)
+			s.log.Warn("cannot check the gate in the kernel", "err", err)
 		}
 		checks++
 		if !slices.Equal(faults, last) || len(faults) > 0 && checks%gateRepeatChecks == 0 {
 			last = faults
 			report := xslices.Map(faults, func(f netif.GateFault) ipc.GateFault { return ipc.GateFault(f) })
-			s.p.jobs <- func() { s.p.sendVRRP(&ipc.Message{Faults: &ipc.Faults{Gate: report}}) }
+			s.loop.OnLoop(func() { s.loop.SendVRRP(&ipc.Message{Faults: &ipc.Faults{Gate: report}}) })
 		}
 	}
 }

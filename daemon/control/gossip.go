@@ -1,6 +1,7 @@
 package control
 
 import (
+	"github.com/keepmesh/keepmesh/daemon/control/cloud"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/control/spreader"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
@@ -11,7 +12,7 @@ import (
 // have a fixed place in the digest. New features use Host.Publish instead.
 type gossipService struct {
 	p        *process
-	clouds   *cloudService
+	clouds   *cloud.Service
 	operator *operatorService
 	pools    *spreader.Service
 }

@@ -15,7 +15,7 @@ import (
 )
 
 // hostAdapter is the process as its services see it. It implements host.Host, and the narrower
-// interfaces of the packages cluster and lanmon.
+// interfaces of the packages that need more of it, or less.
 type hostAdapter struct{ p *process }
 
 var (
@@ -91,6 +91,8 @@ func (h hostAdapter) OnLoop(job func())            { h.p.jobs <- job }
 func (h hostAdapter) SendVRRP(m *ipc.Message) bool { return h.p.sendVRRP(m) }
 func (h hostAdapter) RequestReload()               { go h.OnLoop(func() { h.p.requestReload(0) }) }
 func (h hostAdapter) LastSnapshot() ipc.Snapshot   { return h.p.snapshots.Latest() }
+func (h hostAdapter) RequestSnapshot() uint64      { return h.p.requestSnapshot() }
+func (h hostAdapter) RequestSnapshotSoon()         { h.p.requestSnapshotSoon() }
 
 func (h hostAdapter) NextSnapshot() <-chan struct{} {
 	_, arrived := h.p.snapshots.Last()

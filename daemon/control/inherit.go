@@ -32,13 +32,9 @@ func (p *process) inherit(name string, file *os.File) {
 	}
 }
 
-// settleTimeout is how long a handover waits for the services to settle, and then for scripts to
-// start.
-const settleTimeout = 2 * time.Second
-
 // beginHandOver lets the loop run until nothing is pending, and then ends it with handOver.
 func (p *process) beginHandOver() {
-	ctx, cancel := context.WithTimeout(p.ctx, settleTimeout)
+	ctx, cancel := context.WithTimeout(p.ctx, host.SettleTimeout)
 	defer cancel()
 	for s := range xslices.Refs(p.services) {
 		if s.Settle != nil {
@@ -69,7 +65,7 @@ func (p *process) handOver() error {
 		errs = append(errs, s.HandOver(left))
 	}
 	left.State.Resolved = p.resolved()
-	ctx, cancel := context.WithTimeout(context.Background(), flushTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), host.FlushTimeout)
 	defer cancel()
 	_ = p.exec.Close(ctx) // checks; the successor starts its own
 	p.eventLog.Close()

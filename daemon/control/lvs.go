@@ -13,20 +13,20 @@ import (
 
 // directorNeeds are the services that load balancing calls.
 type directorNeeds struct {
-	scripts *notifyService
-	mail    *mailService
-	traps   *snmpTraps
-	files   director.TrackedFiles
-	memory  *memoryService
-	copies  *connsync.Service
-	movers  director.Movers
+	notifier *notify.Notifier
+	mail     *mailService
+	traps    *snmpTraps
+	files    director.TrackedFiles
+	memory   *memoryService
+	copies   *connsync.Service
+	movers   director.Movers
 }
 
 // newDirector connects load balancing to the process.
 func newDirector(p *process, needs *directorNeeds) *director.Service {
 	return director.New(hostAdapter{p}, director.Settings{
 		Log: p.log, Node: p.node, Exec: p.exec, Alarms: p.alarms, Copies: needs.copies, Movers: needs.movers,
-		Notifier: needs.scripts.notifier, Mail: needs.mail.Send, SendVRRP: p.sendVRRP, Snapshot: p.snapshots.Latest,
+		Notifier: needs.notifier, Mail: needs.mail.Send, SendVRRP: p.sendVRRP, Snapshot: p.snapshots.Latest,
 		Files: needs.files, SetLarge: needs.memory.setLongLived,
 		ConfigErrors:     func() []string { return errorTexts(p.reloading.currentErrors()) },
 		KeepsTableOnStop: func() bool { return p.cfg.LVS.KeepOnStop },
@@ -35,7 +35,7 @@ func newDirector(p *process, needs *directorNeeds) *director.Service {
 			return push.OtherModel(&text, node)
 		},
 		ServerChanged: func(server notify.Server) {
-			needs.scripts.notifier.NotifyServer(server)
+			needs.notifier.NotifyServer(server)
 			needs.traps.serverChanged(&server)
 		},
 		Cluster: func() director.Cluster {

@@ -57,7 +57,7 @@ func (s *mailService) sender(set *settings.Mail) func(notify.Change) {
 }
 
 func (s *mailService) stop() {
-	ctx, cancel := context.WithTimeout(context.Background(), flushTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), host.FlushTimeout)
 	defer cancel()
 	s.Close(ctx)
 }

@@ -22,12 +22,14 @@ const freeMemoryDelay = 3 * time.Second
 
 // memoryService tunes the garbage collector.
 type memoryService struct {
-	p         *process
+	loop      host.Loop
 	gcPercent int         // for the time after startup
 	free      *time.Timer // returns memory to the system after a large reload; nil for a small one
 }
 
-func newMemory(p *process) *memoryService { return &memoryService{p: p, gcPercent: defaultGC} }
+func newMemory(loop host.Loop) *memoryService {
+	return &memoryService{loop: loop, gcPercent: defaultGC}
+}
 
 func (s *memoryService) service() host.Service {
 	return host.Service{Name: "memory", HandOver: host.Rebuilt, Run: s.deferGC, Prepare: s.prepare, StateChanged: s.postpone}
@@ -37,10 +39,10 @@ func (s *memoryService) service() host.Service {
 func (s *memoryService) deferGC() {
 	debug.SetGCPercent(startGC)
 	time.AfterFunc(startTime, func() {
-		s.p.jobs <- func() {
+		s.loop.OnLoop(func() {
 			debug.SetGCPercent(s.gcPercent)
 			go debug.FreeOSMemory()
-		}
+		})
 	})
 }
 

@@ -20,7 +20,7 @@ type operatorService struct {
 	clouds host.Mover
 }
 
-func newOperator(p *process, clouds *cloudService, lans *lanService, lvs *director.Service, maintenance *operator.MaintenanceFlag) *operatorService {
+func newOperator(p *process, clouds *cloud.Service, lans *lanService, lvs *director.Service, maintenance *operator.MaintenanceFlag) *operatorService {
 	return &operatorService{p: p, clouds: clouds, Operator: operator.New(hostAdapter{p}, operator.Settings{
 		Log: p.log, Last: p.snapshots.Last, Open: lans.client.Open, Servers: lvs.RealServers(), Give: clouds.Give, Force: clouds.Force,
 		Refused: cloud.Refused, Overlapped: clouds.Overlapped, Peer: p.cluster.PeerName, IsRemoved: p.cluster.HasLeft, Maintenance: maintenance,

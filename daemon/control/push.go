@@ -11,6 +11,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/cluster"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/control/internal/director"
+	"github.com/keepmesh/keepmesh/daemon/control/internal/tracking"
 	"github.com/keepmesh/keepmesh/daemon/control/lan"
 	"github.com/keepmesh/keepmesh/daemon/control/push"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
@@ -25,7 +26,7 @@ import (
 type pushService struct {
 	p        *process
 	lans     *lanService
-	trackers *trackerService
+	trackers *tracking.Service
 	lvs      *director.Service
 	clouds   host.Mover
 }
@@ -88,7 +89,7 @@ func (s *pushService) newPusher(m *cluster.Member) *push.Pusher {
 		},
 		Leased:    func(c *config.Config) map[netip.Addr]bool { return translate.LeasedAddresses(c, agreed()) },
 		NotVoting: m.NotVoting, Peer: m.Peer, PeerIsDown: m.PeerIsDown,
-		Risks: s.lvs.Risks, Failing: s.lvs.FailingChecks(), WithScripts: s.trackers.withScripts, Explain: m.ExplainError, Pause: m.Throttle,
+		Risks: s.lvs.Risks, Failing: s.lvs.FailingChecks(), WithScripts: s.trackers.WithScripts, Explain: m.ExplainError, Pause: m.Throttle,
 		Undecided: m.CannotWrite,
 		Unconfirmed: func(on bool) {
 			s.p.jobs <- func() { s.p.sendVRRP(&ipc.Message{ConfigUnconfirmed: &ipc.ConfigUnconfirmed{On: on}}) }

@@ -77,9 +77,6 @@ func newErrors(now, before []ipc.ConfigError) []string {
 	return errorTexts(slices.DeleteFunc(slices.Clone(now), func(e ipc.ConfigError) bool { return known[e.Key] }))
 }
 
-// reloadTimeout covers parsing a very large file and the guardian's own waits.
-const reloadTimeout = 60 * time.Second
-
 // reloadRoutes adds the route of `keepmesh reload`. warnings returns those about the last reload.
 func (p *process) reloadRoutes(warnings func() []string) func(*http.ServeMux) {
 	return func(mux *http.ServeMux) {
@@ -88,7 +85,7 @@ func (p *process) reloadRoutes(warnings func() []string) func(*http.ServeMux) {
 }
 
 func (p *process) serveReload(w http.ResponseWriter, r *http.Request, warnings func() []string) {
-	ctx, cancel := context.WithTimeout(r.Context(), reloadTimeout)
+	ctx, cancel := context.WithTimeout(r.Context(), host.ReloadTimeout)
 	defer cancel()
 	m, err := p.reload(ctx)
 	if err != nil {

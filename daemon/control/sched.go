@@ -2,6 +2,7 @@ package control
 
 import (
 	"errors"
+	"log/slog"
 	"runtime"
 	"slices"
 	"time"
@@ -20,7 +21,7 @@ const minRTTime = 10_000_000
 
 // schedulingService sets the priority, the threads and the name of the process.
 type schedulingService struct {
-	p         *process
+	log       *slog.Logger
 	hasChecks func() bool  // real servers are checked
 	scheduled config.Sched // the current settings
 	name      realtime.Name
@@ -34,7 +35,7 @@ func (s *schedulingService) apply(o *host.Offer) {
 	limitThreads(s.hasChecks())
 	s.schedule(&o.Config.Checker)
 	if err := s.name.Set(o.Config.ProcessName); err != nil {
-		s.p.log.Warn("checker_process_name has no effect", "err", err)
+		s.log.Warn("checker_process_name has no effect", "err", err)
 	}
 }
 
@@ -65,7 +66,7 @@ func (s *schedulingService) schedule(want *config.Sched) {
 		errs = append(errs, unix.Munlockall())
 	}
 	if err := errors.Join(errs...); err != nil {
-		s.p.log.Warn("cannot apply checker_priority or related settings; give the service CAP_SYS_NICE, CAP_SYS_RESOURCE and LimitMEMLOCK=infinity", "err", err)
+		s.log.Warn("cannot apply checker_priority or related settings; give the service CAP_SYS_NICE, CAP_SYS_RESOURCE and LimitMEMLOCK=infinity", "err", err)
 	}
 }
 

@@ -1,30 +1,39 @@
 package control
 
 import (
+	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/control/connections"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/control/internal/director"
+	"github.com/keepmesh/keepmesh/daemon/control/internal/meshpreflight"
+	"github.com/keepmesh/keepmesh/daemon/control/internal/notifications"
+	"github.com/keepmesh/keepmesh/daemon/control/internal/standalone"
+	"github.com/keepmesh/keepmesh/daemon/control/internal/tracking"
 	"github.com/keepmesh/keepmesh/daemon/control/operator"
 	"github.com/keepmesh/keepmesh/daemon/control/spreader"
 )
 
 // wire creates the services and connects them. It is the only place that knows all features.
+//
+// A service gets the others that it calls from its constructor, and none is set afterwards. Only the
+// cluster manager and the API, which call back into the services, are reached through the process.
 func (p *process) wire() {
 	h := hostAdapter{p}
-	memory := newMemory(p)
+	memory := newMemory(h)
 	mail := newMail(p)
-	graces := newGrace(p)
-	scripts := newNotify(p, mail, graces)
-	trackers := newTrackers(p, graces)
-	graces.probe = trackers.probe
-	p.overrides.set(host.Grace, graces.override)
+	trackers := tracking.New(h, p.exec, p.log)
+	p.overrides.set(host.Grace, trackers.Grace.Override)
+	scripts := notifications.New(h, notifications.Settings{
+		Log: p.log, Exec: p.exec, Activity: trackers.Grace, MailSender: mail.sender, NoteAlarm: p.alarms.Note,
+	})
 	copies := newConnectionSync(p)
 	raiser := operator.Raiser{Host: h, Node: p.node}
 	maintenance := new(operator.MaintenanceFlag)
 	clouds := newClouds(p, raiser, maintenance)
+	p.overrides.set(host.Cloud, clouds.Overrides())
 	traps := &snmpTraps{ctx: p.ctx}
 	lvs := newDirector(p, &directorNeeds{
-		scripts: scripts, mail: mail, traps: traps, files: trackers, memory: memory, copies: copies,
+		notifier: scripts.Notifier(), mail: mail, traps: traps, files: trackers, memory: memory, copies: copies,
 		movers: director.Movers{Raise: raiser.Raise, Give: clouds.Give},
 	})
 	p.overrides.set(host.Director, lvs.Chooser.Override)
@@ -43,11 +52,11 @@ func (p *process) wire() {
 	// the order matters, the later service says so in its After.
 	p.services = []host.Service{
 		commands.service(),
-		clouds.service(),
-		graces.service(),
-		scripts.service(),
+		clouds.Subscriptions(),
+		trackers.Grace.Subscriptions(),
+		scripts.Subscriptions(),
 		(&crashService{p: p}).service(),
-		graces.states(),
+		trackers.Grace.StateSubscriptions(),
 		(&eventLogService{p: p}).service(),
 		mail.service(),
 		stalls.service(),
@@ -65,19 +74,24 @@ func (p *process) wire() {
 		}).Subscriptions(),
 		copies.Subscriptions(),
 		pools.Subscriptions(),
-		trackers.service(),
+		trackers.Subscriptions(),
 		lvs.Subscriptions(),
 		dumps.service(),
-		(&schedulingService{p: p, hasChecks: lvs.IsRunning}).service(),
+		(&schedulingService{log: p.log, hasChecks: lvs.IsRunning}).service(),
 		memory.service(),
 		pushes.service(),
 		(&preemptionService{p: p}).service(),
 		(&groupService{p: p}).service(),
 		lans.service(),
 		isolation.service(),
-		newStandalone(p, lans).service(),
-		newGate(p).service(),
-		(&preflightService{p: p, lans: lans, clouds: clouds, lvs: lvs}).service(),
+		standalone.New(p.ctx, h, standalone.Settings{
+			Log: p.log, Node: p.node, Waivers: p.cluster, LAN: lans.client,
+			RunDir: func() string { return p.runDir }, Mesh: func() *config.Mesh { return p.active.Load().Mesh },
+		}).Subscriptions(),
+		newGate(h, p.log).service(),
+		meshpreflight.New(h, meshpreflight.Settings{
+			Node: p.node, Cluster: p.cluster, LAN: lans.client, Balancer: lvs, ProbeClouds: clouds.Probe,
+		}).Subscriptions(),
 		(&vridService{p}).service(),
 		newAlerting(p).service(),
 		p.overrideService(clouds),

@@ -89,9 +89,6 @@ func (p *process) runShutdownScript() {
 	}
 }
 
-// flushTimeout is how long mails, and scripts that read FIFOs, may take at shutdown.
-const flushTimeout = time.Second
-
 // stopMargin is the time that a stop gets in addition to that for the vrrp process and the scripts.
 const stopMargin = 10 * time.Second
 

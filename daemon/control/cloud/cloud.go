@@ -34,6 +34,10 @@ import (
 // Settings are the service's dependencies.
 type Settings struct {
 	Log *slog.Logger
+	// Node returns this node's name, and RequestSnapshot asks the vrrp process for a snapshot without
+	// waiting. Only the functions of Subscriptions need them.
+	Node            func() string
+	RequestSnapshot func()
 	// returns the last snapshot of the vrrp process, and a channel that is closed by the next one
 	Last func() (ipc.Snapshot, <-chan struct{})
 	// Prolong extends the leases of some instances as far as possible, and returns a fresh

@@ -1,4 +1,6 @@
-package control
+// Package meshpreflight serves `keepmesh preflight` in a running cluster. It has all members run the
+// tests of package preflight at the same time, and adds those that need a daemon.
+package meshpreflight
 
 import (
 	"context"
@@ -13,9 +15,10 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/clock"
+	"github.com/keepmesh/keepmesh/daemon/control/balance"
 	"github.com/keepmesh/keepmesh/daemon/control/cluster"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
-	"github.com/keepmesh/keepmesh/daemon/control/internal/director"
+	"github.com/keepmesh/keepmesh/daemon/control/lan"
 	"github.com/keepmesh/keepmesh/daemon/control/lanmon"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/preflight"
@@ -34,15 +37,41 @@ const (
 	raftSilent         = 3 * cluster.RaftHeartbeat // after which Raft's leader counts as silent
 )
 
-// preflightService serves `keepmesh preflight`.
-type preflightService struct {
-	p      *process
-	lans   *lanService
-	clouds *cloudService
-	lvs    *director.Service
+// Cluster finds the mesh session. *cluster.Manager implements it.
+type Cluster interface {
+	// Member returns the running session, or nil. Unavailable then returns the reason.
+	Member() *cluster.Member
+	Unavailable() error
 }
 
-func (s *preflightService) service() host.Service {
+// Balancer is load balancing. *director.Service implements it.
+type Balancer interface {
+	IsRunning() bool
+	Status(ctx context.Context) status.LVS
+	InspectAgain(ctx context.Context) balance.Inspection
+}
+
+// Settings are the Service's dependencies besides the Host.
+type Settings struct {
+	Node     func() string // returns this node's name
+	Cluster  Cluster
+	LAN      *lan.Client
+	Balancer Balancer
+	// ProbeClouds returns the problems with the cloud providers, and what it could not verify.
+	ProbeClouds func(ctx context.Context) (problems, unverified []string)
+}
+
+// Service serves `keepmesh preflight`. It has no state.
+type Service struct {
+	host host.Host
+	set  Settings
+}
+
+// New returns a Service.
+func New(h host.Host, set Settings) *Service { return &Service{host: h, set: set} }
+
+// Subscriptions returns the Service's entry in the list of the control process.
+func (s *Service) Subscriptions() host.Service {
 	return host.Service{Name: "preflight", HandOver: host.Stateless, Routes: s.routes, NodeRoutes: s.nodeRoutes}
 }
 
@@ -50,13 +79,18 @@ type preflightRequest struct {
 	Run uint64 `json:"run"` // identifies the probes of this run
 }
 
-func (s *preflightService) routes(mux *http.ServeMux) {
-	mux.HandleFunc("POST /v1/preflight", s.p.withMesh(func(w http.ResponseWriter, r *http.Request, m *meshSession) {
+func (s *Service) routes(mux *http.ServeMux) {
+	mux.HandleFunc("POST /v1/preflight", func(w http.ResponseWriter, r *http.Request) {
+		m := s.set.Cluster.Member()
+		if m == nil {
+			host.Refuse(w, http.StatusConflict, s.set.Cluster.Unavailable())
+			return
+		}
 		host.Reply(w, s.onAllNodes(r.Context(), m))
-	}))
+	})
 }
 
-func (s *preflightService) nodeRoutes(mux *http.ServeMux) {
+func (s *Service) nodeRoutes(mux *http.ServeMux) {
 	mux.HandleFunc("POST /v1/node/preflight", func(w http.ResponseWriter, r *http.Request) {
 		var request preflightRequest
 		if !host.ReadLenient(w, r, &request) {
@@ -68,7 +102,7 @@ func (s *preflightService) nodeRoutes(mux *http.ServeMux) {
 }
 
 // onAllNodes makes all members probe at the same time, and compares their reports.
-func (s *preflightService) onAllNodes(ctx context.Context, m *meshSession) preflight.Verdict {
+func (s *Service) onAllNodes(ctx context.Context, m *cluster.Member) preflight.Verdict {
 	ctx, cancel := context.WithTimeout(ctx, 2*preflightTime+preflightProbeTime)
 	defer cancel()
 	request := preflightRequest{Run: uint64(time.Now().UnixNano())}
@@ -77,7 +111,7 @@ func (s *preflightService) onAllNodes(ctx context.Context, m *meshSession) prefl
 	silent := map[string]string{}
 	nodes := slices.DeleteFunc(host.WithoutReplaced(m.Gossip().View()).Nodes, func(n mesh.Node) bool { return n.Status == mesh.Left })
 	for r, err := range host.AsCompleted(nodes, func(n mesh.Node) (r preflight.Report, err error) {
-		if err = (hostAdapter{s.p}).Call(ctx, n.Name, "/v1/node/preflight", request, &r); err != nil {
+		if err = s.host.Call(ctx, n.Name, "/v1/node/preflight", request, &r); err != nil {
 			r.Node = n.Name
 		}
 		return r, err
@@ -93,7 +127,7 @@ func (s *preflightService) onAllNodes(ctx context.Context, m *meshSession) prefl
 	}
 	slices.SortFunc(reports, func(a, b preflight.Report) int { return strings.Compare(a.Node, b.Node) })
 	verdict := preflight.Judge(reports, silent, time.Now())
-	now := host.StatusForDecision(context.WithoutCancel(ctx), hostAdapter{s.p})
+	now := host.StatusForDecision(context.WithoutCancel(ctx), s.host)
 	if slices.ContainsFunc(reports, func(r preflight.Report) bool { return r.Director }) {
 		addBalancerAlarms(&verdict, now.Alarms)
 	}
@@ -144,13 +178,13 @@ func addBalancerAlarms(v *preflight.Verdict, alarms []status.Alarm) {
 }
 
 // onThisNode runs this node's part of a preflight.
-func (s *preflightService) onThisNode(ctx context.Context, request *preflightRequest) (preflight.Report, error) {
-	out := preflight.Report{Node: s.p.node()}
-	snap, err := s.p.freshSnapshot(ctx)
+func (s *Service) onThisNode(ctx context.Context, request *preflightRequest) (preflight.Report, error) {
+	out := preflight.Report{Node: s.set.Node()}
+	snap, err := s.host.Snapshot(ctx)
 	if err != nil {
 		return out, err
 	}
-	m := s.p.mesh()
+	m := s.set.Cluster.Member()
 	if m == nil {
 		return out, host.ErrNoMesh
 	}
@@ -160,22 +194,22 @@ func (s *preflightService) onThisNode(ctx context.Context, request *preflightReq
 	defer cancel()
 	view := host.WithoutReplaced(m.Gossip().View())
 	view.Nodes = slices.DeleteFunc(view.Nodes, func(n mesh.Node) bool { return n.UUID == view.Self || n.Status == mesh.Left })
-	balance := s.lvs.Status(ctx)
+	lvs := s.set.Balancer.Status(ctx)
 	var all sync.WaitGroup
 	rules, ports := preflight.ReadRules(ctx), preflightPorts(&snap, view)
-	all.Go(func() { out.Sent, out.Heard = preflight.Probe(ctx, s.p.node(), request.Run, ports) })
+	all.Go(func() { out.Sent, out.Heard = preflight.Probe(ctx, s.set.Node(), request.Run, ports) })
 	all.Go(func() {
 		ctx, cancel := context.WithTimeout(probing, preflightTime) // reading the rules is slow on a busy machine
 		defer cancel()
-		out.Reached = host.Parallel(view.Nodes, func(n mesh.Node) preflight.Reached { return checkPaths(ctx, m.Member, &n, &snap) })
+		out.Reached = host.Parallel(view.Nodes, func(n mesh.Node) preflight.Reached { return checkPaths(ctx, m, &n, &snap) })
 	})
 	var arp map[string]string
 	probed := snap
 	probed.Instances = slices.DeleteFunc(slices.Clone(snap.Instances), func(i ipc.InstanceStatus) bool { return i.Unasked })
 	out.NoARP = !slices.ContainsFunc(probed.Instances, func(i ipc.InstanceStatus) bool { return len(i.OffLAN) < len(view.Nodes) })
-	all.Go(func() { arp = lanmon.ProbeMembers(probing, s.lans.client, &view, &probed) })
+	all.Go(func() { arp = lanmon.ProbeMembers(probing, s.set.LAN, &view, &probed) })
 	var problems, unverified []string
-	all.Go(func() { problems, unverified = s.clouds.Probe(probing) })
+	all.Go(func() { problems, unverified = s.set.ProbeClouds(probing) })
 	all.Wait()
 	for r := range xslices.Refs(out.Reached) {
 		r.ARP = arp[r.Node]
@@ -189,10 +223,10 @@ func (s *preflightService) onThisNode(ctx context.Context, request *preflightReq
 	}
 	out.Silences, out.Lacks = append(out.Silences, problems...), append(kernel.Lacks(), unverified...)
 	out.Agents = preflight.Agents(os.DirFS("/"))
-	if s.lvs.IsRunning() && balance.Kernel != status.KernelOK {
-		out.Lacks = append(out.Lacks, "its virtual servers are not balanced: "+balance.Kernel)
+	if s.set.Balancer.IsRunning() && lvs.Kernel != status.KernelOK {
+		out.Lacks = append(out.Lacks, "its virtual servers are not balanced: "+lvs.Kernel)
 	}
-	inspection := s.lvs.InspectAgain(probing)
+	inspection := s.set.Balancer.InspectAgain(probing)
 	out.Director, out.Lacks = inspection.Director != nil, append(out.Lacks, inspection.Notes...)
 	out.Clock = time.Now()
 	return out, nil

@@ -1,8 +1,13 @@
-package control
+// Package notifications is the service for notify scripts and FIFOs. Package notify runs them. This
+// package configures it, and keeps it in step with the transitions, snapshots and crashes of the vrrp
+// process.
+package notifications
 
 import (
 	"context"
 	"fmt"
+	"log/slog"
+	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/control/notify"
@@ -16,12 +21,35 @@ import (
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
-// notifyService passes the states on to notify scripts, FIFOs and mail.
-type notifyService struct {
-	p        *process
+// Process is what the package needs from the control process.
+type Process interface {
+	host.Loop
+	// Event and Alarm are those of host.Host.
+	Event(code reasoncode.Code, instance, text string)
+	Alarm(name string, a *status.Alarm)
+	// RequestSnapshot asks the vrrp process for a snapshot, and returns its sequence number.
+	RequestSnapshot() uint64
+}
+
+// Settings are the Service's other dependencies.
+type Settings struct {
+	Log  *slog.Logger
+	Exec *script.Executor
+	// Activity is notified of each script and each line on a FIFO.
+	Activity notify.Activity
+	// MailSender returns the function that mails a state change under a configuration.
+	MailSender func(*settings.Mail) func(notify.Change)
+	// NoteAlarm shows an alarm that expires by itself.
+	NoteAlarm func(status.Alarm)
+}
+
+// Service passes the states on to notify scripts, FIFOs and mail. It belongs to the loop.
+type Service struct {
+	proc     Process
+	set      Settings
+	log      *slog.Logger
 	notifier *notify.Notifier
-	mail     *mailService
-	activity notify.Activity
+	stopTime time.Duration // child_wait_time of the active configuration
 
 	shared          ipc.SharedStates // whose state table the notifier has; zero if none
 	statesRequested bool             // see requestStates
@@ -31,11 +59,16 @@ type notifyService struct {
 	repeatSeq uint64
 }
 
-func newNotify(p *process, mail *mailService, activity notify.Activity) *notifyService {
-	return &notifyService{p: p, notifier: notify.New(p.exec, p.log, scriptObserver{p}), mail: mail, activity: activity}
+// New returns a Service without scripts.
+func New(proc Process, set Settings) *Service {
+	return &Service{proc: proc, set: set, log: set.Log, notifier: notify.New(set.Exec, set.Log, scriptObserver{proc, set.Log})}
 }
 
-func (s *notifyService) service() host.Service {
+// Notifier returns the Notifier, which also serves load balancing.
+func (s *Service) Notifier() *notify.Notifier { return s.notifier }
+
+// Subscriptions returns the Service's entry in the list of the control process.
+func (s *Service) Subscriptions() host.Service {
 	return host.Service{
 		Name: host.NotifyService, HandOver: s.handOver, AwaitIdle: s.awaitIdle,
 		Prepare: s.prepare, Stopping: s.notifier.Last, Stop: s.stop,
@@ -47,22 +80,22 @@ func (s *notifyService) service() host.Service {
 	}
 }
 
-func (s *notifyService) awaitIdle(ctx context.Context) (busy string) {
+func (s *Service) awaitIdle(ctx context.Context) (busy string) {
 	if s.notifier.Flush(ctx) != nil {
 		return "a notify script is still running"
 	}
 	return ""
 }
 
-func (s *notifyService) handOver(left *host.Bequest) error {
-	ctx, cancel := context.WithTimeout(context.Background(), settleTimeout)
+func (s *Service) handOver(left *host.Bequest) error {
+	ctx, cancel := context.WithTimeout(context.Background(), host.SettleTimeout)
 	defer cancel()
 	s.notifier.AwaitStarts(ctx)
 	return s.notifier.HandOver(&left.State, left.Files)
 }
 
-func (s *notifyService) prepare(o *host.Offer) (apply func(), err error) {
-	cfg := notify.Config{Hooks: map[notify.Object]notify.Hooks{}, Mail: s.mail.sender(&o.Config.Mail), Activity: s.activity}
+func (s *Service) prepare(o *host.Offer) (apply func(), err error) {
+	cfg := notify.Config{Hooks: map[notify.Object]notify.Hooks{}, Mail: s.set.MailSender(&o.Config.Mail), Activity: s.set.Activity}
 	resolve := func(c *settings.Command) *script.Command {
 		if c == nil {
 			return nil
@@ -92,6 +125,7 @@ func (s *notifyService) prepare(o *host.Offer) (apply func(), err error) {
 		cfg.FIFOs = append(cfg.FIFOs, fc)
 	}
 	return func() {
+		s.stopTime = o.Config.StopTime
 		s.repeat = !o.IsFirst && o.Config.StatesOnReload
 		s.notifier.Inherit(&o.Inherited.State, o.Inherited.Files)
 		if err := s.notifier.Apply(cfg); err != nil {
@@ -101,14 +135,14 @@ func (s *notifyService) prepare(o *host.Offer) (apply func(), err error) {
 }
 
 // stop gives the last notify scripts child_wait_time to finish.
-func (s *notifyService) stop() {
+func (s *Service) stop() {
 	s.notifier.AwaitStops()
-	scripts, cancel := context.WithTimeout(context.Background(), s.p.cfg.StopTime)
+	scripts, cancel := context.WithTimeout(context.Background(), s.stopTime)
 	defer cancel()
 	if err := s.notifier.FlushLast(scripts); err != nil {
-		s.p.log.Warn("killing notify scripts that still run at shutdown; raise child_wait_time to give them longer", "limit", s.p.cfg.StopTime)
+		s.log.Warn("killing notify scripts that still run at shutdown; raise child_wait_time to give them longer", "limit", s.stopTime)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), flushTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), host.FlushTimeout)
 	defer cancel()
 	s.notifier.Close(ctx)
 }
@@ -126,48 +160,51 @@ func lookupAccount(name, group string) (uid, gid *uint32, err error) {
 }
 
 // scriptObserver shows in status and events what happens to notify scripts.
-type scriptObserver struct{ p *process }
+type scriptObserver struct {
+	proc Process
+	log  *slog.Logger
+}
 
 // ScriptProblem implements notify.Observer.
 func (o scriptObserver) ScriptProblem(of notify.Object, text string) {
 	condition := fmt.Sprintf("%s %s %q", status.OfNotify, of.Kind, of.Name)
 	if text == "" {
-		o.p.alarms.Clear(condition)
+		o.proc.Alarm(condition, nil)
 		return
 	}
-	o.p.alarms.Raise(condition, status.NewAlarm(status.OfNotify, text+". Fix the script and run it by hand; a reload clears this warning"))
+	o.proc.Alarm(condition, new(status.NewAlarm(status.OfNotify, text+". Fix the script and run it by hand; a reload clears this warning")))
 }
 
 // Demoted implements notify.Observer.
 func (o scriptObserver) Demoted(c notify.Change, reason string) {
 	text := fmt.Sprintf("notifying the scripts of %s of %s because %s", c.Name, c.State, reason)
-	o.p.log.Warn(text)
-	o.p.event(reasoncode.ScriptsDemoted, c.Name, text)
-	o.p.requestSnapshot() // the reply promotes them again if the lease was renewed after all
+	o.log.Warn(text)
+	o.proc.Event(reasoncode.ScriptsDemoted, c.Name, text)
+	o.proc.RequestSnapshot() // the reply promotes them again if the lease was renewed after all
 }
 
 // stateChanged passes a message of the vrrp process to scripts, FIFOs and mail.
-func (s *notifyService) stateChanged(state *ipc.State) {
+func (s *Service) stateChanged(state *ipc.State) {
 	change := notify.Change{Kind: state.Kind, Name: state.Name, State: string(state.To), Priority: state.Priority}
 	if state.Repeated {
 		s.notifier.Promote(change)
 	} else if state.RxLowerPri || state.NewPriority {
 		s.notifier.Notify(change)
 	} else if !s.notifier.Transition(notify.Transition{Change: change, From: string(state.From), Mark: state.Mark, At: state.At, Successor: notify.Object(state.Successor)}) {
-		s.p.requestSnapshot()
+		s.proc.RequestSnapshot()
 	}
 }
 
-func (s *notifyService) vrrpReady(boot uint64, _ bool) {
+func (s *Service) vrrpReady(boot uint64, _ bool) {
 	s.vrrpReplaced(boot)
 	if s.repeat {
 		s.repeat = false
-		s.repeatSeq = s.p.requestSnapshot()
+		s.repeatSeq = s.proc.RequestSnapshot()
 	}
 }
 
 // snapshot has the scripts catch up with the current states.
-func (s *notifyService) snapshot(snap *ipc.Snapshot) {
+func (s *Service) snapshot(snap *ipc.Snapshot) {
 	states := statesOf(snap)
 	if s.shared.Boot == snap.Boot {
 		s.notifier.Reconcile(states)

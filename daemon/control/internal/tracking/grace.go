@@ -1,7 +1,8 @@
-package control
+package tracking
 
 import (
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -25,12 +26,12 @@ const (
 	maxDampedNames = 3
 )
 
-// graceService connects the notify scripts and the checks to a grace.Machine, and reports its
-// decisions. Its methods may be called from any goroutine, except for those of the host.Service.
-type graceService struct {
-	p *process
-	// probe runs a check out of turn, on the loop. It is set before the process runs.
-	probe func(id string)
+// Grace connects the notify scripts and the checks to a grace.Machine, and reports its decisions.
+// Its methods may be called from any goroutine, except for those of the host.Service.
+type Grace struct {
+	proc  Process
+	log   *slog.Logger
+	probe func(id string) // runs a check out of turn, on the loop
 
 	mu      sync.Mutex // taken after the mutexes of the notifier and the trackers
 	machine grace.Machine
@@ -38,29 +39,27 @@ type graceService struct {
 	damped  map[string]bool // the checks that have an alarm
 }
 
-func newGrace(p *process) *graceService { return &graceService{p: p, damped: map[string]bool{}} }
-
-// service is the part that gets the configuration.
-func (g *graceService) service() host.Service {
+// Subscriptions returns the entry that gets the configuration.
+func (g *Grace) Subscriptions() host.Service {
 	return host.Service{Name: host.GraceService, HandOver: g.handOver, Apply: g.apply}
 }
 
-// states is the part that follows the transitions.
-func (g *graceService) states() host.Service {
+// StateSubscriptions returns the entry that follows the transitions.
+func (g *Grace) StateSubscriptions() host.Service {
 	return host.Service{
 		Name: host.GraceStatesService, HandOver: host.Rebuilt, StateChanged: host.OnTransition(g.transition), Snapshot: g.snapshot,
 		After: []host.Predecessor{{Name: host.NotifyService, Reason: "the scripts of a transition must not wait for the grace"}},
 	}
 }
 
-func (g *graceService) handOver(left *host.Bequest) error {
+func (g *Grace) handOver(left *host.Bequest) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	left.State.Graces = g.machine.Save(time.Now())
 	return nil
 }
 
-func (g *graceService) apply(o *host.Offer) {
+func (g *Grace) apply(o *host.Offer) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.machine.Configure(o.Config.Graces)
@@ -69,7 +68,7 @@ func (g *graceService) apply(o *host.Offer) {
 	g.scheduleLocked()
 }
 
-func (g *graceService) transition(s *ipc.State) {
+func (g *Grace) transition(s *ipc.State) {
 	if s.Kind != ipc.Instance {
 		return
 	}
@@ -82,7 +81,7 @@ func (g *graceService) transition(s *ipc.State) {
 		g.machine.SetHeld(s.Name, false)
 	}
 	if _, yields := g.machine.Yields(s.Name); yields != yielded {
-		g.p.requestSnapshotSoon() // its reply updates the overrides
+		g.proc.RequestSnapshotSoon() // its reply updates the overrides
 	}
 	if len(g.damped) > 0 {
 		g.scheduleLocked()
@@ -90,7 +89,7 @@ func (g *graceService) transition(s *ipc.State) {
 }
 
 // snapshot learns the states that a previous control process has seen begin.
-func (g *graceService) snapshot(snap *ipc.Snapshot) {
+func (g *Grace) snapshot(snap *ipc.Snapshot) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for i := range xslices.Refs(snap.Instances) {
@@ -98,8 +97,8 @@ func (g *graceService) snapshot(snap *ipc.Snapshot) {
 	}
 }
 
-// override is the host.OverrideFunc that lets other nodes go first.
-func (g *graceService) override(i *ipc.InstanceStatus) host.Override {
+// Override is the host.OverrideFunc that lets other nodes go first.
+func (g *Grace) Override(i *ipc.InstanceStatus) host.Override {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	id, yields := g.machine.Yields(i.Name)
@@ -117,7 +116,7 @@ func ownerOf(o notify.Object) grace.Owner {
 }
 
 // ScriptStarted implements notify.Activity.
-func (g *graceService) ScriptStarted(o notify.Object, process *script.Run) {
+func (g *Grace) ScriptStarted(o notify.Object, process *script.Run) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if id, matters := g.machine.ScriptStarted(time.Now(), ownerOf(o)); matters {
@@ -126,7 +125,7 @@ func (g *graceService) ScriptStarted(o notify.Object, process *script.Run) {
 }
 
 // LineWritten implements notify.Activity.
-func (g *graceService) LineWritten(o notify.Object) {
+func (g *Grace) LineWritten(o notify.Object) {
 	g.mu.Lock()
 	id, matters := g.machine.ScriptStarted(time.Now(), ownerOf(o))
 	g.mu.Unlock()
@@ -136,7 +135,7 @@ func (g *graceService) LineWritten(o notify.Object) {
 }
 
 // follow reports the end of a script, and of the processes that it leaves behind.
-func (g *graceService) follow(id grace.RunID, process *script.Run) {
+func (g *Grace) follow(id grace.RunID, process *script.Run) {
 	<-process.Ended()
 	if !process.HasBackground() {
 		g.ended(id, phrase.Either(process.Result().OK(), grace.Succeeded, grace.Failed))
@@ -149,7 +148,7 @@ func (g *graceService) follow(id grace.RunID, process *script.Run) {
 	g.ended(id, grace.Succeeded)
 }
 
-func (g *graceService) ended(id grace.RunID, outcome grace.Outcome) {
+func (g *Grace) ended(id grace.RunID, outcome grace.Outcome) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.machine.ScriptEnded(time.Now(), id, outcome)
@@ -157,7 +156,7 @@ func (g *graceService) ended(id grace.RunID, outcome grace.Outcome) {
 }
 
 // defers is the track.Deferrer of all checks.
-func (g *graceService) defers(id string, r grace.Result, cause string) bool {
+func (g *Grace) defers(id string, r grace.Result, cause string) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	now := time.Now()
@@ -184,7 +183,7 @@ func (g *graceService) defers(id string, r grace.Result, cause string) bool {
 }
 
 // graceLeft returns how much longer the failure of a check is deferred, or 0 if it is not.
-func (g *graceService) graceLeft(id string) time.Duration {
+func (g *Grace) graceLeft(id string) time.Duration {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	s := g.machine.State(id)
@@ -195,7 +194,7 @@ func (g *graceService) graceLeft(id string) time.Duration {
 }
 
 // scheduleLocked arms the timer for the machine's deadline.
-func (g *graceService) scheduleLocked() {
+func (g *Grace) scheduleLocked() {
 	switch at := g.machine.Deadline(); {
 	case at.IsZero():
 	case g.timer == nil:
@@ -205,31 +204,31 @@ func (g *graceService) scheduleLocked() {
 	}
 }
 
-func (g *graceService) advance() {
+func (g *Grace) advance() {
 	g.mu.Lock()
 	probes := g.machine.Advance(time.Now())
 	g.reportDampingLocked()
 	g.scheduleLocked()
 	g.mu.Unlock()
 	for _, id := range probes {
-		g.p.jobs <- func() { g.probe(id) }
+		g.proc.OnLoop(func() { g.probe(id) })
 	}
 }
 
 // updateOverrides has the loop compare the overrides with a new snapshot. It does not wait, because
 // the loop may be waiting for a mutex that the caller holds.
-func (g *graceService) updateOverrides() {
-	go func() { g.p.jobs <- g.p.requestSnapshotSoon }()
+func (g *Grace) updateOverrides() {
+	go g.proc.OnLoop(g.proc.RequestSnapshotSoon)
 }
 
 // reportDampingLocked raises and clears the alarms, with an event for each change.
-func (g *graceService) reportDampingLocked() {
+func (g *Grace) reportDampingLocked() {
 	damped := g.machine.Damped()
 	changed := false
 	for id := range g.damped {
 		if !slices.Contains(damped, id) {
 			delete(g.damped, id)
-			g.p.alarms.Clear(dampingCondition(id))
+			g.proc.Alarm(dampingCondition(id), nil)
 			g.record(reasoncode.DampingEnded, "failovers are no longer damped for "+id)
 			changed = true
 		}
@@ -238,7 +237,7 @@ func (g *graceService) reportDampingLocked() {
 		if !g.damped[id] {
 			g.damped[id] = true
 			alarm := dampingAlarm(id, g.machine.Trackers(id))
-			g.p.alarms.Raise(dampingCondition(id), alarm)
+			g.proc.Alarm(dampingCondition(id), &alarm)
 			g.record(reasoncode.DampingStarted, alarm.Text)
 			changed = true
 		}
@@ -265,7 +264,7 @@ func dampingAlarm(id string, instances []string) status.Alarm {
 	return a
 }
 
-func (g *graceService) record(code reasoncode.Code, text string) {
-	g.p.log.Info(text)
-	g.p.event(code, "", text)
+func (g *Grace) record(code reasoncode.Code, text string) {
+	g.log.Info(text)
+	g.proc.Event(code, "", text)
 }

@@ -1,4 +1,4 @@
-package control
+package standalone
 
 import (
 	"context"
@@ -37,7 +37,7 @@ type holderProbe struct {
 
 // findHolders returns an error if another host answers for an address that needs a lease, and a warning
 // about the addresses that it could not probe.
-func (s *standaloneService) findHolders(ctx context.Context, snap *ipc.Snapshot) (warnings []string, err error) {
+func (s *Service) findHolders(ctx context.Context, snap *ipc.Snapshot) (warnings []string, err error) {
 	if err := s.findAdvertiser(ctx, snap); err != nil {
 		return nil, err
 	}
@@ -59,7 +59,7 @@ func (s *standaloneService) findHolders(ctx context.Context, snap *ipc.Snapshot)
 }
 
 // findAdvertiser returns an error if another router keeps advertising an instance that needs a lease.
-func (s *standaloneService) findAdvertiser(ctx context.Context, snap *ipc.Snapshot) error {
+func (s *Service) findAdvertiser(ctx context.Context, snap *ipc.Snapshot) error {
 	isAdvertised := func(i ipc.InstanceStatus) bool { return needsLease(i) && i.Advertiser() != "" }
 	for end := time.Now().Add(advertWaitTime); ; {
 		at := slices.IndexFunc(snap.Instances, isAdvertised)
@@ -70,7 +70,7 @@ func (s *standaloneService) findAdvertiser(ctx context.Context, snap *ipc.Snapsh
 			i := &snap.Instances[at]
 			return fmt.Errorf("another host answers for %s, because %s sends its adverts"+holderRemedy, i.Name, i.Advertiser())
 		}
-		next, err := s.p.freshSnapshot(ctx)
+		next, err := s.proc.Snapshot(ctx)
 		if err != nil {
 			return err
 		}
@@ -100,7 +100,7 @@ func holderProbes(snap *ipc.Snapshot) (out []holderProbe) {
 }
 
 // probe describes the host that answers for an address, if any. isKnown is false if no probe could be sent.
-func (s *standaloneService) probe(ctx context.Context, snap *ipc.Snapshot, x *holderProbe) (holder string, isKnown bool) {
+func (s *Service) probe(ctx context.Context, snap *ipc.Snapshot, x *holderProbe) (holder string, isKnown bool) {
 	switch {
 	case ctx.Err() != nil:
 		return "", false
@@ -112,12 +112,12 @@ func (s *standaloneService) probe(ctx context.Context, snap *ipc.Snapshot, x *ho
 		}
 		ctx, cancel := context.WithTimeout(ctx, routedProbeTime)
 		defer cancel()
-		return phrase.Either(traffic.Answers(ctx, netip.AddrPortFrom(x.Addr, uint16(s.mesh().Port)), x.Dev), "another host", ""), true
+		return phrase.Either(traffic.Answers(ctx, netip.AddrPortFrom(x.Addr, uint16(s.set.Mesh().Port)), x.Dev), "another host", ""), true
 	case x.instance.Unasked:
 		return "", false
 	}
-	support := s.lans.client.Support(x.LAN())
-	record, err := s.lans.client.Probe(ctx, lan.Request{Target: x.Target, FromZero: support != lan.ZeroDropped, Urgent: true, Slow: true, AnyClaim: true})
+	support := s.set.LAN.Support(x.LAN())
+	record, err := s.set.LAN.Probe(ctx, lan.Request{Target: x.Target, FromZero: support != lan.ZeroDropped, Urgent: true, Slow: true, AnyClaim: true})
 	if err != nil {
 		return "", false
 	}

@@ -1,4 +1,4 @@
-package control
+package notifications
 
 import (
 	"errors"
@@ -11,28 +11,28 @@ import (
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
-func (s *notifyService) fromVRRP(m *ipc.Message, file *os.File) {
+func (s *Service) fromVRRP(m *ipc.Message, file *os.File) {
 	if m.States != nil {
 		s.attachStates(m.States, file)
 	}
 	if e := m.Event; e != nil && e.Code == reasoncode.DemotionTimedOut {
 		// The event may have waited for this process, so the alarm's lifetime begins now.
-		s.p.alarms.Note(status.NewAlarm(status.OfNotify, e.Text).WithInstance(e.Instance).WithTime(time.Now()))
+		s.set.NoteAlarm(status.NewAlarm(status.OfNotify, e.Text).WithInstance(e.Instance).WithTime(time.Now()))
 	}
 }
 
 // attachStates opens the state table of a vrrp process.
-func (s *notifyService) attachStates(shared *ipc.SharedStates, file *os.File) {
+func (s *Service) attachStates(shared *ipc.SharedStates, file *os.File) {
 	if shared.Boot == s.shared.Boot {
 		return
 	}
 	s.vrrpReplaced(shared.Boot)
 	if file == nil {
-		return // out of descriptors; handleSnapshot asks again
+		return // out of descriptors; snapshot asks again
 	}
 	table, err := ipc.OpenStateTable(file)
 	if err != nil {
-		s.p.log.Error("notify scripts for MASTER are delayed", "err", err)
+		s.log.Error("notify scripts for MASTER are delayed", "err", err)
 		return
 	}
 	s.shared = *shared
@@ -40,21 +40,21 @@ func (s *notifyService) attachStates(shared *ipc.SharedStates, file *os.File) {
 }
 
 // requestStates asks for a state table whose message was lost, at most once a second.
-func (s *notifyService) requestStates() {
+func (s *Service) requestStates() {
 	if s.statesRequested {
 		return
 	}
 	s.statesRequested = true
 	time.AfterFunc(time.Second, func() {
-		s.p.jobs <- func() {
+		s.proc.OnLoop(func() {
 			s.statesRequested = false
-			s.p.sendVRRP(&ipc.Message{Hello: &ipc.Hello{}})
-		}
+			s.proc.SendVRRP(&ipc.Message{Hello: &ipc.Hello{}})
+		})
 	})
 }
 
 // vrrpReplaced demotes what the previous vrrp process held, if boot is that of a new one.
-func (s *notifyService) vrrpReplaced(boot uint64) {
+func (s *Service) vrrpReplaced(boot uint64) {
 	if s.shared.Boot != 0 && s.shared.Boot != boot {
 		s.shared = ipc.SharedStates{}
 		s.notifier.VRRPEnded()
@@ -63,7 +63,7 @@ func (s *notifyService) vrrpReplaced(boot uint64) {
 
 // vrrpCrashed demotes what a crashed vrrp process held. After a stall of this process, the
 // guardian's notice can arrive later than the messages of the next vrrp process.
-func (s *notifyService) vrrpCrashed() {
+func (s *Service) vrrpCrashed() {
 	if s.shared.PID == 0 || errors.Is(syscall.Kill(s.shared.PID, 0), syscall.ESRCH) {
 		s.shared = ipc.SharedStates{}
 		s.notifier.VRRPEnded()

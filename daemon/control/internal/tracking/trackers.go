@@ -1,8 +1,12 @@
-package control
+// Package tracking is the service for the checks of VRRP instances: scripts, files and processes.
+// Package track runs them. This package configures it, sends the results to the vrrp process, and
+// gives a check that fails right after a takeover its grace.
+package tracking
 
 import (
 	"fmt"
 	"iter"
+	"log/slog"
 	"slices"
 	"time"
 
@@ -13,15 +17,31 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/track"
 	"github.com/keepmesh/keepmesh/daemon/core/grace"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/daemon/script"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
-// trackerService runs the vrrp_scripts, and watches the tracked files and processes.
-type trackerService struct {
-	p               *process
-	graces          *graceService
+// Process is what the package needs from the control process.
+type Process interface {
+	host.Loop
+	// Event and Alarm are those of host.Host.
+	Event(code reasoncode.Code, instance, text string)
+	Alarm(name string, a *status.Alarm)
+	// RequestSnapshotSoon asks for a snapshot, whose arrival updates the priority overrides. Only the
+	// loop may call it.
+	RequestSnapshotSoon()
+}
+
+// Service runs the vrrp_scripts, and watches the tracked files and processes. It belongs to the
+// loop, except where a method says otherwise.
+type Service struct {
+	// Grace defers the failures of the checks. It has entries of its own in the list of services.
+	Grace *Grace
+
+	proc            Process
+	log             *slog.Logger
 	fileSubscribers []func(id string, value int)
 
 	scripts       *track.Tracker   // may be used from any goroutine
@@ -33,17 +53,20 @@ type trackerService struct {
 	recorded map[string]string
 }
 
-func newTrackers(p *process, graces *graceService) *trackerService {
-	t := &trackerService{p: p, graces: graces, recorded: map[string]string{}}
-	t.scripts = track.NewTracker(p.exec, p.log, t.scriptChanged)
-	t.scripts.SetDeferrer(graces.defers)
+// New returns a Service without trackers.
+func New(proc Process, exec *script.Executor, log *slog.Logger) *Service {
+	t := &Service{proc: proc, log: log, recorded: map[string]string{}}
+	t.Grace = &Grace{proc: proc, log: log, probe: t.probe, damped: map[string]bool{}}
+	t.scripts = track.NewTracker(exec, log, t.scriptChanged)
+	t.scripts.SetDeferrer(t.Grace.defers)
 	t.scripts.OnFailing(func(id string, on bool) {
-		p.jobs <- func() { p.sendVRRP(&ipc.Message{Failing: &ipc.Failing{ID: id, On: on}}) }
+		proc.OnLoop(func() { proc.SendVRRP(&ipc.Message{Failing: &ipc.Failing{ID: id, On: on}}) })
 	})
 	return t
 }
 
-func (t *trackerService) service() host.Service {
+// Subscriptions returns the Service's entry in the list of the control process.
+func (t *Service) Subscriptions() host.Service {
 	return host.Service{
 		Name: host.TrackerService, HandOver: t.handOver, Prepare: t.prepare, Quiesce: t.close, VRRPReady: t.announce,
 		Report: t.report,
@@ -51,14 +74,14 @@ func (t *trackerService) service() host.Service {
 	}
 }
 
-func (t *trackerService) report(n *status.Node) {
+func (t *Service) report(n *status.Node) {
 	t.addScriptDetails(n.Instances)
 	for _, w := range t.scripts.ExpiryWarnings(time.Now()) {
 		n.Alarms = append(n.Alarms, alarms.OfExpiry(w, "Renew it, or the check fails"))
 	}
 }
 
-func (t *trackerService) handOver(left *host.Bequest) error {
+func (t *Service) handOver(left *host.Bequest) error {
 	left.State.Scripts = t.scripts.Save()
 	if t.procs != nil {
 		left.State.Processes = t.procs.Save()
@@ -71,22 +94,30 @@ func (t *trackerService) handOver(left *host.Bequest) error {
 }
 
 // probe runs a script, or counts a process, out of turn.
-func (t *trackerService) probe(id string) {
+func (t *Service) probe(id string) {
 	t.scripts.Probe(id)
 	if t.procs != nil {
 		t.procs.Probe()
 	}
 }
 
-// fileStates returns the values of the tracked files.
-func (t *trackerService) fileStates() []track.FileState {
+// FileStates returns the values of the tracked files, or nil if none has been tracked.
+func (t *Service) FileStates() []track.FileState {
 	if t.files == nil {
 		return nil
 	}
 	return t.files.States()
 }
 
-func (t *trackerService) prepare(o *host.Offer) (apply func(), err error) {
+// ProcessStates returns the states of the tracked processes, or nil if none has been tracked.
+func (t *Service) ProcessStates() []track.ProcessState {
+	if t.procs == nil {
+		return nil
+	}
+	return t.procs.States()
+}
+
+func (t *Service) prepare(o *host.Offer) (apply func(), err error) {
 	var scripts []track.ScriptConfig
 	var broken []ipc.Tracker
 	for _, s := range o.Config.Scripts {
@@ -121,7 +152,7 @@ func endpointConfig(c *config.URLCheck) *probe.EndpointConfig {
 	return out
 }
 
-func (t *trackerService) apply(o *host.Offer, scripts []track.ScriptConfig, broken []ipc.Tracker) {
+func (t *Service) apply(o *host.Offer, scripts []track.ScriptConfig, broken []ipc.Tracker) {
 	t.scripts.Inherit(scripts, o.Inherited.State.Scripts)
 	previous := t.scripts.Details()
 	for s := range xslices.Refs(scripts) {
@@ -133,13 +164,13 @@ func (t *trackerService) apply(o *host.Offer, scripts []track.ScriptConfig, brok
 	t.applyProcessesAndFiles(o)
 	t.brokenScripts = broken
 	for _, s := range broken {
-		t.graces.defers(s.ID, grace.Result{Began: time.Now()}, s.Cause) // ends a grace
+		t.Grace.defers(s.ID, grace.Result{Began: time.Now()}, s.Cause) // ends a grace
 	}
 	t.announceBrokenScripts()
 }
 
 // announce sends the state of every tracker to the vrrp process.
-func (t *trackerService) announce(uint64, bool) {
+func (t *Service) announce(uint64, bool) {
 	t.scripts.Announce()
 	t.announceBrokenScripts()
 	if t.files != nil {
@@ -150,7 +181,7 @@ func (t *trackerService) announce(uint64, bool) {
 	}
 }
 
-func (t *trackerService) close() {
+func (t *Service) close() {
 	t.scripts.Close()
 	if t.files != nil {
 		t.files.Close()
@@ -160,10 +191,10 @@ func (t *trackerService) close() {
 	}
 }
 
-func (t *trackerService) applyProcessesAndFiles(o *host.Offer) {
+func (t *Service) applyProcessesAndFiles(o *host.Offer) {
 	if t.procs == nil && len(o.Config.Processes) > 0 {
-		t.procs = track.NewProcesses(0, t.p.log, t.scriptChanged)
-		t.procs.SetDeferrer(t.graces.defers)
+		t.procs = track.NewProcesses(0, t.log, t.scriptChanged)
+		t.procs.SetDeferrer(t.Grace.defers)
 	}
 	if t.procs != nil {
 		t.procs.Enlarge(o.Config.ProcessBuffer)
@@ -174,13 +205,13 @@ func (t *trackerService) applyProcessesAndFiles(o *host.Offer) {
 		if len(o.Config.Files) == 0 {
 			return
 		}
-		files, err := track.NewFiles(t.p.log, func(id string, value int, cause string) {
-			t.p.jobs <- func() {
-				t.p.sendVRRP(&ipc.Message{Tracker: &ipc.Tracker{ID: id, State: ipc.TrackerUp, Value: value, Cause: cause}})
+		files, err := track.NewFiles(t.log, func(id string, value int, cause string) {
+			t.proc.OnLoop(func() {
+				t.proc.SendVRRP(&ipc.Message{Tracker: &ipc.Tracker{ID: id, State: ipc.TrackerUp, Value: value, Cause: cause}})
 				for _, subscriber := range t.fileSubscribers {
 					subscriber(id, value)
 				}
-			}
+			})
 		})
 		if err != nil {
 			o.Defect("cannot watch tracked files", "err", err)
@@ -192,30 +223,30 @@ func (t *trackerService) applyProcessesAndFiles(o *host.Offer) {
 	t.files.Apply(o.Config.Files)
 }
 
-func (t *trackerService) announceBrokenScripts() {
+func (t *Service) announceBrokenScripts() {
 	for n := range t.brokenScripts {
-		t.p.sendVRRP(&ipc.Message{Tracker: &t.brokenScripts[n]})
+		t.proc.SendVRRP(&ipc.Message{Tracker: &t.brokenScripts[n]})
 	}
 }
 
 // scriptChanged passes on a new result of a script or process tracker. The tracker's goroutine
 // calls it.
-func (t *trackerService) scriptChanged(id string, up bool, cause string) {
-	t.p.jobs <- func() {
+func (t *Service) scriptChanged(id string, up bool, cause string) {
+	t.proc.OnLoop(func() {
 		state, outcome, code := ipc.TrackerUp, "succeeded", reasoncode.CheckPassed
 		if !up {
 			state, outcome, code = ipc.TrackerDown, "failed", reasoncode.CheckFailed
 		}
-		t.p.sendVRRP(&ipc.Message{Tracker: &ipc.Tracker{ID: id, State: state, Cause: cause}})
+		t.proc.SendVRRP(&ipc.Message{Tracker: &ipc.Tracker{ID: id, State: state, Cause: cause}})
 		if text := fmt.Sprintf("%s %s (%s)", id, outcome, cause); text != t.recorded[id] {
 			t.recorded[id] = text
-			t.p.event(code, "", text)
+			t.proc.Event(code, "", text)
 		}
-	}
+	})
 }
 
-// withScripts returns a copy of the instances, with the script details added.
-func (t *trackerService) withScripts(instances []ipc.InstanceStatus) []ipc.InstanceStatus {
+// WithScripts returns a copy of the instances, with the script details added. Any goroutine may call it.
+func (t *Service) WithScripts(instances []ipc.InstanceStatus) []ipc.InstanceStatus {
 	instances = slices.Clone(instances)
 	t.addScriptDetails(instances)
 	return instances
@@ -223,14 +254,14 @@ func (t *trackerService) withScripts(instances []ipc.InstanceStatus) []ipc.Insta
 
 // addScriptDetails adds what only this process knows to the checks of the instances. It replaces each
 // list of checks, which the instances may share with a snapshot.
-func (t *trackerService) addScriptDetails(instances []ipc.InstanceStatus) {
+func (t *Service) addScriptDetails(instances []ipc.InstanceStatus) {
 	states := t.scripts.Details()
 	for i := range xslices.Refs(instances) {
 		i.Checks = slices.Clone(i.Checks)
 		for c := range xslices.Refs(i.Checks) {
 			s := states[c.Tracker]
 			c.PrimaryOnly, c.Output = s.PrimaryOnly, s.Output
-			c.GraceMS = t.graces.graceLeft(c.Tracker).Milliseconds()
+			c.GraceMS = t.Grace.graceLeft(c.Tracker).Milliseconds()
 			if !s.Since.IsZero() {
 				c.AgeMS = time.Since(s.Since).Milliseconds()
 			}
@@ -239,9 +270,9 @@ func (t *trackerService) addScriptDetails(instances []ipc.InstanceStatus) {
 }
 
 // FileValues returns the value of each tracked file by its ID.
-func (t *trackerService) FileValues() iter.Seq2[string, int] {
+func (t *Service) FileValues() iter.Seq2[string, int] {
 	return func(yield func(string, int) bool) {
-		for _, f := range t.fileStates() {
+		for _, f := range t.FileStates() {
 			if !yield(f.ID, f.Value) {
 				return
 			}
@@ -250,6 +281,6 @@ func (t *trackerService) FileValues() iter.Seq2[string, int] {
 }
 
 // SubscribeFiles has each new value of a tracked file passed to subscriber, on the loop.
-func (t *trackerService) SubscribeFiles(subscriber func(id string, value int)) {
+func (t *Service) SubscribeFiles(subscriber func(id string, value int)) {
 	t.fileSubscribers = append(t.fileSubscribers, subscriber)
 }
