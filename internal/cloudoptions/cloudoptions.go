@@ -170,7 +170,7 @@ func checkUsable(name, value string, isRepeated, allowHTTP bool) error {
 	}
 	u := parseURL(value)
 	if u.User != nil || u.RawQuery != "" || u.Fragment != "" {
-		return &UnusableError{"the URL of " + name + " has a user, password, query or fragment", "write it like https://api.example/v1"}
+		return &UnusableError{"the URL must be like https://api.example/v1, without a user, password or query", "fix the option " + name}
 	}
 	// The metadata services have no TLS, and get no credentials.
 	if name == "endpoint" && u.Scheme == "http" && !allowHTTP {

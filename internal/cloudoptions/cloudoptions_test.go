@@ -42,9 +42,9 @@ func TestErrors(t *testing.T) {
 		{"endpoint http://api.example network 0", "network needs the numeric ID", false},
 		{"network 1 network 1", "network is given twice", true},
 		{"token ", "token is empty", true},
-		{"endpoint https://user:hunter2@api.example", "the URL of endpoint has a user", true},
-		{"endpoint http://api.example/?key=hunter2", "the URL of endpoint has a user", true},
-		{"metadata http://api.example/#hunter2", "the URL of metadata has a user", true},
+		{"endpoint https://user:hunter2@api.example", "the URL must be like", true},
+		{"endpoint http://api.example/?key=hunter2", "the URL must be like", true},
+		{"metadata http://api.example/#hunter2", "the URL must be like", true},
 		{"endpoint http://api.example network 1", "http://api.example would send credentials unencrypted; use https://", true},
 	} {
 		_, err := Parse(Hetzner, strings.Split(c.words, " "), false)
