@@ -55,7 +55,11 @@ func readParameters(t *testing.T) map[string]map[string]string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	dirs := []string{"..", "../internal/director"}
+	dirs, err := filepath.Glob("../internal/*")
+	if err != nil {
+		t.Fatal(err)
+	}
+	dirs = append(dirs, "..")
 	for _, e := range entries {
 		if e.IsDir() {
 			dirs = append(dirs, filepath.Join("..", e.Name()))
