@@ -34,14 +34,13 @@ func TestInstanceStatusIsClosed(t *testing.T) {
 
 // fieldsOf returns "Type.Field type" for each visible field of this module's structs that typ reaches.
 func fieldsOf(typ reflect.Type, seen map[reflect.Type]bool) (fields []string) {
-	switch typ.Kind() {
-	case reflect.Map:
-		return slices.Concat(fieldsOf(typ.Key(), seen), fieldsOf(typ.Elem(), seen))
-	case reflect.Pointer, reflect.Slice, reflect.Array:
-		return fieldsOf(typ.Elem(), seen)
-	}
 	isOurs := typ.PkgPath() == "" || strings.HasPrefix(typ.PkgPath(), "github.com/keepmesh/")
-	if typ.Kind() != reflect.Struct || !isOurs || seen[typ] {
+	switch kind := typ.Kind(); {
+	case kind == reflect.Map:
+		return slices.Concat(fieldsOf(typ.Key(), seen), fieldsOf(typ.Elem(), seen))
+	case kind == reflect.Pointer || kind == reflect.Slice || kind == reflect.Array:
+		return fieldsOf(typ.Elem(), seen)
+	case kind != reflect.Struct || !isOurs || seen[typ]:
 		return nil
 	}
 	seen[typ] = true
