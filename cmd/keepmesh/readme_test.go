@@ -317,7 +317,7 @@ func TestDocumentedCodePathsMatchTheCode(t *testing.T) {
 		}
 	}
 	row := regexp.MustCompile(`(?m)^\| \[.*\]\(\.\./\.\./(.*)\) \| (.*) \|$`)
-	for way, most := range map[string]int{advert: 10, keyword: 6, command: 8, join: 10, push: 10, lease: 11} {
+	for way, most := range map[string]int{advert: 11, keyword: 6, command: 8, join: 10, push: 11, lease: 11} {
 		rows := row.FindAllStringSubmatch(way, -1)
 		if len(rows) < 3 || len(rows) > most {
 			t.Errorf("%d files, want at most %d:\n%s", len(rows), most, way)
