@@ -26,7 +26,7 @@ import (
 
 const waitTimeout = time.Minute
 
-func newExecutor(t *testing.T, log *slog.Logger) *Executor {
+func newExecutor(t testing.TB, log *slog.Logger) *Executor {
 	t.Helper()
 	e, err := New(log)
 	if err != nil {
@@ -40,7 +40,7 @@ func newExecutor(t *testing.T, log *slog.Logger) *Executor {
 	return e
 }
 
-func resolved(t *testing.T, line string) Command {
+func resolved(t testing.TB, line string) Command {
 	t.Helper()
 	words, _ := config.SplitCommand(line)
 	c, err := Command{Line: line, Args: words}.Resolve(Defaults{User: testnet.UserName(t)})
