@@ -26,7 +26,9 @@ func TestStandaloneServesUntilTheOthersReturn(t *testing.T) {
 	s := c.cluster(c.node(1), "be fenced", isFenced)
 	c.served(found(&s).Owner)
 	at := slices.IndexFunc(c.nodes, func(m *member) bool { return m.Name() == found(&s).Owner })
-	holder, last, other := c.nodes[at], c.nodes[(at+1)%3], c.nodes[(at+2)%3]
+	holder := c.nodes[at]
+	last := c.nodes[(at+1)%3]
+	other := c.nodes[(at+2)%3]
 	c.exits(last, "cluster standalone --yes", 1, "reaches a majority")
 
 	c.powerOff(other)

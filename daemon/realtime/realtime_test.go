@@ -53,12 +53,12 @@ func TestNiceAppliesToEveryThread(t *testing.T) {
 		}()
 		<-ready
 	}
-	t.Setenv(wanted, "0:0:false:1")
+	t.Setenv(wanted, "0:0:false:19") // any user may choose the lowest priority
 	if err := Enter(); err != nil {
 		t.Fatal(err)
 	}
 	if err := EachThread(func(tid int) error {
-		if p, err := unix.Getpriority(unix.PRIO_PROCESS, tid); err != nil || 20-p != 1 { // the kernel's form
+		if p, err := unix.Getpriority(unix.PRIO_PROCESS, tid); err != nil || 20-p != 19 { // the kernel's form
 			t.Errorf("thread %d: nice %d, %v", tid, 20-p, err)
 		}
 		return nil
