@@ -95,6 +95,9 @@ func (d *delegate) NotifyAlive(n *memberlist.Node) error {
 		return d.rejectLocked(err, netip.AddrPort{})
 	}
 	if a.uuid != d.id.UUID() && d.cfg.Removed(a.uuid) {
+		if d.table.left(a.uuid, a.Boot) { // a stale message, which a new member may still pass on
+			return fmt.Errorf("%s (%s) has left, and was removed", addrOf(n), a.uuid)
+		}
 		err := fmt.Errorf("node %s (%s, %s) was removed from the cluster; run `keepmesh cluster reset` on it to let it join as a new member", a.name, addrOf(n), a.uuid)
 		return d.rejectLocked(err, addrOf(n), a.uuid)
 	}
