@@ -54,6 +54,9 @@ func TestSameTextUnderAnotherNameIsNoChange(t *testing.T) {
 				t.Errorf("%s of the same text returns %+v", route, got)
 			}
 		}
+		if got := send("/v1/config/plan", "tmp.first", withMore()); len(got.Steps) == 0 {
+			t.Errorf("the plan of the same text has no steps, which scripts may read: %+v", got)
+		}
 		if got := send("/v1/config/plan", "tmp.first", withMore()+"# a comment\n"); got.Same {
 			t.Errorf("the plan of another text is %+v", got)
 		}

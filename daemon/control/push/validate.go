@@ -36,16 +36,14 @@ func (c *Pusher) plan(ctx context.Context, want *client.ConfigPush) (client.Conf
 	if out.Blocked != "" {
 		return out, nil
 	}
-	if h, _ := c.Head(); c.isActive(ctx, &h, text, want) {
-		out.Version, out.Same = h.Kept, true
-		return out, nil
-	}
 	routers := c.routers(ctx, text, out.Checks)
 	verdict := c.judgeClashes(routers)
-	if !want.Options.Force {
+	switch h, _ := c.Head(); {
+	case c.isActive(ctx, &h, text, want):
+		out.Version, out.Same = h.Kept, true
+	case verdict.Refusal != "" && !want.Options.Force:
 		out.Blocked = verdict.Refusal
-	}
-	if out.Blocked == "" && !slices.ContainsFunc(out.Checks, func(x client.ConfigCheck) bool { return x.Refuses() }) {
+	case !slices.ContainsFunc(out.Checks, func(x client.ConfigCheck) bool { return x.Refuses() }):
 		if _, err := c.addresses.checkNewAddresses(ctx, routers, want.Options.Force); err != nil {
 			out.Blocked = err.Error()
 		}
