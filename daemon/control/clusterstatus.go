@@ -1,7 +1,6 @@
 package control
 
 import (
-	"cmp"
 	"context"
 	"net"
 	"net/http"
@@ -75,7 +74,8 @@ func (p *process) collectStatus(ctx context.Context) (in diagnose.Input) {
 		voting := m.Raft().Status()
 		m.NameServers(voting.Servers)
 		in.Quorum = quorumOf(&voting, anyLeased(&in))
-		in.Quorum.Settling = cmp.Or(m.Settling(), m.AwaitedVoter(anyLeased(&in)))
+		in.Quorum.Settling = m.Settling()
+		in.Quorum.Awaited = m.AwaitedVoter(anyLeased(&in))
 		if voting.State == consensus.StateForming {
 			in.Quorum.Expected = m.Config().BootstrapExpect
 		}

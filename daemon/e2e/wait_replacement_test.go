@@ -38,6 +38,9 @@ func TestWaitLastsUntilAMissingVoterCounts(t *testing.T) {
 		}
 		return strings.Contains(text, "only 2 voters, but bootstrap_expect is 3")
 	})
+	if s, err := f.ask(n1); err != nil || s.Quorum.Settling != "" {
+		t.Errorf("config push --wait would wait for %q (%v)", s.Quorum.Settling, err)
+	}
 	f.start(f.node(4))
 	awaitHealth()
 	f.powerOff(n1)

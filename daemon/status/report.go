@@ -74,9 +74,10 @@ type Quorum struct {
 	State            string `json:"state"` // leader, follower, candidate, none, failed: ...
 	// Expected is bootstrap_expect while the cluster has not formed, and 0 afterwards.
 	Expected int `json:"expected,omitempty"`
-	// Settling says what has to happen before this node can stand in for one that stops, or which voter
-	// is still joining.
+	// Settling says what has to happen before this node can stand in for one that stops.
 	Settling string `json:"settling,omitempty"`
+	// Awaited says which second or third voter is still missing. Unlike Settling, it does not delay a push.
+	Awaited string `json:"awaited,omitempty"`
 
 	Failing string `json:"-"` // names of the voters whose disk is not writable
 }

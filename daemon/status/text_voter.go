@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -62,8 +63,8 @@ func (s *Status) Pending() (out []string) {
 		}
 	}
 	out = append(out, s.MissingVotes()...)
-	if s.Quorum.Settling != "" && len(out) == 0 {
-		out = append(out, s.Quorum.Settling)
+	if reason := cmp.Or(s.Quorum.Settling, s.Quorum.Awaited); reason != "" && len(out) == 0 {
+		out = append(out, reason)
 	}
 	return out
 }

@@ -35,10 +35,19 @@ func (m *Member) AwaitedVoter(isLeased bool) string {
 			return name + " has used an invitation, but has not joined yet"
 		}
 	}
-	if size := m.statedSize(); isLeased && size > raft.Voters {
-		return fmt.Sprintf("the cluster has only %d voters, but bootstrap_expect is %d; add a node, or lower it in each mesh.conf", raft.Voters, size)
+	if !isLeased {
+		return ""
 	}
-	return ""
+	return unintendedPair(raft.Voters, m.statedSize())
+}
+
+// unintendedPair describes a cluster that has two voters although its stated size is larger, or returns "".
+// A single voter is the result of a recovery, which needs no other node to be complete.
+func unintendedPair(voters, size int) string {
+	if voters != 2 || size <= voters {
+		return ""
+	}
+	return fmt.Sprintf("the cluster has only 2 voters, but bootstrap_expect is %d; add a node, or lower it in each mesh.conf", size)
 }
 
 // hasJoined reports whether a live node of this name is listed in the store.
