@@ -23,6 +23,7 @@ var standaloneStories = []standaloneStory{
 	{name: "it restarts", outage: []string{"REST die"}, after: []string{"WHO restarts"}, repair: "all start"},
 	{name: "it reboots", outage: []string{"REST die"}, after: []string{"WHO dies for 2s"}, repair: "all start"},
 	{name: "the mesh is cut", outage: []string{"all cut from the mesh"}, repair: "all heal"},
+	{name: "the others lose their links", outage: []string{"REST lose link:eth0", "REST cut off"}, repair: "REST regain link:eth0; all heal"},
 	{name: "a firewall opens here first", outage: []string{"all cut from the mesh", "all adverts filtered"}, repair: "WHO heals"},
 	{name: "a firewall", outage: []string{"all cut from the mesh", "all adverts filtered"}, repair: "all heal", moves: true},
 	{name: "two at once", outage: []string{"all cut off"}, after: []string{"all goes standalone"}, repair: "all heal", moves: true},
@@ -83,7 +84,7 @@ func (s *standaloneStory) check(t *testing.T, c *Cluster, play func(...string), 
 		t.Fatalf("%v hold instead of %s", got, who)
 	}
 	repaired := c.now
-	play(s.repair)
+	play(strings.Split(s.repair, "; ")...)
 	play()
 	if slices.ContainsFunc(c.nodes, func(n *node) bool { return n.VRRP.Standalone }) || len(c.answering()) != 1 {
 		t.Fatalf("the mode has not ended with one holder: %v", c.answering())
@@ -96,6 +97,23 @@ func (s *standaloneStory) check(t *testing.T, c *Cluster, play func(...string), 
 	play("all cut off")
 	if got := c.answering(); len(got) > 0 {
 		t.Errorf("%v are not fenced again", got)
+	}
+}
+
+// For some seconds, the holder repeats the release of its last claim. That is no renewal which could stop.
+func TestStandaloneHolderStaysAfterAQuickRepair(t *testing.T) {
+	for seed := range uint64(8) {
+		c, play := standaloneCluster(t, 3, "quick", "lb1", seed)
+		play("REST lose link:eth0", "REST cut off")
+		suffer(t, c, "lb1 goes standalone")
+		pass(t, c, 4*time.Second)
+		if got := c.answering(); !slices.Equal(got, []string{"lb1"}) {
+			t.Fatalf("seed %d: %v hold instead of lb1", seed, got)
+		}
+		play("REST regain link:eth0", "all heal")
+		if got := c.answering(); !slices.Equal(got, []string{"lb1"}) {
+			t.Errorf("seed %d: %v hold after the repair", seed, got)
+		}
 	}
 }
 

@@ -125,7 +125,10 @@ func (q *Quorum) SetPolicy(p Policy) {
 	}
 	wasHolding := q.holdOnMeshLoss
 	q.holdOnMeshLoss = p.HoldOnMeshLoss
-	q.standalone = p.Standalone
+	if q.standalone != p.Standalone {
+		q.standalone = p.Standalone
+		q.holder.SetDuration(q.longToRequest())
+	}
 	q.autoDuration = p.AutoDuration
 	if wasHolding && !p.HoldOnMeshLoss {
 		q.endHoldOnMeshLoss(q.loop.Now())

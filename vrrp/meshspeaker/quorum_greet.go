@@ -13,9 +13,10 @@ import (
 // greetingGap is the least time between two greetings, since many members may start together.
 const greetingGap = 100 * time.Millisecond
 
-// noteBoot schedules a greeting if a datagram is the first of a peer's process.
+// noteBoot schedules a greeting if a datagram is the first of a peer's process. In standalone mode every
+// datagram does, since its sender may just have been reconnected.
 func (q *Quorum) noteBoot(now vrrp.Instant, p *peer, boot uint64) {
-	if !q.isEnabled() || p.State.heardBoot == boot {
+	if !q.isEnabled() || (p.State.heardBoot == boot && !q.standalone) {
 		return
 	}
 	p.State.heardBoot = boot

@@ -101,7 +101,7 @@ func (q *Quorum) assignGroups(now vrrp.Instant) {
 	q.groups = next
 	q.long = timing.LongDuration(shortest)
 	q.durationsStale = true
-	q.holder.SetDuration(q.long)
+	q.holder.SetDuration(q.longToRequest())
 	q.holder.Measure(len(groupOf) > 0)
 	q.heirs.waiting = nil
 	q.watchVacancies(now)

@@ -35,6 +35,16 @@ func (q *Quorum) vote(now vrrp.Instant, from lease.NodeID, r *lease.Request) (le
 	return answer, ok
 }
 
+// longToRequest returns the long lease duration for this node's requests. In standalone mode, those only
+// release earlier leases. A duration below that of the other nodes would make them expect renewals, and
+// then replace this node as a silent holder.
+func (q *Quorum) longToRequest() time.Duration {
+	if q.standalone && !q.hasGroups() {
+		return lease.MaxDuration
+	}
+	return q.long
+}
+
 // heldAddresses returns the addresses that this node has in the kernel, with or without a lease.
 func (q *Quorum) heldAddresses() map[lease.Address]bool {
 	held := map[lease.Address]bool{}

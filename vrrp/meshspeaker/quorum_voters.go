@@ -18,8 +18,12 @@ const (
 
 // isInUse reports whether this node may claim a lease, or votes on those of others.
 func (q *Quorum) isInUse(now vrrp.Instant) bool {
-	isLeased := func(g *leaseGroup) bool { return g != nil }
-	return q.isEnabled() && (q.standalone || slices.ContainsFunc(q.groups, isLeased) || q.voter.InUse(now))
+	return q.isEnabled() && (q.standalone || q.hasGroups() || q.voter.InUse(now))
+}
+
+// hasGroups reports whether any instance of this node needs a lease.
+func (q *Quorum) hasGroups() bool {
+	return slices.ContainsFunc(q.groups, func(g *leaseGroup) bool { return g != nil })
 }
 
 // PingVoters refreshes what VoterStates returns, at most about once a second.
