@@ -22,6 +22,7 @@ part_soak-simulations() {
 	soak_tests "$SOAK" ./daemon/sim TestSoak
 	soak_tests "$SOAK" ./mesh/tenure TestSoak
 	soak_tests 1 ./daemon/sim TestFailoversUnderLoss
+	soak_tests 1 ./vrrp/lease TestModelWithLargeBounds
 	soak_tests 1 ./daemon/core/spread TestSearch
 	soak_tests "" ./daemon/control TestMembershipSearch -seeds 240
 	soak_tests "" ./daemon/core/mover Test -duration "$SOAK"

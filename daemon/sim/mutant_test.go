@@ -2,16 +2,13 @@ package sim
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"os"
 	"os/exec"
-	"path"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/keepmesh/keepmesh/lab/mutation"
 	"github.com/keepmesh/keepmesh/lab/slow"
 )
 
@@ -133,66 +130,20 @@ var mutants = []struct {
 	},
 }
 
-// mutantVariable selects the mutant that runs.
-const mutantVariable = "KEEPMESH_MUTANT"
-
-// buildMutants builds one test binary that contains all mutants.
-func buildMutants(t *testing.T) (program string) {
-	t.Helper()
-	root, err := filepath.Abs("../..")
-	if err != nil {
-		t.Fatal(err)
-	}
-	texts := map[string]string{} // by file
-	for n, m := range mutants {
-		if texts[m.file] == "" {
-			text, err := os.ReadFile(filepath.Join(root, m.file))
-			if err != nil {
-				t.Fatal(err)
-			}
-			texts[m.file] = string(text)
-		}
-		if n := strings.Count(texts[m.file], m.old); n != 1 {
-			t.Fatalf("%s has %q %d times; if the rule has changed, update its mutant", m.file, m.old, n)
-		}
-		broken := strings.ReplaceAll(m.new, "BROKEN", fmt.Sprintf("(mutant == %q)", fmt.Sprint(n)))
-		texts[m.file] = strings.Replace(texts[m.file], m.old, broken, 1)
-		folder := path.Dir(m.file)
-		texts[folder+"/mutant.go"] = fmt.Sprintf("package %s\n\nimport \"os\"\n\nvar mutant = os.Getenv(%q)\n", path.Base(folder), mutantVariable)
-	}
-	dir, replace := t.TempDir(), map[string]string{}
-	write := func(name, text string) string {
-		name = filepath.Join(dir, name)
-		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		return name
-	}
-	for file, text := range texts {
-		replace[filepath.Join(root, file)] = write(strings.ReplaceAll(file, "/", "-"), text)
-	}
-	overlay, err := json.Marshal(map[string]map[string]string{"Replace": replace})
-	if err != nil {
-		t.Fatal(err)
-	}
-	program = filepath.Join(dir, "sim.test")
-	build := exec.Command("go", "test", "-c", "-vet=off", "-overlay", write("overlay.json", string(overlay)), "-o", program, ".")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	return program
-}
-
 // The search must find each mutant's violation.
 func TestSearchFindsMutants(t *testing.T) {
 	slow.Test(t)
-	program := buildMutants(t)
+	var edits []mutation.Edit
+	for _, m := range mutants {
+		edits = append(edits, mutation.Edit{File: m.file, Old: m.old, New: m.new})
+	}
+	program := mutation.Build(t, "../..", edits)
 	for n, m := range mutants {
 		t.Run(m.name, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 			defer cancel()
 			run := exec.CommandContext(ctx, program, "-test.v", "-test.run", "^TestSoak$")
-			run.Env = append(os.Environ(), "KEEPMESH_SOAK=4m", "KEEPMESH_SEED=", "KEEPMESH_SCENARIO="+m.scenario, wantedVariable+"="+m.finds, fmt.Sprintf("%s=%d", mutantVariable, n))
+			run.Env = append(os.Environ(), "KEEPMESH_SOAK=4m", "KEEPMESH_SEED=", "KEEPMESH_SCENARIO="+m.scenario, wantedVariable+"="+m.finds, mutation.Select(n))
 			out, err := run.CombinedOutput()
 			if err == nil || !strings.Contains(string(out), m.finds) {
 				t.Errorf("the mutant was not found: %v\n%s", err, out)

@@ -25,7 +25,7 @@ func (h *Holder) updateDeaf(now vrrp.Instant) {
 	h.deaf = h.missesMajority(now, DeafAfter(h.urgent.duration))
 	if h.deaf && !wasDeaf {
 		h.promisesEnd = now.Add(Promise(h.urgent.duration) + headStart)
-		h.giveBackAt = max(h.grants.Support(nil).Urgent, h.keepUntil, now)
+		h.giveBackAt = max(h.grants.Support(nil, true), h.keepUntil, now)
 	}
 	switch {
 	case !h.deaf || h.giveBackAt == 0:

@@ -48,7 +48,7 @@ func (h *Holder) support(e *group, all bool) vrrp.Instant {
 			h.scratch = append(h.scratch, p.claim)
 		}
 	}
-	return h.grants.Support(h.scratch).Of(e.urgent)
+	return h.grants.Support(h.scratch, e.urgent)
 }
 
 // capLease lowers a cached lease of a group to what the Tracker allows for its held addresses.

@@ -1,6 +1,6 @@
 // Package grants tracks which grants of the voters a lease holder may rely on, and until when. It is
 // the holder's half of the specification in docs/internals/adr/0011-leases-from-a-majority.md, and
-// lease.Voter is the other half.
+// lease.Voter is the other half. TestModel in package lease checks the two exhaustively.
 //
 // Package lease decides what to request and when. It can read a Tracker, but can change one only
 // through these methods, and every sequence of calls keeps the invariant.
@@ -50,20 +50,18 @@ func (t *Tracker) Majority() int { return len(t.voters)/2 + 1 }
 // Lease returns until when the node may use a claimed address.
 func (t *Tracker) Lease(c *Claim) vrrp.Instant {
 	s := &c.state
-	return max(s.Kept.Urgent, s.Kept.Rest, t.supportOf(s.Granted).Of(s.Urgent))
+	return max(s.Kept.Urgent, s.Kept.Rest, t.supportOf(s.Granted, s.Urgent))
 }
 
-// Support returns until when one majority currently grants all the claims. Neither value exceeds
-// the Lease of any of them.
-func (t *Tracker) Support(claims []*Claim) Expiry {
-	granted, urgent := allVoters, false
+// Support returns until when one majority currently grants all the claims, which is within the Lease
+// of each. The shorter duration applies if urgent is set or any claim is urgent.
+func (t *Tracker) Support(claims []*Claim, urgent bool) vrrp.Instant {
+	granted := allVoters
 	for _, c := range claims {
 		granted &= c.state.Granted
 		urgent = urgent || c.state.Urgent
 	}
-	support := t.supportOf(granted)
-	support.Rest = support.Of(urgent)
-	return support
+	return t.supportOf(granted, urgent)
 }
 
 // CommonSupport returns until when one majority currently grants all urgent claims, and all others.
@@ -75,15 +73,12 @@ func (t *Tracker) CommonSupport() Expiry {
 			t.common &= c.state.Granted
 		}
 	}
-	return t.supportOf(t.common)
+	return Expiry{Urgent: t.supportOf(t.common, true), Rest: t.supportOf(t.common, false)}
 }
 
 // supportOf returns when the voters in a mask stop forming a majority of valid grants.
-func (t *Tracker) supportOf(mask uint32) Expiry {
-	return Expiry{
-		Urgent: t.MajorityOf(mask, func(n int) vrrp.Instant { return t.voters[n].Until.Urgent }),
-		Rest:   t.MajorityOf(mask, func(n int) vrrp.Instant { return t.voters[n].Until.Rest }),
-	}
+func (t *Tracker) supportOf(mask uint32, urgent bool) vrrp.Instant {
+	return t.MajorityOf(mask, func(n int) vrrp.Instant { return t.voters[n].Until.Of(urgent) })
 }
 
 // MajorityOf returns the latest instant that a majority of all voters reaches, counting only those
@@ -142,10 +137,10 @@ func (t *Tracker) SetUrgent(c *Claim, urgent bool) {
 // dropGrants stops counting the grants of some voters. The lease that they have supported stays valid.
 func (t *Tracker) dropGrants(c *Claim, mask uint32) {
 	s := &c.state
-	if support := t.supportOf(s.Granted); s.Urgent {
-		s.Kept.Urgent = max(s.Kept.Urgent, support.Urgent)
+	if support := t.supportOf(s.Granted, s.Urgent); s.Urgent {
+		s.Kept.Urgent = max(s.Kept.Urgent, support)
 	} else {
-		s.Kept.Rest = max(s.Kept.Rest, support.Rest)
+		s.Kept.Rest = max(s.Kept.Rest, support)
 	}
 	s.Granted &^= mask
 	t.common = 0
@@ -258,7 +253,8 @@ func (t *Tracker) Limit(n int, limit Expiry) {
 func (t *Tracker) Invalidate() {
 	for n := range t.voters {
 		v := &t.voters[n]
-		v.Until, v.Pending = Expiry{}, nil
+		v.Until = Expiry{}
+		v.Pending = nil
 		v.Session = 0 // without a session, ReceiveLeaving extends nothing
 	}
 	for _, c := range t.claims {
