@@ -60,13 +60,17 @@ func (h *Holder) giveBackRenewals(now vrrp.Instant) {
 	}
 }
 
-// outlasts reports whether a request with Shorten could cut the promises below a group's reported lease.
+// outlasts reports whether a request with Shorten could cut the promises below a lease that the caller
+// may be using. After Regroup, only the Tracker knows the lease that an address has from its previous group.
 func (h *Holder) outlasts(e *group, limit grants.Expiry) bool {
-	end := limit.Of(e.urgent)
+	end, used := limit.Of(e.urgent), h.reportedUntil(e)
 	for _, p := range e.parts {
 		end = min(end, p.claim.LimitedTo(limit))
+		if p.held {
+			used = max(used, h.grants.Lease(p.claim))
+		}
 	}
-	return h.reportedUntil(e) > end
+	return used > end
 }
 
 // mayBeDeaf reports whether no majority has answered the last renewals. A longer lease must not be

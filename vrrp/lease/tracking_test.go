@@ -51,3 +51,15 @@ func TestLeaseIsNotReturnedAfterASuspend(t *testing.T) {
 		t.Errorf("got a lease of %v", w.Until.Sub(x.now))
 	}
 }
+
+// While the holder is deaf, a reload moves an address with a long lease to an urgent group. The caller
+// keeps that lease, although no Won has reported it for the new group.
+func TestDeafHolderKeepsTheLeaseOfARegroupedAddress(t *testing.T) {
+	x := withThreeGroups(t, 0)
+	long, _ := x.FullyHeld(x.now, 0)
+	x.until = long.Until
+	x.hold = func(*Answer) bool { return true }
+	x.Regroup(map[Address]ID{1: 3})
+	x.SetShortDurations(one, map[ID]time.Duration{1: quick, 2: 0, 3: quick})
+	x.run(t, 2*quick) // fails if the lease outlasts the promises
+}

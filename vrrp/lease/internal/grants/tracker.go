@@ -3,7 +3,8 @@
 // lease.Voter is the other half. TestModel in package lease checks the two exhaustively.
 //
 // Package lease decides what to request and when. It can read a Tracker, but can change one only
-// through these methods, and every sequence of calls keeps the invariant.
+// through these methods. Every sequence of calls keeps the invariant, given true times and replies,
+// and the conditions that Tracker, Restore and ForgetSet state.
 package grants
 
 import (
