@@ -15,8 +15,12 @@ import (
 )
 
 // quietConn is a reusable TCP client connection for one goroutine, made for frequent checks in an
-// otherwise idle process. Ordinary system calls would double the cost of a check (see rawcalls.go),
-// so it makes only raw, non-blocking calls, and waits through its own long-lived epoll set.
+// otherwise idle process. It makes only raw, non-blocking calls (see rawcalls.go), and waits through its
+// own long-lived epoll set.
+//
+// Measured side by side with url-cost in lab/bench, the type stream needs 1.35 times as much CPU time
+// for an HTTP check, and 1.5 times for a TCP check. With it, ten HTTP checks a second would miss their
+// target on the machine of docs/performance.md, which leaves a margin of less than a tenth.
 type quietConn struct {
 	set   *os.File // the epoll set, which the runtime's poller watches
 	setFD int
