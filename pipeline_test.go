@@ -77,6 +77,11 @@ func TestPipelineReportsEveryOutcome(t *testing.T) {
 			[]string{verbose("lvs", outcome("FAIL", "TestB", "got 1")), verbose("daemon/e2e", outcome("FAIL", "TestC", "got 2"))},
 			false, `(?s)got 1.*got 2.*Failed:\n  lvs TestB\n +x_test.go:1: got 1\n  daemon/e2e TestC\n +x_test.go:1: got 2\n0 passed, 2 failed`,
 		},
+		"a message follows its attribute": {
+			[]string{passing, verbose("daemon/e2e", "=== CONT  TestB\n=== CONT  TestC\n=== ATTR  TestB safety violated\n"+
+				"    x_test.go:1: two holders\n--- PASS: TestC (1s)\n--- FAIL: TestB (1s)\n")},
+			false, `Failed:\n  daemon/e2e TestB\n +x_test.go:1: two holders\n`,
+		},
 		"the first tier repeats nothing": {
 			[]string{passing, verbose("daemon/e2e", outcome("FAIL", "TestC", "late", "stall 300 ms")), passing},
 			false, `Failed:\n  daemon/e2e TestC\n`,

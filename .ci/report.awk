@@ -150,6 +150,7 @@ crashed {
 /^=== (RUN|CONT|NAME) / { current = $3; next }
 /^=== PAUSE / { next }
 /^=== ATTR / {
+	current = $3 # go does not name the test again before its next message
 	if ($4 == "stall") stall[$3] = $5 " " $6
 	if ($4 == "safety") violated[top_level($3)] = 1
 	next
