@@ -272,10 +272,17 @@ func (p *Planner) expectedLoads(pool string) []int {
 			continue
 		}
 		fit := c.fittest(pool, name, (*Unit).available)
-		heir := slices.IndexFunc(fit, func(n int) bool { return c.nodes[n].Units[name].Level == Heir })
-		if heir >= 0 && !slices.Contains(fit, self) {
-			loads[fit[heir]]++
+		if slices.Contains(fit, self) {
+			continue
 		}
+		heirs := slices.DeleteFunc(fit, func(n int) bool { return c.nodes[n].Units[name].Level != Heir })
+		if len(heirs) == 0 {
+			continue
+		}
+		// Gossip may already show the heir of the new holder too. The adverts tell them apart.
+		master := p.view.Self.Units[name].Master
+		advertiser := slices.IndexFunc(heirs, func(n int) bool { return c.nodes[n].Units[name].Source == master })
+		loads[heirs[max(advertiser, 0)]]++
 	}
 	return loads
 }

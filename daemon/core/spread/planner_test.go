@@ -2,6 +2,7 @@ package spread
 
 import (
 	"fmt"
+	"net/netip"
 	"testing"
 	"time"
 )
@@ -45,6 +46,31 @@ func TestLastUnitOfAnUnfitNodeKeepsItsHeir(t *testing.T) {
 				t.Errorf("the heir is %q, want %q", got.Heir, test.want)
 			}
 		})
+	}
+}
+
+// The new holder of a lost unit names an heir of its own, which gossip may show before the holder.
+func TestLostUnitCountsForTheHeirThatAdvertisesIt(t *testing.T) {
+	nodes := []Node{{Name: "lb1", Weight: 1}, {Name: "lb2", Weight: 1}, {Name: "lb3", Weight: 1}}
+	source := func(n int) netip.Addr { return netip.AddrFrom4([4]byte{10, 0, 0, byte(n + 1)}) }
+	add := func(unit string, states ...Unit) {
+		for n, state := range states {
+			state.Name = unit
+			state.Pool = "p"
+			state.Source = source(n)
+			nodes[n].Add(state)
+		}
+	}
+	heir := Unit{Standby: true, Decision: Decision{Level: Heir}}
+	add("lost", Unit{Standby: true, Overridden: true, Master: source(2)}, heir, heir)
+	add("last", Unit{Holds: true, Overridden: true, Decision: Decision{Level: Holder}}, heir, Unit{Standby: true})
+
+	var planner Planner
+	view := View{Self: nodes[0], Others: nodes[1:]}
+	planner.Step(0, view)
+	planner.Step(warmUp, view)
+	if got, _ := planner.Decision("last"); got.Heir != "lb2" {
+		t.Errorf("the heir is %q, want lb2, because lb3 has taken the other unit", got.Heir)
 	}
 }
 
