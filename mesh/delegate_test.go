@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/keepmesh/keepmesh/lab/virtual"
 )
@@ -35,5 +36,37 @@ func testRemovedNodeIsReportedOnlyIfItHasNotLeft(t *testing.T) {
 	log := staying.logs.String()
 	if strings.Contains(log, "node lb2 (") || !strings.Contains(log, "node lb3 (") {
 		t.Errorf("want a refusal of lb3 only, but the log is:\n%s", log)
+	}
+}
+
+// A member that has missed a change learns it from the next refresh, which is marked as quiet.
+func TestRefreshWakesWatchersOnlyIfItHasNews(t *testing.T) {
+	virtual.Test(t, testRefreshWakesWatchersOnlyIfItHasNews)
+}
+
+func testRefreshWakesWatchersOnlyIfItHasNews(t *testing.T) {
+	// It runs nothing by itself, so only receive can wake a watcher.
+	member := &Mesh{id: newHost(t, newLAN(), 1).start(t).id, table: table{}, heard: map[string]time.Time{}}
+	changes := member.Watch()
+	for n, refresh := range []struct {
+		what  string
+		boot  uint64
+		body  string
+		wakes bool
+	}{
+		{"the first piece of a node", 1, `{"c":1}`, true},
+		{"the same content", 1, `{"c":1}`, false},
+		{"a missed change", 1, `{"c":2}`, true},
+		{"a missed restart", 2, `{"c":2}`, true},
+	} {
+		select {
+		case <-changes:
+		default:
+		}
+		const other = "01234567-89ab-cdef-0123-456789abcdef"
+		member.receive([]piece{{Node: other, Boot: refresh.boot, Seq: uint64(n + 1), Key: "w", Body: json.RawMessage(refresh.body), Quiet: true}}, false)
+		if woke := len(changes) > 0; woke != refresh.wakes {
+			t.Errorf("%s: the watchers were woken: %t, want %t", refresh.what, woke, refresh.wakes)
+		}
 	}
 }

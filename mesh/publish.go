@@ -251,10 +251,11 @@ func (m *Mesh) receive(pieces []piece, relay bool) {
 			m.receiveOwnLocked(p)
 			continue
 		}
+		isNews := !p.Quiet || !m.table.hasContent(p) // this node may have missed the change before a refresh
 		if !m.table.merge(p) {
 			continue
 		}
-		changed = changed || !p.Quiet
+		changed = changed || isNews
 		m.heard[p.Node] = time.Now()
 		if relay && !p.Quiet && !m.isBacklogged() {
 			m.broadcastLocked(p)

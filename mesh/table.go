@@ -98,6 +98,12 @@ func (t table) merge(p piece) bool {
 	return true
 }
 
+// hasContent reports whether the table has what a piece says, whatever its timestamp.
+func (t table) hasContent(p piece) bool {
+	doc := t[p.Node]
+	return doc != nil && doc.boot == p.Boot && bytes.Equal(doc.pieces[p.Key].Body, p.Body)
+}
+
 // all returns every piece, the given node's first, in a fixed order.
 func (t table) all(first string) []piece {
 	nodes := slices.Sorted(maps.Keys(t))
