@@ -121,6 +121,21 @@ func TestTwoPathsCarryOneMessage(t *testing.T) {
 	}
 }
 
+func TestPathThatHasCarriedNothingIsNeverHeard(t *testing.T) {
+	sender, receiver := connected(t, "127.0.0.1", "127.0.0.2")
+	sender.peers[0].Addrs = sender.peers[0].Addrs[:1]
+	deliver(t, sender, receiver)
+	receiver.Receive()
+	if paths := receiver.Paths(); paths[0].At == 0 || paths[1].At != 0 || len(receiver.changes) > 0 {
+		t.Fatalf("got the paths %+v and the events %v, want only the first path to be heard, and no event", paths, receiver.changes)
+	}
+	later := receiver.loop.Now().Add(pathSilence + 1)
+	receiver.watchPaths(later, receiver.peers[0], receiver.paths[0])
+	if !slices.Equal(receiver.changes, []reasoncode.Code{reasoncode.PathDown}) {
+		t.Errorf("got the events %v, want an alarm for the second path", receiver.changes)
+	}
+}
+
 func TestFloodEnds(t *testing.T) {
 	sender, receiver := connected(t, "127.0.0.1")
 	// Each datagram that is read triggers another, so the queue never empties.

@@ -1,6 +1,7 @@
 package peerlink
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"time"
@@ -11,8 +12,10 @@ import (
 
 // pathState says when a peer was last heard on one path, and whether the path was reported as down.
 type pathState struct {
-	at     vrrp.Instant
-	silent bool
+	at vrrp.Instant // 0: never
+	// missedAt is when the other path first carried a datagram, if this one had carried none by then.
+	missedAt vrrp.Instant
+	silent   bool
 }
 
 // pathSilence is how long one path may be silent while the other works before an alarm is raised.
@@ -34,10 +37,10 @@ func (l *Link[S]) watchPaths(now vrrp.Instant, p *Peer[S], path *udpPath) {
 		return
 	}
 	other := &p.paths[1-path.bind]
-	if other.at == 0 {
-		other.at = now // start its timeout with the first datagram on either path
+	if other.at == 0 && other.missedAt == 0 {
+		other.missedAt = now
 	}
-	if now.Sub(other.at) > pathSilence && !other.silent {
+	if now.Sub(cmp.Or(other.at, other.missedAt)) > pathSilence && !other.silent {
 		other.silent = true
 		l.handler.PathChanged(reasoncode.PathDown, fmt.Sprintf("one of two paths is down: datagrams from %s do not arrive at %s, only at %s",
 			p.Name, l.Binds[1-path.bind].Addr(), path.addr.Addr()))
