@@ -47,7 +47,7 @@ func standaloneCluster(t *testing.T, count int, policy, who string, seed uint64)
 		t.Fatal(err)
 	}
 	t.Cleanup(c.Close)
-	rest := slices.DeleteFunc([]string{"lb1", "lb2", "lb3"}[:count], func(name string) bool { return name == who })
+	rest := slices.DeleteFunc([]string{"lb1", "lb2", "lb3", "lb4", "lb5"}[:count], func(name string) bool { return name == who })
 	names, rnd := strings.NewReplacer("WHO", who, "REST", strings.Join(rest, ",")), rand.New(rand.NewPCG(seed, 11))
 	c.closed = true // leases do not fall back to the LAN
 	pass(t, c, 15*time.Second)
@@ -114,6 +114,19 @@ func TestStandaloneHolderStaysAfterAQuickRepair(t *testing.T) {
 		if got := c.answering(); !slices.Equal(got, []string{"lb1"}) {
 			t.Errorf("seed %d: %v hold after the repair", seed, got)
 		}
+	}
+}
+
+// A second survivor keeps sending datagrams, but has not been away and needs no greeting.
+func TestStandaloneHolderKeepsItsAdvertRate(t *testing.T) {
+	c, play := standaloneCluster(t, 5, "quorum", "lb1", 1)
+	play("lb3,lb4,lb5 die")
+	play("lb1 goes standalone")
+	holder := c.nodes[0].process
+	before := holder.speaker.Stats(holder.ids[0]).AdvertsSent
+	pass(t, c, time.Minute)
+	if sent := holder.speaker.Stats(holder.ids[0]).AdvertsSent - before; sent < 59 || sent > 61 {
+		t.Errorf("got %d adverts in a minute, want one a second", sent)
 	}
 }
 

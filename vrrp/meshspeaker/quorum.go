@@ -67,8 +67,9 @@ type quorumState struct {
 
 // quorumPeer is the Quorum's part of a peer.
 type quorumPeer struct {
-	holder    heir.Holder // tracks its lease requests
-	heardBoot uint64      // the Boot of its last datagram; 0: it has not been heard
+	holder    heir.Holder  // tracks its lease requests
+	heardBoot uint64       // the Boot of its last datagram; 0: it has not been heard
+	heardAt   vrrp.Instant // when that datagram arrived
 }
 
 func (q *Quorum) isEnabled() bool { return q.holder != nil }

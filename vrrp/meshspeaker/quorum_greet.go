@@ -13,10 +13,15 @@ import (
 // greetingGap is the least time between two greetings, since many members may start together.
 const greetingGap = 100 * time.Millisecond
 
-// noteBoot schedules a greeting if a datagram is the first of a peer's process. In standalone mode every
-// datagram does, since its sender may just have been reconnected.
+// reconnectSilence is how long a peer must have been silent for its next datagram to count as a return.
+const reconnectSilence = 2 * time.Second
+
+// noteBoot schedules a greeting if a datagram is the first of a peer's process. In standalone mode the
+// first after a silence does too, since its sender may just have been reconnected.
 func (q *Quorum) noteBoot(now vrrp.Instant, p *peer, boot uint64) {
-	if !q.isEnabled() || (p.State.heardBoot == boot && !q.standalone) {
+	hasReturned := q.standalone && now.Sub(p.State.heardAt) > reconnectSilence
+	p.State.heardAt = now
+	if !q.isEnabled() || (p.State.heardBoot == boot && !hasReturned) {
 		return
 	}
 	p.State.heardBoot = boot
