@@ -251,7 +251,7 @@ func (m *Mesh) receive(pieces []piece, relay bool) {
 			m.receiveOwnLocked(p)
 			continue
 		}
-		isNews := !p.Quiet || !m.table.hasContent(p) // this node may have missed the change before a refresh
+		isNews := !p.Quiet || !m.table.hasContent(p) // a refresh may carry a change that this node missed
 		if !m.table.merge(p) {
 			continue
 		}

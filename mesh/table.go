@@ -98,7 +98,7 @@ func (t table) merge(p piece) bool {
 	return true
 }
 
-// hasContent reports whether the table has what a piece says, whatever its timestamp.
+// hasContent reports whether the table already has the piece's body for the same boot.
 func (t table) hasContent(p piece) bool {
 	doc := t[p.Node]
 	return doc != nil && doc.boot == p.Boot && bytes.Equal(doc.pieces[p.Key].Body, p.Body)

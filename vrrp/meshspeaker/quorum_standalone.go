@@ -35,9 +35,9 @@ func (q *Quorum) vote(now vrrp.Instant, from lease.NodeID, r *lease.Request) (le
 	return answer, ok
 }
 
-// longToRequest returns the long lease duration for this node's requests. In standalone mode, those only
-// release earlier leases. A duration below that of the other nodes would make them expect renewals, and
-// then replace this node as a silent holder.
+// longToRequest returns the long lease duration for this node's requests. In standalone mode, requests
+// only release earlier leases. A shorter duration than the other nodes use would make them expect renewals,
+// and then replace this node as a silent holder.
 func (q *Quorum) longToRequest() time.Duration {
 	if q.standalone && !q.hasGroups() {
 		return lease.MaxDuration

@@ -279,7 +279,7 @@ func (p *Planner) expectedLoads(pool string) []int {
 		if len(heirs) == 0 {
 			continue
 		}
-		// Gossip may already show the heir of the new holder too. The adverts tell them apart.
+		// Gossip may already show the new holder's own heir. Prefer the heir that sends the adverts.
 		master := p.view.Self.Units[name].Master
 		advertiser := slices.IndexFunc(heirs, func(n int) bool { return c.nodes[n].Units[name].Source == master })
 		loads[heirs[max(advertiser, 0)]]++

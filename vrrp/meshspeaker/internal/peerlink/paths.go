@@ -13,7 +13,7 @@ import (
 // pathState says when a peer was last heard on one path, and whether the path was reported as down.
 type pathState struct {
 	at vrrp.Instant // 0: never
-	// missedAt is when the other path first carried a datagram, if this one had carried none by then.
+	// missedAt starts the timeout of a path that has never carried a datagram; 0: not started.
 	missedAt vrrp.Instant
 	silent   bool
 }
