@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -47,6 +48,32 @@ func advertFrame(ttl byte, damage func(vrrp []byte)) []byte {
 		damage(frame[etherHeader+20:])
 	}
 	return frame
+}
+
+func TestFlushWaitsForASlowHandler(t *testing.T) {
+	l := newTestLab(t, Options{})
+	a := lanHost(t, l, "a", 1)
+	ctx := testContext(t, time.Minute)
+	entered := make(chan struct{}, 1)
+	var isHandled atomic.Bool
+	s, err := l.Sniff(ctx, func(Frame) {
+		entered <- struct{}{}
+		time.Sleep(100 * time.Millisecond)
+		isHandled.Store(true)
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	sendFrame(t, a, advertFrame(255, nil))
+	select {
+	case <-entered:
+	case <-ctx.Done():
+		t.Fatal("the sniffer missed the advert")
+	}
+	s.Flush()
+	if !isHandled.Load() {
+		t.Error("Flush returned before the handler")
+	}
 }
 
 func TestCaptureTellsGoodAdvertsFromBad(t *testing.T) {

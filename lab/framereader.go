@@ -2,6 +2,7 @@ package lab
 
 import (
 	"fmt"
+	"sync"
 	"syscall"
 	"time"
 	"unsafe"
@@ -13,18 +14,22 @@ import (
 type frameReader struct {
 	lab     *Lab
 	handler func(Frame)
-	buf     []byte
-	oob     []byte // aligned, as any allocation of its size
-	from    unix.RawSockaddrLinklayer
-	err     error // of the last read that failed
+
+	mu   sync.Mutex // guards the following, and is held while the handler runs
+	buf  []byte
+	oob  []byte // aligned, as any allocation of its size
+	from unix.RawSockaddrLinklayer
+	err  error // of the last read that failed
 }
 
 func newFrameReader(l *Lab, handler func(Frame)) *frameReader {
 	return &frameReader{lab: l, handler: handler, buf: make([]byte, maxFrame), oob: make([]byte, 256)}
 }
 
-// drain reads from a non-blocking socket until it is empty or fails.
-func (r *frameReader) drain(fd int) {
+// drain reads from a non-blocking socket until it is empty or fails. It returns the last error of any call.
+func (r *frameReader) drain(fd int) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	for {
 		n, oobn, errno := recvmsg(uintptr(fd), r.buf, r.oob, &r.from)
 		switch errno {
@@ -36,10 +41,10 @@ func (r *frameReader) drain(fd int) {
 		case unix.EINTR, unix.ENETDOWN:
 			continue // one port went down, but the others still work
 		case unix.EAGAIN:
-			return
+			return r.err
 		default:
 			r.err = fmt.Errorf("reading frames: %w", errno)
-			return
+			return r.err
 		}
 	}
 }

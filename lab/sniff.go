@@ -31,10 +31,11 @@ type Sniffer struct {
 	stop   sync.Once
 	done   chan struct{}
 	drops  uint32 // valid when done is closed
+	err    error  // likewise
 }
 
 // Sniff calls the handler for each gratuitous ARP message and each VRRP advertisement (also IPsec
-// AH) that enters a switch, in order, on one goroutine, until Stop, the end of the context, or
+// AH) that enters a switch, in order, one at a time, until Stop, the end of the context, or
 // Close of the lab. The handler must be quick.
 func (l *Lab) Sniff(ctx context.Context, handler func(Frame)) (*Sniffer, error) {
 	return l.sniff(ctx, sniffARPandVRRP, handler)
@@ -72,6 +73,13 @@ func (l *Lab) sniff(ctx context.Context, filter []bpf.RawInstruction, handler fu
 	return s, nil
 }
 
+// Flush returns when the handler has seen each frame that has entered a switch so far. The handler
+// must not call it.
+func (s *Sniffer) Flush() {
+	// It fails only after Stop, which has drained the socket.
+	_ = s.raw.Control(func(fd uintptr) { _ = s.reader.drain(int(fd)) }) // Stop reports the error
+}
+
 // Stop stops the sniffer and waits for the handler's last call. It returns the number of frames
 // that the kernel dropped because the handler was too slow.
 func (s *Sniffer) Stop() (drops uint32, err error) {
@@ -80,7 +88,7 @@ func (s *Sniffer) Stop() (drops uint32, err error) {
 		_ = s.file.SetReadDeadline(time.Unix(1, 0))
 	})
 	<-s.done
-	return s.drops, s.reader.err
+	return s.drops, s.err
 }
 
 // sniffBuffer holds half a minute of a prober's replies, because the reader may be delayed on a
@@ -186,11 +194,10 @@ func (s *Sniffer) loop() {
 	defer s.file.Close()
 	// It returns on a read error or at the deadline.
 	_ = s.raw.Read(func(fd uintptr) (isDone bool) {
-		s.reader.drain(int(fd))
-		return s.reader.err != nil
+		return s.reader.drain(int(fd)) != nil
 	})
 	_ = s.raw.Control(func(fd uintptr) {
-		s.reader.drain(int(fd))
+		s.err = s.reader.drain(int(fd))
 		s.drops = droppedFrames(int(fd))
 	})
 }

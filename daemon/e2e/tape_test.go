@@ -108,6 +108,7 @@ func (p *tape) from(t *testing.T, after time.Duration, host string, vrid, priori
 
 // between lists the adverts of one host and VRID. Zero values match everything.
 func (p *tape) between(from, to time.Duration, host string, vrid uint8) []heard {
+	p.sniffer.Flush()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var out []heard
@@ -150,6 +151,7 @@ func (p *tape) longestGap(from, to time.Duration, host string, vrid uint8) time.
 
 // announced counts a host's announcements of an address after the given time.
 func (p *tape) announced(after time.Duration, host string, addr netip.Addr) int {
+	p.sniffer.Flush()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	n := 0
