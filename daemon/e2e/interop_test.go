@@ -3,7 +3,6 @@ package e2e
 import (
 	stdcmp "cmp"
 	"fmt"
-	"net/netip"
 	"regexp"
 	"slices"
 	"strings"
@@ -324,7 +323,5 @@ func TestBothProgramsLogAWrongPassword(t *testing.T) {
 			return slices.ContainsFunc(strings.Split(x.Output(), "\n"), complaint.MatchString)
 		}, x.Output)
 	}
-	if n := w.announced(0, "n1", netip.MustParseAddr(pairVIP)); n == 0 {
-		t.Error("nothing was announced")
-	}
+	w.eventually("an announcement", func() bool { return w.announced(0, "n1", mustAddr(pairVIP)) > 0 }, p.Output)
 }

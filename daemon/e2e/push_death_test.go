@@ -41,8 +41,8 @@ func TestProcessDiesDuringAPush(t *testing.T) {
 			f.joined()
 			before := f.kept(f.node(2))
 			// The push command exits early, so no client is waiting for the result.
-			f.write(f.node(2).Host, pushFile, 0o600, pushText("", fmt.Sprintf("10.7.0.%d/24", 110+before)))
-			f.code(f.node(2).Host, "timeout", "2", binary, "config", "push", "--yes", "--watch", "4s", "--run-dir", lab.RunDir, pushFile)
+			pushed := f.pushAndInterrupt(f.node(2), pushText("", fmt.Sprintf("10.7.0.%d/24", 110+before)), "--watch", "4s")
+			f.version(f.node(3), pushed)
 			victim := c.victim(f)
 			f.killPID(victim, f.pid(victim, pidMesh))
 			f.eventually("the push to be over", func() bool {

@@ -116,8 +116,7 @@ func TestPushIsRolledBackByTheNodeAlone(t *testing.T) {
 	f.startAll()
 	f.pushed(f.node(1), pushText(""), "--now")
 	// The push continues after the command is interrupted.
-	f.write(f.node(2).Host, pushFile, 0o600, pushText("", second+"/24"))
-	f.code(f.node(2).Host, "timeout", "3", binary, "config", "push", "--yes", "--now", "--confirm", "10m", "--run-dir", lab.RunDir, pushFile)
+	f.pushAndInterrupt(f.node(2), pushText("", second+"/24"), "--now", "--confirm", "10m")
 	f.holds(second, "n1")
 	for _, m := range f.nodes {
 		f.version(m, 2)

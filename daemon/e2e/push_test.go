@@ -49,6 +49,26 @@ func (f *fleet) pushed(m *member, text string, args ...string) string {
 	return out
 }
 
+// pushAndInterrupt starts a push, and terminates the command once the cluster has accepted the
+// version, which it returns.
+func (f *fleet) pushAndInterrupt(m *member, text string, args ...string) uint64 {
+	f.t.Helper()
+	f.write(m.Host, pushFile, 0o600, text)
+	argv := append([]string{binary, "config", "push", "--yes", "--run-dir", lab.RunDir, pushFile}, args...)
+	command, err := m.Start(lab.Cmd{Argv: argv})
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	version, err := strconv.ParseUint(f.says(command, `push \w+: version (\d+) to `)[1], 10, 64)
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	if _, err := command.Stop(deadline(f.t, waitTimeout)); err != nil {
+		f.t.Fatal(err)
+	}
+	return version
+}
+
 // version waits until a node runs a version.
 func (f *fleet) version(m *member, want uint64) {
 	f.t.Helper()

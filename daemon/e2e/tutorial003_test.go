@@ -3,6 +3,9 @@ package e2e
 import (
 	"net/netip"
 	"testing"
+	"time"
+
+	"github.com/keepmesh/keepmesh/lab"
 )
 
 // Tutorial 003: master and backup by multicast with mcast_src_ip.
@@ -39,6 +42,8 @@ func TestMasterAndBackupWithSourceAddress(t *testing.T) {
 	w.keepmesh(a, tutorial(t, "003-master"))
 	w.holds(vip, "n1")
 	w.inState(b, "VI_1", "BACKUP")
+	// The announcements follow the address, and precede the next regular advert.
+	w.from(t, lab.Now()+500*time.Millisecond, "n1", 51, 101)
 	if n := w.announced(successor.At, "n1", netip.MustParseAddr(vip)); n < 5 {
 		t.Errorf("the returned master has announced the address %d times, want 5", n)
 	}
