@@ -13,11 +13,12 @@ import (
 	"github.com/keepmesh/keepmesh/mesh"
 )
 
-// initAPI builds the API from the routes of the services.
-func (p *process) initAPI(isolation *isolationService) {
-	type routes = []func(*http.ServeMux)
-	p.statusCache = api.NewStatusCache(p.collectStatus)
-	p.api = api.New(api.Options{
+// routes are some of the route functions of a host.Service.
+type routes = []func(*http.ServeMux)
+
+// newAPI returns the API. It collects the routes of the services whenever a listener opens.
+func newAPI(p *process, isolation *isolationService) *api.Server {
+	return api.New(api.Options{
 		Node: apiNode{hostAdapter{p}, isolation}, Events: p.eventLog, Cache: p.statusCache, Log: p.log,
 		Routes: func(mux *http.ServeMux) {
 			p.addRoutes(mux, func(s *host.Service) routes { return routes{s.Routes, s.NodeRoutes} })
@@ -29,8 +30,13 @@ func (p *process) initAPI(isolation *isolationService) {
 			p.addRoutes(mux, func(s *host.Service) routes { return routes{s.PeerRoutes, s.NodeRoutes} })
 		},
 	})
-	p.localRoutes = http.NewServeMux()
-	p.addRoutes(p.localRoutes, func(s *host.Service) routes { return routes{s.NodeRoutes} })
+}
+
+// nodeRoutes returns a handler for the NodeRoutes of all services.
+func (p *process) nodeRoutes() *http.ServeMux {
+	mux := http.NewServeMux()
+	p.addRoutes(mux, func(s *host.Service) routes { return routes{s.NodeRoutes} })
+	return mux
 }
 
 // apiNode implements api.Node, with the following methods of hostAdapter.

@@ -34,6 +34,8 @@ type machine struct {
 	instances []ipc.InstanceStatus
 	isUp      bool
 	plugIn    func() // reconnects it after a crash; nil otherwise
+
+	hasUnreportedLease bool // see startNodeWith
 }
 
 // fleet is a cluster of whole control processes whose machines stop, crash and are replaced.
@@ -140,7 +142,7 @@ func (f *fleet) boot(m *machine) {
 		m.plugIn()
 		m.plugIn = nil
 	}
-	m.testNode = startNode(f.t, m.mesh, m.instances...)
+	m.testNode = startNodeWith(f.t, m.mesh, m.instances, m.hasUnreportedLease)
 	m.isUp = true
 }
 

@@ -2,6 +2,7 @@ package control
 
 import (
 	"github.com/keepmesh/keepmesh/daemon/control/cloud"
+	"github.com/keepmesh/keepmesh/daemon/control/cluster"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/control/spreader"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
@@ -12,6 +13,7 @@ import (
 // have a fixed place in the digest. New features use Host.Publish instead.
 type gossipService struct {
 	p        *process
+	manager  *cluster.Manager
 	clouds   *cloud.Service
 	operator *operatorService
 	pools    *spreader.Service
@@ -22,7 +24,7 @@ func (s *gossipService) service() host.Service {
 }
 
 func (s *gossipService) publish(snap *ipc.Snapshot) {
-	s.p.cluster.NoteSources(snap)
+	s.manager.NoteSources(snap)
 	m := s.p.mesh()
 	if m == nil {
 		return

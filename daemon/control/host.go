@@ -3,12 +3,15 @@ package control
 import (
 	"context"
 
+	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/control/cluster"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/control/lanmon"
 	"github.com/keepmesh/keepmesh/daemon/events"
+	"github.com/keepmesh/keepmesh/daemon/facts"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/daemon/settings"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/reasoncode"
@@ -105,9 +108,23 @@ func (h hostAdapter) Announce(instance string) {
 }
 
 // Republish requests a snapshot, because each one is gossiped.
-func (h hostAdapter) Republish(ctx context.Context) {
+func (h hostAdapter) Republish(ctx context.Context) { h.Enqueue(ctx, h.p.requestSnapshotSoon) }
+
+// The following methods implement inspection.Process.
+
+func (h hostAdapter) Enqueue(ctx context.Context, job func()) {
 	select {
-	case h.p.jobs <- h.p.requestSnapshotSoon:
+	case h.p.jobs <- job:
 	case <-ctx.Done():
 	}
+}
+
+func (h hostAdapter) Reloads() int64                    { return h.p.reloads.Load() }
+func (h hostAdapter) Settings() *settings.Control       { return &h.p.cfg }
+func (h hostAdapter) Facts() *facts.Set                 { return h.p.facts }
+func (h hostAdapter) Model() *config.Config             { return h.p.parsed.get() }
+func (h hostAdapter) ReplaceModel(model *config.Config) { h.p.parsed.model = model }
+
+func (h hostAdapter) ClearStatistics() {
+	h.p.sendVRRP(&ipc.Message{SnapshotRequest: &ipc.SnapshotRequest{Seq: h.p.snapshots.NextSeq(), Clear: true}})
 }

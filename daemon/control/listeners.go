@@ -14,7 +14,7 @@ import (
 
 // socketService serves the API on the socket in the run directory.
 type socketService struct {
-	p      *process
+	api    *api.Server
 	socket *api.Socket // nil before the first offer
 }
 
@@ -31,12 +31,13 @@ func (s *socketService) prepare(o *host.Offer) (apply func(), err error) {
 	if s.socket == nil {
 		s.socket, err = api.ListenSocket(o.Config.RunDir)
 	}
-	return func() { s.socket.Serve(s.p.api) }, err
+	return func() { s.socket.Serve(s.api) }, err
 }
 
 // httpService serves the API, the metrics and the page at http_listen.
 type httpService struct {
 	p        *process
+	api      *api.Server
 	listener *api.Listener               // nil without a mesh.conf
 	tlsFiles *facts.Set                  // of the certificate that the listener uses
 	valid    atomic.Pointer[config.Mesh] // the last mesh.conf without a fault
@@ -71,7 +72,7 @@ func (s *httpService) apply(o *host.Offer) {
 		s.valid.Store(cfg)
 	}
 	if s.listener == nil {
-		s.listener = s.p.api.Listen(cfg, o.Config.RunDir)
+		s.listener = s.api.Listen(cfg, o.Config.RunDir)
 		s.watchRenewals(s.listener)
 	}
 	s.loadTLS(facts.New(o.Inherited.State.Resolved.HTTPTLS))

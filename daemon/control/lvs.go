@@ -6,6 +6,7 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/control/connsync"
 	"github.com/keepmesh/keepmesh/daemon/control/internal/director"
+	"github.com/keepmesh/keepmesh/daemon/control/internal/inspection"
 	"github.com/keepmesh/keepmesh/daemon/control/notify"
 	"github.com/keepmesh/keepmesh/daemon/control/push"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
@@ -15,7 +16,7 @@ import (
 type directorNeeds struct {
 	notifier *notify.Notifier
 	mail     *mailService
-	traps    *snmpTraps
+	traps    *inspection.Traps
 	files    director.TrackedFiles
 	memory   *memoryService
 	copies   *connsync.Service
@@ -36,7 +37,7 @@ func newDirector(p *process, needs *directorNeeds) *director.Service {
 		},
 		ServerChanged: func(server notify.Server) {
 			needs.notifier.NotifyServer(server)
-			needs.traps.serverChanged(&server)
+			needs.traps.ServerChanged(&server)
 		},
 		Cluster: func() director.Cluster {
 			if m := p.cluster.Member(); m != nil {

@@ -2,35 +2,30 @@ package control
 
 import (
 	"context"
-	"net/http"
 
+	"github.com/keepmesh/keepmesh/daemon/control/api"
 	"github.com/keepmesh/keepmesh/daemon/control/cluster"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/control/internal/director"
-	"github.com/keepmesh/keepmesh/daemon/control/lanmon"
-	"github.com/keepmesh/keepmesh/daemon/control/mtu"
-	"github.com/keepmesh/keepmesh/daemon/control/peerstatus"
-	"github.com/keepmesh/keepmesh/daemon/core/stallhistory"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 )
 
-// membershipService keeps this node in its cluster, and creates the parts of each mesh session.
+const membershipServiceName = "cluster membership"
+
+// membershipService keeps this node in its cluster.
 type membershipService struct {
-	p      *process
-	lans   *lanService
-	stalls *stallService
-	push   *pushService
+	p       *process
+	manager *cluster.Manager
 }
 
-func (s *membershipService) newManager() *cluster.Manager {
-	p := s.p
+func newManager(p *process, server *api.Server, sessions *sessionFactory) *cluster.Manager {
 	return cluster.NewManager(cluster.Options{
-		Process: hostAdapter{p}, Log: p.log, Alarms: p.alarms, EssentialKeys: director.StoreKeys,
+		Current: p.cluster, Process: hostAdapter{p}, Log: p.log, Alarms: p.alarms, EssentialKeys: director.StoreKeys,
 		Hooks: cluster.Hooks{
-			Created:        s.sessionCreated,
-			PeerHandler:    func() http.Handler { return p.api.PeerHandler() },
+			Created:        sessions.create,
+			PeerHandler:    server.PeerHandler,
 			Started:        p.meshStarted,
 			MemberAlive:    p.memberAlive,
 			ViewChanged:    p.membersChanged,
@@ -41,17 +36,17 @@ func (s *membershipService) newManager() *cluster.Manager {
 }
 
 func (s *membershipService) service() host.Service {
-	const name = "cluster membership"
-	mgr := s.p.cluster
+	mgr := s.manager
 	return host.Service{
-		Name: name, HandOver: s.p.ends(name, mgr.HandOver), Resolved: func(r *restart.Resolved) { r.Mesh = mgr.Credentials() },
-		Apply: s.apply, Stop: mgr.Stop, StopInBackground: true, VRRPReady: s.vrrpReady, FromGuardian: s.fromGuardian,
+		Name: membershipServiceName, HandOver: s.p.ends(membershipServiceName, mgr.HandOver),
+		Resolved: func(r *restart.Resolved) { r.Mesh = mgr.Credentials() },
+		Apply:    s.apply, Stop: mgr.Stop, StopInBackground: true, VRRPReady: s.vrrpReady, FromGuardian: s.fromGuardian,
 		Routes: mgr.Routes, PeerRoutes: mgr.PeerRoutes,
 	}
 }
 
 func (s *membershipService) apply(o *host.Offer) {
-	mgr := s.p.cluster
+	mgr := s.manager
 	mgr.SetFenced(o.Config.Fenced || cluster.IsWaivedUntilMajority(o.Config.Mesh))
 	mgr.SetFloating(o.Config.Floating)
 	mgr.SetCredentials(o.Inherited.State.Resolved.Mesh)
@@ -60,7 +55,7 @@ func (s *membershipService) apply(o *host.Offer) {
 
 func (s *membershipService) vrrpReady(_ uint64, isNew bool) {
 	if isNew {
-		s.p.cluster.VRRPRestarted()
+		s.manager.VRRPRestarted()
 	}
 }
 
@@ -72,7 +67,7 @@ func (s *membershipService) fromGuardian(m *ipc.Message) {
 	reply := func() {
 		s.p.sendGuardian(&ipc.Message{VoteHandedOn: &ipc.VoteHandedOn{IsLastHolder: s.isLastHolder()}})
 	}
-	member := s.p.cluster.Member()
+	member := s.manager.Member()
 	if !member.HasVoteToHandOn() {
 		reply()
 		return
@@ -91,7 +86,7 @@ func (s *membershipService) fromGuardian(m *ipc.Message) {
 
 // isLastHolder returns ipc.VoteHandedOn.IsLastHolder.
 func (s *membershipService) isLastHolder() (holds bool) {
-	snap, members := s.p.snapshots.Latest(), s.p.cluster.Member().Alive()
+	snap, members := s.p.snapshots.Latest(), s.manager.Member().Alive()
 	for i := range xslices.Refs(snap.Instances) {
 		if i.IsMaster() && host.HasBackup(members, i) {
 			return false
@@ -99,21 +94,4 @@ func (s *membershipService) isLastHolder() (holds bool) {
 		holds = holds || i.IsMaster()
 	}
 	return holds
-}
-
-func (s *membershipService) sessionCreated(member *cluster.Member) {
-	h, cfg := hostAdapter{s.p}, member.Config()
-	s.stalls.Open(cfg.DataDir, stallhistory.Owner{Node: member.UUID(), Machine: member.Machine()})
-	m := &meshSession{
-		Member:  member,
-		pusher:  s.push.newPusher(member),
-		scanner: lanmon.NewScanner(h, member.Gossip(), s.lans.client, member.SinglePath(), s.p.log),
-		mtu:     mtu.New(h, cfg.NodeName, s.p.log),
-	}
-	m.peers = &peerstatus.Collector{
-		Name: cfg.NodeName, Gossip: member.Gossip(), Transport: member.Transport(), Log: s.p.log,
-		LastSnapshot: s.p.snapshots.Latest, HostSign: m.scanner.HostSign, SuspectMTU: m.mtu.Suspect,
-	}
-	context.AfterFunc(member.Context(), m.pusher.Close)
-	s.p.session.Store(m)
 }

@@ -22,6 +22,7 @@ import (
 // metricsService serves the metrics for Prometheus.
 type metricsService struct {
 	p    *process
+	api  *api.Server
 	lvs  *director.Service
 	mail *mailService
 
@@ -59,7 +60,7 @@ func (s *metricsService) routes(mux *http.ServeMux) {
 		in := &metrics.Input{
 			Version: s.p.version, Node: node, LVS: s.lvs.Status(ctx), Reloads: int(s.p.reloads.Load()),
 			Refusals: int(s.p.refusals.Load()), Started: s.p.started, Events: s.p.eventLog.Kinds(), Mails: s.mail.Stats(),
-			APIRejections: s.p.api.Rejections(), Processes: s.processes(), Goroutines: runtime.NumGoroutine(),
+			APIRejections: s.api.Rejections(), Processes: s.processes(), Goroutines: runtime.NumGoroutine(),
 			Cluster: s.clusterStatus(ctx), // last, since it may have to wait for another node
 		}
 		if m := s.p.mesh(); m != nil {

@@ -16,14 +16,17 @@ import (
 // operatorService carries out failovers, drills and maintenance.
 type operatorService struct {
 	*operator.Operator
-	p      *process
-	clouds host.Mover
+	p       *process
+	manager *cluster.Manager
+	clouds  host.Mover
 }
 
-func newOperator(p *process, clouds *cloud.Service, lans *lanService, lvs *director.Service, maintenance *operator.MaintenanceFlag) *operatorService {
-	return &operatorService{p: p, clouds: clouds, Operator: operator.New(hostAdapter{p}, operator.Settings{
+func newOperator(
+	p *process, manager *cluster.Manager, clouds *cloud.Service, lans *lanService, lvs *director.Service, maintenance *operator.MaintenanceFlag,
+) *operatorService {
+	return &operatorService{p: p, manager: manager, clouds: clouds, Operator: operator.New(hostAdapter{p}, operator.Settings{
 		Log: p.log, Last: p.snapshots.Last, Open: lans.client.Open, Servers: lvs.RealServers(), Give: clouds.Give, Force: clouds.Force,
-		Refused: cloud.Refused, Overlapped: clouds.Overlapped, Peer: p.cluster.PeerName, IsRemoved: p.cluster.HasLeft, Maintenance: maintenance,
+		Refused: cloud.Refused, Overlapped: clouds.Overlapped, Peer: manager.PeerName, IsRemoved: manager.HasLeft, Maintenance: maintenance,
 		Fail: func(f *ipc.Fail) { p.jobs <- func() { p.sendVRRP(&ipc.Message{Fail: f}) } },
 	})}
 }
@@ -66,7 +69,7 @@ func (s *operatorService) membersChanged() {
 // nodeReset ends the maintenance that the removal of this node has started.
 func (s *operatorService) nodeReset(ctx context.Context) {
 	if maintenance, _ := s.Now(); maintenance != nil && maintenance.Reason == cluster.RemovalReason {
-		s.p.cluster.EndRemovalMaintenance(ctx, s.p.node())
+		s.manager.EndRemovalMaintenance(ctx, s.p.node())
 	}
 }
 

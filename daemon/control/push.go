@@ -25,6 +25,7 @@ import (
 // pushService rolls out the cluster's configuration, with the Pusher of each mesh session.
 type pushService struct {
 	p        *process
+	author   func(r *http.Request, claimed string) string // see api.Server.Author
 	lans     *lanService
 	trackers *tracking.Service
 	lvs      *director.Service
@@ -36,7 +37,7 @@ func (s *pushService) service() host.Service {
 		Name: "configuration push", HandOver: host.Rebuilt, Report: s.report,
 		Busy: host.BusyWith("a push (see `keepmesh config pending`) is in progress", s.inProgress), Pause: s.pause,
 		MeshStarted: s.p.inMesh(func(m *meshSession) { m.pusher.Start() }), MemberAlive: s.memberAlive, VRRPReady: s.vrrpReady,
-		Routes:     func(mux *http.ServeMux) { push.Routes(mux, s.pusher, s.p.api.Author) },
+		Routes:     func(mux *http.ServeMux) { push.Routes(mux, s.pusher, s.author) },
 		PeerRoutes: func(mux *http.ServeMux) { push.NodeRoutes(mux, s.pusher) },
 	}
 }

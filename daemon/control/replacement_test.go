@@ -34,13 +34,13 @@ func TestAPairWithLeasesNeverRecoversAlone(t *testing.T) {
 	} {
 		runFleet(t, name, pair, func(f *fleet) {
 			survivor, peer := f.prepare(config.Voter, c.meshLines), f.prepare(config.Voter, "")
+			survivor.hasUnreportedLease = c.isConfigured
 			peer.instances = quickInstance(c.peerHasLeases)
 			f.boot(survivor)
 			f.boot(peer)
 			f.awaitHealth()
 			time.Sleep(3 * time.Second) // until gossip has the instances
 			f.crash(peer)
-			survivor.p.cluster.SetFenced(c.isConfigured)
 			f.launch(config.Voter)
 			f.verifyNoRecovery(survivor)
 		})
@@ -57,7 +57,7 @@ func TestASuccessorIsNotEnoughForARecovery(t *testing.T) {
 	runFleet(t, "the peer's daemon replies", pair, func(f *fleet) {
 		f.form()
 		peer := f.machines[1].p.cluster.Member()
-		defer f.machines[1].p.cluster.HandOver() // a stop would announce itself by gossip
+		defer f.machines[1].leaveSilently(f.t) // a stop would announce itself by gossip
 		must(f.t, errors.Join(peer.Raft().Shutdown(), peer.Gossip().Shutdown()))
 		time.Sleep(5 * time.Second)
 		f.launch(config.Voter)

@@ -5,6 +5,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/connections"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/control/internal/director"
+	"github.com/keepmesh/keepmesh/daemon/control/internal/inspection"
 	"github.com/keepmesh/keepmesh/daemon/control/internal/meshpreflight"
 	"github.com/keepmesh/keepmesh/daemon/control/internal/notifications"
 	"github.com/keepmesh/keepmesh/daemon/control/internal/standalone"
@@ -15,9 +16,9 @@ import (
 
 // wire creates the services and connects them. It is the only place that knows all features.
 //
-// A service gets the others that it calls from its constructor, and none is set afterwards. Only the
-// cluster manager and the API, which call back into the services, are reached through the process.
-func (p *process) wire() {
+// A service gets the others that it calls from its constructor, so it can call only those that are
+// created before it. Calls in the other direction are events, which go through the returned list.
+func wire(p *process) []host.Service {
 	h := hostAdapter{p}
 	memory := newMemory(h)
 	mail := newMail(p)
@@ -31,26 +32,26 @@ func (p *process) wire() {
 	maintenance := new(operator.MaintenanceFlag)
 	clouds := newClouds(p, raiser, maintenance)
 	p.overrides.set(host.Cloud, clouds.Overrides())
-	traps := &snmpTraps{ctx: p.ctx}
+	traps := inspection.NewTraps(p.ctx)
 	lvs := newDirector(p, &directorNeeds{
 		notifier: scripts.Notifier(), mail: mail, traps: traps, files: trackers, memory: memory, copies: copies,
 		movers: director.Movers{Raise: raiser.Raise, Give: clouds.Give},
 	})
 	p.overrides.set(host.Director, lvs.Chooser.Override)
-	dumps := &dumpService{p: p, trackers: trackers, lvs: lvs}
+	inspectors := inspection.New(p.ctx, h, inspection.Settings{Log: p.log, Started: p.started, Trackers: trackers, LVS: lvs, Traps: traps})
 	lans := newLAN(p)
 	isolation := newIsolation(p, lans)
 	stalls := newStalls(p)
-	pushes := &pushService{p: p, lans: lans, trackers: trackers, lvs: lvs, clouds: clouds}
-	membership := &membershipService{p: p, lans: lans, stalls: stalls, push: pushes}
-	p.cluster = membership.newManager()
-	commands := newOperator(p, clouds, lans, lvs, maintenance)
+	server := newAPI(p, isolation)
+	pushes := &pushService{p: p, author: server.Author, lans: lans, trackers: trackers, lvs: lvs, clouds: clouds}
+	manager := newManager(p, server, &sessionFactory{p: p, lans: lans, stalls: stalls, push: pushes})
+	commands := newOperator(p, manager, clouds, lans, lvs, maintenance)
 	pools := spreader.New(h, spreader.Settings{Log: p.log, Node: p.node, Republish: h.Republish, Give: clouds.Give})
 	p.overrides.set(host.Spread, pools.Override)
 
 	// Every event goes through this list from top to bottom, and a stop from bottom to top. Where
 	// the order matters, the later service says so in its After.
-	p.services = []host.Service{
+	return []host.Service{
 		commands.service(),
 		clouds.Subscriptions(),
 		trackers.Grace.Subscriptions(),
@@ -60,15 +61,15 @@ func (p *process) wire() {
 		(&eventLogService{p: p}).service(),
 		mail.service(),
 		stalls.service(),
-		membership.service(),
-		(&httpService{p: p}).service(),
+		(&membershipService{p: p, manager: manager}).service(),
+		(&httpService{p: p, api: server}).service(),
 		{Name: "flapping", HandOver: host.Rebuilt, StateChanged: p.alarms.StateChanged}, // a successor counts anew
 		{Name: "status", HandOver: host.Stateless, NodeRoutes: p.statusRoutes, PeerRoutes: p.relayRoutes},
-		(&metricsService{p: p, lvs: lvs, mail: mail}).service(),
+		(&metricsService{p: p, api: server, lvs: lvs, mail: mail}).service(),
 		{Name: "reload", HandOver: host.Rebuilt, Routes: p.reloadRoutes(lvs.ReloadWarnings)},
 		{Name: "restart", HandOver: host.Stateless, Routes: p.restartRoutes},
-		(&dbusService{p: p, dumps: dumps}).service(),
-		newSNMP(p, traps, lvs, dumps).service(),
+		inspectors.DBus.Subscriptions(),
+		inspectors.SNMP.Subscriptions(),
 		connections.New(h, connections.Settings{
 			Log: p.log, Node: p.node, Cloud: clouds.Report, Clustered: func() bool { return p.mesh() != nil },
 		}).Subscriptions(),
@@ -76,7 +77,7 @@ func (p *process) wire() {
 		pools.Subscriptions(),
 		trackers.Subscriptions(),
 		lvs.Subscriptions(),
-		dumps.service(),
+		inspectors.Dumps.Subscriptions(),
 		(&schedulingService{log: p.log, hasChecks: lvs.IsRunning}).service(),
 		memory.service(),
 		pushes.service(),
@@ -85,18 +86,17 @@ func (p *process) wire() {
 		lans.service(),
 		isolation.service(),
 		standalone.New(p.ctx, h, standalone.Settings{
-			Log: p.log, Node: p.node, Waivers: p.cluster, LAN: lans.client,
+			Log: p.log, Node: p.node, Waivers: manager, LAN: lans.client,
 			RunDir: func() string { return p.runDir }, Mesh: func() *config.Mesh { return p.active.Load().Mesh },
 		}).Subscriptions(),
 		newGate(h, p.log).service(),
 		meshpreflight.New(h, meshpreflight.Settings{
-			Node: p.node, Cluster: p.cluster, LAN: lans.client, Balancer: lvs, ProbeClouds: clouds.Probe,
+			Node: p.node, Cluster: manager, LAN: lans.client, Balancer: lvs, ProbeClouds: clouds.Probe,
 		}).Subscriptions(),
 		(&vridService{p}).service(),
 		newAlerting(p).service(),
 		p.overrideService(clouds),
-		(&gossipService{p: p, clouds: clouds, operator: commands, pools: pools}).service(),
-		(&socketService{p: p}).service(),
+		(&gossipService{p: p, manager: manager, clouds: clouds, operator: commands, pools: pools}).service(),
+		(&socketService{api: server}).service(),
 	}
-	p.initAPI(isolation)
 }

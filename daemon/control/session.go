@@ -10,6 +10,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/mtu"
 	"github.com/keepmesh/keepmesh/daemon/control/peerstatus"
 	"github.com/keepmesh/keepmesh/daemon/control/push"
+	"github.com/keepmesh/keepmesh/daemon/core/stallhistory"
 	"github.com/keepmesh/keepmesh/daemon/status"
 )
 
@@ -21,6 +22,32 @@ type meshSession struct {
 	mtu      *mtu.Monitor
 	peers    *peerstatus.Collector
 	gateways gateways
+}
+
+// sessionFactory creates the parts of each mesh session.
+type sessionFactory struct {
+	p      *process
+	lans   *lanService
+	stalls *stallService
+	push   *pushService
+}
+
+// create makes a new Member the process's session.
+func (s *sessionFactory) create(member *cluster.Member) {
+	h, cfg := hostAdapter{s.p}, member.Config()
+	s.stalls.Open(cfg.DataDir, stallhistory.Owner{Node: member.UUID(), Machine: member.Machine()})
+	m := &meshSession{
+		Member:  member,
+		pusher:  s.push.newPusher(member),
+		scanner: lanmon.NewScanner(h, member.Gossip(), s.lans.client, member.SinglePath(), s.p.log),
+		mtu:     mtu.New(h, cfg.NodeName, s.p.log),
+	}
+	m.peers = &peerstatus.Collector{
+		Name: cfg.NodeName, Gossip: member.Gossip(), Transport: member.Transport(), Log: s.p.log,
+		LastSnapshot: s.p.snapshots.Latest, HostSign: m.scanner.HostSign, SuspectMTU: m.mtu.Suspect,
+	}
+	context.AfterFunc(member.Context(), m.pusher.Close)
+	s.p.session.Store(m)
 }
 
 // mesh returns the running session, or nil. The next call may return another one.

@@ -37,7 +37,7 @@ type Process interface {
 
 // Hooks notify the process of changes in the membership. All of them must be set.
 type Hooks struct {
-	// Created is called for a new Member before Manager.Member returns it.
+	// Created is called for a new Member before Current.Member returns it.
 	Created func(*Member)
 	// PeerHandler returns the API for other members. It is called on the loop.
 	PeerHandler func() http.Handler
@@ -55,6 +55,8 @@ type Hooks struct {
 
 // Options configure a Manager.
 type Options struct {
+	// Current is where the Manager publishes its state. Each Manager needs its own.
+	Current *Current
 	Process Process
 	Hooks   Hooks
 	Log     *slog.Logger

@@ -1,4 +1,4 @@
-package control
+package inspection
 
 import (
 	"context"
@@ -16,7 +16,7 @@ import (
 )
 
 // prepareSaving keeps the new text and the current state, which are gone when the offer is applied.
-func (s *dumpService) prepareSaving(o *host.Offer) (apply func(), err error) {
+func (s *Dumps) prepareSaving(o *host.Offer) (apply func(), err error) {
 	before, text := s.state(), o.Config.Bundle
 	return func() {
 		s.saveState(before, "pre")
@@ -25,15 +25,15 @@ func (s *dumpService) prepareSaving(o *host.Offer) (apply func(), err error) {
 			return
 		}
 		go func() { // wait for a fresh snapshot first
-			s.p.nodeStatus(context.Background())
-			s.p.jobs <- func() { s.saveState(s.state(), "post") }
+			s.proc.NodeStatus(context.Background())
+			s.proc.OnLoop(func() { s.saveState(s.state(), "post") })
 		}()
 	}, nil
 }
 
 // saveConfig writes a copy of a new configuration to config_save_dir. keepalived.conf.PID.0 is the
 // one from startup.
-func (s *dumpService) saveConfig(dir string, bundle *config.Bundle) {
+func (s *Dumps) saveConfig(dir string, bundle *config.Bundle) {
 	if dir == "" {
 		return
 	}
@@ -41,7 +41,7 @@ func (s *dumpService) saveConfig(dir string, bundle *config.Bundle) {
 	for _, f := range bundle.Files {
 		fmt.Fprintf(&b, "# %s\n%s\n", f.Path, f.Text)
 	}
-	path := filepath.Join(dir, fmt.Sprintf("keepalived.conf.%d.%d", os.Getpid(), s.p.reloads.Load()))
+	path := filepath.Join(dir, fmt.Sprintf("keepalived.conf.%d.%d", os.Getpid(), s.proc.Reloads()))
 	err := fsguard.Run(filepath.Dir(path), func() error {
 		if err := safepath.MkdirAll(dir, 0o700); err != nil {
 			return err
@@ -49,7 +49,7 @@ func (s *dumpService) saveConfig(dir string, bundle *config.Bundle) {
 		return safepath.ReplaceFile(path, []byte(b.String()), 0o600)
 	})
 	if err != nil {
-		s.p.log.Error("cannot save the configuration in config_save_dir", "err", err)
+		s.log.Error("cannot save the configuration in config_save_dir", "err", err)
 	}
 }
 
@@ -62,20 +62,20 @@ type savedState struct {
 }
 
 // state returns the current state, or nil without config_save_dir.
-func (s *dumpService) state() *savedState {
-	if s.p.cfg.SaveDir == "" {
+func (s *Dumps) state() *savedState {
+	if s.proc.Settings().SaveDir == "" {
 		return nil
 	}
-	return &savedState{dir: s.p.cfg.SaveDir, model: s.p.parsed.get(), snap: s.p.snapshots.Latest(), env: s.env()}
+	return &savedState{dir: s.proc.Settings().SaveDir, model: s.proc.Model(), snap: s.proc.LastSnapshot(), env: s.env()}
 }
 
 // saveState writes a dump unless the state is nil. when is "pre" or "post", relative to the reload.
-func (s *dumpService) saveState(state *savedState, when string) {
+func (s *Dumps) saveState(state *savedState, when string) {
 	if state == nil {
 		return
 	}
-	path := filepath.Join(state.dir, fmt.Sprintf("keepalived_vrrp.%d.%d.%s", os.Getpid(), s.p.reloads.Load(), when))
+	path := filepath.Join(state.dir, fmt.Sprintf("keepalived_vrrp.%d.%d.%s", os.Getpid(), s.proc.Reloads(), when))
 	if err := dump.Save(path, state.model, &state.snap, state.env); err != nil {
-		s.p.log.Error("cannot save the state in config_save_dir", "when", when, "err", err)
+		s.log.Error("cannot save the state in config_save_dir", "when", when, "err", err)
 	}
 }

@@ -1,4 +1,4 @@
-package control
+package inspection
 
 import (
 	"cmp"
@@ -12,8 +12,6 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/control/dump"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
-	"github.com/keepmesh/keepmesh/daemon/control/internal/director"
-	"github.com/keepmesh/keepmesh/daemon/control/internal/tracking"
 	"github.com/keepmesh/keepmesh/daemon/control/lan"
 	"github.com/keepmesh/keepmesh/daemon/control/track"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
@@ -23,19 +21,18 @@ import (
 	"github.com/keepmesh/keepmesh/internal/fsguard"
 )
 
-// dumpService writes keepalived's dump files, and the copies for config_save_dir (savedir.go).
-type dumpService struct {
-	p        *process
-	trackers *tracking.Service
-	lvs      *director.Service
-	mu       sync.Mutex // serialises writing dumps
+// Dumps writes keepalived's dump files, and the copies for config_save_dir (savedir.go).
+type Dumps struct {
+	*sources
+	mu sync.Mutex // serialises writing dumps
 }
 
-func (s *dumpService) service() host.Service {
+// Subscriptions returns the events that the service handles.
+func (s *Dumps) Subscriptions() host.Service {
 	return host.Service{Name: "dumps", HandOver: host.Stateless, Prepare: s.prepareSaving, FromGuardian: s.fromGuardian}
 }
 
-func (s *dumpService) fromGuardian(m *ipc.Message) {
+func (s *Dumps) fromGuardian(m *ipc.Message) {
 	if m.Dump != nil {
 		go s.write(m.Dump)
 	}
@@ -43,14 +40,14 @@ func (s *dumpService) fromGuardian(m *ipc.Message) {
 
 // write writes one of keepalived's dump files from a fresh snapshot, and returns when it is
 // done. The loop must not call it.
-func (s *dumpService) write(wanted *ipc.Dump) {
-	n := s.p.nodeStatus(context.Background())
-	snap := s.p.snapshots.Latest()
-	write, _ := await(s.p.ctx, s.p, func(prepared chan<- func()) {
+func (s *Dumps) write(wanted *ipc.Dump) {
+	n := s.proc.NodeStatus(context.Background())
+	snap := s.proc.LastSnapshot()
+	write := fromLoop(s.ctx, s.proc, func() func() {
 		if n.VRRPSilent {
-			s.p.log.Warn("the vrrp process does not reply, dumping its last report", "as_of", n.AsOf)
+			s.log.Warn("the vrrp process does not reply, dumping its last report", "as_of", n.AsOf)
 		}
-		prepared <- s.prepareDump(wanted, &snap)
+		return s.prepareDump(wanted, &snap)
 	})
 	if write != nil {
 		write()
@@ -58,22 +55,22 @@ func (s *dumpService) write(wanted *ipc.Dump) {
 }
 
 // prepareDump runs on the loop. It returns the part that accesses files, which must not.
-func (s *dumpService) prepareDump(wanted *ipc.Dump, snap *ipc.Snapshot) (write func()) {
-	kind, env, model := wanted.Kind, s.env(), s.p.parsed.get()
-	if s.p.cfg.MaskedDumps && model != nil {
+func (s *Dumps) prepareDump(wanted *ipc.Dump, snap *ipc.Snapshot) (write func()) {
+	kind, env, model := wanted.Kind, s.env(), s.proc.Model()
+	if s.proc.Settings().MaskedDumps && model != nil {
 		model = dump.Masked(model)
 	}
 	if wanted.Clear {
-		s.p.sendVRRP(&ipc.Message{SnapshotRequest: &ipc.SnapshotRequest{Seq: s.p.snapshots.NextSeq(), Clear: true}})
+		s.proc.ClearStatistics()
 	}
 	var servers []dump.Server
-	checks := kind == ipc.DumpData && s.lvs.Balancer() != nil && !s.p.cfg.LVS.Off
+	checks := kind == ipc.DumpData && s.lvs.Balancer() != nil && !s.proc.Settings().LVS.Off
 	if checks {
 		servers = s.lvs.Balancer().Dump()
 	}
 	wrote := func(kind any, err error) {
 		if err != nil {
-			s.p.log.Error("cannot write a dump", "kind", kind, "err", err)
+			s.log.Error("cannot write a dump", "kind", kind, "err", err)
 		}
 	}
 	return func() {
@@ -90,7 +87,7 @@ func (s *dumpService) prepareDump(wanted *ipc.Dump, snap *ipc.Snapshot) (write f
 }
 
 // env collects the facts about this host that dumps and SNMP show.
-func (s *dumpService) env() dump.Env {
+func (s *sources) env() dump.Env {
 	env := dump.Env{User: lookupIDs, Executable: executable}
 	if files := s.trackers.FileStates(); files != nil {
 		values := map[string]int64{}
@@ -113,17 +110,17 @@ func (s *dumpService) env() dump.Env {
 	if u, err := user.Current(); err == nil {
 		env.Username = u.Username
 	}
-	c := s.p.parsed.get()
+	c := s.proc.Model()
 	on, err := translate.ThisMachine(c, nil)
 	if err != nil {
-		s.p.log.Warn("the dump may show wrong names for virtual interfaces", "err", err)
+		s.log.Warn("the dump may show wrong names for virtual interfaces", "err", err)
 	}
-	virtual, carrier := translate.Carriers(c, s.p.cfg.Mesh, on)
+	virtual, carrier := translate.Carriers(c, s.proc.Settings().Mesh, on)
 	env.Carrier = carrier
 	links, noLinks := net.Interfaces()
 	addresses, noAddresses := lan.AddressesByIndex()
 	if err := errors.Join(noLinks, noAddresses); err != nil {
-		s.p.log.Warn("cannot list the interfaces for a dump", "err", err)
+		s.log.Warn("cannot list the interfaces for a dump", "err", err)
 	}
 	for _, l := range links {
 		x := dump.Interface{Name: l.Name, Index: l.Index, MAC: l.HardwareAddr, Flags: l.Flags, MTU: l.MTU}

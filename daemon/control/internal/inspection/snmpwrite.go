@@ -1,25 +1,21 @@
-package control
+package inspection
 
 import (
 	"slices"
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/control/balance"
-	"github.com/keepmesh/keepmesh/daemon/control/internal/director"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
 // snmpWriter implements snmp.Writer. It also changes the parsed model, so that dumps and SNMP show
 // the effective values. The next reload restores those of the file.
-type snmpWriter struct {
-	p   *process
-	lvs *director.Service
-}
+type snmpWriter struct{ *sources }
 
 func (w snmpWriter) instance(name string, change func(i *config.Instance)) {
-	w.p.jobs <- func() {
-		model := w.p.parsed.get()
+	w.proc.OnLoop(func() {
+		model := w.proc.Model()
 		if model == nil {
 			return
 		}
@@ -31,10 +27,10 @@ func (w snmpWriter) instance(name string, change func(i *config.Instance)) {
 			change(&now)
 			next.Instances = slices.Clone(model.Instances)
 			next.Instances[n] = &now
-			w.p.parsed.model = &next
-			w.p.sendVRRP(&ipc.Message{Override: &ipc.Override{Instance: name, Priority: now.Priority, NoPreempt: now.NoPreempt}})
+			w.proc.ReplaceModel(&next)
+			w.proc.SendVRRP(&ipc.Message{Override: &ipc.Override{Instance: name, Priority: now.Priority, NoPreempt: now.NoPreempt}})
 		}
-	}
+	})
 }
 
 // Priority changes the priority of an instance.
@@ -49,8 +45,8 @@ func (w snmpWriter) Preempt(instance string, on bool) {
 
 // Weight changes the weight of a real server.
 func (w snmpWriter) Weight(virtual *config.VirtualServer, real *config.RealServer, weight int) {
-	w.p.jobs <- func() {
-		model := w.p.parsed.get()
+	w.proc.OnLoop(func() {
+		model := w.proc.Model()
 		if model == nil || w.lvs.Balancer() == nil {
 			return
 		}
@@ -65,13 +61,13 @@ func (w snmpWriter) Weight(virtual *config.VirtualServer, real *config.RealServe
 		service.RealServers[r] = &server
 		next.VirtualServers = slices.Clone(model.VirtualServers)
 		next.VirtualServers[v] = &service
-		plan, err := w.lvs.Balancer().Prepare(balance.Setup{Model: &next, Facts: w.p.facts, RouterID: w.p.cfg.Mail.RouterID, NoMails: next.Global.NoCheckerEmails})
+		plan, err := w.lvs.Balancer().Prepare(balance.Setup{Model: &next, Facts: w.proc.Facts(), RouterID: w.proc.Settings().Mail.RouterID, NoMails: next.Global.NoCheckerEmails})
 		if err != nil {
-			w.p.log.Error("the weight cannot be changed", "err", err)
+			w.log.Error("the weight cannot be changed", "err", err)
 			return
 		}
-		w.p.parsed.model = &next
+		w.proc.ReplaceModel(&next)
 		w.lvs.Commit(plan)
-		w.p.event(reasoncode.WeightChanged, "", "weight "+real.Addr.String()+" set by SNMP, until the next reload")
-	}
+		w.proc.Event(reasoncode.WeightChanged, "", "weight "+real.Addr.String()+" set by SNMP, until the next reload")
+	})
 }

@@ -1,4 +1,4 @@
-package control
+package inspection
 
 import (
 	"context"
@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/control/host"
-	"github.com/keepmesh/keepmesh/daemon/control/internal/director"
 	"github.com/keepmesh/keepmesh/daemon/control/notify"
 	"github.com/keepmesh/keepmesh/daemon/control/snmp"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
@@ -19,44 +18,42 @@ const (
 	snmpStopTimeout = 500 * time.Millisecond // for sending the last traps
 )
 
-// snmpTraps lets load balancing send traps without knowing the SNMP service, which reads its state.
-type snmpTraps struct {
+// Traps lets load balancing send traps without knowing the SNMP service, which reads its state.
+type Traps struct {
 	ctx     context.Context               // ends at shutdown
 	current atomic.Pointer[snmp.Subagent] // nil while SNMP is off
 }
 
-// serverChanged sends the trap for a real or virtual server.
-func (s *snmpTraps) serverChanged(server *notify.Server) {
+// NewTraps returns Traps that send nothing until SNMP is on. ctx ends at shutdown.
+func NewTraps(ctx context.Context) *Traps { return &Traps{ctx: ctx} }
+
+// ServerChanged sends the trap for a real or virtual server.
+func (s *Traps) ServerChanged(server *notify.Server) {
 	if server.Real == "" && s.ctx.Err() != nil {
 		return // at shutdown, stop sends keepalived's traps for the virtual servers
 	}
 	s.current.Load().ServerChanged(server)
 }
 
-// snmpService is the SNMP subagent and the state that survives its restarts. Any goroutine may use
+// SNMP is the SNMP subagent and the state that survives its restarts. Any goroutine may use
 // traps; the rest belongs to the loop.
-type snmpService struct {
-	p     *process
-	lvs   *director.Service
-	dumps *dumpService
-	traps *snmpTraps
+type SNMP struct {
+	*sources
+	traps *Traps
 
 	history *snmp.History
 	serves  settings.SNMP
 }
 
-func newSNMP(p *process, traps *snmpTraps, lvs *director.Service, dumps *dumpService) *snmpService {
-	return &snmpService{p: p, lvs: lvs, dumps: dumps, traps: traps, history: snmp.NewHistory()}
-}
-
-func (s *snmpService) service() host.Service {
+// Subscriptions returns the events that the service handles.
+func (s *SNMP) Subscriptions() host.Service {
 	return host.Service{
 		Name: "SNMP", HandOver: host.Rebuilt, Apply: s.apply, Stop: s.stop, FromVRRP: s.fromVRRP,
 		StateChanged: host.OnTransition(func(state *ipc.State) { s.traps.current.Load().Changed(state) }),
 	}
 }
 
-func (s *snmpService) fromVRRP(m *ipc.Message, _ *os.File) {
+func (s *SNMP) fromVRRP(m *ipc.Message, _ *os.File) {
 	if m.Refused != nil {
 		s.traps.current.Load().Refused(m.Refused)
 	}
@@ -64,8 +61,8 @@ func (s *snmpService) fromVRRP(m *ipc.Message, _ *os.File) {
 
 // apply starts, restarts or stops the subagent. A change of enable_traps needs no restart,
 // because the subagent reads it from its next view.
-func (s *snmpService) apply(*host.Offer) {
-	now, was := s.p.cfg.SNMP, s.serves
+func (s *SNMP) apply(*host.Offer) {
+	now, was := s.proc.Settings().SNMP, s.serves
 	was.Traps = now.Traps
 	running := s.traps.current.Load()
 	s.serves = now
@@ -77,15 +74,15 @@ func (s *snmpService) apply(*host.Offer) {
 	if !now.Wanted() {
 		return
 	}
-	started, err := snmp.Start(&now, s.history, s.view, s.p.log)
+	started, err := snmp.Start(&now, s.history, s.view, s.log)
 	if err != nil {
-		s.p.log.Error("SNMP is off", "err", err)
+		s.log.Error("SNMP is off", "err", err)
 		return
 	}
 	s.traps.current.Store(started)
 }
 
-func (s *snmpService) stop() {
+func (s *SNMP) stop() {
 	agent := s.traps.current.Load()
 	agent.ServersStopped()
 	agent.Stop(snmpStopTimeout)
@@ -93,20 +90,19 @@ func (s *snmpService) stop() {
 
 // view collects the node's state. It returns nil if the loop does not reply in time or has
 // stopped.
-func (s *snmpService) view() *snmp.View {
-	ctx, cancel := context.WithTimeout(s.p.ctx, snmpViewTimeout)
+func (s *SNMP) view() *snmp.View {
+	ctx, cancel := context.WithTimeout(s.ctx, snmpViewTimeout)
 	defer cancel()
-	s.p.nodeStatus(ctx)
-	snap := s.p.snapshots.Latest()
-	v, _ := await(ctx, s.p, func(result chan<- *snmp.View) {
-		model := s.p.parsed.get()
+	s.proc.NodeStatus(ctx)
+	snap := s.proc.LastSnapshot()
+	v := fromLoop(ctx, s.proc, func() *snmp.View {
+		model := s.proc.Model()
 		if model == nil {
-			result <- nil
-			return
+			return nil
 		}
-		result <- &snmp.View{
-			Serves: s.p.cfg.SNMP, Model: model, Snapshot: &snap, Env: s.dumps.env(), Begun: s.p.started, Now: time.Now(), History: s.history, Set: snmpWriter{s.p, s.lvs},
-			Version: "Keepalived v2.2.7 (01/16,2022)",
+		return &snmp.View{
+			Serves: s.proc.Settings().SNMP, Model: model, Snapshot: &snap, Env: s.env(), Begun: s.started, Now: time.Now(), History: s.history,
+			Set: snmpWriter{s.sources}, Version: "Keepalived v2.2.7 (01/16,2022)",
 		}
 	})
 	if b := s.lvs.Balancer(); b != nil && v != nil && v.Serves.Checker {

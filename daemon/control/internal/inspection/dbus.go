@@ -1,4 +1,4 @@
-package control
+package inspection
 
 import (
 	"reflect"
@@ -13,22 +13,23 @@ import (
 // dbusStopTimeout bounds sending the last signals on the bus.
 const dbusStopTimeout = 300 * time.Millisecond
 
-// dbusService serves keepalived's D-Bus interface.
-type dbusService struct {
-	p        *process
-	dumps    *dumpService
+// DBus serves keepalived's D-Bus interface.
+type DBus struct {
+	*sources
+	dumps    *Dumps
 	bus      *dbus.Service // nil without enable_dbus
 	settings settings.DBus
 }
 
-func (s *dbusService) service() host.Service {
+// Subscriptions returns the events that the service handles.
+func (s *DBus) Subscriptions() host.Service {
 	return host.Service{
 		Name: "D-Bus", HandOver: host.Rebuilt, Apply: s.apply, Stop: func() { s.bus.Stop(dbusStopTimeout) },
 		StateChanged: host.OnTransition(s.transition),
 	}
 }
 
-func (s *dbusService) transition(state *ipc.State) {
+func (s *DBus) transition(state *ipc.State) {
 	if state.Kind == ipc.Instance && !state.Deleted {
 		s.bus.Changed(state.Name, state.To)
 	}
@@ -36,8 +37,8 @@ func (s *dbusService) transition(state *ipc.State) {
 
 // apply starts, restarts or stops the D-Bus service. If only the instances have changed, it
 // keeps running.
-func (s *dbusService) apply(*host.Offer) {
-	was, now := s.settings, s.p.cfg.DBus
+func (s *DBus) apply(*host.Offer) {
+	was, now := s.settings, s.proc.Settings().DBus
 	s.settings = now
 	same := now
 	same.Routers = was.Routers
@@ -55,9 +56,6 @@ func (s *dbusService) apply(*host.Offer) {
 	}
 	s.bus = dbus.Start(now, dbus.Actions{
 		PrintData: dump(ipc.DumpData, false), PrintStats: dump(ipc.DumpStats, false), PrintStatsClear: dump(ipc.DumpStats, true),
-		Reload: func() { s.p.jobs <- func() { s.p.requestReload(0) } },
-		SendGarp: func(name string) {
-			s.p.jobs <- func() { s.p.sendVRRP(&ipc.Message{Announce: &ipc.Announce{Instance: name}}) }
-		},
-	}, s.p.log)
+		Reload: s.proc.RequestReload, SendGarp: s.proc.Announce,
+	}, s.log)
 }
