@@ -232,12 +232,13 @@ func TestAdvisedCommandsHelp(t *testing.T) {
 		if _, printed := f.cli(m, "status"); x.fix == nil && !strings.Contains(printed, "  Try: "+command+"\n") || (alarm.TryOn == at.Name()) != (x.at > 0) {
 			t.Errorf("%s: %+v, want %q in\n%s", x.about, alarm, command, printed)
 		}
-		limit := "20s"
 		if x.goesOn {
-			limit = "2s"
-		}
-		code, text := f.typed(at, limit, command, x.answer)
-		if !regexp.MustCompile(x.says).MatchString(flat(text)) || x.fixes && code != 0 {
+			p, err := at.Start(lab.Cmd{Argv: append([]string{binary}, strings.Fields(alarm.Try)[1:]...)})
+			f.says(f.started(at.Host, p, err), x.says)
+			if _, err := p.Stop(deadline(t, waitTimeout)); err != nil {
+				t.Fatal(err)
+			}
+		} else if code, text := f.typed(at, "20s", command, x.answer); !regexp.MustCompile(x.says).MatchString(flat(text)) || x.fixes && code != 0 {
 			t.Errorf("%s: %s exits with %d and prints\n%s", x.about, command, code, text)
 		}
 		if x.fixes {

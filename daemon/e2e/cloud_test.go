@@ -238,6 +238,12 @@ func TestSlowMoveDelaysNoOtherAddress(t *testing.T) {
 	c.start(c.node(1))
 	c.served("n1")
 	c.holds(other, "n1")
+	c.eventually(other+" to be sent to n1", func() bool {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		return c.at[other] == "n1"
+	}, c.moved)
+	c.joined()
 	c.mu.Lock()
 	c.hung = other
 	c.mu.Unlock()

@@ -84,6 +84,7 @@ exec capsh --chroot="$1" --drop="${drop#,}" --shell=/usr/bin/keepmesh -- run
 	w.eventually("the address to answer", func() bool {
 		return answers() == 0
 	}, p.Output)
+	w.awaitGate(h, "eth0")
 	w.frozen(h, p, func() {
 		if answers() == 0 {
 			t.Error("the address of the frozen daemon answers")

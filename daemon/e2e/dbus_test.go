@@ -56,8 +56,8 @@ func newBus(t *testing.T, name string) *bus {
 	w.write(b.h, "/run/policy.conf", 0o644, strings.ReplaceAll(string(policy), busName, name))
 	w.write(b.h, "/run/bus.conf", 0o644, busConf)
 	w.run(b.h, "mkdir", "-p", "/run/dbus")
-	b.start("dbus-daemon", "--config-file=/run/bus.conf", "--nofork", "--nopidfile", "--print-address")
-	w.eventually("the bus", func() bool { code, _ := w.code(b.h, "test", "-S", "/run/dbus/system_bus_socket"); return code == 0 }, func() string { return "no socket" })
+	server := b.start("dbus-daemon", "--config-file=/run/bus.conf", "--nofork", "--nopidfile", "--print-address")
+	b.says(server, `unix:path=`) // the socket exists before it accepts connections
 	b.signals = b.start("dbus-monitor", "--system", "type='signal',path_namespace='/org/keepalived'")
 	b.says(b.signals, `NameLost`) // the monitor is now listening
 	return b
@@ -191,6 +191,7 @@ func TestDBusNamesAndRights(t *testing.T) {
 		quick("VI", 51, 100, "", "10.9.0.100/24")+
 		"vrrp_instance VR {\n    virtual_router_id 52\n    unicast_src_ip 10.9.0.1\n    unicast_peer {\n        10.9.0.2\n    }\n    virtual_ipaddress {\n        10.9.0.101 dev eth0\n    }\n}\n")
 	b.says(b.signals, `path=/org/keepalived/Vrrp1/other/Vrrp;[^\n]*member=VrrpStarted`)
+	b.says(b.signals, `nowhere/52/IPv4;[^\n]*StatusChange`) // the instances are exported after that signal
 	path := "/org/keepalived/Vrrp1/other/Instance/eth0/51/IPv4"
 	if out := b.ctl("get-property", name, "/org/keepalived/Vrrp1/other/Instance/nowhere/52/IPv4", busName+".Instance", "Name"); !strings.Contains(out, `"VR"`) {
 		t.Errorf("an instance without an interface: %s", out)

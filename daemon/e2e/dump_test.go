@@ -54,6 +54,7 @@ static_rules {
 			"        10.79.0.0/16 via 10.9.0.3 dev eth0 rtt 100ms rttvar 50\n    }\n    virtual_rules {\n"+
 			"        from all table 98 priority 901\n        to 10.1.1.1 table 98\n        l3mdev priority 900\n    }", "10.9.0.100/24"))
 		w.holds(pairVIP, "n1")
+		w.readyToDump(a, program, "VI_1")
 		w.run(a, "rm", "-f", "/tmp/keepalived.data", "/tmp/keepalived_parent.data") // left by another run
 		w.signal(p, sigUSR1)
 		parent := w.text(a, "/tmp/keepalived_parent.data", `umask`)
@@ -89,6 +90,7 @@ func TestDumpsNameVirtualInterfacesAsKeepalived(t *testing.T) {
 				quick("VI_2", 52, 100, "", "10.9.0.110/24 use_vmac", "10.9.0.111/24"))
 		w.holds(pairVIP, "n1")
 		w.holds("10.9.0.111", "n1")
+		w.readyToDump(a, program, "VI_2")
 		w.signal(p, sigUSR1)
 		var lines strings.Builder
 		for line := range strings.Lines(w.text(a, "/tmp/keepalived.data", `(?s)Interfaces >.*vrrp.52`)) {
@@ -117,10 +119,20 @@ func TestSignalToTheVRRPProcessWritesADump(t *testing.T) {
 		a := w.hostWith("n1", lab.HostOptions{Interfaces: []lab.Iface{{Name: "eth0", Addr: mustPrefix("10.9.0.1/24")}}, PrivateTmp: true})
 		p := programs[program](w, a, quick("VI_1", 51, 100, "", "10.9.0.100/24"))
 		w.holds(pairVIP, "n1")
+		w.readyToDump(a, program, "VI_1")
 		for signal, file := range map[string]string{"USR1": "data", "USR2": "stats", "36": "json"} {
 			w.run(a, "sh", "-c", "kill -"+signal+" $(cat /run/keepalived/vrrp.pid)")
 			w.text(a, "/tmp/keepalived."+file, "VI_1")
 		}
 		w.stop(p)
+	}
+}
+
+// readyToDump waits until the control process of keepmesh reports an instance as MASTER. That
+// process writes the dumps, and an address can precede its startup.
+func (w *world) readyToDump(h *lab.Host, program, instance string) {
+	w.t.Helper()
+	if program == "keepmesh" {
+		w.inState(h, instance, "MASTER")
 	}
 }

@@ -53,6 +53,7 @@ func TestStoppedHolderIsSilentOnEveryInterface(t *testing.T) {
 	vip := strings.TrimSuffix(kept, "/24")
 	w.holds(vip, "n1")
 	w.second(h, client, "late", 92)
+	w.awaitGate(h, "eth0", "early", "late")
 	w.pass(500 * time.Millisecond)
 	each := func(when string, want bool) {
 		t.Helper()
@@ -79,6 +80,7 @@ func TestGateCoversMacvlansAndHonoursGateInterfaces(t *testing.T) {
 	p := w.keepmesh(h, "global_defs {\n    gate_interfaces nam* upper\n}\n"+quick("VI_1", 51, 100, once, kept))
 	vip := strings.TrimSuffix(kept, "/24")
 	w.holds(vip, "n1")
+	w.awaitGate(h, "eth0", "named")
 	w.pass(500 * time.Millisecond)
 	w.run(client, "ip", "neigh", "replace", vip, "lladdr", "02:00:00:00:00:99", "dev", "eth0")
 	replies := func(want ...string) {
@@ -92,6 +94,17 @@ func TestGateCoversMacvlansAndHonoursGateInterfaces(t *testing.T) {
 	}
 	replies("eth0", "named", "other")
 	w.frozen(h, p, func() { replies("other") })
+}
+
+// awaitGate waits until the gate is attached to the interfaces. The daemon attaches it in the
+// background, so an address can precede it.
+func (w *world) awaitGate(h *lab.Host, devs ...string) {
+	w.t.Helper()
+	var gated []string
+	w.eventually(fmt.Sprint("the gate on ", devs), func() bool {
+		gated = w.interfacesWithBPF(h)
+		return !slices.ContainsFunc(devs, func(dev string) bool { return !slices.Contains(gated, dev) })
+	}, func() string { return fmt.Sprint(gated) })
 }
 
 // frozen freezes a daemon long enough for its gate to close, and calls do before it thaws it.
@@ -123,10 +136,15 @@ func TestGateIsPutBackWhereOthersRemoveIt(t *testing.T) {
 			p := w.keepmesh(h, quick("VI_1", 51, 100, once, kept))
 			vip := strings.TrimSuffix(kept, "/24")
 			w.holds(vip, "n1")
+			w.awaitGate(h, "eth0")
 			w.pass(500 * time.Millisecond)
 			w.harmGate(h, greedy)
 			w.says(p, map[bool]string{false: "another program removed the gate from eth0", true: `"greedy" .* runs before the gate on eth0`}[greedy])
-			w.pass(100 * time.Millisecond)
+			var report string
+			w.eventually("the gate's alarm to clear", func() bool { // the log line precedes the repair
+				report = w.run(h, binary, "status", "--json").Stdout
+				return !strings.Contains(report, "the gate")
+			}, func() string { return report })
 			w.frozen(h, p, func() {
 				if code, out := w.code(client, "ping", "-n", "-c1", "-W1", vip); code == 0 {
 					t.Errorf("the address answers:\n%s", out)

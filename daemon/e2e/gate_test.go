@@ -101,6 +101,7 @@ func TestAddressAnswersAfterTheGateIsSwitchedOff(t *testing.T) {
 	ping := []string{"ping", "-n", "-c1", "-W1", strings.TrimSuffix(kept, "/24")}
 	p := w.keepmesh(h, conf)
 	w.holds(ping[4], "n1")
+	w.awaitGate(h, "eth0")
 	w.pass(500 * time.Millisecond) // an advert with the gate in place
 	if err := p.Crash(deadline(t, waitTimeout)); err != nil {
 		t.Fatal(err)

@@ -47,8 +47,9 @@ func TestScriptGroupsAndSymlinks(t *testing.T) {
 		"set_supplementary_groups\n    use_symlink_paths": "/etc/linked/told 4001 4002\n/etc/linked/told 4001 4002\n",
 	} {
 		w.run(h, "truncate", "-s", "0", "/run/told")
-		p := w.keepmesh(h, "global_defs {\n    "+globals+"\n}\n"+
-			alertInstance(1, "notify_backup /etc/linked/told watcher :\n    notify_master /etc/linked/told watcher"))
+		// With a short interval both scripts could run at once, and finish in any order.
+		instance := alertInstance(1, "notify_backup /etc/linked/told watcher :\n    notify_master /etc/linked/told watcher")
+		p := w.keepmesh(h, "global_defs {\n    "+globals+"\n}\n"+edit(t, instance, "advert_int 0.1", "advert_int 1"))
 		if got := w.text(h, "/run/told", "\n.*\n"); got != want {
 			t.Errorf("with %q:\n%s, want\n%s", globals, got, want)
 		}

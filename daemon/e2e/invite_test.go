@@ -23,6 +23,9 @@ func TestInviteAndJoin(t *testing.T) {
 		f.run(m.Host, "rm", "-r", "/etc/keepmesh")
 	}
 	f.startAll()
+	for _, m := range f.nodes {
+		f.says(m.proc, "Startup complete") // the address can precede the API
+	}
 	from := lab.Now()
 	began := time.Now()
 	code, text := f.cli(f.node(1), "cluster", "invite", "--cluster", "edge", "--uses", "2")

@@ -21,7 +21,7 @@ func TestClusterFormsBesideAProgramOnItsPorts(t *testing.T) {
 			}
 			t.Cleanup(func() { other.Close() })
 		}
-		f.start(m)
+		f.says(f.start(m), "Startup complete")
 	}
 	f.holds(fleetVIP, "n1")
 	f.exits(n1, "cluster invite --port 7945", 1, "port 7946 is in use", "--port")
@@ -49,7 +49,7 @@ func TestOwnPeerLinkIsNoObstacleToAnotherCluster(t *testing.T) {
 		f.cluster(m, "be in no cluster", func(s *status.Status) bool { return s.Cluster == "" })
 	}
 	for _, m := range f.nodes {
-		f.start(m)
+		f.says(f.start(m), "Startup complete")
 	}
 	f.holds(fleetVIP, "n1")
 	for _, m := range f.nodes {
@@ -69,7 +69,7 @@ func TestHostBehindNATJoinsOnceItIsReachable(t *testing.T) {
 	f := newFleet(t, fleetOptions{nodes: 2, advert: fast, plain: true})
 	n1, n2 := f.node(1), f.node(2)
 	for _, m := range f.nodes {
-		f.start(m)
+		f.says(f.start(m), "Startup complete")
 	}
 	f.holds(fleetVIP, "n1")
 	join := strings.TrimPrefix(joining.FindString(f.exits(n1, "cluster invite --uses 1", 0, "--bind")), "keepmesh ")

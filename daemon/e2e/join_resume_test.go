@@ -17,8 +17,8 @@ func TestJoinResumesAfterADiskError(t *testing.T) {
 	m := f.node(2)
 	f.run(m.Host, "mkdir", "-p", data, conf)
 	f.run(m.Host, "mount", "-t", "tmpfs", "-o", "size=8m", "tmpfs", data)
-	f.start(f.node(1))
-	f.start(m)
+	f.says(f.start(f.node(1)), "Startup complete")
+	f.says(f.start(m), "Startup complete")
 	f.holds(fleetVIP, "n1")
 	f.run(f.node(1).Host, "mkdir", "-p", conf+"/gossip.key/x")
 	if code, text := f.cli(f.node(1), "cluster", "invite", "--cluster", "edge"); code == 0 || !strings.Contains(text, "run the same command again") {

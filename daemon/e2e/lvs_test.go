@@ -219,9 +219,12 @@ func TestServerChecksTriggerAllNotifications(t *testing.T) {
 		t.Errorf("mails (-want +got):\n%s", d)
 	}
 
-	l := w.lvs(h)
-	down := l.VirtualServers[0].RealServers[1]
-	if down.Alive || down.Reason != "TCP_CHECK: refused" || down.Checks[0].Target != "10.9.0.3:80" || down.Checks[0].Since.IsZero() || down.Checks[0].Next == nil {
+	var down status.RealServer
+	w.eventually("the time of the next check", func() bool { // there is none while a check runs
+		down = w.lvs(h).VirtualServers[0].RealServers[1]
+		return down.Checks[0].Next != nil
+	}, func() string { return fmt.Sprintf("%+v", down) })
+	if down.Alive || down.Reason != "TCP_CHECK: refused" || down.Checks[0].Target != "10.9.0.3:80" || down.Checks[0].Since.IsZero() {
 		t.Errorf("the dead server is %+v", down)
 	}
 	text := w.run(h, binary, "lvs", "--run-dir", lab.RunDir).Stdout
