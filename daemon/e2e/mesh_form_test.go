@@ -255,11 +255,8 @@ func TestMeshObserverAndWitness(t *testing.T) {
 		return roles["n1"] == "observer alive" && roles["n2"] == "witness alive" && roles["n3"] == "voter alive" && roles["n4"] == "voter alive" &&
 			s.Quorum.Have && s.Quorum.Voters == 3
 	})
-	witness, err := f.ask(f.node(2))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if i := found(&witness); i == nil || i.State != "" || i.Owner != "n1" {
+	witness := f.cluster(f.node(2), "know the holder", func(s *statusOf) bool { i := found(s); return i != nil && i.Owner == "n1" })
+	if found(&witness).State != "" {
 		t.Errorf("the witness shows %s", brief(&witness))
 	}
 	if code, text := f.cli(f.node(1), "cluster", "put", "k", "by the observer"); code != 0 {

@@ -54,8 +54,10 @@ func TestOwnerAdvertisesFromItsOnlyAddress(t *testing.T) {
 			}
 			p := start()
 			w.holds(own, "n1")
-			if r := w.run(b, "sysctl", "-n", "net.ipv4.conf.eth0.accept_local"); backup == "keepmesh" && r.Stdout != "0\n" {
-				t.Errorf("accept_local of the backup is %q afterwards", r.Stdout)
+			if backup == "keepmesh" {
+				w.eventually("the backup to restore accept_local", func() bool {
+					return w.run(b, "sysctl", "-n", "net.ipv4.conf.eth0.accept_local").Stdout == "0\n"
+				}, q.Output)
 			}
 
 			w.stop(p)

@@ -375,7 +375,7 @@ func TestDemotionScriptsThatDoNotStartRaiseAnAlarm(t *testing.T) {
 // repeats that script, and a script that fails shows in status.
 func TestNotificationsSurviveTheControlProcess(t *testing.T) {
 	t.Parallel()
-	f := notifiedFleet(t, "auto", "[ ! -e /run/hang ] || sleep 100\n[ ! -e /run/fail ]\n")
+	f := notifiedFleet(t, "auto", "[ ! -e /run/hang ] || { echo $state >>/run/hanging; sleep 100; }\n[ ! -e /run/fail ]\n")
 	n1, n2 := f.node(1), f.node(2)
 	f.cluster(n2, "explain why auto is slow", func(s *statusOf) bool {
 		i := found(s)
@@ -407,6 +407,7 @@ func TestNotificationsSurviveTheControlProcess(t *testing.T) {
 		t.Errorf("n2's scripts got MASTER %d times, want once: the first one was superseded", got-promotions)
 	}
 
+	f.text(n2.Host, "/run/hanging", "MASTER") // the script notes its state before it tests the flag
 	f.run(n2.Host, "mv", "/run/hang", "/run/fail")
 	f.killPID(n2, control)
 	f.eventually("the unfinished script to run again", func() bool { return count("n2", "MASTER") == promotions+2 }, n2.proc.Output)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/lab"
 )
 
 // A version that cuts the canary off is rolled back by the canary itself.
@@ -15,9 +16,14 @@ func TestPushThatBlocksTheMeshIsRolledBack(t *testing.T) {
 	f.startAll()
 	f.pushed(f.node(1), pushText(""), "--now")
 	routes := "static_routes {\n@n3 blackhole 10.7.0.1/32\n@n3 blackhole 10.7.0.2/32\n}\n"
-	code, out := f.push(f.node(1), routes+pushText("", second+"/24"), "--watch", "20s")
-	if code == 0 || !strings.Contains(out, "n3 has become unreachable") {
-		t.Errorf("the push exits with %d:\n%s", code, out)
+	n1 := f.node(1)
+	f.write(n1.Host, pushFile, 0o600, routes+pushText("", second+"/24"))
+	// The whole push takes about as long as waitTimeout, so each step is awaited separately.
+	command, err := n1.Start(lab.Cmd{Argv: []string{binary, "config", "push", "--yes", "--watch", "20s", "--run-dir", lab.RunDir, pushFile}})
+	f.says(f.started(n1.Host, command, err), `push \w+: version 2 to `)
+	f.says(command, "n3 has become unreachable")
+	if exit, err := command.Wait(deadline(t, waitTimeout)); err != nil || exit.Code <= 0 {
+		t.Errorf("the push ends with %v and %v:\n%s", exit, err, command.Output())
 	}
 	for _, m := range f.nodes {
 		f.version(m, 1)

@@ -206,6 +206,7 @@ func TestRestartAfterAPartlyRefusedReload(t *testing.T) {
 	conf := edit(t, alertInstance(1, "")+alertInstance(2, ""), "advert_int 0.1", "advert_int 0.5")
 	p := w.startInstalled(h, conf)
 	w.holds("10.9.0.102", "n1")
+	w.says(p, "Entering MASTER(?s:.*)Entering MASTER")
 	w.write(h, lab.KeepalivedConf, 0o644, edit(t, conf, "10.9.0.102/24", "10.9.0.1022/24"))
 	if code, out := w.code(h, binary, "reload", "--run-dir", lab.RunDir); code != 2 {
 		t.Fatalf("reload exits with %d: %s", code, out)
@@ -274,6 +275,7 @@ func TestRestartWithoutItsLogAndPIDFiles(t *testing.T) {
 	w.run(h, "mkdir", "/run/files")
 	p := w.keepmesh(h, bridgeable(t, ""), "--run-dir", lab.RunDir, "-p", "/run/files/k.pid", "--log-file=/run/files/k.log")
 	w.inState(h, "VI_1", "MASTER")
+	w.says(p, "Entering MASTER")
 	w.run(h, "rm", "-r", "/run/files")
 	changes := transitions(p)
 	w.restarted(h, p)

@@ -157,6 +157,7 @@ func TestPoolSpreadsItself(t *testing.T) {
 		f.onlyMoved("n3", placed, after)
 		f.prints("", "maintenance", "off", "n3")
 		placed = f.even()
+		f.eventually("the takeovers to be logged", func() bool { return f.takeovers() >= count+4 }, f.node(3).proc.Output)
 		if f.onlyMoved("n3", after, placed); f.takeovers() != count+4 {
 			t.Errorf("%d takeovers, want two away from the node and two back", f.takeovers()-count)
 		}

@@ -532,7 +532,8 @@ func TestUnreachableAddressIsNotHealthy(t *testing.T) {
 		}, func() string { return "something else" })
 		for _, m := range f.nodes {
 			f.cluster(m, fmt.Sprintf("have the check exit code %d", code), func(s *statusOf) bool {
-				return s.Code() == code && (found(s).Verified.Doubt != "") == (code != 0)
+				i := found(s)
+				return s.Code() == code && i != nil && i.Verified != nil && (i.Verified.Doubt != "") == (code != 0)
 			})
 		}
 	}

@@ -132,6 +132,8 @@ func TestTwoMastersCrossed(t *testing.T) {
 	w.holds(two, "n2")
 	// The two timers are 8 ms apart, so either may expire first at startup.
 	w.inState(a, "VI_2", "BACKUP")
+	// The scripts follow the states. Three notifications are not all if two more are pending.
+	w.from(t, lab.Now()+500*time.Millisecond, "n1", 51, 100)
 	var begun []string
 	w.eventually("the first notifications", func() bool {
 		begun = w.noted(a)
