@@ -23,7 +23,7 @@ func (h hostAdapter) Call(ctx context.Context, node, path string, request, respo
 			return err
 		}
 		w := &localResponse{header: http.Header{}, code: http.StatusOK}
-		h.p.localRoutes().ServeHTTP(w, req)
+		h.p.localRoutes.ServeHTTP(w, req)
 		return decodeResponse("", w.code, &w.body, response)
 	}
 	m := h.p.mesh()

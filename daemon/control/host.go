@@ -92,7 +92,7 @@ func (h hostAdapter) Name() string                 { return h.p.node() }
 func (h hostAdapter) RecordEvent(e events.Event)   { h.p.recordEvent(e) }
 func (h hostAdapter) OnLoop(job func())            { h.p.jobs <- job }
 func (h hostAdapter) SendVRRP(m *ipc.Message) bool { return h.p.sendVRRP(m) }
-func (h hostAdapter) RequestReload()               { go h.OnLoop(func() { h.p.requestReload(0) }) }
+func (h hostAdapter) RequestReload()               { go h.QueueReload() }
 func (h hostAdapter) LastSnapshot() ipc.Snapshot   { return h.p.snapshots.Latest() }
 func (h hostAdapter) RequestSnapshot() uint64      { return h.p.requestSnapshot() }
 func (h hostAdapter) RequestSnapshotSoon()         { h.p.requestSnapshotSoon() }
@@ -119,6 +119,7 @@ func (h hostAdapter) Enqueue(ctx context.Context, job func()) {
 	}
 }
 
+func (h hostAdapter) QueueReload()                      { h.OnLoop(func() { h.p.requestReload(0) }) }
 func (h hostAdapter) Reloads() int64                    { return h.p.reloads.Load() }
 func (h hostAdapter) Settings() *settings.Control       { return &h.p.cfg }
 func (h hostAdapter) Facts() *facts.Set                 { return h.p.facts }

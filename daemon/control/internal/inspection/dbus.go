@@ -56,6 +56,6 @@ func (s *DBus) apply(*host.Offer) {
 	}
 	s.bus = dbus.Start(now, dbus.Actions{
 		PrintData: dump(ipc.DumpData, false), PrintStats: dump(ipc.DumpStats, false), PrintStatsClear: dump(ipc.DumpStats, true),
-		Reload: s.proc.RequestReload, SendGarp: s.proc.Announce,
+		Reload: s.proc.QueueReload, SendGarp: s.proc.Announce,
 	}, s.log)
 }

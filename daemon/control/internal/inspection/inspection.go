@@ -33,8 +33,8 @@ type Process interface {
 	LastSnapshot() ipc.Snapshot
 	// Reloads returns the number of reloads since startup.
 	Reloads() int64
-	// RequestReload asks the guardian to read the configuration files again.
-	RequestReload()
+	// QueueReload queues a request to the guardian to read the configuration files again.
+	QueueReload()
 	// Announce makes the vrrp process announce the addresses of an instance.
 	Announce(instance string)
 
