@@ -21,7 +21,7 @@ import (
 func (m *Member) failureTolerance(ctx context.Context, uuid string) (with, without int) {
 	now := m.raft.Status() // read first, since gossip may lose voters during the query
 	with, without = now.Losses(uuid)
-	others := m.proc.MemberReports(ctx)
+	others := m.reportsForDecision(ctx)
 	for _, s := range now.Servers {
 		if s.Voter && s.Alive && !s.Failing && didNotReply(others, s.UUID) {
 			with--

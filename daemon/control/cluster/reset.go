@@ -90,7 +90,7 @@ func (m *Member) checkResetIsSafe(ctx context.Context) error {
 
 // stateExistsElsewhere reports whether another reachable node has a Raft state.
 func (m *Member) stateExistsElsewhere(ctx context.Context) bool {
-	others := m.proc.MemberReports(ctx)
+	others := m.reportsForDecision(ctx)
 	return slices.ContainsFunc(m.peers(), func(p consensus.Peer) bool {
 		return p.UUID != m.id.UUID() && p.Alive && p.Local.Bootstrapped && !didNotReply(others, p.UUID)
 	})

@@ -10,6 +10,7 @@ import (
 	"github.com/keepmesh/keepmesh/consensus"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/control/versionlog"
+	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 )
 
@@ -25,15 +26,27 @@ func (m *Member) ExplainError(err error, what, alternative string) error {
 	if err == nil {
 		return nil
 	}
-	return explainStoreError(m.verifiedStatus(), err, what, alternative)
+	return explainStoreError(m.verifiedStatus(m.proc.MemberReports), err, what, alternative)
 }
 
-// verifiedStatus is Raft's status without the voters that do not reply right now. Gossip takes some
-// seconds to notice them.
-func (m *Member) verifiedStatus() consensus.Status {
+// reportsForDecision returns the reports of the other members. If one is late, it queries them again
+// with long timeouts, so that a busy member does not count as lost.
+func (m *Member) reportsForDecision(ctx context.Context) []status.Node {
+	reports := m.proc.MemberReports(ctx)
+	if !slices.ContainsFunc(reports, func(n status.Node) bool { return n.Late }) {
+		return reports
+	}
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	return m.proc.MemberReports(host.WithLongTimeouts(ctx))
+}
+
+// verifiedStatus is Raft's status without the voters from which query gets no report. Gossip takes
+// some seconds to notice them.
+func (m *Member) verifiedStatus(query func(context.Context) []status.Node) consensus.Status {
 	ctx, cancel := context.WithTimeout(context.Background(), queryTimeout)
 	defer cancel()
-	others := m.proc.MemberReports(ctx)
+	others := query(ctx)
 	s := m.raft.Status()
 	m.NameServers(s.Servers)
 	for v := range xslices.Refs(s.Servers) {
@@ -51,7 +64,7 @@ func (m *Member) verifiedStatus() consensus.Status {
 // CannotWrite returns why the cluster cannot commit a write now, or "" if it can. It queries the
 // voters.
 func (m *Member) CannotWrite() string {
-	if s := m.verifiedStatus(); !s.Quorum || s.Able < s.Needed {
+	if s := m.verifiedStatus(m.reportsForDecision); !s.Quorum || s.Able < s.Needed {
 		return noLeaderReason(&s, nil)
 	}
 	return ""
@@ -60,7 +73,7 @@ func (m *Member) CannotWrite() string {
 // NoLeaderReason says why a cluster that is known to lack a quorum has no leader. It queries the
 // voters.
 func (m *Member) NoLeaderReason() string {
-	s := m.verifiedStatus()
+	s := m.verifiedStatus(m.proc.MemberReports)
 	return noLeaderReason(&s, nil)
 }
 
