@@ -138,7 +138,7 @@ func (o *Operator) rehearse(ctx context.Context, order *rehearsal) (client.Drill
 		return out, err
 	}
 	r.since = time.Now()
-	if err := r.w.Until(ctx, still+returnTime, func() (bool, error) { return r.takenOver() }); err != nil || out.To == order.Holder {
+	if err := r.w.Until(ctx, still+returnTime, func() (bool, error) { return r.takenOver(ctx) }); err != nil || out.To == order.Holder {
 		return out, err
 	}
 	r.since = time.Now()
@@ -167,20 +167,24 @@ type rehearsing struct {
 
 // takenOver times the takeover by this node's own state, or by another router's announcement. The
 // holder is probed only once a second, so it may have replied for longer than Released says.
-func (r *rehearsing) takenOver() (bool, error) {
-	now, at, err := r.state()
+func (r *rehearsing) takenOver(ctx context.Context) (bool, error) {
+	w, out := r.w, r.out
+	announced := w.Announced.After(r.since)
+	snap, _ := r.o.set.Last()
+	if announced {
+		snap = r.refreshed(ctx, &snap)
+	}
+	now, err := r.instanceIn(&snap)
 	if err != nil {
 		return false, err
 	}
-	w, out := r.w, r.out
-	announced := w.Announced.After(r.since)
 	switch {
 	case now.IsMaster():
 		out.To, out.Released, out.Reached = r.o.name(), w.Last, now.Since
 	case announced && now.Master != "" && now.Master != r.usual:
 		// Another router was faster, such as a keepalived, which is invisible while it is a backup.
 		out.To, out.Released, out.Reached = r.o.nameOf(now.Master), w.Before, w.Announced
-	case announced && w.By == r.holder && now.Master == r.usual && at.After(w.Announced) && heardSince(&now, at, r.since):
+	case announced && w.By == r.holder && now.Master == r.usual && snap.At.After(w.Announced) && heardSince(&now, snap.At, r.since):
 		// The holder's process was restarted, and has taken the address back.
 		out.To, out.Released, out.Reached = r.order.Holder, w.Before, w.Announced
 	default:
@@ -201,7 +205,8 @@ func heardSince(i *ipc.InstanceStatus, at, since time.Time) bool {
 
 func (r *rehearsing) returned(back *client.HandedOver) (bool, error) {
 	w := r.w
-	now, _, err := r.state()
+	snap, _ := r.o.set.Last()
+	now, err := r.instanceIn(&snap)
 	if err != nil {
 		return false, err
 	}
@@ -226,13 +231,26 @@ func (r *rehearsing) returned(back *client.HandedOver) (bool, error) {
 	return announced || w.Last.After(back.Released), nil
 }
 
-// state returns the instance as the vrrp process last reported it, and the time of that report.
-func (r *rehearsing) state() (ipc.InstanceStatus, time.Time, error) {
-	snap, _ := r.o.set.Last()
-	if i := snap.Named(r.order.Instance); i != nil {
-		return *i, snap.At, nil
+// refreshTimeout is short, because the address is not watched while the drill waits for a snapshot.
+const refreshTimeout = 100 * time.Millisecond
+
+// refreshed returns a new snapshot, or the cached one if the vrrp process is late. A backup that hears
+// another holder has no transition, so its cached snapshot can miss a takeover that lasts under a second.
+func (r *rehearsing) refreshed(ctx context.Context, cached *ipc.Snapshot) ipc.Snapshot {
+	ctx, cancel := context.WithTimeout(ctx, refreshTimeout)
+	defer cancel()
+	if snap, err := r.o.host.Snapshot(ctx); err == nil {
+		return snap
 	}
-	return ipc.InstanceStatus{}, snap.At, fmt.Errorf("%s is no longer configured", r.order.Instance)
+	return *cached
+}
+
+// instanceIn returns the drill's instance in a snapshot.
+func (r *rehearsing) instanceIn(snap *ipc.Snapshot) (ipc.InstanceStatus, error) {
+	if i := snap.Named(r.order.Instance); i != nil {
+		return *i, nil
+	}
+	return ipc.InstanceStatus{}, fmt.Errorf("%s is no longer configured", r.order.Instance)
 }
 
 // nameOf returns the name of the member with this advert source, or else the address.

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/client"
+	"github.com/keepmesh/keepmesh/daemon/control/lan"
+	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 )
 
@@ -35,6 +37,27 @@ func TestADrillMeasuresTheTakeoverAndTheReturn(t *testing.T) {
 		out, err := drill(client.Frozen)
 		if err != nil || out.From != "lb1" || out.To != "lb2" || out.Back == nil || out.Back.To != "lb1" || out.Reached.Before(out.Released) || w.node("lb1").failed == nil {
 			t.Errorf("%+v, %v", out, err)
+		}
+	})
+}
+
+// A backup that only hears another holder has no transition, so nothing refreshes its cached snapshot.
+func TestDrillSeesATakeoverByAnotherRouter(t *testing.T) {
+	play(t, []int{200, 150, 100}, func(w *world) {
+		watcher := w.node("lb2")
+		cached, _ := watcher.last()
+		watcher.op.set.Last = func() (ipc.Snapshot, <-chan struct{}) { return cached, nil }
+		r := rehearsing{
+			o: watcher.op, order: &rehearsal{Instance: "VI_1", Holder: "lb1"}, out: new(client.Drilled),
+			w: &lan.Watch{Announced: time.Now()}, usual: w.node("lb1").source(),
+		}
+		w.change(func() {
+			w.node("lb1").become("BACKUP")
+			w.node("lb3").become("MASTER")
+		})
+		isDone, err := r.takenOver(t.Context())
+		if want := watcher.op.nameOf(w.node("lb3").source()); err != nil || !isDone || r.out.To != want {
+			t.Errorf("got %t, %v and the successor %q, want %q", isDone, err, r.out.To, want)
 		}
 	})
 }
