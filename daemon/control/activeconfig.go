@@ -69,8 +69,11 @@ type parsedConfig struct {
 	model    *config.Config
 }
 
-// get returns the model, or nil if the text can no longer be parsed. Only the loop may call it.
+// get returns the model, or nil if r is nil or the text can no longer be parsed. Only the loop may call it.
 func (r *parsedConfig) get() *config.Config {
+	if r == nil {
+		return nil
+	}
 	if r.model == nil {
 		r.model, _ = config.Load(*r.bundle, config.Options{
 			NodeID: r.node, Env: os.Getenv, Names: facts.New(r.names).Names(), Detach: true, PushedTo: r.pushedTo, Chosen: r.chosen,

@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"time"
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/control/cluster"
@@ -125,6 +126,10 @@ func (h hostAdapter) Settings() *settings.Control       { return &h.p.cfg }
 func (h hostAdapter) Facts() *facts.Set                 { return h.p.facts }
 func (h hostAdapter) Model() *config.Config             { return h.p.parsed.get() }
 func (h hostAdapter) ReplaceModel(model *config.Config) { h.p.parsed.model = model }
+
+func (h hostAdapter) NodeStatusWithin(ctx context.Context, timeout time.Duration) status.Node {
+	return h.p.nodeStatusWithin(ctx, timeout)
+}
 
 func (h hostAdapter) ClearStatistics() {
 	h.p.sendVRRP(&ipc.Message{SnapshotRequest: &ipc.SnapshotRequest{Seq: h.p.snapshots.NextSeq(), Clear: true}})

@@ -9,6 +9,7 @@ import (
 	"os/user"
 	"path/filepath"
 	"sync"
+	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/control/dump"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
@@ -20,6 +21,9 @@ import (
 	"github.com/keepmesh/keepmesh/internal/account"
 	"github.com/keepmesh/keepmesh/internal/fsguard"
 )
+
+// dumpSnapshotTimeout is how long a dump waits for the vrrp process, which may be late on a busy machine.
+const dumpSnapshotTimeout = time.Second
 
 // Dumps writes keepalived's dump files, and the copies for config_save_dir (savedir.go).
 type Dumps struct {
@@ -41,7 +45,7 @@ func (s *Dumps) fromGuardian(m *ipc.Message) {
 // write writes one of keepalived's dump files from a fresh snapshot, and returns when it is
 // done. The loop must not call it.
 func (s *Dumps) write(wanted *ipc.Dump) {
-	n := s.proc.NodeStatus(context.Background())
+	n := s.proc.NodeStatusWithin(context.Background(), dumpSnapshotTimeout)
 	snap := s.proc.LastSnapshot()
 	write := fromLoop(s.ctx, s.proc, func() func() {
 		if n.VRRPSilent {
@@ -54,10 +58,15 @@ func (s *Dumps) write(wanted *ipc.Dump) {
 	}
 }
 
-// prepareDump runs on the loop. It returns the part that accesses files, which must not.
+// prepareDump runs on the loop. It returns the part that accesses files, which must not, or nil.
 func (s *Dumps) prepareDump(wanted *ipc.Dump, snap *ipc.Snapshot) (write func()) {
-	kind, env, model := wanted.Kind, s.env(), s.proc.Model()
-	if s.proc.Settings().MaskedDumps && model != nil {
+	kind, model := wanted.Kind, s.proc.Model()
+	if model == nil {
+		s.log.Error("cannot write a dump, because no configuration is loaded; send the signal again after startup", "kind", kind)
+		return nil
+	}
+	env := s.env()
+	if s.proc.Settings().MaskedDumps {
 		model = dump.Masked(model)
 	}
 	if wanted.Clear {

@@ -27,8 +27,10 @@ type Process interface {
 	Event(code reasoncode.Code, instance, text string)
 	// Enqueue is like OnLoop, but drops the job if ctx ends while the queue is full.
 	Enqueue(ctx context.Context, job func())
-	// NodeStatus returns this node's own report, after it has asked the vrrp process for a snapshot.
+	// NodeStatus returns this node's own report, after it has waited briefly for a new snapshot.
+	// NodeStatusWithin waits up to timeout.
 	NodeStatus(ctx context.Context) status.Node
+	NodeStatusWithin(ctx context.Context, timeout time.Duration) status.Node
 	// LastSnapshot returns what the vrrp process reported last.
 	LastSnapshot() ipc.Snapshot
 	// Reloads returns the number of reloads since startup.
@@ -44,7 +46,7 @@ type Process interface {
 	Settings() *settings.Control
 	// Facts returns what was read from the host for the active configuration.
 	Facts() *facts.Set
-	// Model returns the parsed configuration, or nil if it can no longer be parsed.
+	// Model returns the parsed configuration, or nil if there is none or it can no longer be parsed.
 	Model() *config.Config
 	// ReplaceModel changes what Model returns, until the next reload.
 	ReplaceModel(*config.Config)

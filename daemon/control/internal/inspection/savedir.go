@@ -25,7 +25,7 @@ func (s *Dumps) prepareSaving(o *host.Offer) (apply func(), err error) {
 			return
 		}
 		go func() { // wait for a fresh snapshot first
-			s.proc.NodeStatus(context.Background())
+			s.proc.NodeStatusWithin(context.Background(), dumpSnapshotTimeout)
 			s.proc.OnLoop(func() { s.saveState(s.state(), "post") })
 		}()
 	}, nil
