@@ -55,7 +55,7 @@ func TestDrillSeesATakeoverByAnotherRouter(t *testing.T) {
 			w.node("lb1").become("BACKUP")
 			w.node("lb3").become("MASTER")
 		})
-		isDone, err := r.takenOver(t.Context())
+		isDone, err := r.takenOver(w.t.Context())
 		if want := watcher.op.nameOf(w.node("lb3").source()); err != nil || !isDone || r.out.To != want {
 			t.Errorf("got %t, %v and the successor %q, want %q", isDone, err, r.out.To, want)
 		}

@@ -46,14 +46,14 @@ func dumpStatistics(t *testing.T, p *fakeProcess) string {
 }
 
 func TestDumpWaitsForABusyVRRPProcess(t *testing.T) {
-	model := new(config.Config)
+	model := &config.Config{Instances: []*config.Instance{{Name: "VI_1"}}}
 	model.Global.StatsDumpFile = filepath.Join(t.TempDir(), "stats")
 	logs := dumpStatistics(t, &fakeProcess{model: model, replyTime: 500 * time.Millisecond})
 	if strings.Contains(logs, "does not reply") {
 		t.Errorf("the dump has an old snapshot: %s", logs)
 	}
 	if _, err := os.Stat(model.Global.StatsDumpFile); err != nil {
-		t.Error(err)
+		t.Errorf("%v; the log is %q", err, logs)
 	}
 }
 
