@@ -259,7 +259,7 @@ func (p *Prober) receive() {
 			isStopped = true
 		case <-tick.C:
 		}
-		p.frames.drain(p.frameFD)
+		_ = p.frames.drain(p.frameFD) // Stop reports the error
 		p.drainEchoes(buf)
 	}
 }
