@@ -62,7 +62,7 @@ func (s *Dumps) write(wanted *ipc.Dump) {
 func (s *Dumps) prepareDump(wanted *ipc.Dump, snap *ipc.Snapshot) (write func()) {
 	kind, model := wanted.Kind, s.proc.Model()
 	if model == nil {
-		s.log.Error("cannot write a dump, because no configuration is loaded; send the signal again after startup", "kind", kind)
+		s.log.Error("cannot write a dump, because the configuration is not loaded yet or can no longer be parsed", "kind", kind)
 		return nil
 	}
 	env := s.env()
