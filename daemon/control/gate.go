@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/internal/xslices"
@@ -56,9 +57,10 @@ func (s *gateService) watch() {
 			continue
 		case <-next.C:
 		}
-		began := time.Now()
-		faults, err := w.Look(places)
-		next.Reset(max(gateCheckInterval, gateShare*time.Since(began)))
+		var faults []netif.GateFault
+		var err error
+		cost := clock.ProcessorTime(func() { faults, err = w.Look(places) })
+		next.Reset(max(gateCheckInterval, gateShare*cost))
 		if err != nil && err.Error() != lastError {
 			lastError = err.Error()
 			s.log.Warn("cannot check the gate in the kernel", "err", err)

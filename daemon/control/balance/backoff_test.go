@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/keepmesh/keepmesh/lvs"
 )
 
 func TestComparisonsBackOffWhileRepairsDoNotStick(t *testing.T) {
@@ -14,5 +16,18 @@ func TestComparisonsBackOffWhileRepairsDoNotStick(t *testing.T) {
 	}
 	if want := []int{5, 5, 5, 10, 20, 40, 40, 5, 5}; !slices.Equal(seconds, want) {
 		t.Errorf("pauses of %v s, want %v", seconds, want)
+	}
+}
+
+func TestStallDoesNotDelayTheNextComparison(t *testing.T) {
+	const took = 100 * time.Millisecond
+	withServers := func(count int) *lvs.Table {
+		return &lvs.Table{Entries: []lvs.Entry{{Dests: make([]lvs.Dest, count)}}}
+	}
+	if pause := pauseForCost(withServers(10), took); pause > readPause {
+		t.Errorf("a stall while comparing a small table causes a pause of %s", pause)
+	}
+	if pause := pauseForCost(withServers(1000), took); pause != readShare*took {
+		t.Errorf("got a pause of %s after comparing a large table, want %s", pause, readShare*took)
 	}
 }

@@ -22,6 +22,9 @@ const (
 	readShare = 300
 	// readLimit caps the pause, because comparisons are slow on a busy machine.
 	readLimit = time.Minute
+	// maxCompareCost bounds the cost that is attributed to one service or real server, so that a
+	// stall of this process does not delay the next comparison.
+	maxCompareCost = time.Millisecond
 	// absentShare multiplies the pause on a host without IPVS.
 	absentShare = 6
 	// After promptRepairs comparisons in a row that each led to a repair, the pause doubles with
@@ -254,9 +257,19 @@ func (t *table) compared(o *outcome) {
 			t.b.repairMarks()
 			t.b.updateSysctls(t.b.drains.planned)
 		}
-		pause = max(t.backOff(pause, t.b.repairs != repairs), min(readShare*(o.took+time.Since(began)), readLimit))
+		pause = max(t.backOff(pause, t.b.repairs != repairs), pauseForCost(o.table, o.took+time.Since(began)))
 	}
 	t.nextRead = time.Now().Add(pause)
+}
+
+// pauseForCost returns the least pause after a comparison of a table that took this long.
+func pauseForCost(compared *lvs.Table, took time.Duration) time.Duration {
+	size := len(compared.Entries)
+	for n := range compared.Entries {
+		size += len(compared.Entries[n].Dests)
+	}
+	cost := min(took, time.Duration(size)*maxCompareCost)
+	return min(readShare*cost, readLimit)
 }
 
 // backOff lengthens the pause before the next comparison while repairs do not stick.

@@ -108,7 +108,7 @@ func (d *director) maintain() {
 		var took time.Duration
 		var isPending bool
 		var err error
-		scanning := processorTime(func() {
+		scanning := clock.ProcessorTime(func() {
 			d.feed(func() []conntable.Entry { return d.table.Sweep(d.now()) })
 			took, isPending, err = d.check()
 		})

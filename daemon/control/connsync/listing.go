@@ -5,10 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/core/conntable"
@@ -45,7 +42,7 @@ func (d *director) list(limit time.Duration, store func([]conntable.Entry)) (too
 	d.mu.Lock()
 	index := d.index
 	d.mu.Unlock()
-	took = processorTime(func() {
+	took = clock.ProcessorTime(func() {
 		err = d.kernel.List(ctx, index, func(entries []conntable.Entry) {
 			d.mu.Lock()
 			defer d.mu.Unlock()
@@ -56,20 +53,6 @@ func (d *director) list(limit time.Duration, store func([]conntable.Entry)) (too
 		return took, err
 	}
 	return took, d.kernel.Flush(ctx)
-}
-
-// processorTime returns the cost of work, which excludes the time that a busy host makes it wait.
-func processorTime(work func()) time.Duration {
-	runtime.LockOSThread()
-	defer runtime.UnlockOSThread()
-	var before, after unix.Timespec
-	began := time.Now()
-	err := unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &before)
-	work()
-	if err != nil || unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &after) != nil {
-		return time.Since(began)
-	}
-	return min(time.Since(began), time.Duration(after.Nano()-before.Nano()))
 }
 
 // followReleases lists the kernel after the loss of an address. The kernel never reports an

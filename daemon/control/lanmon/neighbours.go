@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/lan"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/internal/xslices"
@@ -46,13 +47,12 @@ func (q *neighbourProbe) pause() time.Duration {
 // probe probes one neighbour and updates the result.
 func (q *neighbourProbe) probe(iso *Isolation, snap *ipc.Snapshot, dev string, meshed bool) {
 	if !q.responder.IsValid() && time.Now().After(q.listAt) {
-		began := time.Now()
-		hosts, members := iso.neighboursOn(snap, dev)
-		q.members = members
+		var hosts []netip.Addr
+		cost := clock.ProcessorTime(func() { hosts, q.members = iso.neighboursOn(snap, dev) })
 		if len(hosts) > 0 || q.misses == 0 {
 			q.hosts = hosts
 		}
-		q.listAt = began.Add(time.Since(began) * listShare)
+		q.listAt = time.Now().Add(cost * listShare)
 	}
 	list := slices.Concat(q.hosts, q.members)
 	if len(list) == 0 {

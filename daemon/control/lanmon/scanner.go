@@ -94,19 +94,20 @@ func (s *Scanner) Run(ctx context.Context) {
 			listed = time.Now()
 			s.readLocalMACs()
 		}
-		began := time.Now()
-		view := s.gossip.View()
 		snap := s.proc.LastSnapshot()
-		segments := segmentsOf(&snap, &view)
-		s.setSegments(segments)
-		s.learnGossipedMACs(&view)
-		s.expire(time.Now())
-		s.startScans(ctx, scans, segments)
+		cost := clock.ProcessorTime(func() {
+			view := s.gossip.View()
+			segments := segmentsOf(&snap, &view)
+			s.setSegments(segments)
+			s.learnGossipedMACs(&view)
+			s.expire(time.Now())
+			s.startScans(ctx, scans, segments)
+		})
 		if len(snap.Instances) == 0 {
 			listed = time.Time{} // the first snapshot may not have arrived yet
 		}
 		select {
-		case <-time.After(min(max(time.Since(began)*updateShare, time.Second), refreshInterval)):
+		case <-time.After(min(max(cost*updateShare, time.Second), refreshInterval)):
 		case <-s.moved:
 			listed = time.Time{}
 			clock.Wait(ctx, moveTime)

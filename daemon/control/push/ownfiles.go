@@ -18,6 +18,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
+	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/effects"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
@@ -261,8 +262,11 @@ func (c *Pusher) differences(ctx context.Context) (client.ConfigDifferences, err
 	return out, nil
 }
 
-// diffCache keeps the last comparison for 100 times as long as it took, not counting the wait for
-// other nodes. Large configurations are slow to compare, and status pages poll.
+// diffCostFactor is how many times its CPU time a comparison is kept.
+const diffCostFactor = 100
+
+// diffCache keeps the last comparison, because large configurations are slow to compare, and status
+// pages poll.
 type diffCache struct {
 	mu    sync.Mutex
 	last  client.ConfigDifferences
@@ -291,9 +295,11 @@ func (d *diffCache) current(ctx context.Context, c *Pusher) (client.ConfigDiffer
 	if time.Now().Before(d.until) {
 		return d.last, nil
 	}
-	now, err := c.differences(ctx)
+	var now client.ConfigDifferences
+	var err error
+	cost := clock.ProcessorTime(func() { now, err = c.differences(ctx) })
 	if err == nil {
-		d.last, d.until = now, time.Now().Add(100*time.Since(now.AsOf))
+		d.last, d.until = now, time.Now().Add(diffCostFactor*cost)
 	}
 	return now, err
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/translate"
 	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/mesh/capability"
@@ -40,15 +41,16 @@ func (o *oldCheckIDs) get(members []mesh.Node, plan uint64) map[string]string {
 		*o = oldCheckIDs{modelOf: o.modelOf}
 		return nil
 	}
-	began := time.Now()
-	if o.node == members[at].Name && o.plan == plan && began.Before(o.until) {
+	if o.node == members[at].Name && o.plan == plan && time.Now().Before(o.until) {
 		return o.ids
 	}
 	o.node, o.plan = members[at].Name, plan
 	o.ids = map[string]string{}
-	if model := o.modelOf(o.node); model != nil {
-		o.ids = translate.LocalCheckIDs(model)
-	}
-	o.until = time.Now().Add(max(minRereadPause, rereadShare*time.Since(began)))
+	cost := clock.ProcessorTime(func() {
+		if model := o.modelOf(o.node); model != nil {
+			o.ids = translate.LocalCheckIDs(model)
+		}
+	})
+	o.until = time.Now().Add(max(minRereadPause, rereadShare*cost))
 	return o.ids
 }

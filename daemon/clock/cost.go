@@ -1,0 +1,28 @@
+package clock
+
+import (
+	"runtime"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// ProcessorTime runs work, and returns the CPU time that it took on the calling goroutine.
+//
+// Use it where a pause is a multiple of a cost. Elapsed time includes the waits of a busy or stalled
+// machine, and the multiple would turn a short wait into a long pause.
+func ProcessorTime(work func()) time.Duration {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	began := time.Now()
+	before := threadTime()
+	work()
+	// The elapsed time is smaller only in virtual time, which must not depend on the real CPU.
+	return min(threadTime()-before, time.Since(began))
+}
+
+func threadTime() time.Duration {
+	var ts unix.Timespec
+	_ = unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &ts) // always exists
+	return time.Duration(ts.Nano())
+}
