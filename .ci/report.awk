@@ -35,15 +35,18 @@ function last_message(test,    text) {
 }
 
 # Records the first lines of a failed test's last messages, without those that only introduce a log.
+# Go does not mark errors, and a test may log a lot after one.
 function record_messages(test,    lines, count, n, kept, total) {
 	count = split(output[test], lines, "\n")
 	for (n = 1; n <= count; n++) {
-		if (lines[n] !~ /^ *[^ ]+\.go:[0-9]+: / || lines[n] ~ /, which ends with$/) continue
+		if (lines[n] !~ /^ *[^ ]+\.go:[0-9]+: / || lines[n] ~ /: output of [^ ]+: |, which ends with$/) continue
 		sub(/^ */, "", lines[n])
 		gsub(/\t/, " ", lines[n])
 		kept[++total] = substr(lines[n], 1, 400)
 	}
-	for (n = (total > 4) ? total - 3 : 1; n <= total; n++) record("message", top_level(test), kept[n])
+	for (n = 1; n <= total; n++) {
+		if (n > total - kept_messages) record("message", top_level(test), kept[n])
+	}
 }
 
 function record_clue(line) {
@@ -94,6 +97,7 @@ function end_test(outcome, test, line,    parent) {
 		while (sub(/\/[^\/]*$/, "", parent)) has_failed_child[parent] = 1
 		if (test == top_level(test)) record("fail", test)
 		record_messages(test)
+		if (test in violated) record("message", test, "it has violated safety")
 		printf "%s\n%s", line, output[test]
 		fflush()
 	} else if (test == top_level(test)) {
@@ -128,7 +132,10 @@ function end_package(package, is_ok,    n, failures) {
 	split("", last_lines)
 }
 
-BEGIN { kept_lines = 8 }
+BEGIN {
+	kept_lines = 8
+	kept_messages = 20
+}
 
 { sub(/\r$/, "") } # a guest's console
 
