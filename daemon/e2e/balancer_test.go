@@ -21,14 +21,16 @@ import (
 
 const probePort = "61000"
 
-// balancer starts a load balancer that probes like the named example, but ten times as fast.
+// balancer starts a load balancer that probes like the named example, but ten times as often. A probe
+// may take a second, as with Google: the balancer is a part of this process, which is often 0.1 s late.
 func (f *fleet) balancer(name, address string) *lab.Balancer {
 	f.t.Helper()
 	p, err := lab.ReadProbing("../../deploy/examples/load-balancer/" + name + ".sh")
 	if err != nil || strconv.Itoa(int(p.Port)) != probePort {
 		f.t.Fatalf("%s.sh: %+v, %v", name, p, err)
 	}
-	p.Interval, p.Timeout = p.Interval/10, p.Timeout/10
+	p.Interval /= 10
+	p.Timeout = time.Second
 	var nodes []netip.Addr
 	for n := range f.nodes {
 		nodes = append(nodes, mustAddr(f.meshAddr(n+1)))
