@@ -95,7 +95,7 @@ func (f *fleet) dies(victim *member, step, text string, soon bool) {
 	if victim == witness {
 		witness = f.node(2)
 	}
-	limit := time.Duration(0)
+	limit, dual := time.Duration(0), 0
 	if victim == f.node(1) {
 		limit = f.down(2) + time.Second
 	}
@@ -131,7 +131,7 @@ func (f *fleet) dies(victim *member, step, text string, soon bool) {
 	off := true
 	for end := deadline(f.t, 2*time.Minute); !strings.Contains(pending, `"kept"`) || strings.Contains(pending, `"push": {`); {
 		if off && soon && strings.Contains(pending, `"state": "undoing"`) {
-			f.powerOn(victim)
+			dual = f.rejoin(victim)
 			off = false
 		}
 		if end.Err() != nil {
@@ -142,7 +142,7 @@ func (f *fleet) dies(victim *member, step, text string, soon bool) {
 		_, pending = f.cli(witness, "config", "pending", "--json")
 	}
 	if off {
-		f.powerOn(victim)
+		dual = f.rejoin(victim)
 	}
 	f.joined()
 	want := f.kept(witness)
@@ -151,5 +151,26 @@ func (f *fleet) dies(victim *member, step, text string, soon bool) {
 	}
 	f.holds(fleetVIP, "n1")
 	f.t.Logf("%s dies in the step %s: all end up on version %d", victim.Name(), step, want)
-	f.unbroken(p, limit)
+	f.unbrokenExcept(p, limit, dual)
+}
+
+// unansweredContest is how long a successor stays MASTER beside the holder that it has replaced, if
+// that node does not answer on the peer link, in ms (ADR 28).
+const unansweredContest = 300
+
+// rejoin powers a host on and waits until it has joined. It returns for how many ms the host's return
+// may cause two holders, which depends on whether it has joined before it preempts.
+func (f *fleet) rejoin(m *member) (dual int) {
+	f.t.Helper()
+	f.powerOn(m)
+	s := f.cluster(m, "be joined and hear the holder on the peer link", f.settled)
+	switch {
+	case m != f.node(1):
+		return 0
+	case found(&s).State == "BACKUP":
+		return handover
+	default:
+		f.t.Logf("%s has preempted before it was seen on the peer link", m.Name())
+		return unansweredContest + handover
+	}
 }

@@ -117,18 +117,24 @@ func TestPushReachesAllNodesAndOutlivesTheMesh(t *testing.T) {
 const handover = 200
 
 // unbroken stops a measurement and checks that there was one holder, except for an outage of at
-// most limit.
+// most limit and, if limit is not 0, a handover.
 func (f *fleet) unbroken(p *lab.Prober, limit time.Duration) {
+	f.t.Helper()
+	dual := 0
+	if limit > 0 {
+		dual = handover
+	}
+	f.unbrokenExcept(p, limit, dual)
+}
+
+// unbrokenExcept is unbroken with a limit of its own for two holders, in ms.
+func (f *fleet) unbrokenExcept(p *lab.Prober, limit time.Duration, dual int) {
 	f.t.Helper()
 	r, err := p.Stop()
 	if err != nil {
 		f.t.Fatal(err)
 	}
 	f.t.Logf("%d ms with two holders, %d without one, longest outage %s", r.DualMS, r.NoneMS, r.LongestOutage)
-	dual := 0
-	if limit > 0 {
-		dual = handover
-	}
 	f.singleHolder(r, dual)
 	if max(r.LongestOutage, time.Duration(r.NoneMS)*time.Millisecond) > limit+timingMargin {
 		f.t.Errorf("the outage was too long: %s", r)
