@@ -17,7 +17,7 @@ func ProcessorTime(work func()) time.Duration {
 	began := time.Now()
 	before := threadTime()
 	work()
-	// The elapsed time is smaller only in virtual time, which must not depend on the real CPU.
+	// In tests with virtual time, the minimum keeps the result independent of the real CPU.
 	return min(threadTime()-before, time.Since(began))
 }
 

@@ -12,14 +12,15 @@ import (
 	"time"
 )
 
-// Labs differ tenfold in their use of the CPUs, and the expensive ones are often neighbours. A fixed
+// Labs differ tenfold in their use of the CPUs, and expensive ones often start together. A fixed
 // number of parallel labs therefore saturates the machine at times, which delays the daemons of all.
 const (
 	// minSpareCPU is the share of the processors' time that must be unused before a lab starts.
 	minSpareCPU = 0.25
 	// loadWindow is how long that share is measured.
 	loadWindow = 250 * time.Millisecond
-	// maxAdmissionWait bounds the wait, because a running lab may itself wait for a second one.
+	// maxAdmissionWait bounds the wait of the lab that is next, because a running lab may itself wait
+	// for a second one.
 	maxAdmissionWait = 30 * time.Second
 )
 

@@ -154,9 +154,9 @@ func (f *fleet) dies(victim *member, step, text string, soon bool) {
 	f.unbrokenExcept(p, limit, dual)
 }
 
-// unansweredContest is how long a successor stays MASTER beside the holder that it has replaced, if
-// that node does not answer on the peer link, in ms (ADR 28).
-const unansweredContest = 300
+// disputeTimeout is how long a successor stays MASTER beside the holder that it has replaced, if
+// that node does not reply on the peer link, in ms (ADR 28).
+const disputeTimeout = 300
 
 // rejoin powers a host on and waits until it has joined. It returns for how many ms the host's return
 // may cause two holders, which depends on whether it has joined before it preempts.
@@ -171,6 +171,6 @@ func (f *fleet) rejoin(m *member) (dual int) {
 		return handover
 	default:
 		f.t.Logf("%s has preempted before it was seen on the peer link", m.Name())
-		return unansweredContest + handover
+		return disputeTimeout + handover
 	}
 }

@@ -19,7 +19,7 @@ func TestComparisonsBackOffWhileRepairsDoNotStick(t *testing.T) {
 	}
 }
 
-func TestStallDoesNotDelayTheNextComparison(t *testing.T) {
+func TestStallDoesNotDelayTheComparisonOfASmallTable(t *testing.T) {
 	const took = 100 * time.Millisecond
 	withServers := func(count int) *lvs.Table {
 		return &lvs.Table{Entries: []lvs.Entry{{Dests: make([]lvs.Dest, count)}}}

@@ -22,8 +22,8 @@ const (
 	readShare = 300
 	// readLimit caps the pause, because comparisons are slow on a busy machine.
 	readLimit = time.Minute
-	// maxCompareCost bounds the cost that is attributed to one service or real server, so that a
-	// stall of this process does not delay the next comparison.
+	// maxCompareCost bounds the cost that is attributed to one service or real server, which limits
+	// how long a stall of this process delays the next comparison of a small table.
 	maxCompareCost = time.Millisecond
 	// absentShare multiplies the pause on a host without IPVS.
 	absentShare = 6

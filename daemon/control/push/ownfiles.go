@@ -262,7 +262,7 @@ func (c *Pusher) differences(ctx context.Context) (client.ConfigDifferences, err
 	return out, nil
 }
 
-// diffCostFactor is how many times its CPU time a comparison is kept.
+// A comparison is cached for diffCostFactor times its CPU time.
 const diffCostFactor = 100
 
 // diffCache keeps the last comparison, because large configurations are slow to compare, and status
