@@ -21,6 +21,9 @@ const afterScripts = 3 * time.Second
 // controlStopTime is how long the control process may take to exit.
 func (g *Guardian) controlStopTime() time.Duration {
 	limit := g.demotionTime() + g.version.ChildWait + afterScripts
+	if g.demotionTime() > 0 {
+		limit += g.version.ChildWait // the demotion has this time too, before STOP
+	}
 	if len(g.version.Control.Connections.Instances) > 0 {
 		limit += settings.ConnectionsStopTime
 	}
@@ -30,10 +33,12 @@ func (g *Guardian) controlStopTime() time.Duration {
 	return limit
 }
 
-// demotionTime is how long the vrrp process may keep its leases for scripts that have not started, and
-// how long STOP may wait for a demotion. It is 0 if no instance under a lease has such scripts.
+// demotionTime is how long the demotion of a stop may take to start, while the vrrp process keeps its
+// leases. It is 0 if a stop demotes no script.
 func (g *Guardian) demotionTime() time.Duration {
-	waits := func(i *settings.Instance) bool { return i.Leases() && (i.Scripts.Demote || i.Scripts.End) }
+	waits := func(i *settings.Instance) bool {
+		return (i.Leases() || g.version.VRRP.Standalone) && (i.Scripts.Demote || i.Scripts.End)
+	}
 	if slices.ContainsFunc(g.version.VRRP.Instances, waits) {
 		return timing.DemotionTimeout
 	}

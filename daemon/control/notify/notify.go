@@ -125,6 +125,8 @@ type Config struct {
 	Mail func(Change)
 	// Activity may be nil.
 	Activity Activity
+	// DemotionLimit is how long the demotion of a stop may run before it is killed. 0: no limit.
+	DemotionLimit time.Duration
 }
 
 // Notifier reports changes. See the package comment.
@@ -133,13 +135,14 @@ type Notifier struct {
 	log      *slog.Logger
 	observer Observer
 
-	mu      sync.Mutex
-	hooks   map[Object]Hooks
-	mail    func(Change)
-	fifos   []*fifo
-	closed  bool
-	ending  bool
-	running map[*script.Run]started // notify scripts, not readers of FIFOs
+	mu            sync.Mutex
+	hooks         map[Object]Hooks
+	demotionLimit time.Duration // see Config
+	mail          func(Change)
+	fifos         []*fifo
+	closed        bool
+	ending        bool
+	running       map[*script.Run]started // notify scripts, not readers of FIFOs
 
 	activity Activity // may be nil
 
@@ -208,6 +211,7 @@ func (n *Notifier) replace(cfg Config) (pending []<-chan struct{}, err error) {
 		n.awaitVRRP()
 	}
 	n.hooks, n.mail = n.keepRetired(cfg.Hooks), cfg.Mail
+	n.demotionLimit = cfg.DemotionLimit
 	n.activity = cfg.Activity
 	for o := range n.problems {
 		n.report(o, "")
@@ -283,17 +287,17 @@ func (n *Notifier) Repeat(c Change) {
 	n.noteLine(Object{c.Kind, c.Name}, c.State)
 }
 
-// start runs one notify script; the mutex is held, also when ended is called. A script that belongs
-// to the shutdown gets a second attempt if it is interrupted.
-func (n *Notifier) start(cmd script.Command, extra []string, last bool, ended func(script.Result)) *script.Run {
+// start runs one notify script as r.process; the mutex is held, also when ended is called. A script that
+// belongs to the shutdown gets a second attempt if it is interrupted.
+func (n *Notifier) start(r *run, cmd script.Command, extra []string, last bool, ended func(script.Result)) {
 	last = last || n.ending
-	return n.attempt(cmd, extra, last, func(res script.Result) {
+	r.process = n.attempt(cmd, extra, last, func(res script.Result) {
 		if !last || !res.Interrupted() || n.closed {
 			ended(res)
 			return
 		}
 		n.log.Info("a script of the shutdown was interrupted, running it again", "script", cmd.Line)
-		n.attempt(cmd, extra, last, ended)
+		r.process = n.attempt(cmd, extra, last, ended)
 	})
 }
 
@@ -322,16 +326,16 @@ func (n *Notifier) track(line string, last bool, ended func(script.Result), begi
 
 // startReported runs a script that belongs to no sequence, and reports its failure.
 func (n *Notifier) startReported(o Object, cmd script.Command) *script.Run {
-	var process *script.Run
-	process = n.start(cmd, nil, false, func(res script.Result) {
+	var r run
+	n.start(&r, cmd, nil, false, func(res script.Result) {
 		switch {
 		case !res.OK() && !res.Stopped:
-			n.reportFailure(o, fmt.Sprintf("The notify script %q of %s failed (%s)", cmd.Line, o.Name, res), process)
+			n.reportFailure(o, fmt.Sprintf("The notify script %q of %s failed (%s)", cmd.Line, o.Name, res), r.process)
 		case o.Kind == serverKind:
 			n.report(o, "")
 		}
 	})
-	return process
+	return r.process
 }
 
 // serverKind is the Kind of an Object that stands for a virtual or real server.

@@ -22,7 +22,7 @@ const (
 type invocation struct {
 	command script.Command
 	extra   []string
-	// precedesStop marks the demotion of a stop. It belongs to the shutdown, and does not repeat STOP.
+	// precedesStop marks the demotion of a stop. It belongs to the shutdown.
 	precedesStop bool
 }
 
@@ -118,7 +118,7 @@ func (n *Notifier) run(s *sequence, state string, scripts []invocation) {
 		r := &run{state: state}
 		s.runs = append(s.runs, r)
 		r.line = x.command.Line
-		r.process = n.start(x.command, x.extra, r.state == Stop || x.precedesStop, func(res script.Result) { n.ended(s, r, x, res) })
+		n.start(r, x.command, x.extra, r.state == Stop || x.precedesStop, func(res script.Result) { n.ended(s, r, x, res) })
 		n.noteScript(s.object, state, r.process)
 		go n.watch(s, r, x, r.process)
 	}
@@ -157,7 +157,7 @@ func (n *Notifier) ended(s *sequence, r *run, x invocation, res script.Result) {
 		if !res.OK() {
 			n.log.Warn("the notify script of a previous state failed", "script", x.command.Line, "result", res.String())
 		}
-		mayHaveUndone := s.waiting == nil && !x.precedesStop // the current state's work
+		mayHaveUndone := s.waiting == nil // the current state's work
 		s.repeat = s.repeat || mayHaveUndone
 	case !res.OK():
 		n.reportFailure(s.object, describe(s.change, x)+" failed ("+res.String()+")", r.process)

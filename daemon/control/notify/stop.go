@@ -4,20 +4,18 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/ipc"
-	"github.com/keepmesh/keepmesh/vrrp/timing"
 )
 
 // keepalived notifies only STOP when it stops, and most scripts ignore that. Under a lease another
 // node's scripts are promoted next, so a stop first demotes this node's:
 //
-//	demotion starts ──▶ the lease is returned ──▶ demotion ends ──▶ STOP
+//	demotion starts ──▶ the lease is returned ──▶ demotion ends or is killed ──▶ STOP
 
 // pendingStop is a STOP whose scripts wait for the demotion before it.
 type pendingStop struct {
 	change Change
 	mark   ipc.Mark
 	since  time.Time
-	limit  time.Duration // of the wait
 }
 
 // needsDemotion reports whether a transition is a stop that would leave scripts or FIFOs promoted
@@ -42,16 +40,15 @@ func (n *Notifier) demoteAndStop(s *sequence, t *Transition) {
 	for i := range scripts {
 		scripts[i].precedesStop = true
 	}
-	stop := &pendingStop{change: t.Change, mark: t.Mark, since: time.Now(), limit: timing.DemotionTimeout}
+	stop := &pendingStop{change: t.Change, mark: t.Mark, since: time.Now()}
 	mark := t.Mark
 	if hooks.Stop != nil && hooks.script(demotion.State) == nil {
 		// notify_stop may be the real demotion, so the lease has to wait for it.
 		mark = ipc.Mark{}
-		stop.limit = earlierTime
 	}
 	n.enter(s, demotion, scripts, mark, true)
 	s.stop = stop
-	for _, wait := range []time.Duration{earlierTime, stop.limit} {
+	for _, wait := range []time.Duration{earlierTime, n.demotionLimit} {
 		time.AfterFunc(wait, func() {
 			n.mu.Lock()
 			defer n.mu.Unlock()
@@ -68,19 +65,31 @@ func (n *Notifier) continueStop(s *sequence) {
 		return
 	}
 	waited := time.Since(stop.since)
-	awaitsDemotion := s.running(false) && waited < stop.limit
+	isOverdue := n.demotionLimit > 0 && waited >= n.demotionLimit
+	awaitsDemotion := s.running(false) && !isOverdue
 	awaitsEarlier := s.running(true) && waited < earlierTime
 	if awaitsDemotion || awaitsEarlier {
 		return
 	}
 	s.stop = nil
 	if !n.closed {
+		n.killDemotion(s)
 		hooks := n.hooks[s.object]
 		n.enter(s, stop.change, hooks.invocations(stop.change), stop.mark, true)
 	}
 }
 
-// AwaitStops waits until no STOP script waits for a demotion, which takes timing.DemotionTimeout at most.
+// killDemotion kills the scripts of a demotion that still run, because they could undo STOP.
+func (n *Notifier) killDemotion(s *sequence) {
+	for _, r := range s.runs {
+		if r.state == s.change.State {
+			n.log.Warn("killing a demotion script that still runs at shutdown; raise child_wait_time to give it longer", "script", r.line, "limit", n.demotionLimit)
+			r.process.Kill()
+		}
+	}
+}
+
+// AwaitStops waits until no STOP script waits for a demotion, which takes Config.DemotionLimit at most.
 func (n *Notifier) AwaitStops() {
 	for n.hasPendingStop() {
 		time.Sleep(time.Millisecond)

@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/script"
@@ -78,16 +79,34 @@ func TestWhichScriptsAStopRuns(t *testing.T) {
 	}
 }
 
-// The successor does not wait for the demotion to end, and a slow demotion neither suppresses nor repeats STOP.
-func TestSlowDemotionAtAStop(t *testing.T) {
-	d := newDatabase(t)
-	d.enter(Master)
-	d.ran("start MASTER", "end MASTER")
-	d.set("hold-BACKUP", true)
-	d.enter(Stop)
-	d.logs("start BACKUP", "start STOP", "end STOP")
-	d.set("hold-BACKUP", false)
-	d.stopped("end BACKUP")
+// stopHasWaited lets the pending STOP continue as if that time had passed, and reports whether it still waits.
+func (d *database) stopHasWaited(waited time.Duration) bool {
+	d.n.mu.Lock()
+	defer d.n.mu.Unlock()
+	d.n.demotionLimit = time.Hour
+	s := d.n.sequenceOf(Object{ipc.Instance, "db"})
+	s.stop.since = time.Now().Add(-waited)
+	d.n.continueStop(s)
+	return s.stop != nil
+}
+
+func TestStopStartsWhenTheDemotionHasEndedOrWasKilled(t *testing.T) {
+	for waited, want := range map[time.Duration][]string{
+		time.Minute: {"end BACKUP", "start STOP", "end STOP"},
+		time.Hour:   {"start STOP", "end STOP"},
+	} {
+		d := newDatabase(t)
+		d.enter(Master)
+		d.ran("start MASTER", "end MASTER")
+		d.set("hold-BACKUP", true)
+		d.enter(Stop)
+		d.logs("start BACKUP")
+		if waits := d.stopHasWaited(waited); waits != (waited < time.Hour) {
+			t.Fatalf("after %v, STOP waits: %t", waited, waits)
+		}
+		d.set("hold-BACKUP", false)
+		d.stopped(want...)
+	}
 }
 
 // leaseAtAStop returns the transition for which the vrrp process keeps its lease, as the demotion reports it.

@@ -19,6 +19,7 @@ import (
 	"github.com/keepmesh/keepmesh/internal/account"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/reasoncode"
+	"github.com/keepmesh/keepmesh/vrrp/timing"
 )
 
 // Process is what the package needs from the control process.
@@ -96,6 +97,7 @@ func (s *Service) handOver(left *host.Bequest) error {
 
 func (s *Service) prepare(o *host.Offer) (apply func(), err error) {
 	cfg := notify.Config{Hooks: map[notify.Object]notify.Hooks{}, Mail: s.set.MailSender(&o.Config.Mail), Activity: s.set.Activity}
+	cfg.DemotionLimit = timing.DemotionTimeout + o.Config.StopTime
 	resolve := func(c *settings.Command) *script.Command {
 		if c == nil {
 			return nil
