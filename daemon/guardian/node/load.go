@@ -27,7 +27,8 @@ type loader struct {
 	awaited     []restart.Awaited
 	gate        *gateOwner    // nil in the trial of a restart, which attaches no gate
 	dataDirs    *dataDirLocks // nil in that trial too
-	keyLost     bool          // the mesh has been off since startup because the key file is unusable
+	addresses   addressWatch
+	keyLost     bool // the mesh has been off since startup because the key file is unusable
 }
 
 // input is everything that a Version is built from. A startup or a reload reads it from the files

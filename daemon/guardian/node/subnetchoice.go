@@ -22,7 +22,7 @@ type subnetChoice struct {
 	exists bool   // the interface existed when the version was loaded
 	// found is the last result of Options.Addresses, and own is that without the daemon's addresses.
 	found, own []config.HostAddress
-	// bystanders are the /32 and /128 addresses that other interfaces had while the choice was right.
+	// bystanders are the addresses that other interfaces had while the choice was right.
 	// They are the only match in a gap between two DHCP leases, which must move nothing.
 	bystanders []config.HostAddress
 	isPolled   bool
@@ -71,7 +71,9 @@ func (s *subnetChoices) check(now config.Options, withoutVirtual func([]config.H
 		result.Chosen[choice.subnet.String()] = name
 		if name != choice.name {
 			result.IsStale = true
-		} else if warning := choice.warning(config.InterfacesOf(matches)); warning != "" {
+			continue
+		}
+		if warning := choice.warning(config.InterfacesOf(matches)); warning != "" {
 			result.Warnings = append(result.Warnings, warning)
 		}
 		if own := s.matcher.Own(choice.subnet, choice.own); slices.Contains(config.InterfacesOf(own), choice.name) {
@@ -89,7 +91,7 @@ func (c *subnetChoice) noteBystanders(own []config.HostAddress) {
 			onChosen[a.Addr] = true
 		}
 	}
-	c.bystanders = slices.DeleteFunc(own, func(a config.HostAddress) bool { return !a.IsSingle || onChosen[a.Addr] })
+	c.bystanders = slices.DeleteFunc(own, func(a config.HostAddress) bool { return onChosen[a.Addr] })
 }
 
 // next returns the only interface that matches, or else the current one.
@@ -112,7 +114,7 @@ func (c *subnetChoice) warning(names []string) string {
 		return fmt.Sprintf("interface %s matches %s. Its instances stay on %s, but would be in FAULT after a restart. "+
 			"Use a smaller subnet, or name the interface", c.subnet, phrase.Listed(names), c.name)
 	case names[0] != c.name:
-		return fmt.Sprintf("interface %s matches only a single address on %s. Its instances stay on %s, but would move to %[2]s after a restart. "+
+		return fmt.Sprintf("interface %s matches only %s. Its instances stay on %s, but would move to %[2]s after a restart. "+
 			"Give %[3]s an address in that subnet, or name the interface", c.subnet, names[0], c.name)
 	}
 	return ""

@@ -32,14 +32,14 @@ func TestSubnetFollowsItsOnlyMatchAndWarnsOtherwise(t *testing.T) {
 		hosts         []string // at startup, and at each poll
 		want, warning string
 	}{
-		"a /32 appears":          {hosts: []string{eth0, eth0 + shim}, want: "eth0"},
-		"the address moves":      {hosts: []string{eth0, "br0=10.0.0.1/24"}, want: "br0"},
-		"a /32 moves":            {hosts: []string{"eth0=10.0.0.1/32", "eth0=10.0.0.1/32 br0=10.0.0.1/32", "br0=10.0.0.1/32"}, want: "br0"},
-		"the lease comes late":   {hosts: []string{shim, shim + eth0}, want: "eth0"},
-		"a gap":                  {hosts: []string{eth0, ""}, want: "eth0", warning: "matches no interface"},
-		"a gap beside a /32":     {hosts: []string{eth0, eth0 + shim, shim, shim}, want: "eth0", warning: "would move to shim"},
-		"a second match":         {hosts: []string{eth0, eth0 + "br0=10.0.0.2/24"}, want: "eth0", warning: "matches br0 and eth0"},
-		"the first match leaves": {hosts: []string{eth0, eth0 + "br0=10.0.0.2/24", "br0=10.0.0.2/24"}, want: "br0"},
+		"a /32 appears":         {hosts: []string{eth0, eth0 + shim}, want: "eth0"},
+		"the address moves":     {hosts: []string{eth0, "br0=10.0.0.1/24"}, want: "br0"},
+		"a /32 moves":           {hosts: []string{"eth0=10.0.0.1/32", "eth0=10.0.0.1/32 br0=10.0.0.1/32", "br0=10.0.0.1/32"}, want: "br0"},
+		"the lease comes late":  {hosts: []string{shim, shim + eth0, shim + eth0}, want: "eth0"},
+		"a gap":                 {hosts: []string{eth0, ""}, want: "eth0", warning: "matches no interface"},
+		"a gap beside a /32":    {hosts: []string{eth0, eth0 + shim, shim, shim}, want: "eth0", warning: "would move to shim"},
+		"a second match":        {hosts: []string{eth0, eth0 + "br0=10.0.0.2/24"}, want: "eth0", warning: "matches br0 and eth0"},
+		"a gap beside a bridge": {hosts: []string{eth0, eth0 + "br0=10.0.0.2/24", "br0=10.0.0.2/24"}, want: "eth0", warning: "would move to br0"},
 	} {
 		model, _ := config.Load(config.Bundle{Name: "k.conf", Files: []config.BundleFile{{Path: "k.conf", Text: text}}}, hostWith(c.hosts[0]))
 		choices := newSubnetChoices(model, hostWith(c.hosts[0]))
