@@ -11,11 +11,12 @@ import (
 
 // takeRole drops the default mesh.conf from the options of a daemon that is not the host's member of the
 // cluster. Call it before the paths that the flags leave open are set.
-func takeRole(opt *node.Options, hasNamespace bool) node.Membership {
+func takeRole(opt *node.Options, namespace string) node.Membership {
 	if opt.Inherited != nil {
 		return node.Membership{}
 	}
-	m := opt.Membership(hasNamespace || opt.PIDFile != "" || opt.RunDir != "")
+	opt.Given = node.Given{PIDFile: opt.PIDFile, RunDir: opt.RunDir, Namespace: namespace}
+	m := opt.Membership()
 	if m.Role != node.Member {
 		opt.MeshFile, opt.MeshLater = "", false
 	}
@@ -39,7 +40,12 @@ func defaultMeshFor(cmd *cobra.Command, file, nodeID string) (string, node.Membe
 		return usualMesh(), node.Membership{}
 	}
 	opt := node.Options{ConfigFile: file, NodeID: nodeID, MeshFile: config.DefaultMeshFile, MeshLater: true}
-	m := opt.Membership(cmd.Flags().Changed("run-dir"))
+	if cmd.Flags().Changed("run-dir") {
+		opt.Given.RunDir = runDir(cmd)
+	} else if dir := node.RunDirOf(node.DefaultRunDir(), file); dir != node.DefaultRunDir() {
+		opt.Given.RunDir = dir
+	}
+	m := opt.Membership()
 	if m.Role != node.Member {
 		return "", m
 	}

@@ -34,7 +34,7 @@ func runCommand() *cobra.Command {
 			if opt.MeshFile == "" && opt.Inherited == nil {
 				opt.MeshFile, opt.MeshLater = config.DefaultMeshFile, true
 			}
-			membership := takeRole(&opt, false)
+			membership := takeRole(&opt, "")
 			if err = enterNamespace(startupGlobals(&opt, opt.MeshFile).NetNamespace); err == nil {
 				err = reportRole(membership, opt.Log)
 			}

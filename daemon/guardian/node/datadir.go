@@ -101,6 +101,9 @@ func (l *loader) claimDataDir(m *config.Mesh) error {
 	if err := l.dataDirs.lock(m.DataDir, dataDirLockTime); err != nil {
 		return err
 	}
+	if member, isRecorded := readIdentity(m.DataDir); isRecorded && l.opt.standsInFor(member) {
+		return nil
+	}
 	if err := l.opt.identity().recordIn(m.DataDir, 0o600); err != nil {
 		l.log.Debug("cannot record which daemon uses data_dir", "err", err)
 	}

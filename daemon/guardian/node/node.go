@@ -27,6 +27,7 @@ type Options struct {
 	MeshLater  bool   // MeshFile may be missing, as an invitation can write it later
 	NodeID     string // for @id lines; default: the mesh's node_name, or the host name
 	RunDir     string // default: DefaultRunDir
+	Given      Given
 
 	NoVRRP   bool    // -C
 	NoLVS    bool    // -P

@@ -1,9 +1,11 @@
 package node
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"os"
+	"path/filepath"
 	"slices"
 
 	"github.com/keepmesh/keepmesh/config"
@@ -20,9 +22,9 @@ type Role int
 const (
 	// Member is the daemon that uses mesh.conf, or would use it if there were one.
 	Member Role = iota
-	// Standalone is a daemon for another file, which runs without the cluster.
+	// Standalone is a second daemon, which runs without the cluster.
 	Standalone
-	// Conflicting is a daemon for another file that has an address of the cluster. It must not run.
+	// Conflicting is a second daemon that has an address of the cluster. It must not run.
 	Conflicting
 )
 
@@ -43,9 +45,23 @@ func (m Membership) Err() error {
 		"remove the address, or add `--mesh %s` if this daemon replaces that one", m.file, m.shared, m.MemberFile, m.mesh)
 }
 
-// Membership returns the role of a daemon with these options. isApart means that its command line sets it
-// apart from other daemons, as by its own pid file.
-func (opt *Options) Membership(isApart bool) Membership {
+// Given is what a command line says to set a daemon apart from others. Defaults are left empty.
+type Given struct{ PIDFile, RunDir, Namespace string }
+
+// isApartFrom reports whether the daemon was given a pid file, run directory or instance name that is not
+// that of the first daemon. ours and theirs describe their files.
+func (g Given) isApartFrom(first identity, ours, theirs served) bool {
+	switch {
+	case g.PIDFile != "":
+		return absolute(g.PIDFile) != first.PIDFile
+	case g.RunDir != "":
+		return absolute(g.RunDir) != filepath.Dir(first.PIDFile)
+	}
+	return ours.instance != "" && ours.instance != theirs.instance
+}
+
+// Membership returns the role of a daemon with these options.
+func (opt *Options) Membership() Membership {
 	dataDir := opt.defaultDataDir()
 	if dataDir == "" {
 		return Membership{}
@@ -66,16 +82,29 @@ func (opt *Options) Membership(isApart bool) Membership {
 	}
 	ours, theirs := servedBy(config.File(own.ConfigFile), opt.NodeID), servedBy(active, member.NodeID)
 	m.shared = ours.sharedWith(theirs)
-	stored, _ := os.ReadDir(dataDir) // it may not exist
+	inFile := servedBy(config.File(member.ConfigFile), member.NodeID)
 	isElsewhere := own.Network != member.Network
+	if namespace := cmp.Or(opt.Given.Namespace, ours.namespace); namespace != "" {
+		isElsewhere = namespace != inFile.namespace
+	}
+	stored, _ := os.ReadDir(dataDir) // it may not exist
 	m.Role = roleFinding{
-		isRecorded: isRecorded, hasMoved: member.HasFile && !exists(member.ConfigFile),
-		isApart: isApart || ours.isApart || isElsewhere, isElsewhere: isElsewhere, hasItsPIDFile: own.PIDFile == member.PIDFile,
-		servesNothing: ours.isEmpty, memberServesNothing: theirs.isEmpty, sharesAddress: m.shared.IsValid(),
-		hadMember:   len(stored) > 0,
-		matchesPush: isPushed && servedBy(config.File(member.ConfigFile), member.NodeID).sharedWith(theirs).IsValid(),
+		isRecorded: isRecorded, isApart: isElsewhere || opt.Given.isApartFrom(member, ours, inFile), isElsewhere: isElsewhere,
+		bothServe: !ours.isEmpty && !theirs.isEmpty, sharesAddress: m.shared.IsValid(),
+		hadMember: len(stored) > 0, matchesPush: isPushed && inFile.sharedWith(theirs).IsValid(),
 	}.role()
 	return m
+}
+
+// standsInFor reports whether the daemon runs another file in place of the recorded member, which would
+// count as a second daemon at its next start if the record were replaced.
+func (opt *Options) standsInFor(member identity) bool {
+	hasMoved := member.HasFile && !exists(member.ConfigFile)
+	if !opt.MeshLater || hasMoved || isSameFile(absolute(opt.ConfigFile), member.ConfigFile) {
+		return false
+	}
+	theirs := servedBy(config.File(member.ConfigFile), member.NodeID)
+	return absolute(opt.PIDFile) != member.PIDFile || theirs.instance != "" || theirs.namespace != ""
 }
 
 // defaultDataDir returns the data_dir of the default mesh.conf. It returns "" if the daemon does not use that
@@ -105,30 +134,27 @@ func dataDirOf(meshFile string) string {
 // roleFinding compares a daemon with the member, which has another file.
 type roleFinding struct {
 	isRecorded    bool // the member is known, and not assumed to run the default file
-	hasMoved      bool // the member's file is gone
 	isApart       bool // the daemon has its own pid file, run directory, instance name or network namespace
 	isElsewhere   bool // it is in another network namespace
-	hasItsPIDFile bool // it has the member's pid file
 	hadMember     bool // data_dir is not empty
 	matchesPush   bool // a pushed version is active, and the member's file has one of its addresses
-
-	servesNothing, memberServesNothing, sharesAddress bool
+	bothServe     bool // both have an instance or a virtual server
+	sharesAddress bool // both have the same virtual address
 }
 
 // role errs towards Member, because a member that ran without its cluster would hold addresses without a
 // lease. The lock of data_dir still refuses a second member.
 func (f roleFinding) role() Role {
-	replacesMember := !f.isApart || f.hasItsPIDFile
 	switch {
+	case !f.isApart:
+		return Member
 	case !f.isRecorded:
 		// Releases up to 81c69e18 record no member. This daemon may have been it, beside an unused default file.
 		mayHaveBeenMember := f.hadMember && !f.matchesPush
-		hasOtherWork := !f.servesNothing && !f.memberServesNothing && !f.sharesAddress
-		if f.isApart && hasOtherWork && !mayHaveBeenMember {
+		hasOtherWork := f.bothServe && !f.sharesAddress
+		if hasOtherWork && !mayHaveBeenMember {
 			return Standalone
 		}
-		return Member
-	case replacesMember && (f.servesNothing || f.sharesAddress || f.hasMoved), f.hasMoved && f.sharesAddress:
 		return Member
 	case f.sharesAddress && !f.isElsewhere:
 		return Conflicting
@@ -140,7 +166,8 @@ func (f roleFinding) role() Role {
 type served struct {
 	addresses []netip.Addr // the virtual addresses, except the link-local ones
 	isEmpty   bool         // it has no instance and no virtual server
-	isApart   bool         // it names an instance of the daemon, or a network namespace
+	instance  string       // the value of `instance`
+	namespace string       // the value of net_namespace
 }
 
 // sharedWith returns the first address that both have, or the zero Addr.
@@ -158,7 +185,7 @@ func servedBy(src config.Source, nodeID string) served {
 	if c == nil {
 		return served{isEmpty: true}
 	}
-	s := served{isEmpty: len(c.Instances)+len(c.VirtualServers) == 0, isApart: c.Global.Instance != "" || c.Global.NetNamespace != ""}
+	s := served{isEmpty: len(c.Instances)+len(c.VirtualServers) == 0, instance: c.Global.Instance, namespace: c.Global.NetNamespace}
 	for _, i := range c.Instances {
 		for _, a := range i.Addresses() {
 			if addr := a.Prefix.Addr(); !addr.Is6() || !addr.IsLinkLocalUnicast() {
@@ -182,5 +209,7 @@ func (l *loader) leavesMeshToOther() bool {
 	}
 	member, isRecorded := readIdentity(dataDir)
 	isUsual := l.opt.RunDir == DefaultRunDir() && (!isRecorded || member.Network == DefaultRunDir())
-	return !isUsual && l.opt.Membership(true).Role != Member
+	running := l.opt
+	running.Given = Given{PIDFile: l.opt.PIDFile}
+	return !isUsual && running.Membership().Role != Member
 }

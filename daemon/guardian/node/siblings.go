@@ -5,6 +5,7 @@ import (
 	"hash/fnv"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -41,18 +42,51 @@ func (opt *Options) ChooseRunDir(usual string, role Role) {
 	}
 	unlock := lockChoice(usual)
 	defer unlock()
-	if !Occupied(usual) && !hasAPI(usual) { // a restart in place releases the lock for a moment
-		opt.claim, _ = claimRunDir(usual) // Run tries again and reports an error
-		_ = id.recordIn(usual, 0o644)     // the same
+	for _, dir := range runDirsIn(usual) {
+		if isInUse(dir) && !opt.mayRunBeside(dir, usual) {
+			opt.RunDir = dir // where Run refuses it
+			return
+		}
+	}
+	if isInUse(usual) {
+		opt.RunDir = own
 		return
 	}
-	first, isRecorded := readIdentity(usual)
+	opt.claim, _ = claimRunDir(usual) // Run tries again and reports an error
+	_ = id.recordIn(usual, 0o644)     // the same
+}
+
+// isInUse is Occupied, but also covers the moment in which a restart in place releases the lock.
+func isInUse(dir string) bool { return Occupied(dir) || hasAPI(dir) }
+
+// mayRunBeside reports whether something sets this daemon apart from the one that runs in dir.
+func (opt *Options) mayRunBeside(dir, usual string) bool {
+	first, isRecorded := readIdentity(dir)
 	if !isRecorded {
 		first = identity{ConfigFile: config.DefaultFile}
 	}
-	if !id.duplicates(first) { // a duplicate is refused in the usual directory
-		opt.RunDir = own
+	if opt.identity().duplicates(first) {
+		return false
 	}
+	ours, theirs := servedBy(config.File(opt.ConfigFile), opt.NodeID), servedBy(config.File(first.ConfigFile), first.NodeID)
+	if opt.Given.isApartFrom(first, ours, theirs) {
+		return true
+	}
+	// At boot, the daemon with the pid file of its own may be the first to start.
+	defaults := []string{"", "/run/keepalived.pid", "/run/keepalived/keepalived.pid", usual + "/keepalived.pid", usual + "/keepmesh.pid"}
+	return !slices.Contains(defaults, first.PIDFile) && !ours.sharedWith(theirs).IsValid()
+}
+
+// runDirsIn returns the usual run directory, and then those of the siblings.
+func runDirsIn(usual string) []string {
+	dirs := []string{usual}
+	entries, _ := os.ReadDir(usual) // it may not exist
+	for _, e := range entries {
+		if strings.HasPrefix(e.Name(), siblingPrefix) {
+			dirs = append(dirs, filepath.Join(usual, e.Name()))
+		}
+	}
+	return dirs
 }
 
 // lockChoice lets one daemon choose at a time. Without the lock, claim.alone still refuses a second daemon.
@@ -108,16 +142,8 @@ func tableName(configured, runDir string) string {
 // RunDirOf returns the run directory of the daemon for a configuration file. That is the usual one, unless
 // a sibling has the file.
 func RunDirOf(usual, configFile string) string {
-	runs := func(dir string) bool {
-		id, isRecorded := readIdentity(dir)
-		return isRecorded && isSameFile(id.ConfigFile, absolute(configFile))
-	}
-	if runs(usual) {
-		return usual
-	}
-	entries, _ := os.ReadDir(usual) // it may not exist
-	for _, e := range entries {
-		if dir := filepath.Join(usual, e.Name()); strings.HasPrefix(e.Name(), siblingPrefix) && runs(dir) {
+	for _, dir := range runDirsIn(usual) {
+		if id, isRecorded := readIdentity(dir); isRecorded && isSameFile(id.ConfigFile, absolute(configFile)) {
 			return dir
 		}
 	}

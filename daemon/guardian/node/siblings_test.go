@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/guardian"
 )
 
@@ -30,7 +31,7 @@ func TestOnlyADaemonForOtherWorkGetsItsOwnRunDir(t *testing.T) {
 		"the same file":     {Options{ConfigFile: "/a.conf"}, "/b.pid", false},
 		"the same pid file": {Options{ConfigFile: "/b.conf"}, "/a.pid", false},
 	} {
-		c.opt.PIDFile = c.pidFile
+		c.opt.PIDFile, c.opt.Given.PIDFile = c.pidFile, c.pidFile
 		c.opt.ChooseRunDir(usual, Member)
 		hasOwnTable := tableName(defaultTable, c.opt.RunDir) != defaultTable
 		if (c.opt.RunDir != usual) != c.isSibling || hasOwnTable != c.isSibling {
@@ -68,38 +69,79 @@ func memberHost(t *testing.T) *loader {
 	return l
 }
 
-func TestDaemonForAnotherFileIsNotTheMember(t *testing.T) {
+func writeConfig(t *testing.T, text string) string {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "app.conf")
+	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	return file
+}
+
+func TestOnlyADaemonThatIsSetApartIsNotTheMember(t *testing.T) {
 	same := fmt.Sprintf(instance, "")
 	other := strings.Replace(same, "10.0.0.100", "10.0.0.101", 1)
 	for name, c := range map[string]struct {
-		text             string
-		isApart, isMoved bool
-		want             Role
+		text  string
+		given Given
+		want  Role
 	}{
-		"another address":            {text: other, want: Standalone},
-		"with its own pid file":      {text: other, isApart: true, want: Standalone},
-		"empty, and apart":           {isApart: true, want: Standalone},
-		"the member's address":       {text: same, isApart: true, want: Conflicting},
-		"the same, by instance":      {text: "instance red\n" + same, want: Conflicting},
-		"a copy in its place":        {text: same, want: Member},
-		"an empty file in its place": {want: Member},
-		"the file was moved":         {text: other, isMoved: true, want: Member},
+		"another address":            {other, Given{}, Member},
+		"a copy":                     {same, Given{}, Member},
+		"an empty file":              {"", Given{}, Member},
+		"the member's pid file":      {other, Given{PIDFile: "/member.pid"}, Member},
+		"the member's run directory": {other, Given{RunDir: "/"}, Member},
+		"its own pid file":           {other, Given{PIDFile: "/app.pid"}, Standalone},
+		"its own run directory":      {"", Given{RunDir: "/app"}, Standalone},
+		"its own namespace":          {same, Given{Namespace: "app"}, Standalone},
+		"the member's address":       {same, Given{PIDFile: "/app.pid"}, Conflicting},
+		"the same, by instance":      {"instance red\n" + same, Given{}, Conflicting},
 	} {
-		member := memberHost(t)
-		opt := member.opt
-		if got := opt.Membership(true).Role; got != Member {
-			t.Errorf("the member has the role %d", got)
+		opt := memberHost(t).opt
+		opt.Given = c.given
+		if got := opt.Membership().Role; got != Member {
+			t.Errorf("%s: the member has the role %d", name, got)
 		}
-		opt.ConfigFile, opt.PIDFile = filepath.Join(t.TempDir(), "app.conf"), "/app.pid"
-		if err := os.WriteFile(opt.ConfigFile, []byte(c.text), 0o644); err != nil {
-			t.Fatal(err)
-		}
-		if c.isMoved {
-			os.Remove(member.opt.ConfigFile)
-		}
-		if got := opt.Membership(c.isApart); got.Role != c.want || (got.Err() != nil) != (c.want == Conflicting) {
+		opt.ConfigFile = writeConfig(t, c.text)
+		if got := opt.Membership(); got.Role != c.want || (got.Err() != nil) != (c.want == Conflicting) {
 			t.Errorf("%s: got %+v, want the role %d", name, got, c.want)
 		}
+	}
+}
+
+func TestMemberWithAPIDFileStaysTheMemberAfterATrialRun(t *testing.T) {
+	trial := memberHost(t)
+	service := trial.opt
+	service.Given.PIDFile = service.PIDFile
+	trial.opt.ConfigFile, trial.opt.PIDFile = writeConfig(t, ""), "/run/keepmesh/keepmesh.pid"
+	trial.dataDirs = new(dataDirLocks)
+	if err := trial.claimDataDir(&config.Mesh{DataDir: service.defaultDataDir()}); err != nil {
+		t.Fatal(err)
+	}
+	if got := service.Membership().Role; got != Member {
+		t.Errorf("the service has the role %d", got)
+	}
+}
+
+func TestDaemonWithoutOptionsRunsOnlyBesideASecondDaemon(t *testing.T) {
+	text := fmt.Sprintf(instance, "")
+	for name, c := range map[string]struct {
+		firstPIDFile, firstText string
+		isSibling               bool
+	}{
+		"the other command's default":  {"/run/keepalived.pid", "", false},
+		"a second daemon was faster":   {"/run/app.pid", "", true},
+		"a copy of that daemon's file": {"/run/app.pid", text, false},
+	} {
+		usual := filepath.Join(t.TempDir(), "keepmesh")
+		first, next := Options{ConfigFile: writeConfig(t, c.firstText)}, Options{ConfigFile: writeConfig(t, text)}
+		first.PIDFile, next.PIDFile = c.firstPIDFile, usual+"/keepmesh.pid"
+		first.ChooseRunDir(usual, Member)
+		next.ChooseRunDir(usual, Member)
+		if (next.RunDir != usual) != c.isSibling {
+			t.Errorf("%s: got %s", name, next.RunDir)
+		}
+		first.claim.release()
 	}
 }
 
@@ -113,6 +155,7 @@ func TestUnrecordedMemberStaysAMember(t *testing.T) {
 		"both files match the push":              {roleFinding{isApart: true, hadMember: true, matchesPush: true, sharesAddress: true}, Member},
 		"no member has run yet":                  {roleFinding{isApart: true}, Standalone},
 	} {
+		c.finding.bothServe = true
 		if got := c.finding.role(); got != c.want {
 			t.Errorf("%s: got the role %d, want %d", name, got, c.want)
 		}
