@@ -85,3 +85,20 @@ func TestWhichSizeANodeAdopts(t *testing.T) {
 		}
 	}
 }
+
+func TestWhenAPairsSizeIsRaised(t *testing.T) {
+	self := voter("a", 2)
+	for name, c := range map[string]struct {
+		peers []Peer
+		want  bool
+	}{
+		"the others have grown":       {[]Peer{voter("b", 3), voter("c", 3)}, true},
+		"the third has no size":       {[]Peer{voter("b", 3), voter("c", 0)}, true},
+		"the pair can form":           {[]Peer{voter("b", 2), voter("c", 3)}, false},
+		"the larger size cannot form": {[]Peer{voter("b", 5), voter("c", 5)}, false},
+	} {
+		if got := mayRaise(&self, c.peers, 2, unreachedSize(&self, c.peers)); got != c.want {
+			t.Errorf("%s: got %t", name, got)
+		}
+	}
+}
