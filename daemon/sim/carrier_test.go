@@ -89,6 +89,16 @@ func TestNothingMovesWhileAllLinksAreDown(t *testing.T) {
 	})
 }
 
+func TestLinkThatTheHolderHasLostTooBlocksNoPreemption(t *testing.T) {
+	eachPolicy(t, func(policy string) *site { return untracked(policy, 2, clientLAN) }, func(t *testing.T, c *Cluster) {
+		suffer(t, c, "lb1 loses "+checkID+" for 15s")
+		wantTakeovers(t, c, 5*time.Second, "lb2")
+		c.nodes[0].setPort(clientLAN, pulledCable)
+		c.nodes[1].setPort(clientLAN, pulledCable)
+		wantTakeovers(t, c, 30*time.Second, "lb1")
+	})
+}
+
 // This is the purpose of dont_track_primary: the link goes down with the cable, or with the other machine.
 func TestAdvertsOnALinkOfTheirOwn(t *testing.T) {
 	for _, unplugged := range [][]int{{0}, {1}, {0, 1}} {

@@ -155,7 +155,7 @@ func Outranks(priority uint8, source netip.Addr, other uint8, otherSource netip.
 // evidence returns when the last probe began and what it found.
 func (m *Machine) evidence(now vrrp.Instant) (vrrp.Instant, LANEvidence) {
 	b := &m.backup
-	if m.links.Lost {
+	if m.links.Lost && !m.holderHasNoLink(now) {
 		return now, NothingAnswers
 	}
 	if m.cfg.Probe == ProbeOff || b.proxied {

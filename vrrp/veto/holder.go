@@ -113,7 +113,7 @@ func (m *Machine) answer(now vrrp.Instant, e *Query) {
 	a := &SendAnswer{e.From, Answer{Nonce: e.Nonce, Priority: m.priority, Source: m.source, AdvertAge: Never, LANHeard: Never}}
 	switch m.state {
 	case vrrp.Active:
-		a.Kind = Holding
+		a.Kind, a.LinkLost = Holding, m.links.Lost
 	case vrrp.Backup:
 		a.Kind = NotHolding
 		reachesLAN := m.backup.verdict != Isolated && !m.holder.shut && !m.links.Lost

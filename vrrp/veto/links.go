@@ -20,6 +20,12 @@ type Links struct {
 // SetLinks records the state of the instance's interfaces. It changes no deadline.
 func (m *Machine) SetLinks(links Links) { m.links = links }
 
+// holderHasNoLink reports whether the holder has lost its link. This node is then no worse without its own, as
+// when a cable between the two has failed.
+func (m *Machine) holderHasNoLink(now vrrp.Instant) bool {
+	return m.find(func(p *member) bool { return p.answer.LinkLost && m.answeredLately(now, p) }) != nil
+}
+
 // linkIsBack reports whether the instance has shut because of a lost link, which is up again. That has to do
 // where no probe can show that the LAN works.
 func (m *Machine) linkIsBack() bool { return m.holder.linkLost && !m.links.Lost && m.links.Unprobed }

@@ -19,7 +19,9 @@ func (m *Machine) onPreempt(now vrrp.Instant) {
 	case now < m.holder.holdOffUntil:
 		block = HoldOffRuns
 	case m.links.Lost && holderOnMesh:
-		block = Unanswered
+		if !m.holderHasNoLink(now) {
+			block = Unanswered
+		}
 	case m.cfg.Probe == ProbeOff || !holderOnMesh:
 	case sendTested && m.sending.outcome == TestFailed:
 		block = CannotSend
