@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"maps"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,6 +16,7 @@ import (
 	"github.com/keepmesh/keepmesh/cmd/keepmesh/internal/takeover"
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/control/cluster"
+	"github.com/keepmesh/keepmesh/daemon/guardian/node"
 	"github.com/keepmesh/keepmesh/daemon/translate"
 	"github.com/keepmesh/keepmesh/internal/phrase"
 )
@@ -51,7 +54,7 @@ func checkCommand() *cobra.Command {
 				problems = slices.DeleteFunc(problems, func(p config.Problem) bool { return p.Kind == config.KindExtension })
 			}
 			if mesh != nil {
-				problems = append(problems, cluster.CheckHere(mesh)...)
+				problems = append(problems, cluster.CheckHere(mesh, floatingAddresses(mesh, args[0], nodeID)...)...)
 				slices.SortStableFunc(problems, func(a, b config.Problem) int { return cmp.Compare(a.Pos.Line, b.Pos.Line) })
 			}
 			problems = append([]config.Problem{}, problems...) // encode no problems as [], not null
@@ -78,6 +81,21 @@ func checkCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&allowWarnings, "allow-warnings", false, "exit with 0 if there are only warnings, as for Ansible's validate")
 	cmd.Flags().Bool("json", false, "print the problems as JSON")
 	return cmd
+}
+
+// floatingAddresses returns the virtual addresses of the node that a mesh.conf describes. Without a pushed
+// version, they are those of its daemon's file, or of a keepalived.conf beside mesh.conf.
+func floatingAddresses(mesh *config.Mesh, meshFile, nodeID string) (out []netip.Addr) {
+	if !mesh.MetricsListen.IsValid() {
+		return nil // nothing else needs them
+	}
+	for _, file := range []string{node.MemberFile(mesh.DataDir), filepath.Join(filepath.Dir(meshFile), "keepalived.conf")} {
+		src, id := activeSource(meshFile, file, nodeID)
+		if model, _ := config.Load(src, config.Options{NodeID: id}); model != nil {
+			out = slices.AppendSeq(out, maps.Keys(translate.LeasedAddresses(model, mesh)))
+		}
+	}
+	return out
 }
 
 // isExecutableCopy reports whether a file is executable and lies outside /etc. Configuration

@@ -27,9 +27,9 @@ import (
 
 // CheckHere finds what would keep the mesh off if the daemon started on this machine with this
 // mesh.conf, and what would expose its keys or its API. None of it stops the daemon itself. Problems
-// that package config reports are left out.
-func CheckHere(m *config.Mesh) []config.Problem {
-	c := machineCheck{mesh: m}
+// that package config reports are left out. floating are the virtual addresses that the node may hold.
+func CheckHere(m *config.Mesh, floating ...netip.Addr) []config.Problem {
+	c := machineCheck{mesh: m, floating: floating}
 	if m.ClusterName != "" {
 		if err := link.CheckCluster(m.ClusterName); err != nil {
 			c.fail("cluster_name", err)
@@ -52,6 +52,7 @@ func CheckHere(m *config.Mesh) []config.Problem {
 
 type machineCheck struct {
 	mesh     *config.Mesh
+	floating []netip.Addr
 	problems []config.Problem
 }
 
@@ -206,7 +207,7 @@ func (c *machineCheck) addresses() {
 			c.report("bind", config.Warning, "no interface has "+a.String()+", so clustering is off until one has it", "give an address of this host")
 		}
 	}
-	if at := c.mesh.MetricsListen.Addr(); at.IsValid() && !at.IsUnspecified() && !at.IsLoopback() && !slices.Contains(have, at) {
+	if at := c.mesh.MetricsListen.Addr(); at.IsValid() && !at.IsUnspecified() && !at.IsLoopback() && !slices.Contains(slices.Concat(have, c.floating), at) {
 		c.report("metrics_listen", config.Warning, "no interface has "+at.String()+", so the metrics cannot be scraped", "use 0.0.0.0:7981, which works on every host")
 	}
 	bind, err := newBinding(context.Background(), c.mesh, nil)

@@ -161,3 +161,12 @@ func authority(t *testing.T) (ca string, issue func(from, until time.Time) (cert
 		return text("CERTIFICATE", cert, certErr), text("EC PRIVATE KEY", secret, keyErr)
 	}
 }
+
+func TestMetricsMayListenOnAFloatingAddress(t *testing.T) {
+	at := netip.MustParseAddrPort("192.0.2.100:7981")
+	m := &config.Mesh{DataDir: t.TempDir(), MetricsListen: at}
+	isReported := func(p config.Problem) bool { return p.Keyword == "metrics_listen" && p.Severity == config.Warning }
+	if !slices.ContainsFunc(CheckHere(m), isReported) || slices.ContainsFunc(CheckHere(m, at.Addr()), isReported) {
+		t.Errorf("got %v for a foreign address, and %v for a floating one", CheckHere(m), CheckHere(m, at.Addr()))
+	}
+}

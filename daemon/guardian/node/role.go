@@ -107,6 +107,12 @@ func (opt *Options) standsInFor(member identity) bool {
 	return absolute(opt.PIDFile) != member.PIDFile || theirs.instance != "" || theirs.namespace != ""
 }
 
+// MemberFile returns the configuration file of the daemon that uses a data_dir, or else the default one.
+func MemberFile(dataDir string) string {
+	member, _ := readIdentity(dataDir)
+	return cmp.Or(member.ConfigFile, config.DefaultFile)
+}
+
 // defaultDataDir returns the data_dir of the default mesh.conf. It returns "" if the daemon does not use that
 // file, or the host is in no cluster.
 func (opt *Options) defaultDataDir() string {
