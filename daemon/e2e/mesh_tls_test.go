@@ -92,6 +92,12 @@ func TestRenewedCertificates(t *testing.T) {
 		return strings.Contains(strings.Join(s.Warnings, "\n"), "the certificate of n2 expires on")
 	})
 	f.mustCLI(f.node(1), "status", "--wait", "10s")
+	reportsFiles := func(s *statusOf) bool {
+		return strings.Contains(strings.Join(s.Warnings, "\n"), "cannot reload the certificates")
+	}
+	f.write(f.node(1).Host, "/etc/keepmesh/key.pem", 0o600, "half written")
+	f.signal(f.node(1).proc, syscall.SIGHUP)
+	f.cluster(f.node(1), "report the unusable key", reportsFiles)
 	for _, m := range f.nodes {
 		f.give(m, ca, time.Now().Add(time.Hour))
 	}
@@ -99,6 +105,7 @@ func TestRenewedCertificates(t *testing.T) {
 	for _, m := range f.nodes {
 		f.says(m.proc, "certificates read")
 	}
+	f.cluster(f.node(1), "clear that alarm", func(s *statusOf) bool { return !reportsFiles(s) })
 	if left := time.Until(end); left > 0 {
 		f.pass(left + time.Second)
 	}

@@ -21,6 +21,9 @@ func (m *Member) Alarms() []status.Alarm {
 	if m.isAhead.Load() && !raft.Quorum {
 		out = append(out, status.NewAlarm(status.OfMesh, m.cfg.NodeName+aheadText).Because(status.CauseNewerRelease))
 	}
+	if alarm := m.renewalAlarm.Load(); alarm != nil {
+		out = append(out, *alarm)
+	}
 	out = append(out, m.expiryAlarms(time.Now())...)
 	if old := outdatedMembers(m.id.UUID(), m.peers()); len(old) > 0 {
 		out = append(out, status.NewAlarm(status.OfMesh, fmt.Sprintf(

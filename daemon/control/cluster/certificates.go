@@ -31,9 +31,9 @@ func (mgr *Manager) reloadCredentialsLocked(m *Member) {
 		return
 	}
 	previous := m.id.PEM()
-	if err := m.id.Renew(); err != nil {
-		mgr.log.Error("cannot reload the certificates of tls { }, keeping the current ones", "err", err)
-		mgr.proc.Event(reasoncode.CertificateUnusable, "", "cannot reload the certificates of tls { }, keeping the current ones: "+err.Error())
+	if err := m.renewCertificates(); err != nil {
+		mgr.log.Warn(renewalFailed, "err", err)
+		mgr.proc.Event(reasoncode.CertificateUnusable, "", renewalFailed+": "+err.Error())
 	} else if reloaded || !bytes.Equal(m.id.PEM().Cert, previous.Cert) {
 		_, until, _ := m.id.Expiry()
 		mgr.log.Info("certificates read", "until", until)
@@ -44,6 +44,18 @@ func (mgr *Manager) reloadCredentialsLocked(m *Member) {
 		mgr.log.Warn("a certificate of this node expires soon", "err", text)
 		mgr.proc.Event(reasoncode.CertificateExpiring, "", text)
 	}
+}
+
+const renewalFailed = "cannot reload the certificates of tls { }, keeping the current ones"
+
+// renewCertificates rereads the files of tls { }. A failure is an alarm until the next success.
+func (m *Member) renewCertificates() error {
+	if err := m.id.Renew(); err != nil {
+		m.renewalAlarm.Store(new(status.NewAlarm(status.OfCertificate, renewalFailed+" until the files are fixed: "+err.Error()).WithTime(time.Now())))
+		return err
+	}
+	m.renewalAlarm.Store(nil)
+	return nil
 }
 
 // watchedChain caches the chain of the operator's certificates, because finding it verifies signatures.

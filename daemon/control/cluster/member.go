@@ -43,6 +43,7 @@ type Member struct {
 	fresh   bool // the identity was created for this session
 
 	certificates atomic.Pointer[watchedChain] // see expiryAlarms
+	renewalAlarm atomic.Pointer[status.Alarm] // nil unless the files of tls { } were unusable at the last read
 
 	binding       *binding
 	port          *link.Listener
