@@ -79,6 +79,7 @@ func writePreview(w io.Writer, plan *client.ConfigPreview) {
 	case client.SwitchRelease:
 		fmt.Fprintf(w, "ALL nodes will run their own files instead of version %d.\n", plan.Version)
 	}
+	hideArguments(w, plan.Checks, false)
 	printChanges(w, plan.Checks)
 	printByNode(w, plan.Checks, func(n *client.ConfigCheck) []string {
 		mayMove := len(n.Effects.Changes) > 0 // only a push predicts its moves

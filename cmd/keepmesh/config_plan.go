@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -28,7 +29,8 @@ func planCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "plan [FILE]", Short: "Show what a configuration would change on every node; nothing is applied", Args: cobra.MaximumNArgs(1),
 		Long: "Every node validates what `keepmesh config push [FILE]` would push. Passwords and keys are hidden\n" +
-			"unless --secrets is given. If FILE is -, it is read from standard input.\n" +
+			"unless --secrets is given. So are the arguments of commands, except on a terminal and in JSON.\n" +
+			"If FILE is -, it is read from standard input.\n" +
 			"Exit codes: 0 every node accepts it, 1 a node rejects it or no push is possible at present.",
 		Example: "  keepmesh config plan keepalived.conf",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -46,8 +48,12 @@ func planCommand() *cobra.Command {
 				return err
 			}
 			if inJSON(cmd) {
+				for n := range plan.Checks {
+					plan.Checks[n].Effects.Redacted = nil // it only serves the text
+				}
 				err = errors.Join(printJSON(cmd.OutOrStdout(), planResult{plan, !plan.Same}), refusedBy(&plan))
 			} else {
+				hideArguments(cmd.OutOrStdout(), plan.Checks, secrets)
 				err = printPlan(cmd.OutOrStdout(), &plan)
 			}
 			if err != nil || plan.Blocked == "" {
@@ -59,8 +65,31 @@ func planCommand() *cobra.Command {
 	runDirFlag(cmd)
 	cmd.Flags().StringSliceVar(&skip, "skip", nil, "skip this node")
 	cmd.Flags().Bool("json", false, "print as JSON; the key changed says whether a push would add a version")
-	cmd.Flags().BoolVar(&secrets, "secrets", false, "also print changed passwords and keys")
+	cmd.Flags().BoolVar(&secrets, "secrets", false, secretsUsage)
 	return cmd
+}
+
+const secretsUsage = "print changed passwords and keys, and the arguments of commands even without a terminal"
+
+// hideArguments removes the arguments of commands from the changes, unless they are shown on a terminal or
+// were requested. Any other output may be a job's log.
+func hideArguments(out io.Writer, nodes []client.ConfigCheck, secrets bool) {
+	if secrets || isTerminal(out) {
+		return
+	}
+	safe := map[string]string{} // also serves the nodes of earlier releases, which redact nothing
+	for n := range nodes {
+		if e := &nodes[n].Effects; e.Redacted != nil {
+			for k, line := range e.Changes {
+				safe[line] = cmp.Or(e.Redacted[k], line)
+			}
+		}
+	}
+	for n := range nodes {
+		for k, line := range nodes[n].Effects.Changes {
+			nodes[n].Effects.Changes[k] = cmp.Or(safe[line], "~ changes that are hidden, because an older release cannot leave out their secrets")
+		}
+	}
 }
 
 // printPlan prints each node's result for a configuration. It returns an error if a node rejects

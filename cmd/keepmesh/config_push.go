@@ -33,6 +33,7 @@ const maxListedChanges = 10
 // pusher holds what the commands push, edit and rollback share.
 type pusher struct {
 	yes     bool
+	secrets bool
 	comment string
 	options versions.Options
 }
@@ -56,6 +57,7 @@ func (p *pusher) flags(cmd *cobra.Command) {
 	runDirFlag(cmd)
 	f := cmd.Flags()
 	f.BoolVarP(&p.yes, "yes", "y", false, "do not ask for confirmation")
+	f.BoolVar(&p.secrets, "secrets", false, secretsUsage)
 	f.StringVar(&p.comment, "comment", "", "a comment to show in 'config history'")
 	f.DurationVar(&p.options.Watch, "watch", 30*time.Second, "how long to watch the canary node, and then all nodes")
 	f.BoolVar(&p.options.Now, "now", false, "apply it on all nodes at once, without a canary")
@@ -104,7 +106,7 @@ func pushCommand() *cobra.Command {
 			if w.old != "" {
 				fmt.Fprintf(out, "note: %s\n", w.old)
 			}
-			if w.made && !p.yes {
+			if w.made && !p.yes && (p.secrets || isTerminal(out)) {
 				fmt.Fprintln(out, "All nodes will run this configuration, merged from their files:")
 				for _, f := range w.text.Files {
 					fmt.Fprintf(out, "\n%s\n", effects.Hide(f.Text))
@@ -414,13 +416,14 @@ func (p *pusher) rollOut(cmd *cobra.Command, c *client.Client, w *pushInput) (pu
 	if err != nil {
 		return pushResult{}, err
 	}
-	want := client.ConfigPush{Packed: packed, Sources: w.sources, Base: &w.over, Who: userName(), Comment: p.comment, Options: p.options}
+	want := client.ConfigPush{Packed: packed, Sources: w.sources, Base: &w.over, Who: userName(), Comment: p.comment, Options: p.options, Secrets: p.secrets}
 	var accepted []effects.Move
 	if !p.yes {
 		plan, err := c.PlanConfig(cmd.Context(), want)
 		if err != nil {
 			return pushResult{}, err
 		}
+		hideArguments(out, plan.Checks, p.secrets)
 		if err := printPlan(out, &plan); err != nil || plan.Same {
 			return pushResult{Version: plan.Version}, err
 		}
@@ -443,6 +446,7 @@ func (p *pusher) rollOut(cmd *cobra.Command, c *client.Client, w *pushInput) (pu
 	if err != nil {
 		return pushResult{}, err
 	}
+	hideArguments(out, answer.Checks, p.secrets)
 	if answer.Same {
 		return pushResult{Version: answer.Version}, printPlan(out, &answer)
 	}

@@ -18,6 +18,9 @@ import (
 type Effects struct {
 	// from config.Diff; secrets are masked unless requested
 	Changes []string `json:"changes,omitempty"`
+	// Redacted has another text for each of Changes, by index, whose arguments may contain a secret. It is nil
+	// from releases up to f5cff47f.
+	Redacted map[int]string `json:"redacted,omitzero"`
 	// Appear, Vanish and Move are virtual addresses with their instances.
 	Appear  []string `json:"appear,omitempty"`
 	Vanish  []string `json:"vanish,omitempty"`
@@ -41,12 +44,15 @@ type location struct{ instance, dev, text string }
 // Between compares the active configuration with the next one, both as one node reads them.
 // Passwords and keys are masked unless secrets is set.
 func Between(old, next *config.Config, secrets bool) Effects {
-	var e Effects
-	for _, c := range config.Diff(old, next) {
+	e := Effects{Redacted: map[int]string{}}
+	for n, c := range config.Diff(old, next) {
 		if !secrets {
 			c = Hidden(c)
 		}
 		e.Changes = append(e.Changes, c.String())
+		if short := c.WithoutArguments(); short != c {
+			e.Redacted[n] = redactedLine(short)
+		}
 		if about := changedCheck(&c); about != "" && !slices.Contains(e.Checks, about) {
 			e.Checks = append(e.Checks, about)
 		}
@@ -73,6 +79,15 @@ func Between(old, next *config.Config, secrets bool) Effects {
 		}
 	}
 	return e
+}
+
+// redactedLine describes a change whose arguments have been removed.
+func redactedLine(c config.Change) string {
+	if c.Old != c.New {
+		return c.String()
+	}
+	c.Old = ""
+	return c.String() + " (hidden arguments changed)"
 }
 
 func (e *Effects) addresses(old, next map[netip.Addr]location) {

@@ -74,6 +74,7 @@ func TestEffectsOfAChange(t *testing.T) {
 			if c.old != "" && next == base {
 				t.Fatal("the configuration did not change")
 			}
+			c.want.Redacted = map[int]string{}
 			if diff := cmp.Diff(c.want, Between(read(t, base), read(t, next), false)); diff != "" {
 				t.Errorf("(-want +got):\n%s", diff)
 			}
