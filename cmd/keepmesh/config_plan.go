@@ -77,7 +77,7 @@ func hideArguments(out io.Writer, nodes []client.ConfigCheck, secrets bool) {
 	if secrets || isTerminal(out) {
 		return
 	}
-	safe := map[string]string{} // also serves the nodes of earlier releases, which redact nothing
+	safe := map[string]string{} // also serves the nodes before capability 12, which redact nothing
 	for n := range nodes {
 		if e := &nodes[n].Effects; e.Redacted != nil {
 			for k, line := range e.Changes {

@@ -19,7 +19,7 @@ type Effects struct {
 	// from config.Diff; secrets are masked unless requested
 	Changes []string `json:"changes,omitempty"`
 	// Redacted has another text for each of Changes, by index, whose arguments may contain a secret. It is nil
-	// from releases up to f5cff47f.
+	// before capability 12.
 	Redacted map[int]string `json:"redacted,omitzero"`
 	// Appear, Vanish and Move are virtual addresses with their instances.
 	Appear  []string `json:"appear,omitempty"`

@@ -106,7 +106,7 @@ type Answer struct {
 	Source netip.Addr
 	// Candidate is set if it is able to take over now.
 	Candidate bool
-	// LinkLost is set by a holder with Links.Lost. Releases up to f5cff47f neither set nor read it.
+	// LinkLost is set by a holder with Links.Lost. Releases before capability 12 neither set nor read it.
 	LinkLost bool
 	// LANHeard is the time since it last heard the holder in question on the LAN, or Never.
 	LANHeard time.Duration
