@@ -94,6 +94,9 @@ func (d *delegate) NotifyAlive(n *memberlist.Node) error {
 	if err != nil {
 		return d.rejectLocked(err, netip.AddrPort{})
 	}
+	if a.uuid != d.id.UUID() && d.isOwn(addrOf(n)) {
+		return fmt.Errorf("%s had this node's address before, as until a reset", a.uuid)
+	}
 	if a.uuid != d.id.UUID() && d.cfg.Removed(a.uuid) {
 		if d.table.left(a.uuid, a.Boot) { // a stale message, which a new member may still pass on
 			return fmt.Errorf("%s (%s) has left, and was removed", addrOf(n), a.uuid)

@@ -293,16 +293,17 @@ func (m *Mesh) noteSeed(n int, seed string, err error) {
 	s.Err, s.Unreachable = describeJoinError(err)
 	s.Conflicts = isConflict(err)
 	level := slog.LevelWarn
-	if s.Unreachable && m.alive.Load() > 1 {
-		level = slog.LevelDebug // the list may cover a whole subnet
+	if s.Unreachable && len(m.members) > 1 {
+		level = slog.LevelDebug // the list may cover a whole subnet, and a lost member has been logged
 	}
+	text := s.Err
 	if was != s.OK {
 		s.Since = time.Now()
 	}
 	m.mu.Unlock()
 	switch {
 	case err != nil:
-		m.quiet.Log(m.log, level, "seed "+seed+err.Error(), "cannot join seed, will retry", "seed", seed, "err", err)
+		m.quiet.Log(m.log, level, "seed "+seed+text, "cannot join seed, will retry", "seed", seed, "err", text)
 	case !was:
 		m.log.Debug("joined a seed", "seed", seed)
 	}
