@@ -42,6 +42,9 @@ type Options struct {
 	// Loss is the percentage of packets that are lost. The same share is duplicated, and the same
 	// share is delayed by up to three seconds.
 	Loss int
+	// InOrder keeps the packets of one instant in order, as a switch does. The peer link drops an advert
+	// that a later one has overtaken, also of another instance.
+	InOrder bool
 	// Gateways puts a host on every LAN that replies to the probes of each node whose port works.
 	Gateways bool
 	// Unrouted makes that host an ordinary neighbour, through which no node has a default route.
@@ -70,9 +73,6 @@ type Cluster struct {
 	promoted func(on *node, instance string)
 	// raftDelay, if set, replaces usualRaftDelay.
 	raftDelay time.Duration
-	// inOrder keeps the packets of one instant in order, as a switch does. The peer link drops an advert
-	// that a later one has overtaken, also of another instance.
-	inOrder bool
 
 	opt     Options
 	rnd     *rand.Rand

@@ -282,7 +282,7 @@ func (c *Cluster) fate() (copies int, late time.Duration) {
 
 // latency picks a packet's transit time on the LAN.
 func (c *Cluster) latency() time.Duration {
-	if c.inOrder {
+	if c.opt.InOrder {
 		return 150 * time.Microsecond
 	}
 	return 50*time.Microsecond + c.upTo(200*time.Microsecond)

@@ -122,7 +122,7 @@ func (s *site) start(t testing.TB, policy string, opt Options) *Cluster {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.inOrder = true
+	c.opt.InOrder = true
 	return c
 }
 

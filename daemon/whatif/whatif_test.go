@@ -101,3 +101,21 @@ func BenchmarkHundredInstancesFiveFaults(b *testing.B) {
 		}
 	}
 }
+
+// The peer link drops a datagram that a later one has overtaken, so a shuffled burst would lose adverts.
+func TestBurstOfUDPAdvertsLeavesOneHolder(t *testing.T) {
+	q := question("availability", 30, "lb1 dies")
+	file := &q.Nodes[0].Text.(config.Bundle).Files[0] // all nodes share it
+	file.Text = strings.ReplaceAll(file.Text, "advert_int 1", "advert_transport udp")
+	steps, err := Ask(q)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, step := range steps {
+		for _, i := range step.Instances {
+			if len(i.Holders) != 1 || i.SeveralMS > 0 {
+				t.Errorf("after %q: %+v", step.Fault, i)
+			}
+		}
+	}
+}
