@@ -72,8 +72,8 @@ const membersKey = () => cluster.members.map(m => [m.name, m.status, m.config_ve
 const heldRecently = i => statusTime() - Date.parse(i.owner_since) < 3 * pollInterval;
 const holdersKey = () => cluster.instances.map(i => [i.name, i.held, holdersOf(i), heldRecently(i), routersOf(i).map(r => r.state)]).join();
 
-const timelineFeed = new Feed(300e3, () => $("range").value + membersKey() + holdersKey(), async () => {
-  const reply = await request("/v1/holders?from=" + new Date(statusTime() - rangeMS()).toISOString());
+const timelineFeed = new Feed(300e3, () => loadedRangeMS() + membersKey() + holdersKey(), async () => {
+  const reply = await request("/v1/holders?from=" + new Date(statusTime() - loadedRangeMS()).toISOString());
   if (!reply) return false;
   const courses = JSON.parse(reply.text);
   storeTimelines(courses);

@@ -40,10 +40,11 @@ function eventItem(e) {
   return el("li", "", time, span("", e.nodes.length > 3 ? e.nodes.length + " nodes" : e.nodes.sort().join(", ")), span(className, e.instance && !e.text.startsWith(e.instance) && e.instance + ": ", e.text));
 }
 
-// firstEvents returns the events of the collapsed list. The moves come first, so that gossip cannot hide them.
+// firstEvents returns the events of the collapsed list. It always has the latest moves, so that gossip cannot hide them.
 function firstEvents(events) {
   const moves = events.filter(e => e.to == "MASTER").slice(0, collapsedMoves);
-  return [...moves, ...events.filter(e => !moves.includes(e))].slice(0, collapsedEvents);
+  const chosen = [...moves, ...events.filter(e => !moves.includes(e))].slice(0, collapsedEvents);
+  return events.filter(e => chosen.includes(e));
 }
 
 function renderEvents() {

@@ -5,6 +5,7 @@ function render() {
   renderHeader();
   renderAlarms();
   renderPush();
+  fitRange();
   renderInstances();
   renderNodes();
   renderChecks();
@@ -15,6 +16,7 @@ function render() {
 }
 
 $("range").onchange = () => {
+  rangeIsPicked = true;
   render();
   timelineFeed.refresh();
 };

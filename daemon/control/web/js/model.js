@@ -38,7 +38,8 @@ function routersOf(i) {
 const stateClasses = {MASTER: "good", FAULT: "bad", UNKNOWN: "warn"};
 const stateLabel = state => span(stateClasses[state], state);
 
-const nodeColors = ["#2563eb", "#a16207", "#9333ea", "#312e81", "#be185d", "#0e7490", "#475569"];
+// Red, amber and green are reserved for health.
+const nodeColors = ["#2563eb", "#9333ea", "#0e7490", "#312e81", "#86198f", "#075985", "#475569"];
 function colorOf(node) {
   const n = allNodes().findIndex(m => m.name == node);
   return n < 0 ? nodeColors.at(-1) : nodeColors[n % nodeColors.length];

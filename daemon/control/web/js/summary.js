@@ -19,7 +19,7 @@ const isUnserved = () => cluster.service.state == "not_served" && cluster.servic
 // health returns the level and the label for the whole cluster. It alone decides what is green.
 function health() {
   const hasAlarm = severity => cluster.alarms.some(a => a.severity == severity);
-  if (cluster.service.in_minority) return ["critical", "In a minority"];
+  if (cluster.service.in_minority) return [isUnserved() ? "critical" : "warning", "In a minority"];
   if (outages().length || isUnserved()) return ["critical", "Outage"];
   if (hasAlarm("critical")) return ["critical", "Critical"];
   if (cluster.alarms.some(a => a.service == "no_spare")) return ["warning", "No spare"];

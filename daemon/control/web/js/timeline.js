@@ -5,6 +5,9 @@
 let timelines = new Map();
 
 const rangeMS = () => $("range").value * 3600e3;
+// Until the user picks a range, the last hour is loaded and fitRange picks one.
+let rangeIsPicked = false;
+const loadedRangeMS = () => rangeIsPicked ? rangeMS() : 3600e3;
 const stretchesOf = i => timelines.get(i.name) || [];
 const stretchKey = (i, x) => `${i.name} ${x.node} ${x.from}`;
 const selectedStretch = i => stretchesOf(i).find(x => stretchKey(i, x) == selected.stretch);
@@ -50,6 +53,14 @@ function extendTimelines() {
     const sameHolder = last?.node ? i.held == "one" && holdersOf(i)[0] == last.node && !i.doubt : i.held == "nobody";
     if (last && sameHolder && !(Date.parse(i.owner_since) > last.to)) last.to = Math.max(last.to, statusTime());
   }
+}
+
+// fitRange selects the shortest range that shows all that is known of the last hour.
+function fitRange() {
+  const starts = [...timelines.values()].flatMap(stretches => stretches[0]?.from ?? []);
+  if (rangeIsPicked || !starts.length || document.activeElement == $("range")) return;
+  const known = Math.min(statusTime() - Math.min(...starts), loadedRangeMS());
+  $("range").value = [...$("range").options].find(o => o.value * 3600e3 >= known).value;
 }
 
 // timelineBar draws an instance's timeline. The bar is one Tab stop, and the arrow keys move along it.
