@@ -217,10 +217,14 @@ func Inspect(path string, opt Options) (*Mesh, []Problem) {
 
 // LoadEither is Inspect that also returns the configuration if the file is a keepalived.conf.
 func LoadEither(path string, opt Options) (*Config, *Mesh, []Problem) {
-	src := &readOnce{fileSource{main: path, anyMode: opt.AllowExecutable}, map[string]string{}}
+	return LoadEitherFrom(&readOnce{fileSource{main: path, anyMode: opt.AllowExecutable}, map[string]string{}}, opt)
+}
+
+// LoadEitherFrom is LoadEither for any source. It reads the main file more than once.
+func LoadEitherFrom(src Source, opt Options) (*Config, *Mesh, []Problem) {
 	r := newReader(src, &opt, func(Problem) {})
 	r.mesh = true // so that invisible characters before the word are ignored
-	if r.open(path, nil) == nil {
+	if r.open(src.Main(), nil) == nil {
 		if first, ok := r.peek(); ok && first.kind == pieceWords && first.toks[0].Text == "mesh" {
 			mesh, problems := loadMesh(src, opt)
 			return nil, mesh, problems

@@ -27,7 +27,11 @@ func formatCommand() *cobra.Command {
 			if write && name == "-" {
 				return fmt.Errorf("-w needs a file, not standard input")
 			}
-			text, err := readText(cmd.InOrStdin(), name)
+			source, err := sourceOf(cmd, name)
+			if err != nil {
+				return err
+			}
+			text, err := source.Read(source.Main())
 			if err != nil {
 				return err
 			}
@@ -47,14 +51,6 @@ func formatCommand() *cobra.Command {
 	}
 	cmd.Flags().BoolVarP(&write, "write", "w", false, "write the result back to FILE")
 	return cmd
-}
-
-func readText(stdin io.Reader, name string) (string, error) {
-	if name == "-" {
-		text, err := io.ReadAll(stdin)
-		return string(text), err
-	}
-	return config.File(name).Read(name)
 }
 
 // replaceFile atomically replaces a file's content. It keeps the mode and the owner, and follows a

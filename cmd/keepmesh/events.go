@@ -43,7 +43,7 @@ func eventsCommand() *cobra.Command {
 	cmd.Flags().Bool("json", false, "print one JSON object per line")
 	cmd.Flags().BoolVar(&follow, "follow", false, "keep printing new events")
 	cmd.Flags().BoolVar(&local, "local", false, "only this node's events, without querying other nodes")
-	cmd.Flags().DurationVar(&since, "since", 0, "only events within this time (default: all stored events)")
+	cmd.Flags().DurationVar(&since, "since", 0, "only events within this time (default: all stored events; with --follow, the latest 4096 of each node)")
 	cmd.ValidArgsFunction = completeInstances
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt)
@@ -58,6 +58,8 @@ func eventsCommand() *cobra.Command {
 		var from time.Time
 		if since > 0 {
 			from = time.Now().Add(-since)
+		} else if !follow {
+			from = time.Unix(0, 0) // without a time, the daemon leaves out the events on its disk
 		}
 		read := daemon(cmd).Events
 		if local {

@@ -37,7 +37,7 @@ func reloadCommand() *cobra.Command {
 			return err
 		}
 		selectDaemon(cmd, file)
-		r, err := reloadThere(cmd.Context(), runDir(cmd))
+		r, err := reloadThere(cmd.Context(), newClient(cmd).Escaping(), runDir(cmd))
 		err = answer(cmd, r, err, func(w io.Writer) {
 			for _, m := range r.Mistakes {
 				fmt.Fprintln(w, "! "+m)
@@ -67,8 +67,8 @@ const startTime = 5 * time.Second
 
 // reloadThere reloads the daemon in runDir. It waits for one that is still starting or restarting,
 // which may have read the file before the last change, and fails at once if none is running.
-func reloadThere(ctx context.Context, runDir string) (client.Reloaded, error) {
-	c, end := client.New(runDir).Escaping(), time.Now().Add(startTime)
+func reloadThere(ctx context.Context, c *client.Client, runDir string) (client.Reloaded, error) {
+	end := time.Now().Add(startTime)
 	interrupted := false // by a restart, during which the run directory is free for a moment
 	for {
 		r, err := c.Reload(ctx)

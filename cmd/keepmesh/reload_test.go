@@ -17,7 +17,7 @@ import (
 // A daemon locks its run directory as soon as it starts, and opens the socket later.
 func TestReloadWaitsForADaemonThatStarts(t *testing.T) {
 	dir := t.TempDir()
-	if _, err := reloadThere(t.Context(), dir); !errors.Is(err, client.ErrNoDaemon) {
+	if _, err := reloadThere(t.Context(), client.New(dir), dir); !errors.Is(err, client.ErrNoDaemon) {
 		t.Fatalf("without a daemon: %v", err)
 	}
 	f, err := os.Open(dir)
@@ -38,7 +38,7 @@ func TestReloadWaitsForADaemonThatStarts(t *testing.T) {
 		}
 		_ = s.Serve(l)
 	})
-	if r, err := reloadThere(t.Context(), dir); err != nil || r.Summary != "all" {
+	if r, err := reloadThere(t.Context(), client.New(dir), dir); err != nil || r.Summary != "all" {
 		t.Errorf("while it starts: %+v, %v", r, err)
 	}
 }

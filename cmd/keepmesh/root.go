@@ -112,9 +112,9 @@ func runDir(cmd *cobra.Command) string {
 // daemon returns the client for a command. Its replies are escaped for printing, except with --json.
 func daemon(cmd *cobra.Command) *client.Client {
 	if inJSON(cmd) {
-		return client.New(runDir(cmd))
+		return newClient(cmd)
 	}
-	return client.New(runDir(cmd)).Escaping()
+	return newClient(cmd).Escaping()
 }
 
 func inJSON(cmd *cobra.Command) bool {

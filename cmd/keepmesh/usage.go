@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -18,6 +19,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/control/cluster"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 // answerMisuse adds the usage and examples to errors about arguments, and makes an unknown
@@ -58,26 +60,38 @@ func answerMisuse(cmd *cobra.Command) {
 	}
 	if !cmd.Runnable() {
 		cmd.Args = cobra.ArbitraryArgs
-		cmd.SuggestionsMinimumDistance = 2
+		cmd.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
+			if c.Flags().NArg() > 0 { // the flag belongs to a command that does not exist
+				return unknownCommand(c, c.Flags().Arg(0))
+			}
+			return usage(c, err)
+		})
 		cmd.RunE = func(c *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return c.Help()
 			}
-			meant := elsewhere(args[0])
-			if len(meant) == 0 {
-				meant = c.SuggestionsFor(args[0])
-			}
-			hint := ""
-			if len(meant) > 0 {
-				hint = "did you mean " + strings.Join(meant, " or ") + "? Or "
-			}
-			return fmt.Errorf("%s has no command %s; %ssee %[1]s --help", c.CommandPath(), args[0], hint)
+			return unknownCommand(c, args[0])
 		}
 	}
 	takeDays(cmd.Flags())
 	for _, c := range cmd.Commands() {
 		answerMisuse(c)
 	}
+}
+
+// unknownCommand returns the error for a name that is no subcommand of c, with what may have been meant.
+func unknownCommand(c *cobra.Command, name string) error {
+	const shortWord = 3 // letters; two edits turn such a word into an unrelated one
+	c.SuggestionsMinimumDistance = phrase.Either(len(name) <= shortWord, 1, 2)
+	meant := elsewhere(name)
+	if len(meant) == 0 {
+		meant = c.SuggestionsFor(name)
+	}
+	hint := ""
+	if len(meant) > 0 {
+		hint = "did you mean " + strings.Join(meant, " or ") + "? Or "
+	}
+	return fmt.Errorf("%s has no command %s; %ssee %[1]s --help", c.CommandPath(), name, hint)
 }
 
 // elsewhere suggests commands of that name in other groups, and the systemd command for actions
@@ -88,6 +102,16 @@ func elsewhere(name string) (out []string) {
 		return []string{"systemctl " + name + " " + ownUnit()}
 	case "log", "logs":
 		return []string{"keepmesh events", "journalctl -u " + ownUnit()}
+	case "validate":
+		return []string{"keepmesh check"}
+	case "nodes":
+		return []string{"keepmesh cluster members"}
+	case "info":
+		return []string{"keepmesh status"}
+	case "apply":
+		return []string{"keepmesh config push"}
+	case "kv":
+		return []string{"keepmesh cluster get", "keepmesh cluster put"}
 	case "version":
 		return []string{"keepmesh --version"}
 	}
@@ -104,8 +128,11 @@ func elsewhere(name string) (out []string) {
 	return out
 }
 
-// withRemedy adds to a "no daemon" error how to start one on this host.
+// withRemedy adds to a "no daemon" error how to start one on this host, and to a timeout what to do instead.
 func withRemedy(err error) error {
+	if errors.Is(err, client.ErrNoReply) && errors.Is(err, context.DeadlineExceeded) {
+		return fmt.Errorf("%w; the daemon is running but did not reply in time. %s", err, hungAdvice)
+	}
 	if !errors.Is(err, client.ErrNoDaemon) {
 		return err
 	}

@@ -75,6 +75,9 @@ func TestUnknownCommandGetsASuggestion(t *testing.T) {
 	for args, want := range map[string]string{
 		"statsu":       "keepmesh has no command statsu; did you mean status? Or see keepmesh --help",
 		"start":        "keepmesh has no command start; did you mean systemctl start keepmesh? Or see keepmesh --help",
+		"ui":           "keepmesh has no command ui; see keepmesh --help",
+		"apply -f x":   "keepmesh has no command apply; did you mean keepmesh config push? Or see keepmesh --help",
+		"cluster info": "keepmesh cluster has no command info; did you mean keepmesh status? Or see keepmesh cluster --help",
 		"zzzzzz":       "keepmesh has no command zzzzzz; see keepmesh --help",
 		"join":         "keepmesh has no command join; did you mean keepmesh cluster join? Or see keepmesh --help",
 		"config check": "keepmesh config has no command check; did you mean keepmesh check? Or see keepmesh config --help",

@@ -86,7 +86,7 @@ func (s *pushService) newPusher(m *cluster.Member) *push.Pusher {
 		Advise: func(c *config.Config) []config.Problem {
 			mesh := agreed()
 			return slices.Concat(translate.SpeedAdvice(c, mesh), translate.ConnectionsAdvice(c, mesh), translate.KeepConnectionsAdvice(c, mesh),
-				translate.SourceAdvice(c), translate.PoolAdvice(c, mesh), s.p.speedWarnings(m, c, mesh))
+				translate.SourceAdvice(c), translate.LeaseAdvice(c, mesh), translate.PoolAdvice(c, mesh), s.p.speedWarnings(m, c, mesh))
 		},
 		Leased:    func(c *config.Config) map[netip.Addr]bool { return translate.LeasedAddresses(c, agreed()) },
 		NotVoting: m.NotVoting, Peer: m.Peer, PeerIsDown: m.PeerIsDown,

@@ -9,6 +9,7 @@
 package preflight
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"maps"
@@ -158,10 +159,11 @@ func Judge(reports []Report, silent map[string]string, now time.Time) Verdict {
 			if s.Kind.spoofed() || s.Unused {
 				continue
 			}
+			method := cmp.Or(map[Kind]Kind{Large: "full-size unicast", Large6: "full-size IPv6-unicast"}[s.Kind], s.Kind)
 			if s.Error == ownFilter {
-				add(from.Node, "", "vrrp "+string(s.Kind), "%s cannot send VRRP by %s on %s, because %s%s", from.Node, s.Kind, s.Interface, s.Error, from.rule("output vrrp"))
+				add(from.Node, "", "vrrp "+string(s.Kind), "%s cannot send VRRP by %s on %s, because %s%s", from.Node, method, s.Interface, s.Error, from.rule("output vrrp"))
 			} else if s.Error != "" {
-				add(from.Node, "", "vrrp "+string(s.Kind), "%s cannot send VRRP by %s on %s: %s", from.Node, s.Kind, s.Interface, s.Error)
+				add(from.Node, "", "vrrp "+string(s.Kind), "%s cannot send VRRP by %s on %s: %s", from.Node, method, s.Interface, s.Error)
 			}
 		}
 		for _, to := range reports {

@@ -1,6 +1,7 @@
 package translate
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -32,6 +33,26 @@ func TestSpeedAdvice(t *testing.T) {
 		}
 		if len(got) != 1 || c.want == "" || got[0].Severity != c.severity || !strings.Contains(got[0].Message, c.want) {
 			t.Errorf("%q with %+v: got %v, want %q", c.lines, c.mesh, got, c.want)
+		}
+	}
+}
+
+func TestTooManyLeasedAddressesGetAWarning(t *testing.T) {
+	for _, c := range []struct {
+		policy          string
+		instances, want int
+	}{{"quorum", 64, 0}, {"quorum", 65, 1}, {"availability", 65, 0}} {
+		var text strings.Builder
+		for n := 1; n <= c.instances; n++ {
+			fmt.Fprintf(&text, "vrrp_instance VI_%d {\ninterface eth0\nvirtual_router_id %[1]d\nfencing_policy %s\nvirtual_ipaddress {\n", n, c.policy)
+			for k := range 128 {
+				fmt.Fprintf(&text, "10.0.%d.%d\n", n, k+1)
+			}
+			text.WriteString("}\n}\n")
+		}
+		model, _ := config.Load(config.Bundle{Name: "k.conf", Files: []config.BundleFile{{Path: "k.conf", Text: text.String()}}}, config.Options{})
+		if got := LeaseAdvice(model, nil); len(got) != c.want {
+			t.Errorf("%+v: got %v", c, got)
 		}
 	}
 }

@@ -1,9 +1,11 @@
 package translate
 
 import (
+	"fmt"
 	"net/netip"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/vrrp/lease"
 )
 
 // LeasedAddresses returns all virtual addresses of a configuration, and whether each needs a lease.
@@ -21,4 +23,26 @@ func LeasedAddresses(c *config.Config, mesh *config.Mesh) map[netip.Addr]bool {
 		}
 	}
 	return out
+}
+
+// LeaseAdvice returns a warning at the first instance whose addresses exceed what the voters can promise.
+func LeaseAdvice(c *config.Config, mesh *config.Mesh) []config.Problem {
+	t := newTranslator(c, mesh, &Machine{})
+	count := 0
+	for _, i := range c.Instances {
+		if t.policy(i) != config.PolicyQuorum {
+			continue
+		}
+		for range i.Addresses() {
+			count++
+		}
+		if count > lease.MaxAddresses {
+			return []config.Problem{{
+				Pos: i.Pos, Severity: config.Warning, Path: "vrrp_instance " + i.Name, Keyword: "fencing_policy", Code: config.OursOnly,
+				Message: fmt.Sprintf("quorum serves at most %d addresses in a cluster, so some instances would get no holder", lease.MaxAddresses),
+				Hint:    "use fencing_policy availability for some instances, or move them to another cluster",
+			}}
+		}
+	}
+	return nil
 }

@@ -42,6 +42,9 @@ const (
 	grantWords
 )
 
+// MaxAddresses is how many addresses a voter can promise at a time, to all holders together.
+const MaxAddresses = maxGrants
+
 const (
 	maxRecords = 128
 	maxGrants  = 1 << 13

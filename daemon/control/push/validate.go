@@ -153,8 +153,11 @@ func compareProblems(before, next []config.Problem) (out []client.ConfigProblem)
 	for _, p := range before {
 		known[identity{p.Severity, p.Key()}] = true
 	}
+	isRefused := slices.ContainsFunc(next, func(p config.Problem) bool {
+		return p.Severity == config.Error && !p.Follows && !known[identity{p.Severity, p.Key()}]
+	})
 	for _, p := range next {
-		if p.Severity == config.Note {
+		if p.Severity == config.Note || (p.Follows && isRefused) { // how keepalived misreads a refused file would bury the error
 			continue
 		}
 		isKnown := known[identity{p.Severity, p.Key()}]
