@@ -114,6 +114,13 @@ func newHost(l *Lab, name string, opts HostOptions, index int) *Host {
 		{"net.ipv6.conf.default.accept_dad", "0"},
 		{"net.ipv6.conf.default.accept_ra", "0"},
 		{"net.ipv6.conf.default.router_solicitations", "0"},
+		// A new namespace copies its IPv4 settings from the machine, where systemd and Docker change them.
+		{"net.ipv4.ip_forward", "0"},
+	}
+	for _, name := range []string{"forwarding", "rp_filter", "promote_secondaries", "arp_ignore", "arp_announce", "arp_filter", "proxy_arp"} {
+		for _, scope := range []string{"all", "default", "lo"} {
+			h.sysctls = append(h.sysctls, sysctl{"net.ipv4.conf." + scope + "." + name, "0"})
+		}
 	}
 	for _, k := range slices.Sorted(maps.Keys(opts.Sysctls)) {
 		h.sysctls = append(h.sysctls, sysctl{k, opts.Sysctls[k]})
