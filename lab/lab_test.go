@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/keepmesh/keepmesh/lab/slow"
+	"github.com/keepmesh/keepmesh/lab/testnet"
 )
 
 // envHelper makes the test binary run as a helper instead of running tests.
@@ -355,6 +356,9 @@ func alive(pid int) bool {
 
 func TestRefusedUserNamespaceIsAnError(t *testing.T) {
 	Require(t, UserNS)
+	if _, err := output(t.Context(), "unshare", "-Urm", "true"); err != nil {
+		testnet.Missing(t, "root needs CAP_SETFCAP to enter a user namespace", err)
+	}
 	for name, c := range map[string]struct{ obstacle, want string }{
 		// The limit applies to the user namespace that unshare creates, not to the machine.
 		"not allowed to make one": {"echo 0 > /proc/sys/user/max_user_namespaces", "no space left"},

@@ -14,6 +14,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/keepmesh/keepmesh/checks"
+	"github.com/keepmesh/keepmesh/lab/testnet"
 )
 
 // inside marks the process that runs in a network namespace of its own.
@@ -39,10 +40,10 @@ func TestMain(m *testing.M) {
 	}
 	if os.Getenv(inside) != "" {
 		if err := prepareNamespace(); err != nil {
-			fmt.Fprintln(os.Stderr, "preparing the namespace:", err)
-			if errors.Is(err, os.ErrPermission) && os.Getenv("HA_REQUIRE") != "all" {
-				return // Ubuntu gives an ordinary user's namespace no capabilities
+			if errors.Is(err, os.ErrPermission) { // Ubuntu gives an ordinary user's namespace no capabilities
+				os.Exit(runWithoutNamespace(m, err))
 			}
+			fmt.Fprintln(os.Stderr, "preparing the namespace:", err)
 			os.Exit(1)
 		}
 		os.Exit(m.Run())
@@ -63,10 +64,26 @@ func TestMain(m *testing.M) {
 	case errors.As(err, &exit):
 		os.Exit(exit.ExitCode())
 	default:
-		fmt.Fprintln(os.Stderr, "cannot make a network namespace, nothing was tested:", err)
-		if os.Getenv("HA_REQUIRE") == "all" {
-			os.Exit(1)
-		}
+		os.Exit(runWithoutNamespace(m, err))
+	}
+}
+
+// errNamespace is why the tests have no network namespace, or nil.
+var errNamespace error
+
+// runWithoutNamespace runs only the test that reports why the others cannot run.
+func runWithoutNamespace(m *testing.M, cause error) int {
+	errNamespace = cause
+	os.Args = append(os.Args, "-test.run=^TestPackageHasItsOwnNetwork$", "-test.bench=")
+	return m.Run()
+}
+
+func TestPackageHasItsOwnNetwork(t *testing.T) {
+	if errNamespace != nil {
+		testnet.Missing(t, "no test of this package can run without a network namespace", errNamespace)
+	}
+	if _, err := net.InterfaceByName("d0"); err != nil {
+		t.Error(err)
 	}
 }
 
