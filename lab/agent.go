@@ -30,6 +30,7 @@ const (
 type request struct {
 	Argv, Env []string
 	Dir       string
+	ReadOnly  bool
 }
 
 type response struct {
@@ -88,9 +89,13 @@ func (a *agent) start(req request, files []int) {
 	defer a.mu.Unlock()
 	line, pidfd := lineOf(files[3]), -1
 	path, err := lookPath(req.Argv[0], req.Env)
+	forkExec := syscall.ForkExec
+	if req.ReadOnly {
+		forkExec = forkExecReadOnly
+	}
 	var pid int
 	if err == nil {
-		pid, err = syscall.ForkExec(path, req.Argv, &syscall.ProcAttr{
+		pid, err = forkExec(path, req.Argv, &syscall.ProcAttr{
 			Dir:   req.Dir,
 			Env:   req.Env,
 			Files: []uintptr{uintptr(files[0]), uintptr(files[1]), uintptr(files[2])},

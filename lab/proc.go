@@ -39,6 +39,9 @@ type Cmd struct {
 	Stderr io.Writer // as Stdout
 	Env    []string  // added to the environment, KEY=VALUE
 	Dir    string    // default: /
+	// ReadOnly lets the command write only to the host's /run, /etc and /var/lib. It guards against
+	// accidents, not against a hostile program, and needs [HasReadOnly].
+	ReadOnly bool
 }
 
 // Proc is a process inside a host, in a session of its own.
@@ -141,7 +144,7 @@ func (p *Proc) start(cmd Cmd) {
 	}()
 	stdin := p.inputEnd(cmd.Stdin, &theirs)
 	stdout, stderr := p.outputEnd(cmd.Stdout, nil, &theirs), p.outputEnd(cmd.Stderr, p.err, &theirs)
-	req := request{Argv: cmd.Argv, Env: hostEnviron(append([]string{p.host.raceOptions()}, cmd.Env...)), Dir: cmp.Or(cmd.Dir, "/")}
+	req := request{Argv: cmd.Argv, Env: hostEnviron(append([]string{p.host.raceOptions()}, cmd.Env...)), Dir: cmp.Or(cmd.Dir, "/"), ReadOnly: cmd.ReadOnly}
 	err := transmit(p.run.conn, req, int(stdin.Fd()), int(stdout.Fd()), int(stderr.Fd()), int(end.Fd()))
 	script.Checkf(err, "sending a request to the host's init")
 	end.Close() // so that the line closes if the host dies

@@ -37,7 +37,17 @@ var rootless bool // set by Main
 // new user, mount, pid and network namespaces. It waits for the program and returns its exit code.
 // TERM, HUP and QUIT are forwarded. An error means that the program could not be started, usually
 // because the machine does not allow user namespaces.
-func ReexecRootless() (exitCode int, err error) {
+func ReexecRootless() (exitCode int, err error) { return ReexecRootlessWith(nil) }
+
+// InheritedFile returns the file that was passed to [ReexecRootlessWith]. Call it only once.
+func InheritedFile() *os.File {
+	const fd = controlFD + 1
+	unix.CloseOnExec(fd)
+	return os.NewFile(fd, "inherited")
+}
+
+// ReexecRootlessWith is [ReexecRootless], and passes on a file unless that is nil.
+func ReexecRootlessWith(file *os.File) (exitCode int, err error) {
 	// The child dies with the thread that starts it.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -49,7 +59,7 @@ func ReexecRootless() (exitCode int, err error) {
 		return 0, err
 	}
 	defer report.Close()
-	cmd.ExtraFiles = []*os.File{theirs} // controlFD
+	cmd.ExtraFiles = []*os.File{theirs, file} // from controlFD on
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{
 		Cloneflags:  unix.CLONE_NEWUSER | unix.CLONE_NEWNS | unix.CLONE_NEWPID | unix.CLONE_NEWNET | unix.CLONE_NEWIPC,

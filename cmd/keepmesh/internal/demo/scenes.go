@@ -1,4 +1,4 @@
-package main
+package demo
 
 import (
 	"context"
@@ -146,7 +146,7 @@ func (d *demo) beside(ours lab.Report, cut time.Duration, theirs lab.Report, the
 // onlyHolder reports whether only the named node ever replied, with no gap beyond what a busy
 // machine causes.
 func onlyHolder(r lab.Report, name string) bool {
-	other := func(i lab.Interval) bool { return len(i.Hosts) > 1 || len(i.Hosts) == 1 && i.Hosts[0] != name }
+	other := func(i lab.Interval) bool { return len(i.Hosts) > 1 || (len(i.Hosts) == 1 && i.Hosts[0] != name) }
 	return r.Probes > 0 && r.LongestOutage <= slack+r.MaxLateness && !slices.ContainsFunc(r.Intervals, other)
 }
 

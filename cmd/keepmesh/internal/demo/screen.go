@@ -1,4 +1,4 @@
-package main
+package demo
 
 import (
 	"cmp"
@@ -38,7 +38,8 @@ func newScreen(out io.Writer, plain bool) *screen {
 	s := &screen{out: out, width: maxWidth, full: "#", empty: ".", under: "^", over: "^"}
 	locale := strings.ToLower(cmp.Or(os.Getenv("LC_ALL"), os.Getenv("LC_CTYPE"), os.Getenv("LANG")))
 	if strings.Contains(locale, "utf-8") || strings.Contains(locale, "utf8") {
-		s.full, s.empty, s.under, s.over = "▇", "▁", "└", "┘"
+		s.full, s.empty = "▇", "▁"
+		s.under, s.over = "└", "┘"
 	}
 	f, ok := out.(*os.File)
 	if !ok {

@@ -1,4 +1,4 @@
-package main
+package demo
 
 import (
 	"context"
@@ -30,7 +30,7 @@ func (d *demo) seedList(ctx context.Context) {
 	pair := d.nodes
 	d.nodes = nil
 	script.Check(pair.lab.Close())
-	took := d.form(ctx, demoNodes, func(demoNode) string { return "" })
+	took := d.form(ctx, demoNodes, withoutMulticast, func(demoNode) string { return "" })
 	d.screen.print(sceneIndent, styleGood, fmt.Sprintf("lb1, lb2 and lb3 found each other and elected a leader in %.1f s.", took.Seconds()))
 }
 

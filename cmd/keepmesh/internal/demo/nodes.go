@@ -1,4 +1,4 @@
-package main
+package demo
 
 import (
 	"context"
@@ -9,9 +9,9 @@ import (
 	"io"
 	"net/netip"
 	"os"
-	"os/exec"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/client"
@@ -20,10 +20,11 @@ import (
 	"github.com/keepmesh/keepmesh/lab/script"
 )
 
-var demoVIP = netip.MustParseAddr("10.99.0.100")
+var demoVIP = netip.MustParseAddr("10.0.0.100")
 
 const (
-	demoClient  = "10.99.0.50" // also the nodes' gateway, which a pair needs for a quick failover
+	demoClient  = "10.0.0.1" // also the nodes' gateway, which a pair needs for a quick failover
+	keyBytes    = 32
 	pairSize    = 2
 	demoKeyFile = "/etc/keepmesh/gossip.key"
 	// demoTimeout limits each wait for an expected event.
@@ -37,7 +38,7 @@ type demoNode struct {
 	priority int
 }
 
-var demoNodes = []demoNode{{"lb1", "10.99.0.1", 150}, {"lb2", "10.99.0.2", 100}, {"lb3", "10.99.0.3", 50}}
+var demoNodes = []demoNode{{"lb1", "10.0.0.11", 150}, {"lb2", "10.0.0.12", 100}, {"lb3", "10.0.0.13", 50}}
 
 // skew returns Skew_Time for VRRP version 2 with one advert per second (RFC 3768, section 6.1).
 func (n demoNode) skew() time.Duration { return time.Duration(256-n.priority) * time.Second / 256 }
@@ -82,8 +83,12 @@ func seedLines(members []demoNode) string {
 }
 
 func (n demoNode) meshConf(members []demoNode) string {
+	lines := seedLines(members)
+	if !lab.HasReadOnly() {
+		lines += "pushed_commands none\n" // a user's scripts would change this machine's files
+	}
 	return fmt.Sprintf("mesh {\ncluster_name demo\nnode_name %s\nbind %s\n%sencrypt_key_file %s\n}\n",
-		n.name, n.addr, seedLines(members), demoKeyFile)
+		n.name, n.addr, lines, demoKeyFile)
 }
 
 type demo struct {
@@ -94,13 +99,15 @@ type demo struct {
 	broken   int // results that were not as expected
 	unproven int // such results on a machine that was too busy to measure
 
+	foreground atomic.Int32 // the process group of the command that has the terminal, or 0
+
 	program string
 	key     string
 	nodes   *trio
 	other   *trio // the same nodes running keepalived; nil if not compared
 }
 
-// trio is a LAN with up to three nodes and a client. With three nodes, it drops multicast.
+// trio is a LAN with up to three nodes and a client.
 type trio struct {
 	members []demoNode
 	lab     *lab.Lab
@@ -110,7 +117,13 @@ type trio struct {
 	client  *lab.Host        // the host that probes the address
 }
 
-func newTrio(ctx context.Context, name string, members []demoNode) (*trio, error) {
+// The kinds of LAN.
+const (
+	withMulticast    = true
+	withoutMulticast = false
+)
+
+func newTrio(ctx context.Context, name string, members []demoNode, hasMulticast bool) (*trio, error) {
 	l, err := lab.New(ctx, lab.Options{Name: name})
 	if err != nil {
 		return nil, err
@@ -124,7 +137,7 @@ func newTrio(ctx context.Context, name string, members []demoNode) (*trio, error
 			t.hosts = append(t.hosts, add(n.name, n.addr))
 		}
 		t.client = add("client", demoClient)
-		if len(members) > pairSize {
+		if !hasMulticast {
 			script.Must(l.DropMulticast(ctx))
 		}
 	}); err != nil {
@@ -133,16 +146,25 @@ func newTrio(ctx context.Context, name string, members []demoNode) (*trio, error
 	return t, nil
 }
 
-// build creates the pair of the first scene.
-func (d *demo) build(ctx context.Context, compare bool) {
+// begin prints the introduction, and creates the cluster's key.
+func (d *demo) begin(opt Options) {
 	key := make([]byte, keyBytes)
 	rand.Read(key) // never fails
 	// Use the executable's path, because /proc/self is different inside a lab host.
 	d.program, d.key = script.Must(os.Executable()), base64.StdEncoding.EncodeToString(key)
+	d.screen.say("A few nodes and a client run in network namespaces on this machine.")
+	d.screen.say("Press Ctrl-C to stop and clean up.\n")
+	if lab.Rootless() {
+		d.screen.say(opt.needsRoot(d.program) + "\n")
+	}
+}
+
+// build creates the pair of the first scene.
+func (d *demo) build(ctx context.Context, compare bool) {
 	if compare {
 		d.buildOther(ctx)
 	}
-	took := d.form(ctx, demoNodes[:pairSize], demoNode.pairConf)
+	took := d.form(ctx, demoNodes[:pairSize], withMulticast, demoNode.pairConf)
 	d.awaitHolder(ctx, 0)
 	d.awaitOther(ctx)
 	d.screen.say(fmt.Sprintf("lb1 and lb2 formed a pair in %.1f s. They use failover_speed quick.", took.Seconds()))
@@ -155,14 +177,16 @@ func (d *demo) build(ctx context.Context, compare bool) {
 
 // form starts a cluster whose nodes have the given keepalived.conf. It returns how long they took to
 // join.
-func (d *demo) form(ctx context.Context, members []demoNode, conf func(demoNode) string) time.Duration {
+func (d *demo) form(ctx context.Context, members []demoNode, hasMulticast bool, conf func(demoNode) string) time.Duration {
 	ctx, cancel := context.WithTimeout(ctx, 2*demoTimeout)
 	defer cancel()
-	d.nodes = script.Must(newTrio(ctx, fmt.Sprint("demo", len(members)), members))
+	d.nodes = script.Must(newTrio(ctx, fmt.Sprint("demo", len(members)), members, hasMulticast))
 	began := time.Now()
 	for i, h := range d.nodes.hosts {
-		script.Must(h.Run(ctx, "ip", "route", "add", "default", "via", demoClient))
-		d.start(i, conf(members[i]))
+		script.Check(h.WriteFile(demoKeyFile, 0o600, []byte(d.key+"\n")))
+		script.Check(h.WriteFile(lab.MeshConf, 0o600, []byte(members[i].meshConf(members))))
+		script.Check(h.WriteFile(lab.KeepalivedConf, 0o644, []byte(conf(members[i]))))
+		d.start(ctx, i)
 	}
 	d.await(ctx, "the nodes did not all join", func() bool { return d.joined(ctx) })
 	return time.Since(began)
@@ -199,15 +223,11 @@ func (d *demo) awaitOther(ctx context.Context) {
 
 // buildOther starts three nodes with keepalived, where it is installed.
 func (d *demo) buildOther(ctx context.Context) {
-	// It is usually not in an ordinary user's PATH.
-	if !slices.ContainsFunc([]string{"keepalived", "/usr/sbin/keepalived", "/usr/local/sbin/keepalived"}, func(name string) bool {
-		_, err := exec.LookPath(name)
-		return err == nil
-	}) {
+	if !isInstalled("keepalived") {
 		d.screen.say("keepalived is not installed, so it is not compared.")
 		return
 	}
-	t, err := newTrio(ctx, "demo-k", demoNodes)
+	t, err := newTrio(ctx, "demo-k", demoNodes, withoutMulticast)
 	if err != nil {
 		return
 	}
@@ -220,10 +240,11 @@ func (d *demo) buildOther(ctx context.Context) {
 	d.other = t
 }
 
-func (d *demo) start(i int, conf string) {
-	h, n := d.nodes.hosts[i], demoNodes[i]
-	script.Check(h.WriteFile(demoKeyFile, 0o600, []byte(d.key+"\n")))
-	d.nodes.daemons[i] = script.Must(h.Keepmesh(d.program, conf, n.meshConf(d.nodes.members)))
+// start starts a node's daemon from the files on its disk.
+func (d *demo) start(ctx context.Context, i int) {
+	h := d.nodes.hosts[i]
+	script.Must(h.Run(ctx, "ip", "route", "replace", "default", "via", demoClient))
+	d.nodes.daemons[i] = script.Must(h.Start(lab.Cmd{Argv: []string{d.program, "run"}, ReadOnly: lab.HasReadOnly()}))
 	d.nodes.clients[i] = client.New(script.Must(h.Outside(lab.RunDir)))
 }
 
@@ -270,7 +291,7 @@ func (d *demo) within(ctx context.Context, backup int) (within time.Duration, li
 		}
 		x := s.Instances[0].Replaced
 		within, limit = time.Duration(x.WithinMS)*time.Millisecond, x.Text
-		return x.Stays() || x.Why == "" && within < demoAdvert
+		return x.Stays() || (x.Why == "" && within < demoAdvert)
 	})
 	return within, limit
 }
