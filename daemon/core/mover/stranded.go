@@ -111,7 +111,8 @@ func (m *Machine) IsBlind() bool {
 func (m *Machine) giveWay(now time.Duration) {
 	isHandedOver := m.handover != nil && (m.handover.agreed || m.handover.done)
 	isIgnored := m.had && !m.seen && now-m.since >= m.cfg.Switch // accepted, but not carried out
-	isFailing := m.misses > 0 || isIgnored
+	isUnderWay := m.had && !m.seen && !m.confirms                // a refused repetition does not cancel it
+	isFailing := (m.misses > 0 && !isUnderWay) || isIgnored
 	if !isFailing || m.write != nil || isHandedOver {
 		return
 	}

@@ -171,3 +171,14 @@ func TestADeadBackupOutdatesNoConfirmation(t *testing.T) {
 		t.Errorf("the address is served: %t; status calls it served: %t", w.isServed(w.instance), w.claimsService())
 	}
 }
+
+func TestARefusedRepetitionDoesNotUndoAnAcceptedMove(t *testing.T) {
+	for _, delay := range []time.Duration{25 * time.Second, time.Minute, 85 * time.Second} {
+		w := paused(func(w *world) { w.cloud.slow = &slowness{delay: delay, accepts: true, locks: true} })
+		for end := w.now + 5*time.Minute; w.now < end; w.step() {
+			if !w.on[1].holds {
+				t.Fatalf("with moves of %s, the new holder has resigned at %s", delay, w.now)
+			}
+		}
+	}
+}
