@@ -248,3 +248,13 @@ func TestSystemCAsMayChange(t *testing.T) {
 	copyFile(t, ca, filepath.Join(dir, "ca.pem"))
 	wantCheck(t, e, true, "status 200")
 }
+
+func TestRefusedHandshakeWithoutANameSuggestsHostHeader(t *testing.T) {
+	url := replying(t, &tls.Config{}, okReply) // it has no certificate for any name
+	for host, wantsHint := range map[string]bool{"": true, "www.example": false} {
+		got := endpoint(t, EndpointConfig{URL: url, Host: host, Insecure: true}).Check(t.Context(), longTimeout)
+		if got.OK || strings.Contains(got.Reason, "host_header") != wantsHint {
+			t.Errorf("host_header %q: got %+v", host, got)
+		}
+	}
+}

@@ -156,7 +156,11 @@ func (v *verifier) handshakeFailure(err error, timeout time.Duration) outcome {
 	}
 	o := failed(printable(tlsFailure(err, timeout).Reason))
 	if isAlert(err) && !v.requested {
-		o.Reason += " (if curl succeeds, the server needs a cipher or protocol that only a script can check)"
+		hint := "if curl succeeds, the server needs a cipher or protocol that only a script can check"
+		if net.ParseIP(v.serverName) != nil { // TLS sends no server name then
+			hint = "set host_header if the server needs a name; " + hint
+		}
+		o.Reason += " (" + hint + ")"
 	}
 	return v.withClientHint(o, err)
 }
