@@ -53,6 +53,7 @@ func TestCloudExamplePrograms(t *testing.T) {
 		{"ovh", "self", "", 0, "ns1.example", ""},
 		{"ovh", "read 203.0.113.7", `{"ip":"203.0.113.7/32","routedTo":{"serviceName":"ns2.example"}}` + "\n200", 0, "203.0.113.7 ns2.example", "X-Ovh-Signature: $1$"},
 		{"ovh", "read 203.0.113.7", `{"ip":"203.0.113.7/32","routedTo":null}` + "\n200", 0, "203.0.113.7 -", ""},
+		{"ovh", "read 203.0.113.7", `{"routedTo":{"serviceName":null}}` + "\n200", 0, "203.0.113.7 -", ""},
 		{"ovh", "read 203.0.113.23", `{"routedTo":{"serviceName":"ns2.example"}}` + "\n200", 0, "203.0.113.23 ns2.example", "/ip/203.0.113.16%2F29"},
 		{"ovh", "move ns1.example 203.0.113.17 203.0.113.18", "{}\n200", 0, "", "/ip/203.0.113.16%2F29/move"},
 		{"ovh", "move ns1.example 203.0.113.24", "{}\n200", 0, "", "/ip/203.0.113.24/move"},
