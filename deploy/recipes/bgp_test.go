@@ -34,6 +34,12 @@ func TestBGP(t *testing.T) {
 	p.await("lb1", "keepmesh status", "survives the loss of 1")
 	p.raisesNoAlert()
 
+	p.run("lb1", "systemctl stop bird")
+	announcers("lb2")
+	p.run("lb1", "systemctl start bird")
+	p.await("lb1", "keepmesh failover VI_web --to lb1", "lb1")
+	announcers("lb1")
+
 	// The guardian is frozen too, so that it cannot replace the vrrp process: only the script acts.
 	p.run("lb1", "kill -STOP $(systemctl show -P MainPID keepmesh) $(cat /run/keepmesh/vrrp.pid)")
 	announcers("lb2")
