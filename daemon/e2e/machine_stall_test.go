@@ -1,6 +1,8 @@
 package e2e
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -8,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/keepmesh/keepmesh/lab"
@@ -78,10 +81,42 @@ func (m *stallMonitor) longestSince(begin time.Duration) (longest time.Duration)
 func noteStalls(t *testing.T) {
 	monitor, begin := machineStalls(), lab.Now()
 	t.Cleanup(func() {
-		if stall := monitor.longestSince(begin); t.Failed() && stall > 0 {
+		if stall := monitor.longestSince(begin); t.Failed() && excuses(stall, t) {
 			t.Attr("stall", fmt.Sprintf("%d ms", stall.Milliseconds()))
 		}
 	})
+}
+
+// timedOut has the names of the top-level tests in which a wait of many seconds has expired.
+var timedOut sync.Map
+
+func topLevelName(t *testing.T) string {
+	name, _, _ := strings.Cut(t.Name(), "/")
+	return name
+}
+
+func noteTimeout(t *testing.T) { timedOut.Store(topLevelName(t), true) }
+
+// excuses reports whether a stall can explain the failure of a test. A timeout needs one of seconds.
+func excuses(stall time.Duration, t *testing.T) bool {
+	if _, found := timedOut.Load(topLevelName(t)); found {
+		return stall >= 2*time.Second
+	}
+	return stall > 0
+}
+
+// watchedDeadline notes a timeout when a wait sees it. Most deadlines expire unseen, after their wait.
+type watchedDeadline struct {
+	context.Context
+	t *testing.T
+}
+
+func (d watchedDeadline) Err() error {
+	err := d.Context.Err()
+	if errors.Is(err, context.DeadlineExceeded) {
+		noteTimeout(d.t)
+	}
+	return err
 }
 
 func readStolenTimes() []time.Duration {
@@ -128,4 +163,19 @@ func TestOnlyLongAndRecentDelaysAreStalls(t *testing.T) {
 			t.Errorf("got a stall of %s since %s, want %s", got, begin, want)
 		}
 	}
+}
+
+func TestShortStallExcusesNoTimeout(t *testing.T) {
+	defer timedOut.Delete(t.Name())
+	synctest.Test(t, func(t *testing.T) {
+		const short = 80 * time.Millisecond
+		ctx := deadline(t, waitTimeout)
+		<-ctx.Done()
+		if !excuses(short, t) {
+			t.Error("an unused deadline counts as a timeout")
+		}
+		if ctx.Err() == nil || excuses(short, t) || !excuses(10*time.Second, t) {
+			t.Error("after a timeout, a long stall must be the only excuse")
+		}
+	})
 }

@@ -67,6 +67,7 @@ func (w *world) withinAMinute(what string, ok func() bool) {
 	w.t.Helper()
 	for began := time.Now(); !ok(); w.pass(250 * time.Millisecond) {
 		if time.Since(began) > time.Minute {
+			noteTimeout(w.t)
 			w.t.Fatalf("timed out waiting for %s", what)
 		}
 	}

@@ -58,7 +58,7 @@ func TestHealthAndEvents(t *testing.T) {
 		return two == 200
 	}, func() string { return "" })
 	if both {
-		t.Error("both nodes reported themselves as the holder")
+		violated(t, "both nodes reported themselves as the holder")
 	}
 	becomes(1, "/healthz", 503)
 	f.thaw(first, pid)

@@ -154,6 +154,7 @@ func (g *scalingGroup) await(what string, pending func() string) {
 			return
 		}
 		if time.Now().After(end) {
+			noteTimeout(g.t)
 			g.t.Fatalf("timed out waiting for %s: %s", what, reason)
 		}
 	}

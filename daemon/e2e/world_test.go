@@ -50,7 +50,10 @@ func deadline(t *testing.T, d time.Duration) context.Context {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), d)
 	t.Cleanup(cancel)
-	return ctx
+	if d < waitTimeout {
+		return ctx // a short wait may be meant to expire
+	}
+	return watchedDeadline{ctx, t}
 }
 
 // host adds a host with one interface.
@@ -223,6 +226,7 @@ func (w *world) eventually(what string, ok func() bool, last func() string) {
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():
+			noteTimeout(w.t)
 			w.t.Fatalf("timed out waiting for %s; last seen: %s", what, testlog.Excerpt(w.t, "last-seen", last()))
 		}
 	}
