@@ -22,9 +22,10 @@ jobs:
           - make check
           - make test-full PARTS="slow race kernel"
           - make test-full PARTS=labs
+          - make test-full PARTS=race-packages
     # The tests compare keepmesh with Debian 12's keepalived, and create namespaces.
     container:
-      image: golang:bookworm
+      image: golang:1.26-bookworm
       options: --privileged --init
     env:
       GOTOOLCHAIN: auto

@@ -19,7 +19,7 @@ jobs:
       matrix:
         target: [test-release, platforms, older-releases]
     container:
-      image: golang:bookworm
+      image: golang:1.26-bookworm
       options: --privileged --init
     env:
       GOTOOLCHAIN: auto
@@ -29,6 +29,10 @@ jobs:
         with:
           fetch-depth: 0 # the tests build earlier releases
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - name: Allow user namespaces, which Ubuntu's runners restrict
+        run: |
+          setting=/proc/sys/kernel/apparmor_restrict_unprivileged_userns
+          [ ! -e $setting ] || echo 0 >$setting
       - run: apt-get -qq update && make ${{ matrix.target }}
   release:
     needs: [test, more]
