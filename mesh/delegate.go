@@ -97,14 +97,17 @@ func (d *delegate) NotifyAlive(n *memberlist.Node) error {
 	if a.uuid != d.id.UUID() && d.isOwn(addrOf(n)) {
 		return fmt.Errorf("%s had this node's address before, as until a reset", a.uuid)
 	}
-	if a.uuid != d.id.UUID() && d.cfg.Removed(a.uuid) {
+	if a.uuid == d.id.UUID() {
+		return nil // memberlist must see stale gossip about this node in order to refute it
+	}
+	if d.cfg.Removed(a.uuid) {
 		if d.table.left(a.uuid, a.Boot) { // a stale message, which a new member may still pass on
 			return fmt.Errorf("%s (%s) has left, and was removed", addrOf(n), a.uuid)
 		}
 		err := fmt.Errorf("node %s (%s, %s) was removed from the cluster; run `keepmesh cluster reset` on it to let it join as a new member", a.name, addrOf(n), a.uuid)
 		return d.rejectLocked(err, addrOf(n), a.uuid)
 	}
-	if a.uuid != d.id.UUID() && d.cfg.Superseded(a.uuid, a.Term) {
+	if d.cfg.Superseded(a.uuid, a.Term) {
 		return d.rejectLocked(fmt.Errorf("%s is an outdated copy of node %s, which now runs elsewhere", addrOf(n), a.name), addrOf(n))
 	}
 	for uuid, other := range d.members {

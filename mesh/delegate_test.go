@@ -70,3 +70,22 @@ func testRefreshWakesWatchersOnlyIfItHasNews(t *testing.T) {
 		}
 	}
 }
+
+// memberlist refutes stale gossip about this node only if the delegate admits it.
+func TestGossipAboutThisNodeIsAdmittedWhateverItsName(t *testing.T) {
+	virtual.Test(t, testGossipAboutThisNodeIsAdmittedWhateverItsName)
+}
+
+func testGossipAboutThisNodeIsAdmittedWhateverItsName(t *testing.T) {
+	l := newLAN()
+	before := newHost(t, newLAN(), 3)
+	before.name = "lb2"
+	stale := before.start(t).list.LocalNode()
+	after := newHost(t, l, 1, 2)
+	after.dir = before.dir
+	renamed := after.start(t)
+	meet(t, renamed, newHost(t, l, 2, 1).start(t))
+	if err := (&delegate{renamed.Mesh}).NotifyAlive(stale); err != nil {
+		t.Error(err)
+	}
+}
