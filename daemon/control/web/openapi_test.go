@@ -110,7 +110,7 @@ func (s *schemas) of(t *testing.T, x reflect.Type) object {
 	case reflect.Slice, reflect.Array:
 		return object{"type": "array", "items": s.of(t, x.Elem())}
 	case reflect.Map:
-		return object{"type": "object", "additionalProperties": s.of(t, x.Elem())}
+		return object{"type": "object", "additionalProperties": orNull(x.Elem(), s.of(t, x.Elem()))}
 	case reflect.Interface:
 		return object{}
 	case reflect.Struct:
@@ -144,6 +144,20 @@ func (s *schemas) of(t *testing.T, x reflect.Type) object {
 	return nil
 }
 
+// orNull lets a schema allow null if a value of the type can be nil.
+func orNull(x reflect.Type, schema object) object {
+	if !slices.Contains([]reflect.Kind{reflect.Pointer, reflect.Slice, reflect.Map}, x.Kind()) {
+		return schema
+	}
+	if schema["$ref"] != nil {
+		return object{"anyOf": []any{schema, object{"type": "null"}}}
+	}
+	if schema["type"] != nil {
+		schema["type"] = []any{schema["type"], "null"}
+	}
+	return schema
+}
+
 func (s *schemas) structure(t *testing.T, x reflect.Type) object {
 	properties, required := object{}, []any{}
 	former, _ := s.former[x.Name()].(object)
@@ -163,6 +177,9 @@ func (s *schemas) structure(t *testing.T, x reflect.Type) object {
 					p[word] = old[word]
 				}
 			}
+		}
+		if options == "" {
+			p = orNull(f.Type, p)
 		}
 		properties[name] = p
 		// What is nil stands there as null, and so is none that can be relied on.
@@ -262,7 +279,7 @@ func describe(t *testing.T, s *schemas, op object, route string, asks, answers a
 	if strings.HasSuffix(route, "/events") {
 		kind = "application/x-ndjson"
 	}
-	op["responses"].(object)["200"].(object)["content"] = object{kind: object{"schema": s.of(t, reflect.TypeOf(answers))}}
+	op["responses"].(object)["200"].(object)["content"] = object{kind: object{"schema": orNull(reflect.TypeOf(answers), s.of(t, reflect.TypeOf(answers)))}}
 }
 
 // parameters sets those of the query, and keeps the others.
