@@ -210,6 +210,11 @@ func permitted() error {
 			missing = append(missing, c.name)
 		}
 	}
+	if len(missing) > 0 && os.Geteuid() == 0 {
+		return fmt.Errorf("root may not change addresses or open raw sockets here (missing %s); start a container with "+
+			"--cap-add NET_ADMIN --cap-add NET_RAW, and add BPF, SYS_ADMIN, SYS_NICE and IPC_LOCK for fencing and quick failovers (%w)",
+			strings.Join(missing, " and "), ErrPermission)
+	}
 	if len(missing) > 0 {
 		return fmt.Errorf("this user may not change addresses or open raw sockets (missing %s); run it as root, or give "+
 			"the service AmbientCapabilities=CAP_NET_ADMIN CAP_NET_RAW (%w)",
