@@ -59,6 +59,7 @@ func (d *decoder) checkScripts() {
 			continue
 		}
 		x, runs := d.checkScriptFile(u)
+		d.checkPrivileges(u, x)
 		if !runs {
 			if u.tracked != nil && !redirection(u.spec.Args[0]) {
 				disabled[u.tracked.Name] = true

@@ -44,6 +44,9 @@ type Options struct {
 	CPUs    int                                       // number of processors; 0 disables the check of CPU numbers
 	Resolve func(host string) bool                    // whether a host name resolves
 	Regex   func(expr string, options []string) error // why an expression cannot be used with its regex_options
+	// CanRun returns why the daemon could never run a program as a user. An empty user is the daemon's
+	// own, and an empty file is unknown. Only a daemon can tell; see [CanRun].
+	CanRun func(user, file string) error
 	// Addresses lists the machine's addresses in a subnet, except those that it knows to be virtual.
 	Addresses func(subnet netip.Prefix) []HostAddress
 	// Chosen maps subnets, such as "10.0.0.0/24", to the interfaces that they already stand for. An entry
