@@ -9,6 +9,7 @@ import (
 	"io"
 	"net/netip"
 	"os"
+	"path/filepath"
 	"runtime"
 	"strconv"
 	"strings"
@@ -52,6 +53,10 @@ func (c *Conn) Sysctl(name Sysctl) (string, error) {
 
 // SetSysctl implements [Kernel].
 func (c *Conn) SetSysctl(name Sysctl, value string) error {
+	// Root restores names from the state file of a daemon that may have run as an ordinary user.
+	if !filepath.IsLocal(string(name)) {
+		return fmt.Errorf("%q is not a network sysctl", string(name))
+	}
 	f, err := openIn(c.netNS, "/proc/sys/net/"+string(name), os.O_WRONLY)
 	if err != nil {
 		return err
