@@ -206,6 +206,9 @@ func joinAsWitness(cmd *cobra.Command, w *cluster.Witness, q client.Join) error 
 	case cmd.Flags().Changed("run-dir"):
 		return errors.New("a witness has its own run directory; leave out --run-dir")
 	}
+	if err := confine.CheckHost(); err != nil {
+		return err
+	}
 	if err := w.Join(cmd.Context(), q); err != nil {
 		return err
 	}

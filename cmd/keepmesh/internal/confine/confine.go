@@ -46,6 +46,9 @@ func Witness(name string, out io.Writer) error {
 	if isRunning && !belongsToRoot(configDir+"/.") {
 		return nil
 	}
+	if err := CheckHost(); err != nil {
+		return err
+	}
 	usualDirs := []string{configDir, w.DataDir(), w.RunDir()}
 	dirs := slices.Clone(usualDirs)
 	var settings []string
@@ -97,6 +100,16 @@ func Witness(name string, out io.Writer) error {
 	for _, dir := range dirs {
 		if err := giveDirectory(dir, w.MeshFile(), uid, gid); err != nil {
 			return fmt.Errorf("cannot give %s to the user %s: %w", dir, user, err)
+		}
+	}
+	return nil
+}
+
+// CheckHost refuses a host on which another user could redirect the directories of witnesses.
+func CheckHost() error {
+	for _, dir := range []string{filepath.Dir(config.DefaultMeshFile), config.DefaultDataDir, "/run/keepmesh"} {
+		if _, err := os.Stat(dir); err == nil && !belongsToRoot(dir+"/.") {
+			return fmt.Errorf("%s does not belong to root, as with the drop-in unprivileged.conf, so its owner could replace a witness's files; run the witness on another host", dir)
 		}
 	}
 	return nil
