@@ -66,7 +66,7 @@ const (
 	// The roster has the order in which voters have announced their stops.
 	NamedSuccessors Version = 10
 
-	// PortableChecks leaves bindto and bind_if out of the IDs under which nodes share check results. The
+	// PortableChecks (commit f5cff47f) leaves bindto and bind_if out of the IDs under which nodes share check results. The
 	// location of a cloud address has the age of the latest move with an unknown result.
 	// The record of the fencing policy has a waiver that lasts until a majority is back.
 	PortableChecks Version = 11
