@@ -21,13 +21,14 @@ type Board struct {
 
 	nodes          []node // sorted by name, without this one
 	quorum, leader bool
+	leaderName     string
 	forming        bool    // no quorum yet, and it is early
 	formBy         Instant // end of that; 0: not begun
 	ranks          []rank  // of one check, while it is being decided who runs it
 	pulse          pulse
 
 	down      map[ID]bool        // the log's
-	differing map[int32]struct{} // checks whose verdict is not the log's
+	differing map[int32]struct{} // checks whose verdict is not the log's, and for this node to propose
 	underWay  bool
 	next      Instant // no proposal before
 	outvoted  int     // checks that count as such
@@ -155,7 +156,7 @@ func (b *Board) Deadline() (Instant, bool) {
 	if b.nextAlone != 0 {
 		want(b.nextAlone)
 	}
-	if !b.underWay && b.leader && b.quorum && len(b.differing) > 0 {
+	if !b.underWay && b.quorum && len(b.differing) > 0 {
 		want(b.next)
 	}
 	return at, ok
@@ -296,7 +297,8 @@ func (b *Board) node(name string) *node {
 
 // membership takes the state of the cluster, and reports whether it is new.
 func (b *Board) membership(e *Members) bool {
-	changed := b.quorum != e.Quorum || b.leader != e.Leader
+	changed := b.quorum != e.Quorum || b.leader != e.Leader || b.leaderName != e.LeaderName
+	b.leaderName = e.LeaderName
 	b.quorum, b.leader = e.Quorum, e.Leader
 	b.forming = b.forming && !b.quorum
 	for _, name := range e.Alive {

@@ -104,7 +104,7 @@ func TestOneNodeAloneCannotTakeAServerDown(t *testing.T) {
 	}
 }
 
-func TestAgreementCountsOnceItIsInTheLog(t *testing.T) {
+func TestServerLeavesByTheResultsAndReturnsByTheLog(t *testing.T) {
 	b, out := New("lb1"), upByCheck{}
 	apply(out, b.Configure(0, []Check{{ID: 1, K: 2}, {ID: 2, K: 2, Real: 1}}))
 	apply(out, b.Step(0, &Members{Alive: []string{"lb2"}, Quorum: true, Leader: true}))
@@ -115,8 +115,8 @@ func TestAgreementCountsOnceItIsInTheLog(t *testing.T) {
 	if d := cmp.Diff(&Propose{Down: []ID{1}, Changed: 1}, p); d != "" {
 		t.Fatal(d)
 	}
-	if !out[1] {
-		t.Error("reported down before the log had the verdict")
+	if out[1] {
+		t.Error("a server that both nodes find dead waits for the log")
 	}
 	apply(out, b.Step(second, &Verdicts{Down: p.Down}))
 	if out[1] || !out[2] {
@@ -127,6 +127,34 @@ func TestAgreementCountsOnceItIsInTheLog(t *testing.T) {
 	_, p = apply(out, b.Step(2*second, &Local{ID: 1, Result: result(true)}))
 	if d := cmp.Diff(&Propose{Changed: 1}, p); d != "" {
 		t.Error(d)
+	}
+	if out[1] {
+		t.Error("reported up before the log had the verdict")
+	}
+}
+
+func TestOneNodeWithTheCheckProposes(t *testing.T) {
+	for leader, want := range map[string]string{"lb1": "lb1", "lb2": "lb2", "witness": "lb1"} {
+		for self, other := range map[string]string{"lb1": "lb2", "lb2": "lb1"} {
+			b, out := New(self), upByCheck{}
+			b.Configure(0, []Check{{ID: 1, K: 2}})
+			b.Step(0, &Members{Alive: []string{other, "witness"}, Quorum: true, Leader: self == leader, LeaderName: leader})
+			hear(b, out, other, map[ID]Result{1: result(false)})
+			if _, p := apply(out, b.Step(second, &Local{ID: 1, Result: result(false)})); (p != nil) != (self == want) {
+				t.Errorf("while %s leads, %s proposes %v", leader, self, p)
+			}
+		}
+	}
+}
+
+func TestMissingResultRevivesNoServer(t *testing.T) {
+	b, out := New("lb1"), upByCheck{}
+	b.Configure(0, []Check{{ID: 1, K: 1}})
+	b.Step(0, &Members{Alive: []string{"lb2"}, Quorum: true})
+	hear(b, out, "lb2", map[ID]Result{1: result(false)})
+	hear(b, out, "lb2", nil) // it restarts before the log has the verdict
+	if isUp, isTold := out[1]; isUp || !isTold {
+		t.Errorf("reported %v", out)
 	}
 }
 
@@ -205,6 +233,9 @@ func TestTheLastHealthyServerStays(t *testing.T) {
 		t.Fatalf("reported %v", out)
 	}
 	// The other server is now healthy for all nodes, so the protection ends.
+	for _, name := range []string{"lb2", "lb3"} {
+		hear(b, out, name, map[ID]Result{1: result(false), 2: result(true)})
+	}
 	apply(out, b.Step(0, &Verdicts{Down: []ID{1}}))
 	if out[1] || !out[2] {
 		t.Errorf("reported %v", out)
@@ -362,10 +393,11 @@ func TestInvariants(t *testing.T) {
 			}
 			checkTallies(t, b)
 			for id, up := range out {
-				if c := &b.checks[b.index[id]]; c.shared() && b.quorum && !up {
-					if fresh, _ := b.poll(b.index[id]); fresh >= c.need() && !b.down[id] {
-						t.Fatalf("check %d is reported down without a verdict", id)
-					}
+				c := &b.checks[b.index[id]]
+				fresh, downs := b.poll(b.index[id])
+				isAgreed := c.shared() && b.quorum && fresh >= c.need() && c.why != LastServer
+				if isAgreed && up != (downs < c.need() && !b.down[id]) {
+					t.Fatalf("check %d is reported up: %v, with %d failures; down in the log: %v", id, up, downs, b.down[id])
 				}
 			}
 		}
@@ -414,7 +446,7 @@ func checkTallies(t *rapid.T, b *Board) {
 		if !c.ownOrUp().Up {
 			reals[c.Real].own++
 		}
-		if isDown, ok := b.verdict(int32(n)); ok && isDown != b.down[c.ID] {
+		if isDown, ok := b.verdict(int32(n)); ok && isDown != b.down[c.ID] && b.proposes(int32(n)) {
 			differing++
 		}
 		if c.outvoted {

@@ -46,14 +46,17 @@ func (b *Board) want(n int32) Result {
 		fresh, downs := b.poll(n)
 		recorded := !b.down[c.ID]
 		switch {
+		case downs >= c.need():
+			// The log may be late, or have the check under the ID of another release.
+			return Result{Ran: true}
 		case fresh < c.need() && c.own.Ran:
 			return c.own
-		case fresh < c.need() && !c.told && recorded:
+		case fresh < c.need() && recorded:
 			return c.wanted
 		case fresh < c.need():
 			// Its nodes are about to run it, and the last verdict stands.
 			return Result{Ran: true, Up: recorded}
-		case !c.told && (downs < c.need()) != recorded:
+		case !c.told && !recorded:
 			// The first result of a check waits for the log.
 			return c.wanted
 		}
@@ -124,11 +127,27 @@ func (b *Board) vote(now Instant, n int32) {
 	c := &b.checks[n]
 	fresh, downs := b.poll(n)
 	b.noteAlone(now, c, c.chosen && c.own.Ran && !c.own.Up && fresh > 1 && downs == 1)
-	if isDown, ok := b.verdict(n); ok && isDown != b.down[c.ID] && b.index[c.ID] == n {
+	if isDown, ok := b.verdict(n); ok && isDown != b.down[c.ID] && b.index[c.ID] == n && b.proposes(n) {
 		b.differing[n] = struct{}{}
 	} else {
 		delete(b.differing, n)
 	}
+}
+
+// proposes reports whether this node proposes the verdict of a check. The leader does if it has the check,
+// and otherwise the first node by name that has it.
+func (b *Board) proposes(n int32) bool {
+	if b.leader {
+		return true
+	}
+	for i := range b.nodes {
+		o := &b.nodes[i]
+		hasCheck := o.alive && o.views[n]&known != 0
+		if hasCheck && (o.name == b.leaderName || o.name < b.self) {
+			return false
+		}
+	}
+	return b.leaderName != ""
 }
 
 // noteAlone records whether only this node finds a check down. The first node to notice a failure
@@ -189,7 +208,7 @@ func (b *Board) verdict(n int32) (isDown, ok bool) {
 
 // propose emits the verdicts that the log lacks, if a proposal is allowed now.
 func (b *Board) propose(now Instant, out []Action) []Action {
-	if !b.leader || !b.quorum || b.underWay || now < b.next || len(b.differing) == 0 {
+	if !b.quorum || b.underWay || now < b.next || len(b.differing) == 0 {
 		return out
 	}
 	p := &Propose{Changed: len(b.differing)}

@@ -7,9 +7,9 @@
 //	Proposed, Tick              Deadline()
 //
 // By default a check is local, and the node's own result applies, as in keepalived. With an
-// agreement of K, a check is down once K nodes have found it down. The leader proposes that
-// verdict, and it applies on every node once it is in the log, so all nodes remove the server at
-// about the same time.
+// agreement of K, a check is down once K nodes have found it down. One node proposes that
+// verdict to the log: the leader, or the first node with the check if the leader lacks it. A node
+// that sees K failures does not wait for the log, but a server returns only once the log agrees.
 //
 // A sharded check runs on only max(K, 1) nodes. They are chosen by rendezvous hashing from the live
 // nodes that have the check and can run it. The other nodes use the verdict.

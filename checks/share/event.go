@@ -72,9 +72,10 @@ type Heard struct {
 // Members is the state of the cluster. The results of nodes that are not alive are kept but do not
 // count.
 type Members struct {
-	Alive  []string // without this node
-	Quorum bool     // the log can be written
-	Leader bool     // this node proposes
+	Alive      []string // without this node
+	Quorum     bool     // the log can be written
+	Leader     bool     // this node is the Raft leader
+	LeaderName string   // empty if it is unknown
 }
 
 // Verdicts are the checks that the log has as down: all of them.

@@ -18,11 +18,12 @@ import (
 
 // Cluster is the state of the mesh that shared checks depend on.
 type Cluster struct {
-	Self   string        // name of this node
-	Others []ClusterNode // those that are alive
-	Quorum bool          // the replicated log can be written
-	Leader bool          // this node is the Raft leader
-	Down   []share.ID    // the checks that the log has as down
+	Self       string        // name of this node
+	Others     []ClusterNode // those that are alive
+	Quorum     bool          // the replicated log can be written
+	Leader     bool          // this node is the Raft leader
+	LeaderName string
+	Down       []share.ID // the checks that the log has as down
 	// OldIDs is nil unless a member is from before capability 11. It then has that member's IDs for the checks,
 	// by shared ID, and this node uses them too. A check that it omits uses its local ID.
 	OldIDs map[string]string
@@ -62,7 +63,7 @@ func (b *Balancer) mesh(c *Cluster) {
 		b.suspendAll()
 	}
 	b.shared(s.board.Step(b.shareNow(), &share.Verdicts{Down: c.Down}))
-	members := &share.Members{Quorum: c.Quorum, Leader: c.Leader}
+	members := &share.Members{Quorum: c.Quorum, Leader: c.Leader, LeaderName: c.LeaderName}
 	for _, n := range c.Others {
 		members.Alive = append(members.Alive, n.Name)
 		b.heard(n)
@@ -110,7 +111,7 @@ func (b *Balancer) shareAll() {
 			reals[key] = int32(len(reals))
 		}
 		k, sharded := b.plan.setup.Model.SharingOf(b.plan.made.Virtual[o.vs].Model)
-		id, target := s.idOf(&b.slots[n]), b.slots[n].target
+		id, target := s.idOf(&b.slots[n], k > 0 || sharded), b.slots[n].target
 		list[i] = share.Check{ID: id, Service: o.vs, Real: reals[key], K: uint8(k), Sharded: sharded && canShard(target)}
 		if st, ok := b.machine.State(n); ok {
 			list[i].Every, list[i].Confirm = st.Delay, confirmTime(&st, target)
@@ -127,9 +128,13 @@ func (b *Balancer) shareAll() {
 }
 
 // idOf returns the ID under which the nodes share a check.
-func (s *sharing) idOf(c *slot) share.ID {
+func (s *sharing) idOf(c *slot, hasVerdicts bool) share.ID {
 	if s.oldIDs == nil {
 		return share.IDOf(c.sharedID)
+	}
+	if hasVerdicts {
+		// With a second result, the old member would follow the log, which has no verdict under its ID yet.
+		return share.IDOf(c.id)
 	}
 	return share.IDOf(cmp.Or(s.oldIDs[c.sharedID], c.id))
 }

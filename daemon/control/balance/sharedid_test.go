@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmesh/keepmesh/checks/share"
 	"github.com/keepmesh/keepmesh/daemon/core/reach"
 	"github.com/keepmesh/keepmesh/daemon/translate"
 )
@@ -36,5 +37,12 @@ func TestChecksFromDifferentSourcesAreCompared(t *testing.T) {
 			got = slices.Concat(resultsAt(a, "lb1", b, step.atA), resultsAt(b, "lb2", a, step.atB))
 			return slices.Max(got) == reach.Reached
 		}, func() any { return got })
+	}
+}
+
+func TestAgreedCheckKeepsItsIDBesideAnOldNode(t *testing.T) {
+	s := sharing{oldIDs: map[string]string{"shared": "theirs"}}
+	if s.idOf(&slot{id: "own", sharedID: "shared"}, true) != share.IDOf("own") {
+		t.Error("the check has changed its ID before all nodes are upgraded")
 	}
 }
