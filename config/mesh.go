@@ -346,6 +346,9 @@ func (d *decoder) finishMesh() {
 		say("bootstrap_expect", Warning, OursOnly, "an observer does not bootstrap", "remove it here")
 	}
 	need(m.BootstrapExpect > 1 && !m.Has("join"), "join", "bootstrap_expect waits for the nodes that are listed in join")
+	if m.BootstrapExpect == 1 && len(m.Join) > 1 {
+		say("bootstrap_expect", Warning, OursOnly, "with 1, each node that starts with this file can form a cluster of its own", "set it to the number of voters before you start a second node")
+	}
 	if m.BootstrapExpect == 2 && m.Fencing.Policy == PolicyQuorum {
 		say("bootstrap_expect", Warning, OursOnly, "under the policy quorum, two voters cannot tolerate a failure", "add a witness, or use the policy availability")
 	}

@@ -408,6 +408,10 @@ func (p *parser) unknown(section string, s *stmt) {
 	}
 	problem.Keyword, problem.Hint = printable(s.key.Text), hint
 	problem.Message = "unknown keyword" + problem.ignoredPart()
+	// Many guides have this line in every checker.
+	if s.key.Text == "nb_get_retry" && strings.HasSuffix(section, "_CHECK") && !problem.skipsBlock {
+		problem.Severity, problem.Hint = Warning, "write retry instead"
+	}
 	p.d.reportHere(problem)
 	meant, words := "", s.words()
 	if hint != "" {
