@@ -66,12 +66,24 @@ func (p *planInput) next() (next *change, foreign []Peer) {
 		}
 	}
 	ours, foreign := p.split()
+	if len(foreign) > 0 && p.hasFormedAlone() {
+		return nil, foreign // both clusters would admit a node that has been reset
+	}
 	for _, step := range []func([]Peer) *change{p.admitAndUpdate, p.demoteAbsent, p.handOn, p.grow, p.expire} {
 		if c := step(ours); c != nil {
 			return c, foreign
 		}
 	}
 	return nil, foreign
+}
+
+// hasFormedAlone reports whether the cluster is a single server with bootstrap_expect 1.
+func (p *planInput) hasFormedAlone() bool {
+	if len(p.now.Servers) != 1 {
+		return false
+	}
+	self := p.peer(string(p.now.Servers[0].ID))
+	return self != nil && self.Local.Expect == 1
 }
 
 // split returns the live peers that belong to this cluster or to none, and those of another cluster.

@@ -38,6 +38,9 @@ type Instance struct {
 	Pool  Pool   `json:"g,omitzero"`
 	// CheckFails is set if a failing check lowers Effective. Nodes before capability 8 do not report it.
 	CheckFails bool `json:"w,omitempty"`
+	// Failures has hashes of the weighted checks that fail for the instance or its sync group. Nodes before
+	// capability 12 do not report it.
+	Failures []uint16 `json:"k,omitempty"`
 	// Leased is set if the instance needs a lease. Nodes before capability 9 do not report it.
 	Leased bool `json:"l,omitempty"`
 }

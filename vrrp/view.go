@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/netip"
 	"slices"
+	"strconv"
 	"time"
 )
 
@@ -32,6 +33,31 @@ type Contribution struct {
 	Cause  string
 
 	Reverse bool // as in Track
+	Value   bool // as in Track
+	Number  int  // the current number, if Value is set
+}
+
+// Fails reports whether the tracker is a check with the unwanted result, which is Down, or Up with
+// Reverse. A number has no result.
+func (c *Contribution) Fails() bool {
+	if c.Reverse {
+		return !c.Value && c.State == Up
+	}
+	return c.State == Down
+}
+
+// Failure identifies a tracker that lowers the priority or withholds its bonus. It is empty for any other
+// tracker, and for overrides. Routers on which a tracker fails alike have the same Failure.
+func (c *Contribution) Failure() string {
+	switch {
+	case c.ID == OperatorTracker || c.ID == SpreadTracker || c.Fault:
+		return ""
+	case c.Value && c.Amount < 0:
+		return string(c.ID) + "=" + strconv.Itoa(c.Amount)
+	case c.Amount < 0 || (c.Amount == 0 && c.Fails()):
+		return string(c.ID)
+	}
+	return ""
 }
 
 // InstanceView is what a Router knows about an instance, for status.
@@ -151,7 +177,7 @@ func (r *Router) view(i *instance) InstanceView {
 			e.amount = 0
 		}
 		v.Contributions = append(v.Contributions, Contribution{
-			ID: t.ID, State: k.state, Weight: t.Weight, Amount: e.amount, Fault: e.fault, Cause: k.cause, Reverse: t.Reverse,
+			ID: t.ID, State: k.state, Weight: t.Weight, Amount: e.amount, Fault: e.fault, Cause: k.cause, Reverse: t.Reverse, Value: t.Value, Number: k.value,
 		})
 		if e.unknown {
 			v.Waiting = append(v.Waiting, t.ID)

@@ -103,6 +103,8 @@ func showCommand() *cobra.Command {
 				what = strconv.FormatUint(n, 10)
 			} else if s, err := daemon(cmd).Status(cmd.Context()); err == nil {
 				what = cmp.Or(s.Config.File, what)
+				now, _ := daemon(cmd).Configs(cmd.Context()) // a daemon without a cluster has none
+				nodeID = cmp.Or(nodeID, now.IDs[now.Node])
 			} else if _, missing := os.Stat(what); missing != nil {
 				return err
 			}

@@ -60,11 +60,11 @@ func (p *pusher) flags(cmd *cobra.Command) {
 	f.BoolVar(&p.secrets, "secrets", false, secretsUsage)
 	f.StringVar(&p.comment, "comment", "", "a comment to show in 'config history'")
 	f.DurationVar(&p.options.Watch, "watch", 30*time.Second, "how long to watch the canary node, and then all nodes")
-	f.BoolVar(&p.options.Now, "now", false, "apply it on all nodes at once, without a canary")
+	f.BoolVar(&p.options.Now, "now", false, "apply it on all nodes at once, without a canary; it is rolled back only if no node can serve an address any more")
 	f.DurationVar(&p.options.Confirm, "confirm", 0, "roll back unless 'keepmesh config confirm' is run within this time")
 	f.StringSliceVar(&p.options.Skip, "skip", nil, "skip this node; it keeps its configuration until the next push")
 	f.Bool("json", false, "print the result as JSON, with the keys changed and version; progress goes to standard error")
-	f.BoolVar(&p.options.Force, "force", false, "push even if that ends all service, another host has a new address, or a router with the old configuration would also hold addresses")
+	f.BoolVar(&p.options.Force, "force", false, "push even if that ends all service, a check fails on all nodes with --now, another host has a new address, or a router with the old configuration would also hold addresses")
 }
 
 func pushCommand() *cobra.Command {
@@ -182,7 +182,11 @@ func wanted(cmd *cobra.Command, c *client.Client, args, skip []string, welcome f
 			return nil, err
 		}
 	}
-	if len(own.files) > 0 && len(args) == 0 && !own.edited {
+	if len(own.files) > 0 && len(args) == 0 && !own.isOnlyFile {
+		for _, node := range own.edited {
+			fmt.Fprintf(cmd.ErrOrStderr(), "note: the file of %s was edited since it was loaded. The merge applies those edits to %[1]s only; "+
+				"to apply a file to all nodes, name it\n", node)
+		}
 		return own.merge(welcome)
 	}
 	return fromFile(cmd, c, &now, args, &own)
@@ -190,9 +194,10 @@ func wanted(cmd *cobra.Command, c *client.Client, args, skip []string, welcome f
 
 // nodeFiles are the nodes' own files before the first push.
 type nodeFiles struct {
-	files   []confmerge.File
-	edited  bool // the local one has changed since it was loaded
-	serving bool // one of them has an instance or a virtual server
+	files      []confmerge.File
+	edited     []string // the nodes whose file has changed since it was loaded
+	isOnlyFile bool     // the local one was edited and the others are empty, so there is nothing to merge
+	serving    bool     // one of them has an instance or a virtual server
 }
 
 func fetchNodeFiles(ctx context.Context, c *client.Client, local string, skip []string) (own nodeFiles, err error) {
@@ -200,17 +205,26 @@ func fetchNodeFiles(ctx context.Context, c *client.Client, local string, skip []
 	if err != nil {
 		return own, err
 	}
+	var names []string
+	for _, f := range packed {
+		names = append(names, f.Node)
+	}
 	for _, f := range packed {
 		b, err := versions.Unpack(f.Packed)
 		if err != nil {
 			return own, err
 		}
-		own.files = append(own.files, confmerge.File{Node: f.Node, Bundle: b})
-		own.edited = own.edited || f.Edited && f.Node == local
-		if model, _ := config.Load(b, config.Options{NodeID: f.Node}); model != nil {
+		id := cmp.Or(f.ID, config.ReadingID(b, f.Node, "", names...))
+		own.files = append(own.files, confmerge.File{Node: f.Node, Bundle: b, ID: id})
+		if f.Edited {
+			own.edited = append(own.edited, f.Node)
+		}
+		if model, _ := config.Load(b, config.Options{NodeID: id}); model != nil {
 			own.serving = own.serving || len(model.Instances)+len(model.VirtualServers) > 0
 		}
 	}
+	othersHaveFiles := slices.ContainsFunc(own.files, func(f confmerge.File) bool { return f.Node != local && !f.Bundle.Empty() })
+	own.isOnlyFile = slices.Contains(own.edited, local) && !othersHaveFiles
 	return own, nil
 }
 
@@ -233,7 +247,7 @@ func (own *nodeFiles) merge(welcome func(confmerge.Lacks) (bool, error)) (*pushI
 	if err != nil {
 		return nil, err
 	}
-	return &pushInput{text: b, made: true, idle: len(guests) == 0, sources: sourcesOf(own.files)}, withSecrets(b)
+	return &pushInput{text: b, made: true, idle: len(guests)+len(own.edited) == 0, sources: sourcesOf(own.files)}, withSecrets(b)
 }
 
 // fromFile reads the named file, or else the node's own. On a first push it is adapted to the other
@@ -249,7 +263,8 @@ func fromFile(cmd *cobra.Command, c *client.Client, now *client.Configs, args []
 	if err != nil {
 		return nil, err
 	}
-	b, err := gather(source, now.Members)
+	ids := memberIDs(now)
+	b, err := gather(source, ids)
 	if err != nil {
 		return nil, err
 	}
@@ -266,7 +281,7 @@ func fromFile(cmd *cobra.Command, c *client.Client, now *client.Configs, args []
 			w.sources = append(keptBy(w.text, own.files), inforce.Hash(b), inforce.TextHash(b))
 		}
 	}
-	warnOfUnknownIDs(cmd.ErrOrStderr(), w.text, now.Members)
+	warnOfUnknownIDs(cmd.ErrOrStderr(), w.text, ids)
 	active, ok := now.Entry(now.Kept)
 	wasMerged := slices.Contains(active.Sources, inforce.Hash(b)) || slices.Contains(active.Sources, inforce.TextHash(b))
 	isOutdated := now.OwnOutdated && filepath.Join(b.Dir, b.Name) == now.OwnFile
@@ -288,12 +303,20 @@ func fromFile(cmd *cobra.Command, c *client.Client, now *client.Configs, args []
 	// A damaged previous version must not block the push that replaces it.
 	if previous, err := c.ConfigText(cmd.Context(), now.Kept); err == nil {
 		warnOfLevelledPriorities(cmd.ErrOrStderr(), now, previous, w.text)
-		if lost := confmerge.LostDifferences(previous, w.text, now.Node, now.Members); len(args) == 0 && len(lost) > 0 {
+		if lost := confmerge.LostDifferences(previous, w.text, now.IDOf(now.Node), ids); len(args) == 0 && len(lost) > 0 {
 			w.old = cmp.Or(w.old, fmt.Sprintf("%s would replace the settings that other nodes have of their own (%s); keep them with lines such as `@NODE priority 90`",
 				file, phrase.FirstOf(lost, maxListedChanges)))
 		}
 	}
 	return w, nil
+}
+
+// memberIDs returns the names by which the members select their @id lines.
+func memberIDs(now *client.Configs) (ids []string) {
+	for _, member := range now.Members {
+		ids = append(ids, now.IDOf(member))
+	}
+	return ids
 }
 
 // warnOfUnknownIDs warns if a text has @id lines for names that no member has, while a member has
@@ -318,9 +341,9 @@ func warnOfUnknownIDs(w io.Writer, text *config.Bundle, members []string) {
 
 // warnOfLevelledPriorities warns if a text gives all nodes the same priority where they now differ.
 func warnOfLevelledPriorities(w io.Writer, now *client.Configs, previous, text *config.Bundle) {
-	if all := confmerge.Levelled(previous, text, now.Members); len(all) > 0 {
+	if all := confmerge.Levelled(previous, text, memberIDs(now)); len(all) > 0 {
 		fmt.Fprintf(w, "warning: the nodes have different priorities for %s, but this file gives them all the same; "+
-			"write lines such as `@%s priority 100`, or use `keepmesh config edit`\n", strings.Join(all, ", "), now.Node)
+			"write lines such as `@%s priority 100`, or use `keepmesh config edit`\n", strings.Join(all, ", "), now.IDOf(now.Node))
 	}
 }
 
@@ -338,8 +361,8 @@ func author(cmd *cobra.Command, c *client.Client, node string) string {
 // keptBy returns the hashes of those files whose nodes would behave the same under text.
 func keptBy(text *config.Bundle, files []confmerge.File) []string {
 	return sourcesOf(slices.DeleteFunc(slices.Clone(files), func(f confmerge.File) bool {
-		own, _ := config.Load(f.Bundle, config.Options{NodeID: f.Node})
-		next, _ := config.Load(text, config.Options{NodeID: f.Node})
+		own, _ := config.Load(f.Bundle, config.Options{NodeID: f.ID})
+		next, _ := config.Load(text, config.Options{NodeID: f.ID})
 		return own == nil || next == nil || len(config.Diff(own, next)) > 0
 	}))
 }
@@ -439,6 +462,7 @@ func (p *pusher) rollOut(cmd *cobra.Command, c *client.Client, w *pushInput) (pu
 	if w.over == 0 {
 		undo = undoOfFirstPush(cmd.Context(), c, p.options.Skip)
 	}
+	defer onInterrupt(cmd, pushContinues)()
 	answer, err := c.PushConfig(cmd.Context(), want)
 	if lost := new(url.Error); errors.As(err, &lost) {
 		return pushResult{}, fmt.Errorf("%w; the push may still have started, check with `keepmesh config history`", err)

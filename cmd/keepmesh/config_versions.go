@@ -35,6 +35,7 @@ func pendingCommand() *cobra.Command {
 			}
 			p := now.Push
 			fmt.Fprintf(cmd.OutOrStdout(), "push %s: version %d by %s from %s since %s\n", p.ID, p.Version, p.Who, p.From, p.Since.Local().Format(time.DateTime))
+			defer onInterrupt(cmd, pushContinues)()
 			return watchPush(cmd.Context(), cmd.OutOrStdout(), c, p.ID, p.Version, undoOf(p.Former))
 		},
 	}
@@ -142,7 +143,7 @@ func loadOne(cmd *cobra.Command, what, nodeID string) (cfg *config.Config, versi
 	if err == nil && nodeID == "" {
 		var now client.Configs
 		now, err = c.Configs(cmd.Context())
-		nodeID = config.ReadingID(b, now.Node, "", now.Members...)
+		nodeID = config.ReadingID(b, now.IDOf(now.Node), "", now.Members...)
 	}
 	if err != nil {
 		return nil, true, exitError{code: 2, text: err.Error()}

@@ -49,6 +49,8 @@ func drillCommand() *cobra.Command {
 		if !inJSON(cmd) {
 			printConnectionNotes(ctx, cmd.OutOrStdout(), c, args[0])
 		}
+		defer onInterrupt(cmd, "the current step of the drill finishes by itself, but the address may stay on the other node. "+
+			"`keepmesh status` shows the holder, and `keepmesh failover "+args[0]+"` moves it")()
 		if way == resigned {
 			return drillByResignation(ctx, cmd, c, args[0])
 		}

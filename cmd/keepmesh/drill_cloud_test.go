@@ -16,7 +16,7 @@ func TestADrillDoesNotOverrideAFailingProvider(t *testing.T) {
 		"on a LAN":         {want: true},
 		"in a cloud":       {cloud: &ipc.Cloud{}},
 		"unfit":            {cloud: &ipc.Cloud{}, first: status.Peer{Unfit: "no response"}},
-		"lowered priority": {cloud: &ipc.Cloud{}, first: status.Peer{Terms: []ipc.Term{{Amount: -10}}}, want: true},
+		"lowered priority": {cloud: &ipc.Cloud{}, first: status.Peer{Terms: []ipc.Term{{Tracker: "script:chk", Amount: -10}}}, want: true},
 	} {
 		first := status.Peer{Node: "lb1", State: "BACKUP", Live: true, Unfit: c.first.Unfit, Terms: c.first.Terms}
 		i := status.Instance{Name: "VI_1", Held: status.ByOne, Owner: "lb2", State: "MASTER", Cloud: c.cloud, Peers: []status.Peer{first}}

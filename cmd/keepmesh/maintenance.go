@@ -101,11 +101,10 @@ func maintenanceCommand() *cobra.Command {
 			}
 			return answer(cmd, out, err, func(w io.Writer) {
 				printHandedOver(w, out.Done)
-				if out.Warning != "" {
-					fmt.Fprintln(w, "! "+out.Warning)
-				}
-				if out.Unsaved != "" {
-					fmt.Fprintln(w, "! "+out.Unsaved)
+				for _, text := range []string{out.Warning, out.Note, out.Unsaved} {
+					if text != "" {
+						fmt.Fprintln(w, "! "+text)
+					}
 				}
 				switch m := out.Maintenance; {
 				case out.Deferred:

@@ -32,7 +32,10 @@ func simulateCommand() *cobra.Command {
 			"Each argument is one fault, and they happen in order:\n\n" + sim.Grammar + "\n\n" +
 			"Without --node, the running daemon supplies the nodes, their configurations and their current\n" +
 			"state (off, in maintenance, failing checks).\n" +
-			"Without a daemon, the file's @id lines name the nodes, and all of them start healthy.\n\n" +
+			"Without a daemon, the file's @id lines name the nodes, and all of them start healthy.\n" +
+			"A lost track_file gets the smallest number that causes FAULT or lowers the priority.\n" +
+			"The simulation begins after any preempt_delay that is running, and keeps the current effect of\n" +
+			"track_checks unchanged.\n\n" +
 			"Exit codes: 0 each address ends with one holder, 1 some have none or several, 2 the simulation cannot run.",
 		Example: "  keepmesh simulate \"lb1 dies\"\n" +
 			"  keepmesh simulate -f keepalived.conf --node lb1,lb2,lb3 \"lb1 dies\" \"lb2 cut from lb3 for 30s\"\n" +
@@ -245,8 +248,9 @@ func running(ctx context.Context, q *whatif.Question, c *client.Client, witnesse
 	if err != nil {
 		return "", err
 	}
+	configs, _ := c.Configs(ctx) // without a reply, the nodes' names select their lines
 	for _, f := range files {
-		n := whatif.Node{Name: f.Node, Off: f.Away}
+		n := whatif.Node{Name: f.Node, ID: configs.IDs[f.Node], Off: f.Away}
 		switch {
 		case common != nil:
 			n.Text = common

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -31,7 +32,12 @@ type Configs struct {
 	// Reports come from the nodes that take part in the current push.
 	Reports []ConfigReport `json:"reports,omitempty"`
 	Members []string       `json:"members"`
+	// IDs has, by name, the members that select their @id lines by another ID, such as that of -i.
+	IDs map[string]string `json:"ids,omitempty"`
 }
+
+// IDOf returns the name by which a member selects its @id lines.
+func (c *Configs) IDOf(member string) string { return cmp.Or(c.IDs[member], member) }
 
 // ConfigReport is one node's progress in a push.
 type ConfigReport struct {
@@ -54,6 +60,8 @@ type ConfigReport struct {
 	Instances []ConfigInstance `json:"instances,omitempty"`
 	// Failing lists the checks that fail on the node.
 	Failing []string `json:"failing,omitempty"`
+	// Pending lists the checks that have not run yet, or that count as failed although no run has failed.
+	Pending []string `json:"pending,omitempty"`
 	// HandingOver means that slow demotion scripts of the node delay a takeover, or did so a moment ago.
 	HandingOver bool `json:"handing_over,omitempty"`
 }
@@ -179,6 +187,8 @@ type ConfigAnswer struct {
 type ConfigFile struct {
 	Node   string `json:"node"`
 	Packed []byte `json:"packed"` // see versions.Pack
+	// ID selects the file's @id lines. Releases before capability 12 do not report it.
+	ID string `json:"id,omitempty"`
 	// Edited means that the file has changed since the node loaded it.
 	Edited bool `json:"edited,omitempty"`
 	// Away means that the node is unreachable. Packed is then its file as of AsOf, or empty if that

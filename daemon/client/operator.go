@@ -67,6 +67,8 @@ type Maintenance struct {
 
 // Maintained is the response to a Maintenance.
 type Maintained struct {
+	// Note says that the maintenance of an address owner is strict.
+	Note string `json:"note,omitempty"`
 	// Warning says why stopping the node would interrupt the service, if it would.
 	Warning     string              `json:"warning,omitempty"`
 	Maintenance *status.Maintenance `json:"maintenance"` // null if it has ended

@@ -17,9 +17,13 @@ import (
 type File struct {
 	Node   string
 	Bundle *config.Bundle
+	ID     string // selects the node's @id lines; empty for Node
 }
 
-type text struct{ node, text string }
+func (f *File) id() string { return cmp.Or(f.ID, f.Node) }
+
+// text is one file of a node.
+type text struct{ node, id, text string }
 
 // Merge returns one configuration that means the same on each node as that node's own file. The
 // guests also get the blocks that the others share.
@@ -68,7 +72,7 @@ func (f *File) name(path string) string {
 // lines.
 func textsOf(files []File, path string) (out []text) {
 	for _, f := range files {
-		t := text{node: f.Node}
+		t := text{node: f.Node, id: f.id()}
 		for _, part := range f.Bundle.Files {
 			if f.name(part.Path) == path {
 				t.text = part.Text
@@ -84,16 +88,14 @@ func join(texts []text, guests []string, ordered bool) string {
 		return texts[0].text
 	}
 	var merged []*item
-	var all []string
 	for _, t := range texts {
 		merged = fold(merged, parse(t), ordered)
-		all = append(all, t.node)
 	}
 	for _, g := range guests {
 		invite(merged, g, !slices.ContainsFunc(texts, func(t text) bool { return t.node == g && !blank(t.text) }))
 	}
 	var b strings.Builder
-	write(&b, merged, all)
+	write(&b, merged, texts)
 	return b.String()
 }
 
@@ -102,13 +104,9 @@ func blank(text string) bool { return config.Bundle{Files: []config.BundleFile{{
 // same fails if the merged configuration differs from a node's own file in meaning. A guest may
 // gain whole blocks, and a guest with an empty file may gain anything.
 func same(b *config.Bundle, files []File, guests []string) error {
-	var names []string
 	for _, f := range files {
-		names = append(names, f.Node)
-	}
-	for _, f := range files {
-		own, _ := config.Load(f.Bundle, config.Options{NodeID: config.ReadingID(f.Bundle, f.Node, "", names...)})
-		merged, problems := config.Load(b, config.Options{NodeID: config.ReadingID(b, f.Node, "", names...)})
+		own, _ := config.Load(f.Bundle, config.Options{NodeID: f.id()})
+		merged, problems := config.Load(b, config.Options{NodeID: f.id()})
 		switch {
 		case own == nil:
 			return fmt.Errorf("%s: its file cannot be read", f.Node)
@@ -142,7 +140,7 @@ func Adapt(b *config.Bundle, node string, files []File) (*config.Bundle, error) 
 	for _, f := range files {
 		blocks[f.Node] = map[string]*item{}
 		for _, part := range f.Bundle.Files {
-			for _, x := range parse(text{f.Node, part.Text}) {
+			for _, x := range parse(text{f.Node, f.id(), part.Text}) {
 				if x.end != "" {
 					blocks[f.Node][x.said], there[x.said] = x, true
 				}
@@ -151,7 +149,11 @@ func Adapt(b *config.Bundle, node string, files []File) (*config.Bundle, error) 
 	}
 	var wanted []File
 	if node != "" { // empty for a witness, which does not appear in the configuration
-		wanted = append(wanted, File{node, b})
+		author := File{Node: node, Bundle: b}
+		if at := slices.IndexFunc(files, func(f File) bool { return f.Node == node }); at >= 0 {
+			author.ID = files[at].ID
+		}
+		wanted = append(wanted, author)
 	}
 	var guests []string
 	for _, f := range files {
@@ -162,7 +164,7 @@ func Adapt(b *config.Bundle, node string, files []File) (*config.Bundle, error) 
 		guest := false
 		for _, part := range b.Files {
 			var list []*item
-			for _, x := range parse(text{f.Node, part.Text}) {
+			for _, x := range parse(text{f.Node, f.id(), part.Text}) {
 				switch mine := blocks[f.Node][x.said]; {
 				case x.end == "" || !there[x.said]:
 				case mine != nil:
@@ -173,11 +175,11 @@ func Adapt(b *config.Bundle, node string, files []File) (*config.Bundle, error) 
 				}
 				list = append(list, x)
 			}
-			var text strings.Builder
-			write(&text, list, []string{f.Node})
-			theirs.Files = append(theirs.Files, config.BundleFile{Path: part.Path, Text: text.String()})
+			var adapted strings.Builder
+			write(&adapted, list, []text{{node: f.Node}})
+			theirs.Files = append(theirs.Files, config.BundleFile{Path: part.Path, Text: adapted.String()})
 		}
-		wanted = append(wanted, File{f.Node, theirs})
+		wanted = append(wanted, File{f.Node, theirs, f.ID})
 		if guest {
 			guests = append(guests, f.Node)
 		}

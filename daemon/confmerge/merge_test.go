@@ -10,7 +10,7 @@ import (
 )
 
 func file(node, text string) File {
-	return File{node, &config.Bundle{Name: node + ".conf", Files: []config.BundleFile{{Path: node + ".conf", Text: text}}}}
+	return File{Node: node, Bundle: &config.Bundle{Name: node + ".conf", Files: []config.BundleFile{{Path: node + ".conf", Text: text}}}}
 }
 
 func conf(state string, priority int, source string, vips ...string) string {
@@ -51,7 +51,7 @@ func TestMergePreservesEachNodesConfiguration(t *testing.T) {
 		t.Log(text)
 	}
 	// Merging the result again changes nothing.
-	again, err := Merge([]File{{"lb1", b}, {"lb2", b}, {"lb3", b}})
+	again, err := Merge([]File{{Node: "lb1", Bundle: b}, {Node: "lb2", Bundle: b}, {Node: "lb3", Bundle: b}})
 	if err != nil || again.Files[0].Text != text {
 		t.Errorf("second merge: %v\n%s", err, again.Files[0].Text)
 	}
@@ -59,7 +59,7 @@ func TestMergePreservesEachNodesConfiguration(t *testing.T) {
 
 func TestMergeWithIncludes(t *testing.T) {
 	with := func(node, site string) File {
-		return File{node, &config.Bundle{Name: "k.conf", Files: []config.BundleFile{
+		return File{Node: node, Bundle: &config.Bundle{Name: "k.conf", Files: []config.BundleFile{
 			{Path: "k.conf", Text: "include conf.d/*.conf\n"}, {Path: "conf.d/" + site + ".conf", Text: strings.ReplaceAll(conf("BACKUP", 100, "10.0.0.1", "10.0.0.100/24"), "VI_web", "VI_"+site)},
 		}}}
 	}
@@ -255,6 +255,24 @@ func TestLevelledPrioritiesAreDetected(t *testing.T) {
 	for _, x := range []struct{ old, next, want string }{{apart, alike, "[A]"}, {apart, apart, "[]"}, {alike, alike, "[]"}, {alike, apart, "[]"}} {
 		if got := Levelled(file("all", x.old).Bundle, file("all", x.next).Bundle, []string{"lb1", "lb2"}); fmt.Sprint(got) != x.want {
 			t.Errorf("%v, want %s, from\n%sto\n%s", got, x.want, x.old, x.next)
+		}
+	}
+}
+
+func TestMergeKeepsTheLinesThatAnIDSelects(t *testing.T) {
+	const shared = "vrrp_instance VI {\ninterface eth0\nvirtual_router_id 1\n@main priority 150\n@backup priority 90\nvirtual_ipaddress {\n10.0.0.1\n}\n}\n"
+	var files []File
+	for n, id := range []string{"main", "backup", "backup"} {
+		files = append(files, file(fmt.Sprint("lb", n), fmt.Sprintf("# host %d\n%s", n, shared)))
+		files[n].ID = id
+	}
+	merged, err := Merge(files)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, line := range []string{"@main priority 150", "@backup priority 90"} {
+		if strings.Count(merged.Files[0].Text, line) != 1 {
+			t.Errorf("want %q once:\n%s", line, merged.Files[0].Text)
 		}
 	}
 }

@@ -100,7 +100,7 @@ func own(t text) (out []string) {
 	for l := range strings.Lines(t.text) {
 		l = strings.TrimRight(l, "\r\n")
 		if mark, rest, marked := marked(l); marked {
-			if id, not := strings.CutPrefix(mark, "^"); (id == t.node) == not {
+			if id, not := strings.CutPrefix(mark, "^"); (id == t.id) == not {
 				continue
 			}
 			l = rest
@@ -153,7 +153,7 @@ func fold(merged, more []*item, ordered bool) []*item {
 }
 
 // write prints items, with an @id unless all nodes have them.
-func write(b *strings.Builder, list []*item, all []string) {
+func write(b *strings.Builder, list []*item, all []text) {
 	for _, x := range list {
 		if x.gap && b.Len() > 0 {
 			b.WriteByte('\n')
@@ -183,13 +183,13 @@ func marking(mark, line string) string {
 
 // marksFor returns the @id prefixes for a line that the given nodes have, or one empty prefix if
 // all have it.
-func marksFor(nodes, all []string) []string {
+func marksFor(nodes []string, all []text) []string {
 	var has, not []string
-	for _, n := range all {
-		if slices.Contains(nodes, n) {
-			has = append(has, "@"+n)
-		} else {
-			not = append(not, "@^"+n)
+	for _, t := range all {
+		if !slices.Contains(nodes, t.node) {
+			not = append(not, "@^"+t.id)
+		} else if !slices.Contains(has, "@"+t.id) { // several nodes may have one ID
+			has = append(has, "@"+t.id)
 		}
 	}
 	switch {

@@ -2,7 +2,6 @@ package control
 
 import (
 	"context"
-	"net"
 	"net/http"
 	"net/netip"
 	"slices"
@@ -14,12 +13,12 @@ import (
 	"github.com/keepmesh/keepmesh/consensus"
 	"github.com/keepmesh/keepmesh/daemon/control/diagnose"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/control/lan"
 	"github.com/keepmesh/keepmesh/daemon/control/peerstatus"
 	"github.com/keepmesh/keepmesh/daemon/control/syncgroups"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/daemon/versions"
-	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/mesh"
 )
@@ -92,6 +91,7 @@ func (p *process) collectStatus(ctx context.Context) (in diagnose.Input) {
 				in.Voters = append(in.Voters, s.Name)
 			}
 		}
+		in.OtherClusters = xslices.Map(m.InOtherClusters(), func(p consensus.Peer) string { return p.Name })
 		in.Absent = stoppedMembers(view, in.Voters)
 		if head, ok := m.pusher.Head(); ok {
 			in.Push = runningPush(&head)
@@ -108,12 +108,7 @@ func (p *process) collectStatus(ctx context.Context) (in diagnose.Input) {
 
 // lostBind returns the first bind address if this host has none of them, as after it was renumbered.
 func lostBind(binds []netip.Addr) netip.Addr {
-	own, err := net.InterfaceAddrs()
-	isOwn := func(bind netip.Addr) bool {
-		return bind.IsUnspecified() || bind.IsLoopback() ||
-			slices.ContainsFunc(own, func(a net.Addr) bool { return phrase.BareAddress(a.String()) == bind.WithZone("").String() })
-	}
-	if err != nil || len(binds) == 0 || slices.ContainsFunc(binds, isOwn) {
+	if len(binds) == 0 || slices.ContainsFunc(binds, lan.MayBeOwn) {
 		return netip.Addr{}
 	}
 	return binds[0]

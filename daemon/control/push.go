@@ -75,7 +75,7 @@ func (s *pushService) pusher() (*push.Pusher, error) {
 
 func (s *pushService) newPusher(m *cluster.Member) *push.Pusher {
 	// agreed returns mesh.conf with the cluster's fencing policy.
-	agreed := func() *config.Mesh { return cmp.Or(s.p.active.Load().Mesh, m.Config()) }
+	agreed := func() *config.Mesh { return cmp.Or(s.p.active.Load().Mesh, m.LatestConfig()) }
 	return push.New(hostAdapter{s.p}, push.Settings{
 		Name: m.Config().NodeName, UUID: m.UUID(), DataDir: m.Config().DataDir, RunDir: s.p.runDir, Log: s.p.log,
 		Store: m.Raft(), Nodes: m.Transport(), LAN: s.lans.client, Clouds: s.clouds,

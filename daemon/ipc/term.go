@@ -39,14 +39,88 @@ type Term struct {
 	Amount  int    `json:"Amount"`
 	Fault   bool   `json:"Fault,omitempty"`
 	Cause   string `json:"Cause,omitempty"`
+	// Reverse means that Down is the wanted state. Nodes before capability 12 report it only in the Check.
+	Reverse bool `json:"Reverse,omitempty"`
+	// Value is the number in a tracked file. Nodes before capability 12 do not report it.
+	Value int `json:"Value,omitempty"`
+}
+
+// TrackerStates has the name of each vrrp.TrackerState.
+var TrackerStates = [...]string{vrrp.Unknown: TrackerUnknown, vrrp.Down: TrackerDown, vrrp.Up: TrackerUp}
+
+// SetTrackers lists the checks of an instance, and the trackers that affect it now.
+func (i *InstanceStatus) SetTrackers(contributions []vrrp.Contribution) {
+	for _, c := range contributions {
+		if kind, _, _ := strings.Cut(string(c.ID), ":"); kind == "script" || kind == "process" || kind == "file" {
+			i.Checks = append(i.Checks, Check{Tracker: string(c.ID), Reverse: c.Reverse, Weight: c.Weight})
+		}
+		if c.Amount != 0 || c.Fault || c.State != vrrp.Up || c.Fails() {
+			i.Terms = append(i.Terms, Term{
+				Tracker: string(c.ID), State: TrackerStates[c.State], Amount: c.Amount, Fault: c.Fault, Cause: c.Cause, Reverse: c.Reverse, Value: c.Number,
+			})
+		}
+	}
+}
+
+// IsFile reports whether the term is a tracked file, which has a value and no result.
+func (t *Term) IsFile() bool { return strings.HasPrefix(t.Tracker, "file:") }
+
+func (t *Term) contribution() *vrrp.Contribution {
+	c := vrrp.Contribution{ID: vrrp.TrackerID(t.Tracker), Amount: t.Amount, Fault: t.Fault, Reverse: t.Reverse, Value: t.IsFile()}
+	if state := slices.Index(TrackerStates[:], t.State); state >= 0 {
+		c.State = vrrp.TrackerState(state)
+	}
+	return &c
+}
+
+// Fails is [vrrp.Contribution.Fails].
+func (t *Term) Fails() bool { return t.contribution().Fails() }
+
+// Failure is [vrrp.Contribution.Failure].
+func (t *Term) Failure() string { return t.contribution().Failure() }
+
+// CompleteTerms returns a copy of Terms in which Reverse is set, whichever release has reported them.
+func (i *InstanceStatus) CompleteTerms() []Term {
+	terms := slices.Clone(i.Terms)
+	for n := range terms {
+		if check := i.Check(terms[n].Tracker); check != nil {
+			terms[n].Reverse = check.Reverse
+		}
+	}
+	return terms
 }
 
 // HasFailingWeight reports whether a failing tracker with a weight lowers the instance's priority.
-func (i *InstanceStatus) HasFailingWeight() bool {
-	return slices.ContainsFunc(i.Terms, func(t Term) bool {
-		check := i.Check(t.Tracker)
-		isReversed := check != nil && check.Reverse
-		lacksBonus := t.State == TrackerDown && t.Amount == 0 && !t.Fault && !isReversed
-		return !t.IsOverride() && (t.Amount < 0 || lacksBonus)
-	})
+func (i *InstanceStatus) HasFailingWeight() bool { return len(Failures(i.CompleteTerms())) > 0 }
+
+// Failures returns each Failure of the terms.
+func Failures(terms []Term) (list []string) {
+	for _, t := range terms {
+		if failure := t.Failure(); failure != "" {
+			list = append(list, failure)
+		}
+	}
+	return list
+}
+
+// Failures returns each Failure of the terms, by instance. The members of a sync group share theirs.
+func (s *Snapshot) Failures() map[string][]string {
+	byInstance := map[string][]string{}
+	for n := range s.Instances {
+		if list := Failures(s.Instances[n].CompleteTerms()); len(list) > 0 {
+			byInstance[s.Instances[n].Name] = list
+		}
+	}
+	for n := range s.Groups {
+		var shared []string
+		for _, member := range s.Groups[n].Members {
+			shared = append(shared, byInstance[member]...)
+		}
+		slices.Sort(shared)
+		shared = slices.Compact(shared)
+		for _, member := range s.Groups[n].Members {
+			byInstance[member] = shared
+		}
+	}
+	return byInstance
 }

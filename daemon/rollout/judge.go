@@ -19,6 +19,7 @@ type Seen struct {
 	Runs      bool // it runs the version on trial
 	Instances []Instance
 	Failing   []string // the checks that fail there
+	Pending   []string // those that have not run yet, or count as failed although no run has failed
 	// HandingOver means that the node keeps a lease until its demotion scripts have started, or has just
 	// done so. The time without a holder does not count against the version then.
 	HandingOver bool
@@ -42,6 +43,12 @@ type Instance struct {
 	// ReversedDown lists the checks that are down and tracked with reverse, which is no failure.
 	// Nodes up to commit 9a6f338b report none.
 	ReversedDown []string `json:"reversed_down,omitempty"`
+	// ReversedUp lists those that are up, which is a failure. Nodes before capability 12 report none.
+	ReversedUp []string `json:"reversed_up,omitempty"`
+}
+
+func (i *Instance) fails(check string) bool {
+	return slices.Contains(i.Failing, check) || slices.Contains(i.ReversedUp, check)
 }
 
 func (i *Instance) state() ipc.RouterState { return ipc.RouterState(i.State) }
@@ -90,6 +97,14 @@ func Before(nodes []Seen, answered Answered) Baseline {
 	return b
 }
 
+// Rename makes a node's known failure of a check, if there is one, also apply to the check's new name.
+func (b *Baseline) Rename(node, from, to string) {
+	if _, fails := slices.BinarySearch(b.Wrong, "check "+from+" "+node); fails {
+		b.Wrong = append(b.Wrong, "check "+to+" "+node)
+		slices.Sort(b.Wrong)
+	}
+}
+
 // plain returns the baseline without prefix lengths, which a leader of a release before capability
 // 3 includes.
 func (b *Baseline) plain() Baseline {
@@ -115,16 +130,24 @@ type problem struct {
 
 // problems returns the faults and failing checks that a node reports itself.
 func (n *Seen) problems() []problem {
-	var out []problem
+	var out, reversed []problem
 	for i := range n.Instances {
 		if x := &n.Instances[i]; x.state() == ipc.Fault {
 			out = append(out, problem{key: "fault " + x.Name, fault: x, text: fmt.Sprintf("%s is in FAULT on %s (%s)", x.Name, n.Node, x.Reason)})
+		}
+		for _, c := range n.Instances[i].ReversedUp {
+			reversed = append(reversed, problem{key: "check " + c, check: c, text: fmt.Sprintf("%s is up on %s, but is tracked with reverse", c, n.Node)})
 		}
 	}
 	for _, c := range n.Failing {
 		out = append(out, problem{key: "check " + c, check: c, text: fmt.Sprintf("%s fails on %s", c, n.Node)})
 	}
-	return out
+	return append(out, reversed...)
+}
+
+// isRising reports whether only pending checks keep an instance, which may be nil, in FAULT.
+func (n *Seen) isRising(i *Instance) bool {
+	return i != nil && len(i.FaultChecks) > 0 && !slices.ContainsFunc(i.FaultChecks, func(c string) bool { return !slices.Contains(n.Pending, c) })
 }
 
 // plain strips an address's prefix length, which may differ between versions.
@@ -225,9 +248,12 @@ type Judge struct {
 	// Together means that all nodes switch at once. Each address then has a new virtual router,
 	// which waits as at startup.
 	Together bool
-	Doubts   bool              // the last Look found a problem that has not lasted long enough yet
-	held     map[string]string // the last holder of each address
-	since    map[string]time.Duration
+	// OnlyOutages means that a problem counts only if it leaves no node for an address that was served.
+	OnlyOutages bool
+	Awaits      bool              // the last Look found a check of the new version that is undecided
+	Doubts      bool              // the last Look found a problem that has not lasted long enough yet
+	held        map[string]string // the last holder of each address
+	since       map[string]time.Duration
 }
 
 // Look returns the first new problem that has outlasted its grace period, and the node to roll back
@@ -250,9 +276,28 @@ func (j *Judge) Look(now time.Duration, nodes []Seen, answered Answered) (Bad, b
 		lasted = lasted && enough
 		return enough
 	}
-	downs := downIntervals(nodes)
+	j.Awaits = slices.ContainsFunc(nodes, func(n Seen) bool { return n.Runs && len(n.Pending) > 0 })
 	var found []Bad
+	isHandingOver := false
+	if j.OnlyOutages {
+		found = j.outages(now, nodes, lasts)
+	} else {
+		found, isHandingOver = j.onAddresses(now, nodes, &answered, lasts)
+		found = append(found, j.onNodes(now, nodes, lasts)...)
+	}
+	maps.DeleteFunc(j.since, func(key string, _ time.Duration) bool { return !current[key] })
+	pending := slices.ContainsFunc(answered.Pending, func(vip string) bool { return !j.known("unreachable " + plain(vip)) })
 	changed := slices.ContainsFunc(nodes, func(n Seen) bool { return n.Runs })
+	j.Doubts = changed && (!lasted || pending || isHandingOver)
+	if len(found) == 0 || !changed {
+		return Bad{}, false
+	}
+	return found[0], true
+}
+
+// onAddresses returns the problems with the holders, and whether a handover excuses an address without one.
+func (j *Judge) onAddresses(now time.Duration, nodes []Seen, answered *Answered, lasts lasting) (found []Bad, isExcused bool) {
+	downs := downIntervals(nodes)
 	allRun := !slices.ContainsFunc(nodes, func(n Seen) bool { return !n.Runs })
 	handingOver := slices.ContainsFunc(nodes, func(n Seen) bool { return n.HandingOver })
 	holders, configured, written := holding(nodes)
@@ -270,11 +315,11 @@ func (j *Judge) Look(now time.Duration, nodes []Seen, answered Answered) (Bad, b
 		case len(who) == 1:
 			j.held[vip] = who[0]
 			said := nodes[slices.IndexFunc(nodes, func(n Seen) bool { return n.Node == who[0] })].At
-			if why := j.onLAN(vip, written[vip], who[0], said, &answered, lasts); why != "" {
+			if why := j.onLAN(vip, written[vip], who[0], said, answered, lasts); why != "" {
 				found = append(found, Bad{Node: who[0], Why: why})
 			}
 		case isVacant && handingOver:
-			lasted = false
+			isExcused = true
 		case isVacant && lasts("none "+vip, now, j.graceNone(downs[vip]), times...):
 			last := j.held[vip]
 			text := "no node holds " + written[vip] + " any more"
@@ -286,14 +331,7 @@ func (j *Judge) Look(now time.Duration, nodes []Seen, answered Answered) (Bad, b
 			found = append(found, Bad{Node: who[0], Why: strings.Join(who, " and ") + " both hold " + written[vip]})
 		}
 	}
-	found = append(found, j.onNodes(now, nodes, lasts)...)
-	maps.DeleteFunc(j.since, func(key string, _ time.Duration) bool { return !current[key] })
-	pending := slices.ContainsFunc(answered.Pending, func(vip string) bool { return !j.known("unreachable " + plain(vip)) })
-	j.Doubts = changed && (!lasted || pending)
-	if len(found) == 0 || !changed {
-		return Bad{}, false
-	}
-	return found[0], true
+	return found, isExcused
 }
 
 // lasting reports whether a problem has outlasted its grace period.
@@ -307,7 +345,7 @@ func (j *Judge) onNodes(now time.Duration, nodes []Seen, lasts lasting) (found [
 		}
 		for _, w := range n.problems() {
 			caused := !j.known(w.key+" "+n.Node) && !elsewhere(nodes, w.key) && !j.expected(nodes, &n, w)
-			if caused && lasts(w.key+" "+n.Node, now, graceWrong, n.At) {
+			if caused && !n.isRising(w.fault) && lasts(w.key+" "+n.Node, now, graceWrong, n.At) {
 				found = append(found, Bad{Node: n.Node, Why: w.text})
 			}
 		}

@@ -19,6 +19,12 @@ const (
 	Fresh   = 3 * time.Second // maximum age of a node's last report for the push to continue
 	Settle  = 3 * time.Second // how long an intermediate step is watched at most
 	Repeat  = time.Second     // retry interval of an action that has had no effect
+
+	MaxAwait = 3 * time.Minute // the usual Plan.AwaitChecks
+	// BriefWatch and BriefAwait are Plan.Watch and Plan.AwaitChecks of a push without a canary. The first
+	// exceeds the age of any snapshot in a report.
+	BriefWatch = 1500 * time.Millisecond
+	BriefAwait = 4 * time.Second
 )
 
 // Plan is the order and the timing of one push.
@@ -26,6 +32,8 @@ type Plan struct {
 	Steps [][]string    // the nodes in order; those in one step switch together
 	Watch time.Duration // how long the canary is watched, and all nodes at the end
 	AtEnd time.Duration // minimum time for which all nodes are watched and the LAN is Probed at the end
+	// AwaitChecks is how much longer a watch may last while checks are Pending.
+	AwaitChecks time.Duration
 	// AtOnce means that all nodes of a step must switch at the same moment, so none does until all
 	// are reachable.
 	AtOnce  bool
@@ -84,6 +92,7 @@ type Machine struct {
 	doubt bool
 
 	doubted   time.Duration // when a possible problem was last reported
+	pending   time.Duration // when Pending was last reported
 	rounds    []Probed      // the last maxRounds, oldest first
 	written   time.Duration // when a write was last requested
 	entered   time.Duration // when the phase began
@@ -136,6 +145,8 @@ type (
 	Bad struct{ Node, Why string }
 	// Doubt reports a problem that has not yet lasted long enough to count.
 	Doubt struct{}
+	// Pending reports that a check of the new version is still undecided.
+	Pending struct{}
 	// Probed reports that a round of probes on the LAN has been judged.
 	Probed struct {
 		Asked      time.Duration // when the round began
@@ -157,6 +168,7 @@ func (Report) event()    {}
 func (Refused) event()   {}
 func (Bad) event()       {}
 func (Doubt) event()     {}
+func (Pending) event()   {}
 func (Probed) event()    {}
 func (Abort) event()     {}
 func (Confirmed) event() {}
@@ -204,6 +216,8 @@ func (m *Machine) Step(now time.Duration, e Event) []Action {
 		m.undo(e.Node, e.Why)
 	case Doubt:
 		m.doubted = m.now
+	case Pending:
+		m.pending = m.now
 	case Probed:
 		m.rounds = append(m.rounds[max(len(m.rounds)+1-maxRounds, 0):], e)
 	case Abort:
@@ -367,10 +381,12 @@ func (m *Machine) waits(names []string) bool {
 	return m.plan.AtOnce && has(func(n *node) bool { return m.now-n.heard >= Fresh }) && !has(func(n *node) bool { return n.state != previous })
 }
 
-// doubts reports whether a step's watch is extended because of a very recent problem. The extension
-// is limited, so a flapping problem cannot delay the push forever.
+// doubts reports whether a step's watch is extended because of a very recent problem or an undecided
+// check. The extension is limited, so a flapping problem cannot delay the push forever.
 func (m *Machine) doubts(end time.Duration) bool {
-	return m.doubted != 0 && m.now-m.doubted < Repeat && m.now-end < Silence
+	isRecent := func(t time.Duration) bool { return t != 0 && m.now-t < Repeat }
+	awaited := min(max(end, m.pending), end+m.plan.AwaitChecks) // a late result can still raise a doubt
+	return (isRecent(m.pending) && m.now-end < m.plan.AwaitChecks) || (isRecent(m.doubted) && m.now-awaited < Silence)
 }
 
 const (

@@ -27,11 +27,11 @@ func (j *Judge) expected(nodes []Seen, n *Seen, w problem) bool {
 	tracked := false
 	for at := range n.Instances {
 		i := &n.Instances[at]
-		if !slices.Contains(i.Failing, w.check) {
+		if !i.fails(w.check) {
 			continue
 		}
 		tracked = true
-		if !j.forOneNode(i, w.check) || !mayBeFine(i.Name, func(x *Instance) bool { return !slices.Contains(x.Failing, w.check) }) {
+		if !j.forOneNode(i, w.check) || !mayBeFine(i.Name, func(x *Instance) bool { return !x.fails(w.check) }) {
 			return false
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/core/override"
 	"github.com/keepmesh/keepmesh/daemon/settings"
 	"github.com/keepmesh/keepmesh/vrrp"
 )
@@ -25,6 +26,10 @@ type Node struct {
 	Off       bool
 	Down      map[vrrp.TrackerID]string
 	Overrides map[string]vrrp.Adjusted
+	// Values has the numbers in tracked files. Orders has the overrides of holds and of maintenance by
+	// instance, including those that a failing check suspends; see FollowChecks.
+	Values map[vrrp.TrackerID]int
+	Orders map[string]override.Override
 	// LeaseDuration is the lease duration of instances whose speed is chosen from the node's
 	// history. If 0, leases are no shorter than the VRRP timers.
 	LeaseDuration time.Duration

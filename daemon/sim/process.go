@@ -122,6 +122,10 @@ func (p *process) reportCondition(id vrrp.TrackerID) {
 	if why, broken := p.down[id]; broken {
 		ev.State, ev.Cause = vrrp.Down, why
 	}
+	if strings.HasPrefix(string(id), "file:") {
+		ev.Value = p.fileValue(id, ev.State == vrrp.Down)
+		ev.State = vrrp.Up
+	}
 	p.speaker.Inject(ev)
 }
 

@@ -145,6 +145,8 @@ type Check struct {
 	Target string `json:"target,omitempty"`
 	// Command is the Target of a MISC_CHECK with its arguments, which may contain passwords.
 	Command string `json:"-"`
+	// IsAssumed means that the check has no result yet, so that only alpha can make it down.
+	IsAssumed bool `json:"-"`
 	// State is up, down, suspended, off, elsewhere (another node runs it), unknown (no result yet)
 	// or unchecked (it cannot run).
 	State  string       `json:"state"`

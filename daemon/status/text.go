@@ -324,7 +324,7 @@ func (p *Peer) backupText(omitReason bool) string {
 		notes = append(notes, veto.InWords(p.Verdict))
 	}
 	for _, t := range p.Terms {
-		if p.IsBackup() && t.Amount < 0 {
+		if p.IsBackup() && (t.Amount < 0 || t.Failure() != "") {
 			notes = append(notes, t.Label())
 		}
 	}

@@ -84,6 +84,9 @@ type Push struct {
 	// release before capability 5 has stored, the leader uses the usual order.
 	Steps    [][]string `json:"steps,omitempty"`
 	HandOver bool       `json:"hand_over,omitempty"`
+	// Verifies means that a push with Options.Now is rolled back if it causes an outage. A leader before
+	// capability 12 ignores it.
+	Verifies bool `json:"verifies,omitempty"`
 	// Patience is the minimum time for which all nodes are watched at the end. A silent router that
 	// rejects the new adverts takes over within it.
 	Patience  time.Duration    `json:"patience,omitempty"`
@@ -92,10 +95,13 @@ type Push struct {
 	Deadline  time.Time        `json:"deadline,omitzero"`   // when Confirming ends
 }
 
+// IsJudged reports whether the nodes' health decides the outcome of the push.
+func (p *Push) IsJudged() bool { return !p.Options.Now || p.Verifies }
+
 // Options are the command line options of a push.
 type Options struct {
 	Watch time.Duration `json:"watch"`
-	Now   bool          `json:"now,omitempty"` // apply on all nodes at once, without watching
+	Now   bool          `json:"now,omitempty"` // apply on all nodes at once, without a canary
 	// time for an operator to confirm; 0 if not needed
 	Confirm time.Duration `json:"confirm,omitempty"`
 	Force   bool          `json:"force,omitempty"`
@@ -197,12 +203,15 @@ func (s State) Phase() rollout.Phase {
 // Plan orders the nodes by what they hold now. left is the remaining time for confirmation that
 // operators were shown.
 func (p *Push) Plan(nodes []rollout.Candidate, left time.Duration) rollout.Plan {
-	plan := rollout.Plan{Watch: p.Options.Watch, AtEnd: p.Patience, Confirm: p.Options.Confirm}
+	plan := rollout.Plan{Watch: p.Options.Watch, AtEnd: p.Patience, Confirm: p.Options.Confirm, AwaitChecks: rollout.MaxAwait}
 	if p.State == Confirming {
 		plan.Waited = plan.Confirm - left
 	}
 	if p.Options.Now {
 		plan.Watch, plan.AtEnd = 0, 0
+	}
+	if p.Verifies {
+		plan.Watch, plan.AwaitChecks = rollout.BriefWatch, rollout.BriefAwait
 	}
 	if p.Options.Now || p.Together {
 		plan.Steps, plan.AtOnce = [][]string{p.Names()}, p.Together

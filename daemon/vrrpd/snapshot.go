@@ -4,7 +4,6 @@ import (
 	"encoding/hex"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/keepmesh/keepmesh/config"
@@ -129,7 +128,7 @@ func (p *process) status(i *instance, v *vrrp.InstanceView, now vrrp.Instant, wa
 		s.Source = v.Source.String()
 	}
 	i.listAddresses(&s)
-	listTrackers(&s, v)
+	s.SetTrackers(v.Contributions)
 	if h := v.Heard[vrrp.LAN]; h.At != 0 && v.State == vrrp.Backup {
 		s.Master, s.MasterPriority = h.Source.String(), int(h.Priority)
 	}
@@ -184,18 +183,6 @@ func (p *process) status(i *instance, v *vrrp.InstanceView, now vrrp.Instant, wa
 	}
 	s.Strangers = p.foreignRouters(i, now)
 	return s
-}
-
-// listTrackers adds the checks of an instance to its status, and the trackers that affect it now.
-func listTrackers(s *ipc.InstanceStatus, v *vrrp.InstanceView) {
-	for _, c := range v.Contributions {
-		if kind, _, _ := strings.Cut(string(c.ID), ":"); kind == "script" || kind == "process" || kind == "file" {
-			s.Checks = append(s.Checks, ipc.Check{Tracker: string(c.ID), Reverse: c.Reverse, Weight: c.Weight})
-		}
-		if c.Amount != 0 || c.Fault || c.State != vrrp.Up {
-			s.Terms = append(s.Terms, ipc.Term{Tracker: string(c.ID), State: trackerStates[c.State], Amount: c.Amount, Fault: c.Fault, Cause: c.Cause})
-		}
-	}
 }
 
 func (i *instance) listAddresses(s *ipc.InstanceStatus) {

@@ -71,8 +71,13 @@ const (
 	// The record of the fencing policy has a waiver that lasts until a majority is back.
 	PortableChecks Version = 11
 
+	// NamedFailures adds gossip about which weighted checks fail and about the ID of -i, and the failures
+	// that a hold or a maintenance accepts. A push gets reports of undecided checks, and verifies --now.
+	// A director proposes the verdicts of checks that the leader lacks.
+	NamedFailures Version = 12
+
 	// Current is the capability of this release.
-	Current = PortableChecks
+	Current = NamedFailures
 )
 
 // Evidence is what is known about a node. Nodes before capability 5 do not report their number, so

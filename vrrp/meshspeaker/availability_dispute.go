@@ -183,8 +183,7 @@ func (av *Availability) isHealthy(in *instance) bool {
 	}
 	v, _ := av.router.Instance(in.ID)
 	return !slices.ContainsFunc(v.Contributions, func(c vrrp.Contribution) bool {
-		lacksBonus := c.Weight > 0 && !c.Reverse && c.State == vrrp.Down
-		return c.Amount < 0 || lacksBonus
+		return c.Amount < 0 || c.Failure() != ""
 	})
 }
 

@@ -127,7 +127,7 @@ var methodTexts = map[lvs.Method]string{lvs.NAT: config.MethodNAT, lvs.Local: co
 func (b *Balancer) checkStatus(n checks.Number) status.Check {
 	s, _ := b.machine.State(n)
 	model := b.model(n)
-	out := status.Check{Kind: string(model.Kind), Target: targetText(b.slots[n].target), Reason: s.Reason, Since: b.when(s.Since)}
+	out := status.Check{Kind: string(model.Kind), Target: targetText(b.slots[n].target), Reason: s.Reason, Since: b.when(s.Since), IsAssumed: !s.HasRun}
 	out.Target = cmp.Or(model.Name, out.Target)
 	if model.Misc != nil && model.Name == "" && out.Target != "" {
 		out.Command = model.Misc.Script.Line

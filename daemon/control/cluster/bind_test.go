@@ -9,6 +9,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/lab/testnet"
 )
 
@@ -43,7 +44,7 @@ func TestRunningNodeNeverRebindsToAVirtualAddress(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		m := &Member{ctx: t.Context(), cfg: cfg, binding: b, manager: NewManager(Options{})}
+		m := &Member{ctx: t.Context(), cfg: host.SessionConfigOf(cfg), binding: b, manager: NewManager(Options{})}
 		m.manager.SetFloating(virtual)
 		rebinds := func() bool {
 			time.Sleep(idleBindCheckInterval)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/internal/logalarm"
 	"github.com/keepmesh/keepmesh/internal/xslices"
@@ -23,6 +24,7 @@ func (m *Member) PublishState(s *ipc.Snapshot, node mesh.Wire, unreachable func(
 	d.Wire.Port = binds[0].Port()
 	d.Wire.More = xslices.Map(binds[1:], netip.AddrPort.Addr)
 	d.Wire.SaysAH = true
+	failures := s.Failures()
 	previous := m.since
 	m.since = make(map[string]time.Time, len(s.Instances))
 	for i := range xslices.Refs(s.Instances) {
@@ -34,7 +36,7 @@ func (m *Member) PublishState(s *ipc.Snapshot, node mesh.Wire, unreachable func(
 			Name: i.Name, Family: i.Family, VRID: i.VRID, Interface: i.Interface, State: i.State, Priority: i.Priority,
 			Effective: i.Effective, Owner: master, Source: source, Since: m.since[key], Verdict: i.Verdict, Reason: i.Reason, VIPs: i.VIPs,
 			AH: i.Protocol == packet.ProtocolAH, Vain: unreachable(i), Speed: i.Speed, Pool: pool(i), CheckFails: i.HasFailingWeight(),
-			Leased: i.Policy == config.PolicyQuorum,
+			Leased: i.Policy == config.PolicyQuorum, Failures: host.FailuresOf(failures[i.Name]),
 		})
 	}
 	m.publishUnicastAddresses(s)

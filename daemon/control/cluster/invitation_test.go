@@ -12,12 +12,14 @@ import (
 )
 
 // The policy was changed by a reload since this node joined.
-func TestANewMemberGetsTheCurrentPolicy(t *testing.T) {
+func TestMemberUsesTheCurrentPolicy(t *testing.T) {
 	of := func(policy string) *config.Mesh { return &config.Mesh{Fencing: config.MeshFencing{Policy: policy}} }
-	mgr := NewManager(Options{})
-	m := &Member{manager: mgr, cfg: of(config.PolicyAvailability)}
-	mgr.cfg = of(config.PolicyQuorum)
-	if got := m.fencing().Policy; got != config.PolicyQuorum {
+	mgr := NewManager(Options{Current: new(Current)})
+	mgr.Stop() // so that no session starts
+	m := &Member{manager: mgr}
+	mgr.Configure(of(config.PolicyAvailability), "")
+	mgr.Configure(of(config.PolicyQuorum), "")
+	if got := m.LatestConfig().Fencing.Policy; got != config.PolicyQuorum || !m.usesLeases() {
 		t.Errorf("the policy is %q", got)
 	}
 }

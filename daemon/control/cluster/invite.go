@@ -96,7 +96,7 @@ func (m *Member) handleJoin(ctx context.Context, request []byte) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	fencing := m.fencing()
+	fencing := m.LatestConfig().Fencing
 	m.proc.Event(reasoncode.MemberInvited, "", n.Name+" was admitted by invitation "+n.ID)
 	return joinResponse{
 		Cluster: m.cfg.ClusterName, Keys: keys, Port: m.cfg.Port, Seeds: m.seeds(), Role: x.Role,
@@ -139,15 +139,4 @@ func (m *Member) replaceLostPeer(ctx context.Context, n *joinRequest) error {
 		return fmt.Errorf("cannot add a third node while %s is unreachable; bring it back, or add `--replace %[1]s` if it is gone for good", peer.Name)
 	}
 	return m.removeLostPeer(ctx, peer.Name, true)
-}
-
-// fencing returns the current fencing settings, which a reload can change within a session.
-func (m *Member) fencing() config.MeshFencing {
-	x := m.manager
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if x.cfg == nil {
-		return m.cfg.Fencing
-	}
-	return x.cfg.Fencing
 }

@@ -30,7 +30,7 @@ import (
 type Member struct {
 	manager  *Manager
 	proc     Process
-	cfg      *config.Mesh // at the start of the session
+	cfg      *host.SessionConfig
 	log      *slog.Logger
 	ctx      context.Context // ends with the session
 	cancel   context.CancelFunc
@@ -105,7 +105,7 @@ func openIdentity(cfg *config.Mesh, inherited *restart.Credentials) (id *link.Id
 func startMember(mgr *Manager, a *admission) (*Member, error) {
 	cfg, id, port := a.cfg, a.id, a.port
 	m := &Member{
-		manager: mgr, proc: mgr.proc, cfg: cfg, log: mgr.log,
+		manager: mgr, proc: mgr.proc, cfg: host.SessionConfigOf(cfg), log: mgr.log,
 		id: id, tenure: a.tenure, machine: a.machine, began: time.Now(), fresh: a.fresh,
 		binding: a.binding, port: port, transport: port.HTTPTransport(),
 		pairKeys: map[string][32]byte{}, recheck: bell.New(),
@@ -162,8 +162,11 @@ func startMember(mgr *Manager, a *admission) (*Member, error) {
 // Context ends with the session.
 func (m *Member) Context() context.Context { return m.ctx }
 
-// Config returns the mesh.conf that the session started with. It must not be modified.
-func (m *Member) Config() *config.Mesh { return m.cfg }
+// Config returns the settings of mesh.conf that cannot change within the session.
+func (m *Member) Config() *host.SessionConfig { return m.cfg }
+
+// LatestConfig returns mesh.conf as of the last reload.
+func (m *Member) LatestConfig() *config.Mesh { return m.manager.latest.Load() }
 
 // UUID returns this node's identity in the mesh.
 func (m *Member) UUID() string { return m.id.UUID() }

@@ -52,7 +52,7 @@ func (m *Member) saveName() {
 	}
 	path := filepath.Join(m.cfg.DataDir, nameFile)
 	var err error
-	if m.cfg.Has("node_name") || isUnsetHostName(name) {
+	if m.LatestConfig().Has("node_name") || isUnsetHostName(name) {
 		err = os.RemoveAll(path) // succeeds if the file is missing
 	} else if KeptName(m.cfg.DataDir) != name {
 		text, _ := json.Marshal(nameRecord{UUID: uuid, Name: name}) // strings cannot fail

@@ -10,6 +10,7 @@ import (
 	"syscall"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/control/lan"
 )
 
 // A node tests its ports before it writes mesh.conf. Its daemon would otherwise keep retrying, and take
@@ -57,7 +58,7 @@ func (t portTest) check(port uint16) error {
 		switch {
 		case t.reserved[p] || errors.Is(err, syscall.EADDRINUSE):
 			return fmt.Errorf("port %d %w; choose two other consecutive ports, and give the first with --port", p, errPortInUse)
-		case errors.Is(err, syscall.EADDRNOTAVAIL):
+		case errors.Is(err, syscall.EADDRNOTAVAIL) || !lan.MayBeOwn(t.bind):
 			return fmt.Errorf("%s is not an address of this host; give one with --bind", t.bind)
 		case err != nil:
 			return fmt.Errorf("cannot use port %d (%w); choose another with --port", p, err)

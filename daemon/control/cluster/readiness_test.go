@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/lab/virtual"
 	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/vrrp/lease"
@@ -22,7 +23,7 @@ func TestWitnessExpectsOnlyLeasesOnThePeerLink(t *testing.T) {
 			{role: config.Witness, votes: true},
 			{role: config.Witness, isLeased: true},
 		} {
-			m := &Member{id: identity, cfg: &config.Mesh{Role: c.role}}
+			m := &Member{id: identity, cfg: &host.SessionConfig{Role: c.role}}
 			if c.votes {
 				m.voters.set.Store(&lease.Set{Voters: []lease.NodeID{self}})
 			}

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/consensus"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/internal/atomicfile"
@@ -60,7 +59,7 @@ func (mgr *Manager) handleRemoval(m *Member) {
 	mgr.stayRemoved(d)
 }
 
-func (mgr *Manager) recordRemoval(cfg *config.Mesh) *removal {
+func (mgr *Manager) recordRemoval(cfg *host.SessionConfig) *removal {
 	d := &removal{Cluster: cfg.ClusterName, At: time.Now()}
 	text, _ := json.Marshal(d) // a string and a time cannot fail
 	if err := atomicfile.Write(filepath.Join(cfg.DataDir, removedFile), text); err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/consensus"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/control/versionlog"
 	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/mesh/link"
 	"github.com/keepmesh/keepmesh/reasoncode"
@@ -31,15 +32,17 @@ func (mgr *Manager) reset(force, byOperator bool) error {
 			return err
 		}
 	}
+	mayForm := byOperator
 	if m != nil {
+		mayForm = byOperator && !m.seesOtherCluster() // with bootstrap_expect 1 it would not wait to meet that one
 		mgr.endSession(m, true)
 	}
 	mgr.continueAlone(false)
 	mgr.closeAdmission()
-	mgr.refound = byOperator
+	mgr.refound = mayForm
 	err := discardIdentity(mgr.cfg.DataDir)
 	if err == nil {
-		err = phrase.Either(byOperator, consensus.ForgetCluster, consensus.NoteCluster)(mgr.cfg.DataDir)
+		err = phrase.Either(mayForm, consensus.ForgetCluster, consensus.NoteCluster)(mgr.cfg.DataDir)
 	}
 	if err != nil {
 		mgr.kick()
@@ -69,6 +72,19 @@ func discardIdentity(dataDir string) error {
 	return err
 }
 
+// InOtherClusters returns the nodes that have the Raft state of another cluster with this one's name.
+func (m *Member) InOtherClusters() []consensus.Peer {
+	own := m.raft.Status().ClusterID
+	return slices.DeleteFunc(m.peers(), func(p consensus.Peer) bool {
+		areKnown := own != "" && p.Local.Bootstrapped && p.Local.ClusterID != ""
+		return !areKnown || p.Left || p.Local.ClusterID == own
+	})
+}
+
+func (m *Member) seesOtherCluster() bool {
+	return slices.ContainsFunc(m.InOtherClusters(), func(p consensus.Peer) bool { return p.Alive })
+}
+
 // checkResetIsSafe returns an error if the cluster would lose its majority or its state without
 // this node.
 func (m *Member) checkResetIsSafe(ctx context.Context) error {
@@ -77,6 +93,9 @@ func (m *Member) checkResetIsSafe(ctx context.Context) error {
 		return nil
 	}
 	if s.Voters == 1 && len(s.Servers) == 1 {
+		if m.seesOtherCluster() && !m.hasOperatorsData() {
+			return nil
+		}
 		return errors.New("this node is the whole cluster, so all stored values would be lost; add --force to reset it anyway")
 	}
 	switch before, after := m.failureTolerance(ctx, m.id.UUID()); {
@@ -94,4 +113,15 @@ func (m *Member) stateExistsElsewhere(ctx context.Context) bool {
 	return slices.ContainsFunc(m.peers(), func(p consensus.Peer) bool {
 		return p.UUID != m.id.UUID() && p.Alive && p.Local.Bootstrapped && !didNotReply(others, p.UUID)
 	})
+}
+
+// hasOperatorsData reports whether the store has a pushed version, or a value of `cluster put`.
+func (m *Member) hasOperatorsData() bool {
+	for key := range m.raft.State().KV {
+		if host.CheckUserKey(key) == nil {
+			return true
+		}
+	}
+	head, _, err := versionlog.Read(m.raft)
+	return err != nil || head.Last > 0
 }

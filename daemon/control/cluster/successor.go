@@ -19,7 +19,7 @@ const successorWait = 4 * RaftHeartbeat
 
 // usesLeases reports whether any member is known to have an address under fencing_policy quorum.
 func (m *Member) usesLeases() bool {
-	if m.manager.fenced.Load() || m.cfg.Fencing.Policy == config.PolicyQuorum {
+	if m.manager.fenced.Load() || m.LatestConfig().Fencing.Policy == config.PolicyQuorum {
 		return true
 	}
 	isLeased := func(i mesh.Instance) bool { return i.Leased }

@@ -399,7 +399,7 @@ func leaseID(n *status.Node) (id lease.NodeID) {
 func (r *router) peer(own *ipc.InstanceStatus, v *view, now time.Time) status.Peer {
 	p := status.Peer{
 		Node: v.node.Name, Priority: v.inst.Priority, EffectivePriority: v.inst.Effective, Verdict: v.inst.Verdict, VerdictText: r.verdict(v.inst),
-		Terms: v.inst.Terms, DownMS: v.inst.DownMS, Patience: v.inst.Patience, AsOf: v.node.AsOf, Live: v.node.Live && v.node.Via == "", Late: v.node.Late,
+		Terms: v.inst.CompleteTerms(), DownMS: v.inst.DownMS, Patience: v.inst.Patience, AsOf: v.node.AsOf, Live: v.node.Live && v.node.Via == "", Late: v.node.Late,
 	}
 	if v.inst.Name != own.Name {
 		p.LocalName = v.inst.Name

@@ -19,7 +19,7 @@ func (c *alarmList) checks(s *status.Status, i *status.Instance, in *Input, r *r
 			continue
 		}
 		for _, v := range r.views {
-			if v.current() && v.term(tracker).State == ipc.TrackerDown && !r.reversed(v, tracker) {
+			if v.current() && r.hasFailed(v, tracker) {
 				c.failedCheck(s, i, in, r, v, tracker)
 			}
 			c.deferredCheck(i, v, tracker)
@@ -53,7 +53,7 @@ func (c *alarmList) failedCheck(s *status.Status, i *status.Instance, in *Input,
 	var healthy []string
 	for _, x := range r.views {
 		couldHold := x.current() && x.inst.IsBackup() && s.Maintained(x.node.Name) == nil && in.withoutLease(x) == ""
-		if couldHold && x.term(tracker).State == ipc.TrackerUp {
+		if couldHold && x.term(tracker).State != ipc.TrackerUnknown && !r.hasFailed(x, tracker) {
 			healthy = append(healthy, x.node.Name)
 		}
 	}
@@ -169,6 +169,17 @@ func (r *router) anyCheck(tracker string, is func(*ipc.Check) bool) bool {
 
 func (r *router) primaryOnly(tracker string) bool {
 	return r.anyCheck(tracker, func(x *ipc.Check) bool { return x.PrimaryOnly })
+}
+
+// hasFailed reports whether a check of a node has the unwanted state.
+func (r *router) hasFailed(v *view, tracker string) bool {
+	return slices.ContainsFunc(v.inst.Terms, func(t ipc.Term) bool {
+		if t.Tracker != tracker {
+			return false
+		}
+		t.Reverse = r.reversed(v, tracker)
+		return t.Fails()
+	})
 }
 
 // reversed reports whether a node wants the check to fail. A node of a release before capability 4

@@ -34,6 +34,8 @@ type Input struct {
 	ClosedFor      []string     // nodes that reach the queried node's host but cannot connect to its mesh port
 	// LostBind is the queried node's bind address, if no interface has it any more.
 	LostBind netip.Addr
+	// OtherClusters names the nodes that belong to another Raft cluster of the same name.
+	OtherClusters []string
 	// Leaderless is how long the queried node has not heard a Raft leader; 0 if it is the leader.
 	Leaderless time.Duration
 	// JustStarted means that the queried node has not had time to find the other members.

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/reasoncode"
@@ -243,8 +242,8 @@ func (r *router) failingCheck(v *view) string {
 // fails reports whether a check fails on a node, even if a grace defers the failure.
 func (r *router) fails(v *view, tracker string) bool {
 	check := v.inst.Check(tracker)
-	isDown := v.term(tracker).State == ipc.TrackerDown || check != nil && check.GraceMS > 0
-	return isDown && !r.reversed(v, tracker)
+	isDeferred := check != nil && check.GraceMS > 0 && !check.Reverse
+	return isDeferred || r.hasFailed(v, tracker)
 }
 
 func checkFails(v *view, tracker string) obstacle {

@@ -34,7 +34,7 @@ var remedies = map[packet.Verdict]string{
 }
 
 const (
-	sameAuth = "Use the same authentication on all nodes"
+	sameAuth = "Use the same authentication on all nodes, or another virtual_router_id if the sender serves other addresses"
 	sameHMAC = "Use the same auth_hmac on all nodes"
 )
 

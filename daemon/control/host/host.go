@@ -98,6 +98,9 @@ type Override = override.Override
 // Leave returns the override that leaves an instance to other nodes; see override.Leave.
 func Leave(i *ipc.InstanceStatus, cause string) Override { return override.Leave(i.Priority, cause) }
 
+// FailuresOf returns the value of mesh.Instance.Failures; see override.FailuresOf.
+func FailuresOf(names []string) []uint16 { return override.FailuresOf(names) }
+
 // Resignation names instances that this node holds and should hand over. They resign at once; see
 // AdjustAndMove for cloud addresses.
 type Resignation struct {

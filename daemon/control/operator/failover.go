@@ -234,7 +234,7 @@ func (x *transfer) resignation(node string, instances []string) resignOrder {
 
 // run raises the new holder's priority, and then makes the old holders resign.
 func (x *transfer) run(ctx context.Context) error {
-	if err := x.o.host.Call(ctx, x.to, "/v1/node/keep", keepOrder{Holds: x.holds, For: trialTime + x.providerTime, Then: x.hold}, nil); err != nil {
+	if err := x.o.host.Call(ctx, x.to, "/v1/node/keep", keepOrder{Holds: x.holds, For: trialTime + x.providerTime, Then: x.hold, Unforced: !x.force}, nil); err != nil {
 		return err
 	}
 	x.aside(ctx, trialTime+x.providerTime)
@@ -347,7 +347,7 @@ func (x *transfer) moveOn(ctx context.Context, instance string) {
 func (x *transfer) confirm(ctx context.Context) error {
 	for tries := 1; ; tries++ {
 		now := time.Now()
-		err := x.o.host.Call(ctx, x.to, "/v1/node/keep", keepOrder{Holds: x.holds, For: x.hold, Arrived: true}, nil)
+		err := x.o.host.Call(ctx, x.to, "/v1/node/keep", keepOrder{Holds: x.holds, For: x.hold, Arrived: true, Unforced: !x.force}, nil)
 		if err == nil {
 			x.out.Until = now.Add(x.hold)
 			break
@@ -384,7 +384,7 @@ func (x *transfer) undo(ctx context.Context, reason error) error {
 	}
 	send(x.to, keepOrder{Holds: ends})
 	for _, h := range x.previous {
-		send(h.Node, keepOrder{Holds: []status.Hold{h}, For: time.Until(h.Until)})
+		send(h.Node, keepOrder{Holds: []status.Hold{h}, For: time.Until(h.Until), Unforced: true})
 	}
 	if len(late) > 0 {
 		return fmt.Errorf("%w; %s returns to its configured priority within %s", reason, strings.Join(late, " and "), trialTime)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/core/override"
 	"github.com/keepmesh/keepmesh/daemon/failover"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
@@ -29,6 +30,9 @@ type keepOrder struct {
 	Then    time.Duration `json:"then,omitempty"`
 	Arrived bool          `json:"arrived,omitempty"` // confirms a move; rejected if the move was cancelled
 	Pause   time.Duration `json:"pause,omitempty"`   // suspends an earlier hold instead of ending it
+	// Unforced means that the hold must not make up for the checks that fail now. Releases before
+	// capability 12 do not know this field.
+	Unforced bool `json:"unforced,omitempty"`
 }
 
 // keep is the new holder's part. It returns once the priority has risen.
@@ -41,6 +45,14 @@ func (o *Operator) keep(ctx context.Context, order *keepOrder) error {
 	if err := o.isMoving(order); err != nil {
 		return err
 	}
+	snap, _ := o.set.Last()
+	if order.For > 0 && !order.Arrived { // a change of priority alone sends no snapshot
+		var err error
+		if snap, err = o.host.Snapshot(ctx); err != nil {
+			return err
+		}
+	}
+	failures := snap.Failures()
 	err := o.edit(func(s *state) {
 		for _, h := range order.Holds {
 			before, had := s.Holds[h.Instance]
@@ -51,8 +63,15 @@ func (o *Operator) keep(ctx context.Context, order *keepOrder) error {
 			case order.For > 0:
 				x := hold{Hold: h, span: spanOf(now, order.For), Moving: order.Then > 0}
 				x.Node, x.Since, x.Until = node, now.Wall, now.Wall.Add(order.For)
+				if !order.Unforced {
+					x.Accepted = override.FailuresOf(failures[h.Instance])
+				}
+				if i := snap.Named(h.Instance); i != nil {
+					x.FileBonus = fileBonus(i)
+				}
 				if had && before.By == h.By && (before.Moving || before.Paused != nil) {
 					x.Since, x.Began = before.Since, before.Began // the same move
+					x.Accepted, x.FileBonus = before.Accepted, before.FileBonus
 				} else {
 					news[h.Instance] = fmt.Sprintf("%s moves it here for %s", h.By, max(order.For, order.Then))
 				}
@@ -199,35 +218,6 @@ func (o *Operator) standsAside(i *ipc.InstanceStatus, now clock.Time) host.Overr
 		return host.Leave(i, "moves to "+cmp.Or(x.to, "another node"))
 	}
 	return host.Override{}
-}
-
-// rivals caches the result of rivalsOf.
-type rivals struct {
-	byVRID map[int][]*mesh.Instance
-	at     clock.Time
-	nodes  map[string]mesh.Node // last known state; a node that left the mesh may still be on the LAN
-}
-
-// lifetime of the cache, which a thousand instances may query at once
-const rivalsAge = 200 * time.Millisecond
-
-// rivalOf returns the highest priority that gossip knows among the other nodes of an instance.
-func (o *Operator) rivalOf(i *ipc.InstanceStatus) (best int) {
-	now := o.set.Now()
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.rivals.byVRID == nil || now.Since-o.rivals.at.Since > rivalsAge {
-		for _, n := range o.host.Members() {
-			o.rivals.nodes[n.Name] = n
-		}
-		o.rivals.byVRID, o.rivals.at = rivalsOf(o.rivals.nodes), now
-	}
-	for _, x := range o.rivals.byVRID[i.VRID] {
-		if host.IsSameRouter(x, i) {
-			best = max(best, x.Effective)
-		}
-	}
-	return best
 }
 
 // heldOrder asks a node to reply as soon as it holds the instances, or after Within with one that

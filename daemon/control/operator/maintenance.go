@@ -12,6 +12,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/core/override"
 	"github.com/keepmesh/keepmesh/daemon/failover"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
@@ -74,6 +75,10 @@ func (o *Operator) beginMaintenance(ctx context.Context, want *client.Maintenanc
 	}
 	// Skip instances that were lost in the meantime.
 	names = slices.DeleteFunc(names, func(name string) bool { i := snap.Named(name); return i == nil || !i.IsMaster() })
+	isOwner := func(i ipc.InstanceStatus) bool { return i.Priority > failover.Highest }
+	if at := slices.IndexFunc(snap.Instances, isOwner); at >= 0 && !want.Strict {
+		out.Note = fmt.Sprintf("%s has priority 255, so its maintenance is strict. %s does not take it back even if all other nodes fail", snap.Instances[at].Name, o.name())
+	}
 	var drained []string
 	if want.Drain {
 		drained = o.addressesWithServers(&snap)
@@ -96,6 +101,9 @@ func (o *Operator) beginMaintenance(ctx context.Context, want *client.Maintenanc
 	now, node := o.set.Now(), o.name()
 	m := maintenance{Maintenance: status.Maintenance{Node: node, Since: now.Wall, Reason: want.Reason, By: want.By, Strict: want.Strict}, span: spanOf(now, want.For)}
 	m.Until = m.until(now)
+	if want.Force {
+		m.Accepted = failuresElsewhere(&s)
+	}
 	var previous state
 	err = o.edit(func(s *state) {
 		previous = s.clone()
@@ -131,6 +139,17 @@ func (o *Operator) beginMaintenance(ctx context.Context, want *client.Maintenanc
 		}
 	}
 	return out, nil
+}
+
+// failuresElsewhere returns the weighted checks that fail on the other nodes.
+func failuresElsewhere(s *status.Status) (all override.Failures) {
+	for i := range xslices.Refs(s.Instances) {
+		for p := range xslices.Refs(i.Peers) {
+			all = append(all, override.FailuresOf(ipc.Failures(p.Terms))...)
+		}
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
 }
 
 // undoMaintenance restores the previous state. drained are the addresses whose servers were

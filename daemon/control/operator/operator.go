@@ -168,7 +168,7 @@ func (o *Operator) Overrides() host.OverrideFunc {
 		}
 		s := o.shown
 		o.mu.Unlock()
-		w := s.override(i, now, o.rivalOf)
+		w := s.override(i, now, o.compare)
 		if aside := o.standsAside(i, now); aside != (host.Override{}) && w.Barred == "" {
 			return aside
 		}

@@ -16,13 +16,12 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/daemon/core/override"
 	"github.com/keepmesh/keepmesh/daemon/failover"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/atomicfile"
 	"github.com/keepmesh/keepmesh/internal/safepath"
-	"github.com/keepmesh/keepmesh/internal/xslices"
-	"github.com/keepmesh/keepmesh/mesh"
 )
 
 // state is this node's maintenance and holds, as stored on disk. Releases before capability 3 read
@@ -40,6 +39,8 @@ type state struct {
 type maintenance struct {
 	status.Maintenance
 	span
+	// Accepted has the failures of other nodes in spite of which the maintenance was forced.
+	Accepted override.Failures `json:"accepted,omitempty"`
 }
 
 type hold struct {
@@ -49,6 +50,10 @@ type hold struct {
 	Moving bool `json:"moving,omitempty"`
 	// the hold is suspended until then, while the instance moves elsewhere
 	Paused *clock.Deadline `json:"paused,omitempty"`
+	// Accepted has the failures of this node in spite of which the move was forced.
+	Accepted override.Failures `json:"accepted,omitempty"`
+	// FileBonus is what tracked files added to the priority at the move.
+	FileBonus int `json:"file_bonus,omitempty"`
 }
 
 // span is the start and expiry of an override, unaffected by changes of the wall clock.
@@ -158,13 +163,15 @@ func (s *state) next(now clock.Time) (wait time.Duration, ok bool) {
 	return wait, ok
 }
 
-// override returns an instance's priority override. rivals returns the highest priority of the
-// other nodes for an instance.
-func (s *state) override(i *ipc.InstanceStatus, now clock.Time, rivals func(*ipc.InstanceStatus) int) host.Override {
+// override returns an instance's priority override.
+func (s *state) override(i *ipc.InstanceStatus, now clock.Time, compare func(*ipc.InstanceStatus) comparison) host.Override {
 	if m := s.Maintenance; m != nil && !m.over(now) {
 		reason := strings.TrimSuffix("maintenance: "+m.Reason, ": ")
 		if m.Strict || i.Priority == 255 { // the priority of an address owner never changes
 			return host.Override{Barred: reason, Cause: reason}
+		}
+		if c := compare(i); !override.MaintenanceApplies(c.own, m.Accepted, c.rivals) {
+			return host.Override{}
 		}
 		return host.Leave(i, reason)
 	}
@@ -172,31 +179,31 @@ func (s *state) override(i *ipc.InstanceStatus, now clock.Time, rivals func(*ipc
 	if !ok || h.over(now) || h.isPaused(now) {
 		return host.Override{}
 	}
+	c := compare(i)
+	if !override.HoldApplies(c.own, h.Accepted, c.rivals) || fileBonus(i) < h.FileBonus {
+		return host.Override{}
+	}
 	cause := "kept here until " + h.until(now).Local().Format("15:04")
 	if h.Moving {
 		cause = "raised for a manual failover to this node"
 	}
-	return host.Override{Amount: outbid(i, h.Amount, rivals(i)), Cause: cause}
+	return host.Override{Amount: outbid(i, h.Amount, c.bestPriority), Cause: cause}
 }
 
 // outbid returns the priority bonus of a kept instance: the ordered amount, or more if a better
-// node has since returned or recovered. It does not make up for local failures, which still cause a
-// failover.
+// node has since returned or recovered.
 func outbid(i *ipc.InstanceStatus, amount, rival int) int {
-	return max(amount, min(rival+1, failover.Highest)-failover.Priority(i.Priority, i.Terms, true))
+	return max(amount, min(rival+1, failover.Highest)-failover.Priority(i.Priority, i.Terms, false))
 }
 
-// rivalsOf returns the instances of other nodes that hold or could preempt, by VRID.
-func rivalsOf(others map[string]mesh.Node) map[int][]*mesh.Instance {
-	out := map[int][]*mesh.Instance{}
-	for _, n := range others {
-		for i := range xslices.Refs(n.Digest.Instances) {
-			if i.IsBackup() || i.IsMaster() {
-				out[i.VRID] = append(out[i.VRID], i)
-			}
+// fileBonus returns what tracked files add to an instance's priority.
+func fileBonus(i *ipc.InstanceStatus) (sum int) {
+	for _, t := range i.Terms {
+		if t.IsFile() {
+			sum += max(t.Amount, 0)
 		}
 	}
-	return out
+	return sum
 }
 
 // fileName is the file's name in data_dir, or in the run directory of a daemon without a

@@ -22,12 +22,14 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/diagnose"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/control/lan"
+	"github.com/keepmesh/keepmesh/daemon/core/override"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/netif"
 	"github.com/keepmesh/keepmesh/reasoncode"
+	"github.com/keepmesh/keepmesh/vrrp"
 )
 
 // world is a cluster whose nodes have the service and one address, but no processes or network. It
@@ -72,6 +74,9 @@ type node struct {
 	off, hung bool
 	gone      bool // has just died, so calls to it hang
 	removed   bool // a reload has removed its instance
+
+	trackers      []vrrp.Contribution
+	inMaintenance bool // as gossip has it
 
 	op     *Operator
 	orders *http.ServeMux
@@ -179,6 +184,7 @@ func (n *node) instance() ipc.InstanceStatus {
 	if n.applied != (host.Override{}) {
 		i.Terms = []ipc.Term{{Tracker: "operator", Amount: n.applied.Amount, Fault: n.applied.Barred != "", Cause: n.applied.Cause}}
 	}
+	i.SetTrackers(n.trackers)
 	if h := n.w.holder(); h != nil && h != n {
 		i.Master = h.source()
 	}
@@ -191,7 +197,19 @@ func (n *node) effective() int {
 	if n.own == 255 {
 		return 255
 	}
-	return min(max(n.own+n.applied.Amount, 1), 254)
+	return n.priorityWith(n.applied.Amount)
+}
+
+func (n *node) priorityWith(override int) int {
+	sum := n.own + override
+	for _, c := range n.trackers {
+		sum += c.Amount
+	}
+	return min(max(sum, 1), 254)
+}
+
+func (n *node) hasFault() bool {
+	return slices.ContainsFunc(n.trackers, func(c vrrp.Contribution) bool { return c.Fault })
 }
 
 // holder returns the node that has the address; mu is held.
@@ -216,16 +234,19 @@ func (n *node) become(state string) {
 func (n *node) agree() {
 	n.w.mu.Lock()
 	want, i := n.want, n.instance()
+	op := n.op
 	n.w.mu.Unlock()
 	var applied host.Override
 	if want != nil {
 		applied = want(&i)
 	}
+	maintenance, _ := op.Now()
 	n.w.mu.Lock()
 	defer n.w.mu.Unlock()
 	n.applied = applied
+	n.inMaintenance = maintenance != nil
 	switch {
-	case applied.Barred != "":
+	case applied.Barred != "" || n.hasFault():
 		n.become("FAULT")
 	case n.state == "FAULT":
 		n.become("BACKUP")
@@ -403,7 +424,16 @@ func (n *node) Members() []mesh.Node {
 				Name: x.instance().Name, Family: 4, VRID: 51, VIPs: []string{vip + "/24"},
 				State: x.state, Effective: x.effective(), Source: netip.MustParseAddr(x.source()),
 			}
-			out = append(out, mesh.Node{Name: x.name, Status: mesh.Alive, Digest: mesh.Digest{Instances: []mesh.Instance{i}}})
+			snap := ipc.Snapshot{Instances: []ipc.InstanceStatus{x.instance()}}
+			i.CheckFails = snap.Instances[0].HasFailingWeight()
+			if !x.old {
+				i.Failures = override.FailuresOf(snap.Failures()[i.Name])
+			}
+			digest := mesh.Digest{Instances: []mesh.Instance{i}}
+			if x.inMaintenance {
+				digest.Wire.Maintenance = &mesh.Maintenance{}
+			}
+			out = append(out, mesh.Node{Name: x.name, Status: mesh.Alive, Digest: digest})
 		}
 	}
 	return out

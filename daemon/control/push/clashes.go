@@ -84,11 +84,7 @@ func (c *Pusher) readBy(node string, text *config.Bundle) *config.Config {
 	if text == nil {
 		return nil
 	}
-	id := config.ReadingID(text, node, "", c.set.Text().Others()...)
-	if node == c.set.Name {
-		id = c.set.Text().Reads(text)
-	}
-	model, _ := config.Load(text, config.Options{NodeID: id})
+	model, _ := config.Load(text, config.Options{NodeID: c.readingID(node, text)})
 	return model
 }
 

@@ -250,6 +250,9 @@ func (c *Pusher) alarm(h *versions.Head, problem error) {
 		if h.Kept == 0 { // there is no version to show, so offer the one that this node runs to all
 			try = status.Try(status.AboutLeftOut, "VERSION", fmt.Sprint(c.host.ActiveConfig().Version))
 		}
+		if h.Kept > 0 && c.host.ActiveConfig().Version == h.Kept {
+			runs = "only its valid parts"
+		}
 		say("wrong", fmt.Sprintf("cannot run %s, which is active in the cluster, and keeps running %s: %s", versionName(h.Kept), runs, problem), try)
 	}
 	if h.Push != nil && h.Push.State == versions.Confirming {

@@ -137,6 +137,9 @@ func (h *hostAddressCache) owners(ctx context.Context) map[netip.Addr][]hostAddr
 // checkHostAddresses returns an error if a push gives one member's own address to another.
 func (k *addressChecker) checkHostAddresses(ctx context.Context, routers []effects.Router, meshConf *config.Mesh) error {
 	owners := k.hosts.owners(ctx)
+	if err := checkSources(routers, owners); err != nil {
+		return err
+	}
 	for _, r := range routers {
 		if r.Next == nil || !usesAny(r.Next, owners) {
 			continue

@@ -70,9 +70,10 @@ func (c *Pusher) leadPush(push *versions.Push) {
 	}
 	l := &leading{
 		c: c, push: push, names: push.Names(), began: time.Now(), ctx: ctx,
-		judge: rollout.Judge{Baseline: push.Before, Together: push.Together}, events: make(chan rollout.Event), polled: make(chan nodeReport), seen: map[string]rollout.Seen{},
+		judge:  rollout.Judge{Baseline: push.Before, Together: push.Together, OnlyOutages: push.Options.Now},
+		events: make(chan rollout.Event), polled: make(chan nodeReport), seen: map[string]rollout.Seen{},
 	}
-	first := c.reports(ctx, pollTime, l.names, configOrder{Push: push.ID, Version: push.Version, Brief: push.Options.Now})
+	first := c.reports(ctx, pollTime, l.names, configOrder{Push: push.ID, Version: push.Version, Brief: !push.IsJudged()})
 	plan := planOf(push, first, c.confirmLeft(push))
 	l.machine = rollout.New(plan, push.State.Phase(), push.Why, l.now())
 	if push.Confirmed != "" {
@@ -84,7 +85,7 @@ func (c *Pusher) leadPush(push *versions.Push) {
 		l.take(nodeReport{0, first[i]})
 	}
 	for _, name := range l.names {
-		o := configOrder{Push: push.ID, Version: push.Version, Brief: push.Options.Now}
+		o := configOrder{Push: push.ID, Version: push.Version, Brief: !push.IsJudged()}
 		l.c.all.Go(func() { l.poll(name, o) })
 	}
 	if !push.Options.Now {
@@ -198,7 +199,7 @@ func (l *leading) take(a nodeReport) {
 }
 
 func (l *leading) check() {
-	if l.push.Options.Now {
+	if !l.push.IsJudged() {
 		return
 	}
 	var all []rollout.Seen
@@ -220,6 +221,9 @@ func (l *leading) check() {
 		l.step(bad)
 	} else if l.judge.Doubts {
 		l.step(rollout.Doubt{})
+	}
+	if l.judge.Awaits {
+		l.step(rollout.Pending{})
 	}
 	if answered.At > l.judgedRound {
 		l.judgedRound = answered.At
@@ -245,7 +249,7 @@ func (l *leading) reach() {
 
 func seenOf(r *client.ConfigReport, asked time.Duration) rollout.Seen {
 	s := rollout.Seen{Node: r.Node, At: asked - time.Duration(r.AgeMS)*time.Millisecond, Runs: r.OnTrial, Failing: r.Failing}
-	s.HandingOver = r.HandingOver
+	s.HandingOver, s.Pending = r.HandingOver, r.Pending
 	for _, i := range r.Instances {
 		s.Instances = append(s.Instances, rollout.Instance(i))
 	}

@@ -34,7 +34,8 @@ func (c *Pusher) own() (client.ConfigFile, error) {
 	t := c.set.Text()
 	out := client.ConfigFile{Node: c.set.Name}
 	file := config.OwnFile(t.OwnFile)
-	cfg, problems := config.Load(file, config.Options{NodeID: t.Reads(file)})
+	out.ID = t.Reads(file)
+	cfg, problems := config.Load(file, config.Options{NodeID: out.ID})
 	if cfg == nil {
 		return out, errors.New(problems[0].String())
 	}
@@ -246,7 +247,7 @@ func (c *Pusher) differences(ctx context.Context) (client.ConfigDifferences, err
 	out.AsOf = time.Now()
 	models := map[string]*config.Config{}
 	for node, text := range texts {
-		models[node], _ = config.Load(text, config.Options{NodeID: config.ReadingID(text, node, "", slices.Collect(maps.Keys(texts))...)})
+		models[node], _ = config.Load(text, config.Options{NodeID: c.readingID(node, text)})
 	}
 	own := models[out.Node]
 	for _, node := range slices.Sorted(maps.Keys(models)) {

@@ -121,8 +121,9 @@ func (c *Pusher) begin(ctx context.Context, want *client.ConfigPush, b *config.B
 		ID: strings.ToLower(rand.Text()[:8]), Version: max(h.Last, h.Kept) + 1, Former: h.Kept, Who: want.Who, From: c.set.Name, Since: now,
 		State: versions.Trying, Options: want.Options, Together: verdict.Together || order.Together, Steps: order.Steps, HandOver: order.HandOver,
 	}
+	push.Verifies = want.Options.Now && !want.Options.Force && c.changesTracking(ctx, routers, h.Kept == 0)
 	var seen []rollout.Seen
-	reports := c.reports(ctx, rollout.Silence, names, configOrder{Push: push.ID, Version: push.Version, Brief: want.Options.Now})
+	reports := c.reports(ctx, rollout.Silence, names, configOrder{Push: push.ID, Version: push.Version, Brief: !push.IsJudged()})
 	for i := range reports {
 		if reports[i].Silent {
 			return out, fmt.Errorf("%s has become unreachable: %s", reports[i].Node, reports[i].Error)
@@ -136,11 +137,13 @@ func (c *Pusher) begin(ctx context.Context, want *client.ConfigPush, b *config.B
 		push.Patience = rollout.Patience(seen)
 	}
 	var onLAN rollout.Answered
-	if !want.Options.Now { // --now judges nothing
+	if !want.Options.Now { // --now probes nothing
 		onLAN = c.prober.answered(ctx, seen, true)
 	}
 	push.Before = rollout.Before(seen, onLAN)
 	push.Before.Unused = unused
+	push.Verifies = push.Verifies && len(push.Before.Held) > 0
+	noteRenamedChecks(&push.Before, routers)
 	out.Steps, out.Moves = order.Steps, moves
 	entry := newEntry(push.Version, b, want, push.From)
 	ctx, cancel := context.WithTimeout(ctx, pushTime)

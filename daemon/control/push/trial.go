@@ -267,32 +267,10 @@ func (c *Pusher) report(ctx context.Context, o *configOrder) client.ConfigReport
 			}
 		}
 	}
-	r.Failing = append(r.Failing, c.set.Failing(ctx)...)
+	failing, pending := c.set.Failing(ctx)
+	r.Failing = append(r.Failing, failing...)
+	r.Pending = append(pendingScripts(&snap), pending...)
 	return r
-}
-
-func reportedInstance(i *ipc.InstanceStatus, snap *ipc.Snapshot) client.ConfigInstance {
-	out := client.ConfigInstance{Name: i.Name, VIPs: i.VIPs, State: i.State, Reason: i.Reason, DownMS: i.DownMS}
-	for _, t := range i.Terms {
-		if t.State != ipc.TrackerDown {
-			continue
-		}
-		if check := i.Check(t.Tracker); check != nil && check.Reverse {
-			out.ReversedDown = append(out.ReversedDown, t.Tracker)
-		} else {
-			out.Failing = append(out.Failing, t.Tracker)
-		}
-	}
-	causes := i.FaultChecks(snap.Instances, snap.Groups)
-	for _, check := range causes {
-		out.FaultChecks = append(out.FaultChecks, check.Tracker)
-	}
-	for _, check := range slices.Concat(i.Checks, causes) {
-		if check.PrimaryOnly && !slices.Contains(out.PrimaryOnly, check.Tracker) {
-			out.PrimaryOnly = append(out.PrimaryOnly, check.Tracker)
-		}
-	}
-	return out
 }
 
 // manyInstances is the number above which a report uses the last periodic snapshot, at most a

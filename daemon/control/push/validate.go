@@ -131,7 +131,7 @@ func (c *Pusher) check(q *validateRequest) client.ConfigCheck {
 			out.Warnings = c.set.Risks(c.life, next)
 		}
 		out.StartsLeases = c.startsLeases(running, next)
-		out.Problems = slices.Concat(out.Problems, c.pairWarnings(next), c.editWarnings(running, next), c.history.conflictWarnings(b))
+		out.Problems = slices.Concat(out.Problems, sourceWarnings(next), c.pairWarnings(next), c.editWarnings(running, next), c.history.conflictWarnings(b))
 	}
 	return out
 }

@@ -197,10 +197,10 @@ func (n *node) start() {
 			defer n.w.mu.Unlock()
 			n.text.Trial = ""
 		},
-		Failing: func(context.Context) []string {
+		Failing: func(context.Context) (failing, pending []string) {
 			n.w.mu.Lock()
 			defer n.w.mu.Unlock()
-			return n.failing
+			return n.failing, nil
 		},
 		Undecided: func() string {
 			if (store{n}).Status().Quorum {

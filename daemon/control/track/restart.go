@@ -43,6 +43,7 @@ func (t *Tracker) Inherit(cfgs []ScriptConfig, saved []restart.Script) {
 		s := &tracked{
 			cfg: cfg, machine: NewScript(cfg.Rise, cfg.Fall, false), due: time.Now().Add(min(x.NextIn, cfg.interval())),
 			last: x.Result, output: x.Output, since: x.Since, reported: report{text: x.Result},
+			runs: Runs{Passed: true, Failed: true}, // the predecessor may have seen either
 		}
 		s.machine.r, s.machine.known = min(max(x.Counter, 0), s.machine.rise+s.machine.fall-1), true
 		if cfg.URL != nil {

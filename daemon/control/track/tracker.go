@@ -35,7 +35,11 @@ type ScriptDetails struct {
 	PrimaryOnly bool
 	Output      string    // the last line of the last failed run; empty while the script is up
 	Since       time.Time // of the last transition; zero before the first result
+	Runs        Runs
 }
+
+// Runs says which results a script has had since it was added or changed.
+type Runs struct{ Passed, Failed bool }
 
 // Tracker runs vrrp_scripts. See the package comment.
 type Tracker struct {
@@ -64,6 +68,7 @@ type tracked struct {
 	last    string    // the last result
 	output  string    // the last line of the last failed run
 	since   time.Time // of the last transition
+	runs    Runs
 	skipped int
 	failing bool // it is up, and its last run has failed
 	overran bool // the current run's overrun has been logged
@@ -234,6 +239,7 @@ func (t *Tracker) finished(s *tracked, r script.Result) {
 // recordLocked counts a result, and logs and emits the transition that it causes.
 func (t *Tracker) recordLocked(s *tracked, o outcome) {
 	_, known := s.machine.State()
+	s.runs = Runs{Passed: s.runs.Passed || o.ok, Failed: s.runs.Failed || !o.ok}
 	if o.text != s.last {
 		t.log.Debug(fmt.Sprintf("Script `%s` now returning %s", plainName(s.cfg.ID), o.status), "before", s.last)
 		s.last = o.text
@@ -285,7 +291,7 @@ func (t *Tracker) Details() map[string]ScriptDetails {
 	defer t.mu.Unlock()
 	states := make(map[string]ScriptDetails, len(t.scripts))
 	for id, s := range t.scripts {
-		state := ScriptDetails{PrimaryOnly: s.cfg.PrimaryOnly, Since: s.since}
+		state := ScriptDetails{PrimaryOnly: s.cfg.PrimaryOnly, Since: s.since, Runs: s.runs}
 		if up, _ := s.machine.State(); !up {
 			state.Output = s.output
 		}

@@ -42,7 +42,7 @@ func activeVersion(ctx context.Context, c *client.Client) (pushedVersion, error)
 			return pushedVersion{}, nil
 		}
 		if b, err := c.ConfigText(ctx, now.Runs.Version); err == nil {
-			v := pushedVersion{number: now.Runs.Version, text: b, nodeID: config.ReadingID(b, now.Node, "", now.Members...)}
+			v := pushedVersion{number: now.Runs.Version, text: b, nodeID: config.ReadingID(b, now.IDOf(now.Node), "", now.Members...)}
 			if model := v.model(); model != nil && model.HasSubnets() {
 				s, _ := c.Status(ctx) // without it, the host's addresses decide
 				v.chosen = s.Config.Interfaces

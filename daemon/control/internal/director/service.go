@@ -78,7 +78,7 @@ type TrackedFiles interface {
 // Cluster is a running mesh session. *cluster.Member implements it.
 type Cluster interface {
 	Context() context.Context
-	Config() *config.Mesh
+	Config() *host.SessionConfig
 	Gossip() *mesh.Mesh
 	Raft() *consensus.Node
 	Throttle() bool

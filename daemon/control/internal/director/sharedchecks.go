@@ -89,7 +89,7 @@ func (s *Service) updateBalancerView(m Cluster, old *oldCheckIDs) {
 		return
 	}
 	st, view := m.Raft().Status(), m.Gossip().View()
-	c := &balance.Cluster{Self: m.Config().NodeName, Quorum: st.Quorum, Leader: st.State == consensus.StateLeader}
+	c := &balance.Cluster{Self: m.Config().NodeName, Quorum: st.Quorum, Leader: st.State == consensus.StateLeader, LeaderName: st.LeaderName}
 	c.OldIDs = old.get(view.Nodes, s.commits.Load())
 	for n := range xslices.Refs(view.Nodes) {
 		if n.UUID != view.Self && n.Status == mesh.Alive && n.Role != mesh.Witness {
@@ -196,30 +196,34 @@ func (s *Service) announceLocalFailures() {
 	s.set.SendVRRP(&ipc.Message{Tracker: t})
 }
 
-// FailingChecks returns a function that names the failing checks of real servers. It caches its
-// result, which is expensive with tens of thousands of servers.
-func (s *Service) FailingChecks() func(context.Context) []string {
+// FailingChecks returns a function that names the checks of real servers that fail, and those that alpha keeps
+// down until their first result. It caches its result, which is expensive with tens of thousands of servers.
+func (s *Service) FailingChecks() func(context.Context) (failing, pending []string) {
 	var mu sync.Mutex
 	var until time.Time
-	var names []string
-	return func(ctx context.Context) []string {
+	var failing, pending []string
+	return func(ctx context.Context) ([]string, []string) {
 		mu.Lock()
 		defer mu.Unlock()
 		began := time.Now()
-		if began.Before(until) || s.Balancer() == nil {
-			return names
+		if !began.Before(until) && s.Balancer() != nil {
+			failing, pending = downChecks(s.Status(ctx).VirtualServers)
+			until = time.Now().Add(max(time.Second/2, 20*time.Since(began)))
 		}
-		names = nil
-		for _, v := range s.Status(ctx).VirtualServers {
-			for _, r := range v.RealServers {
-				for _, x := range r.Checks {
-					if x.State == status.HealthDown {
-						names = append(names, x.Kind+" of "+r.Name+" in "+v.Name)
-					}
+		return failing, pending
+	}
+}
+
+func downChecks(servers []status.VirtualServer) (failing, pending []string) {
+	for v := range xslices.Refs(servers) {
+		for r := range xslices.Refs(v.RealServers) {
+			for x := range xslices.Refs(r.Checks) {
+				if x.State == status.HealthDown {
+					list := phrase.Either(x.IsAssumed, &pending, &failing)
+					*list = append(*list, x.Kind+" of "+r.Name+" in "+v.Name)
 				}
 			}
 		}
-		until = time.Now().Add(max(time.Second/2, 20*time.Since(began)))
-		return names
 	}
+	return failing, pending
 }

@@ -252,6 +252,9 @@ func (t *Service) WithScripts(instances []ipc.InstanceStatus) []ipc.InstanceStat
 	return instances
 }
 
+// uniformResults has the values of ipc.Check.Runs.
+var uniformResults = map[track.Runs]string{{}: ipc.TrackerUnknown, {Passed: true}: ipc.TrackerUp, {Failed: true}: ipc.TrackerDown}
+
 // addScriptDetails adds what only this process knows to the checks of the instances. It replaces each
 // list of checks, which the instances may share with a snapshot.
 func (t *Service) addScriptDetails(instances []ipc.InstanceStatus) {
@@ -259,7 +262,10 @@ func (t *Service) addScriptDetails(instances []ipc.InstanceStatus) {
 	for i := range xslices.Refs(instances) {
 		i.Checks = slices.Clone(i.Checks)
 		for c := range xslices.Refs(i.Checks) {
-			s := states[c.Tracker]
+			s, isScript := states[c.Tracker]
+			if isScript {
+				c.Runs = uniformResults[s.Runs]
+			}
 			c.PrimaryOnly, c.Output = s.PrimaryOnly, s.Output
 			c.GraceMS = t.Grace.graceLeft(c.Tracker).Milliseconds()
 			if !s.Since.IsZero() {

@@ -1,0 +1,126 @@
+package push
+
+import (
+	"context"
+	"reflect"
+	"slices"
+
+	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/client"
+	"github.com/keepmesh/keepmesh/daemon/effects"
+	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/daemon/rollout"
+	"github.com/keepmesh/keepmesh/internal/xslices"
+)
+
+// A push judges a script by its runs. Its state lags behind them by rise or fall, and a changed script
+// inherits the state of the previous one.
+
+// termsByRuns returns the terms of an instance, with the state of each script that its runs lead to.
+func termsByRuns(i *ipc.InstanceStatus) []ipc.Term {
+	terms := i.CompleteTerms()
+	for _, check := range i.Checks {
+		if check.Runs != "" {
+			terms = slices.DeleteFunc(terms, func(t ipc.Term) bool { return t.Tracker == check.Tracker })
+			terms = append(terms, ipc.Term{Tracker: check.Tracker, State: check.Runs, Reverse: check.Reverse})
+		}
+	}
+	return terms
+}
+
+// pendingScripts returns the scripts that have not run yet, or that count as failed although no run has failed.
+func pendingScripts(snap *ipc.Snapshot) (pending []string) {
+	for i := range xslices.Refs(snap.Instances) {
+		byState := i.CompleteTerms()
+		for _, t := range termsByRuns(i) {
+			countsAsFailed := slices.ContainsFunc(byState, func(x ipc.Term) bool { return x.Tracker == t.Tracker && x.Fails() })
+			check := i.Check(t.Tracker)
+			hasNotRun := check != nil && check.Runs == ipc.TrackerUnknown
+			if hasNotRun || (countsAsFailed && !t.Fails()) {
+				pending = append(pending, t.Tracker)
+			}
+		}
+	}
+	slices.Sort(pending)
+	return slices.Compact(pending)
+}
+
+func reportedInstance(i *ipc.InstanceStatus, snap *ipc.Snapshot) client.ConfigInstance {
+	out := client.ConfigInstance{Name: i.Name, VIPs: i.VIPs, State: i.State, Reason: i.Reason, DownMS: i.DownMS}
+	for _, t := range termsByRuns(i) {
+		switch {
+		case t.Fails() && t.Reverse:
+			out.ReversedUp = append(out.ReversedUp, t.Tracker)
+		case t.Fails():
+			out.Failing = append(out.Failing, t.Tracker)
+		case t.State == ipc.TrackerDown:
+			out.ReversedDown = append(out.ReversedDown, t.Tracker)
+		}
+	}
+	causes := i.FaultChecks(snap.Instances, snap.Groups)
+	for _, check := range causes {
+		out.FaultChecks = append(out.FaultChecks, check.Tracker)
+	}
+	for _, check := range slices.Concat(i.Checks, causes) {
+		if check.PrimaryOnly && !slices.Contains(out.PrimaryOnly, check.Tracker) {
+			out.PrimaryOnly = append(out.PrimaryOnly, check.Tracker)
+		}
+	}
+	return out
+}
+
+// noteRenamedChecks lets the checks that a push renames keep their known failures.
+func noteRenamedChecks(before *rollout.Baseline, routers []effects.Router) {
+	for _, r := range routers {
+		if r.Now == nil || r.Next == nil {
+			continue
+		}
+		now, next := namedChecks(r.Now), namedChecks(r.Next)
+		removed, added := without(now, next), without(next, now)
+		for _, from := range removed {
+			for _, to := range added {
+				isOnlyReplacement := len(removed) == 1 && len(added) == 1
+				if isOnlyReplacement || reflect.DeepEqual(now[from], next[to]) {
+					before.Rename(r.Name, from, to)
+				}
+			}
+		}
+	}
+}
+
+// namedChecks returns what each script, process and BFD session tests, by tracker ID.
+func namedChecks(c *config.Config) map[string]any {
+	checks := map[string]any{}
+	for _, s := range c.Scripts {
+		checks["script:"+s.Name] = []string{s.Spec.Line, s.Check.URL}
+	}
+	for _, p := range c.TrackProcesses {
+		checks["process:"+p.Name] = p.Process
+	}
+	for _, b := range c.BFDs {
+		checks["bfd:"+b.Name] = b.Neighbor
+	}
+	return checks
+}
+
+func without(checks, others map[string]any) (ids []string) {
+	for id := range checks {
+		if others[id] == nil {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// changesTracking reports whether a push may change what any node tracks. Before the first push, a node
+// whose file was edited runs a configuration that is no longer known.
+func (c *Pusher) changesTracking(ctx context.Context, routers []effects.Router, isFirst bool) bool {
+	if effects.ChangesTracking(routers) {
+		return true
+	}
+	if !isFirst {
+		return false
+	}
+	files, _ := c.allFiles(ctx) // the error concerns only nodes that take no part
+	return slices.ContainsFunc(files, func(f client.ConfigFile) bool { return f.Edited && !f.Away })
+}
