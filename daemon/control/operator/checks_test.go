@@ -81,3 +81,12 @@ func TestOwnersMaintenanceSaysThatItIsStrict(t *testing.T) {
 		}
 	})
 }
+
+func TestBonusMakesNoAddressOwner(t *testing.T) {
+	play(t, []int{250, 100}, func(w *world) {
+		newScenario(w, webCheck)
+		if _, err := w.nodes[0].failover(client.Failover{}); err != nil {
+			t.Error(err)
+		}
+	})
+}
