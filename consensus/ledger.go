@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"slices"
 	"sync"
 )
 
@@ -120,4 +121,12 @@ func (l *ledger) restore(r io.Reader) error {
 		}
 	}
 	return nil
+}
+
+// BulkKeys returns the keys that Config.Bulk selects, as this node knows them, in no order.
+func (n *Node) BulkKeys() []string {
+	bulk := n.state.Load().bulk
+	bulk.mu.RLock()
+	defer bulk.mu.RUnlock()
+	return slices.Collect(maps.Keys(bulk.entries))
 }

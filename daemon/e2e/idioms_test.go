@@ -102,6 +102,8 @@ func TestClustersOfOneAreNotFencedAndCanBeJoined(t *testing.T) {
 		f.cluster(m, "not be fenced", func(s *statusOf) bool { return found(s) != nil && !found(s).Fencing.Fenced })
 	}
 	f.mustCLI(f.node(2), "cluster", "reset")
-	f.mustCLI(f.node(3), "cluster", "reset")
+	f.mustCLI(f.node(3), "cluster", "put", "key", "value")
+	f.exits(f.node(3), "cluster reset", 1, "would be lost")
+	f.mustCLI(f.node(3), "cluster", "reset", "--force")
 	f.cluster(f.node(1), "be fenced by three voters", func(s *statusOf) bool { return s.Quorum.Voters == 3 && found(s).Fencing.Fenced })
 }

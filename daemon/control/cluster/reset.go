@@ -117,11 +117,7 @@ func (m *Member) stateExistsElsewhere(ctx context.Context) bool {
 
 // hasOperatorsData reports whether the store has a pushed version, or a value of `cluster put`.
 func (m *Member) hasOperatorsData() bool {
-	for key := range m.raft.State().KV {
-		if host.CheckUserKey(key) == nil {
-			return true
-		}
-	}
+	isUsers := func(key string) bool { return !m.manager.isEssential(key) }
 	head, _, err := versionlog.Read(m.raft)
-	return err != nil || head.Last > 0
+	return err != nil || head.Last > 0 || slices.ContainsFunc(m.raft.BulkKeys(), isUsers)
 }
