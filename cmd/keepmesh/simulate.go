@@ -34,8 +34,7 @@ func simulateCommand() *cobra.Command {
 			"state (off, in maintenance, failing checks).\n" +
 			"Without a daemon, the file's @id lines name the nodes, and all of them start healthy.\n" +
 			"A lost track_file gets the smallest number that causes FAULT or lowers the priority.\n" +
-			"The simulation begins after any preempt_delay that is running, and keeps the current effect of\n" +
-			"track_checks unchanged.\n\n" +
+			"A running preempt_delay starts again, and track_checks keeps its current effect.\n\n" +
 			"Exit codes: 0 each address ends with one holder, 1 some have none or several, 2 the simulation cannot run.",
 		Example: "  keepmesh simulate \"lb1 dies\"\n" +
 			"  keepmesh simulate -f keepalived.conf --node lb1,lb2,lb3 \"lb1 dies\" \"lb2 cut from lb3 for 30s\"\n" +

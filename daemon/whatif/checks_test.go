@@ -2,6 +2,8 @@ package whatif
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/keepmesh/keepmesh/config"
@@ -40,5 +42,15 @@ func TestLostCheckMovesTheAddress(t *testing.T) {
 		if i := steps[1].Instances[0]; fmt.Sprint(i.Before, i.Holders) != "[lb1] [lb2]" {
 			t.Errorf("%s: the address goes from %v to %v", name, i.Before, i.Holders)
 		}
+	}
+}
+
+func TestRunningPreemptDelayKeepsTheHolderAtFirst(t *testing.T) {
+	q := question("availability", 1)
+	files := q.Nodes[0].Text.(config.Bundle).Files
+	files[0].Text = strings.Replace(files[0].Text, "advert_int 1", "preempt_delay 60", 1)
+	q.Status = &status.Status{Instances: []status.Instance{{Name: "VI_1", Held: status.ByOne, Owner: "lb2"}}}
+	if steps, err := Ask(q); err != nil || !slices.Equal(steps[0].Instances[0].Holders, []string{"lb2"}) {
+		t.Errorf("%+v, %v", steps, err)
 	}
 }

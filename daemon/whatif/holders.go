@@ -45,12 +45,12 @@ func (r *run) misplaced(s *status.Status) map[string]string {
 	return holders
 }
 
-// place moves instances to their holders. They stay there unless another node preempts.
+// place moves instances to their holders. They stay there unless another node preempts without a delay.
 func (r *run) place(holders map[string]string) error {
 	end := r.c.Reserve(holders)
 	if err := r.settle(); err != nil {
 		return err
 	}
 	end()
-	return r.settle()
+	return r.c.Run(r.c.Now() + r.preemption + time.Second)
 }
