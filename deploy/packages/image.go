@@ -3,6 +3,7 @@ package main
 import (
 	"archive/tar"
 	"bytes"
+	"encoding/json"
 	"encoding/pem"
 	"io"
 	"io/fs"
@@ -19,17 +20,25 @@ import (
 	"golang.org/x/crypto/x509roots/fallback/bundle"
 )
 
+const imageName = "keepmesh:latest"
+
 var imageVariants = map[string]string{"arm": "v6"}
 
 // image writes an OCI archive with an image for each architecture: the binary, and
 // the directories and files that it expects.
 func (r release) image(binaries map[string]file, licenses file) (string, error) {
 	index := mutate.IndexMediaType(empty.Index, types.OCIImageIndex)
-	for _, arch := range r.architectures {
+	var manifest tarball.Manifest
+	for n, arch := range r.architectures {
 		one, err := r.imageFor(arch, binaries[arch], licenses)
 		if err != nil {
 			return "", err
 		}
+		entry, err := dockerEntry(one, arch, n == 0)
+		if err != nil {
+			return "", err
+		}
+		manifest = append(manifest, entry)
 		index = mutate.AppendManifests(index, mutate.IndexAddendum{
 			Add:        one,
 			Descriptor: v1.Descriptor{Platform: &v1.Platform{OS: "linux", Architecture: arch, Variant: imageVariants[arch]}},
@@ -44,11 +53,18 @@ func (r release) image(binaries map[string]file, licenses file) (string, error) 
 	if err != nil {
 		return "", err
 	}
-	name := map[string]string{"org.opencontainers.image.ref.name": "keepmesh:latest"}
+	name := map[string]string{
+		"org.opencontainers.image.ref.name": imageName,
+		"io.containerd.image.name":          "docker.io/library/" + imageName, // containerd's clients look up the full name
+	}
 	if err := path.AppendIndex(index, layout.WithAnnotations(name)); err != nil {
 		return "", err
 	}
-	var list []file
+	text, err := json.Marshal(manifest)
+	if err != nil {
+		return "", err
+	}
+	list := []file{{path: "/manifest.json", mode: 0o644, data: text}}
 	err = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err
@@ -66,6 +82,24 @@ func (r release) image(binaries map[string]file, licenses file) (string, error) 
 	}
 	out := filepath.Join(r.dist, "keepmesh_"+r.version+"_oci.tar")
 	return out, os.WriteFile(out, archive, 0o644)
+}
+
+// dockerEntry describes an image for Docker's classic store. That store cannot choose an architecture,
+// so each gets a tag, and one is the default.
+func dockerEntry(image v1.Image, arch string, isDefault bool) (tarball.Descriptor, error) {
+	manifest, err := image.Manifest()
+	if err != nil {
+		return tarball.Descriptor{}, err
+	}
+	blob := func(d v1.Descriptor) string { return "blobs/" + d.Digest.Algorithm + "/" + d.Digest.Hex }
+	entry := tarball.Descriptor{Config: blob(manifest.Config), RepoTags: []string{"keepmesh:" + arch}}
+	if isDefault {
+		entry.RepoTags = append([]string{imageName}, entry.RepoTags...)
+	}
+	for _, layer := range manifest.Layers {
+		entry.Layers = append(entry.Layers, blob(layer))
+	}
+	return entry, nil
 }
 
 func (r release) imageFor(arch string, binary, licenses file) (v1.Image, error) {

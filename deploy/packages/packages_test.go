@@ -257,3 +257,28 @@ func TestImageRunsTheBinaryOfItsArchitecture(t *testing.T) {
 		t.Errorf("images for %v, want %v", seen, architectures)
 	}
 }
+
+func TestImageHasTheNamesOfDockerAndContainerd(t *testing.T) {
+	_, blobs := untar(t, bytes.NewReader(built(t)["keepmesh_1.2.3_oci.tar"]))
+	if !bytes.Contains(blobs["/index.json"], []byte(`"io.containerd.image.name": "docker.io/library/keepmesh:latest"`)) {
+		t.Errorf("index.json lacks the full name: %s", blobs["/index.json"])
+	}
+	var manifest []struct {
+		Config           string
+		RepoTags, Layers []string
+	}
+	if err := json.Unmarshal(blobs["/manifest.json"], &manifest); err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for _, entry := range manifest {
+		var config struct{ Architecture string }
+		if err := json.Unmarshal(blobs["/"+entry.Config], &config); err != nil || blobs["/"+entry.Layers[0]] == nil {
+			t.Errorf("%+v names a missing file: %v", entry, err)
+		}
+		got = append(got, config.Architecture+" "+strings.Join(entry.RepoTags, " "))
+	}
+	if want := []string{"amd64 keepmesh:latest keepmesh:amd64", "arm64 keepmesh:arm64", "arm keepmesh:arm"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -21,13 +21,15 @@ var engineSettings = map[string]string{
 // service, and the page's command that creates the container.
 func newContainerHosts(t *testing.T) (p *page, create string) {
 	t.Helper()
-	s := newSite(t).withNodes("lb", 2)
+	s := newSite(t)
+	s.canReboot = true
+	s.withNodes("lb", 2)
 	for _, name := range s.nodes {
 		for path, text := range engineSettings {
 			s.write(name, path, text)
 		}
 		s.write(name, keepalivedConf, s.pairConf())
-		s.run(name, "systemctl start nginx")
+		s.run(name, "systemctl enable --now nginx")
 	}
 	p = s.open("install.md")
 	at := slices.IndexFunc(p.steps, func(x console.Step) bool { return strings.HasPrefix(x.Command, "podman run") })
@@ -48,16 +50,55 @@ func (s *site) read(path string) string {
 	return string(text)
 }
 
-func TestContainersKeepTheirCluster(t *testing.T) {
+// copyImage gives all nodes the image that is beside the package.
+func (s *site) copyImage() {
+	s.t.Helper()
 	images, _ := filepath.Glob(filepath.Join(filepath.Dir(os.Getenv(packageVariable)), "keepmesh_*_oci.tar"))
 	if len(images) != 1 {
-		t.Fatalf("got the images %q beside the package, want one", images)
+		s.t.Fatalf("got the images %q beside the package, want one", images)
 	}
-	p, create := newContainerHosts(t)
-	for _, name := range p.nodes {
-		p.write(name, "/root/"+filepath.Base(images[0]), p.read(images[0]))
+	for _, name := range s.nodes {
+		s.write(name, "/root/"+filepath.Base(images[0]), s.read(images[0]))
+	}
+}
+
+func (s *site) containerSurvivesReboot(engine string) {
+	s.t.Helper()
+	s.run("lb2", "systemctl set-default multi-user.target") // podman's unit belongs to the default target
+	s.reboot("lb2")
+	s.await("lb2", "ss -ltn", ":7946") // a command of the engine might start it
+	s.await("lb2", engine+" exec keepmesh keepmesh status", "Served and redundant")
+}
+
+func TestDocker(t *testing.T) {
+	if os.Getenv("KEEPMESH_DOCKER") == "" {
+		t.Skip("it runs in make platforms")
+	}
+	p, _ := newContainerHosts(t)
+	p.copyImage()
+	for name, store := range map[string]string{"lb1": `"native", "features": {"containerd-snapshotter": true}`, "lb2": `"vfs"`} {
+		p.write(name, "/etc/docker/daemon.json", `{"iptables": false, "ip6tables": false, "bridge": "none", "storage-driver": `+store+"}")
+		p.run(name, "systemctl start dbus && systemctl enable --now docker")
+	}
+	p.steps = slices.DeleteFunc(p.steps, func(x console.Step) bool { return strings.HasPrefix(x.Command, "systemctl") })
+	for n, step := range p.steps {
+		p.steps[n].Command = strings.Replace(step.Command, "podman", "docker", 1)
 	}
 	p.follow("Containers")
+	p.containerSurvivesReboot("docker")
+
+	// The CRI looks up this name, and labels the images that it has found.
+	const name = "docker.io/library/keepmesh:latest"
+	p.run("lb2", "ctr -n k8s.io images import --snapshotter native keepmesh_*_oci.tar")
+	p.await("lb2", "ctr -n k8s.io images list name=="+name, "io.cri-containerd.image=managed")
+	p.run("lb2", "ctr -n k8s.io run --rm --cpu-shares 0 --snapshotter native "+name+" trial keepmesh version")
+}
+
+func TestContainersKeepTheirCluster(t *testing.T) {
+	p, create := newContainerHosts(t)
+	p.copyImage()
+	p.follow("Containers")
+	p.containerSurvivesReboot("podman")
 
 	// Only the cluster's data has the second address.
 	const pushedAddress = "10.0.0.101"

@@ -116,7 +116,7 @@ func (s *site) add(name string, opts lab.HostOptions) {
 func (s *site) reboot(name string) {
 	s.t.Helper()
 	h := s.hosts[name]
-	_, _ = s.try(name, "systemctl start --no-block exit.target") // the shutdown may end the command
+	_, _ = s.try(name, "systemctl start --no-block --job-mode=replace-irreversibly exit.target") // the shutdown may end the command
 	s.must(h.systemd.Wait())
 	s.boot(name, h.network, h.disk)
 }
