@@ -47,9 +47,10 @@ OLDER_DEBS := 99a53bb9 9a6f338b b27a3ccf 81c69e18 f5cff47f
 EARLIER_DEBS := KEEPMESH_PREVIOUS_PACKAGE="$(CURDIR)/bin/debs/former.deb" KEEPMESH_OLDER_PACKAGES="$(CURDIR)/bin/debs"
 
 .DEFAULT_GOAL := help
-.PHONY: help build build32 package packages generate recipes platforms test test-full test-release older-releases unprivileged check format apidiff lint vuln fmt demo bench bench-vm fuzz arm soak cover clean
+.PHONY: help build build32 package packages generate recipes platforms test test-full test-release older-releases unprivileged check format apidiff lint vuln fmt demo playground bench bench-vm fuzz arm soak cover clean
 
 help: ## print this list
+	@[ "$$(uname -s)" = Linux ] || .ci/need go
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 build: ## bin/keepmesh, static
@@ -60,7 +61,7 @@ package: ## dist/: only this host's package, a deb or an rpm
 	@.ci/need go
 	$(MAKE) packages ARCH=$$($(GO) env GOHOSTARCH) FORMATS=$$(command -v dpkg >/dev/null && echo deb || echo rpm)
 
-packages: ## dist/: packages for each of ARCH and FORMATS, and SHA256SUMS; the same bytes for the same commit
+packages: ## dist/: packages for each of ARCH and FORMATS, and SHA256SUMS; the same bytes for the same commit and Go
 	@.ci/need go
 	rm -rf dist
 	for arch in $$(printf '%s\n' $(ARCH) $$($(GO) env GOHOSTARCH) | sort -u); do \
@@ -83,8 +84,9 @@ recipes: ## run the tutorial, the recipes and the Ansible role on systemd hosts 
 	$(GO) build -o bin/vmexec ./lab/vm/vmexec
 	KEEPMESH_RECIPES=1 KEEPMESH_VM_ACCEL=icount=1 $(IN_GUEST) -run TestRecipes $(RECIPEFLAGS)
 
-platforms: package ## Debian 11 and 13, their keepalived as a peer, SELinux, three kernels, and lintian; PLATFORMS=ROW selects; needs root
+platforms: ## Debian 11 and 13, their keepalived as a peer, SELinux, three kernels, Docker, and lintian; PLATFORMS=ROW selects; needs root
 	@.ci/need platforms
+	$(MAKE) packages ARCH=$$($(GO) env GOHOSTARCH) FORMATS="deb oci"
 	.ci/debs bin/debs $(OLDER_DEBS)
 	$(EARLIER_DEBS) .ci/platforms $(PLATFORMS)
 
@@ -109,8 +111,14 @@ unprivileged: ## plain `go test ./...` as nobody, in a copy without git; needs r
 
 check: format build apidiff lint ## what a commit has to pass: format, build, API compatibility, lint (go vet is a part of it)
 
+# The verdict of the checks depends on the version of Go, and go.mod's toolchain is only a minimum. So
+# they use that toolchain unless this machine's Go is of the same series, such as 1.26.
+TOOLCHAIN := $(shell sed -n 's/^toolchain //p' go.mod)
+CHECKING = case "$$($(GO) env GOVERSION)" in $(basename $(TOOLCHAIN)).*) ;; *) export GOTOOLCHAIN=$(TOOLCHAIN) ;; esac;
+
 format:
-	@files=$$(.ci/files '*.go') && changed=$$(gofmt -l $$files) && test -z "$$changed" || { echo "gofmt would change:" $$changed; exit 1; }
+	@.ci/need go
+	@$(CHECKING) files=$$(.ci/files '*.go') && changed=$$("$$($(GO) env GOROOT)/bin/gofmt" -l $$files) && test -z "$$changed" || { echo "gofmt would change:" $$changed; exit 1; }
 
 build32:
 	@.ci/need go
@@ -118,24 +126,28 @@ build32:
 
 apidiff: ## compare the public Go API (see doc.go) with the previous release
 	@.ci/need check
-	previous=$$(.ci/released --sources) && $(GO) -C .ci/apidiff run . "$$previous/src" "$(CURDIR)"
+	$(CHECKING) previous=$$(.ci/released --sources) && $(GO) -C .ci/apidiff run . "$$previous/src" "$(CURDIR)"
 
 # What golangci-lint 2.12 keeps names files by their full path, and is looked up without it:
 # checkouts that share its cache are told what is wrong in one that may be gone.
 lint: ## golangci-lint with this repository's settings, and one action per line in new code
 	@.ci/need check
-	$(COMPILING) GOLANGCI_LINT_CACHE="$(CACHE)/lint" $(LINTER) run --allow-parallel-runners ./...
-	baseline=$$(.ci/released --sources $(STYLE_BASELINE)) && $(GO) -C .ci/oneaction run . "$$baseline/src" "$(CURDIR)"
+	$(CHECKING) $(COMPILING) GOLANGCI_LINT_CACHE="$(CACHE)/lint" $(LINTER) run --allow-parallel-runners ./...
+	$(CHECKING) baseline=$$(.ci/released --sources $(STYLE_BASELINE)) && $(GO) -C .ci/oneaction run . "$$baseline/src" "$(CURDIR)"
 
-vuln: ## known vulnerabilities in code that the binary can reach; needs the internet, so CI does not run it
+vuln: ## known vulnerabilities in code that the binary can reach; needs the internet
 	$(GO) run $(GOVULNCHECK) ./cmd/keepmesh
 
 fmt: ## gofumpt over everything
-	$(GO) run $(GOFUMPT) -w $$(.ci/files '*.go')
+	$(CHECKING) $(GO) run $(GOFUMPT) -w $$(.ci/files '*.go')
 
 demo: build ## a failover, a seed list, a push and a partition on this machine; uses sudo where it can
 	@.ci/need demo
 	@.ci/demo $(DEMOFLAGS)
+
+playground: build ## three nodes on this machine, with a prompt for faults and commands, and the status page
+	@.ci/need demo
+	@.ci/demo --stay
 
 bench: build ## side by side with keepalived, ratios; JSON lines in bench.jsonl; BENCHFLAGS=-quick, -only NAME
 	@.ci/need labs
