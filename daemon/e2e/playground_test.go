@@ -45,7 +45,7 @@ func startPlayground(t *testing.T, as func(...string) []string) *playground {
 	p.output = bufio.NewReader(script.Must(p.cmd.StdoutPipe()))
 	p.cmd.Stderr = p.cmd.Stdout
 	script.Check(p.cmd.Start())
-	found := p.expect(`(http://127.0.0.1:\d+) .* replies from (lb\d)\.`)
+	found := p.expect(`(http://127.0.0.1:\d+) .* (lb\d) served\.`)
 	p.url, p.holder = found[1], found[2]
 	return p
 }
@@ -78,7 +78,7 @@ func (p *playground) enter(line, expr string) []string {
 // failsOver injects a fault on the holder, which another node must replace.
 func (p *playground) failsOver(fault string) {
 	p.t.Helper()
-	p.holder = p.enter(fault+" "+p.holder, `then replies from (lb[^`+p.holder[2:]+`])\.`)[1]
+	p.holder = p.enter(fault+" "+p.holder, `then (lb[^`+p.holder[2:]+`]) served\.`)[1]
 }
 
 func (p *playground) pageReplies(method, path string, want int) {
@@ -128,10 +128,10 @@ func TestPlaygroundWithoutRoot(t *testing.T) {
 	p := startPlayground(t, asNobody)
 	p.failsOver("off")
 	p.pageReplies("GET", "/", http.StatusOK)
-	p.holder = p.enter("repair", `replies from (lb\d)\.`)[1]
+	p.holder = p.enter("repair", `(lb\d) served\.`)[1]
 	p.enter("status", "3 of 3 nodes")
 	p.failsOver("fail")
-	p.enter("repair", "replies from")
+	p.enter("repair", "served")
 	p.enter("config edit --yes --now", "version 2 .* now calls 192.0.2.7")
 
 	// The address has a holder only if the check runs, and fails to write.
@@ -141,7 +141,7 @@ func TestPlaygroundWithoutRoot(t *testing.T) {
 	script.Check(os.Chmod(p.dir+"/my own.conf", 0o644))
 	if lab.HasReadOnly() {
 		p.enter("lb3 config push --yes --now 'my own.conf'", "version 3")
-		p.enter("repair", `replies from lb\d\.`)
+		p.enter("repair", `lb\d served\.`)
 	} else {
 		p.enter("lb3 config push --yes --now 'my own.conf'", "refuses to run")
 	}

@@ -123,7 +123,7 @@ func describe(spans []span) string {
 		outage := "no reply for " + seconds(s.to.Sub(s.from)+callInterval) + " s"
 		switch {
 		case s.server != noReply:
-			parts = append(parts, "replies from "+s.server)
+			parts = append(parts, s.server+" served")
 		case n == len(spans)-1:
 			parts = append(parts, outage+" so far")
 		default:

@@ -29,7 +29,7 @@ func TestCallerReportsEachChangeOnce(t *testing.T) {
 		c.record(time.Time{}.Add(time.Duration(n)*callInterval), server)
 	}
 	for _, want := range []string{
-		"replies from lb1, then no reply for 0.2 s, then replies from lb2, then no reply for 0.1 s so far",
+		"lb1 served, then no reply for 0.2 s, then lb2 served, then no reply for 0.1 s so far",
 		"no reply for 0.1 s so far",
 	} {
 		if got := describe(c.take()); got != want {
