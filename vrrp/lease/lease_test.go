@@ -62,6 +62,18 @@ func TestVoterPromisesAnAddressToOneNode(t *testing.T) {
 	}
 }
 
+func TestFullVoterKeepsUnexpiredRecords(t *testing.T) {
+	v := voting()
+	v.Answer(begin, one, asks(1, Claim{Address: 5, Epoch: 1}))
+	for boot := range uint64(2 * maxRecords) {
+		r := asks(1, Claim{Address: 5, Epoch: 2})
+		r.Boot += boot
+		if a, _ := v.Answer(begin.Add(time.Millisecond), two, r); a.Session != 0 && len(a.Refused) == 0 {
+			t.Fatalf("process %d got an address that is promised to another", boot)
+		}
+	}
+}
+
 func TestVoterRestartsOnlyWithItsMemory(t *testing.T) {
 	v := voting()
 	v.Answer(begin, one, asks(1, Claim{Address: 5, Epoch: 1}))
