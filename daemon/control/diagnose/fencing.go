@@ -14,13 +14,17 @@ import (
 const minFencingVoters = 3
 
 // fencing reports whether leases rule out two holders of a router, or else how to achieve that. Both
-// results are zero if no node with the instance is reachable, because gossip lacks the policy.
+// results are zero if no node with the instance is reachable, because gossip lacks the policy. So they are
+// while a member serves whose lease is unknown.
 func (r *router) fencing(in *Input) (isFenced bool, advice string) {
 	var unleased []string
 	known, holdsUnleased := 0, false
 	for _, v := range r.views {
 		if v.inst.Policy == "" {
 			continue
+		}
+		if !v.isLeased() && isStandalone(v.node) {
+			return false, "The fence returns when standalone mode ends on " + v.node.Name
 		}
 		known++
 		holdsUnleased = holdsUnleased || v.inst.HoldsUnleased
@@ -46,7 +50,18 @@ func (r *router) fencing(in *Input) (isFenced bool, advice string) {
 	case r.hasForeignPeers:
 		return false, "To fence, make each of its VRRP routers a member of the cluster"
 	}
-	return true, ""
+	return !r.hasUnknownHolder(in), ""
+}
+
+func isStandalone(n *status.Node) bool {
+	return slices.ContainsFunc(n.Alarms, func(a status.Alarm) bool { return a.Cause == status.CauseStandalone })
+}
+
+// hasUnknownHolder reports whether an unreachable member advertises, or a member answers beside the holder.
+// Either may be in standalone mode.
+func (r *router) hasUnknownHolder(in *Input) bool {
+	advert, _ := r.lastHeard()
+	return advert != nil || slices.ContainsFunc(r.duplicateIPs(in), func(x status.Stranger) bool { return x.Node != "" })
 }
 
 // minorityText says that the queried node has fenced itself, while a majority that it cannot reach may

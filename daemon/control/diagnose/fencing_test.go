@@ -41,6 +41,9 @@ func TestStatusSaysWhetherAndHowToFence(t *testing.T) {
 		"one node without it": {withWitness().with(setPolicy("availability", "lb2")), ". Not fenced. ", "`fencing_policy quorum` on lb2"},
 		"one of two":          {withWitness().with(addUnfenced), ". Partly fenced. ", "VI_2 is not fenced"},
 		"on_mesh_loss hold":   {withWitness().with(func(s *site) { s.inst("lb2").HoldsUnleased = true }), ". Not fenced. ", "remove `on_mesh_loss hold`"},
+		"standalone": {withWitness().with(setPolicy("availability", "lb1")).with(func(s *site) {
+			s.Self.Alarms = []status.Alarm{status.NewAlarm(status.OfMesh, "on").Because(status.CauseStandalone)}
+		}), ". Not fenced. ", "when standalone mode ends on lb1"},
 		"beside keepalived": {withWitness().with(func(s *site) {
 			s.inst("lb2").Heard = []ipc.Heard{{Source: "10.0.0.77", Wire: "lan", Priority: 50, AgeMS: 60000}}
 		}), ". Not fenced. ", "a member of the cluster"},
@@ -52,6 +55,17 @@ func TestStatusSaysWhetherAndHowToFence(t *testing.T) {
 		if got := Assemble(c.site.Input).Instances[0].Fencing.Fenced; got == (c.summary == ". Not fenced. ") {
 			t.Errorf("%s: got Fenced %t", name, got)
 		}
+	}
+}
+
+func TestUnreachableHolderIsNotCalledFenced(t *testing.T) {
+	s := withWitness()
+	source := s.inst("lb2").Source
+	s.dies("lb2", time.Minute)
+	s.inst("lb1").State = "BACKUP"
+	s.inst("lb1").Heard = []ipc.Heard{{Source: source, Wire: "lan", Priority: 100, AgeMS: 100}}
+	if i := Assemble(s.Input).Instances[0]; i.Owner != "lb2" || i.Fencing.Fenced {
+		t.Errorf("the holder is %q, with %+v", i.Owner, i.Fencing)
 	}
 }
 
