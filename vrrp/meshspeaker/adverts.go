@@ -19,6 +19,7 @@ func (s *Speaker) sendAdverts(adverts []*vrrp.SendAdvert) {
 	now := s.loop.Now()
 	for _, a := range adverts {
 		in := s.instances.lookup(a.Instance)
+		s.Quorum.declareStandalone(in, a.Priority)
 		switch {
 		case in.settings.UDP:
 			s.sendUDP(in, a.Priority)

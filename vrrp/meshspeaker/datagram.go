@@ -42,6 +42,10 @@ func (s *Speaker) dispatchDatagram(now vrrp.Instant, p *peer, msg *wire.Message,
 		}
 		return
 	}
+	if msg.Type == wire.TypeAnswer && msg.Answer.Standalone {
+		in.defence.declaredAt = now
+		return
+	}
 	if in.join.waiting {
 		s.Vetoes.joinReplied(now, in, p)
 	}

@@ -25,6 +25,7 @@ type Quorum struct {
 	guard     *Guard
 	vetoes    *Vetoes
 	elections *Elections
+	announcer *Announcer
 	endOf     func(vrrp.InstanceID) vrrp.Instant // LeaseEnd, bound once to avoid allocations
 
 	// self is this node's ID. It is zero until the peer link is configured.
@@ -63,13 +64,15 @@ type quorumState struct {
 	// leaseAddresses is the instance's part of leaseGroup.addresses.
 	leaseAddresses []lease.Address
 	overdue        overdueScripts
+	defence        leaseDefence
 }
 
 // quorumPeer is the Quorum's part of a peer.
 type quorumPeer struct {
-	holder    heir.Holder  // tracks its lease requests
-	heardBoot uint64       // the Boot of its last datagram; 0: it has not been heard
-	heardAt   vrrp.Instant // when that datagram arrived
+	holder     heir.Holder  // tracks its lease requests
+	heardBoot  uint64       // the Boot of its last datagram; 0: it has not been heard
+	heardAt    vrrp.Instant // when that datagram arrived
+	returnedAt vrrp.Instant // when one last ended a silence
 }
 
 func (q *Quorum) isEnabled() bool { return q.holder != nil }

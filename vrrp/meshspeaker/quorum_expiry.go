@@ -39,7 +39,7 @@ func (q *Quorum) isExclusive(now vrrp.Instant, in *instance) bool {
 
 func (q *Quorum) admitRival(now vrrp.Instant, in *instance, a speaker.Advert) bool {
 	q.yieldIfExpired(now, in, a.Source)
-	return true
+	return !q.defendsLease(now, in, a)
 }
 
 // restraint is 0, because a holder whose lease is valid has not been replaced.

@@ -19,7 +19,11 @@ const reconnectSilence = 2 * time.Second
 // noteBoot schedules a greeting if a datagram is the first of a peer's process. In standalone mode the
 // first after a silence does too, since its sender may just have been reconnected.
 func (q *Quorum) noteBoot(now vrrp.Instant, p *peer, boot uint64) {
-	hasReturned := q.standalone && now.Sub(p.State.heardAt) > reconnectSilence
+	wasSilent := now.Sub(p.State.heardAt) > reconnectSilence
+	if wasSilent {
+		p.State.returnedAt = now
+	}
+	hasReturned := q.standalone && wasSilent
 	p.State.heardAt = now
 	if !q.isEnabled() || (p.State.heardBoot == boot && !hasReturned) {
 		return

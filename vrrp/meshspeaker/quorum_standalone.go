@@ -10,7 +10,7 @@ import (
 // A node in standalone mode holds its addresses without leases, so those look free to a node that returns.
 // Until the mode ends, the holder greets such a node with adverts, and votes as if it had the leases.
 
-// standaloneRetry is how long a refused node is told to wait. The mode ends soon after a majority is back.
+// standaloneRetry is how long a refused node is told to wait.
 const standaloneRetry = time.Second
 
 // vote passes a peer's request to the voter. In standalone mode, it refuses the claims for the addresses

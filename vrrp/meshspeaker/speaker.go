@@ -112,7 +112,7 @@ func New(loop *speaker.Loop, host Host, log *slog.Logger) *Speaker {
 	s.Guard = &Guard{shared: sh, lan: s.LAN}
 	s.Vetoes = &Vetoes{shared: sh, lan: s.LAN, announcer: s.Announcer, guard: s.Guard}
 	s.Elections = &Elections{shared: sh, announcer: s.Announcer, failing: map[vrrp.TrackerID]bool{}}
-	s.Quorum = &Quorum{shared: sh, lan: s.LAN, guard: s.Guard, vetoes: s.Vetoes, elections: s.Elections}
+	s.Quorum = &Quorum{shared: sh, lan: s.LAN, guard: s.Guard, vetoes: s.Vetoes, elections: s.Elections, announcer: s.Announcer}
 	s.Quorum.endOf = s.Quorum.LeaseEnd
 	s.Availability = &Availability{
 		shared: sh, lan: s.LAN, guard: s.Guard, vetoes: s.Vetoes, elections: s.Elections,

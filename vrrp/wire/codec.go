@@ -81,7 +81,7 @@ func (c *codec) tagged(m *Message) {
 		if number(c, 1, &a.Kind); a.Kind > veto.UnfitKind {
 			c.fail("answer kind %d", a.Kind)
 		}
-		c.flags(&a.Candidate, &a.LinkLost)
+		c.flags(&a.Candidate, &a.LinkLost, &a.Standalone)
 		number(c, 1, &a.Priority)
 		for _, age := range [...]*time.Duration{&a.AdvertAge, &a.LANHeard} {
 			number(c, 8, age)
