@@ -23,7 +23,8 @@ func standaloneCommand() *cobra.Command {
 		Long: "Under fencing_policy quorum, a node without a majority holds nothing. After this command it runs as a plain\n" +
 			"VRRP router, with its notify scripts and cloud moves. Two holders are possible if another node is only cut\n" +
 			"off, so the command asks first, and refuses while another host answers for an address.\n" +
-			"\nThe mode survives a restart, and is a critical alarm. It ends by itself when a majority is back, or with --off.\n" +
+			"\nThe mode survives a restart, and is a critical alarm. It ends when a majority has been back for 25 s,\n" +
+			"when another member serves its addresses, or with --off.\n" +
 			"\nOn a node whose mesh.conf or key is unusable, the command neither asks nor probes, and the mode ends when\n" +
 			"both files are usable.",
 		Example: "  keepmesh cluster standalone\n  keepmesh cluster standalone --off",
@@ -35,7 +36,7 @@ func standaloneCommand() *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVar(&yes, "yes", false, "accept the risk of two holders, without a prompt")
-	cmd.Flags().BoolVar(&force, "force", false, "proceed even if another host answers for an address")
+	cmd.Flags().BoolVar(&force, "force", false, "proceed even if another host answers for an address now")
 	cmd.Flags().BoolVar(&off, "off", false, "end the mode; without a majority, this node releases its addresses")
 	return cmd
 }
@@ -53,7 +54,7 @@ func beginStandalone(cmd *cobra.Command, yes, force bool) error {
 	if err != nil {
 		return err
 	}
-	until := phrase.Either(s.UntilMajority, "a majority is back, or until `keepmesh cluster standalone --off`", "its mesh.conf and key are fixed")
+	until := phrase.Either(s.UntilMajority, "a majority is back, another member serves, or you run `keepmesh cluster standalone --off`", "its mesh.conf and key are fixed")
 	fmt.Fprintf(out, "This node runs as a plain VRRP router until %s. Two holders are possible.\n", until)
 	writeStandalone(out, cmd.ErrOrStderr(), &s)
 	return nil

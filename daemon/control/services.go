@@ -1,7 +1,6 @@
 package control
 
 import (
-	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/control/connections"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/control/internal/director"
@@ -86,8 +85,7 @@ func wire(p *process) []host.Service {
 		lans.service(),
 		isolation.service(),
 		standalone.New(p.ctx, h, standalone.Settings{
-			Log: p.log, Node: p.node, Waivers: manager, LAN: lans.client,
-			RunDir: func() string { return p.runDir }, Mesh: func() *config.Mesh { return p.active.Load().Mesh },
+			Log: p.log, Node: p.node, Cluster: manager, LAN: lans.client, ReportLAN: lans.report, Cloud: clouds.Report,
 		}).Subscriptions(),
 		newGate(h, p.log).service(),
 		meshpreflight.New(h, meshpreflight.Settings{

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/keepmesh/keepmesh/daemon/core/waiver"
 )
 
 // The last node of a fenced cluster in a cloud serves on request, with its scripts and the provider's
@@ -51,6 +53,8 @@ func TestStandaloneServesUntilTheOthersReturn(t *testing.T) {
 	c.boot(other)
 	c.start(holder)
 	c.start(other)
+	c.pass(waiver.SteadyTime)
+	c.says(last.proc, "standalone mode has ended, because a majority")
 	c.cluster(last, "be fenced again", isFenced)
 	c.served(last.Name())
 	isElsewhere := func(move string) bool { return !strings.HasSuffix(move, " to "+last.Name()) }

@@ -23,8 +23,20 @@ type Fence struct {
 	// Waived is set by `keepmesh cluster standalone`, until mesh.conf and the key are usable again.
 	Waived bool `json:"waived,omitempty"`
 	// WaivedUntilMajority is set by that command if both files are usable. The mesh keeps running, and the
-	// control process clears the field when a majority of the voters is back.
+	// control process clears the field when the mode ends.
 	WaivedUntilMajority bool `json:"waived_until_majority,omitempty"`
+	// Waiver has the details of WaivedUntilMajority. It is zero before capability 12.
+	Waiver WaiverDetails `json:"waiver,omitzero"`
+}
+
+// WaiverDetails is what standalone mode remembers across a restart.
+type WaiverDetails struct {
+	// IsSuspended is set from the daemon's start until it has found no other holder. Leases are needed meanwhile.
+	IsSuspended bool `json:"suspended,omitempty"`
+	// Boot is the ID of the boot in which the mode was last active. It is lost with the run directory.
+	Boot string `json:"boot,omitempty"`
+	// Overridden has the IDs of the holders that --force found, separated by spaces.
+	Overridden string `json:"overridden,omitempty"`
 }
 
 // FenceStore keeps a Fence where it can be found without mesh.conf, which rules out data_dir. One
@@ -39,8 +51,11 @@ func (s FenceStore) paths() []string {
 
 // Read returns the record, or nil if there is none.
 func (s FenceStore) Read() *Fence {
-	for _, path := range s.paths() {
+	for n, path := range s.paths() {
 		if f := readFence(path); f != nil && f.MeshFile == s.MeshFile {
+			if n > 0 {
+				f.Waiver.Boot = "" // a container starts anew within one boot of its host
+			}
 			return f
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/core/waiver"
 	"github.com/keepmesh/keepmesh/vrrp"
 )
 
@@ -40,7 +41,7 @@ const (
 	Heals          // ends all cuts
 	Respawns       // its vrrp process dies, and the guardian starts another one
 	Restarts       // `keepmesh restart`; Fault.For is the time without a vrrp process
-	GoesStandalone // `keepmesh cluster standalone --force`, until EndsStandalone or a majority is back
+	GoesStandalone // `keepmesh cluster standalone --force`, until EndsStandalone or the mode ends by itself
 	EndsStandalone
 )
 
@@ -180,6 +181,9 @@ func (c *Cluster) inject(f *Fault, nodes, others []*node) (undo func()) {
 	}
 	starts := each(func(n *node) {
 		n.boot()
+		if n.process == nil {
+			n.suspendStandalone(waiver.Suspended)
+		}
 		n.start()
 	})
 	thaws := each(func(n *node) {

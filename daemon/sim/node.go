@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/core/waiver"
 	"github.com/keepmesh/keepmesh/daemon/settings"
 	"github.com/keepmesh/keepmesh/vrrp"
 	"github.com/keepmesh/keepmesh/vrrp/lease"
@@ -32,19 +33,19 @@ type node struct {
 	life     uint64
 	votes    lease.Memory // outlives the process
 
-	addresses map[netip.Addr]int // the number of interfaces that have each address
-	gate      *gate              // nil if everything passes
-	process   *process
-	inherited *meshspeaker.Saved // between the two processes of a restart; nil otherwise
-	starts    uint64
-	startedAt time.Duration           // of the latest vrrp process
-	respawns  uint64                  // restarts of the vrrp process alone
-	latest    *settings.VRRP          // applied at the next reload or start
-	fenced    *settings.VRRP          // the configuration after standalone mode; nil outside that mode
-	left      []string                // the instances of a process that has died
-	leftBoot  uint64                  // identifies that process to the voters
-	paused    time.Duration           // the whole machine is paused until then
-	missed    map[*node]time.Duration // since when each neighbour has not answered the kernel
+	addresses  map[netip.Addr]int // the number of interfaces that have each address
+	gate       *gate              // nil if everything passes
+	process    *process
+	inherited  *meshspeaker.Saved // between the two processes of a restart; nil otherwise
+	starts     uint64
+	startedAt  time.Duration           // of the latest vrrp process
+	respawns   uint64                  // restarts of the vrrp process alone
+	latest     *settings.VRRP          // applied at the next reload or start
+	standalone *standalone             // nil outside standalone mode
+	left       []string                // the instances of a process that has died
+	leftBoot   uint64                  // identifies that process to the voters
+	paused     time.Duration           // the whole machine is paused until then
+	missed     map[*node]time.Duration // since when each neighbour has not answered the kernel
 
 	scripts   map[string]*scripts // by instance; they end with the vrrp process
 	stalled   time.Duration       // the end of the vrrp process's latest stall
@@ -217,6 +218,7 @@ func (n *node) boot() {
 	c.log("%s boots", n.Name)
 	n.up, n.bootedAt, n.base = true, c.now, 5*time.Second+c.upTo(10*time.Second)
 	n.life, n.votes = c.rnd.Uint64(), make(lease.Memory, lease.MemoryWords)
+	n.suspendStandalone(waiver.Rebooted)
 	n.start()
 }
 

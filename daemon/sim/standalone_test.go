@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/keepmesh/keepmesh/daemon/core/waiver"
 )
 
 // standaloneStory is an outage without a majority. WHO is the node of the operator, and REST the others.
@@ -85,7 +87,7 @@ func (s *standaloneStory) check(t *testing.T, c *Cluster, play func(...string), 
 	}
 	repaired := c.now
 	play(strings.Split(s.repair, "; ")...)
-	play()
+	pass(t, c, waiver.SteadyTime)
 	if slices.ContainsFunc(c.nodes, func(n *node) bool { return n.VRRP.Standalone }) || len(c.answering()) != 1 {
 		t.Fatalf("the mode has not ended with one holder: %v", c.answering())
 	}
@@ -127,6 +129,28 @@ func TestStandaloneHolderKeepsItsAdvertRate(t *testing.T) {
 	pass(t, c, time.Minute)
 	if sent := holder.speaker.Stats(holder.ids[0]).AdvertsSent - before; sent < 59 || sent > 61 {
 		t.Errorf("got %d adverts in a minute, want one a second", sent)
+	}
+}
+
+// lb1 has the highest priority, and the others have begun to serve while it was cut off.
+func TestLeaseBeatsAWaiver(t *testing.T) {
+	for name, repair := range map[string][]string{
+		"all paths return":      {"all heal"},
+		"only adverts return":   {"all heal", "WHO cut from the mesh"},
+		"only the mesh returns": {"all heal", "all adverts filtered"},
+		"it reboots":            {"WHO dies for 1s"},
+	} {
+		for seed := range uint64(4) {
+			c, play := standaloneCluster(t, 3, []string{"quorum", "quick"}[seed/2], "lb1", seed)
+			play("REST die")
+			play("WHO goes standalone")
+			play("WHO cut off", "REST start")
+			repaired := c.now
+			play(repair...)
+			if got := c.answering(); len(got) != 1 || got[0] == "lb1" || c.nodes[0].VRRP.Standalone || len(takeovers(c, repaired)) > 0 {
+				t.Errorf("%s, seed %d: %v hold, after the takeovers %v", name, seed, got, takeovers(c, repaired))
+			}
+		}
 	}
 }
 

@@ -41,14 +41,14 @@ func Control(c *config.Config, mesh *config.Mesh, nodeID string) settings.Contro
 		mark(&i.Tracking)
 		h := hooks("INSTANCE", i.Name, &i.Notify)
 		h.Priority, h.Mail, h.NotifyPriority = i.Priority, i.SMTPAlert, i.NotifyPriorityChanges
-		h.Leased = t.policy(i) == config.PolicyQuorum
+		h.Leased = t.configuredPolicy(i) == config.PolicyQuorum
 		out.Hooks = append(out.Hooks, h)
 	}
 	for _, g := range c.SyncGroups {
 		mark(&g.Tracking)
 		h := hooks("GROUP", g.Name, &g.Notify)
 		h.Mail = g.SMTPAlert
-		h.Leased = slices.ContainsFunc(t.members(g), func(n int) bool { return t.policy(c.Instances[n]) == config.PolicyQuorum })
+		h.Leased = slices.ContainsFunc(t.members(g), func(n int) bool { return t.configuredPolicy(c.Instances[n]) == config.PolicyQuorum })
 		out.Hooks = append(out.Hooks, h)
 	}
 	for _, v := range c.VirtualServers {

@@ -11,11 +11,19 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp/timing"
 )
 
-// policy returns the fencing policy of an instance: its own, else its sync group's, else the
+// policy returns the fencing policy that applies to an instance now.
+func (t *translator) policy(i *config.Instance) string {
+	if t.mesh != nil && t.mesh.Standalone {
+		return config.PolicyAvailability
+	}
+	return t.configuredPolicy(i)
+}
+
+// configuredPolicy returns the fencing policy of an instance: its own, else its sync group's, else the
 // mesh's. The members of a group share one lease, so quorum on one of them applies to all. An
 // address owner is exempt, because its addresses belong to its host.
-func (t *translator) policy(i *config.Instance) string {
-	if i.Priority == int(vrrp.Owner) || t.mesh != nil && t.mesh.Standalone {
+func (t *translator) configuredPolicy(i *config.Instance) string {
+	if i.Priority == int(vrrp.Owner) {
 		return config.PolicyAvailability
 	}
 	if g, member := t.policies[i.Name]; member {

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"net/netip"
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
@@ -57,7 +58,7 @@ const (
 
 // RecordWaiver writes a waiver to disk, where the next reload or startup finds it. isDurable is false if
 // only the run directory could be written, so that a reboot undoes the change.
-func (mgr *Manager) RecordWaiver(runDir string, w Waiver) (isDurable bool, err error) {
+func (mgr *Manager) RecordWaiver(runDir string, w Waiver, details inforce.WaiverDetails) (isDurable bool, err error) {
 	mgr.mu.Lock()
 	defer mgr.mu.Unlock()
 	if mgr.cfg == nil {
@@ -74,6 +75,7 @@ func (mgr *Manager) RecordWaiver(runDir string, w Waiver) (isDurable bool, err e
 		}
 	}
 	f.Waived, f.WaivedUntilMajority = w == UntilRepair, w == UntilMajority
+	f.Waiver = details
 	if err := store.Write(*f); err != nil {
 		if now := store.Read(); now == nil || *now != *f {
 			return false, fmt.Errorf("cannot record the request: %w", err)
@@ -82,4 +84,18 @@ func (mgr *Manager) RecordWaiver(runDir string, w Waiver) (isDurable bool, err e
 		return false, nil
 	}
 	return true, nil
+}
+
+// ServerAddresses returns the addresses of the other Raft servers, which are known without a majority.
+func (mgr *Manager) ServerAddresses() (out []netip.Addr) {
+	m := mgr.Member()
+	if m == nil {
+		return nil
+	}
+	for _, server := range m.raft.Status().Servers {
+		if at, err := netip.ParseAddrPort(server.Addr); err == nil && server.UUID != m.UUID() {
+			out = append(out, at.Addr())
+		}
+	}
+	return out
 }

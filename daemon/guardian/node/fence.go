@@ -37,7 +37,8 @@ func restore(m *config.Mesh, f *inforce.Fence) {
 // allowStandalone lets the node hold without leases if the operator has chosen that. While mesh.conf or
 // the key is damaged, the mesh then stays off until a reload restores the policy.
 func (l *loader) allowStandalone(m *config.Mesh, f *inforce.Fence, starting bool) {
-	waived, untilMajority := f != nil && f.Waived, f != nil && f.WaivedUntilMajority
+	waived := f != nil && f.Waived
+	untilMajority := f != nil && f.WaivedUntilMajority && !f.Waiver.IsSuspended && !starting
 	chosen := waived || m.Fencing.OnMeshLoss == holdOnMeshLoss
 	if m.Fault == "" && m.EncryptKeyFile != "" {
 		_, _, err := link.ReadKeyFile(m.EncryptKeyFile)
@@ -48,6 +49,19 @@ func (l *loader) allowStandalone(m *config.Mesh, f *inforce.Fence, starting bool
 		}
 	}
 	m.Standalone = untilMajority || (m.Fault != "" && chosen)
+}
+
+// suspendWaiver records at startup that standalone mode waits for the control process to resume it, because
+// another node may have taken over in the meantime.
+func (l *loader) suspendWaiver() {
+	f := l.fences().Read()
+	if f == nil || !f.WaivedUntilMajority {
+		return
+	}
+	f.Waiver.IsSuspended = true
+	if err := l.fences().Write(*f); err != nil {
+		l.log.Warn("cannot record that standalone mode is suspended", "err", err)
+	}
 }
 
 // togglesStandalone reports whether a reload begins or ends standalone mode on a node with a usable mesh.conf.
@@ -82,7 +96,7 @@ func (l *loader) recordFence(m *config.Mesh, v *guardian.Version) {
 	default:
 		f := inforce.Fence{ClusterName: m.ClusterName, NodeName: m.NodeName, Role: m.Role, DataDir: m.DataDir, Fencing: m.Fencing}
 		if old := l.fences().Read(); old != nil {
-			f.WaivedUntilMajority = old.WaivedUntilMajority // it may have been set during this reload
+			f.WaivedUntilMajority, f.Waiver = old.WaivedUntilMajority, old.Waiver // it is suspended, or may have been set during this reload
 		}
 		err = l.fences().Write(f)
 	}

@@ -141,7 +141,7 @@ func TestRemovedNodeMayDeleteMeshFile(t *testing.T) {
 // waiveUntilMajority changes the record as the control process does.
 func (n *fencedNode) waiveUntilMajority(store inforce.FenceStore, on bool) {
 	f := store.Read()
-	f.WaivedUntilMajority = on
+	f.WaivedUntilMajority, f.Waiver = on, inforce.WaiverDetails{Boot: "b"}
 	if err := store.Write(*f); err != nil {
 		n.t.Fatal(err)
 	}
@@ -154,9 +154,22 @@ func TestStandaloneWithUsableFilesSurvivesReboots(t *testing.T) {
 	n.write("keepalived.conf", "vrrp_instance A {\n interface eth7\n virtual_router_id 5\n fencing_policy quorum\n virtual_ipaddress {\n 192.0.2.1\n }\n}\n")
 	n.waiveUntilMajority(n.loader().fences(), true)
 	for boot := range 2 {
-		if v := n.start(); v.Control.Fenced || !v.VRRP.Standalone || v.Control.Mesh.Fault != "" {
-			t.Fatalf("boot %d: the node is not a standalone member", boot)
+		started, l := n.start(), n.loader()
+		if f := l.fences().Read(); !f.WaivedUntilMajority || f.Waiver != (inforce.WaiverDetails{IsSuspended: true}) {
+			t.Fatalf("boot %d: the record is %+v", boot, f)
 		}
+		if v, err := l.load(started); err != nil || !started.Control.Fenced || !v.Control.Fenced {
+			t.Fatalf("boot %d: the fence is lifted before a search, or the reload fails with %v", boot, err)
+		}
+		n.waiveUntilMajority(l.fences(), true)
+		v, err := l.load(started)
+		if err != nil || v.Control.Fenced || !v.VRRP.Standalone || v.Control.Mesh.Fault != "" {
+			t.Fatalf("boot %d: the node is not a standalone member (%v)", boot, err)
+		}
+		if !v.Control.Hooks[0].Leased {
+			t.Error("a stop would not demote the scripts")
+		}
+		l.awaitNothing()
 	}
 	n.waiveUntilMajority(n.loader().fences(), false)
 	if !n.start().Control.Fenced {

@@ -81,6 +81,9 @@ func (l *loader) load(running *guardian.Version) (*guardian.Version, error) {
 		// All nodes switch at the same moment, so no other node can hold the addresses.
 		v.VRRP.Inherit(&running.VRRP)
 	}
+	if !reload && in.mesh != nil {
+		l.suspendWaiver()
+	}
 	l.recordFence(in.mesh, v)
 	return v, nil
 }

@@ -1,6 +1,7 @@
 package standalone
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -11,6 +12,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/cloud/traffic"
 	"github.com/keepmesh/keepmesh/daemon/control/lan"
+	"github.com/keepmesh/keepmesh/daemon/core/waiver"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/internal/xslices"
@@ -24,8 +26,6 @@ const (
 	routedProbeTime  = time.Second // the timeout for an address that a cloud provider routes
 	// advertWaitTime is how long the last advert of a host that has just died may take to expire.
 	advertWaitTime = 5 * time.Second
-
-	holderRemedy = "; stop that host, or add --force to accept two holders"
 )
 
 // holderProbe is an address that another host may answer for.
@@ -35,47 +35,63 @@ type holderProbe struct {
 	place    int // among the addresses of the instance
 }
 
-// findHolders returns an error if another host answers for an address that needs a lease, and a warning
-// about the addresses that it could not probe.
-func (s *Service) findHolders(ctx context.Context, snap *ipc.Snapshot) (warnings []string, err error) {
-	if err := s.findAdvertiser(ctx, snap); err != nil {
-		return nil, err
-	}
-	search, cancel := context.WithTimeout(ctx, holderSearchTime)
-	defer cancel()
-	var skipped []string
-	for _, x := range holderProbes(snap) {
-		switch holder, isKnown := s.probe(search, snap, &x); {
-		case holder != "":
-			return nil, fmt.Errorf("%s answers for %s (%s)"+holderRemedy, holder, x.Addr, x.instance.Name)
-		case !isKnown:
-			skipped = append(skipped, x.Addr.String())
-		}
-	}
-	if len(skipped) > 0 {
-		warnings = append(warnings, "could not probe whether another host answers for "+phrase.Abridged(skipped))
-	}
-	return warnings, ctx.Err()
+// routedHolder is the ID of a host that answers for a routed address, whose MAC address is unknown.
+const routedHolder = "routed"
+
+// search is the result of findHolders.
+type search struct {
+	holders []string // as waiver.Rival.ID
+	first   string   // describes the first holder
+	skipped []string // the addresses that could not be probed
 }
 
-// findAdvertiser returns an error if another router keeps advertising an instance that needs a lease.
-func (s *Service) findAdvertiser(ctx context.Context, snap *ipc.Snapshot) error {
+func (x *search) add(id, text string) {
+	if !slices.Contains(x.holders, id) {
+		x.holders = append(x.holders, id)
+	}
+	x.first = cmp.Or(x.first, text)
+}
+
+func (x *search) warnings() []string {
+	if len(x.skipped) == 0 {
+		return nil
+	}
+	return []string{"could not probe whether another host answers for " + phrase.Abridged(x.skipped)}
+}
+
+// findHolders searches for other hosts that advertise or answer for an address that needs a lease. It stops
+// at the first one, unless all are wanted.
+func (s *Service) findHolders(ctx context.Context, snap *ipc.Snapshot, all bool) (*search, error) {
 	isAdvertised := func(i ipc.InstanceStatus) bool { return needsLease(i) && i.Advertiser() != "" }
-	for end := time.Now().Add(advertWaitTime); ; {
-		at := slices.IndexFunc(snap.Instances, isAdvertised)
-		if at < 0 {
-			return nil
-		}
-		if time.Now().After(end) || !clock.Wait(ctx, standalonePoll) {
-			i := &snap.Instances[at]
-			return fmt.Errorf("another host answers for %s, because %s sends its adverts"+holderRemedy, i.Name, i.Advertiser())
-		}
+	end := time.Now().Add(advertWaitTime)
+	for !all && slices.ContainsFunc(snap.Instances, isAdvertised) && time.Now().Before(end) && clock.Wait(ctx, waiver.PollInterval) {
 		next, err := s.proc.Snapshot(ctx)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		snap = &next
 	}
+	found := new(search)
+	for i := range xslices.Refs(snap.Instances) {
+		if isAdvertised(*i) {
+			found.add(i.Advertiser(), fmt.Sprintf("another host answers for %s, because %s sends its adverts", i.Name, i.Advertiser()))
+		}
+	}
+	probing, cancel := context.WithTimeout(ctx, holderSearchTime)
+	defer cancel()
+	for _, x := range holderProbes(snap) {
+		if len(found.holders) > 0 && !all {
+			break
+		}
+		holders, isKnown := s.probe(probing, snap, &x)
+		for _, id := range holders {
+			found.add(id, fmt.Sprintf("%s answers for %s (%s)", phrase.Either(id == routedHolder, "another host", "the host "+id), x.Addr, x.instance.Name))
+		}
+		if !isKnown {
+			found.skipped = append(found.skipped, x.Addr.String())
+		}
+	}
+	return found, ctx.Err()
 }
 
 // holderProbes lists the addresses that need a lease. The first of each instance goes first, in case the time runs out.
@@ -99,35 +115,35 @@ func holderProbes(snap *ipc.Snapshot) (out []holderProbe) {
 	return out
 }
 
-// probe describes the host that answers for an address, if any. isKnown is false if no probe could be sent.
-func (s *Service) probe(ctx context.Context, snap *ipc.Snapshot, x *holderProbe) (holder string, isKnown bool) {
+// probe returns the IDs of the hosts that answer for an address. isKnown is false if no probe could be sent.
+func (s *Service) probe(ctx context.Context, snap *ipc.Snapshot, x *holderProbe) (holders []string, isKnown bool) {
 	switch {
 	case ctx.Err() != nil:
-		return "", false
+		return nil, false
 	case x.instance.Routed:
 		link := lan.Link(snap, x.Dev)
 		isLocal := slices.ContainsFunc(link.Prefixes(), func(p netip.Prefix) bool { return p.Addr() == x.Addr })
 		if isLocal || x.Held { // this host would answer
-			return "", false
+			return nil, false
 		}
 		ctx, cancel := context.WithTimeout(ctx, routedProbeTime)
 		defer cancel()
-		return phrase.Either(traffic.Answers(ctx, netip.AddrPortFrom(x.Addr, uint16(s.set.Mesh().Port)), x.Dev), "another host", ""), true
+		return phrase.Either(traffic.Answers(ctx, netip.AddrPortFrom(x.Addr, uint16(s.mesh().Port)), x.Dev), []string{routedHolder}, nil), true
 	case x.instance.Unasked:
-		return "", false
+		return nil, false
 	}
 	support := s.set.LAN.Support(x.LAN())
 	record, err := s.set.LAN.Probe(ctx, lan.Request{Target: x.Target, FromZero: support != lan.ZeroDropped, Urgent: true, Slow: true, AnyClaim: true})
 	if err != nil {
-		return "", false
+		return nil, false
 	}
 	own, _ := net.Interfaces() // without the list, a reply of this host is a reason to refuse
 	for mac := range record.MACs {
 		// A second interface on the LAN replies for a held address.
 		isOwn := x.Held && slices.ContainsFunc(own, func(l net.Interface) bool { return l.HardwareAddr.String() == mac.String() })
 		if !isOwn {
-			return "the host " + mac.String(), true
+			holders = append(holders, mac.String())
 		}
 	}
-	return "", support != lan.AllDropped
+	return holders, support != lan.AllDropped
 }

@@ -1,7 +1,6 @@
 // Package standalone lets a node hold addresses without a majority. It records a waiver and reloads,
 // which puts every instance under the policy availability. The node stays a member and a voter.
-//
-//	no majority ──▶ command ──▶ standalone ──▶ a majority votes, or --off ──▶ holders claim their leases
+// Package waiver decides when the mode resumes and ends.
 package standalone
 
 import (
@@ -10,8 +9,11 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"net/netip"
 	"slices"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/keepmesh/keepmesh/config"
@@ -20,6 +22,8 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/cluster"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/control/lan"
+	"github.com/keepmesh/keepmesh/daemon/core/waiver"
+	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/bell"
@@ -30,8 +34,6 @@ import (
 )
 
 const (
-	standalonePoll  = 500 * time.Millisecond // between two checks for a majority
-	standaloneRetry = 10 * time.Second       // after the mode could not be ended
 	// voterReplyTime covers the wait for the next round of pings, and the time after which a silent voter
 	// is unreachable.
 	voterReplyTime = 2 * time.Second
@@ -50,30 +52,48 @@ type Process interface {
 	LastSnapshot() ipc.Snapshot
 }
 
-// Waivers stores the waiver. *cluster.Manager implements it.
-type Waivers interface {
+// Cluster stores the waiver, and knows the members. *cluster.Manager implements it.
+type Cluster interface {
 	IsDamaged() bool
-	RecordWaiver(runDir string, w cluster.Waiver) (isDurable bool, err error)
+	RecordWaiver(runDir string, w cluster.Waiver, details inforce.WaiverDetails) (isDurable bool, err error)
+	ServerAddresses() []netip.Addr
+}
+
+// Prober sends ARP and neighbour discovery probes. *lan.Client implements it.
+type Prober interface {
+	Probe(ctx context.Context, r lan.Request) (lan.Record, error)
+	Support(l lan.LAN) lan.Support
 }
 
 // Settings are the Service's other dependencies. Any goroutine may call the functions.
 type Settings struct {
-	Log     *slog.Logger
-	Node    func() string       // returns this node's name
-	RunDir  func() string       // valid once the API has started
-	Mesh    func() *config.Mesh // returns the active mesh.conf, or nil
-	Waivers Waivers
-	LAN     *lan.Client
+	Log       *slog.Logger
+	Node      func() string // returns this node's name
+	Cluster   Cluster
+	LAN       Prober
+	ReportLAN func(*status.Node)               // adds the duplicate IPs that the LAN scan has found
+	Cloud     func(instance string) *ipc.Cloud // returns nil without cloud_address
 }
 
-// Service carries out `keepmesh cluster standalone`, and ends the mode when a majority is back.
+// Service carries out `keepmesh cluster standalone`, and resumes and ends the mode.
 type Service struct {
 	ctx     context.Context // ends with the process
 	proc    Process
 	set     Settings
-	applied bell.Bell  // rings for each new configuration
-	changes sync.Mutex // serialises the changes of the mode
+	active  atomic.Pointer[activeConfig]
+	applied bell.Bell      // rings for each new configuration
+	changes sync.Mutex     // serialises the changes of the mode, and guards watched
+	watched *watchedWaiver // nil until the first poll of a waiver
 }
+
+// activeConfig is the Service's part of the active configuration.
+type activeConfig struct {
+	mesh   *config.Mesh // nil without a cluster
+	store  inforce.FenceStore
+	leased map[string]bool // the instances that need a lease outside the mode
+}
+
+func (s *Service) mesh() *config.Mesh { return s.active.Load().mesh }
 
 // New returns a Service that runs until ctx ends.
 func New(ctx context.Context, proc Process, set Settings) *Service {
@@ -102,48 +122,27 @@ func (s *Service) routes(mux *http.ServeMux) {
 }
 
 func (s *Service) apply(o *host.Offer) {
-	if !cluster.IsWaivedUntilMajority(o.Config.Mesh) {
+	c := &activeConfig{mesh: o.Config.Mesh, store: inforce.FenceStore{MeshFile: o.Config.MeshFile, RunDir: o.Config.RunDir}, leased: map[string]bool{}}
+	for h := range xslices.Refs(o.Config.Hooks) {
+		if h.Leased && h.Kind == string(ipc.Instance) {
+			c.leased[h.Name] = true
+		}
+	}
+	s.active.Store(c)
+	defer s.applied.Ring()
+	if !cluster.IsWaivedUntilMajority(c.mesh) {
 		s.proc.Alarm("standalone", nil)
 		return
 	}
 	text := "standalone mode is on, so its addresses are not fenced and two holders are possible. " +
-		"The mode ends when a majority of the voters is back, or with `keepmesh cluster standalone --off`"
+		"The mode ends when a majority of the voters has been back for " + waiver.SteadyTime.String() + ", or with `keepmesh cluster standalone --off`"
 	s.proc.Alarm("standalone", new(status.NewAlarm(status.OfMesh, text).Because(status.CauseStandalone).As(status.Critical)))
-	s.applied.Ring()
 }
 
-// watch ends the mode as soon as the voters would grant this node its leases.
-func (s *Service) watch() {
-	for ctx := s.ctx; ; {
-		select {
-		case <-s.applied:
-		case <-ctx.Done():
-			return
-		}
-		for pause := time.Duration(0); clock.Wait(ctx, pause) && cluster.IsWaivedUntilMajority(s.set.Mesh()); {
-			pause = standalonePoll
-			if err := s.endWithMajority(ctx); err != nil && ctx.Err() == nil {
-				s.set.Log.Error("cannot end standalone mode, will retry", "err", err)
-				pause = standaloneRetry
-			}
-		}
-	}
-}
-
-func (s *Service) endWithMajority(ctx context.Context) error {
-	s.changes.Lock()
-	defer s.changes.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, host.ReloadTimeout)
-	defer cancel()
-	snap, err := s.proc.Snapshot(ctx)
-	if err != nil || !lease.GrantsAtOnce(voterStates(&snap)) || !cluster.IsWaivedUntilMajority(s.set.Mesh()) {
-		return err
-	}
-	if _, err := s.change(ctx, cluster.NotWaived); err != nil {
-		return err
-	}
-	s.proc.Event(reasoncode.StandaloneEnded, "", "standalone mode has ended, because a majority of the voters is back")
-	return nil
+// announce writes a change of the mode to the log and the events.
+func (s *Service) announce(code reasoncode.Code, text string) {
+	s.set.Log.Warn(text)
+	s.proc.Event(code, "", text)
 }
 
 func voterStates(snap *ipc.Snapshot) []lease.VoterState {
@@ -154,28 +153,29 @@ func voterStates(snap *ipc.Snapshot) []lease.VoterState {
 func (s *Service) begin(ctx context.Context, confirmed, force bool) (out client.StandaloneState, err error) {
 	s.changes.Lock()
 	defer s.changes.Unlock()
-	waiver := cluster.UntilRepair
-	switch cfg := s.set.Mesh(); {
+	until := cluster.UntilRepair
+	var details inforce.WaiverDetails
+	switch cfg := s.mesh(); {
 	case cfg == nil:
 		return out, host.ErrNoMesh
 	case cluster.IsWaivedUntilMajority(cfg):
 		out.UntilMajority, out.Unchanged = true, true
 		s.settle(ctx, &out, nil)
 		return out, nil
-	case !s.set.Waivers.IsDamaged():
-		waiver, out.UntilMajority = cluster.UntilMajority, true
-		if out.Warnings, err = s.check(ctx, force); err != nil {
+	case !s.set.Cluster.IsDamaged():
+		until, out.UntilMajority = cluster.UntilMajority, true
+		found, err := s.check(ctx, confirmed, force)
+		if err != nil {
 			return out, err
 		}
-		if !confirmed {
-			return out, fmt.Errorf("%w; add confirmed=true to accept it", client.ErrUnconfirmed)
-		}
+		out.Warnings, details = found.warnings(), activeWaiver(found.holders)
 	}
-	warnings, err := s.change(ctx, waiver)
+	s.watched = nil
+	warnings, err := s.change(ctx, until, details)
 	if err != nil {
 		return out, err
 	}
-	s.proc.Event(reasoncode.StandaloneAllowed, "", "an operator allowed this node to hold addresses without a majority")
+	s.announce(reasoncode.StandaloneAllowed, "standalone mode has begun, because an operator allowed this node to hold addresses without a majority")
 	out.Warnings = append(out.Warnings, warnings...)
 	if out.UntilMajority {
 		s.settle(ctx, &out, func(i ipc.InstanceStatus) bool { return i.IsBackup() })
@@ -183,11 +183,18 @@ func (s *Service) begin(ctx context.Context, confirmed, force bool) (out client.
 	return out, nil
 }
 
-// check returns an error unless the node needs a majority, has none, and finds no other holder.
-func (s *Service) check(ctx context.Context, force bool) (warnings []string, err error) {
+// activeWaiver returns the record of a mode that is active now.
+func activeWaiver(overridden []string) inforce.WaiverDetails {
+	return inforce.WaiverDetails{Boot: clock.Now().Boot, Overridden: strings.Join(overridden, " ")}
+}
+
+// check returns an error unless the node needs a majority, has none, and finds no other holder. With force
+// it returns the holders instead.
+func (s *Service) check(ctx context.Context, confirmed, force bool) (*search, error) {
+	unconfirmed := fmt.Errorf("%w; add confirmed=true to accept it", client.ErrUnconfirmed)
 	snap, err := s.proc.Snapshot(ctx)
 	// Each snapshot pings the voters, whose states may be a second old.
-	for end := time.Now().Add(voterReplyTime); err == nil && hasMajority(&snap) && time.Now().Before(end) && clock.Wait(ctx, standalonePoll/2); {
+	for end := time.Now().Add(voterReplyTime); err == nil && hasMajority(&snap) && time.Now().Before(end) && clock.Wait(ctx, waiver.PollInterval/2); {
 		snap, err = s.proc.Snapshot(ctx)
 	}
 	switch {
@@ -197,10 +204,21 @@ func (s *Service) check(ctx context.Context, force bool) (warnings []string, err
 		return nil, fmt.Errorf("%s has no instance under fencing_policy quorum, so it needs no majority to serve; see `keepmesh status`", s.set.Node())
 	case hasMajority(&snap):
 		return nil, fmt.Errorf("%s reaches a majority of the voters, so it does not need standalone mode; see `keepmesh status`", s.set.Node())
-	case force:
-		return nil, nil
+	case cluster.WasRemoved(s.mesh().DataDir):
+		return nil, fmt.Errorf("%s was removed from its cluster, so it cannot serve the cluster's addresses; see `keepmesh status`", s.set.Node())
+	case force && !confirmed:
+		return nil, unconfirmed
 	}
-	return s.findHolders(ctx, &snap)
+	found, err := s.findHolders(ctx, &snap, force)
+	switch {
+	case err != nil:
+		return nil, err
+	case len(found.holders) > 0 && !force:
+		return nil, errors.New(found.first + "; stop that host, or add --force to accept two holders")
+	case !confirmed:
+		return nil, unconfirmed
+	}
+	return found, nil
 }
 
 // hasMajority reports whether a majority of the voters votes, or will in a few seconds.
@@ -214,7 +232,7 @@ func needsLease(i ipc.InstanceStatus) bool { return i.Policy == config.PolicyQuo
 func (s *Service) turnOff(ctx context.Context) (out client.StandaloneState, err error) {
 	s.changes.Lock()
 	defer s.changes.Unlock()
-	cfg := s.set.Mesh()
+	cfg := s.mesh()
 	switch {
 	case cfg == nil:
 		return out, host.ErrNoMesh
@@ -222,27 +240,44 @@ func (s *Service) turnOff(ctx context.Context) (out client.StandaloneState, err 
 		return out, errors.New("on_mesh_loss hold keeps this node in standalone mode while its mesh.conf or key is unusable; fix the file")
 	}
 	// A request that has been recorded but not applied is withdrawn too.
-	if !cfg.Standalone {
+	if !cfg.Standalone && s.recorded() == nil {
 		out.Unchanged = true
-		_, err := s.set.Waivers.RecordWaiver(s.set.RunDir(), cluster.NotWaived)
+		_, err := s.record(cluster.NotWaived, inforce.WaiverDetails{})
 		return out, err
 	}
-	if out.Warnings, err = s.change(ctx, cluster.NotWaived); err != nil {
+	if out.Warnings, err = s.change(ctx, cluster.NotWaived, inforce.WaiverDetails{}); err != nil {
 		return out, err
 	}
-	s.proc.Event(reasoncode.StandaloneEnded, "", "an operator ended standalone mode")
+	s.announce(reasoncode.StandaloneEnded, "an operator ended standalone mode")
 	s.settle(ctx, &out, func(i ipc.InstanceStatus) bool { return needsLease(i) && i.IsMaster() && i.Epoch == 0 })
 	return out, nil
 }
 
+// recorded returns the waiver that lasts until a majority is back, or nil.
+func (s *Service) recorded() *inforce.WaiverDetails {
+	if c := s.active.Load(); c.mesh != nil {
+		if f := c.store.Read(); f != nil && f.WaivedUntilMajority {
+			return &f.Waiver
+		}
+	}
+	return nil
+}
+
+func (s *Service) record(w cluster.Waiver, details inforce.WaiverDetails) (isDurable bool, err error) {
+	return s.set.Cluster.RecordWaiver(s.active.Load().store.RunDir, w, details)
+}
+
 // change records a waiver and activates it.
-func (s *Service) change(ctx context.Context, w cluster.Waiver) (warnings []string, err error) {
-	isDurable, err := s.set.Waivers.RecordWaiver(s.set.RunDir(), w)
+func (s *Service) change(ctx context.Context, w cluster.Waiver, details inforce.WaiverDetails) (warnings []string, err error) {
+	isDurable, err := s.record(w, details)
 	if err != nil {
 		return nil, err
 	}
 	if !isDurable {
 		warnings = append(warnings, "the directory of mesh.conf is not writable, so a reboot may undo this change")
+	}
+	if s.mesh().Standalone == (w != cluster.NotWaived) {
+		return warnings, nil // a reload that does not change the mode would apply an edited file
 	}
 	ctx, cancel := context.WithTimeout(ctx, host.ReloadTimeout)
 	defer cancel()
@@ -263,7 +298,7 @@ func (s *Service) settle(ctx context.Context, out *client.StandaloneState, isPen
 	defer cancel()
 	for {
 		snap, err := s.proc.Snapshot(ctx)
-		if err != nil || isPending == nil || !slices.ContainsFunc(snap.Instances, isPending) || !clock.Wait(ctx, standalonePoll/5) {
+		if err != nil || isPending == nil || !slices.ContainsFunc(snap.Instances, isPending) || !clock.Wait(ctx, waiver.PollInterval/5) {
 			break
 		}
 	}
