@@ -46,4 +46,6 @@
 //
 // A Node is safe for concurrent use. One goroutine forms the cluster, admits nodes and tracks
 // addresses; Raft has its own. A State is immutable once published.
+//
+// The example of package [github.com/keepmesh/keepmesh/mesh] starts a cluster with both packages.
 package consensus

@@ -38,4 +38,7 @@
 // A Mesh is safe for concurrent use. Besides memberlist's goroutines it runs one for each UDP
 // socket, one that joins and one that flushes published state. Callbacks from memberlist hold the
 // single mutex briefly and never block.
+//
+// To start a node, pass the results of [link.OpenIdentity] and [link.Listen] to [Start]. The example does
+// that, and adds the store of package consensus.
 package mesh

@@ -3,7 +3,8 @@
 //	apidiff OLD NEW
 //
 // The public packages are those that NEW/doc.go links to. A type of another package of the module
-// is public too if a public package exposes it, for example as a field or a result.
+// is public too if a public package exposes it, for example as a field or a result. So is each name
+// that the example of a public package uses.
 package main
 
 import (
@@ -56,6 +57,9 @@ func incompatible(oldDir, newDir string) ([]string, error) {
 	exposed := surface{}
 	for _, pkg := range roots {
 		exposed.addPackage(pkg)
+	}
+	if err := errors.Join(exposed.addExamples(oldDir, public), exposed.addExamples(newDir, public)); err != nil {
+		return nil, err
 	}
 	// Export data describes imported packages only in part, so load each package itself.
 	paths := exposed.packages()

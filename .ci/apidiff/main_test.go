@@ -21,7 +21,9 @@ type State int
 const Ready State = 1
 type Private struct { Count int }
 func Helper() {}
+func Dial() {}
 `,
+	"public/example_test.go": "package public_test\nimport \"" + module + "inner\"\nfunc Example() { inner.Dial() }\n",
 }
 
 // tree writes the sample module with one replacement.
@@ -46,6 +48,7 @@ func TestIncompatible(t *testing.T) {
 		{"field of an exposed type", "Size int", "Length int", "inner: Handle.Size: removed"},
 		{"method of an exposed type", "Close()", "Stop()", "inner: (*Handle).Close: removed"},
 		{"constant of an exposed type", "State = 1", "State = 2", "inner: Ready: value changed"},
+		{"function that an example calls", "Dial", "Connect", "inner: Dial: removed"},
 		{"new field", "Size int", "Size, Length int", ""},
 		{"type that is not exposed", "Count int", "Total int", ""},
 		{"function of an internal package", "Helper", "Other", ""},

@@ -51,7 +51,7 @@ const (
 )
 
 // Loop waits for file descriptors and for one deadline, in one goroutine. All handlers run in that
-// goroutine; only Stop may be called from another.
+// goroutine, and only they may call Stop.
 //
 // The descriptors and a timerfd are in the loop's own epoll set. For a long wait, the runtime's
 // poller waits for that set, so that just one thread sleeps and wakes. A blocking system call would

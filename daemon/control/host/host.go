@@ -3,8 +3,9 @@
 //	operator, push, cloud, mtu, ... ──▶ Host ◀── control: the loop, the cluster, the API
 //
 // A service is created with a Host and its own settings, and subscribes to the process's events with
-// a [Service]. It has its own routes and lock, and
-// imports neither another service nor package control, so its tests need no process and no network.
+// a [Service]. It has its own routes and lock, and does not import package control, so its tests need no
+// process and no network. It reaches other services through its settings, and may import one for its
+// types, as director imports connsync.
 // State that must be the same on all nodes goes into the Store; state that each node reports about
 // itself is gossiped with Publish.
 //
