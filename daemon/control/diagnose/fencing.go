@@ -47,6 +47,8 @@ func (r *router) fencing(in *Input) (isFenced bool, advice string) {
 		return false, "To fence, add `fencing_policy quorum` on " + phrase.Listed(unleased)
 	case holdsUnleased:
 		return false, "To fence, remove `on_mesh_loss hold` from mesh.conf"
+	case slices.ContainsFunc(r.views, func(v *view) bool { return slices.Contains(in.OtherClusters, v.node.Name) }):
+		return false, "To fence, make its nodes one cluster"
 	case r.hasForeignPeers:
 		return false, "To fence, make each of its VRRP routers a member of the cluster"
 	}
