@@ -5,6 +5,8 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+
+	"github.com/keepmesh/keepmesh/internal/urlscheme"
 )
 
 // dnsTypeNumbers are the record types that a check can query, with their numbers (IANA).
@@ -18,7 +20,7 @@ func (c DNSCheck) TypeNumber() uint16 { return dnsTypeNumbers[c.Type] }
 // DNSQuery returns the query of a dns:// URL, or false for another URL.
 func (c *URLCheck) DNSQuery() (DNSCheck, bool) {
 	u, err := url.Parse(c.URL)
-	if err != nil || u.Scheme != "dns" {
+	if err != nil || urlscheme.Of(c.URL).Protocol != urlscheme.DNS {
 		return DNSCheck{}, false
 	}
 	return dnsQueryOf(u), true

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/keepmesh/keepmesh/internal/urlscheme"
 )
 
 // ForKeepalived returns a copy of the model in which keepalived 2.x can run every check: each
@@ -100,15 +102,7 @@ func ignoredByKeepalived(keywords []string) (ignored []string) {
 }
 
 // Programs returns the programs that the script from Config.ForKeepalived needs for this check.
-func (c *URLCheck) Programs() []string {
-	if strings.HasPrefix(strings.ToLower(c.URL), "tcp:") {
-		return []string{"bash"}
-	}
-	if _, isDNS := c.DNSQuery(); isDNS {
-		return []string{"bash", "dig"}
-	}
-	return []string{"bash", "curl"}
-}
+func (c *URLCheck) Programs() []string { return slices.Clone(urlscheme.Of(c.URL).Programs) }
 
 // inBash begins a command that bash interprets. keepalived 2.3.3 disables a program below a linked
 // directory, which /bin is on some systems, while others have no /usr/bin/bash.
@@ -121,21 +115,31 @@ const wholeWords = "set -f; IFS=; "
 // command returns a command that passes when the check does. Values from the configuration are
 // arguments, so the shell never interprets them.
 func (c *URLCheck) command() []string {
+	alwaysFails := []string{"/usr/bin/env", "false"} // for URLs that the parser rejects
 	u, err := url.Parse(c.URL)
 	if err != nil {
-		return []string{"/usr/bin/env", "false"} // the parser accepts no such URL
+		return alwaysFails
 	}
-	if u.Scheme == "tcp" {
-		return slices.Concat(inBash, []string{"exec 3<>/dev/tcp/$0/$1", u.Hostname(), u.Port()})
-	}
-	if query, isDNS := c.DNSQuery(); isDNS {
+	scheme := urlscheme.Of(c.URL)
+	port := cmp.Or(u.Port(), scheme.DefaultPort)
+	switch scheme.Protocol {
+	case urlscheme.HTTP:
+		return c.curlCommand(u, port, scheme.HasTLS)
+	case urlscheme.TCP:
+		return slices.Concat(inBash, []string{"exec 3<>/dev/tcp/$0/$1", u.Hostname(), port})
+	case urlscheme.DNS:
+		query := dnsQueryOf(u)
 		// dig exits with 0 whatever the reply's code is.
 		return slices.Concat(inBash, []string{
 			wholeWords + "[[ $($0 $@) = *status:?NOERROR* ]]",
 			"dig", "+noall", "+comments", "+noedns", "+ignore", "+tries=1",
-			"@" + u.Hostname(), "-p", cmp.Or(u.Port(), "53"), "-q", query.Name, "-t", query.Type,
+			"@" + u.Hostname(), "-p", port, "-q", query.Name, "-t", query.Type,
 		})
 	}
+	return alwaysFails
+}
+
+func (c *URLCheck) curlCommand(u *url.URL, port string, hasTLS bool) []string {
 	passes := each(c.Status, func(r StatusRange) string { return fmt.Sprintf("code>=%d && code<=%d", r.First, r.Last) })
 	verdict := "((" + cmp.Or(strings.Join(passes, " || "), "code>=200 && code<=299") + "))"
 	once := []string{wholeWords + "code=$($0 $@); " + verdict}
@@ -152,12 +156,12 @@ func (c *URLCheck) command() []string {
 		return slices.Concat(inBash, once, args, []string{c.URL})
 	}
 	args = append(args, "-H", "Host: "+c.Host)
-	if u.Scheme == "http" {
+	if !hasTLS {
 		return slices.Concat(inBash, once, args, []string{c.URL})
 	}
 	// The certificate may be for either name, so the URL's own host is tried if the other gets no reply.
 	either := wholeWords + "own=$1; shift; for url in $0 $own; do code=$($@ $url); ((code)) && break; done; " + verdict
-	args = append(args, "--connect-to", "::"+net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "443")))
+	args = append(args, "--connect-to", "::"+net.JoinHostPort(u.Hostname(), port))
 	u.Host = c.Host
 	return slices.Concat(inBash, []string{either, u.String(), c.URL}, args)
 }

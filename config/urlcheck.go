@@ -8,13 +8,13 @@ import (
 	"net/url"
 	"path"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/keepmesh/keepmesh/internal/fsguard"
+	"github.com/keepmesh/keepmesh/internal/urlscheme"
 )
 
 // minURLInterval is the lowest interval and timeout of a built-in check.
@@ -103,29 +103,36 @@ func checkURL(d *decoder, s *stmt, t Token) {
 
 // urlProblem returns what is wrong with a check's URL and how to fix it, or two empty strings.
 func urlProblem(text string) (message, hint string) {
-	const forms = "write http://HOST:PORT/PATH, https://HOST:PORT/PATH, tcp://HOST:PORT or dns://SERVER/NAME"
+	forms := "write " + listSchemes(func(s urlscheme.Scheme) string { return s.Form })
+	scheme := urlscheme.Of(text)
 	u, err := url.Parse(text)
 	switch {
 	case strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r > '~' }):
 		return "contains a space or a character that is not ASCII", "percent-encode it, such as %20 for a space"
 	case err != nil:
 		return "is not a valid URL", forms
-	case !slices.Contains([]string{"http", "https", "tcp", "dns"}, u.Scheme):
-		return "does not start with http://, https://, tcp:// or dns://", forms
+	case scheme.Name == "":
+		return "does not start with " + listSchemes(func(s urlscheme.Scheme) string { return s.Name + "://" }), forms
 	case u.User != nil:
 		return "contains a user or password, which is not supported", "use a health endpoint without authentication, or accept its refusal with status_code 401"
 	case u.Hostname() == "":
 		return "has no host", forms
 	case !validHost(u.Host):
 		return "has an invalid host or port", "use a name, an IPv4 address or an IPv6 address in brackets, and a port from 1 to 65535"
-	case u.Scheme == "dns":
+	case scheme.Protocol == urlscheme.DNS:
 		return dnsURLProblem(u)
-	case u.Scheme == "tcp" && u.Port() == "":
-		return "has no port", "write tcp://HOST:PORT"
-	case u.Scheme == "tcp" && u.RequestURI() != "/":
-		return "has a path, which a TCP check cannot request", "write tcp://HOST:PORT, or use http://"
+	case scheme.DefaultPort == "" && u.Port() == "":
+		return "has no port", "write " + scheme.Form
+	case scheme.Protocol == urlscheme.TCP && u.RequestURI() != "/":
+		return "has a path, which a TCP check cannot request", "write " + scheme.Form + ", or use http://"
 	}
 	return "", ""
+}
+
+// listSchemes describes all schemes as "a, b or c".
+func listSchemes(describe func(urlscheme.Scheme) string) string {
+	all := each(urlscheme.All, describe)
+	return strings.Join(all[:len(all)-1], ", ") + " or " + all[len(all)-1]
 }
 
 // hostName matches a DNS name. Its last label is not a number, unlike that of a mistyped address.
@@ -206,13 +213,13 @@ func (d *decoder) endURLCheck(s *Script) {
 	}
 
 	c := &s.Check
-	scheme, _, _ := strings.Cut(strings.ToLower(c.URL), ":")
-	if scheme != "http" && scheme != "https" {
+	scheme := urlscheme.Of(c.URL)
+	if scheme.Protocol != urlscheme.HTTP {
 		d.noEffect(s, "without an http or https url", "status_code", "host_header")
 		c.Status, c.Host = nil, ""
 	}
 	switch {
-	case scheme != "https":
+	case !scheme.HasTLS:
 		d.noEffect(s, "without an https url", "tls_ca", "tls_verify", "certificate", "key")
 		c.CAFile, c.Insecure, c.CertFile, c.KeyFile = "", false, "", ""
 	case c.Insecure:

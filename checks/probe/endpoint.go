@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/checks"
+	"github.com/keepmesh/keepmesh/internal/urlscheme"
 )
 
 // The status decides an HTTP check. A short body is still read, because closing with unread data
@@ -41,7 +42,7 @@ type EndpointConfig struct {
 // timeout for the whole check. Each check opens a new connection, uses no proxy and follows no
 // redirect. Only one Check may run at a time.
 type Endpoint struct {
-	scheme   string
+	protocol urlscheme.Protocol
 	port     uint16
 	resolver *resolver
 	request  []byte
@@ -59,21 +60,21 @@ func NewEndpoint(c EndpointConfig, readFile func(path string) ([]byte, error)) (
 	if err != nil || u.Hostname() == "" {
 		return nil, errors.New("invalid URL")
 	}
-	defaultPort, known := map[string]string{"http": "80", "https": "443", "tcp": "", "dns": "53"}[u.Scheme]
-	if !known {
-		return nil, errors.New("the URL's scheme is not http, https, tcp or dns")
+	scheme := urlscheme.Of(c.URL)
+	if scheme.Name == "" {
+		return nil, errors.New("the URL's scheme is unknown")
 	}
-	port, err := strconv.ParseUint(cmp.Or(u.Port(), defaultPort), 10, 16)
+	port, err := strconv.ParseUint(cmp.Or(u.Port(), scheme.DefaultPort), 10, 16)
 	if err != nil {
 		return nil, errors.New("the URL has no valid port")
 	}
-	e := &Endpoint{scheme: u.Scheme, port: uint16(port), resolver: newResolver(u.Hostname()), expected: URL{Status: c.Status}}
+	e := &Endpoint{protocol: scheme.Protocol, port: uint16(port), resolver: newResolver(u.Hostname()), expected: URL{Status: c.Status}}
 	e.dns = DNS{Name: c.DNSName, Type: c.DNSType}
 
 	name, zone, _ := strings.Cut(u.Hostname(), "%")
 	host := cmp.Or(c.Host, strings.Replace(u.Host, "%"+zone, "", 1))
 	e.request = fmt.Appendf(nil, "GET %s HTTP/1.1\r\nHost: %s\r\nUser-Agent: keepmesh\r\nAccept: */*\r\nConnection: close\r\n\r\n", u.RequestURI(), host)
-	if u.Scheme == "https" {
+	if scheme.HasTLS {
 		e.verifier = &verifier{
 			serverName: (&url.URL{Host: host}).Hostname(), urlHost: name, insecure: c.Insecure,
 			caFile: c.CAFile, certFile: c.CertFile, keyFile: cmp.Or(c.KeyFile, c.CertFile), readFile: readFile,
@@ -95,14 +96,14 @@ func (e *Endpoint) Check(ctx context.Context, timeout time.Duration) checks.Resu
 	if err != nil {
 		return failed(err.Error()).Result
 	}
-	if e.scheme == "dns" {
+	if e.protocol == urlscheme.DNS {
 		return e.query(ctx, addrs, timeout)
 	}
 	if e.conn == nil {
 		if e.conn, err = newQuietConn(); err != nil {
 			return failed("cannot create an epoll set: " + err.Error()).Result
 		}
-		e.conn.sparesOverloaded = e.scheme == "tcp"
+		e.conn.sparesOverloaded = e.protocol == urlscheme.TCP
 	}
 	if err := e.connect(ctx, addrs, deadline); errors.Is(err, errOverloaded) {
 		return passed(err.Error()).Result
@@ -110,7 +111,7 @@ func (e *Endpoint) Check(ctx context.Context, timeout time.Duration) checks.Resu
 		return connectFailure(err, timeout).Result
 	}
 	defer e.conn.Close()
-	if e.scheme == "tcp" {
+	if e.protocol == urlscheme.TCP {
 		return passed("connected").Result
 	}
 
@@ -151,7 +152,7 @@ func (e *Endpoint) connect(ctx context.Context, addrs []netip.Addr, deadline tim
 	for n, addr := range addrs {
 		share := time.Until(deadline) / time.Duration(len(addrs)-n)
 		to := netip.AddrPortFrom(addr, e.port)
-		e.conn.isUnseen = e.scheme == "tcp" && e.stealth[n].isUnseen(to, time.Now())
+		e.conn.isUnseen = e.protocol == urlscheme.TCP && e.stealth[n].isUnseen(to, time.Now())
 		err := e.conn.connect(ctx, to, time.Now().Add(share))
 		if err == nil {
 			return nil
