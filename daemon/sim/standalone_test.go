@@ -132,19 +132,20 @@ func TestStandaloneHolderKeepsItsAdvertRate(t *testing.T) {
 	}
 }
 
-// lb1 has the highest priority, and the others have begun to serve while it was cut off.
+// lb1 has the highest priority, and the others have begun to serve behind a firewall.
 func TestLeaseBeatsAWaiver(t *testing.T) {
 	for name, repair := range map[string][]string{
 		"all paths return":      {"all heal"},
 		"only adverts return":   {"all heal", "WHO cut from the mesh"},
 		"only the mesh returns": {"all heal", "all adverts filtered"},
-		"it reboots":            {"WHO dies for 1s"},
+		"it reboots":            {"WHO cut off", "WHO dies for 1s"},
 	} {
 		for seed := range uint64(4) {
 			c, play := standaloneCluster(t, 3, []string{"quorum", "quick"}[seed/2], "lb1", seed)
+			c.opt.Gateways = true // without a reply on its LAN, lb1 would lower its own priority
 			play("REST die")
 			play("WHO goes standalone")
-			play("WHO cut off", "REST start")
+			play("WHO cut from the mesh", "all adverts filtered", "REST start")
 			repaired := c.now
 			play(repair...)
 			if got := c.answering(); len(got) != 1 || got[0] == "lb1" || c.nodes[0].VRRP.Standalone || len(takeovers(c, repaired)) > 0 {

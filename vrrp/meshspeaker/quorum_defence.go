@@ -14,6 +14,10 @@ import (
 // keeps advertising for that long, instead of yielding to the higher priority. It does yield afterwards,
 // since the other node may have been forced, or may run a release before capability 12.
 
+// declarationDelay is how long after a peer's return its advert may have overtaken its declaration. A request
+// to preempt is repeated a little later.
+const declarationDelay = 50 * time.Millisecond
+
 // leaseDefence is an instance's state of that wait. Each instant is 0 until it first happens.
 type leaseDefence struct {
 	declaredAt  vrrp.Instant // when a peer last declared that it holds in standalone mode
@@ -41,7 +45,8 @@ func (q *Quorum) defendsLease(now vrrp.Instant, in *instance, a speaker.Advert) 
 	d := &in.defence
 	isDeclared := d.declaredAt != 0 && now.Sub(d.declaredAt) < 2*a.Interval
 	if !isDeclared && !q.isFromLostMember(now, a) {
-		return false
+		p := q.link.Peer(a.Node)
+		return p != nil && now.Sub(p.State.returnedAt) < declarationDelay
 	}
 	if d.last == 0 || now.Sub(d.last) > limit {
 		d.since = now
