@@ -15,6 +15,8 @@ import (
 
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
+
+	"github.com/keepmesh/keepmesh/lab/testnet"
 )
 
 // reexecuted marks the copy of the test binary that runs inside a user
@@ -100,6 +102,7 @@ type lan struct {
 func newLAN(t *testing.T) *lan {
 	t.Helper()
 	require(t, "needs network namespaces", canMakeNamespace())
+	testnet.RequireSysctls(t)
 	runtime.LockOSThread()
 	l := &lan{t: t}
 	for _, ns := range []*netns.NsHandle{&l.peer, &l.us} {

@@ -8,6 +8,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/keepmesh/keepmesh/lab/testnet"
 )
 
 // A target that this host cannot route to is down, whichever route type rejects it.
@@ -43,6 +45,7 @@ func TestRoutesThatRefuseTakeTheTargetDown(t *testing.T) {
 // The same errors occur when the problem is on this host. The check is then skipped.
 func TestMissingSourceAddressSkipsTheCheck(t *testing.T) {
 	d := newHarness(t)
+	testnet.RequireSysctls(t)
 	const knob = "/proc/sys/net/ipv4/ip_nonlocal_bind"
 	if err := os.WriteFile(knob, []byte("1"), 0o600); err != nil {
 		t.Fatal(err)

@@ -6,9 +6,12 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/keepmesh/keepmesh/lab/testnet"
 )
 
 func TestChecksDoNotConnectToThemselves(t *testing.T) {
+	testnet.RequireSysctls(t)
 	const sysctl = "/proc/sys/net/ipv4/ip_local_port_range" // of the tests' own namespace
 	before, err := os.ReadFile(sysctl)
 	if err == nil {

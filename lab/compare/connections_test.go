@@ -21,6 +21,7 @@ func TestResetConnectionsAreNotConfusedWithLaterOnes(t *testing.T) {
 	}
 	// The ephemeral ports are enough for one batch but not for two, so the kernel would reuse some.
 	const firstPort = 40000
+	testnet.RequireSysctls(t)
 	script.Check(os.WriteFile("/proc/sys/net/ipv4/ip_local_port_range", fmt.Append(nil, firstPort, firstPort+batchSize), 0))
 	loopback := script.Must(netlink.LinkByName("lo"))
 	script.Check(netlink.AddrAdd(loopback, &netlink.Addr{IPNet: netlink.NewIPNet(floating.AsSlice())}))

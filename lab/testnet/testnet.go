@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
 )
 
 // made counts the namespaces of this process.
@@ -143,4 +144,12 @@ func UserName(t testing.TB) string {
 		return ""
 	}
 	return u.Username
+}
+
+// RequireSysctls skips a test that sets network sysctls where they are read-only, as in a container.
+func RequireSysctls(t *testing.T) {
+	t.Helper()
+	if err := unix.Access("/proc/sys/net/ipv4/ip_forward", unix.W_OK); errors.Is(err, unix.EROFS) {
+		Missing(t, "/proc/sys is not writable", err)
+	}
 }
