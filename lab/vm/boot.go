@@ -123,7 +123,7 @@ func runQemu(ctx context.Context, p *platform, initrd, result string, opts Optio
 		"-m", strconv.Itoa(memory),
 		"-display", "none", "-nodefaults", "-no-user-config", "-no-reboot",
 		"-kernel", p.kernel.Image, "-initrd", initrd,
-		"-append", "console=ttyS0 rdinit=/init panic=-1 oops=panic quiet loglevel=4 mitigations=off random.trust_cpu=on",
+		"-append", "console=ttyS0 rdinit=/init panic=-1 oops=panic quiet loglevel=4 no_timer_check mitigations=off random.trust_cpu=on",
 		"-chardev", "stdio,id=output", "-chardev", "file,id=result,path=" + result,
 	}
 	cmd := exec.CommandContext(ctx, p.qemu, append(args, p.hardware...)...)
