@@ -72,6 +72,18 @@ type State struct {
 // States has the state of each instance on each reachable node, by the names of node and instance.
 type States map[string]map[string]State
 
+// Rename makes a node's failure of a check, if there is one, also apply to the check's new name.
+func (s States) Rename(node, from, to string) {
+	for instance, state := range s[node] {
+		for _, list := range []*[]string{&state.Failing, &state.FaultChecks} {
+			if slices.Contains(*list, from) {
+				*list = append(slices.Clip(*list), to)
+			}
+		}
+		s[node][instance] = state
+	}
+}
+
 // Forecast predicts which addresses a push moves. It assumes that new checks pass, and that the
 // others keep their results.
 type Forecast struct {

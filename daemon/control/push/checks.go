@@ -9,7 +9,6 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/effects"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
-	"github.com/keepmesh/keepmesh/daemon/rollout"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 )
 
@@ -69,8 +68,8 @@ func reportedInstance(i *ipc.InstanceStatus, snap *ipc.Snapshot) client.ConfigIn
 	return out
 }
 
-// noteRenamedChecks lets the checks that a push renames keep their known failures.
-func noteRenamedChecks(before *rollout.Baseline, routers []effects.Router) {
+// eachRenamedCheck calls f with the old and the new tracker ID of each check that a push renames on a node.
+func eachRenamedCheck(routers []effects.Router, f func(node, from, to string)) {
 	for _, r := range routers {
 		if r.Now == nil || r.Next == nil {
 			continue
@@ -81,7 +80,7 @@ func noteRenamedChecks(before *rollout.Baseline, routers []effects.Router) {
 			for _, to := range added {
 				isOnlyReplacement := len(removed) == 1 && len(added) == 1
 				if isOnlyReplacement || reflect.DeepEqual(now[from], next[to]) {
-					before.Rename(r.Name, from, to)
+					f(r.Name, from, to)
 				}
 			}
 		}

@@ -69,7 +69,12 @@ func TestOnlyChangesOfTrackingAreVerified(t *testing.T) {
 func TestRenamedCheckKeepsItsKnownFailure(t *testing.T) {
 	for _, edits := range [][]string{{"web", "www"}, {" web", " www", "\nweb", "\nwww", "db", "sql"}} {
 		before := rollout.Before([]rollout.Seen{{Node: "lb2", Failing: []string{"script:web"}}}, rollout.Answered{})
-		noteRenamedChecks(&before, editedRouter(edits...))
+		eachRenamedCheck(editedRouter(edits...), before.Rename)
+		states := effects.States{"lb2": {"VI": {Failing: []string{"script:web"}, FaultChecks: []string{"script:web"}}}}
+		eachRenamedCheck(editedRouter(edits...), states.Rename)
+		if got := states["lb2"]["VI"]; !slices.Contains(got.Failing, "script:www") || !slices.Contains(got.FaultChecks, "script:www") {
+			t.Errorf("after %q, the forecast starts from %+v", edits, got)
+		}
 		if want := []string{"check script:web lb2", "check script:www lb2"}; !slices.Equal(before.Wrong, want) {
 			t.Errorf("after %q, the known problems are %q", edits, before.Wrong)
 		}

@@ -19,7 +19,9 @@ func (c *Pusher) schedule(ctx context.Context, routers []effects.Router, checks 
 	names := takers(checks)
 	// Skipped and detached nodes hold addresses too.
 	reports := c.reports(ctx, pollTime, c.present(nil), configOrder{})
-	forecast := effects.NewForecast(routers, statesOf(reports, c.set.View().Nodes), translate.Router)
+	states := statesOf(reports, c.set.View().Nodes)
+	eachRenamedCheck(routers, states.Rename)
+	forecast := effects.NewForecast(routers, states, translate.Router)
 	order := rollout.Order{Steps: [][]string{slices.Sorted(slices.Values(names))}}
 	if !atOnce {
 		var nodes []rollout.Candidate

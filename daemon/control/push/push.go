@@ -143,7 +143,7 @@ func (c *Pusher) begin(ctx context.Context, want *client.ConfigPush, b *config.B
 	push.Before = rollout.Before(seen, onLAN)
 	push.Before.Unused = unused
 	push.Verifies = push.Verifies && len(push.Before.Held) > 0
-	noteRenamedChecks(&push.Before, routers)
+	eachRenamedCheck(routers, push.Before.Rename)
 	out.Steps, out.Moves = order.Steps, moves
 	entry := newEntry(push.Version, b, want, push.From)
 	ctx, cancel := context.WithTimeout(ctx, pushTime)
