@@ -57,13 +57,15 @@ func newChannels() map[incident.Channels]*channel {
 }
 
 // startDeliveries starts the next delivery of each idle channel, and reports whether messages wait.
-func (s *Service) startDeliveries() (hasWaiting bool) {
+// seen is the poll that has just ended, or nil.
+func (s *Service) startDeliveries(seen *incident.Observation) (hasWaiting bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	isDeferred := s.ledger.MayBeFromPartition() && (seen == nil || s.partitions.AwaitsReunion(&s.ledger, seen, time.Now()))
 	for id, c := range s.channels {
 		senders := incident.Senders(s.members, id)
 		hasWaiting = hasWaiting || len(senders) > 0 && s.ledger.Waiting(id) > 0
-		if c.isBusy || s.isPaused || s.ctx.Err() != nil {
+		if c.isBusy || isDeferred || s.isPaused || s.ctx.Err() != nil {
 			continue
 		}
 		if m, sender, ok := c.retries.Next(&s.ledger, id, senders, time.Now()); ok {
@@ -72,6 +74,18 @@ func (s *Service) startDeliveries() (hasWaiting bool) {
 		}
 	}
 	return hasWaiting
+}
+
+// deliveryNeedsPoll reports whether a delivery is due that might succeed only because a partition has ended.
+func (s *Service) deliveryNeedsPoll() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for id, c := range s.channels {
+		if _, _, isDue := c.retries.Next(&s.ledger, id, incident.Senders(s.members, id), time.Now()); isDue && !c.isBusy {
+			return s.ledger.MayBeFromPartition()
+		}
+	}
+	return false
 }
 
 // deliver makes one attempt. A success is passed on at once, since this node may die next.
@@ -104,6 +118,9 @@ func (s *Service) settle(id incident.Channels, m *incident.Message, err error) b
 		return true
 	}
 	c.retries.Failed(m.ID(), time.Now())
+	if s.partitions.IsAlone() { // it is probably cut off, and an attempt that meets the repair cannot be withdrawn
+		c.retries.SlowDown(m.ID(), time.Now())
+	}
 	if !isRefusal(err) || !c.retries.Refused(m.ID(), len(incident.Senders(s.members, id))) {
 		return false
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/core/incident"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/logalarm"
+	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
 const ledgerPath = "/v1/node/alarms/ledger"
@@ -20,8 +21,8 @@ const ledgerPath = "/v1/node/alarms/ledger"
 const (
 	exchangeTimeout = 2 * time.Second
 	maxLedgerSize   = 32 << 20 // bytes
-	// maxJournalAge keeps a node that was cut off from logging the cluster's history.
-	maxJournalAge = 5 * time.Minute
+	// maxJournalAge keeps a node that was frozen from logging the cluster's history.
+	maxJournalAge = incident.Settle
 )
 
 // transfer is both the request and the reply of an exchange.
@@ -122,12 +123,23 @@ func (s *Service) merge(t *transfer) error {
 		return err
 	}
 	var added []incident.Message
-	if s.update(func(l *incident.Ledger) { added = l.Merge(&theirs) }) {
+	ahead := time.Until(t.Clock)
+	hasChanged := s.update(func(l *incident.Ledger) {
+		s.partitions.Withdraw(l, &theirs, ahead)
+		added = slices.DeleteFunc(l.Merge(&theirs), func(m incident.Message) bool { return !s.isNewsLocked(&m, m.At.Add(-ahead)) })
+	})
+	if hasChanged {
 		s.wake.Ring() // to gossip the new hash
 	}
-	maxAge := min(maxJournalAge, time.Since(s.began)) // earlier messages may be about this machine's predecessors
-	s.journal(slices.DeleteFunc(added, func(m incident.Message) bool { return t.Clock.Sub(m.At) > maxAge }))
+	s.journal(added)
 	return nil
+}
+
+// isNewsLocked reports whether another node's message, which it created at that time, belongs in this
+// node's journal. One from the other side of a partition is out of date when it arrives.
+func (s *Service) isNewsLocked(m *incident.Message, at time.Time) bool {
+	isAboutOwnAbsence := m.State == incident.Firing && m.Reason == string(reasoncode.NodeDown) && m.Node == s.set.Node()
+	return time.Since(at) <= maxJournalAge && !s.partitions.WasApart(m.Reporter, at) && !isAboutOwnAbsence
 }
 
 // journal logs messages. The mark keeps a critical one from becoming an alarm itself.

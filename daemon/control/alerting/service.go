@@ -82,6 +82,7 @@ type Service struct {
 	hash       uint64 // of ledger
 	channels   map[incident.Channels]*channel
 	members    []incident.Member // this node first
+	partitions incident.Partitions
 	isReporter bool
 	isPaused   bool                    // for a restart
 	attempts   map[attemptKey]*attempt // those in progress for other nodes
@@ -166,10 +167,11 @@ func (s *Service) step() time.Duration {
 		s.activity = activity
 		s.pacer.Stir()
 	}
-	if s.pacer.IsDue(time.Now()) {
-		s.poll(members)
+	var seen *incident.Observation
+	if s.pacer.IsDue(time.Now()) || s.deliveryNeedsPoll() {
+		seen = s.poll(members)
 	}
-	if hasWaiting := s.startDeliveries(); hasWaiting || s.pacer.IsBusy() {
+	if hasWaiting := s.startDeliveries(seen); hasWaiting || s.pacer.IsBusy() {
 		return incident.FastPoll
 	}
 	return idleTick
@@ -195,7 +197,14 @@ func (s *Service) elect() (members []incident.Member, isReporter bool) {
 		self.Channels |= c
 	}
 	self.IsReporter = incident.Reporter(members) == self.Name
+	wasAlone := len(s.members) == 1
 	s.members, s.isReporter = members, self.IsReporter
+	if wasAlone && len(members) > 1 {
+		for _, c := range s.channels {
+			c.retries.Hurry() // the network is back, or another node can deliver
+		}
+	}
+	s.partitions.SetMembers(members, time.Now())
 	s.mu.Unlock()
 
 	if self.IsReady || s.ctx.Err() != nil { // nodes that start together have enough to gossip
@@ -205,14 +214,15 @@ func (s *Service) elect() (members []incident.Member, isReporter bool) {
 	return members, self.IsReporter
 }
 
-// poll queries the cluster's status, and records the incidents that have started or ended.
-func (s *Service) poll(members []incident.Member) {
+// poll queries the cluster's status, and records the incidents that have started or ended. It returns
+// nil if the query has failed.
+func (s *Service) poll(members []incident.Member) *incident.Observation {
 	ctx, cancel := context.WithTimeout(s.ctx, pollTimeout)
 	defer cancel()
 	began := time.Now()
 	now := s.host.Status(host.WithLongTimeouts(ctx)) // or each busy node would be probed and reported
 	if ctx.Err() != nil {
-		return // it shows this node's shutdown or stall, and nothing about the others
+		return nil // it shows this node's shutdown or stall, and nothing about the others
 	}
 	s.shareVerdict(now.Summary())
 	in := incident.Input{Observation: incident.Observe(&now, s.config().Filter), Now: began, Reporter: members[0].Name}
@@ -222,6 +232,7 @@ func (s *Service) poll(members []incident.Member) {
 	var added, lost []incident.Message
 	poll := incident.Poll{Nodes: len(now.Members), Instances: len(now.Instances)}
 	hasChanged := s.update(func(l *incident.Ledger) {
+		s.partitions.Observe(&in.Observation, began)
 		added, lost = s.tracker.Step(l, &in)
 		poll.HasOpen = l.HasOpen()
 		if len(added) > 0 {
@@ -241,4 +252,5 @@ func (s *Service) poll(members []incident.Member) {
 	if max(poll.Nodes, 1)*poll.Instances >= largePoll && !poll.IsWatching {
 		debug.FreeOSMemory() // an idle process would keep those megabytes for minutes
 	}
+	return &in.Observation
 }

@@ -43,6 +43,7 @@ type node struct {
 	*Service
 	c       *cluster
 	name    string
+	view    *status.Status // replaces the cluster's status, unless it is nil
 	gossip  map[string][]byte
 	verdict string // the last one that it has shown
 	mux     *http.ServeMux
@@ -139,6 +140,9 @@ func (n *node) Status(context.Context) (s status.Status) {
 	n.c.with(func() {
 		n.c.polls++
 		s.Alarms, s.Service.State = n.c.alarms, status.Redundant
+		if n.view != nil {
+			s = *n.view
+		}
 	})
 	return s
 }

@@ -10,7 +10,8 @@
 //
 // Invariants:
 //   - Merging ledgers is commutative, associative and idempotent.
-//   - The messages about one reason reach a channel in order, at least once and however late.
+//   - The messages about one reason reach a channel in order, at least once and however late, unless
+//     [Partitions] withdraws them.
 //   - A full ledger drops its oldest message. If that was undelivered, its open incidents are announced again.
 //   - An incident is not resolved while a worse problem hides its alarm.
 //

@@ -45,6 +45,10 @@ type Observation struct {
 	Conditions map[Key]*Condition
 	Silent     map[string]bool // the members that cannot report their own alarms, by name
 	Critical   map[string]bool // the instances with a critical alarm, by name
+	HasQuorum  bool
+	// MayBeUnserved means that an address has lacked a known holder for longer than a failover takes, or
+	// that its holder may be cut off.
+	MayBeUnserved bool
 }
 
 // MailFilter has the exceptions from smtp_alert.
@@ -56,6 +60,10 @@ type MailFilter struct {
 // Observe reduces a status.
 func Observe(s *status.Status, filter MailFilter) Observation {
 	o := Observation{Conditions: map[Key]*Condition{}, Silent: silentMembers(s), Critical: map[string]bool{}}
+	o.HasQuorum = s.Quorum.Have
+	o.MayBeUnserved = slices.ContainsFunc(s.Alarms, func(a status.Alarm) bool {
+		return a.Cause == status.CauseHolderUncertain || (a.Reason == reasoncode.NoHolder && a.Severity == status.Critical)
+	})
 	outages := map[Key]bool{}
 	for i := range s.Alarms {
 		if a := &s.Alarms[i]; a.Severity == status.Critical {

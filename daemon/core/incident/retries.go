@@ -64,6 +64,14 @@ func (r *Retries) Failed(id ID, now time.Time) {
 	r.failures[id] = failure{count: f.count + 1, next: now.Add(backoff.Delay(firstRetry, maxRetry, f.count)), serial: r.serial, refusals: f.refusals}
 }
 
+// SlowDown gives a message that has failed more than once the longest pause.
+func (r *Retries) SlowDown(id ID, now time.Time) {
+	if f := r.failures[id]; f.count > 1 {
+		f.next = now.Add(maxRetry)
+		r.failures[id] = f
+	}
+}
+
 // Refused records that a failed attempt was refused for good. It reports whether the message is to be given
 // up, because it has had as many refusals as there are senders. A relay may accept mail from only some.
 func (r *Retries) Refused(id ID, senders int) (isFinal bool) {
