@@ -104,8 +104,11 @@ const lagTime = 10 * time.Second // how long a voter may lag before status warns
 func (n *Node) lagging(inst *instance, s *Status) []string {
 	var out []string
 	for _, srv := range s.Servers {
+		if !srv.Alive {
+			inst.trans.lags.Delete(raft.ServerID(srv.UUID)) // an outage is no lag
+		}
 		v, ok := inst.trans.lags.Load(raft.ServerID(srv.UUID))
-		if !ok || !srv.Voter || !srv.Alive || srv.UUID == n.cfg.ServerID {
+		if !ok || !srv.Voter || srv.UUID == n.cfg.ServerID {
 			continue
 		}
 		if l := v.(lag); !l.since.IsZero() && time.Since(l.since) > lagTime && l.index < s.CommitIndex {

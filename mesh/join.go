@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/netip"
+	"os"
 	"slices"
 	"strconv"
 	"sync"
@@ -293,7 +294,8 @@ func (m *Mesh) noteSeed(n int, seed string, err error) {
 	s.Err, s.Unreachable = describeJoinError(err)
 	s.Conflicts = isConflict(err)
 	level := slog.LevelWarn
-	if s.Unreachable && len(m.members) > 1 {
+	isSilent := s.Unreachable || errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, context.DeadlineExceeded)
+	if isSilent && len(m.members) > 1 {
 		level = slog.LevelDebug // the list may cover a whole subnet, and a lost member has been logged
 	}
 	text := s.Err

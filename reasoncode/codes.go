@@ -152,6 +152,11 @@ const (
 	PolicyMismatch Code = "policy_mismatch"
 	// AddressesPending: addresses that a reload added are waiting for a lease.
 	AddressesPending Code = "addresses_pending"
+	// AddressesSilenced: the kernel silenced a holder's addresses, because its lease expired or its daemon
+	// stalled. The event has the time at which they went silent.
+	AddressesSilenced Code = "addresses_silenced"
+	// AddressesResumed: silenced addresses answer again on the same holder.
+	AddressesResumed Code = "addresses_resumed"
 	// TakeoverVerified: another node reached the addresses at their new holder.
 	TakeoverVerified Code = "takeover_verified"
 	// TakeoverUnverified: other nodes cannot reach the addresses at their new holder.
@@ -203,7 +208,7 @@ const (
 	MeshOff Code = "mesh_off"
 	// MemberAlive: a member is reachable.
 	MemberAlive Code = "member_alive"
-	// MemberSuspect: a member has stopped replying.
+	// MemberSuspect: a member has stopped replying. Only earlier releases record it.
 	MemberSuspect Code = "member_suspect"
 	// MemberDead: a member was declared dead.
 	MemberDead Code = "member_dead"

@@ -63,7 +63,7 @@ var codesByKind = map[string][]Code{
 	},
 	KindKernel: {
 		KernelRejected, MonitoringUnavailable, AddressRestored, AddressYielded, Reannounced,
-		FirewallRestored, IPVSAvailable, IPVSRestored,
+		AddressesSilenced, AddressesResumed, FirewallRestored, IPVSAvailable, IPVSRestored,
 	},
 	KindMesh: {
 		MeshStarted, MemberAlive, MemberSuspect, MemberDead, MemberLeft, MemberInvited, MemberRemoved,

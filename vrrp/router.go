@@ -314,7 +314,7 @@ func (r *Router) lapsed(now Instant, i *instance) bool {
 // stepTentative lowers or restores the priority of a whole group, because one member that wins
 // takes the others along.
 func (r *Router) stepTentative(g *group, ev *Tentative) {
-	reason := "the LAN works, and no other MASTER advertises"
+	reason := "the check for another MASTER has ended"
 	if ev.On {
 		reason = "the gateway or the whole LAN is silent, so another node may be MASTER"
 	}

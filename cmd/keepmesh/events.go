@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/events"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 // eventTime formats the time of an event, with the date unless it is today.
@@ -65,26 +67,38 @@ func eventsCommand() *cobra.Command {
 		if local {
 			read = daemon(cmd).NodeEvents
 		}
+		var sorter events.Sorter
 		err = read(ctx, from, follow, func(e events.Event) error {
 			if !about.has(&e) {
 				return nil
 			}
-			if inJSON(cmd) {
-				return json.NewEncoder(cmd.OutOrStdout()).Encode(e)
+			if follow {
+				return printEvents(cmd, e)
 			}
-			name := e.Instance
-			if name != "" {
-				name += ": "
-			}
-			_, err := fmt.Fprintf(cmd.OutOrStdout(), "%s  %-10s %-8s  %s%s\n", eventTime(e.At), e.Node, e.Kind, name, e.Display())
-			return err
+			return printEvents(cmd, sorter.Add(e)...)
 		})
+		err = cmp.Or(err, printEvents(cmd, sorter.Flush()...))
 		if err != nil || inJSON(cmd) || about == nil || about.seen {
 			return err
 		}
 		return about.calm(cmd.OutOrStdout())
 	}
 	return cmd
+}
+
+func printEvents(cmd *cobra.Command, list ...events.Event) (err error) {
+	for _, e := range list {
+		if inJSON(cmd) {
+			err = json.NewEncoder(cmd.OutOrStdout()).Encode(e)
+		} else {
+			name := phrase.Either(e.Instance == "", "", e.Instance+": ")
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s  %-10s %-8s  %s%s\n", eventTime(e.At), e.Node, e.Kind, name, e.Display())
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // noteMissingLogs names the nodes whose events the list lacks, because each node keeps its own.

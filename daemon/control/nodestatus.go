@@ -75,7 +75,7 @@ func (p *process) reportOf(snap *ipc.Snapshot, fresh bool) status.Node {
 			n.Alarms = append(n.Alarms, status.NewAlarm(status.OfProbe, x.Fault))
 		}
 	}
-	n.Alarms = slices.Concat(n.Alarms, p.defectAlarms(snap), slowVoterAlarms(snap), alarms.RunDir(p.runDir), alarms.NeighbourTables(), alarms.ConntrackTable(os.DirFS("/proc")))
+	n.Alarms = slices.Concat(n.Alarms, p.defectAlarms(snap), slowVoterAlarms(snap, &view), alarms.RunDir(p.runDir), alarms.NeighbourTables(), alarms.ConntrackTable(os.DirFS("/proc")))
 	n.Alarms = append(n.Alarms, alarms.SuspendedBFD(snap.BFD)...)
 	n.Flaws = p.flaws()
 	n.Clock = time.Now()
@@ -177,8 +177,13 @@ const latencyStep = 50 * time.Millisecond
 
 // slowVoterAlarms reports the voters whose latency delays takeovers. That is only advice, since a
 // witness at another site is worth the time.
-func slowVoterAlarms(s *ipc.Snapshot) (out []status.Alarm) {
+func slowVoterAlarms(s *ipc.Snapshot, view *mesh.View) (out []status.Alarm) {
 	for _, v := range s.Far {
+		// Replies that were queued during an outage look slow too, but gossip's probes do not.
+		isNear := func(n mesh.Node) bool { return n.Name == v.Node && n.RTT > 0 && n.RTT < latencyStep/10 }
+		if slices.ContainsFunc(view.Nodes, isNear) {
+			continue
+		}
 		latency := (time.Duration(v.MS)*time.Millisecond + latencyStep/2).Truncate(latencyStep)
 		out = append(out, status.NewAlarm(status.OfMesh,
 			fmt.Sprintf("%s takes %v to reply; under fencing_policy quorum, a failover that needs its vote takes that much longer", v.Node, latency)).

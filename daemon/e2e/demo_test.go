@@ -106,7 +106,7 @@ func TestDemo(t *testing.T) {
 				`\n2\. .* seed list, in a network without multicast\n(.*\n)*.*found each other`,
 				`All three nodes run version 1, and lb\d holds the address\.`,
 				`It was rolled back after [\d.]+ s, and lb\d served throughout\.`,
-				`lb\d gave up the address before lb\d took it\.\n +Two holders for 0 ms`,
+				`The address went silent on lb\d before lb\d took it\.\n +Two holders for 0 ms`,
 				`Cleaned up`,
 			} {
 				if !regexp.MustCompile(want).MatchString(out) {

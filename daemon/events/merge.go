@@ -2,8 +2,11 @@ package events
 
 import (
 	"iter"
+	"slices"
 	"strings"
 	"time"
+
+	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
 // Merge interleaves the events of several nodes by time. Each node's events keep their order, even
@@ -53,4 +56,27 @@ func (h *head) advance() (ok bool) {
 func (h *head) before(other *head) bool {
 	c := h.key.Compare(other.key)
 	return c < 0 || c == 0 && strings.Compare(h.Node, other.Node) < 0
+}
+
+// Sorter moves each AddressesSilenced event back to its time. A node that was frozen records it late,
+// possibly after other events. The zero value is ready to use.
+type Sorter struct{ waiting []Event }
+
+// Add takes the next event, and returns those whose place is final. It holds back as many as a Log has in memory.
+func (s *Sorter) Add(e Event) []Event {
+	at := len(s.waiting)
+	for e.Reason == reasoncode.AddressesSilenced && at > 0 && s.waiting[at-1].At.After(e.At) {
+		at--
+	}
+	s.waiting = slices.Insert(s.waiting, at, e)
+	final := s.waiting[:max(len(s.waiting)-capacity, 0)]
+	s.waiting = s.waiting[len(final):]
+	return final
+}
+
+// Flush returns the remaining events.
+func (s *Sorter) Flush() []Event {
+	rest := s.waiting
+	s.waiting = nil
+	return rest
 }

@@ -126,9 +126,10 @@ type InstanceStatus struct {
 	VerdictText string          `json:"VerdictText,omitempty"`
 	VerdictCode reasoncode.Code `json:"VerdictCode,omitempty"` // the cause of Verdict; empty from releases before capability 4
 	Heard       []Heard         `json:"Heard,omitempty"`
-	Left        time.Time       `json:"Left,omitzero"`       // when it last left MASTER; set by the control process
-	Strangers   []Stranger      `json:"Strangers,omitempty"` // routers of other clusters that use its VRID
-	Shut        bool            `json:"Shut,omitempty"`      // it is MASTER, but the gate silences its addresses
+	Left        time.Time       `json:"Left,omitzero"`        // when it last left MASTER; set by the control process
+	Strangers   []Stranger      `json:"Strangers,omitempty"`  // routers of other clusters that use its VRID
+	CannotSend  bool            `json:"CannotSend,omitempty"` // it is MASTER, and the kernel keeps refusing its adverts
+	Shut        bool            `json:"Shut,omitempty"`       // it is MASTER, but the gate silences its addresses
 	// Silent means that the gate silences addresses that are on the interface but not held, as in
 	// clouds that put them on every node.
 	Silent   bool      `json:"Silent,omitempty"`

@@ -70,6 +70,8 @@ type WirePeer struct {
 	// AH lists the virtual routers (family, VRID) for which it uses auth_type AH; null if it does
 	// not report them.
 	AH [][2]uint8 `json:"AH"`
+	// MACs are its hardware addresses, without virtual ones.
+	MACs []string `json:"MACs,omitempty"`
 }
 
 // Voters is the agreed set of nodes that grant leases under fencing_policy quorum.

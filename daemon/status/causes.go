@@ -8,6 +8,7 @@ type Cause string
 const (
 	CauseAddressInTwoInstances Cause = "address_in_two_instances" // two instances have the same address
 	CauseAddressesDiffer       Cause = "addresses_differ"         // the nodes have different addresses for an instance
+	CauseAdvertsBlocked        Cause = "adverts_blocked"          // the kernel of a holder refuses its adverts
 	CauseAdvertsRejected       Cause = "adverts_rejected"         // a node rejects the adverts of an instance
 	CauseAdvertsTranslated     Cause = "adverts_translated"       // NAT changes the source of adverts
 	CauseARPFiltered           Cause = "arp_filtered"             // ARP or neighbour discovery is blocked

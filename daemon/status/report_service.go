@@ -25,8 +25,8 @@ type Service struct {
 	State  ServiceState    `json:"state"`
 	Reason reasoncode.Code `json:"reason,omitempty"` // the cause; empty if the state is Redundant
 	Text   string          `json:"text,omitempty"`   // the cause, for people
-	// InMinority qualifies NotServed. The queried node has fenced itself, and the nodes that it cannot
-	// reach have a majority and may serve.
+	// InMinority means that the queried node has fenced itself, and the nodes that it cannot reach have a
+	// majority. The state is NoSpare if one of them is seen to serve, and otherwise NotServed.
 	InMinority bool `json:"in_minority,omitempty"`
 	// DependsOn names the nodes whose loss is known to end the service, sorted. An address that is not
 	// served depends on none. The cluster's list is the union of those of its instances.

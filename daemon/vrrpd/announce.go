@@ -109,7 +109,7 @@ func (p *process) announce(i *instance, at addressesByDev, repeat int) {
 // collect adds addresses to the current round, or to a rate limiter's queue if their interface has
 // one.
 func (p *process) collect(i *instance, at addressesByDev) {
-	if p.gates.shut(i) {
+	if p.gates.shut(i) || (i.silenced && i.leaseExpired(speaker.Now())) {
 		return
 	}
 	for _, on := range i.withoutAwaited(p.planner, at) {

@@ -20,6 +20,7 @@ type conflict struct {
 	began    vrrp.Instant
 	// announcedAt is when the end of the other host's adverts was last answered; 0: never.
 	announcedAt vrrp.Instant
+	member      string // the claimant that was reported as a second holder, or ""
 }
 
 // rivalTimeout returns the silence after which the adverts and announcements of another host have ended.

@@ -52,10 +52,14 @@ func (p *process) handleConflict(dev string, c netif.Claim) {
 		if i.settings.Cloud {
 			continue // the provider decides, and AWS announces an address that it has moved
 		}
+		if i.leaseExpired(now) {
+			p.speaker.Quorum.HandleAnnouncement(i.id, c.MAC)
+			continue // without a lease there is nothing to defend
+		}
 		i.noteConflict(now)
 		p.speaker.Guard.HandleConflict(i.id, c.VIP)
 		p.awaitConflictEnd(i, c, now)
-		if p.gates.shut(i) {
+		if p.gates.shut(i) || p.gates.silentFor(now, i) > 0 {
 			continue // this node has stalled, so the other host may be its rightful successor
 		}
 		if at := p.speaker.Availability.RestrainedUntil(i.id); at > now {
@@ -68,14 +72,27 @@ func (p *process) handleConflict(dev string, c netif.Claim) {
 		}
 		if i.claimedBy != c.MAC {
 			i.claimedBy = c.MAC
-			p.event(reasoncode.DuplicateIP, i.cfg.Name, fmt.Sprintf("address conflict: %s is also claimed by %s on %s; defending it with gratuitous ARP", c.VIP, c.MAC, dev))
+			p.reportConflict(i, dev, c)
 		}
-		p.log.Warn("address conflict: defending the address with gratuitous ARP", "instance", i.cfg.Name, "vip", c.VIP, "mac", c.MAC, "iface", dev)
 		i.claimedAt = now
 		i.answered++
 		p.hearOwner(i, dev)
 		p.announce(i, addressesByDev{{dev, []netip.Addr{c.VIP}}}, 1)
 	}
+}
+
+// reportConflict names a host that has announced an address of a master.
+func (p *process) reportConflict(i *instance, dev string, c netif.Claim) {
+	code, claimant := reasoncode.DuplicateIP, c.MAC.String()
+	if member := p.speaker.MemberWithMAC(c.MAC); member != "" {
+		if i.conflict.member == member {
+			return
+		}
+		i.conflict.member = member
+		code, claimant = reasoncode.TwoHolders, member
+	}
+	p.event(code, i.cfg.Name, fmt.Sprintf("address conflict: %s is also claimed by %s on %s; defending it with gratuitous ARP", c.VIP, claimant, dev))
+	p.log.Warn("address conflict: defending the address with gratuitous ARP", "instance", i.cfg.Name, "vip", c.VIP, "mac", c.MAC, "iface", dev)
 }
 
 // defence is a gratuitous ARP that waits for the end of a burst of conflicts.

@@ -108,6 +108,7 @@ func (p *process) reopen(now vrrp.Instant) {
 	var silent []vrrp.Announce
 	for id, opened := p.gates.keeper.Due(now); opened; id, opened = p.gates.keeper.Due(now) {
 		if i := p.lookup(id); i != nil && i.holding {
+			p.noteSilence(now, i)
 			p.gates.deadlines().Reopen(now, p.gates.holder(i))
 			silent = append(silent, i.announcement())
 		}

@@ -20,6 +20,7 @@ type instance struct {
 
 	changesLevel  bool // while its level in a pool is being changed
 	holding       bool
+	silenced      bool            // the gate silences this master, and that was reported
 	leases        bool            // settings.Leases(), copied to save a cache miss with every advert
 	overlapEnd    vrrp.Instant    // until when this backup accepts traffic during a planned move; 0: it does not
 	sourceLostAt  vrrp.Instant    // when this master lost its source address; 0: it has one

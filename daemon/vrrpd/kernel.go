@@ -63,12 +63,15 @@ func (p *process) release(ids []vrrp.InstanceID) {
 	p.backlog.forget(ids)
 	p.bursts.forget(ids)
 	owners := p.owners[:0]
+	now := speaker.Now()
 	released := make([]*instance, 0, len(ids))
 	for _, id := range ids {
 		i := p.instances[id]
 		if !i.holding && i.sparesAddresses() {
 			continue
 		}
+		p.noteSilence(now, i)
+		i.silenced = false
 		i.holding, i.awaits, i.overlapEnd = false, nil, 0
 		i.claimedBy = netif.MAC{}
 		p.stopHearingOwner(i)

@@ -2,6 +2,7 @@ package vrrpd
 
 import (
 	"errors"
+	"fmt"
 	"iter"
 	"log/slog"
 	"net/netip"
@@ -172,7 +173,10 @@ func (c *leaseCluster) newVoter(t *testing.T, node byte, cfg vrrp.Config, instan
 		if id[0] == node {
 			link.Binds = addrs
 		} else {
-			link.Peers = append(link.Peers, meshspeaker.Member{Node: id, Addrs: addrs, Key: make([]byte, 32), Witness: id[0] != 1})
+			link.Peers = append(link.Peers, meshspeaker.Member{
+				Node: id, Name: fmt.Sprint("lb", id[0]), Addrs: addrs, Key: make([]byte, 32), Witness: id[0] != 1,
+				MACs: []string{fmt.Sprint("02:00:00:00:00:0", id[0])},
+			})
 		}
 	}
 	if err := s.SetPeerLink(link); err != nil {
@@ -230,4 +234,19 @@ func TestSuspendEndsAllLeases(t *testing.T) {
 			t.Errorf("after a suspend of %s there are %d releases, want %d", step.suspend, c.releases, step.releases)
 		}
 	}
+}
+
+func TestOnlyAFencedHolderYieldsAndOnlyToAMember(t *testing.T) {
+	c := newLeaseCluster(t)
+	announce := func(what string, host byte, releases int) {
+		c.holder.speaker.Quorum.HandleAnnouncement(0, [6]byte{2, 5: host})
+		if c.releases != releases {
+			t.Errorf("after %s there are %d releases, want %d", what, c.releases, releases)
+		}
+	}
+	announce("a member's announcement during the lease", 2, 0)
+	c.steps = c.steps[:1] // the voters stop
+	c.run(time.Second)
+	announce("another host's announcement", 66, 0)
+	announce("a member's announcement", 2, 1)
 }

@@ -100,7 +100,7 @@ func (p *process) Event(code reasoncode.Code, id vrrp.InstanceID, text string) {
 	}
 	level := slog.LevelWarn
 	kind := code.Kind()
-	if kind == reasoncode.KindVerified || kind == reasoncode.KindMesh {
+	if kind == reasoncode.KindVerified || kind == reasoncode.KindMesh || code == reasoncode.VerdictLifted {
 		level = slog.LevelInfo // good news
 	}
 	p.log.Log(p.ctx, level, text, "instance", name, "kind", kind)

@@ -137,6 +137,7 @@ func (p *process) status(i *instance, v *vrrp.InstanceView, now vrrp.Instant, wa
 		s.RefusedAt = wall.Add(-now.Sub(stats.RefusedAt))
 	}
 	s.Shut = v.State == vrrp.Active && p.gates.shut(i)
+	s.CannotSend = v.State == vrrp.Active && p.speaker.CannotSend(i.id)
 	s.Silent = v.State != vrrp.Active && i.stays && i.overlapEnd == 0 && p.gates.gate != nil
 	s.Verdict, s.VerdictCode, s.VerdictText = p.speaker.Vetoes.Verdict(i.id)
 	s.Apart = p.speaker.Vetoes.HoldersApart(i.id)

@@ -139,6 +139,9 @@ func (t *timers) Due(now vrrp.Instant) {
 			work[n].run(t.p, now)
 		}
 	}
+	if at := t.p.silenceCheckAt; at != 0 && at < now {
+		t.p.reviewSilences()
+	}
 }
 
 // minDownInterval is the shortest timeout that a backup can have: three intervals of 10 ms.

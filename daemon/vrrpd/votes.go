@@ -17,6 +17,7 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp"
 	"github.com/keepmesh/keepmesh/vrrp/lease"
 	"github.com/keepmesh/keepmesh/vrrp/meshspeaker"
+	"github.com/keepmesh/keepmesh/vrrp/speaker"
 	"github.com/keepmesh/keepmesh/vrrp/timing"
 )
 
@@ -141,7 +142,9 @@ func (p *process) Leased(id vrrp.InstanceID, until vrrp.Instant, grown bool) {
 	if i == nil {
 		return
 	}
+	p.noteSilence(speaker.Now(), i)
 	i.leased = until
+	p.silenceCheckAt = sooner(p.silenceCheckAt, until)
 	p.gates.holder(i).OnlyMembers = p.speaker.Quorum.HasOnlyMembers(id)
 	p.states.setLeaseEnd(i, until)
 	if p.gates.stale && p.gates.lacks(i) { // the gate must know the addresses before they are added
@@ -160,12 +163,15 @@ func (p *process) Leased(id vrrp.InstanceID, until vrrp.Instant, grown bool) {
 
 // Renewed implements meshspeaker.Host.
 func (p *process) Renewed(until func(vrrp.InstanceID) vrrp.Instant) {
-	k := p.gates.deadlines()
+	k, now := p.gates.deadlines(), speaker.Now()
 	for _, i := range p.instances {
 		if i == nil || !i.holding || !i.settings.Leases() || i.leased == 0 {
 			continue
 		}
 		if end := until(i.id); end != 0 {
+			if i.leaseExpired(now) {
+				p.noteSilence(now, i)
+			}
 			i.leased = end
 			p.states.setLeaseEnd(i, end)
 			k.Renewed(p.gates.holder(i))

@@ -123,7 +123,7 @@ func (a *absences) requestSent(now vrrp.Instant, to veto.NodeID) {
 		}
 	}
 	a.asked = now
-	if p := a.peers[to]; p != nil && p.asked == 0 {
+	if p := a.peers[to]; p != nil && p.asked == 0 && now.Sub(p.answered) <= maxRequestGap {
 		p.asked = now
 		a.since = cmp.Or(a.since, now)
 	}
@@ -147,8 +147,10 @@ func (a *absences) replyReceived(now vrrp.Instant, from veto.NodeID, usual time.
 		}
 	}
 	if missing <= 0 {
-		end := min(now.Add(-usual), a.asked) // after a failed claim, the next reply is that to a later ping
-		a.add(end.Sub(max(a.since, asked)))
+		end := min(now.Add(-usual), a.asked)   // after a failed claim, the next reply is that to a later ping
+		if now.Sub(a.asked) <= maxRequestGap { // otherwise the outage has outlasted the requests
+			a.add(end.Sub(max(a.since, asked)))
+		}
 		a.since = 0
 	}
 }

@@ -144,3 +144,25 @@ func TestTimeAfterAnAbandonedClaimIsNoAbsence(t *testing.T) {
 		t.Errorf("got absences of %v, want none", a.found)
 	}
 }
+
+func TestPartOfALongOutageIsNoAbsence(t *testing.T) {
+	const outageMS = 6000
+	for name, asks := range map[string]func(ms int) bool{
+		"a holder that gives up":        func(ms int) bool { return ms < 2500 },
+		"a backup that starts to claim": func(ms int) bool { return ms > 3600 },
+	} {
+		a, voter := absences{others: 1}, veto.NodeID{1}
+		at := func(ms int) vrrp.Instant { return vrrp.Instant(time.Hour + time.Duration(ms)*time.Millisecond) }
+		a.observeClock(at(0), voter, &wire.Header{Boot: 1})
+		a.replyReceived(at(0), voter, time.Millisecond)
+		for ms := 100; ms <= outageMS; ms += 100 {
+			if asks(ms) {
+				a.requestSent(at(ms), voter)
+			}
+		}
+		a.replyReceived(at(outageMS), voter, time.Millisecond)
+		if len(a.found) > 0 {
+			t.Errorf("%s: got absences of %v, want none", name, a.found)
+		}
+	}
+}

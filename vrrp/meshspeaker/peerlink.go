@@ -1,6 +1,7 @@
 package meshspeaker
 
 import (
+	"net"
 	"net/netip"
 	"slices"
 
@@ -128,4 +129,15 @@ func (s *Speaker) serveLANs() {
 func (in *instance) usesLANPath() bool {
 	hasAddress := in.Source.IsValid() && !in.Source.IsLinkLocalUnicast()
 	return in.policy.hasHeartbeat(in) && hasAddress && !in.settings.UDP
+}
+
+// MemberWithMAC returns the name of the member that has a hardware address, or "".
+func (s *shared) MemberWithMAC(mac [6]byte) string {
+	text := net.HardwareAddr(mac[:]).String()
+	for _, p := range s.link.All() {
+		if slices.Contains(p.MACs, text) {
+			return p.Name
+		}
+	}
+	return ""
 }

@@ -53,8 +53,26 @@ func (q *Quorum) yieldIfExpired(now vrrp.Instant, in *instance, source netip.Add
 	if in.State != vrrp.Active || !in.leaseExpired(present) {
 		return
 	}
-	q.replacedAt = present
-	q.router.Enqueue(&vrrp.Revoke{Instance: in.ID, Code: reasoncode.LeaseLost, Reason: "its lease has expired, and " + source.String() + " holds it"})
+	q.yield(now, in, source.String())
+}
+
+// HandleAnnouncement is called when another host announces an address of a master. If the lease has
+// expired and that host is a member, the master steps down. Any other host could turn a short outage
+// into a move.
+func (q *Quorum) HandleAnnouncement(id vrrp.InstanceID, mac [6]byte) {
+	now, in := q.loop.Now(), q.instances.lookup(id)
+	if in == nil || in.State != vrrp.Active || !in.leaseExpired(now) {
+		return
+	}
+	if member := q.MemberWithMAC(mac); member != "" {
+		q.yield(now, in, member)
+	}
+}
+
+// yield makes a master without a lease step down for its successor.
+func (q *Quorum) yield(now vrrp.Instant, in *instance, successor string) {
+	q.replacedAt = q.loop.Now()
+	q.router.Enqueue(&vrrp.Revoke{Instance: in.ID, Code: reasoncode.LeaseLost, Reason: "its lease has expired, and " + successor + " holds it"})
 	q.router.Settle(now)
 }
 

@@ -12,7 +12,7 @@ import (
 )
 
 // Verdict returns why an instance does not take over: a keyword, the code of its cause, and a
-// sentence. All are empty if there is no such reason.
+// sentence. All are empty if there is no such reason, and the sentence is while the reason is about to end.
 func (vs *Vetoes) Verdict(id vrrp.InstanceID) (word string, code reasoncode.Code, text string) {
 	in := vs.instances.lookup(id)
 	if view, _ := vs.router.Instance(id); in.State == vrrp.Backup && view.Verdict != "" { // the last refusal still applies
@@ -37,6 +37,8 @@ func (vs *Vetoes) Verdict(id vrrp.InstanceID) (word string, code reasoncode.Code
 		return "mute", reasoncode.VerdictUnheard, "not heard: other nodes cannot reach this node's address on the LAN"
 	case v == veto.Unneeded:
 		return "", "", ""
+	case d.AwaitsAdvert:
+		return word, reasoncode.VerdictLANSilent, ""
 	case d.Blocked != veto.NotBlocked:
 		return word, reasoncode.VerdictPreemptBlocked, text + d.Blocked.String() + ", so it does not preempt " + vs.link.Name(d.Holder)
 	case v == veto.TwoHolders:

@@ -145,12 +145,17 @@ func (s *Speaker) SendResult(in *Instance, err error) {
 		in.SentOnLAN = true
 	} else {
 		if in.sendErrors == 0 {
-			s.log.Error("cannot send adverts", "instance", in.Config.Name, "iface", in.Config.Key.Interface, "err", err)
 			s.host.Event(reasoncode.AdvertSendFailed, in.ID, "cannot send adverts on "+cmp.Or(in.Config.Key.Interface, "any interface")+": "+err.Error())
 		}
 		in.sendErrors++
 	}
 	s.mesh.AdvertSent(in, in.sentPriority, err)
+}
+
+// CannotSend reports whether the kernel has refused the latest adverts of an instance, which must exist.
+func (s *Speaker) CannotSend(id vrrp.InstanceID) bool {
+	in := s.lookup(id)
+	return in.sendErrors > max(len(in.destinations), 1)
 }
 
 // TestSend checks whether the kernel would accept an advert, without one reaching the LAN. The test

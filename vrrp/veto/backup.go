@@ -70,6 +70,12 @@ type backupState struct {
 	detail   Detail
 	alarmed  [StalledAlarm + 1]bool // by AlarmKind: the alarm was raised
 
+	// unansweredAt is when the current silence was last evaluated without an answer from any holder; 0: never.
+	unansweredAt vrrp.Instant
+	// awaitsAdvert is set while the verdict is not reported, because the holder has only just become
+	// reachable, and its next advert is not due yet.
+	awaitsAdvert bool
+
 	// proxied is set once the network has replied for an address that nobody has. Probes prove nothing
 	// then, until the next Reconfigure.
 	proxied bool
@@ -169,6 +175,7 @@ func (m *Machine) endSilence(now vrrp.Instant) {
 	b.round, b.prev = round{}, round{}
 	b.notice = unheardNotice{}
 	b.othersUntil, b.vipAt = 0, 0
+	b.unansweredAt = 0
 	m.setVerdict(now, Unneeded)
 	b.detail = Detail{Since: now, Last: b.detail.Last, LastAt: b.detail.LastAt}
 	b.alarmed = [StalledAlarm + 1]bool{}
@@ -425,7 +432,9 @@ func (m *Machine) remainBackup(now vrrp.Instant, v Verdict) {
 		b.notice = unheardNotice{}
 	}
 	m.setVerdict(now, v)
-	m.alarms(now, v)
+	if !b.awaitsAdvert {
+		m.alarms(now, v)
+	}
 	if complains {
 		m.complain(now, weak)
 	}
@@ -435,6 +444,8 @@ func (m *Machine) setVerdict(now vrrp.Instant, v Verdict) {
 	b := &m.backup
 	was := b.shown()
 	b.verdict = v
+	hasJustAnswered := b.unansweredAt != 0 && now.Sub(b.unansweredAt) < 2*m.interval
+	b.awaitsAdvert = hasJustAnswered && was == Unneeded && (v == Vetoed || v == NotHeard)
 	m.showChange(now, was)
 }
 

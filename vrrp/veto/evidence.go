@@ -128,6 +128,7 @@ func (m *Machine) evaluateWithoutHolder(now vrrp.Instant) Verdict {
 		}
 	}
 	if previous == nil {
+		b.unansweredAt = now
 		return NoAnswer
 	}
 	b.confirmed = previous

@@ -43,3 +43,20 @@ func TestIsolatedNodeLeavesAYieldedAddressToTheNewHolder(t *testing.T) {
 	}
 	r.wantBackup()
 }
+
+func TestHolderThatAnswersAgainGetsTimeForItsAdvert(t *testing.T) {
+	r := newRig(t)
+	r.noLease = true
+	r.run(start.Add(10 * interv))
+	r.holds(lb1)
+	r.backs(lb2, 0)
+	r.run(r.now.Add(3 * interv / 2))
+	if got := r.alarmTexts(); len(got) > 0 || len(all[*VerdictChanged](r)) > 0 || !r.wantVerdict(Vetoed).AwaitsAdvert {
+		t.Errorf("right after the repair: %q", got)
+	}
+	r.run(r.now.Add(3 * interv))
+	r.wantVerdict(Vetoed)
+	if len(r.alarmTexts()) == 0 {
+		t.Error("adverts that stay away raise no alarm")
+	}
+}

@@ -295,6 +295,10 @@ func (m *Machine) Verdict() (Verdict, Detail) {
 	if m.backup.verdict == TwoHolders {
 		d.Holder, d.Other, d.OtherOnLAN = m.backup.confirmed.node(), m.backup.other.node(), m.lesserServes()
 	}
+	if m.backup.awaitsAdvert {
+		d.AwaitsAdvert = true
+		return m.backup.verdict, d
+	}
 	return m.backup.shown(), d
 }
 

@@ -105,7 +105,7 @@ func (m *Machine) blockPreemption(now vrrp.Instant, block PreemptBlock) {
 // shown returns the verdict for status: that on a silent LAN, or else the one for a blocked
 // preemption.
 func (b *backupState) shown() Verdict {
-	if b.verdict != Unneeded {
+	if b.verdict != Unneeded && !b.awaitsAdvert {
 		return b.verdict
 	}
 	return blocks[b.blocked].verdict

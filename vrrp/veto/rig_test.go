@@ -52,6 +52,7 @@ type rig struct {
 	lan      TestOutcome // the outcome of LAN tests
 	send     TestOutcome // the outcome of send tests
 	slow     bool        // the Go test answers those tests itself
+	noLease  bool        // every takeover fails, as without a majority
 	declines bool        // a holder that gets a complaint declines to release
 	asks     int
 	first    bool     // the machine is served before the Router
@@ -137,7 +138,9 @@ func (r *rig) serve(a Action) {
 			r.step(&LANTested{Round: a.Round, Outcome: r.send})
 		}
 	case *Permit, *Takeover:
-		if r.taken == 0 {
+		if r.noLease {
+			r.routerDue = r.now.Add(interv)
+		} else if r.taken == 0 {
 			r.taken = r.now
 			r.step(&AdvertSent{})
 			r.step(&Self{State: vrrp.Active, Priority: 100, Source: addr3})

@@ -147,6 +147,8 @@ type Detail struct {
 	Blocked  PreemptBlock
 	// Shut is set while this node is in FAULT because its own address was unheard.
 	Shut bool
+	// AwaitsAdvert is set while the verdict is no news, because the holder has only just become reachable.
+	AwaitsAdvert bool
 	// Last is the latest verdict that led to a takeover, and LastAt its time.
 	Last   Verdict
 	LastAt vrrp.Instant

@@ -57,7 +57,7 @@ func (s *Set) SetInstances(instances []ipc.InstanceStatus) {
 	defer s.mu.Unlock()
 	s.flaps.noPreempt = map[string]bool{}
 	for i := range xslices.Refs(instances) {
-		if i.Patience == "nopreempt" {
+		if i.Patience == "nopreempt" || i.Patience == "cloud_address" { // the latter hides whether the file has it
 			s.flaps.noPreempt[i.Name] = true
 		}
 	}

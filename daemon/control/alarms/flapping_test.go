@@ -62,7 +62,7 @@ func TestFlapping(t *testing.T) {
 }
 
 func TestFlappingAdvisesNopreemptOnlyIfItIsNotSet(t *testing.T) {
-	for mode, want := range map[string]bool{"": true, "nopreempt": false} {
+	for mode, want := range map[string]bool{"": true, "nopreempt": false, "cloud_address": false} {
 		set, now := NewSet(), time.Now()
 		set.SetInstances([]ipc.InstanceStatus{{Name: "A", Patience: mode}})
 		for range flapMoves {

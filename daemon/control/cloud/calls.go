@@ -36,6 +36,9 @@ const (
 	lateTime = time.Second // how long an unresponsive successor is retried
 )
 
+// errNotHeld refuses a move on a node that has stepped down or is fenced.
+var errNotHeld = &provider.Error{Kind: provider.Busy, Words: "this node no longer holds it, or its lease has expired"}
+
 // move has the providers move addresses in parallel, and reports the result to the Machine.
 func (s *Service) move(ctx context.Context, cancel context.CancelFunc, u *unit, a *mover.Move) {
 	defer cancel()
@@ -65,9 +68,12 @@ func (s *Service) move(ctx context.Context, cancel context.CancelFunc, u *unit, 
 	if again {
 		return // report a lasting outage of the API only once
 	}
+	if errors.Is(err, errNotHeld) {
+		return // the provider was not asked
+	}
 	if err != nil {
 		s.log.Warn("the provider did not move an address", "instance", u.name, "addresses", a.Addresses, "to", to, "err", err)
-		s.host.Event(reasoncode.CloudMoveFailed, u.name, text+": "+err.Error())
+		s.host.Event(reasoncode.CloudMoveFailed, u.name, fmt.Sprintf("cannot move %s %s: %v", strings.Join(labels, ", "), to, err))
 		return
 	}
 	s.host.Event(reasoncode.CloudMoved, u.name, fmt.Sprintf("%s: moved by the provider after %s", text, time.Since(began).Round(time.Millisecond)))
@@ -135,6 +141,9 @@ func (s *Service) write(ctx context.Context, u *unit, a *mover.Move) error {
 		if lease, err = s.held(ctx, u); err != nil {
 			return err
 		}
+	}
+	if !lease.IsZero() && time.Until(lease) <= 0 {
+		return errNotHeld
 	}
 	if !lease.IsZero() && time.Until(lease) < shortest {
 		return &provider.Error{Kind: provider.Busy, Words: "the lease expires too soon for a provider call, and no majority of the voters extends it"}
@@ -215,7 +224,7 @@ func (s *Service) held(ctx context.Context, u *unit) (lease time.Time, err error
 		for _, p := range u.parts {
 			i := snap.Named(p.Instance.Instance)
 			if i == nil || !i.IsMaster() {
-				return lease, &provider.Error{Kind: provider.Busy, Words: "this node no longer holds it"}
+				return lease, errNotHeld
 			}
 			promised := time.Duration(max(cmp.Or(i.PromisedMS, i.LeaseMS), 0)) * time.Millisecond
 			if until := asked.Add(promised - leaseMargin); p.Quorum && (lease.IsZero() || until.Before(lease)) {

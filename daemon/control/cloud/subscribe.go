@@ -1,11 +1,13 @@
 package cloud
 
 import (
+	"github.com/keepmesh/keepmesh/daemon/control/cloud/provider"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/xslices"
+	"github.com/keepmesh/keepmesh/mesh"
 )
 
 // Subscriptions returns the Service's entry in the list of the control process.
@@ -14,6 +16,20 @@ func (s *Service) Subscriptions() host.Service {
 		Name: host.CloudService, HandOver: s.handOver, Busy: host.BusyWith("a cloud provider is moving an address", s.Busy),
 		Prepare: s.prepareOffer, Quiesce: s.Close, StateChanged: s.stateChanged,
 		Report: func(n *status.Node) { s.addReports(n.Instances) }, NodeRoutes: s.Orders,
+		MemberAlive: func(*mesh.Node) { s.retryUnreached() },
+	}
+}
+
+// retryUnreached ends the backoff of the providers that did not reply, because the network may be back.
+func (s *Service) retryUnreached() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, u := range s.units {
+		for _, p := range u.parts {
+			if e := provider.As(p.backend.err, false); e != nil && e.Kind != provider.Throttled {
+				p.backend.reloaded.Ring()
+			}
+		}
 	}
 }
 
@@ -28,6 +44,9 @@ func (s *Service) stateChanged(state *ipc.State) {
 		s.Challenged(state.Name)
 	case host.IsTransition(state):
 		s.Changed(state)
+		if state.From == ipc.Fault {
+			s.retryUnreached()
+		}
 		if s.Moves(state.Name) {
 			s.set.RequestSnapshot() // so that the cloud provider learns of it at once
 		}

@@ -95,6 +95,7 @@ func (m *Member) sendPeerLink(view mesh.View) {
 		w.Peers = append(w.Peers, ipc.WirePeer{
 			Node: id, Name: n.Name, Addrs: host.PeerLinkAddrs(&n), Key: key[:], Boot: n.Digest.Wire.Boot, Sources: host.AdvertSources(&n),
 			Witness: n.Role == mesh.Witness, Follows: slices.Contains(next, n.UUID), AH: host.AHRouters(&n),
+			MACs: slices.Concat(n.Digest.Wire.MACs, n.Digest.Wire.OtherMACs),
 		})
 	}
 	update := peerLinkUpdate(m.sentPeerLink, w)

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/events"
 	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/reasoncode"
@@ -63,9 +64,11 @@ func (m *Member) handleView(statuses map[string]mesh.Status) {
 	}
 	m.port.SetPaths(secondPaths(view))
 	for _, n := range view.Nodes {
-		if n.UUID != view.Self && statuses[n.UUID] != n.Status {
+		// A node that returns from a partition spreads that the others are dead, until they refute it.
+		isRumour := n.Status == mesh.Dead && n.Contact >= 0 && n.Contact < 4*host.GossipProbeInterval
+		if n.UUID != view.Self && statuses[n.UUID] != n.Status && !isRumour {
+			m.memberChanged(&n, statuses[n.UUID])
 			statuses[n.UUID] = n.Status
-			m.memberChanged(&n)
 		}
 	}
 	if len(statuses) > len(view.Nodes) {
@@ -79,8 +82,12 @@ func (m *Member) handleView(statuses map[string]mesh.Status) {
 }
 
 // memberChanged handles a new gossip status of another member.
-func (m *Member) memberChanged(n *mesh.Node) {
-	m.proc.RecordEvent(events.MemberChange(memberCodes[n.Status], n.Name))
+func (m *Member) memberChanged(n *mesh.Node, previous mesh.Status) {
+	// A node that starts again is no longer Left a moment before it is Alive.
+	isStarting := previous == mesh.Left && n.Status == mesh.Dead
+	if code := memberCodes[n.Status]; code != memberCodes[previous] && !isStarting {
+		m.proc.RecordEvent(events.MemberChange(code, n.Name))
+	}
 	if n.Status != mesh.Alive {
 		return
 	}
@@ -90,10 +97,11 @@ func (m *Member) memberChanged(n *mesh.Node) {
 	}
 }
 
-// memberCodes has the reason code of the event for each status that a member can enter.
+// memberCodes has the reason code of the event for each status that a member can enter. Suspect is
+// no news, because a stall of this node causes it too.
 var memberCodes = map[mesh.Status]reasoncode.Code{
 	mesh.Alive:   reasoncode.MemberAlive,
-	mesh.Suspect: reasoncode.MemberSuspect,
+	mesh.Suspect: reasoncode.MemberAlive,
 	mesh.Dead:    reasoncode.MemberDead,
 	mesh.Left:    reasoncode.MemberLeft,
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/phrase"
@@ -118,14 +119,21 @@ func (c *alarmList) instance(s *status.Status, i *status.Instance, in *Input, r 
 // waitingBackups adds alarms for the backups that reject adverts, or that do not take over although they
 // hear none.
 func (c *alarmList) waitingBackups(i *status.Instance, r *router, in *Input) {
+	if r.holderCannotSend() {
+		c.add(status.OfVerdict, i.Name, "%s holds %s, but cannot send its adverts. Allow %s in the output firewall of %[1]s",
+			i.Owner, i.Name, in.advertTransport(r.first.inst)).because(status.CauseAdvertsBlocked).on(i.Owner)
+		if r.first.isLeased() {
+			return // the backups know only that the lease is taken
+		}
+	}
 	withoutMulticast := r.withoutMulticast()
 	c.missingMulticast(i, r, withoutMulticast)
 	explained := slices.Concat(withoutMulticast, c.unicastPeers(i, r))
 	for _, v := range r.views { // the holder cannot see these problems itself
 		if text := r.rejectionText(v, in.Now); text != "" {
 			c.add(status.OfRefusal, i.Name, "%s", text).because(status.CauseAdvertsRejected).on(v.node.Name)
-		} else if slices.Contains(explained, v.node.Name) || r.finding.isInMinority {
-			continue // the alarm above, or that about the holder, has the cause
+		} else if slices.Contains(explained, v.node.Name) || r.finding.isInMinority || r.hasStaleVerdict(v, in) {
+			continue // the alarm above, or that about the holder, has the cause, if there still is one
 		} else if text := r.verdict(v.inst); v.node.Live && text != "" && (i.Held != status.ByOne || !v.inst.IsFault()) {
 			lost := verdictCodeOf(v.inst) == reasoncode.VerdictLANSilent && r.authMismatch(v.inst) == nil
 			a := c.add(phrase.Either(lost, status.OfVerdict, status.OfWaiting), i.Name, "%s", phrase.VerdictAlarmText(i.Name, v.node.Name, text)).
@@ -137,6 +145,22 @@ func (c *alarmList) waitingBackups(i *status.Instance, r *router, in *Input) {
 			}
 		}
 	}
+}
+
+// holderCannotSend reports whether a backup waits for adverts that the only holder's kernel refuses.
+func (r *router) holderCannotSend() bool {
+	waits := func(v *view) bool { return v.current() && v.inst.Verdict != "" }
+	return r.held == status.ByOne && r.first != nil && r.first.holds() && r.first.inst.CannotSend && slices.ContainsFunc(r.views, waits)
+}
+
+// hasStaleVerdict reports whether a backup's claim has failed in a partition that has just healed. The
+// holder's next advert clears that verdict.
+func (r *router) hasStaleVerdict(v *view, in *Input) bool {
+	if v.inst.VerdictCode != reasoncode.VerdictNoLease || r.first == nil || !r.first.holds() {
+		return false
+	}
+	isRejoining := slices.ContainsFunc(in.Members, func(m status.Member) bool { return m.Status == status.MemberDead && isRunning(in.node(m.Name)) })
+	return isRejoining || (v.inst.Verdict == verdictNoQuorum && in.poll(v.node, nil).passes())
 }
 
 // arrival adds an alarm if traffic does not reach the holder of an instance.
@@ -205,8 +229,10 @@ func (c *alarmList) nodes(in *Input, routers []*router) {
 		}
 	}
 	allSilent := silent > 0 && silent == len(in.Others) && in.Deserted()
-	holdsAny := slices.ContainsFunc(in.Self.Instances, func(i ipc.InstanceStatus) bool { return i.IsMaster() })
-	if allSilent && holdsAny && len(in.Deaf) == 0 { // with a silent LAN too, Instance.Doubt says it
+	holdsUnfenced := slices.ContainsFunc(in.Self.Instances, func(i ipc.InstanceStatus) bool {
+		return i.IsMaster() && (i.Policy != config.PolicyQuorum || i.HoldsUnleased)
+	})
+	if allSilent && holdsUnfenced && len(in.Deaf) == 0 { // with a silent LAN too, Instance.Doubt says it
 		c.cutOff(in, last)
 	}
 	if in.Self.VRRPSilent && !vrrpRepliedRecently(&in.Self) {

@@ -35,6 +35,9 @@ func Assemble(in Input) status.Status {
 		}
 		for _, x := range append(in.Others, in.Self) {
 			if x.Name == m.Name {
+				if m.Status == status.MemberSuspect && x.Live && x.Via == "" && x.Signs.UDP == status.Answers {
+					m.Status = status.MemberAlive // gossip has not probed it lately, but this query has
+				}
 				m.Page, m.Release = x.Page, x.Release
 				m.LastSeen, m.ConfigVersion = lastSeen(&x), x.Config.Version
 			}
@@ -259,8 +262,8 @@ func (r *router) assemble(in *Input) status.Instance {
 			out.ExcludedVIPs = f.inst.Excluded
 		}
 		out.OwnerSince, out.OwnerReason = r.since, r.takeoverReason(f)
-		if r.interimHolder != nil {
-			out.OwnerReason = r.interimHolder.node.Name + " held it in the meantime and has released it"
+		if !f.inst.IsMaster() {
+			out.OwnerReason = "" // its last report is from before the takeover
 		}
 		if r.alone == nil {
 			out.Verified, r.probesFail = r.verified(in)

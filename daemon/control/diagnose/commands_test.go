@@ -111,6 +111,7 @@ func TestPreviousHolderIsNoDuplicateIP(t *testing.T) {
 		"an address of another instance": {status.Stranger{Address: "10.0.0.7", Last: now}, 0},
 	} {
 		in := three()
+		in.Others[0].Live = true // and reports that it is a backup
 		in.Others[1].MACs = []string{"02:00:00:00:00:01", "02:00:00:00:00:09"}
 		if c.x.Instance = "VI_1"; c.x.Address == "" {
 			c.x.Address = "10.0.0.100"

@@ -10,38 +10,90 @@ import (
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
-// duplicateIPs merges the nodes' sightings, and drops those of machines that turned out to be
-// holders.
-func (r *router) duplicateIPs(in *Input) []status.Stranger {
-	var out []status.Stranger
+// sightings returns the unexpected replies that reachable nodes have got for the addresses, with times
+// by the queried node's clock.
+func (r *router) sightings(now time.Time) (out []status.Stranger) {
 	for _, v := range r.views {
-		if !v.node.Live {
-			continue
-		}
 		for _, x := range v.node.Strangers {
-			if x.Instance != v.inst.Name || v.inst.Place(x.Address) < 0 || r.isHolder(&x) {
-				continue
-			}
-			x.Node = cmp.Or(x.Node, r.ownerOf(x.MAC, v.node))
-			if slices.ContainsFunc(r.rivals, func(o rival) bool { return o.node.Name == x.Node && o.address == x.Address }) {
-				continue // a second holder, which has its own alarm
-			}
-			x.First, x.Last = localTime(v.node, x.First, in.Now), localTime(v.node, x.Last, in.Now)
-			if x.Node != "" && (x.Last.Before(r.since) || r.heldAt(x.Node, x.Last, in.Now)) {
-				continue // a member that held it then
-			}
-			at := slices.IndexFunc(out, func(o status.Stranger) bool { return o.Address == x.Address && o.MAC == x.MAC })
-			if at < 0 {
+			if v.node.Live && x.Instance == v.inst.Name && v.inst.Place(x.Address) >= 0 {
+				x.Node = cmp.Or(x.Node, r.ownerOf(x.MAC, v.node))
+				x.First, x.Last = localTime(v.node, x.First, now), localTime(v.node, x.Last, now)
 				out = append(out, x)
-				continue
 			}
-			if x.First.Before(out[at].First) {
-				out[at].First = x.First
-			}
-			out[at].Last = later(out[at].Last, x.Last)
 		}
 	}
 	return out
+}
+
+// cutOffMember returns the unreachable member that was sighted, or nil.
+func (r *router) cutOffMember(x *status.Stranger) *view {
+	at := slices.IndexFunc(r.views, func(v *view) bool { return v.node.Name == x.Node && mayBeCutOff(v.node) })
+	if at < 0 || x.Twice {
+		return nil
+	}
+	return r.views[at]
+}
+
+// addAnsweringHolders adds the unreachable members that have replied for an address since the latest
+// takeover. ARP passes most firewalls.
+func (r *router) addAnsweringHolders(h *holders, youngest time.Duration, now time.Time) {
+	sightings := slices.DeleteFunc(r.sightings(now), func(x status.Stranger) bool { return r.cutOffMember(&x) == nil })
+	var takeover time.Time
+	if youngest >= 0 {
+		takeover = now.Add(-youngest)
+	}
+	for _, x := range sightings {
+		v := r.cutOffMember(&x)
+		isSuccessor := func(o status.Stranger) bool { return o.Node != x.Node && o.First.After(x.Last) }
+		isReplaced := x.Last.Before(takeover) || slices.ContainsFunc(sightings, isSuccessor)
+		isSilent := v.node.Signs.LAN == status.Silent || v.node.Signs.DownLink != ""
+		if !isReplaced && !isSilent && !slices.Contains(h.names, x.Node) {
+			h.names = append(h.names, x.Node)
+			h.answering = append(h.answering, v)
+			h.first = cmp.Or(h.first, v)
+		}
+	}
+}
+
+// duplicateIPs merges the nodes' sightings, and drops those of machines that turned out to be
+// holders, or may be.
+func (r *router) duplicateIPs(in *Input) []status.Stranger {
+	var out []status.Stranger
+	for _, x := range r.sightings(in.Now) {
+		if r.isHolder(&x) || r.cutOffMember(&x) != nil {
+			continue
+		}
+		if slices.ContainsFunc(r.rivals, func(o rival) bool { return o.node.Name == x.Node && o.address == x.Address }) {
+			continue // a second holder, which has its own alarm
+		}
+		if x.Node != "" && (x.Last.Before(r.since) || r.heldAt(x.Node, x.Last, in.Now)) {
+			continue // a member that held it then
+		}
+		at := slices.IndexFunc(out, func(o status.Stranger) bool { return o.Address == x.Address && o.MAC == x.MAC })
+		if at < 0 {
+			out = append(out, x)
+			continue
+		}
+		if x.First.Before(out[at].First) {
+			out[at].First = x.First
+		}
+		out[at].Last = later(out[at].Last, x.Last)
+	}
+	if r.mayBeUnknownHolder(out, in) {
+		return nil
+	}
+	return out
+}
+
+// mayBeUnknownHolder reports whether all sightings are of one machine that cannot be told from an
+// unreachable member: it has the virtual MAC address, or the members' own are unknown since a restart.
+func (r *router) mayBeUnknownHolder(list []status.Stranger, in *Input) bool {
+	if r.held != status.ByUnknown || len(list) == 0 {
+		return false
+	}
+	mac := list[0].MAC
+	isOneMachine := !slices.ContainsFunc(list, func(x status.Stranger) bool { return x.MAC != mac })
+	return isOneMachine && (slices.Contains(in.Self.VirtualMACs, mac) || len(in.unheardCandidates()) > 0)
 }
 
 // ownerOf returns the node, other than the observer, that has a MAC address, or "".

@@ -15,13 +15,13 @@ import (
 type holders struct {
 	held string // a value of Instance.Held
 	// node names; a foreign router that holds alongside a member appears as its address
-	names         []string
-	first         *view         // the first member among them
-	since         time.Time     // when first took over, by the queried node's clock; zero if unknown
-	interimHolder *view         // held alongside first for a while, as after a stall, and released at since
-	foreign       string        // address of a foreign router that is the only holder
-	advertising   *status.Node  // an unreachable node whose adverts are heard
-	lasts         time.Duration // how long there has been no known holder, or more than one
+	names       []string
+	first       *view         // the first member among them
+	since       time.Time     // when first took over, by the queried node's clock; zero if unknown
+	foreign     string        // address of a foreign router that is the only holder
+	advertising *status.Node  // an unreachable node whose adverts are heard
+	answering   []*view       // unreachable nodes that reply to probes of the addresses
+	lasts       time.Duration // how long there has been no known holder, or more than one
 	// foreignCoHolder is the address of a foreign router that holds alongside a member.
 	foreignCoHolder string
 	// alone is the queried node if it holds but gets no reply from anybody. It is either the last
@@ -34,6 +34,7 @@ func (r *router) findHolders(in *Input) holders {
 	h := holders{held: status.ByNobody}
 	youngest := r.addReportedHolders(&h, in)
 	r.addAdvertisedHolder(&h, youngest, in.Now)
+	r.addAnsweringHolders(&h, youngest, in.Now)
 	switch {
 	case len(h.names) > 1:
 		h.held, h.lasts = status.ByTwo, max(youngest, 0)
@@ -43,9 +44,6 @@ func (r *router) findHolders(in *Input) holders {
 		h.held, h.lasts = status.ByUnknown, r.vacantFor(in.Now)
 	default:
 		h.lasts = r.vacantFor(in.Now)
-	}
-	if len(h.names) == 1 && h.first != nil && h.first.holds() {
-		r.findInterimHolder(&h, in.Now)
 	}
 	return h
 }
@@ -61,7 +59,7 @@ func (r *router) mayMissTheHolder(v *view) bool {
 func (r *router) addReportedHolders(h *holders, in *Input) (youngest time.Duration) {
 	youngest = -1
 	for _, v := range r.views {
-		if !v.holds() {
+		if !v.holds() || r.isFenced(v) {
 			continue
 		}
 		if v.node == &in.Self && in.alone(v.inst.Interface) {
@@ -76,6 +74,13 @@ func (r *router) addReportedHolders(h *holders, in *Input) (youngest time.Durati
 		}
 	}
 	return youngest
+}
+
+// isFenced reports whether a master's lease has expired while another node has taken over, or may have.
+// Otherwise the master is about to renew it, as after a short stall.
+func (r *router) isFenced(v *view) bool {
+	hasExpired := v.isLeased() && v.inst.PromisedMS < 0 && v.inst.LeaseMS == 0 && !v.inst.HoldsUnleased
+	return hasExpired && (r.leasedElsewhere(v) || slices.ContainsFunc(r.views, func(x *view) bool { return mayBeCutOff(x.node) }))
 }
 
 // addAdvertisedHolder adds an unreachable node or a foreign router whose adverts have been heard
@@ -99,16 +104,6 @@ func (r *router) addAdvertisedHolder(h *holders, youngest time.Duration, now tim
 		h.first = from
 		if from.inst.IsMaster() {
 			h.since = localTime(from.node, from.inst.Since, now)
-		}
-	}
-}
-
-// findInterimHolder finds the last node that has held alongside the only holder.
-func (r *router) findInterimHolder(h *holders, now time.Time) {
-	for _, v := range r.views {
-		left := localTime(v.node, v.inst.Left, now)
-		if isTrusted(v.node) && v != h.first && left.Sub(h.since) > r.gracePeriod() {
-			h.since, h.interimHolder = left, v
 		}
 	}
 }
@@ -159,6 +154,9 @@ func (r *router) vacantFor(now time.Time) time.Duration {
 		answered, oldest = true, max(oldest, v.age())
 		for _, h := range peers(v.inst) {
 			ended(time.Duration(h.AgeMS) * time.Millisecond)
+		}
+		if r.isFenced(v) {
+			ended(0) // it steps down within seconds
 		}
 		if !v.inst.Left.IsZero() {
 			ended(now.Sub(localTime(v.node, v.inst.Left, now)))
@@ -310,6 +308,8 @@ func (r *router) state(v *view) (state ipc.RouterState, reason string) {
 		return v.inst.RouterState(), r.namedReason(v.inst)
 	case v.node == r.advertising:
 		return ipc.Master, "no current report from " + v.node.Name + ", but its adverts are heard"
+	case slices.Contains(r.answering, v):
+		return ipc.Master, "no current report from " + v.node.Name + ", but it answers for the address"
 	}
 	return ipc.Unknown, ""
 }

@@ -153,17 +153,21 @@ func (in *Input) absence(a *Absent) obstacle {
 func silence(x *status.Node) datedObstacle {
 	o := being(reasoncode.NodeDown, x.Name, "down")
 	signs := &x.Signs
-	hostIsUp := signs.LAN == status.Answers || signs.LAN == status.Unresolved || signs.Lossy
-	mayBeRunning := signs.Untrusted || signs.DownLink != "" || signs.Port == status.Unrouted || signs.Port == status.Silent && hostIsUp
 	switch {
 	case x.Maintenance != nil:
 		o = being(reasoncode.InMaintenance, x.Name, "down for maintenance")
 	case x.Live, signs.Port == status.Answers:
 		o = being(reasoncode.NodeDown, x.Name, "not responding")
-	case mayBeRunning, x.Late && signs.Port != status.Refuses:
+	case mayBeRunning(signs), x.Late && signs.Port != status.Refuses:
 		o = being(reasoncode.NodeDown, x.Name, "unreachable")
 	}
 	return datedObstacle{o, later(x.AsOf, x.Lost)}
+}
+
+// mayBeRunning reports whether the probes of an unreachable node point to the network.
+func mayBeRunning(signs *status.Signs) bool {
+	hostIsUp := signs.LAN == status.Answers || signs.LAN == status.Unresolved || signs.Lossy
+	return signs.Untrusted || signs.DownLink != "" || signs.Port == status.Unrouted || (signs.Port == status.Silent && hostIsUp)
 }
 
 // obstacleOf returns what keeps a node from being a spare, apart from votes.

@@ -80,7 +80,7 @@ func (c *alarmList) noQuorum(in *Input, routers []*router, node string, isLeased
 		return c.add(status.OfQuorum, "", "%s cannot reach the cluster's leader, so it can make no cluster-wide change until the network is repaired", node).
 			because(status.CauseNoLeader)
 	case q.Alive > q.Voters/2:
-		return c.add(status.OfQuorum, "", "%s knows of no leader, although %d of %d voters are up. %s one is elected", node, q.Alive, q.Voters, blocked).
+		return c.add(status.OfQuorum, "", "%s knows of no leader. %s one is elected", node, blocked).
 			because(status.CauseNoLeader)
 	case len(behind) > 0:
 		return c.add(status.OfPort, "", "No quorum: %s reaches only %d of %d voters, although %s up. %s %s can pass between them%s",

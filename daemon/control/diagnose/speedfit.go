@@ -1,25 +1,32 @@
 package diagnose
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
+	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/vrrp/lease"
 	"github.com/keepmesh/keepmesh/vrrp/timing"
 )
 
 // SpeedMisfits returns what speaks against a failover_speed in seconds on a node: its recorded stalls
-// and, if the instance needs a lease, its distance from the voters.
-func SpeedMisfits(n *status.Node, speed timing.Speed, leased bool) (out []string) {
+// and, if the instance needs a lease, its distance from the voters. limit is a time that the parser accepts for it.
+func SpeedMisfits(n *status.Node, speed timing.Speed, limit time.Duration, leased bool) (out []string) {
 	if !speed.IsTimed() || speed == timing.SpeedQuick {
 		return nil
 	}
 	if n.Pace != nil && n.Pace.Cause != nil && n.Pace.Cause.MS > speed.Tolerance().Milliseconds() {
 		stall := float64(n.Pace.Cause.MS) / 1000
-		out = append(out, fmt.Sprintf("%s has stalled for %.2f s, which is too long for failover_speed %s. Use at least %.1f to avoid needless failovers.",
-			n.Name, stall, speed, math.Ceil(stall*20)/10))
+		needed, advice := math.Ceil(stall*20)/10, "failover_speed vrrp"
+		if needed <= limit.Seconds() {
+			advice = fmt.Sprintf("at least %.1f", needed)
+		}
+		out = append(out, fmt.Sprintf("%s has stalled for %.2f s, which is too long for failover_speed %s. Use %s to avoid needless failovers.",
+			n.Name, stall, speed, advice))
 	}
 	// A claim has the time that is left when the promises have ended.
 	maxTrip := speed.Time() - lease.Promise(speed.Lease())
@@ -39,11 +46,18 @@ func (c *alarmList) speedMisfits(in *Input) {
 		var texts []string
 		for k := range n.Instances {
 			i := &n.Instances[k]
-			texts = append(texts, SpeedMisfits(&n, timing.Speed(i.Speed), i.TermMS > 0)...)
+			texts = append(texts, SpeedMisfits(&n, timing.Speed(i.Speed), speedLimit(i), i.TermMS > 0)...)
 		}
 		slices.Sort(texts)
 		for _, text := range slices.Compact(texts) {
 			c.add(status.OfMesh, "", "%s", text).because(status.CauseSpeedMisfit).as(status.Advice)
 		}
 	}
+}
+
+// speedLimit returns a failover_speed that the parser accepts for an instance at any priority: its
+// timeout without the skew.
+func speedLimit(i *ipc.InstanceStatus) time.Duration {
+	adverts := i.DownMS / max(cmp.Or(i.LearntMS, i.AdvertMS), 1)
+	return time.Duration(adverts*i.AdvertMS) * time.Millisecond
 }

@@ -22,3 +22,12 @@ func TestSpeedThatDoesNotFitIsReported(t *testing.T) {
 		}
 	}
 }
+
+func TestAdvisedSpeedIsOneThatTheParserAccepts(t *testing.T) {
+	in, lb1, _, _ := leasedCluster()
+	lb1.Instances[0].Speed = "2"
+	lb1.Pace = &status.Pace{Cause: &status.Standstill{MS: 2500}}
+	if got := fmt.Sprint(Assemble(*in).Alarms); !strings.Contains(got, "Use failover_speed vrrp") {
+		t.Errorf("got %s", got)
+	}
+}

@@ -372,11 +372,11 @@ func TestEveryNodeGivesTheSameOrder(t *testing.T) {
 // The quorum's description matches its numbers.
 func TestQuorumTextMatchesItsNumbers(t *testing.T) {
 	for want, q := range map[string]status.Quorum{
-		"No quorum. Configuration pushes and joins are blocked until 2 of 3 voters run":     {Voters: 3, Alive: 1},
-		"lb2 knows of no leader, although 3 of 3 voters are up":                             {Voters: 3, Alive: 3},
+		"No quorum. Configuration pushes and joins are blocked until 2 of 3 voters run": {Voters: 3, Alive: 1},
+		"lb2 knows of no leader": {Voters: 3, Alive: 3},
 		"The disk of lb1 is not writable, so it cannot vote. One more failure loses quorum": {Have: true, Voters: 3, Alive: 3, Failing: "lb1"},
-		"The set of voters is changing":                                                     {Have: true, Voters: 3, Alive: 3},
-		"Only 2 of 3 voters are up, so one more failure loses quorum":                       {Have: true, Voters: 3, Alive: 2},
+		"The set of voters is changing":                               {Have: true, Voters: 3, Alive: 3},
+		"Only 2 of 3 voters are up, so one more failure loses quorum": {Have: true, Voters: 3, Alive: 2},
 	} {
 		in := three()
 		in.Quorum = q

@@ -86,7 +86,7 @@ func (c *alarmList) unreachable(in *Input, x *status.Node, routers []*router) *a
 		return c.daemonDown(x.Name, "%s. Its host is up, but refuses connections to port %d. Check whether keepmesh is running there, "+
 			"and whether a firewall rejects the port", text, probedPort(&x.Signs)).because(status.CauseDaemonDown)
 	case x.Late && x.Signs.Port != status.Silent:
-		return c.add(status.OfNode, "", "%s. It seems busy, since other nodes still hear its heartbeats. If this lasts, look for packet loss, and check the MTU with `keepmesh preflight`", text).
+		return c.add(status.OfNode, "", "%s. It seems busy or stalled. If this lasts, look for packet loss, and check the MTU with `keepmesh preflight`", text).
 			because(status.CauseNodeBusy).as(status.Advice)
 	case x.Signs.Port == status.Refuses:
 		return c.daemonDown(x.Name, "%s. Its host is up, but nothing listens on port %d, so keepmesh is not running there", text, probedPort(&x.Signs)).

@@ -50,7 +50,7 @@ func TestSilenceNamesItsCause(t *testing.T) {
 		"a filter for ARP here":                                {false, status.Signs{Port: status.Silent, LAN: status.Unresolved}, "Check the ARP and neighbour discovery filters on lb2", "Allow", 1, false},
 		"another site":                                         {false, status.Signs{Port: status.Silent}, "lb1 is unreachable (last report 16 s ago)", "Allow", 1, false},
 		"a daemon that was killed before gossip noticed":       {true, status.Signs{Port: status.Refuses, LAN: status.Answers}, "refuses connections to port 7946", "busy", 1, false},
-		"a busy host":                                          {true, status.Signs{Port: status.Answers, LAN: status.Answers}, "It seems busy, since other nodes still hear its heartbeats", "does not respond", 0, false},
+		"a busy host":                                          {true, status.Signs{Port: status.Answers, LAN: status.Answers}, "It seems busy or stalled", "does not respond", 0, false},
 	} {
 		in := silent(c.late, c.signs)
 		if c.code == 0 {
@@ -182,20 +182,6 @@ func TestLateProcessIsNotAStall(t *testing.T) {
 	}
 }
 
-// A holder that stalled believes that it held throughout. It is shown as holding only since its
-// successor released the address.
-func TestStalledHolderHoldsSinceItsSuccessorReleased(t *testing.T) {
-	for ago, since := range map[time.Duration]time.Duration{8 * time.Second: 8 * time.Second, 59 * time.Second: time.Minute, 2 * time.Minute: time.Minute} {
-		in := three()
-		in.Self.AsOf, in.Others[1].AsOf = now, now
-		in.Self.Instances[0].Left = now.Add(-ago)
-		i := Assemble(in).Instances[0]
-		if !i.OwnerSince.Equal(now.Add(-since)) || (i.OwnerReason == "lb2 held it in the meantime and has released it") != (ago == since) {
-			t.Errorf("released %s ago: held since %s, %q", ago, i.OwnerSince, i.OwnerReason)
-		}
-	}
-}
-
 // A node that only a third node reaches is queried through that relay, and its report counts.
 func TestNodeBehindARelayIsKnown(t *testing.T) {
 	for signs, says := range map[status.Signs]string{
@@ -305,5 +291,15 @@ func TestOnlyAHolderThatHearsNoHostMayBeCutOff(t *testing.T) {
 		if text := strings.Join(Assemble(in).Warnings, "\n"); strings.Contains(text, "lb2 cannot reach any other node. If it is cut off") != want {
 			t.Errorf("their hosts are %s on the LAN:\n%s", sign, text)
 		}
+	}
+}
+
+// A frozen holder steps down when it thaws, long after the kernel has silenced it.
+func TestThawRewritesNoHistory(t *testing.T) {
+	in := three()
+	in.Self.AsOf, in.Others[1].AsOf = now, now
+	in.Self.Instances[0].Left = now.Add(-8 * time.Second)
+	if i := Assemble(in).Instances[0]; !i.OwnerSince.Equal(now.Add(-time.Minute)) {
+		t.Errorf("held since %s, %q", i.OwnerSince, i.OwnerReason)
 	}
 }

@@ -18,10 +18,13 @@ import (
 func (s *portScan) findDuplicates(ctx context.Context, g *segment, a netip.Addr, h *holderState, r *lan.Record) error {
 	first := r.Sent
 	others, err := s.unexpected(ctx, g, a, h, r)
+	if err == nil && h.onLAN {
+		s.forgetExpected(g, a, r, others)
+	}
 	var fresh []lan.Duplicate
 	for _, x := range others {
 		if s.isKnownDuplicate(g, a, x) {
-			s.addDuplicate(g, a, x, first)
+			s.addDuplicate(g, a, x, h, first)
 		} else {
 			fresh = append(fresh, x)
 		}
@@ -54,7 +57,7 @@ func (s *portScan) findDuplicates(ctx context.Context, g *segment, a netip.Addr,
 	if now, known := s.currentHolder(ctx, g.instanceOf[a], true); known && now == *h {
 		for _, x := range fresh {
 			if !s.mayHaveHeld(ctx, g, a, x, first) {
-				s.addDuplicate(g, a, x, first)
+				s.addDuplicate(g, a, x, h, first)
 			}
 		}
 	}

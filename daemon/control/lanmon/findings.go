@@ -18,9 +18,9 @@ import (
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
-// addDuplicate records or refreshes a duplicate IP. A new one is also an event.
-func (s *Scanner) addDuplicate(g *segment, a netip.Addr, who lan.Duplicate, first time.Time) {
-	now := time.Now()
+// addDuplicate records or refreshes a duplicate IP. A new one may also be an event.
+func (s *Scanner) addDuplicate(g *segment, a netip.Addr, who lan.Duplicate, h *holderState, first time.Time) {
+	now, view := time.Now(), s.gossip.View()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	k := findingKey{g.dev, a.String(), who.MAC.String()}
@@ -32,8 +32,31 @@ func (s *Scanner) addDuplicate(g *segment, a netip.Addr, who lan.Duplicate, firs
 		Address: k.address, Instance: g.instanceOf[a], First: first, Last: now,
 		MAC: k.mac, Node: s.memberByMAC[who.MAC], Twice: who.Twice,
 	}
-	text := fmt.Sprintf("duplicate IP: %s also answers for %s on %s", k.mac, k.address, g.dev)
-	s.proc.Event(reasoncode.DuplicateIP, g.instanceOf[a], text)
+	member := s.memberByMAC[who.MAC]
+	mayBeMember := member != "" || who.MAC == h.virtual || len(s.memberByMAC) == 0
+	if mayBeMember && !h.here && !h.holder.IsValid() {
+		return // it is the only holder, and its adverts do not arrive
+	}
+	isLost := func(n mesh.Node) bool { return n.Name == member && (n.Status == mesh.Suspect || n.Status == mesh.Dead) }
+	code, host := reasoncode.DuplicateIP, "duplicate IP: "+k.mac
+	if !who.Twice && slices.ContainsFunc(view.Nodes, isLost) {
+		code, host = reasoncode.TwoHolders, "two holders: "+member
+	}
+	s.proc.Event(code, g.instanceOf[a], fmt.Sprintf("%s also answers for %s on %s", host, k.address, g.dev))
+}
+
+// forgetExpected drops the findings about hosts that have replied and are no longer unexpected, such as a
+// holder whose adverts arrive again.
+func (s *Scanner) forgetExpected(g *segment, a netip.Addr, r *lan.Record, unexpected []lan.Duplicate) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for mac := range r.MACs {
+		k := findingKey{g.dev, a.String(), mac.String()}
+		isExpected := !slices.ContainsFunc(unexpected, func(x lan.Duplicate) bool { return x.MAC == mac })
+		if x := s.duplicates[k]; x != nil && !x.Twice && isExpected {
+			delete(s.duplicates, k)
+		}
+	}
 }
 
 // isKnownDuplicate reports whether a host is already recorded as a duplicate of an address.

@@ -20,10 +20,21 @@ type fakeProcess struct {
 	Process // other methods panic
 	snap    ipc.Snapshot
 	events  int
+	last    reasoncode.Code
 }
 
-func (p *fakeProcess) LastSnapshot() ipc.Snapshot            { return p.snap }
-func (p *fakeProcess) Event(reasoncode.Code, string, string) { p.events++ }
+func (p *fakeProcess) LastSnapshot() ipc.Snapshot { return p.snap }
+func (p *fakeProcess) Event(code reasoncode.Code, _, _ string) {
+	p.events++
+	p.last = code
+}
+
+// lostPeer is a Gossip in which lb2 is dead.
+type lostPeer struct{ Gossip }
+
+func (lostPeer) View() mesh.View {
+	return mesh.View{Nodes: []mesh.Node{{Name: "lb2", Status: mesh.Dead}}}
+}
 
 // A duplicate survives one missed probe, and is gone a minute after its last reply.
 func TestDuplicatesExpire(t *testing.T) {
@@ -52,14 +63,14 @@ func TestFindingsOfARemovedAddressAreDropped(t *testing.T) {
 
 func TestDuplicateIsOneEventPerAppearance(t *testing.T) {
 	p := new(fakeProcess)
-	l := NewScanner(p, nil, nil, true, nil)
+	l := NewScanner(p, lostPeer{}, nil, true, nil)
 	vip := netip.MustParseAddr("10.0.0.100")
 	g := &segment{dev: "eth0", instanceOf: map[netip.Addr]string{vip: "VI_1"}}
 	for n, want := range []int{1, 1, 2, 2} {
 		if n == 2 {
 			l.expire(time.Now().Add(time.Hour))
 		}
-		l.addDuplicate(g, vip, lan.Duplicate{MAC: netif.MAC{2, 5: 9}}, time.Now())
+		l.addDuplicate(g, vip, lan.Duplicate{MAC: netif.MAC{2, 5: 9}}, &holderState{here: true}, time.Now())
 		if p.events != want {
 			t.Errorf("seen %d times: %d events, want %d", n+1, p.events, want)
 		}
@@ -126,6 +137,28 @@ func testRecentHolderIsNoDuplicate(t *testing.T) {
 		s.memberByMAC[member] = "lb2"
 		if got := s.mayHaveHeld(t.Context(), g, vip, lan.Duplicate{MAC: c.mac}, time.Now()); got != c.want {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestLostMemberIsNoDuplicateIP(t *testing.T) {
+	vip, member := netip.MustParseAddr("10.0.0.100"), netif.MAC{2, 5: 2}
+	g := &segment{dev: "eth0", instanceOf: map[netip.Addr]string{vip: "VI_1"}}
+	for _, c := range []struct {
+		mac   netif.MAC
+		holds bool
+		want  reasoncode.Code
+	}{{member, false, ""}, {member, true, reasoncode.TwoHolders}, {netif.MAC{2, 5: 9}, false, reasoncode.DuplicateIP}} {
+		p := new(fakeProcess)
+		s := NewScanner(p, lostPeer{}, nil, true, nil)
+		s.memberByMAC[member] = "lb2"
+		s.addDuplicate(g, vip, lan.Duplicate{MAC: c.mac}, &holderState{here: c.holds}, time.Now())
+		if p.last != c.want {
+			t.Errorf("%+v: got the event %q", c, p.last)
+		}
+		s.forgetExpected(g, vip, &lan.Record{MACs: map[netif.MAC]int{c.mac: 1}}, nil)
+		if len(s.duplicates) > 0 {
+			t.Errorf("%+v: the finding outlasts the return of its adverts", c)
 		}
 	}
 }

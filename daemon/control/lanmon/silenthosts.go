@@ -131,8 +131,10 @@ func (s *Scanner) HostSign(n *mesh.Node) (sign status.Sign, lossy bool) {
 		return status.Unasked, false
 	case h.replied == 0:
 		return status.Silent, false
-	case h.last.Replied() && !slices.ContainsFunc(slices.Collect(maps.Keys(h.last.MACs)), func(mac netif.MAC) bool { return s.isHost(n, mac) }):
+	case h.replied == 1 && n.Contact > 0 && n.Contact-time.Since(h.last.Sent) < contactLost:
+		return status.Unasked, false // gossip has such gaps, so the reply may be from before the failure
+	case !h.last.Replied(), !slices.ContainsFunc(slices.Collect(maps.Keys(h.last.MACs)), func(mac netif.MAC) bool { return s.isHost(n, mac) }):
 		return status.Unasked, false
 	}
-	return status.Answers, h.last.Replied() && h.sent-h.replied > 1 && IsLossy(h.replied, h.sent)
+	return status.Answers, h.sent-h.replied > 1 && IsLossy(h.replied, h.sent)
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/control/lan"
+	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/mesh"
 	"github.com/keepmesh/keepmesh/netif"
 )
@@ -38,5 +39,25 @@ func testReplyFromAnEarlierSilenceIsForgotten(t *testing.T) {
 	view.Nodes[1].Contact = 2 * time.Second
 	if s.due(&view); s.of("b").replied != 0 {
 		t.Error("a reply from before the last contact still counts")
+	}
+}
+
+func TestHostIsUpOnlyIfItAnsweredTheLastProbe(t *testing.T) {
+	s := NewScanner(nil, nil, nil, true, nil)
+	s.silent.hosts = map[string]*silentHost{"b": {}}
+	for _, replies := range []map[netif.MAC]int{{{2}: 1}, nil} {
+		s.silent.record("b", lan.Record{Sent: time.Now(), MACs: replies})
+		if sign, _ := s.HostSign(&mesh.Node{UUID: "b"}); (sign == status.Answers) != (replies != nil) {
+			t.Errorf("after the replies %v: got %v", replies, sign)
+		}
+	}
+}
+
+func TestReplyInAnOrdinaryGapOfGossipProvesNothing(t *testing.T) {
+	s := NewScanner(nil, nil, nil, true, nil)
+	s.silent.hosts = map[string]*silentHost{"b": {}}
+	s.silent.record("b", lan.Record{Sent: time.Now().Add(-3 * time.Second), MACs: map[netif.MAC]int{{2}: 1}})
+	if sign, _ := s.HostSign(&mesh.Node{UUID: "b", Contact: 5 * time.Second}); sign != status.Unasked {
+		t.Errorf("got %v", sign)
 	}
 }

@@ -33,6 +33,10 @@ func (c *Collector) diagnose(ctx context.Context, n *mesh.Node, timeout time.Dur
 	signs.Address, signs.Port = n.Addr.String(), hostprobe.Port(ctx, host.APIAddrs(n))
 	snap := c.LastSnapshot()
 	signs.DownLink = downLink(&snap, n.Addr.Addr())
+	view := c.Gossip.View()
+	if self, found := view.Find(view.Self); found && signs.DownLink == "" { // the member may be behind a router
+		signs.DownLink = downLink(&snap, self.Addr.Addr())
+	}
 	dev, source := lanmon.HostLAN(&snap, n)
 	if !source.IsValid() {
 		return d

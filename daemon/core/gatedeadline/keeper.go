@@ -185,6 +185,14 @@ func (k *Keeper) expired(at vrrp.Instant, h *Holder) bool {
 	return h.Holding && k.Deadlines.Until(h.Guard()) < uint64(k.clock(at))
 }
 
+// SilentFor returns for how long the gate has silenced a holder's addresses, or 0 if they answer.
+func (k *Keeper) SilentFor(now vrrp.Instant, h *Holder) time.Duration {
+	if !k.guards(h) || !k.expired(now, h) || k.Deadlines.Until(h.Guard()) <= longAgo {
+		return 0
+	}
+	return k.clock(now) - time.Duration(k.Deadlines.Until(h.Guard()))
+}
+
 func (k *Keeper) lapsed(now vrrp.Instant, h *Holder) {
 	if !k.Shut(h.ID) {
 		k.lapses = append(k.lapses, lapse{h.ID, now.Add(min(releaseTime, h.Interval))})

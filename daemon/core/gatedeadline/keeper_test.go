@@ -66,3 +66,13 @@ func TestLateTakeoverIsSilent(t *testing.T) {
 		}
 	}
 }
+
+func TestSilenceBeginsAtTheDeadline(t *testing.T) {
+	const now = vrrp.Instant(time.Hour)
+	for until, want := range map[uint64]time.Duration{Open: 0, longAgo: 0, uint64(now): time.Minute} {
+		k := Keeper{Deadlines: deadlines{0, until}, Slept: time.Minute}
+		if got := k.SilentFor(now, &Holder{Leases: true, Holding: true}); got != want {
+			t.Errorf("with the deadline %d: got %v, want %v", until, got, want)
+		}
+	}
+}

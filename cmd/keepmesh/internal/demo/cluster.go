@@ -123,7 +123,7 @@ func (d *demo) partition(ctx context.Context) {
 		return successor >= 0 && successor != holder
 	})
 	r := script.Must(s.end())
-	d.promise(r.DualMS == 0, r, "%s gave up the address before %s took it.\nTwo holders for %d ms, no holder for %s ms.",
+	d.promise(r.DualMS == 0, r, "The address went silent on %s before %s took it.\nTwo holders for %d ms, no holder for %s ms.",
 		name, demoNodes[successor].name, r.DualMS, ms(r.Window(cut, r.To).LongestOutage))
 	if theirs, ok := <-other; ok {
 		fmt.Fprintln(d.out)

@@ -50,4 +50,6 @@ type Member struct {
 	Follows bool
 	// AH lists the family and VRID of its instances with auth_type AH. It is nil if it does not say.
 	AH [][2]uint8
+	// MACs are its hardware addresses, without virtual ones, as net.HardwareAddr formats them.
+	MACs []string
 }
