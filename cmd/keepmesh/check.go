@@ -28,14 +28,14 @@ func checkCommand() *cobra.Command {
 		Use: "check FILE", Short: "Validate a keepalived.conf or mesh.conf, and list each problem with its line and column", Args: cobra.ExactArgs(1),
 		Example: "  keepmesh check /etc/keepalived/keepalived.conf\n  keepmesh check --node lb2 --json keepalived.conf\n  keepmesh check /etc/keepmesh/mesh.conf",
 		Long: "Also checks the interfaces, scripts, users, keys and certificates of this machine, and points\n" +
-			"out behavior that differs from keepalived and may need a change.\n" +
+			"out behavior that differs from keepalived and may need a change. FILE - is standard input.\n" +
 			"Exit codes: 0 clean (notes allowed), 1 warnings only, 2 errors.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			opt := machine(fileReadAs(args[0], usualMesh(), nodeID))
 			opt.AllowExecutable = isExecutableCopy(args[0])
 			opt.Keepalived = takeover.InstalledKeepalived()
 			opt.OwnName = ownUnit() == "keepmesh"
-			model, mesh, problems := config.LoadEither(args[0], opt)
+			model, mesh, problems := loadEither(cmd, args[0], opt)
 			if opt.AllowExecutable {
 				problems = append(problems, config.Problem{
 					Severity: config.Note, Pos: config.Pos{File: args[0]},
@@ -48,6 +48,7 @@ func checkCommand() *cobra.Command {
 				problems = append(problems, translate.ConnectionsAdvice(model, meshOfThisHost())...)
 				problems = append(problems, translate.KeepConnectionsAdvice(model, meshOfThisHost())...)
 				problems = append(problems, translate.SourceAdvice(model)...)
+				problems = append(problems, translate.LeaseAdvice(model, meshOfThisHost())...)
 				problems = append(problems, translate.PoolAdvice(model, meshOfThisHost())...)
 			}
 			if meshOfThisHost() != nil { // keepalived does not read the files of a cluster
@@ -96,6 +97,18 @@ func floatingAddresses(mesh *config.Mesh, meshFile, nodeID string) (out []netip.
 		}
 	}
 	return out
+}
+
+// loadEither is config.LoadEither for a FILE argument, which may stand for standard input.
+func loadEither(cmd *cobra.Command, file string, opt config.Options) (*config.Config, *config.Mesh, []config.Problem) {
+	if file != stdinArgument {
+		return config.LoadEither(file, opt)
+	}
+	source, err := sourceOf(cmd, file)
+	if err != nil {
+		return nil, nil, []config.Problem{{Severity: config.Error, Code: config.Fatal, Pos: config.Pos{File: stdinName}, Message: err.Error()}}
+	}
+	return config.LoadEitherFrom(source, opt)
 }
 
 // isExecutableCopy reports whether a file is executable and lies outside /etc. Configuration

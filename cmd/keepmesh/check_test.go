@@ -92,3 +92,17 @@ func TestCheckFindsAScriptThatStopsKeepalived(t *testing.T) {
 		t.Errorf("%v\n%s", err, &out)
 	}
 }
+
+func TestCheckReadsStandardInput(t *testing.T) {
+	for text, want := range map[string]string{"global_defs {\n}\n": "0 errors", "mesh {\nbogus 1\n}\n": "stdin:2"} {
+		var out bytes.Buffer
+		cmd := checkCommand()
+		cmd.SilenceErrors, cmd.SilenceUsage = true, true
+		cmd.SetIn(strings.NewReader(text))
+		cmd.SetOut(&out)
+		cmd.SetArgs([]string{"-"})
+		if err := cmd.Execute(); !strings.Contains(out.String(), want) {
+			t.Errorf("%q: got %v and %s", text, err, &out)
+		}
+	}
+}

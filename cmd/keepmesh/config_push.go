@@ -86,7 +86,7 @@ func pushCommand() *cobra.Command {
 		Example: "  keepmesh config push keepalived.conf\n  keepmesh config push --yes --confirm 10m --comment 'second address for web' keepalived.conf",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, out := client.New(runDir(cmd)).Escaping(), progressOutput(cmd)
+			c, out := newClient(cmd).Escaping(), progressOutput(cmd)
 			if slices.Contains(args, stdinArgument) && !p.yes {
 				return errors.New("standard input has the configuration, so no confirmation can be read; add --yes")
 			}
@@ -107,7 +107,7 @@ func pushCommand() *cobra.Command {
 				fmt.Fprintf(out, "note: %s\n", w.old)
 			}
 			if w.made && !p.yes && (p.secrets || isTerminal(out)) {
-				fmt.Fprintln(out, "All nodes will run this configuration, merged from their files:")
+				fmt.Fprintln(out, "All nodes will run this configuration, "+phrase.Either(len(args) == 0, "merged from their files:", "adapted to each of them:"))
 				for _, f := range w.text.Files {
 					fmt.Fprintf(out, "\n%s\n", effects.Hide(f.Text))
 				}

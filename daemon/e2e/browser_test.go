@@ -337,7 +337,9 @@ func TestPageIsUsedDuringAFault(t *testing.T) {
 	b.shows("#alarms", "Check whether n1 is powered off")
 	b.shows("#h-alarms.warn", "Served and redundant. n1 is unreachable")
 	b.satisfies(`/^as of \d\d:\d\d:\d\d$/.test($('age').textContent)`)
-	b.shows("#events li:first-child", "BACKUP -> MASTER")
+	b.shows("#events", "BACKUP -> MASTER: no answer")
+	b.satisfies("[...$('events').querySelectorAll('time')].map(x => Date.parse(x.title)).every((at, n, all) => !n || at <= all[n - 1])")
+	b.satisfies("$('range').value < 1") // the cluster is minutes old
 	b.search("no answer")
 	b.shows("#events", "BACKUP -> MASTER: no answer from the holder")
 	b.search("")

@@ -221,7 +221,8 @@ func TestMeshStatusWithoutQuorum(t *testing.T) {
 	if code != 0 || !strings.Contains(text, "no quorum") || !namesBoth || !strings.Contains(text, " is down; there is no backup") {
 		t.Errorf("status prints, with code %d:\n%s", code, text)
 	}
-	if code, text := f.cli(f.node(3), "cluster", "put", "k", "v"); code == 0 || strings.Count(strings.TrimSpace(text), "\n") > 0 {
+	code, text = f.cli(f.node(3), "cluster", "put", "k", "v")
+	if code == 0 || !regexp.MustCompile(`^(note: still waiting.*\n)?keepmesh: .*$`).MatchString(strings.TrimSpace(text)) {
 		t.Errorf("a write without quorum exits with %d: %s", code, text)
 	}
 	f.powerOn(f.node(1))
