@@ -7,7 +7,7 @@ RELEASE := $(shell sed -n 's/^const release = "\(.*\)"/\1/p' cmd/keepmesh/versio
 COMMIT  := $(shell TZ=UTC git log -1 --date=format-local:%Y%m%d%H%M%S --abbrev=12 --format=%cd.%h 2>/dev/null || echo unknown)
 VERSION ?= $(shell git describe --tags --match 'v[0-9]*' --dirty 2>/dev/null || echo $(RELEASE)-$(COMMIT))
 PARTS   ?= slow race labs kernel
-RELEASE_PARTS ?= searches race-packages guests systems
+RELEASE_PARTS ?= searches acceptance race-packages guests systems
 SOAK_PARTS ?= older-releases soak-simulations soak-labs soak-clouds soak-guests fuzz race-all properties
 CACHE   := $(CURDIR)/.cache
 ARCH    ?= amd64 arm64 arm
