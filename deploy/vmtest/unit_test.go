@@ -92,6 +92,7 @@ func TestUnit(t *testing.T) {
 		{"an OOM kill hits only the script", oomKillsOnlyTheScript},
 		{"shutdown scripts get time to finish", scriptsEnd},
 		{"keepalived.service joins the mesh", dropInJoins},
+		{"an ordinary user controls IPVS", ordinaryUserControlsIPVS},
 	} {
 		if ok := t.Run(step.name, func(t *testing.T) { run := *h; run.t = t; step.run(&run) }); !ok && n < 2 {
 			return // the remaining steps need a running daemon
