@@ -74,6 +74,7 @@ const (
 	// NamedFailures adds gossip about which weighted checks fail and about the ID of -i, and the failures
 	// that a hold or a maintenance accepts. A push gets reports of undecided checks, and verifies --now.
 	// A director proposes the verdicts of checks that the leader lacks. A holder reports that it cannot send adverts.
+	// A holder also declares a lost link and standalone mode, a waiver has details, and a plan has redacted changes.
 	NamedFailures Version = 12
 
 	// Current is the capability of this release.
