@@ -18,6 +18,8 @@ func (v *Service) String() string {
 		return v.Text
 	case v.State == NotServed:
 		return "Not served: " + v.Text
+	case v.Reason == reasoncode.TakeoverUnverified:
+		return "Not confirmed: " + v.Text
 	case v.State == NoSpare:
 		return "Served without a spare: " + v.Text
 	case v.State == Redundant:

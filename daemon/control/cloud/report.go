@@ -47,7 +47,12 @@ func (s *Service) Report(instance string) *ipc.Cloud {
 	if v.Moving != "" {
 		out.Moving = s.displayName(v.Moving)
 	}
+	last := u.machine.Confirmed()
 	for _, p := range v.Places {
+		if !p.Known && last.At != "" && last.At != here { // the location outlasts a term and a failing API
+			p.Known, p.At = true, last.At
+			out.Read = time.Now().Add(last.When - now)
+		}
 		if k := u.partOf(p.Address); u.parts[k].Instance.Instance == instance && p.Known {
 			out.Places = append(out.Places, ipc.CloudPlace{Address: u.label(p.Address), At: s.displayName(p.At), Here: p.At == here})
 		}
@@ -124,8 +129,11 @@ func (s *Service) updateAlarm(u *unit, now time.Duration) {
 		text, severity = u.name+" is held here, and "+elsewhere+", which keeps taking it, so it is left there. Find out what moves it; this node takes it back after a keepmesh maintenance", status.Critical
 	case v.Err != nil && now-v.Since > alarmDelay:
 		text = u.name + " is held here, but the provider returns errors: " + advice(v.Err)
-		if elsewhere != "" || v.Unconfirmed || u.machine.Confirmed().At != here {
+		last := u.machine.Confirmed()
+		if elsewhere != "" || (last.When != 0 && last.At != here) {
 			severity = status.Critical
+		}
+		if elsewhere != "" || v.Unconfirmed || last.At != here {
 			text += "; the address may be unreachable"
 		}
 	case v.Away > 0 && now-v.Away > alarmDelay && elsewhere != "":

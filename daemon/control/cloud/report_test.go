@@ -1,6 +1,8 @@
 package cloud
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -12,8 +14,8 @@ import (
 
 // The provider confirms the address here, and then its API fails. This node becomes a backup, lb2 dies, and
 // this node holds again. Only a dead holder can have moved the address in between.
-func TestAlarmIsCriticalIfADeadHolderMayHaveMovedTheAddress(t *testing.T) {
-	for lastState, want := range map[string]status.Severity{"MASTER": status.Critical, "BACKUP": status.Warning} {
+func TestAlarmWarnsIfADeadHolderMayHaveMovedTheAddress(t *testing.T) {
+	for lastState, want := range map[string]bool{"MASTER": true, "BACKUP": false} {
 		virtual.Run(t, "lb2 dies as "+lastState, func(t *testing.T) {
 			n, _ := holding(t, &faultyProvider{})
 			n.change(func() {
@@ -30,8 +32,9 @@ func TestAlarmIsCriticalIfADeadHolderMayHaveMovedTheAddress(t *testing.T) {
 
 			n.mu.Lock()
 			defer n.mu.Unlock()
-			if n.severity != want {
-				t.Errorf("the severity is %s, want %s: %q", n.severity, want, n.alarms)
+			isInDoubt := strings.Contains(fmt.Sprint(n.alarms), "may be unreachable")
+			if n.severity != status.Warning || isInDoubt != want {
+				t.Errorf("got the severity %s and %q; want a warning, with a doubt: %t", n.severity, n.alarms, want)
 			}
 		})
 	}

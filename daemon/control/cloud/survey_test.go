@@ -54,6 +54,9 @@ func TestAStrandedHolderYieldsToTheLastLocation(t *testing.T) {
 			if s.IsUnconfirmed("out") == c.isServed {
 				t.Errorf("unconfirmed: %t", c.isServed)
 			}
+			if places := s.Report("out").Places; c.yields && (len(places) == 0 || places[0].At != "lb3") {
+				t.Errorf("the report lacks the last known location: %+v", places)
+			}
 			n.mu.Lock()
 			defer n.mu.Unlock()
 			if hasResigned := len(n.resigns) > 0; hasResigned != c.yields || slices.Contains(n.nominees, "lb3") != c.yields {

@@ -14,6 +14,7 @@ function outages() {
   ].filter(([, names]) => names.length).map(([text, names]) => text + shortList(names));
 }
 
+const isUnconfirmed = () => cluster.service.state == "no_spare" && cluster.service.reason == "takeover_unverified";
 const isUnserved = () => cluster.service.state == "not_served" && cluster.service.reason != "no_address";
 
 // health returns the level and the label for the whole cluster. It alone decides what is green.
@@ -22,6 +23,7 @@ function health() {
   if (cluster.service.in_minority) return [isUnserved() ? "critical" : "warning", "In a minority"];
   if (outages().length || isUnserved()) return ["critical", "Outage"];
   if (hasAlarm("critical")) return ["critical", "Critical"];
+  if (isUnconfirmed()) return ["warning", "Not confirmed"];
   if (cluster.alarms.some(a => a.service == "no_spare")) return ["warning", "No spare"];
   if (cluster.cluster && !cluster.quorum.have) return ["warning", "No quorum"];
   if (hasAlarm("warning") || allNodes().some(m => m.status != "alive")) return ["warning", "Warning"];
@@ -121,6 +123,7 @@ function verdict() {
   const v = cluster.service;
   if (v.reason == "no_address") return "No address is configured yet";
   if (v.in_minority) return v.text;
+  if (isUnconfirmed()) return "Not confirmed: " + v.text;
   return {redundant: "Served and redundant", no_spare: "Served without a spare: " + v.text, not_served: "Not served: " + v.text}[v.state];
 }
 
