@@ -291,8 +291,7 @@ func TestEveryLinkInTheDocumentsResolves(t *testing.T) {
 	}
 }
 
-// The code path tables in architecture.md are short, and the files that they list declare the names
-// that they mention.
+// The files in the code path tables of architecture.md declare the names that the tables mention.
 func TestDocumentedCodePathsMatchTheCode(t *testing.T) {
 	text, err := os.ReadFile(filepath.Join(repository, "docs/internals/architecture.md"))
 	if err != nil {
@@ -300,11 +299,6 @@ func TestDocumentedCodePathsMatchTheCode(t *testing.T) {
 	}
 	_, ways, _ := strings.Cut(string(text), "## Paths through the code\n")
 	ways, _, _ = strings.Cut(ways, "\n## ")
-	advert, keyword, _ := strings.Cut(ways, "**A keyword")
-	keyword, command, _ := strings.Cut(keyword, "**A command")
-	command, join, _ := strings.Cut(command, "**A join")
-	join, push, _ := strings.Cut(join, "**A push")
-	push, lease, _ := strings.Cut(push, "**A lease")
 	declares := func(file, names string) {
 		code, err := os.ReadFile(filepath.Join(repository, file))
 		if err != nil {
@@ -317,25 +311,16 @@ func TestDocumentedCodePathsMatchTheCode(t *testing.T) {
 		}
 	}
 	row := regexp.MustCompile(`(?m)^\| \[.*\]\(\.\./\.\./(.*)\) \| (.*) \|$`)
-	for way, most := range map[string]int{advert: 11, keyword: 6, command: 8, join: 10, push: 11, lease: 11} {
-		rows := row.FindAllStringSubmatch(way, -1)
-		if len(rows) < 3 || len(rows) > most {
-			t.Errorf("%d files, want at most %d:\n%s", len(rows), most, way)
-		}
-		for _, r := range rows {
-			declares(r[1], r[2])
-		}
+	rows := row.FindAllStringSubmatch(ways, -1)
+	for _, r := range rows {
+		declares(r[1], r[2])
 	}
-	others := regexp.MustCompile("(?m)^\\| `.*` \\| (.* → .*) \\|$").FindAllStringSubmatch(keyword, -1)
-	if len(others) == 0 {
-		t.Error("the table of other keywords is empty")
+	others := regexp.MustCompile("(?m)^\\| `.*` \\| (.* → .*) \\|$").FindAllStringSubmatch(ways, -1)
+	if len(rows) == 0 || len(others) == 0 {
+		t.Error("a table of code paths is missing")
 	}
 	for _, o := range others {
-		steps := strings.Split(o[1], " → ")
-		if len(steps) > 5 { // the table of keywords is one more
-			t.Errorf("%d files: %s", 1+len(steps), o[1])
-		}
-		for _, s := range steps {
+		for s := range strings.SplitSeq(o[1], " → ") {
 			link := regexp.MustCompile(`^\[.*\]\(\.\./\.\./(.*)\) (.*)$`).FindStringSubmatch(s)
 			if link == nil {
 				t.Errorf("no file and function: %s", s)

@@ -2,7 +2,7 @@
 //
 // Health checks need SHA-1 signatures and RSA keys of unusual sizes, which Go allows only for a whole
 // process (the godebug lines of go.mod). Every other user of TLS takes them away again, which
-// tls_test.go in the root of the repository checks.
+// internal/repotest checks.
 package stricttls
 
 import (

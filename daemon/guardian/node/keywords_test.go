@@ -131,7 +131,7 @@ func TestEachKeywordReachesItsEffect(t *testing.T) {
 		case !is:
 			word := regexp.MustCompile(`(^|[^\w-])` + regexp.QuoteMeta(k.Name) + `($|[^\w-])`)
 			if !slices.ContainsFunc(observers[k.Name], word.MatchString) {
-				t.Errorf("%s has no sample in testdata/keywords.txt, and is not in the file of the test that config/observed_test.go names", id)
+				t.Errorf("%s has no sample in testdata/keywords.txt, and is not in the file of the test that testdata/observers.txt names", id)
 			}
 		default:
 			without, settings := base, was
@@ -149,11 +149,10 @@ func TestEachKeywordReachesItsEffect(t *testing.T) {
 	}
 }
 
-// observers are the files of the tests that observe the effect of a keyword, as package config
-// lists them.
+// observers are the files of the tests that observe the effect of a keyword.
 func observers(t *testing.T) map[string][]string {
 	t.Helper()
-	list, err := os.ReadFile("../../../config/observed_test.go")
+	list, err := os.ReadFile("testdata/observers.txt")
 	if err != nil {
 		t.Fatal(err)
 	}

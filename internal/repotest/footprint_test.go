@@ -1,4 +1,4 @@
-package keepmesh
+package repotest
 
 import (
 	"os"
@@ -13,6 +13,7 @@ import (
 // exported methods. That adds a tenth to the executable, which a node with short leases locks in
 // memory.
 func TestLinkerRemovesUnusedMethods(t *testing.T) {
+	t.Chdir(root)
 	slow.Test(t)
 	out, err := exec.Command("go", "build", "-ldflags=-s -w -dumpdep", "-o", os.DevNull, "./cmd/keepmesh").CombinedOutput()
 	if err != nil || !strings.Contains(string(out), "-> main.main") {

@@ -1,4 +1,4 @@
-package keepmesh
+package repotest
 
 import (
 	"go/ast"
@@ -22,6 +22,7 @@ import (
 const weakTLSPackage = "checks/probe"
 
 func TestEveryGodebugSettingIsAccountedFor(t *testing.T) {
+	t.Chdir(root)
 	accounted := []string{
 		"rsa1024min", "tlsmaxrsasize", // stricttls.CheckPeerKeySizes
 		"tlssha1",            // TLS 1.3, or stricttls.RefuseSHA1
@@ -39,6 +40,7 @@ func TestEveryGodebugSettingIsAccountedFor(t *testing.T) {
 }
 
 func TestOnlyHealthChecksAcceptWeakTLS(t *testing.T) {
+	t.Chdir(root)
 	const format = `{{if and .Module .Module.Main}}{{range .GoFiles}}{{$.ImportPath}}/{{.}}{{"\n"}}{{end}}{{end}}`
 	out, err := exec.Command("go", "list", "-deps", "-f", format, "./cmd/keepmesh").Output()
 	if err != nil {

@@ -1,4 +1,4 @@
-package keepmesh
+package repotest
 
 import (
 	"os/exec"
@@ -36,6 +36,7 @@ func importsByPackage(t *testing.T) map[string][]string {
 }
 
 func TestPackageOfOneProcessIsInItsDirectory(t *testing.T) {
+	t.Chdir(root)
 	users := map[string][]string{}
 	for pkg, imports := range importsByPackage(t) {
 		for _, dep := range imports {
@@ -57,6 +58,7 @@ func TestPackageOfOneProcessIsInItsDirectory(t *testing.T) {
 }
 
 func TestCoresArePure(t *testing.T) {
+	t.Chdir(root)
 	impure := []string{"os", "net", "net/http", "syscall", "sync", "sync/atomic", "context", "log/slog", "crypto/rand"}
 	for pkg, imports := range importsByPackage(t) {
 		if !within(pkg, "daemon/core") {
@@ -75,6 +77,7 @@ func TestCoresArePure(t *testing.T) {
 
 // A package that the import table restricts to the standard library is a core.
 func TestCoresAreInOnePlace(t *testing.T) {
+	t.Chdir(root)
 	const providerInterface = "daemon/control/cloud/provider" // types only
 	for pkg, r := range rules {
 		isCore := within(pkg, "daemon") && slices.Contains(r.may, "stdlib") && pkg != providerInterface

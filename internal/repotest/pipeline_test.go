@@ -1,4 +1,4 @@
-package keepmesh
+package repotest
 
 import (
 	"fmt"
@@ -62,6 +62,7 @@ case "$text" in *FAIL* | *exit*) exit 1 ;; esac
 }
 
 func TestPipelineReportsEveryOutcome(t *testing.T) {
+	t.Chdir(root)
 	passing := verbose("mesh", outcome("PASS", "TestA", "chatter"))
 	for name, c := range map[string]struct {
 		outputs []string
@@ -110,6 +111,7 @@ func TestPipelineReportsEveryOutcome(t *testing.T) {
 }
 
 func TestSoakReportsAllFailuresAndUnknownNames(t *testing.T) {
+	t.Chdir(root)
 	text, passed := runParts(t, "soak-labs",
 		verbose("daemon/e2e", outcome("FAIL", "TestMixedSpeedsAndAnOlderRelease", "two holders")),
 		verbose("daemon/e2e", outcome("PASS", "TestClusterUnderRandomFaults", "")))
@@ -120,6 +122,7 @@ func TestSoakReportsAllFailuresAndUnknownNames(t *testing.T) {
 }
 
 func TestLabIsRepeatedOnlyAfterAMeasuredStall(t *testing.T) {
+	t.Chdir(root)
 	const stall, violation = "stall 300 ms", "safety violated"
 	failure := func(attributes ...string) string {
 		return verbose("daemon/e2e", outcome("FAIL", "TestA", "late", attributes...))
@@ -153,6 +156,7 @@ func TestLabIsRepeatedOnlyAfterAMeasuredStall(t *testing.T) {
 
 // A renamed test would silently drop out of the first tier or the race run.
 func TestListedLabsExist(t *testing.T) {
+	t.Chdir(root)
 	list, err := os.ReadFile(".ci/labs")
 	if err != nil {
 		t.Fatal(err)

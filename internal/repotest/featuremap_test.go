@@ -1,4 +1,4 @@
-package keepmesh
+package repotest
 
 import (
 	"os"
@@ -15,6 +15,7 @@ var mixedDirectories = []string{".", "vrrp", "daemon", "daemon/core", "daemon/co
 
 // The map at the top of architecture.md has a place for every package of the binary.
 func TestFeatureMapHasEveryPackage(t *testing.T) {
+	t.Chdir(root)
 	page, err := os.ReadFile("docs/internals/architecture.md")
 	if err != nil {
 		t.Fatal(err)

@@ -1,4 +1,4 @@
-package keepmesh
+package repotest
 
 import (
 	"os/exec"
@@ -17,6 +17,7 @@ var clientModules = map[string]string{
 }
 
 func TestClientLinksOnlyTheModulesThatItsTypesNeed(t *testing.T) {
+	t.Chdir(root)
 	const format = `{{with .Module}}{{.Path}}{{else}}std{{end}} {{.ImportPath}} {{join .Imports " "}}`
 	out, err := exec.Command("go", "list", "-deps", "-f", format, "./daemon/client").Output()
 	if err != nil {

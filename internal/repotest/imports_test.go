@@ -1,4 +1,4 @@
-package keepmesh
+package repotest
 
 import (
 	"errors"
@@ -7,6 +7,9 @@ import (
 	"strings"
 	"testing"
 )
+
+// root is the repository's root directory.
+const root = "../.."
 
 const module = "github.com/keepmesh/keepmesh/"
 
@@ -121,6 +124,7 @@ var foundations = []string{
 var engines = []string{"vrrp", "lvs", "checks", "mesh", "consensus"}
 
 func TestImportDirections(t *testing.T) {
+	t.Chdir(root)
 	out, err := exec.Command("go", "list", "-test", "-f",
 		`{{if not .ForTest}}{{.ImportPath}} {{join .Imports ","}}{{end}}`, "./...").Output()
 	if failed, ok := errors.AsType[*exec.ExitError](err); ok {
@@ -232,6 +236,7 @@ func TestEnginesImportNoOtherEngine(t *testing.T) {
 
 // The rule "vrrp" allows every package below it, which is too much for these two cases.
 func TestLayersBelowVRRP(t *testing.T) {
+	t.Chdir(root)
 	out, err := exec.Command("go", "list", "-f", `{{.ImportPath}} {{join .Deps " "}}`, "./vrrp/...").Output()
 	if err != nil {
 		t.Fatalf("go list: %v", err)

@@ -1,4 +1,4 @@
-package keepmesh
+package repotest
 
 import (
 	"flag"
@@ -21,11 +21,12 @@ var update = flag.Bool("update", false, "record added JSON keys in "+jsonNamesFi
 
 // jsonNamesFile has one line for each struct that is sent or stored as JSON: its keys with their
 // options, a tab, and its Go name. The Go name only helps the reader and is not compared.
-const jsonNamesFile = "testdata/json-names.golden"
+const jsonNamesFile = "internal/repotest/testdata/json-names.golden"
 
 // TestJSONNamesAreExplicitAndPinned protects the API, the node-to-node protocols and the stored
 // files from a rename in Go. Keys may be added (make generate), but never changed or removed.
 func TestJSONNamesAreExplicitAndPinned(t *testing.T) {
+	t.Chdir(root)
 	current := jsonStructs(t)
 	golden, err := os.ReadFile(jsonNamesFile)
 	if err != nil {
