@@ -128,10 +128,10 @@ func elsewhere(name string) (out []string) {
 	return out
 }
 
-// withRemedy adds to a "no daemon" error how to start one on this host, and to a timeout what to do instead.
+// withRemedy adds to a "no daemon" error how to start one on this host, and to a timeout what it means.
 func withRemedy(err error) error {
 	if errors.Is(err, client.ErrNoReply) && errors.Is(err, context.DeadlineExceeded) {
-		return fmt.Errorf("%w; the daemon is running but did not reply in time. %s", err, hungAdvice)
+		return fmt.Errorf("%w; the daemon is running but did not reply in time", err)
 	}
 	if !errors.Is(err, client.ErrNoDaemon) {
 		return err

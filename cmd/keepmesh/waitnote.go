@@ -22,8 +22,6 @@ const (
 	waitProbe = 1900 * time.Millisecond
 )
 
-const hungAdvice = "Check its log, or run the command on another node"
-
 // waitNoted has the commands that have printed their note. A command may use several clients.
 var waitNoted sync.Map
 
@@ -49,7 +47,7 @@ func newClient(cmd *cobra.Command) *client.Client {
 // because some operations simply take long.
 func waitNote(s *status.Status, err error) string {
 	if errors.Is(err, context.DeadlineExceeded) {
-		return "still waiting for the daemon on this node, which does not respond. " + hungAdvice
+		return "still waiting for the daemon on this node, which does not respond. Check its log, or run the command on another node"
 	}
 	var silent []string
 	for _, a := range s.Alarms {

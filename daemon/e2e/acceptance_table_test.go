@@ -46,6 +46,7 @@ var acceptanceTable = []struct {
 	{"kill power freeze link port firewall", onHolder, allSetups, byOthers, "", "holder_unknown"},
 	{"stop kill power freeze link port firewall", onAny, allSetups, byAll, "", "no_leader repair:no_leader repair:no_quorum"},
 	{"stop kill power freeze link port firewall", onAny, fencedSetups, byAll, "", "takeover_blocked repair:takeover_blocked repair:last_vote"},
+	{"stop kill power", onAny, allSetups, byAll, "", "repair:mesh"}, // a voter has yet to catch up
 
 	// A node that is cut off says so. Without a network, none of its messages arrives.
 	{"link port firewall", onAny, allSetups, byVictim, "event:member_dead", "holder_unknown"},
@@ -73,7 +74,7 @@ var acceptanceTable = []struct {
 	{"vrrp", onAny, allSetups &^ threeRouted, byReporter, "warning:verdict", ""},
 	{"vrrp", onHolder, threeFenced | classicPair, byAll, "adverts_blocked", ""},
 	{"vrrp", onHolder, pairSetups, byAll, "backup_waits", "event:one_way_loss"},
-	{"vrrp", onHolder, quickPair, byVictim, "event:released_unable_to_send", "event:two_holders"},
+	{"vrrp", onHolder, quickPair, byVictim, "", "event:released_unable_to_send event:two_holders"}, // if it would win the tie
 	{"vrrp", onHolder, quickPair, byAll, "", "instance_fault"},
 	{"vrrp", onBackup, allSetups, byAll, "backup_waits", ""},
 	{"vrrp", onBackup, allSetups &^ threeRouted, byVictim, "event:one_way_loss", ""},

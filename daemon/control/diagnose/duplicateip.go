@@ -15,7 +15,8 @@ import (
 func (r *router) sightings(now time.Time) (out []status.Stranger) {
 	for _, v := range r.views {
 		for _, x := range v.node.Strangers {
-			if v.node.Live && x.Instance == v.inst.Name && v.inst.Place(x.Address) >= 0 {
+			isAnyMember := !x.Twice && slices.Contains(v.node.VirtualMACs, x.MAC)
+			if v.node.Live && !isAnyMember && x.Instance == v.inst.Name && v.inst.Place(x.Address) >= 0 {
 				x.Node = cmp.Or(x.Node, r.ownerOf(x.MAC, v.node))
 				x.First, x.Last = localTime(v.node, x.First, now), localTime(v.node, x.Last, now)
 				out = append(out, x)
@@ -86,14 +87,14 @@ func (r *router) duplicateIPs(in *Input) []status.Stranger {
 }
 
 // mayBeUnknownHolder reports whether all sightings are of one machine that cannot be told from an
-// unreachable member: it has the virtual MAC address, or the members' own are unknown since a restart.
+// unreachable member, whose MAC address has been unknown since a restart.
 func (r *router) mayBeUnknownHolder(list []status.Stranger, in *Input) bool {
 	if r.held != status.ByUnknown || len(list) == 0 {
 		return false
 	}
 	mac := list[0].MAC
 	isOneMachine := !slices.ContainsFunc(list, func(x status.Stranger) bool { return x.MAC != mac })
-	return isOneMachine && (slices.Contains(in.Self.VirtualMACs, mac) || len(in.unheardCandidates()) > 0)
+	return isOneMachine && len(in.unheardCandidates()) > 0
 }
 
 // ownerOf returns the node, other than the observer, that has a MAC address, or "".

@@ -19,22 +19,23 @@ func (in *Input) majorityStaysLost() bool {
 }
 
 // standaloneAdvice names the reversible way to serve without a majority. It is empty at first, and
-// unless the queried node waits for a lease on an address that no other machine has.
+// unless the queried node waits for a lease while no other machine is seen to serve.
 func (in *Input) standaloneAdvice() string {
-	isUnserved := func(i ipc.InstanceStatus) bool {
-		return i.Policy == config.PolicyQuorum && i.IsBackup() && !in.seesHolder(&i)
-	}
+	waits := func(i ipc.InstanceStatus) bool { return i.Policy == config.PolicyQuorum && i.IsBackup() }
 	// Behind a firewall, the probes need a few seconds to find the holder.
 	isProbing := in.Leaderless < transient && slices.ContainsFunc(in.Others, func(n status.Node) bool { return in.filtered(&n, false) })
-	if !in.majorityStaysLost() || isProbing || !slices.ContainsFunc(in.Self.Instances, isUnserved) {
+	if !in.majorityStaysLost() || isProbing || in.seesHolder() || !slices.ContainsFunc(in.Self.Instances, waits) {
 		return ""
 	}
 	return ". To serve until a majority is back, at the risk of two holders, run `keepmesh cluster standalone` on one node"
 }
 
-// seesHolder reports whether another machine advertises an instance of the queried node, or answers for it.
-func (in *Input) seesHolder(i *ipc.InstanceStatus) bool {
-	return i.Advertiser() != "" || slices.ContainsFunc(in.Self.Strangers, func(x status.Stranger) bool { return x.Instance == i.Name })
+// seesHolder reports whether another machine advertises a leased instance of the queried node, or answers for one.
+func (in *Input) seesHolder() bool {
+	return slices.ContainsFunc(in.Self.Instances, func(i ipc.InstanceStatus) bool {
+		isAnswered := slices.ContainsFunc(in.Self.Strangers, func(x status.Stranger) bool { return x.Instance == i.Name })
+		return i.Policy == config.PolicyQuorum && (i.Advertiser() != "" || isAnswered)
+	})
 }
 
 // othersMayBeGone reports whether nothing shows that a missing voter still runs, or that the fault is the
@@ -46,9 +47,7 @@ func (in *Input) othersMayBeGone() bool {
 		isBeyondFault := n.Signs.DownLink != "" || n.Signs.Lossy || in.filtered(&n, false)
 		return slices.Contains(missing, n.Name) && (replies || isBeyondFault)
 	}
-	hearsHolder := func(i ipc.InstanceStatus) bool { return i.Policy == config.PolicyQuorum && in.seesHolder(&i) }
-	return !in.LostBind.IsValid() && !slices.ContainsFunc(in.Others, runs) && !in.hearsMissingVoter(missing) &&
-		!slices.ContainsFunc(in.Self.Instances, hearsHolder)
+	return !in.LostBind.IsValid() && !slices.ContainsFunc(in.Others, runs) && !in.hearsMissingVoter(missing) && !in.seesHolder()
 }
 
 // hearsMissingVoter reports whether adverts arrive from the last known source address of a missing voter.

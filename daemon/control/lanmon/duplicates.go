@@ -36,8 +36,9 @@ func (s *portScan) findDuplicates(ctx context.Context, g *segment, a netip.Addr,
 		return nil // the address has just moved
 	}
 	s.readLocalMACs() // an interface of this host may be new
-	fresh = slices.DeleteFunc(fresh, func(x lan.Duplicate) bool { return s.isOwn(x.MAC) })
-	if err := s.findProxies(ctx, g, a, fresh); err != nil {
+	fresh = slices.DeleteFunc(fresh, func(x lan.Duplicate) bool { return s.isOwnReply(h, x.MAC) })
+	mayBeProxies := slices.DeleteFunc(slices.Clone(fresh), func(x lan.Duplicate) bool { return s.isOwn(x.MAC) })
+	if err := s.findProxies(ctx, g, a, mayBeProxies); err != nil {
 		return err
 	}
 	probes := 1
@@ -62,6 +63,13 @@ func (s *portScan) findDuplicates(ctx context.Context, g *segment, a netip.Addr,
 		}
 	}
 	return nil
+}
+
+// isOwnReply reports whether a reply may come from this host. With use_vmac, a holder whose adverts do not
+// arrive shows only by the virtual MAC address, which a backup has too.
+func (s *portScan) isOwnReply(h *holderState, mac netif.MAC) bool {
+	isUnheardHolder := mac == h.virtual && !h.here && !h.holder.IsValid()
+	return s.isOwn(mac) && !isUnheardHolder
 }
 
 // mayHaveHeld reports whether a duplicate is a member that may have been the holder at some time since
@@ -90,8 +98,9 @@ func (s *portScan) mayHaveHeld(ctx context.Context, g *segment, a netip.Addr, x 
 // addresses are unknown or do not explain the replies, it probes the holder's own address.
 func (s *portScan) unexpected(ctx context.Context, g *segment, a netip.Addr, h *holderState, r *lan.Record) ([]lan.Duplicate, error) {
 	holder := lan.Target{Dev: g.dev, Addr: h.holder}
+	isOwn := func(mac netif.MAC) bool { return s.isOwnReply(h, mac) }
 	compare := func(holderReply lan.Record) []lan.Duplicate {
-		others := lan.Tally{a: r.MACs, h.holder: holderReply.MACs}.Duplicates(a, &lan.Expected{Own: s.isOwn, Holder: h.holder, Virtual: h.virtual})
+		others := lan.Tally{a: r.MACs, h.holder: holderReply.MACs}.Duplicates(a, &lan.Expected{Own: isOwn, Holder: h.holder, Virtual: h.virtual})
 		return slices.DeleteFunc(others, func(x lan.Duplicate) bool { return s.isProxy(x.MAC) })
 	}
 	holderReply := s.lan.Record(holder)

@@ -162,3 +162,13 @@ func TestLostMemberIsNoDuplicateIP(t *testing.T) {
 		}
 	}
 }
+
+func TestVirtualMACIsAnotherHostsWhileNoHolderIsHeard(t *testing.T) {
+	virtual := netif.MAC{0, 0, 0x5e, 0, 1, 51}
+	s := portScan{Scanner: &Scanner{localMACs: map[netif.MAC]bool{virtual: true}}}
+	for _, holds := range []bool{true, false} {
+		if got := s.isOwnReply(&holderState{here: holds, virtual: virtual}, virtual); got != holds {
+			t.Errorf("this node holds: %t; got %t", holds, got)
+		}
+	}
+}

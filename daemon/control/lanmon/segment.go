@@ -117,6 +117,8 @@ func addRouter(snap *ipc.Snapshot, byInstance map[string]*segment, n *mesh.Node,
 			continue
 		case self:
 			source = netip.Addr{}
+		case i.IsFault() && source != n.Addr.Addr():
+			continue // it may lack its unicast_src_ip, and a probe for that says nothing about the LAN
 		case g.members[source] == n.Name || source.IsValid() && lan.OnLink(snap, g.dev, source):
 			g.members[source] = n.Name
 		default:

@@ -84,3 +84,16 @@ func TestTwoBackupsWatchAHolder(t *testing.T) {
 		}
 	}
 }
+
+func TestSourceOfAMemberInFaultIsNoControl(t *testing.T) {
+	source := netip.MustParseAddr("10.0.0.1")
+	snap := &ipc.Snapshot{Links: []ipc.LinkStatus{{Name: "eth0", Addrs: []string{"10.0.0.9/24"}}}}
+	for state, want := range map[string]int{"BACKUP": 1, "FAULT": 0} {
+		g := &segment{dev: "eth0", members: map[netip.Addr]string{}, routers: map[string][]netip.Addr{}}
+		n := &mesh.Node{Name: "lb2", Digest: mesh.Digest{Instances: []mesh.Instance{{Name: "VI_1", State: state, Source: source}}}}
+		addRouter(snap, map[string]*segment{"VI_1": g}, n, false)
+		if len(g.members) != want {
+			t.Errorf("in %s: got %v", state, g.members)
+		}
+	}
+}

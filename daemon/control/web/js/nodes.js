@@ -13,7 +13,8 @@ function nodeState(m) {
   if (isUp(m) && (m.status == "suspect" || routers.some(r => r.late))) return ["warn", "slow to reply"];
   // A minority cannot tell whether the others are down, or only cut off from it.
   const isOutvoted = cluster.service.in_minority || (!cluster.quorum.have && cluster.quorum.voters > 2);
-  if (isOutvoted && ["dead", "absent"].includes(m.status)) return memberStates.suspect;
+  const isFiltered = cluster.alarms.some(a => a.node == m.name && a.cause == "port_blocked");
+  if ((isOutvoted || isFiltered) && ["dead", "absent"].includes(m.status)) return memberStates.suspect;
   return memberStates[m.status] || ["warn", m.status];
 }
 
