@@ -46,6 +46,7 @@ var acceptanceTable = []struct {
 	{"kill power freeze link port firewall", onHolder, allSetups, byOthers, "", "holder_unknown"},
 	{"stop kill power freeze link port firewall", onAny, allSetups, byAll, "", "no_leader repair:no_leader repair:no_quorum"},
 	{"stop kill power freeze link port firewall", onAny, fencedSetups, byAll, "", "takeover_blocked repair:takeover_blocked repair:last_vote"},
+	{"stop kill power freeze link port firewall vrrp service", onHolder, threeRouted, byAll, "", "cloud_unconfirmed"},
 	{"stop kill power", onAny, allSetups, byAll, "", "repair:mesh"}, // a voter has yet to catch up
 
 	// A node that is cut off says so. Without a network, none of its messages arrives.
@@ -67,7 +68,7 @@ var acceptanceTable = []struct {
 	{"port", onAny, pairSetups, byVictim, "holder_uncertain event:holder_cut_off", ""},
 	{"port firewall", onAny, pairSetups, byAll, "", "repair:two_holders repair:event:two_holders"},
 	{"firewall", onAny, classicPair, byAll, "two_holders critical:two_holders event:two_holders", ""},
-	{"firewall", onBackup, quickPair, byAll, "two_holders critical:two_holders event:two_holders", ""},
+	{"firewall", onBackup, quickPair, byAll, "", "two_holders critical:two_holders event:two_holders"}, // if it loses the tie
 
 	// Adverts are filtered.
 	{"vrrp", onHolder, allSetups, byVictim, "event:advert_send_failed", ""},
