@@ -169,6 +169,13 @@ func (p *process) status(i *instance, v *vrrp.InstanceView, now vrrp.Instant, wa
 			s.Verified.At = wall.Add(-now.Sub(x.At))
 		}
 	}
+	s.Heard = p.heardRouters(i, now)
+	s.Strangers = p.foreignRouters(i, now)
+	return s
+}
+
+// heardRouters returns the last advert of each sender.
+func (p *process) heardRouters(i *instance, now vrrp.Instant) (heard []ipc.Heard) {
 	for _, h := range p.speaker.Senders(i.id) {
 		x := ipc.Heard{
 			Wire: ipc.WireLAN, Priority: int(h.Priority), Usual: int(h.UsualPriority),
@@ -180,10 +187,9 @@ func (p *process) status(i *instance, v *vrrp.InstanceView, now vrrp.Instant, wa
 		if h.Wire == vrrp.Mesh {
 			x.Wire, x.Node = ipc.WireMesh, hex.EncodeToString(h.Node[:])
 		}
-		s.Heard = append(s.Heard, x)
+		heard = append(heard, x)
 	}
-	s.Strangers = p.foreignRouters(i, now)
-	return s
+	return heard
 }
 
 func (i *instance) listAddresses(s *ipc.InstanceStatus) {

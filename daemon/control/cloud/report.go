@@ -100,17 +100,22 @@ func (u *unit) unfit() error {
 	return u.refusal()
 }
 
+// ownIDError returns why this node's ID at a provider is unknown, or nil.
+func (u *unit) ownIDError() (err error) {
+	for _, p := range u.parts {
+		if p.backend.self == "" && p.backend.err != nil {
+			err = p.backend.err
+		}
+	}
+	return err
+}
+
 // updateAlarm raises an alarm for as long as clients may not reach the holder.
 func (s *Service) updateAlarm(u *unit, now time.Duration) {
 	v := u.machine.View()
 	text, severity := "", status.KindOf(status.OfCloud).Severity
 	elsewhere := s.assignedElsewhere(u)
-	var nameless error // why this node's ID is unknown
-	for _, p := range u.parts {
-		if p.backend.self == "" && p.backend.err != nil {
-			nameless = p.backend.err
-		}
-	}
+	nameless := u.ownIDError()
 	unready, retryHint := u.unfit(), ""
 	if unready != nil && errors.Is(unready, u.denied) {
 		retryHint = ". After fixing that, run keepmesh reload on the affected node to retry"

@@ -121,7 +121,7 @@ func (c *Pusher) begin(ctx context.Context, want *client.ConfigPush, b *config.B
 		ID: strings.ToLower(rand.Text()[:8]), Version: max(h.Last, h.Kept) + 1, Former: h.Kept, Who: want.Who, From: c.set.Name, Since: now,
 		State: versions.Trying, Options: want.Options, Together: verdict.Together || order.Together, Steps: order.Steps, HandOver: order.HandOver,
 	}
-	push.Verifies = want.Options.Now && !want.Options.Force && c.changesTracking(ctx, routers, h.Kept == 0)
+	push.Verifies = c.mustVerify(ctx, &push, routers)
 	var seen []rollout.Seen
 	reports := c.reports(ctx, rollout.Silence, names, configOrder{Push: push.ID, Version: push.Version, Brief: !push.IsJudged()})
 	for i := range reports {
