@@ -74,7 +74,6 @@ type Service struct {
 	wake   bell.Bell
 	start  sync.Once
 	store  store
-	began  time.Time
 
 	mu         sync.Mutex
 	cfg        Config
@@ -98,7 +97,7 @@ type Service struct {
 
 // New returns a Service, which starts at the first Apply.
 func New(h host.Host, set Settings) *Service {
-	s := &Service{host: h, set: set, wake: bell.New(), channels: newChannels(), began: time.Now(), attempts: map[attemptKey]*attempt{}}
+	s := &Service{host: h, set: set, wake: bell.New(), channels: newChannels(), attempts: map[attemptKey]*attempt{}}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s
 }
