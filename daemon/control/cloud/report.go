@@ -135,7 +135,7 @@ func (s *Service) updateAlarm(u *unit, now time.Duration) {
 	case v.Err != nil && now-v.Since > alarmDelay:
 		text = u.name + " is held here, but the provider returns errors: " + advice(v.Err)
 		last := u.machine.Confirmed()
-		if elsewhere != "" || (last.When != 0 && last.At != here) {
+		if elsewhere != "" || last.At != here {
 			severity = status.Critical
 		}
 		if elsewhere != "" || v.Unconfirmed || last.At != here {

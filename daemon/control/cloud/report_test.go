@@ -39,3 +39,22 @@ func TestAlarmWarnsIfADeadHolderMayHaveMovedTheAddress(t *testing.T) {
 		})
 	}
 }
+
+// All nodes have started while the API fails, so nothing suggests that the holder has the address.
+func TestAlarmIsCriticalIfTheAddressWasNeverLocated(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		n, _ := single(t, &faultyProvider{}, func(*Instance) {})
+		n.change(func() {
+			n.refuse = &provider.Error{Kind: provider.Unreached}
+			n.blind = n.refuse
+		})
+		n.hold("MASTER", 0)
+		n.eventually(t, "the alarm", n.alarmHas("the provider returns errors"))
+
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		if n.severity != status.Critical {
+			t.Errorf("the severity is %s: %q", n.severity, n.alarms)
+		}
+	})
+}
