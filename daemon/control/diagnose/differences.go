@@ -128,7 +128,8 @@ func (c *alarmList) differingSettings(known []*view) {
 		}
 		return out
 	}
-	if p := by(func(v *view) string { return v.inst.Policy }); len(p) > 1 {
+	// Standalone mode hides the configured policy, and has its own alarm.
+	if p := by(func(v *view) string { return phrase.Either(isStandalone(v.node), "", v.inst.Policy) }); len(p) > 1 {
 		c.add(status.OfDifference, name, "The fencing_policy of %s is quorum on %s but availability on %s. Two holders are ruled out only if all nodes use quorum",
 			name, phrase.Listed(p[config.PolicyQuorum]), phrase.Listed(p[config.PolicyAvailability])).because(status.CausePoliciesDiffer)
 	}

@@ -52,6 +52,9 @@ func TestStatusSaysWhetherAndHowToFence(t *testing.T) {
 		if !strings.Contains(headline, c.summary) || !strings.Contains(all, c.advice) || strings.Contains(all, "not fenced") != (c.advice != "") {
 			t.Errorf("%s: want %q and %q, got %s", name, c.summary, c.advice, all)
 		}
+		if warns := strings.Contains(all, "but availability on"); warns != (name == "one node without it") {
+			t.Errorf("%s: warns of different policies: %t", name, warns)
+		}
 		if got := Assemble(c.site.Input).Instances[0].Fencing.Fenced; got == (c.summary == ". Not fenced. ") {
 			t.Errorf("%s: got Fenced %t", name, got)
 		}
