@@ -46,7 +46,15 @@ func (g *Guardian) demotionTime() time.Duration {
 }
 
 // vrrpStopTime is how long the vrrp process may take to exit.
-func (g *Guardian) vrrpStopTime() time.Duration { return g.version.ChildWait + g.demotionTime() }
+func (g *Guardian) vrrpStopTime() time.Duration {
+	var delay time.Duration
+	for _, i := range g.version.VRRP.Instances {
+		if i.Leases() {
+			delay = max(delay, i.Scripts.StopDelay)
+		}
+	}
+	return g.version.ChildWait + g.demotionTime() + delay
+}
 
 // how many times the control process may be started to complete its shutdown
 const endingLives = 2

@@ -43,7 +43,8 @@ func TestStopLetsTheVRRPProcessWaitForScripts(t *testing.T) {
 		g := &Guardian{log: slog.New(slog.NewTextHandler(log, nil)), messages: make(chan fromChild, 1), version: withDemotionScripts()}
 		g.vrrp = &child{role: "vrrp", cmd: &exec.Cmd{Process: &os.Process{}}, control: socket, log: g.log}
 		g.control = &child{role: "cluster"}
-		time.AfterFunc(timing.DemotionTimeout, func() { g.messages <- fromChild{child: g.vrrp} })
+		g.version.VRRP.Instances[0].Scripts.StopDelay = time.Minute
+		time.AfterFunc(timing.DemotionTimeout+time.Minute, func() { g.messages <- fromChild{child: g.vrrp} })
 		g.stop()
 		if strings.Contains(log.String(), "killing") {
 			t.Errorf("the guardian gave up:\n%s", log)

@@ -174,6 +174,26 @@ func TestSuccessorWaitsForSlowDemotionScripts(t *testing.T) {
 	})
 }
 
+// notify_stop may be the real demotion, and starts only when `notify` has ended or was killed.
+func TestLeaseWaitsForNotifyStopBehindASlowNotify(t *testing.T) {
+	const killed = 8*time.Second + 100*time.Millisecond
+	for _, c := range []struct {
+		lines, fault string
+		want         time.Duration
+	}{
+		{"", "lb1 stops", killed},
+		{"", "lb1 loses link:eth0", timing.DemotionTimeout},
+		{"notify_backup /bin/true", "lb1 stops", timing.DemotionTimeout},
+	} {
+		r := newHandoverRun(t, "quorum", database("DB", 51, dbAddress, withScripts+"\nnotify_stop /bin/true\n"+c.lines), 0)
+		want := r.now + c.want
+		r.stallScripts(killed)
+		suffer(t, r.Cluster, c.fault)
+		pass(t, r.Cluster, killed+time.Second)
+		r.takenOver(want-time.Millisecond, want+electionTime)
+	}
+}
+
 // The successor raises the alarm too, because the previous holder may be stopping or stalled.
 func TestOverdueDemotionScriptsRaiseAnAlarm(t *testing.T) {
 	eachHandover(t, time.Minute, func(r *handoverRun, began, _ time.Duration) {

@@ -1,9 +1,18 @@
 package translate
 
 import (
+	"cmp"
+	"time"
+
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/vrrp/timing"
 )
+
+// ChildWait returns child_wait_time, for which 0 means the default.
+func ChildWait(c *config.Config) time.Duration { return cmp.Or(c.Global.ChildWaitTime, 5*time.Second) }
+
+// stopStartTime is the time for notify_stop to start after a demotion was killed.
+const stopStartTime = time.Second
 
 // scripts returns which transitions of an instance are passed to a script or a FIFO.
 func (t *translator) scripts(i *config.Instance) timing.Scripts {
@@ -13,6 +22,9 @@ func (t *translator) scripts(i *config.Instance) timing.Scripts {
 		s.Promote = s.Promote || n.Any != nil || n.Master != nil
 		s.Demote = s.Demote || n.Any != nil || n.Backup != nil || n.Fault != nil
 		s.End = s.End || n.Stop != nil || n.Deleted != nil
+		if n.Stop != nil && n.Any != nil && n.Backup == nil && n.Fault == nil {
+			s.StopDelay = ChildWait(t.c) + stopStartTime
+		}
 	}
 	add(&i.Notify)
 	if g := t.groupOf[i.Name]; g != nil {

@@ -12,7 +12,7 @@ import (
 )
 
 // A holder that has released its addresses keeps renewing their lease until its demotion scripts
-// have started, for timing.DemotionTimeout at most. The loop keeps running meanwhile.
+// have started, for handoverTimeout at most. The loop keeps running meanwhile.
 // quorum_handoverchange.go continues the wait through a reload or a restart, and quorum_slowhandover.go has the
 // successor's side.
 
@@ -167,7 +167,7 @@ func (q *Quorum) advance(now vrrp.Instant, h *handover) vrrp.Instant {
 		return h.returnAt
 	}
 	started, waited := h.hasStarted(), now.Sub(h.since)
-	if !started && waited < timing.DemotionTimeout {
+	if !started && waited < q.handoverTimeout(h) {
 		q.publishLease(now, h)
 		return now.Add(min(max(waited/16, minScriptPoll), maxScriptPoll))
 	}
@@ -177,6 +177,17 @@ func (q *Quorum) advance(now vrrp.Instant, h *handover) vrrp.Instant {
 		h.returnAt = now.Add(resignationLead)
 	}
 	return h.returnAt
+}
+
+// handoverTimeout returns how long a lease is kept for scripts that have not started.
+func (q *Quorum) handoverTimeout(h *handover) time.Duration {
+	var delay time.Duration
+	if q.handovers.stopping {
+		for _, in := range h.instances {
+			delay = max(delay, in.settings.Scripts.StopDelay)
+		}
+	}
+	return timing.DemotionTimeout + delay
 }
 
 // publishLease keeps the lease's end current for the control process. After a stall it would
@@ -212,7 +223,7 @@ func (q *Quorum) reportOverdue(h *handover) {
 	if q.instances.lookup(id) != first {
 		id = -1 // a reload has removed it
 	}
-	text := fmt.Sprintf("The demotion scripts of %s did not start within %s, and the lease was returned without them. ", first.Config.Name, timing.DemotionTimeout)
+	text := fmt.Sprintf("The demotion scripts of %s did not start within %s, and the lease was returned without them. ", first.Config.Name, q.handoverTimeout(h))
 	q.host.Event(reasoncode.DemotionTimedOut, id, text+overdueAdvice(q.selfName()))
 }
 

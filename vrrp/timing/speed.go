@@ -75,6 +75,9 @@ type Scripts struct {
 	Promote bool `json:"Promote"`       // something is notified of MASTER
 	Demote  bool `json:"Demote"`        // something is notified of BACKUP or FAULT
 	End     bool `json:"End,omitempty"` // a script runs for STOP or DELETED only
+	// StopDelay is added to DemotionTimeout at a stop. It is 0 unless the lease waits for a notify_stop, which
+	// in turn waits for a `notify` script to end or be killed.
+	StopDelay time.Duration `json:"StopDelay,omitempty"`
 }
 
 // With returns the speed of an instance or group that has these scripts. SpeedAuto means VRRP's

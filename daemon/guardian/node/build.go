@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"time"
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/guardian"
@@ -47,7 +46,7 @@ func (l *loader) build(in *input, p *parsed) (*guardian.Version, error) {
 	v.Startup, v.Shutdown = translate.Life(c)
 	v.Reload = l.reloading(&c.Global)
 	v.ProcessName, _, _ = c.Global.Processes()
-	v.ChildWait = cmp.Or(c.Global.ChildWaitTime, 5*time.Second)
+	v.ChildWait = translate.ChildWait(c)
 	v.Control.StopTime, v.Control.Shutdown = v.ChildWait, v.Shutdown
 	v.Loaded = restart.Loaded{
 		Host: l.host, NodeName: in.node.name, ReadAs: in.readAs, Others: in.node.others,
