@@ -171,3 +171,17 @@ func TestForceOverridesAFailingProvider(t *testing.T) {
 		}
 	}
 }
+
+// A service that notify_master starts fails its check on every backup.
+func TestForceNeedsNoTargetIfACheckPassesOnlyOnTheHolder(t *testing.T) {
+	s := three()
+	i := &s.Instances[2]
+	i.State = "FAULT"
+	i.Peers[1].Terms = []ipc.Term{{Tracker: "script:web", State: ipc.TrackerDown}}
+	if _, err := New(s, "VI_3", "", false); err == nil {
+		t.Error("it moved without force")
+	}
+	if p, err := New(s, "VI_3", "", true); err != nil || p.Moves[0].To != "lb2" {
+		t.Errorf("%+v, %v", p, err)
+	}
+}
