@@ -63,6 +63,7 @@ var acceptanceTable = []struct {
 	// The kernel silences a holder.
 	{"freeze", onHolder, allSetups, byVictim, "event:addresses_silenced", ""},
 	{"port firewall", onHolder, fencedSetups, byVictim, "event:addresses_silenced", ""},
+	{"port", onHolder, fencedSetups, byVictim, "", "holder_uncertain"}, // in the last moments of its lease
 
 	// A pair is not fenced. The firewall lets multicast out, so a quick pair's holder is still heard.
 	{"port", onAny, pairSetups, byVictim, "holder_uncertain event:holder_cut_off", ""},

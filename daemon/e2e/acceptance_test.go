@@ -81,8 +81,8 @@ func (x *trial) carryOut() {
 	})
 	before := x.cluster(x.other(x.victim), "reply", func(*status.Status) bool { return true })
 	x.readMessages()
-	repair()
 	x.repairedAt = time.Now()
+	repair()
 	x.watch(afterRepairTime, func() bool { return len(x.open) == 0 })
 	after := x.cluster(x.victim, "be healthy", func(s *status.Status) bool { return s.Code() == 0 })
 	if moved := found(&after).OwnerSince.Sub(found(&before).OwnerSince); x.setup == threeFenced && moved.Abs() > 5*time.Second {
