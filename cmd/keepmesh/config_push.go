@@ -106,10 +106,14 @@ func pushCommand() *cobra.Command {
 			if w.old != "" {
 				fmt.Fprintf(out, "note: %s\n", w.old)
 			}
-			if w.made && !p.yes && (p.secrets || isTerminal(out)) {
+			if w.made && !p.yes {
 				fmt.Fprintln(out, "All nodes will run this configuration, "+phrase.Either(len(args) == 0, "merged from their files:", "adapted to each of them:"))
 				for _, f := range w.text.Files {
-					fmt.Fprintf(out, "\n%s\n", effects.Hide(f.Text))
+					text := effects.Hide(f.Text)
+					if !p.secrets && !isTerminal(out) {
+						text = config.TextWithoutArguments(text)
+					}
+					fmt.Fprintf(out, "\n%s\n", text)
 				}
 			}
 			if w.idle && !cmd.Flags().Changed("watch") && p.options.Confirm == 0 {
