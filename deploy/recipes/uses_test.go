@@ -16,6 +16,7 @@ const (
 	readmePage      = "../README.md"
 	seedListSection = "Join by a seed list"
 	pushSection     = "Push a configuration"
+	fenceSection    = "Fence split-brain"
 	switchSection   = "Switch from keepalived"
 	meshConf        = "/etc/keepmesh/mesh.conf"
 	pushedConf      = "/root/keepalived.conf"
@@ -180,7 +181,9 @@ func TestReadmeInThreeSubnets(t *testing.T) {
 	for _, name := range z.nodes {
 		z.run(name, "umask 077; echo "+z.api.Token+" >/etc/keepmesh/hetzner.token")
 	}
-	conf := strings.NewReplacer("10.0.0.100/24", floatingIP+"/32", "    failover_speed quick\n", p.block("text")).Replace(p.block("conf"))
+	conf := p.block("conf")
+	_, p.text, _ = strings.Cut(p.text, p.block("text")) // the cloud's lines follow those of unicast_peer
+	conf = strings.NewReplacer("10.0.0.100/24", floatingIP+"/32", "    failover_speed quick\n", p.block("text")).Replace(conf)
 	z.write("lb1", pushedConf, z.withMock(conf, routerAddress))
 	p.follow(pushSection)
 	z.fencesPartition()
@@ -191,7 +194,7 @@ func TestReadmeFirstScreen(t *testing.T) {
 	s := threeNodes(t, "lb")
 	s.installWithWebServer()
 	p := s.open(readmePage)
-	p.omit(seedListSection, pushSection, switchSection)
+	p.omit(seedListSection, pushSection, fenceSection, switchSection)
 	s.write("lb1", pushedConf, p.block("conf"))
 	p.withAnyHolder()
 	p.follow("")
@@ -223,6 +226,23 @@ func TestReadmeOnOneLAN(t *testing.T) {
 			s.survivesPowerLoss(failoverTime)
 		})
 	}
+}
+
+// The README's partition fences the holder, with its unicast_peer list in place of multicast.
+func TestReadmeFence(t *testing.T) {
+	s := threeNodes(t, "lb")
+	s.installWithWebServer()
+	s.formCluster()
+	p := s.open(readmePage)
+	p.only(pushSection, fenceSection)
+	s.write("lb1", pushedConf, strings.Replace(p.block("conf"), "    nopreempt\n", "    nopreempt\n"+p.block("text"), 1))
+	p.follow(pushSection)
+	s.run("lb1", "keepmesh status --wait 1m")
+	if s.server(serviceAddress, "") != "lb1" {
+		s.run("lb1", "keepmesh failover VI_web --to lb1")
+	}
+	p.follow(fenceSection)
+	s.run("lb1", "keepmesh status --wait 1m")
 }
 
 func TestReadmeSwitch(t *testing.T) {

@@ -29,12 +29,12 @@ func TestRecipes(t *testing.T) {
 	t.Run("NAT", func(t *testing.T) { followRecipe(t, "lvs-nat.md", outside+" 203.0.113.200/24", "203.0.113.100:80") })
 }
 
-// The README's block with a virtual_server is a whole configuration.
-func TestLoadBalancerOfTheReadme(t *testing.T) {
-	text, err := os.ReadFile("../../../README.md")
+// The manual's block with a virtual_server is a whole configuration.
+func TestLoadBalancerOfTheManual(t *testing.T) {
+	text, err := os.ReadFile("../../../docs/load-balancing.md")
 	conf := regexp.MustCompile("```conf\n([^`]*virtual_server [^`]*)```").FindSubmatch(text)
 	if conf == nil {
-		t.Fatalf("the README has no block with a virtual_server (%v)", err)
+		t.Fatalf("the page has no block with a virtual_server (%v)", err)
 	}
 	const address = "10.0.0.100"
 	install(t, binary, "/usr/local/bin/keepmesh")
