@@ -33,7 +33,10 @@ type block struct {
 func documents(t *testing.T) []document {
 	t.Helper()
 	var all []document
-	for _, pattern := range []string{"README.md", "CHANGELOG.md", "SECURITY.md", "CONTRIBUTING.md", "docs/*.md", "docs/*/*.md", "docs/*/*/*.md", "lab/bench/README.md"} {
+	for _, pattern := range []string{
+		"README.md", "CHANGELOG.md", "SECURITY.md", "CONTRIBUTING.md", "docs/*.md", "docs/*/*.md", "docs/*/*/*.md",
+		"lab/*/README.md", "daemon/sim/README.md", "vrrp/lease/README.md",
+	} {
 		names, err := filepath.Glob(filepath.Join(repository, pattern))
 		if err != nil || len(names) == 0 {
 			t.Fatalf("%s: %v, %v", pattern, names, err)

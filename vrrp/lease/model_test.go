@@ -13,7 +13,7 @@ import (
 
 // An exhaustive check of grants.Tracker and Voter: a breadth-first search of all states that two holders,
 // A and B, and three voters can reach within some bounds. The holders follow no policy. They take every
-// step that the Tracker offers, at any time. docs/internals/testing.md describes the bounds.
+// step that the Tracker offers, at any time. vrrp/lease/README.md describes the bounds.
 
 // feature is a set of the steps that a check allows, besides claims, renewals and faults of the network.
 type feature uint16
@@ -216,11 +216,11 @@ var actionOfFeature = map[feature]action{
 // but the urgency.
 func (b *bounds) mayChangeNothing(do action) bool { return do == restartVoter && !b.has(urgentClaims) }
 
-// checkDocumentedCount compares the number of states with testing.md. A lower number than expected may mean
+// checkDocumentedCount compares the number of states with README.md. A lower number than expected may mean
 // that the search no longer reaches some states.
 func checkDocumentedCount(t *testing.T, name string, count int) {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/internals/testing.md")
+	page, err := os.ReadFile("README.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -229,7 +229,7 @@ func checkDocumentedCount(t *testing.T, name string, count int) {
 			return
 		}
 	}
-	t.Errorf("docs/internals/testing.md does not list %q with %d states; update it if the change is intended", name, count)
+	t.Errorf("vrrp/lease/README.md does not list %q with %d states; update it if the change is intended", name, count)
 }
 
 // The check copies the state of the real types field by field, and would silently drop a new field.
