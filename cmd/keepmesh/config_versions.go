@@ -104,7 +104,7 @@ func rollbackCommand() *cobra.Command {
 	var p pusher
 	cmd := &cobra.Command{
 		Use: "rollback N", Short: "Push an earlier version again", Args: cobra.ExactArgs(1), SuggestFor: []string{"undo", "revert"},
-		Example: "  keepmesh config rollback 12\n  keepmesh config rollback --yes --now 12",
+		Example: "  keepmesh config rollback 12\n  keepmesh config rollback --yes --watch 5s 12",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			n, err := strconv.ParseUint(args[0], 10, 64)
 			if err != nil || n == 0 {
