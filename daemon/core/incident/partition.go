@@ -20,6 +20,8 @@ type Partitions struct {
 	presentSince map[string]time.Time // of the members that gossip shows now
 	missed       map[string]sighting  // the last poll that has missed each member
 	outageAt     time.Time            // the last poll that could not vouch for the service
+	aliveAt      time.Time            // the last call of SetMembers
+	runningSince time.Time            // this node's start, or the end of its last long stall
 	seemsCutOff  bool                 // by the last poll
 	endedAt      map[ID]time.Time     // when the alarm of an undelivered message was first found gone
 }
@@ -32,8 +34,15 @@ type sighting struct {
 // reunionTime is how long the sides of a partition may need to merge their ledgers.
 const reunionTime = 15 * time.Second
 
-// SetMembers records the members that gossip shows.
+// maxUpdateGap is the longest time between two calls of SetMembers that does not count as a stall.
+const maxUpdateGap = 15 * time.Second
+
+// SetMembers records the members that gossip shows. Call it regularly, also if they have not changed.
 func (p *Partitions) SetMembers(members []Member, now time.Time) {
+	if now.Sub(p.aliveAt) > maxUpdateGap {
+		p.runningSince = now
+	}
+	p.aliveAt = now
 	present := make(map[string]time.Time, len(members))
 	for _, m := range members {
 		present[m.Name] = cmp.Or(p.presentSince[m.Name], now)
@@ -135,6 +144,7 @@ func (p *Partitions) Withdraw(ours, theirs *Ledger, ahead time.Duration) {
 // A node without a quorum that could not deliver its own messages may have been cut off too.
 func (p *Partitions) servedWithout(ours *Ledger, member string, at time.Time) bool {
 	last := p.missed[member]
-	wasWatching := last.at.After(p.outageAt) && at.Sub(last.at) < maxOpenPoll
+	wasRunning := at.Sub(p.runningSince) >= Settle // an alarm begins that long before its message
+	wasWatching := wasRunning && last.at.After(p.outageAt) && at.Sub(last.at) < maxOpenPoll
 	return wasWatching && at.After(p.outageAt) && p.WasApart(member, at) && (last.hadQuorum || !ours.MayBeFromPartition())
 }

@@ -34,3 +34,30 @@ func TestSlowDownSparesTheFirstRetry(t *testing.T) {
 		}
 	}
 }
+
+// A node that serves now cannot vouch for the time in which it was down or frozen.
+func TestOnlyANodeThatWasRunningWithdraws(t *testing.T) {
+	const reportedAt, repairedAt = 50, 90 // seconds
+	for name, x := range map[string]struct{ downFrom, downUntil, wantWaiting int64 }{
+		"running throughout":     {0, 0, 0},
+		"frozen long before":     {5, 25, 0},
+		"started afterwards":     {0, 70, 1},
+		"started just before":    {0, 45, 1},
+		"frozen during the time": {40, 60, 1},
+	} {
+		var p Partitions
+		for second := range int64(repairedAt) {
+			if second < x.downFrom || second >= x.downUntil {
+				p.SetMembers([]Member{{Name: "a"}}, time.Unix(second, 0))
+				p.Observe(&Observation{Silent: map[string]bool{"c": true}, HasQuorum: true}, time.Unix(second, 0))
+			}
+		}
+		theirs := Ledger{Messages: []Message{
+			{Version: 1, Reporter: "c", At: time.Unix(reportedAt, 0), State: Firing, Severity: status.Critical, Reason: "no_holder", Pending: Program},
+		}}
+		p.Withdraw(&Ledger{}, &theirs, 0)
+		if got := int64(theirs.Waiting(Program)); got != x.wantWaiting {
+			t.Errorf("%s: got %d waiting messages, want %d", name, got, x.wantWaiting)
+		}
+	}
+}
