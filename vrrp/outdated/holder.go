@@ -23,6 +23,7 @@ type Holder struct {
 
 // Fails reports whether a failing check has lowered the holder's priority. A dead service costs more
 // than an old configuration, so even an outdated node preempts such a holder.
+// Without a report, a priority below the holder's highest or expected one counts as a failure.
 func (h Holder) Fails() bool {
 	if h.Report != NoReport {
 		return h.Report == CheckFails

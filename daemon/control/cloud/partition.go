@@ -115,6 +115,7 @@ func (u *unit) isLeased() bool {
 
 // needsTraffic reports whether client traffic would be evidence now. Traffic from a time in which the
 // members reply says nothing about a partition.
+// A holder therefore samples only without a quorum, while its only peer is silent, or when the provider fails.
 func (u *unit) needsTraffic(now time.Duration, isPeerOverdue bool) bool {
 	if u.confirmsByTraffic() {
 		return true

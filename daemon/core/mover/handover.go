@@ -39,6 +39,7 @@ type abortedMove struct {
 }
 
 // wasGivenAway reports whether this node's own aborted move explains where the address is.
+// The holder then takes the address back without evidence, even if the successor is unreachable.
 func (s *addressState) wasGivenAway() bool {
 	return s.place.At == s.aborted.target && s.hereUntil < s.aborted.until
 }
