@@ -142,7 +142,9 @@ func (r release) files(ask func(args ...string) ([]byte, error)) ([]file, error)
 		{"deploy/examples/mesh/lb1.conf", meshExample, ""},
 		{"deploy/examples", docs + "/examples", ""},
 		{"deploy/systemd/keepalived.service.d", docs + "/examples/keepalived.service.d", ""},
-		{"deploy/systemd/keepmesh.service.d", docs + "/examples/keepmesh.service.d", ""},
+		{"deploy/systemd/keepmesh.service.d/hardening.conf", docs + "/examples/keepmesh.service.d/hardening.conf", ""},
+		// Operators copy that whole directory, and with this drop-in the service needs a user first.
+		{"deploy/systemd/keepmesh.service.d/unprivileged.conf", docs + "/examples/unprivileged.conf", ""},
 		{"deploy/ansible", docs + "/examples/ansible", ""},
 		{"deploy/prometheus", docs + "/examples/prometheus", ""},
 	} {
