@@ -3,6 +3,7 @@ package vrrpd
 import (
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"github.com/keepmesh/keepmesh/netif"
@@ -134,6 +135,20 @@ func (p *process) readAddresses() {
 	if err != nil {
 		p.log.Error("cannot list addresses, keeping the last known state", "err", err)
 		return
+	}
+	p.applyAddresses(links)
+}
+
+// applyAddresses takes the addresses of a dump. It may be ahead of the notifications, which the planner then
+// ignores, so it has to notice a change of the source addresses itself.
+func (p *process) applyAddresses(links []netif.Link) {
+	possibleSources := func(l *netif.Link) []netip.Prefix {
+		return slices.DeleteFunc(slices.Clone(l.Addrs), func(a netip.Prefix) bool { return !p.affectsSources(a.Addr()) })
+	}
+	for n := range links {
+		if known := p.links[links[n].Index]; known != nil && !slices.Equal(possibleSources(known), possibleSources(&links[n])) {
+			p.sourcesMoved = true
+		}
 	}
 	p.planner.Look(links)
 }

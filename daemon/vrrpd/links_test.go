@@ -67,3 +67,17 @@ func TestPendingChangeSurvivesALinkDump(t *testing.T) {
 		t.Error("the interface will count as down although it is up")
 	}
 }
+
+// Deleting the primary address first deletes the virtual one, whose notification causes a dump.
+func TestDumpThatIsAheadOfTheNotificationsReportsALostSource(t *testing.T) {
+	own, vip := netip.MustParsePrefix("10.0.0.1/24"), netip.MustParsePrefix("10.0.0.100/24")
+	for want, left := range map[bool][]netip.Prefix{false: {own}, true: nil} {
+		p := &process{planner: plan.New(), vips: map[netip.Addr]bool{vip.Addr(): true}}
+		p.links = p.planner.Links
+		p.planner.Read([]netif.Link{{Index: 2, Name: "eth0", Addrs: []netip.Prefix{own, vip}}})
+		p.applyAddresses([]netif.Link{{Index: 2, Name: "eth0", Addrs: left}})
+		if p.sourcesMoved != want {
+			t.Errorf("with %v left, the sources have changed: %v", left, p.sourcesMoved)
+		}
+	}
+}
