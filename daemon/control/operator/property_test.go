@@ -136,6 +136,8 @@ func resultOf(track vrrp.Track, fails bool) *vrrp.TrackerChanged {
 	return result
 }
 
+func isMaintained(n *node) bool { return n.report().Maintenance != nil }
+
 func (s *scenario) failover() {
 	from, to := s.settle(), draw(s.random, s.nodes...)
 	_, err := s.nodes[0].failover(client.Failover{To: to.name})
@@ -147,18 +149,18 @@ func (s *scenario) failover() {
 		s.violated("the address has moved to a failing node")
 	}
 	holder := s.settle()
-	if err == nil && holder != to && to.effective() < failover.Highest {
+	if err == nil && holder != to && to.report().Instances[0].Effective < failover.Highest {
 		s.violated("the address has not stayed")
 	}
 	areAlike := !slices.ContainsFunc(s.nodes, func(n *node) bool { return s.failing[n] != s.failing[to] })
-	if err != nil && areAlike && !to.inMaintenance {
+	if err != nil && areAlike && !isMaintained(to) {
 		s.violated("a move between equally healthy nodes was refused")
 	}
 }
 
 func (s *scenario) maintenance() {
 	from, n := s.settle(), draw(s.random, s.nodes...)
-	begins := !n.inMaintenance
+	begins := !isMaintained(n)
 	_, err := n.maintenance(client.Maintenance{On: begins})
 	s.log("maintenance of %s is %v: %v", n.name, begins, err)
 	if begins && err == nil && from == n && s.failing[s.settle()]&^s.failing[from] != 0 {

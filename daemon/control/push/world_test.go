@@ -180,7 +180,9 @@ func (n *node) isOff() bool {
 
 // start starts the node's service.
 func (n *node) start() {
+	n.w.mu.Lock()
 	n.text = Text{Name: n.name, NodeID: n.name, OwnFile: n.ownFile(), Policy: config.PolicyAvailability, OwnPolicy: config.PolicyAvailability}
+	n.w.mu.Unlock()
 	if err := os.MkdirAll(filepath.Join(n.dir, "run"), 0o700); err != nil {
 		n.w.t.Fatal(err)
 	}
@@ -249,10 +251,14 @@ func (n *node) start() {
 			n.stands = s
 		},
 	})
-	n.orders, n.people = http.NewServeMux(), http.NewServeMux()
-	find := func() (*Pusher, error) { return n.push, nil }
-	NodeRoutes(n.orders, find)
-	Routes(n.people, find, func(_ *http.Request, own string) string { return own })
+	orders, people := http.NewServeMux(), http.NewServeMux()
+	pusher := n.push
+	find := func() (*Pusher, error) { return pusher, nil }
+	NodeRoutes(orders, find)
+	Routes(people, find, func(_ *http.Request, own string) string { return own })
+	n.w.mu.Lock()
+	n.orders, n.people = orders, people
+	n.w.mu.Unlock()
 	if _, err := n.Reload(context.Background()); err != nil {
 		n.w.t.Fatal(err)
 	}
@@ -324,7 +330,10 @@ func (n *node) RoundTrip(r *http.Request) (*http.Response, error) {
 	case old:
 		http.NotFound(w, r)
 	default:
-		to.orders.ServeHTTP(w, r)
+		n.w.mu.Lock()
+		orders := to.orders
+		n.w.mu.Unlock()
+		orders.ServeHTTP(w, r)
 	}
 	if err := r.Context().Err(); err != nil {
 		return nil, err
