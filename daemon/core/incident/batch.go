@@ -21,6 +21,8 @@ type change struct {
 	channels  Channels
 	lasted    time.Duration
 	wait      time.Duration // how much longer it must last; due unless positive
+	// mayBeOwnFault means that it calls a node down while the reporter seems cut off. It does not count as flapping.
+	mayBeOwnFault bool
 }
 
 // dueBatches groups the changes that share a message, such as the faults of a thousand instances

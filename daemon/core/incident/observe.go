@@ -28,6 +28,7 @@ const (
 type Condition struct {
 	Severity status.Severity // the worst
 	Reason   string
+	Cause    status.Cause
 	Node     string // the node that it is about, if known
 	Instance string
 	// Texts has those of the worst alarms. One fault that causes several alarms has a text for each
@@ -50,6 +51,9 @@ type Observation struct {
 	// that its holder may be cut off.
 	MayBeUnserved bool
 }
+
+// seemsCutOff reports whether the observer itself may have lost its network.
+func (o *Observation) seemsCutOff() bool { return o.MayBeUnserved && !o.HasQuorum && len(o.Silent) > 0 }
 
 // MailFilter has the exceptions from smtp_alert.
 type MailFilter struct {
@@ -94,7 +98,7 @@ func conditionOf(s *status.Status, alarms []*status.Alarm, filter *MailFilter) *
 	})
 	lead := alarms[0]
 	c := &Condition{
-		Severity: lead.Severity, Reason: cmp.Or(string(lead.Reason), lead.Kind), Instance: lead.Instance,
+		Severity: lead.Severity, Reason: cmp.Or(string(lead.Reason), lead.Kind), Cause: lead.Cause, Instance: lead.Instance,
 		Texts: []string{lead.String()}, Settle: settleTime(s, lead), Muted: filter.muted(lead),
 	}
 	if lead.Reason == reasoncode.InMaintenance && lead.Severity == status.Advice && lead.Service != "" {

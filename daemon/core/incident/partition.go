@@ -59,7 +59,7 @@ func (p *Partitions) Observe(o *Observation, now time.Time) {
 	for name := range o.Silent {
 		p.missed[name] = sighting{now, o.HasQuorum}
 	}
-	p.seemsCutOff = o.MayBeUnserved && !o.HasQuorum && len(o.Silent) > 0
+	p.seemsCutOff = o.seemsCutOff()
 	if o.MayBeUnserved {
 		p.outageAt = now
 	}

@@ -348,3 +348,40 @@ func BenchmarkStep(b *testing.B) {
 		tracker.Step(&ledger, &Input{Observe(&s, MailFilter{}), s.AsOf, "lb1", Program})
 	}
 }
+
+func TestReturnOfAStoppedNodeIsNoIncident(t *testing.T) {
+	w := newWorld(t)
+	w.setLB2(status.MemberLeft)
+	w.show(awhile, down.Because(status.CauseDaemonStopped))
+	w.setLB2(status.MemberAlive)
+	w.show(FastPoll, down.Because(status.CauseDaemonStalled))
+	w.show(time.Hour)
+	w.sent()
+}
+
+func TestChangingCausePostponesAnIncidentOnlyOnce(t *testing.T) {
+	w := newWorld(t)
+	for poll := range int(Settle/FastPoll) + 3 {
+		w.show(FastPoll, down.Because([]status.Cause{status.CauseHostSilent, status.CauseDaemonStalled}[poll%2]))
+	}
+	if len(w.messages) != 1 {
+		t.Errorf("got %+v, want one message", w.messages)
+	}
+}
+
+func TestOwnIsolationIsNoFlappingOfAPeer(t *testing.T) {
+	w := newWorld(t)
+	lost, unknown := down, outage
+	lost.Reason, unknown.Reason = reasoncode.NodeDown, reasoncode.NoHolder
+	for range flapIncidents - 1 {
+		w.setLB2(status.MemberDead)
+		w.show(awhile, lost, unknown)
+		w.setLB2(status.MemberAlive)
+		w.show(awhile)
+	}
+	w.setLB2(status.MemberDead)
+	w.show(awhile, lost)
+	if e := w.ledger.Entries[keyOf(&lost)]; !e.IsOpen || e.Flaps {
+		t.Errorf("the first failure of lb2 is recorded as %+v", e)
+	}
+}
