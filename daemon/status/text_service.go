@@ -87,6 +87,8 @@ func (s *Status) quorumText() string {
 		return held + ", cannot tolerate another failure"
 	case q.State != "" && isPlainPair && q.Alive == 1: // its survivor needs no quorum
 		return ""
+	case q.Voters > 0 && q.Alive > q.Voters/2: // they have not elected a leader yet
+		return ", no quorum"
 	case q.State != "" && q.Voters > 0:
 		return fmt.Sprintf(", no quorum (%d of %d voters)", q.Alive, q.Voters)
 	case q.State != "":

@@ -74,6 +74,9 @@ func (r *router) conflictCause(in *Input) string {
 			}
 		}
 	}
+	if parts == "" && slices.ContainsFunc(holders, func(v *view) bool { return !v.current() }) {
+		return "no advert of the unreachable holder arrives. Check the firewalls and the network between them"
+	}
 	return cmp.Or(parts, "they do not hear each other on any path")
 }
 

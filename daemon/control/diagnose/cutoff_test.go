@@ -88,3 +88,11 @@ func TestVerdictFromBeforeTheRepairIsNoAlarm(t *testing.T) {
 		t.Errorf("got %q", Assemble(s.Input).Warnings)
 	}
 }
+
+func TestNoClaimAboutWhatAnUnreachableHolderHears(t *testing.T) {
+	s := firewalled().sees("lb2", "02:00:00:00:00:02")
+	s.inst("lb1").State, s.inst("lb1").Heard = "MASTER", nil
+	if _, all := printed(s.Input); !strings.Contains(all, "at once") || strings.Contains(all, "each other") {
+		t.Errorf("got %s", all)
+	}
+}

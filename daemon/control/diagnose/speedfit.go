@@ -25,7 +25,7 @@ func SpeedMisfits(n *status.Node, speed timing.Speed, limit time.Duration, lease
 		if needed <= limit.Seconds() {
 			advice = fmt.Sprintf("at least %.1f", needed)
 		}
-		out = append(out, fmt.Sprintf("%s has stalled for %.2f s, which is too long for failover_speed %s. Use %s to avoid needless failovers.",
+		out = append(out, fmt.Sprintf("%s has stalled for %.2f s, or was cut off for that time. That is too long for failover_speed %s. Use %s to avoid needless failovers.",
 			n.Name, stall, speed, advice))
 	}
 	// A claim has the time that is left when the promises have ended.
