@@ -185,3 +185,17 @@ func TestForceNeedsNoTargetIfACheckPassesOnlyOnTheHolder(t *testing.T) {
 		t.Errorf("%+v, %v", p, err)
 	}
 }
+
+func TestPlanWarnsIfTheTargetLacksTheBonusOfAFile(t *testing.T) {
+	s := three()
+	i := &s.Instances[2]
+	bonus := []ipc.Term{{Tracker: "file:web", State: ipc.TrackerUp, Amount: 10}}
+	i.Peers[0].Terms = bonus
+	for _, terms := range [][]ipc.Term{nil, bonus} {
+		i.Peers[1].Terms = terms
+		p, err := New(s, "VI_3", "lb2", false)
+		if err != nil || strings.Contains(strings.Join(p.Notes, ""), "file:web") != (terms == nil) {
+			t.Errorf("with the terms %v, got %+v, %v", terms, p, err)
+		}
+	}
+}
