@@ -96,7 +96,7 @@ func (c *claim) alone() error {
 	isUsed := c.file.isHeldByOthers() || (c.legacy.isHeldByOthers() && isEarlierDaemon(c.dir, c.dir))
 	_ = c.share() // claimRunDir has returned any lasting error
 	if isUsed {
-		return fmt.Errorf("%s is the run directory of another daemon; give this one its own --run-dir", c.dir)
+		return fmt.Errorf("%s is the run directory of another daemon; give this one its own --run-dir if it serves other addresses", c.dir)
 	}
 	return nil
 }

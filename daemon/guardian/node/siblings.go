@@ -72,9 +72,11 @@ func (opt *Options) mayRunBeside(dir, usual string) bool {
 	if opt.Given.isApartFrom(first, ours, theirs) {
 		return true
 	}
-	// At boot, the daemon with the pid file of its own may be the first to start.
+	// At boot, the daemon with a pid file or an instance name of its own may be the first to start.
 	defaults := []string{"", "/run/keepalived.pid", "/run/keepalived/keepalived.pid", usual + "/keepalived.pid", usual + "/keepmesh.pid"}
-	return !slices.Contains(defaults, first.PIDFile) && !ours.sharedWith(theirs).IsValid()
+	isFirstApart := !slices.Contains(defaults, first.PIDFile) || theirs.instance != ours.instance
+	wouldCompete := !first.NoVRRP && !opt.NoVRRP && ours.sharedWith(theirs).IsValid()
+	return isFirstApart && !wouldCompete
 }
 
 // runDirsIn returns the usual run directory, and then those of the siblings.

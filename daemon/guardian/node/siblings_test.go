@@ -131,6 +131,7 @@ func TestDaemonWithoutOptionsRunsOnlyBesideASecondDaemon(t *testing.T) {
 	}{
 		"the other command's default":  {"/run/keepalived.pid", "", false},
 		"a second daemon was faster":   {"/run/app.pid", "", true},
+		"a named daemon was faster":    {"/run/keepalived.pid", "instance app\n", true},
 		"a copy of that daemon's file": {"/run/app.pid", text, false},
 	} {
 		usual := filepath.Join(t.TempDir(), "keepmesh")
@@ -142,6 +143,17 @@ func TestDaemonWithoutOptionsRunsOnlyBesideASecondDaemon(t *testing.T) {
 			t.Errorf("%s: got %s", name, next.RunDir)
 		}
 		first.claim.release()
+	}
+}
+
+func TestVRRPDaemonRunsBesideTheCheckersOfItsFile(t *testing.T) {
+	usual, file := filepath.Join(t.TempDir(), "keepmesh"), writeConfig(t, fmt.Sprintf(instance, ""))
+	first, next := Options{ConfigFile: file, NoVRRP: true}, Options{ConfigFile: file, NoLVS: true}
+	first.PIDFile, next.PIDFile = "/run/lvs.pid", "/run/keepalived.pid"
+	first.ChooseRunDir(usual, Member)
+	defer first.claim.release()
+	if next.ChooseRunDir(usual, Member); next.RunDir == usual {
+		t.Error("it is refused")
 	}
 }
 
