@@ -147,6 +147,8 @@ type Check struct {
 	Command string `json:"-"`
 	// IsAssumed means that the check has no result yet, so that only alpha can make it down.
 	IsAssumed bool `json:"-"`
+	// AwaitsFirstRun means that this node has scheduled or begun the first run.
+	AwaitsFirstRun bool `json:"-"`
 	// State is up, down, suspended, off, elsewhere (another node runs it), unknown (no result yet)
 	// or unchecked (it cannot run).
 	State  string       `json:"state"`

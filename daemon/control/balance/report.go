@@ -154,6 +154,7 @@ func (b *Balancer) checkStatus(n checks.Number) status.Check {
 	if out.Shared != nil && !out.Shared.Here {
 		out.State = status.HealthElsewhere
 	}
+	out.AwaitsFirstRun = out.State == status.HealthUnknown && (s.Next != 0 || s.Running)
 	return out
 }
 

@@ -196,8 +196,8 @@ func (s *Service) announceLocalFailures() {
 	s.set.SendVRRP(&ipc.Message{Tracker: t})
 }
 
-// FailingChecks returns a function that names the checks of real servers that fail, and those that alpha keeps
-// down until their first result. It caches its result, which is expensive with tens of thousands of servers.
+// FailingChecks returns a function that names the checks of real servers that fail, and those that have
+// no result yet. It caches its result, which is expensive with tens of thousands of servers.
 func (s *Service) FailingChecks() func(context.Context) (failing, pending []string) {
 	var mu sync.Mutex
 	var until time.Time
@@ -207,18 +207,18 @@ func (s *Service) FailingChecks() func(context.Context) (failing, pending []stri
 		defer mu.Unlock()
 		began := time.Now()
 		if !began.Before(until) && s.Balancer() != nil {
-			failing, pending = downChecks(s.Status(ctx).VirtualServers)
+			failing, pending = unhealthyChecks(s.Status(ctx).VirtualServers)
 			until = time.Now().Add(max(time.Second/2, 20*time.Since(began)))
 		}
 		return failing, pending
 	}
 }
 
-func downChecks(servers []status.VirtualServer) (failing, pending []string) {
+func unhealthyChecks(servers []status.VirtualServer) (failing, pending []string) {
 	for v := range xslices.Refs(servers) {
 		for r := range xslices.Refs(v.RealServers) {
 			for x := range xslices.Refs(r.Checks) {
-				if x.State == status.HealthDown {
+				if x.State == status.HealthDown || x.AwaitsFirstRun {
 					list := phrase.Either(x.IsAssumed, &pending, &failing)
 					*list = append(*list, x.Kind+" of "+r.Name+" in "+v.Name)
 				}
