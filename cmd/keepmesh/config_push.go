@@ -186,7 +186,7 @@ func wanted(cmd *cobra.Command, c *client.Client, args, skip []string, welcome f
 			return nil, err
 		}
 	}
-	if len(own.files) > 0 && len(args) == 0 && !own.isOnlyFile {
+	if len(own.files) > 0 && len(args) == 0 && !own.isCommonFile {
 		for _, node := range own.edited {
 			fmt.Fprintf(cmd.ErrOrStderr(), "note: the file of %s was edited since it was loaded. The merge applies those edits to %[1]s only; "+
 				"to apply a file to all nodes, name it\n", node)
@@ -198,10 +198,11 @@ func wanted(cmd *cobra.Command, c *client.Client, args, skip []string, welcome f
 
 // nodeFiles are the nodes' own files before the first push.
 type nodeFiles struct {
-	files      []confmerge.File
-	edited     []string // the nodes whose file has changed since it was loaded
-	isOnlyFile bool     // the local one was edited and the others are empty, so there is nothing to merge
-	serving    bool     // one of them has an instance or a virtual server
+	files  []confmerge.File
+	edited []string // the nodes whose file has changed since it was loaded
+	// isCommonFile means that the local file was edited, and can replace the others without a loss.
+	isCommonFile bool
+	serving      bool // one of them has an instance or a virtual server
 }
 
 func fetchNodeFiles(ctx context.Context, c *client.Client, local string, skip []string) (own nodeFiles, err error) {
@@ -227,9 +228,25 @@ func fetchNodeFiles(ctx context.Context, c *client.Client, local string, skip []
 			own.serving = own.serving || len(model.Instances)+len(model.VirtualServers) > 0
 		}
 	}
-	othersHaveFiles := slices.ContainsFunc(own.files, func(f confmerge.File) bool { return f.Node != local && !f.Bundle.Empty() })
-	own.isOnlyFile = slices.Contains(own.edited, local) && !othersHaveFiles
+	if at := slices.Index(names, local); at >= 0 && packed[at].Edited {
+		own.isCommonFile = own.hadCommonFile(&packed[at])
+	}
 	return own, nil
+}
+
+// hadCommonFile reports whether the other files are empty, or differ from a node's file before its edit only
+// in the settings that confmerge.Adapt keeps.
+func (own *nodeFiles) hadCommonFile(edited *client.ConfigFile) bool {
+	others := slices.DeleteFunc(slices.Clone(own.files), func(f confmerge.File) bool { return f.Node == edited.Node || f.Bundle.Empty() })
+	if len(others) == 0 {
+		return true
+	}
+	loaded, err := versions.Unpack(edited.Loaded)
+	if err != nil {
+		return false // an older daemon does not report it
+	}
+	adapted, err := confmerge.Adapt(loaded, edited.Node, own.files)
+	return err == nil && slices.Equal(keptBy(adapted, others), sourcesOf(others))
 }
 
 // merge makes one configuration of the files.

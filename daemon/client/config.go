@@ -191,6 +191,8 @@ type ConfigFile struct {
 	ID string `json:"id,omitempty"`
 	// Edited means that the file has changed since the node loaded it.
 	Edited bool `json:"edited,omitempty"`
+	// Loaded is the packed text that the node runs, if Edited is set. Releases before capability 12 do not report it.
+	Loaded []byte `json:"loaded,omitempty"`
 	// Away means that the node is unreachable. Packed is then its file as of AsOf, or empty if that
 	// is unknown.
 	Away bool      `json:"away,omitempty"`

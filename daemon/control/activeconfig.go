@@ -31,6 +31,9 @@ func newActiveConfig(cfg *settings.Control) *activeConfig {
 	if cfg.InForce.Version == 0 {
 		c.Hash = inforce.Hash(&cfg.Bundle)
 	}
+	if cfg.InForce.Version == 0 && cfg.Mesh != nil {
+		c.Loaded = new(cfg.Bundle)
+	}
 	return c
 }
 

@@ -86,6 +86,33 @@ func TestFirstPushMergesAnEditedFile(t *testing.T) {
 	f.exits(f.node(2), "config show --effective", 0, "garp_master_delay 12")
 }
 
+func TestFirstPushAppliesAnEditToNodesWithTheSameFile(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t, fleetOptions{nodes: 2, advert: fast})
+	f.startAll()
+	f.holds(fleetVIP, "n1")
+	f.run(f.node(1).Host, "sed", "-i", "s/virtual_router_id 51/virtual_router_id 61/", "/etc/keepalived/keepalived.conf")
+	f.exits(f.node(1), "config push --yes --now", 0, "51 -> 61")
+	f.exits(f.node(2), "config show --effective", 0, "virtual_router_id 61", "priority 200")
+	f.holds(fleetVIP, "n1")
+}
+
+func TestRollbackOfTheFirstPushLoadsNoEdit(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t, fleetOptions{nodes: 2, advert: fast, conf: func(int, string) string { return idiom{150, ""}.text() }})
+	for _, m := range f.nodes {
+		f.run(m.Host, "touch", "/run/web")
+	}
+	f.startAll()
+	f.holds(fleetVIP, "n1")
+	for _, m := range f.nodes {
+		f.run(m.Host, "sed", "-i", "s,/run/web,/run/wbe,", "/etc/keepalived/keepalived.conf")
+	}
+	f.exits(f.node(1), "config push --yes --now", 1, "rolled back")
+	f.cluster(f.node(1), "have a holder and a backup", func(s *statusOf) bool { return found(s) != nil && len(found(s).FitBackups) == 1 })
+	f.holds(fleetVIP, "n1")
+}
+
 func TestClustersOfOneAreNotFencedAndCanBeJoined(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, fleetOptions{advert: fast, expect: 1, mesh: underQuorum("")})
@@ -106,4 +133,26 @@ func TestClustersOfOneAreNotFencedAndCanBeJoined(t *testing.T) {
 	f.exits(f.node(3), "cluster reset", 1, "would be lost")
 	f.mustCLI(f.node(3), "cluster", "reset", "--force")
 	f.cluster(f.node(1), "be fenced by three voters", func(s *statusOf) bool { return s.Quorum.Voters == 3 && found(s).Fencing.Fenced })
+}
+
+func TestPushWaitsForTheFirstRunOfAServersCheck(t *testing.T) {
+	t.Parallel()
+	var text string
+	f, _ := shopsWith(t, 1, "", "", fleetOptions{nodes: 2, advert: fast, conf: func(_ int, own string) string {
+		text = own
+		return own
+	}})
+	f.startAll()
+	f.holds(fleetVIP, "n1")
+	// The check connects, and then waits for a reply beyond both watches.
+	silent, err := f.hostNamed("client").Listen("tcp", "10.7.0.200:8100")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer silent.Close()
+	hanging := "HTTP_GET {\nurl {\npath /\n}\nconnect_port 8100\nconnect_timeout 8"
+	next := edit(t, text, "TCP_CHECK {\n            connect_timeout 1", hanging)
+	if code, out := f.push(f.node(2), next, "--watch=1s"); code != 1 || !strings.Contains(out, "HTTP_GET of") {
+		t.Errorf("the push exits with %d:\n%s", code, out)
+	}
 }

@@ -1,7 +1,6 @@
 package push
 
 import (
-	"context"
 	"reflect"
 	"slices"
 
@@ -9,7 +8,6 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/effects"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
-	"github.com/keepmesh/keepmesh/daemon/versions"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 )
 
@@ -110,20 +108,4 @@ func without(checks, others map[string]any) (ids []string) {
 		}
 	}
 	return ids
-}
-
-// mustVerify reports whether an unforced push with --now may change what any node tracks. Before the first
-// push, a node whose file was edited runs a configuration that is no longer known.
-func (c *Pusher) mustVerify(ctx context.Context, push *versions.Push, routers []effects.Router) bool {
-	if !push.Options.Now || push.Options.Force {
-		return false
-	}
-	if effects.ChangesTracking(routers) {
-		return true
-	}
-	if push.Former > 0 {
-		return false
-	}
-	files, _ := c.allFiles(ctx) // the error concerns only nodes that take no part
-	return slices.ContainsFunc(files, func(f client.ConfigFile) bool { return f.Edited && !f.Away })
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/versionlog"
 	"github.com/keepmesh/keepmesh/daemon/effects"
 	"github.com/keepmesh/keepmesh/daemon/versions"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/mesh"
 )
 
@@ -141,7 +142,7 @@ func (c *Pusher) activeConfigs(ctx context.Context, members []mesh.Node) map[str
 		case runs.version > 0 && !r.Detached:
 		case r.Silent:
 			if f, err := readLastFile(c.lastFileOf(host.PlainID(n.UUID))); err == nil {
-				runs.text, _ = versions.Unpack(f.Packed)
+				runs.text = loadedText(&f.ConfigFile)
 			}
 		default:
 			runs.text = c.ownOf(ctx, &n)
@@ -162,13 +163,18 @@ func (c *Pusher) activeConfigs(ctx context.Context, members []mesh.Node) map[str
 	return out
 }
 
-// ownOf returns a member's own file, or nil if it cannot be fetched.
+// ownOf returns a member's own file as it has loaded it, or nil if it cannot be fetched.
 func (c *Pusher) ownOf(ctx context.Context, n *mesh.Node) *config.Bundle {
 	f, err := c.ownFile(ctx, n)
 	if err != nil {
 		return nil
 	}
-	b, _ := versions.Unpack(f.Packed)
+	return loadedText(&f)
+}
+
+// loadedText returns a file without the edits that its node has not loaded, or nil if it is damaged.
+func loadedText(f *client.ConfigFile) *config.Bundle {
+	b, _ := versions.Unpack(phrase.Either(f.Loaded != nil, f.Loaded, f.Packed))
 	return b
 }
 

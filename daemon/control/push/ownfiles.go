@@ -41,6 +41,9 @@ func (c *Pusher) own() (client.ConfigFile, error) {
 	}
 	out.Edited = t.Version == 0 && inforce.Hash(&cfg.Bundle) != t.Hash
 	var err error
+	if out.Edited && t.Loaded != nil {
+		out.Loaded, _ = versions.Pack(t.Loaded) // without it, the edited file stands in
+	}
 	out.Packed, err = versions.Pack(&cfg.Bundle)
 	return out, err
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/effects"
+	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/versions"
 	"github.com/keepmesh/keepmesh/mesh"
 )
@@ -174,7 +175,7 @@ func warning(format string, args ...any) client.ConfigProblem {
 }
 
 // running parses the active configuration again. It does not apply pushed_commands, so a refusal
-// never counts as a known error.
+// never counts as a known error. The errors of an own file with edits that are not loaded yet do count.
 func (c *Pusher) running() (*config.Config, []config.Problem) {
 	text, err := c.disk.Choose(c.set.Text().OwnFile)
 	if err != nil {
@@ -188,7 +189,13 @@ func (c *Pusher) running() (*config.Config, []config.Problem) {
 	}
 	machine.NodeID = t.NodeID
 	machine.Chosen = t.Interfaces
-	return config.Load(text.Source, machine)
+	model, problems := config.Load(text.Source, machine)
+	isEdited := t.Loaded != nil && text.Mark.Version == 0 && model != nil && inforce.Hash(&model.Bundle) != t.Hash
+	if !isEdited {
+		return model, problems
+	}
+	loaded, more := config.Load(t.Loaded, machine)
+	return cmp.Or(loaded, model), append(problems, more...)
 }
 
 const checkTime = 30 * time.Second // timeout for validating a large configuration

@@ -28,7 +28,8 @@ type loader struct {
 	gate        *gateOwner    // nil in the trial of a restart, which attaches no gate
 	dataDirs    *dataDirLocks // nil in that trial too
 	addresses   addressWatch
-	keyLost     bool // the mesh has been off since startup because the key file is unusable
+	beforeTrial *config.Bundle // the own file as it ran before the first push; nil once another version is loaded
+	keyLost     bool           // the mesh has been off since startup because the key file is unusable
 }
 
 // input is everything that a Version is built from. A startup or a reload reads it from the files

@@ -16,6 +16,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/guardian"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/restart"
+	"github.com/keepmesh/keepmesh/daemon/settings"
 )
 
 // text returns the configuration that this node must run now, which is its own file or the pushed
@@ -50,6 +51,9 @@ func (l *loader) text(mesh *config.Mesh, node nodeNames, running *guardian.Versi
 		text.Source = &running.Control.Bundle
 		return text, nil
 	}
+	if running != nil && running.Control.InForce.Version != text.Mark.Version {
+		l.restoreOwnText(&text, &j, &running.Control)
+	}
 	if running != nil && text.Mark.Version != 0 && running.Control.InForce.Version == text.Mark.Version {
 		// Only an operator's reload gets here.
 		err := l.refuseOwnEdits(disk, text.Mark.Version, node)
@@ -65,6 +69,19 @@ func (l *loader) text(mesh *config.Mesh, node nodeNames, running *guardian.Versi
 		}
 	}
 	return text, nil
+}
+
+// restoreOwnText makes the rollback of a first push return to the text that ran before it. The own file may
+// have the very edit that is rolled back. Call it at each change of the version.
+func (l *loader) restoreOwnText(next *inforce.Text, j *inforce.Journal, running *settings.Control) {
+	isRollback := j.WentBack != nil && j.WentBack.Push == running.InForce.Trial
+	if isRollback && next.Mark.Version == 0 && l.beforeTrial != nil {
+		next.Source = l.beforeTrial
+	}
+	l.beforeTrial = nil
+	if running.InForce.Version == 0 && !running.Bundle.Empty() {
+		l.beforeTrial = new(running.Bundle)
+	}
 }
 
 // begin repairs the journal at startup if necessary, and asks the members for the active version.
