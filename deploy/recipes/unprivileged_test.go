@@ -47,6 +47,9 @@ func TestOrdinaryUser(t *testing.T) {
 	s.keepsFilesOfRoot()
 	s.refuses("lb1", "keepmesh cluster join --witness web "+token, "does not belong to root")
 
+	s.write("lb3", "/etc/systemd/system.attached/keepalived.service", "")
+	s.refuses("lb3", "systemctl restart keepmesh", "Assertion failed")
+	s.run("lb3", "rm /etc/systemd/system.attached/keepalived.service && systemctl start keepmesh")
 	s.write("lb2", "/etc/keepmesh/witness/web/mesh.conf", "")
 	s.refuses("lb2", "systemctl restart keepmesh", "Assertion failed")
 	s.run("lb2", `set -e
