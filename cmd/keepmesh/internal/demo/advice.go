@@ -42,7 +42,7 @@ func (opt Options) containerAdvice() string {
 // simulation returns a shell command that needs no privileges.
 func simulation() string {
 	simulate := func(file string) string {
-		return os.Args[0] + " simulate -f " + file + ` --node lb1,lb2,lb3 "lb1 dies"`
+		return os.Args[0] + " simulate -f " + file + ` --node lb1,lb2,lb3 "lb3 dies"`
 	}
 	for _, file := range []string{"deploy/examples/three-nodes.conf", "/usr/share/doc/keepmesh/examples/three-nodes.conf"} {
 		if _, err := os.Stat(file); err == nil {
