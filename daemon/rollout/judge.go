@@ -65,6 +65,9 @@ type Baseline struct {
 	Unused []string `json:"unused,omitempty"`
 }
 
+// maxKnownPending limits a node's pending checks in a Baseline, because all checks are pending at startup.
+const maxKnownPending = 100
+
 // Before returns the baseline of a push, so that problems that already exist do not roll it back.
 func Before(nodes []Seen, answered Answered) Baseline {
 	holders, configured, _ := holding(nodes)
@@ -80,6 +83,9 @@ func Before(nodes []Seen, answered Answered) Baseline {
 	for _, n := range nodes {
 		for _, w := range n.problems() {
 			b.Wrong = append(b.Wrong, w.key+" "+n.Node)
+		}
+		for _, check := range n.Pending[:min(len(n.Pending), maxKnownPending)] {
+			b.Wrong = append(b.Wrong, "pending "+check+" "+n.Node)
 		}
 		for i := range n.Instances {
 			b.Instances = append(b.Instances, n.Instances[i].Name)
@@ -276,7 +282,7 @@ func (j *Judge) Look(now time.Duration, nodes []Seen, answered Answered) (Bad, b
 		lasted = lasted && enough
 		return enough
 	}
-	j.Awaits = slices.ContainsFunc(nodes, func(n Seen) bool { return n.Runs && len(n.Pending) > 0 })
+	j.Awaits = slices.ContainsFunc(nodes, j.hasNewPending)
 	var found []Bad
 	isHandingOver := false
 	if j.OnlyOutages {
@@ -293,6 +299,11 @@ func (j *Judge) Look(now time.Duration, nodes []Seen, answered Answered) (Bad, b
 		return Bad{}, false
 	}
 	return found[0], true
+}
+
+// hasNewPending reports whether the new version has made a check of a node pending.
+func (j *Judge) hasNewPending(n Seen) bool {
+	return n.Runs && slices.ContainsFunc(n.Pending, func(check string) bool { return !j.known("pending " + check + " " + n.Node) })
 }
 
 // onAddresses returns the problems with the holders, and whether a handover excuses an address without one.

@@ -64,3 +64,13 @@ func TestPendingCheckExtendsTheWatchUpToItsLimit(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyNewPendingChecksAreAwaited(t *testing.T) {
+	j := Judge{Baseline: Before([]Seen{{Node: "a", Pending: []string{"old"}}}, Answered{})}
+	for check, want := range map[string]bool{"old": false, "new": true} {
+		j.Look(0, []Seen{{Node: "a", Runs: true, Pending: []string{check}}}, Answered{})
+		if j.Awaits != want {
+			t.Errorf("the %s check is awaited: %t", check, j.Awaits)
+		}
+	}
+}
