@@ -187,9 +187,9 @@ func wanted(cmd *cobra.Command, c *client.Client, args, skip []string, welcome f
 		}
 	}
 	if len(own.files) > 0 && len(args) == 0 && !own.isCommonFile {
-		for _, node := range own.edited {
+		if len(own.edited) > 0 && len(own.edited) < len(own.files) {
 			fmt.Fprintf(cmd.ErrOrStderr(), "note: the file of %s was edited since it was loaded. The merge applies those edits to %[1]s only; "+
-				"to apply a file to all nodes, name it\n", node)
+				"to apply a file to all nodes, name it\n", phrase.Listed(own.edited))
 		}
 		return own.merge(welcome)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/effects"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/daemon/versions"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 )
 
@@ -108,4 +109,9 @@ func without(checks, others map[string]any) (ids []string) {
 		}
 	}
 	return ids
+}
+
+// mustVerify reports whether an unforced push with --now changes what any node tracks.
+func mustVerify(opt *versions.Options, routers []effects.Router) bool {
+	return opt.Now && !opt.Force && effects.ChangesTracking(routers)
 }

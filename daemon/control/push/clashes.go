@@ -14,6 +14,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/effects"
 	"github.com/keepmesh/keepmesh/daemon/versions"
 	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/mesh"
 )
 
@@ -22,7 +23,38 @@ import (
 func (c *Pusher) judgeClashes(routers []effects.Router) effects.Verdict {
 	v := effects.Judge(routers)
 	v.Refusal = cmp.Or(effects.TakesOwn(routers, ownAddresses(c.set.View())), v.Refusal, endOfService(routers))
+	if h, _ := c.Head(); h.Kept == 0 {
+		v.Refusal = cmp.Or(v.Refusal, splitByEdits(routers))
+	}
 	return v
+}
+
+// splitByEdits refuses a first push after which the members would ignore each other's adverts, as when the
+// merge includes a new VRID in the file of only one.
+func splitByEdits(routers []effects.Router) string {
+	var members []effects.Member
+	now, next := map[string]*config.Config{}, map[string]*config.Config{}
+	wasInOrder := map[netip.Addr]bool{} // the addresses that are configured now, and have no clash
+	for r := range xslices.Refs(routers) {
+		if r.Keeps != effects.Reached || r.Now == nil {
+			continue
+		}
+		members = append(members, effects.Member{Name: r.Name, Answers: true})
+		now[r.Name], next[r.Name] = r.Now, r.Next
+		for _, i := range r.Now.Instances {
+			for _, a := range i.Addresses() {
+				wasInOrder[a.Prefix.Addr()] = true
+			}
+		}
+	}
+	for _, x := range effects.Clashes(effects.Apart(members, now)) {
+		delete(wasInOrder, x.Address)
+	}
+	clashes := slices.DeleteFunc(effects.Clashes(effects.Apart(members, next)), func(x effects.Clash) bool { return !wasInOrder[x.Address] })
+	if err := clashError(clashes, "make the same edit in all files, or name the file that all nodes should run"); err != nil {
+		return err.Error()
+	}
+	return ""
 }
 
 // ownAddresses maps the members' API and advert source addresses to their names.

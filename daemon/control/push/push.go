@@ -15,7 +15,6 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/versionlog"
-	"github.com/keepmesh/keepmesh/daemon/effects"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/rollout"
 	"github.com/keepmesh/keepmesh/daemon/versions"
@@ -122,7 +121,7 @@ func (c *Pusher) begin(ctx context.Context, want *client.ConfigPush, b *config.B
 		ID: strings.ToLower(rand.Text()[:8]), Version: max(h.Last, h.Kept) + 1, Former: h.Kept, Who: want.Who, From: c.set.Name, Since: now,
 		State: versions.Trying, Options: want.Options, Together: verdict.Together || order.Together, Steps: order.Steps, HandOver: order.HandOver,
 	}
-	push.Verifies = want.Options.Now && !want.Options.Force && effects.ChangesTracking(routers)
+	push.Verifies = mustVerify(&want.Options, routers)
 	var seen []rollout.Seen
 	reports := c.reports(ctx, rollout.Silence, names, configOrder{Push: push.ID, Version: push.Version, Brief: !push.IsJudged()})
 	for i := range reports {
