@@ -44,9 +44,10 @@ type channel struct {
 	kind    string // of the alarm about its failure
 
 	retries incident.Retries
-	isBusy  bool  // a delivery is in progress
-	err     error // of the last attempt on this node
-	refusal error // for which this node has given up a message; nil after a delivery or a reload
+	isBusy  bool     // a delivery is in progress
+	err     error    // of the last attempt on this node
+	logged  []string // the errors in the log since the last delivery; at most maxLoggedErrors
+	refusal error    // for which this node has given up a message; nil after a delivery or a reload
 }
 
 func newChannels() map[incident.Channels]*channel {
@@ -158,11 +159,19 @@ func (s *Service) record(id incident.Channels, m *incident.Message, mailed []str
 	})
 }
 
+const maxLoggedErrors = 10
+
 // noteResult keeps the result of an attempt for status, and logs a new error.
 func (s *Service) noteResult(id incident.Channels, err error) {
 	s.mu.Lock()
 	c := s.channels[id]
-	isNew := err != nil && (c.err == nil || c.err.Error() != err.Error())
+	if c.err == nil {
+		c.logged = nil
+	}
+	isNew := err != nil && len(c.logged) < maxLoggedErrors && !slices.Contains(c.logged, err.Error())
+	if isNew {
+		c.logged = append(c.logged, err.Error())
+	}
 	c.err = err
 	if err == nil {
 		c.refusal = nil

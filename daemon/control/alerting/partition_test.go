@@ -1,11 +1,14 @@
 package alerting
 
 import (
+	"errors"
+	"log/slog"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/core/incident"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
@@ -58,5 +61,17 @@ func TestRepairSendsOnlyRealOutages(t *testing.T) {
 				})
 			})
 		})
+	}
+}
+
+func TestAlternatingErrorsAreLoggedOnce(t *testing.T) {
+	var log strings.Builder
+	s := New(nil, Settings{Log: slog.New(slog.NewTextHandler(&log, nil))})
+	timeout, refused := errors.New("exit 28"), errors.New("exit 7")
+	for _, err := range []error{timeout, refused, timeout, refused, nil, timeout} {
+		s.noteResult(incident.Program, err)
+	}
+	if lines := strings.Count(log.String(), "\n"); lines != 3 {
+		t.Errorf("got %d lines, want 3:\n%s", lines, &log)
 	}
 }
