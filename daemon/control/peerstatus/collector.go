@@ -112,6 +112,7 @@ func (c *Collector) report(ctx context.Context, view *mesh.View, n *mesh.Node, r
 	if isPatient {
 		timeout, silence = longReplyTimeout, 2*hostprobe.ReplyTimeout
 	}
+	whole := ctx
 	ctx, giveUp := context.WithCancelCause(ctx)
 	defer giveUp(nil)
 	ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -141,7 +142,11 @@ func (c *Collector) report(ctx context.Context, view *mesh.View, n *mesh.Node, r
 	if err != nil {
 		report = c.reportOfSilent(ctx, view, n, diagnose, relay)
 		report.Signs.Untrusted = errors.Is(err, link.ErrOtherKey)
-		return report
+		again, hasReturned := c.retryReturning(whole, n, report.Signs.Port)
+		if !hasReturned {
+			return report
+		}
+		report = again
 	}
 	report.Signs = status.Signs{Address: n.Addr.String()}
 	if pings != nil {
@@ -151,6 +156,18 @@ func (c *Collector) report(ctx context.Context, view *mesh.View, n *mesh.Node, r
 		}
 	}
 	return report
+}
+
+// retryReturning repeats the request to a lost member whose port accepts connections. The first request may
+// be from before the repair of the network, and would make the daemon look stalled.
+func (c *Collector) retryReturning(ctx context.Context, n *mesh.Node, port status.Sign) (report status.Node, hasReturned bool) {
+	if port != status.Answers || n.Status == mesh.Alive {
+		return report, false
+	}
+	ctx, cancel := context.WithTimeout(ctx, replyTimeout(n))
+	defer cancel()
+	report, err := fetchReport(ctx, c.Transport, host.APIAddrs(n))
+	return report, err == nil
 }
 
 // reportOfSilent describes a member whose report could not be fetched.

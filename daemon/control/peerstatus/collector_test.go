@@ -89,6 +89,32 @@ func testAMemberWithoutAReportIsDescribedFromGossip(t *testing.T) {
 	}
 }
 
+func TestLostMemberIsAskedAgainOnceWhenItsPortAnswers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for failures, wantLive := range map[int]bool{1: true, 100: false} {
+			apis, requests := memberAPIs{}, 0
+			addr := apis.add(t, func(w http.ResponseWriter, r *http.Request) {
+				requests++
+				if requests <= failures {
+					http.NotFound(w, r)
+					return
+				}
+				host.Reply(w, status.Node{Name: "lb2", Live: true})
+			})
+			c := Collector{
+				Gossip:       fixedGossip{Self: "1", Nodes: []mesh.Node{{UUID: "2", Name: "lb2", Status: mesh.Dead, Addr: addr, RTT: time.Second}}},
+				Transport:    apis,
+				LastSnapshot: func() ipc.Snapshot { return ipc.Snapshot{} },
+			}
+			_, reports := c.Reports(t.Context(), false)
+			if reports[0].Live != wantLive || requests != 2 {
+				t.Errorf("after %d failures, the member is live: %t, with %d requests", failures, reports[0].Live, requests)
+			}
+		}
+		time.Sleep(time.Minute) // for the probes of the host to end
+	})
+}
+
 // collectingHost is a Host whose status comes from a Collector.
 type collectingHost struct {
 	host.Host
