@@ -92,6 +92,7 @@ func (p *process) collectStatus(ctx context.Context) (in diagnose.Input) {
 			}
 		}
 		in.OtherClusters = xslices.Map(m.InOtherClusters(), func(p consensus.Peer) string { return p.Name })
+		in.Returned = m.Returned(diagnose.RejoinTime)
 		in.Absent = stoppedMembers(view, in.Voters)
 		if head, ok := m.pusher.Head(); ok {
 			in.Push = runningPush(&head)

@@ -45,6 +45,8 @@ type Member struct {
 	certificates atomic.Pointer[watchedChain] // see expiryAlarms
 	renewalAlarm atomic.Pointer[status.Alarm] // nil unless the files of tls { } were unusable at the last read
 
+	returns sync.Map // by name, the time.Time at which a dead member was last seen alive again
+
 	binding       *binding
 	port          *link.Listener
 	transport     *http.Transport             // to the API of other members; keeps connections open for a while

@@ -91,10 +91,23 @@ func (m *Member) memberChanged(n *mesh.Node, previous mesh.Status) {
 	if n.Status != mesh.Alive {
 		return
 	}
+	if previous == mesh.Dead {
+		m.returns.Store(n.Name, time.Now())
+	}
 	m.manager.hooks.MemberAlive(n)
 	if delay, needed := m.tenureCheckDelay(n); needed {
 		time.AfterFunc(delay, func() { m.checkTenure(n) })
 	}
+}
+
+// Returned names the members that gossip has lost, and has found again within a time.
+func (m *Member) Returned(within time.Duration) (names []string) {
+	for name, at := range m.returns.Range {
+		if time.Since(at.(time.Time)) < within {
+			names = append(names, name.(string))
+		}
+	}
+	return names
 }
 
 // memberCodes has the reason code of the event for each status that a member can enter. Suspect is

@@ -190,6 +190,15 @@ func (c *alarmList) partlyReachable(in *Input, routers []*router) {
 
 const linkSilent = 10 * time.Second // a peer link that is silent for this long counts as blocked
 
+// RejoinTime is how long the peer link may lag behind the LAN after the repair of a network.
+const RejoinTime = 10 * time.Second
+
+// isRejoining reports whether gossip has lost a node that replies, or has only just found it again.
+func (in *Input) isRejoining(n *status.Node) bool {
+	isLost := func(m status.Member) bool { return m.Name == n.Name && m.Status == status.MemberDead }
+	return slices.Contains(in.Returned, n.Name) || slices.ContainsFunc(in.Members, isLost)
+}
+
 // holderHeardOnLANOnly returns the holder if v hears it on the LAN but not on the peer link,
 // although it sends on both. Otherwise it returns nil.
 func (r *router) holderHeardOnLANOnly(v *view, in *Input) *view {
@@ -201,7 +210,7 @@ func (r *router) holderHeardOnLANOnly(v *view, in *Input) *view {
 		return nil
 	}
 	settled := holder.age() >= 2*linkSilent && v.age() >= 2*linkSilent
-	if !settled || holder.inst.Stats.MeshSent == 0 {
+	if !settled || holder.inst.Stats.MeshSent == 0 || in.isRejoining(v.node) || in.isRejoining(holder.node) {
 		return nil
 	}
 	lan, link := false, false

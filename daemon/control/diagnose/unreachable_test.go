@@ -229,6 +229,13 @@ func TestClosedPortsAreNamed(t *testing.T) {
 	if text := strings.Join(Assemble(in).Warnings, "\n"); !strings.Contains(text, want) {
 		t.Errorf("with the peer link closed:\n%s", text)
 	}
+	for _, name := range []string{"lb1", "lb2"} {
+		in.Returned = []string{name}
+		if text := strings.Join(Assemble(in).Warnings, "\n"); strings.Contains(text, "peer link") {
+			t.Errorf("%s has just returned:\n%s", name, text)
+		}
+	}
+	in.Returned = nil
 	holder.Stats.MeshSent = 0
 	if text := strings.Join(Assemble(in).Warnings, "\n"); strings.Contains(text, "peer link") {
 		t.Errorf("nothing is sent there:\n%s", text)
