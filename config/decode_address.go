@@ -84,9 +84,16 @@ func (d *decoder) addressLine(l *stmt) (Address, bool) {
 		return *a, d.failAt(l, l.key, "is in a form that cannot be assigned to an interface", "write IPv4 in dotted notation")
 	}
 	c := newCursor(d, l)
+	isRemark := false
 	for c.take(); c.more(); {
 		if t := c.take(); !readOption(addressOptions, c, t, a) {
-			d.failAt(l, t, fmt.Sprintf("%q is unknown, ignored", printable(t.Text)), d.table.hint("address", t.Text))
+			isRemark = isRemark || beginsRemark(t.Text)
+			message := fmt.Sprintf("%q is unknown, ignored", printable(t.Text))
+			if isRemark {
+				d.problemAt(t.Pos, Warning, d.code(l), l.kw.Name, message, "a comment starts with # or !")
+			} else {
+				d.failAt(l, t, message, d.table.hint("address", t.Text))
+			}
 		}
 		if c.bad {
 			return *a, false

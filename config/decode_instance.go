@@ -45,7 +45,11 @@ func state(d *decoder, s *stmt, t Token) {
 	}
 	switch {
 	case !known:
-		d.failAt(s, t, fmt.Sprintf("%q is unknown, taken as BACKUP", printable(t.Text)), "MASTER or BACKUP")
+		severity := Error
+		if meansBackup(t.Text) {
+			severity = Warning
+		}
+		d.problemAt(t.Pos, severity, d.code(s), s.kw.Name, fmt.Sprintf("%q is unknown, taken as BACKUP", printable(t.Text)), "MASTER or BACKUP")
 	case to == Master && d.inst.State == Backup:
 		d.advise(s, "is given twice, MASTER is used", "first at "+first.String())
 	case to == Backup && d.inst.State == Master:

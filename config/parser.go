@@ -408,9 +408,9 @@ func (p *parser) unknown(section string, s *stmt) {
 	}
 	problem.Keyword, problem.Hint = printable(s.key.Text), hint
 	problem.Message = "unknown keyword" + problem.ignoredPart()
-	// Many guides have this line in every checker.
-	if s.key.Text == "nb_get_retry" && strings.HasSuffix(section, "_CHECK") && !problem.skipsBlock {
-		problem.Severity, problem.Hint = Warning, "write retry instead"
+	isPlainLine := !problem.skipsBlock && !p.r.mesh
+	if advice, isHarmless := harmlessKeyword(section, s.key.Text); isHarmless && isPlainLine {
+		problem.Severity, problem.Hint = Warning, advice
 	}
 	p.d.reportHere(problem)
 	meant, words := "", s.words()
