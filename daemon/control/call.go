@@ -3,13 +3,12 @@ package control
 import (
 	"bytes"
 	"context"
-	"encoding/json"
-	"io"
+	"errors"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 
-	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/mesh"
@@ -24,7 +23,7 @@ func (h hostAdapter) Call(ctx context.Context, node, path string, request, respo
 		}
 		w := &localResponse{header: http.Header{}, code: http.StatusOK}
 		h.p.localRoutes.ServeHTTP(w, req)
-		return decodeResponse("", w.code, &w.body, response)
+		return callError("", host.ReadResponse(w.code, &w.body, response))
 	}
 	m := h.p.mesh()
 	if m == nil {
@@ -34,17 +33,7 @@ func (h hostAdapter) Call(ctx context.Context, node, path string, request, respo
 	if err != nil {
 		return err
 	}
-	req, err := host.NewRequest(ctx, n.Addr.String(), path, request)
-	if err != nil {
-		return err
-	}
-	host.MarkIdempotent(req)
-	res, err := (&http.Client{Transport: m.Transport()}).Do(req)
-	if err != nil {
-		return host.Errorf(http.StatusGatewayTimeout, "%s is unreachable: %w", node, host.StripURL(err))
-	}
-	defer res.Body.Close()
-	return decodeResponse(node, res.StatusCode, res.Body, response)
+	return callError(node, host.DoIdempotent(ctx, m.Transport(), n.Addr.String(), path, request, response))
 }
 
 func memberNamed(view mesh.View, name string) (*mesh.Node, error) {
@@ -61,22 +50,22 @@ func memberNamed(view mesh.View, name string) (*mesh.Node, error) {
 	return nil, host.Errorf(http.StatusGatewayTimeout, "%s is unreachable; run the command again when it is back", name)
 }
 
-// decodeResponse reads a node's response. node is empty for this one.
-func decodeResponse(node string, code int, body io.Reader, response any) error {
-	if code == http.StatusOK && response == nil {
-		return nil
+// callError gives a failed call its status code, and the node's name. node is empty for this one.
+func callError(node string, err error) error {
+	if _, isUnreachable := errors.AsType[*url.Error](err); isUnreachable {
+		return host.Errorf(http.StatusGatewayTimeout, "%s is unreachable: %w", node, host.StripURL(err))
 	}
-	if code == http.StatusOK {
-		return host.ReadJSON(body, response)
+	if errors.Is(err, host.ErrUnknownRoute) {
+		return host.Errorf(http.StatusBadGateway, "%s %w", node, err)
 	}
-	var f client.Failure
-	if json.NewDecoder(body).Decode(&f) != nil && code == http.StatusNotFound {
-		return host.Errorf(http.StatusBadGateway, "%s runs an older keepmesh that does not know this command; upgrade it", node)
+	refusal, isRefusal := errors.AsType[*host.Refusal](err)
+	if !isRefusal {
+		return err
 	}
 	if node != "" {
 		node += ": "
 	}
-	return host.Errorf(code, "%s%s", node, f.Error)
+	return host.Errorf(refusal.Code, "%s%w", node, refusal)
 }
 
 // localResponse is an http.ResponseWriter for a call that stays in this process.

@@ -127,7 +127,7 @@ func (n *node) Call(ctx context.Context, name, path string, order, answer any) e
 		return host.Errorf(http.StatusGatewayTimeout, "%s does not answer", name)
 	}
 	if isOld && (path == statePath || path == nominatePath) {
-		return host.Errorf(http.StatusBadGateway, "%s runs an older keepmesh", name)
+		return host.Errorf(http.StatusBadGateway, "%s %w", name, host.ErrUnknownRoute)
 	}
 	if o, ok := order.(nominateOrder); ok {
 		n.setNominee(name, !o.Withdraw)

@@ -141,7 +141,7 @@ func reportedLocations(there *status.Node) (out []location) {
 }
 
 // isUnknownRoute reports whether a call has failed because the node's release lacks the route.
-func isUnknownRoute(err error) bool { return hasStatus(err, http.StatusBadGateway) }
+func isUnknownRoute(err error) bool { return errors.Is(err, host.ErrUnknownRoute) }
 
 func hasStatus(err error, code int) bool {
 	reply, ok := errors.AsType[*host.Error](err)

@@ -266,7 +266,7 @@ func lacks(all []ipc.InstanceStatus, names []string) string {
 func (o *Operator) missing(ctx context.Context, node string, order *heldOrder) (string, error) {
 	var a heldAnswer
 	err := o.host.Call(ctx, node, "/v1/node/held", order, &a)
-	if reply, ok := errors.AsType[*host.Error](err); !ok || reply.Code != http.StatusBadGateway {
+	if !errors.Is(err, host.ErrUnknownRoute) {
 		return a.Missing, err
 	}
 	var n status.Node

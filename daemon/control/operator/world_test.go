@@ -475,7 +475,7 @@ func (n *node) Call(ctx context.Context, to, path string, order, answer any) err
 	case off || f == lost:
 		return silent
 	case x.old && (path == "/v1/node/aside" || path == "/v1/node/held"):
-		return host.Errorf(http.StatusBadGateway, "%s runs an older keepmesh that does not know this command; upgrade it", to)
+		return host.Errorf(http.StatusBadGateway, "%s %w", to, host.ErrUnknownRoute)
 	}
 	body, err := json.Marshal(order)
 	if err != nil {

@@ -1,9 +1,7 @@
 package push
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -20,50 +18,18 @@ import (
 )
 
 // peerClient calls the API of other nodes on the shared port, and reuses connections.
-type peerClient struct{ http *http.Client }
+type peerClient struct{ transport http.RoundTripper }
 
 // errOldRelease means that the node does not have the route.
 var errOldRelease = errors.New("runs a release that does not support pushed configuration; upgrade it, or leave it out with --skip")
 
-// call posts a request to a node, trying each of its addresses until one replies.
+// call posts a request to a node.
 func (a *peerClient) call(ctx context.Context, n *mesh.Node, path string, body, answer any) error {
-	text, err := json.Marshal(body)
-	if err != nil {
-		return err
-	}
-	var errs []error
-	for _, addr := range host.APIAddrs(n) {
-		err := a.post(ctx, "http://"+addr.String()+path, text, answer)
-		if err == nil || errors.Is(err, errOldRelease) {
-			return err
-		}
-		errs = append(errs, host.StripURL(err))
-	}
-	return errors.Join(errs...)
-}
-
-func (a *peerClient) post(ctx context.Context, url string, body []byte, answer any) error {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(body))
-	if err != nil {
-		return err
-	}
-	host.MarkIdempotent(req)
-	res, err := a.http.Do(req)
-	if err != nil {
-		return err
-	}
-	defer res.Body.Close()
-	switch {
-	case res.StatusCode == http.StatusNotFound, res.StatusCode == http.StatusMethodNotAllowed:
+	err := host.DoIdempotent(ctx, a.transport, n.Addr.String(), path, body, answer)
+	if errors.Is(err, host.ErrUnknownRoute) {
 		return errOldRelease
-	case res.StatusCode != http.StatusOK:
-		var f client.Failure
-		if json.NewDecoder(res.Body).Decode(&f) == nil && f.Error != "" {
-			return errors.New(f.Error)
-		}
-		return fmt.Errorf("answers %s", res.Status)
 	}
-	return host.ReadJSON(res.Body, answer)
+	return host.StripURL(err)
 }
 
 // memberNamed returns the member of a view that has this name.
@@ -150,19 +116,14 @@ func CatchUp(ctx context.Context, disk inforce.Disk, nodes http.RoundTripper, ad
 	if err != nil || len(addrs) == 0 || j.IsBranched() { // the members' version may be older than a branch's
 		return err
 	}
-	a := &peerClient{http: &http.Client{Transport: nodes}}
 	known := inforce.Agreed{Cluster: j.Cluster, Revision: j.Revision}
 	if _, err := disk.Bundle(j.Version); err == nil {
 		known.Kept = j.Version // otherwise the member sends it again
 	}
-	question, err := json.Marshal(&known)
-	if err != nil {
-		return err
-	}
 	var best *configNews
 	var errs []error
 	for news, err := range host.AsCompleted(addrs, func(addr string) (news configNews, err error) {
-		err = a.post(ctx, "http://"+addr+"/v1/config/news", question, &news)
+		err = host.DoIdempotent(ctx, nodes, addr, "/v1/config/news", &known, &news)
 		return news, err
 	}) {
 		if err != nil {

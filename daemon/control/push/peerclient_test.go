@@ -1,39 +1,32 @@
 package push
 
 import (
-	"io"
-	"net"
+	"errors"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
 	"testing"
+
+	"github.com/keepmesh/keepmesh/daemon/control/host"
+	"github.com/keepmesh/keepmesh/mesh"
 )
 
-// A host that has lost power resets the connections that other nodes have kept open.
-func TestRequestIsRetriedOnStaleConnection(t *testing.T) {
-	seen := map[string]bool{}
-	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !seen[r.RemoteAddr] {
-			seen[r.RemoteAddr] = true
-			_, _ = io.Copy(io.Discard, r.Body)
-			_, _ = io.WriteString(w, "{}")
-			return
-		}
-		c, _, err := w.(http.Hijacker).Hijack()
-		if err != nil {
-			t.Error(err)
-			return
-		}
-		_ = c.(*net.TCPConn).SetLinger(0)
-		c.Close()
-	}))
-	defer s.Close()
-	a := &peerClient{http: s.Client()}
-	for range 2 {
-		if err := a.post(t.Context(), s.URL, []byte("{}"), &struct{}{}); err != nil {
-			t.Error(err)
-		}
-	}
-	if len(seen) != 2 {
-		t.Errorf("%d connections, want a second one", len(seen))
+// refusingNode counts the requests that it refuses.
+type refusingNode struct{ requests int }
+
+func (n *refusingNode) RoundTrip(*http.Request) (*http.Response, error) {
+	n.requests++
+	w := httptest.NewRecorder()
+	host.Refuse(w, http.StatusConflict, errors.New("lb2 is not detached"))
+	return w.Result(), nil
+}
+
+func TestRefusedRequestIsNotRepeatedOnTheSecondPath(t *testing.T) {
+	n := &mesh.Node{Addr: netip.MustParseAddrPort("10.0.0.2:7946")}
+	n.Digest.Wire.More = []netip.Addr{netip.MustParseAddr("10.1.0.2")}
+	var node refusingNode
+	err := (&peerClient{&node}).call(t.Context(), n, "/v1/config/reattach", struct{}{}, &struct{}{})
+	if node.requests != 1 || err == nil || err.Error() != "lb2 is not detached" {
+		t.Errorf("got %d requests and the error %q", node.requests, err)
 	}
 }
