@@ -1,5 +1,10 @@
 package config
 
+import (
+	"slices"
+	"strings"
+)
+
 // CheckSyntax returns the problems of a configuration's statements and braces as the node nodeID
 // reads them. Unlike Load it does not check that blocks are complete, or anything on this host.
 func CheckSyntax(src Source, nodeID string, others ...string) []Problem {
@@ -14,4 +19,19 @@ func CheckSyntax(src Source, nodeID string, others ...string) []Problem {
 	}
 	sortProblems(*problems, p.r.order)
 	return *problems
+}
+
+// CheckForWitness returns the errors of a pushed configuration that concern a witness: those in the
+// settings with which it delivers alarms. The other nodes validate the rest, which may be incomplete
+// without their @id lines.
+func CheckForWitness(src Source, nodeID string, others ...string) []Problem {
+	return slices.DeleteFunc(CheckSyntax(src, nodeID, others...), func(p Problem) bool {
+		isUnreadable := p.Pos.Line == 0
+		return p.Severity != Error || !(isUnreadable || concernsAlarms(&p))
+	})
+}
+
+func concernsAlarms(p *Problem) bool {
+	isKeyword := func(prefix string) bool { return strings.HasPrefix(p.Keyword, prefix) }
+	return head(p.Path) == "global_defs" && slices.ContainsFunc([]string{"notify_alarm", "notification_email", "smtp_"}, isKeyword)
 }

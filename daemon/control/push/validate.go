@@ -75,7 +75,7 @@ type validateRequest struct {
 
 // check validates a configuration against this node's interfaces, users, scripts and release.
 // Errors that the running configuration has too do not reject the new one. A witness runs no
-// instance, so it checks only the syntax.
+// instance, so it checks only its own settings.
 func (c *Pusher) check(q *validateRequest) client.ConfigCheck {
 	out := client.ConfigCheck{Node: c.set.Name, FollowsOrder: true}
 	b, err := versions.Unpack(q.Packed)
@@ -110,7 +110,7 @@ func (c *Pusher) check(q *validateRequest) client.ConfigCheck {
 	self, _ := view.Find(c.set.UUID)
 	witness := self.Role == mesh.Witness
 	if witness {
-		problems = config.CheckSyntax(b, machine.NodeID, machine.Others...)
+		problems = config.CheckForWitness(b, machine.NodeID, machine.Others...)
 	} else {
 		next, problems = config.Load(b, machine)
 	}
@@ -175,7 +175,7 @@ func warning(format string, args ...any) client.ConfigProblem {
 }
 
 // running parses the active configuration again. It does not apply pushed_commands, so a refusal
-// never counts as a known error. The errors of an own file with edits that are not loaded yet do count.
+// never counts as a known error. Neither do the errors of an edit that is not loaded yet.
 func (c *Pusher) running() (*config.Config, []config.Problem) {
 	text, err := c.disk.Choose(c.set.Text().OwnFile)
 	if err != nil {
@@ -194,8 +194,8 @@ func (c *Pusher) running() (*config.Config, []config.Problem) {
 	if !isEdited {
 		return model, problems
 	}
-	loaded, more := config.Load(t.Loaded, machine)
-	return cmp.Or(loaded, model), append(problems, more...)
+	loaded, problems := config.Load(t.Loaded, machine)
+	return cmp.Or(loaded, model), problems
 }
 
 const checkTime = 30 * time.Second // timeout for validating a large configuration
