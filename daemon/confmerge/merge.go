@@ -26,7 +26,8 @@ func (f *File) id() string { return cmp.Or(f.ID, f.Node) }
 type text struct{ node, id, text string }
 
 // Merge returns one configuration that means the same on each node as that node's own file. The
-// guests also get the blocks that the others share.
+// guests also get the blocks that the others share. If the result has @id lines, any other host gets the
+// lowest priority.
 func Merge(files []File, guests ...string) (*config.Bundle, error) {
 	if len(files) == 0 {
 		return nil, errors.New("no node has a file")
@@ -42,7 +43,7 @@ func Merge(files []File, guests ...string) (*config.Bundle, error) {
 			out.Files = append(out.Files, config.BundleFile{Path: name, Text: join(textsOf(files, path), guests, ordered)})
 		}
 		if err = same(out, files, guests); err == nil {
-			return out, nil
+			return withLastPlace(out, files), nil
 		}
 	}
 	return nil, err
@@ -193,12 +194,12 @@ func withOwn(list, mine []*item) (out []*item) {
 	for _, x := range list {
 		if !slices.Contains(perNode, x.word()) {
 			out = append(out, x)
-		} else if y := find(mine, x.word()); y != nil {
+		} else if y := findActive(mine, x.word()); y != nil {
 			out = append(out, y)
 		}
 	}
 	for n, word := range perNode {
-		if y := find(mine, word); y != nil && find(list, word) == nil {
+		if y := findActive(mine, word); y != nil && find(list, word) == nil {
 			out = slices.Insert(out, min(n, len(out)), y)
 		}
 	}

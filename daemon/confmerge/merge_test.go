@@ -148,6 +148,8 @@ vrrp_instance VI_web {
 @^lb1 state BACKUP
     interface eth0
     virtual_router_id 51
+    # for hosts that have no @ line below
+    priority 49
 @lb1 priority 150
 @lb2 priority 100
 @lb3 priority 50

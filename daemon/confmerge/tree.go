@@ -1,6 +1,7 @@
 package confmerge
 
 import (
+	"iter"
 	"slices"
 	"strings"
 
@@ -38,6 +39,15 @@ func find(list []*item, word string) *item {
 		return list[n]
 	}
 	return nil
+}
+
+// findActive is find, but returns the last of several priority lines, which is the one that counts.
+func findActive(list []*item, word string) *item {
+	if word == "priority" {
+		list = slices.Clone(list)
+		slices.Reverse(list)
+	}
+	return find(list, word)
 }
 
 // parse reads a node's file, after formatting it if possible.
@@ -98,14 +108,54 @@ func read(lines []string, node string) (list []*item, usual, whole bool) {
 // own returns the lines that apply to the file's node, without their @id.
 func own(t text) (out []string) {
 	for l := range strings.Lines(t.text) {
-		l = strings.TrimRight(l, "\r\n")
-		if mark, rest, marked := marked(l); marked {
-			if id, not := strings.CutPrefix(mark, "^"); (id == t.id) == not {
-				continue
-			}
-			l = rest
+		if rest, applies := lineFor(t.id, strings.TrimRight(l, "\r\n")); applies {
+			out = append(out, rest)
 		}
-		out = append(out, l)
+	}
+	return out
+}
+
+// lineFor returns a line without its @id, and whether it applies to a host.
+func lineFor(id, line string) (rest string, applies bool) {
+	mark, rest, isMarked := marked(line)
+	if !isMarked {
+		return line, true
+	}
+	named, isNegated := strings.CutPrefix(mark, "^")
+	return rest, (named == id) != isNegated
+}
+
+// markedLines yields the mark, without its @, and the rest of each @id line.
+func markedLines(b *config.Bundle) iter.Seq2[string, string] {
+	return func(yield func(mark, rest string) bool) {
+		for _, f := range b.Files {
+			for line := range strings.Lines(f.Text) {
+				if mark, rest, isMarked := marked(strings.TrimRight(line, "\r\n")); isMarked && !yield(mark, rest) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// markedIDs returns the IDs of the @id lines, and those of the @^id lines.
+func markedIDs(b *config.Bundle) (selected, excluded []string) {
+	for mark := range markedLines(b) {
+		if id, isNegated := strings.CutPrefix(mark, "^"); isNegated {
+			excluded = append(excluded, id)
+		} else {
+			selected = append(selected, id)
+		}
+	}
+	return distinct(selected), distinct(excluded)
+}
+
+// distinct returns each non-empty ID once, in the order of its first appearance.
+func distinct(ids []string) (out []string) {
+	for _, id := range ids {
+		if id != "" && !slices.Contains(out, id) {
+			out = append(out, id)
+		}
 	}
 	return out
 }
