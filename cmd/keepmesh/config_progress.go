@@ -10,6 +10,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/versions"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 // watchPush prints the progress of a push until it ends. It tolerates a restart of the daemon. undo is
@@ -59,6 +60,9 @@ func watchPush(ctx context.Context, out io.Writer, c *client.Client, id string, 
 			case versions.Trying:
 				if subject, left := phase.update(&now, time.Now()); left > 0 {
 					once(subject, countdown(left), fmt.Sprintf("watching, %s left", left.Round(time.Second)))
+				} else {
+					key, text := awaitedChecks(now.Reports)
+					once("waiting", key, text)
 				}
 			}
 		}
@@ -120,6 +124,24 @@ func progress(r *client.ConfigReport) string {
 		return "is unreachable"
 	}
 	return ""
+}
+
+// maxListedChecks limits the checks that one line of the progress names.
+const maxListedChecks = 3
+
+// awaitedChecks names the checks that a push waits for, or returns empty strings. The key changes when the
+// first of them is decided.
+func awaitedChecks(reports []client.ConfigReport) (key, text string) {
+	var checks []string
+	for n := range reports {
+		for _, check := range reports[n].Awaited {
+			checks = append(checks, check+" on "+reports[n].Node)
+		}
+	}
+	if len(checks) == 0 {
+		return "", ""
+	}
+	return checks[0], "for the result of " + phrase.FirstOf(checks, maxListedChecks)
 }
 
 func ended(out io.Writer, now *client.Configs, id string, version uint64, undo string) error {

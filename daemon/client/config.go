@@ -62,6 +62,8 @@ type ConfigReport struct {
 	Failing []string `json:"failing,omitempty"`
 	// Pending lists the checks that have not run yet, or that count as failed although no run has failed.
 	Pending []string `json:"pending,omitempty"`
+	// Awaited lists the pending checks that the push waits for. Only Configs.Reports has it.
+	Awaited []string `json:"awaited,omitempty"`
 	// HandingOver means that slow demotion scripts of the node delay a takeover, or did so a moment ago.
 	HandingOver bool `json:"handing_over,omitempty"`
 }

@@ -12,9 +12,10 @@ const graceRising = 5 * time.Second
 
 // prospect sums up the nodes that have one address.
 type prospect struct {
-	canServe bool  // one of them can
-	isRising bool  // one of them only waits for a pending check
-	causes   []Bad // their new problems
+	canServe bool   // one of them can
+	isRising bool   // one of them only waits for a pending check
+	holder   string // the one that holds the address, if any
+	causes   []Bad  // their new problems
 	reported []time.Duration
 }
 
@@ -42,10 +43,18 @@ func (j *Judge) outages(now time.Duration, nodes []Seen, lasts lasting) (found [
 			grace = graceRising
 		}
 		if lasts("outage "+vip, now, grace, p.reported...) {
-			found = append(found, Bad{Node: p.causes[0].Node, Why: p.causes[0].Why + ", and no other node can serve " + vip + ". Use --force to keep such a version"})
+			found = append(found, Bad{Node: p.causes[0].Node, Why: p.causes[0].Why + ", and " + p.consequence(vip) + ". Use --force to keep such a version"})
 		}
 	}
 	return found
+}
+
+// consequence says what the problems mean for an address. A weighted check leaves it on its holder.
+func (p *prospect) consequence(vip string) string {
+	if p.holder == "" {
+		return "no other node can serve " + vip
+	}
+	return "no node for " + vip + " is healthy, although " + p.holder + " still holds it"
 }
 
 // addTo adds a node's instance to a prospect. A holder keeps serving in spite of the problems that it had before.
@@ -57,6 +66,9 @@ func (j *Judge) addTo(p *prospect, n *Seen, i *Instance) {
 		p.causes = append(p.causes, Bad{Node: n.Node, Why: problems[at].text})
 	}
 	p.canServe = p.canServe || len(problems) == 0 || (at < 0 && i.state() == ipc.Master)
+	if i.state() == ipc.Master {
+		p.holder = n.Node
+	}
 	p.isRising = p.isRising || n.isRising(i)
 	p.reported = append(p.reported, n.At)
 }
