@@ -60,7 +60,7 @@ func (p *pusher) flags(cmd *cobra.Command) {
 	f.BoolVar(&p.secrets, "secrets", false, secretsUsage)
 	f.StringVar(&p.comment, "comment", "", "a comment to show in 'config history'")
 	f.DurationVar(&p.options.Watch, "watch", 30*time.Second, "how long to watch the canary node, and then all nodes")
-	f.BoolVar(&p.options.Now, "now", false, "apply it on all nodes at once, without a canary; it is rolled back only if no node can serve an address any more")
+	f.BoolVar(&p.options.Now, "now", false, "apply it on all nodes at once, without a canary; it is rolled back only if an address has no healthy node left")
 	f.DurationVar(&p.options.Confirm, "confirm", 0, "roll back unless 'keepmesh config confirm' is run within this time")
 	f.StringSliceVar(&p.options.Skip, "skip", nil, "skip this node; it keeps its configuration until the next push")
 	f.Bool("json", false, "print the result as JSON, with the keys changed and version; progress goes to standard error")
@@ -187,9 +187,8 @@ func wanted(cmd *cobra.Command, c *client.Client, args, skip []string, welcome f
 		}
 	}
 	if len(own.files) > 0 && len(args) == 0 && !own.isCommonFile {
-		if len(own.edited) > 0 && len(own.edited) < len(own.files) {
-			fmt.Fprintf(cmd.ErrOrStderr(), "note: the file of %s was edited since it was loaded. The merge applies those edits to %[1]s only; "+
-				"to apply a file to all nodes, name it\n", phrase.Listed(own.edited))
+		if err := own.refusePartialEdit(); err != nil {
+			return nil, err
 		}
 		return own.merge(welcome)
 	}
@@ -198,8 +197,9 @@ func wanted(cmd *cobra.Command, c *client.Client, args, skip []string, welcome f
 
 // nodeFiles are the nodes' own files before the first push.
 type nodeFiles struct {
-	files  []confmerge.File
-	edited []string // the nodes whose file has changed since it was loaded
+	files    []confmerge.File
+	edited   []string // the nodes whose file has changed since it was loaded
+	unloaded []string // those of them whose edit is more than comments
 	// isCommonFile means that the local file was edited, and can replace the others without a loss.
 	isCommonFile bool
 	serving      bool // one of them has an instance or a virtual server
@@ -220,7 +220,11 @@ func fetchNodeFiles(ctx context.Context, c *client.Client, local string, skip []
 			return own, err
 		}
 		id := cmp.Or(f.ID, config.ReadingID(b, f.Node, "", names...))
-		own.files = append(own.files, confmerge.File{Node: f.Node, Bundle: b, ID: id})
+		file := confmerge.File{Node: f.Node, Bundle: b, ID: id}
+		own.files = append(own.files, file)
+		if hasUnloadedEdit(&f, &file) {
+			own.unloaded = append(own.unloaded, f.Node)
+		}
 		if f.Edited {
 			own.edited = append(own.edited, f.Node)
 		}
@@ -323,8 +327,9 @@ func fromFile(cmd *cobra.Command, c *client.Client, now *client.Configs, args []
 	}
 	// A damaged previous version must not block the push that replaces it.
 	if previous, err := c.ConfigText(cmd.Context(), now.Kept); err == nil {
-		warnOfLevelledPriorities(cmd.ErrOrStderr(), now, previous, w.text)
-		if lost := confmerge.LostDifferences(previous, w.text, now.IDOf(now.Node), ids); len(args) == 0 && len(lost) > 0 {
+		hosts := withoutWitnesses(cmd, c, now, ids)
+		warnOfLevelledPriorities(cmd.ErrOrStderr(), now.IDOf(now.Node), hosts, previous, w.text)
+		if lost := confmerge.LostDifferences(previous, w.text, now.IDOf(now.Node), hosts); len(args) == 0 && len(lost) > 0 {
 			w.old = cmp.Or(w.old, fmt.Sprintf("%s would replace the settings that other nodes have of their own (%s); keep them with lines such as `@NODE priority 90`",
 				file, phrase.FirstOf(lost, maxListedChanges)))
 		}
@@ -338,6 +343,15 @@ func memberIDs(now *client.Configs) (ids []string) {
 		ids = append(ids, now.IDOf(member))
 	}
 	return ids
+}
+
+// withoutWitnesses returns the IDs of the members that run instances. A witness reads the priority for
+// unnamed hosts, but has none to lose.
+func withoutWitnesses(cmd *cobra.Command, c *client.Client, now *client.Configs, ids []string) []string {
+	s, _ := c.Status(cmd.Context()) // without a reply, the push that follows reports the error
+	return slices.DeleteFunc(slices.Clone(ids), func(id string) bool {
+		return slices.ContainsFunc(s.Members, func(m status.Member) bool { return m.Role == status.RoleWitness && now.IDOf(m.Name) == id })
+	})
 }
 
 // warnOfUnknownIDs warns if a text has @id lines for names that no member has, while a member has
@@ -361,10 +375,10 @@ func warnOfUnknownIDs(w io.Writer, text *config.Bundle, members []string) {
 }
 
 // warnOfLevelledPriorities warns if a text gives all nodes the same priority where they now differ.
-func warnOfLevelledPriorities(w io.Writer, now *client.Configs, previous, text *config.Bundle) {
-	if all := confmerge.Levelled(previous, text, memberIDs(now)); len(all) > 0 {
+func warnOfLevelledPriorities(w io.Writer, local string, hosts []string, previous, text *config.Bundle) {
+	if all := confmerge.Levelled(previous, text, hosts); len(all) > 0 {
 		fmt.Fprintf(w, "warning: the nodes have different priorities for %s, but this file gives them all the same; "+
-			"write lines such as `@%s priority 100`, or use `keepmesh config edit`\n", strings.Join(all, ", "), now.IDOf(now.Node))
+			"write lines such as `@%s priority 100`, or use `keepmesh config edit`\n", strings.Join(all, ", "), local)
 	}
 }
 
