@@ -3,6 +3,7 @@ package mesh
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/netip"
@@ -13,6 +14,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/keepmesh/keepmesh/internal/logalarm"
+	"github.com/keepmesh/keepmesh/mesh/link"
 )
 
 // delegate implements memberlist's callback interfaces for a Mesh. memberlist calls it with its own
@@ -164,7 +166,8 @@ func (d *delegate) NotifyMerge(nodes []*memberlist.Node) error {
 
 // NotifyConflict reports one UUID at two addresses. Either the node came back elsewhere before its
 // old address was declared dead, which resolves itself, or its data directory was copied. The
-// second address is tried once the first is dead.
+// second address is tried once the first is dead. Gossip also repeats a node's previous address for a while
+// after a move, which is no conflict.
 func (d *delegate) NotifyConflict(existing, other *memberlist.Node) {
 	a, err := readMeta(d.id, &d.metas, other.Name, other.Meta)
 	if err != nil {
@@ -176,15 +179,44 @@ func (d *delegate) NotifyConflict(existing, other *memberlist.Node) {
 	if a.uuid == d.id.UUID() {
 		err := fmt.Errorf("this node, at %s, is also known at %s; either it has moved, or data_dir was copied "+
 			"and `keepmesh cluster reset` must be run on the copy", was, now)
-		_ = d.rejectLocked(err, netip.AddrPort{})
+		d.rejectIfRunningLocked(a.uuid, now, err, netip.AddrPort{})
 		return
 	}
-	if mem := d.members[a.uuid]; mem != nil {
+	mem := d.members[a.uuid]
+	if mem != nil {
 		mem.moved = now
 	}
 	err = fmt.Errorf("node %s is a member at %s and now also sends from %s; if it has moved, it is admitted once the old address "+
 		"is declared dead; if data_dir was copied, run `keepmesh cluster reset` on the copy", a.name, was, now)
+	if mem != nil && a.Boot < mem.Boot {
+		d.rejectIfRunningLocked(a.uuid, now, err, now)
+		return
+	}
 	_ = d.rejectLocked(err, now)
+}
+
+// rejectIfRunningLocked calls rejectLocked with reason and rejected if the node with this UUID answers at
+// addr. It probes in the background, once at a time for each address.
+func (d *delegate) rejectIfRunningLocked(uuid string, addr netip.AddrPort, reason error, rejected netip.AddrPort) {
+	if d.probing[addr] || d.isOwn(addr) {
+		return
+	}
+	d.probing[addr] = true
+	go func() {
+		conn, err := d.cfg.Link.DialNode(d.ctx, link.Gossip, addr.String(), uuid)
+		if err == nil {
+			conn.Close()
+		}
+		isRunning := err == nil || errors.Is(err, link.ErrOwnIdentity)
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		delete(d.probing, addr)
+		if !isRunning {
+			d.log.Debug("a node's previous address is gone", "addr", addr, "err", err)
+		} else if d.ctx.Err() == nil {
+			_ = d.rejectLocked(reason, rejected)
+		}
+	}()
 }
 
 func (d *delegate) NotifyJoin(n *memberlist.Node)   { d.update(n, Alive) }
