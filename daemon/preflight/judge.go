@@ -224,13 +224,14 @@ func (r *Report) rule(what string) string {
 	return ". The likely cause is " + r.Rules[what]
 }
 
-// blockingRule names such a rule on either the sender or the receiver.
+// blockingRule names such a rule on the receiver, or else on the sender. Most firewalls filter only their
+// input, and the sender's candidate may be in a chain that these packets never reach.
 func blockingRule(from, to *Report, what string) string {
-	if from.Rules["output "+what] != "" {
-		return ". " + from.Node + " has the rule " + from.Rules["output "+what]
-	}
 	if to.Rules["input "+what] != "" {
 		return ". " + to.Node + " has the rule " + to.Rules["input "+what]
+	}
+	if from.Rules["output "+what] != "" {
+		return ". " + from.Node + " has the rule " + from.Rules["output "+what]
 	}
 	return ""
 }

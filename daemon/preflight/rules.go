@@ -77,7 +77,7 @@ func lazily(pattern string) func() *regexp.Regexp {
 }
 
 var (
-	verdictWord = lazily(`\b(drop|reject)\b`)
+	verdictWord = lazily(`(^|[\s:,{])(drop|reject)($|[\s;,}])`) // not within a name, such as that of the chain ufw-reject-output
 	counterText = lazily(` ?counter packets (\d+) bytes \d+`)
 	hookText    = lazily(`\bhook (\w+) `)
 	savedRule   = lazily(`^(?:\[(\d+):\d+\] )?(-A (\S+) .*-j (?:DROP|REJECT).*)$`)
