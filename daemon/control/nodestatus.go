@@ -46,7 +46,6 @@ const slowReplyTimeout = time.Second
 
 func (p *process) nodeStatusWithin(ctx context.Context, timeout time.Duration) status.Node {
 	snap, fresh := p.recentSnapshot(ctx, timeout)
-	p.alarms.SetInstances(snap.Instances)
 	return p.reportOf(&snap, fresh)
 }
 

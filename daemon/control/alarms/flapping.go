@@ -9,7 +9,6 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
-	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
@@ -40,8 +39,7 @@ type flapCause struct {
 type flaps struct {
 	moves map[string][]move // the last flapMoves, oldest first
 	// lowered has the tracker that has lowered a master's priority, until its next change.
-	lowered   map[string]move
-	noPreempt map[string]bool // the instances with nopreempt
+	lowered map[string]move
 }
 
 // StateChanged records a message of the vrrp process, to find the instances that flap.
@@ -49,18 +47,6 @@ func (s *Set) StateChanged(change *ipc.State) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.flaps.observe(change)
-}
-
-// SetInstances records which instances have nopreempt, so that no alarm recommends it for them.
-func (s *Set) SetInstances(instances []ipc.InstanceStatus) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.flaps.noPreempt = map[string]bool{}
-	for i := range xslices.Refs(instances) {
-		if i.Patience == "nopreempt" || i.Patience == "cloud_address" { // the latter hides whether the file has it
-			s.flaps.noPreempt[i.Name] = true
-		}
-	}
 }
 
 func (f *flaps) observe(s *ipc.State) {
@@ -152,8 +138,5 @@ func (f *flaps) alarm(names []string, usual move) status.Alarm {
 		subject += " are"
 	}
 	a.Text = fmt.Sprintf("%s flapping, with at least %d failovers in %.0f minutes (%s). Fix that cause", subject, flapMoves, flapWindow.Minutes(), usual.reason)
-	if slices.ContainsFunc(names, func(name string) bool { return !f.noPreempt[name] }) {
-		a.Text += ", or set nopreempt so that the address does not return by itself"
-	}
 	return a
 }

@@ -61,15 +61,13 @@ func TestFlapping(t *testing.T) {
 	}
 }
 
-func TestFlappingAdvisesNopreemptOnlyIfItIsNotSet(t *testing.T) {
-	for mode, want := range map[string]bool{"": true, "nopreempt": false, "cloud_address": false} {
-		set, now := NewSet(), time.Now()
-		set.SetInstances([]ipc.InstanceStatus{{Name: "A", Patience: mode}})
-		for range flapMoves {
-			set.StateChanged(&ipc.State{Kind: ipc.Instance, Name: "A", At: now, From: ipc.Master, To: ipc.Fault, Cause: ipc.Cause{Code: reasoncode.TrackerFailed}})
-		}
-		if got := set.List(now); len(got) != 1 || strings.Contains(got[0].Text, "nopreempt") != want {
-			t.Errorf("%q: got %v, want one alarm that advises nopreempt: %t", mode, got, want)
-		}
+// With a weighted check, nopreempt would leave the address on a dead service.
+func TestFlappingDoesNotAdviseNopreempt(t *testing.T) {
+	set, now := NewSet(), time.Now()
+	for range flapMoves {
+		set.StateChanged(&ipc.State{Kind: ipc.Instance, Name: "A", At: now, From: ipc.Master, To: ipc.Fault, Cause: ipc.Cause{Code: reasoncode.TrackerFailed}})
+	}
+	if got := set.List(now); len(got) != 1 || strings.Contains(got[0].Text, "nopreempt") {
+		t.Errorf("got %v, want one alarm without nopreempt", got)
 	}
 }
