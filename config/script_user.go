@@ -46,7 +46,11 @@ func (d *decoder) settleGlobalScripts(s *stmt, user string) {
 
 func (d *decoder) user(s *stmt, t Token, group string) bool {
 	if err := d.account(t.Text, group); err != nil {
-		return d.failAt(s, t, err.Error(), "create it, or name another account")
+		hint := "create it, or name another account"
+		if t.Text == defaultScriptUser {
+			hint = "name another account; once this one exists, it also runs the scripts of configurations without script_user"
+		}
+		return d.failAt(s, t, err.Error(), hint)
 	}
 	d.newerGroup(s, t, group)
 	return true
@@ -98,7 +102,9 @@ func (d *decoder) checkScriptUsers() {
 	case g.ScriptSecurity && g.ScriptUser == "":
 		defaultErr = d.account(defaultScriptUser, "")
 	}
-	hint := "create the user keepalived_script, or set script_user"
+	// Creating defaultScriptUser would also work, but it changes the scripts' user in every version of the
+	// configuration, which no rollback undoes.
+	hint := "set script_user; `script_user root` keeps the scripts' rights"
 	said := false
 	d.cfg.Scripts = slices.DeleteFunc(d.cfg.Scripts, func(s *Script) bool {
 		if s.BuiltIn() {
