@@ -3,8 +3,11 @@ package vrrpd
 import (
 	"cmp"
 	"fmt"
+	"os"
+	"strconv"
 
 	"github.com/keepmesh/keepmesh/daemon/settings"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/reasoncode"
 	"github.com/keepmesh/keepmesh/vrrp/meshspeaker"
 	"github.com/keepmesh/keepmesh/vrrp/packet"
@@ -24,7 +27,7 @@ func (p *process) authSettings(name string, s *settings.Instance, out *meshspeak
 		case err == nil:
 			cfg.Keys = append(cfg.Keys, packet.HMACKey{ID: k.ID, Secret: secret})
 		case k.ID == s.HMAC.Active:
-			return fmt.Sprintf("auth_hmac key %d: %v", k.ID, err)
+			return fmt.Sprintf("auth_hmac key %d: %v; fix the key, then reload", k.ID, err)
 		default:
 			p.log.Error("auth_hmac key ignored", "instance", name, "key", k.ID, "err", err)
 		}
@@ -43,7 +46,8 @@ func (p *process) warnOpenKey(name string, k *settings.HMACKey) {
 	}
 	path := k.File()
 	p.log.Warn("the key file of auth_hmac can be read by other users", "instance", name, "file", path, "why", k.Open)
-	p.event(reasoncode.KeyFileExposed, name, fmt.Sprintf("the key file %s of auth_hmac %s: chown root %s; chmod 0600 %s", path, k.Open, path, path))
+	owner := phrase.Either(os.Geteuid() == 0, "root", strconv.Itoa(os.Geteuid())) // the daemon must still read it
+	p.event(reasoncode.KeyFileExposed, name, fmt.Sprintf("the key file %s of auth_hmac %s: chown %s %[1]s; chmod 0600 %[1]s", path, k.Open, owner))
 }
 
 // reportConfig sets the tracker that keeps an instance in FAULT while its configuration is

@@ -17,6 +17,7 @@ import (
 	"testing"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/internal/safepath"
 	"github.com/keepmesh/keepmesh/lab/damage"
 	"github.com/keepmesh/keepmesh/lab/otheruser"
 	"github.com/keepmesh/keepmesh/lab/testlog"
@@ -119,7 +120,7 @@ func TestTokensOfAnotherUserGrantNothing(t *testing.T) {
 	if code := codeOf(listening(newServer(new(fakeNode)), cfg), "GET /v1/status", tokenOf(mayWrite)); code != http.StatusInternalServerError {
 		t.Errorf("the user's token gets status %d", code)
 	}
-	if problem, _, _ := Exposure(&cfg); !strings.Contains(problem, "belongs to user") {
+	if problem, _, _ := Exposure(&cfg, safepath.ThisUser); !strings.Contains(problem, "belongs to user") {
 		t.Errorf("the warning is %q", problem)
 	}
 }

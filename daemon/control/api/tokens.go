@@ -33,11 +33,18 @@ type apiToken struct {
 // readTokens reads the file for every request, so that a removed token stops working at once.
 // exists is false only if there is nothing at that path; a dangling link is an error.
 func readTokens(dir string) (list []apiToken, exists bool, err error) {
+	return readTokensFor(safepath.ThisUser, dir)
+}
+
+func readTokensFor(daemon safepath.DaemonUser, dir string) (list []apiToken, exists bool, err error) {
 	name := filepath.Join(dir, tokensFile)
 	if _, err := os.Lstat(name); errors.Is(err, fs.ErrNotExist) {
 		return nil, false, nil
 	}
 	file, err := safepath.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	if errors.Is(err, fs.ErrPermission) && daemon == safepath.ThisUser {
+		return nil, true, fmt.Errorf("the daemon's user cannot read %s; run chown %d %[1]s and chmod 0600 %[1]s", name, os.Geteuid())
+	}
 	if err != nil {
 		return nil, true, err
 	}
@@ -50,9 +57,9 @@ func readTokens(dir string) (list []apiToken, exists bool, err error) {
 		return nil, true, nil // it has no secret, so the mode of `touch` is fine
 	}
 	if info.Mode().Perm()&0o077 != 0 {
-		return nil, true, fmt.Errorf("%s can be read by other users; run chmod 0600 on it", name)
+		return nil, true, fmt.Errorf("%s can be read by other users; %s", name, daemon.PrivacyAdvice(name, info))
 	}
-	if owner := info.Sys().(*syscall.Stat_t).Uid; !safepath.IsTrusted(owner) {
+	if owner := info.Sys().(*syscall.Stat_t).Uid; daemon.Distrusts(owner) {
 		return nil, true, fmt.Errorf("%s belongs to user %d, who can add tokens; check its lines, and run chown %d on it", name, owner, os.Geteuid())
 	}
 	text, err := io.ReadAll(file)

@@ -21,6 +21,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/lan"
 	"github.com/keepmesh/keepmesh/internal/expiry"
 	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/internal/safepath"
 	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/mesh/link"
 )
@@ -40,9 +41,10 @@ func CheckHere(m *config.Mesh, floating ...netip.Addr) []config.Problem {
 	c.certificates(uuid)
 	c.addresses()
 	c.httpTLS()
-	exposures := append(keyExposures(m), dataDirExposures(m)...)
+	const daemon = safepath.UnknownUser // the daemon judges the owners, and status shows the result
+	exposures := append(keyExposures(m, daemon), dataDirExposures(m, daemon)...)
 	if err := unix.Access(m.DataDir, unix.X_OK); err == nil || errors.Is(err, unix.ENOENT) { // otherwise this user cannot see api_tokens
-		exposures = append(exposures, listenerExposures(m)...)
+		exposures = append(exposures, listenerExposures(m, daemon)...)
 	}
 	for _, x := range exposures {
 		c.report(x.keyword, phrase.Either(x.isMinor, config.Note, config.Warning), x.problem, x.remedy)

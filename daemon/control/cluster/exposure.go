@@ -22,13 +22,13 @@ type exposure struct {
 
 // keyExposures finds the key files that other users can read or replace. A TLS key may be open to
 // its group, as with Debian's ssl-cert.
-func keyExposures(cfg *config.Mesh) (out []exposure) {
+func keyExposures(cfg *config.Mesh, daemon safepath.DaemonUser) (out []exposure) {
 	for _, f := range []struct {
 		keyword, path string
 		forbidden     os.FileMode
 	}{{"encrypt_key_file", cfg.EncryptKeyFile, 0o066}, {"tls", cfg.TLS.Key, 0o006}, {"http_tls", cfg.HTTPTLS.Key, 0o006}} {
 		if info, err := os.Stat(f.path); err == nil && info.Mode().IsRegular() && info.Mode()&f.forbidden != 0 {
-			out = append(out, exposure{f.keyword, fmt.Sprintf("%s has mode %04o, so the key is open to other users", f.path, info.Mode().Perm()), "run chmod 0600 on it", false})
+			out = append(out, exposure{f.keyword, fmt.Sprintf("%s has mode %04o, so the key is open to other users", f.path, info.Mode().Perm()), daemon.PrivacyAdvice(f.path, info), false})
 		}
 	}
 	return out
@@ -36,13 +36,14 @@ func keyExposures(cfg *config.Mesh) (out []exposure) {
 
 // dataDirExposures reports a data_dir in which another user could replace the tokens or a pushed
 // configuration. That of a witness belongs to the witness's own user.
-func dataDirExposures(cfg *config.Mesh) []exposure {
+func dataDirExposures(cfg *config.Mesh, daemon safepath.DaemonUser) []exposure {
 	var st unix.Stat_t
 	if unix.Stat(cfg.DataDir, &st) != nil || st.Mode&unix.S_IFMT != unix.S_IFDIR {
 		return nil
 	}
-	hasOtherOwner := !safepath.IsTrusted(st.Uid) && cfg.Role != config.Witness
-	groupCanWrite := st.Mode&unix.S_IWGRP != 0 && int(st.Gid) != os.Getegid()
+	hasOtherOwner := daemon.Distrusts(st.Uid) && cfg.Role != config.Witness
+	hasOtherGroup := daemon == safepath.ThisUser && int(st.Gid) != os.Getegid()
+	groupCanWrite := st.Mode&unix.S_IWGRP != 0 && hasOtherGroup
 	if !hasOtherOwner && !groupCanWrite && st.Mode&unix.S_IWOTH == 0 {
 		return nil
 	}
@@ -52,8 +53,8 @@ func dataDirExposures(cfg *config.Mesh) []exposure {
 	}}
 }
 
-func listenerExposures(cfg *config.Mesh) []exposure {
-	if problem, remedy, isMinor := api.Exposure(cfg); problem != "" {
+func listenerExposures(cfg *config.Mesh, daemon safepath.DaemonUser) []exposure {
+	if problem, remedy, isMinor := api.Exposure(cfg, daemon); problem != "" {
 		return []exposure{{"http_listen", problem, remedy, isMinor}}
 	}
 	return nil
@@ -65,7 +66,8 @@ func (mgr *Manager) reportExposures(cfg *config.Mesh) {
 	const prefix = status.OfSecurity + " "
 	now := map[string]status.Alarm{}
 	if cfg != nil && cfg.Fault == "" {
-		for _, x := range slices.Concat(keyExposures(cfg), dataDirExposures(cfg), listenerExposures(cfg)) {
+		const daemon = safepath.ThisUser
+		for _, x := range slices.Concat(keyExposures(cfg, daemon), dataDirExposures(cfg, daemon), listenerExposures(cfg, daemon)) {
 			text := x.problem + "; " + x.remedy
 			a := status.NewAlarm(status.OfSecurity, text)
 			now[prefix+x.keyword] = phrase.Either(x.isMinor, a.As(status.Advice), a)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/internal/safepath"
 )
 
 func TestOpenTLSKeyOfTheMeshIsAnExposure(t *testing.T) {
@@ -16,7 +17,7 @@ func TestOpenTLSKeyOfTheMeshIsAnExposure(t *testing.T) {
 		if err := errors.Join(os.WriteFile(cfg.TLS.Key, nil, mode), os.Chmod(cfg.TLS.Key, mode)); err != nil {
 			t.Fatal(err)
 		}
-		if got := keyExposures(cfg); len(got) != want {
+		if got := keyExposures(cfg, safepath.ThisUser); len(got) != want {
 			t.Errorf("mode %04o has the exposures %v", mode, got)
 		}
 	}

@@ -40,12 +40,21 @@ func SeedAlarms(view mesh.View, now time.Time) (out []status.Alarm) {
 	advice := FirewallAdvice(portOf(&view, silent[0].Seed))
 	if hasPeers(&view) { // this node may not need the seed
 		a.Severity = status.Advice
-		a.Text += "; if a node is gone permanently, take it out of `join`, and otherwise start keepmesh there and " + advice
+		a.Text += ". Start keepmesh there, and " + advice + ". " + goneSeedAdvice(&view)
 	} else {
 		a.Text += ". Start keepmesh there, and " + advice
 		a.Try, a.TryOn = status.Try(status.AboutSeed), hostOf(silent[0].Seed)
 	}
 	return append(out, a)
+}
+
+// goneSeedAdvice says how to do without a seed. A cluster that has not formed would keep waiting for it.
+func goneSeedAdvice(view *mesh.View) string {
+	const edit = "If that node is gone permanently, take it out of `join`"
+	if slices.ContainsFunc(view.Nodes, func(n mesh.Node) bool { return n.Consensus.Bootstrapped }) {
+		return edit + " and run `keepmesh reload`"
+	}
+	return edit + ", set `bootstrap_expect` to the number of remaining voters, and run `keepmesh reload`, all on each node"
 }
 
 // StatusSeedAlarms is SeedAlarms for status. Once a node is a member of a cluster that has formed, it

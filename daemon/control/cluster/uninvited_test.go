@@ -8,6 +8,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/client"
+	"github.com/keepmesh/keepmesh/internal/safepath"
 	"github.com/keepmesh/keepmesh/lab/otheruser"
 	"github.com/keepmesh/keepmesh/lab/virtual"
 )
@@ -47,7 +48,7 @@ func TestWritableDataDirIsAnExposure(t *testing.T) {
 		if err := os.Chmod(cfg.DataDir, mode); err != nil {
 			t.Fatal(err)
 		}
-		if got := dataDirExposures(cfg); len(got) != want {
+		if got := dataDirExposures(cfg, safepath.ThisUser); len(got) != want {
 			t.Errorf("got %v, want %d", got, want)
 		}
 	}

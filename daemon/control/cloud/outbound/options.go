@@ -14,6 +14,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/internal/cloudoptions"
 	"github.com/keepmesh/keepmesh/internal/cloudsecret"
+	"github.com/keepmesh/keepmesh/internal/safepath"
 )
 
 // Metadata is the link-local URL of the providers' metadata services.
@@ -49,7 +50,8 @@ func Secret(name string) (string, error) {
 		return "", fmt.Errorf("%s is not a file", name)
 	}
 	if mode := info.Mode().Perm(); mode&0o077 != 0 {
-		return "", fmt.Errorf("%s can be read by others (its mode is %04o); run chmod 0600 %s, and replace the credential if others use this machine", name, mode, name)
+		return "", fmt.Errorf("%s can be read by others (its mode is %04o); %s, and replace the credential if others use this machine",
+			name, mode, safepath.ThisUser.PrivacyAdvice(name, info))
 	}
 	text, err := io.ReadAll(io.LimitReader(file, maxSecret+1))
 	if err != nil {
