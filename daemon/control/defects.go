@@ -20,6 +20,14 @@ import (
 // maxDefects is how many defects of the configuration a node lists in status.
 const maxDefects = 10
 
+// reloadAdvice ends the alarm about an error that was found while loading the configuration. Scripts, users
+// and keys are looked up only then, so repairing them changes nothing by itself.
+const reloadAdvice = ". After the fix, run `keepmesh reload` on each affected node"
+
+// lastsUntilReload reports whether a defect outlasts a repair of the host. One about an interface ends by
+// itself, and a flaw needs another configuration.
+func lastsUntilReload(d *settings.Defect) bool { return d.Interface == "" && d.Flaw == nil }
+
 // defect logs an error that keeps part of the offered configuration from running, and keeps it for
 // status.
 func (o *offer) defect(message string, args ...any) {
@@ -37,7 +45,7 @@ func (p *process) defectAlarms(snap *ipc.Snapshot) (out []status.Alarm) {
 	}
 	open := p.openDefects()
 	for _, d := range open[:min(len(open), maxDefects)] {
-		warn(d.Text, d.File)
+		warn(d.Text+phrase.Either(lastsUntilReload(&d), reloadAdvice, ""), d.File)
 		if a := &out[len(out)-1]; d.Flaw != nil {
 			a.Reason, a.Kind = d.Flaw.Reason, phrase.Either(d.Flaw.Runs, status.OfService, a.Kind)
 		}

@@ -108,7 +108,7 @@ func withoutRefusalOfEdit(list []status.Alarm) []status.Alarm {
 	if at < 0 {
 		return list
 	}
-	repeated := refusedText + list[at].Text
+	repeated := refusedText + list[at].Text + reloadAdvice
 	return slices.DeleteFunc(list, func(a status.Alarm) bool { return a.Kind == status.OfReload && a.Text == repeated })
 }
 

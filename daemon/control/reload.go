@@ -30,7 +30,7 @@ func (p *process) handleReloaded(m *ipc.Reloaded) {
 	p.alarms.Clear("reload")
 	at := time.Now()
 	for n, e := range configErrors(m) {
-		p.alarms.Raise(fmt.Sprintf("reload %04d", n), status.NewAlarm(status.OfReload, e.Text).WithTry(checkCommandFor(e.File)).WithTime(at))
+		p.alarms.Raise(fmt.Sprintf("reload %04d", n), status.NewAlarm(status.OfReload, e.Text+reloadAdvice).WithTry(checkCommandFor(e.File)).WithTime(at))
 	}
 }
 

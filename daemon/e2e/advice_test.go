@@ -26,6 +26,11 @@ type advised struct {
 	slow        bool           // runs only in make soak
 	answer      string         // input for the command's prompt
 	goesOn      bool           // the command runs until it is interrupted
+
+	// The rows of adviceInProse have these instead of a command.
+	text    string                        // matches the message
+	refused func(f *fleet) string         // provokes a refusal instead of an alarm, and returns it
+	follow  func(f *fleet, advice string) // does what the message says, except for a reload
 }
 
 const trackedFile = "/etc/tracked"
@@ -186,8 +191,14 @@ func (f *fleet) typed(m *member, limit, command, answer string) (int, string) {
 }
 
 // For each command that status can advise, a fault triggers the advice and the command is run as
-// printed. It must name the cause or fix the problem.
+// printed. It must name the cause or fix the problem. Advice in prose is followed literally too.
 func TestAdvisedCommandsHelp(t *testing.T) {
+	t.Parallel()
+	t.Run("commands", followAdvisedCommands)
+	t.Run("prose", followAdviceInProse)
+}
+
+func followAdvisedCommands(t *testing.T) {
 	t.Parallel()
 	soak := os.Getenv("KEEPMESH_SOAK") != ""
 	known := map[string]bool{}

@@ -60,7 +60,7 @@ func (s *Service) prepareOffer(o *host.Offer) (apply func(), err error) {
 		if c.Program != nil {
 			var err error
 			if i.Command, err = o.Resolve(c.Program); err != nil {
-				s.log.Error("cannot run the cloud provider's program, so addresses will not be moved", "instance", c.Instance, "err", err)
+				o.Defect("cannot run the cloud provider's program, so addresses will not be moved", "instance", c.Instance, "err", err)
 			}
 		}
 		all = append(all, i)

@@ -132,7 +132,7 @@ func (t *Service) prepare(o *host.Offer) (apply func(), err error) {
 		c, err := o.Resolve(&s.Command)
 		if err != nil {
 			o.Defect("a check cannot run and counts as failed", "check", s.Name, "err", err)
-			broken = append(broken, ipc.Tracker{ID: s.ID, State: ipc.TrackerDown, Cause: err.Error()})
+			broken = append(broken, ipc.Tracker{ID: s.ID, State: ipc.TrackerDown, Cause: err.Error() + ", then reload"})
 			continue
 		}
 		check.Command = *c
