@@ -24,8 +24,16 @@ func takeDays(flags *pflag.FlagSet) {
 	})
 }
 
-// Set accepts 90s, 30m, 12h, 2d and 1d12h.
 func (s durationFlag) Set(text string) error {
+	length, err := parseDuration(text)
+	if err != nil {
+		return err
+	}
+	return s.Value.Set(length.String())
+}
+
+// parseDuration accepts 90s, 30m, 12h, 2d and 1d12h.
+func parseDuration(text string) (time.Duration, error) {
 	var days uint64
 	hours, daysErr := text, error(nil)
 	if n, rest, ok := strings.Cut(text, "d"); ok {
@@ -35,7 +43,7 @@ func (s durationFlag) Set(text string) error {
 	length, err := time.ParseDuration(hours)
 	length += time.Duration(days) * 24 * time.Hour
 	if daysErr != nil || err != nil || length < 0 {
-		return errors.New("use a number with a unit, such as 90s, 30m, 12h or 2d")
+		return 0, errors.New("use a number with a unit, such as 90s, 30m, 12h or 2d")
 	}
-	return s.Value.Set(length.String())
+	return length, nil
 }

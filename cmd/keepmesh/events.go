@@ -16,6 +16,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/events"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/daemon/termtext"
 	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
@@ -30,22 +31,25 @@ func eventTime(at time.Time) string {
 
 func eventsCommand() *cobra.Command {
 	var follow, local bool
-	var since time.Duration
+	var since sinceFlag
 	cmd := &cobra.Command{
 		Use: "events [NAME|ADDRESS|NODE]", Args: cobra.MaximumNArgs(1),
 		Short: "List the cluster's state changes, check results and alarms, with their causes",
 		Long: "NAME is a vrrp_instance, a sync group or a virtual server, and ADDRESS one of its addresses.\n" +
 			"Events from before an instance was renamed are under its previous name.\n" +
 			"Either limits the list to that object. NODE limits it to the events of one node, and to what\n" +
-			"the others saw of it. The log of a node that is down cannot be read, and a note says so.",
+			"the others saw of it. A note on standard error names each node whose events are missing or incomplete.\n" +
+			"\n" +
+			"TIME is a duration before now (90s, 12h, 2d), a time of today (14:30), a date (2026-03-01),\n" +
+			"both (\"2026-03-01 14:30:05\"), today or yesterday. It is local unless it has a zone.",
 		Example: "  keepmesh events --since 1h\n" +
-			"  keepmesh events 10.0.0.100 --since 12h     # who held it last night\n  keepmesh events --follow --json",
+			"  keepmesh events 10.0.0.100 --since 12h     # who held it last night\n  keepmesh events --since 14:30\n  keepmesh events -f --json",
 	}
 	runDirFlag(cmd)
 	cmd.Flags().Bool("json", false, "print one JSON object per line")
-	cmd.Flags().BoolVar(&follow, "follow", false, "keep printing new events")
+	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "keep printing new events")
 	cmd.Flags().BoolVar(&local, "local", false, "only this node's events, without querying other nodes")
-	cmd.Flags().DurationVar(&since, "since", 0, "only events within this time (default: all stored events; with --follow, the latest 4096 of each node)")
+	cmd.Flags().Var(&since, "since", "only events since this time (default: all stored events; with --follow, the latest 4096 of each node)")
 	cmd.ValidArgsFunction = completeInstances
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt)
@@ -54,21 +58,15 @@ func eventsCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if !local && !inJSON(cmd) {
-			noteMissingLogs(ctx, cmd, about)
+		from := since.at
+		if from.After(time.Now()) {
+			fmt.Fprintf(cmd.ErrOrStderr(), "note: --since %s is in the future; for an earlier day, add its date\n", from.Local().Format(time.DateTime))
 		}
-		var from time.Time
-		if since > 0 {
-			from = time.Now().Add(-since)
-		} else if !follow {
+		if from.IsZero() && !follow {
 			from = time.Unix(0, 0) // without a time, the daemon leaves out the events on its disk
 		}
-		read := daemon(cmd).Events
-		if local {
-			read = daemon(cmd).NodeEvents
-		}
 		var sorter events.Sorter
-		err = read(ctx, from, follow, func(e events.Event) error {
+		each := func(e events.Event) error {
 			if !about.has(&e) {
 				return nil
 			}
@@ -76,7 +74,17 @@ func eventsCommand() *cobra.Command {
 				return printEvents(cmd, e)
 			}
 			return printEvents(cmd, sorter.Add(e)...)
-		})
+		}
+		if local {
+			err = daemon(cmd).NodeEvents(ctx, from, follow, each)
+		} else {
+			missing := noteMissingLogs(ctx, cmd, about)
+			err = daemon(cmd).EventsAndGaps(ctx, from, follow, each, func(node string) {
+				if !slices.Contains(missing, node) {
+					noteIncompleteLog(cmd, node)
+				}
+			})
+		}
 		err = cmp.Or(err, printEvents(cmd, sorter.Flush()...))
 		if err != nil || inJSON(cmd) || about == nil || about.seen {
 			return err
@@ -101,8 +109,9 @@ func printEvents(cmd *cobra.Command, list ...events.Event) (err error) {
 	return nil
 }
 
-// noteMissingLogs names the nodes whose events the list lacks, because each node keeps its own.
-func noteMissingLogs(ctx context.Context, cmd *cobra.Command, about *subject) {
+// noteMissingLogs names the nodes whose events the list lacks, because each node keeps its own. It
+// returns their names.
+func noteMissingLogs(ctx context.Context, cmd *cobra.Command, about *subject) (nodes []string) {
 	var now status.Status
 	if about != nil {
 		now = about.now
@@ -113,9 +122,16 @@ func noteMissingLogs(ctx context.Context, cmd *cobra.Command, about *subject) {
 	}
 	for _, m := range now.AllMembers() {
 		if m.Status != status.MemberAlive {
-			fmt.Fprintf(cmd.ErrOrStderr(), "note: the log of %s is missing, because that node is down or unreachable\n", m.Name)
+			fmt.Fprintf(cmd.ErrOrStderr(), "note: the log of %s is missing, because that node is down or unreachable\n", termtext.Line(m.Name))
+			nodes = append(nodes, m.Name)
 		}
 	}
+	return nodes
+}
+
+func noteIncompleteLog(cmd *cobra.Command, node string) {
+	fmt.Fprintf(cmd.ErrOrStderr(), "note: the log of %s is incomplete, because that node did not send all of it in time; "+
+		"repeat the command, or run it on %[1]s with --local\n", termtext.Line(node))
 }
 
 // subject selects the events to print. A nil subject selects all.

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/events"
@@ -31,7 +32,11 @@ func (s *Server) serveClusterEvents(w http.ResponseWriter, r *http.Request) {
 	defer cancel()
 	out := newEventWriter(w, r, &q)
 	progress := clusterStream{at: q.after.copyFrom(q.from), out: out}
-	for e := range s.pastEvents(ctx, q) {
+	incomplete := func(string) {}
+	if r.Header.Get("Prefer") == client.PreferGaps && !out.sse {
+		incomplete = out.writeGap
+	}
+	for e := range s.pastEvents(ctx, q, incomplete) {
 		if progress.write(e) != nil {
 			return
 		}
@@ -91,7 +96,7 @@ func runBoth(ctx context.Context, first, other func(context.Context)) {
 }
 
 // eventIdleTimeout is how long a member may pause while it sends its past events.
-const eventIdleTimeout = 300 * time.Millisecond
+const eventIdleTimeout = time.Second
 
 // isReachable reports whether n is another member that gossip has not lost.
 func isReachable(view *mesh.View, n *mesh.Node) bool {
@@ -105,10 +110,20 @@ func (s *Server) reachablePeers() ([]mesh.Node, *http.Transport) {
 }
 
 // pastEvents returns the past events of all reachable members in time order. They are streamed, so
-// only a few events per node are in memory.
-func (s *Server) pastEvents(ctx context.Context, q eventQuery) iter.Seq[events.Event] {
-	nodes, transport := s.reachablePeers()
-	return s.pastEventsOf(ctx, q, nodes, transport, eventIdleTimeout, func(string) {})
+// only a few events per node are in memory. incomplete is called for each member that is unreachable, or
+// has not sent all its events.
+func (s *Server) pastEvents(ctx context.Context, q eventQuery, incomplete func(node string)) iter.Seq[events.Event] {
+	view, transport := s.node.Peers()
+	var nodes []mesh.Node
+	for _, n := range view.Nodes {
+		hasSuccessor := slices.ContainsFunc(view.Nodes, func(other mesh.Node) bool { return other.Name == n.Name && other.Status == mesh.Alive })
+		if isReachable(&view, &n) {
+			nodes = append(nodes, n)
+		} else if n.Status == mesh.Dead && !hasSuccessor {
+			incomplete(n.Name)
+		}
+	}
+	return s.pastEventsOf(ctx, q, nodes, transport, eventIdleTimeout, incomplete)
 }
 
 // pastEventsOf is pastEvents for this node and the given ones. incomplete is called for each node
@@ -227,7 +242,7 @@ func (s *Server) nodeEvents(ctx context.Context, c *http.Client, n *mesh.Node, q
 		v.Set("kind", q.kind)
 	}
 	if !q.from.IsZero() {
-		v.Set("age", time.Since(q.from).String())
+		v.Set("age", max(time.Since(q.from), 0).String())
 	}
 	req, err := host.NewRequest(ctx, addr, "/v1/events?"+v.Encode(), nil)
 	if err != nil {

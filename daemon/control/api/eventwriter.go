@@ -55,3 +55,9 @@ func (out *eventWriter) write(e events.Event, id string) error {
 	}
 	return err
 }
+
+// writeGap tells the client that it does not get all past events of a node.
+func (out *eventWriter) writeGap(node string) {
+	_ = out.c.SetWriteDeadline(time.Now().Add(eventWriteTimeout))
+	_ = json.NewEncoder(out.w).Encode(client.EventGap{Node: node}) // the next write notices a lost client
+}

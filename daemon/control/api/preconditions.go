@@ -153,7 +153,7 @@ func (s *Server) changedSince(ctx context.Context, tag string) (*client.Changed,
 		return nil, nil
 	}
 	out := &client.Changed{ETag: tag}
-	for e := range s.pastEvents(ctx, eventQuery{from: time.UnixMilli(ms)}) {
+	for e := range s.pastEvents(ctx, eventQuery{from: time.UnixMilli(ms)}, func(string) {}) {
 		out.Events = append(out.Events, e)
 		if len(out.Events) == 2*maxChangedEvents {
 			out.Events = slices.Clone(out.Events[maxChangedEvents:])
