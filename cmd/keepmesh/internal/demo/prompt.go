@@ -1,11 +1,11 @@
 package demo
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -61,29 +61,26 @@ func terminalMode() *unix.Termios {
 // prompt executes lines until quit or the end of the input. It does not read while a command runs,
 // because that may be an editor.
 func (p *playground) prompt(ctx context.Context) {
-	lines := bufio.NewScanner(os.Stdin)
-	scanned := make(chan bool, 1)
+	input := newLineReader(p.out)
 	for {
-		script.Must(fmt.Fprint(p.out, "\nplayground> "))
-		go func() { scanned <- lines.Scan() }()
-		select {
-		case <-ctx.Done():
+		script.Must(fmt.Fprintln(p.out))
+		line, err := input.read(ctx)
+		if ctx.Err() != nil {
 			return
-		case ok := <-scanned:
-			if !ok {
-				fmt.Fprintln(p.out)
-				script.Checkf(lines.Err(), "reading a command")
-				return
-			}
 		}
-		line := strings.TrimSpace(lines.Text())
+		if errors.Is(err, io.EOF) {
+			fmt.Fprintln(p.out)
+			return
+		}
+		script.Checkf(err, "reading a command")
+		line = strings.TrimSpace(line)
 		if terminalMode() == nil {
 			fmt.Fprintln(p.out, termtext.Line(line))
 		}
 		if line == "quit" || line == "exit" {
 			return
 		}
-		err := script.Attempt(func() { p.execute(ctx, script.Must(splitWords(line))) })
+		err = script.Attempt(func() { p.execute(ctx, script.Must(splitWords(line))) })
 		script.Check(ctx.Err())
 		if err != nil {
 			p.screen.print("", styleBad, termtext.Line(err.Error()))
