@@ -222,7 +222,7 @@ func nodeLines(n *client.ConfigCheck, moves bool) []string {
 		what string
 		list []string
 	}{
-		{"new", e.Appear}, {"removed", e.Vanish}, {"in another instance or on another interface", e.Move}, {"restarts", e.Restart}, {"checks", e.Checks},
+		{"new", e.Appear}, {"removed", e.Vanish}, {"in another instance or on another interface", e.Move}, {"restarts", e.Restart}, {"changed checks", e.Checks},
 		{"may move to another node", e.Pools},
 		{"all nodes switch at once, because the old and new versions reject each other's adverts", e.Strange},
 	} {

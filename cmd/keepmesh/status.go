@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -16,7 +17,7 @@ import (
 const requestTimeout = 5 * time.Second
 
 func statusCommand() *cobra.Command {
-	var check bool
+	var check, watch bool
 	var wait time.Duration
 	cmd := &cobra.Command{
 		Use: "status", Short: "Show the holder and the backups of each address, and the health of the cluster", Args: cobra.NoArgs,
@@ -27,14 +28,25 @@ func statusCommand() *cobra.Command {
 			"--wait returns 0 as soon as there is no warning and every voter votes. Until then it prints what\n" +
 			"it is waiting for. After a timeout the exit code is that of --check, and at least 1.\n" +
 			"It ignores warnings that waiting cannot fix, such as stale seeds, undelivered messages and a\n" +
-			"certificate that expires soon.",
-		Example: "  keepmesh status\n  keepmesh status --json | jq '.instances[].owner'\n  keepmesh status --check\n  keepmesh status --wait 2m",
+			"certificate that expires soon.\n" +
+			"\n" +
+			"--watch redraws the status in a terminal until Ctrl-C. In a pipe it prints the status again whenever\n" +
+			"the verdict, a holder or an alarm changes, and with --json as one object per line. It keeps running\n" +
+			"while the daemon is down.",
+		Example: "  keepmesh status\n  keepmesh status --json | jq '.instances[].owner'\n  keepmesh status --check\n  keepmesh status --wait 2m\n  keepmesh status --watch",
 	}
 	runDirFlag(cmd)
 	cmd.Flags().Bool("json", false, "print as JSON")
 	cmd.Flags().BoolVar(&check, "check", false, "report the cluster's health in the exit code")
 	cmd.Flags().DurationVar(&wait, "wait", 0, "wait up to this long until the cluster is healthy and every voter votes")
+	cmd.Flags().BoolVar(&watch, "watch", false, "keep showing the status as it changes")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if watch && (check || cmd.Flags().Changed("wait")) {
+			return errors.New("--watch cannot be combined with --check or --wait, because it runs until it is interrupted")
+		}
+		if watch {
+			return watchStatus(cmd)
+		}
 		if cmd.Flags().Changed("wait") {
 			return awaitHealthy(cmd, wait)
 		}
@@ -44,13 +56,22 @@ func statusCommand() *cobra.Command {
 		if err != nil && check {
 			return exitError{code: 3, text: withRemedy(err).Error()}
 		}
-		err = answer(cmd, s, err, s.Write)
+		err = answer(cmd, s, err, statusText(cmd, &s))
 		if code := s.Code(); check && code != 0 && err == nil {
 			return exitError{code: code}
 		}
 		return err
 	}
 	return cmd
+}
+
+// statusText returns the function that prints a status in the form that suits the command's output.
+func statusText(cmd *cobra.Command, s *status.Status) func(io.Writer) {
+	if !isTerminal(cmd.OutOrStdout()) {
+		return s.Write
+	}
+	columns, _ := terminalSize(cmd.OutOrStdout())
+	return func(w io.Writer) { s.WriteForTerminal(w, columns) }
 }
 
 // readStatus falls back to http_listen for a user who cannot open the socket, such as that of Nagios.

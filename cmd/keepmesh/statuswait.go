@@ -33,7 +33,7 @@ func awaitHealthy(cmd *cobra.Command, limit time.Duration) error {
 			pending, code = []string{withRemedy(err).Error()}, 3
 		}
 		if len(pending) == 0 {
-			return answer(cmd, s, nil, s.Write)
+			return answer(cmd, s, nil, statusText(cmd, &s))
 		}
 		if time.Now().After(deadline) || !clock.Wait(cmd.Context(), healthPollInterval) {
 			if err == nil && inJSON(cmd) {

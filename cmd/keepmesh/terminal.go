@@ -4,6 +4,8 @@ import (
 	"io"
 	"os"
 
+	"golang.org/x/term"
+
 	"github.com/keepmesh/keepmesh/daemon/termtext"
 )
 
@@ -22,4 +24,16 @@ func unguarded(w io.Writer) io.Writer {
 		return guarded.Terminal
 	}
 	return w
+}
+
+// terminalSize returns the size of the terminal behind w. One that has none, such as a serial line, gets the
+// traditional size.
+func terminalSize(w io.Writer) (columns, rows int) {
+	if f, ok := unguarded(w).(*os.File); ok {
+		columns, rows, _ = term.GetSize(int(f.Fd())) // both are below 1 after an error
+	}
+	if columns < 1 || rows < 1 {
+		return 80, 24
+	}
+	return columns, rows
 }

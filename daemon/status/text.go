@@ -36,6 +36,16 @@ const recent = 15 * time.Minute // how long a takeover is listed below the table
 // longer. The first line is never wrapped, because scripts read it.
 func (s *Status) Write(w io.Writer) {
 	fmt.Fprintln(w, s.headline())
+	s.writeBody(w)
+}
+
+// WriteForTerminal is like Write, but wraps the first line at the given number of columns.
+func (s *Status) WriteForTerminal(w io.Writer, columns int) {
+	fmt.Fprintln(w, wrappedAt(columns, s.headline(), "", "  "))
+	s.writeBody(w)
+}
+
+func (s *Status) writeBody(w io.Writer) {
 	fmt.Fprintln(w)
 	switch {
 	case len(s.Instances) == 0 && len(s.Members) > 0 && s.Config.Version == 0:
@@ -59,7 +69,6 @@ func (s *Status) Write(w io.Writer) {
 	}
 	s.writeTakeovers(w)
 	s.writeFailoverTimes(w)
-	s.writeLeaseTerms(w)
 	s.writeFencing(w)
 	s.writeUnrouted(w)
 	s.writeKeptConnections(w)

@@ -1,10 +1,8 @@
 package status
 
 import (
-	"fmt"
 	"io"
 	"slices"
-	"strings"
 
 	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/reasoncode"
@@ -35,21 +33,6 @@ func (s *Status) writeFencing(w io.Writer) {
 		return
 	}
 	s.writeAdvice(w, "not fenced against split-brain", func(i *Instance) string { return i.Fencing.Advice })
-}
-
-// writeLeaseTerms prints how long the shortest and the longest lease last.
-func (s *Status) writeLeaseTerms(w io.Writer) {
-	var terms []string
-	for n := range s.Instances {
-		if f := &s.Instances[n].Fencing; f.Epoch > 0 && f.TermMS > 0 {
-			terms = append(terms, fmt.Sprintf("%.1f", float64(f.TermMS)/1000))
-		}
-	}
-	if len(terms) > 0 {
-		slices.Sort(terms) // no lease lasts 10 s
-		terms = slices.Compact([]string{terms[0], terms[len(terms)-1]})
-		section(w, "A holder renews its lease for "+strings.Join(terms, " to ")+" s at a time.")
-	}
 }
 
 // writeUnrouted prints the instances whose addresses nothing is known to route.

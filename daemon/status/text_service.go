@@ -73,12 +73,10 @@ func (s *Status) quorumText() string {
 	isDegraded := s.Service.Reason != "" && s.Service.Reason != reasoncode.NoAddress
 	held := ", quorum held" + phrase.Either(q.Leader == "", " (leader to be elected)", "")
 	switch {
-	case q.Have && q.FailureTolerance > 0 && isDegraded:
-		return held + " and would outlast the loss of " + phrase.Plural(q.FailureTolerance, "voter")
-	case q.Have && q.FailureTolerance > 0:
-		return fmt.Sprintf("%s, survives the loss of %d", held, q.FailureTolerance)
 	case q.Have && isDegraded:
 		return held
+	case q.Have && q.FailureTolerance > 0:
+		return fmt.Sprintf("%s, survives the loss of %d", held, q.FailureTolerance)
 	case q.Have && s.awaitsVoter():
 		return held + ", a node is still becoming a voter"
 	case q.Have && isPlainPair:

@@ -79,7 +79,9 @@ func section(w io.Writer, texts ...string) {
 
 // wrapped breaks a text between words so that it fits the width, with lead before
 // the first line and indent before the others.
-func wrapped(text, lead, indent string) string {
+func wrapped(text, lead, indent string) string { return wrappedAt(width, text, lead, indent) }
+
+func wrappedAt(columns int, text, lead, indent string) string {
 	var out strings.Builder
 	out.WriteString(lead)
 	at, start := utf8.RuneCountInString(lead[strings.LastIndexByte(lead, '\n')+1:]), true
@@ -87,7 +89,7 @@ func wrapped(text, lead, indent string) string {
 		n := utf8.RuneCountInString(word)
 		switch {
 		case start:
-		case at+1+n > width:
+		case at+1+n > columns:
 			out.WriteString("\n" + indent)
 			at = utf8.RuneCountInString(indent)
 		default:

@@ -19,7 +19,7 @@ import (
 const idleRetries = 3
 
 func freeLeaseTakeover() *veto.Takeover {
-	return &veto.Takeover{Code: reasoncode.HolderReleased, Reason: "the lease was free"}
+	return &veto.Takeover{Code: reasoncode.HolderReleased, Reason: "no node held it"}
 }
 
 // faultCleared makes a group the heir of a silent holder, or starts the election for a free lease.
@@ -48,7 +48,7 @@ func (q *Quorum) faultCleared(now vrrp.Instant, recovered *instance) {
 
 func (q *Quorum) vacancyWon(now vrrp.Instant, in *instance) {
 	if g := in.leaseGroup; g != nil && g.isPlainBackup() {
-		q.permit(now, in, false, &veto.Takeover{Code: reasoncode.FaultCleared, Reason: "the fault cleared, and the lease was free"})
+		q.permit(now, in, false, &veto.Takeover{Code: reasoncode.FaultCleared, Reason: "the fault cleared, and no node held it"})
 	}
 }
 

@@ -13,6 +13,8 @@ func plainReason(i *ipc.InstanceStatus) string {
 	cause := causeOf(i)
 	instance, builtin := phrase.BuiltinTracker(cause.Tracker)
 	switch {
+	case i.Cause.Code == reasoncode.AdvertTimeout && !i.Cause.Peer.IsValid(): // as at startup
+		return "it found no other holder"
 	case cause.Code != reasoncode.TrackerFailed || !builtin || cause.Detail == "":
 		return i.Reason
 	case instance == i.Name:
@@ -23,6 +25,10 @@ func plainReason(i *ipc.InstanceStatus) string {
 
 // namedReason is plainReason with a member's name in place of its address.
 func (r *router) namedReason(i *ipc.InstanceStatus) string {
+	isReplaced := r.first != nil && r.first.inst != i && r.first.holds()
+	if i.Cause.Code == reasoncode.LeaseExpired && i.RouterState() == ipc.Backup && isReplaced {
+		return "it was the holder until its lease expired" // the vrrp process's sentence reads like a current fault
+	}
 	reason, peer := plainReason(i), causeOf(i).Peer
 	if !peer.IsValid() {
 		return reason

@@ -403,7 +403,7 @@ func TestTextFitsEightyColumns(t *testing.T) {
 		s := Assemble(in)
 		s.Write(&b)
 		head, below, _ := strings.Cut(b.String(), "\n")
-		if !strings.Contains(head, "the loss of 1") {
+		if !strings.Contains(head, "quorum held") {
 			t.Errorf("the first line, which scripts read, is %q", head)
 		}
 		for line := range strings.Lines(below) {

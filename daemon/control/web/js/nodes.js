@@ -32,6 +32,12 @@ function maintenanceLabel(name) {
   return [span("warn", "for " + age(m.since)), m.until && `, ${duration(Date.parse(m.until) - statusTime())} left`, m.reason && ": " + m.reason];
 }
 
+// configurationLabel says what a node runs. Only a node's reply has its release and the version of its configuration.
+function configurationLabel(m) {
+  if (m.status != "alive" || m.role == "witness") return "";
+  return m.config_version ? "version " + m.config_version : m.release ? "its own file" : "";
+}
+
 function nodeDetail(m) {
   const headings = ["Instance", "State", "Priority", "Reason"];
   const voter = cluster.voters?.find(v => v.node == m.name), stall = cluster.standstills.find(s => s.node == m.name);
@@ -43,7 +49,7 @@ function nodeDetail(m) {
       ["Version", knownReleases.get(m.name)],
       ["Peer link", lines(m.wire || [])],
       ["Status page", m.page && link(m.page, m.page)],
-      ["Configuration", m.status == "alive" && m.role != "witness" && (m.config_version ? "version " + m.config_version : "its own file")],
+      ["Configuration", configurationLabel(m)],
       ["Votes on leases", voter && (voter.voting ? "yes" : "no")],
       ["Longest stall", stall?.ms ? `${stall.ms} ms, ${age(stall.at)} ago` : ""],
       ["Last seen", m.last_seen && dateTime(new Date(m.last_seen))],
