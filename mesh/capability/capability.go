@@ -71,14 +71,18 @@ const (
 	// The record of the fencing policy has a waiver that lasts until a majority is back.
 	PortableChecks Version = 11
 
-	// NamedFailures adds gossip about which weighted checks fail and about the ID of -i, and the failures
+	// NamedFailures (commit d7f26eac) adds gossip about which weighted checks fail and about the ID of -i, and the failures
 	// that a hold or a maintenance accepts. A push gets reports of undecided checks, and verifies --now.
 	// A director proposes the verdicts of checks that the leader lacks. A holder reports that it cannot send adverts.
 	// A holder also declares a lost link and standalone mode, a waiver has details, and a plan has redacted changes.
 	NamedFailures Version = 12
 
+	// RemovalNotices adds the notice to a node that it was removed, and the reply that it still has its vote.
+	// A node records its cluster's name in data_dir, and the record of a removal may list addresses.
+	RemovalNotices Version = 13
+
 	// Current is the capability of this release.
-	Current = NamedFailures
+	Current = RemovalNotices
 )
 
 // Evidence is what is known about a node. Nodes before capability 5 do not report their number, so
