@@ -46,6 +46,7 @@ const (
 	CauseLANSplit              Cause = "lan_split"                // the LAN is split between the nodes
 	CauseLargePacketsLost      Cause = "large_packets_lost"       // the MTU exceeds the path MTU
 	CauseLastVote              Cause = "last_vote"                // one more failure loses the quorum
+	CauseLinesMissing          Cause = "lines_missing"            // a node lacks a setting that all hosts with @id lines have
 	CauseLinkLocalSource       Cause = "link_local_source"        // link-local adverts cannot reach another subnet
 	CauseMayLoop               Cause = "may_loop"                 // a director is also a real server
 	CauseMissingPeer           Cause = "missing_peer"             // unicast_peer lacks a node
