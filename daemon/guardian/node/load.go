@@ -124,7 +124,7 @@ func (l *loader) parse(in *input, running *guardian.Version) (*parsed, error) {
 	forWitness := c != nil && isWitness(in.mesh) && in.text.Mark.Version != 0
 	if forWitness {
 		l.logWitnessRefusals(problems)
-		problems = config.CheckSyntax(in.text.Source, in.readAs, in.node.others...)
+		problems = config.CheckForWitness(in.text.Source, in.readAs, in.node.others...)
 	}
 	l.report(problems)
 	if c == nil {
