@@ -267,7 +267,7 @@ func (c *Pusher) report(ctx context.Context, o *configOrder) client.ConfigReport
 			}
 		}
 	}
-	failing, pending := c.set.Failing(ctx)
+	failing, pending := c.set.Failing(ctx, o.Push)
 	r.Failing = append(r.Failing, failing...)
 	r.Pending = append(pendingScripts(&snap), pending...)
 	return r

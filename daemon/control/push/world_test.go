@@ -199,7 +199,7 @@ func (n *node) start() {
 			defer n.w.mu.Unlock()
 			n.text.Trial = ""
 		},
-		Failing: func(context.Context) (failing, pending []string) {
+		Failing: func(context.Context, string) (failing, pending []string) {
 			n.w.mu.Lock()
 			defer n.w.mu.Unlock()
 			return n.failing, nil

@@ -198,11 +198,11 @@ func (s *Service) announceLocalFailures() {
 
 // FailingChecks returns a function that names the checks of real servers that fail, and those that have
 // no result yet. It caches its result, which is expensive with tens of thousands of servers.
-func (s *Service) FailingChecks() func(context.Context) (failing, pending []string) {
+func (s *Service) FailingChecks() func(context.Context, string) (failing, pending []string) {
 	var mu sync.Mutex
 	var until time.Time
 	var failing, pending []string
-	return func(ctx context.Context) ([]string, []string) {
+	return func(ctx context.Context, _ string) ([]string, []string) {
 		mu.Lock()
 		defer mu.Unlock()
 		began := time.Now()
