@@ -45,6 +45,8 @@ type Instance struct {
 	ReversedDown []string `json:"reversed_down,omitempty"`
 	// ReversedUp lists those that are up, which is a failure. Nodes before capability 12 report none.
 	ReversedUp []string `json:"reversed_up,omitempty"`
+	// Causes has the last result of each check in Failing, such as "exit 1". Earlier releases report none.
+	Causes map[string]string `json:"causes,omitempty"`
 }
 
 func (i *Instance) fails(check string) bool {
@@ -146,9 +148,20 @@ func (n *Seen) problems() []problem {
 		}
 	}
 	for _, c := range n.Failing {
-		out = append(out, problem{key: "check " + c, check: c, text: fmt.Sprintf("%s fails on %s", c, n.Node)})
+		out = append(out, problem{key: "check " + c, check: c, text: n.failureText(c)})
 	}
 	return append(out, reversed...)
+}
+
+// failureText says that a check fails on the node, with the cause if that is known.
+func (n *Seen) failureText(check string) string {
+	text := fmt.Sprintf("%s fails on %s", strings.TrimPrefix(check, "script:"), n.Node)
+	for i := range n.Instances {
+		if cause := n.Instances[i].Causes[check]; cause != "" {
+			return text + " (" + cause + ")"
+		}
+	}
+	return text
 }
 
 // isRising reports whether only pending checks keep an instance, which may be nil, in FAULT.

@@ -45,13 +45,14 @@ func pendingScripts(snap *ipc.Snapshot) (pending []string) {
 }
 
 func reportedInstance(i *ipc.InstanceStatus, snap *ipc.Snapshot) client.ConfigInstance {
-	out := client.ConfigInstance{Name: i.Name, VIPs: i.VIPs, State: i.State, Reason: i.Reason, DownMS: i.DownMS}
+	out := client.ConfigInstance{Name: i.Name, VIPs: i.VIPs, State: i.State, Reason: i.Reason, DownMS: i.DownMS, Causes: map[string]string{}}
 	for _, t := range termsByRuns(i) {
 		switch {
 		case t.Fails() && t.Reverse:
 			out.ReversedUp = append(out.ReversedUp, t.Tracker)
 		case t.Fails():
 			out.Failing = append(out.Failing, t.Tracker)
+			out.Causes[t.Tracker] = t.Cause
 		case t.State == ipc.TrackerDown:
 			out.ReversedDown = append(out.ReversedDown, t.Tracker)
 		}
