@@ -188,8 +188,8 @@ var quiet = []struct {
 	injectFault  func(f *fleet) *lab.Fault
 	cause        string // what status shows on every node; empty: nothing lasting
 }{
-	{"protocol 112 blocked", "1", func(f *fleet) *lab.Fault { return f.drop(112) }, `VI_1 on n2: vetoed: no advert on the LAN`},
-	{"its adverts lost", "1", func(f *fleet) *lab.Fault { return f.drop(112, lab.From("n1")...) }, `VI_1 on n2: vetoed: no advert on the LAN`},
+	{"protocol 112 blocked", "1", func(f *fleet) *lab.Fault { return f.drop(112) }, `VI_1: n2 gets no adverts from n1`},
+	{"its adverts lost", "1", func(f *fleet) *lab.Fault { return f.drop(112, lab.From("n1")...) }, `VI_1: n2 gets no adverts from n1`},
 	{"30 % of adverts lost", fast, func(f *fleet) *lab.Fault {
 		x, err := f.LossProtocol(deadline(f.t, waitTimeout), 112, 30)
 		if err != nil {

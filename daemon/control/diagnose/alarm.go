@@ -136,7 +136,7 @@ func (c *alarmList) waitingBackups(i *status.Instance, r *router, in *Input) {
 			continue // the alarm above, or that about the holder, has the cause, if there still is one
 		} else if text := r.verdict(v.inst); v.node.Live && text != "" && (i.Held != status.ByOne || !v.inst.IsFault()) {
 			lost := verdictCodeOf(v.inst) == reasoncode.VerdictLANSilent && r.authMismatch(v.inst) == nil
-			a := c.add(phrase.Either(lost, status.OfVerdict, status.OfWaiting), i.Name, "%s", phrase.VerdictAlarmText(i.Name, v.node.Name, text)).
+			a := c.add(phrase.Either(lost, status.OfVerdict, status.OfWaiting), i.Name, "%s", r.verdictAlarmText(i, v, in)).
 				because(status.CauseBackupWaits).on(v.node.Name)
 			if slices.Contains(refusingVerdicts, v.inst.VerdictCode) {
 				a.about(reasoncode.TakeoverBlocked, v.node.Name)

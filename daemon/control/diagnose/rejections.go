@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/ipc"
+	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/reasoncode"
 	"github.com/keepmesh/keepmesh/vrrp/packet"
@@ -73,6 +74,18 @@ func (r *router) verdict(i *ipc.InstanceStatus) string {
 		return veto.InWords(i.Verdict) + ": " + authMismatchText(v, r.first)
 	}
 	return i.VerdictText
+}
+
+// verdictAlarmText returns the text of the alarm about a node's verdict. The usual case, in which only the
+// adverts are lost, gets its remedy instead of the evidence, which explain shows.
+func (r *router) verdictAlarmText(i *status.Instance, v *view, in *Input) string {
+	lacksOnlyAdverts := v.inst.Verdict == veto.Vetoed.String() && v.inst.VerdictCode == reasoncode.VerdictLANSilent && r.authMismatch(v.inst) == nil
+	hasKnownHolder := i.Held == status.ByOne && r.first != nil && r.first != v && r.first.holds()
+	if !lacksOnlyAdverts || !hasKnownHolder {
+		return phrase.VerdictAlarmText(i.Name, v.node.Name, r.verdict(v.inst))
+	}
+	return fmt.Sprintf("%s: %s gets no adverts from %s, which still holds the address. Allow %s from %[3]s to %[2]s",
+		i.Name, v.node.Name, r.first.node.Name, in.advertTransport(r.first.inst))
 }
 
 // authMismatch returns the view of i if auth_type AH is why it hears nothing of the holder.

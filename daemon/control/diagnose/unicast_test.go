@@ -28,7 +28,7 @@ func TestStatusNamesErrorsInUnicastPeer(t *testing.T) {
 		"a wrong subnet":          {hosts: four, peers: "10.0.0.1 10.9.0.2", isSilent: true, want: "Add 10.0.0.2 to"},
 		"IPv6":                    {hosts: six, peers: "fd00::1 fd00::2"},
 		"missing in IPv6":         {hosts: six, peers: "fd00::1", isSilent: true, want: "Add fd00::2 to"},
-		"a filter in IPv6":        {hosts: six, peers: "fd00::1 fd00::2", isSilent: true, want: "no advert on the LAN"},
+		"a filter in IPv6":        {hosts: six, peers: "fd00::1 fd00::2", isSilent: true, want: "lb2 gets no adverts from lb1"},
 		"IPv6 through a router":   {hosts: routed, peers: "fd00::1 fd01::2", isSilent: true, want: "Set unicast_src_ip"},
 		"two prefixes on one LAN": {hosts: routed, peers: "fd00::1 fd01::2"},
 	} {

@@ -57,3 +57,17 @@ func TestOnlyATerminalGetsAWrappedFirstLine(t *testing.T) {
 		t.Errorf("a pipe gets %q, and a terminal %q", whole, wrapped)
 	}
 }
+
+func TestLostAdvertsAreReportedWithTheirRemedy(t *testing.T) {
+	for verdict, want := range map[string]string{
+		"vetoed": "VI_1: lb2 gets no adverts from lb1, which still holds the address. Allow VRRP (protocol 112) from lb1 to lb2",
+		"mute":   "VI_1 on lb2: EVIDENCE",
+	} {
+		in := three()
+		i := &in.Self.Instances[0]
+		i.Verdict, i.VerdictCode, i.VerdictText = verdict, reasoncode.VerdictLANSilent, "EVIDENCE"
+		if s := Assemble(in); len(s.Alarms) == 0 || s.Alarms[0].Text != want || s.Instances[0].Fencing.Text != "EVIDENCE" {
+			t.Errorf("%s: %+v", verdict, s.Alarms)
+		}
+	}
+}
