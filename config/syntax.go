@@ -22,12 +22,25 @@ func CheckSyntax(src Source, nodeID string, others ...string) []Problem {
 }
 
 // CheckForWitness returns the errors of a pushed configuration that concern a witness: those in the
-// settings with which it delivers alarms. The other nodes validate the rest, which may be incomplete
-// without their @id lines.
+// settings with which it delivers alarms, and unknown keywords in its own @id lines, which no other node
+// reads. The other nodes validate the rest, which may be incomplete without their @id lines.
 func CheckForWitness(src Source, nodeID string, others ...string) []Problem {
+	files := map[string][]string{}
+	isOwnLine := func(at Pos) bool {
+		if files[at.File] == nil {
+			text, _ := src.Read(at.File) // the parser has just read it
+			files[at.File] = strings.Split(text, "\n")
+		}
+		lines := files[at.File]
+		return int(at.Line) <= len(lines) && slices.Index(strings.Fields(lines[at.Line-1]), "@"+nodeID) == 0
+	}
 	return slices.DeleteFunc(CheckSyntax(src, nodeID, others...), func(p Problem) bool {
+		if p.Severity != Error {
+			return true
+		}
 		isUnreadable := p.Pos.Line == 0
-		return p.Severity != Error || !(isUnreadable || concernsAlarms(&p))
+		isRelevant := isUnreadable || concernsAlarms(&p) || (p.Kind == KindUnknownKeyword && isOwnLine(p.Pos))
+		return !isRelevant
 	})
 }
 

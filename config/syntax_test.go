@@ -11,6 +11,7 @@ func TestWitnessChecksOnlyItsOwnSettings(t *testing.T) {
 		"includer only-on-${_INSTANCE}.conf\n":                                             0,
 		"global_defs {\nnotification_email {\n@lb1 a@example.com\n}\n}\n":                  0,
 		"global_defs {\nnotify_alarm\n}\n":                                                 1,
+		"global_defs {\n@witness notify_alrm /a\n}\n":                                      1,
 	} {
 		if problems := CheckForWitness(bundleOf(text), "witness"); len(problems) != want {
 			t.Errorf("got\n%s\nwant %d problems for\n%s", problemLines(problems), want, text)
