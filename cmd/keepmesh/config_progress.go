@@ -172,18 +172,12 @@ func undoOfFirstPush(ctx context.Context, c *client.Client, skip []string) strin
 	if now, err := c.Configs(ctx); err == nil && now.Runs.Version > 0 {
 		return undoOf(now.Runs.Version)
 	}
-	files, err := c.ConfigFiles(ctx, skip...)
+	own, err := fetchNodeFiles(ctx, c, "", skip)
 	if err != nil {
 		return "" // the push reports an unreachable node
 	}
-	var edited []string
-	for _, f := range files {
-		if f.Edited {
-			edited = append(edited, f.Node)
-		}
-	}
-	if len(edited) > 0 {
-		return "It cannot be undone, because the previous configuration was overwritten in the file of " + strings.Join(edited, ", ") + "."
+	if len(own.unloaded) > 0 {
+		return "It cannot be undone, because the previous configuration was overwritten in the file of " + strings.Join(own.unloaded, ", ") + "."
 	}
 	return "Undo: keepmesh config release --all"
 }

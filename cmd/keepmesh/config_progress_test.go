@@ -35,3 +35,13 @@ func TestPushCountsDownTheCanaryAndTheFinalWatch(t *testing.T) {
 		}
 	}
 }
+
+func TestProgressNamesTheAwaitedChecks(t *testing.T) {
+	reports := []client.ConfigReport{{Node: "lb1"}, {Node: "lb2", Awaited: []string{"script:web", "script:db"}}}
+	if _, text := awaitedChecks(reports); text != "for the result of script:web on lb2, script:db on lb2" {
+		t.Errorf("got %q", text)
+	}
+	if key, text := awaitedChecks(reports[:1]); key != "" {
+		t.Errorf("without an awaited check, got %q", text)
+	}
+}

@@ -232,7 +232,8 @@ func fetchNodeFiles(ctx context.Context, c *client.Client, local string, skip []
 			own.serving = own.serving || len(model.Instances)+len(model.VirtualServers) > 0
 		}
 	}
-	if at := slices.Index(names, local); at >= 0 && packed[at].Edited {
+	onlyOthersEdited := len(own.unloaded) > 0 && !slices.Contains(own.unloaded, local)
+	if at := slices.Index(names, local); at >= 0 && packed[at].Edited && !onlyOthersEdited {
 		own.isCommonFile = own.hadCommonFile(&packed[at])
 	}
 	return own, nil

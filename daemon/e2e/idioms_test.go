@@ -82,10 +82,13 @@ func TestFirstPushMergesAnEditedFile(t *testing.T) {
 	}})
 	f.startAll()
 	f.run(f.node(1).Host, "sed", "-i", "s/router_id 51/router_id 61/", "/etc/keepalived/keepalived.conf")
+	f.exits(f.node(1), "config push --yes --now", 1, "`keepmesh reload` on n1")
+	f.run(f.node(2).Host, "sed", "-i", "s/priority 200/priority 190/", "/etc/keepalived/keepalived.conf")
 	f.exits(f.node(1), "config push --yes --now", 1, "would both hold")
+	f.run(f.node(2).Host, "sed", "-i", "s/priority 190/priority 200/", "/etc/keepalived/keepalived.conf")
 	f.run(f.node(1).Host, "sed", "-i", "s/router_id 61/router_id 51/", "/etc/keepalived/keepalived.conf")
 	f.run(f.node(1).Host, "sh", "-c", "echo '# tidied' >>/etc/keepalived/keepalived.conf")
-	f.exits(f.node(1), "config push --yes --watch 1s", 0, "edits to n1 only", "Canary")
+	f.exits(f.node(1), "config push --yes --watch 1s", 0, "Canary")
 	f.exits(f.node(2), "config show --effective", 0, "garp_master_delay 12")
 }
 

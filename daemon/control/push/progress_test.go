@@ -13,7 +13,7 @@ import (
 func TestProgressHasTheAwaitedChecks(t *testing.T) {
 	play(t, 1, func(t *testing.T, w *world) {
 		n := w.nodes[0]
-		n.push.set.Failing = func(context.Context) (failing, pending []string) {
+		n.push.set.Failing = func(context.Context, string) (failing, pending []string) {
 			if n.ActiveConfig().Trial == "" {
 				return nil, []string{"old"}
 			}
