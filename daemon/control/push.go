@@ -45,6 +45,7 @@ func (s *pushService) service() host.Service {
 func (s *pushService) report(n *status.Node) {
 	if m := s.p.mesh(); m != nil {
 		n.Alarms = append(n.Alarms, m.pusher.EditAlarms()...)
+		n.Alarms = append(n.Alarms, m.pusher.MissingLineNotes()...)
 	}
 }
 
