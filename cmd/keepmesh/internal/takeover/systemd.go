@@ -65,6 +65,7 @@ func (t takeover) replace(h hostState, files, undo hostFiles) error {
 	advice := "`journalctl -u keepalived` has the cause"
 	err = t.restartWith(h, files, KeepalivedUnit, dependents)
 	if err == nil {
+		t.awaitStartupDelay(active)
 		err = t.verify(before, active)
 		if err == nil {
 			return nil
