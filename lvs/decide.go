@@ -85,6 +85,9 @@ func (p *Planner) setWeight(at place, w Weight) {
 // a sorry server takes over.
 func (p *Planner) judge(v *virtual, cause Cause) {
 	init := cause == AtStart || cause == ByReload
+	if v.since == 0 { // under alpha, it starts without a quorum
+		v.since = p.now.UnixNano()
+	}
 	n := QuorumChanged{
 		VS: v.cfg.ID, Cause: cause, Quorum: int(v.quorum), Hysteresis: int(v.hysteresis), Threshold: v.quorum + v.hysteresis, Weight: v.weight(),
 	}
@@ -100,7 +103,7 @@ func (p *Planner) judge(v *virtual, cause Cause) {
 	default:
 		return
 	}
-	if v.up != n.Up || v.since == 0 {
+	if v.up != n.Up {
 		v.since = p.now.UnixNano()
 	}
 	v.up = n.Up

@@ -61,7 +61,11 @@ func (l *LVS) Write(w io.Writer, now time.Time) {
 }
 
 func (v *VirtualServer) write(w io.Writer, now time.Time) {
-	fmt.Fprintf(w, "%s  %s  %s for %s, live weight %d, quorum %d", v.Name, v.Scheduler, v.State, phrase.Age(now.Sub(v.Since)), v.LiveWeight, v.Quorum)
+	state := v.State
+	if !v.Since.IsZero() { // before capability 13, it is zero if the virtual server was never up
+		state += " for " + phrase.Age(now.Sub(v.Since))
+	}
+	fmt.Fprintf(w, "%s  %s  %s, live weight %d, quorum %d", v.Name, v.Scheduler, state, v.LiveWeight, v.Quorum)
 	if v.Hysteresis > 0 {
 		fmt.Fprintf(w, "±%d", v.Hysteresis)
 	}
