@@ -169,6 +169,10 @@ type PreemptionDeferred struct{ Limit time.Duration }
 // has an outdated configuration. A router that fails or resigns is replaced as usual.
 type PreemptionBarred struct{ On bool }
 
+// EndStartupDelay ends Config.StartupDelay early, so that a forced move can reach this router. Running
+// timers keep their deadlines.
+type EndStartupDelay struct{}
+
 // PreemptionExempt exempts an instance from PreemptionBarred while On is set, because a check of the
 // active router fails.
 type PreemptionExempt struct {
@@ -186,6 +190,7 @@ func (*Tick) instance() InstanceID               { return noInstance }
 func (*TrackerChanged) instance() InstanceID     { return noInstance }
 func (*PreemptionBarred) instance() InstanceID   { return noInstance }
 func (*PreemptionDeferred) instance() InstanceID { return noInstance }
+func (*EndStartupDelay) instance() InstanceID    { return noInstance }
 func (*Stop) instance() InstanceID               { return noInstance }
 func (ev *Advert) instance() InstanceID          { return ev.Instance }
 func (ev *SourceChanged) instance() InstanceID   { return ev.Instance }

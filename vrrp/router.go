@@ -64,6 +64,8 @@ func (r *Router) Step(now Instant, event Event) []Action {
 		r.preemptionBarred = ev.On
 	case *PreemptionDeferred:
 		r.deferLimit = ev.Limit
+	case *EndStartupDelay:
+		r.openAt = 0
 	case *TrackerChanged:
 		r.stepTracker(now, ev)
 	case *Stop:

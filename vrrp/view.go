@@ -122,6 +122,14 @@ func (r *Router) Instances() (views []InstanceView) {
 	return views
 }
 
+// StartupDelayLeft returns for how much longer the Router ignores adverts and takes nothing over.
+func (r *Router) StartupDelayLeft(now Instant) time.Duration {
+	if !r.delayed(now) {
+		return 0
+	}
+	return r.openAt.Sub(now)
+}
+
 // Groups returns the views of all sync groups, ordered by ID.
 func (r *Router) Groups() (views []GroupView) {
 	for _, g := range r.groups {

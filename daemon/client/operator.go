@@ -182,6 +182,8 @@ type DrainedServer struct {
 	Real        string              `json:"real"`
 	Virtual     string              `json:"virtual"`
 	Connections *status.Connections `json:"connections,omitempty"` // nil if unknown
+	// Down says why a server is still down after Undrain. Releases before capability 13 leave it empty.
+	Down string `json:"down,omitempty"`
 }
 
 // Drain sets the weight of a real server, given as ADDRESS or ADDRESS:PORT, to 0. It applies to all

@@ -1,6 +1,9 @@
 package control
 
 import (
+	"cmp"
+	"slices"
+
 	"github.com/keepmesh/keepmesh/daemon/control/cloud"
 	"github.com/keepmesh/keepmesh/daemon/control/cluster"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
@@ -34,5 +37,24 @@ func (s *gossipService) publish(snap *ipc.Snapshot) {
 		node.Maintenance = &mesh.Maintenance{Since: now.Since, Until: now.Until, Reason: now.Reason, Strict: now.Strict}
 	}
 	node.MACs, node.OtherMACs = m.scanner.GossipedMACs()
-	m.PublishState(snap, node, m.scanner.UnreachableMask, s.pools.Gossip)
+	m.PublishState(withStartupVerdicts(snap), node, m.scanner.UnreachableMask, s.pools.Gossip)
+}
+
+// startingVerdict is the gossiped verdict of a backup in its startup delay.
+const startingVerdict = "starting"
+
+// withStartupVerdicts returns the snapshot to gossip. Pools, pushes and last resorts hand addresses
+// only to backups without a verdict, and a node in its startup delay would ignore the resignation.
+func withStartupVerdicts(snap *ipc.Snapshot) *ipc.Snapshot {
+	if snap.StartupDelayMS == 0 {
+		return snap
+	}
+	out := *snap
+	out.Instances = slices.Clone(snap.Instances)
+	for n := range out.Instances {
+		if i := &out.Instances[n]; i.IsBackup() {
+			i.Verdict = cmp.Or(i.Verdict, startingVerdict)
+		}
+	}
+	return &out
 }

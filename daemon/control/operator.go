@@ -27,7 +27,8 @@ func newOperator(
 	return &operatorService{p: p, manager: manager, clouds: clouds, Operator: operator.New(hostAdapter{p}, operator.Settings{
 		Log: p.log, Last: p.snapshots.Last, Open: lans.client.Open, Servers: lvs.RealServers(), Give: clouds.Give, Force: clouds.Force,
 		Refused: cloud.Refused, Overlapped: clouds.Overlapped, Peer: manager.PeerName, IsRemoved: manager.HasLeft, Maintenance: maintenance,
-		Fail: func(f *ipc.Fail) { p.jobs <- func() { p.sendVRRP(&ipc.Message{Fail: f}) } },
+		EndStartupDelay: func() { p.jobs <- func() { p.sendVRRP(&ipc.Message{EndStartupDelay: &ipc.EndStartupDelay{}}) } },
+		Fail:            func(f *ipc.Fail) { p.jobs <- func() { p.sendVRRP(&ipc.Message{Fail: f}) } },
 	})}
 }
 

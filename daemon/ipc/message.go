@@ -66,11 +66,15 @@ type Message struct {
 	Assignment        *Assignment
 	Fail              *Fail
 	Farewell          *Farewell
+	EndStartupDelay   *EndStartupDelay
 }
 
 // Hello announces that a process has just started and has no state. The vrrp process replies with a
 // Snapshot.
 type Hello struct{ Boot uint64 }
+
+// EndStartupDelay makes the instances listen to adverts now, for a forced failover.
+type EndStartupDelay struct{}
 
 // SubnetWarnings replaces the guardian's warnings about `interface SUBNET`, which status shows.
 type SubnetWarnings struct{ Texts []string }

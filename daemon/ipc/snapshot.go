@@ -41,6 +41,8 @@ type Snapshot struct {
 	Defects []string `json:"Defects,omitempty"`
 	// HandingOver means that slow demotion scripts delay a takeover, or did so a moment ago.
 	HandingOver bool `json:"HandingOver,omitempty"`
+	// StartupDelayMS is what is left of vrrp_startup_delay and vrrp_delay_after_boot.
+	StartupDelayMS int64 `json:"StartupDelayMS,omitempty"`
 }
 
 // ProbePort is the state of a probe_listen port. Why explains a closed port. Fault is set if it

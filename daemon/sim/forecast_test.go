@@ -12,6 +12,11 @@ import (
 // forecast returns the failover time that `keepmesh status` shows on the holder for the first instance, or
 // 0 if it predicts no failover.
 func (c *Cluster) forecast(holder *node) time.Duration {
+	return time.Duration(c.predicted(holder).WithinMS) * time.Millisecond
+}
+
+// predicted returns the whole forecast for the first instance.
+func (c *Cluster) predicted(holder *node) status.Failover {
 	in := diagnose.Input{Cluster: "sim", Now: time.Unix(0, 0).Add(c.now)}
 	for _, n := range c.nodes {
 		if !n.Observer {
@@ -24,9 +29,9 @@ func (c *Cluster) forecast(holder *node) time.Duration {
 		}
 	}
 	if f := diagnose.Assemble(in).Instances[0].Failover; f != nil {
-		return time.Duration(f.WithinMS) * time.Millisecond
+		return *f
 	}
-	return 0
+	return status.Failover{}
 }
 
 // report returns the fields of a node's report that the forecast reads, as the vrrp process fills them.
@@ -36,10 +41,28 @@ func (n *node) report(now time.Time) status.Node {
 	if p == nil || n.Witness {
 		return out
 	}
-	id := p.ids[0]
-	set := p.VRRP.Instances[0]
+	out.StartupDelayMS = p.speaker.StartupDelayLeft(n.clock()).Milliseconds()
+	for k := range p.ids {
+		out.Instances = append(out.Instances, n.reportInstance(k))
+	}
+	for _, g := range p.speaker.Groups() {
+		group := ipc.GroupStatus{Name: g.Name}
+		for _, id := range g.Members {
+			v, _ := p.speaker.Instance(id)
+			group.Members = append(group.Members, v.Name)
+		}
+		out.Groups = append(out.Groups, group)
+	}
+	return out
+}
+
+// reportInstance is the part of report for the instance with an index.
+func (n *node) reportInstance(k int) ipc.InstanceStatus {
+	p := n.process
+	id := p.ids[k]
+	set := p.VRRP.Instances[k]
 	quorum := p.speaker.Quorum
-	cfg := &p.VRRP.Router.Instances[0]
+	cfg := &p.VRRP.Router.Instances[k]
 	v, _ := p.speaker.Instance(id)
 	term, brake := quorum.LeaseDuration(id)
 	states := map[vrrp.State]ipc.RouterState{vrrp.Active: ipc.Master, vrrp.Backup: ipc.Backup, vrrp.Fault: ipc.Fault}
@@ -54,6 +77,9 @@ func (n *node) report(now time.Time) status.Node {
 		i.LeaseMS = l.Left.Milliseconds()
 		i.ReservedMS = l.Reserved.Milliseconds()
 	}
-	out.Instances = []ipc.InstanceStatus{i}
-	return out
+	if term == 0 {
+		timeout, _ := p.speaker.Availability.PairTimeout(id)
+		i.PairMS = timeout.Milliseconds()
+	}
+	return i
 }

@@ -70,6 +70,7 @@ const (
 	CausePoliciesDiffer        Cause = "policies_differ"          // the nodes have different fencing policies
 	CausePortBlocked           Cause = "port_blocked"             // a firewall blocks the cluster's ports
 	CausePushRunning           Cause = "push_running"             // a push is in progress
+	CauseRealServerDown        Cause = "real_server_down"         // a real server that is not drained fails its checks
 	CauseRouterIDTaken         Cause = "router_id_taken"          // another cluster uses the VRID
 	CauseRouterIDsDiffer       Cause = "router_ids_differ"        // the nodes have different VRIDs
 	CauseSeedMissing           Cause = "seed_missing"             // a seed is no member of the cluster
@@ -77,12 +78,15 @@ const (
 	CauseSlowVoter             Cause = "slow_voter"               // a voter is far away
 	CauseSpeedMisfit           Cause = "speed_misfit"             // a failover_speed does not fit the voters
 	CauseStandalone            Cause = "standalone"               // a node serves without a majority
+	CauseStartupDelay          Cause = "startup_delay"            // a node ignores adverts until its startup delay ends
 	CauseTakeoverBlocked       Cause = "takeover_blocked"         // no backup would get a lease
 	CauseTransportsDiffer      Cause = "transports_differ"        // only some nodes use unicast
 	CauseTwoHolders            Cause = "two_holders"              // several nodes hold an instance
 	CauseUDPBlocked            Cause = "udp_blocked"              // a firewall blocks the heartbeats of a node
 	CauseUnknownID             Cause = "unknown_id"               // @id lines match no node
 	CauseUntrusted             Cause = "untrusted"                // two nodes reject each other's key or certificate
+	CauseVirtualServerDead     Cause = "virtual_server_dead"      // a virtual server has no live real server on its holder
+	CauseVirtualServersDiffer  Cause = "virtual_servers_differ"   // the nodes have different virtual servers for an instance
 	CauseVotersDiffer          Cause = "voters_differ"            // two nodes have different sets of voters
 	CauseVRRPStalled           Cause = "vrrp_stalled"             // the vrrp process of a node does not respond
 	CauseWeightTooSmall        Cause = "weight_too_small"         // a failed check would not move an instance

@@ -24,7 +24,16 @@ type Obstacle struct {
 	Virtual   string   `json:"virtual"`
 	Instances []string `json:"instances,omitempty"` // as in VirtualServer
 	Reason    string   `json:"reason"`
+	// IsPending means that real servers only wait for their first checks, as under alpha.
+	IsPending bool `json:"pending,omitempty"`
+	// IsOutage, in Unserved, means that the node gets the clients, and that the real servers are dead. It is
+	// not set with a sorry server, or if an operator has drained the last live server.
+	IsOutage bool `json:"outage,omitempty"`
 }
+
+// Balanced maps the name of an instance to the services behind its addresses, such as "tcp 10.0.0.1:80"
+// or "fwmark 7", and each of those to the name of its virtual server.
+type Balanced map[string]map[string]string
 
 // OwnServer says that a director is also a real server of a virtual server, under DR or TUN.
 type OwnServer struct {

@@ -53,6 +53,13 @@ type Peer struct {
 	Lacks    []string  `json:"lacks,omitempty"`    // the holder's addresses that its instance does not have
 	// CannotBalance says why it would not serve a virtual server that the holder serves.
 	CannotBalance string `json:"cannot_balance,omitempty"`
+	// NoSpare says why the node is no spare, in a clause that names it. It omits the flaws that the holder
+	// has too, so it is what forbids a planned move. Releases before capability 13 leave it empty.
+	NoSpare string `json:"no_spare,omitempty"`
+	// StartupDelayMS is what is left of its vrrp_startup_delay or vrrp_delay_after_boot.
+	StartupDelayMS int64 `json:"startup_delay_ms,omitempty"`
+	// AwaitsChecks means that a virtual server would work there only after the first checks.
+	AwaitsChecks bool `json:"awaits_checks,omitempty"`
 	// LocalName is the instance's name on that node, if it differs from Instance.Name.
 	LocalName string `json:"local_name,omitempty"`
 }
@@ -101,6 +108,10 @@ type Instance struct {
 	OtherVIPs     []string `json:"other_vips,omitempty"`
 	Lacks         []string `json:"lacks,omitempty"`          // the holder's addresses that the queried node's instance does not have
 	CannotBalance string   `json:"cannot_balance,omitempty"` // as in Peer, for the queried node
+	// NoSpare, StartupDelayMS and AwaitsChecks are as in Peer, for the queried node.
+	NoSpare        string `json:"no_spare,omitempty"`
+	StartupDelayMS int64  `json:"startup_delay_ms,omitempty"`
+	AwaitsChecks   bool   `json:"awaits_checks,omitempty"`
 	// move with the VIPs, but are not advertised
 	ExcludedVIPs []string `json:"excluded_vips,omitempty"`
 	// Place is the queried node's position in the order of succession, starting at 1; 0 if it lacks
@@ -170,7 +181,7 @@ func (i *Instance) Places(s *Status) []Peer {
 	own := Peer{
 		Node: s.Node, State: i.State, Priority: i.Priority, EffectivePriority: i.EffectivePriority, Reason: i.Reason,
 		Verdict: i.Fencing.Verdict, Terms: i.Terms, DownMS: i.DownMS, Patience: i.Patience, AsOf: s.AsOf, Live: true, NoLease: i.NoLease, Unfit: i.Unfit, Lacks: i.Lacks,
-		CannotBalance: i.CannotBalance,
+		CannotBalance: i.CannotBalance, NoSpare: i.NoSpare, StartupDelayMS: i.StartupDelayMS, AwaitsChecks: i.AwaitsChecks,
 	}
 	at := i.Place - 1
 	if at < 0 { // releases before capability 2 do not report it

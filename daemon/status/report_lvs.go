@@ -86,6 +86,8 @@ type RealServer struct {
 	Disagree []OwnResult `json:"disagree,omitempty"`
 	// DrainPending lists the directors that have not applied Drain, in the view of the cluster.
 	DrainPending []string `json:"drain_pending,omitempty"`
+	// Undrained is when the server's last drain ended on this node; zero if none has lately.
+	Undrained time.Time `json:"-"`
 }
 
 // TakesClients reports whether the server gets new connections.

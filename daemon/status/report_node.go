@@ -59,6 +59,12 @@ type Node struct {
 	Voters   []ipc.VoterState        `json:"voters,omitempty"`
 	Gateways map[string][]netip.Addr `json:"gateways,omitempty"`
 	Director *Director               `json:"director,omitempty"` // null without virtual servers, and before capability 6
+	// Balanced has the services for which the node has real servers. It is empty without any, and nil if
+	// they are unknown, as before capability 13.
+	Balanced Balanced `json:"balanced,omitzero"`
+	// StartupDelayMS is how long after AsOf the node ignores adverts and takes nothing over, because of
+	// vrrp_startup_delay or vrrp_delay_after_boot. Releases before capability 13 report 0.
+	StartupDelayMS int64 `json:"startup_delay_ms,omitempty"`
 
 	// Late means that the node missed the deadline although gossip still hears it. Signs are the
 	// results of probing such a node. Lost is when gossip last heard a node that it has given up

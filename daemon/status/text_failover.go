@@ -6,6 +6,7 @@ import (
 	"io"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/keepmesh/keepmesh/internal/phrase"
 )
@@ -75,8 +76,33 @@ func (s *Status) writeFailoverTimes(w io.Writer) {
 	section(w, lines...)
 }
 
-// outlook is the sentence of explain about the death of the holder, or empty.
+// InStartupDelay completes "NODE is" for a node with so many milliseconds of its startup delay left.
+func InStartupDelay(leftMS int64) string {
+	return fmt.Sprintf("in the startup delay for another %d s", (leftMS+999)/1000)
+}
+
+// outlook has the lines of explain about what delays a takeover and about the death of the holder, or is empty.
 func (i *Instance) outlook(s *Status) string {
+	places := i.Places(s)
+	holder := slices.IndexFunc(places, func(p Peer) bool { return p.Node == i.Owner })
+	var lines []string
+	for _, p := range places {
+		outranksHolder := holder >= 0 && p.IsBackup() && p.EffectivePriority > places[holder].EffectivePriority
+		switch {
+		case p.StartupDelayMS > 0:
+			lines = append(lines, fmt.Sprintf("%s is %s, and cannot take over until then (vrrp_startup_delay or vrrp_delay_after_boot).", p.Node, InStartupDelay(p.StartupDelayMS)))
+		case outranksHolder && strings.HasPrefix(p.Patience, "preempt_delay "):
+			lines = append(lines, fmt.Sprintf("%s has a higher priority than %s, but takes over only after its %s.", p.Node, i.Owner, p.Patience))
+		}
+	}
+	if text := i.forecastText(s); text != "" {
+		lines = append(lines, text)
+	}
+	return strings.Join(lines, "\n")
+}
+
+// forecastText is the sentence about the death of the holder, or empty.
+func (i *Instance) forecastText(s *Status) string {
 	holder, f := cmp.Or(i.Owner, i.Master), i.Failover
 	if holder == "" || f == nil {
 		return ""

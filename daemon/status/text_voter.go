@@ -57,8 +57,8 @@ func (s *Status) Pending() (out []string) {
 			out = append(out, "the cluster has not agreed on its voters yet")
 		}
 		for _, p := range i.Places(s) {
-			if p.RouterState() == ipc.Init {
-				out = append(out, i.Name+" is still starting on "+p.Node)
+			if text := i.startingText(&p); text != "" && !slices.Contains(out, text) {
+				out = append(out, text)
 			}
 		}
 	}
@@ -99,3 +99,16 @@ func (s *Status) MissingVotes() (out []string) {
 // QuorumPairText warns about fencing_policy quorum with two voters, and names both remedies.
 const QuorumPairText = "With fencing_policy quorum and only two voters, no node serves if either one stops. " +
 	"Add a witness with `keepmesh cluster invite --role witness`, or use fencing_policy availability"
+
+// startingText says why a node that has just started cannot take the instance over yet, or returns "".
+func (i *Instance) startingText(p *Peer) string {
+	switch {
+	case p.RouterState() == ipc.Init:
+		return i.Name + " is still starting on " + p.Node
+	case p.StartupDelayMS > 0:
+		return p.Node + " is " + InStartupDelay(p.StartupDelayMS)
+	case p.AwaitsChecks:
+		return p.Node + " is waiting for the first checks of its real servers"
+	}
+	return ""
+}

@@ -67,6 +67,7 @@ func (p *process) snapshot(seq uint64) {
 				s.Far = append(s.Far, ipc.FarVoter{Node: v.Name, MS: v.Trip.Milliseconds()})
 			}
 			s.Probes, s.Defects = p.ports.statuses(), p.defects()
+			s.StartupDelayMS = p.speaker.StartupDelayLeft(now).Milliseconds()
 			s.HandingOver = p.speaker.Quorum.IsHandingOver(now)
 			for _, x := range p.speaker.Paths() {
 				path := ipc.WirePath{Node: x.Name, Local: x.Local.String()}

@@ -3,6 +3,7 @@ package speaker
 import (
 	"log/slog"
 	"net/netip"
+	"time"
 
 	"github.com/keepmesh/keepmesh/vrrp"
 	"github.com/keepmesh/keepmesh/vrrp/packet"
@@ -280,6 +281,11 @@ func (s *Speaker) Views() []vrrp.InstanceView {
 // Instance returns the Router's view of one instance, or false if there is none with this ID.
 func (s *Speaker) Instance(id vrrp.InstanceID) (vrrp.InstanceView, bool) {
 	return s.router.Instance(id)
+}
+
+// StartupDelayLeft returns what is left of the Router's startup delay.
+func (s *Speaker) StartupDelayLeft(now vrrp.Instant) time.Duration {
+	return s.router.StartupDelayLeft(now)
 }
 
 // Groups returns the Router's view of all sync groups.

@@ -31,6 +31,7 @@ func alarms(s *status.Status, in *Input, routers []*router) []status.Alarm {
 		out.instance(s, &s.Instances[n], in, routers[n])
 		out.weights(&s.Instances[n], routers[n])
 		out.betterDirector(&s.Instances[n], routers[n], in)
+		out.differingVirtuals(&s.Instances[n], routers[n])
 		out.vridConflict(in, routers[n])
 		out.translatedAdverts(routers[n])
 	}
@@ -46,6 +47,8 @@ func alarms(s *status.Status, in *Input, routers []*router) []status.Alarm {
 	out.duplicateMACs(in.nodesByMAC)
 	out.packetLoops(in)
 	out.nodes(in, routers)
+	out.deadVirtuals(in)
+	out.startupDelays(in)
 	out.partlyReachable(in, routers)
 	out.quorum(in, routers, s.Node)
 	out.blockedFailovers(s, routers)
@@ -69,6 +72,9 @@ func (c *alarmList) instance(s *status.Status, i *status.Instance, in *Input, r 
 		}
 		if policy := r.needsMajority(in); policy != "" && reason == "" {
 			reason = ". " + policy
+		}
+		if delayed := r.delayedBackups(); reason == "" && delayed != "" {
+			reason = ". " + delayed
 		}
 		if reason == "" && r.isListening() {
 			reason = ". " + listeningText

@@ -44,6 +44,7 @@ func Assemble(in Input) status.Status {
 		}
 	}
 	in.ballots = map[[2]*status.Node]*ballot{}
+	in.groupTimers = map[*status.Node]map[string]timers{}
 	in.dropRetiredVerdicts()
 	in.dropExpiredMaintenance()
 	routers := matchRouters(&in)
@@ -116,7 +117,10 @@ type router struct {
 	finding     finding
 	verdictText string
 
-	trackerIDs []string // see trackers
+	isPushing bool // a push is in progress
+
+	trackerIDs       []string                  // see trackers
+	balanceObstacles map[*view]status.Obstacle // see balanceObstacle
 }
 
 // matchRouters works out which instances on different nodes form one virtual router.
@@ -159,6 +163,7 @@ func matchRouters(in *Input) []*router {
 			r.self = r.views[0].inst
 		}
 		r.holders = r.findHolders(in)
+		r.isPushing = in.Push != nil
 	}
 	findRivals(all, in.Now)
 	return all
@@ -279,10 +284,14 @@ func (r *router) assemble(in *Input) status.Instance {
 		if v.node == &in.Self {
 			out.Place, out.NoLease, out.Unfit = n+1, in.withoutLease(v), v.unfit()
 			out.Lacks, out.CannotBalance = r.lackedBy(v), r.cannotBalance(v)
+			out.NoSpare, out.AwaitsChecks = r.moveObstacle(v), r.balanceObstacle(v).IsPending
+			out.StartupDelayMS = startupDelay(v.node).Milliseconds()
 		} else {
 			p := r.peer(own, v, in.Now)
 			p.NoLease, p.Unfit = in.withoutLease(v), v.unfit()
 			p.Lacks, p.CannotBalance = r.lackedBy(v), r.cannotBalance(v)
+			p.NoSpare, p.AwaitsChecks = r.moveObstacle(v), r.balanceObstacle(v).IsPending
+			p.StartupDelayMS = startupDelay(v.node).Milliseconds()
 			out.Peers = append(out.Peers, p)
 		}
 		for _, a := range v.inst.VIPs {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/reasoncode"
 )
 
 // directors returns the reports of the reachable nodes that have virtual servers.
@@ -15,24 +16,160 @@ func (in *Input) directors() []status.Node {
 	return slices.DeleteFunc(append([]status.Node{in.Self}, in.Others...), func(n status.Node) bool { return !n.Live || n.Director == nil })
 }
 
-// cannotBalance returns why the node of v would not serve one of the instance's virtual servers, or
-// "". A virtual server that the holder cannot serve either does not count.
+// cannotBalance returns why the node of v would not serve one of the instance's virtual servers, or "".
 func (r *router) cannotBalance(v *view) string {
-	if v.node.Director == nil {
-		return ""
+	o := r.balanceObstacle(v)
+	if o.IsPending {
+		return "the first checks of " + o.Virtual + " are still running"
 	}
-	failsOnHolder := func(virtual string) bool {
-		if r.first == nil || r.first.node.Director == nil {
-			return false
+	return o.Reason
+}
+
+// balanceObstacle returns the worst problem that the node of v has with the instance's virtual servers,
+// or the zero value. A virtual server that the holder lacks, or cannot serve either, does not count.
+func (r *router) balanceObstacle(v *view) status.Obstacle {
+	o, isKnown := r.balanceObstacles[v]
+	if !isKnown {
+		o = r.findBalanceObstacle(v)
+		if r.balanceObstacles == nil {
+			r.balanceObstacles = map[*view]status.Obstacle{}
 		}
-		return slices.ContainsFunc(r.first.node.Director.Obstacles, func(o status.Obstacle) bool { return o.Virtual == virtual })
+		r.balanceObstacles[v] = o
 	}
-	for _, o := range v.node.Director.Obstacles {
-		if slices.Contains(o.Instances, v.inst.Name) && !failsOnHolder(o.Virtual) {
-			return o.Reason
+	return o
+}
+
+func (r *router) findBalanceObstacle(v *view) (pending status.Obstacle) {
+	if lacked := r.servicesOnlyOn(r.first, v); len(lacked) > 0 {
+		return status.Obstacle{Reason: "it has no virtual server, or no real server, for " + phrase.Abridged(lacked)}
+	}
+	if v.node.Director == nil || v == r.first {
+		return pending
+	}
+	list := v.node.Director.Obstacles
+	var onHolder status.Director
+	if r.first != nil && r.first.node.Director != nil {
+		onHolder = *r.first.node.Director
+	}
+	holderNames, areKnown := r.holderNames(v)
+	if areKnown { // before capability 13, Unserved does not say whether checks are pending
+		list = slices.Concat(list, v.node.Director.Unserved)
+	}
+	for n, o := range list {
+		name, isUnserved := o.Virtual, n >= len(v.node.Director.Obstacles)
+		if areKnown {
+			name = holderNames[o.Virtual]
+		}
+		if name == "" || !slices.Contains(o.Instances, v.inst.Name) {
+			continue
+		}
+		isIt := func(x status.Obstacle) bool { return x.Virtual == name }
+		if slices.ContainsFunc(onHolder.Obstacles, isIt) || (isUnserved && slices.ContainsFunc(onHolder.Unserved, isIt)) {
+			continue
+		}
+		if isUnserved {
+			o.Reason = "none of its real servers of " + o.Virtual + " takes new clients"
+		}
+		if !o.IsPending {
+			return o
+		}
+		pending = o
+	}
+	return pending
+}
+
+// areComparable reports whether two nodes have reported their services. Either may be nil.
+func areComparable(a, b *view) bool {
+	return a != nil && b != nil && a.node.Live && b.node.Live && a.node.Balanced != nil && b.node.Balanced != nil
+}
+
+// services returns the names of the instance's virtual servers on the node, by service.
+func (v *view) services() map[string]string { return v.node.Balanced[v.inst.Name] }
+
+// holderNames maps a node's names for virtual servers to the holder's, which differ if groups do.
+func (r *router) holderNames(v *view) (names map[string]string, areKnown bool) {
+	if !areComparable(r.first, v) {
+		return nil, false
+	}
+	names = map[string]string{}
+	for service, name := range r.first.services() {
+		if own := v.services()[service]; own != "" {
+			names[own] = max(names[own], name)
 		}
 	}
-	return ""
+	return names, true
+}
+
+// servicesOnlyOn returns the services that one node balances and another does not, sorted. It returns
+// none while a push has reached only one of the two.
+func (r *router) servicesOnlyOn(has, lacks *view) (services []string) {
+	if !areComparable(has, lacks) {
+		return nil
+	}
+	a, b := &has.node.Config, &lacks.node.Config
+	if a.Version != b.Version && (r.isPushing || a.Trial || b.Trial) {
+		return nil
+	}
+	for service := range has.services() {
+		if lacks.services()[service] == "" && !lacks.hasService(service) {
+			services = append(services, service)
+		}
+	}
+	slices.Sort(services)
+	return services
+}
+
+// hasService reports whether the node balances a service for any instance. The instances of a firewall
+// mark are a guess, and an address that the instance lacks has an alarm of its own.
+func (v *view) hasService(service string) bool {
+	for _, services := range v.node.Balanced {
+		if services[service] != "" {
+			return true
+		}
+	}
+	return false
+}
+
+// differingVirtuals adds an alarm for each backup whose virtual servers differ from the holder's.
+func (c *alarmList) differingVirtuals(i *status.Instance, r *router) {
+	const fix = "Use the same virtual_server blocks on all nodes"
+	for _, v := range r.views {
+		if lacked := r.servicesOnlyOn(r.first, v); len(lacked) > 0 {
+			c.add(status.OfDifference, i.Name, "The holder %s balances %s, but %s has no virtual server or no real server for that, so a failover would end the service. %s",
+				r.first.node.Name, phrase.Abridged(lacked), v.node.Name, fix).
+				because(status.CauseVirtualServersDiffer).
+				about(reasoncode.BalancerTrouble, v.node.Name)
+		} else if unused := r.servicesOnlyOn(v, r.first); len(unused) > 0 {
+			c.add(status.OfDifference, i.Name, "%s has a virtual server for %s, but the holder %s does not balance that. %s",
+				v.node.Name, phrase.Abridged(unused), r.first.node.Name, fix).
+				because(status.CauseVirtualServersDiffer).on(v.node.Name).
+				as(status.Advice)
+		}
+	}
+}
+
+// deadVirtuals makes sure that each virtual server without a live real server on its holder has a
+// critical alarm. It must run after the nodes' own alarms have been added.
+func (c *alarmList) deadVirtuals(in *Input) {
+	for _, n := range in.directors() {
+		var unreported []string // a node limits the number of its own alarms
+		for _, o := range n.Director.Unserved {
+			if !o.IsOutage {
+				continue
+			}
+			subject := status.DownSubject(o.Virtual)
+			if at := slices.IndexFunc(*c, func(a *alarm) bool { return a.detail == subject }); at >= 0 {
+				(*c)[at].Severity = status.Critical
+			} else {
+				unreported = append(unreported, o.Virtual)
+			}
+		}
+		if len(unreported) > 0 {
+			c.add(status.OfBalancer, "", "All real servers of %s are down or drained on the holder %s; see `keepmesh lvs`", phrase.Abridged(unreported), n.Name).
+				because(status.CauseVirtualServerDead).as(status.Critical).
+				about(reasoncode.BalancerTrouble, n.Name)
+		}
+	}
 }
 
 // loopFix is the cure for a packet loop that also works while both sync daemons run.

@@ -2,12 +2,14 @@ package diagnose
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/phrase"
+	"github.com/keepmesh/keepmesh/internal/xslices"
 	"github.com/keepmesh/keepmesh/reasoncode"
 	"github.com/keepmesh/keepmesh/vrrp"
 	"github.com/keepmesh/keepmesh/vrrp/lease"
@@ -79,28 +81,81 @@ func (r *router) forecast(in *Input) *prediction {
 // waitsForTimer reports whether a backup would miss the end of the holder's short lease.
 func (r *router) waitsForTimer(v *view) bool { return r.hasShortLease() && v.inst.NoHeir }
 
-// heirsFirst returns the succession, with the backups that would wait for their timers at the end.
+// heirsFirst returns the succession. The backups that would wait for their timers follow the others, and
+// those in their startup delay come last, in the order in which it ends.
 func (r *router) heirsFirst() []*view {
-	var heirs, others []*view
-	for _, v := range r.succession() {
-		if r.waitsForTimer(v) {
-			others = append(others, v)
-		} else {
-			heirs = append(heirs, v)
+	out := r.succession()
+	slices.SortStableFunc(out, func(a, b *view) int {
+		return cmp.Or(cmp.Compare(startupDelay(a.node), startupDelay(b.node)), phrase.Bit(r.waitsForTimer(a))-phrase.Bit(r.waitsForTimer(b)))
+	})
+	return out
+}
+
+// timers say when a backup takes over from a silent holder without a short lease.
+type timers struct {
+	down     time.Duration // Active_Down_Interval
+	earliest time.Duration // down, less the age that the last advert may have
+	soonest  time.Duration // the least earliest of a sync group
+	advert   time.Duration // the holder's advert interval
+	latest   time.Duration // down, or less in a pair that polls
+}
+
+func timersOf(i *ipc.InstanceStatus) timers {
+	ms := func(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
+	t := timers{down: ms(i.DownMS), advert: ms(cmp.Or(i.LearntMS, i.AdvertMS))}
+	t.earliest = t.down - t.advert
+	t.soonest = t.earliest
+	t.latest = min(t.down, ms(cmp.Or(i.PairMS, i.DownMS)))
+	return t
+}
+
+// slowestTimers returns the timers of a backup. A sync group takes over only when its slowest member does.
+func (in *Input) slowestTimers(v *view) timers {
+	byName, isKnown := in.groupTimers[v.node]
+	if !isKnown {
+		byName = groupTimersOf(v.node)
+		in.groupTimers[v.node] = byName
+	}
+	if t, isInGroup := byName[v.inst.Name]; isInGroup {
+		return t
+	}
+	return timersOf(v.inst)
+}
+
+// groupTimersOf returns the timers of each member of a node's sync groups, by name.
+func groupTimersOf(n *status.Node) map[string]timers {
+	if len(n.Groups) == 0 {
+		return nil
+	}
+	own, out := map[string]timers{}, map[string]timers{}
+	for i := range xslices.Refs(n.Instances) {
+		own[i.Name] = timersOf(i)
+	}
+	for _, g := range n.Groups {
+		var slowest timers
+		for _, name := range g.Members {
+			t := own[name]
+			if t.down > slowest.down {
+				slowest.down, slowest.advert = t.down, t.advert
+			}
+			slowest.earliest = max(slowest.earliest, t.earliest)
+			slowest.soonest = min(cmp.Or(slowest.soonest, t.soonest), t.soonest)
+			slowest.latest = max(slowest.latest, t.latest)
+		}
+		for _, name := range g.Members {
+			out[name] = slowest
 		}
 	}
-	return append(heirs, others...)
+	return out
 }
 
 // takeoverBy predicts the time that a backup with enough votes needs.
 func (r *router) takeoverBy(in *Input, v *view, votes *ballot) *prediction {
 	ms := func(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
-	down, advert := ms(v.inst.DownMS), ms(cmp.Or(v.inst.LearntMS, v.inst.AdvertMS))
+	slowest := in.slowestTimers(v)
+	down, advert := slowest.down, slowest.advert
 	out := &prediction{Failover: status.Failover{Successor: v.node.Name}, votes: votes, successor: v}
-	within := down
-	if v.inst.PairMS > 0 {
-		within = min(down, ms(v.inst.PairMS))
-	}
+	within := slowest.latest
 	if h := r.first; h != nil && h.holds() && h.inst.TermMS > 0 {
 		term, left, reserved := ms(h.inst.TermMS), ms(h.inst.LeaseMS), ms(h.inst.ReservedMS)
 		within = lease.Promise(term)
@@ -132,9 +187,14 @@ func (r *router) takeoverBy(in *Input, v *view, votes *ballot) *prediction {
 	if ready := votes.wait() + queueMargin(down, advert) + claimTime; votes.wait() > 0 && ready > within {
 		within, out.delay = ready, delay{"starting", phrase.Listed(votes.starting) + phrase.Either(len(votes.starting) == 1, " has just started and does", " have just started and do") + " not vote yet"}
 	}
+	// The down timer starts when the delay ends. Only the address owner does not wait for it.
+	if left := startupDelay(v.node); left > 0 {
+		within, out.delay = max(within, left+down), delay{"startup_delay", v.node.Name + " is " + status.InStartupDelay(left.Milliseconds())}
+	}
 	out.WithinMS = within.Milliseconds()
 	if within == down && out.delay.reason == "" {
-		out.AfterMS = (down - advert).Milliseconds()
+		// A lease that one member wins takes the whole group along.
+		out.AfterMS = phrase.Either(v.isLeased(), slowest.soonest, slowest.earliest).Milliseconds()
 	}
 	return out
 }

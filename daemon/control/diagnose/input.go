@@ -44,7 +44,8 @@ type Input struct {
 	JustStarted bool
 	Now         time.Time
 
-	nodesByMAC map[string][]string         // see duplicateMACs
-	ballots    map[[2]*status.Node]*ballot // see poll
-	addresses  func() map[netip.Addr]bool  // see ownAddresses
+	nodesByMAC  map[string][]string                // see duplicateMACs
+	ballots     map[[2]*status.Node]*ballot        // see poll
+	groupTimers map[*status.Node]map[string]timers // see slowestTimers
+	addresses   func() map[netip.Addr]bool         // see ownAddresses
 }

@@ -188,29 +188,79 @@ func (r *router) obstacleOf(v *view, in *Input) (o datedObstacle, found bool) {
 
 // unfitBackup returns why a reachable node would not serve the clients if it got a lease.
 func (r *router) unfitBackup(v *view) (o obstacle, found bool) {
-	name := v.node.Name
-	if tracker := r.failingCheck(v); tracker != "" {
-		return checkFails(v, tracker), true
+	if list := r.shortcomings(v); len(list) > 0 {
+		return list[0].obstacle, true
+	}
+	return o, false
+}
+
+// moveObstacle returns the value of Peer.NoSpare: why a planned move to a node would make things worse.
+func (r *router) moveObstacle(v *view) string {
+	if !v.current() || v.inst.IsMaster() {
+		return ""
+	}
+	for _, x := range r.shortcomings(v) {
+		if !x.isShared {
+			return describe([]obstacle{x.obstacle})
+		}
+	}
+	return ""
+}
+
+// shortcoming is an obstacle that makes a reachable node no spare.
+type shortcoming struct {
+	obstacle
+	isShared bool // the holder has it too, so it forbids no move
+}
+
+// shortcomings is the one list of what makes a reachable node no spare. Both the verdict and the
+// refusals of planned moves follow from it.
+func (r *router) shortcomings(v *view) (list []shortcoming) {
+	name, holder := v.node.Name, r.first
+	add := func(o obstacle, isShared bool) { list = append(list, shortcoming{o, isShared}) }
+	for _, tracker := range r.trackers() {
+		if r.fails(v, tracker) && !r.primaryOnly(tracker) {
+			add(checkFails(v, tracker), holder != nil && r.fails(holder, tracker))
+		}
 	}
 	switch {
 	case v.inst.IsFault() && !v.isReplica():
-		return being(reasoncode.InstanceFault, name, "in FAULT"), true
+		add(being(reasoncode.InstanceFault, name, "in FAULT"), false)
 	case !v.inst.IsFault() && !v.inst.IsBackup() && !v.inst.IsMaster():
-		return being(reasoncode.NodeStarting, name, "still starting"), true
-	case v.unfit() != "":
-		return obstacle{reason: reasoncode.CloudTrouble, node: name, one: "the cloud provider cannot move the addresses to " + nodeMark}, true
-	case v.inst.Cloud != nil && !v.inst.Cloud.Ready && v.inst.Cloud.Trouble != "":
-		return on(reasoncode.CloudTrouble, name, "requests to the cloud provider fail"), true
-	case slices.Contains(refusingVerdicts, v.inst.VerdictCode):
-		return being(reasoncode.TakeoverBlocked, name, "barred from taking over"), true
-	case len(r.lackedBy(v)) > 0:
-		return on(reasoncode.InstanceMismatch, name, phrase.Abridged(r.lackedBy(v))+" is not configured"), true
-	case r.cannotBalance(v) != "":
-		return on(reasoncode.BalancerTrouble, name, "a virtual server would not work"), true
-	case v.flaw(reasoncode.TrafficDropped) != nil:
-		return trafficDropped(v), true
+		add(being(reasoncode.NodeStarting, name, "still starting"), false)
 	}
-	return o, false
+	if v.unfit() != "" {
+		add(obstacle{reason: reasoncode.CloudTrouble, node: name, one: "the cloud provider cannot move the addresses to " + nodeMark}, false)
+	}
+	if v.cannotReachProvider() {
+		add(on(reasoncode.CloudTrouble, name, "requests to the cloud provider fail"), holder != nil && holder.cannotReachProvider())
+	}
+	if slices.Contains(refusingVerdicts, v.inst.VerdictCode) {
+		add(being(reasoncode.TakeoverBlocked, name, "barred from taking over"), false)
+	}
+	if lacked := r.lackedBy(v); len(lacked) > 0 {
+		add(on(reasoncode.InstanceMismatch, name, phrase.Abridged(lacked)+" is not configured"), false)
+	}
+	balancing := r.balanceObstacle(v)
+	if balancing.Reason != "" && !balancing.IsPending {
+		add(obstacle{reason: reasoncode.BalancerTrouble, node: name, one: "a virtual server would not work on " + nodeMark + " (" + balancing.Reason + ")"}, false)
+	}
+	if v.flaw(reasoncode.TrafficDropped) != nil {
+		add(trafficDropped(v), holder != nil && holder.flaw(reasoncode.TrafficDropped) != nil)
+	}
+	// The last two pass by themselves, so they must not hide a fault.
+	if left := startupDelay(v.node); left > 0 {
+		add(being(reasoncode.NodeStarting, name, status.InStartupDelay(left.Milliseconds())), false)
+	}
+	if balancing.IsPending {
+		add(being(reasoncode.NodeStarting, name, "waiting for the first checks of "+balancing.Virtual), false)
+	}
+	return list
+}
+
+// cannotReachProvider reports whether the node's requests to its cloud provider fail.
+func (v *view) cannotReachProvider() bool {
+	return v.inst.Cloud != nil && !v.inst.Cloud.Ready && v.inst.Cloud.Trouble != ""
 }
 
 // refusingVerdicts are those of a backup that would not serve even after the death of the holder.

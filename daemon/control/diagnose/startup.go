@@ -2,6 +2,7 @@ package diagnose
 
 import (
 	"slices"
+	"time"
 
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/phrase"
@@ -43,3 +44,34 @@ func (r *router) isListening() bool {
 }
 
 const listeningText = "It has just started, and the backups listen for a holder before they take over"
+
+// startupDelay returns for how much longer a node ignores adverts and takes nothing over.
+func startupDelay(n *status.Node) time.Duration {
+	if !n.Live || len(n.Instances) == 0 {
+		return 0
+	}
+	return time.Duration(n.StartupDelayMS) * time.Millisecond
+}
+
+// delayedBackups names the backups that are in their startup delay, or returns "".
+func (r *router) delayedBackups() string {
+	var list []obstacle
+	for _, v := range r.views {
+		if left := startupDelay(v.node); left > 0 && v.inst.IsBackup() {
+			list = append(list, being(reasoncode.NodeStarting, v.node.Name, status.InStartupDelay(left.Milliseconds())))
+		}
+	}
+	return describe(list)
+}
+
+// startupDelays adds a note for each node that is in its startup delay.
+func (c *alarmList) startupDelays(in *Input) {
+	for _, n := range append([]status.Node{in.Self}, in.Others...) {
+		if left := startupDelay(&n); left > 0 {
+			c.add(status.OfService, "", "%s is %s, and cannot take over until then (vrrp_startup_delay or vrrp_delay_after_boot)",
+				n.Name, status.InStartupDelay(left.Milliseconds())).
+				because(status.CauseStartupDelay).as(status.Advice).
+				about(reasoncode.NodeStarting, n.Name)
+		}
+	}
+}

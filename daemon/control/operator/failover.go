@@ -149,6 +149,9 @@ func (o *Operator) transfer(ctx context.Context, s *status.Status, want *client.
 		x.hold = holdTime
 	}
 	x.prepare(s)
+	if err := x.endTargetDelay(ctx, s); err != nil {
+		return err
+	}
 	err := x.run(ctx)
 	x.aside(context.WithoutCancel(ctx), 0)
 	if err != nil {

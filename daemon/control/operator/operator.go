@@ -63,6 +63,8 @@ type Settings struct {
 	Fail func(*ipc.Fail)                                           // makes this node's vrrp process fail, for a drill
 	Open func(*ipc.InstanceStatus) (lan.Prober, netip.Addr, error) // listens on the LAN for the first address of an instance
 	Now  func() clock.Time
+	// EndStartupDelay makes this node's instances listen to adverts now.
+	EndStartupDelay func()
 	// Peer returns the name of the other voter of a pair, or "". IsRemoved reports whether a node is known
 	// to be no member any more. Both may be nil.
 	Peer      func() string
@@ -326,6 +328,7 @@ func (o *Operator) Orders(mux *http.ServeMux) {
 	none := struct{}{}
 	order(o, mux, "/v1/node/keep", func(ctx context.Context, q *keepOrder) (any, error) { return none, o.keep(ctx, q) })
 	order(o, mux, "/v1/node/aside", func(ctx context.Context, q *asideOrder) (any, error) { return none, o.standAside(ctx, q) })
+	order(o, mux, endDelayPath, func(ctx context.Context, _ *struct{}) (any, error) { return none, o.endStartupDelay(ctx) })
 	order(o, mux, "/v1/node/held", func(ctx context.Context, q *heldOrder) (any, error) { return o.held(ctx, q) })
 	order(o, mux, "/v1/node/resign", func(ctx context.Context, q *resignOrder) (any, error) { return o.resign(ctx, q) })
 	order(o, mux, maintenancePath, func(ctx context.Context, q *client.Maintenance) (any, error) { return o.maintain(ctx, q) })

@@ -171,7 +171,9 @@ func addUntestedNodes(v *preflight.Verdict, s *status.Status, seeds []status.Ala
 // duplicate IP, which is usually a real server that answers ARP.
 func addBalancerAlarms(v *preflight.Verdict, alarms []status.Alarm) {
 	for _, a := range alarms {
-		if a.Kind == status.OfBalancer || a.Kind == status.OfStranger {
+		isBalancerFault := a.Kind == status.OfBalancer && a.Cause != status.CauseRealServerDown
+		isLacking := a.Cause == status.CauseVirtualServersDiffer && a.Severity != status.Advice
+		if isBalancerFault || isLacking || a.Kind == status.OfStranger {
 			v.Findings = append(v.Findings, preflight.Finding{From: a.Node, What: a.Kind, Text: a.Text})
 		}
 	}
