@@ -81,6 +81,16 @@ groups:
         annotations:
           summary: "{{ $labels.virtual_server }} has too few real servers on {{ $labels.instance }}"
           description: "On that node, run: keepmesh lvs"
+      - alert: KeepmeshRealServerDown
+        expr: >-
+          max by (job, virtual_server, real_server) (keepmesh_real_server_up == 0
+          unless keepmesh_real_server_draining == 1
+          unless ignoring (real_server) keepmesh_virtual_server_up == 0)
+        for: 30s
+        labels: {severity: info}
+        annotations:
+          summary: "The real server {{ $labels.real_server }} of {{ $labels.virtual_server }} is down"
+          description: "To see the reason, run on any node: keepmesh status"
       # The remaining rules stay silent if an earlier one reports the same incident, so keep their order.
       - alert: KeepmeshNotServed
         expr: >-
@@ -126,8 +136,8 @@ groups:
       - alert: KeepmeshAlarm
         expr: >-
           max by (job) (keepmesh_alarms_by_reason{reason="other"} > 0
-          or (keepmesh_alarms{severity=~"critical|warning"} > 0 unless on (job) ALERTS{alertname=~"Keepmesh.+",alertname!="KeepmeshAlarm"})
-          or (increase(keepmesh_events_total{kind="ALARM"}[10m]) > 0 unless on (job) count_over_time(ALERTS{alertname=~"Keepmesh.+",alertname!="KeepmeshAlarm",alertstate="firing"}[10m])))
+          or (keepmesh_alarms{severity=~"critical|warning"} > 0 unless on (job) ALERTS{alertname=~"Keepmesh.+",alertname!~"KeepmeshAlarm|KeepmeshRealServerDown"})
+          or (increase(keepmesh_events_total{kind="ALARM"}[10m]) > 0 unless on (job) count_over_time(ALERTS{alertname=~"Keepmesh.+",alertname!~"KeepmeshAlarm|KeepmeshRealServerDown",alertstate="firing"}[10m])))
         for: 1m
         labels: {severity: warning}
         annotations:

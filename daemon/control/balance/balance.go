@@ -36,7 +36,7 @@ type Options struct {
 	Mail     func(mail.Message)                                // sends an alert; its subject begins with RouterID of the Setup
 	// Event records an event. name is keepalived's name for the server.
 	Event   func(code reasoncode.Code, name, text string)
-	Trouble func([]string) // receives all problems that affect clients, whenever they change
+	Trouble func([]Trouble) // receives all problems that affect clients, whenever they change
 	// Publish, Propose and Outvoted share results in a mesh. Publish gossips this node's results,
 	// Propose writes the failed checks to the log, and Outvoted reports how many checks fail on
 	// this node alone. done may be called from any goroutine.
@@ -99,7 +99,7 @@ type Balancer struct {
 	repairs  uint64
 	removals []removal // by reloads, as long as their connections may hang
 	moved    bool      // the planner or the kernel has changed since the last call of trouble
-	troubles []string  // as last reported
+	troubles []Trouble // as last reported
 	ending   bool      // the shutdown has begun
 	quit     bool
 }

@@ -3,6 +3,7 @@ package balance
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -271,6 +272,9 @@ func (b *Balancer) drainNew() {
 	}
 }
 
+// undrainMemory is how long the end of a drain is reported. A running push polls far more often.
+const undrainMemory = time.Hour
+
 // applyDrains updates the planner's drains to the wanted ones.
 func (b *Balancer) applyDrains() {
 	want := b.wanted()
@@ -284,8 +288,13 @@ func (b *Balancer) applyDrains() {
 			b.act(b.planner.Step(now, x))
 		}
 	}
+	if b.drains.undrained == nil {
+		b.drains.undrained = map[lvs.Drain]time.Time{}
+	}
+	maps.DeleteFunc(b.drains.undrained, func(_ lvs.Drain, at time.Time) bool { return now.Sub(at) > undrainMemory })
 	for x := range b.drains.planned {
 		if want[x] == nil {
+			b.drains.undrained[x] = now
 			b.drainChanged(x, "is no longer drained")
 			x.On = false
 			b.act(b.planner.Step(now, x))

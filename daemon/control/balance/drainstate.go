@@ -63,6 +63,8 @@ type drains struct {
 	changes []change
 	ended   bool                 // the cluster's list has expired entries
 	planned map[lvs.Drain]*drain // the pairs that the planner knows
+	// undrained has when the last drain of a pair ended, for undrainMemory.
+	undrained map[lvs.Drain]time.Time
 }
 
 // nextEnd returns the time until the first drain expires, and false if none does.

@@ -21,7 +21,9 @@ import (
 type Inspection struct {
 	Director *status.Director // nil without a virtual server
 	Alarms   []status.Alarm
-	Notes    []string // risks that are no problem at present, for preflight
+	// DeadServers has a note for each real server that is down and not drained.
+	DeadServers []status.Alarm
+	Notes       []string // risks that are no problem at present, for preflight
 	// HasHostFault is set if the kernel or its settings keep a virtual server from working.
 	HasHostFault bool
 }
@@ -35,6 +37,7 @@ func (b *Balancer) Inspect(ctx context.Context) Inspection {
 	}
 	x := inspector{survey: s, Inspection: Inspection{Director: &status.Director{}}}
 	x.checkResults()
+	x.DeadServers = deadServerNotes(s.VirtualServers)
 	if s.kernel == nil {
 		x.HasHostFault = true
 		for i := range s.VirtualServers {
@@ -92,20 +95,25 @@ func (x *inspector) checkResults() {
 				continue
 			}
 			undrained++
-			failing += phrase.Bit(r.FailingCheck() != nil)
+			// Under alpha, the other nodes may have passed a server before this one has checked it.
+			hasFailedHere := slices.ContainsFunc(r.Checks, func(c status.Check) bool { return c.State == status.HealthDown && !c.IsAssumed })
+			failing += phrase.Bit(hasFailedHere || (!r.Alive && r.FailingCheck() != nil))
 			if r.TakesClients() && slices.ContainsFunc(r.Checks, func(c status.Check) bool { return c.Shared != nil && c.Shared.Outvoted }) {
 				outvoted = append(outvoted, r.Address)
 			}
 		}
 		reachesNone := failing > 0 && failing == undrained
 		if reachesNone {
-			x.obstruct(i, "it reaches none of the real servers of "+v.Name)
+			o := status.Obstacle{Virtual: v.Name, Instances: v.Instances, Reason: "it reaches none of the real servers of " + v.Name, IsPending: awaitsChecks(v)}
+			x.Director.Obstacles = append(x.Director.Obstacles, o)
 		}
 		if v.Suspended || !slices.ContainsFunc(v.RealServers, hasResults) {
 			x.Director.Unchecked = append(x.Director.Unchecked, v.Name)
 		}
 		if !v.Suspended && !slices.ContainsFunc(v.RealServers, func(r status.RealServer) bool { return r.TakesClients() }) {
-			x.Director.Unserved = append(x.Director.Unserved, status.Obstacle{Virtual: v.Name, Instances: v.Instances, Reason: "no real server takes new clients"})
+			x.Director.Unserved = append(x.Director.Unserved, status.Obstacle{
+				Virtual: v.Name, Instances: v.Instances, Reason: "no real server takes new clients", IsPending: awaitsChecks(v), IsOutage: isOutage(v),
+			})
 		}
 		switch {
 		case len(outvoted) == 0:

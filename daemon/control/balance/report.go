@@ -90,9 +90,11 @@ func (b *Balancer) realStatus(vs, real int32, r *lvs.RealStatus, numbers map[own
 	if r.InKernel {
 		out.EffectiveWeight = int(r.InWeight)
 	}
+	pair := lvs.Drain{VS: b.plan.made.Config.VirtualServers[vs].ID, Real: r.Config.ID(), On: true}
+	out.Undrained = b.drains.undrained[pair]
 	if r.Draining {
 		out.EffectiveWeight = 0
-		if d := b.drains.planned[lvs.Drain{VS: b.plan.made.Config.VirtualServers[vs].ID, Real: r.Config.ID(), On: true}]; d != nil {
+		if d := b.drains.planned[pair]; d != nil {
 			out.Drain = &status.Drain{Since: d.Since}
 			if d.Ends != nil {
 				out.Drain.Until = new(d.Ends.At(b.opt.Clock()))
@@ -213,24 +215,33 @@ func sum(services []lvs.Key, all map[lvs.Key]*ipvs.Counters) (out ipvs.Counters)
 // maxTroubles limits the list, because a failed rack can take thousands of virtual servers down.
 const maxTroubles = 20
 
+// Trouble is a problem that affects clients.
+type Trouble struct {
+	Text string
+	Down string // the virtual server that has no quorum; empty for any other problem
+}
+
 // trouble reports the problems that affect clients, if they have changed.
 func (b *Balancer) trouble() {
 	if !b.moved || b.opt.Trouble == nil {
 		return
 	}
 	b.moved = false
-	var list []string
+	var list []Trouble
 	if b.table.absent != nil && len(b.plan.made.Virtual) > 0 {
-		list = append(list, "nothing is balanced: "+b.table.absent.Error())
+		list = append(list, Trouble{Text: "nothing is balanced: " + b.table.absent.Error()})
 	}
-	list = append(list, b.refusals()...)
+	for _, text := range b.refusals() {
+		list = append(list, Trouble{Text: text})
+	}
 	for k, id := range b.planner.Down() {
 		if k == maxTroubles {
-			list = append(list, "more virtual servers are down")
+			list = append(list, Trouble{Text: "more virtual servers are down"})
 			break
 		}
 		if n, ok := b.plan.byID[id]; ok && !b.ending {
-			list = append(list, fmt.Sprintf("virtual server %s is down, because too few of its real servers accept new clients", b.plan.made.Virtual[n].Name))
+			name := b.plan.made.Virtual[n].Name
+			list = append(list, Trouble{Text: "virtual server " + name + " is down, because too few of its real servers accept new clients", Down: name})
 		}
 	}
 	if !slices.Equal(list, b.troubles) {

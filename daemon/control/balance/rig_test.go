@@ -91,10 +91,13 @@ func (r *rig) start() {
 			}
 		},
 		Outvoted: func(int) {},
-		Trouble: func(list []string) {
+		Trouble: func(list []Trouble) {
 			r.mu.Lock()
 			defer r.mu.Unlock()
-			r.wrong = list
+			r.wrong = nil
+			for _, x := range list {
+				r.wrong = append(r.wrong, x.Text)
+			}
 		},
 	})
 	if err != nil {

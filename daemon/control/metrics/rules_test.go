@@ -255,5 +255,15 @@ var faults = []struct {
 		*in[0].Quorum = status.Quorum{Have: true, Leader: "lb1", Voters: 2, Alive: 2}
 	}, []string{"KeepmeshQuorumWithTwoVoters"}},
 	{"the majority is away", func(_ []status.Node, in []Input) { in[0].Quorum.Have = false; in[0].Quorum.Alive = 1 }, []string{"KeepmeshNoQuorum"}},
+	{"a real server is dead", func(_ []status.Node, in []Input) { killServer(&in[0], nil) }, []string{"KeepmeshRealServerDown"}},
+	{"a drained server is stopped", func(_ []status.Node, in []Input) { killServer(&in[0], &status.Drain{}) }, nil},
+	{"a dead real server hides no alarm", func(_ []status.Node, in []Input) {
+		killServer(&in[0], nil)
+		in[0].Events["ALARM"]++
+	}, []string{"KeepmeshAlarm", "KeepmeshRealServerDown"}},
 	{"the servers are down", func(_ []status.Node, in []Input) { in[0].LVS.VirtualServers[0].State = "down" }, []string{"KeepmeshVirtualServerDown"}},
+}
+
+func killServer(in *Input, drain *status.Drain) {
+	in.LVS.VirtualServers[0].RealServers = []status.RealServer{{Name: "dead", Address: "10.2.0.9:80", Drain: drain}}
 }

@@ -100,6 +100,9 @@ func (s *Service) changeDrain(ctx context.Context, request *drainRequest) (out c
 		out.Servers[n] = client.DrainedServer{Real: d.Name, Virtual: d.Virtual}
 		if _, r := view.Server(d.Virtual, d.Name); r != nil {
 			out.Servers[n].Connections = r.Connections
+			if request.End && !r.Alive {
+				out.Servers[n].Down = r.DownReason()
+			}
 		}
 	}
 	return out, nil

@@ -115,6 +115,10 @@ func (s *Service) report(n *status.Node) {
 	defer cancel()
 	found := s.inspect(ctx)
 	n.Alarms = append(n.Alarms, found.Alarms...)
+	n.Alarms = append(n.Alarms, found.DeadServers...)
+	if balanced := s.balanced.Load(); balanced != nil {
+		n.Balanced = *balanced
+	}
 	if found.Director != nil {
 		n.Director = new(*found.Director) // other reports share the inspection
 		s.Chooser.report(n)

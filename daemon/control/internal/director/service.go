@@ -98,6 +98,7 @@ type Service struct {
 	balancer      atomic.Pointer[balance.Balancer] // nil until a virtual server is configured
 	preparing     atomic.Pointer[host.Offer]       // the last offer that the Balancer was given
 	warnings      atomic.Pointer[[]string]         // of the active plan
+	balanced      atomic.Pointer[status.Balanced]  // of the active configuration; nil before the first
 	planSize      atomic.Int64                     // the real servers and checkers of the active plan
 	commits       atomic.Uint64                    // how many plans have been activated
 	localFailures atomic.Int64                     // checks that fail on this node only
@@ -153,7 +154,7 @@ const lvsFile = "lvs.json"
 // server is configured.
 func (s *Service) prepare(o *host.Offer) (apply func(), err error) {
 	if s.Balancer() == nil && !o.Config.LVS.Wanted {
-		return nil, nil
+		return s.balanceNothing, nil
 	}
 	model := o.Model()
 	if model == nil {
@@ -173,7 +174,7 @@ func (s *Service) prepare(o *host.Offer) (apply func(), err error) {
 	}
 	if s.Balancer() == nil {
 		if !translate.Balances(model) {
-			return nil, nil
+			return s.balanceNothing, nil
 		}
 		b, err := balance.New(balance.Options{
 			Log: s.log, Kernel: openIPVS, Executor: s.set.Exec, Resolve: func(spec *config.ScriptSpec) (*script.Command, error) {
@@ -210,6 +211,9 @@ func (s *Service) prepare(o *host.Offer) (apply func(), err error) {
 	}, nil
 }
 
+// balanceNothing applies a configuration that needs no Balancer.
+func (s *Service) balanceNothing() { s.balanced.Store(&status.Balanced{}) }
+
 // Balancer returns the Balancer, or nil.
 func (s *Service) Balancer() *balance.Balancer { return s.balancer.Load() }
 
@@ -231,6 +235,7 @@ func (s *Service) Commit(plan *balance.Plan) {
 	large := s.planSize.Load() >= largePlanSize
 	b := s.Balancer() // it may be new, so it is given the current states below
 	s.set.Copies.Configure(plan.Services())
+	s.balanced.Store(new(plan.Balanced()))
 	s.warnings.Store(&plan.Warnings)
 	s.set.Alarms.WatchCertificates("the SSL block", plan.Certificates)
 	b.Commit(plan)
@@ -304,12 +309,16 @@ func (s *Service) Status(ctx context.Context) status.LVS {
 }
 
 // setAlarms shows in status what keeps clients from reaching the virtual servers.
-func (s *Service) setAlarms(list []string) {
-	all := map[string]status.Alarm{}
-	for n, text := range list {
-		a := status.NewAlarm(status.OfLog, text+"; see `keepmesh lvs`")
+func (s *Service) setAlarms(list []balance.Trouble) {
+	all := map[string]status.Alarm{} // by subject
+	for n, trouble := range list {
+		a := status.NewAlarm(status.OfLog, trouble.Text+"; see `keepmesh lvs`")
 		a.Reason = reasoncode.BalancerTrouble
-		all[fmt.Sprintf("lvs %04d", n)] = a
+		if trouble.Down != "" {
+			all[status.DownSubject(trouble.Down)] = a
+		} else {
+			all[fmt.Sprintf("lvs %04d", n)] = a
+		}
 	}
 	s.set.Alarms.Replace("lvs ", all)
 }

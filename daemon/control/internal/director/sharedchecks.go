@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/keepmesh/keepmesh/checks/share"
@@ -13,7 +12,6 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/control/balance"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
-	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/daemon/translate"
 	"github.com/keepmesh/keepmesh/internal/phrase"
 	"github.com/keepmesh/keepmesh/internal/xslices"
@@ -194,36 +192,4 @@ func (s *Service) announceLocalFailures() {
 		t.State, t.Cause = ipc.TrackerDown, localFailuresText(int(n))
 	}
 	s.set.SendVRRP(&ipc.Message{Tracker: t})
-}
-
-// FailingChecks returns a function that names the checks of real servers that fail, and those that have
-// no result yet. It caches its result, which is expensive with tens of thousands of servers.
-func (s *Service) FailingChecks() func(context.Context, string) (failing, pending []string) {
-	var mu sync.Mutex
-	var until time.Time
-	var failing, pending []string
-	return func(ctx context.Context, _ string) ([]string, []string) {
-		mu.Lock()
-		defer mu.Unlock()
-		began := time.Now()
-		if !began.Before(until) && s.Balancer() != nil {
-			failing, pending = unhealthyChecks(s.Status(ctx).VirtualServers)
-			until = time.Now().Add(max(time.Second/2, 20*time.Since(began)))
-		}
-		return failing, pending
-	}
-}
-
-func unhealthyChecks(servers []status.VirtualServer) (failing, pending []string) {
-	for v := range xslices.Refs(servers) {
-		for r := range xslices.Refs(v.RealServers) {
-			for x := range xslices.Refs(r.Checks) {
-				if x.State == status.HealthDown || x.AwaitsFirstRun {
-					list := phrase.Either(x.IsAssumed, &pending, &failing)
-					*list = append(*list, x.Kind+" of "+r.Name+" in "+v.Name)
-				}
-			}
-		}
-	}
-	return failing, pending
 }
