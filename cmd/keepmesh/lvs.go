@@ -96,17 +96,36 @@ func confirmDrain(cmd *cobra.Command, real, virtual string, force bool) (warning
 
 func undrainCommand() *cobra.Command {
 	var virtual string
+	var wait bool
 	cmd := &cobra.Command{
 		Use: "undrain REAL", Short: "Restore the weight of a drained real server", Args: cobra.ExactArgs(1),
-		Example: "  keepmesh lvs undrain 10.0.0.2",
+		Long: "A server that is down gets connections only once its checks pass on the holder. --wait returns\n" +
+			"then, also if the server is no longer drained. It has no time limit of its own.",
+		Example: "  keepmesh lvs undrain 10.0.0.2\n  timeout 5m keepmesh lvs undrain 10.0.0.2 --wait",
 		RunE: func(cmd *cobra.Command, args []string) error {
+			c := daemon(cmd)
 			ctx, cancel := context.WithTimeout(cmd.Context(), orderTimeout)
 			defer cancel()
-			d, err := daemon(cmd).Undrain(ctx, args[0], virtual)
-			return answer(cmd, d, err, func(w io.Writer) { printDrained(w, &d, "is no longer drained") })
+			d, err := c.Undrain(ctx, args[0], virtual)
+			if !wait {
+				return answer(cmd, d, err, func(w io.Writer) { printDrained(w, &d, "is no longer drained") })
+			}
+			if len(d.Servers) == 0 { // the drain may have expired, or an earlier run may have ended it
+				d.Servers, err = undrainedServers(ctx, c, args[0], virtual, err)
+			}
+			if err != nil {
+				return answer(cmd, d, err, nil)
+			}
+			progress := phrase.Either(inJSON(cmd), cmd.ErrOrStderr(), cmd.OutOrStdout())
+			printDrained(progress, &d, "is no longer drained")
+			waiting, stop := signal.NotifyContext(cmd.Context(), os.Interrupt)
+			defer stop()
+			err = awaitReturn(waiting, progress, c, &d)
+			return answer(cmd, d, err, func(io.Writer) {})
 		},
 	}
 	cmd.Flags().StringVar(&virtual, "vs", "", "only in this virtual server, if it was drained with --vs")
+	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the server gets connections again")
 	cmd.Flags().Bool("json", false, "print as JSON")
 	return cmd
 }
@@ -116,6 +135,9 @@ func printDrained(w io.Writer, d *client.Drained, what string) {
 		left := ""
 		if s.Connections != nil {
 			left = ", " + connections(s.Connections)
+		}
+		if s.Down != "" {
+			left = ", but is still down (" + s.Down + ")" + left
 		}
 		fmt.Fprintf(w, "%s of %s %s%s\n", s.Real, s.Virtual, what, left)
 	}

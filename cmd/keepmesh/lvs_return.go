@@ -1,0 +1,112 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/keepmesh/keepmesh/daemon/client"
+	"github.com/keepmesh/keepmesh/daemon/clock"
+	"github.com/keepmesh/keepmesh/daemon/status"
+)
+
+// undrainedServers returns the servers that `undrain --wait` waits for although it has ended no drain. If
+// none matches or one is drained, it fails, preferably with the error of the undrain, which may be nil.
+func undrainedServers(ctx context.Context, c *client.Client, real, virtual string, undrainErr error) (servers []client.DrainedServer, err error) {
+	l, err := c.LVS(ctx)
+	if err != nil {
+		return nil, cmp.Or(undrainErr, err)
+	}
+	isDrained := false
+	l.EachServer(real, virtual, func(v *status.VirtualServer, r *status.RealServer) {
+		isDrained = isDrained || r.Drain != nil
+		servers = append(servers, client.DrainedServer{Real: r.Name, Virtual: v.Name, Connections: r.Connections})
+	})
+	switch {
+	case len(servers) == 0:
+		return nil, fmt.Errorf("no real server matches %q; `keepmesh lvs` lists them", real)
+	case isDrained:
+		return nil, cmp.Or(undrainErr, fmt.Errorf("another drain still covers %s; see `keepmesh lvs`", real))
+	}
+	return servers, nil
+}
+
+// awaitReturn waits until the holders send new connections to all servers of d, and prints each change of
+// what it waits for. It leaves their last state in d.
+func awaitReturn(ctx context.Context, w io.Writer, c *client.Client, d *client.Drained) error {
+	printed, lastReply := "", time.Now()
+	wait := returnWait{Drained: d, wasUndrained: map[int]bool{}}
+	for {
+		l, err := c.LVS(ctx)
+		obstacle := "the daemon does not reply"
+		if err == nil {
+			lastReply = time.Now()
+			if obstacle, err = wait.obstacle(&l); err != nil {
+				return err
+			}
+		} else if ctx.Err() == nil && time.Since(lastReply) > drainOutage {
+			return err
+		}
+		if obstacle == "" {
+			break
+		}
+		if obstacle != printed && ctx.Err() == nil {
+			fmt.Fprintln(w, "waiting, because "+obstacle)
+			printed = obstacle
+		}
+		if !clock.Wait(ctx, drainPoll) {
+			return fmt.Errorf("stopped waiting; the server gets connections once its checks pass: %w", ctx.Err())
+		}
+	}
+	for _, s := range d.Servers {
+		fmt.Fprintf(w, "%s of %s gets connections\n", s.Real, s.Virtual)
+	}
+	return nil
+}
+
+// returnWait is the state of one awaitReturn.
+type returnWait struct {
+	*client.Drained
+	wasUndrained map[int]bool // by index into Servers: the holder has been seen without the drain
+}
+
+// obstacle returns why one of the servers gets no connections yet, or "". It fails if waiting cannot help.
+func (x *returnWait) obstacle(l *status.LVS) (first string, err error) {
+	outdated := slices.IndexFunc(l.Missing, func(m status.MissingReport) bool { return m.Outdated })
+	for n := range x.Servers {
+		s := &x.Servers[n]
+		v, r := l.Server(s.Virtual, s.Real)
+		name := s.Real + " of " + s.Virtual
+		switch {
+		case r == nil:
+			return "", fmt.Errorf("%s is not in the holder's configuration, so it gets no connections", name)
+		case v.Uncounted != "" && outdated >= 0:
+			return "", fmt.Errorf("%s runs an older release and may be the holder; run `keepmesh lvs` there", l.Missing[outdated].Node)
+		case v.Uncounted != "":
+			first = cmp.Or(first, "the holder of "+v.Name+" is unknown ("+v.Uncounted+")")
+			continue
+		case r.Drain != nil && x.wasUndrained[n]:
+			return "", fmt.Errorf("%s has been drained again, so it gets no connections", name)
+		case r.Drain != nil:
+			first = cmp.Or(first, name+" is still drained on "+v.Node)
+			continue
+		case v.Kernel != status.KernelOK:
+			first = cmp.Or(first, v.Name+" does not work on "+v.Node+" ("+v.Kernel+")")
+		case r.TakesClients():
+		case r.Weight == 0 && r.Alive && r.InTable:
+			return "", fmt.Errorf("%s has weight 0 in the configuration, so it gets no connections", name)
+		case !r.Alive:
+			first = cmp.Or(first, name+" is down ("+r.DownReason()+")")
+		case v.State == status.HealthDown && v.Sorry != nil:
+			first = cmp.Or(first, v.Name+" is below its quorum, and uses its sorry server")
+		default:
+			first = cmp.Or(first, "the checks of "+name+" give it weight 0")
+		}
+		x.wasUndrained[n] = true
+		s.Connections, s.Down = r.Connections, ""
+	}
+	return first, nil
+}
