@@ -40,12 +40,15 @@ func testPreviousAddress(t *testing.T, copyRuns, otherRuns bool) {
 	}
 	peer, moved := peerHost.start(t), movedHost.start(t)
 	meet(t, peer, moved)
+	lateHost := newHost(t, l, 4)
+	late := lateHost.start(t)
 
 	for _, n := range []*node{moved, peer} {
 		(&delegate{n.Mesh}).NotifyConflict(moved.list.LocalNode(), &previous)
 	}
+	(&delegate{late.Mesh}).NotifyConflict(&previous, moved.list.LocalNode()) // it has not heard of the move
 	time.Sleep(time.Minute)
-	for _, h := range []*host{movedHost, peerHost} {
+	for _, h := range []*host{movedHost, peerHost, lateHost} {
 		if log := h.logs.String(); strings.Contains(log, "node refused") != copyRuns {
 			t.Errorf("the log of %s is:\n%s", h.name, log)
 		}

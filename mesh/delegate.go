@@ -166,8 +166,8 @@ func (d *delegate) NotifyMerge(nodes []*memberlist.Node) error {
 
 // NotifyConflict reports one UUID at two addresses. Either the node came back elsewhere before its
 // old address was declared dead, which resolves itself, or its data directory was copied. The
-// second address is tried once the first is dead. Gossip also repeats a node's previous address for a while
-// after a move, which is no conflict.
+// second address is tried once the first is dead. Only a copy is logged, which shows in that the older
+// address still answers.
 func (d *delegate) NotifyConflict(existing, other *memberlist.Node) {
 	a, err := readMeta(d.id, &d.metas, other.Name, other.Meta)
 	if err != nil {
@@ -188,11 +188,11 @@ func (d *delegate) NotifyConflict(existing, other *memberlist.Node) {
 	}
 	err = fmt.Errorf("node %s is a member at %s and now also sends from %s; if it has moved, it is admitted once the old address "+
 		"is declared dead; if data_dir was copied, run `keepmesh cluster reset` on the copy", a.name, was, now)
+	older := was
 	if mem != nil && a.Boot < mem.Boot {
-		d.rejectIfRunningLocked(a.uuid, now, err, now)
-		return
+		older = now
 	}
-	_ = d.rejectLocked(err, now)
+	d.rejectIfRunningLocked(a.uuid, older, err, now)
 }
 
 // rejectIfRunningLocked calls rejectLocked with reason and rejected if the node with this UUID answers at
@@ -212,7 +212,7 @@ func (d *delegate) rejectIfRunningLocked(uuid string, addr netip.AddrPort, reaso
 		defer d.mu.Unlock()
 		delete(d.probing, addr)
 		if !isRunning {
-			d.log.Debug("a node's previous address is gone", "addr", addr, "err", err)
+			d.log.Debug("a node has moved, and its previous address is gone", "addr", addr, "err", err)
 		} else if d.ctx.Err() == nil {
 			_ = d.rejectLocked(reason, rejected)
 		}
