@@ -18,6 +18,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/daemon/termtext"
+	"github.com/keepmesh/keepmesh/internal/phrase"
 )
 
 const watchInterval = 500 * time.Millisecond
@@ -37,6 +38,7 @@ func watchStatus(cmd *cobra.Command) error {
 	show := (&changeLog{cmd: cmd}).show
 	if isTerminal(out) && !inJSON(cmd) && os.Getenv("TERM") != "dumb" {
 		show = (&liveView{terminal: unguarded(out)}).show
+		defer fmt.Fprintln(out) // the terminal has echoed ^C
 	}
 	c := daemon(cmd)
 	for poll := time.Tick(watchInterval); !hasLostReader(out); {
@@ -181,7 +183,7 @@ func screenLines(o *observation, columns, rows int) []string {
 	footer := "Updated at " + o.at.Format(time.TimeOnly) + "."
 	const reserved = 3 // an empty line, the footer and the cursor
 	if room := max(rows-reserved, 1); len(lines) > room {
-		footer += fmt.Sprintf(" `keepmesh status` has %d more lines.", len(lines)-room)
+		footer += fmt.Sprintf(" %s hidden.", phrase.Plural(len(lines)-room, "line"))
 		lines = lines[:room]
 	}
 	lines = append(lines, "", fitted(footer+" Ctrl-C exits.", columns)[0])
@@ -193,10 +195,21 @@ func fitted(text string, columns int) (lines []string) {
 	for line := range strings.SplitSeq(strings.TrimSuffix(text, "\n"), "\n") {
 		rest := []rune(termtext.Line(line))
 		for len(rest) > columns {
-			lines = append(lines, string(rest[:columns]))
-			rest = rest[columns:]
+			end := breakPoint(rest, columns)
+			lines = append(lines, string(rest[:end]))
+			rest = rest[end:]
 		}
 		lines = append(lines, string(rest))
 	}
 	return lines
+}
+
+// breakPoint returns how many runes of a long line go into a row. It prefers the end of a word.
+func breakPoint(line []rune, columns int) int {
+	for end := columns; end > columns/2; end-- {
+		if line[end-1] == ' ' {
+			return end
+		}
+	}
+	return columns
 }

@@ -13,7 +13,7 @@ func plainReason(i *ipc.InstanceStatus) string {
 	cause := causeOf(i)
 	instance, builtin := phrase.BuiltinTracker(cause.Tracker)
 	switch {
-	case i.Cause.Code == reasoncode.AdvertTimeout && !i.Cause.Peer.IsValid(): // as at startup
+	case cause.Code == reasoncode.AdvertTimeout && !cause.Peer.IsValid(): // as at startup
 		return "it found no other holder"
 	case cause.Code != reasoncode.TrackerFailed || !builtin || cause.Detail == "":
 		return i.Reason

@@ -106,8 +106,11 @@ func (e *editor) read(ctx context.Context) (string, error) {
 			return "", ctx.Err()
 		case result := <-done:
 			return result.line, result.err
-		case <-changes:
+		case change := <-changes:
 			_ = e.setUp(fd, *usual) // the pending read reports a lost terminal
+			if change == unix.SIGCONT {
+				_, _ = e.terminal.Write(nil) // redraws the line
+			}
 		}
 	}
 }
