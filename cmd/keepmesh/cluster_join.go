@@ -188,6 +188,9 @@ func joinCommand() *cobra.Command {
 // awaitJoin waits until a new member has found its cluster, and prints the status.
 func awaitJoin(cmd *cobra.Command, c *client.Client) error {
 	s, came := awaitStatus(cmd.Context(), c, joinTime, func(s *status.Status) bool { return accompanied(s) && s.Quorum.Have })
+	if came {
+		s = statusWithActiveVersion(cmd.Context(), c, &s)
+	}
 	writeAwaited(cmd.OutOrStdout(), &s)
 	if !came {
 		return errors.New("this node has joined but has no leader yet; `keepmesh status` shows what it is waiting for")
