@@ -15,6 +15,27 @@ func (f *fleet) refuses(m *member, want string, args ...string) {
 	}
 }
 
+func TestOnlyForceMovesToANodeInItsStartupDelay(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t, fleetOptions{nodes: 2, advert: fast, conf: func(n int, text string) string {
+		if n == 2 {
+			return "global_defs {\n    vrrp_startup_delay 600\n}\n" + text
+		}
+		return text
+	}})
+	holder := f.node(1)
+	f.start(holder)
+	f.start(f.node(2))
+	f.holds(fleetVIP, "n1")
+	const delayed = "n2 is in the startup delay for another"
+	f.prints(holder, "Served without a spare: "+delayed, "status")
+	f.prints(holder, delayed, "status", "--wait", "1ms")
+	f.refuses(holder, delayed, "maintenance", "on")
+	f.refuses(holder, delayed, "failover", fleetName)
+	f.mustCLI(holder, "failover", fleetName, "--force")
+	f.holds(fleetVIP, "n2")
+}
+
 func TestRealServersCountInStatusAndMoves(t *testing.T) {
 	t.Parallel()
 	f, servers := shopsWith(t, 2, "", "", fleetOptions{nodes: 2, advert: fast, ipvs: true, conf: func(n int, text string) string {
