@@ -53,8 +53,9 @@ func clusterCommand() *cobra.Command {
 			}
 			all := s.AllMembers()
 			return answer(cmd, all, err, func(w io.Writer) {
-				writeMembers(w, all, wide || isTerminal(w))
-				if (wide || isTerminal(w)) && s.Quorum.Leader != "" {
+				wide = wide || isTerminal(cmd.OutOrStdout()) // w is a buffer
+				writeMembers(w, all, wide)
+				if wide && s.Quorum.Leader != "" {
 					fmt.Fprintln(cmd.ErrOrStderr(), "Leader: "+s.Quorum.Leader) // scripts parse the rows
 				}
 			})
