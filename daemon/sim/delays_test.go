@@ -18,18 +18,19 @@ func TestForecastOfDelayedTakeovers(t *testing.T) {
 	const delayed = "global_defs {\n vrrp_startup_delay 20\n}\n" // vrrp_delay_after_boot sets the same timer
 	for _, c := range []struct {
 		name, conf string
-		reboots    string // these backups have booted 5 s before the holder dies
+		uptime     time.Duration // of lb2 when the holder dies; 0 without a reboot
 	}{
-		{"nothing", one, ""},
-		{"advert_int", with("advert_int 4"), ""},
-		{"down_timer_adverts", with("down_timer_adverts 8"), ""},
-		{"preempt_delay", with("preempt_delay 30"), ""},
-		{"nopreempt", with("nopreempt"), ""},
-		{"a group with a longer advert_int", group("advert_int 4"), ""},
-		{"a group with more down_timer_adverts", group("down_timer_adverts 8"), ""},
-		{"a startup delay that has passed", delayed + one, ""},
-		{"the startup delay of the best backup", delayed + one, "lb2"},
-		{"the startup delay of a slow group", delayed + group("advert_int 4"), "lb2"},
+		{"nothing", one, 0},
+		{"advert_int", with("advert_int 4"), 0},
+		{"down_timer_adverts", with("down_timer_adverts 8"), 0},
+		{"preempt_delay", with("preempt_delay 30"), 0},
+		{"nopreempt", with("nopreempt"), 0},
+		{"a group with a longer advert_int", group("advert_int 4"), 0},
+		{"a group with more down_timer_adverts", group("down_timer_adverts 8"), 0},
+		{"a startup delay that has passed", delayed + one, 0},
+		{"the startup delay of the best backup", delayed + one, 5 * time.Second},
+		{"a long startup delay, once its node votes", strings.Replace(delayed, "20", "70", 1) + one, 40 * time.Second},
+		{"the startup delay of a slow group", delayed + group("advert_int 4"), 5 * time.Second},
 	} {
 		for _, setup := range []struct {
 			policy string
@@ -41,10 +42,10 @@ func TestForecastOfDelayedTakeovers(t *testing.T) {
 					t.Fatal(err)
 				}
 				t.Cleanup(s.Close)
-				pass(t, s, time.Minute)
-				if c.reboots != "" {
-					suffer(t, s, c.reboots+" dies for 1s")
-					pass(t, s, 6*time.Second)
+				pass(t, s, 90*time.Second)
+				if c.uptime > 0 {
+					suffer(t, s, "lb2 dies for 1s")
+					pass(t, s, time.Second+c.uptime)
 				}
 				want, died := s.predicted(s.nodes[0]), s.Now()
 				suffer(t, s, "lb1 dies")

@@ -8,6 +8,9 @@ import (
 
 // permit claims the lease, which the takeover then waits for.
 func (q *Quorum) permit(now vrrp.Instant, in *instance, preempt bool, takeover *veto.Takeover) {
+	if q.router.StartupDelayLeft(now) > 0 {
+		return // the Router would ignore the lease, and the other backups would wait for it
+	}
 	switch g := in.leaseGroup; {
 	case g == nil:
 		q.router.Enqueue(&vrrp.Refuse{Instance: in.ID, Verdict: verdictNoQuorum})
