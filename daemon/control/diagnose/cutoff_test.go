@@ -96,3 +96,22 @@ func TestNoClaimAboutWhatAnUnreachableHolderHears(t *testing.T) {
 		t.Errorf("got %s", all)
 	}
 }
+
+// The adverts and the cluster use a network that has failed, and the address is on another one.
+func TestReplyOfASilentMemberCountsBesideAHolder(t *testing.T) {
+	s := pair().dies("lb2", time.Minute).sees("lb2", "02:00:00:00:00:02")
+	s.node("lb2").Signs.LAN = status.Silent
+	if got := Assemble(s.Input); !s.hasAlarm(status.CauseTwoHolders) || got.Code() != 2 {
+		t.Errorf("got %q", got.Warnings)
+	}
+}
+
+func TestOutsiderDoesNotAdviseRemovingTheAddress(t *testing.T) {
+	for _, isOutside := range []bool{false, true} {
+		s := firewalled().sees("", "02:00:00:00:00:66")
+		s.IsOutside = isOutside
+		if _, all := printed(s.Input); strings.Contains(strings.Join(strings.Fields(all), " "), "remove the address") == isOutside {
+			t.Errorf("outside %t: got %s", isOutside, all)
+		}
+	}
+}

@@ -47,8 +47,10 @@ func (r *router) addAnsweringHolders(h *holders, youngest time.Duration, now tim
 		v := r.cutOffMember(&x)
 		isSuccessor := func(o status.Stranger) bool { return o.Node != x.Node && o.First.After(x.Last) }
 		isReplaced := x.Last.Before(takeover) || slices.ContainsFunc(sightings, isSuccessor)
+		// Both signs are about the cluster's network. A reply may have come from another one.
 		isSilent := v.node.Signs.LAN == status.Silent || v.node.Signs.DownLink != ""
-		if !isReplaced && !isSilent && !slices.Contains(h.names, x.Node) {
+		mayBeGone := isSilent && youngest < 0
+		if !isReplaced && !mayBeGone && !slices.Contains(h.names, x.Node) {
 			h.names = append(h.names, x.Node)
 			h.answering = append(h.answering, v)
 			h.first = cmp.Or(h.first, v)
@@ -142,6 +144,9 @@ func (c *alarmList) duplicateIP(i *status.Instance, x *status.Stranger, r *route
 	fix := "Find the machine in the switch's MAC table and remove the address from it"
 	if in.hasDirectServers(i.Name, x.Address) {
 		fix = "Find the machine in the switch's MAC table. " + hideAddressFix(x.Address)
+	}
+	if in.IsOutside {
+		fix = "That may be the real holder, because " + in.Self.Name + " is outside its cluster"
 	}
 	a := c.add(status.OfStranger, i.Name, "Duplicate IP: %s %s for %s (%s, %s). %s", machine, verb, x.Address, i.Name, holder, fix).
 		because(status.CauseDuplicateIP).of(x.Address).as(severity).

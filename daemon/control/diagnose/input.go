@@ -42,7 +42,9 @@ type Input struct {
 	Leaderless time.Duration
 	// JustStarted means that the queried node has not had time to find the other members.
 	JustStarted bool
-	Now         time.Time
+	// IsOutside means that the queried node was removed, or that other nodes refuse its key.
+	IsOutside bool
+	Now       time.Time
 
 	nodesByMAC  map[string][]string                // see duplicateMACs
 	ballots     map[[2]*status.Node]*ballot        // see poll
