@@ -16,7 +16,7 @@ func meshKeywords() []Keyword {
 }`,
 		}},
 		{Section: "mesh", Name: "cluster_name", Args: "NAME", set: meshName(func(d *decoder) *string { return &d.mesh.ClusterName }), Doc: &Doc{
-			Meaning: "The name of the cluster, the same on every node. Nodes of another cluster are rejected.",
+			Meaning: "The name of the cluster, the same on every node. Nodes of another cluster are rejected. A cluster cannot be renamed.",
 			Values:  "1 to 63 letters, digits, dots, dashes and underscores, a letter or digit first, no empty part between dots or at the end",
 			Default: "required",
 			Example: "cluster_name edge",

@@ -49,6 +49,8 @@ type Status struct {
 	Warnings []string
 	// DiskWarning is the element of Warnings that reports Disk, or empty.
 	DiskWarning string
+	// StoredName is set if Raft is down because its state belongs to a cluster of another name.
+	StoredName string
 }
 
 // Server is one member of the Raft configuration.
@@ -58,6 +60,11 @@ type Server struct {
 	Alive            bool // according to gossip
 	Failing          bool // its disk is not writable
 	Leader           bool
+}
+
+// HasServer reports whether a node is in the Raft configuration.
+func (s *Status) HasServer(uuid string) bool {
+	return slices.ContainsFunc(s.Servers, func(x Server) bool { return x.UUID == uuid })
 }
 
 // StoredClusterID returns the ID of the cluster whose state is on this node's disk, as in [Local].
@@ -137,6 +144,9 @@ func (n *Node) Status() Status {
 	inst, err := n.running()
 	if err != nil {
 		s.State, s.Failure = StateDown, err.Error()
+		if renamed, ok := errors.AsType[*otherNameError](err); ok {
+			s.StoredName = renamed.stored
+		}
 		return s
 	}
 	n.mu.Lock()

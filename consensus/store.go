@@ -232,7 +232,10 @@ func (n *Node) noteStore() {
 	}
 }
 
-func (n *Node) hadStore() bool {
-	text, err := os.ReadFile(filepath.Join(n.cfg.DataDir, votedFile))
-	return err == nil && strings.TrimSpace(string(text)) == n.cfg.ServerID
+func (n *Node) hadStore() bool { return HasVoted(n.cfg.DataDir, n.cfg.ServerID) }
+
+// HasVoted reports whether the identity with this UUID has had a Raft state in a data directory.
+func HasVoted(dataDir, uuid string) bool {
+	text, err := os.ReadFile(filepath.Join(dataDir, votedFile))
+	return err == nil && strings.TrimSpace(string(text)) == uuid
 }

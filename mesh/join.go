@@ -119,6 +119,9 @@ func (m *Mesh) rejoinDead() (missing bool) {
 		if _, err := m.list.Join([]string{addr.String()}); err != nil {
 			m.log.Debug("dead member is still unreachable", "addr", addr, "err", err)
 			missing = true
+			if m.IsRefusedBy(addr.String()) {
+				m.watchers.Notify()
+			}
 		} else {
 			joined++
 		}
@@ -186,8 +189,10 @@ func (m *Mesh) joinAddr(addr netip.AddrPort) error {
 	ctx, cancel := context.WithTimeout(m.ctx, dialTimeout)
 	defer cancel()
 	conn, err := m.cfg.Link.Dial(ctx, link.Gossip, addr.String())
+	m.transport.refusals.note(addr.String(), err)
 	if errors.Is(err, link.ErrOtherKey) {
 		m.refusedAt.Store(new(time.Now()))
+		m.watchers.Notify()
 	}
 	if err != nil {
 		return err
@@ -205,13 +210,6 @@ func (m *Mesh) joinAddr(addr netip.AddrPort) error {
 		conn.Close()
 	}
 	return err
-}
-
-// IsRefused reports whether a running node of this cluster has lately been found to have another key.
-func (m *Mesh) IsRefused() bool {
-	at := m.refusedAt.Load()
-	longestRound := dialTimeout + m.maxJoinPause()*3/2
-	return at != nil && time.Since(*at) < longestRound+time.Second
 }
 
 func (m *Mesh) resolve(seed string) ([]netip.AddrPort, error) {

@@ -56,6 +56,7 @@ func checkCommand() *cobra.Command {
 			}
 			if mesh != nil {
 				problems = append(problems, cluster.CheckHere(mesh, floatingAddresses(mesh, args[0], nodeID)...)...)
+				problems = append(problems, separationProblems(cmd, mesh, args[0])...)
 				slices.SortStableFunc(problems, func(a, b config.Problem) int { return cmp.Compare(a.Pos.Line, b.Pos.Line) })
 			}
 			problems = append([]config.Problem{}, problems...) // encode no problems as [], not null

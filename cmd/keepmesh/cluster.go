@@ -63,7 +63,7 @@ func clusterCommand() *cobra.Command {
 	}
 	members.Flags().BoolVar(&wide, "wide", false, "add a header, and each node's version, capability and configuration version (the default on a terminal)")
 	members.Flags().Bool("json", false, "print as JSON")
-	addGroup(cmd, "Form and change the cluster:", initialise, inviteCommand(), joinCommand(), setupWitnessCommand(), members, removeCommand(), keysCommand())
+	addGroup(cmd, "Form and change the cluster:", initialise, inviteCommand(), joinCommand(), setupWitnessCommand(), members, leaveCommand(), removeCommand(), keysCommand())
 	addGroup(cmd, "Repair it:", recoverCommand(), resetCommand(), standaloneCommand(), vouchCommand())
 	addGroup(cmd, "Replicated values:", put, get, del)
 	return cmd

@@ -20,10 +20,11 @@ import (
 func removeCommand() *cobra.Command {
 	var force, yes bool
 	cmd := &cobra.Command{
-		Use: "remove NODE", Short: "Permanently remove a node from the cluster", Args: cobra.ExactArgs(1), SuggestFor: []string{"leave"},
+		Use: "remove NODE", Short: "Permanently remove a node from the cluster", Args: cobra.ExactArgs(1),
 		Long: "NODE is a name, or a UUID from `keepmesh cluster members --json`. A running node first hands over\n" +
-			"its addresses and enters maintenance. It loses its vote and runs as a plain VRRP router until\n" +
-			"`keepmesh cluster reset` makes it a new member.\n" +
+			"its addresses and enters maintenance. It loses its vote, and from then on takes an address only if\n" +
+			"no member does. The command waits up to 15 s until it has recorded that. On that host,\n" +
+			"`keepmesh cluster leave` takes it out for good, and `keepmesh cluster reset` makes it a new member.\n" +
 			"\nIf the node is down, keep it off or reset it, because it may still honor a lease that it granted.",
 		Example: "  keepmesh cluster remove lb3",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -44,6 +45,9 @@ func removeCommand() *cobra.Command {
 				}
 				if len(handover.Kept) > 0 {
 					fmt.Fprintf(w, "warning: %s could not hand over %s. It keeps holding as a plain VRRP router, except under fencing_policy quorum\n", r.Node, strings.Join(handover.Kept, ", "))
+				}
+				if !r.Recorded {
+					fmt.Fprintf(w, "warning: %s has not confirmed that it has recorded its removal. If it still runs, or before it is used again, run `keepmesh cluster leave --force` there\n", r.Node)
 				}
 				fmt.Fprintf(w, "before: %s\n%s is removed\nafter:  %s\n%[2]s still has the cluster key; invalidate it with `keepmesh cluster keys rotate`\n", survives(r.Before), r.Node, survives(r.After))
 			})

@@ -102,9 +102,12 @@ func showCommand() *cobra.Command {
 			} else if n := activeVersionNumber(cmd); n > 0 {
 				what = strconv.FormatUint(n, 10)
 			} else if s, err := daemon(cmd).Status(cmd.Context()); err == nil {
-				what = cmp.Or(s.Config.File, what)
-				now, _ := daemon(cmd).Configs(cmd.Context()) // a daemon without a cluster has none
-				nodeID = cmp.Or(nodeID, now.IDs[now.Node])
+				files, _ := newClient(cmd).Files(cmd.Context()) // an older daemon does not list them
+				now, _ := daemon(cmd).Configs(cmd.Context())    // a daemon without a cluster has none
+				what, nodeID = cmp.Or(s.Config.File, files.OwnFile, what), cmp.Or(nodeID, now.IDs[now.Node])
+				if s.Config.Version > 0 { // clustering is off
+					what = strconv.FormatUint(s.Config.Version, 10)
+				}
 			} else if _, missing := os.Stat(what); missing != nil {
 				return err
 			}

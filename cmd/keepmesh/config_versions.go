@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -13,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keepmesh/keepmesh/config"
-	"github.com/keepmesh/keepmesh/daemon/client"
+	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/versions"
 )
 
@@ -138,21 +139,35 @@ func loadOne(cmd *cobra.Command, what, nodeID string) (cfg *config.Config, versi
 		cfg, err = loadAlone(cmd, what, nodeID)
 		return cfg, false, err
 	}
-	c := daemon(cmd)
-	b, err := c.ConfigText(cmd.Context(), n)
-	if err == nil && nodeID == "" {
-		var now client.Configs
-		now, err = c.Configs(cmd.Context())
-		nodeID = config.ReadingID(b, now.IDOf(now.Node), "", now.Members...)
-	}
+	b, ownID, err := versionText(cmd, n)
 	if err != nil {
 		return nil, true, exitError{code: 2, text: err.Error()}
 	}
-	cfg, problems := config.Load(b, config.Options{NodeID: nodeID})
+	cfg, problems := config.Load(b, config.Options{NodeID: cmp.Or(nodeID, ownID)})
 	if cfg == nil {
 		return nil, true, exitError{code: 2, text: problems[0].String()}
 	}
 	return cfg, true, nil
+}
+
+// versionText returns a pushed version, and the ID with which this node reads it. While clustering is off,
+// as on a removed node, only the versions on this node's disk are known.
+func versionText(cmd *cobra.Command, n uint64) (text *config.Bundle, nodeID string, err error) {
+	c := daemon(cmd)
+	now, err := c.Configs(cmd.Context())
+	if err == nil {
+		text, err = c.ConfigText(cmd.Context(), n)
+		if err != nil {
+			return nil, "", err
+		}
+		return text, config.ReadingID(text, now.IDOf(now.Node), "", now.Members...), nil
+	}
+	files, _ := newClient(cmd).Files(cmd.Context()) // the first error says more
+	if files.DataDir == "" {
+		return nil, "", err
+	}
+	text, err = inforce.In(files.DataDir).Bundle(n)
+	return text, files.NodeID, err
 }
 
 // activeVersionNumber returns the active version. It is 0 if no daemon responds or the nodes run their

@@ -20,6 +20,9 @@ type Removed struct {
 	Voters int `json:"voters"` // the number of remaining voters
 	// Handover is nil if the node held nothing.
 	Handover *RemovalHandover `json:"handover,omitempty"`
+	// Recorded is set if the node has confirmed that it knows of its removal. A daemon before
+	// capability 13 does not wait for that.
+	Recorded bool `json:"recorded,omitempty"`
 }
 
 // RemovalHandover says what became of the instances of a node that was removed.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/keepmesh/keepmesh/config"
 	"github.com/keepmesh/keepmesh/consensus"
+	"github.com/keepmesh/keepmesh/daemon/control/cluster"
 	"github.com/keepmesh/keepmesh/daemon/control/diagnose"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/control/lan"
@@ -68,6 +69,7 @@ func (p *process) collectStatus(ctx context.Context) (in diagnose.Input) {
 	}
 	all.Wait()
 	in.Now = time.Now()
+	in.IsOutside = p.cluster.Position() != cluster.Inside
 	in.DiscountReplacedHolders()
 	if m := p.mesh(); m != nil {
 		voting := m.Raft().Status()

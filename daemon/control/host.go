@@ -56,7 +56,7 @@ func (h hostAdapter) Reload(ctx context.Context) (host.Reloaded, error) {
 	if err != nil {
 		return host.Reloaded{}, err
 	}
-	return host.Reloaded{Refused: m.Err, Mistakes: newErrors(m.Mistakes, before)}, nil
+	return host.Reloaded{Refused: m.Err, Mistakes: newErrors(withoutRefusedMesh(m.Mistakes), before)}, nil
 }
 
 func (h hostAdapter) Store() (host.Store, error) {

@@ -2,7 +2,12 @@ package control
 
 import (
 	"context"
+	"net/http"
+	"os"
+	"path/filepath"
+	"sync/atomic"
 
+	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/control/api"
 	"github.com/keepmesh/keepmesh/daemon/control/cluster"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
@@ -18,6 +23,8 @@ const membershipServiceName = "cluster membership"
 type membershipService struct {
 	p       *process
 	manager *cluster.Manager
+	// meshFile is the path of mesh.conf; nil before the first configuration.
+	meshFile atomic.Pointer[string]
 }
 
 func newManager(p *process, server *api.Server, sessions *sessionFactory) *cluster.Manager {
@@ -41,11 +48,29 @@ func (s *membershipService) service() host.Service {
 		Name: membershipServiceName, HandOver: s.p.ends(membershipServiceName, mgr.HandOver),
 		Resolved: func(r *restart.Resolved) { r.Mesh = mgr.Credentials() },
 		Apply:    s.apply, Stop: mgr.Stop, StopInBackground: true, VRRPReady: s.vrrpReady, FromGuardian: s.fromGuardian,
-		Routes: mgr.Routes, PeerRoutes: mgr.PeerRoutes,
+		Routes: s.routes, PeerRoutes: mgr.PeerRoutes,
 	}
 }
 
+func (s *membershipService) routes(mux *http.ServeMux) {
+	s.manager.Routes(mux)
+	mux.HandleFunc("GET /v1/cluster/files", func(w http.ResponseWriter, _ *http.Request) { host.Reply(w, s.files()) })
+}
+
+func (s *membershipService) files() client.NodeFiles {
+	active := s.p.active.Load()
+	out := client.NodeFiles{PID: os.Getppid(), OwnFile: active.OwnFile, NodeID: active.NodeID}
+	if path := s.meshFile.Load(); path != nil && *path != "" {
+		out.MeshFile, _ = filepath.Abs(*path) // the guardian has found the working directory for OwnFile
+	}
+	if m := active.Mesh; m != nil {
+		out.Cluster, out.DataDir, out.KeyFile = m.ClusterName, m.DataDir, m.EncryptKeyFile
+	}
+	return out
+}
+
 func (s *membershipService) apply(o *host.Offer) {
+	s.meshFile.Store(new(o.Config.MeshFile))
 	mgr := s.manager
 	mgr.SetFenced(o.Config.Fenced || cluster.IsWaivedUntilMajority(o.Config.Mesh))
 	mgr.SetFloating(o.Config.Floating)

@@ -92,11 +92,6 @@ func (p *process) reportOf(snap *ipc.Snapshot, fresh bool) status.Node {
 		isComplete := isSingle || m.IsSoleSurvivor()
 		n.Alarms = append(n.Alarms, cluster.StatusSeedAlarms(view, len(servers) > 0, isComplete, time.Now())...)
 		n.Alarms = append(n.Alarms, m.Alarms()...)
-		if s := m.Raft().Status(); s.Failure != "" {
-			n.Alarms = append(n.Alarms, status.NewAlarm(status.OfStore,
-				"replication to this node has stopped, addresses are not affected: "+s.Failure).
-				WithTry(status.Try(status.AboutDisk, "DIRECTORY", m.Config().DataDir)))
-		}
 	}
 	p.reportServices(&n)
 	n.Alarms = withoutRefusalOfEdit(n.Alarms)

@@ -37,7 +37,7 @@ func (s *operatorService) service() host.Service {
 	return host.Service{
 		Name: name, HandOver: s.p.ends(name, s.Close), Busy: host.BusyWith("a failover, drill or change of maintenance is in progress", s.Busy),
 		Apply: s.apply, Quiesce: func() { s.p.inBackground("saving "+name, s.Close)() },
-		MemberAlive: func(n *mesh.Node) { go s.Returned(n.Name) }, MembersChanged: s.membersChanged, NodeReset: s.nodeReset,
+		MemberAlive: func(n *mesh.Node) { go s.Returned(n.Name) }, MembersChanged: s.membersChanged, NodeReset: s.nodeReset, MeshStarted: s.meshStarted,
 		Report: s.report, FromGuardian: s.fromGuardian,
 		Routes: s.Routes, NodeRoutes: s.Orders,
 	}
@@ -71,6 +71,13 @@ func (s *operatorService) membersChanged() {
 func (s *operatorService) nodeReset(ctx context.Context) {
 	if maintenance, _ := s.Now(); maintenance != nil && maintenance.Reason == cluster.RemovalReason {
 		s.manager.EndRemovalMaintenance(ctx, s.p.node())
+	}
+}
+
+// meshStarted does the same on a host that joins another cluster.
+func (s *operatorService) meshStarted(ctx context.Context) {
+	if m := s.manager.Member(); m != nil && m.IsNew() {
+		go s.nodeReset(ctx)
 	}
 }
 

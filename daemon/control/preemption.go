@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmesh/keepmesh/daemon/control/cluster"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/control/preemption"
 	"github.com/keepmesh/keepmesh/daemon/control/push"
@@ -19,8 +20,9 @@ const maxFailingHolders = 200
 
 // preemptionService carries out the decisions of package preemption. It belongs to the loop.
 type preemptionService struct {
-	p       *process
-	holders preemption.Holders
+	p        *process
+	holders  preemption.Holders
+	outsider preemption.Outsider
 	// sent is the list that the vrrp process has, if isSent is set.
 	sent   []string
 	isSent bool
@@ -53,13 +55,14 @@ func (s *preemptionService) snapshot(snap *ipc.Snapshot) {
 		return
 	}
 	members := sync.OnceValue(func() []mesh.Node { return s.p.cluster.Member().Alive() })
-	var override host.OverrideFunc
-	if unfit := s.p.cfg.NewErrors.Instances; len(unfit) > 0 {
+	position := s.p.cluster.Position()
+	failing := s.holders.Failing(snap, preemption.Peers{Members: members, Priority: s.otherPriority, Disputed: position == cluster.Disputed})
+	override := s.outsider.Overrides(snap, failing, position == cluster.Excluded)
+	if unfit := s.p.cfg.NewErrors.Instances; len(unfit) > 0 && override == nil {
 		override = preemption.Overrides(unfit, snap, members())
 	}
 	s.p.overrides.set(host.Unfit, override)
 
-	failing := s.holders.Failing(snap, preemption.Peers{Members: members, Priority: s.otherPriority})
 	failing = failing[:min(len(failing), maxFailingHolders)]
 	if !s.isSent || !slices.Equal(failing, s.sent) {
 		s.sent = failing

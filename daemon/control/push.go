@@ -98,9 +98,9 @@ func (s *pushService) newPusher(m *cluster.Member) *push.Pusher {
 		},
 		Stands: func(standing inforce.Standing) {
 			s.p.jobs <- func() {
-				s.p.sendVRRP(&ipc.Message{ConfigStanding: &ipc.ConfigStanding{
+				m.SetStanding(ipc.ConfigStanding{
 					Apart: standing == inforce.Apart, Behind: standing >= inforce.Behind, Outdated: standing == inforce.Outdated,
-				}})
+				})
 			}
 		},
 	})

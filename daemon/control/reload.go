@@ -50,10 +50,15 @@ func configErrors(m *ipc.Reloaded) []ipc.ConfigError {
 	if m == nil {
 		return nil
 	}
+	mistakes := withoutRefusedMesh(m.Mistakes)
 	if m.Err == "" {
-		return m.Mistakes
+		return mistakes
 	}
-	return append(slices.Clone(m.Mistakes), ipc.ConfigError{Text: refusedText + m.Err, File: m.ErrFile})
+	return append(mistakes, ipc.ConfigError{Text: refusedText + m.Err, File: m.ErrFile})
+}
+
+func withoutRefusedMesh(list []ipc.ConfigError) []ipc.ConfigError {
+	return slices.DeleteFunc(slices.Clone(list), func(e ipc.ConfigError) bool { return e.Key == ipc.KeyRefusedMesh })
 }
 
 // currentErrors lists how the active configuration falls short of the file.

@@ -131,3 +131,7 @@ type ConfigError struct {
 	// Key identifies the error regardless of its line, so that two versions can be compared.
 	Key string `json:"Key"`
 }
+
+// KeyRefusedMesh is the ConfigError.Key of a mesh.conf that a reload has ignored. Only an operator's reload
+// fails for it, and its alarm follows the file instead of the reloads.
+const KeyRefusedMesh = "refused mesh.conf"

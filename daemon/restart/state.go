@@ -126,7 +126,7 @@ type Link struct {
 type Standing struct {
 	Apart    bool `json:"apart,omitempty"`
 	Behind   bool `json:"behind,omitempty"`
-	Removed  bool `json:"removed,omitempty"`
+	Outside  bool `json:"removed,omitempty"`
 	Outdated bool `json:"outdated,omitempty"`
 }
 

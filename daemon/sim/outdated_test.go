@@ -70,3 +70,19 @@ func TestDoubtHoldsBackPreemption(t *testing.T) {
 		})
 	}
 }
+
+// lb2 is outside its cluster, and outranks the member lb3.
+func TestOutsiderTakesOverOnlyAfterTheMembers(t *testing.T) {
+	c := startedWith(t, nodes(t, 3, "availability", one), Options{}, "lb1")
+	c.nodes[1].do(func(p *process) { p.speaker.SetStanding(outdated.Standing{Outside: true}) })
+	since := c.now
+	suffer(t, c, "lb1 dies")
+	pass(t, c, 20*time.Second)
+	wantHolder(t, c, "lb3")
+	if hasHeldSince(c, "lb2", since) {
+		t.Error("the outsider has raced the member")
+	}
+	suffer(t, c, "lb3 dies")
+	pass(t, c, 9*time.Second)
+	wantHolder(t, c, "lb2")
+}

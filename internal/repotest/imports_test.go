@@ -24,6 +24,7 @@ type rule struct {
 var rules = map[string]rule{
 	"cmd/keepmesh":                          {[]string{"cmd/keepmesh/internal", "daemon", "config"}, "the command line is thin: engines are reached through daemon"},
 	"cmd/keepmesh/internal/demo":            {[]string{"daemon/client", "daemon/clock", "daemon/status", "daemon/termtext", "lab"}, "the demo runs the binary as a user would"},
+	"cmd/keepmesh/internal/leave":           {[]string{"daemon", "config", "internal"}, "setting a host's files aside knows no command line"},
 	"cmd/keepmesh/internal/takeover":        {[]string{"daemon", "config"}, "the switch between the two daemons knows no command line"},
 	"config":                                {[]string{"netif/nlattr", "internal"}, "the file's structures must not leak into the engines, nor theirs into it"},
 	"vrrp":                                  {[]string{"stdlib"}, "the protocol is pure: it runs in the simulator, in tests and in the daemon alike"},
@@ -112,7 +113,7 @@ var shared = []string{"reasoncode", "internal/backoff", "internal/logalarm", "in
 
 // ioHelpers use files, sockets, the clock or channels. Any part of the product may import them,
 // unless its rule limits it to the standard library.
-var ioHelpers = []string{"internal/atomicfile", "internal/bell", "internal/safepath", "internal/sockets", "internal/stricttls", "internal/throttle"}
+var ioHelpers = []string{"internal/aside", "internal/atomicfile", "internal/bell", "internal/safepath", "internal/sockets", "internal/stricttls", "internal/throttle"}
 
 // foundations are the modules that the project is built on. The product must use each of them.
 var foundations = []string{

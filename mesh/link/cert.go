@@ -296,7 +296,8 @@ func (id *Identity) verifyPeer(state tls.ConnectionState, addr string) (Peer, er
 				"%s has a certificate that is not signed by the CA in tls { ca } (%.300v); use the same CA on both nodes", who, err)
 		}
 		return Peer{}, refused(ErrOtherKey,
-			"%s is in cluster %q too but has another cluster key; copy the same encrypt_key_file to both nodes", who, id.cluster)
+			"%s is in cluster %q too but has another cluster key; copy the same encrypt_key_file to both nodes and reload, "+
+				"or, if that machine was retired, take it out of `join`", who, id.cluster)
 	}
 	if !hasURI {
 		if id.files == nil {

@@ -34,7 +34,7 @@ func (m *Machine) nextToIdentify(now vrrp.Instant, in *Instance) (OwnAddress, bo
 		if canary := m.canaryOn(in, x.Dev); !c.tried(x.Dev, canary) && m.canaryDue(now, x.Dev, canary) {
 			return OwnAddress{x.Dev, canary}, true
 		}
-		yieldsToAnybody := m.node.YieldsToAnyHost() && !m.hearsAdvertsOf(now, in, &x)
+		yieldsToAnybody := in.outdated.YieldsToAnyHost(m.node) && !m.hearsAdvertsOf(now, in, &x)
 		unknown = unknown || !isVirtualMAC(x.MAC) && !yieldsToAnybody
 	}
 	for _, a := range c.known {

@@ -16,7 +16,9 @@ type Config struct {
 	Dev      string // carries the adverts
 	Family   uint8  // 4 or 6
 	Interval time.Duration
-	Mode     veto.ProbeMode
+	// DownAdverts is how many adverts a backup misses before it takes over.
+	DownAdverts int
+	Mode        veto.ProbeMode
 	// VIPs are the addresses in the adverts, and OnLAN those of them that are on Dev.
 	VIPs, OnLAN []netip.Addr
 	// Own are all addresses that the instance has as master, advertised or not.

@@ -15,6 +15,10 @@ import (
 func (m *Machine) mustYield(now vrrp.Instant, in *Instance) bool {
 	c := &in.dup
 	isRival := func(x Packet) bool { return in.outdated.IsRival(m.node, m.responder(now, in, &x)) }
+	var lastAdvert vrrp.Instant
+	for _, advert := range in.router.Senders() {
+		lastAdvert = max(lastAdvert, advert.At)
+	}
 	return in.outdated.Checked(now, m.node, outdated.Check{
 		Replied:        len(c.found) > 0,
 		RepliedAt:      c.foundAt,
@@ -22,6 +26,8 @@ func (m *Machine) mustYield(now vrrp.Instant, in *Instance) bool {
 		CutOff:         m.isCutOff(now, in),
 		Active:         in.router.State() == vrrp.Active,
 		AdvertInterval: in.Interval,
+		DownAdverts:    in.DownAdverts,
+		LastAdvert:     lastAdvert,
 	})
 }
 

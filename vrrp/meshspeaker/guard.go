@@ -14,4 +14,5 @@ type Guard struct {
 type guardState struct {
 	foreign  []foreignRouter
 	outdated outdated.Instance
+	isExempt bool // as in the last vrrp.PreemptionExempt
 }

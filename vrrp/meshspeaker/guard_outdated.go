@@ -26,14 +26,26 @@ func (gd *Guard) SetUnconfirmed(on bool) { gd.node.SetUnconfirmed(on) }
 // node is outdated.
 func (gd *Guard) SetFailingHolders(names []string) {
 	for _, in := range gd.instances.all {
+		if in != nil {
+			in.outdated.SetHolderFails(slices.Contains(names, in.Config.Name))
+		}
+	}
+	gd.updateExemptions()
+	gd.router.Settle(gd.loop.Now())
+}
+
+// updateExemptions tells the Router which instances preempt even while the node is barred from that.
+func (gd *Guard) updateExemptions() {
+	for _, in := range gd.instances.all {
 		if in == nil {
 			continue
 		}
-		if fails := slices.Contains(names, in.Config.Name); in.outdated.SetHolderFails(fails) {
-			gd.router.Enqueue(&vrrp.PreemptionExempt{Instance: in.ID, On: fails})
+		in.outdated.Leased = in.policy.usesLeases()
+		if isExempt := in.outdated.IsExempt(&gd.node); isExempt != in.isExempt {
+			in.isExempt = isExempt
+			gd.router.Enqueue(&vrrp.PreemptionExempt{Instance: in.ID, On: isExempt})
 		}
 	}
-	gd.router.Settle(gd.loop.Now())
 }
 
 // holdsBackPreemption reports whether a backup would preempt if this node were known to be current.
@@ -42,7 +54,7 @@ func (gd *Guard) holdsBackPreemption(now vrrp.Instant, in *instance) bool {
 		return false
 	}
 	mayBeBehind := func(member *instance) bool { return gd.mayHaveMissedChange(now, member) }
-	return !gd.node.MayPreempt() || slices.ContainsFunc(in.unit, mayBeBehind)
+	return !in.outdated.MayPreempt(&gd.node) || slices.ContainsFunc(in.unit, mayBeBehind)
 }
 
 // mayHaveMissedChange reports whether an unconfirmed node has a reason to doubt an instance's
@@ -88,8 +100,9 @@ func (gd *Guard) trackOutages() {
 // yieldAsOutdated releases the addresses of an instance that must leave them to another host, and
 // refuses the takeovers that have waited for the check.
 func (gd *Guard) yieldAsOutdated(in *instance, waiters []*lanprobe.Instance) {
+	retry := in.outdated.UntilTurn(gd.loop.Now())
 	for _, waiter := range waiters {
-		gd.router.Enqueue(&vrrp.Refuse{Instance: waiter.ID, Verdict: verdictOutdated})
+		gd.router.Enqueue(&vrrp.Refuse{Instance: waiter.ID, Verdict: verdictOutdated, Retry: retry})
 	}
 	if in.State == vrrp.Active {
 		gd.router.Enqueue(&vrrp.Revoke{Instance: in.ID, Code: reasoncode.ConfigOutdated, Reason: outdatedText})

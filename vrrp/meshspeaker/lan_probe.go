@@ -62,7 +62,7 @@ func (lan *LAN) configure() {
 		}
 		set := in.settings
 		in.probes.Config = lanprobe.Config{
-			ID: in.ID, Dev: in.dev(), Family: in.family(), Interval: in.Config.AdvertInterval, Mode: set.LANProbe,
+			ID: in.ID, Dev: in.dev(), Family: in.family(), Interval: in.Config.AdvertInterval, DownAdverts: in.Config.DownTimerAdverts, Mode: set.LANProbe,
 			VIPs: set.VIPs, OnLAN: set.OnLAN, Own: set.Own, UDP: set.UDP,
 		}
 		for _, p := range set.Peers {

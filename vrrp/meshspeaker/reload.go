@@ -74,6 +74,7 @@ func (s *Speaker) retire() {
 func (s *Speaker) applyMembers(now vrrp.Instant) {
 	s.serveExtraPorts()
 	s.lansStale = true
+	s.Guard.updateExemptions()
 	s.Vetoes.configure(now)
 	s.Availability.configure(now)
 }

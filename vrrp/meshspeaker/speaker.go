@@ -148,6 +148,7 @@ func (s *Speaker) SetStanding(standing outdated.Standing) {
 			s.timers.schedule(in)
 		}
 	}
+	s.Guard.updateExemptions()
 	s.Vetoes.updateSlowPreempt()
 	s.Enqueue(&vrrp.PreemptionBarred{On: !s.node.MayPreempt()})
 	s.Settle(s.loop.Now())

@@ -79,7 +79,7 @@ func (vs *Vetoes) updateLinks() {
 }
 
 func (vs *Vetoes) delaysPreemption(in *instance) bool {
-	return in.Config.PreemptDelay > 0 || vs.defersPreemption || !vs.node.MayPreempt()
+	return in.Config.PreemptDelay > 0 || vs.defersPreemption || !in.outdated.MayPreempt(&vs.node)
 }
 
 // DeferPreemption applies a vrrp.PreemptionDeferred, also to the vetoes, which otherwise preempt
@@ -139,7 +139,10 @@ func (vs *Vetoes) step(now vrrp.Instant, in *instance, ev veto.Event) {
 		case *veto.Refuse:
 			vs.router.Enqueue(&vrrp.Refuse{Instance: in.ID, Verdict: a.Verdict.String(), Retry: a.Retry})
 		case *veto.Takeover:
-			in.policy.permit(now, in, a.Preempt, a)
+			// A node that has missed a key rotation may still be on the peer link.
+			if !in.outdated.IsOutside(&vs.node) || !vs.guard.waitsForDupCheck(now, in) {
+				in.policy.permit(now, in, a.Preempt, a)
+			}
 		case *veto.Shut:
 			vs.router.Enqueue(&vrrp.TrackerChanged{ID: muteTracker(in), State: vrrp.Down, Cause: a.Reason})
 		case *veto.Reopen:

@@ -22,6 +22,10 @@ const (
 
 // Instance is the state of one VRRP instance. The zero value is ready for use.
 type Instance struct {
+	// Leased is set if the instance needs a lease. The voters then decide who holds it, so it makes
+	// no difference whether the node is outside its cluster.
+	Leased bool
+
 	// yielded is set once the instance has released its addresses to another host. It is cleared
 	// when the node is current again.
 	yielded bool
@@ -38,18 +42,26 @@ type Instance struct {
 	rejoinBy vrrp.Instant
 	// holderFails is the last value of SetHolderFails.
 	holderFails bool
+	vacancy     vacancy
 }
 
-// SetHolderFails records the result of Holder.Fails, and reports whether it has changed.
-func (i *Instance) SetHolderFails(on bool) (changed bool) {
-	changed = i.holderFails != on
-	i.holderFails = on
-	return changed
+// SetHolderFails records the result of Holder.Fails.
+func (i *Instance) SetHolderFails(on bool) { i.holderFails = on }
+
+// MayPreempt reports whether the instance may take its addresses from a working holder.
+func (i *Instance) MayPreempt(n *Node) bool { return !n.standing.Outdated && !i.IsOutside(n) }
+
+// IsExempt reports whether the instance preempts even if Node.MayPreempt is false.
+func (i *Instance) IsExempt(n *Node) bool {
+	return i.holderFails || (i.MayPreempt(n) && !n.MayPreempt())
 }
+
+// YieldsToAnyHost reports whether the instance also yields to hosts that are not members of the mesh.
+func (i *Instance) YieldsToAnyHost(n *Node) bool { return n.MayBeOld || i.IsOutside(n) }
 
 // PreemptsFreely reports whether no doubt about the node's configuration holds a preemption back.
 func (i *Instance) PreemptsFreely(n *Node) bool {
-	isCurrent := n.MayPreempt() && !n.Unconfirmed()
+	isCurrent := i.MayPreempt(n) && !n.Unconfirmed()
 	return isCurrent || i.holderFails
 }
 
@@ -86,7 +98,7 @@ func (i *Instance) LANWasDown(n *Node) { i.missedChange = i.missedChange || n.st
 // Yields reports whether the instance would yield to another holder. If so, it has to probe its
 // addresses before a takeover.
 func (i *Instance) Yields(n *Node) bool {
-	return n.YieldsToAnyHost() || n.standing.Behind || i.missedChange
+	return i.YieldsToAnyHost(n) || n.standing.Behind || i.missedChange
 }
 
 // WatchesRival reports whether another holder has replied, and the instance is waiting for its advert.
@@ -120,7 +132,7 @@ func (i *Instance) IsRival(n *Node, r Responder) bool {
 	if r.Proxy || r.Advertises || !i.Yields(n) {
 		return false
 	}
-	return n.YieldsToAnyHost() || r.Member || r.Unidentifiable
+	return i.YieldsToAnyHost(n) || r.Member || r.Unidentifiable
 }
 
 // Adverts is what the instance has received.
@@ -162,6 +174,10 @@ type Check struct {
 	// Active is set if the instance is master.
 	Active         bool
 	AdvertInterval time.Duration
+	// DownAdverts is how many adverts a backup misses before it takes over.
+	DownAdverts int
+	// LastAdvert is when the latest advert of any router arrived; 0: none has.
+	LastAdvert vrrp.Instant
 }
 
 // Checked takes the result of a check, and reports whether the instance must leave its addresses to
@@ -169,6 +185,9 @@ type Check struct {
 func (i *Instance) Checked(now vrrp.Instant, n *Node, c Check) (yield bool) {
 	if !c.Replied && c.CutOff {
 		i.LANWasDown(n)
+	}
+	if i.letsMembersGoFirst(now, n, c) {
+		return true
 	}
 	rivalSeenWithin := func(d time.Duration) bool { return i.WatchesRival() && now.Sub(i.rivalSince) < d }
 

@@ -29,7 +29,7 @@ func TestRivals(t *testing.T) {
 	}{
 		"current":                {nodeIn(Standing{}), time.Minute, false, false},
 		"may be old":             {&Node{MayBeOld: true}, 0, true, true},
-		"removed":                {nodeIn(Standing{Removed: true}), 0, true, true},
+		"removed":                {nodeIn(Standing{Outside: true}), 0, true, true},
 		"behind":                 {nodeIn(Standing{Behind: true}), 0, true, false},
 		"apart, short outage":    {nodeIn(Standing{Apart: true}), time.Second, false, false},
 		"apart, long outage":     {nodeIn(Standing{Apart: true}), OutageTime, true, false},

@@ -8,16 +8,17 @@
 //
 // How readily it yields depends on what it knows:
 //
-//   - A node that started without the others, rolled back on its own, or was removed from the
-//     cluster yields to any host.
+//   - A node that started without the others, rolled back on its own, or is outside its cluster
+//     yields to any host.
 //   - A node that knows it is behind yields to members of the mesh only.
 //   - A node that has merely lost the majority yields to members only if most of them were also
 //     unreachable on its LAN. Otherwise they would have reached it, or refused the change. If only
 //     their daemons have died, their kernels still reply to probes, and this node keeps serving.
 //
-// A node that knows it is outdated, removed or not admitted also does not preempt, because it could
+// A node that knows it is outdated, outside or not admitted also does not preempt, because it could
 // drop addresses that it has never heard of. It still takes an address that nobody holds, and
-// preempts a Holder whose weighted check fails.
+// preempts a Holder whose weighted check fails. An outsider takes a vacant address only after the
+// members have had their turn (outside.go).
 //
 // Node holds the state of the whole node, and Instance that of one VRRP instance. The caller sends
 // the probes. The package is pure: it does no I/O and reads no clock.
@@ -30,8 +31,8 @@ type Standing struct {
 	Apart bool
 	// Behind is set if the cluster probably has a newer configuration.
 	Behind bool
-	// Removed is set if the node was removed from the cluster.
-	Removed bool
+	// Outside is set if the node was removed from the cluster, or the members refuse its key.
+	Outside bool
 	// Outdated is set if the node is known to lack changes of the others, or is not admitted.
 	Outdated bool
 }
@@ -66,9 +67,6 @@ func (n *Node) SetStanding(s Standing) (changed bool) {
 // Suspect reports whether the node may run an outdated configuration, for any reason.
 func (n *Node) Suspect() bool { return n.MayBeOld || n.standing != Standing{} }
 
-// YieldsToAnyHost reports whether the node also yields to hosts that are not members of the mesh.
-func (n *Node) YieldsToAnyHost() bool { return n.MayBeOld || n.standing.Removed }
-
 // SetUnconfirmed records whether the node lacks a quorum that confirms its pushed version. Unlike
 // Standing.Apart, that also applies to a pair, and it affects only preemption.
 func (n *Node) SetUnconfirmed(on bool) { n.unconfirmed = on }
@@ -76,5 +74,5 @@ func (n *Node) SetUnconfirmed(on bool) { n.unconfirmed = on }
 // Unconfirmed reports whether the node cannot ask the others if it has missed a change.
 func (n *Node) Unconfirmed() bool { return n.MayBeOld || n.unconfirmed }
 
-// MayPreempt reports whether the node may take addresses from a working holder.
-func (n *Node) MayPreempt() bool { return !n.standing.Outdated && !n.standing.Removed }
+// MayPreempt reports whether all instances of the node may take addresses from a working holder.
+func (n *Node) MayPreempt() bool { return !n.standing.Outdated && !n.standing.Outside }

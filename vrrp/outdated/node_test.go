@@ -14,7 +14,7 @@ func TestPreemption(t *testing.T) {
 		"may be old":  {&Node{MayBeOld: true}, true, false},
 		"unconfirmed": {unconfirmed, true, false},
 		"outdated":    {nodeIn(Standing{Outdated: true}), false, false},
-		"removed":     {nodeIn(Standing{Removed: true}), false, false},
+		"removed":     {nodeIn(Standing{Outside: true}), false, false},
 	} {
 		var i Instance
 		if may, freely := c.node.MayPreempt(), i.PreemptsFreely(c.node); may != c.may || freely != c.freely {

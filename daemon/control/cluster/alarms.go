@@ -30,7 +30,23 @@ func (m *Member) Alarms() []status.Alarm {
 			"older release on %s; until that is upgraded, no configuration can be pushed there and the cluster's key cannot be rotated", strings.Join(old, ", "))).
 			As(status.Advice))
 	}
+	if raft.Failure != "" {
+		out = append(out, failureAlarm(&raft, m.cfg.DataDir, m.manager.fenced.Load()))
+	}
 	return out
+}
+
+// failureAlarm reports that Raft is down on this node.
+func failureAlarm(s *consensus.Status, dataDir string, isFenced bool) status.Alarm {
+	impact := "addresses are not affected"
+	if isFenced {
+		impact = "so after a restart it may get no lease under fencing_policy quorum"
+	}
+	a := status.NewAlarm(status.OfStore, "replication to this node has stopped, "+impact+": "+s.Failure)
+	if s.StoredName != "" {
+		return a // the disk is fine
+	}
+	return a.WithTry(status.Try(status.AboutDisk, "DIRECTORY", dataDir))
 }
 
 // outdatedMembers returns the names of the live members before capability 2. Only the

@@ -28,8 +28,11 @@ type claimReply struct {
 	Rejoin bool `json:"rejoin,omitempty"`
 	// RecoveredAt is set with Rejoin if the survivor of a pair has replaced the asking node; see
 	// consensus.Roster.RecoveredAt.
-	RecoveredAt uint64   `json:"recovered_at,omitempty"`
-	Members     []string `json:"members,omitempty"` // addresses of the members that the replying node sees alive
+	RecoveredAt uint64 `json:"recovered_at,omitempty"`
+	// IsServer is set with Removed while Raft has not dropped the asking node. Releases before capability 13
+	// do not set it.
+	IsServer bool     `json:"server,omitempty"`
+	Members  []string `json:"members,omitempty"` // addresses of the members that the replying node sees alive
 	tenure.Word
 }
 
@@ -142,7 +145,7 @@ func (mgr *Manager) superseded(m *Member) {
 		return
 	}
 	mgr.endSession(m, false)
-	mgr.continueAlone(true)
+	mgr.continueAlone(Excluded)
 	mgr.kick()
 }
 

@@ -13,8 +13,9 @@ import (
 // so code that the Manager calls can read it without depending on the Manager. It is safe for
 // concurrent use.
 type Current struct {
-	member atomic.Pointer[Member] // nil while the mesh is off
-	state  atomic.Pointer[meshState]
+	member   atomic.Pointer[Member] // nil while the mesh is off
+	state    atomic.Pointer[meshState]
+	position atomic.Int32 // a Position
 }
 
 // meshState describes a mesh that is configured but may not be running.

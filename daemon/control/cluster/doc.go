@@ -15,5 +15,6 @@
 //	members       the last known addresses of the members (memberfiles.go)
 //	member_names  their names by UUID (memberfiles.go)
 //	lease_voters  the last known set of lease voters (memberfiles.go)
+//	cluster_name  the cluster that the Raft state belongs to (storedcluster.go)
 //	removed       marks a node that was removed from the cluster (removed.go)
 package cluster

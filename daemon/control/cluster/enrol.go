@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"net"
 	"net/http"
@@ -241,26 +240,6 @@ const preferPublic = 2
 func hostName() string {
 	name, _ := os.Hostname()
 	return name
-}
-
-// archiveState moves aside the state of an earlier membership, so that this node starts as a new
-// one.
-func archiveState(dir string) error {
-	err := link.Forget(dir)
-	for _, name := range []string{"raft", "config"} {
-		state := filepath.Join(dir, name)
-		if _, e := os.Lstat(state); errors.Is(e, fs.ErrNotExist) {
-			continue
-		}
-		err = errors.Join(err, os.RemoveAll(state+".former"), os.Rename(state, state+".former"))
-	}
-	if e := os.Remove(filepath.Join(dir, removedFile)); !errors.Is(e, fs.ErrNotExist) {
-		err = errors.Join(err, e)
-	}
-	if err != nil {
-		return fmt.Errorf("cannot move the state of a previous cluster out of data_dir: %w", err)
-	}
-	return nil
 }
 
 // meshFile is the content of a generated mesh.conf.

@@ -4,14 +4,12 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"slices"
 
-	"github.com/keepmesh/keepmesh/consensus"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/mesh/link"
 )
 
-var errRemoved = errors.New("this node was removed from the cluster; run `keepmesh cluster reset` to make it a new member")
+var errRemoved = errors.New("this node was removed from the cluster; " + removalAdvice)
 
 // peerRequest is a running request of another node.
 type peerRequest struct {
@@ -52,6 +50,9 @@ func (m *Member) cancelRemoved() {
 // isExcluded reports whether a node has lost its access to Raft. A removed node keeps that access
 // until Raft has dropped it, because that step may need its vote or its leadership.
 func (m *Member) isExcluded(uuid string) bool {
-	return m.isRemoved(uuid) &&
-		!slices.ContainsFunc(m.raftForGossip.Load().Status().Servers, func(s consensus.Server) bool { return s.UUID == uuid })
+	if !m.isRemoved(uuid) {
+		return false
+	}
+	s := m.raftForGossip.Load().Status()
+	return !s.HasServer(uuid)
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/keepmesh/keepmesh/internal/xslices"
 )
 
-// RemovalReason marks the maintenance that `cluster remove` starts and `cluster reset` ends.
-// Without it the removed node, now a plain VRRP router, would preempt its successors.
+// RemovalReason marks the maintenance that `cluster remove` starts. It ends when the node gets a new
+// identity. Until then it keeps the node last even on a LAN that cannot be probed.
 const RemovalReason = "removed from the cluster"
 
 const (
@@ -25,7 +25,7 @@ const (
 // handOver moves the addresses of a running node to others before the node is removed, and records
 // the result in out. It fails only if an address under the policy quorum would be left without a holder.
 func (m *Member) handOver(ctx context.Context, s *status.Status, n consensus.NodeRecord, force bool, out *client.Removed) (started bool, err error) {
-	if !slices.ContainsFunc(s.Members, func(x status.Member) bool { return x.UUID == n.UUID && x.Status == status.MemberAlive }) {
+	if !isRunning(s, n.UUID) {
 		return false, nil // a running node with that name is its replacement
 	}
 	var held []string
@@ -42,7 +42,11 @@ func (m *Member) handOver(ctx context.Context, s *status.Status, n consensus.Nod
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), handOverTimeout)
 	defer cancel()
 	var done client.Maintained
-	err = m.proc.Call(ctx, n.Name, maintenancePath, &client.Maintenance{On: true, Reason: RemovalReason, By: "cluster remove"}, &done)
+	order := client.Maintenance{On: true, Reason: RemovalReason, By: "cluster remove"}
+	if own := s.Maintained(n.Name); own != nil { // an operator's maintenance must not end with the removal's
+		order.Reason, order.By = own.Reason, own.By
+	}
+	err = m.proc.Call(ctx, n.Name, maintenancePath, &order, &done)
 	switch {
 	case err == nil:
 		out.Handover = &client.RemovalHandover{Done: done.Done}

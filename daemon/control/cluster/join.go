@@ -50,10 +50,11 @@ func (mgr *Manager) newEnrolment() (*enrolment, error) {
 	defer mgr.mu.Unlock()
 	_, err := os.Stat(mgr.path)
 	switch {
+	case mgr.cfg != nil && WasRemoved(mgr.cfg.DataDir):
+		return nil, fmt.Errorf("this node was removed from the cluster %s, but still has its files; run `keepmesh cluster leave` here, then repeat this command", mgr.cfg.ClusterName)
 	case mgr.cfg != nil && mgr.cfg.Fault == "":
-		return nil, fmt.Errorf("this node is already a member of the cluster %s; to leave it, run `keepmesh cluster remove %s` on another member, then move %s away here and run `keepmesh reload`. "+
-			"To be a witness of another cluster as well, join with --witness NAME",
-			mgr.cfg.ClusterName, mgr.cfg.NodeName, mgr.path)
+		return nil, fmt.Errorf("this node is already a member of the cluster %s; run `keepmesh cluster leave` here, then repeat this command. "+
+			"To be a witness of another cluster as well, join with --witness NAME", mgr.cfg.ClusterName)
 	case mgr.path == "":
 		return nil, errors.New("this daemon reads no mesh.conf; start it with `keepmesh run`, or with --mesh FILE")
 	case err == nil && mgr.cfg != nil:

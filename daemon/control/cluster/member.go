@@ -41,6 +41,9 @@ type Member struct {
 	machine tenure.Machine // that this session runs on
 	began   time.Time
 	fresh   bool // the identity was created for this session
+	// wasMemberBefore is set if data_dir has the addresses of the members of an earlier session.
+	wasMemberBefore bool
+	isLeaving       atomic.Bool // this node knows of its removal, and the session is about to end
 
 	certificates atomic.Pointer[watchedChain] // see expiryAlarms
 	renewalAlarm atomic.Pointer[status.Alarm] // nil unless the files of tls { } were unusable at the last read
@@ -69,6 +72,7 @@ type Member struct {
 	recheck        bell.Bell // makes watch handle the current view again
 	successorSince time.Time // since when a successor waits for the lost peer's place; belongs to watch
 	isNameSaved    bool      // saveName has nothing left to do; belongs to watch
+	savedCluster   string    // as written last by saveCluster; belongs to watch
 	oversizeSince  time.Time // since when this leader sees more nodes than the stated size; belongs to watch
 
 	sizeAdvice atomic.Pointer[status.Alarm] // nil unless the cluster stays larger than its stated size
@@ -114,6 +118,7 @@ func startMember(mgr *Manager, a *admission) (*Member, error) {
 	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	known := readAddresses(cfg.DataDir)
+	m.wasMemberBefore = len(known) > 0
 	var raftStarted chan struct{}
 	// A new node delays its first gossip until it has a Raft state to announce. One that was a
 	// member before must not, since others may be waiting for it.
@@ -172,6 +177,9 @@ func (m *Member) LatestConfig() *config.Mesh { return m.manager.latest.Load() }
 
 // UUID returns this node's identity in the mesh.
 func (m *Member) UUID() string { return m.id.UUID() }
+
+// IsNew reports whether this node's identity was created for this session.
+func (m *Member) IsNew() bool { return m.fresh }
 
 // Machine identifies the machine that this node runs on.
 func (m *Member) Machine() tenure.Machine { return m.machine }

@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"github.com/keepmesh/keepmesh/daemon/control/alarms"
+	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/daemon/events"
 	"github.com/keepmesh/keepmesh/daemon/ipc"
 	"github.com/keepmesh/keepmesh/daemon/status"
@@ -33,6 +34,8 @@ type Process interface {
 	SendVRRP(*ipc.Message) bool
 	// RequestReload asks the guardian to read the configuration files again.
 	RequestReload()
+	// Reload is that of host.Host.
+	Reload(ctx context.Context) (host.Reloaded, error)
 }
 
 // Hooks notify the process of changes in the membership. All of them must be set.

@@ -17,7 +17,7 @@ var errReplaced = errors.New("this node was replaced while it was away")
 func (m *Member) removalReply(uuid string) claimReply {
 	state := m.raft.State()
 	roster := state.Roster()
-	return claimReply{Removed: true, Rejoin: roster.Rejoins(uuid), RecoveredAt: roster.RecoveredAt(uuid)}
+	return claimReply{Removed: true, Rejoin: roster.Rejoins(uuid), RecoveredAt: roster.RecoveredAt(uuid), IsServer: !m.isExcluded(uuid)}
 }
 
 // isAheadOf reports whether this node has committed entries that its peer lacked when it replaced this
@@ -38,7 +38,7 @@ func (mgr *Manager) handleReplacement(m *Member) {
 		return
 	}
 	mgr.endSession(m, true)
-	mgr.continueAlone(true)
+	mgr.continueAlone(Excluded)
 	if err := mgr.renewLocked(m.cfg.DataDir); err != nil {
 		mgr.log.Error("cannot rejoin the cluster, will retry", "err", err)
 	}

@@ -95,21 +95,46 @@ func (m *Member) remove(ctx context.Context, name string, force bool, before fun
 	}
 	m.keys.noteRemoved(n.Name)
 	m.proc.Event(reasoncode.MemberRemoved, "", n.Name+" was removed from the cluster")
+	isSelf := n.UUID == m.id.UUID()
+	ctx = context.WithoutCancel(ctx) // each wait has its own limit
+	switch {
+	case isSelf:
+		out.Recorded = m.acceptRemoval() == nil
+	case isRunning(&cluster, n.UUID):
+		out.Recorded = m.notifyRemoved(ctx, n.UUID, n.Addr)
+	}
+	if err := m.awaitDrop(ctx, &n, &out); err != nil {
+		return out, err
+	}
+	if leased {
+		out.After = min(out.After, leasesAfter)
+	}
+	if isSelf {
+		<-m.ctx.Done() // the caller may stop this node next; awaitLossOfVote limits the wait
+	}
+	return out, nil
+}
+
+// isRunning reports whether a member has replied to the query for the cluster's status.
+func isRunning(s *status.Status, uuid string) bool {
+	return slices.ContainsFunc(s.Members, func(x status.Member) bool { return x.UUID == uuid && x.Status == status.MemberAlive })
+}
+
+// awaitDrop waits until Raft has dropped a removed node, and records the voters that remain.
+func (m *Member) awaitDrop(ctx context.Context, n *consensus.NodeRecord, out *client.Removed) error {
+	ctx, cancel := context.WithTimeout(ctx, removeTimeout-time.Second) // a node that removes itself must still be in Raft then
+	defer cancel()
 	for {
 		s := m.raft.Status()
-		if s.State != consensus.StateDown && !slices.ContainsFunc(s.Servers, func(s consensus.Server) bool { return s.UUID == n.UUID }) {
-			out.Voters = s.Voters
-			out.After = s.Able - s.Needed
-			if leased {
-				out.After = min(out.After, leasesAfter)
-			}
-			return out, nil
+		if s.State != consensus.StateDown && !s.HasServer(n.UUID) {
+			out.Voters, out.After = s.Voters, s.Able-s.Needed
+			return nil
 		}
 		if m.ctx.Err() != nil { // this node has removed itself
-			return out, nil
+			return nil
 		}
-		if !clock.Wait(ctx, 50*time.Millisecond) {
-			return out, fmt.Errorf("%s is marked as removed but still has its vote; it loses the vote automatically when a majority of the others is back", n.Name)
+		if !clock.Wait(ctx, removalPoll) {
+			return fmt.Errorf("%s is marked as removed but still has its vote; it loses the vote automatically when a majority of the others is back", n.Name)
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/consensus"
+	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/control/host"
 	"github.com/keepmesh/keepmesh/internal/atomicfile"
 	"github.com/keepmesh/keepmesh/mesh"
@@ -23,10 +24,21 @@ const removedFile = "removed"
 type removal struct {
 	Cluster string    `json:"cluster"`
 	At      time.Time `json:"at"`
+	// Served is what the cluster served when `cluster leave` ran, so that the command can be repeated
+	// after it has set the configuration aside. Releases before capability 13 do not write it.
+	Served []string `json:"served,omitempty"`
 }
 
 func (d *removal) text() string {
-	return fmt.Sprintf("this node was removed from the cluster %s on %s; run `keepmesh cluster reset` to make it a new member", d.Cluster, d.At.Format("2006-01-02 15:04"))
+	return fmt.Sprintf("this node was removed from the cluster %s on %s; %s", d.Cluster, d.At.Format("2006-01-02 15:04"), removalAdvice)
+}
+
+const removalAdvice = "run `keepmesh cluster leave` to take this host out for good, or `keepmesh cluster reset` to make it a new member"
+
+// write stores the record. data_dir is private, and the daemon may run as another user than the writer.
+func (d *removal) write(dataDir string) error {
+	text, _ := json.Marshal(d) // strings and a time cannot fail
+	return atomicfile.WriteWithMode(filepath.Join(dataDir, removedFile), text, 0o644)
 }
 
 // readRemoval returns nil unless the node was removed. A damaged file still counts.
@@ -45,38 +57,84 @@ func readRemoval(dir string) *removal {
 // WasRemoved reports whether the node with this data_dir knows that it was removed from its cluster.
 func WasRemoved(dataDir string) bool { return readRemoval(dataDir) != nil }
 
-// handleRemoval records that this node was removed, and ends its session.
-func (mgr *Manager) handleRemoval(m *Member) {
+// acceptRemoval records that this node was removed, which puts it outside at once. The session ends when
+// the node has lost its vote.
+func (m *Member) acceptRemoval() (err error) {
+	d := &removal{Cluster: m.cfg.ClusterName, At: time.Now()}
+	m.whileRunning(func() {
+		if !WasRemoved(m.cfg.DataDir) {
+			err = m.manager.recordRemoval(m.cfg.DataDir, d)
+		}
+	})
+	if m.ctx.Err() != nil || m.isLeaving.Swap(true) {
+		return err
+	}
+	m.manager.continueAlone(Excluded)
+	go func() {
+		m.awaitLossOfVote()
+		m.manager.endRemovedSession(m, d)
+	}()
+	return err
+}
+
+// awaitLossOfVote keeps a removed node in Raft until the others no longer need it. Without it, the survivor
+// of a pair could not commit the change of voters.
+func (m *Member) awaitLossOfVote() {
+	ctx, cancel := context.WithTimeout(m.ctx, removeTimeout)
+	defer cancel()
+	for !m.hasLostVote() && clock.Wait(ctx, removalPoll) {
+	}
+}
+
+func (m *Member) hasLostVote() bool {
+	s := m.raft.Status()
+	isServer := s.HasServer(m.id.UUID())
+	switch {
+	case isServer && len(s.Servers) == 1:
+		return true // nobody is left to need it
+	case s.State == consensus.StateLeader:
+		return false // it steps down when the change is committed
+	case !isServer:
+		return true
+	}
+	// The leader may have stopped replicating to this node before it sent the change.
+	verdict := m.removedElsewhere()
+	return verdict.Removed && !verdict.IsServer
+}
+
+// endRemovedSession ends the session of a node that was removed.
+func (mgr *Manager) endRemovedSession(m *Member, d *removal) {
 	mgr.mu.Lock()
 	defer mgr.mu.Unlock()
 	if mgr.ctx.Err() != nil || mgr.member.Load() != m {
 		return
 	}
-	d := mgr.recordRemoval(m.cfg)
 	// Requests that arrive while the session ends must not be told that the mesh is starting.
 	mgr.state.Store(&meshState{Cluster: m.cfg.ClusterName, Off: d.text()})
 	mgr.endSession(m, true)
 	mgr.stayRemoved(d)
 }
 
-func (mgr *Manager) recordRemoval(cfg *host.SessionConfig) *removal {
-	d := &removal{Cluster: cfg.ClusterName, At: time.Now()}
-	text, _ := json.Marshal(d) // a string and a time cannot fail
-	if err := atomicfile.Write(filepath.Join(cfg.DataDir, removedFile), text); err != nil {
+func (mgr *Manager) recordRemoval(dataDir string, d *removal) error {
+	err := d.write(dataDir)
+	if err != nil {
 		mgr.log.Error("cannot record that this node was removed", "err", err)
 	}
-	return d
+	return err
 }
 
 // stayRemoved keeps the mesh off until a reset.
 func (mgr *Manager) stayRemoved(d *removal) {
-	mgr.continueAlone(true)
+	mgr.continueAlone(Excluded)
 	mgr.setOff(d.text(), true)
 }
 
 // checkRemoved finds out whether this node was removed while it was down, or the others have
 // recovered as a new cluster without it. They ignore it then, except for this query.
 func (m *Member) checkRemoved() {
+	if m.isLeaving.Load() {
+		return
+	}
 	s := m.raft.Status()
 	alive, foreign := 1, 0
 	knowsCluster := s.State != consensus.StateForming
@@ -108,7 +166,7 @@ func (m *Member) checkRemoved() {
 	}
 	switch {
 	case !verdict.Rejoin:
-		go m.manager.handleRemoval(m)
+		_ = m.acceptRemoval() // it logs the error
 	case s.Removed || !s.Quorum: // if both nodes of a pair have admitted a successor, an operator chooses
 		go m.manager.handleReplacement(m)
 	}

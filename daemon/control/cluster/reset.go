@@ -21,6 +21,9 @@ import (
 // with the previous identity, which no longer exists.
 // byOperator lets the node form a new cluster; otherwise it waits for the one that it has left.
 func (mgr *Manager) reset(force, byOperator bool) error {
+	if m := mgr.member.Load(); m != nil && m.isLeaving.Load() {
+		<-m.ctx.Done() // the others may still need its vote; awaitLossOfVote limits the wait
+	}
 	mgr.mu.Lock()
 	defer mgr.mu.Unlock()
 	if mgr.cfg == nil {
@@ -37,7 +40,7 @@ func (mgr *Manager) reset(force, byOperator bool) error {
 		mayForm = byOperator && !m.seesOtherCluster() // with bootstrap_expect 1 it would not wait to meet that one
 		mgr.endSession(m, true)
 	}
-	mgr.continueAlone(false)
+	mgr.continueAlone(mgr.Position()) // an outsider stays one until it is admitted
 	mgr.closeAdmission()
 	mgr.refound = mayForm
 	err := discardIdentity(mgr.cfg.DataDir)
@@ -53,6 +56,35 @@ func (mgr *Manager) reset(force, byOperator bool) error {
 	if err := mgr.reconcileLocked(); err != nil {
 		mgr.kick()
 		return fmt.Errorf("this node was reset and will join as soon as it can: %w", err)
+	}
+	return nil
+}
+
+// dropForeignVersion makes a node run its own file before it is reset, if its state belongs to a cluster
+// of another name than mesh.conf has. In the same cluster, the version may be all that is left of it.
+func (mgr *Manager) dropForeignVersion(ctx context.Context) error {
+	mgr.mu.Lock()
+	cfg := mgr.cfg
+	mgr.mu.Unlock()
+	if cfg == nil || cfg.Fault != "" {
+		return nil
+	}
+	previous := StoredCluster(cfg.DataDir)
+	if d := readRemoval(cfg.DataDir); d != nil {
+		previous = d.Cluster
+	}
+	if previous == "" || previous == cfg.ClusterName {
+		return nil
+	}
+	if err := setAside(cfg.DataDir, sharedState); err != nil {
+		return fmt.Errorf("cannot reset this node (%w); make data_dir writable, then run `keepmesh cluster reset` again", err)
+	}
+	result, err := mgr.proc.Reload(ctx)
+	if err == nil && result.Refused != "" {
+		err = errors.New(result.Refused)
+	}
+	if err != nil {
+		return fmt.Errorf("this node still runs the configuration of the cluster %s (%w); fix that, then run `keepmesh cluster reset` again", previous, err)
 	}
 	return nil
 }

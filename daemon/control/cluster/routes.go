@@ -93,7 +93,10 @@ func (mgr *Manager) Routes(mux *http.ServeMux) {
 		if q.Refused(w) {
 			return
 		}
-		err := mgr.reset(force, true)
+		err := mgr.dropForeignVersion(r.Context())
+		if err == nil {
+			err = mgr.reset(force, true)
+		}
 		if err == nil {
 			mgr.hooks.Reset(r.Context())
 		}
@@ -105,6 +108,7 @@ func (mgr *Manager) Routes(mux *http.ServeMux) {
 func (mgr *Manager) PeerRoutes(mux *http.ServeMux) {
 	mgr.recoveryRoutes(mux)
 	mgr.rotationRoutes(mux)
+	mux.HandleFunc("POST "+noticePath, mgr.WithMember(serveNotice))
 	mux.HandleFunc("GET "+claimPath, mgr.WithMember(func(w http.ResponseWriter, r *http.Request, m *Member) { m.serveClaim(w, r) }))
 }
 

@@ -21,6 +21,8 @@ func (m *Member) watch(viewChanged <-chan struct{}) {
 	storeProblem := ""
 	check := time.Tick(checkInterval)
 	for {
+		m.updatePosition()
+		m.whileRunning(m.saveCluster)
 		select {
 		case <-m.ctx.Done():
 			return

@@ -24,6 +24,18 @@ type Witness struct {
 // firstWitnessPort follows the ports of the host's main daemon.
 const firstWitnessPort = link.DefaultPort + 2
 
+// WitnessAt returns the name of the witness whose run directory or mesh.conf is at a path, or "".
+func WitnessAt(path string) string {
+	path = filepath.Clean(path)
+	for _, name := range []string{filepath.Base(path), filepath.Base(filepath.Dir(path))} {
+		w := Witness{Name: name}
+		if config.IsMeshName(name) && (path == w.RunDir() || path == w.MeshFile()) {
+			return name
+		}
+	}
+	return ""
+}
+
 // Unit returns the name of the witness's systemd unit.
 func (w *Witness) Unit() string { return "keepmesh-witness@" + w.Name + ".service" }
 

@@ -133,7 +133,8 @@ func (in *Input) noRouteText(x *status.Node) string {
 }
 
 func (in *Input) untrustedText(x *status.Node) string {
-	return fmt.Sprintf("%s and %s do not trust each other. Give both the same encrypt_key_file, and valid certificates if they use tls { }", in.Self.Name, x.Name)
+	return fmt.Sprintf("%s and %s do not trust each other. Give both the same encrypt_key_file, and valid certificates if they use tls { }, and reload. "+
+		"If one of them was retired, run `keepmesh cluster leave` there, and take it out of `join`", in.Self.Name, x.Name)
 }
 
 // keysDiffer reports whether one of two nodes is known to reject the other's cluster key.

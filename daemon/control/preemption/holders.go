@@ -26,6 +26,8 @@ type Peers struct {
 	Members func() []mesh.Node // the live ones
 	// Priority returns the lowest priority that is configured for another node, or 0.
 	Priority func(instance string) int
+	// Disputed is set if this node and its peer refuse each other's key, so that neither has a better claim.
+	Disputed bool
 }
 
 // Failing returns the backups that outrank a holder with a failing check, and the other members of
@@ -50,11 +52,18 @@ func (h *Holders) Failing(snap *ipc.Snapshot, peers Peers) (names []string) {
 		if holder.Report == outdated.NoReport {
 			holder.Expected = withBonuses(peers.Priority(i.Name), i)
 		}
+		if holder.Expected == 0 && peers.Disputed && isWeighted(i) {
+			holder.Expected = i.Effective // the check may have failed before this node started
+		}
 		if holder.Fails() {
 			names = append(names, i.Name)
 		}
 	}
 	return withGroups(names, snap.Groups)
+}
+
+func isWeighted(i *ipc.InstanceStatus) bool {
+	return slices.ContainsFunc(i.Checks, func(c ipc.Check) bool { return c.Weight != 0 })
 }
 
 // noPreempt is the ipc.InstanceStatus.Patience of an instance that never preempts.

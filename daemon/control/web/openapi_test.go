@@ -57,6 +57,7 @@ var bodies = map[string]struct{ asks, answers any }{
 	"POST /v1/config/preview":        {client.ConfigSwitch{}, client.ConfigPreview{}},
 	"POST /v1/config/reattach":       {nil, struct{}{}},
 	"POST /v1/config/release":        {nil, struct{}{}},
+	"GET /v1/cluster/files":          {nil, client.NodeFiles{}},
 	"POST /v1/cluster/init":          {nil, struct{}{}},
 	"POST /v1/cluster/invite":        {client.Invite{}, client.Invited{}},
 	"GET /v1/cluster/invitations":    {nil, []client.Invitation{}},

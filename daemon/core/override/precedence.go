@@ -38,7 +38,7 @@ var Precedence = [Sources]Rule{
 	{Source: Operator, Name: "Operator", When: "a manual failover, or maintenance"},
 	{Source: Trial, Name: "Trial", When: "this node has a version of the configuration on trial"},
 	// The service of an unfit instance may be down without a check that notices.
-	{Source: Unfit, Name: "Unfit", When: "this node cannot run the cluster's version as written", GivesBackAtOnce: true},
+	{Source: Unfit, Name: "Unfit", When: "this node cannot run the cluster's version as written, or is outside its cluster", GivesBackAtOnce: true},
 	{Source: Group, Name: "Group", When: "this node has only part of a sync group"},
 	{Source: Cloud, Name: "Cloud", When: "this node cannot reach the cloud provider, or another machine serves the address"},
 	{Source: Grace, Name: "Grace", When: "a check fails during its grace, or is damped"},

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/control/cluster"
 	"github.com/keepmesh/keepmesh/daemon/facts"
 	"github.com/keepmesh/keepmesh/daemon/guardian"
 	"github.com/keepmesh/keepmesh/daemon/inforce"
@@ -28,8 +29,9 @@ type loader struct {
 	gate        *gateOwner    // nil in the trial of a restart, which attaches no gate
 	dataDirs    *dataDirLocks // nil in that trial too
 	addresses   addressWatch
-	beforeTrial *config.Bundle // the own file as it ran before the first push; nil once another version is loaded
-	keyLost     bool           // the mesh has been off since startup because the key file is unusable
+	beforeTrial *config.Bundle      // the own file as it ran before the first push; nil once another version is loaded
+	separation  *cluster.Separation // why the current load ignores mesh.conf; nil if it does not
+	keyLost     bool                // the mesh has been off since startup because the key file is unusable
 }
 
 // input is everything that a Version is built from. A startup or a reload reads it from the files
@@ -85,6 +87,7 @@ func (l *loader) load(running *guardian.Version) (*guardian.Version, error) {
 	if !reload && in.mesh != nil {
 		l.suspendWaiver()
 	}
+	l.reportSeparation(in.mesh, v)
 	l.recordFence(in.mesh, v)
 	return v, nil
 }

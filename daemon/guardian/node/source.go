@@ -17,6 +17,7 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/inforce"
 	"github.com/keepmesh/keepmesh/daemon/restart"
 	"github.com/keepmesh/keepmesh/daemon/settings"
+	"github.com/keepmesh/keepmesh/internal/aside"
 )
 
 // text returns the configuration that this node must run now, which is its own file or the pushed
@@ -190,6 +191,7 @@ func (l *loader) expired(disk inforce.Disk) {
 // mesh reads mesh.conf, and returns nil if there is none. For a damaged file, see meshFinding.choice.
 func (l *loader) mesh(running *guardian.Version) (*config.Mesh, error) {
 	l.awaitNothing()
+	l.separation = nil
 	if l.opt.MeshFile == "" {
 		return nil, nil
 	}
@@ -199,7 +201,8 @@ func (l *loader) mesh(running *guardian.Version) (*config.Mesh, error) {
 	}
 	fence := l.fences().Read()
 	_, err := os.Stat(l.opt.MeshFile)
-	missing := l.opt.MeshLater && errors.Is(err, fs.ErrNotExist)
+	mayBeMissing := l.opt.MeshLater || aside.Latest(l.opt.MeshFile) != "" // `cluster leave` has set it aside
+	missing := mayBeMissing && errors.Is(err, fs.ErrNotExist)
 	var m *config.Mesh
 	var problems []config.Problem
 	if !missing {
@@ -219,6 +222,7 @@ func (l *loader) mesh(running *guardian.Version) (*config.Mesh, error) {
 	case runWithoutMesh:
 		return nil, nil
 	case runTheFile:
+		m = l.withoutSeparation(m, running)
 		l.allowStandalone(m, fence, running == nil)
 		if followsHostName(m) {
 			l.await(restart.HostName, m)

@@ -1,0 +1,247 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/keepmesh/keepmesh/cmd/keepmesh/internal/leave"
+	"github.com/keepmesh/keepmesh/config"
+	"github.com/keepmesh/keepmesh/daemon/client"
+	"github.com/keepmesh/keepmesh/daemon/control/cluster"
+	"github.com/keepmesh/keepmesh/daemon/guardian/node"
+	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/daemon/termtext"
+	"github.com/keepmesh/keepmesh/internal/aside"
+)
+
+func leaveCommand() *cobra.Command {
+	d := new(departure)
+	cmd := &cobra.Command{
+		Use: "leave", Short: "Take this host out of its cluster", Args: cobra.NoArgs,
+		Long: "Hands over this node's addresses, removes it from the cluster and stops the daemon. mesh.conf, the\n" +
+			"key and the cluster's state are renamed to NAME.former, and so is a keepalived.conf that has any of\n" +
+			"the cluster's addresses. The host then runs none of them, also after a reboot, and can join any\n" +
+			"cluster as a new node.\n" +
+			"\nThe last member keeps serving as a plain VRRP router, with the active version as its\n" +
+			"keepalived.conf. In a container and for a named witness, the command only prints the steps.\n" +
+			"\nIt shows its plan and asks first. If a step fails, run it again.",
+		Example: "  keepmesh cluster leave",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			d.cmd, d.out = cmd, cmd.OutOrStdout()
+			return d.run()
+		},
+	}
+	f := cmd.Flags()
+	f.BoolVarP(&d.yes, "yes", "y", false, "do not ask for confirmation")
+	f.BoolVar(&d.force, "force", false, "leave even without a majority or a running daemon, or if an address loses its holder; implies --yes")
+	f.StringVar(&d.given.MeshFile, "mesh", "", "mesh.conf, if the daemon is not running (default "+config.DefaultMeshFile+")")
+	f.StringVarP(&d.given.OwnFile, "file", "f", "", "keepalived.conf, if the daemon is not running (default: the one that it ran last)")
+	return cmd
+}
+
+// departure is one run of `cluster leave`.
+type departure struct {
+	cmd        *cobra.Command
+	out        io.Writer
+	yes, force bool
+	given      leave.Given
+
+	host    *leave.Host
+	service leavingService
+	status  *status.Status // nil unless a daemon runs with a mesh
+}
+
+func (d *departure) run() error {
+	err := d.inspect()
+	if errors.Is(err, leave.ErrNoCluster) {
+		fmt.Fprintf(d.out, "%s, so nothing was changed\n", err)
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if d.status == nil && !aside.Exists(d.host.MeshFile) {
+		return d.finish()
+	}
+	if d.isLast() {
+		export, err := d.host.Export()
+		if err != nil {
+			return err
+		}
+		if !export.IsIdle {
+			return d.continueAlone(&export)
+		}
+	}
+	return d.retire()
+}
+
+// inspect finds the daemon and its files, and refuses hosts on which the command must change nothing.
+func (d *departure) inspect() (err error) {
+	g := &d.given
+	g.RunDir = runDir(d.cmd)
+	if name := cmp.Or(cluster.WitnessAt(g.RunDir), cluster.WitnessAt(g.MeshFile)); name != "" {
+		return witnessSteps(d.out, &cluster.Witness{Name: name})
+	}
+	g.Daemon, err = newClient(d.cmd).Files(d.cmd.Context())
+	isStopped := errors.Is(err, client.ErrNoDaemon) && !node.Occupied(g.RunDir)
+	switch {
+	case isStopped && g.MeshFile == "" && !isUsualRunDir(g.RunDir):
+		return fmt.Errorf("no daemon runs in %s; name its mesh.conf with --mesh", g.RunDir)
+	case !isStopped && err != nil:
+		return err
+	case !isStopped && g.Daemon.MeshFile == "":
+		return leave.ErrNoCluster
+	}
+	if d.host, err = leave.Find(*g); err != nil {
+		return err
+	}
+	if g.Daemon.Cluster != "" {
+		d.status, err = d.awaitMajority()
+		if err != nil {
+			return err
+		}
+	}
+	if inContainer(g.Daemon.PID) || d.host.ReadOnlyDir() != "" {
+		return containerSteps(d.out, d.host, d.nodeName())
+	}
+	if os.Geteuid() != 0 {
+		return errors.New("this user may not stop the daemon or move its files; run the command as root")
+	}
+	if d.status == nil && node.IsMeshInUse(d.host.MeshFile) && isStopped {
+		return fmt.Errorf("another daemon uses %s; name its run directory with --run-dir", d.host.MeshFile)
+	}
+	d.service, err = findService(d.host, g.Daemon.PID)
+	return err
+}
+
+// electionTime is how long the command waits for a majority, which a node lacks for a moment after a start.
+const electionTime = 5 * time.Second
+
+func (d *departure) awaitMajority() (*status.Status, error) {
+	c := daemon(d.cmd)
+	awaitStatus(d.cmd.Context(), c, electionTime, func(s *status.Status) bool { return s.Quorum.Have || !d.isMember() })
+	s, err := c.StatusForDecision(d.cmd.Context())
+	return &s, err
+}
+
+func (d *departure) nodeName() string {
+	if d.status != nil {
+		return d.status.Node
+	}
+	return termtext.Line(d.host.Mesh.NodeName)
+}
+
+// isMember reports whether the cluster still counts on this node.
+func (d *departure) isMember() bool {
+	dir := d.host.Mesh.DataDir
+	return cluster.HasVoted(dir) && !cluster.WasRemoved(dir)
+}
+
+func (d *departure) hasMajority() bool { return d.status != nil && d.status.Quorum.Have }
+
+// isLast reports whether this node is the whole cluster.
+func (d *departure) isLast() bool {
+	if !d.hasMajority() || !d.isMember() {
+		return cluster.IsSoleMember(d.host.Mesh.DataDir)
+	}
+	isOther := func(m status.Member) bool { return m.Name != d.status.Node }
+	return d.status.Quorum.Voters == 1 && !slices.ContainsFunc(d.status.AllMembers(), isOther)
+}
+
+// agree prints the plan, and asks whether to carry it out.
+func (d *departure) agree(steps, warnings []string) error {
+	fmt.Fprintf(d.out, "%s leaves the cluster %s:\n", d.nodeName(), termtext.Line(d.host.Mesh.ClusterName))
+	for n, step := range steps {
+		fmt.Fprintf(d.out, "%d. %s.\n", n+1, termtext.Line(step))
+	}
+	for _, warning := range warnings {
+		fmt.Fprintln(d.out, "warning: "+termtext.Line(warning))
+	}
+	fmt.Fprintln(d.out, "Nothing is deleted. If configuration management writes these files, take this host out of its inventory.")
+	if d.yes || d.force {
+		return nil
+	}
+	if ok, err := ask(d.cmd, "Leave the cluster?"); !ok {
+		return cmp.Or(err, errors.New("nothing was changed"))
+	}
+	return nil
+}
+
+// unfinished is the error of a step after the first change.
+func unfinished(err error) error {
+	return fmt.Errorf("this host has not finished leaving (%w); fix that and run the same command again", err)
+}
+
+// continueAlone makes the last member a plain VRRP router. A running daemon keeps its addresses.
+func (d *departure) continueAlone(export *leave.Export) error {
+	h := d.host
+	var steps, warnings []string
+	if export.Text != "" {
+		steps = append(steps, "Write the active configuration to "+h.OwnFile+", and keep any previous file")
+	}
+	steps = append(steps, "Set aside "+h.MeshFile+", the key and the state in "+h.Mesh.DataDir,
+		"Continue as a plain VRRP router, because this is the last member. No address moves")
+	if len(export.Omitted) > 0 {
+		warnings = append(warnings, "these settings need a cluster and are left out: "+strings.Join(export.Omitted, ", "))
+	}
+	if err := d.agree(steps, warnings); err != nil {
+		return err
+	}
+	if export.Text != "" {
+		if err := h.WriteOwnFile(d.out, export.Text); err != nil {
+			return unfinished(err)
+		}
+	}
+	if err := h.SetMeshFileAside(d.out); err != nil {
+		return unfinished(err)
+	}
+	if err := d.endSession(); err != nil {
+		return unfinished(err)
+	}
+	if err := h.SetStateAside(d.out); err != nil {
+		return unfinished(err)
+	}
+	fmt.Fprintf(d.out, "The cluster has ended. This host is a plain VRRP router with %s.\n", termtext.Line(h.OwnFile))
+	return nil
+}
+
+// endSession makes a running daemon continue without mesh.conf.
+func (d *departure) endSession() error {
+	if d.status == nil {
+		return nil
+	}
+	c := daemon(d.cmd)
+	reloaded, err := c.Reload(d.cmd.Context())
+	if err != nil {
+		return err
+	}
+	if reloaded.Refused != "" {
+		return errors.New("the reload was refused: " + reloaded.Refused)
+	}
+	for _, mistake := range reloaded.Mistakes {
+		fmt.Fprintln(d.out, "warning: "+mistake)
+	}
+	if _, ended := awaitStatus(d.cmd.Context(), c, wakeTime, func(s *status.Status) bool { return s.Cluster == "" }); !ended {
+		return errors.New("the daemon is still in the cluster")
+	}
+	return nil
+}
+
+// finish handles a host whose mesh.conf was set aside earlier.
+func (d *departure) finish() error {
+	if cluster.HasState(d.host.Mesh.DataDir) {
+		if err := d.host.SetStateAside(d.out); err != nil {
+			return unfinished(err)
+		}
+	}
+	fmt.Fprintln(d.out, "This host has left its cluster.")
+	return nil
+}
