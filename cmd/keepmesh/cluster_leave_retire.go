@@ -9,7 +9,6 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/failover"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/internal/phrase"
-	"github.com/keepmesh/keepmesh/internal/xslices"
 )
 
 // retire takes a host out of a cluster that continues without it, or has nothing to serve.
@@ -55,8 +54,8 @@ func (d *departure) held() (names []string) {
 	if d.status == nil {
 		return nil
 	}
-	for i := range xslices.Refs(d.status.Instances) {
-		if i.IsMaster() {
+	for n := range d.status.Instances {
+		if i := &d.status.Instances[n]; i.IsMaster() {
 			names = append(names, i.Name)
 		}
 	}
