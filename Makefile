@@ -3,9 +3,12 @@
 GO      ?= go
 BIN     := bin/keepmesh
 RELEASE := $(shell sed -n 's/^const release = "\(.*\)"/\1/p' cmd/keepmesh/version.go)
+# The commit's time, its hash and its description by a tag. An archive may lie in a packager's own repository,
+# so its file comes first.
+SOURCE  := $(shell grep '^[0-9]' cmd/keepmesh/archive.txt || { git log -1 --format='%ct %H' && git describe --tags --match 'v[0-9]*' --dirty; } 2>/dev/null)
 # A commit that follows no tag is a pre-release, ordered by its time.
-COMMIT  := $(shell TZ=UTC git log -1 --date=format-local:%Y%m%d%H%M%S --abbrev=12 --format=%cd.%h 2>/dev/null || echo unknown)
-VERSION ?= $(shell git describe --tags --match 'v[0-9]*' --dirty 2>/dev/null || echo $(RELEASE)-$(COMMIT))
+COMMIT  := $(if $(SOURCE),$(shell date -u -d @$(word 1,$(SOURCE)) +%Y%m%d%H%M%S 2>/dev/null).$(shell printf %.12s $(word 2,$(SOURCE))),unknown)
+VERSION ?= $(or $(filter v%,$(word 3,$(SOURCE))),$(RELEASE)-$(COMMIT))
 PARTS   ?= slow race labs kernel
 RELEASE_PARTS ?= searches acceptance race-packages guests systems
 SOAK_PARTS ?= older-releases soak-simulations soak-labs soak-clouds soak-guests fuzz race-all properties
@@ -28,12 +31,10 @@ export PATH := $(CACHE)/oracle:$(PATH):$(CACHE)/tools/bin:/usr/local/go/bin
 
 LDFLAGS := -s -w -X main.version=$(VERSION)
 # What is packed carries the time of its commit.
-SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || echo 0)
+SOURCE_DATE_EPOCH ?= $(or $(word 1,$(SOURCE)),0)
 
 GOLANGCI := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.12.2
 LINTER ?= .ci/linter $(GOLANGCI)
-# Statements of this commit are exempt from .ci/oneaction.
-STYLE_BASELINE := 9a6f338b
 GOFUMPT  := mvdan.cc/gofumpt@v0.12.0
 GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.10.0
 
@@ -126,14 +127,17 @@ build32:
 
 apidiff: ## compare the public Go API (see doc.go) with the previous release
 	@.ci/need check
-	$(CHECKING) previous=$$(.ci/released --sources) && $(GO) -C .ci/apidiff run . "$$previous/src" "$(CURDIR)"
+	@$(CHECKING) if previous=$$(.ci/released --sources); then \
+		$(GO) -C .ci/apidiff run . "$$previous/src" "$(CURDIR)"; \
+	else \
+		[ $$? = 3 ] && echo "make apidiff did not run, because it needs the history" && [ "$(HA_REQUIRE)" != all ]; \
+	fi
 
 # What golangci-lint 2.12 keeps names files by their full path, and is looked up without it:
 # checkouts that share its cache are told what is wrong in one that may be gone.
-lint: ## golangci-lint with this repository's settings, and one action per line in new code
+lint: ## golangci-lint with this repository's settings
 	@.ci/need check
 	$(CHECKING) $(COMPILING) GOLANGCI_LINT_CACHE="$(CACHE)/lint" $(LINTER) run --allow-parallel-runners ./...
-	$(CHECKING) baseline=$$(.ci/released --sources $(STYLE_BASELINE)) && $(GO) -C .ci/oneaction run . "$$baseline/src" "$(CURDIR)"
 
 vuln: ## known vulnerabilities in code that the binary can reach; needs the internet
 	$(GO) run $(GOVULNCHECK) ./cmd/keepmesh

@@ -1,7 +1,7 @@
 version: 2
 updates:
   - package-ecosystem: gomod
-    directories: [/, /deploy/client, /deploy/packages, /.ci/apidiff, /.ci/oneaction]
+    directories: [/, /deploy/client, /deploy/packages, /.ci/apidiff]
     schedule:
       interval: weekly
     groups:

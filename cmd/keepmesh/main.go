@@ -9,6 +9,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -29,7 +30,7 @@ func main() {
 	if os.Getenv(restart.Variable) != "" {
 		guardianSignals() // the daemon is running, so signals may arrive at any time
 	}
-	version = versionOf(version, debug.ReadBuildInfo)
+	version = versionOf(cmp.Or(version, archiveVersion(archived)), debug.ReadBuildInfo)
 	os.Exit(dispatch(os.Args))
 }
 

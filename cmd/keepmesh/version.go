@@ -1,11 +1,14 @@
 package main
 
 import (
+	_ "embed"
 	"fmt"
 	"io"
 	"runtime"
 	"runtime/debug"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 )
@@ -17,7 +20,26 @@ const release = "v1.0.0"
 // information.
 var version string
 
-// versionOf returns the linked version if there is one, or else the version that the go command has
+// archived has the time, the hash and the description of the commit in a source archive, and a placeholder
+// in a checkout; see .gitattributes. The Makefile reads the file too.
+//
+//go:embed archive.txt
+var archived string
+
+// archiveVersion returns the version of a source archive, or "" for the placeholder.
+func archiveVersion(text string) string {
+	fields := append(strings.Fields(text), "", "", "")
+	seconds, err := strconv.ParseInt(fields[0], 10, 64)
+	if err != nil {
+		return ""
+	}
+	if described := fields[2]; strings.HasPrefix(described, "v") {
+		return described
+	}
+	return fmt.Sprintf("%s-%s.%.12s", release, time.Unix(seconds, 0).UTC().Format("20060102150405"), fields[1])
+}
+
+// versionOf returns the given version if there is one, or else the version that the go command has
 // recorded. A commit that follows no tag is a pre-release, such as v1.0.0-20260102150405.0123456789ab.
 func versionOf(linked string, read func() (*debug.BuildInfo, bool)) string {
 	if linked != "" {

@@ -26,6 +26,20 @@ func TestVersionComesFromTheLinkerOrBuildInfo(t *testing.T) {
 	}
 }
 
+func TestArchiveKnowsItsVersion(t *testing.T) {
+	const commit = "1767366245 0123456789abcdef0123456789abcdef01234567 "
+	for text, want := range map[string]string{
+		"$Format:%ct %H$":       "",
+		commit:                  release + "-20260102150405.0123456789ab",
+		commit + "%(describe)":  release + "-20260102150405.0123456789ab", // from a git that lacks that placeholder
+		commit + "v1.2.0-3-gab": "v1.2.0-3-gab",
+	} {
+		if got := archiveVersion(text + "\n"); got != want {
+			t.Errorf("%q: got %q, want %q", text, got, want)
+		}
+	}
+}
+
 func TestChangelogStartsWithTheRelease(t *testing.T) {
 	text, err := os.ReadFile(filepath.Join(repository, "CHANGELOG.md"))
 	if err != nil {

@@ -1,5 +1,0 @@
-module github.com/keepmesh/keepmesh/ci/oneaction
-
-go 1.26.0
-
-toolchain go1.26.12
