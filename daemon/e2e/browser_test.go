@@ -377,6 +377,9 @@ func TestPageIsUsedDuringAFault(t *testing.T) {
 	f.thaw(third, pid)
 	b.shows("body:not(.stale) #age", "as of")
 
+	// A node that has not replied has no release, and its configuration is unknown.
+	b.satisfies(`!configurationLabel({status: "alive"}) && configurationLabel({status: "alive", release: "1"}) == "its own file"`)
+
 	// Many instances and nodes fit on a large screen, and the broken instance comes first.
 	b.eval("selected.instance = selected.node = ''")
 	b.eval(crowd)

@@ -27,6 +27,10 @@ func TestOrdinaryUser(t *testing.T) {
 	s.write("lb1", pushedConf, s.read("../examples/three-nodes.conf"))
 	s.run("lb1", "keepmesh config push --yes "+pushedConf+" && keepmesh status --wait 1m")
 	s.run("lb1", "keepmesh cluster keys rotate && keepmesh restart && dpkg -i keepmesh_*.deb && systemctl reload keepmesh")
+	// A member that was fenced while it ran as root has such a record.
+	s.run("lb1", "chown root: /etc/keepmesh/.mesh.conf.fencing && systemctl restart keepmesh && keepmesh status --wait 1m")
+	s.await("lb1", "stat -c %U /etc/keepmesh/.mesh.conf.fencing", "keepmesh")
+	s.run("lb1", "keepmesh check /etc/keepmesh/mesh.conf")
 	s.run("lb3", "systemctl enable nginx")
 	s.reboot("lb3")
 	for _, name := range s.nodes {

@@ -25,7 +25,6 @@ func ordinaryUserControlsIPVS(h *host) {
 	if err := os.WriteFile(confFile, []byte(virtualServer), 0o644); err != nil {
 		h.t.Fatal(err)
 	}
-	h.run("install", "-D", "-m", "600", "/dev/null", "/etc/keepmesh/.mesh.conf.fencing")
 	copyTo(h.t, unitDir+"/keepmesh.service.d", "../systemd/keepmesh.service.d/unprivileged.conf")
 	h.installHardening()
 	if _, err := h.try("systemctl", "start", "keepmesh"); err != nil {
@@ -38,7 +37,6 @@ func ordinaryUserControlsIPVS(h *host) {
 			return strings.Contains(out, want), out
 		})
 	}
-	shows("stat -c %U /etc/keepmesh/.mesh.conf.fencing", "keepmesh")
 	shows("ipvsadm -Sn", "10.9.0.21:80 -m -w 1")
 	h.run("keepmesh", "lvs", "drain", "10.9.0.21:80")
 	shows("ipvsadm -Sn", "10.9.0.21:80 -m -w 0")
