@@ -103,7 +103,8 @@ func (d *delegate) NotifyAlive(n *memberlist.Node) error {
 		return nil // memberlist must see stale gossip about this node in order to refute it
 	}
 	if d.cfg.Removed(a.uuid) {
-		if d.table.left(a.uuid, a.Boot) { // a stale message, which a new member may still pass on
+		// A new member may still pass on a stale message.
+		if d.table.left(a.uuid, a.Boot) || d.members[a.uuid].isDeparting() {
 			return fmt.Errorf("%s (%s) has left, and was removed", addrOf(n), a.uuid)
 		}
 		err := fmt.Errorf("node %s (%s, %s) was removed from the cluster; run `keepmesh cluster reset` on it to let it join as a new member", a.name, addrOf(n), a.uuid)
@@ -242,7 +243,7 @@ func (d *delegate) update(n *memberlist.Node, status Status) {
 	if from != status || mem.addr != addr {
 		mem.since = time.Now()
 		if n.Name != d.id.UUID() {
-			d.logChangeLocked(a.name, addr, mem.addr, from, status, d.table.left(a.uuid, a.Boot))
+			d.logChangeLocked(a.name, addr, mem.addr, from, status, d.table.left(a.uuid, a.Boot) || d.cfg.Removed(a.uuid))
 		}
 	}
 	if from != Alive && status == Alive && n.Name != d.id.UUID() {
@@ -277,6 +278,21 @@ func (d *delegate) supersededLocked(a *decodedMeta, addr netip.AddrPort) (itself
 		other.status, other.since = Dead, time.Now()
 	}
 	return false
+}
+
+// departureTime is how long a removed node may go on gossiping, until it has lost its vote.
+const departureTime = 15 * time.Second
+
+// isDeparting is called for each message about a removed member, which may be nil. It reports whether that
+// node is still expected to end its session by itself.
+func (mem *member) isDeparting() bool {
+	if mem == nil {
+		return false
+	}
+	if mem.refusedSince.IsZero() {
+		mem.refusedSince = time.Now()
+	}
+	return time.Since(mem.refusedSince) < departureTime
 }
 
 func (d *delegate) logChangeLocked(name string, addr, was netip.AddrPort, from, to Status, left bool) {

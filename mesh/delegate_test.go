@@ -28,6 +28,11 @@ func testRemovedNodeIsReportedOnlyIfItHasNotLeft(t *testing.T) {
 
 	member.receive([]piece{{Node: stopped.id.UUID(), Boot: stopped.id.Boot(), Seq: 1 << 30, Key: leftKey, Body: json.RawMessage(`true`)}}, false)
 	isRemoved.Store(true)
+	_ = (&delegate{member.Mesh}).NotifyAlive(running.list.LocalNode()) // checked below
+	if strings.Contains(staying.logs.String(), "node lb3 (") {
+		t.Error("lb3 is reported before it could end its session")
+	}
+	time.Sleep(departureTime)
 	for _, n := range []*node{stopped, running} {
 		if err := (&delegate{member.Mesh}).NotifyAlive(n.list.LocalNode()); err == nil {
 			t.Errorf("%s is admitted after its removal", n.id.Name())

@@ -49,8 +49,7 @@ func TestLeaveAndJoinAgain(t *testing.T) {
 
 	// The ordinary user's daemon must be able to read the file that root writes for the last member.
 	for _, name := range s.nodes[:3] {
-		s.run(name, "keepmesh cluster leave --yes")
-		s.await("lb4", "keepmesh status", "quorum held")
+		s.await(name, "keepmesh cluster leave --yes", "has left") // it is refused while the voters change
 	}
 	t.Logf("lb4# keepmesh cluster leave --yes\n%s", s.run("lb4", "keepmesh cluster leave --yes"))
 	s.reboot("lb4")

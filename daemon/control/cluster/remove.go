@@ -60,12 +60,16 @@ func (m *Member) remove(ctx context.Context, name string, force bool, before fun
 		return out, m.removeLostPeer(ctx, n.Name, force)
 	}
 	out.Before, out.After = m.failureTolerance(ctx, n.UUID)
+	isRaftComplete := out.After >= 0 && out.Before == s.Voters-s.Needed
 	cluster := host.StatusForDecision(ctx, m.proc)
 	leasesBefore, leasesAfter, leased := cluster.Tolerance(n.Name)
 	if leased {
 		out.Before, out.After = min(out.Before, leasesBefore), min(out.After, leasesAfter)
 	}
 	if out.After < 0 && out.Before >= 0 && !force {
+		if isRaftComplete {
+			return out, fmt.Errorf("without %s too few voters would grant leases, because the set of voters is still changing; try again in 10 s, or add --force", n.Name)
+		}
 		return out, fmt.Errorf("without %s the remaining live voters are no majority, so nothing could be written; first bring back or remove a voter that is down, or add --force", n.Name)
 	}
 	inMaintenance, err := m.handOver(ctx, &cluster, n, force, &out)
