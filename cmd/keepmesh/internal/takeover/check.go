@@ -130,6 +130,12 @@ func (t takeover) unitObstacles(service keepalivedService) ([]string, error) {
 	if s := own.last("ExecStart"); s.value != "" {
 		obstacles = append(obstacles, s.String()+" would be replaced; give its options to keepalived.service instead")
 	}
+	for _, s := range own.all("AssertPathExists") {
+		if s.value == "!"+unitCopy { // as in unprivileged.conf
+			obstacles = append(obstacles, s.String()+" would keep the daemon from starting after the switch; remove that drop-in, "+
+				"or remove keepalived and use keepmesh.service")
+		}
+	}
 	return obstacles, err
 }
 
