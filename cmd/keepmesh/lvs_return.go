@@ -95,14 +95,13 @@ func (x *returnWait) obstacle(l *status.LVS) (first string, err error) {
 			continue
 		case v.Kernel != status.KernelOK:
 			first = cmp.Or(first, v.Name+" does not work on "+v.Node+" ("+v.Kernel+")")
-		case r.TakesClients():
-		case r.Weight == 0 && r.Alive && r.InTable:
+		case r.Weight == 0 && r.EffectiveWeight == 0 && r.Alive && r.InTable:
 			return "", fmt.Errorf("%s has weight 0 in the configuration, so it gets no connections", name)
 		case !r.Alive:
 			first = cmp.Or(first, name+" is down ("+r.DownReason()+")")
-		case v.State == status.HealthDown && v.Sorry != nil:
+		case v.Sorry != nil && v.Sorry.InUse:
 			first = cmp.Or(first, v.Name+" is below its quorum, and uses its sorry server")
-		default:
+		case !r.TakesClients():
 			first = cmp.Or(first, "the checks of "+name+" give it weight 0")
 		}
 		x.wasUndrained[n] = true
