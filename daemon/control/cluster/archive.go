@@ -20,7 +20,7 @@ var (
 	// memberState makes the node a member. The identity comes first, so that it never votes without its Raft state.
 	memberState = []string{"node.pem", "raft", clusterFile, "cluster_seen"}
 	// sharedState is what the node has learned from the other members.
-	sharedState = []string{"config", "config_branch.json", "drains.json", addressesFile, namesFile, votersFile}
+	sharedState = []string{"config", "config_branch.json", "drains.json", "addresses", addressesFile, namesFile, votersFile}
 )
 
 // setAside renames those of the entries that a data_dir has.

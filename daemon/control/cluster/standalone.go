@@ -37,6 +37,8 @@ func (mgr *Manager) impactLocked() (impact, advice string) {
 	switch {
 	case mgr.cfg.Standalone:
 		return "clustering is off, and this node runs as a plain VRRP router, so two holders are possible", ""
+	case !mgr.fenced.Load() && mgr.Position() != Inside:
+		return "clustering is off, and this node takes an address only if no member does", ""
 	case !mgr.fenced.Load():
 		return "clustering is off, addresses are not affected", ""
 	}
