@@ -115,3 +115,13 @@ func TestOutsiderDoesNotAdviseRemovingTheAddress(t *testing.T) {
 		}
 	}
 }
+
+func TestOutsiderPromisesNoQuickTakeover(t *testing.T) {
+	s := pair()
+	s.inst("lb1").State, s.inst("lb2").State = "BACKUP", "MASTER"
+	s.inst("lb1").DownMS, s.inst("lb1").AdvertMS = 3600, 1000
+	s.IsOutside = true
+	if f := Assemble(s.Input).Instances[0].Failover; f.Successor != "lb1" || f.WithinMS < 8500 {
+		t.Errorf("got %+v", f)
+	}
+}

@@ -31,6 +31,9 @@ type delay struct{ reason, text string }
 // earlier promises have ended.
 const claimTime = 2 * lease.ClaimTimeout
 
+// outsiderProbeTime allows for the two rounds of probes before a node outside its cluster takes over.
+const outsiderProbeTime = time.Second
+
 // timerRaceFrom returns from which delay of a takeover the forecast allows for the backup's VRRP timer.
 // It is a margin of the forecast, and no timer of the protocol.
 func timerRaceFrom(down time.Duration) time.Duration { return down * 2 / 3 }
@@ -186,6 +189,10 @@ func (r *router) takeoverBy(in *Input, v *view, votes *ballot) *prediction {
 	// A refused backup claims again after the voters' wait.
 	if ready := votes.wait() + queueMargin(down, advert) + claimTime; votes.wait() > 0 && ready > within {
 		within, out.delay = ready, delay{"starting", phrase.Listed(votes.starting) + phrase.Either(len(votes.starting) == 1, " has just started and does", " have just started and do") + " not vote yet"}
+	}
+	if in.IsOutside && v.node.Name == in.Self.Name && !v.isLeased() {
+		within = 2*down + advert + outsiderProbeTime
+		out.delay = delay{"outside", v.node.Name + " is outside its cluster, and lets the members go first"}
 	}
 	// The down timer starts when the delay ends. Only the address owner does not wait for it.
 	if left := startupDelay(v.node); left > 0 {
