@@ -21,9 +21,10 @@ func CheckSyntax(src Source, nodeID string, others ...string) []Problem {
 	return *problems
 }
 
-// CheckForWitness returns the errors of a pushed configuration that concern a witness: those in the
-// settings with which it delivers alarms, and unknown keywords in its own @id lines, which no other node
-// reads. The other nodes validate the rest, which may be incomplete without their @id lines.
+// CheckForWitness returns the problems of a pushed configuration that concern a witness. Its errors are in the
+// witness's own @id lines, which no other node reads: unknown keywords, and the settings with which it delivers
+// alarms. In a shared line, an error in those settings is a warning, because the other nodes decide whether it
+// is new. They also validate the rest, which may be incomplete without their @id lines.
 func CheckForWitness(src Source, nodeID string, others ...string) []Problem {
 	files := map[string][]string{}
 	isOwnLine := func(at Pos) bool {
@@ -34,14 +35,19 @@ func CheckForWitness(src Source, nodeID string, others ...string) []Problem {
 		lines := files[at.File]
 		return int(at.Line) <= len(lines) && slices.Index(strings.Fields(lines[at.Line-1]), "@"+nodeID) == 0
 	}
-	return slices.DeleteFunc(CheckSyntax(src, nodeID, others...), func(p Problem) bool {
-		if p.Severity != Error {
-			return true
-		}
+	var problems []Problem
+	for _, p := range CheckSyntax(src, nodeID, others...) {
 		isUnreadable := p.Pos.Line == 0
-		isRelevant := isUnreadable || concernsAlarms(&p) || (p.Kind == KindUnknownKeyword && isOwnLine(p.Pos))
-		return !isRelevant
-	})
+		switch {
+		case p.Severity != Error:
+		case isUnreadable, isOwnLine(p.Pos) && (p.Kind == KindUnknownKeyword || concernsAlarms(&p)):
+			problems = append(problems, p)
+		case concernsAlarms(&p):
+			p.Severity, p.Code = Warning, OursOnly
+			problems = append(problems, p)
+		}
+	}
+	return problems
 }
 
 func concernsAlarms(p *Problem) bool {

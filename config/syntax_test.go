@@ -1,6 +1,9 @@
 package config
 
-import "testing"
+import (
+	"slices"
+	"testing"
+)
 
 func TestWitnessChecksOnlyItsOwnSettings(t *testing.T) {
 	for text, want := range map[string]int{
@@ -10,11 +13,22 @@ func TestWitnessChecksOnlyItsOwnSettings(t *testing.T) {
 		"vrrp_instance VI {\nunicast_peer {\n@lb1 10.0.0.2\n@lb2 10.0.0.1\n}\n}\n":         0,
 		"includer only-on-${_INSTANCE}.conf\n":                                             0,
 		"global_defs {\nnotification_email {\n@lb1 a@example.com\n}\n}\n":                  0,
-		"global_defs {\nnotify_alarm\n}\n":                                                 1,
+		"global_defs {\n@witness notify_alarm\n}\n":                                        1,
 		"global_defs {\n@witness notify_alrm /a\n}\n":                                      1,
 	} {
 		if problems := CheckForWitness(bundleOf(text), "witness"); len(problems) != want {
 			t.Errorf("got\n%s\nwant %d problems for\n%s", problemLines(problems), want, text)
+		}
+	}
+}
+
+// The other nodes may have loaded such an error already, and then accept it.
+func TestWitnessOnlyWarnsOfASharedLine(t *testing.T) {
+	for _, line := range []string{"smtp_connect_timeout 30s", "notification_email_from", "notify_alarm", "@^lb1 notification_email a@example.com"} {
+		problems := CheckForWitness(bundleOf("global_defs {\n"+line+"\n}\n"), "witness")
+		isMoreThanAWarning := func(p Problem) bool { return p.Severity != Warning || p.Code != OursOnly }
+		if len(problems) == 0 || slices.ContainsFunc(problems, isMoreThanAWarning) {
+			t.Errorf("got\n%s\nwant only warnings for %s", problemLines(problems), line)
 		}
 	}
 }
