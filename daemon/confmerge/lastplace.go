@@ -80,6 +80,40 @@ func load(b *config.Bundle, id string) reading {
 	return r
 }
 
+// loadUnnamed reads b as an unnamed host does. It adds the instances that such a host ignores only until it has
+// its own line for the interface, the VRID or the source address.
+func loadUnnamed(b *config.Bundle) reading {
+	r, completed := load(b, unnamedID), load(withBorrowedLines(b), unnamedID)
+	for _, i := range completed.model.Instances {
+		if r.instances[i.Name] != nil {
+			continue
+		}
+		r.instances[i.Name] = i
+		r.model.Instances = append(r.model.Instances, i)
+		if at, isStated := completed.priorityAt[i.Name]; isStated {
+			r.priorityAt[i.Name] = at
+		}
+	}
+	return r
+}
+
+// withBorrowedLines gives every host the @id lines without which an instance is ignored. No line moves.
+func withBorrowedLines(b *config.Bundle) *config.Bundle {
+	text := newEditor(b)
+	for _, lines := range text.lines {
+		for n, line := range lines {
+			_, rest, _ := marked(line)
+			switch newItem(rest, "").word() {
+			case "interface", "virtual_router_id":
+				lines[n] = rest
+			case "unicast_src_ip": // with its peers, it replaces an interface
+				lines[n] = "interface routed"
+			}
+		}
+	}
+	return text.bundle()
+}
+
 func loadAll(b *config.Bundle, ids []string) (out []reading) {
 	for _, id := range ids {
 		out = append(out, load(b, id))
@@ -107,7 +141,7 @@ func lastPlaces(b *config.Bundle, named []reading) map[string]int {
 		}
 	}
 	places, text := map[string]int{}, newEditor(b)
-	for _, i := range load(b, unnamedID).model.Instances {
+	for _, i := range loadUnnamed(b).model.Instances {
 		lowest := byName[i.Name]
 		last := max(min(lowest, cmp.Or(byRouter[router{i.Interface, i.VRID}], lowest))-1, 1)
 		isLast := i.Priority <= last && i.Has("priority")
@@ -123,7 +157,7 @@ func lastPlaces(b *config.Bundle, named []reading) map[string]int {
 // by @id lines. It returns nil if there is no such line.
 func withNamedPriorities(b *config.Bundle, ids []string, places map[string]int) *config.Bundle {
 	text := newEditor(b)
-	for name, at := range load(b, unnamedID).priorityAt {
+	for name, at := range loadUnnamed(b).priorityAt {
 		if places[name] == 0 || !isPriority(text.statement(at)) {
 			continue
 		}
@@ -144,7 +178,7 @@ func withNamedPriorities(b *config.Bundle, ids []string, places map[string]int) 
 // withDefaultPriorities adds the priority for unnamed hosts, and a line for each named host that has none.
 func withDefaultPriorities(b *config.Bundle, ids []string, places map[string]int) *config.Bundle {
 	text, named := newEditor(b), loadAll(b, ids)
-	unnamed := load(b, unnamedID)
+	unnamed := loadUnnamed(b)
 	for _, i := range unnamed.model.Instances {
 		if _, isStated := unnamed.priorityAt[i.Name]; isStated || places[i.Name] == 0 {
 			continue

@@ -69,6 +69,28 @@ func TestUnnamedHostGetsTheLastPlace(t *testing.T) {
 	}
 }
 
+// Until the operator adds its line, a further host has no such instance. It must not get priority 100 then.
+func TestLastPlaceAwaitsALineThatTheInstanceNeeds(t *testing.T) {
+	const routed = "unicast_src_ip 10.0.1.%d\n unicast_peer {\n 10.0.1.1\n 10.0.1.2\n }"
+	for _, c := range []struct{ replaced, own, added string }{
+		{"interface eth0", "interface eth%d", "interface eth9"},
+		{"virtual_router_id 5", "virtual_router_id %d", "virtual_router_id 1"},
+		{"interface eth0", routed, "unicast_src_ip 10.0.1.3"},
+	} {
+		for _, priorities := range [][]string{{"priority 50", "priority 40"}, {"priority 40", "priority 40"}} {
+			var texts []string
+			for n, priority := range priorities {
+				texts = append(texts, strings.Replace(instanceWith(priority), c.replaced, fmt.Sprintf(c.own, n+1), 1))
+			}
+			b := mergeKeepingModels(t, filesOf(texts...))
+			b.Files[0].Text = strings.Replace(b.Files[0].Text, "VI {\n", "VI {\n@new "+c.added+"\n", 1)
+			if got := load(b, "new").instances["VI"].Priority; got != 39 {
+				t.Errorf("got priority %d, want 39:\n%s", got, b.Files[0].Text)
+			}
+		}
+	}
+}
+
 func TestLastPlaceWithIncludes(t *testing.T) {
 	for name, parts := range map[string]func(priority string) (main, included string){
 		"the instance": func(p string) (string, string) { return "include d/part.conf\n", instanceWith(p) },
