@@ -24,21 +24,18 @@ const (
 	ListEntry                    // its own entry in a list, such as unicast_peer
 )
 
-// minNamedHosts is how many other hosts must have a setting. The lines of a single host are usually meant
-// as exceptions.
-const minNamedHosts = 2
-
 // Missing returns the other hosts that b names in @id lines, and the settings that all of them have and the
 // host id lacks. The lines of witnesses do not count, and neither do lines that exclude the host with @^.
 func Missing(b *config.Bundle, id string, witnesses []string) (named []string, missing []Setting) {
 	named, _ = markedIDs(b)
 	isNamed := slices.Contains(named, id)
 	named = slices.DeleteFunc(named, func(other string) bool { return other == id || slices.Contains(witnesses, other) })
-	if len(named) < minNamedHosts {
+	isNamedPair := isNamed && len(named) == 1 // their differences are deliberate
+	if len(named) == 0 || isNamedPair {
 		return nil, nil
 	}
 	mine := treeFor(b, id)
-	c := comparison{isNamed: isNamed, excluded: statementsWithout(b, id)}
+	c := comparison{isNamed: isNamed, isOneNamed: len(named) == 1, excluded: statementsWithout(b, id)}
 	missing = c.lacking("", mine, treeFor(b, named[0]))
 	for _, other := range named[1:] {
 		if len(missing) == 0 {
@@ -87,8 +84,9 @@ func withoutUnknown(settings []Setting, problems []config.Problem) []Setting {
 
 // comparison compares one host's statements with those of others.
 type comparison struct {
-	isNamed  bool            // the host has @id lines
-	excluded map[string]bool // see statementsWithout
+	isNamed    bool            // the host has @id lines
+	isOneNamed bool            // only one other host has @id lines
+	excluded   map[string]bool // see statementsWithout
 }
 
 // lacking returns the settings of a block that only theirs has.
@@ -124,10 +122,12 @@ func (c *comparison) isExpected(x *item) bool {
 		return false
 	case x.word() == "state": // the default, BACKUP, suits any further host
 		return false
-	case !c.isNamed:
+	case !c.isNamed && !c.isOneNamed:
 		return true
 	case x.end != "":
 		return x.value() == "" // an instance or a server may be meant for some hosts only
+	case c.isOneNamed:
+		return x.word() != "priority" // one host's priority ranks it against the default
 	}
 	return !slices.Contains(perNode, x.word()) // the host's lines were written with their defaults in mind
 }

@@ -2,7 +2,10 @@ package confmerge
 
 import (
 	"fmt"
+	"strings"
 	"testing"
+
+	"github.com/keepmesh/keepmesh/config"
 )
 
 func TestMissingSettings(t *testing.T) {
@@ -13,6 +16,9 @@ func TestMissingSettings(t *testing.T) {
 		"all have it":            {in(notify), found},
 		"one has it":             {in("@lb1 notify_master /a\n@lb2 advert_int 2"), "[]"},
 		"one host is named":      {in("@lb1 priority 150"), "[]"},
+		"one host has it":        {in("@lb1 priority 150\n@lb1 notify_master /a"), found},
+		"one host's instance":    {in("") + "@lb1 vrrp_instance X {\n@lb1 interface eth0\n@lb1 }\n", "[]"},
+		"the other of a pair":    {in("@lb1 notify_master /a\n@lb3 priority 5"), "[]"},
 		"a default":              {in("priority 9\n@lb1 priority 50\n@lb2 priority 40"), "[]"},
 		"no default":             {in("@lb1 priority 50\n@lb2 priority 40"), "[{vrrp_instance VI priority 0}]"},
 		"the line was added":     {in(notify + "@lb3 notify_master /c"), "[]"},
@@ -28,5 +34,26 @@ func TestMissingSettings(t *testing.T) {
 		if _, got := Missing(file("all", c.text).Bundle, "lb3", []string{"w"}); fmt.Sprint(got) != c.want {
 			t.Errorf("%s: got %v, want %s", name, got, c.want)
 		}
+	}
+}
+
+func TestBraceOnItsOwnLineBelongsToItsBlock(t *testing.T) {
+	in := func(lines string) string { return strings.ReplaceAll(instanceWith(lines), " {", "\n{") }
+	files := filesOf(in("priority 50\nnotify_master /a"), in("priority 40\nnotify_master /b"), "")
+	const want = "[{vrrp_instance VI notify_master 0}]"
+	for _, b := range []*config.Bundle{
+		mergeKeepingModels(t, files[:2]),
+		file("all", in("@lb1 notify_master /a\n@lb2 notify_master /b")).Bundle,
+	} {
+		if _, got := Missing(b, "lb3", nil); fmt.Sprint(got) != want {
+			t.Errorf("got %v, want %s, in\n%s", got, want, b.Files[0].Text)
+		}
+	}
+	b, err := Merge(files, "lb3")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := load(b, "lb3").instances["VI"].Priority; got >= 40 {
+		t.Errorf("a guest has priority %d:\n%s", got, b.Files[0].Text)
 	}
 }

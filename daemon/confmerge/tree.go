@@ -93,6 +93,7 @@ func read(lines []string, node string) (list []*item, usual, whole bool) {
 			stack = stack[:len(stack)-1]
 			continue
 		case opens == 1 && closes == 0 && strings.HasSuffix(x.said, "{"):
+			usual = usual && x.said != "{" // formatting joins a lone brace to its keyword
 			x.said = strings.TrimRight(x.said, " {") + " {"
 			stack = append(stack, x)
 		case opens != closes:

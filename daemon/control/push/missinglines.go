@@ -97,6 +97,7 @@ func missingText(node, id string, named []string, settings []confmerge.Setting) 
 		}
 	}
 	hosts := phrase.Either(len(named) > maxMissingNames, "all other named hosts", phrase.Listed(named))
-	return fmt.Sprintf("%s lacks %s that %s have. With `keepmesh config edit`, add %s",
-		node, phrase.Either(len(lines) == 1, "a setting", "settings"), hosts, phrase.FirstOf(lines, maxMissingLines))
+	return fmt.Sprintf("%s lacks %s that %s %s. With `keepmesh config edit`, add %s",
+		node, phrase.Either(len(lines) == 1, "a setting", "settings"), hosts, phrase.Either(len(named) == 1, "has", "have"),
+		phrase.FirstOf(lines, maxMissingLines))
 }
