@@ -7,10 +7,10 @@ import (
 	"testing"
 )
 
-// TestBehaviourListMatchesTestsAndTraces checks docs/internals/behaviour.tsv in both directions: each test and trace that
+// TestBehaviourListMatchesTestsAndTraces checks testdata/behaviour.tsv in both directions: each test and trace that
 // it names exists, and it names each trace.
 func TestBehaviourListMatchesTestsAndTraces(t *testing.T) {
-	text, err := os.ReadFile("../docs/internals/behaviour.tsv")
+	text, err := os.ReadFile("testdata/behaviour.tsv")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// requirement is a line of docs/internals/rfc9568.tsv.
+// requirement is a line of testdata/rfc9568.tsv.
 type requirement struct {
 	id, level, section, text string
 	tests                    []string
@@ -19,7 +19,7 @@ type requirement struct {
 
 func requirements(t *testing.T) []requirement {
 	t.Helper()
-	text, err := os.ReadFile("../docs/internals/rfc9568.tsv")
+	text, err := os.ReadFile("testdata/rfc9568.tsv")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -123,7 +123,7 @@ func TestEachTestOfRFC9568IsInTheTable(t *testing.T) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(claimed)) {
 		if !listed[name] {
-			t.Errorf("%s is not listed in docs/internals/rfc9568.tsv", name)
+			t.Errorf("%s is not listed in testdata/rfc9568.tsv", name)
 		}
 	}
 }

@@ -70,3 +70,20 @@ func productSources(t *testing.T) map[string]string {
 	}
 	return sources
 }
+
+func TestArchitectureListsEveryDesignNote(t *testing.T) {
+	const index = "docs/internals/architecture.md"
+	all := documents(t)
+	page := all[slices.IndexFunc(all, func(d document) bool { return d.name == index })]
+	_, list, _ := strings.Cut(page.prose, "\n## Design notes\n")
+	for _, d := range all {
+		isNote := filepath.Base(d.name) == "DESIGN.md" || filepath.Dir(d.name) == "docs/internals/adr"
+		target, err := filepath.Rel(filepath.Dir(index), d.name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if isNote && !strings.Contains(list, "]("+target) {
+			t.Errorf("the design notes in %s lack %s", index, d.name)
+		}
+	}
+}

@@ -28,7 +28,11 @@ func TestLinksOfTheInstalledManualResolve(t *testing.T) {
 			}
 		}
 	}
+	if exists[docs+"/internals"] {
+		t.Error("the packages install the pages for contributors")
+	}
 	for page, link := range map[string]string{
+		"index.md":    sourceURL + "docs/internals/architecture.md",
 		"README.md":   sourceURL + "CONTRIBUTING.md",
 		"tutorial.md": "index.md#recipes",
 		"push.md":     "examples/three-nodes.conf",

@@ -150,6 +150,9 @@ func (r release) files(ask func(args ...string) ([]byte, error)) ([]file, error)
 	} {
 		from := filepath.Join(r.root, f.from)
 		err := filepath.WalkDir(from, func(path string, d fs.DirEntry, err error) error {
+			if path == filepath.Join(r.root, "docs/internals") { // for contributors, who have the repository
+				return fs.SkipDir
+			}
 			if err != nil || d.IsDir() || f.only != "" && filepath.Ext(path) != f.only {
 				return err
 			}

@@ -6,7 +6,7 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp/lease"
 )
 
-// The timers of an heir. docs/internals/timers.md lists them, and TestTimersKeepTheirOrder in package timing
+// The timers of an heir. vrrp/timing/DESIGN.md lists them, and TestTimersKeepTheirOrder in package timing
 // checks each invariant at every failover speed.
 
 const (

@@ -27,7 +27,7 @@
 //
 // Safety depends on [Voter] and on the Tracker in internal/grants, which owns the grants that a
 // holder relies on. docs/internals/adr/0011-leases-from-a-majority.md specifies both. The rest of
-// [Holder] is policy, which docs/internals/leases.md describes.
+// [Holder] is policy, which DESIGN.md describes.
 //
 // # Voter sets
 //

@@ -2,7 +2,7 @@ package lease
 
 import "time"
 
-// The timers of a lease of duration d. docs/internals/timers.md lists them, and TestTimersKeepTheirOrder in
+// The timers of a lease of duration d. vrrp/timing/DESIGN.md lists them, and TestTimersKeepTheirOrder in
 // package timing checks each invariant at every failover speed.
 
 // RenewEvery returns the time between two renewals.

@@ -11,7 +11,7 @@ import (
 	"github.com/keepmesh/keepmesh/vrrp/timing"
 )
 
-// order is an invariant of docs/internals/timers.md: each time is less than the next.
+// order is an invariant of DESIGN.md: each time is less than the next.
 type order struct {
 	rule  string
 	times []time.Duration

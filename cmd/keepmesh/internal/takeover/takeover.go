@@ -1,6 +1,6 @@
 // Package takeover switches keepalived.service between keepalived and keepmesh. The unit keeps its name,
 // options, overrides and dependents; drop-ins replace only its program, and keepmesh.service becomes an
-// alias. docs/internals/adr/0033-the-unit-stays-and-its-program-changes.md has the reasons.
+// alias. DESIGN.md has the reasons.
 package takeover
 
 import (
