@@ -19,7 +19,12 @@ func WriteManual(w io.Writer, file string) error {
 	if file == "mesh.conf" {
 		fmt.Fprint(b, `# mesh.conf
 
-`+"`"+DefaultMeshFile+"`"+" holds the settings that are local to this node: its name, its address and where to find the other nodes. "+"`keepmesh check "+DefaultMeshFile+"`"+" reports errors in it, and anything on this machine that would keep the node from joining its cluster; "+"`keepmesh reload`"+` applies a change.
+`+"`"+DefaultMeshFile+"`"+" holds the settings that are local to this node: its name, its address and where to find the other nodes. "+"`keepmesh check "+DefaultMeshFile+"`"+" reports errors in it, and anything on this machine that would keep the node from joining its cluster; "+"`keepmesh reload`"+` applies a change:
+
+- The node reconnects to the cluster after a change of `+"`node_name`, `bind`, `port`, `join`, `bootstrap_expect`, `role`, `encrypt_key_file` or `tls`"+`.
+- The HTTP listeners are reopened after a change of `+"`metrics_listen` or an `http_`"+` setting.
+- A member refuses a new `+"`cluster_name` or `data_dir`. To move `data_dir`"+`, stop the daemon, move the directory and start it.
+- Any other setting applies at once.
 
 Generated from the keyword table by `+"`keepmesh config keywords --manual mesh.conf`"+`. Do not edit.
 `)

@@ -20,7 +20,7 @@ func (g *Global) Weight() int { return *cmp.Or(g.SpreadWeight, new(1)) }
 func spreadKeywords() []Keyword {
 	spread := &Doc{
 		Meaning: "Makes the instance or sync group one unit of a pool. The nodes [share the units of each pool evenly](../spread.md), " +
-			"and choose the priorities themselves. `preempt_delay` (30 s by default) and `nopreempt` then say when a node gets its share back.",
+			"and choose the priorities themselves, so `priority` is ignored. `preempt_delay` (30 s by default) and `nopreempt` then say when a node gets its share back.",
 		Values:  "a pool name of up to 32 letters, digits and `_.-`; no value means the pool `spread`",
 		Default: "the configured priorities decide which node holds",
 		Example: "spread web",

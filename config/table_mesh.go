@@ -44,7 +44,7 @@ func meshKeywords() []Keyword {
 		}},
 		{Section: "mesh", Name: "join", Args: "{ HOST[:PORT] ... }", lines: meshJoin, Doc: &Doc{
 			Meaning: "The nodes to contact first. All of them, and all records of a name, are tried at once. One that responds is enough, and the list may include this node, " +
-				"so it can be the same everywhere.",
+				"so it can be the same everywhere. It may have 512 entries.",
 			Values:  "up to 512 addresses and host names; the port defaults to `port`. Put an IPv6 address with a port in brackets",
 			Default: "none; members from earlier runs are found without it",
 			Example: "join { 10.0.0.11 10.0.0.12 lb3.example:7946 }",

@@ -43,9 +43,11 @@ func (s *Script) BuiltIn() bool { return s.Check.URL != "" }
 func urlKeywords() []Keyword {
 	return section("vrrp_script", []Keyword{
 		{Name: "url", Ours: true, Args: "URL", value: optional(func(d *decoder) *string { return &d.scr.Check.URL }, quote, withValue(checkURL)).holding(secretURL), Doc: &Doc{
-			Meaning: "Makes the block a [built-in check](../checks.md#built-in-checks), which starts no program. If the block also has `script`, keepmesh uses the URL.",
+			Meaning: "Makes the block a [built-in check](../checks.md#built-in-checks), which starts no program. If the block also has `script`, keepmesh uses the URL. " +
+				"`interval`, `timeout`, `rise`, `fall`, `weight`, `init_fail` and `primary_only` work as for scripts, and the first two go down to 0.1 s. " +
+				"`timeout` defaults to `interval`, and covers everything up to the end of the response header.",
 			Values: "`http://HOST[:PORT][/PATH]`, `https://HOST[:PORT][/PATH]`, `tcp://HOST:PORT` or `dns://SERVER[:PORT]/NAME[?type=TYPE]`, without a user or password. " +
-				"A DNS check passes on NOERROR, and its default type is A",
+				"A DNS check passes on NOERROR. Its defaults are port 53 and type A, and the other types are AAAA, CNAME, DNSKEY, MX, NS, PTR, RRSIG, SOA, SRV and TXT",
 			Default: "the block runs its `script`",
 			Example: "url http://127.0.0.1:8008/primary",
 		}},

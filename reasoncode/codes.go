@@ -208,7 +208,7 @@ const (
 	MeshOff Code = "mesh_off"
 	// MemberAlive: a member is reachable.
 	MemberAlive Code = "member_alive"
-	// MemberSuspect: a member has stopped replying. Only earlier releases record it.
+	// MemberSuspect: a member has stopped replying. This release does not record it.
 	MemberSuspect Code = "member_suspect"
 	// MemberDead: a member was declared dead.
 	MemberDead Code = "member_dead"

@@ -25,8 +25,9 @@ const notMaintained = 3
 func maintenanceCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "maintenance [NODE]", Short: "Keep addresses off a node, for example during a reboot", Args: cobra.MaximumNArgs(1),
-		Long: "A node in maintenance hands over all its addresses, and takes one only if no other node can. It\n" +
-			"still votes. Maintenance survives restarts and reboots until you end it or --for expires.\n" +
+		Long: "A node in maintenance hands over all its addresses, and takes one only if no other node can or\n" +
+			"the holder's check fails. It still votes. Maintenance survives restarts and reboots until you end\n" +
+			"it or --for expires.\n" +
 			"If stopping the node would end a service, `on` asks at a terminal and warns in a script.\n" +
 			"\n" +
 			"Without on or off, the command reports the state of the node (default: this one).\n" +
@@ -127,7 +128,7 @@ func maintenanceCommand() *cobra.Command {
 		}
 		return c
 	}
-	cmd.AddCommand(order(true, "on", "Hand over this node's addresses, and take none while another node can", "  keepmesh maintenance on --for 1h --reason 'new kernel'"),
+	cmd.AddCommand(order(true, "on", "Hand over this node's addresses, and take one only as a last resort", "  keepmesh maintenance on --for 1h --reason 'new kernel'"),
 		order(false, "off", "End maintenance", "  keepmesh maintenance off lb2"))
 	return cmd
 }

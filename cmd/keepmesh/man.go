@@ -71,7 +71,9 @@ func writeCommands(w io.Writer, root *cobra.Command) error {
 	var b strings.Builder
 	b.WriteString("# keepmesh\n\n`keepmesh COMMAND [FLAGS]`\n\n" + root.Short + ".\n\n" +
 		"`keepmesh run` is the daemon. The other commands talk to it or work on files. When it is " +
-		"called as `keepalived` or `genhash`, the program accepts their flags.\n\n# COMMANDS\n")
+		"called as `keepalived` or `genhash`, the program accepts their flags.\n\n# COMMANDS\n\n" +
+		"Every command accepts:\n\n")
+	root.PersistentFlags().VisitAll(func(f *pflag.Flag) { writeFlag(&b, f) })
 	var each func(*cobra.Command)
 	each = func(c *cobra.Command) {
 		if c.Hidden || c.Name() == "help" || c.Name() == "completion" {
@@ -84,7 +86,11 @@ func writeCommands(w io.Writer, root *cobra.Command) error {
 			}
 			b.WriteString("\n")
 			c.LocalFlags().VisitAll(func(f *pflag.Flag) { writeFlag(&b, f) })
-			c.InheritedFlags().VisitAll(func(f *pflag.Flag) { writeFlag(&b, f) })
+			c.InheritedFlags().VisitAll(func(f *pflag.Flag) {
+				if root.PersistentFlags().Lookup(f.Name) == nil {
+					writeFlag(&b, f)
+				}
+			})
 			if c.Example != "" {
 				fmt.Fprintf(&b, "\n```sh\n%s\n```\n", c.Example)
 			}

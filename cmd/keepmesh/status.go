@@ -21,8 +21,8 @@ func statusCommand() *cobra.Command {
 	var wait time.Duration
 	cmd := &cobra.Command{
 		Use: "status", Short: "Show the holder and the backups of each address, and the health of the cluster", Args: cobra.NoArgs,
-		Long: "With --check, the exit code is 0 if the cluster is healthy, 1 for a warning, 2 if an address has\n" +
-			"had no known holder or two holders for three adverts plus a second, and 3 if no daemon responds.\n" +
+		Long: "With --check, the exit code is 0 if the cluster is healthy, 1 for a warning, 2 for a critical\n" +
+			"alarm, and 3 if no daemon responds. An outage, two holders and standalone mode are critical.\n" +
 			"Without --check it is 0 whenever the daemon responds.\n" +
 			"\n" +
 			"--wait returns 0 as soon as there is no warning and every voter votes. Until then it prints what\n" +

@@ -200,7 +200,7 @@ var AlarmKinds = []AlarmKind{
 		Meaning: "fencing_policy quorum has only two voters, so it needs both",
 	},
 	{
-		Name: OfStranger, Severity: Warning,
+		Name: OfStranger, Severity: Critical,
 		Meaning: "duplicate IP: a machine other than the holder answers",
 	},
 	{

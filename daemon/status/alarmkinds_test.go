@@ -1,9 +1,7 @@
 package status
 
 import (
-	"cmp"
 	"flag"
-	"fmt"
 	"go/ast"
 	"go/parser"
 	"go/token"
@@ -44,20 +42,8 @@ func TestEveryKindOfAlarmIsDeclaredOnce(t *testing.T) {
 
 // manualRow returns a kind's row in the manual.
 func manualRow(kind *AlarmKind) string {
-	var excuses []string
-	for bit, text := range []string{"a push", "absent nodes in maintenance", "maintenance", "a broken disk"} {
-		if kind.Excuses&(1<<bit) != 0 {
-			excuses = append(excuses, text)
-		}
-	}
-	delay := cmp.Or(kind.Delay, AlarmDelay)
-	delayText := fmt.Sprintf("%.0f s", delay.Seconds())
-	if delay.Minutes() > 1 {
-		delayText = fmt.Sprintf("%.0f min", delay.Minutes())
-	}
-	source := map[bool]string{true: "the node itself", false: "all reports"}[kind.IsOwn]
 	waits := map[bool]string{true: "no", false: "yes"}[kind.AllowsUpgrade || kind.Severity == Advice]
-	cells := []string{"`" + kind.Name + "`", kind.Meaning, string(kind.Severity), source, delayText, cmp.Or(strings.Join(excuses, ", "), "–"), waits}
+	cells := []string{"`" + kind.Name + "`", kind.Meaning, string(kind.Severity), waits}
 	return "| " + strings.Join(cells, " | ") + " |\n"
 }
 
@@ -68,7 +54,7 @@ func TestManualListsEveryKindOfAlarm(t *testing.T) {
 		t.Fatal(err)
 	}
 	introduction, _, _ := strings.Cut(string(page), marker)
-	want := introduction + marker + "\n| kind | meaning | severity | source | delay | excused by | `--wait` waits |\n|---|---|---|---|---|---|---|\n"
+	want := introduction + marker + "\n| kind | meaning | severity | `--wait` waits |\n|---|---|---|---|\n"
 	for n := range AlarmKinds {
 		want += manualRow(&AlarmKinds[n])
 	}
