@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -9,8 +10,8 @@ import (
 	"testing"
 )
 
-// Each statement of docs/security.md ends with a comment that names its tests. The introduction,
-// and the advice after a compromise, state no behavior of their own.
+// Each statement of docs/security.md and DESIGN.md ends with a comment that names its tests. The
+// introductions, and the advice after a compromise, state no behavior of their own.
 func TestSecurityModelNamesItsTests(t *testing.T) {
 	defined := map[string]bool{}
 	function := regexp.MustCompile(`(?m)^func (Test\w+)\(`)
@@ -27,15 +28,18 @@ func TestSecurityModelNamesItsTests(t *testing.T) {
 		}
 		return err
 	})
-	page, readErr := os.ReadFile(filepath.Join(repository, "docs/security.md"))
-	if err != nil || readErr != nil {
-		t.Fatal(err, readErr)
+	page, pageErr := os.ReadFile(filepath.Join(repository, "docs/security.md"))
+	details, detailsErr := os.ReadFile("DESIGN.md")
+	if err := errors.Join(err, pageErr, detailsErr); err != nil {
+		t.Fatal(err)
 	}
 	_, statements, _ := strings.Cut(string(page), "\n## ")
 	statements, _, found := strings.Cut(statements, "\n## After a compromise")
 	if !found {
 		t.Fatal("the page has other sections than this test knows")
 	}
+	_, guarantees, _ := strings.Cut(string(details), "\n## ")
+	statements += "\n## " + guarantees
 	statements = regexp.MustCompile("(?s)```.*?```|(?m:^\\|[^\n]*\n\\|---[^\n]*)").ReplaceAllString(statements, "") // examples and table headers
 	comment := regexp.MustCompile(`<!-- (Test[\w ]+) -->`)
 	for line := range strings.Lines("## " + statements) {

@@ -19,7 +19,7 @@ import (
 // Set is a set of capabilities, with bit N for capability N.
 type Set uint64
 
-// vrrp are the capabilities that the vrrp process always keeps. docs/hardening.md lists them too.
+// vrrp are the capabilities that the vrrp process always keeps.
 const vrrp Set = 1<<unix.CAP_NET_ADMIN | // addresses, routes, interfaces, nftables, sysctls
 	1<<unix.CAP_NET_RAW | // adverts, ARP and neighbour discovery
 	1<<unix.CAP_NET_BIND_SERVICE | // probe_listen or advert_transport below port 1024

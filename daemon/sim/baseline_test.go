@@ -20,7 +20,7 @@ import (
 // two seconds are for the LAN test of a holder that has seen packet loss.
 func (s *site) plainLag() time.Duration { return max(s.interval(), 2*time.Second) }
 
-// exceptions are the only situations in which the cluster may serve worse. The manual has the same list.
+// exceptions are the only situations in which the cluster may serve worse. README.md has the same list.
 var exceptions = []struct {
 	name  string
 	until func(*story) time.Duration // the end of the situation; 0: it does not apply
@@ -110,8 +110,8 @@ func (x *story) hasPartialHolder() time.Duration {
 	return x.heldUntil(x.cluster.nodes[x.site.missingOn])
 }
 
-func TestManualListsTheExceptionsToPlainVRRP(t *testing.T) {
-	page, err := os.ReadFile("../../docs/failover-reference.md")
+func TestReadmeListsTheExceptionsToPlainVRRP(t *testing.T) {
+	page, err := os.ReadFile("README.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -128,7 +128,7 @@ func TestManualListsTheExceptionsToPlainVRRP(t *testing.T) {
 		want = append(want, e.name)
 	}
 	if !slices.Equal(got, want) {
-		t.Errorf("the manual lists the exceptions %q, want %q", got, want)
+		t.Errorf("README.md lists the exceptions %q, want %q", got, want)
 	}
 }
 

@@ -171,24 +171,6 @@ func TestOneFileForEveryNode(t *testing.T) {
 	s.await("lb2", "keepmesh status --check", "Served and redundant")
 }
 
-// The README alone leads through the three uses in three subnets.
-func TestReadmeInThreeSubnets(t *testing.T) {
-	z := newZones(t)
-	p := z.open(readmePage)
-	p.only(seedListSection, pushSection)
-	z.write("lb1", meshConf, strings.Replace(p.block("mesh"), "10.0.0.11 10.0.0.12 10.0.0.13", "10.0.1.10 10.0.2.10 10.0.3.10", 1))
-	p.follow(seedListSection)
-	for _, name := range z.nodes {
-		z.run(name, "umask 077; echo "+z.api.Token+" >/etc/keepmesh/hetzner.token")
-	}
-	conf := p.block("conf")
-	_, p.text, _ = strings.Cut(p.text, p.block("text")) // the cloud's lines follow those of unicast_peer
-	conf = strings.NewReplacer("10.0.0.100/24", floatingIP+"/32", "    failover_speed quick\n", p.block("text")).Replace(conf)
-	z.write("lb1", pushedConf, z.withMock(conf, routerAddress))
-	p.follow(pushSection)
-	z.fencesPartition()
-}
-
 // The README's first commands print what it shows, with its own first file.
 func TestReadmeFirstScreen(t *testing.T) {
 	s := threeNodes(t, "lb")
@@ -200,7 +182,6 @@ func TestReadmeFirstScreen(t *testing.T) {
 	p.follow("")
 	s.run("lb1", "keepmesh check "+pushedConf) // a warning fails it
 	s.run("lb1", "keepmesh status --wait 1m")
-	p.follow("Everyday commands")
 	s.survivesPowerLoss("0.4 s")
 }
 

@@ -3,7 +3,7 @@
 //
 // A [Transition] is written to every FIFO. Its scripts start in keepalived's order and run
 // concurrently: that of the state (notify_master and so on), then `notify` with `INSTANCE|GROUP
-// NAME STATE PRIO` appended. docs/reference/scripts.md has the contract that sequence.go (order and
+// NAME STATE PRIO` appended. DESIGN.md has the contract that sequence.go (order and
 // repetition), states.go (stalls and crashes) and removal.go (reloads) implement.
 //
 // For virtual and real servers ([Server]) the script starts before the line is written. They have
