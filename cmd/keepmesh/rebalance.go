@@ -12,6 +12,8 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/client"
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/status"
+	"github.com/keepmesh/keepmesh/daemon/termtext"
+	"github.com/keepmesh/keepmesh/internal/xslices"
 )
 
 func rebalanceCommand() *cobra.Command {
@@ -33,7 +35,7 @@ func rebalanceCommand() *cobra.Command {
 		if err = answer(cmd, plan, err, func(w io.Writer) { printRebalance(w, plan.Pools) }); err != nil || dryRun || pendingMoves(plan.Pools) == 0 {
 			return err
 		}
-		if err := awaitEven(cmd.Context(), c, pendingMoves(plan.Pools)); err != nil {
+		if err := awaitEven(cmd.Context(), c, cmd.ErrOrStderr(), pendingMoves(plan.Pools)); err != nil {
 			return err
 		}
 		if !inJSON(cmd) {
@@ -79,16 +81,36 @@ func pendingMoves(pools []status.Pool) (moves int) {
 	return moves
 }
 
+// delayedPoolNode returns a node of a pool that is in its startup delay, or nil.
+func delayedPoolNode(s *status.Status) *status.Peer {
+	for i := range xslices.Refs(s.Instances) {
+		for p := range xslices.Refs(i.Places(s)) {
+			if i.Pool != nil && p.StartupDelayMS > 0 {
+				return p
+			}
+		}
+	}
+	return nil
+}
+
 // awaitEven polls the status for as long as the moves make progress. A unit that is between two
 // nodes counts for neither, so the pools must look even twice in a row.
-func awaitEven(ctx context.Context, c *client.Client, left int) error {
+func awaitEven(ctx context.Context, c *client.Client, notes io.Writer, left int) error {
 	deadline := time.Now().Add(orderTimeout)
+	noted := "" // the last node whose startup delay was named
 	for even := 0; even < 2; {
 		if !clock.Wait(ctx, 500*time.Millisecond) {
 			return ctx.Err()
 		}
 		s, err := c.StatusForDecision(ctx)
 		now := pendingMoves(s.Pools)
+		if p := delayedPoolNode(&s); p != nil && now > 0 {
+			deadline = time.Now().Add(orderTimeout)
+			if p.Node != noted {
+				fmt.Fprintf(notes, "waiting, because %s is %s\n", termtext.Line(p.Node), status.InStartupDelay(p.StartupDelayMS))
+				noted = p.Node
+			}
+		}
 		switch {
 		case err != nil:
 			return fmt.Errorf("the moves continue; follow them with `keepmesh status`. Cause: %w", err)

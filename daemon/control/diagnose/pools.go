@@ -75,6 +75,8 @@ func awaitsShare(n *status.Node, pool string) string {
 		}
 	}
 	switch {
+	case startupDelay(n) > 0:
+		return n.Name + " gets no share until its startup delay ends"
 	case !ready && manual && wait == 0:
 		return n.Name + " waits for its share because of nopreempt; run `keepmesh rebalance`"
 	case n.Config.Trial:

@@ -37,6 +37,13 @@ func poolStatus(change func(*ipc.InstanceStatus)) status.Status {
 	return Assemble(Input{Self: nodes[0], Others: nodes[1:], Cluster: "edge", Now: now})
 }
 
+func TestShareWaitsForTheStartupDelay(t *testing.T) {
+	n := status.Node{Name: "lb3", Live: true, StartupDelayMS: 9000, Instances: []ipc.InstanceStatus{{State: "BACKUP", Pool: &ipc.Pool{Name: "web"}}}}
+	if got := awaitsShare(&n, "web"); !strings.Contains(got, "startup delay") {
+		t.Error(got)
+	}
+}
+
 func TestNopreemptStillAppliesAfterAPush(t *testing.T) {
 	n := status.Node{Name: "lb3", Config: status.Config{Trial: true}, Instances: []ipc.InstanceStatus{{State: "BACKUP", Pool: &ipc.Pool{Name: "web", Manual: true}}}}
 	if got := awaitsShare(&n, "web"); !strings.Contains(got, "nopreempt") {

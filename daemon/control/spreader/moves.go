@@ -38,9 +38,15 @@ func (s *Service) NodeRoutes(mux *http.ServeMux) {
 		}
 	})
 	mux.HandleFunc("POST /v1/node/rebalance", func(w http.ResponseWriter, _ *http.Request) {
-		s.update(s.planner.Rebalance)
+		s.update(s.waivePolicy)
 		host.Reply(w, struct{}{})
 	})
+}
+
+// waivePolicy lets this node request its share now, or when its startup delay ends. The caller holds s.mu.
+func (s *Service) waivePolicy() {
+	s.owesRebalance = s.isDelayed
+	s.planner.Rebalance()
 }
 
 // rebalance lets all nodes that have less than their share request it now.

@@ -52,6 +52,8 @@ type Service struct {
 	mu      sync.Mutex // never held while blocking
 	planner spread.Planner
 	view    spread.View
+	// isDelayed is set during the node's startup delay, and owesRebalance if a rebalance was ordered then.
+	isDelayed, owesRebalance bool
 }
 
 // New returns a Service. Run must be called once.
@@ -73,11 +75,22 @@ func (s *Service) Observe(snap *ipc.Snapshot) {
 	s.active.Store(len(self.Units) > 0)
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.isDelayed = snap.StartupDelayMS > 0
+	if s.isDelayed { // the node would request its share, and then ignore the holder's resignation
+		for name, u := range self.Units {
+			u.Standby = false
+			self.Units[name] = u
+		}
+	}
 	if was := &s.view.Self; maps.Equal(self.Units, was.Units) && (len(self.Units) == 0 || self.Name == was.Name && self.Weight == was.Weight) {
 		return
 	}
 	s.view.Self = self
 	s.step()
+	if s.owesRebalance && !s.isDelayed {
+		s.waivePolicy()
+		s.step()
+	}
 	s.MembersChanged() // the deadline may have changed, too
 }
 
