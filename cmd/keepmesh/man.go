@@ -72,8 +72,12 @@ func writeCommands(w io.Writer, root *cobra.Command) error {
 	b.WriteString("# keepmesh\n\n`keepmesh COMMAND [FLAGS]`\n\n" + root.Short + ".\n\n" +
 		"`keepmesh run` is the daemon. The other commands talk to it or work on files. When it is " +
 		"called as `keepalived` or `genhash`, the program accepts their flags.\n\n# COMMANDS\n\n" +
-		"Every command accepts:\n\n")
-	root.PersistentFlags().VisitAll(func(f *pflag.Flag) { writeFlag(&b, f) })
+		"Each command that talks to the daemon also accepts `--run-dir DIR`, the " + runDirUsage + " (default /run/keepmesh).\n")
+	writeOwnFlag := func(f *pflag.Flag) {
+		if f.Usage != runDirUsage {
+			writeFlag(&b, f)
+		}
+	}
 	var each func(*cobra.Command)
 	each = func(c *cobra.Command) {
 		if c.Hidden || c.Name() == "help" || c.Name() == "completion" {
@@ -85,12 +89,8 @@ func writeCommands(w io.Writer, root *cobra.Command) error {
 				fmt.Fprintf(&b, "\n%s\n", itemized(c.Long))
 			}
 			b.WriteString("\n")
-			c.LocalFlags().VisitAll(func(f *pflag.Flag) { writeFlag(&b, f) })
-			c.InheritedFlags().VisitAll(func(f *pflag.Flag) {
-				if root.PersistentFlags().Lookup(f.Name) == nil {
-					writeFlag(&b, f)
-				}
-			})
+			c.LocalFlags().VisitAll(writeOwnFlag)
+			c.InheritedFlags().VisitAll(writeOwnFlag)
 			if c.Example != "" {
 				fmt.Fprintf(&b, "\n```sh\n%s\n```\n", c.Example)
 			}

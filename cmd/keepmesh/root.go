@@ -96,9 +96,11 @@ func otherHelp(use, short, example string) func() *cobra.Command {
 	}
 }
 
+const runDirUsage = "run directory of the daemon to contact"
+
 // runDirFlag adds the flag that every command needs to reach the daemon.
 func runDirFlag(cmd *cobra.Command) {
-	cmd.PersistentFlags().String("run-dir", node.DefaultRunDir(), "run directory of the daemon to contact")
+	cmd.PersistentFlags().String("run-dir", node.DefaultRunDir(), runDirUsage)
 }
 
 func runDir(cmd *cobra.Command) string {
