@@ -13,7 +13,6 @@ import (
 	"github.com/keepmesh/keepmesh/daemon/clock"
 	"github.com/keepmesh/keepmesh/daemon/status"
 	"github.com/keepmesh/keepmesh/daemon/termtext"
-	"github.com/keepmesh/keepmesh/internal/xslices"
 )
 
 func rebalanceCommand() *cobra.Command {
@@ -83,9 +82,11 @@ func pendingMoves(pools []status.Pool) (moves int) {
 
 // delayedPoolNode returns a node of a pool that is in its startup delay, or nil.
 func delayedPoolNode(s *status.Status) *status.Peer {
-	for i := range xslices.Refs(s.Instances) {
-		for p := range xslices.Refs(i.Places(s)) {
-			if i.Pool != nil && p.StartupDelayMS > 0 {
+	for n := range s.Instances {
+		i := &s.Instances[n]
+		places := i.Places(s)
+		for k := range places {
+			if p := &places[k]; i.Pool != nil && p.StartupDelayMS > 0 {
 				return p
 			}
 		}
