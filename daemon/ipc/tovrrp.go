@@ -88,8 +88,9 @@ type Voters struct {
 // ConfigStanding says whether this node's configuration may be outdated. Apart means that the node
 // is partitioned from the others, which may have replaced it; Behind that they have; and Outside
 // that the node is outside its cluster. If none is set, it runs the cluster's version.
-// Outdated means that it is known to lack changes, or is not admitted.
-type ConfigStanding struct{ Apart, Behind, Outside, Outdated bool }
+// Outdated means that it is known to lack changes, or is not admitted. Disputed is set with Outside if
+// the node that refuses this one may be outside too.
+type ConfigStanding struct{ Apart, Behind, Outside, Outdated, Disputed bool }
 
 // ConfigUnconfirmed is On while this node runs a pushed version, and no quorum confirms that this
 // version is still the newest.

@@ -128,6 +128,7 @@ type Standing struct {
 	Behind   bool `json:"behind,omitempty"`
 	Outside  bool `json:"removed,omitempty"`
 	Outdated bool `json:"outdated,omitempty"`
+	Disputed bool `json:"disputed,omitempty"`
 }
 
 // Override is an ipc.Override.

@@ -86,3 +86,36 @@ func TestOutsiderTakesOverOnlyAfterTheMembers(t *testing.T) {
 	pass(t, c, 9*time.Second)
 	wantHolder(t, c, "lb2")
 }
+
+// The budget of probes must not make an outsider take vacant addresses one by one.
+func TestOutsiderTakesManyVacantAddressesAtOnce(t *testing.T) {
+	c := startedWith(t, nodes(t, 2, "availability", manyInstances(40)), Options{}, "lb1")
+	c.nodes[1].do(func(p *process) { p.speaker.SetStanding(outdated.Standing{Outside: true}) })
+	suffer(t, c, "lb1 dies")
+	pass(t, c, 11*time.Second)
+	wantHolder(t, c, "lb2")
+}
+
+// lb1 has the higher priority, is outside, and returns from a fault.
+func TestDisputedPairWithoutProbesFailsBack(t *testing.T) {
+	unprobed := strings.Replace(tracked, "state BACKUP", "state BACKUP\nlan_probe off", 1)
+	for name, x := range map[string]struct {
+		conf       string
+		isDisputed bool
+		want       string
+	}{
+		"disputed, without probes": {unprobed, true, "lb1"},
+		"disputed, with probes":    {tracked, true, "lb2"},
+		"removed, without probes":  {unprobed, false, "lb2"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			list := nodes(t, 2, "availability", x.conf)
+			list[0].Down = map[vrrp.TrackerID]string{checkID: "the test has broken it"}
+			c := startedWith(t, list, Options{}, "lb2")
+			c.nodes[0].do(func(p *process) { p.speaker.SetStanding(outdated.Standing{Outside: true, Disputed: x.isDisputed}) })
+			suffer(t, c, "lb1 regains "+checkID)
+			pass(t, c, 10*time.Second)
+			wantHolder(t, c, x.want)
+		})
+	}
+}

@@ -88,5 +88,5 @@ func (p *process) setProbing(m *ipc.Probing) {
 	} else if m.ZeroDropped {
 		support = lanprobe.ZeroProbesDropped
 	}
-	p.speaker.LAN.SetProbeSupport(m.Dev, family, support)
+	p.speaker.SetProbeSupport(m.Dev, family, support)
 }

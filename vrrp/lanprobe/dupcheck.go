@@ -36,7 +36,7 @@ type dupCheck struct {
 	ended   vrrp.Instant // 0: there was none since the last ForgetDupCheck
 	probed  int          // own addresses that were probed since the last ForgetDupCheck or takeover
 	taken   bool         // another host has an address, and this node must yield to it
-	partial bool         // it probed too few addresses to allow a takeover
+	partial bool         // it probed too few addresses, or came too early, to allow a takeover
 
 	// State that is kept across checks.
 	focus   OwnAddress // probed first, because another host has announced it or replied for it
@@ -196,8 +196,13 @@ func (m *Machine) endDupCheck(now vrrp.Instant, in *Instance) {
 		c.focus = OwnAddress{} // a peer has it, and the next check must get to the other addresses
 	}
 	yields := m.mustYield(now, in)
-	c.taken = c.taken || yields
-	m.emit(&DupChecked{Instance: in, Taken: c.taken, Outdated: yields, Waiters: c.waiters})
+	if len(c.found) > 0 {
+		c.taken = c.taken || yields
+	} else {
+		// An outsider waits for the members. Checks of a taken address would wait for their turns.
+		c.partial = c.partial || yields
+	}
+	m.emit(&DupChecked{Instance: in, Taken: c.taken || yields, Outdated: yields, Waiters: c.waiters})
 	c.waiters = nil
 	if len(c.found) > 0 && !c.taken && !in.outdated.WatchesRival() {
 		m.portOf(in.Dev).occupied = false // a peer or a proxy has replied

@@ -41,6 +41,7 @@ func (gd *Guard) updateExemptions() {
 			continue
 		}
 		in.outdated.Leased = in.policy.usesLeases()
+		in.outdated.Unprobed = !gd.lan.prober.CanCheckDuplicates(in.probes)
 		if isExempt := in.outdated.IsExempt(&gd.node); isExempt != in.isExempt {
 			in.isExempt = isExempt
 			gd.router.Enqueue(&vrrp.PreemptionExempt{Instance: in.ID, On: isExempt})

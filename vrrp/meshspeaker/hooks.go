@@ -41,6 +41,8 @@ func (h hooks) LinksChanged() {
 	h.s.link.NoteDownLinks()
 	h.s.LAN.trackLinks(h.s.loop.Now())
 	h.s.Vetoes.updateLinks()
+	h.s.Guard.updateExemptions()
+	h.s.Vetoes.updateSlowPreempt()
 }
 
 func (h hooks) SourceChanged(now vrrp.Instant, plain *speaker.Instance) {

@@ -154,6 +154,14 @@ func (s *Speaker) SetStanding(standing outdated.Standing) {
 	s.Settle(s.loop.Now())
 }
 
+// SetProbeSupport records which probes of a family the LAN of dev carries.
+func (s *Speaker) SetProbeSupport(dev string, family uint8, support lanprobe.ProbeSupport) {
+	s.LAN.SetProbeSupport(dev, family, support)
+	s.Guard.updateExemptions()
+	s.Vetoes.updateSlowPreempt()
+	s.Settle(s.loop.Now())
+}
+
 // TakeAbsences returns and forgets the lengths of the periods in which this node was unreachable
 // although its timers were on time.
 func (s *Speaker) TakeAbsences() []time.Duration {

@@ -25,6 +25,8 @@ type Instance struct {
 	// Leased is set if the instance needs a lease. The voters then decide who holds it, so it makes
 	// no difference whether the node is outside its cluster.
 	Leased bool
+	// Unprobed is set if no probe can show who has the instance's addresses.
+	Unprobed bool
 
 	// yielded is set once the instance has released its addresses to another host. It is cleared
 	// when the node is current again.
@@ -49,7 +51,11 @@ type Instance struct {
 func (i *Instance) SetHolderFails(on bool) { i.holderFails = on }
 
 // MayPreempt reports whether the instance may take its addresses from a working holder.
-func (i *Instance) MayPreempt(n *Node) bool { return !n.standing.Outdated && !i.IsOutside(n) }
+func (i *Instance) MayPreempt(n *Node) bool {
+	// Without probes, two nodes that refuse each other have only their priorities.
+	usesPriorities := n.standing.Disputed && i.Unprobed
+	return !n.standing.Outdated && (!i.IsOutside(n) || usesPriorities)
+}
 
 // IsExempt reports whether the instance preempts even if Node.MayPreempt is false.
 func (i *Instance) IsExempt(n *Node) bool {

@@ -35,6 +35,8 @@ type Standing struct {
 	Outside bool
 	// Outdated is set if the node is known to lack changes of the others, or is not admitted.
 	Outdated bool
+	// Disputed is set with Outside if the node that refuses this one may be outside too, as in a pair.
+	Disputed bool
 }
 
 // Node says whether this node's configuration may be outdated. The zero value is a current node.

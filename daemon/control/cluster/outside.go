@@ -117,7 +117,7 @@ func (mgr *Manager) resetStanding() {
 }
 
 // SetStanding tells the vrrp process how this node's configuration relates to the cluster's. It ignores
-// s.Outside, and runs on the loop.
+// s.Outside and s.Disputed, and runs on the loop.
 func (m *Member) SetStanding(s ipc.ConfigStanding) {
 	m.manager.standing = s
 	m.manager.sendStanding()
@@ -126,6 +126,7 @@ func (m *Member) SetStanding(s ipc.ConfigStanding) {
 // sendStanding runs on the loop.
 func (mgr *Manager) sendStanding() {
 	s := mgr.standing
-	s.Outside = mgr.Position() != Inside
+	position := mgr.Position()
+	s.Outside, s.Disputed = position != Inside, position == Disputed
 	mgr.proc.SendVRRP(&ipc.Message{ConfigStanding: &s})
 }
