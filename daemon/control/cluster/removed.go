@@ -82,11 +82,16 @@ func (m *Member) acceptRemoval() (err error) {
 func (m *Member) awaitLossOfVote() {
 	ctx, cancel := context.WithTimeout(m.ctx, removeTimeout)
 	defer cancel()
-	for !m.hasLostVote() && clock.Wait(ctx, removalPoll) {
+	began := time.Now()
+	for !m.hasLostVote(time.Since(began)) && clock.Wait(ctx, removalPoll) {
 	}
 }
 
-func (m *Member) hasLostVote() bool {
+// successorTime is how long a leader's successor may take to drop it. Releases before capability 13 do not
+// say whether they have.
+const successorTime = time.Second
+
+func (m *Member) hasLostVote(waited time.Duration) bool {
 	s := m.raft.Status()
 	isServer := s.HasServer(m.id.UUID())
 	switch {
@@ -96,6 +101,8 @@ func (m *Member) hasLostVote() bool {
 		return false // it steps down when the change is committed
 	case !isServer:
 		return true
+	case waited < successorTime:
+		return false
 	}
 	// The leader may have stopped replicating to this node before it sent the change.
 	verdict := m.removedElsewhere()
